@@ -271,6 +271,16 @@ func (n *Node) Await() {
 	n.t.Fatalf("%s takes no connections after %s\n%s", address, startTimeout, n.logTail())
 }
 
+// runs tells whether the node has a process that has not ended.
+func (n *Node) runs() bool {
+	select {
+	case <-n.done:
+		return false
+	default:
+		return n.cmd != nil
+	}
+}
+
 // Refuses starts the process, which must end by itself with an error, and gives
 // what it has written to its log since.
 func (n *Node) Refuses(why string) string {

@@ -261,8 +261,12 @@ func (s *session) expandFor(text, address string) string {
 // call starts the tool of one command line.
 func (s *session) call(text string) (call, error) { return s.callAt(text, s.node.Address) }
 
-// callAt starts it for a node that is asked.
+// callAt starts it for a node that is asked. A tool goes on to any broker that this one
+// names, so all of them have to know what the commands before have done.
 func (s *session) callAt(text, address string) (call, error) {
+	if len(s.nodes) > 1 {
+		harness.AwaitReplayed(s.t, s.nodes)
+	}
 	line, input, _ := strings.Cut(text, "\n")
 	words, err := split(s.expandFor(line, address))
 	if err != nil {
