@@ -57,6 +57,10 @@ func fields(ev *zerolog.Event, args []any) {
 		if !ok {
 			key = fmt.Sprint(args[i])
 		}
+		if key == zerolog.TimestampFieldName {
+			// The library means a duration, which readers of JSON would take for the line's time.
+			key = "duration"
+		}
 		switch v := args[i+1].(type) {
 		case hclog.Format:
 			if format, ok := v[0].(string); ok {

@@ -334,8 +334,10 @@ func TestLogLevels(t *testing.T) {
 	l.Info("entering follower state")
 	l.Warn("heartbeat timeout reached", "last-leader-addr", raft.ServerAddress("1"), "took", hclog.Fmt("%d ms", 7))
 	l.Error("failed to heartbeat to", "error", io.EOF, "odd")
+	l.Warn("failed to contact", "time", time.Second)
 	want := `{"level":"info","source":"net","peer":"2","last-leader-addr":"1","took":"7 ms","message":"heartbeat timeout reached"}
 {"level":"warn","source":"net","peer":"2","error":"EOF","message":"failed to heartbeat to"}
+{"level":"info","source":"net","peer":"2","duration":"1s","message":"failed to contact"}
 `
 	if out.String() != want {
 		t.Errorf("got\n%swant\n%s", out.String(), want)
