@@ -417,6 +417,26 @@ func (d *badDisk) StoreLogs(logs []*raftlog.RaftLog) error {
 	return d.Database.StoreLogs(logs)
 }
 
+// startOnBadDisks starts all nodes, on disks that are healthy so far.
+func startOnBadDisks(t *testing.T, c *cluster) []*badDisk {
+	t.Helper()
+	disks := make([]*badDisk, 3)
+	for i, n := range c.nodes {
+		disks[i] = &badDisk{free: make(chan struct{})}
+		n.m = newMachine()
+		n.cfg.StateMachine, n.cfg.Snapshots = n.m, n.snaps
+		e, err := raftlog.OpenWith(n.cfg, func(db raftlog.Database) raftlog.Database {
+			disks[i].Database = db
+			return disks[i]
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.serve(i, e)
+	}
+	return disks
+}
+
 // TestBadDisk has the disk of the leader, or of a follower, fail or hang: the
 // node ends with the reason in time, the others go on, and it comes back.
 func TestBadDisk(t *testing.T) {
@@ -433,21 +453,12 @@ func TestBadDisk(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			c := newCluster(t, nil)
-			disks := make([]*badDisk, 3)
-			for i, n := range c.nodes {
-				disks[i] = &badDisk{free: make(chan struct{})}
-				n.m = newMachine()
-				n.cfg.StateMachine, n.cfg.Snapshots = n.m, n.snaps
-				e, err := raftlog.OpenWith(n.cfg, func(db raftlog.Database) raftlog.Database {
-					disks[i].Database = db
-					return disks[i]
-				})
-				if err != nil {
-					t.Fatal(err)
+			c := newCluster(t, func(cfg *raftlog.Config) {
+				if cfg.StoreTimeout = 4 * time.Second; tt.leader {
+					cfg.StoreTimeout = time.Hour // which a leader is not given
 				}
-				c.serve(i, e)
-			}
+			})
+			disks := startOnBadDisks(t, c)
 			bad := c.propose("before", 0, 1, 2)
 			_, cur := c.leader(bad)
 			if !tt.leader {
@@ -479,6 +490,47 @@ func TestBadDisk(t *testing.T) {
 			c.agree(lead, 0, 1, 2)
 		})
 	}
+}
+
+// TestBusyDisk has a write take longer than a leader is given, on a node whose end
+// would help nobody: it lives, and has everything afterwards.
+func TestBusyDisk(t *testing.T) {
+	outlast := func(t *testing.T, c *cluster, node int, disk *badDisk) {
+		select {
+		case err := <-c.nodes[node].run.done:
+			t.Fatalf("the node with the busy disk has ended: %v", err)
+		case <-time.After(6 * time.Second):
+			close(disk.free)
+		}
+	}
+	t.Run("follower", func(t *testing.T) {
+		t.Parallel()
+		c := newCluster(t, nil)
+		disks := startOnBadDisks(t, c)
+		lead := c.propose("before", 0, 1, 2)
+		busy, other := (lead+1)%3, (lead+2)%3
+		disks[busy].mode.Store(diskHangs)
+		c.propose("meanwhile", lead, other)
+		outlast(t, c, busy, disks[busy])
+		c.agree(c.propose("after", 0, 1, 2), 0, 1, 2)
+	})
+	t.Run("leader that the quorum needs", func(t *testing.T) {
+		t.Parallel()
+		c := newCluster(t, nil)
+		disks := startOnBadDisks(t, c)
+		c.propose("before", 0, 1, 2)
+		c.crash(2)
+		c.propose("without one", 0, 1)
+		busy, cur := c.leader(0, 1)
+		disks[busy].mode.Store(diskHangs)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if _, err := c.nodes[busy].engine.Load().Propose(ctx, cur.Epoch, entry(cur.Epoch, "slow")); err == nil {
+			t.Error("an entry is committed that is not written")
+		}
+		outlast(t, c, busy, disks[busy])
+		c.agree(c.propose("after", 0, 1), 0, 1)
+	})
 }
 
 // TestCatchesUpBySnapshot restarts a follower for which the entries are gone.

@@ -50,8 +50,8 @@ type Config struct {
 	// or the restore of a snapshot must stay under it, or a living one falls.
 	FetchTimeout time.Duration
 	// StoreTimeout is how long a write to Raft's store may take before the
-	// process is better off dead (4 s). A slow disk shorter than this costs
-	// latency, longer than this an election.
+	// process is better off dead (20 s). A leader that the others can do without
+	// has no more than 4 s (store.go).
 	StoreTimeout time.Duration
 	// FastFailureDetection has a leader replaced at once whose process is seen
 	// to be gone (evidence.go), where it takes a timeout otherwise.
@@ -103,7 +103,7 @@ func (c *Config) setDefaults() {
 	}
 	def(&c.ElectionTimeout, time.Second)
 	def(&c.FetchTimeout, 2*time.Second)
-	def(&c.StoreTimeout, 4*time.Second)
+	def(&c.StoreTimeout, 20*time.Second)
 	if c.SnapshotEntries == 0 {
 		c.SnapshotEntries = 4096
 	}

@@ -195,26 +195,29 @@ func TestFailedWriteStops(t *testing.T) {
 }
 
 func TestHangingWriteStops(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		db := newFakeDB()
-		db.hang = make(chan struct{})
-		logs := newLogStore(db, 4*time.Second, newFailure())
-		logs.guarded.Store(true)
-		start := time.Now()
-		if unguarded(func() { _ = logs.StoreLog(&raft.Log{Index: 1}) }) {
-			t.Error("the library was told of a hanging append")
-		}
-		if took := time.Since(start); took != 4*time.Second {
-			t.Errorf("it took %s", took)
-		}
-		if err := logs.fail.get(); err == nil || !strings.Contains(err.Error(), "hangs") {
-			t.Errorf("failure: %v", err)
-		}
-		if !logs.hung.Load() {
-			t.Error("Close would wait for the write")
-		}
-		close(db.hang)
-	})
+	for inTheWay, want := range map[bool]time.Duration{true: 4 * time.Second, false: 20 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			db := newFakeDB()
+			db.hang = make(chan struct{})
+			logs := newLogStore(db, 20*time.Second, newFailure())
+			logs.inTheWay = func() bool { return inTheWay }
+			logs.guarded.Store(true)
+			start := time.Now()
+			if unguarded(func() { _ = logs.StoreLog(&raft.Log{Index: 1}) }) {
+				t.Error("the library was told of a hanging append")
+			}
+			if took := time.Since(start); took != want {
+				t.Errorf("in the way %t: it took %s, want %s", inTheWay, took, want)
+			}
+			if err := logs.fail.get(); err == nil || !strings.Contains(err.Error(), "hangs") {
+				t.Errorf("failure: %v", err)
+			}
+			if !logs.hung.Load() {
+				t.Error("Close would wait for the write")
+			}
+			close(db.hang)
+		})
+	}
 }
 
 // A process that stood still finds time over that the disk has not had.
@@ -227,7 +230,7 @@ func TestWriteOutlivesStandstill(t *testing.T) {
 			parts <- time.Now()
 			done <- nil
 		}()
-		if err, ok := within(done, parts); err != nil || !ok {
+		if err := newLogStore(newFakeDB(), 4*time.Second, newFailure()).await(done, parts); err != nil {
 			t.Errorf("the write was given up: %v", err)
 		}
 	})

@@ -83,6 +83,10 @@ func openOver(cfg Config, db database) (*Engine, error) {
 		membersChange: make(chan struct{}),
 	}
 	e.logs = newLogStore(db, cfg.StoreTimeout, e.fail)
+	e.logs.inTheWay = func() bool {
+		s := e.session.Load()
+		return s != nil && s.replaceable()
+	}
 	e.snaps = &snapshotStore{store: cfg.Snapshots, fail: e.fail}
 	var err error
 	if e.stable, err = openStableStore(e.logs); err != nil {

@@ -358,6 +358,26 @@ func (s *session) heir() (raft.Server, bool) {
 	return raft.Server{}, false
 }
 
+// replaceable reports whether this node leads voters of whom so many answer that they
+// could elect another one. It asks nothing of the main loop, which may be stuck in a write.
+func (s *session) replaceable() bool {
+	if s.raft.State() != raft.Leader {
+		return false
+	}
+	term := s.raft.CurrentTerm()
+	var voters, answering int
+	for _, srv := range s.servers() {
+		if srv.Suffrage != raft.Voter {
+			continue
+		}
+		voters++
+		if srv.ID != s.e.own && time.Since(s.e.acks.in(srv.ID, term).contact) < s.e.cfg.FetchTimeout {
+			answering++
+		}
+	}
+	return answering > voters/2
+}
+
 // shutdown ends the library and its connections; false if it does not end.
 func (s *session) shutdown() bool {
 	future := s.raft.Shutdown()

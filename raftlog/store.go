@@ -34,6 +34,7 @@ const deleteChunk = 1024
 type logStore struct {
 	db       database
 	deadline time.Duration
+	inTheWay func() bool // this node leads, and the others could go on without it
 	fail     *failure
 	hung     atomic.Bool // a write never came back: Close would wait for it
 	guarded  atomic.Bool // Raft's goroutines run, so their errors must not reach them
@@ -47,13 +48,18 @@ func (s *logStore) start() {
 }
 
 func newLogStore(db database, deadline time.Duration, fail *failure) *logStore {
-	return &logStore{db: db, deadline: deadline, fail: fail}
+	return &logStore{db: db, deadline: deadline, inTheWay: func() bool { return false }, fail: fail}
 }
 
-// deadlineParts is in how many parts a deadline is waited for. A process that
+// leaderDeadline is the deadline of a leader that is in the way. Nobody else is ended
+// so soon: a disk that is only busy takes seconds too, what loads one replica's loads
+// the others', and nodes that all end for it are an outage.
+const leaderDeadline = 4 * time.Second
+
+// deadlinePart is the step in which a deadline is waited for. A process that
 // stood still, or its machine, finds one or two of them over when it goes on,
 // however long that was; the disk has the others.
-const deadlineParts = 8
+const deadlinePart = 500 * time.Millisecond
 
 // write runs one mutation with the deadline and reports its failure. What has
 // timed out goes on in its goroutine, which nothing can end but the process.
@@ -63,32 +69,30 @@ func (s *logStore) write(op string, f func() error) error {
 	}
 	done := make(chan error, 1)
 	go func() { done <- f() }()
-	ticker := time.NewTicker(s.deadline / deadlineParts)
+	ticker := time.NewTicker(deadlinePart)
 	defer ticker.Stop()
-	err, ok := within(done, ticker.C)
-	switch {
-	case !ok:
-		s.hung.Store(true)
-		err = fmt.Errorf("raft store: %s took longer than %s: the disk hangs", op, s.deadline)
-	case err != nil:
-		err = fmt.Errorf("raft store: %s: %w", op, err)
-	default:
+	err := s.await(done, ticker.C)
+	if err == nil {
 		return nil
 	}
+	err = fmt.Errorf("raft store: %s: %w", op, err)
 	s.fail.set(err)
 	return err
 }
 
-// within waits until a mutation is done, or all parts of the deadline are over.
-func within(done <-chan error, parts <-chan time.Time) (err error, ok bool) {
-	for range deadlineParts {
+// await waits until a mutation is done, or so many parts are over that it is given up.
+func (s *logStore) await(done <-chan error, parts <-chan time.Time) error {
+	for waited := deadlinePart; ; waited += deadlinePart {
 		select {
 		case err := <-done:
-			return err, true
+			return err
 		case <-parts:
 		}
+		if waited >= s.deadline || waited >= leaderDeadline && s.inTheWay() {
+			s.hung.Store(true)
+			return fmt.Errorf("not done after %s: the disk hangs", waited)
+		}
 	}
-	return nil, false
 }
 
 // stop ends the calling goroutine, which is one of Raft's, where err is set.
