@@ -21,8 +21,9 @@ const (
 	// sent by sendfile.
 	readChunk = 256 << 10
 	// sendfileFrom is the size of a region from which sendfile is cheaper
-	// than reading it and writing it together with what surrounds it.
-	sendfileFrom = 16 << 10
+	// than reading it and writing it together with what surrounds it:
+	// it takes calls of their own for those bytes, and two for the cork.
+	sendfileFrom = 64 << 10
 )
 
 // gather collects an answer and writes it in few calls: writev for bytes,

@@ -170,10 +170,10 @@ func TestShortRegion(t *testing.T) {
 		"ReadAt":   {file: file, size: 100_000, hide: true, short: 1},
 		"at once":  {file: file, size: 20_000, hide: true, short: 20_000},
 		"tiny":     {file: file, size: 10, short: 10},
-		"past end": {file: file, pos: 200_000, size: 20_000},
+		"past end": {file: file, pos: 200_000, size: sendfileFrom},
 	} {
 		t.Run(name, func(t *testing.T) {
-			before, after := &region{file: file, size: 50_000}, &region{file: file, size: 10}
+			before, after := &region{file: file, size: sendfileFrom}, &region{file: file, size: 10}
 			p := servePartsTo(t, []Part{{Region: before}, {Region: bad}, {Region: after}}, false)
 			p.send(1, metadataRequest())
 			_, err := io.Copy(io.Discard, p.r)
