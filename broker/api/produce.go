@@ -129,8 +129,8 @@ func (h *Produce) Handle(_ context.Context, req *server.Request) server.Answer {
 		run.entries[i].count()
 		run.entries[i].records, run.entries[i].batch = nil, nil // the frame is not ours any more
 	}
-	if run.flushDue() || run.settle() > 0 {
-		return server.Answer{Wait: run.wait}
+	if !run.ready() {
+		return server.Answer{Wait: run.wait, Ready: run.ready}
 	}
 	return run.answer()
 }
@@ -361,6 +361,9 @@ func (run *produceRun) fail(e *produceEntry, err error) {
 		}
 	}
 }
+
+// ready tells whether there is nothing to wait for before the answer.
+func (run *produceRun) ready() bool { return !run.flushDue() && run.settle() == 0 }
 
 // settle asks for every entry that waits whether it still has to, and returns
 // the number of those that do.

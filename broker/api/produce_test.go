@@ -382,6 +382,20 @@ func follow(t *testing.T, p *replica.Partition, offset int64) {
 	}
 }
 
+// Earlier answers are held for one that says that it is ready.
+func TestProduceIsReadyOnceCommitted(t *testing.T) {
+	w := newDataWorld(t)
+	p, _ := w.manager.Partition(w.topic("t", 1, 1, 1, 2), 0)
+	body := produceRequest(9, acksAll, "t", plainBatch(1))
+	a := w.handler(body)(t.Context(), w.request(body))
+	for offset, want := range []bool{false, true} {
+		follow(t, p, int64(offset))
+		if got := a.Ready(); got != want {
+			t.Errorf("the follower is at %d: ready %t, want %t", offset, got, want)
+		}
+	}
+}
+
 func TestProduceTimesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newDataWorld(t)

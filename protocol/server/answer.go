@@ -36,7 +36,8 @@ type Request struct {
 // only.
 type Handler func(ctx context.Context, req *Request) Answer
 
-// Answer is how a request is answered. Exactly one of the fields is set.
+// Answer is how a request is answered. Exactly one of the fields is set, or Wait
+// and Ready.
 type Answer struct {
 	// Response is encoded by the server in the request's version.
 	Response kmsg.Response
@@ -46,6 +47,10 @@ type Answer struct {
 	// called exactly once, with an ended ctx if the connection is gone by
 	// then, so that it may take back what its handler registered.
 	Wait func(ctx context.Context) Answer
+	// Ready tells that Wait would return at once, so that earlier answers may
+	// leave in one write with this one. It runs on the writer goroutine, before
+	// Wait if at all, and does not block.
+	Ready func() bool
 	// Parts are the encoded body without response header, in pieces.
 	Parts []Part
 	// None says that the request gets no answer at all (acks=0).
@@ -76,6 +81,9 @@ type Region interface {
 	// whether the region was sent or not.
 	Release()
 }
+
+// blocks tells whether completing the answer may take time.
+func (a *Answer) blocks() bool { return a.Wait != nil && (a.Ready == nil || !a.Ready()) }
 
 // release gives back the regions of an answer.
 func (a *Answer) release() {

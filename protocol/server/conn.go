@@ -67,6 +67,9 @@ type Conn struct {
 	// MaxUnanswered; when it is full the connection is not read. nil until the
 	// first answer that waits: most connections never need a writer.
 	queue chan pending
+	// held are encoded answers that leave with the next ones; nil unless the
+	// writer is at work.
+	held *[]byte
 	// written is signalled when the writer is done with all it was given.
 	written chan struct{}
 	// writerDone is closed when the writer has ended.

@@ -165,7 +165,7 @@ func (c *Conn) awaitWritten(ctx context.Context) error {
 // for something or for its turn.
 func (c *Conn) answer(ctx context.Context, cancel context.CancelFunc, p *pending) error {
 	if p.answer.Wait == nil && c.unanswered.Load() == 0 {
-		return c.write(ctx, p)
+		return c.write(p)
 	}
 	if c.queue == nil {
 		c.queue = make(chan pending, c.server.cfg.MaxUnanswered)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -91,6 +92,52 @@ func TestUnansweredAreBounded(t *testing.T) {
 	close(release)
 	for id := range int32(20) {
 		p.expect(id)
+	}
+}
+
+// Answers that are ready together are one write, which waits for no later answer,
+// whatever that turns out to be.
+func TestReadyAnswersShareAWrite(t *testing.T) {
+	never := func(ctx context.Context) Answer {
+		<-ctx.Done()
+		return Answer{Close: ctx.Err()}
+	}
+	for name, last := range map[string]Answer{
+		"not ready":     {Wait: never, Ready: func() bool { return false }},
+		"does not tell": {Wait: never},
+		"none":          {None: true},
+		"close":         {Close: errors.New("enough")},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				const ready = 3
+				ln, release := newPipeListener(), make(chan struct{})
+				_, stop := serveOn(t, Config{}, ln, produce(func(ctx context.Context, req *Request) Answer {
+					if req.CorrelationID == ready {
+						return last
+					}
+					a := waiting(release)(ctx, req)
+					if req.CorrelationID > 0 {
+						a.Ready = func() bool { return true } // once the first is through
+					}
+					return a
+				}))
+				defer stop()
+				p := ln.connect(t)
+				for id := range int32(ready + 1) {
+					p.send(id, produceRequest())
+				}
+				synctest.Wait()
+				close(release)
+				p.expect(0)
+				for id := int32(1); id < ready; id++ {
+					if p.r.Buffered() == 0 { // a read of a pipe takes one write
+						t.Errorf("answer %d has a write of its own", id)
+					}
+					p.expect(id)
+				}
+			})
+		})
 	}
 }
 

@@ -14,6 +14,9 @@ import (
 // or the server is to end.
 const shutdownGrace = 5 * time.Second
 
+// holdBelow is how many bytes of answers are worth a write of their own.
+const holdBelow = 2 << 10
+
 // pending is a handled request whose answer has not been written.
 type pending struct {
 	key, version  int16
@@ -24,16 +27,29 @@ type pending struct {
 
 // runWriter completes and writes the queued answers in order until the queue
 // is closed. After an error it ends the connection and disposes of the rest.
+//
+// One round of replication completes several pipelined requests: answers that are
+// ready together leave in one write. None is held while another is waited for.
 func (c *Conn) runWriter(ctx context.Context, cancel context.CancelFunc) {
 	defer close(c.writerDone)
 	broken := false
+	check := func(err error) {
+		if err == nil || broken {
+			return
+		}
+		if e := c.log.Debug(); e.Enabled() {
+			e.Err(err).Msg("connection is not written any more")
+		}
+		broken = true
+		cancel()
+	}
 	for p := range c.queue {
-		if err := c.complete(ctx, &p, broken); err != nil && !broken {
-			if e := c.log.Debug(); e.Enabled() {
-				e.Err(err).Msg("connection is not written any more")
-			}
-			broken = true
-			cancel()
+		if c.held != nil && p.answer.blocks() {
+			check(c.writeHeld())
+		}
+		check(c.complete(ctx, &p, broken))
+		if broken || len(c.queue) == 0 {
+			check(c.writeHeld())
 		}
 		c.lastActive.Store(time.Now().UnixNano())
 		if c.unanswered.Add(-1) == 0 {
@@ -45,14 +61,14 @@ func (c *Conn) runWriter(ctx context.Context, cancel context.CancelFunc) {
 	}
 }
 
-// complete waits for the answer and writes it, unless nobody reads it.
+// complete waits for the answer and adds it to what is written, unless nobody reads it.
 func (c *Conn) complete(ctx context.Context, p *pending, broken bool) error {
 	defer p.answer.release()
 	waited := c.await(ctx, p)
 	if broken || waited && c.clientGone.Load() {
 		return nil
 	}
-	return c.write(ctx, p)
+	return c.add(p)
 }
 
 // await completes the answer, and tells whether there was anything to wait for.
@@ -69,7 +85,16 @@ func (c *Conn) await(ctx context.Context, p *pending) (waited bool) {
 }
 
 // write writes a complete answer and releases it.
-func (c *Conn) write(ctx context.Context, p *pending) error {
+func (c *Conn) write(p *pending) error {
+	if err := c.add(p); err != nil {
+		return err
+	}
+	return c.writeHeld()
+}
+
+// add encodes a complete answer behind those that are held, and releases it. All of
+// them are written unless they are small.
+func (c *Conn) add(p *pending) error {
 	defer p.answer.release()
 	a := &p.answer
 	switch {
@@ -80,17 +105,18 @@ func (c *Conn) write(ctx context.Context, p *pending) error {
 	case a.Response == nil && a.Parts == nil:
 		panic(fmt.Sprintf("server: the answer to key %d version %d says nothing", p.key, p.version))
 	}
-	buf := getBuffer(minPooled)
-	defer func() { putBuffer(buf) }()
-	head := append((*buf)[:0], 0, 0, 0, 0)
+	if c.held == nil {
+		c.held = getBuffer(minPooled)
+		*c.held = (*c.held)[:0]
+	}
+	start := len(*c.held)
+	head := append(*c.held, 0, 0, 0, 0)
 	head = protocol.AppendResponseHeader(head, p.key, p.version, p.correlationID)
-	size := len(head) - 4
 	if a.Response != nil {
 		a.Response.SetVersion(p.version)
 		head = a.Response.AppendTo(head)
-		size = len(head) - 4
 	}
-	*buf = head // AppendTo may have moved it
+	size := len(head) - start - 4
 	for i := range a.Parts {
 		size += len(a.Parts[i].Bytes)
 		if r := a.Parts[i].Region; r != nil {
@@ -100,15 +126,29 @@ func (c *Conn) write(ctx context.Context, p *pending) error {
 	if size > math.MaxInt32 {
 		return fmt.Errorf("answer to key %d has %d bytes, more than a frame holds", p.key, size)
 	}
-	binary.BigEndian.PutUint32(head, uint32(size))
-	if len(a.Parts) == 0 && len(head) <= flushSize {
-		c.setWriteDeadline()
-		_, err := c.netConn.Write(head)
-		c.answered.Store(true)
-		return err
+	binary.BigEndian.PutUint32(head[start:], uint32(size))
+	*c.held = head
+	if len(a.Parts) == 0 && len(head) < holdBelow {
+		return nil
 	}
+	return c.writeHeld(a.Parts...)
+}
+
+// writeHeld writes the answers that are held, if any, and the parts of the last one.
+func (c *Conn) writeHeld(parts ...Part) error {
+	buf := c.held
+	if buf == nil {
+		return nil
+	}
+	c.held = nil
+	defer putBuffer(buf)
 	c.answered.Store(true)
-	return c.writeParts(head, a.Parts)
+	if len(parts) > 0 || len(*buf) > flushSize {
+		return c.writeParts(*buf, parts)
+	}
+	c.setWriteDeadline()
+	_, err := c.netConn.Write(*buf)
+	return err
 }
 
 // writeParts writes head and the parts behind it.
