@@ -244,6 +244,7 @@ func (r *reader) config() *Config {
 		HighWatermarkInterval:   r.positiveMs("replica.high.watermark.checkpoint.interval.ms"),
 		ProducerExpirationCheck: r.ms("producer.id.expiration.check.interval.ms"),
 		RetentionInterval:       r.positiveMs("log.retention.check.interval.ms"),
+		EvictCopies:             r.ownFlag("klamm.follower.cache.eviction", true),
 	}
 	c.Dynamic = r.dynamic(c.Listeners.Names())
 	return c

@@ -270,4 +270,8 @@ type Storage struct {
 	// RetentionInterval (log.retention.check.interval.ms): how often logs are
 	// looked at for what their topics do not keep. Default 5 min.
 	RetentionInterval time.Duration
+	// EvictCopies (klamm.follower.cache.eviction): what followers copy in bulk and
+	// nobody reads leaves the page cache to what is read. Consumers that lag then
+	// read from the disk once such a follower leads. Default true.
+	EvictCopies bool
 }

@@ -147,6 +147,7 @@ func (l *Log) AppendAsFollower(batches []byte) (AppendResult, error) {
 			return AppendResult{}, err
 		}
 	}
+	l.noteCopiedLocked(len(batches))
 	return l.writeLocked(batches, set)
 }
 

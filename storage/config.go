@@ -90,6 +90,9 @@ type LogOptions struct {
 	// in that time. It is called under the log's lock and must not block. Nil:
 	// nobody does.
 	FlushWithin func(*Log, time.Duration)
+	// EvictSoon is called when much has been copied that nobody reads. It is called
+	// under the log's lock and must not block. Nil: all is left to the page cache.
+	EvictSoon func(*Log)
 	// BeforeTruncate is called when the log is about to be cut to an offset
 	// below its recovery point, before anything is cut. Nothing appended later
 	// may be taken for synced, so it makes the lower point durable.

@@ -50,6 +50,8 @@
 // comes with transactions. A producer snapshot is not written after a recovery,
 // as the next clean stop or roll writes it.
 //
+// What a follower copies in bulk leaves the page cache unless somebody reads it (evict.go).
+//
 // A log moves to another directory of its node as a copy in a -future directory, which
 // is opened again by a start; after a crash in the middle of the exchange two logs of one name
 // are no error, as the one has all that the other has (future.go).

@@ -57,6 +57,8 @@ type Log struct {
 	snapshotAt int64
 	// dirDirty: names in the directory have changed since it was last synced.
 	dirDirty bool
+	// unread counts the bytes copied in bulk since the last read or eviction (evict.go).
+	unread int
 	// recovered is what opening the log had to cut off.
 	recovered Recovery
 	// cutting: a truncation is under way, which nobody may append into.

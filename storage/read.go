@@ -79,6 +79,7 @@ func (r *reader) openSegment() (bool, error) {
 		return false, protocol.Errorf(protocol.ErrOffsetOutOfRange,
 			"offset %d is not between %d and %d", r.offset, l.logStart, l.leo)
 	}
+	l.unread = 0
 	r.limit = min(r.limit, l.leo)
 	if r.offset >= r.limit {
 		return false, nil

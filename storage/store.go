@@ -45,6 +45,9 @@ type StoreConfig struct {
 	// ExpireInterval is the time between two searches for silent producers.
 	// producer.id.expiration.check.interval.ms.
 	ExpireInterval time.Duration
+	// EvictCopies keeps out of the page cache what followers copy in bulk and nobody
+	// reads (evict.go). klamm.follower.cache.eviction.
+	EvictCopies bool
 	// Now is the clock; nil means time.Now.
 	Now func() time.Time
 }
@@ -89,6 +92,8 @@ type Store struct {
 	toFlush map[*Log]struct{}
 	// retainNow asks for a pass of retention. Size 1: one pass does for all.
 	retainNow chan struct{}
+	// toEvict are the logs that wait for an eviction, evictQueue at most.
+	toEvict chan *Log
 
 	clock *flushClock // has its own lock, under all of the others
 }
@@ -120,6 +125,7 @@ func OpenStore(ctx context.Context, fsys vfs.FS, dirs []*Dir, cfg StoreConfig, l
 		fs: fsys, cfg: cfg, dirs: dirs, log: log, logs: map[protocol.TopicPartition]*Log{},
 		futures: map[protocol.TopicPartition]*Log{}, preferred: map[protocol.TopicPartition]*Dir{},
 		wake: make(chan struct{}, 1), toFlush: map[*Log]struct{}{}, clock: newFlushClock(), retainNow: make(chan struct{}, 1),
+		toEvict: make(chan *Log, evictQueue),
 	}
 	found, err := s.findLogs()
 	if err == nil {
@@ -265,6 +271,7 @@ func (s *Store) openLog(d *Dir, path string, tp protocol.TopicPartition) error {
 func (s *Store) options(d *Dir, tp protocol.TopicPartition) LogOptions {
 	return LogOptions{
 		Config: s.cfg.LogConfig(tp.Topic), Dir: d, FlushSoon: s.flushSoon, FlushWithin: s.clock.within, Now: s.cfg.Now, Log: s.log,
+		EvictSoon:      s.evictSoon,
 		BeforeTruncate: func(offset int64) error { return d.lowerRecoveryPoint(tp, offset) },
 		SaveLogStart:   func(start int64) error { return s.saveLogStart(d, tp, start) },
 	}

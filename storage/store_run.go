@@ -25,6 +25,7 @@ func (s *Store) Run(ctx context.Context, highWatermarks func() iter.Seq2[protoco
 	}
 	group.Go(func() { s.clock.run(ctx) })
 	group.Go(func() { s.runSpace(ctx) })
+	group.Go(func() { s.runEvictions(ctx) })
 	recovery := newTicker(s.cfg.RecoveryPointInterval)
 	defer recovery.Stop()
 	starts := newTicker(s.cfg.LogStartInterval)

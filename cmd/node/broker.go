@@ -194,6 +194,7 @@ func (h *brokerHalf) load(ctx context.Context, img *cluster.Image) error {
 	cfg.HighWatermarkInterval = s.HighWatermarkInterval
 	cfg.ExpireInterval = s.ProducerExpirationCheck
 	cfg.RetentionInterval = s.RetentionInterval
+	cfg.EvictCopies = s.EvictCopies
 	store, err := storage.OpenStore(ctx, vfs.OS(), h.n.logDirs(), cfg, h.n.log)
 	if err != nil {
 		return err

@@ -54,6 +54,15 @@ type File interface {
 	OS() *os.File
 }
 
+// Cached is a File behind a page cache that takes advice. Neither call changes what is
+// read, or what a power cut is sure to leave.
+type Cached interface {
+	// WriteOut starts to write the first n bytes to the disk.
+	WriteOut(n int64) error
+	// Evict frees the memory of those of the first n bytes that have reached the disk.
+	Evict(n int64) error
+}
+
 // Info describes a file.
 type Info struct {
 	Size     int64
