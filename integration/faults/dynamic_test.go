@@ -141,13 +141,17 @@ func TestConnectionLimitsChange(t *testing.T) {
 	t.Parallel()
 	n := ownNode(t)
 	c := dial(t, n.Address)
-	// answered tells whether one more connection is served.
-	answered := func() bool {
+	// served tells whether one more connection is, which may stay to the end.
+	served := func(stays bool) bool {
 		nc, err := net.Dial("tcp", n.Address)
 		if err != nil {
 			return false
 		}
-		defer nc.Close()
+		if stays {
+			t.Cleanup(func() { nc.Close() })
+		} else {
+			defer nc.Close()
+		}
 		_ = nc.SetDeadline(time.Now().Add(patience))
 		if _, err := nc.Write([]byte("\x00\x00\x00\x0a\x00\x12\x00\x00\x00\x00\x00\x07\xff\xff")); err != nil {
 			return false
@@ -156,6 +160,7 @@ func TestConnectionLimitsChange(t *testing.T) {
 		n, _ := nc.Read(head)
 		return n == 8 && bytes.Equal(head[4:], []byte{0, 0, 0, 7})
 	}
+	answered := func() bool { return served(false) }
 	for _, pairs := range [][]string{
 		{"max.connections", "1"},
 		{"max.connections.per.ip", "1"},
@@ -175,10 +180,13 @@ func TestConnectionLimitsChange(t *testing.T) {
 	// What was set counts from the start on, next time.
 	alterBroker(c, "", "max.connections", "2")
 	restart(n, syscall.SIGKILL)
-	dial(t, n.Address) // stays to the end, as the next one does
-	eventually(t, "a second connection", answered)
-	dial(t, n.Address)
-	eventually(t, "no third connection", func() bool { return !answered() })
+	for range 2 {
+		// One that was closed has its place until the node has seen that.
+		eventually(t, "one of two connections", func() bool { return served(true) })
+	}
+	if answered() {
+		t.Error("a third connection is served")
+	}
 }
 
 // TestLogLevelChanges: the level of the broker's logger is set while it runs, to a
