@@ -298,6 +298,40 @@ func (w *World) Controller() int32 {
 	return leader
 }
 
+// SameMetadata waits until these nodes have what the furthest of them has, and compares
+// their metadata at that offset: their ends move on while they are read, in an idle
+// cluster too.
+func (w *World) SameMetadata(nodes ...*Node) {
+	w.T.Helper()
+	var digests map[string][]string
+	w.Await("all nodes to have the metadata that any has", func() bool {
+		var furthest int64
+		for _, n := range nodes {
+			var end int64
+			out, errOut, _ := Run(w.T, "metadata", "digest", n.Data())
+			if _, err := fmt.Sscanf(out, "offset %d", &end); err != nil {
+				w.T.Logf("%s: %s%s", n.Data(), out, errOut)
+				return false
+			}
+			furthest = max(furthest, end)
+		}
+		at := fmt.Sprint(furthest)
+		digests = make(map[string][]string)
+		for _, n := range nodes {
+			out, errOut, ok := Run(w.T, "metadata", "digest", "--at", at, n.Data())
+			if !ok || !strings.HasPrefix(out, "offset "+at+" ") {
+				w.T.Logf("%s: %s%s", n.Data(), out, errOut)
+				return false
+			}
+			digests[out] = append(digests[out], n.Data())
+		}
+		return true
+	})
+	if len(digests) != 1 {
+		w.T.Errorf("the metadata differs: %v", digests)
+	}
+}
+
 // SameLogs waits until the nodes have as much of each topic as the first: of who is in
 // sync that is said only after a while. Then it kills all of them and compares the
 // bytes of each partition's replicas.

@@ -54,7 +54,7 @@ func (w *world) end() {
 		w.T.Error(f)
 	}
 	w.topics()
-	w.sameMetadata()
+	w.SameMetadata(w.All()...)
 	w.elections()
 	w.controllers()
 	if w.then != nil {
@@ -149,19 +149,6 @@ func (w *world) topics() {
 		})
 	}
 	w.T.Logf("%d topics were created or deleted", len(w.load.admin.made))
-}
-
-// sameMetadata waits until the nodes' metadata is the same, which it soon must be
-// when nothing changes it any more.
-func (w *world) sameMetadata() {
-	w.T.Helper()
-	w.Await("equal digests", func() bool {
-		digests := make(map[string]bool)
-		for _, n := range w.All() {
-			digests[harness.MustRun(w.T, "metadata", "digest", n.Data())] = true
-		}
-		return len(digests) == 1
-	})
 }
 
 // change is a record about a partition, as `klamm metadata history` prints it.

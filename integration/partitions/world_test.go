@@ -75,22 +75,9 @@ func (w *world) whole(before []int, most int) {
 		w.AwaitISR(topic, 1, 2, 3)
 	}
 	w.T.Logf("%d records and %d topics acknowledged", len(got), len(w.load.topics))
-	w.sameMetadata()
+	w.SameMetadata(w.Nodes...)
 	w.mostElections(before, most)
 	w.SameLogs(append([]string{loaded}, w.load.topics...)...)
-}
-
-// sameMetadata waits until the nodes' metadata is the same, which it soon must
-// be when nothing changes it any more.
-func (w *world) sameMetadata() {
-	w.T.Helper()
-	w.Await("equal digests", func() bool {
-		digests := make(map[string]bool)
-		for _, n := range w.Nodes {
-			digests[harness.MustRun(w.T, "metadata", "digest", n.Data())] = true
-		}
-		return len(digests) == 1
-	})
 }
 
 var elected = regexp.MustCompile(`"epoch":(\d+),.*"message":"elected controller"`)

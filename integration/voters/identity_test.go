@@ -79,7 +79,7 @@ func TestStaticBecomesDynamic(t *testing.T) {
 	l.goesOn()
 	l.end()
 	w.controller(q.Leader).Restart()
-	w.sameMetadata(w.Controllers...)
+	w.SameMetadata(w.Controllers...)
 }
 
 // With controller.quorum.auto.join.enable controllers join by themselves, also with a
@@ -154,5 +154,5 @@ func TestWipedByTheSameCommand(t *testing.T) {
 	n.Restart()
 	w.change("replace", lost, left...)
 	w.awaitVoters(all, all...)
-	w.sameMetadata(w.Controllers...)
+	w.SameMetadata(w.Controllers...)
 }

@@ -67,7 +67,7 @@ func TestAdderIsKilled(t *testing.T) {
 	w.awaitVoters([]int{101, 102, 103, 104}, left...)
 	l.goesOn()
 	l.end()
-	w.sameMetadata(append(slices.Clone(w.Controllers), w.Nodes...)...)
+	w.SameMetadata(append(slices.Clone(w.Controllers), w.Nodes...)...)
 }
 
 // The controller that is being added is killed: it gets no vote, nobody waits for it,
@@ -99,7 +99,7 @@ func TestJoinerIsKilled(t *testing.T) {
 	}
 	l.goesOn()
 	l.end()
-	w.sameMetadata(append(slices.Clone(w.Controllers), w.Nodes...)...)
+	w.SameMetadata(append(slices.Clone(w.Controllers), w.Nodes...)...)
 }
 
 // What would leave no living majority is refused at once, and changes nothing.

@@ -49,7 +49,7 @@ func TestGrowAndShrink(t *testing.T) {
 	}
 	l.goesOn()
 	l.end()
-	w.sameMetadata(append(slices.Clone(w.Controllers), w.Nodes...)...)
+	w.SameMetadata(append(slices.Clone(w.Controllers), w.Nodes...)...)
 	// Those that were removed go on as observers.
 	w.Await("the removed to be observers", func() bool {
 		observers := ids(w.quorum(left...).Observers)
@@ -78,7 +78,7 @@ func TestRemoveTheActive(t *testing.T) {
 	}
 	observes := func() bool { return slices.Contains(ids(w.quorum(left...).Observers), before.Leader) }
 	w.Await("the removed to be an observer", observes)
-	w.sameMetadata(w.Controllers...)
+	w.SameMetadata(w.Controllers...)
 	// It stays one over a restart, and votes for nobody: of two voters both are needed.
 	w.controller(before.Leader).Stop()
 	w.controller(before.Leader).Restart()
@@ -94,7 +94,7 @@ func TestRemoveTheActive(t *testing.T) {
 	// And it can come back.
 	w.change("add", before.Leader, left...)
 	w.awaitVoters(all, all...)
-	w.sameMetadata(w.Controllers...)
+	w.SameMetadata(w.Controllers...)
 }
 
 // A removed voter was away when it was removed, and while snapshots were taken: it
@@ -141,13 +141,13 @@ func TestRemovedWhileAway(t *testing.T) {
 		if got := ids(w.quorum(left...).Voters); !slices.Equal(got, left) {
 			t.Errorf("voters %v", got)
 		}
-		w.sameMetadata(w.Controllers...)
+		w.SameMetadata(w.Controllers...)
 		w.controller(away).Stop()
 	}
 	w.controller(away).Restart()
 	w.change("add", away, left...)
 	w.awaitVoters(all, all...)
-	w.sameMetadata(w.Controllers...)
+	w.SameMetadata(w.Controllers...)
 }
 
 // A voter loses its disk. Nobody takes the new one for it; replace puts it in its
@@ -194,7 +194,7 @@ func TestWipedVoterIsReplaced(t *testing.T) {
 	l.goesOn()
 	l.end()
 	w.controller(q.Leader).Restart()
-	w.sameMetadata(w.Controllers...)
+	w.SameMetadata(w.Controllers...)
 }
 
 // checkpoints are the snapshots of a controller.

@@ -243,26 +243,3 @@ func (l *load) end() {
 		}
 	}
 }
-
-// sameMetadata waits until all these nodes have the same metadata at one offset.
-func (w *world) sameMetadata(nodes ...*harness.Node) {
-	w.T.Helper()
-	// One node's end is an offset that the others reach.
-	at, _, _ := strings.Cut(strings.TrimPrefix(harness.MustRun(w.T, "metadata", "digest", nodes[0].Data()), "offset "), " ")
-	var digests map[string][]string
-	w.Await("all nodes to have the metadata up to "+at, func() bool {
-		digests = make(map[string][]string)
-		for _, n := range nodes {
-			out, errOut, ok := harness.Run(w.T, "metadata", "digest", "--at", at, n.Data())
-			if !ok || !strings.HasPrefix(out, "offset "+at+" ") {
-				w.T.Logf("%s: %s%s", n.Data(), out, errOut)
-				return false
-			}
-			digests[out] = append(digests[out], n.Data())
-		}
-		return true
-	})
-	if len(digests) != 1 {
-		w.T.Errorf("the metadata differs: %v", digests)
-	}
-}
