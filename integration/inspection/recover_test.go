@@ -119,7 +119,7 @@ func TestRecover(t *testing.T) {
 	})
 	w.produce("orders", 10)
 	w.consume("orders", 110)
-	w.sameDigests()
+	w.SameMetadata(w.All()...)
 }
 
 // createInVain asks a controller that has lost its followers for a topic, until it
@@ -192,30 +192,6 @@ func keptAside(t *testing.T, had map[string]string, dir string) {
 	}
 }
 
-// sameDigests compares the metadata of all nodes at the last offset that all have.
-func (w *world) sameDigests() {
-	w.T.Helper()
-	w.Await("equal metadata", func() bool {
-		var at string
-		digests := map[string]bool{}
-		for _, n := range w.All() {
-			args := []string{"metadata", "digest", n.Data()}
-			if at != "" {
-				args = append(args, "--at", at)
-			}
-			out, _, ok := harness.Run(w.T, args...)
-			if !ok {
-				return false
-			}
-			if at == "" {
-				at = strings.Fields(out)[1]
-			}
-			digests[out] = true
-		}
-		return len(digests) == 1
-	})
-}
-
 // TestRecoverDynamic: of the three voters of a dynamic quorum two are lost for good.
 // The third is its only voter, and others are added again.
 func TestRecoverDynamic(t *testing.T) {
@@ -238,7 +214,7 @@ func TestRecoverDynamic(t *testing.T) {
 	says(t, w.klamm("quorum", "status", "--bootstrap-controller", survivor.Controller), "leader    102 ", "voter     101 ", "observer  1 ")
 	w.create("with-another", 1, 1)
 	w.Controllers = w.Controllers[:2]
-	w.sameDigests()
+	w.SameMetadata(w.All()...)
 	survivor.Kill()
 	survivor.Restart()
 	w.create("after-a-restart", 1, 1)
@@ -280,7 +256,7 @@ func TestRecoverUnderBrokers(t *testing.T) {
 	w.awaitInSync("orders", 2)
 	w.consume("orders", 100)
 	w.Controllers = w.Controllers[:1]
-	w.sameDigests()
+	w.SameMetadata(w.All()...)
 	says(t, w.klamm("quorum", "status", "--bootstrap-controller", survivor.Controller), "controller 101 leads", "observer  1 ", "observer  2 ")
 
 	// All controllers are gone.
@@ -301,5 +277,5 @@ func TestRecoverUnderBrokers(t *testing.T) {
 	w.create("under-a-broker", 1, 2)
 	w.awaitInSync("orders", 2)
 	w.consume("orders", 100)
-	w.sameDigests()
+	w.SameMetadata(w.All()...)
 }
