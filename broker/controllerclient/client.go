@@ -160,8 +160,11 @@ var (
 
 // Do sends req to the active controller until that answers, and returns the
 // answer. It gives up with ctx: the error then wraps ErrRequestTimedOut and says
-// what stood in the way.
+// what stood in the way. No attempt begins once ctx has ended.
 func (c *Client) Do(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	if ctx.Err() != nil {
+		return nil, c.gaveUp(req, ctx, errors.New("it was not sent"))
+	}
 	select {
 	case c.slots <- struct{}{}:
 		defer func() { <-c.slots }()
@@ -191,6 +194,9 @@ func (c *Client) Do(ctx context.Context, req kmsg.Request) (kmsg.Response, error
 			pause = firstPause // a new leader is not in office at once, but soon
 		} else {
 			pause = min(2*pause, maxPause)
+		}
+		if ctx.Err() != nil {
+			return nil, c.gaveUp(req, ctx, err)
 		}
 	}
 }

@@ -119,6 +119,23 @@ func beat(ctx context.Context, c *Client) error {
 	return err
 }
 
+// What its caller has given up is not sent, neither at first nor after a pause.
+func TestNothingIsSentAfterTheEnd(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := newQuorum(2)
+		q.active = protocol.NoNode
+		c := q.client(Config{Leader: q.known})
+		defer c.Close()
+		ctx, cancel := context.WithTimeout(t.Context(), firstPause/2)
+		defer cancel()
+		for i := range 50 { // a select with two cases ready takes either
+			if err := beat(ctx, c); !errors.Is(err, protocol.ErrRequestTimedOut) || len(q.asked) != 1 {
+				t.Fatalf("call %d: %v after asking %v, want a timeout and one request in all", i, err, q.asked)
+			}
+		}
+	})
+}
+
 // A connection that ended while it was idle is told of, and another one used.
 func TestConnectionThatEnded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
