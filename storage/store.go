@@ -134,11 +134,23 @@ func (s *Store) Get(tp protocol.TopicPartition) (*Log, bool) {
 	return l, ok
 }
 
-// Logs yields all logs that are there at the call.
+// Logs yields all logs that are there at the call, by topic and partition.
 func (s *Store) Logs() iter.Seq2[protocol.TopicPartition, *Log] {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return maps.All(maps.Clone(s.logs))
+	return inOrder(maps.Clone(s.logs))
+}
+
+// inOrder yields logs by topic and partition, so that what is done to them one by
+// one reaches the disk alike each time.
+func inOrder(logs map[protocol.TopicPartition]*Log) iter.Seq2[protocol.TopicPartition, *Log] {
+	return func(yield func(protocol.TopicPartition, *Log) bool) {
+		for _, tp := range slices.SortedFunc(maps.Keys(logs), protocol.TopicPartition.Compare) {
+			if !yield(tp, logs[tp]) {
+				return
+			}
+		}
+	}
 }
 
 // Dirs returns the log directories.

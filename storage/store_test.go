@@ -74,8 +74,13 @@ func TestStoreOpensAllDirectories(t *testing.T) {
 		}
 	}
 	count := map[*Dir]int{}
-	for _, l := range s.Logs() {
+	var order []protocol.TopicPartition
+	for p, l := range s.Logs() {
 		count[l.Dir()]++
+		order = append(order, p)
+	}
+	if !slices.IsSortedFunc(order, protocol.TopicPartition.Compare) || order[4] != tp("topic-0", 12) {
+		t.Errorf("logs come as %v", order)
 	}
 	if count[s.dirs[0]] != 10 || count[s.dirs[1]] != 10 {
 		t.Fatalf("logs are dealt out as %v", count)
