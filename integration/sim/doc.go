@@ -35,9 +35,10 @@
 // from the seed. What is left to the runtime is which of several goroutines of one
 // node goes first, and which of two timers of one instant: one processor, no
 // collection of garbage during a run and pauses that are never equally long see to
-// it that it does not count (TestReplay). Should the operating system hold up a
-// step for 10 ms, it may; a failure that does not come back at once does at the
-// second or third try.
+// it that it does not count (TestReplay). It may where the operating system holds up a
+// step for 10 ms, and in about one seed of 400, where two requests of one step draw
+// from one pool of connections. A failure that does not come back at once needs some
+// more tries (-count).
 //
 // A run takes 20 to 45 s of faults and load, and then everything is healed. Within
 // five minutes of the cluster's time all brokers must be unfenced, all replicas in

@@ -85,6 +85,13 @@ func (c *conn) fromID() protocol.NodeID {
 	return c.from.id
 }
 
+// compare orders connections by what the seed has decided about them. Their ids come
+// last: goroutines that dial in one step get them in any order.
+func (c *conn) compare(o *conn) int {
+	return cmp.Or(cmp.Compare(c.fromID(), o.fromID()), cmp.Compare(c.to.id, o.to.id), cmp.Compare(c.kind, o.kind),
+		c.there.Compare(o.there), cmp.Compare(c.server.ID, o.server.ID))
+}
+
 var errReset = fmt.Errorf("read: %w", syscall.ECONNRESET)
 
 // address is where a node listens.
@@ -233,7 +240,7 @@ func (n *network) collect() {
 	n.mu.Unlock()
 	slices.SortStableFunc(out, func(a, b *message) int {
 		return cmp.Or(cmp.Compare(a.from, b.from), cmp.Compare(a.to, b.to), cmp.Compare(a.kind, b.kind),
-			cmp.Compare(a.key, b.key), bytes.Compare(a.body, b.body))
+			cmp.Compare(a.key, b.key), bytes.Compare(a.body, b.body), a.conn.compare(b.conn))
 	})
 	for _, m := range out {
 		n.dispatch(m)
@@ -322,7 +329,7 @@ func (n *network) died(id protocol.NodeID) {
 		}
 	}
 	n.mu.Unlock()
-	slices.SortFunc(ended, func(a, b *conn) int { return cmp.Compare(a.server.ID, b.server.ID) })
+	slices.SortFunc(ended, (*conn).compare)
 	for _, c := range ended {
 		if c.fromID() == id {
 			c.breakUp()

@@ -15,6 +15,7 @@ var (
 	oneSeed   = flag.Int64("seed", -1, "replay this seed, and print what happens")
 	seeds     = flag.Int("seeds", defaultSeeds, "how many seeds to run")
 	firstSeed = flag.Uint64("first", 1, "the first of them")
+	replays   = flag.Int("replays", 10, "how often TestReplay runs each of its seeds")
 	withLog   = flag.Bool("log", false, "print the product's log too")
 )
 
@@ -82,15 +83,28 @@ func TestReplay(t *testing.T) {
 	}
 	for seed := range uint64(3) {
 		t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) {
-			// The machine may interfere, once; it does not do so each time alike.
-			first := play(t, seed, false)
-			var difference string
-			for range 3 {
-				if difference = differ(first.trace, play(t, seed, false).trace); difference == "" {
-					return
+			// The machine may interfere with one run, which may as well be the first.
+			alike, most := map[uint64]int{}, 0
+			var usual []string
+			var traces [][]string
+			for range *replays {
+				out := play(t, seed, false)
+				if alike[out.hash]++; alike[out.hash] == 1 {
+					traces = append(traces, out.trace)
+				}
+				if alike[out.hash] > most {
+					usual, most = out.trace, alike[out.hash]
 				}
 			}
-			t.Error(difference)
+			if most >= *replays-1 {
+				return
+			}
+			t.Errorf("only %d of %d runs are alike", most, *replays)
+			for _, trace := range traces {
+				if difference := differ(usual, trace); difference != "" {
+					t.Log(difference)
+				}
+			}
 		})
 	}
 }
