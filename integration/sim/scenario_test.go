@@ -24,6 +24,8 @@ import (
 //	hold second-round               keeps back the fetch that says that a value has arrived
 //	hold answer                     keeps back the answer to that
 //	hold from N                     keeps back every fetch of a broker
+//	hold proposal                   keeps back the next AlterPartition, and not its repetitions
+//	held                            waits until something is kept back
 //	lose | let-go                   what was kept back, and ends that
 //	let-go-first                    lets go what was kept back first, and goes on
 //	kill | cut-power | stop N...    ends brokers
@@ -98,14 +100,9 @@ func (s *script) command(t *testing.T, d *datadriven.TestData) string {
 	case "lead":
 		s.lead(brokers[0])
 	case "hold":
-		if d.CmdArgs[0].Key != "from" {
-			s.secondRound(d.CmdArgs[0].Key == "answer")
-			break
-		}
-		from := d.CmdArgs[1].Key
-		s.net.gate = func(m *message) bool {
-			return m.key == int16(kmsg.Fetch) && m.kind == "request" && m.conn.kind == protocol.BrokerListener && fmt.Sprint(m.from) == from
-		}
+		s.hold(t, d)
+	case "held":
+		s.until("something is kept back", func() bool { return len(s.net.gated) > 0 })
 	case "let-go-first":
 		gate := s.net.gate
 		s.net.gate = nil
@@ -151,6 +148,28 @@ func (s *script) command(t *testing.T, d *datadriven.TestData) string {
 		d.Fatalf(t, "what is %s?", d.Cmd)
 	}
 	return "ok\n"
+}
+
+// hold has messages kept back from now on.
+func (s *script) hold(t *testing.T, d *datadriven.TestData) {
+	switch what := d.CmdArgs[0].Key; what {
+	case "second-round", "answer":
+		s.secondRound(what == "answer")
+	case "from":
+		from := d.CmdArgs[1].Key
+		s.net.gate = func(m *message) bool {
+			return m.key == int16(kmsg.Fetch) && m.kind == "request" && m.conn.kind == protocol.BrokerListener && fmt.Sprint(m.from) == from
+		}
+	case "proposal":
+		s.net.gate = func(m *message) bool {
+			if len(s.net.gated) > 0 {
+				return m.conn == s.net.gated[0].conn // its connection's end does not overtake it
+			}
+			return m.key == int16(kmsg.AlterPartition) && m.kind == "request"
+		}
+	default:
+		d.Fatalf(t, "hold what? %s", what)
+	}
 }
 
 // produceAll sends values at once and waits for what comes of them for five seconds.
