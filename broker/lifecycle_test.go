@@ -408,9 +408,17 @@ func TestDirectoriesAreRegisteredWhenTheyAreKnown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		c.publish(&record.FeatureLevel{Name: "metadata.version", Level: 16})
-		b, stop := life(t, c.config())
-		<-b.Serving()
+		cfg := c.config()
+		// Until it has subscribed it has the empty image, whose level is the latest.
+		cfg.Subscribe = func(s Subscriber) {
+			time.Sleep(time.Second)
+			c.Subscribe(s)
+		}
+		_, stop := life(t, cfg)
 		time.Sleep(time.Minute)
+		if n := strings.Count(c.printed(), "register "); n != 1 {
+			t.Errorf("%d registrations before the level is raised, want 1", n)
+		}
 		c.mu.Lock()
 		c.same = true
 		c.publish(&record.FeatureLevel{Name: "metadata.version", Level: 17})

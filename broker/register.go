@@ -65,7 +65,9 @@ func (b *Broker) tryToRegister(ctx context.Context) (protocol.BrokerEpoch, error
 // registerDirs registers once more when the metadata begins to know log
 // directories: its metadata.version is raised while the broker runs.
 func (b *Broker) registerDirs(ctx context.Context) {
-	if _, err := b.applied.Wait(ctx, func(img *metadata.Image) bool { return img.Level().HasDirectories() }); err != nil {
+	// The empty image, which is there before the first, has the latest level.
+	raised := func(img *metadata.Image) bool { return b.registeredIn(img) && img.Level().HasDirectories() }
+	if _, err := b.applied.Wait(ctx, raised); err != nil {
 		return // the broker stops
 	}
 	for ctx.Err() == nil {
