@@ -98,7 +98,10 @@ func (c *cluster) Subscribe(s Subscriber) {
 }
 
 func (c *cluster) Do(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
-	time.Sleep(time.Millisecond) // the way there and back
+	sleep(ctx, time.Millisecond) // the way there and back
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.silent {
@@ -593,7 +596,7 @@ func TestStopWithoutAController(t *testing.T) {
 		{"silent", func(c *cluster) { c.silent = true }, 5 * time.Second},
 		{"never done", func(c *cluster) { c.moves = time.Hour }, 30 * time.Second},
 		{"unregistered", func(c *cluster) { c.stale = true }, 2 * time.Millisecond},
-		{"log lost", func(c *cluster) { c.silent = true; close(c.lost) }, 2 * time.Millisecond},
+		{"log lost", func(c *cluster) { c.silent = true; close(c.lost) }, 0},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			c := newCluster(t)
