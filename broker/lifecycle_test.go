@@ -417,8 +417,11 @@ func TestDirectoriesAreRegisteredWhenTheyAreKnown(t *testing.T) {
 			time.Sleep(time.Second)
 			c.Subscribe(s)
 		}
-		_, stop := life(t, cfg)
+		b, stop := life(t, cfg)
 		time.Sleep(time.Minute)
+		if !isClosed(b.Serving()) {
+			t.Error("the broker does not serve")
+		}
 		if n := strings.Count(c.printed(), "register "); n != 1 {
 			t.Errorf("%d registrations before the level is raised, want 1", n)
 		}
