@@ -31,7 +31,8 @@ test: ## unit and datadriven tests, with the race detector
 	$(if $(CC_FOUND),$(GO) test ./integration/sim)
 
 sim: ## 10,000 seeds of the simulated cluster, and the faults that they must catch
-	$(GO) test ./integration/sim -run 'TestSim|TestReplay|TestMutations' -timeout 3h -args -seeds $(SEEDS) -replays 100 -mutations
+	$(GO) test ./integration/sim -run 'TestSim|TestReplay' -timeout 3h -args -seeds $(SEEDS) -replays 100
+	$(GO) test ./integration/mutation -count 1 -timeout 1h -args -sim
 
 integration: build ## real processes, real clients, kill -9
 	KLAMM=$(CURDIR)/$(BIN) $(GO) test -tags integration -count 1 -timeout 20m -p 1 ./integration/...

@@ -63,9 +63,7 @@ func (l *Log) AppendAsLeader(batches []byte, epoch protocol.LeaderEpoch, opts Ap
 		}
 		rest = tail
 		b.SetBaseOffset(set.next)
-		if broken != brokenEpoch {
-			b.SetLeaderEpoch(int32(epoch))
-		}
+		b.SetLeaderEpoch(int32(epoch))
 		if err := set.add(b); err != nil {
 			return AppendResult{}, err
 		}

@@ -188,12 +188,6 @@ func floorIn(entries []byte, size int, c column, key int64) (entry, bool) {
 			hi = mid
 		}
 	}
-	if broken == brokenIndex {
-		lo++
-		if lo*size > len(entries) {
-			return entry{}, false
-		}
-	}
 	if lo == 0 {
 		return entry{}, false
 	}

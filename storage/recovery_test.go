@@ -3,9 +3,6 @@ package storage
 import (
 	"errors"
 	"fmt"
-	"io/fs"
-	"os"
-	"os/exec"
 	"slices"
 	"strings"
 	"testing"
@@ -613,25 +610,5 @@ func TestBeginningElsewhereIsDurable(t *testing.T) {
 	l = openTest(t, mem, "/t-0", opts)
 	if l.TopicID() != opts.TopicID || l.LEO() != 100 {
 		t.Errorf("topic id %s, log end %d", l.TopicID(), l.LEO())
-	}
-}
-
-// Each fault that a build tag puts in is caught by the test named here.
-func TestBrokenBuildsAreCaught(t *testing.T) {
-	if broken != "" || testing.Short() {
-		t.Skip("compiles the package three times")
-	}
-	if _, err := os.Stat("broken_no.go"); errors.Is(err, fs.ErrNotExist) {
-		t.Skip("not in the source directory")
-	}
-	for tag, test := range map[string]string{
-		"broken_crc":   "TestRecoveryChecksEveryCRC",
-		"broken_epoch": "TestEpochIsPatched",
-		"broken_index": "TestIndexEntriesPointToTheirBatches",
-	} {
-		out, err := exec.Command("go", "test", "-tags", tag, "-run", "^"+test+"$", ".").CombinedOutput()
-		if err == nil || !strings.Contains(string(out), "--- FAIL: "+test) {
-			t.Errorf("-tags %s: %s did not fail: %v\n%s", tag, test, err, out)
-		}
 	}
 }

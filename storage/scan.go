@@ -140,7 +140,7 @@ func (s *scanner) checkedCRC(b batch.Batch, size int64) (batch.Batch, error) {
 			done += int64(n)
 		}
 	}
-	if crc != b.CRC() && broken != brokenCRC {
+	if crc != b.CRC() {
 		return nil, s.damage("CRC is %08x, but the bytes give %08x", b.CRC(), crc)
 	}
 	return b, nil

@@ -305,7 +305,7 @@ func (run *produceRun) append(e *produceEntry, req *server.Request) {
 		return
 	}
 	appended, err := e.partition.AppendAsLeader(e.batch, run.acks == acksAll, storage.AppendOptions{})
-	if err != nil && !brokenAck {
+	if err != nil {
 		run.fail(e, err)
 		return
 	}

@@ -4,8 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"os/exec"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -333,20 +331,6 @@ func TestAckAfterAppend(t *testing.T) {
 		if hw, _ := w.partition(id).HighWatermark(); p.ErrorCode != 0 || hw != p.BaseOffset+1 || flushed != p.BaseOffset+1 {
 			t.Errorf("acks %d: answer %+v, high watermark %d, flushed to %d", acks, p, hw, flushed)
 		}
-	}
-}
-
-// A build that answers before the append must not pass.
-func TestBrokenAckIsCaught(t *testing.T) {
-	if brokenAck {
-		t.Skip("this is the broken build")
-	}
-	if testing.Short() {
-		t.Skip("it builds the package again")
-	}
-	out, err := exec.Command("go", "test", "-tags", "broken_ack", "-run", "^TestAckAfterAppend$", ".").CombinedOutput()
-	if err == nil || !strings.Contains(string(out), "a failed append was acknowledged") {
-		t.Errorf("the broken build passed, or failed otherwise:\n%s", out)
 	}
 }
 

@@ -49,7 +49,7 @@ var errMoved = fmt.Errorf("the replica has moved on: %w", protocol.ErrFencedLead
 // of use: a late one of an earlier leader must not touch the log.
 func (p *Partition) followsLocked(at Position) error {
 	moved := p.role != roleFollower || p.leaderEpoch != at.LeaderEpoch
-	if moved && broken != brokenLate || p.log.LEO() != at.Offset {
+	if moved || p.log.LEO() != at.Offset {
 		return errMoved
 	}
 	return nil

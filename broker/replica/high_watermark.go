@@ -65,11 +65,8 @@ func nextHighWatermark(in watermarkInput) int64 {
 		return in.current
 	}
 	next := in.leaderLEO
-	if broken == brokenWatermark {
-		next++
-	}
 	for _, f := range in.followers {
-		if f.leo < next && in.inSync.inMaximal(f.id) && broken != brokenBound {
+		if f.leo < next && in.inSync.inMaximal(f.id) {
 			next = f.leo
 		}
 	}

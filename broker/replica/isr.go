@@ -25,10 +25,7 @@ type inSyncState struct {
 // may have agreed already and made it the leader; a member that is proposed to
 // leave counts until that is committed, for the same reason.
 func (s inSyncState) inMaximal(id protocol.NodeID) bool {
-	if broken == brokenCounted && s.proposed != nil {
-		return slices.Contains(s.proposed, id)
-	}
-	return slices.Contains(s.committed, id) || slices.Contains(s.proposed, id) && broken != brokenMaximal
+	return slices.Contains(s.committed, id) || slices.Contains(s.proposed, id)
 }
 
 // maximalSize is the number of members of the MaximalISR.
@@ -92,7 +89,7 @@ func (in *isrInput) lags(f follower) bool {
 
 // hasAll tells whether a follower has reached what it must have to come in.
 func hasAll(leo, highWatermark, epochStart int64) bool {
-	return leo >= highWatermark && leo >= epochStart || broken == brokenBehind
+	return leo >= highWatermark && leo >= epochStart
 }
 
 func (in *isrInput) caughtUp(f follower) bool {

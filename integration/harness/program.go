@@ -33,11 +33,17 @@ func KafkaTools(t *testing.T) string {
 // Build is a klamm of this checkout that is built with tags.
 func Build(t *testing.T, tags string) string {
 	t.Helper()
+	return BuildWith(t, "-tags="+tags)
+}
+
+// BuildWith builds klamm from this checkout with one extra flag of go build.
+func BuildWith(t *testing.T, flag string) string {
+	t.Helper()
 	path := filepath.Join(t.TempDir(), "klamm")
-	cmd := exec.Command("go", "build", "-tags", tags, "-o", path, "./cmd/klamm")
+	cmd := exec.Command("go", "build", flag, "-o", path, "./cmd/klamm")
 	cmd.Dir, cmd.Env = root(t), append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("build with %s: %v\n%s", tags, err, out)
+		t.Fatalf("build with %s: %v\n%s", flag, err, out)
 	}
 	return path
 }

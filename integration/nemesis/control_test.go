@@ -58,7 +58,7 @@ var _ = register(scenario{
 })
 
 var _ = register(scenario{
-	number: 103, name: "control-early-acks", loses: true, tags: "broken_early",
+	number: 103, name: "control-early-acks", loses: true, mutation: "ack-before-replication",
 	does: "a klamm that acknowledges acks=all as soon as the leader has the record; leaders are killed",
 	run: func(w *world) {
 		for w.next(time.Second) {
@@ -81,7 +81,7 @@ var _ = register(scenario{
 })
 
 var _ = register(scenario{
-	number: 105, name: "control-truncation", loses: true, unclean: true, tags: "broken_truncate",
+	number: 105, name: "control-truncation", loses: true, unclean: true, mutation: "truncate-to-watermark",
 	does: "a klamm whose followers truncate to their high watermark, not by leader epoch; all brokers are killed",
 	// One that is older than what was lost since may be within a batch, and a log that
 	// is cut there is followed by nobody.

@@ -166,7 +166,7 @@ var _ = register(scenario{
 })
 
 var _ = register(scenario{
-	number: 106, name: "control-slow-link", atLeast: 75 * time.Second, padding: slowLoad, tags: "broken_behind",
+	number: 106, name: "control-slow-link", atLeast: 75 * time.Second, padding: slowLoad, mutation: "isr-admits-lagging",
 	does: "the same with a klamm that takes a follower for in sync before it has caught up: it comes and goes",
 	run: func(w *world) {
 		changes, minutes := slowLink(w)

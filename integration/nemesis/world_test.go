@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/mutation"
 	"github.com/klamm/klamm/integration/nemesis/history"
 	"github.com/klamm/klamm/protocol"
 )
@@ -61,7 +62,7 @@ func begin(t *testing.T, s scenario, seed uint64) *world {
 		dead: make(map[int32]bool), frozen: make(map[int32]bool),
 	}
 	hosts := harness.Hosts{
-		Brokers: cmp.Or(s.brokers, 3), Controllers: 3, Dynamic: s.dynamic, Waiting: s.waiting, Binary: built(t, s.tags),
+		Brokers: cmp.Or(s.brokers, 3), Controllers: 3, Dynamic: s.dynamic, Waiting: s.waiting, Binary: built(t, s.tags, s.mutation),
 		Settings: append([]string{
 			"auto.create.topics.enable=false",
 			fmt.Sprintf("broker.session.timeout.ms=%d", session.Milliseconds()),
@@ -97,13 +98,17 @@ func begin(t *testing.T, s scenario, seed uint64) *world {
 	return w
 }
 
-// built is the binary with build tags, "" that which the tests are about.
-func built(t *testing.T, tags string) string {
+// built returns a binary with a mutation or with build tags, or "" for the binary
+// under test.
+func built(t *testing.T, tags, mutated string) string {
 	t.Helper()
-	if tags == "" {
-		return harness.Binary(t)
+	switch {
+	case mutated != "":
+		return harness.BuildWith(t, mutation.Load(t, mutated).Overlay(t))
+	case tags != "":
+		return harness.Build(t, tags)
 	}
-	return harness.Build(t, tags)
+	return ""
 }
 
 // create creates the topic on brokers 1 to 3, each of which is the first of some.

@@ -65,7 +65,7 @@
 // them are one too many. Where safe topics sync every record (flush.messages=1) it is
 // cut anywhere, and at all at once, and nothing may be lost.
 //
-// That a fault would be seen is shown by builds with one put in (broken_test.go).
+// Package mutation shows that the checks detect deliberate bugs.
 //
 // Start reading at world.run, then faults_test.go, check_test.go and records_test.go;
 // script_test.go for what is driven step by step.

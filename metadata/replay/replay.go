@@ -162,7 +162,7 @@ func (r *Replayer) applyEntry(e raftlog.Entry) (int64, error) {
 	if err != nil {
 		return 0, fmt.Errorf("metadata log offset %d: not one batch: %w: %s", r.next, err, excerpt(e.Data))
 	}
-	if uint64(b.LeaderEpoch()) != e.Term && !brokenStamp {
+	if uint64(b.LeaderEpoch()) != e.Term {
 		r.log.Info().Uint64("index", e.Index).Uint64("term", e.Term).Int32("stamp", b.LeaderEpoch()).
 			Msg("skipped a batch that was decided in another term")
 		return raftlog.Skipped, nil

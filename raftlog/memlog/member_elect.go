@@ -41,9 +41,6 @@ func (m *Member) Elect(reached ...*Member) bool {
 	m.leads, m.match = true, make(map[protocol.NodeID]uint64)
 	epoch := protocol.ControllerEpoch(term)
 	m.first = m.disk.append(m.cfg.FirstEntry(epoch)).Index
-	if brokenOffice {
-		m.publish(raftlog.Leadership{Leading: true, Epoch: epoch, Leader: m.cfg.NodeID, Offset: 0, Gone: protocol.NoNode})
-	}
 	m.advanceCommit()
 	return true
 }

@@ -28,9 +28,6 @@ func (m *Member) Append() {
 	m.mu.Unlock()
 	p.entry = m.disk.append(p.entry.Data)
 	m.advanceCommit()
-	if brokenCommit {
-		m.advance(p.entry.Index)
-	}
 }
 
 // Replicate has another member hear from this leader, and get at most so many

@@ -1,8 +1,0 @@
-//go:build broken_commit
-
-package memlog
-
-const (
-	brokenOffice = false
-	brokenCommit = true
-)

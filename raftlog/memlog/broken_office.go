@@ -1,8 +1,0 @@
-//go:build broken_office
-
-package memlog
-
-const (
-	brokenOffice = true
-	brokenCommit = false
-)
