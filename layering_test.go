@@ -20,6 +20,7 @@ const module = "github.com/klamm/klamm/"
 // same height. So packages of one line never import each other: controller
 // and broker meet in the metadata log only.
 var layers = [][]string{
+	{"internal"},
 	{"protocol", "config/properties"},
 	{"config", "raftlog", "storage"},
 	{"metadata/feature"},

@@ -15,11 +15,7 @@ import (
 	"github.com/klamm/klamm/config"
 	cluster "github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
-	"github.com/klamm/klamm/protocol"
-	"github.com/klamm/klamm/protocol/client"
-	"github.com/klamm/klamm/protocol/server"
 	"github.com/klamm/klamm/storage"
-	"github.com/klamm/klamm/storage/vfs"
 )
 
 // brokerHalf is the broker with what it works on.
@@ -75,26 +71,6 @@ func (n *node) runBroker(ctx context.Context, below *stage, meta *metadata, c co
 	err := h.broker.Run(ctx)
 	<-opened
 	return errors.Join(err, clients.stop(), h.closeLogs())
-}
-
-// controllers is where the active controller is: a quorum that this node belongs
-// to, or what it follows.
-type controllers interface {
-	// Leader is NoNode where it is not known; the channel is closed at its next
-	// change.
-	Leader() (protocol.NodeID, <-chan struct{})
-	Address(protocol.NodeID) (string, bool)
-	// Controllers are those that may lead though Leader does not say so.
-	Controllers() []protocol.NodeID
-}
-
-func (n *node) controllerClient(c controllers) *controllerclient.Client {
-	return controllerclient.New(controllerclient.Config{
-		Address: c.Address,
-		Leader:  c.Leader,
-		Known:   c.Controllers,
-		Dial:    controllerclient.Dialer(client.Config{ClientID: fmt.Sprintf("broker-%d", n.cfg.Node.ID)}),
-	}, n.log)
 }
 
 func (h *brokerHalf) build(below *stage, meta *metadata, moved func() <-chan struct{}) error {
@@ -169,100 +145,10 @@ func advertised(listeners []config.Listener) ([]record.Endpoint, error) {
 // securityProtocols are the ids of SecurityProtocol.java.
 var securityProtocols = map[string]int16{"PLAINTEXT": 0, "SSL": 1, "SASL_PLAINTEXT": 2, "SASL_SSL": 3}
 
-// checkDirectories refuses several log directories where the cluster's
-// metadata.version cannot say which of them a replica is in.
-func checkDirectories(img *cluster.Image, n int) error {
-	if level := img.Level(); n > 1 && !level.HasDirectories() {
-		return fmt.Errorf("multiple log directories (aka JBOD) are not supported in the current MetadataVersion %s; need 3.7-IV2 or higher", level)
-	}
-	return nil
-}
-
-// load opens the logs on disk.
-func (h *brokerHalf) load(ctx context.Context, img *cluster.Image) error {
-	if err := checkDirectories(img, len(h.n.logDirs())); err != nil {
-		return err
-	}
-	cfg := storage.DefaultStoreConfig()
-	s := h.n.cfg.Storage
-	cfg.LogConfig = func(topic string) storage.LogConfig { return h.configs.topic(img, topic).Log }
-	dynamic := h.configs.dynamic(img)
-	h.throttles.set(dynamic)
-	cfg.RecoveryThreads = dynamic.RecoveryThreads
-	cfg.RecoveryPointInterval = s.CheckpointInterval
-	cfg.LogStartInterval = s.StartOffsetInterval
-	cfg.HighWatermarkInterval = s.HighWatermarkInterval
-	cfg.ExpireInterval = s.ProducerExpirationCheck
-	cfg.RetentionInterval = s.RetentionInterval
-	cfg.EvictCopies = s.EvictCopies
-	store, err := storage.OpenStore(ctx, vfs.OS(), h.n.logDirs(), cfg, h.n.log)
-	if err != nil {
-		return err
-	}
-	h.store = store
-	h.puller = h.newPuller()
-	h.replicas = replica.NewManager(replica.Config{
-		Node: h.n.cfg.Node.ID, Store: replica.NewStore(store), TopicConfig: h.configs.topic,
-		Puller: h.puller, ISR: h.inSync(),
-		Moves: replica.MoveConfig{Directories: store, Threads: h.n.cfg.Replicas.MoveThreads, Rate: h.throttles.moves},
-	}, h.n.log)
-	h.n.gauges.half.Store(h)
-	return nil
-}
-
 // Apply implements broker.Replicas: it is called once the logs are loaded.
 func (h *brokerHalf) Apply(delta *cluster.Delta, img *cluster.Image) {
 	h.applyConfigs(delta, img)
 	h.replicas.Apply(delta, img)
 	h.recheckThrottle(delta)
 	h.applyGroups(delta, img)
-}
-
-// serve opens the client listeners.
-func (h *brokerHalf) serve(ctx context.Context, clients *stage, meta *metadata) error {
-	cfg := h.n.cfg
-	fetch := brokerapi.FetchConfig{
-		MaxBytes: cfg.Broker.FetchMaxBytes, SessionSlots: cfg.Broker.FetchSessions, RackAware: cfg.Broker.RackAware,
-		Throttle: h.throttles.leader,
-	}
-	apiConfig := broker.APIConfig{
-		KRaftVersion: meta.kraftVersion,
-		Static:       h.configs.static,
-		Forward:      h.requests,
-		AutoCreate:   h.autoCreate,
-		Data: append(brokerapi.NewLogDirs(h.broker, h.replicas, h.store, h.replicas, h.n.asked).APIs(),
-			brokerapi.NewProduce(h.broker, h.replicas, h.n.asked).API(),
-			brokerapi.NewFetch(fetch, h.broker, h.replicas, h.n.asked).API(),
-			brokerapi.NewListOffsets(h.broker, h.replicas, h.n.asked).API(),
-			brokerapi.NewDeleteRecords(h.broker, h.replicas, h.n.asked).API(),
-			brokerapi.NewOffsetForLeaderEpoch(h.broker, h.replicas, h.n.asked).API(),
-			brokerapi.NewDescribeProducers(h.broker, h.replicas).API(),
-		),
-	}
-	h.serveGroups(&apiConfig)
-	apis := h.broker.APIs(apiConfig)
-	for _, listener := range cfg.Listeners.Broker {
-		srv, err := server.New(h.n.serverConfig(listener, protocol.BrokerListener), apis, h.n.asked)
-		if err != nil {
-			return fmt.Errorf("listener %s: %w", listener, err)
-		}
-		ln, err := h.n.listen(ctx, listener)
-		if err != nil {
-			return err
-		}
-		clients.run("listener "+listener.Name, func(ctx context.Context) error { return srv.Serve(ctx, ln) })
-	}
-	return nil
-}
-
-// closeLogs closes the logs with the mark of a clean stop.
-func (h *brokerHalf) closeLogs() error {
-	if h.store == nil {
-		return nil
-	}
-	h.puller.Close()
-	if err := h.store.Close(h.broker.Epoch(), h.replicas.HighWatermarks()); err != nil {
-		return fmt.Errorf("close logs: %w", err)
-	}
-	return nil
 }

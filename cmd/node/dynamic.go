@@ -2,14 +2,12 @@ package node
 
 import (
 	"context"
-	"net"
 	"strconv"
 	"time"
 
 	"github.com/klamm/klamm/config"
 	cluster "github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
-	"github.com/klamm/klamm/protocol/server"
 )
 
 // configs resolves this broker's configs as an image has them: what records set
@@ -62,27 +60,3 @@ func (h *brokerHalf) recheckThrottle(delta *cluster.Delta) {
 
 // lookupTime is what the name of one host may take.
 const lookupTime = time.Second
-
-// connectionLimits are a node's limits as its servers take them. Names become
-// addresses once, as in Kafka.
-func (n *node) connectionLimits(ctx context.Context, c config.Connections) server.ConnectionLimits {
-	limits := server.ConnectionLimits{
-		Max: c.Max, PerIP: c.PerIP, Rate: c.Rate, Protected: n.cfg.Listeners.InterBroker,
-		PerIPOverrides: make(map[string]int), Listeners: make(map[string]server.ListenerLimits),
-	}
-	for host, most := range c.PerIPOverrides {
-		ctx, cancel := context.WithTimeout(ctx, lookupTime)
-		addresses, err := net.DefaultResolver.LookupIPAddr(ctx, host)
-		cancel()
-		if err != nil {
-			n.log.Warn().Err(err).Str("host", host).Msg("a host of max.connections.per.ip.overrides has no address, its bound has no effect")
-		}
-		for _, address := range addresses {
-			limits.PerIPOverrides[address.IP.String()] = most
-		}
-	}
-	for name, own := range c.Listeners {
-		limits.Listeners[name] = server.ListenerLimits{Max: own.Max, Rate: own.Rate}
-	}
-	return limits
-}

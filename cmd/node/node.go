@@ -4,13 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"path/filepath"
-	"strconv"
 
 	"github.com/rs/zerolog"
 
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/resources"
 	"github.com/klamm/klamm/metadata/replay"
 	"github.com/klamm/klamm/metadata/snapshot"
 	"github.com/klamm/klamm/protocol"
@@ -27,6 +26,7 @@ type node struct {
 	asked   zerolog.Logger // log for what clients can cause as often as they like
 	dirs    []*storage.Dir // the metadata log's first
 	cluster string
+	budget  resources.Budget
 	memory  *server.Memory // of requests, over all listeners
 	// connections are those of the broker's listeners, and of the controller's,
 	// which have the same limits, each for itself.
@@ -37,12 +37,8 @@ type node struct {
 // Run is a node's life; version is the build's. It returns nil after a stop that
 // ctx asked for.
 func Run(ctx context.Context, cfg *config.Config, version string, log zerolog.Logger) (err error) {
-	n := &node{cfg: cfg, log: log, asked: telemetry.LimitRepeats(log), memory: requestMemory(cfg.Network)}
-	limits := n.connectionLimits(ctx, cfg.Dynamic.Connections)
-	n.connections = map[protocol.ListenerKind]*server.Connections{
-		protocol.BrokerListener:     server.NewConnections(limits),
-		protocol.ControllerListener: server.NewConnections(limits),
-	}
+	n := &node{cfg: cfg, log: log, asked: telemetry.LimitRepeats(log), budget: resources.Detect().Budget()}
+	n.applyLimits(ctx)
 	if err := n.openDirs(); err != nil {
 		return err
 	}
@@ -63,15 +59,6 @@ func Run(ctx context.Context, cfg *config.Config, version string, log zerolog.Lo
 	kept.run("ballast", meta.ballast.Run)
 
 	return n.runRoles(ctx, meta)
-}
-
-// requestMemory is the memory that requests may take on the way in; by default a
-// listener has its own bound.
-func requestMemory(cfg config.Network) *server.Memory {
-	if cfg.MaxQueuedBytes > 0 {
-		return server.NewMemory(cfg.MaxQueuedBytes)
-	}
-	return nil
 }
 
 // metadata is the node's copy of the metadata log and what comes of it.
@@ -130,33 +117,4 @@ func (m *metadata) close() error {
 		return fmt.Errorf("close the metadata log: %w", err)
 	}
 	return nil
-}
-
-// serverConfig is what all listeners of the node have in common.
-func (n *node) serverConfig(listener config.Listener, kind protocol.ListenerKind) server.Config {
-	return server.Config{
-		Listener:      listener.Name,
-		Kind:          kind,
-		MaxFrame:      n.cfg.Network.MaxRequestBytes,
-		Connections:   n.connections[kind],
-		IdleTimeout:   n.cfg.Network.IdleTimeout,
-		SendBuffer:    n.cfg.Network.SendBuffer,
-		ReceiveBuffer: n.cfg.Network.ReceiveBuffer,
-		Memory:        n.memory,
-	}
-}
-
-// listen binds a listener; the error names it.
-func (n *node) listen(ctx context.Context, listener config.Listener) (net.Listener, error) {
-	var lc net.ListenConfig
-	ln, err := lc.Listen(ctx, "tcp", net.JoinHostPort(listener.Host, strconv.Itoa(listener.Port)))
-	if err != nil {
-		return nil, fmt.Errorf("listener %s: %w", listener, err)
-	}
-	if backlog := n.cfg.Network.Backlog; backlog > 0 {
-		if err := server.SetBacklog(ln, backlog); err != nil {
-			return nil, errors.Join(fmt.Errorf("backlog of listener %s: %w", listener, err), ln.Close())
-		}
-	}
-	return ln, nil
 }

@@ -1,0 +1,124 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"strconv"
+
+	"github.com/klamm/klamm/broker"
+	brokerapi "github.com/klamm/klamm/broker/api"
+	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/server"
+)
+
+// applyLimits sets up the limits that the listeners share.
+func (n *node) applyLimits(ctx context.Context) {
+	n.memory = requestMemory(n.cfg.Network)
+	limits := n.connectionLimits(ctx, n.cfg.Dynamic.Connections)
+	n.connections = map[protocol.ListenerKind]*server.Connections{
+		protocol.BrokerListener:     server.NewConnections(limits),
+		protocol.ControllerListener: server.NewConnections(limits),
+	}
+}
+
+// requestMemory is the memory that requests may take on the way in; by default a
+// listener has its own bound.
+func requestMemory(cfg config.Network) *server.Memory {
+	if cfg.MaxQueuedBytes > 0 {
+		return server.NewMemory(cfg.MaxQueuedBytes)
+	}
+	return nil
+}
+
+// connectionLimits are a node's limits as its servers take them. Names become
+// addresses once, as in Kafka.
+func (n *node) connectionLimits(ctx context.Context, c config.Connections) server.ConnectionLimits {
+	limits := server.ConnectionLimits{
+		Max: c.Max, PerIP: c.PerIP, Rate: c.Rate, Protected: n.cfg.Listeners.InterBroker,
+		PerIPOverrides: make(map[string]int), Listeners: make(map[string]server.ListenerLimits),
+	}
+	for host, most := range c.PerIPOverrides {
+		ctx, cancel := context.WithTimeout(ctx, lookupTime)
+		addresses, err := net.DefaultResolver.LookupIPAddr(ctx, host)
+		cancel()
+		if err != nil {
+			n.log.Warn().Err(err).Str("host", host).Msg("a host of max.connections.per.ip.overrides has no address, its bound has no effect")
+		}
+		for _, address := range addresses {
+			limits.PerIPOverrides[address.IP.String()] = most
+		}
+	}
+	for name, own := range c.Listeners {
+		limits.Listeners[name] = server.ListenerLimits{Max: own.Max, Rate: own.Rate}
+	}
+	return limits
+}
+
+// serverConfig is what all listeners of the node have in common.
+func (n *node) serverConfig(listener config.Listener, kind protocol.ListenerKind) server.Config {
+	return server.Config{
+		Listener:      listener.Name,
+		Kind:          kind,
+		MaxFrame:      n.cfg.Network.MaxRequestBytes,
+		Connections:   n.connections[kind],
+		IdleTimeout:   n.cfg.Network.IdleTimeout,
+		SendBuffer:    n.cfg.Network.SendBuffer,
+		ReceiveBuffer: n.cfg.Network.ReceiveBuffer,
+		Memory:        n.memory,
+	}
+}
+
+// listen binds a listener; the error names it.
+func (n *node) listen(ctx context.Context, listener config.Listener) (net.Listener, error) {
+	var lc net.ListenConfig
+	ln, err := lc.Listen(ctx, "tcp", net.JoinHostPort(listener.Host, strconv.Itoa(listener.Port)))
+	if err != nil {
+		return nil, fmt.Errorf("listener %s: %w", listener, err)
+	}
+	if backlog := n.cfg.Network.Backlog; backlog > 0 {
+		if err := server.SetBacklog(ln, backlog); err != nil {
+			return nil, errors.Join(fmt.Errorf("backlog of listener %s: %w", listener, err), ln.Close())
+		}
+	}
+	return ln, nil
+}
+
+// serve opens the client listeners.
+func (h *brokerHalf) serve(ctx context.Context, clients *stage, meta *metadata) error {
+	cfg := h.n.cfg
+	fetch := brokerapi.FetchConfig{
+		MaxBytes: cfg.Broker.FetchMaxBytes, SessionSlots: cfg.Broker.FetchSessions, RackAware: cfg.Broker.RackAware,
+		Throttle: h.throttles.leader,
+	}
+	apiConfig := broker.APIConfig{
+		KRaftVersion: meta.kraftVersion,
+		Static:       h.configs.static,
+		Forward:      h.requests,
+		AutoCreate:   h.autoCreate,
+		Data: append(brokerapi.NewLogDirs(h.broker, h.replicas, h.store, h.replicas, h.n.asked).APIs(),
+			brokerapi.NewProduce(h.broker, h.replicas, h.n.asked).API(),
+			brokerapi.NewFetch(fetch, h.broker, h.replicas, h.n.asked).API(),
+			brokerapi.NewListOffsets(h.broker, h.replicas, h.n.asked).API(),
+			brokerapi.NewDeleteRecords(h.broker, h.replicas, h.n.asked).API(),
+			brokerapi.NewOffsetForLeaderEpoch(h.broker, h.replicas, h.n.asked).API(),
+			brokerapi.NewDescribeProducers(h.broker, h.replicas).API(),
+		),
+	}
+	h.serveGroups(&apiConfig)
+	apis := h.broker.APIs(apiConfig)
+	for _, listener := range cfg.Listeners.Broker {
+		srv, err := server.New(h.n.serverConfig(listener, protocol.BrokerListener), apis, h.n.asked)
+		if err != nil {
+			return fmt.Errorf("listener %s: %w", listener, err)
+		}
+		ln, err := h.n.listen(ctx, listener)
+		if err != nil {
+			return err
+		}
+		clients.run("listener "+listener.Name, func(ctx context.Context) error { return srv.Serve(ctx, ln) })
+	}
+	return nil
+}

@@ -1,0 +1,58 @@
+// Package resources reads the limits of the process and divides them among the
+// parts of a node, so that no client can use up what another part needs.
+//
+// Detect reads the limits, and Limits.Budget divides them. docs/limits.md lists
+// the shares and what a client sees when one is used up.
+package resources
+
+const mib = 1 << 20
+
+// Estimated heap bytes of the objects that are limited by count.
+const (
+	producerStateBytes    = 256
+	sessionPartitionBytes = 256
+	connectionBytes       = 32 << 10
+)
+
+// Budget is each part's share of the limits.
+type Budget struct {
+	Limits
+
+	// StorageFiles is the number of segment and index files that stay open.
+	StorageFiles int
+	// BrokerConnections and ControllerConnections limit the accepted connections
+	// of all listeners of that role.
+	BrokerConnections, ControllerConnections int
+
+	// HeapBytes is the soft limit for the Go runtime. The rest of the memory is
+	// left for the binary, socket buffers, fragmentation and the page cache.
+	HeapBytes int64
+	// RequestBytes is for requests that are being received and handled.
+	RequestBytes int64
+	// CodecBytes is for the windows and buffers of compression codecs.
+	CodecBytes int64
+	// GroupBytes is for consumer groups, their members and their offsets.
+	GroupBytes int64
+	// ProducerStates limits the pairs of producer ID and partition.
+	ProducerStates int
+	// SessionPartitions limits the partitions of all fetch sessions together.
+	SessionPartitions int
+}
+
+// Budget divides the limits. An eighth of the descriptors stays unassigned, for
+// outgoing connections, Raft's store, checkpoints and other short-lived files.
+func (l Limits) Budget() Budget {
+	connections := min(l.Descriptors/2, int(l.MemoryBytes/4/connectionBytes))
+	return Budget{
+		Limits:                l,
+		StorageFiles:          l.Descriptors * 3 / 8,
+		BrokerConnections:     connections * 3 / 4,
+		ControllerConnections: connections / 4,
+		HeapBytes:             l.MemoryBytes / 8 * 5,
+		RequestBytes:          min(l.MemoryBytes/4, 1024*mib),
+		CodecBytes:            min(l.MemoryBytes/8, 1024*mib),
+		GroupBytes:            l.MemoryBytes / 8,
+		ProducerStates:        int(l.MemoryBytes / 16 / producerStateBytes),
+		SessionPartitions:     int(l.MemoryBytes / 16 / sessionPartitionBytes),
+	}
+}
