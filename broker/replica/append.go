@@ -25,6 +25,23 @@ type Appended struct {
 func (p *Partition) AppendAsLeader(batch []byte, inSync bool, opts storage.AppendOptions) (Appended, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	return p.appendLocked(batch, inSync, opts)
+}
+
+// AppendInEpoch is AppendAsLeader for a writer whose state belongs to one leader
+// epoch, such as a coordinator. It returns protocol.ErrNotLeaderForPartition unless
+// this broker leads the partition in exactly that epoch.
+func (p *Partition) AppendInEpoch(epoch protocol.LeaderEpoch, batch []byte, inSync bool, opts storage.AppendOptions) (Appended, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.leaderEpoch != epoch || p.role != roleLeader {
+		return Appended{}, fmt.Errorf("this broker does not lead %s in leader epoch %d: %w",
+			p.tp, epoch, protocol.ErrNotLeaderForPartition)
+	}
+	return p.appendLocked(batch, inSync, opts)
+}
+
+func (p *Partition) appendLocked(batch []byte, inSync bool, opts storage.AppendOptions) (Appended, error) {
 	if err := p.checkRoleLocked(-1); err != nil {
 		return Appended{}, err
 	}
