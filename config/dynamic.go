@@ -307,13 +307,9 @@ func validateConnections(next Layers) error {
 
 // validateCordoned checks that the directories to be cordoned are the broker's.
 func validateCordoned(next Layers) error {
-	dirs := next.brokerText("log.dirs")
-	if dirs == "" {
-		dirs = next.brokerText("log.dir")
-	}
 	var missing []string
 	for _, dir := range splitList(next.brokerText("cordoned.log.dirs")) {
-		if dir != "*" && !slices.Contains(splitList(dirs), dir) {
+		if dir != "*" && !slices.Contains(next.logDirs(), dir) {
 			missing = append(missing, dir)
 		}
 	}

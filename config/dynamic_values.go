@@ -1,8 +1,10 @@
 package config
 
 import (
+	"cmp"
 	"math"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -23,6 +25,9 @@ type Dynamic struct {
 	// MoveRate (replica.alter.log.dirs.io.max.bytes.per.second) bounds what moves
 	// between log directories, likewise.
 	MoveRate int64
+	// CordonedDirs (cordoned.log.dirs) are the log directories that take no new
+	// replicas, spelled as in Dirs.Log. Default: none.
+	CordonedDirs []string
 }
 
 // Connections bound the connections that a node accepts. The defaults bound
@@ -49,7 +54,7 @@ type ConnectionLimits struct {
 // dynamicNames are the keys that ResolveDynamic reads, those of listeners apart.
 var dynamicNames = []string{
 	"max.connections", "max.connection.creation.rate", "max.connections.per.ip", perIPOverridesKey,
-	"num.recovery.threads.per.data.dir", "num.replica.fetchers", leaderRateKey, followerRateKey, moveRateKey,
+	"num.recovery.threads.per.data.dir", "num.replica.fetchers", leaderRateKey, followerRateKey, moveRateKey, "cordoned.log.dirs",
 }
 
 const (
@@ -78,6 +83,7 @@ func ResolveDynamic(l Layers, listeners []string) Dynamic {
 		Fetchers:        int(l.brokerInt("num.replica.fetchers")),
 		LeaderRate:      l.throttleRate(leaderRateKey),
 		FollowerRate:    l.throttleRate(followerRateKey),
+		CordonedDirs:    l.cordonedDirs(),
 		MoveRate:        l.throttleRate(moveRateKey),
 	}
 	// What cannot be read was refused when it was set.
@@ -153,4 +159,21 @@ func parsePerIP(text string) ([]perIPOverride, error) {
 		overrides = append(overrides, perIPOverride{strings.TrimSpace(item[:colon]), int(most)})
 	}
 	return overrides, nil
+}
+
+// logDirs returns log.dirs, or log.dir if that is not set.
+func (l Layers) logDirs() []string {
+	return splitList(cmp.Or(l.brokerText("log.dirs"), l.brokerText("log.dir")))
+}
+
+// cordonedDirs returns the log directories that cordoned.log.dirs selects.
+func (l Layers) cordonedDirs() []string {
+	listed := splitList(l.brokerText("cordoned.log.dirs"))
+	var dirs []string
+	for _, dir := range l.logDirs() {
+		if slices.Contains(listed, "*") || slices.Contains(listed, dir) {
+			dirs = append(dirs, dir)
+		}
+	}
+	return dirs
 }

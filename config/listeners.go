@@ -32,6 +32,11 @@ type Listeners struct {
 	// Advertised (advertised.listeners, else listeners) is where clients and
 	// other brokers reach the broker listeners, one for each.
 	Advertised []Listener
+	// AdvertisedController is where other nodes reach the controller listeners,
+	// in the order of ControllerNames: the entry of advertised.listeners, or else
+	// the bound address. No host is a wildcard address; an empty host stands for
+	// this machine's name. It is empty on a node that is not a controller.
+	AdvertisedController []Listener
 	// InterBroker (inter.broker.listener.name, else the first whose protocol
 	// is security.inter.broker.protocol) names the listener that brokers use
 	// among each other.
@@ -138,6 +143,7 @@ func (r *reader) listeners(node Node) Listeners {
 	case !node.IsBroker && len(l.Broker) > 0:
 		r.fail("listeners", "%s is a broker's listener, and this node is none", l.Broker[0].Name)
 	}
+	l.AdvertisedController = r.advertisedController(l)
 	if node.IsBroker {
 		l.Advertised = r.advertised(l, protocols)
 		l.InterBroker = r.interBroker(l)
@@ -199,7 +205,6 @@ func (r *reader) advertised(l Listeners, protocols map[string]string) []Listener
 	for _, listener := range r.parseListeners("advertised.listeners", protocols) {
 		switch {
 		case slices.Contains(l.ControllerNames, listener.Name):
-			// Allowed since Kafka 3.9, of no use to a static quorum.
 			continue
 		case isWildcard(listener.Host) && listener.Host != "":
 			r.fail("advertised.listeners", "%s cannot be reached: it is a wildcard address; valid is a name or address that clients can reach", listener)
@@ -210,6 +215,39 @@ func (r *reader) advertised(l Listeners, protocols map[string]string) []Listener
 	}
 	if len(advertised) == 0 {
 		r.fail("advertised.listeners", "there must be at least one that is not a controller's")
+	}
+	return advertised
+}
+
+// advertisedController returns the published address of each controller listener.
+func (r *reader) advertisedController(l Listeners) []Listener {
+	const key = "advertised.listeners"
+	given := make(map[string]Listener)
+	for _, entry := range r.list(key) {
+		listener, err := parseListener(entry)
+		if err != nil {
+			r.warn(key, "%v; the entry is ignored", err) // an error on a broker, see advertised
+			continue
+		}
+		given[listener.Name] = listener
+	}
+	var advertised []Listener
+	for _, name := range l.ControllerNames {
+		i := slices.IndexFunc(l.Controller, func(bound Listener) bool { return bound.Name == name })
+		if i < 0 {
+			continue
+		}
+		listener := l.Controller[i]
+		if entry, ok := given[name]; ok {
+			listener.Host, listener.Port = entry.Host, entry.Port
+			if entry.Host != "" && isWildcard(entry.Host) {
+				r.warn(key, "other nodes cannot connect to the wildcard address of %s; advertising this machine's name instead", name)
+			}
+		}
+		if isWildcard(listener.Host) {
+			listener.Host = ""
+		}
+		advertised = append(advertised, listener)
 	}
 	return advertised
 }

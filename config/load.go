@@ -57,7 +57,7 @@ func Parse(file string, props []properties.Property) (*Config, error) {
 	if len(r.errs) > 0 {
 		return nil, errors.Join(r.errs...)
 	}
-	c.File = file
+	c.File, c.Warnings = file, r.warnings
 	c.Static = make(map[string]string, len(r.values))
 	for key, p := range r.values {
 		c.Static[key] = p.Value
@@ -77,17 +77,23 @@ func Parse(file string, props []properties.Property) (*Config, error) {
 // reader hands out values, remembers which keys were asked for, and collects
 // what is wrong, so that one start shows all mistakes.
 type reader struct {
-	file   string
-	values map[string]properties.Property
-	used   map[string]bool
-	wrong  map[string]bool // keys that failed: what follows from them is not worth a message
-	errs   []error
+	file     string
+	values   map[string]properties.Property
+	used     map[string]bool
+	wrong    map[string]bool // keys that failed: what follows from them is not worth a message
+	errs     []error
+	warnings []string
 }
 
 // fail says that a key's value is wrong.
 func (r *reader) fail(key, format string, args ...any) {
 	r.wrong[key] = true
 	r.errs = append(r.errs, fmt.Errorf("%s: %s", r.position(key), fmt.Sprintf(format, args...)))
+}
+
+// warn reports a questionable value that does not stop the start.
+func (r *reader) warn(key, format string, args ...any) {
+	r.warnings = append(r.warnings, r.position(key)+": "+fmt.Sprintf(format, args...))
 }
 
 // position names file, line, key and value. Secrets do not fail, and would not
@@ -195,6 +201,25 @@ func (r *reader) positiveMs(name string) time.Duration {
 	return d
 }
 
+// timeout reads a time, and falls back to the default if it is not positive.
+func (r *reader) timeout(name string) time.Duration {
+	if d := r.ms(name); d > 0 {
+		return d
+	}
+	fallback := Layers{}.brokerInt(name)
+	r.warn(name, "expected at least 1; using the default, %d", fallback)
+	return time.Duration(fallback) * time.Millisecond
+}
+
+// bufferSize reads the size of a socket buffer. It is -1, the system's choice,
+// unless the key is set.
+func (r *reader) bufferSize(name string) int {
+	if !r.set(name) {
+		return -1
+	}
+	return int(r.long(name))
+}
+
 func (r *reader) config() *Config {
 	c := &Config{Node: r.node()}
 	c.Listeners = r.listeners(c.Node)
@@ -213,13 +238,14 @@ func (r *reader) config() *Config {
 	c.Topics = r.topics()
 	c.Controller = r.controller()
 	c.Broker = Broker{
-		HeartbeatInterval:   r.positiveMs("broker.heartbeat.interval.ms"),
-		RegistrationTimeout: r.positiveMs("initial.broker.registration.timeout.ms"),
-		ControlledShutdown:  r.flag("controlled.shutdown.enable"),
-		FetchSessions:       int(r.long("max.incremental.fetch.session.cache.slots")),
-		FetchMaxBytes:       r.int32("fetch.max.bytes"),
-		RackAware:           r.rackAware(),
-		RequestTimeout:      r.positiveMs("request.timeout.ms"),
+		HeartbeatInterval:       r.positiveMs("broker.heartbeat.interval.ms"),
+		RegistrationTimeout:     r.positiveMs("initial.broker.registration.timeout.ms"),
+		ControlledShutdown:      r.flag("controlled.shutdown.enable"),
+		FetchSessions:           int(r.long("max.incremental.fetch.session.cache.slots")),
+		FetchMaxBytes:           r.int32("fetch.max.bytes"),
+		ControllerSocketTimeout: r.timeout("controller.socket.timeout.ms"),
+		RackAware:               r.rackAware(),
+		RequestTimeout:          r.positiveMs("request.timeout.ms"),
 	}
 	c.Replicas = Replicas{
 		LagTime:       r.positiveMs("replica.lag.time.max.ms"),
@@ -228,6 +254,8 @@ func (r *reader) config() *Config {
 		FetchMinBytes: r.int32("replica.fetch.min.bytes"),
 		FetchBytes:    r.int32("replica.fetch.max.bytes"),
 		ResponseBytes: r.int32("replica.fetch.response.max.bytes"),
+		SocketTimeout: r.replicaSocketTimeout(),
+		ReceiveBuffer: r.bufferSize("replica.socket.receive.buffer.bytes"),
 		FetchBackoff:  r.ms("replica.fetch.backoff.ms"),
 		QuotaWindows:  int(r.long("replication.quota.window.num")),
 		QuotaWindow:   time.Duration(r.long("replication.quota.window.size.seconds")) * time.Second,
@@ -244,6 +272,8 @@ func (r *reader) config() *Config {
 		HighWatermarkInterval:   r.positiveMs("replica.high.watermark.checkpoint.interval.ms"),
 		ProducerExpirationCheck: r.ms("producer.id.expiration.check.interval.ms"),
 		RetentionInterval:       r.positiveMs("log.retention.check.interval.ms"),
+		DirFailureTimeout:       r.ms("log.dir.failure.timeout.ms"),
+		InitialTaskDelay:        r.ms("log.initial.task.delay.ms"),
 		EvictCopies:             r.ownFlag("klamm.follower.cache.eviction", true),
 	}
 	c.Dynamic = r.dynamic(c.Listeners.Names())
@@ -299,10 +329,11 @@ func (r *reader) node() Node {
 	}
 	roles := r.list("process.roles")
 	return Node{
-		ID:           protocol.NodeID(id),
-		IsBroker:     slices.Contains(roles, "broker"),
-		IsController: slices.Contains(roles, "controller"),
-		Rack:         r.text("broker.rack"),
+		ID:             protocol.NodeID(id),
+		IsBroker:       slices.Contains(roles, "broker"),
+		IsController:   slices.Contains(roles, "controller"),
+		MaxStartupTime: r.ms("server.max.startup.time.ms"),
+		Rack:           r.text("broker.rack"),
 	}
 }
 
@@ -366,6 +397,7 @@ func (r *reader) topics() Topics {
 func (r *reader) controller() Controller {
 	c := Controller{
 		SessionTimeout:       r.positiveMs("broker.session.timeout.ms"),
+		SlowEventThreshold:   r.ms("controller.performance.always.log.threshold.ms"),
 		UncleanInterval:      r.ms("unclean.leader.election.interval.ms"),
 		FastFailureDetection: r.ownFlag("klamm.fast.failure.detection", true),
 	}
@@ -425,24 +457,46 @@ func (r *reader) groups() Groups {
 		CommitTimeout:         r.ms("offsets.commit.timeout.ms"),
 		LoadBytes:             int(r.long("offsets.load.buffer.size")),
 		OffsetsPartitions:     r.int32("offsets.topic.num.partitions"),
+		OffsetsCodec:          r.offsetsCodec(),
 		OffsetsReplicas:       int16(r.long("offsets.topic.replication.factor")),
 		OffsetsSegmentBytes:   r.int32("offsets.topic.segment.bytes"),
 	}
 }
 
+func (r *reader) offsetsCodec() int8 {
+	const key = "offsets.topic.compression.codec"
+	id := r.long(key)
+	if id < 0 || id > 4 {
+		r.warn(key, "expected 0 (none), 1 (gzip), 2 (snappy), 3 (lz4) or 4 (zstd); using 0")
+		return 0
+	}
+	return int8(id)
+}
+
+// replicaSocketTimeout returns a timeout that an idle fetch does not exceed.
+func (r *reader) replicaSocketTimeout() time.Duration {
+	const waitKey = "replica.fetch.wait.max.ms"
+	wait, timeout := r.ms(waitKey), r.timeout("replica.socket.timeout.ms")
+	if wait > r.ms("replica.lag.time.max.ms") {
+		r.warn(waitKey, "exceeds replica.lag.time.max.ms, which Kafka refuses; idle followers may drop out of the ISR")
+	}
+	if wait > timeout {
+		r.warn(waitKey, "exceeds replica.socket.timeout.ms, which Kafka refuses; using their sum as the socket timeout")
+		return wait + timeout
+	}
+	return timeout
+}
+
 func (r *reader) network() Network {
 	n := Network{
-		MaxRequestBytes: r.int32("socket.request.max.bytes"),
-		MaxQueuedBytes:  r.long("queued.max.request.bytes"),
-		IdleTimeout:     r.ms("connections.max.idle.ms"),
-		SendBuffer:      -1,
-		ReceiveBuffer:   -1,
-	}
-	if r.set("socket.send.buffer.bytes") {
-		n.SendBuffer = int(r.long("socket.send.buffer.bytes"))
-	}
-	if r.set("socket.receive.buffer.bytes") {
-		n.ReceiveBuffer = int(r.long("socket.receive.buffer.bytes"))
+		MaxRequestBytes:   r.int32("socket.request.max.bytes"),
+		MaxQueuedBytes:    r.long("queued.max.request.bytes"),
+		IdleTimeout:       r.ms("connections.max.idle.ms"),
+		SendBuffer:        r.bufferSize("socket.send.buffer.bytes"),
+		ReceiveBuffer:     r.bufferSize("socket.receive.buffer.bytes"),
+		MaxQueuedRequests: int(r.long("queued.max.requests")),
+		ConnectTimeout:    r.timeout("socket.connection.setup.timeout.ms"),
+		ConnectTimeoutMax: r.timeout("socket.connection.setup.timeout.max.ms"),
 	}
 	if r.set("socket.listen.backlog.size") {
 		n.Backlog = int(r.long("socket.listen.backlog.size"))

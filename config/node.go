@@ -36,6 +36,9 @@ type Config struct {
 	// have, keys that it has and that change nothing here yet, and keys that
 	// were given more than once, where the last one counts. Each is sorted.
 	Unknown, Unused, Repeated []string
+	// Warnings describe settings that are accepted but probably do not do what
+	// the operator intends. They never contain secrets.
+	Warnings []string
 }
 
 // Node is who the node is.
@@ -47,6 +50,9 @@ type Node struct {
 	IsBroker, IsController bool
 	// Rack (broker.rack) spreads replicas. Empty: none.
 	Rack string
+	// MaxStartupTime (server.max.startup.time.ms) is how long the node may take
+	// to start before it gives up. Default: no limit.
+	MaxStartupTime time.Duration
 }
 
 // Dirs are the places on disk.
@@ -130,6 +136,9 @@ type Controller struct {
 	// replaced or fenced at once. False leaves it to the timeouts, as in Kafka.
 	// Default true.
 	FastFailureDetection bool
+	// SlowEventThreshold (controller.performance.always.log.threshold.ms) is the
+	// processing time from which a controller event is logged. Default 2 s.
+	SlowEventThreshold time.Duration
 }
 
 // Broker is the broker's side.
@@ -156,6 +165,9 @@ type Broker struct {
 	RackAware bool
 	// RequestTimeout (request.timeout.ms) bounds a request to a peer. Default 30 s.
 	RequestTimeout time.Duration
+	// ControllerSocketTimeout (controller.socket.timeout.ms) bounds one attempt
+	// of a request from a broker to the active controller. Default 30 s.
+	ControllerSocketTimeout time.Duration
 }
 
 // Replicas is how partitions are kept the same on several brokers.
@@ -190,6 +202,12 @@ type Replicas struct {
 	// .size.seconds) are the same for what moves between log directories.
 	MoveWindows int
 	MoveWindow  time.Duration
+	// SocketTimeout (replica.socket.timeout.ms) is how long a follower waits for
+	// its leader. It is at least FetchWait. Default 30 s.
+	SocketTimeout time.Duration
+	// ReceiveBuffer (replica.socket.receive.buffer.bytes) is the socket buffer of
+	// a follower's connection. Default -1: the system sizes it.
+	ReceiveBuffer int
 }
 
 // Groups are what the coordinators of groups go by.
@@ -227,6 +245,9 @@ type Groups struct {
 	OffsetsPartitions   int32
 	OffsetsReplicas     int16
 	OffsetsSegmentBytes int32
+	// OffsetsCodec (offsets.topic.compression.codec) is the ID, 0 to 4, of the
+	// codec that compresses batches of __consumer_offsets. Default 0: none.
+	OffsetsCodec int8
 }
 
 // Network is what bounds connections and requests.
@@ -250,6 +271,14 @@ type Network struct {
 	// completes before they are accepted. Default here: 0, the system's most,
 	// where Kafka takes 50. Only a value in the file is applied.
 	Backlog int
+	// MaxQueuedRequests (queued.max.requests) bounds the requests that have been
+	// read and not yet handled. Default 500.
+	MaxQueuedRequests int
+	// ConnectTimeout (socket.connection.setup.timeout.ms) bounds an outgoing
+	// connection attempt. It doubles with each consecutive failure, up to
+	// ConnectTimeoutMax (socket.connection.setup.timeout.max.ms). Defaults 10 s
+	// and 30 s.
+	ConnectTimeout, ConnectTimeoutMax time.Duration
 }
 
 // Storage is how logs are kept, apart from what a topic says.
@@ -274,4 +303,10 @@ type Storage struct {
 	// nobody reads leaves the page cache to what is read. Consumers that lag then
 	// read from the disk once such a follower leads. Default true.
 	EvictCopies bool
+	// DirFailureTimeout (log.dir.failure.timeout.ms) is how long a broker tries
+	// to report a failed log directory before it shuts down. Default 30 s.
+	DirFailureTimeout time.Duration
+	// InitialTaskDelay (log.initial.task.delay.ms) is the time from startup to the
+	// first run of retention and the other periodic tasks. Default 30 s.
+	InitialTaskDelay time.Duration
 }

@@ -32,6 +32,16 @@ type Quorum struct {
 	// RequestTimeout (controller.quorum.request.timeout.ms) bounds a request
 	// to a controller. Default 2 s.
 	RequestTimeout time.Duration
+	// ElectionBackoffMax (controller.quorum.election.backoff.max.ms) is the
+	// longest delay after a failed election. Default 1 s.
+	ElectionBackoffMax time.Duration
+	// RetryBackoff (controller.quorum.retry.backoff.ms) is the delay before a
+	// failed request to a controller is retried. Default 20 ms.
+	RetryBackoff time.Duration
+	// FetchMaxBytes and SnapshotMaxBytes (controller.quorum.fetch.max.bytes,
+	// controller.quorum.fetch.snapshot.max.bytes) bound one fetch of the metadata
+	// log and of a snapshot. Defaults 1 MiB.
+	FetchMaxBytes, SnapshotMaxBytes int32
 }
 
 // Voter is one entry of controller.quorum.voters: ID@HOST:PORT.
@@ -76,10 +86,14 @@ func isPort(text string) bool {
 func (r *reader) quorum(node Node) Quorum {
 	const key = "controller.quorum.voters"
 	q := Quorum{
-		ElectionTimeout: r.ms("controller.quorum.election.timeout.ms"),
-		FetchTimeout:    r.ms("controller.quorum.fetch.timeout.ms"),
-		RequestTimeout:  r.ms("controller.quorum.request.timeout.ms"),
-		AutoJoin:        r.flag("controller.quorum.auto.join.enable"),
+		ElectionTimeout:    r.ms("controller.quorum.election.timeout.ms"),
+		FetchTimeout:       r.ms("controller.quorum.fetch.timeout.ms"),
+		RequestTimeout:     r.ms("controller.quorum.request.timeout.ms"),
+		ElectionBackoffMax: r.ms("controller.quorum.election.backoff.max.ms"),
+		RetryBackoff:       r.ms("controller.quorum.retry.backoff.ms"),
+		FetchMaxBytes:      r.int32("controller.quorum.fetch.max.bytes"),
+		SnapshotMaxBytes:   r.int32("controller.quorum.fetch.snapshot.max.bytes"),
+		AutoJoin:           r.flag("controller.quorum.auto.join.enable"),
 	}
 	member := false
 	seen := make(map[protocol.NodeID]bool)
