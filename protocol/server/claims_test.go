@@ -104,8 +104,8 @@ func (c *Conn) mostDecoded(t *testing.T, key, version int16, body, claim []byte)
 		runtime.ReadMemStats(&before)
 		held, err := c.decode(context.Background(), req, bad)
 		runtime.ReadMemStats(&after)
-		if held != 0 {
-			t.Fatalf("%d bytes are held, error %v", held, err)
+		if held != nil {
+			t.Fatalf("%d bytes are held.bytes, error %v", held, err)
 		}
 		if n := after.TotalAlloc - before.TotalAlloc; n > most {
 			most, at = n, i

@@ -46,6 +46,10 @@ type Config struct {
 	// Memory bounds the bytes of requests that are being read or handled.
 	// The servers of a node share one. Default: one of its own.
 	Memory *Memory
+	// MaxRequestMemory is the most memory that one request may cost. The limits
+	// on its structure, its array entries and its response follow from it; a request
+	// beyond them closes its connection. Default 1 GiB.
+	MaxRequestMemory int64
 
 	// Preface marks connections that do not speak Kafka's protocol (Raft). As
 	// the size of a frame its first 4 bytes must exceed MaxFrame.
@@ -83,6 +87,9 @@ func (c *Config) setDefaults() error {
 	if c.Memory == nil {
 		c.Memory = NewMemory(defaultMemory)
 	}
+	if c.MaxRequestMemory == 0 {
+		c.MaxRequestMemory = 1 << 30
+	}
 	if c.Connections == nil {
 		c.Connections = NewConnections(NoConnectionLimits())
 	}
@@ -97,3 +104,7 @@ func (c *Config) setDefaults() error {
 	}
 	return nil
 }
+
+func (c *Config) structureLimit() int64 { return min(maxStructure, c.MaxRequestMemory/decodedPerByte) }
+func (c *Config) entryLimit() int64     { return c.MaxRequestMemory / 2 / handledPerEntry }
+func (c *Config) responseLimit() int64  { return c.MaxRequestMemory / 2 }

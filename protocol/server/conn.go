@@ -40,10 +40,14 @@ type Conn struct {
 	tcp     *net.TCPConn // netConn if it is one, for sendfile
 	tcpRaw  syscall.RawConn
 	in      *input
+	// cancel ends the context of run.
+	cancel context.CancelFunc
 	// idleArmed tells that the read deadline is that of idleness.
 	idleArmed bool
 	// inFrame tells that what is read next is in the middle of a frame.
 	inFrame bool
+	// used is set by the first request.
+	used atomic.Bool
 	// answered tells that an answer has been written.
 	answered atomic.Bool
 	// clientID is the last client id: the next one is most often the same.
@@ -70,6 +74,8 @@ type Conn struct {
 	// held are encoded answers that leave with the next ones; nil unless the
 	// writer is at work.
 	held *[]byte
+	// writing holds the leases of the response that is being written.
+	writing [2]*lease
 	// written is signalled when the writer is done with all it was given.
 	written chan struct{}
 	// writerDone is closed when the writer has ended.
@@ -117,6 +123,7 @@ func newConn(s *Server, id uint64, nc net.Conn) *Conn {
 // have. Then it is closed, unless it was handed over.
 func (c *Conn) run(parent context.Context) {
 	ctx, cancel := context.WithCancel(parent)
+	c.cancel = cancel
 	// The end of ctx ends reads at once and leaves writes a moment.
 	stop := context.AfterFunc(ctx, func() {
 		end := time.Now().Add(shutdownGrace)
@@ -155,18 +162,25 @@ func (c *Conn) run(parent context.Context) {
 	_ = c.netConn.Close()
 }
 
+// abort ends a running connection from another goroutine, whatever it waits for.
+func (c *Conn) abort() {
+	c.clientGone.Store(true)
+	c.cancel()
+	_ = c.netConn.Close()
+}
+
 // logEnd says why the connection ended: aloud where the client sent what we can
 // not read, since nobody else would tell an operator of it.
 func (c *Conn) logEnd(err error) {
 	if errors.Is(err, errUnreadable) {
-		c.log.Warn().Err(err).Msg("connection closed: its client sends what cannot be read")
+		c.log.Warn().Err(err).Msg("closed the connection after an invalid request")
 	} else if e := c.log.Debug(); e.Enabled() {
 		e.Err(err).Msg("connection closed")
 	}
 }
 
 // errUnreadable is what a client sent that is no request we serve.
-var errUnreadable = errors.New("unreadable request")
+var errUnreadable = errors.New("invalid request")
 
 // cutShort tells whether the stop of the server ended reading, with err, before
 // anything had been answered, and where a frame begins.
@@ -234,7 +248,7 @@ func (c *Conn) readOne(ctx context.Context, cancel context.CancelFunc, f *frame)
 	if err := c.nextFrame(ctx, f); err != nil {
 		return err
 	}
-	return c.dispatch(ctx, cancel, f.bytes)
+	return c.dispatch(ctx, cancel, f)
 }
 
 // startsWithPreface tells whether the connection begins with the preface, and

@@ -61,6 +61,7 @@ type Connections struct {
 	// mu guards what follows.
 	mu         sync.Mutex
 	limits     ConnectionLimits
+	capacity   int              // 0: no limit
 	open       map[*Conn]string // to its address
 	byIP       map[string]int
 	byListener map[string]int
@@ -83,6 +84,14 @@ func (cs *Connections) SetLimits(limits ConnectionLimits) {
 	defer cs.mu.Unlock()
 	cs.limits = limits
 	cs.shedLocked()
+}
+
+// SetCapacity sets how many connections the process has descriptors and memory for.
+// At capacity a new connection replaces an expendable one, or is closed if there is none.
+func (cs *Connections) SetCapacity(capacity int) {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	cs.capacity = capacity
 }
 
 // protectedLocked tells whether a listener is the protected one, and not alone.
@@ -156,11 +165,57 @@ func (cs *Connections) admit(c *Conn) bool {
 		len(cs.open) >= cs.limits.Max && !cs.protectedLocked(c.Listener) {
 		return false
 	}
+	if cs.capacity > 0 && len(cs.open) >= cs.capacity {
+		victim := cs.expendableLocked(ip, time.Now())
+		if victim == nil {
+			return false
+		}
+		victim.log.Warn().Int("limit", cs.capacity).
+			Msg("closing a connection to admit a new one; raise the limit of open files or of memory")
+		cs.forgetLocked(victim)
+		_ = victim.netConn.Close()
+	}
 	cs.open[c] = ip
 	cs.byIP[ip]++
 	cs.byListener[c.Listener]++
 	cs.shedLocked()
 	return true
+}
+
+const (
+	// expendableAfter is the idle time after which a connection may be replaced. It
+	// is above the default heartbeat intervals of consumers and brokers.
+	expendableAfter = 5 * time.Second
+	// expendableSample limits the connections that one search looks at.
+	expendableSample = 1024
+)
+
+// expendableLocked picks the connection to replace by a new one from ip, or nil. It
+// prefers one that never sent a request, then an idle one, then one of another address
+// that holds over half of the capacity. Within a class it takes the least recently used.
+func (cs *Connections) expendableLocked(ip string, now time.Time) *Conn {
+	var victim *Conn
+	victimClass, seen := 0, 0
+	for c, address := range cs.open {
+		if seen++; seen > expendableSample {
+			break
+		}
+		var class int
+		switch {
+		case !c.used.Load():
+			class = 3
+		case c.unanswered.Load() == 0 && now.Sub(time.Unix(0, c.lastActive.Load())) > expendableAfter:
+			class = 2
+		case address != ip && cs.byIP[address] > cs.capacity/2:
+			class = 1
+		default:
+			continue
+		}
+		if class > victimClass || class == victimClass && c.lastActive.Load() < victim.lastActive.Load() {
+			victim, victimClass = c, class
+		}
+	}
+	return victim
 }
 
 func (cs *Connections) leave(c *Conn) {

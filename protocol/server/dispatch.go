@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"fmt"
-	"runtime/debug"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -13,16 +12,17 @@ import (
 )
 
 var (
-	errUnsupported = fmt.Errorf("%w: api or version is not served", errUnreadable)
-	errDecode      = fmt.Errorf("%w: it cannot be decoded", errUnreadable)
+	errUnsupported = fmt.Errorf("%w: unsupported API key or version", errUnreadable)
+	errDecode      = fmt.Errorf("%w: malformed", errUnreadable)
 )
 
 // dispatch handles the request in a frame and sees to its answer. An error
 // ends the connection once earlier answers have been written.
-func (c *Conn) dispatch(ctx context.Context, cancel context.CancelFunc, bytes []byte) error {
+func (c *Conn) dispatch(ctx context.Context, cancel context.CancelFunc, f *frame) error {
 	now := time.Now()
 	c.lastActive.Store(now.UnixNano())
-	h, body, err := protocol.ParseRequestHeader(bytes)
+	c.used.Store(true)
+	h, body, err := protocol.ParseRequestHeader(f.bytes)
 	if err != nil {
 		return fmt.Errorf("%w: %w", errDecode, err)
 	}
@@ -31,36 +31,39 @@ func (c *Conn) dispatch(ctx context.Context, cancel context.CancelFunc, bytes []
 		return fmt.Errorf("%w: key %d", errUnsupported, h.Key)
 	}
 	if !(api.RunsAhead && c.ahead) {
+		f.waiting()
 		if err := c.awaitWritten(ctx); err != nil {
 			return err
 		}
+		f.working()
 	}
 	p := pending{key: h.Key, version: h.Version, correlationID: h.CorrelationID, runsAhead: api.RunsAhead}
 	if h.Version < api.Min || h.Version > api.Max {
 		if h.Key != protocol.KeyAPIVersions {
 			return fmt.Errorf("%w: key %d version %d", errUnsupported, h.Key, h.Version)
 		}
+		f.waiting()
 		p.version = 0
 		p.answer = tooNewAPIVersions(api)
 		return c.answer(ctx, cancel, &p)
 	}
 	req := &Request{
 		Key: h.Key, Version: h.Version, CorrelationID: h.CorrelationID, ClientID: c.internClientID(h.ClientID),
-		Conn: c, Received: now, FrameSize: len(bytes),
+		Conn: c, Received: now, FrameSize: len(f.bytes),
 	}
-	held, err := c.decode(ctx, req, body)
-	if held > 0 {
-		defer c.server.cfg.Memory.decode.release(held)
-	}
-	if err != nil {
+	if p.memory, err = c.decode(ctx, req, body); err != nil {
 		return err
 	}
 	if c.server.cfg.Authorize != nil {
 		if err := c.server.cfg.Authorize(ctx, req); err != nil {
+			p.release()
 			return err
 		}
 	}
 	p.answer = c.handle(ctx, api, req)
+	// From here on the request waits for its client or for an event.
+	f.waiting()
+	p.memory.waiting()
 	if err := c.answer(ctx, cancel, &p); err != nil {
 		return err
 	}
@@ -70,42 +73,6 @@ func (c *Conn) dispatch(ctx context.Context, cancel context.CancelFunc, bytes []
 		}
 	}
 	return nil
-}
-
-// newRequest makes the struct of a request; a test has one that panics.
-var newRequest = kmsg.RequestForKey
-
-// decode reads the body into req.Body. held is what it took of the budget for
-// decoding; the caller gives it back, after an error too.
-func (c *Conn) decode(ctx context.Context, req *Request, body []byte) (held int64, err error) {
-	defer c.decoderPanicked(req, &err)
-	if len(body) > freeStructure {
-		n, ok := structureSize(req.Key, req.Version, body)
-		if !ok || n > maxStructure {
-			return 0, fmt.Errorf("%w: key %d version %d: %d bytes beside records", errDecode, req.Key, req.Version, n)
-		}
-		if n > freeStructure {
-			if held, err = c.server.cfg.Memory.decode.acquire(ctx, int64(n)*decodedPerByte); err != nil {
-				return 0, err
-			}
-		}
-	}
-	req.Body = newRequest(req.Key)
-	req.Body.SetVersion(req.Version)
-	if err := req.Body.ReadFrom(body); err != nil {
-		return held, fmt.Errorf("%w: key %d version %d: %w", errDecode, req.Key, req.Version, err)
-	}
-	return held, nil
-}
-
-// decoderPanicked is deferred by decode. The bytes are the client's and the
-// decoder holds nothing of ours, so the connection alone ends.
-func (c *Conn) decoderPanicked(req *Request, err *error) {
-	if p := recover(); p != nil {
-		c.log.Error().Int16("api_key", req.Key).Int16("api_version", req.Version).Str("panic", fmt.Sprint(p)).
-			Bytes("stack", debug.Stack()).Msg("bug: decoding a request panicked")
-		*err = fmt.Errorf("%w: key %d version %d: panic: %v", errDecode, req.Key, req.Version, p)
-	}
 }
 
 // handle calls the handler. It may hold locks and have changed half of
@@ -165,7 +132,7 @@ func (c *Conn) awaitWritten(ctx context.Context) error {
 // for something or for its turn.
 func (c *Conn) answer(ctx context.Context, cancel context.CancelFunc, p *pending) error {
 	if p.answer.Wait == nil && c.unanswered.Load() == 0 {
-		return c.write(p)
+		return c.write(ctx, p)
 	}
 	if c.queue == nil {
 		c.queue = make(chan pending, c.server.cfg.MaxUnanswered)

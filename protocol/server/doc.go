@@ -1,43 +1,37 @@
-// Package server speaks Kafka's protocol on a listener: framing, decoding, the
-// order of answers, and the limits that keep one client from costing others.
+// Package server serves Kafka's protocol on a listener: framing, decoding, the order
+// of responses, and the limits that keep one client from harming others.
 //
-// It owns connections, their buffers and goroutines. What an API does is its
-// handler's matter; authentication, authorisation and quotas have their places
-// in Config. A TLS listener is one that wraps the net.Listener given to Serve.
+// It owns connections, their buffers and their goroutines. Handlers implement the
+// APIs, and Config has hooks for authorization and quotas.
 //
 //	s, err := server.New(server.Config{Listener: "PLAINTEXT"}, apis, log)
-//	err = s.Serve(ctx, ln) // until ctx ends and all its goroutines have
+//	err = s.Serve(ctx, ln) // returns when ctx and all its goroutines have ended
 //
-// Each connection has a reader goroutine, which reads a frame, decodes it and
-// runs the handler: the ordered part of a request. If the answer is complete
-// and no earlier one is outstanding, the reader writes it too. Only an answer
-// that waits (a parked fetch, acks=all) makes a writer goroutine, which from
-// then on completes and writes queued answers in order. An API that RunsAhead,
-// which is Produce alone, is handled while earlier answers of its like wait;
-// everything else starts when they have been written, as on Kafka's connections.
-// So reader and writer never write at the same time, and there is no lock.
+// Each connection has a reader goroutine, which reads a frame, decodes it and runs the
+// handler. If the response is complete and no earlier one is outstanding, the reader
+// also writes it. The first response that waits (a parked fetch, acks=all) starts a
+// writer goroutine, which completes and writes queued responses in order. Produce is
+// handled while earlier Produce responses wait (API.RunsAhead). Every other request
+// starts after all earlier responses are written, as in Kafka. So reader and writer
+// never write at the same time, and they need no lock.
 //
-// A frame that cannot be decoded, an unknown key or version closes the
-// connection, but only after the answers owed before it. A client that hangs up
-// ends its context: parked answers return at once and are dropped. When the
-// context of Serve ends they return as well and are written.
-// Who has had no answer by then, accepted or not, has a moment for its first request:
-// librdkafka and others take any other end for a server that wants TLS or SASL.
+// An invalid request closes the connection after the responses to earlier requests.
+// When a client disconnects, its parked responses are dropped. When the context of
+// Serve ends, they are written. A connection that has had no response by then gets a
+// moment for its first request, because librdkafka and others take an earlier close
+// for a listener that requires TLS or SASL.
 //
-// Panics have one rule: decoding works on nothing but the client's bytes, so a
-// panic there is logged as the bug that it is and ends the connection. Anywhere
-// else, in a handler, in its Wait, in a write, something of ours may be half done
-// and a lock held: nothing recovers, the process ends, and the next start recovers
-// what is on disk as after a kill. Bytes that only a handler reads (batches,
-// subscriptions) must not panic; they are fuzzed.
+// A panic in decoding is logged and closes the connection. A panic anywhere else may
+// leave state half changed, so it ends the process, and the next start recovers as
+// after a crash. Parsers of client bytes in handlers must not panic, and are fuzzed.
 //
-// Limits: frame size, structure and memory (structure.go, memory.go), unanswered
-// requests, connections and their rate (connections.go), time per frame, per write
-// and idle (config.go). Against Kafka: connections beyond max.connections are
-// closed, not left waiting; a frame that stalls half way and a client that never
-// reads are closed in a minute, not after connections.max.idle.ms; non-record
-// bytes of a request end at 8 MiB; a null where an array may not be null is read
-// as empty, since kmsg does not tell the two apart.
+// docs/limits.md lists the limits. They are in decode.go (structure, entries, strings),
+// memory.go and budget.go (shared memory), connections.go and config.go (timeouts).
+//
+// Differences from Kafka: connections beyond max.connections are closed, not left
+// waiting. A stalled request or response closes the connection after a minute, or
+// sooner if others need its memory. A null in a non-nullable array is read as empty,
+// because kmsg does not distinguish the two.
 //
 // Start reading at conn.go, then dispatch.go.
 package server

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"time"
 )
 
@@ -14,7 +15,7 @@ import (
 const never = 100 * 365 * 24 * time.Hour
 
 var (
-	errFrameSize = fmt.Errorf("%w: its size is out of range", errUnreadable)
+	errFrameSize = fmt.Errorf("%w: size out of range", errUnreadable)
 	errIdle      = errors.New("connection was idle")
 )
 
@@ -29,8 +30,18 @@ type frame struct {
 	buf     *[]byte // nil where the frame lies in the read buffer
 
 	// Held of the budgets: eager or one of the steps, and large.
-	eager, step, large int64
-	class              int // of the step
+	eager       int64
+	step, large *lease
+}
+
+func (f *frame) waiting() {
+	f.step.waiting()
+	f.large.waiting()
+}
+
+func (f *frame) working() {
+	f.step.working()
+	f.large.working()
 }
 
 // release gives everything back; the bytes must not be used any more.
@@ -44,12 +55,8 @@ func (c *Conn) release(f *frame) {
 	if f.eager > 0 {
 		c.server.cfg.Memory.eager.release(f.eager)
 	}
-	if f.step > 0 {
-		c.server.cfg.Memory.steps[f.class].release(f.step)
-	}
-	if f.large > 0 {
-		c.server.cfg.Memory.large.release(f.large)
-	}
+	f.step.release()
+	f.large.release()
 	*f = frame{}
 }
 
@@ -74,7 +81,8 @@ func (c *Conn) nextFrame(ctx context.Context, f *frame) error {
 	}
 	size := frameSize(head)
 	if size <= 0 || size > c.server.cfg.MaxFrame {
-		return fmt.Errorf("%w: %d", errFrameSize, size)
+		return fmt.Errorf("%w: %d bytes, the limit is %d (socket.request.max.bytes); a TLS or HTTP client also causes this",
+			errFrameSize, size, c.server.cfg.MaxFrame)
 	}
 	n := int(size)
 	if c.in.fits(n + 4) {
@@ -116,8 +124,7 @@ func (c *Conn) readLarge(ctx context.Context, f *frame, n int) error {
 	if n == first {
 		return nil
 	}
-	if f.large, err = c.server.cfg.Memory.large.acquire(ctx, int64(n)); err != nil {
-		f.large = 0
+	if f.large, err = c.server.cfg.Memory.large.acquire(ctx, c, int64(n)); err != nil {
 		return err
 	}
 	// Waiting for memory is not the client's slowness.
@@ -125,14 +132,25 @@ func (c *Conn) readLarge(ctx context.Context, f *frame, n int) error {
 		return err
 	}
 	for have := first; have < n; have = len(f.bytes) {
-		grown := make([]byte, min(2*have, n))
-		copy(grown, f.bytes)
-		if f.buf != nil {
-			putBuffer(f.buf)
-			f.buf = nil
+		// Few, large steps: each one leaves the previous buffer as garbage.
+		size := 4 * have
+		if 2*size >= n {
+			size = n
 		}
-		f.bytes = grown
-		if _, err := io.ReadFull(c.in, f.bytes[have:]); err != nil {
+		c.grow(f, size)
+		if err := c.readLeased(f.large, f.bytes[have:]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// readLeased fills p, and reports the client's progress to the lease that covers p.
+func (c *Conn) readLeased(l *lease, p []byte) error {
+	defer l.working()
+	for chunk := range slices.Chunk(p, progressBytes) {
+		l.waiting()
+		if _, err := io.ReadFull(c.in, chunk); err != nil {
 			return err
 		}
 	}
@@ -173,17 +191,17 @@ func (c *Conn) readInSteps(ctx context.Context, f *frame, n, first int) error {
 		if classSize(next) <= have {
 			continue
 		}
-		held, err := c.server.cfg.Memory.steps[next].acquire(ctx, int64(classSize(next)))
+		held, err := c.server.cfg.Memory.steps[next].acquire(ctx, c, int64(classSize(next)))
 		if err != nil {
 			return err
 		}
 		c.grow(f, min(first, classSize(next)))
-		f.step, f.class = held, next
+		f.step = held
 		// Waiting for memory is not the client's slowness.
 		if err := c.setFrameDeadline(ctx, n); err != nil {
 			return err
 		}
-		if _, err := io.ReadFull(c.in, f.bytes[have:]); err != nil {
+		if err := c.readLeased(held, f.bytes[have:]); err != nil {
 			return err
 		}
 	}
@@ -201,10 +219,8 @@ func (c *Conn) grow(f *frame, n int) {
 	if f.eager > 0 {
 		c.server.cfg.Memory.eager.release(f.eager)
 	}
-	if f.step > 0 {
-		c.server.cfg.Memory.steps[f.class].release(f.step)
-	}
-	f.buf, f.bytes, f.eager, f.step = grown, *grown, 0, 0
+	f.step.release()
+	f.buf, f.bytes, f.eager, f.step = grown, *grown, 0, nil
 }
 
 // awaitByte waits until a frame begins. It gives up after the idle timeout,

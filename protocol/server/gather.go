@@ -9,9 +9,9 @@ import (
 )
 
 const (
-	// flushSize is how much is gathered before it is written: with each write
-	// the client gets the write timeout anew.
-	flushSize = 1 << 20
+	// flushSize is how much is gathered before it is written, and so the most that a
+	// slow reader holds. Each write restarts the write timeout.
+	flushSize = progressBytes
 	// copyBelow is the size below which bytes are copied next to their
 	// neighbours instead of taking a vector (or a TLS record) of their own.
 	copyBelow = 4 << 10
@@ -92,16 +92,19 @@ func (g *gather) add(p []byte) error {
 
 // addRegion adds the region's bytes: they are copied or sent on return.
 func (g *gather) addRegion(r Region) error {
-	n := r.Size()
+	n, off := r.Size(), 0
 	if g.conn.tcp != nil && n >= sendfileFrom {
 		if f, pos, ok := r.File(); ok {
 			if err := g.flush(); err != nil {
 				return err
 			}
-			return g.conn.sendfile(f, pos, n)
+			var err error
+			if off, err = g.conn.sendfile(f, pos, n); err != nil {
+				return err
+			}
 		}
 	}
-	for off := 0; off < n; {
+	for off < n {
 		p := min(n-off, readChunk)
 		if g.size+p > flushSize {
 			if err := g.flush(); err != nil {

@@ -3,40 +3,38 @@ package server
 import (
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"syscall"
 
 	"golang.org/x/sys/unix"
 )
 
-// sendfile sends n bytes of f from pos. The offset is explicit: the file's own
-// position is shared by everyone who reads it.
-func (c *Conn) sendfile(f *os.File, pos int64, n int) error {
-	for n > 0 {
+// sendfile sends up to n bytes of f from pos, and returns how many it sent. It
+// returns an error only if the connection timed out or was closed.
+//
+// If the system call fails, the caller copies the rest. That works where sendfile is
+// not supported, and otherwise shows whether the disk or the socket has failed.
+func (c *Conn) sendfile(f *os.File, pos int64, n int) (int, error) {
+	done := 0
+	for done < n {
 		c.setWriteDeadline()
 		var sent int
 		var sendErr error
 		err := c.tcpRaw.Write(func(fd uintptr) bool {
-			off := pos
-			sent, sendErr = unix.Sendfile(int(fd), int(f.Fd()), &off, n)
+			off := pos + int64(done) // the file's own position is shared by all readers
+			sent, sendErr = unix.Sendfile(int(fd), int(f.Fd()), &off, n-done)
 			return !errors.Is(sendErr, unix.EAGAIN)
 		})
-		if err == nil && !errors.Is(sendErr, unix.EINTR) {
-			err = sendErr
-		}
-		if err == nil && sent == 0 && sendErr == nil {
-			err = io.ErrUnexpectedEOF
-		}
-		if err != nil {
-			return fmt.Errorf("sendfile %d bytes at %d: %w", n, pos, err)
-		}
-		if sent > 0 {
-			pos += int64(sent)
-			n -= sent
+		switch {
+		case err != nil:
+			return done, fmt.Errorf("sendfile %d bytes at %d: %w", n, pos, err)
+		case sent > 0:
+			done += sent
+		case !errors.Is(sendErr, unix.EINTR):
+			return done, nil
 		}
 	}
-	return nil
+	return done, nil
 }
 
 // setCork holds back packets that are not full while it is on. A failure costs

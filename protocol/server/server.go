@@ -54,7 +54,7 @@ func (s *Server) addAPI(api API) error {
 	info, ok := protocol.API(api.Key)
 	switch {
 	case !ok:
-		return fmt.Errorf("key %d is no api", api.Key)
+		return fmt.Errorf("%d is not an API key", api.Key)
 	case !info.On.Has(s.cfg.Kind):
 		return fmt.Errorf("%s is not served on a %s listener", info.Name, s.cfg.Kind)
 	case api.Handle == nil:
@@ -136,7 +136,7 @@ func (s *Server) Serve(ctx context.Context, ln net.Listener) error {
 func (s *Server) serve(ctx context.Context, nc net.Conn, conns *sync.WaitGroup) {
 	c := newConn(s, s.lastID.Add(1), nc)
 	if !s.cfg.Connections.admit(c) {
-		s.log.Warn().Stringer("remote", nc.RemoteAddr()).Msg("connection refused: too many are open")
+		s.log.Warn().Stringer("remote", nc.RemoteAddr()).Msg("refused a connection: max.connections, max.connections.per.ip or the limit of open files is reached")
 		_ = nc.Close()
 		return
 	}

@@ -6,21 +6,19 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// Decoding makes a struct of every element of an array, and elements may be a
-// byte or two on the wire: a frame of empty elements with a tagged field each
-// takes up to eighty times its size when decoded. So what counts is a request's
-// structure, its bytes without the record batches of a Produce, which are not
-// copied:
-//
-//   - Structure is bounded by maxStructure, above what clients send: a fetch of
-//     100,000 topics has 5 MB. Kafka takes socket.request.max.bytes of
-//     everything; beyond the bound we close.
-//   - Above freeStructure, decodedPerByte times its size is taken from the
-//     budget for decoding before it is decoded.
+// Decoding makes a struct of every array element, and an element may be a byte or
+// two on the wire. So the limits apply to a request's structure: its bytes without
+// the record batches of a Produce, which are not copied.
 const (
-	maxStructure   = 8 << 20
-	freeStructure  = 64 << 10
+	// maxStructure is above what clients send: a fetch of 100,000 topics has 5 MB.
+	maxStructure = 8 << 20
+	// freeStructure is the size up to which a request is not measured or charged.
+	freeStructure = smallFrame
+	// decodedPerByte is the most that decoding allocates per byte of structure.
 	decodedPerByte = 80
+	// handledPerEntry estimates what a handler and its response allocate for one
+	// array entry of the request.
+	handledPerEntry = 512
 )
 
 // structureSize returns the bytes of a request's body that are structure; ok

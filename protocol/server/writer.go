@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/klamm/klamm/protocol"
@@ -23,6 +24,12 @@ type pending struct {
 	correlationID int32
 	runsAhead     bool
 	answer        Answer
+	memory        *lease // of Memory.handle
+}
+
+func (p *pending) release() {
+	p.answer.release()
+	p.memory.release()
 }
 
 // runWriter completes and writes the queued answers in order until the queue
@@ -37,9 +44,7 @@ func (c *Conn) runWriter(ctx context.Context, cancel context.CancelFunc) {
 		if err == nil || broken {
 			return
 		}
-		if e := c.log.Debug(); e.Enabled() {
-			e.Err(err).Msg("connection is not written any more")
-		}
+		c.logEnd(err)
 		broken = true
 		cancel()
 	}
@@ -63,12 +68,12 @@ func (c *Conn) runWriter(ctx context.Context, cancel context.CancelFunc) {
 
 // complete waits for the answer and adds it to what is written, unless nobody reads it.
 func (c *Conn) complete(ctx context.Context, p *pending, broken bool) error {
-	defer p.answer.release()
+	defer p.release()
 	waited := c.await(ctx, p)
 	if broken || waited && c.clientGone.Load() {
 		return nil
 	}
-	return c.add(p)
+	return c.add(ctx, p)
 }
 
 // await completes the answer, and tells whether there was anything to wait for.
@@ -85,8 +90,8 @@ func (c *Conn) await(ctx context.Context, p *pending) (waited bool) {
 }
 
 // write writes a complete answer and releases it.
-func (c *Conn) write(p *pending) error {
-	if err := c.add(p); err != nil {
+func (c *Conn) write(ctx context.Context, p *pending) error {
+	if err := c.add(ctx, p); err != nil {
 		return err
 	}
 	return c.writeHeld()
@@ -94,8 +99,8 @@ func (c *Conn) write(p *pending) error {
 
 // add encodes a complete answer behind those that are held, and releases it. All of
 // them are written unless they are small.
-func (c *Conn) add(p *pending) error {
-	defer p.answer.release()
+func (c *Conn) add(ctx context.Context, p *pending) error {
+	defer p.release()
 	a := &p.answer
 	switch {
 	case a.Close != nil:
@@ -105,16 +110,23 @@ func (c *Conn) add(p *pending) error {
 	case a.Response == nil && a.Parts == nil:
 		panic(fmt.Sprintf("server: the answer to key %d version %d says nothing", p.key, p.version))
 	}
+	estimate, encoded, err := c.reserveResponse(ctx, p)
+	if err != nil {
+		return err
+	}
+	defer encoded.release()
+	c.writing = [...]*lease{p.memory, encoded}
 	if c.held == nil {
 		c.held = getBuffer(minPooled)
 		*c.held = (*c.held)[:0]
 	}
 	start := len(*c.held)
-	head := append(*c.held, 0, 0, 0, 0)
+	head := append(slices.Grow(*c.held, estimate), 0, 0, 0, 0)
 	head = protocol.AppendResponseHeader(head, p.key, p.version, p.correlationID)
 	if a.Response != nil {
 		a.Response.SetVersion(p.version)
 		head = a.Response.AppendTo(head)
+		a.Response = nil // not kept during a slow write
 	}
 	size := len(head) - start - 4
 	for i := range a.Parts {
@@ -124,7 +136,7 @@ func (c *Conn) add(p *pending) error {
 		}
 	}
 	if size > math.MaxInt32 {
-		return fmt.Errorf("answer to key %d has %d bytes, more than a frame holds", p.key, size)
+		return fmt.Errorf("response to API key %d has %d bytes, more than a frame holds", p.key, size)
 	}
 	binary.BigEndian.PutUint32(head[start:], uint32(size))
 	*c.held = head
@@ -132,6 +144,25 @@ func (c *Conn) add(p *pending) error {
 		return nil
 	}
 	return c.writeHeld(a.Parts...)
+}
+
+// reserveResponse estimates the encoded size of a response before it is encoded, and
+// leases the memory for a large one.
+func (c *Conn) reserveResponse(ctx context.Context, p *pending) (int, *lease, error) {
+	if p.answer.Response == nil {
+		return 0, nil, nil
+	}
+	limit := c.server.cfg.responseLimit()
+	s := measure(p.answer.Response, limit)
+	size := s.encodedBytes()
+	switch {
+	case size > limit:
+		return 0, nil, tooLarge(p.key, "or more bytes in its response", size, limit)
+	case size <= flushSize:
+		return int(size), nil, nil
+	}
+	l, err := c.server.cfg.Memory.response.acquire(ctx, c, size)
+	return int(size), l, err
 }
 
 // writeHeld writes the answers that are held, if any, and the parts of the last one.
@@ -194,6 +225,9 @@ func hasLargeRegion(parts []Part) bool {
 // setWriteDeadline gives the client another write timeout, but no more than
 // the grace that is left once the connection is to end.
 func (c *Conn) setWriteDeadline() {
+	for _, l := range c.writing {
+		l.waiting()
+	}
 	_ = c.netConn.SetWriteDeadline(time.Now().Add(c.server.cfg.WriteTimeout))
 	// Looked at last: whoever sets it also sets the deadline, afterwards.
 	if end := c.graceEnd.Load(); end != 0 {

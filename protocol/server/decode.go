@@ -1,0 +1,72 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"runtime/debug"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// newRequest makes the struct of a request; a test has one that panics.
+var newRequest = kmsg.RequestForKey
+
+// decode reads the body into req.Body and checks it against the limits. It returns
+// the lease that covers handling the request, which is nil for a small one.
+func (c *Conn) decode(ctx context.Context, req *Request, body []byte) (*lease, error) {
+	cfg := &c.server.cfg
+	structure, ok := len(body), true
+	if structure > freeStructure {
+		structure, ok = structureSize(req.Key, req.Version, body)
+	}
+	switch {
+	case !ok:
+		return nil, fmt.Errorf("%w: key %d version %d: truncated body", errDecode, req.Key, req.Version)
+	case structure <= freeStructure:
+		return nil, c.readBody(req, body)
+	case int64(structure) > cfg.structureLimit():
+		return nil, tooLarge(req.Key, "bytes besides records", int64(structure), cfg.structureLimit())
+	}
+	decoding, err := cfg.Memory.decode.acquire(ctx, c, int64(structure)*decodedPerByte)
+	if err != nil {
+		return nil, err
+	}
+	defer decoding.release()
+	if err := c.readBody(req, body); err != nil {
+		return nil, err
+	}
+	s := measure(req.Body, math.MaxInt64)
+	switch {
+	case s.longestString > math.MaxInt16:
+		// Kafka cannot read such a string, and kmsg would encode it with a wrong length.
+		return nil, tooLarge(req.Key, "bytes in one string", int64(s.longestString), math.MaxInt16)
+	case s.entries > cfg.entryLimit():
+		return nil, tooLarge(req.Key, "array entries", s.entries, cfg.entryLimit())
+	}
+	return cfg.Memory.handle.acquire(ctx, c, (s.entries+s.taggedStructs)*handledPerEntry+2*int64(structure))
+}
+
+func tooLarge(key int16, what string, n, limit int64) error {
+	return fmt.Errorf("%w: %s has %d %s, the limit is %d; split it into smaller requests", errUnreadable, kmsg.NameForKey(key), n, what, limit)
+}
+
+func (c *Conn) readBody(req *Request, body []byte) (err error) {
+	defer c.decoderPanicked(req, &err)
+	req.Body = newRequest(req.Key)
+	req.Body.SetVersion(req.Version)
+	if err := req.Body.ReadFrom(body); err != nil {
+		return fmt.Errorf("%w: key %d version %d: %w", errDecode, req.Key, req.Version, err)
+	}
+	return nil
+}
+
+// decoderPanicked is deferred by readBody. The bytes are the client's and the
+// decoder holds nothing of ours, so the connection alone ends.
+func (c *Conn) decoderPanicked(req *Request, err *error) {
+	if p := recover(); p != nil {
+		c.log.Error().Int16("api_key", req.Key).Int16("api_version", req.Version).Str("panic", fmt.Sprint(p)).
+			Bytes("stack", debug.Stack()).Msg("bug: decoding a request panicked")
+		*err = fmt.Errorf("%w: key %d version %d: panic: %v", errDecode, req.Key, req.Version, p)
+	}
+}
