@@ -32,6 +32,9 @@ type Config struct {
 	Endpoints []record.Endpoint
 	// LogDirs are the ids of the log directories that work.
 	LogDirs []protocol.UUID
+	// Cordoned returns the log directories that take no new replicas
+	// (cordoned.log.dirs). Nil means none.
+	Cordoned func() []protocol.UUID
 	// PreviousEpoch is the broker epoch in the clean-shutdown marks, −1 where
 	// the last stop was unclean or there was none. With −1 the controller takes
 	// the broker out of every ISR before it lets it in.
@@ -41,8 +44,8 @@ type Config struct {
 	// (broker.heartbeat.interval.ms, default 2 s). Some are sent sooner.
 	HeartbeatInterval time.Duration
 	// SessionTimeout is after how long without heartbeats the controller fences
-	// the broker (broker.session.timeout.ms, default 9 s). A heartbeat that has
-	// no answer by then is given up.
+	// the broker (broker.session.timeout.ms, default 9 s). A heartbeat without a
+	// response is retried after a quarter of it.
 	SessionTimeout time.Duration
 	// RegistrationTimeout is how long the first registration may take before the
 	// start is given up (initial.broker.registration.timeout.ms, default 60 s).

@@ -43,6 +43,7 @@ type heart struct {
 
 	// Of the sending goroutine.
 	fenced    bool
+	failures  int // consecutive heartbeats without a response
 	lastError protocol.Error
 }
 
@@ -147,11 +148,9 @@ func (h *heart) beat(ctx context.Context) time.Duration {
 	for _, dir := range h.offline() {
 		req.OfflineLogDirs = append(req.OfflineLogDirs, dir)
 	}
-	// None is cordoned, as cordoned.log.dirs has no effect here yet; null would say
-	// that it is not known.
-	req.CordonedLogDirs = [][16]byte{}
+	req.CordonedLogDirs = h.cordoned(unfence)
 
-	attempt, cancel := context.WithTimeout(ctx, h.cfg.SessionTimeout)
+	attempt, cancel := context.WithTimeout(ctx, h.timeout())
 	resp, err := h.cfg.Controller.Do(attempt, req)
 	cancel()
 	r, ok := resp.(*kmsg.BrokerHeartbeatResponse)
@@ -159,8 +158,10 @@ func (h *heart) beat(ctx context.Context) time.Duration {
 		if ctx.Err() == nil {
 			h.log.Warn().Err(err).Msg("heartbeat got no answer")
 		}
+		h.failures++
 		return retryPause
 	}
+	h.failures = 0
 	code := protocol.Error(r.ErrorCode)
 	granted := r.ShouldShutdown || !shutdown && (!r.IsFenced || !unfence)
 	h.mu.Lock()
@@ -182,6 +183,32 @@ func (h *heart) beat(ctx context.Context) time.Duration {
 		return min(eagerPause, h.cfg.HeartbeatInterval)
 	}
 	return h.cfg.HeartbeatInterval
+}
+
+// timeout bounds one heartbeat. A proxy or NAT can drop a connection without a reset,
+// so the first two attempts leave time within the session for a retry on a new
+// connection. Later ones wait longer, in case the controller is only slow.
+func (h *heart) timeout() time.Duration {
+	if h.failures < 2 {
+		return h.cfg.SessionTimeout / 4
+	}
+	return h.cfg.SessionTimeout / 2
+}
+
+// cordoned returns the ids of the cordoned log directories. It returns nil, which leaves
+// the registration unchanged, until the broker has caught up with the dynamic configs.
+func (h *heart) cordoned(caughtUp bool) [][16]byte {
+	ids := [][16]byte{}
+	if h.cfg.Cordoned == nil {
+		return ids
+	}
+	if !caughtUp {
+		return nil
+	}
+	for _, id := range h.cfg.Cordoned() {
+		ids = append(ids, id)
+	}
+	return ids
 }
 
 // refused notes that the controller does not know this registration. The

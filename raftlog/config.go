@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/rs/zerolog"
 
+	"github.com/klamm/klamm/internal/dial"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -115,8 +116,7 @@ func (c *Config) setDefaults() {
 	}
 	if c.Dial == nil {
 		c.Dial = func(ctx context.Context, endpoint string) (net.Conn, error) {
-			var d net.Dialer
-			return d.DialContext(ctx, "tcp", endpoint)
+			return new(dial.Dialer).Dial(ctx, endpoint, dial.Options{})
 		}
 	}
 }

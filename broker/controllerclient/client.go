@@ -46,6 +46,9 @@ type Config struct {
 	Known func() []protocol.NodeID
 	// Dial opens a connection: see Dialer.
 	Dial func(ctx context.Context, addr string) (Conn, error)
+	// DialNode, if set, replaces Dial. It fails with client.ErrWrongPeer unless addr leads
+	// to the given node; NoNode accepts any.
+	DialNode func(ctx context.Context, node protocol.NodeID, addr string) (Conn, error)
 	// MaxConns bounds the connections, and so the requests under way; more wait.
 	// Default 4: enough for the controller to put several requests into one round.
 	MaxConns int
@@ -117,6 +120,9 @@ func New(cfg Config, log zerolog.Logger) *Client {
 	}
 	if cfg.Jitter == nil {
 		cfg.Jitter = func(pause time.Duration) time.Duration { return pause + rand.N(pause/10) }
+	}
+	if cfg.DialNode == nil {
+		cfg.DialNode = func(ctx context.Context, _ protocol.NodeID, addr string) (Conn, error) { return cfg.Dial(ctx, addr) }
 	}
 	if cfg.Address == nil {
 		cfg.Address = func(id protocol.NodeID) (string, bool) {
@@ -287,6 +293,11 @@ func (c *Client) attempt(ctx context.Context, node, believed protocol.NodeID, re
 	ctx, unwatch := c.watch(ctx, node, believed)
 	defer unwatch()
 	conn, err := c.take(ctx, node, addr)
+	if req.Key() == kmsg.BrokerRegistration.Int16() && errors.Is(err, client.ErrWrongPeer) {
+		// A registration carries the cluster id, so any controller may see it. A broker
+		// that is configured for the wrong cluster then gets INCONSISTENT_CLUSTER_ID.
+		conn, err = c.take(ctx, protocol.NoNode, addr)
+	}
 	if err != nil {
 		return nil, attemptError(ctx, "connect to", node, addr, err)
 	}
@@ -294,12 +305,15 @@ func (c *Client) attempt(ctx context.Context, node, believed protocol.NodeID, re
 	if err != nil {
 		_ = conn.Close()
 		c.dropIdle() // they lead to the same node, and may be as dead
-		return nil, attemptError(ctx, "ask", node, addr, err)
+		return nil, attemptError(ctx, "send to", node, addr, err)
 	}
-	c.give(conn)
 	if notController(resp) {
+		// The address may have led to another node when these connections were opened.
+		_ = conn.Close()
+		c.dropIdle()
 		return nil, fmt.Errorf("controller %d: %w", node, protocol.ErrNotController)
 	}
+	c.give(conn)
 	return resp, nil
 }
 
@@ -359,7 +373,7 @@ func (c *Client) take(ctx context.Context, node protocol.NodeID, addr string) (i
 	if found.Conn != nil {
 		return found, nil
 	}
-	conn, err := c.cfg.Dial(ctx, addr)
+	conn, err := c.cfg.DialNode(ctx, node, addr)
 	return idleConn{Conn: conn, node: node}, err
 }
 
@@ -399,6 +413,8 @@ func notController(resp kmsg.Response) bool {
 	case *kmsg.AllocateProducerIDsResponse:
 		code = r.ErrorCode
 	case *kmsg.AlterPartitionResponse:
+		code = r.ErrorCode
+	case *kmsg.AssignReplicasToDirsResponse:
 		code = r.ErrorCode
 	case *kmsg.ControllerRegistrationResponse:
 		code = r.ErrorCode

@@ -119,7 +119,12 @@ func isController(ctx context.Context, conn *client.Conn) bool {
 	return err == nil && protocol.Error(answer.(*kmsg.DescribeClusterResponse).ErrorCode) == protocol.ErrMismatchedEndpointType
 }
 
+// handshakeTimeout keeps one unresponsive address from using up the whole --timeout.
+const handshakeTimeout = 10 * time.Second
+
 func dial(ctx context.Context, address string) (*client.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
+	defer cancel()
 	return client.Dial(ctx, address, client.Config{ClientID: "klamm-quorum"})
 }
 

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
+	"slices"
 
 	"github.com/klamm/klamm/broker"
 	brokerapi "github.com/klamm/klamm/broker/api"
@@ -15,6 +17,7 @@ import (
 	"github.com/klamm/klamm/config"
 	cluster "github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
+	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage"
 )
 
@@ -97,6 +100,7 @@ func (h *brokerHalf) build(below *stage, meta *metadata, moved func() <-chan str
 		NodeID:              cfg.Node.ID,
 		ClusterID:           h.n.cluster,
 		Endpoints:           endpoints,
+		Cordoned:            h.cordonedDirIDs,
 		PreviousEpoch:       previousEpoch(dirs),
 		HeartbeatInterval:   cfg.Broker.HeartbeatInterval,
 		SessionTimeout:      cfg.Controller.SessionTimeout,
@@ -121,6 +125,18 @@ func (h *brokerHalf) build(below *stage, meta *metadata, moved func() <-chan str
 	}
 	h.broker = broker.New(b, h.n.asked)
 	return nil
+}
+
+// cordonedDirIDs returns the ids of the log directories that cordoned.log.dirs selects.
+func (h *brokerHalf) cordonedDirIDs() []protocol.UUID {
+	paths := h.configs.dynamic(h.meta.replayer.Image()).CordonedDirs
+	var ids []protocol.UUID
+	for _, dir := range h.n.logDirs() {
+		if slices.ContainsFunc(paths, func(path string) bool { return filepath.Clean(path) == filepath.Clean(dir.Path()) }) {
+			ids = append(ids, dir.ID())
+		}
+	}
+	return ids
 }
 
 // advertised are the listeners as they are registered; one without a host is

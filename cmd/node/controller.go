@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"fmt"
+	"net"
 	"time"
 
 	"github.com/klamm/klamm/api"
@@ -10,6 +11,7 @@ import (
 	"github.com/klamm/klamm/controller"
 	controllerapi "github.com/klamm/klamm/controller/api"
 	"github.com/klamm/klamm/controller/decide"
+	"github.com/klamm/klamm/internal/dial"
 	"github.com/klamm/klamm/metadata/follower"
 	"github.com/klamm/klamm/metadata/snapshot"
 	"github.com/klamm/klamm/protocol"
@@ -117,6 +119,7 @@ func (n *node) startController(ctx context.Context, below *stage, meta *metadata
 }
 
 func (n *node) openRaft(meta *metadata, voters *voterSet, snapshots raftlog.SnapshotStore) (*raftlog.Engine, error) {
+	dialer := n.newDialer()
 	return raftlog.Open(raftlog.Config{
 		Dir:             meta.dir,
 		NodeID:          n.cfg.Node.ID,
@@ -132,6 +135,9 @@ func (n *node) openRaft(meta *metadata, voters *voterSet, snapshots raftlog.Snap
 		FirstEntry: func(epoch protocol.ControllerEpoch) []byte {
 			return controller.FirstEntry(n.cfg.Node.ID, voters.ids(), voters.first)(epoch)
 		},
+		Dial: func(ctx context.Context, addr string) (net.Conn, error) {
+			return dialer.Dial(ctx, addr, dial.Options{})
+		},
 		Logger: n.asked,
 
 		FastFailureDetection: n.cfg.Controller.FastFailureDetection,
@@ -139,9 +145,9 @@ func (n *node) openRaft(meta *metadata, voters *voterSet, snapshots raftlog.Snap
 }
 
 func (n *node) controllerConfig(voters *voterSet) controller.Config {
-	var dial probe.Dial
+	var prober probe.Dial
 	if n.cfg.Controller.FastFailureDetection {
-		dial = probe.TCP
+		prober = n.newDialer().Probe
 	}
 	return controller.Config{
 		Env: decide.Env{
@@ -158,7 +164,7 @@ func (n *node) controllerConfig(voters *voterSet) controller.Config {
 		MaxIdle:           n.cfg.Metadata.IdleInterval,
 		RebalanceInterval: n.cfg.Controller.RebalanceInterval,
 		UncleanInterval:   n.cfg.Controller.UncleanInterval,
-		Probe:             dial,
+		Probe:             prober,
 		InterBroker:       n.cfg.Listeners.InterBroker,
 	}
 }

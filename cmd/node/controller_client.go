@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"fmt"
 
 	"github.com/klamm/klamm/broker/controllerclient"
@@ -20,10 +21,18 @@ type controllers interface {
 }
 
 func (n *node) controllerClient(c controllers) *controllerclient.Client {
+	connect := n.connector(client.Config{ClientID: fmt.Sprintf("broker-%d", n.cfg.Node.ID)})
 	return controllerclient.New(controllerclient.Config{
 		Address: c.Address,
 		Leader:  c.Leader,
 		Known:   c.Controllers,
-		Dial:    controllerclient.Dialer(client.Config{ClientID: fmt.Sprintf("broker-%d", n.cfg.Node.ID)}),
+		DialNode: func(ctx context.Context, id protocol.NodeID, addr string) (controllerclient.Conn, error) {
+			conn, err := connect(ctx, id, addr)
+			if err != nil {
+				return nil, err // a nil *client.Conn must not become a Conn
+			}
+			return conn, nil
+		},
+		AttemptTimeout: n.cfg.Broker.ControllerSocketTimeout,
 	}, n.log)
 }

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -46,24 +47,44 @@ func (n *node) startFollower(below *stage, meta *metadata) (*follower.Follower, 
 	return f, nil
 }
 
+// metadataFetchWait is how long the active controller may hold a fetch, as in Kafka.
+const metadataFetchWait = 500 * time.Millisecond
+
+// quorumConnector opens connections for requests about the metadata log and its voters.
+func (n *node) quorumConnector() connectFunc {
+	return n.connector(client.Config{
+		ClientID:     fmt.Sprintf("raft-client-%d", n.cfg.Node.ID),
+		StallTimeout: metadataFetchWait + n.quorumRequestTimeout(),
+	})
+}
+
+// quorumRequestTimeout is controller.quorum.request.timeout.ms, where 0 means the default.
+func (n *node) quorumRequestTimeout() time.Duration {
+	return cmp.Or(n.cfg.Quorum.RequestTimeout, 2*time.Second)
+}
+
 func (n *node) followerConfig(meta *metadata) follower.Config {
-	dial := client.Config{ClientID: fmt.Sprintf("raft-client-%d", n.cfg.Node.ID)}
+	connect := n.quorumConnector()
 	return follower.Config{
 		NodeID:      n.cfg.Node.ID,
 		DirectoryID: n.dirs[0].ID(),
 		ClusterID:   n.cluster,
 		Bootstrap:   n.cfg.Quorum.Bootstrap,
-		Dial: func(ctx context.Context, addr string) (follower.Conn, error) {
-			conn, err := client.Dial(ctx, addr, dial)
+		DialNode: func(ctx context.Context, id protocol.NodeID, addr string) (follower.Conn, error) {
+			conn, err := connect(ctx, id, addr)
 			if err != nil {
 				return nil, err // a nil *client.Conn must not become a Conn
 			}
 			return conn, nil
 		},
-		Replica:        meta.replayer,
-		FS:             vfs.OS(),
-		Dir:            meta.dir,
-		RequestTimeout: n.cfg.Quorum.RequestTimeout,
+		Replica:          meta.replayer,
+		FS:               vfs.OS(),
+		Dir:              meta.dir,
+		RequestTimeout:   n.cfg.Quorum.RequestTimeout,
+		MaxWait:          metadataFetchWait,
+		RetryBackoff:     max(n.cfg.Quorum.RetryBackoff, time.Millisecond),
+		FetchMaxBytes:    n.cfg.Quorum.FetchMaxBytes,
+		SnapshotMaxBytes: n.cfg.Quorum.SnapshotMaxBytes,
 	}
 }
 

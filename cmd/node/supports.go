@@ -8,15 +8,14 @@ import (
 
 	"github.com/klamm/klamm/metadata/feature"
 	"github.com/klamm/klamm/protocol"
-	"github.com/klamm/klamm/protocol/client"
 )
 
 // kraftVersions asks the controller at an address which levels of kraft.version it
 // supports.
 func (n *node) kraftVersions(ctx context.Context, addr string) (low, high int16, err error) {
-	ctx, cancel := context.WithTimeout(ctx, n.cfg.Quorum.RequestTimeout)
+	ctx, cancel := context.WithTimeout(ctx, n.quorumRequestTimeout())
 	defer cancel()
-	conn, err := client.Dial(ctx, addr, client.Config{ClientID: fmt.Sprintf("raft-client-%d", n.cfg.Node.ID)})
+	conn, err := n.quorumConnector()(ctx, protocol.NoNode, addr) // Raft has just verified who is there
 	if err != nil {
 		return 0, 0, err
 	}

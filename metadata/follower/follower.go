@@ -1,6 +1,7 @@
 package follower
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -48,7 +49,12 @@ type Config struct {
 	Voters    map[protocol.NodeID]string
 	Bootstrap []string
 	Dial      func(ctx context.Context, addr string) (Conn, error)
-	Replica   Replica
+	// DialNode, if set, replaces Dial. It verifies that addr leads to the given node;
+	// NoNode accepts any. Its connections must time out by themselves when no data
+	// arrives, because the follower then sets no deadline: a large response may take
+	// any time over a slow link.
+	DialNode func(ctx context.Context, node protocol.NodeID, addr string) (Conn, error)
+	Replica  Replica
 	// FS and Dir are where checkpoints go: the log's own directory.
 	FS  vfs.FS
 	Dir string
@@ -68,9 +74,16 @@ type Config struct {
 	// RequestTimeout bounds everything else of a request: a leader that is silent
 	// for longer is given up. Default 2 s (controller.quorum.request.timeout.ms).
 	RequestTimeout time.Duration
+	// RetryBackoff is the delay after a failed request. It doubles with further failures,
+	// up to 500 ms. Default 20 ms (controller.quorum.retry.backoff.ms).
+	RetryBackoff time.Duration
+	// FetchMaxBytes and SnapshotMaxBytes bound the records and the snapshot data in one
+	// response. Default 8 MiB (controller.quorum.fetch.max.bytes and
+	// controller.quorum.fetch.snapshot.max.bytes).
+	FetchMaxBytes, SnapshotMaxBytes int32
 }
 
-// maxFetchBytes of records, or of a checkpoint, per answer.
+// maxFetchBytes is the default of FetchMaxBytes and SnapshotMaxBytes.
 const maxFetchBytes = 8 << 20
 
 // Pauses after a round that brought nothing: the first is Kafka's
@@ -113,6 +126,8 @@ func New(cfg Config, log zerolog.Logger) *Follower {
 	if cfg.RequestTimeout == 0 {
 		cfg.RequestTimeout = 2 * time.Second
 	}
+	cfg.RetryBackoff = cmp.Or(cfg.RetryBackoff, firstPause)
+	cfg.FetchMaxBytes, cfg.SnapshotMaxBytes = cmp.Or(cfg.FetchMaxBytes, maxFetchBytes), cmp.Or(cfg.SnapshotMaxBytes, maxFetchBytes)
 	f := &Follower{
 		cfg: cfg, log: log.With().Str("component", "follower").Logger(),
 		epoch: cfg.Epoch, leader: protocol.NoNode, changed: make(chan struct{}),
@@ -187,12 +202,12 @@ var errNews error = errTryAgain{errors.New("another leader is to be asked")}
 // Run follows until ctx ends.
 func (f *Follower) Run(ctx context.Context) error {
 	defer f.disconnect()
-	pause := firstPause
+	pause := f.cfg.RetryBackoff
 	for {
 		if f.cfg.Due != nil {
 			f.cfg.Due(ctx, func() { // who leads meanwhile is not this follower's to say
 				f.lost()
-				pause, f.failing = firstPause, false
+				pause, f.failing = f.cfg.RetryBackoff, false
 			})
 		}
 		err := f.round(ctx)
@@ -201,7 +216,7 @@ func (f *Follower) Run(ctx context.Context) error {
 		case ctx.Err() != nil:
 			return nil
 		case err == nil:
-			pause, f.failing = firstPause, false
+			pause, f.failing = f.cfg.RetryBackoff, false
 			continue
 		case errors.Is(err, errNews):
 			continue // no success yet: they may all name one that leads no more
@@ -215,7 +230,7 @@ func (f *Follower) Run(ctx context.Context) error {
 		if !sleep(ctx, pause) {
 			return nil
 		}
-		pause = min(2*pause, maxPause)
+		pause = max(min(2*pause, maxPause), f.cfg.RetryBackoff)
 	}
 }
 
@@ -232,8 +247,8 @@ func sleep(ctx context.Context, d time.Duration) bool {
 
 // round sends one fetch and does what the answer asks for.
 func (f *Follower) round(ctx context.Context) error {
-	addr := f.target()
-	if err := f.connect(ctx, addr); err != nil {
+	node, addr := f.target()
+	if err := f.connect(ctx, node, addr); err != nil {
 		f.lost()
 		return tryAgain("connect to controller %s: %w", addr, err)
 	}
@@ -284,7 +299,7 @@ func (f *Follower) request() (*kmsg.FetchRequest, position) {
 	req := kmsg.NewPtrFetchRequest()
 	req.ClusterID = &f.cfg.ClusterID
 	req.ReplicaID, req.ReplicaState.ID = int32(f.cfg.NodeID), int32(f.cfg.NodeID)
-	req.MaxWaitMillis, req.MaxBytes = int32(f.cfg.MaxWait.Milliseconds()), maxFetchBytes
+	req.MaxWaitMillis, req.MaxBytes = int32(f.cfg.MaxWait.Milliseconds()), f.cfg.FetchMaxBytes
 	req.SessionEpoch = -1
 	topic := kmsg.NewFetchRequestTopic()
 	topic.Topic, topic.TopicID = protocol.MetadataTopic, protocol.MetadataTopicID
@@ -293,7 +308,7 @@ func (f *Follower) request() (*kmsg.FetchRequest, position) {
 	asked.offset, lastEpoch = f.cfg.Replica.End()
 	asked.epoch = max(asked.epoch, protocol.ControllerEpoch(lastEpoch)) // Raft may have brought it
 	p.CurrentLeaderEpoch, p.FetchOffset, p.LastFetchedEpoch = int32(asked.epoch), asked.offset, int32(lastEpoch)
-	p.PartitionMaxBytes = maxFetchBytes
+	p.PartitionMaxBytes = f.cfg.FetchMaxBytes
 	p.ReplicaDirectoryID = f.cfg.DirectoryID
 	p.HighWatermark = f.cfg.Replica.Replayed()
 	topic.Partitions = append(topic.Partitions, p)

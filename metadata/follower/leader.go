@@ -13,12 +13,13 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// target is whom to ask next: the leader, or who may know it.
-func (f *Follower) target() string {
+// target returns the leader and its address, or NoNode and the address of a controller
+// that may know the leader.
+func (f *Follower) target() (protocol.NodeID, string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if addr, ok := f.addrs[f.leader]; ok {
-		return addr
+		return f.leader, addr
 	}
 	seek := f.seek
 	if f.cfg.Known != nil {
@@ -30,9 +31,9 @@ func (f *Follower) target() string {
 		}
 	}
 	if len(seek) == 0 {
-		return ""
+		return protocol.NoNode, ""
 	}
-	return seek[f.turn%len(seek)]
+	return protocol.NoNode, seek[f.turn%len(seek)]
 }
 
 // hear takes what an answer says of the leader. It reports whether the answer is
@@ -123,19 +124,26 @@ func (f *Follower) lost() {
 	f.turn++
 }
 
-func (f *Follower) connect(ctx context.Context, addr string) error {
+func (f *Follower) connect(ctx context.Context, node protocol.NodeID, addr string) error {
 	if f.conn != nil && f.connAddr == addr {
 		return nil
 	}
 	f.disconnect()
 	ctx, cancel := context.WithTimeout(ctx, f.cfg.RequestTimeout)
 	defer cancel()
-	conn, err := f.cfg.Dial(ctx, addr)
+	conn, err := f.dial(ctx, node, addr)
 	if err != nil {
 		return err
 	}
 	f.conn, f.connAddr = conn, addr
 	return nil
+}
+
+func (f *Follower) dial(ctx context.Context, node protocol.NodeID, addr string) (Conn, error) {
+	if f.cfg.DialNode != nil {
+		return f.cfg.DialNode(ctx, node, addr)
+	}
+	return f.cfg.Dial(ctx, addr)
 }
 
 func (f *Follower) disconnect() {
@@ -146,6 +154,9 @@ func (f *Follower) disconnect() {
 }
 
 func (f *Follower) ask(ctx context.Context, req kmsg.Request, timeout time.Duration) (kmsg.Response, error) {
+	if f.cfg.DialNode != nil {
+		return f.conn.Request(ctx, req)
+	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	return f.conn.Request(ctx, req)

@@ -85,7 +85,7 @@ func topError(resp *kmsg.FetchSnapshotResponse) error {
 
 func (f *Follower) pieceRequest(epoch protocol.ControllerEpoch, id snapshot.ID, position int64) *kmsg.FetchSnapshotRequest {
 	req := kmsg.NewPtrFetchSnapshotRequest()
-	req.ClusterID, req.ReplicaID, req.MaxBytes = &f.cfg.ClusterID, int32(f.cfg.NodeID), maxFetchBytes
+	req.ClusterID, req.ReplicaID, req.MaxBytes = &f.cfg.ClusterID, int32(f.cfg.NodeID), f.cfg.SnapshotMaxBytes
 	topic := kmsg.NewFetchSnapshotRequestTopic()
 	topic.Topic = protocol.MetadataTopic
 	p := kmsg.NewFetchSnapshotRequestTopicPartition()

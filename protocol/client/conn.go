@@ -2,6 +2,7 @@ package client
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/dial"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -24,17 +26,35 @@ type Config struct {
 	// MaxFrame is the largest response that is read. Default 128 MiB: a
 	// snapshot chunk or a fetch exceeds its limit by one batch at most.
 	MaxFrame int32
-	// Serial is for one request at a time, and large responses. Whoever makes it reads
-	// the response himself, so nobody is woken for it, and all into the same memory:
-	// the bytes in one are good until the next request. A request whose context ends
-	// ends the connection too.
+	// Serial is for one request at a time with large responses. The caller reads the
+	// response itself, into a reused buffer: its bytes are valid until the next request.
+	// A request whose context ends also closes the connection.
 	Serial bool
-	// Silence, where it is not 0, ends a connection whose peer's host has not been
-	// heard of for so long: behind a silent cut the system would wait for minutes,
-	// or until it is tried again, long after the cut is over.
+	// Peer, if set, is the node that the caller expects at the address. Dial fails with
+	// ErrWrongPeer if another node responds (KIP-1242). A peer that does not serve
+	// ApiVersions v5 cannot be verified and is accepted.
+	Peer *Peer
+	// StallTimeout, if positive, fails the connection with ErrStalled when a request is
+	// pending and no byte arrives for this long. It must exceed the time for which the
+	// peer may hold a request. A response that keeps arriving never times out.
+	StallTimeout time.Duration
+	// Silence, if positive, closes the connection when the peer's host acknowledges
+	// nothing for this long. The kernel's default is many minutes.
 	Silence time.Duration
-	// Dial opens the connection; a TLS dialer goes here. Default: TCP.
+	// ReceiveBuffer, if positive, is the socket's receive buffer in bytes.
+	ReceiveBuffer int
+	// Dialer is the node's dialer. Default: one with Kafka's default timeouts.
+	Dialer *dial.Dialer
+	// Dial, if set, opens the connection in place of Dialer, and is responsible for the
+	// socket options (Silence, ReceiveBuffer).
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
+}
+
+func (cfg *Config) connect(ctx context.Context, addr string) (net.Conn, error) {
+	if cfg.Dial != nil {
+		return cfg.Dial(ctx, "tcp", addr)
+	}
+	return cmp.Or(cfg.Dialer, new(dial.Dialer)).Dial(ctx, addr, dial.Options{Silence: cfg.Silence, ReceiveBuffer: cfg.ReceiveBuffer})
 }
 
 // ErrClosed is what requests return after Close.
@@ -50,8 +70,9 @@ type Conn struct {
 	// done is closed when the connection has failed, and the reader has ended.
 	done chan struct{}
 	// in is where responses are read from, reused their memory; both of the reader.
-	in     *bufio.Reader
-	reused reused
+	in       *bufio.Reader
+	reused   reused
+	progress progressReader
 
 	// mu guards what follows.
 	mu     sync.Mutex
@@ -74,27 +95,25 @@ func Dial(ctx context.Context, addr string, cfg Config) (*Conn, error) {
 	if cfg.MaxFrame == 0 {
 		cfg.MaxFrame = 128 << 20
 	}
-	if cfg.Dial == nil {
-		cfg.Dial = dialer(cfg.Silence).DialContext
-	}
-	nc, err := cfg.Dial(ctx, "tcp", addr)
+	nc, err := cfg.connect(ctx, addr)
 	if err != nil {
 		return nil, err
 	}
 	c := &Conn{
-		cfg:     cfg,
-		netConn: nc,
-		turn:    make(chan struct{}, 1),
-		done:    make(chan struct{}),
-		in:      bufio.NewReader(nc),
-		calls:   make(map[int32]*call),
+		cfg:      cfg,
+		netConn:  nc,
+		turn:     make(chan struct{}, 1),
+		done:     make(chan struct{}),
+		progress: progressReader{r: nc, opened: time.Now()},
+		calls:    make(map[int32]*call),
 	}
+	c.in = bufio.NewReader(&c.progress)
 	if !cfg.Serial {
 		go c.read()
 	}
 	if err := c.negotiate(ctx); err != nil {
 		_ = c.Close()
-		return nil, fmt.Errorf("ask %s for its versions: %w", addr, err)
+		return nil, fmt.Errorf("handshake with %s: %w", addr, err)
 	}
 	return c, nil
 }
@@ -123,26 +142,6 @@ func (c *Conn) LocalAddr() net.Addr { return c.netConn.LocalAddr() }
 
 // RemoteAddr is the peer's end of the connection.
 func (c *Conn) RemoteAddr() net.Addr { return c.netConn.RemoteAddr() }
-
-// negotiate learns which versions the peer serves.
-func (c *Conn) negotiate(ctx context.Context) error {
-	req := kmsg.NewPtrApiVersionsRequest()
-	req.Version = 3
-	req.ClientSoftwareName, req.ClientSoftwareVersion = "klamm", "1"
-	r, err := c.RequestVersion(ctx, req)
-	if err != nil {
-		return err
-	}
-	resp := r.(*kmsg.ApiVersionsResponse)
-	if resp.ErrorCode != 0 {
-		return protocol.Error(resp.ErrorCode)
-	}
-	c.versions = make(map[int16]versionRange, len(resp.ApiKeys))
-	for _, k := range resp.ApiKeys {
-		c.versions[k.ApiKey] = versionRange{k.MinVersion, k.MaxVersion}
-	}
-	return nil
-}
 
 // Version returns the version in which Request would send req, or
 // ErrUnsupportedVersion if there is none that both sides know.
@@ -181,6 +180,9 @@ func (c *Conn) exchange(ctx context.Context, req kmsg.Request, resp kmsg.Respons
 	id, err := c.register(call)
 	if err != nil {
 		return err
+	}
+	if c.cfg.StallTimeout > 0 {
+		defer c.watchProgress()()
 	}
 	frame := append(make([]byte, 0, 512), 0, 0, 0, 0)
 	frame = protocol.AppendRequestHeader(frame, req.Key(), req.GetVersion(), id, c.cfg.ClientID)

@@ -1,25 +1,23 @@
-// Package client is one connection to a peer that speaks Kafka's protocol:
-// requests in, responses out. Brokers reach the active controller and each
-// other by it.
+// Package client is one connection to a peer that speaks the Kafka protocol. Brokers
+// use it to reach the active controller and each other.
 //
-// It owns the connection, correlation ids and the choice of versions. Whom to
-// dial, when to dial again and what an error code means are its user's matter;
-// so is a pool, should one be needed.
+// It owns the connection, the correlation ids, the check of the peer's identity and the
+// choice of versions. The caller decides whom to dial, when to retry, whether to pool
+// connections and what an error code means.
 //
 //	conn, err := client.Dial(ctx, "host:9093", client.Config{ClientID: "broker-1"})
 //	resp, err := conn.Request(ctx, kmsg.NewPtrBrokerHeartbeatRequest())
 //	err = conn.Close()
 //
-// Requests may be made by several goroutines at once: they are written in turn
-// and answered by correlation id, in whatever order the peer answers. Versions
-// are the highest that both sides know, asked for once by ApiVersions v3.
+// Dial sends ApiVersions, naming the expected node if Config.Peer is set. Requests then
+// use the highest version that both sides know. Several goroutines may send requests at
+// once; responses are matched by correlation id.
 //
-// Dial starts one goroutine, which reads responses; Close ends it and waits for
-// it. A request whose context ends is forgotten, the connection lives on; once
-// part of a request could not be written, or a response could not be read, the
-// connection has failed and every request on it returns why. A connection for one
-// request at a time (Config.Serial) has no goroutine: whoever makes it reads the
-// response, and the end of the context is the end of the connection.
+// Dial starts one goroutine, which reads responses, and Close waits for it. A request
+// whose context ends is abandoned and the connection stays usable. After a partial
+// write, an unreadable response or a stall, every request returns that error. With
+// Config.Serial there is no goroutine, and the end of a request's context closes the
+// connection.
 //
 // Start reading at conn.go.
 package client

@@ -1,15 +1,17 @@
-// Package probe finds out whether the process behind a listener is gone. A
-// process that dies leaves evidence: its port refuses. A host that vanished, a
-// process that was stopped and a full queue of connections do not: their dials
-// run into a timeout, or are accepted.
+// Package probe detects that the process behind a listener has exited: its port then
+// refuses connections. An unreachable host, a paused process and a full accept queue
+// give no such signal, and are left to the caller's timeouts. So is a proxy that accepts
+// a connection and then closes it, because a live node at its connection limit does the
+// same.
 package probe
 
 import (
 	"context"
 	"errors"
-	"net"
 	"syscall"
 	"time"
+
+	"github.com/klamm/klamm/internal/dial"
 )
 
 // Dial connects to an address and hangs up at once.
@@ -17,13 +19,7 @@ type Dial func(ctx context.Context, addr string) error
 
 // TCP is a Dial.
 func TCP(ctx context.Context, addr string) error {
-	var d net.Dialer
-	conn, err := d.DialContext(ctx, "tcp", addr)
-	if err != nil {
-		return err
-	}
-	_ = conn.Close() // nothing was sent that could be lost
-	return nil
+	return new(dial.Dialer).Probe(ctx, addr)
 }
 
 // timeout bounds one dial: who does not answer by then does not refuse either.

@@ -1,4 +1,4 @@
-package client
+package dial
 
 import (
 	"net"
@@ -8,14 +8,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A connection asks after a silent host, and gives it up in time.
-func TestSilence(t *testing.T) {
+func TestSocketOptions(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer ln.Close()
-	nc, err := dialer(4*time.Second).DialContext(t.Context(), "tcp", ln.Addr().String())
+	nc, err := new(Dialer).Dial(t.Context(), ln.Addr().String(), Options{Silence: 4 * time.Second, ReceiveBuffer: 20000})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -25,11 +24,12 @@ func TestSilence(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, option := range map[string]struct{ level, number, want int }{
-		"user timeout": {unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, 4000},
-		"keep alive":   {unix.SOL_SOCKET, unix.SO_KEEPALIVE, 1},
-		"idle":         {unix.IPPROTO_TCP, unix.TCP_KEEPIDLE, 1},
-		"interval":     {unix.IPPROTO_TCP, unix.TCP_KEEPINTVL, 1},
-		"probes":       {unix.IPPROTO_TCP, unix.TCP_KEEPCNT, 3},
+		"user timeout":   {unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, 4000},
+		"keep alive":     {unix.SOL_SOCKET, unix.SO_KEEPALIVE, 1},
+		"receive buffer": {unix.SOL_SOCKET, unix.SO_RCVBUF, 40000}, // the kernel doubles it
+		"idle":           {unix.IPPROTO_TCP, unix.TCP_KEEPIDLE, 1},
+		"interval":       {unix.IPPROTO_TCP, unix.TCP_KEEPINTVL, 1},
+		"probes":         {unix.IPPROTO_TCP, unix.TCP_KEEPCNT, 3},
 	} {
 		var got int
 		var failed error
