@@ -10,9 +10,9 @@ import (
 
 // clientMetricsKeys are the keys of a subscription of client metrics (KIP-714).
 var clientMetricsKeys = []Key{
-	{Name: "interval.ms", Type: Int, Default: "300000", Doc: "Interval in milliseconds at which clients push metrics."},
-	{Name: "match", Type: List, Valid: itemList{orEmpty: true}, Doc: "Clients that the subscription is for, as NAME=PATTERN,... Empty: all."},
-	{Name: "metrics", Type: List, Valid: itemList{orEmpty: true}, Doc: "Prefixes of the names of metrics that are wanted; * means all."},
+	{Name: "interval.ms", Type: Int, Default: "300000", Support: noClientTelemetry, Doc: "Interval in milliseconds at which clients push metrics."},
+	{Name: "match", Type: List, Valid: itemList{orEmpty: true}, Support: noClientTelemetry, Doc: "Clients that the subscription is for, as NAME=PATTERN,... Empty: all."},
+	{Name: "metrics", Type: List, Valid: itemList{orEmpty: true}, Support: noClientTelemetry, Doc: "Prefixes of the names of metrics that are wanted; * means all."},
 }
 
 var clientMetricsListed, clientMetricsIndex = listKeys(clientMetricsKeys)

@@ -84,6 +84,10 @@ func difference(base, c *Config) string {
 		name := a.Type().Field(i).Name
 		switch {
 		case name == "Static" || name == "File":
+		case name == "Warnings":
+			for _, w := range c.Warnings {
+				lines = append(lines, "warning: "+w.Text)
+			}
 		case a.Field(i).Kind() != reflect.Struct:
 			if !reflect.DeepEqual(a.Field(i).Interface(), b.Field(i).Interface()) {
 				lines = append(lines, fmt.Sprintf("%s: %v", name, b.Field(i).Interface()))
@@ -141,9 +145,9 @@ func TestLoad(t *testing.T) {
 		t.Errorf("%+v %v, repeated %v", c.Topics, c.Dirs, c.Repeated)
 	}
 	for _, test := range []struct{ path, override, want string }{
-		{path, "num.partitions", "--override num.partitions: valid is KEY=VALUE"},
-		{path, "=3", "--override =3: valid is KEY=VALUE"},
-		{path, "num.partitions=x", "--override num.partitions=x: Invalid value x for configuration num.partitions: Not a number of type INT; valid is a 32-bit number, at least 1"},
+		{path, "num.partitions", "--override num.partitions: expected KEY=VALUE"},
+		{path, "=3", "--override =3: expected KEY=VALUE"},
+		{path, "num.partitions=x", "--override num.partitions=x: Invalid value x for configuration num.partitions: Not a number of type INT; expected a 32-bit number, at least 1"},
 		{path + ".no", "a=b", "read the configuration: open " + path + ".no: no such file or directory"},
 		{filepath.Dir(path), "a=b", "read the configuration " + filepath.Dir(path) + ": read " + filepath.Dir(path) + ": is a directory"},
 	} {

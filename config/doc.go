@@ -1,29 +1,29 @@
-// Package config is Kafka's configuration as data: the keys of
-// server.properties and of topics, with type, default, limits and the error
-// texts that people search for, and the structs that the rest of klamm is
-// built from.
+// Package config describes Kafka's configuration keys and reads a node's
+// configuration.
 //
-// It owns four things:
+// The tables in broker_keys.go, topic.go and group.go have one Key for each key
+// of Kafka 4.4: type, default, limits, description, and whether klamm honours it
+// (support.go). Validation, DescribeConfigs and docs/configs.md all use them.
 //
-//   - the two tables, broker_keys.go and topic.go: one Key per row, all of
-//     Kafka 4.4's, read or not. DescribeConfigs and CreateTopics answer from
-//     them, and ValidateTopic decides with them;
-//   - what can be set at run time, for a broker or for all (dynamic.go), and the
-//     keys of groups and of client metrics;
-//   - the layers (layers.go): a topic's value comes from the topic, else from
-//     what was set at run time for this broker or for all brokers, else from
-//     server.properties, else from the table. A topic key has other names
-//     (synonyms) on the broker, sometimes in another unit;
-//   - the node's own configuration (node.go, listeners.go, quorum.go): read
-//     from server.properties (config/properties, the syntax of Java's Properties)
-//     once at the start and never changed. A wrong value stops the start and
-//     names file, line, key, value and what would be valid; a key that is
-//     unknown, or known and not used yet, is named once in a warning.
+// Layers resolves a value from the topic, this broker's dynamic configs, the
+// cluster-wide dynamic configs, the static configuration and the default, in
+// that order. dynamic.go validates changes at run time.
 //
-// The package does no I/O but Load's reading of one file, starts no goroutine
-// and has no state. It differs from Kafka where a mistake would go unnoticed:
-// a key given twice counts with its last value, as in Kafka, but is named in a
-// warning.
+// Load reads the static configuration once, at startup:
 //
-// Start reading at Key, then Layers, then Config.
+//  1. merge the file, KAFKA_* variables and overrides (environment.go);
+//  2. resolve references to config providers (providers.go);
+//  3. check every value and fill Config (reader.go, node_values.go);
+//  4. report each key that has no effect (classify.go), and refuse those
+//     that would have protected something (guards.go).
+//
+// Errors and warnings name the line or variable, and never show a value that a
+// provider supplied. Unlike Kafka, Load refuses a reference that its provider
+// cannot resolve, and warns of repeated keys.
+//
+// The package reads the configuration file and the files of providers, and
+// checks whether oddly spelled log directories exist (spelling.go). It writes
+// nothing, starts no goroutine and has no state.
+//
+// Start reading at Key, then Layers, then Load.
 package config

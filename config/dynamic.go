@@ -65,9 +65,9 @@ var listenerClusterKeys = words("max.connections max.connection.creation.rate nu
 
 // throttleKeys have no static form and so no row in the table of broker keys.
 var throttleKeys = []Key{
-	{Name: followerRateKey, Type: Long, Default: "9223372036854775807", Valid: atLeast(0)},
-	{Name: leaderRateKey, Type: Long, Default: "9223372036854775807", Valid: atLeast(0)},
-	{Name: "replica.alter.log.dirs.io.max.bytes.per.second", Type: Long, Default: "9223372036854775807", Valid: atLeast(0)},
+	{Name: followerRateKey, Type: Long, Default: "9223372036854775807", Valid: atLeast(0), Support: honoured, Doc: "Bytes per second that a broker fetches for throttled follower replicas."},
+	{Name: leaderRateKey, Type: Long, Default: "9223372036854775807", Valid: atLeast(0), Support: honoured, Doc: "Bytes per second that a broker sends from throttled leader replicas."},
+	{Name: "replica.alter.log.dirs.io.max.bytes.per.second", Type: Long, Default: "9223372036854775807", Valid: atLeast(0), Support: honoured, Doc: "Bytes per second that a broker copies between its log directories."},
 }
 
 func words(text string) map[string]bool {
@@ -197,11 +197,14 @@ func validateDynamic(props map[string]string, perBroker bool, now Layers) error 
 			return err
 		}
 	}
-	next := now
+	next, stored := now, now.BrokerDefault
 	if perBroker {
-		next.Broker = FromMap(props)
+		next.Broker, stored = FromMap(props), now.Broker
 	} else {
 		next.BrokerDefault = FromMap(props)
+	}
+	if err := validateGuards(props, stored, next); err != nil {
+		return err
 	}
 	return validateEffective(now, next)
 }
@@ -286,10 +289,8 @@ func validatePerIP(next Layers) error {
 // of each of its listeners.
 func validateConnections(next Layers) error {
 	prefixes := []string{""}
-	for _, entry := range splitList(next.brokerText("listeners")) {
-		if l, err := parseListener(entry); err == nil {
-			prefixes = append(prefixes, listenerPrefix(l.Name))
-		}
+	for _, l := range validListeners(next.brokerText("listeners")) {
+		prefixes = append(prefixes, listenerPrefix(l.Name))
 	}
 	for _, prefix := range prefixes {
 		for _, name := range listenerNames {

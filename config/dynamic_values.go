@@ -51,19 +51,13 @@ type ConnectionLimits struct {
 	Max, Rate int
 }
 
-// dynamicNames are the keys that ResolveDynamic reads, those of listeners apart.
-var dynamicNames = []string{
-	"max.connections", "max.connection.creation.rate", "max.connections.per.ip", perIPOverridesKey,
-	"num.recovery.threads.per.data.dir", "num.replica.fetchers", leaderRateKey, followerRateKey, moveRateKey, "cordoned.log.dirs",
-}
-
 const (
 	leaderRateKey   = "leader.replication.throttled.rate"
 	followerRateKey = "follower.replication.throttled.rate"
 	moveRateKey     = "replica.alter.log.dirs.io.max.bytes.per.second"
 )
 
-// listenerNames are those of them that a listener can have for itself.
+// listenerNames are the honoured keys that can be set per listener.
 var listenerNames = []string{"max.connections", "max.connection.creation.rate"}
 
 // noLimits is what nobody set.

@@ -14,15 +14,22 @@ const Environment = "the environment"
 
 const envPrefix = "KAFKA_"
 
-// envLine marks a property that came from the environment.
-const envLine = -1
+// Line numbers that mark properties from the environment.
+const (
+	envLine     = -1
+	bitnamiLine = -2 // from a KAFKA_CFG_ variable
+	derivedLine = -3 // listeners, derived from KAFKA_ADVERTISED_LISTENERS
+)
+
+// bitnamiPrefix starts the keys of KAFKA_CFG_ variables, which Bitnami's image reads.
+const bitnamiPrefix = "cfg."
 
 // notKeys are variables that the start scripts of Kafka and of its container
 // image read, and that are no keys of server.properties.
 var notKeys = []string{
 	"KAFKA_VERSION", "KAFKA_HEAP_OPTS", "KAFKA_LOG4J_OPTS", "KAFKA_OPTS", "KAFKA_JMX_OPTS", "KAFKA_JMX_HOSTNAME",
 	"KAFKA_JMX_PORT", "KAFKA_JVM_PERFORMANCE_OPTS", "KAFKA_GC_LOG_OPTS", "KAFKA_LOG4J_ROOT_LOGLEVEL",
-	"KAFKA_LOG4J_LOGGERS", "KAFKA_TOOLS_LOG4J_LOGLEVEL", "KAFKA_HOME", "KAFKA_CLUSTER_ID",
+	"KAFKA_LOG4J_LOGGERS", "KAFKA_TOOLS_LOG4J_LOGLEVEL", "KAFKA_HOME", "KAFKA_CLUSTER_ID", "KAFKA_KRAFT_CLUSTER_ID",
 }
 
 // envSeparators are what stands for what in a variable's name: the image turns
@@ -55,7 +62,38 @@ func FromEnvironment(env []string) []properties.Property {
 	return props
 }
 
-var anyHost = regexp.MustCompile(`://[^:]*:`)
+var anyHost = regexp.MustCompile(`://[^,]*:`)
 
 // envName is the variable that sets a key.
 func envName(key string) string { return envPrefix + strings.ToUpper(keySeparators.Replace(key)) }
+
+// environmentFor returns the properties that the environment adds to a file's.
+func environmentFor(file []properties.Property, env, overrides []string) []properties.Property {
+	variables := FromEnvironment(env)
+	derived := !slices.ContainsFunc(env, func(pair string) bool {
+		name, value, _ := strings.Cut(pair, "=")
+		return strings.EqualFold(name, "KAFKA_LISTENERS") && value != ""
+	})
+	has := func(props []properties.Property, key string) bool {
+		return slices.ContainsFunc(props, func(p properties.Property) bool { return p.Key == key })
+	}
+	set := func(key string) bool {
+		return has(file, key) || has(variables, key) || slices.ContainsFunc(overrides, func(o string) bool { return strings.HasPrefix(o, key+"=") })
+	}
+	// Leftover KAFKA_CFG_ variables must not change a node that runs without them.
+	complete := set("process.roles") && (set("node.id") || set("broker.id"))
+	var bitnami, plain []properties.Property
+	for _, p := range variables { // sorted, so cfg.listeners precedes listeners
+		key, prefixed := strings.CutPrefix(p.Key, bitnamiPrefix)
+		switch {
+		case prefixed && !complete:
+			bitnami = append(bitnami, properties.Property{Key: key, Value: p.Value, Line: bitnamiLine})
+		case p.Key != "listeners" || !derived || p.Value == "":
+			plain = append(plain, p)
+		case !has(file, p.Key) && !has(bitnami, p.Key):
+			p.Line = derivedLine
+			plain = append(plain, p)
+		}
+	}
+	return append(bitnami, plain...)
+}

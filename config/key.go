@@ -53,10 +53,13 @@ type Key struct {
 	// Internal keys can be set, but no answer lists them.
 	Internal bool
 
-	// NoEffect marks topic keys that nothing here goes by yet. They can be set.
+	// Support says whether klamm honours the key.
+	Support Support
+
+	// NoEffect marks the topic keys that are not honoured. They can be set.
 	NoEffect bool
 
-	// Doc is what DescribeConfigs answers when asked for documentation.
+	// Doc describes the key in one line, for DescribeConfigs and docs/configs.md.
 	Doc string
 }
 

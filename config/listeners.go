@@ -57,7 +57,7 @@ func (l Listeners) Names() []string {
 }
 
 // parseListener reads NAME://HOST:PORT, where HOST may be empty or an IPv6
-// address in brackets.
+// address, with or without brackets.
 func parseListener(entry string) (Listener, error) {
 	name, rest, ok := strings.Cut(entry, "://")
 	colon := strings.LastIndex(rest, ":")
@@ -66,25 +66,57 @@ func parseListener(entry string) (Listener, error) {
 	}
 	port, err := strconv.Atoi(rest[colon+1:])
 	if err != nil || port < 0 || port > 65535 {
-		return Listener{}, fmt.Errorf("%q: %q is no port; valid is 0 to 65535", entry, rest[colon+1:])
+		return Listener{}, fmt.Errorf("%q: %q is not a valid port; expected 0 to 65535", entry, rest[colon+1:])
 	}
 	host := rest[:colon]
 	if strings.HasPrefix(host, "[") && strings.HasSuffix(host, "]") {
 		host = host[1 : len(host)-1]
-	} else if strings.Contains(host, ":") {
-		return Listener{}, fmt.Errorf("%q: an IPv6 address stands in brackets", entry)
+	} else if _, err := netip.ParseAddr(host); err != nil && strings.Contains(host, ":") {
+		return Listener{}, fmt.Errorf("%q: %q is not a valid host", entry, host)
 	}
 	return Listener{Name: strings.ToUpper(name), Host: host, Port: port}, nil
+}
+
+// validListeners returns the entries of a list of listeners that parse.
+func validListeners(text string) []Listener {
+	var listeners []Listener
+	for _, entry := range splitList(text) {
+		if l, err := parseListener(entry); err == nil {
+			listeners = append(listeners, l)
+		}
+	}
+	return listeners
+}
+
+// ParseAddress reads [LISTENER://]HOST:PORT and returns it in the form that
+// net.Dial takes. Like Kafka, it ignores the listener name.
+func ParseAddress(text string) (string, error) {
+	l, err := parseAddress(text)
+	if err != nil {
+		return "", err
+	}
+	return l.Address(), nil
+}
+
+func parseAddress(text string) (Listener, error) {
+	entry := strings.TrimSpace(text)
+	if !strings.Contains(entry, "://") {
+		entry = "PLAINTEXT://" + entry
+	}
+	l, err := parseListener(entry)
+	if err != nil || l.Host == "" {
+		return Listener{}, fmt.Errorf("%q is not HOST:PORT", text)
+	}
+	return l, nil
 }
 
 // parseProtocolMap reads listener.security.protocol.map: NAME:PROTOCOL,...
 func parseProtocolMap(text string) (map[string]string, error) {
 	protocols := make(map[string]string)
-	if strings.TrimSpace(text) == "" {
-		return protocols, nil
-	}
 	for entry := range strings.SplitSeq(text, ",") {
-		entry = strings.TrimSpace(entry)
+		if entry = strings.TrimSpace(entry); entry == "" {
+			continue
+		}
 		name, security, ok := strings.Cut(entry, ":")
 		name, security = strings.ToUpper(strings.TrimSpace(name)), strings.ToUpper(strings.TrimSpace(security))
 		if !ok || name == "" {
@@ -94,7 +126,7 @@ func parseProtocolMap(text string) (map[string]string, error) {
 			return nil, fmt.Errorf("%q: valid protocols are %s", entry, strings.Join(securityProtocols, ", "))
 		}
 		if _, twice := protocols[name]; twice {
-			return nil, fmt.Errorf("listener %s is there twice", name)
+			return nil, fmt.Errorf("listener %s is listed twice", name)
 		}
 		protocols[name] = security
 	}
@@ -137,18 +169,45 @@ func (r *reader) listeners(node Node) Listeners {
 	case node.IsController && len(l.Controller) == 0:
 		r.fail("listeners", "a controller needs a listener that is named in controller.listener.names (%s)", strings.Join(l.ControllerNames, ", "))
 	case !node.IsController && len(l.Controller) > 0:
-		r.fail("listeners", "%s is a controller's listener (controller.listener.names), and this node is none", l.Controller[0].Name)
+		r.fail("listeners", "this node is not a controller. Remove %s from listeners, or add controller to process.roles", l.Controller[0].Name)
 	case node.IsBroker && len(l.Broker) == 0:
 		r.fail("listeners", "a broker needs a listener that is not named in controller.listener.names")
 	case !node.IsBroker && len(l.Broker) > 0:
-		r.fail("listeners", "%s is a broker's listener, and this node is none", l.Broker[0].Name)
+		r.fail("listeners", "this node is not a broker. Remove %s from listeners, or add broker to process.roles", l.Broker[0].Name)
 	}
+	r.checkControllerProtocol(l.ControllerNames, protocols)
 	l.AdvertisedController = r.advertisedController(l)
 	if node.IsBroker {
 		l.Advertised = r.advertised(l, protocols)
 		l.InterBroker = r.interBroker(l)
 	}
 	return l
+}
+
+// checkControllerProtocol checks the protocol of outgoing connections to the
+// controllers. A broker does not bind that listener, so parseListeners misses it.
+func (r *reader) checkControllerProtocol(names []string, protocols map[string]string) {
+	switch security, ok := protocols[names[0]]; {
+	case !ok:
+		r.warn(protocolMapKey, "the controller listener has no entry, which Kafka refuses; using PLAINTEXT")
+	case security != "PLAINTEXT":
+		r.guard(protocolMapKey, "the controller listener uses "+security+", but klamm connects to controllers only in plain text")
+	}
+}
+
+// checkHosts reports advertised hosts that cannot be host names, such as unfilled
+// placeholders. They are an error if no usable listener remains.
+func (r *reader) checkHosts(advertised []Listener) {
+	valid := func(l Listener) bool { return hostPattern.MatchString(l.Host) }
+	report := r.fail
+	if slices.ContainsFunc(advertised, valid) {
+		report = r.warn
+	}
+	for _, l := range advertised {
+		if !valid(l) {
+			report("advertised.listeners", "%q is not a valid host name or address, so clients cannot connect to listener %s", l.Host, l.Name)
+		}
+	}
 }
 
 func (r *reader) parseListeners(key string, protocols map[string]string) []Listener {
@@ -160,16 +219,16 @@ func (r *reader) parseListeners(key string, protocols map[string]string) []Liste
 			continue
 		}
 		if slices.ContainsFunc(listeners, func(other Listener) bool { return other.Name == listener.Name }) {
-			r.fail(key, "listener %s is there twice", listener.Name)
+			r.fail(key, "listener %s is listed twice", listener.Name)
 			continue
 		}
 		security, ok := protocols[listener.Name]
 		if !ok {
-			r.fail(key, "no security protocol defined for listener %s; valid is an entry %s:PLAINTEXT in listener.security.protocol.map", listener.Name, listener.Name)
+			r.fail(key, "no security protocol defined for listener %s; add %s:PLAINTEXT to listener.security.protocol.map", listener.Name, listener.Name)
 			continue
 		}
 		if security != "PLAINTEXT" {
-			r.fail(key, "listener %s asks for %s, which this version does not serve yet; valid is PLAINTEXT", listener.Name, security)
+			r.fail(key, "listener %s uses %s, which klamm does not support; expected PLAINTEXT", listener.Name, security)
 			continue
 		}
 		listener.Protocol = security
@@ -196,7 +255,7 @@ func (r *reader) advertised(l Listeners, protocols map[string]string) []Listener
 	if !r.set("advertised.listeners") {
 		for _, listener := range l.Broker {
 			if isWildcard(listener.Host) && listener.Host != "" {
-				r.fail("listeners", "%s would be advertised, and nobody can reach a wildcard address; valid is advertised.listeners with a name or address that clients can reach", listener)
+				r.fail("listeners", "%s would be advertised, but clients cannot connect to a wildcard address; set advertised.listeners to a name or address that clients can reach", listener)
 			}
 		}
 		return l.Broker
@@ -207,14 +266,15 @@ func (r *reader) advertised(l Listeners, protocols map[string]string) []Listener
 		case slices.Contains(l.ControllerNames, listener.Name):
 			continue
 		case isWildcard(listener.Host) && listener.Host != "":
-			r.fail("advertised.listeners", "%s cannot be reached: it is a wildcard address; valid is a name or address that clients can reach", listener)
+			r.fail("advertised.listeners", "%s cannot be reached: it is a wildcard address; expected a name or address that clients can reach", listener)
 		case !slices.ContainsFunc(l.Broker, func(bound Listener) bool { return bound.Name == listener.Name }):
-			r.fail("advertised.listeners", "%s is advertised and not bound; valid are the names in listeners", listener.Name)
+			r.fail("advertised.listeners", "%s is advertised but missing from listeners", listener.Name)
 		}
 		advertised = append(advertised, listener)
 	}
-	if len(advertised) == 0 {
-		r.fail("advertised.listeners", "there must be at least one that is not a controller's")
+	r.checkHosts(advertised)
+	if len(advertised) == 0 && !r.wrong["advertised.listeners"] {
+		r.fail("advertised.listeners", "a broker must advertise at least one listener that is not a controller listener")
 	}
 	return advertised
 }
@@ -238,7 +298,9 @@ func (r *reader) advertisedController(l Listeners) []Listener {
 			continue
 		}
 		listener := l.Controller[i]
-		if entry, ok := given[name]; ok {
+		if entry, ok := given[name]; ok && !hostPattern.MatchString(entry.Host) {
+			r.warn(key, "%q is not a valid host name or address; advertising the bound address of %s instead", entry.Host, name)
+		} else if ok {
 			listener.Host, listener.Port = entry.Host, entry.Port
 			if entry.Host != "" && isWildcard(entry.Host) {
 				r.warn(key, "other nodes cannot connect to the wildcard address of %s; advertising this machine's name instead", name)
@@ -259,10 +321,10 @@ func (r *reader) interBroker(l Listeners) string {
 	}
 	if name := strings.ToUpper(r.text("inter.broker.listener.name")); name != "" {
 		if r.set("security.inter.broker.protocol") {
-			r.fail("inter.broker.listener.name", "security.inter.broker.protocol is set too, only one of both may be")
+			r.fail("inter.broker.listener.name", "security.inter.broker.protocol is also set; remove one of the two")
 		}
 		if !slices.Contains(names, name) {
-			r.fail("inter.broker.listener.name", "must be the name of an advertised listener; valid here: %s", strings.Join(names, ", "))
+			r.fail("inter.broker.listener.name", "must be the name of an advertised listener; expected one of %s", strings.Join(names, ", "))
 		}
 		return name
 	}
@@ -278,7 +340,7 @@ func (r *reader) interBroker(l Listeners) string {
 		}
 	}
 	if len(names) > 0 {
-		r.fail("security.inter.broker.protocol", "no advertised listener has it; valid is inter.broker.listener.name with one of %s", strings.Join(names, ", "))
+		r.fail("security.inter.broker.protocol", "no advertised listener uses this protocol; set inter.broker.listener.name to one of %s", strings.Join(names, ", "))
 	}
 	return ""
 }

@@ -38,7 +38,14 @@ type Config struct {
 	Unknown, Unused, Repeated []string
 	// Warnings describe settings that are accepted but probably do not do what
 	// the operator intends. They never contain secrets.
-	Warnings []string
+	Warnings []Warning
+}
+
+// Warning is a problem with one key that does not stop the start.
+type Warning struct {
+	Key string
+	// Text names the line or variable that sets the key, and the problem.
+	Text string
 }
 
 // Node is who the node is.
@@ -271,9 +278,6 @@ type Network struct {
 	// completes before they are accepted. Default here: 0, the system's most,
 	// where Kafka takes 50. Only a value in the file is applied.
 	Backlog int
-	// MaxQueuedRequests (queued.max.requests) bounds the requests that have been
-	// read and not yet handled. Default 500.
-	MaxQueuedRequests int
 	// ConnectTimeout (socket.connection.setup.timeout.ms) bounds an outgoing
 	// connection attempt. It doubles with each consecutive failure, up to
 	// ConnectTimeoutMax (socket.connection.setup.timeout.max.ms). Defaults 10 s

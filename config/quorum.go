@@ -32,9 +32,6 @@ type Quorum struct {
 	// RequestTimeout (controller.quorum.request.timeout.ms) bounds a request
 	// to a controller. Default 2 s.
 	RequestTimeout time.Duration
-	// ElectionBackoffMax (controller.quorum.election.backoff.max.ms) is the
-	// longest delay after a failed election. Default 1 s.
-	ElectionBackoffMax time.Duration
 	// RetryBackoff (controller.quorum.retry.backoff.ms) is the delay before a
 	// failed request to a controller is retried. Default 20 ms.
 	RetryBackoff time.Duration
@@ -65,17 +62,13 @@ func ParseVoter(entry string) (Voter, error) {
 	}
 	id, err := strconv.ParseInt(idText, 10, 32)
 	if err != nil || id < 0 {
-		return Voter{}, fmt.Errorf("%q: %q is no node id", entry, idText)
+		return Voter{}, fmt.Errorf("%q: %q is not a valid node ID", entry, idText)
 	}
-	host, portText, err := net.SplitHostPort(address)
-	if err != nil || host == "" {
+	l, err := parseAddress(address)
+	if err != nil {
 		return Voter{}, fmt.Errorf("%q is not ID@HOST:PORT", entry)
 	}
-	if !isPort(portText) {
-		return Voter{}, fmt.Errorf("%q: %q is no port", entry, portText)
-	}
-	port, _ := strconv.Atoi(portText)
-	return Voter{ID: protocol.NodeID(id), Host: host, Port: port}, nil
+	return Voter{ID: protocol.NodeID(id), Host: l.Host, Port: l.Port}, nil
 }
 
 func isPort(text string) bool {
@@ -86,23 +79,23 @@ func isPort(text string) bool {
 func (r *reader) quorum(node Node) Quorum {
 	const key = "controller.quorum.voters"
 	q := Quorum{
-		ElectionTimeout:    r.ms("controller.quorum.election.timeout.ms"),
-		FetchTimeout:       r.ms("controller.quorum.fetch.timeout.ms"),
-		RequestTimeout:     r.ms("controller.quorum.request.timeout.ms"),
-		ElectionBackoffMax: r.ms("controller.quorum.election.backoff.max.ms"),
-		RetryBackoff:       r.ms("controller.quorum.retry.backoff.ms"),
-		FetchMaxBytes:      r.int32("controller.quorum.fetch.max.bytes"),
-		SnapshotMaxBytes:   r.int32("controller.quorum.fetch.snapshot.max.bytes"),
-		AutoJoin:           r.flag("controller.quorum.auto.join.enable"),
+		ElectionTimeout:  r.ms("controller.quorum.election.timeout.ms"),
+		FetchTimeout:     r.ms("controller.quorum.fetch.timeout.ms"),
+		RequestTimeout:   r.ms("controller.quorum.request.timeout.ms"),
+		RetryBackoff:     r.ms("controller.quorum.retry.backoff.ms"),
+		FetchMaxBytes:    r.int32("controller.quorum.fetch.max.bytes"),
+		SnapshotMaxBytes: r.int32("controller.quorum.fetch.snapshot.max.bytes"),
+		AutoJoin:         r.flag("controller.quorum.auto.join.enable"),
 	}
 	member := false
 	seen := make(map[protocol.NodeID]bool)
 	const dynamic = "controller.quorum.bootstrap.servers"
 	for _, server := range r.list(dynamic) {
-		if host, port, err := net.SplitHostPort(server); err != nil || host == "" || !isPort(port) {
-			r.fail(dynamic, "%q is not HOST:PORT", server)
+		address, err := ParseAddress(server)
+		if err != nil {
+			r.fail(dynamic, "%v", err)
 		}
-		q.Bootstrap = append(q.Bootstrap, server)
+		q.Bootstrap = append(q.Bootstrap, address)
 	}
 	for _, entry := range r.list(key) {
 		voter, err := ParseVoter(entry)
@@ -111,16 +104,16 @@ func (r *reader) quorum(node Node) Quorum {
 			continue
 		}
 		if seen[voter.ID] {
-			r.fail(key, "node %d is there twice", voter.ID)
+			r.fail(key, "node %d is listed twice", voter.ID)
 		}
 		seen[voter.ID] = true
 		member = member || voter.ID == node.ID
 		q.Voters = append(q.Voters, voter)
 	}
 	switch {
-	case r.wrong[key] || r.wrong["process.roles"] || r.wrong["node.id"]:
+	case r.wrong[key] || r.wrong[dynamic] || r.wrong["process.roles"] || r.wrong["node.id"]:
 	case len(q.Voters) == 0 && len(q.Bootstrap) == 0:
-		r.fail(key, "nobody votes; valid is a list of ID@HOST:PORT, such as 1@localhost:9093, or none with controller.quorum.bootstrap.servers, such as localhost:9093, for voters that are in the metadata log")
+		r.fail(key, "no controllers are configured; list the voters of a static quorum, such as 1@localhost:9093, or set controller.quorum.bootstrap.servers for a dynamic quorum")
 	case len(q.Voters) == 0:
 	case node.IsController && !member:
 		r.fail(key, "a controller must be one of the voters, and node.id %d is not", node.ID)

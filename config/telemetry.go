@@ -10,7 +10,6 @@ type Telemetry struct {
 	MetricsListener string
 }
 
-// telemetry reads keys that Kafka does not have, and so no table either.
 func (r *reader) telemetry() Telemetry {
 	const key = "klamm.metrics.listener"
 	if !r.set(key) {
@@ -18,7 +17,7 @@ func (r *reader) telemetry() Telemetry {
 	}
 	address := trim(r.values[key].Value)
 	if _, port, err := net.SplitHostPort(address); address != "" && (err != nil || !isPort(port)) {
-		r.fail(key, "valid is HOST:PORT, such as localhost:9404, or nothing for no metrics")
+		r.fail(key, "expected HOST:PORT, such as localhost:9404, or nothing for no metrics")
 	}
 	return Telemetry{MetricsListener: address}
 }

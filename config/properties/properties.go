@@ -3,11 +3,13 @@
 package properties
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"strconv"
 	"strings"
+	"unicode/utf16"
 	"unicode/utf8"
 )
 
@@ -31,8 +33,9 @@ const maxSize = 4 << 20
 //	k\=e\ y=\u00e9\t     escapes: \t \n \r \f, \uXXXX; before anything else
 //	                     the backslash is dropped
 //
-// Java reads Latin-1 where given bytes; Kafka's files are ASCII in practice.
-// We read UTF-8 and refuse what is not.
+// Kafka reads Latin-1. Parse reads UTF-8, and falls back to Latin-1 for each line
+// that is not valid UTF-8, so that a comment cannot change how a value is read.
+// A byte order mark is skipped, and selects UTF-16 if it says so.
 func Parse(r io.Reader) ([]Property, error) {
 	data, err := io.ReadAll(io.LimitReader(r, maxSize+1))
 	if err != nil {
@@ -41,11 +44,12 @@ func Parse(r io.Reader) ([]Property, error) {
 	if len(data) > maxSize {
 		return nil, fmt.Errorf("more than %d bytes: not a properties file", maxSize)
 	}
-	if !utf8.Valid(data) {
-		return nil, errors.New("not UTF-8 text")
+	content := decodeUTF16(data)
+	if !utf8.ValidString(content) && strings.Contains(content, "\x00") {
+		return nil, errors.New("binary data: not a properties file")
 	}
 	var properties []Property
-	lines := logicalLines{rest: string(data)}
+	lines := logicalLines{rest: content}
 	for {
 		text, line, ok := lines.next()
 		if !ok {
@@ -76,7 +80,7 @@ const blanks = " \t\f"
 // its first line.
 func (l *logicalLines) next() (text string, line int, ok bool) {
 	for l.rest != "" {
-		text = strings.TrimLeft(l.physical(), blanks)
+		text = strings.TrimLeft(decodeLine(l.physical()), blanks)
 		if text == "" || text[0] == '#' || text[0] == '!' {
 			continue
 		}
@@ -89,7 +93,7 @@ func (l *logicalLines) next() (text string, line int, ok bool) {
 		for continues(text) {
 			joined.WriteString(text[:len(text)-1])
 			if text = ""; l.rest != "" {
-				text = strings.TrimLeft(l.physical(), blanks)
+				text = strings.TrimLeft(decodeLine(l.physical()), blanks)
 			}
 		}
 		joined.WriteString(text)
@@ -173,11 +177,57 @@ func unescape(s string) (string, error) {
 			if err != nil {
 				return "", fmt.Errorf(`\u%s is not a character: \u needs four hexadecimal digits`, s[i+1:i+5])
 			}
-			b.WriteRune(rune(n))
 			i += 4
+			c := rune(n)
+			if pair, ok := joinSurrogates(c, s[i+1:]); ok {
+				c = pair
+				i += len(`\uXXXX`)
+			}
+			b.WriteRune(c)
 		default:
 			b.WriteByte(s[i])
 		}
 	}
 	return b.String(), nil
+}
+
+// joinSurrogates combines high with the escaped low surrogate that starts rest.
+func joinSurrogates(high rune, rest string) (rune, bool) {
+	digits, ok := strings.CutPrefix(rest, `\u`)
+	if !ok || len(digits) < 4 {
+		return 0, false
+	}
+	low, err := strconv.ParseUint(digits[:4], 16, 16)
+	pair := utf16.DecodeRune(high, rune(low))
+	return pair, err == nil && pair != utf8.RuneError
+}
+
+// decodeUTF16 converts data to UTF-8 if it starts with a UTF-16 byte order mark,
+// as files written by Windows PowerShell do.
+func decodeUTF16(data []byte) string {
+	for _, order := range []binary.ByteOrder{binary.LittleEndian, binary.BigEndian} {
+		if len(data) < 2 || len(data)%2 != 0 || order.Uint16(data) != 0xfeff {
+			continue
+		}
+		units := make([]uint16, len(data)/2)
+		for i := range units {
+			units[i] = order.Uint16(data[2*i:])
+		}
+		return string(utf16.Decode(units))
+	}
+	return string(data)
+}
+
+// decodeLine returns a line in UTF-8. Any line may start with a byte order mark,
+// because files get concatenated.
+func decodeLine(line string) string {
+	line = strings.TrimPrefix(line, "\ufeff")
+	if utf8.ValidString(line) {
+		return line
+	}
+	latin1 := make([]rune, len(line))
+	for i := range latin1 {
+		latin1[i] = rune(line[i])
+	}
+	return string(latin1)
 }

@@ -26,7 +26,14 @@ func TestParse(t *testing.T) {
 		{"an escaped end", "a\\", "1:a="},
 		{"bad unicode", `a=\u12x4`, `error: line 1: \u12x4 is not a character: \u needs four hexadecimal digits`},
 		{"short unicode", "b=1\n" + `a=\u12`, `error: line 2: "\\u12" is cut off: \u needs four hexadecimal digits`},
-		{"not text", "a=\xff", "error: not UTF-8 text"},
+		{"not text", "a=\xff\x00", "error: binary data: not a properties file"},
+		{"Latin-1", "a=z\xfcrich", "1:a=zürich"},
+		{"a Latin-1 comment beside UTF-8", "# ge\xe4ndert\na=zürich", "2:a=zürich"},
+		{"byte order marks", "\ufeffa=1\n\ufeff# b\n", "1:a=1"},
+		{"UTF-16LE", "\xff\xfea\x00=\x00\xfc\x00", "1:a=ü"},
+		{"UTF-16BE", "\xfe\xff\x00a\x00=\x00\xfc", "1:a=ü"},
+		{"surrogate pair", `a=\ud83d\ude00!`, "1:a=\U0001f600!"},
+		{"lone surrogate", `a=\ud83d\u0041`, "1:a=\ufffdA"},
 	}
 	for _, test := range tests {
 		properties, err := Parse(strings.NewReader(test.text))
@@ -86,5 +93,5 @@ func FuzzParse(f *testing.F) {
 }
 
 func escape(s string) string {
-	return strings.NewReplacer(`\`, `\\`, "\n", `\n`, "\r", `\r`, "\t", `\t`, "\f", `\f`, "=", `\=`, ":", `\:`, " ", `\ `, "#", `\#`, "!", `\!`).Replace(s)
+	return strings.NewReplacer("\ufeff", `\ufeff`, `\`, `\\`, "\n", `\n`, "\r", `\r`, "\t", `\t`, "\f", `\f`, "=", `\=`, ":", `\:`, " ", `\ `, "#", `\#`, "!", `\!`).Replace(s)
 }

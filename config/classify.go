@@ -1,0 +1,119 @@
+package config
+
+import (
+	"maps"
+	"slices"
+	"strings"
+)
+
+// removedKeys were keys of earlier Kafka releases. The value is the successor,
+// if there is one.
+var removedKeys = map[string]string{
+	"advertised.host.name":                    "advertised.listeners",
+	"advertised.port":                         "advertised.listeners",
+	"auto.include.jmx.reporter":               "",
+	"broker.id.generation.enable":             "node.id",
+	"control.plane.listener.name":             "controller.listener.names",
+	"controlled.shutdown.max.retries":         "",
+	"controlled.shutdown.retry.backoff.ms":    "",
+	"delegation.token.master.key":             "delegation.token.secret.key",
+	"host.name":                               "listeners",
+	"inter.broker.protocol.version":           "the feature metadata.version",
+	"leader.imbalance.per.broker.percentage":  "",
+	"log.message.downconversion.enable":       "",
+	"log.message.format.version":              "",
+	"log.message.timestamp.difference.max.ms": "log.message.timestamp.before.max.ms and log.message.timestamp.after.max.ms",
+	"offsets.commit.required.acks":            "",
+	"port":                                    "listeners",
+	"quota.consumer.default":                  "",
+	"quota.producer.default":                  "",
+	"reserved.broker.max.id":                  "",
+}
+
+// classify reports every key that is set and has no effect. It returns the
+// unknown keys and the known ones, sorted.
+func (r *reader) classify(listeners []string) (unknown, unused []string) {
+	for _, name := range slices.Sorted(maps.Keys(r.values)) {
+		support := SupportOf(name)
+		switch support.Status {
+		case Unknown:
+			r.note(name, "ignored: "+explainUnknown(name))
+			unknown = append(unknown, name)
+			continue
+		case Honoured:
+			base, ok := listenerKey(name)
+			if !ok || slices.ContainsFunc(listeners, func(l string) bool { return name == listenerPrefix(l)+base }) {
+				continue
+			}
+			r.note(name, "ignored: the prefix is not the lower-case name of one of this node's listeners")
+		case Unsupported:
+			r.note(name, "ignored: "+support.Reason)
+		case Guard:
+			if restricts(name, r.values[name].Value) {
+				r.guard(name, support.Reason)
+			}
+		}
+		unused = append(unused, name)
+	}
+	if slices.Contains(r.list("log.cleanup.policy"), "compact") {
+		r.note("log.cleanup.policy", noCompaction.Reason+", so topics keep the old values of each key")
+	}
+	r.checkAllowList()
+	return unknown, unused
+}
+
+// explainUnknown tells removed, misplaced and misspelled keys apart.
+func explainUnknown(name string) string {
+	successor, removed := removedKeys[name]
+	switch topic := topicIndex[name]; {
+	case successor != "":
+		return "the key was removed from Kafka; use " + successor
+	case removed, strings.HasPrefix(name, "zookeeper."), strings.HasPrefix(name, "password.encoder."):
+		return "the key was removed from Kafka"
+	case strings.HasPrefix(name, bitnamiPrefix):
+		return "KAFKA_CFG_ variables are read only if nothing else sets process.roles and node.id; use " + envName(name[len(bitnamiPrefix):])
+	case DynamicMode(name) != ReadOnly:
+		return "the key can only be set dynamically, with kafka-configs"
+	case topic != nil && len(topic.Synonyms) > 0:
+		return "this is a topic config; its broker default is " + topic.Synonyms[0].Name
+	}
+	if nearest := nearestKey(name); nearest != "" {
+		return "unknown key; did you mean " + nearest + "?"
+	}
+	return "unknown key"
+}
+
+// nearestKey returns the known key that is a few edits from name, if any.
+func nearestKey(name string) string {
+	name = strings.NewReplacer("_", ".", "-", ".").Replace(strings.ToLower(name))
+	name = strings.TrimPrefix(name, "kafka.")
+	nearest, least := "", min(3, len(name)/3)+1
+	for key := range staticIndex {
+		if len(key) > len(name)+least || len(name) > len(key)+least {
+			continue
+		}
+		if d := editDistance(name, key); d < least || d == least && key < nearest {
+			nearest, least = key, d
+		}
+	}
+	return nearest
+}
+
+// editDistance is the Levenshtein distance in bytes.
+func editDistance(a, b string) int {
+	row := make([]int, len(b)+1)
+	for j := range row {
+		row[j] = j
+	}
+	for i := range len(a) {
+		diagonal := row[0]
+		row[0] = i + 1
+		for j := range len(b) {
+			if a[i] != b[j] {
+				diagonal++
+			}
+			diagonal, row[j+1] = row[j+1], min(diagonal, row[j]+1, row[j+1]+1)
+		}
+	}
+	return row[len(b)]
+}

@@ -1,0 +1,194 @@
+package config
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/klamm/klamm/config/properties"
+)
+
+// reader returns typed values and collects errors and warnings, so that one
+// start shows all mistakes.
+type reader struct {
+	file   string
+	values map[string]properties.Property
+	// references holds the original text of the values that a provider resolved.
+	references map[string]string
+	wrong      map[string]bool // keys that failed; their consequences are not reported
+	errs       []error
+	warnings   []Warning
+	guards     []string // messages of the guards that stop the start
+}
+
+// fail reports an invalid value.
+func (r *reader) fail(key, format string, args ...any) {
+	r.wrong[key] = true
+	r.errs = append(r.errs, errors.New(r.message(key, format, args)))
+}
+
+// warn reports a questionable value that does not stop the start.
+func (r *reader) warn(key, format string, args ...any) {
+	r.warnings = append(r.warnings, Warning{key, r.message(key, format, args)})
+}
+
+// note is warn without the value, for keys that may hold a secret.
+func (r *reader) note(key, text string) {
+	r.warnings = append(r.warnings, Warning{key, r.source(key) + ": " + text})
+}
+
+// message describes a problem with a value. If a provider supplied the value, it
+// shows the reference and hides args, which may contain parts of a secret.
+func (r *reader) message(key, format string, args []any) string {
+	value := "=" + r.values[key].Value
+	if text, ok := r.references[key]; ok {
+		value, args = "="+text, slices.Repeat([]any{hidden{}}, len(args))
+	} else if !r.set(key) {
+		value = " is not set"
+	}
+	return r.source(key) + value + ": " + fmt.Sprintf(format, args...)
+}
+
+type hidden struct{}
+
+// Format prints a placeholder for every verb.
+func (hidden) Format(f fmt.State, _ rune) { fmt.Fprint(f, "[hidden]") }
+
+// source names a key and the line, variable or flag that sets it.
+func (r *reader) source(key string) string {
+	p, ok := r.values[key]
+	switch {
+	case !ok:
+		return r.file + ": " + key
+	case p.Line == envLine:
+		return envName(key)
+	case p.Line == bitnamiLine:
+		return envName(bitnamiPrefix + key)
+	case p.Line == derivedLine:
+		return "(derived from KAFKA_ADVERTISED_LISTENERS) " + key
+	case p.Line == 0:
+		return "--override " + key
+	}
+	if quoted := strconv.QuoteToASCII(key); quoted != `"`+key+`"` {
+		key = quoted // shows invisible characters
+	}
+	return fmt.Sprintf("%s:%d: %s", r.file, p.Line, key)
+}
+
+// lookup is the Lookup of the valid values.
+func (r *reader) lookup(name string) (string, bool) {
+	p, ok := r.values[name]
+	return p.Value, ok && !r.wrong[name]
+}
+
+// checkAll looks at every known key that is set, read or not: Kafka does not
+// start with a wrong value either, and a mistake in a key that is not used yet
+// should not wait until it is.
+func (r *reader) checkAll() {
+	for _, key := range slices.Concat(brokerKeys, klammKeys) {
+		p, ok := r.values[key.Name]
+		switch {
+		case !ok && key.Required && key.Name != "node.id":
+			r.fail(key.Name, "expected %s", key.describe())
+		case ok && !r.wrong[key.Name]:
+			if _, err := key.Parse(p.Value); err != nil {
+				r.fail(key.Name, "%v; expected "+key.describe(), err)
+			}
+		}
+	}
+}
+
+// describe says what a key takes.
+func (k *Key) describe() string {
+	kind := map[Type]string{
+		Boolean: "true or false", Int: "a 32-bit number", Long: "a 64-bit number", Short: "a 16-bit number",
+		Double: "a number", List: "a list, separated by commas", String: "a string", Class: "a class name", Password: "a string",
+	}[k.Type]
+	if k.Valid == nil {
+		return kind
+	}
+	return kind + ", " + k.Valid.String()
+}
+
+// value is the key's value or default. A wrong one was reported already; the
+// default then stands in, so that reading goes on.
+func (r *reader) value(name string) Value {
+	key := staticIndex[name]
+	if p, ok := r.values[name]; ok && !r.wrong[name] {
+		value, _ := key.Parse(p.Value)
+		return value
+	}
+	if key.Null || key.Required {
+		return Value{}
+	}
+	value, _ := key.parse(key.Default)
+	return value
+}
+
+func (r *reader) set(name string) bool {
+	_, ok := r.values[name]
+	return ok
+}
+
+func (r *reader) text(name string) string { return r.value(name).Text }
+
+func (r *reader) flag(name string) bool { return r.value(name).Bool }
+
+func (r *reader) long(name string) int64 { return r.value(name).Int }
+
+func (r *reader) int32(name string) int32 { return int32(r.value(name).Int) }
+
+// list drops repetitions, as Kafka does.
+func (r *reader) list(name string) []string {
+	var items []string
+	for _, item := range r.value(name).List {
+		if !slices.Contains(items, item) {
+			items = append(items, item)
+		}
+	}
+	return items
+}
+
+// ms reads a time. What does not fit into a Duration, such as Kafka's way to
+// say never, becomes the longest one.
+func (r *reader) ms(name string) time.Duration {
+	return milliseconds(r.long(name))
+}
+
+func milliseconds(n int64) time.Duration {
+	if n > math.MaxInt64/int64(time.Millisecond) {
+		return math.MaxInt64
+	}
+	return time.Duration(max(n, -1)) * time.Millisecond
+}
+
+// positiveMs reads a time that must pass.
+func (r *reader) positiveMs(name string) time.Duration {
+	d := r.ms(name)
+	if d <= 0 && !r.wrong[name] {
+		r.fail(name, "expected at least 1")
+	}
+	return d
+}
+
+// timeout reads a time, and falls back to the default if it is not positive.
+func (r *reader) timeout(name string) time.Duration {
+	if d := r.ms(name); d > 0 {
+		return d
+	}
+	fallback := Layers{}.brokerInt(name)
+	r.warn(name, "expected at least 1; using the default, %d", fallback)
+	return milliseconds(fallback)
+}
+
+// bufferSize reads the size of a socket buffer. It is -1, the system's choice,
+// unless the key is set.
+func (r *reader) bufferSize(name string) int {
+	if !r.set(name) {
+		return -1
+	}
+	return int(r.long(name))
+}

@@ -1,0 +1,120 @@
+package config
+
+import (
+	"slices"
+	"strings"
+)
+
+// Status classifies what klamm does with a key.
+type Status int8
+
+// The statuses of keys.
+const (
+	Unknown       Status = iota // neither Kafka nor klamm has the key
+	Honoured                    // the key takes effect
+	NotApplicable               // the key tunes a mechanism that klamm does not need
+	Unsupported                 // the key belongs to a missing feature, and causes a warning
+	Guard                       // unsupported, and ignoring it would remove a protection
+)
+
+// String returns the name that docs/configs.md uses.
+func (s Status) String() string {
+	switch s {
+	case Honoured:
+		return "honoured"
+	case NotApplicable:
+		return "not applicable"
+	case Unsupported:
+		return "unsupported"
+	case Guard:
+		return "unsupported guard"
+	}
+	return "unknown"
+}
+
+// Support is the status of a key and, unless it is honoured, the reason.
+type Support struct {
+	Status Status
+	Reason string
+}
+
+var (
+	honoured = Support{Status: Honoured}
+
+	noThreadPools = Support{NotApplicable, "klamm has no thread pools"}
+	noQueues      = Support{NotApplicable, "klamm has no shared request queue or purgatory"}
+	noLinger      = Support{NotApplicable, "klamm batches pending writes without a timer"}
+	noSampling    = Support{NotApplicable, "klamm exports counters and gauges, which Prometheus samples"}
+	kafkaInternal = Support{NotApplicable, "it is specific to Kafka's implementation"}
+
+	noAuthorizer      = Support{Unsupported, "klamm has no authorizer"}
+	noClientTelemetry = Support{Unsupported, "klamm does not collect client metrics"}
+	noCompaction      = Support{Unsupported, "klamm does not compact logs"}
+	noNewGroups       = Support{Unsupported, "klamm supports only the classic group protocol"}
+	noQuotas          = Support{Unsupported, "klamm does not enforce client quotas"}
+	noReporters       = Support{Unsupported, "klamm exports metrics only through klamm.metrics.listener"}
+	noSASL            = Support{Unsupported, "klamm does not support SASL"}
+	noTLS             = Support{Unsupported, "klamm does not support TLS"}
+	noTieredStorage   = Support{Unsupported, "klamm does not support tiered storage"}
+	noTransactions    = Support{Unsupported, "klamm does not support transactions"}
+	noUnstable        = Support{Unsupported, "klamm implements only released versions"}
+	notPerListener    = Support{Unsupported, "the key cannot be set per listener"}
+	staticOnly        = Support{Unsupported, "klamm reads the key only from the static configuration"}
+
+	guardACLs      = Support{Guard, "klamm does not enforce ACLs, so every client has full access"}
+	guardPlugin    = Support{Guard, "klamm cannot load Java classes, so the plugin's rules are not enforced"}
+	guardListeners = Support{Guard, "klamm does not reconfigure listeners, so those of the static configuration stay open in plain text"}
+)
+
+// authorizerKeys are read by Kafka's StandardAuthorizer. They are not broker
+// keys, so DescribeConfigs does not list them.
+var authorizerKeys = []Key{
+	{Name: allowEveryoneKey, Type: Boolean, Default: "false", Support: guardACLs, Doc: "Whether a resource without ACLs is open to all clients."},
+	{Name: "super.users", Type: String, Support: guardACLs, Doc: "Principals that bypass ACLs, separated by semicolons."},
+}
+
+// klammKeys are the keys that Kafka does not have.
+var klammKeys = []Key{
+	{Name: allowKey, Type: List, Support: honoured, Doc: "Unsupported guards that may be ignored. It never disables a supported key."},
+	{Name: "klamm.fast.failure.detection", Type: Boolean, Default: "true", Support: honoured, Doc: "Whether a node whose port refuses connections is replaced or fenced without waiting for a timeout."},
+	{Name: "klamm.follower.cache.eviction", Type: Boolean, Default: "true", Support: honoured, Doc: "Whether data that a follower copies in bulk is dropped from the page cache."},
+	{Name: "klamm.metrics.listener", Type: String, Support: honoured, Doc: "HOST:PORT on which Prometheus metrics are served, without authentication."},
+}
+
+// staticIndex holds every key that the static configuration can have.
+var _, staticIndex = listKeys(slices.Concat(brokerKeys, authorizerKeys, klammKeys))
+
+// SupportOf classifies a key of the static configuration, including keys with
+// the prefix of a listener or a plugin.
+func SupportOf(name string) Support {
+	if key, ok := staticIndex[name]; ok {
+		return key.Support
+	}
+	if base, ok := listenerKey(name); ok {
+		key, known := DynamicKey(name)
+		switch {
+		case !known:
+			return Support{}
+		case key.Support == honoured && !slices.Contains(listenerNames, base):
+			return notPerListener
+		}
+		return key.Support
+	}
+	for prefix, support := range map[string]Support{
+		providersKey + ".": honoured, "rsm.config.": noTieredStorage, "rlmm.config.": noTieredStorage, "remote.log.metadata.": noTieredStorage,
+	} {
+		if strings.HasPrefix(name, prefix) {
+			return support
+		}
+	}
+	return Support{}
+}
+
+// Documentation returns the key's description, followed by the reason if the key
+// has no effect.
+func (k *Key) Documentation() string {
+	if k.Support.Reason == "" {
+		return k.Doc
+	}
+	return k.Doc + " No effect: " + k.Support.Reason + "."
+}
