@@ -27,13 +27,15 @@ func DescribeConfigs(env Env) server.API {
 	})
 }
 
-// configAnswer is one DescribeConfigs answer in the making.
+// configAnswer builds one DescribeConfigs response.
 type configAnswer struct {
-	self     protocol.NodeID
-	img      *metadata.Image
-	static   config.Lookup
-	logLevel string
-	req      *kmsg.DescribeConfigsRequest
+	self       protocol.NodeID
+	img        *metadata.Image
+	static     config.Lookup
+	logLevel   string
+	req        *kmsg.DescribeConfigsRequest
+	described  map[string]bool // topics that are in the response
+	extraBytes int             // counted against maxExtraConfigBytes
 }
 
 func (d *configAnswer) answer() *kmsg.DescribeConfigsResponse {
@@ -43,6 +45,8 @@ func (d *configAnswer) answer() *kmsg.DescribeConfigsResponse {
 	unknown := slices.ContainsFunc(d.req.Resources, func(r kmsg.DescribeConfigsRequestResource) bool {
 		return !IsResourceType(int8(r.ResourceType))
 	})
+	d.described = make(map[string]bool)
+	resp.Resources = make([]kmsg.DescribeConfigsResponseResource, 0, len(d.req.Resources))
 	for _, res := range d.req.Resources {
 		r := kmsg.NewDescribeConfigsResponseResource()
 		r.ResourceType, r.ResourceName = res.ResourceType, res.ResourceName
@@ -50,7 +54,7 @@ func (d *configAnswer) answer() *kmsg.DescribeConfigsResponse {
 		if unknown {
 			err = protocol.Errorf(protocol.ErrInvalidRequest, InvalidRequestText)
 		} else {
-			r.Configs, err = d.resource(int8(res.ResourceType), res.ResourceName, res.ConfigNames)
+			r.Configs, err = d.limited(res)
 		}
 		text := ""
 		if m := protocol.MessageOf(err); m != nil {
@@ -60,6 +64,51 @@ func (d *configAnswer) answer() *kmsg.DescribeConfigsResponse {
 		resp.Resources = append(resp.Resources, r)
 	}
 	return resp
+}
+
+// maxExtraConfigBytes bounds the memory for the part of a response whose size the
+// client chooses: repeated topics, brokers, and groups, which need not exist. It is
+// enough for about 4,000 groups. The first mention of a topic is not counted, so
+// that a tool can describe all topics of a cluster of any size.
+const maxExtraConfigBytes = 16 << 20
+
+var errTooManyConfigs = protocol.Errorf(protocol.ErrInvalidRequest, "Response too large; describe fewer resources per request.")
+
+// limited describes a resource unless the response has reached its limit.
+func (d *configAnswer) limited(res kmsg.DescribeConfigsRequestResource) ([]kmsg.DescribeConfigsResponseResourceConfig, error) {
+	kind, name := int8(res.ResourceType), res.ResourceName
+	if kind == metadata.ResourceTopic && !d.described[name] {
+		configs, err := d.resource(kind, name, res.ConfigNames)
+		if err == nil {
+			d.described[name] = true
+		}
+		return configs, err
+	}
+	if d.extraBytes >= maxExtraConfigBytes {
+		return nil, errTooManyConfigs
+	}
+	configs, err := d.resource(kind, name, res.ConfigNames)
+	d.extraBytes += configBytes(configs)
+	return configs, err
+}
+
+// configBytes estimates the memory of a resource's entries and their encoding.
+func configBytes(configs []kmsg.DescribeConfigsResponseResourceConfig) int {
+	const overhead = 128
+	size := func(s *string) int {
+		if s == nil {
+			return 0
+		}
+		return len(*s)
+	}
+	total := overhead
+	for _, c := range configs {
+		total += overhead + len(c.Name) + size(c.Value) + size(c.Documentation)
+		for _, s := range c.ConfigSynonyms {
+			total += overhead + len(s.Name) + size(s.Value)
+		}
+	}
+	return total
 }
 
 // IsResourceType tells whether t is a kind of resource that has configs.
@@ -253,7 +302,7 @@ func (d *configAnswer) entry(key *config.Key, effective config.Setting, places [
 		}
 	}
 	if d.req.IncludeDocumentation {
-		e.Documentation = &key.Doc
+		e.Documentation = new(key.Documentation())
 	}
 	return e
 }

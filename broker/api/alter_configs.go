@@ -142,6 +142,7 @@ type configChecks struct {
 	done      []bool // answered, with or without an error
 	codes     []int16
 	messages  []*string
+	index     map[metadata.Resource]int // position in resources
 }
 
 // newChecks refuses resources that are named more than once.
@@ -149,9 +150,11 @@ func newChecks(n int, resource func(i int) metadata.Resource) *configChecks {
 	c := &configChecks{
 		resources: make([]metadata.Resource, n), done: make([]bool, n), codes: make([]int16, n), messages: make([]*string, n),
 	}
+	c.index = make(map[metadata.Resource]int, n)
 	count := make(map[metadata.Resource]int, n)
 	for i := range n {
 		c.resources[i] = resource(i)
+		c.index[c.resources[i]] = i
 		count[c.resources[i]]++
 	}
 	for i, res := range c.resources {
@@ -214,8 +217,8 @@ func (c *configChecks) open() []int {
 
 // answered takes the controller's answer for a resource.
 func (c *configChecks) answered(kind int8, name string, code int16, message *string) {
-	i := slices.Index(c.resources, metadata.Resource{Type: kind, Name: name})
-	if i >= 0 && !c.done[i] {
+	i, ok := c.index[metadata.Resource{Type: kind, Name: name}]
+	if ok && !c.done[i] {
 		c.done[i], c.codes[i], c.messages[i] = true, code, message
 	}
 }
