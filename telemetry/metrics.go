@@ -26,7 +26,7 @@ func New(version string) *Metrics {
 	m := &Metrics{registry: prometheus.NewRegistry()}
 	m.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	build := prometheus.NewGauge(prometheus.GaugeOpts{
-		Name: "klamm_build_info", Help: "Always 1; the labels say what runs.",
+		Name: "klamm_build_info", Help: "Always 1; the labels give the versions of klamm and Go.",
 		ConstLabels: prometheus.Labels{"version": version, "go": runtime.Version()},
 	})
 	build.Set(1)
@@ -155,7 +155,7 @@ func (m *Metrics) Serve(ctx context.Context, ln net.Listener) error {
 		// Two series of the same labels cost one of them, not the scrape.
 		ErrorHandling: promhttp.ContinueOnError,
 	}))
-	srv := &http.Server{Handler: mux, ReadTimeout: readTimeout, WriteTimeout: writeTimeout}
+	srv := &http.Server{Handler: mux, ReadTimeout: readTimeout, WriteTimeout: writeTimeout, MaxHeaderBytes: 64 << 10, ConnState: new(connections).track}
 	closed := make(chan struct{})
 	stop := context.AfterFunc(ctx, func() {
 		defer close(closed)
