@@ -48,7 +48,7 @@ func runDev(ctx context.Context, flags serverFlags, out io.Writer, log zerolog.L
 	if err != nil {
 		return usageError{err}
 	}
-	warn(cfg, log)
+	logWarnings(cfg, log)
 	formatted, err := prepareDev(cfg)
 	if err != nil {
 		return err
@@ -115,7 +115,7 @@ func devConfig(data, listen string, overrides []string) (*config.Config, error) 
 		}
 		props = append(props, properties.Property{Key: key, Value: value})
 	}
-	return config.Parse("--dev", props)
+	return config.ParseWithEnv("--dev", props, os.Environ())
 }
 
 // splitListen reads HOST:PORT. Port 0 becomes a free one, since the address is

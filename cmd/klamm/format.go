@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -67,7 +66,10 @@ func inspectDir(dir string) (dirState, error) {
 				names = append(names, entry.Name())
 			}
 		default:
-			names = append(names, entry.Name())
+			// Hidden files, such as .gitkeep, are not data.
+			if !strings.HasPrefix(entry.Name(), ".") || entry.IsDir() {
+				names = append(names, entry.Name())
+			}
 		}
 	}
 	if len(names) == 0 {
@@ -131,8 +133,8 @@ func checkDir(cfg *config.Config, dir string, state dirState, overrides []string
 	case state.kind == dirForeign:
 		return fmt.Errorf("%s is no log directory: it has no meta.properties and holds %s", dir, state.sample)
 	case state.kind == dirEmpty:
-		return fmt.Errorf("%s is not formatted. A new node is formatted with\n\n    %s\n\n(all nodes of a cluster with the same cluster id). For a node that had data, look at log.dirs first: it may be an unmounted disk",
-			dir, formatCommand(cfg, overrides))
+		return fmt.Errorf("%s is not formatted. To format a new node, run\n\n    %s\n\nAll nodes of a cluster need the same cluster ID. %sIf this node had data, check log.dirs first: a disk may not be mounted",
+			dir, formatCommand(cfg, overrides), joinAdvice(cfg))
 	case state.meta.NodeID != cfg.Node.ID:
 		return fmt.Errorf("%s belongs to node %d (node.id in its meta.properties), and %s says node.id=%d", dir, state.meta.NodeID, cfg.File, cfg.Node.ID)
 	case cfg.Node.IsController && dir == cfg.Dirs.Metadata && state.otherKafka && len(cfg.Quorum.Voters) > 1:
@@ -144,7 +146,8 @@ func checkDir(cfg *config.Config, dir string, state dirState, overrides []string
 // formatCommand is the command that would format the node's directories: for
 // the cluster that one of them belongs to already, else for a new one.
 func formatCommand(cfg *config.Config, overrides []string) string {
-	clusterID, extra := "", ""
+	clusterID, _ := envClusterID()
+	extra := ""
 	for _, dir := range cfg.Dirs.All() {
 		if meta, err := storage.ReadMetaProperties(vfs.OS(), dir); err == nil {
 			clusterID, extra = meta.ClusterID, " --ignore-formatted"
@@ -162,20 +165,44 @@ func formatCommand(cfg *config.Config, overrides []string) string {
 	if cfg.Node.IsController && len(cfg.Quorum.Voters) == 0 {
 		extra += " " + firstControllers(cfg)
 	}
-	return "klamm storage format --cluster-id " + clusterID + extra
+	return "klamm storage format --cluster-id " + shellWord(clusterID) + extra
 }
 
-// firstControllers is the option that a controller of a dynamic quorum needs: it
-// joins others where its configuration names others to be asked.
+// firstControllers returns the format option for a controller of a dynamic quorum.
+// A second standalone controller would split the cluster, so it is offered only
+// if the configuration names no other controller.
 func firstControllers(cfg *config.Config) string {
-	for _, server := range cfg.Quorum.Bootstrap {
-		_, port, _ := net.SplitHostPort(server)
-		own := func(l config.Listener) bool { return strconv.Itoa(l.Port) == port }
-		if !slices.ContainsFunc(cfg.Listeners.Controller, own) {
-			return "--no-initial-controllers"
-		}
+	if namesOtherControllers(cfg) {
+		return "--no-initial-controllers"
 	}
 	return "--standalone"
+}
+
+// joinAdvice explains what --no-initial-controllers leaves to do.
+func joinAdvice(cfg *config.Config) string {
+	if !cfg.Node.IsController || len(cfg.Quorum.Voters) > 0 || !namesOtherControllers(cfg) {
+		return ""
+	}
+	return "This command joins an existing quorum. For a new cluster, format all controllers with the same --initial-controllers instead (docs/quorum.md). "
+}
+
+// namesOtherControllers reports whether a bootstrap server may be another node.
+// It resolves no names: one name can stand for several controllers.
+func namesOtherControllers(cfg *config.Config) bool {
+	own := make(map[string]bool)
+	hostname, _ := os.Hostname() // without it, fewer addresses count as this node's
+	for _, l := range slices.Concat(cfg.Listeners.Controller, cfg.Listeners.AdvertisedController) {
+		hosts, local := []string{l.Host}, []string{"localhost", "127.0.0.1"}
+		if l.Host == "" || net.ParseIP(l.Host).IsUnspecified() {
+			hosts = append(local, "::1", hostname)
+		} else if slices.Contains(local, l.Host) {
+			hosts = local
+		}
+		for _, l.Host = range hosts {
+			own[strings.ToLower(l.Address())] = true
+		}
+	}
+	return slices.ContainsFunc(cfg.Quorum.Bootstrap, func(server string) bool { return !own[strings.ToLower(server)] })
 }
 
 // shellWord is text as one word of a shell's command line.
@@ -220,6 +247,8 @@ func formatDirs(cfg *config.Config, p formatPlan) ([]string, error) {
 			return nil, err
 		case state.kind == dirForeign:
 			return nil, fmt.Errorf("%s is not empty: it holds %s", dir, state.sample)
+		case state.kind == dirEmpty && strings.Contains(dir, "${"):
+			return nil, usagef("the directory %s contains an unresolved reference; set config.providers as docs/configs.md describes", dir)
 		case state.kind == dirEmpty:
 			missing = append(missing, dir)
 		case p.how == formatAll:

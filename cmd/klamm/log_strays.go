@@ -75,7 +75,7 @@ func straysWhere(cmd *cobra.Command, flags *configFlags, args []string) ([]strin
 		if !flags.given() {
 			return nil, usagef("%s takes --config or log directories; see %s --help", cmd.CommandPath(), cmd.CommandPath())
 		}
-		cfg, err := flags.load(cmd)
+		cfg, err := flags.loadOffline(cmd)
 		if err != nil {
 			return nil, err
 		}

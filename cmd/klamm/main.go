@@ -2,6 +2,7 @@
 //
 //	klamm server --dev                      a development node on localhost:9092
 //	klamm server FILE                       a node from a server.properties
+//	klamm config check FILE                 validate a configuration
 //	klamm storage format|info|random-uuid   directories and ids, and more of Kafka's storage tool
 //	klamm metadata dump|show|diff|history|explain|digest
 //	                                        what a metadata log or snapshot holds
@@ -85,7 +86,7 @@ func newRootCommand() *cobra.Command {
 		return usagef("%w; see %s --help", err, cmd.CommandPath())
 	})
 	root.SetHelpCommand(newHelpCommand())
-	root.AddCommand(newServerCommand(), newStorageCommand(), newMetadataCommand(), newQuorumCommand(), newLogCommand(), newReplicasCommand(), newReassignCommand(), newCanStopCommand(), newVersionCommand())
+	root.AddCommand(newServerCommand(), newConfigCommand(), newStorageCommand(), newMetadataCommand(), newQuorumCommand(), newLogCommand(), newReplicasCommand(), newReassignCommand(), newCanStopCommand(), newVersionCommand())
 	return root
 }
 

@@ -61,6 +61,9 @@ left alone.`,
 			if err != nil {
 				return err
 			}
+			if !cmd.Flags().Changed("log-level") {
+				applyLog4jVariables(log)
+			}
 			if flags.dev {
 				return runDev(cmd.Context(), flags, cmd.OutOrStdout(), log)
 			}
@@ -88,7 +91,10 @@ func runFile(ctx context.Context, path string, flags serverFlags, log zerolog.Lo
 	if err != nil {
 		return usageError{err}
 	}
-	warn(cfg, log)
+	logWarnings(cfg, log)
+	if err := formatFromEnvironment(cfg, log); err != nil {
+		return err
+	}
 	if err := checkFormatted(cfg, flags.overrides); err != nil {
 		return err
 	}
@@ -130,57 +136,6 @@ func serve(ctx context.Context, cfg *config.Config, log zerolog.Logger) error {
 	}
 	log.Info().Dur("uptime", time.Since(started)).Msg("stopped")
 	return nil
-}
-
-// warn says once what of the configuration has no effect.
-func warn(cfg *config.Config, log zerolog.Logger) {
-	for _, finding := range []struct {
-		keys []string
-		text string
-	}{
-		{cfg.Unknown, "configuration keys that Kafka does not have are ignored"},
-		{cfg.Unused, "configuration keys that have no effect in this version"},
-		{cfg.Repeated, "configuration keys given more than once: the last one counts"},
-	} {
-		if len(finding.keys) > 0 {
-			log.Warn().Str("config", cfg.File).Strs("keys", finding.keys).Msg(finding.text)
-		}
-	}
-}
-
-func newLogger(out io.Writer, level, format string) (zerolog.Logger, error) {
-	parsed, err := zerolog.ParseLevel(level)
-	if err != nil || level == "" {
-		return zerolog.Nop(), usagef("--log-level %q: valid is debug, info, warn or error", level)
-	}
-	switch format {
-	case "json":
-	case "text":
-		out = textWriter(out)
-	case "auto":
-		if isTerminal(out) {
-			out = textWriter(out)
-		}
-	default:
-		return zerolog.Nop(), usagef("--log-format %q: valid is json, text or auto", format)
-	}
-	// The process's level, not this logger's: it can be set anew at run time, to a
-	// louder one too (BROKER_LOGGER).
-	zerolog.SetGlobalLevel(parsed)
-	return zerolog.New(out).With().Timestamp().Logger(), nil
-}
-
-func textWriter(out io.Writer) io.Writer {
-	return zerolog.ConsoleWriter{Out: out, TimeFormat: "15:04:05.000", NoColor: !isTerminal(out)}
-}
-
-func isTerminal(out io.Writer) bool {
-	f, ok := out.(*os.File)
-	if !ok {
-		return false
-	}
-	info, err := f.Stat()
-	return err == nil && info.Mode()&os.ModeCharDevice != 0
 }
 
 // lines prints lines, for text that a person reads.

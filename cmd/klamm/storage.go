@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"os"
 
@@ -40,6 +41,20 @@ func (f *configFlags) load(cmd *cobra.Command) (*config.Config, error) {
 		return nil, usageError{err}
 	}
 	return cfg, nil
+}
+
+// loadOffline is load for commands that serve no clients, to which an unsupported
+// guard is only a warning.
+func (f *configFlags) loadOffline(cmd *cobra.Command) (*config.Config, error) {
+	cfg, err := f.load(cmd)
+	var guards *config.GuardError
+	if !errors.As(err, &guards) {
+		return cfg, err
+	}
+	for _, problem := range guards.Problems {
+		fmt.Fprintln(cmd.ErrOrStderr(), "warning: the node will not start:", problem)
+	}
+	return guards.Config, nil
 }
 
 func newRandomUUIDCommand() *cobra.Command {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"net"
+	"os"
 	"slices"
 	"strings"
 
@@ -68,16 +69,21 @@ formatted with none of these.`,
 }
 
 func runFormat(cmd *cobra.Command, flags formatFlags) error {
+	source := "--cluster-id"
+	if flags.clusterID == "" {
+		flags.clusterID, source = envClusterID()
+	}
 	if flags.clusterID == "" {
 		return usagef("%s needs --cluster-id (klamm storage random-uuid makes one) and --config", cmd.CommandPath())
 	}
-	if strings.ContainsAny(flags.clusterID, " \t\r\n=") {
-		return usagef("--cluster-id %q: valid is a text without blanks, such as the ones of klamm storage random-uuid", flags.clusterID)
+	if err := checkClusterID(flags.clusterID, source); err != nil {
+		return err
 	}
-	cfg, err := flags.load(cmd)
+	cfg, err := flags.loadOffline(cmd)
 	if err != nil {
 		return err
 	}
+	printWarnings(cmd.ErrOrStderr(), cfg)
 	p, err := newFormatPlan(cfg, flags)
 	if err != nil {
 		return err
@@ -163,7 +169,7 @@ func (p *formatPlan) setQuorum(cfg *config.Config, flags formatFlags) error {
 		return nil
 	}
 	if flags.initialControllers != "" {
-		voters, err := parseInitialControllers(flags.initialControllers, cfg.Listeners.Controller[0].Name)
+		voters, err := parseInitialControllers(flags.initialControllers, cfg.Listeners.AdvertisedController[0].Name)
 		if err != nil {
 			return usagef("--initial-controllers %s: %w", flags.initialControllers, err)
 		}
@@ -176,16 +182,15 @@ func (p *formatPlan) setQuorum(cfg *config.Config, flags formatFlags) error {
 		return nil
 	}
 	voter := record.Voter{ID: cfg.Node.ID, MaxKRaft: 1}
-	l := cfg.Listeners.Controller[0]
-	host := l.Host
-	if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
-		// A listener on every address is reached by the name that all are given.
-		var err error
-		if host, _, err = net.SplitHostPort(cfg.Quorum.Bootstrap[0]); err != nil {
-			return err
+	for _, l := range cfg.Listeners.AdvertisedController {
+		if l.Host == "" {
+			var err error
+			if l.Host, err = os.Hostname(); err != nil {
+				return fmt.Errorf("find this machine's name: %w; add %s with a host to advertised.listeners", err, l.Name)
+			}
 		}
+		voter.Endpoints = append(voter.Endpoints, record.VoterEndpoint{Name: l.Name, Host: l.Host, Port: uint16(l.Port)})
 	}
-	voter.Endpoints = []record.VoterEndpoint{{Name: l.Name, Host: host, Port: uint16(l.Port)}}
 	voter.DirectoryID = p.directory
 	p.quorum = snapshot.Quorum{Version: 1, Voters: &record.Voters{Voters: []record.Voter{voter}}}
 	return nil
@@ -233,6 +238,9 @@ func parseInitialController(text string) (record.Voter, error) {
 	voter, err := config.ParseVoter(text[:at])
 	if err != nil {
 		return record.Voter{}, err
+	}
+	if net.ParseIP(voter.Host).IsUnspecified() {
+		return record.Voter{}, usagef("other nodes cannot connect to the wildcard address %s; use the controller's advertised address", voter.Address())
 	}
 	return record.Voter{
 		ID: voter.ID, DirectoryID: dir, MaxKRaft: 1, Endpoints: []record.VoterEndpoint{{Host: voter.Host, Port: uint16(voter.Port)}},

@@ -1,14 +1,20 @@
 package main
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/klamm/klamm/cmd/internal/unsupported"
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/feature"
 	"github.com/klamm/klamm/metadata/inspect"
 	"github.com/klamm/klamm/metadata/snapshot"
@@ -23,12 +29,20 @@ func newInfoCommand() *cobra.Command {
 		Args:  noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cfg, err := flags.load(cmd)
-			if err != nil {
+			// A guard stops the start, but should not hide what the directories hold.
+			var guards *config.GuardError
+			if errors.As(err, &guards) {
+				cfg = guards.Config
+			} else if err != nil {
 				return err
 			}
+			printWarnings(cmd.OutOrStdout(), cfg)
 			problems, err := describeDirs(cmd, cfg, flags.overrides)
 			if err != nil {
 				return err
+			}
+			if guards != nil {
+				problems = append(problems, guards.Problems...)
 			}
 			if len(problems) == 0 {
 				return nil
@@ -78,20 +92,46 @@ func describeDirs(cmd *cobra.Command, cfg *config.Config, overrides []string) (p
 			}
 		}
 	}
-	if states[0].kind == dirFormatted {
-		err = describeMetadata(cmd, filepath.Join(cfg.Dirs.Metadata, metadataDir))
+	if states[0].kind != dirFormatted {
+		return problems, nil
 	}
-	return problems, err
+	img, err := describeMetadata(cmd, filepath.Join(cfg.Dirs.Metadata, metadataDir))
+	if err != nil {
+		return nil, err
+	}
+	return append(problems, describeUnsupported(out, cfg, img)...), nil
+}
+
+// describeUnsupported prints the features that the node's data uses and klamm
+// lacks, and returns those that stop the start.
+func describeUnsupported(out io.Writer, cfg *config.Config, img *metadata.Image) (problems []string) {
+	transactions, txnErr := unsupported.Transactions(cfg.Dirs.All())
+	groups, groupErr := unsupported.Groups(cfg.Dirs.All())
+	if err := cmp.Or(txnErr, groupErr); err != nil {
+		fmt.Fprintln(out, "warning: could not check all logs for unsupported features:", err)
+	}
+	var uses []string
+	for _, use := range slices.Concat(unsupported.InMetadata(img, cfg), transactions, groups) {
+		if use.Guard {
+			problems = append(problems, use.String())
+		} else {
+			uses = append(uses, use.String())
+		}
+	}
+	if len(uses) > 0 {
+		fmt.Fprintf(out, "\nIn use, but not supported by klamm:\n  %s\n", strings.Join(uses, "\n  "))
+	}
+	return problems
 }
 
 // describeMetadata prints the features of a metadata log or of its beginning.
-func describeMetadata(cmd *cobra.Command, dir string) error {
+func describeMetadata(cmd *cobra.Command, dir string) (*metadata.Image, error) {
 	if _, err := os.Stat(dir); err != nil {
-		return nil // a broker that has never run
+		return metadata.Empty(), nil // a broker that has never run
 	}
 	img, err := inspect.Load(dir, inspect.At{})
 	if err != nil {
-		return err
+		return nil, err
 	}
 	out := cmd.OutOrStdout()
 	for name, level := range img.Features() {
@@ -104,5 +144,5 @@ func describeMetadata(cmd *cobra.Command, dir string) error {
 	if h, _, ok, err := snapshot.ReadBootstrap(vfs.OS(), dir); err == nil && ok && h.KRaft.Version > 0 {
 		fmt.Fprintf(out, "%s=%d\n", feature.KRaftVersion, h.KRaft.Version)
 	}
-	return nil
+	return img, nil
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"time"
 
 	"github.com/rs/zerolog"
 
@@ -32,12 +33,17 @@ type node struct {
 	// which have the same limits, each for itself.
 	connections map[protocol.ListenerKind]*server.Connections
 	gauges      gauges
+	ready       chan struct{} // closed when the node has started
+	uses        *useReporter
 }
 
-// Run is a node's life; version is the build's. It returns nil after a stop that
-// ctx asked for.
+// Run runs a node until ctx ends, and returns nil after a clean shutdown. version
+// identifies the build.
 func Run(ctx context.Context, cfg *config.Config, version string, log zerolog.Logger) (err error) {
 	n := &node{cfg: cfg, log: log, asked: telemetry.LimitRepeats(log), budget: resources.Detect().Budget()}
+	begin := time.Now()
+	n.ready = make(chan struct{})
+	n.uses = &useReporter{n: n, changed: make(chan struct{}, 1)}
 	n.applyLimits(ctx)
 	if err := n.openDirs(); err != nil {
 		return err
@@ -57,8 +63,9 @@ func Run(ctx context.Context, cfg *config.Config, version string, log zerolog.Lo
 	kept := newStage(ctx)
 	defer func() { err = errors.Join(err, kept.stop()) }()
 	kept.run("ballast", meta.ballast.Run)
+	kept.run("check for unsupported features", func(ctx context.Context) error { return n.uses.run(ctx, meta) })
 
-	return n.runRoles(ctx, meta)
+	return n.runWithStartupLimit(ctx, meta, begin)
 }
 
 // metadata is the node's copy of the metadata log and what comes of it.

@@ -35,7 +35,7 @@ func (s *stage) run(name string, fn func(context.Context) error) {
 			return
 		}
 		if err == nil {
-			err = errors.New("ended by itself")
+			err = errors.New("stopped unexpectedly")
 		}
 		s.cancel(fmt.Errorf("%s: %w", name, err))
 	})
@@ -74,6 +74,7 @@ func (n *node) runRoles(ctx context.Context, meta *metadata) error {
 		if n.cfg.Node.IsBroker {
 			return n.runBroker(ctx, below, meta, quorum)
 		}
+		n.awaitQuorum(ctx, quorum)
 		<-ctx.Done()
 		return nil
 	})

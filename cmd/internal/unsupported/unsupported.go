@@ -1,0 +1,139 @@
+// Package unsupported finds the features that a node's data uses and klamm lacks,
+// so that the start and "klamm storage info" can name them.
+//
+// InMetadata looks at a metadata image. Transactions and Groups read the files of
+// the log directories, and change nothing.
+package unsupported
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/metadata"
+)
+
+// TransactionTopic exists in every cluster that has had a transactional producer.
+const TransactionTopic = "__transaction_state"
+
+// Use is one unsupported feature in use.
+type Use struct {
+	Feature string
+	// Effect says what happens under klamm.
+	Effect string
+	// Objects name the topics, groups or partitions concerned.
+	Objects []string
+	// Guard is set if a broker refuses to start because of the use.
+	Guard bool
+}
+
+// String describes the use in one line, with the first few objects.
+func (u Use) String() string {
+	const shown = 10
+	objects := strings.Join(u.Objects[:min(len(u.Objects), shown)], ", ")
+	if len(u.Objects) > shown {
+		objects += fmt.Sprintf(" and %d more", len(u.Objects)-shown)
+	}
+	return fmt.Sprintf("%s (%s): %s", u.Feature, objects, u.Effect)
+}
+
+// found drops the uses without objects, and sorts the objects of the others.
+func found(uses ...Use) []Use {
+	for i := range uses {
+		slices.Sort(uses[i].Objects)
+		uses[i].Objects = slices.Compact(uses[i].Objects)
+	}
+	return slices.DeleteFunc(uses, func(u Use) bool { return len(u.Objects) == 0 })
+}
+
+// InMetadata returns the uses that the cluster's metadata shows.
+func InMetadata(img *metadata.Image, cfg *config.Config) []Use {
+	return found(slices.Concat(security(img), topics(img, cfg), otherConfigs(img), brokerConfigs(img, cfg))...)
+}
+
+func security(img *metadata.Image) []Use {
+	acls := Use{Feature: "ACLs", Effect: "stored but not enforced; every client has full access"}
+	for acl := range img.ACLs() {
+		acls.Objects = append(acls.Objects, acl.ResourceName)
+	}
+	quotas := Use{Feature: "client quotas", Effect: "stored but not enforced"}
+	for _, values := range img.Quotas() {
+		for _, quota := range values {
+			quotas.Objects = append(quotas.Objects, quota.Key)
+		}
+	}
+	scram := Use{Feature: "SCRAM credentials", Effect: "stored, but clients are not authenticated"}
+	for credential := range img.ScramCredentials() {
+		scram.Objects = append(scram.Objects, credential.Name)
+	}
+	tokens := Use{Feature: "delegation tokens", Effect: scram.Effect}
+	for token := range img.DelegationTokens() {
+		tokens.Objects = append(tokens.Objects, token.Owner)
+	}
+	return []Use{acls, quotas, scram, tokens}
+}
+
+func topics(img *metadata.Image, cfg *config.Config) []Use {
+	compacted := Use{Feature: "compacted topics", Effect: "served but not compacted; old values and deleted keys stay on disk"}
+	tiered := Use{Feature: "tiered storage", Effect: "records that exist only in remote storage cannot be read, and local retention is not applied"}
+	transactions := Use{Feature: "transactions", Effect: "there is no transaction coordinator, so transactional producers fail"}
+	shares := Use{Feature: "share groups", Effect: "share consumers cannot connect"}
+	policy, _ := config.TopicKey("cleanup.policy")
+	remote, _ := config.TopicKey("remote.storage.enable")
+	layers := img.Layers(cfg.Node.ID, config.FromMap(cfg.Static))
+	for topic := range img.Topics() {
+		layers.Topic = img.ConfigsOf(metadata.Resource{Type: metadata.ResourceTopic, Name: topic.Name})
+		switch {
+		case topic.Name == offsetsTopic: // klamm creates it itself, so a warning would ask for nothing
+		case topic.Name == TransactionTopic:
+			transactions.Objects = []string{topic.Name}
+		case topic.Name == "__share_group_state":
+			shares.Objects = []string{topic.Name}
+		case strings.Contains(policy.Resolve(layers).Value, "compact"):
+			compacted.Objects = append(compacted.Objects, topic.Name)
+		case remote.Normalize(remote.Resolve(layers).Value) == "true":
+			tiered.Objects = append(tiered.Objects, topic.Name)
+		}
+	}
+	return []Use{transactions, compacted, tiered, shares}
+}
+
+func otherConfigs(img *metadata.Image) []Use {
+	groups := Use{Feature: "group configs", Effect: "stored, but they do not apply to the classic group protocol"}
+	metrics := Use{Feature: "client metrics subscriptions", Effect: "stored, but client metrics are not collected"}
+	for res := range img.ConfigResources() {
+		switch res.Type {
+		case metadata.ResourceGroup:
+			groups.Objects = append(groups.Objects, res.Name)
+		case metadata.ResourceClientMetrics:
+			metrics.Objects = append(metrics.Objects, res.Name)
+		}
+	}
+	return []Use{groups, metrics}
+}
+
+// brokerConfigs returns the dynamic configs of this broker that have no effect.
+func brokerConfigs(img *metadata.Image, cfg *config.Config) []Use {
+	if !cfg.Node.IsBroker {
+		return nil
+	}
+	layers := img.Layers(cfg.Node.ID, config.FromMap(cfg.Static))
+	var uses []Use
+	ignored := Use{Feature: "dynamic broker configs", Effect: "stored, but without effect; see docs/configs.md"}
+	for _, name := range []string{"", strconv.Itoa(int(cfg.Node.ID))} {
+		for key, value := range img.Configs(metadata.Resource{Type: metadata.ResourceBroker, Name: name}) {
+			switch support := config.DynamicSupport(key, value, layers); support.Status {
+			case config.Guard:
+				uses = append(uses, Use{
+					Feature: "dynamic broker config", Objects: []string{key}, Guard: true,
+					Effect: support.Reason + ". The broker starts only if klamm.allow.unsupported lists " + key + ", or after kafka-configs has deleted the config",
+				})
+			case config.Unsupported, config.Unknown:
+				ignored.Objects = append(ignored.Objects, key)
+			}
+		}
+	}
+	return append(uses, ignored)
+}

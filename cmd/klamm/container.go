@@ -1,0 +1,85 @@
+package main
+
+import (
+	"os"
+	"strings"
+
+	"github.com/rs/zerolog"
+
+	"github.com/klamm/klamm/config"
+)
+
+// This file handles the variables of Kafka's container images that are not keys.
+
+// envClusterID returns the cluster ID in the environment and its variable.
+func envClusterID() (id, variable string) {
+	for _, variable := range []string{"CLUSTER_ID", "KAFKA_CLUSTER_ID", "KAFKA_KRAFT_CLUSTER_ID"} {
+		if id := strings.TrimSpace(os.Getenv(variable)); id != "" {
+			return id, variable
+		}
+	}
+	return "", ""
+}
+
+// checkClusterID refuses an ID that meta.properties would not store as intended.
+func checkClusterID(id, source string) error {
+	if strings.ContainsAny(id, " \t\r\n\\\"'") {
+		return usagef("%s %q: a cluster ID cannot contain blanks, quotes or backslashes; klamm storage random-uuid generates one", source, id)
+	}
+	return nil
+}
+
+// formatFromEnvironment formats a new node with CLUSTER_ID, as Kafka's image does.
+// It does nothing unless all directories are empty, because one empty directory
+// may be an unmounted disk. It skips a controller of a dynamic quorum, which must
+// be told whether it starts a quorum or joins one.
+func formatFromEnvironment(cfg *config.Config, log zerolog.Logger) error {
+	id, variable := envClusterID()
+	if id == "" {
+		return nil
+	}
+	for _, dir := range cfg.Dirs.All() {
+		state, err := inspectDir(dir)
+		if state.kind == dirFormatted && state.meta.ClusterID != id {
+			log.Warn().Str("dir", dir).Str("variable", variable).Str("cluster_id", state.meta.ClusterID).
+				Msg("ignoring the cluster ID in the environment: the directory is formatted with another one")
+		}
+		if err != nil || state.kind != dirEmpty {
+			return err
+		}
+	}
+	if cfg.Node.IsController && len(cfg.Quorum.Voters) == 0 {
+		return nil
+	}
+	if err := checkClusterID(id, variable); err != nil {
+		return err
+	}
+	plan, err := newFormatPlan(cfg, formatFlags{clusterID: id})
+	if err != nil {
+		return err
+	}
+	dirs, err := formatDirs(cfg, plan)
+	for _, dir := range dirs {
+		log.Info().Str("dir", dir).Str("variable", variable).Str("cluster_id", id).Msg("formatted an empty directory")
+	}
+	return err
+}
+
+var log4jLevels = map[string]zerolog.Level{
+	"ALL": zerolog.TraceLevel, "TRACE": zerolog.TraceLevel, "DEBUG": zerolog.DebugLevel, "INFO": zerolog.InfoLevel,
+	"WARN": zerolog.WarnLevel, "ERROR": zerolog.ErrorLevel, "FATAL": zerolog.FatalLevel, "OFF": zerolog.Disabled,
+}
+
+// applyLog4jVariables sets the log level from KAFKA_LOG4J_ROOT_LOGLEVEL.
+func applyLog4jVariables(log zerolog.Logger) {
+	const root, loggers = "KAFKA_LOG4J_ROOT_LOGLEVEL", "KAFKA_LOG4J_LOGGERS"
+	name := strings.ToUpper(strings.TrimSpace(os.Getenv(root)))
+	if level, ok := log4jLevels[name]; ok {
+		zerolog.SetGlobalLevel(level)
+	} else if name != "" {
+		log.Warn().Str("variable", root).Msg("ignoring an unknown log level; expected TRACE, DEBUG, INFO, WARN, ERROR, FATAL or OFF, without quotes")
+	}
+	if os.Getenv(loggers) != "" {
+		log.Warn().Str("variable", loggers).Msg("ignoring the levels of individual loggers; klamm has only the root logger")
+	}
+}

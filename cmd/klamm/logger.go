@@ -1,0 +1,67 @@
+package main
+
+import (
+	"encoding/json"
+	"io"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/rs/zerolog"
+)
+
+func newLogger(out io.Writer, level, format string) (zerolog.Logger, error) {
+	parsed, err := zerolog.ParseLevel(level)
+	if err != nil || level == "" {
+		return zerolog.Nop(), usagef("--log-level %q: valid is debug, info, warn or error", level)
+	}
+	switch format {
+	case "json":
+	case "text":
+		out = textWriter(out)
+	case "auto":
+		if isTerminal(out) {
+			out = textWriter(out)
+		}
+	default:
+		return zerolog.Nop(), usagef("--log-format %q: valid is json, text or auto", format)
+	}
+	// The process's level, not this logger's: it can be set anew at run time, to a
+	// louder one too (BROKER_LOGGER).
+	zerolog.SetGlobalLevel(parsed)
+	return zerolog.New(out).Hook(zerolog.HookFunc(addTimestamp)), nil
+}
+
+// addTimestamp adds the time in RFC 3339 with milliseconds.
+func addTimestamp(e *zerolog.Event, _ zerolog.Level, _ string) {
+	e.Str(zerolog.TimestampFieldName, time.Now().Format("2006-01-02T15:04:05.000Z07:00"))
+}
+
+// durationFields are the log fields that hold milliseconds and do not say so in
+// their names.
+var durationFields = []string{"after", "took", "uptime", "waited"}
+
+// addUnits gives durations a unit in the text format. In JSON they stay numbers.
+func addUnits(fields map[string]any) error {
+	for _, name := range durationFields {
+		if ms, ok := fields[name].(json.Number); ok {
+			if d, err := time.ParseDuration(ms.String() + "ms"); err == nil {
+				fields[name] = strings.Replace(d.Round(time.Microsecond).String(), "µ", "u", 1)
+			}
+		}
+	}
+	return nil
+}
+
+func textWriter(out io.Writer) io.Writer {
+	return zerolog.ConsoleWriter{Out: out, TimeFormat: "15:04:05.000", NoColor: !isTerminal(out), FormatPrepare: addUnits}
+}
+
+func isTerminal(out io.Writer) bool {
+	f, ok := out.(*os.File)
+	if !ok {
+		return false
+	}
+	info, err := f.Stat()
+	return err == nil && info.Mode()&os.ModeCharDevice != 0
+}
