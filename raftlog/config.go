@@ -75,6 +75,9 @@ type Config struct {
 	// FirstEntry makes the first entry of a leadership of this node: the state
 	// machine must give it an offset, not skip it.
 	FirstEntry func(protocol.ControllerEpoch) []byte
+	// Verify checks the data of a proposed entry that was stored without a checksum, when
+	// it is read and when it is received. Nil accepts all.
+	Verify func(data []byte) error
 	// Dial connects to a voter's endpoint, TLS included; plain TCP if nil.
 	Dial   func(ctx context.Context, endpoint string) (net.Conn, error)
 	Logger zerolog.Logger
@@ -88,13 +91,18 @@ type Config struct {
 // needs to catch up by entries, and repairLog to compare.
 const trailingEntries = 10240
 
-// rpcTimeout bounds one RPC. A stopped peer holds its replication goroutine
+// rpcTimeout bounds a small RPC; progress.go extends it for large ones.
+// A stopped peer holds its replication goroutine
 // that long after it goes on.
 const rpcTimeout = 2 * time.Second
 
 // appendEntriesMax bounds the entries in one RPC: entries of 1 MiB are held in
 // memory on both sides.
 const appendEntriesMax = 16
+
+// appendBytesMax bounds the data in one RPC of several entries, and so what is sent
+// again after a timeout.
+const appendBytesMax = 1 << 20
 
 func (c *Config) setDefaults() {
 	def := func(d *time.Duration, v time.Duration) {

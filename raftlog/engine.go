@@ -17,18 +17,19 @@ import (
 
 // Engine is a Log over hashicorp/raft.
 type Engine struct {
-	cfg    Config
-	log    zerolog.Logger
-	fail   *failure
-	logs   *logStore
-	stable *stableStore
-	snaps  *snapshotStore
-	pins   *pins
-	voters *voters
-	own    raft.ServerID // under which this node is a member, if it is one
-	store  protocol.UUID // of raft.db
-	office *office
-	acks   acks
+	cfg     Config
+	log     zerolog.Logger
+	fail    *failure
+	logs    *logStore
+	stable  *stableStore
+	snaps   *snapshotStore
+	pins    *pins
+	voters  *voters
+	own     raft.ServerID // under which this node is a member, if it is one
+	store   protocol.UUID // of raft.db
+	office  *office
+	acks    acks
+	offsets offsetIndex
 
 	applied uint64 // last entry that the state machine has; between sessions
 
@@ -83,6 +84,7 @@ func openOver(cfg Config, db database) (*Engine, error) {
 		membersChange: make(chan struct{}),
 	}
 	e.logs = newLogStore(db, cfg.StoreTimeout, e.fail)
+	e.logs.verify = cfg.Verify
 	e.logs.inTheWay = func() bool {
 		s := e.session.Load()
 		return s != nil && s.replaceable()
@@ -113,7 +115,7 @@ func openOver(cfg Config, db database) (*Engine, error) {
 func (e *Engine) repair() error {
 	repaired, err := repairLog(e.logs, e.snaps)
 	if repaired {
-		e.log.Warn().Msg("emptied a Raft log that contradicts its snapshot")
+		e.log.Warn().Msg("deleted Raft entries that are corrupt or do not connect to the newest snapshot")
 	}
 	if err != nil {
 		return err
@@ -149,7 +151,7 @@ func (e *Engine) sessions(ctx context.Context) error {
 		err := e.runSession(ctx)
 		switch {
 		case errors.Is(err, errSnapshotLoop):
-			e.log.Warn().Msg("the same snapshot came again and again, restarting Raft")
+			e.log.Warn().Msg("restarting Raft: its log conflicted with an installed snapshot")
 		case errors.Is(err, errTransfer):
 			e.log.Warn().Err(err).Msg("restarting Raft")
 			continue

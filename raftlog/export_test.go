@@ -121,3 +121,6 @@ func Members(cfg Config) []byte { return raft.EncodeConfiguration(cfg.membership
 
 // LogMembership is the type of the entry that holds it.
 const LogMembership = raft.LogConfiguration
+
+// Holds reports whether the store has an entry at index.
+func (e *Engine) Holds(index uint64) bool { return e.logs.db.GetLog(index, new(raft.Log)) == nil }

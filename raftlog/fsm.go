@@ -33,8 +33,11 @@ type fsm struct {
 	committed func(index, term uint64) // called before each batch, with its last entry; nil for nobody
 	applying  func()                   // called after each batch; nil for nobody
 
+	installed func(SnapshotMeta) (restart bool, err error) // called before a received snapshot is restored
+	offsets   *offsetIndex
+
 	applied atomic.Uint64 // last entry that the state machine has
-	looping chan struct{} // closed when the same snapshot comes again and again
+	looping chan struct{} // closed when Raft must restart to get past a snapshot
 
 	// floor is what the state machine has from an earlier session: a library that
 	// starts without a snapshot begins with the first entry again.
@@ -84,6 +87,7 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 			i++
 		}
 	}
+	f.offsets.add(entries, offsets)
 	f.applied.Store(last)
 	f.restored, f.repeats = 0, 0
 	if f.applying != nil {
@@ -142,13 +146,20 @@ func (f *fsm) restore(source io.ReadCloser) error {
 	if !ok {
 		return fmt.Errorf("restore from a %T, which is no snapshot of ours", source)
 	}
-	if f.started.Load() && f.again(s.meta.Index) {
-		close(f.looping)
-		runtime.Goexit()
+	if f.started.Load() {
+		restart, err := f.installed(s.meta)
+		if err != nil {
+			return err
+		}
+		if restart || f.again(s.meta.Index) {
+			close(f.looping)
+			runtime.Goexit()
+		}
 	}
 	if err := f.sm.Restore(s.meta, s); err != nil {
 		return fmt.Errorf("restore snapshot %s: %w", s.meta.ID, err)
 	}
+	f.offsets.reset(s.meta.Index)
 	f.applied.Store(s.meta.Index)
 	f.floor = 0 // what follows it comes again, and the state machine knows
 	return nil

@@ -1,6 +1,7 @@
 package raftlog
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"log"
@@ -47,7 +48,19 @@ func (l *raftLogger) Log(level hclog.Level, msg string, args ...any) {
 	}
 	fields(ev, l.implied)
 	fields(ev, args)
-	ev.Msg(msg)
+	ev.Msg(cmp.Or(sentences[msg], msg))
+}
+
+// sentences replaces the library's messages that run on into their first field.
+var sentences = map[string]string{
+	"appendEntries rejected, sending older logs": "a Raft peer rejected an append; sending earlier entries",
+	"duplicate requestVote from":                 "received a repeated vote request",
+	"failed to appendEntries to":                 "failed to replicate entries to a Raft peer",
+	"failed to contact":                          "a Raft peer is not responding",
+	"failed to heartbeat to":                     "failed to send a heartbeat to a Raft peer",
+	"failed to make requestVote RPC":             "failed to request a vote from a Raft peer",
+	"failed to send snapshot to":                 "failed to send a snapshot to a Raft peer",
+	"installSnapshot rejected to":                "a Raft peer rejected a snapshot",
 }
 
 // fields adds the library's alternating keys and values.

@@ -77,7 +77,7 @@ func makeLone(l Lone, db database) error {
 	if err := stable.setTerm(uint64(l.Epoch)); err != nil {
 		return err
 	}
-	return logs.write("append the membership", func() error { return db.StoreLogs(entries) })
+	return logs.write("append the membership", func() error { return db.StoreLogs(withChecksums(entries)) })
 }
 
 // lastMembership finds this node's server and the index of the last entry.

@@ -122,4 +122,8 @@ type Peer struct {
 	AckedIndex  uint64        // last index known to be stored there
 	LastFetchMs int64         // last answer, ms since the epoch; −1 = never
 	CaughtUpMs  int64         // last time it had everything; −1 = never
+	// Behind reports that the peer lacks records that are applied here. LEO is then the
+	// offset of the first of them, or −1 if that is unknown.
+	Behind bool
+	LEO    int64
 }

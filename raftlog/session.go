@@ -62,10 +62,11 @@ func (e *Engine) newSession() *session {
 		e: e, fsm: newFSM(e.cfg.StateMachine, e.fail, e.applied),
 		wake: make(chan struct{}, 1), reshape: make(chan struct{}, 1), unfit: make(chan error, 1),
 	}
-	s.fsm.applying = s.pokeShape
+	s.fsm.applying, s.fsm.installed, s.fsm.offsets = s.pokeShape, e.logs.installed, &e.offsets
 	s.streams = newStreams(&e.cfg, e.own, e.voters, e.pins)
 	s.streams.store, s.streams.member = e.store, s.membership
 	s.trans = newTransport(s.streams, rpcTimeout, e.log, &e.acks)
+	s.trans.verify = e.cfg.Verify
 	s.herald = newHerald(e.own, s.trans, &e.acks)
 	s.trans.acked, s.fsm.committed = s.herald.acked, s.herald.committed
 	if e.cfg.FastFailureDetection {

@@ -4,12 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"syscall"
 
 	"github.com/hashicorp/raft"
 )
 
-// errSnapshotLoop ends a session that has to be repaired; see repairLog.
-var errSnapshotLoop = errors.New("the same snapshot was installed again and again")
+// errSnapshotLoop ends a session whose view of the log is out of date; see repairLog.
+var errSnapshotLoop = errors.New("the Raft log conflicts with an installed snapshot")
 
 // snapshotStore is the library's view of a SnapshotStore.
 type snapshotStore struct {
@@ -54,6 +55,9 @@ func (s *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, erro
 	meta, r, err := s.store.Open(id)
 	if err != nil {
 		err = fmt.Errorf("open snapshot %s: %w", id, err)
+		if errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) {
+			return nil, nil, err // the snapshot is intact, and the library retries
+		}
 		if metas, lerr := s.store.List(); lerr != nil || (len(metas) > 0 && metas[0].ID == id) {
 			s.fail.set(err)
 		}
@@ -81,46 +85,6 @@ func libraryMeta(m SnapshotMeta) (*raft.SnapshotMeta, error) {
 		ConfigurationIndex: m.ConfigurationIndex,
 		Size:               m.Size,
 	}, nil
-}
-
-// repairLog empties a log that contradicts the newest snapshot, before Raft
-// starts. A follower with an uncommitted tail of its own keeps the entry at the
-// snapshot's index when a snapshot is installed over it. Each append after the
-// snapshot then fails the check of the previous term, and has the leader send
-// the same snapshot, hundreds of times a second, for ever (#697). An entry that
-// differs from a committed snapshot proves that it and all behind it is not the
-// committed history; the vote and the term stay.
-func repairLog(logs *logStore, snaps *snapshotStore) (repaired bool, err error) {
-	metas, err := snaps.store.List()
-	if err != nil {
-		return false, fmt.Errorf("list snapshots: %w", err)
-	}
-	if len(metas) == 0 {
-		return false, nil
-	}
-	var entry raft.Log
-	err = logs.db.GetLog(metas[0].Index, &entry)
-	if errors.Is(err, raft.ErrLogNotFound) || (err == nil && entry.Term == metas[0].Term) {
-		return false, nil
-	}
-	if err != nil {
-		return false, fmt.Errorf("raft store: read entry %d: %w", metas[0].Index, err)
-	}
-	first, err := logs.db.FirstIndex()
-	if err != nil {
-		return false, err
-	}
-	last, err := logs.db.LastIndex()
-	if err != nil {
-		return false, err
-	}
-	// From the end, so that a crash in between leaves the contradiction to be found.
-	for _, r := range deleteRanges(first, last, true) {
-		if err := logs.write("repair the log", func() error { return logs.db.DeleteRange(r[0], r[1]) }); err != nil {
-			return false, err
-		}
-	}
-	return true, nil
 }
 
 // checkConnected refuses a log that does not begin where the newest snapshot

@@ -255,7 +255,7 @@ func TestRepair(t *testing.T) {
 		{name: "agrees", first: 1, last: 50, term: 3, snaps: listed{{Index: 40, Term: 3}}, want: 50},
 		{name: "differs", first: 1, last: 50, term: 2, snaps: listed{{Index: 40, Term: 3}}, repaired: true},
 		{name: "only the newest counts", first: 1, last: 50, term: 2, snaps: listed{{Index: 40, Term: 2}, {Index: 30, Term: 1}}, want: 50},
-		{name: "behind", first: 1, last: 30, term: 2, snaps: listed{{Index: 40, Term: 3}}, want: 30},
+		{name: "behind", first: 1, last: 30, term: 2, snaps: listed{{Index: 40, Term: 3}}, repaired: true},
 		{name: "follows", first: 41, last: 50, term: 3, snaps: listed{{Index: 40, Term: 3}}, want: 50},
 		{name: "does not follow", first: 42, last: 50, term: 3, snaps: listed{{Index: 40, Term: 3}}, want: 50, broken: "entry 41"},
 		{name: "a lost snapshot", first: 41, last: 50, term: 3, want: 50, broken: "entry 1,"},

@@ -31,6 +31,7 @@ func (e *Engine) Status() Status {
 		case l.Leading:
 			a := e.acks.in(s.serverOf(v), term)
 			p.AckedIndex, p.LastFetchMs, p.CaughtUpMs = a.index, millis(a.contact), millis(a.caughtUp)
+			p.Behind, p.LEO = e.offsets.after(a.index)
 		}
 		out.Voters = append(out.Voters, p)
 	}

@@ -39,6 +39,8 @@ type logStore struct {
 	hung     atomic.Bool // a write never came back: Close would wait for it
 	guarded  atomic.Bool // Raft's goroutines run, so their errors must not reach them
 	early    early       // what was read before that
+	verify   verifier
+	base     atomic.Pointer[raft.Log] // see baseEntry
 }
 
 // start says that the library is about to start, on the caller's goroutine.
@@ -117,7 +119,7 @@ func (s *logStore) GetLog(index uint64, log *raft.Log) error {
 			return nil
 		}
 	}
-	err := s.db.GetLog(index, log)
+	err := s.read(index, log)
 	if err == nil && !guarded {
 		s.early.keep(*log)
 	}
@@ -125,20 +127,35 @@ func (s *logStore) GetLog(index uint64, log *raft.Log) error {
 	if notFound && !guarded {
 		return fmt.Errorf("entry %d is missing from the middle of the Raft log, the disk has lost it: %w", index, err)
 	}
+	if notFound {
+		if base, ok := s.baseEntry(index); ok {
+			*log = base
+			return nil
+		}
+	}
 	if err == nil || notFound {
 		return err
 	}
-	err = fmt.Errorf("raft store: read entry %d: %w", index, err)
+	err = fmt.Errorf("raft store: read entry %d: %w; check the disk, and replace this controller if a restart fails too (docs/quorum.md)", index, err)
 	if s.guarded.Load() {
 		s.fail.set(err)
 	}
 	return s.stop(err)
 }
 
+// read reads an entry from the database and verifies it.
+func (s *logStore) read(index uint64, log *raft.Log) error {
+	*log = raft.Log{}
+	if err := s.db.GetLog(index, log); err != nil {
+		return err
+	}
+	return s.verify.check(index, log)
+}
+
 func (s *logStore) StoreLog(log *raft.Log) error { return s.StoreLogs([]*raft.Log{log}) }
 
 func (s *logStore) StoreLogs(logs []*raft.Log) error {
-	return s.stop(s.write("append", func() error { return s.db.StoreLogs(logs) }))
+	return s.stop(s.write("append", func() error { return s.db.StoreLogs(withChecksums(logs)) }))
 }
 
 // DeleteRange deletes in pieces. A crash between two leaves no hole: the front

@@ -1,11 +1,15 @@
 package raftlog
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -16,6 +20,10 @@ import (
 
 // prefaceTimeout bounds how long an accepted connection may take for its preface.
 const prefaceTimeout = 5 * time.Second
+
+// maxInbound bounds the accepted connections, which the listener no longer counts. A
+// peer uses about maxPool of them, so there is room for ten voters.
+const maxInbound = 32
 
 // streams is Raft's StreamLayer: connections that a listener hands over, and
 // ones that it dials, each with the preface exchanged.
@@ -37,11 +45,12 @@ type streams struct {
 	// go on; nil for nobody. It must not block.
 	ended func(protocol.NodeID)
 
-	mu    sync.Mutex
-	over  bool
-	conns map[*stream]struct{}                   // open ones, either direction
-	dials map[context.Context]context.CancelFunc // those in progress
-	wg    sync.WaitGroup                         // accepted connections whose handler has not closed them
+	mu        sync.Mutex
+	over      bool
+	slowdowns map[protocol.NodeID]*atomic.Int32      // see outboundConn
+	conns     map[*stream]struct{}                   // open ones, either direction
+	dials     map[context.Context]context.CancelFunc // those in progress
+	wg        sync.WaitGroup                         // accepted connections whose handler has not closed them
 }
 
 // stream is a connection that its streams knows of as long as it is open.
@@ -51,6 +60,8 @@ type stream struct {
 	inbound bool
 	peer    protocol.NodeID // who speaks, once greeted, of an inbound one
 	once    sync.Once
+	used    atomic.Int64 // when an inbound one was last read, in Unix nanoseconds; 0 before its preface
+	opened  time.Time
 }
 
 // Close is called by whoever handles the connection, once done with it.
@@ -74,33 +85,59 @@ func (c *stream) Close() error {
 
 func newStreams(cfg *Config, own raft.ServerID, voters *voters, pins *pins) *streams {
 	return &streams{
-		self:     peerID{Node: cfg.NodeID, Directory: cfg.DirectoryID},
-		own:      own,
-		cluster:  cfg.ClusterID,
-		voters:   voters,
-		dial:     cfg.Dial,
-		pins:     pins,
-		log:      cfg.Logger,
-		accepted: make(chan net.Conn),
-		closed:   make(chan struct{}),
-		conns:    make(map[*stream]struct{}),
-		dials:    make(map[context.Context]context.CancelFunc),
+		self:      peerID{Node: cfg.NodeID, Directory: cfg.DirectoryID},
+		own:       own,
+		cluster:   cfg.ClusterID,
+		voters:    voters,
+		dial:      cfg.Dial,
+		pins:      pins,
+		log:       cfg.Logger,
+		slowdowns: make(map[protocol.NodeID]*atomic.Int32),
+		accepted:  make(chan net.Conn),
+		closed:    make(chan struct{}),
+		conns:     make(map[*stream]struct{}),
+		dials:     make(map[context.Context]context.CancelFunc),
 	}
 }
 
 // track registers a connection; false where the streams are closed already.
 func (s *streams) track(conn net.Conn, inbound bool) (*stream, bool) {
-	c := &stream{Conn: conn, owner: s, inbound: inbound, peer: protocol.NoNode}
+	c := &stream{Conn: conn, owner: s, inbound: inbound, peer: protocol.NoNode, opened: time.Now()}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.over {
 		return nil, false
 	}
-	s.conns[c] = struct{}{}
 	if inbound {
+		s.makeRoomLocked()
 		s.wg.Add(1)
 	}
+	s.conns[c] = struct{}{}
 	return c, true
+}
+
+// makeRoomLocked closes an accepted connection if there are maxInbound: the oldest that
+// has sent no preface, or else the least recently used. Refusing the new one would let
+// dead connections lock a voter out.
+func (s *streams) makeRoomLocked() {
+	inbound := slices.DeleteFunc(slices.Collect(maps.Keys(s.conns)), func(c *stream) bool { return !c.inbound })
+	if len(inbound) < maxInbound {
+		return
+	}
+	victim := slices.MinFunc(inbound, func(a, b *stream) int {
+		return cmp.Or(cmp.Compare(a.used.Load(), b.used.Load()), a.opened.Compare(b.opened))
+	})
+	delete(s.conns, victim)
+	_ = victim.Conn.Close() // its handler wakes and closes the stream
+}
+
+func (s *streams) slowdown(peer protocol.NodeID) *atomic.Int32 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.slowdowns[peer] == nil {
+		s.slowdowns[peer] = new(atomic.Int32)
+	}
+	return s.slowdowns[peer]
 }
 
 // take checks the preface of a connection and gives it to Raft. It runs on the
@@ -119,8 +156,9 @@ func (s *streams) take(conn net.Conn) {
 		return
 	}
 	c.peer = who.Node
+	c.used.Store(time.Now().UnixNano())
 	select {
-	case s.accepted <- c:
+	case s.accepted <- &inboundConn{stream: c}:
 		s.log.Debug().Int32("peer", int32(who.Node)).Stringer("remote", conn.RemoteAddr()).Msg("accepted a Raft connection")
 	case <-s.closed:
 		_ = c.Close()
@@ -229,7 +267,7 @@ func (s *streams) Dial(address raft.ServerAddress, timeout time.Duration) (net.C
 		_ = c.Close()
 		return nil, fmt.Errorf("%s at %s: %w", peer, endpoint, err)
 	}
-	return c, nil
+	return &outboundConn{Conn: c, timeout: timeout, slowdown: s.slowdown(peer.Node)}, nil
 }
 
 // introduce says hello and reads the answer.

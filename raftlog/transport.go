@@ -36,6 +36,7 @@ type transport struct {
 	closed  chan struct{}
 	once    sync.Once
 	acks    *acks
+	verify  verifier
 	acked   func(raft.ServerID)       // told after each note of an ack; nil for nobody
 	raft    atomic.Pointer[raft.Raft] // set once there is one
 }
@@ -70,6 +71,9 @@ func (t *transport) forward() {
 			if err == nil {
 				err = t.entitled(rpc.Command)
 			}
+			if req, ok := rpc.Command.(*raft.AppendEntriesRequest); ok && err == nil {
+				err = t.admit(req)
+			}
 			if err != nil {
 				rpc.Respond(nil, err)
 				continue
@@ -80,6 +84,40 @@ func (t *transport) forward() {
 				return
 			}
 		case <-t.closed:
+			return
+		}
+	}
+}
+
+// admit verifies the entries of a received append before they are stored.
+func (t *transport) admit(req *raft.AppendEntriesRequest) error {
+	for i, e := range req.Entries {
+		index := req.PrevLogEntry + 1 + uint64(i)
+		if err := t.verify.check(index, e); err != nil {
+			t.streams.log.Error().Err(err).Int32("leader", int32(nodeOf(raft.ServerID(req.ID)))).Uint64("index", index).
+				Msg("rejected a corrupt Raft entry; check the disk of the active controller")
+			return fmt.Errorf("entry %d: %w", index, err)
+		}
+	}
+	limitCommit(req)
+	return nil
+}
+
+// limitCommit lowers the commit index to the last entry that the request proves to
+// match. The library would commit up to the end of the follower's log, which may hold
+// entries of a deposed leader.
+func limitCommit(req *raft.AppendEntriesRequest) {
+	req.LeaderCommitIndex = min(req.LeaderCommitIndex, req.PrevLogEntry+uint64(len(req.Entries)))
+}
+
+// limitBytes cuts a request to appendBytesMax. The library continues after the last
+// entry that is left in it.
+func limitBytes(req *raft.AppendEntriesRequest) {
+	size := 0
+	for i, e := range req.Entries {
+		if size += len(e.Data); size > appendBytesMax && i > 0 {
+			req.Entries = req.Entries[:i]
+			limitCommit(req)
 			return
 		}
 	}
@@ -122,6 +160,7 @@ func (t *transport) SetHeartbeatHandler(func(raft.RPC)) {}
 // AppendEntries also carries heartbeats, which acknowledge nothing but life.
 func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	sent, last := time.Now(), t.lastIndex()
+	limitBytes(req)
 	if err := t.NetworkTransport.AppendEntries(id, target, req, resp); err != nil {
 		if !heartbeat(req) {
 			t.awaitAnswer(id, req.Term, t.leads)

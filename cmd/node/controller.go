@@ -13,6 +13,7 @@ import (
 	"github.com/klamm/klamm/controller/decide"
 	"github.com/klamm/klamm/internal/dial"
 	"github.com/klamm/klamm/metadata/follower"
+	"github.com/klamm/klamm/metadata/replay"
 	"github.com/klamm/klamm/metadata/snapshot"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/probe"
@@ -138,6 +139,7 @@ func (n *node) openRaft(meta *metadata, voters *voterSet, snapshots raftlog.Snap
 		Dial: func(ctx context.Context, addr string) (net.Conn, error) {
 			return dialer.Dial(ctx, addr, dial.Options{})
 		},
+		Verify: replay.VerifyEntry,
 		Logger: n.asked,
 
 		FastFailureDetection: n.cfg.Controller.FastFailureDetection,

@@ -66,24 +66,22 @@ func quorumPartition(status raftlog.Status, img *metadata.Image) kmsg.DescribeQu
 	p.LeaderID, p.LeaderEpoch = int32(status.Leadership.Leader), int32(status.Leadership.Epoch)
 	p.HighWatermark = img.Offset() + 1
 	for _, peer := range status.Voters {
-		p.CurrentVoters = append(p.CurrentVoters, replicaState(status, peer, p.HighWatermark))
+		p.CurrentVoters = append(p.CurrentVoters, replicaState(peer, p.HighWatermark))
 	}
 	for _, peer := range status.Observers {
-		p.Observers = append(p.Observers, replicaState(status, peer, p.HighWatermark))
+		p.Observers = append(p.Observers, replicaState(peer, p.HighWatermark))
 	}
 	return p
 }
 
-// replicaState tells how far a peer is. Raft counts entries and Kafka records; a
-// peer that lacks n entries lacks at least n records, so that is what it is shown
-// to lack.
-func replicaState(status raftlog.Status, peer raftlog.Peer, end int64) kmsg.DescribeQuorumResponseTopicPartitionReplicaState {
+// replicaState reports the progress of a peer. As in Kafka, an unknown offset is −1.
+func replicaState(peer raftlog.Peer, end int64) kmsg.DescribeQuorumResponseTopicPartitionReplicaState {
 	s := kmsg.NewDescribeQuorumResponseTopicPartitionReplicaState()
 	s.ReplicaID, s.ReplicaDirectoryID = int32(peer.ID), peer.DirectoryID
 	s.LastFetchTimestamp, s.LastCaughtUpTimestamp = peer.LastFetchMs, peer.CaughtUpMs
 	s.LogEndOffset = end
-	if peer.AckedIndex < status.LastIndex {
-		s.LogEndOffset = max(0, end-int64(status.LastIndex-peer.AckedIndex))
+	if peer.Behind {
+		s.LogEndOffset = min(peer.LEO, end)
 	}
 	return s
 }

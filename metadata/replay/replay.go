@@ -3,6 +3,7 @@ package replay
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -150,18 +151,25 @@ func (r *Replayer) Apply(entries []raftlog.Entry) ([]int64, error) {
 	return offsets, nil
 }
 
+// VerifyEntry checks that the data of a Raft entry is exactly one intact batch.
+func VerifyEntry(data []byte) error {
+	b, rest, err := batch.Next(data)
+	if err != nil {
+		return err
+	}
+	if len(rest) > 0 {
+		return fmt.Errorf("%d bytes after the batch", len(rest))
+	}
+	return b.CheckCRC()
+}
+
 func (r *Replayer) applyEntry(e raftlog.Entry) (int64, error) {
-	// The entry's bytes are Raft's: the offset goes into a copy.
-	b, rest, err := batch.Next(append([]byte(nil), e.Data...))
-	if err == nil && len(rest) > 0 {
-		err = fmt.Errorf("%d bytes behind the batch", len(rest))
-	}
-	if err == nil {
-		err = b.CheckCRC()
-	}
+	err := VerifyEntry(e.Data)
 	if err != nil {
 		return 0, fmt.Errorf("metadata log offset %d: not one batch: %w: %s", r.next, err, excerpt(e.Data))
 	}
+	// The entry's bytes belong to Raft, so the offset goes into a copy.
+	b := batch.Batch(slices.Clone(e.Data))
 	if uint64(b.LeaderEpoch()) != e.Term {
 		r.log.Info().Uint64("index", e.Index).Uint64("term", e.Term).Int32("stamp", b.LeaderEpoch()).
 			Msg("skipped a batch that was decided in another term")
