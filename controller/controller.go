@@ -53,6 +53,9 @@ type Config struct {
 	// UncleanInterval is how often leaders are looked for that may have lost
 	// records, for partitions without one whose topics allow it; 0 = never.
 	UncleanInterval time.Duration
+	// SlowEventThreshold is how long a decision may take before it is logged; 0 = never
+	// (controller.performance.always.log.threshold.ms).
+	SlowEventThreshold time.Duration
 	// Probe dials brokers, to find out who is gone (evidence.go); nil leaves that
 	// to the session timeout.
 	Probe probe.Dial

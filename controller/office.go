@@ -168,7 +168,11 @@ func (o *office) decideRound() {
 		if op == nil {
 			break
 		}
+		began := time.Now()
 		o.decideOp(r, delta, op)
+		if took, limit := time.Since(began), o.c.cfg.SlowEventThreshold; limit > 0 && took >= limit {
+			o.c.logger.Warn().Str("event", op.name).Int64("took_ms", took.Milliseconds()).Msg("slow controller event")
+		}
 	}
 	if !r.empty() {
 		o.round = r

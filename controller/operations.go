@@ -20,7 +20,8 @@ func (c *Controller) RegisterBroker(req *kmsg.BrokerRegistrationRequest, deadlin
 	var leaving decide.Leaving
 	p := newPending(req, "BrokerRegistration", "", deadline, func(o *office, epoch *protocol.BrokerEpoch) (decision, error) {
 		now := time.Now()
-		records, e, err := decide.RegisterBroker(o.pending, req, o.sessions.alive(id, now), c.cfg.Env, &leaving)
+		held := o.holdsRestart(req)
+		records, e, err := decide.RegisterBroker(o.pending, req, held || o.sessions.alive(id, now), c.cfg.Env, &leaving)
 		if err != nil || e < 0 {
 			return decision{records: records, more: err == nil}, err
 		}

@@ -16,6 +16,10 @@ const (
 	maxBatchBytes   = 1 << 20
 )
 
+// maxDecisionBytes bounds the records of one decision. A small request can repeat a long
+// name in each of them.
+const maxDecisionBytes = 32 << 20
+
 // recordOverhead is what a record costs in a batch besides its frame, at most:
 // length, attributes, two deltas, key and header count.
 const recordOverhead = 24
@@ -62,10 +66,12 @@ func (r *round) measure(o *op, level feature.Level, records []record.Record) (si
 	for i, rec := range records {
 		r.scratch = record.AppendFrame(r.scratch[:0], rec, level)
 		sizes[i] = len(r.scratch) + recordOverhead
-		if sizes[i] > maxBatchBytes {
+		if total += sizes[i]; sizes[i] > maxBatchBytes || total > maxDecisionBytes {
 			return nil, 0, errTooLarge
 		}
-		total += sizes[i]
+		if sizes[i] > record.MaxStringBytes && record.LongestString(rec, level) > record.MaxStringBytes {
+			return nil, 0, protocol.Errorf(protocol.ErrInvalidRequest, "A string in the %s would exceed %d bytes.", record.Name(rec), record.MaxStringBytes)
+		}
 	}
 	if o.atomic && !level.HasTransactions() && (len(records) > maxBatchRecords || total > maxBatchBytes) {
 		return nil, 0, errTooLarge

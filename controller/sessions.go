@@ -18,10 +18,11 @@ type sessions struct {
 }
 
 type session struct {
-	heard    time.Time // last heartbeat or registration, or the grant of a new office
-	granted  bool      // never heard of in this office
-	expiring bool      // an op to fence the broker is queued
-	progress decide.Progress
+	heard     time.Time // last heartbeat or registration, or the grant of a new office
+	granted   bool      // never heard of in this office
+	restarted bool      // the broker is back after a clean shutdown; see holdsRestart
+	expiring  bool      // an op to fence the broker is queued
+	progress  decide.Progress
 }
 
 // noLease is far enough for a timer.
@@ -93,18 +94,23 @@ func (s *sessions) nextExpiry(img *metadata.Image) time.Time {
 	return next
 }
 
-// expired returns the unfenced brokers whose lease has ended, once each.
+// expired returns the unfenced brokers whose lease has ended, once each. Those that
+// have restarted come last.
 func (s *sessions) expired(img *metadata.Image, now time.Time) []protocol.NodeID {
-	var ids []protocol.NodeID
+	var ids, restarted []protocol.NodeID
 	for b := range img.Brokers() {
 		lease, ok := s.of[b.ID]
 		if !ok || b.Fenced || lease.expiring || now.Sub(lease.heard) < s.timeout {
 			continue
 		}
 		lease.expiring = true
-		ids = append(ids, b.ID)
+		if lease.restarted {
+			restarted = append(restarted, b.ID)
+		} else {
+			ids = append(ids, b.ID)
+		}
 	}
-	return ids
+	return append(ids, restarted...)
 }
 
 // confirmExpiry tells whether a lease that was found expired still is, given when

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/controller/decide"
+	"github.com/klamm/klamm/internal/dial"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/metadata/snapshot"
@@ -272,6 +273,10 @@ func (v *Voters) dynamic(img *metadata.Image) ([]record.Control, error) {
 		voter := record.Voter{ID: s.ID, DirectoryID: directory, MaxKRaft: 1}
 		if known, ok := img.Controller(s.ID); ok {
 			for _, e := range known.Endpoints {
+				if dial.IsWildcard(e.Host) { // registered by an older version
+					voter.Endpoints = nil
+					break
+				}
 				voter.Endpoints = append(voter.Endpoints, record.VoterEndpoint{Name: e.Name, Host: e.Host, Port: e.Port})
 			}
 		}

@@ -133,11 +133,6 @@ func (c call) deadline(timeoutMs int32) time.Time {
 	return c.received.Add(time.Duration(timeoutMs) * time.Millisecond)
 }
 
-// changed puts a change that a client made on the operator's timeline.
-func (h *handlers) changed(c call, what string) {
-	h.Log.Info().Str("principal", c.caller.principal).Str("client_id", c.caller.clientID).Msg(what)
-}
-
 // code is the code of an error for a response. What has none is a bug.
 func (h *handlers) code(err error, api kmsg.Key) int16 {
 	// The node stops or the client is gone; who reads this asks elsewhere.

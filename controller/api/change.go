@@ -26,7 +26,7 @@ func change[R kmsg.Response](
 		if done.Offset < 0 {
 			return done.Response, nil
 		}
-		h.changed(c, what)
+		h.changed(c, what, done.Response)
 		if h.Applied != nil {
 			// The change is made: who is not served in time finds it soon.
 			ctx, cancel := context.WithDeadline(ctx, deadline)

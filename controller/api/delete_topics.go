@@ -17,7 +17,7 @@ func (h *handlers) deleteTopics(c call) answer {
 			return h.deleteTopicsFailed(req, err), err
 		}
 		if topics.Offset >= 0 {
-			h.changed(c, "topics deleted")
+			h.changed(c, "topics deleted", topics.Response)
 		}
 		return topics.Response, nil
 	}

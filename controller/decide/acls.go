@@ -82,16 +82,15 @@ func checkACL(c kmsg.CreateACLsRequestCreation) error {
 // DeleteACLs decides the deletion of all ACLs that the filters mean. An ACL that
 // two filters mean is deleted once and is in both answers.
 func DeleteACLs(img *metadata.Image, req *kmsg.DeleteACLsRequest, env Env) ([]record.Record, *kmsg.DeleteACLsResponse) {
+	if !env.Authorizer {
+		return nil, refusedFilters(req, errNoAuthorizer)
+	}
 	resp := kmsg.NewPtrDeleteACLsResponse()
 	deleted := make(map[protocol.UUID]bool)
 	var records []record.Record
+	var matches, bytes int
 	for _, f := range req.Filters {
 		result := kmsg.NewDeleteACLsResponseResult()
-		if !env.Authorizer {
-			result.ErrorCode, result.ErrorMessage = int16(protocol.CodeOf(errNoAuthorizer)), protocol.MessageOf(errNoAuthorizer)
-			resp.Results = append(resp.Results, result)
-			continue
-		}
 		filter := auth.Filter{
 			ResourceType: f.ResourceType, ResourceName: f.ResourceName, PatternType: f.ResourcePatternType,
 			Principal: f.Principal, Host: f.Host, Operation: f.Operation, PermissionType: f.PermissionType,
@@ -99,6 +98,11 @@ func DeleteACLs(img *metadata.Image, req *kmsg.DeleteACLsRequest, env Env) ([]re
 		for acl := range img.ACLs() {
 			if !filter.Matches(acl) {
 				continue
+			}
+			matches++
+			bytes += len(acl.ResourceName) + len(acl.Principal) + len(acl.Host)
+			if matches > maxACLMatches || bytes > maxACLMatchBytes {
+				return nil, refusedFilters(req, errTooManyACLs)
 			}
 			result.MatchingACLs = append(result.MatchingACLs, kmsg.DeleteACLsResponseResultMatchingACL{
 				ResourceType: kmsg.ACLResourceType(acl.ResourceType), ResourceName: acl.ResourceName,
@@ -113,4 +117,14 @@ func DeleteACLs(img *metadata.Image, req *kmsg.DeleteACLsRequest, env Env) ([]re
 		resp.Results = append(resp.Results, result)
 	}
 	return records, resp
+}
+
+// refusedFilters is the response that fails every filter of req with err.
+func refusedFilters(req *kmsg.DeleteACLsRequest, err error) *kmsg.DeleteACLsResponse {
+	resp, result := kmsg.NewPtrDeleteACLsResponse(), kmsg.NewDeleteACLsResponseResult()
+	result.ErrorCode, result.ErrorMessage = int16(protocol.CodeOf(err)), protocol.MessageOf(err)
+	for range req.Filters {
+		resp.Results = append(resp.Results, result)
+	}
+	return resp
 }

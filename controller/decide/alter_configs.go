@@ -110,8 +110,12 @@ func checkResource(res metadata.Resource, times int) error {
 // brokers only: it makes them read files again that it names.
 func incrementalRecords(img *metadata.Image, res metadata.Resource, ops []kmsg.IncrementalAlterConfigsRequestResourceConfig) ([]record.Record, error) {
 	var records []record.Record
+	last := make(map[string]int, len(ops))
 	for i, op := range ops {
-		if slices.ContainsFunc(ops[i+1:], func(o kmsg.IncrementalAlterConfigsRequestResourceConfig) bool { return o.Name == op.Name }) {
+		last[op.Name] = i
+	}
+	for i, op := range ops {
+		if last[op.Name] != i {
 			continue
 		}
 		current, isSet := img.Config(res, op.Name)
@@ -168,16 +172,38 @@ func alterList(res metadata.Resource, op kmsg.IncrementalAlterConfigsRequestReso
 	if op.Value != nil {
 		given = *op.Value
 	}
-	for _, item := range strings.Split(given, ",") {
-		at := slices.Index(items, item)
-		switch {
-		case op.Op == kmsg.IncrementalAlterConfigOpAppend && at < 0:
-			items = append(items, item)
-		case op.Op == kmsg.IncrementalAlterConfigOpSubtract && at >= 0:
-			items = slices.Delete(items, at, at+1)
+	if op.Op == kmsg.IncrementalAlterConfigOpAppend {
+		return strings.Join(appendItems(items, strings.Split(given, ",")), ","), nil
+	}
+	return strings.Join(subtractItems(items, strings.Split(given, ",")), ","), nil
+}
+
+// appendItems appends the given items that the list lacks.
+func appendItems(items, given []string) []string {
+	present := make(map[string]bool, len(items))
+	for _, item := range items {
+		present[item] = true
+	}
+	for _, item := range given {
+		if !present[item] {
+			items, present[item] = append(items, item), true
 		}
 	}
-	return strings.Join(items, ","), nil
+	return items
+}
+
+// subtractItems removes the first occurrence of each given item.
+func subtractItems(items, given []string) (kept []string) {
+	remove := make(map[string]int, len(given))
+	for _, item := range given {
+		remove[item]++
+	}
+	for _, item := range items {
+		if remove[item]--; remove[item] < 0 {
+			kept = append(kept, item)
+		}
+	}
+	return kept
 }
 
 func splitItems(list string) []string {
@@ -193,19 +219,19 @@ func splitItems(list string) []string {
 // fullRecords are the records that lead to a new set of configs, and those that
 // delete what is left out of it.
 func fullRecords(img *metadata.Image, res metadata.Resource, configs []kmsg.AlterConfigsRequestResourceConfig) (altered, deleted []record.Record) {
-	given := make(map[string]bool, len(configs))
-	for _, c := range configs {
-		given[c.Name] = true
+	last := make(map[string]int, len(configs))
+	for i, c := range configs {
+		last[c.Name] = i
 	}
 	for i, c := range configs {
-		if slices.ContainsFunc(configs[i+1:], func(o kmsg.AlterConfigsRequestResourceConfig) bool { return o.Name == c.Name }) {
+		if last[c.Name] != i {
 			continue
 		}
 		current, isSet := img.Config(res, c.Name)
 		altered = appendConfig(altered, res, c.Name, current, isSet, c.Value)
 	}
 	for key := range img.Configs(res) {
-		if !given[key] {
+		if _, given := last[key]; !given {
 			deleted = append(deleted, &record.Config{ResourceType: res.Type, ResourceName: res.Name, Name: key})
 		}
 	}
@@ -222,6 +248,9 @@ func validateConfigs(img *metadata.Image, res metadata.Resource, altered, delete
 	for _, rec := range slices.Concat(altered, deleted) {
 		c := rec.(*record.Config)
 		if err := checkMinISR(img, res, c); err != nil {
+			return err
+		}
+		if err := checkValue(img, c); err != nil {
 			return err
 		}
 		if c.Value == nil {
@@ -247,6 +276,18 @@ func validateConfigs(img *metadata.Image, res metadata.Resource, altered, delete
 		}
 		return config.ValidateGroup(all, layers)
 	}
+}
+
+// checkValue refuses a value that the metadata cannot hold or act on.
+func checkValue(img *metadata.Image, c *record.Config) error {
+	switch {
+	case c.Value == nil || *c.Value == "":
+	case len(*c.Value) > record.MaxStringBytes:
+		return errValueTooLong
+	case c.ResourceType == metadata.ResourceBroker && c.Name == "cordoned.log.dirs" && !img.Level().HasCordonedDirs():
+		return protocol.Errorf(protocol.ErrInvalidConfig, "cordoned.log.dirs requires metadata.version 4.3-IV0 or later.")
+	}
+	return nil
 }
 
 // checkMinISR keeps the brokers' min.insync.replicas what elections with eligible

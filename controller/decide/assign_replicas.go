@@ -50,10 +50,7 @@ func assignReplicas(img *metadata.Image, topic *kmsg.CreateTopicsRequestTopic, e
 func placeable(img *metadata.Image) []placement.Broker {
 	var brokers []placement.Broker
 	for b := range img.Brokers() {
-		cordoned := len(b.LogDirs) > 0 && !slices.ContainsFunc(b.LogDirs, func(dir protocol.UUID) bool {
-			return !slices.Contains(b.CordonedLogDirs, dir)
-		})
-		if cordoned {
+		if cordoned(b) {
 			continue
 		}
 		p := placement.Broker{ID: b.ID, Fenced: b.Fenced || b.InControlledShutdown}
@@ -63,6 +60,13 @@ func placeable(img *metadata.Image) []placement.Broker {
 		brokers = append(brokers, p)
 	}
 	return brokers
+}
+
+// cordoned reports whether all log directories of a broker are cordoned (KIP-1066).
+func cordoned(b *metadata.Broker) bool {
+	return len(b.LogDirs) > 0 && !slices.ContainsFunc(b.LogDirs, func(dir protocol.UUID) bool {
+		return !slices.Contains(b.CordonedLogDirs, dir)
+	})
 }
 
 func manualAssignment(img *metadata.Image, topic *kmsg.CreateTopicsRequestTopic) ([][]protocol.NodeID, error) {
@@ -116,9 +120,14 @@ func checkAssignment(img *metadata.Image, replicas []protocol.NodeID, factor int
 	}
 	sorted := slices.Sorted(slices.Values(replicas))
 	for i, id := range sorted {
-		if _, ok := img.Broker(id); !ok {
+		b, ok := img.Broker(id)
+		if !ok {
 			return protocol.Errorf(protocol.ErrInvalidReplicaAssignment,
 				"The manual partition assignment includes broker %d, but no such broker is registered.", id)
+		}
+		if cordoned(b) {
+			return protocol.Errorf(protocol.ErrInvalidReplicaAssignment,
+				"The manual partition assignment includes broker %d, but all its log directories are cordoned.", id)
 		}
 		if i > 0 && sorted[i-1] == id {
 			return protocol.Errorf(protocol.ErrInvalidReplicaAssignment,

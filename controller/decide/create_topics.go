@@ -155,13 +155,13 @@ func topicConfigs(img *metadata.Image, given []kmsg.CreateTopicsRequestTopicConf
 			nulls = append(nulls, c.Name)
 			continue
 		}
-		if _, ok := overrides[c.Name]; ok {
-			i := slices.IndexFunc(settings, func(s setting) bool { return s.name == c.Name })
-			settings[i].value = *c.Value
-		} else {
+		if _, ok := overrides[c.Name]; !ok {
 			settings = append(settings, setting{c.Name, *c.Value})
 		}
 		overrides[c.Name] = *c.Value
+	}
+	for i := range settings {
+		settings[i].value = overrides[settings[i].name]
 	}
 	if len(nulls) > 0 {
 		return nil, config.NullTopicConfigs(nulls...)

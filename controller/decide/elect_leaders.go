@@ -66,7 +66,7 @@ func ElectLeaders(img *metadata.Image, req *kmsg.ElectLeadersRequest, env Env) (
 func electLeader(img *metadata.Image, topic string, id int32, kind int8, env Env) (record.Record, error) {
 	t, ok := img.Topic(topic)
 	if !ok {
-		return nil, protocol.Errorf(protocol.ErrUnknownTopicOrPartition, "No such topic as %s", topic)
+		return nil, protocol.Errorf(protocol.ErrUnknownTopicOrPartition, "No such topic as %s", quotable(topic))
 	}
 	p, ok := t.Partition(id)
 	if !ok {

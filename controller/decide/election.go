@@ -61,7 +61,7 @@ func (t *target) directory(p *metadata.Partition, id protocol.NodeID) protocol.U
 
 // partitionChange returns the record that makes the target of a partition and,
 // where its leader may not lead any longer, gives it another one. It returns nil
-// where nothing changes. A reassignment whose replicas are all in the target's
+// where nothing changes. A reassignment whose added replicas are in the target's
 // ISR is completed.
 //
 // The order of preference is: the leader that is; an ISR member in assignment

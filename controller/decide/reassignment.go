@@ -1,6 +1,7 @@
 package decide
 
 import (
+	"iter"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -19,14 +20,19 @@ func reassigning(p *metadata.Partition) bool {
 	return len(p.AddingReplicas) > 0 || len(p.RemovingReplicas) > 0
 }
 
-// completeReassignment ends a reassignment whose replicas are all in the ISR:
-// those that leave are out of it, and of the ISR. It tells whether it did.
+// completeReassignment completes a reassignment once the added replicas are in the ISR,
+// and reports whether it did. As in Kafka, a replica that stays need not be in sync
+// unless the replication factor decreases.
 func (t *target) completeReassignment() bool {
 	if len(t.adding) == 0 && len(t.removing) == 0 {
 		return false
 	}
 	isr, replicas := without(t.isr, t.removing...), without(t.replicas, t.removing...)
-	if len(isr) == 0 || len(replicas) == 0 || !containsAll(isr, replicas) {
+	required := without(t.adding, t.removing...)
+	if len(t.adding) < len(t.removing) {
+		required = replicas
+	}
+	if len(isr) == 0 || !containsAll(isr, required) {
 		return false
 	}
 	t.isr, t.replicas, t.adding, t.removing = isr, replicas, nil, nil
@@ -64,7 +70,7 @@ func AlterPartitionReassignments(img *metadata.Image, req *kmsg.AlterPartitionAs
 func reassign(img *metadata.Image, topic string, req *kmsg.AlterPartitionAssignmentsRequestTopicPartition, mayResize bool, env Env) (record.Record, error) {
 	t, ok := img.Topic(topic)
 	if !ok {
-		return nil, protocol.Errorf(protocol.ErrUnknownTopicOrPartition, "Unable to find a topic named %s.", topic)
+		return nil, protocol.Errorf(protocol.ErrUnknownTopicOrPartition, "Unable to find a topic named %s.", quotable(topic))
 	}
 	p, ok := t.Partition(req.Partition)
 	if !ok {
@@ -149,11 +155,11 @@ func keepsHeir(p *metadata.Partition, leave []protocol.NodeID) bool {
 // topics or of those that are asked for. What does not exist is left out.
 func ListPartitionReassignments(img *metadata.Image, req *kmsg.ListPartitionReassignmentsRequest) *kmsg.ListPartitionReassignmentsResponse {
 	resp := kmsg.NewPtrListPartitionReassignmentsResponse()
-	list := func(t *metadata.Topic, wanted func(id int32) bool) {
+	list := func(t *metadata.Topic, partitions iter.Seq[*metadata.Partition]) {
 		answer := kmsg.NewListPartitionReassignmentsResponseTopic()
 		answer.Topic = t.Name
-		for p := range t.Partitions() {
-			if !reassigning(p) || !wanted(p.ID) {
+		for p := range partitions {
+			if !reassigning(p) {
 				continue
 			}
 			entry := kmsg.NewListPartitionReassignmentsResponseTopicPartition()
@@ -167,14 +173,22 @@ func ListPartitionReassignments(img *metadata.Image, req *kmsg.ListPartitionReas
 	}
 	if req.Topics == nil {
 		for t := range img.Topics() {
-			list(t, func(int32) bool { return true })
+			list(t, t.Partitions())
 		}
 		return resp
 	}
-	for i := range req.Topics {
-		if t, ok := img.Topic(req.Topics[i].Topic); ok {
-			list(t, func(id int32) bool { return slices.Contains(req.Topics[i].Partitions, id) })
+	for _, asked := range req.Topics {
+		t, ok := img.Topic(asked.Topic)
+		if !ok {
+			continue
 		}
+		var partitions []*metadata.Partition
+		for _, id := range slices.Compact(slices.Sorted(slices.Values(asked.Partitions))) {
+			if p, ok := t.Partition(id); ok {
+				partitions = append(partitions, p)
+			}
+		}
+		list(t, slices.Values(partitions))
 	}
 	return resp
 }

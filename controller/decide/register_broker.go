@@ -78,6 +78,9 @@ func checkLogDirs(img *metadata.Image, id protocol.NodeID, dirs [][16]byte) erro
 	if len(dirs) == 0 {
 		return protocol.Errorf(protocol.ErrInvalidRegistration, "No directories specified in request")
 	}
+	if len(dirs) > maxLogDirs {
+		return protocol.Errorf(protocol.ErrInvalidRegistration, "The request has %d log directories; the limit is %d", len(dirs), maxLogDirs)
+	}
 	ids := uuids(dirs)
 	for i, dir := range ids {
 		if reservedDir(dir) {

@@ -3,6 +3,7 @@ package record
 import (
 	"encoding/binary"
 	"fmt"
+	"math"
 
 	"github.com/klamm/klamm/metadata/feature"
 	"github.com/klamm/klamm/protocol"
@@ -126,3 +127,14 @@ func Fit(rec Record, level feature.Level) Record {
 
 // Name is the record's type as Kafka's tools print it, PARTITION_RECORD for one.
 func Name(rec Record) string { return kinds[rec.ID()].name }
+
+// MaxStringBytes is the longest string that Kafka can read from a record. A Kafka broker
+// that meets a longer one in the metadata log exits and cannot start again.
+const MaxStringBytes = math.MaxInt16
+
+// LongestString returns the length in bytes of the longest string in rec.
+func LongestString(rec Record, level feature.Level) int {
+	var w writer
+	rec.walk(&w, rec.version(level))
+	return w.longest
+}

@@ -18,9 +18,10 @@ import (
 
 // writer appends to buf.
 type writer struct {
-	buf  []byte
-	tags []taggedValue // of the struct that is being written
-	why  string        // the cause of the record that is about to end
+	buf     []byte
+	tags    []taggedValue // of the struct that is being written
+	why     string        // the cause of the record that is about to end
+	longest int           // length of the longest string so far
 }
 
 type taggedValue struct {
@@ -51,6 +52,7 @@ func (w *writer) uuid(_ string, p *protocol.UUID) { w.buf = append(w.buf, p[:]..
 func (w *writer) uvarint(v uint64) { w.buf = binary.AppendUvarint(w.buf, v) }
 
 func (w *writer) string(_ string, p *string) {
+	w.longest = max(w.longest, len(*p))
 	w.uvarint(uint64(len(*p)) + 1)
 	w.buf = append(w.buf, *p...)
 }
