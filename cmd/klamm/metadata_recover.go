@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -162,7 +163,7 @@ func (r *recovery) run(w io.Writer, yes bool) error {
 func parseEndpoint(text string) (*record.VoterEndpoint, error) {
 	name, address, ok := strings.Cut(text, "://")
 	host, port, err := protocol.SplitAddress(address)
-	if !ok || err != nil || name == "" || host == "" || port == 0 {
+	if !ok || err != nil || name == "" || host == "" || net.ParseIP(host).IsUnspecified() || port == 0 {
 		return nil, usagef("--listener %q is no NAME://HOST:PORT", text)
 	}
 	return &record.VoterEndpoint{Name: name, Host: host, Port: port}, nil

@@ -6,6 +6,8 @@ import (
 	"net"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/klamm/klamm/api"
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/controller"
@@ -27,7 +29,9 @@ type quorum struct {
 	engine     *raftlog.Engine
 	controller *controller.Controller
 	voters     *voterSet
-	own        raftlog.Voter      // id and directory
+	own        raftlog.Voter // id and directory
+	local      string        // where this process reaches its own controller listener
+	advertised []kmsg.ControllerRegistrationRequestListener
 	told       *follower.Follower // brings the log while Raft does not
 	fed        time.Time          // when Raft had a leader last; the follower's goroutine's
 }
@@ -39,8 +43,17 @@ func (q *quorum) Leader() (protocol.NodeID, <-chan struct{}) {
 	return l.Leader, changed
 }
 
-// Address is where a voter listens.
+// Address returns where this node reaches a controller. For itself that is the bound
+// address, because a port mapping often cannot be reached from behind it.
 func (q *quorum) Address(id protocol.NodeID) (string, bool) {
+	if id == q.own.ID {
+		return q.local, true
+	}
+	return q.voterAddress(id)
+}
+
+// voterAddress returns where other nodes reach a controller.
+func (q *quorum) voterAddress(id protocol.NodeID) (string, bool) {
 	for _, v := range q.voters.all() {
 		if v.ID == id {
 			return v.Endpoint, true
@@ -74,8 +87,12 @@ func (n *node) startController(ctx context.Context, below *stage, meta *metadata
 	if err != nil {
 		return nil, err
 	}
-	registration, err := n.controllerRegistration()
+	registration, err := n.controllerRegistration(voters)
 	if err != nil {
+		return nil, err
+	}
+	guard := &splitGuard{n: n, voters: voters, connect: n.quorumConnector()}
+	if err := guard.check(ctx); err != nil {
 		return nil, err
 	}
 	engine, err := n.openRaft(meta, voters, snapshots)
@@ -84,6 +101,7 @@ func (n *node) startController(ctx context.Context, below *stage, meta *metadata
 	}
 	q := &quorum{
 		engine: engine, voters: voters, fed: time.Now(),
+		local: n.cfg.Listeners.Controller[0].Address(), advertised: registration.Listeners,
 		own: raftlog.Voter{ID: n.cfg.Node.ID, DirectoryID: n.dirs[0].ID()},
 	}
 	cfg := n.controllerConfig(voters)
@@ -103,6 +121,8 @@ func (n *node) startController(ctx context.Context, below *stage, meta *metadata
 	below.run("controller", q.controller.Run)
 	below.run("registration", (&registrar{n: n, q: q, req: registration, meta: meta, news: make(chan struct{}, 1)}).run)
 	below.run("own vote", n.newOwnVote(q, meta, registration).run)
+	below.run("voter locator", n.newLocator(q).run)
+	below.run("split quorum check", guard.run)
 	below.run("snapshots", func(ctx context.Context) error {
 		return meta.replayer.RunSnapshots(ctx, n.snapshotPace(func(ctx context.Context) error {
 			if member, known := engine.IsMember(); known && !member {
@@ -162,12 +182,13 @@ func (n *node) controllerConfig(voters *voterSet) controller.Config {
 			DeleteTopics:      n.cfg.Topics.Delete,
 			Authorizer:        n.cfg.Static["authorizer.class.name"] != "",
 		},
-		SessionTimeout:    n.cfg.Controller.SessionTimeout,
-		MaxIdle:           n.cfg.Metadata.IdleInterval,
-		RebalanceInterval: n.cfg.Controller.RebalanceInterval,
-		UncleanInterval:   n.cfg.Controller.UncleanInterval,
-		Probe:             prober,
-		InterBroker:       n.cfg.Listeners.InterBroker,
+		SessionTimeout:     n.cfg.Controller.SessionTimeout,
+		MaxIdle:            n.cfg.Metadata.IdleInterval,
+		RebalanceInterval:  n.cfg.Controller.RebalanceInterval,
+		UncleanInterval:    n.cfg.Controller.UncleanInterval,
+		SlowEventThreshold: max(n.cfg.Controller.SlowEventThreshold, time.Nanosecond),
+		Probe:              prober,
+		InterBroker:        n.cfg.Listeners.InterBroker,
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/klamm/klamm/internal/dial"
 	"github.com/klamm/klamm/metadata/follower"
 	"github.com/klamm/klamm/metadata/replay"
 	"github.com/klamm/klamm/metadata/snapshot"
@@ -97,12 +98,13 @@ func (n *node) snapshotPace(take func(context.Context) error) replay.SnapshotPac
 	}
 }
 
-// endpoint is where a voter listens.
+// endpoint returns the address of a controller for a response. It is never a wildcard.
 func (q *quorum) endpoint(id protocol.NodeID) (string, uint16, bool) {
-	addr, ok := q.Address(id)
-	if !ok {
-		return "", 0, false
-	}
+	addr, _ := q.voterAddress(id)
 	host, port, err := protocol.SplitAddress(addr)
-	return host, port, err == nil
+	usable := err == nil && !dial.IsWildcard(host)
+	if !usable && id == q.own.ID && len(q.advertised) > 0 && q.voters.version() > 0 {
+		return q.advertised[0].Host, q.advertised[0].Port, true
+	}
+	return host, port, usable
 }

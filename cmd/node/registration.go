@@ -3,32 +3,32 @@ package node
 import (
 	"context"
 	"fmt"
-	"os"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/api"
+	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/dial"
 	cluster "github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/raftlog"
 )
 
-// controllerRegistration is what this controller says of itself (KIP-919): where
-// it listens and which feature levels it supports.
-func (n *node) controllerRegistration() (*kmsg.ControllerRegistrationRequest, error) {
+// controllerRegistration is what this controller says of itself (KIP-919): its
+// advertised listeners and which feature levels it supports.
+func (n *node) controllerRegistration(voters *voterSet) (*kmsg.ControllerRegistrationRequest, error) {
 	req := kmsg.NewPtrControllerRegistrationRequest()
 	req.ControllerID = int32(n.cfg.Node.ID)
 	req.IncarnationID = protocol.NewUUID()
-	for _, l := range n.cfg.Listeners.Controller {
-		if l.Host == "" {
-			name, err := os.Hostname()
-			if err != nil {
-				return nil, fmt.Errorf("listener %s names no host, and this machine's name is unknown: %w", l, err)
-			}
-			l.Host = name
-		}
+	endpoints, err := advertised(n.advertisedController(voters))
+	if err != nil {
+		return nil, err
+	}
+	for _, l := range endpoints {
 		listener := kmsg.NewControllerRegistrationRequestListener()
-		listener.Name, listener.Host, listener.Port = l.Name, l.Host, uint16(l.Port)
+		listener.Name, listener.Host, listener.Port = l.Name, l.Host, l.Port
 		req.Listeners = append(req.Listeners, listener)
 	}
 	for _, f := range api.SupportedFeatures() {
@@ -37,6 +37,23 @@ func (n *node) controllerRegistration() (*kmsg.ControllerRegistrationRequest, er
 		req.Features = append(req.Features, feature)
 	}
 	return req, nil
+}
+
+// advertisedController returns the listeners that this controller publishes. If the first
+// binds an address such as 0.0.0.0 and advertises no host, the address that the operator
+// gave the other voters is a better guess than this machine's name.
+func (n *node) advertisedController(voters *voterSet) []config.Listener {
+	listeners := slices.Clone(n.cfg.Listeners.AdvertisedController)
+	own := slices.IndexFunc(voters.initial, func(v raftlog.Voter) bool { return v.ID == n.cfg.Node.ID })
+	// The address of a standalone voter was itself a guess, by storage format.
+	given := own >= 0 && (len(voters.initial) > 1 || len(n.cfg.Quorum.Voters) > 0)
+	if !given || len(listeners) == 0 || listeners[0].Host != "" || n.cfg.Listeners.Controller[0].Host == "" {
+		return listeners
+	}
+	if host, port, err := protocol.SplitAddress(voters.initial[own].Endpoint); err == nil && !dial.IsWildcard(host) {
+		listeners[0].Host, listeners[0].Port = host, int(port)
+	}
+	return listeners
 }
 
 // registrar registers this controller with the active one, whenever the metadata

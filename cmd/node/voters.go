@@ -20,11 +20,13 @@ type voterSet struct {
 	names     []string               // of controller listeners, in the order of the configuration
 	initial   []raftlog.Voter
 	known     atomic.Pointer[knownVoters] // what logVoters returned last
+	located   atomic.Pointer[locations]   // set by the locator
 }
 
 type knownVoters struct {
-	record *record.Voters
-	voters []raftlog.Voter
+	record  *record.Voters
+	located *locations
+	voters  []raftlog.Voter
 }
 
 func (n *node) voters(meta *metadata, formatted snapshot.Quorum) (*voterSet, error) {
@@ -72,16 +74,18 @@ func (s *voterSet) list(r *record.Voters) []raftlog.Voter {
 	return voters
 }
 
-// logVoters are the voters that the log has; none while the quorum is static.
+// logVoters are the voters that the log has, at the addresses where they were found;
+// none while the quorum is static.
 func (s *voterSet) logVoters() []raftlog.Voter {
 	quorum := s.log()
 	if quorum.Version == 0 || quorum.Voters == nil {
 		return nil
 	}
-	if known := s.known.Load(); known != nil && known.record == quorum.Voters {
+	located := s.located.Load()
+	if known := s.known.Load(); known != nil && known.record == quorum.Voters && known.located == located {
 		return known.voters
 	}
-	known := &knownVoters{record: quorum.Voters, voters: s.list(quorum.Voters)}
+	known := &knownVoters{record: quorum.Voters, located: located, voters: located.apply(s.list(quorum.Voters))}
 	s.known.Store(known)
 	return known.voters
 }

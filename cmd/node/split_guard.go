@@ -1,0 +1,115 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/client"
+	"github.com/klamm/klamm/protocol/probe"
+)
+
+// The delay between two checks doubles from the first value to the second: nodes that
+// start together should find each other before clients do.
+const (
+	firstSplitCheck = 100 * time.Millisecond
+	maxSplitCheck   = 5 * time.Second
+)
+
+// splitGuard stops a lone voter if a bootstrap server belongs to another quorum with the
+// same cluster id, as when several nodes were formatted with --standalone. Both quorums
+// would acknowledge different records at the same offsets.
+type splitGuard struct {
+	n       *node
+	voters  *voterSet
+	connect connectFunc
+}
+
+func (g *splitGuard) run(ctx context.Context) error {
+	for delay := firstSplitCheck; probe.Pause(ctx, delay); delay = min(2*delay, maxSplitCheck) {
+		if err := g.check(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (g *splitGuard) alone() bool {
+	return slices.Equal(g.voters.ids(), []protocol.NodeID{g.n.cfg.Node.ID})
+}
+
+// check asks each bootstrap server once. One that does not respond proves nothing.
+func (g *splitGuard) check(ctx context.Context) error {
+	if !g.alone() {
+		return nil
+	}
+	version := g.voters.version()
+	ctx, cancel := context.WithTimeout(ctx, g.n.quorumRequestTimeout())
+	defer cancel()
+	checks, ctx := errgroup.WithContext(ctx)
+	for _, addr := range g.n.cfg.Quorum.Bootstrap {
+		checks.Go(func() error {
+			other := g.describe(ctx, addr)
+			if other == nil || slices.ContainsFunc(other.CurrentVoters, g.isOwn) || !g.alone() || g.voters.version() != version {
+				return nil
+			}
+			return fmt.Errorf("node %d is the only voter of its quorum, but bootstrap server %s belongs to another quorum of cluster %s, led by node %d. "+
+				"Serving would split the cluster. Only one node may be formatted with --standalone: to join the other quorum, "+
+				"format empty directories for this node with --no-initial-controllers (docs/quorum.md)",
+				g.n.cfg.Node.ID, addr, g.n.cluster, other.LeaderID)
+		})
+	}
+	return checks.Wait()
+}
+
+func (g *splitGuard) isOwn(v kmsg.DescribeQuorumResponseTopicPartitionReplicaState) bool {
+	return protocol.NodeID(v.ReplicaID) == g.n.cfg.Node.ID &&
+		(v.ReplicaDirectoryID == g.n.dirs[0].ID() || v.ReplicaDirectoryID == protocol.ZeroUUID && g.voters.version() == 0)
+}
+
+// describe returns the quorum of the controller at addr, or nil if that controller does
+// not respond, is in another cluster or has no leader.
+func (g *splitGuard) describe(ctx context.Context, addr string) *kmsg.DescribeQuorumResponseTopicPartition {
+	conn, err := g.connect(ctx, protocol.NoNode, addr)
+	if err != nil {
+		return nil
+	}
+	defer conn.Close()
+	req := kmsg.NewPtrDescribeClusterRequest()
+	req.EndpointType = 2 // controllers
+	resp, err := req.RequestWith(ctx, conn)
+	if err != nil || resp.ClusterID != g.n.cluster {
+		return nil
+	}
+	if quorum := describeQuorum(ctx, conn); quorum != nil {
+		return quorum
+	}
+	i := slices.IndexFunc(resp.Brokers, func(b kmsg.DescribeClusterResponseBroker) bool { return b.NodeID == resp.ControllerID })
+	if i < 0 {
+		return nil
+	}
+	leader, err := g.connect(ctx, protocol.NodeID(resp.ControllerID), net.JoinHostPort(resp.Brokers[i].Host, strconv.Itoa(int(resp.Brokers[i].Port))))
+	if err != nil {
+		return nil
+	}
+	defer leader.Close()
+	return describeQuorum(ctx, leader)
+}
+
+// describeQuorum returns nil unless the peer is the active controller.
+func describeQuorum(ctx context.Context, conn *client.Conn) *kmsg.DescribeQuorumResponseTopicPartition {
+	req := kmsg.NewPtrDescribeQuorumRequest()
+	req.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: protocol.MetadataTopic, Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{}}}}
+	resp, err := req.RequestWith(ctx, conn)
+	if err != nil || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 || resp.Topics[0].Partitions[0].ErrorCode != 0 {
+		return nil
+	}
+	return &resp.Topics[0].Partitions[0]
+}
