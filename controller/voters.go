@@ -101,6 +101,9 @@ func (c *Controller) AddVoter(ctx context.Context, added record.Voter, by string
 		_, err := decide.AddVoter(nil, 0, added)
 		return err
 	}
+	if err := checkEndpoints(added); err != nil {
+		return err
+	}
 	key := decide.ReplicaKey(added.ID, added.DirectoryID)
 	if err := v.begin(ctx); err != nil {
 		return err
@@ -233,6 +236,9 @@ func (c *Controller) UpdateVoter(ctx context.Context, updated record.Voter) erro
 	if v == nil {
 		return protocol.ErrUnsupportedVersion
 	}
+	if err := checkEndpoints(updated); err != nil {
+		return err
+	}
 	if !v.changing.TryLock() {
 		return protocol.ErrRequestTimedOut
 	}
@@ -290,4 +296,15 @@ func (v *Voters) dynamic(img *metadata.Image) ([]record.Control, error) {
 		voters.Voters = append(voters.Voters, voter)
 	}
 	return []record.Control{&record.KRaftVersion{Version: 1}, &voters}, nil
+}
+
+// checkEndpoints refuses a wildcard address, at which each node would dial itself.
+func checkEndpoints(v record.Voter) error {
+	for _, e := range v.Endpoints {
+		if dial.IsWildcard(e.Host) {
+			return protocol.Errorf(protocol.ErrInvalidRequest,
+				"Voter %d has the wildcard address %s. Add its controller listener to advertised.listeners.", v.ID, e.Address())
+		}
+	}
+	return nil
 }

@@ -208,3 +208,15 @@ func TestChangeVoters(t *testing.T) {
 		}
 	})
 }
+
+func TestVoterWithWildcardAddressIsRefused(t *testing.T) {
+	for _, host := range []string{"", "0.0.0.0", "::"} {
+		v := record.Voter{ID: 1, MaxKRaft: 1, Endpoints: []record.VoterEndpoint{{Host: host, Port: 9093}}}
+		c := &Controller{cfg: Config{Voters: &Voters{}}}
+		addErr := c.AddVoter(t.Context(), v, "", nil)
+		updateErr := c.UpdateVoter(t.Context(), v)
+		if protocol.CodeOf(addErr) != protocol.ErrInvalidRequest || protocol.CodeOf(updateErr) != protocol.ErrInvalidRequest {
+			t.Errorf("host %q: add: %v; update: %v", host, addErr, updateErr)
+		}
+	}
+}

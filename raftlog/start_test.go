@@ -336,8 +336,8 @@ func TestLogLevels(t *testing.T) {
 	l.Error("failed to heartbeat to", "error", io.EOF, "odd")
 	l.Warn("failed to contact", "time", time.Second)
 	want := `{"level":"info","source":"net","peer":"2","last-leader-addr":"1","took":"7 ms","message":"heartbeat timeout reached"}
-{"level":"warn","source":"net","peer":"2","error":"EOF","message":"failed to heartbeat to"}
-{"level":"info","source":"net","peer":"2","duration":"1s","message":"failed to contact"}
+{"level":"warn","source":"net","peer":"2","error":"EOF","message":"failed to send a heartbeat to a Raft peer"}
+{"level":"info","source":"net","peer":"2","duration":"1s","message":"a Raft peer is not responding"}
 `
 	if out.String() != want {
 		t.Errorf("got\n%swant\n%s", out.String(), want)

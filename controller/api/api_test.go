@@ -432,15 +432,10 @@ func TestDescribeQuorum(t *testing.T) {
 	}
 }
 
-// A peer behind is shown to lack as many records as it lacks entries.
-func TestReplicaStateOfLaggingPeer(t *testing.T) {
-	status := raftlog.Status{LastIndex: 50}
-	for _, tc := range []struct {
-		acked uint64
-		want  int64
-	}{{50, 100}, {47, 97}, {0, 50}} {
-		if got := replicaState(status, raftlog.Peer{AckedIndex: tc.acked}, 100).LogEndOffset; got != tc.want {
-			t.Errorf("acked %d: %d, want %d", tc.acked, got, tc.want)
+func TestReplicaStateReportsTheAcknowledgedOffset(t *testing.T) {
+	for peer, want := range map[raftlog.Peer]int64{{}: 100, {Behind: true, LEO: 7}: 7, {Behind: true, LEO: -1}: -1, {Behind: true, LEO: 120}: 100} {
+		if got := replicaState(peer, 100).LogEndOffset; got != want {
+			t.Errorf("%+v: got %d, want %d", peer, got, want)
 		}
 	}
 }

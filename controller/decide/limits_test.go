@@ -58,14 +58,3 @@ func TestPartitionErrorsDoNotRepeatALongName(t *testing.T) {
 		}
 	}
 }
-
-func TestVoterWithWildcardAddressIsRefused(t *testing.T) {
-	for _, host := range []string{"", "0.0.0.0", "::"} {
-		v := record.Voter{ID: 1, MaxKRaft: 1, Endpoints: []record.VoterEndpoint{{Host: host, Port: 9093}}}
-		_, addErr := AddVoter(&record.Voters{}, 1, v)
-		_, updateErr := UpdateVoter(&record.Voters{Voters: []record.Voter{v}}, 1, v)
-		if protocol.CodeOf(addErr) != protocol.ErrInvalidRequest || protocol.CodeOf(updateErr) != protocol.ErrInvalidRequest {
-			t.Errorf("host %q: add: %v; update: %v", host, addErr, updateErr)
-		}
-	}
-}

@@ -2,7 +2,6 @@ package decide
 
 import (
 	"fmt"
-	"net/netip"
 	"slices"
 	"strings"
 
@@ -34,9 +33,6 @@ func AddVoter(voters *record.Voters, kraft int16, added record.Voter) (*record.V
 				ReplicaKey(added.ID, added.DirectoryID), replicaKeys(voters.Voters))
 		}
 	}
-	if err := checkEndpoints(added); err != nil {
-		return nil, err
-	}
 	return &record.Voters{Voters: append(slices.Clone(voters.Voters), added)}, nil
 }
 
@@ -59,7 +55,7 @@ func UpdateVoter(voters *record.Voters, kraft int16, updated record.Voter) (*rec
 	if kraft == 0 || voters == nil {
 		return nil, protocol.ErrUnsupportedVersion
 	}
-	if kraft < updated.MinKRaft || kraft > updated.MaxKRaft || checkEndpoints(updated) != nil {
+	if kraft < updated.MinKRaft || kraft > updated.MaxKRaft {
 		return nil, protocol.ErrInvalidRequest
 	}
 	at := slices.IndexFunc(voters.Voters, func(v record.Voter) bool { return v.ID == updated.ID && v.DirectoryID == updated.DirectoryID })
@@ -69,15 +65,4 @@ func UpdateVoter(voters *record.Voters, kraft int16, updated record.Voter) (*rec
 	after := slices.Clone(voters.Voters)
 	after[at] = updated
 	return &record.Voters{Voters: after}, nil
-}
-
-// checkEndpoints refuses a wildcard address, at which each node would dial itself.
-func checkEndpoints(v record.Voter) error {
-	for _, e := range v.Endpoints {
-		if addr, err := netip.ParseAddr(e.Host); e.Host == "" || err == nil && addr.IsUnspecified() {
-			return protocol.Errorf(protocol.ErrInvalidRequest,
-				"Voter %d has the wildcard address %s. Add its controller listener to advertised.listeners.", v.ID, e.Address())
-		}
-	}
-	return nil
 }
