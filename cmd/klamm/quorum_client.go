@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
 )
@@ -40,9 +41,16 @@ func (f *clusterFlags) check(cmd *cobra.Command) error {
 	if len(f.servers) > 0 && len(f.controllers) > 0 {
 		return usagef("%s takes one of --bootstrap-server and --bootstrap-controller", cmd.CommandPath())
 	}
-	for _, address := range append(f.servers, f.controllers...) {
-		if _, _, err := net.SplitHostPort(address); err != nil {
-			return usagef("%q is no HOST:PORT", address)
+	for _, addresses := range [][]string{f.servers, f.controllers} {
+		for i, text := range addresses {
+			if strings.HasPrefix(text, ":") {
+				text = "localhost" + text
+			}
+			address, err := config.ParseAddress(text)
+			if err != nil {
+				return usageError{err}
+			}
+			addresses[i] = address
 		}
 	}
 	if f.timeout <= 0 {

@@ -67,6 +67,8 @@ func (n *node) runBroker(ctx context.Context, below *stage, meta *metadata, c co
 		case <-h.broker.Serving():
 			if err := h.serve(ctx, clients, meta); err != nil {
 				clients.cancel(err)
+			} else {
+				n.brokerReady()
 			}
 		case <-h.broker.Done():
 		}
@@ -111,7 +113,7 @@ func (h *brokerHalf) build(below *stage, meta *metadata, moved func() <-chan str
 		Ended:               h.heartbeats.Ended,
 		Requests:            h.requests,
 		Subscribe:           func(s broker.Subscriber) { meta.replayer.Subscribe(s) },
-		Load:                h.load,
+		Load:                h.checkAndLoad,
 		Replicas:            h,
 		Retire:              h.retireGroups,
 		Lost:                below.ctx.Done(),
