@@ -95,3 +95,6 @@ func (n *Node) Move() {
 	n.Controller = "localhost:" + FreePort(n.t)
 	n.Configure("listeners=CONTROLLER://" + n.Controller)
 }
+
+// WipeStandalone replaces a stopped controller's disk by one that is a quorum of its own.
+func (n *Node) WipeStandalone() { n.wipe("--standalone") }

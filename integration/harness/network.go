@@ -90,18 +90,7 @@ type Hosts struct {
 // Start is StartHosts of these. Node i+1 is a broker, i+101 a controller apart.
 func (h Hosts) Start(t *testing.T) (*Cluster, *Network) {
 	t.Helper()
-	if noNetwork != "" {
-		t.Skip(noNetwork)
-	}
-	Need(t, "ip", "apt-get install iproute2")
-	Need(t, "nft", "apt-get install nftables")
-	n := &Network{t: t, number: networks.Add(1), hosts: make(map[int32]*host)}
-	bridge := n.device("bridge")
-	n.run("ip", "link", "add", bridge, "type", "bridge")
-	t.Cleanup(func() { n.run("ip", "link", "delete", bridge) })
-	n.run("ip", "address", "add", n.address(254)+"/24", "dev", bridge)
-	n.run("ip", "link", "set", bridge, "up")
-
+	n := newNetwork(t)
 	c := &Cluster{}
 	var quorum, voters []string
 	node := func(id int32, broker, controller bool) *Node {
@@ -272,4 +261,32 @@ func (n *Network) load(h *host, table, chains string) {
 	if out, err := cmd.CombinedOutput(); err != nil {
 		n.t.Fatalf("nft: %v\n%s", err, out)
 	}
+}
+
+// newNetwork returns a bridge without hosts, or skips the test if there can be none.
+func newNetwork(t *testing.T) *Network {
+	t.Helper()
+	if noNetwork != "" {
+		t.Skip(noNetwork)
+	}
+	Need(t, "ip", "apt-get install iproute2")
+	Need(t, "nft", "apt-get install nftables")
+	n := &Network{t: t, number: networks.Add(1), hosts: make(map[int32]*host)}
+	bridge := n.device("bridge")
+	n.run("ip", "link", "add", bridge, "type", "bridge")
+	t.Cleanup(func() { n.run("ip", "link", "delete", bridge) })
+	n.run("ip", "address", "add", n.address(254)+"/24", "dev", bridge)
+	n.run("ip", "link", "set", bridge, "up")
+	return n
+}
+
+// PrivateLoopback lets a test use fixed ports on localhost, which no other process shares
+// under WithNetwork. It skips the test if there is no network namespace.
+func PrivateLoopback(t *testing.T) {
+	t.Helper()
+	if noNetwork != "" {
+		t.Skip(noNetwork)
+	}
+	Need(t, "ip", "apt-get install iproute2")
+	(&Network{t: t}).run("ip", "link", "set", "lo", "up")
 }
