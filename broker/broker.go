@@ -192,7 +192,7 @@ func (b *Broker) start(ctx, background context.Context, h *heart, group *sync.Wa
 	}
 	// Clients that are let in now find this broker in its own answers.
 	if _, err := b.applied.Wait(ctx, b.unfencedIn); err != nil {
-		return fmt.Errorf("see itself unfenced: %w", err)
+		return fmt.Errorf("wait to be unfenced: %w", err)
 	}
 	b.setState(Running)
 	close(b.serving)
@@ -235,15 +235,15 @@ func (b *Broker) controlledShutdown(ctx context.Context, h *heart) {
 			}
 			return
 		case <-deadline.C:
-			b.log.Warn().Dur("waited", time.Since(begin)).Msg("controlled shutdown given up: the controller did not finish it")
+			b.log.Warn().Dur("waited", time.Since(begin)).Msg("controlled shutdown abandoned: it timed out")
 			return
 		case <-tick.C:
 			if time.Since(begin) >= b.cfg.ShutdownSilence && h.silence() >= b.cfg.ShutdownSilence {
-				b.log.Warn().Dur("waited", time.Since(begin)).Msg("controlled shutdown given up: no controller answers")
+				b.log.Warn().Dur("waited", time.Since(begin)).Msg("controlled shutdown abandoned: no controller is responding")
 				return
 			}
 		case <-b.cfg.Lost:
-			b.log.Warn().Msg("controlled shutdown left out: the metadata log has failed")
+			b.log.Warn().Msg("controlled shutdown skipped: the metadata log has failed")
 			return
 		case <-ctx.Done():
 			return

@@ -88,13 +88,13 @@ func (c *catchUp) ask(ctx context.Context) (int64, error) {
 	}
 	resp, ok := answer.(*kmsg.DescribeQuorumResponse)
 	if !ok {
-		return -1, fmt.Errorf("the controller answered %T", answer)
+		return -1, fmt.Errorf("the controller responded with %T", answer)
 	}
 	if code := protocol.Error(resp.ErrorCode); code != protocol.None {
 		return -1, code
 	}
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return -1, errors.New("the answer to DescribeQuorum is not about one partition")
+		return -1, errors.New("expected one partition in the DescribeQuorum response")
 	}
 	p := &resp.Topics[0].Partitions[0]
 	if code := protocol.Error(p.ErrorCode); code != protocol.None {
@@ -108,7 +108,7 @@ func (c *catchUp) ask(ctx context.Context) (int64, error) {
 func (b *Broker) CatchUp(ctx context.Context) error {
 	committed, err := b.catchUp.committed(ctx)
 	if err != nil {
-		return fmt.Errorf("ask the controller how far it is: %w", err)
+		return fmt.Errorf("get the controller's high watermark: %w", err)
 	}
 	return b.applied.WaitApplied(ctx, committed)
 }

@@ -156,7 +156,7 @@ func (h *heart) beat(ctx context.Context) time.Duration {
 	r, ok := resp.(*kmsg.BrokerHeartbeatResponse)
 	if err != nil || !ok {
 		if ctx.Err() == nil {
-			h.log.Warn().Err(err).Msg("heartbeat got no answer")
+			h.log.Warn().Err(err).Msg("no response to a heartbeat; retrying")
 		}
 		h.failures++
 		return retryPause

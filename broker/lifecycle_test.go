@@ -458,7 +458,7 @@ func TestFailedRegistrationNamesTheReason(t *testing.T) {
 		within time.Duration
 		want   string
 	}{
-		{"another cluster", func(c *cluster) { c.refuse = protocol.ErrInconsistentClusterID }, time.Second, "INCONSISTENT_CLUSTER_ID: the controllers belong to another cluster"},
+		{"another cluster", func(c *cluster) { c.refuse = protocol.ErrInconsistentClusterID }, time.Second, "INCONSISTENT_CLUSTER_ID: cluster ID mismatch: the controllers belong to another cluster"},
 		{"too old", func(c *cluster) { c.refuse = protocol.ErrUnsupportedVersion }, time.Second, "UNSUPPORTED_VERSION: the cluster has finalized"},
 		{"twin", func(c *cluster) { c.duplicates = 1 << 30 }, 61 * time.Second, "no success within 1m0s: DUPLICATE_BROKER_REGISTRATION: another broker with this node.id is alive"},
 		{"nobody", func(c *cluster) { c.silent = true }, 61 * time.Second, "no success within 1m0s: REQUEST_TIMED_OUT: nobody there"},

@@ -127,7 +127,7 @@ func (p *ProducerIDs) allocate(ctx context.Context) (block, error) {
 	}
 	r, ok := resp.(*kmsg.AllocateProducerIDsResponse)
 	if !ok {
-		return block{}, fmt.Errorf("the controller answered %T", resp)
+		return block{}, fmt.Errorf("the controller responded with %T", resp)
 	}
 	if code := protocol.Error(r.ErrorCode); code != protocol.None {
 		// A stale epoch and the like pass with a new registration; producers try

@@ -34,7 +34,7 @@ func (b *Broker) register(ctx context.Context) (protocol.BrokerEpoch, error) {
 			return epoch, nil
 		}
 		if refusedForGood(err) {
-			return -1, fmt.Errorf("register broker %d: %w", b.cfg.NodeID, err)
+			return -1, fmt.Errorf("register broker %d of cluster %s: %w", b.cfg.NodeID, b.cfg.ClusterID, err)
 		}
 		if last == nil || ctx.Err() == nil && last.Error() != err.Error() {
 			last = err
@@ -54,7 +54,7 @@ func (b *Broker) tryToRegister(ctx context.Context) (protocol.BrokerEpoch, error
 	}
 	r, ok := resp.(*kmsg.BrokerRegistrationResponse)
 	if !ok {
-		return -1, fmt.Errorf("the controller answered %T", resp)
+		return -1, fmt.Errorf("the controller responded with %T", resp)
 	}
 	if code := protocol.Error(r.ErrorCode); code != protocol.None {
 		return -1, registrationError(code)
@@ -113,11 +113,11 @@ func (b *Broker) registration() *kmsg.BrokerRegistrationRequest {
 
 // registrationReasons say what a refusal means: the answer holds a code only.
 var registrationReasons = map[protocol.Error]string{
-	protocol.ErrDuplicateBrokerRegistration: "another broker with this node.id is alive, or was until a moment ago: stop it, or give this one a node.id of its own",
-	protocol.ErrInconsistentClusterID:       "the controllers belong to another cluster than cluster.id in meta.properties: name the controllers of its own cluster, or log.dirs of that one",
+	protocol.ErrDuplicateBrokerRegistration: "a broker with this node.id still has a session. This is normal just after a restart; otherwise stop that broker or change node.id",
+	protocol.ErrInconsistentClusterID:       "cluster ID mismatch: the controllers belong to another cluster. Check cluster.id in meta.properties, log.dirs and the controller addresses",
 	protocol.ErrUnsupportedVersion:          "the cluster has finalized a feature level that this version does not support: start a newer version, or lower the level (kafka-features downgrade)",
-	protocol.ErrInvalidRegistration:         "the controller takes the registration for invalid, such as a log directory id of another broker",
-	protocol.ErrInvalidRequest:              "the controller takes the registration for invalid",
+	protocol.ErrInvalidRegistration:         "the controller rejected the registration; check that no other broker has the same log directory id",
+	protocol.ErrInvalidRequest:              "the controller rejected the registration as invalid",
 	protocol.ErrBrokerIDNotRegistered:       "this node.id has been unregistered",
 	protocol.ErrClusterAuthorizationFailed:  "the controller does not allow this principal to register",
 }

@@ -27,8 +27,8 @@ const electLeaderless = "ElectLeaders"
 func (c *Controller) chores(began time.Time) []*chore {
 	var out []*chore
 	for _, one := range []chore{
-		{name: electLeaderless, every: noLease, decide: decide.ElectLeaderless, done: "elected leaders that were missing"},
-		{name: "Rebalance", every: c.cfg.RebalanceInterval, decide: decide.Rebalance, done: "gave leaderships back to the preferred replicas"},
+		{name: electLeaderless, every: noLease, decide: decide.ElectLeaderless, done: "elected leaders for offline partitions"},
+		{name: "Rebalance", every: c.cfg.RebalanceInterval, decide: decide.Rebalance, done: "elected preferred leaders"},
 		{name: "ElectUnclean", every: c.cfg.UncleanInterval, decide: decide.ElectUnclean, done: "elected leaders that may have lost records"},
 	} {
 		if one.every > 0 {

@@ -172,7 +172,7 @@ func (c *Controller) Run(ctx context.Context) error {
 		if ctx.Err() != nil {
 			break
 		}
-		c.logger.Warn().Err(err).Int32("controller_epoch", int32(leadership.Epoch)).Msg("left office")
+		c.logger.Warn().Err(err).Int32("controller_epoch", int32(leadership.Epoch)).Msg("no longer the active controller")
 		if now, _ := c.log.Leadership(); now.Leading && now.Epoch == leadership.Epoch {
 			// The log did not let go of us: it failed a batch. A pause, so that
 			// a log that fails everything is not asked in a circle.
@@ -197,7 +197,7 @@ func (c *Controller) lead(ctx context.Context, leadership raftlog.Leadership, ch
 	if err != nil {
 		return err
 	}
-	c.logger.Info().Int32("controller_epoch", int32(leadership.Epoch)).Int64("offset", o.base.Offset()).Msg("took office")
+	c.logger.Info().Int32("controller_epoch", int32(leadership.Epoch)).Int64("offset", o.base.Offset()).Msg("became the active controller")
 	c.open(o.activation())
 	if c.detector != nil {
 		c.detector.suspectAll(o.base, c.predecessor, leadership.Gone, o.began)

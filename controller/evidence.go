@@ -214,7 +214,7 @@ func (d *detector) reach(ctx context.Context, of life) {
 	if addr != "" {
 		delete(d.known, of.broker)
 		d.log.Warn().Int32("broker", int32(of.broker)).Str("endpoint", addr).
-			Msg("the broker's listener can not be reached: its death will be found by the session's timeout only")
+			Msg("cannot reach the broker's listener; a crash will be detected only by the session timeout")
 	}
 }
 
@@ -255,7 +255,7 @@ func (d *detector) pursue(ctx context.Context, s suspicion) {
 	}
 	gone := counts && probe.Gone(ctx, d.dial, addr, pause)
 	d.log.Debug().Int32("broker", int32(s.broker)).Int64("broker_epoch", int64(s.epoch)).Str("endpoint", addr).
-		Bool("reached", counts).Bool("gone", gone).Msg("looked for a broker's process")
+		Bool("reached", counts).Bool("gone", gone).Msg("probed a broker's listener")
 	d.mu.Lock()
 	next := d.pursued[s.life]
 	delete(d.pursued, s.life)

@@ -121,9 +121,9 @@ func (c *Controller) AddVoter(ctx context.Context, added record.Voter, by string
 	}
 	guest, ok := RaftVoter(added, v.Listener)
 	if !ok {
-		return protocol.Errorf(protocol.ErrInvalidRequest, "%s listens nowhere", key)
+		return protocol.Errorf(protocol.ErrInvalidRequest, "%s has no listeners", key)
 	}
-	c.logger.Info().Str("voter", key).Str("endpoint", guest.Endpoint).Msg("adding a voter: it is fed until it has everything")
+	c.logger.Info().Str("voter", key).Str("endpoint", guest.Endpoint).Msg("adding a voter: replicating as a non-voter until caught up")
 	v.Members.Invite(guest)
 	defer v.Members.Uninvite(guest)
 	if !awaitMembers(ctx, func() (bool, <-chan struct{}) {
@@ -138,7 +138,7 @@ func (c *Controller) AddVoter(ctx context.Context, added record.Voter, by string
 	low, high, err := v.Supports(ctx, guest.Endpoint)
 	switch {
 	case err != nil:
-		c.logger.Warn().Err(err).Str("voter", key).Str("endpoint", guest.Endpoint).Msg("a controller that is to vote does not answer")
+		c.logger.Warn().Err(err).Str("voter", key).Str("endpoint", guest.Endpoint).Msg("the controller being added as a voter is not responding")
 		return protocol.Errorf(protocol.ErrRequestTimedOut, "New voter %s is not ready to receive requests", key)
 	case quorum.Version < low || quorum.Version > high:
 		return protocol.Errorf(protocol.ErrInvalidRequest,
@@ -226,7 +226,7 @@ func (c *Controller) awaitMajority(ctx context.Context, voters *record.Voters, g
 		}
 		return nil
 	}
-	return protocol.Errorf(protocol.ErrInvalidRequest, "Without %s only %d of %d voters answer, which is no majority: remove those first that are dead",
+	return protocol.Errorf(protocol.ErrInvalidRequest, "Without %s only %d of %d voters are reachable, which is not a majority. Remove the unreachable voters first",
 		gone, live, len(voters.Voters))
 }
 
@@ -268,7 +268,7 @@ func (c *Controller) writeVoters(ctx context.Context, name, by string, change fu
 // with the directories that they have been seen with.
 func (v *Voters) dynamic(img *metadata.Image) ([]record.Control, error) {
 	if v == nil || len(v.Static) == 0 {
-		return nil, errors.New("this controller can not change its voters")
+		return nil, errors.New("this controller cannot change its voters")
 	}
 	var voters record.Voters
 	for _, s := range v.Static {

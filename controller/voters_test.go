@@ -187,7 +187,7 @@ func TestChangeVoters(t *testing.T) {
 		}
 
 		says(w.c.RemoveVoter(within(time.Minute), 1, protocol.UUID{1}, ""),
-			"INVALID_REQUEST: Without "+decide.ReplicaKey(1, protocol.UUID{1})+" only 0 of 1 voters answer, which is no majority: remove those first that are dead")
+			"INVALID_REQUEST: Without "+decide.ReplicaKey(1, protocol.UUID{1})+" only 0 of 1 voters are reachable, which is not a majority. Remove the unreachable voters first")
 		if err := w.c.RemoveVoter(within(time.Minute), 2, protocol.UUID{2}, ""); err != nil {
 			t.Error(err)
 		}

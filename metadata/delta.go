@@ -160,7 +160,7 @@ func (d *Delta) Replay(rec record.Record) error {
 	case *record.NoOp, *record.BeginTransaction, *record.EndTransaction, *record.AbortTransaction:
 		return nil // they move the log, not the image
 	}
-	return fmt.Errorf("record %T (id %d) is none that an image can hold", rec, rec.ID())
+	return fmt.Errorf("record %T (id %d) cannot be applied to an image", rec, rec.ID())
 }
 
 // Apply returns the image with everything replayed so far, as of the given last

@@ -77,7 +77,7 @@ func openBolt(dir string) (*raftboltdb.BoltStore, error) {
 // damagedBolt says what to do about a store that cannot be used.
 func damagedBolt(path string, err error) error {
 	return fmt.Errorf("%s is damaged: %w: restore its directory from a copy, or, if other controllers "+
-		"hold the metadata, format it anew", path, err)
+		"hold the metadata, format it again", path, err)
 }
 
 // compactBolt copies what is alive into a new file where half of the old one

@@ -90,7 +90,7 @@ func isOwn(cfg *Config, logs *logStore) (bool, error) {
 	case err != nil:
 		return false, fmt.Errorf("raft store: read its owner: %w", err)
 	case string(owner) != cfg.identity():
-		return false, fmt.Errorf("%s is of %s, but this is %s", boltFile, owner, cfg.identity())
+		return false, fmt.Errorf("%s belongs to %s, but this is %s", boltFile, owner, cfg.identity())
 	}
 	return true, nil
 }
@@ -139,7 +139,7 @@ func refuseStrange(cfg *Config, logs *logStore) error {
 		return err
 	}
 	state.Release()
-	return errors.New("there is a metadata log of several voters, but no " + boltFile + ": the votes of Apache Kafka's controllers can not be taken over")
+	return errors.New("there is a metadata log of several voters, but no " + boltFile + ": the votes of Apache Kafka's controllers cannot be taken over")
 }
 
 func isMarked(dir string) (bool, error) {
@@ -166,8 +166,8 @@ func inherit(cfg *Config, snaps *snapshotStore) (ok bool, err error) {
 	}
 	defer state.Release()
 	if marked, err := isMarked(cfg.Dir); err != nil || marked {
-		return false, errors.Join(err, fmt.Errorf("%s is gone, and with it votes and what the metadata log beside it may lack: "+
-			"restore both from a copy, or remove %s too, to go on with what that log has", boltFile, markFile))
+		return false, errors.Join(err, fmt.Errorf("%s is gone; it held the votes and possibly records that the metadata log lacks: "+
+			"restore both from a copy, or remove %s too, to continue from the metadata log", boltFile, markFile))
 	}
 	sink, err := snaps.store.Create(SnapshotMeta{
 		Index:              membershipIndex,
@@ -213,7 +213,7 @@ func notBehind(qs quorumState, term uint64) error {
 	if uint64(max(qs.LeaderEpoch, 0)) <= term {
 		return nil
 	}
-	return fmt.Errorf("%s tells of epoch %d, %s knows only %d: it is gone, or an old copy, and its votes are lost",
+	return fmt.Errorf("%s has epoch %d, but %s only %d: it was deleted or is an old copy, and its votes are lost",
 		quorumStateFile, qs.LeaderEpoch, boltFile, term)
 }
 

@@ -1,6 +1,6 @@
 // Package raftlog is the replicated log under the metadata: order, durability,
 // leadership and voters, over hashicorp/raft, which nothing else imports. It
-// moves opaque entries and has never heard of topics. Its state machine and its
+// moves opaque entries and knows nothing about topics. Its state machine and its
 // snapshots are given to it as interfaces.
 //
 // The main operation, in the five lines of a controller:
@@ -16,7 +16,7 @@
 //	raftlog.go      the contract: Log, StateMachine, SnapshotStore
 //	config.go       Config, and the library's configuration made from it
 //	engine.go       Engine: Open, Run, Accept
-//	session.go      one life of the library: start, taking office, stop
+//	session.go      one run of the library: start, becoming leader, stop
 //	identity.go     under which id a node is a server
 //	voters.go       who votes, and where they listen; members.go: Raft's membership
 //	                follows the voters of a dynamic quorum
@@ -24,7 +24,7 @@
 //	propose.go      Propose and what its outcomes mean
 //	tell.go         followers learn at once what is committed
 //	evidence.go     a leader whose process is gone is replaced at once
-//	status.go       Status, TakeSnapshot
+//	status.go       Status, TakeSnapshot; offsets.go: the log offset of an entry
 //	bootstrap.go    a new log's first entry; whose store this is
 //	stored.go       what a stopped node's store says
 //	lone.go         one node goes on where the others are lost
@@ -33,7 +33,7 @@
 //	early.go        entries kept from a start's first reading to its second
 //	quorumstate.go  the quorum-state file, for Kafka's readers
 //
-// # What stands between us and the library
+// # Workarounds for the library
 //
 // Each of these works around a fault that is open upstream; its file says which.
 //
@@ -45,7 +45,10 @@
 //	              the directory id of each voter
 //	store.go      deadline and fail-stop on every write (#503, #614, #666)
 //	vote.go       term and candidate of a vote in one write (#661)
-//	snapshots.go  repair of the snapshot loop (#697); the newest snapshot or none (#522)
+//	snapshots.go  the newest snapshot or none (#522)
+//	repair.go     deletes entries that do not connect to a snapshot (#697)
+//	checksum.go   a checksum on every entry
+//	progress.go   timeouts on lack of progress
 //	fsm.go        the state machine as a raft.BatchingFSM
 //	hclog.go      the library's log, a level lower
 //	failure.go    the first error, which ends the engine
@@ -58,17 +61,17 @@
 // first directory id is pinned in raft.db; in either kind the id of a voter's own
 // raft.db is, since the same format command makes the same directory id again.
 //
-// # Voters that come and go
+// # Dynamic voters
 //
 // Who votes in a dynamic quorum the metadata log says, in Voters records (KIP-853);
 // Raft's own membership follows it, led by the leader (members.go). A node that is no
-// member runs the library too, without a log and without a vote, and waits to be fed.
+// member runs the library too, without a log and without a vote, and waits for a leader to add it.
 //
 // There is no cache of entries above Bolt: with entries of up to 1 MiB one of
 // useful length would hold hundreds of MiB, and Bolt's pages are mapped anyway.
 // It also means that the state machine may change an entry's bytes in place.
 //
-// # Ends
+// # Fatal errors
 //
 // What makes it impossible to go on (a write that fails or hangs, a state
 // machine that can not apply) is the error that Run returns, and the process is
@@ -84,7 +87,7 @@
 // Run owns, per session, the library's (main loop, FSM, snapshots, and per peer
 // one for entries and one for heartbeats) and three of ours: forward (RPCs from
 // the transport to the main loop), hear (drains the channel on which the main
-// loop blocks, never calls the library) and watch (takes office, publishes,
+// loop blocks, never calls the library) and watch (becomes leader, publishes,
 // writes quorum-state); with fast failure detection a fourth, the detector's. A connection is greeted on the goroutine of whoever
 // calls Accept. A lone voter that is idle wakes about once a second.
 //

@@ -172,7 +172,7 @@ func (d *detector) reach(ctx context.Context, node protocol.NodeID) {
 		pause *= 2
 	}
 	d.log.Warn().Int32("leader", int32(node)).Str("endpoint", addr).
-		Msg("the controller's listener can not be reached: its death will be found by timeout only")
+		Msg("cannot reach the active controller's listener; a crash will be detected only by timeout")
 }
 
 // pursue starts an election if the leader's process is gone.
@@ -186,7 +186,7 @@ func (d *detector) pursue(ctx context.Context, s suspicion) {
 	gone := probe.Gone(ctx, d.dial, d.endpoint(s.leader), refusalPause)
 	holds := s.holds(d.sight())
 	d.log.Debug().Int32("leader", int32(s.leader)).Int32("epoch", int32(s.term)).Bool("gone", gone).Bool("unheard", holds).
-		Msg("looked for the controller's process")
+		Msg("probed the active controller's listener")
 	if !gone || !holds {
 		return
 	}

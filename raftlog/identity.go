@@ -67,7 +67,7 @@ func openServer(cfg *Config, logs *logStore) (raft.ServerID, error) {
 	case err == nil:
 		id := raft.ServerID(raw)
 		if p := peerOf(id); p.Node != cfg.NodeID || (p.Directory != protocol.ZeroUUID && p.Directory != cfg.DirectoryID) {
-			return "", fmt.Errorf("%s is of Raft server %q, but this is node %d, directory %s", boltFile, id, cfg.NodeID, cfg.DirectoryID)
+			return "", fmt.Errorf("%s belongs to Raft server %q, but this is node %d, directory %s", boltFile, id, cfg.NodeID, cfg.DirectoryID)
 		}
 		return id, nil
 	case !isNotFound(err):
@@ -104,5 +104,5 @@ func openStoreID(logs *logStore) (id protocol.UUID, err error) {
 	return id, logs.write("set the store's id", func() error { return logs.db.Set([]byte(keyStore), id[:]) })
 }
 
-var errLostStore = errors.New(boltFile + " is gone or new, and " + markFile + " tells that there was one: its votes are lost. " +
+var errLostStore = errors.New(boltFile + " is gone or new, and " + markFile + " shows that one existed: its votes are lost. " +
 	"Restore it from a copy, or format another directory and let it join")

@@ -91,7 +91,7 @@ const (
 )
 
 func (c change) String() string {
-	return [...]string{"a node is fed, without a vote", "a node votes", "a node is no member any more", "this node hands over the leadership"}[c]
+	return [...]string{"added a non-voter", "promoted a non-voter", "removed a member", "this node hands over the leadership"}[c]
 }
 
 type memberChange struct {
@@ -171,7 +171,7 @@ func (s *session) handOver(ctx context.Context) {
 	if !ok || s.raft.State() != raft.Leader {
 		return
 	}
-	s.e.log.Info().Str("to", string(heir.ID)).Msg("this node is no voter any more: handing over the leadership")
+	s.e.log.Info().Str("to", string(heir.ID)).Msg("this node is no longer a voter; transferring leadership")
 	s.handTo(heir)
 }
 

@@ -67,7 +67,7 @@ func (p *pins) check(who peerID) error {
 		}
 	}
 	if pinned != who.Directory {
-		return fmt.Errorf("node %d comes with directory %s, but has been %s: a wiped or foreign disk may not take a voter's place",
+		return fmt.Errorf("node %d has directory %s, expected %s: a wiped or foreign disk may not take a voter's place",
 			who.Node, who.Directory, pinned)
 	}
 	return nil
@@ -91,8 +91,8 @@ func (p *pins) checkStore(id raft.ServerID, store protocol.UUID, member, votes b
 	case known && protocol.UUID(raw) == store:
 		return nil
 	case known && votes:
-		return fmt.Errorf("voter %s comes with an empty or foreign %s: a wiped disk may not take a voter's place; "+
-			"format it with --no-initial-controllers, and have klamm quorum replace put it there", id, boltFile)
+		return fmt.Errorf("voter %s has an empty or foreign %s: a wiped disk may not take a voter's place; "+
+			"format it with --no-initial-controllers, then run klamm quorum replace", id, boltFile)
 	}
 	return p.logs.write("pin a store", func() error { return p.logs.db.Set(storeKey(id), store[:]) })
 }

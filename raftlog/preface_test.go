@@ -157,12 +157,12 @@ func TestGreeting(t *testing.T) {
 	}{
 		{name: "welcome", cluster: "c", target: 2, caller: peerID{1, a}},
 		{name: "welcome again", cluster: "c", target: 2, caller: peerID{1, a}, pinned: b, known: a},
-		{name: "another cluster", cluster: "d", target: 2, caller: peerID{1, a}, want: `of cluster \"d\"`},
-		{name: "another node", cluster: "c", target: 3, caller: peerID{1, a}, want: "looks for node 3"},
+		{name: "another cluster", cluster: "d", target: 2, caller: peerID{1, a}, want: `to cluster \"d\"`},
+		{name: "another node", cluster: "c", target: 3, caller: peerID{1, a}, want: "expected node 3"},
 		{name: "a wiped target", cluster: "c", target: 2, caller: peerID{1, a}, pinned: protocol.UUID{0xcc}, want: "may not take a voter's place"},
 		{name: "a wiped caller", cluster: "c", target: 2, caller: peerID{1, a}, known: protocol.UUID{0xcc}, want: "may not take a voter's place"},
 		{name: "no voter", cluster: "c", target: 2, caller: peerID{9, a}, want: "not among the voters"},
-		{name: "itself", cluster: "c", target: 2, caller: peerID{2, b}, want: "by this node's id"},
+		{name: "itself", cluster: "c", target: 2, caller: peerID{2, b}, want: "same id as this node"},
 		{name: "no directory", cluster: "c", target: 2, caller: peerID{1, protocol.ZeroUUID}, want: "no directory id"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

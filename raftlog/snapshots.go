@@ -109,7 +109,7 @@ func checkConnected(logs *logStore, snaps *snapshotStore) error {
 	var entry raft.Log
 	err = logs.db.GetLog(covered+1, &entry)
 	if errors.Is(err, raft.ErrLogNotFound) {
-		return fmt.Errorf("the Raft log goes to entry %d, but entry %d, the first behind the newest snapshot, is missing", last, covered+1)
+		return fmt.Errorf("the Raft log goes to entry %d, but entry %d, the first after the newest snapshot, is missing", last, covered+1)
 	}
 	if err != nil {
 		return fmt.Errorf("raft store: read entry %d: %w", covered+1, err)

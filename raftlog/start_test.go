@@ -188,8 +188,8 @@ func TestBootstrapRefuses(t *testing.T) {
 		term   uint64
 	}{
 		{name: "as it was", epoch: 1, term: 1},
-		{name: "another node", change: func(c *Config) { c.NodeID = 2 }, want: "is of node 1"},
-		{name: "another directory", change: func(c *Config) { c.DirectoryID[1] = 1 }, want: "is of node 1"},
+		{name: "another node", change: func(c *Config) { c.NodeID = 2 }, want: "belongs to node 1"},
+		{name: "another directory", change: func(c *Config) { c.DirectoryID[1] = 1 }, want: "belongs to node 1"},
 		{name: "another cluster", change: func(c *Config) { c.ClusterID = "d" }, want: "cluster c"},
 		{name: "an old copy", epoch: 2, want: "its votes are lost"},
 		{name: "a lost store", fresh: true, epoch: 1, term: 1},

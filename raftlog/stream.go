@@ -191,14 +191,14 @@ func (s *streams) greet(conn net.Conn) (peerID, error) {
 func (s *streams) judge(h hello) error {
 	switch {
 	case h.Cluster != s.cluster:
-		return fmt.Errorf("%s is of cluster %q, %s of cluster %q", h.Caller, h.Cluster, s.self, s.cluster)
+		return fmt.Errorf("%s belongs to cluster %q, but %s to cluster %q", h.Caller, h.Cluster, s.self, s.cluster)
 	case h.Want.Node != s.self.Node:
-		return fmt.Errorf("%s looks for %s, but this is %s", h.Caller, h.Want, s.self)
+		return fmt.Errorf("%s expected %s, but this is %s", h.Caller, h.Want, s.self)
 	case h.Want.Directory != protocol.ZeroUUID && h.Want.Directory != s.self.Directory:
-		return fmt.Errorf("%s looks for %s, but this is %s: a wiped or foreign disk may not take a voter's place",
+		return fmt.Errorf("%s expected %s, but this is %s: a wiped or foreign disk may not take a voter's place",
 			h.Caller, h.Want, s.self)
 	case h.Caller.Node == s.self.Node:
-		return fmt.Errorf("%s calls itself by this node's id", h.Caller)
+		return fmt.Errorf("%s has the same id as this node", h.Caller)
 	}
 	switch _, known := s.voters.endpoint(peerID{Node: h.Caller.Node}); {
 	case h.Caller.Directory == protocol.ZeroUUID:

@@ -191,7 +191,7 @@ func (c *Client) Do(ctx context.Context, req kmsg.Request) (kmsg.Response, error
 			return nil, c.gaveUp(req, ctx, err)
 		}
 		if e := c.log.Debug(); e.Enabled() {
-			e.Err(err).Int32("node", int32(asked)).Str("request", kmsg.NameForKey(req.Key())).Msg("controller did not answer, trying again")
+			e.Err(err).Int32("node", int32(asked)).Str("request", kmsg.NameForKey(req.Key())).Msg("the controller did not respond; retrying")
 		}
 		if errors.Is(err, errLeaderMoved) {
 			continue
@@ -286,7 +286,7 @@ func (c *Client) attempt(ctx context.Context, node, believed protocol.NodeID, re
 		if node == protocol.NoNode {
 			return nil, errUnknownLeader
 		}
-		return nil, fmt.Errorf("controller %d is none of the voters", node)
+		return nil, fmt.Errorf("controller %d is not a known voter", node)
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.AttemptTimeout)
 	defer cancel()

@@ -1,29 +1,24 @@
-// Package controllerclient is a broker's road to the active controller.
+// Package controllerclient sends a broker's requests to the active controller.
 //
-// It finds the controller, keeps connections to it and sends a request again
-// until it has the controller's own answer or the caller's deadline has passed.
-// A node that turns out not to lead, a connection that breaks and a leader that
-// changes while a request is under way all lead to another attempt, as in
-// Kafka's NodeToControllerChannelManager. The outcome of an attempt that broke
-// is unknown: a topic may then be found to exist by the second attempt.
+// It finds the controller, keeps a bounded pool of connections, and retries a request until
+// the active controller responds or the caller's deadline passes. It retries on a new
+// connection after NOT_CONTROLLER, a connection error or a leader change. The outcome of a
+// failed attempt is unknown, so a retry may find that its topic already exists.
 //
 //	c := controllerclient.New(cfg, log)
 //	resp, err := c.Do(ctx, kmsg.NewPtrBrokerHeartbeatRequest())
 //	resp, err = c.Forward(ctx, controllerclient.Wrap(req, origin))
 //	c.Close()
 //
-// Requests are real requests over the controller's listener also where broker
-// and controller are one process, so that both kinds of cluster run the same
-// code. Finding the controller costs nothing when Config.Leader knows it: a
-// start waits for the leader's election and not for a timer.
+// A combined node also goes through its controller listener, so that all clusters run the
+// same code. With Config.Leader, a request waits for an election rather than a timer.
 //
-// The broker's lifecycle has a Client of its own. The controller takes the end
-// of a heartbeat's connection for evidence that the broker died, and a large
-// request of somebody else must not delay a heartbeat.
+// Heartbeats have their own Client: a large request must not delay them, and the controller
+// probes a broker when its heartbeat connection closes.
 //
-// A Client may be used by many goroutines. A connection carries one request at a
-// time; the mutex guards the list of idle ones only and is never held over I/O.
-// Do starts one goroutine, which watches the leader and ends before Do returns.
+// A Client is safe for concurrent use. A connection carries one request at a time, and the
+// mutex is never held during I/O. Do starts one goroutine, which watches the leader and
+// ends before Do returns.
 //
 // Start reading at Do.
 package controllerclient

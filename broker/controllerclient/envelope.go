@@ -59,7 +59,7 @@ func (c *Client) Forward(ctx context.Context, f *Forwarded) (kmsg.Response, erro
 	}
 	env, ok := resp.(*kmsg.EnvelopeResponse)
 	if !ok {
-		return nil, fmt.Errorf("the controller answered %T to an envelope", resp)
+		return nil, fmt.Errorf("the controller responded with %T to an envelope", resp)
 	}
 	switch code := protocol.Error(env.ErrorCode); code {
 	case protocol.None:
@@ -77,7 +77,7 @@ func (c *Client) Forward(ctx context.Context, f *Forwarded) (kmsg.Response, erro
 	return f.response, nil
 }
 
-var errShortEnvelope = errors.New("the answer in the envelope ends within its header")
+var errShortEnvelope = errors.New("the response in the envelope has a truncated header")
 
 // read takes the answer apart: correlation id, tags where the header is
 // flexible, body.

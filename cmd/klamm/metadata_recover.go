@@ -28,23 +28,20 @@ func newRecoverCommand() *cobra.Command {
 	var listener string
 	cmd := &cobra.Command{
 		Use:   "recover DIR...",
-		Short: "Begin a new quorum after most controllers were lost for good",
-		Long: `Make one directory the only voter of a new quorum, where so many controllers were
-lost for good that the others can elect nobody. Name the log directories (those
-with meta.properties; of several per node the one with __cluster_metadata-0) of
-all nodes that are left, controllers and brokers: the one whose metadata log is the
-longest, by last epoch and then offset, is taken. All nodes must be stopped.
+		Short: "Start a new quorum after permanently losing a majority of the voters",
+		Long: `Make one directory the only voter of a new quorum, after so many controllers were
+permanently lost that no leader can be elected. Stop all surviving controllers and
+brokers, and pass the log directory of each that contains __cluster_metadata-0. The
+one with the longest metadata log, by last epoch and then offset, is chosen.
 
-What only the lost controllers had is lost: what they acknowledged in their last
-moments, and more if those that are left were behind. Without --yes this command
-shows what it would do and changes nothing. With it, whatever changes in the
-directory is first copied beside it. Do it once, on one directory: two recovered
-directories are two clusters.`,
+Changes that only the lost controllers had will be lost. Without --yes the command
+reports what it would do and changes nothing. With --yes it backs up each file before
+changing it. Recover only once: two recovered directories are two clusters.`,
 		Example: `  klamm metadata recover /mnt/node1 /mnt/node4
   klamm metadata recover --yes /mnt/node1 /mnt/node4`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return usagef("%s takes the directories that are left; see %s --help", cmd.CommandPath(), cmd.CommandPath())
+				return usagef("%s requires the directories of the surviving nodes; see %s --help", cmd.CommandPath(), cmd.CommandPath())
 			}
 			return nil
 		},
@@ -62,8 +59,8 @@ directories are two clusters.`,
 			return r.run(cmd.OutOrStdout(), yes)
 		},
 	}
-	cmd.Flags().BoolVar(&yes, "yes", false, "do it")
-	cmd.Flags().StringVar(&listener, "listener", "", "NAME://HOST:PORT of the controller listener, where the directory's node was no voter of its dynamic quorum")
+	cmd.Flags().BoolVar(&yes, "yes", false, "perform the recovery instead of a dry run")
+	cmd.Flags().StringVar(&listener, "listener", "", "NAME://HOST:PORT of the controller listener, required if the chosen node was not a voter of its dynamic quorum")
 	return cmd
 }
 
@@ -113,14 +110,14 @@ func openRecovery(paths []string) (_ *recovery, err error) {
 			return nil, err
 		}
 		if q.Meta == nil {
-			return nil, fmt.Errorf("%s has no meta.properties: name the log directory, not the metadata log's own", path)
+			return nil, fmt.Errorf("%s has no meta.properties: pass the log directory that contains __cluster_metadata-0", path)
 		}
 		for _, other := range r.nodes {
 			switch {
 			case other.q.Meta.ClusterID != q.Meta.ClusterID:
-				return nil, fmt.Errorf("%s is of cluster %s, and %s of %s", other.path, other.q.Meta.ClusterID, path, q.Meta.ClusterID)
+				return nil, fmt.Errorf("%s belongs to cluster %s, but %s to cluster %s", other.path, other.q.Meta.ClusterID, path, q.Meta.ClusterID)
 			case other.q.Meta.NodeID == q.Meta.NodeID:
-				return nil, fmt.Errorf("%s and %s are both of node %d: name one", other.path, path, q.Meta.NodeID)
+				return nil, fmt.Errorf("%s and %s both belong to node %d: pass only one", other.path, path, q.Meta.NodeID)
 			}
 		}
 		r.nodes = append(r.nodes, &leftover{path, q})
@@ -152,7 +149,7 @@ func (r *recovery) run(w io.Writer, yes bool) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", best.path, err)
 	}
-	fmt.Fprintf(w, "\n%s is the only voter of a new quorum now, from epoch %d on.\nWhat was changed lies beside it as it was:\n", best, epoch)
+	fmt.Fprintf(w, "\n%s is the only voter of a new quorum now, starting at epoch %d.\nBackups of the changed files:\n", best, epoch)
 	for _, path := range saved {
 		fmt.Fprintln(w, " ", path)
 	}
@@ -164,7 +161,7 @@ func parseEndpoint(text string) (*record.VoterEndpoint, error) {
 	name, address, ok := strings.Cut(text, "://")
 	host, port, err := protocol.SplitAddress(address)
 	if !ok || err != nil || name == "" || host == "" || net.ParseIP(host).IsUnspecified() || port == 0 {
-		return nil, usagef("--listener %q is no NAME://HOST:PORT", text)
+		return nil, usagef("--listener %q is not a valid NAME://HOST:PORT that other nodes can reach", text)
 	}
 	return &record.VoterEndpoint{Name: name, Host: host, Port: port}, nil
 }
@@ -229,7 +226,7 @@ func (r *recovery) table(w io.Writer, best *leftover) {
 	_ = table.Flush() // an error of w comes back at the next write
 	for _, n := range r.nodes {
 		if n.q.Store == nil && !errors.Is(n.q.StoreErr, fs.ErrNotExist) {
-			fmt.Fprintf(w, "%s: %v; its metadata log counts\n", n.path, n.q.StoreErr)
+			fmt.Fprintf(w, "%s: %v; using its metadata log instead\n", n.path, n.q.StoreErr)
 		}
 	}
 	fmt.Fprintf(w, "\nThe longest is %s.\n", best)
@@ -256,11 +253,11 @@ func (r *recovery) check(best *leftover) error {
 		return fmt.Errorf("%s is the only voter already: start its node", best)
 	case len(voters) > 1 && whole > len(voters)/2:
 		return fmt.Errorf("%d of the voters %s are here, a majority: nothing is lost, start their nodes. "+
-			"Where they can not be started, name only the directories of those that you give up last", whole, join(voters))
+			"If some cannot be started, leave out their directories", whole, join(voters))
 	case best.q.EndOffset == 0:
-		return errors.New("there is no metadata to go on with: format the nodes anew")
+		return errors.New("there is no metadata to recover: format the nodes again")
 	case best.q.Dynamic && best.self(r.listener) == nil:
-		return fmt.Errorf("node %d is no voter of the dynamic quorum that its log tells of: say with --listener NAME://HOST:PORT where it is to listen as a controller",
+		return fmt.Errorf("node %d was not a voter of the dynamic quorum: pass its new controller address with --listener NAME://HOST:PORT",
 			best.q.Meta.NodeID)
 	}
 	return nil
@@ -298,16 +295,16 @@ func (r *recovery) losses(w io.Writer, best *leftover) {
 		}
 	}
 	if len(gone) > 0 {
-		fmt.Fprintf(w, "Of the voters (%s) these are missing: %s. What they had committed behind offset %d (%s) is lost:\n"+
-			"topics that were created, deleted or changed, leaders and in-sync sets, configs, users and ACLs since then.\n",
+		fmt.Fprintf(w, "Of the voters (%s) these are missing: %s. Any changes they committed after offset %d (%s) will be lost:\n"+
+			"changes to topics, leaders, ISRs, configs, users and ACLs.\n",
 			join(best.voters()), join(gone), best.q.EndOffset-1, written(best.q.LastMs))
 	}
 	if best.q.Unapplied > 0 {
-		fmt.Fprintf(w, "Its last %d records are of Raft's store and may never have been committed; they will be.\n", best.q.Unapplied)
+		fmt.Fprintf(w, "The last %d record(s) may never have been committed. Recovery will commit them.\n", best.q.Unapplied)
 	}
 	for _, n := range r.nodes {
 		if n != best && n.q.EndOffset > best.q.EndOffset {
-			fmt.Fprintf(w, "%s goes to offset %d, but in an older epoch: that was not committed, as far as the directories tell.\n", n, n.q.EndOffset-1)
+			fmt.Fprintf(w, "%s ends at offset %d, but in an older epoch, so its extra records appear to be uncommitted.\n", n, n.q.EndOffset-1)
 		}
 	}
 }
@@ -346,8 +343,8 @@ func (r *recovery) advice(w io.Writer, best *leftover) {
 		"1. in the server.properties of every node, controllers and brokers: %s=%s, its controller listener;\n"+
 		"   in node %d's own, process.roles must name controller;\n"+
 		"2. start node %d;\n", key, value, id, id)
-	fmt.Fprintf(w, "3. the other brokers may run on or be started. One that says \"the logs are of two histories\" had metadata that is\n"+
-		"   lost now: move its %s away, and it fetches what there is. The records of its topics stay;\n",
+	fmt.Fprintf(w, "3. start the other brokers, or leave them running. One that logs \"the metadata logs have diverged\" had metadata that is\n"+
+		"   lost now: move its %s away, and it fetches the recovered log. Its partitions are kept;\n",
 		filepath.Base(best.q.Dir))
 	fmt.Fprintf(w, "4. the other controllers must not come back as they were: format new directories for them.")
 	if best.q.Dynamic {
@@ -357,6 +354,6 @@ func (r *recovery) advice(w io.Writer, best *leftover) {
 	} else {
 		fmt.Fprint(w, " In a static quorum\n   they come back as brokers; kafka-features upgrade --feature kraft.version=1 makes it a dynamic one, and klamm quorum\n   add lets them vote again;\n")
 	}
-	fmt.Fprintln(w, "5. a partition without a leader had its last in-sync replicas on brokers that are lost too. What others have of it is\n"+
-		"   taken by kafka-leader-election --election-type unclean --all-topic-partitions.")
+	fmt.Fprintln(w, "5. a partition without a leader had its last in-sync replicas on brokers that are lost too. To elect a surviving\n"+
+		"   replica, run kafka-leader-election --election-type unclean --all-topic-partitions.")
 }

@@ -3,6 +3,6 @@ package main
 import "github.com/spf13/cobra"
 
 func newQuorumCommand() *cobra.Command {
-	return group("quorum", "Look at the controllers of a cluster, and change who votes",
+	return group("quorum", "Inspect the controller quorum and change its voters",
 		newQuorumStatusCommand(), newQuorumAddCommand(), newQuorumRemoveCommand(), newQuorumReplaceCommand())
 }

@@ -18,26 +18,27 @@ import (
 )
 
 func newQuorumAddCommand() *cobra.Command {
-	return changeCommand("add", "Give a controller a vote that follows the metadata",
-		`Make a controller a voter. It has been formatted with --no-initial-controllers, runs,
-and is an observer by now (klamm quorum status). It is fed until it has everything,
-then it votes. The command waits for that.`,
+	return changeCommand("add", "Promote an observer to voter",
+		`Promote an observer to voter, and wait until it has caught up. The controller must
+have been formatted with --no-initial-controllers and be running; klamm quorum status
+then lists it as an observer.`,
 		func(ctx context.Context, q *quorumChange) error { return q.add(ctx) })
 }
 
 func newQuorumRemoveCommand() *cobra.Command {
-	return changeCommand("remove", "Take a controller's vote",
-		`Make a voter an observer. It may be dead; if it is the active controller, another
-takes over. What would leave too few living voters to agree on anything is refused.`,
+	return changeCommand("remove", "Demote a voter to observer",
+		`Demote a voter to observer. It may be down. If it is the active controller, another
+voter takes over. The change is refused unless a majority of the remaining voters is
+reachable.`,
 		func(ctx context.Context, q *quorumChange) error { return q.remove(ctx) })
 }
 
 func newQuorumReplaceCommand() *cobra.Command {
-	return changeCommand("replace", "Put a controller's new disk in the place of the one that it lost",
-		`A controller that lost its disk is not what it was: its votes and records are gone, so
-it is not taken for the voter. Format its new disk with --no-initial-controllers, start
-it, and replace: the lost disk loses its vote, and the new one gets one as soon as it
-has everything. The other voters must be alive, or most of them.`,
+	return changeCommand("replace", "Replace a voter's lost directory with a new one",
+		`Replace the directory of a voter that lost its disk, and with it its votes and records.
+First format the new disk with --no-initial-controllers and start the node. This command
+removes the old directory from the voters and adds the new one once it has caught up.
+A majority of the voters must be running.`,
 		func(ctx context.Context, q *quorumChange) error { return q.replace(ctx) })
 }
 
@@ -59,10 +60,10 @@ func changeCommand(name, short, long string, run func(context.Context, *quorumCh
 		RunE: func(cmd *cobra.Command, args []string) error {
 			id, err := strconv.ParseInt(args[0], 10, 32)
 			if err != nil || id < 0 {
-				return usagef("%q is no node id", args[0])
+				return usagef("%q is not a valid node id", args[0])
 			}
 			if _, err := protocol.ParseUUID(directory); directory != "" && err != nil {
-				return usagef("--directory %q is no directory id", directory)
+				return usagef("--directory %q is not a valid directory id", directory)
 			}
 			q := &quorumChange{flags: &flags, node: int32(id), directory: directory, say: func(format string, args ...any) {
 				fmt.Fprintf(cmd.OutOrStdout(), format+"\n", args...)
@@ -73,7 +74,7 @@ func changeCommand(name, short, long string, run func(context.Context, *quorumCh
 		},
 	}
 	flags.register(cmd)
-	cmd.Flags().StringVar(&directory, "directory", "", "the id of its directory, where the node has been seen with several")
+	cmd.Flags().StringVar(&directory, "directory", "", "directory id, if the node is listed with several")
 	return cmd
 }
 
@@ -91,7 +92,7 @@ func (q *quorumChange) add(ctx context.Context) error {
 		return err
 	}
 	if v, ok := find(status.Voters, q.node, ""); ok {
-		return fmt.Errorf("controller %d is a voter already, with directory %s; klamm quorum replace puts another in its place", q.node, v.DirectoryID)
+		return fmt.Errorf("controller %d is already a voter, with directory %s; use klamm quorum replace to change its directory", q.node, v.DirectoryID)
 	}
 	o, err := q.awaitObserver(ctx, status, "")
 	if err != nil {
@@ -107,7 +108,7 @@ func (q *quorumChange) remove(ctx context.Context) error {
 	}
 	v, ok := find(status.Voters, q.node, q.directory)
 	if !ok {
-		return fmt.Errorf("controller %d is no voter; those are %s", q.node, nodes(status.Voters))
+		return fmt.Errorf("controller %d is not a voter; the voters are %s", q.node, nodes(status.Voters))
 	}
 	return q.removeVoter(ctx, v)
 }
@@ -119,7 +120,7 @@ func (q *quorumChange) replace(ctx context.Context) error {
 	}
 	old, ok := find(status.Voters, q.node, "")
 	if !ok {
-		return fmt.Errorf("controller %d is no voter; those are %s. klamm quorum add makes it one", q.node, nodes(status.Voters))
+		return fmt.Errorf("controller %d is not a voter; the voters are %s. Use klamm quorum add instead", q.node, nodes(status.Voters))
 	}
 	o, err := q.awaitObserver(ctx, status, old.DirectoryID)
 	if err != nil {
@@ -129,7 +130,7 @@ func (q *quorumChange) replace(ctx context.Context) error {
 		return err
 	}
 	if err := q.addObserver(ctx, o); err != nil {
-		return fmt.Errorf("the lost disk has no vote any more, and the new one none yet (klamm quorum add %d tries again): %w", q.node, err)
+		return fmt.Errorf("the old directory was removed, but the new one was not added (retry with klamm quorum add %d): %w", q.node, err)
 	}
 	return nil
 }
@@ -141,8 +142,8 @@ func (q *quorumChange) ask(ctx context.Context) (*quorumStatus, error) {
 		return nil, err
 	}
 	if len(status.Voters) > 0 && status.Voters[0].DirectoryID == protocol.ZeroUUID.String() {
-		return nil, errors.New("the voters are those of controller.quorum.voters: " +
-			"kafka-features upgrade --feature kraft.version=1 moves them into the metadata, where they can change")
+		return nil, errors.New("cannot change the voters of a static quorum (controller.quorum.voters). Make it dynamic first: " +
+			"kafka-features upgrade --feature kraft.version=1")
 	}
 	return status, nil
 }
@@ -178,12 +179,12 @@ func (q *quorumChange) observer(status *quorumStatus, lost string) (replicaStatu
 	slices.SortFunc(found, func(a, b replicaStatus) int { return int(b.LastFetchMs/1000 - a.LastFetchMs/1000) })
 	switch {
 	case len(found) == 0 && lost != "":
-		return replicaStatus{}, fmt.Errorf("controller %d does not follow the metadata with another directory than %s: "+
+		return replicaStatus{}, fmt.Errorf("controller %d is not an observer with a directory other than %s: "+
 			"format its new disk with --no-initial-controllers (and controller.quorum.bootstrap.servers in place of controller.quorum.voters), and start it", q.node, lost)
 	case len(found) == 0:
-		return replicaStatus{}, fmt.Errorf("controller %d does not follow the metadata: format it with --no-initial-controllers, and start it", q.node)
+		return replicaStatus{}, fmt.Errorf("controller %d is not an observer: format it with --no-initial-controllers, and start it", q.node)
 	case len(found) > 1 && found[0].LastFetchMs-found[1].LastFetchMs < 5000:
-		return replicaStatus{}, fmt.Errorf("controller %d follows the metadata with directories %s and %s at the same time: say by --directory which one is meant",
+		return replicaStatus{}, fmt.Errorf("controller %d is an observer with two directories, %s and %s: choose one with --directory",
 			q.node, found[0].DirectoryID, found[1].DirectoryID)
 	}
 	return found[0], nil
@@ -211,7 +212,7 @@ func (q *quorumChange) removeVoter(ctx context.Context, v replicaStatus) error {
 	if err != nil {
 		return fmt.Errorf("remove controller %d with directory %s: %w", v.Node, v.DirectoryID, err)
 	}
-	q.say("controller %d with directory %s has no vote any more", v.Node, v.DirectoryID)
+	q.say("controller %d with directory %s is no longer a voter", v.Node, v.DirectoryID)
 	return nil
 }
 
@@ -244,7 +245,7 @@ func (q *quorumChange) addObserver(ctx context.Context, o replicaStatus) error {
 	if err != nil {
 		return fmt.Errorf("add controller %d with directory %s: %w", o.Node, o.DirectoryID, err)
 	}
-	q.say("controller %d with directory %s votes, after %v", o.Node, o.DirectoryID, time.Since(began).Round(time.Millisecond))
+	q.say("controller %d with directory %s is now a voter (took %v)", o.Node, o.DirectoryID, time.Since(began).Round(time.Millisecond))
 	return nil
 }
 
@@ -333,7 +334,7 @@ func nodes(replicas []replicaStatus) string {
 func mustUUID(text string) protocol.UUID {
 	id, err := protocol.ParseUUID(text)
 	if err != nil {
-		panic(fmt.Sprintf("klamm: %q is no directory id: %v", text, err))
+		panic(fmt.Sprintf("klamm: %q is not a valid directory id: %v", text, err))
 	}
 	return id
 }

@@ -25,12 +25,12 @@ type clusterFlags struct {
 
 func (f *clusterFlags) register(cmd *cobra.Command) {
 	f.registerBrokers(cmd)
-	cmd.Flags().StringSliceVar(&f.controllers, "bootstrap-controller", nil, "HOST:PORT of controllers, with commas between")
+	cmd.Flags().StringSliceVar(&f.controllers, "bootstrap-controller", nil, "comma-separated HOST:PORT list of controllers")
 }
 
 // registerBrokers is register for what only brokers can answer.
 func (f *clusterFlags) registerBrokers(cmd *cobra.Command) {
-	cmd.Flags().StringSliceVar(&f.servers, "bootstrap-server", nil, "HOST:PORT of brokers, with commas between")
+	cmd.Flags().StringSliceVar(&f.servers, "bootstrap-server", nil, "comma-separated HOST:PORT list of brokers")
 	cmd.Flags().DurationVar(&f.timeout, "timeout", 30*time.Second, "how long to try")
 }
 
@@ -54,7 +54,7 @@ func (f *clusterFlags) check(cmd *cobra.Command) error {
 		}
 	}
 	if f.timeout <= 0 {
-		return usagef("--timeout %v leaves no time", f.timeout)
+		return usagef("--timeout must be positive, got %v", f.timeout)
 	}
 	return nil
 }
@@ -80,7 +80,7 @@ func (f *clusterFlags) with(ctx context.Context, do func(context.Context, *clien
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("no answer after %v, at last: %w", f.timeout, errors.Join(errs...))
+			return fmt.Errorf("no response within %v: %w", f.timeout, errors.Join(errs...))
 		case <-time.After(pause):
 		}
 	}
@@ -110,8 +110,11 @@ func (f *clusterFlags) withOne(ctx context.Context, address string, do func(cont
 		}
 	}
 	err = do(ctx, conn)
+	if errors.Is(err, context.DeadlineExceeded) {
+		return fmt.Errorf("the node is reachable, but the request timed out; check that a majority of the voters is running: %w", err)
+	}
 	if err != nil && len(f.controllers) == 0 && isController(ctx, conn) {
-		return finalError{fmt.Errorf("%s is where a controller listens, and --bootstrap-server takes brokers", address)}
+		return finalError{fmt.Errorf("%s is a controller listener, but --bootstrap-server expects a broker", address)}
 	}
 	if errors.Is(err, protocol.ErrUnsupportedVersion) {
 		return finalError{err}
@@ -148,7 +151,7 @@ func activeController(ctx context.Context, conn *client.Conn, address string) (s
 	switch code := protocol.Error(resp.ErrorCode); code {
 	case protocol.None:
 	case protocol.ErrMismatchedEndpointType:
-		return "", finalError{fmt.Errorf("%s is where a broker listens, and --bootstrap-controller takes controllers", address)}
+		return "", finalError{fmt.Errorf("%s is a broker listener, but --bootstrap-controller expects a controller", address)}
 	default:
 		return "", finalError{refusal(code, resp.ErrorMessage)}
 	}
@@ -157,7 +160,7 @@ func activeController(ctx context.Context, conn *client.Conn, address string) (s
 			return net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port))), nil
 		}
 	}
-	return "", errors.New("it knows no active controller")
+	return "", errors.New("there is no active controller; check that a majority of the voters is running")
 }
 
 // refusal is an error code with the text that came with it.

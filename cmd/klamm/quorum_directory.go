@@ -108,7 +108,7 @@ func (s *directoryStatus) print(w io.Writer) {
 	if s.Node == nil {
 		fmt.Fprintln(w, "a metadata log, or a file of one, without its node's meta.properties")
 	} else {
-		state := "no process holds it"
+		state := "its node is stopped"
 		if s.Running {
 			state = "its node is running"
 		}
@@ -141,7 +141,7 @@ func (s *directoryStatus) print(w io.Writer) {
 	fmt.Fprintf(w, "voters %s: %s\n", kind, strings.Join(voters, ", "))
 	fmt.Fprintf(w, "log: offsets %d to %d, epoch %d\n", s.StartOffset, s.EndOffset-1, s.LastEpoch)
 	if s.Unapplied > 0 {
-		fmt.Fprintf(w, "  the last %d are in Raft's store only, committed or not\n", s.Unapplied)
+		fmt.Fprintf(w, "  the last %d are only in raft.db and may be uncommitted\n", s.Unapplied)
 	}
 	if s.Snapshot != nil {
 		fmt.Fprintf(w, "newest snapshot: offsets below %d, epoch %d, %d bytes\n", s.Snapshot.EndOffset, s.Snapshot.Epoch, s.Snapshot.Bytes)
@@ -152,7 +152,7 @@ func (s *directoryStatus) print(w io.Writer) {
 	case s.Raft != nil:
 		fmt.Fprintf(w, "Raft's store: term %d, last entry %d of term %d\n", s.Raft.Term, s.Raft.LastIndex, s.Raft.LastTerm)
 	case s.RaftError == raftlog.ErrInUse.Error():
-		fmt.Fprintln(w, "Raft's store: only a stopped node's is read; ask a running one by --bootstrap-controller")
+		fmt.Fprintln(w, "Raft's store: not read while the node runs; use --bootstrap-controller")
 	case s.RaftError != "":
 		fmt.Fprintf(w, "Raft's store: %s\n", s.RaftError)
 	}

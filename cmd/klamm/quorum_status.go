@@ -25,12 +25,11 @@ func newQuorumStatusCommand() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "status [DIR|FILE]",
-		Short: "Say who leads, who votes and how far everybody is",
-		Long: `Ask a running cluster, Apache Kafka's too, for its quorum: leader and epoch, voters
-and observers, how many records and milliseconds each is behind, and the newest
-snapshot, which only controllers tell. Or, given a directory, say what lies there:
-epoch, vote, voters, where the log ends, the newest snapshot. Its node may run or
-not, and may be Apache Kafka's.`,
+		Short: "Show the leader, voters and observers, and their lag",
+		Long: `Show the quorum of a running cluster: the leader and epoch, the voters and observers
+with their lag in records and milliseconds, and the newest snapshot if a controller is
+reachable. Given the directory of a running or stopped node, show its epoch, vote,
+voters, log end and newest snapshot. Both forms also work with Apache Kafka.`,
 		Example: `  klamm quorum status --bootstrap-server localhost:9092
   klamm quorum status --bootstrap-controller localhost:9093 --json
   klamm quorum status /var/lib/klamm`,
@@ -52,7 +51,7 @@ not, and may be Apache Kafka's.`,
 		},
 	}
 	flags.register(cmd)
-	cmd.Flags().BoolVar(&asJSON, "json", false, "one JSON object")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print the result as JSON")
 	return cmd
 }
 
@@ -141,7 +140,7 @@ func readQuorum(resp *kmsg.DescribeQuorumResponse) (_ *quorumStatus, leader stri
 		return nil, "", refusal(code, resp.ErrorMessage)
 	}
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return nil, "", errors.New("the answer to DescribeQuorum is not about one partition")
+		return nil, "", errors.New("expected one partition in the DescribeQuorum response")
 	}
 	p := &resp.Topics[0].Partitions[0]
 	if code := protocol.Error(p.ErrorCode); code != protocol.None {
@@ -191,7 +190,7 @@ func readQuorum(resp *kmsg.DescribeQuorumResponse) (_ *quorumStatus, leader stri
 // snapshotAt asks a controller that the answer of a broker has named.
 func snapshotAt(ctx context.Context, address string, epoch int32) (*snapshotStatus, error) {
 	if address == "" {
-		return nil, errors.New("ask a controller: the broker does not say where they listen")
+		return nil, errors.New("ask a controller: the broker returned no controller addresses")
 	}
 	conn, err := dial(ctx, address)
 	if err != nil {
@@ -221,7 +220,7 @@ func newestSnapshot(ctx context.Context, conn *client.Conn, epoch int32) (*snaps
 		return nil, fmt.Errorf("ask for the newest snapshot: %w", code)
 	}
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return nil, errors.New("the answer to Fetch is not about one partition")
+		return nil, errors.New("expected one partition in the Fetch response")
 	}
 	p := &resp.Topics[0].Partitions[0]
 	if code := protocol.Error(p.ErrorCode); code != protocol.None {
@@ -253,7 +252,7 @@ func snapshotSize(ctx context.Context, conn *client.Conn, epoch int32, s *snapsh
 		return -1, fmt.Errorf("ask for the size of the snapshot: %w", code)
 	}
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return -1, errors.New("the answer to FetchSnapshot is not about one partition")
+		return -1, errors.New("expected one partition in the FetchSnapshot response")
 	}
 	p := &resp.Topics[0].Partitions[0]
 	if code := protocol.Error(p.ErrorCode); code != protocol.None {

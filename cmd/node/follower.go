@@ -27,7 +27,7 @@ func (n *node) startFollower(below *stage, meta *metadata) (*follower.Follower, 
 	epoch, err := raftlog.ReadObserverEpoch(meta.dir)
 	if err != nil {
 		// The log knows the epoch of its last record, which is all that is needed.
-		n.log.Warn().Err(err).Msg("quorum-state can not be read and is written anew")
+		n.log.Warn().Err(err).Msg("cannot read quorum-state; it will be rewritten")
 		epoch = 0
 	}
 	voters := make(map[protocol.NodeID]string)

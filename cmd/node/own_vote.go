@@ -64,7 +64,7 @@ func (v *ownVote) run(ctx context.Context) error {
 			continue
 		}
 		if err := v.send(ctx, client, req); err != nil && ctx.Err() == nil {
-			v.n.asked.Warn().Err(err).Str("request", kmsg.NameForKey(req.Key())).Msg("this controller's vote is not as it should be, trying again")
+			v.n.asked.Warn().Err(err).Str("request", kmsg.NameForKey(req.Key())).Msg("failed to update this controller's voter record; retrying")
 		}
 	}
 }
@@ -131,7 +131,7 @@ func (v *ownVote) send(ctx context.Context, client requester, req kmsg.Request) 
 	case *kmsg.UpdateRaftVoterResponse:
 		code = resp.ErrorCode
 	default:
-		return fmt.Errorf("it is answered with %T", answer)
+		return fmt.Errorf("unexpected response %T", answer)
 	}
 	switch {
 	case code == 0:

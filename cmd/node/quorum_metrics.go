@@ -40,19 +40,19 @@ func (g *gauges) registerQuorum(m *telemetry.Metrics) {
 	const elections, fenced = "klamm_quorum_elections_by_evidence_total", "klamm_controller_fenced_brokers_total"
 	m.Counter(elections, "Elections that this node started because the leader's process was gone.",
 		of(func(q *quorum) float64 { return float64(q.engine.ElectionsByEvidence()) }))
-	const help = "Brokers that this controller fenced, by what told that they were gone: the end of their process, or silence until the session was over."
+	const help = "Brokers fenced by this controller, by cause: process exit (evidence) or session timeout."
 	m.Counter(fenced, help, of(func(q *quorum) float64 { return float64(q.controller.FencedByEvidence()) }), "by", "evidence")
 	m.Counter(fenced, help, of(func(q *quorum) float64 { return float64(q.controller.FencedByTimeout()) }), "by", "timeout")
 
 	m.Counter("kafka_controller_controllerstats_electionfromeligibleleaderreplicas_total",
-		"Leaders out of the eligible leader replicas that this controller has seen elected; nothing is lost by them.",
+		"Elections from the eligible leader replicas seen by this controller. They lose no records.",
 		of(func(q *quorum) float64 { return float64(q.controller.EligibleElections()) }))
 	m.Counter("kafka_controller_controllerstats_uncleanleaderelections_total",
-		"Leaders who may have lost records that this controller has seen elected.",
+		"Unclean leader elections seen by this controller.",
 		of(func(q *quorum) float64 { return float64(q.controller.UncleanElections()) }))
 
 	m.Counter("kafka_controller_controllerstats_leaderelectionrateandtimems_count",
-		"Leaders that this controller has seen elected, whatever for.",
+		"Partition leader elections seen by this controller.",
 		of(func(q *quorum) float64 { return float64(q.controller.Elections()) }))
 
 	c := census{offset: -1}
@@ -64,8 +64,8 @@ func (g *gauges) registerQuorum(m *telemetry.Metrics) {
 		{"fencedbrokercount", "Brokers that are fenced.", func(c cluster.Counts) int { return c.Fenced }},
 		{"globaltopiccount", "Topics.", func(c cluster.Counts) int { return c.Topics }},
 		{"globalpartitioncount", "Partitions.", func(c cluster.Counts) int { return c.Partitions }},
-		{"offlinepartitionscount", "Partitions that nobody leads.", func(c cluster.Counts) int { return c.Offline }},
-		{"preferredreplicaimbalancecount", "Partitions that another than their first replica leads.", func(c cluster.Counts) int { return c.Imbalanced }},
+		{"offlinepartitionscount", "Partitions without a leader.", func(c cluster.Counts) int { return c.Offline }},
+		{"preferredreplicaimbalancecount", "Partitions not led by their preferred replica.", func(c cluster.Counts) int { return c.Imbalanced }},
 	} {
 		m.Gauge("kafka_controller_kafkacontroller_"+number.name, number.help, func() float64 {
 			r := g.replayer.Load()

@@ -125,7 +125,7 @@ func (r *registrar) register(ctx context.Context, client requester) {
 		resp, ok := answer.(*kmsg.ControllerRegistrationResponse)
 		switch {
 		case !ok:
-			err = fmt.Errorf("a registration is answered with %T", answer)
+			err = fmt.Errorf("unexpected response %T to a registration", answer)
 		case resp.ErrorCode != 0:
 			err = protocol.Error(resp.ErrorCode)
 		default:

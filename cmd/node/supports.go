@@ -28,10 +28,10 @@ func (n *node) kraftVersions(ctx context.Context, addr string) (low, high int16,
 	}
 	resp, ok := answer.(*kmsg.ApiVersionsResponse)
 	if !ok {
-		return 0, 0, fmt.Errorf("controller %s answers ApiVersions with %T", addr, answer)
+		return 0, 0, fmt.Errorf("controller %s responded to ApiVersions with %T", addr, answer)
 	}
 	if resp.ErrorCode != 0 {
-		return 0, 0, fmt.Errorf("controller %s answers ApiVersions with %w", addr, protocol.Error(resp.ErrorCode))
+		return 0, 0, fmt.Errorf("controller %s responded to ApiVersions with %w", addr, protocol.Error(resp.ErrorCode))
 	}
 	for _, f := range resp.SupportedFeatures {
 		if f.Name == feature.KRaftVersion {

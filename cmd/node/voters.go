@@ -35,7 +35,7 @@ func (n *node) voters(meta *metadata, formatted snapshot.Quorum) (*voterSet, err
 		s.names = append(s.names, l.Name)
 	}
 	if !s.begin(n.cfg.Quorum.Voters) {
-		return nil, fmt.Errorf("%s: controller.quorum.voters is empty, and %s was not formatted with --standalone, --initial-controllers or --no-initial-controllers: name the voters, such as %d@localhost:9093, or format it anew",
+		return nil, fmt.Errorf("%s: controller.quorum.voters is empty, and %s was not formatted with --standalone, --initial-controllers or --no-initial-controllers: name the voters, such as %d@localhost:9093, or format it again",
 			n.cfg.File, n.cfg.Dirs.Metadata, n.cfg.Node.ID)
 	}
 	return s, nil

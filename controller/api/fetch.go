@@ -114,7 +114,7 @@ func (f *logFetch) try() (*kmsg.FetchResponse, bool) {
 		p.RecordBatches, err = f.read(end)
 	}
 	if err != nil {
-		f.h.Log.Error().Err(err).Int64("offset", f.at.FetchOffset).Int32("replica", int32(f.replica.id)).Msg("metadata log can not be read")
+		f.h.Log.Error().Err(err).Int64("offset", f.at.FetchOffset).Int32("replica", int32(f.replica.id)).Msg("metadata log cannot be read")
 		return f.answer(leadership, f.empty(protocol.ErrUnknownServerError)), true
 	}
 	p.DivergingEpoch.Epoch, p.DivergingEpoch.EndOffset = int32(at.epoch), at.end
@@ -213,7 +213,7 @@ func (m *MetadataLog) locate(offset int64, epoch protocol.LeaderEpoch) (location
 		parted.snapshot = ids[len(ids)-1]
 		return parted, nil
 	case offset < start:
-		return located, errors.New("the log starts later, and there is no checkpoint of what was before")
+		return located, errors.New("the log starts later, and no snapshot covers the earlier records")
 	case offset == 0:
 		return located, nil
 	}

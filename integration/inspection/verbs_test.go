@@ -99,7 +99,7 @@ func TestVerbs(t *testing.T) {
 			}
 			w.verbs(path)
 		}
-		says(t, w.klamm("quorum", "status", n.Data()), "no process holds it", "voters of a static quorum: 101", "newest snapshot: offsets below ")
+		says(t, w.klamm("quorum", "status", n.Data()), "its node is stopped", "voters of a static quorum: 101", "newest snapshot: offsets below ")
 	}
 	says(t, w.klamm("quorum", "status", c.Controllers[0].Data()), "voted for 101", "Raft's store: term ")
 }

@@ -22,7 +22,7 @@ func glob(t *testing.T, pattern, but string) []string {
 	return slices.DeleteFunc(files, func(f string) bool { return filepath.Base(f) == but })
 }
 
-const fed = "adding a voter: it is fed until it has everything"
+const fed = "adding a voter: replicating as a non-voter until caught up"
 
 // adding begins to add a controller that does not go on, and returns once the leader
 // feeds it; the channel tells how the command ended.
@@ -80,21 +80,21 @@ func TestJoinerIsKilled(t *testing.T) {
 	ended := w.adding(102, "4s", 101)
 	w.controller(102).Kill()
 	// Which of them gives up first is up to the machine, the controller or the command.
-	if how := <-ended; !strings.HasPrefix(how, "false") || !strings.Contains(how, "REQUEST_TIMED_OUT") && !strings.Contains(how, "no answer after 4s") {
+	if how := <-ended; !strings.HasPrefix(how, "false") || !strings.Contains(how, "REQUEST_TIMED_OUT") && !strings.Contains(how, "no response within 4s") {
 		t.Errorf("the command ended: %s", how)
 	}
 	if q := w.quorum(101); !slices.Equal(ids(q.Voters), []int{101}) {
 		t.Errorf("voters %v", ids(q.Voters))
 	}
 	l.goesOn()
-	w.Logged(w.controller(101), "a node is no member any more")
+	w.Logged(w.controller(101), "removed a member")
 	w.controller(102).Restart()
 	w.change("add", 102, 101)
 	w.awaitVoters([]int{101, 102}, 101)
 	// Its vote is needed now; and it is killed and started again.
 	w.controller(102).Kill()
 	w.controller(102).Restart()
-	if out, errOut, ok := harness.Run(t, "quorum", "add", "102", "--bootstrap-controller", w.addresses([]int{101})); ok || !strings.Contains(errOut, "controller 102 is a voter already") {
+	if out, errOut, ok := harness.Run(t, "quorum", "add", "102", "--bootstrap-controller", w.addresses([]int{101})); ok || !strings.Contains(errOut, "controller 102 is already a voter") {
 		t.Errorf("a voter is added again: %s%s", out, errOut)
 	}
 	l.goesOn()
@@ -111,7 +111,7 @@ func TestNoMajorityIsRefused(t *testing.T) {
 	left := without(all, leader)
 	w.controller(left[0]).Kill()
 	out, errOut, ok := harness.Run(t, "quorum", "remove", fmt.Sprint(left[1]), "--bootstrap-controller", w.addresses([]int{leader}))
-	if ok || !strings.Contains(errOut, "which is no majority") {
+	if ok || !strings.Contains(errOut, "which is not a majority") {
 		t.Errorf("one of two living voters was removed: %s%s", out, errOut)
 	}
 	w.change("remove", left[0], leader)

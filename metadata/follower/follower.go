@@ -225,7 +225,7 @@ func (f *Follower) Run(ctx context.Context) error {
 		}
 		if !f.failing { // controllers that are away, or elect, are told of once
 			f.failing = true
-			f.log.Warn().Err(err).Msg("metadata can not be fetched now, trying again")
+			f.log.Warn().Err(err).Msg("failed to fetch metadata; retrying")
 		}
 		if !sleep(ctx, pause) {
 			return nil
@@ -261,7 +261,7 @@ func (f *Follower) round(ctx context.Context) error {
 	resp, ok := answer.(*kmsg.FetchResponse)
 	if !ok {
 		f.lost()
-		return tryAgain("controller %s answers a fetch with %T", addr, answer)
+		return tryAgain("controller %s responded to a fetch with %T", addr, answer)
 	}
 	if code := protocol.Error(resp.ErrorCode); code != protocol.None {
 		f.lost()
@@ -269,7 +269,7 @@ func (f *Follower) round(ctx context.Context) error {
 	}
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 || resp.Topics[0].Partitions[0].Partition != 0 {
 		f.lost()
-		return tryAgain("the answer of controller %s is not of the metadata log", addr)
+		return tryAgain("the response of controller %s is not for the metadata log", addr)
 	}
 	p := &resp.Topics[0].Partitions[0]
 	endpoints := make(map[protocol.NodeID]string)
@@ -328,7 +328,7 @@ func (f *Follower) take(ctx context.Context, asked position, p *kmsg.FetchRespon
 	batches, err := whole(p.RecordBatches, asked.offset)
 	if err != nil {
 		f.lost()
-		return tryAgain("the leader's answer at offset %d: %w", asked.offset, err)
+		return tryAgain("the leader's response at offset %d: %w", asked.offset, err)
 	}
 	if len(batches) > 0 {
 		if err := f.cfg.Replica.Append(batches); err != nil {

@@ -234,7 +234,7 @@ func TestCommittedIsNotCut(t *testing.T) {
 	w.rounds(2)
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
-	if err := w.Run(ctx); err == nil || !strings.Contains(err.Error(), "two histories") {
+	if err := w.Run(ctx); err == nil || !strings.Contains(err.Error(), "have diverged") {
 		t.Errorf("%v", err)
 	}
 	if w.log.LEO() != 2 {

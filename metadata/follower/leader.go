@@ -52,7 +52,7 @@ func (f *Follower) hear(code protocol.Error, leader, epoch int32, endpoints map[
 	from := f.connAddr
 	f.lost()
 	if code == protocol.None {
-		return false, tryAgain("controller %s leads an epoch that has passed (%d)", from, epoch)
+		return false, tryAgain("controller %s has a stale epoch (%d)", from, epoch)
 	}
 	return false, tryAgain("controller %s does not lead: %w", from, code)
 }
@@ -76,7 +76,7 @@ func (f *Follower) learn(leader protocol.NodeID, epoch protocol.ControllerEpoch,
 		known := f.leader
 		f.mu.Unlock()
 		f.log.Error().Int32("epoch", int32(epoch)).Int32("leader", int32(known)).Int32("other", int32(leader)).
-			Msg("two controllers are said to lead one epoch, staying with the first")
+			Msg("two leaders were reported for one epoch; keeping the first")
 		return false, nil
 	}
 	_, reachable := f.addrs[leader]

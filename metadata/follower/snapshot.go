@@ -25,7 +25,7 @@ func (f *Follower) fetchSnapshot(ctx context.Context, epoch protocol.ControllerE
 		}
 	}
 	if err := w.Close(); err != nil {
-		f.log.Error().Err(err).Msg("a snapshot from the leader is refused, fetching it again")
+		f.log.Error().Err(err).Msg("the snapshot from the leader is invalid; fetching it again")
 		f.lost()
 		return tryAgain("snapshot %s: %w", id.FileName(), err)
 	}
@@ -45,7 +45,7 @@ func (f *Follower) fetchPiece(ctx context.Context, epoch protocol.ControllerEpoc
 	resp, ok := answer.(*kmsg.FetchSnapshotResponse)
 	if !ok || resp.ErrorCode != 0 || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
 		f.lost()
-		return false, tryAgain("fetch snapshot %s at %d: the answer is no piece of it, but %T with %w", id.FileName(), w.Size(), answer, topError(resp))
+		return false, tryAgain("fetch snapshot %s at %d: unexpected response %T with %w", id.FileName(), w.Size(), answer, topError(resp))
 	}
 	p := &resp.Topics[0].Partitions[0]
 	code := protocol.Error(p.ErrorCode)
@@ -67,7 +67,7 @@ func (f *Follower) fetchPiece(ctx context.Context, epoch protocol.ControllerEpoc
 	got := snapshot.ID{Offset: p.SnapshotID.EndOffset, Epoch: protocol.ControllerEpoch(p.SnapshotID.Epoch)}
 	if got != id || p.Position != w.Size() || len(p.Bytes) == 0 || p.Position+int64(len(p.Bytes)) > p.Size {
 		f.lost()
-		return false, tryAgain("fetch snapshot %s at %d: the answer has %d of %d bytes at %d of %s",
+		return false, tryAgain("fetch snapshot %s at %d: the response has %d of %d bytes at %d of %s",
 			id.FileName(), w.Size(), len(p.Bytes), p.Size, p.Position, got.FileName())
 	}
 	if _, err := w.Write(p.Bytes); err != nil {

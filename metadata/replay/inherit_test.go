@@ -13,7 +13,7 @@ import (
 func TestInherit(t *testing.T) {
 	w := newWorld(t)
 	if state, err := w.r.Inherit(); state != nil || err != nil {
-		t.Errorf("of an empty log: %v, %v", state, err)
+		t.Errorf("the log is empty: %v, %v", state, err)
 	}
 	w.apply([]raftlog.Entry{w.entry([]string{"topic t1 1"}, 1), w.entry([]string{"topic t2 2"}, 1)})
 	end := w.r.Image().Offset() + 1
@@ -47,7 +47,7 @@ func TestInherit(t *testing.T) {
 	if err := w.restore(w.store, sink.ID()); err != nil {
 		t.Fatal(err)
 	}
-	if got := w.apply([]raftlog.Entry{next}); strings.Contains(got, "another history") || w.r.Image().Offset() != end {
+	if got := w.apply([]raftlog.Entry{next}); strings.Contains(got, "has diverged") || w.r.Image().Offset() != end {
 		t.Errorf("the same entry after a restart: %s", got)
 	}
 }

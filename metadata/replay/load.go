@@ -24,7 +24,7 @@ func (r *Replayer) load() error {
 	if base > log.LEO() {
 		// The checkpoint was received from the leader, and the power went before
 		// the log was emptied for it. All that the log has is in the checkpoint.
-		r.log.Info().Int64("offset", base).Int64("log_end", log.LEO()).Msg("metadata log starts anew behind its checkpoint")
+		r.log.Info().Int64("offset", base).Int64("log_end", log.LEO()).Msg("metadata log reset to the end of its snapshot")
 		if err := log.TruncateFullyAndStartAt(base); err != nil {
 			return err
 		}
@@ -58,7 +58,7 @@ func (r *Replayer) loadCheckpoint() (int64, error) {
 		header, err := snapshot.Read(r.cfg.FS, r.cfg.Dir, id, delta.Replay)
 		if err != nil {
 			r.log.Warn().Err(err).Str("file", filepath.Join(r.cfg.Dir, id.FileName())).
-				Msg("checkpoint can not be used, trying an older one")
+				Msg("checkpoint cannot be used, trying an older one")
 			damage = errors.Join(damage, err)
 			continue
 		}
@@ -67,7 +67,7 @@ func (r *Replayer) loadCheckpoint() (int64, error) {
 	}
 	if start > 0 && r.cfg.Observer {
 		r.log.Error().Err(damage).Int64("log_start_offset", start).
-			Msg("no checkpoint has what comes before the metadata log, fetching everything again")
+			Msg("no snapshot covers the start of the metadata log; fetching all metadata again")
 		return 0, r.cfg.Log.TruncateFullyAndStartAt(0)
 	}
 	if start > 0 {

@@ -86,7 +86,7 @@ func (r *Replayer) Truncate(epoch protocol.LeaderEpoch, end int64) error {
 			}
 		}
 		r.log.Info().Int64("from", log.LEO()).Int64("offset", to).Int32("epoch", int32(epoch)).
-			Msg("metadata log parts from the leader's and is cut")
+			Msg("truncating the metadata log where it diverges from the leader's")
 		switch {
 		case to >= r.end:
 			return log.TruncateTo(to)
@@ -95,7 +95,7 @@ func (r *Replayer) Truncate(epoch protocol.LeaderEpoch, end int64) error {
 			// emptied for it: what the log has is older.
 			return log.TruncateFullyAndStartAt(r.end)
 		}
-		return fmt.Errorf("the leader's metadata log ends its epoch %d at %d, and this node has replayed up to %d: the logs are of two histories",
+		return fmt.Errorf("the leader's metadata log ends its epoch %d at %d, and this node has replayed up to %d: the metadata logs have diverged",
 			epoch, end, r.end)
 	})
 }
@@ -108,7 +108,7 @@ func (r *Replayer) Install(id snapshot.ID) error {
 			return nil // Raft was faster
 		}
 		if id.Offset < r.end {
-			return fmt.Errorf("it ends at %d, and this node has replayed up to %d: the logs are of two histories", id.Offset, r.end)
+			return fmt.Errorf("it ends at %d, and this node has replayed up to %d: the metadata logs have diverged", id.Offset, r.end)
 		}
 		return r.replace(id, func(each func(record.Record) error) (snapshot.Header, error) {
 			return snapshot.Read(r.cfg.FS, r.cfg.Dir, id, each)

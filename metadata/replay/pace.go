@@ -128,7 +128,7 @@ func (r *Replayer) newestSnapshot() (time.Time, error) {
 	path := filepath.Join(r.cfg.Dir, ids[len(ids)-1].FileName())
 	info, err := r.cfg.FS.Stat(path)
 	if err != nil {
-		return time.Time{}, fmt.Errorf("look at checkpoint %s: %w", path, err)
+		return time.Time{}, fmt.Errorf("stat checkpoint %s: %w", path, err)
 	}
 	return info.Modified, nil
 }

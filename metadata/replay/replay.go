@@ -206,7 +206,7 @@ func (r *Replayer) compare(b batch.Batch) error {
 	if held.BaseOffset() != b.BaseOffset() || held.LeaderEpoch() != b.LeaderEpoch() ||
 		held.Size() != b.Size() || held.CRC() != b.CRC() {
 		return fmt.Errorf("metadata log offset %d: the log holds a batch at %d of epoch %d, %d bytes, CRC %08x; "+
-			"committed is one of epoch %d, %d bytes, CRC %08x: the log is of another history",
+			"committed is one of epoch %d, %d bytes, CRC %08x: the log has diverged",
 			b.BaseOffset(), held.BaseOffset(), held.LeaderEpoch(), held.Size(), held.CRC(),
 			b.LeaderEpoch(), b.Size(), b.CRC())
 	}

@@ -15,7 +15,7 @@ import (
 var (
 	// ErrBehind: Raft still repeats what the log has. The image is of a later
 	// entry than Raft's last one, and Raft would apply those between twice.
-	ErrBehind = errors.New("snapshot: raft has not yet repeated all that the metadata log holds")
+	ErrBehind = errors.New("snapshot: Raft has not yet replayed the whole metadata log")
 	// ErrOpenTransaction: the image is of an earlier entry than Raft's last one.
 	ErrOpenTransaction = errors.New("snapshot: a metadata transaction is open")
 )
@@ -188,7 +188,7 @@ func (r *Replayer) rewind(id snapshot.ID) error {
 		}
 		if held.LeaderEpoch() != int32(id.Epoch) || held.NextOffset() != id.Offset {
 			return fmt.Errorf("metadata log offset %d: the log holds a batch up to %d of epoch %d; "+
-				"the snapshot ends there in epoch %d: the log is of another history",
+				"the snapshot ends there in epoch %d: the log has diverged",
 				id.Offset-1, held.LastOffset(), held.LeaderEpoch(), id.Epoch)
 		}
 	}

@@ -26,7 +26,7 @@ type Writer struct {
 // Create begins a checkpoint; nothing of it counts before Close.
 func Create(fsys vfs.FS, dir string, id ID) (*Writer, error) {
 	if id == bootstrapID {
-		return nil, errors.New("create checkpoint: it is of an empty log")
+		return nil, errors.New("create checkpoint: the log is empty")
 	}
 	part := filepath.Join(dir, id.FileName()+partSuffix)
 	f, err := fsys.Create(part)

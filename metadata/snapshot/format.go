@@ -180,7 +180,7 @@ func scan(src io.Reader, each func(batch.Batch) error) error {
 func checkOrder(b batch.Batch, next int64, footer bool) error {
 	switch {
 	case footer:
-		return errors.New("a batch behind the footer")
+		return errors.New("a batch after the footer")
 	case b.BaseOffset() != next:
 		return fmt.Errorf("a batch at offset %d, want %d", b.BaseOffset(), next)
 	case next == 0 && !b.IsControl():

@@ -209,7 +209,7 @@ func TestDamage(t *testing.T) {
 		{"no header", whole[166:], "position 0: a batch at offset 3, want 0"},
 		{"no header, offset 0", frame(false, 0, batch.Record{Value: []byte{1, 20, 0, 0}}), "position 0: the header is missing"},
 		{"a gap", cat(whole[:166], whole[419:]), "position 166: a batch at offset 9, want 3"},
-		{"behind the footer", cat(whole, whole), "position 494: a batch behind the footer"},
+		{"behind the footer", cat(whole, whole), "position 494: a batch after the footer"},
 		{"unknown record", cat(whole[:166], frame(false, 3, batch.Record{Value: []byte{1, 99, 0}})), "position 166: offset 3: metadata record: record id 99 (version 0) is unknown"},
 		{"unknown control record", cat(whole[:166], frame(true, 3, batch.Record{Key: []byte{0, 0, 0, 9}})), "position 166: offset 3: control record: type 9"},
 		{"leader change", cat(whole[:166], leader), "position 166: LeaderChange where none is expected"},

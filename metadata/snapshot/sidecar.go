@@ -73,7 +73,7 @@ func decodeSidecar(data []byte) (*sidecar, error) {
 		return nil, fmt.Errorf("version %d is unknown, %d is known", s.Version, sidecarVersion)
 	}
 	if _, ok := ParseFileName(s.Checkpoint); !ok {
-		return nil, fmt.Errorf("%q is no checkpoint's name", s.Checkpoint)
+		return nil, fmt.Errorf("%q is not a valid checkpoint name", s.Checkpoint)
 	}
 	return s, nil
 }

@@ -69,7 +69,7 @@ func (s *sink) publish() error {
 		return err
 	}
 	if checkpoint == bootstrapID {
-		return errors.New("it is of an empty log")
+		return errors.New("the log is empty")
 	}
 	if err := s.out.flush(); err != nil {
 		return err

@@ -25,7 +25,7 @@ func appendPreamble(dst []byte, id ID) []byte {
 
 func parsePreamble(p []byte) (ID, error) {
 	if string(p[:4]) != preambleMagic {
-		return ID{}, errors.New("the stream is no snapshot of the metadata")
+		return ID{}, errors.New("the stream is not a metadata snapshot")
 	}
 	if version := binary.BigEndian.Uint16(p[4:]); version != preambleVersion {
 		return ID{}, fmt.Errorf("snapshot stream version %d is unknown, %d is known", version, preambleVersion)
