@@ -188,3 +188,37 @@ func TestDocumentation(t *testing.T) {
 		}
 	}
 }
+
+func TestBrokerKeysAreDocumented(t *testing.T) {
+	req := kmsg.NewPtrDescribeConfigsRequest()
+	req.Version, req.IncludeDocumentation = 4, true
+	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: 4, ResourceName: "1", ConfigNames: []string{"log.dirs", "num.io.threads"}}}
+	configs := configsAnswer(t, req).answer().Resources[0].Configs
+	for i, want := range []string{"Directories for partition data", "No effect: klamm has no thread pools."} {
+		if got := *configs[i].Documentation; !strings.Contains(got, want) {
+			t.Errorf("%s: %q, want %q", configs[i].Name, got, want)
+		}
+	}
+}
+
+func TestDescribeConfigsResponseIsBounded(t *testing.T) {
+	for kind, count := range map[kmsg.ConfigResourceType]int{2: 10_000, 4: 1000, 32: 10_000} {
+		req := kmsg.NewPtrDescribeConfigsRequest()
+		for i := range count {
+			name := map[kmsg.ConfigResourceType]string{2: "a", 4: "1", 32: fmt.Sprint("group", i)}[kind]
+			req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kind, ResourceName: name})
+		}
+		req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: 2, ResourceName: "a"})
+		resources := configsAnswer(t, req).answer().Resources
+		entries := 0
+		for _, r := range resources {
+			entries += len(r.Configs)
+		}
+		if code := protocol.Error(resources[count-1].ErrorCode); entries > 120_000 || resources[0].ErrorCode != 0 || code != protocol.ErrInvalidRequest {
+			t.Errorf("type %d: %d entries, the last resource has %v", kind, entries, code)
+		}
+		if kind != 2 && len(resources[count].Configs) == 0 {
+			t.Errorf("type %d: the first mention of a topic was refused", kind)
+		}
+	}
+}

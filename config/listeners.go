@@ -167,7 +167,7 @@ func (r *reader) listeners(node Node) Listeners {
 	case r.wrong["process.roles"] || r.wrong["listeners"] || r.wrong["controller.listener.names"]:
 		return l
 	case node.IsController && len(l.Controller) == 0:
-		r.fail("listeners", "a controller needs a listener that is named in controller.listener.names (%s)", strings.Join(l.ControllerNames, ", "))
+		r.fail("listeners", "a controller needs a listener that is named in controller.listener.names")
 	case !node.IsController && len(l.Controller) > 0:
 		r.fail("listeners", "this node is not a controller. Remove %s from listeners, or add controller to process.roles", l.Controller[0].Name)
 	case node.IsBroker && len(l.Broker) == 0:

@@ -42,6 +42,7 @@ func (r *reader) resolveReferences(env []string) {
 			value, err := r.provide(parts[1], parts[2], parts[3], env)
 			switch {
 			case err == nil:
+				r.provided = append(r.provided, strings.ToUpper(trim(value)))
 				return value
 			case SupportOf(name) == honoured:
 				// Kafka would keep the placeholder, as a directory or a rack.

@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/klamm/klamm/config/properties"
@@ -22,6 +23,7 @@ type reader struct {
 	errs       []error
 	warnings   []Warning
 	guards     []string // messages of the guards that stop the start
+	provided   []string // values from providers, in upper case
 }
 
 // fail reports an invalid value.
@@ -49,8 +51,18 @@ func (r *reader) message(key, format string, args []any) string {
 	} else if !r.set(key) {
 		value = " is not set"
 	}
+	// A message about one key may quote the listener names or the ID of another.
+	for i, arg := range args {
+		text := strings.ToUpper(fmt.Sprint(arg))
+		if slices.ContainsFunc(r.provided, func(secret string) bool { return len(secret) >= minSecretLength && strings.Contains(text, secret) }) {
+			args[i] = hidden{}
+		}
+	}
 	return r.source(key) + value + ": " + fmt.Sprintf(format, args...)
 }
+
+// minSecretLength keeps a provided value such as "1" from hiding unrelated text.
+const minSecretLength = 4
 
 type hidden struct{}
 

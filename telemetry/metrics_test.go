@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 )
 
 func TestServe(t *testing.T) {
@@ -72,5 +73,21 @@ func TestServe(t *testing.T) {
 	if conn, err := net.Dial("tcp", ln.Addr().String()); err == nil {
 		conn.Close()
 		t.Error("the port is still open")
+	}
+}
+
+func TestIdleConnectionsAreEvicted(t *testing.T) {
+	var tracked connections
+	var conns []net.Conn
+	for range maxConnections + 1 {
+		conn, _ := net.Pipe()
+		conns = append(conns, conn)
+		tracked.track(conn, http.StateNew)
+		tracked.track(conns[0], http.StateActive) // a scraper
+	}
+	for i, conn := range conns {
+		if closed := conn.SetDeadline(time.Time{}) != nil; closed != (i == 1) {
+			t.Errorf("connection %d: closed is %t", i, closed)
+		}
 	}
 }

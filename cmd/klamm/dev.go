@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -17,6 +16,7 @@ import (
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/config/properties"
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/probe"
 )
 
 // devNode is the node id of a development node.
@@ -187,10 +187,8 @@ func waitForPort(ctx context.Context, listener config.Listener) bool {
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
 	for {
-		var dialer net.Dialer
-		conn, err := dialer.DialContext(ctx, "tcp", listener.Address())
-		if err == nil {
-			return errors.Join(conn.Close(), ctx.Err()) == nil
+		if probe.TCP(ctx, listener.Address()) == nil {
+			return ctx.Err() == nil
 		}
 		select {
 		case <-ctx.Done():
