@@ -224,7 +224,7 @@ func (r *reader) parseListeners(key string, protocols map[string]string) []Liste
 		}
 		security, ok := protocols[listener.Name]
 		if !ok {
-			r.fail(key, "no security protocol defined for listener %s; add %s:PLAINTEXT to listener.security.protocol.map", listener.Name, listener.Name)
+			r.fail(key, "no security protocol defined for listener %s; add %s:PLAINTEXT to listener.security.protocol.map, or check controller.listener.names if it is a controller listener", listener.Name, listener.Name)
 			continue
 		}
 		if security != "PLAINTEXT" {

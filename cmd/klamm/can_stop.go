@@ -24,19 +24,17 @@ func newCanStopCommand() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "can-stop NODE...",
-		Short: "Say whether nodes can be stopped without anybody noticing",
-		Long: `Ask a running cluster, Apache Kafka's too, what would become of it without these nodes,
-all of them at once. They can be stopped if every partition that they are in sync
-with keeps as many in-sync replicas as min.insync.replicas asks for, and if a majority of
-the voters is left that follows the active controller, which they have 5 s
-to show. Otherwise it says which partitions would suffer, and how:
+		Short: "Check whether nodes can be stopped safely",
+		Long: `Check whether the nodes of a running klamm or Kafka cluster can be stopped together.
+That is safe if their partitions keep min.insync.replicas in-sync replicas, and a
+majority of the voters remains. A voter counts if it catches up within 5 s.
+Otherwise the command lists the affected partitions:
 
-  offline       no in-sync replica is left: neither produced to nor consumed from
-  no acks=all   too few are left: whoever produces with acks=all is refused
-  leaderless    it has no leader as it is, and one of these nodes may be awaited
+  offline       no in-sync replica would remain
+  no acks=all   the ISR would be too small for producers with acks=all
+  leaderless    the partition has no leader now, and may need one of these nodes
 
-The exit code is 0 if they can be stopped. It is a look and not a promise: what is
-safe now is no longer so when another node fails.`,
+The exit code is 0 if it is safe. The result holds only until another node fails.`,
 		Example: `  klamm can-stop 2 --bootstrap-server localhost:9092
   until klamm can-stop 2 --bootstrap-server localhost:9092; do sleep 1; done`,
 		Args: cobra.ArbitraryArgs,
@@ -58,11 +56,11 @@ safe now is no longer so when another node fails.`,
 			if err := answer.print(cmd.OutOrStdout(), asJSON); err != nil || answer.Safe {
 				return err
 			}
-			return fmt.Errorf("not to be stopped now: %s", list(nodes))
+			return fmt.Errorf("not safe to stop node %s", list(nodes))
 		},
 	}
 	flags.registerBrokers(cmd)
-	cmd.Flags().BoolVar(&asJSON, "json", false, "one JSON object")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print one JSON object")
 	return cmd
 }
 
@@ -74,7 +72,7 @@ func nodeIDs(cmd *cobra.Command, args []string) ([]int32, error) {
 	for _, arg := range args {
 		id, err := strconv.ParseInt(arg, 10, 32)
 		if err != nil || id < 0 {
-			return nil, usagef("%q is no id of a node", arg)
+			return nil, usagef("%q is not a valid node ID", arg)
 		}
 		nodes = append(nodes, int32(id))
 	}
@@ -104,10 +102,11 @@ type suffering struct {
 // votersLeft are the voters of the quorum, those of them that would follow or lead,
 // and how many of those it takes. Concerned says that one of the nodes is a voter.
 type votersLeft struct {
-	Concerned bool `json:"concerned"`
-	All       int  `json:"all"`
-	Left      int  `json:"left"`
-	Needed    int  `json:"needed"`
+	Concerned bool    `json:"concerned"`
+	All       int     `json:"all"`
+	Left      int     `json:"left"`
+	Needed    int     `json:"needed"`
+	lagging   []int32 // the other voters that have not caught up, sorted
 }
 
 // voterPatience is for how long a voter is awaited that has not caught up since the
@@ -179,7 +178,7 @@ func votersWithout(ctx context.Context, ask func(context.Context) (*quorumStatus
 			return votersLeft{}, err
 		}
 		if quorum.Epoch != first.Epoch { // another one's clock
-			return votersLeft{}, errors.New("the active controller has changed meanwhile")
+			return votersLeft{}, errors.New("the active controller changed during the check")
 		}
 	}
 }
@@ -228,7 +227,7 @@ func minInSyncReplicas(ctx context.Context, conn *client.Conn, topics []kmsg.Met
 			case code != protocol.None:
 				return nil, fmt.Errorf("topic %s: %w", r.ResourceName, refusal(code, r.ErrorMessage))
 			case len(r.Configs) != 1 || r.Configs[0].Value == nil:
-				return nil, fmt.Errorf("topic %s: the answer to DescribeConfigs lacks %s", r.ResourceName, key)
+				return nil, fmt.Errorf("topic %s: the DescribeConfigs response lacks %s", r.ResourceName, key)
 			}
 			if found[r.ResourceName], err = strconv.Atoi(*r.Configs[0].Value); err != nil {
 				return nil, fmt.Errorf("topic %s: %s: %w", r.ResourceName, key, err)
@@ -293,8 +292,11 @@ func wouldVote(quorum *quorumStatus, since int64, nodes []int32) votersLeft {
 			v.Concerned = true
 		case r.Node == quorum.Leader || r.CaughtUpMs > since:
 			v.Left++
+		default:
+			v.lagging = append(v.lagging, r.Node)
 		}
 	}
+	slices.Sort(v.lagging)
 	return v
 }
 
@@ -308,7 +310,10 @@ func (c *canStop) print(w io.Writer, asJSON bool) error {
 	}
 	fmt.Fprintf(w, "without %s:\n", list(c.Nodes))
 	if v := c.Voters; v.Concerned && v.Left < v.Needed {
-		fmt.Fprintf(w, "  %d of %d voters follow the active controller, and it takes %d\n", v.Left, v.All, v.Needed)
+		fmt.Fprintf(w, "  only %d of %d voters would remain, and a quorum needs %d\n", v.Left, v.All, v.Needed)
+		for _, id := range v.lagging {
+			fmt.Fprintf(w, "  voter %d is down or lagging\n", id)
+		}
 	}
 	if len(c.Partitions) == 0 {
 		return nil

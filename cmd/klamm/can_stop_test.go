@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"reflect"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -79,11 +80,11 @@ func TestWouldVote(t *testing.T) {
 		nodes []int32
 		want  votersLeft
 	}{
-		{[]int32{9}, votersLeft{false, 5, 3, 3}},
-		{[]int32{1}, votersLeft{true, 5, 2, 3}},
-		{[]int32{3, 4}, votersLeft{true, 5, 3, 3}},
+		{[]int32{9}, votersLeft{false, 5, 3, 3, []int32{3, 4}}},
+		{[]int32{1}, votersLeft{true, 5, 2, 3, []int32{3, 4}}},
+		{[]int32{3, 4}, votersLeft{true, 5, 3, 3, nil}},
 	} {
-		if got := wouldVote(quorum, 1000, tc.nodes); got != tc.want {
+		if got := wouldVote(quorum, 1000, tc.nodes); !reflect.DeepEqual(got, tc.want) {
 			t.Errorf("without %v: %+v, want %+v", tc.nodes, got, tc.want)
 		}
 	}
@@ -97,8 +98,8 @@ func TestVotersWithout(t *testing.T) {
 		voter2 []int64 // when voter 2 had caught up, in each answer
 		want   votersLeft
 	}{
-		{"dead", []int64{990}, votersLeft{true, 3, 1, 2}},
-		{"alive", []int64{990, 990, 1490}, votersLeft{true, 3, 2, 2}},
+		{"dead", []int64{990}, votersLeft{true, 3, 1, 2, []int32{2}}},
+		{"alive", []int64{990, 990, 1490}, votersLeft{true, 3, 2, 2, nil}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			now := int64(1000)
@@ -114,7 +115,7 @@ func TestVotersWithout(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				ask := func(context.Context) (*quorumStatus, error) { return answer(), nil }
 				got, err := votersWithout(t.Context(), ask, answer(), []int32{3}, time.Now().Add(voterPatience))
-				if err != nil || got != tc.want {
+				if err != nil || !reflect.DeepEqual(got, tc.want) {
 					t.Errorf("%+v %v, want %+v", got, err, tc.want)
 				}
 			})

@@ -60,7 +60,7 @@ func TestAskedWrongly(t *testing.T) {
 		t.Fatal(answer, err)
 	}
 
-	const noBroker, noController = "is where a controller listens, and --bootstrap-server takes brokers", "is where a broker listens, and --bootstrap-controller takes controllers"
+	const noBroker, noController = "is a controller listener, but --bootstrap-server expects a broker", "is a broker listener, but --bootstrap-controller expects a controller"
 	for _, test := range []struct {
 		args string // B and C are the addresses
 		code int
@@ -74,11 +74,11 @@ func TestAskedWrongly(t *testing.T) {
 		{"quorum remove 1 --bootstrap-controller B", 1, noController},
 		{"can-stop 1 7 --bootstrap-server B", 1, "the cluster has no node 7"},
 		{"replicas verify none --bootstrap-server B", 1, "the cluster has no topic none"},
-		{"replicas verify no/ne --bootstrap-server B", 1, `"no/ne" is no name of a topic`},
+		{"replicas verify no/ne --bootstrap-server B", 1, `"no/ne" is not a valid topic name`},
 		{"replicas verify orders --partitions 2,3 --bootstrap-server B", 1, "topic orders has no partition 3, it has 3 of them"},
 		{"replicas verify orders --partitions 0,2 --bootstrap-server B", 0, ""},
 		{"reassign status --bootstrap-server B", 0, ""},
-		{"can-stop 1 --bootstrap-server B --timeout 1s", 1, "not to be stopped now: 1"},
+		{"can-stop 1 --bootstrap-server B --timeout 1s", 1, "not safe to stop node 1"},
 	} {
 		args := strings.Fields(test.args)
 		for i := range args {
@@ -93,7 +93,7 @@ func TestAskedWrongly(t *testing.T) {
 		if code != test.code || !strings.Contains(errs, test.text) {
 			t.Errorf("klamm %s: %d %q, want %d %q", test.args, code, errs, test.code, test.text)
 		}
-		if strings.Contains(errs, "no answer after") {
+		if strings.Contains(errs, "no response within") {
 			t.Errorf("klamm %s was asked again and again", test.args)
 		}
 	}

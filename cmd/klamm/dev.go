@@ -75,7 +75,7 @@ func runDev(ctx context.Context, flags serverFlags, out io.Writer, log zerolog.L
 // devConfig is a server.properties for one node that is everything.
 func devConfig(data, listen string, overrides []string) (*config.Config, error) {
 	if strings.Contains(data, ",") {
-		return nil, fmt.Errorf("--data %q: a comma separates directories in log.dirs; valid is a path without one", data)
+		return nil, fmt.Errorf("--data %q: a comma separates directories in log.dirs; expected a path without one", data)
 	}
 	host, port, err := splitListen(listen)
 	if err != nil {
@@ -111,7 +111,7 @@ func devConfig(data, listen string, overrides []string) (*config.Config, error) 
 	for _, override := range overrides {
 		key, value, ok := strings.Cut(override, "=")
 		if !ok {
-			return nil, fmt.Errorf("--override %s: valid is KEY=VALUE", override)
+			return nil, fmt.Errorf("--override %s: expected KEY=VALUE", override)
 		}
 		props = append(props, properties.Property{Key: key, Value: value})
 	}
@@ -126,7 +126,7 @@ func splitListen(listen string) (host string, port int, err error) {
 		port, err = strconv.Atoi(text)
 	}
 	if err != nil || port < 0 || port > 65535 {
-		return "", 0, fmt.Errorf("--listen %q: valid is HOST:PORT, such as localhost:9092", listen)
+		return "", 0, fmt.Errorf("--listen %q: expected HOST:PORT, such as localhost:9092", listen)
 	}
 	free, err := freePort(host, port)
 	if err == nil && port != 0 && free != port {
@@ -164,9 +164,9 @@ func prepareDev(cfg *config.Config) (formatted bool, err error) {
 		case state.kind == dirForeign:
 			return false, fmt.Errorf("%s holds %s, not the data of a klamm node: give --data an empty or new directory", dir, state.sample)
 		case state.kind == dirFormatted && state.meta.NodeID != devNode:
-			return false, fmt.Errorf("%s belongs to node %d of cluster %s, which is no development node: give --data another directory, or start it with its own server.properties", dir, state.meta.NodeID, state.meta.ClusterID)
+			return false, fmt.Errorf("%s belongs to node %d of cluster %s, which is not a development node: give --data another directory, or start it with its own server.properties", dir, state.meta.NodeID, state.meta.ClusterID)
 		case state.kind == dirFormatted && state.otherKafka:
-			return false, fmt.Errorf("%s has a metadata log without raft.db: either Apache Kafka wrote it, whose metadata log is not klamm's, or raft.db is lost. Give --data another directory, or restore %s from a copy", dir, metadataDir)
+			return false, fmt.Errorf("%s has a metadata log without raft.db: either Apache Kafka wrote it, or raft.db is lost. Give --data another directory, or restore %s from a copy", dir, metadataDir)
 		case state.kind == dirEmpty:
 			formatted = true
 		}

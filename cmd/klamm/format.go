@@ -131,14 +131,14 @@ func checkFormatted(cfg *config.Config, overrides []string) error {
 func checkDir(cfg *config.Config, dir string, state dirState, overrides []string) error {
 	switch {
 	case state.kind == dirForeign:
-		return fmt.Errorf("%s is no log directory: it has no meta.properties and holds %s", dir, state.sample)
+		return fmt.Errorf("%s is not a log directory: it has no meta.properties and holds %s", dir, state.sample)
 	case state.kind == dirEmpty:
 		return fmt.Errorf("%s is not formatted. To format a new node, run\n\n    %s\n\nAll nodes of a cluster need the same cluster ID. %sIf this node had data, check log.dirs first: a disk may not be mounted",
 			dir, formatCommand(cfg, overrides), joinAdvice(cfg))
 	case state.meta.NodeID != cfg.Node.ID:
 		return fmt.Errorf("%s belongs to node %d (node.id in its meta.properties), and %s says node.id=%d", dir, state.meta.NodeID, cfg.File, cfg.Node.ID)
 	case cfg.Node.IsController && dir == cfg.Dirs.Metadata && state.otherKafka && len(cfg.Quorum.Voters) > 1:
-		return fmt.Errorf("%s has a metadata log without raft.db: either one of several controllers of Apache Kafka wrote it, whose votes klamm cannot take over, or raft.db is lost: restore %s from a copy", dir, metadataDir)
+		return fmt.Errorf("%s has a metadata log without raft.db: if it comes from an Apache Kafka quorum of several controllers, follow docs/migration.md; if raft.db is lost, restore %s from a copy", dir, metadataDir)
 	}
 	return nil
 }
@@ -252,7 +252,7 @@ func formatDirs(cfg *config.Config, p formatPlan) ([]string, error) {
 		case state.kind == dirEmpty:
 			missing = append(missing, dir)
 		case p.how == formatAll:
-			return nil, fmt.Errorf("%s is formatted already, for node %d of cluster %s; --ignore-formatted leaves it as it is and formats the others", dir, state.meta.NodeID, state.meta.ClusterID)
+			return nil, fmt.Errorf("%s is already formatted for node %d of cluster %s; --ignore-formatted skips it and formats the others", dir, state.meta.NodeID, state.meta.ClusterID)
 		case state.meta.ClusterID != p.clusterID:
 			return nil, fmt.Errorf("%s belongs to cluster %s, not to %s", dir, state.meta.ClusterID, p.clusterID)
 		case state.meta.NodeID != cfg.Node.ID:

@@ -9,7 +9,7 @@ import (
 )
 
 func newLogCommand() *cobra.Command {
-	return group("log", "Look at the logs of partitions", newLogDumpCommand(), newLogStraysCommand())
+	return group("log", "Inspect partition logs", newLogDumpCommand(), newLogStraysCommand())
 }
 
 func newLogDumpCommand() *cobra.Command {
@@ -19,10 +19,11 @@ func newLogDumpCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "dump FILE|DIR",
 		Short: "Print the files of a partition's log",
-		Long: `Print a segment (.log), an index (.index, .timeindex, .txnindex), a snapshot of
-producers (.snapshot), or all of them in a partition's directory or a log
-directory, in the lines of Kafka's own dump tool. The node may run, nothing is
-locked or changed; Apache Kafka's files are fine.`,
+		Long: `Print a segment (.log), an index (.index, .timeindex, .txnindex), a producer
+snapshot (.snapshot), or all of them in a partition directory or log directory,
+in the format of kafka-dump-log.
+
+The command only reads, so the node may be running. It also reads Kafka's files.`,
 		Example: `  klamm log dump /var/lib/klamm/orders-0
   klamm log dump --records /var/lib/klamm/orders-0/00000000000000000000.log`,
 		Args: oneArg("file or directory"),
@@ -30,6 +31,6 @@ locked or changed; Apache Kafka's files are fine.`,
 			return storage.Dump(cmd.OutOrStdout(), args[0], options)
 		},
 	}
-	cmd.Flags().BoolVar(&options.Records, "records", false, "every record with its key and value, those of __consumer_offsets as what they say")
+	cmd.Flags().BoolVar(&options.Records, "records", false, "print each record's key and value, decoded for __consumer_offsets")
 	return cmd
 }

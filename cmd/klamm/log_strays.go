@@ -25,18 +25,17 @@ func newLogStraysCommand() *cobra.Command {
 	var remove, asJSON bool
 	cmd := &cobra.Command{
 		Use:   "strays [DIR...]",
-		Short: "List logs that were set aside, and remove them on order",
-		Long: `List the logs that a node has set aside under a -stray name: at its start it found
-that their topic was deleted, or created anew under the same name, or that the
-replica had moved to other brokers while it was away. Such a log is served to nobody
-and stays until somebody orders its removal.
+		Short: "List or remove stray logs",
+		Long: `List the logs that a node renamed with the suffix -stray. At startup, a node marks
+a log as stray if its topic was deleted or recreated, or the replica was reassigned,
+while the node was down. Stray logs are not served, and stay until you remove them.
 
-DIR is a log directory, or one log that was set aside. --config names the node's
-configuration instead, and means all of its log directories. Where the node's
-metadata log is among them it is said what has become of the topic.
+DIR is a log directory or one stray log. With --config, the command searches all of
+the node's log directories. If the metadata log is among them, it also shows what
+happened to each topic.
 
-With --remove what is listed is removed, for good. The node may run, if it is klamm:
-Apache Kafka opens such logs at its start.`,
+--remove deletes the listed logs permanently. A klamm node may be running. Stop a
+Kafka node first, because Kafka keeps stray logs open.`,
 		Example: `  klamm log strays /var/lib/klamm
   klamm log strays --config server.properties --json
   klamm log strays --remove /var/lib/klamm/orders-0.5f1c0a7e9b3d4c2f8a6e1d0b7c9f2e4a-stray`,
@@ -64,7 +63,7 @@ Apache Kafka opens such logs at its start.`,
 		},
 	}
 	flags.register(cmd)
-	cmd.Flags().BoolVar(&remove, "remove", false, "remove what is listed, for good")
+	cmd.Flags().BoolVar(&remove, "remove", false, "permanently remove the listed logs")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "a JSON array")
 	return cmd
 }
@@ -82,7 +81,7 @@ func straysWhere(cmd *cobra.Command, flags *configFlags, args []string) ([]strin
 		return cfg.Dirs.All(), nil
 	}
 	if flags.file != "" || len(flags.overrides) > 0 {
-		return nil, usagef("%s takes either --config, which --override goes with, or directories", cmd.CommandPath())
+		return nil, usagef("%s takes either --config or directories; --override requires --config", cmd.CommandPath())
 	}
 	return args, nil
 }
@@ -122,10 +121,10 @@ func findStrays(dirs []string) ([]stray, error) {
 		switch {
 		case len(found) > before:
 		case name != "":
-			return nil, fmt.Errorf("%s is no log that was set aside", dir)
+			return nil, fmt.Errorf("%s is not a stray log", dir)
 		default:
 			if _, err := storage.ReadMetaProperties(vfs.OS(), dir); errors.Is(err, storage.ErrNotFormatted) {
-				return nil, fmt.Errorf("%s is no log directory: it has no meta.properties", dir)
+				return nil, fmt.Errorf("%s is not a log directory: it has no meta.properties", dir)
 			}
 		}
 		if err := own.read(parent); err != nil {
@@ -195,7 +194,7 @@ func (o *origin) of(s storage.Stray) string {
 
 func printStrays(w io.Writer, strays []stray, removed bool) error {
 	if len(strays) == 0 {
-		_, err := fmt.Fprintln(w, "nothing was set aside")
+		_, err := fmt.Fprintln(w, "no stray logs")
 		return err
 	}
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)

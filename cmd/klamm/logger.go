@@ -13,7 +13,7 @@ import (
 func newLogger(out io.Writer, level, format string) (zerolog.Logger, error) {
 	parsed, err := zerolog.ParseLevel(level)
 	if err != nil || level == "" {
-		return zerolog.Nop(), usagef("--log-level %q: valid is debug, info, warn or error", level)
+		return zerolog.Nop(), usagef("--log-level %q: expected debug, info, warn or error", level)
 	}
 	switch format {
 	case "json":
@@ -24,7 +24,7 @@ func newLogger(out io.Writer, level, format string) (zerolog.Logger, error) {
 			out = textWriter(out)
 		}
 	default:
-		return zerolog.Nop(), usagef("--log-format %q: valid is json, text or auto", format)
+		return zerolog.Nop(), usagef("--log-format %q: expected json, text or auto", format)
 	}
 	// The process's level, not this logger's: it can be set anew at run time, to a
 	// louder one too (BROKER_LOGGER).

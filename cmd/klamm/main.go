@@ -7,13 +7,13 @@
 //	klamm metadata dump|show|diff|history|explain|digest
 //	                                        what a metadata log or snapshot holds
 //	klamm metadata recover DIR...           a new quorum, where most controllers were lost
-//	klamm quorum status                     who leads, who votes, how far everybody is
+//	klamm quorum status                     leader, voters and their lag
 //	klamm quorum add|remove|replace NODE    who votes
 //	klamm log dump FILE|DIR                 what a partition's files hold
-//	klamm log strays DIR...                 what was set aside, and its removal
+//	klamm log strays DIR...                 list or remove stray logs
 //	klamm replicas verify TOPIC             whether all brokers hold the same
 //	klamm reassign status                   which partitions move, and how far they are
-//	klamm can-stop NODE...                  whether anybody would notice
+//	klamm can-stop NODE...                  whether nodes can be stopped safely
 //	klamm version
 //
 // Every subcommand is a file. They parse flags, build a config.Config and
@@ -75,7 +75,7 @@ func usagef(format string, args ...any) error { return usageError{fmt.Errorf(for
 func newRootCommand() *cobra.Command {
 	root := &cobra.Command{
 		Use:           "klamm",
-		Short:         "A Kafka-compatible broker whose metadata is a replicated log",
+		Short:         "A Kafka-compatible broker with Raft metadata",
 		SilenceUsage:  true,
 		SilenceErrors: true,
 		Args:          noArgs,
@@ -94,11 +94,11 @@ func newRootCommand() *cobra.Command {
 func newHelpCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "help [COMMAND...]",
-		Short: "Say what a command does",
+		Short: "Show help for a command",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			about, rest, err := cmd.Root().Find(args)
 			if err != nil || len(rest) > 0 {
-				return usagef("there is no command %q; see klamm --help", strings.Join(args, " "))
+				return usagef("unknown command %q; see klamm --help", strings.Join(args, " "))
 			}
 			about.InitDefaultHelpFlag()
 			return about.Help()
@@ -109,7 +109,7 @@ func newHelpCommand() *cobra.Command {
 // noArgs and oneArg are cobra's, with our exit code.
 func noArgs(cmd *cobra.Command, args []string) error {
 	if len(args) > 0 {
-		return usagef("%s does not know %q; see %s --help", cmd.CommandPath(), args[0], cmd.CommandPath())
+		return usagef("%s: unexpected argument %q; see %s --help", cmd.CommandPath(), args[0], cmd.CommandPath())
 	}
 	return nil
 }

@@ -60,7 +60,7 @@ func TestExitCodes(t *testing.T) {
 		{"replicas verify t --bootstrap-server here", 2, "HOST:PORT"},
 		{"log strays", 2, "--config or log directories"},
 		{"log strays --config x y", 2, "either --config"},
-		{"log strays --override a=b y", 2, "--override goes with"},
+		{"log strays --override a=b y", 2, "--override requires"},
 		{"metadata dump", 2, "one directory or file"},
 		{"metadata dump /no/such/file", 1, "/no/such/file"},
 		{"metadata show", 2, "directory or file"},
@@ -71,25 +71,25 @@ func TestExitCodes(t *testing.T) {
 		{"log dump --records ../../storage/testdata/kafka/clean", 0, "Log starting offset: 18|endTxnMarker: COMMIT"},
 		{"metadata diff /tmp", 2, "two states"},
 		{"metadata history /tmp", 2, "a kind and a name"},
-		{"metadata history /tmp topics x", 2, "no topic, partition, broker"},
-		{"metadata history /tmp topics/x", 2, "no topic, partition, broker"},
+		{"metadata history /tmp topics x", 2, "expected topic, partition, broker"},
+		{"metadata history /tmp topics/x", 2, "expected topic, partition, broker"},
 		{"help can-stop", 0, "NODE..."},
 		{"help canstop", 2, `"canstop"`},
 		{"help log strayz", 2, `"log strayz"`},
 		{"metadata history ../../metadata/record/testdata/kafka partition orders/0", 0, "PARTITION_CHANGE_RECORD|isr: [1] -> []"},
 		{"metadata history --at 30 --json ../../metadata/record/testdata/kafka topic orders", 0, `"type":"TOPIC_RECORD"`},
 		{"metadata explain /tmp", 2, "a partition"},
-		{"metadata explain /tmp orders", 2, "no partition such as"},
-		{"metadata explain ../../metadata/record/testdata/kafka orders-0", 0, "orders-0 is offline|must return: 1"},
+		{"metadata explain /tmp orders", 2, "not a partition name such as"},
+		{"metadata explain ../../metadata/record/testdata/kafka orders-0", 0, "orders-0 is offline|start broker 1"},
 		{"metadata digest --at 163 ../../metadata/record/testdata/kafka", 0, "offset 163 epoch 1 digest "},
-		{"metadata recover", 2, "the directories that are left"},
+		{"metadata recover", 2, "the directories of the surviving nodes"},
 		{"metadata recover /no/such/directory", 1, "/no/such/directory"},
 		{"quorum status", 2, "--bootstrap-server, --bootstrap-controller or one directory"},
 		{"quorum status --bootstrap-server localhost:1 /tmp", 2, "--bootstrap-server, --bootstrap-controller or one directory"},
 		{"quorum status --bootstrap-server localhost", 2, "HOST:PORT"},
 		{"quorum status --bootstrap-server localhost:1 --bootstrap-controller localhost:1", 2, "one of"},
-		{"quorum status --bootstrap-server localhost:1 --timeout 1ms", 1, "no answer after 1ms"},
-		{"quorum add 4 --bootstrap-server localhost:1 --timeout 0", 2, "--timeout 0s leaves no time"},
+		{"quorum status --bootstrap-server localhost:1 --timeout 1ms", 1, "no response within 1ms"},
+		{"quorum add 4 --bootstrap-server localhost:1 --timeout 0", 2, "--timeout must be positive"},
 		{"quorum status ../../metadata/record/testdata/kafka", 0, "epoch 1: controller 1 leads|of a dynamic quorum: 1 (tDh8TkleRpSZkmARjBG3LA|log: offsets 0 to 163|offsets below 163, epoch 1"},
 		{"quorum status --json ../../metadata/record/testdata/kafka", 0, `"raft": null`},
 		{"metadata diff ../../metadata/record/testdata/kafka@34 ../../metadata/record/testdata/kafka@40", 0, "--- offset 34|+++ offset 40|+/configs/topics/orders/cleanup.policy: compact"},
@@ -137,7 +137,7 @@ func TestFormat(t *testing.T) {
 		t.Errorf("info: %d %s%s", code, out, errs)
 	}
 
-	if code, _, errs := klamm("storage", "format", "-t", "cluster-1", "-c", file); code != 1 || !strings.Contains(errs, "formatted already") {
+	if code, _, errs := klamm("storage", "format", "-t", "cluster-1", "-c", file); code != 1 || !strings.Contains(errs, "already formatted") {
 		t.Errorf("a second format: %d %s", code, errs)
 	}
 	if code, _, errs := klamm("storage", "format", "-t", "cluster-2", "-c", file, "--ignore-formatted"); code != 1 || !strings.Contains(errs, "cluster-1") {
@@ -240,7 +240,7 @@ func TestRecover(t *testing.T) {
 		}
 		return string(text)
 	}
-	if code, _, errs := klamm("metadata", "recover", dirs[0], dirs[1]); code != 1 || !strings.Contains(errs, "are both of node 2") {
+	if code, _, errs := klamm("metadata", "recover", dirs[0], dirs[1]); code != 1 || !strings.Contains(errs, "both belong to node 2") {
 		t.Errorf("two directories of one node: %d %s", code, errs)
 	}
 	meta := filepath.Join(dirs[1], "meta.properties")

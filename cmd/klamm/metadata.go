@@ -14,7 +14,7 @@ import (
 )
 
 func newMetadataCommand() *cobra.Command {
-	return group("metadata", "Look at a cluster's metadata, and rescue it", newDumpCommand(), newShowCommand(), newDiffCommand(),
+	return group("metadata", "Inspect and recover cluster metadata", newDumpCommand(), newShowCommand(), newDiffCommand(),
 		newHistoryCommand(), newExplainCommand(), newDigestCommand(), newRecoverCommand())
 }
 
@@ -23,9 +23,10 @@ func newDumpCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "dump DIR|FILE",
 		Short: "Print the records of a metadata log or a snapshot",
-		Long: `Print every record of a segment (.log), of a snapshot (.checkpoint), or of all
-of them in a directory: a log directory or the metadata log's own. The node may
-run, nothing is locked or changed; a copy, and Apache Kafka's files, are fine.`,
+		Long: `Print every record of a metadata segment (.log), a snapshot (.checkpoint), or all
+of them in a log directory or in the directory of the metadata log.
+
+The command only reads, so the node may be running. It also reads Kafka's files.`,
 		Example: `  klamm metadata dump /var/lib/klamm
   klamm metadata dump --json 00000000000000000000.log | jq .`,
 		Args: oneArg("directory or file"),
@@ -33,7 +34,7 @@ run, nothing is locked or changed; a copy, and Apache Kafka's files, are fine.`,
 			return inspect.Dump(cmd.OutOrStdout(), args[0], options)
 		},
 	}
-	cmd.Flags().BoolVar(&options.JSON, "json", false, "one JSON object per record")
+	cmd.Flags().BoolVar(&options.JSON, "json", false, "print one JSON object per record")
 	return cmd
 }
 
@@ -43,15 +44,15 @@ func newShowCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "show DIR|FILE [PATH]",
 		Short: "Print the cluster's state",
-		Long: `Print the cluster as its metadata has it, now or at an earlier offset or time:
-all of it, or the part at PATH, such as topics/orders/partitions/0. The node may
-run, nothing is locked or changed; a snapshot alone, a copy, and Apache Kafka's
-files, are fine.`,
+		Long: `Print the cluster metadata, now or at an earlier offset or time. PATH selects a
+part, such as topics/orders/partitions/0. A snapshot file alone is enough.
+
+The command only reads, so the node may be running. It also reads Kafka's files.`,
 		Example: `  klamm metadata show /var/lib/klamm topics
   klamm metadata show --at 2026-01-31T12:00:00Z --json /var/lib/klamm`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) < 1 || len(args) > 2 {
-				return usagef("%s takes a directory or file and perhaps a path, not %d; see %s --help", cmd.CommandPath(), len(args), cmd.CommandPath())
+				return usagef("%s takes a directory or file and an optional path, not %d arguments; see %s --help", cmd.CommandPath(), len(args), cmd.CommandPath())
 			}
 			return nil
 		},
@@ -67,17 +68,17 @@ files, are fine.`,
 			return inspect.Show(cmd.OutOrStdout(), img, path, options)
 		},
 	}
-	cmd.Flags().StringVar(&moment, "at", "", "OFFSET or TIME (2006-01-02T15:04:05Z): the state as it was then")
-	cmd.Flags().BoolVar(&options.JSON, "json", false, "one JSON object")
+	cmd.Flags().StringVar(&moment, "at", "", "OFFSET or TIME (2006-01-02T15:04:05Z): use the state at that point")
+	cmd.Flags().BoolVar(&options.JSON, "json", false, "print one JSON object")
 	return cmd
 }
 
 func newDiffCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "diff FROM TO",
-		Short: "Print what differs between two states of a cluster",
-		Long: `Print every value that differs between two states, each a directory or file with
-@OFFSET or @TIME behind it for the state as it was then.`,
+		Short: "Compare two states of the cluster metadata",
+		Long: `Print every value that differs between two states. Each is a directory or file,
+optionally followed by @OFFSET or @TIME.`,
 		Example: `  klamm metadata diff /var/lib/klamm@1200 /var/lib/klamm
   klamm metadata diff /backup/00000000000000001200-0000000003.checkpoint /var/lib/klamm`,
 		Args: func(cmd *cobra.Command, args []string) error {
@@ -111,11 +112,10 @@ func newHistoryCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "history DIR|FILE KIND [NAME]",
 		Short: "Print every change of one object and its cause",
-		Long: `Print every record about one object, with offset, time, epoch, cause and what it
-changed: a topic, partition (NAME is TOPIC/N), broker, the config of a resource
-(NAME is topics/orders, brokers/1, or brokers for the default), acl (an id, or
-all), or user. It reaches as far back as the log, and says how far. The causes
-are those that klamm's controllers wrote; Apache Kafka's write none.`,
+		Long: `Print every retained record about one object, with its offset, time, epoch, cause
+and effect. The kind is topic, partition (NAME is TOPIC/N), broker, config (NAME is
+topics/orders, brokers/1, or brokers for the cluster default), acl (an ID, or all),
+or user. Only klamm's controllers record causes.`,
 		Example: `  klamm metadata history /var/lib/klamm partition orders/0
   klamm metadata history --json /var/lib/klamm broker 3`,
 		Args: func(cmd *cobra.Command, args []string) error {
@@ -140,8 +140,8 @@ are those that klamm's controllers wrote; Apache Kafka's write none.`,
 			return inspect.ShowHistory(cmd.OutOrStdout(), history, object, options)
 		},
 	}
-	cmd.Flags().StringVar(&moment, "at", "", "OFFSET or TIME (2006-01-02T15:04:05Z): the history until then")
-	cmd.Flags().BoolVar(&options.JSON, "json", false, "one JSON object per record")
+	cmd.Flags().StringVar(&moment, "at", "", "OFFSET or TIME (2006-01-02T15:04:05Z): end the history at that point")
+	cmd.Flags().BoolVar(&options.JSON, "json", false, "print one JSON object per record")
 	return cmd
 }
 
@@ -149,9 +149,9 @@ func newExplainCommand() *cobra.Command {
 	var moment string
 	cmd := &cobra.Command{
 		Use:   "explain DIR|FILE TOPIC/PARTITION",
-		Short: "Say why a partition is in the state it is in",
-		Long: `Say who leads a partition, who is in sync, since when and why, and which replicas
-have to return.`,
+		Short: "Explain the state of a partition",
+		Long: `Show a partition's leader and ISR, when and why they last changed, and which
+brokers must be started if the partition is offline.`,
 		Example: `  klamm metadata explain /var/lib/klamm orders/0`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 2 {
@@ -171,7 +171,7 @@ have to return.`,
 			return inspect.Explain(cmd.OutOrStdout(), args[0], at, partition)
 		},
 	}
-	cmd.Flags().StringVar(&moment, "at", "", "OFFSET or TIME (2006-01-02T15:04:05Z): as it was then")
+	cmd.Flags().StringVar(&moment, "at", "", "OFFSET or TIME (2006-01-02T15:04:05Z): use the state at that point")
 	return cmd
 }
 
@@ -194,7 +194,7 @@ with a snapshot.`,
 			return err
 		},
 	}
-	cmd.Flags().StringVar(&moment, "at", "", "OFFSET or TIME (2006-01-02T15:04:05Z): the state as it was then")
+	cmd.Flags().StringVar(&moment, "at", "", "OFFSET or TIME (2006-01-02T15:04:05Z): use the state at that point")
 	return cmd
 }
 

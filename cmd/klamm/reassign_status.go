@@ -22,7 +22,7 @@ import (
 )
 
 func newReassignCommand() *cobra.Command {
-	return group("reassign", "Look at partitions that move to other brokers", newReassignStatusCommand())
+	return group("reassign", "Inspect partition reassignments", newReassignStatusCommand())
 }
 
 func newReassignStatusCommand() *cobra.Command {
@@ -30,13 +30,13 @@ func newReassignStatusCommand() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "status",
-		Short: "Say which partitions move, and how much of them has been copied",
-		Long: `Ask a running cluster, Apache Kafka's too, which partitions are on their way to other
-brokers, and for each broker that gets a replica how many of the leader's bytes it has,
-or that it is away: such a move waits for it, and can be cancelled. Then the rates that
-moving replicas are held to, also where nothing moves and they were forgotten.
+		Short: "Show the progress of reassignments and their throttles",
+		Long: `List the reassignments in progress in a klamm or Kafka cluster. For each new replica,
+show how many of the leader's bytes it has. If its broker is down, the reassignment
+waits until the broker returns or you cancel it. Replication throttles are listed
+even if no reassignment is in progress, because they are easily left behind.
 
-Bytes are those of the logs on disk: while others produce both numbers grow.`,
+Sizes are those of the logs on disk, so both grow while clients produce.`,
 		Example: `  klamm reassign status --bootstrap-server localhost:9092
   klamm reassign status --bootstrap-server localhost:9092 --json`,
 		Args: noArgs,
@@ -55,7 +55,7 @@ Bytes are those of the logs on disk: while others produce both numbers grow.`,
 		},
 	}
 	flags.registerBrokers(cmd)
-	cmd.Flags().BoolVar(&asJSON, "json", false, "one JSON object")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print one JSON object")
 	return cmd
 }
 
@@ -215,7 +215,7 @@ func (s *reassignStatus) askBrokers(ctx context.Context, brokers map[int32]strin
 			return err
 		}
 		if err := one(); err != nil {
-			s.Problems = append(s.Problems, fmt.Sprintf("broker %d does not answer: %v", id, err))
+			s.Problems = append(s.Problems, fmt.Sprintf("broker %d does not respond: %v", id, err))
 		}
 	}
 	slices.SortFunc(s.Throttles, func(a, b throttle) int { return cmp.Compare(a.Broker, b.Broker) })
@@ -290,7 +290,7 @@ func throttleOf(ctx context.Context, conn *client.Conn, id int32) (throttle, err
 	}
 	resp := answer.(*kmsg.DescribeConfigsResponse)
 	if len(resp.Resources) != 1 {
-		return out, errors.New("the answer to DescribeConfigs is not about one broker")
+		return out, errors.New("the DescribeConfigs response does not have exactly one broker")
 	}
 	if code := protocol.Error(resp.Resources[0].ErrorCode); code != protocol.None {
 		return out, refusal(code, resp.Resources[0].ErrorMessage)
@@ -319,7 +319,7 @@ func (c *newCopy) state() string {
 	case c.InSync:
 		return "in sync"
 	case c.Away:
-		return "away"
+		return "down"
 	case c.Of <= 0 || c.Bytes < 0:
 		return "?"
 	}
@@ -341,11 +341,11 @@ func (s *reassignStatus) print(w io.Writer, asJSON bool) error {
 	}
 	switch len(s.Partitions) {
 	case 0:
-		fmt.Fprintln(w, "no partitions move")
+		fmt.Fprintln(w, "No reassignments in progress.")
 	case 1:
-		fmt.Fprintf(w, "1 partition moves, %d of %d bytes have been copied\n\n", bytes, of)
+		fmt.Fprintf(w, "1 reassignment in progress, %d of %d bytes have been copied\n\n", bytes, of)
 	default:
-		fmt.Fprintf(w, "%d partitions move, %d of %d bytes have been copied\n\n", len(s.Partitions), bytes, of)
+		fmt.Fprintf(w, "%d reassignments in progress, %d of %d bytes have been copied\n\n", len(s.Partitions), bytes, of)
 	}
 	if len(s.Partitions) > 0 {
 		table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
@@ -372,10 +372,10 @@ func (s *reassignStatus) print(w io.Writer, asJSON bool) error {
 	}
 	for _, t := range s.Throttles {
 		if t.Leader >= 0 {
-			fmt.Fprintf(w, "broker %d sends throttled replicas %d bytes a second\n", t.Broker, t.Leader)
+			fmt.Fprintf(w, "broker %d has a leader throttle of %d bytes/s\n", t.Broker, t.Leader)
 		}
 		if t.Follower >= 0 {
-			fmt.Fprintf(w, "broker %d fetches %d bytes a second for throttled replicas\n", t.Broker, t.Follower)
+			fmt.Fprintf(w, "broker %d has a follower throttle of %d bytes/s\n", t.Broker, t.Follower)
 		}
 	}
 	for _, p := range s.Problems {

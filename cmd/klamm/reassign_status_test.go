@@ -41,17 +41,17 @@ func TestReassignStatusPrint(t *testing.T) {
 	if err := s.print(&out, false); err != nil {
 		t.Fatal(err)
 	}
-	const want = `4 partitions move, 1999 of 3000 bytes have been copied
+	const want = `4 reassignments in progress, 1999 of 3000 bytes have been copied
 
 TOPIC  PARTITION  FROM  TO   LEADER  BROKER  BYTES  OF    STATE
 a      0          1,2   1,3  1       3       999    1000  99 %
 b      0          2,1   2    none    -       -      -     -
-t      0          1,2   5,1  1       5       ?      1000  away
+t      0          1,2   5,1  1       5       ?      1000  down
 t      1          1,2   3,4  1       3       510    500   in sync
 t      1          1,2   3,4  1       4       510    500   99 %
 
-broker 1 sends throttled replicas 5 bytes a second
-broker 3 fetches 0 bytes a second for throttled replicas
+broker 1 has a leader throttle of 5 bytes/s
+broker 3 has a follower throttle of 0 bytes/s
 broker 2 does not answer: why
 `
 	if out.String() != want {

@@ -62,7 +62,7 @@ func (v *verification) tryPartition(ctx context.Context, p *kmsg.MetadataRespons
 	for _, id := range ids {
 		b := v.brokers[id]
 		if b == nil {
-			b = &broker{id: id, gone: errors.New("the cluster does not know where it is")}
+			b = &broker{id: id, gone: errors.New("its address is unknown")}
 			v.brokers[id] = b
 		}
 		c := &replicaCopy{broker: id, read: v.reader(b, p.Partition)}
@@ -74,7 +74,7 @@ func (v *verification) tryPartition(ctx context.Context, p *kmsg.MetadataRespons
 			return out, fmt.Errorf("broker %d: %w", id, err)
 		} else if err != nil {
 			out.Equal = false
-			out.Problems = append(out.Problems, fmt.Sprintf("broker %d does not answer: %v", id, err))
+			out.Problems = append(out.Problems, fmt.Sprintf("broker %d does not respond: %v", id, err))
 			continue
 		}
 		if id == p.Leader {
@@ -87,7 +87,7 @@ func (v *verification) tryPartition(ctx context.Context, p *kmsg.MetadataRespons
 		out.Replicas = append(out.Replicas, c.broker)
 		if c.highWatermark < committed {
 			out.Equal = false
-			out.Problems = append(out.Problems, fmt.Sprintf("broker %d is behind: it knows of offsets below %d, the leader below %d", c.broker, c.highWatermark, committed))
+			out.Problems = append(out.Problems, fmt.Sprintf("broker %d is behind: its high watermark is %d, the leader's is %d", c.broker, c.highWatermark, committed))
 		}
 	}
 	if len(copies) == 0 {
@@ -124,7 +124,7 @@ func (v *verification) open(ctx context.Context, b *broker, partition int32, c *
 		}
 		resp := answer.(*kmsg.ListOffsetsResponse)
 		if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-			return errors.New("the answer to ListOffsets is not about one partition")
+			return errors.New("the ListOffsets response does not have exactly one partition")
 		}
 		if code := protocol.Error(resp.Topics[0].Partitions[0].ErrorCode); code != protocol.None {
 			return code
@@ -171,7 +171,7 @@ func (v *verification) fetch(ctx context.Context, conn *client.Conn, partition i
 	if version, err := conn.Version(req); err != nil {
 		return nil, 0, err
 	} else if version < oldestFollowerFetch {
-		return nil, 0, fmt.Errorf("its followers can not be read from: %w", protocol.ErrUnsupportedVersion)
+		return nil, 0, fmt.Errorf("cannot fetch from followers: %w", protocol.ErrUnsupportedVersion)
 	}
 	answer, err := conn.Request(ctx, req)
 	if err != nil {
@@ -182,7 +182,7 @@ func (v *verification) fetch(ctx context.Context, conn *client.Conn, partition i
 		return nil, 0, code
 	}
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return nil, 0, errors.New("the answer to Fetch is not about one partition")
+		return nil, 0, errors.New("the Fetch response does not have exactly one partition")
 	}
 	got := &resp.Topics[0].Partitions[0]
 	switch code := protocol.Error(got.ErrorCode); code {
@@ -198,7 +198,7 @@ func (v *verification) fetch(ctx context.Context, conn *client.Conn, partition i
 		return nil
 	})
 	if err != nil {
-		return nil, 0, finalError{fmt.Errorf("what begins at offset %d: %w", offset, err)}
+		return nil, 0, finalError{fmt.Errorf("batch at offset %d: %w", offset, err)}
 	}
 	return batches, got.HighWatermark, nil
 }

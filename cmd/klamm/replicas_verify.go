@@ -20,7 +20,7 @@ import (
 )
 
 func newReplicasCommand() *cobra.Command {
-	return group("replicas", "Look at the replicas of partitions", newReplicasVerifyCommand())
+	return group("replicas", "Inspect partition replicas", newReplicasVerifyCommand())
 }
 
 func newReplicasVerifyCommand() *cobra.Command {
@@ -29,16 +29,14 @@ func newReplicasVerifyCommand() *cobra.Command {
 	var ranges, asJSON bool
 	cmd := &cobra.Command{
 		Use:   "verify TOPIC",
-		Short: "Compare what the replicas of a topic hold",
-		Long: `Read each partition of a topic from every broker that has a replica, leader and
-followers alike, and compare the checksums of their bytes, range for range, over all
-that was committed when the command began and that all of them still have. Where
-checksums differ the first offset is named from which on the replicas differ. Of a
-compacted topic, whose brokers do not compact at the same time, ranges that differ
-in bytes are compared record by record, where more than one has it.
+		Short: "Verify that the replicas of a topic are identical",
+		Long: `Fetch each partition from its leader and all followers, and compare checksums of
+the committed offsets that all replicas still have. If they differ, print the first
+offset that differs. For a compacted topic, ranges that differ are compared record
+by record, because brokers compact at different times.
 
-It reads as consumers do, so brokers may be klamm's, Apache Kafka's, or both. The
-exit code is 0 if all replicas answered and are equal.`,
+The command fetches as a consumer, so it works with klamm and Kafka brokers. The
+exit code is 0 if all replicas responded and are equal.`,
 		Example: `  klamm replicas verify orders --bootstrap-server localhost:9092
   klamm replicas verify orders --partitions 0,3 --ranges --bootstrap-server localhost:9092`,
 		Args: oneArg("topic"),
@@ -81,13 +79,13 @@ exit code is 0 if all replicas answered and are equal.`,
 				}
 			}
 			if bad > 0 {
-				return fmt.Errorf("%d of %d partitions of %s are not the same everywhere, or not all of their replicas answered", bad, len(all), args[0])
+				return fmt.Errorf("%d of %d partitions of %s have replicas that differ or did not respond", bad, len(all), args[0])
 			}
 			return nil
 		},
 	}
 	flags.registerBrokers(cmd)
-	cmd.Flags().Int32SliceVar(&partitions, "partitions", nil, "only these, with commas between")
+	cmd.Flags().Int32SliceVar(&partitions, "partitions", nil, "partitions to verify, separated by commas (default all)")
 	cmd.Flags().BoolVar(&ranges, "ranges", false, "print every range with its checksum")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "a JSON array")
 	return cmd
@@ -130,7 +128,7 @@ func (v *verification) find(ctx context.Context, topic string) error {
 		}
 		resp := answer.(*kmsg.MetadataResponse)
 		if len(resp.Topics) != 1 {
-			return errors.New("the answer to Metadata is not about one topic")
+			return errors.New("the Metadata response does not have exactly one topic")
 		}
 		v.topic = resp.Topics[0]
 		switch code := protocol.Error(v.topic.ErrorCode); code {
@@ -138,7 +136,7 @@ func (v *verification) find(ctx context.Context, topic string) error {
 		case protocol.ErrUnknownTopicOrPartition:
 			return finalError{fmt.Errorf("the cluster has no topic %s", topic)}
 		case protocol.ErrInvalidTopicException:
-			return finalError{fmt.Errorf("%q is no name of a topic", topic)}
+			return finalError{fmt.Errorf("%q is not a valid topic name", topic)}
 		default:
 			return finalError{fmt.Errorf("topic %s: %w", topic, code)}
 		}

@@ -33,14 +33,15 @@ func newServerCommand() *cobra.Command {
 		Short: "Run a node",
 		Long: `Run a node until SIGTERM or SIGINT.
 
-With FILE, a server.properties as Kafka has it: the directories that it names
-must have been formatted (klamm storage format). KAFKA_* variables of the
-environment count more than the file, as in Kafka's container image, and can take
-its place: KAFKA_LOG_DIRS is log.dirs, "__" stands for "_" and "___" for "-".
+FILE is a Kafka server.properties. Its directories must be formatted (klamm storage
+format), unless they are all empty and CLUSTER_ID is set. KAFKA_* variables override
+the file or replace it, as in Kafka's container image: KAFKA_LOG_DIRS sets log.dirs,
+"__" stands for "_", and "___" for "-".
 
-With --dev, one node that is controller and broker, for development: an empty
-or missing data directory is formatted, one that belongs to something else is
-left alone.`,
+With --dev, run a combined broker and controller for development. It formats an
+empty or missing data directory, and refuses one that holds other data.
+
+Durations in JSON log lines are milliseconds.`,
 		Example: `  klamm server --dev
   klamm server --dev --data /tmp/klamm --listen localhost:19092
   klamm server server.properties --override num.partitions=3`,
@@ -68,7 +69,7 @@ left alone.`,
 				return runDev(cmd.Context(), flags, cmd.OutOrStdout(), log)
 			}
 			if cmd.Flags().Changed("data") || cmd.Flags().Changed("listen") {
-				return usagef("--data and --listen belong to --dev; a file has log.dirs and listeners, which --override changes")
+				return usagef("--data and --listen require --dev; with a file, use --override to change log.dirs or listeners")
 			}
 			file := ""
 			if len(args) > 0 {
@@ -80,7 +81,7 @@ left alone.`,
 	cmd.Flags().BoolVar(&flags.dev, "dev", false, "run a development node without a configuration file")
 	cmd.Flags().StringVar(&flags.data, "data", "", "with --dev: the data directory (default "+defaultDataDir()+")")
 	cmd.Flags().StringVar(&flags.listen, "listen", "localhost:9092", "with --dev: HOST:PORT for clients; port 0 takes a free one")
-	cmd.Flags().StringArrayVar(&flags.overrides, "override", nil, "KEY=VALUE that counts more than the file (repeat for more)")
+	cmd.Flags().StringArrayVar(&flags.overrides, "override", nil, "KEY=VALUE that overrides the file (repeatable)")
 	cmd.Flags().StringVar(&flags.logLevel, "log-level", "info", "debug, info, warn or error")
 	cmd.Flags().StringVar(&flags.logFormat, "log-format", "auto", "json, text, or auto: text on a terminal")
 	return cmd
@@ -109,10 +110,10 @@ func announce(cfg *config.Config, log zerolog.Logger) {
 		for _, told := range cfg.Listeners.Advertised {
 			if told.Name == l.Name {
 				log.Info().Str("listener", l.Name).Str("connects_to", l.Address()).Str("is_told", told.Address()).
-					Msg("a client that connects here is told this address")
+					Msg("advertised listener")
 				if !isLoopback(l.Host) && isLoopback(told.Host) {
 					log.Warn().Str("listener", l.Name).Str("is_told", told.Address()).
-						Msg("clients on other machines are told to connect to themselves: advertised.listeners names this machine's loopback address")
+						Msg("clients on other machines cannot connect: advertised.listeners names a loopback address")
 				}
 			}
 		}

@@ -12,7 +12,7 @@ import (
 )
 
 func newStorageCommand() *cobra.Command {
-	return group("storage", "Prepare and look at a node's directories",
+	return group("storage", "Format and inspect log directories",
 		newFormatCommand(), newInfoCommand(), newRandomUUIDCommand(), newVersionMappingCommand(), newFeatureDependenciesCommand())
 }
 
@@ -24,7 +24,7 @@ type configFlags struct {
 
 func (f *configFlags) register(cmd *cobra.Command) {
 	cmd.Flags().StringVarP(&f.file, "config", "c", "", "the node's server.properties")
-	cmd.Flags().StringArrayVar(&f.overrides, "override", nil, "KEY=VALUE that counts more than the file (repeat for more)")
+	cmd.Flags().StringArrayVar(&f.overrides, "override", nil, "KEY=VALUE that overrides the file (repeatable)")
 }
 
 func (f *configFlags) given() bool {
@@ -60,7 +60,7 @@ func (f *configFlags) loadOffline(cmd *cobra.Command) (*config.Config, error) {
 func newRandomUUIDCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "random-uuid",
-		Short: "Print a fresh id for a cluster",
+		Short: "Generate a cluster ID or directory ID",
 		Args:  noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			fmt.Fprintln(cmd.OutOrStdout(), protocol.NewUUID())

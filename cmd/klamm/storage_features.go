@@ -81,7 +81,7 @@ func checkFeature(name string, level int16) error {
 	case name == feature.MetadataVersion:
 		return usagef("No MetadataVersion with feature level %d. Valid feature levels are from %d to %d.", level, f.Min, f.Max)
 	}
-	return usagef("No feature:%s with feature level %d; valid is %d to %d", name, level, f.Min, f.Max)
+	return usagef("No feature:%s with feature level %d; expected %d to %d", name, level, f.Min, f.Max)
 }
 
 // setFeatures makes the records of the levels: metadata.version, then by name;
@@ -124,7 +124,7 @@ func newVersionMappingCommand() *cobra.Command {
 	var release string
 	cmd := &cobra.Command{
 		Use:   "version-mapping",
-		Short: "Say which features a release begins with",
+		Short: "Print the default feature levels of a release",
 		Args:  noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			at, err := parseRelease(release)
@@ -149,7 +149,7 @@ func newFeatureDependenciesCommand() *cobra.Command {
 	var args []string
 	cmd := &cobra.Command{
 		Use:   "feature-dependencies -f FEATURE=LEVEL",
-		Short: "Say which metadata.version a level of a feature needs",
+		Short: "Print the metadata.version that a feature level requires",
 		Args:  noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if len(args) == 0 {
@@ -181,6 +181,6 @@ func newFeatureDependenciesCommand() *cobra.Command {
 			return nil
 		},
 	}
-	cmd.Flags().StringArrayVarP(&args, "feature", "f", nil, "FEATURE=LEVEL (repeat for more)")
+	cmd.Flags().StringArrayVarP(&args, "feature", "f", nil, "FEATURE=LEVEL (repeatable)")
 	return cmd
 }

@@ -33,18 +33,19 @@ func newFormatCommand() *cobra.Command {
 	var flags formatFlags
 	cmd := &cobra.Command{
 		Use:   "format -t CLUSTER -c FILE",
-		Short: "Prepare the directories of a new node",
-		Long: `Write meta.properties into every log directory of a server.properties, and a
-controller's first metadata. All nodes of a cluster are formatted with the same
-cluster id, release, features and credentials.
+		Short: "Format the directories of a new node",
+		Long: `Write meta.properties into every log directory, and the initial metadata of a
+controller. Format all nodes of a cluster with the same cluster ID, release,
+features and credentials.
 
-The controllers of a cluster are named by controller.quorum.voters, or the metadata
-itself names them, and they can come and go (klamm quorum). For the latter, with
-controller.quorum.bootstrap.servers, the first controller is formatted with
---standalone, or all of the first ones with the same --initial-controllers, where
-DIRECTORY is a fresh id for each (klamm storage random-uuid); each that is to be
-added later with --no-initial-controllers. Brokers without the controller role are
-formatted with none of these.`,
+A controller of a dynamic quorum (controller.quorum.bootstrap.servers) needs one of:
+
+  --standalone               on exactly one controller of a new cluster
+  --initial-controllers      the same list on all controllers of a new cluster, with
+                             a new DIRECTORY ID for each (klamm storage random-uuid)
+  --no-initial-controllers   to join an existing quorum, also after a disk is lost
+
+Brokers, and controllers of a static quorum (controller.quorum.voters), need none.`,
 		Example: `  klamm storage format -t $(klamm storage random-uuid) -c server.properties
   klamm storage format -t CLUSTER -c FILE --release-version 4.3-IV0
   klamm storage format -t CLUSTER -c FILE --feature group.version=0
@@ -56,14 +57,14 @@ formatted with none of these.`,
 		RunE: func(cmd *cobra.Command, _ []string) error { return runFormat(cmd, flags) },
 	}
 	f := cmd.Flags()
-	f.StringVarP(&flags.clusterID, "cluster-id", "t", "", "the cluster's id (klamm storage random-uuid makes one)")
+	f.StringVarP(&flags.clusterID, "cluster-id", "t", "", "the cluster ID, from klamm storage random-uuid (default $CLUSTER_ID)")
 	flags.register(cmd)
-	f.BoolVarP(&flags.ignoreFormatted, "ignore-formatted", "g", false, "leave directories that are formatted already, instead of refusing")
+	f.BoolVarP(&flags.ignoreFormatted, "ignore-formatted", "g", false, "skip directories that are already formatted")
 	f.StringVarP(&flags.release, "release-version", "r", "", "the release whose metadata.version and features the cluster begins with (default "+feature.Latest.String()+")")
-	f.StringArrayVarP(&flags.features, "feature", "f", nil, "FEATURE=LEVEL that differs from the release's (repeat for more)")
-	f.StringArrayVarP(&flags.scram, "add-scram", "S", nil, "a credential, such as SCRAM-SHA-256=[name=alice,password=secret] (repeat for more)")
+	f.StringArrayVarP(&flags.features, "feature", "f", nil, "FEATURE=LEVEL that differs from the release's (repeatable)")
+	f.StringArrayVarP(&flags.scram, "add-scram", "S", nil, "a credential, such as SCRAM-SHA-256=[name=alice,password=secret] (repeatable)")
 	f.BoolVarP(&flags.standalone, "standalone", "s", false, "make this controller the only voter of a dynamic quorum")
-	f.BoolVarP(&flags.noInitialControllers, "no-initial-controllers", "N", false, "name no voters: this controller joins others, and is added later")
+	f.BoolVarP(&flags.noInitialControllers, "no-initial-controllers", "N", false, "join an existing dynamic quorum as an observer")
 	f.StringVarP(&flags.initialControllers, "initial-controllers", "I", "", "the voters of a dynamic quorum, ID@HOST:PORT:DIRECTORY, separated by commas")
 	return cmd
 }
@@ -74,7 +75,7 @@ func runFormat(cmd *cobra.Command, flags formatFlags) error {
 		flags.clusterID, source = envClusterID()
 	}
 	if flags.clusterID == "" {
-		return usagef("%s needs --cluster-id (klamm storage random-uuid makes one) and --config", cmd.CommandPath())
+		return usagef("%s needs --cluster-id (klamm storage random-uuid generates one) and --config", cmd.CommandPath())
 	}
 	if err := checkClusterID(flags.clusterID, source); err != nil {
 		return err
@@ -153,7 +154,7 @@ func (p *formatPlan) setQuorum(cfg *config.Config, flags formatFlags) error {
 	dynamic := flags.standalone || flags.initialControllers != ""
 	switch {
 	case chosen > 1:
-		return usagef("--standalone, --initial-controllers and --no-initial-controllers exclude each other: give one of them")
+		return usagef("--standalone, --initial-controllers and --no-initial-controllers are mutually exclusive")
 	case dynamic && len(cfg.Quorum.Voters) > 0:
 		return usagef("You cannot specify controller.quorum.voters and format the node with --initial-controllers or --standalone. "+
 			"If you want to use dynamic quorum, please remove controller.quorum.voters from %s and specify controller.quorum.bootstrap.servers instead.", cfg.File)
@@ -212,10 +213,10 @@ func parseInitialControllers(text, listener string) ([]record.Voter, error) {
 		}
 		for _, other := range voters {
 			if other.ID == v.ID {
-				return nil, usagef("node %d is there twice", v.ID)
+				return nil, usagef("node %d is listed twice", v.ID)
 			}
 			if other.DirectoryID == v.DirectoryID {
-				return nil, usagef("directory %s is there twice", v.DirectoryID)
+				return nil, usagef("directory %s is listed twice", v.DirectoryID)
 			}
 		}
 		v.Endpoints[0].Name = listener
@@ -229,11 +230,11 @@ func parseInitialControllers(text, listener string) ([]record.Voter, error) {
 func parseInitialController(text string) (record.Voter, error) {
 	at := strings.LastIndex(text, ":")
 	if at < 0 {
-		return record.Voter{}, usagef("%q: valid is ID@HOST:PORT:DIRECTORY, with a directory id of klamm storage random-uuid", text)
+		return record.Voter{}, usagef("%q: expected ID@HOST:PORT:DIRECTORY, with a directory ID from klamm storage random-uuid", text)
 	}
 	dir, err := protocol.ParseUUID(text[at+1:])
 	if err != nil || dir == protocol.ZeroUUID {
-		return record.Voter{}, usagef("%q is no directory id; klamm storage random-uuid makes one", text[at+1:])
+		return record.Voter{}, usagef("%q is not a valid directory ID; klamm storage random-uuid generates one", text[at+1:])
 	}
 	voter, err := config.ParseVoter(text[:at])
 	if err != nil {

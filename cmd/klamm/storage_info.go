@@ -25,7 +25,7 @@ func newInfoCommand() *cobra.Command {
 	var flags configFlags
 	cmd := &cobra.Command{
 		Use:   "info -c FILE",
-		Short: "Say which directories a node has, whose they are, and what is wrong with them",
+		Short: "Check a node's directories for problems and unsupported features",
 		Args:  noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cfg, err := flags.load(cmd)
@@ -71,7 +71,7 @@ func describeDirs(cmd *cobra.Command, cfg *config.Config, overrides []string) (p
 		}
 		fmt.Fprintf(out, "%s: node %d, cluster %s, directory %s", dir, state.meta.NodeID, state.meta.ClusterID, state.meta.DirectoryID)
 		if _, err := os.Stat(filepath.Join(dir, ".kafka_cleanshutdown")); err == nil {
-			fmt.Fprint(out, ", stopped in order")
+			fmt.Fprint(out, ", shut down cleanly")
 		}
 		fmt.Fprintln(out)
 	}

@@ -77,7 +77,7 @@ func saltedPassword(mechanism scram.Mechanism, fields map[string]string, c *reco
 	}
 	salted, err := base64.StdEncoding.DecodeString(given)
 	if err != nil || len(salted) == 0 {
-		return nil, usagef("Failed to decode given saltedpassword: it is no base64")
+		return nil, usagef("Failed to decode given saltedpassword: invalid base64")
 	}
 	return salted, nil
 }
@@ -96,7 +96,7 @@ func scramFields(text string) (map[string]string, error) {
 	for part := range strings.SplitSeq(text, ",") {
 		key, value, ok := strings.Cut(part, "=")
 		if !ok {
-			return nil, usagef("No equals sign found in a SCRAM component; valid is key=value, separated by commas")
+			return nil, usagef("No equals sign found in a SCRAM component; expected key=value, separated by commas")
 		}
 		if unquoted, ok := strings.CutPrefix(value, `"`); ok {
 			if value, ok = strings.CutSuffix(unquoted, `"`); !ok {

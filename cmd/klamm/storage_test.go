@@ -77,7 +77,7 @@ func TestFormatRefuses(t *testing.T) {
 		"-f eligible.leader.replicas.version=1 -r 3.9": "depends on metadata.version level 23",
 		"-s": "please remove controller.quorum.voters",
 		"-I 1@localhost:1:JEXY6aqzQY-32P5TStzaFg": "please remove controller.quorum.voters",
-		"-s -N": "exclude each other",
+		"-s -N": "mutually exclusive",
 		"-S SCRAM-SHA-256=[name=a,password=b] -r 3.5-IV1": "SCRAM is only supported in metadata.version 3.5-IV2 or later",
 		"-S SCRAM-SHA-256":                                      "Failed to find equals sign in SCRAM argument 'SCRAM-SHA-256'",
 		"-S SCRAM-SHA-1=[name=a,password=b]":                    "The add-scram mechanism SCRAM-SHA-1 is not supported.",
@@ -114,15 +114,15 @@ func TestFormatDynamicQuorum(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	for args, want := range map[string]string{
 		"":                      "you must specify one of the following: --standalone, --initial-controllers, or --no-initial-controllers",
-		"-N -s":                 "exclude each other",
+		"-N -s":                 "mutually exclusive",
 		"-s -f kraft.version=0": "Cannot set kraft.version to 0",
-		"-s -I 1@localhost:9093:JEXY6aqzQY-32P5TStzaFg": "exclude each other",
-		"-I foo":                  "valid is ID@HOST:PORT:DIRECTORY",
-		"-I 1@localhost:9093:foo": `"foo" is no directory id`,
+		"-s -I 1@localhost:9093:JEXY6aqzQY-32P5TStzaFg": "mutually exclusive",
+		"-I foo":                  "expected ID@HOST:PORT:DIRECTORY",
+		"-I 1@localhost:9093:foo": `"foo" is not a valid directory ID`,
 		"-I localhost:9093:JEXY6aqzQY-32P5TStzaFg":                     "is not ID@HOST:PORT",
-		"-I 1@a:1:JEXY6aqzQY-32P5TStzaFg,1@b:1:MvDxzVmcRsaTz33bUuRU6A": "node 1 is there twice",
-		"-I 1@a:1:JEXY6aqzQY-32P5TStzaFg,2@b:1:JEXY6aqzQY-32P5TStzaFg": "JEXY6aqzQY-32P5TStzaFg is there twice",
-		"-I 1@a:1:JEXY6aqzQY-32P5TStzaFg,":                             "valid is ID@HOST:PORT:DIRECTORY",
+		"-I 1@a:1:JEXY6aqzQY-32P5TStzaFg,1@b:1:MvDxzVmcRsaTz33bUuRU6A": "node 1 is listed twice",
+		"-I 1@a:1:JEXY6aqzQY-32P5TStzaFg,2@b:1:JEXY6aqzQY-32P5TStzaFg": "JEXY6aqzQY-32P5TStzaFg is listed twice",
+		"-I 1@a:1:JEXY6aqzQY-32P5TStzaFg,":                             "expected ID@HOST:PORT:DIRECTORY",
 	} {
 		code, _, errs := klamm(append([]string{"storage", "format", "-t", "cluster-1", "-c", dynamic(dir)}, strings.Fields(args)...)...)
 		if code != 2 || !strings.Contains(errs, want) {

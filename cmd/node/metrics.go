@@ -40,12 +40,12 @@ func (n *node) serveMetrics(ctx context.Context, version string) (*stage, error)
 	}
 	s.run("metrics", func(ctx context.Context) error {
 		if err := m.Serve(ctx, ln); err != nil {
-			n.log.Error().Err(err).Str("listener", address).Msg("metrics are not served any more")
+			n.log.Error().Err(err).Str("listener", address).Msg("the metrics listener failed")
 		}
 		<-ctx.Done()
 		return nil
 	})
-	n.log.Info().Stringer("listener", ln.Addr()).Msg("metrics are served")
+	n.log.Info().Stringer("listener", ln.Addr()).Msg("serving metrics")
 	return s, nil
 }
 

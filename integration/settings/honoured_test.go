@@ -147,7 +147,7 @@ func fetch(w *harness.World, topic string, offset int64, limits fetchLimits) (ba
 }
 
 func checkFetch(w *harness.World) {
-	const much, hour = 1 << 20, 3_600_000
+	const much, hour = 1 << 20, 3_600_000 // a fetch that waits wrongly fails the test
 	w.CreateOn("read", []int32{1})
 	for range 8 { // batches of 1,070 bytes
 		expect(w, "produce", produce(w, "read", 1000), nil)
@@ -165,8 +165,10 @@ func checkFetch(w *harness.World) {
 		{"fetch.min.bytes equal to the partition limit", fetchLimits{much, 2500, 2500, hour}, 2},
 		{"fetch.max.wait.ms expires", fetchLimits{much, 2500, 4000, 50}, 2},
 	} {
-		w.T.Log(test.name)
-		expect(w, test.name, len(fetch(w, "read", 0, test.limits)), test.want)
+		w.T.Run(test.name, func(t *testing.T) {
+			w := connect(t, w.Nodes[0])
+			expect(w, "batches", len(fetch(w, "read", 0, test.limits)), test.want)
+		})
 	}
 	var producer sync.WaitGroup
 	defer producer.Wait()

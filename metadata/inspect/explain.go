@@ -62,7 +62,7 @@ func explain(h *History, of Object) []string {
 	e.reassignment()
 	e.writes()
 	if p.Leader == protocol.NoNode {
-		e.say("must return: %s", e.saviours())
+		e.say("to bring the partition online: %s", e.saviours())
 	}
 	return e.lines
 }
@@ -94,7 +94,7 @@ func (e *explanation) state() string {
 		words = append(words, "under-replicated")
 	}
 	if len(e.p.AddingReplicas)+len(e.p.RemovingReplicas) > 0 {
-		words = append(words, "on its way to other brokers")
+		words = append(words, "being reassigned")
 	}
 	return strings.Join(words, ", ")
 }
@@ -116,11 +116,11 @@ func (e *explanation) leader() {
 	if preferred := e.p.Replicas[0]; preferred != e.p.Leader {
 		switch status, ok := e.status(preferred); {
 		case !ok:
-			e.say("  preferred is %d: %s", preferred, status)
+			e.say("  the preferred leader is %d: %s", preferred, status)
 		case !slices.Contains(e.p.ISR, preferred):
-			e.say("  preferred is %d, which is not in sync", preferred)
+			e.say("  the preferred leader is %d, which is not in sync", preferred)
 		default:
-			e.say("  preferred is %d, which could lead: the next preferred election gives the partition back", preferred)
+			e.say("  the preferred leader is %d, which is in sync: the next preferred election makes it leader", preferred)
 		}
 	}
 }
@@ -128,7 +128,7 @@ func (e *explanation) leader() {
 func (e *explanation) members() {
 	e.say("in sync: %s of replicas %s%s", ids(e.p.ISR), ids(e.p.Replicas), e.since(e.events, "isr"))
 	if len(e.p.ELR) > 0 {
-		e.say("  eligible to lead, for nothing was committed without them: %s", ids(e.p.ELR))
+		e.say("  eligible leader replicas: %s", ids(e.p.ELR))
 	}
 }
 
@@ -140,11 +140,11 @@ func (e *explanation) missing() {
 		status, lives := e.status(id)
 		switch {
 		case !lives:
-			e.say("    it must return: %s", status)
+			e.say("    it is unavailable: %s", status)
 		case e.p.Leader == protocol.NoNode:
-			e.say("    it lives, and waits for a leader")
+			e.say("    it is running and waiting for a leader")
 		default:
-			e.say("    it lives, and is back when it has caught up with the leader")
+			e.say("    it is running and rejoins the ISR once it has caught up")
 		}
 	}
 }
@@ -177,7 +177,7 @@ func (e *Event) when() string {
 
 func (e *Event) why() string {
 	if e.Cause == "" {
-		return "the record says no cause"
+		return "no cause recorded"
 	}
 	return printable(e.Cause)
 }
@@ -271,13 +271,13 @@ func (e *explanation) saviours() string {
 	level, _ := e.img.Feature(feature.ELR)
 	switch {
 	case len(e.p.ISR) > 0:
-		return e.any(e.p.ISR, "in sync")
+		return e.any(e.p.ISR, "it is in sync, so no data is lost")
 	case level >= 1 && len(e.p.ELR) > 0:
-		return e.any(e.p.ELR, "eligible")
+		return e.any(e.p.ELR, "it is an eligible leader replica, so no data is lost")
 	case level >= 1 && len(e.p.LastKnownELR) == 1:
-		return e.any(e.p.LastKnownELR, "the last known leader, which may lack records")
+		return e.any(e.p.LastKnownELR, "it is the last known leader and may lack records")
 	}
-	return "nobody who is known to have all records; an unclean election takes what there is"
+	return "run an unclean leader election, which may lose data; no replica is known to have all records"
 }
 
 func (e *explanation) any(candidates []protocol.NodeID, what string) string {
@@ -285,11 +285,11 @@ func (e *explanation) any(candidates []protocol.NodeID, what string) string {
 	for _, id := range candidates {
 		status, ok := e.status(id)
 		if ok {
-			status = fmt.Sprintf("broker %d lives", id)
+			status = fmt.Sprintf("broker %d is running", id)
 		}
 		texts = append(texts, fmt.Sprintf("%d (%s)", id, status))
 	}
-	return strings.Join(texts, " or ") + ": " + what
+	return "start broker " + strings.Join(texts, " or ") + "; " + what
 }
 
 func ids(list []protocol.NodeID) string {

@@ -147,7 +147,7 @@ func ShowHistory(w io.Writer, h *History, o Object, opts Options) error {
 	}
 	events := h.of(o)
 	if len(events) == 0 && !opts.JSON {
-		fmt.Fprintln(out, "nothing is said about it")
+		fmt.Fprintln(out, "no records found")
 	}
 	for _, e := range events {
 		if opts.JSON {
@@ -170,20 +170,20 @@ func ShowHistory(w io.Writer, h *History, o Object, opts Options) error {
 func (h *History) span() string {
 	switch last := h.Image.Offset(); {
 	case h.From == 0:
-		return fmt.Sprintf("offsets 0 to %d, the whole of the log", last)
+		return fmt.Sprintf("offsets 0 to %d, the whole log", last)
 	case h.From > last:
-		return fmt.Sprintf("offset %d, a snapshot: there is no log to say what happened", last)
+		return fmt.Sprintf("offset %d, a snapshot: no log is available for its history", last)
 	default:
-		return fmt.Sprintf("offsets %d to %d, behind a snapshot: the log does not reach further back", h.From, last)
+		return fmt.Sprintf("offsets %d to %d, after a snapshot: earlier records were deleted", h.From, last)
 	}
 }
 
 func (e *Event) title() string {
 	switch {
 	case e.Record == "":
-		return "as the snapshot has it"
+		return "state in the snapshot"
 	case e.Cause == "":
-		return e.Record + " (it says no cause)"
+		return e.Record + " (no cause recorded)"
 	}
 	return e.Record + "  " + printable(e.Cause)
 }
@@ -223,7 +223,7 @@ func (e *Event) writeJSON(out *bufio.Writer) {
 	encoder := json.NewEncoder(out)
 	encoder.SetEscapeHTML(false)
 	if err := encoder.Encode(line); err != nil {
-		panic(fmt.Sprintf("inspect: an event is no JSON: %v", err))
+		panic(fmt.Sprintf("inspect: cannot encode an event: %v", err))
 	}
 }
 

@@ -41,14 +41,14 @@ func ParseObject(kind, name string) (Object, error) {
 		at := strings.LastIndexAny(name, "/-")
 		id, err := strconv.ParseInt(name[at+1:], 10, 32)
 		if at < 1 || err != nil || id < 0 {
-			return o, fmt.Errorf("%q is no partition such as orders/0", name)
+			return o, fmt.Errorf("%q is not a partition name such as orders/0", name)
 		}
 		o.tp = protocol.TopicPartition{Topic: name[:at], Partition: int32(id)}
 		o.name, o.directory = o.tp.String(), fmt.Sprintf("/topics/%s/partitions/%d", escape(o.tp.Topic), id)
 	case "broker":
 		id, err := strconv.ParseInt(name, 10, 32)
 		if err != nil || id < 0 {
-			return o, fmt.Errorf("%q is no broker's id", name)
+			return o, fmt.Errorf("%q is not a valid broker ID", name)
 		}
 		o.broker, o.directory = protocol.NodeID(id), "/brokers/"+name
 	case "config":
@@ -62,12 +62,12 @@ func ParseObject(kind, name string) (Object, error) {
 			}
 		}
 		if o.resource.Type == 0 || of == "" && o.resource.Type != metadata.ResourceBroker {
-			return o, fmt.Errorf("%q is no resource such as topics/orders, brokers/1, brokers or groups/billing", name)
+			return o, fmt.Errorf("%q is not a config resource such as topics/orders, brokers/1, brokers or groups/billing", name)
 		}
 		o.directory = "/configs/" + resourceTypes(o.resource.Type) + "/" + escape(orDefault(o.resource.Name))
 	case "acl", "user":
 	default:
-		return o, fmt.Errorf("%q is no %s", kind, Kinds)
+		return o, fmt.Errorf("unknown kind %q; expected %s", kind, Kinds)
 	}
 	return o, nil
 }

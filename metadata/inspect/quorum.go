@@ -216,6 +216,6 @@ func (q *Quorum) readStore() {
 		q.EndOffset, q.LastEpoch, q.LastMs = end, epoch, ms
 	}
 	if q.StoreErr == nil && end < q.EndOffset {
-		q.StoreErr, q.Store = fmt.Errorf("it ends at offset %d, and the log at %d: it is an old copy", end, q.EndOffset), nil
+		q.StoreErr, q.Store = fmt.Errorf("out of date: it ends at offset %d, and the metadata log at offset %d", end, q.EndOffset), nil
 	}
 }

@@ -107,7 +107,7 @@ func load(path string, at At, past *history) (*metadata.Image, error) {
 		}
 	}
 	if at != (At{}) && l.next == 0 && len(checkpoints) > 0 && len(segments) > 0 && baseOf(segments[0]) > 0 {
-		return nil, fmt.Errorf("%s holds nothing that early: its log begins at offset %d, behind a snapshot", path, baseOf(segments[0]))
+		return nil, fmt.Errorf("%s holds nothing that early: its log begins at offset %d, after a snapshot", path, baseOf(segments[0]))
 	}
 	for i, file := range segments {
 		if l.done || i+1 < len(segments) && baseOf(segments[i+1]) <= l.next {
@@ -214,7 +214,7 @@ func (l *loader) segment(path string, last bool) error {
 			continue
 		}
 		if b.BaseOffset() > l.next {
-			return fmt.Errorf("position %d: it goes on at offset %d, and the records from %d on are missing: name a directory that has them or a checkpoint",
+			return fmt.Errorf("position %d: the log continues at offset %d, and the records from %d on are missing: name a directory that has them or a checkpoint",
 				s.Position(), b.BaseOffset(), l.next)
 		}
 		if b.MaxTimestamp() > l.at.lastMs() {

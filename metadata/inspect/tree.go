@@ -188,7 +188,7 @@ func quotaEntity(entity []record.QuotaEntity) string {
 func (n *Node) fill(rec record.Record, without ...string) {
 	var text struct{ Data json.RawMessage }
 	if err := json.Unmarshal(record.AppendJSON(nil, rec, record.Version(rec, feature.Latest)), &text); err != nil {
-		panic(fmt.Sprintf("inspect: a record's JSON is none: %v", err))
+		panic(fmt.Sprintf("inspect: invalid JSON for a record: %v", err))
 	}
 	n.fillObject(text.Data)
 	for _, name := range without {
@@ -225,7 +225,7 @@ func (n *Node) fillObject(object json.RawMessage) {
 			err = d.Decode(&value)
 		}
 		if err != nil {
-			panic(fmt.Sprintf("inspect: a record's JSON is none: %v", err))
+			panic(fmt.Sprintf("inspect: invalid JSON for a record: %v", err))
 		}
 		n.child(name.(string)).fillObject(value)
 	}
