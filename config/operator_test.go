@@ -150,3 +150,19 @@ func TestDynamicGuardsMustBeAllowed(t *testing.T) {
 		}
 	}
 }
+
+func TestLiteralDirectoryCanBeMoved(t *testing.T) {
+	t.Chdir(t.TempDir())
+	writeFile(t, "${env:DATA}/meta.properties", "")
+	check := func(want string) {
+		t.Helper()
+		if c, err := loadText(t, minimal+providers+"log.dirs=${env:DATA}", "DATA=data"); err != nil || c.Dirs.Metadata != want {
+			t.Errorf("got %+v, %v; want the directory %s", c, err, want)
+		}
+	}
+	check("${env:DATA}")
+	if err := os.Rename("${env:DATA}", "data"); err != nil {
+		t.Fatal(err)
+	}
+	check("data")
+}

@@ -21,10 +21,11 @@ func envClusterID() (id, variable string) {
 	return "", ""
 }
 
-// checkClusterID refuses an ID that meta.properties would not store as intended.
+// checkClusterID refuses an ID that is probably mistyped. Only the flag may have
+// quotes, so that a cluster which already has such an ID can get new nodes.
 func checkClusterID(id, source string) error {
-	if strings.ContainsAny(id, " \t\r\n\\\"'") {
-		return usagef("%s %q: a cluster ID cannot contain blanks, quotes or backslashes; klamm storage random-uuid generates one", source, id)
+	if strings.ContainsAny(id, " \t\r\n") || source != "--cluster-id" && strings.ContainsAny(id, `"'`) {
+		return usagef("%s %q: expected an ID without blanks or quotes; klamm storage random-uuid generates one", source, id)
 	}
 	return nil
 }

@@ -133,3 +133,15 @@ func TestLogHasMillisecondsAndUnits(t *testing.T) {
 		}
 	}
 }
+
+func TestFormatAcceptsHiddenFilesAndPaddedIDs(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, ".gitkeep"), nil, 0o644); err != nil {
+		t.Fatal(err)
+	}
+	for id, dir := range map[string]string{"plain": dir, "MkU3OEVBNTcwNTJENDM2Qg==": t.TempDir()} {
+		file := serverProperties(t, dir)
+		expectOutput(t, []string{"storage", "format", "-t", id, "-c", file}, 0)
+		expectOutput(t, []string{"storage", "info", "-c", file}, 0, "cluster "+id+",")
+	}
+}

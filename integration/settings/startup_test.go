@@ -120,3 +120,8 @@ func TestStartupTimeIsLimited(t *testing.T) {
 	n.Configure("process.roles=controller", "listeners=CONTROLLER://"+n.Controller)
 	contains(t, n.Refuses("a controller without a quorum"), "did not start within server.max.startup.time.ms")
 }
+
+func TestBootstrapServerMayNameItsListener(t *testing.T) {
+	n, _ := startKlamm(t)
+	contains(t, harness.MustRun(t, "reassign", "status", "--json", "--bootstrap-server", "PLAINTEXT://"+n.Address), `"partitions"`)
+}
