@@ -91,7 +91,7 @@ func TestQuorumStatus(t *testing.T) {
 	if out, text, ok := harness.Run(t, "quorum", "status", "--bootstrap-server", w.Nodes[0].Address, "--timeout", "1s"); ok {
 		t.Errorf("without controllers this is the quorum:\n%s", out)
 	} else {
-		says(t, text, "no response within 1s, at last: ")
+		says(t, text, "no response within 1s: ")
 	}
 }
 

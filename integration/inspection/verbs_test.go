@@ -48,7 +48,7 @@ func TestVerbs(t *testing.T) {
 		if filepath.Ext(path) == ".checkpoint" {
 			continue
 		}
-		says(t, w.klamm("metadata", "history", path, "topic", "orders"), "the whole of the log", "TOPIC_RECORD  CreateTopics by User:ANONYMOUS")
+		says(t, w.klamm("metadata", "history", path, "topic", "orders"), "the whole log", "TOPIC_RECORD  CreateTopics by User:ANONYMOUS")
 		says(t, w.klamm("metadata", "explain", path, "orders/0"), "in sync: ", ", since offset ")
 	}
 	then := w.klamm("metadata", "show", "--at", moment, whole.Data(), "topics")
@@ -74,11 +74,11 @@ func TestVerbs(t *testing.T) {
 		}
 		w.verbs(path)
 		history := w.klamm("metadata", "history", path, "topic", "orders")
-		says(t, history, "as the snapshot has it")
+		says(t, history, "state in the snapshot")
 		if filepath.Ext(path) != ".checkpoint" {
-			says(t, history, "offsets "+strconv.FormatInt(base, 10)+" to ", "behind a snapshot: the log does not reach further back")
+			says(t, history, "offsets "+strconv.FormatInt(base, 10)+" to ", "after a snapshot: earlier records were deleted")
 		} else {
-			says(t, history, "a snapshot: there is no log to say what happened")
+			says(t, history, "a snapshot: no log is available for its history")
 		}
 		says(t, w.klamm("metadata", "explain", path, "a/0"), "since before offset ", "where the log begins")
 	}

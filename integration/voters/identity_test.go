@@ -23,8 +23,8 @@ func TestAnotherCluster(t *testing.T) {
 		return "101@" + ours.Controller + ":" + ours.Meta("directory.id") + ",104@" + own + ":" + protocol.NewUUID().String()
 	})
 	for _, n := range []*harness.Node{ours, foreign} {
-		w.Logged(n, `of cluster \"`+other+`\"`)
-		w.Logged(n, `of cluster \"`+ours.Meta("cluster.id")+`\"`)
+		w.Logged(n, `to cluster \"`+other+`\"`)
+		w.Logged(n, `to cluster \"`+ours.Meta("cluster.id")+`\"`)
 	}
 	if q := w.quorum(101); q.Leader != 101 || !slices.Equal(ids(q.Voters), []int{101}) || len(ids(q.Observers)) != 1 {
 		t.Errorf("%+v", q)
