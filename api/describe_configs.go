@@ -29,13 +29,13 @@ func DescribeConfigs(env Env) server.API {
 
 // configAnswer builds one DescribeConfigs response.
 type configAnswer struct {
-	self       protocol.NodeID
-	img        *metadata.Image
-	static     config.Lookup
-	logLevel   string
-	req        *kmsg.DescribeConfigsRequest
-	described  map[string]bool // topics that are in the response
-	extraBytes int             // counted against maxExtraConfigBytes
+	self                    protocol.NodeID
+	img                     *metadata.Image
+	static                  config.Lookup
+	logLevel                string
+	req                     *kmsg.DescribeConfigsRequest
+	described               map[metadata.Resource]bool
+	repeatBytes, otherBytes int
 }
 
 func (d *configAnswer) answer() *kmsg.DescribeConfigsResponse {
@@ -45,7 +45,7 @@ func (d *configAnswer) answer() *kmsg.DescribeConfigsResponse {
 	unknown := slices.ContainsFunc(d.req.Resources, func(r kmsg.DescribeConfigsRequestResource) bool {
 		return !IsResourceType(int8(r.ResourceType))
 	})
-	d.described = make(map[string]bool)
+	d.described = make(map[metadata.Resource]bool)
 	resp.Resources = make([]kmsg.DescribeConfigsResponseResource, 0, len(d.req.Resources))
 	for _, res := range d.req.Resources {
 		r := kmsg.NewDescribeConfigsResponseResource()
@@ -66,30 +66,37 @@ func (d *configAnswer) answer() *kmsg.DescribeConfigsResponse {
 	return resp
 }
 
-// maxExtraConfigBytes bounds the memory for the part of a response whose size the
-// client chooses: repeated topics, brokers, and groups, which need not exist. It is
-// enough for about 4,000 groups. The first mention of a topic is not counted, so
-// that a tool can describe all topics of a cluster of any size.
-const maxExtraConfigBytes = 16 << 20
+// Limits on the memory for the parts of a response whose size the client chooses.
+// The first mention of a topic is not counted, so that a tool can describe all
+// topics of a cluster of any size.
+const (
+	// maxRepeatBytes is for resources that the request names more than once.
+	maxRepeatBytes = 1 << 20
+	// maxOtherBytes is for all other resources. Groups need not exist to be
+	// described; this is enough for about 4,000 of them.
+	maxOtherBytes = 16 << 20
+)
 
 var errTooManyConfigs = protocol.Errorf(protocol.ErrInvalidRequest, "Response too large; describe fewer resources per request.")
 
-// limited describes a resource unless the response has reached its limit.
-func (d *configAnswer) limited(res kmsg.DescribeConfigsRequestResource) ([]kmsg.DescribeConfigsResponseResourceConfig, error) {
-	kind, name := int8(res.ResourceType), res.ResourceName
-	if kind == metadata.ResourceTopic && !d.described[name] {
-		configs, err := d.resource(kind, name, res.ConfigNames)
-		if err == nil {
-			d.described[name] = true
-		}
-		return configs, err
-	}
-	if d.extraBytes >= maxExtraConfigBytes {
+// limited describes a resource unless the response has reached a limit.
+func (d *configAnswer) limited(req kmsg.DescribeConfigsRequestResource) ([]kmsg.DescribeConfigsResponseResourceConfig, error) {
+	res := metadata.Resource{Type: int8(req.ResourceType), Name: req.ResourceName}
+	repeat, other := d.described[res], res.Type != metadata.ResourceTopic
+	if repeat && d.repeatBytes >= maxRepeatBytes || other && d.otherBytes >= maxOtherBytes {
 		return nil, errTooManyConfigs
 	}
-	configs, err := d.resource(kind, name, res.ConfigNames)
-	d.extraBytes += configBytes(configs)
-	return configs, err
+	configs, err := d.resource(res.Type, res.Name, req.ConfigNames)
+	switch {
+	case err != nil:
+		return nil, err
+	case repeat:
+		d.repeatBytes += configBytes(configs)
+	case other:
+		d.otherBytes += configBytes(configs)
+	}
+	d.described[res] = true
+	return configs, nil
 }
 
 // configBytes estimates the memory of a resource's entries and their encoding.
