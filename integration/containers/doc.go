@@ -1,0 +1,4 @@
+// Package containers tests clusters that are deployed as containers are: with wildcard
+// binds, the same ports on every host, and port mappings that can misroute, stall and
+// slow down connections. The tests need root, for network namespaces.
+package containers
