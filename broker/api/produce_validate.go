@@ -54,9 +54,8 @@ func (run *produceRun) validate(e *produceEntry, now time.Time) error {
 	return nil
 }
 
-// maxRecompressBytes bounds what a batch may unpack to that has to be packed
-// anew: unlike for validation it is in memory as a whole then, and a few KiB of a
-// bad client can unpack to gigabytes.
+// maxRecompressBytes limits the uncompressed size of a batch that must be recompressed.
+// A few KiB can expand to gigabytes, and compressing costs far more CPU than validating.
 const maxRecompressBytes = 256 << 20
 
 func (e *produceEntry) recompress(config *replica.TopicConfig, recordBytes int64) error {
@@ -67,12 +66,9 @@ func (e *produceEntry) recompress(config *replica.TopicConfig, recordBytes int64
 	if recordBytes > most {
 		return fmt.Errorf("records have %d bytes unpacked, more than %d: %w", recordBytes, most, protocol.ErrMessageTooLarge)
 	}
-	b, err := batch.Recompress(e.batch, config.Codec, config.Level, recordBytes)
+	b, err := batch.RecompressWithin(e.batch, config.Codec, config.Level, recordBytes, config.MaxMessageBytes)
 	if err != nil {
 		return err
-	}
-	if len(b) > config.MaxMessageBytes {
-		return fmt.Errorf("batch has %d bytes in the topic's codec, more than %d: %w", len(b), config.MaxMessageBytes, protocol.ErrMessageTooLarge)
 	}
 	e.batch = b
 	return nil

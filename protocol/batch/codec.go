@@ -2,14 +2,11 @@ package batch
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"io"
-	"runtime"
 	"sync"
 
 	"github.com/klauspost/compress/gzip"
-	"github.com/klauspost/compress/zstd"
 
 	"github.com/klamm/klamm/protocol"
 )
@@ -41,7 +38,7 @@ var ErrCodec = fmt.Errorf("records do not decompress: %w", protocol.ErrUnknownSe
 type decoder interface {
 	io.Reader
 	// reset starts with a payload, which is read in place.
-	reset(src []byte) error
+	reset(src []byte, opts decodeOptions) error
 	// close lets go of the payload and of what is too large to keep.
 	close()
 }
@@ -50,135 +47,43 @@ type decoder interface {
 // of what decompression allocates.
 var decoders [CodecZstd + 1]sync.Pool
 
-// decoding bounds the decoders in use. Connections by the thousand validate in
-// their own goroutines; more decoders than processors only hold more memory,
-// up to 8 MiB each. Who finds no slot free waits for one.
-var decoding = make(chan struct{}, 2*runtime.GOMAXPROCS(0))
-
-// openDecoder returns a decoder of the payload. closeDecoder must follow.
-func openDecoder(codec Codec, src []byte) (decoder, error) {
-	if codec <= CodecNone || codec > CodecZstd {
-		return nil, fmt.Errorf("%w: %s is unknown", ErrCodec, codec)
-	}
-	decoding <- struct{}{}
-	d, ok := decoders[codec].Get().(decoder)
-	if !ok {
-		switch codec {
-		case CodecGzip:
-			d = new(gzipDecoder)
-		case CodecSnappy:
-			d = new(snappyDecoder)
-		case CodecLZ4:
-			d = new(lz4Decoder)
-		case CodecZstd:
-			d = new(zstdDecoder)
-		}
-	}
-	if err := d.reset(src); err != nil {
-		closeDecoder(codec, d)
-		return nil, fmt.Errorf("%w: %s: %w", ErrCodec, codec, err)
-	}
-	return d, nil
+type decodeOptions struct {
+	// memory limits the window or block. Beyond it, Read returns errMemory.
+	memory int
+	// strict refuses what can be decoded, but not by Kafka's Java consumer.
+	strict bool
 }
 
-func closeDecoder(codec Codec, d decoder) {
-	d.close()
-	decoders[codec].Put(d)
-	<-decoding
+// newDecoder returns a decoder for a known codec, from the pool if possible.
+func newDecoder(codec Codec) decoder {
+	if d, ok := decoders[codec].Get().(decoder); ok {
+		return d
+	}
+	switch codec {
+	case CodecGzip:
+		return new(gzipDecoder)
+	case CodecSnappy:
+		return new(snappyDecoder)
+	case CodecLZ4:
+		return new(lz4Decoder)
+	default:
+		return new(zstdDecoder)
+	}
 }
 
+// gzipDecoder refuses bytes after the last member. Kafka ignores them, but Go's gzip
+// readers do not, so such a batch would block the Go consumers of its partition.
 type gzipDecoder struct {
 	gzip.Reader
 	src bytes.Reader
 }
 
-func (d *gzipDecoder) reset(src []byte) error {
+func (d *gzipDecoder) reset(src []byte, _ decodeOptions) error {
 	d.src.Reset(src)
 	return d.Reset(&d.src)
 }
 
 func (d *gzipDecoder) close() { d.src.Reset(nil) }
-
-// Windows of zstd. What a frame says it needs is allocated when it is begun, so
-// windows above keptWindow, which only the highest levels of compression use,
-// are had by one batch at a time and not kept.
-const (
-	keptWindow = 8 << 20
-	maxWindow  = 128 << 20 // the largest that Kafka's reader takes
-)
-
-// wide is taken by the one zstdDecoder that may use up to maxWindow.
-var wide = make(chan struct{}, 1)
-
-type zstdDecoder struct {
-	narrow, wide *zstd.Decoder
-	payload      []byte
-	src          bytes.Reader
-	produced     int64
-}
-
-func newZstd(window uint64) (*zstd.Decoder, error) {
-	return zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true), zstd.WithDecoderMaxWindow(window))
-}
-
-func (d *zstdDecoder) reset(src []byte) (err error) {
-	if d.narrow == nil {
-		if d.narrow, err = newZstd(keptWindow); err != nil {
-			return err
-		}
-	}
-	d.payload, d.produced = src, 0
-	d.src.Reset(src)
-	return d.narrow.Reset(&d.src)
-}
-
-func (d *zstdDecoder) Read(p []byte) (int, error) {
-	if d.wide != nil {
-		return d.wide.Read(p)
-	}
-	n, err := d.narrow.Read(p)
-	d.produced += int64(n)
-	if !errors.Is(err, zstd.ErrWindowSizeExceeded) {
-		return n, err
-	}
-	if err := d.widen(); err != nil {
-		return n, err
-	}
-	return n, nil
-}
-
-// widen starts again with a wide window, behind what was read already.
-func (d *zstdDecoder) widen() error {
-	// Others shall not wait for this slot while we wait for that one.
-	<-decoding
-	wide <- struct{}{}
-	decoding <- struct{}{}
-	var err error
-	if d.wide, err = newZstd(maxWindow); err != nil {
-		<-wide
-		return err
-	}
-	d.src.Reset(d.payload)
-	if err := d.wide.Reset(&d.src); err != nil {
-		return err
-	}
-	_, err = io.CopyN(io.Discard, d.wide, d.produced)
-	return err
-}
-
-func (d *zstdDecoder) close() {
-	if d.wide != nil {
-		d.wide.Close()
-		d.wide = nil
-		<-wide
-	}
-	d.payload = nil
-	d.src.Reset(nil)
-	if d.narrow != nil {
-		// Resetting to no reader lets go of the last one.
-		_ = d.narrow.Reset(nil)
-	}
-}
 
 // Decompress appends the decompressed src to dst. More than limit bytes are
 // ErrDecompressedSize.
@@ -186,7 +91,7 @@ func Decompress(codec Codec, dst, src []byte, limit int64) ([]byte, error) {
 	if codec == CodecNone {
 		return append(dst, src...), nil
 	}
-	s, err := openStream(codec, src, limit)
+	s, err := openStream(codec, src, limit, false)
 	if err != nil {
 		return nil, err
 	}

@@ -3,10 +3,13 @@ package batch
 import (
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"io"
 	"math/bits"
 
 	"github.com/pierrec/lz4/v4"
+
+	"github.com/klamm/klamm/protocol"
 )
 
 // LZ4 frame, little-endian (lz4_Frame_format.md):
@@ -40,6 +43,9 @@ const (
 
 var errLZ4 = errors.New("not an LZ4 frame")
 
+// errEmptyBlock: Kafka's reader takes an empty block for the end of the records.
+var errEmptyBlock = fmt.Errorf("LZ4 frame continues after an empty block: %w", protocol.ErrInvalidRecord)
+
 type lz4Decoder struct {
 	src       []byte
 	flags     byte
@@ -47,9 +53,11 @@ type lz4Decoder struct {
 	block     []byte // decoded, kept for the next one up to keptBlock
 	rest      []byte // of block or of stored bytes, unread
 	ended     bool
+	strict    bool
 }
 
-func (d *lz4Decoder) reset(src []byte) error {
+func (d *lz4Decoder) reset(src []byte, opts decodeOptions) error {
+	d.strict = opts.strict
 	d.src, d.rest, d.ended = nil, nil, false
 	if len(src) < lz4ShortestHeader || binary.LittleEndian.Uint32(src) != lz4Magic {
 		return errLZ4
@@ -78,12 +86,15 @@ func (d *lz4Decoder) close() {
 }
 
 func (d *lz4Decoder) Read(p []byte) (int, error) {
-	for len(d.rest) == 0 {
+	for afterEmpty := false; len(d.rest) == 0; afterEmpty = true {
 		if d.ended {
 			return 0, io.EOF
 		}
 		if err := d.nextBlock(); err != nil {
 			return 0, err
+		}
+		if d.strict && afterEmpty && len(d.rest) > 0 {
+			return 0, errEmptyBlock
 		}
 	}
 	n := copy(p, d.rest)

@@ -31,6 +31,7 @@ const maxSnappyRatio = 22
 type snappyDecoder struct {
 	src    []byte
 	xerial bool
+	memory int
 	block  []byte // decoded, kept for the next one up to keptBlock
 	rest   []byte // of block, unread
 }
@@ -38,8 +39,8 @@ type snappyDecoder struct {
 // keptBlock is the largest buffer that a pooled decoder keeps.
 const keptBlock = 1 << 20
 
-func (d *snappyDecoder) reset(src []byte) error {
-	d.src, d.rest = src, nil
+func (d *snappyDecoder) reset(src []byte, opts decodeOptions) error {
+	d.src, d.rest, d.memory = src, nil, opts.memory
 	d.xerial = bytes.HasPrefix(src, xerialMagic)
 	return nil
 }
@@ -105,6 +106,9 @@ func (d *snappyDecoder) decode(block []byte) error {
 	if size > maxSnappyRatio*len(block) || !isSnappy(block) {
 		return errSnappy
 	}
+	if size > d.memory {
+		return errMemory
+	}
 	if size > cap(d.block) {
 		d.block = make([]byte, size)
 	}
@@ -152,4 +156,28 @@ func isSnappy(block []byte) bool {
 		p = p[size:]
 	}
 	return true
+}
+
+// xerialWriter writes the stream format of snappy-java, one block per Write.
+type xerialWriter struct {
+	out io.Writer
+	buf []byte // nil before the first block
+}
+
+func (w *xerialWriter) Write(p []byte) (int, error) {
+	buf := w.buf[:0]
+	if buf == nil {
+		buf = append(append(buf, xerialMagic...), 0, 0, 0, 1, 0, 0, 0, 1)
+	}
+	at := len(buf)
+	buf, err := Compress(CodecSnappy, 0, append(buf, 0, 0, 0, 0), p)
+	if err != nil {
+		return 0, err
+	}
+	binary.BigEndian.PutUint32(buf[at:], uint32(len(buf)-at-4))
+	w.buf = buf
+	if _, err := w.out.Write(buf); err != nil {
+		return 0, err
+	}
+	return len(p), nil
 }

@@ -18,6 +18,13 @@ const maxDecompressed = 1<<31 - 1
 // ErrDecompressedSize: the records decompress to more than is allowed.
 var ErrDecompressedSize = fmt.Errorf("records decompress to too many bytes: %w", protocol.ErrMessageTooLarge)
 
+// maxElements limits the records and headers of a batch of size bytes. Parsing them
+// costs far more per byte than skipping values, and a MiB of zstd can hold billions.
+// An uncompressed batch cannot reach the limit.
+func maxElements(size int) int { return 8<<20 + 8*size }
+
+var errElements = fmt.Errorf("batch has too many records and headers for its size: %w", protocol.ErrMessageTooLarge)
+
 // errRecords: the records are not what the header says of them.
 var errRecords = fmt.Errorf("records do not parse: %w", protocol.ErrInvalidRecord)
 
@@ -35,16 +42,24 @@ type stream struct {
 	rem int
 	// maxRecord is the largest length of a record; 0 stands for any.
 	maxRecord int
+	// strict is set for a producer's batch. It refuses what Kafka's Java consumer cannot
+	// read, and enforces elements. Stored batches are read as they were accepted.
+	strict bool
+	// elements is how many more records and headers a strict stream accepts.
+	elements int
 	// err is why there is no more, io.EOF aside.
 	err error
 
 	// The rest is unused for plain records.
-	codec Codec
-	dec   decoder
-	left  int64  // decompressed bytes that may still come
-	win   []byte // what buf is part of
-	grown bool   // win is larger than window
-	ended bool
+	codec   Codec
+	src     []byte
+	lane    *lane
+	dec     decoder
+	decoded int64
+	left    int64  // decompressed bytes that may still come
+	win     []byte // what buf is part of
+	grown   bool   // win is larger than window
+	ended   bool
 }
 
 var streams = sync.Pool{New: func() any { return &stream{win: make([]byte, window)} }}
@@ -54,19 +69,22 @@ func plainStream(records []byte) stream { return stream{buf: records, ended: tru
 
 // openStream returns a stream of compressed records, which ends with an error
 // behind limit bytes. close must follow.
-func openStream(codec Codec, records []byte, limit int64) (*stream, error) {
-	dec, err := openDecoder(codec, records)
-	if err != nil {
-		return nil, err
+func openStream(codec Codec, records []byte, limit int64, strict bool) (*stream, error) {
+	if codec <= CodecNone || codec > CodecZstd {
+		return nil, fmt.Errorf("%w: %s is unknown", ErrCodec, codec)
 	}
 	s := streams.Get().(*stream)
-	*s = stream{codec: codec, dec: dec, left: limit, win: s.win}
+	*s = stream{codec: codec, src: records, left: limit, strict: strict, win: s.win}
+	if err := s.enter(&lanes.Load().small); err != nil {
+		s.close()
+		return nil, fmt.Errorf("%w: %s: %w", ErrCodec, codec, err)
+	}
 	return s, nil
 }
 
 func (s *stream) close() {
-	closeDecoder(s.codec, s.dec)
-	s.dec = nil
+	s.leave()
+	s.src = nil
 	if !s.grown {
 		streams.Put(s)
 	}
@@ -81,7 +99,7 @@ func (s *stream) more() bool {
 	n := copy(s.win, s.buf)
 	s.buf = s.win[:n]
 	for {
-		m, err := s.dec.Read(s.win[n:])
+		m, err := s.decode(s.win[n:])
 		s.left -= int64(m)
 		switch {
 		case s.left < 0:
@@ -92,6 +110,9 @@ func (s *stream) more() bool {
 			return true
 		case errors.Is(err, io.EOF):
 			s.ended = true
+			return false
+		case err == errMemory, err == errEmptyBlock:
+			s.fail(err)
 			return false
 		case err != nil:
 			s.fail(fmt.Errorf("%w: %s: %w", ErrCodec, s.codec, err))
@@ -149,8 +170,9 @@ func (s *stream) varlong() int64 {
 
 // length reads a zigzag varint of 32 bits.
 func (s *stream) length() int {
+	before := s.rem
 	v := s.varlong()
-	if v != int64(int32(v)) {
+	if v != int64(int32(v)) || before-s.rem > binary.MaxVarintLen32 && s.strict {
 		s.rem = -1
 		return 0
 	}
@@ -200,8 +222,11 @@ func (s *stream) record() (recordHead, error) {
 	s.skip(key)
 	s.skip(s.length())
 	headers := s.length()
-	if headers < 0 {
+	if headers < 0 || headers > s.rem {
 		return h, s.bad()
+	}
+	if s.elements -= 1 + headers; s.strict && s.elements < 0 {
+		return h, errElements
 	}
 	for ; headers > 0 && s.rem > 0; headers-- {
 		key := s.length()

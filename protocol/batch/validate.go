@@ -188,7 +188,7 @@ func (v *validation) walk() error {
 		v.recordBytes = int64(len(v.b.Records()))
 		return v.walkStream(&s)
 	}
-	s, err := openStream(v.b.Codec(), v.b.Records(), maxDecompressed)
+	s, err := openStream(v.b.Codec(), v.b.Records(), maxDecompressed, true)
 	if err != nil {
 		return err
 	}
@@ -202,6 +202,7 @@ func (v *validation) walk() error {
 func (v *validation) walkStream(s *stream) error {
 	compressed, appendTime := v.b.Codec() != CodecNone, v.b.IsAppendTime()
 	base, count := v.b.BaseTimestamp(), v.b.RecordCount()
+	s.strict, s.elements = true, maxElements(len(v.b))
 	shifted := false
 	for i := range count {
 		h, err := s.record()

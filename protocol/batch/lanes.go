@@ -1,0 +1,88 @@
+package batch
+
+import (
+	"fmt"
+	"io"
+	"runtime"
+	"sync/atomic"
+)
+
+// Decoders run in two lanes, so that large batches and decompression bombs delay only
+// each other. Every batch starts in the small lane. One that outgrows it gives up its
+// decoder, waits for the large lane, and is decompressed again from its start.
+const (
+	// smallBatch limits the output, and the window or block, in the small lane.
+	smallBatch = 4 << 20
+	// decoderOverhead is what a decoder needs besides its window or block.
+	decoderOverhead = 1 << 20
+
+	defaultMemoryLimit = 1 << 30
+)
+
+// errMemory is a decoder's error for a window or block that exceeds its lane's memory.
+var errMemory = fmt.Errorf("decompression needs more memory than the broker allows for one batch: %w", ErrDecompressedSize)
+
+type lane struct {
+	slots  chan struct{} // a token per open decoder; others wait
+	memory int           // for each decoder's window or block
+}
+
+type laneSet struct {
+	small, large lane
+	// recompressing has a token per small batch that is held uncompressed.
+	recompressing chan struct{}
+}
+
+var lanes atomic.Pointer[laneSet]
+
+func init() { SetMemoryLimit(defaultMemoryLimit) }
+
+// SetMemoryLimit limits the memory of all decoders of the process. The default is 1 GiB,
+// and about 20 MiB are used even with a lower limit.
+func SetMemoryLimit(bytes int64) {
+	procs := runtime.GOMAXPROCS(0)
+	slots := func(memory int64, each, most int) chan struct{} {
+		return make(chan struct{}, max(1, min(int(memory/int64(each+decoderOverhead)), most)))
+	}
+	largeBytes := bytes / 8 * 5
+	large := slots(largeBytes, maxWindow, procs/2)
+	lanes.Store(&laneSet{
+		small:         lane{slots(bytes/4, smallBatch, 2*procs), smallBatch},
+		large:         lane{large, max(2*smallBatch, int(largeBytes)/cap(large)-decoderOverhead)},
+		recompressing: slots(bytes/8, smallRecompress, 2*procs),
+	})
+}
+
+func (l *lane) isSmall() bool { return l.memory == smallBatch }
+
+// enter waits for a slot in a lane and opens the stream's decoder. leave must follow,
+// also after an error.
+func (s *stream) enter(l *lane) error {
+	l.slots <- struct{}{}
+	s.lane, s.dec = l, newDecoder(s.codec)
+	return s.dec.reset(s.src, decodeOptions{memory: l.memory, strict: s.strict})
+}
+
+func (s *stream) leave() {
+	s.dec.close()
+	decoders[s.codec].Put(s.dec)
+	s.dec = nil
+	<-s.lane.slots
+}
+
+// decode reads from the decoder, and moves to the large lane when it has to.
+func (s *stream) decode(p []byte) (int, error) {
+	n, err := s.dec.Read(p)
+	if s.lane.isSmall() && (err == errMemory || s.decoded+int64(n) > smallBatch) {
+		s.leave()
+		if err := s.enter(&lanes.Load().large); err != nil {
+			return 0, err
+		}
+		if _, err := io.CopyN(io.Discard, s.dec, s.decoded); err != nil {
+			return 0, err
+		}
+		n, err = s.dec.Read(p)
+	}
+	s.decoded += int64(n)
+	return n, err
+}
