@@ -88,6 +88,9 @@ func (l *Log) AppendAsLeader(batches []byte, epoch protocol.LeaderEpoch, opts Ap
 				return AppendResult{}, protocol.Errorf(protocol.ErrInvalidTxnState,
 					"producer %d has no transaction with this partition", b.ProducerID())
 			}
+			if err := l.admitProducerLocked(b); err != nil {
+				return AppendResult{}, err
+			}
 		}
 		if err := l.producers.add(b, from); err != nil {
 			return AppendResult{}, err
@@ -96,57 +99,84 @@ func (l *Log) AppendAsLeader(batches []byte, epoch protocol.LeaderEpoch, opts Ap
 	if set.first == set.next {
 		return AppendResult{}, protocol.Errorf(protocol.ErrInvalidRecord, "nothing to append")
 	}
+	if int64(len(batches)) > int64(l.cfg.SegmentBytes) {
+		return AppendResult{}, protocol.Errorf(protocol.ErrRecordListTooLarge,
+			"%d bytes do not fit a segment of %d", len(batches), l.cfg.SegmentBytes)
+	}
 	if err := l.owner.admit(int64(len(batches)), opts.Coordinator); err != nil {
 		return AppendResult{}, err
 	}
 	return l.writeLocked(batches, set)
 }
 
-// AppendAsFollower appends batches with the offsets and leader epochs that
-// they have: another replica's, or those of the metadata log. Their CRC has
-// been checked. Offsets must not go back; gaps are what compaction leaves.
+// AppendAsFollower appends batches with the offsets and leader epochs that they have:
+// another replica's, or those of the metadata log. The caller has checked their CRCs.
+// Offsets must increase, but may have the gaps that compaction leaves.
+//
+// Limits for producers do not apply. The batches may have magic 0 or 1, they are spread
+// over segments as needed, and one that exceeds segment.bytes gets its own segment.
+// After an error, the batches for earlier segments stay appended.
 func (l *Log) AppendAsFollower(batches []byte) (AppendResult, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err := l.appendableLocked(); err != nil {
 		return AppendResult{}, err
 	}
-	l.producers.begin()
-	set := appendSet{first: -1, next: l.leo, maxTimestamp: noTimestamp}
-	for rest := batches; len(rest) > 0; {
-		b, tail, err := batch.Next(rest)
+	total := AppendResult{FirstOffset: -1, LastOffset: l.leo - 1, MaxTimestampMs: noTimestamp, LogStartOffset: l.logStart}
+	for len(batches) > 0 {
+		size, set, err := l.nextRunLocked(batches)
 		if err != nil {
 			return AppendResult{}, err
 		}
-		rest = tail
-		if b.BaseOffset() < set.next {
-			return AppendResult{}, fmt.Errorf("append to %s at offset %d, which is below the end %d of what is there",
-				l.path, b.BaseOffset(), set.next)
-		}
-		if set.first < 0 {
-			set.first = b.BaseOffset()
-		}
-		if err := set.add(b); err != nil {
-			return AppendResult{}, err
-		}
-		if b.HasProducerID() {
-			if err := l.producers.add(b, fromLog); err != nil {
+		// A follower may use half of the reserve, to keep up with an equally full leader.
+		if l.topicID != protocol.MetadataTopicID {
+			if err := l.owner.admit(int64(size), true); err != nil {
 				return AppendResult{}, err
 			}
 		}
-	}
-	if set.first < 0 {
-		return AppendResult{FirstOffset: -1, LastOffset: l.leo - 1, MaxTimestampMs: noTimestamp, LogStartOffset: l.logStart}, nil
-	}
-	// A follower takes what its leader has admitted somewhat further, lest it falls
-	// behind a leader that is as full; the metadata it may not crowd out.
-	if l.topicID != protocol.MetadataTopicID {
-		if err := l.owner.admit(int64(len(batches)), true); err != nil {
+		l.noteCopiedLocked(size)
+		result, err := l.writeLocked(batches[:size], set)
+		if err != nil {
 			return AppendResult{}, err
 		}
+		if total.FirstOffset >= 0 {
+			result.FirstOffset = total.FirstOffset
+			result.MaxTimestampMs = max(result.MaxTimestampMs, total.MaxTimestampMs)
+		}
+		total, batches = result, batches[size:]
 	}
-	l.noteCopiedLocked(len(batches))
-	return l.writeLocked(batches, set)
+	return total, nil
+}
+
+// nextRunLocked prepares the append of as many replicated batches as fit in one
+// segment, at least one, and returns their size.
+func (l *Log) nextRunLocked(batches []byte) (size int, set appendSet, err error) {
+	l.producers.begin()
+	set = appendSet{next: l.leo, maxTimestamp: noTimestamp}
+	for size < len(batches) {
+		b, _, err := batch.NextStored(batches[size:])
+		switch {
+		case err != nil:
+			return 0, set, err
+		case b.BaseOffset() < set.next:
+			return 0, set, fmt.Errorf("append to %s at offset %d, which is below the log end offset %d",
+				l.path, b.BaseOffset(), set.next)
+		case size == 0:
+			set.first = b.BaseOffset()
+		case size+b.Size() > int(l.cfg.SegmentBytes) || b.LastOffset()-set.first > math.MaxInt32:
+			return size, set, nil
+		}
+		if err := set.add(b); err != nil {
+			return 0, set, err
+		}
+		if b.HasProducerID() {
+			if err := l.producers.add(b, fromLog); err != nil {
+				return 0, set, err
+			}
+		}
+		size += b.Size()
+	}
+	return size, set, nil
 }
 
 // appendableLocked returns nil for a log that can be appended to. Only a
@@ -178,9 +208,8 @@ func (set *appendSet) add(b batch.Batch) error {
 // writeLocked writes batches whose headers are final and whose producers are
 // pending, and makes all of it true.
 func (l *Log) writeLocked(batches []byte, set appendSet) (AppendResult, error) {
-	if int64(len(batches)) > int64(l.cfg.SegmentBytes) {
-		return AppendResult{}, protocol.Errorf(protocol.ErrRecordListTooLarge,
-			"%d bytes do not fit a segment of %d", len(batches), l.cfg.SegmentBytes)
+	if err := l.readyLocked(l.activeLocked()); err != nil {
+		return AppendResult{}, err
 	}
 	if set.next-1-set.first > math.MaxInt32 {
 		return AppendResult{}, protocol.Errorf(protocol.ErrInvalidRecord,
@@ -218,18 +247,20 @@ func (l *Log) writeLocked(batches []byte, set appendSet) (AppendResult, error) {
 		s.firstTimestamp = set.maxTimestamp
 	}
 	for rest := batches; len(rest) > 0; {
-		b := batch.Batch(rest)
-		size := b.Size()
-		b, rest = b[:size], rest[size:]
+		var b batch.Batch
+		b, rest, _ = batch.NextStored(rest) // the caller has checked the framing
 		if epoch := protocol.LeaderEpoch(b.LeaderEpoch()); epoch >= 0 {
 			l.epochs.assign(epoch, b.BaseOffset())
 		}
 		s.note(b, s.size, l.cfg.IndexIntervalBytes)
-		s.size += int64(size)
+		s.size += int64(b.Size())
 	}
 	l.leo, s.next = set.next, set.next
 	l.flushWithinLocked()
-	s.aborted = l.producers.commit(s.aborted)
+	if len(l.producers.pending) > 0 {
+		s.aborted = l.producers.commit(s.aborted, l.now())
+		l.countProducersLocked()
+	}
 	return AppendResult{
 		FirstOffset: set.first, LastOffset: set.next - 1, MaxTimestampMs: set.maxTimestamp,
 		LogStartOffset: l.logStart, FlushDue: l.leo-l.flushedTo >= l.cfg.FlushMessages,

@@ -102,4 +102,6 @@ type LogOptions struct {
 	// Now is the clock; nil means time.Now.
 	Now func() time.Time
 	Log zerolog.Logger
+
+	producerLimit *producerLimit // nil outside a Store
 }

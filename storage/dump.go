@@ -186,9 +186,10 @@ func dumpSegment(out *bufio.Writer, path string, base int64, opts DumpOptions) e
 	var first error
 	for {
 		position := walk.position
-		b, err := walk.next()
+		var b batch.Batch
+		stored, err := walk.next()
 		if err == nil {
-			b, err = walk.records(b)
+			b, err = walk.records(stored)
 		}
 		switch {
 		case errors.Is(err, io.EOF):
@@ -203,7 +204,7 @@ func dumpSegment(out *bufio.Writer, path string, base int64, opts DumpOptions) e
 		case err != nil:
 			return errors.Join(first, err)
 		}
-		if err := dumpBatch(out, b, position, opts); err != nil {
+		if err := dumpBatch(out, stored, b, position, opts); err != nil {
 			fmt.Fprintf(out, "| error: %v\n", err)
 			if first == nil {
 				first = fmt.Errorf("%s: byte %d: %w", path, position, err)
@@ -226,7 +227,8 @@ func torn(f io.ReaderAt, position, size int64) bool {
 // cleaner may take its tombstones.
 const deleteHorizonBit = 1 << 6
 
-func dumpBatch(out *bufio.Writer, b batch.Batch, position int64, opts DumpOptions) error {
+// dumpBatch prints b. stored is its header in the file, which differs for magic 0 and 1.
+func dumpBatch(out *bufio.Writer, stored, b batch.Batch, position int64, opts DumpOptions) error {
 	valid := b.CheckCRC() == nil
 	timeName, horizon := "CreateTime", "OptionalLong.empty"
 	if b.IsAppendTime() {
@@ -239,8 +241,8 @@ func dumpBatch(out *bufio.Writer, b batch.Batch, position int64, opts DumpOption
 		"partitionLeaderEpoch: %d isTransactional: %t isControl: %t deleteHorizonMs: %s position: %d %s: %d size: %d magic: %d "+
 		"compresscodec: %s crc: %d isvalid: %t\n",
 		b.BaseOffset(), b.LastOffset(), b.RecordCount(), b.BaseSequence(), b.LastSequence(), b.ProducerID(), b.ProducerEpoch(),
-		b.LeaderEpoch(), b.IsTransactional(), b.IsControl(), horizon, position, timeName, b.MaxTimestamp(), b.Size(), b.Magic(),
-		codecNames[b.Codec()], b.CRC(), valid)
+		b.LeaderEpoch(), b.IsTransactional(), b.IsControl(), horizon, position, timeName, b.MaxTimestamp(), stored.Size(), stored.Magic(),
+		codecNames[stored.Codec()], stored.CRC(), valid)
 	if !valid {
 		return errors.New("the CRC is not that of the bytes")
 	}

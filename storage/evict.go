@@ -52,14 +52,12 @@ func (l *Log) evict() error {
 	file.retain()
 	l.mu.Unlock()
 	defer file.release()
-	cached, ok := file.File.(vfs.Cached)
-	if !ok {
-		return nil
-	}
-	if err := cached.WriteOut(end); err != nil {
-		return err
-	}
-	return cached.Evict(max(0, end-keptTail))
+	return file.Advise(func(cached vfs.Cached) error {
+		if err := cached.WriteOut(end); err != nil {
+			return err
+		}
+		return cached.Evict(max(0, end-keptTail))
+	})
 }
 
 // evictSoon leaves a log to runEvictions. It is called under the log's lock.

@@ -225,6 +225,7 @@ func (s *segment) sealedLocked() {
 	s.sealed = true
 	s.offsets.onDisk, s.offsets.heap = true, nil
 	s.times.onDisk, s.times.heap = true, nil
+	s.hasTxnIndex = s.hasTxnIndex || len(s.aborted) > 0
 	s.aborted = nil
 }
 
@@ -245,6 +246,7 @@ func (l *Log) close(parentLater bool) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.closed = true
+	l.countProducersLocked()
 	for _, s := range l.segments {
 		s.close()
 	}
@@ -294,6 +296,7 @@ func (l *Log) abandon() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.closed = true
+	l.countProducersLocked()
 	for _, s := range l.segments {
 		s.close()
 	}

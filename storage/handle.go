@@ -3,6 +3,7 @@ package storage
 import (
 	"sync/atomic"
 
+	"github.com/klamm/klamm/storage/internal/filecache"
 	"github.com/klamm/klamm/storage/vfs"
 )
 
@@ -10,12 +11,13 @@ import (
 // read that is under way. The last one to let go closes it, so a segment that
 // is removed or replaced still delivers what was promised from it.
 type handle struct {
-	vfs.File
+	*filecache.File
 	refs atomic.Int32
 }
 
+// newHandle takes over a file that was opened through Log.fs.
 func newHandle(f vfs.File) *handle {
-	h := &handle{File: f}
+	h := &handle{File: f.(*filecache.File)}
 	h.refs.Store(1)
 	return h
 }

@@ -11,8 +11,12 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage/internal/filecache"
 	"github.com/klamm/klamm/storage/vfs"
 )
+
+// standaloneFiles limits the descriptors of a log outside a Store, such as the metadata log.
+const standaloneFiles = 16
 
 // OpenLog opens the log in a directory, which it makes where it is missing.
 // Unless opts say that the log was closed in order, everything from the segment
@@ -21,8 +25,12 @@ import (
 // that are missing elsewhere are made too, and what was in the making when the
 // last process ended is finished or removed.
 func OpenLog(fsys vfs.FS, path string, opts LogOptions) (*Log, error) {
+	files, shared := fsys.(*filecache.Cache)
+	if !shared {
+		files = filecache.New(fsys, standaloneFiles, opts.Log)
+	}
 	l := &Log{
-		fs: fsys, opts: opts, now: opts.Now, log: opts.Log, owner: opts.Dir,
+		fs: files, opts: opts, now: opts.Now, log: opts.Log, owner: opts.Dir,
 		path: path, cfg: opts.Config, producers: newProducerState(),
 		parentSynced: opts.Clean,
 	}
@@ -36,6 +44,7 @@ func OpenLog(fsys vfs.FS, path string, opts LogOptions) (*Log, error) {
 		return l, nil
 	}
 	l.closed = true
+	l.countProducersLocked()
 	for _, s := range l.segments {
 		s.close()
 	}
@@ -96,6 +105,9 @@ func (l *Log) loadLocked() error {
 		return err
 	}
 	if err := l.replayProducersLocked(from, l.leo, checked); err != nil {
+		return err
+	}
+	if err := l.sealReplayedLocked(); err != nil {
 		return err
 	}
 	// Files are opened when they are used: most logs of a large node are idle.
@@ -174,8 +186,12 @@ func (l *Log) loadEpochs() (bool, error) {
 // returns those whose indexes were made anew from checked batches.
 func (l *Log) loadSegmentsLocked(entries []vfs.Entry) (map[*segment]bool, error) {
 	sealed := map[int64]int{} // base → how many of the two indexes are there
+	txnIndexes := map[int64]bool{}
 	var bases []int64
 	for _, e := range entries {
+		if base, ok := parseFileName(e.Name, txnIndexSuffix); ok {
+			txnIndexes[base] = true
+		}
 		if base, ok := parseFileName(e.Name, logSuffix); ok {
 			bases = append(bases, base)
 		}
@@ -199,7 +215,7 @@ func (l *Log) loadSegmentsLocked(entries []vfs.Entry) (map[*segment]bool, error)
 			return nil, err
 		}
 		s := newSegment(base, info.Modified)
-		s.size = info.Size
+		s.size, s.hasTxnIndex = info.Size, txnIndexes[base]
 		s.sealed, s.stale = sealed[base] == 2, sealed[base] == 1
 		if s.size > math.MaxInt32 {
 			return nil, &FormatError{l.file(base, logSuffix), fmt.Errorf("%d bytes are more than a segment can have", s.size)}
@@ -247,8 +263,9 @@ func (l *Log) checkSegmentsLocked() (map[*segment]bool, error) {
 		if !active {
 			s.noteTime()
 		}
-		if !unsynced && !active {
-			// Its bytes were synced; only the indexes were missing.
+		if !unsynced && !active && !s.hasMarkers {
+			// Only the indexes were missing. A transaction index needs the producer state,
+			// so a segment with markers is left to sealReplayedLocked.
 			if err := l.sealNowLocked(s); err != nil {
 				return nil, err
 			}
@@ -287,6 +304,19 @@ func (l *Log) readTailLocked(s *segment) error {
 	end := s.size
 	s.rewind()
 	return l.growLocked(s, end, math.MaxInt64)
+}
+
+// sealReplayedLocked writes the indexes of flushed segments whose aborted transactions
+// had to be found by replaying the producer state.
+func (l *Log) sealReplayedLocked() error {
+	for i, s := range l.segments[:len(l.segments)-1] {
+		if !s.sealed && s.hasMarkers && l.endLocked(i) <= l.flushedTo {
+			if err := l.sealNowLocked(s); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // sealNowLocked writes the index files that were missing.

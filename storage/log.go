@@ -1,7 +1,9 @@
 package storage
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"path/filepath"
 	"sort"
 	"sync"
@@ -11,6 +13,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage/internal/filecache"
 	"github.com/klamm/klamm/storage/vfs"
 )
 
@@ -21,7 +24,7 @@ import (
 // Offsets: LogStartOffset ≤ FlushedTo is not promised (records may be deleted
 // that were never synced), but both are ≤ LEO.
 type Log struct {
-	fs    vfs.FS
+	fs    *filecache.Cache
 	opts  LogOptions
 	now   func() time.Time
 	log   zerolog.Logger
@@ -51,6 +54,8 @@ type Log struct {
 	flushedTo int64
 	epochs    epochCache
 	producers *producerState
+	// countedProducers is this log's part of producerLimit.count.
+	countedProducers int
 	// snapshots are producer states taken at a roll that are not on disk yet.
 	snapshots []snapshot
 	// snapshotAt is the offset of the newest snapshot, on disk or not; 0 for none.
@@ -260,15 +265,9 @@ func (l *Log) AssignEpoch(epoch protocol.LeaderEpoch, start int64) {
 	l.epochs.assign(epoch, start)
 }
 
-// ExpireProducers forgets the producers that have been silent for too long.
+// ExpireProducers removes the producers that were idle for producer.id.expiration.ms.
 func (l *Log) ExpireProducers(now time.Time) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for id, p := range l.producers.byID {
-		if p.expired(now.UnixMilli(), l.cfg.ProducerIDExpirationMs) {
-			delete(l.producers.byID, id)
-		}
-	}
+	l.dropProducers(func(p *producer) bool { return p.expired(now.UnixMilli(), l.cfg.ProducerIDExpirationMs) })
 }
 
 // usableLocked returns nil for a log that can work.
@@ -327,9 +326,29 @@ func (l *Log) file(base int64, suffix string) string {
 	return filepath.Join(l.path, fileName(base, suffix))
 }
 
-// openLocked opens the log file of a segment if it is not open. Opening is the
-// one call besides the append's write that is made under mu: a segment is
-// opened once, and an append must find its file open.
+// readyLocked gives a segment a descriptor before a request uses it. If the process
+// has none left, the request gets a retriable error instead of waiting. The metadata
+// log does wait, because its callers treat every error as fatal.
+func (l *Log) readyLocked(s *segment) error {
+	var err error
+	if s.file != nil {
+		err = s.file.Ready()
+	} else {
+		var f vfs.File
+		if f, err = l.fs.TryOpenWrite(l.file(s.base, logSuffix)); err == nil {
+			s.file = newHandle(f)
+		}
+	}
+	switch {
+	case err == nil, filecache.IsShortage(err) && l.topicID == protocol.MetadataTopicID:
+		return nil
+	case filecache.IsShortage(err), errors.Is(err, filecache.ErrRemoved):
+		return fmt.Errorf("%w: %w", protocol.ErrKafkaStorageError, err)
+	}
+	return l.failLocked(fmt.Errorf("open segment %d of %s: %w", s.base, l.path, err))
+}
+
+// openLocked returns the log file of a segment, and opens it at its first use.
 func (l *Log) openLocked(s *segment) (*handle, error) {
 	if s.file == nil {
 		h, err := openShared(l.fs, l.file(s.base, logSuffix), true)
@@ -370,18 +389,19 @@ func (v view) done() {
 	}
 }
 
-// readFailed returns what a read fails with. Damage is the content's fault, and
-// reported once, since a reader comes back for as long as it lives; all else is
-// the disk's, and takes the log directory offline.
+// readFailed returns the error for a failed read. Corrupt content is logged only once,
+// because readers retry. An I/O error takes the log directory offline.
 func (l *Log) readFailed(err error) error {
-	if isDamage(err) {
+	switch {
+	case err == nil:
+		return nil
+	case isDamage(err):
 		if l.damageReported.CompareAndSwap(false, true) {
-			l.log.Error().Err(err).Str("path", l.path).Msg("log is damaged, whoever reads there is refused")
+			l.log.Error().Err(err).Str("path", l.Path()).Msg("log is damaged, whoever reads there is refused")
 		}
 		return err
-	}
-	if err == nil {
-		return nil
+	case errors.Is(err, filecache.ErrRemoved), errors.Is(err, fs.ErrClosed):
+		return fmt.Errorf("%w: %w", protocol.ErrKafkaStorageError, err)
 	}
 	return l.fail(err)
 }

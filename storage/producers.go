@@ -3,6 +3,7 @@ package storage
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
@@ -35,6 +36,7 @@ type producer struct {
 	epoch            int16 // −1: nothing known
 	coordinatorEpoch int32 // of the last end marker, −1
 	lastTimestamp    int64 // ms
+	seenMs           int64 // time of the last append or of loading, by the broker's clock
 	txnFirstOffset   int64 // of the open transaction, or noTxn
 	count            int   // of batches that are in use, oldest first
 	batches          [cachedBatches]cachedBatch
@@ -232,16 +234,17 @@ func (s *producerState) add(b batch.Batch, from origin) error {
 
 // commit makes what is pending true. It appends the transactions that were
 // aborted to aborted, as the transaction index holds them, and returns it.
-func (s *producerState) commit(aborted []abortedTxn) []abortedTxn {
+func (s *producerState) commit(aborted []abortedTxn, now time.Time) []abortedTxn {
 	for i := range s.pending {
 		p := &s.pending[i]
 		known := s.byID[p.id]
 		if known == nil {
-			known = &producer{}
+			known = &producer{txnFirstOffset: noTxn}
 			s.byID[p.id] = known
 		}
 		opens := p.txnFirstOffset != noTxn && p.txnFirstOffset != known.txnFirstOffset
 		*known = *p
+		known.seenMs = now.UnixMilli()
 		if opens {
 			s.open = append(s.open, openTxn{p.id, p.txnFirstOffset})
 		}
@@ -269,10 +272,18 @@ func (s *producerState) load(p producer) {
 	}
 }
 
+// pruneEnded drops the transactions whose markers are committed.
+func (s *producerState) pruneEnded(highWatermark int64) {
+	s.ended = slices.DeleteFunc(s.ended, func(t endedTxn) bool { return t.marker < highWatermark })
+	if len(s.ended) == 0 {
+		s.ended = nil
+	}
+}
+
 // firstUnstable returns the first offset of a transaction that is open, or
 // whose marker a reader below the high watermark does not see yet.
 func (s *producerState) firstUnstable(highWatermark int64) (int64, bool) {
-	s.ended = slices.DeleteFunc(s.ended, func(t endedTxn) bool { return t.marker < highWatermark })
+	s.pruneEnded(highWatermark)
 	first, found := int64(0), false
 	if len(s.open) > 0 {
 		first, found = s.open[0].firstOffset, true
@@ -290,7 +301,8 @@ func (s *producerState) firstUnstable(highWatermark int64) (int64, bool) {
 func (s *producerState) stableAfter(txn endedTxn) int64 {
 	for _, o := range s.open {
 		if o.producerID != txn.producerID {
-			return o.firstOffset
+			// A follower's append can also open transactions after the marker.
+			return min(o.firstOffset, txn.marker+1)
 		}
 	}
 	return txn.marker + 1

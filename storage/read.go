@@ -64,6 +64,7 @@ type reader struct {
 	last    bool  // it is the active segment
 	start   int64 // position of the batch that starts at offset, if exact
 	exact   bool
+	next    int64 // an offset above all records of the slice
 }
 
 // openSegment takes hold of the segment that has offset. It reports false
@@ -95,6 +96,9 @@ func (r *reader) openSegment() (bool, error) {
 // openReaderLocked takes hold of segment i.
 func (l *Log) openReaderLocked(r *reader, i int) error {
 	s := l.segments[i]
+	if err := l.readyLocked(s); err != nil {
+		return err
+	}
 	file, err := l.openLocked(s)
 	if err != nil {
 		return err
@@ -134,7 +138,7 @@ func (r *reader) slice(maxBytes int, minOneBatch bool) (*Slice, error) {
 	if end == start {
 		return emptySlice, nil
 	}
-	return &Slice{file: r.file, position: start, size: int(end - start)}, nil
+	return &Slice{log: r.log, segment: r.base, next: r.next, file: r.file, position: start, size: int(end - start)}, nil
 }
 
 // seek moves to the batch that holds the offset, or to the first behind it;
@@ -173,6 +177,7 @@ func (r *reader) skip(walk *scanner, offset int64) error {
 // findEnd returns the position behind the last batch that may be read.
 func (r *reader) findEnd(walk *scanner, maxPosition int64, minOneBatch bool) (int64, error) {
 	start := walk.position
+	r.next = r.end
 	if maxPosition >= r.size && r.limit >= r.end {
 		return r.size, nil
 	}
@@ -199,6 +204,7 @@ func (r *reader) findEnd(walk *scanner, maxPosition int64, minOneBatch bool) (in
 		}
 		fits := walk.position <= maxPosition || at == start && minOneBatch
 		if !fits || b.NextOffset() > r.limit {
+			r.next = b.BaseOffset()
 			return r.remember(b.BaseOffset(), at), nil
 		}
 		next = b.NextOffset()

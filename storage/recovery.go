@@ -75,6 +75,7 @@ func (l *Log) recoverLocked(i int) (*damage, error) {
 		if at == 0 {
 			s.firstTimestamp = b.MaxTimestamp()
 		}
+		s.hasMarkers = s.hasMarkers || b.IsControl()
 		s.note(b, at, l.cfg.IndexIntervalBytes)
 		s.size, s.next = walk.position, b.NextOffset()
 		epochs.see(protocol.LeaderEpoch(b.LeaderEpoch()), b.BaseOffset())
@@ -183,6 +184,15 @@ func (l *Log) keepAsideLocked(i int, position, size int64, r *Recovery) error {
 func (l *Log) wholeBatchFrom(s *segment, from, size int64) (bool, error) {
 	const magicAt = 16
 	buf := make([]byte, scanSize)
+	// Messages of magic 0 and 1 have too little structure to search for: try the place
+	// that the damaged entry's length points to.
+	walk := scanner{f: s.file, dir: l.path, base: s.base, end: size, buf: buf[:0]}
+	if frame, err := walk.bytes(from, batch.FrameSize); err == nil {
+		walk.position = from + int64(max(batch.Batch(frame).Size(), 0))
+		if b, err := walk.next(); err == nil && b.IsLegacy() {
+			return true, nil
+		}
+	}
 	// Records may look like batches by chance or by malice. What looks like
 	// batches for too long is kept aside rather than read for hours.
 	budget := 16 * (size - from)
@@ -351,6 +361,7 @@ func (l *Log) loadProducersLocked(offset int64) error {
 // the newest snapshot that is not above from, and the batches behind it. For
 // the segments in rebuilt the aborted transactions are noted too.
 func (l *Log) replayProducersLocked(from, end int64, rebuilt map[*segment]bool) error {
+	defer l.countProducersLocked()
 	start, err := l.loadSnapshotLocked(from)
 	if err != nil {
 		return err
@@ -388,7 +399,7 @@ func (l *Log) replayLocked(b batch.Batch, walk *scanner, s *segment, rebuilt boo
 	if err := l.producers.add(b, fromLog); err != nil {
 		return err
 	}
-	if aborted := l.producers.commit(nil); rebuilt {
+	if aborted := l.producers.commit(nil, l.now()); rebuilt {
 		s.aborted = append(s.aborted, aborted...)
 	}
 	return nil
@@ -439,6 +450,7 @@ func (l *Log) takeProducers(producers []producer, at int64) {
 	now := l.now().UnixMilli()
 	for _, p := range producers {
 		if !p.expired(now, l.cfg.ProducerIDExpirationMs) {
+			p.seenMs = now
 			l.producers.load(p)
 		}
 	}

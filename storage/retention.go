@@ -52,6 +52,7 @@ func (l *Log) expire(highWatermark int64) (Retained, error) {
 	if err := l.usableLocked(); err != nil || l.cutting {
 		return r, err
 	}
+	l.producers.pruneEnded(highWatermark)
 	now := l.now()
 	aged, err := l.agesLocked(now)
 	if err != nil {

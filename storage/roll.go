@@ -120,7 +120,7 @@ func (l *Log) unsealLocked(s *segment) error {
 	if err := removeIndexFiles(l.fs, l.path, s.base); err != nil {
 		return l.failLocked(fmt.Errorf("remove indexes of active segment %d of %s: %w", s.base, l.path, err))
 	}
-	s.sealed, s.stale = false, false
+	s.sealed, s.stale, s.hasTxnIndex = false, false, false
 	l.dirDirty = true
 	return nil
 }

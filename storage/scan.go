@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"math"
 	"path/filepath"
 	"sync"
 
@@ -68,8 +69,14 @@ func (s *scanner) next() (batch.Batch, error) {
 	if s.position >= s.end {
 		return nil, io.EOF
 	}
-	header, err := s.bytes(s.position, batch.HeaderSize)
+	header, err := s.bytes(s.position, batch.MinStoredSize)
 	if err != nil {
+		return nil, err
+	}
+	if batch.Batch(header).IsLegacy() {
+		return s.nextLegacy(batch.LegacyHeader(header))
+	}
+	if header, err = s.bytes(s.position, batch.HeaderSize); err != nil {
 		return nil, err
 	}
 	b := batch.Batch(header)
@@ -97,6 +104,39 @@ func (s *scanner) next() (batch.Batch, error) {
 	}
 	s.position += size
 	return b, nil
+}
+
+// nextLegacy moves past a message of magic 0 or 1 and returns its header. It always
+// checks the CRC, because zeros and batches with a corrupt magic look the same otherwise.
+func (s *scanner) nextLegacy(header batch.Batch) (batch.Batch, error) {
+	size := int64(header.Size())
+	if size < batch.MinStoredSize || s.position+size > s.end || header.LastOffset() < 0 || header.LastOffset() == math.MaxInt64 {
+		return nil, s.damage("magic is %d, but offset %d or size %d is invalid for such a message", header.Magic(), header.LastOffset(), size)
+	}
+	crc, err := s.checksum(crc32.IEEETable, batch.LegacyCRCStart, size)
+	if err != nil {
+		return nil, err
+	}
+	if crc != header.CRC() {
+		return nil, s.damage("magic is %d and the stored CRC is %08x, but the computed CRC is %08x", header.Magic(), header.CRC(), crc)
+	}
+	s.whole = false
+	s.position += size
+	return header, nil
+}
+
+// checksum returns the CRC of a range of the bytes of the batch at position.
+func (s *scanner) checksum(table *crc32.Table, from, to int64) (uint32, error) {
+	var crc uint32
+	for from < to {
+		p, err := s.bytes(s.position+from, int(min(to-from, int64(cap(s.buf)))))
+		if err != nil {
+			return 0, err
+		}
+		crc = crc32.Update(crc, table, p)
+		from += int64(len(p))
+	}
+	return crc, nil
 }
 
 // bytes returns n bytes of the file, which fit the buffer.
@@ -129,15 +169,9 @@ func (s *scanner) checkedCRC(b batch.Batch, size int64) (batch.Batch, error) {
 	} else {
 		s.header = append(s.header[:0], b...)
 		b = s.header
-		crc = crc32.Checksum(b[crcStart:], castagnoli)
-		for done := int64(batch.HeaderSize); done < size; {
-			n := int(min(size-done, int64(cap(s.buf))))
-			p, err := s.bytes(s.position+done, n)
-			if err != nil {
-				return nil, err
-			}
-			crc = crc32.Update(crc, castagnoli, p)
-			done += int64(n)
+		var err error
+		if crc, err = s.checksum(castagnoli, crcStart, size); err != nil {
+			return nil, err
 		}
 	}
 	if crc != b.CRC() {
@@ -160,7 +194,8 @@ func (s *scanner) damage(format string, args ...any) error {
 	return &damage{path: s.path(), position: s.position, reason: fmt.Sprintf(format, args...)}
 }
 
-// records returns the batch that next has just returned as a whole.
+// records returns the batch that next has just returned, with its records. A message
+// of magic 0 or 1 is converted to magic 2.
 func (s *scanner) records(b batch.Batch) (batch.Batch, error) {
 	if s.whole {
 		return b, nil
@@ -169,7 +204,11 @@ func (s *scanner) records(b batch.Batch) (batch.Batch, error) {
 	if n, err := s.f.ReadAt(all, s.position-int64(len(all))); n < len(all) {
 		return nil, fmt.Errorf("read %s at %d: %w", s.path(), s.position-int64(len(all)), err)
 	}
-	return all, nil
+	converted, _, err := batch.Upconvert(all)
+	if err != nil {
+		return nil, &damage{s.path(), s.position - int64(len(all)), err.Error()}
+	}
+	return converted, nil
 }
 
 // jump moves to the batch that an index entry names. It reports false, and

@@ -32,7 +32,11 @@ type segment struct {
 	offsets index
 	times   index
 	aborted []abortedTxn // only while it is not sealed
-	sealed  bool
+	// hasTxnIndex is set if a sealed segment has an N.txnindex.
+	hasTxnIndex bool
+	// hasMarkers is set if recovery found control batches in the segment.
+	hasMarkers bool
+	sealed     bool
 	// stale: index files are there that are not to be believed.
 	stale bool
 

@@ -1,17 +1,27 @@
 package storage
 
 import (
+	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 )
 
-// Slice is a run of whole batches in one segment's file. It holds the file, so
-// its bytes stay what they are until Release, whatever happens to the log.
+// Slice is a run of whole batches in one segment file. Its bytes do not change until
+// Release, whatever happens to the log. It needs a descriptor only while it is read, so
+// one fetch can cover more partitions than the process has descriptors.
 type Slice struct {
-	file     *handle // nil for an empty slice
+	log      *Log
+	segment  int64 // base offset
+	next     int64
+	file     *handle  // nil for an empty slice
+	held     *os.File // set by File
 	position int64
 	size     int
 }
+
+// NextOffset returns an offset above all records of the slice and not beyond the next batch.
+func (s *Slice) NextOffset() int64 { return s.next }
 
 // emptySlice is every slice of nothing.
 var emptySlice = &Slice{}
@@ -19,7 +29,8 @@ var emptySlice = &Slice{}
 // Size is the number of bytes.
 func (s *Slice) Size() int { return s.size }
 
-// ReadAt reads bytes of the slice; off counts from its start.
+// ReadAt reads bytes of the slice; off counts from its start. An I/O error takes the
+// log directory offline.
 func (s *Slice) ReadAt(p []byte, off int64) (int, error) {
 	if off >= int64(s.size) {
 		return 0, io.EOF
@@ -29,24 +40,33 @@ func (s *Slice) ReadAt(p []byte, off int64) (int, error) {
 		p = p[:int64(s.size)-off]
 	}
 	n, err := s.file.ReadAt(p, s.position+off)
-	if err == nil && short {
-		err = io.EOF
+	switch {
+	case n == len(p) && short:
+		return n, io.EOF
+	case n == len(p):
+		return n, nil
 	}
-	return n, err
+	path, at := filepath.Join(s.log.Path(), fileName(s.segment, logSuffix)), s.position+off+int64(n)
+	if err == nil || err == io.EOF {
+		return n, s.log.readFailed(&damage{path, at, "unexpected end of file"})
+	}
+	return n, s.log.readFailed(fmt.Errorf("read %s at %d: %w", path, at, err))
 }
 
-// File returns the file and the position of the slice in it, for sendfile; it
-// reports false where there is no file of the operating system.
+// File returns the file and the position of the slice in it, for sendfile. The file
+// stays open until Release. If File reports false, the caller uses ReadAt.
 func (s *Slice) File() (*os.File, int64, bool) {
-	if s.file == nil {
-		return nil, 0, false
+	if s.file != nil && s.held == nil {
+		s.held = s.file.Hold()
 	}
-	f := s.file.OS()
-	return f, s.position, f != nil
+	return s.held, s.position, s.held != nil
 }
 
 // Release lets the file go. It is called once; the slice is of no use afterwards.
 func (s *Slice) Release() {
+	if s.held != nil {
+		s.file.Unhold()
+	}
 	if s.file != nil {
 		s.file.release()
 	}
@@ -58,11 +78,7 @@ func (s *Slice) Bytes() ([]byte, error) {
 	if s.size == 0 {
 		return p, nil
 	}
-	n, err := s.file.ReadAt(p, s.position)
-	if n < len(p) {
-		if err == nil || err == io.EOF {
-			err = io.ErrUnexpectedEOF
-		}
+	if _, err := s.ReadAt(p, 0); err != nil {
 		return nil, err
 	}
 	return p, nil

@@ -14,7 +14,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/klamm/klamm/protocol"
-	"github.com/klamm/klamm/storage/vfs"
+	"github.com/klamm/klamm/storage/internal/filecache"
 )
 
 // StoreConfig are the settings of a Store.
@@ -46,6 +46,12 @@ type StoreConfig struct {
 	// EvictCopies keeps out of the page cache what followers copy in bulk and nobody
 	// reads (evict.go). klamm.follower.cache.eviction.
 	EvictCopies bool
+	// MaxOpenFiles limits the descriptors of all logs together. Beyond it, files are
+	// closed and reopened on demand. Zero means no limit.
+	MaxOpenFiles int
+	// MaxProducerStates limits the pairs of producer ID and partition
+	// (producer_limit.go). Zero means no limit.
+	MaxProducerStates int
 	// Now is the clock; nil means time.Now.
 	Now func() time.Time
 }
@@ -64,10 +70,12 @@ func DefaultStoreConfig() StoreConfig {
 // from several goroutines. Lock order: changing, Log.syncing, Dir.checkpoint,
 // Store.mu, Log.mu, and flushMu under all of them.
 type Store struct {
-	fs   vfs.FS
+	fs   *filecache.Cache
 	cfg  StoreConfig
 	dirs []*Dir
 	log  zerolog.Logger
+
+	producerLimit producerLimit
 
 	// changing is held by whoever creates or takes away a log, over the disk's
 	// work, so that one name has one log at a time.
@@ -108,6 +116,7 @@ type deletion struct {
 func (s *Store) options(d *Dir, tp protocol.TopicPartition) LogOptions {
 	return LogOptions{
 		Config: s.cfg.LogConfig(tp.Topic), Dir: d, FlushSoon: s.flushSoon, FlushWithin: s.clock.within, Now: s.cfg.Now, Log: s.log,
+		producerLimit:  &s.producerLimit,
 		EvictSoon:      s.evictSoon,
 		BeforeTruncate: func(offset int64) error { return d.lowerRecoveryPoint(tp, offset) },
 		SaveLogStart:   func(start int64) error { return s.saveLogStart(d, tp, start) },
@@ -152,6 +161,9 @@ func inOrder(logs map[protocol.TopicPartition]*Log) iter.Seq2[protocol.TopicPart
 		}
 	}
 }
+
+// OpenFiles returns the number of descriptors that the logs have open.
+func (s *Store) OpenFiles() int { return s.fs.Descriptors() }
 
 // Dirs returns the log directories.
 func (s *Store) Dirs() []*Dir { return s.dirs }

@@ -75,7 +75,7 @@ func TestCloseCosts(t *testing.T) {
 		for _, l := range s.Logs() {
 			l.AssignEpoch(epoch+1, l.LEO())
 		}
-		mem = s.fs.(*vfs.Mem)
+		mem = mem
 		c.watch(mem)
 		closeStore(t, s, 1)
 		if c.inLogs() > 0 {

@@ -1,8 +1,10 @@
 package storage
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
@@ -11,6 +13,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage/internal/filecache"
 	"github.com/klamm/klamm/storage/vfs"
 )
 
@@ -28,8 +31,13 @@ func OpenStore(ctx context.Context, fsys vfs.FS, dirs []*Dir, cfg StoreConfig, l
 	if cfg.LogConfig == nil {
 		cfg.LogConfig = func(string) LogConfig { return DefaultLogConfig() }
 	}
+	files := filecache.New(fsys, cmp.Or(cfg.MaxOpenFiles, math.MaxInt), log)
+	for _, d := range dirs {
+		d.fs = files
+	}
 	s := &Store{
-		fs: fsys, cfg: cfg, dirs: dirs, log: log, logs: map[protocol.TopicPartition]*Log{},
+		producerLimit: producerLimit{max: int64(cmp.Or(cfg.MaxProducerStates, math.MaxInt))},
+		fs:            files, cfg: cfg, dirs: dirs, log: log, logs: map[protocol.TopicPartition]*Log{},
 		futures: map[protocol.TopicPartition]*Log{}, preferred: map[protocol.TopicPartition]*Dir{},
 		wake: make(chan struct{}, 1), toFlush: map[*Log]struct{}{}, clock: newFlushClock(), retainNow: make(chan struct{}, 1),
 		toEvict: make(chan *Log, evictQueue),
@@ -119,6 +127,9 @@ func (s *Store) openDir(ctx context.Context, d *Dir, found []foundLog) error {
 		return nil
 	}
 	began := s.cfg.Now()
+	if !d.clean && len(found) > 0 {
+		s.log.Warn().Str("path", d.path).Int("logs", len(found)).Msg("log directory was not shut down cleanly, recovering unflushed segments")
+	}
 	err := d.beginUse(func(err error) {
 		s.log.Warn().Err(err).Msg("checkpoint is unreadable, starting without it")
 	})

@@ -34,6 +34,8 @@ func (s *Store) Run(ctx context.Context, highWatermarks func() iter.Seq2[protoco
 	defer watermarks.Stop()
 	expire := newTicker(s.cfg.ExpireInterval)
 	defer expire.Stop()
+	crowded := newTicker(crowdedInterval)
+	defer crowded.Stop()
 	removal := time.NewTimer(0)
 	defer removal.Stop()
 	for {
@@ -54,6 +56,8 @@ func (s *Store) Run(ctx context.Context, highWatermarks func() iter.Seq2[protoco
 			if highWatermarks != nil {
 				s.checkpointHighWatermarks(highWatermarks())
 			}
+		case <-crowded.C:
+			s.maybeExpireIdleProducers()
 		case <-expire.C:
 			for _, l := range s.everyLog() {
 				l.ExpireProducers(s.cfg.Now())
@@ -173,10 +177,7 @@ func (s *Store) saveLogStart(d *Dir, tp protocol.TopicPartition, start int64) er
 	if _, saved := d.saved(tp); saved >= start {
 		return d.Err()
 	}
-	if err := s.checkpointLogStarts(d); err != nil {
-		return d.Err() // the directory is offline now
-	}
-	return nil
+	return s.checkpointLogStarts(d)
 }
 
 // forget takes what the checkpoints say of a log that is no more out of them,

@@ -105,7 +105,9 @@ func (l *Log) truncate(offset int64) error {
 // forgetFromLocked makes the log end at an offset in its last segment, in
 // memory. From here on nobody is given bytes that will be cut.
 func (l *Log) forgetFromLocked(offset int64) error {
-	if err := l.cutSegmentLocked(l.activeLocked(), offset); err != nil {
+	s := l.activeLocked()
+	hadTxnIndex := s.hasTxnIndex
+	if err := l.cutSegmentLocked(s, offset); err != nil {
 		return err
 	}
 	l.leo = offset
@@ -113,6 +115,10 @@ func (l *Log) forgetFromLocked(offset int64) error {
 	l.epochs.truncateFromEnd(offset)
 	if err := l.dropSnapshotsLocked(offset); err != nil {
 		return err
+	}
+	if hadTxnIndex && len(s.aborted) == 0 {
+		// The entries may have been discarded with a corrupt index.
+		return l.replayProducersLocked(s.base, offset, map[*segment]bool{s: true})
 	}
 	return l.loadProducersLocked(offset)
 }
@@ -408,5 +414,6 @@ func (l *Log) startAtLocked(offset int64) error {
 	l.segments = append(l.segments, s)
 	l.leo, l.logStart, l.oldest, l.flushedTo = offset, offset, offset, offset
 	l.producers, l.snapshots, l.snapshotAt = newProducerState(), nil, 0
+	l.countProducersLocked()
 	return nil
 }

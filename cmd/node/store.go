@@ -6,6 +6,7 @@ import (
 
 	"github.com/klamm/klamm/broker/replica"
 	cluster "github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/protocol/batch"
 	"github.com/klamm/klamm/storage"
 	"github.com/klamm/klamm/storage/vfs"
 )
@@ -24,6 +25,7 @@ func (h *brokerHalf) load(ctx context.Context, img *cluster.Image) error {
 	if err := checkDirectories(img, len(h.n.logDirs())); err != nil {
 		return err
 	}
+	batch.SetMemoryLimit(h.n.budget.CodecBytes)
 	cfg := storage.DefaultStoreConfig()
 	s := h.n.cfg.Storage
 	cfg.LogConfig = func(topic string) storage.LogConfig { return h.configs.topic(img, topic).Log }
@@ -36,6 +38,8 @@ func (h *brokerHalf) load(ctx context.Context, img *cluster.Image) error {
 	cfg.ExpireInterval = s.ProducerExpirationCheck
 	cfg.RetentionInterval = s.RetentionInterval
 	cfg.EvictCopies = s.EvictCopies
+	cfg.MaxOpenFiles = h.n.budget.StorageFiles
+	cfg.MaxProducerStates = h.n.budget.ProducerStates
 	store, err := storage.OpenStore(ctx, vfs.OS(), h.n.logDirs(), cfg, h.n.log)
 	if err != nil {
 		return err

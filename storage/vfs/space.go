@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"cmp"
 	"math"
 
 	"golang.org/x/sys/unix"
@@ -21,7 +22,15 @@ func Space(fsys FS, path string) (total, usable int64, err error) {
 	if err := unix.Statfs(path, &stat); err != nil {
 		return -1, -1, err
 	}
-	return blocks(stat.Blocks, int64(stat.Bsize)), blocks(stat.Bavail, int64(stat.Bsize)), nil
+	total, usable = spaceOf(&stat)
+	return total, usable, nil
+}
+
+// spaceOf converts block counts to bytes. Their unit is f_frsize; f_bsize is the
+// preferred I/O size, which can be much larger.
+func spaceOf(stat *unix.Statfs_t) (total, usable int64) {
+	unit := cmp.Or(int64(stat.Frsize), int64(stat.Bsize))
+	return blocks(stat.Blocks, unit), blocks(stat.Bavail, unit)
 }
 
 // blocks is a size in bytes; one that does not fit is the largest there is.

@@ -1,0 +1,124 @@
+package storage
+
+import (
+	"fmt"
+	"sort"
+
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage/vfs"
+)
+
+// AbortedTransaction tells a read_committed consumer to skip a producer's records from
+// FirstOffset up to the producer's next abort marker.
+type AbortedTransaction struct {
+	ProducerID  int64
+	FirstOffset int64
+}
+
+// AbortedTransactions returns the aborted transactions that overlap the offsets from
+// up to to (exclusive), in the order of their markers. It returns
+// protocol.ErrOffsetOutOfRange if from is below the log start offset.
+func (l *Log) AbortedTransactions(from, to int64) ([]AbortedTransaction, error) {
+	q := abortedQuery{from: from, to: to, next: from}
+	for {
+		file, path, err := l.nextTxnIndex(&q)
+		if err != nil {
+			return nil, err
+		}
+		if file == nil {
+			return q.found, nil
+		}
+		err = q.addFile(file, path)
+		_ = file.Close() // it was only read
+		if err != nil {
+			return nil, l.readFailed(err)
+		}
+	}
+}
+
+// abortedQuery searches the transaction indexes. A transaction is listed in the segment
+// of its marker, which can be any later one.
+type abortedQuery struct {
+	from, to int64
+	next     int64 // an offset in the next segment to search
+	found    []AbortedTransaction
+	done     bool
+}
+
+// nextTxnIndex searches the indexes on the heap up to the next one on disk, which it
+// opens for reading outside the lock. It returns nil when the search is complete.
+func (l *Log) nextTxnIndex(q *abortedQuery) (vfs.File, string, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if err := l.usableLocked(); err != nil {
+		return nil, "", err
+	}
+	if q.from < l.logStart {
+		return nil, "", protocol.Errorf(protocol.ErrOffsetOutOfRange, "offset %d is below the log start offset %d", q.from, l.logStart)
+	}
+	for i := max(l.segmentIndexLocked(q.next), 0); i < len(l.segments) && q.next < l.leo && !q.done; i++ {
+		s := l.segments[i]
+		q.next = l.endLocked(i)
+		if !s.offsets.onDisk || !s.hasTxnIndex {
+			q.add(s.aborted)
+			continue
+		}
+		path := l.file(s.base, txnIndexSuffix)
+		file, err := l.fs.Open(path)
+		if err != nil {
+			return nil, "", l.failLocked(err)
+		}
+		return file, path, nil
+	}
+	return nil, "", nil
+}
+
+// add searches entries that are sorted by the offset of their markers.
+func (q *abortedQuery) add(txns []abortedTxn) {
+	first := sort.Search(len(txns), func(i int) bool { return txns[i].lastOffset >= q.from })
+	for _, t := range txns[first:] {
+		if t.firstOffset < q.to {
+			q.found = append(q.found, AbortedTransaction{t.producerID, t.firstOffset})
+		}
+		// Earlier releases could record a last stable offset beyond the marker on a follower.
+		if q.done = min(t.lastStableOffset, t.lastOffset+1) >= q.to; q.done {
+			return
+		}
+	}
+}
+
+// addFile searches an index file, reading only the pages that it needs.
+func (q *abortedQuery) addFile(file vfs.File, path string) error {
+	size, err := file.Size()
+	if err != nil {
+		return err
+	}
+	buf := pageBuffers.Get().(*[pageSize]byte)
+	defer pageBuffers.Put(buf)
+	const step = pageSize / txnEntrySize * txnEntrySize
+	read := func(page int) ([]abortedTxn, error) {
+		at := int64(page) * step
+		p := buf[:min(step, size-at)]
+		if n, err := file.ReadAt(p, at); n < len(p) {
+			return nil, fmt.Errorf("read %s at %d: %w", path, at, err)
+		}
+		txns, err := parseAborted(p)
+		if err != nil {
+			return nil, &damage{path, at, err.Error() + "; stop the broker and delete this segment's index files to rebuild them"}
+		}
+		return txns, nil
+	}
+	pages := int((size + step - 1) / step)
+	first := sort.Search(pages, func(page int) bool {
+		txns, err := read(page)
+		return err != nil || txns[len(txns)-1].lastOffset >= q.from // the loop below reports the error
+	})
+	for page := first; page < pages && !q.done; page++ {
+		txns, err := read(page)
+		if err != nil {
+			return err
+		}
+		q.add(txns)
+	}
+	return nil
+}

@@ -1,0 +1,88 @@
+package storage
+
+import (
+	"maps"
+	"sync/atomic"
+	"time"
+
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/batch"
+)
+
+const (
+	// reservedProducers is how many producers a partition accepts even at the node's
+	// limit, so that a client that uses up the limit does not lock others out of
+	// their partitions.
+	reservedProducers = 16
+	// crowdedExpiration replaces producer.id.expiration.ms at the limit. It is far above
+	// the default delivery.timeout.ms, after which a producer no longer retries a batch.
+	crowdedExpiration = 15 * time.Minute
+	// crowdedInterval is the time between two checks of the limit.
+	crowdedInterval = 30 * time.Second
+)
+
+// producerLimit counts the producer states of all logs of a node. Only leaders refuse
+// new producers: a follower must copy whatever its leader has accepted.
+type producerLimit struct {
+	max   int64
+	count atomic.Int64
+}
+
+func (p *producerLimit) reached() bool { return p != nil && p.count.Load() >= p.max }
+
+// ProducerStates returns the number of pairs of producer ID and partition in memory.
+func (s *Store) ProducerStates() int { return int(s.producerLimit.count.Load()) }
+
+// admitProducerLocked checks a client's batch whose producer may be unknown to the log.
+func (l *Log) admitProducerLocked(b batch.Batch) error {
+	switch limit := l.opts.producerLimit; {
+	case l.producers.byID[b.ProducerID()] != nil:
+		return nil
+	case b.BaseOffset() == 0 && b.BaseSequence() != 0:
+		// No state can have expired in a log that never had a record, so this batch has
+		// overtaken the producer's first. Kafka 4.4 accepts it and then refuses the first.
+		return protocol.Errorf(protocol.ErrOutOfOrderSequenceNumber,
+			"the first batch of producer %d in a new partition has sequence %d, expected 0", b.ProducerID(), b.BaseSequence())
+	case len(l.producers.byID) >= reservedProducers && limit.reached():
+		return protocol.Errorf(protocol.ErrThrottlingQuotaExceeded,
+			"the broker has reached its limit of %d producer states; reuse producers or give the broker more memory", limit.max)
+	}
+	return nil
+}
+
+// countProducersLocked updates the node's count after the log's producers have changed.
+func (l *Log) countProducersLocked() {
+	n := len(l.producers.byID)
+	if l.closed {
+		n = 0
+	}
+	if limit := l.opts.producerLimit; limit != nil && n != l.countedProducers {
+		limit.count.Add(int64(n - l.countedProducers))
+		l.countedProducers = n
+	}
+}
+
+// dropProducers removes the states for which drop, called under mu, returns true.
+func (l *Log) dropProducers(drop func(*producer) bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	before := len(l.producers.byID)
+	maps.DeleteFunc(l.producers.byID, func(_ int64, p *producer) bool { return drop(p) })
+	if len(l.producers.byID) < before/2 {
+		l.producers.byID = maps.Collect(maps.All(l.producers.byID)) // a map never shrinks
+	}
+	l.countProducersLocked()
+}
+
+// maybeExpireIdleProducers makes room for new producers if the limit is reached.
+func (s *Store) maybeExpireIdleProducers() {
+	if !s.producerLimit.reached() {
+		return
+	}
+	before, idleSince := s.ProducerStates(), s.cfg.Now().Add(-crowdedExpiration).UnixMilli()
+	for _, l := range s.everyLog() {
+		l.dropProducers(func(p *producer) bool { return p.txnFirstOffset == noTxn && p.seenMs <= idleSince })
+	}
+	s.log.Warn().Int64("max_producer_states", s.producerLimit.max).Int("expired", max(0, before-s.ProducerStates())).
+		Msg("producer state limit reached: new producers are refused and idle ones expire early; reuse producers or add memory")
+}
