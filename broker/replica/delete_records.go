@@ -3,6 +3,7 @@ package replica
 import (
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/klamm/klamm/protocol"
 )
@@ -60,16 +61,18 @@ func (p *Partition) SaveDeletion() error {
 	return nil
 }
 
-// Deleted returns the low watermark, the lowest log start of all replicas on
-// brokers that are alive, and whether the records below the deletion are gone on
-// all of them.
+// Deleted returns the low watermark and whether it has reached the deletion. The low
+// watermark is the lowest log start offset of the replicas that are alive or could win a
+// clean election. Kafka counts only the former, so an election can undo its deletions.
 func (p *Partition) Deleted(d Deletion, alive func(protocol.NodeID) bool) (low int64, done bool, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if err := p.checkRoleLocked(-1); err != nil {
 		return -1, false, err
 	}
-	low = lowWatermark(p.log.LogStartOffset(), p.followers, alive)
+	low = lowWatermark(p.log.LogStartOffset(), p.followers, func(id protocol.NodeID) bool {
+		return alive(id) || p.inSync.inMaximal(id) || slices.Contains(p.eligible, id)
+	})
 	return low, low >= d.Before, nil
 }
 

@@ -58,6 +58,48 @@ type Fetched struct {
 	Throttled, Held bool
 	// LeaderEpoch is the epoch under which this was read.
 	LeaderEpoch protocol.LeaderEpoch
+
+	aborted *[]storage.AbortedTransaction // a pointer keeps Fetched comparable
+}
+
+// AbortedTransactions returns the aborted transactions that overlap the records of a
+// read_committed fetch.
+func (f Fetched) AbortedTransactions() []storage.AbortedTransaction {
+	if f.aborted == nil {
+		return nil
+	}
+	return *f.aborted
+}
+
+// transactionIndex is implemented by a Log that can hold transactions.
+type transactionIndex interface {
+	AbortedTransactions(from, to int64) ([]storage.AbortedTransaction, error)
+}
+
+var _ transactionIndex = (*storage.Log)(nil)
+
+// read reads the records below limit, and for read_committed their aborted transactions.
+func (f *Fetched) read(log Log, req FetchRequest, limit int64) error {
+	records, err := log.Read(req.Offset, req.MaxBytes, limit, req.MinOneBatch)
+	if err != nil {
+		return err
+	}
+	if records.Size() == 0 {
+		records.Release()
+		return nil
+	}
+	if index, ok := log.(transactionIndex); ok && req.ReadCommitted && req.Replica < 0 {
+		aborted, err := index.AbortedTransactions(req.Offset, records.NextOffset())
+		if err != nil {
+			records.Release()
+			return err
+		}
+		if len(aborted) > 0 {
+			f.aborted = new(aborted)
+		}
+	}
+	f.Records = records
+	return nil
 }
 
 // Fetch reads whole batches from the offset on: for consumers below the high
@@ -122,12 +164,8 @@ func (p *Partition) Fetch(req FetchRequest) (Fetched, error) {
 		if req.MaxBytes < 0 {
 			return Fetched{}, fmt.Errorf("%s: %d bytes were asked for: %w", p.tp, req.MaxBytes, protocol.ErrUnknownServerError)
 		}
-		if out.Records, err = log.Read(req.Offset, req.MaxBytes, limit, req.MinOneBatch); err != nil {
+		if err := out.read(log, req, limit); err != nil {
 			return Fetched{}, p.readError(req.Offset, err)
-		}
-		if out.Records.Size() == 0 {
-			out.Records.Release()
-			out.Records = nil
 		}
 	}
 	if req.Replica >= 0 && !req.Unproven {

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/batch"
 )
 
 // Position is where a replica that follows stands: what it asks its leader for.
@@ -24,6 +25,8 @@ type Position struct {
 // Position returns where this replica stands; ok is false where it does not
 // follow.
 func (p *Partition) Position() (at Position, ok bool) {
+	p.truncation.Lock()
+	defer p.truncation.Unlock()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.role != roleFollower {
@@ -59,12 +62,17 @@ func (p *Partition) followsLocked(at Position) error {
 // whole batches whose CRC was checked, none or more, and takes over how far the
 // leader says that the log is committed, and where it starts.
 func (p *Partition) AppendAsFollower(at Position, batches []byte, highWatermark, leaderLogStart int64) error {
+	p.truncation.Lock()
+	defer p.truncation.Unlock()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if err := p.followsLocked(at); err != nil {
 		return err
 	}
 	if len(batches) > 0 {
+		if err := p.rewindLocked(at, batches); err != nil {
+			return err
+		}
 		if _, err := p.log.AppendAsFollower(batches); err != nil {
 			return fmt.Errorf("append to %s: %w", p.tp, err)
 		}
@@ -97,12 +105,22 @@ func (p *Partition) AppendAsFollower(at Position, batches []byte, highWatermark,
 // replica's where epoch, or the largest below it that the leader knows, ends
 // there at end. The next fetch may diverge again, in an earlier epoch.
 func (p *Partition) Truncate(at Position, epoch protocol.LeaderEpoch, end int64) error {
+	p.truncation.Lock()
+	defer p.truncation.Unlock()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if err := p.followsLocked(at); err != nil {
 		return err
 	}
-	return p.truncateLocked(divergence(epoch, end, p.log.EndOffsetFor))
+	offset, committed := divergence(epoch, end, p.log.EndOffsetFor), p.highWatermark
+	if err := p.truncateLocked(p.log.TruncateTo, offset); err != nil {
+		return err
+	}
+	if offset < committed { // only after an unclean election
+		p.events.lost(p.tp, offset, committed)
+	}
+	p.events.truncated(p.tp, offset, at.Offset)
+	return nil
 }
 
 // divergence is the offset up to which two logs are the same for certain, when
@@ -120,40 +138,48 @@ func divergence(epoch protocol.LeaderEpoch, end int64, endOffsetFor func(protoco
 	return min(end, knownEnd)
 }
 
-func (p *Partition) truncateLocked(offset int64) error {
-	leo := p.log.LEO()
+// truncateLocked shortens the log with one of its truncation methods. The caller holds
+// truncation and mu; mu is released while the disk works.
+func (p *Partition) truncateLocked(truncate func(int64) error, offset int64) error {
 	p.cuts++
-	if err := p.log.TruncateTo(offset); err != nil {
+	p.highWatermark = min(p.highWatermark, offset)
+	p.mu.Unlock()
+	err := truncate(offset)
+	p.mu.Lock()
+	if err != nil {
 		return fmt.Errorf("truncate %s to %d: %w", p.tp, offset, err)
 	}
-	p.truncatedLocked(offset, leo)
 	return nil
+}
+
+// rewindLocked prepares for a batch that begins below the log end offset and ends at or
+// above it. The leader sends one when DeleteRecords has put its log start offset inside
+// a batch. This log has none of that batch, so no record is lost.
+func (p *Partition) rewindLocked(at Position, batches []byte) error {
+	b, _, err := batch.Next(batches)
+	if err != nil || b.BaseOffset() >= at.Offset || b.LastOffset() < at.Offset {
+		return nil // the append reports invalid batches
+	}
+	if b.BaseOffset() < p.log.LogStartOffset() {
+		return p.truncateLocked(p.log.TruncateFullyAndStartAt, b.BaseOffset())
+	}
+	return p.truncateLocked(p.log.TruncateTo, b.BaseOffset())
 }
 
 // StartOver drops everything and goes on at an offset: the leader's log starts
 // there, beyond this replica's end.
 func (p *Partition) StartOver(at Position, offset int64) error {
+	p.truncation.Lock()
+	defer p.truncation.Unlock()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if err := p.followsLocked(at); err != nil {
 		return err
 	}
-	leo := p.log.LEO()
-	p.cuts++
-	if err := p.log.TruncateFullyAndStartAt(offset); err != nil {
-		return fmt.Errorf("start %s over at %d: %w", p.tp, offset, err)
+	if err := p.truncateLocked(p.log.TruncateFullyAndStartAt, offset); err != nil {
+		return err
 	}
 	p.highWatermark = offset
-	p.truncatedLocked(offset, leo)
+	p.events.truncated(p.tp, offset, at.Offset)
 	return nil
-}
-
-// truncatedLocked keeps the high watermark within the log. Only an unclean
-// election makes it go back: what is cut off below it had been committed.
-func (p *Partition) truncatedLocked(offset, leo int64) {
-	if offset < p.highWatermark {
-		p.events.lost(p.tp, offset, p.highWatermark)
-	}
-	p.highWatermark = min(p.highWatermark, p.log.LEO())
-	p.events.truncated(p.tp, offset, leo)
 }

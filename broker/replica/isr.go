@@ -55,8 +55,11 @@ type isrInput struct {
 	// in: with less, it could be elected without a committed record, or without
 	// having cut off what an earlier leader left it. leo is the leader's.
 	highWatermark, epochStart, leo int64
-	now                            time.Time
-	maxLag                         time.Duration
+	// logStart is the leader's log start offset. A follower that still has earlier records
+	// would bring them back as the leader, so it does not join yet.
+	logStart int64
+	now      time.Time
+	maxLag   time.Duration
 	// lives tells a broker's epoch; ok is false for one that may not come in.
 	lives func(protocol.NodeID) (epoch protocol.BrokerEpoch, ok bool)
 }
@@ -93,7 +96,7 @@ func hasAll(leo, highWatermark, epochStart int64) bool {
 }
 
 func (in *isrInput) caughtUp(f follower) bool {
-	if !hasAll(f.leo, in.highWatermark, in.epochStart) {
+	if !hasAll(f.leo, in.highWatermark, in.epochStart) || f.start >= 0 && f.start < in.logStart {
 		return false
 	}
 	epoch, ok := in.lives(f.id)

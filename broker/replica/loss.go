@@ -24,6 +24,9 @@ type diverged struct {
 // uncleanLocked tells whether an image makes this broker the leader without its
 // having been in sync. After a start the election may have been long ago.
 func (p *Partition) uncleanLocked(after *metadata.Partition) bool {
+	if len(after.Replicas) == 1 && p.replicas <= 1 {
+		return false // no other replica can have had more
+	}
 	isr := p.inSync.committed
 	return p.partitionEpoch >= 0 && after.LeaderRecovery == recovering &&
 		(p.recovery != recovering || len(isr) > 0 && !slices.Contains(isr, p.local))

@@ -42,6 +42,8 @@ type copied struct {
 
 // moving returns what a step works on, nil where the replica does not move.
 func (p *Partition) moving() (mv *move, log Log, cuts int) {
+	p.truncation.Lock()
+	defer p.truncation.Unlock()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.move == nil || p.role == roleNone || p.role == roleGone {
@@ -169,7 +171,7 @@ func readOn(log Log, future *storage.Log, buf []byte) (records, grown []byte, er
 	if n < slice.Size() {
 		return nil, buf, fmt.Errorf("read %d of %d bytes: %w", n, slice.Size(), err)
 	}
-	records, err = batch.Whole(buf[:n], nil)
+	records, err = batch.WholeStored(buf[:n])
 	if err == nil && len(records) < n {
 		err = fmt.Errorf("%d of %d bytes at offset %d are whole batches: %w", len(records), n, from, protocol.ErrCorruptMessage)
 	}
@@ -207,6 +209,8 @@ var errNotYet = errors.New("the copy is not close enough")
 // finishMove copies the rest and puts the copy in the log's place, which replace does on
 // disk. Nobody appends to the log meanwhile.
 func (p *Partition) finishMove(mv *move, buf []byte, replace func() error) (copied int, err error) {
+	p.truncation.Lock()
+	defer p.truncation.Unlock()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.move != mv || p.role == roleNone || p.role == roleGone {

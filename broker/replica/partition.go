@@ -59,6 +59,11 @@ type Partition struct {
 	events  events
 	traffic *Traffic // of the topic, never nil
 
+	// truncation is held for a whole truncation, which releases mu while it waits for the
+	// disk. Role changes, follower appends and directory moves take it before mu, so they
+	// never see a half-truncated log. Requests and metrics take only mu.
+	truncation sync.Mutex
+
 	// mu guards everything below. An append holds it, so that no append is under
 	// way when the role changes; reads of records take a look under it and then
 	// read without it. Lock order: Manager.mu → Partition.mu → storage.Log.mu.
@@ -89,6 +94,7 @@ type Partition struct {
 	unsavedStart int64
 	replicas     int // their number, the local one included
 	inSync       inSyncState
+	eligible     []protocol.NodeID // the ELR (KIP-966)
 	recovery     int8
 	followers    []follower // the other replicas, while leading
 	// adding are replicas that a reassignment brings; reassigning is set while one is
@@ -181,6 +187,8 @@ func (p *Partition) openLog(store Store, node protocol.NodeID, after *metadata.P
 // where the image gives it to this broker. Log is the partition's log;
 // checkpointed is the high watermark that was known when it was opened.
 func (p *Partition) become(after *metadata.Partition, act action, log Log, checkpointed int64) {
+	p.truncation.Lock()
+	defer p.truncation.Unlock()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.log == nil {
@@ -262,6 +270,7 @@ func (p *Partition) setReplicasLocked(after *metadata.Partition) {
 	}
 	p.replicas = len(after.Replicas)
 	p.inSync = inSyncState{committed: after.ISR}
+	p.eligible = after.ELR
 	p.recovery = after.LeaderRecovery
 	p.adding = after.AddingReplicas
 	p.reassigning = len(after.AddingReplicas)+len(after.RemovingReplicas) > 0

@@ -295,7 +295,7 @@ func (p *Partition) wantISR(now time.Time, maxLag time.Duration, lives func(prot
 	if p.inSync.proposed == nil {
 		isr := nextISR(isrInput{
 			local: p.local, committed: p.inSync.committed, followers: p.followers,
-			highWatermark: p.highWatermark, epochStart: p.epochStart, leo: p.log.LEO(),
+			highWatermark: p.highWatermark, epochStart: p.epochStart, leo: p.log.LEO(), logStart: p.log.LogStartOffset(),
 			now: now, maxLag: maxLag, lives: lives,
 		})
 		if slices.Equal(isr, p.inSync.committed) {

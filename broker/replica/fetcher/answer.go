@@ -50,7 +50,7 @@ func (f *fetcher) takePartition(w want, p *kmsg.FetchResponseTopicPartition) {
 	case p.DivergingEpoch.EndOffset >= 0:
 		f.done(w, w.partition.Truncate(w.at, protocol.LeaderEpoch(p.DivergingEpoch.Epoch), p.DivergingEpoch.EndOffset))
 	default:
-		records, err := batch.Whole(p.RecordBatches, nil)
+		records, err := batch.WholeStored(p.RecordBatches)
 		if err == nil {
 			w.synced = w.synced && len(records) == 0 && p.LogStartOffset <= w.at.LogStartOffset
 			err = w.partition.AppendAsFollower(w.at, records, p.HighWatermark, p.LogStartOffset)
