@@ -33,10 +33,11 @@ type Dir struct {
 	clean      bool
 	cleanEpoch protocol.BrokerEpoch
 
-	failure atomic.Pointer[error]
-	failed  chan struct{} // closed with the first failure
-	failing sync.Once
-	space   space
+	failure  atomic.Pointer[error]
+	failed   chan struct{} // closed with the first failure
+	failing  sync.Once
+	space    space
+	cordoned atomic.Bool
 
 	// checkpoint guards the maps and the files, which say the same.
 	checkpoint     sync.Mutex
@@ -177,6 +178,12 @@ func (d *Dir) MetaProperties() MetaProperties { return d.meta }
 // CleanShutdown tells whether the last process that used the directory closed
 // it in order, and the epoch of its broker; −1 where that is unknown.
 func (d *Dir) CleanShutdown() (protocol.BrokerEpoch, bool) { return d.cleanEpoch, d.clean }
+
+// SetCordoned sets whether the directory is closed to new replicas (KIP-1066).
+func (d *Dir) SetCordoned(cordoned bool) { d.cordoned.Store(cordoned) }
+
+// Cordoned reports whether the directory is closed to new replicas.
+func (d *Dir) Cordoned() bool { return d.cordoned.Load() }
 
 // Fail takes the directory out of service.
 func (d *Dir) Fail(err error) {

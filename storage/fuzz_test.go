@@ -9,8 +9,11 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/rs/zerolog"
+
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
+	"github.com/klamm/klamm/storage/internal/filecache"
 	"github.com/klamm/klamm/storage/vfs"
 )
 
@@ -80,7 +83,7 @@ func FuzzIndex(f *testing.F) {
 		}
 		mem := vfs.NewMem()
 		check(t, writeFile(mem, "/index", data))
-		h, err := openShared(mem, "/index", false)
+		h, err := openShared(filecache.New(mem, 1, zerolog.Nop()), "/index", false)
 		check(t, err)
 		defer h.release()
 		onDisk := index{entrySize: size}

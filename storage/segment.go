@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/protocol/batch"
+	"github.com/klamm/klamm/storage/internal/filecache"
 	"github.com/klamm/klamm/storage/vfs"
 )
 
@@ -123,7 +124,7 @@ func (s *segment) close() {
 }
 
 // openShared opens a file that exists, to be shared.
-func openShared(fsys vfs.FS, path string, write bool) (*handle, error) {
+func openShared(fsys *filecache.Cache, path string, write bool) (*handle, error) {
 	open := fsys.Open
 	if write {
 		open = fsys.OpenWrite

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"iter"
 	"maps"
+	"math"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -40,6 +41,9 @@ type StoreConfig struct {
 	// RetentionInterval is the time between two passes of retention: less frees
 	// disk sooner, more spares a look at every log. log.retention.check.interval.ms.
 	RetentionInterval time.Duration
+	// InitialTaskDelay is the time until the first pass of retention. Zero means
+	// RetentionInterval. log.initial.task.delay.ms.
+	InitialTaskDelay time.Duration
 	// ExpireInterval is the time between two searches for silent producers.
 	// producer.id.expiration.check.interval.ms.
 	ExpireInterval time.Duration
@@ -203,7 +207,7 @@ func (s *Store) Create(tp protocol.TopicPartition, topicID protocol.UUID, dir *D
 	defer s.changing.Unlock()
 	s.mu.Lock()
 	l, closed := s.logs[tp], s.closed
-	if preferred := s.preferred[tp]; preferred != nil && l == nil {
+	if preferred := s.preferred[tp]; preferred != nil && !preferred.Cordoned() && l == nil {
 		dir = preferred
 	}
 	delete(s.preferred, tp)
@@ -249,7 +253,8 @@ func (s *Store) Create(tp protocol.TopicPartition, topicID protocol.UUID, dir *D
 	return l, nil
 }
 
-// emptiestLocked returns the directory in service that has the fewest logs.
+// emptiestLocked returns the online directory with the fewest logs. It returns a cordoned
+// one only if there is no other, because the controller has already assigned the replica.
 func (s *Store) emptiestLocked() *Dir {
 	count := map[*Dir]int{}
 	for _, l := range s.logs {
@@ -260,6 +265,9 @@ func (s *Store) emptiestLocked() *Dir {
 	}
 	var best *Dir
 	for _, d := range s.dirs {
+		if d.Cordoned() {
+			count[d] += math.MaxInt32
+		}
 		if d.Err() == nil && (best == nil || count[d] < count[best]) {
 			best = d
 		}

@@ -63,6 +63,7 @@ func TestCloseCosts(t *testing.T) {
 	}
 
 	for _, left := range []*vfs.Mem{mem.Crash(nil), mem.Kill()} {
+		mem = left
 		s = openStore(t, left, openDirs(t, left, "/a"), storeConfig())
 		for i := range int32(n) {
 			if l, ok := s.Get(tp("x", i)); !ok || l.TopicID() != (protocol.UUID{1}) {
@@ -75,7 +76,6 @@ func TestCloseCosts(t *testing.T) {
 		for _, l := range s.Logs() {
 			l.AssignEpoch(epoch+1, l.LEO())
 		}
-		mem = mem
 		c.watch(mem)
 		closeStore(t, s, 1)
 		if c.inLogs() > 0 {

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"context"
 	"iter"
 	"maps"
@@ -67,13 +68,17 @@ func (s *Store) Run(ctx context.Context, highWatermarks func() iter.Seq2[protoco
 }
 
 func (s *Store) runRetention(ctx context.Context, highWatermarks func() iter.Seq2[protocol.TopicPartition, int64]) {
-	passes := newTicker(s.cfg.RetentionInterval)
+	passes := newTicker(cmp.Or(s.cfg.InitialTaskDelay, s.cfg.RetentionInterval))
 	defer passes.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-passes.C:
+			passes.Stop()
+			if s.cfg.RetentionInterval > 0 {
+				passes.Reset(s.cfg.RetentionInterval)
+			}
 		case <-s.retainNow:
 		}
 		s.retain(ctx, highWatermarks())

@@ -323,7 +323,7 @@ func TestMoveUnderChanges(t *testing.T) {
 				log.AssignEpoch(epoch, log.LEO())
 			case 4:
 				w.p.mu.Lock()
-				err := w.p.truncateLocked(w.p.log.TruncateTo, log.LogStartOffset() + rng.Int64N(log.LEO()-log.LogStartOffset()+1))
+				err := w.p.truncateLocked(w.p.log.TruncateTo, log.LogStartOffset()+rng.Int64N(log.LEO()-log.LogStartOffset()+1))
 				w.p.mu.Unlock()
 				w.check(err)
 				epoch++
@@ -380,6 +380,8 @@ func TestMoveSeesCuts(t *testing.T) {
 	log := w.p.log
 	w.p.log = cutLog{log, func() {
 		w.p.log = log
+		w.p.mu.Lock()
+		defer w.p.mu.Unlock()
 		w.check(w.p.truncateLocked(w.p.log.TruncateTo, 1))
 		log.AssignEpoch(1, 1)
 		for range 4 {

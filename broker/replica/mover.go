@@ -375,6 +375,9 @@ func (m *Manager) MoveTo(tp protocol.TopicPartition, p *Partition, path string) 
 	if err := to.Err(); err != nil {
 		return err
 	}
+	if to.Cordoned() {
+		return fmt.Errorf("log directory %s is cordoned: %w", path, protocol.ErrInvalidReplicaAssignment)
+	}
 	m.mover.ordering.Lock()
 	defer m.mover.ordering.Unlock()
 	if p == nil {

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
+	"time"
 
 	"github.com/klamm/klamm/storage"
 )
@@ -31,10 +33,17 @@ func (h *brokerHalf) watchDirs(ctx context.Context) error {
 			}
 		})
 	}
+	timeout := h.n.cfg.Storage.DirFailureTimeout
+	overdue := make(chan *storage.Dir, len(dirs)) // each directory fails once, so no timer blocks
 	for left := len(dirs); ; {
 		select {
 		case <-ctx.Done():
 			return nil
+		case dir := <-overdue:
+			// Until the controller knows, the directory's partitions get no other leader.
+			if b, ok := h.meta.replayer.Image().Broker(h.n.cfg.Node.ID); ok && slices.Contains(b.LogDirs, dir.ID()) {
+				return fmt.Errorf("the controller did not record a failed log directory within log.dir.failure.timeout.ms (%v): %w", timeout, dir.Err())
+			}
 		case dir := <-failed:
 			left--
 			if dir == h.n.dirs[0] {
@@ -45,6 +54,14 @@ func (h *brokerHalf) watchDirs(ctx context.Context) error {
 			}
 			h.replicas.DirFailed()
 			h.broker.DirFailed(dir.ID())
+			time.AfterFunc(timeout, func() { overdue <- dir })
 		}
+	}
+}
+
+// cordonDirs closes the log directories with these paths to new replicas, and opens the others.
+func (h *brokerHalf) cordonDirs(paths []string) {
+	for _, dir := range h.n.logDirs() {
+		dir.SetCordoned(slices.Contains(paths, dir.Path()))
 	}
 }

@@ -72,6 +72,14 @@ var (
 	offlineDir = gaugeOf("kafka_log_logmanager_logdirectoryoffline", "1 for a log directory that is out of service.")
 )
 
+// Stalled replication, and the use of storage's budgets.
+var (
+	failedPartitions = gaugeOf("kafka_server_replicafetchermanager_failedpartitionscount", "Follower replicas that have failed to replicate for at least five seconds.")
+	stalledReplica   = gaugeOf("klamm_replica_stalled", "1 for each replica that failedpartitionscount counts, with the error as the reason label.")
+	producerStates   = gaugeOf("klamm_storage_producer_states", "Pairs of producer ID and partition in memory.")
+	openFiles        = gaugeOf("klamm_storage_open_files", "File descriptors that partition logs have open.")
+)
+
 // registerReplicas names the numbers of a broker's replicas; a node without has none.
 func (g *gauges) registerReplicas(m *telemetry.Metrics) {
 	families := []*telemetry.Family{
@@ -90,7 +98,16 @@ func (g *gauges) registerReplicas(m *telemetry.Metrics) {
 		if h := g.half.Load(); h != nil {
 			h.emitLogs(emit)
 		}
-	}, logEnd, logStart, logSize, offlineDir)
+	}, logEnd, logStart, logSize, offlineDir, producerStates, openFiles)
+	m.Collect(func(emit telemetry.Emit) {
+		if h := g.half.Load(); h != nil {
+			stalls := h.puller.Stalls()
+			emit(failedPartitions, float64(len(stalls)), "clientId", "Replica")
+			for _, s := range stalls {
+				emit(stalledReplica, 1, append(labelsOf(s.TopicPartition), "reason", s.Reason)...)
+			}
+		}
+	}, failedPartitions, stalledReplica)
 	m.Collect(func(emit telemetry.Emit) {
 		if h := g.half.Load(); h != nil {
 			emit(throttledOut, h.throttles.leader.BytesPerSecond())
@@ -135,6 +152,8 @@ func labelsOf(tp protocol.TopicPartition) []string {
 }
 
 func (h *brokerHalf) emitLogs(emit telemetry.Emit) {
+	emit(producerStates, float64(h.store.ProducerStates()))
+	emit(openFiles, float64(h.store.OpenFiles()))
 	for tp, log := range h.store.Logs() {
 		labels := labelsOf(tp)
 		emit(logEnd, float64(log.LEO()), labels...)

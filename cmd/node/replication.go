@@ -1,8 +1,10 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/klamm/klamm/broker/replica"
@@ -20,25 +22,31 @@ const leaderSilence = 4 * time.Second
 // newPuller pulls from the other brokers what is followed here.
 func (h *brokerHalf) newPuller() *fetcher.Pool {
 	cfg := h.n.cfg
-	dial := client.Config{ClientID: fmt.Sprintf("broker-%d-fetcher", cfg.Node.ID), Serial: true, Silence: leaderSilence}
+	connect := h.n.connector(client.Config{
+		ClientID: fmt.Sprintf("broker-%d-fetcher", cfg.Node.ID), Serial: true, Silence: leaderSilence,
+		StallTimeout:  cfg.Replicas.FetchWait + cfg.Replicas.SocketTimeout,
+		ReceiveBuffer: int(cfg.Replicas.ReceiveBuffer),
+		// A leader sends its first batch whole, and no setting of this broker limits the
+		// size of a batch that another one accepted in the past.
+		MaxFrame: math.MaxInt32,
+	})
 	return fetcher.New(fetcher.Config{
 		Node:  cfg.Node.ID,
 		Epoch: h.broker.Epoch,
 		Addr:  h.peer,
-		Dial: func(ctx context.Context, addr string) (fetcher.Conn, error) {
-			conn, err := client.Dial(ctx, addr, dial)
+		DialBroker: func(ctx context.Context, id protocol.NodeID, addr string) (fetcher.Conn, error) {
+			conn, err := connect(ctx, id, addr)
 			if err != nil {
 				return nil, err // a nil *client.Conn must not become a Conn
 			}
 			return conn, nil
 		},
 		PerSource:      cfg.Replicas.Fetchers,
-		MaxWait:        cfg.Replicas.FetchWait,
-		MinBytes:       cfg.Replicas.FetchMinBytes,
-		MaxBytes:       cfg.Replicas.ResponseBytes,
-		PartitionBytes: cfg.Replicas.FetchBytes,
-		Backoff:        cfg.Replicas.FetchBackoff,
-		Timeout:        cfg.Broker.RequestTimeout,
+		MaxWait:        max(cfg.Replicas.FetchWait, 1),
+		MinBytes:       cmp.Or(cfg.Replicas.FetchMinBytes, -1), // zero would select the default
+		MaxBytes:       max(cfg.Replicas.ResponseBytes, 1),
+		PartitionBytes: max(cfg.Replicas.FetchBytes, 1),
+		Backoff:        max(cfg.Replicas.FetchBackoff, 1),
 		Throttle:       h.throttles.follower,
 	}, h.n.log)
 }

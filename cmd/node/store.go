@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/klamm/klamm/broker/replica"
 	cluster "github.com/klamm/klamm/metadata"
@@ -31,12 +32,17 @@ func (h *brokerHalf) load(ctx context.Context, img *cluster.Image) error {
 	cfg.LogConfig = func(topic string) storage.LogConfig { return h.configs.topic(img, topic).Log }
 	dynamic := h.configs.dynamic(img)
 	h.throttles.set(dynamic)
+	h.cordonDirs(dynamic.CordonedDirs)
 	cfg.RecoveryThreads = dynamic.RecoveryThreads
 	cfg.RecoveryPointInterval = s.CheckpointInterval
 	cfg.LogStartInterval = s.StartOffsetInterval
 	cfg.HighWatermarkInterval = s.HighWatermarkInterval
 	cfg.ExpireInterval = s.ProducerExpirationCheck
 	cfg.RetentionInterval = s.RetentionInterval
+	cfg.InitialTaskDelay = max(s.InitialTaskDelay, time.Millisecond)
+	if _, set := h.configs.static("log.initial.task.delay.ms"); !set {
+		cfg.InitialTaskDelay = min(cfg.InitialTaskDelay, s.RetentionInterval)
+	}
 	cfg.EvictCopies = s.EvictCopies
 	cfg.MaxOpenFiles = h.n.budget.StorageFiles
 	cfg.MaxProducerStates = h.n.budget.ProducerStates

@@ -33,7 +33,7 @@ func TestB084TwoBrokersWithOneID(t *testing.T) {
 	first, second := brokerOf(t, controller.Controller, 2), brokerOf(t, controller.Controller, 2)
 	first.Restart()
 	said := second.Refuses("a broker whose id is taken")
-	if !onKafka && !strings.Contains(said, "another broker with this node.id is alive") {
+	if !onKafka && !strings.Contains(said, "a broker with this node.id still has a session") {
 		t.Errorf("the second does not say why it ends:\n%s", said)
 	}
 	port := func() (port int32) {

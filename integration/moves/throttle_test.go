@@ -35,8 +35,8 @@ func (d delayed) OnBrokerThrottle(_ kgo.BrokerMetadata, by time.Duration, _ bool
 // higher rate counts at once, and no more than that goes.
 func TestThrottle(t *testing.T) {
 	for _, side := range []struct{ name, topic, broker, line string }{
-		{"leader", leaders + "=0:1,0:2", "1", "broker 1 sends throttled replicas %d bytes a second"},
-		{"follower", followers + "=0:3", "3", "broker 3 fetches %d bytes a second for throttled replicas"},
+		{"leader", leaders + "=0:1,0:2", "1", "broker 1 has a leader throttle of %d bytes/s"},
+		{"follower", followers + "=0:3", "3", "broker 3 has a follower throttle of %d bytes/s"},
 	} {
 		t.Run(side.name, func(t *testing.T) {
 			w := start(t, harness.WithMetrics)
@@ -67,7 +67,7 @@ func TestThrottle(t *testing.T) {
 			if !w.moving() {
 				t.Fatalf("16 MiB have moved at a byte a second:\n%s", out)
 			}
-			w.says(out, "1 partition moves,", "t 0 1,2 1,3 1 3 ", fmt.Sprintf(side.line, 1))
+			w.says(out, "1 reassignment in progress,", "t 0 1,2 1,3 1 3 ", fmt.Sprintf(side.line, 1))
 			w.Await("the metric of what is throttled", func() bool {
 				id, _ := strconv.Atoi(side.broker)
 				all, _ := w.Node(int32(id)).Metrics()
@@ -85,9 +85,9 @@ func TestThrottle(t *testing.T) {
 				t.Errorf("%d bytes moved within %v at %d a second", left, took, bytesPerSecond)
 			}
 			w.AwaitISR("t", 1, 3)
-			w.says(w.status(), "no partitions move", fmt.Sprintf(side.line, bytesPerSecond))
+			w.says(w.status(), "No reassignments in progress.", fmt.Sprintf(side.line, bytesPerSecond))
 			w.setBroker(side.broker, rate)
-			w.Await("all to know that there is no throttle", func() bool { return w.status() == "no partitions move\n" })
+			w.Await("all to know that there is no throttle", func() bool { return w.status() == "No reassignments in progress.\n" })
 		})
 	}
 }
@@ -104,7 +104,7 @@ func TestThrottleOfAll(t *testing.T) {
 	w.Node(1).Restart()
 	w.Move("t", []int32{1, 2})
 	w.Await("the first bytes", func() bool { return len(w.Logs(1, "t")["t-0"]) > 0 })
-	w.says(w.status(), "1 partition moves", "broker 1 sends throttled replicas 1 bytes", "broker 3 sends throttled replicas 1 bytes")
+	w.says(w.status(), "1 reassignment in progress", "broker 1 has a leader throttle of 1 bytes/s", "broker 3 has a leader throttle of 1 bytes/s")
 	if !w.moving() {
 		t.Error("8 MiB have moved at a byte a second")
 	}
@@ -119,11 +119,11 @@ func TestStatusOfDeadTarget(t *testing.T) {
 	w.Produce("t", "a", "b")
 	w.Node(3).Kill()
 	w.Await("the death to be found out", func() bool {
-		w.says(w.status(), "no partitions move")
+		w.says(w.status(), "No reassignments in progress.")
 		return len(w.alive()) == 2
 	})
 	w.Move("t", []int32{3})
-	w.says(w.status(), "1 partition moves", "t 0 1 3 1 3 ? 1", "away")
+	w.says(w.status(), "1 reassignment in progress", "t 0 1 3 1 3 ? 1", "down")
 	w.Node(3).Restart()
 	w.AwaitISR("t", 3)
 	w.Await("the end of the move", func() bool { return !w.moving() })

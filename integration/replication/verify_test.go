@@ -36,7 +36,7 @@ func TestVerifyFindsDifferences(t *testing.T) {
 	} {
 		w.Node(victim).Stop()
 		if damage.what == "another record" {
-			if out, equal := w.verifyWithout(victim); equal || !strings.Contains(out, "does not answer") {
+			if out, equal := w.verifyWithout(victim); equal || !strings.Contains(out, "does not respond") {
 				t.Errorf("without a broker:\n%s", out)
 			}
 		}

@@ -65,24 +65,13 @@ func (f *fetcher) done(w want, err error) {
 	switch {
 	case err == nil, protocol.CodeOf(err) == protocol.ErrFencedLeaderEpoch:
 		w.rested = 0
+		f.recovered(w)
 	case errors.Is(err, protocol.ErrKafkaStorageError):
 		w.partition.FailWithDir() // a volume that is only full may have space again
 		f.failed(w, err)
 	default:
 		f.failed(w, err)
 	}
-}
-
-// failed lets a partition rest.
-func (f *fetcher) failed(w want, err error) {
-	f.rest(w.entry)
-	tp := w.partition.TopicPartition()
-	event := f.log.Debug()
-	if protocol.IsBug(err) || protocol.CodeOf(err) == protocol.ErrCorruptMessage {
-		event = f.log.Error()
-	}
-	event.Err(err).Str("topic", tp.Topic).Int32("partition", tp.Partition).Int64("offset", w.at.Offset).
-		Msg("partition can not be followed now")
 }
 
 // outOfRange finds out where the leader's log is. One that starts beyond this

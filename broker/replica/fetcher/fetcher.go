@@ -40,12 +40,16 @@ type fetcher struct {
 	// queue are those to look at before the next fetch: whose position may be another
 	// than the leader was told. resting are those that rest.
 	queue, resting []*entry
+	// failure is that of the connection. Only run's goroutine writes it.
+	failure failure
 
 	// Of run's goroutine.
-	conn    Conn
-	session session
-	failing bool      // the last round failed, and was logged
-	looked  time.Time // when all positions were last looked at
+	conn      Conn
+	session   session
+	connected time.Time
+	// misrouted is set when the peer keeps denying a partition that it should lead.
+	misrouted bool
+	looked    time.Time // when all positions were last looked at
 }
 
 // entry is one partition that is pulled.
@@ -56,6 +60,8 @@ type entry struct {
 	// failure ends, zero where it has none.
 	queued bool
 	until  time.Time
+	// failure is guarded by fetcher.mu. Only run's goroutine writes it.
+	failure failure
 	// at is the position that the leader was told in this session. Of run's goroutine.
 	at replica.Position
 	// rested is how long it has rested since it was last well. Of run's goroutine.
@@ -155,11 +161,13 @@ func (f *fetcher) run() {
 		err := f.round(wants, next)
 		switch {
 		case err == nil:
-			f.failing = false
+			f.clearFailure(&f.failure)
+			if f.misrouted {
+				f.disconnect()
+			}
 		case f.ctx.Err() == nil:
 			f.disconnect()
-			if !f.failing { // a broker that is away is told of once
-				f.failing = true
+			if f.noteFailure(&f.failure, reasonConnection, 0) {
 				f.log.Warn().Err(err).Int("partitions", f.count()).Msg("fetch failed, is tried again")
 			}
 			f.pause(f.pool.cfg.Backoff)
@@ -382,17 +390,27 @@ func (f *fetcher) connect() error {
 	if !ok {
 		return errUnknownAddress
 	}
-	ctx, cancel := context.WithTimeout(f.ctx, min(f.pool.cfg.Timeout, dialTimeout))
-	defer cancel()
-	conn, err := f.pool.cfg.Dial(ctx, addr)
+	conn, err := f.dial(addr)
 	if err != nil {
 		return err
 	}
-	f.conn = conn
+	f.conn, f.connected = conn, time.Now()
 	return nil
 }
 
+func (f *fetcher) dial(addr string) (Conn, error) {
+	if f.pool.cfg.DialBroker != nil {
+		ctx, cancel := context.WithTimeout(f.ctx, dialTimeout)
+		defer cancel()
+		return f.pool.cfg.DialBroker(ctx, f.source, addr)
+	}
+	ctx, cancel := context.WithTimeout(f.ctx, min(f.pool.cfg.Timeout, dialTimeout))
+	defer cancel()
+	return f.pool.cfg.Dial(ctx, addr)
+}
+
 func (f *fetcher) disconnect() {
+	f.misrouted = false
 	f.endSession()
 	if f.conn != nil {
 		_ = f.conn.Close() // of no further use, whatever it says
@@ -401,6 +419,9 @@ func (f *fetcher) disconnect() {
 }
 
 func (f *fetcher) request(req kmsg.Request, timeout time.Duration) (kmsg.Response, error) {
+	if f.pool.cfg.DialBroker != nil {
+		return f.conn.Request(f.ctx, req)
+	}
 	ctx, cancel := context.WithTimeout(f.ctx, timeout)
 	defer cancel()
 	return f.conn.Request(ctx, req)

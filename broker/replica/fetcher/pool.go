@@ -31,6 +31,9 @@ type Config struct {
 	Addr func(id protocol.NodeID) (addr string, ok bool)
 	// Dial opens a connection.
 	Dial func(ctx context.Context, addr string) (Conn, error)
+	// DialBroker, if set, replaces Dial and Timeout. It verifies the broker's identity, and
+	// its connections time out on lack of progress, so a slow response is never abandoned.
+	DialBroker func(ctx context.Context, id protocol.NodeID, addr string) (Conn, error)
 	// PerSource (num.replica.fetchers) is how many fetchers pull from one broker.
 	// Default 1.
 	PerSource int
