@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"sync"
 	"time"
@@ -62,6 +63,6 @@ func (h *brokerHalf) watchDirs(ctx context.Context) error {
 // cordonDirs closes the log directories with these paths to new replicas, and opens the others.
 func (h *brokerHalf) cordonDirs(paths []string) {
 	for _, dir := range h.n.logDirs() {
-		dir.SetCordoned(slices.Contains(paths, dir.Path()))
+		dir.SetCordoned(slices.ContainsFunc(paths, func(path string) bool { return filepath.Clean(path) == filepath.Clean(dir.Path()) }))
 	}
 }
