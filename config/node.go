@@ -210,7 +210,7 @@ type Replicas struct {
 	MoveWindows int
 	MoveWindow  time.Duration
 	// SocketTimeout (replica.socket.timeout.ms) is how long a follower waits for
-	// its leader. It is at least FetchWait. Default 30 s.
+	// its leader, on top of FetchWait. Default 30 s.
 	SocketTimeout time.Duration
 	// ReceiveBuffer (replica.socket.receive.buffer.bytes) is the socket buffer of
 	// a follower's connection. Default -1: the system sizes it.
@@ -311,6 +311,6 @@ type Storage struct {
 	// to report a failed log directory before it shuts down. Default 30 s.
 	DirFailureTimeout time.Duration
 	// InitialTaskDelay (log.initial.task.delay.ms) is the time from startup to the
-	// first run of retention and the other periodic tasks. Default 30 s.
+	// first retention check. Default 30 s.
 	InitialTaskDelay time.Duration
 }

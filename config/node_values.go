@@ -226,7 +226,7 @@ func (r *reader) offsetsCodec() int8 {
 	return int8(id)
 }
 
-// replicaSocketTimeout returns a timeout that an idle fetch does not exceed.
+// replicaSocketTimeout reads the timeout, and warns of a fetch wait that Kafka refuses.
 func (r *reader) replicaSocketTimeout() time.Duration {
 	const waitKey = "replica.fetch.wait.max.ms"
 	wait, timeout := r.ms(waitKey), r.timeout("replica.socket.timeout.ms")
@@ -235,7 +235,6 @@ func (r *reader) replicaSocketTimeout() time.Duration {
 	}
 	if wait > timeout {
 		r.warn(waitKey, "exceeds replica.socket.timeout.ms, which Kafka refuses; using their sum as the socket timeout")
-		return wait + timeout
 	}
 	return timeout
 }

@@ -41,11 +41,12 @@ type Support struct {
 var (
 	honoured = Support{Status: Honoured}
 
-	noThreadPools = Support{NotApplicable, "klamm has no thread pools"}
-	noQueues      = Support{NotApplicable, "klamm has no shared request queue or purgatory"}
-	noLinger      = Support{NotApplicable, "klamm batches pending writes without a timer"}
-	noSampling    = Support{NotApplicable, "klamm exports counters and gauges, which Prometheus samples"}
-	kafkaInternal = Support{NotApplicable, "it is specific to Kafka's implementation"}
+	noThreadPools   = Support{NotApplicable, "klamm has no thread pools"}
+	noQueues        = Support{NotApplicable, "klamm has no shared request queue or purgatory"}
+	noLinger        = Support{NotApplicable, "klamm batches pending writes without a timer"}
+	noSampling      = Support{NotApplicable, "klamm exports counters and gauges, which Prometheus samples"}
+	noPreallocation = Support{NotApplicable, "klamm leaves the allocation of segment files to the Linux file system"}
+	kafkaInternal   = Support{NotApplicable, "it is specific to Kafka's implementation"}
 
 	noAuthorizer      = Support{Unsupported, "klamm has no authorizer"}
 	noClientTelemetry = Support{Unsupported, "klamm does not collect client metrics"}

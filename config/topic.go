@@ -133,8 +133,8 @@ var topicKeys = []Key{
 		Doc:     "Compression level where compression.type is zstd.",
 	},
 	{
-		Name: "preallocate", Type: Boolean, Default: "false", Synonyms: same("log.preallocate"),
-		Support: honoured,
+		Name: "preallocate", Type: Boolean, Default: "false", Synonyms: same("log.preallocate"), NoEffect: true,
+		Support: noPreallocation,
 		Doc:     "Whether a new segment file is given its full size at once.",
 	},
 	{
