@@ -89,7 +89,7 @@ func TestDeleteRecords(t *testing.T) {
 }
 
 // A deletion with a replica that does not follow is answered at the deadline, or
-// when its broker is fenced.
+// when its broker is fenced and it can no longer win a clean election.
 func TestDeleteRecordsWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newDataWorld(t)
@@ -114,6 +114,16 @@ func TestDeleteRecordsWaits(t *testing.T) {
 			t.Errorf("%s after %v", got, time.Since(began))
 		}
 		w.apply(&record.BrokerRegistrationChange{BrokerID: 2, BrokerEpoch: 1, Fenced: 1})
+		change := record.PartitionChange{
+			TopicID: id, Leader: record.LeaderUnchanged, LeaderRecovery: record.RecoveryUnchanged,
+			ISR: []protocol.NodeID{1}, ELR: []protocol.NodeID{2},
+		}
+		w.apply(&change)
+		if got := w.deleted(deleteRequest(700, "t", 0, 7)); got != "REQUEST_TIMED_OUT 6" {
+			t.Errorf("with a fenced replica that is eligible to lead: %s", got)
+		}
+		change.ELR = []protocol.NodeID{}
+		w.apply(&change)
 		if got := w.deleted(deleteRequest(700, "t", 0, 7)); got != "NONE 7" {
 			t.Errorf("with a fenced replica: %s", got)
 		}

@@ -141,3 +141,20 @@ func TestDeletionEndsWithTheLeadership(t *testing.T) {
 		t.Errorf("%v", err)
 	}
 }
+
+func TestReplicaDeletesBeforeJoiningISR(t *testing.T) {
+	log := &fakeLog{start: 5, leo: 10}
+	p := leading(log, TopicConfig{}, 1, 2)
+	shrunk := registration(1, 0, 1, 2)
+	shrunk.ISR, shrunk.PartitionEpoch = []protocol.NodeID{1}, 1
+	p.become(shrunk, actionUpdate, log, 0)
+	for _, start := range []int64{0, 5} {
+		if _, err := p.Fetch(FetchRequest{Offset: 10, Replica: 2, LogStartOffset: start, LastFetchedEpoch: -1}); err != nil {
+			t.Fatal(err)
+		}
+		_, joins := p.wantISR(time.Now(), time.Minute, func(protocol.NodeID) (protocol.BrokerEpoch, bool) { return 0, true })
+		if joins != (start == 5) {
+			t.Errorf("with log start offset %d, joins is %v", start, joins)
+		}
+	}
+}

@@ -158,3 +158,28 @@ func TestReached(t *testing.T) {
 		t.Errorf("caught up at %v, want now", f.caughtUp)
 	}
 }
+
+// observedLog calls a function during a truncation.
+type observedLog struct {
+	Log
+	during func()
+}
+
+func (l observedLog) TruncateTo(offset int64) error {
+	l.during()
+	return l.Log.TruncateTo(offset)
+}
+
+func TestTruncationDoesNotBlockRequests(t *testing.T) {
+	log := &fakeLog{leo: 5, epochs: []protocol.LeaderEpoch{1}, starts: []int64{0}}
+	p := following(log, &told{})
+	free := false
+	p.log = observedLog{log, func() {
+		if free = p.mu.TryLock(); free {
+			p.mu.Unlock()
+		}
+	}}
+	if err := p.Truncate(position(t, p), 1, 2); err != nil || !free || log.leo != 2 {
+		t.Errorf("error %v, partition lock free %v, log end offset %d", err, free, log.leo)
+	}
+}

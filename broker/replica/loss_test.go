@@ -99,3 +99,15 @@ func TestUncleanOnce(t *testing.T) {
 		t.Errorf("after a start, elected uncleanly at %v", events.uncleanAt)
 	}
 }
+
+func TestSoleReplicaReportsNoLoss(t *testing.T) {
+	events, log := &told{}, &fakeLog{}
+	p := newPartition(protocol.TopicPartition{Topic: "t"}, protocol.UUID{1}, 1, &TopicConfig{}, events)
+	p.become(registration(protocol.NoNode, 1, 1), actionFollow, log, 0)
+	lead := registration(1, 2, 1)
+	lead.LeaderRecovery = recovering
+	p.become(lead, actionLead, log, 0)
+	if len(events.uncleanAt) > 0 {
+		t.Errorf("reported a loss at %v", events.uncleanAt)
+	}
+}

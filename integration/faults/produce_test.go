@@ -40,15 +40,17 @@ func TestB002FiveInFlight(t *testing.T) {
 
 // TestB003FirstSequence: a producer that the broker had forgotten was told that
 // its next batch is out of order. The first sequence of a producer that is not
-// known may be any; what follows must follow.
+// known may be any once the partition has had a record; what follows must follow.
 func TestB003FirstSequence(t *testing.T) {
 	t.Parallel()
 	c := dial(t, sharedNode(t).Address)
 	topic, producer := createTopic(c), initProducer(c)
+	wantCode(t, "new partition, sequence 7", produce(c, topic, numbered(producer, 7, 2)).ErrorCode, protocol.ErrOutOfOrderSequenceNumber)
+	wantCode(t, "another producer", produce(c, topic, numbered(initProducer(c), 0, 1)).ErrorCode, protocol.None)
 	wantCode(t, "first batch, sequence 7", produce(c, topic, numbered(producer, 7, 2)).ErrorCode, protocol.None)
 	wantCode(t, "sequence 9", produce(c, topic, numbered(producer, 9, 2)).ErrorCode, protocol.None)
 	wantCode(t, "sequence 20", produce(c, topic, numbered(producer, 20, 2)).ErrorCode, protocol.ErrOutOfOrderSequenceNumber)
-	wantOffsets(c, topic, 0, 4)
+	wantOffsets(c, topic, 0, 5)
 }
 
 // TestB005RecordTooLong: a record that claims more bytes than there are, in a

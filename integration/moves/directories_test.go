@@ -159,3 +159,17 @@ func (w *disks) load(ctx context.Context) (acked []string) {
 	}
 	return acked
 }
+
+func TestUnreportedDirectoryFailureStopsBroker(t *testing.T) {
+	t.Parallel()
+	w := start(t, "log.dirs=$NODE/data/a,$NODE/data/b", "log.dir.failure.timeout.ms=200", "replica.high.watermark.checkpoint.interval.ms=100")
+	w.CreateOn("t", []int32{1})
+	w.Produce("t", "a")
+	w.Node(2).Kill()
+	w.Node(3).Kill()
+	if err := os.Rename(w.Node(1).Data("b"), w.Node(1).Data("gone")); err != nil {
+		t.Fatal(err)
+	}
+	w.Logged(w.Node(1), "within log.dir.failure.timeout.ms")
+	w.Node(1).Kill()
+}
