@@ -101,7 +101,7 @@ func (l *Log) AppendAsLeader(batches []byte, epoch protocol.LeaderEpoch, opts Ap
 	}
 	if int64(len(batches)) > int64(l.cfg.SegmentBytes) {
 		return AppendResult{}, protocol.Errorf(protocol.ErrRecordListTooLarge,
-			"%d bytes do not fit a segment of %d", len(batches), l.cfg.SegmentBytes)
+			"batch of %d bytes exceeds segment.bytes (%d)", len(batches), l.cfg.SegmentBytes)
 	}
 	if err := l.owner.admit(int64(len(batches)), opts.Coordinator); err != nil {
 		return AppendResult{}, err
@@ -198,7 +198,7 @@ type appendSet struct {
 func (set *appendSet) add(b batch.Batch) error {
 	if b.LastOffsetDelta() < 0 || b.BaseOffset() > math.MaxInt64-1-int64(b.LastOffsetDelta()) {
 		return protocol.Errorf(protocol.ErrInvalidRecord,
-			"offsets %d + %d are no offsets", b.BaseOffset(), b.LastOffsetDelta())
+			"invalid base offset %d or last offset delta %d", b.BaseOffset(), b.LastOffsetDelta())
 	}
 	set.next = b.NextOffset()
 	set.maxTimestamp = max(set.maxTimestamp, b.MaxTimestamp())

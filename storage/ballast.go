@@ -53,19 +53,19 @@ func (b *Ballast) Release() error {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("ask for the space left in %s: %w", b.dir, err)
+		return fmt.Errorf("get free space of %s: %w", b.dir, err)
 	}
 	if total <= 0 || !tooFull(total, free) {
 		return nil
 	}
 	switch err := b.fs.Remove(b.path); {
 	case err == nil:
-		b.log.Warn().Str("path", b.dir).Int64("free", free).Msg("volume of the metadata log is full: the space kept for a start is used now")
+		b.log.Warn().Str("path", b.dir).Int64("free", free).Msg("metadata log volume is full, removed the ballast file to start")
 		return nil
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
 	default:
-		return fmt.Errorf("give up %s: %w", b.path, err)
+		return fmt.Errorf("remove %s: %w", b.path, err)
 	}
 }
 
@@ -76,7 +76,7 @@ func (b *Ballast) Run(ctx context.Context) error {
 	defer ticker.Stop()
 	for {
 		if err := b.keep(); err != nil {
-			b.log.Warn().Err(err).Msg("no space is kept for a start on a full volume")
+			b.log.Warn().Err(err).Msg("cannot create the ballast file; the node may not start on a full volume")
 		}
 		select {
 		case <-ctx.Done():
@@ -89,7 +89,7 @@ func (b *Ballast) Run(ctx context.Context) error {
 func (b *Ballast) keep() error {
 	total, free, err := vfs.Space(b.fs, b.dir)
 	if err != nil {
-		return fmt.Errorf("ask for the space left in %s: %w", b.dir, err)
+		return fmt.Errorf("get free space of %s: %w", b.dir, err)
 	}
 	if total <= 0 {
 		return nil
@@ -97,9 +97,9 @@ func (b *Ballast) keep() error {
 	if full := tooFull(total, free); full != b.said {
 		b.said = full
 		if full {
-			b.log.Error().Str("path", b.dir).Int64("free", free).Msg("volume of the metadata log is nearly full: the node stops when it is")
+			b.log.Error().Str("path", b.dir).Int64("free", free).Msg("metadata log volume is nearly full; free space now, or the node will stop")
 		} else {
-			b.log.Info().Str("path", b.dir).Int64("free", free).Msg("volume of the metadata log has space again")
+			b.log.Info().Str("path", b.dir).Int64("free", free).Msg("metadata log volume has space again")
 		}
 	}
 	// It is made of what nobody will miss at once.

@@ -66,7 +66,7 @@ func parseOffsetCheckpoint(data []byte) (map[protocol.TopicPartition]int64, erro
 	for i, line := range lines {
 		fields := strings.Split(line, " ")
 		if len(fields) != 3 {
-			return nil, fmt.Errorf("line %d: %q is not: topic partition offset", i+3, line)
+			return nil, fmt.Errorf("line %d: expected topic, partition and offset, found %q", i+3, line)
 		}
 		partition, err := strconv.ParseInt(fields[1], 10, 32)
 		if err != nil || partition < 0 {
@@ -78,7 +78,7 @@ func parseOffsetCheckpoint(data []byte) (map[protocol.TopicPartition]int64, erro
 		}
 		tp := protocol.TopicPartition{Topic: fields[0], Partition: int32(partition)}
 		if _, twice := offsets[tp]; twice || tp.Topic == "" {
-			return nil, fmt.Errorf("line %d: %q stands there twice or has no topic", i+3, tp)
+			return nil, fmt.Errorf("line %d: %q is a duplicate or has no topic", i+3, tp)
 		}
 		offsets[tp] = offset
 	}
@@ -92,7 +92,7 @@ func checkpointLines(data []byte) ([]string, error) {
 		return nil, nil
 	}
 	if !bytes.HasSuffix(data, []byte("\n")) {
-		return nil, errors.New("the last line has no end")
+		return nil, errors.New("the last line has no newline")
 	}
 	lines := strings.Split(string(data[:len(data)-1]), "\n")
 	if lines[0] != checkpointVersion {

@@ -54,7 +54,7 @@ var ErrNotFormatted = errors.New("not formatted")
 func Format(fsys vfs.FS, path string, meta MetaProperties, now time.Time) error {
 	file := filepath.Join(path, metaPropertiesFile)
 	if _, err := fsys.Stat(file); err == nil {
-		return fmt.Errorf("%s is there already: %w", file, fs.ErrExist)
+		return fmt.Errorf("%s already exists: %w", file, fs.ErrExist)
 	}
 	if err := mkdirAll(fsys, path); err != nil {
 		return fmt.Errorf("make log directory: %w", err)
@@ -439,7 +439,7 @@ func (d *Dir) CheckNode(node protocol.NodeID) error {
 func (d *Dir) Space() (total, usable int64, err error) {
 	total, usable, err = vfs.Space(d.fs, d.path)
 	if err != nil {
-		return total, usable, fmt.Errorf("look at the volume of %s: %w", d.path, err)
+		return total, usable, fmt.Errorf("get free space of %s: %w", d.path, err)
 	}
 	return total, usable, nil
 }

@@ -87,7 +87,7 @@ func dumpFiles(path string) ([]string, error) {
 		}
 	}
 	if len(files) == 0 {
-		return nil, fmt.Errorf("%s holds no segment of a log, and no directory that does", path)
+		return nil, fmt.Errorf("%s contains no log segments, nor do its subdirectories", path)
 	}
 	return files, nil
 }
@@ -121,7 +121,7 @@ func dumpFile(out *bufio.Writer, path string, opts DumpOptions) error {
 	case snapshotSuffix:
 		err = dumpSnapshot(out, data)
 	default:
-		err = fmt.Errorf("neither of %s", strings.Join(dumpSuffixes, ", "))
+		err = fmt.Errorf("unknown file type, expected one of %s", strings.Join(dumpSuffixes, ", "))
 	}
 	if err != nil {
 		fmt.Fprintf(out, "| error: %v\n", err)
@@ -134,7 +134,7 @@ func dumpFile(out *bufio.Writer, path string, opts DumpOptions) error {
 // given the file its full size in advance: zeros behind the last entry.
 func dumpIndex(data []byte, size int, print func(entry)) error {
 	if len(data)%size != 0 {
-		return fmt.Errorf("%d bytes are no whole number of %d-byte entries", len(data), size)
+		return fmt.Errorf("size %d is not a multiple of the entry size %d", len(data), size)
 	}
 	zeros := make([]byte, size)
 	for n := len(data) - size; n >= 0 && bytes.Equal(data[n:], zeros); n -= size {
@@ -244,7 +244,7 @@ func dumpBatch(out *bufio.Writer, stored, b batch.Batch, position int64, opts Du
 		b.LeaderEpoch(), b.IsTransactional(), b.IsControl(), horizon, position, timeName, b.MaxTimestamp(), stored.Size(), stored.Magic(),
 		codecNames[stored.Codec()], stored.CRC(), valid)
 	if !valid {
-		return errors.New("the CRC is not that of the bytes")
+		return errors.New("CRC mismatch")
 	}
 	if !opts.Records {
 		return nil

@@ -144,7 +144,7 @@ func parseEpochs(data []byte) ([]epochEntry, error) {
 		epoch, err1 := strconv.ParseInt(left, 10, 32)
 		start, err2 := strconv.ParseInt(right, 10, 64)
 		if err1 != nil || err2 != nil || epoch < 0 || start < 0 {
-			return nil, fmt.Errorf("line %d: %q is not: epoch offset", i+3, line)
+			return nil, fmt.Errorf("line %d: expected epoch and offset, found %q", i+3, line)
 		}
 		if n := len(entries); n > 0 && (entries[n-1].epoch >= protocol.LeaderEpoch(epoch) || entries[n-1].start >= start) {
 			return nil, fmt.Errorf("line %d: %q is not above the line before", i+3, line)

@@ -81,7 +81,7 @@ func (s *Store) runEvictions(ctx context.Context) {
 			return
 		case l := <-s.toEvict:
 			if err := l.evict(); err != nil {
-				report().Err(err).Str("path", l.Path()).Msg("a follower's log stays in the page cache")
+				report().Err(err).Str("path", l.Path()).Msg("cannot evict a follower's log from the page cache")
 				report = s.log.Debug
 			}
 		}

@@ -233,7 +233,7 @@ func (s *Store) openFuture(d *Dir, path string, tp protocol.TopicPartition) erro
 	l, err := OpenLog(s.fs, path, opts)
 	var bad *FormatError
 	if errors.As(err, &bad) {
-		s.log.Warn().Err(err).Str("path", path).Msg("a copy that was being made cannot be read")
+		s.log.Warn().Err(err).Str("path", path).Msg("cannot read future replica, renaming it to a stray directory")
 		aside := filepath.Join(d.path, retiredDirName(tp, protocol.NewUUID(), strayDirSuffix))
 		if err := s.fs.Rename(path, aside); err != nil {
 			return s.dirFailed(d, err)
@@ -285,7 +285,7 @@ func (s *Store) checkFutures() error {
 // says that there is none now.
 func (s *Store) withoutSource(tp protocol.TopicPartition, topicID protocol.UUID, dir *Dir, future *Log) (*Log, error) {
 	if err := s.offline(); err != nil {
-		return nil, fmt.Errorf("%s was on its way from a log directory that is out of service: %w", tp, err)
+		return nil, fmt.Errorf("%s was being moved from a log directory that is offline: %w", tp, err)
 	}
 	s.mu.Lock()
 	delete(s.futures, tp)
@@ -297,7 +297,7 @@ func (s *Store) withoutSource(tp protocol.TopicPartition, topicID protocol.UUID,
 		return nil, err
 	}
 	s.log.Warn().Str("topic", tp.Topic).Int32("partition", tp.Partition).Str("path", future.Path()).Int64("offset", future.LEO()).
-		Msg("the log was on its way here and its directory is no more, what had been copied is taken for it")
+		Msg("source directory of an interrupted move is gone, using the future replica as the log")
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.logs[tp] = future

@@ -92,7 +92,7 @@ func (x *index) use(h *handle) error {
 		return err
 	}
 	if size%int64(x.entrySize) != 0 {
-		return fmt.Errorf("%d bytes are no whole number of %d-byte entries", size, x.entrySize)
+		return fmt.Errorf("size %d is not a multiple of the entry size %d", size, x.entrySize)
 	}
 	x.entries = int(size / int64(x.entrySize))
 	return nil
@@ -199,7 +199,7 @@ func floorIn(entries []byte, size int, c column, key int64) (entry, bool) {
 // log. What a killed Kafka leaves (preallocated, zeros at the end) is not.
 func checkIndex(data []byte, entrySize int, logSize int64) error {
 	if len(data)%entrySize != 0 {
-		return fmt.Errorf("%d bytes are no whole number of %d-byte entries", len(data), entrySize)
+		return fmt.Errorf("size %d is not a multiple of the entry size %d", len(data), entrySize)
 	}
 	previous := entry{-1, -1}
 	for at := 0; at < len(data); at += entrySize {

@@ -132,7 +132,7 @@ func (l *Log) loadTopicID(entries []vfs.Entry) error {
 		case err != nil && (l.opts.Clean || l.opts.RecoveryPoint > 0):
 			return &FormatError{Path: path, Err: err}
 		case err != nil:
-			l.log.Warn().Err(err).Str("path", path).Msg("topic id is unreadable after a crash, forgotten")
+			l.log.Warn().Err(err).Str("path", path).Msg("removing partition.metadata, which is unreadable after a crash")
 			if err := l.fs.Remove(path); err != nil {
 				return err
 			}
@@ -174,7 +174,7 @@ func (l *Log) loadEpochs() (bool, error) {
 		return false, err
 	}
 	if l.epochs.entries, err = parseEpochs(data); err != nil {
-		l.log.Warn().Err(err).Str("path", path).Msg("leader epochs are unreadable, taken from the batches")
+		l.log.Warn().Err(err).Str("path", path).Msg("leader epoch checkpoint is unreadable, rebuilding it from the log")
 		l.epochs = epochCache{saved: unreadableEpochs}
 		return false, nil
 	}
@@ -218,7 +218,7 @@ func (l *Log) loadSegmentsLocked(entries []vfs.Entry) (map[*segment]bool, error)
 		s.size, s.hasTxnIndex = info.Size, txnIndexes[base]
 		s.sealed, s.stale = sealed[base] == 2, sealed[base] == 1
 		if s.size > math.MaxInt32 {
-			return nil, &FormatError{l.file(base, logSuffix), fmt.Errorf("%d bytes are more than a segment can have", s.size)}
+			return nil, &FormatError{l.file(base, logSuffix), fmt.Errorf("size %d exceeds the maximum segment size", s.size)}
 		}
 		l.segments = append(l.segments, s)
 	}
@@ -291,7 +291,7 @@ func (l *Log) believeLocked(s *segment, active bool) (bool, error) {
 	}
 	var bad *FormatError
 	if isDamage(err) || errors.As(err, &bad) {
-		l.log.Warn().Err(err).Str("path", l.path).Msg("active segment is not as it was closed, checking all of it")
+		l.log.Warn().Err(err).Str("path", l.path).Msg("active segment changed after the clean shutdown, recovering it")
 		s.size = size // whatever the attempt took for the end
 		return false, nil
 	}
@@ -340,7 +340,7 @@ func (l *Log) reportMissing() {
 		event = l.log.Error()
 	}
 	event.Str("path", l.path).Int64("offset", l.leo).Int64("synced", l.opts.RecoveryPoint).
-		Msg("log ends before what had been synced: records are missing")
+		Msg("log ends before its recovery point: records are missing")
 }
 
 // loadEndsLocked sets where the log begins and ends, and begins a segment
@@ -351,7 +351,7 @@ func (l *Log) loadEndsLocked() error {
 		l.leo = l.segments[n-1].next
 		if l.leo < start {
 			l.log.Warn().Str("path", l.path).Int64("offset", l.leo).Int64("log_start_offset", start).
-				Msg("log ends before its start, beginning anew")
+				Msg("log end offset is below the log start offset, resetting the log")
 			if err := l.removeAllLocked(); err != nil {
 				return err
 			}

@@ -374,7 +374,7 @@ func (l *Log) viewLocked(s *segment, x *index, suffix string) (view, error) {
 			return view{}, l.failLocked(fmt.Errorf("open index of segment %d of %s: %w", s.base, l.path, err))
 		}
 		if err := x.use(h); err != nil {
-			l.log.Warn().Err(err).Str("path", path).Msg("index is damaged and not used, reads of the segment are slow")
+			l.log.Warn().Err(err).Str("path", path).Msg("ignoring corrupt index; reads of this segment will be slow")
 		}
 		v.entries = x.entries
 	}
@@ -397,7 +397,7 @@ func (l *Log) readFailed(err error) error {
 		return nil
 	case isDamage(err):
 		if l.damageReported.CompareAndSwap(false, true) {
-			l.log.Error().Err(err).Str("path", l.Path()).Msg("log is damaged, whoever reads there is refused")
+			l.log.Error().Err(err).Str("path", l.Path()).Msg("log is damaged; reads at this position fail with CORRUPT_MESSAGE")
 		}
 		return err
 	case errors.Is(err, filecache.ErrRemoved), errors.Is(err, fs.ErrClosed):

@@ -34,7 +34,7 @@ func parsePartitionMetadata(data []byte) (protocol.UUID, error) {
 		return protocol.UUID{}, fmt.Errorf("line 2: %w", err)
 	}
 	if id == protocol.ZeroUUID {
-		return protocol.UUID{}, fmt.Errorf("line 2: topic id %s stands for none", id)
+		return protocol.UUID{}, fmt.Errorf("line 2: topic id %s is reserved", id)
 	}
 	return id, nil
 }

@@ -72,7 +72,7 @@ func parseSnapshot(data []byte) ([]producer, error) {
 		return nil, fmt.Errorf("version %d is unknown, want %d", version, snapshotVersion)
 	}
 	if stored, real := be.Uint32(data[snapshotCRCAt:]), crc32.Checksum(data[snapshotCountAt:], castagnoli); stored != real {
-		return nil, fmt.Errorf("CRC is %08x, but the bytes give %08x", stored, real)
+		return nil, fmt.Errorf("stored CRC is %08x, but the computed CRC is %08x", stored, real)
 	}
 	count := int64(int32(be.Uint32(data[snapshotCountAt:])))
 	if count*snapshotEntrySize != int64(len(data)-snapshotHeaderSize) {

@@ -138,9 +138,9 @@ func (l *Log) cutDamageLocked(i int, bad *damage) error {
 		return err
 	}
 	l.recovered = r
-	event, text := l.log.Warn(), "log ended in a batch that is not whole, cut off"
+	event, text := l.log.Warn(), "truncated an incomplete batch at the end of the log"
 	if !r.Torn || r.Synced {
-		event, text = l.log.Error(), "log is damaged, cut off from there, what was cut off is kept aside"
+		event, text = l.log.Error(), "log is damaged, truncated it and saved the removed data in .corrupt files"
 	}
 	event.Bool("synced", r.Synced).Str("path", r.Path).Int64("position", r.Position).Int64("offset", r.Offset).
 		Int64("bytes", info.Size-r.Position).Str("reason", r.Reason).Strs("kept", r.Kept).Msg(text)
@@ -438,7 +438,7 @@ func (l *Log) loadSnapshotLocked(from int64) (int64, error) {
 			l.takeProducers(producers, at)
 			return at, nil
 		}
-		l.log.Warn().Err(err).Str("path", path).Msg("producer snapshot is damaged, taking an older one")
+		l.log.Warn().Err(err).Str("path", path).Msg("producer snapshot is corrupt, using an older one")
 		if err := removeIfThere(l.fs, path); err != nil {
 			return 0, err
 		}

@@ -53,7 +53,7 @@ func (l *Log) rememberLocked(p *producer) error {
 // append, which then is out of order as it seemed. The disk's errors are.
 func (l *Log) rememberFailedLocked(err error) error {
 	if isDamage(err) {
-		l.log.Warn().Err(err).Msg("a producer's earlier batches cannot be read")
+		l.log.Warn().Err(err).Str("path", l.path).Msg("cannot read a producer's earlier batches to detect duplicates")
 		return nil
 	}
 	return l.failLocked(err)

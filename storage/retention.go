@@ -130,7 +130,7 @@ func (l *Log) newestLocked(s *segment) (int64, error) {
 	}
 	info, err := l.fs.Stat(l.file(s.base, logSuffix))
 	if err != nil {
-		return 0, l.failLocked(fmt.Errorf("look at segment %d of %s: %w", s.base, l.path, err))
+		return 0, l.failLocked(fmt.Errorf("stat segment %d of %s: %w", s.base, l.path, err))
 	}
 	return info.Modified.UnixMilli(), nil
 }

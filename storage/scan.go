@@ -153,7 +153,7 @@ func (s *scanner) bytes(position int64, n int) ([]byte, error) {
 	s.at, s.buf = position, s.buf[:got]
 	if got < n {
 		if err == nil || errors.Is(err, io.EOF) {
-			return nil, s.damage("the file ends here")
+			return nil, s.damage("unexpected end of file")
 		}
 		return nil, fmt.Errorf("read %s at %d: %w", s.path(), position, err)
 	}
@@ -175,7 +175,7 @@ func (s *scanner) checkedCRC(b batch.Batch, size int64) (batch.Batch, error) {
 		}
 	}
 	if crc != b.CRC() {
-		return nil, s.damage("CRC is %08x, but the bytes give %08x", b.CRC(), crc)
+		return nil, s.damage("stored CRC is %08x, but the computed CRC is %08x", b.CRC(), crc)
 	}
 	return b, nil
 }

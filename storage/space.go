@@ -46,7 +46,7 @@ type space struct {
 func (d *Dir) look() error {
 	total, free, err := vfs.Space(d.fs, d.path)
 	if err != nil {
-		return fmt.Errorf("ask for the space left in %s: %w", d.path, err)
+		return fmt.Errorf("get free space of %s: %w", d.path, err)
 	}
 	d.space.free.Store(free)
 	d.space.total.Store(max(total, 0))
@@ -81,7 +81,7 @@ func (d *Dir) admit(n int64, half bool) error {
 		return err
 	}
 	if free := d.space.free.Load(); free-n < keep {
-		return fmt.Errorf("%w: log directory %s has %d bytes left, of which %d are kept for metadata", protocol.ErrKafkaStorageError, d.path, free, keep)
+		return fmt.Errorf("%w: log directory %s has %d bytes left, of which %d are reserved for metadata", protocol.ErrKafkaStorageError, d.path, free, keep)
 	}
 	return nil
 }
@@ -140,8 +140,8 @@ func (s *Store) runSpace(ctx context.Context) {
 
 // What watch says of a volume.
 const (
-	volumeTight = "log directory is short of space: segments roll and go early"
-	volumeFull  = "log directory is full: what clients append is refused until space is freed"
+	volumeTight = "log directory is short of space: rolling and deleting segments early"
+	volumeFull  = "log directory is full: produce requests are refused until space is freed"
 	volumeFine  = "log directory has space again"
 )
 
@@ -149,7 +149,7 @@ const (
 // if that is news. A volume that cannot be asked is as it was.
 func (s *Store) watch(d *Dir, said string) string {
 	if err := d.look(); err != nil {
-		s.log.Warn().Err(err).Msg("space left on a volume is unknown")
+		s.log.Warn().Err(err).Msg("cannot get the free space of a log directory")
 		return said
 	}
 	total, free := d.space.total.Load(), d.space.free.Load()

@@ -77,7 +77,7 @@ func (s *Stray) look(fsys vfs.FS) error {
 // crash may leave part of it, still under its name.
 func RemoveStray(fsys vfs.FS, path string) error {
 	if _, kind := parseDirName(filepath.Base(path)); kind != dirStray {
-		return fmt.Errorf("%s is no log that was set aside", path)
+		return fmt.Errorf("%s is not a stray log directory", path)
 	}
 	if err := fsys.RemoveAll(path); err != nil {
 		return err

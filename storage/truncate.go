@@ -93,7 +93,7 @@ func (l *Log) truncate(offset int64) error {
 		return l.fail(err)
 	}
 	if err := l.cutFile(s, file, position, shared); err != nil {
-		return l.fail(fmt.Errorf("cut segment %d of %s to %d bytes: %w", s.base, path, position, err))
+		return l.fail(fmt.Errorf("truncate segment %d of %s to %d bytes: %w", s.base, path, position, err))
 	}
 	if err := l.writeEpochs(); err != nil {
 		return l.fail(fmt.Errorf("write %s in %s: %w", epochsFile, path, err))
@@ -185,7 +185,7 @@ func (l *Log) cutSegmentLocked(s *segment, offset int64) error {
 	}
 	var bad *FormatError
 	if err := l.loadIndexesLocked(s); errors.As(err, &bad) {
-		l.log.Warn().Err(err).Str("path", l.path).Msg("index is damaged, made anew")
+		l.log.Warn().Err(err).Str("path", l.path).Msg("index is corrupt, rebuilding it")
 		s.offsets.close()
 		s.times.close()
 		s.offsets, s.times = index{entrySize: offsetEntrySize}, index{entrySize: timeEntrySize}
@@ -385,7 +385,7 @@ func (l *Log) truncateFully(offset int64) error {
 	if err := l.syncCreation(path, false); err != nil {
 		return l.fail(err)
 	}
-	l.log.Info().Str("path", path).Int64("offset", offset).Msg("log emptied, goes on at a new offset")
+	l.log.Info().Str("path", path).Int64("offset", offset).Msg("log fully truncated to a new start offset")
 	return nil
 }
 

@@ -39,7 +39,7 @@ func appendAborted(dst []byte, txns []abortedTxn) []byte {
 
 func parseAborted(data []byte) ([]abortedTxn, error) {
 	if len(data)%txnEntrySize != 0 {
-		return nil, fmt.Errorf("%d bytes are no whole number of %d-byte entries", len(data), txnEntrySize)
+		return nil, fmt.Errorf("size %d is not a multiple of the entry size %d", len(data), txnEntrySize)
 	}
 	be := binary.BigEndian
 	var txns []abortedTxn
@@ -53,7 +53,7 @@ func parseAborted(data []byte) ([]abortedTxn, error) {
 			lastOffset: int64(be.Uint64(e[18:])), lastStableOffset: int64(be.Uint64(e[26:])),
 		}
 		if n := len(txns); n > 0 && txns[n-1].lastOffset >= t.lastOffset {
-			return nil, fmt.Errorf("byte %d: marker %d is not behind %d", at, t.lastOffset, txns[n-1].lastOffset)
+			return nil, fmt.Errorf("byte %d: marker offset %d is not above %d", at, t.lastOffset, txns[n-1].lastOffset)
 		}
 		txns = append(txns, t)
 	}

@@ -151,7 +151,7 @@ func (run *deleteRun) wait(ctx context.Context) server.Answer {
 		}
 		woken := w.Wait(ctx, run.deadline)
 		if err := ctx.Err(); err != nil {
-			return server.Answer{Close: fmt.Errorf("delete records was parked: %w", err)}
+			return server.Answer{Close: fmt.Errorf("wait for replicas to delete records: %w", err)}
 		}
 		if run.settle() == 0 || !woken || !time.Now().Before(run.deadline) {
 			return run.answer()

@@ -428,7 +428,7 @@ func (run *produceRun) wait(ctx context.Context) server.Answer {
 		// At a stop the partitions have moved on just before, and the client wants to
 		// be told of it rather than to find the connection closed.
 		if err := ctx.Err(); err != nil && run.settle() > 0 {
-			return server.Answer{Close: fmt.Errorf("produce was parked: %w", err)}
+			return server.Answer{Close: fmt.Errorf("wait for replicas to acknowledge a produce request: %w", err)}
 		}
 		if (!woken || !time.Now().Before(run.deadline)) && run.settle() > 0 {
 			run.expire()

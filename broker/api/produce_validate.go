@@ -64,7 +64,7 @@ func (e *produceEntry) recompress(config *replica.TopicConfig, recordBytes int64
 		most = int64(config.MaxMessageBytes) // it would not fit
 	}
 	if recordBytes > most {
-		return fmt.Errorf("records have %d bytes unpacked, more than %d: %w", recordBytes, most, protocol.ErrMessageTooLarge)
+		return fmt.Errorf("records have %d bytes uncompressed, more than %d: %w", recordBytes, most, protocol.ErrMessageTooLarge)
 	}
 	b, err := batch.RecompressWithin(e.batch, config.Codec, config.Level, recordBytes, config.MaxMessageBytes)
 	if err != nil {

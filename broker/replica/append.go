@@ -46,7 +46,7 @@ func (p *Partition) appendLocked(batch []byte, inSync bool, opts storage.AppendO
 		return Appended{}, err
 	}
 	if minimum := effectiveMinInSync(p.config.MinInSyncReplicas, p.replicas); inSync && len(p.inSync.committed) < minimum {
-		return Appended{}, fmt.Errorf("%s has %d in-sync replicas, wants %d: %w",
+		return Appended{}, fmt.Errorf("%s has %d in-sync replicas, but min.insync.replicas requires %d: %w",
 			p.tp, len(p.inSync.committed), minimum, protocol.ErrNotEnoughReplicas)
 	}
 	result, err := p.log.AppendAsLeader(batch, p.leaderEpoch, opts)

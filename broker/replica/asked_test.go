@@ -37,7 +37,7 @@ func TestOneLineARound(t *testing.T) {
 		time.Sleep(time.Second)
 		m.propose(t.Context())
 		const want = `{"level":"info","component":"replica","partitions":1000,"smaller":1000,"not_taken":1,` +
-			`"first":["t-0 [1]: INELIGIBLE_REPLICA","t-1 [1]: NONE","t-2 [1]: NONE"],"message":"asked for other ISRs"}` + "\n"
+			`"first":["t-0 [1]: INELIGIBLE_REPLICA","t-1 [1]: NONE","t-2 [1]: NONE"],"message":"requested ISR changes"}` + "\n"
 		if got := lines.String(); got != want {
 			t.Errorf("the log has\n%.2000swant\n%s", got, want)
 		}

@@ -133,7 +133,7 @@ func (m *Manager) assign(ctx context.Context, wanted map[partitionKey]protocol.U
 		err = protocol.Error(resp.ErrorCode)
 	}
 	if err != nil || !ok {
-		m.log.Warn().Err(err).Int("partitions", len(wanted)).Msg("the controller did not take note of directories")
+		m.log.Warn().Err(err).Int("partitions", len(wanted)).Msg("cannot report replica directory assignments to the controller")
 		return wanted
 	}
 	retry = make(map[partitionKey]protocol.UUID)
@@ -154,7 +154,7 @@ func (m *Manager) assign(ctx context.Context, wanted map[partitionKey]protocol.U
 			}
 		}
 	}
-	m.log.Info().Int("partitions", len(wanted)-len(retry)).Msg("told the controller which directories replicas are in")
+	m.log.Info().Int("partitions", len(wanted)-len(retry)).Msg("reported replica directory assignments to the controller")
 	return retry
 }
 

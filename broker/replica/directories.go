@@ -36,7 +36,7 @@ func (m *Manager) DirFailed() {
 			// A copy that may lack something does not take its place.
 			p.endMove(&m.assignments)
 		} else if mv, _, _ := p.moving(); mv != nil && mv.future.Dir().Err() != nil {
-			m.dropMove(p, mv, "the directory that a replica was moving to has failed, it stays where it is")
+			m.dropMove(p, mv, "replica move cancelled: the destination log directory has failed")
 		}
 	}
 	m.cfg.Puller.Update(nil, leave)

@@ -1,12 +1,10 @@
-// Package replica is the partitions on this broker: who leads them, which
-// replicas are in sync, and up to where their records are committed.
+// Package replica manages the partitions on this broker: their roles, their ISRs and
+// their high watermarks.
 //
-// A Manager follows the metadata: Apply turns every change of an image into a
-// role for each Partition that has a replica here. A Partition appends as the
-// leader, reads for consumers and for other replicas, keeps the high watermark,
-// and wakes those who wait for it. The bytes are those of storage; batches come
-// validated, requests and responses are the business of broker/api. The network
-// is too: a follower's records come by its fetcher, not from here.
+// Manager.Apply turns each metadata change into a role for every local Partition. A
+// Partition appends as the leader, reads for consumers and followers, and wakes the
+// requests that wait for it. Package storage holds the logs, broker/api validates batches
+// and handles requests, and package fetcher brings a follower's records.
 //
 //	p, ok := manager.Partition(topicID, 0)
 //	a, err := p.AppendAsLeader(batch, true, storage.AppendOptions{})
@@ -15,39 +13,29 @@
 //		waiter.Wait(ctx, deadline)
 //	}
 //
-// What is decided is decided by functions over small structs, called by whoever
-// holds the lock: transition says what a change of the metadata means,
-// nextHighWatermark how far is committed.
+// Decisions such as transition and nextHighWatermark are functions over small structs.
+// A follower's parked fetch ends when it is assigned another partition of this leader
+// (arrivals.go), and its fetches skip idle partitions (watch.go). A replica moves between
+// log directories through a future replica (KIP-113, move.go). loss.go reports the
+// records that an unclean election has lost.
 //
-// A follower waits in a fetch of what it follows; where it gets another partition of
-// this leader that fetch ends, so that it comes for that too (arrivals.go).
+// Goroutines: Run proposes ISR changes (KIP-497), RunAssignments reports the replicas'
+// directories (KIP-858), and RunMoves copies future replicas. The metadata goroutine
+// calls Apply, which uses workers while it runs. A waiting request is a Waiter on which
+// its connection's writer blocks.
 //
-// What a follower in sync has all of is watched from fetch to fetch (watch.go), so that
-// its fetches are about partitions with news alone.
+// Lock order: Manager.mu, Partition.truncation, Partition.mu, storage.Log.mu. Starting or
+// finishing a move takes mover.ordering first, and finishing also the store's lock on its
+// set of logs. The other locks are leaves. An append holds Partition.mu, so the role
+// cannot change during it. Reads and truncations do their I/O without it.
 //
-// A replica moves to another log directory of this broker (KIP-113) as a copy that follows its
-// log and takes its place under Partition.mu (move.go, mover.go).
-//
-// There are these goroutines here: Run looks for followers that lag and asks the
-// controller for the ISRs that leaders want (KIP-497), RunAssignments tells it which
-// log directories replicas are in (KIP-858, assign.go), RunMoves copies those that
-// move. Apply is called in order by the goroutine that replays the metadata, and uses
-// some while it runs; a request that waits is a Waiter in the lists of its
-// partitions, and its connection's writer sleeps on it. Lock order: Manager.mu →
-// Partition.mu → storage.Log.mu; a move that begins or ends holds mover.ordering before
-// those, and where it ends storage's lock on the set of logs too; arrivals.mu, assignments.mu, a Watcher's and the proposer's are leaves.
-// An append holds Partition.mu, so a role never changes under it; records are
-// read without.
-//
-// Differences from Kafka: there is no purgatory with threads, timers and watch
-// keys; an append is reported as committed only under the leadership that made
-// it (Kafka looks at offsets alone); a follower says that what it does not have is
-// not available (Kafka: out of range, and a consumer may begin elsewhere);
-// partitions are found by topic id, so the replica of a topic that was created anew
-// is never taken for the old one's.
-//
-// What an election outside of the ISR has cost shows when those come back who had it:
-// see loss.go.
+// Differences from Kafka:
+//   - There is no purgatory.
+//   - An append is reported as committed only under the leadership that made it.
+//   - Beyond its log end offset a follower returns OFFSET_NOT_AVAILABLE, so that a
+//     consumer does not reset its position.
+//   - Partitions are found by topic ID, so a recreated topic never gets an old replica.
+//   - DeleteRecords also waits for eligible replicas that are down.
 //
 // Start reading at Manager.Apply, then Partition.become and AppendAsLeader.
 package replica

@@ -131,7 +131,7 @@ func (p *Partition) Fetch(req FetchRequest) (Fetched, error) {
 	if req.LastFetchedEpoch >= 0 {
 		epoch, end := log.EndOffsetFor(req.LastFetchedEpoch)
 		if epoch < 0 || end < 0 {
-			return Fetched{}, fmt.Errorf("%s knows no epoch up to %d: %w", p.tp, req.LastFetchedEpoch, protocol.ErrOffsetOutOfRange)
+			return Fetched{}, fmt.Errorf("%s has no leader epoch up to %d: %w", p.tp, req.LastFetchedEpoch, protocol.ErrOffsetOutOfRange)
 		}
 		if epoch < req.LastFetchedEpoch || end < req.Offset {
 			out.Diverges, out.DivergingEpoch, out.DivergingEnd = true, epoch, end
@@ -162,7 +162,7 @@ func (p *Partition) Fetch(req FetchRequest) (Fetched, error) {
 	}
 	if req.Offset < limit { // at or above it there is nothing to see, but it is in range
 		if req.MaxBytes < 0 {
-			return Fetched{}, fmt.Errorf("%s: %d bytes were asked for: %w", p.tp, req.MaxBytes, protocol.ErrUnknownServerError)
+			return Fetched{}, fmt.Errorf("%s: invalid fetch size %d: %w", p.tp, req.MaxBytes, protocol.ErrUnknownServerError)
 		}
 		if err := out.read(log, req, limit); err != nil {
 			return Fetched{}, p.readError(req.Offset, err)

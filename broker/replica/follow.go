@@ -46,7 +46,7 @@ func (p *Partition) Position() (at Position, ok bool) {
 
 // errMoved says that a replica does not stand any more where it stood when its
 // leader was asked.
-var errMoved = fmt.Errorf("the replica has moved on: %w", protocol.ErrFencedLeaderEpoch)
+var errMoved = fmt.Errorf("the replica changed after the fetch was sent: %w", protocol.ErrFencedLeaderEpoch)
 
 // followsLocked tells whether an answer to a question of that position is still
 // of use: a late one of an earlier leader must not touch the log.

@@ -171,7 +171,7 @@ func (m *Manager) Apply(delta *metadata.Delta, img *metadata.Image) {
 	m.compareDirectories(plan, img)
 	if n := len(plan.deleted) + len(plan.changed); n > 0 {
 		m.log.Info().Int("leading", plan.count(actionLead)).Int("following", plan.count(actionFollow)).
-			Int("deleted", len(plan.deleted)).Int64("offset", img.Offset()).Msg("partitions follow the metadata")
+			Int("deleted", len(plan.deleted)).Int64("offset", img.Offset()).Msg("applied partition changes")
 	}
 }
 
@@ -305,7 +305,7 @@ func (m *Manager) change(s step) {
 	}
 	if e := m.log.Debug(); e.Enabled() {
 		e.Str("topic", p.tp.Topic).Int32("partition", p.tp.Partition).Stringer("role", s.act).
-			Int32("leader", int32(s.after.Leader)).Int32("leader_epoch", int32(s.after.LeaderEpoch)).Msg("partition has a role")
+			Int32("leader", int32(s.after.Leader)).Int32("leader_epoch", int32(s.after.LeaderEpoch)).Msg("partition role changed")
 	}
 }
 
@@ -321,7 +321,7 @@ func (m *Manager) delete(steps []step) {
 	}
 	if err := m.cfg.Store.Delete(tps...); err != nil {
 		// They are set aside at the next start.
-		m.log.Error().Err(err).Msg("logs were not deleted")
+		m.log.Error().Err(err).Msg("cannot delete logs")
 	}
 }
 
@@ -334,7 +334,7 @@ func (m *Manager) setAside(img *metadata.Image) {
 		return ok && named && t.ID == topicID
 	})
 	if err != nil {
-		m.log.Error().Err(err).Msg("stray logs were not set aside")
+		m.log.Error().Err(err).Msg("cannot rename stray logs")
 	}
 }
 
@@ -395,21 +395,21 @@ func (m *Manager) came(p *Partition, follower protocol.NodeID, epoch protocol.Le
 
 func (m *Manager) truncated(tp protocol.TopicPartition, offset, end int64) {
 	m.log.Info().Str("topic", tp.Topic).Int32("partition", tp.Partition).
-		Int64("offset", offset).Int64("end", end).Msg("replica cut back to what its leader has")
+		Int64("offset", offset).Int64("end", end).Msg("truncated replica to match its leader")
 }
 
 func (m *Manager) lost(tp protocol.TopicPartition, offset, end int64) {
 	m.log.Error().Str("topic", tp.Topic).Int32("partition", tp.Partition).
-		Int64("from", offset).Int64("to", end).Msg("committed records are cut off: the leader was elected without them")
+		Int64("from", offset).Int64("to", end).Msg("truncated committed records: the leader was elected without them")
 }
 
 func (m *Manager) unclean(tp protocol.TopicPartition, epoch protocol.LeaderEpoch, offset int64) {
 	m.log.Error().Str("topic", tp.Topic).Int32("partition", tp.Partition).Int32("leader_epoch", int32(epoch)).
-		Int64("offset", offset).Msg("elected without having been in sync: what others had from this offset on is lost")
+		Int64("offset", offset).Msg("unclean leader election: records of other replicas from this offset on are lost")
 }
 
 func (m *Manager) gaveUp(tp protocol.TopicPartition, follower protocol.NodeID, loss protocol.Loss) {
 	m.log.Error().Str("topic", tp.Topic).Int32("partition", tp.Partition).Int32("replica", int32(follower)).
 		Int64("from", loss.From).Int64("to", loss.To).Int64("committed", loss.Committed).
-		Msg("records are lost: a replica had them, and its leader was elected without it")
+		Msg("records are lost: a follower truncated them after an unclean leader election")
 }

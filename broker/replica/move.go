@@ -204,7 +204,7 @@ func appendCopy(log Log, future *storage.Log, records []byte) error {
 }
 
 // errNotYet says that too much is left for appends to wait for it.
-var errNotYet = errors.New("the copy is not close enough")
+var errNotYet = errors.New("the future replica has not caught up")
 
 // finishMove copies the rest and puts the copy in the log's place, which replace does on
 // disk. Nobody appends to the log meanwhile.

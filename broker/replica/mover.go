@@ -292,20 +292,20 @@ func (m *Manager) moveFailed(p *Partition, mv *move, err error) (again bool, res
 	case dirErr(log) != nil:
 		return false, 0 // DirFailed sees to it
 	case mv.future.Dir().Err() != nil:
-		m.dropMove(p, mv, "the directory that a replica was moving to has failed, it stays where it is")
+		m.dropMove(p, mv, "replica move cancelled: the destination log directory has failed")
 		return false, 0
 	case errors.Is(err, protocol.ErrOffsetOutOfRange):
 		return true, 0 // retention was faster
 	case errors.Is(err, protocol.ErrCorruptMessage):
 		m.log.Error().Err(err).Str("topic", p.tp.Topic).Int32("partition", p.tp.Partition).Msg("a damaged log cannot be moved")
-		m.dropMove(p, mv, "the move of a replica is given up")
+		m.dropMove(p, mv, "replica move cancelled")
 		return false, 0
 	}
 	level := zerolog.DebugLevel
 	if !mv.failing { // told once, it is tried every second
 		mv.failing, level = true, zerolog.WarnLevel
 	}
-	m.log.WithLevel(level).Err(err).Str("topic", p.tp.Topic).Int32("partition", p.tp.Partition).Msg("a replica cannot be moved now, it is tried again")
+	m.log.WithLevel(level).Err(err).Str("topic", p.tp.Topic).Int32("partition", p.tp.Partition).Msg("cannot move replica, retrying")
 	return true, moveRetry
 }
 
@@ -317,7 +317,7 @@ func (m *Manager) dropMove(p *Partition, mv *move, why string) {
 		return
 	}
 	if err := m.dropMoveOrdering(p); err != nil {
-		m.log.Error().Err(err).Str("topic", p.tp.Topic).Int32("partition", p.tp.Partition).Msg("a copy was not removed")
+		m.log.Error().Err(err).Str("topic", p.tp.Topic).Int32("partition", p.tp.Partition).Msg("cannot remove future replica")
 	}
 	m.log.Warn().Str("topic", p.tp.Topic).Int32("partition", p.tp.Partition).Msg(why)
 }
@@ -370,7 +370,7 @@ func (m *Manager) MoveTo(tp protocol.TopicPartition, p *Partition, path string) 
 		}
 	}
 	if to == nil {
-		return fmt.Errorf("%s is no log directory of this broker: %w", path, protocol.ErrLogDirNotFound)
+		return fmt.Errorf("%s is not a log directory of this broker: %w", path, protocol.ErrLogDirNotFound)
 	}
 	if err := to.Err(); err != nil {
 		return err
@@ -382,17 +382,17 @@ func (m *Manager) MoveTo(tp protocol.TopicPartition, p *Partition, path string) 
 	defer m.mover.ordering.Unlock()
 	if p == nil {
 		dirs.Prefer(tp, to)
-		return fmt.Errorf("%s is not here: %w", tp, protocol.ErrReplicaNotAvailable)
+		return fmt.Errorf("%s is not on this broker: %w", tp, protocol.ErrReplicaNotAvailable)
 	}
 	p.mu.Lock()
 	log, err, gone := p.log, p.err, p.role == roleGone
 	p.mu.Unlock()
 	switch {
 	case err != nil:
-		return fmt.Errorf("%s is offline here: %w", tp, protocol.ErrKafkaStorageError)
+		return fmt.Errorf("%s is offline on this broker: %w", tp, protocol.ErrKafkaStorageError)
 	case gone || log == nil:
 		dirs.Prefer(tp, to)
-		return fmt.Errorf("%s is not here: %w", tp, protocol.ErrReplicaNotAvailable)
+		return fmt.Errorf("%s is not on this broker: %w", tp, protocol.ErrReplicaNotAvailable)
 	}
 	if future, ok := dirs.Future(tp); ok && future.Dir() != to {
 		if err := m.dropMoveOrdering(p); err != nil {
@@ -409,10 +409,10 @@ func (m *Manager) MoveTo(tp protocol.TopicPartition, p *Partition, path string) 
 	under := p.movesInto(future)
 	if !p.beginMove(future) {
 		// It was deleted meanwhile, and the log here is that of another topic of the name.
-		return errors.Join(fmt.Errorf("%s is not here any more: %w", tp, protocol.ErrReplicaNotAvailable), dirs.DropFuture(tp))
+		return errors.Join(fmt.Errorf("%s is no longer on this broker: %w", tp, protocol.ErrReplicaNotAvailable), dirs.DropFuture(tp))
 	}
 	if !under {
-		m.log.Info().Str("topic", tp.Topic).Int32("partition", tp.Partition).Str("path", to.Path()).Msg("replica begins to move to another log directory")
+		m.log.Info().Str("topic", tp.Topic).Int32("partition", tp.Partition).Str("path", to.Path()).Msg("moving replica to another log directory")
 		m.mover.add(p)
 	}
 	return nil

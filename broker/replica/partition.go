@@ -140,7 +140,7 @@ func (p *Partition) HighWatermark() (offset int64, ok bool) {
 func (p *Partition) checkRoleLocked(believed protocol.LeaderEpoch) error {
 	switch {
 	case p.role == roleNone && p.err != nil:
-		return fmt.Errorf("%s is offline here: %w", p.tp, protocol.ErrKafkaStorageError)
+		return fmt.Errorf("%s is offline on this broker: %w", p.tp, protocol.ErrKafkaStorageError)
 	case believed >= 0 && believed < p.leaderEpoch:
 		return protocol.ErrFencedLeaderEpoch
 	case believed >= 0 && believed > p.leaderEpoch:

@@ -177,7 +177,7 @@ func (m *Manager) propose(ctx context.Context) (retry []*Partition) {
 		if err == nil && ok {
 			err = protocol.Error(resp.ErrorCode)
 		}
-		m.log.Warn().Err(err).Int("partitions", len(proposals)).Msg("the controller did not take up changes of ISRs")
+		m.log.Warn().Err(err).Int("partitions", len(proposals)).Msg("AlterPartition request failed")
 		for _, want := range proposals {
 			retry = append(retry, want.partition)
 			m.isrs.failed.Add(1)
@@ -206,7 +206,7 @@ func (m *Manager) propose(ctx context.Context) (retry []*Partition) {
 		}
 		round.add(want, code)
 		m.log.Debug().Str("topic", p.tp.Topic).Int32("partition", p.tp.Partition).
-			Ints32("isr", protocol.Int32s(want.isr)).Str("answer", code.Error()).Msg("asked for another ISR")
+			Ints32("isr", protocol.Int32s(want.isr)).Str("answer", code.Error()).Msg("requested ISR change")
 	}
 	round.write(m.log)
 	return retry
@@ -237,7 +237,7 @@ func (a *asked) add(want proposal, code protocol.Error) {
 func (a *asked) write(log zerolog.Logger) {
 	if a.answered > 0 {
 		log.Info().Int("partitions", a.answered).Int("smaller", a.smaller).Int("not_taken", a.notTaken).
-			Strs("first", a.first).Msg("asked for other ISRs")
+			Strs("first", a.first).Msg("requested ISR changes")
 	}
 }
 

@@ -51,7 +51,7 @@ func (s diskStore) dir(tp protocol.TopicPartition, id protocol.UUID) (*storage.D
 	if _, here := s.logs.Get(tp); here || id == protocol.UnassignedDir || offline == nil {
 		return nil, nil
 	}
-	return nil, fmt.Errorf("%s may be in a log directory that is out of service: %w", tp, offline)
+	return nil, fmt.Errorf("%s may be in a log directory that is offline: %w", tp, offline)
 }
 
 func (s diskStore) Configure(tp protocol.TopicPartition, config *TopicConfig) {

@@ -19,24 +19,24 @@ func counterOf(name, help string) *telemetry.Family {
 var (
 	partitionCount  = gaugeOf("kafka_server_replicamanager_partitioncount", "Replicas on this broker.")
 	leaderCount     = gaugeOf("kafka_server_replicamanager_leadercount", "Partitions that this broker leads.")
-	offlineReplicas = gaugeOf("kafka_server_replicamanager_offlinereplicacount", "Replicas here whose log can not be used.")
-	underReplicated = gaugeOf("kafka_server_replicamanager_underreplicatedpartitions", "Partitions led here that have fewer replicas in sync than are assigned.")
-	underMinISR     = gaugeOf("kafka_server_replicamanager_underminisrpartitioncount", "Partitions led here that have fewer replicas in sync than min.insync.replicas: acks=all is refused.")
-	atMinISR        = gaugeOf("kafka_server_replicamanager_atminisrpartitioncount", "Partitions led here that have just as many: one less and acks=all is refused.")
-	reassigning     = gaugeOf("kafka_server_replicamanager_reassigningpartitions", "Partitions led here that are being moved.")
-	isrShrinks      = counterOf("kafka_server_replicamanager_isrshrinks_total", "In-sync sets that a leader here has made smaller.")
-	isrExpands      = counterOf("kafka_server_replicamanager_isrexpands_total", "In-sync sets that a leader here has made larger.")
-	failedISR       = counterOf("kafka_server_replicamanager_failedisrupdates_total", "Changes of in-sync sets that the controller did not take up.")
-	maxLag          = gaugeOf("kafka_server_replicafetchermanager_maxlag", "The most records that a replica here lacks of what its leader has committed.")
-	replicaLag      = gaugeOf("kafka_server_fetcherlagmetrics_consumerlag", "Records that a replica here lacks of what its leader has committed.")
+	offlineReplicas = gaugeOf("kafka_server_replicamanager_offlinereplicacount", "Replicas on this broker whose log directory has failed.")
+	underReplicated = gaugeOf("kafka_server_replicamanager_underreplicatedpartitions", "Partitions led by this broker whose ISR is smaller than their replica set.")
+	underMinISR     = gaugeOf("kafka_server_replicamanager_underminisrpartitioncount", "Partitions led by this broker whose ISR is below min.insync.replicas, so acks=all is refused.")
+	atMinISR        = gaugeOf("kafka_server_replicamanager_atminisrpartitioncount", "Partitions led by this broker whose ISR is exactly at min.insync.replicas.")
+	reassigning     = gaugeOf("kafka_server_replicamanager_reassigningpartitions", "Partitions led by this broker that are being reassigned.")
+	isrShrinks      = counterOf("kafka_server_replicamanager_isrshrinks_total", "ISR shrinks by leaders on this broker.")
+	isrExpands      = counterOf("kafka_server_replicamanager_isrexpands_total", "ISR expansions by leaders on this broker.")
+	failedISR       = counterOf("kafka_server_replicamanager_failedisrupdates_total", "Failed attempts to change an ISR.")
+	maxLag          = gaugeOf("kafka_server_replicafetchermanager_maxlag", "Largest lag of a follower on this broker behind its leader's high watermark, in records.")
+	replicaLag      = gaugeOf("kafka_server_fetcherlagmetrics_consumerlag", "Lag of a follower behind its leader's high watermark, in records.")
 	oneReplicated   = gaugeOf("kafka_cluster_partition_underreplicated", "1 for each partition that underreplicatedpartitions counts.")
 	oneMinISR       = gaugeOf("kafka_cluster_partition_underminisr", "1 for each partition that underminisrpartitioncount counts.")
 )
 
 // What the throttles of replication count, as attributes of beans without a name.
 var (
-	throttledOut = gaugeOf("kafka_server_leaderreplication_byte_rate", "Bytes a second that leaders here send to throttled replicas.")
-	throttledIn  = gaugeOf("kafka_server_followerreplication_byte_rate", "Bytes a second that throttled replicas here fetch.")
+	throttledOut = gaugeOf("kafka_server_leaderreplication_byte_rate", "Bytes per second sent to throttled replicas.")
+	throttledIn  = gaugeOf("kafka_server_followerreplication_byte_rate", "Bytes per second fetched by throttled replicas.")
 )
 
 // trafficOf are the counts of BrokerTopicMetrics: without a label those of all topics.
@@ -49,15 +49,15 @@ var trafficOf = []struct {
 	{replica.MessagesIn, brokerTopic("messagesin", "Records that producers wrote.")},
 	{replica.Rejected, brokerTopic("bytesrejected", "Bytes of batches that were too large.")},
 	{replica.Produces, brokerTopic("totalproducerequests", "Produce requests, once for each partition in them.")},
-	{replica.ProducesFailed, brokerTopic("failedproducerequests", "Those that failed for another reason than a leader who is elsewhere or a batch that is too large or damaged.")},
-	{replica.Fetches, brokerTopic("totalfetchrequests", "Answers to fetches, once for each partition in them.")},
-	{replica.FetchesFailed, brokerTopic("failedfetchrequests", "Those that failed for a reason that the protocol does not foresee.")},
-	{replica.BadCRC, brokerTopic("invalidmessagecrcrecords", "Batches whose bytes are not those of their checksum.")},
-	{replica.BadMagic, brokerTopic("invalidmagicnumberrecords", "Batches of another format than version 2.")},
-	{replica.ReplicatedIn, brokerTopic("replicationbytesin", "Bytes that replicas here fetched from their leaders.")},
-	{replica.ReplicatedOut, brokerTopic("replicationbytesout", "Bytes that other replicas fetched from leaders here.")},
-	{replica.ReassignedIn, brokerTopic("reassignmentbytesin", "Those of them for replicas that are being added here.")},
-	{replica.ReassignedOut, brokerTopic("reassignmentbytesout", "Those of them for replicas that are being added elsewhere.")},
+	{replica.ProducesFailed, brokerTopic("failedproducerequests", "Failed produce requests per partition, except for leadership, size, corruption and storage errors.")},
+	{replica.Fetches, brokerTopic("totalfetchrequests", "Fetch responses, once for each partition in them.")},
+	{replica.FetchesFailed, brokerTopic("failedfetchrequests", "Fetches of a partition that failed with an unexpected error.")},
+	{replica.BadCRC, brokerTopic("invalidmessagecrcrecords", "Produced batches with a wrong CRC.")},
+	{replica.BadMagic, brokerTopic("invalidmagicnumberrecords", "Produced batches whose magic is not 2.")},
+	{replica.ReplicatedIn, brokerTopic("replicationbytesin", "Bytes fetched from leaders.")},
+	{replica.ReplicatedOut, brokerTopic("replicationbytesout", "Bytes sent to followers.")},
+	{replica.ReassignedIn, brokerTopic("reassignmentbytesin", "Bytes fetched for replicas that a reassignment adds.")},
+	{replica.ReassignedOut, brokerTopic("reassignmentbytesout", "Bytes sent to replicas that a reassignment adds.")},
 }
 
 func brokerTopic(name, help string) *telemetry.Family {
@@ -67,9 +67,9 @@ func brokerTopic(name, help string) *telemetry.Family {
 // What kafka.log has of each log and directory.
 var (
 	logEnd     = gaugeOf("kafka_log_log_logendoffset", "The offset that the next record gets.")
-	logStart   = gaugeOf("kafka_log_log_logstartoffset", "The first offset that is there.")
+	logStart   = gaugeOf("kafka_log_log_logstartoffset", "The first readable offset.")
 	logSize    = gaugeOf("kafka_log_log_size", "Bytes of records.")
-	offlineDir = gaugeOf("kafka_log_logmanager_logdirectoryoffline", "1 for a log directory that is out of service.")
+	offlineDir = gaugeOf("kafka_log_logmanager_logdirectoryoffline", "1 for a log directory that is offline.")
 )
 
 // Stalled replication, and the use of storage's budgets.

@@ -79,7 +79,7 @@ func TestLossStatement(t *testing.T) {
 			w.electUnclean("t", 2)
 			w.AwaitISR("t", 2)
 			w.Logged(w.Node(2), `"offset":10,`)
-			w.Logged(w.Node(2), "elected without having been in sync: what others had from this offset on is lost")
+			w.Logged(w.Node(2), "unclean leader election: records of other replicas from this offset on are lost")
 			after := numbered("after", 3)
 			w.Produce("t", after...)
 			w.Node(1).Restart()

@@ -32,7 +32,7 @@ func (c Codec) String() string {
 // ErrCodec: the codec is unknown, or the bytes are not in its format. Kafka
 // answers UNKNOWN_SERVER_ERROR, since to it this is an exception nobody
 // expected; it is the producer's fault all the same and no bug of ours.
-var ErrCodec = fmt.Errorf("records do not decompress: %w", protocol.ErrUnknownServerError)
+var ErrCodec = fmt.Errorf("cannot decompress records: %w", protocol.ErrUnknownServerError)
 
 // decoder decompresses one payload after another.
 type decoder interface {

@@ -15,18 +15,18 @@
 //
 // Validate walks every record's framing, so that unreadable bytes never enter a
 // log, and allocates nothing for it. Compressed records pass through a window of
-// 64 KiB: how much they decompress to costs time, not memory. Decoders are pooled
-// and bounded in number by codec.go; there are no goroutines and no other state.
-// Whether a topic's compression.type asks for another codec is the caller's
-// matter, before or after Validate.
+// 64 KiB: how much they decompress to costs time, not memory. Decoders are pooled,
+// and lanes.go limits their number and memory. There are no goroutines. The caller
+// decides whether a topic's compression.type requires recompression.
 //
-// Read: magic 2; gzip, snappy raw and as snappy-java frames it, LZ4 frames of
-// independent blocks, zstd with windows up to 128 MiB. Written: the same, snappy
-// raw. Message sets of magic 0 and 1 are refused, as by Kafka 4.
+// Formats: magic 2 with gzip, raw or snappy-java snappy, LZ4 frames of independent
+// blocks, and zstd with windows up to 128 MiB. As in Kafka 4, messages of magic 0 and 1
+// are refused from producers but read from logs (legacy.go).
 //
-// Against Kafka: the length of a compressed record must be right; the records of
-// a batch decompress to 2 GiB at most; LZ4 frames end with the payload; at most
-// 100 refused records are described.
+// Differences from Kafka: the length of a compressed record must be right; a batch
+// decompresses to at most 2 GiB and has a limited number of records and headers;
+// nothing may follow an LZ4 frame or the last gzip member; at most 100 refused records
+// are described.
 //
 // Start reading at batch.go, then next.go and validate.go.
 package batch

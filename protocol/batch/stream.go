@@ -26,7 +26,7 @@ func maxElements(size int) int { return 8<<20 + 8*size }
 var errElements = fmt.Errorf("batch has too many records and headers for its size: %w", protocol.ErrMessageTooLarge)
 
 // errRecords: the records are not what the header says of them.
-var errRecords = fmt.Errorf("records do not parse: %w", protocol.ErrInvalidRecord)
+var errRecords = fmt.Errorf("cannot parse records: %w", protocol.ErrInvalidRecord)
 
 // window is how much of the decompressed records is in memory at a time, as
 // long as nobody wants a larger record as a whole.

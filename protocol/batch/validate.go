@@ -64,7 +64,7 @@ func (e *RecordErrors) Unwrap() error { return &e.Described }
 
 // errShifted: Kafka would write a compressed batch anew for it, and fails at that.
 // A plain one that its topic wants compressed it puts right; nobody sends such.
-var errShifted = fmt.Errorf("offset deltas of compressed records do not count up: %w", protocol.ErrUnknownServerError)
+var errShifted = fmt.Errorf("offset deltas of compressed records are not consecutive: %w", protocol.ErrUnknownServerError)
 
 // maxRecordErrors bounds what a bad batch costs us and its answer. Kafka has no
 // bound here.

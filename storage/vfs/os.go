@@ -137,7 +137,7 @@ func Locked(path string) (bool, error) {
 	defer f.Close()
 	lock := unix.Flock_t{Type: unix.F_WRLCK, Whence: io.SeekStart}
 	if err := unix.FcntlFlock(f.Fd(), unix.F_OFD_GETLK, &lock); err != nil {
-		return false, fmt.Errorf("look at the lock of %s: %w", path, err)
+		return false, fmt.Errorf("check the lock of %s: %w", path, err)
 	}
 	return lock.Type != unix.F_UNLCK, nil
 }

@@ -22,7 +22,7 @@ func (f *fetcher) take(resp *kmsg.FetchResponse, asked map[key]*entry) error {
 			p := &t.Partitions[j]
 			e := asked[key{t.TopicID, p.Partition}]
 			if e == nil {
-				return fmt.Errorf("the answer has partition %d of topic %x, which was not asked for", p.Partition, t.TopicID)
+				return fmt.Errorf("response contains partition %d of topic %x, which was not requested", p.Partition, t.TopicID)
 			}
 			if w := (want{e, e.at}); protocol.Error(p.ErrorCode) == protocol.ErrOffsetOutOfRange {
 				outOfRange = append(outOfRange, w)
@@ -92,7 +92,7 @@ func (f *fetcher) outOfRange(w want) error {
 	case start > w.at.Offset || w.at.LastEpoch < 0 && end < w.at.Offset:
 		tp := w.partition.TopicPartition()
 		f.log.Warn().Str("topic", tp.Topic).Int32("partition", tp.Partition).Int64("end", w.at.Offset).
-			Int64("start", start).Msg("replica starts over where the leader's log starts")
+			Int64("start", start).Msg("fetch offset is out of range, resetting the replica to the leader's log start offset")
 		f.done(w, w.partition.StartOver(w.at, start))
 	default:
 		f.failed(w, protocol.ErrOffsetOutOfRange)
@@ -123,7 +123,7 @@ func (f *fetcher) offset(w want, which int64) (int64, error) {
 	}
 	resp, ok := answer.(*kmsg.ListOffsetsResponse)
 	if !ok || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return -1, errors.New("the answer is not the offset of one partition")
+		return -1, errors.New("expected one partition in the ListOffsets response")
 	}
 	if got := resp.Topics[0].Partitions[0]; got.ErrorCode == 0 {
 		return got.Offset, nil

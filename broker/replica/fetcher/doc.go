@@ -10,18 +10,16 @@
 //	pool.Close()
 //
 // A fetcher pulls from one broker, for a share of the partitions that it leads
-// (num.replica.fetchers). It asks from where each replica stands; the leader
-// answers with records, with the epoch and offset where the two logs part
-// (KIP-595), or with an error, after which the partition rests for a while. An
-// answer that comes after the replica has moved on, to another leader epoch or
-// another role, is refused there.
+// (num.replica.fetchers). The leader responds with records, with the epoch and offset
+// at which the logs diverge (KIP-595), or with an error, which puts the partition into
+// backoff. The replica ignores a response from before a change of its epoch or role.
+// Lasting errors are logged and exported, and can cause a reconnect (stalls.go).
 //
-// A partition that a replication throttle holds is not asked for until it may go on;
-// the others are meanwhile.
+// A throttled partition is left out of fetches until its rate allows more.
 //
-// Before a fetch those partitions are looked at whose position may be another than the
-// leader was told: new ones, those that the last answer was about, those whose rest is
-// over. All are looked at twice a minute.
+// Before a fetch, the fetcher rereads the positions that may have changed: those of new
+// partitions, of partitions in the last response, and of those whose backoff has ended.
+// It rereads all positions twice a minute.
 //
 // Goroutines: one per fetcher, started by Update, ended when its last partition
 // has left, or by Close, which waits for all. Pool.mu guards who is where,

@@ -168,7 +168,7 @@ func (f *fetcher) run() {
 		case f.ctx.Err() == nil:
 			f.disconnect()
 			if f.noteFailure(&f.failure, reasonConnection, 0) {
-				f.log.Warn().Err(err).Int("partitions", f.count()).Msg("fetch failed, is tried again")
+				f.log.Warn().Err(err).Int("partitions", f.count()).Msg("fetch from leader failed, retrying")
 			}
 			f.pause(f.pool.cfg.Backoff)
 		}
@@ -309,7 +309,7 @@ func (f *fetcher) round(wants []want, next time.Duration) error {
 	}
 	resp, ok := answer.(*kmsg.FetchResponse)
 	if !ok {
-		return fmt.Errorf("a fetch is answered with %T", answer)
+		return fmt.Errorf("unexpected response %T to a Fetch request", answer)
 	}
 	if code := protocol.Error(resp.ErrorCode); code != protocol.None {
 		if code == protocol.ErrFetchSessionIDNotFound {
@@ -376,7 +376,7 @@ func (f *fetcher) flush(wants []want) []want {
 	return slices.DeleteFunc(wants, func(w want) bool { return failed[w.entry] })
 }
 
-var errUnknownAddress = errors.New("the metadata has no address of it for brokers")
+var errUnknownAddress = errors.New("the leader has no endpoint for the inter-broker listener; check inter.broker.listener.name")
 
 // dialTimeout bounds an attempt to connect: the system asks again at growing
 // intervals, so that after a cut a new attempt is faster than one that is under way.

@@ -180,7 +180,7 @@ func (p *Pool) Resize(perSource int) {
 		p.leaveLocked(m.Partition)
 	}
 	p.joinLocked(moving)
-	p.log.Info().Int("fetchers", perSource).Int("moved", len(moving)).Msg("another number of fetchers pulls from each broker")
+	p.log.Info().Int("fetchers", perSource).Int("moved", len(moving)).Msg("resized the replica fetcher pool")
 }
 
 // Recheck has what a throttle holds looked at anew: the rate is another, or is not for
