@@ -193,10 +193,12 @@ func (v *verification) fetch(ctx context.Context, conn *client.Conn, partition i
 		return nil, 0, code
 	}
 	var batches []batch.Batch
-	_, err = batch.Whole(got.RecordBatches, func(b batch.Batch) error {
+	rest, err := batch.WholeStored(got.RecordBatches)
+	for err == nil && len(rest) > 0 {
+		var b batch.Batch
+		b, rest, err = batch.Upconvert(rest)
 		batches = append(batches, b)
-		return nil
-	})
+	}
 	if err != nil {
 		return nil, 0, finalError{fmt.Errorf("batch at offset %d: %w", offset, err)}
 	}
