@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/protocol/batch"
 )
 
@@ -42,6 +43,9 @@ func checkInherited(t *testing.T, segment []byte, want ...string) {
 		}
 	}
 	read()
+	w.Move("t", []int32{1, 2})
+	w.AwaitISR("t", 1, 2)
+	harness.MustRun(t, "replicas", "verify", "t", "--bootstrap-server", n.Address)
 	w.Move("t", []int32{2})
 	w.AwaitISR("t", 2)
 	read()
