@@ -112,7 +112,7 @@ func (a *AutoCreate) Run(ctx context.Context) error {
 				return nil
 			}
 			if err != nil {
-				a.log.Warn().Err(err).Strs("topics", next.names).Msg("topics not created automatically")
+				a.log.Warn().Err(err).Strs("topics", next.names).Msg("failed to auto-create topics")
 			}
 			a.mu.Lock()
 			for _, name := range next.names {
@@ -133,7 +133,7 @@ func (a *AutoCreate) create(ctx context.Context, batch autoCreation) error {
 	}
 	created, ok := resp.(*kmsg.CreateTopicsResponse)
 	if !ok {
-		return fmt.Errorf("the controller answered %T", resp)
+		return fmt.Errorf("unexpected response %T from the controller", resp)
 	}
 	for _, t := range created.Topics {
 		switch code := protocol.Error(t.ErrorCode); code {
@@ -141,10 +141,27 @@ func (a *AutoCreate) create(ctx context.Context, batch autoCreation) error {
 			a.log.Info().Str("topic", t.Topic).Msg("topic created automatically")
 		case protocol.ErrTopicAlreadyExists:
 		default:
-			a.log.Warn().Err(code).Str("topic", t.Topic).Msg("topic not created automatically")
+			a.logRefusal(t)
 		}
 	}
 	return nil
+}
+
+// logRefusal logs why a topic was not created, with the setting to change if there is one.
+func (a *AutoCreate) logRefusal(t kmsg.CreateTopicsResponseTopic) {
+	code := protocol.Error(t.ErrorCode)
+	event := a.log.Warn().Err(code).Str("topic", t.Topic)
+	if t.ErrorMessage != nil {
+		event.Str("reason", *t.ErrorMessage)
+	}
+	switch {
+	case code != protocol.ErrInvalidReplicationFactor:
+		event.Msg("failed to auto-create the topic")
+	case t.Topic == protocol.OffsetsTopic:
+		event.Msg("consumer groups are unavailable: offsets.topic.replication.factor exceeds the number of brokers; start more brokers or lower it")
+	default:
+		event.Msg("failed to auto-create the topic: default.replication.factor exceeds the number of brokers")
+	}
 }
 
 // request asks for topics with the settings that are theirs.

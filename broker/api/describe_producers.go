@@ -32,21 +32,29 @@ func (h *DescribeProducers) Handle(_ context.Context, req *server.Request) serve
 	resp := kmsg.NewPtrDescribeProducersResponse()
 	resp.Version = body.Version
 	img := h.images.Image()
+	// A partition that is named twice shares the first description.
+	described := make(map[protocol.TopicPartition]kmsg.DescribeProducersResponseTopicPartition)
 	for i := range body.Topics {
 		t := kmsg.NewDescribeProducersResponseTopic()
 		t.Topic = body.Topics[i].Topic
 		invalid := protocol.ValidateTopicName(t.Topic)
 		for _, partition := range body.Topics[i].Partitions {
+			tp := protocol.TopicPartition{Topic: t.Topic, Partition: partition}
+			if p, ok := described[tp]; ok {
+				t.Partitions = append(t.Partitions, p)
+				continue
+			}
 			p := kmsg.NewDescribeProducersResponseTopicPartition()
 			p.Partition = partition
 			err := invalid
 			if err == nil {
-				err = h.describe(img, protocol.TopicPartition{Topic: t.Topic, Partition: partition}, &p)
+				err = h.describe(img, tp, &p)
 			}
 			if err != nil {
 				p.ErrorCode = int16(protocol.CodeOf(err))
 				p.ErrorMessage = protocol.MessageOf(err)
 			}
+			described[tp] = p
 			t.Partitions = append(t.Partitions, p)
 		}
 		resp.Topics = append(resp.Topics, t)

@@ -1,33 +1,28 @@
-// Package api holds the handlers of a broker's client listeners, a file per API.
+// Package api holds the handlers of a broker's client listeners, one file per API.
 //
-// A handler takes a decoded request, checks it, has others do the work, and says
-// how it is answered; what it answers, down to the texts and to the oddities, is
-// what Kafka 4.4 answers. The handlers own no state but fetch sessions and the
-// queue of topics to be created.
+// A handler validates a decoded request, delegates the work, and builds the response
+// that Kafka 4.4 would send, including its error messages. The only state here is the
+// fetch session cache and the queue of topics to auto-create.
 //
-//	broker/replica            records: Produce, Fetch, ListOffsets
-//	broker/coordinator        groups: their members, assignments and offsets
-//	broker/controllerclient   what only the controller decides: every change, DescribeQuorum
-//	the applied image         everything else: Metadata, FindCoordinator
+//	broker/replica            Produce, Fetch, ListOffsets
+//	broker/coordinator        groups and their offsets
+//	broker/controllerclient   metadata changes, DescribeQuorum
+//	the applied image         Metadata, FindCoordinator and other reads
 //
-// ApiVersions, DescribeCluster and others that controllers serve too are in the
-// package api at the top.
+// APIs that controllers also serve are in the top-level package api.
 //
-// Handlers run on their connection's goroutine. What has to wait does so in
-// Answer.Wait, with a deadline taken from the request; AutoCreate.Run is the only
-// goroutine here. Every answer about metadata comes from one image, taken once.
+// Handlers run on their connection's goroutine and wait only in Answer.Wait.
+// AutoCreate.Run is the only background goroutine. A handler must not copy a large
+// result for each repetition of a name in the request: the server limits the entries of
+// a request and the encoded size of a response, but not what is built in between.
 //
-// It differs from Kafka where that spares clients an error: CreateTopics and
-// DeleteTopics are answered when this broker has acted on them, and not when the
-// controller has; DeleteRecords when a kill can not bring the records back; that a
-// topic is unknown, or to a consumer that its offset is out of range, is said once
-// this broker knows what the controller knows, and of the offset not before: it is
-// not available then;
-// Metadata that would name no broker is not answered, the connection ends.
+// Differences from Kafka:
+//   - CreateTopics and DeleteTopics respond once this broker has applied the change.
+//   - DeleteRecords responds once a crash cannot bring the records back.
+//   - The broker catches up with the controller before it reports an unknown topic or an
+//     offset out of range. If it cannot, the offset gets OFFSET_NOT_AVAILABLE.
+//   - A Metadata response without any broker closes the connection instead.
+//   - A replica's fetch counts only with its registered broker epoch (fetch_replica.go).
 //
-// And where it spares the cluster records: what a replica fetches counts as replicated
-// only where the broker epoch in the fetch is that of the registration (fetch_replica.go).
-//
-// Start reading at Admin.APIs for the metadata, at NewProduce and NewFetch for
-// the records, at Groups.settle for the groups.
+// Start reading at Admin.APIs, NewProduce, NewFetch and Groups.settle.
 package api

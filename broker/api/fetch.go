@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -22,7 +23,10 @@ type FetchConfig struct {
 	MaxBytes int32
 	// SessionSlots bounds the sessions (max.incremental.fetch.session.cache.slots,
 	// default 1000). A client that gets none sends all its partitions every time.
+	// A negative value disables sessions.
 	SessionSlots int
+	// SessionPartitions limits the partitions in all sessions together. Default 4 million.
+	SessionPartitions int
 	// SessionIdle is how long a session is kept from being evicted after its last
 	// use (Kafka's MIN_INCREMENTAL_FETCH_SESSION_EVICTION_MS, 2 minutes).
 	SessionIdle time.Duration
@@ -40,6 +44,9 @@ func (c *FetchConfig) setDefaults() {
 	}
 	if c.SessionSlots == 0 {
 		c.SessionSlots = 1000
+	}
+	if c.SessionPartitions == 0 {
+		c.SessionPartitions = 4_000_000
 	}
 	if c.SessionIdle == 0 {
 		c.SessionIdle = 2 * time.Minute
@@ -65,7 +72,9 @@ type Fetch struct {
 	images     caughtUpSource
 	partitions followedSource
 	sessions   *fetchSessions
-	log        zerolog.Logger
+	// parkedItems counts the partitions of parked incremental fetches.
+	parkedItems atomic.Int64
+	log         zerolog.Logger
 }
 
 // NewFetch returns the handler over the partitions of this broker.
@@ -73,7 +82,7 @@ func NewFetch(cfg FetchConfig, images caughtUpSource, partitions followedSource,
 	cfg.setDefaults()
 	return &Fetch{
 		cfg: cfg, images: images, partitions: partitions,
-		sessions: newFetchSessions(cfg.SessionSlots, cfg.SessionIdle), log: log,
+		sessions: newFetchSessions(cfg.SessionSlots, cfg.SessionPartitions, cfg.SessionIdle), log: log,
 	}
 }
 
@@ -339,7 +348,7 @@ func (run *fetchRun) readItem(it *fetchItem, left int, minOneBatch bool) {
 	}
 	if protocol.IsBug(it.err) {
 		run.h.log.Error().Err(it.err).Str("topic", it.name).Int32("partition", it.key.partition).
-			Int64("offset", it.want.offset).Msg("read failed")
+			Int64("offset", it.want.offset).Msg("failed to read the partition for a fetch")
 	}
 	if it.err == nil && run.version < 10 && it.partition.Config().FetchNeedsZstd() {
 		// A client this old cannot read zstd (KIP-110).
@@ -386,6 +395,14 @@ func (run *fetchRun) releaseAll() {
 // wait parks the fetch on its partitions until there is enough, or news, or its
 // deadline. It runs on the connection's writer goroutine.
 func (run *fetchRun) wait(ctx context.Context) server.Answer {
+	if n := int64(len(run.items)); run.session != nil && n > fewPartitions {
+		// An incremental request is small however many partitions it parks on, so the
+		// server cannot charge for it. One fetch per session never exceeds this limit.
+		defer run.h.parkedItems.Add(-n)
+		if run.h.parkedItems.Add(n) > int64(run.h.cfg.SessionPartitions) {
+			return run.answer()
+		}
+	}
 	w := replica.NewWaiter(len(run.items))
 	for {
 		// What was read is read again after the wait: a parked fetch holds no

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"math/rand/v2"
 	"sync"
 	"time"
 
@@ -35,6 +34,10 @@ type fetchKey struct {
 	partition int32
 }
 
+// weight is what a partition counts against the limit of all sessions: 1, or more
+// for a name that is too long to be a topic's.
+func (k fetchKey) weight() int { return 1 + len(k.name)/256 }
+
 // fetchWant is what a client wants of one partition.
 type fetchWant struct {
 	offset             int64
@@ -48,15 +51,19 @@ type fetchWant struct {
 // fetchSession is what a client does not have to say again with every fetch.
 type fetchSession struct {
 	id       int32
-	byID     bool      // its partitions are named by topic id
-	follower bool      // a broker's
-	lastUsed time.Time // guarded by fetchSessions.mu
+	byID     bool // its partitions are named by topic id
+	follower bool // a broker's
+	// lastUsed and charged, its share of fetchSessions.weight, are guarded by
+	// fetchSessions.mu.
+	lastUsed time.Time
+	charged  int
 
 	// mu guards what follows. Under it partitions are locked, which may be waiting for
 	// a disk: so not under fetchSessions.mu, or all fetches would wait for that.
-	mu    sync.Mutex
-	epoch int32 // that the next request has to carry
-	parts map[fetchKey]*sessionPartition
+	mu     sync.Mutex
+	epoch  int32 // that the next request has to carry
+	parts  map[fetchKey]*sessionPartition
+	weight int // of parts
 	// order is the ring of the partitions in the order in which they are read:
 	// one that gave records goes to the end, so that a small response limit
 	// starves nobody.
@@ -99,6 +106,7 @@ func (s *fetchSession) setLocked(key fetchKey, want fetchWant) *sessionPartition
 	}
 	p := &sessionPartition{key: key, want: want, name: key.name, highWatermark: -1, logStartOffset: -1}
 	s.parts[key] = p
+	s.weight += key.weight()
 	s.linkLastLocked(p)
 	return p
 }
@@ -116,6 +124,7 @@ func (s *fetchSession) unlinkLocked(p *sessionPartition) {
 func (s *fetchSession) forgetLocked(key fetchKey) {
 	if p, ok := s.parts[key]; ok {
 		delete(s.parts, key)
+		s.weight -= key.weight()
 		s.wakeLocked(p)
 		s.unlinkLocked(p)
 	}
@@ -143,57 +152,18 @@ func (p *sessionPartition) toldLocked(r *fetchItem) bool {
 	return told
 }
 
-// fetchSessions are the sessions of a broker, bounded in number.
-type fetchSessions struct {
-	slots      int           // max.incremental.fetch.session.cache.slots
-	evictAfter time.Duration // idle for longer, a session makes room for a new one
-	newID      func() int32  // random, positive
-
-	mu   sync.Mutex // a leaf
-	byID map[int32]*fetchSession
-}
-
-func newFetchSessions(slots int, evictAfter time.Duration) *fetchSessions {
-	return &fetchSessions{
-		slots: slots, evictAfter: evictAfter, byID: make(map[int32]*fetchSession),
-		newID: func() int32 { return rand.Int32N(1<<31-2) + 1 },
-	}
-}
-
-// begin finds out what a Fetch is about and fills run's items with the
-// partitions to read. An error is one of the whole request.
-func (c *fetchSessions) begin(run *fetchRun, req *kmsg.FetchRequest, now time.Time) error {
-	if req.SessionEpoch == initialFetchEpoch || req.SessionEpoch == finalFetchEpoch {
-		// A full fetch ends the session that it names.
-		if req.SessionID != noFetchSession {
-			c.remove(req.SessionID)
-		}
-		run.addWanted(req)
-		run.wantsSession = req.SessionEpoch == initialFetchEpoch && req.Version >= 7
-		return nil
-	}
-	s := c.touch(req.SessionID, now)
-	if s == nil {
-		return protocol.ErrFetchSessionIDNotFound
-	}
-	left, err := s.update(run, req)
-	if err == nil && !left {
-		c.remove(s.id) // nothing is left to fetch; the answer names no session
-	}
-	return err
-}
-
 // update takes over what an incremental fetch adds, changes and forgets, and
-// lists the partitions to read. It reports whether there are any.
-func (s *fetchSession) update(run *fetchRun, req *kmsg.FetchRequest) (bool, error) {
+// lists the partitions to read. It returns the session's weight before and after.
+func (s *fetchSession) update(run *fetchRun, req *kmsg.FetchRequest) (before, after int, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.epoch != req.SessionEpoch {
-		return false, protocol.ErrInvalidFetchSessionEpoch
+		return 0, 0, protocol.ErrInvalidFetchSessionEpoch
 	}
 	if s.byID != run.byID {
-		return false, protocol.ErrFetchSessionTopicIDError
+		return 0, 0, protocol.ErrFetchSessionTopicIDError
 	}
+	before = s.weight
 	for i := range req.Topics {
 		t := &req.Topics[i]
 		for j := range t.Partitions {
@@ -208,7 +178,7 @@ func (s *fetchSession) update(run *fetchRun, req *kmsg.FetchRequest) (bool, erro
 	}
 	if len(s.parts) == 0 {
 		s.epoch = initialFetchEpoch // which no incremental fetch carries
-		return false, nil
+		return before, 0, nil
 	}
 	s.epoch = nextFetchEpoch(s.epoch)
 	run.session, run.sessionEpoch = s, s.epoch
@@ -216,39 +186,7 @@ func (s *fetchSession) update(run *fetchRun, req *kmsg.FetchRequest) (bool, erro
 	for p := s.order.next; p != &s.order; p = p.next {
 		run.items = append(run.items, fetchItem{key: p.key, want: p.want, name: p.name, cached: p})
 	}
-	return true, nil
-}
-
-// touch returns the session that an incremental fetch names, nil for none, and counts
-// it as used.
-func (c *fetchSessions) touch(id int32, now time.Time) *fetchSession {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	s := c.byID[id]
-	if s != nil {
-		s.lastUsed = now
-	}
-	return s
-}
-
-func (c *fetchSessions) remove(id int32) {
-	c.mu.Lock()
-	s := c.byID[id]
-	delete(c.byID, id)
-	c.mu.Unlock()
-	s.endQuiet()
-}
-
-// finish completes a fetch: it decides which items are answered, notes what the
-// client is told, and returns the session id to answer, 0 for none.
-func (c *fetchSessions) finish(run *fetchRun, now time.Time) (int32, error) {
-	switch {
-	case run.session != nil:
-		return run.session.finish(run)
-	case run.wantsSession:
-		return c.create(run, now), nil
-	}
-	return noFetchSession, nil
+	return before, s.weight, nil
 }
 
 // finish marks the items that have not changed, which the answer leaves out.
@@ -269,57 +207,6 @@ func (s *fetchSession) finish(run *fetchRun) (int32, error) {
 	}
 	s.letQuietLocked(run)
 	return s.id, nil
-}
-
-// create makes a session of what a full fetch asked for, if there is room.
-func (c *fetchSessions) create(run *fetchRun, now time.Time) int32 {
-	var evicted *fetchSession
-	defer func() { evicted.endQuiet() }()
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if len(c.byID) >= c.slots {
-		if evicted = c.evictLocked(run.follower, now); evicted == nil {
-			return noFetchSession // the client goes on with full fetches
-		}
-	}
-	id := c.newID()
-	for c.byID[id] != nil {
-		id = c.newID()
-	}
-	s := newFetchSession(id, run, now)
-	for i := range run.items {
-		it := &run.items[i]
-		p := s.setLocked(it.key, it.want) // nobody else knows s yet
-		p.name = it.name
-		p.toldLocked(it)
-	}
-	c.byID[id] = s
-	return id
-}
-
-// evictLocked makes room for one session and returns the one that goes, nil where none
-// may: the least recently used one, if it has been idle for long. A follower also
-// displaces a consumer's that is not: sessions matter more to brokers, which fetch
-// many partitions for ever. Unlike Kafka we never take a session in use from a
-// consumer in favour of a larger one.
-//
-// It looks at all sessions: that is as many as there are slots, 1000 by default,
-// and only when they are all taken and another client comes.
-func (c *fetchSessions) evictLocked(forFollower bool, now time.Time) *fetchSession {
-	var victim *fetchSession
-	for _, s := range c.byID {
-		idle := now.Sub(s.lastUsed) > c.evictAfter
-		if !idle && (!forFollower || s.follower) {
-			continue
-		}
-		if victim == nil || s.lastUsed.Before(victim.lastUsed) {
-			victim = s
-		}
-	}
-	if victim != nil {
-		delete(c.byID, victim.id)
-	}
-	return victim
 }
 
 func fetchKeyOf(t *kmsg.FetchRequestTopic, j int) fetchKey {

@@ -28,7 +28,7 @@ type sessionWorld struct {
 
 func newSessionWorld(slots int) *sessionWorld {
 	w := &sessionWorld{
-		sessions: newFetchSessions(slots, 2*time.Minute), now: time.Unix(0, 0),
+		sessions: newFetchSessions(slots, 100, 2*time.Minute), now: time.Unix(0, 0),
 		end: map[string]int64{}, broken: map[string]bool{},
 	}
 	next := int32(0)
@@ -208,4 +208,31 @@ func TestSessionAgainstModel(t *testing.T) {
 			session, epoch = id, nextFetchEpoch(epoch)
 		}
 	})
+}
+
+func sessionFetch(id, epoch int32, topic string, partitions int32) *kmsg.FetchRequest {
+	wanted := kmsg.FetchRequestTopic{Topic: topic}
+	for p := range partitions {
+		wanted.Partitions = append(wanted.Partitions, kmsg.FetchRequestTopicPartition{Partition: p})
+	}
+	return &kmsg.FetchRequest{Version: 12, SessionID: id, SessionEpoch: epoch, Topics: []kmsg.FetchRequestTopic{wanted}}
+}
+
+func TestPartitionsOfAllSessionsAreLimited(t *testing.T) {
+	w := newSessionWorld(10) // and 100 partitions
+	first, _, _ := w.fetch(sessionFetch(0, 0, "a", 60), false)
+	if id, told, err := w.fetch(sessionFetch(0, 0, "b", 60), false); first == 0 || id != 0 || len(told) != 60 || err != nil {
+		t.Errorf("beyond the limit: session %d, %d partitions, %v; want a full response without a session", id, len(told), err)
+	}
+	if _, _, err := w.fetch(sessionFetch(first, 1, "c", 40), false); err != nil {
+		t.Errorf("growing to the limit: %v", err)
+	}
+	if _, _, err := w.fetch(sessionFetch(first, 2, "d", 1), false); protocol.CodeOf(err) != protocol.ErrFetchSessionIDNotFound {
+		t.Errorf("growing past the limit: %v", err)
+	}
+	for _, follower := range []bool{false, true} { // the follower displaces the consumer
+		if id, _, _ := w.fetch(sessionFetch(0, 0, "b", 100), follower); id == 0 {
+			t.Errorf("follower %v got no session", follower)
+		}
+	}
 }

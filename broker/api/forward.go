@@ -40,7 +40,7 @@ func (a *Admin) forward(
 				return server.Answer{Close: fmt.Errorf("%s was forwarded: %w", kmsg.NameForKey(req.Key), conn.Err())}
 			}
 			if ctx.Err() == nil || protocol.CodeOf(err) == protocol.ErrUnknownServerError {
-				a.Log.Error().Err(err).Str("api", kmsg.NameForKey(req.Key)).Msg("forwarding failed")
+				a.Log.Error().Err(err).Str("api", kmsg.NameForKey(req.Key)).Msg("failed to forward the request to the controller")
 			}
 			answer := failed(int16(protocol.CodeOf(err)), protocol.MessageOf(err))
 			answer.SetVersion(req.Version)

@@ -2,11 +2,9 @@ package api
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/klamm/klamm/broker/coordinator"
 	"github.com/klamm/klamm/broker/coordinator/group"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
@@ -92,7 +90,6 @@ type groupFetch struct {
 	name   string
 	all    bool
 	topics []fetchedTopic
-	call   *coordinator.Call
 	code   protocol.Error
 }
 
@@ -124,26 +121,37 @@ func (h *Groups) fetch(_ context.Context, req *server.Request) server.Answer {
 		}
 		groups = append(groups, g)
 	}
-	for _, g := range groups {
-		event := group.Fetch{Group: g.name, All: g.all}
-		for i := range g.topics {
-			event.Partitions = append(event.Partitions, g.topics[i].resolve(img, body.Version)...)
+	// A repeated request for all offsets of a group shares the first one's result.
+	var asked []*groupFetch
+	var names []string
+	whole := make(map[string]*groupFetch)
+	for i, g := range groups {
+		if first := whole[g.name]; g.all && first != nil {
+			groups[i] = first
+			continue
 		}
-		g.call = h.submit(img, g.name, event)
+		if g.all {
+			whole[g.name] = g
+		}
+		asked, names = append(asked, g), append(names, g.name)
 	}
-	return server.Answer{Wait: func(ctx context.Context) server.Answer {
-		for _, g := range groups {
-			answer, err := h.await(ctx, g.call)
-			if ctx.Err() != nil {
-				return server.Answer{Close: fmt.Errorf("group request was parked: %w", ctx.Err())}
-			}
-			g.code = protocol.CodeOf(err)
+	return h.each(names,
+		func(i int) any { return asked[i].event(img, body.Version) },
+		func(i int, answer any, err error) {
+			asked[i].code = protocol.CodeOf(err)
 			if err == nil {
-				g.take(answer.([]group.FoundOffset), img, body.Version)
+				asked[i].take(answer.([]group.FoundOffset), img, body.Version)
 			}
-		}
-		return server.Answer{Response: offsetFetchResponse(body.Version, groups)}
-	}}
+		},
+		func() kmsg.Response { return offsetFetchResponse(body.Version, groups) })
+}
+
+func (g *groupFetch) event(img *metadata.Image, version int16) group.Fetch {
+	event := group.Fetch{Group: g.name, All: g.all}
+	for i := range g.topics {
+		event.Partitions = append(event.Partitions, g.topics[i].resolve(img, version)...)
+	}
+	return event
 }
 
 // resolve gives the partitions to ask the coordinator for. A topic that does not
@@ -200,12 +208,14 @@ func offsetFetchResponse(version int16, groups []*groupFetch) *kmsg.OffsetFetchR
 	resp := kmsg.NewPtrOffsetFetchResponse()
 	resp.Version = version
 	if version >= 8 {
+		built := make(map[*groupFetch][]kmsg.OffsetFetchResponseGroupTopic)
 		for _, g := range groups {
 			r := kmsg.NewOffsetFetchResponseGroup()
 			r.Group, r.ErrorCode = g.name, int16(g.code)
-			if g.code == protocol.None {
-				r.Topics = g.response(version)
+			if g.code == protocol.None && built[g] == nil {
+				built[g] = g.response(version)
 			}
+			r.Topics = built[g]
 			resp.Groups = append(resp.Groups, r)
 		}
 		return resp

@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -13,32 +14,51 @@ import (
 	"github.com/klamm/klamm/protocol/server"
 )
 
-// each asks one event per name and has every answer taken in, in that order.
-func (h *Groups) each(names []string, event func(name string) any, take func(name string, answer any, err error), respond func() kmsg.Response) server.Answer {
+// groupWindow is how many groups of one request are queued at their coordinators at a
+// time, so that a large request does not fill the queues that others share.
+const groupWindow = 256
+
+// each submits one event per name, passes the results to take in order, and responds.
+func (h *Groups) each(names []string, event func(i int) any, take func(i int, answer any, err error), respond func() kmsg.Response) server.Answer {
 	img := h.images.Image()
-	calls := make([]*coordinator.Call, len(names))
-	for i, name := range names {
-		calls[i] = h.submit(img, name, event(name))
-	}
 	return server.Answer{Wait: func(ctx context.Context) server.Answer {
-		for i, call := range calls {
-			answer, err := h.await(ctx, call)
+		var calls []*coordinator.Call // those of names[i:]
+		for i := range names {
+			for next := i + len(calls); next < min(len(names), i+groupWindow); next++ {
+				calls = append(calls, h.submit(img, names[next], event(next)))
+			}
+			answer, err := h.await(ctx, calls[0])
 			if ctx.Err() != nil {
 				return server.Answer{Close: fmt.Errorf("group request was parked: %w", ctx.Err())}
 			}
-			take(names[i], answer, err)
+			calls = calls[1:]
+			take(i, answer, err)
 		}
 		return server.Answer{Response: respond()}
 	}}
+}
+
+// distinct returns the names without repetitions, in order.
+func distinct(names []string) []string {
+	seen := make(map[string]bool, len(names))
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool {
+		repeated := seen[name]
+		seen[name] = true
+		return repeated
+	})
 }
 
 func (h *Groups) describe(_ context.Context, req *server.Request) server.Answer {
 	body := req.Body.(*kmsg.DescribeGroupsRequest)
 	resp := kmsg.NewPtrDescribeGroupsResponse()
 	resp.Version = body.Version
-	return h.each(body.Groups,
-		func(name string) any { return group.Describe{Group: name} },
-		func(name string, answer any, err error) {
+	// A group that is named twice is listed twice, but described only once.
+	names := distinct(body.Groups)
+	byName := make(map[string]*kmsg.DescribeGroupsResponseGroup, len(names))
+	return h.each(names,
+		func(i int) any { return group.Describe{Group: names[i]} },
+		func(i int, answer any, err error) {
+			name := names[i]
 			described, ok := answer.(*kmsg.DescribeGroupsResponseGroup)
 			if err != nil || !ok {
 				described = &kmsg.DescribeGroupsResponseGroup{Group: name, ErrorCode: int16(protocol.CodeOf(err))}
@@ -51,9 +71,15 @@ func (h *Groups) describe(_ context.Context, req *server.Request) server.Answer 
 			if body.IncludeAuthorizedOperations && described.ErrorCode == 0 {
 				described.AuthorizedOperations = shared.GroupOperations
 			}
-			resp.Groups = append(resp.Groups, *described)
+			byName[name] = described
 		},
-		func() kmsg.Response { return resp })
+		func() kmsg.Response {
+			resp.Groups = make([]kmsg.DescribeGroupsResponseGroup, len(body.Groups))
+			for i, name := range body.Groups {
+				resp.Groups[i] = *byName[name]
+			}
+			return resp
+		})
 }
 
 // list asks all coordinators of this broker. Clients ask every broker.
@@ -89,19 +115,12 @@ func (h *Groups) delete(_ context.Context, req *server.Request) server.Answer {
 	resp := kmsg.NewPtrDeleteGroupsResponse()
 	resp.Version = body.Version
 	// A group that is named twice is deleted, and answered for, once.
-	var names []string
-	seen := make(map[string]struct{}, len(body.Groups))
-	for _, name := range body.Groups {
-		if _, ok := seen[name]; !ok {
-			seen[name] = struct{}{}
-			names = append(names, name)
-		}
-	}
+	names := distinct(body.Groups)
 	return h.each(names,
-		func(name string) any { return group.Delete{Group: name} },
-		func(name string, _ any, err error) {
+		func(i int) any { return group.Delete{Group: names[i]} },
+		func(i int, _ any, err error) {
 			r := kmsg.NewDeleteGroupsResponseGroup()
-			r.Group, r.ErrorCode = name, int16(protocol.CodeOf(err))
+			r.Group, r.ErrorCode = names[i], int16(protocol.CodeOf(err))
 			resp.Groups = append(resp.Groups, r)
 		},
 		func() kmsg.Response { return resp })

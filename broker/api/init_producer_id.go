@@ -28,7 +28,7 @@ func (a *Admin) initProducerID(_ context.Context, req *server.Request) server.An
 		id, err := a.ProducerIDs.Next(ctx)
 		code := protocol.CodeOf(err)
 		if code == protocol.ErrUnknownServerError {
-			a.Log.Error().Err(err).Msg("no producer id")
+			a.Log.Error().Err(err).Msg("failed to allocate a producer ID")
 		}
 		return server.Answer{Response: initProducerIDResponse(req.Version, id, code)}
 	}}

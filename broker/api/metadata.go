@@ -20,7 +20,7 @@ import (
 // answers so, and Java's clients take no notice; librdkafka 2.16 forgets every
 // broker that it knows then and may never ask again, whatever its
 // metadata.recovery.strategy.
-var errNoBroker = errors.New("metadata without a broker that is not fenced")
+var errNoBroker = errors.New("all brokers are fenced")
 
 func (a *Admin) metadata(_ context.Context, req *server.Request) server.Answer {
 	body := req.Body.(*kmsg.MetadataRequest)
@@ -61,7 +61,7 @@ func (a *Admin) surely(look func(sure bool) (answer server.Answer, unknown bool)
 		ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 		defer cancel()
 		if err := a.CatchUp(ctx); err != nil {
-			a.Log.Debug().Err(err).Msg("what is unknown here may exist")
+			a.Log.Debug().Err(err).Msg("failed to catch up with the controller; responding from local metadata")
 		}
 		answer, _ := look(true)
 		return answer

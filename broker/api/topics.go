@@ -106,7 +106,7 @@ func (a *Admin) expect(appear, nothing bool, names []string) Expectation {
 // of the request: the controller has done it.
 func (a *Admin) await(ctx context.Context, expected Expectation, names []string) {
 	if err := expected.Wait(ctx, names); err != nil {
-		a.Log.Warn().Err(err).Strs("topics", names).Msg("this broker has not acted on a change of topics within the request's timeout")
+		a.Log.Warn().Err(err).Strs("topics", names).Msg("the topic change is committed, but this broker did not apply it within the request timeout")
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 	"github.com/klamm/klamm/storage"
@@ -15,7 +16,7 @@ import (
 func (s *shard) append(o *Outcome) error {
 	now := time.Now().UnixMilli()
 	maxBytes := s.replica.Config().MaxMessageBytes
-	options := batch.Options{Producer: o.Producer, Transactional: o.Producer != nil}
+	options := batch.Options{Codec: s.cfg.Codec, Producer: o.Producer, Transactional: o.Producer != nil}
 	builder := batch.NewBuilder(options)
 	from := 0
 	for i := range o.Records {
@@ -47,7 +48,7 @@ func (s *shard) appendBatch(builder *batch.Builder, records []Record, applied bo
 	if len(b) > maxBytes {
 		return fmt.Errorf("%d records take %d bytes, more than %d: %w", len(records), len(b), maxBytes, protocol.ErrRecordListTooLarge)
 	}
-	appended, err := s.replica.AppendAsLeader(b, true, storage.AppendOptions{Coordinator: true})
+	appended, err := s.appendInEpoch(b)
 	if err != nil {
 		return err
 	}
@@ -60,4 +61,27 @@ func (s *shard) appendBatch(builder *batch.Builder, records []Record, applied bo
 		s.machine.Replay(records[i])
 	}
 	return nil
+}
+
+// epochAppender is a Partition that checks the leader epoch atomically with the
+// append.
+type epochAppender interface {
+	AppendInEpoch(epoch protocol.LeaderEpoch, batch []byte, inSync bool, opts storage.AppendOptions) (replica.Appended, error)
+}
+
+var _ epochAppender = (*replica.Partition)(nil)
+
+// appendInEpoch succeeds only in the shard's own leader epoch. The shard of a later
+// epoch may already have loaded the log, and would never see the batch.
+func (s *shard) appendInEpoch(b batch.Batch) (replica.Appended, error) {
+	opts := storage.AppendOptions{Coordinator: true}
+	if p, ok := s.replica.(epochAppender); ok {
+		return p.AppendInEpoch(s.epoch, b, true, opts)
+	}
+	// Another implementation may append the batch, but it is not acknowledged.
+	appended, err := s.replica.AppendAsLeader(b, true, opts)
+	if err == nil && appended.LeaderEpoch != s.epoch {
+		err = protocol.ErrNotLeaderForPartition
+	}
+	return appended, err
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/batch"
 	"github.com/klamm/klamm/storage"
 )
 
@@ -43,6 +44,8 @@ type Config struct {
 	// LoadBytes is how much of the partition is read at a time at takeover
 	// (offsets.load.buffer.size). Default 5 MiB.
 	LoadBytes int
+	// Codec compresses the batches (offsets.topic.compression.codec). Default: none.
+	Codec batch.Codec
 }
 
 func (c *Config) setDefaults() {

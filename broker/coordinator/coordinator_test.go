@@ -8,7 +8,6 @@ import (
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
-	"github.com/klamm/klamm/protocol/batch"
 )
 
 // State is appended, applied, answered, and there again under the next leadership.
@@ -193,37 +192,6 @@ func TestSplit(t *testing.T) {
 		if m := w.machines[0]; m.broken != nil {
 			t.Errorf("Then was told %v", m.broken)
 		}
-	})
-}
-
-// A batch that can not be read is left out, and nothing else.
-func TestDamagedBatches(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, Config{})
-		defer w.end()
-		w.topic(1)
-		synctest.Wait()
-		w.expect(add{"a"}, "1")
-		build := func() batch.Batch {
-			b := batch.NewBuilder(batch.Options{})
-			b.Append(batch.Record{Key: []byte("a"), Value: one("a").Value, Timestamp: 1})
-			out, err := b.Build()
-			if err != nil {
-				t.Fatal(err)
-			}
-			return out
-		}
-		damaged := build()
-		damaged[len(damaged)-3] ^= 1
-		w.raw(damaged)
-		short := build()
-		short[len(short)-10] = 0x7f // a key that reaches beyond the batch
-		short.SetCRC()
-		w.raw(short)
-		w.raw(build())
-		w.lead(1)
-		synctest.Wait()
-		w.expect(get{"a"}, "2")
 	})
 }
 

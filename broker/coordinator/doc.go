@@ -1,36 +1,34 @@
-// Package coordinator is the engine under every coordinator: state that lives in
-// memory and in a compacted partition, changed by one goroutine per partition.
+// Package coordinator is the engine under every coordinator: state that is kept in
+// memory and in a compacted partition, and changed by one goroutine per partition.
 //
-// What a coordinator is about it leaves to a Machine, a plain value without
-// clock, lock or I/O: Handle takes an event and a time and says which records
-// follow, who is answered and which timers run; Replay takes a record in. The
-// engine appends the records, has them replayed, and answers when they are
-// committed.
+// The state itself is a Machine, a plain value without a clock, a lock or I/O.
+// Handle takes an event and returns records, replies and timers; Replay applies a
+// record. The engine appends the records, replays them, and sends the replies once
+// the records are committed.
 //
 //	c := coordinator.New(coordinator.Config{Topic: …, NewMachine: …, Partition: …}, log)
-//	go c.Run(ctx)                     // owns the loops
-//	c.Apply(delta, img)               // elected here, or no longer
+//	go c.Run(ctx)       // owns the loops
+//	c.Apply(delta, img) // follows leader changes
 //	call := c.Submit(partition, event)
-//	answer, err := call.Wait(ctx)     // where the request's answer is waited for
+//	result, err := call.Wait(ctx)
 //
-// A shard is one partition that this broker leads. It begins with everything
-// that the partition held when its leadership began, once that is committed; who
-// asks meanwhile is told COORDINATOR_LOAD_IN_PROGRESS. It ends when the leader
-// epoch changes, and all who wait are told NOT_COORDINATOR.
+// A shard is one partition in one leader epoch. It first loads the log, and callers
+// get COORDINATOR_LOAD_IN_PROGRESS meanwhile. A load that fails, for example on a
+// corrupt batch, is retried with backoff: a shard never serves partial state. A shard
+// appends only in its own epoch. When the epoch changes it ends, and waiting callers
+// get NOT_COORDINATOR.
 //
-// An answer is decided on the records appended so far, committed or not, and
-// leaves when the last of them is committed. So nobody is told of what a new
-// leader might not have, and no decision waits for the replicas. The wait is the
-// caller's: it parks at the partition as a Produce with acks=all does.
+// A reply is based on all records appended so far, and is sent when the last of them
+// is committed. So no client sees state that a new leader might lack, and the loop
+// never waits for replicas. The caller waits instead, like a Produce with acks=all.
 //
-// Goroutines: Run, one loop per shard, all ended by Run. Submit never blocks: a
-// full queue answers COORDINATOR_LOAD_IN_PROGRESS. Locks: Coordinator.mu and
-// shard.mu are leaves; no call out is made under them.
+// Goroutines: Run, and one loop per shard that Run starts and waits for. Submit never
+// blocks: a full queue returns COORDINATOR_LOAD_IN_PROGRESS. Coordinator.mu and
+// shard.mu are leaf locks.
 //
-// It differs from Kafka: there are no snapshots of the state by offset (Kafka
-// answers reads from the committed state, we hold the answer back), and a shard
-// loads up to the high watermark after that has reached the log end, where Kafka
-// reads to the log end and catches up later.
+// Differences from Kafka: Kafka serves reads from a snapshot of the committed state,
+// while klamm delays the reply. Kafka loads to the log end at once, while klamm waits
+// for the high watermark to reach it.
 //
 // Start reading at Machine, then shard.run.
 package coordinator

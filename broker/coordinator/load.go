@@ -7,47 +7,70 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/rs/zerolog"
+
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 )
 
-// takeOver makes the machine from what the partition holds. It returns false
-// where the shard is over, one way or another.
+// The backoff between attempts to load a partition doubles from the minimum to the
+// maximum.
+const (
+	minLoadBackoff = 100 * time.Millisecond
+	maxLoadBackoff = 30 * time.Second
+)
+
+// takeOver loads the partition, retrying until that succeeds, and activates the
+// shard. It returns false if ctx ends first.
 func (s *shard) takeOver(ctx context.Context) bool {
 	begin := time.Now()
-	found, ok := s.cfg.Partition(s.topicID, s.partition)
-	if !ok {
-		s.log.Error().Msg("partition of a coordinator is not on this broker")
-		return false
-	}
-	s.replica = found
-	s.machine = s.cfg.NewMachine(s.partition)
-	records, err := s.load(ctx)
-	if err != nil {
-		if ctx.Err() == nil {
-			s.log.Error().Err(err).Msg("partition of a coordinator was not loaded")
+	for backoff := minLoadBackoff; ; backoff = min(2*backoff, maxLoadBackoff) {
+		records, err := s.load(ctx)
+		if err == nil {
+			s.activate(records, time.Since(begin))
+			return true
 		}
-		return false
+		s.releaseMachine()
+		select {
+		case <-ctx.Done():
+			return false // a leader change also fails a load, and is not an error
+		case <-time.After(backoff):
+		}
+		s.log.Error().Err(err).Msg("failed to load the coordinator partition; retrying, and its clients wait until then")
 	}
+}
+
+func (s *shard) activate(records int, took time.Duration) {
 	s.follow(s.machine.Loaded(time.Now()))
 	s.mu.Lock()
 	if s.phase == loading {
 		s.phase = active
 	}
 	s.mu.Unlock()
-	// Only what was more than an empty partition is worth a line.
-	event := s.log.Info()
+	level := zerolog.InfoLevel
 	if records == 0 {
-		event = s.log.Debug()
+		level = zerolog.DebugLevel
 	}
-	event.Int("records", records).Dur("took", time.Since(begin)).Msg("partition's coordinator is active")
-	return true
+	s.log.WithLevel(level).Int("records", records).Dur("took", took).Msg("loaded the coordinator partition")
 }
 
-// load replays the partition up to the log end of the moment when the
-// leadership began, as it becomes committed, and returns the number of records.
+// releaseMachine discards the machine, if there is one.
+func (s *shard) releaseMachine() {
+	if m, ok := s.machine.(Releaser); ok {
+		m.Release()
+	}
+	s.machine = nil
+}
+
+// load replays the partition into a new machine, up to the current log end offset
+// and as the records become committed. It returns the number of records.
 func (s *shard) load(ctx context.Context) (int, error) {
+	found, ok := s.cfg.Partition(s.topicID, s.partition)
+	if !ok {
+		return 0, errors.New("the partition has no online replica on this broker")
+	}
+	s.replica, s.machine = found, s.cfg.NewMachine(s.partition)
 	end, err := s.replica.ListOffset(replica.ListOffsetRequest{Timestamp: replica.LatestTimestamp, CurrentLeaderEpoch: s.epoch})
 	if err != nil {
 		return 0, fmt.Errorf("find the log end: %w", err)
@@ -63,7 +86,7 @@ func (s *shard) load(ctx context.Context) (int, error) {
 		}
 		next, n, err := s.loadFrom(offset)
 		if err != nil {
-			return records, fmt.Errorf("read from offset %d on: %w", offset, err)
+			return records, fmt.Errorf("read from offset %d: %w", offset, err)
 		}
 		if next == offset {
 			return records, fmt.Errorf("no records at offset %d, though the log ends at %d", offset, end.Offset)
@@ -117,8 +140,9 @@ func (s *shard) loadFrom(offset int64) (next int64, records int, err error) {
 			return offset, records, err
 		}
 		if err := s.replay(b, &records, offset); err != nil {
-			// The rest of the batch is lost to us, not to the partition.
-			s.log.Error().Err(err).Int64("offset", b.BaseOffset()).Msg("records of a coordinator are damaged and were skipped")
+			// Skipping the batch would silently undo what it committed.
+			return offset, records, fmt.Errorf("the batch at offset %d is corrupt: %w; move the leadership to another replica, "+
+				"or see \"A corrupt offsets partition\" in docs/upgrading.md", b.BaseOffset(), err)
 		}
 		offset, buf = b.NextOffset(), rest
 	}

@@ -26,6 +26,12 @@ type Machine interface {
 	Handle(now time.Time, to Token, event any) Outcome
 }
 
+// Releaser is a Machine that holds a share of a node-wide resource. The engine calls
+// Release when it discards the machine.
+type Releaser interface {
+	Release()
+}
+
 // Record is a record of the partition. A nil Value is a tombstone.
 type Record struct {
 	Key, Value []byte

@@ -178,7 +178,8 @@ func (s *shard) end() {
 		delete(s.pending, token)
 		call.decided <- decision{err: protocol.ErrNotCoordinator}
 	}
-	s.log.Info().Msg("partition's coordinator ended")
+	s.releaseMachine()
+	s.log.Info().Msg("unloaded the coordinator partition")
 }
 
 // follow does what an outcome asks for.
@@ -187,7 +188,7 @@ func (s *shard) follow(o Outcome) {
 		var err error
 		if len(o.Records) > 0 {
 			if err = s.append(&o); err != nil {
-				s.log.Warn().Err(err).Msg("records of a coordinator were not appended")
+				s.log.Warn().Err(err).Msg("failed to append coordinator records")
 				err = clientError(err)
 			}
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/klamm/klamm/broker/coordinator/group"
 	cluster "github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/batch"
 )
 
 // newGroups makes the coordinator of groups; its Run belongs to the broker's
@@ -24,6 +25,7 @@ func (h *brokerHalf) newGroups() *coordinator.Coordinator {
 		MaxMetadataBytes:      cfg.OffsetMetadataBytes,
 		Retention:             cfg.OffsetsRetention,
 		RetentionCheck:        cfg.OffsetsCheckInterval,
+		Memory:                group.NewMemory(h.n.budget.GroupBytes),
 	}
 	log := h.n.asked.With().Str("component", "group").Logger()
 	return coordinator.New(coordinator.Config{
@@ -38,6 +40,7 @@ func (h *brokerHalf) newGroups() *coordinator.Coordinator {
 		},
 		CommitTimeout: cfg.CommitTimeout,
 		LoadBytes:     cfg.LoadBytes,
+		Codec:         batch.Codec(cfg.OffsetsCodec),
 	}, h.n.asked)
 }
 
@@ -58,11 +61,18 @@ func (h *brokerHalf) internalTopics(create *brokerapi.AutoCreate) {
 // applyGroups lets the coordinators follow the metadata, once the replicas have.
 func (h *brokerHalf) applyGroups(delta *cluster.Delta, img *cluster.Image) {
 	h.groups.Apply(delta, img)
-	deleted := make(map[string]protocol.UUID)
+	created, deleted := make(map[string]struct{}), make(map[string]protocol.UUID)
 	for topic := range delta.ChangedTopics() {
-		if topic.New == nil {
+		switch {
+		case topic.New == nil:
 			deleted[topic.Name] = topic.ID
+		case topic.Old == nil:
+			created[topic.Name] = struct{}{}
 		}
+	}
+	// The first delta after a start holds every topic, and none of them is new.
+	if len(created) > 0 && h.broker.Image().Offset() >= 0 {
+		h.groups.Tell(group.TopicsCreated{Topics: created})
 	}
 	if len(deleted) > 0 {
 		h.groups.Tell(group.TopicsDeleted{Topics: deleted})

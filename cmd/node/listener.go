@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,23 +15,34 @@ import (
 	"github.com/klamm/klamm/protocol/server"
 )
 
-// applyLimits sets up the limits that the listeners share.
+// applyLimits applies the node's budget to the Go runtime and to the listeners.
 func (n *node) applyLimits(ctx context.Context) {
-	n.memory = requestMemory(n.cfg.Network)
+	b := n.budget
+	b.LimitHeap()
+	requestBytes := b.RequestBytes
+	if queued := n.cfg.Network.MaxQueuedBytes; queued > 0 {
+		requestBytes = queued
+	}
+	n.memory = server.NewMemory(requestBytes)
 	limits := n.connectionLimits(ctx, n.cfg.Dynamic.Connections)
 	n.connections = map[protocol.ListenerKind]*server.Connections{
 		protocol.BrokerListener:     server.NewConnections(limits),
 		protocol.ControllerListener: server.NewConnections(limits),
 	}
+	brokers, controllers := b.Connections(n.cfg.Node.IsBroker, n.cfg.Node.IsController)
+	n.connections[protocol.BrokerListener].SetCapacity(brokers)
+	n.connections[protocol.ControllerListener].SetCapacity(controllers)
+
+	n.log.Info().Int("open_files", b.Descriptors).Int64("memory_bytes", b.MemoryBytes).Str("memory_source", b.MemorySource).
+		Int("broker_connections", brokers).Int("controller_connections", controllers).Int32("request_max_bytes", n.maxFrame()).
+		Msg("resource limits")
+	if _, set := n.cfg.Static["socket.request.max.bytes"]; set && n.maxFrame() < n.cfg.Network.MaxRequestBytes {
+		n.log.Warn().Int32("request_max_bytes", n.maxFrame()).Msg("socket.request.max.bytes is lowered to an eighth of the memory limit")
+	}
 }
 
-// requestMemory is the memory that requests may take on the way in; by default a
-// listener has its own bound.
-func requestMemory(cfg config.Network) *server.Memory {
-	if cfg.MaxQueuedBytes > 0 {
-		return server.NewMemory(cfg.MaxQueuedBytes)
-	}
-	return nil
+func (n *node) maxFrame() int32 {
+	return int32(min(int64(n.cfg.Network.MaxRequestBytes), n.budget.FrameBytes))
 }
 
 // connectionLimits are a node's limits as its servers take them. Names become
@@ -45,7 +57,7 @@ func (n *node) connectionLimits(ctx context.Context, c config.Connections) serve
 		addresses, err := net.DefaultResolver.LookupIPAddr(ctx, host)
 		cancel()
 		if err != nil {
-			n.log.Warn().Err(err).Str("host", host).Msg("a host of max.connections.per.ip.overrides has no address, its bound has no effect")
+			n.log.Warn().Err(err).Str("host", host).Msg("cannot resolve a host in max.connections.per.ip.overrides; its limit does not apply")
 		}
 		for _, address := range addresses {
 			limits.PerIPOverrides[address.IP.String()] = most
@@ -59,15 +71,21 @@ func (n *node) connectionLimits(ctx context.Context, c config.Connections) serve
 
 // serverConfig is what all listeners of the node have in common.
 func (n *node) serverConfig(listener config.Listener, kind protocol.ListenerKind) server.Config {
+	memory := n.memory
+	if kind == protocol.ControllerListener && n.cfg.Node.IsBroker {
+		// A forwarded request holds the broker's memory while the controller handles it.
+		memory = server.NewMemory(n.budget.RequestBytes / 4)
+	}
 	return server.Config{
-		Listener:      listener.Name,
-		Kind:          kind,
-		MaxFrame:      n.cfg.Network.MaxRequestBytes,
-		Connections:   n.connections[kind],
-		IdleTimeout:   n.cfg.Network.IdleTimeout,
-		SendBuffer:    n.cfg.Network.SendBuffer,
-		ReceiveBuffer: n.cfg.Network.ReceiveBuffer,
-		Memory:        n.memory,
+		Listener:         listener.Name,
+		Kind:             kind,
+		MaxFrame:         n.maxFrame(),
+		MaxRequestMemory: n.budget.RequestBytes,
+		Connections:      n.connections[kind],
+		IdleTimeout:      n.cfg.Network.IdleTimeout,
+		SendBuffer:       n.cfg.Network.SendBuffer,
+		ReceiveBuffer:    n.cfg.Network.ReceiveBuffer,
+		Memory:           memory,
 	}
 }
 
@@ -90,8 +108,9 @@ func (n *node) listen(ctx context.Context, listener config.Listener) (net.Listen
 func (h *brokerHalf) serve(ctx context.Context, clients *stage, meta *metadata) error {
 	cfg := h.n.cfg
 	fetch := brokerapi.FetchConfig{
-		MaxBytes: cfg.Broker.FetchMaxBytes, SessionSlots: cfg.Broker.FetchSessions, RackAware: cfg.Broker.RackAware,
-		Throttle: h.throttles.leader,
+		MaxBytes: cfg.Broker.FetchMaxBytes, RackAware: cfg.Broker.RackAware, Throttle: h.throttles.leader,
+		// A configured 0 means no sessions, which FetchConfig writes as -1.
+		SessionSlots: cmp.Or(cfg.Broker.FetchSessions, -1), SessionPartitions: h.n.budget.SessionPartitions,
 	}
 	apiConfig := broker.APIConfig{
 		KRaftVersion: meta.kraftVersion,

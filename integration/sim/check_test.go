@@ -68,7 +68,12 @@ func (c *checks) init(w *world) {
 	}
 }
 
-func safe(topic string) bool { return strings.HasPrefix(topic, "safe") }
+func safe(topic string) bool {
+	return strings.HasPrefix(topic, "safe") || topic == protocol.OffsetsTopic
+}
+
+// safeForClients reports whether a topic is safe and producers write to it.
+func safeForClients(topic string) bool { return safe(topic) && topic != protocol.OffsetsTopic }
 
 func (c *checks) newestImage() *metadata.Image {
 	c.mu.Lock()

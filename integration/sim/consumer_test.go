@@ -22,7 +22,7 @@ type consumer struct {
 // subscribe has a consumer for each safe partition.
 func (l *load) subscribe() {
 	for t := range l.w.check.newestImage().Topics() {
-		if !safe(t.Name) {
+		if !safeForClients(t.Name) {
 			continue
 		}
 		for p := range t.Partitions() {

@@ -54,7 +54,7 @@ type outgoing struct {
 // hire has an idempotent producer for each safe partition.
 func (l *load) hire() {
 	for t := range l.w.check.newestImage().Topics() {
-		if !safe(t.Name) {
+		if !safeForClients(t.Name) {
 			continue
 		}
 		for p := range t.Partitions() {

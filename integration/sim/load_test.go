@@ -24,6 +24,8 @@ type load struct {
 	producers map[key]*idempotent
 	consumers map[key]*consumer
 	ids       map[int64]bool // of producers
+
+	committers committers
 }
 
 // begin sees to it that there are topics.
@@ -33,6 +35,9 @@ func (l *load) begin() {
 		if name := fmt.Sprintf("safe%d", i); !has(img, name) {
 			l.create(name, partitions)
 		}
+	}
+	if !has(img, protocol.OffsetsTopic) {
+		l.create(protocol.OffsetsTopic, 1)
 	}
 	l.w.after(time.Second, "", l.begin)
 }
@@ -68,12 +73,22 @@ func (l *load) start() {
 	w.after(0, "", administer)
 	w.after(0, "", l.hire)
 	w.after(0, "", l.subscribe)
+	w.after(0, "", l.useGroups)
 }
 
 func (l *load) stop() { l.stopped = true }
 
 // ask sends a request to a broker's listener from outside and has the answer looked at.
 func (l *load) ask(n *node, req kmsg.Request, answered func(resp kmsg.Response)) {
+	l.connect(n, func(ctx context.Context, c kmsg.Requestor) {
+		if resp, err := c.Request(ctx, req); err == nil && answered != nil {
+			answered(resp)
+		}
+	})
+}
+
+// connect runs a client with one connection to a broker.
+func (l *load) connect(n *node, use func(context.Context, kmsg.Requestor)) {
 	w := l.w
 	w.ops.Go(func() {
 		ctx, cancel := context.WithTimeout(w.done, 10*time.Second)
@@ -83,9 +98,7 @@ func (l *load) ask(n *node, req kmsg.Request, answered func(resp kmsg.Response))
 			return
 		}
 		defer func() { _ = c.Close() }()
-		if resp, err := c.Request(ctx, req); err == nil && answered != nil {
-			answered(resp)
-		}
+		use(ctx, c)
 	})
 }
 
@@ -215,7 +228,7 @@ func (l *load) administer() {
 	w := l.w
 	switch w.rng.IntN(20) {
 	case 0, 1, 2:
-		if w.check.newestImage().NumTopics() < 8 {
+		if w.check.newestImage().NumTopics() < 9 {
 			l.topics++
 			l.create(fmt.Sprintf("wild%d", l.topics), int32(1+w.rng.IntN(3)))
 		}
@@ -262,7 +275,7 @@ func (l *load) grow() {
 	for range t.topic.Partitions() {
 		n++
 	}
-	if n >= 4 {
+	if n >= 4 || t.topic.Name == protocol.OffsetsTopic {
 		return
 	}
 	req := kmsg.NewPtrCreatePartitionsRequest()

@@ -17,6 +17,7 @@ import (
 	"github.com/klamm/klamm/broker"
 	brokerapi "github.com/klamm/klamm/broker/api"
 	"github.com/klamm/klamm/broker/controllerclient"
+	"github.com/klamm/klamm/broker/coordinator"
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/broker/replica/fetcher"
 	"github.com/klamm/klamm/config"
@@ -90,6 +91,7 @@ type life struct {
 	follower *follower.Follower
 
 	broker   *broker.Broker
+	groups   *coordinator.Coordinator
 	stop     context.CancelFunc // begins a controlled shutdown
 	stopped  chan struct{}      // closed when it is over
 	requests []*controllerclient.Client
@@ -423,6 +425,7 @@ func (l *life) openBroker() {
 		previous = -1
 	}
 	heartbeats, requests := l.client(), l.client()
+	l.groups = l.newCoordinator()
 	l.broker = broker.New(broker.Config{
 		NodeID: n.id, ClusterID: clusterID, PreviousEpoch: previous,
 		Endpoints:         []record.Endpoint{{Name: "PLAINTEXT", Host: host, Port: port}},
@@ -438,6 +441,7 @@ func (l *life) openBroker() {
 		Background: []func(context.Context) error{
 			func(ctx context.Context) error { return l.store.Run(ctx, l.highWatermarks) },
 			func(ctx context.Context) error { return l.repl.Run(ctx) },
+			l.groups.Run,
 		},
 	}, n.w.log)
 }
@@ -452,10 +456,13 @@ func (l *life) highWatermarks() iter.Seq2[protocol.TopicPartition, int64] {
 	return l.repl.HighWatermarks()
 }
 
-// applied passes the metadata on to the replicas.
+// applied passes the metadata on to the replicas and the group coordinator.
 type applied struct{ l *life }
 
-func (a applied) Apply(delta *metadata.Delta, img *metadata.Image) { a.l.repl.Apply(delta, img) }
+func (a applied) Apply(delta *metadata.Delta, img *metadata.Image) {
+	a.l.repl.Apply(delta, img)
+	a.l.groups.Apply(delta, img)
+}
 
 func (l *life) load(ctx context.Context, img *metadata.Image, requests *controllerclient.Client) error {
 	n := l.n
@@ -494,6 +501,7 @@ func (l *life) load(ctx context.Context, img *metadata.Image, requests *controll
 	l.mu.Unlock()
 	l.serveAll(protocol.BrokerListener, l.broker.APIs(broker.APIConfig{
 		Static: static(), RequestTimeout: requestTimeout, Forward: requests,
+		Groups: brokerapi.NewGroups(l.broker, l.groups, n.w.log).APIs(),
 		Data: []server.API{
 			brokerapi.NewProduce(l.broker, repl, n.w.log).API(),
 			brokerapi.NewFetch(brokerapi.FetchConfig{}, l.broker, repl, n.w.log).API(),

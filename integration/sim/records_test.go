@@ -198,7 +198,7 @@ func (c *checks) finalPartition(topic *metadata.Topic, p *metadata.Partition) {
 	next := map[int64]int32{} // sequence, by producer
 	c.each(first, func(offset int64, value string) {
 		got[offset] = value
-		if !safe(topic.Name) {
+		if !safeForClients(topic.Name) {
 			return
 		}
 		if before, ok := once[value]; ok {

@@ -47,7 +47,7 @@ func TestSim(t *testing.T) {
 		}
 	}
 	t.Logf("%d seeds: %+v", *seeds, all)
-	if *seeds >= 100 && (all.skipped == 0 || all.restored == 0 || all.offices <= *seeds || all.leaders == 0 || all.acknowledged == 0) {
+	if *seeds >= 100 && (all.skipped == 0 || all.restored == 0 || all.offices <= *seeds || all.leaders == 0 || all.acknowledged == 0 || all.commits == 0) {
 		t.Errorf("%d seeds try too little: %+v", *seeds, all)
 	}
 }

@@ -116,9 +116,10 @@ type outcome struct {
 }
 
 // counts are how often something happened without which a run proves little.
-type counts struct{ steps, offices, skipped, restored, leaders, acknowledged int }
+type counts struct{ steps, offices, skipped, restored, leaders, acknowledged, commits int }
 
 func (c *counts) add(o counts) {
+	c.commits += o.commits
 	c.steps += o.steps
 	c.offices += o.offices
 	c.skipped += o.skipped
@@ -237,6 +238,7 @@ func (w *world) run() {
 		w.failf("five minutes after the last fault the cluster is not whole: %s", why)
 	default:
 		w.check.final()
+		w.load.finalOffsets()
 	}
 }
 

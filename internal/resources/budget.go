@@ -20,15 +20,14 @@ type Budget struct {
 
 	// StorageFiles is the number of segment and index files that stay open.
 	StorageFiles int
-	// BrokerConnections and ControllerConnections limit the accepted connections
-	// of all listeners of that role.
-	BrokerConnections, ControllerConnections int
 
 	// HeapBytes is the soft limit for the Go runtime. The rest of the memory is
 	// left for the binary, socket buffers, fragmentation and the page cache.
 	HeapBytes int64
 	// RequestBytes is for requests that are being received and handled.
 	RequestBytes int64
+	// FrameBytes is the size of the largest request.
+	FrameBytes int64
 	// CodecBytes is for the windows and buffers of compression codecs.
 	CodecBytes int64
 	// GroupBytes is for consumer groups, their members and their offsets.
@@ -42,17 +41,28 @@ type Budget struct {
 // Budget divides the limits. An eighth of the descriptors stays unassigned, for
 // outgoing connections, Raft's store, checkpoints and other short-lived files.
 func (l Limits) Budget() Budget {
-	connections := min(l.Descriptors/2, int(l.MemoryBytes/4/connectionBytes))
 	return Budget{
-		Limits:                l,
-		StorageFiles:          l.Descriptors * 3 / 8,
-		BrokerConnections:     connections * 3 / 4,
-		ControllerConnections: connections / 4,
-		HeapBytes:             l.MemoryBytes / 8 * 5,
-		RequestBytes:          min(l.MemoryBytes/4, 1024*mib),
-		CodecBytes:            min(l.MemoryBytes/8, 1024*mib),
-		GroupBytes:            l.MemoryBytes / 8,
-		ProducerStates:        int(l.MemoryBytes / 16 / producerStateBytes),
-		SessionPartitions:     int(l.MemoryBytes / 16 / sessionPartitionBytes),
+		Limits:            l,
+		StorageFiles:      l.Descriptors * 3 / 8,
+		HeapBytes:         l.MemoryBytes / 8 * 5,
+		RequestBytes:      min(l.MemoryBytes/4, 1024*mib),
+		FrameBytes:        l.MemoryBytes / 8,
+		CodecBytes:        min(l.MemoryBytes/8, 1024*mib),
+		GroupBytes:        l.MemoryBytes / 8,
+		ProducerStates:    int(l.MemoryBytes / 16 / producerStateBytes),
+		SessionPartitions: int(l.MemoryBytes / 16 / sessionPartitionBytes),
 	}
+}
+
+// Connections returns how many connections the broker listeners and the controller
+// listeners of a node with these roles accept.
+func (b Budget) Connections(isBroker, isController bool) (broker, controller int) {
+	all := min(b.Descriptors/2, int(b.MemoryBytes/4/connectionBytes))
+	switch {
+	case !isController:
+		return all, 0
+	case !isBroker:
+		return 0, all
+	}
+	return all * 3 / 4, all / 4
 }

@@ -43,7 +43,8 @@ func TestLowestMemoryLimitApplies(t *testing.T) {
 func TestBudgetLeavesDescriptorsUnassigned(t *testing.T) {
 	for _, descriptors := range []int{256, 1024, 65536, maxDescriptors} {
 		b := Limits{Descriptors: descriptors, MemoryBytes: 512 * mib}.Budget()
-		if left := descriptors - b.StorageFiles - b.BrokerConnections - b.ControllerConnections; left < descriptors/8 {
+		broker, controller := b.Connections(true, true)
+		if left := descriptors - b.StorageFiles - broker - controller; left < descriptors/8 {
 			t.Errorf("%d of %d descriptors are unassigned: %+v", left, descriptors, b)
 		}
 	}

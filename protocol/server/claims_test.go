@@ -105,7 +105,7 @@ func (c *Conn) mostDecoded(t *testing.T, key, version int16, body, claim []byte)
 		held, err := c.decode(context.Background(), req, bad)
 		runtime.ReadMemStats(&after)
 		if held != nil {
-			t.Fatalf("%d bytes are held.bytes, error %v", held, err)
+			t.Fatalf("%d bytes are held, error %v", held.bytes, err)
 		}
 		if n := after.TotalAlloc - before.TotalAlloc; n > most {
 			most, at = n, i

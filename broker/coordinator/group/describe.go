@@ -50,10 +50,14 @@ func (t *turn) list(to coordinator.Token, e List) {
 	passes := func(filter []string, value string) bool {
 		return len(filter) == 0 || slices.ContainsFunc(filter, func(s string) bool { return strings.EqualFold(s, value) })
 	}
+	wanted := make(map[state]bool)
+	for _, s := range []state{empty, preparing, completing, stable} {
+		wanted[s] = passes(e.States, string(s))
+	}
 	if passes(e.Types, Classic) {
 		for _, name := range slices.Sorted(maps.Keys(t.groups)) {
 			g := t.groups[name]
-			if !passes(e.States, string(g.state)) {
+			if !wanted[g.state] {
 				continue
 			}
 			r := kmsg.NewListGroupsResponseGroup()
@@ -75,6 +79,7 @@ func (t *turn) deleteGroup(to coordinator.Token, name string) {
 		t.refuse(to, protocol.ErrNonEmptyGroup)
 		return
 	}
+	t.out.Split = true // a large group must be deletable too
 	for _, topic := range slices.Sorted(maps.Keys(g.offsets)) {
 		for _, partition := range slices.Sorted(maps.Keys(g.offsets[topic])) {
 			t.out.Records = append(t.out.Records, offsetTombstone(name, topic, partition))

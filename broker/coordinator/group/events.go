@@ -56,6 +56,8 @@ type (
 		Group      string
 		Partitions []protocol.TopicPartition
 	}
+	// TopicsCreated reports new topics. It has no reply.
+	TopicsCreated struct{ Topics map[string]struct{} }
 	// TopicsDeleted tells that topics are gone, with their ids; nobody waits.
 	TopicsDeleted struct{ Topics map[string]protocol.UUID }
 )

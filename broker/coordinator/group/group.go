@@ -50,8 +50,14 @@ type group struct {
 	supported map[string]int
 	// subscribed are the topics that consumers subscribe to; nil: not known.
 	subscribed map[string]struct{}
+	// newTopics are subscribed topics that were created during this generation.
+	newTopics []string
 
 	offsets map[string]map[int32]offset // by topic
+
+	// bytes is what the group is charged in memory; it includes the other two.
+	memory                              *Memory
+	bytes, offsetBytes, assignmentBytes int
 }
 
 // member is one member of a group.
@@ -65,14 +71,39 @@ type member struct {
 	assignment           []byte
 	isNew                bool // waits for its first assignment
 	join, sync           coordinator.Token
+	bytes                int // charged for it, without protocols and assignment
 }
 
-func newGroup(name string) *group {
-	return &group{
-		name: name, state: empty, previous: empty, sinceMs: -1,
+// resetGroup creates an empty group. If one of that name exists, the new group
+// replaces it and keeps its offsets.
+func (m *Machine) resetGroup(name string) *group {
+	g := &group{
+		name: name, state: empty, previous: empty, sinceMs: -1, memory: m.cfg.Memory,
 		byID: make(map[string]*member), static: make(map[string]string),
 		pendingJoin: make(map[string]struct{}), pendingSync: make(map[string]struct{}),
 		supported: make(map[string]int),
+	}
+	if old := m.groups[name]; old != nil {
+		g.offsets, g.offsetBytes = old.offsets, old.offsetBytes
+		m.removeGroup(name)
+	}
+	g.charge(groupOverhead + len(name) + g.offsetBytes)
+	m.groups[name] = g
+	return g
+}
+
+// ensureGroup returns the named group, which it creates if necessary.
+func (m *Machine) ensureGroup(name string) *group {
+	if g := m.groups[name]; g != nil {
+		return g
+	}
+	return m.resetGroup(name)
+}
+
+func (m *Machine) removeGroup(name string) {
+	if g := m.groups[name]; g != nil {
+		g.charge(-g.bytes)
+		delete(m.groups, name)
 	}
 }
 
@@ -134,6 +165,7 @@ func protocolNames(protocols []kmsg.JoinGroupRequestProtocol) []string {
 }
 
 func (g *group) count(protocols []kmsg.JoinGroupRequestProtocol, by int) {
+	g.charge(by * protocolsSize(protocols))
 	for _, name := range protocolNames(protocols) {
 		if g.supported[name] += by; g.supported[name] == 0 {
 			delete(g.supported, name)
@@ -153,8 +185,10 @@ func (g *group) supports(protocolType string, protocols []kmsg.JoinGroupRequestP
 
 func (g *group) add(m *member, protocolType string) {
 	if len(g.members) == 0 {
-		g.protocolType = protocolType
+		g.setProtocolType(protocolType)
 	}
+	m.bytes = memberSize(g.name, m.id) + len(m.clientID)
+	g.charge(m.bytes)
 	if m.instance != nil {
 		g.static[*m.instance] = m.id
 	}
@@ -167,7 +201,24 @@ func (g *group) add(m *member, protocolType string) {
 	if m.awaitsJoin() {
 		g.joining++
 	}
-	delete(g.pendingJoin, m.id)
+	g.removePending(m.id)
+}
+
+func (g *group) setProtocolType(protocolType string) {
+	g.charge(len(protocolType) - len(g.protocolType))
+	g.protocolType = protocolType
+}
+
+func (g *group) addPending(id string) {
+	g.pendingJoin[id] = struct{}{}
+	g.charge(memberSize(g.name, id))
+}
+
+func (g *group) removePending(id string) {
+	if g.isPending(id) {
+		delete(g.pendingJoin, id)
+		g.charge(-memberSize(g.name, id))
+	}
 }
 
 // remove takes out a member, or an id that was given out. Its waits must have
@@ -175,6 +226,7 @@ func (g *group) add(m *member, protocolType string) {
 func (g *group) remove(id string) {
 	if m := g.byID[id]; m != nil {
 		delete(g.byID, id)
+		g.charge(-m.bytes)
 		g.members = slices.DeleteFunc(g.members, func(other *member) bool { return other == m })
 		g.count(m.protocols, -1)
 		if m.awaitsJoin() {
@@ -190,7 +242,7 @@ func (g *group) remove(id string) {
 			}
 		}
 	}
-	delete(g.pendingJoin, id)
+	g.removePending(id)
 	delete(g.pendingSync, id)
 }
 
@@ -235,6 +287,7 @@ func (g *group) selectProtocol() string {
 // nextGeneration begins a generation of those who have joined.
 func (g *group) nextGeneration(nowMs int64) {
 	g.generation++
+	g.newTopics = nil
 	if len(g.members) > 0 {
 		chosen := g.selectProtocol()
 		g.protocol = &chosen
@@ -242,6 +295,7 @@ func (g *group) nextGeneration(nowMs int64) {
 		g.become(completing, nowMs)
 	} else {
 		g.protocol = nil
+		g.chargeAssignment(0)
 		g.subscribed = g.subscriptions()
 		g.become(empty, nowMs)
 	}

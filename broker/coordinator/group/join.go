@@ -1,6 +1,7 @@
 package group
 
 import (
+	"math"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -22,6 +23,10 @@ func (t *turn) join(to coordinator.Token, e Join) {
 		t.reply(to, joinError(req.MemberID, protocol.ErrInvalidSessionTimeout))
 		return
 	}
+	if code := t.checkJoinSize(e); code != protocol.None {
+		t.reply(to, joinError(req.MemberID, code))
+		return
+	}
 	if req.Version < 1 {
 		req.RebalanceTimeoutMillis = req.SessionTimeoutMillis
 	}
@@ -32,9 +37,8 @@ func (t *turn) join(to coordinator.Token, e Join) {
 			t.reply(to, joinError(req.MemberID, protocol.ErrUnknownMemberID))
 			return
 		}
-		g = newGroup(req.Group)
+		g = t.resetGroup(req.Group)
 		g.sinceMs = nowMs(t.now)
-		t.groups[req.Group] = g
 	}
 	switch {
 	case !t.accepts(g, req.MemberID):
@@ -50,6 +54,35 @@ func (t *turn) join(to coordinator.Token, e Join) {
 	}
 }
 
+// maxProtocols limits the assignors that a member offers. Clients offer a few.
+const maxProtocols = 100
+
+// newMemberID is the ID that the sender gets if it has none.
+func (e Join) newMemberID() string {
+	if instance := e.Request.InstanceID; instance != nil {
+		return *instance + "-" + e.Fresh
+	}
+	return e.ClientID + "-" + e.Fresh
+}
+
+// checkJoinSize refuses a join that would not fit into a record or into memory.
+func (t *turn) checkJoinSize(e Join) protocol.Error {
+	req, id := e.Request, e.newMemberID()
+	if len(id) > math.MaxInt16 || len(req.Protocols) > maxProtocols {
+		return protocol.ErrInvalidRequest
+	}
+	growth := protocolsSize(req.Protocols)
+	if g := t.groups[req.Group]; g != nil && g.has(req.MemberID) {
+		growth -= protocolsSize(g.byID[req.MemberID].protocols)
+	} else {
+		growth += memberSize(req.Group, id)
+	}
+	if !t.mayGrow(req.Group, growth) {
+		return protocol.ErrCoordinatorNotAvailable
+	}
+	return protocol.None
+}
+
 // found writes that a group exists. Where that fails it does not.
 func (t *turn) found(g *group) {
 	t.out.Applied = true
@@ -58,7 +91,7 @@ func (t *turn) found(g *group) {
 		if err == nil {
 			return
 		}
-		delete(t.groups, g.name)
+		t.removeGroup(g.name)
 		for _, m := range g.members {
 			t.cancel(sessionKey(g.name, m.id))
 			t.answerJoin(g, m, joinError("", protocol.CodeOf(err)))
@@ -90,8 +123,8 @@ func (t *turn) joinNew(to coordinator.Token, e Join, g *group) {
 		t.reply(to, joinError("", protocol.ErrInconsistentGroupProtocol))
 		return
 	}
+	id := e.newMemberID()
 	if req.InstanceID != nil {
-		id := *req.InstanceID + "-" + e.Fresh
 		if old, ok := g.static[*req.InstanceID]; ok {
 			t.replaceStatic(to, e, g, g.byID[old], id)
 			return
@@ -99,11 +132,10 @@ func (t *turn) joinNew(to coordinator.Token, e Join, g *group) {
 		t.addMember(to, e, g, id)
 		return
 	}
-	id := e.ClientID + "-" + e.Fresh
 	if req.Version >= 4 {
 		// KIP-394: it proves that it got its id by joining with it, so that a
 		// client that retries does not leave members behind.
-		g.pendingJoin[id] = struct{}{}
+		g.addPending(id)
 		t.timer(sessionKey(g.name, id), ms(req.SessionTimeoutMillis), sessionExpired{g.name, id})
 		t.reply(to, joinError(id, protocol.ErrMemberIDRequired))
 		return
@@ -180,7 +212,7 @@ func (t *turn) addMember(to coordinator.Token, e Join, g *group, id string) {
 	}
 	g.add(m, req.ProtocolType)
 	t.timer(sessionKey(g.name, id), newMemberTimeout, sessionExpired{g.name, id})
-	t.log.Info().Str("group", g.name).Str("member", id).Str("client", e.ClientID).Msg("member joins group")
+	t.log.Info().Str("group", g.name).Str("member", id).Str("client", e.ClientID).Msg("member joined the group")
 	t.maybeRebalance(g)
 }
 
@@ -199,7 +231,7 @@ func (t *turn) replaceStatic(to coordinator.Token, e Join, g *group, old *member
 	m.isNew = false
 	t.update(g, m, req, to)
 	t.session(g, m)
-	t.log.Info().Str("group", g.name).Str("member", id).Str("replaced", before.id).Msg("static member starts anew")
+	t.log.Info().Str("group", g.name).Str("member", id).Str("replaced", before.id).Msg("static member rejoined with a new member ID")
 	switch g.state {
 	case stable:
 		if g.selectProtocol() != g.protocolName() {
@@ -295,7 +327,7 @@ func (t *turn) sessionExpired(e sessionExpired) {
 	if m == nil || !m.isNew && (m.awaitsJoin() || m.awaitsSync()) {
 		return // who waits for us need not say that it lives
 	}
-	t.log.Info().Str("group", g.name).Str("member", m.id).Int32("session_timeout_ms", m.sessionTimeoutMs).Msg("member is silent: removed")
+	t.log.Info().Str("group", g.name).Str("member", m.id).Int32("session_timeout_ms", m.sessionTimeoutMs).Msg("removed a member whose session timed out")
 	t.answerJoin(g, m, joinError("", protocol.ErrUnknownMemberID))
 	t.answerSync(m, syncError(protocol.ErrUnknownMemberID))
 	g.remove(m.id)

@@ -63,6 +63,6 @@ func (t *turn) leaveOne(g *group, who kmsg.LeaveGroupRequestMember) error {
 		t.answerSync(m, syncError(protocol.ErrUnknownMemberID))
 	}
 	g.remove(id)
-	t.log.Info().Str("group", g.name).Str("member", id).Msg("member leaves group")
+	t.log.Info().Str("group", g.name).Str("member", id).Msg("member left the group")
 	return nil
 }

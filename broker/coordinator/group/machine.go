@@ -2,6 +2,7 @@ package group
 
 import (
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -32,6 +33,8 @@ type Config struct {
 	// RetentionCheck is how often what has expired is removed
 	// (offsets.retention.check.interval.ms, 10 min).
 	RetentionCheck time.Duration
+	// Memory limits the state of the groups. Default: no limit.
+	Memory *Memory
 }
 
 // newMemberTimeout is how long a new member may wait for its first assignment
@@ -44,6 +47,8 @@ type Machine struct {
 	cfg    Config
 	log    zerolog.Logger
 	groups map[string]*group
+	// pending holds the offsets of open transactions, by producer ID.
+	pending map[int64]pendingOffsets
 
 	retiring bool                // begin no generation
 	retirees []coordinator.Token // wait until those begun are complete
@@ -55,7 +60,13 @@ type Machine struct {
 
 // NewMachine returns a machine of no groups.
 func NewMachine(cfg Config, log zerolog.Logger) *Machine {
-	return &Machine{cfg: cfg, log: log, groups: make(map[string]*group), unknown: make(map[int16]int)}
+	if cfg.Memory == nil {
+		cfg.Memory = NewMemory(math.MaxInt64)
+	}
+	return &Machine{
+		cfg: cfg, log: log, groups: make(map[string]*group),
+		pending: make(map[int64]pendingOffsets), unknown: make(map[int16]int),
+	}
 }
 
 // turn is the handling of one event.
@@ -69,8 +80,10 @@ type turn struct {
 // a full session.
 func (m *Machine) Loaded(now time.Time) coordinator.Outcome {
 	for kind, records := range m.unknown {
-		m.log.Info().Int16("key_type", kind).Int("records", records).Msg("records of another kind of group were left out")
+		m.log.Warn().Int16("key_type", kind).Int("records", records).
+			Msg("skipped records of consumer, share or streams groups, which are not supported; committed offsets are kept")
 	}
+	m.warnOpenTransactions()
 	m.unknown, m.loaded = nil, true
 	t := &turn{Machine: m, now: now}
 	t.timer("retention", m.cfg.RetentionCheck, retentionCheck{})
@@ -114,6 +127,8 @@ func (m *Machine) Handle(now time.Time, to coordinator.Token, event any) coordin
 		t.list(to, e)
 	case Delete:
 		t.deleteGroup(to, e.Group)
+	case TopicsCreated:
+		t.topicsCreated(e.Topics)
 	case TopicsDeleted:
 		t.topicsDeleted(e.Topics)
 	case Retire:

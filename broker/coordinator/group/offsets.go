@@ -17,16 +17,63 @@ func (g *group) putOffset(topic string, partition int32, o offset) {
 	if of == nil {
 		of = make(map[int32]offset)
 		g.offsets[topic] = of
+		g.chargeOffsets(topicOverhead)
 	}
+	g.chargeOffsets(offsetGrowth(of, g.name, topic, partition, o.metadata))
 	of[partition] = o
 }
 
 func (g *group) dropOffset(topic string, partition int32) {
 	of := g.offsets[topic]
+	o, ok := of[partition]
+	if !ok {
+		return
+	}
 	delete(of, partition)
+	g.chargeOffsets(-offsetSize(g.name, topic, o.metadata))
 	if len(of) == 0 {
 		delete(g.offsets, topic)
+		g.chargeOffsets(-topicOverhead)
 	}
+}
+
+func (g *group) chargeOffsets(bytes int) {
+	g.offsetBytes += bytes
+	g.charge(bytes)
+}
+
+// offsetGrowth returns the bytes that storing an offset adds to the offsets of one
+// topic in a group.
+func offsetGrowth(of map[int32]offset, group, topic string, partition int32, metadata string) int {
+	if old, ok := of[partition]; ok {
+		return len(metadata) - len(old.metadata)
+	}
+	return offsetSize(group, topic, metadata)
+}
+
+// maxCommitBytes limits the keys and metadata of one commit. Every record repeats
+// the group ID, so a small request could otherwise build a huge batch.
+const maxCommitBytes = 8 << 20
+
+// checkCommitSize refuses a commit that is too large, before its records are built.
+// g is nil for a new group.
+func (t *turn) checkCommitSize(g *group, e *Commit) error {
+	var stored map[string]map[int32]offset
+	if g != nil {
+		stored = g.offsets
+	}
+	size, growth := 0, 0
+	for _, o := range e.Offsets {
+		size += len(e.Group) + len(o.Topic) + len(o.Metadata)
+		growth += offsetGrowth(stored[o.Topic], e.Group, o.Topic, o.Partition, o.Metadata)
+	}
+	switch {
+	case size > maxCommitBytes:
+		return protocol.ErrInvalidCommitOffsetSize
+	case !t.mayGrow(e.Group, growth):
+		return protocol.ErrCoordinatorNotAvailable
+	}
+	return nil
 }
 
 // offset returns what is committed for a partition. What was committed for an
@@ -44,6 +91,10 @@ func (g *group) offset(p TopicIDPartition) (offset, bool) {
 func (t *turn) commit(to coordinator.Token, e Commit) {
 	g := t.groups[e.Group]
 	if err := g.validateCommit(&e); err != nil {
+		t.refuse(to, err)
+		return
+	}
+	if err := t.checkCommitSize(g, &e); err != nil {
 		t.refuse(to, err)
 		return
 	}
@@ -159,11 +210,14 @@ func (t *turn) deleteOffsets(to coordinator.Token, e DeleteOffsets) {
 		return
 	}
 	answers := make([]Committed, len(e.Partitions))
+	deleted := make(map[protocol.TopicPartition]bool)
+	t.out.Split = true
 	for i, p := range e.Partitions {
 		answers[i] = Committed{Topic: p.Topic, Partition: p.Partition}
 		if g.isSubscribed(p.Topic) {
 			answers[i].Err = protocol.ErrGroupSubscribedToTopic
-		} else if _, ok := g.offsets[p.Topic][p.Partition]; ok {
+		} else if _, ok := g.offsets[p.Topic][p.Partition]; ok && !deleted[p] {
+			deleted[p] = true
 			t.out.Records = append(t.out.Records, offsetTombstone(e.Group, p.Topic, p.Partition))
 		}
 	}

@@ -34,7 +34,7 @@ func (t *turn) prepareRebalance(g *group) {
 	t.cancel(syncKey(g.name))
 	first := g.state == empty
 	g.become(preparing, nowMs(t.now))
-	t.log.Info().Str("group", g.name).Int32("generation", g.generation).Int("members", len(g.members)).Msg("group rebalances")
+	t.log.Info().Str("group", g.name).Int32("generation", g.generation).Int("members", len(g.members)).Msg("preparing to rebalance the group")
 	if first {
 		g.newcomers = false
 		delay := int32(t.cfg.InitialRebalanceDelay.Milliseconds())
@@ -81,7 +81,7 @@ func (t *turn) completeJoin(g *group) {
 	for _, id := range late {
 		g.remove(id)
 		t.cancel(sessionKey(g.name, id))
-		t.log.Info().Str("group", g.name).Str("member", id).Msg("member did not rejoin in time: removed")
+		t.log.Info().Str("group", g.name).Str("member", id).Msg("removed a member that did not rejoin within the rebalance timeout")
 	}
 	if !g.electJoined() && len(g.members) > 0 {
 		// Static members alone, and none of them here: wait on.
@@ -121,7 +121,7 @@ func (t *turn) syncExpired(e syncExpired) {
 	for _, id := range silent {
 		g.remove(id)
 		t.cancel(sessionKey(g.name, id))
-		t.log.Info().Str("group", g.name).Str("member", id).Msg("member did not sync in time: removed")
+		t.log.Info().Str("group", g.name).Str("member", id).Msg("removed a member that did not send SyncGroup within the rebalance timeout")
 	}
 	t.prepareRebalance(g)
 }

@@ -17,6 +17,9 @@ const (
 	oldOffsetKey int16 = 0
 	offsetKey    int16 = 1
 	groupKey     int16 = 2
+	// These keys have the layout of groupKey. Their tombstones delete a group.
+	consumerGroupKey int16 = 3
+	streamsGroupKey  int16 = 17
 )
 
 // The versions of values that are written, and the newest that are read.
@@ -93,20 +96,21 @@ func groupRecord(g *group, assignment func(*member) []byte) coordinator.Record {
 	return coordinator.Record{Key: groupRecordKey(g.name), Value: value.AppendTo(nil)}
 }
 
-// Replay implements coordinator.Machine. A record that can not be read is left
-// out with a line in the log: the rest of the partition is worth having.
+// Replay implements coordinator.Machine. It logs and skips a record that it cannot
+// decode. The checksum of its batch was valid, so the record was written that way:
+// by a newer Kafka, or by release 2a640a9 for an oversized group ID.
 func (m *Machine) Replay(rec coordinator.Record) {
-	if rec.Control {
-		return // the end of a transaction, which nothing here belongs to
-	}
 	if err := m.replay(rec); err != nil {
-		m.log.Error().Err(err).Int64("offset", rec.Offset).Msg("record of a group is damaged and was left out")
+		m.log.Error().Err(err).Int64("offset", rec.Offset).Msg("skipped a group record that cannot be decoded")
 	}
 }
 
 func (m *Machine) replay(rec coordinator.Record) error {
+	if rec.Control {
+		return m.replayMarker(rec)
+	}
 	if len(rec.Key) < 2 {
-		return fmt.Errorf("key has %d bytes, fewer than its type takes", len(rec.Key))
+		return fmt.Errorf("key has %d bytes, expected at least 2", len(rec.Key))
 	}
 	switch kind := int16(binary.BigEndian.Uint16(rec.Key)); kind {
 	case oldOffsetKey, offsetKey:
@@ -114,6 +118,9 @@ func (m *Machine) replay(rec coordinator.Record) error {
 	case groupKey:
 		return m.replayGroup(rec)
 	default:
+		if rec.Value == nil && (kind == consumerGroupKey || kind == streamsGroupKey) {
+			return m.replayGroup(rec)
+		}
 		if m.unknown != nil {
 			m.unknown[kind]++
 		}
@@ -126,7 +133,9 @@ func (m *Machine) replayOffset(rec coordinator.Record) error {
 	if err := key.ReadFrom(rec.Key); err != nil {
 		return fmt.Errorf("key of an offset: %w", err)
 	}
+	name := offsetName{key.Group, key.Topic, key.Partition}
 	if rec.Value == nil {
+		m.supersedePending(name, rec.Offset)
 		if g := m.groups[key.Group]; g != nil {
 			g.dropOffset(key.Topic, key.Partition)
 		}
@@ -143,18 +152,17 @@ func (m *Machine) replayOffset(rec coordinator.Record) error {
 	if value.Version != expiringOffsetValue {
 		value.ExpireTimestamp = -1
 	}
-	if rec.Transactional {
-		return nil // pending until its transaction ends: there are no transactions yet
-	}
-	g := m.groups[key.Group]
-	if g == nil {
-		g = newGroup(key.Group)
-		m.groups[key.Group] = g
-	}
-	g.putOffset(key.Topic, key.Partition, offset{
+	o := offset{
 		topicID: value.TopicID, offset: value.Offset, leaderEpoch: value.LeaderEpoch, metadata: value.Metadata,
 		commitMs: value.CommitTimestamp, expireMs: value.ExpireTimestamp,
-	})
+	}
+	g := m.ensureGroup(key.Group)
+	if rec.Transactional {
+		m.addPending(rec.ProducerID, name, pendingOffset{o, rec.Offset})
+		return nil
+	}
+	m.supersedePending(name, rec.Offset)
+	g.putOffset(key.Topic, key.Partition, o)
 	return nil
 }
 
@@ -162,7 +170,7 @@ func (m *Machine) replayOffset(rec coordinator.Record) error {
 // later one may be any.
 func readValue(into interface{ ReadFrom([]byte) error }, p []byte, newest int16) error {
 	if len(p) < 2 {
-		return fmt.Errorf("value has %d bytes, fewer than its version takes", len(p))
+		return fmt.Errorf("value has %d bytes, expected at least 2", len(p))
 	}
 	if v := int16(binary.BigEndian.Uint16(p)); v < 0 || v > newest {
 		return fmt.Errorf("value has version %d, the newest known is %d", v, newest)
@@ -176,18 +184,20 @@ func (m *Machine) replayGroup(rec coordinator.Record) error {
 		return fmt.Errorf("key of a group: %w", err)
 	}
 	if rec.Value == nil {
-		delete(m.groups, key.Group)
+		// Offsets have tombstones of their own. Kafka also writes a group's tombstone
+		// when the group changes its protocol, and then the offsets stay.
+		if g := m.resetGroup(key.Group); len(g.offsets) == 0 {
+			m.removeGroup(key.Group)
+		}
 		return nil
 	}
 	value := kmsg.NewGroupMetadataValue()
 	if err := readValue(&value, rec.Value, newestGroupValue); err != nil {
 		return fmt.Errorf("group %q: %w", key.Group, err)
 	}
-	g := newGroup(key.Group)
-	if old := m.groups[key.Group]; old != nil {
-		g.offsets = old.offsets
-	}
-	g.generation, g.protocolType, g.protocol, g.sinceMs = value.Generation, value.ProtocolType, value.Protocol, -1
+	g := m.resetGroup(key.Group)
+	g.generation, g.protocol = value.Generation, value.Protocol
+	g.setProtocolType(value.ProtocolType)
 	if value.Version >= 2 {
 		g.sinceMs = value.CurrentStateTimestamp
 	}
@@ -201,7 +211,6 @@ func (m *Machine) replayGroup(rec coordinator.Record) error {
 		g.state = stable
 	}
 	g.subscribed = g.subscriptions()
-	m.groups[key.Group] = g
 	return nil
 }
 
@@ -223,4 +232,5 @@ func (g *group) addLoaded(value *kmsg.GroupMetadataValue, r kmsg.GroupMetadataVa
 		m.assignment = []byte{}
 	}
 	g.add(m, value.ProtocolType)
+	g.chargeAssignment(g.assignmentBytes + len(m.assignment))
 }

@@ -91,7 +91,7 @@ func TestFoundedRecord(t *testing.T) {
 		if err := key.ReadFrom(r.Key); err != nil {
 			t.Fatal(err)
 		}
-		g := newGroup(key.Group)
+		g := limitedMachine(nil).resetGroup(key.Group)
 		g.sinceMs = int64(binary.BigEndian.Uint64(r.Value[12:]))
 		g.protocolType, g.leader = consumerType, "somebody"
 		if again := foundedRecord(g); !bytes.Equal(again.Value, r.Value) || !bytes.Equal(again.Key, r.Key) {
@@ -172,7 +172,7 @@ func TestReplayOfOthers(t *testing.T) {
 		t.Errorf("logged %s", out.String())
 	}
 	m.Loaded(time.UnixMilli(0))
-	if got := out.String(); strings.Count(got, "left out") != 1 || !strings.Contains(got, `"records":10`) {
+	if got := out.String(); strings.Count(got, "skipped") != 1 || !strings.Contains(got, `"records":10`) {
 		t.Errorf("logged %s", got)
 	}
 	m.Replay(coordinator.Record{Key: []byte{0, 3, 0, 1, 'g'}, Value: []byte{0, 0}}) // nobody writes that now

@@ -74,23 +74,36 @@ func (t *turn) assign(g *group, parts []kmsg.SyncGroupRequestGroupAssignment) {
 		}
 		return []byte{}
 	}
+	size := 0
+	for _, m := range g.members {
+		size += len(of(m))
+	}
+	if !t.mayGrow(g.name, size-g.assignmentBytes) {
+		t.failAssignment(g, protocol.ErrCoordinatorNotAvailable)
+		return
+	}
 	t.write(g, of)
 	t.then(func(t *turn, err error) {
 		if err != nil {
-			for _, m := range g.members {
-				m.assignment = []byte{}
-			}
-			t.answerSyncs(g, protocol.CodeOf(err))
-			t.maybeRebalance(g)
+			t.failAssignment(g, protocol.CodeOf(err))
 			return
 		}
+		g.chargeAssignment(size)
 		for _, m := range g.members {
 			m.assignment = of(m)
 		}
 		g.become(stable, nowMs(t.now))
 		t.answerSyncs(g, protocol.None)
 		t.log.Info().Str("group", g.name).Int32("generation", g.generation).Int("members", len(g.members)).Msg("group is stable")
+		t.maybeAssignNewTopics(g)
 	})
+}
+
+// failAssignment fails the waiting SyncGroup requests and starts a new rebalance,
+// which clears the members' assignments.
+func (t *turn) failAssignment(g *group, code protocol.Error) {
+	t.answerSyncs(g, code)
+	t.maybeRebalance(g)
 }
 
 // assigned is the answer to a sync.

@@ -1,0 +1,85 @@
+package group
+
+import (
+	"sync/atomic"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Estimated heap bytes of each object, without its strings.
+const (
+	groupOverhead    = 1536
+	memberOverhead   = 768
+	protocolOverhead = 128
+	offsetOverhead   = 192
+	topicOverhead    = 704 // the smallest map of offsets
+)
+
+// Memory limits the state of all groups on a broker. Its machines share it.
+//
+// New groups are refused once three quarters are used, and one group may use a
+// quarter. So a client that creates groups, or grows one, leaves room for the other
+// existing groups. Requests that add no state are always served, and a partition is
+// always loaded in full.
+type Memory struct {
+	limit int64
+	used  atomic.Int64
+}
+
+// NewMemory returns a limit of the given number of bytes.
+func NewMemory(limit int64) *Memory { return &Memory{limit: limit} }
+
+// charge records that the group has grown, or shrunk if bytes is negative.
+func (g *group) charge(bytes int) {
+	g.bytes += bytes
+	g.memory.used.Add(int64(bytes))
+}
+
+// chargeAssignment replaces the charge for the members' assignments.
+func (g *group) chargeAssignment(bytes int) {
+	g.charge(bytes - g.assignmentBytes)
+	g.assignmentBytes = bytes
+}
+
+// mayGrow reports whether the named group, which need not exist, may grow by bytes.
+func (m *Machine) mayGrow(name string, bytes int) bool {
+	if bytes <= 0 {
+		return true
+	}
+	memory := m.cfg.Memory
+	limit, own := memory.limit/4*3, bytes
+	if g := m.groups[name]; g != nil {
+		limit, own = memory.limit, g.bytes+bytes
+	}
+	used := memory.used.Load()
+	if used+int64(bytes) <= limit && int64(own) <= memory.limit/4 {
+		return true
+	}
+	m.log.Warn().Str("group", name).Int("group_bytes", own).Int64("used_bytes", used).Int64("limit_bytes", memory.limit).
+		Msg("refused a group request at the memory limit for groups; delete unused groups or give the broker more memory")
+	return false
+}
+
+// Release implements coordinator.Releaser.
+func (m *Machine) Release() {
+	for name := range m.groups {
+		m.removeGroup(name)
+	}
+}
+
+// offsetSize includes the key, because deleting a group builds a tombstone for
+// each of its offsets.
+func offsetSize(group, topic, metadata string) int {
+	return offsetOverhead + len(group) + len(topic) + len(metadata)
+}
+
+// memberSize is the size of a member, or of a pending member ID, and its timer.
+func memberSize(group, id string) int { return memberOverhead + len(group) + 3*len(id) }
+
+func protocolsSize(protocols []kmsg.JoinGroupRequestProtocol) int {
+	size := 0
+	for _, p := range protocols {
+		size += protocolOverhead + len(p.Name) + len(p.Metadata)
+	}
+	return size
+}

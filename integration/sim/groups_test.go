@@ -1,0 +1,194 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/broker/coordinator"
+	"github.com/klamm/klamm/broker/coordinator/group"
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/protocol"
+)
+
+// committedTopic is the topic that groups commit offsets for.
+const committedTopic = "safe0"
+
+func (l *life) newCoordinator() *coordinator.Coordinator {
+	cfg := group.Config{MaxSessionTimeout: time.Minute, MaxSize: 10, Retention: time.Hour, RetentionCheck: time.Hour}
+	return coordinator.New(coordinator.Config{
+		Topic: protocol.OffsetsTopic, Node: l.n.id, LoadBytes: 1 << 10,
+		NewMachine: func(int32) coordinator.Machine {
+			return slowMachine{group.NewMachine(cfg, l.n.w.log), l.lost}
+		},
+		Partition: func(topicID protocol.UUID, partition int32) (coordinator.Partition, bool) {
+			return l.repl.Partition(topicID, partition)
+		},
+	}, l.n.w.log)
+}
+
+// slowMachine takes time for each commit, like a coordinator with a long queue.
+// Without it no leader epoch could change between a decision and its append.
+type slowMachine struct {
+	coordinator.Machine
+	killed <-chan struct{}
+}
+
+func (m slowMachine) Handle(now time.Time, to coordinator.Token, event any) coordinator.Outcome {
+	if _, ok := event.(group.Commit); ok {
+		select {
+		case <-time.After(300*time.Millisecond + 17):
+		case <-m.killed:
+		}
+	}
+	return m.Machine.Handle(now, to, event)
+}
+
+// committers are the groups that commit offsets and read them back (invariant 7).
+type committers struct {
+	mu     sync.Mutex
+	groups []*committer
+}
+
+// committer is one group. It commits 1, 2, 3 and so on, each after the previous one
+// was acknowledged, so a delayed request cannot overwrite a later one.
+type committer struct {
+	name        string
+	sent, acked int64
+	// ackedIn is at least the leader epoch of the coordinator that acknowledged.
+	ackedIn protocol.LeaderEpoch
+}
+
+func offsetsPartition(img *metadata.Image) (*metadata.Partition, bool) {
+	return img.Partition(protocol.TopicPartition{Topic: protocol.OffsetsTopic})
+}
+
+// useGroups takes one step of the groups' load and schedules the next.
+func (l *load) useGroups() {
+	w := l.w
+	if l.stopped {
+		return
+	}
+	w.after(w.between(50*time.Millisecond, 600*time.Millisecond), "", l.useGroups)
+	p, ok := offsetsPartition(w.check.newestImage())
+	if !ok || p.Leader < 0 {
+		return
+	}
+	n := w.node(p.Leader)
+	if w.rng.IntN(10) == 0 {
+		n = l.anyBroker()
+	}
+	if w.rng.IntN(2) == 0 {
+		l.readOffsets(n, func() {})
+	} else {
+		l.commit(n, w.rng.IntN(4) == 0)
+	}
+}
+
+// commit sends the next offset of a group, or of a new one, as a member or without
+// joining.
+func (l *load) commit(n *node, join bool) {
+	w, all := l.w, &l.committers
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	at := w.rng.IntN(len(all.groups) + 1)
+	if at == len(all.groups) || all.groups[at].sent != all.groups[at].acked {
+		at = len(all.groups)
+		all.groups = append(all.groups, &committer{name: fmt.Sprintf("group%03d", at)})
+	}
+	g := all.groups[at]
+	g.sent++
+	req := kmsg.NewPtrOffsetCommitRequest()
+	req.Group = g.name
+	req.Topics = []kmsg.OffsetCommitRequestTopic{{
+		Topic: committedTopic, Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: g.sent}},
+	}}
+	if topic, ok := w.check.newestImage().Topic(committedTopic); ok {
+		req.Topics[0].TopicID = topic.ID
+	}
+	l.connect(n, func(ctx context.Context, c kmsg.Requestor) {
+		if join && !joinAlone(ctx, c, req) {
+			return
+		}
+		if resp, err := req.RequestWith(ctx, c); err != nil || resp.Topics[0].Partitions[0].ErrorCode != 0 {
+			return
+		}
+		p, _ := offsetsPartition(w.check.newestImage())
+		all.mu.Lock()
+		defer all.mu.Unlock()
+		g.acked, g.ackedIn = g.sent, p.LeaderEpoch
+	})
+}
+
+// joinAlone joins the commit's group and puts the membership into the commit. The
+// member sends no heartbeats, so its session expires.
+func joinAlone(ctx context.Context, c kmsg.Requestor, commit *kmsg.OffsetCommitRequest) bool {
+	joined, err := (&kmsg.JoinGroupRequest{
+		Group: commit.Group, InstanceID: new("only"), SessionTimeoutMillis: 2000, RebalanceTimeoutMillis: 2000,
+		ProtocolType: "sim", Protocols: []kmsg.JoinGroupRequestProtocol{{Name: "sim"}},
+	}).RequestWith(ctx, c)
+	if err != nil || joined.ErrorCode != 0 {
+		return false
+	}
+	commit.MemberID, commit.Generation = joined.MemberID, joined.Generation
+	synced, err := (&kmsg.SyncGroupRequest{
+		Group: commit.Group, MemberID: joined.MemberID, Generation: joined.Generation,
+		ProtocolType: joined.ProtocolType, Protocol: joined.Protocol,
+	}).RequestWith(ctx, c)
+	return err == nil && synced.ErrorCode == 0
+}
+
+// readOffsets checks the acknowledged offsets at a broker, and calls done if it served
+// all of them. As in Kafka, a deposed coordinator may serve old offsets until it
+// learns of its successor, so those of a later epoch are left out.
+func (l *load) readOffsets(n *node, done func()) {
+	running := n.running()
+	if running == nil {
+		return
+	}
+	p, ok := offsetsPartition(running.broker.Image())
+	if !ok {
+		return
+	}
+	req, want := kmsg.NewPtrOffsetFetchRequest(), make(map[string]int64)
+	l.committers.mu.Lock()
+	for _, g := range l.committers.groups {
+		if g.acked > 0 && g.ackedIn <= p.LeaderEpoch {
+			want[g.name] = g.acked
+			req.Groups = append(req.Groups, kmsg.OffsetFetchRequestGroup{Group: g.name, MemberEpoch: -1})
+		}
+	}
+	l.committers.mu.Unlock()
+	l.ask(n, req, func(resp kmsg.Response) {
+		for _, g := range resp.(*kmsg.OffsetFetchResponse).Groups {
+			if g.ErrorCode != 0 {
+				return
+			}
+			if len(g.Topics) == 0 || g.Topics[0].Partitions[0].Offset < want[g.Group] {
+				l.w.failf("invariant 7: %s committed offset %d, and node %d returns %+v", g.Group, want[g.Group], n.id, g.Topics)
+			}
+		}
+		done()
+	})
+}
+
+// finalOffsets requires the coordinator of the healed cluster to serve every offset.
+func (l *load) finalOffsets() {
+	var served atomic.Bool
+	for range 30 {
+		if p, ok := offsetsPartition(l.w.check.newestImage()); ok && p.Leader >= 0 {
+			l.readOffsets(l.w.node(p.Leader), func() { served.Store(true) })
+		}
+		if l.w.drive(time.Second, served.Load); served.Load() {
+			for _, g := range l.committers.groups {
+				l.w.check.counts.commits += int(g.acked)
+			}
+			return
+		}
+	}
+	l.w.failf("invariant 7: the coordinator of the healed cluster serves no offsets")
+}
