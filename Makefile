@@ -10,7 +10,7 @@ FUZZTIME ?= 20s
 SEEDS ?= 10000
 SCENARIO ?= stated
 
-.PHONY: all build run test sim integration nemesis mixed franz stops bench lint fuzz clean help
+.PHONY: all soak build run test sim integration nemesis mixed franz stops bench lint fuzz clean help
 
 all: build
 
@@ -36,6 +36,9 @@ sim: ## 10,000 seeds of the simulated cluster, and the faults that they must cat
 
 integration: build ## real processes, real clients, kill -9
 	KLAMM=$(CURDIR)/$(BIN) $(GO) test -tags integration -count 1 -timeout 20m -p 1 ./integration/...
+
+soak: ## the integration tests, with the long ones
+	KLAMM_SOAK=1 $(MAKE) integration
 
 nemesis: build ## clusters broken under load, eight ways; SCENARIO=all or numbers for others
 	KLAMM=$(CURDIR)/$(BIN) $(GO) test -tags integration -count 1 -v -timeout 2h ./integration/nemesis -scenario $(SCENARIO)

@@ -40,6 +40,7 @@ type membership struct {
 	address, group, topic string
 	assignor              string       // Kafka's name of it; "" is the client's default
 	instance              string       // of a static member (KIP-345), or ""
+	early                 bool         // the topic does not exist yet
 	took                  func(record) // called for each record, before it is committed
 }
 

@@ -91,7 +91,7 @@ func fromKafkaGo(m kafka.Message) record {
 func (kafkaGo) join(t *testing.T, m membership) member {
 	t.Helper()
 	config := kafka.ReaderConfig{
-		Brokers: []string{m.address}, GroupID: m.group, Topic: m.topic, StartOffset: kafka.FirstOffset,
+		Brokers: []string{m.address}, GroupID: m.group, Topic: m.topic, StartOffset: kafka.FirstOffset, WatchPartitionChanges: m.early,
 		MaxWait: 200 * time.Millisecond, HeartbeatInterval: 500 * time.Millisecond, JoinGroupBackoff: 500 * time.Millisecond,
 		// A member that has lost the node joins as a new one; the old one is
 		// missed for so long.

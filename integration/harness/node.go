@@ -12,11 +12,11 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sys/unix"
 )
 
@@ -176,7 +176,20 @@ func (n *Node) Use(binary string) {
 	if i := slices.Index(n.command, cmp.Or(n.binary, Binary(n.t))); i >= 0 {
 		n.command[i] = binary // what is before it enters the node's host
 	}
+	if len(n.storage) > 0 && n.storage[0] == cmp.Or(n.binary, Binary(n.t)) {
+		n.storage[0] = binary
+	}
 	n.binary = binary
+}
+
+// Wrap runs the node's next processes under a command that executes its arguments,
+// such as prlimit.
+func (n *Node) Wrap(command ...string) { n.command = slices.Concat(command, n.command) }
+
+// World returns the single node with a client.
+func (n *Node) World(opts ...kgo.Opt) *World {
+	n.t.Helper()
+	return NewWorld(n.t, &Cluster{Nodes: []*Node{n}}, opts...)
 }
 
 // endWithTest has the process end with the test, and shows its log where that fails.
@@ -382,41 +395,4 @@ func (n *Node) logTail() string {
 		return err.Error()
 	}
 	return string(text[max(0, len(text)-4000):])
-}
-
-// FreePort is a port that nobody listens on now.
-func FreePort(t *testing.T) string {
-	t.Helper()
-	return freePorts(t, 1)[0]
-}
-
-// given are the ports that this process has given out. A node that is down gets its
-// own back, so nobody else may have it.
-var given = struct {
-	sync.Mutex
-	ports map[string]bool
-}{ports: make(map[string]bool)}
-
-// freePorts gives ports that nobody listens on now, each once.
-func freePorts(t *testing.T, count int) []string {
-	t.Helper()
-	given.Lock()
-	defer given.Unlock()
-	var ports []string
-	for len(ports) < count {
-		listener, err := net.Listen("tcp", "localhost:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer listener.Close()
-		_, port, err := net.SplitHostPort(listener.Addr().String())
-		if err != nil {
-			t.Fatal(err)
-		}
-		if !given.ports[port] {
-			given.ports[port] = true
-			ports = append(ports, port)
-		}
-	}
-	return ports
 }

@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"strings"
 	"testing"
 )
 
@@ -40,12 +41,24 @@ func Build(t *testing.T, tags string) string {
 func BuildWith(t *testing.T, flag string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "klamm")
-	cmd := exec.Command("go", "build", flag, "-o", path, "./cmd/klamm")
+	cmd := exec.Command("go", "build", "-trimpath", flag, "-o", path, "./cmd/klamm")
 	cmd.Dir, cmd.Env = root(t), append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("build with %s: %v\n%s", flag, err, out)
 	}
 	return path
+}
+
+// Released returns the binary of the last release, built from the git history.
+func Released(t *testing.T) string {
+	t.Helper()
+	cmd := exec.Command(filepath.Join(root(t), "scripts", "released"))
+	cmd.Stderr = os.Stderr
+	dir, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("build the last release: %v", err)
+	}
+	return filepath.Join(strings.TrimSpace(string(dir)), "bin", "klamm")
 }
 
 // root is the directory of the checkout.

@@ -1,6 +1,6 @@
-// Package limits tries clusters with many partitions, and shows what they cost.
-// The tests carry the build tag integration. What is asserted is that all comes
-// right; figures are logged, for docs/performance.md:
+// Package limits tests a node under resource limits and overload (resources_test.go),
+// and clusters with many partitions. The tests carry the build tag integration. They
+// assert correctness, and log the figures for docs/performance.md:
 //
 //	go test -tags integration -run TestManyPartitions -v -timeout 30m ./integration/limits -partitions 10000
 //	go test -tags integration -run TestManyRegistered -v -timeout 30m ./integration/limits -partitions 100000

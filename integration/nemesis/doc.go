@@ -24,7 +24,7 @@
 //
 //	go test -tags integration -v -timeout 2h ./integration/nemesis -scenario all
 //
-//	-scenario short|stated|all|NUMBER,...   which
+//	-scenario short|stated|all|NAME,...     which; numbers work too
 //	-duration 45s                           how long each is broken for
 //	-seed N                                 repeats what an earlier run drew
 //	-rate 100                               records a second, of each producer

@@ -17,7 +17,7 @@ import (
 )
 
 var (
-	which    = flag.String("scenario", "short", "short, stated, all, or numbers with commas between")
+	which    = flag.String("scenario", "short", "short, stated, all, or comma-separated names or numbers")
 	duration = flag.Duration("duration", 45*time.Second, "how long each cluster is broken for")
 	seed     = flag.Uint64("seed", 0, "of all chance; 0 draws one")
 	rate     = flag.Float64("rate", 100, "records a second of each producer")
@@ -64,7 +64,7 @@ func register(s scenario) scenario {
 	return s
 }
 
-// TestNemesis runs the scenarios that the flags name, one after the other.
+// TestNemesis runs the scenarios that the flags name; -parallel says how many at a time.
 func TestNemesis(t *testing.T) {
 	slices.SortFunc(scenarios, func(a, b scenario) int { return cmp.Compare(a.number, b.number) })
 	for i, s := range scenarios[1:] {
@@ -78,6 +78,7 @@ func TestNemesis(t *testing.T) {
 	}
 	for _, s := range chosen(t) {
 		t.Run(fmt.Sprintf("%d-%s", s.number, s.name), func(t *testing.T) {
+			t.Parallel()
 			t.Logf("%s; -scenario %d -seed %d", s.does, s.number, drawn)
 			w := begin(t, s, drawn)
 			s.run(w)
@@ -89,13 +90,9 @@ func TestNemesis(t *testing.T) {
 func chosen(t *testing.T) (list []scenario) {
 	t.Helper()
 	for word := range strings.SplitSeq(*which, ",") {
-		number, err := strconv.Atoi(word)
-		if err != nil && !slices.Contains([]string{"short", "stated", "all"}, word) {
-			t.Fatalf("-scenario %s: %q names none", *which, word)
-		}
 		before := len(list)
 		for _, s := range scenarios {
-			if word == "all" || word == "stated" && s.stated || word == "short" && s.short > 0 || err == nil && s.number == number {
+			if word == "all" || word == "stated" && s.stated || word == "short" && s.short > 0 || word == s.name || word == strconv.Itoa(s.number) {
 				list = append(list, s)
 			}
 		}

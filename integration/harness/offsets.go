@@ -1,0 +1,42 @@
+//go:build integration
+
+package harness
+
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Commit commits an offset of a topic's first partition, without joining the group.
+func (w *World) Commit(group, topic string, offset int64) {
+	w.T.Helper()
+	req := kmsg.NewPtrOffsetCommitRequest()
+	req.Group = group
+	req.Topics = []kmsg.OffsetCommitRequestTopic{{
+		Topic: topic, TopicID: Ask[*kmsg.MetadataResponse](w, MetadataRequest(topic)).Topics[0].TopicID,
+		Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: offset, LeaderEpoch: -1}},
+	}}
+	w.Await("an offset commit of "+group, func() bool {
+		resp, err := req.RequestWith(w.Within(), w.Client)
+		return err == nil && resp.Topics[0].Partitions[0].ErrorCode == 0
+	})
+}
+
+// Committed returns the stable offset of a group that commits for one partition, or -1.
+func (w *World) Committed(group string) int64 {
+	w.T.Helper()
+	req := kmsg.NewPtrOffsetFetchRequest()
+	req.RequireStable, req.Groups = true, []kmsg.OffsetFetchRequestGroup{{Group: group, MemberEpoch: -1}}
+	found := kmsg.OffsetFetchResponseGroupTopicPartition{}
+	w.Await("the offset of "+group, func() bool {
+		resp, err := req.RequestWith(w.Within(), w.Client)
+		if err != nil || resp.Groups[0].ErrorCode != 0 {
+			return false
+		}
+		found = kmsg.OffsetFetchResponseGroupTopicPartition{Offset: -1}
+		for _, topic := range resp.Groups[0].Topics {
+			found = topic.Partitions[0]
+		}
+		return found.ErrorCode == 0
+	})
+	return found.Offset
+}

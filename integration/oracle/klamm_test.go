@@ -1,0 +1,36 @@
+//go:build integration
+
+package main
+
+import (
+	"path/filepath"
+	"regexp"
+	"slices"
+	"testing"
+
+	"github.com/klamm/klamm/integration/harness"
+)
+
+// unsupported matches the scenarios that need transactions or the newer group protocols.
+var unsupported = regexp.MustCompile(`^(txn|txn-v2|group-consumer|group-share|group-streams)/|` +
+	`^(fetch/isolation|list-offsets/read-committed|group-offsets/stable)$`)
+
+func TestKlammRespondsLikeKafka(t *testing.T) {
+	files, err := filepath.Glob("scenarios/*.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	list, err := loadScenarios(files)
+	if err != nil {
+		t.Fatal(err)
+	}
+	list = slices.DeleteFunc(list, func(s scenario) bool { return unsupported.MatchString(s.name) })
+	n := harness.Configured(t, "", "group.initial.rebalance.delay.ms=0")
+	n.Configure("advertised.listeners=PLAINTEXT://" + n.Address) // as when the responses were recorded
+	n.Format()
+	n.Restart()
+	o := options{b: n.Address, goldenDir: "golden", expect: "expected-differences.txt", jobs: 4}
+	if same, err := o.compareAll(list); err != nil || !same {
+		t.Errorf("the responses differ from the recorded ones; error: %v", err)
+	}
+}
