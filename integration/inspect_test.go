@@ -149,7 +149,7 @@ func TestCausesAndDigests(t *testing.T) {
 	for _, want := range []string{
 		"orders-0 is online, under-replicated",
 		fmt.Sprintf("): broker %d: process gone", victim),
-		fmt.Sprintf("it must return: broker %d is fenced, since offset", victim),
+		fmt.Sprintf("it is unavailable: broker %d is fenced, since offset", victim),
 	} {
 		if !strings.Contains(explained, want) {
 			t.Errorf("this does not say %q:\n%s", want, explained)
@@ -195,7 +195,7 @@ func TestCausesAndDigests(t *testing.T) {
 					fmt.Sprintf("REGISTER_BROKER_RECORD  broker %d: registered\n", victim),
 					fmt.Sprintf("broker %d: process gone\n  fenced: false -> true", victim),
 					fmt.Sprintf("broker %d: registered after an unclean stop", victim),
-					"the whole of the log",
+					"the whole log",
 				}},
 			} {
 				out := died.Replace(c.klamm(append([]string{"history", path}, about.object...)...))

@@ -104,6 +104,9 @@ func (run *fetchRun) encodeItem(w *fetchWriter, it *fetchItem, leaders *leaderEn
 		}
 		a.diverges, a.divergingEpoch, a.divergingEnd = f.Diverges, f.DivergingEpoch, f.DivergingEnd
 		if f.Records != nil {
+			for _, t := range f.AbortedTransactions() {
+				a.aborted = append(a.aborted, abortedTransaction{t.ProducerID, t.FirstOffset})
+			}
 			a.records = f.Records
 			f.Records = nil
 		}

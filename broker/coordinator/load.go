@@ -135,7 +135,7 @@ func (s *shard) loadFrom(offset int64) (next int64, records int, err error) {
 		return offset, 0, err
 	}
 	for len(buf) > 0 {
-		b, rest, err := batch.Next(buf)
+		b, rest, err := batch.Upconvert(buf)
 		if err != nil {
 			return offset, records, err
 		}

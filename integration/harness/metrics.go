@@ -13,7 +13,7 @@ import (
 // WithMetrics is the setting of a node that serves metrics, on a port of its choice.
 const WithMetrics = "klamm.metrics.listener=localhost:0"
 
-var metricsLine = regexp.MustCompile(`"listener":"([^"]+)",[^\n]*"message":"metrics are served"`)
+var metricsLine = regexp.MustCompile(`"listener":"([^"]+)",[^\n]*"message":"(?:serving metrics|metrics are served)"`)
 
 // Metrics are the numbers that the node serves now, by name and labels as they are
 // written; ok is false where it serves none, before its start and after its end.

@@ -64,7 +64,7 @@ func TestStopsOfManyPartitions(t *testing.T) {
 		if _, err := os.Stat(n.Data(".kafka_cleanshutdown")); err != nil {
 			t.Errorf("node %d left no mark of a clean stop: %v", id, err)
 		}
-		if log := n.Log(); !strings.Contains(log, "controlled shutdown done") || strings.Contains(log, "controlled shutdown given up") {
+		if log := n.Log(); !strings.Contains(log, "controlled shutdown done") || strings.Contains(log, "controlled shutdown abandoned") {
 			t.Errorf("node %d was not let go by the controller", id)
 		}
 		w.AwaitISR("many", w.Others(id)...)
