@@ -316,6 +316,7 @@ func resolveFetchTopic(img *metadata.Image, it *fetchItem, byID bool) (*metadata
 // (an error, a nearer replica, a diverging log).
 func (run *fetchRun) read() bool {
 	run.life = run.lifeOf(run.h.images.Image())
+	available := 0
 	left, ready, news := run.maxBytes, 0, len(run.items) == 0 && run.session == nil
 	for i := range run.items {
 		it := &run.items[i]
@@ -326,6 +327,7 @@ func (run *fetchRun) read() bool {
 		// Only the first batch of the whole answer may exceed the limits.
 		run.readItem(it, left, ready == 0)
 		ready += it.size
+		available += run.available(it, left)
 		left = max(0, left-it.size)
 		if it.err != nil || it.sent || it.fetched.Diverges {
 			news = true
@@ -334,7 +336,20 @@ func (run *fetchRun) read() bool {
 			run.behind = true
 		}
 	}
-	return news || ready >= run.minBytes
+	return news || available >= run.minBytes
+}
+
+// available is what a partition counts towards the minimum bytes. As in Kafka, one with
+// more records than fit counts as its whole limit, since waiting would add nothing.
+func (run *fetchRun) available(it *fetchItem, left int) int {
+	end := it.fetched.HighWatermark
+	if run.readCommitted {
+		end = it.fetched.LastStableOffset
+	}
+	if it.size > 0 && it.fetched.Records.NextOffset() < end {
+		return max(it.size, min(int(it.want.maxBytes), left))
+	}
+	return it.size
 }
 
 func (run *fetchRun) readItem(it *fetchItem, left int, minOneBatch bool) {
