@@ -210,7 +210,7 @@ func TestWhatIsNoSnapshot(t *testing.T) {
 		"no preamble":       checkpoint,
 		"no checkpoint":     appendPreamble(nil, id),
 		"half a checkpoint": append(appendPreamble(nil, id), checkpoint[:3000]...),
-		"the log is empty":   append(appendPreamble(nil, bootstrapID), checkpoint...),
+		"the log is empty":  append(appendPreamble(nil, bootstrapID), checkpoint...),
 	} {
 		t.Run(name, func(t *testing.T) {
 			fsys := vfs.NewMem()
