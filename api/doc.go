@@ -1,20 +1,16 @@
-// Package api holds the handlers that a broker's and a controller's listeners
-// serve alike: ApiVersions, DescribeCluster, DescribeAcls and DescribeConfigs, and the loggers
-// of a node, which requests to either set.
+// Package api holds the handlers that both broker and controller listeners serve:
+// ApiVersions, DescribeCluster, DescribeAcls, DescribeConfigs and changes of the log
+// level.
 //
-// It owns the rules of these answers and takes what differs between the two
-// kinds of listener from an Env: which image to look at, who the controller is,
-// which offset stands for the features' epoch. It keeps no state, starts no
-// goroutine and takes no lock; an answer is a plain function of a request, an
-// image and an Env.
+// Env supplies what differs between the listeners: the image, the controller's ID and
+// the epoch of the features. The package starts no goroutines and takes no locks.
 //
 //	env := api.Env{Kind: protocol.BrokerListener, ClusterID: id, NodeID: 1, Image: replay.Image}
 //	apis = append(apis, api.ApiVersions(env), api.DescribeCluster(env))
 //
-// ApiVersions advertises what is served, not what Kafka 4.4 has: a client never
-// learns of an API that would close its connection. The answer to a version of
-// ApiVersions that does not exist is given by protocol/server, which is where
-// such a request ends.
+// ApiVersions advertises only the APIs that the listener serves, because a request for
+// any other closes the connection. protocol/server responds to unsupported versions of
+// ApiVersions itself.
 //
 // Start reading at api_versions.go.
 package api

@@ -1,10 +1,8 @@
-// Package metadata is the cluster as a value: brokers, topics, partitions,
-// configs, features, quotas and credentials at one offset of the metadata log.
+// Package metadata holds the state of a cluster at one offset of the metadata log:
+// brokers, topics, partitions, configs, features, quotas and credentials.
 //
-// An Image is what the log says up to its offset. It never changes once it is
-// published, so readers share the pointer and take no lock. A Delta is an image
-// in the making: records are replayed into it, Apply gives the next image, and
-// until the next Replay it knows what became different:
+// A published Image is immutable, so readers share it without a lock. A Delta builds
+// the next image from records, and describes the changes until its next Replay:
 //
 //	delta := metadata.NewDelta(image)
 //	for _, rec := range batch {
@@ -12,16 +10,14 @@
 //	}
 //	image = delta.Apply(offset, epoch, timestampMs)
 //
-// Images share structure. Their tables are copy-on-write B-trees
-// (tidwall/btree), and a topic holds its partitions in chunks, so a change costs
-// its own size and a logarithm, not the size of the cluster. Measured against
-// hashicorp/go-immutable-radix with 200,000 partitions: the same time for a
-// change, 48 bytes an entry instead of 411.
+// Images share structure. Tables are copy-on-write B-trees, and a topic stores its
+// partitions in chunks, so the cost of a change is logarithmic in the size of the
+// cluster. tidwall/btree needs 48 bytes per entry where hashicorp/go-immutable-radix
+// needs 411, at the same speed with 200,000 partitions.
 //
-// Memory changes only by replaying records, on the active controller as
-// everywhere else, so two nodes at one offset hold equal images; Digest compares
-// them. Where the records come from, and how transactions of many batches are
-// kept together, is the business of metadata/replay.
+// State changes only by replaying records, so two nodes at the same offset have equal
+// images; Digest compares them. metadata/replay supplies the records and handles
+// transactions that span batches.
 //
 // Start reading at Image, then Delta.Replay.
 package metadata

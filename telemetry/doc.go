@@ -1,6 +1,5 @@
-// Package telemetry is what the parts of a node share for being watched from
-// outside: metrics for Prometheus, and a bound on log lines that clients can
-// cause at will.
+// Package telemetry serves Prometheus metrics, and limits the log lines that clients
+// can cause.
 //
 //	m := telemetry.New(version)
 //	m.Gauge("kafka_server_kafkaserver_brokerstate", "…", func() float64 { … })
@@ -8,17 +7,14 @@
 //
 //	log = telemetry.LimitRepeats(log)
 //
-// Metrics have the names that Kafka's JMX beans have behind the JMX exporter, so
-// that dashboards and alerts go on working: kafka.server:type=KafkaServer,
-// name=BrokerState for the one above, in lower case. What Kafka has no bean for
-// begins with klamm_; go_ and process_ are Prometheus's own. A gauge is a
-// function that is called when somebody looks: what nobody asks for costs
-// nothing, and the components whose numbers these are know nothing of Prometheus.
-// Which numbers there are is said in one place, cmd/node.
+// Metrics have the names that the JMX exporter gives Kafka's beans, so existing
+// dashboards work. The one above is kafka.server:type=KafkaServer,name=BrokerState.
+// Metrics without a bean start with klamm_. A gauge is a function that runs only during
+// a scrape. cmd/node registers all metrics, so other components do not depend on
+// Prometheus.
 //
-// A line's kind is its message, which is a constant phrase all over the node, so
-// the bound is one hook of the logger and no matter of those who write lines.
+// Log messages are constant strings, so LimitRepeats counts them in one logger hook.
 //
-// Only Serve starts goroutines, those of net/http. Start reading at metrics.go
-// and repeats.go.
+// Only Serve starts goroutines, those of net/http. Start reading at metrics.go and
+// repeats.go.
 package telemetry

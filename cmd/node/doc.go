@@ -1,17 +1,16 @@
-// Package node is one klamm process: a controller, a broker, or both, from a
-// config.
+// Package node assembles and runs one klamm node: a controller, a broker or both.
 //
-// It is the only place where controller and broker meet, and they meet in the
-// metadata log: the controller proposes batches, the replayer turns what is
-// committed into images, the broker acts on them. Registration and heartbeats
-// go over the controller listener inside one process too.
+// It is the only package that knows both roles. The controller proposes batches, the
+// replayer turns committed ones into images, and the broker applies them. Registration
+// and heartbeats use the controller listener even within one process. The package also
+// gives each component its configuration and resource budget, and registers the
+// metrics.
 //
 //	err := node.Run(ctx, cfg, version, log)
 //
-// Run returns after everything that it started has ended. The order of a stop is
-// the reverse of the start: the broker asks the controller to be let go, client
-// connections end, logs and directories are closed with the mark of a clean stop,
-// then the controller and its Raft end, and the metadata log last.
+// Run returns after everything that it started. Shutdown reverses startup: the broker
+// completes a controlled shutdown, client connections close, logs are closed and marked
+// clean, the controller and Raft stop, and the metadata log closes.
 //
 // Start reading at Run.
 package node

@@ -1,24 +1,23 @@
-// Package api holds the handlers of the controller listener, a file per API.
+// Package api holds the handlers of the controller listener, one file per API.
 //
 //	apis := api.APIs(api.Config{Controller: c, Log: log})
 //	s, err := server.New(cfg, append(apis, shared...), log)
 //
-// A handler queues its request with the controller at once, on the connection's
-// reader goroutine, so that requests of a connection are decided in their order.
-// The answer is waited for in the connection's writer goroutine, until the commit
-// or the deadline: the client's timeout where the API carries one.
+// A handler queues its request from the connection's reader, so the requests of a
+// connection are decided in order. The connection's writer waits for the commit or the
+// deadline, which is the client's timeout if the API has one.
 //
-// Brokers send CreateTopics and its like inside an Envelope (KIP-590), with the
-// principal of their client; clients that know a controller's address send them
-// as they are (KIP-919). Both come through the same call. Errors of what is inside
-// are answered inside, but for NOT_CONTROLLER, which is the broker's to deal with.
+// Brokers forward requests in an Envelope, with the client's principal (KIP-590).
+// Clients may also send them directly (KIP-919); both use the same code. A forwarded
+// request's errors go into the inner response, except NOT_CONTROLLER, on which the
+// broker retries.
 //
-// Brokers without a vote fetch the metadata log (fetch.go) and its checkpoints
-// (fetch_snapshot.go) as Kafka's observers do, from the leader alone; every other
-// controller answers who leads and where. DescribeQuorum lists who fetches.
+// Observers fetch the metadata log (fetch.go) and snapshots (fetch_snapshot.go) from
+// the leader, and DescribeQuorum lists them. Other controllers respond with the
+// leader's ID and address.
 //
-// Only what is listed by APIs is served, and only that is advertised. ApiVersions
-// and DescribeCluster are in klamm/api, Raft's connections never come here.
+// ApiVersions and DescribeCluster are in the top-level package api. Raft connections
+// are handed over before they reach a handler.
 //
 // Start reading at api.go, then create_topics.go.
 package api

@@ -1,31 +1,24 @@
-// Package decide holds the decisions of the active controller: plain functions
-// from an image and a request to metadata records and a response.
+// Package decide holds the active controller's decisions: pure functions from an image
+// and a request to metadata records and a response.
 //
 //	records, response := decide.CreateTopics(img, req, env)
 //
-// A decision reads nothing but its arguments. The time, randomness and fresh ids
-// come in Env, so the same arguments give the same records, and a test is a
-// table of both. Nothing changes here either: the controller's loop writes the
-// records to the log and memory changes when they are replayed, on every node
-// alike. An answer of "done" counts only once its records are committed
-// (invariant 9), which is the loop's business as well.
+// Settings, randomness and new IDs come from Env, so the same arguments give the same
+// records. A decision changes no state. The controller appends the records, and sends
+// the response once they are committed (invariant 9). layering_test.go forbids
+// contexts, locks, I/O, loggers, clocks and random sources here.
 //
-// What is decided:
+// The decisions cover:
 //
-//   - a broker's life: RegisterBroker, Heartbeat (unfence, fence, controlled
-//     shutdown), Fence, UnregisterBroker, AssignReplicasToDirs;
-//   - RegisterController, AllocateProducerIDs, Bootstrap (the records of a new
-//     cluster);
-//   - CreateTopics, CreatePartitions, DeleteTopics;
+//   - broker and controller registration, fencing and controlled shutdown;
+//   - topics, partitions, reassignments and log directory assignments;
 //   - configs, features, client quotas, SCRAM credentials and ACLs;
-//   - who leads: every change of a partition's ISR goes through partitionChange
-//     in election.go, which keeps the rules of KIP-966 in one place;
-//   - who votes over the metadata log: AddVoter, RemoveVoter, UpdateVoter.
+//   - producer IDs, voters and the first records of a new cluster;
+//   - leaders and ISRs, always through partitionChange in election.go, which holds
+//     the rules of KIP-966.
 //
-// Records are ordered as Kafka 4.4 orders them, and say why they are written
-// (cause.go). Codes and texts of errors are Kafka's. Imports are kept to values: no
-// context, no locks, no I/O, no logger, no clock, no random source (a test of the
-// build checks it).
+// Record order, error codes and error messages follow Kafka 4.4. Records also carry
+// their cause (cause.go), and limits.go has limits that Kafka lacks.
 //
-// Start reading at CreateTopics for the shape, at partitionChange for the core.
+// Start reading at CreateTopics, then partitionChange.
 package decide

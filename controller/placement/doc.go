@@ -1,24 +1,19 @@
-// Package placement says which brokers get the replicas of new partitions.
-//
-// It is a pure function of the brokers, the counts and a random source:
+// Package placement assigns the replicas of new partitions to brokers. It is a pure
+// function of the brokers, the counts and a random source:
 //
 //	assignments, err := placement.Place(brokers, partitions, replicas, rng)
 //
-// The result is even in two ways. Racks are taken in turn, each partition
-// starting one rack further than the one before, so that replicas of a partition
-// lie in as many racks as there are; inside a rack the brokers are taken in turn
-// as well. The starts are random, so that many topics of one partition do not
-// all land on the same broker. A partition's first replica, its preferred
-// leader, is always on a broker that lives; the others are on fenced brokers
-// only where the rack has no living one left.
+// Racks are used round-robin, and each partition starts one rack further, so its
+// replicas span as many racks as possible. Brokers within a rack are also used
+// round-robin. The starting points are random, so single-partition topics spread out.
+// The preferred leader is always unfenced. Other replicas go to a fenced broker only if
+// the rack has no unfenced one left. Racks should have similar sizes, because a broker
+// alone in its rack gets as many replicas as a whole other rack.
 //
-// The rules are those of Kafka's StripedReplicaPlacer, its error texts as well,
-// because they reach clients. One thing differs: where the number of racks and
-// the brokers per rack share a factor, Kafka lets some brokers lead several
-// partitions before others lead any; here every broker of equal racks leads once
-// before one leads twice. Racks should be of similar size: one broker alone in a
-// rack gets as much as all of another rack together.
+// Rules and error messages follow Kafka's StripedReplicaPlacer, with one difference. If
+// the number of racks and the brokers per rack share a factor, Kafka gives some brokers
+// several leaders before others have any. Here, with equal racks, every broker leads
+// once before any leads twice.
 //
-// Which partitions go into which log directory of a broker, and moving what has
-// been placed, is not decided here.
+// The package neither chooses log directories nor moves existing replicas.
 package placement

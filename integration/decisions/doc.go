@@ -1,7 +1,6 @@
-// Package decisions asks a cluster of three nodes what administrators, brokers
-// and accidents ask of its controller, and compares what is answered (codes,
-// texts, orders) and the records that are written with what Apache Kafka 4.4.0
-// answered and wrote, which testdata holds.
+// Package decisions drives the controller of a three-node cluster with requests and
+// failures. It compares the responses (codes, messages, order) and the metadata
+// records with those of Apache Kafka 4.4.0, which are recorded in testdata.
 //
 //	go test -tags integration ./integration/decisions
 //

@@ -16,7 +16,7 @@
 // Cases that a client of one node can not show are tested where the fault would be:
 //
 //	broker/api         idle fetch sessions (B015)
-//	broker/replica     what a leader answers to whom (B026 B032 B038), the follower's
+//	broker/replica     a leader's responses (B026 B032 B038), the follower's
 //	                   position (B042 B044), in-sync sets (B050 B051)
 //	controller         two sessions that end at once (B057), a busy log (B087 B203),
 //	                   how elections are counted (B053)
@@ -29,14 +29,14 @@
 // at blocks of producer ids (B134); partitions has nodes cut off and stopped (B039 B041
 // B054 B060 B068 B113 B125); voters has controllers removed and away (B059 B065 B066);
 // cluster has controllers killed (B069), a leader stopped (B204 B207), a follower that
-// stands still (B045 B105), and reassignments (B090 B095 B096 B192); moves has throttles,
+// is frozen (B045 B105), and reassignments (B090 B095 B096 B192); moves has throttles,
 // which consumers do not feel (B185); decisions has
 // reassignments listed and cancelled (B092 B093), a lost log directory (B222), and
 // placement after a change of the controller (B089); inspection has a quorum recovered
 // (B074) and described (B195); replication looks at metrics while leaders move (B201);
 // rolling has clients at work meanwhile (B026 B027 B032 B203 B207).
 //
-// Cases that wait, and what for:
+// Cases that need a missing feature:
 //
 //	transactions          B017 B018 B020 B128 B129 B131 B132 B135 B137 B138 B140
 //	                      B141; of B008 more than the refusal

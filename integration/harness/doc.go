@@ -1,15 +1,14 @@
-// Package harness starts a broker as a process for tests that use real clients,
-// kills it, and starts it again on what is left. It also finds the programs
-// that such tests need. It carries the build tag integration.
+// Package harness starts, kills and restarts nodes as processes, and finds the programs
+// that integration tests need. It has the build tag integration.
 //
-// KLAMM names the binary (default: bin/klamm of the checkout), KLAMM_KAFKA_TOOLS
-// a launcher of Kafka's tools other than kafkatools/kafka. With KLAMM_NODE=kafka
-// every node is an Apache Kafka instead: a test that fails there is wrong.
+// KLAMM names the binary (default bin/klamm), and KLAMM_KAFKA_TOOLS replaces the
+// launcher kafkatools/kafka. KLAMM_NODE=kafka starts Apache Kafka instead, to check a
+// test's expectations. Soak skips a long test unless KLAMM_SOAK is set.
 //
-// Every node of a test is one of these, started at once or step by step; a Shared
-// is one for all tests of a package. A Network gives each node of a cluster a host
-// whose connections can be cut. A World is a cluster with a client and what tests
-// ask of them. A Process is a client that is a program, in a Language.
+// A Node belongs to one test, and a Shared to all tests of a package. A Network puts
+// each node in a namespace whose links can be cut. Containers adds wildcard binds and
+// port mappings. A World is a cluster with a client and common queries. A Process is an
+// external client program, written in a Language.
 //
 // Start reading at node.go, then cluster.go.
 package harness

@@ -1,21 +1,16 @@
-// Package inspect shows what the files of a metadata directory hold, klamm's
-// or Apache Kafka's, of a running node or a copy.
+// Package inspect reads the metadata directory of a klamm or Kafka node, which may be
+// running.
 //
-// Dump prints segments and checkpoints record by record: as text in the lines
-// of Kafka's own dump tool, so that what people know how to read and search
-// stays that way, or as one JSON object per record.
+// Dump prints segments and snapshots in the format of kafka-dump-log, or as JSON. Load
+// builds the image at the log end, or at an earlier offset or time. Show prints it as a
+// tree, and ShowDiff compares two. ShowHistory lists an object's changes with their
+// causes, and Explain describes a partition's state. These four omit passwords, and
+// trees also omit the keys of credentials. LoadQuorum returns a node's epoch, vote,
+// voters and log end.
 //
-// Load builds the image that the files add up to, at their end or at an earlier
-// offset or time; Show prints it as a tree, ShowDiff what two of them do not
-// share. ShowHistory tells every change of one object and its cause, Explain why a
-// partition is as it is. Passwords are in none of them, and the keys of credentials
-// in no tree.
+// The package only reads files, and needs no index. Its only lock is Bolt's, while it
+// reads a stopped node's Raft store. A partly written last batch is reported, but is
+// not an error.
 //
-// LoadQuorum says what one node knows of its quorum: epoch, vote, voters, ends.
-//
-// It reads files and nothing else: no lock is taken but Bolt's, on the Raft store of a
-// node that does not run, while it is read; no index is needed, and a batch that a
-// running node is just writing is reported, not an error.
-//
-// Start reading at Dump, then Load and Tree, then LoadHistory, then LoadQuorum.
+// Start reading at Dump, then Load, Tree, LoadHistory and LoadQuorum.
 package inspect

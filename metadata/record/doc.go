@@ -1,28 +1,23 @@
-// Package record is Kafka's metadata records (KRaft) and their encoding: what
-// the metadata log and its checkpoints are made of.
+// Package record defines Kafka's metadata records (KRaft) and their encoding.
 //
-// A Record is one change of cluster metadata: a broker registered, a topic or
-// a partition was created. A Control record is about the log itself: a leader
-// took office, a checkpoint begins. Both are plain structs; what they mean to
-// the cluster is the business of metadata.
+// A Record is one change of cluster metadata, such as a new topic. A Control record
+// describes the log itself, such as a leader change or the start of a snapshot. Both
+// are plain structs, which package metadata interprets.
 //
-// Bytes are Kafka's, down to the choice of a record's version, which
-// metadata.version governs (metadata/feature):
+// The encoding is Kafka's, including the record versions that metadata.version selects:
 //
 //	frame := record.AppendFrame(nil, &record.Topic{Name: "orders", TopicID: id}, level)
 //	rec, err := record.ReadFrame(frame)
 //	b := record.EncodeBatch(records, level, baseOffset, epoch, timestampMs)
 //	err = record.Each(b, func(e record.Entry) error { ... })
 //
-// A record describes its layout once, in walk, from which it is written, read
-// and printed. All ids and versions of Kafka 4.4 are readable, those that klamm
-// never writes too, so that a log of Kafka's can be read whole; anything else
-// is an error that names the id. Records that were read share no memory with
-// the bytes, and no length that is only claimed is allocated.
+// Each record defines its layout once, in walk, for writing, reading and printing. All
+// records and versions of Kafka 4.4 can be read, including those that klamm never
+// writes; any other is an error. Decoded records do not alias the input, and lengths
+// are checked before memory is allocated.
 //
-// One tagged field is ours: the cause, in which our controllers say why they
-// wrote a record (cause.go). Unknown ones are skipped and, unlike in Kafka, not
-// kept: nothing here writes a record that it has read from elsewhere.
+// klamm adds one tagged field, the cause of a record (cause.go). Unlike Kafka, it drops
+// unknown tagged fields when it decodes a record.
 //
 // Start reading at records.go, then layout.go, frame.go and batch.go.
 package record

@@ -1,45 +1,35 @@
-// Package replay turns committed entries into the metadata log, the metadata
-// log into images, and tells subscribers.
+// Package replay turns committed Raft entries into the metadata log and into images,
+// which it publishes to subscribers.
 //
-// Replayer is Raft's state machine (raftlog.StateMachine). For each entry:
+// Replayer is the raftlog.StateMachine. For each entry, it:
 //
-//  1. A batch whose stamp, its leader epoch, is not the entry's term is skipped:
-//     it was decided on an outdated image.
-//  2. The batch gets the next offset of the metadata log as its base offset, a
-//     pure function of what was applied before it.
-//  3. Its records are replayed into a metadata.Delta.
-//  4. It is appended to __cluster_metadata-0, an ordinary storage.Log.
-//  5. The delta's image is published: stored for Image, then handed to the
-//     subscribers one after the other.
+//  1. skips the batch if its epoch is not the entry's term, because it was decided
+//     on a stale image;
+//  2. assigns the next offset, which depends only on the entries before it;
+//  3. replays the records into a metadata.Delta;
+//  4. appends the batch to __cluster_metadata-0, a storage.Log;
+//  5. stores the new image and passes it to each subscriber.
 //
-// Records between BeginTransaction and EndTransaction are published together,
-// however many batches they take; after AbortTransaction it is as if they had
-// not been. An entry that can not be applied stops the node with its offset
-// and content (nobody may go on with part of the state); so does everything
-// after it.
+// The records of a metadata transaction are published together, or dropped if it
+// aborts. An entry that cannot be applied stops the node, which must not serve partial
+// state.
 //
-// After a start. Raft's store is the truth and the log is derived from it, but
-// the log holds committed batches only, so New loads the newest checkpoint and
-// the log behind it and publishes that at once, before Raft knows what is
-// committed. Raft then repeats its entries since its own last snapshot: what
-// the log has already is compared, by offset, epoch, size and CRC, and a
-// difference is fatal; what it lacks is appended. A Restore to an offset that
-// the log has is such a repetition and changes nothing; one beyond the log's
-// end replaces log and image, and subscribers get the difference as one delta.
+// A voter's log holds only committed batches, so New publishes the newest snapshot and
+// the log after it without waiting for Raft. Raft then repeats its entries. Those
+// already in the log must match in offset, epoch, size and CRC; the others are
+// appended. A Restore within the log changes nothing. One beyond its end replaces log
+// and image, and subscribers get the difference as one delta. The log is synced before
+// a snapshot completes, not per entry, because until then Raft can repeat what a power
+// loss removes.
 //
-// The log is not synced per entry: what a power cut takes, Raft repeats. It is
-// synced before a snapshot counts, since Raft may then forget the entries.
+// On an observer, metadata/follower calls Append, Truncate and Install, and the log may
+// hold uncommitted records. New then publishes only the snapshot, and Advance replays
+// up to the leader's high watermark (observe.go).
 //
-// An observer has no Raft. metadata/follower fills its log with what the leader
-// holds, committed or not, and only what lies below the leader's high watermark
-// is replayed: New publishes the newest checkpoint, Append, Truncate and Install
-// are about the log, Advance is step 3 and 5 (observe.go). A controller that is no
-// voter yet, or no more, is fed in the same way until Raft feeds it.
-//
-// Apply, Snapshot and Restore run on Raft's goroutine, Publish on the same one,
-// the follower's, or on that of Subscribe. There are two locks: feeding, over
-// whatever brings records in, and below it mu, held over Publish: a subscriber
-// must not call Subscribe, nor what takes feeding, and must be quick.
+// Subscribers run on the goroutine of Raft, of the follower or of Subscribe. Lock
+// order: feeding, which serializes the sources of records, then mu, which is held
+// during Publish. A subscriber must return quickly, and must not call Subscribe or take
+// feeding.
 //
 // Start reading at Apply.
 package replay
