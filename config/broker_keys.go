@@ -186,7 +186,7 @@ var brokerKeys = []Key{
 	{Name: "max.connections", Type: Int, Default: "2147483647", Valid: atLeast(0), Support: honoured, Doc: "Most connections open at one time."},
 	{Name: "max.connections.per.ip", Type: Int, Default: "2147483647", Valid: atLeast(0), Support: honoured, Doc: "Most connections open from one IP address."},
 	{Name: "max.connections.per.ip.overrides", Type: String, Support: honoured, Doc: "Exceptions to max.connections.per.ip, as HOST:COUNT."},
-	{Name: "max.decompressed.message.bytes", Type: Int, Default: "2147483639", Valid: between{1, 2147483639}, Support: honoured, Doc: "Largest size in bytes that the records of a compressed batch may have once they are decompressed. Default of the topic config max.decompressed.message.bytes."},
+	{Name: "max.decompressed.message.bytes", Type: Int, Default: "2147483639", Valid: between{1, 2147483639}, Support: honoured, Doc: "Largest size in bytes of one record of a compressed batch, after decompression. Default of the topic config max.decompressed.message.bytes."},
 	{Name: "max.incremental.fetch.session.cache.slots", Type: Int, Default: "1000", Valid: atLeast(0), Support: honoured, Doc: "Most incremental fetch sessions that a broker keeps."},
 	{Name: "max.request.partition.size.limit", Type: Int, Default: "2000", Valid: atLeast(1), Support: honoured, Doc: "Most partitions in one DescribeTopicPartitions response."},
 	{Name: "message.max.bytes", Type: Int, Default: "1048588", Valid: atLeast(0), Support: honoured, Doc: "Largest record batch that is accepted, in bytes as it is sent (after compression). Default of the topic config max.message.bytes."},

@@ -65,7 +65,7 @@ var topicKeys = []Key{
 	{
 		Name: "max.decompressed.message.bytes", Type: Int, Default: "2147483639", Valid: between{1, 2147483639}, Synonyms: same("max.decompressed.message.bytes"),
 		Support: honoured,
-		Doc:     "Largest size in bytes that the records of a compressed batch may have once they are decompressed.",
+		Doc:     "Largest size in bytes of one record of a compressed batch, after decompression.",
 	},
 	{
 		Name: "index.interval.bytes", Type: Int, Default: "4096", Valid: atLeast(0), Synonyms: same("log.index.interval.bytes"),
