@@ -8,15 +8,14 @@ import (
 	"testing"
 )
 
-// TestDocsNameWhatIsThere: the paths in the documents exist, so that a walk
-// through the source does not end in a renamed file.
+// TestDocsNameWhatIsThere checks that the paths and links in the manual exist.
 func TestDocsNameWhatIsThere(t *testing.T) {
 	names, err := filepath.Glob("docs/*.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	quoted := regexp.MustCompile("`([a-z.]+/[a-zA-Z0-9_./-]+)`")
-	linked := regexp.MustCompile(`\]\(([^):#]+)\)`)
+	linked := regexp.MustCompile(`\]\(([^):#]+)[)#]`)
 	found := 0
 	for _, name := range append(names, "README.md", "CONTRIBUTING.md") {
 		text, err := os.ReadFile(name)
