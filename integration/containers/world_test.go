@@ -3,9 +3,12 @@
 package containers
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
+	"os"
+	"os/exec"
 	"slices"
 	"strings"
 	"testing"
@@ -19,7 +22,14 @@ import (
 	"github.com/klamm/klamm/protocol/client"
 )
 
-func TestMain(m *testing.M) { harness.WithNetwork(m) }
+func TestMain(m *testing.M) {
+	// Maven cannot fetch Kafka's tools from inside the network namespace.
+	tools := cmp.Or(os.Getenv("KLAMM_KAFKA_TOOLS"), "../kafkatools/kafka")
+	if out, err := exec.Command(tools, "install").CombinedOutput(); err != nil {
+		fmt.Fprintf(os.Stderr, "install Kafka's tools: %v\n%s", err, out)
+	}
+	harness.WithNetwork(m)
+}
 
 type world struct {
 	*harness.World
