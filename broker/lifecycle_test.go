@@ -460,8 +460,8 @@ func TestFailedRegistrationNamesTheReason(t *testing.T) {
 	}{
 		{"another cluster", func(c *cluster) { c.refuse = protocol.ErrInconsistentClusterID }, time.Second, "INCONSISTENT_CLUSTER_ID: cluster ID mismatch: the controllers belong to another cluster"},
 		{"too old", func(c *cluster) { c.refuse = protocol.ErrUnsupportedVersion }, time.Second, "UNSUPPORTED_VERSION: the cluster has finalized"},
-		{"twin", func(c *cluster) { c.duplicates = 1 << 30 }, 61 * time.Second, "no success within 1m0s: DUPLICATE_BROKER_REGISTRATION: a broker with this node.id still has a session"},
-		{"nobody", func(c *cluster) { c.silent = true }, 61 * time.Second, "no success within 1m0s: REQUEST_TIMED_OUT: nobody there"},
+		{"twin", func(c *cluster) { c.duplicates = 1 << 30 }, 61 * time.Second, "timed out after 1m0s: DUPLICATE_BROKER_REGISTRATION: a broker with this node.id still has a session"},
+		{"nobody", func(c *cluster) { c.silent = true }, 61 * time.Second, "timed out after 1m0s: REQUEST_TIMED_OUT: nobody there"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			c := newCluster(t)

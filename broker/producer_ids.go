@@ -103,7 +103,7 @@ func (p *ProducerIDs) run(ctx context.Context) {
 		}
 		got, err := p.allocate(ctx)
 		if err != nil && ctx.Err() == nil {
-			p.log.Warn().Err(err).Msg("no producer ids from the controller")
+			p.log.Warn().Err(err).Msg("failed to get producer IDs from the controller")
 		}
 		p.mu.Lock()
 		if err == nil {

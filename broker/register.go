@@ -25,7 +25,7 @@ const (
 // the registration, which is the offset of its first record.
 func (b *Broker) register(ctx context.Context) (protocol.BrokerEpoch, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, b.cfg.RegistrationTimeout,
-		fmt.Errorf("no success within %v", b.cfg.RegistrationTimeout))
+		fmt.Errorf("timed out after %v", b.cfg.RegistrationTimeout))
 	defer cancel()
 	var last error
 	for pause := firstRegistrationPause; ; pause = min(2*pause, maxRegistrationPause) {
@@ -38,7 +38,7 @@ func (b *Broker) register(ctx context.Context) (protocol.BrokerEpoch, error) {
 		}
 		if last == nil || ctx.Err() == nil && last.Error() != err.Error() {
 			last = err
-			b.log.Warn().Err(err).Msg("not registered yet, trying again")
+			b.log.Warn().Err(err).Msg("not registered yet; retrying")
 		}
 		sleep(ctx, pause)
 		if ctx.Err() != nil {

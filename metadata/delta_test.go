@@ -139,7 +139,7 @@ func TestReplayNamesWhatDoesNotFit(t *testing.T) {
 		{&record.Topic{Name: "b", TopicID: uuid(1)}, `belongs to topic "a"`},
 		{&record.RemoveTopic{TopicID: uuid(9)}, "is unknown"},
 		{partition(uuid(9), 0, 1), "is unknown"},
-		{partition(uuid(1), 2, 1), "has 1 partitions, the record is of partition 2"},
+		{partition(uuid(1), 2, 1), "has 1 partitions, but the record is for partition 2"},
 		{record.NewPartitionChange(uuid(1), 1), "has no partition 1"},
 		{&record.BrokerRegistrationChange{BrokerID: 2, BrokerEpoch: 5}, "broker 2 is not registered"},
 		{&record.BrokerRegistrationChange{BrokerID: 1, BrokerEpoch: 4}, "registered with epoch 5, the record has 4"},

@@ -79,7 +79,7 @@ func (d *Delta) putPartition(r *record.Partition) error {
 	if old, ok := e.topic.Partition(r.PartitionID); ok {
 		from = old.Replicas
 	} else if int(r.PartitionID) != e.topic.count {
-		return fmt.Errorf("topic %q has %d partitions, the record is of partition %d",
+		return fmt.Errorf("topic %q has %d partitions, but the record is for partition %d",
 			e.topic.Name, e.topic.count, r.PartitionID)
 	}
 	dirs := r.Directories

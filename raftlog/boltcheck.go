@@ -154,11 +154,11 @@ func (c *boltChecker) page(id uint64) ([]byte, error) {
 	more := uint64(native.Uint32(header[12:]))
 	switch kind := native.Uint16(header[8:]); {
 	case native.Uint64(header[:]) != id:
-		return nil, fmt.Errorf("it says that it is page %d", native.Uint64(header[:]))
+		return nil, fmt.Errorf("its header has page number %d", native.Uint64(header[:]))
 	case kind != boltBranch && kind != boltLeaf:
 		return nil, fmt.Errorf("its kind is %d, neither branch nor leaf", kind)
 	case id+more >= c.end:
-		return nil, fmt.Errorf("it goes on over %d pages, beyond the last", more)
+		return nil, fmt.Errorf("it spans %d pages, past the end of the file", more)
 	}
 	for i := id; i <= id+more; i++ {
 		if c.seen[i] {
@@ -213,7 +213,7 @@ func (c *boltChecker) bucket(value []byte) error {
 	page := value[16:]
 	if len(page) < boltHeader || native.Uint16(page[8:]) != boltLeaf ||
 		boltHeader+int(native.Uint16(page[10:]))*boltElement > len(page) {
-		return errors.New("the page inside of it is not one")
+		return errors.New("its inline page is invalid")
 	}
 	return c.leaf(page, nil, nil)
 }

@@ -72,7 +72,7 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	first, last := entries[0].Index, entries[len(entries)-1].Index
 	offsets, err := f.sm.Apply(entries)
 	if err == nil && len(offsets) != len(entries) {
-		err = fmt.Errorf("%d answers for %d entries", len(offsets), len(entries))
+		err = fmt.Errorf("%d results for %d entries", len(offsets), len(entries))
 	}
 	if err != nil {
 		// The library knows no failure of an FSM. Its goroutine ends here, with
@@ -144,7 +144,7 @@ func (f *fsm) restore(source io.ReadCloser) error {
 	}
 	s, ok := source.(*snapshotReader)
 	if !ok {
-		return fmt.Errorf("restore from a %T, which is no snapshot of ours", source)
+		return fmt.Errorf("restore from a %T, which is not a klamm snapshot", source)
 	}
 	if f.started.Load() {
 		restart, err := f.installed(s.meta)

@@ -49,7 +49,7 @@ func makeLone(l Lone, db database) error {
 	case err != nil:
 		return err
 	case !owned:
-		return errors.New(boltFile + " has no owner: no node has begun a log in it")
+		return errors.New(boltFile + " has no owner: no node has initialized it")
 	}
 	snaps := &snapshotStore{store: l.Snapshots, fail: logs.fail}
 	if _, err := repairLog(logs, snaps); err != nil {

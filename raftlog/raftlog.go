@@ -25,7 +25,7 @@ const MaxEntryBytes = 8 << 20
 // ErrUnknownOutcome is what Propose returns for an entry that may be in the
 // log, or get there yet. Only what is applied afterwards tells. Towards a
 // client it is REQUEST_TIMED_OUT, which it may retry.
-var ErrUnknownOutcome = fmt.Errorf("the entry may be committed yet: %w", protocol.ErrRequestTimedOut)
+var ErrUnknownOutcome = fmt.Errorf("the entry may still be committed: %w", protocol.ErrRequestTimedOut)
 
 // StateMachine is what committed entries drive. All methods but
 // Snapshot.WriteTo are called on one goroutine at a time, in log order.

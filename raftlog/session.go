@@ -134,7 +134,7 @@ func (e *Engine) runSession(ctx context.Context) error {
 	if !stopped {
 		e.logs.hung.Store(true)
 		if err == nil {
-			err = fmt.Errorf("raft has not ended after %s: the state machine or the disk hangs", stopTimeout)
+			err = fmt.Errorf("raft has not stopped after %s: the state machine or the disk hangs", stopTimeout)
 		}
 		return err
 	}

@@ -179,7 +179,7 @@ func (s *streams) greet(conn net.Conn) (peerID, error) {
 		answer.Refused, answer.Reason = true, err.Error()
 	}
 	if _, werr := conn.Write(answer.encode()); werr != nil && err == nil {
-		err = fmt.Errorf("answer the Raft preface: %w", werr)
+		err = fmt.Errorf("respond to the Raft preface: %w", werr)
 	}
 	if err != nil {
 		return h.Caller, err

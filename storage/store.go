@@ -325,7 +325,7 @@ func (s *Store) SetAside(tp protocol.TopicPartition) error {
 	defer s.changing.Unlock()
 	l, future := s.take(tp)
 	if l == nil && future == nil {
-		return fmt.Errorf("set aside log of %s: %w", tp, protocol.ErrUnknownTopicOrPartition)
+		return fmt.Errorf("rename stray log of %s: %w", tp, protocol.ErrUnknownTopicOrPartition)
 	}
 	var errs []error
 	for _, l := range []*Log{l, future} {

@@ -89,7 +89,7 @@ type Timer struct {
 // need of a Then of their own.
 func (o Outcome) And(more Outcome) Outcome {
 	if o.Then != nil && more.Then != nil {
-		panic("coordinator: two outcomes with a Then each")
+		panic("coordinator: both outcomes have a Then")
 	}
 	if len(o.Records) > 0 && len(more.Records) > 0 && o.Applied != more.Applied {
 		panic("coordinator: records of which only some are applied")

@@ -213,7 +213,7 @@ func (s *shard) reply(r Reply) {
 	call, ok := s.pending[r.To]
 	if !ok {
 		if r.To != NoToken {
-			panic(fmt.Sprintf("coordinator: call %d of %s-%d is answered twice", r.To, s.cfg.Topic, s.partition))
+			panic(fmt.Sprintf("coordinator: call %d of %s-%d received two replies", r.To, s.cfg.Topic, s.partition))
 		}
 		return
 	}

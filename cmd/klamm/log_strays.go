@@ -171,7 +171,7 @@ func (o *origin) of(s storage.Stray) string {
 	case o.image == nil:
 		return "unknown: no metadata log here"
 	case s.TopicID == protocol.ZeroUUID:
-		return "begun, without the id of a topic"
+		return "incomplete: it has no topic ID"
 	}
 	topic, ok := o.image.TopicByID(s.TopicID)
 	if !ok {
@@ -186,7 +186,7 @@ func (o *origin) of(s storage.Stray) string {
 	}
 	for _, id := range p.Replicas {
 		if id == o.node {
-			return "a second copy of what this node holds"
+			return "duplicate of a replica on this node"
 		}
 	}
 	return "replica moved to brokers " + list(p.Replicas)

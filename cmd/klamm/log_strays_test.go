@@ -77,8 +77,8 @@ func TestLogStrays(t *testing.T) {
 	}
 	for name, want := range map[string]string{
 		"again-0.01-stray": "topic deleted; another one has its name", "gone-7.02-stray": "topic deleted",
-		"moved-0.03-stray": "replica moved to brokers 2,3", "again-0.04-stray": "a second copy of what this node holds",
-		"begun-0.05-stray": "begun, without the id of a topic",
+		"moved-0.03-stray": "replica moved to brokers 2,3", "again-0.04-stray": "duplicate of a replica on this node",
+		"begun-0.05-stray": "incomplete: it has no topic ID",
 	} {
 		if origins[name] != want {
 			t.Errorf("%s: %q, want %q", name, origins[name], want)

@@ -209,7 +209,7 @@ func (v *verification) ask(ctx context.Context, b *broker, try func(context.Cont
 
 func (v *verification) once(ctx context.Context, b *broker, try func(context.Context, *client.Conn) error) error {
 	if b.address == "" {
-		return errors.New("it is not there")
+		return errors.New("its address is unknown")
 	}
 	if b.conn == nil {
 		conn, err := dial(ctx, b.address)
@@ -287,11 +287,11 @@ func (v *verified) print(w io.Writer, topic string, ranges bool) {
 	different := slices.ContainsFunc(v.Ranges, func(r comparedPart) bool { return !r.Equal })
 	switch {
 	case len(v.Replicas) < 2:
-		fmt.Fprintf(w, "%s: there is nothing to compare with\n", name)
+		fmt.Fprintf(w, "%s: there is no other replica to compare with\n", name)
 	case different:
 		fmt.Fprintf(w, "%s: offsets %d to %d %s are NOT equal\n", name, v.From, v.To-1, of)
 	case v.From == v.To:
-		fmt.Fprintf(w, "%s: all is equal %s: nothing at offset %d\n", name, of, v.From)
+		fmt.Fprintf(w, "%s: the logs %s are equal: empty at offset %d\n", name, of, v.From)
 	default:
 		fmt.Fprintf(w, "%s: offsets %d to %d %s are equal: %s, %d bytes\n", name, v.From, v.To-1, of, v.Checksum, v.Bytes)
 	}

@@ -48,7 +48,7 @@ func (h *brokerHalf) watchDirs(ctx context.Context) error {
 		case dir := <-failed:
 			left--
 			if dir == h.n.dirs[0] {
-				return fmt.Errorf("the metadata log lies there: %w", dir.Err())
+				return fmt.Errorf("it holds the metadata log: %w", dir.Err())
 			}
 			if left == 0 {
 				return errors.Join(errors.New("no log directory is left"), dir.Err())

@@ -115,5 +115,5 @@ func TestMetadataDirectoryFails(t *testing.T) {
 	w, dirs := startDirs(t, "a")
 	lose(t, filepath.Join(dirs, "a"))
 	w.touch(t, "t")
-	w.wantEnd(t, "the metadata log lies there")
+	w.wantEnd(t, "it holds the metadata log")
 }

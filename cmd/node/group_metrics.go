@@ -13,13 +13,13 @@ import (
 var (
 	groupCount   = gaugeOf(groupsMetric, "Groups that this broker coordinates.")
 	offsetCount  = gaugeOf("kafka_coordinator_group_groupmetadatamanager_numoffsets", "Committed offsets of these groups.")
-	groupMembers = gaugeOf("klamm_group_members", "Members of a group that has some.")
+	groupMembers = gaugeOf("klamm_group_members", "Members of each non-empty group.")
 
 	groupStates = map[string]*telemetry.Family{
-		"Empty":               gaugeOf(groupsMetric+"empty", "Those without members."),
-		"PreparingRebalance":  gaugeOf(groupsMetric+"preparingrebalance", "Those that wait for members to join."),
-		"CompletingRebalance": gaugeOf(groupsMetric+"completingrebalance", "Those that wait for an assignment."),
-		"Stable":              gaugeOf(groupsMetric+"stable", "Those whose members have their assignments."),
+		"Empty":               gaugeOf(groupsMetric+"empty", "Groups without members."),
+		"PreparingRebalance":  gaugeOf(groupsMetric+"preparingrebalance", "Groups that are waiting for members to join."),
+		"CompletingRebalance": gaugeOf(groupsMetric+"completingrebalance", "Groups that are waiting for an assignment."),
+		"Stable":              gaugeOf(groupsMetric+"stable", "Groups whose members have their assignments."),
 	}
 )
 

@@ -133,7 +133,7 @@ func (r *registrar) register(ctx context.Context, client requester) {
 		}
 	}
 	if ctx.Err() == nil {
-		r.n.log.Warn().Err(err).Msg("this controller is not registered yet, trying again")
+		r.n.log.Warn().Err(err).Msg("this controller is not registered yet; retrying")
 	}
 }
 

@@ -50,10 +50,10 @@ func envelopeResponse(data []byte, err error) *kmsg.EnvelopeResponse {
 func (h *handlers) open(env *kmsg.EnvelopeRequest, received time.Time) (protocol.RequestHeader, call, error) {
 	var none protocol.RequestHeader
 	if n := len(env.ClientHostAddress); n != 4 && n != 16 {
-		return none, call{}, protocol.Errorf(protocol.ErrInvalidRequest, "a client address of %d bytes", n)
+		return none, call{}, protocol.Errorf(protocol.ErrInvalidRequest, "invalid client address of %d bytes", n)
 	}
 	if len(env.RequestData) > maxForwarded {
-		return none, call{}, protocol.Errorf(protocol.ErrInvalidRequest, "a forwarded request of %d bytes", len(env.RequestData))
+		return none, call{}, protocol.Errorf(protocol.ErrInvalidRequest, "the forwarded request is too large (%d bytes)", len(env.RequestData))
 	}
 	principal := kmsg.NewDefaultPrincipalData()
 	if err := principal.ReadFrom(env.RequestPrincipal); err != nil || principal.Version != 0 {
@@ -61,18 +61,18 @@ func (h *handlers) open(env *kmsg.EnvelopeRequest, received time.Time) (protocol
 	}
 	header, body, err := protocol.ParseRequestHeader(env.RequestData)
 	if err != nil {
-		return none, call{}, protocol.Errorf(protocol.ErrUnsupportedVersion, "header inside: %v", err)
+		return none, call{}, protocol.Errorf(protocol.ErrUnsupportedVersion, "decode the header in the envelope: %v", err)
 	}
 	if h.forwarded[header.Key] == nil {
 		return none, call{}, protocol.Errorf(protocol.ErrInvalidRequest, "key %d is not forwarded", header.Key)
 	}
 	if info, _ := protocol.API(header.Key); header.Version < info.Min || header.Version > info.Max {
-		return none, call{}, protocol.Errorf(protocol.ErrUnsupportedVersion, "key %d version %d inside", header.Key, header.Version)
+		return none, call{}, protocol.Errorf(protocol.ErrUnsupportedVersion, "key %d version %d in the envelope is not supported", header.Key, header.Version)
 	}
 	inside := kmsg.RequestForKey(header.Key)
 	inside.SetVersion(header.Version)
 	if err := inside.ReadFrom(body); err != nil {
-		return none, call{}, protocol.Errorf(protocol.ErrUnsupportedVersion, "key %d version %d inside: %v", header.Key, header.Version, err)
+		return none, call{}, protocol.Errorf(protocol.ErrUnsupportedVersion, "decode key %d version %d in the envelope: %v", header.Key, header.Version, err)
 	}
 	c := call{body: inside, received: received, caller: caller{
 		principal: principal.Type + ":" + principal.Name, clientID: string(header.ClientID),

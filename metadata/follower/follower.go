@@ -197,7 +197,7 @@ func tryAgain(format string, args ...any) error { return errTryAgain{fmt.Errorf(
 func (e errTryAgain) Unwrap() error { return e.error }
 
 // errNews is a round that has told of a leader who is to be asked next.
-var errNews error = errTryAgain{errors.New("another leader is to be asked")}
+var errNews error = errTryAgain{errors.New("the leader has changed")}
 
 // Run follows until ctx ends.
 func (f *Follower) Run(ctx context.Context) error {

@@ -191,7 +191,7 @@ func ReadControl(key, value []byte) (Control, error) {
 	kind := int16(binary.BigEndian.Uint16(key[2:]))
 	c, ok := newControl(kind)
 	if !ok {
-		return nil, fmt.Errorf("control record: type %d is none of a metadata log", kind)
+		return nil, fmt.Errorf("control record: type %d is not valid in a metadata log", kind)
 	}
 	if len(value) >= 2 {
 		if version := binary.BigEndian.Uint16(value); version != 0 {

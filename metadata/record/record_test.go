@@ -277,7 +277,7 @@ func TestCause(t *testing.T) {
 
 func TestBadFrames(t *testing.T) {
 	for _, c := range []struct{ name, frame, want string }{
-		{"empty", "", "metadata record: byte 0: the frame version is no unsigned varint of 31 bits"},
+		{"empty", "", "metadata record: byte 0: the frame version is not an unsigned varint of 31 bits"},
 		{"frame version", "000c00", "frame version 0 is unknown"},
 		{"unused id", "010600", "record id 6 (version 0) is unknown"},
 		{"large id", "0180800400", "record id 65536 (version 0) is unknown"},
@@ -286,7 +286,7 @@ func TestBadFrames(t *testing.T) {
 		{"ends early", "01020005616263", "TOPIC_RECORD version 0: byte 4: name claims 4 elements, 3 bytes are left"},
 		{"null name", "010200000000", "TOPIC_RECORD version 0: byte 4: name is null"},
 		{"claimed length", "010200ffffffff07", "name claims 2147483646 elements, 0 bytes are left"},
-		{"varint of six bytes", "010200ffffffffff01", "name is no unsigned varint of 31 bits"},
+		{"varint of six bytes", "010200ffffffffff01", "name is not an unsigned varint of 31 bits"},
 		{"claimed array", "010e00ffffff7f", "entity claims 268435454 elements, 0 bytes are left"},
 		{"tag is too long", "01170001000500", "tagged field 0 takes 5 bytes, 1 are left"},
 		{"tag is not read whole", "0117000100030261ff", "1 bytes are left of tagged field 0"},
@@ -313,7 +313,7 @@ func TestBadControls(t *testing.T) {
 	}{
 		{"no key", nil, nil, "the key has 0 bytes, not 4"},
 		{"key version", []byte{0, 1, 0, 2}, nil, "key version 1 is unknown"},
-		{"transaction marker", []byte{0, 0, 0, 1}, nil, "type 1 is none of a metadata log"},
+		{"transaction marker", []byte{0, 0, 0, 1}, nil, "type 1 is not valid in a metadata log"},
 		{"version", []byte{0, 0, 0, 4}, []byte{0, 2, 0}, "version 2 of SnapshotFooter is unknown"},
 		{"ends early", []byte{0, 0, 0, 5}, []byte{0, 0, 0}, "KRaftVersion: byte 2: kRaftVersion takes 2 bytes, 1 are left"},
 		{"left over", []byte{0, 0, 0, 4}, []byte{0, 0, 0, 0}, "SnapshotFooter: byte 3: 1 bytes are left over"},

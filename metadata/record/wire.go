@@ -195,7 +195,7 @@ func (r *reader) uvarint(name string) int {
 	}
 	v, n := binary.Uvarint(r.buf[r.at:])
 	if n <= 0 || v > math.MaxInt32 {
-		r.fail("%s is no unsigned varint of 31 bits", name)
+		r.fail("%s is not an unsigned varint of 31 bits", name)
 		return 0
 	}
 	r.at += n

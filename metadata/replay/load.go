@@ -96,7 +96,7 @@ func (r *Replayer) loadLog(offset int64) error {
 		return err
 	}
 	if r.end < end {
-		return fmt.Errorf("metadata log offset %d: the log has nothing there", r.end)
+		return fmt.Errorf("metadata log offset %d: the log has no batch at this offset", r.end)
 	}
 	return nil
 }

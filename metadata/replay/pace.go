@@ -85,7 +85,7 @@ func (r *Replayer) RunSnapshots(ctx context.Context, pace SnapshotPace) error {
 			if ctx.Err() != nil {
 				return nil
 			}
-			r.log.Info().Err(err).Msg("no snapshot could be taken yet, trying again")
+			r.log.Info().Err(err).Msg("cannot take a snapshot yet; retrying")
 			ready = false
 			retry.Reset(snapshotRetry)
 			continue

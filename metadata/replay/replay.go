@@ -221,7 +221,7 @@ func (r *Replayer) header(offset int64) (batch.Batch, error) {
 	}
 	defer slice.Release()
 	if slice.Size() < batch.HeaderSize {
-		return nil, fmt.Errorf("metadata log offset %d: the log has nothing there", offset)
+		return nil, fmt.Errorf("metadata log offset %d: the log has no batch at this offset", offset)
 	}
 	b := make(batch.Batch, batch.HeaderSize)
 	if _, err := slice.ReadAt(b, 0); err != nil {
@@ -274,7 +274,7 @@ func (r *Replayer) replayRecord(e record.Entry) error {
 	switch e.Record.(type) {
 	case *record.BeginTransaction:
 		if open {
-			return errors.New("a transaction begins in another")
+			return errors.New("a transaction begins while another is open")
 		}
 		r.publish()
 		r.openTxn.Store(e.Offset)

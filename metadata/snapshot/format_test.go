@@ -204,7 +204,7 @@ func TestDamage(t *testing.T) {
 		{"bit in a record", flip(300), "position 166: batch CRC does not match"},
 		{"bit in the footer", flip(493), "position 419: batch CRC does not match"},
 		{"length of 2 GiB", cat(whole[:166+8], []byte{0x7f, 0xff, 0xff, 0xff}, whole[166+12:]), "position 166: a batch of"},
-		{"negative length", cat(whole[:8], []byte{0xff, 0xff, 0xff, 0xff}, whole[12:]), "position 0: batch length is impossible"},
+		{"negative length", cat(whole[:8], []byte{0xff, 0xff, 0xff, 0xff}, whole[12:]), "position 0: batch length is invalid"},
 		{"magic", flip(166 + 16), "position 166: batch magic is unknown"},
 		{"no header", whole[166:], "position 0: a batch at offset 3, want 0"},
 		{"no header, offset 0", frame(false, 0, batch.Record{Value: []byte{1, 20, 0, 0}}), "position 0: the header is missing"},

@@ -88,7 +88,7 @@ func readSidecar(fsys vfs.FS, path string) (*sidecar, error) {
 		return nil, fmt.Errorf("snapshot %s: %w", path, err)
 	}
 	if want := snapshotID(s.Index, s.Term) + sidecarSuffix; filepath.Base(path) != want {
-		return nil, fmt.Errorf("snapshot %s: it is of %s", path, strings.TrimSuffix(want, sidecarSuffix))
+		return nil, fmt.Errorf("snapshot %s: the sidecar belongs to %s", path, strings.TrimSuffix(want, sidecarSuffix))
 	}
 	return s, nil
 }

@@ -257,7 +257,7 @@ func TestDamagedSnapshots(t *testing.T) {
 		{"sidecar under another name", func(t *testing.T, fsys *vfs.Mem) {
 			data, _ := vfs.ReadFile(fsys, sidecarPath)
 			write(t, fsys, "/00000000000000000050-0000000002.raft-snapshot", data)
-		}, "it is of " + name, ""},
+		}, "the sidecar belongs to " + name, ""},
 		{"checkpoint gone", func(t *testing.T, fsys *vfs.Mem) {
 			if err := fsys.Remove("/" + id.FileName()); err != nil {
 				t.Fatal(err)

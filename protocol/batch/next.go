@@ -16,7 +16,7 @@ var (
 	// cure it; at the end of a segment it is what a crash leaves behind.
 	ErrIncomplete = fmt.Errorf("batch ends early: %w", protocol.ErrCorruptMessage)
 	// ErrLength: the length field is smaller than any batch.
-	ErrLength = fmt.Errorf("batch length is impossible: %w", protocol.ErrCorruptMessage)
+	ErrLength = fmt.Errorf("batch length is invalid: %w", protocol.ErrCorruptMessage)
 	// ErrMagic: a format version that never existed.
 	ErrMagic = fmt.Errorf("batch magic is unknown: %w", protocol.ErrCorruptMessage)
 	// ErrOldMagic: a message set of magic 0 or 1, which Kafka 4 does not take.

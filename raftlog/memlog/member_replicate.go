@@ -172,7 +172,7 @@ func (m *Member) advance(commit uint64) {
 		e.Data = bytes.Clone(e.Data)
 		offsets, err := m.cfg.StateMachine.Apply([]raftlog.Entry{e})
 		if err == nil && len(offsets) != 1 {
-			err = fmt.Errorf("%d answers for one entry", len(offsets))
+			err = fmt.Errorf("%d results for one entry", len(offsets))
 		}
 		if err == nil && m.leads && e.Index == m.first && offsets[0] == raftlog.Skipped {
 			err = fmt.Errorf("the state machine skipped the first entry of epoch %d", e.Term)

@@ -136,7 +136,7 @@ func (l *Log) commitLocked() (offset int64, ok bool) {
 	for _, e := range todo {
 		offsets, err := l.cfg.StateMachine.Apply([]raftlog.Entry{e})
 		if err == nil && len(offsets) != 1 {
-			err = fmt.Errorf("%d answers for one entry", len(offsets))
+			err = fmt.Errorf("%d results for one entry", len(offsets))
 		}
 		if err != nil {
 			l.fail(fmt.Errorf("apply entry %d: %w", e.Index, err))
