@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
@@ -277,7 +278,7 @@ func (h *Fetch) resolveFrom(run *fetchRun, first int) {
 			}
 		}
 		if err != nil {
-			it.err, it.unknown = err, true
+			it.err, it.unknown = err, !errors.Is(err, protocol.ErrInconsistentTopicID)
 			continue
 		}
 		p, ok := h.partitions.Partition(topic.ID, it.key.partition)

@@ -221,14 +221,13 @@ func (p *Partition) outOfRange(offset, start, end int64) error {
 	return fmt.Errorf("offset %d of %s is outside of %d to %d: %w", offset, p.tp, start, end, protocol.ErrOffsetOutOfRange)
 }
 
-// readError tells an error of the disk from the end of the partition's life
-// here, which closes its log under a reader.
+// readError distinguishes a disk error from the deletion of the replica, which closes
+// its log under a reader.
 func (p *Partition) readError(offset int64, err error) error {
 	p.mu.Lock()
-	gone := p.role == roleGone
-	p.mu.Unlock()
-	if gone {
-		return protocol.ErrNotLeaderForPartition
+	defer p.mu.Unlock()
+	if p.role == roleGone {
+		return p.err
 	}
 	return fmt.Errorf("read %s at %d: %w", p.tp, offset, err)
 }

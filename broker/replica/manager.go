@@ -157,7 +157,7 @@ func (m *Manager) Apply(delta *metadata.Delta, img *metadata.Image) {
 	m.image.Store(img)
 	plan := m.plan(delta, img)
 	m.reconfigure(delta, img)
-	m.delete(plan.deleted)
+	m.delete(plan.deleted, img)
 	if !m.started {
 		m.started = true
 		m.setAside(img)
@@ -309,11 +309,15 @@ func (m *Manager) change(s step) {
 	}
 }
 
-// delete ends partitions and their logs.
-func (m *Manager) delete(steps []step) {
+// delete stops replicas that were deleted or reassigned, and removes their logs.
+func (m *Manager) delete(steps []step, img *metadata.Image) {
 	tps := make([]protocol.TopicPartition, 0, len(steps))
 	for _, s := range steps {
-		s.partition.stop()
+		if _, exists := img.TopicByID(s.partition.topicID); exists {
+			s.partition.stop(protocol.ErrNotLeaderForPartition)
+		} else {
+			s.partition.stop(protocol.ErrUnknownTopicOrPartition)
+		}
 		tps = append(tps, s.partition.tp)
 	}
 	if len(tps) == 0 {

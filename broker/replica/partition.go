@@ -69,7 +69,7 @@ type Partition struct {
 	// read without it. Lock order: Manager.mu → Partition.mu → storage.Log.mu.
 	mu      sync.Mutex
 	role    role
-	err     error // why there is no log, while role is roleNone
+	err     error // why there is no log, while role is roleNone or roleGone
 	log     Log
 	config  *TopicConfig
 	waiters waiterList
@@ -154,6 +154,9 @@ func (p *Partition) checkRoleLocked(believed protocol.LeaderEpoch) error {
 // checkReaderLocked is checkRoleLocked for somebody who may read from a follower, if
 // the caller says so.
 func (p *Partition) checkReaderLocked(believed protocol.LeaderEpoch, followerToo bool) error {
+	if p.role == roleGone {
+		return p.err
+	}
 	err := p.checkRoleLocked(believed)
 	if followerToo && p.role == roleFollower && errors.Is(err, protocol.ErrNotLeaderForPartition) {
 		return nil
@@ -314,11 +317,12 @@ func (p *Partition) failLocked(err error) {
 	p.waiters.wakeAll()
 }
 
-// stop ends the partition's life here and answers those who wait.
-func (p *Partition) stop() {
+// stop removes the replica from service and wakes the waiting requests. Fetches then
+// fail with reason.
+func (p *Partition) stop(reason protocol.Error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.role = roleGone
+	p.role, p.err = roleGone, reason
 	p.waiters.wakeAll()
 }
 

@@ -281,7 +281,7 @@ func TestFetchErrors(t *testing.T) {
 	if _, err := p.Fetch(ask); protocol.CodeOf(err) != protocol.ErrNotLeaderForPartition {
 		t.Errorf("a follower: %v", err)
 	}
-	p.stop()
+	p.stop(protocol.ErrNotLeaderForPartition)
 	if _, err := p.Fetch(ask); protocol.CodeOf(err) != protocol.ErrNotLeaderForPartition {
 		t.Errorf("after the end: %v", err)
 	}
@@ -420,7 +420,7 @@ func TestRoleChangeWakes(t *testing.T) {
 	for name, change := range map[string]func(p *Partition, log *fakeLog){
 		"follow": func(p *Partition, log *fakeLog) { p.become(registration(2, 1, 1, 2), actionFollow, log, 0) },
 		"lead":   func(p *Partition, log *fakeLog) { p.become(registration(1, 1, 1), actionLead, log, 0) },
-		"delete": func(p *Partition, _ *fakeLog) { p.stop() },
+		"delete": func(p *Partition, _ *fakeLog) { p.stop(protocol.ErrNotLeaderForPartition) },
 		"fail":   func(p *Partition, _ *fakeLog) { p.fail(errDisk) },
 	} {
 		t.Run(name, func(t *testing.T) {
