@@ -53,6 +53,7 @@ func (s *shard) appendBatch(builder *batch.Builder, records []Record, applied bo
 		return err
 	}
 	s.last, s.written = appended, true
+	s.flushDue = s.flushDue || appended.FlushDue
 	if applied {
 		return nil
 	}
@@ -61,6 +62,18 @@ func (s *shard) appendBatch(builder *batch.Builder, records []Record, applied bo
 		s.machine.Replay(records[i])
 	}
 	return nil
+}
+
+// flush syncs the appends that flush.messages keeps from being committed. Those of
+// timers and of clients that have left have no caller to do it.
+func (s *shard) flush() {
+	if !s.flushDue {
+		return
+	}
+	s.flushDue = false
+	if err := s.replica.Flush(s.last); err != nil {
+		s.log.Warn().Err(err).Msg("failed to flush coordinator records")
+	}
 }
 
 // epochAppender is a Partition that checks the leader epoch atomically with the

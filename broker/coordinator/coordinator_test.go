@@ -151,6 +151,21 @@ func TestLoading(t *testing.T) {
 	})
 }
 
+func TestRecordsWithoutACallerAreCommittedInFlushMode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, Config{})
+		defer w.end()
+		w.logConfig.FlushMessages = 1
+		w.topic(1)
+		synctest.Wait()
+		w.c.Tell(add{"a"})
+		synctest.Wait()
+		if offset, _ := w.partition().HighWatermark(); offset != 1 {
+			t.Errorf("the high watermark is %d, want 1", offset)
+		}
+	})
+}
+
 func TestFullQueue(t *testing.T) {
 	// The loop does not run: the shard is entered by hand.
 	c := New(Config{QueueLength: 2, Topic: "state"}, nopLog)

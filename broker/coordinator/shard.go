@@ -31,12 +31,13 @@ type shard struct {
 	tokens Token
 
 	// The loop's.
-	machine Machine
-	replica Partition
-	timers  timers
-	pending map[Token]*Call  // owed an answer, by the machine
-	last    replica.Appended // what the state was decided on ends here
-	written bool             // last is set
+	machine  Machine
+	replica  Partition
+	timers   timers
+	pending  map[Token]*Call  // owed an answer, by the machine
+	last     replica.Appended // what the state was decided on ends here
+	written  bool             // last is set
+	flushDue bool             // last must be synced before it can be committed (flush.messages)
 }
 
 type phase int8
@@ -152,6 +153,7 @@ func (s *shard) run(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
+		s.flush()
 		timer.Reset(s.timers.next(time.Now()))
 		select {
 		case <-ctx.Done():

@@ -83,14 +83,15 @@ func (m *sums) Handle(_ time.Time, to Token, event any) Outcome {
 // world is a coordinator of topic "state" on broker 1, over a file system in
 // memory.
 type world struct {
-	t        *testing.T
-	fs       vfs.FS
-	manager  *replica.Manager
-	image    *metadata.Image
-	c        *Coordinator
-	machines []*sums
-	stop     context.CancelFunc
-	done     chan struct{}
+	logConfig storage.LogConfig
+	t         *testing.T
+	fs        vfs.FS
+	manager   *replica.Manager
+	image     *metadata.Image
+	c         *Coordinator
+	machines  []*sums
+	stop      context.CancelFunc
+	done      chan struct{}
 }
 
 var stateID = protocol.UUID{1}
@@ -100,12 +101,12 @@ var nopLog = zerolog.Nop()
 const maxBatch = 2000
 
 func newWorld(t *testing.T, cfg Config) *world {
-	w := &world{t: t, fs: vfs.NewMem(), image: metadata.Empty(), done: make(chan struct{})}
+	w := &world{t: t, fs: vfs.NewMem(), logConfig: storage.DefaultLogConfig(), image: metadata.Empty(), done: make(chan struct{})}
 	log := zerolog.Nop()
 	w.manager = replica.NewManager(replica.Config{
 		Node: 1, Store: worldStore{w},
 		TopicConfig: func(*metadata.Image, string) replica.TopicConfig {
-			return replica.TopicConfig{Log: storage.DefaultLogConfig(), MinInSyncReplicas: 1, MaxMessageBytes: maxBatch}
+			return replica.TopicConfig{Log: w.logConfig, MinInSyncReplicas: 1, MaxMessageBytes: maxBatch}
 		},
 	}, log)
 	cfg.Topic, cfg.Node = "state", 1
