@@ -249,6 +249,9 @@ func (r *reader) network() Network {
 		ConnectTimeout:    r.timeout("socket.connection.setup.timeout.ms"),
 		ConnectTimeoutMax: r.timeout("socket.connection.setup.timeout.max.ms"),
 	}
+	if n.IdleTimeout == 0 { // a negative value disables the timeout
+		n.IdleTimeout = r.timeout("connections.max.idle.ms")
+	}
 	if r.set("socket.listen.backlog.size") {
 		n.Backlog = int(r.long("socket.listen.backlog.size"))
 	}

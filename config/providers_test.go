@@ -24,7 +24,7 @@ func FuzzProvidedValuesStayHidden(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, key, value string) {
 		if strings.Contains(strings.ToLower(key+value), secret) {
-			t.Skip()
+			t.Skip("the input itself contains the secret")
 		}
 		props := append(slices.Clone(base), properties.Property{Key: key, Value: value})
 		c, err := ParseWithEnv("server.properties", props, []string{"S=" + secret})
