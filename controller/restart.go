@@ -8,7 +8,7 @@ import (
 
 // holdsRestart handles the registration of a broker that shut down cleanly while there was
 // no quorum, and so is still unfenced. It has all of its records, but the other members
-// of its ISRs may be lost for good. If it left the ISRs first, only they could lead.
+// of its ISRs may be lost permanently. If it left the ISRs first, only they could lead.
 //
 // Such a broker is therefore fenced after the silent ones when the sessions that this
 // controller granted expire, and stays eligible to lead. This node's own broker normally

@@ -159,7 +159,7 @@ func TestRegionIsReadWhenSendfileFails(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer directory.Close()
+	t.Cleanup(func() { directory.Close() })
 	p := servePartsTo(t, []Part{{Region: unsendable{&region{file: file, size: len(content)}, directory}}}, false)
 	p.send(1, metadataRequest())
 	if !bytes.HasSuffix(p.expect(1), content) {

@@ -97,7 +97,7 @@ func (c *Config) setDefaults() error {
 		return errors.New("limits of a server must not be negative")
 	}
 	if (len(c.Preface) > 0) != (c.Handover != nil) {
-		return errors.New("preface and handover of a server belong together")
+		return errors.New("a server's preface and handover must be set together")
 	}
 	if len(c.Preface) > 0 && (len(c.Preface) < 4 || frameSize(c.Preface) <= c.MaxFrame && frameSize(c.Preface) >= 0) {
 		return fmt.Errorf("preface % x could be the start of a request", c.Preface)

@@ -89,7 +89,7 @@ func (c *Conn) handle(ctx context.Context, api *API, req *Request) Answer {
 func (c *Conn) blame(key, version int16, panics *bool) {
 	if *panics {
 		c.log.WithLevel(zerolog.FatalLevel).Int16("api_key", key).Int16("api_version", version).
-			Msg("bug: a request's handler panicked, the process ends")
+			Msg("bug: a request handler panicked; exiting")
 	}
 }
 

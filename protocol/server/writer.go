@@ -108,7 +108,7 @@ func (c *Conn) add(ctx context.Context, p *pending) error {
 	case a.None:
 		return nil
 	case a.Response == nil && a.Parts == nil:
-		panic(fmt.Sprintf("server: the answer to key %d version %d says nothing", p.key, p.version))
+		panic(fmt.Sprintf("server: the response to key %d version %d is empty", p.key, p.version))
 	}
 	estimate, encoded, err := c.reserveResponse(ctx, p)
 	if err != nil {
