@@ -9,8 +9,9 @@ DATA ?=
 FUZZTIME ?= 20s
 SEEDS ?= 10000
 SCENARIO ?= stated
+INTEGRATION := KLAMM=$(CURDIR)/$(BIN) $(GO) test -tags integration -count 1
 
-.PHONY: all soak build run test sim integration nemesis mixed franz stops bench lint fuzz clean help
+.PHONY: all build run test sim integration compat soak nemesis mixed franz stops bench lint fuzz clean help
 
 all: build
 
@@ -30,37 +31,41 @@ test: ## unit and datadriven tests, with the race detector
 	$(if $(CC_FOUND),CGO_ENABLED=1) $(GO) test $(RACE) -timeout 5m ./...
 	$(if $(CC_FOUND),$(GO) test ./integration/sim)
 
-sim: ## 10,000 seeds of the simulated cluster, and the faults that they must catch
+sim: ## 10,000 seeds of the simulated cluster, and the mutations that they must catch
 	$(GO) test ./integration/sim -run 'TestSim|TestReplay' -timeout 3h -args -seeds $(SEEDS) -replays 100
-	$(GO) test ./integration/mutation -count 1 -timeout 1h -args -sim
+	$(GO) test ./integration/mutation -count 1 -timeout 1h -args -catch
 
-integration: build ## real processes, real clients, kill -9
-	KLAMM=$(CURDIR)/$(BIN) $(GO) test -tags integration -count 1 -timeout 20m -p 1 ./integration/...
+# The tests mostly wait for timeouts, so more packages run at once than there may be cores.
+# The packages that are left out have targets of their own.
+integration: build ## the real binary with real clients, without the long tests
+	$(INTEGRATION) -timeout 30m -p 3 $$($(GO) list -tags integration ./integration/... | grep -Ev '/(sim|mutation|upgrade)$$')
 
-soak: ## the integration tests, with the long ones
-	KLAMM_SOAK=1 $(MAKE) integration
+compat: build ## the Go API and a rolling upgrade, against the previous release
+	scripts/apidiff
+	$(INTEGRATION) ./integration/upgrade
 
-nemesis: build ## clusters broken under load, eight ways; SCENARIO=all or numbers for others
-	KLAMM=$(CURDIR)/$(BIN) $(GO) test -tags integration -count 1 -v -timeout 2h ./integration/nemesis -scenario $(SCENARIO)
+soak: ## all long tests; about two hours
+	KLAMM_SOAK=1 $(MAKE) integration sim nemesis mixed franz stops SCENARIO=all
 
-mixed: build ## clusters of klamm's and Apache Kafka's nodes, with a quorum of Kafka's
-	KLAMM=$(CURDIR)/$(BIN) $(GO) test -tags integration -count 1 -v -timeout 30m ./integration/mixed -controllers 3
+nemesis: build ## fault injection under load; SCENARIO=all, or names or numbers
+	KLAMM_SOAK=1 $(INTEGRATION) -v -timeout 2h ./integration/nemesis -scenario $(SCENARIO)
+
+mixed: build ## clusters of klamm and Apache Kafka nodes, with three Kafka controllers
+	KLAMM_SOAK=1 $(INTEGRATION) -v -timeout 30m ./integration/mixed -controllers 3
 
 franz: build ## franz-go's own tests on three nodes that are restarted
-	KLAMM=$(CURDIR)/$(BIN) $(GO) test -tags integration -count 1 -v -timeout 30m ./integration/rolling -run TestFranz -suite
+	KLAMM_SOAK=1 $(INTEGRATION) -v -timeout 30m ./integration/rolling -run TestFranz -suite
 
-stops: build ## nodes with a thousand partitions are stopped in order under load
-	KLAMM=$(CURDIR)/$(BIN) $(GO) test -tags integration -count 1 -v -timeout 30m ./integration/rolling -run TestStopsOfManyPartitions -partitions 1000
+stops: build ## controlled shutdowns with 1,000 partitions under load
+	KLAMM_SOAK=1 $(INTEGRATION) -v -timeout 30m ./integration/rolling -run TestStopsOfManyPartitions -partitions 1000
 
 bench: ## benchmarks of the hot paths
 	$(GO) test -run '^$$' -bench . -benchmem ./...
 
 lint: ## format, vet, staticcheck
 	@unformatted=$$($(GO) tool gofumpt -l .); if [ -n "$$unformatted" ]; then echo "not formatted (go tool gofumpt -w .):"; echo "$$unformatted"; exit 1; fi
-	$(GO) vet ./...
-	$(GO) vet -tags integration ./integration/...
-	$(GO) tool staticcheck ./...
-	$(GO) tool staticcheck -tags integration ./integration/...
+	$(GO) vet -tags integration ./...
+	$(GO) tool staticcheck -tags integration ./...
 
 fuzz: ## every fuzz target for FUZZTIME
 	@set -e; for file in $$(grep -rl --include='*_test.go' '^func Fuzz' .); do \
@@ -70,9 +75,9 @@ fuzz: ## every fuzz target for FUZZTIME
 	  done; \
 	done
 
-clean: ## no binary, no cached test results
+clean: ## remove the binary and cached test results
 	rm -rf bin
 	$(GO) clean -testcache
 
-help: ## what can be made
+help: ## list the targets
 	@sed -n 's/^\([a-z]*\):.*## /\1: /p' $(MAKEFILE_LIST)

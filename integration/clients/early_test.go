@@ -16,7 +16,6 @@ import (
 // A consumer that starts before its topic exists gets the records, whether its own
 // Metadata request creates the topic or an administrator does.
 func TestConsumerStartsBeforeItsTopic(t *testing.T) {
-	harness.Soak(t)
 	for _, c := range clients {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-var withSim = flag.Bool("sim", false, "also run the checks that need integration/sim")
+var catch = flag.Bool("catch", false, "run the tests that must catch each mutation; otherwise only check that it applies")
 
 func TestMutationsAreCaught(t *testing.T) {
 	files, err := os.ReadDir("testdata")
@@ -23,10 +23,10 @@ func TestMutationsAreCaught(t *testing.T) {
 			if len(m.checks) == 0 {
 				t.Fatal("the mutation names no test that catches it")
 			}
+			if !*catch {
+				return
+			}
 			for _, c := range m.checks {
-				if testing.Short() || c.args[0] == "./integration/sim" && !*withSim {
-					continue
-				}
 				cmd := exec.Command("go", append([]string{"test", overlay, "-vet=off", "-timeout=30m"}, c.args...)...)
 				cmd.Dir = root()
 				out, err := cmd.CombinedOutput()

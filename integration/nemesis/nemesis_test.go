@@ -41,7 +41,6 @@ type scenario struct {
 	acks     string            // of the producers, "" is all
 	padding  int               // bytes that the producers on franz-go add to each record
 	mutation string            // the binary is built with this mutation (package mutation)
-	tags     string            // the binary is built with these; "" is the one that the tests are about
 	stated   bool              // one of those that `make nemesis` runs
 	short    time.Duration     // how long it is broken for in `make integration`; 0 is that it is not part of it
 	atLeast  time.Duration     // how long it must be broken for to be worth it

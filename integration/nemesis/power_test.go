@@ -123,7 +123,7 @@ func (w *world) partitionsAt(id int32) (known []kmsg.MetadataResponseTopicPartit
 func (w *world) onPower() {
 	w.T.Helper()
 	began := time.Now()
-	w.exchange(built(w.T, "powercut", ""))
+	w.exchange(harness.Build(w.T, "powercut"))
 	w.until = w.until.Add(time.Since(began))
 }
 

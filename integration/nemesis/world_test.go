@@ -62,7 +62,7 @@ func begin(t *testing.T, s scenario, seed uint64) *world {
 		dead: make(map[int32]bool), frozen: make(map[int32]bool),
 	}
 	hosts := harness.Hosts{
-		Brokers: cmp.Or(s.brokers, 3), Controllers: 3, Dynamic: s.dynamic, Waiting: s.waiting, Binary: built(t, s.tags, s.mutation),
+		Brokers: cmp.Or(s.brokers, 3), Controllers: 3, Dynamic: s.dynamic, Waiting: s.waiting, Binary: mutated(t, s.mutation),
 		Settings: append([]string{
 			"auto.create.topics.enable=false",
 			fmt.Sprintf("broker.session.timeout.ms=%d", session.Milliseconds()),
@@ -98,17 +98,14 @@ func begin(t *testing.T, s scenario, seed uint64) *world {
 	return w
 }
 
-// built returns a binary with a mutation or with build tags, or "" for the binary
-// under test.
-func built(t *testing.T, tags, mutated string) string {
+// mutated builds a binary with the named mutation. Without a name it returns "", which
+// selects the binary under test.
+func mutated(t *testing.T, name string) string {
 	t.Helper()
-	switch {
-	case mutated != "":
-		return harness.BuildWith(t, mutation.Load(t, mutated).Overlay(t))
-	case tags != "":
-		return harness.Build(t, tags)
+	if name == "" {
+		return ""
 	}
-	return ""
+	return harness.BuildWith(t, mutation.Load(t, name).Overlay(t))
 }
 
 // create creates the topic on brokers 1 to 3, each of which is the first of some.

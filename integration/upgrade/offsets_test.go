@@ -17,7 +17,6 @@ import (
 // The last release skipped a corrupt batch of __consumer_offsets. This build refuses to
 // load the partition until the operator removes the batch, as docs/upgrading.md says.
 func TestCorruptOffsetsBatchCanBeRemoved(t *testing.T) {
-	harness.Soak(t)
 	t.Parallel()
 	n := harness.Configured(t, harness.Klamm, "offsets.topic.num.partitions=1")
 	n.Use(harness.Released(t))

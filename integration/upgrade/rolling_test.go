@@ -19,7 +19,6 @@ import (
 // Three nodes of the last release are upgraded one at a time, under load. In each mixed
 // state the active controller is killed, so that elections cross versions too.
 func TestRollingUpgrade(t *testing.T) {
-	harness.Soak(t)
 	for _, quorum := range []string{"static", "dynamic"} {
 		t.Run(quorum, func(t *testing.T) {
 			t.Parallel()
