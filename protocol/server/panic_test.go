@@ -26,7 +26,7 @@ func TestPanicEndsTheProcess(t *testing.T) {
 	for kind, stack := range map[string]string{
 		"handler": "server.panics",
 		"wait":    "server.panics",
-		"nothing": "says nothing",
+		"nothing": "is empty",
 	} {
 		cmd := exec.Command(os.Args[0], "-test.run=^TestPanicEndsTheProcess$")
 		cmd.Env = append(os.Environ(), panicEnv+"="+kind)
