@@ -388,7 +388,7 @@ func (m *Manager) MoveTo(tp protocol.TopicPartition, p *Partition, path string) 
 	log, err, gone := p.log, p.err, p.role == roleGone
 	p.mu.Unlock()
 	switch {
-	case err != nil:
+	case err != nil && !gone:
 		return fmt.Errorf("%s is offline on this broker: %w", tp, protocol.ErrKafkaStorageError)
 	case gone || log == nil:
 		dirs.Prefer(tp, to)
