@@ -229,7 +229,7 @@ func TestLogIsNotFlooded(t *testing.T) {
 		drop(conn)
 	}
 	log := n.Log()
-	if lines := strings.Count(log, "cannot be read"); lines == 0 || lines > 100 {
+	if lines := strings.Count(log, "after an invalid request"); lines == 0 || lines > 100 {
 		t.Errorf("%d lines about 3000 bad requests", lines)
 	}
 	n.Stop()

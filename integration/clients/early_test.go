@@ -18,6 +18,9 @@ import (
 func TestConsumerStartsBeforeItsTopic(t *testing.T) {
 	for _, c := range clients {
 		t.Run(c.name, func(t *testing.T) {
+			if c.name == "kcat" {
+				t.Skip("kcat exits if its topic is missing, with Kafka too; confluent-kafka-python covers librdkafka")
+			}
 			t.Parallel()
 			n := harness.Start(t, "group.initial.rebalance.delay.ms=0", "offsets.topic.num.partitions=1")
 			var read atomic.Bool
@@ -31,7 +34,7 @@ func TestConsumerStartsBeforeItsTopic(t *testing.T) {
 				return len(stable.Groups) > 0 || time.Since(started) > 5*time.Second
 			})
 			w.CreateOn("late", []int32{1})
-			w.Produce("late", "first")
+			franz{}.produce(t, n.Address, "late", "none", []record{{Key: "k", Value: new("v"), Header: "h"}})
 			w.Await("the consumer to read the record", read.Load)
 		})
 	}

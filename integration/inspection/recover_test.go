@@ -39,7 +39,8 @@ func (w *world) activeController() *harness.Node {
 // new disks join it, and have the same metadata (B074 of package faults).
 func TestRecover(t *testing.T) {
 	w := newWorld(t, harness.StartCluster(t, 3, "auto.create.topics.enable=false", "offsets.topic.replication.factor=3",
-		"metadata.log.max.record.bytes.between.snapshots=4000", "broker.session.timeout.ms=3000"))
+		"metadata.log.max.record.bytes.between.snapshots=4000", "broker.session.timeout.ms=3000",
+		"metadata.max.idle.interval.ms=0")) // an uncommitted no-op would keep the topic below out of the store
 	w.create("orders", 3, 3)
 	w.create("users", 1, 3)
 	w.awaitInSync("orders", 3)
@@ -142,6 +143,15 @@ func (w *world) createInVain(n *harness.Node, name string) {
 	w.Await("the request in "+store, func() bool {
 		content, err := os.ReadFile(store)
 		return err == nil && strings.Contains(string(content), name)
+	})
+	// The store writes its pages before it commits them, so the bytes alone prove nothing.
+	w.Await("the store to commit the request", func() bool {
+		copied := w.T.TempDir()
+		if os.CopyFS(copied, os.DirFS(n.Data())) != nil {
+			return false // a temporary file has disappeared
+		}
+		plan, _, _ := harness.Run(w.T, "metadata", "recover", copied)
+		return strings.Contains(plan, "may never have been committed")
 	})
 	cancel()
 	<-answered

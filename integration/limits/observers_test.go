@@ -74,6 +74,7 @@ func observe(addr string, id int32, stop <-chan struct{}, fetches, bytes *atomic
 // One controller and 1, 10 and 50 observers of its log, idle and while topics are
 // created: what it spends on each fetch must not grow with their number.
 func TestObservers(t *testing.T) {
+	harness.Soak(t)
 	q := startQuorum(t, 1)
 	q.register(1)
 	n := q.Controllers[0]

@@ -22,6 +22,7 @@ func TestUnderKlammControllers(t *testing.T) {
 }
 
 func TestUnderKafkaControllers(t *testing.T) {
+	harness.Soak(t)
 	mixed(t, kinds(*kafkaControllers, harness.Kafka), []harness.Kind{harness.Kafka, harness.Klamm, harness.Kafka})
 }
 

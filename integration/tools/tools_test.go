@@ -76,6 +76,7 @@ func TestTools(t *testing.T) {
 
 // TestMixed runs files on clusters with nodes of both kinds, which print nothing else.
 func TestMixed(t *testing.T) {
+	harness.Soak(t)
 	if onKafka() {
 		t.Skip("what Apache Kafka prints is recorded on Apache Kafka's nodes alone")
 	}

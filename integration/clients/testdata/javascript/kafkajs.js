@@ -94,7 +94,13 @@ async function member(address, groupId, topic) {
     retry: { retries: 50, maxRetryTime: 1000 },
   })
   await consumer.connect()
-  await consumer.subscribe({ topic, fromBeginning: true })
+  // kafkajs leaves the retry for a topic that does not exist yet to the application, with Kafka too.
+  const subscribe = () =>
+    consumer.subscribe({ topic, fromBeginning: true }).catch(error => {
+      if (error.type !== 'UNKNOWN_TOPIC_OR_PARTITION') throw error
+      return subscribe()
+    })
+  await subscribe()
   await consumer.run({
     autoCommit: false,
     eachBatch: async ({ batch, resolveOffset, heartbeat, isRunning, isStale }) => {
