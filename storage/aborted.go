@@ -5,6 +5,8 @@ import (
 	"sort"
 
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage/internal/producer"
+	"github.com/klamm/klamm/storage/internal/segment"
 	"github.com/klamm/klamm/storage/vfs"
 )
 
@@ -59,11 +61,11 @@ func (l *Log) nextTxnIndex(q *abortedQuery) (vfs.File, string, error) {
 	for i := max(l.segmentIndexLocked(q.next), 0); i < len(l.segments) && q.next < l.leo && !q.done; i++ {
 		s := l.segments[i]
 		q.next = l.endLocked(i)
-		if !s.offsets.onDisk || !s.hasTxnIndex {
-			q.add(s.aborted)
+		if !s.Offsets.OnDisk || !s.HasTxnIndex {
+			q.add(s.Aborted)
 			continue
 		}
-		path := l.file(s.base, txnIndexSuffix)
+		path := l.file(s.Base, segment.TxnIndexSuffix)
 		file, err := l.fs.Open(path)
 		if err != nil {
 			return nil, "", l.failLocked(err)
@@ -74,14 +76,14 @@ func (l *Log) nextTxnIndex(q *abortedQuery) (vfs.File, string, error) {
 }
 
 // add searches entries that are sorted by the offset of their markers.
-func (q *abortedQuery) add(txns []abortedTxn) {
-	first := sort.Search(len(txns), func(i int) bool { return txns[i].lastOffset >= q.from })
+func (q *abortedQuery) add(txns []producer.AbortedTxn) {
+	first := sort.Search(len(txns), func(i int) bool { return txns[i].LastOffset >= q.from })
 	for _, t := range txns[first:] {
-		if t.firstOffset < q.to {
-			q.found = append(q.found, AbortedTransaction{t.producerID, t.firstOffset})
+		if t.FirstOffset < q.to {
+			q.found = append(q.found, AbortedTransaction{t.ProducerID, t.FirstOffset})
 		}
 		// Earlier releases could record a last stable offset beyond the marker on a follower.
-		if q.done = min(t.lastStableOffset, t.lastOffset+1) >= q.to; q.done {
+		if q.done = min(t.LastStableOffset, t.LastOffset+1) >= q.to; q.done {
 			return
 		}
 	}
@@ -93,25 +95,25 @@ func (q *abortedQuery) addFile(file vfs.File, path string) error {
 	if err != nil {
 		return err
 	}
-	buf := pageBuffers.Get().(*[pageSize]byte)
-	defer pageBuffers.Put(buf)
-	const step = pageSize / txnEntrySize * txnEntrySize
-	read := func(page int) ([]abortedTxn, error) {
+	buf := segment.PageBuffers.Get().(*[segment.PageSize]byte)
+	defer segment.PageBuffers.Put(buf)
+	const step = segment.PageSize / producer.TxnEntrySize * producer.TxnEntrySize
+	read := func(page int) ([]producer.AbortedTxn, error) {
 		at := int64(page) * step
 		p := buf[:min(step, size-at)]
 		if n, err := file.ReadAt(p, at); n < len(p) {
 			return nil, fmt.Errorf("read %s at %d: %w", path, at, err)
 		}
-		txns, err := parseAborted(p)
+		txns, err := producer.ParseAborted(p)
 		if err != nil {
-			return nil, &damage{path, at, err.Error() + "; stop the broker and delete this segment's index files to rebuild them"}
+			return nil, &segment.Damage{Path: path, Position: at, Reason: err.Error() + "; stop the broker and delete this segment's index files to rebuild them"}
 		}
 		return txns, nil
 	}
 	pages := int((size + step - 1) / step)
 	first := sort.Search(pages, func(page int) bool {
 		txns, err := read(page)
-		return err != nil || txns[len(txns)-1].lastOffset >= q.from // the loop below reports the error
+		return err != nil || txns[len(txns)-1].LastOffset >= q.from // the loop below reports the error
 	})
 	for page := first; page < pages && !q.done; page++ {
 		txns, err := read(page)

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/protocol/batch"
+	"github.com/klamm/klamm/storage/internal/producer"
+	"github.com/klamm/klamm/storage/internal/segment"
 	"github.com/klamm/klamm/storage/vfs"
 )
 
@@ -42,7 +44,7 @@ func TestUnreadFollowerDropsEndedTransactions(t *testing.T) {
 	}
 	_, err := l.Retain(l.LEO() - 1)
 	check(t, err)
-	if n := len(l.producers.ended); n != 1 {
+	if n := len(l.producers.Ended); n != 1 {
 		t.Errorf("%d ended transactions kept, want the one above the high watermark", n)
 	}
 }
@@ -54,11 +56,11 @@ func TestTransactionIndexIsRebuilt(t *testing.T) {
 	check(t, l.Roll())
 	replicate(t, l, record(t, "b"))
 	check(t, l.Close())
-	want := readFile(t, mem, l.file(0, txnIndexSuffix))
-	check(t, removeIndexFiles(mem, "/t-0", 0))
+	want := readFile(t, mem, l.file(0, segment.TxnIndexSuffix))
+	check(t, segment.RemoveIndexFiles(mem, "/t-0", 0))
 	opts.Clean = true
 	openTest(t, mem, "/t-0", opts)
-	if got := readFile(t, mem, l.file(0, txnIndexSuffix)); !bytes.Equal(got, want) {
+	if got := readFile(t, mem, l.file(0, segment.TxnIndexSuffix)); !bytes.Equal(got, want) {
 		t.Errorf("rebuilt %x, want %x", got, want)
 	}
 }
@@ -68,7 +70,7 @@ func TestAbortedTransactionsMatchHistory(t *testing.T) {
 	opts.Config.SegmentBytes = 64 << 10 // several index pages per segment
 	l := openTest(t, mem, "/t-0", opts)
 	var batches [][]byte
-	var history []abortedTxn
+	var history []producer.AbortedTxn
 	open := map[int64]int64{}
 	for offset := range int64(3000) {
 		id := random.Int64N(3)
@@ -81,7 +83,7 @@ func TestAbortedTransactionsMatchHistory(t *testing.T) {
 		batches = append(batches, marker(t, id, 0, 0, abort))
 		delete(open, id)
 		if abort {
-			history = append(history, abortedTxn{producerID: id, firstOffset: first, lastOffset: offset})
+			history = append(history, producer.AbortedTxn{ProducerID: id, FirstOffset: first, LastOffset: offset})
 		}
 	}
 	for fetch := range slices.Chunk(batches, 50) {
@@ -96,8 +98,8 @@ func TestAbortedTransactionsMatchHistory(t *testing.T) {
 			slice.Release()
 			var want []AbortedTransaction
 			for _, txn := range history {
-				if txn.lastOffset >= from && txn.firstOffset < to && txn.lastOffset < l.LEO() {
-					want = append(want, AbortedTransaction{txn.producerID, txn.firstOffset})
+				if txn.LastOffset >= from && txn.FirstOffset < to && txn.LastOffset < l.LEO() {
+					want = append(want, AbortedTransaction{txn.ProducerID, txn.FirstOffset})
 				}
 			}
 			if got, err := l.AbortedTransactions(from, to); err != nil || to <= from || !slices.Equal(got, want) {
@@ -113,7 +115,7 @@ func TestAbortedTransactionsMatchHistory(t *testing.T) {
 	opts.Clean = true
 	l = openTest(t, mem, "/t-0", opts)
 	compare("reopened")
-	check(t, writeFile(mem, l.file(0, indexSuffix), []byte("bad")))
+	check(t, writeFile(mem, l.file(0, segment.IndexSuffix), []byte("bad")))
 	check(t, l.TruncateTo(500))
 	compare("truncated with a corrupt index")
 }

@@ -19,11 +19,11 @@ type ActiveProducer struct {
 func (l *Log) ActiveProducers() []ActiveProducer {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	out := make([]ActiveProducer, 0, len(l.producers.byID))
-	for _, p := range l.producers.byID {
+	out := make([]ActiveProducer, 0, len(l.producers.ByID))
+	for _, p := range l.producers.ByID {
 		out = append(out, ActiveProducer{
-			ID: p.id, Epoch: p.epoch, LastSequence: p.lastSequence(), LastTimestampMs: p.lastTimestamp,
-			CoordinatorEpoch: p.coordinatorEpoch, TxnFirstOffset: p.txnFirstOffset,
+			ID: p.ID, Epoch: p.Epoch, LastSequence: p.LastSequence(), LastTimestampMs: p.LastTimestamp,
+			CoordinatorEpoch: p.CoordinatorEpoch, TxnFirstOffset: p.TxnFirstOffset,
 		})
 	}
 	slices.SortFunc(out, func(a, b ActiveProducer) int { return cmp.Compare(a.ID, b.ID) })

@@ -22,8 +22,8 @@ func TestAppendDoesNotAllocate(t *testing.T) {
 			opts := smallOptions()
 			opts.Config = DefaultLogConfig()
 			l := openTest(t, vfs.OS(), filepath.Join(t.TempDir(), "t-0"), opts)
-			l.segments[0].offsets.heap = make([]byte, 0, 1<<20) // grows now and then
-			l.segments[0].times.heap = make([]byte, 0, 1<<20)
+			l.segments[0].Offsets.Heap = make([]byte, 0, 1<<20) // grows now and then
+			l.segments[0].Times.Heap = make([]byte, 0, 1<<20)
 			sequence := int32(0)
 			allocs := testing.AllocsPerRun(200, func() {
 				b := batch.Batch(data)

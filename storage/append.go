@@ -6,6 +6,8 @@ import (
 
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
+	"github.com/klamm/klamm/storage/internal/producer"
+	"github.com/klamm/klamm/storage/internal/segment"
 )
 
 // AppendOptions say who appends.
@@ -50,12 +52,12 @@ func (l *Log) AppendAsLeader(batches []byte, epoch protocol.LeaderEpoch, opts Ap
 	if err := l.appendableLocked(); err != nil {
 		return AppendResult{}, err
 	}
-	from := fromClient
+	from := producer.FromClient
 	if opts.Coordinator {
-		from = fromCoordinator
+		from = producer.FromCoordinator
 	}
-	l.producers.begin()
-	set := appendSet{first: l.leo, next: l.leo, maxTimestamp: noTimestamp}
+	l.producers.Begin()
+	set := appendSet{first: l.leo, next: l.leo, maxTimestamp: segment.NoTimestamp}
 	for rest := batches; len(rest) > 0; {
 		b, tail, err := batch.Next(rest)
 		if err != nil {
@@ -70,21 +72,21 @@ func (l *Log) AppendAsLeader(batches []byte, epoch protocol.LeaderEpoch, opts Ap
 		if !b.HasProducerID() {
 			continue
 		}
-		if from == fromClient {
-			known, ok := l.producers.find(b)
-			if p := l.producers.forgotten(b); !ok && p != nil {
+		if from == producer.FromClient {
+			known, ok := l.producers.Find(b)
+			if p := l.producers.Forgotten(b); !ok && p != nil {
 				if err := l.rememberLocked(p); err != nil {
 					return AppendResult{}, err
 				}
-				known, ok = l.producers.find(b)
+				known, ok = l.producers.Find(b)
 			}
 			if ok {
 				return AppendResult{
-					FirstOffset: known.firstOffset(), LastOffset: known.lastOffset,
-					MaxTimestampMs: known.timestamp, LogStartOffset: l.logStart, Duplicate: true,
+					FirstOffset: known.FirstOffset(), LastOffset: known.LastOffset,
+					MaxTimestampMs: known.Timestamp, LogStartOffset: l.logStart, Duplicate: true,
 				}, nil
 			}
-			if b.IsTransactional() && !opts.Verified && l.producers.current(b.ProducerID()).txnFirstOffset == noTxn {
+			if b.IsTransactional() && !opts.Verified && l.producers.Current(b.ProducerID()).TxnFirstOffset == producer.NoTxn {
 				return AppendResult{}, protocol.Errorf(protocol.ErrInvalidTxnState,
 					"producer %d has no transaction with this partition", b.ProducerID())
 			}
@@ -92,7 +94,7 @@ func (l *Log) AppendAsLeader(batches []byte, epoch protocol.LeaderEpoch, opts Ap
 				return AppendResult{}, err
 			}
 		}
-		if err := l.producers.add(b, from); err != nil {
+		if err := l.producers.Add(b, from); err != nil {
 			return AppendResult{}, err
 		}
 	}
@@ -122,7 +124,7 @@ func (l *Log) AppendAsFollower(batches []byte) (AppendResult, error) {
 	if err := l.appendableLocked(); err != nil {
 		return AppendResult{}, err
 	}
-	total := AppendResult{FirstOffset: -1, LastOffset: l.leo - 1, MaxTimestampMs: noTimestamp, LogStartOffset: l.logStart}
+	total := AppendResult{FirstOffset: -1, LastOffset: l.leo - 1, MaxTimestampMs: segment.NoTimestamp, LogStartOffset: l.logStart}
 	for len(batches) > 0 {
 		size, set, err := l.nextRunLocked(batches)
 		if err != nil {
@@ -151,8 +153,8 @@ func (l *Log) AppendAsFollower(batches []byte) (AppendResult, error) {
 // nextRunLocked prepares the append of as many replicated batches as fit in one
 // segment, at least one, and returns their size.
 func (l *Log) nextRunLocked(batches []byte) (size int, set appendSet, err error) {
-	l.producers.begin()
-	set = appendSet{next: l.leo, maxTimestamp: noTimestamp}
+	l.producers.Begin()
+	set = appendSet{next: l.leo, maxTimestamp: segment.NoTimestamp}
 	for size < len(batches) {
 		b, _, err := batch.NextStored(batches[size:])
 		switch {
@@ -170,7 +172,7 @@ func (l *Log) nextRunLocked(batches []byte) (size int, set appendSet, err error)
 			return 0, set, err
 		}
 		if b.HasProducerID() {
-			if err := l.producers.add(b, fromLog); err != nil {
+			if err := l.producers.Add(b, producer.FromLog); err != nil {
 				return 0, set, err
 			}
 		}
@@ -225,40 +227,40 @@ func (l *Log) writeLocked(batches []byte, set appendSet) (AppendResult, error) {
 	if err != nil {
 		return AppendResult{}, err
 	}
-	if s.sealed || s.stale {
+	if s.Sealed || s.Stale {
 		if err := l.unsealLocked(s); err != nil {
 			return AppendResult{}, err
 		}
 	}
-	if _, err := file.WriteAt(batches, s.size); err != nil {
+	if _, err := file.WriteAt(batches, s.Size); err != nil {
 		// What is there may be half a batch. A disk that is only full lets go of it
 		// and goes on; otherwise the log is offline, and its file at least ends
 		// where it should.
-		cut := file.Truncate(s.size)
-		err = fmt.Errorf("append to segment %d of %s at byte %d: %w", s.base, l.path, s.size, err)
+		cut := file.Truncate(s.Size)
+		err = fmt.Errorf("append to segment %d of %s at byte %d: %w", s.Base, l.path, s.Size, err)
 		if isFull(err) && cut == nil {
 			return AppendResult{}, fmt.Errorf("%w: %w", protocol.ErrKafkaStorageError, err)
 		}
 		return AppendResult{}, l.failLocked(err)
 	}
 	l.owner.appended(int64(len(batches)))
-	s.addHint(set.first, s.size)
-	if s.size == 0 {
-		s.firstTimestamp = set.maxTimestamp
+	s.AddHint(set.first, s.Size)
+	if s.Size == 0 {
+		s.FirstTimestamp = set.maxTimestamp
 	}
 	for rest := batches; len(rest) > 0; {
 		var b batch.Batch
 		b, rest, _ = batch.NextStored(rest) // the caller has checked the framing
 		if epoch := protocol.LeaderEpoch(b.LeaderEpoch()); epoch >= 0 {
-			l.epochs.assign(epoch, b.BaseOffset())
+			l.epochs.Assign(epoch, b.BaseOffset())
 		}
-		s.note(b, s.size, l.cfg.IndexIntervalBytes)
-		s.size += int64(b.Size())
+		s.AddBatch(b, s.Size, l.cfg.IndexIntervalBytes)
+		s.Size += int64(b.Size())
 	}
-	l.leo, s.next = set.next, set.next
+	l.leo, s.Next = set.next, set.next
 	l.flushWithinLocked()
-	if len(l.producers.pending) > 0 {
-		s.aborted = l.producers.commit(s.aborted, l.now())
+	if len(l.producers.Pending) > 0 {
+		s.Aborted = l.producers.Commit(s.Aborted, l.now())
 		l.countProducersLocked()
 	}
 	return AppendResult{

@@ -13,6 +13,7 @@ import (
 
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
+	"github.com/klamm/klamm/storage/internal/checkpoint"
 	"github.com/klamm/klamm/storage/vfs"
 )
 
@@ -142,7 +143,7 @@ func (w *life) work() error {
 		if err := w.store.checkpointLogStarts(w.dir); err != nil {
 			return err
 		}
-		return w.dir.writeCheckpoint(highWatermarkFile, map[protocol.TopicPartition]int64{crashTP: w.log.LEO()})
+		return w.dir.writeCheckpoint(checkpoint.HighWatermarkFile, map[protocol.TopicPartition]int64{crashTP: w.log.LEO()})
 	}
 	other := protocol.TopicPartition{Topic: "other", Partition: 3}
 	for _, step := range []func() error{
@@ -259,7 +260,7 @@ func (w *life) verify(when string, fs *vfs.Mem, least int64) {
 			return
 		}
 		if epoch := l.EpochFor(offset); epoch != protocol.LeaderEpoch(w.epoch[offset]) {
-			t.Errorf("%s: epoch of offset %d is %d, want %d; %v", when, offset, epoch, w.epoch[offset], l.epochs.entries)
+			t.Errorf("%s: epoch of offset %d is %d, want %d; %v", when, offset, epoch, w.epoch[offset], l.epochs.Entries)
 			return
 		}
 		found, ok, err := l.OffsetForTimestamp(b.MaxTimestamp())

@@ -6,13 +6,13 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"maps"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage/internal/durable"
 	"github.com/klamm/klamm/storage/vfs"
 )
 
@@ -56,7 +56,7 @@ func Format(fsys vfs.FS, path string, meta MetaProperties, now time.Time) error 
 	if _, err := fsys.Stat(file); err == nil {
 		return fmt.Errorf("%s already exists: %w", file, fs.ErrExist)
 	}
-	if err := mkdirAll(fsys, path); err != nil {
+	if err := durable.MkdirAll(fsys, path); err != nil {
 		return fmt.Errorf("make log directory: %w", err)
 	}
 	return writeMeta(fsys, path, meta, now)
@@ -64,31 +64,13 @@ func Format(fsys vfs.FS, path string, meta MetaProperties, now time.Time) error 
 
 func writeMeta(fsys vfs.FS, path string, meta MetaProperties, now time.Time) error {
 	file := filepath.Join(path, metaPropertiesFile)
-	if err := writeAtomic(fsys, file, meta.format(now)); err != nil {
+	if err := durable.WriteFile(fsys, file, meta.format(now)); err != nil {
 		return fmt.Errorf("write %s: %w", file, err)
 	}
 	if err := fsys.SyncDir(path); err != nil {
 		return fmt.Errorf("sync directory %s: %w", path, err)
 	}
 	return nil
-}
-
-// mkdirAll makes a directory and its parents, durably.
-func mkdirAll(fsys vfs.FS, path string) error {
-	if info, err := fsys.Stat(path); err == nil {
-		if !info.IsDir {
-			return &fs.PathError{Op: "mkdir", Path: path, Err: errors.New("not a directory")}
-		}
-		return nil
-	}
-	parent := filepath.Dir(path)
-	if err := mkdirAll(fsys, parent); err != nil {
-		return err
-	}
-	if err := fsys.Mkdir(path); err != nil && !errors.Is(err, fs.ErrExist) {
-		return err
-	}
-	return fsys.SyncDir(parent)
 }
 
 // ReadMetaProperties reads the identity of a log directory. It is
@@ -256,140 +238,6 @@ func (d *Dir) syncNames() error {
 	return nil
 }
 
-// writeCheckpoint replaces an offset checkpoint, durably.
-func (d *Dir) writeCheckpoint(name string, offsets map[protocol.TopicPartition]int64) error {
-	if err := d.Err(); err != nil {
-		return err
-	}
-	err := writeAtomic(d.fs, filepath.Join(d.path, name), appendOffsetCheckpoint(nil, offsets))
-	if err == nil {
-		err = d.fs.SyncDir(d.path)
-	}
-	if err != nil {
-		err = fmt.Errorf("write %s in %s: %w", name, d.path, err)
-		// Where it is full, the file of before is there, and the next one may find space.
-		if !isFull(err) {
-			d.Fail(err)
-		}
-		return fmt.Errorf("%w: %w", protocol.ErrKafkaStorageError, err)
-	}
-	return nil
-}
-
-// save writes what collect returns to an offset checkpoint, if it is not what
-// the file has. Both happen under one lock, so a recovery point that is lowered
-// meanwhile is either seen or written later.
-func (d *Dir) save(name string, saved *map[protocol.TopicPartition]int64, collect func() map[protocol.TopicPartition]int64) error {
-	d.checkpoint.Lock()
-	defer d.checkpoint.Unlock()
-	offsets := collect()
-	if maps.Equal(offsets, *saved) {
-		return d.Err()
-	}
-	if err := d.writeCheckpoint(name, offsets); err != nil {
-		return err
-	}
-	*saved = offsets
-	return nil
-}
-
-// saveHighWatermarks writes the high watermarks, whatever the file has.
-func (d *Dir) saveHighWatermarks(offsets map[protocol.TopicPartition]int64) error {
-	d.checkpoint.Lock()
-	defer d.checkpoint.Unlock()
-	if err := d.writeCheckpoint(highWatermarkFile, offsets); err != nil {
-		return err
-	}
-	d.highWatermarks = offsets
-	return nil
-}
-
-// raiseHighWatermark makes sure that the file says no less than offset of a partition.
-func (d *Dir) raiseHighWatermark(tp protocol.TopicPartition, offset int64) error {
-	d.checkpoint.Lock()
-	defer d.checkpoint.Unlock()
-	if d.highWatermarks[tp] >= offset {
-		return nil
-	}
-	offsets := map[protocol.TopicPartition]int64{tp: offset}
-	for other, at := range d.highWatermarks {
-		if other != tp {
-			offsets[other] = at
-		}
-	}
-	if err := d.writeCheckpoint(highWatermarkFile, offsets); err != nil {
-		return err
-	}
-	d.highWatermarks = offsets
-	return nil
-}
-
-func (d *Dir) savedHighWatermark(tp protocol.TopicPartition) int64 {
-	d.checkpoint.Lock()
-	defer d.checkpoint.Unlock()
-	return d.highWatermarks[tp]
-}
-
-// saved is what the checkpoints say of a log.
-func (d *Dir) saved(tp protocol.TopicPartition) (recoveryPoint, logStart int64) {
-	d.checkpoint.Lock()
-	defer d.checkpoint.Unlock()
-	return d.recoveryPoints[tp], d.logStarts[tp]
-}
-
-// checkpointsLocked are the checkpoints by file.
-func (d *Dir) checkpointsLocked() map[string]*map[protocol.TopicPartition]int64 {
-	return map[string]*map[protocol.TopicPartition]int64{
-		recoveryPointFile: &d.recoveryPoints, logStartOffsetFile: &d.logStarts, highWatermarkFile: &d.highWatermarks,
-	}
-}
-
-// remembers tells whether a checkpoint names a partition.
-func (d *Dir) remembers(tp protocol.TopicPartition) bool {
-	d.checkpoint.Lock()
-	defer d.checkpoint.Unlock()
-	for _, offsets := range d.checkpointsLocked() {
-		if _, ok := (*offsets)[tp]; ok {
-			return true
-		}
-	}
-	return false
-}
-
-// forget takes partitions out of the checkpoints.
-func (d *Dir) forget(gone func(protocol.TopicPartition) bool) error {
-	d.checkpoint.Lock()
-	defer d.checkpoint.Unlock()
-	for name, saved := range d.checkpointsLocked() {
-		offsets := maps.Clone(*saved)
-		maps.DeleteFunc(offsets, func(tp protocol.TopicPartition, _ int64) bool { return gone(tp) })
-		if len(offsets) == len(*saved) {
-			continue
-		}
-		if err := d.writeCheckpoint(name, offsets); err != nil {
-			return err
-		}
-		*saved = offsets
-	}
-	return nil
-}
-
-// lowerRecoveryPoint makes sure that the file says no more than offset.
-func (d *Dir) lowerRecoveryPoint(tp protocol.TopicPartition, offset int64) error {
-	d.checkpoint.Lock()
-	defer d.checkpoint.Unlock()
-	if d.recoveryPoints[tp] <= offset {
-		return nil
-	}
-	offsets := maps.Clone(d.recoveryPoints)
-	offsets[tp] = offset
-	if err := d.writeCheckpoint(recoveryPointFile, offsets); err != nil {
-		return err
-	}
-	d.recoveryPoints = offsets
-	return nil
-}
-
 // markClean writes the mark of a clean shutdown: everything is closed and synced.
 func (d *Dir) markClean(epoch protocol.BrokerEpoch) error {
 	data, err := json.Marshal(cleanShutdown{BrokerEpoch: &epoch})
@@ -397,7 +245,7 @@ func (d *Dir) markClean(epoch protocol.BrokerEpoch) error {
 		return err
 	}
 	file := filepath.Join(d.path, cleanShutdownFile)
-	if err := writeAtomic(d.fs, file, data); err != nil {
+	if err := durable.WriteFile(d.fs, file, data); err != nil {
 		return fmt.Errorf("write %s: %w", file, err)
 	}
 	if err := d.fs.SyncDir(d.path); err != nil {

@@ -12,6 +12,8 @@ import (
 	"strings"
 
 	"github.com/klamm/klamm/protocol/batch"
+	"github.com/klamm/klamm/storage/internal/producer"
+	"github.com/klamm/klamm/storage/internal/segment"
 	"github.com/klamm/klamm/storage/vfs"
 )
 
@@ -51,7 +53,7 @@ func Dump(w io.Writer, path string, opts DumpOptions) error {
 }
 
 // dumpSuffixes are the files that Dump knows, in the order of printing.
-var dumpSuffixes = []string{logSuffix, indexSuffix, timeIndexSuffix, txnIndexSuffix, snapshotSuffix}
+var dumpSuffixes = []string{segment.LogSuffix, segment.IndexSuffix, segment.TimeIndexSuffix, segment.TxnIndexSuffix, segment.SnapshotSuffix}
 
 // dumpFiles returns the files to print.
 func dumpFiles(path string) ([]string, error) {
@@ -69,7 +71,7 @@ func dumpFiles(path string) ([]string, error) {
 	var files []string
 	for _, suffix := range dumpSuffixes {
 		for _, e := range entries {
-			if _, ok := parseFileName(e.Name(), suffix); ok && !e.IsDir() {
+			if _, ok := segment.ParseFileName(e.Name(), suffix); ok && !e.IsDir() {
 				files = append(files, filepath.Join(path, e.Name()))
 			}
 		}
@@ -94,8 +96,8 @@ func dumpFiles(path string) ([]string, error) {
 
 func dumpFile(out *bufio.Writer, path string, opts DumpOptions) error {
 	suffix := filepath.Ext(path)
-	base, _ := parseFileName(filepath.Base(path), suffix)
-	if suffix == logSuffix {
+	base, _ := segment.ParseFileName(filepath.Base(path), suffix)
+	if suffix == segment.LogSuffix {
 		return dumpSegment(out, path, base, opts)
 	}
 	data, err := vfs.ReadFile(vfs.OS(), path)
@@ -103,22 +105,22 @@ func dumpFile(out *bufio.Writer, path string, opts DumpOptions) error {
 		return err
 	}
 	switch suffix {
-	case indexSuffix:
-		err = dumpIndex(data, offsetEntrySize, func(e entry) {
-			fmt.Fprintf(out, "offset: %d position: %d\n", base+e.a, e.b)
+	case segment.IndexSuffix:
+		err = dumpIndex(data, segment.OffsetEntrySize, func(e segment.Entry) {
+			fmt.Fprintf(out, "offset: %d position: %d\n", base+e.Key, e.Value)
 		})
-	case timeIndexSuffix:
-		err = dumpIndex(data, timeEntrySize, func(e entry) {
-			fmt.Fprintf(out, "timestamp: %d offset: %d\n", e.a, base+e.b)
+	case segment.TimeIndexSuffix:
+		err = dumpIndex(data, segment.TimeEntrySize, func(e segment.Entry) {
+			fmt.Fprintf(out, "timestamp: %d offset: %d\n", e.Key, base+e.Value)
 		})
-	case txnIndexSuffix:
-		var aborted []abortedTxn
-		aborted, err = parseAborted(data)
+	case segment.TxnIndexSuffix:
+		var aborted []producer.AbortedTxn
+		aborted, err = producer.ParseAborted(data)
 		for _, t := range aborted {
 			fmt.Fprintf(out, "version: 0 producerId: %d firstOffset: %d lastOffset: %d lastStableOffset: %d\n",
-				t.producerID, t.firstOffset, t.lastOffset, t.lastStableOffset)
+				t.ProducerID, t.FirstOffset, t.LastOffset, t.LastStableOffset)
 		}
-	case snapshotSuffix:
+	case segment.SnapshotSuffix:
 		err = dumpSnapshot(out, data)
 	default:
 		err = fmt.Errorf("unknown file type, expected one of %s", strings.Join(dumpSuffixes, ", "))
@@ -132,7 +134,7 @@ func dumpFile(out *bufio.Writer, path string, opts DumpOptions) error {
 
 // dumpIndex prints the entries of an index. A Kafka that runs, or was killed, has
 // given the file its full size in advance: zeros behind the last entry.
-func dumpIndex(data []byte, size int, print func(entry)) error {
+func dumpIndex(data []byte, size int, print func(segment.Entry)) error {
 	if len(data)%size != 0 {
 		return fmt.Errorf("size %d is not a multiple of the entry size %d", len(data), size)
 	}
@@ -141,24 +143,24 @@ func dumpIndex(data []byte, size int, print func(entry)) error {
 		data = data[:n]
 	}
 	for ; len(data) > 0; data = data[size:] {
-		print(decodeEntry(data[:size]))
+		print(segment.DecodeEntry(data[:size]))
 	}
 	return nil
 }
 
 func dumpSnapshot(out *bufio.Writer, data []byte) error {
-	producers, err := parseSnapshot(data)
+	producers, err := producer.ParseSnapshot(data)
 	for _, p := range producers {
 		txn := "OptionalLong.empty"
-		if p.txnFirstOffset != noTxn {
-			txn = fmt.Sprintf("OptionalLong[%d]", p.txnFirstOffset)
+		if p.TxnFirstOffset != producer.NoTxn {
+			txn = fmt.Sprintf("OptionalLong[%d]", p.TxnFirstOffset)
 		}
 		fmt.Fprintf(out, "producerId: %d producerEpoch: %d coordinatorEpoch: %d currentTxnFirstOffset: %s lastTimestamp: %d",
-			p.id, p.epoch, p.coordinatorEpoch, txn, p.lastTimestamp)
-		if p.count > 0 {
-			b := p.batches[p.count-1]
+			p.ID, p.Epoch, p.CoordinatorEpoch, txn, p.LastTimestamp)
+		if p.Count > 0 {
+			b := p.Batches[p.Count-1]
 			fmt.Fprintf(out, " firstSequence: %d lastSequence: %d lastOffset: %d offsetDelta: %d timestamp: %d",
-				b.firstSequence(), b.lastSequence, b.lastOffset, b.offsetDelta, b.timestamp)
+				b.FirstSequence(), b.LastSequence, b.LastOffset, b.OffsetDelta, b.Timestamp)
 		}
 		fmt.Fprintln(out)
 	}
@@ -180,21 +182,21 @@ func dumpSegment(out *bufio.Writer, path string, base int64, opts DumpOptions) e
 		tp, _ := parseDirName(filepath.Base(dir))
 		opts.text = opts.Texts[tp.Topic]
 	}
-	buf := scanBuffers.Get().(*[scanSize]byte)
-	defer scanBuffers.Put(buf)
-	walk := scanner{f: f, dir: filepath.Dir(path), base: base, end: info.Size(), buf: buf[:0]}
+	buf := segment.ScanBuffers.Get().(*[segment.ScanSize]byte)
+	defer segment.ScanBuffers.Put(buf)
+	walk := segment.Scanner{File: f, Dir: filepath.Dir(path), Base: base, End: info.Size(), Buffer: buf[:0]}
 	var first error
 	for {
-		position := walk.position
+		position := walk.Position
 		var b batch.Batch
-		stored, err := walk.next()
+		stored, err := walk.Next()
 		if err == nil {
-			b, err = walk.records(stored)
+			b, err = walk.Records(stored)
 		}
 		switch {
 		case errors.Is(err, io.EOF):
 			return first
-		case isDamage(err):
+		case segment.IsDamage(err):
 			// What follows cannot be found.
 			fmt.Fprintf(out, "| error: %v\n", err)
 			if first == nil && !torn(f, position, info.Size()) {
@@ -304,12 +306,12 @@ func controlMarker(b batch.Batch, r batch.Record) (string, bool) {
 	if !b.IsControl() {
 		return "", false
 	}
-	if m, ok := parseEndMarker(b); ok {
+	if m, ok := producer.ParseMarker(b); ok {
 		kind := "COMMIT"
-		if m.abort {
+		if m.Abort {
 			kind = "ABORT"
 		}
-		return fmt.Sprintf("endTxnMarker: %s coordinatorEpoch: %d", kind, m.coordinatorEpoch), true
+		return fmt.Sprintf("endTxnMarker: %s coordinatorEpoch: %d", kind, m.CoordinatorEpoch), true
 	}
 	return fmt.Sprintf("control: %x", r.Key), true
 }

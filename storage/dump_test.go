@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/protocol/batch"
+	"github.com/klamm/klamm/storage/internal/segment"
 	"github.com/klamm/klamm/storage/vfs"
 )
 
@@ -102,13 +103,13 @@ func TestDumpRecords(t *testing.T) {
 // FuzzDump gives each kind of file any bytes.
 func FuzzDump(f *testing.F) {
 	for i, suffix := range dumpSuffixes {
-		if data, err := os.ReadFile(filepath.Join(dumpDir, fileName(18, suffix))); err == nil {
+		if data, err := os.ReadFile(filepath.Join(dumpDir, segment.FileName(18, suffix))); err == nil {
 			f.Add(i, data)
 		}
 	}
 	f.Fuzz(func(t *testing.T, kind int, data []byte) {
 		suffix := dumpSuffixes[uint(kind)%uint(len(dumpSuffixes))]
-		if suffix == logSuffix {
+		if suffix == segment.LogSuffix {
 			for rest := data; len(rest) > batch.HeaderSize; {
 				b, next, err := batch.Next(rest)
 				if err != nil {
@@ -118,7 +119,7 @@ func FuzzDump(f *testing.F) {
 				rest = next
 			}
 		}
-		path := filepath.Join(t.TempDir(), fileName(0, suffix))
+		path := filepath.Join(t.TempDir(), segment.FileName(0, suffix))
 		check(t, os.WriteFile(path, data, 0o600))
 		_ = Dump(&strings.Builder{}, path, DumpOptions{Records: true})
 	})

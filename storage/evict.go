@@ -43,15 +43,15 @@ func (l *Log) evict() error {
 	l.syncing.Lock()
 	defer l.syncing.Unlock()
 	l.mu.Lock()
-	if l.usableLocked() != nil || l.activeLocked().file == nil {
+	if l.usableLocked() != nil || l.activeLocked().File == nil {
 		l.mu.Unlock()
 		return nil // closed or rolled since it was asked for
 	}
 	s := l.activeLocked()
-	file, end := s.file, s.size-s.size%evictStep // no page that is still appended to
-	file.retain()
+	file, end := s.File, s.Size-s.Size%evictStep // no page that is still appended to
+	file.Retain()
 	l.mu.Unlock()
-	defer file.release()
+	defer file.Release()
 	return file.Advise(func(cached vfs.Cached) error {
 		if err := cached.WriteOut(end); err != nil {
 			return err

@@ -7,7 +7,10 @@ import (
 	"slices"
 
 	"github.com/klamm/klamm/protocol"
-	"github.com/klamm/klamm/storage/vfs"
+	"github.com/klamm/klamm/storage/internal/checkpoint"
+	"github.com/klamm/klamm/storage/internal/durable"
+	"github.com/klamm/klamm/storage/internal/producer"
+	"github.com/klamm/klamm/storage/internal/segment"
 )
 
 // Flush makes everything below upTo durable and returns when it is; upTo above
@@ -25,7 +28,7 @@ func (l *Log) Flush(upTo int64) error {
 // the page cache.
 func (l *Log) flushClosed() error {
 	return l.flush(func() (*flushWork, error) {
-		return l.flushWorkLocked(l.activeLocked().base, false)
+		return l.flushWorkLocked(l.activeLocked().Base, false)
 	})
 }
 
@@ -57,7 +60,7 @@ func (l *Log) flush(workLocked func() (*flushWork, error)) error {
 // undoneLocked leaves to the next flush what one could not write on a full
 // volume: all of it is new files, which are written anew.
 func (l *Log) undoneLocked(err error) error {
-	l.dirDirty, l.epochs.saved = true, unreadableEpochs
+	l.dirDirty, l.epochs.Saved = true, checkpoint.UnreadableEpochs
 	return fmt.Errorf("%w: %w", protocol.ErrKafkaStorageError, err)
 }
 
@@ -65,11 +68,11 @@ func (l *Log) undoneLocked(err error) error {
 type flushWork struct {
 	to        int64 // the new recovery point
 	path      string
-	files     []*handle // of the segments with unsynced bytes
-	seal      []*segment
+	files     []*segment.Handle // of the segments with unsynced bytes
+	seal      []*segment.Segment
 	indexes   []sealing // one per seal
 	snapshots []snapshot
-	epochs    []epochEntry
+	epochs    []checkpoint.EpochEntry
 	hasEpochs bool
 	dir       bool
 	// parentLater: the caller syncs the directory that the log's own lies in.
@@ -82,12 +85,12 @@ type flushWork struct {
 type sealing struct {
 	base           int64
 	offsets, times []byte
-	aborted        []abortedTxn
+	aborted        []producer.AbortedTxn
 }
 
 func (w *flushWork) release() {
 	for _, h := range w.files {
-		h.release()
+		h.Release()
 	}
 }
 
@@ -99,7 +102,7 @@ func (l *Log) flushWorkLocked(upTo int64, active bool) (*flushWork, error) {
 	}
 	// Segments are sealed in order: what is to be done is at the end.
 	first := len(l.segments) - 1
-	for first > 0 && (!l.segments[first-1].sealed || l.endLocked(first-1) > l.flushedTo) {
+	for first > 0 && (!l.segments[first-1].Sealed || l.endLocked(first-1) > l.flushedTo) {
 		first--
 	}
 	if l.flushedTo >= min(upTo, l.leo) && first == len(l.segments)-1 && len(l.snapshots) == 0 {
@@ -107,37 +110,37 @@ func (l *Log) flushWorkLocked(upTo int64, active bool) (*flushWork, error) {
 	}
 	to, count := l.leo, len(l.segments)
 	if !active {
-		to, count = l.activeLocked().base, count-1
+		to, count = l.activeLocked().Base, count-1
 	}
 	w := &flushWork{
 		to: to, path: l.path, snapshots: l.snapshots, dir: l.dirDirty,
-		epochs: l.epochs.entries, hasEpochs: l.epochs.unsaved(l.leo),
+		epochs: l.epochs.Entries, hasEpochs: l.epochs.Unsaved(l.leo),
 	}
 	for i := first; i < count; i++ {
 		s, closed := l.segments[i], i < len(l.segments)-1
-		if s.size > 0 && l.endLocked(i) > l.flushedTo {
+		if s.Size > 0 && l.endLocked(i) > l.flushedTo {
 			h, err := l.openLocked(s)
 			if err != nil {
 				w.release()
 				return nil, err
 			}
-			h.retain()
+			h.Retain()
 			w.files = append(w.files, h)
 		}
-		if closed && !s.sealed {
+		if closed && !s.Sealed {
 			w.addSeal(s)
 		}
 	}
 	l.dirDirty = false
 	if w.hasEpochs {
-		l.epochs.saved = w.epochs
+		l.epochs.Saved = w.epochs
 	}
 	return w, nil
 }
 
-func (w *flushWork) addSeal(s *segment) {
+func (w *flushWork) addSeal(s *segment.Segment) {
 	w.seal = append(w.seal, s)
-	w.indexes = append(w.indexes, sealing{s.base, s.offsets.heap, s.times.heap, slices.Clone(s.aborted)})
+	w.indexes = append(w.indexes, sealing{s.Base, s.Offsets.Heap, s.Times.Heap, slices.Clone(s.Aborted)})
 	w.dir = true
 }
 
@@ -151,19 +154,19 @@ func (l *Log) sync(w *flushWork) error {
 		}
 	}
 	for _, x := range w.indexes {
-		if err := writeIndexFiles(l.fs, w.path, x.base, x.offsets, x.times, x.aborted); err != nil {
+		if err := segment.WriteIndexFiles(l.fs, w.path, x.base, x.offsets, x.times, x.aborted); err != nil {
 			return err
 		}
 	}
 	for _, snap := range w.snapshots {
-		if err := writeAtomic(l.fs, filepath.Join(w.path, fileName(snap.offset, snapshotSuffix)), snap.data); err != nil {
+		if err := durable.WriteFile(l.fs, filepath.Join(w.path, segment.FileName(snap.offset, segment.SnapshotSuffix)), snap.data); err != nil {
 			return fmt.Errorf("write producer snapshot %d in %s: %w", snap.offset, w.path, err)
 		}
 		w.dir = true
 	}
 	if w.hasEpochs {
-		if err := writeAtomic(l.fs, filepath.Join(w.path, epochsFile), formatEpochs(w.epochs)); err != nil {
-			return fmt.Errorf("write %s in %s: %w", epochsFile, w.path, err)
+		if err := durable.WriteFile(l.fs, filepath.Join(w.path, checkpoint.EpochsFile), checkpoint.FormatEpochs(w.epochs)); err != nil {
+			return fmt.Errorf("write %s in %s: %w", checkpoint.EpochsFile, w.path, err)
 		}
 		w.dir = true
 	}
@@ -182,8 +185,8 @@ func (l *Log) syncCreation(path string, parentLater bool) error {
 	if l.parentSynced {
 		return nil
 	}
-	if err := syncFile(l.fs, filepath.Join(path, partitionMetaFile)); err != nil {
-		return fmt.Errorf("sync %s in %s: %w", partitionMetaFile, path, err)
+	if err := durable.SyncFile(l.fs, filepath.Join(path, checkpoint.PartitionMetadataFile)); err != nil {
+		return fmt.Errorf("sync %s in %s: %w", checkpoint.PartitionMetadataFile, path, err)
 	}
 	if parentLater {
 		return nil
@@ -195,38 +198,16 @@ func (l *Log) syncCreation(path string, parentLater bool) error {
 	return nil
 }
 
-// syncFile syncs a file by name, if it is there.
-func syncFile(fsys vfs.FS, path string) error {
-	if _, err := fsys.Stat(path); err != nil {
-		return nil
-	}
-	f, err := fsys.OpenWrite(path)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	return f.Sync()
-}
-
 // flushedLocked makes the outcome true.
 func (l *Log) flushedLocked(w *flushWork) {
 	l.flushedTo = max(l.flushedTo, w.to)
 	for _, s := range w.seal {
-		s.sealedLocked()
+		s.MarkSealed()
 	}
 	l.snapshots = l.snapshots[len(w.snapshots):]
 	if len(l.snapshots) == 0 {
 		l.snapshots = nil
 	}
-}
-
-// sealedLocked lets go of the indexes on the heap: the files have them.
-func (s *segment) sealedLocked() {
-	s.sealed = true
-	s.offsets.onDisk, s.offsets.heap = true, nil
-	s.times.onDisk, s.times.heap = true, nil
-	s.hasTxnIndex = s.hasTxnIndex || len(s.aborted) > 0
-	s.aborted = nil
 }
 
 // Close makes the log durable, indexes and producer state included, so that
@@ -248,7 +229,7 @@ func (l *Log) close(parentLater bool) error {
 	l.closed = true
 	l.countProducersLocked()
 	for _, s := range l.segments {
-		s.close()
+		s.Close()
 	}
 	return err
 }
@@ -260,7 +241,7 @@ func (l *Log) closeSyncing(parentLater bool) error {
 		return err
 	}
 	s := l.activeLocked()
-	s.noteTime()
+	s.IndexMaxTimestamp()
 	if l.leo > l.snapshotAt {
 		l.snapshotLocked(l.leo)
 	}
@@ -268,11 +249,11 @@ func (l *Log) closeSyncing(parentLater bool) error {
 	if err == nil && work == nil {
 		work = &flushWork{to: l.leo, path: l.path}
 	}
-	if err == nil && !s.sealed {
+	if err == nil && !s.Sealed {
 		work.addSeal(s)
 	}
-	if err == nil && l.epochs.unsaved(l.leo) {
-		work.epochs, work.hasEpochs, l.epochs.saved = l.epochs.entries, true, l.epochs.entries
+	if err == nil && l.epochs.Unsaved(l.leo) {
+		work.epochs, work.hasEpochs, l.epochs.Saved = l.epochs.Entries, true, l.epochs.Entries
 	}
 	l.mu.Unlock()
 	if err != nil {
@@ -298,6 +279,6 @@ func (l *Log) abandon() {
 	l.closed = true
 	l.countProducersLocked()
 	for _, s := range l.segments {
-		s.close()
+		s.Close()
 	}
 }

@@ -13,7 +13,10 @@ import (
 
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
+	"github.com/klamm/klamm/storage/internal/checkpoint"
 	"github.com/klamm/klamm/storage/internal/filecache"
+	"github.com/klamm/klamm/storage/internal/producer"
+	"github.com/klamm/klamm/storage/internal/segment"
 	"github.com/klamm/klamm/storage/vfs"
 )
 
@@ -31,23 +34,23 @@ func seedFiles(f *testing.F, names ...string) {
 // What can be read can be written, and is read the same.
 func FuzzProducerSnapshot(f *testing.F) {
 	seedFiles(f, "golden-0/00000000000000000018.snapshot", "golden-0/00000000000000000042.snapshot")
-	f.Add(appendSnapshot(nil, newProducerState()))
+	f.Add(producer.AppendSnapshot(nil, producer.NewState()))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		producers, err := parseSnapshot(data)
+		producers, err := producer.ParseSnapshot(data)
 		if err != nil {
 			return
 		}
-		state := newProducerState()
+		state := producer.NewState()
 		for _, p := range producers {
-			state.load(p)
+			state.Load(p)
 		}
-		again, err := parseSnapshot(appendSnapshot(nil, state))
+		again, err := producer.ParseSnapshot(producer.AppendSnapshot(nil, state))
 		if err != nil {
 			t.Fatal(err)
 		}
 		for _, p := range again {
-			if *state.byID[p.id] != p {
-				t.Fatalf("%+v was written and read as %+v", *state.byID[p.id], p)
+			if *state.ByID[p.ID] != p {
+				t.Fatalf("%+v was written and read as %+v", *state.ByID[p.ID], p)
 			}
 		}
 	})
@@ -56,8 +59,8 @@ func FuzzProducerSnapshot(f *testing.F) {
 func FuzzTxnIndex(f *testing.F) {
 	seedFiles(f, "golden-0/00000000000000000018.txnindex")
 	f.Fuzz(func(t *testing.T, data []byte) {
-		txns, err := parseAborted(data)
-		if err == nil && !bytes.Equal(appendAborted(nil, txns), data) {
+		txns, err := producer.ParseAborted(data)
+		if err == nil && !bytes.Equal(producer.AppendAborted(nil, txns), data) {
 			t.Fatalf("%x is read as %+v", data, txns)
 		}
 	})
@@ -74,36 +77,36 @@ func FuzzIndex(f *testing.F) {
 		f.Add(data, name[len(name)-9:] == "timeindex", int64(1852), int64(20))
 	}
 	f.Fuzz(func(t *testing.T, data []byte, time bool, logSize, key int64) {
-		size := offsetEntrySize
+		size := segment.OffsetEntrySize
 		if time {
-			size = timeEntrySize
+			size = segment.TimeEntrySize
 		}
-		if checkIndex(data, size, logSize) != nil {
+		if segment.CheckIndex(data, size, logSize) != nil {
 			return
 		}
 		mem := vfs.NewMem()
 		check(t, writeFile(mem, "/index", data))
-		h, err := openShared(filecache.New(mem, 1, zerolog.Nop()), "/index", false)
+		h, err := segment.OpenHandle(filecache.New(mem, 1, zerolog.Nop()), "/index", false)
 		check(t, err)
-		defer h.release()
-		onDisk := index{entrySize: size}
-		check(t, onDisk.use(h))
-		for _, c := range []column{byFirst, bySecond} {
-			want, found := entry{}, false
+		defer h.Release()
+		onDisk := segment.Index{EntrySize: size}
+		check(t, onDisk.Use(h))
+		for _, c := range []segment.Column{segment.ByKey, segment.ByValue} {
+			want, found := segment.Entry{}, false
 			for at := 0; at < len(data); at += size {
-				e := decodeEntry(data[at : at+size])
-				if !time && (e.b < 0 || e.b >= logSize) {
+				e := segment.DecodeEntry(data[at : at+size])
+				if !time && (e.Value < 0 || e.Value >= logSize) {
 					t.Fatalf("entry %+v of a log of %d bytes is believed", e, logSize)
 				}
-				if e.at(c) <= key {
+				if e.At(c) <= key {
 					want, found = e, true
 				}
 			}
-			for _, v := range []view{
-				{entrySize: size, entries: len(data) / size, heap: data},
-				{entrySize: size, entries: onDisk.entries, file: h},
+			for _, v := range []segment.View{
+				{EntrySize: size, Entries: len(data) / size, Heap: data},
+				{EntrySize: size, Entries: onDisk.Entries, File: h},
 			} {
-				if got, ok, err := v.floor(c, key); err != nil || ok != found || ok && got != want {
+				if got, ok, err := v.Floor(c, key); err != nil || ok != found || ok && got != want {
 					t.Fatalf("lookup of %d: %+v, %t, %v; want %+v, %t", key, got, ok, err, want, found)
 				}
 			}
@@ -112,14 +115,14 @@ func FuzzIndex(f *testing.F) {
 }
 
 func FuzzOffsetCheckpoint(f *testing.F) {
-	seedFiles(f, recoveryPointFile, logStartOffsetFile, highWatermarkFile)
+	seedFiles(f, checkpoint.RecoveryPointFile, checkpoint.LogStartOffsetFile, checkpoint.HighWatermarkFile)
 	f.Add([]byte("0\n1\na b 0 1\n"))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		offsets, err := parseOffsetCheckpoint(data)
+		offsets, err := checkpoint.ParseOffsets(data)
 		if err != nil {
 			return
 		}
-		again, err := parseOffsetCheckpoint(appendOffsetCheckpoint(nil, offsets))
+		again, err := checkpoint.ParseOffsets(checkpoint.AppendOffsets(nil, offsets))
 		if err != nil || !maps.Equal(again, offsets) {
 			t.Fatalf("%v was written and read as %v, %v", offsets, again, err)
 		}
@@ -127,14 +130,14 @@ func FuzzOffsetCheckpoint(f *testing.F) {
 }
 
 func FuzzEpochCheckpoint(f *testing.F) {
-	seedFiles(f, "golden-0/"+epochsFile)
+	seedFiles(f, "golden-0/"+checkpoint.EpochsFile)
 	f.Add([]byte("0\n2\n1 0\n3 20\n"))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		entries, err := parseEpochs(data)
+		entries, err := checkpoint.ParseEpochs(data)
 		if err != nil {
 			return
 		}
-		again, err := parseEpochs(formatEpochs(entries))
+		again, err := checkpoint.ParseEpochs(checkpoint.FormatEpochs(entries))
 		if err != nil || !slices.Equal(again, entries) {
 			t.Fatalf("%v was written and read as %v, %v", entries, again, err)
 		}
@@ -142,13 +145,13 @@ func FuzzEpochCheckpoint(f *testing.F) {
 }
 
 func FuzzPartitionMetadata(f *testing.F) {
-	seedFiles(f, "golden-0/"+partitionMetaFile)
+	seedFiles(f, "golden-0/"+checkpoint.PartitionMetadataFile)
 	f.Fuzz(func(t *testing.T, data []byte) {
-		id, err := parsePartitionMetadata(data)
+		id, err := checkpoint.ParsePartitionMetadata(data)
 		if err != nil {
 			return
 		}
-		if again, err := parsePartitionMetadata(formatPartitionMetadata(id)); err != nil || again != id {
+		if again, err := checkpoint.ParsePartitionMetadata(checkpoint.FormatPartitionMetadata(id)); err != nil || again != id {
 			t.Fatalf("%v was written and read as %v, %v", id, again, err)
 		}
 	})

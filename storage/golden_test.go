@@ -16,6 +16,10 @@ import (
 
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
+	"github.com/klamm/klamm/storage/internal/checkpoint"
+	"github.com/klamm/klamm/storage/internal/durable"
+	"github.com/klamm/klamm/storage/internal/producer"
+	"github.com/klamm/klamm/storage/internal/segment"
 	"github.com/klamm/klamm/storage/vfs"
 )
 
@@ -49,7 +53,7 @@ func copyIn(t testing.TB, mem *vfs.Mem, from, to string) {
 			return err
 		}
 		if d.IsDir() {
-			return mkdirAll(mem, filepath.Join(to, rel))
+			return durable.MkdirAll(mem, filepath.Join(to, rel))
 		}
 		data, err := os.ReadFile(path)
 		if err != nil {
@@ -85,7 +89,7 @@ func TestFilesAreKafkas(t *testing.T) {
 	opts.TopicID = id
 	l := openTest(t, mem, "/golden-0", opts)
 	for _, base := range []int64{0, 18} {
-		data, err := os.ReadFile(filepath.Join(kafkaKilled, "golden-0", fileName(base, logSuffix)))
+		data, err := os.ReadFile(filepath.Join(kafkaKilled, "golden-0", segment.FileName(base, segment.LogSuffix)))
 		check(t, err)
 		for len(data) > 0 {
 			b, rest, err := batch.Next(data)
@@ -122,7 +126,7 @@ func TestRecoverKafkasLog(t *testing.T) {
 		copyIn(t, mem, kafkaKilled+"/golden-0", "/golden-0")
 		if bare {
 			for _, name := range fileNames(t, mem, "/golden-0") {
-				if !strings.HasSuffix(name, logSuffix) && name != partitionMetaFile {
+				if !strings.HasSuffix(name, segment.LogSuffix) && name != checkpoint.PartitionMetadataFile {
 					check(t, mem.Remove("/golden-0/"+name))
 				}
 			}
@@ -202,31 +206,31 @@ func TestRewriteKafkasFiles(t *testing.T) {
 		return data
 	}
 	data := read("golden-0/00000000000000000018.txnindex")
-	aborted, err := parseAborted(data)
+	aborted, err := producer.ParseAborted(data)
 	check(t, err)
-	if got := appendAborted(nil, aborted); !bytes.Equal(got, data) || len(aborted) != 2 {
+	if got := producer.AppendAborted(nil, aborted); !bytes.Equal(got, data) || len(aborted) != 2 {
 		t.Errorf("transaction index: %+v", aborted)
 	}
 	data = read("golden-0/00000000000000000042.snapshot")
-	producers, err := parseSnapshot(data)
+	producers, err := producer.ParseSnapshot(data)
 	check(t, err)
-	state := newProducerState()
+	state := producer.NewState()
 	for _, p := range producers {
-		state.load(p)
+		state.Load(p)
 	}
-	if got := appendSnapshot(nil, state); !bytes.Equal(got, data) || len(producers) != 2 {
+	if got := producer.AppendSnapshot(nil, state); !bytes.Equal(got, data) || len(producers) != 2 {
 		t.Errorf("producer snapshot: %+v", producers)
 	}
-	data = read("golden-0/" + epochsFile)
-	epochs, err := parseEpochs(data)
+	data = read("golden-0/" + checkpoint.EpochsFile)
+	epochs, err := checkpoint.ParseEpochs(data)
 	check(t, err)
-	if got := formatEpochs(epochs); !bytes.Equal(got, data) {
+	if got := checkpoint.FormatEpochs(epochs); !bytes.Equal(got, data) {
 		t.Errorf("epochs: %q", got)
 	}
-	data = read("golden-0/" + partitionMetaFile)
-	id, err := parsePartitionMetadata(data)
+	data = read("golden-0/" + checkpoint.PartitionMetadataFile)
+	id, err := checkpoint.ParsePartitionMetadata(data)
 	check(t, err)
-	if got := formatPartitionMetadata(id); !bytes.Equal(got, data) {
+	if got := checkpoint.FormatPartitionMetadata(id); !bytes.Equal(got, data) {
 		t.Errorf("partition.metadata: %q", got)
 	}
 	data = read(metaPropertiesFile)
@@ -237,11 +241,11 @@ func TestRewriteKafkasFiles(t *testing.T) {
 	if got := meta.format(at); !bytes.Equal(got, data) {
 		t.Errorf("meta.properties: %q, want %q", got, data)
 	}
-	for _, name := range []string{recoveryPointFile, logStartOffsetFile, highWatermarkFile} {
+	for _, name := range []string{checkpoint.RecoveryPointFile, checkpoint.LogStartOffsetFile, checkpoint.HighWatermarkFile} {
 		data = read(name)
-		offsets, err := parseOffsetCheckpoint(data)
+		offsets, err := checkpoint.ParseOffsets(data)
 		check(t, err)
-		got := appendOffsetCheckpoint(nil, offsets)
+		got := checkpoint.AppendOffsets(nil, offsets)
 		if !slices.Equal(slices.Sorted(strings.Lines(string(got))), slices.Sorted(strings.Lines(string(data)))) {
 			t.Errorf("%s: %q", name, got)
 		}

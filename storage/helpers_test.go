@@ -9,6 +9,7 @@ import (
 
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
+	"github.com/klamm/klamm/storage/internal/producer"
 	"github.com/klamm/klamm/storage/vfs"
 )
 
@@ -79,9 +80,9 @@ func records(t testing.TB, n, size int) []byte {
 // marker is the batch that ends a transaction.
 func marker(t testing.TB, id int64, epoch int16, coordinator int32, abort bool) []byte {
 	t.Helper()
-	kind := byte(controlCommit)
+	kind := byte(producer.ControlCommit)
 	if abort {
-		kind = controlAbort
+		kind = producer.ControlAbort
 	}
 	b := batch.NewBuilder(batch.Options{
 		Producer:      &batch.Producer{ID: id, Epoch: epoch, BaseSequence: -1},

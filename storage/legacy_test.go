@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/protocol/batch"
+	"github.com/klamm/klamm/storage/internal/segment"
 	"github.com/klamm/klamm/storage/vfs"
 )
 
@@ -49,7 +50,7 @@ func TestLegacyMessages(t *testing.T) {
 			t.Run(fmt.Sprintf("magic %d %s", magic, codec), func(t *testing.T) {
 				mem, opts := vfs.NewMem(), smallOptions()
 				check(t, mem.Mkdir("/t-0"))
-				check(t, writeFile(mem, "/t-0/"+fileName(0, logSuffix), append(legacySet(t, magic, codec, 0), legacySet(t, magic, codec, 5)...)))
+				check(t, writeFile(mem, "/t-0/"+segment.FileName(0, segment.LogSuffix), append(legacySet(t, magic, codec, 0), legacySet(t, magic, codec, 5)...)))
 				leader := openTest(t, mem, "/t-0", opts)
 				if r := appendTest(t, leader, record(t, "10"), 0); r.FirstOffset != 10 {
 					t.Fatalf("recovery ended the log at %d", r.FirstOffset)
@@ -61,7 +62,7 @@ func TestLegacyMessages(t *testing.T) {
 					_, err = follower.AppendAsFollower(whole)
 					check(t, err)
 				}
-				if !bytes.Equal(readFile(t, mem, leader.file(0, logSuffix)), readFile(t, mem, follower.file(0, logSuffix))) {
+				if !bytes.Equal(readFile(t, mem, leader.file(0, segment.LogSuffix)), readFile(t, mem, follower.file(0, segment.LogSuffix))) {
 					t.Error("the follower's segment differs")
 				}
 				check(t, follower.Roll())

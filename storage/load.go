@@ -11,7 +11,10 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage/internal/checkpoint"
 	"github.com/klamm/klamm/storage/internal/filecache"
+	"github.com/klamm/klamm/storage/internal/producer"
+	"github.com/klamm/klamm/storage/internal/segment"
 	"github.com/klamm/klamm/storage/vfs"
 )
 
@@ -31,7 +34,7 @@ func OpenLog(fsys vfs.FS, path string, opts LogOptions) (*Log, error) {
 	}
 	l := &Log{
 		fs: files, opts: opts, now: opts.Now, log: opts.Log, owner: opts.Dir,
-		path: path, cfg: opts.Config, producers: newProducerState(),
+		path: path, cfg: opts.Config, producers: producer.NewState(),
 		parentSynced: opts.Clean,
 	}
 	if l.now == nil {
@@ -46,7 +49,7 @@ func OpenLog(fsys vfs.FS, path string, opts LogOptions) (*Log, error) {
 	l.closed = true
 	l.countProducersLocked()
 	for _, s := range l.segments {
-		s.close()
+		s.Close()
 	}
 	if isOperational(err) {
 		// With the code, so that nobody takes it for a bug of ours.
@@ -78,7 +81,7 @@ func (l *Log) loadLocked() error {
 	if len(entries) == 0 {
 		return l.loadEndsLocked() // new: there is nothing to find
 	}
-	if entries, err = finishLeftovers(l.fs, l.path, entries); err != nil {
+	if entries, err = segment.FinishSwaps(l.fs, l.path, entries); err != nil {
 		return err
 	}
 	epochsKnown, err := l.loadEpochs()
@@ -99,7 +102,7 @@ func (l *Log) loadLocked() error {
 	}
 	from := l.leo
 	for s := range checked {
-		from = min(from, s.base)
+		from = min(from, s.Base)
 	}
 	if err := l.loadSnapshotsLocked(); err != nil {
 		return err
@@ -112,7 +115,7 @@ func (l *Log) loadLocked() error {
 	}
 	// Files are opened when they are used: most logs of a large node are idle.
 	for _, s := range l.segments {
-		s.close()
+		s.Close()
 	}
 	return nil
 }
@@ -121,13 +124,13 @@ func (l *Log) loadLocked() error {
 // file that a crash has left half written says nothing; the log was young then,
 // and its owner will say (AssignTopicID).
 func (l *Log) loadTopicID(entries []vfs.Entry) error {
-	path := filepath.Join(l.path, partitionMetaFile)
-	if slices.ContainsFunc(entries, func(e vfs.Entry) bool { return e.Name == partitionMetaFile }) {
+	path := filepath.Join(l.path, checkpoint.PartitionMetadataFile)
+	if slices.ContainsFunc(entries, func(e vfs.Entry) bool { return e.Name == checkpoint.PartitionMetadataFile }) {
 		data, err := vfs.ReadFile(l.fs, path)
 		if err != nil {
 			return err
 		}
-		id, err := parsePartitionMetadata(data)
+		id, err := checkpoint.ParsePartitionMetadata(data)
 		switch {
 		case err != nil && (l.opts.Clean || l.opts.RecoveryPoint > 0):
 			return &FormatError{Path: path, Err: err}
@@ -146,7 +149,7 @@ func (l *Log) loadTopicID(entries []vfs.Entry) error {
 	if l.topicID = l.opts.TopicID; l.topicID == protocol.ZeroUUID {
 		return nil
 	}
-	return writeFile(l.fs, path, formatPartitionMetadata(l.topicID))
+	return writeFile(l.fs, path, checkpoint.FormatPartitionMetadata(l.topicID))
 }
 
 // writeFile writes a file that the first flush will sync.
@@ -165,7 +168,7 @@ func writeFile(fsys vfs.FS, path string, data []byte) error {
 // loadEpochs reads leader-epoch-checkpoint. It reports false where there is
 // none that can be read, and the epochs must come from the batches.
 func (l *Log) loadEpochs() (bool, error) {
-	path := filepath.Join(l.path, epochsFile)
+	path := filepath.Join(l.path, checkpoint.EpochsFile)
 	data, err := vfs.ReadFile(l.fs, path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
@@ -173,30 +176,30 @@ func (l *Log) loadEpochs() (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	if l.epochs.entries, err = parseEpochs(data); err != nil {
+	if l.epochs.Entries, err = checkpoint.ParseEpochs(data); err != nil {
 		l.log.Warn().Err(err).Str("path", path).Msg("leader epoch checkpoint is unreadable, rebuilding it from the log")
-		l.epochs = epochCache{saved: unreadableEpochs}
+		l.epochs = checkpoint.Epochs{Saved: checkpoint.UnreadableEpochs}
 		return false, nil
 	}
-	l.epochs.saved = l.epochs.entries
+	l.epochs.Saved = l.epochs.Entries
 	return true, nil
 }
 
 // loadSegmentsLocked finds the segments and checks those that must be. It
 // returns those whose indexes were made anew from checked batches.
-func (l *Log) loadSegmentsLocked(entries []vfs.Entry) (map[*segment]bool, error) {
+func (l *Log) loadSegmentsLocked(entries []vfs.Entry) (map[*segment.Segment]bool, error) {
 	sealed := map[int64]int{} // base → how many of the two indexes are there
 	txnIndexes := map[int64]bool{}
 	var bases []int64
 	for _, e := range entries {
-		if base, ok := parseFileName(e.Name, txnIndexSuffix); ok {
+		if base, ok := segment.ParseFileName(e.Name, segment.TxnIndexSuffix); ok {
 			txnIndexes[base] = true
 		}
-		if base, ok := parseFileName(e.Name, logSuffix); ok {
+		if base, ok := segment.ParseFileName(e.Name, segment.LogSuffix); ok {
 			bases = append(bases, base)
 		}
-		for _, suffix := range []string{indexSuffix, timeIndexSuffix} {
-			if base, ok := parseFileName(e.Name, suffix); ok {
+		for _, suffix := range []string{segment.IndexSuffix, segment.TimeIndexSuffix} {
+			if base, ok := segment.ParseFileName(e.Name, suffix); ok {
 				sealed[base]++
 			}
 		}
@@ -204,21 +207,21 @@ func (l *Log) loadSegmentsLocked(entries []vfs.Entry) (map[*segment]bool, error)
 	slices.Sort(bases)
 	for _, base := range slices.Sorted(maps.Keys(sealed)) {
 		if _, ok := slices.BinarySearch(bases, base); !ok {
-			if err := removeIndexFiles(l.fs, l.path, base); err != nil {
+			if err := segment.RemoveIndexFiles(l.fs, l.path, base); err != nil {
 				return nil, err
 			}
 		}
 	}
 	for _, base := range bases {
-		info, err := l.fs.Stat(l.file(base, logSuffix))
+		info, err := l.fs.Stat(l.file(base, segment.LogSuffix))
 		if err != nil {
 			return nil, err
 		}
-		s := newSegment(base, info.Modified)
-		s.size, s.hasTxnIndex = info.Size, txnIndexes[base]
-		s.sealed, s.stale = sealed[base] == 2, sealed[base] == 1
-		if s.size > math.MaxInt32 {
-			return nil, &FormatError{l.file(base, logSuffix), fmt.Errorf("size %d exceeds the maximum segment size", s.size)}
+		s := segment.New(base, info.Modified)
+		s.Size, s.HasTxnIndex = info.Size, txnIndexes[base]
+		s.Sealed, s.Stale = sealed[base] == 2, sealed[base] == 1
+		if s.Size > math.MaxInt32 {
+			return nil, &FormatError{l.file(base, segment.LogSuffix), fmt.Errorf("size %d exceeds the maximum segment size", s.Size)}
 		}
 		l.segments = append(l.segments, s)
 	}
@@ -228,8 +231,8 @@ func (l *Log) loadSegmentsLocked(entries []vfs.Entry) (map[*segment]bool, error)
 // checkSegmentsLocked recovers what an unclean stop may have damaged and makes
 // missing indexes. Afterwards all segments but the last are sealed or have
 // their indexes on the heap, and the last has them on the heap.
-func (l *Log) checkSegmentsLocked() (map[*segment]bool, error) {
-	checked := map[*segment]bool{}
+func (l *Log) checkSegmentsLocked() (map[*segment.Segment]bool, error) {
+	checked := map[*segment.Segment]bool{}
 	firstUnsynced := 0
 	if l.opts.RecoveryPoint > 0 {
 		firstUnsynced = max(l.segmentIndexLocked(l.opts.RecoveryPoint), 0)
@@ -238,7 +241,7 @@ func (l *Log) checkSegmentsLocked() (map[*segment]bool, error) {
 		s := l.segments[i]
 		active := i == len(l.segments)-1
 		unsynced := !l.opts.Clean && i >= firstUnsynced
-		if !unsynced && s.sealed {
+		if !unsynced && s.Sealed {
 			whole, err := l.believeLocked(s, active)
 			if err != nil {
 				return nil, err
@@ -247,23 +250,23 @@ func (l *Log) checkSegmentsLocked() (map[*segment]bool, error) {
 				continue
 			}
 		}
-		suspect := unsynced && !s.sealed && !active
+		suspect := unsynced && !s.Sealed && !active
 		bad, err := l.recoverLocked(i)
 		if err != nil {
 			return nil, err
 		}
 		checked[s] = true
-		if suspect && bad == nil && s.next < l.segments[i+1].base {
-			bad = &damage{l.file(s.base, logSuffix), s.size, fmt.Sprintf(
-				"it ends at offset %d, but the next segment begins at %d", s.next, l.segments[i+1].base)}
+		if suspect && bad == nil && s.Next < l.segments[i+1].Base {
+			bad = &segment.Damage{Path: l.file(s.Base, segment.LogSuffix), Position: s.Size, Reason: fmt.Sprintf(
+				"it ends at offset %d, but the next segment begins at %d", s.Next, l.segments[i+1].Base)}
 		}
 		if bad != nil {
 			return checked, l.cutDamageLocked(i, bad)
 		}
 		if !active {
-			s.noteTime()
+			s.IndexMaxTimestamp()
 		}
-		if !unsynced && !active && !s.hasMarkers {
+		if !unsynced && !active && !s.HasMarkers {
 			// Only the indexes were missing. A transaction index needs the producer state,
 			// so a segment with markers is left to sealReplayedLocked.
 			if err := l.sealNowLocked(s); err != nil {
@@ -277,22 +280,22 @@ func (l *Log) checkSegmentsLocked() (map[*segment]bool, error) {
 
 // believeLocked takes a segment as its files say. It reports false where they
 // cannot be true, and the segment must be read.
-func (l *Log) believeLocked(s *segment, active bool) (bool, error) {
+func (l *Log) believeLocked(s *segment.Segment, active bool) (bool, error) {
 	if !active {
-		s.sealedLocked()
-		s.offsets.entries, s.times.entries = -1, -1 // counted at the first lookup
+		s.MarkSealed()
+		s.Offsets.Entries, s.Times.Entries = -1, -1 // counted at the first lookup
 		return true, nil
 	}
-	s.offsets.onDisk, s.times.onDisk = true, true
-	size := s.size
+	s.Offsets.OnDisk, s.Times.OnDisk = true, true
+	size := s.Size
 	err := l.loadIndexesLocked(s)
 	if err == nil {
 		err = l.readTailLocked(s)
 	}
 	var bad *FormatError
-	if isDamage(err) || errors.As(err, &bad) {
+	if segment.IsDamage(err) || errors.As(err, &bad) {
 		l.log.Warn().Err(err).Str("path", l.path).Msg("active segment changed after the clean shutdown, recovering it")
-		s.size = size // whatever the attempt took for the end
+		s.Size = size // whatever the attempt took for the end
 		return false, nil
 	}
 	return err == nil, err
@@ -300,9 +303,9 @@ func (l *Log) believeLocked(s *segment, active bool) (bool, error) {
 
 // readTailLocked takes a closed segment's last entries and what follows them in
 // the log as the state of an active one.
-func (l *Log) readTailLocked(s *segment) error {
-	end := s.size
-	s.rewind()
+func (l *Log) readTailLocked(s *segment.Segment) error {
+	end := s.Size
+	s.Rewind()
 	return l.growLocked(s, end, math.MaxInt64)
 }
 
@@ -310,7 +313,7 @@ func (l *Log) readTailLocked(s *segment) error {
 // had to be found by replaying the producer state.
 func (l *Log) sealReplayedLocked() error {
 	for i, s := range l.segments[:len(l.segments)-1] {
-		if !s.sealed && s.hasMarkers && l.endLocked(i) <= l.flushedTo {
+		if !s.Sealed && s.HasMarkers && l.endLocked(i) <= l.flushedTo {
 			if err := l.sealNowLocked(s); err != nil {
 				return err
 			}
@@ -320,14 +323,14 @@ func (l *Log) sealReplayedLocked() error {
 }
 
 // sealNowLocked writes the index files that were missing.
-func (l *Log) sealNowLocked(s *segment) error {
-	if err := writeIndexFiles(l.fs, l.path, s.base, s.offsets.heap, s.times.heap, s.aborted); err != nil {
+func (l *Log) sealNowLocked(s *segment.Segment) error {
+	if err := segment.WriteIndexFiles(l.fs, l.path, s.Base, s.Offsets.Heap, s.Times.Heap, s.Aborted); err != nil {
 		return err
 	}
 	if err := l.fs.SyncDir(l.path); err != nil {
 		return err
 	}
-	s.sealedLocked()
+	s.MarkSealed()
 	return nil
 }
 
@@ -348,7 +351,7 @@ func (l *Log) reportMissing() {
 func (l *Log) loadEndsLocked() error {
 	start := l.opts.LogStartOffset
 	if n := len(l.segments); n > 0 {
-		l.leo = l.segments[n-1].next
+		l.leo = l.segments[n-1].Next
 		if l.leo < start {
 			l.log.Warn().Str("path", l.path).Int64("offset", l.leo).Int64("log_start_offset", start).
 				Msg("log end offset is below the log start offset, resetting the log")
@@ -362,10 +365,10 @@ func (l *Log) loadEndsLocked() error {
 		if err != nil {
 			return l.failLocked(err)
 		}
-		l.segments = []*segment{s}
+		l.segments = []*segment.Segment{s}
 		l.leo = start
 	}
-	l.oldest = l.segments[0].base
+	l.oldest = l.segments[0].Base
 	l.logStart = max(start, l.oldest)
 	if l.leo < l.opts.RecoveryPoint && !l.recovered.Cut {
 		l.reportMissing()
@@ -374,9 +377,9 @@ func (l *Log) loadEndsLocked() error {
 	if !l.opts.Clean {
 		l.flushedTo = min(l.opts.RecoveryPoint, l.leo)
 	}
-	l.epochs.truncateFromEnd(l.leo)
-	l.epochs.truncateFromStart(l.logStart)
-	if l.opts.FlushSoon != nil && len(l.segments) > 1 && !l.segments[len(l.segments)-2].sealed {
+	l.epochs.TruncateFromEnd(l.leo)
+	l.epochs.TruncateFromStart(l.logStart)
+	if l.opts.FlushSoon != nil && len(l.segments) > 1 && !l.segments[len(l.segments)-2].Sealed {
 		l.opts.FlushSoon(l)
 	}
 	return nil

@@ -13,7 +13,11 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage/internal/checkpoint"
+	"github.com/klamm/klamm/storage/internal/durable"
 	"github.com/klamm/klamm/storage/internal/filecache"
+	"github.com/klamm/klamm/storage/internal/producer"
+	"github.com/klamm/klamm/storage/internal/segment"
 	"github.com/klamm/klamm/storage/vfs"
 )
 
@@ -44,7 +48,7 @@ type Log struct {
 	path     string
 	cfg      LogConfig
 	topicID  protocol.UUID
-	segments []*segment // by base offset; the last is the active one; never empty
+	segments []*segment.Segment // by base offset; the last is the active one; never empty
 	leo      int64
 	logStart int64
 	// oldest is the base offset of the first segment that a power cut now would
@@ -52,8 +56,8 @@ type Log struct {
 	oldest int64
 	// flushedTo is the recovery point: everything below is synced, with its indexes.
 	flushedTo int64
-	epochs    epochCache
-	producers *producerState
+	epochs    checkpoint.Epochs
+	producers *producer.State
 	// countedProducers is this log's part of producerLimit.count.
 	countedProducers int
 	// snapshots are producer states taken at a roll that are not on disk yet.
@@ -122,8 +126,8 @@ func (l *Log) AssignTopicID(id protocol.UUID) error {
 	case known != protocol.ZeroUUID:
 		return fmt.Errorf("%s has topic id %s, not %s: %w", l.path, known, id, protocol.ErrInconsistentTopicID)
 	}
-	path := filepath.Join(l.path, partitionMetaFile)
-	if err := writeAtomic(l.fs, path, formatPartitionMetadata(id)); err != nil {
+	path := filepath.Join(l.path, checkpoint.PartitionMetadataFile)
+	if err := durable.WriteFile(l.fs, path, checkpoint.FormatPartitionMetadata(id)); err != nil {
 		return l.fail(fmt.Errorf("write %s: %w", path, err))
 	}
 	l.mu.Lock()
@@ -158,7 +162,7 @@ func (l *Log) FlushedTo() int64 {
 func (l *Log) LastStableOffset(highWatermark int64) int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if first, ok := l.producers.firstUnstable(highWatermark); ok {
+	if first, ok := l.producers.FirstUnstable(highWatermark); ok {
 		return min(max(first, l.logStart), highWatermark)
 	}
 	return highWatermark
@@ -169,8 +173,8 @@ func (l *Log) LastStableOffset(highWatermark int64) int64 {
 func (l *Log) HasOpenTransaction(producerID int64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	p := l.producers.byID[producerID]
-	return p != nil && p.txnFirstOffset != noTxn
+	p := l.producers.ByID[producerID]
+	return p != nil && p.TxnFirstOffset != producer.NoTxn
 }
 
 // Size returns the bytes of all segments, the indexes not counted.
@@ -183,7 +187,7 @@ func (l *Log) Size() int64 {
 func (l *Log) sizeLocked() int64 {
 	var size int64
 	for _, s := range l.segments {
-		size += s.size
+		size += s.Size
 	}
 	return size
 }
@@ -236,7 +240,7 @@ func (l *Log) Recovery() Recovery {
 func (l *Log) LatestEpoch() (protocol.LeaderEpoch, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.epochs.latest()
+	return l.epochs.Latest()
 }
 
 // EndOffsetFor returns the largest known epoch that is not above the one asked
@@ -244,7 +248,7 @@ func (l *Log) LatestEpoch() (protocol.LeaderEpoch, bool) {
 func (l *Log) EndOffsetFor(epoch protocol.LeaderEpoch) (protocol.LeaderEpoch, int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.epochs.endOffsetFor(epoch, l.leo)
+	return l.epochs.EndOffsetFor(epoch, l.leo)
 }
 
 // EpochFor returns the leader epoch in which the record at an offset was
@@ -252,7 +256,7 @@ func (l *Log) EndOffsetFor(epoch protocol.LeaderEpoch) (protocol.LeaderEpoch, in
 func (l *Log) EpochFor(offset int64) protocol.LeaderEpoch {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.epochs.epochFor(offset)
+	return l.epochs.EpochFor(offset)
 }
 
 // AssignEpoch notes that a leader epoch begins at an offset. A new leader
@@ -262,12 +266,12 @@ func (l *Log) EpochFor(offset int64) protocol.LeaderEpoch {
 func (l *Log) AssignEpoch(epoch protocol.LeaderEpoch, start int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.epochs.assign(epoch, start)
+	l.epochs.Assign(epoch, start)
 }
 
 // ExpireProducers removes the producers that were idle for producer.id.expiration.ms.
 func (l *Log) ExpireProducers(now time.Time) {
-	l.dropProducers(func(p *producer) bool { return p.expired(now.UnixMilli(), l.cfg.ProducerIDExpirationMs) })
+	l.dropProducers(func(p *producer.Entry) bool { return p.Expired(now.UnixMilli(), l.cfg.ProducerIDExpirationMs) })
 }
 
 // usableLocked returns nil for a log that can work.
@@ -306,37 +310,37 @@ func (l *Log) fail(err error) error {
 }
 
 // active returns the segment that is appended to. Under mu.
-func (l *Log) activeLocked() *segment { return l.segments[len(l.segments)-1] }
+func (l *Log) activeLocked() *segment.Segment { return l.segments[len(l.segments)-1] }
 
 // segmentIndexLocked returns the index of the segment that holds an offset, if
 // any does: the last that starts at it or below; −1 if all start above.
 func (l *Log) segmentIndexLocked(offset int64) int {
-	return sort.Search(len(l.segments), func(i int) bool { return l.segments[i].base > offset }) - 1
+	return sort.Search(len(l.segments), func(i int) bool { return l.segments[i].Base > offset }) - 1
 }
 
 // endLocked returns the offset behind the last one that segment i may hold.
 func (l *Log) endLocked(i int) int64 {
 	if i+1 < len(l.segments) {
-		return l.segments[i+1].base
+		return l.segments[i+1].Base
 	}
 	return l.leo
 }
 
 func (l *Log) file(base int64, suffix string) string {
-	return filepath.Join(l.path, fileName(base, suffix))
+	return filepath.Join(l.path, segment.FileName(base, suffix))
 }
 
 // readyLocked gives a segment a descriptor before a request uses it. If the process
 // has none left, the request gets a retriable error instead of waiting. The metadata
 // log does wait, because its callers treat every error as fatal.
-func (l *Log) readyLocked(s *segment) error {
+func (l *Log) readyLocked(s *segment.Segment) error {
 	var err error
-	if s.file != nil {
-		err = s.file.Ready()
+	if s.File != nil {
+		err = s.File.Ready()
 	} else {
 		var f vfs.File
-		if f, err = l.fs.TryOpenWrite(l.file(s.base, logSuffix)); err == nil {
-			s.file = newHandle(f)
+		if f, err = l.fs.TryOpenWrite(l.file(s.Base, segment.LogSuffix)); err == nil {
+			s.File = segment.NewHandle(f)
 		}
 	}
 	switch {
@@ -345,48 +349,42 @@ func (l *Log) readyLocked(s *segment) error {
 	case filecache.IsShortage(err), errors.Is(err, filecache.ErrRemoved):
 		return fmt.Errorf("%w: %w", protocol.ErrKafkaStorageError, err)
 	}
-	return l.failLocked(fmt.Errorf("open segment %d of %s: %w", s.base, l.path, err))
+	return l.failLocked(fmt.Errorf("open segment %d of %s: %w", s.Base, l.path, err))
 }
 
 // openLocked returns the log file of a segment, and opens it at its first use.
-func (l *Log) openLocked(s *segment) (*handle, error) {
-	if s.file == nil {
-		h, err := openShared(l.fs, l.file(s.base, logSuffix), true)
+func (l *Log) openLocked(s *segment.Segment) (*segment.Handle, error) {
+	if s.File == nil {
+		h, err := segment.OpenHandle(l.fs, l.file(s.Base, segment.LogSuffix), true)
 		if err != nil {
-			return nil, l.failLocked(fmt.Errorf("open segment %d of %s: %w", s.base, l.path, err))
+			return nil, l.failLocked(fmt.Errorf("open segment %d of %s: %w", s.Base, l.path, err))
 		}
-		s.file = h
+		s.File = h
 	}
-	return s.file, nil
+	return s.File, nil
 }
 
 // viewLocked returns an index for a lookup outside of the lock; the caller
-// calls done on it.
-func (l *Log) viewLocked(s *segment, x *index, suffix string) (view, error) {
-	v := view{entrySize: x.entrySize, entries: x.entries, heap: x.heap}
-	if !x.onDisk {
+// releases it.
+func (l *Log) viewLocked(s *segment.Segment, x *segment.Index, suffix string) (segment.View, error) {
+	v := segment.View{EntrySize: x.EntrySize, Entries: x.Entries, Heap: x.Heap}
+	if !x.OnDisk {
 		return v, nil
 	}
-	if x.file == nil {
-		path := l.file(s.base, suffix)
-		h, err := openShared(l.fs, path, false)
+	if x.File == nil {
+		path := l.file(s.Base, suffix)
+		h, err := segment.OpenHandle(l.fs, path, false)
 		if err != nil {
-			return view{}, l.failLocked(fmt.Errorf("open index of segment %d of %s: %w", s.base, l.path, err))
+			return segment.View{}, l.failLocked(fmt.Errorf("open index of segment %d of %s: %w", s.Base, l.path, err))
 		}
-		if err := x.use(h); err != nil {
+		if err := x.Use(h); err != nil {
 			l.log.Warn().Err(err).Str("path", path).Msg("ignoring corrupt index; reads of this segment will be slow")
 		}
-		v.entries = x.entries
+		v.Entries = x.Entries
 	}
-	x.file.retain()
-	v.file = x.file
+	x.File.Retain()
+	v.File = x.File
 	return v, nil
-}
-
-func (v view) done() {
-	if v.file != nil {
-		v.file.release()
-	}
 }
 
 // readFailed returns the error for a failed read. Corrupt content is logged only once,
@@ -395,7 +393,7 @@ func (l *Log) readFailed(err error) error {
 	switch {
 	case err == nil:
 		return nil
-	case isDamage(err):
+	case segment.IsDamage(err):
 		if l.damageReported.CompareAndSwap(false, true) {
 			l.log.Error().Err(err).Str("path", l.Path()).Msg("log is damaged; reads at this position fail with CORRUPT_MESSAGE")
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
+	"github.com/klamm/klamm/storage/internal/segment"
 	"github.com/klamm/klamm/storage/vfs"
 )
 
@@ -91,35 +92,35 @@ func TestIndexEntriesPointToTheirBatches(t *testing.T) {
 		defer l.mu.Unlock()
 		entries := 0
 		for _, s := range l.segments {
-			v, err := l.viewLocked(s, &s.offsets, indexSuffix)
+			v, err := l.viewLocked(s, &s.Offsets, segment.IndexSuffix)
 			check(t, err)
 			at := map[int64]batch.Batch{} // by position
-			check(t, l.walkLocked(s, 0, func(b batch.Batch, walk *scanner) error {
-				at[walk.position-int64(b.Size())] = slices.Clone(b)
+			check(t, l.walkLocked(s, 0, func(b batch.Batch, walk *segment.Scanner) error {
+				at[walk.Position-int64(b.Size())] = slices.Clone(b)
 				return nil
 			}))
 			lowest := int64(math.MaxInt64)
-			for offset := s.base; offset < l.endOf(s); offset++ {
-				e, ok, err := v.floor(byFirst, offset-s.base)
+			for offset := s.Base; offset < l.endOf(s); offset++ {
+				e, ok, err := v.Floor(segment.ByKey, offset-s.Base)
 				check(t, err)
 				if !ok {
 					continue
 				}
 				entries++
-				lowest = min(lowest, e.a)
-				b, whole := at[e.b]
-				if !whole || b.LastOffset()-s.base != e.a {
-					t.Fatalf("%s: entry (%d, %d) of segment %d names no batch", when, e.a, e.b, s.base)
+				lowest = min(lowest, e.Key)
+				b, whole := at[e.Value]
+				if !whole || b.LastOffset()-s.Base != e.Key {
+					t.Fatalf("%s: entry (%d, %d) of segment %d names no batch", when, e.Key, e.Value, s.Base)
 				}
-				if e.a > offset-s.base {
-					t.Fatalf("%s: lookup of %d in segment %d found %d, which is behind it", when, offset, s.base, s.base+e.a)
+				if e.Key > offset-s.Base {
+					t.Fatalf("%s: lookup of %d in segment %d found %d, which is behind it", when, offset, s.Base, s.Base+e.Key)
 				}
-				if next, ok, _ := v.floor(bySecond, math.MaxInt64); ok && next.a <= offset-s.base && next != e {
+				if next, ok, _ := v.Floor(segment.ByValue, math.MaxInt64); ok && next.Key <= offset-s.Base && next != e {
 					t.Fatalf("%s: lookup of %d in segment %d found (%d, %d), not the last entry (%d, %d)",
-						when, offset, s.base, e.a, e.b, next.a, next.b)
+						when, offset, s.Base, e.Key, e.Value, next.Key, next.Value)
 				}
 			}
-			v.done()
+			v.Release()
 		}
 		if entries == 0 {
 			t.Fatalf("%s: no entries", when)
@@ -130,7 +131,7 @@ func TestIndexEntriesPointToTheirBatches(t *testing.T) {
 	checkViews("in the files")
 }
 
-func (l *Log) endOf(s *segment) int64 {
+func (l *Log) endOf(s *segment.Segment) int64 {
 	for i := range l.segments {
 		if l.segments[i] == s {
 			return l.endLocked(i)
@@ -226,7 +227,7 @@ func TestRolls(t *testing.T) {
 	})
 	t.Run("index", func(t *testing.T) {
 		opts := smallOptions()
-		opts.Config.SegmentIndexBytes = 2 * timeEntrySize // room for one time entry, one kept back
+		opts.Config.SegmentIndexBytes = 2 * segment.TimeEntrySize // room for one time entry, one kept back
 		opts.Config.IndexIntervalBytes = 0
 		l := openTest(t, vfs.NewMem(), "/t-0", opts)
 		for i := range 6 {
@@ -246,8 +247,8 @@ func TestRolls(t *testing.T) {
 			}
 		}
 		// The empty segment 0 was replaced: nothing below 5,000,000,000 was written.
-		if l.SegmentCount() != 2 || l.segments[0].base != 5_000_000_000 {
-			t.Fatalf("%d segments from %d", l.SegmentCount(), l.segments[0].base)
+		if l.SegmentCount() != 2 || l.segments[0].Base != 5_000_000_000 {
+			t.Fatalf("%d segments from %d", l.SegmentCount(), l.segments[0].Base)
 		}
 	})
 	t.Run("a roll by hand", func(t *testing.T) {

@@ -4,6 +4,8 @@ import (
 	"fmt"
 
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage/internal/durable"
+	"github.com/klamm/klamm/storage/internal/segment"
 )
 
 // AdvanceLogStart raises the first offset that can be read (DeleteRecords,
@@ -21,7 +23,7 @@ func (l *Log) AdvanceLogStart(offset int64) error {
 	}
 	if offset > l.logStart {
 		l.logStart = offset
-		l.epochs.truncateFromStart(offset)
+		l.epochs.TruncateFromStart(offset)
 	}
 	return nil
 }
@@ -45,7 +47,7 @@ func (l *Log) DeleteSegmentsBelowStart() (int, error) {
 	removed := 0
 	for {
 		l.mu.Lock()
-		if err := l.usableLocked(); err != nil || len(l.segments) == 1 || l.segments[1].base > l.logStart {
+		if err := l.usableLocked(); err != nil || len(l.segments) == 1 || l.segments[1].Base > l.logStart {
 			l.mu.Unlock()
 			if removed > 0 && err == nil {
 				err = l.syncRemoval()
@@ -54,13 +56,13 @@ func (l *Log) DeleteSegmentsBelowStart() (int, error) {
 		}
 		s, path := l.segments[0], l.path
 		l.segments = l.segments[1:]
-		s.close()
+		s.Close()
 		l.mu.Unlock()
-		if err := removeSegmentFiles(l.fs, path, s.base); err != nil {
-			return removed, l.fail(fmt.Errorf("remove segment %d of %s: %w", s.base, path, err))
+		if err := segment.RemoveFiles(l.fs, path, s.Base); err != nil {
+			return removed, l.fail(fmt.Errorf("remove segment %d of %s: %w", s.Base, path, err))
 		}
-		if err := removeIfThere(l.fs, l.file(s.base, snapshotSuffix)); err != nil {
-			return removed, l.fail(fmt.Errorf("remove producer snapshot %d of %s: %w", s.base, path, err))
+		if err := durable.Remove(l.fs, l.file(s.Base, segment.SnapshotSuffix)); err != nil {
+			return removed, l.fail(fmt.Errorf("remove producer snapshot %d of %s: %w", s.Base, path, err))
 		}
 		removed++
 	}
@@ -70,7 +72,7 @@ func (l *Log) DeleteSegmentsBelowStart() (int, error) {
 // checkpoint names the log start, since a power cut may bring them back.
 func (l *Log) syncRemoval() error {
 	l.mu.Lock()
-	path, base := l.path, l.segments[0].base
+	path, base := l.path, l.segments[0].Base
 	l.mu.Unlock()
 	if err := l.fs.SyncDir(path); err != nil {
 		return l.fail(fmt.Errorf("sync directory %s: %w", path, err))

@@ -8,41 +8,6 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// Suffixes of the files in a replica's directory. N is a base offset.
-const (
-	logSuffix         = ".log"
-	indexSuffix       = ".index"
-	timeIndexSuffix   = ".timeindex"
-	txnIndexSuffix    = ".txnindex"
-	snapshotSuffix    = ".snapshot"
-	deletedSuffix     = ".deleted"
-	cleanedSuffix     = ".cleaned"
-	swapSuffix        = ".swap"
-	tmpSuffix         = ".tmp"
-	keptAsideSuffix   = ".corrupt"
-	offsetDigits      = 20
-	epochsFile        = "leader-epoch-checkpoint"
-	partitionMetaFile = "partition.metadata"
-)
-
-// fileName returns the name of a segment's file.
-func fileName(base int64, suffix string) string {
-	return fmt.Sprintf("%0*d%s", offsetDigits, base, suffix)
-}
-
-// parseFileName returns the base offset of a file name with that suffix.
-func parseFileName(name, suffix string) (int64, bool) {
-	digits, ok := strings.CutSuffix(name, suffix)
-	if !ok || len(digits) != offsetDigits {
-		return 0, false
-	}
-	base, err := strconv.ParseInt(digits, 10, 64)
-	if err != nil || base < 0 {
-		return 0, false
-	}
-	return base, true
-}
-
 // Suffixes of directories in a log directory: <topic>-<partition>.<id>-suffix.
 const (
 	deleteDirSuffix = "-delete"

@@ -7,6 +7,7 @@ import (
 
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
+	"github.com/klamm/klamm/storage/internal/producer"
 )
 
 const (
@@ -36,14 +37,14 @@ func (s *Store) ProducerStates() int { return int(s.producerLimit.count.Load()) 
 // admitProducerLocked checks a client's batch whose producer may be unknown to the log.
 func (l *Log) admitProducerLocked(b batch.Batch) error {
 	switch limit := l.opts.producerLimit; {
-	case l.producers.byID[b.ProducerID()] != nil:
+	case l.producers.ByID[b.ProducerID()] != nil:
 		return nil
 	case b.BaseOffset() == 0 && b.BaseSequence() != 0:
 		// No state can have expired in a log that never had a record, so this batch has
 		// overtaken the producer's first. Kafka 4.4 accepts it and then refuses the first.
 		return protocol.Errorf(protocol.ErrOutOfOrderSequenceNumber,
 			"the first batch of producer %d in a new partition has sequence %d, expected 0", b.ProducerID(), b.BaseSequence())
-	case len(l.producers.byID) >= reservedProducers && limit.reached():
+	case len(l.producers.ByID) >= reservedProducers && limit.reached():
 		return protocol.Errorf(protocol.ErrThrottlingQuotaExceeded,
 			"the broker has reached its limit of %d producer states; reuse producers or give the broker more memory", limit.max)
 	}
@@ -52,7 +53,7 @@ func (l *Log) admitProducerLocked(b batch.Batch) error {
 
 // countProducersLocked updates the node's count after the log's producers have changed.
 func (l *Log) countProducersLocked() {
-	n := len(l.producers.byID)
+	n := len(l.producers.ByID)
 	if l.closed {
 		n = 0
 	}
@@ -63,13 +64,13 @@ func (l *Log) countProducersLocked() {
 }
 
 // dropProducers removes the states for which drop, called under mu, returns true.
-func (l *Log) dropProducers(drop func(*producer) bool) {
+func (l *Log) dropProducers(drop func(*producer.Entry) bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	before := len(l.producers.byID)
-	maps.DeleteFunc(l.producers.byID, func(_ int64, p *producer) bool { return drop(p) })
-	if len(l.producers.byID) < before/2 {
-		l.producers.byID = maps.Collect(maps.All(l.producers.byID)) // a map never shrinks
+	before := len(l.producers.ByID)
+	maps.DeleteFunc(l.producers.ByID, func(_ int64, p *producer.Entry) bool { return drop(p) })
+	if len(l.producers.ByID) < before/2 {
+		l.producers.ByID = maps.Collect(maps.All(l.producers.ByID)) // a map never shrinks
 	}
 	l.countProducersLocked()
 }
@@ -81,7 +82,7 @@ func (s *Store) maybeExpireIdleProducers() {
 	}
 	before, idleSince := s.ProducerStates(), s.cfg.Now().Add(-crowdedExpiration).UnixMilli()
 	for _, l := range s.everyLog() {
-		l.dropProducers(func(p *producer) bool { return p.txnFirstOffset == noTxn && p.seenMs <= idleSince })
+		l.dropProducers(func(p *producer.Entry) bool { return p.TxnFirstOffset == producer.NoTxn && p.SeenMs <= idleSince })
 	}
 	s.log.Warn().Int64("max_producer_states", s.producerLimit.max).Int("expired", max(0, before-s.ProducerStates())).
 		Msg("producer state limit reached: new producers are refused and idle ones expire early; reuse producers or add memory")

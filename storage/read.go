@@ -6,6 +6,7 @@ import (
 	"io"
 
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage/internal/segment"
 )
 
 // Read returns whole batches from the one that holds offset on, of one
@@ -30,11 +31,11 @@ func (l *Log) Read(offset int64, maxBytes int, limit int64, minOneBatch bool) (*
 			return emptySlice, nil
 		}
 		slice, err := r.slice(maxBytes, minOneBatch)
-		r.offsets.done()
+		r.offsets.Release()
 		if slice != nil && slice.file != nil {
 			return slice, err // it has taken over the hold on the file
 		}
-		r.file.release()
+		r.file.Release()
 		switch {
 		case err != nil:
 			return nil, l.readFailed(err)
@@ -56,9 +57,9 @@ type reader struct {
 	offset, limit int64
 
 	base    int64
-	file    *handle
+	file    *segment.Handle
 	path    string
-	offsets view
+	offsets segment.View
 	size    int64 // of the segment's whole batches
 	end     int64 // offset behind the segment
 	last    bool  // it is the active segment
@@ -103,22 +104,22 @@ func (l *Log) openReaderLocked(r *reader, i int) error {
 	if err != nil {
 		return err
 	}
-	if r.offsets, err = l.viewLocked(s, &s.offsets, indexSuffix); err != nil {
+	if r.offsets, err = l.viewLocked(s, &s.Offsets, segment.IndexSuffix); err != nil {
 		return err
 	}
-	file.retain()
-	r.base, r.file, r.path, r.size = s.base, file, l.path, s.size
+	file.Retain()
+	r.base, r.file, r.path, r.size = s.Base, file, l.path, s.Size
 	r.end, r.last = l.endLocked(i), i == len(l.segments)-1
-	r.start, r.exact = s.findHint(r.offset)
+	r.start, r.exact = s.FindHint(r.offset)
 	return nil
 }
 
 // slice returns what to read; nil where the segment has nothing at or behind
 // the offset. A slice that is not empty has taken over the hold on the file.
 func (r *reader) slice(maxBytes int, minOneBatch bool) (*Slice, error) {
-	page := pageBuffers.Get().(*[pageSize]byte)
-	defer pageBuffers.Put(page)
-	walk := scanner{f: r.file, dir: r.path, base: r.base, position: r.start, end: r.size, buf: page[:0]}
+	page := segment.PageBuffers.Get().(*[segment.PageSize]byte)
+	defer segment.PageBuffers.Put(page)
+	walk := segment.Scanner{File: r.file, Dir: r.path, Base: r.base, Position: r.start, End: r.size, Buffer: page[:0]}
 	if !r.exact {
 		if err := r.seek(&walk); err != nil {
 			if errors.Is(err, io.EOF) {
@@ -127,7 +128,7 @@ func (r *reader) slice(maxBytes int, minOneBatch bool) (*Slice, error) {
 			return nil, err
 		}
 	}
-	start := walk.position
+	start := walk.Position
 	if start >= r.size {
 		return nil, nil
 	}
@@ -143,19 +144,19 @@ func (r *reader) slice(maxBytes int, minOneBatch bool) (*Slice, error) {
 
 // seek moves to the batch that holds the offset, or to the first behind it;
 // io.EOF where there is none.
-func (r *reader) seek(walk *scanner) error {
-	walk.position = 0
+func (r *reader) seek(walk *segment.Scanner) error {
+	walk.Position = 0
 	if err := r.skip(walk, r.offset); err != nil {
 		return err
 	}
 	for {
-		at := walk.position
-		b, err := walk.next()
+		at := walk.Position
+		b, err := walk.Next()
 		if err != nil {
 			return err
 		}
 		if b.LastOffset() >= r.offset {
-			walk.position = at
+			walk.Position = at
 			return nil
 		}
 	}
@@ -163,10 +164,10 @@ func (r *reader) seek(walk *scanner) error {
 
 // skip moves to the last indexed batch that ends at or below an offset, if it
 // is in front.
-func (r *reader) skip(walk *scanner, offset int64) error {
-	e, ok, err := r.offsets.floor(byFirst, offset-r.base)
-	if err == nil && ok && e.b > walk.position {
-		_, err = walk.jump(e)
+func (r *reader) skip(walk *segment.Scanner, offset int64) error {
+	e, ok, err := r.offsets.Floor(segment.ByKey, offset-r.base)
+	if err == nil && ok && e.Value > walk.Position {
+		_, err = walk.Jump(e)
 	}
 	if err != nil {
 		return fmt.Errorf("read index of segment %d in %s: %w", r.base, r.path, err)
@@ -175,34 +176,34 @@ func (r *reader) skip(walk *scanner, offset int64) error {
 }
 
 // findEnd returns the position behind the last batch that may be read.
-func (r *reader) findEnd(walk *scanner, maxPosition int64, minOneBatch bool) (int64, error) {
-	start := walk.position
+func (r *reader) findEnd(walk *segment.Scanner, maxPosition int64, minOneBatch bool) (int64, error) {
+	start := walk.Position
 	r.next = r.end
 	if maxPosition >= r.size && r.limit >= r.end {
 		return r.size, nil
 	}
 	// Skip what is surely within both bounds.
-	e, ok, err := r.offsets.floor(bySecond, min(maxPosition, r.size-1))
-	if ok && r.limit < r.end && e.a >= r.limit-r.base {
-		e, ok, err = r.offsets.floor(byFirst, r.limit-1-r.base)
+	e, ok, err := r.offsets.Floor(segment.ByValue, min(maxPosition, r.size-1))
+	if ok && r.limit < r.end && e.Key >= r.limit-r.base {
+		e, ok, err = r.offsets.Floor(segment.ByKey, r.limit-1-r.base)
 	}
-	if err == nil && ok && e.b > start {
-		_, err = walk.jump(e)
+	if err == nil && ok && e.Value > start {
+		_, err = walk.Jump(e)
 	}
 	if err != nil {
 		return 0, fmt.Errorf("read index of segment %d in %s: %w", r.base, r.path, err)
 	}
 	next := int64(-1)
 	for {
-		at := walk.position
-		b, err := walk.next()
+		at := walk.Position
+		b, err := walk.Next()
 		if errors.Is(err, io.EOF) {
 			return r.remember(next, at), nil
 		}
 		if err != nil {
 			return 0, err
 		}
-		fits := walk.position <= maxPosition || at == start && minOneBatch
+		fits := walk.Position <= maxPosition || at == start && minOneBatch
 		if !fits || b.NextOffset() > r.limit {
 			r.next = b.BaseOffset()
 			return r.remember(b.BaseOffset(), at), nil
@@ -219,8 +220,8 @@ func (r *reader) remember(offset, position int64) int64 {
 	l := r.log
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if i := l.segmentIndexLocked(offset); i >= 0 && l.segments[i].base == r.base && l.segments[i].file == r.file {
-		l.segments[i].addHint(offset, position)
+	if i := l.segmentIndexLocked(offset); i >= 0 && l.segments[i].Base == r.base && l.segments[i].File == r.file {
+		l.segments[i].AddHint(offset, position)
 	}
 	return position
 }

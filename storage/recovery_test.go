@@ -11,6 +11,8 @@ import (
 
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
+	"github.com/klamm/klamm/storage/internal/checkpoint"
+	"github.com/klamm/klamm/storage/internal/segment"
 	"github.com/klamm/klamm/storage/vfs"
 )
 
@@ -196,12 +198,12 @@ func TestRecoveryKeepsWhatWasSynced(t *testing.T) {
 func TestRecoveryChecksLargeBatches(t *testing.T) {
 	opts := smallOptions()
 	opts.Config.SegmentBytes = 1 << 30
-	for _, flip := range []int{-1, 70, scanSize - 1, scanSize, 2*scanSize + 5, 3*scanSize - 7} {
+	for _, flip := range []int{-1, 70, segment.ScanSize - 1, segment.ScanSize, 2*segment.ScanSize + 5, 3*segment.ScanSize - 7} {
 		mem := vfs.NewMem()
 		l := openTest(t, mem, "/t-0", opts)
 		appendTest(t, l, record(t, "small"), 1)
 		before := int(l.Size())
-		appendTest(t, l, records(t, 3, scanSize), 1)
+		appendTest(t, l, records(t, 3, segment.ScanSize), 1)
 		appendTest(t, l, record(t, "small"), 1)
 		mem = mem.Kill()
 		want := int64(5)
@@ -249,10 +251,10 @@ func TestRecoveryKeepsLaterSegmentsAside(t *testing.T) {
 		appendTest(t, l, records(t, 1, 100), 1)
 	}
 	check(t, l.Flush(l.LEO()))
-	second := l.segments[1].base
-	third := l.segments[2].base
+	second := l.segments[1].Base
+	third := l.segments[2].Base
 	mem = mem.Kill()
-	path := "/t-0/" + fileName(second, logSuffix)
+	path := "/t-0/" + segment.FileName(second, segment.LogSuffix)
 	change(t, mem, path, func(p []byte) []byte { p[len(p)/2] ^= 1; return p })
 	opts := smallOptions()
 	opts.RecoveryPoint = 100
@@ -267,8 +269,8 @@ func TestRecoveryKeepsLaterSegmentsAside(t *testing.T) {
 	if l.LEO() <= second || l.LEO() >= third || r.Torn || r.Synced != (r.Offset < opts.RecoveryPoint) || r.Path != path {
 		t.Fatalf("log ends at %d, segments at %d and %d: %+v", l.LEO(), second, third, r)
 	}
-	if names := fileNames(t, mem, "/t-0"); !slices.Contains(names, fileName(third, logSuffix+keptAsideSuffix)) ||
-		slices.Contains(names, fileName(third, indexSuffix)) {
+	if names := fileNames(t, mem, "/t-0"); !slices.Contains(names, segment.FileName(third, segment.LogSuffix+segment.CorruptSuffix)) ||
+		slices.Contains(names, segment.FileName(third, segment.IndexSuffix)) {
 		t.Fatalf("files are %q", names)
 	}
 	appendTest(t, l, record(t, "new"), 2)
@@ -283,7 +285,7 @@ func TestRecoveryFindsHoleBetweenSegments(t *testing.T) {
 	for range 60 {
 		appendTest(t, l, records(t, 1, 100), 1)
 	}
-	second := l.segments[1].base
+	second := l.segments[1].Base
 	mem = mem.Kill()
 	size := len(records(t, 1, 100))
 	change(t, mem, firstLog, func(p []byte) []byte { return p[:len(p)-2*size] })
@@ -302,7 +304,7 @@ func TestCleanStartRepairsDerivedFiles(t *testing.T) {
 		{"nothing", func(*testing.T, *vfs.Mem) {}},
 		{"active index missing", func(t *testing.T, mem *vfs.Mem) {
 			names := fileNames(t, mem, "/t-0")
-			check(t, mem.Remove("/t-0/"+lastWith(names, indexSuffix)))
+			check(t, mem.Remove("/t-0/"+lastWith(names, segment.IndexSuffix)))
 		}},
 		{"first index missing", func(t *testing.T, mem *vfs.Mem) {
 			check(t, mem.Remove("/t-0/00000000000000000000.index"))
@@ -322,20 +324,20 @@ func TestCleanStartRepairsDerivedFiles(t *testing.T) {
 			})
 		}},
 		{"active index is Kafka's, not trimmed", func(t *testing.T, mem *vfs.Mem) {
-			change(t, mem, "/t-0/"+lastWith(fileNames(t, mem, "/t-0"), indexSuffix), func(p []byte) []byte {
+			change(t, mem, "/t-0/"+lastWith(fileNames(t, mem, "/t-0"), segment.IndexSuffix), func(p []byte) []byte {
 				return append(p, make([]byte, 800)...)
 			})
 		}},
 		{"epochs torn", func(t *testing.T, mem *vfs.Mem) {
-			change(t, mem, "/t-0/"+epochsFile, func(p []byte) []byte { return p[:len(p)-2] })
+			change(t, mem, "/t-0/"+checkpoint.EpochsFile, func(p []byte) []byte { return p[:len(p)-2] })
 		}},
-		{"epochs missing", func(t *testing.T, mem *vfs.Mem) { check(t, mem.Remove("/t-0/"+epochsFile)) }},
+		{"epochs missing", func(t *testing.T, mem *vfs.Mem) { check(t, mem.Remove("/t-0/"+checkpoint.EpochsFile)) }},
 		{"newest snapshot zeroed", func(t *testing.T, mem *vfs.Mem) {
-			change(t, mem, "/t-0/"+lastWith(fileNames(t, mem, "/t-0"), snapshotSuffix), func(p []byte) []byte { clear(p); return p })
+			change(t, mem, "/t-0/"+lastWith(fileNames(t, mem, "/t-0"), segment.SnapshotSuffix), func(p []byte) []byte { clear(p); return p })
 		}},
 		{"all snapshots missing", func(t *testing.T, mem *vfs.Mem) {
 			for _, name := range fileNames(t, mem, "/t-0") {
-				if strings.HasSuffix(name, snapshotSuffix) {
+				if strings.HasSuffix(name, segment.SnapshotSuffix) {
 					check(t, mem.Remove("/t-0/"+name))
 				}
 			}
@@ -396,15 +398,15 @@ func TestUncleanStartReadsUnsyncedSegmentsOnly(t *testing.T) {
 		appendTest(t, l, records(t, 1, 100), 1)
 	}
 	check(t, l.Flush(l.LEO()))
-	active := l.activeLocked().base
+	active := l.activeLocked().Base
 	check(t, l.Flush(l.LEO()))
 	mem = mem.Kill()
 	opts := smallOptions()
 	opts.RecoveryPoint = l.FlushedTo()
 	l = openTest(t, mem, "/t-0", opts)
 	for _, s := range l.segments {
-		if s.sealed != (s.base < active) {
-			t.Errorf("segment %d: believed %t, the active one was %d", s.base, s.sealed, active)
+		if s.Sealed != (s.Base < active) {
+			t.Errorf("segment %d: believed %t, the active one was %d", s.Base, s.Sealed, active)
 		}
 	}
 }
@@ -419,7 +421,7 @@ func TestEmptyActiveSegment(t *testing.T) {
 		check(t, l.Roll())
 		check(t, l.Close())
 		if !keep {
-			check(t, removeIndexFiles(mem, "/t-0", 1))
+			check(t, segment.RemoveIndexFiles(mem, "/t-0", 1))
 		}
 		opts := smallOptions()
 		opts.Clean, opts.RecoveryPoint = true, 1
@@ -439,7 +441,7 @@ func TestInterruptedCompaction(t *testing.T) {
 		for i := range 80 {
 			appendTest(t, l, record(t, fmt.Sprintf("%080d", i)), 0)
 		}
-		second := l.segments[1].base
+		second := l.segments[1].Base
 		check(t, l.Close())
 		return mem, second
 	}
@@ -460,29 +462,29 @@ func TestInterruptedCompaction(t *testing.T) {
 	opts.Clean, opts.RecoveryPoint = true, 80
 	t.Run("swap", func(t *testing.T) {
 		mem, second := fill(t)
-		check(t, writeFile(mem, firstLog+swapSuffix, compacted(t, mem, second)))
+		check(t, writeFile(mem, firstLog+segment.SwapSuffix, compacted(t, mem, second)))
 		l := openTest(t, mem, "/t-0", opts)
 		got := values(t, l, 0)
 		if l.LEO() != 80 || len(got) != int(80-second)+3 || !strings.HasSuffix(got[0], "03") || !strings.HasSuffix(got[1], "05") {
 			t.Fatalf("log ends at %d with %d values", l.LEO(), len(got))
 		}
 		for _, name := range fileNames(t, mem, "/t-0") {
-			if strings.HasSuffix(name, swapSuffix) {
+			if strings.HasSuffix(name, segment.SwapSuffix) {
 				t.Errorf("%s is left", name)
 			}
 		}
 	})
 	t.Run("cleaned", func(t *testing.T) {
 		mem, second := fill(t)
-		check(t, writeFile(mem, firstLog+swapSuffix, compacted(t, mem, second)))
-		check(t, writeFile(mem, "/t-0/00000000000000000000.index"+cleanedSuffix, nil))
-		check(t, writeFile(mem, firstLog+deletedSuffix, []byte("x")))
+		check(t, writeFile(mem, firstLog+segment.SwapSuffix, compacted(t, mem, second)))
+		check(t, writeFile(mem, "/t-0/00000000000000000000.index"+segment.CleanedSuffix, nil))
+		check(t, writeFile(mem, firstLog+segment.DeletedSuffix, []byte("x")))
 		l := openTest(t, mem, "/t-0", opts)
 		if got := values(t, l, 0); l.LEO() != 80 || len(got) != 80 {
 			t.Fatalf("log ends at %d with %d values", l.LEO(), len(got))
 		}
 		for _, name := range fileNames(t, mem, "/t-0") {
-			if strings.HasSuffix(name, swapSuffix) || strings.HasSuffix(name, cleanedSuffix) || strings.HasSuffix(name, deletedSuffix) {
+			if strings.HasSuffix(name, segment.SwapSuffix) || strings.HasSuffix(name, segment.CleanedSuffix) || strings.HasSuffix(name, segment.DeletedSuffix) {
 				t.Errorf("%s is left", name)
 			}
 		}
@@ -604,7 +606,7 @@ func TestBeginningElsewhereIsDurable(t *testing.T) {
 	}
 	opts.RecoveryPoint = l.FlushedTo()
 	mem = mem.Crash(nil)
-	if _, err := mem.Stat("/t-0/" + partitionMetaFile); err != nil {
+	if _, err := mem.Stat("/t-0/" + checkpoint.PartitionMetadataFile); err != nil {
 		t.Fatal(err)
 	}
 	l = openTest(t, mem, "/t-0", opts)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage/internal/segment"
 )
 
 // Retained is what one pass of retention did to a log.
@@ -52,7 +53,7 @@ func (l *Log) expire(highWatermark int64) (Retained, error) {
 	if err := l.usableLocked(); err != nil || l.cutting {
 		return r, err
 	}
-	l.producers.pruneEnded(highWatermark)
+	l.producers.PruneEnded(highWatermark)
 	now := l.now()
 	aged, err := l.agesLocked(now)
 	if err != nil {
@@ -63,15 +64,15 @@ func (l *Log) expire(highWatermark int64) (Retained, error) {
 	})
 	active := l.activeLocked()
 	_, age := l.rollAtLocked()
-	if n == len(l.segments) || active.size > 0 && now.Sub(active.created).Milliseconds() > age {
+	if n == len(l.segments) || active.Size > 0 && now.Sub(active.Created).Milliseconds() > age {
 		if err := l.rollLocked(appendSet{first: l.leo, next: l.leo}); err != nil {
 			return r, err
 		}
 		r.Rolled = true
 	}
-	if n > 0 && l.segments[n].base > l.logStart {
-		l.logStart = l.segments[n].base
-		l.epochs.truncateFromStart(l.logStart)
+	if n > 0 && l.segments[n].Base > l.logStart {
+		l.logStart = l.segments[n].Base
+		l.epochs.TruncateFromStart(l.logStart)
 	}
 	return r, nil
 }
@@ -93,7 +94,7 @@ func (l *Log) agesLocked(now time.Time) ([]agedSegment, error) {
 	aged := make([]agedSegment, len(l.segments))
 	old := l.cfg.RetentionMs >= 0
 	for i, s := range l.segments {
-		a := agedSegment{End: l.endLocked(i), Size: s.size, Active: i == len(l.segments)-1, NewestMs: math.MaxInt64}
+		a := agedSegment{End: l.endLocked(i), Size: s.Size, Active: i == len(l.segments)-1, NewestMs: math.MaxInt64}
 		if old && !(a.Active && a.Size == 0) { // that one stays, and its age would be a look at the disk
 			newest, err := l.newestLocked(s)
 			if err != nil {
@@ -109,28 +110,28 @@ func (l *Log) agesLocked(now time.Time) ([]agedSegment, error) {
 
 // newestLocked returns the largest timestamp in a segment. For a closed one
 // that is a read of its time index.
-func (l *Log) newestLocked(s *segment) (int64, error) {
-	newest := s.maxTimestamp
-	if s.times.onDisk {
-		v, err := l.viewLocked(s, &s.times, timeIndexSuffix)
+func (l *Log) newestLocked(s *segment.Segment) (int64, error) {
+	newest := s.MaxTimestamp
+	if s.Times.OnDisk {
+		v, err := l.viewLocked(s, &s.Times, segment.TimeIndexSuffix)
 		if err != nil {
 			return 0, err
 		}
-		defer v.done()
-		e, ok, err := v.floor(byFirst, math.MaxInt64)
+		defer v.Release()
+		e, ok, err := v.Floor(segment.ByKey, math.MaxInt64)
 		if err != nil {
-			return 0, l.failLocked(fmt.Errorf("read time index of segment %d in %s: %w", s.base, l.path, err))
+			return 0, l.failLocked(fmt.Errorf("read time index of segment %d in %s: %w", s.Base, l.path, err))
 		}
-		if newest = noTimestamp; ok {
-			newest = e.a
+		if newest = segment.NoTimestamp; ok {
+			newest = e.Key
 		}
 	}
-	if newest > noTimestamp {
+	if newest > segment.NoTimestamp {
 		return newest, nil
 	}
-	info, err := l.fs.Stat(l.file(s.base, logSuffix))
+	info, err := l.fs.Stat(l.file(s.Base, segment.LogSuffix))
 	if err != nil {
-		return 0, l.failLocked(fmt.Errorf("stat segment %d of %s: %w", s.base, l.path, err))
+		return 0, l.failLocked(fmt.Errorf("stat segment %d of %s: %w", s.Base, l.path, err))
 	}
 	return info.Modified.UnixMilli(), nil
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage/internal/segment"
 	"github.com/klamm/klamm/storage/vfs"
 )
 
@@ -82,8 +83,8 @@ func parseAged(t *testing.T, d *datadriven.TestData) []agedSegment {
 func files(t *testing.T, mem *vfs.Mem) string {
 	var logs []string
 	for _, name := range fileNames(t, mem, "/t-0") {
-		if strings.HasSuffix(name, logSuffix) {
-			logs = append(logs, strings.TrimLeft(strings.TrimSuffix(name, logSuffix), "0")+logSuffix)
+		if strings.HasSuffix(name, segment.LogSuffix) {
+			logs = append(logs, strings.TrimLeft(strings.TrimSuffix(name, segment.LogSuffix), "0")+segment.LogSuffix)
 		}
 	}
 	return "files " + strings.Join(logs, " ") + "\n"

@@ -9,13 +9,15 @@ import (
 
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
+	"github.com/klamm/klamm/storage/internal/checkpoint"
+	"github.com/klamm/klamm/storage/internal/producer"
 	"github.com/klamm/klamm/storage/vfs"
 )
 
 // TestEpochs runs testdata/epochs: the history of leader epochs.
 func TestEpochs(t *testing.T) {
 	datadriven.Walk(t, "testdata/epochs", func(t *testing.T, path string) {
-		var c epochCache
+		var c checkpoint.Epochs
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			var epoch int32
 			var offset int64
@@ -23,39 +25,39 @@ func TestEpochs(t *testing.T) {
 			scan(t, d, "offset", &offset)
 			switch d.Cmd {
 			case "new":
-				c = epochCache{}
+				c = checkpoint.Epochs{}
 			case "assign":
-				c.assign(protocol.LeaderEpoch(epoch), offset)
+				c.Assign(protocol.LeaderEpoch(epoch), offset)
 			case "see":
-				c.see(protocol.LeaderEpoch(epoch), offset)
+				c.Observe(protocol.LeaderEpoch(epoch), offset)
 			case "replace": // by the epochs and offsets of the input
 				var from int64
 				scan(t, d, "from", &from)
-				var seen epochCache
+				var seen checkpoint.Epochs
 				for line := range strings.Lines(d.Input) {
 					if _, err := fmt.Sscan(line, &epoch, &offset); err != nil {
 						d.Fatalf(t, "%q: %v", line, err)
 					}
-					seen.assign(protocol.LeaderEpoch(epoch), offset)
+					seen.Assign(protocol.LeaderEpoch(epoch), offset)
 				}
 				var to int64
 				scan(t, d, "to", &to)
-				c.replace(from, to, seen.entries)
+				c.Replace(from, to, seen.Entries)
 			case "truncate-end":
-				c.truncateFromEnd(offset)
+				c.TruncateFromEnd(offset)
 			case "truncate-start":
-				c.truncateFromStart(offset)
+				c.TruncateFromStart(offset)
 			case "end-offset-for": // offset is the log end
-				found, end := c.endOffsetFor(protocol.LeaderEpoch(epoch), offset)
+				found, end := c.EndOffsetFor(protocol.LeaderEpoch(epoch), offset)
 				return fmt.Sprintf("epoch %d ends at %d\n", found, end)
 			case "epoch-for":
-				return fmt.Sprintf("epoch %d\n", c.epochFor(offset))
+				return fmt.Sprintf("epoch %d\n", c.EpochFor(offset))
 			default:
 				d.Fatalf(t, "unknown command %s", d.Cmd)
 			}
-			out := string(formatEpochs(c.entries))
-			if _, err := parseEpochs([]byte(out)); err != nil {
-				d.Fatalf(t, "the file of %v is unreadable: %v", c.entries, err)
+			out := string(checkpoint.FormatEpochs(c.Entries))
+			if _, err := checkpoint.ParseEpochs([]byte(out)); err != nil {
+				d.Fatalf(t, "the file of %v is unreadable: %v", c.Entries, err)
 			}
 			return strings.Join(strings.Split(out, "\n")[2:], "\n")
 		})
@@ -200,21 +202,21 @@ func describe(t *testing.T, l *Log) string {
 	fmt.Fprintf(&out, "log %d to %d, synced to %d\n", l.LogStartOffset(), l.LEO(), l.FlushedTo())
 	l.mu.Lock()
 	for _, s := range l.segments {
-		fmt.Fprintf(&out, "segment %d: %d bytes", s.base, s.size)
-		for _, txn := range s.aborted {
+		fmt.Fprintf(&out, "segment %d: %d bytes", s.Base, s.Size)
+		for _, txn := range s.Aborted {
 			fmt.Fprintf(&out, ", aborted %+v", txn)
 		}
 		fmt.Fprintln(&out)
 	}
-	for _, e := range l.epochs.entries {
-		fmt.Fprintf(&out, "epoch %d from %d\n", e.epoch, e.start)
+	for _, e := range l.epochs.Entries {
+		fmt.Fprintf(&out, "epoch %d from %d\n", e.Epoch, e.Start)
 	}
 	l.mu.Unlock()
 	bytes := int64(0)
 	for _, b := range all(t, l, l.LogStartOffset()) {
 		bytes += int64(b.Size())
 	}
-	if first := l.LogStartOffset(); first == l.segments[0].base && bytes != l.Size() {
+	if first := l.LogStartOffset(); first == l.segments[0].Base && bytes != l.Size() {
 		fmt.Fprintf(&out, "%d bytes can be read of %d\n", bytes, l.Size())
 	}
 	return out.String()
@@ -223,22 +225,22 @@ func describe(t *testing.T, l *Log) string {
 func describeProducers(l *Log) string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	producers, err := parseSnapshot(appendSnapshot(nil, l.producers))
+	producers, err := producer.ParseSnapshot(producer.AppendSnapshot(nil, l.producers))
 	if err != nil {
 		return err.Error()
 	}
 	var out strings.Builder
 	for _, p := range producers {
-		fmt.Fprintf(&out, "id %d epoch %d: last sequence %d", p.id, p.epoch, p.lastSequence())
-		if p.count > 0 {
-			fmt.Fprintf(&out, " at %d", p.batches[0].lastOffset)
+		fmt.Fprintf(&out, "id %d epoch %d: last sequence %d", p.ID, p.Epoch, p.LastSequence())
+		if p.Count > 0 {
+			fmt.Fprintf(&out, " at %d", p.Batches[0].LastOffset)
 		}
-		fmt.Fprintf(&out, ", %d batches remembered", l.producers.byID[p.id].count)
-		if p.txnFirstOffset != noTxn {
-			fmt.Fprintf(&out, ", transaction from %d", p.txnFirstOffset)
+		fmt.Fprintf(&out, ", %d batches remembered", l.producers.ByID[p.ID].Count)
+		if p.TxnFirstOffset != producer.NoTxn {
+			fmt.Fprintf(&out, ", transaction from %d", p.TxnFirstOffset)
 		}
-		if p.coordinatorEpoch >= 0 {
-			fmt.Fprintf(&out, ", coordinator epoch %d", p.coordinatorEpoch)
+		if p.CoordinatorEpoch >= 0 {
+			fmt.Fprintf(&out, ", coordinator epoch %d", p.CoordinatorEpoch)
 		}
 		fmt.Fprintln(&out)
 	}

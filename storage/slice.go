@@ -5,6 +5,8 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+
+	"github.com/klamm/klamm/storage/internal/segment"
 )
 
 // Slice is a run of whole batches in one segment file. Its bytes do not change until
@@ -14,8 +16,8 @@ type Slice struct {
 	log      *Log
 	segment  int64 // base offset
 	next     int64
-	file     *handle  // nil for an empty slice
-	held     *os.File // set by File
+	file     *segment.Handle // nil for an empty slice
+	held     *os.File        // set by File
 	position int64
 	size     int
 }
@@ -46,9 +48,9 @@ func (s *Slice) ReadAt(p []byte, off int64) (int, error) {
 	case n == len(p):
 		return n, nil
 	}
-	path, at := filepath.Join(s.log.Path(), fileName(s.segment, logSuffix)), s.position+off+int64(n)
+	path, at := filepath.Join(s.log.Path(), segment.FileName(s.segment, segment.LogSuffix)), s.position+off+int64(n)
 	if err == nil || err == io.EOF {
-		return n, s.log.readFailed(&damage{path, at, "unexpected end of file"})
+		return n, s.log.readFailed(&segment.Damage{Path: path, Position: at, Reason: "unexpected end of file"})
 	}
 	return n, s.log.readFailed(fmt.Errorf("read %s at %d: %w", path, at, err))
 }
@@ -68,7 +70,7 @@ func (s *Slice) Release() {
 		s.file.Unhold()
 	}
 	if s.file != nil {
-		s.file.release()
+		s.file.Release()
 	}
 }
 

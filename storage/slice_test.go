@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage/internal/segment"
 	"github.com/klamm/klamm/storage/vfs"
 )
 
@@ -141,8 +142,8 @@ func TestReadNamesDamage(t *testing.T) {
 	if !errors.Is(err, protocol.ErrCorruptMessage) {
 		t.Fatalf("read over the damage: %v", err)
 	}
-	var d *damage
-	if !errors.As(err, &d) || d.path != firstLog || d.position != int64(2*size) {
+	var d *segment.Damage
+	if !errors.As(err, &d) || d.Path != firstLog || d.Position != int64(2*size) {
 		t.Fatalf("damage is at %v", err)
 	}
 }

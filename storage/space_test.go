@@ -15,6 +15,7 @@ import (
 
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
+	"github.com/klamm/klamm/storage/internal/segment"
 	"github.com/klamm/klamm/storage/vfs"
 )
 
@@ -232,7 +233,7 @@ func TestNoSpaceForIndexes(t *testing.T) {
 	var full bool
 	var failing string
 	mem.SetHook(func(op vfs.Op) error {
-		if full && op.Kind == "create" || op.Kind == failing && strings.HasSuffix(op.Path, logSuffix) {
+		if full && op.Kind == "create" || op.Kind == failing && strings.HasSuffix(op.Path, segment.LogSuffix) {
 			return syscall.ENOSPC
 		}
 		return nil

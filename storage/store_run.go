@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage/internal/checkpoint"
 )
 
 // Run does what the logs need done in the background until ctx ends: it syncs
@@ -151,7 +152,7 @@ func (s *Store) eachDir(do func(*Dir) error) {
 // checkpointRecoveryPoints writes the recovery points of a directory's logs.
 func (s *Store) checkpointRecoveryPoints(d *Dir) error {
 	logs := s.everyLog()
-	return d.save(recoveryPointFile, &d.recoveryPoints, func() map[protocol.TopicPartition]int64 {
+	return d.save(checkpoint.RecoveryPointFile, &d.recoveryPoints, func() map[protocol.TopicPartition]int64 {
 		offsets := map[protocol.TopicPartition]int64{}
 		for tp, l := range logs {
 			if l.owner == d {
@@ -165,7 +166,7 @@ func (s *Store) checkpointRecoveryPoints(d *Dir) error {
 // checkpointLogStarts writes the log starts that the files do not show.
 func (s *Store) checkpointLogStarts(d *Dir) error {
 	logs := s.everyLog()
-	return d.save(logStartOffsetFile, &d.logStarts, func() map[protocol.TopicPartition]int64 {
+	return d.save(checkpoint.LogStartOffsetFile, &d.logStarts, func() map[protocol.TopicPartition]int64 {
 		offsets := map[protocol.TopicPartition]int64{}
 		for tp, l := range logs {
 			if start, named := l.checkpointStart(); named && l.owner == d {

@@ -17,6 +17,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage/internal/checkpoint"
 	"github.com/klamm/klamm/storage/vfs"
 )
 
@@ -198,7 +199,7 @@ func TestStoreFindsDuplicates(t *testing.T) {
 	dirs := formatDirs(t, mem, "/a", "/b")
 	for i, path := range []string{"/a/x-0", "/b/x-0"} {
 		check(t, mem.Mkdir(path))
-		check(t, writeFile(mem, path+"/"+partitionMetaFile, formatPartitionMetadata(protocol.UUID{byte(i + 1)})))
+		check(t, writeFile(mem, path+"/"+checkpoint.PartitionMetadataFile, checkpoint.FormatPartitionMetadata(protocol.UUID{byte(i + 1)})))
 	}
 	_, err := OpenStore(context.Background(), mem, dirs, storeConfig(), zerolog.Nop())
 	if err == nil || !strings.Contains(err.Error(), "/a/x-0") || !strings.Contains(err.Error(), "/b/x-0") {
@@ -250,7 +251,7 @@ func TestStoreSurvivesDamagedCheckpoints(t *testing.T) {
 		appendTest(t, l, records(t, 1, 100), 1)
 	}
 	closeStore(t, s, 1)
-	for _, name := range []string{recoveryPointFile, logStartOffsetFile, highWatermarkFile} {
+	for _, name := range []string{checkpoint.RecoveryPointFile, checkpoint.LogStartOffsetFile, checkpoint.HighWatermarkFile} {
 		check(t, writeFile(mem, "/a/"+name, []byte("0\n2\nx 0")))
 	}
 	s = openStore(t, mem, openDirs(t, mem, "/a"), storeConfig())
@@ -258,7 +259,7 @@ func TestStoreSurvivesDamagedCheckpoints(t *testing.T) {
 		t.Fatal("the log is not as it was")
 	}
 	check(t, s.checkpointRecoveryPoints(s.dirs[0]))
-	if got := string(readFile(t, mem, "/a", recoveryPointFile)); got != "0\n1\nx 0 30\n" {
+	if got := string(readFile(t, mem, "/a", checkpoint.RecoveryPointFile)); got != "0\n1\nx 0 30\n" {
 		t.Fatalf("recovery points are %q", got)
 	}
 }
@@ -282,7 +283,7 @@ func TestTruncationLowersTheRecoveryPoint(t *testing.T) {
 	}
 	check(t, l.TruncateTo(7))
 	for _, left := range []*vfs.Mem{mem.Kill(), mem.Crash(nil)} {
-		if got := string(readFile(t, left, "/a", recoveryPointFile)); got != "0\n1\nx 0 7\n" {
+		if got := string(readFile(t, left, "/a", checkpoint.RecoveryPointFile)); got != "0\n1\nx 0 7\n" {
 			t.Fatalf("recovery points are %q", got)
 		}
 	}
@@ -465,7 +466,7 @@ func TestStoreRun(t *testing.T) {
 		}
 		synctest.Wait()
 		l.mu.Lock()
-		base, sealed := l.activeLocked().base, l.segments[0].sealed
+		base, sealed := l.activeLocked().Base, l.segments[0].Sealed
 		l.mu.Unlock()
 		if l.FlushedTo() != base || base == 0 || !sealed {
 			t.Fatalf("synced to %d, the active segment begins at %d", l.FlushedTo(), base)
@@ -473,15 +474,15 @@ func TestStoreRun(t *testing.T) {
 		check(t, l.AdvanceLogStart(2))
 		time.Sleep(6 * time.Second)
 		synctest.Wait()
-		if got := string(readFile(t, mem, "/a", highWatermarkFile)); got != "0\n1\nx 0 3\n" {
+		if got := string(readFile(t, mem, "/a", checkpoint.HighWatermarkFile)); got != "0\n1\nx 0 3\n" {
 			t.Fatalf("high watermarks are %q", got)
 		}
 		time.Sleep(time.Minute)
 		synctest.Wait()
-		if got := string(readFile(t, mem, "/a", recoveryPointFile)); got != fmt.Sprintf("0\n1\nx 0 %d\n", base) {
+		if got := string(readFile(t, mem, "/a", checkpoint.RecoveryPointFile)); got != fmt.Sprintf("0\n1\nx 0 %d\n", base) {
 			t.Fatalf("recovery points are %q", got)
 		}
-		if got := string(readFile(t, mem, "/a", logStartOffsetFile)); got != "0\n1\nx 0 2\n" {
+		if got := string(readFile(t, mem, "/a", checkpoint.LogStartOffsetFile)); got != "0\n1\nx 0 2\n" {
 			t.Fatalf("log starts are %q", got)
 		}
 		cancel()

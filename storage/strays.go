@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage/internal/checkpoint"
+	"github.com/klamm/klamm/storage/internal/segment"
 	"github.com/klamm/klamm/storage/vfs"
 )
 
@@ -58,16 +60,16 @@ func (s *Stray) look(fsys vfs.FS) error {
 			return err
 		}
 		s.Bytes += info.Size
-		if _, ok := parseFileName(e.Name, logSuffix); ok && info.Size > 0 && info.Modified.After(s.Written) {
+		if _, ok := segment.ParseFileName(e.Name, segment.LogSuffix); ok && info.Size > 0 && info.Modified.After(s.Written) {
 			s.Written = info.Modified
 		}
-		if e.Name == partitionMetaFile {
+		if e.Name == checkpoint.PartitionMetadataFile {
 			data, err := vfs.ReadFile(fsys, path)
 			if err != nil {
 				return err
 			}
 			// What can not be read is no topic's: zero.
-			s.TopicID, _ = parsePartitionMetadata(data)
+			s.TopicID, _ = checkpoint.ParsePartitionMetadata(data)
 		}
 	}
 	return nil

@@ -14,6 +14,8 @@ import (
 
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
+	"github.com/klamm/klamm/storage/internal/producer"
+	"github.com/klamm/klamm/storage/internal/segment"
 )
 
 // ReplicaFiles gives read-only access to a replica's directory. Unlike OpenLog it
@@ -39,7 +41,7 @@ func ListReplicaFiles(dir string) ([]ReplicaFiles, error) {
 // returns the first offsets of the open ones in ascending order. It reads the
 // latest producer snapshot and the batch headers after it.
 func (r ReplicaFiles) Transactions() (used bool, open []int64, err error) {
-	aborted, err := r.offsets(txnIndexSuffix)
+	aborted, err := r.offsets(segment.TxnIndexSuffix)
 	if err != nil {
 		return false, nil, err
 	}
@@ -50,12 +52,12 @@ func (r ReplicaFiles) Transactions() (used bool, open []int64, err error) {
 	used = len(aborted) > 0
 	first := make(map[int64]int64) // by producer ID
 	for _, p := range producers {
-		used = used || p.coordinatorEpoch >= 0
-		if p.txnFirstOffset != noTxn {
-			first[p.id] = p.txnFirstOffset
+		used = used || p.CoordinatorEpoch >= 0
+		if p.TxnFirstOffset != producer.NoTxn {
+			first[p.ID] = p.TxnFirstOffset
 		}
 	}
-	err = r.scan(from, func(_ *scanner, b batch.Batch) error {
+	err = r.scan(from, func(_ *segment.Scanner, b batch.Batch) error {
 		if !b.IsTransactional() {
 			return nil
 		}
@@ -72,11 +74,11 @@ func (r ReplicaFiles) Transactions() (used bool, open []int64, err error) {
 
 // EachRecord calls fn for every record except control records, in log order.
 func (r ReplicaFiles) EachRecord(fn func(batch.Record) error) error {
-	return r.scan(0, func(s *scanner, header batch.Batch) error {
+	return r.scan(0, func(s *segment.Scanner, header batch.Batch) error {
 		if header.IsControl() {
 			return nil
 		}
-		b, err := s.records(header)
+		b, err := s.Records(header)
 		if err != nil {
 			return err
 		}
@@ -89,7 +91,7 @@ func (r ReplicaFiles) offsets(suffix string) ([]int64, error) {
 	entries, err := os.ReadDir(r.path)
 	var offsets []int64
 	for _, entry := range entries {
-		if offset, ok := parseFileName(entry.Name(), suffix); ok {
+		if offset, ok := segment.ParseFileName(entry.Name(), suffix); ok {
 			offsets = append(offsets, offset)
 		}
 	}
@@ -97,14 +99,14 @@ func (r ReplicaFiles) offsets(suffix string) ([]int64, error) {
 }
 
 // latestSnapshot returns the latest valid producer snapshot and its offset.
-func (r ReplicaFiles) latestSnapshot() ([]producer, int64, error) {
-	offsets, err := r.offsets(snapshotSuffix)
+func (r ReplicaFiles) latestSnapshot() ([]producer.Entry, int64, error) {
+	offsets, err := r.offsets(segment.SnapshotSuffix)
 	for _, offset := range slices.Backward(offsets) {
-		data, err := os.ReadFile(filepath.Join(r.path, fileName(offset, snapshotSuffix)))
+		data, err := os.ReadFile(filepath.Join(r.path, segment.FileName(offset, segment.SnapshotSuffix)))
 		if err != nil {
 			return nil, 0, err
 		}
-		if producers, err := parseSnapshot(data); err == nil {
+		if producers, err := producer.ParseSnapshot(data); err == nil {
 			return producers, offset, nil
 		}
 	}
@@ -112,8 +114,8 @@ func (r ReplicaFiles) latestSnapshot() ([]producer, int64, error) {
 }
 
 // scan visits the header of each batch from an offset on.
-func (r ReplicaFiles) scan(from int64, visit func(*scanner, batch.Batch) error) error {
-	bases, err := r.offsets(logSuffix)
+func (r ReplicaFiles) scan(from int64, visit func(*segment.Scanner, batch.Batch) error) error {
+	bases, err := r.offsets(segment.LogSuffix)
 	if err != nil {
 		return err
 	}
@@ -123,15 +125,15 @@ func (r ReplicaFiles) scan(from int64, visit func(*scanner, batch.Batch) error) 
 			continue
 		}
 		// The active segment may end in a partial write.
-		if err := r.scanSegment(base, from, visit); err != nil && !(last && isDamage(err)) {
+		if err := r.scanSegment(base, from, visit); err != nil && !(last && segment.IsDamage(err)) {
 			return fmt.Errorf("read %s: %w", r.path, err)
 		}
 	}
 	return nil
 }
 
-func (r ReplicaFiles) scanSegment(base, from int64, visit func(*scanner, batch.Batch) error) error {
-	f, err := os.Open(filepath.Join(r.path, fileName(base, logSuffix)))
+func (r ReplicaFiles) scanSegment(base, from int64, visit func(*segment.Scanner, batch.Batch) error) error {
+	f, err := os.Open(filepath.Join(r.path, segment.FileName(base, segment.LogSuffix)))
 	if err != nil {
 		return err
 	}
@@ -140,16 +142,16 @@ func (r ReplicaFiles) scanSegment(base, from int64, visit func(*scanner, batch.B
 	if err != nil {
 		return err
 	}
-	buf := scanBuffers.Get().(*[scanSize]byte)
-	defer scanBuffers.Put(buf)
-	s := &scanner{f: f, dir: r.path, base: base, end: info.Size(), buf: buf[:0]}
+	buf := segment.ScanBuffers.Get().(*[segment.ScanSize]byte)
+	defer segment.ScanBuffers.Put(buf)
+	s := &segment.Scanner{File: f, Dir: r.path, Base: base, End: info.Size(), Buffer: buf[:0]}
 	if e, ok := r.indexEntryBefore(base, from); ok {
-		if _, err := s.jump(e); err != nil {
+		if _, err := s.Jump(e); err != nil {
 			return err
 		}
 	}
 	for {
-		b, err := s.next()
+		b, err := s.Next()
 		if errors.Is(err, io.EOF) {
 			return nil
 		}
@@ -164,18 +166,18 @@ func (r ReplicaFiles) scanSegment(base, from int64, visit func(*scanner, batch.B
 
 // indexEntryBefore searches a segment's offset index for the last entry below an
 // offset. The result is only a hint, which scanner.jump verifies.
-func (r ReplicaFiles) indexEntryBefore(base, offset int64) (found entry, ok bool) {
-	f, err := os.Open(filepath.Join(r.path, fileName(base, indexSuffix)))
+func (r ReplicaFiles) indexEntryBefore(base, offset int64) (found segment.Entry, ok bool) {
+	f, err := os.Open(filepath.Join(r.path, segment.FileName(base, segment.IndexSuffix)))
 	if err != nil {
-		return entry{}, false
+		return segment.Entry{}, false
 	}
 	defer f.Close()
 	var raw [8]byte
 	sort.Search(math.MaxInt32/len(raw), func(i int) bool {
 		_, err := f.ReadAt(raw[:], int64(i*len(raw)))
-		e := entry{a: int64(binary.BigEndian.Uint32(raw[:])), b: int64(binary.BigEndian.Uint32(raw[4:]))}
+		e := segment.Entry{Key: int64(binary.BigEndian.Uint32(raw[:])), Value: int64(binary.BigEndian.Uint32(raw[4:]))}
 		// Position 0 marks the preallocated rest of an active index.
-		if err != nil || e.b == 0 || base+e.a >= offset {
+		if err != nil || e.Value == 0 || base+e.Key >= offset {
 			return true
 		}
 		found, ok = e, true

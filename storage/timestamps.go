@@ -8,6 +8,7 @@ import (
 
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
+	"github.com/klamm/klamm/storage/internal/segment"
 )
 
 // TimestampOffset is a record found by time.
@@ -22,8 +23,8 @@ type TimestampOffset struct {
 // it is the first in the order of offsets.
 func (l *Log) OffsetForTimestamp(timestampMs int64) (TimestampOffset, bool, error) {
 	return l.search(timestampMs, l.LogStartOffset(), func(s *timeSearch) (int64, error) {
-		e, _, err := s.times.floor(byFirst, timestampMs)
-		return s.base + e.b, err
+		e, _, err := s.times.Floor(segment.ByKey, timestampMs)
+		return s.base + e.Value, err
 	})
 }
 
@@ -31,7 +32,7 @@ func (l *Log) OffsetForTimestamp(timestampMs int64) (TimestampOffset, bool, erro
 // all (KIP-734); false in a log without records or timestamps. As in Kafka, a
 // record below the log start counts for as long as its segment is there.
 func (l *Log) OffsetOfMaxTimestamp() (TimestampOffset, bool, error) {
-	largest := int64(noTimestamp)
+	largest := int64(segment.NoTimestamp)
 	var where int64
 	for from := int64(0); ; {
 		s, err := l.openTimes(from)
@@ -41,13 +42,13 @@ func (l *Log) OffsetOfMaxTimestamp() (TimestampOffset, bool, error) {
 		if s == nil {
 			break
 		}
-		if s.max.a > largest {
-			largest, where = s.max.a, s.base+s.max.b
+		if s.max.Key > largest {
+			largest, where = s.max.Key, s.base+s.max.Value
 		}
 		from = s.end
 		s.done()
 	}
-	if largest == noTimestamp {
+	if largest == segment.NoTimestamp {
 		return TimestampOffset{}, false, nil
 	}
 	return l.search(largest, 0, func(*timeSearch) (int64, error) { return where, nil })
@@ -56,14 +57,14 @@ func (l *Log) OffsetOfMaxTimestamp() (TimestampOffset, bool, error) {
 // timeSearch looks for a timestamp in one segment, without the log's lock.
 type timeSearch struct {
 	reader
-	times view
-	max   entry // largest timestamp, and the offset relative to the base where it is
+	times segment.View
+	max   segment.Entry // largest timestamp, and the offset relative to the base where it is
 }
 
 func (s *timeSearch) done() {
-	s.file.release()
-	s.offsets.done()
-	s.times.done()
+	s.file.Release()
+	s.offsets.Release()
+	s.times.Release()
 }
 
 // search returns the first record at or after a time and at or after the offset
@@ -76,7 +77,7 @@ func (l *Log) search(timestampMs, start int64, near func(*timeSearch) (int64, er
 		}
 		var found TimestampOffset
 		ok := false
-		if s.max.a >= timestampMs {
+		if s.max.Key >= timestampMs {
 			var offset int64
 			if offset, err = near(s); err == nil {
 				found, ok, err = s.find(timestampMs, max(offset, from), start)
@@ -107,23 +108,23 @@ func (l *Log) openTimes(from int64) (*timeSearch, error) {
 		return nil, err
 	}
 	var err error
-	if s.times, err = l.viewLocked(seg, &seg.times, timeIndexSuffix); err != nil {
-		s.file.release()
-		s.offsets.done()
+	if s.times, err = l.viewLocked(seg, &seg.Times, segment.TimeIndexSuffix); err != nil {
+		s.file.Release()
+		s.offsets.Release()
 		return nil, err
 	}
-	if !seg.times.onDisk {
-		s.max = entry{seg.maxTimestamp, seg.offsetOfMax - seg.base}
+	if !seg.Times.OnDisk {
+		s.max = segment.Entry{Key: seg.MaxTimestamp, Value: seg.OffsetOfMax - seg.Base}
 		return s, nil
 	}
 	// A closed segment's last time entry is its largest timestamp.
-	e, ok, err := s.times.floor(byFirst, math.MaxInt64)
+	e, ok, err := s.times.Floor(segment.ByKey, math.MaxInt64)
 	if err != nil {
 		s.done()
 		return nil, l.failLocked(fmt.Errorf("read time index of segment %d in %s: %w", s.base, s.path, err))
 	}
 	if !ok {
-		e = entry{a: noTimestamp}
+		e = segment.Entry{Key: segment.NoTimestamp}
 	}
 	s.max = e
 	return s, nil
@@ -132,14 +133,14 @@ func (l *Log) openTimes(from int64) (*timeSearch, error) {
 // find returns the first record of the segment at or after a time and at or
 // after the offset start; none is before the offset near.
 func (s *timeSearch) find(timestampMs, near, start int64) (TimestampOffset, bool, error) {
-	buf := pageBuffers.Get().(*[pageSize]byte)
-	defer pageBuffers.Put(buf)
-	walk := scanner{f: s.file, dir: s.path, base: s.base, end: s.size, buf: buf[:0]}
+	buf := segment.PageBuffers.Get().(*[segment.PageSize]byte)
+	defer segment.PageBuffers.Put(buf)
+	walk := segment.Scanner{File: s.file, Dir: s.path, Base: s.base, End: s.size, Buffer: buf[:0]}
 	if err := s.skip(&walk, near); err != nil {
 		return TimestampOffset{}, false, err
 	}
 	for {
-		b, err := walk.next()
+		b, err := walk.Next()
 		if errors.Is(err, io.EOF) {
 			return TimestampOffset{}, false, nil
 		}
@@ -149,14 +150,14 @@ func (s *timeSearch) find(timestampMs, near, start int64) (TimestampOffset, bool
 		if b.MaxTimestamp() < timestampMs || b.LastOffset() < start {
 			continue
 		}
-		whole, err := walk.records(b)
+		whole, err := walk.Records(b)
 		if err != nil {
 			return TimestampOffset{}, false, err
 		}
 		found, ok, err := firstAt(whole, timestampMs, start)
 		if err != nil {
 			// Their CRC was not looked at.
-			return found, false, &damage{walk.path(), walk.position - int64(len(whole)), err.Error()}
+			return found, false, &segment.Damage{Path: walk.Path(), Position: walk.Position - int64(len(whole)), Reason: err.Error()}
 		}
 		if ok {
 			return found, true, nil

@@ -8,6 +8,10 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/klamm/klamm/storage/internal/checkpoint"
+	"github.com/klamm/klamm/storage/internal/durable"
+	"github.com/klamm/klamm/storage/internal/producer"
+	"github.com/klamm/klamm/storage/internal/segment"
 	"github.com/klamm/klamm/storage/vfs"
 )
 
@@ -23,9 +27,9 @@ func (l *Log) TruncateTo(offset int64) error {
 	defer l.syncing.Unlock()
 	l.mu.Lock()
 	err := l.usableLocked()
-	first, leo := l.segments[0].base, l.leo
+	first, leo := l.segments[0].Base, l.leo
 	if err == nil && offset >= leo {
-		l.epochs.truncateFromEnd(offset)
+		l.epochs.TruncateFromEnd(offset)
 	}
 	l.mu.Unlock()
 	switch {
@@ -86,17 +90,17 @@ func (l *Log) truncate(offset int64) error {
 	l.mu.Lock()
 	err = l.forgetFromLocked(offset)
 	s := l.activeLocked()
-	file, position := s.file, s.size
-	shared := err == nil && file.shared()
+	file, position := s.File, s.Size
+	shared := err == nil && file.Shared()
 	l.mu.Unlock()
 	if err != nil {
 		return l.fail(err)
 	}
 	if err := l.cutFile(s, file, position, shared); err != nil {
-		return l.fail(fmt.Errorf("truncate segment %d of %s to %d bytes: %w", s.base, path, position, err))
+		return l.fail(fmt.Errorf("truncate segment %d of %s to %d bytes: %w", s.Base, path, position, err))
 	}
 	if err := l.writeEpochs(); err != nil {
-		return l.fail(fmt.Errorf("write %s in %s: %w", epochsFile, path, err))
+		return l.fail(fmt.Errorf("write %s in %s: %w", checkpoint.EpochsFile, path, err))
 	}
 	l.log.Info().Str("path", path).Int64("offset", offset).Msg("log truncated")
 	return nil
@@ -106,19 +110,19 @@ func (l *Log) truncate(offset int64) error {
 // memory. From here on nobody is given bytes that will be cut.
 func (l *Log) forgetFromLocked(offset int64) error {
 	s := l.activeLocked()
-	hadTxnIndex := s.hasTxnIndex
+	hadTxnIndex := s.HasTxnIndex
 	if err := l.cutSegmentLocked(s, offset); err != nil {
 		return err
 	}
 	l.leo = offset
 	l.logStart = min(l.logStart, offset)
-	l.epochs.truncateFromEnd(offset)
+	l.epochs.TruncateFromEnd(offset)
 	if err := l.dropSnapshotsLocked(offset); err != nil {
 		return err
 	}
-	if hadTxnIndex && len(s.aborted) == 0 {
+	if hadTxnIndex && len(s.Aborted) == 0 {
 		// The entries may have been discarded with a corrupt index.
-		return l.replayProducersLocked(s.base, offset, map[*segment]bool{s: true})
+		return l.replayProducersLocked(s.Base, offset, map[*segment.Segment]bool{s: true})
 	}
 	return l.loadProducersLocked(offset)
 }
@@ -126,7 +130,7 @@ func (l *Log) forgetFromLocked(offset int64) error {
 // cutFile cuts N.log and syncs it. Where somebody has been promised bytes of
 // the file, the file goes on without a name, and the log gets a copy of what
 // it keeps: no reader, however slow, can hold up a truncation.
-func (l *Log) cutFile(s *segment, file *handle, size int64, shared bool) error {
+func (l *Log) cutFile(s *segment.Segment, file *segment.Handle, size int64, shared bool) error {
 	if !shared {
 		if err := file.Truncate(size); err != nil {
 			return err
@@ -136,14 +140,14 @@ func (l *Log) cutFile(s *segment, file *handle, size int64, shared bool) error {
 		}
 		return l.fs.SyncDir(l.path)
 	}
-	head, err := l.copyHead(s.base, file, size)
+	head, err := l.copyHead(s.Base, file, size)
 	if err != nil {
 		return err
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	s.file.release()
-	s.file = head
+	s.File.Release()
+	s.File = head
 	return nil
 }
 
@@ -167,9 +171,9 @@ func (l *Log) lowerRecoveryPoint(offset int64) error {
 func (l *Log) removeFromLocked(i int) error {
 	for n := len(l.segments); n > i; n-- {
 		s := l.segments[n-1]
-		s.close()
-		if err := removeSegmentFiles(l.fs, l.path, s.base); err != nil {
-			return l.failLocked(fmt.Errorf("remove segment %d of %s: %w", s.base, l.path, err))
+		s.Close()
+		if err := segment.RemoveFiles(l.fs, l.path, s.Base); err != nil {
+			return l.failLocked(fmt.Errorf("remove segment %d of %s: %w", s.Base, l.path, err))
 		}
 		l.segments = l.segments[:n-1]
 	}
@@ -179,58 +183,58 @@ func (l *Log) removeFromLocked(i int) error {
 
 // cutSegmentLocked makes a segment's description that of what stays of it below
 // an offset, and takes away its mark of being sealed. The file is not cut yet.
-func (l *Log) cutSegmentLocked(s *segment, offset int64) error {
+func (l *Log) cutSegmentLocked(s *segment.Segment, offset int64) error {
 	if _, err := l.openLocked(s); err != nil {
 		return err
 	}
 	var bad *FormatError
 	if err := l.loadIndexesLocked(s); errors.As(err, &bad) {
 		l.log.Warn().Err(err).Str("path", l.path).Msg("index is corrupt, rebuilding it")
-		s.offsets.close()
-		s.times.close()
-		s.offsets, s.times = index{entrySize: offsetEntrySize}, index{entrySize: timeEntrySize}
+		s.Offsets.Close()
+		s.Times.Close()
+		s.Offsets, s.Times = segment.Index{EntrySize: segment.OffsetEntrySize}, segment.Index{EntrySize: segment.TimeEntrySize}
 	} else if err != nil {
 		return err
 	}
-	if s.sealed {
+	if s.Sealed {
 		if err := l.unsealLocked(s); err != nil {
 			return err
 		}
 	}
-	relative := offset - 1 - s.base
-	s.offsets.truncateAt(byFirst, relative)
-	s.times.truncateAt(bySecond, relative)
-	s.aborted = slices.DeleteFunc(s.aborted, func(t abortedTxn) bool { return t.lastOffset >= offset })
-	old := s.size
-	s.rewind()
+	relative := offset - 1 - s.Base
+	s.Offsets.TruncateAt(segment.ByKey, relative)
+	s.Times.TruncateAt(segment.ByValue, relative)
+	s.Aborted = slices.DeleteFunc(s.Aborted, func(t producer.AbortedTxn) bool { return t.LastOffset >= offset })
+	old := s.Size
+	s.Rewind()
 	if err := l.growLocked(s, old, offset); err != nil {
 		return err
 	}
-	if s.size == 0 {
-		s.created, s.firstTimestamp = l.now(), noTimestamp
+	if s.Size == 0 {
+		s.Created, s.FirstTimestamp = l.now(), segment.NoTimestamp
 	}
 	return nil
 }
 
 // loadIndexesLocked puts the indexes of a segment on the heap.
-func (l *Log) loadIndexesLocked(s *segment) error {
-	for suffix, x := range map[string]*index{indexSuffix: &s.offsets, timeIndexSuffix: &s.times} {
-		if !x.onDisk {
+func (l *Log) loadIndexesLocked(s *segment.Segment) error {
+	for suffix, x := range map[string]*segment.Index{segment.IndexSuffix: &s.Offsets, segment.TimeIndexSuffix: &s.Times} {
+		if !x.OnDisk {
 			continue
 		}
-		path := l.file(s.base, suffix)
+		path := l.file(s.Base, suffix)
 		data, err := vfs.ReadFile(l.fs, path)
 		if err != nil {
 			return err
 		}
-		if err := checkIndex(data, x.entrySize, s.size); err != nil {
+		if err := segment.CheckIndex(data, x.EntrySize, s.Size); err != nil {
 			return &FormatError{path, err}
 		}
-		x.close()
-		x.heap, x.entries, x.onDisk = data, len(data)/x.entrySize, false
+		x.Close()
+		x.Heap, x.Entries, x.OnDisk = data, len(data)/x.EntrySize, false
 	}
-	if s.sealed && s.aborted == nil {
-		path := l.file(s.base, txnIndexSuffix)
+	if s.Sealed && s.Aborted == nil {
+		path := l.file(s.Base, segment.TxnIndexSuffix)
 		data, err := vfs.ReadFile(l.fs, path)
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil
@@ -238,29 +242,17 @@ func (l *Log) loadIndexesLocked(s *segment) error {
 		if err != nil {
 			return err
 		}
-		if s.aborted, err = parseAborted(data); err != nil {
+		if s.Aborted, err = producer.ParseAborted(data); err != nil {
 			return &FormatError{path, err}
 		}
 	}
 	return nil
 }
 
-// rewind takes a segment back to its last index entry.
-func (s *segment) rewind() {
-	s.size, s.next, s.hints = 0, s.base, [len(s.hints)]hint{}
-	s.maxTimestamp, s.offsetOfMax, s.bytesSinceIndex = noTimestamp, s.base, 0
-	if e, ok := s.times.last(); ok {
-		s.maxTimestamp, s.offsetOfMax = e.a, s.base+e.b
-	}
-	if e, ok := s.offsets.last(); ok {
-		s.size = e.b
-	}
-}
-
 // growLocked goes over the batches behind the last index entry, up to a
 // position and an offset. The time index is up to date at every entry of the
 // offset index, so no others have to be looked at.
-func (l *Log) growLocked(s *segment, end, offset int64) error {
+func (l *Log) growLocked(s *segment.Segment, end, offset int64) error {
 	if end == 0 {
 		return nil
 	}
@@ -268,25 +260,25 @@ func (l *Log) growLocked(s *segment, end, offset int64) error {
 	if err != nil {
 		return err
 	}
-	buf := pageBuffers.Get().(*[pageSize]byte)
-	defer pageBuffers.Put(buf)
-	walk := scanner{f: file, dir: l.path, base: s.base, end: end, buf: buf[:0]}
-	first, err := walk.next()
+	buf := segment.PageBuffers.Get().(*[segment.PageSize]byte)
+	defer segment.PageBuffers.Put(buf)
+	walk := segment.Scanner{File: file, Dir: l.path, Base: s.Base, End: end, Buffer: buf[:0]}
+	first, err := walk.Next()
 	if err != nil {
 		return err
 	}
-	s.firstTimestamp = first.MaxTimestamp()
-	walk.position = s.size
-	for walk.position < end {
-		b, err := walk.next()
+	s.FirstTimestamp = first.MaxTimestamp()
+	walk.Position = s.Size
+	for walk.Position < end {
+		b, err := walk.Next()
 		if err != nil {
 			return err
 		}
 		if b.LastOffset() >= offset {
 			break
 		}
-		s.note(b, s.size, l.cfg.IndexIntervalBytes)
-		s.size, s.next = walk.position, b.NextOffset()
+		s.AddBatch(b, s.Size, l.cfg.IndexIntervalBytes)
+		s.Size, s.Next = walk.Position, b.NextOffset()
 	}
 	return nil
 }
@@ -295,13 +287,13 @@ func (l *Log) growLocked(s *segment, end, offset int64) error {
 // come back for the offsets that were cut.
 func (l *Log) writeEpochs() error {
 	l.mu.Lock()
-	entries, saved := l.epochs.entries, l.epochs.saved
-	l.epochs.saved = entries
+	entries, saved := l.epochs.Entries, l.epochs.Saved
+	l.epochs.Saved = entries
 	l.mu.Unlock()
 	if slices.Equal(entries, saved) {
 		return nil
 	}
-	if err := writeAtomic(l.fs, filepath.Join(l.path, epochsFile), formatEpochs(entries)); err != nil {
+	if err := durable.WriteFile(l.fs, filepath.Join(l.path, checkpoint.EpochsFile), checkpoint.FormatEpochs(entries)); err != nil {
 		return err
 	}
 	return l.fs.SyncDir(l.path)
@@ -309,8 +301,8 @@ func (l *Log) writeEpochs() error {
 
 // copyHead replaces N.log by a copy of its first bytes. Its temporary name has
 // the suffix of what is removed at every start, Kafka's too.
-func (l *Log) copyHead(base int64, from *handle, size int64) (*handle, error) {
-	tmp := l.file(base, logSuffix+deletedSuffix)
+func (l *Log) copyHead(base int64, from *segment.Handle, size int64) (*segment.Handle, error) {
+	tmp := l.file(base, segment.LogSuffix+segment.DeletedSuffix)
 	f, err := l.fs.Create(tmp)
 	if err != nil {
 		return nil, err
@@ -319,7 +311,7 @@ func (l *Log) copyHead(base int64, from *handle, size int64) (*handle, error) {
 		err = f.Sync()
 	}
 	if err == nil {
-		err = l.fs.Rename(tmp, l.file(base, logSuffix))
+		err = l.fs.Rename(tmp, l.file(base, segment.LogSuffix))
 	}
 	if err == nil {
 		err = l.fs.SyncDir(l.path)
@@ -328,14 +320,14 @@ func (l *Log) copyHead(base int64, from *handle, size int64) (*handle, error) {
 		_ = f.Close()
 		return nil, err
 	}
-	return newHandle(f), nil
+	return segment.NewHandle(f), nil
 }
 
 func copyBytes(to vfs.File, from io.ReaderAt, size int64) error {
-	buf := scanBuffers.Get().(*[scanSize]byte)
-	defer scanBuffers.Put(buf)
+	buf := segment.ScanBuffers.Get().(*[segment.ScanSize]byte)
+	defer segment.ScanBuffers.Put(buf)
 	for done := int64(0); done < size; {
-		p := buf[:min(scanSize, size-done)]
+		p := buf[:min(segment.ScanSize, size-done)]
 		if n, err := from.ReadAt(p, done); n < len(p) {
 			return err
 		}
@@ -343,25 +335,6 @@ func copyBytes(to vfs.File, from io.ReaderAt, size int64) error {
 			return err
 		}
 		done += int64(len(p))
-	}
-	return nil
-}
-
-// dropSnapshotsLocked removes the producer snapshots above an offset.
-func (l *Log) dropSnapshotsLocked(offset int64) error {
-	l.snapshots = slices.DeleteFunc(l.snapshots, func(s snapshot) bool { return s.offset > offset })
-	offsets, err := listSnapshots(l.fs, l.path)
-	if err != nil {
-		return l.failLocked(err)
-	}
-	for _, at := range offsets {
-		if at <= offset {
-			continue
-		}
-		if err := removeIfThere(l.fs, l.file(at, snapshotSuffix)); err != nil {
-			return l.failLocked(fmt.Errorf("remove producer snapshot %d in %s: %w", at, l.path, err))
-		}
-		l.dirDirty = true
 	}
 	return nil
 }
@@ -392,11 +365,11 @@ func (l *Log) truncateFully(offset int64) error {
 // removeAllLocked removes all segments and what is known of them. The epochs go
 // first: without their file a start takes them from what batches there are.
 func (l *Log) removeAllLocked() error {
-	path := filepath.Join(l.path, epochsFile)
-	if err := removeIfThere(l.fs, path); err != nil {
+	path := filepath.Join(l.path, checkpoint.EpochsFile)
+	if err := durable.Remove(l.fs, path); err != nil {
 		return l.failLocked(fmt.Errorf("remove %s: %w", path, err))
 	}
-	l.epochs = epochCache{}
+	l.epochs = checkpoint.Epochs{}
 	if err := l.removeFromLocked(0); err != nil {
 		return err
 	}
@@ -413,7 +386,7 @@ func (l *Log) startAtLocked(offset int64) error {
 	}
 	l.segments = append(l.segments, s)
 	l.leo, l.logStart, l.oldest, l.flushedTo = offset, offset, offset, offset
-	l.producers, l.snapshots, l.snapshotAt = newProducerState(), nil, 0
+	l.producers, l.snapshots, l.snapshotAt = producer.NewState(), nil, 0
 	l.countProducersLocked()
 	return nil
 }

@@ -1,4 +1,4 @@
-package storage
+package producer
 
 import (
 	"encoding/binary"
@@ -8,19 +8,19 @@ import (
 
 // Types of the control records that end a transaction.
 const (
-	controlAbort  = 0
-	controlCommit = 1
+	ControlAbort  = 0
+	ControlCommit = 1
 )
 
-// parseEndMarker reads the one record of a control batch. It reports false for
+// ParseMarker reads the one record of a control batch. It reports false for
 // control records of another type and for what is no control record at all.
 //
 //	length varint, attributes int8, timestamp delta varlong, offset delta varint,
 //	key length varint: int16 version (0), int16 type (0 abort, 1 commit)
 //	value length varint: int16 version (0), int32 coordinator epoch
-func parseEndMarker(b batch.Batch) (endMarker, bool) {
+func ParseMarker(b batch.Batch) (Marker, bool) {
 	if len(b) < batch.HeaderSize || b.RecordCount() != 1 || b.Codec() != batch.CodecNone {
-		return endMarker{}, false
+		return Marker{}, false
 	}
 	buf := b.Records()
 	varint := func() int64 {
@@ -44,21 +44,27 @@ func parseEndMarker(b batch.Batch) (endMarker, bool) {
 	}
 	varint() // length
 	if len(buf) == 0 {
-		return endMarker{}, false
+		return Marker{}, false
 	}
 	buf = buf[1:] // attributes
 	varint()      // timestamp delta
 	varint()      // offset delta
 	key, value := part(), part()
 	if len(key) < 4 || len(value) < 6 {
-		return endMarker{}, false
+		return Marker{}, false
 	}
 	kind := binary.BigEndian.Uint16(key[2:])
-	if kind != controlAbort && kind != controlCommit {
-		return endMarker{}, false
+	if kind != ControlAbort && kind != ControlCommit {
+		return Marker{}, false
 	}
-	return endMarker{
-		abort:            kind == controlAbort,
-		coordinatorEpoch: int32(binary.BigEndian.Uint32(value[2:])),
+	return Marker{
+		Abort:            kind == ControlAbort,
+		CoordinatorEpoch: int32(binary.BigEndian.Uint32(value[2:])),
 	}, true
+}
+
+// Marker is the content of a control record that ends a transaction.
+type Marker struct {
+	Abort            bool
+	CoordinatorEpoch int32
 }

@@ -1,4 +1,4 @@
-package storage
+package segment
 
 import (
 	"fmt"
@@ -7,10 +7,11 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/klamm/klamm/storage/internal/durable"
 	"github.com/klamm/klamm/storage/vfs"
 )
 
-// finishLeftovers finishes or undoes what was in the making when the last
+// FinishSwaps finishes or undoes what was in the making when the last
 // process, ours or Kafka's, ended, and returns what is in the directory then:
 //
 //	*.tmp, *.deleted  are removed
@@ -18,27 +19,27 @@ import (
 //	                  and with it every .swap from N on
 //	N.*.swap          complete output that was about to take the place of the
 //	                  segments with these offsets: does so now
-func finishLeftovers(fsys vfs.FS, dir string, entries []vfs.Entry) ([]vfs.Entry, error) {
+func FinishSwaps(fsys vfs.FS, dir string, entries []vfs.Entry) ([]vfs.Entry, error) {
 	unfinished := int64(math.MaxInt64)
 	var swaps []vfs.Entry
 	changed := false
 	for _, e := range entries {
 		name := e.Name
-		remove := strings.HasSuffix(name, tmpSuffix) || strings.HasSuffix(name, deletedSuffix) && !strings.Contains(name, ".checkpoint")
+		remove := strings.HasSuffix(name, durable.TempSuffix) || strings.HasSuffix(name, DeletedSuffix) && !strings.Contains(name, ".checkpoint")
 		switch {
 		case e.IsDir:
 			continue
-		case strings.HasSuffix(name, cleanedSuffix):
+		case strings.HasSuffix(name, CleanedSuffix):
 			if base, ok := leadingOffset(name); ok {
 				unfinished = min(unfinished, base)
 			}
 			remove = true
-		case strings.HasSuffix(name, swapSuffix):
+		case strings.HasSuffix(name, SwapSuffix):
 			swaps = append(swaps, e)
 		}
 		if remove {
 			changed = true
-			if err := removeIfThere(fsys, filepath.Join(dir, name)); err != nil {
+			if err := durable.Remove(fsys, filepath.Join(dir, name)); err != nil {
 				return nil, err
 			}
 		}
@@ -70,13 +71,13 @@ func finishSwap(fsys vfs.FS, dir string, entries, swaps []vfs.Entry, unfinished 
 			continue
 		}
 		if base >= unfinished {
-			if err := removeIfThere(fsys, path); err != nil {
+			if err := durable.Remove(fsys, path); err != nil {
 				return err
 			}
 			continue
 		}
 		complete = append(complete, e.Name)
-		if strings.HasSuffix(e.Name, logSuffix+swapSuffix) {
+		if strings.HasSuffix(e.Name, LogSuffix+SwapSuffix) {
 			next, err := nextOffsetOf(fsys, path, base)
 			if err != nil {
 				return err
@@ -86,16 +87,16 @@ func finishSwap(fsys vfs.FS, dir string, entries, swaps []vfs.Entry, unfinished 
 	}
 	for _, e := range entries {
 		base, ok := leadingOffset(e.Name)
-		if !ok || base < first || base >= end || strings.HasSuffix(e.Name, swapSuffix) || !isSegmentFile(e.Name) {
+		if !ok || base < first || base >= end || strings.HasSuffix(e.Name, SwapSuffix) || !isSegmentFile(e.Name) {
 			continue
 		}
-		if err := removeIfThere(fsys, filepath.Join(dir, e.Name)); err != nil {
+		if err := durable.Remove(fsys, filepath.Join(dir, e.Name)); err != nil {
 			return err
 		}
 	}
 	for _, name := range complete {
 		path := filepath.Join(dir, name)
-		if err := fsys.Rename(path, strings.TrimSuffix(path, swapSuffix)); err != nil {
+		if err := fsys.Rename(path, strings.TrimSuffix(path, SwapSuffix)); err != nil {
 			return err
 		}
 	}
@@ -105,8 +106,8 @@ func finishSwap(fsys vfs.FS, dir string, entries, swaps []vfs.Entry, unfinished 
 // isSegmentFile tells whether a name is one of those that a swap replaces.
 // Producer snapshots stay: they say what was before an offset, compacted or not.
 func isSegmentFile(name string) bool {
-	for _, suffix := range []string{logSuffix, indexSuffix, timeIndexSuffix, txnIndexSuffix} {
-		if _, ok := parseFileName(name, suffix); ok {
+	for _, suffix := range []string{LogSuffix, IndexSuffix, TimeIndexSuffix, TxnIndexSuffix} {
+		if _, ok := ParseFileName(name, suffix); ok {
 			return true
 		}
 	}
@@ -118,7 +119,7 @@ func leadingOffset(name string) (int64, bool) {
 	if len(name) < offsetDigits {
 		return 0, false
 	}
-	return parseFileName(name[:offsetDigits], "")
+	return ParseFileName(name[:offsetDigits], "")
 }
 
 // nextOffsetOf returns the offset behind the last batch of a log file.
@@ -132,11 +133,11 @@ func nextOffsetOf(fsys vfs.FS, path string, base int64) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	buf := scanBuffers.Get().(*[scanSize]byte)
-	defer scanBuffers.Put(buf)
-	walk := scanner{f: f, dir: filepath.Dir(path), base: base, suffix: logSuffix + swapSuffix, end: size, buf: buf[:0]}
+	buf := ScanBuffers.Get().(*[ScanSize]byte)
+	defer ScanBuffers.Put(buf)
+	walk := Scanner{File: f, Dir: filepath.Dir(path), Base: base, suffix: LogSuffix + SwapSuffix, End: size, Buffer: buf[:0]}
 	for next := base; ; {
-		b, err := walk.next()
+		b, err := walk.Next()
 		if err == io.EOF {
 			return next, nil
 		}

@@ -1,4 +1,4 @@
-package storage
+package producer
 
 import (
 	"encoding/binary"
@@ -33,37 +33,37 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// appendSnapshot encodes the state of all producers, in order of their ids so
+// AppendSnapshot encodes the state of all producers, in order of their ids so
 // that equal states give equal bytes. Only the last batch of each is kept.
-func appendSnapshot(dst []byte, s *producerState) []byte {
+func AppendSnapshot(dst []byte, s *State) []byte {
 	start := len(dst)
 	be := binary.BigEndian
 	dst = be.AppendUint16(dst, snapshotVersion)
 	dst = be.AppendUint32(dst, 0)
-	dst = be.AppendUint32(dst, uint32(len(s.byID)))
-	for _, id := range slices.Sorted(maps.Keys(s.byID)) {
-		p := s.byID[id]
-		last := cachedBatch{lastSequence: -1, lastOffset: -1}
-		if p.count > 0 {
-			last = p.batches[p.count-1]
+	dst = be.AppendUint32(dst, uint32(len(s.ByID)))
+	for _, id := range slices.Sorted(maps.Keys(s.ByID)) {
+		p := s.ByID[id]
+		last := Batch{LastSequence: -1, LastOffset: -1}
+		if p.Count > 0 {
+			last = p.Batches[p.Count-1]
 		}
 		dst = be.AppendUint64(dst, uint64(id))
-		dst = be.AppendUint16(dst, uint16(p.epoch))
-		dst = be.AppendUint32(dst, uint32(last.lastSequence))
-		dst = be.AppendUint64(dst, uint64(last.lastOffset))
-		dst = be.AppendUint32(dst, uint32(last.offsetDelta))
-		dst = be.AppendUint64(dst, uint64(p.lastTimestamp))
-		dst = be.AppendUint32(dst, uint32(p.coordinatorEpoch))
-		dst = be.AppendUint64(dst, uint64(p.txnFirstOffset))
+		dst = be.AppendUint16(dst, uint16(p.Epoch))
+		dst = be.AppendUint32(dst, uint32(last.LastSequence))
+		dst = be.AppendUint64(dst, uint64(last.LastOffset))
+		dst = be.AppendUint32(dst, uint32(last.OffsetDelta))
+		dst = be.AppendUint64(dst, uint64(p.LastTimestamp))
+		dst = be.AppendUint32(dst, uint32(p.CoordinatorEpoch))
+		dst = be.AppendUint64(dst, uint64(p.TxnFirstOffset))
 	}
 	crc := crc32.Checksum(dst[start+snapshotCountAt:], castagnoli)
 	be.PutUint32(dst[start+snapshotCRCAt:], crc)
 	return dst
 }
 
-// parseSnapshot decodes the producers of a snapshot. Any damage is an error:
+// ParseSnapshot decodes the producers of a snapshot. Any damage is an error:
 // the caller takes an older snapshot and reads more of the log instead.
-func parseSnapshot(data []byte) ([]producer, error) {
+func ParseSnapshot(data []byte) ([]Entry, error) {
 	if len(data) < snapshotHeaderSize {
 		return nil, fmt.Errorf("%d bytes are too few for a header", len(data))
 	}
@@ -78,21 +78,21 @@ func parseSnapshot(data []byte) ([]producer, error) {
 	if count*snapshotEntrySize != int64(len(data)-snapshotHeaderSize) {
 		return nil, fmt.Errorf("%d entries do not fill %d bytes", count, len(data)-snapshotHeaderSize)
 	}
-	producers := make([]producer, 0, count)
+	producers := make([]Entry, 0, count)
 	for e := data[snapshotHeaderSize:]; len(e) > 0; e = e[snapshotEntrySize:] {
-		p := newProducer(int64(be.Uint64(e)))
-		p.epoch = int16(be.Uint16(e[8:]))
-		p.lastTimestamp = int64(be.Uint64(e[26:]))
-		p.coordinatorEpoch = int32(be.Uint32(e[34:]))
-		p.txnFirstOffset = max(int64(be.Uint64(e[38:])), noTxn)
-		last := cachedBatch{
-			lastSequence: int32(be.Uint32(e[10:])), lastOffset: int64(be.Uint64(e[14:])),
-			offsetDelta: int32(be.Uint32(e[22:])), timestamp: p.lastTimestamp,
+		p := NewEntry(int64(be.Uint64(e)))
+		p.Epoch = int16(be.Uint16(e[8:]))
+		p.LastTimestamp = int64(be.Uint64(e[26:]))
+		p.CoordinatorEpoch = int32(be.Uint32(e[34:]))
+		p.TxnFirstOffset = max(int64(be.Uint64(e[38:])), NoTxn)
+		last := Batch{
+			LastSequence: int32(be.Uint32(e[10:])), LastOffset: int64(be.Uint64(e[14:])),
+			OffsetDelta: int32(be.Uint32(e[22:])), Timestamp: p.LastTimestamp,
 		}
-		if last.lastOffset >= 0 {
-			p.batches[0], p.count, p.partial = last, 1, true
+		if last.LastOffset >= 0 {
+			p.Batches[0], p.Count, p.Partial = last, 1, true
 		}
-		if p.id < 0 {
+		if p.ID < 0 {
 			return nil, errors.New("a producer has no id")
 		}
 		producers = append(producers, p)

@@ -1,53 +1,28 @@
-package storage
+package checkpoint
 
 import (
 	"bytes"
 	"errors"
 	"fmt"
-	"io/fs"
 	"strconv"
 	"strings"
 
 	"github.com/klamm/klamm/protocol"
-	"github.com/klamm/klamm/storage/vfs"
 )
 
 // The offset checkpoints of a log directory, by file name. Each is text: line
 // 1 the version 0, line 2 the number of entries, then one line per entry with
 // topic, partition and offset between single spaces.
 const (
-	recoveryPointFile  = "recovery-point-offset-checkpoint"
-	logStartOffsetFile = "log-start-offset-checkpoint"
-	highWatermarkFile  = "replication-offset-checkpoint"
+	RecoveryPointFile  = "recovery-point-offset-checkpoint"
+	LogStartOffsetFile = "log-start-offset-checkpoint"
+	HighWatermarkFile  = "replication-offset-checkpoint"
 
 	checkpointVersion = "0"
 )
 
-// writeAtomic replaces a file so that after a crash it is there as it was or
-// as it is now: everything is written and synced under another name first.
-// The caller syncs the directory, perhaps once for several files.
-func writeAtomic(fsys vfs.FS, path string, data []byte) error {
-	tmp := path + tmpSuffix
-	f, err := fsys.Create(tmp)
-	if err != nil {
-		return err
-	}
-	if len(data) > 0 { // an empty file has no bytes to lose
-		if _, err = f.WriteAt(data, 0); err == nil {
-			err = f.Sync()
-		}
-	}
-	if closeErr := f.Close(); err == nil {
-		err = closeErr
-	}
-	if err != nil {
-		return err
-	}
-	return fsys.Rename(tmp, path)
-}
-
-// appendOffsetCheckpoint encodes an offset checkpoint.
-func appendOffsetCheckpoint(dst []byte, offsets map[protocol.TopicPartition]int64) []byte {
+// AppendOffsets encodes an offset checkpoint.
+func AppendOffsets(dst []byte, offsets map[protocol.TopicPartition]int64) []byte {
 	dst = fmt.Appendf(dst, "%s\n%d\n", checkpointVersion, len(offsets))
 	for tp, offset := range offsets {
 		dst = fmt.Appendf(dst, "%s %d %d\n", tp.Topic, tp.Partition, offset)
@@ -55,9 +30,9 @@ func appendOffsetCheckpoint(dst []byte, offsets map[protocol.TopicPartition]int6
 	return dst
 }
 
-// parseOffsetCheckpoint decodes an offset checkpoint. An empty file is an empty
+// ParseOffsets decodes an offset checkpoint. An empty file is an empty
 // checkpoint: Kafka creates some of them that way.
-func parseOffsetCheckpoint(data []byte) (map[protocol.TopicPartition]int64, error) {
+func ParseOffsets(data []byte) (map[protocol.TopicPartition]int64, error) {
 	lines, err := checkpointLines(data)
 	if err != nil {
 		return nil, err
@@ -107,32 +82,3 @@ func checkpointLines(data []byte) ([]string, error) {
 	}
 	return lines[2:], nil
 }
-
-// readOffsetCheckpoint reads a checkpoint of a log directory; a missing file
-// is an empty one.
-func readOffsetCheckpoint(fsys vfs.FS, path string) (map[protocol.TopicPartition]int64, error) {
-	data, err := vfs.ReadFile(fsys, path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return map[protocol.TopicPartition]int64{}, nil
-	}
-	if err != nil {
-		return nil, err
-	}
-	offsets, err := parseOffsetCheckpoint(data)
-	if err != nil {
-		return nil, &FormatError{Path: path, Err: err}
-	}
-	return offsets, nil
-}
-
-// FormatError is a file whose content is not what its name promises.
-type FormatError struct {
-	Path string
-	Err  error
-}
-
-// Error names the file and what is wrong with it.
-func (e *FormatError) Error() string { return e.Path + ": " + e.Err.Error() }
-
-// Unwrap returns what is wrong.
-func (e *FormatError) Unwrap() error { return e.Err }

@@ -1,4 +1,4 @@
-package storage
+package checkpoint
 
 import (
 	"fmt"
@@ -12,15 +12,17 @@ import (
 //	version: 0
 //	topic_id: <22 characters>
 const (
+	PartitionMetadataFile = "partition.metadata"
+
 	partitionMetaVersion = "version: 0"
 	partitionMetaTopic   = "topic_id: "
 )
 
-func formatPartitionMetadata(id protocol.UUID) []byte {
+func FormatPartitionMetadata(id protocol.UUID) []byte {
 	return []byte(partitionMetaVersion + "\n" + partitionMetaTopic + id.String())
 }
 
-func parsePartitionMetadata(data []byte) (protocol.UUID, error) {
+func ParsePartitionMetadata(data []byte) (protocol.UUID, error) {
 	version, rest, _ := strings.Cut(string(data), "\n")
 	if version != partitionMetaVersion {
 		return protocol.UUID{}, fmt.Errorf("line 1: %q, want %q", version, partitionMetaVersion)

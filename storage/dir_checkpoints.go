@@ -1,0 +1,165 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"path/filepath"
+
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage/internal/checkpoint"
+	"github.com/klamm/klamm/storage/internal/durable"
+	"github.com/klamm/klamm/storage/vfs"
+)
+
+// readOffsetCheckpoint reads a checkpoint of a log directory; a missing file
+// is an empty one.
+func readOffsetCheckpoint(fsys vfs.FS, path string) (map[protocol.TopicPartition]int64, error) {
+	data, err := vfs.ReadFile(fsys, path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return map[protocol.TopicPartition]int64{}, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	offsets, err := checkpoint.ParseOffsets(data)
+	if err != nil {
+		return nil, &FormatError{Path: path, Err: err}
+	}
+	return offsets, nil
+}
+
+// writeCheckpoint replaces an offset checkpoint, durably.
+func (d *Dir) writeCheckpoint(name string, offsets map[protocol.TopicPartition]int64) error {
+	if err := d.Err(); err != nil {
+		return err
+	}
+	err := durable.WriteFile(d.fs, filepath.Join(d.path, name), checkpoint.AppendOffsets(nil, offsets))
+	if err == nil {
+		err = d.fs.SyncDir(d.path)
+	}
+	if err != nil {
+		err = fmt.Errorf("write %s in %s: %w", name, d.path, err)
+		// Where it is full, the file of before is there, and the next one may find space.
+		if !isFull(err) {
+			d.Fail(err)
+		}
+		return fmt.Errorf("%w: %w", protocol.ErrKafkaStorageError, err)
+	}
+	return nil
+}
+
+// save writes what collect returns to an offset checkpoint, if it is not what
+// the file has. Both happen under one lock, so a recovery point that is lowered
+// meanwhile is either seen or written later.
+func (d *Dir) save(name string, saved *map[protocol.TopicPartition]int64, collect func() map[protocol.TopicPartition]int64) error {
+	d.checkpoint.Lock()
+	defer d.checkpoint.Unlock()
+	offsets := collect()
+	if maps.Equal(offsets, *saved) {
+		return d.Err()
+	}
+	if err := d.writeCheckpoint(name, offsets); err != nil {
+		return err
+	}
+	*saved = offsets
+	return nil
+}
+
+// saveHighWatermarks writes the high watermarks, whatever the file has.
+func (d *Dir) saveHighWatermarks(offsets map[protocol.TopicPartition]int64) error {
+	d.checkpoint.Lock()
+	defer d.checkpoint.Unlock()
+	if err := d.writeCheckpoint(checkpoint.HighWatermarkFile, offsets); err != nil {
+		return err
+	}
+	d.highWatermarks = offsets
+	return nil
+}
+
+// raiseHighWatermark makes sure that the file says no less than offset of a partition.
+func (d *Dir) raiseHighWatermark(tp protocol.TopicPartition, offset int64) error {
+	d.checkpoint.Lock()
+	defer d.checkpoint.Unlock()
+	if d.highWatermarks[tp] >= offset {
+		return nil
+	}
+	offsets := map[protocol.TopicPartition]int64{tp: offset}
+	for other, at := range d.highWatermarks {
+		if other != tp {
+			offsets[other] = at
+		}
+	}
+	if err := d.writeCheckpoint(checkpoint.HighWatermarkFile, offsets); err != nil {
+		return err
+	}
+	d.highWatermarks = offsets
+	return nil
+}
+
+func (d *Dir) savedHighWatermark(tp protocol.TopicPartition) int64 {
+	d.checkpoint.Lock()
+	defer d.checkpoint.Unlock()
+	return d.highWatermarks[tp]
+}
+
+// saved is what the checkpoints say of a log.
+func (d *Dir) saved(tp protocol.TopicPartition) (recoveryPoint, logStart int64) {
+	d.checkpoint.Lock()
+	defer d.checkpoint.Unlock()
+	return d.recoveryPoints[tp], d.logStarts[tp]
+}
+
+// checkpointsLocked are the checkpoints by file.
+func (d *Dir) checkpointsLocked() map[string]*map[protocol.TopicPartition]int64 {
+	return map[string]*map[protocol.TopicPartition]int64{
+		checkpoint.RecoveryPointFile: &d.recoveryPoints, checkpoint.LogStartOffsetFile: &d.logStarts, checkpoint.HighWatermarkFile: &d.highWatermarks,
+	}
+}
+
+// remembers tells whether a checkpoint names a partition.
+func (d *Dir) remembers(tp protocol.TopicPartition) bool {
+	d.checkpoint.Lock()
+	defer d.checkpoint.Unlock()
+	for _, offsets := range d.checkpointsLocked() {
+		if _, ok := (*offsets)[tp]; ok {
+			return true
+		}
+	}
+	return false
+}
+
+// forget takes partitions out of the checkpoints.
+func (d *Dir) forget(gone func(protocol.TopicPartition) bool) error {
+	d.checkpoint.Lock()
+	defer d.checkpoint.Unlock()
+	for name, saved := range d.checkpointsLocked() {
+		offsets := maps.Clone(*saved)
+		maps.DeleteFunc(offsets, func(tp protocol.TopicPartition, _ int64) bool { return gone(tp) })
+		if len(offsets) == len(*saved) {
+			continue
+		}
+		if err := d.writeCheckpoint(name, offsets); err != nil {
+			return err
+		}
+		*saved = offsets
+	}
+	return nil
+}
+
+// lowerRecoveryPoint makes sure that the file says no more than offset.
+func (d *Dir) lowerRecoveryPoint(tp protocol.TopicPartition, offset int64) error {
+	d.checkpoint.Lock()
+	defer d.checkpoint.Unlock()
+	if d.recoveryPoints[tp] <= offset {
+		return nil
+	}
+	offsets := maps.Clone(d.recoveryPoints)
+	offsets[tp] = offset
+	if err := d.writeCheckpoint(checkpoint.RecoveryPointFile, offsets); err != nil {
+		return err
+	}
+	d.recoveryPoints = offsets
+	return nil
+}

@@ -1,0 +1,185 @@
+package checkpoint
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/klamm/klamm/protocol"
+)
+
+// EpochsFile is the name of the leader epoch checkpoint in a replica's directory.
+const EpochsFile = "leader-epoch-checkpoint"
+
+// undefined is the epoch, and the end offset, of a question that has no answer.
+const undefined = -1
+
+// EpochEntry says at which offset the first record of a leader epoch stands.
+type EpochEntry struct {
+	Epoch protocol.LeaderEpoch
+	Start int64
+}
+
+// Epochs is the history of leader epochs of one log, in memory; both
+// columns strictly grow. It is what leader-epoch-checkpoint holds. The file may
+// lag behind by what a recovery reads from the batches: it is written before
+// the recovery point passes an entry (Log.Flush). Guarded by Log.mu.
+type Epochs struct {
+	Entries []EpochEntry
+	// Saved is what the file holds, unreadableEpochs where nobody knows.
+	// Neither array is written to once it is there.
+	Saved []EpochEntry
+}
+
+// UnreadableEpochs stands for a file that has to be written anew: nothing equals it.
+var UnreadableEpochs = []EpochEntry{{undefined, undefined}}
+
+// Unsaved tells whether the file lacks something. An epoch without records is
+// no reason to write it: whoever opens the log forgets such a one, and it ends
+// where it began.
+func (c *Epochs) Unsaved(leo int64) bool {
+	return !slices.Equal(recorded(c.Entries, leo), recorded(c.Saved, leo))
+}
+
+// recorded returns the entries that there are records of.
+func recorded(entries []EpochEntry, leo int64) []EpochEntry {
+	n := len(entries)
+	for n > 0 && entries[n-1].Start >= leo {
+		n--
+	}
+	return entries[:n:n]
+}
+
+// Assign notes that an epoch starts at an offset. Entries that contradict it
+// go: those of this or a later epoch, and those that start there or later.
+func (c *Epochs) Assign(epoch protocol.LeaderEpoch, start int64) {
+	if n := len(c.Entries); n > 0 {
+		last := c.Entries[n-1]
+		if last.Epoch == epoch && last.Start <= start {
+			return
+		}
+	}
+	keep := len(c.Entries)
+	for keep > 0 && (c.Entries[keep-1].Epoch >= epoch || c.Entries[keep-1].Start >= start) {
+		keep--
+	}
+	c.Entries = append(c.Entries[:keep:keep], EpochEntry{epoch, start})
+}
+
+// Latest returns the newest epoch.
+func (c *Epochs) Latest() (protocol.LeaderEpoch, bool) {
+	if len(c.Entries) == 0 {
+		return undefined, false
+	}
+	return c.Entries[len(c.Entries)-1].Epoch, true
+}
+
+// EndOffsetFor returns the largest known epoch that is not above the one asked
+// for, and the offset at which it ends (exclusive): where the logs of a leader
+// and of a follower with that last epoch may part (KIP-101, KIP-279). It is −1,
+// −1 where the epoch is unknown or newer than all we know.
+func (c *Epochs) EndOffsetFor(epoch protocol.LeaderEpoch, leo int64) (protocol.LeaderEpoch, int64) {
+	latest, ok := c.Latest()
+	switch {
+	case !ok || epoch == undefined || epoch > latest:
+		return undefined, undefined
+	case epoch == latest:
+		return epoch, leo
+	}
+	higher := slices.IndexFunc(c.Entries, func(e EpochEntry) bool { return e.Epoch > epoch })
+	if higher == 0 {
+		// Older than all we have: it ended where the first of ours began.
+		return epoch, c.Entries[0].Start
+	}
+	return c.Entries[higher-1].Epoch, c.Entries[higher].Start
+}
+
+// EpochFor returns the epoch in which the record at an offset was appended.
+func (c *Epochs) EpochFor(offset int64) protocol.LeaderEpoch {
+	epoch := protocol.LeaderEpoch(undefined)
+	for _, e := range c.Entries {
+		if e.Start > offset {
+			break
+		}
+		epoch = e.Epoch
+	}
+	return epoch
+}
+
+// TruncateFromEnd drops the epochs that start at or after the new log end.
+func (c *Epochs) TruncateFromEnd(leo int64) {
+	c.Entries = recorded(c.Entries, leo)
+}
+
+// TruncateFromStart makes the epoch of the new log start begin there, and
+// drops those before it.
+func (c *Epochs) TruncateFromStart(logStart int64) {
+	keep := 0
+	for keep+1 < len(c.Entries) && c.Entries[keep+1].Start <= logStart {
+		keep++
+	}
+	if len(c.Entries) == 0 || c.Entries[0].Start > logStart || keep == 0 && c.Entries[0].Start == logStart {
+		return
+	}
+	c.Entries = slices.Clone(c.Entries[keep:])
+	c.Entries[0].Start = logStart
+}
+
+// FormatEpochs writes the entries as leader-epoch-checkpoint: version, number
+// of entries, then "epoch offset" lines.
+func FormatEpochs(entries []EpochEntry) []byte {
+	b := fmt.Appendf(nil, "%s\n%d\n", checkpointVersion, len(entries))
+	for _, e := range entries {
+		b = fmt.Appendf(b, "%d %d\n", e.Epoch, e.Start)
+	}
+	return b
+}
+
+func ParseEpochs(data []byte) ([]EpochEntry, error) {
+	lines, err := checkpointLines(data)
+	if err != nil {
+		return nil, err
+	}
+	var entries []EpochEntry
+	for i, line := range lines {
+		left, right, _ := strings.Cut(line, " ")
+		epoch, err1 := strconv.ParseInt(left, 10, 32)
+		start, err2 := strconv.ParseInt(right, 10, 64)
+		if err1 != nil || err2 != nil || epoch < 0 || start < 0 {
+			return nil, fmt.Errorf("line %d: expected epoch and offset, found %q", i+3, line)
+		}
+		if n := len(entries); n > 0 && (entries[n-1].Epoch >= protocol.LeaderEpoch(epoch) || entries[n-1].Start >= start) {
+			return nil, fmt.Errorf("line %d: %q is not above the line before", i+3, line)
+		}
+		entries = append(entries, EpochEntry{protocol.LeaderEpoch(epoch), start})
+	}
+	return entries, nil
+}
+
+// Observe notes the epoch of a batch that stands in the log.
+func (c *Epochs) Observe(epoch protocol.LeaderEpoch, offset int64) {
+	if epoch >= 0 && c.EpochFor(offset) != epoch {
+		c.Assign(epoch, offset)
+	}
+}
+
+// Replace puts what the batches from one offset up to another say in the place of what
+// the file says of them. It may have an epoch there in which nothing was appended: it
+// was not written anew when this log went on with records of an earlier leader.
+func (c *Epochs) Replace(from, to int64, seen []EpochEntry) {
+	at := slices.IndexFunc(c.Entries, func(e EpochEntry) bool { return e.Start >= to })
+	var later []EpochEntry
+	if at >= 0 {
+		later = c.Entries[at:]
+	}
+	c.TruncateFromEnd(from)
+	for _, e := range seen {
+		c.Observe(e.Epoch, e.Start)
+	}
+	for _, e := range later {
+		if latest, ok := c.Latest(); !ok || e.Epoch > latest {
+			c.Assign(e.Epoch, e.Start)
+		}
+	}
+}

@@ -1,0 +1,75 @@
+// Package durable has the file operations from which storage builds crash-safe changes.
+package durable
+
+import (
+	"errors"
+	"io/fs"
+	"path/filepath"
+
+	"github.com/klamm/klamm/storage/vfs"
+)
+
+// TempSuffix marks a file that is not complete yet. A start removes it.
+const TempSuffix = ".tmp"
+
+// WriteFile replaces a file so that after a crash it is there as it was or
+// as it is now: everything is written and synced under another name first.
+// The caller syncs the directory, perhaps once for several files.
+func WriteFile(fsys vfs.FS, path string, data []byte) error {
+	tmp := path + TempSuffix
+	f, err := fsys.Create(tmp)
+	if err != nil {
+		return err
+	}
+	if len(data) > 0 { // an empty file has no bytes to lose
+		if _, err = f.WriteAt(data, 0); err == nil {
+			err = f.Sync()
+		}
+	}
+	if closeErr := f.Close(); err == nil {
+		err = closeErr
+	}
+	if err != nil {
+		return err
+	}
+	return fsys.Rename(tmp, path)
+}
+
+// SyncFile syncs a file by name, if it is there.
+func SyncFile(fsys vfs.FS, path string) error {
+	if _, err := fsys.Stat(path); err != nil {
+		return nil
+	}
+	f, err := fsys.OpenWrite(path)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	return f.Sync()
+}
+
+// Remove deletes a file if it exists.
+func Remove(fsys vfs.FS, path string) error {
+	if err := fsys.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+// MkdirAll makes a directory and its parents, durably.
+func MkdirAll(fsys vfs.FS, path string) error {
+	if info, err := fsys.Stat(path); err == nil {
+		if !info.IsDir {
+			return &fs.PathError{Op: "mkdir", Path: path, Err: errors.New("not a directory")}
+		}
+		return nil
+	}
+	parent := filepath.Dir(path)
+	if err := MkdirAll(fsys, parent); err != nil {
+		return err
+	}
+	if err := fsys.Mkdir(path); err != nil && !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	return fsys.SyncDir(parent)
+}

@@ -1,0 +1,363 @@
+package producer
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/batch"
+)
+
+// MaxBatches is how many batches of a producer are remembered, which bounds
+// how many it may have in flight (KIP-98).
+const MaxBatches = 5
+
+// NoTxn is the first offset of a transaction that is not open.
+const NoTxn = -1
+
+// Batch is what is remembered of a batch in order to know it again.
+type Batch struct {
+	LastSequence int32
+	OffsetDelta  int32
+	LastOffset   int64
+	Timestamp    int64 // ms, the batch's largest
+}
+
+// FirstSequence is what the batch began with; sequences wrap from 2^31−1 to 0.
+func (c Batch) FirstSequence() int32 {
+	return int32((int64(c.LastSequence) - int64(c.OffsetDelta)) & 0x7fffffff)
+}
+
+// Entry is the state of one producer id in one log. It is a value: an
+// append works on copies and puts them back when the bytes are written.
+type Entry struct {
+	ID               int64
+	Epoch            int16 // −1: nothing known
+	CoordinatorEpoch int32 // of the last end marker, −1
+	LastTimestamp    int64 // ms
+	SeenMs           int64 // time of the last append or of loading, by the broker's clock
+	TxnFirstOffset   int64 // of the open transaction, or NoTxn
+	Count            int   // of batches that are in use, oldest first
+	Batches          [MaxBatches]Batch
+	// Partial: the state is from a snapshot, and batches in front of those that
+	// are in use count as well, but stand in the log alone.
+	Partial bool
+}
+
+// FirstOffset is the batch's first offset.
+func (c Batch) FirstOffset() int64 { return c.LastOffset - int64(c.OffsetDelta) }
+
+// Summarize returns what is remembered of a batch; its header is enough.
+func Summarize(b batch.Batch) Batch {
+	return Batch{
+		LastSequence: b.LastSequence(), OffsetDelta: b.LastOffsetDelta(),
+		LastOffset: b.LastOffset(), Timestamp: b.MaxTimestamp(),
+	}
+}
+
+func NewEntry(id int64) Entry {
+	return Entry{ID: id, Epoch: -1, CoordinatorEpoch: -1, LastTimestamp: -1, TxnFirstOffset: NoTxn}
+}
+
+func (p *Entry) LastSequence() int32 {
+	if p.Count == 0 {
+		return -1
+	}
+	return p.Batches[p.Count-1].LastSequence
+}
+
+// setEpoch moves to another epoch, which begins without batches.
+func (p *Entry) setEpoch(epoch int16) {
+	if p.Epoch != epoch {
+		p.Epoch = epoch
+		p.Count, p.Partial = 0, false
+	}
+}
+
+func (p *Entry) addBatch(c Batch) {
+	if p.Count == MaxBatches {
+		copy(p.Batches[:], p.Batches[1:])
+		p.Count--
+	}
+	p.Batches[p.Count] = c
+	p.Count++
+	p.Partial = p.Partial && p.Count < MaxBatches
+	p.LastTimestamp = c.Timestamp
+}
+
+// Prepend caches the latest of some earlier batches, as far as there is room.
+func (p *Entry) Prepend(earlier []Batch) {
+	earlier = earlier[max(len(earlier)+p.Count-MaxBatches, 0):]
+	n := copy(p.Batches[len(earlier):], p.Batches[:p.Count])
+	copy(p.Batches[:], earlier)
+	p.Count = len(earlier) + n
+}
+
+// duplicateOf returns the remembered batch that b repeats.
+func (p *Entry) duplicateOf(b batch.Batch) (Batch, bool) {
+	if p.Epoch != b.ProducerEpoch() {
+		return Batch{}, false
+	}
+	first, last := b.BaseSequence(), b.LastSequence()
+	for _, c := range p.Batches[:p.Count] {
+		if c.LastSequence == last && c.FirstSequence() == first {
+			return c, true
+		}
+	}
+	return Batch{}, false
+}
+
+// follows tells whether a batch of an epoch is the next one by its sequence.
+func (p *Entry) follows(epoch int16, first int32) bool {
+	last := p.lastOf(epoch)
+	return int64(first) == int64(last)+1 || first == 0 && last == 0x7fffffff
+}
+
+// lastOf returns the last sequence in an epoch, −1 in one that only begins.
+func (p *Entry) lastOf(epoch int16) int32 {
+	if epoch != p.Epoch {
+		return -1
+	}
+	return p.LastSequence()
+}
+
+// Origin is who appends, which decides what is checked.
+type Origin int
+
+const (
+	// FromClient: epochs and sequences must fit.
+	FromClient Origin = iota
+	// FromCoordinator: epochs must fit; a coordinator's records have no sequences.
+	FromCoordinator
+	// FromLog: another replica's leader has checked, or it stands in our log already.
+	FromLog
+)
+
+// endedTxn is a transaction that a marker has ended.
+type endedTxn struct {
+	producerID  int64
+	firstOffset int64
+	marker      int64 // offset of the marker
+	aborted     bool
+}
+
+// openTxn is a transaction without its marker.
+type openTxn struct {
+	producerID  int64
+	firstOffset int64
+}
+
+// State is what a log knows of its producers. Guarded by Log.mu.
+type State struct {
+	ByID map[int64]*Entry
+	// open are the transactions without a marker, by first offset.
+	open []openTxn
+	// Ended are those whose marker may still be above the high watermark: the
+	// last stable offset stays below them until it is not (KIP-98).
+	Ended []endedTxn
+	// Pending are the states after the batches that are being checked, in
+	// their order, not yet true; ending the transactions that those end.
+	Pending []Entry
+	ending  []endedTxn
+}
+
+func NewState() *State {
+	return &State{ByID: map[int64]*Entry{}}
+}
+
+// Begin forgets what an append that failed has left pending.
+func (s *State) Begin() {
+	s.Pending, s.ending = s.Pending[:0], s.ending[:0]
+}
+
+// Current returns the state that the next batch of a producer meets.
+func (s *State) Current(id int64) Entry {
+	for i := len(s.Pending) - 1; i >= 0; i-- {
+		if s.Pending[i].ID == id {
+			return s.Pending[i]
+		}
+	}
+	if p := s.ByID[id]; p != nil {
+		return *p
+	}
+	return NewEntry(id)
+}
+
+// Find returns a remembered batch that b repeats. Only batches that are in the
+// log count, not those before it in the same append.
+func (s *State) Find(b batch.Batch) (Batch, bool) {
+	if p := s.ByID[b.ProducerID()]; p != nil {
+		return p.duplicateOf(b)
+	}
+	return Batch{}, false
+}
+
+// Forgotten returns the producer of a batch that seems out of order but may
+// repeat one that a snapshot has left out; nil if it can not.
+func (s *State) Forgotten(b batch.Batch) *Entry {
+	p := s.ByID[b.ProducerID()]
+	if p == nil || !p.Partial || p.Epoch != b.ProducerEpoch() || p.follows(p.Epoch, b.BaseSequence()) {
+		return nil
+	}
+	return p
+}
+
+// Add checks a batch that has a producer id and its final offsets, and notes
+// what it will have changed. For an end marker b must be the whole batch;
+// otherwise its header is enough.
+func (s *State) Add(b batch.Batch, from Origin) error {
+	p := s.Current(b.ProducerID())
+	if b.IsControl() {
+		marker, ok := ParseMarker(b)
+		if !ok {
+			return nil
+		}
+		if err := checkMarker(&p, b, marker, from); err != nil {
+			return err
+		}
+		if p.TxnFirstOffset != NoTxn {
+			s.ending = append(s.ending, endedTxn{
+				producerID: p.ID, firstOffset: p.TxnFirstOffset, marker: b.BaseOffset(), aborted: marker.Abort,
+			})
+		}
+		p.setEpoch(b.ProducerEpoch())
+		p.CoordinatorEpoch = marker.CoordinatorEpoch
+		p.LastTimestamp = b.MaxTimestamp()
+		p.TxnFirstOffset = NoTxn
+		s.Pending = append(s.Pending, p)
+		return nil
+	}
+	if err := checkData(&p, b, from); err != nil {
+		return err
+	}
+	p.setEpoch(b.ProducerEpoch())
+	p.addBatch(Summarize(b))
+	if b.IsTransactional() && p.TxnFirstOffset == NoTxn {
+		p.TxnFirstOffset = b.BaseOffset()
+	}
+	s.Pending = append(s.Pending, p)
+	return nil
+}
+
+// Commit makes what is pending true. It appends the transactions that were
+// aborted to aborted, as the transaction index holds them, and returns it.
+func (s *State) Commit(aborted []AbortedTxn, now time.Time) []AbortedTxn {
+	for i := range s.Pending {
+		p := &s.Pending[i]
+		known := s.ByID[p.ID]
+		if known == nil {
+			known = &Entry{TxnFirstOffset: NoTxn}
+			s.ByID[p.ID] = known
+		}
+		opens := p.TxnFirstOffset != NoTxn && p.TxnFirstOffset != known.TxnFirstOffset
+		*known = *p
+		known.SeenMs = now.UnixMilli()
+		if opens {
+			s.open = append(s.open, openTxn{p.ID, p.TxnFirstOffset})
+		}
+	}
+	for _, txn := range s.ending {
+		if txn.aborted {
+			aborted = append(aborted, AbortedTxn{
+				ProducerID: txn.producerID, FirstOffset: txn.firstOffset, LastOffset: txn.marker,
+				LastStableOffset: s.stableAfter(txn),
+			})
+		}
+		s.open = slices.DeleteFunc(s.open, func(o openTxn) bool { return o.firstOffset == txn.firstOffset })
+		s.Ended = append(s.Ended, txn)
+	}
+	s.Begin()
+	return aborted
+}
+
+// Load puts a producer in place that a snapshot holds.
+func (s *State) Load(p Entry) {
+	s.ByID[p.ID] = &p
+	if p.TxnFirstOffset != NoTxn {
+		s.open = append(s.open, openTxn{p.ID, p.TxnFirstOffset})
+		slices.SortFunc(s.open, func(a, b openTxn) int { return cmp.Compare(a.firstOffset, b.firstOffset) })
+	}
+}
+
+// PruneEnded drops the transactions whose markers are committed.
+func (s *State) PruneEnded(highWatermark int64) {
+	s.Ended = slices.DeleteFunc(s.Ended, func(t endedTxn) bool { return t.marker < highWatermark })
+	if len(s.Ended) == 0 {
+		s.Ended = nil
+	}
+}
+
+// FirstUnstable returns the first offset of a transaction that is open, or
+// whose marker a reader below the high watermark does not see yet.
+func (s *State) FirstUnstable(highWatermark int64) (int64, bool) {
+	s.PruneEnded(highWatermark)
+	first, found := int64(0), false
+	if len(s.open) > 0 {
+		first, found = s.open[0].firstOffset, true
+	}
+	for _, txn := range s.Ended {
+		if !found || txn.firstOffset < first {
+			first, found = txn.firstOffset, true
+		}
+	}
+	return first, found
+}
+
+// stableAfter returns the last stable offset once txn has ended: where the
+// first other open transaction begins, or behind the marker.
+func (s *State) stableAfter(txn endedTxn) int64 {
+	for _, o := range s.open {
+		if o.producerID != txn.producerID {
+			// A follower's append can also open transactions after the marker.
+			return min(o.firstOffset, txn.marker+1)
+		}
+	}
+	return txn.marker + 1
+}
+
+// Expired tells whether a producer has been silent for so long that its state
+// may go. One with an open transaction stays.
+func (p *Entry) Expired(nowMs, afterMs int64) bool {
+	return p.TxnFirstOffset == NoTxn && nowMs-p.LastTimestamp >= afterMs
+}
+
+// checkData checks a data batch against the state of its producer.
+func checkData(p *Entry, b batch.Batch, from Origin) error {
+	if from == FromLog {
+		return nil
+	}
+	epoch, first := b.ProducerEpoch(), b.BaseSequence()
+	if epoch < p.Epoch {
+		return protocol.Errorf(protocol.ErrInvalidProducerEpoch,
+			"epoch %d of producer %d is behind %d", epoch, p.ID, p.Epoch)
+	}
+	if from == FromClient && p.Epoch != -1 {
+		// An unknown producer, or one whose state has expired, may begin anywhere.
+		if !p.follows(epoch, first) {
+			return protocol.Errorf(protocol.ErrOutOfOrderSequenceNumber,
+				"sequence %d of producer %d in epoch %d does not follow %d", first, p.ID, epoch, p.lastOf(epoch))
+		}
+	}
+	if p.TxnFirstOffset != NoTxn && !b.IsTransactional() {
+		return protocol.Errorf(protocol.ErrInvalidTxnState,
+			"producer %d has a transaction open from offset %d, but this batch is not transactional",
+			p.ID, p.TxnFirstOffset)
+	}
+	return nil
+}
+
+func checkMarker(p *Entry, b batch.Batch, marker Marker, from Origin) error {
+	if from == FromLog {
+		return nil
+	}
+	if b.ProducerEpoch() < p.Epoch {
+		return protocol.Errorf(protocol.ErrInvalidProducerEpoch,
+			"epoch %d of producer %d is behind %d", b.ProducerEpoch(), p.ID, p.Epoch)
+	}
+	if marker.CoordinatorEpoch < p.CoordinatorEpoch {
+		return protocol.Errorf(protocol.ErrTransactionCoordinatorFenced,
+			"coordinator epoch %d of producer %d is behind %d", marker.CoordinatorEpoch, p.ID, p.CoordinatorEpoch)
+	}
+	return nil
+}

@@ -1,0 +1,10 @@
+// Package segment implements the files of one log segment: the record batches in N.log,
+// and the offset, time and transaction indexes beside it.
+//
+// A Segment describes these files and has no lock; its log guards it. A Handle shares an
+// open file with readers, so a segment can be deleted or replaced while it is read. A
+// Scanner walks the batches and reports invalid content as a *Damage. swap.go replaces
+// segments with the cleaner's output, in steps that a start can finish.
+//
+// Start reading at segment.go.
+package segment

@@ -1,0 +1,154 @@
+package segment
+
+import (
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/klamm/klamm/protocol/batch"
+	"github.com/klamm/klamm/storage/internal/producer"
+)
+
+// NoTimestamp is a batch without a timestamp.
+const NoTimestamp = -1
+
+// Segment is one segment of a log: N.log and the files beside it. All of it is
+// guarded by Log.mu, but the bytes below size, which do not change until a
+// truncation replaces them.
+//
+// A segment is sealed once its bytes are synced and its index files hold
+// everything; until then those do not exist. So a segment that has its N.index
+// is complete, and one that has not is suspect at start: it gets its indexes
+// again, and it must reach up to the next segment.
+type Segment struct {
+	Base    int64
+	Size    int64 // bytes of whole batches in N.log
+	Next    int64 // offset behind the last batch, of one that is not sealed
+	Created time.Time
+	File    *Handle // of N.log; nil until somebody uses it
+
+	Offsets Index
+	Times   Index
+	Aborted []producer.AbortedTxn // only while it is not sealed
+	// HasTxnIndex is set if a sealed segment has an N.txnindex.
+	HasTxnIndex bool
+	// HasMarkers is set if recovery found control batches in the segment.
+	HasMarkers bool
+	Sealed     bool
+	// Stale: index files are there that are not to be believed.
+	Stale bool
+
+	// bytesSinceIndex counts the log since the last index entry.
+	bytesSinceIndex int64
+	// MaxTimestamp is the largest of all batches, OffsetOfMax the last offset of
+	// the first batch that has it. They are known for a segment that is not sealed.
+	MaxTimestamp int64
+	OffsetOfMax  int64
+	// FirstTimestamp is the largest timestamp of the first append, which the
+	// segment's age counts from; NoTimestamp while there is none.
+	FirstTimestamp int64
+
+	hints    [8]hint
+	nextHint int
+}
+
+// hint is a position that somebody will soon read from: where the last
+// appends began and where the last reads ended.
+type hint struct{ offset, position int64 }
+
+func New(base int64, now time.Time) *Segment {
+	return &Segment{
+		Base: base, Next: base, Created: now,
+		Offsets:      Index{EntrySize: OffsetEntrySize},
+		Times:        Index{EntrySize: TimeEntrySize},
+		MaxTimestamp: NoTimestamp, OffsetOfMax: base, FirstTimestamp: NoTimestamp,
+	}
+}
+
+func (s *Segment) AddHint(offset, position int64) {
+	s.hints[s.nextHint] = hint{offset, position}
+	s.nextHint = (s.nextHint + 1) % len(s.hints)
+}
+
+// FindHint returns the position of a batch that starts at the offset.
+func (s *Segment) FindHint(offset int64) (int64, bool) {
+	for _, h := range s.hints {
+		if h.offset == offset && h.position < s.Size {
+			return h.position, true
+		}
+	}
+	return 0, offset == s.Base
+}
+
+// AddBatch adds a batch that stands at position to the indexes. Every batch is
+// looked at, not every append: a follower appends many at once.
+func (s *Segment) AddBatch(b batch.Batch, position int64, interval int32) {
+	last := b.LastOffset()
+	if ts := b.MaxTimestamp(); ts > s.MaxTimestamp {
+		s.MaxTimestamp, s.OffsetOfMax = ts, last
+	}
+	if s.bytesSinceIndex > int64(interval) {
+		s.Offsets.appendOffset(int32(last-s.Base), position)
+		s.IndexMaxTimestamp()
+		s.bytesSinceIndex = 0
+	}
+	s.bytesSinceIndex += int64(b.Size())
+}
+
+// IndexMaxTimestamp adds the largest timestamp so far to the time index, if it is news.
+func (s *Segment) IndexMaxTimestamp() {
+	e, ok := s.Times.last()
+	if s.MaxTimestamp > e.Key || !ok && s.MaxTimestamp > NoTimestamp {
+		s.Times.appendTime(s.MaxTimestamp, int32(s.OffsetOfMax-s.Base))
+	}
+}
+
+// IndexFull tells whether an index has no room for one more entry. The time
+// index keeps one back for the last entry of a closed segment.
+func (s *Segment) IndexFull(configured int32) bool {
+	return s.Offsets.Entries >= s.Offsets.maxEntries(configured) ||
+		s.Times.Entries >= s.Times.maxEntries(configured)-1
+}
+
+// Close releases the files.
+func (s *Segment) Close() {
+	if s.File != nil {
+		s.File.Release()
+		s.File = nil
+	}
+	s.Offsets.Close()
+	s.Times.Close()
+}
+
+// CheckOffsets checks the offsets of a batch that walk has just returned.
+func (s *Segment) CheckOffsets(b batch.Batch, walk *Scanner, limit int64) error {
+	first, last := b.BaseOffset(), b.LastOffset()
+	switch at := walk.Position - int64(b.Size()); {
+	case first < s.Next:
+		return &Damage{walk.Path(), at, fmt.Sprintf("offset %d after %d", first, s.Next-1)}
+	case last-s.Base > math.MaxInt32 || last >= limit || last < first:
+		return &Damage{walk.Path(), at, fmt.Sprintf("offset %d is outside of the segment from %d to %d", last, s.Base, limit-1)}
+	}
+	return nil
+}
+
+// Rewind takes a segment back to its last index entry.
+func (s *Segment) Rewind() {
+	s.Size, s.Next, s.hints = 0, s.Base, [len(s.hints)]hint{}
+	s.MaxTimestamp, s.OffsetOfMax, s.bytesSinceIndex = NoTimestamp, s.Base, 0
+	if e, ok := s.Times.last(); ok {
+		s.MaxTimestamp, s.OffsetOfMax = e.Key, s.Base+e.Value
+	}
+	if e, ok := s.Offsets.last(); ok {
+		s.Size = e.Value
+	}
+}
+
+// MarkSealed lets go of the indexes on the heap: the files have them.
+func (s *Segment) MarkSealed() {
+	s.Sealed = true
+	s.Offsets.OnDisk, s.Offsets.Heap = true, nil
+	s.Times.OnDisk, s.Times.Heap = true, nil
+	s.HasTxnIndex = s.HasTxnIndex || len(s.Aborted) > 0
+	s.Aborted = nil
+}
