@@ -19,8 +19,21 @@ type AbortedTransaction struct {
 
 // AbortedTransactions returns the aborted transactions that overlap the offsets from
 // up to to (exclusive), in the order of their markers. It returns
-// protocol.ErrOffsetOutOfRange if from is below the log start offset.
-func (l *Log) AbortedTransactions(from, to int64) ([]AbortedTransaction, error) {
+// protocol.ErrOffsetOutOfRange if from is below the log start offset. The result applies
+// to a Slice that was read earlier only if that is not Outdated afterwards.
+func (l *Log) AbortedTransactions(from, to int64) (found []AbortedTransaction, _ error) {
+	txns, err := l.abortedBetween(from, to)
+	if start := l.LogStartOffset(); err == nil && from < start {
+		return nil, protocol.Errorf(protocol.ErrOffsetOutOfRange, "offset %d is below the log start offset %d", from, start)
+	}
+	for _, t := range txns {
+		found = append(found, AbortedTransaction{t.ProducerID, t.FirstOffset})
+	}
+	return found, err
+}
+
+// abortedBetween returns the entries of the transaction indexes that overlap a range.
+func (l *Log) abortedBetween(from, to int64) ([]producer.AbortedTxn, error) {
 	q := abortedQuery{from: from, to: to, next: from}
 	for {
 		file, path, err := l.nextTxnIndex(&q)
@@ -43,7 +56,7 @@ func (l *Log) AbortedTransactions(from, to int64) ([]AbortedTransaction, error) 
 type abortedQuery struct {
 	from, to int64
 	next     int64 // an offset in the next segment to search
-	found    []AbortedTransaction
+	found    []producer.AbortedTxn
 	done     bool
 }
 
@@ -54,9 +67,6 @@ func (l *Log) nextTxnIndex(q *abortedQuery) (vfs.File, string, error) {
 	defer l.mu.Unlock()
 	if err := l.usableLocked(); err != nil {
 		return nil, "", err
-	}
-	if q.from < l.logStart {
-		return nil, "", protocol.Errorf(protocol.ErrOffsetOutOfRange, "offset %d is below the log start offset %d", q.from, l.logStart)
 	}
 	for i := max(l.segmentIndexLocked(q.next), 0); i < len(l.segments) && q.next < l.leo && !q.done; i++ {
 		s := l.segments[i]
@@ -80,7 +90,7 @@ func (q *abortedQuery) add(txns []producer.AbortedTxn) {
 	first := sort.Search(len(txns), func(i int) bool { return txns[i].LastOffset >= q.from })
 	for _, t := range txns[first:] {
 		if t.FirstOffset < q.to {
-			q.found = append(q.found, AbortedTransaction{t.ProducerID, t.FirstOffset})
+			q.found = append(q.found, t)
 		}
 		// Earlier releases could record a last stable offset beyond the marker on a follower.
 		if q.done = min(t.LastStableOffset, t.LastOffset+1) >= q.to; q.done {

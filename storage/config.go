@@ -47,6 +47,8 @@ type LogConfig struct {
 	// DeleteDelayMs is how long in ms a deleted log stays under its -delete name,
 	// for whoever still reads it by its path. file.delete.delay.ms.
 	DeleteDelayMs int64
+	// Compaction takes effect if a Cleaner runs.
+	Compaction CompactionConfig
 }
 
 // DefaultLogConfig returns Kafka's defaults.

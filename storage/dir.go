@@ -40,10 +40,11 @@ type Dir struct {
 	cordoned atomic.Bool
 
 	// checkpoint guards the maps and the files, which say the same.
-	checkpoint     sync.Mutex
-	recoveryPoints map[protocol.TopicPartition]int64
-	logStarts      map[protocol.TopicPartition]int64
-	highWatermarks map[protocol.TopicPartition]int64
+	checkpoint        sync.Mutex
+	recoveryPoints    map[protocol.TopicPartition]int64
+	logStarts         map[protocol.TopicPartition]int64
+	highWatermarks    map[protocol.TopicPartition]int64
+	firstDirtyOffsets map[protocol.TopicPartition]int64
 }
 
 // ErrNotFormatted is a log directory without meta.properties.

@@ -115,6 +115,7 @@ func (d *Dir) saved(tp protocol.TopicPartition) (recoveryPoint, logStart int64) 
 func (d *Dir) checkpointsLocked() map[string]*map[protocol.TopicPartition]int64 {
 	return map[string]*map[protocol.TopicPartition]int64{
 		checkpoint.RecoveryPointFile: &d.recoveryPoints, checkpoint.LogStartOffsetFile: &d.logStarts, checkpoint.HighWatermarkFile: &d.highWatermarks,
+		checkpoint.CleanerFile: &d.firstDirtyOffsets,
 	}
 }
 
@@ -148,18 +149,22 @@ func (d *Dir) forget(gone func(protocol.TopicPartition) bool) error {
 	return nil
 }
 
-// lowerRecoveryPoint makes sure that the file says no more than offset.
-func (d *Dir) lowerRecoveryPoint(tp protocol.TopicPartition, offset int64) error {
+// lowerCheckpoints makes sure that neither the recovery point nor the first dirty offset of
+// a log is saved as more than offset.
+func (d *Dir) lowerCheckpoints(tp protocol.TopicPartition, offset int64) error {
 	d.checkpoint.Lock()
 	defer d.checkpoint.Unlock()
-	if d.recoveryPoints[tp] <= offset {
-		return nil
+	for _, name := range []string{checkpoint.CleanerFile, checkpoint.RecoveryPointFile} {
+		saved := d.checkpointsLocked()[name]
+		if (*saved)[tp] <= offset {
+			continue
+		}
+		offsets := maps.Clone(*saved)
+		offsets[tp] = offset
+		if err := d.writeCheckpoint(name, offsets); err != nil {
+			return err
+		}
+		*saved = offsets
 	}
-	offsets := maps.Clone(d.recoveryPoints)
-	offsets[tp] = offset
-	if err := d.writeCheckpoint(checkpoint.RecoveryPointFile, offsets); err != nil {
-		return err
-	}
-	d.recoveryPoints = offsets
 	return nil
 }

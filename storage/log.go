@@ -35,6 +35,8 @@ type Log struct {
 	owner *Dir
 	// damageReported: a reader has met damage, and the operator has been told.
 	damageReported atomic.Bool
+	// swaps counts the replacements of segments by the cleaner. It changes under mu.
+	swaps atomic.Int64
 
 	// syncing is held by whoever makes things durable or changes the set of
 	// files outside of an append: flush, truncation, deletion, close. It is
@@ -67,7 +69,8 @@ type Log struct {
 	// dirDirty: names in the directory have changed since it was last synced.
 	dirDirty bool
 	// unread counts the bytes copied in bulk since the last read or eviction (evict.go).
-	unread int
+	unread     int
+	compaction compaction
 	// recovered is what opening the log had to cut off.
 	recovered Recovery
 	// cutting: a truncation is under way, which nobody may append into.

@@ -65,6 +65,7 @@ type reader struct {
 	last    bool  // it is the active segment
 	start   int64 // position of the batch that starts at offset, if exact
 	exact   bool
+	swaps   int64
 	next    int64 // an offset above all records of the slice
 }
 
@@ -110,6 +111,7 @@ func (l *Log) openReaderLocked(r *reader, i int) error {
 	file.Retain()
 	r.base, r.file, r.path, r.size = s.Base, file, l.path, s.Size
 	r.end, r.last = l.endLocked(i), i == len(l.segments)-1
+	r.swaps = l.swaps.Load()
 	r.start, r.exact = s.FindHint(r.offset)
 	return nil
 }
@@ -139,7 +141,7 @@ func (r *reader) slice(maxBytes int, minOneBatch bool) (*Slice, error) {
 	if end == start {
 		return emptySlice, nil
 	}
-	return &Slice{log: r.log, segment: r.base, next: r.next, file: r.file, position: start, size: int(end - start)}, nil
+	return &Slice{log: r.log, segment: r.base, next: r.next, file: r.file, position: start, size: int(end - start), swaps: r.swaps}, nil
 }
 
 // seek moves to the batch that holds the offset, or to the first behind it;

@@ -20,7 +20,12 @@ type Slice struct {
 	held     *os.File        // set by File
 	position int64
 	size     int
+	swaps    int64 // Log.swaps at the read
 }
+
+// Outdated reports whether the cleaner has changed the log since the read. The bytes are
+// still valid, but the transaction index may no longer list those that were aborted.
+func (s *Slice) Outdated() bool { return s.log != nil && s.log.swaps.Load() != s.swaps }
 
 // NextOffset returns an offset above all records of the slice and not beyond the next batch.
 func (s *Slice) NextOffset() int64 { return s.next }

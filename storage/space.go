@@ -103,6 +103,9 @@ func isFull(err error) bool {
 // its records for good.
 func (l *Log) rollAtLocked() (bytes, ms int64) {
 	bytes, ms = int64(l.cfg.SegmentBytes), l.cfg.SegmentMs-l.cfg.SegmentJitterMs
+	if c := l.cfg.Compaction; c.hasMaxLag() {
+		ms = min(ms, c.MaxLagMs)
+	}
 	if !l.owner.tight() {
 		return bytes, ms
 	}

@@ -122,7 +122,7 @@ func (s *Store) options(d *Dir, tp protocol.TopicPartition) LogOptions {
 		Config: s.cfg.LogConfig(tp.Topic), Dir: d, FlushSoon: s.flushSoon, FlushWithin: s.clock.within, Now: s.cfg.Now, Log: s.log,
 		producerLimit:  &s.producerLimit,
 		EvictSoon:      s.evictSoon,
-		BeforeTruncate: func(offset int64) error { return d.lowerRecoveryPoint(tp, offset) },
+		BeforeTruncate: func(offset int64) error { return d.lowerCheckpoints(tp, offset) },
 		SaveLogStart:   func(start int64) error { return s.saveLogStart(d, tp, start) },
 	}
 }

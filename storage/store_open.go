@@ -55,6 +55,7 @@ func OpenStore(ctx context.Context, fsys vfs.FS, dirs []*Dir, cfg StoreConfig, l
 		}
 		return nil, err
 	}
+	s.eachDir(s.loadCleanerCheckpoint)
 	return s, nil
 }
 

@@ -73,6 +73,7 @@ func (l *Log) truncate(offset int64) error {
 	}
 	l.mu.Lock()
 	l.cutting = true
+	l.truncateCompactionLocked(offset) // again, for a pass that has just started
 	err := l.removeFromLocked(l.segmentIndexLocked(offset) + 1)
 	path := l.path
 	l.mu.Unlock()
@@ -155,7 +156,8 @@ func (l *Log) cutFile(s *segment.Segment, file *segment.Handle, size int64, shar
 // durable, before other bytes may stand where synced ones did.
 func (l *Log) lowerRecoveryPoint(offset int64) error {
 	l.mu.Lock()
-	lower := offset < l.flushedTo
+	lower := offset < max(l.flushedTo, l.compaction.firstDirty)
+	l.truncateCompactionLocked(offset)
 	l.flushedTo = min(l.flushedTo, offset)
 	l.mu.Unlock()
 	if l.opts.BeforeTruncate == nil || !lower {
@@ -345,6 +347,7 @@ func (l *Log) truncateFully(offset int64) error {
 		return err
 	}
 	l.mu.Lock()
+	l.truncateCompactionLocked(0)
 	err := l.startAtLocked(offset)
 	path := l.path
 	l.mu.Unlock()

@@ -17,6 +17,7 @@ const (
 	RecoveryPointFile  = "recovery-point-offset-checkpoint"
 	LogStartOffsetFile = "log-start-offset-checkpoint"
 	HighWatermarkFile  = "replication-offset-checkpoint"
+	CleanerFile        = "cleaner-offset-checkpoint"
 
 	checkpointVersion = "0"
 )

@@ -233,7 +233,9 @@ func (s *State) Add(b batch.Batch, from Origin) error {
 	}
 	p.setEpoch(b.ProducerEpoch())
 	p.addBatch(Summarize(b))
-	if b.IsTransactional() && p.TxnFirstOffset == NoTxn {
+	// A batch that compaction has emptied opens no transaction: it was decided long ago,
+	// and the replica that supplies the next batches may have removed the marker.
+	if b.IsTransactional() && p.TxnFirstOffset == NoTxn && b.RecordCount() > 0 {
 		p.TxnFirstOffset = b.BaseOffset()
 	}
 	s.Pending = append(s.Pending, p)
@@ -360,4 +362,29 @@ func checkMarker(p *Entry, b batch.Batch, marker Marker, from Origin) error {
 			"coordinator epoch %d of producer %d is behind %d", marker.CoordinatorEpoch, p.ID, p.CoordinatorEpoch)
 	}
 	return nil
+}
+
+// Last identifies the batch from which a producer's state can be rebuilt: its last data
+// batch, or a marker if it has written no data in its epoch.
+type Last struct {
+	offset int64 // −1 without data
+	epoch  int16
+}
+
+// Is reports whether b, a batch of the same producer, is that batch.
+func (l Last) Is(b batch.Batch) bool {
+	return b.LastOffset() == l.offset || l.offset < 0 && b.IsControl() && b.ProducerEpoch() == l.epoch
+}
+
+// LastBatches returns the last batch of each producer.
+func (s *State) LastBatches() map[int64]Last {
+	all := make(map[int64]Last, len(s.ByID))
+	for id, p := range s.ByID {
+		last := Last{offset: -1, epoch: p.Epoch}
+		if p.Count > 0 {
+			last.offset = p.Batches[p.Count-1].LastOffset
+		}
+		all[id] = last
+	}
+	return all
 }

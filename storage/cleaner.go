@@ -1,0 +1,272 @@
+package storage
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/rs/zerolog"
+	"golang.org/x/time/rate"
+
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage/internal/checkpoint"
+	"github.com/klamm/klamm/storage/internal/cleaner"
+)
+
+// CleanerConfig are the settings of a Cleaner. All but Threads must be positive.
+type CleanerConfig struct {
+	// Threads is how many logs are cleaned at a time; 0 cleans none. log.cleaner.threads.
+	Threads int
+	// MapBytes is the memory for the offset maps of all threads. A dirty section with more
+	// keys takes several passes. log.cleaner.dedupe.buffer.size.
+	MapBytes int64
+	// LoadFactor is how full a map may get. log.cleaner.io.buffer.load.factor.
+	LoadFactor float64
+	// BufferBytes is the memory for the I/O of all threads. log.cleaner.io.buffer.size.
+	BufferBytes int
+	// BytesPerSecond limits their reads and writes. log.cleaner.io.max.bytes.per.second.
+	BytesPerSecond float64
+	// Backoff is the pause when no log needs cleaning. log.cleaner.backoff.ms.
+	Backoff time.Duration
+}
+
+// CleanerStats are the numbers behind the cleaner's metrics.
+type CleanerStats struct {
+	// LastCheck is when the logs were last examined. MaxDirtyRatio and MaxOverdue, the
+	// excess over max.compaction.lag.ms, are from then.
+	LastCheck     time.Time
+	MaxDirtyRatio float64
+	MaxOverdue    time.Duration
+	// Of the last pass: its duration, the share of the bytes that remained, and the share
+	// of the offset map that it used.
+	Duration                      time.Duration
+	RetainedRatio, MapUtilization float64
+	// Passes and WrittenBytes count from the start.
+	Passes, WrittenBytes int64
+	Uncleanable          []UncleanableLog
+}
+
+// UncleanableLog is a log whose last pass failed.
+type UncleanableLog struct {
+	protocol.TopicPartition
+	Dir        *Dir
+	DirtyBytes int64
+
+	backoff time.Duration
+	retryAt time.Time
+}
+
+const (
+	// The retries of an uncleanable log back off between these. Kafka never retries, but a
+	// full disk or a damaged segment can be mended while the broker runs.
+	minCleanRetry, maxCleanRetry = time.Second, 15 * time.Minute
+	// cleanerBurst is how many bytes may exceed the I/O limit at once.
+	cleanerBurst = 64 << 10
+)
+
+// Cleaner compacts the logs of a Store whose configuration asks for it, the dirtiest first.
+type Cleaner struct {
+	store         *Store
+	highWatermark func(topicID protocol.UUID, partition int32) int64
+	log           zerolog.Logger
+
+	mu          sync.Mutex // a leaf
+	cfg         CleanerConfig
+	restart     context.CancelFunc
+	stats       CleanerStats
+	uncleanable map[*Log]UncleanableLog
+}
+
+// NewCleaner returns a cleaner that is not running. highWatermark returns a partition's
+// current high watermark, or 0 if it is unknown.
+func NewCleaner(store *Store, cfg CleanerConfig, highWatermark func(topicID protocol.UUID, partition int32) int64) *Cleaner {
+	return &Cleaner{
+		store: store, highWatermark: highWatermark, log: store.log.With().Str("component", "cleaner").Logger(),
+		cfg: cfg, restart: func() {}, stats: CleanerStats{LastCheck: store.cfg.Now()}, uncleanable: map[*Log]UncleanableLog{},
+	}
+}
+
+// Config returns the current settings.
+func (c *Cleaner) Config() CleanerConfig {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.cfg
+}
+
+// SetConfig changes the settings. As in Kafka, running passes then start over.
+func (c *Cleaner) SetConfig(cfg CleanerConfig) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if cfg != c.cfg {
+		c.cfg = cfg
+		c.restart()
+	}
+}
+
+// Stats returns the current numbers.
+func (c *Cleaner) Stats() CleanerStats {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	stats := c.stats
+	stats.Uncleanable = slices.Collect(maps.Values(c.uncleanable))
+	return stats
+}
+
+// Run cleans until ctx ends. A log that fails does not stop the others.
+func (c *Cleaner) Run(ctx context.Context) error {
+	for ctx.Err() == nil {
+		untilRestart, cancel := context.WithCancel(ctx)
+		c.mu.Lock()
+		cfg := c.cfg
+		c.restart = cancel
+		c.mu.Unlock()
+		if cfg.Threads > 0 {
+			c.schedule(untilRestart, cfg)
+		}
+		<-untilRestart.Done()
+	}
+	return nil
+}
+
+// schedule keeps up to cfg.Threads passes running. It works off one list of due logs before
+// it makes the next, so a busy log cannot starve the others.
+func (c *Cleaner) schedule(ctx context.Context, cfg CleanerConfig) {
+	resources := cleaner.Resources{
+		MapBytes: cfg.MapBytes / int64(cfg.Threads), LoadFactor: cfg.LoadFactor, BufferBytes: cfg.BufferBytes / cfg.Threads,
+		Limiter: rate.NewLimiter(rate.Limit(cfg.BytesPerSecond), cleanerBurst),
+	}
+	running, finished := map[*Log]bool{}, make(chan *Log)
+	var queue []dirtyLog
+	for ctx.Err() == nil {
+		if len(queue) == 0 {
+			queue = c.dueLogs(running)
+		}
+		for ; len(queue) > 0 && len(running) < cfg.Threads; queue = queue[1:] {
+			next := queue[0]
+			running[next.log] = true
+			go func() {
+				c.clean(ctx, next, resources)
+				finished <- next.log
+			}()
+		}
+		select {
+		case l := <-finished:
+			delete(running, l)
+		case <-time.After(cfg.Backoff):
+		case <-ctx.Done():
+		}
+	}
+	for range len(running) {
+		<-finished
+	}
+}
+
+type dirtyLog struct {
+	tp  protocol.TopicPartition
+	log *Log
+	dirtiness
+}
+
+// dueLogs returns the logs that need a pass, the dirtiest first.
+func (c *Cleaner) dueLogs(running map[*Log]bool) (due []dirtyLog) {
+	now, compacted := c.store.cfg.Now(), map[*Log]bool{}
+	c.mu.Lock()
+	failed := maps.Clone(c.uncleanable)
+	c.mu.Unlock()
+	var ratio float64
+	var overdue time.Duration
+	for tp, l := range c.store.Logs() {
+		if !l.Config().Compaction.Enabled || l.Err() != nil {
+			continue
+		}
+		if compacted[l] = true; running[l] || now.Before(failed[l].retryAt) {
+			continue
+		}
+		d, err := l.dirtiness(c.highWatermark(l.TopicID(), tp.Partition))
+		ratio, overdue = max(ratio, d.ratio()), max(overdue, d.overdue)
+		if d.due {
+			due = append(due, dirtyLog{tp, l, d})
+		} else {
+			c.noteOutcome(dirtyLog{tp, l, d}, err)
+		}
+	}
+	slices.SortStableFunc(due, func(a, b dirtyLog) int { return cmp.Compare(b.ratio(), a.ratio()) })
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	maps.DeleteFunc(c.uncleanable, func(l *Log, _ UncleanableLog) bool { return !compacted[l] })
+	c.stats.LastCheck, c.stats.MaxDirtyRatio, c.stats.MaxOverdue = now, ratio, overdue
+	return due
+}
+
+func (c *Cleaner) clean(ctx context.Context, d dirtyLog, resources cleaner.Resources) {
+	began := c.store.cfg.Now()
+	r, ran, err := d.log.clean(ctx, func() int64 { return c.highWatermark(d.log.TopicID(), d.tp.Partition) }, resources)
+	if ctx.Err() == nil {
+		c.noteOutcome(d, err)
+	}
+	if !ran {
+		return
+	}
+	c.store.eachDir(c.store.checkpointCleaner)
+	took := c.store.cfg.Now().Sub(began)
+	log := c.log.With().Str("topic", d.tp.Topic).Int32("partition", d.tp.Partition).Logger()
+	log.Info().Int64("first_dirty_offset", r.FirstDirty).Int64("bytes_before", r.InputBytes).Int64("bytes_after", r.OutputBytes).
+		Dur("took", took).Msg("compacted the log")
+	if r.KeylessRecords > 0 {
+		log.Warn().Int64("records", r.KeylessRecords).Msg("compaction removed records without a key")
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.stats.Passes++
+	c.stats.WrittenBytes += r.WrittenBytes
+	c.stats.Duration, c.stats.MapUtilization = took, r.MapUtilization
+	c.stats.RetainedRatio = float64(r.OutputBytes) / float64(max(r.InputBytes, 1))
+}
+
+// noteOutcome marks a log as uncleanable, or no longer so.
+func (c *Cleaner) noteOutcome(d dirtyLog, err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if err == nil || errors.Is(err, errSuperseded) || errors.Is(err, protocol.ErrNotLeaderForPartition) {
+		delete(c.uncleanable, d.log)
+		return
+	}
+	backoff := min(max(2*c.uncleanable[d.log].backoff, minCleanRetry), maxCleanRetry)
+	c.uncleanable[d.log] = UncleanableLog{d.tp, d.log.owner, d.dirtyBytes, backoff, c.store.cfg.Now().Add(backoff)}
+	c.log.Error().Err(err).Str("topic", d.tp.Topic).Int32("partition", d.tp.Partition).Dur("retry_in", backoff).
+		Msg("cannot compact the log; it grows until the cause is fixed")
+}
+
+// checkpointCleaner writes the first dirty offsets of a directory's logs.
+func (s *Store) checkpointCleaner(d *Dir) error {
+	return d.save(checkpoint.CleanerFile, &d.firstDirtyOffsets, func() map[protocol.TopicPartition]int64 {
+		offsets := map[protocol.TopicPartition]int64{}
+		for tp, l := range s.everyLog() {
+			l.mu.Lock()
+			if l.owner == d && l.compaction.firstDirty > 0 {
+				offsets[tp] = l.compaction.firstDirty
+			}
+			l.mu.Unlock()
+		}
+		return offsets
+	})
+}
+
+// loadCleanerCheckpoint gives the logs of a directory their first dirty offsets at a start.
+// An offset beyond the closed segments is of records that are gone, and is dropped.
+func (s *Store) loadCleanerCheckpoint(d *Dir) error {
+	for tp, offset := range d.firstDirtyOffsets {
+		if l, ok := s.Get(tp); ok && l.owner == d {
+			l.mu.Lock()
+			if offset <= l.activeLocked().Base {
+				l.compaction.firstDirty = offset
+			}
+			l.mu.Unlock()
+		}
+	}
+	return s.checkpointCleaner(d)
+}

@@ -1,0 +1,199 @@
+package storage
+
+import (
+	"io"
+	"math"
+	"time"
+
+	"github.com/klamm/klamm/protocol/batch"
+	"github.com/klamm/klamm/storage/internal/cleaner"
+	"github.com/klamm/klamm/storage/internal/segment"
+)
+
+// CompactionConfig are a log's settings for compaction.
+type CompactionConfig struct {
+	// Enabled is set if cleanup.policy includes compact.
+	Enabled bool
+	// DeleteRetentionMs is how long tombstones and markers outlive the records that they
+	// delete or end. delete.retention.ms.
+	DeleteRetentionMs int64
+	// MinLagMs is the age below which a record is not compacted. min.compaction.lag.ms.
+	MinLagMs int64
+	// MaxLagMs is the age from which a record is compacted whatever the dirty ratio. Zero
+	// means never. max.compaction.lag.ms.
+	MaxLagMs int64
+	// MinDirtyRatio is the dirty share of the log above which it is cleaned.
+	// min.cleanable.dirty.ratio.
+	MinDirtyRatio float64
+}
+
+func (c CompactionConfig) hasMaxLag() bool {
+	return c.Enabled && c.MaxLagMs > 0 && c.MaxLagMs < math.MaxInt64
+}
+
+// deleteHorizon returns when a tombstone that is first cleaned now expires. Timestamps are
+// stored relative to it, and some clients cannot represent much more than a century.
+func (c CompactionConfig) deleteHorizon(now time.Time) int64 {
+	const centuryMs = 100 * 365 * 24 * 3600 * 1000
+	return now.UnixMilli() + min(c.DeleteRetentionMs, centuryMs)
+}
+
+// compaction is the cleaner's state of one log. Guarded by Log.mu.
+type compaction struct {
+	// firstDirty is the offset below which each key occurs once.
+	firstDirty int64
+	// wanted is an offset to clean up to whatever the dirty ratio, for another replica.
+	wanted int64
+	// unfinished is the end of a dirty section that needs more than one pass.
+	unfinished int64
+	// earliestHorizon is the first delete horizon in the clean section; 0 until it is known.
+	earliestHorizon int64
+	// permit is the latest one, usedPermit that of the last complete pass.
+	permit, usedPermit cleaner.Permit
+	// notBefore delays passes that the dirty ratio does not justify.
+	notBefore time.Time
+	// truncations counts those that reached a closed segment.
+	truncations int
+}
+
+// CompactionState is what the replicas of a partition tell each other.
+type CompactionState struct {
+	// FirstDirtyOffset is the offset below which the log is compacted.
+	FirstDirtyOffset int64
+	// NeedsPermit is set while expired tombstones or markers wait for PermitRemoval.
+	NeedsPermit bool
+}
+
+// CompactionState returns how far the log is compacted.
+func (l *Log) CompactionState() CompactionState {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	c, now := &l.compaction, l.now()
+	if c.earliestHorizon == 0 {
+		// Finding out would mean reading every compacted log after each start.
+		c.earliestHorizon = l.cfg.Compaction.deleteHorizon(now)
+	}
+	return CompactionState{
+		FirstDirtyOffset: max(c.firstDirty, l.logStart),
+		NeedsPermit:      c.firstDirty > l.logStart && c.earliestHorizon <= now.UnixMilli() && c.permit == c.usedPermit,
+	}
+}
+
+// RequestCleaning has the log compacted up to an offset once that is committed, whatever
+// the dirty ratio. min.compaction.lag.ms still applies.
+func (l *Log) RequestCleaning(offset int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if offset <= l.leo {
+		l.compaction.wanted = max(l.compaction.wanted, offset)
+	}
+}
+
+// PermitRemoval lets the cleaner remove the tombstones and markers below an offset that had
+// expired at the given time. The caller knows that no replica still needs them.
+func (l *Log) PermitRemoval(offset int64, expiredAt time.Time) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.compaction.permit = cleaner.Permit{Offset: offset, TimeMs: expiredAt.UnixMilli()}
+}
+
+// truncateCompactionLocked prepares for a truncation, and stops a pass that it affects.
+func (l *Log) truncateCompactionLocked(offset int64) {
+	c := &l.compaction
+	c.wanted = min(c.wanted, offset)
+	if offset < l.activeLocked().Base || offset <= l.logStart {
+		*c = compaction{firstDirty: min(c.firstDirty, offset), truncations: c.truncations + 1}
+	}
+}
+
+// dirtiness describes the part of a log that a pass could clean now.
+type dirtiness struct {
+	firstDirty, end        int64 // offsets of the dirty section
+	cleanBytes, dirtyBytes int64
+	// overdue is by how much the first dirty record exceeds max.compaction.lag.ms.
+	overdue time.Duration
+	// due is set if a pass up to end should run.
+	due bool
+}
+
+func (d dirtiness) ratio() float64 {
+	return float64(d.dirtyBytes) / float64(max(d.cleanBytes+d.dirtyBytes, 1))
+}
+
+// dirtiness decides whether the log needs a pass. It rolls the active segment if that
+// holds records which are due.
+func (l *Log) dirtiness(highWatermark int64) (dirtiness, error) {
+	stable := l.LastStableOffset(highWatermark)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	cfg, c, now := l.cfg.Compaction, &l.compaction, l.now()
+	if err := l.appendableLocked(); err != nil || !cfg.Enabled {
+		return dirtiness{}, err
+	}
+	active := l.activeLocked()
+	wanted := c.wanted > max(active.Base, l.logStart) && c.wanted <= stable
+	if active.Size > 0 && (wanted || cfg.hasMaxLag() && now.Sub(active.Created).Milliseconds() > cfg.MaxLagMs) {
+		if err := l.rollLocked(appendSet{first: l.leo, next: l.leo}); err != nil {
+			return dirtiness{}, err
+		}
+	}
+	d, err := l.dirtySectionLocked(stable, now)
+	switch {
+	case err != nil:
+	case d.dirtyBytes > 0 && (d.ratio() > cfg.MinDirtyRatio || d.overdue > 0):
+		d.due = true
+	case d.dirtyBytes > 0 && c.unfinished > d.firstDirty:
+		d.end, d.due = min(d.end, c.unfinished), true
+	case now.Before(c.notBefore):
+	case c.wanted > d.firstDirty && c.wanted <= d.end:
+		// Going further would make the other replicas catch up in turn.
+		d.end, d.due = c.wanted, true
+	case c.permit != c.usedPermit:
+		d.end, d.due = d.firstDirty, true
+	}
+	return d, err
+}
+
+// dirtySectionLocked measures the dirty section. It ends at the last stable offset, or at
+// the first segment that is active or within min.compaction.lag.ms.
+func (l *Log) dirtySectionLocked(stable int64, now time.Time) (dirtiness, error) {
+	cfg, first := l.cfg.Compaction, max(l.compaction.firstDirty, l.logStart)
+	d := dirtiness{firstDirty: first, end: first}
+	for i, s := range l.segments[:len(l.segments)-1] {
+		end := l.endLocked(i)
+		if end <= first {
+			d.cleanBytes += s.Size
+			continue
+		}
+		if stable <= d.end {
+			break
+		}
+		if cfg.MinLagMs > 0 {
+			if newest, err := l.newestLocked(s); err != nil || newest > now.UnixMilli()-cfg.MinLagMs {
+				return d, err
+			}
+		}
+		if cfg.hasMaxLag() {
+			oldest, err := l.firstTimestampLocked(s)
+			if err != nil {
+				return d, err
+			}
+			if lateMs := now.UnixMilli() - oldest - cfg.MaxLagMs; oldest > 0 && oldest < now.UnixMilli() && lateMs > 0 {
+				d.overdue = max(d.overdue, time.Duration(lateMs)*time.Millisecond)
+			}
+		}
+		d.end, d.dirtyBytes = min(end, stable), d.dirtyBytes+s.Size
+	}
+	return d, nil
+}
+
+// firstTimestampLocked returns the timestamp of a segment's first batch.
+func (l *Log) firstTimestampLocked(s *segment.Segment) (_ int64, err error) {
+	if s.FirstTimestamp == segment.NoTimestamp {
+		err = l.walkLocked(s, 0, func(b batch.Batch, _ *segment.Scanner) error {
+			s.FirstTimestamp = b.MaxTimestamp()
+			return io.EOF
+		})
+	}
+	return s.FirstTimestamp, err
+}

@@ -1,0 +1,36 @@
+package cleaner
+
+import (
+	"errors"
+	"io"
+
+	"github.com/klamm/klamm/storage/internal/producer"
+	"github.com/klamm/klamm/storage/internal/segment"
+)
+
+// ErrDeleted is returned by Log.Open for a segment that retention has deleted.
+var ErrDeleted = errors.New("the segment was deleted")
+
+// Segment describes a closed segment.
+type Segment struct {
+	Base, End int64 // offsets; End is the next segment's base
+	Size      int64
+}
+
+// Input is an open segment.
+type Input struct {
+	File *segment.Handle // the pass releases it
+	Dir  string
+	// Aborted lists the aborted transactions that overlap the segment, in marker order.
+	Aborted []producer.AbortedTxn
+}
+
+// Log is the log under a pass. Any error ends the pass.
+type Log interface {
+	Open(Segment) (Input, error)
+	// Create starts the file of a cleaned segment. There is one at a time, and the log
+	// removes it if the pass ends before Swap.
+	Create(base int64) (io.Writer, error)
+	// Swap replaces consecutive segments with that file, which cleaned describes.
+	Swap(old []Segment, cleaned *segment.Segment) error
+}

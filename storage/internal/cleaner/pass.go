@@ -1,0 +1,166 @@
+package cleaner
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"runtime"
+
+	"golang.org/x/time/rate"
+
+	"github.com/klamm/klamm/protocol/batch"
+	"github.com/klamm/klamm/storage/internal/producer"
+)
+
+// NoHorizon is the earliest delete horizon of a log that has none.
+const NoHorizon = math.MaxInt64
+
+// Permit allows the removal of the tombstones and markers below Offset whose delete
+// horizon is at most TimeMs. The zero value allows none.
+type Permit struct{ Offset, TimeMs int64 }
+
+// Plan is the work of one pass.
+type Plan struct {
+	// Segments are the log's first segments, at least up to End.
+	Segments []Segment
+	// The dirty section is from FirstDirty to End (exclusive). It may be empty. End is at
+	// most the last stable offset.
+	FirstDirty, End int64
+	LogStart        int64
+	// DeleteHorizon is given to the batches that need one.
+	DeleteHorizon int64
+	Permit        Permit
+	// Producers are the active producers, by ID.
+	Producers map[int64]producer.Last
+
+	SegmentBytes, IndexBytes, IndexInterval int32
+}
+
+// Resources are what one pass may use.
+type Resources struct {
+	MapBytes   int64
+	LoadFactor float64
+	// BufferBytes is shared between reading and writing. It grows for large batches.
+	BufferBytes int
+	// Limiter has a token for each byte read or written.
+	Limiter *rate.Limiter
+}
+
+// Result describes a complete pass.
+type Result struct {
+	// FirstDirty is below Plan.End if another pass is needed.
+	FirstDirty int64
+	// EarliestHorizon is that of the tombstones and markers left in the clean section.
+	EarliestHorizon int64
+	// InputBytes and OutputBytes are the sizes of the segments before and after.
+	InputBytes, OutputBytes int64
+	WrittenBytes            int64
+	// KeylessRecords were removed; they predate the topic's compaction.
+	KeylessRecords int64
+	// MapUtilization is the share of Resources.MapBytes that held keys.
+	MapUtilization float64
+}
+
+type pass struct {
+	Plan
+	log     Log
+	limiter *rate.Limiter
+	offsets *offsetMap
+	filter  batch.Filter
+	txns    transactions
+	epoch   int32 // the leader epoch of the previous batch
+	result  Result
+
+	readBuffer, writeBuffer []byte
+}
+
+// Clean runs one pass.
+func Clean(ctx context.Context, log Log, plan Plan, r Resources) (Result, error) {
+	offsets, err := newOffsetMap(plan.End-plan.FirstDirty, r.MapBytes, r.LoadFactor)
+	if err != nil {
+		return Result{}, err
+	}
+	defer offsets.close()
+	size := min(max(r.BufferBytes/2, minBuffer), maxBuffer)
+	p := &pass{
+		Plan: plan, log: log, limiter: r.Limiter, offsets: offsets, epoch: -1,
+		readBuffer: make([]byte, 0, size), writeBuffer: make([]byte, 0, size),
+	}
+	if err := p.mapKeys(ctx); err != nil {
+		return Result{}, err
+	}
+	p.result = Result{FirstDirty: p.End, EarliestHorizon: NoHorizon, MapUtilization: float64(int64(offsets.used)*slotBytes) / float64(r.MapBytes)}
+	err = p.copySegments(ctx)
+	return p.result, err
+}
+
+// errMapped stops the reading of a segment in which the dirty section ends.
+var errMapped = errors.New("end of the dirty section")
+
+// mapKeys fills the offset map, and lowers End to the first record that does not fit.
+func (p *pass) mapKeys(ctx context.Context) error {
+	p.txns = newTransactions()
+	put := func(r batch.KeyedRecord) bool {
+		if r.Key != nil && r.Offset >= p.FirstDirty && r.Offset < p.End && !p.offsets.put(r.Key, r.Offset) {
+			p.End = r.Offset
+		}
+		return false
+	}
+	for _, s := range p.Segments {
+		if max(s.Base, p.FirstDirty) >= min(s.End, p.End) {
+			continue
+		}
+		err := p.read(ctx, s, func(b stored) (err error) {
+			switch {
+			case b.BaseOffset() >= p.End:
+				return errMapped
+			case b.IsControl():
+				_, err = p.txns.end(b.Batch)
+			case !p.txns.observe(b.Batch) && b.NextOffset() > p.FirstDirty:
+				_, err = p.filter.Select(b.Batch, put)
+			}
+			return err
+		})
+		if err != nil && !errors.Is(err, errMapped) && !errors.Is(err, ErrDeleted) {
+			return fmt.Errorf("map the keys of segment %d: %w", s.Base, err)
+		}
+	}
+	return nil
+}
+
+// copySegments cleans the segments below End.
+func (p *pass) copySegments(ctx context.Context) error {
+	p.txns = newTransactions()
+	out := output{pass: p}
+	for _, s := range p.Segments {
+		if s.Base >= p.End {
+			break
+		}
+		if !out.hasRoomFor(s) {
+			if err := out.finish(ctx); err != nil {
+				return err
+			}
+			out = output{pass: p}
+		}
+		out.addInput(s)
+		err := p.read(ctx, s, func(b stored) error { return p.copyBatch(ctx, b, &out) })
+		if errors.Is(err, ErrDeleted) && out.file == nil {
+			out = output{pass: p}
+		} else if err != nil {
+			return fmt.Errorf("clean segment %d: %w", s.Base, err)
+		}
+	}
+	return out.finish(ctx)
+}
+
+// throttle waits until n more bytes of I/O are within the limit.
+func (p *pass) throttle(ctx context.Context, n int) error {
+	runtime.Gosched() // requests must not wait for the end of this goroutine's time slice
+	for burst := p.limiter.Burst(); n > 0; n -= burst {
+		if err := p.limiter.WaitN(ctx, min(n, burst)); err != nil {
+			return err
+		}
+	}
+	return nil
+}

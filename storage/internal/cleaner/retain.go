@@ -1,0 +1,93 @@
+package cleaner
+
+import (
+	"context"
+
+	"github.com/klamm/klamm/protocol/batch"
+)
+
+// copyBatch adds to the output what remains of a batch.
+func (p *pass) copyBatch(ctx context.Context, b stored, out *output) error {
+	startsEpoch := b.LeaderEpoch() != p.epoch
+	p.epoch = b.LeaderEpoch()
+	kept, expiring, err := p.selectRecords(b.Batch, out)
+	if err != nil {
+		return err
+	}
+	if kept == 0 {
+		out.drop(b)
+		if last, active := p.Producers[b.ProducerID()]; startsEpoch || active && last.Is(b.Batch) || b.NextOffset() > p.End {
+			return out.keepHeader(ctx)
+		}
+		return nil
+	}
+	p.txns.retain(b.Batch)
+	var newHorizon int64
+	if expiring && b.NextOffset() <= p.End {
+		newHorizon = p.scheduleRemoval(b.Batch)
+	}
+	if kept == int(b.RecordCount()) && newHorizon == 0 {
+		return out.keep(ctx, b)
+	}
+	rewritten, err := p.filter.Rewrite(b.header.Codec(), newHorizon)
+	if err != nil {
+		return err
+	}
+	return out.add(ctx, rewritten, rewritten)
+}
+
+// selectRecords chooses the records that remain. expiring reports that they include a
+// tombstone or a marker that is no longer needed.
+func (p *pass) selectRecords(b batch.Batch, out *output) (kept int, expiring bool, err error) {
+	// Only a complete earlier pass guarantees that what the batch deletes or ends is gone.
+	horizon, hasHorizon := b.DeleteHorizon()
+	expired := hasHorizon && horizon <= p.Permit.TimeMs && b.NextOffset() <= min(p.FirstDirty, p.Permit.Offset)
+	if b.IsControl() {
+		needed, err := p.txns.end(b)
+		if err != nil || expired && !needed {
+			return 0, false, err
+		}
+		if txn, ok := p.txns.indexEntry(b); ok && needed && txn.LastOffset == b.BaseOffset() {
+			out.segment.Aborted = append(out.segment.Aborted, txn)
+		}
+		kept, err = p.filter.Select(b, func(batch.KeyedRecord) bool { return true })
+		return kept, !needed, err
+	}
+	switch {
+	case b.BaseOffset() >= p.End:
+		return int(b.RecordCount()), false, nil
+	case p.txns.observe(b):
+		return 0, false, nil
+	}
+	kept, err = p.filter.Select(b, func(r batch.KeyedRecord) bool {
+		switch {
+		case r.Offset >= p.End:
+			return true
+		case r.Key == nil:
+			p.result.KeylessRecords++
+			return false
+		case r.Tombstone && expired, p.offsets.supersedes(r.Key, r.Offset):
+			return false
+		}
+		expiring = expiring || r.Tombstone
+		return true
+	})
+	return kept, expiring, err
+}
+
+// scheduleRemoval notes when a batch's tombstones or marker expire. It returns the delete
+// horizon to set, or 0 to leave the batch as it is.
+func (p *pass) scheduleRemoval(b batch.Batch) (newHorizon int64) {
+	horizon, hasHorizon := b.DeleteHorizon()
+	if !hasHorizon {
+		if !b.IsControl() && b.NextOffset() <= p.FirstDirty && b.NextOffset() > p.LogStart {
+			// No pass has seen this tombstone, so the checkpoint is wrong, or from a Kafka
+			// before 3.1. The values that it deletes may still exist.
+			p.result.FirstDirty = p.LogStart
+			return 0
+		}
+		horizon, newHorizon = p.DeleteHorizon, p.DeleteHorizon
+	}
+	p.result.EarliestHorizon = min(p.result.EarliestHorizon, horizon)
+	return newHorizon
+}
