@@ -117,6 +117,7 @@ func (h *ListOffsets) list(img *metadata.Image, body *kmsg.ListOffsetsRequest, t
 	if err != nil {
 		return err
 	}
+	p.ReportCompaction(&in.UnknownTags, &out.UnknownTags)
 	out.Timestamp, out.Offset = found.Timestamp, found.Offset
 	if body.Version >= 4 {
 		out.LeaderEpoch = int32(found.LeaderEpoch)

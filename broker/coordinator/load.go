@@ -79,7 +79,7 @@ func (s *shard) load(ctx context.Context) (int, error) {
 	if err != nil {
 		return 0, fmt.Errorf("find the log start: %w", err)
 	}
-	records := 0
+	records, allCommitted := 0, false
 	for offset := start.Offset; offset < end.Offset; {
 		if err := s.await(ctx, offset); err != nil {
 			return records, err
@@ -89,7 +89,14 @@ func (s *shard) load(ctx context.Context) (int, error) {
 			return records, fmt.Errorf("read from offset %d: %w", offset, err)
 		}
 		if next == offset {
-			return records, fmt.Errorf("no records at offset %d, though the log ends at %d", offset, end.Offset)
+			// Compaction has left a gap, which reaches the log end or an uncommitted batch.
+			if allCommitted {
+				break
+			}
+			if err := s.await(ctx, end.Offset-1); err != nil {
+				return records, err
+			}
+			allCommitted = true
 		}
 		offset, records = next, records+n
 	}

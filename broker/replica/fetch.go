@@ -94,6 +94,10 @@ func (f *Fetched) read(log Log, req FetchRequest, limit int64) error {
 			records.Release()
 			return err
 		}
+		if records.Outdated() {
+			records.Release()
+			return f.read(log, req, limit)
+		}
 		if len(aborted) > 0 {
 			f.aborted = new(aborted)
 		}
@@ -136,7 +140,7 @@ func (p *Partition) Fetch(req FetchRequest) (Fetched, error) {
 		if epoch < req.LastFetchedEpoch || end < req.Offset {
 			out.Diverges, out.DivergingEpoch, out.DivergingEnd = true, epoch, end
 			if req.Replica >= 0 && !req.Unproven {
-				p.followerDiverges(req, out.LeaderEpoch)
+				p.followerDiverges(req, out.LeaderEpoch, end)
 			}
 			return out, nil
 		}

@@ -113,13 +113,17 @@ func (p *Partition) Truncate(at Position, epoch protocol.LeaderEpoch, end int64)
 		return err
 	}
 	offset, committed := divergence(epoch, end, p.log.EndOffsetFor), p.highWatermark
-	if err := p.truncateLocked(p.log.TruncateTo, offset); err != nil {
+	truncate, to := p.log.TruncateTo, offset
+	if p.undoesCompactionLocked(offset) {
+		truncate, to = p.log.TruncateFullyAndStartAt, min(offset, p.log.LogStartOffset())
+	}
+	if err := p.truncateLocked(truncate, to); err != nil {
 		return err
 	}
 	if offset < committed { // only after an unclean election
 		p.events.lost(p.tp, offset, committed)
 	}
-	p.events.truncated(p.tp, offset, at.Offset)
+	p.events.truncated(p.tp, to, at.Offset)
 	return nil
 }
 

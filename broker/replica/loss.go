@@ -18,6 +18,7 @@ const recovering int8 = 1
 // diverged is how far the log of a follower reached that parts from the leader's.
 type diverged struct {
 	end, highWatermark int64
+	leaderEnd          int64 // of the follower's last epoch
 	epoch              protocol.BrokerEpoch
 }
 
@@ -33,11 +34,11 @@ func (p *Partition) uncleanLocked(after *metadata.Partition) bool {
 }
 
 // followerDiverges takes note of a follower whose log parts from this one.
-func (p *Partition) followerDiverges(req FetchRequest, epoch protocol.LeaderEpoch) {
+func (p *Partition) followerDiverges(req FetchRequest, epoch protocol.LeaderEpoch, leaderEnd int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if f := p.followerLocked(req.Replica); f != nil && p.role == roleLeader && p.leaderEpoch == epoch && f.diverged == nil {
-		f.diverged = &diverged{end: req.Offset, highWatermark: req.HighWatermark, epoch: req.ReplicaEpoch}
+		f.diverged = &diverged{end: req.Offset, highWatermark: req.HighWatermark, leaderEnd: leaderEnd, epoch: req.ReplicaEpoch}
 	}
 }
 
@@ -49,6 +50,9 @@ func (p *Partition) cutLocked(f *follower, offset int64) {
 	f.diverged = nil
 	if d.epoch != f.epoch {
 		return // it may have another disk
+	}
+	if p.config.Log.Compaction.Enabled && offset <= p.log.LogStartOffset() {
+		offset = max(offset, d.leaderEnd) // it also discarded the records that it fetches again
 	}
 	loss := protocol.Loss{From: offset, To: d.end, Committed: offset}
 	if d.highWatermark != Never {

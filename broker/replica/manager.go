@@ -82,8 +82,9 @@ type Manager struct {
 	image    atomic.Pointer[metadata.Image] // the newest that Apply was given
 	arrivals arrivals
 	// assignments is what the controller has to know of directories.
-	assignments assignments
-	mover       *mover
+	assignments  assignments
+	mover        *mover
+	removalHolds atomic.Pointer[[]RemovalHold]
 
 	// mu guards partitions and topics, those that partitions are of. Lock order: Manager.mu → Partition.mu → storage.Log.mu.
 	mu         sync.RWMutex
@@ -289,6 +290,9 @@ func (m *Manager) pull(plan plan) {
 func (m *Manager) change(s step) {
 	p := s.partition
 	log, checkpointed, err := p.openLog(m.cfg.Store, m.cfg.Node, s.after)
+	if err == nil {
+		err = m.maybeResetAddingReplica(p, log, s.after)
+	}
 	if err != nil {
 		p.fail(err)
 		m.log.Error().Err(err).Str("topic", p.tp.Topic).Int32("partition", p.tp.Partition).Msg("partition is offline")

@@ -1,0 +1,105 @@
+package replica
+
+import (
+	"encoding/binary"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage"
+)
+
+// compactionTag is the tagged field of a ListOffsets partition in which replicas exchange
+// a compactionReport. Kafka and earlier releases skip it (KIP-482).
+//
+//	 0 topic ID         16 bytes
+//	16 partition epoch  int32
+//	20 offset           int64
+const (
+	compactionTag      = 10_000
+	compactionTagBytes = 28
+)
+
+// compactionReport has, in a request, the offset up to which the receiver should compact,
+// and in the response the offset up to which it has.
+type compactionReport struct {
+	topicID protocol.UUID
+	epoch   protocol.PartitionEpoch
+	offset  int64
+}
+
+func (r compactionReport) addTo(tags *kmsg.Tags) {
+	b := binary.BigEndian.AppendUint32(r.topicID[:], uint32(r.epoch))
+	tags.Set(compactionTag, binary.BigEndian.AppendUint64(b, uint64(r.offset)))
+}
+
+func compactionReportOf(tags *kmsg.Tags) (r compactionReport, ok bool) {
+	tags.Each(func(tag uint32, b []byte) {
+		if tag == compactionTag && len(b) == compactionTagBytes {
+			r.topicID, ok = protocol.UUID(b), true
+			r.epoch, r.offset = protocol.PartitionEpoch(binary.BigEndian.Uint32(b[16:])), int64(binary.BigEndian.Uint64(b[20:]))
+		}
+	})
+	return r, ok
+}
+
+// ReportCompaction responds to another replica that asks, in the tagged fields of a
+// ListOffsets partition, how far this one is compacted.
+func (p *Partition) ReportCompaction(request, response *kmsg.Tags) {
+	if asked, ok := compactionReportOf(request); ok {
+		p.reportCompaction(asked).addTo(response)
+	}
+}
+
+func (p *Partition) reportCompaction(asked compactionReport) compactionReport {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	report := compactionReport{topicID: p.topicID, epoch: p.partitionEpoch}
+	// A future replica is never compacted, and needs the tombstones of what it has copied.
+	if log := p.compactedLogLocked(); log != nil && p.move == nil && asked.topicID == p.topicID {
+		log.RequestCleaning(asked.offset)
+		report.offset = log.CompactionState().FirstDirtyOffset
+	}
+	return report
+}
+
+// compactedLogLocked returns the log if it is online and its topic is compacted.
+func (p *Partition) compactedLogLocked() *storage.Log {
+	if !p.config.Log.Compaction.Enabled || p.role != roleLeader && p.role != roleFollower {
+		return nil
+	}
+	log, _ := p.log.(*storage.Log)
+	return log
+}
+
+// HighWatermark returns that of a local replica, or 0 if there is none online.
+func (m *Manager) HighWatermark(topicID protocol.UUID, partition int32) int64 {
+	if p, ok := m.Partition(topicID, partition); ok {
+		if offset, ok := p.HighWatermark(); ok {
+			return offset
+		}
+	}
+	return 0
+}
+
+// undoesCompactionLocked reports whether a truncation removes records that may have
+// replaced earlier ones, which the leader then still has. It takes an unclean election.
+func (p *Partition) undoesCompactionLocked(offset int64) bool {
+	log := p.compactedLogLocked()
+	return log != nil && offset < max(p.highWatermark, log.CompactionState().FirstDirtyOffset)
+}
+
+// maybeResetAddingReplica empties a compacted log that the broker finds at its start for
+// a replica that is being added. The log may be from an earlier assignment, and tombstones
+// did not wait for it in between.
+func (m *Manager) maybeResetAddingReplica(p *Partition, log Log, after *metadata.Partition) error {
+	if !slices.Contains(after.AddingReplicas, p.local) || slices.Contains(after.ISR, p.local) || slices.Contains(after.ELR, p.local) ||
+		after.Leader == protocol.NoNode || p.known().partitionEpoch >= 0 || !p.Config().Log.Compaction.Enabled || log.LEO() == log.LogStartOffset() {
+		return nil
+	}
+	m.log.Info().Str("topic", p.tp.Topic).Int32("partition", p.tp.Partition).
+		Msg("restarting the copy of a compacted replica that a reassignment adds")
+	return log.TruncateFullyAndStartAt(log.LogStartOffset())
+}
