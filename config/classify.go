@@ -55,9 +55,7 @@ func (r *reader) classify(listeners []string) (unknown, unused []string) {
 		}
 		unused = append(unused, name)
 	}
-	if slices.Contains(r.list("log.cleanup.policy"), "compact") {
-		r.note("log.cleanup.policy", noCompaction.Reason+", so topics keep the old values of each key")
-	}
+	r.checkCleaner()
 	r.checkAllowList()
 	return unknown, unused
 }

@@ -341,6 +341,11 @@ func validateThreads(now, next Layers) error {
 			return errorf("Dynamic thread count update validation failed for %s=%d, value should not be greater than double the current value %d", name, after, before)
 		}
 	}
+	for _, name := range positiveCleanerKeys {
+		if _, ok := next.positive(name); !ok && next.brokerText(name) != now.brokerText(name) {
+			return errorf("%s must be positive", name)
+		}
+	}
 	before, after := now.brokerInt("log.cleaner.threads"), next.brokerInt("log.cleaner.threads")
 	switch {
 	case after == before:
@@ -388,15 +393,16 @@ func (l Layers) brokerText(name string) string {
 	return trim(value)
 }
 
-// brokerInt is the value of a key of whole numbers. What is in the file or in
-// the image was checked when it was set.
-func (l Layers) brokerInt(name string) int64 {
+func (l Layers) brokerInt(name string) int64 { return l.brokerParsed(name).Int }
+
+// brokerParsed returns the value of a key. Values were validated when they were set.
+func (l Layers) brokerParsed(name string) Value {
 	key := brokerIndex[name]
 	v, err := key.parse(l.brokerText(name))
 	if err != nil {
 		v, _ = key.parse(key.Default)
 	}
-	return v.Int
+	return v
 }
 
 // splitList reads the items of a list, none for an empty text.

@@ -28,6 +28,7 @@ type Dynamic struct {
 	// CordonedDirs (cordoned.log.dirs) are the log directories that take no new
 	// replicas, spelled as in Dirs.Log. Default: none.
 	CordonedDirs []string
+	Cleaner      Cleaner
 }
 
 // Connections bound the connections that a node accepts. The defaults bound
@@ -78,6 +79,7 @@ func ResolveDynamic(l Layers, listeners []string) Dynamic {
 		LeaderRate:      l.throttleRate(leaderRateKey),
 		FollowerRate:    l.throttleRate(followerRateKey),
 		CordonedDirs:    l.cordonedDirs(),
+		Cleaner:         l.cleaner(),
 		MoveRate:        l.throttleRate(moveRateKey),
 	}
 	// What cannot be read was refused when it was set.

@@ -50,7 +50,6 @@ var (
 
 	noAuthorizer      = Support{Unsupported, "klamm has no authorizer"}
 	noClientTelemetry = Support{Unsupported, "klamm does not collect client metrics"}
-	noCompaction      = Support{Unsupported, "klamm does not compact logs"}
 	noNewGroups       = Support{Unsupported, "klamm supports only the classic group protocol"}
 	noQuotas          = Support{Unsupported, "klamm does not enforce client quotas"}
 	noReporters       = Support{Unsupported, "klamm exports metrics only through klamm.metrics.listener"}

@@ -74,17 +74,17 @@ var topicKeys = []Key{
 	},
 	{
 		Name: "delete.retention.ms", Type: Long, Default: "86400000", Valid: atLeast(0), Synonyms: same("log.cleaner.delete.retention.ms"), NoEffect: true,
-		Support: noCompaction,
+		Support: honoured,
 		Doc:     "Time in milliseconds for which a tombstone survives cleaning, so that a reader that began at offset 0 still sees it if it reaches the end in that time.",
 	},
 	{
 		Name: "min.compaction.lag.ms", Type: Long, Default: "0", Valid: atLeast(0), Synonyms: same("log.cleaner.min.compaction.lag.ms"), NoEffect: true,
-		Support: noCompaction,
+		Support: honoured,
 		Doc:     "Time in milliseconds for which a record is safe from compaction.",
 	},
 	{
 		Name: "max.compaction.lag.ms", Type: Long, Default: "9223372036854775807", Valid: atLeast(1), Synonyms: same("log.cleaner.max.compaction.lag.ms"), NoEffect: true,
-		Support: noCompaction,
+		Support: honoured,
 		Doc:     "Longest time in milliseconds after which a record is eligible for compaction, however little there is to gain.",
 	},
 	{
@@ -94,7 +94,7 @@ var topicKeys = []Key{
 	},
 	{
 		Name: "min.cleanable.dirty.ratio", Type: Double, Default: "0.5", Valid: fraction{0, 1}, Synonyms: same("log.cleaner.min.cleanable.ratio"), NoEffect: true,
-		Support: noCompaction,
+		Support: honoured,
 		Doc:     "Share of a log that must be uncleaned before the cleaner works on it. A higher ratio means fewer passes and more space in use.",
 	},
 	{

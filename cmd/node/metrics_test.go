@@ -87,5 +87,5 @@ func exported(bean string) string {
 	if short, ok := strings.CutSuffix(out, "PerSec"); ok && attribute == "Count" {
 		out = short + "_total"
 	}
-	return strings.ToLower(out)
+	return strings.ToLower(strings.ReplaceAll(out, "-", "_"))
 }

@@ -57,6 +57,7 @@ func (h *brokerHalf) load(ctx context.Context, img *cluster.Image) error {
 		Puller: h.puller, ISR: h.inSync(),
 		Moves: replica.MoveConfig{Directories: store, Threads: h.n.cfg.Replicas.MoveThreads, Rate: h.throttles.moves},
 	}, h.n.log)
+	h.cleaner = storage.NewCleaner(store, h.cleanerConfig(dynamic.Cleaner), h.replicas.HighWatermark)
 	h.n.gauges.half.Store(h)
 	return nil
 }

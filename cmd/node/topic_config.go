@@ -29,6 +29,10 @@ func (c configs) topic(img *cluster.Image, topic string) replica.TopicConfig {
 			RetentionBytes:         -1,
 			ProducerIDExpirationMs: v.ProducerIDExpirationMs,
 			DeleteDelayMs:          v.FileDeleteDelayMs,
+			Compaction: storage.CompactionConfig{
+				Enabled: v.Compact, DeleteRetentionMs: v.DeleteRetentionMs, MinDirtyRatio: v.MinCleanableDirtyRatio,
+				MinLagMs: v.MinCompactionLagMs, MaxLagMs: v.MaxCompactionLagMs,
+			},
 		},
 		MinInSyncReplicas:    int(v.MinInsyncReplicas),
 		MaxMessageBytes:      int(v.MaxMessageBytes),

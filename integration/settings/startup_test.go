@@ -47,7 +47,6 @@ func TestUnsupportedFeaturesAreNamed(t *testing.T) {
 	w.CreateOn("golden", []int32{1})
 	w.CreateOn("__transaction_state", []int32{1})
 	w.Produce("golden", "a")
-	expect(w, "compact", alter(w, kmsg.ConfigResourceTypeTopic, "golden", "cleanup.policy", new("compact")), protocol.None)
 	harness.Ask[*kmsg.AlterClientQuotasResponse](w, &kmsg.AlterClientQuotasRequest{Entries: []kmsg.AlterClientQuotasRequestEntry{harness.Quota("user=a", "producer_byte_rate=1")}})
 	harness.Ask[*kmsg.CreateACLsResponse](w, &kmsg.CreateACLsRequest{Creations: []kmsg.CreateACLsRequestCreation{{
 		ResourceType: kmsg.ACLResourceTypeTopic, ResourceName: "secret", ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral,
@@ -59,7 +58,7 @@ func TestUnsupportedFeaturesAreNamed(t *testing.T) {
 	// Replace the partition by one in which Kafka left a transaction open.
 	dir := n.Data("golden-0")
 	expect(w, "copy", errors.Join(os.RemoveAll(dir), os.CopyFS(dir, os.DirFS("../../storage/testdata/kafka/killed/golden-0"))), nil)
-	uses := []string{"ACLs (secret)", "client quotas (producer_byte_rate)", "compacted topics (golden)", "transactions (__transaction_state)", "open transactions (golden-0 at offset 40)"}
+	uses := []string{"ACLs (secret)", "client quotas (producer_byte_rate)", "transactions (__transaction_state)", "open transactions (golden-0 at offset 40)"}
 	contains(t, harness.MustRun(t, "storage", "info", "-c", n.Config()), uses...)
 	before := len(n.Log())
 	n.Restart()
@@ -107,8 +106,8 @@ func TestContainerFormatsFromClusterID(t *testing.T) {
 
 func TestLog4jVariableSetsTheLevel(t *testing.T) {
 	t.Setenv("KAFKA_LOG4J_ROOT_LOGLEVEL", "WARN")
-	n, w := startKlamm(t, "log.cleaner.threads=2")
-	contains(t, n.Log(), "log.cleaner.threads")
+	n, w := startKlamm(t, "transaction.max.timeout.ms=2000")
+	contains(t, n.Log(), "transaction.max.timeout.ms")
 	expect(w, "lines at level info", strings.Count(n.Log(), `"level":"info"`), 0)
 }
 

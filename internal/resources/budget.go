@@ -30,6 +30,8 @@ type Budget struct {
 	FrameBytes int64
 	// CodecBytes is for the windows and buffers of compression codecs.
 	CodecBytes int64
+	// CleanerBytes is for the log cleaner's offset maps, which are outside the heap.
+	CleanerBytes int64
 	// GroupBytes is for consumer groups, their members and their offsets.
 	GroupBytes int64
 	// ProducerStates limits the pairs of producer ID and partition.
@@ -48,6 +50,7 @@ func (l Limits) Budget() Budget {
 		RequestBytes:      min(l.MemoryBytes/4, 1024*mib),
 		FrameBytes:        l.MemoryBytes / 8,
 		CodecBytes:        min(l.MemoryBytes/8, 1024*mib),
+		CleanerBytes:      l.MemoryBytes / 8,
 		GroupBytes:        l.MemoryBytes / 8,
 		ProducerStates:    int(l.MemoryBytes / 16 / producerStateBytes),
 		SessionPartitions: int(l.MemoryBytes / 16 / sessionPartitionBytes),

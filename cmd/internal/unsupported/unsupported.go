@@ -76,28 +76,23 @@ func security(img *metadata.Image) []Use {
 }
 
 func topics(img *metadata.Image, cfg *config.Config) []Use {
-	compacted := Use{Feature: "compacted topics", Effect: "served but not compacted; old values and deleted keys stay on disk"}
 	tiered := Use{Feature: "tiered storage", Effect: "records that exist only in remote storage cannot be read, and local retention is not applied"}
 	transactions := Use{Feature: "transactions", Effect: "there is no transaction coordinator, so transactional producers fail"}
 	shares := Use{Feature: "share groups", Effect: "share consumers cannot connect"}
-	policy, _ := config.TopicKey("cleanup.policy")
 	remote, _ := config.TopicKey("remote.storage.enable")
 	layers := img.Layers(cfg.Node.ID, config.FromMap(cfg.Static))
 	for topic := range img.Topics() {
 		layers.Topic = img.ConfigsOf(metadata.Resource{Type: metadata.ResourceTopic, Name: topic.Name})
 		switch {
-		case topic.Name == offsetsTopic: // klamm creates it itself, so a warning would ask for nothing
 		case topic.Name == TransactionTopic:
 			transactions.Objects = []string{topic.Name}
 		case topic.Name == "__share_group_state":
 			shares.Objects = []string{topic.Name}
-		case strings.Contains(policy.Resolve(layers).Value, "compact"):
-			compacted.Objects = append(compacted.Objects, topic.Name)
 		case remote.Normalize(remote.Resolve(layers).Value) == "true":
 			tiered.Objects = append(tiered.Objects, topic.Name)
 		}
 	}
-	return []Use{transactions, compacted, tiered, shares}
+	return []Use{transactions, tiered, shares}
 }
 
 func otherConfigs(img *metadata.Image) []Use {
