@@ -4,6 +4,7 @@ import (
 	"math"
 	"reflect"
 	"testing"
+	"time"
 )
 
 // TestResolveDynamic: for every value the broker's own setting beats that of all
@@ -15,6 +16,7 @@ func TestResolveDynamic(t *testing.T) {
 			ConnectionLimits: ConnectionLimits{Max: all, Rate: all}, PerIP: all,
 			PerIPOverrides: map[string]int{}, Listeners: map[string]ConnectionLimits{},
 		},
+		Cleaner:         Cleaner{Threads: 1, MapBytes: 128 << 20, BufferBytes: 512 << 10, LoadFactor: 0.9, BytesPerSecond: math.MaxFloat64, Backoff: 15 * time.Second},
 		RecoveryThreads: 2, Fetchers: 1, LeaderRate: math.MaxInt64, FollowerRate: math.MaxInt64, MoveRate: math.MaxInt64,
 	}
 	layers := Layers{}

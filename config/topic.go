@@ -73,17 +73,17 @@ var topicKeys = []Key{
 		Doc:     "Bytes of records between two entries of the offset index. A smaller value finds an offset with less reading and makes a larger index.",
 	},
 	{
-		Name: "delete.retention.ms", Type: Long, Default: "86400000", Valid: atLeast(0), Synonyms: same("log.cleaner.delete.retention.ms"), NoEffect: true,
+		Name: "delete.retention.ms", Type: Long, Default: "86400000", Valid: atLeast(0), Synonyms: same("log.cleaner.delete.retention.ms"),
 		Support: honoured,
 		Doc:     "Time in milliseconds for which a tombstone survives cleaning, so that a reader that began at offset 0 still sees it if it reaches the end in that time.",
 	},
 	{
-		Name: "min.compaction.lag.ms", Type: Long, Default: "0", Valid: atLeast(0), Synonyms: same("log.cleaner.min.compaction.lag.ms"), NoEffect: true,
+		Name: "min.compaction.lag.ms", Type: Long, Default: "0", Valid: atLeast(0), Synonyms: same("log.cleaner.min.compaction.lag.ms"),
 		Support: honoured,
 		Doc:     "Time in milliseconds for which a record is safe from compaction.",
 	},
 	{
-		Name: "max.compaction.lag.ms", Type: Long, Default: "9223372036854775807", Valid: atLeast(1), Synonyms: same("log.cleaner.max.compaction.lag.ms"), NoEffect: true,
+		Name: "max.compaction.lag.ms", Type: Long, Default: "9223372036854775807", Valid: atLeast(1), Synonyms: same("log.cleaner.max.compaction.lag.ms"),
 		Support: honoured,
 		Doc:     "Longest time in milliseconds after which a record is eligible for compaction, however little there is to gain.",
 	},
@@ -93,7 +93,7 @@ var topicKeys = []Key{
 		Doc:     "Time in milliseconds between the renaming of a deleted file and its removal from the file system.",
 	},
 	{
-		Name: "min.cleanable.dirty.ratio", Type: Double, Default: "0.5", Valid: fraction{0, 1}, Synonyms: same("log.cleaner.min.cleanable.ratio"), NoEffect: true,
+		Name: "min.cleanable.dirty.ratio", Type: Double, Default: "0.5", Valid: fraction{0, 1}, Synonyms: same("log.cleaner.min.cleanable.ratio"),
 		Support: honoured,
 		Doc:     "Share of a log that must be uncleaned before the cleaner works on it. A higher ratio means fewer passes and more space in use.",
 	},
