@@ -23,8 +23,14 @@ type AbortedTxn struct {
 	LastStableOffset int64
 }
 
+// StableOffset returns the offset below which no later entry starts. A follower can have
+// recorded a last stable offset beyond the marker.
+func (t AbortedTxn) StableOffset() int64 { return min(t.LastStableOffset, t.LastOffset+1) }
+
+// TxnEntrySize is the size of an encoded AbortedTxn.
 const TxnEntrySize = 34
 
+// AppendAborted encodes entries of a transaction index.
 func AppendAborted(dst []byte, txns []AbortedTxn) []byte {
 	be := binary.BigEndian
 	for _, t := range txns {
@@ -37,6 +43,7 @@ func AppendAborted(dst []byte, txns []AbortedTxn) []byte {
 	return dst
 }
 
+// ParseAborted decodes entries of a transaction index.
 func ParseAborted(data []byte) ([]AbortedTxn, error) {
 	if len(data)%TxnEntrySize != 0 {
 		return nil, fmt.Errorf("size %d is not a multiple of the entry size %d", len(data), TxnEntrySize)
@@ -58,4 +65,16 @@ func ParseAborted(data []byte) ([]AbortedTxn, error) {
 		txns = append(txns, t)
 	}
 	return txns, nil
+}
+
+// ParseAbortedIn is ParseAborted for the segment from base to end (exclusive). It also
+// rejects entries that cannot belong to it, such as zeros.
+func ParseAbortedIn(data []byte, base, end int64) ([]AbortedTxn, error) {
+	txns, err := ParseAborted(data)
+	for _, t := range txns {
+		if t.FirstOffset < 0 || t.FirstOffset >= t.LastOffset || t.LastOffset < base || t.LastOffset >= end {
+			return nil, fmt.Errorf("a transaction from offset %d to %d cannot end in this segment", t.FirstOffset, t.LastOffset)
+		}
+	}
+	return txns, err
 }

@@ -211,6 +211,17 @@ func (s *Scanner) Records(b batch.Batch) (batch.Batch, error) {
 	return converted, nil
 }
 
+// withMarker returns the batch that Next has just returned, whole if it is a control batch.
+func (s *Scanner) withMarker(b batch.Batch) (batch.Batch, error) {
+	switch {
+	case !b.IsControl():
+		return b, nil
+	case b.Size() <= cap(s.Buffer):
+		return s.Bytes(s.Position-int64(b.Size()), b.Size())
+	}
+	return s.Records(b)
+}
+
 // Jump moves to the batch that an index entry names. It reports false, and
 // stays, where that is none: then the index is wrong, and the records are to
 // be found without it.
