@@ -1,7 +1,10 @@
 package storage
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
+	"io/fs"
 	"sort"
 
 	"github.com/klamm/klamm/protocol"
@@ -32,8 +35,9 @@ func (l *Log) AbortedTransactions(from, to int64) (found []AbortedTransaction, _
 	return found, err
 }
 
-// abortedBetween returns the entries of the transaction indexes that overlap a range.
-func (l *Log) abortedBetween(from, to int64) ([]producer.AbortedTxn, error) {
+// searchAborted returns the entries of the transaction indexes that overlap a range. It
+// returns a *producer.Mismatch for a file that cannot be right.
+func (l *Log) searchAborted(from, to int64) ([]producer.AbortedTxn, error) {
 	q := abortedQuery{from: from, to: to, next: from}
 	for {
 		file, path, err := l.nextTxnIndex(&q)
@@ -45,7 +49,9 @@ func (l *Log) abortedBetween(from, to int64) ([]producer.AbortedTxn, error) {
 		}
 		err = q.addFile(file, path)
 		_ = file.Close() // it was only read
-		if err != nil {
+		if _, wrong := errors.AsType[*producer.Mismatch](err); wrong {
+			return nil, err
+		} else if err != nil {
 			return nil, l.readFailed(err)
 		}
 	}
@@ -54,10 +60,11 @@ func (l *Log) abortedBetween(from, to int64) ([]producer.AbortedTxn, error) {
 // abortedQuery searches the transaction indexes. A transaction is listed in the segment
 // of its marker, which can be any later one.
 type abortedQuery struct {
-	from, to int64
-	next     int64 // an offset in the next segment to search
-	found    []producer.AbortedTxn
-	done     bool
+	from, to   int64
+	next       int64 // an offset in the next segment to search
+	base, size int64 // of the segment and the index file being searched
+	found      []producer.AbortedTxn
+	done       bool
 }
 
 // nextTxnIndex searches the indexes on the heap up to the next one on disk, which it
@@ -70,19 +77,31 @@ func (l *Log) nextTxnIndex(q *abortedQuery) (vfs.File, string, error) {
 	}
 	for i := max(l.segmentIndexLocked(q.next), 0); i < len(l.segments) && q.next < l.leo && !q.done; i++ {
 		s := l.segments[i]
-		q.next = l.endLocked(i)
+		q.base, q.next = s.Base, l.endLocked(i)
 		if !s.Offsets.OnDisk || !s.HasTxnIndex {
 			q.add(s.Aborted)
 			continue
 		}
 		path := l.file(s.Base, segment.TxnIndexSuffix)
-		file, err := l.fs.Open(path)
+		info, err := l.fs.Stat(path)
+		q.size = cmp.Or(s.TxnIndexSize, info.Size)
+		if s.TxnIndexSize = q.size; errors.Is(err, fs.ErrNotExist) || err == nil && info.Size != q.size {
+			return nil, "", q.corrupt("the file was removed or resized")
+		}
+		var file vfs.File
+		if err == nil {
+			file, err = l.fs.Open(path)
+		}
 		if err != nil {
 			return nil, "", l.failLocked(err)
 		}
 		return file, path, nil
 	}
 	return nil, "", nil
+}
+
+func (q *abortedQuery) corrupt(reason string) error {
+	return &producer.Mismatch{Marker: q.base, Since: q.base, Reason: reason}
 }
 
 // add searches entries that are sorted by the offset of their markers.
@@ -92,8 +111,7 @@ func (q *abortedQuery) add(txns []producer.AbortedTxn) {
 		if t.FirstOffset < q.to {
 			q.found = append(q.found, t)
 		}
-		// Earlier releases could record a last stable offset beyond the marker on a follower.
-		if q.done = min(t.LastStableOffset, t.LastOffset+1) >= q.to; q.done {
+		if q.done = t.StableOffset() >= q.to; q.done {
 			return
 		}
 	}
@@ -101,26 +119,22 @@ func (q *abortedQuery) add(txns []producer.AbortedTxn) {
 
 // addFile searches an index file, reading only the pages that it needs.
 func (q *abortedQuery) addFile(file vfs.File, path string) error {
-	size, err := file.Size()
-	if err != nil {
-		return err
-	}
 	buf := segment.PageBuffers.Get().(*[segment.PageSize]byte)
 	defer segment.PageBuffers.Put(buf)
 	const step = segment.PageSize / producer.TxnEntrySize * producer.TxnEntrySize
 	read := func(page int) ([]producer.AbortedTxn, error) {
 		at := int64(page) * step
-		p := buf[:min(step, size-at)]
+		p := buf[:min(step, q.size-at)]
 		if n, err := file.ReadAt(p, at); n < len(p) {
 			return nil, fmt.Errorf("read %s at %d: %w", path, at, err)
 		}
-		txns, err := producer.ParseAborted(p)
+		txns, err := producer.ParseAbortedIn(p, q.base, q.next)
 		if err != nil {
-			return nil, &segment.Damage{Path: path, Position: at, Reason: err.Error() + "; stop the broker and delete this segment's index files to rebuild them"}
+			return nil, q.corrupt(err.Error())
 		}
 		return txns, nil
 	}
-	pages := int((size + step - 1) / step)
+	pages := int((q.size + step - 1) / step)
 	first := sort.Search(pages, func(page int) bool {
 		txns, err := read(page)
 		return err != nil || txns[len(txns)-1].LastOffset >= q.from // the loop below reports the error

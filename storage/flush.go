@@ -33,9 +33,8 @@ func (l *Log) flushClosed() error {
 }
 
 func (l *Log) flush(workLocked func() (*flushWork, error)) error {
-	l.syncing.Lock()
+	l.lockForSealing(false)
 	defer l.syncing.Unlock()
-	l.mu.Lock()
 	work, err := workLocked()
 	l.mu.Unlock()
 	if err != nil || work == nil {
@@ -218,8 +217,9 @@ func (l *Log) Close() error { return l.close(false) }
 // close closes the log. With parentLater the log directory that it is in is left
 // to be synced by the caller, once for all of its logs.
 func (l *Log) close(parentLater bool) error {
-	l.syncing.Lock()
+	l.lockForSealing(true)
 	defer l.syncing.Unlock()
+	l.mu.Unlock()
 	err := l.closeSyncing(parentLater)
 	if errors.Is(err, errClosed) {
 		return nil

@@ -100,6 +100,10 @@ func (l *Log) loadLocked() error {
 	if err := l.loadEndsLocked(); err != nil {
 		return err
 	}
+	if err := l.confirmEpochsLocked(checked); err != nil {
+		return err
+	}
+	l.auditBelow = l.leo
 	from := l.leo
 	for s := range checked {
 		from = min(from, s.Base)
@@ -132,8 +136,10 @@ func (l *Log) loadTopicID(entries []vfs.Entry) error {
 		}
 		id, err := checkpoint.ParsePartitionMetadata(data)
 		switch {
-		case err != nil && (l.opts.Clean || l.opts.RecoveryPoint > 0):
+		case errors.Is(err, checkpoint.ErrUnknownVersion):
 			return &FormatError{Path: path, Err: err}
+		case err != nil && l.opts.TopicID == protocol.ZeroUUID && (l.opts.Clean || l.opts.RecoveryPoint > 0):
+			return lostTopicID(l.path, err)
 		case err != nil:
 			l.log.Warn().Err(err).Str("path", path).Msg("removing partition.metadata, which is unreadable after a crash")
 			if err := l.fs.Remove(path); err != nil {
@@ -152,6 +158,22 @@ func (l *Log) loadTopicID(entries []vfs.Entry) error {
 	return writeFile(l.fs, path, checkpoint.FormatPartitionMetadata(l.topicID))
 }
 
+// requireTopicID fails for a log with flushed records but no topic ID. The broker would take
+// it for a stray, and serve an empty log in its place.
+func (l *Log) requireTopicID() error {
+	if l.TopicID() != protocol.ZeroUUID || l.FlushedTo() == 0 {
+		return nil
+	}
+	return lostTopicID(l.Path(), errors.New("the file is missing"))
+}
+
+func lostTopicID(dir string, cause error) error {
+	return &FormatError{
+		Path: filepath.Join(dir, checkpoint.PartitionMetadataFile),
+		Err:  fmt.Errorf("%w; restore it with klamm fsck --repair, or remove the replica's directory", cause),
+	}
+}
+
 // writeFile writes a file that the first flush will sync.
 func writeFile(fsys vfs.FS, path string, data []byte) error {
 	f, err := fsys.Create(path)
@@ -163,26 +185,6 @@ func writeFile(fsys vfs.FS, path string, data []byte) error {
 		err = closeErr
 	}
 	return err
-}
-
-// loadEpochs reads leader-epoch-checkpoint. It reports false where there is
-// none that can be read, and the epochs must come from the batches.
-func (l *Log) loadEpochs() (bool, error) {
-	path := filepath.Join(l.path, checkpoint.EpochsFile)
-	data, err := vfs.ReadFile(l.fs, path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return false, nil
-	}
-	if err != nil {
-		return false, err
-	}
-	if l.epochs.Entries, err = checkpoint.ParseEpochs(data); err != nil {
-		l.log.Warn().Err(err).Str("path", path).Msg("leader epoch checkpoint is unreadable, rebuilding it from the log")
-		l.epochs = checkpoint.Epochs{Saved: checkpoint.UnreadableEpochs}
-		return false, nil
-	}
-	l.epochs.Saved = l.epochs.Entries
-	return true, nil
 }
 
 // loadSegmentsLocked finds the segments and checks those that must be. It
@@ -250,7 +252,7 @@ func (l *Log) checkSegmentsLocked() (map[*segment.Segment]bool, error) {
 				continue
 			}
 		}
-		suspect := unsynced && !s.Sealed && !active
+		suspect := unsynced && !s.Sealed && !s.Stale && !active
 		bad, err := l.recoverLocked(i)
 		if err != nil {
 			return nil, err
@@ -284,14 +286,11 @@ func (l *Log) believeLocked(s *segment.Segment, active bool) (bool, error) {
 	if !active {
 		s.MarkSealed()
 		s.Offsets.Entries, s.Times.Entries = -1, -1 // counted at the first lookup
+		s.Claim = new(segment.Claim)
 		return true, nil
 	}
-	s.Offsets.OnDisk, s.Times.OnDisk = true, true
 	size := s.Size
-	err := l.loadIndexesLocked(s)
-	if err == nil {
-		err = l.readTailLocked(s)
-	}
+	err := l.loadActiveLocked(s)
 	var bad *FormatError
 	if segment.IsDamage(err) || errors.As(err, &bad) {
 		l.log.Warn().Err(err).Str("path", l.path).Msg("active segment changed after the clean shutdown, recovering it")
@@ -301,12 +300,44 @@ func (l *Log) believeLocked(s *segment.Segment, active bool) (bool, error) {
 	return err == nil, err
 }
 
-// readTailLocked takes a closed segment's last entries and what follows them in
-// the log as the state of an active one.
-func (l *Log) readTailLocked(s *segment.Segment) error {
-	end := s.Size
+// loadActiveLocked puts the active segment's index files on the heap, and reads the batches
+// after their last entries.
+func (l *Log) loadActiveLocked(s *segment.Segment) error {
+	for suffix, x := range map[string]*segment.Index{segment.IndexSuffix: &s.Offsets, segment.TimeIndexSuffix: &s.Times} {
+		path := l.file(s.Base, suffix)
+		data, err := vfs.ReadFile(l.fs, path)
+		if err != nil {
+			return err
+		}
+		if err := segment.CheckIndex(data, x.EntrySize, s.Size); err != nil {
+			return &FormatError{path, err}
+		}
+		x.Heap, x.Entries = data, len(data)/x.EntrySize
+	}
+	size := s.Size
 	s.Rewind()
-	return l.growLocked(s, end, math.MaxInt64)
+	last := segment.Entry{Key: s.MaxTimestamp, Value: s.OffsetOfMax - s.Base}
+	if err := l.growLocked(s, size, math.MaxInt64); err != nil {
+		return err
+	}
+	if s.MaxTimestamp != last.Key || s.Times.Entries > 0 && s.OffsetOfMax >= s.Next {
+		return &FormatError{l.file(s.Base, segment.TimeIndexSuffix), segment.ErrWrongIndex}
+	}
+	if size > 0 {
+		s.Loaded, s.Claim = true, &segment.Claim{Entry: last, End: s.Next}
+	}
+	if !s.HasTxnIndex {
+		return nil
+	}
+	path := l.file(s.Base, segment.TxnIndexSuffix)
+	data, err := vfs.ReadFile(l.fs, path)
+	if err != nil {
+		return err
+	}
+	if s.Aborted, err = producer.ParseAbortedIn(data, s.Base, s.Next); err != nil {
+		return &FormatError{path, err}
+	}
+	return nil
 }
 
 // sealReplayedLocked writes the indexes of flushed segments whose aborted transactions

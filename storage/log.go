@@ -38,6 +38,11 @@ type Log struct {
 	// swaps counts the replacements of segments by the cleaner. It changes under mu.
 	swaps atomic.Int64
 
+	// confirming and auditing are held while old time indexes and old transactions are
+	// checked, so that readers share the work. Either is taken before syncing.
+	confirming, auditing sync.Mutex
+	audits               []*audit // least recently used first; guarded by auditing
+
 	// syncing is held by whoever makes things durable or changes the set of
 	// files outside of an append: flush, truncation, deletion, close. It is
 	// taken before mu and held over fsync, which mu never is.
@@ -60,6 +65,12 @@ type Log struct {
 	flushedTo int64
 	epochs    checkpoint.Epochs
 	producers *producer.State
+	// replays counts how often producers was derived anew.
+	replays int64
+	// endedFrom is the offset below which producers may lack ended transactions.
+	endedFrom int64
+	// auditBelow is the offset below which the transaction indexes need an audit.
+	auditBelow int64
 	// countedProducers is this log's part of producerLimit.count.
 	countedProducers int
 	// snapshots are producer states taken at a roll that are not on disk yet.
@@ -158,17 +169,6 @@ func (l *Log) FlushedTo() int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.flushedTo
-}
-
-// LastStableOffset returns the high watermark, held back by the first
-// transaction that is open, or whose marker is not below the high watermark.
-func (l *Log) LastStableOffset(highWatermark int64) int64 {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if first, ok := l.producers.FirstUnstable(highWatermark); ok {
-		return min(max(first, l.logStart), highWatermark)
-	}
-	return highWatermark
 }
 
 // HasOpenTransaction tells whether a producer has written transactional
@@ -377,6 +377,9 @@ func (l *Log) viewLocked(s *segment.Segment, x *segment.Index, suffix string) (s
 	if x.File == nil {
 		path := l.file(s.Base, suffix)
 		h, err := segment.OpenHandle(l.fs, path, false)
+		if errors.Is(err, fs.ErrNotExist) {
+			return segment.View{EntrySize: x.EntrySize}, nil // lookups scan until it is rebuilt
+		}
 		if err != nil {
 			return segment.View{}, l.failLocked(fmt.Errorf("open index of segment %d of %s: %w", s.Base, l.path, err))
 		}

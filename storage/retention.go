@@ -2,13 +2,11 @@ package storage
 
 import (
 	"context"
-	"fmt"
 	"iter"
 	"math"
 	"time"
 
 	"github.com/klamm/klamm/protocol"
-	"github.com/klamm/klamm/storage/internal/segment"
 )
 
 // Retained is what one pass of retention did to a log.
@@ -31,6 +29,13 @@ type Retained struct {
 // The active segment is also closed when it has been open for SegmentMs, so
 // that the records of a topic that has become quiet can go one day.
 func (l *Log) Retain(highWatermark int64) (Retained, error) {
+	err := l.confirmExtendedClaim()
+	if keepMs := l.Config().RetentionMs; err == nil && keepMs >= 0 {
+		err = l.confirmAges(0, l.now().UnixMilli()-keepMs)
+	}
+	if err != nil {
+		return Retained{}, err
+	}
 	r, err := l.expire(highWatermark)
 	if err != nil {
 		return r, err
@@ -106,34 +111,6 @@ func (l *Log) agesLocked(now time.Time) ([]agedSegment, error) {
 		aged[i] = a
 	}
 	return aged, nil
-}
-
-// newestLocked returns the largest timestamp in a segment. For a closed one
-// that is a read of its time index.
-func (l *Log) newestLocked(s *segment.Segment) (int64, error) {
-	newest := s.MaxTimestamp
-	if s.Times.OnDisk {
-		v, err := l.viewLocked(s, &s.Times, segment.TimeIndexSuffix)
-		if err != nil {
-			return 0, err
-		}
-		defer v.Release()
-		e, ok, err := v.Floor(segment.ByKey, math.MaxInt64)
-		if err != nil {
-			return 0, l.failLocked(fmt.Errorf("read time index of segment %d in %s: %w", s.Base, l.path, err))
-		}
-		if newest = segment.NoTimestamp; ok {
-			newest = e.Key
-		}
-	}
-	if newest > segment.NoTimestamp {
-		return newest, nil
-	}
-	info, err := l.fs.Stat(l.file(s.Base, segment.LogSuffix))
-	if err != nil {
-		return 0, l.failLocked(fmt.Errorf("stat segment %d of %s: %w", s.Base, l.path, err))
-	}
-	return info.Modified.UnixMilli(), nil
 }
 
 // retention is what is to be kept.

@@ -165,6 +165,10 @@ func (s *Store) openLog(d *Dir, path string, tp protocol.TopicPartition) error {
 	if err != nil {
 		return s.dirFailed(d, err)
 	}
+	if err := l.requireTopicID(); err != nil {
+		l.abandon()
+		return err
+	}
 	if s.cfg.IsStray != nil && s.cfg.IsStray(tp, l.TopicID()) {
 		return s.setAside(d, l, tp)
 	}

@@ -2,9 +2,7 @@ package storage
 
 import (
 	"errors"
-	"fmt"
 	"io"
-	"math"
 
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
@@ -22,10 +20,7 @@ type TimestampOffset struct {
 // the one given, in ms; false where there is none. Timestamps need not rise:
 // it is the first in the order of offsets.
 func (l *Log) OffsetForTimestamp(timestampMs int64) (TimestampOffset, bool, error) {
-	return l.search(timestampMs, l.LogStartOffset(), func(s *timeSearch) (int64, error) {
-		e, _, err := s.times.Floor(segment.ByKey, timestampMs)
-		return s.base + e.Value, err
-	})
+	return l.search(timestampMs, l.LogStartOffset(), func(s *timeSearch) (int64, error) { return s.nearest(timestampMs) })
 }
 
 // OffsetOfMaxTimestamp returns the first record with the largest timestamp of
@@ -85,7 +80,7 @@ func (l *Log) search(timestampMs, start int64, near func(*timeSearch) (int64, er
 		}
 		s.done()
 		if ok || err != nil {
-			return found, ok, l.readFailed(err)
+			return found, ok, l.walkFailed(err)
 		}
 		from = s.end
 	}
@@ -94,6 +89,17 @@ func (l *Log) search(timestampMs, start int64, near func(*timeSearch) (int64, er
 // openTimes takes hold of the segment that has an offset; nil at the log end.
 func (l *Log) openTimes(from int64) (*timeSearch, error) {
 	l.mu.Lock()
+	for l.usableLocked() == nil {
+		seg := l.segments[max(l.segmentIndexLocked(from), 0)]
+		if !unconfirmed(seg) {
+			break
+		}
+		l.mu.Unlock()
+		if err := l.confirmMaxTimestamp(seg); err != nil {
+			return nil, err
+		}
+		l.mu.Lock()
+	}
 	defer l.mu.Unlock()
 	if err := l.usableLocked(); err != nil {
 		return nil, err
@@ -104,6 +110,9 @@ func (l *Log) openTimes(from int64) (*timeSearch, error) {
 	i := max(l.segmentIndexLocked(from), 0)
 	s := &timeSearch{reader: reader{log: l, offset: from}}
 	seg := l.segments[i]
+	if seg.Claim != nil {
+		return nil, seg.Claim.Damage
+	}
 	if err := l.openReaderLocked(&s.reader, i); err != nil {
 		return nil, err
 	}
@@ -113,21 +122,24 @@ func (l *Log) openTimes(from int64) (*timeSearch, error) {
 		s.offsets.Release()
 		return nil, err
 	}
-	if !seg.Times.OnDisk {
-		s.max = segment.Entry{Key: seg.MaxTimestamp, Value: seg.OffsetOfMax - seg.Base}
-		return s, nil
-	}
-	// A closed segment's last time entry is its largest timestamp.
-	e, ok, err := s.times.Floor(segment.ByKey, math.MaxInt64)
-	if err != nil {
-		s.done()
-		return nil, l.failLocked(fmt.Errorf("read time index of segment %d in %s: %w", s.base, s.path, err))
-	}
-	if !ok {
-		e = segment.Entry{Key: segment.NoTimestamp}
-	}
-	s.max = e
+	s.max = segment.Entry{Key: seg.MaxTimestamp, Value: seg.OffsetOfMax - seg.Base}
 	return s, nil
+}
+
+// nearest returns an offset before which the segment has no record at or after a time. It
+// uses an index entry only if that matches its batch.
+func (s *timeSearch) nearest(timestampMs int64) (int64, error) {
+	near := s.base
+	e, ok, err := s.times.Floor(segment.ByKey, timestampMs)
+	if offset := s.base + e.Value; ok && offset > s.base && offset < s.end {
+		err = segment.Source(s.log.openSegment).Walk(offset, offset+1, func(b batch.Batch) error {
+			if b.MaxTimestamp() == e.Key {
+				near = b.BaseOffset()
+			}
+			return nil
+		})
+	}
+	return near, err
 }
 
 // find returns the first record of the segment at or after a time and at or

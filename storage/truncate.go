@@ -1,10 +1,8 @@
 package storage
 
 import (
-	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"path/filepath"
 	"slices"
 
@@ -111,7 +109,11 @@ func (l *Log) truncate(offset int64) error {
 // memory. From here on nobody is given bytes that will be cut.
 func (l *Log) forgetFromLocked(offset int64) error {
 	s := l.activeLocked()
-	hadTxnIndex := s.HasTxnIndex
+	// A wrong index file must not decide where the segment is cut, or outlive the cut.
+	reindex := s.Loaded || s.Offsets.OnDisk
+	if reindex {
+		s.TakeIndexes(segment.New(s.Base, s.Created))
+	}
 	if err := l.cutSegmentLocked(s, offset); err != nil {
 		return err
 	}
@@ -121,11 +123,10 @@ func (l *Log) forgetFromLocked(offset int64) error {
 	if err := l.dropSnapshotsLocked(offset); err != nil {
 		return err
 	}
-	if hadTxnIndex && len(s.Aborted) == 0 {
-		// The entries may have been discarded with a corrupt index.
+	if reindex {
 		return l.replayProducersLocked(s.Base, offset, map[*segment.Segment]bool{s: true})
 	}
-	return l.loadProducersLocked(offset)
+	return l.replayProducersLocked(offset, offset, nil)
 }
 
 // cutFile cuts N.log and syncs it. Where somebody has been promised bytes of
@@ -189,16 +190,7 @@ func (l *Log) cutSegmentLocked(s *segment.Segment, offset int64) error {
 	if _, err := l.openLocked(s); err != nil {
 		return err
 	}
-	var bad *FormatError
-	if err := l.loadIndexesLocked(s); errors.As(err, &bad) {
-		l.log.Warn().Err(err).Str("path", l.path).Msg("index is corrupt, rebuilding it")
-		s.Offsets.Close()
-		s.Times.Close()
-		s.Offsets, s.Times = segment.Index{EntrySize: segment.OffsetEntrySize}, segment.Index{EntrySize: segment.TimeEntrySize}
-	} else if err != nil {
-		return err
-	}
-	if s.Sealed {
+	if s.Sealed || s.Stale {
 		if err := l.unsealLocked(s); err != nil {
 			return err
 		}
@@ -214,39 +206,6 @@ func (l *Log) cutSegmentLocked(s *segment.Segment, offset int64) error {
 	}
 	if s.Size == 0 {
 		s.Created, s.FirstTimestamp = l.now(), segment.NoTimestamp
-	}
-	return nil
-}
-
-// loadIndexesLocked puts the indexes of a segment on the heap.
-func (l *Log) loadIndexesLocked(s *segment.Segment) error {
-	for suffix, x := range map[string]*segment.Index{segment.IndexSuffix: &s.Offsets, segment.TimeIndexSuffix: &s.Times} {
-		if !x.OnDisk {
-			continue
-		}
-		path := l.file(s.Base, suffix)
-		data, err := vfs.ReadFile(l.fs, path)
-		if err != nil {
-			return err
-		}
-		if err := segment.CheckIndex(data, x.EntrySize, s.Size); err != nil {
-			return &FormatError{path, err}
-		}
-		x.Close()
-		x.Heap, x.Entries, x.OnDisk = data, len(data)/x.EntrySize, false
-	}
-	if s.Sealed && s.Aborted == nil {
-		path := l.file(s.Base, segment.TxnIndexSuffix)
-		data, err := vfs.ReadFile(l.fs, path)
-		if errors.Is(err, fs.ErrNotExist) {
-			return nil
-		}
-		if err != nil {
-			return err
-		}
-		if s.Aborted, err = producer.ParseAborted(data); err != nil {
-			return &FormatError{path, err}
-		}
 	}
 	return nil
 }
@@ -389,7 +348,6 @@ func (l *Log) startAtLocked(offset int64) error {
 	}
 	l.segments = append(l.segments, s)
 	l.leo, l.logStart, l.oldest, l.flushedTo = offset, offset, offset, offset
-	l.producers, l.snapshots, l.snapshotAt = producer.NewState(), nil, 0
-	l.countProducersLocked()
+	l.setProducersLocked(segment.Restored{State: producer.NewState()})
 	return nil
 }

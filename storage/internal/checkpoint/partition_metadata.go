@@ -1,7 +1,9 @@
 package checkpoint
 
 import (
+	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 
 	"github.com/klamm/klamm/protocol"
@@ -18,12 +20,19 @@ const (
 	partitionMetaTopic   = "topic_id: "
 )
 
+// ErrUnknownVersion marks a partition.metadata that a later release may have written.
+var ErrUnknownVersion = errors.New("unknown version")
+
+// FormatPartitionMetadata encodes partition.metadata.
 func FormatPartitionMetadata(id protocol.UUID) []byte {
 	return []byte(partitionMetaVersion + "\n" + partitionMetaTopic + id.String())
 }
 
 func ParsePartitionMetadata(data []byte) (protocol.UUID, error) {
 	version, rest, _ := strings.Cut(string(data), "\n")
+	if n, err := strconv.Atoi(strings.TrimPrefix(version, "version: ")); err == nil && n != 0 {
+		return protocol.UUID{}, fmt.Errorf("line 1: %w %d", ErrUnknownVersion, n)
+	}
 	if version != partitionMetaVersion {
 		return protocol.UUID{}, fmt.Errorf("line 1: %q, want %q", version, partitionMetaVersion)
 	}

@@ -211,6 +211,12 @@ func (s *State) Add(b batch.Batch, from Origin) error {
 	if b.IsControl() {
 		marker, ok := ParseMarker(b)
 		if !ok {
+			// The cleaner keeps the header of a marker that holds a producer's epoch.
+			if b.RecordCount() == 0 && b.ProducerEpoch() > p.Epoch {
+				p.setEpoch(b.ProducerEpoch())
+				p.LastTimestamp = b.MaxTimestamp()
+				s.Pending = append(s.Pending, p)
+			}
 			return nil
 		}
 		if err := checkMarker(&p, b, marker, from); err != nil {
@@ -271,6 +277,24 @@ func (s *State) Commit(aborted []AbortedTxn, now time.Time) []AbortedTxn {
 	}
 	s.Begin()
 	return aborted
+}
+
+// Replay applies a batch that is in the log, and appends to aborted like Commit.
+func (s *State) Replay(aborted []AbortedTxn, b batch.Batch, now time.Time) []AbortedTxn {
+	if !b.HasProducerID() {
+		return aborted
+	}
+	s.Begin()
+	_ = s.Add(b, FromLog) // it rejects nothing from the log
+	return s.Commit(aborted, now)
+}
+
+// CloseTxn ends a transaction without a marker, if it is still open.
+func (s *State) CloseTxn(producerID, firstOffset int64) {
+	if i := slices.Index(s.open, openTxn{producerID, firstOffset}); i >= 0 {
+		s.open = slices.Delete(s.open, i, i+1)
+		s.ByID[producerID].TxnFirstOffset = NoTxn
+	}
 }
 
 // Load puts a producer in place that a snapshot holds.

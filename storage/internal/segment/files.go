@@ -47,10 +47,14 @@ func ParseFileName(name, suffix string) (int64, bool) {
 // caller syncs the directory afterwards. N.index comes last and whole: it is
 // the mark that the segment is sealed.
 func WriteIndexFiles(fsys vfs.FS, dir string, base int64, offsets, times []byte, aborted []producer.AbortedTxn) error {
-	if len(aborted) > 0 {
-		if err := durable.WriteFile(fsys, filepath.Join(dir, FileName(base, TxnIndexSuffix)), producer.AppendAborted(nil, aborted)); err != nil {
-			return fmt.Errorf("write transaction index of segment %d in %s: %w", base, dir, err)
-		}
+	var err error
+	if path := filepath.Join(dir, FileName(base, TxnIndexSuffix)); len(aborted) > 0 {
+		err = durable.WriteFile(fsys, path, producer.AppendAborted(nil, aborted))
+	} else if _, missing := fsys.Stat(path); missing == nil {
+		err = fsys.Remove(path)
+	}
+	if err != nil {
+		return fmt.Errorf("write transaction index of segment %d in %s: %w", base, dir, err)
 	}
 	if err := durable.WriteFile(fsys, filepath.Join(dir, FileName(base, TimeIndexSuffix)), times); err != nil {
 		return fmt.Errorf("write time index of segment %d in %s: %w", base, dir, err)

@@ -3,7 +3,7 @@ package segment
 import (
 	"encoding/binary"
 	"fmt"
-	"io"
+	"math"
 	"sync"
 )
 
@@ -172,16 +172,21 @@ func (v View) Floor(c Column, key int64) (Entry, bool, error) {
 	return e, ok, nil
 }
 
+// Claim returns what a time index says about its segment, which ends at an offset.
+func (v View) Claim(end int64) (Claim, error) {
+	e, ok, err := v.Floor(ByKey, math.MaxInt64)
+	if !ok || e.Key <= NoTimestamp {
+		e = Entry{Key: NoTimestamp}
+	}
+	return Claim{Entry: e, End: end}, err
+}
+
+// read reads entries. Those that were cut off since the file was opened read as zeros, which
+// callers reject like any other wrong entry.
 func (v View) read(p []byte, first int) error {
 	n, err := v.File.ReadAt(p, int64(first*v.EntrySize))
-	if n == len(p) {
-		return nil
-	}
-	if err == io.EOF {
-		// Shorter than when it was opened: somebody else has cut it.
-		err = io.ErrUnexpectedEOF
-	}
-	return err
+	clear(p[n:])
+	return ignoreEOF(err)
 }
 
 // floorIn is floor over entries in memory.

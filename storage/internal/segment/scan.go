@@ -226,7 +226,7 @@ func (s *Scanner) withMarker(b batch.Batch) (batch.Batch, error) {
 // stays, where that is none: then the index is wrong, and the records are to
 // be found without it.
 func (s *Scanner) Jump(e Entry) (bool, error) {
-	if e.Value >= s.End {
+	if e.Value < 0 || e.Value >= s.End {
 		return false, nil
 	}
 	from := s.Position

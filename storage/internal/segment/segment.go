@@ -32,6 +32,12 @@ type Segment struct {
 	Aborted []producer.AbortedTxn // only while it is not sealed
 	// HasTxnIndex is set if a sealed segment has an N.txnindex.
 	HasTxnIndex bool
+	// TxnIndexSize is the size of that file when it was written or first read, or 0.
+	TxnIndexSize int64
+	// Loaded is set if the indexes on the heap began as files from before the start.
+	Loaded bool
+	// Claim is set while MaxTimestamp depends on such a file.
+	Claim *Claim
 	// HasMarkers is set if recovery found control batches in the segment.
 	HasMarkers bool
 	Sealed     bool
@@ -41,7 +47,7 @@ type Segment struct {
 	// bytesSinceIndex counts the log since the last index entry.
 	bytesSinceIndex int64
 	// MaxTimestamp is the largest of all batches, OffsetOfMax the last offset of
-	// the first batch that has it. They are known for a segment that is not sealed.
+	// the first batch that has it. They are valid unless there is a Claim.
 	MaxTimestamp int64
 	OffsetOfMax  int64
 	// FirstTimestamp is the largest timestamp of the first append, which the
@@ -149,6 +155,8 @@ func (s *Segment) MarkSealed() {
 	s.Sealed = true
 	s.Offsets.OnDisk, s.Offsets.Heap = true, nil
 	s.Times.OnDisk, s.Times.Heap = true, nil
-	s.HasTxnIndex = s.HasTxnIndex || len(s.Aborted) > 0
+	if len(s.Aborted) > 0 {
+		s.HasTxnIndex, s.TxnIndexSize = true, int64(len(s.Aborted))*producer.TxnEntrySize
+	}
 	s.Aborted = nil
 }

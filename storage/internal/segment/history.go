@@ -1,0 +1,175 @@
+package segment
+
+import (
+	"errors"
+	"io"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/klamm/klamm/protocol/batch"
+	"github.com/klamm/klamm/storage/internal/producer"
+	"github.com/klamm/klamm/storage/vfs"
+)
+
+// History derives the producer state at any offset from a log's snapshots and batches.
+type History struct {
+	Source Source
+	FS     vfs.FS
+	Dir    string
+	First  int64 // base offset of the first segment
+	// Unwritten are the encoded snapshots that have no file yet, by offset.
+	Unwritten    map[int64][]byte
+	Now          time.Time
+	ExpirationMs int64 // producer.id.expiration.ms
+	// Rejected is called for each snapshot that is corrupt or stale. It may be nil.
+	Rejected func(path string, reason error) error
+}
+
+// Restored is a producer state and the snapshot that it started from.
+type Restored struct {
+	*producer.State
+	// Snapshot is its offset, or 0 if there was none.
+	Snapshot int64
+	// Transactional is set if the snapshot shows that a transaction has ended before it.
+	Transactional bool
+}
+
+// Offsets returns the offsets in the names that have a suffix, in the order of the entries.
+func Offsets(entries []vfs.Entry, suffix string) (offsets []int64) {
+	for _, e := range entries {
+		if offset, ok := ParseFileName(e.Name, suffix); ok {
+			offsets = append(offsets, offset)
+		}
+	}
+	return offsets
+}
+
+// Restore returns the state before offset end. It replays the batches after the latest valid
+// snapshot that is not above from, and calls aborted, unless nil, for each abort among them.
+func (h History) Restore(from, end int64, aborted func(producer.AbortedTxn)) (Restored, error) {
+	entries, offset, err := h.snapshot(from)
+	if err != nil {
+		return Restored{}, err
+	}
+	r := Restored{State: producer.NewState(), Snapshot: offset}
+	for _, p := range entries {
+		r.Transactional = r.Transactional || p.CoordinatorEpoch >= 0
+		if p.SeenMs = h.Now.UnixMilli(); !p.Expired(p.SeenMs, h.ExpirationMs) {
+			r.Load(p)
+		}
+	}
+	next, compacted := max(offset, h.First), false
+	err = h.Source.Walk(next, end, func(b batch.Batch) error {
+		if !compacted && (b.BaseOffset() > next || b.RecordCount() == 0) {
+			compacted = true
+			if err := h.closeCompacted(r.State, entries); err != nil {
+				return err
+			}
+		}
+		next = b.NextOffset()
+		if txns := r.Replay(nil, b, h.Now); len(txns) > 0 && aborted != nil {
+			aborted(txns[0])
+		}
+		return nil
+	})
+	return r, err
+}
+
+// closeCompacted ends those open transactions of a snapshot whose first records are gone. The
+// cleaner has passed them, so they were decided, and it may have removed their markers too.
+func (h History) closeCompacted(state *producer.State, snapshot []producer.Entry) error {
+	for _, p := range snapshot {
+		if p.TxnFirstOffset == producer.NoTxn {
+			continue
+		}
+		present := false
+		err := h.Source.WalkIntact(p.TxnFirstOffset, p.TxnFirstOffset+1, func(b batch.Batch) error {
+			present = b.RecordCount() > 0
+			return nil
+		})
+		if err != nil && !IsDamage(err) {
+			return err
+		}
+		if err == nil && !present {
+			state.CloseTxn(p.ID, p.TxnFirstOffset)
+		}
+	}
+	return nil
+}
+
+// snapshot returns the latest valid snapshot that is not above limit, and its offset.
+func (h History) snapshot(limit int64) ([]producer.Entry, int64, error) {
+	names, err := h.FS.ReadDir(h.Dir)
+	if err != nil {
+		return nil, 0, err
+	}
+	offsets := Offsets(names, SnapshotSuffix)
+	for offset := range h.Unwritten {
+		offsets = append(offsets, offset)
+	}
+	slices.Sort(offsets)
+	for _, offset := range slices.Backward(offsets) {
+		if offset > limit || offset < h.First {
+			continue
+		}
+		if data, ok := h.Unwritten[offset]; ok {
+			entries, err := producer.ParseSnapshot(data)
+			return entries, offset, err
+		}
+		path := filepath.Join(h.Dir, FileName(offset, SnapshotSuffix))
+		data, err := vfs.ReadFile(h.FS, path)
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		if err != nil {
+			return nil, 0, err
+		}
+		entries, reason := producer.ParseSnapshot(data)
+		if reason == nil {
+			if reason = h.confirm(entries, offset); reason == nil || IsDamage(reason) {
+				return entries, offset, nil
+			} else if !errors.Is(reason, producer.ErrStaleSnapshot) {
+				return nil, 0, reason
+			}
+		}
+		if h.Rejected != nil {
+			if err := h.Rejected(path, reason); err != nil {
+				return nil, 0, err
+			}
+		}
+	}
+	return nil, 0, nil
+}
+
+// confirmBatches is how many batches are read after the latest one that a snapshot names.
+const confirmBatches = 16
+
+// confirm compares a snapshot with the batches where a stale one differs first: those just
+// before its offset, and those from the latest one that it names.
+func (h History) confirm(entries []producer.Entry, offset int64) error {
+	r, err := h.Source(offset - 1)
+	if r == nil {
+		return err
+	}
+	defer r.Release()
+	check, tail := producer.NewSnapshotCheck(entries, h.Now.UnixMilli()-h.ExpirationMs), offset
+	err = r.Tail(offset, func(b batch.Batch) error {
+		tail = min(tail, b.BaseOffset())
+		return check.Add(b)
+	})
+	if err == nil {
+		err = check.Finish(offset)
+	}
+	if err != nil || check.Latest < h.First {
+		return err
+	}
+	left := confirmBatches
+	return h.Source.Walk(check.Latest, tail, func(b batch.Batch) error {
+		if left--; left < 0 {
+			return io.EOF
+		}
+		return check.Add(b)
+	})
+}

@@ -1,0 +1,89 @@
+package storage
+
+import (
+	"errors"
+	"io"
+	"io/fs"
+	"path/filepath"
+
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/batch"
+	"github.com/klamm/klamm/storage/internal/checkpoint"
+	"github.com/klamm/klamm/storage/internal/segment"
+	"github.com/klamm/klamm/storage/vfs"
+)
+
+// loadEpochs reads leader-epoch-checkpoint. It reports false if the file is missing or
+// unreadable, so that the epochs must come from the batches.
+func (l *Log) loadEpochs() (bool, error) {
+	path := filepath.Join(l.path, checkpoint.EpochsFile)
+	data, err := vfs.ReadFile(l.fs, path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	if l.epochs.Entries, err = checkpoint.ParseEpochs(data); err != nil {
+		l.log.Warn().Err(err).Str("path", path).Msg("leader epoch checkpoint is unreadable, rebuilding it from the log")
+		l.epochs = checkpoint.Epochs{Saved: checkpoint.UnreadableEpochs}
+		return false, nil
+	}
+	l.epochs.Saved = l.epochs.Entries
+	return true, nil
+}
+
+// confirmEpochsLocked rebuilds the epochs if the checkpoint is stale. Logs that agree on the
+// epoch at an offset agree on all before it (KIP-101), so it is enough to check the last batch
+// that recovery has not read.
+func (l *Log) confirmEpochsLocked(checked map[*segment.Segment]bool) error {
+	i := len(l.segments) - 1
+	for i >= 0 && (checked[l.segments[i]] || l.segments[i].Size == 0) {
+		i--
+	}
+	if i < 0 || l.endLocked(i) <= l.logStart {
+		return nil
+	}
+	r, err := l.readerLocked(i)
+	if err != nil {
+		return err
+	}
+	defer r.Release()
+	stale, previous := false, protocol.LeaderEpoch(0)
+	err = r.Tail(r.End, func(b batch.Batch) error {
+		// An epoch that decreases is damage in the batch, which no CRC covers.
+		if epoch := protocol.LeaderEpoch(b.LeaderEpoch()); epoch >= previous && b.LastOffset() >= l.logStart {
+			stale, previous = l.epochs.EpochFor(b.LastOffset()) != epoch, epoch
+		}
+		return nil
+	})
+	if err == nil && stale {
+		l.log.Warn().Str("path", filepath.Join(l.path, checkpoint.EpochsFile)).Msg("leader epoch checkpoint is stale, rebuilding it from the log")
+		err = l.rebuildEpochsLocked(checked)
+	} else if err == nil || segment.IsDamage(err) {
+		err = l.prependEpochsLocked()
+	}
+	l.epochs.TruncateFromStart(l.logStart)
+	return err
+}
+
+// prependEpochsLocked adds the epochs before the checkpoint's first entry. They are missing if
+// the log start offset has moved back, because its own checkpoint was lost or not yet written.
+func (l *Log) prependEpochsLocked() error {
+	if len(l.epochs.Entries) == 0 {
+		return nil
+	}
+	var seen checkpoint.Epochs
+	first := l.epochs.Entries[0]
+	err := segment.Source(l.openSegmentLocked).Walk(l.logStart, first.Start, func(b batch.Batch) error {
+		epoch := min(protocol.LeaderEpoch(b.LeaderEpoch()), first.Epoch)
+		if seen.Observe(epoch, b.BaseOffset()); epoch < 0 || epoch == first.Epoch {
+			return io.EOF
+		}
+		return nil
+	})
+	if l.epochs.Replace(0, first.Start, seen.Entries); segment.IsDamage(err) {
+		return nil // a reader or the scrub reports it
+	}
+	return err
+}

@@ -1,0 +1,64 @@
+package storage
+
+import "github.com/klamm/klamm/storage/internal/segment"
+
+// openSegment is the log's segment.Source.
+func (l *Log) openSegment(offset int64) (*segment.Reader, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if err := l.usableLocked(); err != nil {
+		return nil, err
+	}
+	if err := l.readyLocked(l.segments[max(l.segmentIndexLocked(offset), 0)]); err != nil {
+		return nil, err
+	}
+	return l.openSegmentLocked(offset)
+}
+
+// openSegmentLocked is the segment.Source for a caller that holds mu throughout.
+func (l *Log) openSegmentLocked(offset int64) (*segment.Reader, error) {
+	if offset >= l.leo {
+		return nil, nil
+	}
+	return l.readerLocked(max(l.segmentIndexLocked(offset), 0))
+}
+
+// readerLocked opens segment i.
+func (l *Log) readerLocked(i int) (*segment.Reader, error) {
+	s := l.segments[i]
+	file, err := l.openLocked(s)
+	if err != nil {
+		return nil, err
+	}
+	offsets, err := l.viewLocked(s, &s.Offsets, segment.IndexSuffix)
+	if err != nil {
+		return nil, err
+	}
+	file.Retain()
+	return &segment.Reader{File: file, Dir: l.path, Base: s.Base, End: l.endLocked(i), Size: s.Size, Offsets: offsets}, nil
+}
+
+// historyLocked returns what is needed to derive the producer state at an offset.
+func (l *Log) historyLocked(source segment.Source) segment.History {
+	h := segment.History{
+		Source: source, FS: l.fs, Dir: l.path, First: l.segments[0].Base, Unwritten: map[int64][]byte{},
+		Now: l.now(), ExpirationMs: l.cfg.ProducerIDExpirationMs,
+	}
+	for _, s := range l.snapshots {
+		h.Unwritten[s.offset] = s.data
+	}
+	return h
+}
+
+// restoreProducers derives the producer state before end from a snapshot at or below from,
+// while appends continue.
+func (l *Log) restoreProducers(from, end int64) (segment.Restored, error) {
+	l.mu.Lock()
+	if err := l.usableLocked(); err != nil {
+		l.mu.Unlock()
+		return segment.Restored{}, err
+	}
+	h := l.historyLocked(l.openSegment)
+	l.mu.Unlock()
+	return h.Restore(from, end, nil)
+}
