@@ -36,10 +36,11 @@ type replicaCopy struct {
 
 // partition compares the replicas of one partition.
 func (v *verification) partition(ctx context.Context, p *kmsg.MetadataResponseTopicPartition) verified {
-	// What is read may be deleted meanwhile, by retention: then it is begun anew.
+	// Retention can delete what is being read, and compaction can remove a tombstone after
+	// its value was read. The comparison then starts over.
 	for attempt := 0; ; attempt++ {
 		out, err := v.tryPartition(ctx, p)
-		if attempt < 5 && errors.Is(err, protocol.ErrOffsetOutOfRange) {
+		if attempt < 5 && errors.Is(err, protocol.ErrOffsetOutOfRange) || attempt < 2 && out.survivorsDiffer {
 			continue
 		}
 		if err != nil {
@@ -215,6 +216,7 @@ func (v *verified) compare(ctx context.Context, copies []*replicaCopy, compact b
 	for _, c := range copies {
 		c.next = v.From
 	}
+	survivors := newSurvivorCheck(copies, v.From, v.To)
 	whole, equal := crc32.New(castagnoli), true
 	for at := v.From; at < v.To && len(copies) > 1; {
 		next, err := readRange(ctx, copies, at, v.To)
@@ -231,8 +233,21 @@ func (v *verified) compare(ctx context.Context, copies []*replicaCopy, compact b
 		v.Ranges = append(v.Ranges, part)
 		at = next
 		for _, c := range copies {
+			if compact {
+				if err := survivors.add(c.broker, c.held); err != nil {
+					return err
+				}
+			}
 			c.held = nil
 		}
+	}
+	if compact && len(v.Ranges) > 0 {
+		problems, err := survivors.finish(ctx, copies)
+		if err != nil {
+			return err
+		}
+		v.Problems, v.survivorsDiffer = append(v.Problems, problems...), len(problems) > 0
+		equal = equal && !v.survivorsDiffer
 	}
 	if v.Equal = v.Equal && equal; equal && v.Bytes > 0 {
 		v.Checksum = fmt.Sprintf("%08x", whole.Sum32())
