@@ -121,3 +121,30 @@ func TestCompressedRecordsAreLoaded(t *testing.T) {
 		w.expect(get{"a"}, "1")
 	})
 }
+
+// gappedPartition returns nothing from an offset on, as if compaction had removed the rest.
+type gappedPartition struct {
+	Partition
+	from int64
+}
+
+func (p gappedPartition) Fetch(req replica.FetchRequest) (replica.Fetched, error) {
+	req.MaxBytes, req.MinOneBatch = 0, req.Offset < p.from
+	return p.Partition.Fetch(req)
+}
+
+func TestLoadEndsAtAGapBeforeTheLogEnd(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, Config{})
+		defer w.end()
+		w.topic(1)
+		synctest.Wait()
+		w.expect(add{"a"}, "1")
+		w.expect(add{"removed"}, "1")
+		w.c.cfg.Partition = func(protocol.UUID, int32) (Partition, bool) { return gappedPartition{w.partition(), 1}, true }
+		w.lead(1)
+		synctest.Wait()
+		w.expect(get{"a"}, "1")
+		w.expect(get{"removed"}, "0")
+	})
+}

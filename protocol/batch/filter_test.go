@@ -1,0 +1,116 @@
+package batch
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"slices"
+	"testing"
+)
+
+func filterInput(t testing.TB, opts Options, valueSize int) Batch {
+	opts.BaseOffset, opts.LeaderEpoch, opts.Producer = 100, 3, &Producer{ID: 9, Epoch: 2, BaseSequence: 40}
+	builder := NewBuilder(opts)
+	for i := range 5 {
+		r := Record{Timestamp: 1000 + int64(i), Key: []byte{byte(i)}, Value: bytes.Repeat([]byte{byte(i)}, valueSize)}
+		r.Headers = Headers{count: 1, bytes: appendBytes(appendBytes(nil, []byte("h")), []byte{byte(i)})}
+		if i == 3 {
+			r.Value = nil
+		}
+		builder.Append(r)
+	}
+	b, err := builder.Build()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return b
+}
+
+// oddRecords describes the records at odd offsets.
+func oddRecords(b Batch) (odd []string, err error) {
+	err = b.Each(func(r Record) error {
+		if offset := b.BaseOffset() + int64(r.OffsetDelta); offset&1 == 1 {
+			odd = append(odd, fmt.Sprint(offset, r.Timestamp, r.Key, r.Value == nil, crc32.ChecksumIEEE(r.Value), r.Headers))
+		}
+		return nil
+	})
+	return odd, err
+}
+
+func keepOdd(r KeyedRecord) bool { return r.Offset&1 == 1 }
+
+func TestFilterPreservesRecordsAndHeader(t *testing.T) {
+	var f Filter
+	for codec := CodecNone; codec <= CodecZstd; codec++ {
+		for i, size := range []int{0, 300, smallBatch / 7} { // the last is streamed
+			in, horizon := filterInput(t, Options{Codec: codec, AppendTime: i == 1}, size), int64(i)<<40
+			kept, err := f.Select(in, func(r KeyedRecord) bool {
+				if r.Key[0] != byte(r.Offset-100) || r.Tombstone != (r.Offset == 103) {
+					t.Errorf("%s: wrong record %+v", codec, r)
+				}
+				return keepOdd(r)
+			})
+			if err != nil || kept != 2 {
+				t.Fatalf("%s: kept %d, %v", codec, kept, err)
+			}
+			out, err := f.Rewrite(codec, horizon)
+			if err != nil {
+				t.Fatal(err)
+			}
+			want, _ := oddRecords(in)
+			if got, err := oddRecords(out); err != nil || !slices.Equal(got, want) || out.RecordCount() != 2 || out.Codec() != codec {
+				t.Errorf("%s: got %v, %v; want %v", codec, got, err, want)
+			}
+			if got, ok := out.DeleteHorizon(); ok != (horizon > 0) || ok && got != horizon || !in.IsAppendTime() && out.MaxTimestamp() != 1003 {
+				t.Errorf("%s: delete horizon %d, %t; max timestamp %d", codec, got, ok, out.MaxTimestamp())
+			}
+			for _, b := range []Batch{out, out.AppendEmpty(nil)} {
+				if b.CheckCRC() != nil || b.Size() != len(b) || b.LastOffset() != 104 || b.LastSequence() != 44 || b.LeaderEpoch() != 3 {
+					t.Errorf("%s: wrong header %x", codec, b[:HeaderSize])
+				}
+			}
+		}
+	}
+}
+
+func TestFilterRefusesAHugeCompressedKey(t *testing.T) {
+	builder := NewBuilder(Options{Codec: CodecLZ4})
+	builder.Append(Record{Key: make([]byte, maxFilterKey+1)})
+	b, err := builder.Build()
+	if err == nil {
+		_, err = new(Filter).Select(b, keepOdd)
+	}
+	if !errors.Is(err, errLargeKey) {
+		t.Errorf("got %v", err)
+	}
+}
+
+// Filter handles every batch that Each can read, and agrees with it.
+func FuzzFilter(f *testing.F) {
+	for codec := CodecNone; codec <= CodecZstd; codec++ {
+		f.Add([]byte(filterInput(f, Options{Codec: codec}, 10)), int64(codec)*5000)
+	}
+	f.Fuzz(func(t *testing.T, data []byte, horizon int64) {
+		in, _, err := Next(data)
+		if err != nil || in.RecordCount() < 0 {
+			return
+		}
+		var filter Filter
+		kept, err := filter.Select(in, keepOdd)
+		var out Batch
+		if err == nil && kept > 0 {
+			out, err = filter.Rewrite(in.Codec(), horizon)
+		}
+		want, unreadable := oddRecords(in)
+		if unreadable != nil || len(want) == 0 {
+			return
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, err := oddRecords(out); err != nil || !slices.Equal(got, want) {
+			t.Errorf("got %v, %v; want %v", got, err, want)
+		}
+	})
+}
