@@ -265,14 +265,16 @@ func (a *admin) start(w *world) {
 		}
 	}
 	a.running.Go(func() {
+		attempts := make(map[string]int)
 		for i := 0; a.ctx.Err() == nil; i++ {
 			name := fmt.Sprintf("made-%04d", i)
-			if !until("create "+name, func(at *kgo.Broker) error { return createTopic(w, at, name) }) {
+			if !until("create "+name, func(at *kgo.Broker) error { attempts[name]++; return createTopic(w, at, name) }) {
 				return
 			}
 			a.made[name] = true
-			if i%4 == 3 {
-				gone := fmt.Sprintf("made-%04d", i-2)
+			// An attempt that timed out can still reach the controller, and would create the
+			// topic again after its deletion.
+			if gone := fmt.Sprintf("made-%04d", i-2); i%4 == 3 && attempts[gone] == 1 {
 				if !until("delete "+gone, func(at *kgo.Broker) error { return deleteTopic(w, at, gone) }) {
 					return
 				}
