@@ -183,6 +183,7 @@ func TestWrongCleanerCheckpointResurrectsNoKey(t *testing.T) {
 		c.put("a=1", "k=v")
 		c.put("k=")
 		check(t, c.Roll())
+		c.put("b=1")
 		closeStore(t, c.store, 1)
 		check(t, durable.WriteFile(c.mem, "/a/cleaner-offset-checkpoint", []byte(content)))
 		c = c.restartedOn(c.mem)
@@ -190,7 +191,7 @@ func TestWrongCleanerCheckpointResurrectsNoKey(t *testing.T) {
 			c.wait(deleteRetention)
 			c.cleanDue()
 		}
-		c.expect("a=1 -")
+		c.expect("a=1 - b=1")
 	}
 }
 

@@ -43,6 +43,7 @@ func TestCompactionMatchesTheModel(t *testing.T) {
 				c.endTxn(id, false)
 			}
 		}
+		c.put("last=1")
 		c.cleanAll()
 		c.wait(deleteRetention)
 		c.cleanDue()
@@ -105,6 +106,22 @@ func TestTombstoneNeedsItsHorizonAndAPermit(t *testing.T) {
 	if c.wait(time.Hour); c.cleanDue() > 0 {
 		t.Error("a log without tombstones is cleaned again")
 	}
+}
+
+func TestLastBatchOfTheLogDoesNotExpire(t *testing.T) {
+	c := newCompactedLog(t)
+	c.put("a=1", "j=")
+	c.put("k=")
+	c.cleanAll()
+	c.wait(deleteRetention)
+	c.cleanDue()
+	c.expect("a=1 k=")
+	if c.wait(time.Hour); c.cleanDue() > 0 {
+		t.Error("the cleaner keeps trying")
+	}
+	c.put("b=1")
+	c.cleanAll()
+	c.expect("a=1 b=1")
 }
 
 func TestMarkerOutlivesItsRecords(t *testing.T) {
@@ -247,8 +264,9 @@ func TestLegacyMessagesAreCompacted(t *testing.T) {
 		t.Error("the surviving message was changed")
 	}
 	c.put("b=2")
-	c.wait(deleteRetention)
 	c.cleanAll()
+	c.wait(deleteRetention)
+	c.cleanDue()
 	if got := consumeCommitted(t, c.Log); len(got) != 2 || got[0] != (keyed{3, 1000, "c", "2"}) {
 		t.Errorf("the survivors are %v", got)
 	}

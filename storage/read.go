@@ -67,6 +67,8 @@ type reader struct {
 	exact   bool
 	swaps   int64
 	next    int64 // an offset above all records of the slice
+
+	compacted bool
 }
 
 // openSegment takes hold of the segment that has offset. It reports false
@@ -111,7 +113,7 @@ func (l *Log) openReaderLocked(r *reader, i int) error {
 	file.Retain()
 	r.base, r.file, r.path, r.size = s.Base, file, l.path, s.Size
 	r.end, r.last = l.endLocked(i), i == len(l.segments)-1
-	r.swaps = l.swaps.Load()
+	r.swaps, r.compacted = l.swaps.Load(), l.cfg.Compaction.Enabled || s.Base < l.compaction.firstDirty
 	r.start, r.exact = s.FindHint(r.offset)
 	return nil
 }
@@ -141,7 +143,7 @@ func (r *reader) slice(maxBytes int, minOneBatch bool) (*Slice, error) {
 	if end == start {
 		return emptySlice, nil
 	}
-	return &Slice{log: r.log, segment: r.base, next: r.next, file: r.file, position: start, size: int(end - start), swaps: r.swaps}, nil
+	return &Slice{log: r.log, segment: r.base, next: r.next, file: r.file, position: start, size: int(end - start), swaps: r.swaps, compacted: r.compacted}, nil
 }
 
 // seek moves to the batch that holds the offset, or to the first behind it;

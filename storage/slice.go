@@ -21,6 +21,9 @@ type Slice struct {
 	position int64
 	size     int
 	swaps    int64 // Log.swaps at the read
+
+	compacted bool    // it may have empty batches
+	spans     *[]span // set if it is not contiguous; a pointer keeps Slice comparable
 }
 
 // Outdated reports whether the cleaner has changed the log since the read. The bytes are
@@ -46,7 +49,7 @@ func (s *Slice) ReadAt(p []byte, off int64) (int, error) {
 	if short {
 		p = p[:int64(s.size)-off]
 	}
-	n, err := s.file.ReadAt(p, s.position+off)
+	n, err := s.readFile(p, off)
 	switch {
 	case n == len(p) && short:
 		return n, io.EOF
@@ -63,7 +66,7 @@ func (s *Slice) ReadAt(p []byte, off int64) (int, error) {
 // File returns the file and the position of the slice in it, for sendfile. The file
 // stays open until Release. If File reports false, the caller uses ReadAt.
 func (s *Slice) File() (*os.File, int64, bool) {
-	if s.file != nil && s.held == nil {
+	if s.file != nil && s.held == nil && s.spans == nil {
 		s.held = s.file.Hold()
 	}
 	return s.held, s.position, s.held != nil

@@ -80,7 +80,11 @@ var _ transactionIndex = (*storage.Log)(nil)
 
 // read reads the records below limit, and for read_committed their aborted transactions.
 func (f *Fetched) read(log Log, req FetchRequest, limit int64) error {
-	records, err := log.Read(req.Offset, req.MaxBytes, limit, req.MinOneBatch)
+	read := log.Read
+	if stored, ok := log.(*storage.Log); ok && req.Replica == protocol.NoNode {
+		read = stored.ReadRecords
+	}
+	records, err := read(req.Offset, req.MaxBytes, limit, req.MinOneBatch)
 	if err != nil {
 		return err
 	}

@@ -37,7 +37,11 @@ func TestEachReadsACompactedTopic(t *testing.T) {
 	for _, c := range clients {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			if got := c.client.read(t, n.Address, []string{"t"}, len(want)); !reflect.DeepEqual(got, want) {
+			got := c.client.read(t, n.Address, []string{"t"}, len(want))
+			for i := range got {
+				got[i].Topic = "t" // the console consumer does not print it
+			}
+			if !reflect.DeepEqual(got, want) {
 				t.Errorf("got %v, want %v", got, want)
 			}
 		})

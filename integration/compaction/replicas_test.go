@@ -47,7 +47,8 @@ func (c cluster) verify() {
 func TestTombstonesWaitForAReplicaThatIsDown(t *testing.T) {
 	c := startCluster(t)
 	c.Node(3).Stop()
-	c.Put("t", "a", "b=2")
+	c.Put("t", "a")
+	c.Put("t", "b=2")
 	for _, id := range []int32{1, 2} {
 		c.Await("the metric to name broker 3", func() bool { return c.Node(id).RemovalHeldBy("t", 3, "unavailable") })
 	}
@@ -74,10 +75,11 @@ func TestReplicaThatWasRemovedAndAddedWhileDownStartsOver(t *testing.T) {
 	c.Node(3).Stop()
 	c.Move("t", []int32{1, 2})
 	c.Put("t", "a")
-	c.awaitRecords("b=1", 1, 2)
+	c.Put("t", "b=2")
+	c.awaitRecords("b=2", 1, 2)
 	c.Move("t", []int32{1, 2, 3})
 	c.Node(3).Restart()
-	c.awaitRecords("b=1", 3)
+	c.awaitRecords("b=2", 3)
 	c.verify()
 }
 

@@ -78,7 +78,8 @@ func outliveTombstones(w *world, wipes bool) (differences []string) {
 		w.AwaitISR(compactedTopic, w.replicas...)
 	}
 
-	end := w.Put(compactedTopic, "last")
+	want["last=1"] = true
+	end := w.Put(compactedTopic, "last=1")
 	for _, id := range w.replicas {
 		var got []string
 		w.Await(fmt.Sprintf("broker %d to compact everything and remove its tombstones", id), func() bool {

@@ -27,7 +27,8 @@ type Plan struct {
 	// The dirty section is from FirstDirty to End (exclusive). It may be empty. End is at
 	// most the last stable offset.
 	FirstDirty, End int64
-	LogStart        int64
+	// LogStart and LogEnd are the offsets of the whole log.
+	LogStart, LogEnd int64
 	// DeleteHorizon is given to the batches that need one.
 	DeleteHorizon int64
 	Permit        Permit

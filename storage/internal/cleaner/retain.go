@@ -41,7 +41,7 @@ func (p *pass) copyBatch(ctx context.Context, b stored, out *output) error {
 func (p *pass) selectRecords(b batch.Batch, out *output) (kept int, expiring bool, err error) {
 	// Only a complete earlier pass guarantees that what the batch deletes or ends is gone.
 	horizon, hasHorizon := b.DeleteHorizon()
-	expired := hasHorizon && horizon <= p.Permit.TimeMs && b.NextOffset() <= min(p.FirstDirty, p.Permit.Offset)
+	expired := hasHorizon && horizon <= p.Permit.TimeMs && b.NextOffset() <= min(p.FirstDirty, p.Permit.Offset) && !p.endsLog(b)
 	if b.IsControl() {
 		needed, err := p.txns.end(b)
 		if err != nil || expired && !needed {
@@ -88,6 +88,12 @@ func (p *pass) scheduleRemoval(b batch.Batch) (newHorizon int64) {
 		}
 		horizon, newHorizon = p.DeleteHorizon, p.DeleteHorizon
 	}
-	p.result.EarliestHorizon = min(p.result.EarliestHorizon, horizon)
+	if !p.endsLog(b) {
+		p.result.EarliestHorizon = min(p.result.EarliestHorizon, horizon)
+	}
 	return newHorizon
 }
+
+// endsLog reports whether b is the last batch, which does not expire. Kafka would have it in
+// the active segment, and many applications read until they see the last offset.
+func (p *pass) endsLog(b batch.Batch) bool { return b.NextOffset() >= p.LogEnd }
