@@ -219,6 +219,7 @@ func (l *Log) writeLocked(batches []byte, set appendSet) (AppendResult, error) {
 	}
 	if l.shouldRollLocked(int64(len(batches)), set) {
 		if err := l.rollLocked(set); err != nil {
+			l.owner.writeFailed(err)
 			return AppendResult{}, err
 		}
 	}
@@ -239,6 +240,7 @@ func (l *Log) writeLocked(batches []byte, set appendSet) (AppendResult, error) {
 		cut := file.Truncate(s.Size)
 		err = fmt.Errorf("append to segment %d of %s at byte %d: %w", s.Base, l.path, s.Size, err)
 		if isFull(err) && cut == nil {
+			l.owner.writeFailed(err)
 			return AppendResult{}, fmt.Errorf("%w: %w", protocol.ErrKafkaStorageError, err)
 		}
 		return AppendResult{}, l.failLocked(err)

@@ -73,6 +73,10 @@ func (l *Log) CompactionState() CompactionState {
 		// Finding out would mean reading every compacted log after each start.
 		c.earliestHorizon = l.cfg.Compaction.deleteHorizon(now)
 	}
+	if ranges := l.damageLocked(); len(ranges) > 0 {
+		// The repair can bring back records that were compacted away.
+		return CompactionState{FirstDirtyOffset: max(min(c.firstDirty, ranges[0].From), l.logStart)}
+	}
 	return CompactionState{
 		FirstDirtyOffset: max(c.firstDirty, l.logStart),
 		NeedsPermit:      c.firstDirty > l.logStart && c.earliestHorizon <= now.UnixMilli() && c.permit == c.usedPermit,
@@ -123,6 +127,11 @@ func (d dirtiness) ratio() float64 {
 // dirtiness decides whether the log needs a pass. It rolls the active segment if that
 // holds records which are due.
 func (l *Log) dirtiness(highWatermark int64) (dirtiness, error) {
+	if cfg := l.Config().Compaction; cfg.Enabled && cfg.MinLagMs > 0 {
+		if err := l.confirmAges(l.CompactionState().FirstDirtyOffset, l.now().UnixMilli()-cfg.MinLagMs); err != nil {
+			return dirtiness{}, err
+		}
+	}
 	stable := l.LastStableOffset(highWatermark)
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -101,9 +101,14 @@ type LogOptions struct {
 	BeforeTruncate func(recoveryPoint int64) error
 	// SaveLogStart makes a log start durable. Nil: nobody does.
 	SaveLogStart func(start int64) error
+	// KeepDamage leaves damaged records that had been synced in place, for Store.Repair.
+	// Otherwise recovery truncates the log at them.
+	KeepDamage bool
 	// Now is the clock; nil means time.Now.
 	Now func() time.Time
 	Log zerolog.Logger
 
 	producerLimit *producerLimit // nil outside a Store
+	health        *health        // likewise
+	verifyReads   Verification
 }

@@ -37,6 +37,7 @@ type Dir struct {
 	failed   chan struct{} // closed with the first failure
 	failing  sync.Once
 	space    space
+	scrub    scrubStats
 	cordoned atomic.Bool
 
 	// checkpoint guards the maps and the files, which say the same.

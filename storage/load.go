@@ -44,6 +44,9 @@ func OpenLog(fsys vfs.FS, path string, opts LogOptions) (*Log, error) {
 	defer l.mu.Unlock()
 	err := l.loadLocked()
 	if err == nil {
+		err = l.finishDamageLocked()
+	}
+	if err == nil {
 		return l, nil
 	}
 	l.closed = true
@@ -190,6 +193,9 @@ func writeFile(fsys vfs.FS, path string, data []byte) error {
 // loadSegmentsLocked finds the segments and checks those that must be. It
 // returns those whose indexes were made anew from checked batches.
 func (l *Log) loadSegmentsLocked(entries []vfs.Entry) (map[*segment.Segment]bool, error) {
+	if err := l.readDamageFile(entries); err != nil {
+		return nil, err
+	}
 	sealed := map[int64]int{} // base → how many of the two indexes are there
 	txnIndexes := map[int64]bool{}
 	var bases []int64
@@ -243,12 +249,13 @@ func (l *Log) checkSegmentsLocked() (map[*segment.Segment]bool, error) {
 		s := l.segments[i]
 		active := i == len(l.segments)-1
 		unsynced := !l.opts.Clean && i >= firstUnsynced
-		if !unsynced && s.Sealed {
+		if !unsynced && s.Sealed && !l.listedLocked(i) {
 			whole, err := l.believeLocked(s, active)
 			if err != nil {
 				return nil, err
 			}
-			if whole {
+			// No CRC covers the last offset, which a clean shutdown saved as the recovery point.
+			if whole && !(active && l.opts.KeepDamage && l.opts.RecoveryPoint > 0 && s.Next != l.opts.RecoveryPoint) {
 				continue
 			}
 		}
@@ -401,6 +408,7 @@ func (l *Log) loadEndsLocked() error {
 	}
 	l.oldest = l.segments[0].Base
 	l.logStart = max(start, l.oldest)
+	l.keepMissingTailLocked()
 	if l.leo < l.opts.RecoveryPoint && !l.recovered.Cut {
 		l.reportMissing()
 	}

@@ -52,6 +52,12 @@ func (l *Log) replayProducersLocked(from, end int64, rebuilt map[*segment.Segmen
 			s.Aborted = append(s.Aborted, t)
 		}
 	})
+	if l.inspectLocked(err) {
+		for s := range rebuilt {
+			s.Aborted = nil
+		}
+		return l.replayProducersLocked(from, end, rebuilt)
+	}
 	if err == nil {
 		l.setProducersLocked(restored)
 	}
@@ -66,6 +72,7 @@ func (l *Log) setProducersLocked(r segment.Restored) {
 	}
 	l.auditBelow = min(l.auditBelow, l.leo)
 	l.replays++
+	l.damage.noteReplay(r.Snapshot, l.leo)
 	l.countProducersLocked()
 }
 

@@ -82,6 +82,7 @@ type Log struct {
 	// unread counts the bytes copied in bulk since the last read or eviction (evict.go).
 	unread     int
 	compaction compaction
+	damage     damageState
 	// recovered is what opening the log had to cut off.
 	recovered Recovery
 	// cutting: a truncation is under way, which nobody may append into.
@@ -400,8 +401,9 @@ func (l *Log) readFailed(err error) error {
 	case err == nil:
 		return nil
 	case segment.IsDamage(err):
+		l.inspectSoon(err)
 		if l.damageReported.CompareAndSwap(false, true) {
-			l.log.Error().Err(err).Str("path", l.Path()).Msg("log is damaged; reads at this position fail with CORRUPT_MESSAGE")
+			l.log.Error().Err(err).Str("path", l.Path()).Msg("log is damaged; reads at this position fail")
 		}
 		return err
 	case errors.Is(err, filecache.ErrRemoved), errors.Is(err, fs.ErrClosed):

@@ -33,7 +33,14 @@ func (l *Log) Read(offset int64, maxBytes int, limit int64, minOneBatch bool) (*
 		slice, err := r.slice(maxBytes, minOneBatch)
 		r.offsets.Release()
 		if slice != nil && slice.file != nil {
-			return slice, err // it has taken over the hold on the file
+			// The slice has taken over the hold on the file.
+			if r.verify {
+				if err := slice.Verify(); err != nil {
+					slice.Release()
+					return nil, err
+				}
+			}
+			return slice, nil
 		}
 		r.file.Release()
 		switch {
@@ -43,6 +50,9 @@ func (l *Log) Read(offset int64, maxBytes int, limit int64, minOneBatch bool) (*
 			return slice, nil
 		}
 		// The segment ends before the offset: compaction has left a gap.
+		if err := r.checkGap(); err != nil {
+			return nil, err
+		}
 		r.offset = r.end
 		if r.offset >= limit {
 			return emptySlice, nil
@@ -65,6 +75,8 @@ type reader struct {
 	last    bool  // it is the active segment
 	start   int64 // position of the batch that starts at offset, if exact
 	exact   bool
+	floor   int64 // position after the damage that precedes offset
+	verify  bool
 	swaps   int64
 	next    int64 // an offset above all records of the slice
 
@@ -94,7 +106,15 @@ func (r *reader) openSegment() (bool, error) {
 		return false, fmt.Errorf("%s has no segment for offset %d between log start %d and end %d",
 			l.path, r.offset, l.logStart, l.leo)
 	}
-	return true, l.openReaderLocked(r, i)
+	if err := l.openReaderLocked(r, i); err != nil {
+		return false, err
+	}
+	err := r.avoidDamageLocked(l.segments[i])
+	if err != nil {
+		r.offsets.Release()
+		r.file.Release()
+	}
+	return err == nil, err
 }
 
 // openReaderLocked takes hold of segment i.
@@ -143,23 +163,26 @@ func (r *reader) slice(maxBytes int, minOneBatch bool) (*Slice, error) {
 	if end == start {
 		return emptySlice, nil
 	}
-	return &Slice{log: r.log, segment: r.base, next: r.next, file: r.file, position: start, size: int(end - start), swaps: r.swaps, compacted: r.compacted}, nil
+	return &Slice{log: r.log, segment: r.base, offset: r.offset, next: r.next, file: r.file, position: start, size: int(end - start), swaps: r.swaps, compacted: r.compacted}, nil
 }
 
 // seek moves to the batch that holds the offset, or to the first behind it;
 // io.EOF where there is none.
 func (r *reader) seek(walk *segment.Scanner) error {
-	walk.Position = 0
+	walk.Position = r.floor
 	if err := r.skip(walk, r.offset); err != nil {
 		return err
 	}
-	for {
+	for next := r.base; ; {
 		at := walk.Position
 		b, err := walk.Next()
 		if err != nil {
 			return err
 		}
-		if b.LastOffset() >= r.offset {
+		if b.BaseOffset() < next || b.LastOffset() >= r.end {
+			return r.damaged(walk, at)
+		}
+		if next = b.NextOffset(); next > r.offset {
 			walk.Position = at
 			return nil
 		}
@@ -206,6 +229,9 @@ func (r *reader) findEnd(walk *segment.Scanner, maxPosition int64, minOneBatch b
 		}
 		if err != nil {
 			return 0, err
+		}
+		if b.BaseOffset() < next || b.LastOffset() >= r.end {
+			return 0, r.damaged(walk, at)
 		}
 		fits := walk.Position <= maxPosition || at == start && minOneBatch
 		if !fits || b.NextOffset() > r.limit {

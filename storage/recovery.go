@@ -10,6 +10,7 @@ import (
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 	"github.com/klamm/klamm/storage/internal/checkpoint"
+	"github.com/klamm/klamm/storage/internal/damage"
 	"github.com/klamm/klamm/storage/internal/segment"
 )
 
@@ -35,50 +36,63 @@ type Recovery struct {
 	Kept []string
 }
 
-// recoverLocked reads segment i from end to end, checks every batch and makes
-// the indexes on the heap. It returns the place of the first that is none.
-func (l *Log) recoverLocked(i int) (*segment.Damage, error) {
+// recoverLocked checks every batch of segment i and builds its indexes on the heap. It lists
+// the damage that can stay, and returns the position at which the log must be truncated.
+func (l *Log) recoverLocked(i int) (cut *segment.Damage, _ error) {
 	s := l.segments[i]
 	file, err := l.openLocked(s)
 	if err != nil {
 		return nil, err
 	}
-	size, stale := s.Size, s.Sealed || s.Stale
+	scan := l.scanLocked(file, s.Base, s.Size, l.syncedLocked())
+	if scan.Limit = math.MaxInt64; i+1 < len(l.segments) {
+		scan.To, scan.Limit = l.segments[i+1].Base, l.segments[i+1].Base
+	}
+	if l.listedLocked(i) {
+		scan.File = damage.SkipBadSectors{File: file}
+	}
+	stale := s.Sealed || s.Stale
 	*s = *segment.New(s.Base, s.Created)
 	s.File, s.Stale = file, stale
-	limit := int64(math.MaxInt64)
-	if i+1 < len(l.segments) {
-		limit = l.segments[i+1].Base
-	}
-	buf := segment.ScanBuffers.Get().(*[segment.ScanSize]byte)
-	defer segment.ScanBuffers.Put(buf)
-	walk := segment.Scanner{File: file, Dir: l.path, Base: s.Base, End: size, CheckCRC: true, Buffer: buf[:0]}
 	var epochs checkpoint.Epochs
-	defer func() { l.epochs.Replace(s.Base, s.Next, epochs.Entries) }()
-	for {
-		at := walk.Position
-		b, err := walk.Next()
-		if errors.Is(err, io.EOF) {
-			return nil, nil
-		}
-		if err == nil {
-			err = s.CheckOffsets(b, &walk, limit)
-		}
-		var bad *segment.Damage
-		if errors.As(err, &bad) {
-			return bad, nil
-		}
-		if err != nil {
-			return nil, err
-		}
-		if at == 0 {
-			s.FirstTimestamp = b.MaxTimestamp()
-		}
-		s.HasMarkers = s.HasMarkers || b.IsControl()
-		s.AddBatch(b, at, l.cfg.IndexIntervalBytes)
-		s.Size, s.Next = walk.Position, b.NextOffset()
+	var kept findings
+	scan.Intact = func(b batch.Batch, position int64) bool {
+		indexBatch(s, b, position, l.cfg.IndexIntervalBytes)
 		epochs.Observe(protocol.LeaderEpoch(b.LeaderEpoch()), b.BaseOffset())
+		kept.transactional = kept.transactional || b.IsTransactional()
+		return true
 	}
+	scan.Found = func(r damage.Range) bool {
+		switch {
+		case r.Suspected:
+		case l.keepsLocked(i, r):
+			kept.ranges, s.Size, s.Next = append(kept.ranges, r), r.End, r.To
+			for _, e := range l.epochs.Entries {
+				if r.From <= e.Start && e.Start < r.To {
+					epochs.Observe(e.Epoch, e.Start)
+				}
+			}
+		case r.Start < r.End:
+			cut = &segment.Damage{Path: l.file(s.Base, segment.LogSuffix), Position: r.Start, Reason: r.Reason}
+		}
+		return cut == nil
+	}
+	if err := scan.Run(); err != nil {
+		return nil, fmt.Errorf("recover %s: %w", l.path, err)
+	}
+	l.epochs.Replace(s.Base, s.Next, epochs.Entries)
+	l.setDamageLocked(s, kept)
+	return cut, nil
+}
+
+// indexBatch extends a segment's description by the batch at a position.
+func indexBatch(s *segment.Segment, b batch.Batch, position int64, interval int32) {
+	if position == 0 {
+		s.FirstTimestamp = b.MaxTimestamp()
+	}
+	s.HasMarkers = s.HasMarkers || b.IsControl()
+	s.AddBatch(b, position, interval)
+	s.Size, s.Next = position+int64(b.Size()), b.NextOffset()
 }
 
 // cutDamageLocked cuts the log at the first batch of segment i that is none,
@@ -138,18 +152,7 @@ func (l *Log) cutDamageLocked(i int, bad *segment.Damage) error {
 // renames the later segments, so that somebody can look at them.
 func (l *Log) keepAsideLocked(i int, position, size int64, r *Recovery) error {
 	s := l.segments[i]
-	path := fmt.Sprintf("%s.%d%s", l.file(s.Base, segment.LogSuffix), position, segment.CorruptSuffix)
-	f, err := l.fs.Create(path)
-	if err != nil {
-		return err
-	}
-	err = copyBytes(f, io.NewSectionReader(s.File, position, size-position), size-position)
-	if err == nil {
-		err = f.Sync()
-	}
-	if closeErr := f.Close(); err == nil {
-		err = closeErr
-	}
+	path, err := l.saveCorrupt(s.File, s.Base, position, size)
 	if err != nil {
 		return err
 	}
@@ -163,6 +166,20 @@ func (l *Log) keepAsideLocked(i int, position, size int64, r *Recovery) error {
 		r.Kept = append(r.Kept, from+segment.CorruptSuffix)
 	}
 	return nil
+}
+
+// saveCorrupt copies a part of a segment file to a .corrupt file and returns its path.
+func (l *Log) saveCorrupt(file io.ReaderAt, base, start, end int64) (string, error) {
+	path := fmt.Sprintf("%s.%d%s", l.file(base, segment.LogSuffix), start, segment.CorruptSuffix)
+	f, err := l.fs.Create(path)
+	if err != nil {
+		return "", err
+	}
+	err = copyBytes(f, io.NewSectionReader(file, start, end-start), end-start)
+	if err == nil {
+		err = f.Sync()
+	}
+	return path, errors.Join(err, f.Close())
 }
 
 // wholeBatchFrom looks for a batch from the damage on that is whole by its CRC:
@@ -257,8 +274,13 @@ func (l *Log) walkLocked(s *segment.Segment, from int64, visit func(batch.Batch,
 			return err
 		}
 	}
-	for {
+	for skip := l.skipDamageLocked(s); ; {
+		walk.Position = skip(walk.Position)
 		b, err := walk.Next()
+		if l.inspectLocked(err) {
+			skip = l.skipDamageLocked(s)
+			continue
+		}
 		if errors.Is(err, io.EOF) {
 			return nil
 		}

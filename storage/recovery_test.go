@@ -69,8 +69,8 @@ func TestRecoveryChecksEveryCRC(t *testing.T) {
 	}
 }
 
-// No CRC covers a batch's offset. One that is damaged upwards is believed, and
-// then the batches behind it do not fit; one that is damaged so far that no
+// No CRC covers a batch's offset. One that is damaged upwards overlaps
+// the batches that follow; one that is damaged so far that no
 // segment holds it does not fit itself. What is cut off is whole: it is kept.
 func TestRecoveryKeepsWhatAnOffsetHides(t *testing.T) {
 	size := len(record(t, "value 0"))
@@ -81,7 +81,7 @@ func TestRecoveryKeepsWhatAnOffsetHides(t *testing.T) {
 		damaged   int
 		end, kept int
 	}{
-		{"believed", 6, 1, 4, 261, 5},
+		{"overlapping", 6, 1, 4, 4, 6},
 		{"impossible", 1, 1, 4, 4, 6},
 		{"impossible, last", 1, 1, 9, 9, 1},
 		{"backwards", 7, 4, 5, 5, 5},

@@ -59,7 +59,7 @@ func (l *Log) rollLocked(set appendSet) error {
 	if set.next-1-base > math.MaxInt32 {
 		base = set.first
 	}
-	if old.Size == 0 {
+	if old.Size == 0 && len(l.damage.ranges[old]) == 0 {
 		// Nothing was ever written to it, and its base is too far away.
 		if err := l.removeEmptyLocked(old); err != nil {
 			return err

@@ -15,6 +15,7 @@ import (
 type Slice struct {
 	log      *Log
 	segment  int64 // base offset
+	offset   int64 // that was asked for
 	next     int64
 	file     *segment.Handle // nil for an empty slice
 	held     *os.File        // set by File

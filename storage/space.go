@@ -39,6 +39,31 @@ const (
 type space struct {
 	total atomic.Int64 // bytes; 0 where nobody knows, and nothing is bounded
 	free  atomic.Int64 // at the last look, less what was appended since
+	// full is set from the first refused append until the volume HasSpace.
+	full atomic.Bool
+	// exhausted is when a write last failed for lack of space. A quota does not show in free.
+	exhausted atomic.Pointer[time.Time]
+}
+
+// exhaustedFor is how long a directory counts as full after such a write.
+const exhaustedFor = 10 * time.Second
+
+// HasSpace reports whether a volume has twice its reserve free, or an unknown size. The margin
+// keeps leadership from moving back and forth.
+func HasSpace(total, free int64) bool { return total <= 0 || free > 2*reserve(total) }
+
+// Full reports whether the directory has run out of space for produce requests and has not
+// recovered.
+func (d *Dir) Full() bool {
+	at := d.space.exhausted.Load()
+	return d.space.full.Load() || at != nil && time.Since(*at) < exhaustedFor
+}
+
+// writeFailed notes if an append has failed for lack of space.
+func (d *Dir) writeFailed(err error) {
+	if d != nil && isFull(err) {
+		d.space.exhausted.Store(new(time.Now()))
+	}
 }
 
 // look asks the volume. It fails where the volume cannot be asked, which changes
@@ -50,6 +75,9 @@ func (d *Dir) look() error {
 	}
 	d.space.free.Store(free)
 	d.space.total.Store(max(total, 0))
+	if ok := HasSpace(total, free); ok || free <= reserve(total) {
+		d.space.full.Store(!ok)
+	}
 	return nil
 }
 
@@ -81,6 +109,7 @@ func (d *Dir) admit(n int64, half bool) error {
 		return err
 	}
 	if free := d.space.free.Load(); free-n < keep {
+		d.space.full.Store(!HasSpace(total, free))
 		return fmt.Errorf("%w: log directory %s has %d bytes left, of which %d are reserved for metadata", protocol.ErrKafkaStorageError, d.path, free, keep)
 	}
 	return nil

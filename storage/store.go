@@ -56,6 +56,13 @@ type StoreConfig struct {
 	// MaxProducerStates limits the pairs of producer ID and partition
 	// (producer_limit.go). Zero means no limit.
 	MaxProducerStates int
+	// ScrubInterval is the pause between two passes of the scrub, and ScrubBytesPerSecond its
+	// rate in each directory. Zero turns it off. klamm.scrub.interval.ms,
+	// klamm.scrub.bytes.per.second.
+	ScrubInterval       time.Duration
+	ScrubBytesPerSecond int64
+	// VerifyReads needs Run, and a caller that repairs the DamagedLogs. klamm.fetch.verification.
+	VerifyReads Verification
 	// Now is the clock; nil means time.Now.
 	Now func() time.Time
 }
@@ -80,6 +87,7 @@ type Store struct {
 	log  zerolog.Logger
 
 	producerLimit producerLimit
+	health        health
 
 	// changing is held by whoever creates or takes away a log, over the disk's
 	// work, so that one name has one log at a time.
@@ -120,6 +128,7 @@ type deletion struct {
 func (s *Store) options(d *Dir, tp protocol.TopicPartition) LogOptions {
 	return LogOptions{
 		Config: s.cfg.LogConfig(tp.Topic), Dir: d, FlushSoon: s.flushSoon, FlushWithin: s.clock.within, Now: s.cfg.Now, Log: s.log,
+		KeepDamage: true, health: &s.health, verifyReads: s.cfg.VerifyReads,
 		producerLimit:  &s.producerLimit,
 		EvictSoon:      s.evictSoon,
 		BeforeTruncate: func(offset int64) error { return d.lowerCheckpoints(tp, offset) },

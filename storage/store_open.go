@@ -40,7 +40,7 @@ func OpenStore(ctx context.Context, fsys vfs.FS, dirs []*Dir, cfg StoreConfig, l
 		fs:            files, cfg: cfg, dirs: dirs, log: log, logs: map[protocol.TopicPartition]*Log{},
 		futures: map[protocol.TopicPartition]*Log{}, preferred: map[protocol.TopicPartition]*Dir{},
 		wake: make(chan struct{}, 1), toFlush: map[*Log]struct{}{}, clock: newFlushClock(), retainNow: make(chan struct{}, 1),
-		toEvict: make(chan *Log, evictQueue),
+		toEvict: make(chan *Log, evictQueue), health: health{wake: make(chan struct{}, 1)},
 	}
 	found, err := s.findLogs()
 	if err == nil {

@@ -28,6 +28,12 @@ func (s *Store) Run(ctx context.Context, highWatermarks func() iter.Seq2[protoco
 	group.Go(func() { s.clock.run(ctx) })
 	group.Go(func() { s.runSpace(ctx) })
 	group.Go(func() { s.runEvictions(ctx) })
+	group.Go(func() { s.health.run(ctx) })
+	if s.cfg.ScrubInterval > 0 && s.cfg.ScrubBytesPerSecond > 0 {
+		for _, d := range s.dirs {
+			group.Go(func() { s.runScrub(ctx, d) })
+		}
+	}
 	recovery := newTicker(s.cfg.RecoveryPointInterval)
 	defer recovery.Stop()
 	starts := newTicker(s.cfg.LogStartInterval)

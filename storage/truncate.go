@@ -156,6 +156,9 @@ func (l *Log) cutFile(s *segment.Segment, file *segment.Handle, size int64, shar
 // lowerRecoveryPoint lowers the recovery point and lets the owner make that
 // durable, before other bytes may stand where synced ones did.
 func (l *Log) lowerRecoveryPoint(offset int64) error {
+	if err := l.truncateDamage(offset); err != nil {
+		return err
+	}
 	l.mu.Lock()
 	lower := offset < max(l.flushedTo, l.compaction.firstDirty)
 	l.truncateCompactionLocked(offset)
@@ -201,7 +204,7 @@ func (l *Log) cutSegmentLocked(s *segment.Segment, offset int64) error {
 	s.Aborted = slices.DeleteFunc(s.Aborted, func(t producer.AbortedTxn) bool { return t.LastOffset >= offset })
 	old := s.Size
 	s.Rewind()
-	if err := l.growLocked(s, old, offset); err != nil {
+	if err := l.regrowLocked(s, old, offset); err != nil {
 		return err
 	}
 	if s.Size == 0 {

@@ -35,7 +35,7 @@ func (l *Log) readerLocked(i int) (*segment.Reader, error) {
 		return nil, err
 	}
 	file.Retain()
-	return &segment.Reader{File: file, Dir: l.path, Base: s.Base, End: l.endLocked(i), Size: s.Size, Offsets: offsets}, nil
+	return &segment.Reader{File: file, Dir: l.path, Base: s.Base, End: l.endLocked(i), Size: s.Size, Offsets: offsets, Skip: l.skipDamageLocked(s)}, nil
 }
 
 // historyLocked returns what is needed to derive the producer state at an offset.

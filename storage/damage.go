@@ -1,0 +1,221 @@
+package storage
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"math"
+	"path/filepath"
+	"slices"
+
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage/internal/damage"
+	"github.com/klamm/klamm/storage/internal/durable"
+	"github.com/klamm/klamm/storage/internal/segment"
+	"github.com/klamm/klamm/storage/vfs"
+)
+
+// Damage stays in its file, and the log keeps its end offset and its other records. Whoever
+// meets damage has the segment inspected (inspect.go), which lists the damaged ranges. Reads
+// of those fail, and the cleaner skips the log, until they are replaced (repair.go).
+
+// damageFile lists a log's damaged ranges as JSON. A start scans their segments again.
+const damageFile = "klamm.damage"
+
+// damageState is guarded by Log.mu.
+type damageState struct {
+	ranges map[*segment.Segment][]damage.Range // in file order; never modified in place
+	saved  []damage.Range                      // the content of damageFile
+	// requested are the base offsets of the segments to inspect, inspected those that were.
+	requested, inspected map[int64]bool
+	// transactional is set if a damaged segment has transactions.
+	transactional bool
+	// verifyBelow is the offset below which reads verify their batches.
+	verifyBelow int64
+	truncations int
+	loaded      bool // OpenLog has returned
+	// replayedFrom and replayedTo enclose the offsets whose producer state was read back from
+	// the disk. Damage elsewhere has not affected it.
+	replayedFrom, replayedTo int64
+}
+
+func (d *damageState) noteReplay(from, to int64) {
+	if d.replayedFrom >= d.replayedTo {
+		d.replayedFrom, d.replayedTo = from, to
+	} else if from < to {
+		d.replayedFrom, d.replayedTo = min(d.replayedFrom, from), max(d.replayedTo, to)
+	}
+}
+
+// DamagedRange is a range of offsets that cannot be read.
+type DamagedRange struct {
+	From, To int64 // To is exclusive
+	// Suspected is set if the cause may be harmless. The next Repair settles that.
+	Suspected bool
+}
+
+// Damage returns the damaged ranges in offset order.
+func (l *Log) Damage() (ranges []DamagedRange) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, r := range l.damageLocked() {
+		ranges = append(ranges, DamagedRange{r.From, r.To, r.Suspected})
+	}
+	return ranges
+}
+
+// damageLocked returns all ranges, and forgets those of segments that are gone.
+func (l *Log) damageLocked() (ranges []damage.Range) {
+	maps.DeleteFunc(l.damage.ranges, func(s *segment.Segment, ranges []damage.Range) bool {
+		return len(ranges) == 0 || !l.hasSegmentLocked(s)
+	})
+	if len(l.damage.ranges) == 0 {
+		l.damage.transactional = false
+		return nil
+	}
+	for _, s := range l.segments {
+		ranges = append(ranges, l.damage.ranges[s]...)
+	}
+	return ranges
+}
+
+func (l *Log) hasSegmentLocked(s *segment.Segment) bool {
+	i := l.segmentIndexLocked(s.Base)
+	return i >= 0 && l.segments[i] == s
+}
+
+// damageErrLocked returns the error of the first damaged range, or nil.
+func (l *Log) damageErrLocked() error {
+	if ranges := l.damageLocked(); len(ranges) > 0 {
+		return l.rangeErrLocked(ranges[0])
+	}
+	return nil
+}
+
+// CheckTransactions returns an error while damage may hide a transaction marker. Which
+// records are committed is unknown then.
+func (l *Log) CheckTransactions() error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !l.damage.transactional {
+		return nil
+	}
+	return l.damageErrLocked()
+}
+
+func (l *Log) rangeErrLocked(r damage.Range) error {
+	if r.Suspected {
+		return fmt.Errorf("%s: offsets %d to %d are being checked: %s: %w", l.path, r.From, r.To-1, r.Reason, protocol.ErrKafkaStorageError)
+	}
+	return fmt.Errorf("%s: offsets %d to %d are damaged: %s: %w", l.path, r.From, r.To-1, r.Reason, protocol.ErrCorruptMessage)
+}
+
+// setDamageLocked replaces what is known of a segment.
+func (l *Log) setDamageLocked(s *segment.Segment, f findings) {
+	before := l.damage.ranges[s]
+	if slices.Equal(before, f.ranges) {
+		return
+	}
+	for _, r := range f.ranges {
+		if !r.Suspected && !slices.ContainsFunc(before, func(old damage.Range) bool { return old.From == r.From }) {
+			l.log.Error().Str("path", l.file(s.Base, segment.LogSuffix)).Int64("position", r.Start).Int64("from", r.From).Int64("to", r.To).
+				Str("reason", r.Reason).Msg("log is damaged; these offsets cannot be read until they are fetched from another replica")
+		}
+	}
+	put(&l.damage.ranges, s, f.ranges)
+	l.damage.transactional = l.damage.transactional || f.transactional && len(f.ranges) > 0
+	l.opts.health.add(l)
+}
+
+// put adds to a map that most logs never need.
+func put[K comparable, V any](m *map[K]V, key K, value V) {
+	if *m == nil {
+		*m = map[K]V{}
+	}
+	(*m)[key] = value
+}
+
+// skipDamageLocked returns a function that moves a position out of a segment's damaged bytes.
+func (l *Log) skipDamageLocked(s *segment.Segment) func(position int64) int64 {
+	ranges := l.damage.ranges[s]
+	return func(position int64) int64 {
+		for _, r := range ranges {
+			if !r.Suspected && r.Start <= position && position < r.End {
+				position = r.End
+			}
+		}
+		return position
+	}
+}
+
+// readDamageFile is called before the segments are loaded.
+func (l *Log) readDamageFile(entries []vfs.Entry) error {
+	if !l.opts.KeepDamage || !slices.Contains(entries, vfs.Entry{Name: damageFile}) {
+		return nil
+	}
+	path := filepath.Join(l.path, damageFile)
+	data, err := vfs.ReadFile(l.fs, path)
+	if err != nil {
+		return err
+	}
+	if err := json.Unmarshal(data, &l.damage.saved); err != nil {
+		l.log.Warn().Err(err).Str("path", path).Msg("removing an unreadable list of damage; the scrub will find the damage again")
+		l.damage.saved = nil
+		return l.fs.Remove(path)
+	}
+	return nil
+}
+
+// saveDamage writes damageFile with the ranges below an offset. The caller holds syncing.
+func (l *Log) saveDamage(below int64) error {
+	l.mu.Lock()
+	var ranges []damage.Range
+	for _, r := range l.damageLocked() {
+		if r.To = min(r.To, below); !r.Suspected && r.From < below {
+			ranges = append(ranges, r)
+		}
+	}
+	err, same := l.usableLocked(), slices.Equal(ranges, l.damage.saved)
+	l.mu.Unlock()
+	if err != nil || same {
+		return err
+	}
+	path := filepath.Join(l.path, damageFile)
+	if len(ranges) > 0 {
+		data, _ := json.Marshal(ranges) // numbers and strings always encode
+		err = durable.WriteFile(l.fs, path, data)
+	}
+	if len(ranges) == 0 || isFull(err) && below != math.MaxInt64 {
+		// After a truncation, no list is better than the old one.
+		ranges, err = nil, durable.Remove(l.fs, path)
+	}
+	if err == nil {
+		err = l.fs.SyncDir(l.path)
+	}
+	if err != nil {
+		return l.writeFailed(err)
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.damage.saved = ranges
+	return nil
+}
+
+// writeFailed takes the log directory offline if err is an I/O error other than a full volume.
+func (l *Log) writeFailed(err error) error {
+	if _, failedIO := errors.AsType[*fs.PathError](err); failedIO && !isFull(err) {
+		return l.fail(err)
+	}
+	return err
+}
+
+// truncateDamage prepares for a truncation: it outdates scans and repairs in progress, and
+// keeps a start from expecting the removed offsets. The caller holds syncing.
+func (l *Log) truncateDamage(offset int64) error {
+	l.mu.Lock()
+	l.damage.truncations++
+	l.mu.Unlock()
+	return l.saveDamage(offset)
+}

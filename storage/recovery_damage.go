@@ -1,0 +1,113 @@
+package storage
+
+import (
+	"math"
+	"slices"
+
+	"github.com/klamm/klamm/protocol/batch"
+	"github.com/klamm/klamm/storage/internal/damage"
+	"github.com/klamm/klamm/storage/internal/segment"
+)
+
+// syncedLocked returns the offset below which invalid bytes are not the result of a crash.
+func (l *Log) syncedLocked() int64 {
+	if l.damage.loaded {
+		return l.leo
+	}
+	return max(l.opts.RecoveryPoint, l.listedEndLocked())
+}
+
+// listedEndLocked returns the end offset of the last range in damageFile.
+func (l *Log) listedEndLocked() int64 {
+	if n := len(l.damage.saved); n > 0 {
+		return l.damage.saved[n-1].To
+	}
+	return 0
+}
+
+// listedLocked reports whether damageFile has a range in or next to segment i.
+func (l *Log) listedLocked(i int) bool {
+	return slices.ContainsFunc(l.damage.saved, func(r damage.Range) bool {
+		return r.To >= l.segments[i].Base && (i == len(l.segments)-1 || r.From < l.segments[i+1].Base)
+	})
+}
+
+// keepsLocked reports whether recovery leaves a range of segment i in place for a repair.
+// Otherwise it truncates the log there.
+func (l *Log) keepsLocked(i int, r damage.Range) bool {
+	closed := i < len(l.segments)-1
+	if !l.opts.KeepDamage || !closed && r.From == r.To || r.To-l.segments[i].Base > math.MaxInt32 {
+		return false
+	}
+	return l.opts.Clean || r.From < l.syncedLocked() || closed && l.segments[i+1].Base <= l.syncedLocked()
+}
+
+// keepMissingTailLocked lists the records as damaged that a log lacks at its end. With a lower
+// end offset it would, as a leader, make the other replicas truncate them. The recovery point
+// can be stale, so it counts only with the producer snapshot that a shutdown or roll left there.
+func (l *Log) keepMissingTailLocked() {
+	s, end := l.activeLocked(), l.listedEndLocked()
+	if point := l.opts.RecoveryPoint; point > max(l.leo, end) {
+		if _, err := l.fs.Stat(l.file(point, segment.SnapshotSuffix)); err == nil {
+			end = point
+		}
+	}
+	r := damage.Range{From: l.leo, To: end, Start: s.Size, End: s.Size, Reason: "batches are missing"}
+	if r.From < r.To && !l.recovered.Cut && l.keepsLocked(len(l.segments)-1, r) {
+		l.setDamageLocked(s, findings{ranges: append(slices.Clip(l.damage.ranges[s]), r)})
+		l.leo, s.Next = end, end
+	}
+}
+
+// finishDamageLocked ends the opening of a log.
+func (l *Log) finishDamageLocked() error {
+	l.damage.loaded = true
+	switch l.opts.verifyReads {
+	case VerifyPreexisting:
+		l.damage.verifyBelow = l.leo
+	case VerifyAll:
+		l.damage.verifyBelow = math.MaxInt64
+	}
+	found := l.damageLocked()
+	for _, r := range l.damage.saved {
+		l.opts.health.add(l)
+		l.damage.noteReplay(r.From, l.leo) // the last process may have
+		if !slices.ContainsFunc(found, func(f damage.Range) bool { return f.From == r.From }) {
+			// A crash has interrupted its repair, or an operator has restored the file.
+			return l.rederiveLocked(l.segments[max(l.segmentIndexLocked(r.From), 0)].Base)
+		}
+	}
+	return nil
+}
+
+// regrowLocked is growLocked for a truncation, which must also succeed in a damaged segment.
+func (l *Log) regrowLocked(s *segment.Segment, size, offset int64) error {
+	if len(l.damage.ranges[s]) == 0 {
+		if err := l.growLocked(s, size, offset); !segment.IsDamage(err) || !l.opts.KeepDamage {
+			return err
+		}
+	}
+	file, aborted := s.File, s.Aborted
+	*s = *segment.New(s.Base, s.Created)
+	s.File, s.Aborted = file, aborted
+	scan := l.scanLocked(damage.SkipBadSectors{File: file}, s.Base, size, offset)
+	scan.Limit = l.leo
+	scan.Intact = func(b batch.Batch, position int64) bool {
+		if b.LastOffset() >= offset {
+			return false
+		}
+		indexBatch(s, b, position, l.cfg.IndexIntervalBytes)
+		return true
+	}
+	f, err := findDamage(scan)
+	f.ranges = slices.DeleteFunc(f.ranges, func(r damage.Range) bool { return r.Suspected || r.From >= offset })
+	if n := len(f.ranges); n > 0 {
+		last := &f.ranges[n-1]
+		if last.To > offset {
+			last.To, last.End = offset, last.Start // its bytes may hold truncated batches
+		}
+		s.Size, s.Next = max(s.Size, last.End), max(s.Next, last.To)
+	}
+	l.setDamageLocked(s, f)
+	return err
+}

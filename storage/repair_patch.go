@@ -1,0 +1,156 @@
+package storage
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+
+	"github.com/klamm/klamm/protocol/batch"
+	"github.com/klamm/klamm/storage/internal/damage"
+)
+
+// Source is another replica of a log.
+type Source interface {
+	// Fetch returns committed batches, from the one that holds an offset or the next one.
+	// The last may be incomplete.
+	Fetch(ctx context.Context, offset int64) ([]byte, error)
+	// Settle is called after fetches for a compacted log. It waits until this log has every
+	// record for which the source may have removed an earlier one. It reports whether
+	// the removal of tombstones here has always waited for the source's compaction.
+	Settle(ctx context.Context) (coordinated bool, err error)
+}
+
+// errHarmless is the result for a suspected range of which no replica has more.
+var errHarmless = errors.New("the other replicas have the same")
+
+// patch is the replacement for a damaged range, staged in a scratch file.
+type patch struct {
+	damage.Range
+	at, size  int64 // in the scratch file
+	discarded bool
+
+	next  int64 // the offset to fetch
+	after int64 // the offset after the last staged batch
+	gaps  bool
+}
+
+// fetchPatch stages a range. Each source gets a turn as the first one, because the result
+// can only be judged as a whole.
+func (r *repair) fetchPatch(ctx context.Context, bad damage.Range, sources []Source) (p patch, err error) {
+	for first := range max(len(sources), 1) {
+		p = patch{Range: bad, at: r.staged.size, next: max(bad.From, r.log.LogStartOffset()), after: bad.From}
+		failure := r.fill(ctx, &p, append(sources[first:len(sources):len(sources)], sources[:first]...))
+		if failure == nil {
+			return p, nil
+		}
+		if r.staged.size = p.at; err == nil || err == errHarmless {
+			err = failure
+		}
+	}
+	return p, err
+}
+
+// fill continues with the next source whenever one fails: they can all have some damage.
+func (r *repair) fill(ctx context.Context, p *patch, sources []Source) error {
+	used := map[int]bool{}
+	var failures []error
+	for i := 0; p.next < p.To; {
+		if len(failures) == len(sources) {
+			return fmt.Errorf("fetch offset %d: %w", p.next, cmp.Or(errors.Join(failures...), errors.New("no other replica is available")))
+		}
+		before := p.next
+		data, err := sources[i].Fetch(ctx, p.next)
+		if err == nil {
+			err = r.stage(p, data)
+		}
+		if p.next > before {
+			used[i], failures = true, nil
+		} else {
+			i, failures = (i+1)%len(sources), append(failures, err)
+		}
+	}
+	// A copy of the same size has been compacted exactly as far as the damaged one.
+	compacted, same := r.log.Config().Compaction.Enabled, p.size > 0 && p.size == p.End-p.Start
+	switch {
+	case p.Suspected && p.size == 0:
+		return errHarmless
+	case !compacted && p.gaps && !same:
+		return errors.New("the other replicas lack some of these offsets too")
+	case compacted:
+		for i := range used {
+			if coordinated, err := sources[i].Settle(ctx); err != nil {
+				return err
+			} else if !coordinated && !same {
+				return errors.New("the other replica does not report its compaction, and may have records that were deleted here")
+			}
+		}
+	}
+	return r.pad(p)
+}
+
+// stage adds the leading valid batches that are in the range. It returns why it has stopped
+// before the end of the range.
+func (r *repair) stage(p *patch, data []byte) error {
+	for p.next < p.To {
+		if len(data) == 0 {
+			return errors.New("the other replica has not committed it")
+		}
+		b, rest, err := batch.NextStored(data)
+		if err == nil {
+			_, err = batch.WholeStored(data[:b.Size()])
+		}
+		if err != nil {
+			return err
+		}
+		if b.BaseOffset() >= p.To {
+			p.next, p.gaps = p.To, p.gaps || !b.IsLegacy()
+			break
+		}
+		if b.BaseOffset() < p.after || b.NextOffset() <= p.next || b.NextOffset() > p.To || !r.hasEpoch(p, b) {
+			return fmt.Errorf("the other replica's batch at offset %d, of leader epoch %d, does not fit this log", b.BaseOffset(), b.LeaderEpoch())
+		}
+		if _, err := r.staged.Write(data[:b.Size()]); err != nil {
+			return err
+		}
+		p.gaps = p.gaps || b.BaseOffset() > p.next && !b.IsLegacy()
+		p.next, p.after, p.size, data = b.NextOffset(), b.NextOffset(), p.size+int64(b.Size()), rest
+	}
+	return nil
+}
+
+// hasEpoch reports whether a batch belongs to this log's history, which offset and leader
+// epoch identify. The epoch that follows the range may have begun in it.
+func (r *repair) hasEpoch(p *patch, b batch.Batch) bool {
+	epoch, known := b.LeaderEpoch(), int32(r.log.EpochFor(b.LastOffset()))
+	return epoch == known || !p.Suspected && (known < 0 || epoch == -1 || epoch == int32(r.log.EpochFor(p.To)))
+}
+
+// pad covers the rest of a range with empty batches, one for each leader epoch, so that the
+// gap does not look like damage.
+func (r *repair) pad(p *patch) error {
+	if p.size > 0 && p.End < r.scan.End {
+		return nil
+	}
+	for p.after < p.To {
+		epoch := r.log.EpochFor(p.after)
+		to := min(p.To, p.after+math.MaxInt32)
+		if _, end := r.log.EndOffsetFor(epoch); end > p.after {
+			to = min(to, end)
+		}
+		builder := batch.NewBuilder(batch.Options{})
+		builder.AppendAt(batch.Record{OffsetDelta: int32(to - 1 - p.after), Timestamp: -1})
+		b, err := builder.Build()
+		if err != nil {
+			return err
+		}
+		b.SetBaseOffset(p.after)
+		b.SetLeaderEpoch(int32(epoch))
+		if _, err := r.staged.Write(b.AppendEmpty(nil)); err != nil {
+			return err
+		}
+		p.after, p.size = to, p.size+batch.HeaderSize
+	}
+	return nil
+}

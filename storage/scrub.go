@@ -1,0 +1,189 @@
+package storage
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"path/filepath"
+	"sync/atomic"
+	"time"
+
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/batch"
+	"github.com/klamm/klamm/storage/internal/damage"
+	"github.com/klamm/klamm/storage/internal/durable"
+	"github.com/klamm/klamm/storage/internal/segment"
+	"github.com/klamm/klamm/storage/vfs"
+)
+
+const (
+	// scrubFile holds a log directory's scrubCursor as JSON.
+	scrubFile = "klamm.scrub"
+	// scrubSaveInterval is how much progress a crash can cost, besides the current segment.
+	scrubSaveInterval = 10 * time.Second
+	// scrubOpenCost is what opening a segment counts in bytes, to pace passes over small ones.
+	scrubOpenCost = 64 << 10
+)
+
+// scrubCursor is where a pass continues. Passes visit the logs by topic and partition.
+type scrubCursor struct {
+	CompletedMs int64  `json:"completedMs"` // when the last pass ended
+	Topic       string `json:"topic"`       // empty between passes
+	Partition   int32  `json:"partition"`
+	Offset      int64  `json:"offset"`
+}
+
+type scrubStats struct{ bytes, completedMs atomic.Int64 }
+
+// ScrubStats returns how many bytes this process has scrubbed in the directory, and when the
+// last pass ended: the Unix epoch if none has.
+func (d *Dir) ScrubStats() (bytes int64, completed time.Time) {
+	return d.scrub.bytes.Load(), time.UnixMilli(d.scrub.completedMs.Load())
+}
+
+// scrubber verifies the segments of one log directory.
+type scrubber struct {
+	store   *Store
+	dir     *Dir
+	cursor  scrubCursor
+	savedAt time.Time
+}
+
+// runScrub makes passes over a directory until ctx ends or the directory fails.
+func (s *Store) runScrub(ctx context.Context, d *Dir) {
+	c := &scrubber{store: s, dir: d}
+	if data, err := vfs.ReadFile(s.fs, filepath.Join(d.path, scrubFile)); err != nil || json.Unmarshal(data, &c.cursor) != nil {
+		c.cursor = scrubCursor{}
+	}
+	for d.Err() == nil {
+		d.scrub.completedMs.Store(c.cursor.CompletedMs)
+		wait := s.cfg.InitialTaskDelay
+		if c.cursor.Topic == "" {
+			wait = max(wait, time.UnixMilli(c.cursor.CompletedMs).Add(s.cfg.ScrubInterval).Sub(s.cfg.Now()))
+		}
+		if sleep(ctx, min(wait, s.cfg.ScrubInterval)) != nil {
+			return
+		}
+		c.pass(ctx)
+		c.save()
+	}
+}
+
+func (c *scrubber) pass(ctx context.Context) {
+	for tp, l := range c.store.Logs() {
+		switch order := tp.Compare(protocol.TopicPartition{Topic: c.cursor.Topic, Partition: c.cursor.Partition}); {
+		case l.owner != c.dir, order < 0:
+			continue
+		case order > 0:
+			c.cursor.Topic, c.cursor.Partition, c.cursor.Offset = tp.Topic, tp.Partition, 0
+		}
+		if c.scrubLog(ctx, l); ctx.Err() != nil || c.dir.Err() != nil {
+			return
+		}
+	}
+	c.cursor = scrubCursor{CompletedMs: c.store.cfg.Now().UnixMilli()}
+}
+
+// scrubLog stops at the current log end offset, because the log can grow faster than it reads.
+func (c *scrubber) scrubLog(ctx context.Context, l *Log) {
+	for end := l.LEO(); c.cursor.Offset < end; {
+		in, err := l.openInspection(c.cursor.Offset)
+		if err != nil {
+			return // the log has ended, or is deleted or offline
+		}
+		err = c.scrubSegment(ctx, in)
+		in.file.Release()
+		if ctx.Err() != nil {
+			return
+		}
+		if err != nil {
+			l.log.Warn().Err(err).Str("path", l.Path()).Int64("offset", in.scan.Base).Msg("cannot scrub a segment")
+		}
+		if c.cursor.Offset = in.scan.To; time.Since(c.savedAt) >= scrubSaveInterval {
+			c.save()
+		}
+	}
+}
+
+// scrubSegment reads a healthy segment once, and inspects one with any irregularity.
+func (c *scrubber) scrubSegment(ctx context.Context, in *inspection) error {
+	if err := c.pace(ctx, scrubOpenCost); err != nil {
+		return err
+	}
+	l, scan := in.log, &in.scan
+	if file := in.file.Hold(); file != nil {
+		defer in.file.Unhold()
+		direct, release := vfs.ReadDirect(file)
+		defer release()
+		scan.File = damage.SkipBadSectors{File: direct}
+	}
+	scan.File = pacedFile{scan.File, func(n int) error {
+		c.dir.scrub.bytes.Add(int64(n))
+		return c.pace(ctx, n)
+	}}
+	next, irregular := scan.Base, len(l.Damage()) > 0
+	checkGap := func(to, position int64) {
+		irregular = irregular || next < to && scan.Gap(damage.Range{From: next, To: to, Start: position}, position == scan.End) != damage.Harmless
+	}
+	check := segment.Check{
+		Dir: l.Path(), File: scan.File, Base: scan.Base, End: scan.To, Size: scan.End,
+		Visit: func(b batch.Batch, position int64) error {
+			checkGap(b.BaseOffset(), position)
+			epoch := scan.Epoch(b.BaseOffset())
+			next, irregular = b.NextOffset(), irregular || epoch >= 0 && epoch != b.LeaderEpoch()
+			return nil
+		},
+	}
+	if in.sealed {
+		check.FS = l.fs
+	}
+	report, err := segment.Verify(check)
+	if checkGap(scan.To, scan.End); err == nil && (irregular || report.Damage != nil) {
+		err = in.run()
+	}
+	l.mu.Lock()
+	intact := in.currentLocked() && len(l.damage.ranges[in.segment]) == 0
+	l.mu.Unlock()
+	if err == nil && intact && len(report.Indexes) > 0 {
+		return l.rebuildIndexes(scan.Base, report.Indexes[0].Err)
+	}
+	return err
+}
+
+func (c *scrubber) pace(ctx context.Context, bytes int) error {
+	return sleep(ctx, time.Duration(bytes)*time.Second/time.Duration(c.store.cfg.ScrubBytesPerSecond))
+}
+
+// save does not sync the directory: an old cursor only repeats work.
+func (c *scrubber) save() {
+	if c.savedAt = time.Now(); c.dir.Err() != nil {
+		return
+	}
+	data, err := json.Marshal(c.cursor)
+	if err = errors.Join(err, durable.WriteFile(c.store.fs, filepath.Join(c.dir.path, scrubFile), data)); err != nil {
+		c.store.log.Warn().Err(err).Str("path", c.dir.path).Msg("cannot save the position of the scrub")
+	}
+}
+
+// pacedFile calls pace before each read.
+type pacedFile struct {
+	file io.ReaderAt
+	pace func(bytes int) error
+}
+
+func (f pacedFile) ReadAt(p []byte, off int64) (int, error) {
+	if err := f.pace(len(p)); err != nil {
+		return 0, err
+	}
+	return f.file.ReadAt(p, off)
+}
+
+// sleep waits for a time or for the end of ctx, whose error it returns.
+func sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+	return ctx.Err()
+}

@@ -1,0 +1,62 @@
+package storage
+
+import (
+	"bytes"
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/klamm/klamm/storage/internal/segment"
+)
+
+func TestScrubIsPacedAndResumesAfterRestart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := fullReplica(t)
+		r.cfg.Now, r.cfg.ScrubInterval, r.cfg.ScrubBytesPerSecond = time.Now, time.Hour, scrubOpenCost
+		const segmentBytes, oneSegment = 10 * replicaBatchBytes, 1500 * time.Millisecond
+		for i, run := range []struct {
+			lasts     time.Duration
+			bytes     int64
+			completed bool
+		}{
+			{oneSegment, segmentBytes, false},
+			{oneSegment, segmentBytes, false},
+			{oneSegment, segmentBytes, true},
+			{59 * time.Minute, 0, true},
+			{2 * time.Minute, 3 * segmentBytes, true},
+		} {
+			r.open(r.mem.Kill())
+			ctx, cancel := context.WithTimeout(t.Context(), run.lasts)
+			r.store.runScrub(ctx, r.owner)
+			cancel()
+			if read, at := r.owner.ScrubStats(); read != run.bytes || (at.Unix() > 0) != run.completed || r.store.OpenFiles() > 0 {
+				t.Errorf("run %d: read %d bytes, completed at %v, left %d files open", i, read, at, r.store.OpenFiles())
+			}
+		}
+	})
+}
+
+func TestScrubRebuildsIndexes(t *testing.T) {
+	r := fullReplica(t)
+	path := r.file(10, segment.IndexSuffix)
+	want := readFile(t, r.mem, path)
+	change(t, r.mem, path, func(p []byte) []byte { p[7] ^= 1; return p })
+	if r.scrub(); !bytes.Equal(readFile(t, r.mem, path), want) {
+		t.Error("the index is still wrong")
+	}
+}
+
+func TestDirectoryStaysFullUntilTwiceTheReserveIsFree(t *testing.T) {
+	r := emptyReplica(t)
+	r.mem.SetVolume(100_000)
+	for _, step := range []struct {
+		used int
+		full bool
+	}{{92_000, false}, {96_000, true}, {92_000, true}, {88_000, false}} {
+		check(t, writeFile(r.mem, "/filler", make([]byte, step.used)))
+		if check(t, r.owner.look()); r.owner.Full() != step.full {
+			t.Errorf("with %d bytes used, full is %t", step.used, r.owner.Full())
+		}
+	}
+}
