@@ -307,6 +307,12 @@ type Storage struct {
 	// nobody reads leaves the page cache to what is read. Consumers that lag then
 	// read from the disk once such a follower leads. Default true.
 	EvictCopies bool
+	// ScrubInterval (klamm.scrub.interval.ms, 7 days) is the pause between two passes of the
+	// scrub. ScrubBytesPerSecond (klamm.scrub.bytes.per.second, 8 MiB) is 0 if it is off.
+	ScrubInterval       time.Duration
+	ScrubBytesPerSecond int64
+	// FetchVerification (klamm.fetch.verification) is none, preexisting (the default) or all.
+	FetchVerification string
 	// DirFailureTimeout (log.dir.failure.timeout.ms) is how long a broker tries
 	// to report a failed log directory before it shuts down. Default 30 s.
 	DirFailureTimeout time.Duration

@@ -65,6 +65,9 @@ func (r *reader) config() *Config {
 		DirFailureTimeout:       r.ms("log.dir.failure.timeout.ms"),
 		InitialTaskDelay:        r.ms("log.initial.task.delay.ms"),
 		EvictCopies:             r.flag("klamm.follower.cache.eviction"),
+		ScrubInterval:           r.ms("klamm.scrub.interval.ms"),
+		ScrubBytesPerSecond:     r.long("klamm.scrub.bytes.per.second"),
+		FetchVerification:       r.text("klamm.fetch.verification"),
 	}
 	c.Dynamic = r.dynamic(c.Listeners.Names())
 	return c

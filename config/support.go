@@ -78,6 +78,9 @@ var klammKeys = []Key{
 	{Name: allowKey, Type: List, Support: honoured, Doc: "Unsupported guards that may be ignored. It never disables a supported key."},
 	{Name: "klamm.fast.failure.detection", Type: Boolean, Default: "true", Support: honoured, Doc: "Whether a node whose port refuses connections is replaced or fenced without waiting for a timeout."},
 	{Name: "klamm.follower.cache.eviction", Type: Boolean, Default: "true", Support: honoured, Doc: "Whether data that a follower copies in bulk is dropped from the page cache."},
+	{Name: "klamm.fetch.verification", Type: String, Default: "preexisting", Valid: oneOf{"none", "preexisting", "all"}, Support: honoured, Doc: "Which batches are checked for damage before they are served: none, preexisting (written before the broker started) or all."},
+	{Name: "klamm.scrub.bytes.per.second", Type: Long, Default: "8388608", Valid: atLeast(0), Support: honoured, Doc: "The rate at which the scrub reads each log directory. 0 turns it off."},
+	{Name: "klamm.scrub.interval.ms", Type: Long, Default: "604800000", Valid: atLeast(100), Support: honoured, Doc: "The pause between two passes of the scrub, which checks all segments for damage."},
 	{Name: "klamm.metrics.listener", Type: String, Support: honoured, Doc: "HOST:PORT on which Prometheus metrics are served, without authentication."},
 }
 

@@ -95,7 +95,14 @@ func (m *Manager) compareDirectories(plan plan, img *metadata.Image) {
 		if at < len(s.after.Directories) {
 			named = s.after.Directories[at]
 		}
-		s.partition.compareDirectory(named, &m.assignments)
+		// RunHealing decides when a withdrawal ends.
+		isWithdrawn := named == protocol.LostDir && m.cfg.Healing.Logs != nil
+		if isWithdrawn || s.after.Leader == protocol.NoNode {
+			m.healing.unsettled.Store(true)
+		}
+		if !isWithdrawn {
+			s.partition.compareDirectory(named, &m.assignments)
+		}
 	}
 }
 

@@ -17,10 +17,13 @@
 // A follower's parked fetch ends when it is assigned another partition of this leader
 // (arrivals.go), and its fetches skip idle partitions (watch.go). A replica moves between
 // log directories through a future replica (KIP-113, move.go). loss.go reports the
-// records that an unclean election has lost.
+// records that an unclean election has lost. A damaged replica fetches the damaged offsets
+// again (heal.go), and withdraws from elections meanwhile, as does one on a full disk
+// (withdraw.go).
 //
 // Goroutines: Run proposes ISR changes (KIP-497), RunAssignments reports the replicas'
-// directories (KIP-858), and RunMoves copies future replicas. The metadata goroutine
+// directories (KIP-858), RunMoves copies future replicas, and RunHealing has a goroutine
+// for each repair. The metadata goroutine
 // calls Apply, which uses workers while it runs. A waiting request is a Waiter on which
 // its connection's writer blocks.
 //

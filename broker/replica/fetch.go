@@ -74,6 +74,7 @@ func (f Fetched) AbortedTransactions() []storage.AbortedTransaction {
 // transactionIndex is implemented by a Log that can hold transactions.
 type transactionIndex interface {
 	AbortedTransactions(from, to int64) ([]storage.AbortedTransaction, error)
+	CheckTransactions() error
 }
 
 var _ transactionIndex = (*storage.Log)(nil)
@@ -94,6 +95,9 @@ func (f *Fetched) read(log Log, req FetchRequest, limit int64) error {
 	}
 	if index, ok := log.(transactionIndex); ok && req.ReadCommitted && req.Replica < 0 {
 		aborted, err := index.AbortedTransactions(req.Offset, records.NextOffset())
+		if err == nil {
+			err = index.CheckTransactions()
+		}
 		if err != nil {
 			records.Release()
 			return err
@@ -119,7 +123,7 @@ func (p *Partition) Fetch(req FetchRequest) (Fetched, error) {
 	if err == nil && req.Replica >= 0 {
 		err = p.checkFollowerLocked(req)
 	}
-	throttled := p.throttledLocked(req)
+	throttled, stuck := p.throttledLocked(req), p.stuckLocked(req)
 	out := Fetched{HighWatermark: p.highWatermark, LeaderEpoch: p.leaderEpoch}
 	p.mu.Unlock()
 	if err != nil {
@@ -175,11 +179,26 @@ func (p *Partition) Fetch(req FetchRequest) (Fetched, error) {
 		if err := out.read(log, req, limit); err != nil {
 			return Fetched{}, p.readError(req.Offset, err)
 		}
+		if stuck && out.Records != nil {
+			if err := out.Records.Verify(); err != nil {
+				out.Records.Release()
+				return Fetched{}, p.readError(req.Offset, err)
+			}
+		}
 	}
 	if req.Replica >= 0 && !req.Unproven {
 		out.HighWatermark = max(out.HighWatermark, p.followerReached(req, out.LeaderEpoch, leo))
 	}
 	return out, nil
+}
+
+// stuckRepeats is how often a follower repeats a fetch before the leader verifies the records.
+// The protocol gives a follower no way to report a corrupt batch.
+const stuckRepeats = 3
+
+func (p *Partition) stuckLocked(req FetchRequest) bool {
+	f := p.followerLocked(req.Replica)
+	return f != nil && f.leo == req.Offset && f.repeats >= stuckRepeats
 }
 
 // followerReached takes over how far another replica's log reaches: what it
@@ -237,7 +256,7 @@ func (p *Partition) readError(offset int64, err error) error {
 	if p.role == roleGone {
 		return p.err
 	}
-	return fmt.Errorf("read %s at %d: %w", p.tp, offset, err)
+	return fmt.Errorf("read %s at %d: %w", p.tp, offset, p.damageErrorLocked(err))
 }
 
 // checkFollowerLocked tells whether a broker may fetch as a replica. The leader

@@ -73,7 +73,8 @@ func (p *Partition) AppendAsFollower(at Position, batches []byte, highWatermark,
 		if err := p.rewindLocked(at, batches); err != nil {
 			return err
 		}
-		if _, err := p.log.AppendAsFollower(batches); err != nil {
+		_, err := p.log.AppendAsFollower(batches)
+		if p.appendFailed = err != nil; p.appendFailed {
 			return fmt.Errorf("append to %s: %w", p.tp, err)
 		}
 		p.traffic.Add(ReplicatedIn, int64(len(batches)))

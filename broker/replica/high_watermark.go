@@ -25,6 +25,8 @@ type follower struct {
 	// leader's LEO then.
 	caughtUp, fetched time.Time
 	fetchedEnd        int64
+	// repeats counts its consecutive fetches of one offset at which there were records.
+	repeats int
 	// diverged is what it said when its log parted from the leader's, nil where it
 	// does not, or it has cut off what was too much; loss is what that was.
 	diverged *diverged
@@ -42,6 +44,9 @@ func (f *follower) reached(offset, leaderLEO int64, epoch protocol.BrokerEpoch, 
 		f.caughtUp = now
 	case offset >= f.fetchedEnd && f.fetched.After(f.caughtUp):
 		f.caughtUp = f.fetched
+	}
+	if f.repeats++; offset != f.leo || offset >= f.fetchedEnd {
+		f.repeats = 0
 	}
 	f.leo, f.epoch = offset, epoch
 	f.fetched, f.fetchedEnd = now, leaderLEO

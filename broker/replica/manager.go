@@ -65,6 +65,8 @@ type Config struct {
 	ISR ISRConfig
 	// Moves is what moves between log directories go by.
 	Moves MoveConfig
+	// Healing is optional.
+	Healing HealingConfig
 }
 
 // partitionKey names a partition for its whole life: a topic that is created
@@ -84,6 +86,7 @@ type Manager struct {
 	// assignments is what the controller has to know of directories.
 	assignments  assignments
 	mover        *mover
+	healing      healingState
 	removalHolds atomic.Pointer[[]RemovalHold]
 
 	// mu guards partitions and topics, those that partitions are of. Lock order: Manager.mu → Partition.mu → storage.Log.mu.

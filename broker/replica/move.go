@@ -164,6 +164,9 @@ func readOn(log Log, future *storage.Log, buf []byte) (records, grown []byte, er
 		return nil, buf, err
 	}
 	defer slice.Release()
+	if err := slice.Verify(); err != nil {
+		return nil, buf, err
+	}
 	if slice.Size() > len(buf) {
 		buf = make([]byte, slice.Size())
 	}

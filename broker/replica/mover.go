@@ -296,7 +296,7 @@ func (m *Manager) moveFailed(p *Partition, mv *move, err error) (again bool, res
 		return false, 0
 	case errors.Is(err, protocol.ErrOffsetOutOfRange):
 		return true, 0 // retention was faster
-	case errors.Is(err, protocol.ErrCorruptMessage):
+	case errors.Is(err, protocol.ErrCorruptMessage) && !m.canRepair(p):
 		m.log.Error().Err(err).Str("topic", p.tp.Topic).Int32("partition", p.tp.Partition).Msg("a damaged log cannot be moved")
 		m.dropMove(p, mv, "replica move cancelled")
 		return false, 0

@@ -85,7 +85,9 @@ func (p *Partition) ListOffset(req ListOffsetRequest) (FoundOffset, error) {
 	}
 	found, err := lookup(log, req.Timestamp)
 	if err != nil {
-		return noOffset, fmt.Errorf("look for timestamp %d in %s: %w", req.Timestamp, p.tp, err)
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		return noOffset, fmt.Errorf("look for timestamp %d in %s: %w", req.Timestamp, p.tp, p.damageErrorLocked(err))
 	}
 	if found.Offset < 0 || found.Offset >= end {
 		return noOffset, lagging
@@ -102,6 +104,18 @@ func lookup(log Log, timestamp int64) (FoundOffset, error) {
 		found, ok, err = log.OffsetOfMaxTimestamp()
 	} else {
 		found, ok, err = log.OffsetForTimestamp(timestamp)
+	}
+	if disk, isDisk := log.(*storage.Log); isDisk && err == nil {
+		offset := found.Offset
+		if !ok {
+			offset = log.LEO()
+		}
+		// The search may have passed over the correct record.
+		for _, r := range disk.Damage() {
+			if !r.Suspected && r.From <= offset && offset <= r.To && r.To > log.LogStartOffset() {
+				return noOffset, fmt.Errorf("offsets %d to %d are damaged: %w", r.From, r.To-1, protocol.ErrCorruptMessage)
+			}
+		}
 	}
 	if err != nil || !ok {
 		return noOffset, err

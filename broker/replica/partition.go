@@ -103,6 +103,8 @@ type Partition struct {
 	reassigning bool
 	// leaderHighWatermark is what the leader said last to this follower.
 	leaderHighWatermark int64
+	// appendFailed is set if the last append as a follower failed.
+	appendFailed bool
 }
 
 func newPartition(tp protocol.TopicPartition, topicID protocol.UUID, local protocol.NodeID, config *TopicConfig, events events) *Partition {

@@ -2,16 +2,11 @@ package node
 
 import (
 	"context"
-	"fmt"
 	"strconv"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/config"
-	"github.com/klamm/klamm/protocol"
-	"github.com/klamm/klamm/protocol/client"
 	"github.com/klamm/klamm/storage"
 	"github.com/klamm/klamm/telemetry"
 )
@@ -30,26 +25,13 @@ func (h *brokerHalf) cleanerConfig(c config.Cleaner) storage.CleanerConfig {
 
 func (h *brokerHalf) runCleaner(ctx context.Context) error { return h.cleaner.Run(ctx) }
 
-// runRemovals agrees with the other brokers on removing tombstones. Polls are rare, so each
-// has its own connection.
+// runRemovals agrees with the other brokers on removing tombstones.
 func (h *brokerHalf) runRemovals(ctx context.Context) error {
-	connect := h.n.connector(client.Config{ClientID: fmt.Sprintf("broker-%d-cleaner", h.n.cfg.Node.ID)})
 	return h.replicas.RunRemovals(ctx, replica.RemovalConfig{
 		Interval: func() time.Duration {
 			return min(max(h.cleaner.Config().Backoff, 100*time.Millisecond), 15*time.Second)
 		},
-		Request: func(ctx context.Context, id protocol.NodeID, req kmsg.Request) (kmsg.Response, error) {
-			addr, ok := h.peer(id)
-			if !ok {
-				return nil, protocol.ErrBrokerNotAvailable
-			}
-			conn, err := connect(ctx, id, addr)
-			if err != nil {
-				return nil, err
-			}
-			defer conn.Close()
-			return conn.Request(ctx, req)
-		},
+		Request: h.peerRequests("cleaner"),
 	})
 }
 

@@ -62,6 +62,7 @@ func (g *gauges) register(m *telemetry.Metrics) {
 	g.registerQuorum(m)
 	g.registerReplicas(m)
 	g.registerCleaner(m)
+	g.registerHealing(m)
 	g.registerGroups(m)
 	m.Gauge("kafka_server_broker_metadata_metrics_last_applied_record_offset",
 		"Offset of the last metadata record that the broker has acted on.",

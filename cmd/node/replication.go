@@ -7,6 +7,8 @@ import (
 	"math"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/broker/replica/fetcher"
 	"github.com/klamm/klamm/config"
@@ -82,6 +84,23 @@ func (h *brokerHalf) peer(id protocol.NodeID) (string, bool) {
 		}
 	}
 	return "", false
+}
+
+// peerRequests sends occasional requests to other brokers, each on its own connection.
+func (h *brokerHalf) peerRequests(role string) func(context.Context, protocol.NodeID, kmsg.Request) (kmsg.Response, error) {
+	connect := h.n.connector(client.Config{ClientID: fmt.Sprintf("broker-%d-%s", h.n.cfg.Node.ID, role), MaxFrame: math.MaxInt32})
+	return func(ctx context.Context, id protocol.NodeID, req kmsg.Request) (kmsg.Response, error) {
+		addr, ok := h.peer(id)
+		if !ok {
+			return nil, protocol.ErrBrokerNotAvailable
+		}
+		conn, err := connect(ctx, id, addr)
+		if err != nil {
+			return nil, err
+		}
+		defer conn.Close()
+		return conn.Request(ctx, req)
+	}
 }
 
 // inSync is what the in-sync sets of the partitions led here go by.

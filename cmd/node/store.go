@@ -44,6 +44,8 @@ func (h *brokerHalf) load(ctx context.Context, img *cluster.Image) error {
 		cfg.InitialTaskDelay = min(cfg.InitialTaskDelay, s.RetentionInterval)
 	}
 	cfg.EvictCopies = s.EvictCopies
+	cfg.ScrubInterval, cfg.ScrubBytesPerSecond = s.ScrubInterval, s.ScrubBytesPerSecond
+	cfg.VerifyReads = verifications[s.FetchVerification]
 	cfg.MaxOpenFiles = h.n.budget.StorageFiles
 	cfg.MaxProducerStates = h.n.budget.ProducerStates
 	store, err := storage.OpenStore(ctx, vfs.OS(), h.n.logDirs(), cfg, h.n.log)
@@ -55,7 +57,8 @@ func (h *brokerHalf) load(ctx context.Context, img *cluster.Image) error {
 	h.replicas = replica.NewManager(replica.Config{
 		Node: h.n.cfg.Node.ID, Store: replica.NewStore(store), TopicConfig: h.configs.topic,
 		Puller: h.puller, ISR: h.inSync(),
-		Moves: replica.MoveConfig{Directories: store, Threads: h.n.cfg.Replicas.MoveThreads, Rate: h.throttles.moves},
+		Healing: replica.HealingConfig{Logs: store, Request: h.peerRequests("repair")},
+		Moves:   replica.MoveConfig{Directories: store, Threads: h.n.cfg.Replicas.MoveThreads, Rate: h.throttles.moves},
 	}, h.n.log)
 	h.cleaner = storage.NewCleaner(store, h.cleanerConfig(dynamic.Cleaner), h.replicas.HighWatermark)
 	h.n.gauges.half.Store(h)

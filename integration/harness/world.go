@@ -400,7 +400,7 @@ func (w *World) logSizes(node int, topic string) map[string]int64 {
 // logFiles are the files of a topic's partitions on a node, in order.
 func (w *World) logFiles(node int, topic string) []string {
 	w.T.Helper()
-	files, err := filepath.Glob(filepath.Join(w.Nodes[node].Data(), topic+"-*", "*.log"))
+	files, err := filepath.Glob(filepath.Join(w.Nodes[node].Data()+"*", topic+"-*", "*.log"))
 	if err != nil {
 		w.T.Fatal(err)
 	}

@@ -1,0 +1,103 @@
+//go:build integration
+
+package harness
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+)
+
+func (n *Node) must(err error) {
+	n.t.Helper()
+	if err != nil {
+		n.t.Fatal(err)
+	}
+}
+
+// Segments returns the paths of a replica's log files, in order.
+func (n *Node) Segments(topic string, partition int32) []string {
+	n.t.Helper()
+	paths, err := filepath.Glob(filepath.Join(n.Data()+"*", fmt.Sprint(topic, "-", partition), "*.log"))
+	n.must(err)
+	return paths
+}
+
+// FlipBit inverts the lowest bit of a byte in one of the node's files. A negative position
+// counts from the end.
+func (n *Node) FlipBit(path string, position int64) {
+	n.t.Helper()
+	data, err := os.ReadFile(path)
+	n.must(err)
+	if position < 0 {
+		position += int64(len(data))
+	}
+	f, err := os.OpenFile(path, os.O_WRONLY, 0)
+	n.must(err)
+	_, err = f.WriteAt([]byte{data[position] ^ 1}, position)
+	n.must(errors.Join(err, f.Close()))
+}
+
+// MountVolume puts a stopped node's data on a volume of its own. It skips the test without root.
+func (n *Node) MountVolume(bytes int64) {
+	n.t.Helper()
+	old := filepath.Join(n.dir, "unmounted")
+	n.must(errors.Join(os.MkdirAll(n.Data(), 0o755), os.Rename(n.Data(), old), os.Mkdir(n.Data(), 0o755)))
+	if err := syscall.Mount("tmpfs", n.Data(), "tmpfs", 0, fmt.Sprint("size=", bytes)); err != nil {
+		n.t.Skipf("only root may mount a volume: %v", err)
+	}
+	n.t.Cleanup(func() {
+		n.Kill()
+		n.must(syscall.Unmount(n.Data(), 0))
+	})
+	n.must(os.CopyFS(n.Data(), os.DirFS(old)))
+}
+
+// Fill takes all but some bytes of the volume from MountVolume, until free is called.
+func (n *Node) Fill(leave int64) (free func()) {
+	n.t.Helper()
+	var stat syscall.Statfs_t
+	n.must(syscall.Statfs(n.Data(), &stat))
+	if err := os.WriteFile(n.Data("filler"), make([]byte, int64(stat.Bavail)*stat.Bsize-leave), 0o644); !errors.Is(err, syscall.ENOSPC) {
+		n.must(err)
+	}
+	return func() { n.must(os.Remove(n.Data("filler"))) }
+}
+
+// BreakSyncs injects a fault, in strace's syntax, into every sync of some files by a running
+// node. Trace returns those syncs so far.
+func (w *World) BreakSyncs(n *Node, fault string, paths ...string) (trace func() string) {
+	w.T.Helper()
+	out := filepath.Join(w.T.TempDir(), "trace")
+	args := []string{
+		"-f", "-y", "-qq", "-o", out, "-p", fmt.Sprint(n.cmd.Process.Pid),
+		"-e", "signal=none", "-e", "trace=fsync,fdatasync", "-e", "inject=fsync,fdatasync:" + fault,
+	}
+	for _, path := range paths {
+		args = append(args, "-P", path)
+	}
+	cmd := exec.Command(Need(w.T, "strace", "apt-get install strace"), args...)
+	cmd.Stderr = os.Stderr
+	n.must(cmd.Start())
+	w.T.Cleanup(func() {
+		_ = cmd.Process.Kill() // it ends with the node
+		_ = cmd.Wait()
+	})
+	trace = func() string {
+		text, _ := os.ReadFile(out) // missing until strace has started
+		return string(text)
+	}
+	w.Await("a sync to be hit by "+fault, func() bool { return strings.Contains(trace(), "sync(") })
+	return trace
+}
+
+// Exited reports whether the node's main thread has ended. Another one can still hang in a
+// system call.
+func (n *Node) Exited() bool {
+	stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", n.cmd.Process.Pid)) // missing once it is reaped
+	return !n.runs() || strings.Contains(string(stat), ") Z ")
+}
