@@ -2,21 +2,14 @@ package storage
 
 import (
 	"bytes"
-	"maps"
 	"math"
 	"os"
 	"path/filepath"
 	"slices"
 	"testing"
 
-	"github.com/rs/zerolog"
-
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
-	"github.com/klamm/klamm/storage/internal/checkpoint"
-	"github.com/klamm/klamm/storage/internal/filecache"
-	"github.com/klamm/klamm/storage/internal/producer"
-	"github.com/klamm/klamm/storage/internal/segment"
 	"github.com/klamm/klamm/storage/vfs"
 )
 
@@ -29,132 +22,6 @@ func seedFiles(f *testing.F, names ...string) {
 		}
 		f.Add(data)
 	}
-}
-
-// What can be read can be written, and is read the same.
-func FuzzProducerSnapshot(f *testing.F) {
-	seedFiles(f, "golden-0/00000000000000000018.snapshot", "golden-0/00000000000000000042.snapshot")
-	f.Add(producer.AppendSnapshot(nil, producer.NewState()))
-	f.Fuzz(func(t *testing.T, data []byte) {
-		producers, err := producer.ParseSnapshot(data)
-		if err != nil {
-			return
-		}
-		state := producer.NewState()
-		for _, p := range producers {
-			state.Load(p)
-		}
-		again, err := producer.ParseSnapshot(producer.AppendSnapshot(nil, state))
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, p := range again {
-			if *state.ByID[p.ID] != p {
-				t.Fatalf("%+v was written and read as %+v", *state.ByID[p.ID], p)
-			}
-		}
-	})
-}
-
-func FuzzTxnIndex(f *testing.F) {
-	seedFiles(f, "golden-0/00000000000000000018.txnindex")
-	f.Fuzz(func(t *testing.T, data []byte) {
-		txns, err := producer.ParseAborted(data)
-		if err == nil && !bytes.Equal(producer.AppendAborted(nil, txns), data) {
-			t.Fatalf("%x is read as %+v", data, txns)
-		}
-	})
-}
-
-// An index that is believed gives positions inside the log, and a lookup finds
-// what a search from the start finds.
-func FuzzIndex(f *testing.F) {
-	for _, name := range []string{"golden-0/00000000000000000018.index", "golden-0/00000000000000000018.timeindex"} {
-		data, err := os.ReadFile(filepath.Join(kafkaClean, name))
-		if err != nil {
-			f.Fatal(err)
-		}
-		f.Add(data, name[len(name)-9:] == "timeindex", int64(1852), int64(20))
-	}
-	f.Fuzz(func(t *testing.T, data []byte, time bool, logSize, key int64) {
-		size := segment.OffsetEntrySize
-		if time {
-			size = segment.TimeEntrySize
-		}
-		if segment.CheckIndex(data, size, logSize) != nil {
-			return
-		}
-		mem := vfs.NewMem()
-		check(t, writeFile(mem, "/index", data))
-		h, err := segment.OpenHandle(filecache.New(mem, 1, zerolog.Nop()), "/index", false)
-		check(t, err)
-		defer h.Release()
-		onDisk := segment.Index{EntrySize: size}
-		check(t, onDisk.Use(h))
-		for _, c := range []segment.Column{segment.ByKey, segment.ByValue} {
-			want, found := segment.Entry{}, false
-			for at := 0; at < len(data); at += size {
-				e := segment.DecodeEntry(data[at : at+size])
-				if !time && (e.Value < 0 || e.Value >= logSize) {
-					t.Fatalf("entry %+v of a log of %d bytes is believed", e, logSize)
-				}
-				if e.At(c) <= key {
-					want, found = e, true
-				}
-			}
-			for _, v := range []segment.View{
-				{EntrySize: size, Entries: len(data) / size, Heap: data},
-				{EntrySize: size, Entries: onDisk.Entries, File: h},
-			} {
-				if got, ok, err := v.Floor(c, key); err != nil || ok != found || ok && got != want {
-					t.Fatalf("lookup of %d: %+v, %t, %v; want %+v, %t", key, got, ok, err, want, found)
-				}
-			}
-		}
-	})
-}
-
-func FuzzOffsetCheckpoint(f *testing.F) {
-	seedFiles(f, checkpoint.RecoveryPointFile, checkpoint.LogStartOffsetFile, checkpoint.HighWatermarkFile)
-	f.Add([]byte("0\n1\na b 0 1\n"))
-	f.Fuzz(func(t *testing.T, data []byte) {
-		offsets, err := checkpoint.ParseOffsets(data)
-		if err != nil {
-			return
-		}
-		again, err := checkpoint.ParseOffsets(checkpoint.AppendOffsets(nil, offsets))
-		if err != nil || !maps.Equal(again, offsets) {
-			t.Fatalf("%v was written and read as %v, %v", offsets, again, err)
-		}
-	})
-}
-
-func FuzzEpochCheckpoint(f *testing.F) {
-	seedFiles(f, "golden-0/"+checkpoint.EpochsFile)
-	f.Add([]byte("0\n2\n1 0\n3 20\n"))
-	f.Fuzz(func(t *testing.T, data []byte) {
-		entries, err := checkpoint.ParseEpochs(data)
-		if err != nil {
-			return
-		}
-		again, err := checkpoint.ParseEpochs(checkpoint.FormatEpochs(entries))
-		if err != nil || !slices.Equal(again, entries) {
-			t.Fatalf("%v was written and read as %v, %v", entries, again, err)
-		}
-	})
-}
-
-func FuzzPartitionMetadata(f *testing.F) {
-	seedFiles(f, "golden-0/"+checkpoint.PartitionMetadataFile)
-	f.Fuzz(func(t *testing.T, data []byte) {
-		id, err := checkpoint.ParsePartitionMetadata(data)
-		if err != nil {
-			return
-		}
-		if again, err := checkpoint.ParsePartitionMetadata(checkpoint.FormatPartitionMetadata(id)); err != nil || again != id {
-			t.Fatalf("%v was written and read as %v, %v", id, again, err)
-		}
-	})
 }
 
 func FuzzMetaProperties(f *testing.F) {

@@ -12,10 +12,10 @@ import (
 // EpochsFile is the name of the leader epoch checkpoint in a replica's directory.
 const EpochsFile = "leader-epoch-checkpoint"
 
-// undefined is the epoch, and the end offset, of a question that has no answer.
+// undefined is the epoch and end offset of a lookup without a result.
 const undefined = -1
 
-// EpochEntry says at which offset the first record of a leader epoch stands.
+// EpochEntry is the first offset of a leader epoch.
 type EpochEntry struct {
 	Epoch protocol.LeaderEpoch
 	Start int64
@@ -27,22 +27,20 @@ type EpochEntry struct {
 // the recovery point passes an entry (Log.Flush). Guarded by Log.mu.
 type Epochs struct {
 	Entries []EpochEntry
-	// Saved is what the file holds, unreadableEpochs where nobody knows.
-	// Neither array is written to once it is there.
+	// Saved is the file's content, or UnreadableEpochs. Neither slice is modified in place.
 	Saved []EpochEntry
 }
 
-// UnreadableEpochs stands for a file that has to be written anew: nothing equals it.
+// UnreadableEpochs differs from every history, so it forces the file to be rewritten.
 var UnreadableEpochs = []EpochEntry{{undefined, undefined}}
 
-// Unsaved tells whether the file lacks something. An epoch without records is
-// no reason to write it: whoever opens the log forgets such a one, and it ends
-// where it began.
+// Unsaved reports whether the file must be written. Epochs without records do not count,
+// because a start drops them.
 func (c *Epochs) Unsaved(leo int64) bool {
 	return !slices.Equal(recorded(c.Entries, leo), recorded(c.Saved, leo))
 }
 
-// recorded returns the entries that there are records of.
+// recorded returns the entries that start below the log end offset.
 func recorded(entries []EpochEntry, leo int64) []EpochEntry {
 	n := len(entries)
 	for n > 0 && entries[n-1].Start >= leo {
@@ -136,6 +134,7 @@ func FormatEpochs(entries []EpochEntry) []byte {
 	return b
 }
 
+// ParseEpochs decodes leader-epoch-checkpoint.
 func ParseEpochs(data []byte) ([]EpochEntry, error) {
 	lines, err := checkpointLines(data)
 	if err != nil {
@@ -157,16 +156,16 @@ func ParseEpochs(data []byte) ([]EpochEntry, error) {
 	return entries, nil
 }
 
-// Observe notes the epoch of a batch that stands in the log.
+// Observe records the epoch of a batch in the log.
 func (c *Epochs) Observe(epoch protocol.LeaderEpoch, offset int64) {
 	if epoch >= 0 && c.EpochFor(offset) != epoch {
 		c.Assign(epoch, offset)
 	}
 }
 
-// Replace puts what the batches from one offset up to another say in the place of what
-// the file says of them. It may have an epoch there in which nothing was appended: it
-// was not written anew when this log went on with records of an earlier leader.
+// Replace substitutes the epochs seen in the batches for the entries between two offsets.
+// The file can have an epoch without records there, if the log went on with the records of
+// an earlier leader.
 func (c *Epochs) Replace(from, to int64, seen []EpochEntry) {
 	at := slices.IndexFunc(c.Entries, func(e EpochEntry) bool { return e.Start >= to })
 	var later []EpochEntry

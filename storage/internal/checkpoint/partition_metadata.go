@@ -9,7 +9,7 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// partition.metadata holds two lines, the last without an end:
+// partition.metadata holds two lines, the last without a newline:
 //
 //	version: 0
 //	topic_id: <22 characters>
@@ -28,6 +28,7 @@ func FormatPartitionMetadata(id protocol.UUID) []byte {
 	return []byte(partitionMetaVersion + "\n" + partitionMetaTopic + id.String())
 }
 
+// ParsePartitionMetadata returns the topic ID in partition.metadata.
 func ParsePartitionMetadata(data []byte) (protocol.UUID, error) {
 	version, rest, _ := strings.Cut(string(data), "\n")
 	if n, err := strconv.Atoi(strings.TrimPrefix(version, "version: ")); err == nil && n != 0 {

@@ -12,9 +12,8 @@ import (
 // TempSuffix marks a file that is not complete yet. A start removes it.
 const TempSuffix = ".tmp"
 
-// WriteFile replaces a file so that after a crash it is there as it was or
-// as it is now: everything is written and synced under another name first.
-// The caller syncs the directory, perhaps once for several files.
+// WriteFile replaces a file atomically, through a synced temporary file. The caller syncs
+// the directory, possibly once for several files.
 func WriteFile(fsys vfs.FS, path string, data []byte) error {
 	tmp := path + TempSuffix
 	f, err := fsys.Create(tmp)
@@ -35,7 +34,7 @@ func WriteFile(fsys vfs.FS, path string, data []byte) error {
 	return fsys.Rename(tmp, path)
 }
 
-// SyncFile syncs a file by name, if it is there.
+// SyncFile syncs a file if it exists.
 func SyncFile(fsys vfs.FS, path string) error {
 	if _, err := fsys.Stat(path); err != nil {
 		return nil

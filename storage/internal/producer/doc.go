@@ -8,5 +8,7 @@
 //	err := state.Add(b, producer.FromClient) // for each batch
 //	aborted = state.Commit(aborted, now)     // after the write
 //
+// Audit and SnapshotCheck compare the transaction index and snapshots with batches.
+//
 // Start reading at state.go.
 package producer

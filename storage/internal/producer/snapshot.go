@@ -80,7 +80,7 @@ func ParseSnapshot(data []byte) ([]Entry, error) {
 	}
 	producers := make([]Entry, 0, count)
 	for e := data[snapshotHeaderSize:]; len(e) > 0; e = e[snapshotEntrySize:] {
-		p := NewEntry(int64(be.Uint64(e)))
+		p := newEntry(int64(be.Uint64(e)))
 		p.Epoch = int16(be.Uint16(e[8:]))
 		p.LastTimestamp = int64(be.Uint64(e[26:]))
 		p.CoordinatorEpoch = int32(be.Uint32(e[34:]))

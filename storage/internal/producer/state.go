@@ -16,7 +16,7 @@ const MaxBatches = 5
 // NoTxn is the first offset of a transaction that is not open.
 const NoTxn = -1
 
-// Batch is what is remembered of a batch in order to know it again.
+// Batch is what duplicate detection keeps of a batch.
 type Batch struct {
 	LastSequence int32
 	OffsetDelta  int32
@@ -24,7 +24,7 @@ type Batch struct {
 	Timestamp    int64 // ms, the batch's largest
 }
 
-// FirstSequence is what the batch began with; sequences wrap from 2^31−1 to 0.
+// FirstSequence returns the base sequence. Sequences wrap from 2^31−1 to 0.
 func (c Batch) FirstSequence() int32 {
 	return int32((int64(c.LastSequence) - int64(c.OffsetDelta)) & 0x7fffffff)
 }
@@ -40,8 +40,7 @@ type Entry struct {
 	TxnFirstOffset   int64 // of the open transaction, or NoTxn
 	Count            int   // of batches that are in use, oldest first
 	Batches          [MaxBatches]Batch
-	// Partial: the state is from a snapshot, and batches in front of those that
-	// are in use count as well, but stand in the log alone.
+	// Partial is set if the entry is from a snapshot, which omits all batches but the last.
 	Partial bool
 }
 
@@ -56,10 +55,12 @@ func Summarize(b batch.Batch) Batch {
 	}
 }
 
-func NewEntry(id int64) Entry {
+// newEntry returns the state of an unknown producer.
+func newEntry(id int64) Entry {
 	return Entry{ID: id, Epoch: -1, CoordinatorEpoch: -1, LastTimestamp: -1, TxnFirstOffset: NoTxn}
 }
 
+// LastSequence returns the last sequence in the current epoch, or −1.
 func (p *Entry) LastSequence() int32 {
 	if p.Count == 0 {
 		return -1
@@ -108,13 +109,13 @@ func (p *Entry) duplicateOf(b batch.Batch) (Batch, bool) {
 	return Batch{}, false
 }
 
-// follows tells whether a batch of an epoch is the next one by its sequence.
+// follows reports whether a base sequence is the next one in an epoch.
 func (p *Entry) follows(epoch int16, first int32) bool {
 	last := p.lastOf(epoch)
 	return int64(first) == int64(last)+1 || first == 0 && last == 0x7fffffff
 }
 
-// lastOf returns the last sequence in an epoch, −1 in one that only begins.
+// lastOf returns the last sequence in an epoch, or −1 in a new one.
 func (p *Entry) lastOf(epoch int16) int32 {
 	if epoch != p.Epoch {
 		return -1
@@ -122,15 +123,15 @@ func (p *Entry) lastOf(epoch int16) int32 {
 	return p.LastSequence()
 }
 
-// Origin is who appends, which decides what is checked.
+// Origin is the source of an append, which decides what is checked.
 type Origin int
 
 const (
-	// FromClient: epochs and sequences must fit.
+	// FromClient has epochs and sequences checked.
 	FromClient Origin = iota
-	// FromCoordinator: epochs must fit; a coordinator's records have no sequences.
+	// FromCoordinator has epochs checked; its records have no sequences.
 	FromCoordinator
-	// FromLog: another replica's leader has checked, or it stands in our log already.
+	// FromLog is replicated or replayed, and is not checked again.
 	FromLog
 )
 
@@ -156,22 +157,23 @@ type State struct {
 	// Ended are those whose marker may still be above the high watermark: the
 	// last stable offset stays below them until it is not (KIP-98).
 	Ended []endedTxn
-	// Pending are the states after the batches that are being checked, in
-	// their order, not yet true; ending the transactions that those end.
+	// Pending are the uncommitted states after each batch of the current append, and ending
+	// the transactions that it ends.
 	Pending []Entry
 	ending  []endedTxn
 }
 
+// NewState returns a state without producers.
 func NewState() *State {
 	return &State{ByID: map[int64]*Entry{}}
 }
 
-// Begin forgets what an append that failed has left pending.
+// Begin starts an append, and discards what a failed one has left pending.
 func (s *State) Begin() {
 	s.Pending, s.ending = s.Pending[:0], s.ending[:0]
 }
 
-// Current returns the state that the next batch of a producer meets.
+// Current returns a producer's state, including pending batches.
 func (s *State) Current(id int64) Entry {
 	for i := len(s.Pending) - 1; i >= 0; i-- {
 		if s.Pending[i].ID == id {
@@ -181,7 +183,7 @@ func (s *State) Current(id int64) Entry {
 	if p := s.ByID[id]; p != nil {
 		return *p
 	}
-	return NewEntry(id)
+	return newEntry(id)
 }
 
 // Find returns a remembered batch that b repeats. Only batches that are in the
@@ -193,8 +195,8 @@ func (s *State) Find(b batch.Batch) (Batch, bool) {
 	return Batch{}, false
 }
 
-// Forgotten returns the producer of a batch that seems out of order but may
-// repeat one that a snapshot has left out; nil if it can not.
+// Forgotten returns the producer of a batch that seems out of order but may repeat one that
+// a snapshot omits. Otherwise it returns nil.
 func (s *State) Forgotten(b batch.Batch) *Entry {
 	p := s.ByID[b.ProducerID()]
 	if p == nil || !p.Partial || p.Epoch != b.ProducerEpoch() || p.follows(p.Epoch, b.BaseSequence()) {
@@ -248,8 +250,8 @@ func (s *State) Add(b batch.Batch, from Origin) error {
 	return nil
 }
 
-// Commit makes what is pending true. It appends the transactions that were
-// aborted to aborted, as the transaction index holds them, and returns it.
+// Commit applies the pending batches. It appends the index entries of the transactions that
+// they abort to aborted, and returns the result.
 func (s *State) Commit(aborted []AbortedTxn, now time.Time) []AbortedTxn {
 	for i := range s.Pending {
 		p := &s.Pending[i]
@@ -297,7 +299,7 @@ func (s *State) CloseTxn(producerID, firstOffset int64) {
 	}
 }
 
-// Load puts a producer in place that a snapshot holds.
+// Load adds a producer from a snapshot.
 func (s *State) Load(p Entry) {
 	s.ByID[p.ID] = &p
 	if p.TxnFirstOffset != NoTxn {
@@ -342,8 +344,7 @@ func (s *State) stableAfter(txn endedTxn) int64 {
 	return txn.marker + 1
 }
 
-// Expired tells whether a producer has been silent for so long that its state
-// may go. One with an open transaction stays.
+// Expired reports whether a producer has no open transaction and has been idle for afterMs.
 func (p *Entry) Expired(nowMs, afterMs int64) bool {
 	return p.TxnFirstOffset == NoTxn && nowMs-p.LastTimestamp >= afterMs
 }

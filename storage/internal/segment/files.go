@@ -43,9 +43,8 @@ func ParseFileName(name, suffix string) (int64, bool) {
 	return base, true
 }
 
-// WriteIndexFiles writes and syncs the index files of a closed segment. The
-// caller syncs the directory afterwards. N.index comes last and whole: it is
-// the mark that the segment is sealed.
+// WriteIndexFiles replaces and syncs the index files of a closed segment. N.index comes last,
+// because it marks the segment as sealed. The caller syncs the directory.
 func WriteIndexFiles(fsys vfs.FS, dir string, base int64, offsets, times []byte, aborted []producer.AbortedTxn) error {
 	var err error
 	if path := filepath.Join(dir, FileName(base, TxnIndexSuffix)); len(aborted) > 0 {
@@ -65,7 +64,7 @@ func WriteIndexFiles(fsys vfs.FS, dir string, base int64, offsets, times []byte,
 	return nil
 }
 
-// RemoveIndexFiles removes the mark of a sealed segment, and what it stood for.
+// RemoveIndexFiles removes a segment's index files, N.index first.
 func RemoveIndexFiles(fsys vfs.FS, dir string, base int64) error {
 	for _, suffix := range []string{IndexSuffix, TimeIndexSuffix, TxnIndexSuffix} {
 		if err := durable.Remove(fsys, filepath.Join(dir, FileName(base, suffix))); err != nil {
@@ -75,8 +74,7 @@ func RemoveIndexFiles(fsys vfs.FS, dir string, base int64) error {
 	return nil
 }
 
-// RemoveFiles removes all files of a segment, N.log last, so that what
-// a crash leaves is still taken for a segment.
+// RemoveFiles removes a segment's files. N.log comes last, so a crash leaves no orphans.
 func RemoveFiles(fsys vfs.FS, dir string, base int64) error {
 	if err := RemoveIndexFiles(fsys, dir, base); err != nil {
 		return err

@@ -7,25 +7,25 @@ import (
 	"github.com/klamm/klamm/storage/vfs"
 )
 
-// Handle is an open file that several owners share: the segment, and each
-// read that is under way. The last one to let go closes it, so a segment that
-// is removed or replaced still delivers what was promised from it.
+// Handle is an open file with a reference count, shared by a segment and its readers. A read
+// in progress therefore survives the removal or replacement of the segment.
 type Handle struct {
 	*filecache.File
 	refs atomic.Int32
 }
 
-// NewHandle takes over a file that was opened through Log.fs.
+// NewHandle takes ownership of a file that a filecache.Cache has opened.
 func NewHandle(f vfs.File) *Handle {
 	h := &Handle{File: f.(*filecache.File)}
 	h.refs.Store(1)
 	return h
 }
 
+// Retain adds a reference.
 func (h *Handle) Retain() { h.refs.Add(1) }
 
-// Release lets go. Errors of a close are of no interest: what must be durable
-// has been synced before.
+// Release drops a reference, and closes the file with the last one. It ignores an error from
+// the close, because durable data has been synced before.
 func (h *Handle) Release() {
 	switch refs := h.refs.Add(-1); {
 	case refs == 0:
@@ -35,10 +35,10 @@ func (h *Handle) Release() {
 	}
 }
 
-// Shared tells whether somebody besides the one who asks holds the file.
+// Shared reports whether there is more than one reference.
 func (h *Handle) Shared() bool { return h.refs.Load() > 1 }
 
-// OpenHandle opens a file that exists, to be shared.
+// OpenHandle opens an existing file.
 func OpenHandle(fsys *filecache.Cache, path string, write bool) (*Handle, error) {
 	open := fsys.Open
 	if write {

@@ -65,8 +65,8 @@ func (x *Index) appendTime(timestamp int64, relative int32) {
 	x.Entries++
 }
 
-// truncate keeps the first n entries. Lookups that run on hold the old array,
-// so it is not written to again.
+// truncate keeps the first n entries. Later appends use a new array, because lookups in
+// progress hold the old one.
 func (x *Index) truncate(n int) {
 	end := n * x.EntrySize
 	x.Heap = x.Heap[:end:end]
@@ -90,8 +90,8 @@ func (x *Index) last() (Entry, bool) {
 	return DecodeEntry(x.Heap[(x.Entries-1)*x.EntrySize : x.Entries*x.EntrySize]), true
 }
 
-// Use takes an opened index file. One that is no index counts as empty: a read
-// then looks through the segment.
+// Use attaches an open index file. One of an invalid size counts as empty, so reads scan
+// the segment.
 func (x *Index) Use(h *Handle) error {
 	x.File, x.Entries = h, 0
 	size, err := h.Size()
@@ -105,7 +105,7 @@ func (x *Index) Use(h *Handle) error {
 	return nil
 }
 
-// Close lets go of the file.
+// Close releases the file.
 func (x *Index) Close() {
 	if x.File != nil {
 		x.File.Release()
@@ -113,6 +113,7 @@ func (x *Index) Close() {
 	}
 }
 
+// DecodeEntry decodes an entry of either index, chosen by the length of p.
 func DecodeEntry(p []byte) Entry {
 	if len(p) == OffsetEntrySize {
 		return Entry{int64(int32(binary.BigEndian.Uint32(p))), int64(int32(binary.BigEndian.Uint32(p[4:])))}
@@ -127,14 +128,16 @@ var PageBuffers = sync.Pool{New: func() any { return new([PageSize]byte) }}
 // of log.
 const PageSize = 4096
 
-// Column picks what a lookup goes by.
+// Column selects the field that a lookup compares.
 type Column int
 
+// The columns.
 const (
 	ByKey   Column = iota // offset, or timestamp
 	ByValue               // position, or offset
 )
 
+// At returns a column of the entry.
 func (e Entry) At(c Column) int64 {
 	if c == ByKey {
 		return e.Key
@@ -189,7 +192,7 @@ func (v View) read(p []byte, first int) error {
 	return ignoreEOF(err)
 }
 
-// floorIn is floor over entries in memory.
+// floorIn is Floor for entries in memory.
 func floorIn(entries []byte, size int, c Column, key int64) (Entry, bool) {
 	lo, hi := 0, len(entries)/size
 	for lo < hi {
@@ -206,9 +209,8 @@ func floorIn(entries []byte, size int, c Column, key int64) (Entry, bool) {
 	return DecodeEntry(entries[(lo-1)*size : lo*size]), true
 }
 
-// CheckIndex tells whether the bytes of an index file can be believed: whole
-// entries, both columns growing from 0 or more, the offset index inside the
-// log. What a killed Kafka leaves (preallocated, zeros at the end) is not.
+// CheckIndex checks the structure of an index file: whole entries, increasing columns and
+// positions inside the log. It rejects the preallocated zeros that a killed Kafka leaves.
 func CheckIndex(data []byte, entrySize int, logSize int64) error {
 	if len(data)%entrySize != 0 {
 		return fmt.Errorf("size %d is not a multiple of the entry size %d", len(data), entrySize)

@@ -13,7 +13,7 @@ import (
 	"github.com/klamm/klamm/protocol/batch"
 )
 
-// Damage is a place in a log file where no batch is that could be there.
+// Damage is a position in a log file that holds no valid batch.
 type Damage struct {
 	Path     string
 	Position int64
@@ -25,10 +25,10 @@ func (d *Damage) Error() string {
 	return fmt.Sprintf("%s: byte %d: %s", d.Path, d.Position, d.Reason)
 }
 
-// Unwrap makes it a corrupt message for whoever reads.
+// Unwrap returns the error code for a fetch.
 func (d *Damage) Unwrap() error { return protocol.ErrCorruptMessage }
 
-// IsDamage tells whether err is about the file's content, not about reading it.
+// IsDamage reports whether err is about a file's content rather than I/O.
 func IsDamage(err error) bool {
 	if err == nil {
 		return false
@@ -37,11 +37,11 @@ func IsDamage(err error) bool {
 	return errors.As(err, &d)
 }
 
-// Scanner walks the batches of a log file, reading it in pieces. It checks
-// what framing needs, and the CRC where asked.
+// Scanner reads the batches of a log file through a buffer. It checks their framing, and
+// optionally their CRCs.
 type Scanner struct {
 	File     io.ReaderAt
-	Dir      string // where the file is, and what
+	Dir      string
 	Base     int64
 	suffix   string // of the name; "" = N.log
 	Position int64  // of the batch that Next returns
@@ -54,17 +54,18 @@ type Scanner struct {
 	header []byte // of a batch that does not fit the buffer
 }
 
-// crcStart is where the bytes begin that a batch's CRC covers.
+// crcStart is the position of the first byte that a batch's CRC covers.
 const crcStart = 21
 
 // ScanBuffers are for reading a log from end to end.
 var ScanBuffers = sync.Pool{New: func() any { return new([ScanSize]byte) }}
 
+// ScanSize is the size of the buffers in ScanBuffers.
 const ScanSize = 128 << 10
 
-// Next returns the batch at position and moves behind it. The batch is valid
-// until the next call; it is only the header where it is larger than the
-// buffer. io.EOF is the end, a *damage what is no batch.
+// Next returns the batch at Position and moves past it. The result is valid until the next
+// call, and is only the header unless CheckCRC is set and the batch fits the buffer. Next
+// returns io.EOF at the end and a *Damage for an invalid batch.
 func (s *Scanner) Next() (batch.Batch, error) {
 	if s.Position >= s.End {
 		return nil, io.EOF
@@ -160,8 +161,7 @@ func (s *Scanner) Bytes(position int64, n int) ([]byte, error) {
 	return s.Buffer[:n], nil
 }
 
-// checkedCRC returns the batch, or its header where it is not whole, if its CRC
-// is that of its bytes.
+// checkedCRC verifies a batch's CRC. It returns the batch, or its header if it is not whole.
 func (s *Scanner) checkedCRC(b batch.Batch, size int64) (batch.Batch, error) {
 	crc := uint32(0)
 	if s.whole {
@@ -180,8 +180,7 @@ func (s *Scanner) checkedCRC(b batch.Batch, size int64) (batch.Batch, error) {
 	return b, nil
 }
 
-// Path returns the file's, for an error: a walk that finds none does not pay
-// for it.
+// Path returns the file's path. It is built on demand, because only errors need it.
 func (s *Scanner) Path() string {
 	suffix := s.suffix
 	if suffix == "" {
@@ -222,9 +221,8 @@ func (s *Scanner) withMarker(b batch.Batch) (batch.Batch, error) {
 	return s.Records(b)
 }
 
-// Jump moves to the batch that an index entry names. It reports false, and
-// stays, where that is none: then the index is wrong, and the records are to
-// be found without it.
+// Jump moves to the batch that an index entry names. If that batch is not there, it reports
+// false and keeps its position, so a wrong index only makes a read slower.
 func (s *Scanner) Jump(e Entry) (bool, error) {
 	if e.Value < 0 || e.Value >= s.End {
 		return false, nil

@@ -9,23 +9,20 @@ import (
 	"github.com/klamm/klamm/storage/internal/producer"
 )
 
-// NoTimestamp is a batch without a timestamp.
+// NoTimestamp is the timestamp of a batch that has none.
 const NoTimestamp = -1
 
-// Segment is one segment of a log: N.log and the files beside it. All of it is
-// guarded by Log.mu, but the bytes below size, which do not change until a
-// truncation replaces them.
+// Segment is N.log and its indexes. The log's lock guards all fields. The bytes below Size
+// change only in a truncation.
 //
-// A segment is sealed once its bytes are synced and its index files hold
-// everything; until then those do not exist. So a segment that has its N.index
-// is complete, and one that has not is suspect at start: it gets its indexes
-// again, and it must reach up to the next segment.
+// A segment is sealed once its bytes are synced and its index files are written; until then
+// those do not exist. A start rebuilds the indexes of a segment that is not sealed.
 type Segment struct {
 	Base    int64
 	Size    int64 // bytes of whole batches in N.log
-	Next    int64 // offset behind the last batch, of one that is not sealed
+	Next    int64 // offset after the last batch; only while it is not sealed
 	Created time.Time
-	File    *Handle // of N.log; nil until somebody uses it
+	File    *Handle // of N.log; nil until its first use
 
 	Offsets Index
 	Times   Index
@@ -41,10 +38,10 @@ type Segment struct {
 	// HasMarkers is set if recovery found control batches in the segment.
 	HasMarkers bool
 	Sealed     bool
-	// Stale: index files are there that are not to be believed.
+	// Stale is set if index files exist that must not be used.
 	Stale bool
 
-	// bytesSinceIndex counts the log since the last index entry.
+	// bytesSinceIndex is the size of the batches since the last index entry.
 	bytesSinceIndex int64
 	// MaxTimestamp is the largest of all batches, OffsetOfMax the last offset of
 	// the first batch that has it. They are valid unless there is a Claim.
@@ -58,10 +55,11 @@ type Segment struct {
 	nextHint int
 }
 
-// hint is a position that somebody will soon read from: where the last
-// appends began and where the last reads ended.
+// hint is the likely position of a coming read: the start of a recent append, or the end of
+// a recent read.
 type hint struct{ offset, position int64 }
 
+// New returns an empty segment.
 func New(base int64, now time.Time) *Segment {
 	return &Segment{
 		Base: base, Next: base, Created: now,
@@ -71,6 +69,7 @@ func New(base int64, now time.Time) *Segment {
 	}
 }
 
+// AddHint records the position of the batch that starts at an offset.
 func (s *Segment) AddHint(offset, position int64) {
 	s.hints[s.nextHint] = hint{offset, position}
 	s.nextHint = (s.nextHint + 1) % len(s.hints)
@@ -86,8 +85,8 @@ func (s *Segment) FindHint(offset int64) (int64, bool) {
 	return 0, offset == s.Base
 }
 
-// AddBatch adds a batch that stands at position to the indexes. Every batch is
-// looked at, not every append: a follower appends many at once.
+// AddBatch adds the batch at a position to the indexes. It is called for each batch, not
+// each append, because a follower appends many at once.
 func (s *Segment) AddBatch(b batch.Batch, position int64, interval int32) {
 	last := b.LastOffset()
 	if ts := b.MaxTimestamp(); ts > s.MaxTimestamp {
@@ -101,7 +100,7 @@ func (s *Segment) AddBatch(b batch.Batch, position int64, interval int32) {
 	s.bytesSinceIndex += int64(b.Size())
 }
 
-// IndexMaxTimestamp adds the largest timestamp so far to the time index, if it is news.
+// IndexMaxTimestamp adds the largest timestamp to the time index, if it has increased.
 func (s *Segment) IndexMaxTimestamp() {
 	e, ok := s.Times.last()
 	if s.MaxTimestamp > e.Key || !ok && s.MaxTimestamp > NoTimestamp {
@@ -109,8 +108,8 @@ func (s *Segment) IndexMaxTimestamp() {
 	}
 }
 
-// IndexFull tells whether an index has no room for one more entry. The time
-// index keeps one back for the last entry of a closed segment.
+// IndexFull reports whether an index has no room for another entry. The time index
+// reserves one for the roll.
 func (s *Segment) IndexFull(configured int32) bool {
 	return s.Offsets.Entries >= s.Offsets.maxEntries(configured) ||
 		s.Times.Entries >= s.Times.maxEntries(configured)-1
@@ -150,7 +149,7 @@ func (s *Segment) Rewind() {
 	}
 }
 
-// MarkSealed lets go of the indexes on the heap: the files have them.
+// MarkSealed frees the indexes on the heap, once their files are written.
 func (s *Segment) MarkSealed() {
 	s.Sealed = true
 	s.Offsets.OnDisk, s.Offsets.Heap = true, nil
