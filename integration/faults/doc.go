@@ -23,7 +23,11 @@
 //	metadata/replay    what can not be applied (B056)
 //	metadata/snapshot  an unknown type (B081)
 //	raftlog            hand-overs that fail (B062 B063)
-//	storage            short writes (B221)
+//	storage            short writes (B221: TestShortWrite), retention by size and on a
+//	                   tight volume (B150 B152)
+//
+// Compaction (B122 B143 B144 B146 B147 B149 B215) is tested in storage/cleaner_test.go,
+// storage/cleaner_faults_test.go and integration/compaction.
 //
 // Among packages of integration, sim looks at what consumers see (B027 B047 B048) and
 // at blocks of producer ids (B134); partitions has nodes cut off and stopped (B039 B041
@@ -40,7 +44,6 @@
 //
 //	transactions          B017 B018 B020 B128 B129 B131 B132 B135 B137 B138 B140
 //	                      B141; of B008 more than the refusal
-//	compaction            B122 B143 B144 B146 B147 B149 B215
 //	enforced quotas       B186; of B183 that a user is held to the default
 //	authorization         B171 B173 B174 B176
 //	SASL, TLS             B177 B180; of B188 the login
