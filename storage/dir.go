@@ -220,7 +220,7 @@ func (d *Dir) beginUse(warn func(err error)) error {
 		var bad *FormatError
 		if errors.As(err, &bad) {
 			warn(err)
-			read, err = map[protocol.TopicPartition]int64{}, nil
+			read, err = map[protocol.TopicPartition]int64{}, d.fs.Remove(bad.Path) // Kafka would fail on it
 		}
 		if err != nil {
 			return err

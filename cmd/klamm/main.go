@@ -11,6 +11,7 @@
 //	klamm quorum add|remove|replace NODE    who votes
 //	klamm log dump FILE|DIR                 what a partition's files hold
 //	klamm log strays DIR...                 list or remove stray logs
+//	klamm fsck DIR                          check or repair the files of a stopped node
 //	klamm replicas verify TOPIC             whether all brokers hold the same
 //	klamm reassign status                   which partitions move, and how far they are
 //	klamm can-stop NODE...                  whether nodes can be stopped safely
@@ -19,7 +20,7 @@
 // Every subcommand is a file. They parse flags, build a config.Config and
 // call; what a node is lives in cmd/node. Only main exits: 0 after a clean
 // stop, 1 when something failed, 2 when the command line or the configuration
-// is wrong.
+// is wrong. fsck has further codes for what it finds.
 package main
 
 import (
@@ -54,9 +55,12 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	root.SetErr(stderr)
 	err := root.ExecuteContext(ctx)
 	var usage usageError
+	var code exitCode
 	switch {
 	case err == nil:
 		return 0
+	case errors.As(err, &code):
+		return int(code)
 	case errors.As(err, &usage):
 		fmt.Fprintln(stderr, "klamm:", err)
 		return 2
@@ -64,6 +68,11 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	fmt.Fprintln(stderr, "klamm:", err)
 	return 1
 }
+
+// exitCode is the result of a command that has printed all there is to say.
+type exitCode int
+
+func (c exitCode) Error() string { return fmt.Sprintf("exit code %d", int(c)) }
 
 // usageError is a mistake of the caller: exit code 2.
 type usageError struct{ error }
@@ -86,7 +95,7 @@ func newRootCommand() *cobra.Command {
 		return usagef("%w; see %s --help", err, cmd.CommandPath())
 	})
 	root.SetHelpCommand(newHelpCommand())
-	root.AddCommand(newServerCommand(), newConfigCommand(), newStorageCommand(), newMetadataCommand(), newQuorumCommand(), newLogCommand(), newReplicasCommand(), newReassignCommand(), newCanStopCommand(), newVersionCommand())
+	root.AddCommand(newServerCommand(), newConfigCommand(), newStorageCommand(), newMetadataCommand(), newQuorumCommand(), newLogCommand(), newFsckCommand(), newReplicasCommand(), newReassignCommand(), newCanStopCommand(), newVersionCommand())
 	return root
 }
 

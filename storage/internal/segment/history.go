@@ -22,7 +22,7 @@ type History struct {
 	// Unwritten are the encoded snapshots that have no file yet, by offset.
 	Unwritten    map[int64][]byte
 	Now          time.Time
-	ExpirationMs int64 // producer.id.expiration.ms
+	ExpirationMs int64 // producer.id.expiration.ms, or 0 if it is unknown
 	// Rejected is called for each snapshot that is corrupt or stale. It may be nil.
 	Rejected func(path string, reason error) error
 }
@@ -56,7 +56,7 @@ func (h History) Restore(from, end int64, aborted func(producer.AbortedTxn)) (Re
 	r := Restored{State: producer.NewState(), Snapshot: offset}
 	for _, p := range entries {
 		r.Transactional = r.Transactional || p.CoordinatorEpoch >= 0
-		if p.SeenMs = h.Now.UnixMilli(); !p.Expired(p.SeenMs, h.ExpirationMs) {
+		if p.SeenMs = h.Now.UnixMilli(); h.ExpirationMs == 0 || !p.Expired(p.SeenMs, h.ExpirationMs) {
 			r.Load(p)
 		}
 	}

@@ -1,0 +1,152 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"unicode"
+	"unicode/utf16"
+
+	"github.com/spf13/cobra"
+
+	"github.com/klamm/klamm/cmd/internal/fsck"
+	"github.com/klamm/klamm/storage"
+)
+
+// The exit codes of a check that was completed.
+const (
+	exitRepairable exitCode = 3
+	exitDamaged    exitCode = 4
+)
+
+func newFsckCommand() *cobra.Command {
+	var opts fsck.Options
+	var asJSON bool
+	cmd := &cobra.Command{
+		Use:   "fsck DIR",
+		Short: "Check the files of a stopped node",
+		Long: `Read every batch in a log directory, or in one replica's directory, and compare the
+indexes, snapshots and checkpoints with them. Report what is wrong, where, and what
+klamm would do at its next start. The directory can be klamm's or Apache Kafka's,
+and the node must be stopped.
+
+Nothing is changed without --repair, which rebuilds derived files and never changes
+records.
+
+Exit codes:
+  0  nothing is wrong, or everything was repaired
+  1  the check or the repair could not be completed
+  2  the command line is wrong
+  3  derived files are wrong, and --repair can rebuild them
+  4  there is damage that --repair cannot correct`,
+		Example: `  klamm fsck /var/lib/klamm
+  klamm fsck --json /var/lib/klamm/orders-0
+  klamm fsck --repair --metadata-dir /disk1/klamm /disk2/klamm`,
+		Args: oneArg("directory"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			bar := progressBar{out: cmd.ErrOrStderr()}
+			if isTerminal(bar.out) {
+				opts.Progress = bar.update
+			}
+			report, err := fsck.Run(cmd.Context(), args[0], opts)
+			bar.erase()
+			if errors.Is(err, fsck.ErrNoLogs) {
+				return usagef("%s", printable(err.Error()))
+			} else if err != nil {
+				return errors.New(printable(err.Error()))
+			}
+			return printCheck(cmd.OutOrStdout(), report, asJSON)
+		},
+	}
+	cmd.Flags().BoolVar(&opts.Repair, "repair", false, "rebuild the derived files that are wrong")
+	cmd.Flags().StringVar(&opts.MetadataDir, "metadata-dir", "", "the log directory with the metadata log, if it is another one")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "a JSON object")
+	return cmd
+}
+
+// printCheck prints a report and returns its exit code.
+func printCheck(out io.Writer, report storage.CheckReport, asJSON bool) error {
+	count := map[storage.Severity]int{}
+	for _, f := range report.Findings {
+		count[f.Severity]++
+	}
+	var text strings.Builder
+	if !asJSON {
+		formatCheck(&text, report, count)
+	} else if err := writeJSON(&text, report); err != nil {
+		return err
+	}
+	for line := range strings.Lines(text.String()) {
+		if _, err := fmt.Fprintln(out, printable(strings.TrimSuffix(line, "\n"))); err != nil {
+			return err
+		}
+	}
+	switch {
+	case count[storage.SeverityDamaged] > 0:
+		return exitDamaged
+	case count[storage.SeverityRepairable] > 0:
+		return exitRepairable
+	}
+	return nil
+}
+
+func formatCheck(w *strings.Builder, report storage.CheckReport, count map[storage.Severity]int) {
+	for _, f := range report.Findings {
+		fmt.Fprintf(w, "%s: %s", f.Severity, printable(f.Path))
+		if f.Position != nil {
+			fmt.Fprintf(w, ", byte %d, offset %d", *f.Position, *f.Offset)
+		}
+		fmt.Fprintf(w, "\n  %.500s\n", printable(f.Problem))
+		if f.AtStart != "" {
+			fmt.Fprintf(w, "  A start %s.\n", f.AtStart)
+		}
+	}
+	var bytes int64
+	for _, log := range report.Logs {
+		bytes += log.Bytes
+	}
+	shutdown := "clean"
+	if !report.CleanShutdown {
+		shutdown = "not marked clean, so a start recovers the unflushed segments"
+	}
+	fmt.Fprintf(w, "logs: %d, bytes: %d, shutdown: %s\n", len(report.Logs), bytes, shutdown)
+	fmt.Fprintf(w, "damaged: %d, repairable: %d, repaired: %d, notes: %d\n",
+		count[storage.SeverityDamaged], count[storage.SeverityRepairable], count[storage.SeverityRepaired], count[storage.SeverityNote])
+}
+
+// printable escapes what a terminal would not show as text, in JSON's notation.
+func printable(text string) string {
+	var b strings.Builder
+	for _, r := range text {
+		if unicode.IsPrint(r) {
+			b.WriteRune(r)
+			continue
+		}
+		for _, unit := range utf16.AppendRune(nil, r) {
+			fmt.Fprintf(&b, `\u%04x`, unit)
+		}
+	}
+	return b.String()
+}
+
+// progressBar redraws one line of a terminal.
+type progressBar struct {
+	out  io.Writer
+	line string
+}
+
+func (p *progressBar) update(done, total int64) {
+	const width = 40
+	share := float64(done) / float64(max(total, 1))
+	if line := fmt.Sprintf("[%-*s] %5.1f%% of %d MiB", width, strings.Repeat("#", int(share*width)), 100*share, total>>20); line != p.line {
+		p.line = line
+		fmt.Fprint(p.out, "\r", line)
+	}
+}
+
+func (p *progressBar) erase() {
+	if p.line != "" {
+		fmt.Fprintf(p.out, "\r%*s\r", len(p.line), "")
+	}
+}

@@ -1,0 +1,66 @@
+package main
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/klamm/klamm/storage"
+)
+
+func TestFsck(t *testing.T) {
+	const kafka, hostile = "../../storage/testdata/kafka/", "a\x1b[2J\u009b\u202e\nb"
+	dir := t.TempDir()
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	expect := func(want int, text string, args ...string) string {
+		t.Helper()
+		code, stdout, stderr := klamm(append([]string{"fsck"}, args...)...)
+		if out := stdout + stderr; code != want || !strings.Contains(out, text) || strings.ContainsAny(out, "\x1b\u009b\u202e\r") {
+			t.Fatalf("%q: exit code %d, want %d and %q in %q", args, code, want, text, out)
+		}
+		return stdout
+	}
+	expect(2, "one directory")
+	expect(2, "not a log directory", dir)
+	expect(2, "not a log directory", filepath.Join(dir, hostile))
+	for _, healthy := range []string{"clean", "killed/golden-0", "compacted/t-0"} {
+		expect(0, "damaged: 0, repairable: 0, repaired: 0, notes: 0", kafka+healthy)
+	}
+
+	must(os.CopyFS(dir, os.DirFS(kafka+"clean")))
+	expect(1, "meta.properties is missing", "--metadata-dir", t.TempDir(), dir)
+	segment := filepath.Join(dir, "golden-0", "00000000000000000018")
+	must(os.Remove(segment + ".txnindex"))
+	expect(3, "repairable: "+segment+".txnindex", dir)
+	expect(0, "repaired: 1", "--repair", filepath.Dir(segment))
+	expect(0, `"findings": []`, "--json", dir)
+
+	must(os.Truncate(segment+".log", 1850))
+	expect(4, segment+".log, byte ", "--repair", dir)
+	must(os.Mkdir(filepath.Join(dir, hostile), 0o755))
+	expect(4, `a\u001b[2J\u009b\u202e\u000ab`, dir)
+	var report storage.CheckReport
+	must(json.Unmarshal([]byte(expect(4, "", "--json", dir)), &report))
+	if f := report.Findings[0]; filepath.Base(f.Path) != hostile || f.AtStart != "fails" {
+		t.Errorf("first finding: %+v", f)
+	}
+}
+
+func TestProgressBarRedrawsOnlyChanges(t *testing.T) {
+	var out strings.Builder
+	bar := progressBar{out: &out}
+	bar.update(1<<20, 4<<20)
+	bar.update(1<<20+1, 4<<20)
+	bar.erase()
+	const line = "[##########                              ]  25.0% of 4 MiB"
+	if want := "\r" + line + "\r" + strings.Repeat(" ", len(line)) + "\r"; out.String() != want {
+		t.Errorf("got %q, want %q", out.String(), want)
+	}
+}
