@@ -118,6 +118,10 @@ func (l *Log) setDamageLocked(s *segment.Segment, f findings) {
 	if slices.Equal(before, f.ranges) {
 		return
 	}
+	if len(l.damage.saved)+len(l.damageLocked()) == 0 {
+		// A leftover was meant for other damage. If this fails, so do the writes of a repair.
+		_ = durable.Remove(l.fs, filepath.Join(l.path, discardFile))
+	}
 	for _, r := range f.ranges {
 		if !r.Suspected && !slices.ContainsFunc(before, func(old damage.Range) bool { return old.From == r.From }) {
 			l.log.Error().Str("path", l.file(s.Base, segment.LogSuffix)).Int64("position", r.Start).Int64("from", r.From).Int64("to", r.To).

@@ -101,6 +101,7 @@ type inspection struct {
 	scan        damage.Scan
 	sealed      bool // and not active
 	truncations int
+	known       []damage.Range // when it was opened
 }
 
 // openInspection opens the first segment from an offset on that should hold anything. It
@@ -125,7 +126,8 @@ func (l *Log) openInspection(offset int64) (*inspection, error) {
 	if err != nil {
 		return nil, l.failLocked(err)
 	}
-	return &inspection{l, s, file, l.scanLocked(damage.SkipBadSectors{File: file}, s.Base, s.Size, end), s.Sealed && !active, l.damage.truncations}, nil
+	scan := l.scanLocked(damage.SkipBadSectors{File: file}, s.Base, s.Size, end)
+	return &inspection{l, s, file, scan, s.Sealed && !active, l.damage.truncations, l.damage.ranges[s]}, nil
 }
 
 func (in *inspection) currentLocked() bool {
@@ -143,7 +145,8 @@ func (in *inspection) run() error {
 	defer l.syncing.Unlock()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if in.currentLocked() {
+	// A slow scan must not undo what a later one has found.
+	if in.currentLocked() && slices.Equal(in.known, l.damage.ranges[in.segment]) {
 		put(&l.damage.inspected, in.scan.Base, true)
 		l.setDamageLocked(in.segment, f)
 	}

@@ -163,7 +163,10 @@ func (r *reader) slice(maxBytes int, minOneBatch bool) (*Slice, error) {
 	if end == start {
 		return emptySlice, nil
 	}
-	return &Slice{log: r.log, segment: r.base, offset: r.offset, next: r.next, file: r.file, position: start, size: int(end - start), swaps: r.swaps, compacted: r.compacted}, nil
+	return &Slice{
+		log: r.log, segment: r.base, offset: r.offset, read: span{start, end - start}, next: r.next,
+		file: r.file, position: start, size: int(end - start), swaps: r.swaps, compacted: r.compacted,
+	}, nil
 }
 
 // seek moves to the batch that holds the offset, or to the first behind it;

@@ -44,7 +44,7 @@ func (r *reader) checkGap() error {
 	if !r.verify || r.last {
 		return nil
 	}
-	gap := Slice{log: r.log, segment: r.base, offset: r.offset, next: r.end, position: r.size}
+	gap := Slice{log: r.log, segment: r.base, offset: r.offset, next: r.end, read: span{position: r.size}}
 	return gap.verify(r.end)
 }
 
@@ -61,12 +61,12 @@ func (s *Slice) Verify() error {
 func (s *Slice) verify(to int64) error {
 	l := s.log
 	l.mu.Lock()
-	scan := l.scanLocked(s.file, s.segment, s.position+int64(s.size), s.next)
+	scan := l.scanLocked(s.file, s.segment, s.read.position+s.read.size, s.next)
 	// Only a store that verifies reads is sure to have its suspicions settled.
 	suspicious := l.opts.verifyReads != VerifyNone && !l.damage.inspected[s.segment]
 	l.mu.Unlock()
 	var found *damage.Range
-	scan.Start, scan.From, scan.To = s.position, s.offset, to
+	scan.Start, scan.From, scan.To = s.read.position, s.offset, to
 	scan.Found = func(r damage.Range) bool {
 		if !r.Suspected || suspicious {
 			found = &r

@@ -65,7 +65,7 @@ func (l *Log) recoverLocked(i int) (cut *segment.Damage, _ error) {
 	scan.Found = func(r damage.Range) bool {
 		switch {
 		case r.Suspected:
-		case l.keepsLocked(i, r):
+		case l.keepsLocked(i, r) && !l.tornLocked(i, r, scan.End):
 			kept.ranges, s.Size, s.Next = append(kept.ranges, r), r.End, r.To
 			for _, e := range l.epochs.Entries {
 				if r.From <= e.Start && e.Start < r.To {

@@ -42,6 +42,17 @@ func (l *Log) keepsLocked(i int, r damage.Range) bool {
 	return l.opts.Clean || r.From < l.syncedLocked() || closed && l.segments[i+1].Base <= l.syncedLocked()
 }
 
+// tornLocked reports whether a range is a partial batch at the end of a log after a crash. No
+// record is lost by cutting it, and the recovery point may be what is wrong.
+func (l *Log) tornLocked(i int, r damage.Range, size int64) bool {
+	if l.opts.Clean || i < len(l.segments)-1 || r.End < size || r.From < l.listedEndLocked() {
+		return false
+	}
+	frame := make(batch.Batch, batch.FrameSize)
+	n, _ := l.segments[i].File.ReadAt(frame, r.Start)
+	return n < len(frame) || r.Start+int64(frame.Size()) > size
+}
+
 // keepMissingTailLocked lists the records as damaged that a log lacks at its end. With a lower
 // end offset it would, as a leader, make the other replicas truncate them. The recovery point
 // can be stale, so it counts only with the producer snapshot that a shutdown or roll left there.

@@ -89,11 +89,7 @@ func (r *repair) run(ctx context.Context, l *Log, base int64, sources []Source) 
 
 // fetchPatches stages what it can, and returns the error of the first range that remains.
 func (r *repair) fetchPatches(ctx context.Context, sources []Source) (missing error) {
-	l := r.log
-	l.mu.Lock()
-	ranges := l.damage.ranges[r.segment]
-	l.mu.Unlock()
-	for _, bad := range ranges {
+	for _, bad := range r.known {
 		p, err := r.fetchPatch(ctx, bad, sources)
 		switch {
 		case err == nil, ctx.Err() != nil:

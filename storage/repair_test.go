@@ -189,6 +189,12 @@ func TestDamageIsKeptAndRepaired(t *testing.T) {
 				if c.spoil(r); when != "running" {
 					r.open(r.mem.Kill())
 				}
+				if name == "active cut" && when == "killed" {
+					if r.LEO() != c.from || len(r.Recovery().Kept) != 1 {
+						t.Fatalf("a torn tail is not truncated: %+v", r.Recovery())
+					}
+					return
+				}
 				r.scrub()
 				r.expectDamage(c.from, c.to)
 				if !r.Damage()[0].Suspected {
@@ -254,7 +260,9 @@ func TestDamagedReplicasRepairEachOther(t *testing.T) {
 }
 
 func TestRepairLeavesWhatNoReplicaHas(t *testing.T) {
-	r := fullReplica(t).spoil(12, 14, 17)
+	r := fullReplica(t)
+	check(t, writeFile(r.mem, r.path+"/"+discardFile, nil)) // from before the damage
+	r.spoil(12, 14, 17)
 	if r.repair(fullReplica(t).spoil(14), fullReplica(t, 14), emptyReplica(t)) == nil {
 		t.Fatal("no error")
 	}
@@ -380,4 +388,15 @@ func TestRepairWaitsForSpace(t *testing.T) {
 	r.mem.SetVolume(0)
 	check(t, r.repair(fullReplica(t)))
 	r.expectIntact()
+}
+
+func TestSliceWithoutEmptyBatchesVerifies(t *testing.T) {
+	r := emptyReplica(t)
+	r.Log.cfg.Compaction.Enabled = true
+	_, err := r.AppendAsFollower(append(replicaBatch(t, 1).AppendEmpty(replicaBatch(t, 0)), replicaBatch(t, 2)...))
+	check(t, err)
+	s, err := r.ReadRecords(0, 1000, 3, true)
+	check(t, err)
+	defer s.Release()
+	check(t, s.Verify())
 }

@@ -16,6 +16,7 @@ type Slice struct {
 	log      *Log
 	segment  int64 // base offset
 	offset   int64 // that was asked for
+	read     span  // before empty batches were left out
 	next     int64
 	file     *segment.Handle // nil for an empty slice
 	held     *os.File        // set by File

@@ -1,0 +1,33 @@
+package replica
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/protocol"
+)
+
+func TestRepairWaitsForWhatThePeerMayHaveCompacted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		end := []kmsg.ListOffsetsResponseTopicPartition{{Offset: 10}}
+		source := peerSource{partition: &Partition{highWatermark: 9}}
+		source.cfg.Request = func(context.Context, protocol.NodeID, kmsg.Request) (kmsg.Response, error) {
+			return &kmsg.ListOffsetsResponse{Topics: []kmsg.ListOffsetsResponseTopic{{Partitions: end}}}, nil
+		}
+		if _, err := source.Settle(t.Context()); err == nil {
+			t.Error("settled below the peer's log end offset")
+		}
+		source.partition.highWatermark = 10
+		for _, reports := range []bool{false, true} {
+			if reports {
+				compactionReport{}.addTo(&end[0].UnknownTags)
+			}
+			if coordinated, err := source.Settle(t.Context()); err != nil || coordinated != reports {
+				t.Errorf("peer reports %t: coordinated %t, %v", reports, coordinated, err)
+			}
+		}
+	})
+}
