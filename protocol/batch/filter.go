@@ -54,13 +54,13 @@ type KeyedRecord struct {
 	Tombstone bool
 }
 
-// Filter removes records from batches, one batch at a time: Select chooses the records
+// Filter removes records from batches, one batch at a time: Scan shows the records
 // and Rewrite builds the result. The zero value is ready to use, and reuses its buffers.
 type Filter struct {
 	source   Batch
 	records  []byte // uncompressed, unless streamed
 	streamed bool   // the records are too large to hold and are decompressed for each use
-	selected []bool
+	plain    stream
 
 	decompressed []byte
 	retained     bytes.Buffer
@@ -68,35 +68,33 @@ type Filter struct {
 	prefix       [2*binary.MaxVarintLen64 + 1]byte
 }
 
-// Select calls keep for each record of b and returns how many it kept. keep must not read
-// another batch. b must stay unchanged until Rewrite.
-func (f *Filter) Select(b Batch, keep func(KeyedRecord) bool) (kept int, err error) {
-	f.source, f.records, f.streamed, f.selected = b, b.Records(), false, f.selected[:0]
+// Scan calls visit for each record of b. visit must not read another batch, and b must
+// stay unchanged until Rewrite.
+func (f *Filter) Scan(b Batch, visit func(KeyedRecord)) (err error) {
+	f.source, f.records, f.streamed = b, b.Records(), false
 	if b.Codec() != CodecNone && b.RecordCount() > 0 {
 		f.decompressed, err = Decompress(b.Codec(), f.decompressed[:0], b.Records(), smallBatch/2)
 		f.records, f.streamed = f.decompressed, errors.Is(err, ErrDecompressedSize)
 		if err != nil && !f.streamed {
-			return 0, err
+			return err
 		}
 	}
 	base := b.BaseOffset()
-	err = f.each(func(s *stream, _ int, _ int64) error {
-		r, err := s.keyed(base)
-		if err != nil {
-			return err
+	return f.each(nil, func(s *stream, _ int64) error {
+		offset := base + int64(s.length())
+		key, tombstone, err := s.key()
+		if err == nil {
+			visit(KeyedRecord{offset, key, tombstone})
 		}
-		ok := keep(r)
-		if f.selected = append(f.selected, ok); ok {
-			kept++
-		}
-		return nil
+		return err
 	})
-	return kept, err
 }
 
-// each calls visit for every record, with the stream at the record's offset delta.
-func (f *Filter) each(visit func(s *stream, index int, timestamp int64) error) (err error) {
-	s := new(plainStream(f.records))
+// each calls visit for the selected records, or all if that is nil, with
+// the stream at the record's offset delta.
+func (f *Filter) each(selected []bool, visit func(s *stream, timestamp int64) error) (err error) {
+	f.plain = plainStream(f.records)
+	s := &f.plain
 	if f.streamed {
 		if s, err = openStream(f.source.Codec(), f.source.Records(), maxDecompressed, false); err != nil {
 			return err
@@ -111,9 +109,11 @@ func (f *Filter) each(visit func(s *stream, index int, timestamp int64) error) (
 			return s.bad()
 		}
 		s.rem = size
-		s.skip(1) // attributes
-		if err := visit(s, i, base+s.varlong()); err != nil {
-			return err
+		if selected == nil || selected[i] {
+			s.skip(1) // attributes
+			if err := visit(s, base+s.varlong()); err != nil {
+				return err
+			}
 		}
 		if s.skip(s.rem); s.rem != 0 {
 			return s.bad()
@@ -125,33 +125,27 @@ func (f *Filter) each(visit func(s *stream, index int, timestamp int64) error) (
 	return nil
 }
 
-// keyed reads a record from its offset delta to the length of its value.
-func (s *stream) keyed(baseOffset int64) (KeyedRecord, error) {
-	r := KeyedRecord{Offset: baseOffset + int64(s.length())}
+// key reads a record's key, and whether its value is null.
+func (s *stream) key() (key []byte, tombstone bool, _ error) {
 	length := s.length()
 	size := max(length, 0)
 	if size > maxFilterKey && s.codec != CodecNone {
-		return r, errLargeKey
+		return nil, false, errLargeKey
 	}
-	// Reading on could move the window under the key, so the value's length is only peeked at.
-	need := min(s.rem, size+binary.MaxVarintLen64)
-	if need <= size || !s.ensure(need) {
-		return r, s.bad()
+	if size >= s.rem || len(s.buf) <= size && !s.ensure(size+1) {
+		return nil, false, s.bad()
 	}
-	value, n := binary.Varint(s.buf[size:need])
-	if n <= 0 {
-		return r, s.bad()
+	if length >= 0 {
+		key = s.buf[:size:size]
 	}
-	if r.Tombstone = value < 0; length >= 0 {
-		r.Key = s.buf[:size:size]
-	}
-	return r, nil
+	// Reading on could move the window under the key. The lowest bit of the value's length is its sign.
+	return key, s.buf[size]&1 != 0, nil
 }
 
-// Rewrite returns a batch of the selected records, of which there is at least one. It has
+// Rewrite returns the scanned batch with the records selected by index, at least one. It has
 // the original's offsets, epochs and sequences. A positive deleteHorizon is set in it. The
 // batch is valid until the next call.
-func (f *Filter) Rewrite(codec Codec, deleteHorizon int64) (Batch, error) {
+func (f *Filter) Rewrite(selected []bool, codec Codec, deleteHorizon int64) (Batch, error) {
 	b := f.source
 	attributes, base := b.Attributes()&^codecMask|int16(codec), b.BaseTimestamp()
 	if deleteHorizon > 0 {
@@ -160,10 +154,7 @@ func (f *Filter) Rewrite(codec Codec, deleteHorizon int64) (Batch, error) {
 	dst := limitedBuffer{buf: append(f.result[:0], b[:HeaderSize]...), limit: min(2*len(b)+maxFilterGrowth, math.MaxInt32)}
 	count, newest := 0, int64(math.MinInt64)
 	err := f.compress(&dst, codec, func(w io.Writer) error {
-		return f.each(func(s *stream, i int, timestamp int64) error {
-			if !f.selected[i] {
-				return nil
-			}
+		return f.each(selected, func(s *stream, timestamp int64) error {
 			count, newest = count+1, max(newest, timestamp)
 			return f.copyRecord(w, s, timestamp-base)
 		})

@@ -38,23 +38,22 @@ func oddRecords(b Batch) (odd []string, err error) {
 	return odd, err
 }
 
-func keepOdd(r KeyedRecord) bool { return r.Offset&1 == 1 }
-
 func TestFilterPreservesRecordsAndHeader(t *testing.T) {
 	var f Filter
 	for codec := CodecNone; codec <= CodecZstd; codec++ {
 		for i, size := range []int{0, 300, smallBatch / 7} { // the last is streamed
 			in, horizon := filterInput(t, Options{Codec: codec, AppendTime: i == 1}, size), int64(i)<<40
-			kept, err := f.Select(in, func(r KeyedRecord) bool {
+			var odd []bool
+			err := f.Scan(in, func(r KeyedRecord) {
 				if r.Key[0] != byte(r.Offset-100) || r.Tombstone != (r.Offset == 103) {
 					t.Errorf("%s: wrong record %+v", codec, r)
 				}
-				return keepOdd(r)
+				odd = append(odd, r.Offset&1 == 1)
 			})
-			if err != nil || kept != 2 {
-				t.Fatalf("%s: kept %d, %v", codec, kept, err)
+			if err != nil {
+				t.Fatalf("%s: %v", codec, err)
 			}
-			out, err := f.Rewrite(codec, horizon)
+			out, err := f.Rewrite(odd, codec, horizon)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -79,7 +78,7 @@ func TestFilterRefusesAHugeCompressedKey(t *testing.T) {
 	builder.Append(Record{Key: make([]byte, maxFilterKey+1)})
 	b, err := builder.Build()
 	if err == nil {
-		_, err = new(Filter).Select(b, keepOdd)
+		err = new(Filter).Scan(b, func(KeyedRecord) {})
 	}
 	if !errors.Is(err, errLargeKey) {
 		t.Errorf("got %v", err)
@@ -97,10 +96,11 @@ func FuzzFilter(f *testing.F) {
 			return
 		}
 		var filter Filter
-		kept, err := filter.Select(in, keepOdd)
+		var odd []bool
+		err = filter.Scan(in, func(r KeyedRecord) { odd = append(odd, r.Offset&1 == 1) })
 		var out Batch
-		if err == nil && kept > 0 {
-			out, err = filter.Rewrite(in.Codec(), horizon)
+		if err == nil && slices.Contains(odd, true) {
+			out, err = filter.Rewrite(odd, in.Codec(), horizon)
 		}
 		want, unreadable := oddRecords(in)
 		if unreadable != nil || len(want) == 0 {

@@ -7,6 +7,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/klamm/klamm/protocol/batch"
 )
 
 // offsetMap maps keys to their last offset, in a hash table with linear probing. Like
@@ -21,6 +23,9 @@ type offsetMap struct {
 	used   int
 	limit  int   // of used; at least one slot stays empty
 	base   int64 // the offset before the first one
+
+	queue   [lookahead]record
+	touched uint32 // keeps the compiler from dropping the loads that fill the cache
 }
 
 // slot holds 96 bits of a key's hash. Another 32 choose its place.
@@ -52,13 +57,49 @@ func (m *offsetMap) close() {
 	_ = unix.Munmap(m.memory) // fails only for a range that is not mapped
 }
 
-// find returns the key's slot, or the empty one where it belongs, and the key's hash.
-func (m *offsetMap) find(key []byte) (*slot, slot) {
-	second := maphash.Bytes(m.seeds[1], key)
-	hash := slot{high: maphash.Bytes(m.seeds[0], key), low: uint32(second)}
-	for i := int((second >> 32) * uint64(len(m.slots)) >> 32); ; {
-		if s := &m.slots[i]; s.offset == 0 || s.high == hash.high && s.low == hash.low {
-			return s, hash
+// record is a record with its key hashed.
+type record struct {
+	offset            int64
+	high              uint64
+	low               uint32
+	home              uint32 // the first slot to try
+	hasKey, tombstone bool
+}
+
+// lookahead is how many slots are fetched from memory at a time. Nearly every lookup misses
+// the processor's caches, and misses in a tight loop overlap.
+const lookahead = 64
+
+// scan calls visit for each record of a batch, in order, with its slot in the cache.
+func (m *offsetMap) scan(filter *batch.Filter, b batch.Batch, visit func(*record)) error {
+	n := 0
+	drain := func() {
+		sum := m.touched
+		for i := range m.queue[:n] {
+			sum += m.slots[m.queue[i].home].offset + m.slots[min(int(m.queue[i].home)+2, len(m.slots)-1)].offset
+		}
+		m.touched = sum
+		for i := range m.queue[:n] {
+			visit(&m.queue[i])
+		}
+		n = 0
+	}
+	defer drain()
+	return filter.Scan(b, func(in batch.KeyedRecord) {
+		r, second := &m.queue[n], maphash.Bytes(m.seeds[1], in.Key)
+		r.high, r.low, r.home = maphash.Bytes(m.seeds[0], in.Key), uint32(second), uint32((second>>32)*uint64(len(m.slots))>>32)
+		r.offset, r.hasKey, r.tombstone = in.Offset, in.Key != nil, in.Tombstone
+		if n++; n == lookahead {
+			drain()
+		}
+	})
+}
+
+// find returns the slot of a record's key, or the empty one where it belongs.
+func (m *offsetMap) find(r *record) *slot {
+	for i := int(r.home); ; {
+		if s := &m.slots[i]; s.offset == 0 || s.high == r.high && s.low == r.low {
+			return s
 		}
 		if i++; i == len(m.slots) {
 			i = 0
@@ -66,25 +107,24 @@ func (m *offsetMap) find(key []byte) (*slot, slot) {
 	}
 }
 
-// put records an offset above all earlier ones. It returns false if the map is full.
-func (m *offsetMap) put(key []byte, offset int64) bool {
+// put adds a record that follows all earlier ones. It returns false if the map is full.
+func (m *offsetMap) put(r *record) bool {
 	if m.used == 0 {
-		m.base = offset - 1
+		m.base = r.offset - 1
 	}
-	s, entry := m.find(key)
-	if offset-m.base > math.MaxUint32 || s.offset == 0 && m.used == m.limit {
+	s := m.find(r)
+	if r.offset-m.base > math.MaxUint32 || s.offset == 0 && m.used == m.limit {
 		return false
 	}
 	if s.offset == 0 {
 		m.used++
 	}
-	entry.offset = uint32(offset - m.base)
-	*s = entry
+	*s = slot{r.high, r.low, uint32(r.offset - m.base)}
 	return true
 }
 
-// supersedes reports whether the key has a record after the offset.
-func (m *offsetMap) supersedes(key []byte, offset int64) bool {
-	s, _ := m.find(key)
-	return s.offset != 0 && m.base+int64(s.offset) > offset
+// supersedes reports whether the map has a later record with the same key.
+func (m *offsetMap) supersedes(r *record) bool {
+	s := m.find(r)
+	return s.offset != 0 && m.base+int64(s.offset) > r.offset
 }

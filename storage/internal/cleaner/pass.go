@@ -65,13 +65,14 @@ type Result struct {
 
 type pass struct {
 	Plan
-	log     Log
-	limiter *rate.Limiter
-	offsets *offsetMap
-	filter  batch.Filter
-	txns    transactions
-	epoch   int32 // the leader epoch of the previous batch
-	result  Result
+	log      Log
+	limiter  *rate.Limiter
+	offsets  *offsetMap
+	filter   batch.Filter
+	selected []bool // the records of the current batch that remain
+	txns     transactions
+	epoch    int32 // the leader epoch of the previous batch
+	result   Result
 
 	readBuffer, writeBuffer []byte
 }
@@ -102,11 +103,10 @@ var errMapped = errors.New("end of the dirty section")
 // mapKeys fills the offset map, and lowers End to the first record that does not fit.
 func (p *pass) mapKeys(ctx context.Context) error {
 	p.txns = newTransactions()
-	put := func(r batch.KeyedRecord) bool {
-		if r.Key != nil && r.Offset >= p.FirstDirty && r.Offset < p.End && !p.offsets.put(r.Key, r.Offset) {
-			p.End = r.Offset
+	put := func(r *record) {
+		if r.hasKey && r.offset >= p.FirstDirty && r.offset < p.End && !p.offsets.put(r) {
+			p.End = r.offset
 		}
-		return false
 	}
 	for _, s := range p.Segments {
 		if max(s.Base, p.FirstDirty) >= min(s.End, p.End) {
@@ -119,7 +119,7 @@ func (p *pass) mapKeys(ctx context.Context) error {
 			case b.IsControl():
 				_, err = p.txns.end(b.Batch)
 			case !p.txns.observe(b.Batch) && b.NextOffset() > p.FirstDirty:
-				_, err = p.filter.Select(b.Batch, put)
+				err = p.offsets.scan(&p.filter, b.Batch, put)
 			}
 			return err
 		})

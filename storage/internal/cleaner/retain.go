@@ -29,7 +29,7 @@ func (p *pass) copyBatch(ctx context.Context, b stored, out *output) error {
 	if kept == int(b.RecordCount()) && newHorizon == 0 {
 		return out.keep(ctx, b)
 	}
-	rewritten, err := p.filter.Rewrite(b.header.Codec(), newHorizon)
+	rewritten, err := p.filter.Rewrite(p.selected, b.header.Codec(), newHorizon)
 	if err != nil {
 		return err
 	}
@@ -50,7 +50,7 @@ func (p *pass) selectRecords(b batch.Batch, out *output) (kept int, expiring boo
 		if txn, ok := p.txns.indexEntry(b); ok && needed && txn.LastOffset == b.BaseOffset() {
 			out.segment.Aborted = append(out.segment.Aborted, txn)
 		}
-		kept, err = p.filter.Select(b, func(batch.KeyedRecord) bool { return true })
+		kept, err = p.selectIf(b, func(*record) bool { return true })
 		return kept, !needed, err
 	}
 	switch {
@@ -59,20 +59,31 @@ func (p *pass) selectRecords(b batch.Batch, out *output) (kept int, expiring boo
 	case p.txns.observe(b):
 		return 0, false, nil
 	}
-	kept, err = p.filter.Select(b, func(r batch.KeyedRecord) bool {
+	kept, err = p.selectIf(b, func(r *record) bool {
 		switch {
-		case r.Offset >= p.End:
+		case r.offset >= p.End:
 			return true
-		case r.Key == nil:
+		case !r.hasKey:
 			p.result.KeylessRecords++
 			return false
-		case r.Tombstone && expired, p.offsets.supersedes(r.Key, r.Offset):
+		case r.tombstone && expired, p.offsets.supersedes(r):
 			return false
 		}
-		expiring = expiring || r.Tombstone
+		expiring = expiring || r.tombstone
 		return true
 	})
 	return kept, expiring, err
+}
+
+func (p *pass) selectIf(b batch.Batch, keep func(*record) bool) (kept int, err error) {
+	p.selected = p.selected[:0]
+	err = p.offsets.scan(&p.filter, b, func(r *record) {
+		ok := keep(r)
+		if p.selected = append(p.selected, ok); ok {
+			kept++
+		}
+	})
+	return kept, err
 }
 
 // scheduleRemoval notes when a batch's tombstones or marker expire. It returns the delete
