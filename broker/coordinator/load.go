@@ -137,6 +137,9 @@ func (s *shard) loadFrom(offset int64) (next int64, records int, err error) {
 		return offset, 0, err
 	}
 	buf, err := fetched.Records.Bytes()
+	if err == nil {
+		err = fetched.Records.Verify() // starts the repair of any damage
+	}
 	fetched.Records.Release()
 	if err != nil {
 		return offset, 0, err

@@ -3,10 +3,8 @@
 package upgrade
 
 import (
-	"errors"
 	"fmt"
 	"os"
-	"slices"
 	"testing"
 
 	"github.com/klamm/klamm/integration/harness"
@@ -15,7 +13,7 @@ import (
 )
 
 // The last release skipped a corrupt batch of __consumer_offsets. This build refuses to
-// load the partition until the operator removes the batch, as docs/upgrading.md says.
+// load the partition until the operator discards the batch, as docs/upgrading.md says.
 func TestCorruptOffsetsBatchCanBeRemoved(t *testing.T) {
 	t.Parallel()
 	n := harness.Configured(t, harness.Klamm, "offsets.topic.num.partitions=1")
@@ -33,20 +31,16 @@ func TestCorruptOffsetsBatchCanBeRemoved(t *testing.T) {
 	segment := n.Data(protocol.OffsetsTopic+"-0", "00000000000000000000")
 	content, err := os.ReadFile(segment + ".log")
 	must(t, err)
-	first, rest, err := batch.Next(content)
+	_, rest, err := batch.Next(content)
 	must(t, err)
-	second, rest, err := batch.Next(rest)
+	second, _, err := batch.Next(rest)
 	must(t, err)
 	second[len(second)-3] ^= 1
 	must(t, os.WriteFile(segment+".log", content, 0o644))
 	n.Use(harness.Binary(t))
 	n.Restart()
-	w.Logged(n, "the batch at offset 1 is corrupt")
-	n.Stop()
-
-	must(t, os.WriteFile(segment+".log", slices.Concat([]byte(first), rest), 0o644))
-	must(t, errors.Join(os.Remove(segment+".index"), os.Remove(segment+".timeindex")))
-	n.Restart()
+	w.Logged(n, "cannot repair a damaged replica")
+	must(t, os.WriteFile(n.Data(protocol.OffsetsTopic+"-0", "klamm.discard-damage"), nil, 0o644))
 	for group, want := range map[string]int64{"0": 0, "1": -1, "2": 2, "99": 99} {
 		if got := w.Committed(group); got != want {
 			t.Errorf("group %s has offset %d, want %d", group, got, want)
