@@ -4,7 +4,8 @@
 //
 // Log is one replica's log: segments, indexes, leader epochs and producer state. Dir
 // is a log directory with its lock, identity and checkpoints. Store is all logs of a
-// node. Package vfs is the file system, and internal/filecache limits its descriptors.
+// node. Cleaner compacts them. Package vfs is the file system; the file formats, the
+// producer state and the compaction rules are in the packages under internal.
 //
 //	dir, err := storage.OpenDir(vfs.OS(), path, time.Now())
 //	store, err := storage.OpenStore(ctx, vfs.OS(), []*storage.Dir{dir}, storage.DefaultStoreConfig(), log)
@@ -20,16 +21,21 @@
 // directory offline; a full volume (space.go) or a lack of descriptors does not.
 // FlushedTo is the recovery point. After an unclean shutdown, recovery checks every
 // batch from there and truncates at the first invalid one. If valid batches follow, the
-// removed data is kept in *.corrupt files and reported by Log.Recovery.
+// removed data is kept in *.corrupt files and reported by Log.Recovery. Damage below the
+// recovery point stays in place until it is repaired (damage.go, scrub.go, repair.go).
+// Derived files from before the start are checked against the batches at their first use,
+// and rebuilt if they are wrong (reindex.go).
 //
 // A Log has no goroutines. Store.Run flushes closed segments, writes checkpoints, applies
-// retention and removes deleted logs. Lock order: Store.changing, Log.syncing,
-// Dir.checkpoint, Store.mu, Log.mu. Log.mu is held during an append's write, not a sync.
+// retention, scrubs, and removes deleted logs. Lock order: Store.changing, Log.confirming
+// or Log.auditing, Log.syncing, Dir.checkpoint, Store.mu, Log.mu.
+// Log.mu is held during an append's write, not a sync.
 //
 // Formats: batches of magic 2, and messages of magic 0 and 1, which are served and
 // replicated unchanged; N.log, N.index, N.timeindex, N.txnindex, N.snapshot (version 1),
 // leader-epoch-checkpoint (0), partition.metadata (0), the offset checkpoints (0),
-// meta.properties (1, and 0 is read), .kafka_cleanshutdown (0), and klamm.ballast.
+// meta.properties (1, and 0 is read), .kafka_cleanshutdown (0), klamm.ballast, and
+// klamm.damage and klamm.scrub (JSON).
 //
 // Differences from Kafka:
 //   - The active segment's indexes are on the heap until a roll or a clean shutdown.
