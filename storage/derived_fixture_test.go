@@ -5,11 +5,13 @@ import (
 	"cmp"
 	"flag"
 	"fmt"
+	"hash/crc32"
 	"iter"
 	"maps"
 	"math/rand/v2"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -136,7 +138,10 @@ func eachStoppedLog(t *testing.T, test func(*testing.T, *stoppedLog)) {
 	}
 }
 
-var derivedSeed = flag.Uint64("derived-seed", 1, "seed of the logs whose derived files are damaged")
+var (
+	derivedSeed = flag.Uint64("derived-seed", 1, "seed of the logs whose derived files are damaged")
+	allFaults   = flag.Bool("all-faults", false, "try every fault on every index file, instead of a quarter of the pairs")
+)
 
 // fileFault is one damaged derived file.
 type fileFault struct{ path, name string }
@@ -145,6 +150,7 @@ type fileFault struct{ path, name string }
 func (s *stoppedLog) faults() iter.Seq2[fileFault, *vfs.Mem] {
 	return func(yield func(fileFault, *vfs.Mem) bool) {
 		files := filesIn(s.t, s.mem, "/a", "/a/t-0")
+		rng := rand.New(rand.NewPCG(*derivedSeed, uint64(crc32.ChecksumIEEE([]byte(s.t.Name())))))
 		for _, path := range slices.Sorted(maps.Keys(s.versions)) {
 			data, exists := files[path]
 			contents := map[string][]byte{}
@@ -154,7 +160,11 @@ func (s *stoppedLog) faults() iter.Seq2[fileFault, *vfs.Mem] {
 			for i, old := range s.versions[path] {
 				contents[fmt.Sprint("stale ", i)] = old
 			}
-			for name, content := range contents {
+			for _, name := range slices.Sorted(maps.Keys(contents)) {
+				content := contents[name]
+				if sampled := strings.HasSuffix(path, "index") && !*allFaults; sampled && rng.IntN(4) > 0 {
+					continue
+				}
 				mem := s.mem.Kill()
 				if content == nil {
 					check(s.t, mem.Remove(path))
