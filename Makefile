@@ -45,6 +45,7 @@ compat: build ## the Go API and a rolling upgrade, against the previous release
 	$(INTEGRATION) ./integration/upgrade
 
 soak: ## all long tests; about two hours
+	$(GO) test ./storage -count 1 -args -all-faults -compaction-seeds 2000
 	KLAMM_SOAK=1 $(MAKE) integration sim nemesis mixed franz stops SCENARIO=all
 
 nemesis: build ## fault injection under load; SCENARIO=all, or names or numbers
