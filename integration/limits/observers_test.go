@@ -14,6 +14,8 @@ import (
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 	"github.com/klamm/klamm/protocol/client"
+
+	"github.com/klamm/klamm/integration/harness"
 )
 
 // observe follows the metadata log as a broker does, until stop, and counts its
