@@ -149,7 +149,8 @@ func leadAsLastOne(w world) {
 func TestHealingAmongOtherVersions(t *testing.T) {
 	harness.Soak(t)
 	t.Run("Kafka", func(t *testing.T) {
-		leadAsLastOne(fill(t, harness.StartSplit(t, []harness.Kind{harness.Kafka}, []harness.Kind{harness.Klamm, harness.Kafka}, harness.WithMetrics)))
+		leadAsLastOne(fill(t, harness.StartSplit(t, []harness.Kind{harness.Kafka}, []harness.Kind{harness.Klamm, harness.Kafka},
+			harness.WithMetrics, "initial.broker.registration.timeout.ms=180000")))
 	})
 	t.Run("previous release", func(t *testing.T) {
 		c := harness.StartSplit(t, make([]harness.Kind, 1), make([]harness.Kind, 2), harness.WithMetrics)

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/mutation"
 )
 
 var (
@@ -44,6 +45,9 @@ type scenario struct {
 	stated   bool              // one of those that `make nemesis` runs
 	short    time.Duration     // how long it is broken for in `make integration`; 0 is that it is not part of it
 	atLeast  time.Duration     // how long it must be broken for to be worth it
+
+	// variant, if set, is built into the binary.
+	variant *mutation.Mutation
 
 	run  func(w *world)
 	then func(w *world) // may be nil

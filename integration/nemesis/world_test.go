@@ -73,6 +73,9 @@ func begin(t *testing.T, s scenario, seed uint64) *world {
 			"offsets.topic.replication.factor=3",
 		}, s.settings...),
 	}
+	if s.variant != nil {
+		hosts.Binary = harness.BuildWith(t, s.variant.Overlay(t))
+	}
 	if s.combined {
 		hosts.Controllers = 0
 	}

@@ -1,0 +1,9 @@
+package mutation
+
+import "path/filepath"
+
+// Variant is a replacement in a source file that is not a bug, such as a lower limit that a
+// test can reach.
+func Variant(file, old, replacement string) Mutation {
+	return Mutation{name: replacement, file: filepath.Join(root(), file), old: old, new: replacement}
+}
