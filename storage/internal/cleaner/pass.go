@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"runtime"
 
 	"golang.org/x/time/rate"
 
@@ -65,8 +64,8 @@ type Result struct {
 
 type pass struct {
 	Plan
-	log      Log
-	limiter  *rate.Limiter
+	log Log
+	pacer
 	offsets  *offsetMap
 	filter   batch.Filter
 	selected []bool // the records of the current batch that remain
@@ -86,7 +85,7 @@ func Clean(ctx context.Context, log Log, plan Plan, r Resources) (Result, error)
 	defer offsets.close()
 	size := min(max(r.BufferBytes/2, minBuffer), maxBuffer)
 	p := &pass{
-		Plan: plan, log: log, limiter: r.Limiter, offsets: offsets, epoch: -1,
+		Plan: plan, log: log, pacer: pacer{limiter: r.Limiter}, offsets: offsets, epoch: -1,
 		readBuffer: make([]byte, 0, size), writeBuffer: make([]byte, 0, size),
 	}
 	if err := p.mapKeys(ctx); err != nil {
@@ -153,15 +152,4 @@ func (p *pass) copySegments(ctx context.Context) error {
 		}
 	}
 	return out.finish(ctx)
-}
-
-// throttle waits until n more bytes of I/O are within the limit.
-func (p *pass) throttle(ctx context.Context, n int) error {
-	runtime.Gosched() // requests must not wait for the end of this goroutine's time slice
-	for burst := p.limiter.Burst(); n > 0; n -= burst {
-		if err := p.limiter.WaitN(ctx, min(n, burst)); err != nil {
-			return err
-		}
-	}
-	return nil
 }
