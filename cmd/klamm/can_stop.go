@@ -30,7 +30,7 @@ That is safe if their partitions keep min.insync.replicas in-sync replicas, and 
 majority of the voters remains. A voter counts if it catches up within 5 s.
 Otherwise the command lists the affected partitions:
 
-  offline       no in-sync replica would remain
+  offline       no healthy in-sync replica would remain
   no acks=all   the ISR would be too small for producers with acks=all
   leaderless    the partition has no leader now, and may need one of these nodes
 
@@ -257,7 +257,8 @@ func wouldSuffer(topics []kmsg.MetadataResponseTopic, minInSync map[string]int, 
 				s.Why = "leaderless"
 			case len(left) == len(p.ISR):
 				continue
-			case len(left) == 0:
+			case !slices.ContainsFunc(left, func(id int32) bool { return !slices.Contains(p.OfflineReplicas, id) }):
+				// A damaged replica, or one on a full disk, can be both in sync and offline.
 				s.Why = "offline"
 			case len(left) < s.MinInSync:
 				s.Why = "no acks=all"

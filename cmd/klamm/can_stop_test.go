@@ -30,6 +30,8 @@ func TestWouldSuffer(t *testing.T) {
 		{"1 1,2 1,2,3", 2, []int32{3}, ""},
 		{"1 1 1,2,3", 2, []int32{2}, ""}, // it is refused already
 		{"1 1 1,2,3", 2, []int32{1}, "offline"},
+		{"1 1,2 1,2 2", 1, []int32{1}, "offline"}, // 2 is damaged
+		{"1 1,2 1,2 2", 1, []int32{2}, ""},
 		{"1 1 1", 1, []int32{1}, "offline"},
 		{"1 1 1", 2, []int32{2}, ""},
 		{"1 1,2 1,2", 3, []int32{1}, "no acks=all"}, // no more is asked for than there are replicas
@@ -43,6 +45,9 @@ func TestWouldSuffer(t *testing.T) {
 			t.Fatal(err)
 		}
 		p.ISR, p.Replicas = ids(t, fields[1]), ids(t, fields[2])
+		if len(fields) > 3 {
+			p.OfflineReplicas = ids(t, fields[3])
+		}
 		topic := kmsg.NewMetadataResponseTopic()
 		topic.Topic, topic.Partitions = kmsg.StringPtr("t"), append(topic.Partitions, p)
 		var got string
