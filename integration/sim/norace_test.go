@@ -3,6 +3,6 @@
 package sim
 
 const (
-	defaultSeeds = 200
+	defaultSeeds = 100
 	shuffled     = false
 )

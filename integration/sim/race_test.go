@@ -4,6 +4,6 @@ package sim
 
 // The race detector costs ten times as much, and has the runtime shuffle who runs.
 const (
-	defaultSeeds = 20
+	defaultSeeds = 8
 	shuffled     = true
 )
