@@ -154,21 +154,26 @@ func (s *shard) run(ctx context.Context) {
 	defer timer.Stop()
 	for {
 		s.flush()
+		if ctx.Err() != nil {
+			return
+		}
 		timer.Reset(s.timers.next(time.Now()))
 		select {
 		case <-ctx.Done():
 			return
 		case <-s.wake:
-			for _, q := range s.take() {
-				if q.call != nil {
-					s.pending[q.token] = q.call
-				}
-				s.follow(s.machine.Handle(time.Now(), q.token, q.event))
-			}
 		case <-timer.C:
-			for event, ok := s.timers.due(time.Now()); ok; event, ok = s.timers.due(time.Now()) {
-				s.follow(s.machine.Handle(time.Now(), NoToken, event))
+		}
+		// Requests go first, so that no session expires while its heartbeat is in the queue.
+		now := time.Now()
+		for _, q := range s.take() {
+			if q.call != nil {
+				s.pending[q.token] = q.call
 			}
+			s.follow(s.machine.Handle(time.Now(), q.token, q.event))
+		}
+		for event, ok := s.timers.due(now); ok; event, ok = s.timers.due(now) {
+			s.follow(s.machine.Handle(time.Now(), NoToken, event))
 		}
 	}
 }

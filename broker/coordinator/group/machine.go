@@ -2,7 +2,9 @@ package group
 
 import (
 	"fmt"
+	"maps"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -87,7 +89,9 @@ func (m *Machine) Loaded(now time.Time) coordinator.Outcome {
 	m.unknown, m.loaded = nil, true
 	t := &turn{Machine: m, now: now}
 	t.timer("retention", m.cfg.RetentionCheck, retentionCheck{})
-	for _, g := range m.groups {
+	// Timers with one deadline fire in the order in which they were set.
+	for _, name := range slices.Sorted(maps.Keys(m.groups)) {
+		g := m.groups[name]
 		for _, member := range g.members {
 			t.session(g, member)
 		}
