@@ -23,6 +23,8 @@ func TestVerifyFindsDifferences(t *testing.T) {
 		t.Fatalf("as it should be:\n%s", out)
 	}
 	victim := w.Leader("t")%3 + 1
+	// Otherwise the broker repairs the flipped bit before the command sees it.
+	w.Node(victim).Configure("klamm.fetch.verification=none", "klamm.scrub.bytes.per.second=0")
 	for _, damage := range []struct {
 		what string
 		do   func(batch.Batch)
