@@ -129,12 +129,14 @@ func TestTightVolumeKeeps(t *testing.T) {
 		for range 300 {
 			appendTest(t, forever, data, 0)
 		}
-		appendTest(t, hours, timed(t, 1), 0)
-		appendTest(t, hours, timed(t, 1_000_000), 0)
+		start := time.Now().UnixMilli() // the roll starts retention, which must find nothing expired
+		appendTest(t, hours, timed(t, start), 0)
+		appendTest(t, hours, timed(t, start+1_000_000), 0)
 		if forever.SegmentCount() != 1 || hours.SegmentCount() != 1 {
 			t.Errorf("%d and %d segments", forever.SegmentCount(), hours.SegmentCount())
 		}
-		appendTest(t, hours, timed(t, 2_000_000), 0)
+		appendTest(t, hours, timed(t, start+2_000_000), 0)
+		synctest.Wait()
 		if hours.SegmentCount() != 2 {
 			t.Error("no roll at half of retention.ms")
 		}
