@@ -53,6 +53,13 @@ const pause = 10 * time.Millisecond
 // a reader. No error may surface at any of them.
 func (w *world) load(topic string) *load {
 	w.T.Helper()
+	// franz-go gives up on a topic that a broker does not know after a few attempts.
+	for id := 1; id <= len(w.Nodes); id++ {
+		w.Await(fmt.Sprintf("broker %d to know %s", id, topic), func() bool {
+			resp, err := harness.MetadataRequest(topic).RequestWith(w.Within(), w.Client.Broker(id))
+			return err == nil && resp.Topics[0].ErrorCode == 0
+		})
+	}
 	ctx, stop := context.WithCancel(context.Background())
 	reading, leave := context.WithCancel(context.Background())
 	l := &load{w: w, topic: topic, stop: stop, leave: leave, answers: make(map[place]string), seen: make(map[int32]int64)}
