@@ -28,7 +28,7 @@ var layers = [][]string{
 	{"metadata"},
 	{"metadata/snapshot"},
 	{"metadata/replay", "metadata/follower", "metadata/inspect"},
-	{"auth", "quota", "telemetry"},
+	{"auth", "quota", "telemetry", "internal/certs", "internal/sasl", "internal/namerules"},
 	{"api"},
 	{"broker", "controller"},
 	{"cmd"},

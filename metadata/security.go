@@ -47,6 +47,11 @@ func (img *Image) ScramCredentials() iter.Seq[*record.UserScramCredential] {
 	return func(yield func(*record.UserScramCredential) bool) { img.scram.tree.Scan(yield) }
 }
 
+// DelegationToken returns the delegation token with an id.
+func (img *Image) DelegationToken(id string) (*record.DelegationToken, bool) {
+	return img.tokens.get(&record.DelegationToken{TokenID: id})
+}
+
 // DelegationTokens yields all delegation tokens by id.
 func (img *Image) DelegationTokens() iter.Seq[*record.DelegationToken] {
 	return func(yield func(*record.DelegationToken) bool) { img.tokens.tree.Scan(yield) }

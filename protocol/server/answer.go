@@ -28,6 +28,8 @@ type Request struct {
 	// FrameSize is the size of the request on the wire without the size
 	// field, for quotas and metrics.
 	FrameSize int
+	// Permissions are what the client may do. An API's Rule sets them; nil permits everything.
+	Permissions Permissions
 }
 
 // Handler does the ordered part of a request and says how it is answered. It
@@ -100,6 +102,8 @@ func (a *Answer) release() {
 type API struct {
 	Key, Min, Max int16
 	Handle        Handler
+	// Access authorizes the API's requests. It is mandatory with Config.RequireAccessRules.
+	Access Rule
 	// RunsAhead lets a request be handled while earlier requests of APIs that
 	// run ahead are unanswered. Everything else waits until all earlier
 	// answers have been written, as Kafka's connections do one request at a

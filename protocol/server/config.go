@@ -57,6 +57,15 @@ type Config struct {
 	// Handover is given a connection that starts with Preface, read up to the
 	// byte after it. The server forgets the connection: whoever gets it closes it.
 	Handover func(net.Conn)
+	// AdmitHandover, if set, decides whether an authenticated connection is handed over.
+	// Otherwise it is closed without a response.
+	AdmitHandover func(*Conn) bool
+
+	// RequireAccessRules makes New refuse an API without an access rule.
+	RequireAccessRules bool
+	// OnLogin, if set, is told the result of every authentication. mechanism is a SASL
+	// mechanism or "SSL". user is the name that the client claimed, if it got that far.
+	OnLogin func(c *Conn, mechanism, user string, err error)
 
 	// Authorize may refuse a request before it is handled; the error closes
 	// the connection. It stands for checks that need no look into the body;

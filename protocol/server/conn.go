@@ -31,6 +31,8 @@ type Conn struct {
 	RemoteAddr net.Addr
 	// Principal is who the client is, such as User:alice.
 	Principal string
+	// TokenAuthenticated is true if the client logged in with a delegation token.
+	TokenAuthenticated bool
 
 	softwareName, softwareVersion string
 
@@ -53,6 +55,8 @@ type Conn struct {
 	// clientID is the last client id: the next one is most often the same.
 	clientID string
 
+	// mutedUntil is when the next request may be read, in nanoseconds since 1970.
+	mutedUntil atomic.Int64
 	// lastActive is when a request was last read or an answer written, in
 	// nanoseconds since 1970.
 	lastActive atomic.Int64
@@ -233,6 +237,9 @@ func (c *Conn) read(ctx context.Context, cancel context.CancelFunc) error {
 	if other, err := c.startsWithPreface(ctx); err != nil {
 		return err
 	} else if other {
+		if admit := c.server.cfg.AdmitHandover; admit != nil && !admit(c) {
+			return protocol.ErrClusterAuthorizationFailed
+		}
 		return errHandover
 	}
 	var f frame

@@ -37,6 +37,9 @@ func (c *Conn) dispatch(ctx context.Context, cancel context.CancelFunc, f *frame
 		}
 		f.working()
 	}
+	if err := c.awaitUnmuted(ctx, f); err != nil {
+		return err
+	}
 	p := pending{key: h.Key, version: h.Version, correlationID: h.CorrelationID, runsAhead: api.RunsAhead}
 	if h.Version < api.Min || h.Version > api.Max {
 		if h.Key != protocol.KeyAPIVersions {
@@ -80,7 +83,7 @@ func (c *Conn) dispatch(ctx context.Context, cancel context.CancelFunc, f *frame
 func (c *Conn) handle(ctx context.Context, api *API, req *Request) Answer {
 	panics := true
 	defer c.blame(req.Key, req.Version, &panics)
-	a := api.Handle(ctx, req)
+	a := api.Serve(ctx, req)
 	panics = false
 	return a
 }

@@ -59,6 +59,8 @@ func (s *Server) addAPI(api API) error {
 		return fmt.Errorf("%s is not served on a %s listener", info.Name, s.cfg.Kind)
 	case api.Handle == nil:
 		return fmt.Errorf("%s has no handler", info.Name)
+	case api.Access == nil && s.cfg.RequireAccessRules:
+		return fmt.Errorf("%s has no access rule", info.Name)
 	case api.Min > api.Max || api.Min < info.Min || api.Max > info.Max || api.Max > kmsg.RequestForKey(api.Key).MaxVersion():
 		return fmt.Errorf("%s: versions %d to %d are not within %d to %d", info.Name, api.Min, api.Max, info.Min, info.Max)
 	case s.api(api.Key) != nil:

@@ -1,0 +1,31 @@
+package server
+
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Rule authorizes a request. It either responds itself, or calls handle with the part of
+// the request that the client is allowed to make.
+type Rule func(ctx context.Context, req *Request, handle Handler) Answer
+
+// Open is the rule of an API that every client may use.
+func Open(ctx context.Context, req *Request, handle Handler) Answer { return handle(ctx, req) }
+
+// Permissions answer for one client, where only the handler can find the resources that a
+// request is about.
+type Permissions interface {
+	// Authorize reports whether the client may perform an operation, and logs a denial.
+	Authorize(op kmsg.ACLOperation, kind kmsg.ACLResourceType, name string) bool
+	// Allows is Authorize without the log, for filtering a listing.
+	Allows(op kmsg.ACLOperation, kind kmsg.ACLResourceType, name string) bool
+}
+
+// Serve passes a request through the API's rule, if it has one, to its handler.
+func (api *API) Serve(ctx context.Context, req *Request) Answer {
+	if api.Access == nil {
+		return api.Handle(ctx, req)
+	}
+	return api.Access(ctx, req, api.Handle)
+}
