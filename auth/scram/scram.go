@@ -3,7 +3,6 @@
 package scram
 
 import (
-	"crypto/hmac"
 	"crypto/pbkdf2"
 	"crypto/sha256"
 	"crypto/sha512"
@@ -43,12 +42,7 @@ func (m Mechanism) SaltedPassword(password string, salt []byte, iterations int) 
 
 // Keys derives from a salted password what is kept of it.
 func (m Mechanism) Keys(salted []byte) (stored, server []byte) {
-	sign := func(text string) []byte {
-		mac := hmac.New(m.hash, salted)
-		mac.Write([]byte(text)) // a hash never returns an error
-		return mac.Sum(nil)
-	}
 	sum := m.hash()
-	sum.Write(sign("Client Key"))
-	return sum.Sum(nil), sign("Server Key")
+	sum.Write(m.Sign(salted, "Client Key"))
+	return sum.Sum(nil), m.Sign(salted, "Server Key")
 }

@@ -1,0 +1,144 @@
+package sasl
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/klamm/klamm/internal/sasl/jaas"
+	"github.com/klamm/klamm/internal/sasl/settings"
+)
+
+// The mechanisms, by their names in SaslHandshake.
+const (
+	plainName    = "PLAIN"
+	scram256Name = "SCRAM-SHA-256"
+	scram512Name = "SCRAM-SHA-512"
+	oauthName    = "OAUTHBEARER"
+	gssapiName   = "GSSAPI"
+)
+
+const (
+	kafkaSecurity = "org.apache.kafka.common.security."
+
+	plainModule    = kafkaSecurity + "plain.PlainLoginModule"
+	scramModule    = kafkaSecurity + "scram.ScramLoginModule"
+	oauthModule    = kafkaSecurity + "oauthbearer.OAuthBearerLoginModule"
+	kerberosModule = "com.sun.security.auth.module.Krb5LoginModule"
+
+	jaasKey          = "sasl.jaas.config"
+	serverHandlerKey = "sasl.server.callback.handler.class"
+	clientHandlerKey = "sasl.client.callback.handler.class"
+	loginHandlerKey  = "sasl.login.callback.handler.class"
+	loginClassKey    = "sasl.login.class"
+)
+
+// moduleOf maps each mechanism to its login module.
+var moduleOf = map[string]string{
+	plainName: plainModule, scram256Name: scramModule, scram512Name: scramModule,
+	oauthName: oauthModule, gssapiName: kerberosModule,
+}
+
+func checkMechanism(name string) error {
+	if _, ok := moduleOf[name]; !ok {
+		return fmt.Errorf("klamm does not support the SASL mechanism %q; use PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or GSSAPI", name)
+	}
+	return nil
+}
+
+// loginContext is the JAAS configuration of one mechanism.
+type loginContext struct {
+	mechanism string
+	keys      *settings.Reader
+	sections  []string // of the JAAS file, in the order of precedence
+	modules   []jaas.Module
+}
+
+// loadContext finds the JAAS modules of a mechanism: in sasl.jaas.config, or else in the file.
+// Finding none is not an error, since not every mechanism needs one.
+func loadContext(keys *settings.Reader, listener, mechanism, file string, properties Properties) (*loginContext, error) {
+	c := &loginContext{mechanism: mechanism, keys: keys, sections: []string{"KafkaClient"}}
+	if listener != "" {
+		c.sections = []string{strings.ToLower(listener) + ".KafkaServer", "KafkaServer"}
+	}
+	var err error
+	source := keys.Name(jaasKey)
+	if text, ok := keys.Own(jaasKey); ok {
+		if c.modules, err = jaas.Parse(text); err == nil && len(c.modules) != 1 {
+			err = fmt.Errorf("the value has %d login modules; it must have one", len(c.modules))
+		}
+	} else if file != "" {
+		source = "JAAS file " + file
+		c.modules, err = readSection(file, c.sections, properties)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", source, err)
+	}
+	builtIn := []string{plainModule, scramModule, oauthModule, kerberosModule}
+	for _, module := range c.modules {
+		if !slices.Contains(builtIn, module.Class) {
+			return nil, fmt.Errorf("%s: klamm cannot load the login module %q; for %s, use %s", source, module.Class, mechanism, moduleOf[mechanism])
+		}
+	}
+	return c, nil
+}
+
+func readSection(file string, names []string, properties Properties) ([]jaas.Module, error) {
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return nil, err
+	}
+	sections, err := jaas.ParseFile(string(text), properties)
+	for _, name := range names {
+		if modules := sections[name]; len(modules) > 0 {
+			return modules, nil
+		}
+	}
+	return nil, err
+}
+
+// module returns the first module of the mechanism's class.
+func (c *loginContext) module() (jaas.Module, error) {
+	for _, module := range c.modules {
+		if module.Class == moduleOf[c.mechanism] {
+			return module, nil
+		}
+	}
+	return jaas.Module{}, c.missing(moduleOf[c.mechanism])
+}
+
+func (c *loginContext) missing(what string) error {
+	return fmt.Errorf("the JAAS configuration has no %s; set %s, or add it to the section %s of the file that -D%s names in KAFKA_OPTS",
+		what, c.keys.Name(jaasKey), strings.Join(c.sections, " or "), jaasFileProperty)
+}
+
+// checkLoginClasses refuses replacements of the classes with which Kafka logs in. Package
+// oauth checks its login callback handler itself.
+func (c *loginContext) checkLoginClasses() error {
+	const defaultHandler = kafkaSecurity + "authenticator.AbstractLogin$DefaultLoginCallbackHandler"
+	loginClass, clientHandler := "authenticator.DefaultLogin", "authenticator.SaslClientCallbackHandler"
+	switch c.mechanism {
+	case oauthName:
+		loginClass, clientHandler = "oauthbearer.internals.OAuthBearerRefreshingLogin", "oauthbearer.internals.OAuthBearerSaslClientCallbackHandler"
+	case gssapiName:
+		loginClass, clientHandler = "kerberos.KerberosLogin", "kerberos.KerberosClientCallbackHandler"
+	}
+	c.keys.CheckClass(loginClassKey, kafkaSecurity+loginClass)
+	c.keys.CheckClass(clientHandlerKey, kafkaSecurity+clientHandler)
+	// A node ignores the handler without the mechanism's prefix, which is often meant for OAuth.
+	if _, own := c.keys.Own(loginHandlerKey); own && c.mechanism != oauthName {
+		c.keys.CheckClass(loginHandlerKey, defaultHandler)
+	}
+	return c.keys.Err()
+}
+
+// checkServerHandler refuses a server callback handler other than Kafka's default. Kafka
+// ignores the key without the mechanism's prefix, so there it may name any of Kafka's classes.
+func (c *loginContext) checkServerHandler(builtIn string) error {
+	class, _ := c.keys.Raw(serverHandlerKey)
+	if _, own := c.keys.Own(serverHandlerKey); own || !strings.HasPrefix(class, kafkaSecurity) {
+		c.keys.CheckClass(serverHandlerKey, kafkaSecurity+builtIn)
+	}
+	return c.keys.Err()
+}
