@@ -51,8 +51,12 @@ type Config struct {
 	// beyond them closes its connection. Default 1 GiB.
 	MaxRequestMemory int64
 
-	// Preface marks connections that do not speak Kafka's protocol (Raft). As
-	// the size of a frame its first 4 bytes must exceed MaxFrame.
+	// Security is the listener's TLS and SASL.
+	Security Security
+
+	// Preface marks connections that do not speak Kafka's protocol (Raft). It is
+	// expected after the TLS handshake and the login. As the size of a frame its first
+	// 4 bytes must exceed MaxFrame.
 	Preface []byte
 	// Handover is given a connection that starts with Preface, read up to the
 	// byte after it. The server forgets the connection: whoever gets it closes it.
@@ -102,6 +106,7 @@ func (c *Config) setDefaults() error {
 	if c.Connections == nil {
 		c.Connections = NewConnections(NoConnectionLimits())
 	}
+	c.Security.setDefaults()
 	if c.MaxFrame < 0 || c.MaxUnanswered < 0 {
 		return errors.New("limits of a server must not be negative")
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/klamm/klamm/internal/tlsconn"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -38,8 +39,11 @@ type Conn struct {
 
 	server  *Server
 	log     zerolog.Logger
-	netConn net.Conn
-	tcp     *net.TCPConn // netConn if it is one, for sendfile
+	netConn net.Conn      // the socket, for deadlines and for closing from outside
+	stream  net.Conn      // what requests and responses pass through: netConn or tls
+	tls     *tlsconn.Conn // nil without TLS, and before the handshake
+	session *session      // nil without SASL
+	tcp     *net.TCPConn  // netConn if it is one and carries no TLS, for sendfile
 	tcpRaw  syscall.RawConn
 	in      *input
 	// cancel ends the context of run.
@@ -48,7 +52,7 @@ type Conn struct {
 	idleArmed bool
 	// inFrame tells that what is read next is in the middle of a frame.
 	inFrame bool
-	// used is set by the first request.
+	// used is set by the first request, or with SASL by the login.
 	used atomic.Bool
 	// answered tells that an answer has been written.
 	answered atomic.Bool
@@ -102,12 +106,12 @@ func (c *Conn) Served() []VersionRange { return c.server.listed }
 func newConn(s *Server, id uint64, nc net.Conn) *Conn {
 	c := &Conn{
 		ID: id, Listener: s.cfg.Listener, Kind: s.cfg.Kind, RemoteAddr: nc.RemoteAddr(), Principal: Anonymous,
-		server: s, netConn: nc,
+		server: s, netConn: nc, stream: nc,
 		ahead: true,
 		log:   s.log.With().Uint64("connection", id).Stringer("remote", nc.RemoteAddr()).Logger(),
 	}
 	if tcp, ok := nc.(*net.TCPConn); ok {
-		if raw, err := tcp.SyscallConn(); err == nil {
+		if raw, err := tcp.SyscallConn(); err == nil && s.cfg.Security.TLS == nil {
 			c.tcp, c.tcpRaw = tcp, raw
 		}
 		// Where the system wants none of it, its own choice stays.
@@ -117,6 +121,9 @@ func newConn(s *Server, id uint64, nc net.Conn) *Conn {
 		if n := s.cfg.ReceiveBuffer; n > 0 {
 			_ = tcp.SetReadBuffer(n)
 		}
+	}
+	if s.cfg.Security.SASL != nil {
+		c.session = new(session)
 	}
 	c.in = newInput(nc, c.tcpRaw, s.cfg.Memory)
 	c.lastActive.Store(time.Now().UnixNano())
@@ -161,9 +168,8 @@ func (c *Conn) run(parent context.Context) {
 	c.logEnd(err)
 	if !c.answered.Load() && parent.Err() != nil {
 		reset(c.netConn)
-		return
 	}
-	_ = c.netConn.Close()
+	_ = c.stream.Close()
 }
 
 // abort ends a running connection from another goroutine, whatever it waits for.
@@ -191,7 +197,7 @@ var errUnreadable = errors.New("invalid request")
 func (c *Conn) cutShort(parent context.Context, err error) bool {
 	stop := parent.Err()
 	return stop != nil && (errors.Is(err, stop) || errors.Is(err, os.ErrDeadlineExceeded)) &&
-		!c.inFrame && !c.answered.Load() && c.queue == nil
+		!c.inFrame && !c.answered.Load() && c.queue == nil && (c.tls != nil || c.server.cfg.Security.TLS == nil)
 }
 
 // greet gives a connection that the stop of the server ends before anything has been
@@ -234,9 +240,15 @@ func isGone(err error) bool {
 
 // read reads and handles requests until the connection ends.
 func (c *Conn) read(ctx context.Context, cancel context.CancelFunc) error {
+	if err := c.authenticate(ctx, cancel); err != nil {
+		return err
+	}
 	if other, err := c.startsWithPreface(ctx); err != nil {
 		return err
 	} else if other {
+		if c.session.expired(time.Now()) {
+			return errSessionExpired
+		}
 		if admit := c.server.cfg.AdmitHandover; admit != nil && !admit(c) {
 			return protocol.ErrClusterAuthorizationFailed
 		}
@@ -253,6 +265,9 @@ func (c *Conn) read(ctx context.Context, cancel context.CancelFunc) error {
 func (c *Conn) readOne(ctx context.Context, cancel context.CancelFunc, f *frame) error {
 	defer c.release(f)
 	if err := c.nextFrame(ctx, f); err != nil {
+		if errors.Is(err, errFrameSize) && c.session.loggingIn() {
+			return c.loginFailed(ctx, c.session.mechanism, "", err)
+		}
 		return err
 	}
 	return c.dispatch(ctx, cancel, f)

@@ -21,7 +21,11 @@ var (
 func (c *Conn) dispatch(ctx context.Context, cancel context.CancelFunc, f *frame) error {
 	now := time.Now()
 	c.lastActive.Store(now.UnixNano())
-	c.used.Store(true)
+	if c.session == nil {
+		c.used.Store(true)
+	} else if pass, err := c.checkSession(ctx, f, now); !pass {
+		return err
+	}
 	h, body, err := protocol.ParseRequestHeader(f.bytes)
 	if err != nil {
 		return fmt.Errorf("%w: %w", errDecode, err)

@@ -15,6 +15,10 @@
 // starts after all earlier responses are written, as in Kafka. So reader and writer
 // never write at the same time, and they need no lock.
 //
+// On a secured listener the reader first runs the TLS handshake (security.go) and the SASL
+// login (sasl.go). Until the login succeeds, only ApiVersions reaches a handler, and the
+// preface of another protocol is not recognized. A failed login ends the connection.
+//
 // An invalid request closes the connection after the responses to earlier requests.
 // When a client disconnects, its parked responses are dropped. When the context of
 // Serve ends, they are written. A connection that has had no response by then gets a
@@ -31,7 +35,8 @@
 // Differences from Kafka: connections beyond max.connections are closed, not left
 // waiting. A stalled request or response closes the connection after a minute, or
 // sooner if others need its memory. A null in a non-nullable array is read as empty,
-// because kmsg does not distinguish the two.
+// because kmsg does not distinguish the two. A login has a deadline. ApiVersions may be
+// repeated before it, and any other request in its middle gets no error response.
 //
 // Start reading at conn.go, then dispatch.go.
 package server

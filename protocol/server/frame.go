@@ -80,9 +80,8 @@ func (c *Conn) nextFrame(ctx context.Context, f *frame) error {
 		return err
 	}
 	size := frameSize(head)
-	if size <= 0 || size > c.server.cfg.MaxFrame {
-		return fmt.Errorf("%w: %d bytes, the limit is %d (socket.request.max.bytes); a TLS or HTTP client also causes this",
-			errFrameSize, size, c.server.cfg.MaxFrame)
+	if err := c.checkFrameSize(size); err != nil {
+		return err
 	}
 	n := int(size)
 	if c.in.fits(n + 4) {
@@ -103,6 +102,22 @@ func (c *Conn) nextFrame(ctx context.Context, f *frame) error {
 	err = c.readLarge(ctx, f, n)
 	c.inFrame = err != nil
 	return err
+}
+
+func (c *Conn) checkFrameSize(size int32) error {
+	least, limit, key := int32(1), c.server.cfg.MaxFrame, "socket.request.max.bytes"
+	if c.session.loggingIn() {
+		if most := c.server.cfg.Security.MaxLoginFrame; most < limit {
+			limit, key = most, "sasl.server.max.receive.size"
+		}
+		if c.session.state == awaitToken {
+			least = 0 // GSSAPI sends an empty token
+		}
+	}
+	if size < least || size > limit {
+		return fmt.Errorf("%w: %d bytes, the limit is %d (%s); a TLS or HTTP client also causes this", errFrameSize, size, limit, key)
+	}
+	return nil
 }
 
 // readLarge reads a frame of n bytes that does not fit the read buffer.

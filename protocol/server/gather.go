@@ -27,8 +27,8 @@ const (
 )
 
 // gather collects an answer and writes it in few calls: writev for bytes,
-// sendfile for large regions. On connections that are not plain TCP a vector
-// is written piece by piece, so small pieces are copied together for all.
+// sendfile for large regions. Under TLS each piece of a vector takes
+// a record of its own, so small pieces are copied together.
 type gather struct {
 	conn *Conn
 	vec  net.Buffers
@@ -150,8 +150,11 @@ func (g *gather) flush() error {
 		return nil
 	}
 	g.conn.setWriteDeadline()
+	defer g.reset()
+	if g.conn.tls != nil {
+		return g.conn.tls.WriteBuffers(g.vec...)
+	}
 	vec := g.vec // WriteTo eats its receiver
-	_, err := vec.WriteTo(g.conn.netConn)
-	g.reset()
+	_, err := vec.WriteTo(g.conn.stream)
 	return err
 }

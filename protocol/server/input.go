@@ -18,12 +18,15 @@ const (
 )
 
 // input is the side of a connection that is read: what has come of it and has
-// not been used. On plain TCP it has a buffer only while there is something in
-// it, so that an idle connection costs none.
+// not been used. On plain TCP and TLS it has a buffer only while there is something
+// in it, so that an idle connection costs none.
 type input struct {
 	nc     net.Conn
 	raw    syscall.RawConn // nil unless nc is plain TCP
 	memory *Memory
+	// encrypted is true if nc is TLS. An idle connection then waits with head as its buffer.
+	encrypted bool
+	head      [4]byte
 	// attempt is tryRead, made once.
 	attempt func(fd uintptr) bool
 
@@ -92,6 +95,15 @@ func (in *input) Read(p []byte) (int, error) {
 
 // fill waits for bytes and adds them to the buffer, which has room.
 func (in *input) fill() error {
+	if in.encrypted && in.pooled == nil {
+		n, err := in.nc.Read(in.head[:])
+		if n == 0 {
+			return err
+		}
+		in.hold()
+		in.w = copy(in.buf, in.head[:n])
+		return nil
+	}
 	if in.raw == nil {
 		in.hold()
 		n, err := in.nc.Read(in.buf[in.w:])
@@ -129,11 +141,11 @@ func (in *input) hold() {
 	in.buf = *in.pooled
 }
 
-// letGo empties the buffer and gives it back; without raw reads it is kept, as
-// somebody waits with it in hand.
+// letGo empties the buffer and gives it back; on a connection that is neither TCP nor
+// TLS it is kept, because the next read waits with it.
 func (in *input) letGo() {
 	in.r, in.w = 0, 0
-	if in.raw != nil {
+	if in.raw != nil || in.encrypted {
 		in.release()
 	}
 }

@@ -91,7 +91,7 @@ func (s *Server) api(key int16) *API {
 // Serve accepts connections from ln until ctx ends, takes in those too that the
 // system has completed by then, as far as a moment allows, closes ln, lets every
 // connection write the answers that it owes, and returns when all its goroutines
-// have ended. A TLS listener wraps ln.
+// have ended.
 func (s *Server) Serve(ctx context.Context, ln net.Listener) error {
 	var conns sync.WaitGroup
 	defer conns.Wait()

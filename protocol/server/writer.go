@@ -178,7 +178,7 @@ func (c *Conn) writeHeld(parts ...Part) error {
 		return c.writeParts(*buf, parts)
 	}
 	c.setWriteDeadline()
-	_, err := c.netConn.Write(*buf)
+	_, err := c.stream.Write(*buf)
 	return err
 }
 
