@@ -78,8 +78,11 @@ type Config struct {
 	// Verify checks the data of a proposed entry that was stored without a checksum, when
 	// it is read and when it is received. Nil accepts all.
 	Verify func(data []byte) error
-	// Dial connects to a voter's endpoint, TLS included; plain TCP if nil.
-	Dial   func(ctx context.Context, endpoint string) (net.Conn, error)
+	// Dial connects to a voter's endpoint, TLS and login included; plain TCP if nil.
+	Dial func(ctx context.Context, endpoint string) (net.Conn, error)
+	// Probe checks that an endpoint accepts TCP connections. If nil, Dial is used, and a
+	// slow login then counts as not reached.
+	Probe  func(ctx context.Context, endpoint string) error
 	Logger zerolog.Logger
 
 	trailing uint64        // trailingEntries, fewer in tests

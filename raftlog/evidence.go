@@ -89,6 +89,9 @@ func newDetector(cfg *Config, voters *voters, log zerolog.Logger) *detector {
 	return &detector{
 		own: cfg.NodeID, voters: voters, ranked: cfg.ranked, log: log, met: protocol.NoNode, wake: make(chan struct{}, 1),
 		dial: func(ctx context.Context, addr string) error {
+			if cfg.Probe != nil {
+				return cfg.Probe(ctx, addr)
+			}
 			conn, err := cfg.Dial(ctx, addr)
 			if err != nil {
 				return err

@@ -1,18 +1,21 @@
 // Package dial opens all outgoing connections of a node and of the command-line tools.
 //
-// It owns the transport: the setup timeout and the socket options. A TLS handshake
-// belongs in Dialer.Dial, after the TCP connection is established. What follows is up
-// to the protocol on top: protocol/client and raftlog each verify the peer's identity,
-// and SASL belongs in those exchanges.
+// It owns the transport: the setup timeout, the socket options and TLS. What follows is up
+// to the protocol on top: protocol/client runs SASL, and it and raftlog each verify the
+// peer's identity.
 package dial
 
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
+	"fmt"
 	"net"
 	"sync"
 	"time"
+
+	"github.com/klamm/klamm/internal/tlsconn"
 )
 
 // Kafka's defaults of socket.connection.setup.timeout.ms and its maximum.
@@ -31,6 +34,9 @@ type Dialer struct {
 	// default 10 s). It doubles with each consecutive timeout for an address, up to
 	// SetupTimeoutMax (socket.connection.setup.timeout.max.ms, default 30 s). KIP-601.
 	SetupTimeout, SetupTimeoutMax time.Duration
+	// TLS, if set, runs the client's side of the handshake and verifies that the peer's
+	// certificate is for host. The handshake has a setup timeout of its own.
+	TLS func(ctx context.Context, conn net.Conn, host string) (*tls.Conn, error)
 
 	mu     sync.Mutex
 	raised map[string]time.Duration // the next timeout for addresses whose last attempt timed out
@@ -49,6 +55,22 @@ type Options struct {
 
 // Dial connects to addr, which is HOST:PORT.
 func (d *Dialer) Dial(ctx context.Context, addr string, opts Options) (net.Conn, error) {
+	conn, err := d.dialTCP(ctx, addr, opts)
+	if err != nil || d.TLS == nil {
+		return conn, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, d.timeout(addr))
+	defer cancel()
+	host, _, _ := net.SplitHostPort(addr) // it has just been dialed
+	secured, err := tlsconn.New(conn, func(nc net.Conn) (*tls.Conn, error) { return d.TLS(ctx, nc, host) })
+	if err != nil {
+		_ = conn.Close()
+		return nil, fmt.Errorf("TLS handshake with %s: %w", addr, err)
+	}
+	return secured, nil
+}
+
+func (d *Dialer) dialTCP(ctx context.Context, addr string, opts Options) (net.Conn, error) {
 	tcp := net.Dialer{Timeout: d.timeout(addr), Control: opts.control}
 	if opts.Silence > 0 {
 		interval := max(opts.Silence/(keepAliveProbes+1), time.Second) // the kernel counts in seconds
@@ -59,9 +81,9 @@ func (d *Dialer) Dial(ctx context.Context, addr string, opts Options) (net.Conn,
 	return conn, err
 }
 
-// Probe connects to addr and closes the connection at once.
+// Probe connects to addr and closes the connection at once, without a TLS handshake.
 func (d *Dialer) Probe(ctx context.Context, addr string) error {
-	conn, err := d.Dial(ctx, addr, Options{})
+	conn, err := d.dialTCP(ctx, addr, Options{})
 	if err != nil {
 		return err
 	}

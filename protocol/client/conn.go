@@ -14,8 +14,10 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/sasl"
 
 	"github.com/klamm/klamm/internal/dial"
+	"github.com/klamm/klamm/internal/tlsconn"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -43,7 +45,10 @@ type Config struct {
 	Silence time.Duration
 	// ReceiveBuffer, if positive, is the socket's receive buffer in bytes.
 	ReceiveBuffer int
-	// Dialer is the node's dialer. Default: one with Kafka's default timeouts.
+	// SASL, if set, logs in before the first request and again before the session expires.
+	SASL sasl.Mechanism
+	// Dialer is the node's dialer, which also runs TLS. Default: plain TCP with Kafka's
+	// default timeouts.
 	Dialer *dial.Dialer
 	// Dial, if set, opens the connection in place of Dialer, and is responsible for the
 	// socket options (Silence, ReceiveBuffer).
@@ -63,10 +68,13 @@ var ErrClosed = errors.New("connection is closed")
 // Conn is one connection to a peer.
 type Conn struct {
 	cfg      Config
+	addr     string
 	netConn  net.Conn
 	versions map[int16]versionRange // read only once Dial has returned
 	// turn is held (by its one slot being taken) by whoever writes.
 	turn chan struct{}
+	// renewAt is when the login must be renewed, or zero. The turn guards it.
+	renewAt time.Time
 	// done is closed when the connection has failed, and the reader has ended.
 	done chan struct{}
 	// in is where responses are read from, reused their memory; both of the reader.
@@ -90,8 +98,21 @@ type call struct {
 	done chan error // size 1: the reader never waits for a caller that gave up
 }
 
-// Dial connects to addr and asks the peer for its versions. ctx bounds both.
+// Dial connects to addr, logs in and asks the peer for its versions. ctx bounds all three.
 func Dial(ctx context.Context, addr string, cfg Config) (*Conn, error) {
+	c, err := open(ctx, addr, cfg)
+	if err != nil {
+		return nil, err
+	}
+	if err := c.negotiate(ctx); err != nil {
+		_ = c.Close()
+		return nil, fmt.Errorf("handshake with %s: %w", addr, err)
+	}
+	return c, nil
+}
+
+// open connects to addr and logs in.
+func open(ctx context.Context, addr string, cfg Config) (*Conn, error) {
 	if cfg.MaxFrame == 0 {
 		cfg.MaxFrame = 128 << 20
 	}
@@ -101,6 +122,7 @@ func Dial(ctx context.Context, addr string, cfg Config) (*Conn, error) {
 	}
 	c := &Conn{
 		cfg:      cfg,
+		addr:     addr,
 		netConn:  nc,
 		turn:     make(chan struct{}, 1),
 		done:     make(chan struct{}),
@@ -111,7 +133,10 @@ func Dial(ctx context.Context, addr string, cfg Config) (*Conn, error) {
 	if !cfg.Serial {
 		go c.read()
 	}
-	if err := c.negotiate(ctx); err != nil {
+	if cfg.SASL == nil {
+		return c, nil
+	}
+	if err := c.login(ctx); err != nil {
 		_ = c.Close()
 		return nil, fmt.Errorf("handshake with %s: %w", addr, err)
 	}
@@ -176,6 +201,10 @@ func (c *Conn) RequestVersion(ctx context.Context, req kmsg.Request) (kmsg.Respo
 }
 
 func (c *Conn) exchange(ctx context.Context, req kmsg.Request, resp kmsg.Response) error {
+	return c.roundTrip(ctx, req, resp, c.write)
+}
+
+func (c *Conn) roundTrip(ctx context.Context, req kmsg.Request, resp kmsg.Response, write func(context.Context, []byte) error) error {
 	call := &call{resp: resp, done: make(chan error, 1)}
 	id, err := c.register(call)
 	if err != nil {
@@ -188,7 +217,7 @@ func (c *Conn) exchange(ctx context.Context, req kmsg.Request, resp kmsg.Respons
 	frame = protocol.AppendRequestHeader(frame, req.Key(), req.GetVersion(), id, c.cfg.ClientID)
 	frame = req.AppendTo(frame)
 	binary.BigEndian.PutUint32(frame, uint32(len(frame)-4))
-	if err := c.write(ctx, frame); err != nil {
+	if err := write(ctx, frame); err != nil {
 		c.forget(id)
 		return err
 	}
@@ -224,8 +253,7 @@ func (c *Conn) forget(id int32) {
 	delete(c.calls, id)
 }
 
-// write writes a frame when it is its turn. A frame that was begun and not
-// finished makes the connection useless.
+// write writes a frame when it is its turn.
 func (c *Conn) write(ctx context.Context, frame []byte) error {
 	select {
 	case c.turn <- struct{}{}:
@@ -233,18 +261,40 @@ func (c *Conn) write(ctx context.Context, frame []byte) error {
 		return ctx.Err()
 	}
 	defer func() { <-c.turn }()
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	if err := c.maybeRenewLogin(ctx); err != nil {
+		return err
+	}
+	return c.writeFrame(ctx, frame)
+}
+
+// tlsWriteGrace is how long a TLS write may go on after its context has ended. Any timeout
+// breaks a TLS connection, even before the first byte, so only a blocked write gets one.
+const tlsWriteGrace = 100 * time.Millisecond
+
+// writeFrame writes a frame for the holder of the turn. A frame that was begun and not
+// finished makes the connection useless.
+func (c *Conn) writeFrame(ctx context.Context, frame []byte) error {
+	_, encrypted := c.netConn.(*tlsconn.Conn)
 	_ = c.netConn.SetWriteDeadline(time.Time{})
 	ended := make(chan struct{})
 	stop := context.AfterFunc(ctx, func() {
-		_ = c.netConn.SetWriteDeadline(time.Unix(1, 0))
+		deadline := time.Unix(1, 0)
+		if encrypted {
+			deadline = time.Now().Add(tlsWriteGrace)
+		}
+		_ = c.netConn.SetWriteDeadline(deadline)
 		close(ended)
 	})
 	n, err := c.netConn.Write(frame)
 	if !stop() {
 		<-ended // lest it sets the deadline of the next writer
-		if n == 0 && err != nil {
+		if n == 0 && err != nil && !encrypted {
 			return ctx.Err() // the context ended first: nothing is amiss
 		}
+		_ = c.netConn.SetWriteDeadline(time.Time{}) // TLS also writes while it reads
 	}
 	if err != nil {
 		c.fail(err)

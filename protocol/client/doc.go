@@ -9,8 +9,9 @@
 //	resp, err := conn.Request(ctx, kmsg.NewPtrBrokerHeartbeatRequest())
 //	err = conn.Close()
 //
-// Dial sends ApiVersions, naming the expected node if Config.Peer is set. Requests then
-// use the highest version that both sides know. Several goroutines may send requests at
+// Dial logs in if Config.SASL is set, and the first request late in a session renews the
+// login. Dial sends ApiVersions, naming the expected node if Config.Peer is set. Requests
+// then use the highest version that both sides know. Several goroutines may send requests at
 // once; responses are matched by correlation id.
 //
 // Dial starts one goroutine, which reads responses, and Close waits for it. A request
