@@ -1,0 +1,83 @@
+package certs
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"syscall"
+
+	"github.com/klamm/klamm/config"
+)
+
+// Client is the TLS side of outgoing connections. It is safe for concurrent use.
+type Client struct {
+	stores
+	checkHost bool
+}
+
+// NewClient reads the ssl.* settings and the stores that they name; see NewServer.
+// Without a trust store, it trusts the system's CAs.
+func NewClient(get config.Lookup) (*Client, error) {
+	c, v := &Client{}, values(get)
+	algorithm, algorithmErr := v.choice("ssl.endpoint.identification.algorithm", "https", "ldaps", "")
+	protocol, protocolErr := v.choice("ssl.protocol", "TLSv1.3", "TLSv1.2", "TLS")
+	if err := errors.Join(c.open(v), algorithmErr, protocolErr); err != nil {
+		return nil, err
+	}
+	c.checkHost = algorithm != ""
+	if p := &c.settings.protocols; protocol == "TLSv1.2" && p.tls12 {
+		p.tls13 = false
+	}
+	return c, nil
+}
+
+// Handshake secures a connection to host, which has no port. It closes conn if ctx
+// ends first; after other errors, the caller closes it. With TLS 1.3, a server's
+// refusal of the client's certificate is the error of the first read.
+func (c *Client) Handshake(ctx context.Context, conn net.Conn, host string) (*tls.Conn, error) {
+	secured := tls.Client(conn, c.config(host, c.checkHost))
+	err := secured.HandshakeContext(ctx)
+	_, plainText := errors.AsType[tls.RecordHeaderError](err)
+	switch {
+	case err == nil:
+		return secured, nil
+	case plainText, errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET):
+		return nil, fmt.Errorf("TLS handshake with %s (does the listener use TLS?): %w", host, err)
+	}
+	return nil, fmt.Errorf("TLS handshake with %s: %w", host, err)
+}
+
+func (c *Client) config(host string, checkHost bool) *tls.Config {
+	m, config := c.current.Load(), c.settings.protocols.config()
+	config.ServerName, config.Certificates = host, m.keyStore.keys
+	// VerifyConnection replaces the built-in verification, which cannot omit the
+	// host name or fall back to the common name.
+	config.InsecureSkipVerify = true
+	config.VerifyConnection = func(state tls.ConnectionState) error {
+		leaf := state.PeerCertificates[0] // crypto/tls refuses a server without one
+		if _, err := leaf.Verify(x509.VerifyOptions{Roots: m.roots, Intermediates: newPool(state.PeerCertificates[1:])}); err != nil {
+			return fmt.Errorf("the server's certificate %q is not accepted: %w", Subject(leaf), err)
+		}
+		if checkHost && !matchesHost(leaf, host) {
+			return fmt.Errorf("the server's certificate %q with the alternative names %q is not valid for %s; "+
+				"add that name to it, or set ssl.endpoint.identification.algorithm to an empty value", Subject(leaf), alternativeNames(leaf), host)
+		}
+		return c.settings.protocols.checkSuite(state)
+	}
+	return config
+}
+
+// matchesHost follows Java: the common name counts if the certificate has no DNS
+// names, but never for an IP address.
+func matchesHost(cert *x509.Certificate, host string) bool {
+	names := x509.Certificate{DNSNames: cert.DNSNames, IPAddresses: cert.IPAddresses}
+	if len(names.DNSNames) == 0 && cert.Subject.CommonName != "" {
+		names.DNSNames = []string{cert.Subject.CommonName}
+	}
+	return names.VerifyHostname(host) == nil
+}
+

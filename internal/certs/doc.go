@@ -1,0 +1,14 @@
+// Package certs turns Kafka's ssl.* settings into TLS connections.
+//
+// A [Server] accepts the connections of one listener, and a [Client] opens
+// connections to other nodes. Both read key stores and trust stores in the
+// formats JKS, PKCS12 and PEM, which they recognize by content. The caller owns
+// the sockets and the deadlines, resolves listener prefixes, and decides when to
+// call Reload; the package starts no background work.
+//
+// Each handshake uses the stores that were current when it began. Reload swaps
+// them atomically and never affects an open connection. Sessions are not
+// resumed, so a CA that leaves the trust store is distrusted at once.
+//
+// docs/tls.md lists the differences from Kafka. Start reading at server.go.
+package certs

@@ -1,0 +1,59 @@
+package certs
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"net"
+	"os"
+	"syscall"
+	"time"
+)
+
+// trustCheckTimeout only guards against a hang: both sides are in this process.
+const trustCheckTimeout = 30 * time.Second
+
+// CheckTrust runs a handshake between c and s, without a host name, and reports
+// why it fails. Kafka checks the inter-broker listener in this way.
+func CheckTrust(c *Client, s *Server) error {
+	near, far, err := socketPair()
+	if err != nil {
+		return err
+	}
+	defer near.Close()
+	ctx, cancel := context.WithTimeout(context.Background(), trustCheckTimeout)
+	defer cancel()
+	serverDone := make(chan error, 1)
+	go func() {
+		defer far.Close()
+		_, _, err := s.Handshake(ctx, far)
+		serverDone <- err
+	}()
+	clientErr := tls.Client(near, c.config("", false)).HandshakeContext(ctx)
+	serverErr := <-serverDone
+	// The side that found the problem has the better message. The other saw an alert.
+	if _, alerted := errors.AsType[*net.OpError](clientErr); clientErr != nil && (!alerted || serverErr == nil) {
+		return clientErr
+	}
+	return serverErr
+}
+
+// socketPair returns the ends of a buffered connection. On a net.Pipe, an alert
+// and the other side's next message would block each other.
+func socketPair() (near, far net.Conn, err error) {
+	fds, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM, 0)
+	if err != nil {
+		return nil, nil, os.NewSyscallError("socketpair", err)
+	}
+	a, b := os.NewFile(uintptr(fds[0]), "near"), os.NewFile(uintptr(fds[1]), "far")
+	defer a.Close()
+	defer b.Close()
+	if near, err = net.FileConn(a); err != nil {
+		return nil, nil, err
+	}
+	if far, err = net.FileConn(b); err != nil {
+		near.Close()
+		return nil, nil, err
+	}
+	return near, far, nil
+}
