@@ -10,7 +10,6 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"fmt"
 	"net"
 	"sync"
 	"time"
@@ -65,7 +64,7 @@ func (d *Dialer) Dial(ctx context.Context, addr string, opts Options) (net.Conn,
 	secured, err := tlsconn.New(conn, func(nc net.Conn) (*tls.Conn, error) { return d.TLS(ctx, nc, host) })
 	if err != nil {
 		_ = conn.Close()
-		return nil, fmt.Errorf("TLS handshake with %s: %w", addr, err)
+		return nil, err
 	}
 	return secured, nil
 }

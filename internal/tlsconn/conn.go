@@ -41,14 +41,17 @@ type Conn struct {
 func New(nc net.Conn, handshake func(net.Conn) (*tls.Conn, error)) (*Conn, error) {
 	s := newSocket(nc)
 	conn, err := handshake(s)
-	if err != nil {
-		s.dropReadAhead()
-		if !s.received {
-			return nil, fmt.Errorf("%w: %w", ErrSilent, err)
-		}
-		return nil, err
+	if err == nil {
+		return &Conn{Conn: conn, socket: s}, nil
 	}
-	return &Conn{Conn: conn, socket: s}, nil
+	s.dropReadAhead()
+	switch {
+	case !s.received:
+		return nil, fmt.Errorf("%w: %w", ErrSilent, err)
+	case s.readErr == nil && s.writeErr == nil:
+		return nil, refusal{err}
+	}
+	return nil, err
 }
 
 // Write sends p. After an error it is unknown how much the peer has received.
@@ -84,13 +87,16 @@ func (c *Conn) Close() error {
 	return err
 }
 
+// refusal is a handshake that failed although the socket worked.
+type refusal struct{ error }
+
+func (r refusal) Unwrap() error { return r.error }
+
 // Refused reports whether err means that one side rejected the other's certificate or
 // parameters, or that the peer does not speak TLS. Trying again will not help.
 func Refused(err error) bool {
-	if op, ok := errors.AsType[*net.OpError](err); ok && (op.Op == "remote error" || op.Op == "local error") {
-		return true // how crypto/tls reports alerts
-	}
-	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
-	_, notTLS := errors.AsType[tls.RecordHeaderError](err)
-	return untrusted || notTLS
+	// With TLS 1.3, the alert that rejects a client's certificate comes after its handshake.
+	op, ok := errors.AsType[*net.OpError](err)
+	_, refused := errors.AsType[refusal](err)
+	return refused || ok && op.Op == "remote error"
 }

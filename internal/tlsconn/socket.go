@@ -48,6 +48,7 @@ type socket struct {
 	r, w     int
 	bulk     bool // the last read filled its buffer, so more is probably waiting
 	received bool
+	readErr  error // of the last read
 
 	// The goroutine that reads also writes, to send alerts and key updates.
 	writeMu  sync.Mutex
@@ -74,6 +75,7 @@ func (s *socket) Read(p []byte) (int, error) {
 	if s.ahead == nil {
 		n, err := s.Conn.Read(p)
 		s.bulk, s.received = n == len(p), s.received || n > 0
+		s.readErr = err
 		return n, err
 	}
 	n := copy(p, s.ahead[s.r:s.w])

@@ -95,7 +95,7 @@ func (c *Conn) authenticate(ctx context.Context, cancel context.CancelFunc) erro
 		case ctx.Err() != nil, errors.Is(err, net.ErrClosed):
 			return err
 		default:
-			return c.loginFailed(ctx, tlsMechanism, "", explainHandshake(err))
+			return c.loginFailed(ctx, tlsMechanism, "", err)
 		}
 	}
 	var f frame
@@ -132,13 +132,6 @@ func (c *Conn) handshake(ctx context.Context) error {
 		c.loginSucceeded(tlsMechanism)
 	}
 	return nil
-}
-
-func explainHandshake(err error) error {
-	if _, ok := errors.AsType[tls.RecordHeaderError](err); ok {
-		return fmt.Errorf("%w; the client's security.protocol must be SSL or SASL_SSL", err)
-	}
-	return err
 }
 
 func (c *Conn) loginSucceeded(mechanism string) {
