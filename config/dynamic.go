@@ -233,6 +233,9 @@ func validateEffective(now, next Layers) error {
 	if err := validateCordoned(next); err != nil {
 		return err
 	}
+	if err := validateListeners(now, next); err != nil {
+		return err
+	}
 	if err := validateThreads(now, next); err != nil {
 		return dynamicError(err)
 	}

@@ -70,9 +70,9 @@ func DynamicSupport(name, value string, l Layers) Support {
 	support := SupportOf(name)
 	_, perListener := listenerKey(name)
 	switch {
-	case name == "listeners" && closesListener(value, l), name == protocolMapKey && securesListener(value, l):
+	case name == "listeners" && movesFixedListener(value, l), name == protocolMapKey && changesFixedProtocol(value, l):
 		support = guardListeners
-	case name == "listeners", name == protocolMapKey, name == providersKey:
+	case name == providersKey:
 		return staticOnly
 	case support == honoured && DynamicMode(name) == ReadOnly && !perListener:
 		return staticOnly
@@ -85,24 +85,6 @@ func DynamicSupport(name, value string, l Layers) Support {
 		support.Status = Unsupported
 	}
 	return support
-}
-
-// closesListener reports whether a value of listeners omits a bound listener.
-func closesListener(value string, l Layers) bool {
-	kept := validListeners(value)
-	return slices.ContainsFunc(validListeners(Layers{Static: l.Static}.brokerText("listeners")), func(bound Listener) bool {
-		return !slices.Contains(kept, bound)
-	})
-}
-
-// securesListener reports whether a protocol map asks for TLS or SASL on a
-// listener in use.
-func securesListener(value string, l Layers) bool {
-	protocols, _ := parseProtocolMap(value) // an invalid map secures nothing
-	return slices.ContainsFunc(validListeners(l.brokerText("listeners")), func(listener Listener) bool {
-		security, ok := protocols[listener.Name]
-		return ok && security != "PLAINTEXT"
-	})
 }
 
 // validateGuards refuses a change that sets a guard. A guard that is stored

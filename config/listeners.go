@@ -45,6 +45,8 @@ type Listeners struct {
 	// controllers are reached, the first is used to dial. Nodes without the
 	// controller role have it too.
 	ControllerNames []string
+	// ControllerProtocol is the security protocol of the first of ControllerNames.
+	ControllerProtocol string
 }
 
 // Names are those of all listeners that are bound.
@@ -175,7 +177,7 @@ func (r *reader) listeners(node Node) Listeners {
 	case !node.IsBroker && len(l.Broker) > 0:
 		r.fail("listeners", "this node is not a broker. Remove %s from listeners, or add broker to process.roles", l.Broker[0].Name)
 	}
-	r.checkControllerProtocol(l.ControllerNames, protocols)
+	l.ControllerProtocol = r.controllerProtocol(l.ControllerNames, protocols)
 	l.AdvertisedController = r.advertisedController(l)
 	if node.IsBroker {
 		l.Advertised = r.advertised(l, protocols)
@@ -184,15 +186,15 @@ func (r *reader) listeners(node Node) Listeners {
 	return l
 }
 
-// checkControllerProtocol checks the protocol of outgoing connections to the
+// controllerProtocol returns the protocol of outgoing connections to the
 // controllers. A broker does not bind that listener, so parseListeners misses it.
-func (r *reader) checkControllerProtocol(names []string, protocols map[string]string) {
-	switch security, ok := protocols[names[0]]; {
-	case !ok:
+func (r *reader) controllerProtocol(names []string, protocols map[string]string) string {
+	security, ok := protocols[names[0]]
+	if !ok {
 		r.warn(protocolMapKey, "the controller listener has no entry, which Kafka refuses; using PLAINTEXT")
-	case security != "PLAINTEXT":
-		r.guard(protocolMapKey, "the controller listener uses "+security+", but klamm connects to controllers only in plain text")
+		return "PLAINTEXT"
 	}
+	return security
 }
 
 // checkHosts reports advertised hosts that cannot be host names, such as unfilled
@@ -227,10 +229,6 @@ func (r *reader) parseListeners(key string, protocols map[string]string) []Liste
 			r.fail(key, "no security protocol defined for listener %s; add %s:PLAINTEXT to listener.security.protocol.map, or check controller.listener.names if it is a controller listener", listener.Name, listener.Name)
 			continue
 		}
-		if security != "PLAINTEXT" {
-			r.fail(key, "listener %s uses %s, which klamm does not support; expected PLAINTEXT", listener.Name, security)
-			continue
-		}
 		listener.Protocol = security
 		listeners = append(listeners, listener)
 	}
@@ -241,11 +239,16 @@ func (r *reader) checkPorts(listeners []Listener) {
 	ports := make(map[int]Listener)
 	for _, listener := range listeners {
 		other, twice := ports[listener.Port]
-		if twice && listener.Port != 0 && (other.Host == listener.Host || other.Host == "" || listener.Host == "") {
+		if twice && sharePort(other, listener) {
 			r.fail("listeners", "each listener must have a different port: %s and %s", other, listener)
 		}
 		ports[listener.Port] = listener
 	}
+}
+
+// sharePort reports whether two listeners cannot both be bound.
+func sharePort(a, b Listener) bool {
+	return a.Port == b.Port && a.Port != 0 && (a.Host == b.Host || a.Host == "" || b.Host == "")
 }
 
 // advertised gives one address per broker listener. What the file leaves out

@@ -283,6 +283,9 @@ type Network struct {
 	// ConnectTimeoutMax (socket.connection.setup.timeout.max.ms). Defaults 10 s
 	// and 30 s.
 	ConnectTimeout, ConnectTimeoutMax time.Duration
+	// FailedLoginDelay (connection.failed.authentication.delay.ms) is how long a client
+	// waits to learn that its login has failed. Default 100 ms.
+	FailedLoginDelay time.Duration
 }
 
 // Storage is how logs are kept, apart from what a topic says.

@@ -251,6 +251,7 @@ func (r *reader) network() Network {
 		ReceiveBuffer:     r.bufferSize("socket.receive.buffer.bytes"),
 		ConnectTimeout:    r.timeout("socket.connection.setup.timeout.ms"),
 		ConnectTimeoutMax: r.timeout("socket.connection.setup.timeout.max.ms"),
+		FailedLoginDelay:  r.ms("connection.failed.authentication.delay.ms"),
 	}
 	if n.IdleTimeout == 0 { // a negative value disables the timeout
 		n.IdleTimeout = r.timeout("connections.max.idle.ms")

@@ -114,7 +114,6 @@ func TestGuardsMustBeAllowed(t *testing.T) {
 		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
 		"super.users=User:admin",
 		"allow.everyone.if.no.acl.found=false",
-		"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:SASL_SSL",
 		"create.topic.policy.class.name=com.example.Policy",
 		"alter.config.policy.class.name=com.example.Policy",
 		"client.quota.callback.class=com.example.Quotas",

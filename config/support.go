@@ -54,7 +54,6 @@ var (
 	noQuotas          = Support{Unsupported, "klamm does not enforce client quotas"}
 	noReporters       = Support{Unsupported, "klamm exports metrics only through klamm.metrics.listener"}
 	noSASL            = Support{Unsupported, "klamm does not support SASL"}
-	noTLS             = Support{Unsupported, "klamm does not support TLS"}
 	noTieredStorage   = Support{Unsupported, "klamm does not support tiered storage"}
 	noTransactions    = Support{Unsupported, "klamm does not support transactions"}
 	noUnstable        = Support{Unsupported, "klamm implements only released versions"}
@@ -63,7 +62,7 @@ var (
 
 	guardACLs      = Support{Guard, "klamm does not enforce ACLs, so every client has full access"}
 	guardPlugin    = Support{Guard, "klamm cannot load Java classes, so the plugin's rules are not enforced"}
-	guardListeners = Support{Guard, "klamm does not reconfigure listeners, so those of the static configuration stay open in plain text"}
+	guardListeners = Support{Guard, "advertised listeners and controller listeners cannot be closed, moved or given another protocol at run time"}
 )
 
 // authorizerKeys are read by Kafka's StandardAuthorizer. They are not broker
@@ -81,7 +80,8 @@ var klammKeys = []Key{
 	{Name: "klamm.fetch.verification", Type: String, Default: "preexisting", Valid: oneOf{"none", "preexisting", "all"}, Support: honoured, Doc: "Which batches are checked for damage before they are served: none, preexisting (written before the broker started) or all."},
 	{Name: "klamm.scrub.bytes.per.second", Type: Long, Default: "8388608", Valid: atLeast(0), Support: honoured, Doc: "The rate at which the scrub reads each log directory. 0 turns it off."},
 	{Name: "klamm.scrub.interval.ms", Type: Long, Default: "604800000", Valid: atLeast(100), Support: honoured, Doc: "The pause between two passes of the scrub, which checks all segments for damage."},
-	{Name: "klamm.metrics.listener", Type: String, Support: honoured, Doc: "HOST:PORT on which Prometheus metrics are served, without authentication."},
+	{Name: "klamm.metrics.listener", Type: String, Support: honoured, Doc: "HOST:PORT on which Prometheus metrics are served."},
+	{Name: "klamm.metrics.security.protocol", Type: String, Default: "PLAINTEXT", Valid: oneOf{"PLAINTEXT", "SSL"}, Support: honoured, Doc: "Whether metrics are served over HTTP or HTTPS. The prefix listener.name.metrics. overrides the ssl.* keys for it."},
 }
 
 // staticIndex holds every key that the static configuration can have.
@@ -98,7 +98,7 @@ func SupportOf(name string) Support {
 		switch {
 		case !known:
 			return Support{}
-		case key.Support == honoured && !slices.Contains(listenerNames, base):
+		case key.Support == honoured && !slices.Contains(listenerNames, base) && !overridesSecurity(base):
 			return notPerListener
 		}
 		return key.Support
