@@ -3,22 +3,26 @@ package telemetry
 import (
 	"context"
 	"errors"
+	"log"
 	"net"
 	"net/http"
 	"runtime"
 	"strconv"
+	"strings"
 	"time"
 	"unicode/utf8"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
+	"github.com/rs/zerolog"
 )
 
 // Metrics are what a node shows of itself.
 type Metrics struct {
 	registry *prometheus.Registry
-	names    []string // of all that were added
+	names    []string    // of all that were added
+	errorLog *log.Logger // nil: the standard logger
 }
 
 // New returns metrics of the process and of the build.
@@ -147,6 +151,20 @@ const (
 	writeTimeout = 30 * time.Second
 )
 
+// LogErrors sends the errors of connections, such as failed TLS handshakes, to a logger.
+// Call it before Serve.
+func (m *Metrics) LogErrors(to zerolog.Logger) { m.errorLog = log.New(errorWriter{to}, "", 0) }
+
+type errorWriter struct{ log zerolog.Logger }
+
+func (w errorWriter) Write(line []byte) (int, error) {
+	// A TCP probe of a TLS listener ends with EOF.
+	if text := strings.TrimSpace(string(line)); !strings.HasSuffix(text, ": EOF") {
+		w.log.Warn().Str("error", text).Msg("a connection to the metrics listener failed")
+	}
+	return len(line), nil
+}
+
 // Serve answers GET /metrics until ctx ends, and closes ln.
 func (m *Metrics) Serve(ctx context.Context, ln net.Listener) error {
 	mux := http.NewServeMux()
@@ -156,6 +174,7 @@ func (m *Metrics) Serve(ctx context.Context, ln net.Listener) error {
 		ErrorHandling: promhttp.ContinueOnError,
 	}))
 	srv := &http.Server{Handler: mux, ReadTimeout: readTimeout, WriteTimeout: writeTimeout, MaxHeaderBytes: 64 << 10, ConnState: new(connections).track}
+	srv.ErrorLog = m.errorLog
 	closed := make(chan struct{})
 	stop := context.AfterFunc(ctx, func() {
 		defer close(closed)

@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"fmt"
-	"net"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -13,7 +12,6 @@ import (
 	"github.com/klamm/klamm/controller"
 	controllerapi "github.com/klamm/klamm/controller/api"
 	"github.com/klamm/klamm/controller/decide"
-	"github.com/klamm/klamm/internal/dial"
 	"github.com/klamm/klamm/metadata/follower"
 	"github.com/klamm/klamm/metadata/replay"
 	"github.com/klamm/klamm/metadata/snapshot"
@@ -140,7 +138,6 @@ func (n *node) startController(ctx context.Context, below *stage, meta *metadata
 }
 
 func (n *node) openRaft(meta *metadata, voters *voterSet, snapshots raftlog.SnapshotStore) (*raftlog.Engine, error) {
-	dialer := n.newDialer()
 	return raftlog.Open(raftlog.Config{
 		Dir:             meta.dir,
 		NodeID:          n.cfg.Node.ID,
@@ -156,9 +153,8 @@ func (n *node) openRaft(meta *metadata, voters *voterSet, snapshots raftlog.Snap
 		FirstEntry: func(epoch protocol.ControllerEpoch) []byte {
 			return controller.FirstEntry(n.cfg.Node.ID, voters.ids(), voters.first)(epoch)
 		},
-		Dial: func(ctx context.Context, addr string) (net.Conn, error) {
-			return dialer.Dial(ctx, addr, dial.Options{})
-		},
+		Dial:   n.raftDialer(),
+		Probe:  n.newDialer().Probe,
 		Verify: replay.VerifyEntry,
 		Logger: n.asked,
 
@@ -213,7 +209,9 @@ func (n *node) serveController(ctx context.Context, below *stage, listener confi
 	}
 	apis := append(controllerapi.APIs(controllerapi.Config{Controller: q.controller, Metadata: log, Listener: n.cfg.Listeners.Controller[0].Name, Loggers: env.Loggers, Log: n.asked}),
 		api.ApiVersions(env), api.DescribeCluster(env), api.DescribeACLs(env), api.DescribeConfigs(env))
+	apis = append(apis, server.SASLAPIs()...)
 	cfg := n.serverConfig(listener, protocol.ControllerListener)
+	cfg.Security = n.security.ControllerListener(listener)
 	cfg.Preface = []byte(raftlog.Preface)
 	cfg.Handover = q.engine.Accept
 	srv, err := server.New(cfg, apis, n.asked)

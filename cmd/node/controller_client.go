@@ -21,7 +21,7 @@ type controllers interface {
 }
 
 func (n *node) controllerClient(c controllers) *controllerclient.Client {
-	connect := n.connector(client.Config{ClientID: fmt.Sprintf("broker-%d", n.cfg.Node.ID)})
+	connect := n.connector(n.controllerListener(), client.Config{ClientID: fmt.Sprintf("broker-%d", n.cfg.Node.ID)})
 	return controllerclient.New(controllerclient.Config{
 		Address: c.Address,
 		Leader:  c.Leader,

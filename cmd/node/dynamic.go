@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"slices"
 	"strconv"
 	"time"
 
@@ -20,7 +21,17 @@ type configs struct {
 
 // dynamic returns what can change at run time and is no default of topics.
 func (c configs) dynamic(img *cluster.Image) config.Dynamic {
-	return config.ResolveDynamic(img.Layers(c.node, c.static), c.listeners)
+	names := slices.Clone(c.listeners)
+	current, _ := c.brokerListeners(img) // an invalid list adds no listener
+	for _, l := range current {
+		names = append(names, l.Name)
+	}
+	return config.ResolveDynamic(img.Layers(c.node, c.static), names)
+}
+
+// brokerListeners returns the broker listeners that should be open.
+func (c configs) brokerListeners(img *cluster.Image) ([]config.Listener, error) {
+	return config.BrokerListeners(img.Layers(c.node, c.static))
 }
 
 // concern tells whether configs of this broker, or of all brokers, are among the

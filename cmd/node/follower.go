@@ -53,11 +53,13 @@ const metadataFetchWait = 500 * time.Millisecond
 
 // quorumConnector opens connections for requests about the metadata log and its voters.
 func (n *node) quorumConnector() connectFunc {
-	return n.connector(client.Config{
-		ClientID:     fmt.Sprintf("raft-client-%d", n.cfg.Node.ID),
+	return n.connector(n.controllerListener(), client.Config{
+		ClientID:     n.raftClientID(),
 		StallTimeout: metadataFetchWait + n.quorumRequestTimeout(),
 	})
 }
+
+func (n *node) raftClientID() string { return fmt.Sprintf("raft-client-%d", n.cfg.Node.ID) }
 
 // quorumRequestTimeout is controller.quorum.request.timeout.ms, where 0 means the default.
 func (n *node) quorumRequestTimeout() time.Duration {

@@ -128,16 +128,5 @@ func (h *brokerHalf) serve(ctx context.Context, clients *stage, meta *metadata) 
 	}
 	h.serveGroups(&apiConfig)
 	apis := h.broker.APIs(apiConfig)
-	for _, listener := range cfg.Listeners.Broker {
-		srv, err := server.New(h.n.serverConfig(listener, protocol.BrokerListener), apis, h.n.asked)
-		if err != nil {
-			return fmt.Errorf("listener %s: %w", listener, err)
-		}
-		ln, err := h.n.listen(ctx, listener)
-		if err != nil {
-			return err
-		}
-		clients.run("listener "+listener.Name, func(ctx context.Context) error { return srv.Serve(ctx, ln) })
-	}
-	return nil
+	return h.openListeners(ctx, clients, apis)
 }

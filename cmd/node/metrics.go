@@ -2,11 +2,13 @@ package node
 
 import (
 	"context"
+	"crypto/tls"
 	"fmt"
 	"net"
 	"sync/atomic"
 
 	"github.com/klamm/klamm/broker"
+	"github.com/klamm/klamm/cmd/internal/security"
 	"github.com/klamm/klamm/metadata/follower"
 	"github.com/klamm/klamm/metadata/replay"
 	"github.com/klamm/klamm/telemetry"
@@ -20,6 +22,7 @@ type gauges struct {
 	quorum   atomic.Pointer[quorum]
 	follower atomic.Pointer[follower.Follower] // where there is no quorum
 	replayer atomic.Pointer[replay.Replayer]
+	security atomic.Pointer[security.Security]
 }
 
 // serveMetrics serves the metrics where the configuration names a listener
@@ -38,6 +41,10 @@ func (n *node) serveMetrics(ctx context.Context, version string) (*stage, error)
 	if err != nil {
 		return nil, fmt.Errorf("%s: klamm.metrics.listener: %w", n.cfg.File, err)
 	}
+	if config := n.security.MetricsTLS(); config != nil {
+		ln = tls.NewListener(ln, config)
+	}
+	m.LogErrors(n.asked)
 	s.run("metrics", func(ctx context.Context) error {
 		if err := m.Serve(ctx, ln); err != nil {
 			n.log.Error().Err(err).Str("listener", address).Msg("the metrics listener failed")
@@ -64,6 +71,7 @@ func (g *gauges) register(m *telemetry.Metrics) {
 	g.registerCleaner(m)
 	g.registerHealing(m)
 	g.registerGroups(m)
+	g.registerSecurity(m)
 	m.Gauge("kafka_server_broker_metadata_metrics_last_applied_record_offset",
 		"Offset of the last metadata record that the broker has acted on.",
 		func() float64 {

@@ -64,6 +64,13 @@ func TestMetricsAreKafkas(t *testing.T) {
 		"kafka_server_raft_metrics_current_leader", "kafka_server_raft_metrics_current_epoch",
 		"kafka_server_broker_metadata_metrics_last_applied_record_offset",
 	}
+	// Attributes of kafka.server:type=socket-server-metrics.
+	for _, attribute := range []string{
+		"successful-authentication-total", "successful-authentication-no-reauth-total", "failed-authentication-total",
+		"successful-reauthentication-total", "failed-reauthentication-total", "expired-connections-killed-count",
+	} {
+		elsewhere = append(elsewhere, "kafka_server_socket_server_metrics_"+strings.ReplaceAll(attribute, "-", "_"))
+	}
 	m := telemetry.New("test")
 	(&gauges{}).register(m)
 	for _, name := range m.Names() {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/klamm/klamm/cmd/internal/security"
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/resources"
 	"github.com/klamm/klamm/metadata/replay"
@@ -32,6 +33,7 @@ type node struct {
 	// connections are those of the broker's listeners, and of the controller's,
 	// which have the same limits, each for itself.
 	connections map[protocol.ListenerKind]*server.Connections
+	security    *security.Security
 	gauges      gauges
 	ready       chan struct{} // closed when the node has started
 	uses        *useReporter
@@ -49,6 +51,9 @@ func Run(ctx context.Context, cfg *config.Config, version string, log zerolog.Lo
 		return err
 	}
 	defer func() { err = errors.Join(err, n.closeDirs()) }()
+	if err := n.loadSecurity(); err != nil {
+		return err
+	}
 	watched, err := n.serveMetrics(ctx, version)
 	if err != nil {
 		return err
@@ -63,6 +68,8 @@ func Run(ctx context.Context, cfg *config.Config, version string, log zerolog.Lo
 	kept := newStage(ctx)
 	defer func() { err = errors.Join(err, kept.stop()) }()
 	kept.run("ballast", meta.ballast.Run)
+	meta.replayer.Subscribe(n.security)
+	kept.run("security", n.security.Run)
 	kept.run("check for unsupported features", func(ctx context.Context) error { return n.uses.run(ctx, meta) })
 
 	return n.runWithStartupLimit(ctx, meta, begin)

@@ -24,7 +24,7 @@ const leaderSilence = 4 * time.Second
 // newPuller pulls from the other brokers what is followed here.
 func (h *brokerHalf) newPuller() *fetcher.Pool {
 	cfg := h.n.cfg
-	connect := h.n.connector(client.Config{
+	connect := h.n.connector(cfg.Listeners.InterBroker, client.Config{
 		ClientID: fmt.Sprintf("broker-%d-fetcher", cfg.Node.ID), Serial: true, Silence: leaderSilence,
 		StallTimeout:  cfg.Replicas.FetchWait + cfg.Replicas.SocketTimeout,
 		ReceiveBuffer: int(cfg.Replicas.ReceiveBuffer),
@@ -88,7 +88,9 @@ func (h *brokerHalf) peer(id protocol.NodeID) (string, bool) {
 
 // peerRequests sends occasional requests to other brokers, each on its own connection.
 func (h *brokerHalf) peerRequests(role string) func(context.Context, protocol.NodeID, kmsg.Request) (kmsg.Response, error) {
-	connect := h.n.connector(client.Config{ClientID: fmt.Sprintf("broker-%d-%s", h.n.cfg.Node.ID, role), MaxFrame: math.MaxInt32})
+	connect := h.n.connector(h.n.cfg.Listeners.InterBroker, client.Config{
+		ClientID: fmt.Sprintf("broker-%d-%s", h.n.cfg.Node.ID, role), MaxFrame: math.MaxInt32,
+	})
 	return func(ctx context.Context, id protocol.NodeID, req kmsg.Request) (kmsg.Response, error) {
 		addr, ok := h.peer(id)
 		if !ok {

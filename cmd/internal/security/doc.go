@@ -1,0 +1,19 @@
+// Package security turns a node's configuration into TLS and SASL for its listeners and its
+// outgoing connections, and keeps them current.
+//
+//	s, err := security.New(cfg)          // reads the stores and the JAAS configuration
+//	go s.Run(ctx)                        // follows the files and the dynamic configs
+//	secured, err := s.BrokerListener(l)  // for protocol/server
+//	login := s.PeerLogin(name)           // for protocol/client
+//
+// As in Kafka, connections to a peer use the settings of the listener that they lead to:
+// the inter-broker listener or the first controller listener. A change affects new
+// connections only. A change that cannot be loaded is logged and tried again, and the old
+// settings stay in use. The formats and mechanisms are in internal/certs and internal/sasl.
+//
+// Differences from Kafka: stores are also reloaded when their files change. Dynamic
+// changes of all ssl.* and sasl.* keys take effect at once, where Kafka applies those of
+// the stores and keeps the rest for the next start.
+//
+// Start reading at security.go, then endpoint.go.
+package security
