@@ -51,7 +51,7 @@ func TestAskedWrongly(t *testing.T) {
 	topic := kmsg.NewCreateTopicsRequestTopic()
 	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = "orders", 3, 1
 	create.Topics, create.TimeoutMillis = append(create.Topics, topic), 60_000
-	conn, err := dial(ctx, broker)
+	conn, err := new(clusterFlags).dial(ctx, broker)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -3,11 +3,13 @@ package main
 import (
 	"fmt"
 	"io"
+	"os"
 	"slices"
 
 	"github.com/rs/zerolog"
 	"github.com/spf13/cobra"
 
+	"github.com/klamm/klamm/cmd/internal/security"
 	"github.com/klamm/klamm/config"
 )
 
@@ -18,7 +20,8 @@ func newConfigCommand() *cobra.Command {
 		Use:   "check FILE",
 		Short: "Validate a configuration without starting a node",
 		Long: `Read a server.properties and the KAFKA_* variables as "klamm server" does, and
-print the errors and warnings. The command opens no port and writes no file.
+print the errors and warnings. It also loads the key stores, the trust stores and the
+JAAS configuration. The command opens no port and writes no file.
 "klamm storage info" checks the log directories.
 
 The exit code is 0 if the configuration is valid, and 2 if it is not.`,
@@ -32,6 +35,9 @@ The exit code is 0 if the configuration is valid, and 2 if it is not.`,
 			cfg, err := flags.load(cmd)
 			if err != nil {
 				return err
+			}
+			if _, err := security.New(security.Config{Node: cfg, KafkaOpts: os.Getenv("KAFKA_OPTS"), Log: zerolog.Nop()}); err != nil {
+				return usageError{err}
 			}
 			out := cmd.OutOrStdout()
 			printWarnings(out, cfg)

@@ -221,7 +221,7 @@ func (q *quorumChange) addObserver(ctx context.Context, o replicaStatus) error {
 	req := kmsg.NewPtrAddRaftVoterRequest()
 	req.VoterID, req.VoterDirectoryID = o.Node, mustUUID(o.DirectoryID)
 	err := q.flags.with(ctx, func(ctx context.Context, conn *client.Conn) error {
-		listener, err := controllerEndpoint(ctx, conn, len(q.flags.controllers) > 0, o.Node)
+		listener, err := q.flags.controllerEndpoint(ctx, conn, len(q.flags.controllers) > 0, o.Node)
 		if err != nil {
 			return err
 		}
@@ -256,7 +256,7 @@ func timeoutMs(d time.Duration) int32 {
 
 // controllerEndpoint is where a registered controller listens, under the name that
 // the voters' listeners have.
-func controllerEndpoint(ctx context.Context, conn *client.Conn, isController bool, node int32) (kmsg.AddRaftVoterRequestListener, error) {
+func (f *clusterFlags) controllerEndpoint(ctx context.Context, conn *client.Conn, isController bool, node int32) (kmsg.AddRaftVoterRequestListener, error) {
 	listener := kmsg.NewAddRaftVoterRequestListener()
 	answer, err := conn.Request(ctx, describeQuorum())
 	if err != nil {
@@ -276,7 +276,7 @@ func controllerEndpoint(ctx context.Context, conn *client.Conn, isController boo
 		return listener, finalError{errors.New("the voters' listeners are not known")}
 	}
 	if !isController {
-		if conn, err = dial(ctx, leader); err != nil {
+		if conn, err = f.dial(ctx, leader); err != nil {
 			return listener, err
 		}
 		defer conn.Close()

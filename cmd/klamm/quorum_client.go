@@ -1,17 +1,22 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
+	"os"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/cmd/internal/security"
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
@@ -21,6 +26,9 @@ import (
 type clusterFlags struct {
 	servers, controllers []string
 	timeout              time.Duration
+	commandConfig        string
+	// client holds the TLS and SASL of commandConfig, once check has run.
+	client client.Config
 }
 
 func (f *clusterFlags) register(cmd *cobra.Command) {
@@ -32,6 +40,7 @@ func (f *clusterFlags) register(cmd *cobra.Command) {
 func (f *clusterFlags) registerBrokers(cmd *cobra.Command) {
 	cmd.Flags().StringSliceVar(&f.servers, "bootstrap-server", nil, "comma-separated HOST:PORT list of brokers")
 	cmd.Flags().DurationVar(&f.timeout, "timeout", 30*time.Second, "how long to try")
+	cmd.Flags().StringVar(&f.commandConfig, "command-config", "", "file of Kafka client properties: security.protocol, ssl.* and sasl.*")
 }
 
 func (f *clusterFlags) given() bool { return len(f.servers)+len(f.controllers) > 0 }
@@ -56,6 +65,16 @@ func (f *clusterFlags) check(cmd *cobra.Command) error {
 	if f.timeout <= 0 {
 		return usagef("--timeout must be positive, got %v", f.timeout)
 	}
+	if f.commandConfig == "" {
+		return nil
+	}
+	settings, err := config.LoadClient(f.commandConfig, os.Environ())
+	if err != nil {
+		return usagef("--command-config: %w", err)
+	}
+	if f.client, err = security.Client(settings, os.Getenv("KAFKA_OPTS")); err != nil {
+		return usagef("--command-config %s: %w", f.commandConfig, err)
+	}
 	return nil
 }
 
@@ -76,6 +95,9 @@ func (f *clusterFlags) with(ctx context.Context, do func(context.Context, *clien
 			if err == nil || errors.As(err, &final) {
 				return err
 			}
+			if errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, protocol.ErrHeader) {
+				err = fmt.Errorf("%w; if the listener uses TLS or SASL, check security.protocol in --command-config", err)
+			}
 			errs = append(errs, fmt.Errorf("%s: %w", address, err))
 		}
 		select {
@@ -92,7 +114,7 @@ type finalError struct{ error }
 func (e finalError) Unwrap() error { return e.error }
 
 func (f *clusterFlags) withOne(ctx context.Context, address string, do func(context.Context, *client.Conn) error) error {
-	conn, err := dial(ctx, address)
+	conn, err := f.dial(ctx, address)
 	if err != nil {
 		return err
 	}
@@ -103,7 +125,7 @@ func (f *clusterFlags) withOne(ctx context.Context, address string, do func(cont
 			return err
 		}
 		if active != address {
-			if conn, err = dial(ctx, active); err != nil {
+			if conn, err = f.dial(ctx, active); err != nil {
 				return err
 			}
 			defer conn.Close()
@@ -116,7 +138,8 @@ func (f *clusterFlags) withOne(ctx context.Context, address string, do func(cont
 	if err != nil && len(f.controllers) == 0 && isController(ctx, conn) {
 		return finalError{fmt.Errorf("%s is a controller listener, but --bootstrap-server expects a broker", address)}
 	}
-	if errors.Is(err, protocol.ErrUnsupportedVersion) {
+	if errors.Is(err, protocol.ErrUnsupportedVersion) || errors.Is(err, protocol.ErrClusterAuthorizationFailed) ||
+		errors.Is(err, protocol.ErrTopicAuthorizationFailed) {
 		return finalError{err}
 	}
 	return err
@@ -133,10 +156,17 @@ func isController(ctx context.Context, conn *client.Conn) bool {
 // handshakeTimeout keeps one unresponsive address from using up the whole --timeout.
 const handshakeTimeout = 10 * time.Second
 
-func dial(ctx context.Context, address string) (*client.Conn, error) {
+// dial connects to a node. A refused certificate or login is a final error.
+func (f *clusterFlags) dial(ctx context.Context, address string) (*client.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
-	return client.Dial(ctx, address, client.Config{ClientID: "klamm-quorum"})
+	cfg := f.client
+	cfg.ClientID = cmp.Or(cfg.ClientID, "klamm-quorum")
+	conn, err := client.Dial(ctx, address, cfg)
+	if client.IsAuthenticationFailure(err) {
+		return nil, finalError{err}
+	}
+	return conn, err
 }
 
 // activeController asks a controller where the active one is (KIP-919).

@@ -114,7 +114,7 @@ func askQuorum(ctx context.Context, flags *clusterFlags) (*quorumStatus, error) 
 		if len(flags.controllers) > 0 {
 			status.Snapshot, err = newestSnapshot(ctx, conn, status.Epoch)
 		} else {
-			status.Snapshot, err = snapshotAt(ctx, leader, status.Epoch)
+			status.Snapshot, err = flags.snapshotAt(ctx, leader, status.Epoch)
 		}
 		if err != nil {
 			status.SnapshotError = err.Error()
@@ -188,11 +188,11 @@ func readQuorum(resp *kmsg.DescribeQuorumResponse) (_ *quorumStatus, leader stri
 }
 
 // snapshotAt asks a controller that the answer of a broker has named.
-func snapshotAt(ctx context.Context, address string, epoch int32) (*snapshotStatus, error) {
+func (f *clusterFlags) snapshotAt(ctx context.Context, address string, epoch int32) (*snapshotStatus, error) {
 	if address == "" {
 		return nil, errors.New("ask a controller: the broker returned no controller addresses")
 	}
-	conn, err := dial(ctx, address)
+	conn, err := f.dial(ctx, address)
 	if err != nil {
 		return nil, fmt.Errorf("ask a controller: %w", err)
 	}

@@ -121,7 +121,7 @@ func askReassignments(ctx context.Context, flags *clusterFlags) (*reassignStatus
 		if err != nil {
 			return err
 		}
-		status.askBrokers(ctx, brokers)
+		status.askBrokers(ctx, flags, brokers)
 		return nil
 	})
 	return status, err
@@ -194,13 +194,13 @@ func (s *reassignStatus) findLeaders(ctx context.Context, conn *client.Conn) (ma
 const brokerPatience = 5 * time.Second
 
 // askBrokers asks the brokers for the sizes of their replicas and for their rates.
-func (s *reassignStatus) askBrokers(ctx context.Context, brokers map[int32]string) {
+func (s *reassignStatus) askBrokers(ctx context.Context, flags *clusterFlags, brokers map[int32]string) {
 	sizes := make(map[int32]map[topicIndex]int64)
 	for id, address := range brokers {
 		one := func() error {
 			ctx, cancel := context.WithTimeout(ctx, brokerPatience)
 			defer cancel()
-			conn, err := dial(ctx, address)
+			conn, err := flags.dial(ctx, address)
 			if err != nil {
 				return err
 			}

@@ -213,7 +213,7 @@ func (v *verification) once(ctx context.Context, b *broker, try func(context.Con
 		return errors.New("its address is unknown")
 	}
 	if b.conn == nil {
-		conn, err := dial(ctx, b.address)
+		conn, err := v.flags.dial(ctx, b.address)
 		if err != nil {
 			return err
 		}
