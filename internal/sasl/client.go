@@ -1,7 +1,6 @@
 package sasl
 
 import (
-	"errors"
 	"fmt"
 
 	"github.com/rs/zerolog"
@@ -10,7 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/klamm/klamm/config"
-	"github.com/klamm/klamm/internal/sasl/settings"
+	"github.com/klamm/klamm/internal/sasl/kerberos"
+	"github.com/klamm/klamm/internal/sasl/oauth"
 )
 
 // ClientConfig configures the login of outgoing connections.
@@ -31,9 +31,6 @@ type ClientConfig struct {
 // NewClient returns the client's side of a mechanism. It reads files, but does not use the
 // network. The mechanism caches tokens and tickets, so connections should share it.
 func NewClient(cfg ClientConfig) (sasl.Mechanism, error) {
-	if err := checkMechanism(cfg.Mechanism); err != nil {
-		return nil, err
-	}
 	mechanism, err := newClient(cfg)
 	if err != nil {
 		return nil, fmt.Errorf("login with %s: %w", cfg.Mechanism, err)
@@ -42,17 +39,19 @@ func NewClient(cfg ClientConfig) (sasl.Mechanism, error) {
 }
 
 func newClient(cfg ClientConfig) (sasl.Mechanism, error) {
-	keys := settings.New(cfg.Get, cfg.Listener, cfg.Mechanism)
-	c, err := loadContext(keys, cfg.Listener, cfg.Mechanism, cfg.JAASFile, cfg.Properties)
+	c, err := loadContext(cfg)
 	if err != nil {
 		return nil, err
 	}
-	if err := c.checkLoginClasses(); err != nil {
-		return nil, err
-	}
 	switch cfg.Mechanism {
-	case oauthName, gssapiName:
-		return nil, errors.New("klamm does not support the mechanism")
+	case oauthName:
+		return oauth.NewClient(c.oauthConfig())
+	case gssapiName:
+		krb5, err := c.kerberosConfig()
+		if err != nil {
+			return nil, err
+		}
+		return kerberos.NewClient(krb5)
 	}
 	return newPasswordClient(c)
 }
@@ -66,7 +65,7 @@ func newPasswordClient(c *loginContext) (sasl.Mechanism, error) {
 			continue
 		}
 		credential := scram.Auth{User: user, Pass: password, IsToken: module.Bool("tokenauth")}
-		switch c.mechanism {
+		switch c.Mechanism {
 		case scram256Name:
 			return credential.AsSha256Mechanism(), nil
 		case scram512Name:
@@ -74,5 +73,5 @@ func newPasswordClient(c *loginContext) (sasl.Mechanism, error) {
 		}
 		return plain.Auth{User: user, Pass: password}.AsMechanism(), nil
 	}
-	return nil, c.missing(moduleOf[c.mechanism] + " with a username and a password")
+	return nil, c.missing(moduleOf[c.Mechanism] + " with a username and a password")
 }

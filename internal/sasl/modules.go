@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/klamm/klamm/internal/sasl/jaas"
+	"github.com/klamm/klamm/internal/sasl/kerberos"
+	"github.com/klamm/klamm/internal/sasl/oauth"
 	"github.com/klamm/klamm/internal/sasl/settings"
 )
 
@@ -15,8 +17,8 @@ const (
 	plainName    = "PLAIN"
 	scram256Name = "SCRAM-SHA-256"
 	scram512Name = "SCRAM-SHA-512"
-	oauthName    = "OAUTHBEARER"
-	gssapiName   = "GSSAPI"
+	oauthName    = oauth.Name
+	gssapiName   = kerberos.Name
 )
 
 const (
@@ -40,27 +42,24 @@ var moduleOf = map[string]string{
 	oauthName: oauthModule, gssapiName: kerberosModule,
 }
 
-func checkMechanism(name string) error {
-	if _, ok := moduleOf[name]; !ok {
-		return fmt.Errorf("klamm does not support the SASL mechanism %q; use PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or GSSAPI", name)
-	}
-	return nil
-}
-
-// loginContext is the JAAS configuration of one mechanism.
+// loginContext is the configuration of one mechanism, for either side.
 type loginContext struct {
-	mechanism string
-	keys      *settings.Reader
-	sections  []string // of the JAAS file, in the order of precedence
-	modules   []jaas.Module
+	ClientConfig
+	keys     *settings.Reader
+	sections []string // of the JAAS file, in the order of precedence
+	modules  []jaas.Module
 }
 
 // loadContext finds the JAAS modules of a mechanism: in sasl.jaas.config, or else in the file.
 // Finding none is not an error, since not every mechanism needs one.
-func loadContext(keys *settings.Reader, listener, mechanism, file string, properties Properties) (*loginContext, error) {
-	c := &loginContext{mechanism: mechanism, keys: keys, sections: []string{"KafkaClient"}}
-	if listener != "" {
-		c.sections = []string{strings.ToLower(listener) + ".KafkaServer", "KafkaServer"}
+func loadContext(cfg ClientConfig) (*loginContext, error) {
+	if _, ok := moduleOf[cfg.Mechanism]; !ok {
+		return nil, fmt.Errorf("klamm does not support the mechanism %q; use PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or GSSAPI", cfg.Mechanism)
+	}
+	keys := settings.New(cfg.Get, cfg.Listener, cfg.Mechanism)
+	c := &loginContext{ClientConfig: cfg, keys: keys, sections: []string{"KafkaClient"}}
+	if c.Listener != "" {
+		c.sections = []string{strings.ToLower(c.Listener) + ".KafkaServer", "KafkaServer"}
 	}
 	var err error
 	source := keys.Name(jaasKey)
@@ -68,9 +67,9 @@ func loadContext(keys *settings.Reader, listener, mechanism, file string, proper
 		if c.modules, err = jaas.Parse(text); err == nil && len(c.modules) != 1 {
 			err = fmt.Errorf("the value has %d login modules; it must have one", len(c.modules))
 		}
-	} else if file != "" {
-		source = "JAAS file " + file
-		c.modules, err = readSection(file, c.sections, properties)
+	} else if c.JAASFile != "" {
+		source = "JAAS file " + c.JAASFile
+		c.modules, err = readSection(c.JAASFile, c.sections, c.Properties)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", source, err)
@@ -78,10 +77,10 @@ func loadContext(keys *settings.Reader, listener, mechanism, file string, proper
 	builtIn := []string{plainModule, scramModule, oauthModule, kerberosModule}
 	for _, module := range c.modules {
 		if !slices.Contains(builtIn, module.Class) {
-			return nil, fmt.Errorf("%s: klamm cannot load the login module %q; for %s, use %s", source, module.Class, mechanism, moduleOf[mechanism])
+			return nil, fmt.Errorf("%s: klamm cannot load the login module %q; for %s, use %s", source, module.Class, c.Mechanism, moduleOf[c.Mechanism])
 		}
 	}
-	return c, nil
+	return c, c.checkLoginClasses()
 }
 
 func readSection(file string, names []string, properties Properties) ([]jaas.Module, error) {
@@ -101,16 +100,20 @@ func readSection(file string, names []string, properties Properties) ([]jaas.Mod
 // module returns the first module of the mechanism's class.
 func (c *loginContext) module() (jaas.Module, error) {
 	for _, module := range c.modules {
-		if module.Class == moduleOf[c.mechanism] {
+		if module.Class == moduleOf[c.Mechanism] {
 			return module, nil
 		}
 	}
-	return jaas.Module{}, c.missing(moduleOf[c.mechanism])
+	return jaas.Module{}, c.missing(moduleOf[c.Mechanism])
 }
 
 func (c *loginContext) missing(what string) error {
-	return fmt.Errorf("the JAAS configuration has no %s; set %s, or add it to the section %s of the file that -D%s names in KAFKA_OPTS",
-		what, c.keys.Name(jaasKey), strings.Join(c.sections, " or "), jaasFileProperty)
+	var hint string
+	if _, ok := c.Get(jaasKey); ok && c.Listener != "" {
+		hint = " (a node ignores " + jaasKey + " without the mechanism's prefix)"
+	}
+	return fmt.Errorf("the JAAS configuration has no %s; set %s%s, or add it to the section %s of the file that -D%s names in KAFKA_OPTS",
+		what, c.keys.Name(jaasKey), hint, strings.Join(c.sections, " or "), jaasFileProperty)
 }
 
 // checkLoginClasses refuses replacements of the classes with which Kafka logs in. Package
@@ -118,7 +121,7 @@ func (c *loginContext) missing(what string) error {
 func (c *loginContext) checkLoginClasses() error {
 	const defaultHandler = kafkaSecurity + "authenticator.AbstractLogin$DefaultLoginCallbackHandler"
 	loginClass, clientHandler := "authenticator.DefaultLogin", "authenticator.SaslClientCallbackHandler"
-	switch c.mechanism {
+	switch c.Mechanism {
 	case oauthName:
 		loginClass, clientHandler = "oauthbearer.internals.OAuthBearerRefreshingLogin", "oauthbearer.internals.OAuthBearerSaslClientCallbackHandler"
 	case gssapiName:
@@ -127,7 +130,7 @@ func (c *loginContext) checkLoginClasses() error {
 	c.keys.CheckClass(loginClassKey, kafkaSecurity+loginClass)
 	c.keys.CheckClass(clientHandlerKey, kafkaSecurity+clientHandler)
 	// A node ignores the handler without the mechanism's prefix, which is often meant for OAuth.
-	if _, own := c.keys.Own(loginHandlerKey); own && c.mechanism != oauthName {
+	if _, own := c.keys.Own(loginHandlerKey); own && c.Mechanism != oauthName {
 		c.keys.CheckClass(loginHandlerKey, defaultHandler)
 	}
 	return c.keys.Err()
@@ -141,4 +144,18 @@ func (c *loginContext) checkServerHandler(builtIn string) error {
 		c.keys.CheckClass(serverHandlerKey, kafkaSecurity+builtIn)
 	}
 	return c.keys.Err()
+}
+
+func (c *loginContext) oauthConfig() oauth.Config {
+	static := c.keys
+	if c.Static != nil {
+		static = settings.New(c.Static, c.Listener, c.Mechanism)
+	}
+	module, err := c.module()
+	return oauth.Config{Keys: c.keys, Static: static, Options: module.Options, NoModule: err, Properties: c.Properties, Log: c.Log}
+}
+
+func (c *loginContext) kerberosConfig() (kerberos.Config, error) {
+	module, err := c.module()
+	return kerberos.Config{Keys: c.keys, Module: module, Properties: c.Properties, Log: c.Log}, err
 }

@@ -8,8 +8,6 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/rs/zerolog"
-
 	"github.com/klamm/klamm/internal/login"
 )
 
@@ -25,7 +23,7 @@ type plainServer struct {
 	digests map[string][sha256.Size]byte
 }
 
-func newPlainServer(c *loginContext, log zerolog.Logger) (login.Mechanism, error) {
+func newPlainServer(c *loginContext) (login.Mechanism, error) {
 	if err := c.checkServerHandler("plain.internals.PlainServerCallbackHandler"); err != nil {
 		return nil, err
 	}
@@ -42,7 +40,7 @@ func newPlainServer(c *loginContext, log zerolog.Logger) (login.Mechanism, error
 		}
 	}
 	if len(s.digests) == 0 {
-		log.Warn().Msg("no client can log in with PLAIN: the JAAS configuration has no user_NAME option")
+		c.Log.Warn().Msg("no client can log in with PLAIN: the JAAS configuration has no user_NAME option")
 	}
 	return s, nil
 }

@@ -22,7 +22,7 @@ func newScramServer(c *loginContext, hash scram.Mechanism, cfg ServerConfig) (lo
 	if err := c.checkServerHandler("scram.internals.ScramServerCallbackHandler"); err != nil {
 		return nil, err
 	}
-	return &scramServer{c.mechanism, newAccounts(hash, cfg)}, nil
+	return &scramServer{c.Mechanism, newAccounts(hash, cfg)}, nil
 }
 
 func (s *scramServer) Name() string          { return s.name }

@@ -2,7 +2,6 @@ package sasl
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -13,7 +12,8 @@ import (
 	"github.com/klamm/klamm/auth/scram"
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/login"
-	"github.com/klamm/klamm/internal/sasl/settings"
+	"github.com/klamm/klamm/internal/sasl/kerberos"
+	"github.com/klamm/klamm/internal/sasl/oauth"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 )
@@ -75,26 +75,31 @@ func NewServer(cfg ServerConfig) (*Server, error) {
 }
 
 func newMechanism(cfg ServerConfig, name string) (login.Mechanism, error) {
-	if err := checkMechanism(name); err != nil {
-		return nil, err
-	}
-	keys := settings.New(cfg.Get, cfg.Listener, name)
-	c, err := loadContext(keys, cfg.Listener, name, cfg.JAASFile, cfg.Properties)
+	c, err := loadContext(ClientConfig{
+		Mechanism: name, Listener: cfg.Listener, Get: cfg.Get, Static: cfg.Static,
+		JAASFile: cfg.JAASFile, Properties: cfg.Properties, Log: cfg.Log,
+	})
 	if err != nil {
-		return nil, err
-	}
-	if err := c.checkLoginClasses(); err != nil {
 		return nil, err
 	}
 	switch name {
 	case plainName:
-		return newPlainServer(c, cfg.Log)
+		return newPlainServer(c)
 	case scram256Name:
 		return newScramServer(c, scram.SHA256, cfg)
 	case scram512Name:
 		return newScramServer(c, scram.SHA512, cfg)
+	case oauthName:
+		return oauth.NewServer(c.oauthConfig())
 	}
-	return nil, errors.New("klamm does not support the mechanism")
+	if err := c.checkServerHandler("authenticator.SaslServerCallbackHandler"); err != nil {
+		return nil, err
+	}
+	krb5, err := c.kerberosConfig()
+	if err != nil {
+		return nil, err
+	}
+	return kerberos.NewServer(krb5)
 }
 
 // Mechanisms returns the mechanisms in the configured order.
