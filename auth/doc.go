@@ -1,11 +1,14 @@
-// Package auth knows what access control lists mean.
+// Package auth evaluates ACLs, with the semantics of Kafka's StandardAuthorizer.
 //
-// So far that is which ACLs a filter means: DescribeAcls and DeleteAcls name
-// ACLs by filters. ACLs are stored and not enforced yet.
+// An Authorizer decides whether a client may perform an operation on a resource. A Filter
+// selects ACLs for DescribeAcls and DeleteAcls. Both are pure functions of a metadata image;
+// internal/access applies the decisions to requests.
 //
-//	f := auth.Filter{ResourceType: kmsg.ACLResourceTypeTopic, ...}
-//	if f.Matches(acl) { ... }
+//	a := auth.Authorizer{SuperUsers: []string{"User:admin"}}
+//	d := a.Decide(img, client, kmsg.ACLOperationRead, kmsg.ACLResourceTypeTopic, "orders")
 //
-// The package is plain functions over values of metadata/record. Start reading
-// at Filter.
+// Unlike Kafka, which compares text, an ACL's host matches any spelling of the client's
+// address, so a rule for ::1 takes effect.
+//
+// Start reading at Authorizer.Decide.
 package auth

@@ -24,6 +24,7 @@ type Delta struct {
 	placements  *btree.BTreeG[placement]
 	quotas      *btree.BTreeG[quotaEntry]
 	acls        *btree.BTreeG[*record.AccessControlEntry]
+	aclIndex    *btree.BTreeG[aclEntry]
 	scram       *btree.BTreeG[*record.UserScramCredential]
 	tokens      *btree.BTreeG[*record.DelegationToken]
 
@@ -68,6 +69,7 @@ func NewDelta(img *Image) *Delta {
 		placements:  img.placements.edit(),
 		quotas:      img.quotas.edit(),
 		acls:        img.acls.edit(),
+		aclIndex:    img.aclIndex.edit(),
 		scram:       img.scram.edit(),
 		tokens:      img.tokens.edit(),
 		edits:       make(map[protocol.UUID]*topicEdit),
@@ -139,7 +141,7 @@ func (d *Delta) Replay(rec record.Record) error {
 		d.setQuota(r)
 		return nil
 	case *record.AccessControlEntry:
-		d.acls.Set(withoutCause(r))
+		d.setACL(withoutCause(r))
 		return nil
 	case *record.RemoveAccessControlEntry:
 		return d.removeACL(r)
@@ -150,7 +152,7 @@ func (d *Delta) Replay(rec record.Record) error {
 		d.removeScram(r)
 		return nil
 	case *record.DelegationToken:
-		d.tokens.Set(r)
+		d.tokens.Set(withoutCause(r))
 		return nil
 	case *record.RemoveDelegationToken:
 		d.removeToken(r)
@@ -180,6 +182,7 @@ func (d *Delta) Apply(offset int64, epoch protocol.ControllerEpoch, timestampMs 
 	img.placements = freeze(d.placements)
 	img.quotas = freeze(d.quotas)
 	img.acls = freeze(d.acls)
+	img.aclIndex = freeze(d.aclIndex)
 	img.scram = freeze(d.scram)
 	img.tokens = freeze(d.tokens)
 	clear(d.edits) // the image holds those topics now

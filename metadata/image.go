@@ -90,6 +90,7 @@ type Image struct {
 	placements  table[placement]
 	quotas      table[quotaEntry]
 	acls        table[*record.AccessControlEntry]
+	aclIndex    table[aclEntry]
 	scram       table[*record.UserScramCredential]
 	tokens      table[*record.DelegationToken]
 }
@@ -147,6 +148,7 @@ func Empty() *Image {
 		placements:     newTable(placement.less),
 		quotas:         newTable(func(a, b quotaEntry) bool { return a.entity.compare(b.entity) < 0 }),
 		acls:           newTable(aclLess),
+		aclIndex:       newTable(aclEntry.less),
 		scram:          newTable(scramLess),
 		tokens:         newTable(tokenLess),
 	}

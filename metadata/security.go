@@ -70,10 +70,19 @@ func withoutCause[R any, P interface {
 	return &state
 }
 
+func (d *Delta) setACL(acl *record.AccessControlEntry) {
+	if old, replaced := d.acls.Set(acl); replaced {
+		d.aclIndex.Delete(indexACL(old))
+	}
+	d.aclIndex.Set(indexACL(acl))
+}
+
 func (d *Delta) removeACL(r *record.RemoveAccessControlEntry) error {
-	if _, ok := d.acls.Delete(&record.AccessControlEntry{ACLID: r.ACLID}); !ok {
+	old, ok := d.acls.Delete(&record.AccessControlEntry{ACLID: r.ACLID})
+	if !ok {
 		return fmt.Errorf("ACL %s is unknown", r.ACLID)
 	}
+	d.aclIndex.Delete(indexACL(old))
 	return nil
 }
 

@@ -110,6 +110,9 @@ func (l Level) HasScram() bool { return l >= 11 }
 // HasTransactions: many batches that count as one (3.6, KIP-868).
 func (l Level) HasTransactions() bool { return l >= 13 }
 
+// HasDelegationTokens reports whether delegation tokens can be stored (3.6).
+func (l Level) HasDelegationTokens() bool { return l >= 14 }
+
 // HasControllerRegistration: controllers register (3.7, KIP-919).
 func (l Level) HasControllerRegistration() bool { return l >= 15 }
 

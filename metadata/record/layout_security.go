@@ -15,7 +15,7 @@ func (r *DelegationToken) walk(v visitor, _ int16) {
 	v.int64("maxTimestamp", &r.MaxTimestampMs)
 	v.int64("expirationTimestamp", &r.ExpirationTimestampMs)
 	v.string("tokenId", &r.TokenID)
-	v.end()
+	r.end(v)
 }
 
 // ID of UserScramCredentialRecord.
@@ -95,5 +95,5 @@ func (r *RemoveDelegationToken) version(feature.Level) int16 { return 0 }
 
 func (r *RemoveDelegationToken) walk(v visitor, _ int16) {
 	v.string("tokenId", &r.TokenID)
-	v.end()
+	r.end(v)
 }

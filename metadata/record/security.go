@@ -5,6 +5,7 @@ import "github.com/klamm/klamm/protocol"
 // DelegationToken is the state of a delegation token. Its HMAC is not in it: it
 // derives from the secret key.
 type DelegationToken struct {
+	Caused
 	Owner                 string
 	Requester             string
 	Renewers              []string
@@ -16,6 +17,7 @@ type DelegationToken struct {
 
 // RemoveDelegationToken deletes a delegation token.
 type RemoveDelegationToken struct {
+	Caused
 	TokenID string
 }
 
