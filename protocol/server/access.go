@@ -2,6 +2,8 @@ package server
 
 import (
 	"context"
+	"net"
+	"net/netip"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -20,6 +22,22 @@ type Permissions interface {
 	Authorize(op kmsg.ACLOperation, kind kmsg.ACLResourceType, name string) bool
 	// Allows is Authorize without the log, for filtering a listing.
 	Allows(op kmsg.ACLOperation, kind kmsg.ACLResourceType, name string) bool
+}
+
+// Authorize asks the request's Permissions, if it has any.
+func (r *Request) Authorize(op kmsg.ACLOperation, kind kmsg.ACLResourceType, name string) bool {
+	return r.Permissions == nil || r.Permissions.Authorize(op, kind, name)
+}
+
+// Allows is Authorize without logging a denial.
+func (r *Request) Allows(op kmsg.ACLOperation, kind kmsg.ACLResourceType, name string) bool {
+	return r.Permissions == nil || r.Permissions.Allows(op, kind, name)
+}
+
+// Address returns the client's IP address, which is invalid unless the connection is TCP.
+func (c *Conn) Address() netip.Addr {
+	tcp, _ := c.RemoteAddr.(*net.TCPAddr)
+	return tcp.AddrPort().Addr().Unmap()
 }
 
 // Serve passes a request through the API's rule, if it has one, to its handler.

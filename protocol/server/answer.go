@@ -28,6 +28,9 @@ type Request struct {
 	// FrameSize is the size of the request on the wire without the size
 	// field, for quotas and metrics.
 	FrameSize int
+	// Forwarded is true for a request that came in an Envelope. Conn then describes the
+	// original client, and is not a connection of this server.
+	Forwarded bool
 	// Permissions are what the client may do. An API's Rule sets them; nil permits everything.
 	Permissions Permissions
 }
@@ -82,6 +85,14 @@ type Region interface {
 	// Release gives the region back. The server calls it exactly once,
 	// whether the region was sent or not.
 	Release()
+}
+
+// Then returns an answer that is passed through change once it is complete.
+func (a Answer) Then(change func(Answer) Answer) Answer {
+	if a.Wait == nil {
+		return change(a)
+	}
+	return Answer{Ready: a.Ready, Wait: func(ctx context.Context) Answer { return a.Wait(ctx).Then(change) }}
 }
 
 // blocks tells whether completing the answer may take time.
