@@ -1,5 +1,12 @@
 package api
 
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/auth"
+	"github.com/klamm/klamm/protocol/server"
+)
+
 // What a client may do, as DescribeCluster, Metadata and DescribeGroups report
 // it: a set bit per code of AclOperation. Without an authorizer everything that
 // makes sense for the kind of resource is allowed.
@@ -19,3 +26,26 @@ const (
 	// (10) and alter configs (11).
 	GroupOperations int32 = 1<<3 | 1<<6 | 1<<8 | 1<<10 | 1<<11
 )
+
+// AuthorizedOperations returns those of the operations on a resource that the client of a
+// request may perform.
+func AuthorizedOperations(req *server.Request, operations int32, kind kmsg.ACLResourceType, name string) int32 {
+	if req.Permissions == nil {
+		return operations
+	}
+	for op := kmsg.ACLOperationRead; operations>>op != 0; op++ {
+		if bit := int32(1) << op; operations&bit != 0 && !req.Allows(op, kind, name) {
+			operations &^= bit
+		}
+	}
+	return operations
+}
+
+// AuthorizedClusterOperations is AuthorizedOperations for the cluster. Only a client that may
+// describe the cluster learns them.
+func AuthorizedClusterOperations(req *server.Request) int32 {
+	if !req.Allows(kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeCluster, auth.ClusterName) {
+		return 0
+	}
+	return AuthorizedOperations(req, ClusterOperations, kmsg.ACLResourceTypeCluster, auth.ClusterName)
+}

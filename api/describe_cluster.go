@@ -22,7 +22,11 @@ var endpointNames = map[int8]string{brokerEndpoints: "BROKER", controllerEndpoin
 // DescribeCluster returns the API of that name.
 func DescribeCluster(env Env) server.API {
 	return server.Serve(kmsg.DescribeCluster, func(_ context.Context, req *server.Request) server.Answer {
-		return server.Answer{Response: describeCluster(env, req.Conn.Listener, req.Body.(*kmsg.DescribeClusterRequest))}
+		resp := describeCluster(env, req.Conn.Listener, req.Body.(*kmsg.DescribeClusterRequest))
+		if resp.ClusterAuthorizedOperations != OperationsNotAsked {
+			resp.ClusterAuthorizedOperations = AuthorizedClusterOperations(req)
+		}
+		return server.Answer{Response: resp}
 	})
 }
 

@@ -24,6 +24,8 @@ type APIConfig struct {
 	AutoCreate *brokerapi.AutoCreate
 	// InternalTopics creates the topics of coordinators; likewise.
 	InternalTopics *brokerapi.AutoCreate
+	// TokenSecretKey is delegation.token.secret.key; empty disables tokens.
+	TokenSecretKey string
 	// KRaftVersion returns the finalized kraft.version; nil = 0.
 	KRaftVersion func() int16
 	// Data are the APIs about records (Produce, Fetch, ListOffsets), and Groups
@@ -41,7 +43,7 @@ func (b *Broker) APIs(cfg APIConfig) []server.API {
 	admin := &brokerapi.Admin{
 		NodeID: b.cfg.NodeID, ClusterID: b.cfg.ClusterID, Image: b.Image, Loggers: env.Loggers,
 		Static: cfg.Static, RequestTimeout: cfg.RequestTimeout, Forward: cfg.Forward, ProducerIDs: b.producerIDs, AutoCreate: cfg.AutoCreate, InternalTopics: cfg.InternalTopics, Log: b.log,
-		CatchUp: b.CatchUp,
+		CatchUp: b.CatchUp, TokenSecretKey: cfg.TokenSecretKey,
 		ExpectTopics: func(appear bool, names []string) brokerapi.Expectation {
 			return b.applied.ExpectTopics(appear, names)
 		},

@@ -26,9 +26,6 @@ func (e *GuardError) Error() string { return strings.Join(e.Problems, "\n") }
 // restricts reports whether a guard's value asks for a protection.
 func restricts(name, value string) bool {
 	value = trim(value)
-	if name == allowEveryoneKey {
-		return !strings.EqualFold(value, "true")
-	}
 	key, ok := DynamicKey(name)
 	return value != "" && (!ok || value != key.Default)
 }
@@ -55,7 +52,7 @@ func (r *reader) guard(name, reason string) {
 func (r *reader) checkAllowList() {
 	for _, name := range r.list(allowKey) {
 		switch status := SupportOf(name).Status; {
-		case name == "" || name == protocolMapKey || name == "listeners":
+		case name == "" || name == authorizerKey && r.text(name) != standardAuthorizer || name == protocolMapKey || name == "listeners":
 		case status == Honoured:
 			r.warn(allowKey, "%s is supported and stays in effect", name)
 		case status == Unknown:

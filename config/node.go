@@ -25,6 +25,10 @@ type Config struct {
 	Network    Network
 	Storage    Storage
 	Telemetry  Telemetry
+
+	Authorization Authorization
+	Tokens        Tokens
+
 	// Dynamic is what can change at run time, as the file has it.
 	Dynamic Dynamic
 

@@ -13,6 +13,7 @@ func (r *reader) config() *Config {
 	c.Listeners = r.listeners(c.Node)
 	c.Quorum = r.quorum(c.Node)
 	c.Dirs = r.dirs()
+	c.Authorization, c.Tokens = r.authorization(), r.tokens()
 	c.Metadata = Metadata{
 		SegmentBytes:     r.int32("metadata.log.segment.bytes"),
 		SegmentAge:       r.ms("metadata.log.segment.ms"),

@@ -111,9 +111,7 @@ func TestGuardsMustBeAllowed(t *testing.T) {
 	t.Chdir(t.TempDir())
 	const broker = minimal + "process.roles=broker\nnode.id=2\nlisteners=PLAINTEXT://localhost:9092\n"
 	for _, line := range []string{
-		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
-		"super.users=User:admin",
-		"allow.everyone.if.no.acl.found=false",
+		"authorizer.class.name=com.example.Authorizer",
 		"create.topic.policy.class.name=com.example.Policy",
 		"alter.config.policy.class.name=com.example.Policy",
 		"client.quota.callback.class=com.example.Quotas",
@@ -134,7 +132,7 @@ func TestGuardsMustBeAllowed(t *testing.T) {
 
 func TestDynamicGuardsMustBeAllowed(t *testing.T) {
 	for key, value := range map[string]string{
-		"listeners": "SSL://:9092", "listener.security.protocol.map": "PLAINTEXT:SSL", "super.users": "User:a",
+		"listeners": "SSL://:9092", "listener.security.protocol.map": "PLAINTEXT:SSL",
 	} {
 		allow := map[string]string{"klamm.allow.unsupported": key}
 		props := map[string]string{key: value}

@@ -46,9 +46,9 @@ var (
 	noLinger        = Support{NotApplicable, "klamm batches pending writes without a timer"}
 	noSampling      = Support{NotApplicable, "klamm exports counters and gauges, which Prometheus samples"}
 	noPreallocation = Support{NotApplicable, "klamm leaves the allocation of segment files to the Linux file system"}
+	fixedStartOrder = Support{NotApplicable, "controller listeners serve super users at once, and broker listeners open after the ACLs are loaded"}
 	kafkaInternal   = Support{NotApplicable, "it is specific to Kafka's implementation"}
 
-	noAuthorizer      = Support{Unsupported, "klamm has no authorizer"}
 	noClientTelemetry = Support{Unsupported, "klamm does not collect client metrics"}
 	noNewGroups       = Support{Unsupported, "klamm supports only the classic group protocol"}
 	noQuotas          = Support{Unsupported, "klamm does not enforce client quotas"}
@@ -60,21 +60,16 @@ var (
 	notPerListener    = Support{Unsupported, "the key cannot be set per listener"}
 	staticOnly        = Support{Unsupported, "klamm reads the key only from the static configuration"}
 
-	guardACLs      = Support{Guard, "klamm does not enforce ACLs, so every client has full access"}
 	guardPlugin    = Support{Guard, "klamm cannot load Java classes, so the plugin's rules are not enforced"}
 	guardListeners = Support{Guard, "advertised listeners and controller listeners cannot be closed, moved or given another protocol at run time"}
 )
 
-// authorizerKeys are read by Kafka's StandardAuthorizer. They are not broker
-// keys, so DescribeConfigs does not list them.
-var authorizerKeys = []Key{
-	{Name: allowEveryoneKey, Type: Boolean, Default: "false", Support: guardACLs, Doc: "Whether a resource without ACLs is open to all clients."},
-	{Name: "super.users", Type: String, Support: guardACLs, Doc: "Principals that bypass ACLs, separated by semicolons."},
-}
-
 // klammKeys are the keys that Kafka does not have.
 var klammKeys = []Key{
 	{Name: allowKey, Type: List, Support: honoured, Doc: "Unsupported guards that may be ignored. It never disables a supported key."},
+	{Name: "klamm.audit.log", Type: String, Support: honoured, Doc: "File to which logins, denials and changes are written as JSON lines."},
+	{Name: "klamm.audit.log.files", Type: Int, Default: "10", Valid: between{1, 1000}, Support: honoured, Doc: "Number of rotated audit logs that are kept."},
+	{Name: "klamm.audit.log.max.bytes", Type: Long, Default: "104857600", Valid: atLeast(1024), Support: honoured, Doc: "Size at which the audit log is rotated."},
 	{Name: "klamm.fast.failure.detection", Type: Boolean, Default: "true", Support: honoured, Doc: "Whether a node whose port refuses connections is replaced or fenced without waiting for a timeout."},
 	{Name: "klamm.follower.cache.eviction", Type: Boolean, Default: "true", Support: honoured, Doc: "Whether data that a follower copies in bulk is dropped from the page cache."},
 	{Name: "klamm.fetch.verification", Type: String, Default: "preexisting", Valid: oneOf{"none", "preexisting", "all"}, Support: honoured, Doc: "Which batches are checked for damage before they are served: none, preexisting (written before the broker started) or all."},

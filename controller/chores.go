@@ -11,7 +11,7 @@ import (
 // chore is a look at all partitions that comes again while the controller is in
 // office.
 type chore struct {
-	name, done string // done is what the log says of it
+	name, done string // done is the log message for changed partitions, if any
 	every      time.Duration
 	next       time.Time // of the next look
 	queued     bool      // an op for it is
@@ -30,6 +30,7 @@ func (c *Controller) chores(began time.Time) []*chore {
 		{name: electLeaderless, every: noLease, decide: decide.ElectLeaderless, done: "elected leaders for offline partitions"},
 		{name: "Rebalance", every: c.cfg.RebalanceInterval, decide: decide.Rebalance, done: "elected preferred leaders"},
 		{name: "ElectUnclean", every: c.cfg.UncleanInterval, decide: decide.ElectUnclean, done: "elected leaders that may have lost records"},
+		{name: "RemoveExpiredTokens", every: c.cfg.Env.Tokens.CheckInterval, decide: removeExpiredTokens},
 	} {
 		if one.every > 0 {
 			one.next = began.Add(one.every)
@@ -53,7 +54,7 @@ func (o *office) do(of *chore) []record.Record {
 	if !more {
 		of.next = of.next.Add(of.every)
 	}
-	if len(records) > 0 {
+	if len(records) > 0 && of.done != "" {
 		o.c.logger.Info().Int("partitions", len(records)).Msg(of.done)
 	}
 	return records

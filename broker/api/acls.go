@@ -18,15 +18,7 @@ func (a *Admin) createACLs(_ context.Context, req *server.Request) server.Answer
 			return server.Answer{Close: auth.ErrUnknownElement}
 		}
 	}
-	return a.forward(req, a.RequestTimeout, nil, func(code int16, message *string) kmsg.Response {
-		resp := kmsg.NewPtrCreateACLsResponse()
-		for range body.Creations {
-			result := kmsg.NewCreateACLsResponseResult()
-			result.ErrorCode, result.ErrorMessage = code, message
-			resp.Results = append(resp.Results, result)
-		}
-		return resp
-	})
+	return a.forward(req, a.RequestTimeout, a.awaitChange)
 }
 
 // deleteACLs has the controller delete what filters mean.
@@ -38,13 +30,5 @@ func (a *Admin) deleteACLs(_ context.Context, req *server.Request) server.Answer
 			return server.Answer{Close: auth.ErrUnknownElement}
 		}
 	}
-	return a.forward(req, a.RequestTimeout, nil, func(code int16, message *string) kmsg.Response {
-		resp := kmsg.NewPtrDeleteACLsResponse()
-		for range body.Filters {
-			result := kmsg.NewDeleteACLsResponseResult()
-			result.ErrorCode, result.ErrorMessage = code, message
-			resp.Results = append(resp.Results, result)
-		}
-		return resp
-	})
+	return a.forward(req, a.RequestTimeout, a.awaitChange)
 }

@@ -40,6 +40,8 @@ type Admin struct {
 	Image func() *metadata.Image
 	// Static are the keys of server.properties.
 	Static config.Lookup
+	// TokenSecretKey is delegation.token.secret.key; empty disables tokens.
+	TokenSecretKey string
 	// Loggers are what requests for BROKER_LOGGER are about.
 	Loggers shared.Loggers
 	// RequestTimeout bounds what is forwarded where the request itself names no
@@ -69,39 +71,37 @@ func (a *Admin) APIs() []server.API {
 	if a.RequestTimeout == 0 {
 		a.RequestTimeout = 30 * time.Second
 	}
-	return []server.API{
+	return append(server.SASLAPIs(),
 		server.Serve(kmsg.Metadata, a.metadata),
 		server.Serve(kmsg.FindCoordinator, a.findCoordinator),
 		server.Serve(kmsg.CreateTopics, a.createTopics),
 		server.Serve(kmsg.DeleteTopics, a.deleteTopics),
 		server.Serve(kmsg.InitProducerID, a.initProducerID),
-		server.Serve(kmsg.DescribeQuorum, a.describeQuorum),
+		server.Serve(kmsg.DescribeQuorum, a.forwardAsIs),
 		server.Serve(kmsg.CreatePartitions, a.createPartitions),
 		server.Serve(kmsg.ElectLeaders, a.electLeaders),
 		server.Serve(kmsg.AlterPartitionAssignments, a.alterPartitionReassignments),
 		server.Serve(kmsg.ListPartitionReassignments, a.listPartitionReassignments),
-		server.Serve(kmsg.UnregisterBroker, a.unregisterBroker),
+		server.Serve(kmsg.UnregisterBroker, a.forwardAsIs),
 		server.Serve(kmsg.AlterConfigs, a.alterConfigs),
 		server.Serve(kmsg.IncrementalAlterConfigs, a.incrementalAlterConfigs),
 		server.Serve(kmsg.ListConfigResources, a.listConfigResources),
-		server.Serve(kmsg.UpdateFeatures, a.updateFeatures),
-		server.Serve(kmsg.UnregisterController, a.unregisterController),
+		server.Serve(kmsg.UpdateFeatures, a.forwardAsIs),
+		server.Serve(kmsg.UnregisterController, a.forwardAsIs),
 		server.Serve(kmsg.AddRaftVoter, a.addRaftVoter),
-		server.Serve(kmsg.RemoveRaftVoter, a.removeRaftVoter),
+		server.Serve(kmsg.RemoveRaftVoter, a.forwardAsIs),
 		server.Serve(kmsg.DescribeTopicPartitions, a.describeTopicPartitions),
-		server.Serve(kmsg.AlterClientQuotas, a.alterClientQuotas),
+		server.Serve(kmsg.AlterClientQuotas, a.forwardAsIs),
 		server.Serve(kmsg.DescribeClientQuotas, a.describeClientQuotas),
-		server.Serve(kmsg.AlterUserSCRAMCredentials, a.alterUserScramCredentials),
+		server.Serve(kmsg.AlterUserSCRAMCredentials, a.forwardAndAwait),
 		server.Serve(kmsg.DescribeUserSCRAMCredentials, a.describeUserScramCredentials),
 		server.Serve(kmsg.CreateACLs, a.createACLs),
 		server.Serve(kmsg.DeleteACLs, a.deleteACLs),
-		server.Serve(kmsg.CreateDelegationToken, createDelegationToken),
-		server.Serve(kmsg.RenewDelegationToken, renewDelegationToken),
-		server.Serve(kmsg.ExpireDelegationToken, expireDelegationToken),
-		server.Serve(kmsg.DescribeDelegationToken, describeDelegationToken),
-		server.Serve(kmsg.SASLHandshake, saslHandshake),
-		server.Serve(kmsg.SASLAuthenticate, saslAuthenticate),
+		server.Serve(kmsg.CreateDelegationToken, a.changeDelegationToken),
+		server.Serve(kmsg.RenewDelegationToken, a.changeDelegationToken),
+		server.Serve(kmsg.ExpireDelegationToken, a.changeDelegationToken),
+		server.Serve(kmsg.DescribeDelegationToken, a.describeDelegationToken),
 		server.Serve(kmsg.GetTelemetrySubscriptions, getTelemetrySubscriptions),
 		server.Serve(kmsg.PushTelemetry, pushTelemetry),
-	}
+	)
 }

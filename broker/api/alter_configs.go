@@ -124,9 +124,7 @@ func (a *Admin) forwardRest(req *server.Request, rest kmsg.Request, n int, reass
 	}
 	part := *req
 	part.Body = rest
-	answer := a.forward(&part, a.RequestTimeout, nil, func(code int16, message *string) kmsg.Response {
-		return reassemble(nil, code, message)
-	})
+	answer := a.forward(&part, a.RequestTimeout, nil)
 	return server.Answer{Wait: func(ctx context.Context) server.Answer {
 		done := answer.Wait(ctx)
 		if done.Response != nil { // else the connection ends

@@ -65,8 +65,8 @@ func (a *AutoCreate) Internal(name string, topic InternalTopic) {
 	a.internal[name] = topic
 }
 
-// Add has the named topics created on behalf of a client. Names that are under
-// way are left out, and so are internal topics whose settings nobody has told.
+// Add creates the named topics on behalf of origin. It skips
+// topics that are being created, and internal topics that Internal has not described.
 func (a *AutoCreate) Add(names []string, origin controllerclient.Origin) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -123,7 +123,7 @@ func (a *AutoCreate) Run(ctx context.Context) error {
 	}
 }
 
-// create sends one CreateTopics in the client's name, as Kafka does.
+// create sends one CreateTopics, which the controller authorizes for the batch's origin.
 func (a *AutoCreate) create(ctx context.Context, batch autoCreation) error {
 	ctx, cancel := context.WithTimeout(ctx, a.timeout)
 	defer cancel()

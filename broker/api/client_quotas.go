@@ -10,23 +10,6 @@ import (
 	"github.com/klamm/klamm/protocol/server"
 )
 
-// alterClientQuotas has the controller set and remove quotas.
-func (a *Admin) alterClientQuotas(_ context.Context, req *server.Request) server.Answer {
-	body := req.Body.(*kmsg.AlterClientQuotasRequest)
-	return a.forward(req, a.RequestTimeout, nil, func(code int16, message *string) kmsg.Response {
-		resp := kmsg.NewPtrAlterClientQuotasResponse()
-		for _, entry := range body.Entries {
-			answer := kmsg.NewAlterClientQuotasResponseEntry()
-			answer.ErrorCode, answer.ErrorMessage = code, message
-			for _, part := range entry.Entity {
-				answer.Entity = append(answer.Entity, kmsg.AlterClientQuotasResponseEntryEntity{Type: part.Type, Name: part.Name})
-			}
-			resp.Entries = append(resp.Entries, answer)
-		}
-		return resp
-	})
-}
-
 // describeClientQuotas answers with the quotas of all entities that a filter
 // means, from the image.
 func (a *Admin) describeClientQuotas(_ context.Context, req *server.Request) server.Answer {

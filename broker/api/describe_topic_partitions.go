@@ -19,7 +19,7 @@ func (a *Admin) describeTopicPartitions(_ context.Context, req *server.Request) 
 	listener, version := req.Conn.Listener, req.Version
 	return a.surely(func(bool) (server.Answer, bool) {
 		p := &topicPages{
-			metadataAnswer: metadataAnswer{self: a.NodeID, img: a.Image(), listener: listener},
+			metadataAnswer: metadataAnswer{self: a.NodeID, img: a.Image(), listener: listener, client: server.Request{Permissions: req.Permissions}},
 			left:           int(min(max(int64(body.ResponsePartitionLimit), 1), a.brokerLayers().BrokerInt("max.request.partition.size.limit"))),
 			resp:           kmsg.NewPtrDescribeTopicPartitionsResponse(),
 		}
@@ -61,7 +61,7 @@ func (p *topicPages) answer(req *kmsg.DescribeTopicPartitionsRequest) error {
 	}
 	if len(req.Topics) == 0 {
 		for t := range p.img.TopicsFrom(from) {
-			if !p.topic(t.Name, from, first) {
+			if p.client.Allows(kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeTopic, t.Name) && !p.topic(t.Name, from, first) {
 				break
 			}
 		}
@@ -80,11 +80,18 @@ func (p *topicPages) answer(req *kmsg.DescribeTopicPartitionsRequest) error {
 		return protocol.ErrInvalidRequest
 	}
 	slices.Sort(names)
+	var denied []kmsg.DescribeTopicPartitionsResponseTopic // they follow on every page, as in Kafka
+	full := false
 	for _, name := range slices.Compact(names) {
-		if !p.topic(name, from, first) {
-			break
+		if !p.mayDescribe(name) {
+			r := kmsg.NewDescribeTopicPartitionsResponseTopic()
+			r.Topic, r.ErrorCode = &name, int16(protocol.ErrTopicAuthorizationFailed)
+			denied = append(denied, r)
+		} else if !full {
+			full = !p.topic(name, from, first)
 		}
 	}
+	p.resp.Topics = append(p.resp.Topics, denied...)
 	return nil
 }
 
@@ -100,7 +107,7 @@ func (p *topicPages) topic(name, from string, first int32) bool {
 	}
 	r := kmsg.NewDescribeTopicPartitionsResponseTopic()
 	r.Topic, r.IsInternal = &name, protocol.IsInternalTopic(name)
-	r.AuthorizedOperations = shared.TopicOperations
+	r.AuthorizedOperations = p.authorized(shared.TopicOperations, name)
 	t, ok := p.img.Topic(name)
 	if !ok {
 		r.ErrorCode = int16(protocol.ErrUnknownTopicOrPartition)

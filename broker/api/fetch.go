@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/internal/refusal"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
@@ -98,12 +99,14 @@ type fetchRun struct {
 	h        *Fetch
 	version  int16
 	listener string // whose endpoints the client can use
-	received time.Time
-	deadline time.Time
-	minBytes int
-	maxBytes int
-	byID     bool
-	replica  protocol.NodeID // NoNode for a consumer
+	// permissions are nil if the client may read every topic.
+	permissions server.Permissions
+	received    time.Time
+	deadline    time.Time
+	minBytes    int
+	maxBytes    int
+	byID        bool
+	replica     protocol.NodeID // NoNode for a consumer
 	// replicaEpoch is the broker epoch of that replica, −1 where it does not tell.
 	replicaEpoch protocol.BrokerEpoch
 	follower     bool
@@ -171,7 +174,7 @@ func (it *fetchItem) logStartOffset() int64 {
 func (h *Fetch) Handle(_ context.Context, req *server.Request) server.Answer {
 	body := req.Body.(*kmsg.FetchRequest)
 	if body.IsolationLevel != 0 && body.IsolationLevel != 1 {
-		return refuseFetch(body, protocol.ErrUnknownServerError)
+		return server.Answer{Response: refusal.Response(body, int16(protocol.ErrUnknownServerError), nil)}
 	}
 	run := h.newRun(body, req)
 	if err := h.sessions.begin(run, body, req.Received); err != nil {
@@ -193,6 +196,7 @@ func (h *Fetch) newRun(body *kmsg.FetchRequest, req *server.Request) *fetchRun {
 		h:             h,
 		version:       body.Version,
 		listener:      req.Conn.Listener,
+		permissions:   req.Permissions,
 		received:      req.Received,
 		maxBytes:      int(min(body.MaxBytes, h.cfg.MaxBytes)),
 		byID:          body.Version >= 13,
@@ -272,6 +276,10 @@ func (h *Fetch) resolveFrom(run *fetchRun, first int) {
 	for i := first; i < len(run.items); i++ {
 		it := &run.items[i]
 		topic, err := resolveFetchTopic(img, it, run.byID)
+		if run.permissions != nil && !errors.Is(err, protocol.ErrUnknownTopicID) &&
+			!run.permissions.Authorize(kmsg.ACLOperationRead, kmsg.ACLResourceTypeTopic, it.name) {
+			err = protocol.ErrTopicAuthorizationFailed
+		}
 		if err == nil {
 			if _, ok := topic.Partition(it.key.partition); !ok {
 				err = protocol.ErrUnknownTopicOrPartition
@@ -543,23 +551,4 @@ func fetchError(version int16, err error, session int32) *kmsg.FetchResponse {
 	resp.ErrorCode = int16(protocol.CodeOf(err))
 	resp.SessionID = session
 	return resp
-}
-
-// refuseFetch answers the same error for the request and for all its partitions.
-func refuseFetch(body *kmsg.FetchRequest, code protocol.Error) server.Answer {
-	resp := fetchError(body.Version, code, noFetchSession)
-	for i := range body.Topics {
-		t := kmsg.NewFetchResponseTopic()
-		t.Topic, t.TopicID = body.Topics[i].Topic, body.Topics[i].TopicID
-		for j := range body.Topics[i].Partitions {
-			p := kmsg.NewFetchResponseTopicPartition()
-			p.Partition, p.ErrorCode = body.Topics[i].Partitions[j].Partition, int16(code)
-			p.HighWatermark, p.LastStableOffset, p.LogStartOffset = -1, -1, -1
-			p.AbortedTransactions = []kmsg.FetchResponseTopicPartitionAbortedTransaction{}
-			p.RecordBatches = []byte{}
-			t.Partitions = append(t.Partitions, p)
-		}
-		resp.Topics = append(resp.Topics, t)
-	}
-	return server.Answer{Response: resp}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	shared "github.com/klamm/klamm/api"
+	"github.com/klamm/klamm/broker/controllerclient"
 	"github.com/klamm/klamm/broker/coordinator"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -47,7 +48,7 @@ func (a *Admin) findCoordinator(_ context.Context, req *server.Request) server.A
 	}
 	names := []string{protocol.OffsetsTopic}
 	expected := a.expect(true, false, names)
-	a.InternalTopics.Add(names, origin(req))
+	a.InternalTopics.Add(names, controllerclient.Origin{Self: true}) // the client need not be allowed to create it
 	if expected == nil {
 		return answer()
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/broker/controllerclient"
+	"github.com/klamm/klamm/internal/refusal"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
 )
@@ -18,14 +19,9 @@ import (
 // whose timeout is over when it asks still wants to be told so.
 const minForward = time.Second
 
-// forward has the controller answer a request within timeout, which is the
-// client's. done, which may be nil, sees the answer before the client does; its
-// context ends with the timeout. failed makes an answer of an error of ours; its
-// version is set here.
-func (a *Admin) forward(
-	req *server.Request, timeout time.Duration,
-	done func(ctx context.Context, resp kmsg.Response), failed func(code int16, message *string) kmsg.Response,
-) server.Answer {
+// forward sends a request to the controller, which has the client's timeout to respond. done,
+// which may be nil, sees the response before the client does; its context ends with the timeout.
+func (a *Admin) forward(req *server.Request, timeout time.Duration, done func(ctx context.Context, resp kmsg.Response)) server.Answer {
 	// Wrapped here, as the request's bytes are gone when this returns.
 	wrapped := controllerclient.Wrap(req.Body, origin(req))
 	deadline := req.Received.Add(max(timeout, minForward))
@@ -42,9 +38,7 @@ func (a *Admin) forward(
 			if ctx.Err() == nil || protocol.CodeOf(err) == protocol.ErrUnknownServerError {
 				a.Log.Error().Err(err).Str("api", kmsg.NameForKey(req.Key)).Msg("failed to forward the request to the controller")
 			}
-			answer := failed(int16(protocol.CodeOf(err)), protocol.MessageOf(err))
-			answer.SetVersion(req.Version)
-			return server.Answer{Response: answer}
+			return server.Answer{Response: refusal.Response(req.Body, int16(protocol.CodeOf(err)), protocol.MessageOf(err))}
 		}
 		if done != nil && timeout > 0 {
 			done(ctx, resp)
@@ -53,12 +47,37 @@ func (a *Admin) forward(
 	}}
 }
 
+// forwardAsIs handles an API that the controller alone checks, and that has no timeout.
+func (a *Admin) forwardAsIs(_ context.Context, req *server.Request) server.Answer {
+	return a.forward(req, a.RequestTimeout, nil)
+}
+
+// forwardAndAwait is forwardAsIs for a change that the client's next request may depend on.
+func (a *Admin) forwardAndAwait(_ context.Context, req *server.Request) server.Answer {
+	return a.forward(req, a.RequestTimeout, a.awaitChange)
+}
+
+// awaitChange waits briefly until this broker has applied what the controller has just committed.
+// The change stands even if that takes longer.
+func (a *Admin) awaitChange(ctx context.Context, _ kmsg.Response) { a.catchUp(ctx) }
+
+func (a *Admin) catchUp(ctx context.Context) {
+	if a.CatchUp == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
+	defer cancel()
+	if err := a.CatchUp(ctx); err != nil {
+		a.Log.Debug().Err(err).Msg("failed to catch up with the controller; responding from local metadata")
+	}
+}
+
 // origin says who sent a request, for the controller to authorize and log.
 func origin(req *server.Request) controllerclient.Origin {
 	kind, name, _ := strings.Cut(req.Conn.Principal, ":")
 	return controllerclient.Origin{
 		ClientID: req.ClientID, CorrelationID: req.CorrelationID,
-		PrincipalType: kind, PrincipalName: name, Host: hostBytes(req.Conn.RemoteAddr),
+		PrincipalType: kind, PrincipalName: name, TokenAuthenticated: req.Conn.TokenAuthenticated, Host: hostBytes(req.Conn.RemoteAddr),
 	}
 }
 

@@ -69,7 +69,7 @@ func (h *Groups) describe(_ context.Context, req *server.Request) server.Answer 
 				described.ErrorCode, described.ErrorMessage = int16(protocol.ErrGroupIDNotFound), &text
 			}
 			if body.IncludeAuthorizedOperations && described.ErrorCode == 0 {
-				described.AuthorizedOperations = shared.GroupOperations
+				described.AuthorizedOperations = shared.AuthorizedOperations(req, shared.GroupOperations, kmsg.ACLResourceTypeGroup, name)
 			}
 			byName[name] = described
 		},

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	shared "github.com/klamm/klamm/api"
+	"github.com/klamm/klamm/auth"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
@@ -30,7 +31,7 @@ func (a *Admin) metadata(_ context.Context, req *server.Request) server.Answer {
 	client, listener := origin(req), req.Conn.Listener
 	return a.surely(func(sure bool) (server.Answer, bool) {
 		m := metadataAnswer{
-			self: a.NodeID, clusterID: a.ClusterID, img: a.Image(), listener: listener,
+			self: a.NodeID, clusterID: a.ClusterID, img: a.Image(), listener: listener, client: server.Request{Permissions: req.Permissions},
 			autoCreate: a.AutoCreate != nil && (body.Version < 4 || body.AllowAutoTopicCreation),
 		}
 		resp := m.answer(body)
@@ -58,11 +59,7 @@ func (a *Admin) surely(look func(sure bool) (answer server.Answer, unknown bool)
 		return answer
 	}
 	return server.Answer{Wait: func(ctx context.Context) server.Answer {
-		ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
-		defer cancel()
-		if err := a.CatchUp(ctx); err != nil {
-			a.Log.Debug().Err(err).Msg("failed to catch up with the controller; responding from local metadata")
-		}
+		a.catchUp(ctx)
 		answer, _ := look(true)
 		return answer
 	}}
@@ -117,6 +114,7 @@ type metadataAnswer struct {
 	img        *metadata.Image
 	listener   string // whose endpoints the client can use
 	autoCreate bool
+	client     server.Request // for its permissions
 
 	missing []string // to be created: set by answer where autoCreate is
 	unknown bool     // a topic was asked for that is not there: set by answer
@@ -154,7 +152,7 @@ func (m *metadataAnswer) answer(req *kmsg.MetadataRequest) *kmsg.MetadataRespons
 	}
 	resp.AuthorizedOperations = shared.OperationsNotAsked
 	if req.IncludeClusterAuthorizedOperations {
-		resp.AuthorizedOperations = shared.ClusterOperations
+		resp.AuthorizedOperations = shared.AuthorizedClusterOperations(&m.client)
 	}
 	resp.Topics = m.topics(req)
 	return resp
@@ -171,7 +169,9 @@ func (m *metadataAnswer) topics(req *kmsg.MetadataRequest) []kmsg.MetadataRespon
 		all := make([]kmsg.MetadataResponseTopic, 0, m.img.NumTopics())
 		m.expected = metadataBlock
 		for t := range m.img.Topics() {
-			all = append(all, m.topic(req.Version, t, operations))
+			if m.client.Allows(kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeTopic, t.Name) {
+				all = append(all, m.topic(req.Version, t, operations))
+			}
 		}
 		return all
 	}
@@ -196,24 +196,50 @@ func (m *metadataAnswer) topics(req *kmsg.MetadataRequest) []kmsg.MetadataRespon
 }
 
 func (m *metadataAnswer) byID(version int16, id protocol.UUID, operations int32) kmsg.MetadataResponseTopic {
-	if t, ok := m.img.TopicByID(id); ok {
+	r := kmsg.NewMetadataResponseTopic()
+	r.TopicID = id
+	switch t, ok := m.img.TopicByID(id); {
+	case !ok:
+		r.ErrorCode, m.unknown = int16(protocol.ErrUnknownTopicID), true
+	case !m.mayDescribe(t.Name):
+		r.ErrorCode = int16(protocol.ErrTopicAuthorizationFailed)
+	default:
 		return m.topic(version, t, operations)
 	}
-	r := kmsg.NewMetadataResponseTopic()
-	r.ErrorCode = int16(protocol.ErrUnknownTopicID)
-	r.TopicID = id
-	m.unknown = true
 	return r
 }
 
+func (m *metadataAnswer) mayDescribe(topic string) bool {
+	return m.client.Authorize(kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeTopic, topic)
+}
+
+func (m *metadataAnswer) mayCreate(topic string) bool {
+	return m.client.Allows(kmsg.ACLOperationCreate, kmsg.ACLResourceTypeCluster, auth.ClusterName) ||
+		m.client.Authorize(kmsg.ACLOperationCreate, kmsg.ACLResourceTypeTopic, topic)
+}
+
+// authorized returns those of the operations on a topic that the client may perform.
+func (m *metadataAnswer) authorized(operations int32, topic string) int32 {
+	if operations == shared.OperationsNotAsked {
+		return operations
+	}
+	return shared.AuthorizedOperations(&m.client, operations, kmsg.ACLResourceTypeTopic, topic)
+}
+
 func (m *metadataAnswer) byName(version int16, name string, operations int32) kmsg.MetadataResponseTopic {
-	if t, ok := m.img.Topic(name); ok {
+	visible := m.mayDescribe(name)
+	if t, ok := m.img.Topic(name); ok && visible {
 		return m.topic(version, t, operations)
 	}
 	r := kmsg.NewMetadataResponseTopic()
-	r.Topic = &name
-	r.IsInternal = protocol.IsInternalTopic(name)
-	r.AuthorizedOperations = operations
+	r.Topic = new(name)
+	r.IsInternal = visible && protocol.IsInternalTopic(name)
+	if !visible || m.autoCreate && !m.mayCreate(name) {
+		// Clients give up on this error, so a topic that was just created must not cause it.
+		r.ErrorCode, m.unknown = int16(protocol.ErrTopicAuthorizationFailed), m.unknown || visible
+		return r
+	}
+	r.AuthorizedOperations = m.authorized(operations, name)
 	if err := protocol.ValidateTopicName(name); err != nil {
 		r.ErrorCode = int16(protocol.CodeOf(err))
 		return r
@@ -232,7 +258,7 @@ func (m *metadataAnswer) topic(version int16, t *metadata.Topic, operations int3
 	r.Topic = &t.Name
 	r.TopicID = t.ID
 	r.IsInternal = protocol.IsInternalTopic(t.Name)
-	r.AuthorizedOperations = operations
+	r.AuthorizedOperations = m.authorized(operations, t.Name)
 	n := int(t.NumPartitions())
 	if cap(m.partitions)-len(m.partitions) < n {
 		m.partitions = make([]kmsg.MetadataResponseTopicPartition, 0, max(n, m.expected))

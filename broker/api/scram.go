@@ -9,27 +9,6 @@ import (
 	"github.com/klamm/klamm/protocol/server"
 )
 
-// alterUserScramCredentials has the controller set and delete credentials.
-func (a *Admin) alterUserScramCredentials(_ context.Context, req *server.Request) server.Answer {
-	body := req.Body.(*kmsg.AlterUserSCRAMCredentialsRequest)
-	var users []string
-	for _, d := range body.Deletions {
-		users = append(users, d.Name)
-	}
-	for _, u := range body.Upsertions {
-		users = append(users, u.Name)
-	}
-	return a.forward(req, a.RequestTimeout, nil, func(code int16, message *string) kmsg.Response {
-		resp := kmsg.NewPtrAlterUserSCRAMCredentialsResponse()
-		for _, user := range users {
-			result := kmsg.NewAlterUserSCRAMCredentialsResponseResult()
-			result.User, result.ErrorCode, result.ErrorMessage = user, code, message
-			resp.Results = append(resp.Results, result)
-		}
-		return resp
-	})
-}
-
 // describeUserScramCredentials tells which mechanisms users have credentials for,
 // and never the credentials. Without names it tells of all users.
 func (a *Admin) describeUserScramCredentials(_ context.Context, req *server.Request) server.Answer {

@@ -32,15 +32,6 @@ func (a *Admin) createTopics(_ context.Context, req *server.Request) server.Answ
 			}
 		}
 		a.await(ctx, expected, created)
-	}, func(code int16, message *string) kmsg.Response {
-		resp := kmsg.NewPtrCreateTopicsResponse()
-		for _, name := range names {
-			t := kmsg.NewCreateTopicsResponseTopic()
-			t.Topic = name
-			t.ErrorCode, t.ErrorMessage = code, message
-			resp.Topics = append(resp.Topics, t)
-		}
-		return resp
 	}))
 }
 
@@ -81,15 +72,6 @@ func (a *Admin) deleteTopics(_ context.Context, req *server.Request) server.Answ
 			}
 		}
 		a.await(ctx, expected, deleted)
-	}, func(code int16, message *string) kmsg.Response {
-		resp := kmsg.NewPtrDeleteTopicsResponse()
-		for _, t := range asked {
-			r := kmsg.NewDeleteTopicsResponseTopic()
-			r.Topic, r.TopicID = t.name, t.id
-			r.ErrorCode, r.ErrorMessage = code, message
-			resp.Topics = append(resp.Topics, r)
-		}
-		return resp
 	}))
 }
 

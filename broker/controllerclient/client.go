@@ -406,6 +406,10 @@ func notController(resp kmsg.Response) bool {
 	switch r := resp.(type) {
 	case *kmsg.EnvelopeResponse:
 		code = r.ErrorCode
+	case *kmsg.CreateTopicsResponse:
+		if len(r.Topics) > 0 {
+			code = r.Topics[0].ErrorCode
+		}
 	case *kmsg.BrokerRegistrationResponse:
 		code = r.ErrorCode
 	case *kmsg.BrokerHeartbeatResponse:

@@ -22,11 +22,14 @@ type Origin struct {
 	TokenAuthenticated bool
 	// Host is the client's address, 4 or 16 bytes.
 	Host []byte
+	// Self means that the broker asks as itself. The other fields are then unused.
+	Self bool
 }
 
 // Forwarded is a request in an envelope, encoded: it does not hold on to the
 // bytes of the request it was made from.
 type Forwarded struct {
+	own      kmsg.Request // set in place of the other fields for a request of this broker
 	envelope *kmsg.EnvelopeRequest
 	response kmsg.Response // of the request's version, to read the answer into
 	flexible bool
@@ -34,8 +37,11 @@ type Forwarded struct {
 
 // Wrap puts a client's request into an envelope (KIP-590). Inside are the
 // request with its header, as the client sent it, and DefaultPrincipalData v0
-// behind its version.
+// behind its version. The broker's own request is sent as it is.
 func Wrap(req kmsg.Request, from Origin) *Forwarded {
+	if from.Self {
+		return &Forwarded{own: req}
+	}
 	formatter := kmsg.NewRequestFormatter(kmsg.FormatterClientID(from.ClientID))
 	data := formatter.AppendRequest(nil, req, from.CorrelationID)
 
@@ -53,6 +59,9 @@ func Wrap(req kmsg.Request, from Origin) *Forwarded {
 
 // Forward sends a wrapped request and returns the answer to what is inside.
 func (c *Client) Forward(ctx context.Context, f *Forwarded) (kmsg.Response, error) {
+	if f.own != nil {
+		return c.Do(ctx, f.own)
+	}
 	resp, err := c.Do(ctx, f.envelope)
 	if err != nil {
 		return nil, err

@@ -66,6 +66,7 @@ func (n *node) runBroker(ctx context.Context, below *stage, meta *metadata, c co
 		defer close(opened)
 		select {
 		case <-h.broker.Serving():
+			n.authorization.markLoaded() // a broker serves only once it has caught up
 			if err := h.serve(ctx, clients, meta); err != nil {
 				clients.cancel(err)
 			} else {

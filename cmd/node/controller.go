@@ -85,6 +85,9 @@ func (n *node) startController(ctx context.Context, below *stage, meta *metadata
 	if err != nil {
 		return nil, err
 	}
+	if err := n.checkPeersAdmitted(len(voters.all())); err != nil {
+		return nil, err
+	}
 	registration, err := n.controllerRegistration(voters)
 	if err != nil {
 		return nil, err
@@ -113,6 +116,7 @@ func (n *node) startController(ctx context.Context, below *stage, meta *metadata
 	q.controller = controller.New(cfg, engine, meta.replayer, n.log)
 	n.gauges.quorum.Store(q)
 	meta.replayer.Subscribe(q.controller)
+	meta.replayer.Subscribe(aclLoader{q, registration.IncarnationID, n.authorization.markLoaded})
 
 	n.startObserver(below, meta, q)
 	below.run("raft", engine.Run)
@@ -175,8 +179,9 @@ func (n *node) controllerConfig(voters *voterSet) controller.Config {
 			Static:            config.FromMap(n.cfg.Static),
 			NumPartitions:     n.cfg.Topics.NumPartitions,
 			ReplicationFactor: n.cfg.Topics.ReplicationFactor,
+			Tokens:            n.cfg.Tokens,
 			DeleteTopics:      n.cfg.Topics.Delete,
-			Authorizer:        n.cfg.Static["authorizer.class.name"] != "",
+			Authorizer:        n.cfg.Authorization.Enabled,
 		},
 		SessionTimeout:     n.cfg.Controller.SessionTimeout,
 		MaxIdle:            n.cfg.Metadata.IdleInterval,
@@ -193,7 +198,7 @@ func (n *node) serveController(ctx context.Context, below *stage, listener confi
 		Kind:       protocol.ControllerListener,
 		ClusterID:  n.cluster,
 		NodeID:     n.cfg.Node.ID,
-		Authorizer: n.cfg.Static["authorizer.class.name"] != "",
+		Authorizer: n.cfg.Authorization.Enabled,
 		Image:      meta.replayer.Image,
 		Controller: func() protocol.NodeID {
 			leader, _ := q.Leader()
@@ -207,9 +212,9 @@ func (n *node) serveController(ctx context.Context, below *stage, listener confi
 		ClusterID: n.cluster, Log: meta.log, FS: vfs.OS(), Dir: meta.dir,
 		Leadership: q.engine.Leadership, Grown: meta.replayer.Grown, Endpoint: q.endpoint,
 	}
-	apis := append(controllerapi.APIs(controllerapi.Config{Controller: q.controller, Metadata: log, Listener: n.cfg.Listeners.Controller[0].Name, Loggers: env.Loggers, Log: n.asked}),
-		api.ApiVersions(env), api.DescribeCluster(env), api.DescribeACLs(env), api.DescribeConfigs(env))
-	apis = append(apis, server.SASLAPIs()...)
+	wrap := func(apis []server.API) []server.API { return n.wrapAPIs(protocol.ControllerListener, apis) }
+	apis := append(controllerapi.APIs(controllerapi.Config{Controller: q.controller, Metadata: log, Listener: n.cfg.Listeners.Controller[0].Name, Loggers: env.Loggers, Wrap: wrap, Log: n.asked}),
+		wrap(append(server.SASLAPIs(), api.ApiVersions(env), api.DescribeCluster(env), api.DescribeACLs(env), api.DescribeConfigs(env)))...)
 	cfg := n.serverConfig(listener, protocol.ControllerListener)
 	cfg.Security = n.security.ControllerListener(listener)
 	cfg.Preface = []byte(raftlog.Preface)

@@ -76,7 +76,7 @@ func (n *node) serverConfig(listener config.Listener, kind protocol.ListenerKind
 		// A forwarded request holds the broker's memory while the controller handles it.
 		memory = server.NewMemory(n.budget.RequestBytes / 4)
 	}
-	return server.Config{
+	cfg := server.Config{
 		Listener:         listener.Name,
 		Kind:             kind,
 		MaxFrame:         n.maxFrame(),
@@ -87,6 +87,8 @@ func (n *node) serverConfig(listener config.Listener, kind protocol.ListenerKind
 		ReceiveBuffer:    n.cfg.Network.ReceiveBuffer,
 		Memory:           memory,
 	}
+	n.authorization.configure(&cfg)
+	return cfg
 }
 
 // listen binds a listener; the error names it.
@@ -113,10 +115,11 @@ func (h *brokerHalf) serve(ctx context.Context, clients *stage, meta *metadata) 
 		SessionSlots: cmp.Or(cfg.Broker.FetchSessions, -1), SessionPartitions: h.n.budget.SessionPartitions,
 	}
 	apiConfig := broker.APIConfig{
-		KRaftVersion: meta.kraftVersion,
-		Static:       h.configs.static,
-		Forward:      h.requests,
-		AutoCreate:   h.autoCreate,
+		KRaftVersion:   meta.kraftVersion,
+		Static:         h.configs.static,
+		TokenSecretKey: cfg.Tokens.SecretKey,
+		Forward:        h.requests,
+		AutoCreate:     h.autoCreate,
 		Data: append(brokerapi.NewLogDirs(h.broker, h.replicas, h.store, h.replicas, h.n.asked).APIs(),
 			brokerapi.NewProduce(h.broker, h.replicas, h.n.asked).API(),
 			brokerapi.NewFetch(fetch, h.broker, h.replicas, h.n.asked).API(),
@@ -127,6 +130,5 @@ func (h *brokerHalf) serve(ctx context.Context, clients *stage, meta *metadata) 
 		),
 	}
 	h.serveGroups(&apiConfig)
-	apis := h.broker.APIs(apiConfig)
-	return h.openListeners(ctx, clients, apis)
+	return h.openListeners(ctx, clients, h.n.wrapAPIs(protocol.BrokerListener, h.broker.APIs(apiConfig)))
 }

@@ -23,6 +23,8 @@ type gauges struct {
 	follower atomic.Pointer[follower.Follower] // where there is no quorum
 	replayer atomic.Pointer[replay.Replayer]
 	security atomic.Pointer[security.Security]
+
+	authorization atomic.Pointer[authorization]
 }
 
 // serveMetrics serves the metrics where the configuration names a listener
@@ -66,6 +68,7 @@ func (g *gauges) register(m *telemetry.Metrics) {
 			}
 			return float64(broker.NotRunning)
 		})
+	g.registerAuthorization(m)
 	g.registerQuorum(m)
 	g.registerReplicas(m)
 	g.registerCleaner(m)

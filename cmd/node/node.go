@@ -37,6 +37,8 @@ type node struct {
 	gauges      gauges
 	ready       chan struct{} // closed when the node has started
 	uses        *useReporter
+
+	authorization authorization
 }
 
 // Run runs a node until ctx ends, and returns nil after a clean shutdown. version
@@ -65,6 +67,10 @@ func Run(ctx context.Context, cfg *config.Config, version string, log zerolog.Lo
 		return err
 	}
 	defer func() { err = errors.Join(err, meta.close()) }()
+	if err := n.openAuthorization(meta); err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, n.authorization.audit.Close()) }()
 	kept := newStage(ctx)
 	defer func() { err = errors.Join(err, kept.stop()) }()
 	kept.run("ballast", meta.ballast.Run)

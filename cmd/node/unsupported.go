@@ -48,22 +48,12 @@ const useCheckInterval = 5 * time.Second
 
 // Publish implements replay.Subscriber.
 func (r *useReporter) Publish(delta *cluster.Delta, img *cluster.Image) {
-	if nonEmpty(delta.ChangedConfigs()) || securityUses(delta.Base()) != securityUses(img) {
+	if nonEmpty(delta.ChangedConfigs()) || nonEmpty(delta.Base().ACLs()) != nonEmpty(img.ACLs()) {
 		select {
 		case r.changed <- struct{}{}:
 		default:
 		}
 	}
-}
-
-// securityUses reports whether there are ACLs, credentials and quotas.
-func securityUses(img *cluster.Image) [3]bool {
-	quotas := false
-	for range img.Quotas() {
-		quotas = true
-		break
-	}
-	return [3]bool{nonEmpty(img.ACLs()), nonEmpty(img.ScramCredentials()), quotas}
 }
 
 func nonEmpty[T any](seq iter.Seq[T]) bool {

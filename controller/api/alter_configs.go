@@ -21,14 +21,8 @@ func (h *handlers) incrementalAlterConfigs(c call) answer {
 		return answered(resp)
 	}
 	deadline := c.received.Add(requestTimeout)
-	finish := change(h, c, kmsg.IncrementalAlterConfigs, "configs altered", deadline, h.Controller.IncrementalAlterConfigs(&req, c.caller.principal, deadline),
-		func(code int16, message *string) *kmsg.IncrementalAlterConfigsResponse {
-			resp := kmsg.NewPtrIncrementalAlterConfigsResponse()
-			for _, r := range req.Resources {
-				resp.Resources = append(resp.Resources, alteredConfigs(r, code, message))
-			}
-			return resp
-		})
+	c.body = &req
+	finish := change(h, c, "configs altered", deadline, h.Controller.IncrementalAlterConfigs(&req, c.caller.String(), deadline))
 	return func(ctx context.Context) (kmsg.Response, error) {
 		resp, err := finish(ctx)
 		whole := resp.(*kmsg.IncrementalAlterConfigsResponse)
@@ -61,15 +55,5 @@ func (h *handlers) alterLoggers(req *kmsg.IncrementalAlterConfigsRequest) (done 
 func (h *handlers) alterConfigs(c call) answer {
 	req := c.body.(*kmsg.AlterConfigsRequest)
 	deadline := c.received.Add(requestTimeout)
-	return change(h, c, kmsg.AlterConfigs, "configs altered", deadline, h.Controller.AlterConfigs(req, c.caller.principal, deadline),
-		func(code int16, message *string) *kmsg.AlterConfigsResponse {
-			resp := kmsg.NewPtrAlterConfigsResponse()
-			for _, r := range req.Resources {
-				answer := kmsg.NewAlterConfigsResponseResource()
-				answer.ResourceType, answer.ResourceName = r.ResourceType, r.ResourceName
-				answer.ErrorCode, answer.ErrorMessage = code, message
-				resp.Resources = append(resp.Resources, answer)
-			}
-			return resp
-		})
+	return change(h, c, "configs altered", deadline, h.Controller.AlterConfigs(req, c.caller.String(), deadline))
 }

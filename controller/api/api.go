@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"errors"
+	"net/netip"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -38,18 +39,35 @@ type Config struct {
 	Metadata *MetadataLog
 	// Loggers are those of this node.
 	Loggers shared.Loggers
-	Log     zerolog.Logger
+	// Wrap, if set, adds access rules and quotas to the APIs. They also apply to the requests
+	// inside an Envelope.
+	Wrap func([]server.API) []server.API
+	Log  zerolog.Logger
 }
 
 // caller is who asks: the client itself, or the one that a broker forwards for.
 // What it changes is logged under its name.
 type caller struct {
 	principal string
+	address   netip.Addr
 	clientID  string
+}
+
+// maxPrincipal leaves room for the address in the cause of a record.
+const maxPrincipal = 200
+
+// String names the caller in the causes of records.
+func (c caller) String() string {
+	name := c.principal[:min(len(c.principal), maxPrincipal)]
+	if !c.address.IsValid() {
+		return name
+	}
+	return name + " from " + c.address.String()
 }
 
 // call is one request, however it came.
 type call struct {
+	request  *server.Request
 	body     kmsg.Request
 	received time.Time
 	caller   caller
@@ -64,7 +82,7 @@ type handler func(c call) answer
 
 type handlers struct {
 	Config
-	forwarded map[int16]handler // those that an Envelope may carry
+	forwarded map[int16]*server.API // those that an Envelope may carry
 	lines     heartbeatLines
 	observers observers
 }
@@ -72,7 +90,7 @@ type handlers struct {
 // APIs returns the APIs of the controller listener that are served here.
 func APIs(cfg Config) []server.API {
 	h := &handlers{Config: cfg, lines: heartbeatLines{of: make(map[uint64]heartbeatLine)}}
-	h.forwarded = map[int16]handler{
+	forwarded := map[int16]handler{
 		int16(kmsg.CreateTopics):               h.createTopics,
 		int16(kmsg.DeleteTopics):               h.deleteTopics,
 		int16(kmsg.CreatePartitions):           h.createPartitions,
@@ -89,10 +107,13 @@ func APIs(cfg Config) []server.API {
 		int16(kmsg.CreateACLs):                 h.createACLs,
 		int16(kmsg.DeleteACLs):                 h.deleteACLs,
 		int16(kmsg.UnregisterController):       h.unregisterController,
+		int16(kmsg.CreateDelegationToken):      tokenAPI(h.createDelegationToken),
+		int16(kmsg.RenewDelegationToken):       tokenAPI(h.renewDelegationToken),
+		int16(kmsg.ExpireDelegationToken):      tokenAPI(h.expireDelegationToken),
 	}
 	if cfg.Metadata != nil {
-		h.forwarded[int16(kmsg.AddRaftVoter)] = h.addRaftVoter
-		h.forwarded[int16(kmsg.RemoveRaftVoter)] = h.removeRaftVoter
+		forwarded[int16(kmsg.AddRaftVoter)] = h.addRaftVoter
+		forwarded[int16(kmsg.RemoveRaftVoter)] = h.removeRaftVoter
 	}
 	apis := []server.API{
 		server.Serve(kmsg.BrokerRegistration, direct(h.registerBroker)),
@@ -107,21 +128,34 @@ func APIs(cfg Config) []server.API {
 		apis = append(apis, server.Serve(kmsg.Fetch, h.fetch), server.Serve(kmsg.FetchSnapshot, direct(h.fetchSnapshot)),
 			server.Serve(kmsg.UpdateRaftVoter, direct(h.updateRaftVoter)))
 	}
-	for key, handle := range h.forwarded {
+	for key, handle := range forwarded {
 		apis = append(apis, server.Serve(kmsg.Key(key), direct(handle)))
+	}
+	if cfg.Wrap != nil {
+		apis = cfg.Wrap(apis)
+	}
+	h.forwarded = make(map[int16]*server.API)
+	for _, api := range apis {
+		if forwarded[api.Key] != nil {
+			h.forwarded[api.Key] = &api
+		}
 	}
 	return apis
 }
 
-// direct makes the server's handler of one that can be forwarded to as well.
+// direct adapts a handler to the server. For a forwarded request, Answer.Close means that the
+// broker should look for the active controller again.
 func direct(h handler) server.Handler {
 	return func(_ context.Context, req *server.Request) server.Answer {
 		finish := h(call{
-			body: req.Body, received: req.Received,
-			caller: caller{principal: req.Conn.Principal, clientID: req.ClientID},
+			request: req, body: req.Body, received: req.Received,
+			caller: caller{principal: req.Conn.Principal, address: req.Conn.Address(), clientID: req.ClientID},
 		})
 		return server.Answer{Wait: func(ctx context.Context) server.Answer {
-			resp, _ := finish(ctx)
+			resp, err := finish(ctx)
+			if req.Forwarded && (protocol.CodeOf(err) == protocol.ErrNotController || ctx.Err() != nil) {
+				return server.Answer{Close: protocol.ErrNotController}
+			}
 			return server.Answer{Response: resp}
 		}}
 	}

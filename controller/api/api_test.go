@@ -171,7 +171,7 @@ func TestServedAPIs(t *testing.T) {
 		kmsg.CreatePartitions, kmsg.AlterConfigs, kmsg.IncrementalAlterConfigs, kmsg.UpdateFeatures,
 		kmsg.AlterClientQuotas, kmsg.AlterUserSCRAMCredentials, kmsg.CreateACLs, kmsg.DeleteACLs, kmsg.UnregisterController,
 		kmsg.AlterPartition, kmsg.ElectLeaders, kmsg.AlterPartitionAssignments, kmsg.ListPartitionReassignments,
-		kmsg.AssignReplicasToDirs,
+		kmsg.AssignReplicasToDirs, kmsg.CreateDelegationToken, kmsg.RenewDelegationToken, kmsg.ExpireDelegationToken,
 	}
 	for _, key := range served {
 		api, ok := n.apis[key.Int16()]
@@ -387,16 +387,13 @@ func FuzzEnvelope(f *testing.F) {
 	f.Add(good.RequestData, good.RequestPrincipal, good.ClientHostAddress)
 	f.Add(envelope(&kmsg.DeleteTopicsRequest{Version: 1, TopicNames: []string{"a"}}).RequestData, []byte{0, 0, 2, 'U', 2, 'a', 0, 0}, make([]byte, 16))
 	f.Add([]byte{0, 55, 0, 2}, []byte{}, []byte{1})
-	h := &handlers{forwarded: map[int16]handler{
-		int16(kmsg.CreateTopics): func(call) answer { return nil }, int16(kmsg.DeleteTopics): func(call) answer { return nil },
-		int16(kmsg.DescribeQuorum): func(call) answer { return nil },
-	}}
+	h := &handlers{forwarded: map[int16]*server.API{int16(kmsg.CreateTopics): {}, int16(kmsg.DeleteTopics): {}, int16(kmsg.DescribeQuorum): {}}}
 	f.Fuzz(func(t *testing.T, data, principal, host []byte) {
 		env := kmsg.NewPtrEnvelopeRequest()
 		env.RequestData, env.RequestPrincipal, env.ClientHostAddress = data, principal, host
-		header, c, err := h.open(env, time.Time{})
-		if err == nil && (c.body == nil || c.body.Key() != header.Key || c.body.GetVersion() != header.Version) {
-			t.Errorf("header %+v with body %+v", header, c.body)
+		req, err := h.open(&server.Request{Body: env, Conn: &server.Conn{}})
+		if err == nil && (req.Body == nil || req.Body.Key() != req.Key || req.Body.GetVersion() != req.Version) {
+			t.Errorf("header and body disagree: %+v", req)
 		}
 	})
 }

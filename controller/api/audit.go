@@ -18,7 +18,7 @@ func (h *handlers) changed(c call, what string, resp kmsg.Response) {
 	var changed objects
 	changed.addTopics(resp)
 	changed.addSettings(c.body, resp)
-	h.Log.Info().Str("principal", c.caller.principal).Str("client_id", c.caller.clientID).
+	h.Log.Info().Str("principal", c.caller.principal).Stringer("address", c.caller.address).Str("client_id", c.caller.clientID).
 		Strs("resources", changed.names).Int("resource_count", changed.count).Msg(what)
 }
 

@@ -7,21 +7,17 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/controller"
+	"github.com/klamm/klamm/internal/refusal"
 	"github.com/klamm/klamm/protocol"
 )
 
-// change completes a change of metadata that a client asked for: its answer
-// waits until those who serve clients in this process have acted on it, so that
-// whoever asked finds what it changed. failed makes an answer of an error of the
-// whole request.
-func change[R kmsg.Response](
-	h *handlers, c call, api kmsg.Key, what string, deadline time.Time,
-	pending *controller.Pending[controller.Change[R]], failed func(code int16, message *string) R,
-) answer {
+// change completes a client's change of metadata. It responds once the broker in this process,
+// if any, has applied the change, so that the client finds it there.
+func change[R kmsg.Response](h *handlers, c call, what string, deadline time.Time, pending *controller.Pending[controller.Change[R]]) answer {
 	return func(ctx context.Context) (kmsg.Response, error) {
 		done, err := pending.Wait(ctx)
 		if err != nil {
-			return failed(h.code(err, api), protocol.MessageOf(err)), err
+			return h.failed(c, err), err
 		}
 		if done.Offset < 0 {
 			return done.Response, nil
@@ -35,6 +31,11 @@ func change[R kmsg.Response](
 		}
 		return done.Response, nil
 	}
+}
+
+// failed returns the response to a call that has failed as a whole.
+func (h *handlers) failed(c call, err error) kmsg.Response {
+	return refusal.Response(c.body, h.code(err, kmsg.Key(c.body.Key())), protocol.MessageOf(err))
 }
 
 // answered is the answer of a call that waits for nobody.

@@ -8,7 +8,7 @@
 // deadline, which is the client's timeout if the API has one.
 //
 // Brokers forward requests in an Envelope, with the client's principal (KIP-590).
-// Clients may also send them directly (KIP-919); both use the same code. A forwarded
+// Clients may also send them directly (KIP-919); both pass the same access rule and handler. A forwarded
 // request's errors go into the inner response, except NOT_CONTROLLER, on which the
 // broker retries.
 //

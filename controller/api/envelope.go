@@ -1,8 +1,9 @@
 package api
 
 import (
+	"bytes"
 	"context"
-	"time"
+	"net"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -21,23 +22,20 @@ const maxForwarded = 16 << 20
 //
 // What is wrong with the envelope itself is answered in its error code, what is
 // wrong with the request inside.
-func (h *handlers) envelope(_ context.Context, req *server.Request) server.Answer {
-	env := req.Body.(*kmsg.EnvelopeRequest)
-	header, c, err := h.open(env, req.Received)
+func (h *handlers) envelope(ctx context.Context, outer *server.Request) server.Answer {
+	req, err := h.open(outer)
 	if err != nil {
 		h.Log.Debug().Err(err).Msg("envelope refused")
 		return server.Answer{Response: envelopeResponse(nil, err)}
 	}
-	finish := h.forwarded[header.Key](c)
-	return server.Answer{Wait: func(ctx context.Context) server.Answer {
-		resp, err := finish(ctx)
-		if protocol.CodeOf(err) == protocol.ErrNotController || ctx.Err() != nil {
+	return h.forwarded[req.Key].Serve(ctx, req).Then(func(a server.Answer) server.Answer {
+		if a.Response == nil {
 			return server.Answer{Response: envelopeResponse(nil, protocol.ErrNotController)}
 		}
-		resp.SetVersion(header.Version)
-		data := protocol.AppendResponseHeader(nil, header.Key, header.Version, header.CorrelationID)
-		return server.Answer{Response: envelopeResponse(resp.AppendTo(data), nil)}
-	}}
+		a.Response.SetVersion(req.Version)
+		data := protocol.AppendResponseHeader(nil, req.Key, req.Version, req.CorrelationID)
+		return server.Answer{Response: envelopeResponse(a.Response.AppendTo(data), nil)}
+	})
 }
 
 func envelopeResponse(data []byte, err error) *kmsg.EnvelopeResponse {
@@ -46,37 +44,40 @@ func envelopeResponse(data []byte, err error) *kmsg.EnvelopeResponse {
 	return resp
 }
 
-// open reads what is inside. Nothing of it aliases the frame.
-func (h *handlers) open(env *kmsg.EnvelopeRequest, received time.Time) (protocol.RequestHeader, call, error) {
-	var none protocol.RequestHeader
+// open returns the request inside an Envelope, as if the client had sent it here.
+func (h *handlers) open(outer *server.Request) (*server.Request, error) {
+	env := outer.Body.(*kmsg.EnvelopeRequest)
 	if n := len(env.ClientHostAddress); n != 4 && n != 16 {
-		return none, call{}, protocol.Errorf(protocol.ErrInvalidRequest, "invalid client address of %d bytes", n)
+		return nil, protocol.Errorf(protocol.ErrInvalidRequest, "invalid client address of %d bytes", n)
 	}
 	if len(env.RequestData) > maxForwarded {
-		return none, call{}, protocol.Errorf(protocol.ErrInvalidRequest, "the forwarded request is too large (%d bytes)", len(env.RequestData))
+		return nil, protocol.Errorf(protocol.ErrInvalidRequest, "the forwarded request is too large (%d bytes)", len(env.RequestData))
 	}
 	principal := kmsg.NewDefaultPrincipalData()
 	if err := principal.ReadFrom(env.RequestPrincipal); err != nil || principal.Version != 0 {
-		return none, call{}, protocol.Errorf(protocol.ErrPrincipalDeserializationFailure, "version %d: %v", principal.Version, err)
+		return nil, protocol.Errorf(protocol.ErrPrincipalDeserializationFailure, "version %d: %v", principal.Version, err)
 	}
 	header, body, err := protocol.ParseRequestHeader(env.RequestData)
 	if err != nil {
-		return none, call{}, protocol.Errorf(protocol.ErrUnsupportedVersion, "decode the header in the envelope: %v", err)
+		return nil, protocol.Errorf(protocol.ErrUnsupportedVersion, "decode the header in the envelope: %v", err)
 	}
 	if h.forwarded[header.Key] == nil {
-		return none, call{}, protocol.Errorf(protocol.ErrInvalidRequest, "key %d is not forwarded", header.Key)
+		return nil, protocol.Errorf(protocol.ErrInvalidRequest, "key %d is not forwarded", header.Key)
 	}
 	if info, _ := protocol.API(header.Key); header.Version < info.Min || header.Version > info.Max {
-		return none, call{}, protocol.Errorf(protocol.ErrUnsupportedVersion, "key %d version %d in the envelope is not supported", header.Key, header.Version)
+		return nil, protocol.Errorf(protocol.ErrUnsupportedVersion, "key %d version %d in the envelope is not supported", header.Key, header.Version)
 	}
 	inside := kmsg.RequestForKey(header.Key)
 	inside.SetVersion(header.Version)
 	if err := inside.ReadFrom(body); err != nil {
-		return none, call{}, protocol.Errorf(protocol.ErrUnsupportedVersion, "decode key %d version %d in the envelope: %v", header.Key, header.Version, err)
+		return nil, protocol.Errorf(protocol.ErrUnsupportedVersion, "decode key %d version %d in the envelope: %v", header.Key, header.Version, err)
 	}
-	c := call{body: inside, received: received, caller: caller{
-		principal: principal.Type + ":" + principal.Name, clientID: string(header.ClientID),
-	}}
-	header.ClientID = nil
-	return header, c, nil
+	client := &server.Conn{
+		Listener: outer.Conn.Listener, Kind: outer.Conn.Kind, RemoteAddr: &net.TCPAddr{IP: bytes.Clone(env.ClientHostAddress)},
+		Principal: principal.Type + ":" + principal.Name, TokenAuthenticated: principal.TokenAuthenticated,
+	}
+	return &server.Request{
+		Key: header.Key, Version: header.Version, CorrelationID: header.CorrelationID, ClientID: string(header.ClientID),
+		Body: inside, Conn: client, Received: outer.Received, FrameSize: len(env.RequestData), Forwarded: true,
+	}, nil
 }

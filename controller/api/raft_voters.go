@@ -58,7 +58,7 @@ func (h *handlers) addRaftVoter(c call) answer {
 	return func(ctx context.Context) (kmsg.Response, error) {
 		ctx, cancel := context.WithDeadline(ctx, c.deadline(req.TimeoutMillis))
 		defer cancel()
-		err := h.Controller.AddVoter(ctx, voter, c.caller.principal, func() bool {
+		err := h.Controller.AddVoter(ctx, voter, c.caller.String(), func() bool {
 			leadership, _ := h.Metadata.Leadership()
 			return h.observers.follows(replicaKey{voter.ID, voter.DirectoryID}, leadership.Epoch, time.Now())
 		})
@@ -77,7 +77,7 @@ func (h *handlers) removeRaftVoter(c call) answer {
 	return func(ctx context.Context) (kmsg.Response, error) {
 		ctx, cancel := context.WithDeadline(ctx, c.received.Add(requestTimeout))
 		defer cancel()
-		err := h.Controller.RemoveVoter(ctx, protocol.NodeID(req.VoterID), req.VoterDirectoryID, c.caller.principal)
+		err := h.Controller.RemoveVoter(ctx, protocol.NodeID(req.VoterID), req.VoterDirectoryID, c.caller.String())
 		resp.ErrorCode, resp.ErrorMessage = h.voterCode(ctx, err, kmsg.RemoveRaftVoter), protocol.MessageOf(err)
 		return resp, err
 	}

@@ -18,23 +18,7 @@ func (h *handlers) alterPartitionReassignments(c call) answer {
 		return answered(resp)
 	}
 	deadline := c.deadline(req.TimeoutMillis)
-	return change(h, c, kmsg.AlterPartitionAssignments, "partitions reassigned", deadline, h.Controller.AlterPartitionReassignments(req, c.caller.principal, deadline),
-		func(code int16, message *string) *kmsg.AlterPartitionAssignmentsResponse {
-			resp := kmsg.NewPtrAlterPartitionAssignmentsResponse()
-			resp.ErrorCode, resp.ErrorMessage = code, message
-			// Kafka says it of each partition too.
-			for _, topic := range req.Topics {
-				t := kmsg.NewAlterPartitionAssignmentsResponseTopic()
-				t.Topic = topic.Topic
-				for _, partition := range topic.Partitions {
-					p := kmsg.NewAlterPartitionAssignmentsResponseTopicPartition()
-					p.Partition, p.ErrorCode, p.ErrorMessage = partition.Partition, code, message
-					t.Partitions = append(t.Partitions, p)
-				}
-				resp.Topics = append(resp.Topics, t)
-			}
-			return resp
-		})
+	return change(h, c, "partitions reassigned", deadline, h.Controller.AlterPartitionReassignments(req, c.caller.String(), deadline))
 }
 
 func (h *handlers) listPartitionReassignments(c call) answer {

@@ -11,9 +11,6 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// clusterResource is the only name that a resource of type CLUSTER has.
-const clusterResource = "kafka-cluster"
-
 // errNoAuthorizer is the answer where nobody would look at ACLs.
 var errNoAuthorizer = protocol.Errorf(protocol.ErrSecurityDisabled, "No Authorizer is configured.")
 
@@ -60,8 +57,8 @@ func withoutID(acl record.AccessControlEntry) record.AccessControlEntry {
 // checkACL refuses what no ACL can say: Any and Match are for filters.
 func checkACL(c kmsg.CreateACLsRequestCreation) error {
 	switch {
-	case c.ResourceType == kmsg.ACLResourceTypeCluster && c.ResourceName != clusterResource:
-		return protocol.Errorf(protocol.ErrInvalidRequest, "The only valid name for the CLUSTER resource is %s", clusterResource)
+	case c.ResourceType == kmsg.ACLResourceTypeCluster && c.ResourceName != auth.ClusterName:
+		return protocol.Errorf(protocol.ErrInvalidRequest, "The only valid name for the CLUSTER resource is %s", auth.ClusterName)
 	case c.ResourceName == "":
 		return protocol.Errorf(protocol.ErrInvalidRequest, "Invalid empty resource name")
 	case c.ResourceType < kmsg.ACLResourceTypeTopic || c.ResourceType > kmsg.ACLResourceTypeUser:

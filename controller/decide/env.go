@@ -37,6 +37,8 @@ type Env struct {
 	// Authorizer says that an authorizer is configured (authorizer.class.name): ACLs
 	// are refused where nobody would look at them.
 	Authorizer bool
+	// Tokens are the settings of delegation tokens.
+	Tokens config.Tokens
 	// MaxPartitions bounds the partitions that a decision changes which no request
 	// names, a broker's say: others are heard before it goes on. 0 = 10,000.
 	MaxPartitions int

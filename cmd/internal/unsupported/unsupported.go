@@ -50,29 +50,18 @@ func found(uses ...Use) []Use {
 
 // InMetadata returns the uses that the cluster's metadata shows.
 func InMetadata(img *metadata.Image, cfg *config.Config) []Use {
-	return found(slices.Concat(security(img), topics(img, cfg), otherConfigs(img), brokerConfigs(img, cfg))...)
+	return found(slices.Concat(security(img, cfg), topics(img, cfg), otherConfigs(img), brokerConfigs(img, cfg))...)
 }
 
-func security(img *metadata.Image) []Use {
-	acls := Use{Feature: "ACLs", Effect: "stored but not enforced; every client has full access"}
+func security(img *metadata.Image, cfg *config.Config) []Use {
+	if cfg.Authorization.Enabled {
+		return nil
+	}
+	acls := Use{Feature: "ACLs", Effect: "not enforced, because authorizer.class.name is not the StandardAuthorizer; every client has full access"}
 	for acl := range img.ACLs() {
 		acls.Objects = append(acls.Objects, acl.ResourceName)
 	}
-	quotas := Use{Feature: "client quotas", Effect: "stored but not enforced"}
-	for _, values := range img.Quotas() {
-		for _, quota := range values {
-			quotas.Objects = append(quotas.Objects, quota.Key)
-		}
-	}
-	scram := Use{Feature: "SCRAM credentials", Effect: "stored, but clients are not authenticated"}
-	for credential := range img.ScramCredentials() {
-		scram.Objects = append(scram.Objects, credential.Name)
-	}
-	tokens := Use{Feature: "delegation tokens", Effect: scram.Effect}
-	for token := range img.DelegationTokens() {
-		tokens.Objects = append(tokens.Objects, token.Owner)
-	}
-	return []Use{acls, quotas, scram, tokens}
+	return []Use{acls}
 }
 
 func topics(img *metadata.Image, cfg *config.Config) []Use {

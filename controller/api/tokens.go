@@ -1,0 +1,63 @@
+package api
+
+import (
+	"bytes"
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	shared "github.com/klamm/klamm/api"
+	"github.com/klamm/klamm/controller"
+)
+
+// tokenAPI is the handler of an API that only some clients may use.
+func tokenAPI(h handler) handler {
+	return func(c call) answer {
+		if resp := shared.RefuseTokenRequest(c.request); resp != nil {
+			return answered(resp)
+		}
+		return h(c)
+	}
+}
+
+func (h *handlers) createDelegationToken(c call) answer {
+	req := c.body.(*kmsg.CreateDelegationTokenRequest)
+	owner := shared.TokenOwner(req, c.caller.principal)
+	pending := h.Controller.CreateDelegationToken(req, owner, c.caller.principal, c.caller.String(), c.received.Add(requestTimeout))
+	return func(ctx context.Context) (kmsg.Response, error) {
+		token, err := pending.Wait(ctx)
+		resp := kmsg.NewPtrCreateDelegationTokenResponse()
+		shared.NameTokenPrincipals(resp, owner, c.caller.principal)
+		if err != nil {
+			resp.ErrorCode = h.code(err, kmsg.CreateDelegationToken)
+			return resp, err
+		}
+		resp.IssueTimestamp, resp.ExpiryTimestamp, resp.MaxTimestamp = token.IssueTimestampMs, token.ExpirationTimestampMs, token.MaxTimestampMs
+		resp.TokenID, resp.HMAC = token.TokenID, token.HMAC
+		return resp, nil
+	}
+}
+
+func (h *handlers) renewDelegationToken(c call) answer {
+	req, resp := c.body.(*kmsg.RenewDelegationTokenRequest), kmsg.NewPtrRenewDelegationTokenResponse()
+	req.HMAC = bytes.Clone(req.HMAC) // it aliases the frame
+	pending := h.Controller.RenewDelegationToken(req, c.caller.principal, c.caller.String(), c.received.Add(requestTimeout))
+	return h.newExpiry(pending, resp, &resp.ExpiryTimestamp, &resp.ErrorCode)
+}
+
+func (h *handlers) expireDelegationToken(c call) answer {
+	req, resp := c.body.(*kmsg.ExpireDelegationTokenRequest), kmsg.NewPtrExpireDelegationTokenResponse()
+	req.HMAC = bytes.Clone(req.HMAC) // it aliases the frame
+	pending := h.Controller.ExpireDelegationToken(req, c.caller.principal, c.caller.String(), c.received.Add(requestTimeout))
+	return h.newExpiry(pending, resp, &resp.ExpiryTimestamp, &resp.ErrorCode)
+}
+
+// newExpiry fills two fields of resp with the result of a change to a token's expiry time.
+func (h *handlers) newExpiry(pending *controller.Pending[int64], resp kmsg.Response, expiryMs *int64, code *int16) answer {
+	return func(ctx context.Context) (_ kmsg.Response, err error) {
+		if *expiryMs, err = pending.Wait(ctx); err != nil {
+			*code = h.code(err, kmsg.Key(resp.Key()))
+		}
+		return resp, err
+	}
+}
