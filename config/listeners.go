@@ -27,7 +27,8 @@ func (l Listener) String() string { return l.Name + "://" + l.Address() }
 // Listeners are a node's listeners by side.
 type Listeners struct {
 	// Broker and Controller (listeners, told apart by
-	// controller.listener.names) are bound here. In the file's order.
+	// controller.listener.names) are bound here. Broker is in the order of
+	// listeners, and Controller in that of ControllerNames.
 	Broker, Controller []Listener
 	// Advertised (advertised.listeners, else listeners) is where clients and
 	// other brokers reach the broker listeners, one for each.
@@ -165,6 +166,9 @@ func (r *reader) listeners(node Node) Listeners {
 			l.Broker = append(l.Broker, listener)
 		}
 	}
+	slices.SortFunc(l.Controller, func(a, b Listener) int {
+		return slices.Index(l.ControllerNames, a.Name) - slices.Index(l.ControllerNames, b.Name)
+	})
 	switch {
 	case r.wrong["process.roles"] || r.wrong["listeners"] || r.wrong["controller.listener.names"]:
 		return l
@@ -178,6 +182,9 @@ func (r *reader) listeners(node Node) Listeners {
 		r.fail("listeners", "this node is not a broker. Remove %s from listeners, or add broker to process.roles", l.Broker[0].Name)
 	}
 	l.ControllerProtocol = r.controllerProtocol(l.ControllerNames, protocols)
+	if len(l.Controller) > 0 && l.Controller[0].Protocol != l.ControllerProtocol {
+		r.fail("controller.listener.names", "controllers are dialed on the first name, %s, which is missing from listeners", l.ControllerNames[0])
+	}
 	l.AdvertisedController = r.advertisedController(l)
 	if node.IsBroker {
 		l.Advertised = r.advertised(l, protocols)

@@ -210,7 +210,7 @@ func (n *node) serveController(ctx context.Context, below *stage, listener confi
 	}
 	log := &controllerapi.MetadataLog{
 		ClusterID: n.cluster, Log: meta.log, FS: vfs.OS(), Dir: meta.dir,
-		Leadership: q.engine.Leadership, Grown: meta.replayer.Grown, Endpoint: q.endpoint,
+		Leadership: q.engine.Leadership, Grown: meta.replayer.Grown, Endpoint: q.endpointOn(listener.Name, meta),
 	}
 	wrap := func(apis []server.API) []server.API { return n.wrapAPIs(protocol.ControllerListener, apis) }
 	apis := append(controllerapi.APIs(controllerapi.Config{Controller: q.controller, Metadata: log, Listener: n.cfg.Listeners.Controller[0].Name, Loggers: env.Loggers, Wrap: wrap, Log: n.asked}),

@@ -2,8 +2,10 @@ package node
 
 import (
 	"context"
+	"crypto/tls"
 	"net"
 
+	"github.com/klamm/klamm/cmd/internal/security"
 	"github.com/klamm/klamm/internal/dial"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
@@ -42,10 +44,31 @@ func (n *node) connector(listener string, base client.Config) connectFunc {
 		if id != protocol.NoNode {
 			cfg.Peer = &client.Peer{ClusterID: n.cluster, NodeID: id}
 		}
+		if q := n.gauges.quorum.Load(); q != nil && id == q.own.ID && addr == q.local && cfg.Dialer.TLS != nil {
+			cfg.Dialer = n.dialerVerifying(cfg.Dialer.TLS, q.ownHost())
+		}
 		conn, err := client.Dial(ctx, addr, cfg)
 		n.reportRefusal(ctx, listener, addr, err)
 		return conn, err
 	}
+}
+
+// dialerVerifying returns a dialer that expects a certificate for host at any address.
+func (n *node) dialerVerifying(handshake security.Handshake, host string) *dial.Dialer {
+	d := n.newDialer()
+	d.TLS = func(ctx context.Context, conn net.Conn, _ string) (*tls.Conn, error) {
+		return handshake(ctx, conn, host)
+	}
+	return d
+}
+
+// ownHost is the name under which other nodes reach this controller, and so the name in its
+// certificate. The node itself connects to the bound address, which may be a wildcard.
+func (q *quorum) ownHost() string {
+	if host, _, ok := q.endpoint(q.own.ID); ok {
+		return host
+	}
+	return q.advertised[0].Host
 }
 
 // raftDialer returns the function that opens Raft streams.

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/klamm/klamm/api"
 	"github.com/klamm/klamm/internal/dial"
 	"github.com/klamm/klamm/metadata/follower"
 	"github.com/klamm/klamm/metadata/replay"
@@ -97,6 +98,30 @@ func (n *node) snapshotPace(take func(context.Context) error) replay.SnapshotPac
 		Bytes: n.cfg.Metadata.SnapshotBytes,
 		Age:   n.cfg.Metadata.SnapshotInterval,
 		Trim:  time.Minute,
+	}
+}
+
+// endpointOn returns the function that finds a controller for the responses of a listener.
+// A client must be sent to the listener of the same name, whose protocol it speaks.
+func (q *quorum) endpointOn(listener string, meta *metadata) func(protocol.NodeID) (string, uint16, bool) {
+	if listener == q.voters.names[0] {
+		return q.endpoint
+	}
+	return func(id protocol.NodeID) (string, uint16, bool) {
+		if voters := q.voters.log().Voters; voters != nil {
+			for _, v := range voters.Voters {
+				for _, e := range v.Endpoints {
+					if v.ID == id && e.Name == listener {
+						return e.Host, e.Port, !dial.IsWildcard(e.Host)
+					}
+				}
+			}
+		}
+		if registered, ok := meta.replayer.Image().Controller(id); ok {
+			e, ok := api.Endpoint(registered.Endpoints, listener)
+			return e.Host, e.Port, ok && !dial.IsWildcard(e.Host)
+		}
+		return "", 0, false
 	}
 }
 

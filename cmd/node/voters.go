@@ -2,6 +2,7 @@ package node
 
 import (
 	"fmt"
+	"slices"
 	"sync/atomic"
 
 	"github.com/klamm/klamm/config"
@@ -63,11 +64,19 @@ func (s *voterSet) begin(configured []config.Voter) (ok bool) {
 	return true
 }
 
-// list is a record's voters, each where it listens for controllers.
+// list returns a record's voters, each at the first of this node's controller listeners
+// that it has. The voter's own order does not count: this node dials with the protocol of
+// its first listener.
 func (s *voterSet) list(r *record.Voters) []raftlog.Voter {
 	var voters []raftlog.Voter
 	for _, v := range r.Voters {
-		if at, ok := controller.RaftVoter(v, s.names...); ok {
+		names := s.names
+		if i := slices.IndexFunc(names, func(name string) bool {
+			return slices.ContainsFunc(v.Endpoints, func(e record.VoterEndpoint) bool { return e.Name == name })
+		}); i >= 0 {
+			names = names[i : i+1]
+		}
+		if at, ok := controller.RaftVoter(v, names...); ok {
 			voters = append(voters, at)
 		}
 	}
