@@ -14,6 +14,8 @@ import (
 type APIConfig struct {
 	// Static are the keys of server.properties.
 	Static config.Lookup
+	// ValidateSecurity is that of brokerapi.Admin.
+	ValidateSecurity func(configs map[string]string) error
 	// RequestTimeout bounds what is forwarded where the request names no time
 	// itself (request.timeout.ms, default 30 s).
 	RequestTimeout time.Duration
@@ -43,7 +45,7 @@ func (b *Broker) APIs(cfg APIConfig) []server.API {
 	admin := &brokerapi.Admin{
 		NodeID: b.cfg.NodeID, ClusterID: b.cfg.ClusterID, Image: b.Image, Loggers: env.Loggers,
 		Static: cfg.Static, RequestTimeout: cfg.RequestTimeout, Forward: cfg.Forward, ProducerIDs: b.producerIDs, AutoCreate: cfg.AutoCreate, InternalTopics: cfg.InternalTopics, Log: b.log,
-		CatchUp: b.CatchUp, TokenSecretKey: cfg.TokenSecretKey,
+		CatchUp: b.CatchUp, TokenSecretKey: cfg.TokenSecretKey, ValidateSecurity: cfg.ValidateSecurity,
 		ExpectTopics: func(appear bool, names []string) brokerapi.Expectation {
 			return b.applied.ExpectTopics(appear, names)
 		},

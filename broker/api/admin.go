@@ -42,6 +42,9 @@ type Admin struct {
 	Static config.Lookup
 	// TokenSecretKey is delegation.token.secret.key; empty disables tokens.
 	TokenSecretKey string
+	// ValidateSecurity, if set, checks that this broker could load the TLS and SASL
+	// settings among all its proposed dynamic configs.
+	ValidateSecurity func(configs map[string]string) error
 	// Loggers are what requests for BROKER_LOGGER are about.
 	Loggers shared.Loggers
 	// RequestTimeout bounds what is forwarded where the request itself names no

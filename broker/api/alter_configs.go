@@ -262,7 +262,10 @@ func (a *Admin) validateBroker(name string, props map[string]string) error {
 			return err
 		}
 	}
-	return config.ValidateDynamic(props, name != "", a.brokerLayers())
+	if err := config.ValidateDynamic(props, name != "", a.brokerLayers()); err != nil || name == "" || a.ValidateSecurity == nil {
+		return err
+	}
+	return a.ValidateSecurity(props)
 }
 
 // brokerLayers are where this broker's configs come from.

@@ -129,6 +129,7 @@ func (h *brokerHalf) serve(ctx context.Context, clients *stage, meta *metadata) 
 			brokerapi.NewDescribeProducers(h.broker, h.replicas).API(),
 		),
 	}
+	apiConfig.ValidateSecurity = h.n.security.Validate
 	h.serveGroups(&apiConfig)
 	return h.openListeners(ctx, clients, h.n.wrapAPIs(protocol.BrokerListener, h.broker.APIs(apiConfig)))
 }
