@@ -19,6 +19,11 @@ import (
 // serve runs a server of the APIs, and ApiVersions, until the test ends.
 func serve(t testing.TB, apis ...server.API) string {
 	t.Helper()
+	return serveWith(t, server.Config{Listener: "TEST"}, apis...)
+}
+
+func serveWith(t testing.TB, cfg server.Config, apis ...server.API) string {
+	t.Helper()
 	apis = append(apis, server.API{Key: 18, Min: 0, Max: 5, Handle: func(_ context.Context, req *server.Request) server.Answer {
 		resp := kmsg.NewPtrApiVersionsResponse()
 		for _, r := range req.Conn.Served() {
@@ -28,7 +33,7 @@ func serve(t testing.TB, apis ...server.API) string {
 		}
 		return server.Answer{Response: resp}
 	}})
-	s, err := server.New(server.Config{Listener: "TEST"}, apis, zerolog.Nop())
+	s, err := server.New(cfg, apis, zerolog.Nop())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -173,3 +173,36 @@ func BenchmarkSend(b *testing.B) {
 		})
 	}
 }
+
+// BenchmarkTLS moves 1 MiB per request in each direction. cpu-ns/op includes the client,
+// which uses crypto/tls directly.
+func BenchmarkTLS(b *testing.B) {
+	file, _ := segment(b, 1<<20)
+	large := kmsg.NewPtrProduceRequest()
+	large.Version = 9
+	large.Topics = []kmsg.ProduceRequestTopic{{Partitions: []kmsg.ProduceRequestTopicPartition{{Records: make([]byte, 1<<20)}}}}
+	for name, req := range map[string]kmsg.Request{"receive": large, "send": metadataRequest()} {
+		b.Run(name, func(b *testing.B) {
+			security, config := withTLS(b)
+			_, addr := start(b, Config{Security: security}, produce(empty), metadata(func(context.Context, *Request) Answer {
+				return Answer{Parts: []Part{{Bytes: []byte("head")}, {Region: &region{file: file, size: 1 << 20}}}}
+			}))
+			p, frame, buf := connectTLS(b, addr, config), encode(1, req), make([]byte, 2<<20)
+			b.SetBytes(1 << 20)
+			b.ReportAllocs()
+			before := cpu()
+			for b.Loop() {
+				if _, err := p.Write(frame); err != nil {
+					b.Fatal(err)
+				}
+				if _, err := io.ReadFull(p.Conn, buf[:4]); err != nil {
+					b.Fatal(err)
+				}
+				if _, err := io.ReadFull(p.Conn, buf[:binary.BigEndian.Uint32(buf)]); err != nil {
+					b.Fatal(err)
+				}
+			}
+			b.ReportMetric(float64(cpu()-before)/float64(b.N), "cpu-ns/op")
+		})
+	}
+}

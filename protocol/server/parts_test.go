@@ -3,20 +3,13 @@ package server
 import (
 	"bytes"
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
-	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"io"
-	"math/big"
 	"net"
 	"os"
 	"path/filepath"
 	"sync/atomic"
 	"testing"
-	"time"
 )
 
 // region is a range of a file; released counts the calls of Release.
@@ -58,27 +51,6 @@ func segment(t testing.TB, size int) (*os.File, []byte) {
 	}
 	t.Cleanup(func() { _ = f.Close() })
 	return f, content
-}
-
-// certificate is one that a test's client trusts.
-func certificate(t testing.TB) (tls.Certificate, *x509.CertPool) {
-	t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	template := &x509.Certificate{SerialNumber: big.NewInt(1), NotAfter: time.Now().Add(time.Hour), IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}}
-	der, err := x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	leaf, err := x509.ParseCertificate(der)
-	if err != nil {
-		t.Fatal(err)
-	}
-	pool := x509.NewCertPool()
-	pool.AddCert(leaf)
-	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key, Leaf: leaf}, pool
 }
 
 // Answers in parts arrive as one, whatever the parts are made of and whatever
@@ -141,24 +113,14 @@ func many[T any](v T, n int) []T {
 // servePartsTo returns a client of a server that answers Metadata with the parts.
 func servePartsTo(t *testing.T, parts []Part, secure bool) *peer {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	addr := ln.Addr().String()
-	cert, pool := certificate(t)
-	if secure {
-		ln = tls.NewListener(ln, &tls.Config{Certificates: []tls.Certificate{cert}})
-	}
-	serveOn(t, Config{}, ln, listGroups(empty), metadata(func(context.Context, *Request) Answer { return Answer{Parts: parts} }))
+	apis := []API{listGroups(empty), metadata(func(context.Context, *Request) Answer { return Answer{Parts: parts} })}
 	if !secure {
+		_, addr := start(t, Config{}, apis...)
 		return connect(t, addr)
 	}
-	nc, err := tls.Dial("tcp", addr, &tls.Config{RootCAs: pool})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return newPeer(t, nc)
+	security, config := withTLS(t)
+	_, addr := start(t, Config{Security: security}, apis...)
+	return connectTLS(t, addr, config)
 }
 
 // A region that is shorter than it says ends the connection: the frame's size

@@ -237,8 +237,16 @@ func TestRequestFields(t *testing.T) {
 
 // Frames of all sizes arrive whole, in whatever pieces they are sent.
 func TestFrameSizes(t *testing.T) {
+	t.Run("TCP", func(t *testing.T) { testFrameSizes(t, Security{}, connect) })
+	t.Run("TLS", func(t *testing.T) {
+		security, config := withTLS(t)
+		testFrameSizes(t, security, func(t testing.TB, addr string) *peer { return connectTLS(t, addr, config) })
+	})
+}
+
+func testFrameSizes(t *testing.T, security Security, connect func(testing.TB, string) *peer) {
 	var sum uint32
-	_, addr := start(t, Config{}, produce(func(ctx context.Context, req *Request) Answer {
+	_, addr := start(t, Config{Security: security}, produce(func(ctx context.Context, req *Request) Answer {
 		sum = crc32.ChecksumIEEE(req.Body.(*kmsg.ProduceRequest).Topics[0].Partitions[0].Records)
 		return empty(ctx, req)
 	}))
