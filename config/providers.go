@@ -24,6 +24,9 @@ const (
 // reference matches ${PROVIDER:KEY} and ${PROVIDER:PATH:KEY} (KIP-297, KIP-421).
 var reference = regexp.MustCompile(`\$\{([^:}]*):(?:([^:}]*):)?([^}]*)\}`)
 
+// HasReference reports whether a value has the form of a reference to a config provider.
+func HasReference(value string) bool { return reference.MatchString(value) }
+
 // resolveReferences replaces references to config providers by their values.
 // A value is not searched for further references.
 func (r *reader) resolveReferences(env []string) {

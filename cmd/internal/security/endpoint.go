@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"net"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -76,6 +77,16 @@ func (s *Security) settings(e *endpoint, dynamic map[string]string) (tlsKeys, sa
 // load returns the endpoint's sides for the given dynamic configs, without applying them.
 // A side whose settings are unchanged is returned as it is.
 func (s *Security) load(e *endpoint, dynamic map[string]string) (t *tlsSide, a *saslSide, err error) {
+	if !e.listener.UsesTLS() && !e.listener.UsesSASL() {
+		return nil, nil, nil
+	}
+	// Taken literally, a reference would become a password that is easy to guess.
+	own := config.SecuritySettings(e.listener, nil, dynamic)
+	for _, key := range slices.Sorted(maps.Keys(own)) {
+		if config.HasReference(own[key]) {
+			return nil, nil, fmt.Errorf("listener %s: the dynamic config %s refers to a config provider; set it in the configuration file instead", e.listener.Name, key)
+		}
+	}
 	tlsKeys, saslKeys := s.settings(e, dynamic)
 	if t = e.tls.Load(); e.listener.UsesTLS() && (t == nil || !maps.Equal(t.settings, tlsKeys)) {
 		if t, err = e.loadTLS(tlsKeys); err != nil {
@@ -147,12 +158,7 @@ func (s *Security) loadSASL(e *endpoint, settings map[string]string) (*saslSide,
 }
 
 func (a *saslSide) offers(mechanism string) bool {
-	for _, m := range a.mechanisms {
-		if m.Name() == mechanism {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(a.mechanisms, func(m server.Mechanism) bool { return m.Name() == mechanism })
 }
 
 // maxSession returns connections.max.reauth.ms, which a mechanism's prefix can override.

@@ -1,0 +1,90 @@
+package security
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/config/properties"
+	"github.com/klamm/klamm/protocol"
+)
+
+const plainLogin = `org.apache.kafka.common.security.plain.PlainLoginModule required username="node" password="p" user_node="p";`
+
+// broker has SASL on its own listener and towards the controllers.
+const broker = `process.roles=broker
+node.id=1
+listeners=IN://localhost:9092
+inter.broker.listener.name=IN
+controller.listener.names=CTL
+controller.quorum.voters=2@localhost:9093
+listener.security.protocol.map=IN:SASL_PLAINTEXT,CTL:SASL_PLAINTEXT
+sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256
+sasl.mechanism.inter.broker.protocol=PLAIN
+sasl.mechanism.controller.protocol=SCRAM-SHA-512
+connections.max.reauth.ms=1000
+listener.name.in.scram-sha-256.connections.max.reauth.ms=2000
+listener.name.in.sasl.server.max.receive.size=4096
+listener.name.in.plain.sasl.jaas.config=` + plainLogin + `
+listener.name.in.scram-sha-256.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;
+listener.name.ctl.scram-sha-512.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username="node" password="p";
+`
+
+func load(t *testing.T) *Security {
+	t.Helper()
+	props, err := properties.Parse(strings.NewReader(broker + "log.dirs=" + t.TempDir()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	cfg, err := config.Parse("server.properties", props)
+	if err != nil || len(cfg.Warnings) > 0 {
+		t.Fatalf("%v, %+v", err, cfg)
+	}
+	s, err := New(Config{Node: cfg, Log: zerolog.Nop()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+func TestOverridesReachListenersAndPeers(t *testing.T) {
+	s := load(t)
+	secured, err := s.BrokerListener(s.cfg.Node.Listeners.Broker[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	offered := secured.SASL()
+	if len(offered) != 2 || offered[0].MaxSession != time.Second || offered[1].MaxSession != 2*time.Second {
+		t.Errorf("mechanisms: %+v", offered)
+	}
+	if secured.TLS != nil || secured.MaxLoginFrame != 4096 || secured.FailureDelay != 100*time.Millisecond {
+		t.Errorf("%+v", secured)
+	}
+	if brokers, controllers := s.PeerLogin("IN").Name(), s.PeerLogin("CTL").Name(); brokers != "PLAIN" || controllers != "SCRAM-SHA-512" {
+		t.Errorf("logins: %s to brokers, %s to controllers", brokers, controllers)
+	}
+}
+
+func TestValidateRefusesWhatCannotBeLoaded(t *testing.T) {
+	s := load(t)
+	const jaas = "listener.name.in.plain.sasl.jaas.config"
+	for _, test := range []struct{ key, value, want string }{
+		{jaas, strings.Replace(plainLogin, ";", ` user_ann="S3cret";`, 1), ""},
+		{jaas, strings.Replace(plainLogin, ";", ` user_ann="${file:/S3cret:ann}";`, 1), "refers to a config provider"},
+		{jaas, `Module required password="S3cret`, "listener IN"},
+		{"listener.name.in.sasl.enabled.mechanisms", "SCRAM-SHA-256", "not in the listener's sasl.enabled.mechanisms"},
+		{"listener.name.ctl.scram-sha-512.sasl.jaas.config", "S3cret", "listener CTL"},
+	} {
+		err := s.Validate(map[string]string{test.key: test.value})
+		if test.want == "" && err == nil {
+			continue
+		}
+		if test.want == "" || !errors.Is(err, protocol.ErrInvalidRequest) || !strings.Contains(err.Error(), test.want) || strings.Contains(err.Error(), "S3cret") {
+			t.Errorf("%s: %v, want %q", test.value, err, test.want)
+		}
+	}
+}
