@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/internal/certs/certstest"
@@ -152,11 +153,11 @@ func TestKafkaBrokerJoinsSecuredCluster(t *testing.T) {
 
 	w := harness.NewWorld(t, c, s.Options("admin")...)
 	w.Await("Kafka to be unfenced", func() bool {
-		brokers, err := w.Client.Request(w.Within(), harness.MetadataRequest("none"))
-		return err == nil && brokers != nil && len(w.Client.DiscoveredBrokers()) == 4
+		return len(harness.Ask[*kmsg.MetadataResponse](w, kmsg.NewPtrMetadataRequest()).Brokers) == 4
 	})
 	w.CreateAt(4, "forwarded", 1)
 	w.CreateOn("t", []int32{4, 1, 2}, []int32{1, 4, 2})
+	w.AwaitISR("t", 1, 2, 4)
 	l := startLoad(w, "t")
 	for until := time.Now().Add(12 * time.Second); time.Now().Before(until); { // two renewals of every login
 		l.awaitProgress(w)

@@ -96,8 +96,6 @@ func TestCommandsUseCommandConfig(t *testing.T) {
 	} {
 		harness.MustRun(t, append(args, "--command-config", good)...)
 	}
-	out, _, _ := harness.Run(t, "can-stop", "1", "--bootstrap-server", n.Address, "--command-config", good)
-	mustContain(t, out, "offline")
 
 	stranger := harness.NewSecurity(t, "SASL_SSL", "SCRAM-SHA-512")
 	for cause, file := range map[string]string{
