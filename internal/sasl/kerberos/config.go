@@ -51,6 +51,13 @@ func (c Config) realms() (*krb5.Config, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the Kerberos configuration %s (-D%sconf in KAFKA_OPTS names another): %w", path, property, err)
 	}
+	// gokrb5's default encryption types lack those of RFC 8009, and it drops names such as DEFAULT.
+	defaults := &conf.LibDefaults
+	for _, ids := range []*[]int32{&defaults.DefaultTktEnctypeIDs, &defaults.DefaultTGSEnctypeIDs} {
+		if len(*ids) == 0 || slices.Equal(*ids, krb5.New().LibDefaults.DefaultTGSEnctypeIDs) {
+			*ids = aesTypes
+		}
+	}
 	if realm != "" {
 		conf.LibDefaults.DefaultRealm = realm
 		conf.Realms = slices.DeleteFunc(conf.Realms, func(r krb5.Realm) bool { return r.Realm == realm })

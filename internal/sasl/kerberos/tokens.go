@@ -53,10 +53,15 @@ func framePrefix(id byte) []byte {
 	return append(oid, id, 0)
 }
 
+// aesTypes are the supported encryption types, in MIT's order of preference.
+var aesTypes = []int32{
+	etypeID.AES256_CTS_HMAC_SHA1_96, etypeID.AES128_CTS_HMAC_SHA1_96,
+	etypeID.AES256_CTS_HMAC_SHA384_192, etypeID.AES128_CTS_HMAC_SHA256_128,
+}
+
 // checkKeyType refuses the old encryption types, whose wrap tokens have another format.
 func checkKeyType(key types.EncryptionKey) error {
-	switch key.KeyType {
-	case etypeID.AES128_CTS_HMAC_SHA1_96, etypeID.AES256_CTS_HMAC_SHA1_96, etypeID.AES128_CTS_HMAC_SHA256_128, etypeID.AES256_CTS_HMAC_SHA384_192:
+	if slices.Contains(aesTypes, key.KeyType) {
 		return nil
 	}
 	return fmt.Errorf("the session key has the encryption type %d; give the service principal AES keys", key.KeyType)
