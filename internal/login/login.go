@@ -26,6 +26,13 @@ type Exchange interface {
 	Step(ctx context.Context, message []byte) (reply []byte, id *Identity, err error)
 }
 
+// Doomed is an Exchange that tells the client of its failure in an ordinary reply, as
+// OAUTHBEARER does. Some clients take that reply for a success and never take another step.
+type Doomed interface {
+	// Failure returns the error of the next step if it is certain already, or else nil.
+	Failure() error
+}
+
 // Identity is an authenticated client.
 type Identity struct {
 	// Principal includes its type, as in User:alice.

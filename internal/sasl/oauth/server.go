@@ -59,6 +59,9 @@ type exchange struct {
 	failure error
 }
 
+// Failure implements login.Doomed.
+func (e *exchange) Failure() error { return e.failure }
+
 func (e *exchange) Step(ctx context.Context, message []byte) ([]byte, *login.Identity, error) {
 	if e.failure != nil {
 		return nil, nil, e.failure
