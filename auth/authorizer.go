@@ -123,6 +123,12 @@ func covers(acl *record.AccessControlEntry, op kmsg.ACLOperation) bool {
 	return false
 }
 
+// ValidSubnet reports whether the host of an ACL is a subnet that an address can be in.
+func ValidSubnet(host string) bool {
+	subnet, err := netip.ParsePrefix(host)
+	return err == nil && !subnet.Addr().Is4In6()
+}
+
 // matchesHost compares an ACL's host, which is *, an address or a subnet, with an address.
 // As in Kafka, a host name matches nothing.
 func matchesHost(host string, address netip.Addr) bool {

@@ -1,15 +1,20 @@
 package decide
 
 import (
+	"cmp"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/auth"
 	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/metadata/feature"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
 )
+
+// twoPhaseCommit is the last operation that Kafka has (KIP-939). kmsg does not name it.
+const twoPhaseCommit kmsg.ACLOperation = 15
 
 // errNoAuthorizer is the answer where nobody would look at ACLs.
 var errNoAuthorizer = protocol.Errorf(protocol.ErrSecurityDisabled, "No Authorizer is configured.")
@@ -28,7 +33,7 @@ func CreateACLs(img *metadata.Image, req *kmsg.CreateACLsRequest, env Env) ([]re
 	for _, c := range req.Creations {
 		err := errNoAuthorizer
 		if env.Authorizer {
-			err = checkACL(c)
+			err = cmp.Or(checkACL(c), checkACLHost(c.Host, img.Level()))
 		}
 		acl := record.AccessControlEntry{
 			ResourceType: int8(c.ResourceType), ResourceName: c.ResourceName, PatternType: int8(c.ResourcePatternType),
@@ -65,13 +70,28 @@ func checkACL(c kmsg.CreateACLsRequestCreation) error {
 		return protocol.Errorf(protocol.ErrInvalidRequest, "Invalid resourceType %s", c.ResourceType)
 	case c.ResourcePatternType != kmsg.ACLResourcePatternTypeLiteral && c.ResourcePatternType != kmsg.ACLResourcePatternTypePrefixed:
 		return protocol.Errorf(protocol.ErrInvalidRequest, "Invalid patternType %s", c.ResourcePatternType)
-	case c.Operation < kmsg.ACLOperationAll || c.Operation.String() == kmsg.ACLOperationUnknown.String():
+	case c.Operation < kmsg.ACLOperationAll || c.Operation > twoPhaseCommit:
 		return protocol.Errorf(protocol.ErrInvalidRequest, "Invalid operation %s", c.Operation)
 	case !strings.Contains(c.Principal, ":"):
 		return protocol.Errorf(protocol.ErrInvalidRequest,
 			"Could not parse principal from `%s` (no colon is present separating the principal type from the principal name)", c.Principal)
 	case c.PermissionType != kmsg.ACLPermissionTypeDeny && c.PermissionType != kmsg.ACLPermissionTypeAllow:
 		return protocol.Errorf(protocol.ErrInvalidRequest, "Invalid permissionType %s", c.PermissionType)
+	}
+	return nil
+}
+
+// checkACLHost refuses a subnet that is malformed, or that older nodes would take for a name.
+func checkACLHost(host string, level feature.Level) error {
+	switch {
+	case host == "":
+		return protocol.Errorf(protocol.ErrInvalidRequest, "The host must not be empty; use * for all hosts.")
+	case !strings.Contains(host, "/"):
+		return nil
+	case !level.HasSubnetACLs():
+		return protocol.Errorf(protocol.ErrUnsupportedVersion, "A subnet as the host needs metadata.version 4.4-IV1 or later.")
+	case !auth.ValidSubnet(host):
+		return protocol.Errorf(protocol.ErrInvalidRequest, "The host is not a valid subnet, such as 10.0.0.0/8.")
 	}
 	return nil
 }

@@ -125,5 +125,8 @@ func (l Level) HasELR() bool { return l >= 23 }
 // HasCordonedDirs: brokers name directories that take no new replicas (4.3).
 func (l Level) HasCordonedDirs() bool { return l >= 30 }
 
+// HasSubnetACLs reports whether the host of an ACL may be a subnet (4.4).
+func (l Level) HasSubnetACLs() bool { return l >= 32 }
+
 // HasControllerUnregistration: registrations of controllers go away (4.4).
 func (l Level) HasControllerUnregistration() bool { return l >= 33 }
