@@ -23,7 +23,7 @@ type Object struct {
 	directory string // in Tree, of what it consists of
 }
 
-// Kinds are the kinds of objects, for messages.
+// Kinds are the main kinds of objects, for messages. history_kinds.go has the others.
 const Kinds = "topic, partition, broker, config, acl or user"
 
 // ParseObject reads the name of an object of a kind. A partition is TOPIC/N or
@@ -65,9 +65,9 @@ func ParseObject(kind, name string) (Object, error) {
 			return o, fmt.Errorf("%q is not a config resource such as topics/orders, brokers/1, brokers or groups/billing", name)
 		}
 		o.directory = "/configs/" + resourceTypes(o.resource.Type) + "/" + escape(orDefault(o.resource.Name))
-	case "acl", "user":
+	case "acl", "user", "feature", "quota", "token", "controller":
 	default:
-		return o, fmt.Errorf("unknown kind %q; expected %s", kind, Kinds)
+		return o, fmt.Errorf("unknown kind %q; expected feature, quota, token, controller, %s", kind, Kinds)
 	}
 	return o, nil
 }
@@ -113,9 +113,9 @@ func (o Object) touchedBy(rec record.Record, names map[protocol.UUID]string) boo
 	case *record.RemoveUserScramCredential:
 		return o.kind == "user" && r.Name == o.name
 	case *record.ClientQuota:
-		return o.hasQuota(metadata.NewQuotaEntity(r.Entity))
+		return o.hasQuota(metadata.NewQuotaEntity(r.Entity)) || o.lists(rec)
 	}
-	return false
+	return o.lists(rec)
 }
 
 func (o Object) holds(topic string, partition int32) bool {
@@ -155,6 +155,8 @@ func (o Object) tree(img *metadata.Image, rec record.Record) *Node {
 		}
 	case "config":
 		placeConfigs(root, img, o.resource)
+	case "feature", "quota", "token", "controller":
+		o.placeListed(root, img, rec)
 	default:
 		o.placeSecurity(root, img, rec)
 	}

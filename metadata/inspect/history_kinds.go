@@ -1,0 +1,67 @@
+package inspect
+
+import (
+	"strconv"
+
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/metadata/record"
+)
+
+// The kinds feature, quota, token and controller each stand for one table of the image. An
+// object without a name is the whole table.
+
+// listing returns the kind and the name of the entry that a record is about.
+func listing(rec record.Record) (kind, name string) {
+	switch r := rec.(type) {
+	case *record.FeatureLevel:
+		return "feature", r.Name
+	case *record.ClientQuota:
+		return "quota", quotaEntity(r.Entity)
+	case *record.DelegationToken:
+		return "token", r.TokenID
+	case *record.RemoveDelegationToken:
+		return "token", r.TokenID
+	case *record.RegisterController:
+		return "controller", strconv.Itoa(int(r.ControllerID))
+	case *record.UnregisterController:
+		return "controller", strconv.Itoa(int(r.ControllerID))
+	}
+	return "", ""
+}
+
+func (o Object) lists(rec record.Record) bool {
+	kind, name := listing(rec)
+	return o.kind == kind && (o.name == "" || o.name == name)
+}
+
+// placeListed adds the entry that rec is about, or all of the object's for a nil record.
+func (o Object) placeListed(root *Node, img *metadata.Image, rec record.Record) {
+	if rec != nil {
+		_, o.name = listing(rec)
+	}
+	place := func(entry record.Record) {
+		if o.lists(entry) {
+			root.place(entry, nil)
+		}
+	}
+	switch o.kind {
+	case "feature":
+		for name, level := range img.Features() {
+			place(&record.FeatureLevel{Name: name, Level: level})
+		}
+	case "quota":
+		for entity, quotas := range img.Quotas() {
+			for _, q := range quotas {
+				place(&record.ClientQuota{Entity: entity, Key: q.Key, Value: q.Value})
+			}
+		}
+	case "token":
+		for token := range img.DelegationTokens() {
+			place(token)
+		}
+	case "controller":
+		for c := range img.Controllers() {
+			place(&record.RegisterController{ControllerID: c.ID, IncarnationID: c.IncarnationID, Endpoints: c.Endpoints, Features: c.Features})
+		}
+	}
+}
