@@ -60,10 +60,10 @@ func TestRollingUpgrade(t *testing.T) {
 	}
 }
 
-func startReleased(t *testing.T, dynamic bool) *harness.World {
+func startReleased(t *testing.T, dynamic bool, settings ...string) *harness.World {
 	t.Helper()
 	c := harness.ConfiguredCluster(t, harness.Klamm, 3,
-		"min.insync.replicas=2", "offsets.topic.num.partitions=3", "metadata.log.max.record.bytes.between.snapshots=2000")
+		append([]string{"min.insync.replicas=2", "offsets.topic.num.partitions=3", "metadata.log.max.record.bytes.between.snapshots=2000"}, settings...)...)
 	var servers, voters []string
 	for i, n := range c.Nodes {
 		servers = append(servers, n.Controller)

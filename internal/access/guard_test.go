@@ -1,0 +1,93 @@
+package access
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/rs/zerolog"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/auth"
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/server"
+)
+
+func newGuard(loaded chan struct{}, allow bool) *Guard {
+	return New(Config{Authorizer: auth.Authorizer{SuperUsers: []string{"User:node"}, AllowIfNoACL: allow}, Image: metadata.Empty, Loaded: loaded, Log: zerolog.Nop()})
+}
+
+func succeed(_ context.Context, req *server.Request) server.Answer {
+	return server.Answer{Response: req.Body.ResponseKind()}
+}
+
+func TestAPIWithoutARuleCannotBeServed(t *testing.T) {
+	apis := newGuard(nil, false).Protect(protocol.BrokerListener, []server.API{server.Serve(kmsg.Metadata, succeed), server.Serve(kmsg.ShareFetch, succeed)})
+	cfg := server.Config{Kind: protocol.BrokerListener}
+	if _, err := server.New(cfg, apis, zerolog.Nop()); err != nil {
+		t.Errorf("without an authorizer: %v", err)
+	}
+	cfg.RequireAccessRules = true
+	if _, err := server.New(cfg, apis, zerolog.Nop()); err == nil || !strings.Contains(err.Error(), "ShareFetch has no access rule") {
+		t.Errorf("with an authorizer: %v", err)
+	}
+}
+
+func TestRequestsWaitForTheACLs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		loaded := make(chan struct{})
+		g := newGuard(loaded, true)
+		api := g.Protect(protocol.ControllerListener, []server.API{server.Serve(kmsg.DescribeQuorum, succeed)})[0]
+		admitted := func(principal string) (request, raft bool) {
+			conn := &server.Conn{Principal: principal}
+			return api.Serve(t.Context(), &server.Request{Key: api.Key, Body: &kmsg.DescribeQuorumRequest{}, Conn: conn}).Close == nil, g.AdmitRaft(conn)
+		}
+		if request, raft := admitted("User:node"); !request || !raft {
+			t.Error("a super user is refused")
+		}
+		if request, raft := admitted("User:alice"); request || raft {
+			t.Error("another user is served")
+		}
+		time.AfterFunc(loadWait/2, func() { close(loaded) })
+		if request, raft := admitted("User:alice"); !request || !raft {
+			t.Error("a user is refused although the ACLs arrived in time")
+		}
+	})
+}
+
+// FuzzRules checks that no request makes a rule panic, and that every response can be encoded.
+func FuzzRules(f *testing.F) {
+	for kind, byKey := range rules {
+		for key := range byKey {
+			req := key.Request()
+			req.SetVersion(req.MaxVersion())
+			f.Add(kind == protocol.ControllerListener, key.Int16(), req.MaxVersion(), req.AppendTo(nil))
+		}
+	}
+	loaded := make(chan struct{})
+	close(loaded)
+	f.Fuzz(func(t *testing.T, controller bool, key, version int16, body []byte) {
+		kind := protocol.BrokerListener
+		if controller {
+			kind = protocol.ControllerListener
+		}
+		info, _ := protocol.API(key)
+		r := rules[kind][kmsg.Key(key)]
+		if r == nil || version < info.Min || version > info.Max {
+			return
+		}
+		for _, allow := range []bool{false, true} {
+			req := &server.Request{Key: key, Version: version, Body: kmsg.RequestForKey(key), Conn: &server.Conn{Principal: "User:alice"}}
+			if req.Body.SetVersion(version); req.Body.ReadFrom(body) != nil {
+				return
+			}
+			a := newGuard(loaded, allow).enforce(r)(t.Context(), req, succeed)
+			if a.Close == nil && req.Body.ResponseKind().ReadFrom(a.Response.AppendTo(nil)) != nil {
+				t.Errorf("%s v%d: the response cannot be decoded", info.Name, version)
+			}
+		}
+	})
+}
