@@ -131,3 +131,19 @@ func withKafkaJS(s *site, all []attempt) []string {
 		return settings
 	})
 }
+
+// TestRefusalOfKafkaJSIsLogged covers a client that does not notice OAUTHBEARER's error reply.
+func TestRefusalOfKafkaJSIsLogged(t *testing.T) {
+	t.Parallel()
+	s := startSite(t, siteOptions{kind: harness.Klamm})
+	input, err := json.Marshal([]map[string]any{{"topic": "t", "settings": map[string]any{
+		"brokers": []string{s.addresses[saslPlaintext]}, "retry": map[string]int{"retries": 0},
+		"sasl": map[string]string{"mechanism": "oauthbearer", "token": s.provider.Token("alice", map[string]any{"aud": "other"})},
+	}}})
+	check(t, err)
+	_, interpreter := harness.JavaScript.Ready(t)
+	if _, err := try(t, string(input), slices.Concat([]string{"env"}, interpreter, []string{"testdata/round_trip.js"})...); err == nil {
+		t.Fatal("a token for another audience was accepted")
+	}
+	s.Logged(s.Nodes[0], "the token's audience")
+}

@@ -112,6 +112,11 @@ func (c *Conn) loginRequest(ctx context.Context, h protocol.RequestHeader, body 
 	s := c.session
 	info, _ := protocol.API(h.Key)
 	if h.Key != keySASLHandshake && (h.Key != keySASLAuthenticate || s.state != awaitAuthenticate) {
+		if doomed, ok := s.exchange.(login.Doomed); ok {
+			if failure, ok := errors.AsType[*login.Failure](doomed.Failure()); ok {
+				return c.loginFailed(ctx, s.mechanism, failure.User, failure)
+			}
+		}
 		return c.loginFailed(ctx, s.mechanism, "", fmt.Errorf(
 			"unexpected %s request before the login; the client's security.protocol must be SASL_PLAINTEXT or SASL_SSL", info.Name))
 	}
