@@ -80,4 +80,3 @@ func matchesHost(cert *x509.Certificate, host string) bool {
 	}
 	return names.VerifyHostname(host) == nil
 }
-
