@@ -6,6 +6,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"path/filepath"
 
 	"golang.org/x/sys/unix"
 )
@@ -18,16 +19,43 @@ type osFS struct{}
 const (
 	filePermissions = 0o644
 	dirPermissions  = 0o755
+	// privatePermissions are for the metadata log and its snapshots, which hold
+	// passwords and SCRAM keys.
+	privatePermissions = 0o600
+	privateDir         = "__cluster_metadata-0"
 )
 
+// permissionsOf decides by the directory, so that no writer of the metadata log, such
+// as a truncation or a repair, can forget to ask.
+func permissionsOf(path string) fs.FileMode {
+	if filepath.Base(filepath.Dir(path)) == privateDir {
+		return privatePermissions
+	}
+	return filePermissions
+}
+
+// openWrite also closes to other users a private file that Kafka or an earlier release
+// created, because it is about to receive new secrets.
+func openWrite(path string, flags int) (*os.File, error) {
+	mode := permissionsOf(path)
+	f, err := os.OpenFile(path, os.O_RDWR|flags, mode)
+	if err != nil || mode != privatePermissions {
+		return f, err
+	}
+	if info, err := f.Stat(); err == nil && info.Mode()&0o007 != 0 {
+		_ = f.Chmod(info.Mode() &^ 0o007) // only the owner can, and the node must start regardless
+	}
+	return f, nil
+}
+
 func (osFS) Create(path string) (File, error) {
-	return wrap(os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_TRUNC, filePermissions))
+	return wrap(openWrite(path, os.O_CREATE|os.O_TRUNC))
 }
 
 func (osFS) Open(path string) (File, error) { return wrap(os.Open(path)) }
 
 func (osFS) OpenWrite(path string) (File, error) {
-	return wrap(os.OpenFile(path, os.O_RDWR, filePermissions))
+	return wrap(openWrite(path, 0))
 }
 
 func (osFS) Stat(path string) (Info, error) {

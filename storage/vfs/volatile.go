@@ -407,7 +407,7 @@ func (n *cached) syncNames() error {
 
 // handOver gives the disk a new file, with what was synced of it.
 func (n *cached) handOver(path string) error {
-	if err := os.WriteFile(path+halfSuffix, n.synced, filePermissions); err != nil {
+	if err := os.WriteFile(path+halfSuffix, n.synced, permissionsOf(path)); err != nil {
 		return err
 	}
 	n.synced = nil
