@@ -39,22 +39,35 @@ func (r *reader) warn(key, format string, args ...any) {
 
 // note is warn without the value, for keys that may hold a secret.
 func (r *reader) note(key, text string) {
-	r.warnings = append(r.warnings, Warning{key, r.source(key) + ": " + text})
+	r.warnings = append(r.warnings, Warning{r.shownKey(key), r.source(key) + ": " + text})
 }
 
-// message describes a problem with a value. If a provider supplied the value, it
-// shows the reference and hides args, which may contain parts of a secret.
+// message describes a problem with a value, without showing a secret. If a provider
+// supplied the value, it shows the reference and hides args, which may contain parts of it.
 func (r *reader) message(key, format string, args []any) string {
-	value := "=" + r.values[key].Value
-	if text, ok := r.references[key]; ok {
-		value, args = "="+text, slices.Repeat([]any{hidden{}}, len(args))
-	} else if !r.set(key) {
+	value, secrets := r.values[key].Value, r.provided
+	text, provided := r.references[key]
+	if provided {
+		value = text
+	}
+	joined := secretSetting.MatchString(value)
+	if provided || joined && !IsSecret(key) {
+		args = slices.Repeat([]any{hidden{}}, len(args))
+	}
+	switch {
+	case !r.set(key):
 		value = " is not set"
+	case IsSecret(key) && reference.FindString(value) != value:
+		value, secrets = "="+hiddenText, append(slices.Clip(secrets), strings.ToUpper(trim(value)))
+	case joined:
+		value = "=" + HideSecrets(value)
+	default:
+		value = "=" + value
 	}
 	// A message about one key may quote the listener names or the ID of another.
 	for i, arg := range args {
 		text := strings.ToUpper(fmt.Sprint(arg))
-		if slices.ContainsFunc(r.provided, func(secret string) bool { return len(secret) >= minSecretLength && strings.Contains(text, secret) }) {
+		if slices.ContainsFunc(secrets, func(secret string) bool { return len(secret) >= minSecretLength && strings.Contains(text, secret) }) {
 			args[i] = hidden{}
 		}
 	}
@@ -67,7 +80,7 @@ const minSecretLength = 4
 type hidden struct{}
 
 // Format prints a placeholder for every verb.
-func (hidden) Format(f fmt.State, _ rune) { fmt.Fprint(f, "[hidden]") }
+func (hidden) Format(f fmt.State, _ rune) { fmt.Fprint(f, hiddenText) }
 
 // source names a key and the line, variable or flag that sets it.
 func (r *reader) source(key string) string {
@@ -84,6 +97,7 @@ func (r *reader) source(key string) string {
 	case p.Line == 0:
 		return "--override " + key
 	}
+	key = r.shownKey(key)
 	if quoted := strconv.QuoteToASCII(key); quoted != `"`+key+`"` {
 		key = quoted // shows invisible characters
 	}

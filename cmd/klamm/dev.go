@@ -111,7 +111,7 @@ func devConfig(data, listen string, overrides []string) (*config.Config, error) 
 	for _, override := range overrides {
 		key, value, ok := strings.Cut(override, "=")
 		if !ok {
-			return nil, fmt.Errorf("--override %s: expected KEY=VALUE", override)
+			return nil, fmt.Errorf("--override %s: expected KEY=VALUE", config.HideSecrets(override))
 		}
 		props = append(props, properties.Property{Key: key, Value: value})
 	}

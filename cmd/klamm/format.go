@@ -160,6 +160,9 @@ func formatCommand(cfg *config.Config, overrides []string) string {
 		extra += " --config " + shellWord(cfg.File)
 	}
 	for _, override := range overrides {
+		if key, _, _ := strings.Cut(override, "="); config.IsSecret(key) {
+			override = key + "=..."
+		}
 		extra += " --override " + shellWord(override)
 	}
 	if cfg.Node.IsController && len(cfg.Quorum.Voters) == 0 {

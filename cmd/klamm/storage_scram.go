@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/klamm/klamm/auth/scram"
+	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/metadata/record"
 )
 
@@ -21,11 +22,14 @@ import (
 func parseScram(text string) (*record.UserScramCredential, error) {
 	name, body, ok := strings.Cut(text, "=")
 	if !ok {
+		if text != "SCRAM-SHA-256" && text != "SCRAM-SHA-512" {
+			text = "[hidden]" // it may be a password
+		}
 		return nil, usagef("Failed to find equals sign in SCRAM argument '%s'", text)
 	}
 	mechanism, ok := map[string]scram.Mechanism{"SCRAM-SHA-256": scram.SHA256, "SCRAM-SHA-512": scram.SHA512}[name]
 	if !ok {
-		return nil, usagef("The add-scram mechanism %s is not supported.", name)
+		return nil, usagef("The add-scram mechanism %s is not supported.", config.HideSecrets(name))
 	}
 	fields, err := scramFields(body)
 	if err != nil {
@@ -39,7 +43,7 @@ func parseScram(text string) (*record.UserScramCredential, error) {
 		n, err := strconv.ParseInt(text, 10, 32)
 		switch {
 		case err != nil:
-			return nil, usagef("Failed to parse iterations count: %s", text)
+			return nil, usagef("Failed to parse iterations count: %s", config.HideSecrets(text))
 		case n < scram.MinIterations:
 			return nil, usagef("The 'iterations' value must be >= %d for add-scram using %s", scram.MinIterations, name)
 		case n > scram.MaxIterations:
@@ -49,7 +53,7 @@ func parseScram(text string) (*record.UserScramCredential, error) {
 	}
 	if text, ok := fields["salt"]; ok {
 		if c.Salt, err = base64.StdEncoding.DecodeString(text); err != nil {
-			return nil, usagef("Failed to decode given salt: %s", text)
+			return nil, usagef("Failed to decode given salt: invalid base64")
 		}
 	} else {
 		c.Salt = make([]byte, 24)

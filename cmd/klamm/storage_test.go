@@ -92,7 +92,7 @@ func TestFormatRefuses(t *testing.T) {
 		"-S SCRAM-SHA-256=name=a,password=b":                    "Expected configuration string to start with [",
 		"-S SCRAM-SHA-256=[name=a,password=b":                   "Expected configuration string to end with ]",
 		"-S SCRAM-SHA-256=[name=a,saltedpassword=YCE=]":         "You must supply 'salt' with 'saltedpassword' to add-scram",
-		"-S SCRAM-SHA-256=[name=a,password=b,salt=###]":         "Failed to decode given salt: ###",
+		"-S SCRAM-SHA-256=[name=a,password=b,salt=###]":         "Failed to decode given salt: invalid base64",
 		`-S SCRAM-SHA-256=[name=a,password="b,c"]`:              "a value cannot hold a comma",
 	} {
 		code, _, errs := klamm(append([]string{"storage", "format", "-t", "cluster-1", "-c", file}, strings.Fields(args)...)...)
