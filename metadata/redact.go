@@ -8,18 +8,26 @@ import (
 // redacted stands for what nobody should see, in Kafka's word.
 const redacted = "(redacted)"
 
-// Redacted is a record as people may see it: without passwords in configs. What
-// an unknown key of a broker holds nobody knows, so it counts as one. A
-// credential's keys stay, which Kafka's tools print too: no password is in them.
+// redactedBytes read REDACTED in base64, in which records print their bytes.
+const redactedBytes = "\x44\x40\xc0\x09\x31\x03"
+
+// Redacted returns a record without its secrets, or rec itself if it has none. They
+// are passwords in broker configs, the values of unknown broker keys, and the salt and
+// keys of a SCRAM credential, with which passwords can be guessed offline.
 func Redacted(rec record.Record) record.Record {
-	r, ok := rec.(*record.Config)
-	if !ok || r.Value == nil || !isSecret(r) {
-		return rec
+	switch r := rec.(type) {
+	case *record.Config:
+		if r.Value != nil && isSecret(r) {
+			hidden := *r
+			hidden.Value = new(redacted)
+			return &hidden
+		}
+	case *record.UserScramCredential:
+		hidden := *r
+		hidden.Salt, hidden.StoredKey, hidden.ServerKey = []byte(redactedBytes), []byte(redactedBytes), []byte(redactedBytes)
+		return &hidden
 	}
-	value := redacted
-	hidden := *r
-	hidden.Value = &value
-	return &hidden
+	return rec
 }
 
 func isSecret(r *record.Config) bool {

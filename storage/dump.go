@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/klamm/klamm/internal/termsafe"
 	"github.com/klamm/klamm/protocol/batch"
 	"github.com/klamm/klamm/storage/internal/producer"
 	"github.com/klamm/klamm/storage/internal/segment"
@@ -24,7 +25,11 @@ type DumpOptions struct {
 	// Texts print keys and values of topics whose records are not text; what one
 	// does not know is printed as of any topic.
 	Texts map[string]func(key, value []byte) (keyText, valueText string, ok bool)
-	text  func(key, value []byte) (keyText, valueText string, ok bool)
+	// Secret, if set, reports whether a record's value must not be printed. topic is
+	// empty for a file outside of its partition's directory.
+	Secret func(topic string, value []byte) bool
+
+	topic string
 }
 
 // Dump prints the files of logs, ours or Apache Kafka's, in the lines of Kafka's
@@ -180,7 +185,7 @@ func dumpSegment(out *bufio.Writer, path string, base int64, opts DumpOptions) e
 	fmt.Fprintf(out, "Log starting offset: %d\n", base)
 	if dir, err := filepath.Abs(filepath.Dir(path)); err == nil {
 		tp, _ := parseDirName(filepath.Base(dir))
-		opts.text = opts.Texts[tp.Topic]
+		opts.topic = tp.Topic
 	}
 	buf := segment.ScanBuffers.Get().(*[segment.ScanSize]byte)
 	defer segment.ScanBuffers.Put(buf)
@@ -271,7 +276,7 @@ func dumpRecord(out *bufio.Writer, b batch.Batch, r batch.Record, timeName strin
 	}
 	var keys []string
 	for h := range r.Headers.All() {
-		keys = append(keys, h.Key)
+		keys = append(keys, termsafe.Line(h.Key))
 	}
 	fmt.Fprintf(out, "| offset: %d %s: %d keySize: %d valueSize: %d sequence: %d headerKeys: [%s]",
 		b.BaseOffset()+int64(r.OffsetDelta), timeName, at, sizeOf(r.Key), sizeOf(r.Value), sequence, strings.Join(keys, ","))
@@ -279,8 +284,12 @@ func dumpRecord(out *bufio.Writer, b batch.Batch, r batch.Record, timeName strin
 		fmt.Fprintf(out, " %s\n", marker)
 		return
 	}
-	if opts.text != nil {
-		if key, value, ok := opts.text(r.Key, r.Value); ok {
+	if opts.Secret != nil && opts.Secret(opts.topic, r.Value) {
+		fmt.Fprintln(out, " payload: (redacted)")
+		return
+	}
+	if text := opts.Texts[opts.topic]; text != nil {
+		if key, value, ok := text(r.Key, r.Value); ok {
 			fmt.Fprintf(out, " key: %s payload: %s\n", key, value)
 			return
 		}

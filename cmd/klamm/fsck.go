@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/klamm/klamm/cmd/internal/fsck"
+	"github.com/klamm/klamm/internal/termsafe"
 	"github.com/klamm/klamm/storage"
 )
 
@@ -45,7 +46,7 @@ Exit codes:
   klamm fsck --repair --metadata-dir /disk1/klamm /disk2/klamm`,
 		Args: oneArg("directory"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			bar := progressBar{out: cmd.ErrOrStderr()}
+			bar := progressBar{out: termsafe.Unwrap(cmd.ErrOrStderr())}
 			if isTerminal(bar.out) {
 				opts.Progress = bar.update
 			}

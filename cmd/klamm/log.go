@@ -4,6 +4,8 @@ import (
 	"github.com/spf13/cobra"
 
 	groups "github.com/klamm/klamm/broker/coordinator/group"
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage"
 )
@@ -16,6 +18,7 @@ func newLogDumpCommand() *cobra.Command {
 	options := storage.DumpOptions{Texts: map[string]func(key, value []byte) (string, string, bool){
 		protocol.OffsetsTopic: groups.RecordText,
 	}}
+	var secrets bool
 	cmd := &cobra.Command{
 		Use:   "dump FILE|DIR",
 		Short: "Print the files of a partition's log",
@@ -28,9 +31,23 @@ The command only reads, so the node may be running. It also reads Kafka's files.
   klamm log dump --records /var/lib/klamm/orders-0/00000000000000000000.log`,
 		Args: oneArg("file or directory"),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if !secrets {
+				options.Secret = holdsSecret
+			}
 			return storage.Dump(cmd.OutOrStdout(), args[0], options)
 		},
 	}
 	cmd.Flags().BoolVar(&options.Records, "records", false, "print each record's key and value, decoded for __consumer_offsets")
+	addSecretsFlag(cmd, &secrets)
 	return cmd
+}
+
+// holdsSecret recognizes metadata records by content, because a segment may have been
+// copied elsewhere. In the metadata log, a record that cannot be read counts as secret.
+func holdsSecret(topic string, value []byte) bool {
+	rec, err := record.ReadFrame(value)
+	if err != nil {
+		return topic == protocol.MetadataTopic
+	}
+	return metadata.Redacted(rec) != rec
 }

@@ -2,12 +2,15 @@ package main
 
 import (
 	"encoding/json"
+	"fmt"
 	"io"
 	"os"
 	"strings"
 	"time"
 
 	"github.com/rs/zerolog"
+
+	"github.com/klamm/klamm/internal/termsafe"
 )
 
 func newLogger(out io.Writer, level, format string) (zerolog.Logger, error) {
@@ -15,14 +18,12 @@ func newLogger(out io.Writer, level, format string) (zerolog.Logger, error) {
 	if err != nil || level == "" {
 		return zerolog.Nop(), usagef("--log-level %q: expected debug, info, warn or error", level)
 	}
-	switch format {
-	case "json":
-	case "text":
+	out = termsafe.Unwrap(out) // the text format has colours, and escapes its values itself
+	switch {
+	case format == "text", format == "auto" && isTerminal(out):
 		out = textWriter(out)
-	case "auto":
-		if isTerminal(out) {
-			out = textWriter(out)
-		}
+	case format == "json", format == "auto":
+		out = termsafe.NewWriter(out)
 	default:
 		return zerolog.Nop(), usagef("--log-format %q: expected json, text or auto", format)
 	}
@@ -54,7 +55,17 @@ func addUnits(fields map[string]any) error {
 }
 
 func textWriter(out io.Writer) io.Writer {
-	return zerolog.ConsoleWriter{Out: out, TimeFormat: "15:04:05.000", NoColor: !isTerminal(out), FormatPrepare: addUnits}
+	// zerolog quotes string fields, but neither the message nor all that a list can hold.
+	return zerolog.ConsoleWriter{
+		Out: out, TimeFormat: "15:04:05.000", NoColor: !isTerminal(out),
+		FormatFieldValue: func(value any) string { return termsafe.Line(fmt.Sprintf("%s", value)) },
+		FormatPrepare: func(fields map[string]any) error {
+			if message, ok := fields[zerolog.MessageFieldName].(string); ok {
+				fields[zerolog.MessageFieldName] = termsafe.Line(message)
+			}
+			return addUnits(fields)
+		},
+	}
 }
 
 func isTerminal(out io.Writer) bool {

@@ -35,7 +35,12 @@ The command only reads, so the node may be running. It also reads Kafka's files.
 		},
 	}
 	cmd.Flags().BoolVar(&options.JSON, "json", false, "print one JSON object per record")
+	addSecretsFlag(cmd, &options.Secrets)
 	return cmd
+}
+
+func addSecretsFlag(cmd *cobra.Command, value *bool) {
+	cmd.Flags().BoolVar(value, "show-secrets", false, "also print the passwords and SCRAM keys in metadata records")
 }
 
 func newShowCommand() *cobra.Command {
@@ -70,6 +75,7 @@ The command only reads, so the node may be running. It also reads Kafka's files.
 	}
 	cmd.Flags().StringVar(&moment, "at", "", "OFFSET or TIME (2006-01-02T15:04:05Z): use the state at that point")
 	cmd.Flags().BoolVar(&options.JSON, "json", false, "print one JSON object")
+	addSecretsFlag(cmd, &options.Secrets)
 	return cmd
 }
 

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/metadata/snapshot"
 	"github.com/klamm/klamm/protocol"
@@ -22,6 +23,16 @@ import (
 type Options struct {
 	// JSON prints one object per record and nothing else.
 	JSON bool
+	// Secrets makes Dump and Show print passwords and SCRAM keys.
+	Secrets bool
+}
+
+// visible returns what may be printed of a record.
+func (o Options) visible(rec record.Record) record.Record {
+	if o.Secrets {
+		return rec
+	}
+	return metadata.Redacted(rec)
 }
 
 // Dump prints a segment, a checkpoint, or all of both in a directory: the
@@ -39,7 +50,7 @@ func Dump(w io.Writer, path string, opts Options) error {
 		if i > 0 && !opts.JSON {
 			fmt.Fprintln(out)
 		}
-		d := dumper{out: out, path: file, printer: newPrinter(out, file, opts)}
+		d := dumper{out: out, path: file, opts: opts, printer: newPrinter(out, file, opts)}
 		err := d.dump()
 		if errors.Is(err, fs.ErrNotExist) && file != path {
 			continue // a running node has removed it since it was listed
@@ -103,6 +114,7 @@ func newPrinter(out *bufio.Writer, path string, opts Options) printer {
 type dumper struct {
 	out     *bufio.Writer
 	path    string
+	opts    Options
 	printer printer
 }
 
@@ -144,6 +156,7 @@ func (d *dumper) scan(f io.Reader, isCheckpoint bool) error {
 		}
 		d.printer.batch(b, s.Position())
 		err = record.Each(b, func(e record.Entry) error {
+			e.Record = d.opts.visible(e.Record)
 			d.printer.record(b, e)
 			return nil
 		})

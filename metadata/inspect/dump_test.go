@@ -31,7 +31,7 @@ func TestTextIsKafkas(t *testing.T) {
 				t.Fatal(err)
 			}
 			var out strings.Builder
-			if err := Dump(&out, path, Options{}); err != nil {
+			if err := Dump(&out, path, Options{Secrets: true}); err != nil {
 				t.Fatal(err)
 			}
 			got := strings.Split(strings.TrimPrefix(out.String(), "Dumping "+path+"\n"), "\n")

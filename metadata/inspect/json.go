@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol/batch"
 )
@@ -32,7 +31,7 @@ func (p *jsonPrinter) record(b batch.Batch, e record.Entry) {
 		p.buf = append(record.AppendControlJSON(p.buf, e.Control), '}')
 	} else {
 		at := len(p.buf)
-		p.buf = record.AppendJSON(p.buf, metadata.Redacted(e.Record), e.Version)
+		p.buf = record.AppendJSON(p.buf, e.Record, e.Version)
 		p.buf = append(p.buf[:at], p.buf[at+1:]...) // one object of the two
 		if cause := record.CauseOf(e.Record); cause != "" {
 			p.buf = fmt.Appendf(p.buf[:len(p.buf)-1], `,"cause":%s}`, quote(cause))

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/klamm/klamm/internal/termsafe"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -36,7 +37,7 @@ func ParseObject(kind, name string) (Object, error) {
 	}
 	switch kind {
 	case "topic":
-		o.tp.Topic, o.directory = name, "/topics/"+escape(name)
+		o.tp.Topic, o.directory = name, "/topics/"+nodeName(name)
 	case "partition":
 		at := strings.LastIndexAny(name, "/-")
 		id, err := strconv.ParseInt(name[at+1:], 10, 32)
@@ -44,7 +45,7 @@ func ParseObject(kind, name string) (Object, error) {
 			return o, fmt.Errorf("%q is not a partition name such as orders/0", name)
 		}
 		o.tp = protocol.TopicPartition{Topic: name[:at], Partition: int32(id)}
-		o.name, o.directory = o.tp.String(), fmt.Sprintf("/topics/%s/partitions/%d", escape(o.tp.Topic), id)
+		o.name, o.directory = o.tp.String(), fmt.Sprintf("/topics/%s/partitions/%d", nodeName(o.tp.Topic), id)
 	case "broker":
 		id, err := strconv.ParseInt(name, 10, 32)
 		if err != nil || id < 0 {
@@ -64,7 +65,7 @@ func ParseObject(kind, name string) (Object, error) {
 		if o.resource.Type == 0 || of == "" && o.resource.Type != metadata.ResourceBroker {
 			return o, fmt.Errorf("%q is not a config resource such as topics/orders, brokers/1, brokers or groups/billing", name)
 		}
-		o.directory = "/configs/" + resourceTypes(o.resource.Type) + "/" + escape(orDefault(o.resource.Name))
+		o.directory = "/configs/" + resourceTypes(o.resource.Type) + "/" + nodeName(orDefault(o.resource.Name))
 	case "acl", "user", "feature", "quota", "token", "controller":
 	default:
 		return o, fmt.Errorf("unknown kind %q; expected feature, quota, token, controller, %s", kind, Kinds)
@@ -72,9 +73,7 @@ func ParseObject(kind, name string) (Object, error) {
 	return o, nil
 }
 
-func (o Object) String() string { return strings.TrimSpace(o.kind + " " + o.name) }
-
-func escape(name string) string { return strings.ReplaceAll(name, "/", "%2F") }
+func (o Object) String() string { return termsafe.Line(strings.TrimSpace(o.kind + " " + o.name)) }
 
 // touchedBy tells whether a record says something about the object; names are
 // those of the topics there are and were.

@@ -15,7 +15,7 @@ import (
 // Show prints an image, or the part of it at a path, as an indented tree or as
 // one JSON object.
 func Show(w io.Writer, img *metadata.Image, path string, opts Options) error {
-	node, ok := Tree(img).Find(path)
+	node, ok := tree(img, opts).Find(path)
 	if !ok {
 		return fmt.Errorf("there is no %s at offset %d", path, img.Offset())
 	}

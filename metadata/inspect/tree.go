@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/klamm/klamm/internal/termsafe"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/feature"
 	"github.com/klamm/klamm/metadata/record"
@@ -78,8 +79,10 @@ func (n *Node) leaves(path string, each func(path, value string)) {
 //	acls/ID, scram/MECHANISM/USER, tokens/ID
 //
 // What is below these is the records' data in Kafka's names, without what is
-// secret. A slash in a name is written %2F.
-func Tree(img *metadata.Image) *Node {
+// secret. A slash in a name is written %2F, and a control character \uXXXX.
+func Tree(img *metadata.Image) *Node { return tree(img, Options{}) }
+
+func tree(img *metadata.Image, opts Options) *Node {
 	root := &Node{}
 	head := root.child("image")
 	for _, f := range []struct {
@@ -94,21 +97,26 @@ func Tree(img *metadata.Image) *Node {
 		if t, ok := rec.(*record.Topic); ok {
 			topics[t.TopicID.String()] = t.Name
 		}
-		root.place(rec, topics)
+		root.placeWith(opts, rec, topics)
 	}
 	return root
 }
 
-// place puts what a record says where it belongs.
+// place puts what a record says where it belongs, without its secrets.
 func (n *Node) place(rec record.Record, topics map[string]string) {
+	n.placeWith(Options{}, rec, topics)
+}
+
+func (n *Node) placeWith(opts Options, rec record.Record, topics map[string]string) {
+	rec = opts.visible(rec)
 	at := func(names ...string) *Node {
 		node := n
 		for _, name := range names {
-			node = node.child(strings.ReplaceAll(name, "/", "%2F"))
+			node = node.child(nodeName(name))
 		}
 		return node
 	}
-	switch r := metadata.Redacted(rec).(type) {
+	switch r := rec.(type) {
 	case *record.FeatureLevel:
 		at("features", r.Name).Value = strconv.Itoa(int(r.Level))
 	case *record.RegisterBroker:
@@ -130,13 +138,20 @@ func (n *Node) place(rec record.Record, topics map[string]string) {
 	case *record.AccessControlEntry:
 		at("acls", r.ACLID.String()).fill(rec, "id")
 	case *record.UserScramCredential:
-		at("scram", scramMechanism(r.Mechanism), r.Name).fill(rec, "name", "mechanism", "salt", "storedKey", "serverKey")
+		without := []string{"name", "mechanism"}
+		if !opts.Secrets {
+			without = append(without, "salt", "storedKey", "serverKey")
+		}
+		at("scram", scramMechanism(r.Mechanism), r.Name).fill(rec, without...)
 	case *record.DelegationToken:
 		at("tokens", r.TokenID).fill(rec, "tokenId")
 	default:
 		panic("inspect: an image holds a " + record.Name(rec))
 	}
 }
+
+// nodeName makes a name that a client chose fit into a path and a line.
+func nodeName(name string) string { return termsafe.Line(strings.ReplaceAll(name, "/", "%2F")) }
 
 func orDefault(name string) string {
 	if name == "" {
@@ -244,7 +259,7 @@ func (n *Node) fillNamed(list json.RawMessage) bool {
 		}
 	}
 	for i, item := range items {
-		c := n.child(strings.ReplaceAll(names[i].Name, "/", "%2F"))
+		c := n.child(nodeName(names[i].Name))
 		c.fillObject(item)
 		c.remove("name")
 	}
