@@ -4,6 +4,7 @@ import (
 	"context"
 	"math"
 	"net"
+	"net/netip"
 	"sync"
 	"time"
 )
@@ -67,6 +68,32 @@ type Connections struct {
 	byListener map[string]int
 	pace       pace
 	paces      map[string]*pace // by listener
+	quota      AddressQuota
+}
+
+// AddressQuota charges a new connection to its address (KIP-612). It returns how long
+// the first request must wait, or false if the connection must be closed.
+type AddressQuota func(netip.Addr) (wait time.Duration, ok bool)
+
+// SetAddressQuota limits the rate of new connections by address, on all listeners but
+// the protected one.
+func (cs *Connections) SetAddressQuota(quota AddressQuota) {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	cs.quota = quota
+}
+
+// withinQuota charges a new connection to its address, and mutes it until its turn.
+func (cs *Connections) withinQuota(c *Conn) bool {
+	cs.mu.Lock()
+	quota, protected := cs.quota, cs.protectedLocked(c.Listener)
+	cs.mu.Unlock()
+	if quota == nil || protected {
+		return true
+	}
+	wait, ok := quota(c.Address())
+	c.Mute(wait)
+	return ok
 }
 
 // NewConnections returns the connections of servers that have not started.

@@ -5,9 +5,15 @@ import (
 	"time"
 )
 
+// unmuted is the value of mutedUntil once a mute has ended. It is 0 before the first.
+const unmuted = -1
+
 // Mute delays the connection's next request until d from now, because the client has
 // exceeded a quota (KIP-219). Responses are still written. Any goroutine may call it.
 func (c *Conn) Mute(d time.Duration) {
+	if d <= 0 {
+		return
+	}
 	until := time.Now().Add(d).UnixNano()
 	for {
 		if old := c.mutedUntil.Load(); old >= until || c.mutedUntil.CompareAndSwap(old, until) {
@@ -16,13 +22,26 @@ func (c *Conn) Mute(d time.Duration) {
 	}
 }
 
+// WasMuted reports whether the connection is or has ever been muted.
+func (c *Conn) WasMuted() bool { return c.mutedUntil.Load() != 0 }
+
+// LoggingIn reports whether the SASL login is still to come, so that Principal is not
+// the client's yet. Only a Handler or a Rule may call it.
+func (c *Conn) LoggingIn() bool { return c.session.loggingIn() }
+
 // awaitUnmuted holds the request in f for as long as the connection is muted.
 func (c *Conn) awaitUnmuted(ctx context.Context, f *frame) error {
-	until := c.mutedUntil.Swap(0)
-	if until == 0 {
-		return nil
+	for {
+		until := c.mutedUntil.Load()
+		if until == 0 || until == unmuted {
+			return nil
+		}
+		f.waiting()
+		err := pause(ctx, time.Until(time.Unix(0, until)))
+		f.working()
+		if err != nil {
+			return err
+		}
+		c.mutedUntil.CompareAndSwap(until, unmuted) // unless the mute was extended
 	}
-	f.waiting()
-	defer f.working()
-	return pause(ctx, time.Until(time.Unix(0, until)))
 }

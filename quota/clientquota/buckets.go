@@ -1,0 +1,126 @@
+package clientquota
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/klamm/klamm/quota"
+)
+
+const (
+	// maxBuckets bounds the buckets of one kind. Further clients share one bucket
+	// for each configured quota, so inventing client ids gains nothing.
+	maxBuckets = 20_000
+	// maxDebt bounds a throttle time, and so how long a muted connection outlives
+	// its client.
+	maxDebt = 10 * time.Minute
+	// idleAfter is how long an unused bucket stays after it has refilled.
+	idleAfter = time.Minute
+)
+
+// bucket is a token bucket that is kept as a time: each use moves full ahead by
+// what it takes to earn that amount. A bucket is in debt while full lies more than
+// the burst ahead.
+type bucket struct {
+	full time.Time
+	rate float64
+
+	used                   *quota.Rate
+	throttledMs, throttles *quota.Rate // nil before the first throttle
+}
+
+// buckets are those of one kind of quota.
+type buckets struct {
+	window Window
+	burst  time.Duration // how much unused quota a client can save
+	limit  time.Duration // the greatest debt
+
+	throttled atomic.Int64
+
+	mu       sync.Mutex
+	byHolder map[entity]*bucket
+}
+
+// chargeMode says when a charge is refused.
+type chargeMode int
+
+const (
+	always       chargeMode = iota
+	unlessInDebt            // refused if the bucket is in debt already
+	withinLimit             // refused if the debt would exceed the limit
+)
+
+// charge takes an amount from a client's bucket. It returns how long the client
+// must wait until the bucket is out of debt, and false if it took nothing.
+func (bs *buckets) charge(g grant, amount int, mode chargeMode) (wait time.Duration, ok bool) {
+	bs.mu.Lock()
+	defer bs.mu.Unlock()
+	now := time.Now()
+	b := bs.findLocked(g, now)
+	debt := b.full.Sub(now) - bs.burst
+	cost := time.Duration(min(float64(amount)/g.rate*float64(time.Second), float64(bs.burst+2*bs.limit)))
+	if ok = !(mode == unlessInDebt && debt > 0 || mode == withinLimit && debt+cost > bs.limit); ok {
+		debt = min(debt+cost, bs.limit)
+		b.full = now.Add(bs.burst + debt)
+		b.used.Add(amount)
+	}
+	if debt <= 0 || ok && mode == unlessInDebt {
+		return 0, ok
+	}
+	if b.throttles == nil {
+		b.throttles, b.throttledMs = bs.window.newRate(), bs.window.newRate()
+	}
+	bs.throttled.Add(1)
+	b.throttles.Add(1)
+	b.throttledMs.Add(int(millis(debt)))
+	return debt, ok
+}
+
+// inDebt reports whether a client has to wait.
+func (bs *buckets) inDebt(g grant) bool {
+	bs.mu.Lock()
+	defer bs.mu.Unlock()
+	now := time.Now()
+	return bs.findLocked(g, now).full.Sub(now) > bs.burst
+}
+
+// findLocked returns a client's bucket, brought up to now and to the client's rate.
+func (bs *buckets) findLocked(g grant, now time.Time) *bucket {
+	holder := g.holder
+	b := bs.byHolder[holder]
+	if b == nil && len(bs.byHolder) >= maxBuckets {
+		holder = g.rule
+		b = bs.byHolder[holder]
+	}
+	if b == nil {
+		b = &bucket{used: bs.window.newRate()}
+		bs.byHolder[holder] = b
+	}
+	switch {
+	case b.full.Before(now):
+		b.full = now
+	case g.rate > b.rate:
+		// A higher quota repays a debt sooner. A lower one does not prolong it.
+		b.full = now.Add(time.Duration(float64(b.full.Sub(now)) * b.rate / g.rate))
+	}
+	b.rate = g.rate
+	return b
+}
+
+// expire drops the buckets that no client has used for a while.
+func (bs *buckets) expire() {
+	bs.mu.Lock()
+	defer bs.mu.Unlock()
+	now := time.Now()
+	for holder, b := range bs.byHolder {
+		if now.Sub(b.full) >= idleAfter {
+			delete(bs.byHolder, holder)
+		}
+	}
+}
+
+// millis rounds up, so that a client that waits as it is told is not muted.
+func millis(d time.Duration) int32 {
+	return int32((max(d, 0) + time.Millisecond - 1) / time.Millisecond)
+}
