@@ -38,6 +38,15 @@ type FetchConfig struct {
 	// Throttle holds what replicas fetch that have to catch up, where topics say so
 	// (leader.replication.throttled.rate). Default: none.
 	Throttle *quota.Rate
+	// Quota limits the responses of consumers. Default: none.
+	Quota FetchQuota
+}
+
+// FetchQuota applies consumer_byte_rate.
+type FetchQuota interface {
+	// FetchAllowance returns the most bytes of records for a request, or 0 if the
+	// response must be empty.
+	FetchAllowance(req *server.Request) int
 }
 
 func (c *FetchConfig) setDefaults() {
@@ -180,6 +189,9 @@ func (h *Fetch) Handle(_ context.Context, req *server.Request) server.Answer {
 	if err := h.sessions.begin(run, body, req.Received); err != nil {
 		return server.Answer{Response: fetchError(body.Version, err, noFetchSession)}
 	}
+	if h.cfg.Quota != nil && !run.limit(h.cfg.Quota.FetchAllowance(req)) {
+		return run.answer()
+	}
 	h.resolve(run)
 	if run.read() || body.MaxWaitMillis <= 0 {
 		if run.doubtful() {
@@ -216,6 +228,17 @@ func (h *Fetch) newRun(body *kmsg.FetchRequest, req *server.Request) *fetchRun {
 	run.followerToo = !run.follower && (body.Version >= 11 || run.replica != protocol.NoNode)
 	run.minBytes = min(int(body.MinBytes), run.maxBytes)
 	return run
+}
+
+// limit applies a quota's allowance, and reports whether anything may be read. If not,
+// the response names no partition, so a session still has to report each of them.
+func (run *fetchRun) limit(allowance int) bool {
+	if allowance == 0 {
+		run.items, run.wantsSession = nil, false
+		return false
+	}
+	run.maxBytes, run.minBytes = min(run.maxBytes, allowance), min(run.minBytes, allowance)
+	return true
 }
 
 // addWanted lists the partitions that a full fetch names. One that is named
