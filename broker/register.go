@@ -119,7 +119,7 @@ var registrationReasons = map[protocol.Error]string{
 	protocol.ErrInvalidRegistration:         "the controller rejected the registration; check that no other broker has the same log directory id",
 	protocol.ErrInvalidRequest:              "the controller rejected the registration as invalid",
 	protocol.ErrBrokerIDNotRegistered:       "this node.id has been unregistered",
-	protocol.ErrClusterAuthorizationFailed:  "the controller does not allow this principal to register",
+	protocol.ErrClusterAuthorizationFailed:  "the controller denies ClusterAction to this broker's principal, which is User:ANONYMOUS on a plain text listener; add the principal to super.users",
 }
 
 func registrationError(code protocol.Error) error {

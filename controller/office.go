@@ -186,7 +186,7 @@ func (o *office) decideOp(r *round, delta *metadata.Delta, op *op) {
 	var total int
 	level := o.pending.Level()
 	if err == nil {
-		op.explain(d.records)
+		op.explain(d)
 		for i, rec := range d.records {
 			d.records[i] = record.Fit(rec, level)
 		}

@@ -75,19 +75,24 @@ func weigh(req kmsg.Request) int {
 
 var scratch sync.Pool // of *[]byte
 
-// explain completes the causes of records that came out of the op.
-func (o *op) explain(records []record.Record) {
+// explain completes the causes of the records that came out of the op.
+func (o *op) explain(d decision) {
 	by := ""
 	if o.by != "" {
 		by = " by " + strings.ToValidUTF8(o.by[:min(len(o.by), maxPrincipal)], "")
 	}
 	var what, whole string // of the record before: most say the same
-	for _, rec := range records {
+	for _, rec := range d.records {
 		cause := cmp.Or(record.CauseOf(rec), o.name)
 		if cause != what {
 			what, whole = cause, cause+by
 		}
 		record.SetCause(rec, whole)
+	}
+	for _, control := range d.control {
+		if voters, ok := control.(*record.Voters); ok {
+			voters.Cause = o.name + by
+		}
 	}
 }
 

@@ -121,8 +121,8 @@ func newHistoryCommand() *cobra.Command {
 		Long: `Print every retained record about one object, with its offset, time, epoch, cause
 and effect. The kind is topic, partition (NAME is TOPIC/N), broker, config (NAME is
 topics/orders, brokers/1, or brokers for the cluster default), acl (an ID, or all),
-user, feature, quota, token or controller. Only klamm's controllers record causes. That
-of an administrative change names the client's principal and address.`,
+user, feature, quota, token, controller or voters. Only klamm's controllers record
+causes. That of an administrative change names the client's principal and address.`,
 		Example: `  klamm metadata history /var/lib/klamm partition orders/0
   klamm metadata history --json /var/lib/klamm broker 3`,
 		Args: func(cmd *cobra.Command, args []string) error {

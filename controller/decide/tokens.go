@@ -4,6 +4,7 @@ import (
 	"crypto/hmac"
 	"math"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -30,6 +31,10 @@ type TokenRequest struct {
 func CreateDelegationToken(img *metadata.Image, req *kmsg.CreateDelegationTokenRequest, owner string, by TokenRequest, env Env) (*record.DelegationToken, error) {
 	if err := checkTokensEnabled(img, env); err != nil {
 		return nil, err
+	}
+	if !strings.HasPrefix(owner, "User:") {
+		// Kafka accepts it, and then logs the token in as the User of that name.
+		return nil, protocol.ErrInvalidPrincipalType
 	}
 	token := &record.DelegationToken{Owner: owner, Requester: by.Principal, IssueTimestampMs: by.NowMs}
 	bytes := 0

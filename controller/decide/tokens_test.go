@@ -44,6 +44,7 @@ func TestTokenCreationIsLimited(t *testing.T) {
 		{full, tokenEnv, "User:a", "", protocol.ErrPolicyViolation},
 		{full, tokenEnv, "User:b", "", nil},
 		{full, tokenEnv, "User:b", strings.Repeat("x", maxTokenRenewerBytes), protocol.ErrPolicyViolation},
+		{full, tokenEnv, "Group:b", "", protocol.ErrInvalidPrincipalType},
 		{full, Env{}, "User:b", "", protocol.ErrDelegationTokenAuthDisabled},
 		{withTokens(t, 13, 0), tokenEnv, "User:b", "", protocol.ErrUnsupportedVersion},
 	} {

@@ -50,6 +50,10 @@ func TestGrowAndShrink(t *testing.T) {
 	l.goesOn()
 	l.end()
 	w.SameMetadata(append(slices.Clone(w.Controllers), w.Nodes...)...)
+	history := harness.MustRun(t, "metadata", "history", w.Nodes[0].Data(), "voters")
+	if strings.Count(history, "AddRaftVoter by User:ANONYMOUS from 127.0.0.1") != 4 || strings.Count(history, "RemoveRaftVoter by User:ANONYMOUS from 127.0.0.1") != 2 {
+		t.Errorf("the history does not name who changed the voters:\n%s", history)
+	}
 	// Those that were removed go on as observers.
 	w.Await("the removed to be observers", func() bool {
 		observers := ids(w.quorum(left...).Observers)

@@ -2,13 +2,14 @@ package inspect
 
 import (
 	"strconv"
+	"strings"
 
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 )
 
 // The kinds feature, quota, token and controller each stand for one table of the image. An
-// object without a name is the whole table.
+// object without a name is the whole table. The kind voters is not in the image.
 
 // listing returns the kind and the name of the entry that a record is about.
 func listing(rec record.Record) (kind, name string) {
@@ -62,6 +63,33 @@ func (o Object) placeListed(root *Node, img *metadata.Image, rec record.Record) 
 	case "controller":
 		for c := range img.Controllers() {
 			place(&record.RegisterController{ControllerID: c.ID, IncarnationID: c.IncarnationID, Endpoints: c.Endpoints, Features: c.Features})
+		}
+	}
+}
+
+// control completes an event if a control record changes the voters of a dynamic quorum.
+func (h *history) control(rec record.Control, event Event) {
+	voters, _ := rec.(*record.Voters)
+	if voters == nil {
+		return
+	}
+	var list []string
+	for _, v := range voters.Voters {
+		text := strconv.Itoa(int(v.ID))
+		if len(v.Endpoints) > 0 {
+			text += "@" + v.Endpoints[0].Address()
+		}
+		list = append(list, text+":"+v.DirectoryID.String())
+	}
+	before := h.voters
+	h.voters = strconv.Quote(strings.Join(list, ","))
+	if event.Offset >= h.From {
+		event.Record, event.Cause = "KRAFT_VOTERS", voters.Cause
+	}
+	event.Changes = []Change{{Path: "voters", From: before, To: h.voters}}
+	for _, event.object = range h.objects {
+		if event.object.kind == "voters" {
+			h.Events = append(h.Events, event)
 		}
 	}
 }

@@ -66,9 +66,9 @@ func ParseObject(kind, name string) (Object, error) {
 			return o, fmt.Errorf("%q is not a config resource such as topics/orders, brokers/1, brokers or groups/billing", name)
 		}
 		o.directory = "/configs/" + resourceTypes(o.resource.Type) + "/" + nodeName(orDefault(o.resource.Name))
-	case "acl", "user", "feature", "quota", "token", "controller":
+	case "acl", "user", "feature", "quota", "token", "controller", "voters":
 	default:
-		return o, fmt.Errorf("unknown kind %q; expected feature, quota, token, controller, %s", kind, Kinds)
+		return o, fmt.Errorf("unknown kind %q; expected feature, quota, token, controller, voters, %s", kind, Kinds)
 	}
 	return o, nil
 }
@@ -154,7 +154,7 @@ func (o Object) tree(img *metadata.Image, rec record.Record) *Node {
 		}
 	case "config":
 		placeConfigs(root, img, o.resource)
-	case "feature", "quota", "token", "controller":
+	case "feature", "quota", "token", "controller", "voters":
 		o.placeListed(root, img, rec)
 	default:
 		o.placeSecurity(root, img, rec)

@@ -176,6 +176,7 @@ func (l *loader) checkpoint(dir string, id snapshot.ID) error {
 	l.publish()
 	if l.past != nil {
 		l.past.begin(l.image)
+		l.past.control(header.KRaft.Voters, Event{Offset: l.last, TimestampMs: l.timeMs, Epoch: l.epoch})
 	}
 	return nil
 }
@@ -248,6 +249,9 @@ func (l *loader) batch(b batch.Batch) error {
 func (l *loader) record(e record.Entry, b batch.Batch) error {
 	switch e.Record.(type) {
 	case nil: // a control record changes nothing but where the image stands
+		if l.past != nil {
+			l.past.control(e.Control, Event{Offset: e.Offset, TimestampMs: e.TimestampMs, Epoch: protocol.ControllerEpoch(b.LeaderEpoch())})
+		}
 	case *record.BeginTransaction:
 		l.publish()
 		l.inTxn = true

@@ -49,6 +49,7 @@ type KRaftVersion struct {
 
 // Voters is the whole voter set of a dynamic quorum.
 type Voters struct {
+	Caused
 	Voters []Voter
 }
 
@@ -137,7 +138,7 @@ func (r *Voters) walk(v visitor, version int16) {
 		})
 		v.end()
 	})
-	v.end()
+	r.end(v)
 }
 
 // ControlName is the record's type as Kafka's tools print it.

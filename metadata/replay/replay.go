@@ -263,7 +263,7 @@ func (r *Replayer) replayRecord(e record.Entry) error {
 		case *record.KRaftVersion:
 			quorum.Version = c.Version
 		case *record.Voters:
-			quorum.Voters = c
+			quorum.Voters = &record.Voters{Voters: c.Voters} // the cause is not state
 		default:
 			return nil
 		}
