@@ -101,3 +101,6 @@ func (tp TopicPartition) String() string { return fmt.Sprintf("%s-%d", tp.Topic,
 func (tp TopicPartition) Compare(o TopicPartition) int {
 	return cmp.Or(cmp.Compare(tp.Topic, o.Topic), cmp.Compare(tp.Partition, o.Partition))
 }
+
+// DebuggingReplica is the replica ID of a Fetch or ListOffsets request that followers serve too.
+const DebuggingReplica = -2

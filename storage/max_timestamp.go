@@ -117,7 +117,7 @@ func (l *Log) newestLocked(s *segment.Segment) (int64, error) {
 }
 
 // extendedClaimLocked returns the unsealed segment, if any, whose time index has grown beyond
-// an unconfirmed claim. Written like that, the new entries would hide a wrong claim for good.
+// an unconfirmed claim. Written like that, the new entries would hide a wrong claim permanently.
 func (l *Log) extendedClaimLocked(activeToo bool) *segment.Segment {
 	for _, s := range slices.Backward(l.segments) {
 		if s.Sealed {

@@ -12,11 +12,8 @@ import (
 	"github.com/klamm/klamm/protocol/server"
 )
 
-// Replica ids of a ListOffsets that is none of a broker's (ListOffsetsRequest.java).
-const (
-	consumerReplica  int32 = -1
-	debuggingReplica int32 = -2
-)
+// consumerReplica is the replica ID of a consumer.
+const consumerReplica int32 = -1
 
 // timestampSince is the first version that knows a special timestamp; the
 // others, all negative, are known to none.
@@ -111,7 +108,7 @@ func (h *ListOffsets) list(img *metadata.Image, body *kmsg.ListOffsetsRequest, t
 		Timestamp:          in.Timestamp,
 		ReadCommitted:      body.IsolationLevel == 1,
 		Client:             body.ReplicaID == consumerReplica,
-		FollowerToo:        body.ReplicaID == debuggingReplica,
+		FollowerToo:        body.ReplicaID == protocol.DebuggingReplica,
 		CurrentLeaderEpoch: protocol.LeaderEpoch(in.CurrentLeaderEpoch),
 	})
 	if err != nil {

@@ -57,8 +57,6 @@ const (
 	// values from one that responds later.
 	confirmations = 2
 	pollTimeout   = 10 * time.Second
-	// anyReplica is the replica ID of a ListOffsets request that followers serve too.
-	anyReplica = -2
 )
 
 // removal is one local replica's wait for the others.
@@ -152,7 +150,7 @@ func (m *Manager) pollReplicas(ctx context.Context, cfg RemovalConfig, pending m
 	var polls sync.WaitGroup
 	for id, topics := range asked {
 		polls.Go(func() {
-			resp, err := cfg.Request(ctx, id, &kmsg.ListOffsetsRequest{ReplicaID: anyReplica, Topics: topics, TimeoutMillis: int32(pollTimeout.Milliseconds())})
+			resp, err := cfg.Request(ctx, id, &kmsg.ListOffsetsRequest{ReplicaID: protocol.DebuggingReplica, Topics: topics, TimeoutMillis: int32(pollTimeout.Milliseconds())})
 			if err != nil {
 				m.log.Debug().Err(err).Int32("replica", int32(id)).Msg("cannot ask a replica about its compaction")
 				return

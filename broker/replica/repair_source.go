@@ -34,7 +34,7 @@ func (s peerSource) Fetch(ctx context.Context, offset int64) ([]byte, error) {
 	p := kmsg.NewFetchRequestTopicPartition()
 	p.Partition, p.FetchOffset, p.PartitionMaxBytes = s.partition.tp.Partition, offset, repairFetchBytes
 	req := kmsg.NewPtrFetchRequest()
-	req.ReplicaID, req.ReplicaState.ID, req.MaxBytes = anyReplica, anyReplica, repairFetchBytes
+	req.ReplicaID, req.ReplicaState.ID, req.MaxBytes = protocol.DebuggingReplica, protocol.DebuggingReplica, repairFetchBytes
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: s.partition.tp.Topic, TopicID: s.partition.topicID, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
 	resp, err := s.cfg.Request(ctx, s.broker, req)
 	if err != nil {
@@ -59,7 +59,7 @@ func (s peerSource) Settle(ctx context.Context) (coordinated bool, _ error) {
 	p := kmsg.ListOffsetsRequestTopicPartition{Partition: s.partition.tp.Partition, CurrentLeaderEpoch: -1, Timestamp: LatestTimestamp}
 	compactionReport{topicID: s.partition.topicID}.addTo(&p.UnknownTags)
 	resp, err := s.cfg.Request(ctx, s.broker, &kmsg.ListOffsetsRequest{
-		ReplicaID: anyReplica, TimeoutMillis: int32(repairTimeout.Milliseconds()),
+		ReplicaID: protocol.DebuggingReplica, TimeoutMillis: int32(repairTimeout.Milliseconds()),
 		Topics: []kmsg.ListOffsetsRequestTopic{{Topic: s.partition.tp.Topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{p}}},
 	})
 	if err != nil {

@@ -11,9 +11,6 @@ import (
 	"github.com/klamm/klamm/protocol/server"
 )
 
-// debuggingReplica is the replica id with which a follower serves its committed records.
-const debuggingReplica = -2
-
 func produce(c *check, req *kmsg.ProduceRequest) verdict {
 	if id := req.TransactionID; id != nil && hasTransactionalBatch(req) && !c.Authorize(write, kmsg.ACLResourceTypeTransactionalId, *id) {
 		if req.Acks == 0 {
@@ -74,7 +71,7 @@ func fetch(c *check, req *kmsg.FetchRequest) verdict {
 			resp.ErrorCode, resp.Topics = int16(protocol.ErrFetchSessionIDNotFound), nil // a full fetch follows, and gets the errors
 		}
 		return respond(resp)
-	case replica >= 0, replica == debuggingReplica && c.hasCluster(clusterAction):
+	case replica >= 0, replica == protocol.DebuggingReplica && c.hasCluster(clusterAction):
 		return verdict{unrestricted: true}
 	}
 	return verdict{}
@@ -92,7 +89,7 @@ func fetchMetadataLog(c *check, body kmsg.Request) verdict {
 }
 
 func listOffsets(c *check, req *kmsg.ListOffsetsRequest) verdict {
-	if req.ReplicaID == debuggingReplica && c.hasCluster(clusterAction) {
+	if req.ReplicaID == protocol.DebuggingReplica && c.hasCluster(clusterAction) {
 		return verdict{}
 	}
 	for _, t := range req.Topics {
