@@ -2,8 +2,8 @@ package config
 
 // quotaKeys are the broker keys of client quotas.
 var quotaKeys = []Key{
-	{Name: "controller.quota.window.num", Type: Int, Default: "11", Valid: atLeast(1), Support: noQuotas, Doc: "Number of windows over which controller mutation quotas are averaged."},
-	{Name: "controller.quota.window.size.seconds", Type: Int, Default: "1", Valid: atLeast(1), Support: noQuotas, Doc: "Length of one window of controller mutation quotas."},
-	{Name: "quota.window.num", Type: Int, Default: "11", Valid: atLeast(1), Support: noQuotas, Doc: "Number of windows over which client quotas are averaged."},
-	{Name: "quota.window.size.seconds", Type: Int, Default: "1", Valid: atLeast(1), Support: noQuotas, Doc: "Length of one window of client quotas."},
+	{Name: "controller.quota.window.num", Type: Int, Default: "11", Valid: atLeast(1), Support: honoured, Doc: "Number of windows for which a client can save its controller mutation quota."},
+	{Name: "controller.quota.window.size.seconds", Type: Int, Default: "1", Valid: atLeast(1), Support: honoured, Doc: "Length of one window of controller mutation quotas."},
+	{Name: "quota.window.num", Type: Int, Default: "11", Valid: atLeast(1), Support: honoured, Doc: "Number of windows for which a client can save its request and connection quotas, and over which quota metrics are averaged."},
+	{Name: "quota.window.size.seconds", Type: Int, Default: "1", Valid: atLeast(1), Support: honoured, Doc: "Length of one window of client quotas. A client can save its byte rate quotas for this long."},
 }

@@ -142,23 +142,44 @@ type Change[R any] struct {
 
 // CreateTopics creates topics, all of the request or none.
 func (c *Controller) CreateTopics(req *kmsg.CreateTopicsRequest, by string, deadline time.Time) *Pending[Change[*kmsg.CreateTopicsResponse]] {
+	return c.CreateTopicsWithin(nil, req, by, deadline)
+}
+
+// CreateTopicsWithin is CreateTopics under a client's mutation quota.
+func (c *Controller) CreateTopicsWithin(admit decide.Admit, req *kmsg.CreateTopicsRequest, by string, deadline time.Time) *Pending[Change[*kmsg.CreateTopicsResponse]] {
 	return change(c, req, "CreateTopics", by, deadline, func(o *office) ([]record.Record, *kmsg.CreateTopicsResponse) {
-		return decide.CreateTopics(o.pending, req, c.cfg.Env)
+		return decide.CreateTopics(o.pending, req, c.envWith(admit))
 	})
 }
 
 // DeleteTopics deletes topics, all of the request or none.
 func (c *Controller) DeleteTopics(req *kmsg.DeleteTopicsRequest, by string, deadline time.Time) *Pending[Change[*kmsg.DeleteTopicsResponse]] {
+	return c.DeleteTopicsWithin(nil, req, by, deadline)
+}
+
+// DeleteTopicsWithin is DeleteTopics under a client's mutation quota.
+func (c *Controller) DeleteTopicsWithin(admit decide.Admit, req *kmsg.DeleteTopicsRequest, by string, deadline time.Time) *Pending[Change[*kmsg.DeleteTopicsResponse]] {
 	return change(c, req, "DeleteTopics", by, deadline, func(o *office) ([]record.Record, *kmsg.DeleteTopicsResponse) {
-		return decide.DeleteTopics(o.pending, req, c.cfg.Env)
+		return decide.DeleteTopics(o.pending, req, c.envWith(admit))
 	})
 }
 
 // CreatePartitions adds partitions to topics, all of the request or none.
 func (c *Controller) CreatePartitions(req *kmsg.CreatePartitionsRequest, by string, deadline time.Time) *Pending[Change[*kmsg.CreatePartitionsResponse]] {
+	return c.CreatePartitionsWithin(nil, req, by, deadline)
+}
+
+// CreatePartitionsWithin is CreatePartitions under a client's mutation quota.
+func (c *Controller) CreatePartitionsWithin(admit decide.Admit, req *kmsg.CreatePartitionsRequest, by string, deadline time.Time) *Pending[Change[*kmsg.CreatePartitionsResponse]] {
 	return change(c, req, "CreatePartitions", by, deadline, func(o *office) ([]record.Record, *kmsg.CreatePartitionsResponse) {
-		return decide.CreatePartitions(o.pending, req, c.cfg.Env)
+		return decide.CreatePartitions(o.pending, req, c.envWith(admit))
 	})
+}
+
+func (c *Controller) envWith(admit decide.Admit) decide.Env {
+	env := c.cfg.Env
+	env.Admit = admit
+	return env
 }
 
 func change[R any](c *Controller, req kmsg.Request, name, by string, deadline time.Time, run func(o *office) ([]record.Record, R)) *Pending[Change[R]] {

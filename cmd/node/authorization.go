@@ -47,10 +47,10 @@ func (n *node) openAuthorization(meta *metadata) (err error) {
 func (n *node) wrapAPIs(kind protocol.ListenerKind, apis []server.API) []server.API {
 	a := &n.authorization
 	apis = a.audit.Watch(kind, apis)
-	if a.guard == nil {
-		return apis
+	if a.guard != nil {
+		apis = a.guard.Protect(kind, apis)
 	}
-	return a.guard.Protect(kind, apis)
+	return n.quotas.Enforce(kind, apis)
 }
 
 // configure adds authorization and auditing to a listener.

@@ -110,7 +110,7 @@ func (n *node) listen(ctx context.Context, listener config.Listener) (net.Listen
 func (h *brokerHalf) serve(ctx context.Context, clients *stage, meta *metadata) error {
 	cfg := h.n.cfg
 	fetch := brokerapi.FetchConfig{
-		MaxBytes: cfg.Broker.FetchMaxBytes, RackAware: cfg.Broker.RackAware, Throttle: h.throttles.leader,
+		MaxBytes: cfg.Broker.FetchMaxBytes, RackAware: cfg.Broker.RackAware, Throttle: h.throttles.leader, Quota: h.n.quotas,
 		// A configured 0 means no sessions, which FetchConfig writes as -1.
 		SessionSlots: cmp.Or(cfg.Broker.FetchSessions, -1), SessionPartitions: h.n.budget.SessionPartitions,
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/klamm/klamm/cmd/internal/security"
 	"github.com/klamm/klamm/metadata/follower"
 	"github.com/klamm/klamm/metadata/replay"
+	"github.com/klamm/klamm/quota/clientquota"
 	"github.com/klamm/klamm/telemetry"
 )
 
@@ -21,6 +22,7 @@ type gauges struct {
 	half     atomic.Pointer[brokerHalf] // once its logs are loaded
 	quorum   atomic.Pointer[quorum]
 	follower atomic.Pointer[follower.Follower] // where there is no quorum
+	quotas   atomic.Pointer[clientquota.Quotas]
 	replayer atomic.Pointer[replay.Replayer]
 	security atomic.Pointer[security.Security]
 
@@ -69,6 +71,7 @@ func (g *gauges) register(m *telemetry.Metrics) {
 			return float64(broker.NotRunning)
 		})
 	g.registerAuthorization(m)
+	g.registerQuotas(m)
 	g.registerQuorum(m)
 	g.registerReplicas(m)
 	g.registerCleaner(m)

@@ -57,6 +57,12 @@ func TestMetricsAreKafkas(t *testing.T) {
 		// Of brokers that follow, and have replicas that are throttled.
 		"kafka_server_fetcherlagmetrics_consumerlag",
 		"kafka_server_leaderreplication_byte_rate", "kafka_server_followerreplication_byte_rate",
+		// Attributes of kafka.server:type=Produce, Fetch, Request and ControllerMutation, which
+		// exist for clients with a quota.
+		"kafka_server_produce_byte_rate", "kafka_server_produce_throttle_time",
+		"kafka_server_fetch_byte_rate", "kafka_server_fetch_throttle_time",
+		"kafka_server_request_request_time", "kafka_server_request_throttle_time",
+		"kafka_server_controllermutation_mutation_rate", "kafka_server_controllermutation_throttle_time",
 		// Of Kafka's older brokers.
 		"kafka_controller_controllerstats_leaderelectionrateandtimems_count",
 		// No beans of name and value: kafka.server:type=raft-metrics and

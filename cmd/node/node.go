@@ -16,6 +16,7 @@ import (
 	"github.com/klamm/klamm/metadata/snapshot"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
+	"github.com/klamm/klamm/quota/clientquota"
 	"github.com/klamm/klamm/storage"
 	"github.com/klamm/klamm/storage/vfs"
 	"github.com/klamm/klamm/telemetry"
@@ -39,6 +40,7 @@ type node struct {
 	uses        *useReporter
 
 	authorization authorization
+	quotas        *clientquota.Quotas
 }
 
 // Run runs a node until ctx ends, and returns nil after a clean shutdown. version
@@ -74,6 +76,7 @@ func Run(ctx context.Context, cfg *config.Config, version string, log zerolog.Lo
 	kept := newStage(ctx)
 	defer func() { err = errors.Join(err, kept.stop()) }()
 	kept.run("ballast", meta.ballast.Run)
+	n.startQuotas(kept, meta)
 	meta.replayer.Subscribe(n.security)
 	kept.run("security", n.security.Run)
 	kept.run("check for unsupported features", func(ctx context.Context) error { return n.uses.run(ctx, meta) })

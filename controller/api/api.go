@@ -13,6 +13,7 @@ import (
 	"github.com/klamm/klamm/controller"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
+	"github.com/klamm/klamm/quota/clientquota"
 )
 
 // Deadlines of APIs whose requests carry none.
@@ -39,6 +40,8 @@ type Config struct {
 	Metadata *MetadataLog
 	// Loggers are those of this node.
 	Loggers shared.Loggers
+	// Quotas, if set, limit the rate of creations and deletions.
+	Quotas *clientquota.Quotas
 	// Wrap, if set, adds access rules and quotas to the APIs. They also apply to the requests
 	// inside an Envelope.
 	Wrap func([]server.API) []server.API

@@ -2,10 +2,14 @@ package api
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/controller/decide"
 )
 
 func (h *handlers) createPartitions(c call) answer {
 	req := c.body.(*kmsg.CreatePartitionsRequest)
 	deadline := c.deadline(req.TimeoutMillis)
-	return change(h, c, "partitions created", deadline, h.Controller.CreatePartitions(req, c.caller.String(), deadline))
+	return h.withinQuota(c, func(admit decide.Admit) answer {
+		return change(h, c, "partitions created", deadline, h.Controller.CreatePartitionsWithin(admit, req, c.caller.String(), deadline))
+	})
 }

@@ -2,10 +2,14 @@ package api
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/controller/decide"
 )
 
 func (h *handlers) createTopics(c call) answer {
 	req := c.body.(*kmsg.CreateTopicsRequest)
 	deadline := c.deadline(req.TimeoutMillis)
-	return change(h, c, "topics created", deadline, h.Controller.CreateTopics(req, c.caller.String(), deadline))
+	return h.withinQuota(c, func(admit decide.Admit) answer {
+		return change(h, c, "topics created", deadline, h.Controller.CreateTopicsWithin(admit, req, c.caller.String(), deadline))
+	})
 }

@@ -4,11 +4,17 @@ import (
 	"context"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/controller/decide"
 )
 
 func (h *handlers) deleteTopics(c call) answer {
+	return h.withinQuota(c, func(admit decide.Admit) answer { return h.deleteTopicsWithin(admit, c) })
+}
+
+func (h *handlers) deleteTopicsWithin(admit decide.Admit, c call) answer {
 	req := c.body.(*kmsg.DeleteTopicsRequest)
-	pending := h.Controller.DeleteTopics(req, c.caller.String(), c.deadline(req.TimeoutMillis))
+	pending := h.Controller.DeleteTopicsWithin(admit, req, c.caller.String(), c.deadline(req.TimeoutMillis))
 	return func(ctx context.Context) (kmsg.Response, error) {
 		topics, err := pending.Wait(ctx)
 		if err != nil {

@@ -76,6 +76,9 @@ func grow(img *metadata.Image, req *kmsg.CreatePartitionsRequestTopic, env Env) 
 	if err != nil {
 		return nil, err
 	}
+	if err := env.Admit.charge(additional); err != nil {
+		return nil, err
+	}
 	records := make([]record.Record, additional)
 	for i := range records {
 		records[i] = newPartition(img, t.ID, int32(have+i), replicas[i])

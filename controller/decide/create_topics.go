@@ -131,6 +131,9 @@ func createTopic(img *metadata.Image, topic *kmsg.CreateTopicsRequestTopic, inhe
 	if err != nil {
 		return nil, none, err
 	}
+	if err := env.Admit.charge(len(replicas)); err != nil {
+		return nil, none, err
+	}
 	id := env.NewID()
 	records := make([]record.Record, 0, 2+len(configs)+len(replicas))
 	records = append(records, &record.Topic{Name: topic.Topic, TopicID: id})

@@ -33,8 +33,10 @@ func DeleteTopics(img *metadata.Image, req *kmsg.DeleteTopicsRequest, env Env) (
 	topics := d.resolve(d.readable(wanted))
 	var records []record.Record
 	for _, t := range topics {
-		d.answer(&t.Name, t.ID, nil)
-		records = append(records, &record.RemoveTopic{TopicID: t.ID})
+		err := env.Admit.charge(t.NumPartitions())
+		if d.answer(&t.Name, t.ID, err); err == nil {
+			records = append(records, &record.RemoveTopic{TopicID: t.ID})
+		}
 	}
 	return records, d.resp
 }

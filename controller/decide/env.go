@@ -42,6 +42,8 @@ type Env struct {
 	// MaxPartitions bounds the partitions that a decision changes which no request
 	// names, a broker's say: others are heard before it goes on. 0 = 10,000.
 	MaxPartitions int
+	// Admit is the mutation quota of the client whose request is decided.
+	Admit Admit
 	// NewID returns ids for topics and ACLs.
 	NewID func() protocol.UUID
 	// Rand places replicas.

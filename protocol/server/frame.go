@@ -70,6 +70,10 @@ func (c *Conn) nextFrame(ctx context.Context, f *frame) error {
 	if err := c.awaitByte(ctx); err != nil {
 		return err
 	}
+	// A throttled client's request waits in the socket, where it takes none of our memory.
+	if err := c.awaitUnmuted(ctx, f); err != nil {
+		return err
+	}
 	if c.in.buffered() < 4 {
 		if err := c.setFrameDeadline(ctx, 0); err != nil {
 			return err

@@ -137,6 +137,11 @@ func (s *Server) Serve(ctx context.Context, ln net.Listener) error {
 // serve runs a connection, unless it is one too many.
 func (s *Server) serve(ctx context.Context, nc net.Conn, conns *sync.WaitGroup) {
 	c := newConn(s, s.lastID.Add(1), nc)
+	if !s.cfg.Connections.withinQuota(c) {
+		s.log.Warn().Stringer("remote", nc.RemoteAddr()).Msg("refused a connection: its address exceeds its connection_creation_rate quota")
+		_ = nc.Close()
+		return
+	}
 	if !s.cfg.Connections.admit(c) {
 		s.log.Warn().Stringer("remote", nc.RemoteAddr()).Msg("refused a connection: max.connections, max.connections.per.ip or the limit of open files is reached")
 		_ = nc.Close()
