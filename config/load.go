@@ -30,7 +30,7 @@ func Load(path string, env, overrides []string) (*Config, error) {
 	for _, override := range overrides {
 		key, value, ok := strings.Cut(override, "=")
 		if !ok || key == "" {
-			return nil, fmt.Errorf("--override %s: expected KEY=VALUE", override)
+			return nil, fmt.Errorf("--override %s: expected KEY=VALUE", HideSecrets(override))
 		}
 		props = append(props, properties.Property{Key: key, Value: value})
 	}

@@ -34,6 +34,8 @@ import (
 	"syscall"
 
 	"github.com/spf13/cobra"
+
+	"github.com/klamm/klamm/internal/termsafe"
 )
 
 // version is stamped by the Makefile with -ldflags.
@@ -49,6 +51,8 @@ func main() {
 
 // run is main without the process: arguments in, exit code out.
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
+	// Commands print names and values that clients chose.
+	stdout, stderr = termsafe.NewWriter(stdout), termsafe.NewWriter(stderr)
 	root := newRootCommand()
 	root.SetArgs(args)
 	root.SetOut(stdout)

@@ -171,11 +171,11 @@ func unescape(s string) (string, error) {
 			b.WriteByte('\f')
 		case 'u':
 			if len(s) < i+5 {
-				return "", fmt.Errorf(`%q is cut off: \u needs four hexadecimal digits`, s[i-1:])
+				return "", errBadEscape
 			}
 			n, err := strconv.ParseUint(s[i+1:i+5], 16, 16)
 			if err != nil {
-				return "", fmt.Errorf(`\u%s is not a character: \u needs four hexadecimal digits`, s[i+1:i+5])
+				return "", errBadEscape
 			}
 			i += 4
 			c := rune(n)
@@ -231,3 +231,6 @@ func decodeLine(line string) string {
 	}
 	return string(latin1)
 }
+
+// errBadEscape does not quote the text, which may be part of a password.
+var errBadEscape = errors.New(`\u needs four hexadecimal digits; write \\ for a backslash`)

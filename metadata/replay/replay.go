@@ -325,9 +325,9 @@ func describe(e record.Entry) string {
 	return string(record.AppendJSON(nil, metadata.Redacted(e.Record), e.Version))
 }
 
-// excerpt prints bytes that are no batch for an error.
+// excerpt prints as much of an invalid batch as its header takes. Records may hold secrets.
 func excerpt(data []byte) string {
-	const most = 256
+	const most = batch.HeaderSize
 	if len(data) > most {
 		return fmt.Sprintf("%x... (%d bytes)", data[:most], len(data))
 	}
