@@ -40,13 +40,20 @@
 // (B074) and described (B195); replication looks at metrics while leaders move (B201);
 // rolling has clients at work meanwhile (B026 B027 B032 B203 B207).
 //
+// Security and quotas:
+//
+//	B171 B173  authorization: TestRecordedRules (topics foobar, address and name)
+//	B174 B176  authorization: TestMatrix (DeleteTopics by id, AlterClientQuotas)
+//	B177       security: TestBadClientsCostOnlyTheirConnection, and protocol/server
+//	B179       secrets: TestSecretsStayInPrivateFiles
+//	B180       security: TestCertificatesRotateUnderLoad, TestConfigChangeReplacesCertificate
+//	B183 B186  quotas: TestProducerIsAnsweredAtOnceAndThenMuted, TestRatesHold
+//	B188       security: TestSecuredClusterSurvivesFailover, whose nodes log in as formatted
+//
 // Cases that need a missing feature:
 //
 //	transactions          B017 B018 B020 B128 B129 B131 B132 B135 B137 B138 B140
 //	                      B141; of B008 more than the refusal
-//	enforced quotas       B186; of B183 that a user is held to the default
-//	authorization         B171 B173 B174 B176
-//	SASL, TLS             B177 B180; of B188 the login
 //	reports of health     B198
 //
 // Start reading at node_test.go, then produce_test.go.
