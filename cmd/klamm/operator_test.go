@@ -47,7 +47,7 @@ func TestConfigCheckExplainsIgnoredSettings(t *testing.T) {
 	}
 	expectOutput(t, []string{"config", "check", file}, 0, append(warnings, "num.io.threads is not needed", "is valid")...)
 	expectOutput(t, []string{"config", "check", "--strict", file}, 2, warnings...)
-	expectOutput(t, []string{"config", "check", file, "--override", "super.users=User:a"}, 2, "klamm.allow.unsupported")
+	expectOutput(t, []string{"config", "check", file, "--override", "create.topic.policy.class.name=com.example.Policy"}, 2, "klamm.allow.unsupported")
 	expectOutput(t, []string{"storage", "info", "-c", file}, 1, warnings...)
 	expectOutput(t, []string{"server", file}, 1, warnings...)
 	if _, err := os.Stat(dir); err == nil {
@@ -117,7 +117,7 @@ func TestStorageInfoNamesUnsupportedFeatures(t *testing.T) {
 		info := []string{"storage", "info", "-c", serverProperties(t, dir)}
 		uses := []string{"transactional records (golden)", "open transactions (golden-0 at offset 40)", `(consumer group "live")`}
 		expectOutput(t, info, 0, uses...)
-		expectOutput(t, append(info, "--override", "super.users=User:a"), 1, append(uses, "klamm.allow.unsupported")...)
+		expectOutput(t, append(info, "--override", "create.topic.policy.class.name=com.example.Policy"), 1, append(uses, "klamm.allow.unsupported")...)
 	}
 }
 

@@ -43,22 +43,23 @@ func alter(w *harness.World, kind kmsg.ConfigResourceType, name, key string, val
 }
 
 func TestUnsupportedFeaturesAreNamed(t *testing.T) {
-	n, w := startKlamm(t, "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "klamm.allow.unsupported=authorizer.class.name")
+	n, w := startKlamm(t, "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:ANONYMOUS")
 	w.CreateOn("golden", []int32{1})
 	w.CreateOn("__transaction_state", []int32{1})
 	w.Produce("golden", "a")
-	harness.Ask[*kmsg.AlterClientQuotasResponse](w, &kmsg.AlterClientQuotasRequest{Entries: []kmsg.AlterClientQuotasRequestEntry{harness.Quota("user=a", "producer_byte_rate=1")}})
 	harness.Ask[*kmsg.CreateACLsResponse](w, &kmsg.CreateACLsRequest{Creations: []kmsg.CreateACLsRequestCreation{{
 		ResourceType: kmsg.ACLResourceTypeTopic, ResourceName: "secret", ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral,
 		Principal: "User:*", Host: "*", Operation: kmsg.ACLOperationAll, PermissionType: kmsg.ACLPermissionTypeDeny,
 	}}})
-	w.Logged(n, "ACLs (secret)") // without a restart
+	expect(w, "alter", alter(w, kmsg.ConfigResourceTypeBroker, "1", "remote.fetch.max.wait.ms", new("1000")), protocol.None)
+	w.Logged(n, "dynamic broker configs (remote.fetch.max.wait.ms)") // without a restart
 	n.Kill()
+	n.Configure("authorizer.class.name=com.example.Authorizer", "klamm.allow.unsupported=authorizer.class.name")
 
 	// Replace the partition by one in which Kafka left a transaction open.
 	dir := n.Data("golden-0")
 	expect(w, "copy", errors.Join(os.RemoveAll(dir), os.CopyFS(dir, os.DirFS("../../storage/testdata/kafka/killed/golden-0"))), nil)
-	uses := []string{"ACLs (secret)", "client quotas (producer_byte_rate)", "transactions (__transaction_state)", "open transactions (golden-0 at offset 40)"}
+	uses := []string{"ACLs (secret)", "transactions (__transaction_state)", "open transactions (golden-0 at offset 40)"}
 	contains(t, harness.MustRun(t, "storage", "info", "-c", n.Config()), uses...)
 	before := len(n.Log())
 	n.Restart()
