@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/auth"
+	"github.com/klamm/klamm/internal/termsafe"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -192,7 +193,7 @@ func (e aclExplanation) print(out io.Writer, asJSON bool) error {
 		lines = append(lines, "  "+acl)
 	}
 	for _, line := range lines {
-		if _, err := fmt.Fprintln(out, printable(line)); err != nil {
+		if _, err := fmt.Fprintln(out, termsafe.Line(line)); err != nil {
 			return err
 		}
 	}
