@@ -30,7 +30,7 @@ var layers = [][]string{
 	{"metadata/replay", "metadata/follower", "metadata/inspect"},
 	{"auth", "quota", "telemetry"},
 	{"internal/certs", "internal/sasl", "internal/namerules"},
-	{"internal/access", "internal/audit", "internal/refusal"},
+	{"internal/access", "internal/clientquota", "internal/audit", "internal/refusal"},
 	{"api"},
 	{"broker", "controller"},
 	{"cmd"},

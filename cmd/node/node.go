@@ -11,12 +11,12 @@ import (
 
 	"github.com/klamm/klamm/cmd/internal/security"
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/clientquota"
 	"github.com/klamm/klamm/internal/resources"
 	"github.com/klamm/klamm/metadata/replay"
 	"github.com/klamm/klamm/metadata/snapshot"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
-	"github.com/klamm/klamm/quota/clientquota"
 	"github.com/klamm/klamm/storage"
 	"github.com/klamm/klamm/storage/vfs"
 	"github.com/klamm/klamm/telemetry"

@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/clientquota"
 	"github.com/klamm/klamm/protocol"
-	"github.com/klamm/klamm/quota/clientquota"
 	"github.com/klamm/klamm/telemetry"
 )
 

@@ -11,9 +11,9 @@ import (
 
 	shared "github.com/klamm/klamm/api"
 	"github.com/klamm/klamm/controller"
+	"github.com/klamm/klamm/internal/clientquota"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
-	"github.com/klamm/klamm/quota/clientquota"
 )
 
 // Deadlines of APIs whose requests carry none.

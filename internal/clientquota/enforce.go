@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/auth"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
 )
@@ -138,7 +139,6 @@ func (q *Quotas) FetchAllowance(req *server.Request) int {
 // fromNode reports whether a request is one that nodes send to each other, and its
 // sender may send it. It must be called after the access rule.
 func fromNode(req *server.Request) bool {
-	const repairing = -2 // the replica id with which a broker reads from a follower
 	var internal bool
 	switch body := req.Body.(type) {
 	case *kmsg.FetchRequest:
@@ -146,9 +146,9 @@ func fromNode(req *server.Request) bool {
 		if body.Version >= 15 {
 			replica = body.ReplicaState.ID
 		}
-		internal = replica >= 0 || replica == repairing || req.Conn.Kind == protocol.ControllerListener
+		internal = replica >= 0 || replica == protocol.DebuggingReplica || req.Conn.Kind == protocol.ControllerListener
 	case *kmsg.ListOffsetsRequest:
-		internal = body.ReplicaID >= 0 || body.ReplicaID == repairing
+		internal = body.ReplicaID >= 0 || body.ReplicaID == protocol.DebuggingReplica
 	case *kmsg.OffsetForLeaderEpochRequest:
 		internal = body.ReplicaID >= 0
 	case *kmsg.EnvelopeRequest, *kmsg.FetchSnapshotRequest, *kmsg.BrokerRegistrationRequest, *kmsg.BrokerHeartbeatRequest,
@@ -156,5 +156,5 @@ func fromNode(req *server.Request) bool {
 		*kmsg.AssignReplicasToDirsRequest, *kmsg.UpdateRaftVoterRequest:
 		internal = true
 	}
-	return internal && req.Allows(kmsg.ACLOperationClusterAction, kmsg.ACLResourceTypeCluster, "kafka-cluster")
+	return internal && req.Allows(kmsg.ACLOperationClusterAction, kmsg.ACLResourceTypeCluster, auth.ClusterName)
 }
