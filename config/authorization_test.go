@@ -29,3 +29,25 @@ func TestAuthorizerSettings(t *testing.T) {
 		}
 	}
 }
+
+func TestUnusedSecuritySettingsOnlyWarn(t *testing.T) {
+	t.Chdir(t.TempDir())
+	const secured = "listener.security.protocol.map=PLAINTEXT:SSL,CONTROLLER:PLAINTEXT\ninter.broker.listener.name=PLAINTEXT\n"
+	for _, line := range []string{"ssl.provider=BCJSSE", "listener.name.plaintext.ssl.client.auth=sometimes"} {
+		if c, err := loadText(t, minimal+line, ""); err != nil || len(c.Warnings) == 0 {
+			t.Errorf("%s without TLS: %v; want a warning", line, err)
+		}
+		key, _, _ := strings.Cut(line, "=")
+		if _, err := loadText(t, minimal+secured+line, ""); err == nil || !strings.Contains(err.Error(), key) {
+			t.Errorf("%s with TLS: %v", line, err)
+		}
+	}
+}
+
+func TestControllerListenerOfASecuredNodeNeedsItsProtocol(t *testing.T) {
+	t.Chdir(t.TempDir())
+	_, err := loadText(t, minimal+"listeners=SSL://localhost:9092,CONTROLLER://localhost:9093\ninter.broker.listener.name=SSL", "")
+	if err == nil || !strings.Contains(err.Error(), "no security protocol defined for listener CONTROLLER") {
+		t.Errorf("got %v", err)
+	}
+}

@@ -32,7 +32,8 @@ var removedKeys = map[string]string{
 
 // classify reports every key that is set and has no effect. It returns the
 // unknown keys and the known ones, sorted.
-func (r *reader) classify(listeners []string) (unknown, unused []string) {
+func (r *reader) classify(c *Config) (unknown, unused []string) {
+	listeners := c.configuredListeners()
 	for _, name := range slices.Sorted(maps.Keys(r.values)) {
 		support := SupportOf(name)
 		switch support.Status {
@@ -49,7 +50,9 @@ func (r *reader) classify(listeners []string) (unknown, unused []string) {
 		case Unsupported:
 			r.note(name, "ignored: "+support.Reason)
 		case Guard:
-			if restricts(name, r.values[name].Value) {
+			if support == guardTLSProvider && !c.usesProtocol(Listener.UsesTLS) {
+				r.note(name, "ignored: "+support.Reason)
+			} else if restricts(name, r.values[name].Value) {
 				r.guard(name, support.Reason)
 			}
 		}

@@ -63,16 +63,30 @@ func SecuritySettings(listener Listener, static, dynamic map[string]string) map[
 }
 
 // checkListenerSecurity checks the types of the TLS and SASL keys with a listener's prefix.
-func (r *reader) checkListenerSecurity() {
+// On a node that uses neither, a wrong value has no effect and causes only a warning.
+func (r *reader) checkListenerSecurity(c *Config) {
+	report := r.warn
+	if c.usesProtocol(Listener.UsesTLS) || c.usesProtocol(Listener.UsesSASL) {
+		report = r.fail
+	}
 	for _, name := range slices.Sorted(maps.Keys(r.values)) {
 		if base, ok := listenerKey(name); !ok || !overridesSecurity(base) || r.wrong[name] {
 			continue
 		}
 		key, _ := DynamicKey(name)
 		if _, err := key.Parse(r.values[name].Value); err != nil {
-			r.fail(name, "%v; expected "+key.describe(), err)
+			report(name, "%v; expected "+key.describe(), err)
 		}
 	}
+}
+
+// usesProtocol reports whether uses is true of a listener that the node binds or dials.
+func (c *Config) usesProtocol(uses func(Listener) bool) bool {
+	others := []Listener{{Protocol: c.Listeners.ControllerProtocol}}
+	if c.Telemetry.MetricsTLS {
+		others = append(others, Listener{Protocol: "SSL"})
+	}
+	return slices.ContainsFunc(slices.Concat(c.Listeners.Broker, c.Listeners.Controller, others), uses)
 }
 
 // configuredListeners returns the names that may follow listener.name.: those of the bound

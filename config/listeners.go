@@ -148,9 +148,11 @@ func (r *reader) listeners(node Node) Listeners {
 		r.fail("listener.security.protocol.map", "%v", err)
 		return l
 	}
-	if !r.set("listener.security.protocol.map") {
-		// Kafka reads the default map so too: a controller's listener needs
-		// no entry of its own as long as nobody writes the map.
+	secured := slices.ContainsFunc(validListeners(strings.Join(r.list("listeners"), ",")), func(l Listener) bool {
+		return l.Name != "PLAINTEXT" && protocols[l.Name] != ""
+	})
+	if !r.set(protocolMapKey) && !secured {
+		// As in Kafka, a controller listener defaults to plain text only on a node without TLS or SASL.
 		for _, name := range l.ControllerNames {
 			if _, ok := protocols[name]; !ok {
 				protocols[name] = "PLAINTEXT"

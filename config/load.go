@@ -53,12 +53,12 @@ func ParseWithEnv(file string, props []properties.Property, env []string) (*Conf
 	r.resolveReferences(env)
 	r.findRespelledDirs()
 	r.checkAll()
-	r.checkListenerSecurity()
 	c := r.config()
+	r.checkListenerSecurity(c)
 	if err := r.checkSpelling(); err != nil {
 		return nil, err
 	}
-	c.Unknown, c.Unused = r.classify(c.configuredListeners())
+	c.Unknown, c.Unused = r.classify(c)
 	if len(r.errs) > 0 {
 		// A misspelled key is often why a required one is missing.
 		for _, name := range c.Unknown {
