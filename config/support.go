@@ -51,9 +51,7 @@ var (
 
 	noClientTelemetry = Support{Unsupported, "klamm does not collect client metrics"}
 	noNewGroups       = Support{Unsupported, "klamm supports only the classic group protocol"}
-	noQuotas          = Support{Unsupported, "klamm does not enforce client quotas"}
 	noReporters       = Support{Unsupported, "klamm exports metrics only through klamm.metrics.listener"}
-	noSASL            = Support{Unsupported, "klamm does not support SASL"}
 	noTieredStorage   = Support{Unsupported, "klamm does not support tiered storage"}
 	noTransactions    = Support{Unsupported, "klamm does not support transactions"}
 	noUnstable        = Support{Unsupported, "klamm implements only released versions"}

@@ -416,10 +416,10 @@ func TestPlainListeners(t *testing.T) {
 				continue
 			}
 			resp := ask(t.Context(), served.Handle, req)
-			code := resp.(interface{ AppendTo([]byte) []byte })
+			resp.SetVersion(req.GetVersion()) // as the server does
 			again := req.ResponseKind()
 			again.SetVersion(req.GetVersion())
-			if err := again.ReadFrom(code.AppendTo(nil)); err != nil {
+			if err := again.ReadFrom(resp.AppendTo(nil)); err != nil {
 				t.Errorf("%s: %v", kmsg.NameForKey(req.Key()), err)
 			}
 		}

@@ -71,7 +71,7 @@ type history struct {
 	History
 	objects []Object
 	names   map[protocol.UUID]string // of topics that are or were
-	voters  string // as of the last record
+	voters  string                   // as of the last record
 	settled int                      // events before the open transaction; −1 without one
 }
 

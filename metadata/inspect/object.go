@@ -68,7 +68,7 @@ func ParseObject(kind, name string) (Object, error) {
 		o.directory = "/configs/" + resourceTypes(o.resource.Type) + "/" + nodeName(orDefault(o.resource.Name))
 	case "acl", "user", "feature", "quota", "token", "controller", "voters":
 	default:
-		return o, fmt.Errorf("unknown kind %q; expected feature, quota, token, controller, voters, %s", kind, Kinds)
+		return o, fmt.Errorf("unknown kind %q; expected %s, or feature, quota, token, controller or voters", kind, Kinds)
 	}
 	return o, nil
 }
