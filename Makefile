@@ -9,7 +9,8 @@ DATA ?=
 FUZZTIME ?= 20s
 SEEDS ?= 10000
 SCENARIO ?= stated
-INTEGRATION := KLAMM=$(CURDIR)/$(BIN) $(GO) test -tags integration -count 1
+# make lint vets everything, so the tests need not do it again for each kind of build.
+INTEGRATION := KLAMM=$(CURDIR)/$(BIN) $(GO) test -vet=off -tags integration -count 1
 
 .PHONY: all build run test sim integration compat soak nemesis mixed franz stops bench lint fuzz clean help
 
@@ -28,8 +29,8 @@ RACE := $(if $(CC_FOUND),-race)
 
 test: ## unit and datadriven tests, with the race detector
 	@$(if $(CC_FOUND),:,echo "no C compiler found: testing without the race detector (install gcc to have it)")
-	$(if $(CC_FOUND),CGO_ENABLED=1) $(GO) test $(RACE) -timeout 5m ./...
-	$(if $(CC_FOUND),$(GO) test ./integration/sim)
+	$(if $(CC_FOUND),CGO_ENABLED=1) $(GO) test -vet=off $(RACE) -timeout 5m ./...
+	$(if $(CC_FOUND),$(GO) test -vet=off ./integration/sim)
 
 sim: ## 10,000 seeds of the simulated cluster, and the mutations that they must catch
 	$(GO) test ./integration/sim -run 'TestSim|TestReplay' -timeout 3h -args -seeds $(SEEDS) -replays 100

@@ -189,7 +189,7 @@ func TestCausesAndDigests(t *testing.T) {
 					"PARTITION_RECORD  CreateTopics by User:ANONYMOUS",
 					fmt.Sprintf("PARTITION_CHANGE_RECORD  broker %d: process gone\n  leader: %d -> ", victim, victim),
 					fmt.Sprintf("%d caught up", victim),
-					"preferred election by User:ANONYMOUS\n  leader: ",
+					"preferred election by User:ANONYMOUS from 127.0.0.1\n  leader: ",
 				}},
 				{[]string{"broker", strconv.Itoa(int(victim))}, []string{
 					fmt.Sprintf("REGISTER_BROKER_RECORD  broker %d: registered\n", victim),

@@ -35,7 +35,12 @@ func change[R kmsg.Response](h *handlers, c call, what string, deadline time.Tim
 
 // failed returns the response to a call that has failed as a whole.
 func (h *handlers) failed(c call, err error) kmsg.Response {
-	return refusal.Response(c.body, h.code(err, kmsg.Key(c.body.Key())), protocol.MessageOf(err))
+	api := kmsg.Key(c.body.Key())
+	code, message := h.code(err, api), protocol.MessageOf(err)
+	if api == kmsg.AlterClientQuotas && code == int16(protocol.ErrNotController) {
+		message = new("This is not the correct controller for this cluster.") // Kafka words only this API so
+	}
+	return refusal.Response(c.body, code, message)
 }
 
 // answered is the answer of a call that waits for nobody.

@@ -22,6 +22,7 @@ import (
 // broker by broker on the directories that they have, one of which goes back first and
 // one of which was killed, then the controllers at once.
 func TestMigration(t *testing.T) {
+	harness.Soak(t)
 	w := startKafka(t, *kafkaControllers)
 	w.CreateOn("t", []int32{1, 2, 3}, []int32{2, 3, 1}, []int32{3, 1, 2})
 	w.AwaitISR("t", 1, 2, 3)
