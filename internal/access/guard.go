@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -32,10 +33,13 @@ type Config struct {
 }
 
 // Guard authorizes the requests of a node's listeners.
-type Guard struct{ cfg Config }
+type Guard struct {
+	cfg   Config
+	cache atomic.Pointer[decisionCache]
+}
 
 // New returns a guard.
-func New(cfg Config) *Guard { return &Guard{cfg} }
+func New(cfg Config) *Guard { return &Guard{cfg: cfg} }
 
 // Protect returns the APIs with their access rules. An API that rules.go does not list
 // stays without one.
@@ -138,7 +142,7 @@ type question struct {
 // Allows implements server.Permissions.
 func (c *check) Allows(op kmsg.ACLOperation, kind kmsg.ACLResourceType, name string) bool {
 	if q := (question{op, kind, name}); q != c.last {
-		c.last, c.decision, c.logged = q, c.guard.cfg.Authorizer.Decide(c.img, c.client, op, kind, name), false
+		c.last, c.decision, c.logged = q, c.guard.decide(c.img, c.client, q), false
 	}
 	return c.decision.Allowed
 }
