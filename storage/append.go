@@ -15,9 +15,15 @@ type AppendOptions struct {
 	// Coordinator: the batches come from a coordinator on this broker, whose
 	// records have no sequences and which may write end markers.
 	Coordinator bool
-	// Verified: the transaction coordinator has confirmed that the producer's
-	// transaction includes this partition, as its first batch here needs (KIP-890).
+	// Verified admits a client's first batch of a transaction without a Guard.
 	Verified bool
+	// Guard admits the first batch of a transaction that the coordinator has confirmed.
+	Guard TxnGuard
+	// EpochBump says that a marker has the epoch after that of its transaction, so it must not
+	// end a transaction of its own epoch (KIP-1228).
+	EpochBump bool
+	// Ends, if set, admits a marker only while exactly this transaction is open.
+	Ends *OpenTransaction
 }
 
 // AppendResult says what an append has done.
@@ -86,11 +92,12 @@ func (l *Log) AppendAsLeader(batches []byte, epoch protocol.LeaderEpoch, opts Ap
 					MaxTimestampMs: known.Timestamp, LogStartOffset: l.logStart, Duplicate: true,
 				}, nil
 			}
-			if b.IsTransactional() && !opts.Verified && l.producers.Current(b.ProducerID()).TxnFirstOffset == producer.NoTxn {
-				return AppendResult{}, protocol.Errorf(protocol.ErrInvalidTxnState,
-					"producer %d has no transaction with this partition", b.ProducerID())
-			}
 			if err := l.admitProducerLocked(b); err != nil {
+				return AppendResult{}, err
+			}
+		}
+		if b.IsTransactional() {
+			if err := l.checkTransactionLocked(b, opts); err != nil {
 				return AppendResult{}, err
 			}
 		}

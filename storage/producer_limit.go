@@ -36,7 +36,7 @@ func (s *Store) ProducerStates() int { return int(s.producerLimit.count.Load()) 
 
 // admitProducerLocked checks a client's batch whose producer may be unknown to the log.
 func (l *Log) admitProducerLocked(b batch.Batch) error {
-	switch limit := l.opts.producerLimit; {
+	switch {
 	case l.producers.ByID[b.ProducerID()] != nil:
 		return nil
 	case b.BaseOffset() == 0 && b.BaseSequence() != 0:
@@ -44,7 +44,15 @@ func (l *Log) admitProducerLocked(b batch.Batch) error {
 		// overtaken the producer's first. Kafka 4.4 accepts it and then refuses the first.
 		return protocol.Errorf(protocol.ErrOutOfOrderSequenceNumber,
 			"the first batch of producer %d in a new partition has sequence %d, expected 0", b.ProducerID(), b.BaseSequence())
-	case len(l.producers.ByID) >= reservedProducers && limit.reached():
+	case l.producers.Verifications[b.ProducerID()] != nil:
+		return nil // it has been counted
+	}
+	return l.checkProducerLimitLocked()
+}
+
+// checkProducerLimitLocked returns an error if the log cannot take another producer.
+func (l *Log) checkProducerLimitLocked() error {
+	if limit := l.opts.producerLimit; l.countedProducers >= reservedProducers && limit.reached() {
 		return protocol.Errorf(protocol.ErrThrottlingQuotaExceeded,
 			"the broker has reached its limit of %d producer states; reuse producers or give the broker more memory", limit.max)
 	}
@@ -53,7 +61,7 @@ func (l *Log) admitProducerLocked(b batch.Batch) error {
 
 // countProducersLocked updates the node's count after the log's producers have changed.
 func (l *Log) countProducersLocked() {
-	n := len(l.producers.ByID)
+	n := len(l.producers.ByID) + len(l.producers.Verifications)
 	if l.closed {
 		n = 0
 	}
@@ -72,6 +80,7 @@ func (l *Log) dropProducers(drop func(*producer.Entry) bool) {
 	if len(l.producers.ByID) < before/2 {
 		l.producers.ByID = maps.Collect(maps.All(l.producers.ByID)) // a map never shrinks
 	}
+	l.producers.ExpireVerifications(l.now().Add(-verificationExpiration))
 	l.countProducersLocked()
 }
 

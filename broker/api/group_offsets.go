@@ -136,7 +136,7 @@ func (h *Groups) fetch(_ context.Context, req *server.Request) server.Answer {
 		asked, names = append(asked, g), append(names, g.name)
 	}
 	return h.each(names,
-		func(i int) any { return asked[i].event(img, body.Version) },
+		func(i int) any { return asked[i].event(img, body) },
 		func(i int, answer any, err error) {
 			asked[i].code = protocol.CodeOf(err)
 			if err == nil {
@@ -146,10 +146,10 @@ func (h *Groups) fetch(_ context.Context, req *server.Request) server.Answer {
 		func() kmsg.Response { return offsetFetchResponse(body.Version, groups) })
 }
 
-func (g *groupFetch) event(img *metadata.Image, version int16) group.Fetch {
-	event := group.Fetch{Group: g.name, All: g.all}
+func (g *groupFetch) event(img *metadata.Image, req *kmsg.OffsetFetchRequest) group.Fetch {
+	event := group.Fetch{Group: g.name, All: g.all, RequireStable: req.RequireStable}
 	for i := range g.topics {
-		event.Partitions = append(event.Partitions, g.topics[i].resolve(img, version)...)
+		event.Partitions = append(event.Partitions, g.topics[i].resolve(img, req.Version)...)
 	}
 	return event
 }
@@ -260,6 +260,9 @@ func (g *groupFetch) response(version int16) []kmsg.OffsetFetchResponseGroupTopi
 			if t.code == protocol.None {
 				f := &t.found[j]
 				p.Offset, p.LeaderEpoch, metadata = f.Offset, f.LeaderEpoch, f.Metadata
+				if f.Unstable {
+					p.ErrorCode = int16(protocol.ErrUnstableOffsetCommit)
+				}
 			}
 			r.Partitions = append(r.Partitions, p)
 		}

@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/klamm/klamm/broker/replica"
@@ -17,6 +18,13 @@ func (s *shard) append(o *Outcome) error {
 	now := time.Now().UnixMilli()
 	maxBytes := s.replica.Config().MaxMessageBytes
 	options := batch.Options{Codec: s.cfg.Codec, Producer: o.Producer, Transactional: o.Producer != nil}
+	if o.Mandatory {
+		maxBytes = math.MaxInt32
+	}
+	if o.Records[0].Control {
+		options.Codec, options.Control = batch.CodecNone, true
+		options.Producer = &batch.Producer{ID: o.Producer.ID, Epoch: o.Producer.Epoch, BaseSequence: -1}
+	}
 	builder := batch.NewBuilder(options)
 	from := 0
 	for i := range o.Records {
@@ -26,7 +34,7 @@ func (s *shard) append(o *Outcome) error {
 			r.ProducerID, r.ProducerEpoch, r.Transactional = o.Producer.ID, o.Producer.Epoch, true
 		}
 		if o.Split && i > from && builder.Size()+recordRoom+len(r.Key)+len(r.Value) > maxBytes {
-			if err := s.appendBatch(builder, o.Records[from:i], o.Applied, maxBytes); err != nil {
+			if err := s.appendBatch(builder, o.Records[from:i], o, maxBytes); err != nil {
 				return err
 			}
 			builder.Reset(options)
@@ -34,13 +42,13 @@ func (s *shard) append(o *Outcome) error {
 		}
 		builder.Append(batch.Record{Key: r.Key, Value: r.Value, Timestamp: now})
 	}
-	return s.appendBatch(builder, o.Records[from:], o.Applied, maxBytes)
+	return s.appendBatch(builder, o.Records[from:], o, maxBytes)
 }
 
 // recordRoom is more than a record takes beside key and value.
 const recordRoom = 64
 
-func (s *shard) appendBatch(builder *batch.Builder, records []Record, applied bool, maxBytes int) error {
+func (s *shard) appendBatch(builder *batch.Builder, records []Record, o *Outcome, maxBytes int) error {
 	b, err := builder.Build()
 	if err != nil {
 		return err
@@ -48,13 +56,13 @@ func (s *shard) appendBatch(builder *batch.Builder, records []Record, applied bo
 	if len(b) > maxBytes {
 		return fmt.Errorf("%d records take %d bytes, more than %d: %w", len(records), len(b), maxBytes, protocol.ErrRecordListTooLarge)
 	}
-	appended, err := s.appendInEpoch(b)
+	appended, err := s.appendInEpoch(b, o.Conditions)
 	if err != nil {
 		return err
 	}
 	s.last, s.written = appended, true
 	s.flushDue = s.flushDue || appended.FlushDue
-	if applied {
+	if o.Applied {
 		return nil
 	}
 	for i := range records {
@@ -86,8 +94,8 @@ var _ epochAppender = (*replica.Partition)(nil)
 
 // appendInEpoch succeeds only in the shard's own leader epoch. The shard of a later
 // epoch may already have loaded the log, and would never see the batch.
-func (s *shard) appendInEpoch(b batch.Batch) (replica.Appended, error) {
-	opts := storage.AppendOptions{Coordinator: true}
+func (s *shard) appendInEpoch(b batch.Batch, opts storage.AppendOptions) (replica.Appended, error) {
+	opts.Coordinator = true
 	if p, ok := s.replica.(epochAppender); ok {
 		return p.AppendInEpoch(s.epoch, b, true, opts)
 	}

@@ -46,6 +46,8 @@ type Config struct {
 	LoadBytes int
 	// Codec compresses the batches (offsets.topic.compression.codec). Default: none.
 	Codec batch.Codec
+	// Loaded, if set, is called with the duration of each load.
+	Loaded func(took time.Duration)
 }
 
 func (c *Config) setDefaults() {

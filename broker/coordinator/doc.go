@@ -21,10 +21,12 @@
 // A reply is based on all records appended so far, and is sent when the last of them
 // is committed. So no client sees state that a new leader might lack, and the loop
 // never waits for replicas. The caller waits instead, like a Produce with acks=all.
+// Effects outside the partition, such as transaction markers, wait in the same way
+// (Outcome.AfterCommit).
 //
-// Goroutines: Run, and one loop per shard that Run starts and waits for. Submit never
-// blocks: a full queue returns COORDINATOR_LOAD_IN_PROGRESS. Coordinator.mu and
-// shard.mu are leaf locks.
+// Goroutines: Run, one loop per shard, and one more per shard that uses AfterCommit.
+// Submit never blocks: a full queue returns COORDINATOR_LOAD_IN_PROGRESS. All locks are
+// leaves.
 //
 // Differences from Kafka: Kafka serves reads from a snapshot of the committed state,
 // while klamm delays the reply. Kafka loads to the log end at once, while klamm waits

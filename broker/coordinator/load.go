@@ -28,7 +28,7 @@ func (s *shard) takeOver(ctx context.Context) bool {
 	for backoff := minLoadBackoff; ; backoff = min(2*backoff, maxLoadBackoff) {
 		records, err := s.load(ctx)
 		if err == nil {
-			s.activate(records, time.Since(begin))
+			s.activate(ctx, records, time.Since(begin))
 			return true
 		}
 		s.releaseMachine()
@@ -41,13 +41,16 @@ func (s *shard) takeOver(ctx context.Context) bool {
 	}
 }
 
-func (s *shard) activate(records int, took time.Duration) {
-	s.follow(s.machine.Loaded(time.Now()))
+func (s *shard) activate(ctx context.Context, records int, took time.Duration) {
+	s.follow(ctx, s.machine.Loaded(time.Now()))
 	s.mu.Lock()
 	if s.phase == loading {
 		s.phase = active
 	}
 	s.mu.Unlock()
+	if s.cfg.Loaded != nil {
+		s.cfg.Loaded(took)
+	}
 	level := zerolog.InfoLevel
 	if records == 0 {
 		level = zerolog.DebugLevel

@@ -3,7 +3,10 @@ package coordinator
 import (
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/klamm/klamm/protocol/batch"
+	"github.com/klamm/klamm/storage"
 )
 
 // Token stands for a call whose answer is owed. A Machine may keep it and answer
@@ -47,6 +50,16 @@ type Record struct {
 	Control bool
 }
 
+// MarkerRecord returns the control record that ends a transaction. It must be the only
+// record of its outcome.
+func MarkerRecord(commit bool, coordinatorEpoch int32) Record {
+	key, value := kmsg.ControlRecordKey{Type: kmsg.ControlRecordKeyTypeAbort}, kmsg.EndTxnMarker{CoordinatorEpoch: coordinatorEpoch}
+	if commit {
+		key.Type = kmsg.ControlRecordKeyTypeCommit
+	}
+	return Record{Key: key.AppendTo(nil), Value: value.AppendTo(nil), Control: true}
+}
+
 // Outcome is what follows from an event.
 type Outcome struct {
 	// Records are appended in one batch. Where they can not be, the replies get
@@ -55,15 +68,23 @@ type Outcome struct {
 	// Split allows several batches where the records do not fit into one: they
 	// need not be atomic.
 	Split bool
-	// Producer makes the records part of that producer's transaction.
-	Producer *batch.Producer
+	// Mandatory exempts the batch from max.message.bytes, which must not keep a
+	// transaction from ending.
+	Mandatory bool
+	// Producer makes the records part of that producer's transaction. The log checks
+	// Conditions when it appends them.
+	Producer   *batch.Producer
+	Conditions storage.AppendOptions
 	// Applied says that the machine's state has the records already; they are
 	// not replayed then.
 	Applied bool
-	// Then is told what became of the append, and returns what follows from
-	// that. It is called once, before any other event, and only with Records.
-	// With it the replies below are not touched by an error: it has its own.
+	// Then is called with the append's error, before the commit and before any other
+	// event. It needs Records. With Then, a failed append does not change Replies.
 	Then func(err error) Outcome
+	// AfterCommit is called when everything appended so far is committed, unless the append
+	// fails or the shard ends first. It runs on another goroutine, so it must not use the
+	// machine's state, and it must not block.
+	AfterCommit func(Shard)
 	// Replies are answered when everything appended so far is committed.
 	Replies []Reply
 	// Timers are set, moved or stopped.
@@ -75,6 +96,9 @@ type Reply struct {
 	To     Token
 	Answer any
 	Err    error
+	// Immediate sends the reply without waiting for the commit. It is for monitoring, which
+	// must work while the partition is not writable.
+	Immediate bool
 }
 
 // Timer has an event handled after a time. There is one timer per key: setting
@@ -88,8 +112,8 @@ type Timer struct {
 // And adds what follows from something else. The records of both must not be in
 // need of a Then of their own.
 func (o Outcome) And(more Outcome) Outcome {
-	if o.Then != nil && more.Then != nil {
-		panic("coordinator: both outcomes have a Then")
+	if o.Then != nil && more.Then != nil || o.AfterCommit != nil && more.AfterCommit != nil {
+		panic("coordinator: both outcomes have a Then or an AfterCommit")
 	}
 	if len(o.Records) > 0 && len(more.Records) > 0 && o.Applied != more.Applied {
 		panic("coordinator: records of which only some are applied")
@@ -100,8 +124,12 @@ func (o Outcome) And(more Outcome) Outcome {
 	if more.Then != nil {
 		o.Then = more.Then
 	}
+	o.Mandatory = o.Mandatory || more.Mandatory
+	if more.AfterCommit != nil {
+		o.AfterCommit = more.AfterCommit
+	}
 	if more.Producer != nil {
-		o.Producer = more.Producer
+		o.Producer, o.Conditions = more.Producer, more.Conditions
 	}
 	o.Replies = append(o.Replies, more.Replies...)
 	o.Timers = append(o.Timers, more.Timers...)

@@ -37,7 +37,8 @@ type shard struct {
 	pending  map[Token]*Call  // owed an answer, by the machine
 	last     replica.Appended // what the state was decided on ends here
 	written  bool             // last is set
-	flushDue bool             // last must be synced before it can be committed (flush.messages)
+	commits  commitQueue
+	flushDue bool // last must be synced before it can be committed (flush.messages)
 }
 
 type phase int8
@@ -170,10 +171,10 @@ func (s *shard) run(ctx context.Context) {
 			if q.call != nil {
 				s.pending[q.token] = q.call
 			}
-			s.follow(s.machine.Handle(time.Now(), q.token, q.event))
+			s.follow(ctx, s.machine.Handle(time.Now(), q.token, q.event))
 		}
 		for event, ok := s.timers.due(now); ok; event, ok = s.timers.due(now) {
-			s.follow(s.machine.Handle(time.Now(), NoToken, event))
+			s.follow(ctx, s.machine.Handle(time.Now(), NoToken, event))
 		}
 	}
 }
@@ -185,17 +186,20 @@ func (s *shard) end() {
 		delete(s.pending, token)
 		call.decided <- decision{err: protocol.ErrNotCoordinator}
 	}
+	s.commits.running.Wait()
 	s.releaseMachine()
 	s.log.Info().Msg("unloaded the coordinator partition")
 }
 
 // follow does what an outcome asks for.
-func (s *shard) follow(o Outcome) {
+func (s *shard) follow(ctx context.Context, o Outcome) {
 	for {
 		var err error
 		if len(o.Records) > 0 {
 			if err = s.append(&o); err != nil {
-				s.log.Warn().Err(err).Msg("failed to append coordinator records")
+				if o.Producer == nil { // otherwise the producer gets the error, and is often its cause
+					s.log.Warn().Err(err).Msg("failed to append coordinator records")
+				}
 				err = clientError(err)
 			}
 		}
@@ -207,6 +211,9 @@ func (s *shard) follow(o Outcome) {
 				r.Answer, r.Err = nil, err
 			}
 			s.reply(r)
+		}
+		if err == nil && o.AfterCommit != nil {
+			s.afterCommit(ctx, o.AfterCommit)
 		}
 		if o.Then == nil {
 			return
@@ -225,9 +232,18 @@ func (s *shard) reply(r Reply) {
 		return
 	}
 	delete(s.pending, r.To)
-	d := decision{answer: r.Answer, err: r.Err}
-	if s.written {
-		d.from, d.after = s.replica, s.last
+	var d decision
+	if !r.Immediate {
+		d = s.decide()
 	}
+	d.answer, d.err = r.Answer, r.Err
 	call.decided <- d
+}
+
+// decide returns a decision that depends on everything appended so far.
+func (s *shard) decide() decision {
+	if !s.written {
+		return decision{}
+	}
+	return decision{from: s.replica, after: s.last}
 }

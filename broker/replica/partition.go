@@ -82,6 +82,8 @@ type Partition struct {
 	// leadingSince is the leader epoch since which this broker leads without a
 	// break. What was appended before it may have been truncated since.
 	leadingSince protocol.LeaderEpoch
+	// leadingFrom is the LEO at the start of leadingSince.
+	leadingFrom int64
 	// epochStart is the LEO at which the leader epoch began.
 	epochStart    int64
 	highWatermark int64
@@ -218,7 +220,7 @@ func (p *Partition) become(after *metadata.Partition, act action, log Log, check
 			p.events.unclean(p.tp, p.leaderEpoch, p.epochStart)
 		}
 		if !wasLeader {
-			p.leadingSince = p.leaderEpoch
+			p.leadingSince, p.leadingFrom = p.leaderEpoch, p.epochStart
 		}
 		p.beginLeadingLocked()
 		p.beginFollowersLocked(time.Now())

@@ -85,6 +85,11 @@ func (t *turn) deleteGroup(to coordinator.Token, name string) {
 			t.out.Records = append(t.out.Records, offsetTombstone(name, topic, partition))
 		}
 	}
+	for _, tp := range t.pending.partitions(name) {
+		if _, ok := g.offsets[tp.Topic][tp.Partition]; !ok {
+			t.out.Records = append(t.out.Records, offsetTombstone(name, tp.Topic, tp.Partition))
+		}
+	}
 	t.out.Records = append(t.out.Records, groupTombstone(name))
 	t.log.Info().Str("group", name).Msg("group deleted")
 	t.reply(to, nil)

@@ -23,7 +23,7 @@
 //
 // The records are Kafka's: OffsetCommitKey v1, GroupMetadataKey v2, OffsetCommitValue
 // v4 (v1 with a client's expiry) and GroupMetadataValue v3. All older versions are
-// read. Offsets that Kafka wrote in a transaction take effect at the commit marker.
+// read. Offsets that are committed in a transaction take effect at its commit marker.
 // Consumer and streams groups keep their offsets; their other records, and those of
 // share groups, are skipped with a warning.
 //

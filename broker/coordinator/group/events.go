@@ -43,6 +43,8 @@ type (
 		// (OffsetCommit v9).
 		FromNine bool
 		Offsets  []NewOffset
+		// Transaction is set for TxnOffsetCommit.
+		Transaction *Transaction
 	}
 	// Fetch is answered with a []FoundOffset, or an error. All asks for whatever
 	// there is; else there is one answer per Partitions.
@@ -50,6 +52,8 @@ type (
 		Group      string
 		All        bool
 		Partitions []TopicIDPartition
+		// RequireStable hides the offsets that an open transaction may replace (KIP-447).
+		RequireStable bool
 	}
 	// DeleteOffsets is answered with a []Committed, one per partition, or an error.
 	DeleteOffsets struct {
@@ -91,6 +95,8 @@ type FoundOffset struct {
 	Offset      int64
 	LeaderEpoch int32
 	Metadata    string
+	// Unstable is set, and the offset is −1, if RequireStable has hidden it.
+	Unstable bool
 }
 
 // The events of timers.

@@ -46,11 +46,10 @@ const newMemberTimeout = 5 * time.Minute
 
 // Machine is the groups of one partition. It implements coordinator.Machine.
 type Machine struct {
-	cfg    Config
-	log    zerolog.Logger
-	groups map[string]*group
-	// pending holds the offsets of open transactions, by producer ID.
-	pending map[int64]pendingOffsets
+	cfg     Config
+	log     zerolog.Logger
+	groups  map[string]*group
+	pending *pendingOffsets
 
 	retiring bool                // begin no generation
 	retirees []coordinator.Token // wait until those begun are complete
@@ -67,7 +66,7 @@ func NewMachine(cfg Config, log zerolog.Logger) *Machine {
 	}
 	return &Machine{
 		cfg: cfg, log: log, groups: make(map[string]*group),
-		pending: make(map[int64]pendingOffsets), unknown: make(map[int16]int),
+		pending: newPendingOffsets(cfg.Memory), unknown: make(map[int16]int),
 	}
 }
 
@@ -85,7 +84,6 @@ func (m *Machine) Loaded(now time.Time) coordinator.Outcome {
 		m.log.Warn().Int16("key_type", kind).Int("records", records).
 			Msg("skipped records of consumer, share or streams groups, which are not supported; committed offsets are kept")
 	}
-	m.warnOpenTransactions()
 	m.unknown, m.loaded = nil, true
 	t := &turn{Machine: m, now: now}
 	t.timer("retention", m.cfg.RetentionCheck, retentionCheck{})
@@ -119,6 +117,8 @@ func (m *Machine) Handle(now time.Time, to coordinator.Token, event any) coordin
 		t.leave(to, e.Request)
 	case Commit:
 		t.commit(to, e)
+	case Marker:
+		t.writeMarker(to, e)
 	case Fetch:
 		t.fetch(to, e)
 	case DeleteOffsets:

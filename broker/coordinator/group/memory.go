@@ -12,6 +12,7 @@ const (
 	memberOverhead   = 768
 	protocolOverhead = 128
 	offsetOverhead   = 192
+	pendingOverhead  = 320 // of an offset in an open transaction
 	topicOverhead    = 704 // the smallest map of offsets
 )
 
@@ -49,7 +50,7 @@ func (m *Machine) mayGrow(name string, bytes int) bool {
 	memory := m.cfg.Memory
 	limit, own := memory.limit/4*3, bytes
 	if g := m.groups[name]; g != nil {
-		limit, own = memory.limit, g.bytes+bytes
+		limit, own = memory.limit, g.bytes+m.pending.bytes[name]+bytes
 	}
 	used := memory.used.Load()
 	if used+int64(bytes) <= limit && int64(own) <= memory.limit/4 {
@@ -65,12 +66,17 @@ func (m *Machine) Release() {
 	for name := range m.groups {
 		m.removeGroup(name)
 	}
+	m.pending.release()
 }
 
 // offsetSize includes the key, because deleting a group builds a tombstone for
 // each of its offsets.
 func offsetSize(group, topic, metadata string) int {
 	return offsetOverhead + len(group) + len(topic) + len(metadata)
+}
+
+func pendingSize(group, topic, metadata string) int {
+	return pendingOverhead + offsetSize(group, topic, metadata)
 }
 
 // memberSize is the size of a member, or of a pending member ID, and its timer.

@@ -66,6 +66,11 @@ func (t *turn) checkCommitSize(g *group, e *Commit) error {
 	for _, o := range e.Offsets {
 		size += len(e.Group) + len(o.Topic) + len(o.Metadata)
 		growth += offsetGrowth(stored[o.Topic], e.Group, o.Topic, o.Partition, o.Metadata)
+		// One pending offset beside each stored one is always admitted, so that a running
+		// application can commit at the limit, as it could without transactions.
+		if e.Transaction != nil && t.pending.has(e.Group, o.Topic, o.Partition) {
+			growth += pendingSize(e.Group, o.Topic, o.Metadata)
+		}
 	}
 	switch {
 	case size > maxCommitBytes:
@@ -86,8 +91,8 @@ func (g *group) offset(p TopicIDPartition) (offset, bool) {
 	return o, ok
 }
 
-// commit handles OffsetCommit, of a member or of somebody who uses the group to
-// store offsets alone. The group "" may do so too.
+// commit handles OffsetCommit and TxnOffsetCommit, from a member or from a client that uses
+// the group only to store offsets.
 func (t *turn) commit(to coordinator.Token, e Commit) {
 	g := t.groups[e.Group]
 	if err := g.validateCommit(&e); err != nil {
@@ -98,7 +103,9 @@ func (t *turn) commit(to coordinator.Token, e Commit) {
 		t.refuse(to, err)
 		return
 	}
-	if g != nil && (g.state == stable || g.state == preparing) {
+	if e.Transaction != nil {
+		t.inTransaction(*e.Transaction)
+	} else if g != nil && (g.state == stable || g.state == preparing) {
 		if m := g.byID[e.Member]; m != nil {
 			t.session(g, m)
 		}
@@ -145,6 +152,9 @@ func (g *group) validateCommit(e *Commit) error {
 		return nil // nobody is assigned anything
 	}
 	if e.Generation < 0 && e.Member == "" && e.Instance == nil {
+		if e.Transaction != nil {
+			return nil // before KIP-447, a producer did not know the member
+		}
 		return protocol.ErrUnknownMemberID
 	}
 	if err := g.validate(e.Member, e.Instance); err != nil {
@@ -153,7 +163,7 @@ func (g *group) validateCommit(e *Commit) error {
 	if e.Generation != g.generation {
 		return protocol.ErrIllegalGeneration
 	}
-	if g.state == completing {
+	if g.state == completing && e.Transaction == nil {
 		// Its partitions may be somebody else's when the leader has assigned.
 		return protocol.ErrRebalanceInProgress
 	}
@@ -174,7 +184,7 @@ func (t *turn) fetch(to coordinator.Token, e Fetch) {
 				found[i].Offset, found[i].LeaderEpoch, found[i].Metadata = o.offset, o.leaderEpoch, o.metadata
 			}
 		}
-		t.reply(to, found)
+		t.replyOffsets(to, e, found)
 		return
 	}
 	found := []FoundOffset{}
@@ -188,6 +198,15 @@ func (t *turn) fetch(to coordinator.Token, e Fetch) {
 					Offset:           o.offset, LeaderEpoch: o.leaderEpoch, Metadata: o.metadata,
 				})
 			}
+		}
+	}
+	t.replyOffsets(to, e, found)
+}
+
+func (t *turn) replyOffsets(to coordinator.Token, e Fetch, found []FoundOffset) {
+	for i, f := range found {
+		if e.RequireStable && t.pending.has(e.Group, f.Topic, f.Partition) {
+			found[i] = FoundOffset{TopicIDPartition: f.TopicIDPartition, Offset: -1, LeaderEpoch: -1, Unstable: true}
 		}
 	}
 	t.reply(to, found)
@@ -216,7 +235,7 @@ func (t *turn) deleteOffsets(to coordinator.Token, e DeleteOffsets) {
 		answers[i] = Committed{Topic: p.Topic, Partition: p.Partition}
 		if g.isSubscribed(p.Topic) {
 			answers[i].Err = protocol.ErrGroupSubscribedToTopic
-		} else if _, ok := g.offsets[p.Topic][p.Partition]; ok && !deleted[p] {
+		} else if _, ok := g.offsets[p.Topic][p.Partition]; (ok || t.pending.has(e.Group, p.Topic, p.Partition)) && !deleted[p] {
 			deleted[p] = true
 			t.out.Records = append(t.out.Records, offsetTombstone(e.Group, p.Topic, p.Partition))
 		}
@@ -236,6 +255,14 @@ func (t *turn) topicsDeleted(topics map[string]protocol.UUID) {
 				}
 			}
 		}
+		for _, tp := range t.pending.partitions(name) {
+			id, gone := topics[tp.Topic]
+			_, stored := g.offsets[tp.Topic][tp.Partition]
+			pending := t.pending.of(offsetName{name, tp})
+			if of := pending[len(pending)-1].offset.topicID; gone && !stored && (of == protocol.ZeroUUID || of == id) {
+				t.out.Records = append(t.out.Records, offsetTombstone(name, tp.Topic, tp.Partition))
+			}
+		}
 	}
 }
 
@@ -247,10 +274,10 @@ func (t *turn) expireOffsets() {
 	expired, groups := 0, 0
 	for _, name := range slices.Sorted(maps.Keys(t.groups)) {
 		g := t.groups[name]
-		all := true
+		all := len(t.pending.byGroup[name]) == 0
 		for _, topic := range slices.Sorted(maps.Keys(g.offsets)) {
 			for _, partition := range slices.Sorted(maps.Keys(g.offsets[topic])) {
-				if !g.isExpired(topic, g.offsets[topic][partition], nowMs(t.now), t.cfg.Retention.Milliseconds()) {
+				if t.pending.has(name, topic, partition) || !g.isExpired(topic, g.offsets[topic][partition], nowMs(t.now), t.cfg.Retention.Milliseconds()) {
 					all = false
 					continue
 				}

@@ -133,9 +133,9 @@ func (m *Machine) replayOffset(rec coordinator.Record) error {
 	if err := key.ReadFrom(rec.Key); err != nil {
 		return fmt.Errorf("key of an offset: %w", err)
 	}
-	name := offsetName{key.Group, key.Topic, key.Partition}
+	name := offsetName{key.Group, protocol.TopicPartition{Topic: key.Topic, Partition: key.Partition}}
 	if rec.Value == nil {
-		m.supersedePending(name, rec.Offset)
+		m.pending.supersede(name)
 		if g := m.groups[key.Group]; g != nil {
 			g.dropOffset(key.Topic, key.Partition)
 		}
@@ -158,10 +158,10 @@ func (m *Machine) replayOffset(rec coordinator.Record) error {
 	}
 	g := m.ensureGroup(key.Group)
 	if rec.Transactional {
-		m.addPending(rec.ProducerID, name, pendingOffset{o, rec.Offset})
+		m.pending.add(name, pendingOffset{rec.ProducerID, o})
 		return nil
 	}
-	m.supersedePending(name, rec.Offset)
+	m.pending.supersede(name)
 	g.putOffset(key.Topic, key.Partition, o)
 	return nil
 }

@@ -1,43 +1,145 @@
 package group
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/broker/coordinator"
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/batch"
+	"github.com/klamm/klamm/storage"
 )
+
+// Transaction is the producer's transaction that an event belongs to.
+type Transaction struct {
+	ProducerID    int64
+	ProducerEpoch int16
+	// Conditions are checked when the event's records are appended.
+	Conditions storage.AppendOptions
+}
+
+// Marker ends a transaction. The reply is nil or an error.
+type Marker struct {
+	Transaction
+	Commit           bool
+	CoordinatorEpoch int32
+}
+
+// inTransaction makes the turn's records part of a transaction.
+func (t *turn) inTransaction(txn Transaction) {
+	t.out.Producer = &batch.Producer{ID: txn.ProducerID, Epoch: txn.ProducerEpoch}
+	t.out.Conditions = txn.Conditions
+}
+
+func (t *turn) writeMarker(to coordinator.Token, e Marker) {
+	t.inTransaction(e.Transaction)
+	t.out.Records = append(t.out.Records, coordinator.MarkerRecord(e.Commit, e.CoordinatorEpoch))
+	t.out.Mandatory = true
+	t.reply(to, nil)
+}
 
 // offsetName is the key of an offset record.
 type offsetName struct {
-	group, topic string
-	partition    int32
+	group string
+	protocol.TopicPartition
 }
 
-// pendingOffsets are the offsets that one open transaction has written. They take
-// effect at its commit marker (KIP-98).
-type pendingOffsets map[offsetName]pendingOffset
-
+// pendingOffset is an offset that takes effect at its transaction's commit marker (KIP-98).
 type pendingOffset struct {
-	offset    offset
-	logOffset int64 // of its record
+	producerID int64
+	offset     offset
 }
 
-func (m *Machine) addPending(producer int64, name offsetName, o pendingOffset) {
-	if m.pending[producer] == nil {
-		m.pending[producer] = make(pendingOffsets)
+// pendingOffsets holds the offsets of open transactions.
+type pendingOffsets struct {
+	// byGroup has at most one offset per producer and partition, in the order of the log.
+	byGroup    map[string]map[protocol.TopicPartition][]pendingOffset
+	byProducer map[int64]map[offsetName]struct{}
+	memory     *Memory
+	// bytes is what each group's pending offsets are charged in memory.
+	bytes map[string]int
+}
+
+func newPendingOffsets(memory *Memory) *pendingOffsets {
+	return &pendingOffsets{
+		byGroup:    make(map[string]map[protocol.TopicPartition][]pendingOffset),
+		byProducer: make(map[int64]map[offsetName]struct{}),
+		memory:     memory, bytes: make(map[string]int),
 	}
-	m.pending[producer][name] = o
 }
 
-// supersedePending drops the pending offsets of a key that precede the record at
-// the given log offset. The last record of a key wins, not the last marker, because
-// that is the record that compaction keeps.
-func (m *Machine) supersedePending(name offsetName, logOffset int64) {
-	for _, offsets := range m.pending {
-		if o, ok := offsets[name]; ok && o.logOffset <= logOffset {
-			delete(offsets, name)
+func (p *pendingOffsets) of(name offsetName) []pendingOffset {
+	return p.byGroup[name.group][name.TopicPartition]
+}
+
+func (p *pendingOffsets) has(group, topic string, partition int32) bool {
+	return len(p.byGroup[group][protocol.TopicPartition{Topic: topic, Partition: partition}]) > 0
+}
+
+func (p *pendingOffsets) index(name offsetName, producerID int64) int {
+	return slices.IndexFunc(p.of(name), func(o pendingOffset) bool { return o.producerID == producerID })
+}
+
+// partitions returns a group's partitions with pending offsets, sorted.
+func (p *pendingOffsets) partitions(group string) []protocol.TopicPartition {
+	return slices.SortedFunc(maps.Keys(p.byGroup[group]), func(a, b protocol.TopicPartition) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+	})
+}
+
+func (p *pendingOffsets) add(name offsetName, o pendingOffset) {
+	if i := p.index(name, o.producerID); i >= 0 {
+		p.remove(name, i, i+1)
+	}
+	if p.byGroup[name.group] == nil {
+		p.byGroup[name.group] = make(map[protocol.TopicPartition][]pendingOffset)
+	}
+	if p.byProducer[o.producerID] == nil {
+		p.byProducer[o.producerID] = make(map[offsetName]struct{})
+	}
+	p.byGroup[name.group][name.TopicPartition] = append(p.of(name), o)
+	p.byProducer[o.producerID][name] = struct{}{}
+	p.charge(name.group, pendingSize(name.group, name.Topic, o.offset.metadata))
+}
+
+// remove drops the pending offsets from i to j, exclusive, of one key.
+func (p *pendingOffsets) remove(name offsetName, i, j int) {
+	offsets := p.of(name)
+	for _, o := range offsets[i:j] {
+		p.charge(name.group, -pendingSize(name.group, name.Topic, o.offset.metadata))
+		if delete(p.byProducer[o.producerID], name); len(p.byProducer[o.producerID]) == 0 {
+			delete(p.byProducer, o.producerID)
 		}
+	}
+	if rest := slices.Delete(offsets, i, j); len(rest) > 0 {
+		p.byGroup[name.group][name.TopicPartition] = rest
+	} else if delete(p.byGroup[name.group], name.TopicPartition); len(p.byGroup[name.group]) == 0 {
+		delete(p.byGroup, name.group)
+	}
+}
+
+// supersede drops all pending offsets of a key. The last record of a key wins, not the last
+// marker, because that is the record that compaction keeps.
+func (p *pendingOffsets) supersede(name offsetName) {
+	if n := len(p.of(name)); n > 0 {
+		p.remove(name, 0, n)
+	}
+}
+
+func (p *pendingOffsets) charge(group string, bytes int) {
+	p.memory.used.Add(int64(bytes))
+	if p.bytes[group] += bytes; p.bytes[group] == 0 {
+		delete(p.bytes, group)
+	}
+}
+
+func (p *pendingOffsets) release() {
+	for group, bytes := range p.bytes {
+		p.charge(group, -bytes)
 	}
 }
 
@@ -47,31 +149,14 @@ func (m *Machine) replayMarker(rec coordinator.Record) error {
 	if err := key.ReadFrom(rec.Key); err != nil {
 		return fmt.Errorf("key of a transaction marker: %w", err)
 	}
-	offsets := m.pending[rec.ProducerID]
-	switch key.Type {
-	case kmsg.ControlRecordKeyTypeAbort:
-		delete(m.pending, rec.ProducerID)
-	case kmsg.ControlRecordKeyTypeCommit:
-		delete(m.pending, rec.ProducerID)
-		for name, o := range offsets {
-			m.supersedePending(name, o.logOffset)
-			m.ensureGroup(name.group).putOffset(name.topic, name.partition, o.offset)
+	for name := range m.pending.byProducer[rec.ProducerID] {
+		switch i := m.pending.index(name, rec.ProducerID); key.Type {
+		case kmsg.ControlRecordKeyTypeAbort:
+			m.pending.remove(name, i, i+1)
+		case kmsg.ControlRecordKeyTypeCommit:
+			m.ensureGroup(name.group).putOffset(name.Topic, name.Partition, m.pending.of(name)[i].offset)
+			m.pending.remove(name, 0, i+1) // it supersedes the earlier ones
 		}
 	}
 	return nil
-}
-
-// warnOpenTransactions names the groups with offsets in a transaction that has no
-// marker. They get their last committed offsets, as they would after an abort.
-func (m *Machine) warnOpenTransactions() {
-	for producer, offsets := range m.pending {
-		counts := make(map[string]int)
-		for name := range offsets {
-			counts[name.group]++
-		}
-		for group, count := range counts {
-			m.log.Warn().Str("group", group).Int64("producer_id", producer).Int("offsets", count).
-				Msg("the group has offsets in an open transaction, which klamm cannot complete; serving its last committed offsets")
-		}
-	}
 }

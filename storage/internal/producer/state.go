@@ -2,6 +2,7 @@ package producer
 
 import (
 	"cmp"
+	"iter"
 	"slices"
 	"time"
 
@@ -161,6 +162,8 @@ type State struct {
 	// the transactions that it ends.
 	Pending []Entry
 	ending  []endedTxn
+	// Verifications are the pending ones, by producer ID. The map may be nil.
+	Verifications map[int64]*Verification
 }
 
 // NewState returns a state without producers.
@@ -263,6 +266,7 @@ func (s *State) Commit(aborted []AbortedTxn, now time.Time) []AbortedTxn {
 		opens := p.TxnFirstOffset != NoTxn && p.TxnFirstOffset != known.TxnFirstOffset
 		*known = *p
 		known.SeenMs = now.UnixMilli()
+		s.outdateVerification(known)
 		if opens {
 			s.open = append(s.open, openTxn{p.ID, p.TxnFirstOffset})
 		}
@@ -296,6 +300,17 @@ func (s *State) CloseTxn(producerID, firstOffset int64) {
 	if i := slices.Index(s.open, openTxn{producerID, firstOffset}); i >= 0 {
 		s.open = slices.Delete(s.open, i, i+1)
 		s.ByID[producerID].TxnFirstOffset = NoTxn
+	}
+}
+
+// Open returns the producers with an open transaction, by its first offset.
+func (s *State) Open() iter.Seq[*Entry] {
+	return func(yield func(*Entry) bool) {
+		for _, o := range s.open {
+			if !yield(s.ByID[o.producerID]) {
+				return
+			}
+		}
 	}
 }
 
@@ -349,6 +364,11 @@ func (p *Entry) Expired(nowMs, afterMs int64) bool {
 	return p.TxnFirstOffset == NoTxn && nowMs-p.LastTimestamp >= afterMs
 }
 
+// Fences returns the error for a batch of an earlier epoch.
+func (p *Entry) Fences(epoch int16) error {
+	return protocol.Errorf(protocol.ErrInvalidProducerEpoch, "epoch %d of producer %d is behind %d", epoch, p.ID, p.Epoch)
+}
+
 // checkData checks a data batch against the state of its producer.
 func checkData(p *Entry, b batch.Batch, from Origin) error {
 	if from == FromLog {
@@ -356,8 +376,7 @@ func checkData(p *Entry, b batch.Batch, from Origin) error {
 	}
 	epoch, first := b.ProducerEpoch(), b.BaseSequence()
 	if epoch < p.Epoch {
-		return protocol.Errorf(protocol.ErrInvalidProducerEpoch,
-			"epoch %d of producer %d is behind %d", epoch, p.ID, p.Epoch)
+		return p.Fences(epoch)
 	}
 	if from == FromClient && p.Epoch != -1 {
 		// An unknown producer, or one whose state has expired, may begin anywhere.
@@ -379,8 +398,7 @@ func checkMarker(p *Entry, b batch.Batch, marker Marker, from Origin) error {
 		return nil
 	}
 	if b.ProducerEpoch() < p.Epoch {
-		return protocol.Errorf(protocol.ErrInvalidProducerEpoch,
-			"epoch %d of producer %d is behind %d", b.ProducerEpoch(), p.ID, p.Epoch)
+		return p.Fences(b.ProducerEpoch())
 	}
 	if marker.CoordinatorEpoch < p.CoordinatorEpoch {
 		return protocol.Errorf(protocol.ErrTransactionCoordinatorFenced,
