@@ -26,6 +26,8 @@ type APIConfig struct {
 	AutoCreate *brokerapi.AutoCreate
 	// InternalTopics creates the topics of coordinators; likewise.
 	InternalTopics *brokerapi.AutoCreate
+	// Transactions, if set, adds the APIs of transactions. See also Transactions.Produce.
+	Transactions *Transactions
 	// TokenSecretKey is delegation.token.secret.key; empty disables tokens.
 	TokenSecretKey string
 	// KRaftVersion returns the finalized kraft.version; nil = 0.
@@ -49,6 +51,9 @@ func (b *Broker) APIs(cfg APIConfig) []server.API {
 		ExpectTopics: func(appear bool, names []string) brokerapi.Expectation {
 			return b.applied.ExpectTopics(appear, names)
 		},
+	}
+	if cfg.Transactions != nil {
+		admin.Transactions = cfg.Transactions.service
 	}
 	apis := append([]server.API{api.ApiVersions(env), api.DescribeCluster(env), api.DescribeACLs(env), api.DescribeConfigs(env)}, admin.APIs()...)
 	return append(append(apis, cfg.Data...), cfg.Groups...)

@@ -19,6 +19,7 @@ import (
 type Broker struct {
 	cfg         Config
 	log         zerolog.Logger
+	baseLog     zerolog.Logger // without the component
 	incarnation protocol.UUID
 	seen        *Applied // what has arrived, acted on or not
 	applied     *Applied
@@ -41,6 +42,7 @@ func New(cfg Config, log zerolog.Logger) *Broker {
 	b := &Broker{
 		cfg:         cfg,
 		log:         log.With().Str("component", "broker").Int32("broker", int32(cfg.NodeID)).Logger(),
+		baseLog:     log,
 		incarnation: protocol.NewUUID(),
 		seen:        newApplied(nil, nil),
 		serving:     make(chan struct{}),

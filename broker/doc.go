@@ -19,9 +19,9 @@
 // shutdown as clean.
 //
 // Goroutines: Run owns heartbeats, producer ID allocation, queries of the controller's
-// high watermark, topic auto-creation and Config.Background. The metadata goroutine
-// calls Publish, which waits for the replicas. Broker.mu, heart.mu, Applied.mu,
-// ProducerIDs.mu and catchUp.mu are leaf locks.
+// high watermark, topic auto-creation and Config.Background, which includes
+// Transactions.Run. The metadata goroutine calls Publish, which waits for the replicas.
+// Broker.mu, heart.mu, Applied.mu, ProducerIDs.mu and catchUp.mu are leaf locks.
 //
 // Start reading at Run.
 package broker

@@ -45,39 +45,53 @@ func newProducerIDs(controller Controller, node protocol.NodeID, epoch func() pr
 	}
 }
 
-// Next returns an id that nobody else gets. Where the controller has to be asked
-// for a block first it waits, until ctx ends or the controller refuses.
+// Next returns an ID that nobody else gets. If it needs a block from the controller, it waits
+// until ctx ends or the controller refuses.
 func (p *ProducerIDs) Next(ctx context.Context) (int64, error) {
-	asked := false
 	for {
-		p.mu.Lock()
-		if p.current.empty() {
-			p.current, p.next = p.next, block{}
-		}
-		if id := p.current.start; !p.current.empty() {
-			p.current.start++
-			if p.current.end-p.current.start < prefetchBelow && p.next.empty() {
-				p.ask()
-			}
-			p.mu.Unlock()
+		if id, ok := p.TryNext(); ok {
 			return id, nil
 		}
-		changed, failed := p.changed, p.failed
-		if !asked {
-			p.failed, failed = nil, nil
-			p.ask()
-			asked = true
-		}
-		p.mu.Unlock()
-		if failed != nil {
-			return -1, failed
-		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return -1, fmt.Errorf("%w: no block of producer ids yet", protocol.ErrCoordinatorLoadInProgress)
+		if err := p.Wait(ctx); err != nil {
+			return -1, err
 		}
 	}
+}
+
+// TryNext is Next without waiting. It requests the next block in time.
+func (p *ProducerIDs) TryNext() (int64, bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.current.empty() {
+		p.current, p.next = p.next, block{}
+	}
+	id, ok := p.current.start, !p.current.empty()
+	if ok {
+		p.current.start++
+	}
+	if p.current.end-p.current.start < prefetchBelow && p.next.empty() {
+		p.ask()
+	}
+	return id, ok
+}
+
+// Wait returns when an ID is available, ctx has ended or the controller has refused a block.
+func (p *ProducerIDs) Wait(ctx context.Context) error {
+	p.mu.Lock()
+	changed, available := p.changed, !p.current.empty() || !p.next.empty()
+	p.mu.Unlock()
+	if available {
+		return nil
+	}
+	p.ask()
+	select {
+	case <-changed:
+	case <-ctx.Done():
+		return fmt.Errorf("%w: no block of producer ids yet", protocol.ErrCoordinatorLoadInProgress)
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.failed
 }
 
 func (p *ProducerIDs) ask() {

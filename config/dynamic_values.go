@@ -29,6 +29,8 @@ type Dynamic struct {
 	// replicas, spelled as in Dirs.Log. Default: none.
 	CordonedDirs []string
 	Cleaner      Cleaner
+	// VerifyTransactions is transaction.partition.verification.enable. Default true.
+	VerifyTransactions bool
 }
 
 // Connections bound the connections that a node accepts. The defaults bound
@@ -81,6 +83,8 @@ func ResolveDynamic(l Layers, listeners []string) Dynamic {
 		CordonedDirs:    l.cordonedDirs(),
 		Cleaner:         l.cleaner(),
 		MoveRate:        l.throttleRate(moveRateKey),
+
+		VerifyTransactions: l.brokerParsed("transaction.partition.verification.enable").Bool,
 	}
 	// What cannot be read was refused when it was set.
 	overrides, _ := parsePerIP(l.brokerText(perIPOverridesKey))

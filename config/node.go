@@ -12,19 +12,20 @@ type Config struct {
 	// File is where it was read from, for messages.
 	File string
 
-	Node       Node
-	Listeners  Listeners
-	Quorum     Quorum
-	Dirs       Dirs
-	Metadata   Metadata
-	Topics     Topics
-	Controller Controller
-	Broker     Broker
-	Replicas   Replicas
-	Groups     Groups
-	Network    Network
-	Storage    Storage
-	Telemetry  Telemetry
+	Node         Node
+	Listeners    Listeners
+	Quorum       Quorum
+	Dirs         Dirs
+	Metadata     Metadata
+	Topics       Topics
+	Controller   Controller
+	Broker       Broker
+	Replicas     Replicas
+	Groups       Groups
+	Transactions Transactions
+	Network      Network
+	Storage      Storage
+	Telemetry    Telemetry
 
 	Authorization Authorization
 	Tokens        Tokens

@@ -55,6 +55,7 @@ func (r *reader) config() *Config {
 		MoveWindow:    time.Duration(r.long("alter.log.dirs.replication.quota.window.size.seconds")) * time.Second,
 	}
 	c.Groups = r.groups()
+	c.Transactions = r.transactions()
 	c.Network = r.network()
 	c.Telemetry = r.telemetry()
 	c.Storage = Storage{

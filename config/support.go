@@ -47,13 +47,14 @@ var (
 	noSampling      = Support{NotApplicable, "klamm exports counters and gauges, which Prometheus samples"}
 	noPreallocation = Support{NotApplicable, "klamm leaves the allocation of segment files to the Linux file system"}
 	fixedStartOrder = Support{NotApplicable, "controller listeners serve super users at once, and broker listeners open after the ACLs are loaded"}
+	exactTimeouts   = Support{NotApplicable, "klamm aborts each transaction at its timeout"}
 	kafkaInternal   = Support{NotApplicable, "it is specific to Kafka's implementation"}
 
 	noClientTelemetry = Support{Unsupported, "klamm does not collect client metrics"}
 	noNewGroups       = Support{Unsupported, "klamm supports only the classic group protocol"}
 	noReporters       = Support{Unsupported, "klamm exports metrics only through klamm.metrics.listener"}
 	noTieredStorage   = Support{Unsupported, "klamm does not support tiered storage"}
-	noTransactions    = Support{Unsupported, "klamm does not support transactions"}
+	noTwoPhaseCommit  = Support{Unsupported, "two-phase commit needs InitProducerId v6, which Kafka has not released"}
 	noUnstable        = Support{Unsupported, "klamm implements only released versions"}
 	notPerListener    = Support{Unsupported, "the key cannot be set per listener"}
 	staticOnly        = Support{Unsupported, "klamm reads the key only from the static configuration"}

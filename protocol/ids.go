@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"encoding/base64"
 	"fmt"
+	"iter"
 )
 
 // Integers of the protocol that would be swapped by mistake if they were plain.
@@ -104,3 +105,19 @@ func (tp TopicPartition) Compare(o TopicPartition) int {
 
 // DebuggingReplica is the replica ID of a Fetch or ListOffsets request that followers serve too.
 const DebuggingReplica = -2
+
+// ByTopic returns the runs of partitions that have the same topic, as requests nest them.
+func ByTopic(partitions []TopicPartition) iter.Seq2[string, []int32] {
+	return func(yield func(string, []int32) bool) {
+		ids, from := make([]int32, len(partitions)), 0
+		for i, tp := range partitions {
+			ids[i] = tp.Partition
+			if end := i + 1; end == len(partitions) || partitions[end].Topic != tp.Topic {
+				if !yield(tp.Topic, ids[from:end:end]) {
+					return
+				}
+				from = end
+			}
+		}
+	}
+}

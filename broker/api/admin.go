@@ -9,6 +9,7 @@ import (
 
 	shared "github.com/klamm/klamm/api"
 	"github.com/klamm/klamm/broker/controllerclient"
+	"github.com/klamm/klamm/broker/internal/txn"
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
@@ -66,7 +67,9 @@ type Admin struct {
 	// InternalTopics creates the topics of coordinators when they are first
 	// asked for. Nil: they are not created.
 	InternalTopics *AutoCreate
-	Log            zerolog.Logger
+	// Transactions is set by broker.APIs. Without it there is no transaction coordinator.
+	Transactions *txn.Service
+	Log          zerolog.Logger
 }
 
 // APIs returns what the server serves by this handler.
@@ -74,7 +77,7 @@ func (a *Admin) APIs() []server.API {
 	if a.RequestTimeout == 0 {
 		a.RequestTimeout = 30 * time.Second
 	}
-	return append(server.SASLAPIs(),
+	return append(append(server.SASLAPIs(), a.transactionAPIs()...),
 		server.Serve(kmsg.Metadata, a.metadata),
 		server.Serve(kmsg.FindCoordinator, a.findCoordinator),
 		server.Serve(kmsg.CreateTopics, a.createTopics),

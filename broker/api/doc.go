@@ -6,12 +6,14 @@
 //
 //	broker/replica            Produce, Fetch, ListOffsets
 //	broker/coordinator        groups and their offsets
+//	broker/internal/txn       transactions
 //	broker/controllerclient   metadata changes, DescribeQuorum
 //	the applied image         Metadata, FindCoordinator and other reads
 //
 // APIs that controllers also serve are in the top-level package api.
 //
-// Handlers run on their connection's goroutine and wait only in Answer.Wait.
+// Handlers run on their connection's goroutine and wait in Answer.Wait. Only a Produce that
+// begins a transaction in a partition waits before that, for its coordinator.
 // AutoCreate.Run is the only background goroutine. A handler must not copy a large
 // result for each repetition of a name in the request: the server limits the entries of
 // a request and the encoded size of a response, but not what is built in between.

@@ -34,19 +34,19 @@ const (
 // is no coordinator, and come again after a while.
 const internalTopicWait = 3 * time.Second
 
-// findCoordinator names the leader of the partition that a key belongs to. The
-// topic is created where it is not there yet.
-func (a *Admin) findCoordinator(_ context.Context, req *server.Request) server.Answer {
+// findCoordinator names the leader of the partition that a key belongs to. It creates the
+// coordinators' topic if necessary.
+func (a *Admin) findCoordinator(ctx context.Context, req *server.Request) server.Answer {
 	body := req.Body.(*kmsg.FindCoordinatorRequest)
-	listener := req.Conn.Listener
-	answer := func() server.Answer { return server.Answer{Response: a.coordinators(body, listener)} }
-	if coordinatorKind(body) != groupCoordinator || a.InternalTopics == nil || body.Version >= 4 && len(body.CoordinatorKeys) == 0 {
+	listener, topic := req.Conn.Listener, a.coordinatorTopic(ctx, coordinatorKind(body))
+	answer := func() server.Answer { return server.Answer{Response: a.coordinators(body, topic, listener)} }
+	if topic == "" || a.InternalTopics == nil || body.Version >= 4 && len(body.CoordinatorKeys) == 0 {
 		return answer()
 	}
-	if _, ok := a.Image().Topic(protocol.OffsetsTopic); ok {
+	if _, ok := a.Image().Topic(topic); ok {
 		return answer()
 	}
-	names := []string{protocol.OffsetsTopic}
+	names := []string{topic}
 	expected := a.expect(true, false, names)
 	a.InternalTopics.Add(names, controllerclient.Origin{Self: true}) // the client need not be allowed to create it
 	if expected == nil {
@@ -56,11 +56,20 @@ func (a *Admin) findCoordinator(_ context.Context, req *server.Request) server.A
 	return closing(expected, server.Answer{Wait: func(ctx context.Context) server.Answer {
 		ctx, cancel := context.WithDeadline(ctx, deadline)
 		defer cancel()
-		// Where it does not come in time the client is told to ask again; why, the
-		// creation has logged.
-		_ = expected.Wait(ctx, names)
+		_ = expected.Wait(ctx, names) // otherwise the client retries, and the creation has logged why
 		return answer()
 	}})
+}
+
+// coordinatorTopic returns the topic of a kind of coordinator, or "" if there are none.
+func (a *Admin) coordinatorTopic(ctx context.Context, kind int8) string {
+	switch {
+	case kind == groupCoordinator:
+		return protocol.OffsetsTopic
+	case kind == transactionCoordinator && a.Transactions != nil && a.Transactions.Available(ctx) == nil:
+		return protocol.TransactionStateTopic
+	}
+	return ""
 }
 
 // coordinatorKind is the kind that is asked for: v0 knows groups alone.
@@ -71,11 +80,9 @@ func coordinatorKind(req *kmsg.FindCoordinatorRequest) int8 {
 	return req.CoordinatorType
 }
 
-// coordinators answers COORDINATOR_NOT_AVAILABLE where there is no coordinator,
-// or none that the client can reach; for transactions and share groups there
-// is none in this version. Clients take this code for a cluster that is still
-// starting, and ask again until their own timeout.
-func (a *Admin) coordinators(req *kmsg.FindCoordinatorRequest, listener string) *kmsg.FindCoordinatorResponse {
+// coordinators responds with COORDINATOR_NOT_AVAILABLE if there is no coordinator that the
+// client can reach, as for all share groups. Clients retry until their own timeout.
+func (a *Admin) coordinators(req *kmsg.FindCoordinatorRequest, topic, listener string) *kmsg.FindCoordinatorResponse {
 	resp := kmsg.NewPtrFindCoordinatorResponse()
 	resp.Version = req.Version
 	kind := coordinatorKind(req)
@@ -85,7 +92,7 @@ func (a *Admin) coordinators(req *kmsg.FindCoordinatorRequest, listener string) 
 		code, text := protocol.ErrCoordinatorNotAvailable, notAvailableText
 		if !known || kind == shareCoordinator {
 			code, text = protocol.ErrInvalidRequest, shared.InvalidRequestText
-		} else if id, ep, ok := a.groupCoordinator(kind, req.CoordinatorKey, listener); ok {
+		} else if id, ep, ok := a.coordinator(topic, req.CoordinatorKey, listener); ok {
 			code, text = protocol.None, noErrorText
 			resp.NodeID, resp.Host, resp.Port = int32(id), ep.Host, int32(ep.Port)
 		}
@@ -106,7 +113,7 @@ func (a *Admin) coordinators(req *kmsg.FindCoordinatorRequest, listener string) 
 			c.ErrorCode = int16(protocol.ErrInvalidRequest)
 		default:
 			c.ErrorCode = int16(protocol.ErrCoordinatorNotAvailable)
-			if id, ep, ok := a.groupCoordinator(kind, key, listener); ok {
+			if id, ep, ok := a.coordinator(topic, key, listener); ok {
 				c.ErrorCode = int16(protocol.None)
 				c.NodeID, c.Host, c.Port = int32(id), ep.Host, int32(ep.Port)
 			}
@@ -116,17 +123,14 @@ func (a *Admin) coordinators(req *kmsg.FindCoordinatorRequest, listener string) 
 	return resp
 }
 
-// groupCoordinator is the leader of a group's partition, and where it listens.
-func (a *Admin) groupCoordinator(kind int8, group, listener string) (id protocol.NodeID, ep record.Endpoint, ok bool) {
-	if kind != groupCoordinator {
-		return 0, ep, false
-	}
+// coordinator returns the leader of a key's partition, and its endpoint.
+func (a *Admin) coordinator(topicName, key, listener string) (id protocol.NodeID, ep record.Endpoint, ok bool) {
 	img := a.Image()
-	topic, ok := img.Topic(protocol.OffsetsTopic)
+	topic, ok := img.Topic(topicName)
 	if !ok {
 		return 0, ep, false
 	}
-	p, ok := topic.Partition(coordinator.PartitionOf(group, topic.NumPartitions()))
+	p, ok := topic.Partition(coordinator.PartitionOf(key, topic.NumPartitions()))
 	if !ok {
 		return 0, ep, false
 	}

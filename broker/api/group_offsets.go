@@ -31,56 +31,64 @@ func findTopic(img *metadata.Image, byID bool, name string, id protocol.UUID) (*
 	return nil, protocol.ErrUnknownTopicOrPartition
 }
 
-// commit commits the offsets of partitions that exist. The others have their
-// answer already, and a commit of none but those is none of the coordinator's.
+// offsetCommit collects the offsets of a request whose partitions exist.
+type offsetCommit struct {
+	event group.Commit
+	codes []*int16 // where the response has the result of each offset
+}
+
+// add takes one offset. topic is nil if it does not exist, and then code is already set.
+func (c *offsetCommit) add(topic *metadata.Topic, partition int32, offset int64, leaderEpoch int32, text *string, code *int16) {
+	if topic == nil {
+		return
+	}
+	if _, ok := topic.Partition(partition); !ok {
+		*code = int16(protocol.ErrUnknownTopicOrPartition)
+		return
+	}
+	o := group.NewOffset{
+		TopicIDPartition: group.TopicIDPartition{Topic: topic.Name, ID: topic.ID, Partition: partition},
+		Offset:           offset, LeaderEpoch: leaderEpoch,
+	}
+	if text != nil {
+		o.Metadata = *text
+	}
+	c.event.Offsets, c.codes = append(c.event.Offsets, o), append(c.codes, code)
+}
+
+// settle puts the coordinator's results, or its failure, into the response.
+func (c *offsetCommit) settle(committed []group.Committed, failure protocol.Error) {
+	for i, code := range c.codes {
+		if *code = int16(failure); failure == protocol.None {
+			*code = int16(committed[i].Err)
+		}
+	}
+}
+
+// commit commits the offsets of partitions that exist. Without any, the coordinator is not asked.
 func (h *Groups) commit(_ context.Context, req *server.Request) server.Answer {
 	body := req.Body.(*kmsg.OffsetCommitRequest)
 	img := h.images.Image()
-	resp := kmsg.NewPtrOffsetCommitResponse()
-	resp.Version = body.Version
-	resp.Topics = make([]kmsg.OffsetCommitResponseTopic, len(body.Topics))
-	event := group.Commit{
+	resp := &kmsg.OffsetCommitResponse{Version: body.Version, Topics: make([]kmsg.OffsetCommitResponseTopic, len(body.Topics))}
+	commit := offsetCommit{event: group.Commit{
 		Group: body.Group, Member: body.MemberID, Instance: body.InstanceID, Generation: body.Generation,
 		RetentionMs: body.RetentionTimeMillis, FromNine: body.Version >= 9,
-	}
-	var answers []*int16 // one per offset of the event
-	for i := range body.Topics {
-		t, r := &body.Topics[i], &resp.Topics[i]
+	}}
+	for i, t := range body.Topics {
+		r := &resp.Topics[i]
+		r.Topic, r.TopicID, r.Partitions = t.Topic, t.TopicID, make([]kmsg.OffsetCommitResponseTopicPartition, len(t.Partitions))
 		topic, code := findTopic(img, body.Version >= commitByID, t.Topic, t.TopicID)
-		r.Topic, r.TopicID = t.Topic, t.TopicID
-		r.Partitions = make([]kmsg.OffsetCommitResponseTopicPartition, len(t.Partitions))
-		for j := range t.Partitions {
-			p, out := &t.Partitions[j], &r.Partitions[j]
-			out.Partition, out.ErrorCode = p.Partition, int16(code)
-			if topic == nil {
-				continue
-			}
-			if _, ok := topic.Partition(p.Partition); !ok {
-				out.ErrorCode = int16(protocol.ErrUnknownTopicOrPartition)
-				continue
-			}
-			offset := group.NewOffset{
-				TopicIDPartition: group.TopicIDPartition{Topic: topic.Name, ID: topic.ID, Partition: p.Partition},
-				Offset:           p.Offset, LeaderEpoch: p.LeaderEpoch,
-			}
-			if p.Metadata != nil {
-				offset.Metadata = *p.Metadata
-			}
-			event.Offsets = append(event.Offsets, offset)
-			answers = append(answers, &out.ErrorCode)
+		for j, p := range t.Partitions {
+			r.Partitions[j].Partition, r.Partitions[j].ErrorCode = p.Partition, int16(code)
+			commit.add(topic, p.Partition, p.Offset, p.LeaderEpoch, p.Metadata, &r.Partitions[j].ErrorCode)
 		}
 	}
-	if len(event.Offsets) == 0 {
+	if len(commit.codes) == 0 {
 		return server.Answer{Response: resp}
 	}
-	return h.settle(h.submit(img, body.Group, event), func(answer any, err error) kmsg.Response {
+	return h.settle(h.submit(img, body.Group, commit.event), func(answer any, err error) kmsg.Response {
 		committed, _ := answer.([]group.Committed)
-		for i, code := range answers {
-			*code = int16(protocol.CodeOf(err))
-			if err == nil {
-				*code = int16(committed[i].Err)
-			}
-		}
+		commit.settle(committed, protocol.CodeOf(err))
 		return resp
 	})
 }

@@ -6,57 +6,51 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/broker/internal/txn"
+	"github.com/klamm/klamm/broker/internal/txnstate"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
 )
 
-// producerIDWait is how long a producer waits for a block of ids to arrive from
-// the controller. Beyond it the answer tells the producer to try again.
+// producerIDWait is how long a producer waits for a block of IDs from the controller before
+// it gets a retriable error.
 const producerIDWait = 5 * time.Second
 
-// initProducerID gives a producer its id. Without a transactional id every call
-// gives a new one, whatever id and epoch the producer had.
+// initProducerID gives a producer its ID and epoch. Without a transactional ID, every request
+// gets a new producer ID.
 func (a *Admin) initProducerID(_ context.Context, req *server.Request) server.Answer {
 	body := req.Body.(*kmsg.InitProducerIDRequest)
-	if code := checkInitProducerID(body); code != protocol.None {
-		return server.Answer{Response: initProducerIDResponse(req.Version, -1, code)}
-	}
 	deadline := req.Received.Add(producerIDWait)
 	return server.Answer{Wait: func(ctx context.Context) server.Answer {
-		ctx, cancel := context.WithDeadline(ctx, deadline)
-		defer cancel()
-		id, err := a.ProducerIDs.Next(ctx)
-		code := protocol.CodeOf(err)
+		producer, err := a.initProducer(ctx, body, deadline)
+		code := txn.CodeOf(err)
+		if code != protocol.None {
+			producer = txnstate.NoProducer
+		}
 		if code == protocol.ErrUnknownServerError {
 			a.Log.Error().Err(err).Msg("failed to allocate a producer ID")
 		}
-		return server.Answer{Response: initProducerIDResponse(req.Version, id, code)}
+		return server.Answer{Response: &kmsg.InitProducerIDResponse{
+			Version: body.Version, ErrorCode: fencedCode(code, body.Version >= 4), ProducerID: producer.ID, ProducerEpoch: producer.Epoch,
+		}}
 	}}
 }
 
-// checkInitProducerID refuses what Kafka refuses, and everything about
-// transactions as long as there is no transaction coordinator: the code makes
-// clients look for it again.
-func checkInitProducerID(body *kmsg.InitProducerIDRequest) protocol.Error {
-	if body.TransactionalID != nil && *body.TransactionalID == "" {
-		return protocol.ErrInvalidRequest
+func (a *Admin) initProducer(ctx context.Context, body *kmsg.InitProducerIDRequest, deadline time.Time) (txnstate.Producer, error) {
+	expected := txnstate.NoProducer
+	if body.Version >= 3 {
+		expected = txnstate.Producer{ID: body.ProducerID, Epoch: body.ProducerEpoch}
 	}
-	if body.Version >= 3 && (body.ProducerID == -1) != (body.ProducerEpoch == -1) {
-		return protocol.ErrInvalidRequest
+	switch id := body.TransactionalID; {
+	case id != nil && *id == "", (expected.ID == -1) != (expected.Epoch == -1):
+		return txnstate.NoProducer, protocol.ErrInvalidRequest
+	case id != nil && a.Transactions == nil:
+		return txnstate.NoProducer, protocol.ErrCoordinatorNotAvailable
+	case id != nil:
+		return a.Transactions.Init(ctx, txnstate.Init{TransactionalID: *id, TimeoutMs: body.TransactionTimeoutMillis, Expected: expected})
 	}
-	if body.TransactionalID != nil {
-		return protocol.ErrCoordinatorNotAvailable
-	}
-	return protocol.None
-}
-
-func initProducerIDResponse(version int16, id int64, code protocol.Error) *kmsg.InitProducerIDResponse {
-	resp := kmsg.NewPtrInitProducerIDResponse()
-	resp.Version = version
-	resp.ErrorCode = int16(code)
-	resp.ProducerID, resp.ProducerEpoch = id, 0
-	if code != protocol.None {
-		resp.ProducerID, resp.ProducerEpoch = -1, -1
-	}
-	return resp
+	ctx, cancel := context.WithDeadline(ctx, deadline)
+	defer cancel()
+	id, err := a.ProducerIDs.Next(ctx)
+	return txnstate.Producer{ID: id}, err
 }

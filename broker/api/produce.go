@@ -9,6 +9,7 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/broker/internal/txn"
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
@@ -46,6 +47,9 @@ var internalTopics = map[string]bool{
 // reader, so batches of one connection are appended in the order in which they
 // were sent, and waits for the high watermark on the writer.
 type Produce struct {
+	// Transactions is set by broker.Transactions.Produce. Without it transactional batches are refused.
+	Transactions *txn.Service
+
 	images     imageSource
 	partitions partitionSource
 	log        zerolog.Logger
@@ -73,6 +77,7 @@ type produceRun struct {
 	deadline time.Time
 	topics   []produceTopic
 	entries  []produceEntry
+	writer   *txn.Writer // of the transactional batches, if any
 }
 
 // produceTopic is a topic of the request, by name or, from v13 on, by id; the
@@ -90,6 +95,7 @@ type produceEntry struct {
 	records   []byte      // aliases the frame
 	batch     batch.Batch // aliases the frame; nil unless it could be cut
 	partition *replica.Partition
+	options   storage.AppendOptions
 
 	appended      replica.Appended
 	inLog         bool // appended is set
@@ -102,7 +108,7 @@ type produceEntry struct {
 
 // Handle appends what can be appended and answers, or leaves the answer to the
 // writer where acks=all has to wait for other replicas.
-func (h *Produce) Handle(_ context.Context, req *server.Request) server.Answer {
+func (h *Produce) Handle(ctx context.Context, req *server.Request) server.Answer {
 	body := req.Body.(*kmsg.ProduceRequest)
 	run := &produceRun{
 		h: h, version: body.Version, acks: body.Acks, listener: req.Conn.Listener,
@@ -113,7 +119,7 @@ func (h *Produce) Handle(_ context.Context, req *server.Request) server.Answer {
 		run.failAll(err)
 		return run.answer()
 	}
-	run.resolve()
+	run.resolve(req.ClientID == adminClient)
 	if body.Acks < acksAll || body.Acks > acksOne {
 		for i := range run.entries {
 			if e := &run.entries[i]; e.err == nil {
@@ -121,6 +127,9 @@ func (h *Produce) Handle(_ context.Context, req *server.Request) server.Answer {
 			}
 		}
 		return run.answer()
+	}
+	if run.writer != nil {
+		run.admitTransaction(ctx)
 	}
 	for i := range run.entries {
 		if e := &run.entries[i]; e.err == nil {
@@ -212,29 +221,6 @@ func (run *produceRun) listEntry(lists *produceLists, topic int, p *kmsg.Produce
 	})
 }
 
-// checkTransactions refuses a request as a whole whose transactional batches do
-// not belong to one transactional producer. Plain batches beside them are fine.
-func (run *produceRun) checkTransactions(body *kmsg.ProduceRequest) error {
-	producer, found := int64(0), false
-	for i := range run.entries {
-		b, _, err := batch.Next(run.entries[i].records)
-		if err != nil || !b.IsTransactional() {
-			continue
-		}
-		if body.TransactionID == nil {
-			return protocol.ErrTransactionalIDAuthorizationFailed
-		}
-		if !b.HasProducerID() {
-			continue
-		}
-		if found && b.ProducerID() != producer {
-			return protocol.Errorf(protocol.ErrInvalidProducerIDMapping, "Transactional records contained more than one producer ID")
-		}
-		producer, found = b.ProducerID(), true
-	}
-	return nil
-}
-
 func (run *produceRun) failAll(err error) {
 	for i := range run.entries {
 		run.entries[i].err = err
@@ -242,7 +228,7 @@ func (run *produceRun) failAll(err error) {
 }
 
 // resolve finds the partitions on this broker and cuts their batches.
-func (run *produceRun) resolve() {
+func (run *produceRun) resolve(mayWriteInternal bool) {
 	img := run.h.images.Image()
 	for i := range run.entries {
 		e := &run.entries[i]
@@ -261,6 +247,9 @@ func (run *produceRun) resolve() {
 		}
 		if e.batch, e.err = cutBatch(e.records, run.version); e.err == nil && !ok {
 			e.err = protocol.ErrNotLeaderForPartition
+		}
+		if e.err == nil && !mayWriteInternal && internalTopics[topic.Name] {
+			e.err = protocol.ErrInvalidTopicException
 		}
 	}
 }
@@ -285,28 +274,17 @@ func resolveProduceTopic(img *metadata.Image, topic *produceTopic, byID bool) (*
 
 // append validates one batch and appends it.
 func (run *produceRun) append(e *produceEntry, req *server.Request) {
-	if internalTopics[e.partition.TopicPartition().Topic] && req.ClientID != adminClient {
-		e.err = protocol.ErrInvalidTopicException
-		return
-	}
-	if e.batch.IsTransactional() {
-		// Only a transaction coordinator could have begun a transaction on this
-		// partition, and there is none yet. Kafka's later clients abort their
-		// transaction on the second code (KIP-890).
-		e.err = protocol.ErrInvalidTxnState
-		if run.version > 10 {
-			e.err = protocol.ErrTransactionAbortable
-		}
-		e.logStart = e.partition.LogStartOffset()
+	if e.batch.IsTransactional() && !e.batch.HasProducerID() {
+		run.fail(e, run.transactionError(protocol.ErrTransactionAbortable)) // no marker could end it
 		return
 	}
 	if err := run.validate(e, req.Received); err != nil {
 		run.fail(e, err)
 		return
 	}
-	appended, err := e.partition.AppendAsLeader(e.batch, run.acks == acksAll, storage.AppendOptions{})
+	appended, err := e.partition.AppendAsLeader(e.batch, run.acks == acksAll, e.options)
 	if err != nil {
-		run.fail(e, err)
+		run.fail(e, run.transactionError(err))
 		return
 	}
 	e.appended, e.inLog, e.logStart = appended, true, appended.LogStartOffset

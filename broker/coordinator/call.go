@@ -53,27 +53,29 @@ func (c *Call) Wait(ctx context.Context) (any, error) {
 
 // committed waits at the partition, on the caller's goroutine.
 func (d *decision) committed(ctx context.Context, deadline time.Time) error {
-	if d.after.FlushDue {
-		if err := d.from.Flush(d.after); err != nil {
-			return clientError(err)
+	return clientError(AwaitCommit(ctx, d.from, d.after, deadline))
+}
+
+// AwaitCommit waits until an append is committed. It returns the partition's error, ctx's, or
+// protocol.ErrRequestTimedOut at the deadline.
+func AwaitCommit(ctx context.Context, p Partition, a replica.Appended, deadline time.Time) error {
+	if a.FlushDue {
+		if err := p.Flush(a); err != nil {
+			return err
 		}
 	}
 	w := replica.NewWaiter(1)
 	for {
-		done, err := d.from.Committed(d.after)
-		if err != nil {
-			return clientError(err)
+		if done, err := p.Committed(a); done || err != nil {
+			return err
 		}
-		if done {
-			return nil
-		}
-		d.from.ParkForCommit(w, d.after)
+		p.ParkForCommit(w, a)
 		woken := w.Wait(ctx, deadline)
 		if err := ctx.Err(); err != nil {
 			return err
 		}
 		if !woken {
-			return clientError(protocol.ErrRequestTimedOut)
+			return protocol.ErrRequestTimedOut
 		}
 	}
 }

@@ -102,6 +102,8 @@ func devConfig(data, listen string, overrides []string) (*config.Config, error) 
 		"controller.listener.names=CONTROLLER",
 		// There is nobody else to hold a replica.
 		"offsets.topic.replication.factor=1",
+		"transaction.state.log.replication.factor=1",
+		"transaction.state.log.min.isr=1",
 	}
 	props, err := properties.Parse(strings.NewReader(strings.Join(text, "\n")))
 	if err != nil {

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -105,13 +104,12 @@ func describeDirs(cmd *cobra.Command, cfg *config.Config, overrides []string) (p
 // describeUnsupported prints the features that the node's data uses and klamm
 // lacks, and returns those that stop the start.
 func describeUnsupported(out io.Writer, cfg *config.Config, img *metadata.Image) (problems []string) {
-	transactions, txnErr := unsupported.Transactions(cfg.Dirs.All())
-	groups, groupErr := unsupported.Groups(cfg.Dirs.All())
-	if err := cmp.Or(txnErr, groupErr); err != nil {
+	groups, err := unsupported.Groups(cfg.Dirs.All())
+	if err != nil {
 		fmt.Fprintln(out, "warning: could not check all logs for unsupported features:", err)
 	}
 	var uses []string
-	for _, use := range slices.Concat(unsupported.InMetadata(img, cfg), transactions, groups) {
+	for _, use := range slices.Concat(unsupported.InMetadata(img, cfg), groups) {
 		if use.Guard {
 			problems = append(problems, use.String())
 		} else {

@@ -23,19 +23,20 @@ import (
 
 // brokerHalf is the broker with what it works on.
 type brokerHalf struct {
-	n          *node
-	meta       *metadata
-	configs    configs
-	store      *storage.Store // nil until the broker is registered
-	cleaner    *storage.Cleaner
-	replicas   *replica.Manager // likewise
-	puller     *fetcher.Pool    // likewise
-	heartbeats *controllerclient.Client
-	requests   *controllerclient.Client
-	autoCreate *brokerapi.AutoCreate
-	groups     *coordinator.Coordinator
-	throttles  throttles
-	broker     *broker.Broker
+	n            *node
+	meta         *metadata
+	configs      configs
+	store        *storage.Store // nil until the broker is registered
+	cleaner      *storage.Cleaner
+	replicas     *replica.Manager // likewise
+	puller       *fetcher.Pool    // likewise
+	heartbeats   *controllerclient.Client
+	requests     *controllerclient.Client
+	autoCreate   *brokerapi.AutoCreate
+	groups       *coordinator.Coordinator
+	transactions *broker.Transactions
+	throttles    throttles
+	broker       *broker.Broker
 }
 
 // runBroker lives the broker's life, and its listeners' from the moment that it
@@ -99,6 +100,8 @@ func (h *brokerHalf) build(below *stage, meta *metadata, moved func() <-chan str
 		return h.replicas.RunAssignments(ctx)
 	}, func(ctx context.Context) error {
 		return h.replicas.RunMoves(ctx)
+	}, func(ctx context.Context) error {
+		return h.transactions.Run(ctx)
 	})
 	b := broker.Config{
 		NodeID:              cfg.Node.ID,
@@ -128,6 +131,7 @@ func (h *brokerHalf) build(below *stage, meta *metadata, moved func() <-chan str
 		b.LogDirs = append(b.LogDirs, dir.ID())
 	}
 	h.broker = broker.New(b, h.n.asked)
+	h.transactions = h.newTransactions()
 	return nil
 }
 
@@ -171,4 +175,5 @@ func (h *brokerHalf) Apply(delta *cluster.Delta, img *cluster.Image) {
 	h.replicas.Apply(delta, img)
 	h.recheckThrottle(delta)
 	h.applyGroups(delta, img)
+	h.transactions.Apply(delta, img)
 }

@@ -53,6 +53,7 @@ func (h *brokerHalf) applyConfigs(delta *cluster.Delta, img *cluster.Image) {
 	}
 	dynamic := h.configs.dynamic(img)
 	h.throttles.set(dynamic)
+	h.transactions.SetVerification(dynamic.VerifyTransactions)
 	h.cordonDirs(dynamic.CordonedDirs)
 	h.cleaner.SetConfig(h.cleanerConfig(dynamic.Cleaner))
 	h.puller.Resize(dynamic.Fetchers)

@@ -77,6 +77,7 @@ func (g *gauges) register(m *telemetry.Metrics) {
 	g.registerCleaner(m)
 	g.registerHealing(m)
 	g.registerGroups(m)
+	g.registerTransactions(m)
 	g.registerSecurity(m)
 	m.Gauge("kafka_server_broker_metadata_metrics_last_applied_record_offset",
 		"Offset of the last metadata record that the broker has acted on.",

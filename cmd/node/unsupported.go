@@ -22,15 +22,6 @@ func (h *brokerHalf) checkAndLoad(ctx context.Context, img *cluster.Image) error
 		}
 	}
 	h.n.uses.report(img)
-	if _, ok := img.Topic(unsupported.TransactionTopic); ok {
-		uses, err := unsupported.Transactions(h.n.cfg.Dirs.Log)
-		if err != nil {
-			h.n.log.Warn().Err(err).Msg("could not check all logs for open transactions")
-		}
-		for _, use := range uses {
-			h.n.uses.log(use)
-		}
-	}
 	return h.load(ctx, img)
 }
 

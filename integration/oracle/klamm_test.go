@@ -11,9 +11,8 @@ import (
 	"github.com/klamm/klamm/integration/harness"
 )
 
-// unsupported matches the scenarios that need transactions or the newer group protocols.
-var unsupported = regexp.MustCompile(`^(txn|txn-v2|group-consumer|group-share|group-streams)/|` +
-	`^(fetch/isolation|list-offsets/read-committed|group-offsets/stable)$`)
+// unsupported matches the scenarios that need the newer group protocols.
+var unsupported = regexp.MustCompile(`^(group-consumer|group-share|group-streams)/`)
 
 func TestKlammRespondsLikeKafka(t *testing.T) {
 	files, err := filepath.Glob("scenarios/*.txt")

@@ -17,7 +17,7 @@ func findCoordinator(c *check, req *kmsg.FindCoordinatorRequest) verdict {
 		case group:
 			return c.denyGroup(describe, key)
 		case transaction:
-			return c.deny(describe, kmsg.ACLResourceTypeTransactionalId, key)
+			return c.denyTransaction(describe, key)
 		case share:
 			return c.deny(clusterAction, kmsg.ACLResourceTypeCluster, auth.ClusterName)
 		}

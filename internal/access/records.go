@@ -48,7 +48,7 @@ func initProducerID(c *check, req *kmsg.InitProducerIDRequest) verdict {
 	code := protocol.None
 	switch {
 	case req.TransactionalID != nil:
-		code = c.deny(write, kmsg.ACLResourceTypeTransactionalId, *req.TransactionalID)
+		code = c.denyTransaction(write, *req.TransactionalID)
 	case c.hasCluster(kmsg.ACLOperationIdempotentWrite):
 	case !c.guard.cfg.Authorizer.AllowsSome(c.img, c.client, write, kmsg.ACLResourceTypeTopic):
 		code = c.deny(kmsg.ACLOperationIdempotentWrite, kmsg.ACLResourceTypeCluster, auth.ClusterName)

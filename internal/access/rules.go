@@ -44,6 +44,14 @@ var rules = map[protocol.ListenerKind]map[kmsg.Key]rule{
 		kmsg.OffsetFetch:     typed(offsetFetch),
 		kmsg.OffsetDelete:    typed(offsetDelete),
 
+		kmsg.AddPartitionsToTxn:   typed(addPartitionsToTxn),
+		kmsg.AddOffsetsToTxn:      typed(addOffsetsToTxn),
+		kmsg.EndTxn:               typed(endTxn),
+		kmsg.WriteTxnMarkers:      writeTxnMarkers,
+		kmsg.TxnOffsetCommit:      typed(txnOffsetCommit),
+		kmsg.DescribeTransactions: typed(describeTransactions),
+		kmsg.ListTransactions:     typed(listTransactions),
+
 		kmsg.Metadata:                byHandler,
 		kmsg.DescribeTopicPartitions: byHandler,
 		kmsg.DescribeCluster:         byHandler,

@@ -151,7 +151,9 @@ func fromNode(req *server.Request) bool {
 		internal = body.ReplicaID >= 0 || body.ReplicaID == protocol.DebuggingReplica
 	case *kmsg.OffsetForLeaderEpochRequest:
 		internal = body.ReplicaID >= 0
-	case *kmsg.EnvelopeRequest, *kmsg.FetchSnapshotRequest, *kmsg.BrokerRegistrationRequest, *kmsg.BrokerHeartbeatRequest,
+	case *kmsg.AddPartitionsToTxnRequest:
+		internal = body.Version >= 4
+	case *kmsg.WriteTxnMarkersRequest, *kmsg.EnvelopeRequest, *kmsg.FetchSnapshotRequest, *kmsg.BrokerRegistrationRequest, *kmsg.BrokerHeartbeatRequest,
 		*kmsg.ControllerRegistrationRequest, *kmsg.AllocateProducerIDsRequest, *kmsg.AlterPartitionRequest,
 		*kmsg.AssignReplicasToDirsRequest, *kmsg.UpdateRaftVoterRequest:
 		internal = true

@@ -34,6 +34,8 @@ type Budget struct {
 	CleanerBytes int64
 	// GroupBytes is for consumer groups, their members and their offsets.
 	GroupBytes int64
+	// TransactionBytes is for transactional IDs and the partitions of their transactions.
+	TransactionBytes int64
 	// ProducerStates limits the pairs of producer ID and partition.
 	ProducerStates int
 	// SessionPartitions limits the partitions of all fetch sessions together.
@@ -52,6 +54,7 @@ func (l Limits) Budget() Budget {
 		CodecBytes:        min(l.MemoryBytes/8, 1024*mib),
 		CleanerBytes:      l.MemoryBytes / 8,
 		GroupBytes:        l.MemoryBytes / 8,
+		TransactionBytes:  l.MemoryBytes / 16,
 		ProducerStates:    int(l.MemoryBytes / 16 / producerStateBytes),
 		SessionPartitions: int(l.MemoryBytes / 16 / sessionPartitionBytes),
 	}

@@ -1,7 +1,6 @@
 package group
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -86,9 +85,7 @@ func (p *pendingOffsets) index(name offsetName, producerID int64) int {
 
 // partitions returns a group's partitions with pending offsets, sorted.
 func (p *pendingOffsets) partitions(group string) []protocol.TopicPartition {
-	return slices.SortedFunc(maps.Keys(p.byGroup[group]), func(a, b protocol.TopicPartition) int {
-		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
-	})
+	return slices.SortedFunc(maps.Keys(p.byGroup[group]), protocol.TopicPartition.Compare)
 }
 
 func (p *pendingOffsets) add(name offsetName, o pendingOffset) {

@@ -26,24 +26,6 @@ func eachReplica(dirs []string, visit func(storage.ReplicaFiles) error) error {
 	return errors.Join(errs...)
 }
 
-// Transactions returns the transactional records and open transactions in log
-// directories. With an error, it returns what the readable replicas show.
-func Transactions(dirs []string) ([]Use, error) {
-	records := Use{Feature: "transactional records", Effect: "they can be read, but no new transactions can be written"}
-	open := Use{Feature: "open transactions", Effect: "klamm never ends them, so read_committed consumers stop at these offsets; let Kafka commit or abort them first"}
-	err := eachReplica(dirs, func(r storage.ReplicaFiles) error {
-		used, offsets, err := r.Transactions()
-		if used {
-			records.Objects = append(records.Objects, r.Partition.Topic)
-		}
-		if len(offsets) > 0 {
-			open.Objects = append(open.Objects, fmt.Sprintf("%s at offset %d", r.Partition, offsets[0]))
-		}
-		return err
-	})
-	return found(records, open), err
-}
-
 // groupTypes maps the key type of a group's metadata record to its protocol.
 var groupTypes = map[uint16]string{3: "consumer", 11: "share", 17: "streams"}
 

@@ -1,8 +1,8 @@
 // Package unsupported finds the features that a node's data uses and klamm lacks,
 // so that the start and "klamm storage info" can name them.
 //
-// InMetadata looks at a metadata image. Transactions and Groups read the files of
-// the log directories, and change nothing.
+// InMetadata looks at a metadata image. Groups reads the files of the log directories,
+// and changes nothing.
 package unsupported
 
 import (
@@ -14,9 +14,6 @@ import (
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/metadata"
 )
-
-// TransactionTopic exists in every cluster that has had a transactional producer.
-const TransactionTopic = "__transaction_state"
 
 // Use is one unsupported feature in use.
 type Use struct {
@@ -66,22 +63,19 @@ func security(img *metadata.Image, cfg *config.Config) []Use {
 
 func topics(img *metadata.Image, cfg *config.Config) []Use {
 	tiered := Use{Feature: "tiered storage", Effect: "records that exist only in remote storage cannot be read, and local retention is not applied"}
-	transactions := Use{Feature: "transactions", Effect: "there is no transaction coordinator, so transactional producers fail"}
 	shares := Use{Feature: "share groups", Effect: "share consumers cannot connect"}
 	remote, _ := config.TopicKey("remote.storage.enable")
 	layers := img.Layers(cfg.Node.ID, config.FromMap(cfg.Static))
 	for topic := range img.Topics() {
 		layers.Topic = img.ConfigsOf(metadata.Resource{Type: metadata.ResourceTopic, Name: topic.Name})
 		switch {
-		case topic.Name == TransactionTopic:
-			transactions.Objects = []string{topic.Name}
 		case topic.Name == "__share_group_state":
 			shares.Objects = []string{topic.Name}
 		case remote.Normalize(remote.Resolve(layers).Value) == "true":
 			tiered.Objects = append(tiered.Objects, topic.Name)
 		}
 	}
-	return []Use{transactions, tiered, shares}
+	return []Use{tiered, shares}
 }
 
 func otherConfigs(img *metadata.Image) []Use {

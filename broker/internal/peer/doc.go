@@ -1,0 +1,14 @@
+// Package peer sends a broker's requests to other brokers.
+//
+// A Link is one connection that opens on demand. A Batcher queues items by broker, and
+// sends all that have accumulated in one request, over a few links per broker:
+//
+//	b := peer.NewBatcher(dial, send)
+//	go b.Run(ctx)
+//	b.Add(broker, item)
+//
+// Batches form only while the links are busy, so an idle broker adds no delay. The caller's
+// send function builds the request, interprets the response and decides about retries.
+//
+// Goroutines: Run, and one per link, which it starts and waits for. Batcher.mu is a leaf lock.
+package peer

@@ -1,0 +1,162 @@
+package txn
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/klamm/klamm/broker/coordinator"
+	"github.com/klamm/klamm/broker/internal/txnstate"
+	"github.com/klamm/klamm/protocol"
+)
+
+// producerIDWait is how long a request waits for producer IDs from the controller.
+const producerIDWait = 5 * time.Second
+
+// submit hands an event to the shard of a transactional ID.
+func (s *Service) submit(id string, event any) *coordinator.Call {
+	return s.shards.Submit(s.partitionOf(protocol.TransactionStateTopic, id), event)
+}
+
+// Pending waits for the result of a request that has been handed to its shard. It is called once.
+type Pending[T any] func(ctx context.Context) (T, error)
+
+func refused[T any](err error) Pending[T] {
+	return func(context.Context) (T, error) {
+		var none T
+		return none, err
+	}
+}
+
+// decideProducer submits an event that may need a new producer ID, and repeats it once one
+// is available.
+func (s *Service) decideProducer(id string, event any) Pending[txnstate.Producer] {
+	call := s.submit(id, event)
+	return func(ctx context.Context) (txnstate.Producer, error) {
+		answer, err := call.Wait(ctx)
+		if errors.Is(err, txnstate.ErrNoProducerID) {
+			waiting, cancel := context.WithTimeout(ctx, producerIDWait)
+			defer cancel()
+			if s.cfg.ProducerIDs.Wait(waiting) == nil {
+				answer, err = s.submit(id, event).Wait(ctx)
+			}
+		}
+		if err != nil {
+			return txnstate.NoProducer, err
+		}
+		return answer.(txnstate.Producer), nil
+	}
+}
+
+// Init starts a new epoch of a transactional ID.
+func (s *Service) Init(ctx context.Context, e txnstate.Init) (txnstate.Producer, error) {
+	if e.TimeoutMs <= 0 || int64(e.TimeoutMs) > s.cfg.MaxTimeout.Milliseconds() {
+		return txnstate.NoProducer, protocol.ErrInvalidTransactionTimeout
+	}
+	if err := s.Available(ctx); err != nil {
+		return txnstate.NoProducer, err
+	}
+	e.Attempt = s.attempts.Add(1)
+	producer, err := s.decideProducer(e.TransactionalID, e)(ctx)
+	if err != nil {
+		s.submit(e.TransactionalID, txnstate.InitFailed{TransactionalID: e.TransactionalID, Attempt: e.Attempt})
+	}
+	return producer, err
+}
+
+// End commits or aborts a transaction.
+func (s *Service) End(e txnstate.End) Pending[txnstate.Producer] {
+	if e.TransactionalID == "" {
+		return refused[txnstate.Producer](protocol.ErrInvalidRequest)
+	}
+	return s.decideProducer(e.TransactionalID, e)
+}
+
+// Add adds partitions to a transaction. They need not exist.
+func (s *Service) Add(ctx context.Context, e txnstate.Add) func(context.Context) error {
+	err := s.Available(ctx)
+	if e.TransactionalID == "" {
+		err = protocol.ErrInvalidRequest
+	}
+	if err != nil {
+		return func(context.Context) error { return err }
+	}
+	call := s.submit(e.TransactionalID, e)
+	return func(ctx context.Context) error {
+		_, err := call.Wait(ctx)
+		return err
+	}
+}
+
+// AddPartitions adds existing partitions to a transaction, all or none. With verifyOnly it
+// only checks that they were added. The result has one code per partition.
+func (s *Service) AddPartitions(ctx context.Context, e txnstate.Add, verifyOnly bool) func(context.Context) []protocol.Error {
+	codes, img := make([]protocol.Error, len(e.Partitions)), s.image.Load()
+	for i, tp := range e.Partitions {
+		codes[i] = protocol.ErrOperationNotAttempted
+		if _, ok := img.Partition(tp); !ok {
+			codes[i] = protocol.ErrUnknownTopicOrPartition
+		}
+	}
+	switch {
+	case slices.Contains(codes, protocol.ErrUnknownTopicOrPartition):
+		return func(context.Context) []protocol.Error { return codes }
+	case !verifyOnly || e.TransactionalID == "":
+		wait := s.Add(ctx, e)
+		return func(ctx context.Context) []protocol.Error { return fill(codes, wait(ctx)) }
+	}
+	call := s.submit(e.TransactionalID, txnstate.Verify{TransactionalID: e.TransactionalID, Producer: e.Producer, Partitions: e.Partitions})
+	return func(ctx context.Context) []protocol.Error {
+		answer, err := call.Wait(ctx)
+		fill(codes, err)
+		included, _ := answer.([]bool)
+		for i, ok := range included {
+			if !ok {
+				codes[i] = protocol.ErrTransactionAbortable
+			}
+		}
+		return codes
+	}
+}
+
+// CodeOf is protocol.CodeOf, except that the end of a context is a retriable error.
+func CodeOf(err error) protocol.Error {
+	if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
+		return protocol.ErrCoordinatorNotAvailable
+	}
+	return protocol.CodeOf(err)
+}
+
+func fill(codes []protocol.Error, err error) []protocol.Error {
+	code := CodeOf(err)
+	for i := range codes {
+		codes[i] = code
+	}
+	return codes
+}
+
+// Describe returns the state of a transactional ID, which may not be committed yet.
+func (s *Service) Describe(ctx context.Context, id string) (txnstate.Description, error) {
+	if id == "" {
+		return txnstate.Description{}, protocol.ErrInvalidRequest
+	}
+	answer, err := s.submit(id, txnstate.Describe{TransactionalID: id}).Wait(ctx)
+	d, _ := answer.(txnstate.Description)
+	return d, err
+}
+
+// List returns the transactional IDs of this broker that match accepts. It runs on the
+// shards' loops, so it must be quick.
+func (s *Service) List(ctx context.Context, match func(*txnstate.Description) bool) ([]txnstate.Description, error) {
+	var all []txnstate.Description
+	for _, call := range s.shards.SubmitAll(txnstate.List{Match: match}) {
+		answer, err := call.Wait(ctx)
+		if err != nil && !errors.Is(err, protocol.ErrNotCoordinator) {
+			return nil, err
+		}
+		found, _ := answer.([]txnstate.Description)
+		all = append(all, found...)
+	}
+	return all, nil
+}

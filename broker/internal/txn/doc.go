@@ -1,0 +1,24 @@
+// Package txn runs a broker's part in transactions, as coordinator and as partition leader.
+// broker/api has the wire format of client requests, and package txnstate the decisions.
+//
+// The coordinator's side:
+//
+//	coordinator.go    hands requests to the shards of __transaction_state
+//	markers.go        sends the markers of committed decisions until they are written
+//	support.go        refuses transactions while a broker cannot take markers
+//
+// The leader's side:
+//
+//	verify.go         has the coordinator confirm or add a partition before its first batch
+//	write_markers.go  appends markers; those for __consumer_offsets go through its shard
+//	overdue.go        asks the coordinators about transactions that stay open
+//	judge.go          decides whether their outcome is certain
+//
+// Other brokers are reached with Kafka's requests, so they may be Kafka's. Work for this
+// broker bypasses the network.
+//
+// Goroutines: Run owns the shards, the two batchers, the marker retries, the support check
+// and the search for overdue transactions. All locks are leaves.
+//
+// Start reading at Service.
+package txn

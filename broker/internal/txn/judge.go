@@ -1,0 +1,69 @@
+package txn
+
+import (
+	"slices"
+	"time"
+
+	"github.com/klamm/klamm/broker/internal/txnstate"
+	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/protocol"
+)
+
+// suspect is a transaction that has stayed open in a partition that this broker leads.
+type suspect struct {
+	replica.OpenTransaction
+	partition protocol.TopicPartition
+
+	// nextCheck is when the coordinators are asked, and deadline when they should have ended it.
+	nextCheck, deadline time.Time
+	// coverStartMs is the start of the coordinator's open transaction at the first check after
+	// the last record, or 0. No later transaction can include these records.
+	coverStartMs int64
+	// unknown is set if no coordinator knew the producer at the previous check.
+	unknown bool
+	// hanging says why it cannot be resolved, once that is established.
+	hanging string
+}
+
+// judge takes in the coordinator's state of the producer, or nil if no coordinator has one.
+// It returns the marker that ends the transaction if the outcome is certain.
+//
+// A coordinator completes a transaction only after each of its partitions has committed a
+// marker. Records that outlast it were therefore written outside of it, and no decision can
+// commit them, unless the log has lost that marker. Only a change of leader can lose one.
+func (s *suspect) judge(state *txnstate.Description, now time.Time) (Marker, bool) {
+	if state == nil {
+		// A coordinator that has just been elected omits its IDs without an error.
+		if s.unknown {
+			s.hanging = "no coordinator knows its producer"
+		}
+		s.unknown = true
+		return Marker{}, false
+	}
+	s.unknown, s.hanging = false, ""
+	if state.State.Open() && (s.coverStartMs == 0 || s.coverStartMs == state.StartMs) {
+		// The list of partitions only saves questions, because ACLs may have filtered it.
+		s.coverStartMs = state.StartMs
+		s.deadline = time.UnixMilli(state.StartMs).Add(time.Duration(state.TimeoutMs) * time.Millisecond)
+		if slices.Contains(state.Partitions, s.partition) && s.deadline.After(now) {
+			s.nextCheck = s.deadline
+		}
+		return Marker{}, false
+	}
+	marker := Marker{
+		Producer: txnstate.Producer{ID: s.ProducerID, Epoch: s.ProducerEpoch}, CoordinatorEpoch: max(s.CoordinatorEpoch, 0),
+		Partitions: []protocol.TopicPartition{s.partition}, ends: new(s.OpenTransaction.OpenTransaction),
+	}
+	complete := state.State == txnstate.CompleteCommit || state.State == txnstate.CompleteAbort
+	switch {
+	case !s.Inherited:
+	case state.State == txnstate.Empty && state.Producer == marker.Producer:
+		// The epoch has had no transaction, and so no marker.
+	case complete && state.OwnEpoch && int(state.Producer.Epoch) == int(s.ProducerEpoch)+1:
+		marker.Producer, marker.Commit = state.Producer, state.State == txnstate.CompleteCommit
+	default:
+		s.hanging = "it began under another leader, and the coordinator's state does not show whether it was committed"
+		return Marker{}, false
+	}
+	return marker, true
+}

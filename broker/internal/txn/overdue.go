@@ -1,0 +1,137 @@
+package txn
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/klamm/klamm/protocol"
+)
+
+const (
+	// scanInterval is the time between two searches for open transactions.
+	scanInterval = 2 * time.Second
+	// suspectAge is how long a transaction is seen open before its coordinator is asked. A
+	// partition knows neither the transactional ID nor the timeout.
+	suspectAge = 3 * time.Second
+	// lateAfter is how long after its deadline an open transaction is reported.
+	lateAfter = 10 * time.Second
+	// reportInterval is the time between two warnings about one transaction.
+	reportInterval = 10 * time.Minute
+	// hangingCheckInterval spares the coordinators questions that are unlikely to help.
+	hangingCheckInterval = 30 * time.Second
+)
+
+// overdue tracks the open transactions of the partitions that this broker leads.
+type overdue struct {
+	// suspects and reported belong to runOverdue.
+	suspects map[suspectKey]*suspect
+	reported map[suspectKey]time.Time
+	// late holds the partitions with a transaction that is reported, sorted.
+	late atomic.Pointer[[]protocol.TopicPartition]
+}
+
+type suspectKey struct {
+	topicID     protocol.UUID
+	partition   int32
+	producerID  int64
+	firstOffset int64
+}
+
+func (s *Service) runOverdue(ctx context.Context) {
+	for sleep(ctx, scanInterval) {
+		due := s.scan(time.Now())
+		s.report(time.Now()) // after the scan, because a marker may have arrived during the last check
+		if len(due) > 0 {
+			s.check(ctx, due)
+		}
+	}
+}
+
+// scan updates the suspects, and returns those whose coordinators should be asked.
+func (s *Service) scan(now time.Time) (due []*suspect) {
+	current := make(map[suspectKey]*suspect)
+	for p := range s.cfg.Replicas().Partitions() {
+		for _, open := range p.OpenTransactions() {
+			key := suspectKey{p.TopicID(), p.TopicPartition().Partition, open.ProducerID, open.FirstOffset}
+			t := s.overdue.suspects[key]
+			if t == nil {
+				t = &suspect{partition: p.TopicPartition(), nextCheck: now.Add(suspectAge), deadline: now.Add(s.cfg.MaxTimeout)}
+			}
+			if t.OpenTransaction != open {
+				t.OpenTransaction, t.coverStartMs = open, 0
+			}
+			if current[key] = t; !t.nextCheck.After(now) {
+				due = append(due, t)
+			}
+		}
+	}
+	s.overdue.suspects = current
+	slices.SortFunc(due, func(a, b *suspect) int {
+		return cmp.Or(a.partition.Compare(b.partition), cmp.Compare(a.FirstOffset, b.FirstOffset))
+	})
+	return due
+}
+
+// check asks the coordinators about the suspects, and ends those whose outcome is certain. A
+// marker is refused if the producer has written since the scan, so the coordinators' state is
+// always newer than the records that it is applied to.
+func (s *Service) check(ctx context.Context, suspects []*suspect) {
+	ids := make([]int64, len(suspects))
+	for i, t := range suspects {
+		ids[i] = t.ProducerID
+	}
+	slices.Sort(ids)
+	states, err := s.lookUp(ctx, slices.Compact(ids))
+	if err != nil && !errors.Is(err, context.Canceled) {
+		s.log.Debug().Err(err).Msg("could not ask all coordinators about open transactions")
+	}
+	var markers []Marker
+	for _, t := range suspects {
+		state := states[t.ProducerID]
+		if state == nil && err != nil {
+			continue
+		}
+		if marker, certain := t.judge(state, time.Now()); certain {
+			markers = append(markers, marker)
+		} else if t.hanging != "" {
+			t.nextCheck = time.Now().Add(hangingCheckInterval)
+		}
+	}
+	for i, codes := range s.WriteMarkers(markers)(ctx) {
+		if m := markers[i]; codes[0] == protocol.None {
+			s.counters.resolved.Add(1)
+			s.log.Warn().Str("topic", m.Partitions[0].Topic).Int32("partition", m.Partitions[0].Partition).
+				Int64("offset", m.ends.FirstOffset).Int64("producer_id", m.Producer.ID).Bool("committed", m.Commit).
+				Msg("ended a hanging transaction, whose outcome the coordinator's state shows")
+		}
+	}
+}
+
+// report logs and publishes the transactions that hang, or are long past their deadline.
+func (s *Service) report(now time.Time) {
+	var late []protocol.TopicPartition
+	reported := make(map[suspectKey]time.Time)
+	for key, t := range s.overdue.suspects {
+		reason := t.hanging
+		if reason == "" && now.Sub(t.deadline) > lateAfter {
+			reason = "its coordinator has not ended it at its timeout"
+		}
+		if reason == "" {
+			continue
+		}
+		late = append(late, t.partition)
+		if reported[key] = s.overdue.reported[key]; now.Sub(reported[key]) >= reportInterval {
+			reported[key] = now
+			s.log.Warn().Str("topic", t.partition.Topic).Int32("partition", t.partition.Partition).
+				Int64("offset", t.FirstOffset).Int64("producer_id", t.ProducerID).Str("reason", reason).
+				Msg("a hanging transaction holds back read_committed consumers; inspect it with klamm txn list")
+		}
+	}
+	slices.SortFunc(late, protocol.TopicPartition.Compare)
+	s.overdue.reported = reported
+	s.overdue.late.Store(new(slices.Compact(late)))
+}

@@ -1,0 +1,117 @@
+package txn
+
+import (
+	"context"
+	"time"
+
+	"github.com/klamm/klamm/broker/coordinator"
+	"github.com/klamm/klamm/broker/coordinator/group"
+	"github.com/klamm/klamm/broker/internal/txnstate"
+	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/batch"
+	"github.com/klamm/klamm/storage"
+)
+
+// markerCommitWait is how long a request waits for its markers to be replicated. It is short,
+// because the other transactions of the request wait too. The retry appends another marker,
+// which is harmless.
+const markerCommitWait = 2 * time.Second
+
+// Marker ends a producer's transaction in some partitions.
+type Marker struct {
+	Producer         txnstate.Producer
+	Commit           bool
+	CoordinatorEpoch int32
+	// EpochBump is set if Producer has the epoch after that of the transaction.
+	EpochBump  bool
+	Partitions []protocol.TopicPartition
+
+	ends *storage.OpenTransaction // the only transaction that it may end, if set
+}
+
+// WriteMarkers appends markers to partitions that this broker leads. The result waits until
+// they are committed, and returns one code per marker and partition.
+func (s *Service) WriteMarkers(markers []Marker) func(context.Context) [][]protocol.Error {
+	var appends []markerAppend
+	for _, m := range markers {
+		for _, tp := range m.Partitions {
+			appends = append(appends, s.appendMarker(m, tp))
+		}
+	}
+	return func(ctx context.Context) [][]protocol.Error {
+		ctx, cancel := context.WithTimeout(ctx, markerCommitWait)
+		defer cancel()
+		flat := make([]protocol.Error, len(appends))
+		for i := range appends {
+			flat[i] = markerCode(appends[i].wait(ctx))
+		}
+		codes := make([][]protocol.Error, len(markers))
+		for i, m := range markers {
+			codes[i], flat = flat[:len(m.Partitions)], flat[len(m.Partitions):]
+		}
+		return codes
+	}
+}
+
+// markerAppend is a marker on its way into one partition: refused, appended, or queued at the
+// group coordinator.
+type markerAppend struct {
+	err       error
+	partition *replica.Partition
+	appended  replica.Appended
+	call      *coordinator.Call
+}
+
+func (s *Service) appendMarker(m Marker, tp protocol.TopicPartition) markerAppend {
+	p, ok := s.replica(tp)
+	switch {
+	case !ok:
+		return markerAppend{err: protocol.ErrUnknownTopicOrPartition}
+	case m.Producer.ID < 0 || m.Producer.Epoch < 0:
+		return markerAppend{err: protocol.ErrInvalidRequest}
+	}
+	opts := storage.AppendOptions{Coordinator: true, EpochBump: m.EpochBump, Ends: m.ends}
+	if tp.Topic == protocol.OffsetsTopic {
+		return markerAppend{call: s.cfg.Groups.Submit(tp.Partition, group.Marker{
+			Transaction: group.Transaction{ProducerID: m.Producer.ID, ProducerEpoch: m.Producer.Epoch, Conditions: opts},
+			Commit:      m.Commit, CoordinatorEpoch: m.CoordinatorEpoch,
+		})}
+	}
+	builder := batch.NewBuilder(batch.Options{
+		Producer:      &batch.Producer{ID: m.Producer.ID, Epoch: m.Producer.Epoch, BaseSequence: -1},
+		Transactional: true, Control: true, AppendTime: p.Config().AppendTime,
+	})
+	record := coordinator.MarkerRecord(m.Commit, m.CoordinatorEpoch)
+	builder.Append(batch.Record{Key: record.Key, Value: record.Value, Timestamp: time.Now().UnixMilli()})
+	b, err := builder.Build()
+	if err != nil {
+		return markerAppend{err: err}
+	}
+	appended, err := p.AppendAsLeader(b, true, opts)
+	return markerAppend{err: err, partition: p, appended: appended}
+}
+
+func (a *markerAppend) wait(ctx context.Context) error {
+	switch {
+	case a.err != nil:
+		return a.err
+	case a.call != nil:
+		_, err := a.call.Wait(ctx)
+		return err
+	}
+	deadline, _ := ctx.Deadline()
+	return coordinator.AwaitCommit(ctx, a.partition, a.appended, deadline)
+}
+
+// markerCode returns one of the codes that Kafka's coordinator expects.
+func markerCode(err error) protocol.Error {
+	switch code := CodeOf(err); code {
+	case protocol.ErrCoordinatorNotAvailable:
+		return protocol.ErrRequestTimedOut
+	case protocol.ErrNotCoordinator, protocol.ErrCoordinatorLoadInProgress:
+		return protocol.ErrNotLeaderForPartition
+	default:
+		return code
+	}
+}

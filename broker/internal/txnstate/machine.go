@@ -1,0 +1,180 @@
+package txnstate
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"github.com/klamm/klamm/broker/coordinator"
+	"github.com/klamm/klamm/protocol"
+)
+
+// Config is what the machines of a broker share.
+type Config struct {
+	// Expiration is how long an unused ID is kept (transactional.id.expiration.ms), and
+	// ExpirationCheck how often expired ones are removed.
+	Expiration, ExpirationCheck time.Duration
+	// CompletionWait is how long a request waits for the previous transaction to complete
+	// before it gets CONCURRENT_TRANSACTIONS.
+	CompletionWait time.Duration
+	Memory         *Memory
+
+	// Level returns the cluster's transaction.version.
+	Level func() int16
+	// NextProducerID returns an unused producer ID, if one is available without waiting.
+	NextProducerID func() (int64, bool)
+	// WriteMarkers is called once a decision is committed. It must not block, and it
+	// eventually tells the shard MarkersWritten.
+	WriteMarkers func(coordinator.Shard, Markers)
+}
+
+// Machine holds the transactional IDs of one partition. It implements coordinator.Machine.
+type Machine struct {
+	cfg          Config
+	log          zerolog.Logger
+	transactions map[string]*transaction
+	undecodable  map[string]error
+	// waiting holds the requests for IDs in a Prepare state, in the order of arrival.
+	waiting map[string][]request
+	// completing holds the IDs whose Complete record must be appended again.
+	completing map[string]struct{}
+}
+
+// request is an event and who gets its reply.
+type request struct {
+	to    coordinator.Token
+	event transition
+}
+
+// transition is an event that may change one transactional ID.
+type transition interface {
+	id() string
+	apply(t *turn, to coordinator.Token)
+}
+
+// NewMachine returns a machine without transactional IDs.
+func NewMachine(cfg Config, log zerolog.Logger) *Machine {
+	return &Machine{
+		cfg: cfg, log: log, transactions: make(map[string]*transaction), undecodable: make(map[string]error),
+		waiting: make(map[string][]request), completing: make(map[string]struct{}),
+	}
+}
+
+// Loaded implements coordinator.Machine. It resumes the open transactions.
+func (m *Machine) Loaded(now time.Time) coordinator.Outcome {
+	for id, err := range m.undecodable {
+		m.log.Error().Err(err).Str("transactional_id", id).
+			Msg("cannot decode the state of a transactional ID, so its requests are refused; use another ID, or let the broker that wrote it coordinate it")
+	}
+	out := coordinator.Outcome{Timers: []coordinator.Timer{m.expiryTimer()}}
+	var decided []Markers
+	for _, id := range m.sortedIDs(func(x *transaction) bool { return x.state.Open() }) {
+		if x := m.transactions[id]; x.state == Ongoing {
+			out.Timers = append(out.Timers, x.timeoutTimer(id, now))
+		} else {
+			decided = append(decided, x.markers(id))
+		}
+	}
+	if len(decided) > 0 {
+		out.AfterCommit = m.writeMarkers(decided...)
+	}
+	return out
+}
+
+func (m *Machine) writeMarkers(all ...Markers) func(coordinator.Shard) {
+	write := m.cfg.WriteMarkers
+	return func(shard coordinator.Shard) {
+		for _, markers := range all {
+			write(shard, markers)
+		}
+	}
+}
+
+func (m *Machine) sortedIDs(match func(*transaction) bool) []string {
+	var ids []string
+	for id, x := range m.transactions {
+		if match(x) {
+			ids = append(ids, id)
+		}
+	}
+	slices.Sort(ids)
+	return ids
+}
+
+// Handle implements coordinator.Machine.
+func (m *Machine) Handle(now time.Time, to coordinator.Token, event any) coordinator.Outcome {
+	switch e := event.(type) {
+	case transition:
+		t := m.begin(now, e.id())
+		e.apply(t, to)
+		return t.finish()
+	case InitFailed:
+		if x := m.transactions[e.TransactionalID]; x != nil && x.attempt == e.Attempt {
+			x.unissued = true
+		}
+		return coordinator.Outcome{}
+	case Describe:
+		return immediate(m.describe(to, e.TransactionalID))
+	case List:
+		return immediate(coordinator.Reply{To: to, Answer: m.list(e.Match)})
+	case Count:
+		return immediate(coordinator.Reply{To: to, Answer: m.count()})
+	case expiryCheck:
+		return m.expire(now)
+	}
+	panic(fmt.Sprintf("txnstate: unknown event %T", event))
+}
+
+func immediate(reply coordinator.Reply) coordinator.Outcome {
+	reply.Immediate = true
+	return coordinator.Outcome{Replies: []coordinator.Reply{reply}}
+}
+
+func (m *Machine) describe(to coordinator.Token, id string) coordinator.Reply {
+	switch x := m.transactions[id]; {
+	case x != nil:
+		return coordinator.Reply{To: to, Answer: x.describe(id)}
+	case m.undecodable[id] != nil:
+		return coordinator.Reply{To: to, Err: errUndecodable}
+	}
+	return coordinator.Reply{To: to, Err: protocol.ErrTransactionalIDNotFound}
+}
+
+func (m *Machine) list(match func(*Description) bool) []Description {
+	var found []Description
+	var d Description
+	for id, x := range m.transactions {
+		if d = x.describe(id); match(&d) {
+			found = append(found, d)
+		}
+	}
+	return found
+}
+
+func (m *Machine) count() Census {
+	c := Census{ByState: make(map[State]int), CompletionRetries: len(m.completing)}
+	for x := range maps.Values(m.transactions) {
+		c.ByState[x.state]++
+	}
+	return c
+}
+
+func (m *Machine) expiryTimer() coordinator.Timer {
+	return coordinator.Timer{Key: "expiry", After: m.cfg.ExpirationCheck, Event: expiryCheck{}}
+}
+
+// expire writes tombstones for the IDs that have been unused for too long. Replay removes them.
+func (m *Machine) expire(now time.Time) coordinator.Outcome {
+	out := coordinator.Outcome{Split: true, Timers: []coordinator.Timer{m.expiryTimer()}}
+	unusedSince := now.Add(-m.cfg.Expiration).UnixMilli()
+	for _, id := range m.sortedIDs(func(x *transaction) bool { return !x.state.Open() && x.updateMs <= unusedSince }) {
+		out.Records = append(out.Records, coordinator.Record{Key: recordKey(id)})
+	}
+	if len(out.Records) > 0 {
+		m.log.Info().Int("transactional_ids", len(out.Records)).Msg("removing expired transactional IDs")
+	}
+	return out
+}
