@@ -78,6 +78,12 @@ func TestAskedWrongly(t *testing.T) {
 		{"replicas verify orders --partitions 2,3 --bootstrap-server B", 1, "topic orders has no partition 3, it has 3 of them"},
 		{"replicas verify orders --partitions 0,2 --bootstrap-server B", 0, ""},
 		{"reassign status --bootstrap-server B", 0, ""},
+		{"txn list -b C", 1, noBroker},
+		{"txn list -b B", 0, ""},
+		{"txn describe none -b B", 1, `the cluster has no transactional ID "none"`},
+		{"txn abort none -b B", 1, `the cluster has no transactional ID "none"`},
+		{"txn abort --topic orders --partition 3 --start-offset 0 -b B", 1, `the cluster has no partition 3 of topic "orders"`},
+		{"txn abort --topic orders --partition 2 --start-offset 0 -b B", 1, "orders-2 has no open transaction"},
 		{"can-stop 1 --bootstrap-server B --timeout 1s", 1, "not safe to stop node 1"},
 	} {
 		args := strings.Fields(test.args)

@@ -15,6 +15,7 @@
 //	klamm replicas verify TOPIC             whether all brokers hold the same
 //	klamm reassign status                   which partitions move, and how far they are
 //	klamm can-stop NODE...                  whether nodes can be stopped safely
+//	klamm txn list|describe|abort           open and hanging transactions
 //	klamm version
 //
 // Every subcommand is a file. They parse flags, build a config.Config and
@@ -99,7 +100,7 @@ func newRootCommand() *cobra.Command {
 		return usagef("%w; see %s --help", err, cmd.CommandPath())
 	})
 	root.SetHelpCommand(newHelpCommand())
-	root.AddCommand(newServerCommand(), newConfigCommand(), newStorageCommand(), newMetadataCommand(), newQuorumCommand(), newLogCommand(), newFsckCommand(), newReplicasCommand(), newReassignCommand(), newCanStopCommand(), newACLCommand(), newVersionCommand())
+	root.AddCommand(newServerCommand(), newConfigCommand(), newStorageCommand(), newMetadataCommand(), newQuorumCommand(), newLogCommand(), newFsckCommand(), newReplicasCommand(), newReassignCommand(), newCanStopCommand(), newTxnCommand(), newACLCommand(), newVersionCommand())
 	return root
 }
 

@@ -38,7 +38,7 @@ func (f *clusterFlags) register(cmd *cobra.Command) {
 
 // registerBrokers is register for what only brokers can answer.
 func (f *clusterFlags) registerBrokers(cmd *cobra.Command) {
-	cmd.Flags().StringSliceVar(&f.servers, "bootstrap-server", nil, "comma-separated HOST:PORT list of brokers")
+	cmd.Flags().StringSliceVarP(&f.servers, "bootstrap-server", "b", nil, "comma-separated HOST:PORT list of brokers")
 	cmd.Flags().DurationVar(&f.timeout, "timeout", 30*time.Second, "how long to try")
 	cmd.Flags().StringVar(&f.commandConfig, "command-config", "", "file of Kafka client properties: security.protocol, ssl.* and sasl.*")
 }
