@@ -37,11 +37,11 @@ func TestConfigCheckExplainsIgnoredSettings(t *testing.T) {
 	t.Setenv("KAFKA_PORT", "9092")
 	dir := filepath.Join(t.TempDir(), "data")
 	file := serverProperties(t, dir, "num.partitions=3", "log.roll.hours=1", "log.retention.hour=1000", "inter.broker.protocol.version=3.5",
-		"replica.fetch.wait.max.ms=60000", "transaction.max.timeout.ms=2000", "log.cleaner.io.buffer.load.factor=0", "log.cleaner.enable=false", "connections.max.idle.ms=0", "num.io.threads=4", "retention.ms=5", "listener.name.other.max.connections=1")
+		"replica.fetch.wait.max.ms=60000", "transaction.two.phase.commit.enable=true", "log.cleaner.io.buffer.load.factor=0", "log.cleaner.enable=false", "connections.max.idle.ms=0", "num.io.threads=4", "retention.ms=5", "listener.name.other.max.connections=1")
 	warnings := []string{
 		"KAFKA_NUM_PARTITIONS: overrides " + file + ":7", "KAFKA_LOG_ROLL_MS: overrides " + file + ":8", "KAFKA_PORT: ignored",
 		"did you mean log.retention.hours?", "inter.broker.protocol.version: ignored: the key was removed",
-		"exceeds replica.socket.timeout.ms", "transaction.max.timeout.ms: ignored: klamm does not support transactions",
+		"exceeds replica.socket.timeout.ms", "transaction.two.phase.commit.enable: ignored",
 		"using the default, 0.9", "the cleaner is off", "using the default, 600000",
 		"its broker default is log.retention.ms", "other.max.connections: ignored",
 	}
@@ -115,8 +115,10 @@ func TestStorageInfoNamesUnsupportedFeatures(t *testing.T) {
 			t.Fatal(err)
 		}
 		info := []string{"storage", "info", "-c", serverProperties(t, dir)}
-		uses := []string{"transactional records (golden)", "open transactions (golden-0 at offset 40)", `(consumer group "live")`}
-		expectOutput(t, info, 0, uses...)
+		uses := []string{`(consumer group "live")`}
+		if out := expectOutput(t, info, 0, uses...); strings.Contains(out, "golden") {
+			t.Errorf("the transactions in golden-0 are named as unsupported:\n%s", out)
+		}
 		expectOutput(t, append(info, "--override", "create.topic.policy.class.name=com.example.Policy"), 1, append(uses, "klamm.allow.unsupported")...)
 	}
 }
