@@ -1,0 +1,120 @@
+//go:build integration
+
+package transactions
+
+import (
+	"encoding/json"
+	"fmt"
+	"os/exec"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/klamm/klamm/integration/harness"
+)
+
+// settings are those of all nodes.
+var settings = []string{"offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=3", "group.initial.rebalance.delay.ms=0"}
+
+// noVerification lets a producer leave a hanging transaction. A klamm leader aborts one
+// that began under its own leadership, so the tests restart the leader.
+const noVerification = "transaction.partition.verification.enable=false"
+
+// world is a cluster and the flags with which the commands reach it.
+type world struct {
+	*harness.World
+	flags []string
+}
+
+func newWorld(t *testing.T, c *harness.Cluster, opts ...kgo.Opt) *world {
+	t.Helper()
+	w := harness.NewWorld(t, c, append(opts, kgo.MetadataMinAge(50*time.Millisecond))...)
+	return &world{World: w, flags: []string{"-b", strings.Join(c.Bootstrap(), ",")}}
+}
+
+// startNode starts one node with the topic "orders", of two partitions.
+func startNode(t *testing.T, more ...string) *world {
+	t.Helper()
+	w := newWorld(t, &harness.Cluster{Nodes: []*harness.Node{harness.Start(t, slices.Concat(settings, more)...)}})
+	w.CreateOn("orders", []int32{1}, []int32{1})
+	return w
+}
+
+// txn runs klamm txn with a standard input, and checks its exit code and that its output,
+// with runs of spaces collapsed, contains the texts. It returns standard output.
+func (w *world) txn(input string, args []string, code int, texts ...string) string {
+	w.T.Helper()
+	var stdout, stderr strings.Builder
+	cmd := exec.Command(harness.Binary(w.T), slices.Concat([]string{"txn"}, args, w.flags)...)
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(input), &stdout, &stderr
+	err := cmd.Run()
+	output := stdout.String() + stderr.String()
+	if cmd.ProcessState.ExitCode() != code {
+		w.T.Fatalf("klamm txn %q: %v, want exit code %d:\n%s", args, err, code, output)
+	}
+	for _, text := range texts {
+		if !strings.Contains(strings.Join(strings.Fields(output), " "), text) {
+			w.T.Errorf("klamm txn %q does not print %q:\n%s", args, text, output)
+		}
+	}
+	return stdout.String()
+}
+
+// run is txn without input, for arguments without spaces.
+func (w *world) run(args string, code int, texts ...string) string {
+	w.T.Helper()
+	return w.txn("", strings.Fields(args), code, texts...)
+}
+
+// transaction has the JSON fields that users rely on.
+type transaction struct {
+	TransactionalID string `json:"transactionalId"`
+	State           string `json:"state"`
+	AgeMs           int64  `json:"ageMs"`
+	Partitions      []struct {
+		Topic       string `json:"topic"`
+		Partition   int32  `json:"partition"`
+		StartOffset int64  `json:"startOffset"`
+		HeldRecords int64  `json:"heldRecords"`
+	} `json:"partitions"`
+}
+
+// String returns "ID STATE TOPIC-PARTITION@START+HELD...".
+func (t transaction) String() string {
+	text := t.TransactionalID + " " + t.State
+	for _, p := range t.Partitions {
+		text += fmt.Sprintf(" %s-%d@%d+%d", p.Topic, p.Partition, p.StartOffset, p.HeldRecords)
+	}
+	return text
+}
+
+// mustList checks the exit code of klamm txn list --json, and the transactions in order.
+func (w *world) mustList(code int, want ...string) []transaction {
+	w.T.Helper()
+	var report struct {
+		Transactions []transaction `json:"transactions"`
+	}
+	if err := json.Unmarshal([]byte(w.run("list --json", code)), &report); err != nil {
+		w.T.Fatal(err)
+	}
+	var got []string
+	for _, t := range report.Transactions {
+		got = append(got, t.String())
+	}
+	if !slices.Equal(got, want) {
+		w.T.Fatalf("klamm txn list has %q, want %q", got, want)
+	}
+	return report.Transactions
+}
+
+// awaitComplete waits until all coordinators and leaders respond.
+func (w *world) awaitComplete() {
+	w.T.Helper()
+	w.Await("a complete list of transactions", func() bool {
+		_, _, ok := harness.Run(w.T, append([]string{"txn", "list"}, w.flags...)...)
+		return ok
+	})
+}
