@@ -28,6 +28,8 @@ var variable = []struct {
 	{regexp.MustCompile(`(?m)^(\d+ *\t?)[0-9A-Za-z_-]{22}\b`), "${1}DIRECTORYID           "},
 	{regexp.MustCompile(`("avg_throughput":)[0-9.E]+`), "${1}N"},
 	{regexp.MustCompile(`\b1\d{12}\b`), "TIMESTAMP"},
+	// The column after CurrentTransactionStartTimeMs.
+	{regexp.MustCompile(`(TIMESTAMP {16}\t)\d+ +`), "${1}DURATION"},
 	{regexp.MustCompile(`\b\d{4}-\d\d-\d\d[ T]\d\d:\d\d:\d\d[.:]\d{3}Z?`), "TIMESTAMP"},
 	{regexp.MustCompile(`\bcorrelation id \d+`), "correlation id N"},
 	{regexp.MustCompile(`\b(adminclient|producer|consumer)-\d+`), "$1-N"},

@@ -22,9 +22,8 @@ import (
 // reasons are why klamm does not print what Kafka prints, by the names that
 // the test files use.
 var reasons = map[string]string{
-	"transactions": "transactions are not served yet",
-	"groups":       "groups of the newer protocols (KIP-848, share, streams) are not served yet",
-	"apis":         "only the APIs that are served are advertised",
+	"groups": "groups of the newer protocols (KIP-848, share, streams) are not served yet",
+	"apis":   "only the APIs that are served are advertised",
 }
 
 // patience bounds every wait; nothing takes nearly as long unless it is stuck.
@@ -67,6 +66,10 @@ func onKafka() bool { return os.Getenv("KLAMM_NODE") == "kafka" }
 //	  differs=REASON …where klamm differs for that reason
 //	start name=N     starts a tool in the background
 //	end name=N       ends it as SIGTERM does, unless it has ended, and gives its output
+//	transact id=ID   writes "TOPIC PARTITION VALUE..." lines in a transaction; with
+//	  v1             …the protocol before KIP-890
+//	  hanging        …that protocol, and without adding the partitions
+//	  end=E          …a commit or an abort after them
 //	stop [node=N]    stops a node in order
 //	restart node=N   starts it again
 func TestTools(t *testing.T) {
@@ -187,6 +190,8 @@ func (s *session) do(d *datadriven.TestData) (string, error) {
 		d.ScanArgs(s.t, "name", &name)
 		res, err := s.end(name)
 		return s.show(d, res), err
+	case "transact":
+		return "", s.transact(d)
 	case "stop", "restart":
 		n := 1
 		if d.HasArg("node") {
