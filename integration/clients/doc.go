@@ -3,8 +3,9 @@
 // topic, produce with every codec, share it in a group whose members come and
 // go, commit, have the node restarted and killed, and go on where the group was
 // (TestLife). What one writes all others must read, codec by codec
-// (TestEachReadsWhatAllWrote). The tests carry the build tag integration, and
-// `make integration` runs them.
+// (TestEachReadsWhatAllWrote). The clients in Python and JavaScript also run
+// transactions (transactions_test.go). The tests carry the build tag integration,
+// and `make integration` runs them.
 //
 // A file describes one client, as its users would use it, with its defaults but
 // for what makes a test slow. Those written in Go run in the test; the others
