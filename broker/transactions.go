@@ -6,12 +6,12 @@ import (
 
 	brokerapi "github.com/klamm/klamm/broker/api"
 	"github.com/klamm/klamm/broker/coordinator"
+	"github.com/klamm/klamm/broker/internal/peer"
 	"github.com/klamm/klamm/broker/internal/txn"
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
-	"github.com/klamm/klamm/protocol/client"
 )
 
 // TransactionsConfig is what a broker needs for transactions.
@@ -28,8 +28,11 @@ type TransactionsConfig struct {
 	// InternalTopics creates __transaction_state. It must not run yet.
 	InternalTopics *brokerapi.AutoCreate
 	// Dial connects to another broker's inter-broker listener.
-	Dial func(ctx context.Context, broker protocol.NodeID) (*client.Conn, error)
+	Dial func(ctx context.Context, broker protocol.NodeID) (PeerConn, error)
 }
+
+// PeerConn is a connection to another broker; *client.Conn is one.
+type PeerConn = peer.Conn
 
 // Transactions is a broker's part in transactions, as coordinator and as partition leader.
 type Transactions struct{ service *txn.Service }

@@ -49,7 +49,7 @@ func TestFindCoordinator(t *testing.T) {
 	} {
 		req := kmsg.NewPtrFindCoordinatorRequest()
 		req.Version, req.CoordinatorType, req.CoordinatorKey, req.CoordinatorKeys = test.version, test.kind, test.key, []string{test.key}
-		resp := (&Admin{Image: imageFunc(metadata.Empty())}).coordinators(req, "PLAINTEXT")
+		resp := (&Admin{Image: imageFunc(metadata.Empty())}).coordinators(req, "", "PLAINTEXT")
 		seen := kmsg.NewPtrFindCoordinatorResponse()
 		seen.Version = resp.Version
 		if err := seen.ReadFrom(resp.AppendTo(nil)); err != nil {
@@ -77,11 +77,11 @@ func TestFindCoordinatorAnswersEveryKey(t *testing.T) {
 	req := kmsg.NewPtrFindCoordinatorRequest()
 	req.Version, req.CoordinatorKeys = 4, []string{"a", "b", "a"}
 	a := &Admin{Image: imageFunc(metadata.Empty())}
-	if n := len(a.coordinators(req, "PLAINTEXT").Coordinators); n != 3 {
+	if n := len(a.coordinators(req, "", "PLAINTEXT").Coordinators); n != 3 {
 		t.Errorf("%d answers to 3 keys", n)
 	}
 	req.CoordinatorKeys = nil
-	if n := len(a.coordinators(req, "PLAINTEXT").Coordinators); n != 0 {
+	if n := len(a.coordinators(req, "", "PLAINTEXT").Coordinators); n != 0 {
 		t.Errorf("%d answers to no key", n)
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/klamm/klamm/broker/internal/txn"
 	"github.com/klamm/klamm/broker/internal/txnstate"
+	"github.com/klamm/klamm/internal/refusal"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
 )
@@ -25,7 +26,11 @@ func (a *Admin) writeTxnMarkers(_ context.Context, req *server.Request) server.A
 			EpochBump: m.TransactionVersion >= txnstate.EpochBumpVersion, Partitions: sortedSet(partitions),
 		}
 	}
-	wait := a.Transactions.WriteMarkers(markers)
+	var wait func(context.Context) [][]protocol.Error
+	a.Transactions.UnlessLate(body, func() { wait = a.Transactions.WriteMarkers(markers) })
+	if wait == nil {
+		return server.Answer{Response: refusal.Response(body, int16(protocol.ErrNotLeaderForPartition), nil)}
+	}
 	return respondLater(func(ctx context.Context) kmsg.Response {
 		resp := &kmsg.WriteTxnMarkersResponse{Version: body.Version}
 		index := make(map[int64]int) // Kafka reads one entry per producer

@@ -23,7 +23,7 @@ func (h *brokerHalf) newTransactions() *broker.Transactions {
 		Replicas:          func() *replica.Manager { return h.replicas },
 		Groups:            h.groups,
 		InternalTopics:    h.autoCreate,
-		Dial: func(ctx context.Context, id protocol.NodeID) (*client.Conn, error) {
+		Dial: func(ctx context.Context, id protocol.NodeID) (broker.PeerConn, error) {
 			addr, ok := h.peer(id)
 			if !ok {
 				return nil, protocol.ErrBrokerNotAvailable

@@ -37,12 +37,13 @@ type Batcher[K comparable, T Item[K]] struct {
 	start  []*queue[T] // those without goroutines
 }
 
-// queue is what waits for one broker. Batcher.mu guards items and cancel.
+// queue is what waits for one broker. Batcher.mu guards items, cancel and stale.
 type queue[T any] struct {
 	broker protocol.NodeID
 	wake   chan struct{} // size 1: there are items
 	items  []T
 	cancel [linksPerBroker]context.CancelFunc // of the requests in flight
+	stale  [linksPerBroker]bool               // the connection may lead to a process that has ended
 }
 
 // NewBatcher returns a batcher that calls send for each batch.
@@ -64,13 +65,14 @@ func (b *Batcher[K, T]) Add(broker protocol.NodeID, item T) {
 	signal(q.wake)
 }
 
-// Interrupt cancels the requests in flight to a broker that is no longer worth waiting for.
+// Interrupt cancels the requests in flight to a broker that has failed or restarted. Later
+// requests use new connections.
 func (b *Batcher[K, T]) Interrupt(broker protocol.NodeID) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if q := b.queues[broker]; q != nil {
-		for _, cancel := range q.cancel {
-			if cancel != nil {
+		for i, cancel := range q.cancel {
+			if q.stale[i] = true; cancel != nil {
 				cancel()
 			}
 		}
@@ -107,7 +109,11 @@ func (b *Batcher[K, T]) serve(ctx context.Context, q *queue[T], index int) {
 		select {
 		case <-q.wake:
 			sending, cancel := context.WithCancel(ctx)
-			if items := b.take(q, index, cancel); len(items) > 0 {
+			items, stale := b.take(q, index, cancel)
+			if stale {
+				link.Close()
+			}
+			if len(items) > 0 {
 				b.send(sending, link, items)
 			}
 			cancel()
@@ -121,10 +127,10 @@ func (b *Batcher[K, T]) serve(ctx context.Context, q *queue[T], index int) {
 }
 
 // take removes the next batch from the queue, and registers the request's cancel function.
-func (b *Batcher[K, T]) take(q *queue[T], index int, cancel context.CancelFunc) []T {
+func (b *Batcher[K, T]) take(q *queue[T], index int, cancel context.CancelFunc) (items []T, stale bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	q.cancel[index] = cancel
+	q.cancel[index], q.stale[index], stale = cancel, false, q.stale[index]
 	keys := make(map[K]bool)
 	n := 0
 	for weight := 0; n < len(q.items); n++ {
@@ -134,13 +140,13 @@ func (b *Batcher[K, T]) take(q *queue[T], index int, cancel context.CancelFunc) 
 		}
 		keys[item.Key()] = true
 	}
-	items := q.items[:n:n]
+	items = q.items[:n:n]
 	if q.items = q.items[n:]; len(q.items) > 0 {
 		signal(q.wake)
 	} else {
 		q.items = nil
 	}
-	return items
+	return items, stale
 }
 
 func signal(c chan struct{}) {

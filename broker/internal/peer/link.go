@@ -9,33 +9,34 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/protocol"
-	"github.com/klamm/klamm/protocol/client"
 )
 
 // requestTimeout bounds a request, including the connection that it may have to open.
 const requestTimeout = 5 * time.Second
 
+// Conn is a connection to a broker; *client.Conn is one.
+type Conn interface {
+	Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error)
+	Version(req kmsg.Request) (int16, error)
+	Close() error
+}
+
 // Dial connects to a broker's inter-broker listener.
-type Dial func(ctx context.Context, broker protocol.NodeID) (*client.Conn, error)
+type Dial func(ctx context.Context, broker protocol.NodeID) (Conn, error)
 
 // Link is a connection to one broker, for one goroutine. It opens with the first request,
 // and again after a failure.
 type Link struct {
 	Broker protocol.NodeID
 	Dial   Dial
-	conn   *client.Conn
+	conn   Conn
 }
 
-// Request sends req in the newest common version. The request must be safe to repeat. The
-// error is protocol.ErrUnsupportedVersion if the broker does not serve it.
+// Request sends req in the newest common version. After an error it may still take effect.
 func Request[R kmsg.Response](ctx context.Context, l *Link, req kmsg.Request) (R, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	reused := l.conn != nil
 	resp, err := l.request(ctx, req)
-	if err != nil && reused && ctx.Err() == nil {
-		resp, err = l.request(ctx, req) // the broker may have restarted since the last request
-	}
 	if err != nil {
 		var none R
 		return none, fmt.Errorf("%s to broker %d: %w", kmsg.NameForKey(req.Key()), l.Broker, err)
@@ -54,9 +55,13 @@ func (l *Link) request(ctx context.Context, req kmsg.Request) (kmsg.Response, er
 	return resp, err
 }
 
-func (l *Link) open(ctx context.Context) (err error) {
-	if l.conn == nil {
-		l.conn, err = l.Dial(ctx, l.Broker)
+func (l *Link) open(ctx context.Context) error {
+	if l.conn != nil {
+		return nil
+	}
+	conn, err := l.Dial(ctx, l.Broker)
+	if err == nil {
+		l.conn = conn
 	}
 	return err
 }

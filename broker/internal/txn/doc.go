@@ -11,6 +11,7 @@
 //
 //	verify.go         has the coordinator confirm or add a partition before its first batch
 //	write_markers.go  appends markers; those for __consumer_offsets go through its shard
+//	late_markers.go   refuses a request that its retry has overtaken
 //	overdue.go        asks the coordinators about transactions that stay open
 //	judge.go          decides whether their outcome is certain
 //
@@ -18,7 +19,8 @@
 // broker bypasses the network.
 //
 // Goroutines: Run owns the shards, the two batchers, the marker retries, the support check
-// and the search for overdue transactions. All locks are leaves.
+// and the search for overdue transactions. markerSenders.mu is taken before the locks of
+// partitions and shards. The other locks are leaves.
 //
 // Start reading at Service.
 package txn

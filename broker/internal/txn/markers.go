@@ -60,6 +60,8 @@ type markerSender struct {
 	s       *Service
 	batcher *peer.Batcher[int64, delivery]
 	wake    chan struct{} // size 1: delayed has changed
+	// generation counts the requests that have failed (late_markers.go).
+	generation atomic.Int64
 
 	mu      sync.Mutex
 	delayed []delivery
@@ -118,7 +120,7 @@ func (m *markerSender) sendBatch(ctx context.Context, link *peer.Link, batch []d
 	case !ok || b.Fenced:
 		err = protocol.ErrBrokerNotAvailable
 	default:
-		codes, err = requestMarkers(ctx, link, markers)
+		codes, err = m.request(ctx, link, markers)
 	}
 	for i, d := range batch {
 		if err != nil {
@@ -212,8 +214,8 @@ func (m *markerSender) takeDue(now time.Time) (due []delivery, waiting bool) {
 	return due, len(m.delayed) > 0
 }
 
-// requestMarkers is WriteMarkers on another broker. A partition that the response omits is retried.
-func requestMarkers(ctx context.Context, link *peer.Link, markers []Marker) ([][]protocol.Error, error) {
+// request is WriteMarkers on another broker. A partition that the response omits is retried.
+func (m *markerSender) request(ctx context.Context, link *peer.Link, markers []Marker) ([][]protocol.Error, error) {
 	req := kmsg.NewPtrWriteTxnMarkersRequest()
 	for _, m := range markers {
 		entry := kmsg.WriteTxnMarkersRequestMarker{
@@ -227,8 +229,10 @@ func requestMarkers(ctx context.Context, link *peer.Link, markers []Marker) ([][
 		}
 		req.Markers = append(req.Markers, entry)
 	}
+	m.s.tagMarkers(req, m.generation.Load())
 	resp, err := peer.Request[*kmsg.WriteTxnMarkersResponse](ctx, link, req)
 	if err != nil {
+		m.generation.Add(1)
 		return nil, err
 	}
 	got := make(results[int64])

@@ -58,6 +58,7 @@ type Service struct {
 	shards        *coordinator.Coordinator
 	markers       *markerSender
 	verifications *peer.Batcher[string, *verification]
+	senders       markerSenders
 	support       *support
 	overdue       overdue
 	counters      counters
@@ -68,6 +69,7 @@ func New(cfg Config, log zerolog.Logger) *Service {
 	s := &Service{cfg: cfg, log: log.With().Str("component", "transaction").Logger()}
 	s.image.Store(metadata.Empty())
 	s.verifies.Store(true)
+	s.senders.newest = make(map[protocol.NodeID]generation)
 	s.markers, s.support = newMarkerSender(s), newSupport(s)
 	s.verifications = peer.NewBatcher(cfg.Dial, s.sendVerifications)
 	machine := txnstate.Config{
@@ -109,7 +111,7 @@ func (s *Service) Apply(delta *metadata.Delta, img *metadata.Image) {
 	s.shards.Apply(delta, img)
 	for before, after := range delta.ChangedBrokers() {
 		s.support.invalidate()
-		if before != nil && !before.Fenced && (after == nil || after.Fenced) {
+		if before != nil && !before.Fenced && (after == nil || after.Fenced || after.Epoch != before.Epoch) {
 			s.markers.batcher.Interrupt(before.ID)
 			s.verifications.Interrupt(before.ID)
 		}
