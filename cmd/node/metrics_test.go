@@ -69,6 +69,9 @@ func TestMetricsAreKafkas(t *testing.T) {
 		// type=broker-metadata-metrics have them as attributes.
 		"kafka_server_raft_metrics_current_leader", "kafka_server_raft_metrics_current_epoch",
 		"kafka_server_broker_metadata_metrics_last_applied_record_offset",
+		// Attributes of kafka.server:type=transaction-coordinator-metrics.
+		"kafka_server_transaction_coordinator_metrics_partition_load_time_max",
+		"kafka_server_transaction_coordinator_metrics_partition_load_time_avg",
 	}
 	// Attributes of kafka.server:type=socket-server-metrics.
 	for _, attribute := range []string{
