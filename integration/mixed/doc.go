@@ -6,6 +6,9 @@
 // acknowledged offset. Consumed records must not change, and the replicas' files must
 // be identical.
 //
+// Transactions span both kinds of broker, stay open while a directory changes kind, and
+// leave the same records in __transaction_state on both.
+//
 // -controllers sets the number of Kafka controllers. The default is one, because JVMs
 // start slowly.
 //
