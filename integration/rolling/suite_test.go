@@ -9,21 +9,28 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/integration/harness"
 )
 
 var suite = flag.Bool("suite", false, "run franz-go's own tests too")
 
 const franz = "github.com/twmb/franz-go/pkg/kgo"
 
-// What franz-go's tests try that klamm does not have yet: transactions, SASL, and
-// groups of the newer protocols, of which those of KIP-848 leave themselves out.
-const notYet = "TestTxnEtl|SCRAM|OAuth|ShareGroup"
+// notRun are the tests that need SASL listeners or share groups. Those of KIP-848 skip
+// themselves.
+const notRun = "SCRAM|OAuth|ShareGroup"
+
+// transactions is franz-go's test of transactions. It chains groups, so it runs without
+// restarts too.
+const transactions = "TestTxnEtl"
 
 // groups are the tests that take it for a failure when a group's member tells the
 // application that its session ended. franz-go 1.22 does so, whatever the brokers do,
@@ -46,35 +53,12 @@ func TestFranzSuite(t *testing.T) {
 		t.Skip("takes minutes: -suite")
 	}
 	w := start(t)
-	binary := filepath.Join(t.TempDir(), "kgo.test")
-	if out, err := exec.Command("go", "test", "-c", "-o", binary, franz).CombinedOutput(); err != nil {
-		t.Fatalf("build franz-go's tests: %v\n%s", err, out)
-	}
-	dir, err := exec.Command("go", "list", "-f", "{{.Dir}}", franz).Output() // where they find their files
-	if err != nil {
-		t.Fatal(err)
-	}
-	run := func(what ...string) error {
-		cmd := exec.Command(binary, append([]string{"-test.v", "-test.timeout", "10m"}, what...)...)
-		cmd.Dir = strings.TrimSpace(string(dir))
-		cmd.Env = append(os.Environ(), "KGO_SEEDS="+strings.Join(w.Bootstrap(), ","), "KGO_TEST_RF=3", "KGO_TEST_RECORDS=100000", "KGO_LOG_LEVEL=none")
-		out, err := cmd.CombinedOutput()
-		passed := strings.Count(string(out), "--- PASS: Test")
-		t.Logf("%v: %d tests and parts of tests passed", what, passed)
-		if err != nil {
-			for line := range strings.Lines(string(out)) {
-				if strings.Contains(line, "_test.go:") && !strings.Contains(line, ": deleting ") || strings.Contains(line, "--- FAIL") {
-					t.Log(strings.TrimSpace(line))
-				}
-			}
-		}
-		return err
-	}
+	run := franzTests(t, w.Cluster)
 	if err := run("-test.run", groups); err != nil {
 		t.Errorf("franz-go's tests of groups: %v", err)
 	}
 	done := make(chan error, 1)
-	go func() { done <- run("-test.skip", notYet+"|"+groups) }()
+	go func() { done <- run("-test.skip", notRun+"|"+groups+"|"+transactions) }()
 	restarts := 0
 	for id := int32(1); ; id = id%3 + 1 {
 		select {
@@ -90,6 +74,54 @@ func TestFranzSuite(t *testing.T) {
 		w.Node(id).Stop()
 		w.Node(id).Restart()
 		restarts++
+	}
+}
+
+func TestFranzTransactions(t *testing.T) {
+	if !*suite {
+		t.Skip("takes minutes: -suite")
+	}
+	for name, cluster := range map[string]func(*testing.T) *harness.Cluster{
+		"one node":    func(t *testing.T) *harness.Cluster { return harness.Start(t).World().Cluster },
+		"three nodes": func(t *testing.T) *harness.Cluster { return start(t).Cluster },
+	} {
+		t.Run(name, func(t *testing.T) {
+			if err := franzTests(t, cluster(t))("-test.run", transactions); err != nil {
+				t.Errorf("franz-go's test of transactions: %v", err)
+			}
+		})
+	}
+}
+
+// franzTests builds franz-go's tests. run runs them with flags, and with a replica on each node.
+func franzTests(t *testing.T, c *harness.Cluster) (run func(flags ...string) error) {
+	t.Helper()
+	binary := filepath.Join(t.TempDir(), "kgo.test")
+	if out, err := exec.Command("go", "test", "-c", "-o", binary, franz).CombinedOutput(); err != nil {
+		t.Fatalf("build franz-go's tests: %v\n%s", err, out)
+	}
+	dir, err := exec.Command("go", "list", "-f", "{{.Dir}}", franz).Output() // where they find their files
+	if err != nil {
+		t.Fatal(err)
+	}
+	return func(flags ...string) error {
+		cmd := exec.Command(binary, append([]string{"-test.v", "-test.timeout", "10m"}, flags...)...)
+		cmd.Dir = strings.TrimSpace(string(dir))
+		cmd.Env = append(os.Environ(), "KGO_SEEDS="+strings.Join(c.Bootstrap(), ","), "KGO_TEST_RF="+strconv.Itoa(len(c.Nodes)), "KGO_TEST_RECORDS=100000", "KGO_LOG_LEVEL=none")
+		out, err := cmd.CombinedOutput()
+		passed := strings.Count(string(out), "--- PASS: Test")
+		t.Logf("%v: %d tests and parts of tests passed", flags, passed)
+		if err == nil && passed == 0 {
+			err = errors.New("no test ran")
+		}
+		if err != nil {
+			for line := range strings.Lines(string(out)) {
+				if strings.Contains(line, "_test.go:") && !strings.Contains(line, ": deleting ") || strings.Contains(line, "--- FAIL") {
+					t.Log(strings.TrimSpace(line))
+				}
+			}
+		}
+		return err
 	}
 }
 
