@@ -7,6 +7,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/klamm/klamm/broker/coordinator"
+	"github.com/klamm/klamm/protocol"
 )
 
 func TestOffsetsSurviveKafkasHistory(t *testing.T) {
@@ -43,6 +44,45 @@ func TestOffsetsSurviveKafkasHistory(t *testing.T) {
 			m.Replay(r)
 		}
 		out := m.Handle(time.Time{}, 1, Fetch{Group: "g", Partitions: []TopicIDPartition{{Topic: "t"}}})
+		if got := out.Replies[0].Answer.([]FoundOffset)[0].Offset; got != tt.want {
+			t.Errorf("%s: offset %d, want %d", name, got, tt.want)
+		}
+		out = m.Handle(time.Time{}, 1, Fetch{Group: "g", Partitions: []TopicIDPartition{{Topic: "t"}}, RequireStable: true})
+		if got := out.Replies[0].Answer.([]FoundOffset)[0]; got.Unstable != (name == "open") {
+			t.Errorf("%s: with RequireStable %+v", name, got)
+		}
+		if m.Release(); m.cfg.Memory.used.Load() != 0 {
+			t.Errorf("%s: %d bytes stay charged", name, m.cfg.Memory.used.Load())
+		}
+	}
+}
+
+func TestPendingOffsetsAreDeletedButDoNotExpire(t *testing.T) {
+	topicID := protocol.UUID{1}
+	for name, tt := range map[string]struct {
+		event any
+		want  int64
+	}{
+		"retention":      {retentionCheck{}, 60},
+		"group deleted":  {Delete{Group: "g"}, -1},
+		"offset deleted": {DeleteOffsets{Group: "g", Partitions: []protocol.TopicPartition{{Topic: "t"}}}, -1},
+		"topic deleted":  {TopicsDeleted{Topics: map[string]protocol.UUID{"t": topicID}}, -1},
+		"namesake gone":  {TopicsDeleted{Topics: map[string]protocol.UUID{"t": {2}}}, 60},
+	} {
+		m, txn := NewMachine(Config{}, zerolog.Nop()), Transaction{ProducerID: 7}
+		partition := TopicIDPartition{Topic: "t", ID: topicID}
+		commit := Commit{Group: "g", Generation: -1, RetentionMs: -1, Transaction: &txn, Offsets: []NewOffset{{TopicIDPartition: partition, Offset: 60}}}
+		for _, event := range []any{commit, tt.event, Marker{Transaction: txn, Commit: true}} {
+			out := m.Handle(time.Now(), 1, event)
+			if _, expiry := event.(retentionCheck); expiry && len(out.Records) > 0 {
+				t.Errorf("%s: removed %d records", name, len(out.Records))
+			}
+			for _, r := range out.Records {
+				r.Transactional, r.ProducerID = out.Producer != nil, 7
+				m.Replay(r)
+			}
+		}
+		out := m.Handle(time.Time{}, 1, Fetch{Group: "g", Partitions: []TopicIDPartition{partition}})
 		if got := out.Replies[0].Answer.([]FoundOffset)[0].Offset; got != tt.want {
 			t.Errorf("%s: offset %d, want %d", name, got, tt.want)
 		}

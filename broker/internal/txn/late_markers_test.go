@@ -1,0 +1,51 @@
+package txn
+
+import (
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/metadata/record"
+	"github.com/klamm/klamm/protocol"
+)
+
+func TestOvertakenMarkersAreRefused(t *testing.T) {
+	s := &Service{cfg: Config{Node: 1}, senders: markerSenders{newest: make(map[protocol.NodeID]generation)}}
+	s.image.Store(metadata.Empty())
+	apply := func(records ...record.Record) {
+		delta := metadata.NewDelta(s.image.Load())
+		for _, r := range records {
+			if err := delta.Replay(r); err != nil {
+				t.Fatal(err)
+			}
+		}
+		s.image.Store(delta.Apply(s.image.Load().Offset()+1, 1, 0))
+	}
+	request := func(generation int64) *kmsg.WriteTxnMarkersRequest {
+		req := &kmsg.WriteTxnMarkersRequest{Markers: []kmsg.WriteTxnMarkersRequestMarker{
+			{Topics: []kmsg.WriteTxnMarkersRequestMarkerTopic{{Topic: "t", Partitions: []int32{0}}}},
+		}}
+		s.tagMarkers(req, generation)
+		return req
+	}
+	expect := func(what string, req *kmsg.WriteTxnMarkersRequest, want bool) {
+		t.Helper()
+		written := false
+		if s.UnlessLate(req, func() { written = true }); written != want {
+			t.Errorf("%s: written is %t", what, written)
+		}
+	}
+	topic, replicas := protocol.UUID{1}, []protocol.NodeID{1}
+	apply(&record.RegisterBroker{BrokerID: 1, BrokerEpoch: 10}, &record.Topic{Name: "t", TopicID: topic},
+		&record.Partition{TopicID: topic, Replicas: replicas, ISR: replicas, Leader: 1})
+	failed, retry := request(0), request(1)
+	expect("the retry", retry, true)
+	expect("the failed request after it", failed, false)
+	expect("another of the retry's generation", request(1), true)
+	expect("a request from Kafka", &kmsg.WriteTxnMarkersRequest{}, true)
+	apply(&record.PartitionChange{TopicID: topic, Leader: 1, LeaderRecovery: record.RecoveryUnchanged})
+	expect("a request from before the leader epoch", retry, false)
+	apply(&record.RegisterBroker{BrokerID: 1, BrokerEpoch: 11})
+	expect("the first request after a restart", request(0), true)
+}
