@@ -41,7 +41,7 @@ func fixed(req kmsg.Request) func(target) kmsg.Request {
 }
 
 func cases() []apiCase {
-	all := slices.Concat(recordCases(), groupCases(), brokerCases(), sharedCases())
+	all := slices.Concat(recordCases(), groupCases(), transactionCases(), brokerCases(), sharedCases())
 	for _, c := range slices.Concat(sharedCases(), nodeCases()) {
 		c.onController = true
 		all = append(all, c)
@@ -83,11 +83,6 @@ func recordCases() []apiCase {
 	idempotent := fixed(&kmsg.InitProducerIDRequest{ProducerID: -1, ProducerEpoch: -1})
 	return []apiCase{
 		{needs: "write topic", request: func(t target) kmsg.Request { return produce(t, batch.Options{}) }},
-		{needs: "write transactionalid", variant: "in a transaction", onlyDenials: true, to: 11, request: func(t target) kmsg.Request {
-			req := produce(t, batch.Options{Transactional: true, Producer: &batch.Producer{ID: 1}})
-			req.TransactionID = &t.name
-			return req
-		}},
 		{needs: "read topic", request: func(t target) kmsg.Request { return fetch(t, -1) }},
 		{needs: "clusteraction cluster", variant: "as a follower", alsoUses: "topic", onlyDenials: true, request: func(t target) kmsg.Request { return fetch(t, 2) }},
 		{needs: "read topic", variant: "as a follower with Read", request: func(t target) kmsg.Request { return fetch(t, 2) }},
@@ -109,7 +104,7 @@ func recordCases() []apiCase {
 		}},
 		{needs: "idempotentwrite cluster", request: idempotent},
 		{needs: "write topic", variant: "with Write on a topic", request: idempotent},
-		{needs: "write transactionalid", variant: "for transactions", onlyDenials: true, request: func(t target) kmsg.Request {
+		{needs: "write transactionalid", variant: "for transactions", request: func(t target) kmsg.Request {
 			return &kmsg.InitProducerIDRequest{TransactionalID: &t.name, TransactionTimeoutMillis: 1000, ProducerID: -1, ProducerEpoch: -1}
 		}},
 	}
@@ -136,7 +131,7 @@ func groupCases() []apiCase {
 	}
 	return []apiCase{
 		{needs: "describe group", request: find(0)},
-		{needs: "describe transactionalid", variant: "for transactions", from: 1, onlyDenials: true, request: find(1)},
+		{needs: "describe transactionalid", variant: "for transactions", from: 1, request: find(1)},
 		{needs: "read group", request: func(t target) kmsg.Request { // its session timeout is invalid, so nobody joins
 			return &kmsg.JoinGroupRequest{Group: t.name, SessionTimeoutMillis: 1, ProtocolType: "consumer", Protocols: []kmsg.JoinGroupRequestProtocol{{Name: "range"}}}
 		}},

@@ -81,7 +81,8 @@ func TestMatrix(t *testing.T) {
 			cells, users = append(cells, cell{c, user, level}), append(users, user)
 		}
 	}
-	w := start(t, users, "auto.create.topics.enable=false", "delegation.token.secret.key=secret")
+	w := start(t, users, "auto.create.topics.enable=false", "delegation.token.secret.key=secret", "transaction.state.log.num.partitions=1")
+	w.awaitTransactionCoordinator()
 	ids := w.prepare(cells)
 	var lines []string
 	for _, c := range cells {
