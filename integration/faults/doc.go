@@ -50,11 +50,20 @@
 //	B183 B186  quotas: TestProducerIsAnsweredAtOnceAndThenMuted, TestRatesHold
 //	B188       security: TestSecuredClusterSurvivesFailover, whose nodes log in as formatted
 //
-// Cases that need a missing feature:
+// Transactions, in transactions_test.go:
 //
-//	transactions          B017 B018 B020 B128 B129 B131 B132 B135 B137 B138 B140
-//	                      B141; of B008 more than the refusal
-//	reports of health     B198
+//	B017 B018  TestAbortedRangesAreSortedAndOnlyForReadCommitted
+//	B020       TestAbortAddsExactlyOneMarker
+//	B128       TestLateRequestsDoNotAffectTheNextTransaction
+//	B129       TestBatchAfterItsTransactionIsRefused
+//	B131 B132  TestUnwritableStateTopicUsesNoEpochsAndKeepsNoIDs
+//	B135       TestDecisionsCompleteWhileTheCoordinatorMoves
+//	B137       TestCommitAfterTheTimeoutIsFenced
+//	B138       TestEmptyAbortRightAfterACommitDoesNotFence
+//	B140       TestTransactionalOffsetsAreAcceptedDuringARebalance
+//	B141       TestTransactionWithOldTimestampsSurvivesProducerExpiry
+//
+// B198 needs reports of health, which are missing.
 //
 // Start reading at node_test.go, then produce_test.go.
 package faults
