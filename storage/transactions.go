@@ -98,6 +98,9 @@ func (l *Log) checkTransactionLocked(b batch.Batch, opts AppendOptions) error {
 	case epoch < p.Epoch:
 		return p.Fences(epoch)
 	case b.IsControl():
+		if p.Epoch == -1 && opts.Ends == nil && l.producers.Verifications[p.ID] == nil {
+			return l.checkProducerLimitLocked() // it has nothing to end, and would add a producer
+		}
 		return checkMarker(&p, epoch, opts)
 	case p.Ongoing(epoch), opts.Verified, opts.Coordinator && !opts.Guard.set:
 		return nil

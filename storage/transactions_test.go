@@ -91,6 +91,21 @@ func TestRefusedVerificationsLeaveNoState(t *testing.T) {
 	}
 }
 
+func TestProducerLimitCoversVerificationsAndEmptyMarkers(t *testing.T) {
+	l := newGuarded(t)
+	l.opts.producerLimit = &producerLimit{max: 1}
+	admitted := l.guard(0, 0, false)
+	for id := range int64(reservedProducers - 1) {
+		l.append(marker(t, 100+id, 0, 0, true), AppendOptions{Coordinator: true}, protocol.None)
+	}
+	l.append(marker(t, 8, 0, 0, true), AppendOptions{Coordinator: true}, protocol.ErrThrottlingQuotaExceeded)
+	if _, err := l.GuardTransaction(batch.Producer{ID: 8}, false); protocol.CodeOf(err) != protocol.ErrThrottlingQuotaExceeded {
+		t.Errorf("a new producer's verification: %v", err)
+	}
+	l.write(0, 0, admitted, protocol.None)
+	l.end(0, AppendOptions{}, protocol.None)
+}
+
 func TestConditionalMarkerSparesLaterRecords(t *testing.T) {
 	l := newGuarded(t)
 	l.write(0, 0, l.guard(0, 0, false), protocol.None)

@@ -111,6 +111,8 @@ func markerCode(err error) protocol.Error {
 		return protocol.ErrRequestTimedOut
 	case protocol.ErrNotCoordinator, protocol.ErrCoordinatorLoadInProgress:
 		return protocol.ErrNotLeaderForPartition
+	case protocol.ErrThrottlingQuotaExceeded:
+		return protocol.None // at the limit of producer states, a producer without records needs no marker
 	default:
 		return code
 	}

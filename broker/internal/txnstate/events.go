@@ -33,7 +33,7 @@ type (
 		// Attempt identifies the request for InitFailed. It is not 0.
 		Attempt uint64
 	}
-	// InitFailed reports that the reply to an Init has not reached its client.
+	// InitFailed reports that the reply to an Init has not reached its client. Its own is nil.
 	InitFailed struct {
 		TransactionalID string
 		Attempt         uint64

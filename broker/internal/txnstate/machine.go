@@ -115,7 +115,7 @@ func (m *Machine) Handle(now time.Time, to coordinator.Token, event any) coordin
 		if x := m.transactions[e.TransactionalID]; x != nil && x.attempt == e.Attempt {
 			x.unissued = true
 		}
-		return coordinator.Outcome{}
+		return immediate(coordinator.Reply{To: to})
 	case Describe:
 		return immediate(m.describe(to, e.TransactionalID))
 	case List:

@@ -5,6 +5,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"reflect"
+	"strings"
 	"testing"
 	"time"
 
@@ -13,7 +14,8 @@ import (
 	"github.com/klamm/klamm/broker/coordinator"
 )
 
-// After any requests and failures, a new coordinator has the state of the old one.
+// After any requests and failures, a new coordinator has the state of the old one, and every
+// request has had its reply.
 func TestReplayRestoresTheState(t *testing.T) {
 	for seed := range uint64(100) {
 		rng, w := rand.New(rand.NewPCG(seed, 0)), newWorld(math.MaxInt32)
@@ -31,6 +33,12 @@ func TestReplayRestoresTheState(t *testing.T) {
 				"written " + id, "written " + id, "wait 40000", "writable no", "writable yes", "writable yes", "writable yes",
 			}
 			w.run(lines[rng.IntN(len(lines))])
+			if rng.IntN(20) == 0 {
+				w.run("undelivered " + id)
+			}
+		}
+		if w.run("wait 100"); strings.Count(w.out.String(), "reply ") != int(w.tokens) {
+			t.Fatalf("seed %d: %d requests did not get one reply each:\n%s", seed, w.tokens, &w.out)
 		}
 		before, used := stored(w.m), w.cfg.Memory.used.Load()
 		w.load()

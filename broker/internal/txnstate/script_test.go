@@ -147,7 +147,7 @@ func (w *world) run(line string) {
 	case "init":
 		w.submit(Init{TransactionalID: id, TimeoutMs: 60_000, Expected: producer, Attempt: uint64(w.tokens) + 1})
 	case "undelivered":
-		w.submit(InitFailed{TransactionalID: id, Attempt: uint64(w.tokens)})
+		w.submit(InitFailed{TransactionalID: id, Attempt: max(uint64(w.tokens), 1)})
 	case "add":
 		w.submit(Add{TransactionalID: id, Producer: producer, Partitions: partitions, EpochBump: has("v2")})
 	case "verify":
