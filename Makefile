@@ -4,6 +4,9 @@ GO ?= go
 BIN := bin/klamm
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
 LDFLAGS := -s -w -X main.version=$(VERSION)
+# Without it, the binary shares its compiled packages with the tests and the linters.
+TRIMPATH ?= -trimpath
+export CGO_ENABLED := 0
 LISTEN ?= localhost:9092
 DATA ?=
 FUZZTIME ?= 20s
@@ -17,7 +20,7 @@ INTEGRATION := KLAMM=$(CURDIR)/$(BIN) $(GO) test -vet=off -tags integration -cou
 all: build
 
 build: ## static binary in bin/
-	CGO_ENABLED=0 $(GO) build -trimpath -ldflags '$(LDFLAGS)' -o $(BIN) ./cmd/klamm
+	$(GO) build $(TRIMPATH) -ldflags '$(LDFLAGS)' -o $(BIN) ./cmd/klamm
 
 run: build ## a development node on localhost:9092, LISTEN and DATA change that
 	./$(BIN) server --dev --listen $(LISTEN) $(if $(DATA),--data $(DATA))

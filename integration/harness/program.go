@@ -41,7 +41,7 @@ func Build(t *testing.T, tags string) string {
 func BuildWith(t *testing.T, flag string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "klamm")
-	cmd := exec.Command("go", "build", "-trimpath", flag, "-o", path, "./cmd/klamm")
+	cmd := exec.Command("go", "build", flag, "-o", path, "./cmd/klamm")
 	cmd.Dir, cmd.Env = root(t), append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("build with %s: %v\n%s", flag, err, out)
