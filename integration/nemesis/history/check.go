@@ -34,6 +34,8 @@ const (
 	Hole Anomaly = "hole"
 	// Invented: a record that nobody sent there.
 	Invented Anomaly = "invented"
+	// Torn: the log shows some records of a transaction, and not the others.
+	Torn Anomaly = "torn-transaction"
 )
 
 // Finding is an anomaly in a partition.
@@ -71,8 +73,13 @@ func (r *Report) Count(a Anomaly) (n int) {
 func (r *Report) String() string {
 	s := fmt.Sprintf("%d sent, %d acknowledged, %d refused, %d unknown, %d in the log, at most %v without an acknowledgement",
 		r.Sent, r.Acked, r.Refused, r.Unknown, r.Logged, r.Gap.Round(time.Millisecond))
+	return s + summary(r.Findings)
+}
+
+// summary counts the findings of each anomaly, for the end of a report's line.
+func summary(findings []Finding) (s string) {
 	counts := make(map[Anomaly]int)
-	for _, f := range r.Findings {
+	for _, f := range findings {
 		counts[f.Anomaly]++
 	}
 	for _, a := range slices.Sorted(maps.Keys(counts)) {
@@ -157,10 +164,14 @@ func Check(events []Event) *Report {
 	c.readOrder(events)
 	c.readers(events)
 	c.Gap = gap(events)
-	slices.SortStableFunc(c.Findings, func(a, b Finding) int {
+	sortFindings(c.Findings)
+	return c.Report
+}
+
+func sortFindings(findings []Finding) {
+	slices.SortStableFunc(findings, func(a, b Finding) int {
 		return cmp.Or(cmp.Compare(a.Anomaly, b.Anomaly), cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Offset, b.Offset), cmp.Compare(a.Text, b.Text))
 	})
-	return c.Report
 }
 
 func (c *check) found(a Anomaly, partition int32, offset int64, format string, args ...any) {

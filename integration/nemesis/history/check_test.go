@@ -14,10 +14,14 @@ import (
 //	SECONDS CLIENT|GROUP/MEMBER KIND VALUE PARTITION OFFSET
 //
 // (resend is a send of a producer that repeats by itself),
-// which prints the report and what it found.
+// which prints the report and what it found; and transactions, with the lines of
+// parseTransactional.
 func TestCheck(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
+			if d.Cmd == "transactions" {
+				return checkTransactions(t, d)
+			}
 			if d.Cmd != "check" {
 				d.Fatalf(t, "unknown command %s", d.Cmd)
 			}

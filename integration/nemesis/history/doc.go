@@ -8,5 +8,8 @@
 // is there twice is a fault, unless its producer says that it tries again by itself
 // without being idempotent.
 //
+// CheckTransactions checks the history of transactional producers and read_committed
+// consumers instead.
+//
 // Start reading at check.go; testdata has a history for each anomaly.
 package history

@@ -24,6 +24,9 @@ const (
 	Moved   Kind = "moved"   // a consumer was given a partition anew, and may begin elsewhere
 	Final   Kind = "final"   // a record of the last reading, which is of the whole log
 	Fault   Kind = "fault"   // something was done to the cluster
+
+	Commit    Kind = "commit"    // a producer is about to commit a transaction, all of whose records were acknowledged
+	Committed Kind = "committed" // the commit was acknowledged
 )
 
 // Event is one line of a history.
@@ -37,6 +40,11 @@ type Event struct {
 	Value     string        `json:"value,omitempty"`
 	Repeats   bool          `json:"repeats,omitempty"` // the producer may send it again by itself, and is not idempotent
 	Note      string        `json:"note,omitempty"`    // the error, the fault
+
+	// Only transactional histories have these.
+	Topic  string `json:"topic,omitempty"`
+	Txn    string `json:"txn,omitempty"`    // names the transaction of a Send, Commit or Committed
+	Source string `json:"source,omitempty"` // the value that a Send copies
 }
 
 func (e Event) String() string {
