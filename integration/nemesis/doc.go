@@ -12,6 +12,9 @@
 // given up a record. The topics must be those acknowledged, metadata and replicas must
 // be identical, and leaders must have come from the ISR with rising epochs.
 //
+// Scenario 23 adds transactional producers, a copier and read_committed consumers on
+// two more topics, with a history of their own (transactions_test.go).
+//
 //	go test -tags integration -v -timeout 2h ./integration/nemesis -scenario all
 //
 //	-scenario short|stated|all|NAME,...  names or numbers; `make nemesis` runs stated

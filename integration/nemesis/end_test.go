@@ -46,13 +46,7 @@ func (w *world) end() {
 		w.mustLose()
 		return
 	}
-	for i, f := range w.report.Findings {
-		if i == 20 {
-			w.T.Errorf("and %d more", len(w.report.Findings)-i)
-			break
-		}
-		w.T.Error(f)
-	}
+	w.failOn(w.report.Findings)
 	w.topics()
 	w.SameMetadata(w.All()...)
 	w.elections()
@@ -61,6 +55,18 @@ func (w *world) end() {
 		w.then(w)
 	}
 	w.sameLogs()
+}
+
+// failOn fails the test with the first findings, if there are any.
+func (w *world) failOn(findings []history.Finding) {
+	w.T.Helper()
+	for i, f := range findings {
+		if i == 20 {
+			w.T.Errorf("and %d more", len(findings)-i)
+			break
+		}
+		w.T.Error(f)
+	}
 }
 
 // mustLose is the end of a control: the checker has found lost records.

@@ -32,7 +32,11 @@ func (w *world) rest(d time.Duration) {
 func (w *world) fault(format string, args ...any) {
 	w.T.Helper()
 	text := fmt.Sprintf(format, args...)
-	w.history.Add(history.Event{Kind: history.Fault, Partition: -1, Note: text})
+	event := history.Event{Kind: history.Fault, Partition: -1, Note: text}
+	w.history.Add(event)
+	if w.txnHistory != nil {
+		w.txnHistory.Add(event)
+	}
 	w.T.Log(text)
 }
 

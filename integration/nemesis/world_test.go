@@ -4,6 +4,7 @@ package nemesis
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -42,6 +43,8 @@ type world struct {
 	load    *load
 	report  *history.Report // once end has checked the history
 	least   int             // in-sync replicas that a partition had at any time, likewise
+
+	txnHistory *history.Recorder // of the transactional load; nil in scenarios without one
 
 	// replicas are the brokers that have the topic in the end; scenarios that move it
 	// change them.
@@ -171,17 +174,24 @@ func (w *world) keep() {
 		}
 	}
 	if err == nil {
-		var file *os.File
-		if file, err = os.Create(filepath.Join(dir, "history.json")); err == nil {
-			err = history.Write(file, w.history.Events())
-			file.Close()
-		}
+		err = writeHistory(filepath.Join(dir, "history.json"), w.history)
+	}
+	if err == nil && w.txnHistory != nil {
+		err = writeHistory(filepath.Join(dir, "transactions.json"), w.txnHistory)
 	}
 	if err != nil {
 		w.T.Errorf("keep %s: %v", dir, err)
 		return
 	}
 	w.T.Logf("what is left is in %s", dir)
+}
+
+func writeHistory(path string, h *history.Recorder) error {
+	file, err := os.Create(path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(history.Write(file, h.Events()), file.Close())
 }
 
 // sorted is a list of ids for a log.
