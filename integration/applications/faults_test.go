@@ -20,7 +20,7 @@ var soakFaults = []fault{
 	killCoordinator, killCoordinator, killOutputLeader, killController, killAllBrokers,
 }
 
-// maxExtraKills bounds the kills that run adds because none has interrupted a transaction.
+// maxExtraKills bounds the kills that a test repeats until one has interrupted a transaction.
 // A kill misses if a commit overtakes it, or if the open transaction is another instance's.
 const maxExtraKills = 10
 

@@ -4,9 +4,11 @@ package applications
 
 import (
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/klamm/klamm/integration/harness"
 )
@@ -24,25 +26,57 @@ func TestFlinkCountsExactlyOnceFromCheckpoints(t *testing.T) {
 			w.instances = append(w.instances, startJVM(t, "flink", classPath, func() []string {
 				args := []string{"FlinkCount", bootstrap(w.World), inputTopic, outputTopic, strconv.Itoa(keys), naming, checkpoints}
 				if started {
-					args = append(args, w.latestCheckpoint(checkpoints))
+					number, path := w.latestCheckpoint(checkpoints)
+					if number == 0 {
+						t.Fatal("the killed job has retained no checkpoint")
+					}
+					w.logf("restoring checkpoint %d", number)
+					args = append(args, path)
 				}
 				started = true
 				return args
 			}))
-			w.run(counted, soakFaults...)
+			w.run(counted, append(slices.Clip(soakFaults), func(w *world) { killBeforeCommit(w, checkpoints) })...)
 		})
 	}
 }
 
+// killBeforeCommit kills the job after a checkpoint has completed and before its transactions
+// are committed. The restored job must commit them with its predecessor's producer IDs and epochs.
+func killBeforeCommit(w *world, checkpoints string) {
+	job := w.instances[0]
+	for range maxExtraKills {
+		before, _ := w.latestCheckpoint(checkpoints)
+		w.await("the next checkpoint", func() bool {
+			number, _ := w.latestCheckpoint(checkpoints)
+			return number > before
+		})
+		job.kill()
+		w.logf("killed %s after a checkpoint, at input %d", job.name, w.input.count())
+		// A commit that the job has already sent must not count as the restored job's.
+		time.Sleep(2 * time.Second)
+		lastStable, highWatermarks := w.ends(readCommitted), w.ends(readUncommitted)
+		job.start()
+		w.catchUp()
+		if slices.ContainsFunc(w.output.all(), func(r result) bool {
+			return lastStable[r.partition] <= r.offset && r.offset < highWatermarks[r.partition]
+		}) {
+			w.logf("the restored job has committed a transaction of the killed one")
+			return
+		}
+	}
+	w.T.Fatal("no kill came between a checkpoint and its commit, so the test shows nothing about resumed transactions")
+}
+
 // latestCheckpoint returns the newest complete checkpoint of any job in dir. A restored job
-// has a directory of its own, and continues its predecessor's numbering.
-func (w *world) latestCheckpoint(dir string) (latest string) {
+// has a directory of its own, and continues its predecessor's numbering. The number is 0 if
+// there is none, or if a running job replaces its checkpoint during the search.
+func (w *world) latestCheckpoint(dir string) (highest int, latest string) {
 	w.T.Helper()
 	complete, err := filepath.Glob(filepath.Join(dir, "*", "chk-*", "_metadata"))
-	if err != nil || len(complete) == 0 {
-		w.T.Fatalf("%s has no complete checkpoint (%v)", dir, err)
+	if err != nil {
+		w.T.Fatal(err)
 	}
-	highest := 0
 	for _, metadata := range complete {
 		checkpoint := filepath.Dir(metadata)
 		number, err := strconv.Atoi(strings.TrimPrefix(filepath.Base(checkpoint), "chk-"))
@@ -53,6 +87,5 @@ func (w *world) latestCheckpoint(dir string) (latest string) {
 			highest, latest = number, checkpoint
 		}
 	}
-	w.logf("restoring checkpoint %d", highest)
-	return latest
+	return highest, latest
 }

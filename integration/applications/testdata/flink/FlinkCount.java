@@ -1,7 +1,6 @@
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import org.apache.flink.api.common.eventtime.WatermarkStrategy;
-import org.apache.flink.api.common.functions.OpenContext;
 import org.apache.flink.api.common.functions.RichMapFunction;
 import org.apache.flink.api.common.serialization.SimpleStringSchema;
 import org.apache.flink.api.common.state.ValueState;
@@ -13,6 +12,9 @@ import org.apache.flink.connector.kafka.sink.KafkaSink;
 import org.apache.flink.connector.kafka.sink.TransactionNamingStrategy;
 import org.apache.flink.connector.kafka.source.KafkaSource;
 import org.apache.flink.connector.kafka.source.enumerator.initializer.OffsetsInitializer;
+import org.apache.flink.runtime.state.FunctionInitializationContext;
+import org.apache.flink.runtime.state.FunctionSnapshotContext;
+import org.apache.flink.streaming.api.checkpoint.CheckpointedFunction;
 import org.apache.flink.streaming.api.environment.StreamExecutionEnvironment;
 
 /**
@@ -77,16 +79,27 @@ public class FlinkCount {
         return Integer.toString(Integer.parseInt(number) % keys);
     }
 
-    static class Count extends RichMapFunction<String, String> {
+    static class Count extends RichMapFunction<String, String> implements CheckpointedFunction {
         private transient ValueState<Integer> count;
+        private transient boolean snapshotTaken;
 
         @Override
-        public void open(OpenContext context) {
-            count = getRuntimeContext().getState(new ValueStateDescriptor<>("count", Integer.class));
+        public void initializeState(FunctionInitializationContext context) {
+            count = context.getKeyedStateStore().getState(new ValueStateDescriptor<>("count", Integer.class));
+        }
+
+        @Override
+        public void snapshotState(FunctionSnapshotContext context) {
+            snapshotTaken = true;
         }
 
         @Override
         public String map(String number) throws Exception {
+            if (snapshotTaken) {
+                // The sink commits on this thread, so a pause gives a kill time to come between checkpoint and commit.
+                snapshotTaken = false;
+                Thread.sleep(400);
+            }
             count.update(count.value() == null ? 1 : count.value() + 1);
             return number + " " + count.value();
         }
