@@ -10,8 +10,8 @@
 // of the application must have left aborted records behind.
 //
 // -seed repeats the order of the faults, their targets and their delays, but not the
-// timing of the processes. -artifacts keeps the applications' logs. The POMs in testdata
-// pin the applications' versions, and Maven fetches the jars when a test first needs them.
+// timing of the processes. -artifacts keeps all logs. The POMs in testdata pin the
+// applications' versions, and Maven fetches the jars when a test first needs them.
 //
 // Start reading at streams_test.go, then faults_test.go.
 package applications

@@ -3,7 +3,6 @@
 package applications
 
 import (
-	"slices"
 	"strconv"
 	"testing"
 
@@ -48,10 +47,14 @@ func TestStreamsCountsExactlyOnce(t *testing.T) {
 func TestStreamsCountsExactlyOnceAcrossRebalances(t *testing.T) {
 	harness.Soak(t)
 	classPath := harness.JavaClassPath(t, "testdata/streams/rocksdb-pom.xml", "StreamsCount.java")
-	w := newWorld(t)
-	for _, name := range []string{"streams-1", "streams-2"} {
-		w.startStreams(name, classPath, "num.standby.replicas=1", "session.timeout.ms=6000", "heartbeat.interval.ms=1000")
+	for _, feature := range []string{"transaction.version=1", "transaction.version=2"} {
+		t.Run(feature, func(t *testing.T) {
+			w := newWorld(t, "--feature", feature)
+			for _, name := range []string{"streams-1", "streams-2"} {
+				w.startStreams(name, classPath, "num.standby.replicas=1", "session.timeout.ms=6000", "heartbeat.interval.ms=1000")
+			}
+			w.input = feedTopic(w.World)
+			w.run(counted, soakFaults...)
+		})
 	}
-	w.input = feedTopic(w.World)
-	w.run(counted, slices.Repeat(soakFaults, 2)...)
 }

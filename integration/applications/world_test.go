@@ -6,6 +6,9 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -37,27 +40,54 @@ type world struct {
 	interrupted int // kills of the application that left aborted records
 }
 
-func startCluster(t *testing.T) *harness.World {
+// startCluster starts three nodes, whose directories are formatted with the given options.
+func startCluster(t *testing.T, format ...string) *harness.World {
 	t.Helper()
-	w := harness.NewWorld(t, harness.StartCluster(t, 3,
+	cluster := harness.ConfiguredCluster(t, "", 3,
 		"default.replication.factor=3",
 		"min.insync.replicas=2",
 		"group.initial.rebalance.delay.ms=0",
 		// A restarted broker leads again soon, which also moves the coordinators back.
 		"leader.imbalance.check.interval.seconds=5",
-	), kgo.MetadataMinAge(100*time.Millisecond))
+	)
+	for _, n := range cluster.Nodes {
+		n.Format(format...)
+	}
+	cluster.Restart()
+	t.Cleanup(func() {
+		for _, n := range cluster.Nodes {
+			checkLog(t, n)
+		}
+	})
+	w := harness.NewWorld(t, cluster, kgo.MetadataMinAge(100*time.Millisecond))
 	w.Pause = 20 * time.Millisecond
 	return w
 }
 
-func newWorld(t *testing.T) *world {
+// goCrash matches the first lines of the report of a Go program that has crashed.
+var goCrash = regexp.MustCompile(`(?m)^(panic|fatal error): (.*\n){1,30}`)
+
+// checkLog saves a node's log as an artifact, and fails the test if the node has crashed. The
+// results would not show that, because a crash looks like one more kill.
+func checkLog(t *testing.T, n *harness.Node) {
+	t.Helper()
+	log, name := n.Log(), "node-"+strings.TrimPrefix(n.Address, "localhost:")
+	if err := os.WriteFile(filepath.Join(t.ArtifactDir(), name+".log"), []byte(log), 0o644); err != nil {
+		t.Error(err)
+	}
+	if report := goCrash.FindString(log); report != "" {
+		t.Errorf("%s has crashed:\n%s", name, report)
+	}
+}
+
+func newWorld(t *testing.T, format ...string) *world {
 	t.Helper()
 	seed := *seedFlag
 	if seed == 0 {
 		seed = rand.Uint64()
 	}
 	t.Logf("-seed %d", seed)
-	w := &world{World: startCluster(t), rand: rand.New(rand.NewPCG(seed, 0)), start: time.Now()}
+	w := &world{World: startCluster(t, format...), rand: rand.New(rand.NewPCG(seed, 0)), start: time.Now()}
 	w.Create(outputTopic, partitions)
 	w.output = startReader(w.World, outputTopic)
 	return w
