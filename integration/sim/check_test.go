@@ -69,11 +69,18 @@ func (c *checks) init(w *world) {
 }
 
 func safe(topic string) bool {
-	return strings.HasPrefix(topic, "safe") || topic == protocol.OffsetsTopic
+	return strings.HasPrefix(topic, "safe") || transactional(topic)
 }
 
-// safeForClients reports whether a topic is safe and producers write to it.
-func safeForClients(topic string) bool { return safe(topic) && topic != protocol.OffsetsTopic }
+// transactional reports whether transactions write to a topic.
+func transactional(topic string) bool {
+	return topic == ledgerTopic || topic == protocol.OffsetsTopic || topic == protocol.TransactionStateTopic
+}
+
+func (w *world) compacted(topic string) bool { return w.mix.transactions && transactional(topic) }
+
+// safeForClients reports whether a topic is safe and has idempotent producers.
+func safeForClients(topic string) bool { return safe(topic) && !transactional(topic) }
 
 func (c *checks) newestImage() *metadata.Image {
 	c.mu.Lock()

@@ -9,7 +9,7 @@
 //
 // # What runs
 //
-// The controller, metadata replay, broker, replicas, fetchers, group coordinator and
+// The controller, metadata replay, broker, replicas, fetchers, coordinators and
 // storage are production code, and exchange encoded requests. Raft is raftlog/memlog,
 // the disk is storage/vfs.Mem, and the network is simulated. So raftlog, Bolt and the
 // listeners' framing are not tested here. All nodes share the clock of
@@ -27,7 +27,7 @@
 //
 // # What is checked
 //
-// The checks cover invariants 1 to 5 and 7 to 12 of docs/architecture.md. Also, applied
+// The checks cover invariants 1 to 12 of docs/architecture.md. Also, applied
 // metadata must be on a majority, a broker must leave every ISR and ELR after an
 // unclean shutdown (KIP-966), and a leader must append only in its own epoch.
 //
@@ -37,6 +37,16 @@
 // cancel reassignments, since two such faults exceed the guarantee. With
 // flush.messages=1 it is cut anywhere.
 //
+// # Transactions
+//
+// Every eighth seed, or each with -transactions, adds producers of both transaction
+// protocols, with transactional offsets. They abort, pause and crash, and their requests
+// and the markers arrive late. The cleaner compacts their topic, __consumer_offsets and
+// __transaction_state meanwhile. Acknowledgements, read_committed consumers, stable
+// offsets and the logs of all replicas must agree on the outcome of each transaction, and
+// none may stay open in the healed cluster. The old protocol has no defence against a
+// late EndTxn or TxnOffsetCommit, so its producers start a new epoch after one times out.
+//
 // Start reading at world.run, then faults_test.go, check_test.go, records_test.go,
-// groups_test.go and script_test.go.
+// groups_test.go, ledger_test.go and script_test.go.
 package sim

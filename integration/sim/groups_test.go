@@ -20,10 +20,14 @@ const committedTopic = "safe0"
 
 func (l *life) newCoordinator() *coordinator.Coordinator {
 	cfg := group.Config{MaxSessionTimeout: time.Minute, MaxSize: 10, Retention: time.Hour, RetentionCheck: time.Hour}
+	delay := 300*time.Millisecond + 17
+	if l.n.w.mix.transactions {
+		delay /= 10 // transactions queue up behind the commits
+	}
 	return coordinator.New(coordinator.Config{
 		Topic: protocol.OffsetsTopic, Node: l.n.id, LoadBytes: 1 << 10,
 		NewMachine: func(int32) coordinator.Machine {
-			return slowMachine{group.NewMachine(cfg, l.n.w.log), l.lost}
+			return slowMachine{group.NewMachine(cfg, l.n.w.log), delay, l.lost}
 		},
 		Partition: func(topicID protocol.UUID, partition int32) (coordinator.Partition, bool) {
 			return l.repl.Partition(topicID, partition)
@@ -35,13 +39,14 @@ func (l *life) newCoordinator() *coordinator.Coordinator {
 // Without it no leader epoch could change between a decision and its append.
 type slowMachine struct {
 	coordinator.Machine
+	delay  time.Duration
 	killed <-chan struct{}
 }
 
 func (m slowMachine) Handle(now time.Time, to coordinator.Token, event any) coordinator.Outcome {
 	if _, ok := event.(group.Commit); ok {
 		select {
-		case <-time.After(300*time.Millisecond + 17):
+		case <-time.After(m.delay):
 		case <-m.killed:
 		}
 	}

@@ -26,6 +26,7 @@ type load struct {
 	ids       map[int64]bool // of producers
 
 	committers committers
+	ledger     ledger
 }
 
 // begin sees to it that there are topics.
@@ -38,6 +39,12 @@ func (l *load) begin() {
 	}
 	if !has(img, protocol.OffsetsTopic) {
 		l.create(protocol.OffsetsTopic, 1)
+	}
+	if l.w.mix.transactions && !has(img, protocol.TransactionStateTopic) {
+		l.create(protocol.TransactionStateTopic, txnPartitions)
+	}
+	if l.w.mix.transactions && !has(img, ledgerTopic) {
+		l.create(ledgerTopic, ledgerPartitions)
 	}
 	l.w.after(time.Second, "", l.begin)
 }
@@ -74,6 +81,9 @@ func (l *load) start() {
 	w.after(0, "", l.hire)
 	w.after(0, "", l.subscribe)
 	w.after(0, "", l.useGroups)
+	if w.mix.transactions {
+		l.startTransactions()
+	}
 }
 
 func (l *load) stop() { l.stopped = true }
@@ -210,6 +220,9 @@ func (l *load) create(name string, partitions int32) {
 		c.Name, c.Value = key, &value
 		t.Configs = append(t.Configs, c)
 	}
+	if l.w.compacted(name) {
+		config("cleanup.policy", "compact")
+	}
 	if safe(name) {
 		config("min.insync.replicas", "2")
 		config("unclean.leader.election.enable", "false")
@@ -275,7 +288,7 @@ func (l *load) grow() {
 	for range t.topic.Partitions() {
 		n++
 	}
-	if n >= 4 || t.topic.Name == protocol.OffsetsTopic {
+	if n >= 4 || transactional(t.topic.Name) {
 		return
 	}
 	req := kmsg.NewPtrCreatePartitionsRequest()

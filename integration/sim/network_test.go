@@ -180,11 +180,22 @@ func (n *network) send(m *message) {
 	n.w.ring()
 }
 
-// Request sends a request in the highest version that both sides know.
-func (c *conn) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
-	if api, ok := protocol.API(req.Key()); ok {
-		req.SetVersion(min(api.Max, req.MaxVersion()))
+// Version returns the highest version of a request that both sides know.
+func (c *conn) Version(req kmsg.Request) (int16, error) {
+	api, ok := protocol.API(req.Key())
+	if !ok {
+		return 0, protocol.ErrUnsupportedVersion
 	}
+	return min(api.Max, req.MaxVersion()), nil
+}
+
+// Request sends a request in that version.
+func (c *conn) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	version, err := c.Version(req)
+	if err != nil {
+		return nil, err
+	}
+	req.SetVersion(version)
 	select {
 	case <-c.broken:
 		return nil, errReset
@@ -257,7 +268,7 @@ func (n *network) dispatch(m *message) {
 	if m.kind == "answer" || m.kind == "reset" {
 		last = &m.conn.back
 	}
-	at := time.Now().Add(n.delay(m))
+	at := time.Now().Add(n.delay(m) + n.maybeOvertake(m))
 	if !at.After(*last) {
 		at = last.Add(time.Nanosecond)
 	}
@@ -275,6 +286,16 @@ func (n *network) delay(m *message) time.Duration {
 		return n.w.between(time.Second, 8*time.Second) // longer than anybody waits for it
 	}
 	return n.w.between(200*time.Microsecond, 2*time.Millisecond)
+}
+
+// maybeOvertake resets the connection of some WriteTxnMarkers requests at the sender, and
+// returns a delay after which the request arrives all the same, behind its retry.
+func (n *network) maybeOvertake(m *message) time.Duration {
+	if m.kind != "request" || m.key != int16(kmsg.WriteTxnMarkers) || n.w.load.stopped || n.w.rng.IntN(10) > 0 {
+		return 0
+	}
+	n.dispatch(&message{conn: m.conn, from: m.to, to: m.from, kind: "reset"})
+	return n.w.between(20*time.Millisecond, 500*time.Millisecond)
 }
 
 // deliver lets a message arrive.

@@ -90,11 +90,12 @@ type life struct {
 	member   *memlog.Member // of a controller
 	follower *follower.Follower
 
-	broker   *broker.Broker
-	groups   *coordinator.Coordinator
-	stop     context.CancelFunc // begins a controlled shutdown
-	stopped  chan struct{}      // closed when it is over
-	requests []*controllerclient.Client
+	broker       *broker.Broker
+	groups       *coordinator.Coordinator
+	transactions *broker.Transactions // nil unless mix.transactions
+	stop         context.CancelFunc   // begins a controlled shutdown
+	stopped      chan struct{}        // closed when it is over
+	requests     []*controllerclient.Client
 	// How far records were compared, and batches looked at; the driver's.
 	agreed  map[*replica.Partition]int64
 	scanned map[*storage.Log]scanned
@@ -409,10 +410,14 @@ func topicConfig(id protocol.NodeID) func(img *metadata.Image, topic string) rep
 		log := storage.DefaultLogConfig()
 		log.RetentionMs, log.RetentionBytes, log.SegmentBytes = -1, -1, 4<<10
 		log.FlushMessages = v.FlushMessages
+		if v.Compact {
+			log.SegmentBytes = 1 << 10
+			log.Compaction = storage.CompactionConfig{Enabled: true, DeleteRetentionMs: 2000, MinDirtyRatio: 0.2}
+		}
 		return replica.TopicConfig{
 			Log: log, MinInSyncReplicas: int(v.MinInsyncReplicas), MaxMessageBytes: int(v.MaxMessageBytes),
 			MaxDecompressedBytes: int(v.MaxDecompressedMessageBytes), AppendTime: v.LogAppendTime,
-			TimestampBeforeMs: v.TimestampBeforeMaxMs, TimestampAfterMs: v.TimestampAfterMaxMs, Deletes: v.Delete,
+			TimestampBeforeMs: v.TimestampBeforeMaxMs, TimestampAfterMs: v.TimestampAfterMaxMs, Deletes: v.Delete, Compacted: v.Compact,
 		}
 	}
 }
@@ -426,6 +431,14 @@ func (l *life) openBroker() {
 	}
 	heartbeats, requests := l.client(), l.client()
 	l.groups = l.newCoordinator()
+	background := []func(context.Context) error{
+		func(ctx context.Context) error { return l.store.Run(ctx, l.highWatermarks) },
+		func(ctx context.Context) error { return l.repl.Run(ctx) },
+		l.groups.Run,
+	}
+	if n.w.mix.transactions {
+		background = append(background, l.transactionTasks()...)
+	}
 	l.broker = broker.New(broker.Config{
 		NodeID: n.id, ClusterID: clusterID, PreviousEpoch: previous,
 		Endpoints:         []record.Endpoint{{Name: "PLAINTEXT", Host: host, Port: port}},
@@ -437,13 +450,12 @@ func (l *life) openBroker() {
 		Load: func(ctx context.Context, img *metadata.Image) error {
 			return l.load(ctx, img, requests)
 		},
-		Replicas: applied{l},
-		Background: []func(context.Context) error{
-			func(ctx context.Context) error { return l.store.Run(ctx, l.highWatermarks) },
-			func(ctx context.Context) error { return l.repl.Run(ctx) },
-			l.groups.Run,
-		},
+		Replicas:   applied{l},
+		Background: background,
 	}, n.w.log)
+	if n.w.mix.transactions {
+		l.transactions = l.newTransactions(requests)
+	}
 }
 
 func (l *life) serveAll(kind protocol.ListenerKind, apis []server.API) {
@@ -456,12 +468,15 @@ func (l *life) highWatermarks() iter.Seq2[protocol.TopicPartition, int64] {
 	return l.repl.HighWatermarks()
 }
 
-// applied passes the metadata on to the replicas and the group coordinator.
+// applied passes the metadata on to the replicas and the coordinators.
 type applied struct{ l *life }
 
 func (a applied) Apply(delta *metadata.Delta, img *metadata.Image) {
 	a.l.repl.Apply(delta, img)
 	a.l.groups.Apply(delta, img)
+	if a.l.transactions != nil {
+		a.l.transactions.Apply(delta, img)
+	}
 }
 
 func (l *life) load(ctx context.Context, img *metadata.Image, requests *controllerclient.Client) error {
@@ -499,11 +514,15 @@ func (l *life) load(ctx context.Context, img *metadata.Image, requests *controll
 	l.mu.Lock()
 	l.store, l.repl, l.pull = store, repl, pull
 	l.mu.Unlock()
+	produce := brokerapi.NewProduce(l.broker, repl, n.w.log)
+	if l.transactions != nil {
+		produce = l.transactions.Produce(produce)
+	}
 	l.serveAll(protocol.BrokerListener, l.broker.APIs(broker.APIConfig{
-		Static: static(), RequestTimeout: requestTimeout, Forward: requests,
+		Static: static(), RequestTimeout: requestTimeout, Forward: requests, Transactions: l.transactions,
 		Groups: brokerapi.NewGroups(l.broker, l.groups, n.w.log).APIs(),
 		Data: []server.API{
-			brokerapi.NewProduce(l.broker, repl, n.w.log).API(),
+			produce.API(),
 			brokerapi.NewFetch(brokerapi.FetchConfig{}, l.broker, repl, n.w.log).API(),
 			brokerapi.NewListOffsets(l.broker, repl, n.w.log).API(),
 			brokerapi.NewDeleteRecords(l.broker, repl, n.w.log).API(),

@@ -141,6 +141,9 @@ func (c *checks) agrees(l *life, topic *metadata.Topic, r *replica.Partition, hi
 		}
 		records, err := slice.Bytes()
 		slice.Release()
+		if err == nil && len(records) == 0 && c.w.compacted(topic.Name) {
+			return // compaction has left nothing up to the high watermark
+		}
 		if err != nil || len(records) == 0 {
 			c.w.failf("node %d has nothing of %s-%d at offset %d, below its high watermark %d: %v", l.n.id, topic.Name, partition, from, highWatermark, err)
 			return
@@ -151,6 +154,10 @@ func (c *checks) agrees(l *life, topic *metadata.Topic, r *replica.Partition, hi
 				from = offset + 1
 			}
 		})
+		if c.w.compacted(topic.Name) { // the last batch may have lost its last records
+			all := c.batches(records)
+			from = max(from, all[len(all)-1].NextOffset())
+		}
 	}
 }
 
@@ -190,9 +197,13 @@ func (c *checks) finalPartition(topic *metadata.Topic, p *metadata.Partition) {
 		}
 		if i == 0 {
 			first = content
-		} else if !bytes.Equal(content, first) {
+		} else if !bytes.Equal(content, first) && !c.w.compacted(topic.Name) {
 			c.w.failf("invariant 2: %s-%d is another one on %d than on %d", topic.Name, p.ID, id, p.Replicas[0])
 		}
+	}
+	if c.w.compacted(topic.Name) {
+		c.finalCompacted(topic, p)
+		return
 	}
 	got, once := map[int64]string{}, map[string]int64{}
 	next := map[int64]int32{} // sequence, by producer

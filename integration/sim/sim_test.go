@@ -17,7 +17,12 @@ var (
 	firstSeed = flag.Uint64("first", 1, "the first of them")
 	replays   = flag.Int("replays", 10, "how often TestReplay runs each of its seeds")
 	withLog   = flag.Bool("log", false, "print the product's log too")
+
+	allTransactions = flag.Bool("transactions", false, "run transactions in every seed")
 )
+
+// transactionsEvery selects the seeds that run transactions: its multiples.
+const transactionsEvery = 8
 
 // One processor, and no collection of garbage but between two seeds, since it
 // interrupts who runs: which goroutine goes first is then the same in every run,
@@ -47,7 +52,8 @@ func TestSim(t *testing.T) {
 		}
 	}
 	t.Logf("%d seeds: %+v", *seeds, all)
-	if *seeds >= 100 && (all.skipped == 0 || all.restored == 0 || all.offices <= *seeds || all.leaders == 0 || all.acknowledged == 0 || all.commits == 0) {
+	if *seeds >= 100 && (all.skipped == 0 || all.restored == 0 || all.offices <= *seeds || all.leaders == 0 || all.acknowledged == 0 || all.commits == 0 ||
+		min(all.committed, all.aborted, all.compactedLedgers, all.compactedOffsets, all.compactedStates) == 0) {
 		t.Errorf("%d seeds try too little: %+v", *seeds, all)
 	}
 }
@@ -62,7 +68,8 @@ func runSeed(t *testing.T, seed uint64, verbose bool, all *counts) bool {
 			if !verbose && len(trace) > last {
 				trace = trace[len(trace)-last:]
 			}
-			t.Errorf("seed %d: %s\n%s\nreplay it: go test ./integration/sim -run TestSim -v -args -seed %d", seed, out.failed, strings.Join(trace, "\n"), seed)
+			t.Errorf("seed %d: %s\n%s\nreplay it: go test ./integration/sim -run TestSim -v -args -seed %d -transactions=%t",
+				seed, out.failed, strings.Join(trace, "\n"), seed, *allTransactions)
 		} else if verbose {
 			t.Logf("seed %d, hash %016x, %+v\n%s", seed, out.hash, out.counts, strings.Join(out.trace, "\n"))
 		}

@@ -40,6 +40,7 @@ type world struct {
 	done   context.Context
 	cancel context.CancelFunc
 	ops    sync.WaitGroup // clients' operations
+	actors []func()       // each ends one
 
 	mu     sync.Mutex
 	trace  []string
@@ -72,6 +73,8 @@ type mix struct {
 	synced   bool
 	during   time.Duration
 	evidence bool
+	// transactions adds transactional clients, and compacts the topics that they write to.
+	transactions bool
 }
 
 func newMix(rng *rand.Rand) mix {
@@ -116,10 +119,21 @@ type outcome struct {
 }
 
 // counts are how often something happened without which a run proves little.
-type counts struct{ steps, offices, skipped, restored, leaders, acknowledged, commits int }
+type counts struct {
+	steps, offices, skipped, restored, leaders, acknowledged, commits int
+
+	committed, aborted int // transactions
+	// Replicas that were compacted at the end.
+	compactedLedgers, compactedOffsets, compactedStates int
+}
 
 func (c *counts) add(o counts) {
 	c.commits += o.commits
+	c.committed += o.committed
+	c.aborted += o.aborted
+	c.compactedLedgers += o.compactedLedgers
+	c.compactedOffsets += o.compactedOffsets
+	c.compactedStates += o.compactedStates
 	c.steps += o.steps
 	c.offices += o.offices
 	c.skipped += o.skipped
@@ -132,7 +146,12 @@ func (c *counts) add(o counts) {
 func simulate(t *testing.T, seed uint64, log bool) (out outcome) {
 	synctest.Test(t, func(t *testing.T) {
 		rng := rand.New(rand.NewPCG(seed, 0))
-		w := newWorld(t, seed, rng, newMix(rng), log)
+		m := newMix(rng)
+		if *allTransactions || seed%transactionsEvery == 0 {
+			// A transaction takes dozens of messages, so few would commit at the usual rates.
+			m.transactions, m.gap, m.slow, m.stray = true, 2*m.gap, m.slow/3, (m.stray+1)/2
+		}
+		w := newWorld(t, seed, rng, m, log)
 		w.run()
 		out = outcome{failed: w.failed, hash: w.hash, trace: w.trace, counts: w.check.counts}
 	})
@@ -153,6 +172,7 @@ func newWorld(t *testing.T, seed uint64, rng *rand.Rand, m mix, log bool) *world
 	}
 	w.check.init(w)
 	w.load = load{w: w, producers: map[key]*idempotent{}, consumers: map[key]*consumer{}, ids: map[int64]bool{}}
+	w.load.ledger = ledger{w: w, byValue: map[string]*write{}}
 	w.makeNodes()
 	return w
 }
@@ -232,13 +252,19 @@ func (w *world) run() {
 	w.load.stop()
 	w.heal()
 	w.drive(5*time.Minute, w.check.whole)
-	switch why := w.check.missing(); {
-	case w.failure() != "":
-	case why != "":
+	if why := w.check.missing(); why != "" {
 		w.failf("five minutes after the last fault the cluster is not whole: %s", why)
-	default:
-		w.check.final()
-		w.load.finalOffsets()
+	}
+	if w.mix.transactions {
+		w.load.ledger.awaitClosed()
+	}
+	if w.failure() != "" {
+		return
+	}
+	w.check.final()
+	w.load.finalOffsets()
+	if w.mix.transactions {
+		w.load.ledger.checkReaders()
 	}
 }
 
@@ -289,6 +315,9 @@ func (w *world) drive(d time.Duration, until func() bool) {
 // end stops everything, so that the bubble can end.
 func (w *world) end() {
 	w.cancel()
+	for _, stop := range w.actors {
+		stop()
+	}
 	for _, n := range w.nodes {
 		n.kill(nil)
 	}

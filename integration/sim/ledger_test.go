@@ -1,0 +1,243 @@
+package sim
+
+import (
+	"cmp"
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/batch"
+)
+
+// ledger records what the transactions wrote, and collects evidence of their outcomes
+// from producers, consumers and logs. All evidence about a transaction must agree
+// (invariants 6 and 7). Only the driver and its actors use it.
+type ledger struct {
+	w         *world
+	producers []*txnProducer
+	writes    [ledgerPartitions][]*write // in the order of sending
+	byValue   map[string]*write
+}
+
+type transaction struct {
+	producer  string
+	number    int64
+	writes    []*write
+	hasOffset bool
+
+	commitSent bool
+	// committed and aborted are the first evidence of each outcome, or "".
+	committed, aborted string
+	// ackedIn is the leader epoch of __consumer_offsets when the commit was acknowledged.
+	ackedIn protocol.LeaderEpoch
+	acked   bool
+}
+
+func (t *transaction) String() string { return fmt.Sprintf("%s/%d", t.producer, t.number) }
+
+// write is one batch of a transaction.
+type write struct {
+	txn       *transaction
+	partition int32
+	value     string // of both records, and the key of the first
+	offset    int64  // of the first record, or -1 while it is unknown
+}
+
+func (l *ledger) add(t *transaction, partition int32) *write {
+	w := &write{txn: t, partition: partition, value: fmt.Sprintf("%v/%d", t, len(t.writes)), offset: -1}
+	t.writes, l.writes[partition], l.byValue[w.value] = append(t.writes, w), append(l.writes[partition], w), w
+	return w
+}
+
+// locate records where a write is, which is in one place and after the transaction's
+// earlier writes.
+func (l *ledger) locate(w *write, offset int64) {
+	if w.offset >= 0 && w.offset != offset {
+		l.w.failf("invariant 5: %s is at offset %d, and at offset %d", w.value, w.offset, offset)
+	}
+	w.offset = offset
+	for _, earlier := range w.txn.writes[:slices.Index(w.txn.writes, w)] {
+		if earlier.partition == w.partition && earlier.offset > offset {
+			l.w.failf("invariant 6: %s is at offset %d, before %s", w.value, offset, earlier.value)
+		}
+	}
+}
+
+func (l *ledger) acknowledge(t *transaction) {
+	if p, ok := offsetsPartition(l.w.check.newestImage()); ok {
+		t.ackedIn = p.LeaderEpoch
+	}
+	t.acked = true
+	l.outcome(t, true, "its commit was acknowledged")
+}
+
+// outcome adds evidence that a transaction is committed, or that it is aborted.
+func (l *ledger) outcome(t *transaction, committed bool, evidence string) {
+	if committed {
+		t.committed = cmp.Or(t.committed, evidence)
+	} else {
+		t.aborted = cmp.Or(t.aborted, evidence)
+	}
+	switch {
+	case committed && !t.commitSent:
+		l.w.failf("invariant 6: the producer has not committed %v, and %s", t, evidence)
+	case t.committed != "" && t.aborted != "":
+		l.w.failf("invariant 6: %v is committed, since %s, and aborted, since %s", t, t.committed, t.aborted)
+	}
+}
+
+// keyedRecord is a record of a compacted topic.
+type keyedRecord struct {
+	offset     int64
+	key, value string
+}
+
+// read takes as evidence what a read_committed reader has of the offsets [from, to).
+func (l *ledger) read(reader string, partition int32, from, to int64, records []keyedRecord) {
+	seen := map[*write]bool{}
+	for _, r := range records {
+		w := l.byValue[r.value]
+		if w == nil || w.partition != partition {
+			l.w.failf("invariant 6: %s has %q in %s-%d, which nobody wrote there", reader, r.value, ledgerTopic, partition)
+			return
+		}
+		if r.key == r.value {
+			l.locate(w, r.offset)
+			seen[w] = true
+		}
+		l.outcome(w.txn, true, fmt.Sprintf("%s has %s at offset %d", reader, r.value, r.offset))
+	}
+	for _, w := range l.writes[partition] {
+		if from <= w.offset && w.offset < to && !seen[w] {
+			l.outcome(w.txn, false, fmt.Sprintf("%s lacks %s at offset %d", reader, w.value, w.offset))
+		}
+	}
+}
+
+// follow is a read_committed consumer. At times it starts over, to read what has been compacted.
+func (l *ledger) follow(a *actor, partition int32) {
+	for position := int64(0); !a.ended && !l.w.load.stopped; a.sleep(20*time.Millisecond, 400*time.Millisecond) {
+		if l.w.rng.IntN(20) == 0 {
+			position = 0
+		}
+		position = l.fetch(a, partition, position)
+	}
+}
+
+// fetch reads once with read_committed, and returns the consumer's next position.
+func (l *ledger) fetch(a *actor, partition int32, position int64) int64 {
+	topic, ok := l.w.check.newestImage().Topic(ledgerTopic)
+	if !ok {
+		return position
+	}
+	leader, _ := l.w.leaderOf(ledgerTopic, partition)
+	req := fetchRequest(ledgerTopic, key{topic.ID, partition}, position, -1)
+	req.IsolationLevel = 1
+	resp, ok := a.call(leader, req).(*kmsg.FetchResponse)
+	if !ok || len(resp.Topics) == 0 || resp.Topics[0].Partitions[0].ErrorCode != 0 {
+		return position
+	}
+	p := resp.Topics[0].Partitions[0]
+	pending := slices.SortedFunc(slices.Values(p.AbortedTransactions), func(a, b kmsg.FetchResponseTopicPartitionAbortedTransaction) int {
+		return cmp.Compare(a.FirstOffset, b.FirstOffset)
+	})
+	var records []keyedRecord
+	aborting, next := map[int64]bool{}, position
+	whole, err := batch.Whole(p.RecordBatches, nil)
+	if err != nil {
+		l.w.failf("a consumer of %s-%d gets what is no batch: %v", ledgerTopic, partition, err)
+	}
+	for _, b := range l.w.check.batches(whole) {
+		// This is how Java's consumer filters a response.
+		for ; len(pending) > 0 && pending[0].FirstOffset <= b.LastOffset(); pending = pending[1:] {
+			aborting[pending[0].ProducerID] = true
+		}
+		if commit, ok := l.w.check.marker(b); ok && !commit {
+			delete(aborting, b.ProducerID())
+		} else if !b.IsControl() && !aborting[b.ProducerID()] {
+			records = append(records, l.w.check.keyedRecords(b)...)
+		}
+		next = b.NextOffset()
+	}
+	l.read(fmt.Sprintf("a consumer at node %d", leader.id), partition, position, next, records)
+	return next
+}
+
+// batches splits whole batches.
+func (c *checks) batches(data []byte) (all []batch.Batch) {
+	for len(data) > 0 {
+		b, rest, err := batch.Next(data)
+		if err != nil {
+			c.w.failf("batches cannot be read: %v", err)
+			break
+		}
+		all, data = append(all, b), rest
+	}
+	return all
+}
+
+func (c *checks) keyedRecords(b batch.Batch) (records []keyedRecord) {
+	err := b.Each(func(r batch.Record) error {
+		records = append(records, keyedRecord{b.BaseOffset() + int64(r.OffsetDelta), string(r.Key), string(r.Value)})
+		return nil
+	})
+	if err != nil {
+		c.w.failf("records cannot be read: %v", err)
+	}
+	return records
+}
+
+// marker returns the outcome in a batch, if it holds a transaction marker.
+func (c *checks) marker(b batch.Batch) (commit, ok bool) {
+	if !b.IsControl() || b.RecordCount() == 0 {
+		return false, false
+	}
+	key := []byte(c.keyedRecords(b)[0].key) // version, type
+	return binary.BigEndian.Uint16(key[2:]) == 1, true
+}
+
+// followOffsets reads the offsets of the producers' groups while the load runs.
+func (l *ledger) followOffsets(a *actor) {
+	for ; !a.ended && !l.w.load.stopped; a.sleep(50*time.Millisecond, 500*time.Millisecond) {
+		l.fetchOffset(a, l.producers[l.w.rng.IntN(len(l.producers))])
+	}
+}
+
+// fetchOffset asks for a group's stable offset, which must be that of a committed
+// transaction and no older than an acknowledged one. As in readOffsets, a deposed
+// coordinator need not know what was acknowledged in later epochs.
+func (l *ledger) fetchOffset(a *actor, p *txnProducer) (offset int64, ok bool) {
+	n, _ := l.w.leaderOf(protocol.OffsetsTopic, 0)
+	if n == nil || n.dead() {
+		return 0, false
+	}
+	known, ok := offsetsPartition(n.running().broker.Image())
+	if !ok {
+		return 0, false
+	}
+	least := int64(-1)
+	for _, t := range p.txns {
+		if t.hasOffset && t.acked && t.ackedIn <= known.LeaderEpoch {
+			least = t.number
+		}
+	}
+	req := &kmsg.OffsetFetchRequest{RequireStable: true, Groups: []kmsg.OffsetFetchRequestGroup{{
+		Group: p.id, MemberEpoch: -1, Topics: []kmsg.OffsetFetchRequestGroupTopic{{Topic: ledgerTopic, Partitions: []int32{0}}},
+	}}}
+	const lastWithNames = 9
+	resp, ok := a.call(n, upTo{req, lastWithNames}).(*kmsg.OffsetFetchResponse)
+	if !ok || resp.Groups[0].ErrorCode != 0 || resp.Groups[0].Topics[0].Partitions[0].ErrorCode != 0 {
+		return 0, false
+	}
+	switch offset = resp.Groups[0].Topics[0].Partitions[0].Offset; {
+	case offset < least:
+		l.w.failf("invariant 7: %s committed offset %d in a transaction, and node %d returns %d as stable", p.id, least, n.id, offset)
+	case offset > 0:
+		l.outcome(p.txns[offset-1], true, fmt.Sprintf("node %d returns its offset", n.id))
+	}
+	return offset, true
+}

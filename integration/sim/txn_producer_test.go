@@ -1,0 +1,277 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/batch"
+)
+
+const (
+	// ledgerTopic is the compacted topic that transactions write to.
+	ledgerTopic      = "ledger"
+	ledgerPartitions = 2
+	txnPartitions    = 2 // of __transaction_state
+	txnTimeout       = 5 * time.Second
+)
+
+// The last versions of the old protocol, and the first of transaction version 2 (KIP-890).
+var txnVersions = map[kmsg.Key][2]int16{
+	kmsg.Produce: {11, 12}, kmsg.EndTxn: {4, 5}, kmsg.TxnOffsetCommit: {4, 5}, kmsg.AddPartitionsToTxn: {3, 3},
+}
+
+// txnProducer is the succession of producers with one transactional ID. Its transaction
+// number n also commits offset n for the group of the same name.
+type txnProducer struct {
+	*actor
+	id      string
+	version int // of the protocol: 1 or 2
+	txns    []*transaction
+
+	initialized bool // InitProducerId has succeeded once
+	producerID  int64
+	epoch       int16
+	sequences   [ledgerPartitions]int32
+	coordinator *node // nil if it must be looked up
+}
+
+// startTransactions starts producers of both protocols, and the readers that check them.
+func (l *load) startTransactions() {
+	for i, version := range []int{1, 2, 1, 2} {
+		p := &txnProducer{id: fmt.Sprintf("txn%d", i), version: version, producerID: -1, epoch: -1}
+		l.ledger.producers = append(l.ledger.producers, p)
+		l.w.act(func(a *actor) {
+			p.actor = a
+			p.run()
+		})
+	}
+	for partition := range int32(ledgerPartitions) {
+		l.w.act(func(a *actor) { l.ledger.follow(a, partition) })
+	}
+	l.w.act(l.ledger.followOffsets)
+}
+
+func (p *txnProducer) running() bool { return !p.ended && !p.w.load.stopped }
+
+// run starts a new producer after every failure. When the load stops, it leaves its
+// transaction open.
+func (p *txnProducer) run() {
+	for ; p.running(); p.sleep(10*time.Millisecond, 200*time.Millisecond) {
+		if p.init() {
+			for p.running() && p.transact() {
+			}
+		}
+	}
+}
+
+// init fences the previous producer, as its successor or by bumping its epoch (KIP-360).
+func (p *txnProducer) init() bool {
+	req := kmsg.NewPtrInitProducerIDRequest()
+	req.TransactionalID, req.TransactionTimeoutMillis = &p.id, int32(txnTimeout.Milliseconds())
+	if p.w.rng.IntN(2) == 0 {
+		req.ProducerID, req.ProducerEpoch = p.producerID, p.epoch
+	}
+	return p.send(req, p.findCoordinator, func(r kmsg.Response) int16 {
+		resp := r.(*kmsg.InitProducerIDResponse)
+		if resp.ErrorCode == 0 {
+			p.initialized = true
+			p.newEpoch(resp.ProducerID, resp.ProducerEpoch)
+		}
+		return resp.ErrorCode
+	})
+}
+
+func (p *txnProducer) newEpoch(producerID int64, epoch int16) {
+	if p.producerID >= 0 && (producerID != p.producerID || epoch <= p.epoch) {
+		p.w.failf("invariant 6: %s had producer ID %d in epoch %d, and gets %d in epoch %d", p.id, p.producerID, p.epoch, producerID, epoch)
+	}
+	p.producerID, p.epoch, p.sequences = producerID, epoch, [ledgerPartitions]int32{}
+}
+
+// transact runs one transaction, and reports whether the producer can run another.
+func (p *txnProducer) transact() bool {
+	rng := p.w.rng
+	t := &transaction{producer: p.id, number: int64(len(p.txns) + 1)}
+	p.txns = append(p.txns, t)
+	ok := true
+	for n := 1 + rng.IntN(3); ok && n > 0; n-- {
+		ok = p.write(t, rng.Int32N(ledgerPartitions))
+		p.think()
+	}
+	if ok && rng.IntN(2) == 0 {
+		ok = p.commitOffset(t)
+		p.think()
+	}
+	switch {
+	case !ok:
+		// Only in version 2 does an abort fence the requests that are still on their way.
+		return p.version == 2 && p.end(t, false)
+	case rng.IntN(25) == 0: // the producer crashes
+		return false
+	}
+	return p.end(t, rng.IntN(4) > 0)
+}
+
+// think pauses within a transaction, at times beyond its timeout.
+func (p *txnProducer) think() {
+	if p.w.rng.IntN(100) == 0 {
+		p.sleep(time.Second, 2*txnTimeout)
+	} else {
+		p.sleep(time.Millisecond, 100*time.Millisecond)
+	}
+}
+
+// write sends one batch of two records: one under a key of its own, which compaction must
+// keep, and one under the producer's key, which later transactions overwrite.
+func (p *txnProducer) write(t *transaction, partition int32) bool {
+	w := p.w
+	added := slices.ContainsFunc(t.writes, func(o *write) bool { return o.partition == partition })
+	if p.version == 1 && !added && !p.addPartition(partition) {
+		return false
+	}
+	sent := w.load.ledger.add(t, partition)
+	b := batch.NewBuilder(batch.Options{
+		Transactional: true, Producer: &batch.Producer{ID: p.producerID, Epoch: p.epoch, BaseSequence: p.sequences[partition]},
+	})
+	for _, key := range []string{sent.value, p.id} {
+		b.Append(batch.Record{Timestamp: time.Now().UnixMilli(), Key: []byte(key), Value: []byte(sent.value)})
+	}
+	records, err := b.Build()
+	if err != nil {
+		w.failf("build a batch: %v", err)
+		return false
+	}
+	p.sequences[partition] += 2
+	req := produceRequest(ledgerTopic, key{partition: partition}, records, -1)
+	req.TransactionID = &p.id
+	var epoch protocol.LeaderEpoch
+	leader := func() (n *node) {
+		n, epoch = w.leaderOf(ledgerTopic, partition)
+		return n
+	}
+	return p.send(req, leader, func(r kmsg.Response) int16 {
+		resp := r.(*kmsg.ProduceResponse).Topics[0].Partitions[0]
+		switch code := protocol.Error(resp.ErrorCode); code {
+		case protocol.None:
+			w.load.ledger.locate(sent, resp.BaseOffset)
+		case protocol.ErrOutOfOrderSequenceNumber:
+			// A deposed leader may lack what its successor has acknowledged.
+			if _, now := w.leaderOf(ledgerTopic, partition); now == epoch {
+				w.failf("invariant 5: %s is answered %v, and all its earlier batches were acknowledged", sent.value, code)
+			}
+		}
+		return resp.ErrorCode
+	})
+}
+
+func (p *txnProducer) addPartition(partition int32) bool {
+	req := &kmsg.AddPartitionsToTxnRequest{
+		TransactionalID: p.id, ProducerID: p.producerID, ProducerEpoch: p.epoch,
+		Topics: []kmsg.AddPartitionsToTxnRequestTopic{{Topic: ledgerTopic, Partitions: []int32{partition}}},
+	}
+	return p.send(req, p.findCoordinator, func(r kmsg.Response) int16 {
+		return r.(*kmsg.AddPartitionsToTxnResponse).Topics[0].Partitions[0].ErrorCode
+	})
+}
+
+func (p *txnProducer) commitOffset(t *transaction) bool {
+	add := &kmsg.AddOffsetsToTxnRequest{TransactionalID: p.id, ProducerID: p.producerID, ProducerEpoch: p.epoch, Group: p.id}
+	if p.version == 1 && !p.send(add, p.findCoordinator, func(r kmsg.Response) int16 { return r.(*kmsg.AddOffsetsToTxnResponse).ErrorCode }) {
+		return false
+	}
+	t.hasOffset = true
+	req := &kmsg.TxnOffsetCommitRequest{
+		TransactionalID: p.id, ProducerID: p.producerID, ProducerEpoch: p.epoch, Group: p.id, Generation: -1,
+		Topics: []kmsg.TxnOffsetCommitRequestTopic{{
+			Topic: ledgerTopic, Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{{Offset: t.number, LeaderEpoch: -1}},
+		}},
+	}
+	groupCoordinator := func() *node {
+		n, _ := p.w.leaderOf(protocol.OffsetsTopic, 0)
+		return n
+	}
+	return p.send(req, groupCoordinator, func(r kmsg.Response) int16 {
+		return r.(*kmsg.TxnOffsetCommitResponse).Topics[0].Partitions[0].ErrorCode
+	})
+}
+
+func (p *txnProducer) end(t *transaction, commit bool) bool {
+	t.commitSent = commit
+	req := &kmsg.EndTxnRequest{TransactionalID: p.id, ProducerID: p.producerID, ProducerEpoch: p.epoch, Commit: commit}
+	return p.send(req, p.findCoordinator, func(r kmsg.Response) int16 {
+		resp := r.(*kmsg.EndTxnResponse)
+		if resp.ErrorCode == 0 && commit {
+			p.w.load.ledger.acknowledge(t)
+		}
+		if resp.ErrorCode == 0 && p.version == 2 {
+			p.newEpoch(resp.ProducerID, resp.ProducerEpoch)
+		}
+		return resp.ErrorCode
+	})
+}
+
+func (p *txnProducer) findCoordinator() *node {
+	if p.coordinator == nil {
+		req := &kmsg.FindCoordinatorRequest{CoordinatorType: 1, CoordinatorKeys: []string{p.id}}
+		if resp, ok := p.call(p.w.load.anyBroker(), req).(*kmsg.FindCoordinatorResponse); ok && resp.Coordinators[0].ErrorCode == 0 {
+			p.coordinator = p.w.node(protocol.NodeID(resp.Coordinators[0].NodeID))
+		}
+	}
+	return p.coordinator
+}
+
+// send repeats a request while it fails with retriable errors, and reports whether it
+// succeeded. handle returns the error code of a response.
+func (p *txnProducer) send(req kmsg.Request, to func() *node, handle func(kmsg.Response) int16) bool {
+	w, api := p.w, kmsg.Key(req.Key())
+	if versions, ok := txnVersions[api]; ok {
+		req = upTo{req, versions[p.version-1]}
+	}
+	// In the old protocol, these would act on a later transaction of the epoch if they came late.
+	mayBeLate := p.version == 2 || api != kmsg.EndTxn && api != kmsg.TxnOffsetCommit
+	for attempts := 1 + w.rng.IntN(40); attempts > 0 && p.running(); attempts-- {
+		n := to()
+		if n != nil && mayBeLate && api != kmsg.InitProducerID && w.rng.IntN(20) == 0 {
+			w.after(w.outage(), fmt.Sprintf("%s of %s is replayed", api.Name(), p.id), func() { w.load.ask(n, req, nil) })
+		}
+		code := protocol.ErrRequestTimedOut
+		if resp := p.call(n, req); resp != nil {
+			code = protocol.Error(handle(resp))
+		} else if n != nil && !mayBeLate {
+			p.coordinator = nil
+			return false
+		}
+		if n != nil && !p.ended {
+			w.tracef("%s in epoch %d: %s at node %d: %v", p.id, p.epoch, api.Name(), n.id, code)
+		}
+		switch code {
+		case protocol.None:
+			return true
+		case protocol.ErrProducerFenced, protocol.ErrInvalidProducerEpoch, protocol.ErrInvalidTxnState,
+			protocol.ErrTransactionAbortable, protocol.ErrOutOfOrderSequenceNumber:
+			return false
+		case protocol.ErrConcurrentTransactions:
+		case protocol.ErrRequestTimedOut, protocol.ErrNotCoordinator, protocol.ErrCoordinatorNotAvailable, protocol.ErrCoordinatorLoadInProgress,
+			protocol.ErrNotEnoughReplicas, protocol.ErrNotEnoughReplicasAfterAppend, protocol.ErrNotLeaderForPartition,
+			protocol.ErrUnknownTopicOrPartition, protocol.ErrNetworkException:
+			p.coordinator = nil
+		default:
+			w.failf("%s of %s is answered %v", api.Name(), p.id, code)
+		}
+		p.sleep(20*time.Millisecond, 200*time.Millisecond)
+	}
+	return false
+}
+
+// leaderOf returns a partition's leader in the newest image, or nil if it has none.
+func (w *world) leaderOf(topic string, partition int32) (*node, protocol.LeaderEpoch) {
+	p, ok := w.check.newestImage().Partition(protocol.TopicPartition{Topic: topic, Partition: partition})
+	if !ok || p.Leader < 0 {
+		return nil, -1
+	}
+	return w.node(p.Leader), p.LeaderEpoch
+}
