@@ -102,7 +102,7 @@ func TestKillUnderLoad(t *testing.T) {
 	}
 	acked := retained.stop(t)[0]
 	start, end := bounds(t, n.Address, "retained", 0)
-	checkLog(t, readFrom(t, n.Address, "retained", 0, start, end), acked)
+	checkLog(t, readRetained(t, n.Address, "retained", end), acked)
 	if start == 0 {
 		t.Error("retention has deleted nothing")
 	}
@@ -156,6 +156,30 @@ func checkLog(t *testing.T, recs []*kgo.Record, acked []int64) {
 			t.Fatalf("partition %d: record %d was acknowledged at offset %d and is at %d (there: %v); the log has %d records", recs[0].Partition, seq, offset, at, ok, len(recs))
 		}
 	}
+}
+
+// readRetained reads a topic's first partition up to an end, while retention may still
+// advance its start. It returns the records after the last gap that retention explains.
+func readRetained(t *testing.T, address, topic string, end int64) (recs []*kgo.Record) {
+	t.Helper()
+	c := client(t, address, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {0: kgo.NewOffset().AtStart()}}))
+	defer c.Close()
+	for next, ctx := int64(0), within(t, patience); next < end; {
+		fetches := c.PollFetches(ctx)
+		if err := fetches.Err(); err != nil {
+			t.Fatalf("read %s-0 at offset %d of %d: %v", topic, next, end, err)
+		}
+		for _, r := range fetches.Records() {
+			if r.Offset != next {
+				if start, _ := bounds(t, address, topic, 0); r.Offset < next || r.Offset > start {
+					t.Fatalf("%s-0 starts at offset %d and has offset %d in place of %d", topic, start, r.Offset, next)
+				}
+				recs = nil
+			}
+			recs, next = append(recs, r), r.Offset+1
+		}
+	}
+	return recs
 }
 
 // readFrom reads a partition from an offset to an end; there are no gaps.
