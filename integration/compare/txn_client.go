@@ -149,14 +149,15 @@ func (c *txnClient) findCoordinator() (int32, error) {
 	if err != nil {
 		return 0, err
 	}
-	for _, found := range r.(*kmsg.FindCoordinatorResponse).Coordinators {
-		if err := kerr.ErrorForCode(found.ErrorCode); err != nil {
-			return 0, err
-		}
-		c.coordinator = net.JoinHostPort(found.Host, strconv.Itoa(int(found.Port)))
-		return found.NodeID, nil
+	found := r.(*kmsg.FindCoordinatorResponse).Coordinators
+	if len(found) == 0 {
+		return 0, errors.New("FindCoordinator: an empty response")
 	}
-	return 0, errors.New("FindCoordinator: an empty response")
+	if err := kerr.ErrorForCode(found[0].ErrorCode); err != nil {
+		return 0, err
+	}
+	c.coordinator = net.JoinHostPort(found[0].Host, strconv.Itoa(int(found[0].Port)))
+	return found[0].NodeID, nil
 }
 
 func (c *txnClient) callCoordinator(req kmsg.Request) (kmsg.Response, error) {
