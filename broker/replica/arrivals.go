@@ -23,13 +23,14 @@ type arrivals struct {
 type arrival struct {
 	// awaited are the partitions, with the leader epoch under which it has to come.
 	awaited map[*Partition]protocol.LeaderEpoch
-	hold    time.Duration // for which its next fetch is held
+	since   time.Time // when the last of them was added
 	parked  map[*Waiter]struct{}
 	rung    int // how often there were others
 }
 
-// A follower's metadata is a few milliseconds behind. The sum of all short times is
-// about that of an ordinary fetch.
+// A follower's metadata is a few milliseconds behind. Its fetch is held for firstHold plus the
+// time that it has been awaited, so the holds double up to lastHold. They must not depend on
+// the number of parks: an election wakes one fetch many times.
 const (
 	firstHold = 5 * time.Millisecond
 	lastHold  = 320 * time.Millisecond
@@ -44,7 +45,7 @@ func (a *arrivals) expect(led []step) {
 		for _, id := range s.after.Replicas {
 			if id != s.partition.local {
 				at := a.atLocked(id)
-				at.awaited[s.partition], at.hold = s.after.LeaderEpoch, firstHold
+				at.awaited[s.partition], at.since = s.after.LeaderEpoch, time.Now()
 			}
 		}
 	}
@@ -117,11 +118,11 @@ func (m *Manager) ParkForArrival(w *Waiter, follower protocol.NodeID, deadline t
 		}
 		at = a.atLocked(follower)
 	}
-	if len(at.awaited) > 0 && at.hold <= lastHold {
-		if short := time.Now().Add(at.hold); short.Before(deadline) {
-			deadline = short
+	if len(at.awaited) > 0 {
+		now := time.Now()
+		if hold := firstHold + now.Sub(at.since); hold <= lastHold && now.Add(hold).Before(deadline) {
+			deadline = now.Add(hold)
 		}
-		at.hold *= 2
 	}
 	at.parked[w] = struct{}{}
 	rung := at.rung
