@@ -36,7 +36,8 @@ type Machine struct {
 	cfg          Config
 	log          zerolog.Logger
 	transactions map[string]*transaction
-	undecodable  map[string]error
+	undecodable  map[string]bool
+	stored       map[string]*storedID // nil once loaded
 	// waiting holds the requests for IDs in a Prepare state, in the order of arrival.
 	waiting map[string][]request
 	// completing holds the IDs whose Complete record must be appended again.
@@ -58,17 +59,15 @@ type transition interface {
 // NewMachine returns a machine without transactional IDs.
 func NewMachine(cfg Config, log zerolog.Logger) *Machine {
 	return &Machine{
-		cfg: cfg, log: log, transactions: make(map[string]*transaction), undecodable: make(map[string]error),
+		cfg: cfg, log: log, transactions: make(map[string]*transaction), undecodable: make(map[string]bool),
+		stored:  make(map[string]*storedID),
 		waiting: make(map[string][]request), completing: make(map[string]struct{}),
 	}
 }
 
 // Loaded implements coordinator.Machine. It resumes the open transactions.
 func (m *Machine) Loaded(now time.Time) coordinator.Outcome {
-	for id, err := range m.undecodable {
-		m.log.Error().Err(err).Str("transactional_id", id).
-			Msg("cannot decode the state of a transactional ID, so its requests are refused; use another ID, or let the broker that wrote it coordinate it")
-	}
+	m.decodeStored()
 	out := coordinator.Outcome{Timers: []coordinator.Timer{m.expiryTimer()}}
 	var decided []Markers
 	for _, id := range m.sortedIDs(func(x *transaction) bool { return x.state.Open() }) {
@@ -137,7 +136,7 @@ func (m *Machine) describe(to coordinator.Token, id string) coordinator.Reply {
 	switch x := m.transactions[id]; {
 	case x != nil:
 		return coordinator.Reply{To: to, Answer: x.describe(id)}
-	case m.undecodable[id] != nil:
+	case m.undecodable[id]:
 		return coordinator.Reply{To: to, Err: errUndecodable}
 	}
 	return coordinator.Reply{To: to, Err: protocol.ErrTransactionalIDNotFound}

@@ -3,6 +3,7 @@ package txnstate
 import (
 	"encoding/binary"
 	"fmt"
+	"math"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -67,30 +68,70 @@ func decodeValue(raw []byte) (transaction, error) {
 	return x, nil
 }
 
-// Replay implements coordinator.Machine. A value that cannot be decoded may hold a commit
-// decision, so its transactional ID is refused until another record replaces it.
+// stateAt is the position of the state in a value of any version.
+const stateAt = 16
+
+// storedID holds the last records of a transactional ID while its partition is loaded. Most
+// records are replaced by later ones, and decoding them all would slow down a failover.
+type storedID struct {
+	value  []byte
+	offset int64
+	// ongoing is the last Ongoing value of the same transaction, if the log still has one.
+	ongoing []byte
+}
+
+func stateOf(value []byte) State {
+	if len(value) <= stateAt {
+		return Empty
+	}
+	return State(value[stateAt])
+}
+
+// Replay implements coordinator.Machine. Values take effect in Loaded. After that, the machine
+// applies its own values, and only tombstones are replayed.
 func (m *Machine) Replay(rec coordinator.Record) {
-	var key kmsg.TxnMetadataKey
-	if err := key.ReadFrom(rec.Key); err != nil || key.Version != 0 || rec.Control {
+	key := rec.Key
+	if len(key) < 4 || binary.BigEndian.Uint32(key) != uint32(len(key)-4) || len(key)-4 > math.MaxInt16 || rec.Control {
 		m.log.Warn().Int64("offset", rec.Offset).Msg("skipped a record that has no transactional ID as its key")
 		return
 	}
-	id := key.TransactionalID
-	delete(m.undecodable, id)
+	id := key[4:] // after the key type, which is 0, and the length
 	if rec.Value == nil {
-		m.remove(id)
+		delete(m.stored, string(id))
+		m.remove(string(id))
 		return
 	}
-	x, err := decodeValue(rec.Value)
-	if err != nil {
-		m.remove(id)
-		m.undecodable[id] = fmt.Errorf("record at offset %d: %w", rec.Offset, err)
-		return
+	s := m.stored[string(id)]
+	if s == nil {
+		s = new(storedID)
+		m.stored[string(id)] = s
 	}
-	// An abort has the cluster's version if the coordinator decided it, so it proves nothing.
-	x.ownEpoch = x.state != Empty && x.version >= EpochBumpVersion
-	if old := m.transactions[id]; x.state == PrepareAbort || x.state == CompleteAbort {
-		x.ownEpoch = x.ownEpoch && old != nil && old.state.Open() && old.ownEpoch
+	if stateOf(rec.Value) == Ongoing {
+		s.ongoing = rec.Value
+	} else if !stateOf(s.value).Open() {
+		s.ongoing = nil
 	}
-	m.put(id, x)
+	s.value, s.offset = rec.Value, rec.Offset
+}
+
+// decodeStored ends the load. A value that cannot be decoded may hold a commit decision, so
+// its transactional ID is refused.
+func (m *Machine) decodeStored() {
+	for id, s := range m.stored {
+		x, err := decodeValue(s.value)
+		if err != nil {
+			m.undecodable[id] = true
+			m.log.Error().Err(err).Str("transactional_id", id).Int64("offset", s.offset).
+				Msg("cannot decode the state of a transactional ID, so its requests are refused; use another ID, or let the broker that wrote it coordinate it")
+			continue
+		}
+		x.ownEpoch = x.state != Empty && x.version >= EpochBumpVersion
+		if x.state == PrepareAbort || x.state == CompleteAbort {
+			// An abort has the cluster's version if the coordinator decided it.
+			ongoing, err := decodeValue(s.ongoing)
+			x.ownEpoch = x.ownEpoch && err == nil && ongoing.version >= EpochBumpVersion
+		}
+		m.put(id, x)
+	}
+	m.stored = nil
 }

@@ -84,7 +84,8 @@ func BenchmarkReplay(b *testing.B) {
 	for _, line := range []string{"init a", "add a 100/0 t-0 t-1 t-2 v2", "commit a 100/0 v2", "written a"} {
 		w.run(line)
 	}
+	m := NewMachine(w.cfg, zerolog.Nop())
 	for i := 0; b.Loop(); i++ {
-		w.m.Replay(w.log[1+i%3])
+		m.Replay(w.log[1+i%3])
 	}
 }

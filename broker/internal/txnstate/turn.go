@@ -82,7 +82,7 @@ func (t *turn) refuse(to coordinator.Token, err error) {
 func (t *turn) ready(to coordinator.Token, event transition) bool {
 	_, creates := event.(Init)
 	switch {
-	case t.undecodable[t.id] != nil:
+	case t.undecodable[t.id]:
 		t.refuse(to, errUndecodable)
 	case !t.exists && !creates:
 		t.refuse(to, protocol.ErrInvalidProducerIDMapping)
