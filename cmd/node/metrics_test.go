@@ -102,6 +102,8 @@ func exported(bean string) string {
 	out := strings.Join(parts, "_")
 	if short, ok := strings.CutSuffix(out, "PerSec"); ok && attribute == "Count" {
 		out = short + "_total"
+	} else if attribute == "Count" {
+		out += "_count"
 	}
 	return strings.ToLower(strings.ReplaceAll(out, "-", "_"))
 }
