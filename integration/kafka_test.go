@@ -18,6 +18,7 @@ import (
 // through Kafka's console producer (idempotent by default) and its console
 // consumer, which reads a partition without a group.
 func TestConsoleRoundTrip(t *testing.T) {
+	harness.Soak(t)
 	kafka := harness.KafkaTools(t)
 	n := harness.Start(t)
 	recs := make100k()

@@ -117,6 +117,8 @@ func TestRequestQuotaIsReportedInEveryResponse(t *testing.T) {
 			req.Acks = 1
 		case *kmsg.DescribeACLsRequest:
 			req.ResourceType, req.ResourcePatternType, req.Operation, req.PermissionType = 1, 1, 1, 1 // any
+		case *kmsg.AddPartitionsToTxnRequest:
+			req.Version = 3 // later versions are for brokers, which have no quota
 		case *kmsg.UnregisterBrokerRequest:
 			req.BrokerID = 99
 		}

@@ -3,7 +3,6 @@
 package settings
 
 import (
-	"errors"
 	"os"
 	"strings"
 	"testing"
@@ -44,9 +43,7 @@ func alter(w *harness.World, kind kmsg.ConfigResourceType, name, key string, val
 
 func TestUnsupportedFeaturesAreNamed(t *testing.T) {
 	n, w := startKlamm(t, "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:ANONYMOUS")
-	w.CreateOn("golden", []int32{1})
-	w.CreateOn("__transaction_state", []int32{1})
-	w.Produce("golden", "a")
+	w.CreateOn("__share_group_state", []int32{1})
 	harness.Ask[*kmsg.CreateACLsResponse](w, &kmsg.CreateACLsRequest{Creations: []kmsg.CreateACLsRequestCreation{{
 		ResourceType: kmsg.ACLResourceTypeTopic, ResourceName: "secret", ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral,
 		Principal: "User:*", Host: "*", Operation: kmsg.ACLOperationAll, PermissionType: kmsg.ACLPermissionTypeDeny,
@@ -56,10 +53,7 @@ func TestUnsupportedFeaturesAreNamed(t *testing.T) {
 	n.Kill()
 	n.Configure("authorizer.class.name=com.example.Authorizer", "klamm.allow.unsupported=authorizer.class.name")
 
-	// Replace the partition by one in which Kafka left a transaction open.
-	dir := n.Data("golden-0")
-	expect(w, "copy", errors.Join(os.RemoveAll(dir), os.CopyFS(dir, os.DirFS("../../storage/testdata/kafka/killed/golden-0"))), nil)
-	uses := []string{"ACLs (secret)", "transactions (__transaction_state)", "open transactions (golden-0 at offset 40)"}
+	uses := []string{"ACLs (secret)", "share groups (__share_group_state)"}
 	contains(t, harness.MustRun(t, "storage", "info", "-c", n.Config()), uses...)
 	before := len(n.Log())
 	n.Restart()
@@ -107,8 +101,8 @@ func TestContainerFormatsFromClusterID(t *testing.T) {
 
 func TestLog4jVariableSetsTheLevel(t *testing.T) {
 	t.Setenv("KAFKA_LOG4J_ROOT_LOGLEVEL", "WARN")
-	n, w := startKlamm(t, "transaction.max.timeout.ms=2000")
-	contains(t, n.Log(), "transaction.max.timeout.ms")
+	n, w := startKlamm(t, "transaction.two.phase.commit.enable=true")
+	contains(t, n.Log(), "transaction.two.phase.commit.enable")
 	expect(w, "lines at level info", strings.Count(n.Log(), `"level":"info"`), 0)
 }
 
