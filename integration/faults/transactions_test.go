@@ -288,3 +288,29 @@ func TestTransactionEndsDespiteATinyMaxMessageBytes(t *testing.T) {
 		t.Errorf("the group has offset %d, want 1 and the records", got)
 	}
 }
+
+func TestTransactionsSurviveAFullDisk(t *testing.T) {
+	t.Parallel()
+	skipOnKafka(t)
+	n := configure(t, smallStateTopic)
+	n.MountVolume(20 << 20)
+	n.Format()
+	n.Restart()
+	c, w, topic, p := transactional(t, n, txntest.V2)
+	p.Send(topic, 0, "before")
+	free := n.Fill(0)
+	// The last pages of the logs still have room, which another ID uses up.
+	other := unique(t, "other")
+	w.Await("a full state topic", func() bool {
+		req := &kmsg.InitProducerIDRequest{TransactionalID: &other, TransactionTimeoutMillis: 1000, ProducerID: -1, ProducerEpoch: -1}
+		return ask[*kmsg.InitProducerIDResponse](c, 4, req).ErrorCode != 0
+	})
+	if code := endTxn(c, p, p.Epoch, true).ErrorCode; code != 0 && !txntest.Retriable(code) {
+		t.Errorf("the commit gets %v, which producers do not retry", protocol.Error(code))
+	}
+	free()
+	p.Commit()
+	p.Send(topic, 0, "after")
+	p.Commit()
+	txntest.MustHaveCommitted(w, topic, "before", "after")
+}
