@@ -178,7 +178,11 @@ func (w *world) name(e record.Entry) {
 // renamed replaces what differs from one cluster to the next.
 func (w *world) renamed(text string) string {
 	for of, name := range w.names {
-		text = strings.ReplaceAll(text, of, name)
+		if _, err := strconv.Atoi(of); err == nil { // a port, which must not match inside another number
+			text = regexp.MustCompile(`\b`+of+`\b`).ReplaceAllLiteralString(text, name)
+		} else {
+			text = strings.ReplaceAll(text, of, name)
+		}
 	}
 	return text
 }
