@@ -436,6 +436,7 @@ func TestLeadershipLostWhileWaiting(t *testing.T) {
 			time.Sleep(time.Second)
 			w.lead(id, 2)
 		}()
+		defer synctest.Wait() // the leader change logs after it has woken the request
 		begin := time.Now()
 		resp := w.ask(produceRequest(10, acksAll, "t", plainBatch(1))).(*kmsg.ProduceResponse)
 		p := &resp.Topics[0].Partitions[0]
