@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/wait"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -29,7 +30,7 @@ func (q *quorum) Do(ctx context.Context, req kmsg.Request) (kmsg.Response, error
 	q.asked++
 	end := q.end // as of the arrival: what is committed later is not in the answer
 	q.mu.Unlock()
-	sleep(ctx, q.takes)
+	wait.Sleep(ctx, q.takes)
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
 	}

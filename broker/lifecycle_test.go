@@ -14,6 +14,7 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/wait"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -98,7 +99,7 @@ func (c *cluster) Subscribe(s Subscriber) {
 }
 
 func (c *cluster) Do(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
-	sleep(ctx, time.Millisecond) // the way there and back
+	wait.Sleep(ctx, time.Millisecond) // the way there and back
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
@@ -562,7 +563,7 @@ func TestClientsHearWhereToGo(t *testing.T) {
 			cfg := c.config()
 			cfg.Retire = func(ctx context.Context) bool {
 				c.note("retire")
-				sleep(ctx, test.takes)
+				wait.Sleep(ctx, test.takes)
 				return test.sought
 			}
 			b, stop := life(t, cfg)
@@ -630,7 +631,7 @@ func TestStopDuringStart(t *testing.T) {
 			c.lag = 20 * time.Millisecond
 			cfg := c.config()
 			cfg.Load = func(ctx context.Context, _ *metadata.Image) error {
-				sleep(ctx, 30*time.Millisecond)
+				wait.Sleep(ctx, 30*time.Millisecond)
 				return ctx.Err()
 			}
 			_, stop := life(t, cfg)

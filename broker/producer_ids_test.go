@@ -11,6 +11,7 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/wait"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -24,7 +25,7 @@ type allocator struct {
 }
 
 func (a *allocator) Do(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
-	sleep(ctx, a.takes)
+	wait.Sleep(ctx, a.takes)
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/api"
+	"github.com/klamm/klamm/internal/wait"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 )
@@ -40,7 +41,7 @@ func (b *Broker) register(ctx context.Context) (protocol.BrokerEpoch, error) {
 			last = err
 			b.log.Warn().Err(err).Msg("not registered yet; retrying")
 		}
-		sleep(ctx, pause)
+		wait.Sleep(ctx, pause)
 		if ctx.Err() != nil {
 			return -1, fmt.Errorf("register broker %d: %w: %w", b.cfg.NodeID, context.Cause(ctx), last)
 		}
@@ -79,7 +80,7 @@ func (b *Broker) registerDirs(ctx context.Context) {
 			return
 		}
 		b.log.Warn().Err(err).Msg("log directories are not registered yet")
-		sleep(ctx, maxRegistrationPause)
+		wait.Sleep(ctx, maxRegistrationPause)
 	}
 }
 
@@ -137,14 +138,4 @@ func refusedForGood(err error) bool {
 		return true
 	}
 	return false
-}
-
-// sleep returns after d or when ctx ends.
-func sleep(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/controller/decide"
+	"github.com/klamm/klamm/internal/wait"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -176,19 +177,10 @@ func (c *Controller) Run(ctx context.Context) error {
 		if now, _ := c.log.Leadership(); now.Leading && now.Epoch == leadership.Epoch {
 			// The log did not let go of us: it failed a batch. A pause, so that
 			// a log that fails everything is not asked in a circle.
-			pause(ctx, 100*time.Millisecond)
+			wait.Sleep(ctx, 100*time.Millisecond)
 		}
 	}
 	return nil
-}
-
-func pause(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
-	}
 }
 
 // lead is one stay in office. The error says why it ended.

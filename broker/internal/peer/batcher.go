@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/klamm/klamm/internal/wait"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -59,10 +60,10 @@ func (b *Batcher[K, T]) Add(broker protocol.NodeID, item T) {
 	if q == nil {
 		q = &queue[T]{broker: broker, wake: make(chan struct{}, 1)}
 		b.queues[broker], b.start = q, append(b.start, q)
-		signal(b.added)
+		wait.Signal(b.added)
 	}
 	q.items = append(q.items, item)
-	signal(q.wake)
+	wait.Signal(q.wake)
 }
 
 // Interrupt cancels the requests in flight to a broker that has failed or restarted. Later
@@ -142,16 +143,9 @@ func (b *Batcher[K, T]) take(q *queue[T], index int, cancel context.CancelFunc) 
 	}
 	items = q.items[:n:n]
 	if q.items = q.items[n:]; len(q.items) > 0 {
-		signal(q.wake)
+		wait.Signal(q.wake)
 	} else {
 		q.items = nil
 	}
 	return items, stale
-}
-
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/klamm/klamm/broker/coordinator"
 	"github.com/klamm/klamm/broker/internal/peer"
 	"github.com/klamm/klamm/broker/internal/txnstate"
+	"github.com/klamm/klamm/internal/wait"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -170,7 +171,7 @@ func (m *markerSender) delay(d delivery) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.delayed = append(m.delayed, d)
-	signal(m.wake)
+	wait.Signal(m.wake)
 }
 
 // retryNow ends all backoffs, because leaders may have changed.
@@ -189,7 +190,7 @@ func (m *markerSender) runRetries(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		for waiting := true; waiting && sleep(ctx, minMarkerBackoff); {
+		for waiting := true; waiting && wait.Sleep(ctx, minMarkerBackoff); {
 			var due []delivery
 			due, waiting = m.takeDue(time.Now())
 			for _, d := range due {

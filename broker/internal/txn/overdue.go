@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/klamm/klamm/internal/wait"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -42,7 +43,7 @@ type suspectKey struct {
 }
 
 func (s *Service) runOverdue(ctx context.Context) {
-	for sleep(ctx, scanInterval) {
+	for wait.Sleep(ctx, scanInterval) {
 		due := s.scan(time.Now())
 		s.report(time.Now()) // after the scan, because a marker may have arrived during the last check
 		if len(due) > 0 {

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/broker/internal/peer"
+	"github.com/klamm/klamm/internal/wait"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -63,7 +64,7 @@ func (s *Service) Available(ctx context.Context) error {
 	u.mu.Lock()
 	check := u.current
 	if !check.started {
-		signal(u.wake)
+		wait.Signal(u.wake)
 	}
 	u.mu.Unlock()
 	select {

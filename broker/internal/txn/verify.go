@@ -11,6 +11,7 @@ import (
 	"github.com/klamm/klamm/broker/internal/peer"
 	"github.com/klamm/klamm/broker/internal/txnstate"
 	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/internal/wait"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 	"github.com/klamm/klamm/storage"
@@ -95,7 +96,7 @@ func (s *Service) verify(ctx context.Context, add txnstate.Add) []protocol.Error
 			}
 		}
 		busy := slices.Contains(codes, protocol.ErrConcurrentTransactions) && time.Since(begin) >= s.cfg.ConcurrentWait
-		if !slices.ContainsFunc(codes, Transient) || busy || !coordinated || !sleep(ctx, s.cfg.RetryBackoff) {
+		if !slices.ContainsFunc(codes, Transient) || busy || !coordinated || !wait.Sleep(ctx, s.cfg.RetryBackoff) {
 			return codes
 		}
 	}

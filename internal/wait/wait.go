@@ -1,0 +1,27 @@
+// Package wait has the waiting and waking that background loops share.
+package wait
+
+import (
+	"context"
+	"time"
+)
+
+// Sleep waits for d, and reports false if ctx ends first.
+func Sleep(ctx context.Context, d time.Duration) bool {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// Signal wakes the receiver of c, which has a buffer of one. It does not block.
+func Signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
