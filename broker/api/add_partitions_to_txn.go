@@ -22,9 +22,9 @@ func (a *Admin) addPartitionsToTxn(ctx context.Context, req *server.Request) ser
 	waits := make([]func(context.Context) []protocol.Error, len(body.Transactions))
 	for i, t := range body.Transactions {
 		for _, topic := range t.Topics {
-			partitions[i] = appendPartitions(partitions[i], topic.Topic, topic.Partitions)
+			partitions[i] = txnstate.AppendPartitions(partitions[i], topic.Topic, topic.Partitions)
 		}
-		partitions[i] = sortedSet(partitions[i])
+		partitions[i] = txnstate.SortedSet(partitions[i])
 		waits[i] = a.Transactions.AddPartitions(ctx, txnstate.Add{
 			TransactionalID: t.TransactionalID, Producer: txnstate.Producer{ID: t.ProducerID, Epoch: t.ProducerEpoch},
 			Partitions: partitions[i], EpochBump: true,
@@ -51,9 +51,9 @@ func (a *Admin) addPartitionsToTxn(ctx context.Context, req *server.Request) ser
 func (a *Admin) addPartitionsForProducer(ctx context.Context, req *server.Request, body *kmsg.AddPartitionsToTxnRequest) server.Answer {
 	var partitions []protocol.TopicPartition
 	for _, topic := range body.Topics {
-		partitions = appendPartitions(partitions, topic.Topic, topic.Partitions)
+		partitions = txnstate.AppendPartitions(partitions, topic.Topic, topic.Partitions)
 	}
-	partitions = sortedSet(partitions)
+	partitions = txnstate.SortedSet(partitions)
 	respond := func(codes []protocol.Error) kmsg.Response {
 		resp := &kmsg.AddPartitionsToTxnResponse{Version: body.Version}
 		for name, ids := range protocol.ByTopic(partitions) {
@@ -95,17 +95,4 @@ func (a *Admin) denyPartitions(req *server.Request, partitions []protocol.TopicP
 		return nil
 	}
 	return codes
-}
-
-func appendPartitions(partitions []protocol.TopicPartition, topic string, ids []int32) []protocol.TopicPartition {
-	for _, id := range ids {
-		partitions = append(partitions, protocol.TopicPartition{Topic: topic, Partition: id})
-	}
-	return partitions
-}
-
-// sortedSet sorts partitions and removes repetitions.
-func sortedSet(partitions []protocol.TopicPartition) []protocol.TopicPartition {
-	slices.SortFunc(partitions, protocol.TopicPartition.Compare)
-	return slices.Compact(partitions)
 }

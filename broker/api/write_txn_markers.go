@@ -19,11 +19,11 @@ func (a *Admin) writeTxnMarkers(_ context.Context, req *server.Request) server.A
 	for i, m := range body.Markers {
 		var partitions []protocol.TopicPartition
 		for _, topic := range m.Topics {
-			partitions = appendPartitions(partitions, topic.Topic, topic.Partitions)
+			partitions = txnstate.AppendPartitions(partitions, topic.Topic, topic.Partitions)
 		}
 		markers[i] = txn.Marker{
 			Producer: txnstate.Producer{ID: m.ProducerID, Epoch: m.ProducerEpoch}, Commit: m.Committed, CoordinatorEpoch: m.CoordinatorEpoch,
-			EpochBump: m.TransactionVersion >= txnstate.EpochBumpVersion, Partitions: sortedSet(partitions),
+			EpochBump: m.TransactionVersion >= txnstate.EpochBumpVersion, Partitions: txnstate.SortedSet(partitions),
 		}
 	}
 	var wait func(context.Context) [][]protocol.Error

@@ -94,9 +94,7 @@ func (s *Service) lookUpAt(ctx context.Context, broker protocol.NodeID, producer
 			State: state, TimeoutMs: t.TimeoutMillis, StartMs: t.StartTimestamp, OwnEpoch: protocol.HasTransactionTag(&t.UnknownTags),
 		}
 		for _, topic := range t.Topics {
-			for _, partition := range topic.Partitions {
-				d.Partitions = append(d.Partitions, protocol.TopicPartition{Topic: topic.Topic, Partition: partition})
-			}
+			d.Partitions = txnstate.AppendPartitions(d.Partitions, topic.Topic, topic.Partitions)
 		}
 		found = append(found, d)
 	}

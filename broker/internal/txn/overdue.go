@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/klamm/klamm/broker/internal/txnstate"
 	"github.com/klamm/klamm/internal/wait"
 	"github.com/klamm/klamm/protocol"
 )
@@ -132,7 +133,6 @@ func (s *Service) report(now time.Time) {
 				Msg("a hanging transaction holds back read_committed consumers; inspect it with klamm txn list")
 		}
 	}
-	slices.SortFunc(late, protocol.TopicPartition.Compare)
 	s.overdue.reported = reported
-	s.overdue.late.Store(new(slices.Compact(late)))
+	s.overdue.late.Store(new(txnstate.SortedSet(late)))
 }

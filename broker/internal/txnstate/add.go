@@ -22,7 +22,7 @@ func (t *turn) add(e Add) error {
 		return err
 	}
 	begins := x.state != Ongoing
-	x.partitions = sortedSet(slices.Concat(x.partitions, e.Partitions))
+	x.partitions = SortedSet(slices.Concat(x.partitions, e.Partitions))
 	if !begins && len(x.partitions) == len(t.x.partitions) {
 		return nil
 	}

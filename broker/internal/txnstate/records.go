@@ -59,11 +59,9 @@ func decodeValue(raw []byte) (transaction, error) {
 	}
 	if x.state.Open() {
 		for _, t := range value.Topics {
-			for _, partition := range t.Partitions {
-				x.partitions = append(x.partitions, protocol.TopicPartition{Topic: t.Topic, Partition: partition})
-			}
+			x.partitions = AppendPartitions(x.partitions, t.Topic, t.Partitions)
 		}
-		x.partitions = sortedSet(x.partitions)
+		x.partitions = SortedSet(x.partitions)
 	}
 	return x, nil
 }

@@ -84,11 +84,6 @@ func (x *transaction) includes(tp protocol.TopicPartition) bool {
 	return ok
 }
 
-func sortedSet(partitions []protocol.TopicPartition) []protocol.TopicPartition {
-	slices.SortFunc(partitions, protocol.TopicPartition.Compare)
-	return slices.Compact(partitions)
-}
-
 func (x *transaction) describe(id string) Description {
 	return Description{
 		TransactionalID: id, Producer: x.producer, State: x.state, TimeoutMs: x.timeoutMs, StartMs: x.startMs,

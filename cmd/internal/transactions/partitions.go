@@ -3,7 +3,6 @@ package transactions
 import (
 	"context"
 	"fmt"
-	"iter"
 	"maps"
 	"slices"
 	"strings"
@@ -127,26 +126,9 @@ func (c *Cluster) inspect(ctx context.Context, partitions []protocol.TopicPartit
 	return c.askLeaders(ctx, partitions, listHighWatermarks, describeProducers)
 }
 
-// byTopic groups sorted partitions.
-func byTopic(partitions []protocol.TopicPartition) iter.Seq2[string, []int32] {
-	return func(yield func(string, []int32) bool) {
-		var indexes []int32
-		for i, tp := range partitions {
-			indexes = append(indexes, tp.Partition)
-			if i+1 < len(partitions) && partitions[i+1].Topic == tp.Topic {
-				continue
-			}
-			if !yield(tp.Topic, indexes) {
-				return
-			}
-			indexes = nil
-		}
-	}
-}
-
 func describeProducers(ctx context.Context, b *broker, partitions []protocol.TopicPartition, states partitionStates) error {
 	req := kmsg.NewPtrDescribeProducersRequest()
-	for topic, indexes := range byTopic(partitions) {
+	for topic, indexes := range protocol.ByTopic(partitions) {
 		req.Topics = append(req.Topics, kmsg.DescribeProducersRequestTopic{Topic: topic, Partitions: indexes})
 	}
 	resp, err := ask[*kmsg.DescribeProducersResponse](ctx, b, req)
@@ -176,7 +158,7 @@ func describeProducers(ctx context.Context, b *broker, partitions []protocol.Top
 func listHighWatermarks(ctx context.Context, b *broker, partitions []protocol.TopicPartition, states partitionStates) error {
 	const latest = -1
 	req := kmsg.NewPtrListOffsetsRequest()
-	for topic, indexes := range byTopic(partitions) {
+	for topic, indexes := range protocol.ByTopic(partitions) {
 		t := kmsg.ListOffsetsRequestTopic{Topic: topic}
 		for _, index := range indexes {
 			t.Partitions = append(t.Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: index, CurrentLeaderEpoch: -1, Timestamp: latest})
