@@ -12,8 +12,9 @@
 //
 // APIs that controllers also serve are in the top-level package api.
 //
-// Handlers run on their connection's goroutine and wait in Answer.Wait. Only a Produce that
-// begins a transaction in a partition waits before that, for its coordinator.
+// Handlers run on their connection's goroutine and wait in Answer.Wait. Transactions have two
+// exceptions: a Produce that begins one in a partition first waits for its coordinator, and
+// a request that would start one first waits for txn.Service.Available.
 // AutoCreate.Run is the only background goroutine. A handler must not copy a large
 // result for each repetition of a name in the request: the server limits the entries of
 // a request and the encoded size of a response, but not what is built in between.

@@ -50,15 +50,15 @@ func (run *produceRun) admitTransaction(ctx context.Context) {
 			entries, writes = append(entries, e), append(writes, txn.Write{Partition: e.partition, BaseSequence: e.batch.BaseSequence()})
 		}
 	}
-	if run.h.Transactions != nil {
-		run.h.Transactions.Admit(ctx, *run.writer, writes)
-	}
-	for i, e := range entries {
-		if run.h.Transactions == nil {
+	if run.h.Transactions == nil {
+		for _, e := range entries {
 			run.fail(e, run.transactionError(protocol.ErrTransactionAbortable))
-		} else {
-			e.options, e.err = writes[i].Options, run.transactionError(writes[i].Err)
 		}
+		return
+	}
+	run.h.Transactions.Admit(ctx, *run.writer, writes)
+	for i, e := range entries {
+		e.options, e.err = writes[i].Options, run.transactionError(writes[i].Err)
 	}
 }
 

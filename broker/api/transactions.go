@@ -55,9 +55,6 @@ func (a *Admin) endTxn(_ context.Context, req *server.Request) server.Answer {
 	})
 	return respondLater(func(ctx context.Context) kmsg.Response {
 		next, err := wait(ctx)
-		if err != nil {
-			next = txnstate.NoProducer
-		}
 		return &kmsg.EndTxnResponse{
 			Version: body.Version, ErrorCode: fencedCode(txn.CodeOf(err), body.Version >= 2), ProducerID: next.ID, ProducerEpoch: next.Epoch,
 		}

@@ -19,19 +19,13 @@ func (s *Service) submit(id string, event any) *coordinator.Call {
 	return s.shards.Submit(s.partitionOf(protocol.TransactionStateTopic, id), event)
 }
 
-// Pending waits for the result of a request that has been handed to its shard. It is called once.
-type Pending[T any] func(ctx context.Context) (T, error)
-
-func refused[T any](err error) Pending[T] {
-	return func(context.Context) (T, error) {
-		var none T
-		return none, err
-	}
-}
+// Pending waits for the result of a request that has been handed to its shard. It is called
+// once, and returns NoProducer with an error.
+type Pending func(ctx context.Context) (txnstate.Producer, error)
 
 // decideProducer submits an event that may need a new producer ID, and repeats it once one
 // is available.
-func (s *Service) decideProducer(id string, event any) Pending[txnstate.Producer] {
+func (s *Service) decideProducer(id string, event any) Pending {
 	call := s.submit(id, event)
 	return func(ctx context.Context) (txnstate.Producer, error) {
 		answer, err := call.Wait(ctx)
@@ -66,9 +60,11 @@ func (s *Service) Init(ctx context.Context, e txnstate.Init) (txnstate.Producer,
 }
 
 // End commits or aborts a transaction.
-func (s *Service) End(e txnstate.End) Pending[txnstate.Producer] {
+func (s *Service) End(e txnstate.End) Pending {
 	if e.TransactionalID == "" {
-		return refused[txnstate.Producer](protocol.ErrInvalidRequest)
+		return func(context.Context) (txnstate.Producer, error) {
+			return txnstate.NoProducer, protocol.ErrInvalidRequest
+		}
 	}
 	return s.decideProducer(e.TransactionalID, e)
 }

@@ -23,6 +23,8 @@ type suspect struct {
 	unknown bool
 	// hanging says why it cannot be resolved, once that is established.
 	hanging string
+	// reportedAt is the time of the last warning, or zero if there is no reason for one.
+	reportedAt time.Time
 }
 
 // judge takes in the coordinator's state of the producer, or nil if no coordinator has one.

@@ -29,9 +29,8 @@ const (
 
 // overdue tracks the open transactions of the partitions that this broker leads.
 type overdue struct {
-	// suspects and reported belong to runOverdue.
+	// suspects belongs to runOverdue.
 	suspects map[suspectKey]*suspect
-	reported map[suspectKey]time.Time
 	// late holds the partitions with a transaction that is reported, sorted.
 	late atomic.Pointer[[]protocol.TopicPartition]
 }
@@ -116,23 +115,22 @@ func (s *Service) check(ctx context.Context, suspects []*suspect) {
 // report logs and publishes the transactions that hang, or are long past their deadline.
 func (s *Service) report(now time.Time) {
 	var late []protocol.TopicPartition
-	reported := make(map[suspectKey]time.Time)
-	for key, t := range s.overdue.suspects {
+	for _, t := range s.overdue.suspects {
 		reason := t.hanging
 		if reason == "" && now.Sub(t.deadline) > lateAfter {
 			reason = "its coordinator has not ended it at its timeout"
 		}
 		if reason == "" {
+			t.reportedAt = time.Time{}
 			continue
 		}
 		late = append(late, t.partition)
-		if reported[key] = s.overdue.reported[key]; now.Sub(reported[key]) >= reportInterval {
-			reported[key] = now
+		if now.Sub(t.reportedAt) >= reportInterval {
+			t.reportedAt = now
 			s.log.Warn().Str("topic", t.partition.Topic).Int32("partition", t.partition.Partition).
 				Int64("offset", t.FirstOffset).Int64("producer_id", t.ProducerID).Str("reason", reason).
 				Msg("a hanging transaction holds back read_committed consumers; inspect it with klamm txn list")
 		}
 	}
-	s.overdue.reported = reported
 	s.overdue.late.Store(new(txnstate.SortedSet(late)))
 }

@@ -2,7 +2,6 @@ package txnstate
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -155,7 +154,7 @@ func (m *Machine) list(match func(*Description) bool) []Description {
 
 func (m *Machine) count() Census {
 	c := Census{ByState: make(map[State]int), CompletionRetries: len(m.completing)}
-	for x := range maps.Values(m.transactions) {
+	for _, x := range m.transactions {
 		c.ByState[x.state]++
 	}
 	return c
