@@ -86,17 +86,24 @@ func (h *brokerHalf) peer(id protocol.NodeID) (string, bool) {
 	return "", false
 }
 
-// peerRequests sends occasional requests to other brokers, each on its own connection.
-func (h *brokerHalf) peerRequests(role string) func(context.Context, protocol.NodeID, kmsg.Request) (kmsg.Response, error) {
-	connect := h.n.connector(h.n.cfg.Listeners.InterBroker, client.Config{
-		ClientID: fmt.Sprintf("broker-%d-%s", h.n.cfg.Node.ID, role), MaxFrame: math.MaxInt32,
-	})
-	return func(ctx context.Context, id protocol.NodeID, req kmsg.Request) (kmsg.Response, error) {
+// peerDialer connects to other brokers by their IDs. The role is part of the client ID.
+func (h *brokerHalf) peerDialer(role string, cfg client.Config) func(context.Context, protocol.NodeID) (*client.Conn, error) {
+	cfg.ClientID = fmt.Sprintf("broker-%d-%s", h.n.cfg.Node.ID, role)
+	connect := h.n.connector(h.n.cfg.Listeners.InterBroker, cfg)
+	return func(ctx context.Context, id protocol.NodeID) (*client.Conn, error) {
 		addr, ok := h.peer(id)
 		if !ok {
 			return nil, protocol.ErrBrokerNotAvailable
 		}
-		conn, err := connect(ctx, id, addr)
+		return connect(ctx, id, addr)
+	}
+}
+
+// peerRequests sends occasional requests to other brokers, each on its own connection.
+func (h *brokerHalf) peerRequests(role string) func(context.Context, protocol.NodeID, kmsg.Request) (kmsg.Response, error) {
+	dial := h.peerDialer(role, client.Config{MaxFrame: math.MaxInt32})
+	return func(ctx context.Context, id protocol.NodeID, req kmsg.Request) (kmsg.Response, error) {
+		conn, err := dial(ctx, id)
 		if err != nil {
 			return nil, err
 		}

@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/klamm/klamm/broker"
 	"github.com/klamm/klamm/broker/replica"
@@ -13,9 +12,7 @@ import (
 // newTransactions must be called after the broker and the group coordinator are made.
 func (h *brokerHalf) newTransactions() *broker.Transactions {
 	cfg := h.n.cfg
-	connect := h.n.connector(cfg.Listeners.InterBroker, client.Config{
-		ClientID: fmt.Sprintf("broker-%d-transactions", cfg.Node.ID), Serial: true,
-	})
+	dial := h.peerDialer("transactions", client.Config{Serial: true})
 	t := h.broker.NewTransactions(broker.TransactionsConfig{
 		Transactions:      cfg.Transactions,
 		OffsetsPartitions: cfg.Groups.OffsetsPartitions,
@@ -24,11 +21,7 @@ func (h *brokerHalf) newTransactions() *broker.Transactions {
 		Groups:            h.groups,
 		InternalTopics:    h.autoCreate,
 		Dial: func(ctx context.Context, id protocol.NodeID) (broker.PeerConn, error) {
-			addr, ok := h.peer(id)
-			if !ok {
-				return nil, protocol.ErrBrokerNotAvailable
-			}
-			return connect(ctx, id, addr)
+			return dial(ctx, id)
 		},
 	})
 	t.SetVerification(h.configs.dynamic(h.broker.Image()).VerifyTransactions)
