@@ -48,7 +48,7 @@ func (l *Log) GuardTransaction(p batch.Producer, epochBump bool) (TxnGuard, erro
 	return guard, nil
 }
 
-// ReleaseGuard forgets a verification that the coordinator has refused for good.
+// ReleaseGuard forgets a verification that the coordinator has refused permanently.
 func (l *Log) ReleaseGuard(g TxnGuard) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

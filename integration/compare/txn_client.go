@@ -116,7 +116,7 @@ func (c *txnClient) callAny(req kmsg.Request) (kmsg.Response, error) {
 	return c.call(c.boot[c.turn%len(c.boot)], req)
 }
 
-// retry repeats step until it succeeds or fails for good. After any error but
+// retry repeats step until it succeeds or fails permanently. After any error but
 // CONCURRENT_TRANSACTIONS, it looks up the coordinator and the leaders again.
 func (c *txnClient) retry(what string, step func() error) error {
 	for end := time.Now().Add(c.patience); ; time.Sleep(c.backoff) {

@@ -34,7 +34,7 @@ type txnCheck struct {
 // read_committed consumers.
 //
 // A transaction is its Send events. It must be invisible before its Commit event, and so
-// for good if it has none. It must be visible in full after Committed, and otherwise in
+// always if it has none. It must be visible in full after Committed, and otherwise in
 // full or not at all. Every consumer reads all partitions from their start. If any Send
 // has a Source, each record in the log that is not a copy must have exactly one copy.
 func CheckTransactions(events []Event) *TxnReport {
