@@ -170,6 +170,27 @@ func (c *cluster) propose(text string, among ...int) int {
 	}
 }
 
+// elect makes node i the leader. A forced election deposes the current leader even if the
+// candidate loses, so node i stands only when it has caught up, and awaits each result.
+func (c *cluster) elect(i int, among ...int) {
+	c.t.Helper()
+	const attempts = 10
+	candidate := c.nodes[i].engine.Load()
+	for range attempts {
+		leader := c.propose("before the election", among...)
+		if leader == i {
+			return
+		}
+		c.agree(leader, i)
+		before, _ := candidate.Leadership()
+		candidate.Lead()
+		leading(c.t, candidate, "the election's result", func(l raftlog.Leadership) bool {
+			return l.Epoch > before.Epoch && l.Leader != protocol.NoNode
+		})
+	}
+	c.t.Fatalf("node %d lost %d elections", i+1, attempts)
+}
+
 // agree waits until these nodes have applied as much as the first of them, and
 // compares the hashes over all that each applied.
 func (c *cluster) agree(among ...int) {

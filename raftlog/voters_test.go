@@ -200,16 +200,7 @@ func TestFailedHandOver(t *testing.T) {
 			}
 			d.propose("b", 0, 1, 2)
 			d.agree(0, 1, 2)
-			d.await("the same node to lead again", func() bool {
-				if l, _ := d.engine(lead).Leadership(); l.Leading {
-					return true
-				}
-				if d.engine(lead).HasLeader() {
-					d.engine(lead).Lead()
-					time.Sleep(50 * time.Millisecond)
-				}
-				return false
-			})
+			d.elect(lead, 0, 1, 2)
 			d.propose(fmt.Sprint("by ", lead), lead)
 			d.agree(0, 1, 2)
 		})
