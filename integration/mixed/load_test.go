@@ -66,7 +66,9 @@ func (w *world) load(topic string) *load {
 	writer := w.NewClient(kgo.ProducerLinger(5 * time.Millisecond))
 	reader := w.NewClient(kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	dir, words := harness.Python.Ready(w.T)
-	words = append(words, filepath.Join(dir, "confluent.py"), "produce", strings.Join(w.Bootstrap(), ","), topic, "lz4")
+	// With several requests in flight, librdkafka itself can duplicate a record at a leader
+	// change (docs/testing.md). franz-go covers pipelined requests.
+	words = append(words, filepath.Join(dir, "confluent.py"), "produce", strings.Join(w.Bootstrap(), ","), topic, "lz4", "max.in.flight=1")
 	l.confluent = exec.Command("env", words...)
 	l.confluent.Stdout, l.confluent.Stderr = &l.said, &l.said
 	lines, err := l.confluent.StdinPipe()
@@ -195,7 +197,7 @@ func (l *load) end() {
 	client := w.NewClient(kgo.ConsumeTopics(l.topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	defer client.Close()
 	counts := make(map[string]int)
-	last := make(map[string]string) // value by writer and partition
+	last := make(map[string]*kgo.Record) // by writer and partition
 	total, want := int64(0), int64(0)
 	for _, end := range ends {
 		want += end
@@ -212,10 +214,10 @@ func (l *load) end() {
 			counts[value]++
 			l.note(place{r.Partition, r.Offset}, value)
 			writer := fmt.Sprint(strings.Fields(value)[0], r.Partition)
-			if value <= last[writer] {
-				w.T.Errorf("partition %d: %q comes after %q", r.Partition, value, last[writer])
+			if before := last[writer]; before != nil && value <= string(before.Value) {
+				w.T.Errorf("partition %d: %s comes after %s", r.Partition, describe(r), describe(before))
 			}
-			last[writer] = value
+			last[writer] = r
 		})
 	}
 	for _, value := range l.values {
@@ -232,4 +234,9 @@ func (l *load) end() {
 		w.T.Errorf("%s has %d records, and %d were written", l.topic, total, len(l.values))
 	}
 	w.T.Logf("%d records", total)
+}
+
+// describe includes the epochs, which tell a client's duplicate from a broker's.
+func describe(r *kgo.Record) string {
+	return fmt.Sprintf("%q (offset %d, producer epoch %d, leader epoch %d)", r.Value, r.Offset, r.ProducerEpoch, r.LeaderEpoch)
 }

@@ -30,8 +30,9 @@ def create(address, topic, partitions):
         future.result()
 
 
-def produce(address, topic, codec):
-    producer = Producer({"bootstrap.servers": address, "compression.type": codec, "enable.idempotence": True})
+def produce(address, topic, codec, *settings):
+    config = {"bootstrap.servers": address, "compression.type": codec, "enable.idempotence": True}
+    producer = Producer(config | dict(setting.split("=") for setting in settings))
     failed = []
 
     def delivered(error, _message):
