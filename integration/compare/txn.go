@@ -96,7 +96,7 @@ func (l txnLoad) run(tg *target, duration time.Duration) (figures []metric, err 
 	clients := make([]*txnClient, l.producers)
 	g := new(errgroup.Group)
 	for i := range clients {
-		c := &txnClient{boot: tg.boot, topic: t.name, attempt: l.timeout, patience: l.timeout, backoff: javaBackoff, leaders: t.leaders}
+		c := newTxnClient(javaClient(tg, t, l.timeout))
 		defer c.close()
 		clients[i] = c
 		g.Go(func() error { return c.init(fmt.Sprintf("%s-%d", t.name, i)) })

@@ -1,11 +1,8 @@
 package main
 
 import (
-	"errors"
 	"fmt"
-	"net"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -16,31 +13,21 @@ const (
 	// txnProduceVersion is the first version of Produce that adds its partitions
 	// to the transaction (KIP-890), and the last that names topics.
 	txnProduceVersion = 12
-	// javaBackoff is the default retry.backoff.ms of Java's producer.
-	javaBackoff = 100 * time.Millisecond
 	// txnTimeout is the default transaction.timeout.ms of Java's producer.
 	txnTimeout = time.Minute
 )
 
-// txnClient is a producer of transaction version 2. Like Java's, it has one
-// connection to each broker and retries after a backoff.
+// txnClient is a producer of transaction version 2.
 type txnClient struct {
-	boot     []string
-	topic    string
-	attempt  time.Duration // limits the wait for one response
-	patience time.Duration // limits the retries of one step
-	backoff  time.Duration
-
-	id         string
+	clusterClient
 	producerID int64
 	epoch      int16
-	retries    int64
+	batch      []byte
+}
 
-	conns       map[string]*conn
-	turn        int      // selects the bootstrap address to ask
-	coordinator string   // address, or "" if it must be looked up
-	leaders     []string // address by partition, or nil if they must be looked up
-	batch       []byte
+func newTxnClient(c clusterClient) *txnClient {
+	c.keyType = transactionKey
+	return &txnClient{clusterClient: c}
 }
 
 // requireTxnVersion2 fails unless the cluster has finalized transaction.version 2 or later.
@@ -62,126 +49,6 @@ func requireTxnVersion2(boot []string, timeout time.Duration) error {
 	}
 	if level < 2 {
 		return fmt.Errorf("transaction.version is %d, want 2; raise it with kafka-features", level)
-	}
-	return nil
-}
-
-func (c *txnClient) close() {
-	for addr := range c.conns {
-		c.drop(addr)
-	}
-}
-
-func (c *txnClient) drop(addr string) {
-	c.conns[addr].Close()
-	delete(c.conns, addr)
-}
-
-func (c *txnClient) send(addr string, req kmsg.Request) error {
-	if c.conns[addr] == nil {
-		opened, err := dial(addr, c.attempt)
-		if err != nil {
-			return err
-		}
-		if c.conns == nil {
-			c.conns = map[string]*conn{}
-		}
-		c.conns[addr] = opened
-	}
-	err := c.conns[addr].send(req)
-	if err != nil {
-		c.drop(addr)
-	}
-	return err
-}
-
-func (c *txnClient) receive(addr string, req kmsg.Request) (kmsg.Response, error) {
-	resp, err := c.conns[addr].receive(req)
-	if err != nil {
-		c.drop(addr)
-	}
-	return resp, err
-}
-
-func (c *txnClient) call(addr string, req kmsg.Request) (kmsg.Response, error) {
-	if err := c.send(addr, req); err != nil {
-		return nil, err
-	}
-	return c.receive(addr, req)
-}
-
-// callAny asks the next bootstrap address, so that a retry reaches another broker.
-func (c *txnClient) callAny(req kmsg.Request) (kmsg.Response, error) {
-	c.turn++
-	return c.call(c.boot[c.turn%len(c.boot)], req)
-}
-
-// retry repeats step until it succeeds or fails permanently. After any error but
-// CONCURRENT_TRANSACTIONS, it looks up the coordinator and the leaders again.
-func (c *txnClient) retry(what string, step func() error) error {
-	for end := time.Now().Add(c.patience); ; time.Sleep(c.backoff) {
-		err := step()
-		if err == nil {
-			return nil
-		}
-		if !retriable(err) || time.Now().After(end) {
-			return fmt.Errorf("%s of %s: %w", what, c.id, err)
-		}
-		if !errors.Is(err, kerr.ConcurrentTransactions) {
-			c.coordinator, c.leaders = "", nil
-		}
-		c.retries++
-	}
-}
-
-func retriable(err error) bool {
-	if code, ok := errors.AsType[*kerr.Error](err); ok {
-		return code.Retriable || code == kerr.ConcurrentTransactions
-	}
-	return !errors.Is(err, errUnsupported)
-}
-
-// findCoordinator looks up the coordinator of the client's ID, and returns its node ID.
-func (c *txnClient) findCoordinator() (int32, error) {
-	req := kmsg.NewPtrFindCoordinatorRequest()
-	req.CoordinatorType, req.CoordinatorKeys = 1, []string{c.id}
-	r, err := c.callAny(req)
-	if err != nil {
-		return 0, err
-	}
-	found := r.(*kmsg.FindCoordinatorResponse).Coordinators
-	if len(found) == 0 {
-		return 0, errors.New("FindCoordinator: an empty response")
-	}
-	if err := kerr.ErrorForCode(found[0].ErrorCode); err != nil {
-		return 0, err
-	}
-	c.coordinator = net.JoinHostPort(found[0].Host, strconv.Itoa(int(found[0].Port)))
-	return found[0].NodeID, nil
-}
-
-func (c *txnClient) callCoordinator(req kmsg.Request) (kmsg.Response, error) {
-	if c.coordinator == "" {
-		if _, err := c.findCoordinator(); err != nil {
-			return nil, err
-		}
-	}
-	return c.call(c.coordinator, req)
-}
-
-func (c *txnClient) findLeaders() error {
-	r, err := c.callAny(metadataRequest(c.topic))
-	if err != nil {
-		return err
-	}
-	m := r.(*kmsg.MetadataResponse)
-	if err := allLed(m, 1, 0); err != nil {
-		return err
-	}
-	addrs := brokerAddrs(m)
-	c.leaders = make([]string, len(m.Topics[0].Partitions))
-	for _, p := range m.Topics[0].Partitions {
-		c.leaders[p.Partition] = addrs[p.Leader]
 	}
 	return nil
 }

@@ -70,7 +70,7 @@ func (f *txnFailover) run() (figures []metric, err error) {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, remove()) }()
-	c := &txnClient{boot: f.boot, topic: t.name, attempt: f.attempt, patience: f.maxWait, backoff: retryPause}
+	c := newTxnClient(clusterClient{boot: f.boot, topic: t.name, attempt: f.attempt, patience: f.maxWait, backoff: retryPause})
 	defer c.close()
 	victim, err := f.chooseCoordinator(c)
 	if err != nil {

@@ -84,7 +84,7 @@ func (l idLoad) create(tg *target, t *topic, count int) error {
 	g := new(errgroup.Group)
 	for range l.connections {
 		g.Go(func() error {
-			c := &txnClient{boot: tg.boot, topic: t.name, attempt: l.timeout, patience: l.timeout, backoff: javaBackoff}
+			c := newTxnClient(javaClient(tg, t, l.timeout))
 			defer c.close()
 			for n := next.Add(1); n <= int64(count); n = next.Add(1) {
 				if err := c.init(fmt.Sprintf("%s-transactional-id-%06d", prefix, n)); err != nil {

@@ -48,7 +48,7 @@ func TestOnlyRetriableErrorsAreRetried(t *testing.T) {
 		kerr.ConcurrentTransactions: 1, kerr.NotCoordinator: 1, io.EOF: 1,
 		kerr.ProducerFenced: 0, fmt.Errorf("EndTxn: %w", errUnsupported): 0,
 	} {
-		c := &txnClient{patience: time.Minute}
+		c := &clusterClient{patience: time.Minute}
 		err := c.retry("step", func() error {
 			if c.retries == 0 {
 				return failure
