@@ -39,6 +39,8 @@ type Member struct {
 	Epoch             int32
 	Assigned, Standby Assignment
 	Interval          time.Duration
+	// LockDuration comes from the leader, when a share consumer acquires records.
+	LockDuration time.Duration
 
 	w            *harness.World
 	topicIDs     map[string][16]byte // of assigned topics, which may be deleted later
@@ -157,7 +159,15 @@ func (m *Member) accept(epoch, intervalMs int32) {
 
 func (m *Member) assign(topicID [16]byte, partitions []int32) {
 	m.w.T.Helper()
-	topic := topicName(m.w, topicID)
+	var topic string
+	for name, id := range m.topicIDs {
+		if id == topicID {
+			topic = name
+		}
+	}
+	if topic == "" {
+		topic = topicName(m.w, topicID)
+	}
 	m.topicIDs[topic], m.Assigned[topic] = topicID, slices.Sorted(slices.Values(partitions))
 }
 

@@ -5,6 +5,7 @@ package grouptest
 import (
 	"cmp"
 	"fmt"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -57,7 +58,9 @@ func (m *Member) Acquire(topic string) map[int64]int16 {
 			return false
 		}
 		m.sessionEpoch++
-		for _, t := range got.(*kmsg.ShareFetchResponse).Topics {
+		resp := got.(*kmsg.ShareFetchResponse)
+		m.LockDuration = time.Duration(resp.AcquisitionLockTimeoutMillis) * time.Millisecond
+		for _, t := range resp.Topics {
 			for _, acquired := range t.Partitions[0].AcquiredRecords {
 				for offset := acquired.FirstOffset; offset <= acquired.LastOffset; offset++ {
 					counts[offset] = acquired.DeliveryCount
@@ -69,9 +72,15 @@ func (m *Member) Acquire(topic string) map[int64]int16 {
 	return counts
 }
 
-// Acknowledge acknowledges acquired records of a topic's first partition, one type for
-// each offset from first on.
+// Acknowledge is TryAcknowledge that must succeed.
 func (m *Member) Acknowledge(topic string, first int64, types ...AcknowledgeType) {
+	m.w.T.Helper()
+	must(m.w, fmt.Sprintf("acknowledge %s from offset %d", topic, first), m.TryAcknowledge(topic, first, types...))
+}
+
+// TryAcknowledge acknowledges acquired records of a topic's first partition, one type for
+// each offset from first on.
+func (m *Member) TryAcknowledge(topic string, first int64, types ...AcknowledgeType) error {
 	m.w.T.Helper()
 	batch := kmsg.ShareAcknowledgeRequestTopicPartitionAcknowledgementBatch{FirstOffset: first, LastOffset: first + int64(len(types)) - 1}
 	for _, t := range types {
@@ -89,24 +98,7 @@ func (m *Member) Acknowledge(topic string, first int64, types ...AcknowledgeType
 		code = cmp.Or(code, t.Partitions[0].ErrorCode)
 	}
 	if code != 0 {
-		m.w.T.Fatalf("acknowledge offsets %d to %d of %s: %v", first, batch.LastOffset, topic, protocol.Error(code))
+		return protocol.Error(code)
 	}
-}
-
-// StartOffset returns a share group's start offset in a topic's first partition, as the
-// share coordinator has stored it.
-func StartOffset(w *harness.World, group, topic string) (offset int64) {
-	w.T.Helper()
-	_, err := Ask(w, group, &kmsg.DescribeShareGroupOffsetsRequest{Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{
-		GroupID: group, Topics: []kmsg.DescribeShareGroupOffsetsRequestGroupTopic{{Topic: topic, Partitions: []int32{0}}},
-	}}}, func(r *kmsg.DescribeShareGroupOffsetsResponse) int16 {
-		if r.Groups[0].ErrorCode != 0 {
-			return r.Groups[0].ErrorCode
-		}
-		p := r.Groups[0].Topics[0].Partitions[0]
-		offset = p.StartOffset
-		return p.ErrorCode
-	})
-	must(w, "describe the offsets of "+group, err)
-	return offset
+	return nil
 }
