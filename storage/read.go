@@ -22,6 +22,11 @@ import (
 // position, where the file does not hold what it should.
 func (l *Log) Read(offset int64, maxBytes int, limit int64, minOneBatch bool) (*Slice, error) {
 	r := reader{log: l, offset: offset, limit: limit}
+	return r.read(maxBytes, minOneBatch)
+}
+
+func (r *reader) read(maxBytes int, minOneBatch bool) (*Slice, error) {
+	l, limit := r.log, r.limit
 	for {
 		found, err := r.openSegment()
 		if err != nil {
@@ -65,6 +70,8 @@ func (l *Log) Read(offset int64, maxBytes int, limit int64, minOneBatch bool) (*
 type reader struct {
 	log           *Log
 	offset, limit int64
+	// outline, if set, gets every batch of the slice, and may end it early.
+	outline *outliner
 
 	base    int64
 	file    *segment.Handle
@@ -209,19 +216,13 @@ func (r *reader) skip(walk *segment.Scanner, offset int64) error {
 func (r *reader) findEnd(walk *segment.Scanner, maxPosition int64, minOneBatch bool) (int64, error) {
 	start := walk.Position
 	r.next = r.end
-	if maxPosition >= r.size && r.limit >= r.end {
-		return r.size, nil
-	}
-	// Skip what is surely within both bounds.
-	e, ok, err := r.offsets.Floor(segment.ByValue, min(maxPosition, r.size-1))
-	if ok && r.limit < r.end && e.Key >= r.limit-r.base {
-		e, ok, err = r.offsets.Floor(segment.ByKey, r.limit-1-r.base)
-	}
-	if err == nil && ok && e.Value > start {
-		_, err = walk.Jump(e)
-	}
-	if err != nil {
-		return 0, fmt.Errorf("read index of segment %d in %s: %w", r.base, r.path, err)
+	if r.outline == nil {
+		if maxPosition >= r.size && r.limit >= r.end {
+			return r.size, nil
+		}
+		if err := r.skipWithin(walk, maxPosition); err != nil {
+			return 0, err
+		}
 	}
 	next := int64(-1)
 	for {
@@ -242,7 +243,26 @@ func (r *reader) findEnd(walk *segment.Scanner, maxPosition int64, minOneBatch b
 			return r.remember(b.BaseOffset(), at), nil
 		}
 		next = b.NextOffset()
+		if r.outline != nil && !r.outline.add(b, at) {
+			r.next = next
+			return r.remember(next, walk.Position), nil
+		}
 	}
+}
+
+// skipWithin moves past the batches that are surely below both maxPosition and the limit.
+func (r *reader) skipWithin(walk *segment.Scanner, maxPosition int64) error {
+	e, ok, err := r.offsets.Floor(segment.ByValue, min(maxPosition, r.size-1))
+	if ok && r.limit < r.end && e.Key >= r.limit-r.base {
+		e, ok, err = r.offsets.Floor(segment.ByKey, r.limit-1-r.base)
+	}
+	if err == nil && ok && e.Value > walk.Position {
+		_, err = walk.Jump(e)
+	}
+	if err != nil {
+		return fmt.Errorf("read index of segment %d in %s: %w", r.base, r.path, err)
+	}
+	return nil
 }
 
 // remember notes where the next read will probably start, and returns it.
