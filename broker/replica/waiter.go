@@ -103,6 +103,10 @@ func (w *Waiter) leave() {
 	}
 }
 
+// Wake ends the current or the next Wait, for a reason that no partition knows. Any
+// goroutine may call it.
+func (w *Waiter) Wake() { w.signal() }
+
 // signal leaves a token. One that comes after leave, of a Watcher or of an arrival, has
 // the next Wait return for nothing.
 func (w *Waiter) signal() {

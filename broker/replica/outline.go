@@ -1,0 +1,51 @@
+package replica
+
+import (
+	"fmt"
+
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage"
+)
+
+// Outline is what a leader has read for a share group.
+type Outline struct {
+	// Records is nil if there are no batches. The caller releases it.
+	Records *storage.Slice
+	Batches []storage.BatchOutline
+	// Limit is the first offset that the reader may not see yet.
+	Limit                         int64
+	LogStartOffset, HighWatermark int64
+}
+
+// ReadOutline reads committed batches in a leader epoch. Offsets outside of the log are no
+// error: the result then has no batches.
+func (p *Partition) ReadOutline(epoch protocol.LeaderEpoch, req storage.OutlineRequest) (Outline, error) {
+	p.mu.Lock()
+	log, stored := p.log.(*storage.Log)
+	out, err := Outline{HighWatermark: p.highWatermark, Limit: p.highWatermark}, p.checkReaderLocked(epoch, false)
+	p.mu.Unlock()
+	if err != nil {
+		return Outline{}, err
+	}
+	if !stored {
+		return Outline{}, fmt.Errorf("the log of %s cannot be read by share groups", p.tp)
+	}
+	if req.ReadCommitted {
+		out.Limit = log.LastStableOffset(out.HighWatermark)
+	}
+	if out.LogStartOffset = log.LogStartOffset(); req.From < out.LogStartOffset || req.From >= out.Limit {
+		return out, nil
+	}
+	records, batches, err := log.ReadOutline(req, out.Limit)
+	switch {
+	case err == nil && len(batches) > 0:
+		out.Records, out.Batches = records, batches
+	case err == nil:
+		records.Release()
+	case req.From < log.LogStartOffset():
+		out.LogStartOffset = log.LogStartOffset()
+	default:
+		return Outline{}, p.readError(req.From, err)
+	}
+	return out, nil
+}
