@@ -224,6 +224,9 @@ type Replicas struct {
 
 // Groups are what the coordinators of groups go by.
 type Groups struct {
+	// DisableConsumer and DisableStreams are set if group.coordinator.rebalance.protocols
+	// omits these protocols.
+	DisableConsumer, DisableStreams bool
 	// InitialRebalanceDelay (group.initial.rebalance.delay.ms): how long the
 	// first member of an empty group waits for more. Longer spares a starting
 	// fleet rebalances, and starts later. Default 3 s.

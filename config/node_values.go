@@ -204,7 +204,10 @@ func (r *reader) checkTopicDefaults() {
 }
 
 func (r *reader) groups() Groups {
+	r.checkGroupProtocols()
 	return Groups{
+		DisableConsumer:       !slices.Contains(r.list(groupProtocolsKey), "consumer"),
+		DisableStreams:        !slices.Contains(r.list(groupProtocolsKey), "streams"),
 		InitialRebalanceDelay: max(r.ms("group.initial.rebalance.delay.ms"), 0),
 		MinSessionTimeout:     r.ms("group.min.session.timeout.ms"),
 		MaxSessionTimeout:     r.ms("group.max.session.timeout.ms"),
