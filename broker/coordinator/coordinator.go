@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"context"
+	"runtime"
 	"sync"
 	"time"
 
@@ -67,6 +68,8 @@ type Coordinator struct {
 	cfg  Config
 	log  zerolog.Logger
 	wake chan struct{} // size 1: there are shards to start; more adds nothing
+	// taskSlots has an element for each running task, and room for one per processor.
+	taskSlots chan struct{}
 
 	// mu guards the rest. It is a leaf.
 	mu      sync.Mutex
@@ -80,7 +83,7 @@ func New(cfg Config, log zerolog.Logger) *Coordinator {
 	cfg.setDefaults()
 	return &Coordinator{
 		cfg: cfg, log: log.With().Str("component", "coordinator").Str("topic", cfg.Topic).Logger(),
-		wake: make(chan struct{}, 1), shards: make(map[int32]*shard),
+		wake: make(chan struct{}, 1), taskSlots: make(chan struct{}, runtime.GOMAXPROCS(0)), shards: make(map[int32]*shard),
 	}
 }
 

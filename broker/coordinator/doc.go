@@ -22,9 +22,10 @@
 // is committed. So no client sees state that a new leader might lack, and the loop
 // never waits for replicas. The caller waits instead, like a Produce with acks=all.
 // Effects outside the partition, such as transaction markers, wait in the same way
-// (Outcome.AfterCommit).
+// (Outcome.AfterCommit). Queued writes that are independent share a batch (Combiner).
 //
-// Goroutines: Run, one loop per shard, and one more per shard that uses AfterCommit.
+// Goroutines: Run, one loop per shard, one more per shard that uses AfterCommit, and one
+// per pending task (Outcome.Tasks).
 // Submit never blocks: a full queue returns COORDINATOR_LOAD_IN_PROGRESS. All locks are
 // leaves.
 //

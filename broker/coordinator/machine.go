@@ -85,6 +85,9 @@ type Outcome struct {
 	// fails or the shard ends first. It runs on another goroutine, so it must not use the
 	// machine's state, and it must not block.
 	AfterCommit func(Shard)
+	// Tasks are computations that would hold up other events. Each runs on another goroutine,
+	// even if the append fails, and returns an event for Handle. It must not use the machine's state.
+	Tasks []func() any
 	// Replies are answered when everything appended so far is committed.
 	Replies []Reply
 	// Timers are set, moved or stopped.
@@ -131,6 +134,7 @@ func (o Outcome) And(more Outcome) Outcome {
 	if more.Producer != nil {
 		o.Producer, o.Conditions = more.Producer, more.Conditions
 	}
+	o.Tasks = append(o.Tasks, more.Tasks...)
 	o.Replies = append(o.Replies, more.Replies...)
 	o.Timers = append(o.Timers, more.Timers...)
 	return o

@@ -21,6 +21,7 @@ type shard struct {
 	partition int32
 	epoch     protocol.LeaderEpoch
 	wake      chan struct{} // size 1: the queue or the state changed; more adds nothing
+	taskSlots chan struct{}
 
 	// mu guards the queue. It is a leaf.
 	mu     sync.Mutex
@@ -38,6 +39,7 @@ type shard struct {
 	last     replica.Appended // what the state was decided on ends here
 	written  bool             // last is set
 	commits  commitQueue
+	tasks    sync.WaitGroup
 	flushDue bool // last must be synced before it can be committed (flush.messages)
 }
 
@@ -60,7 +62,7 @@ func newShard(c *Coordinator, topicID protocol.UUID, partition int32, epoch prot
 	return &shard{
 		cfg: &c.cfg, log: c.log.With().Int32("partition", partition).Int32("leader_epoch", int32(epoch)).Logger(),
 		topicID: topicID, partition: partition, epoch: epoch,
-		wake: make(chan struct{}, 1), pending: make(map[Token]*Call),
+		wake: make(chan struct{}, 1), taskSlots: c.taskSlots, pending: make(map[Token]*Call),
 	}
 }
 
@@ -167,12 +169,7 @@ func (s *shard) run(ctx context.Context) {
 		}
 		// Requests go first, so that no session expires while its heartbeat is in the queue.
 		now := time.Now()
-		for _, q := range s.take() {
-			if q.call != nil {
-				s.pending[q.token] = q.call
-			}
-			s.follow(ctx, s.machine.Handle(time.Now(), q.token, q.event))
-		}
+		s.handle(ctx, s.take())
 		for event, ok := s.timers.due(now); ok; event, ok = s.timers.due(now) {
 			s.follow(ctx, s.machine.Handle(time.Now(), NoToken, event))
 		}
@@ -187,6 +184,7 @@ func (s *shard) end() {
 		call.decided <- decision{err: protocol.ErrNotCoordinator}
 	}
 	s.commits.running.Wait()
+	s.tasks.Wait()
 	s.releaseMachine()
 	s.log.Info().Msg("unloaded the coordinator partition")
 }
@@ -215,11 +213,26 @@ func (s *shard) follow(ctx context.Context, o Outcome) {
 		if err == nil && o.AfterCommit != nil {
 			s.afterCommit(ctx, o.AfterCommit)
 		}
+		for _, task := range o.Tasks {
+			s.start(ctx, task)
+		}
 		if o.Then == nil {
 			return
 		}
 		o = o.Then(err)
 	}
+}
+
+// start runs a task as soon as a slot is free, and hands its result to the machine.
+func (s *shard) start(ctx context.Context, task func() any) {
+	s.tasks.Go(func() {
+		select {
+		case s.taskSlots <- struct{}{}:
+			s.tell(task())
+			<-s.taskSlots
+		case <-ctx.Done():
+		}
+	})
 }
 
 // reply decides a call. Its caller waits for the commit of what it was decided on.

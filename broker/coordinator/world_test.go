@@ -28,14 +28,17 @@ type sums struct {
 }
 
 type (
-	add       struct{ name string } // adds 1, answers the sum
-	get       struct{ name string }
-	park      struct{ name string } // answered by free
-	free      struct{ name string }
-	alarm     struct{ after time.Duration } // adds 1 to "alarm" later
-	many      struct{ n, size int }         // that many records of that size
-	guarded   struct{ size int }            // a record with a Then
-	announced struct{ to chan Shard }       // a record with an AfterCommit
+	independent struct{ size int }
+	stall       struct{ until chan struct{} }
+	background  struct{ result chan any }
+	add         struct{ name string } // adds 1, answers the sum
+	get         struct{ name string }
+	park        struct{ name string } // answered by free
+	free        struct{ name string }
+	alarm       struct{ after time.Duration } // adds 1 to "alarm" later
+	many        struct{ n, size int }         // that many records of that size
+	guarded     struct{ size int }            // a record with a Then
+	announced   struct{ to chan Shard }       // a record with an AfterCommit
 )
 
 func (m *sums) Replay(r Record) {
@@ -69,6 +72,14 @@ func (m *sums) Handle(_ time.Time, to Token, event any) Outcome {
 			o.Records = append(o.Records, Record{Key: []byte("big"), Value: make([]byte, e.size)})
 		}
 		return o
+	case independent:
+		value := make([]byte, e.size)
+		value[7] = 1
+		return Outcome{Records: []Record{{Key: []byte("big"), Value: value}}, Replies: []Reply{{To: to, Answer: m.byName["big"]}}}
+	case stall:
+		<-e.until
+	case background:
+		return Outcome{Tasks: []func() any{func() any { return <-e.result }}}
 	case announced:
 		return Outcome{Records: []Record{one("a")}, AfterCommit: func(s Shard) { e.to <- s }}
 	case guarded:
