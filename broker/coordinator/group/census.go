@@ -19,7 +19,7 @@ func (t *turn) count(to coordinator.Token) {
 		if n := len(g.members); n > 0 {
 			c.Members[name] = n
 		}
-		for _, offsets := range g.offsets {
+		for _, offsets := range t.offsets.of(name) {
 			c.Offsets += len(offsets)
 		}
 	}

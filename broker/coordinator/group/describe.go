@@ -80,13 +80,11 @@ func (t *turn) deleteGroup(to coordinator.Token, name string) {
 		return
 	}
 	t.out.Split = true // a large group must be deletable too
-	for _, topic := range slices.Sorted(maps.Keys(g.offsets)) {
-		for _, partition := range slices.Sorted(maps.Keys(g.offsets[topic])) {
-			t.out.Records = append(t.out.Records, offsetTombstone(name, topic, partition))
-		}
+	for tp := range t.offsets.sorted(name) {
+		t.out.Records = append(t.out.Records, offsetTombstone(name, tp.Topic, tp.Partition))
 	}
 	for _, tp := range t.pending.partitions(name) {
-		if _, ok := g.offsets[tp.Topic][tp.Partition]; !ok {
+		if !t.offsets.has(name, tp) {
 			t.out.Records = append(t.out.Records, offsetTombstone(name, tp.Topic, tp.Partition))
 		}
 	}

@@ -53,11 +53,9 @@ type group struct {
 	// newTopics are subscribed topics that were created during this generation.
 	newTopics []string
 
-	offsets map[string]map[int32]offset // by topic
-
-	// bytes is what the group is charged in memory; it includes the other two.
-	memory                              *Memory
-	bytes, offsetBytes, assignmentBytes int
+	// bytes is what the group is charged in memory; it includes assignmentBytes.
+	memory                 *Memory
+	bytes, assignmentBytes int
 }
 
 // member is one member of a group.
@@ -74,8 +72,7 @@ type member struct {
 	bytes                int // charged for it, without protocols and assignment
 }
 
-// resetGroup creates an empty group. If one of that name exists, the new group
-// replaces it and keeps its offsets.
+// resetGroup creates an empty group. It replaces an existing one of that name.
 func (m *Machine) resetGroup(name string) *group {
 	g := &group{
 		name: name, state: empty, previous: empty, sinceMs: -1, memory: m.cfg.Memory,
@@ -83,11 +80,8 @@ func (m *Machine) resetGroup(name string) *group {
 		pendingJoin: make(map[string]struct{}), pendingSync: make(map[string]struct{}),
 		supported: make(map[string]int),
 	}
-	if old := m.groups[name]; old != nil {
-		g.offsets, g.offsetBytes = old.offsets, old.offsetBytes
-		m.removeGroup(name)
-	}
-	g.charge(groupOverhead + len(name) + g.offsetBytes)
+	m.removeGroup(name)
+	g.charge(groupOverhead + len(name))
 	m.groups[name] = g
 	return g
 }

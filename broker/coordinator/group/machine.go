@@ -49,6 +49,7 @@ type Machine struct {
 	cfg     Config
 	log     zerolog.Logger
 	groups  map[string]*group
+	offsets offsetStore
 	pending *pendingOffsets
 
 	retiring bool                // begin no generation
@@ -66,6 +67,7 @@ func NewMachine(cfg Config, log zerolog.Logger) *Machine {
 	}
 	return &Machine{
 		cfg: cfg, log: log, groups: make(map[string]*group),
+		offsets: offsetStore{byGroup: make(map[string]*groupOffsets), memory: cfg.Memory},
 		pending: newPendingOffsets(cfg.Memory), unknown: make(map[int16]int),
 	}
 }

@@ -50,7 +50,7 @@ func (m *Machine) mayGrow(name string, bytes int) bool {
 	memory := m.cfg.Memory
 	limit, own := memory.limit/4*3, bytes
 	if g := m.groups[name]; g != nil {
-		limit, own = memory.limit, g.bytes+m.pending.bytes[name]+bytes
+		limit, own = memory.limit, g.bytes+m.offsets.bytes(name)+m.pending.bytes[name]+bytes
 	}
 	used := memory.used.Load()
 	if used+int64(bytes) <= limit && int64(own) <= memory.limit/4 {
@@ -66,6 +66,7 @@ func (m *Machine) Release() {
 	for name := range m.groups {
 		m.removeGroup(name)
 	}
+	m.offsets.release()
 	m.pending.release()
 }
 

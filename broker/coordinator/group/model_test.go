@@ -506,7 +506,7 @@ func (g *modelGroup) String() string {
 }
 
 // groupText is the same of the real one.
-func groupText(g *group) string {
+func groupText(g *group, offsets map[string]map[int32]offset) string {
 	if g == nil {
 		return "no group"
 	}
@@ -515,9 +515,9 @@ func groupText(g *group) string {
 	for _, m := range g.members {
 		fmt.Fprintf(&b, "\n   %s %q session=%v rebalance=%v assignment=%q", m.id, m.metadata("range"), ms(m.sessionTimeoutMs), ms(m.rebalanceTimeoutMs), m.assignment)
 	}
-	for _, topic := range slices.Sorted(maps.Keys(g.offsets)) {
-		for _, partition := range slices.Sorted(maps.Keys(g.offsets[topic])) {
-			o := g.offsets[topic][partition]
+	for _, topic := range slices.Sorted(maps.Keys(offsets)) {
+		for _, partition := range slices.Sorted(maps.Keys(offsets[topic])) {
+			o := offsets[topic][partition]
 			fmt.Fprintf(&b, "\n   %s %d at=%d", topic, o.offset, o.commitMs)
 		}
 	}
@@ -682,7 +682,7 @@ func (r *modelRun) compare() {
 	if got, want := answersText(r.s.answers), answersText(r.m.answers); got != want {
 		r.Fatalf("%s\nanswers are\n%s\nthe model's\n%s", strings.Join(r.steps, "\n"), got, want)
 	}
-	if got, want := groupText(r.s.m.groups["g"]), r.m.group.String(); got != want {
+	if got, want := groupText(r.s.m.groups["g"], r.s.m.offsets.of("g")), r.m.group.String(); got != want {
 		r.Fatalf("%s\nthe group is %s\nin the model %s", strings.Join(r.steps, "\n"), got, want)
 	}
 	// Another coordinator, of the log so far.
@@ -690,7 +690,7 @@ func (r *modelRun) compare() {
 	other.load()
 	loaded := &model{now: r.m.now, cfg: r.m.cfg, durable: r.m.durable}
 	loaded.load()
-	if got, want := groupText(other.m.groups["g"]), loaded.group.String(); got != want {
+	if got, want := groupText(other.m.groups["g"], other.m.offsets.of("g")), loaded.group.String(); got != want {
 		r.Fatalf("%s\nloaded is %s\nin the model %s", strings.Join(r.steps, "\n"), got, want)
 	}
 }

@@ -9,59 +9,13 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-func (g *group) putOffset(topic string, partition int32, o offset) {
-	if g.offsets == nil {
-		g.offsets = make(map[string]map[int32]offset)
-	}
-	of := g.offsets[topic]
-	if of == nil {
-		of = make(map[int32]offset)
-		g.offsets[topic] = of
-		g.chargeOffsets(topicOverhead)
-	}
-	g.chargeOffsets(offsetGrowth(of, g.name, topic, partition, o.metadata))
-	of[partition] = o
-}
-
-func (g *group) dropOffset(topic string, partition int32) {
-	of := g.offsets[topic]
-	o, ok := of[partition]
-	if !ok {
-		return
-	}
-	delete(of, partition)
-	g.chargeOffsets(-offsetSize(g.name, topic, o.metadata))
-	if len(of) == 0 {
-		delete(g.offsets, topic)
-		g.chargeOffsets(-topicOverhead)
-	}
-}
-
-func (g *group) chargeOffsets(bytes int) {
-	g.offsetBytes += bytes
-	g.charge(bytes)
-}
-
-// offsetGrowth returns the bytes that storing an offset adds to the offsets of one
-// topic in a group.
-func offsetGrowth(of map[int32]offset, group, topic string, partition int32, metadata string) int {
-	if old, ok := of[partition]; ok {
-		return len(metadata) - len(old.metadata)
-	}
-	return offsetSize(group, topic, metadata)
-}
-
 // maxCommitBytes limits the keys and metadata of one commit. Every record repeats
 // the group ID, so a small request could otherwise build a huge batch.
 const maxCommitBytes = 8 << 20
 
 // checkCommitSize refuses a commit that is too large, before its records are built.
-// g is nil for a new group.
-func (t *turn) checkCommitSize(g *group, e *Commit) error {
-	var stored map[string]map[int32]offset
-	if g != nil {
-		stored = g.offsets
-	}
+func (t *turn) checkCommitSize(e *Commit) error {
+	stored := t.offsets.of(e.Group)
 	size, growth := 0, 0
 	for _, o := range e.Offsets {
 		size += len(e.Group) + len(o.Topic) + len(o.Metadata)
@@ -81,16 +35,6 @@ func (t *turn) checkCommitSize(g *group, e *Commit) error {
 	return nil
 }
 
-// offset returns what is committed for a partition. What was committed for an
-// earlier topic of the same name is nothing.
-func (g *group) offset(p TopicIDPartition) (offset, bool) {
-	o, ok := g.offsets[p.Topic][p.Partition]
-	if ok && o.topicID != protocol.ZeroUUID && p.ID != protocol.ZeroUUID && o.topicID != p.ID {
-		return offset{}, false
-	}
-	return o, ok
-}
-
 // commit handles OffsetCommit and TxnOffsetCommit, from a member or from a client that uses
 // the group only to store offsets.
 func (t *turn) commit(to coordinator.Token, e Commit) {
@@ -99,7 +43,7 @@ func (t *turn) commit(to coordinator.Token, e Commit) {
 		t.refuse(to, err)
 		return
 	}
-	if err := t.checkCommitSize(g, &e); err != nil {
+	if err := t.checkCommitSize(&e); err != nil {
 		t.refuse(to, err)
 		return
 	}
@@ -172,35 +116,25 @@ func (g *group) validateCommit(e *Commit) error {
 
 // fetch handles OffsetFetch. A group that is not there has no offsets.
 func (t *turn) fetch(to coordinator.Token, e Fetch) {
-	g := t.groups[e.Group]
-	if !e.All {
-		found := make([]FoundOffset, len(e.Partitions))
-		for i, p := range e.Partitions {
-			found[i] = FoundOffset{TopicIDPartition: p, Offset: -1, LeaderEpoch: -1}
-			if g == nil {
-				continue
-			}
-			if o, ok := g.offset(p); ok {
-				found[i].Offset, found[i].LeaderEpoch, found[i].Metadata = o.offset, o.leaderEpoch, o.metadata
-			}
+	found := make([]FoundOffset, 0, len(e.Partitions))
+	if e.All {
+		for tp, o := range t.offsets.sorted(e.Group) {
+			found = append(found, o.found(TopicIDPartition{Topic: tp.Topic, ID: o.topicID, Partition: tp.Partition}))
 		}
-		t.replyOffsets(to, e, found)
-		return
-	}
-	found := []FoundOffset{}
-	if g != nil {
-		for _, topic := range slices.Sorted(maps.Keys(g.offsets)) {
-			of := g.offsets[topic]
-			for _, partition := range slices.Sorted(maps.Keys(of)) {
-				o := of[partition]
-				found = append(found, FoundOffset{
-					TopicIDPartition: TopicIDPartition{Topic: topic, ID: o.topicID, Partition: partition},
-					Offset:           o.offset, LeaderEpoch: o.leaderEpoch, Metadata: o.metadata,
-				})
+	} else {
+		for _, p := range e.Partitions {
+			o, ok := t.offsets.find(e.Group, p)
+			if !ok {
+				o = offset{offset: -1, leaderEpoch: -1}
 			}
+			found = append(found, o.found(p))
 		}
 	}
 	t.replyOffsets(to, e, found)
+}
+
+func (o offset) found(p TopicIDPartition) FoundOffset {
+	return FoundOffset{TopicIDPartition: p, Offset: o.offset, LeaderEpoch: o.leaderEpoch, Metadata: o.metadata}
 }
 
 func (t *turn) replyOffsets(to coordinator.Token, e Fetch, found []FoundOffset) {
@@ -235,7 +169,7 @@ func (t *turn) deleteOffsets(to coordinator.Token, e DeleteOffsets) {
 		answers[i] = Committed{Topic: p.Topic, Partition: p.Partition}
 		if g.isSubscribed(p.Topic) {
 			answers[i].Err = protocol.ErrGroupSubscribedToTopic
-		} else if _, ok := g.offsets[p.Topic][p.Partition]; (ok || t.pending.has(e.Group, p.Topic, p.Partition)) && !deleted[p] {
+		} else if (t.offsets.has(e.Group, p) || t.pending.has(e.Group, p.Topic, p.Partition)) && !deleted[p] {
 			deleted[p] = true
 			t.out.Records = append(t.out.Records, offsetTombstone(e.Group, p.Topic, p.Partition))
 		}
@@ -247,17 +181,17 @@ func (t *turn) deleteOffsets(to coordinator.Token, e DeleteOffsets) {
 func (t *turn) topicsDeleted(topics map[string]protocol.UUID) {
 	t.out.Split = true
 	for _, name := range slices.Sorted(maps.Keys(t.groups)) {
-		g := t.groups[name]
 		for _, topic := range slices.Sorted(maps.Keys(topics)) {
-			for _, partition := range slices.Sorted(maps.Keys(g.offsets[topic])) {
-				if id := g.offsets[topic][partition].topicID; id == protocol.ZeroUUID || id == topics[topic] {
+			of := t.offsets.of(name)[topic]
+			for _, partition := range slices.Sorted(maps.Keys(of)) {
+				if id := of[partition].topicID; id == protocol.ZeroUUID || id == topics[topic] {
 					t.out.Records = append(t.out.Records, offsetTombstone(name, topic, partition))
 				}
 			}
 		}
 		for _, tp := range t.pending.partitions(name) {
 			id, gone := topics[tp.Topic]
-			_, stored := g.offsets[tp.Topic][tp.Partition]
+			stored := t.offsets.has(name, tp)
 			pending := t.pending.of(offsetName{name, tp})
 			if of := pending[len(pending)-1].offset.topicID; gone && !stored && (of == protocol.ZeroUUID || of == id) {
 				t.out.Records = append(t.out.Records, offsetTombstone(name, tp.Topic, tp.Partition))
@@ -275,15 +209,13 @@ func (t *turn) expireOffsets() {
 	for _, name := range slices.Sorted(maps.Keys(t.groups)) {
 		g := t.groups[name]
 		all := len(t.pending.byGroup[name]) == 0
-		for _, topic := range slices.Sorted(maps.Keys(g.offsets)) {
-			for _, partition := range slices.Sorted(maps.Keys(g.offsets[topic])) {
-				if t.pending.has(name, topic, partition) || !g.isExpired(topic, g.offsets[topic][partition], nowMs(t.now), t.cfg.Retention.Milliseconds()) {
-					all = false
-					continue
-				}
-				t.out.Records = append(t.out.Records, offsetTombstone(name, topic, partition))
-				expired++
+		for tp, o := range t.offsets.sorted(name) {
+			if t.pending.has(name, tp.Topic, tp.Partition) || !g.isExpired(tp.Topic, o, nowMs(t.now), t.cfg.Retention.Milliseconds()) {
+				all = false
+				continue
 			}
+			t.out.Records = append(t.out.Records, offsetTombstone(name, tp.Topic, tp.Partition))
+			expired++
 		}
 		if all && g.state == empty && len(g.pendingJoin) == 0 {
 			t.out.Records = append(t.out.Records, groupTombstone(name))

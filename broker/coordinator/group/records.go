@@ -136,9 +136,7 @@ func (m *Machine) replayOffset(rec coordinator.Record) error {
 	name := offsetName{key.Group, protocol.TopicPartition{Topic: key.Topic, Partition: key.Partition}}
 	if rec.Value == nil {
 		m.pending.supersede(name)
-		if g := m.groups[key.Group]; g != nil {
-			g.dropOffset(key.Topic, key.Partition)
-		}
+		m.offsets.drop(name)
 		return nil
 	}
 	value := kmsg.NewOffsetCommitValue()
@@ -156,13 +154,13 @@ func (m *Machine) replayOffset(rec coordinator.Record) error {
 		topicID: value.TopicID, offset: value.Offset, leaderEpoch: value.LeaderEpoch, metadata: value.Metadata,
 		commitMs: value.CommitTimestamp, expireMs: value.ExpireTimestamp,
 	}
-	g := m.ensureGroup(key.Group)
+	m.ensureGroup(key.Group)
 	if rec.Transactional {
 		m.pending.add(name, pendingOffset{rec.ProducerID, o})
 		return nil
 	}
 	m.pending.supersede(name)
-	g.putOffset(key.Topic, key.Partition, o)
+	m.offsets.put(name, o)
 	return nil
 }
 
@@ -186,7 +184,7 @@ func (m *Machine) replayGroup(rec coordinator.Record) error {
 	if rec.Value == nil {
 		// Offsets have tombstones of their own. Kafka also writes a group's tombstone
 		// when the group changes its protocol, and then the offsets stay.
-		if g := m.resetGroup(key.Group); len(g.offsets) == 0 {
+		if m.resetGroup(key.Group); m.offsets.of(key.Group) == nil {
 			m.removeGroup(key.Group)
 		}
 		return nil

@@ -61,7 +61,7 @@ func TestRecordsAreKafkas(t *testing.T) {
 					again = groupRecord(g, func(m *member) []byte { return m.assignment })
 				default:
 					offsets++
-					for topic, of := range g.offsets {
+					for topic, of := range m.offsets.of(g.name) {
 						for partition, o := range of {
 							again = offsetRecord(g.name, topic, partition, o)
 						}
@@ -116,7 +116,7 @@ func TestReplayOfOthers(t *testing.T) {
 	}
 	for version := range int16(5) {
 		m.Replay(coordinator.Record{Key: key(version % 2), Value: value(version)})
-		o := m.groups["g"].offsets["t"][int32(version%2)]
+		o := m.offsets.of("g")["t"][int32(version%2)]
 		want := offset{offset: 7, leaderEpoch: -1, metadata: "m", commitMs: 5, expireMs: -1}
 		if version >= 3 {
 			want.leaderEpoch = 2
@@ -176,7 +176,7 @@ func TestReplayOfOthers(t *testing.T) {
 		t.Errorf("logged %s", got)
 	}
 	m.Replay(coordinator.Record{Key: []byte{0, 3, 0, 1, 'g'}, Value: []byte{0, 0}}) // nobody writes that now
-	if len(m.groups) != 2 || len(m.groups["g"].offsets["t"]) != 2 {
+	if len(m.groups) != 2 || len(m.offsets.of("g")["t"]) != 2 {
 		t.Errorf("groups %v", m.groups)
 	}
 }

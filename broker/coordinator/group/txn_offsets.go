@@ -151,7 +151,8 @@ func (m *Machine) replayMarker(rec coordinator.Record) error {
 		case kmsg.ControlRecordKeyTypeAbort:
 			m.pending.remove(name, i, i+1)
 		case kmsg.ControlRecordKeyTypeCommit:
-			m.ensureGroup(name.group).putOffset(name.Topic, name.Partition, m.pending.of(name)[i].offset)
+			m.ensureGroup(name.group)
+			m.offsets.put(name, m.pending.of(name)[i].offset)
 			m.pending.remove(name, 0, i+1) // it supersedes the earlier ones
 		}
 	}
