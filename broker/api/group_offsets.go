@@ -97,6 +97,7 @@ func (h *Groups) commit(_ context.Context, req *server.Request) server.Answer {
 type groupFetch struct {
 	name   string
 	all    bool
+	sender *group.Sender
 	topics []fetchedTopic
 	code   protocol.Error
 }
@@ -124,6 +125,11 @@ func (h *Groups) fetch(_ context.Context, req *server.Request) server.Answer {
 	}
 	for _, asked := range body.Groups {
 		g := &groupFetch{name: asked.Group, all: asked.Topics == nil}
+		if asked.MemberID != nil {
+			g.sender = &group.Sender{Member: *asked.MemberID, Epoch: asked.MemberEpoch}
+		} else if asked.MemberEpoch >= 0 {
+			g.sender = &group.Sender{Epoch: asked.MemberEpoch}
+		}
 		for _, t := range asked.Topics {
 			g.topics = append(g.topics, fetchedTopic{name: t.Topic, id: t.TopicID, partitions: t.Partitions})
 		}
@@ -155,7 +161,7 @@ func (h *Groups) fetch(_ context.Context, req *server.Request) server.Answer {
 }
 
 func (g *groupFetch) event(img *metadata.Image, req *kmsg.OffsetFetchRequest) group.Fetch {
-	event := group.Fetch{Group: g.name, All: g.all, RequireStable: req.RequireStable}
+	event := group.Fetch{Group: g.name, All: g.all, RequireStable: req.RequireStable, Sender: g.sender}
 	for i := range g.topics {
 		event.Partitions = append(event.Partitions, g.topics[i].resolve(img, req.Version)...)
 	}

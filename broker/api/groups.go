@@ -28,6 +28,13 @@ type groupShards interface {
 // Groups answers the requests of groups: it hands them to the group's
 // coordinator in the order of arrival, and waits on the writer.
 type Groups struct {
+	// Forward creates the internal topics of streams groups, and Shares keeps the state of share
+	// groups. APIs leaves out the protocol whose field is nil.
+	Forward Forwarder
+	Shares  ShareState
+	// Disabled has the types of groups that group.coordinator.rebalance.protocols omits.
+	Disabled map[string]bool
+
 	images imageSource
 	shards groupShards
 	log    zerolog.Logger
@@ -40,7 +47,7 @@ func NewGroups(images imageSource, shards groupShards, log zerolog.Logger) *Grou
 
 // APIs returns what the server serves by these handlers.
 func (h *Groups) APIs() []server.API {
-	return []server.API{
+	apis := []server.API{
 		server.Serve(kmsg.JoinGroup, h.join),
 		server.Serve(kmsg.SyncGroup, h.sync),
 		server.Serve(kmsg.Heartbeat, h.heartbeat),
@@ -51,7 +58,17 @@ func (h *Groups) APIs() []server.API {
 		server.Serve(kmsg.OffsetCommit, h.commit),
 		server.Serve(kmsg.OffsetFetch, h.fetch),
 		server.Serve(kmsg.OffsetDelete, h.deleteOffsets),
+		server.Serve(kmsg.ConsumerGroupHeartbeat, h.consumerHeartbeat),
+		server.Serve(kmsg.ConsumerGroupDescribe, h.describeConsumers),
 	}
+	if h.Shares != nil {
+		apis = append(apis, server.Serve(kmsg.ShareGroupHeartbeat, h.shareHeartbeat), server.Serve(kmsg.ShareGroupDescribe, h.describeShares))
+	}
+	if h.Forward != nil {
+		apis = append(apis, server.Serve(kmsg.StreamsGroupHeartbeat, h.streamsHeartbeat), server.Serve(kmsg.StreamsGroupDescribe, h.describeStreams),
+			server.Serve(kmsg.StreamsGroupTopologyDescriptionUpdate, h.updateTopologyDescription))
+	}
+	return apis
 }
 
 // noPartition has no coordinator.
@@ -70,12 +87,17 @@ func (h *Groups) submit(img *metadata.Image, name string, event any) *coordinato
 // connection's writer. Joins and syncs wait for as long as the group needs: the
 // machine's timers end them.
 func (h *Groups) settle(call *coordinator.Call, respond func(answer any, err error) kmsg.Response) server.Answer {
+	return h.settleWith(call, func(_ context.Context, answer any, err error) kmsg.Response { return respond(answer, err) })
+}
+
+// settleWith is settle for a response that needs more waiting.
+func (h *Groups) settleWith(call *coordinator.Call, respond func(ctx context.Context, answer any, err error) kmsg.Response) server.Answer {
 	return server.Answer{Wait: func(ctx context.Context) server.Answer {
 		answer, err := h.await(ctx, call)
 		if ctx.Err() != nil {
 			return server.Answer{Close: fmt.Errorf("group request was parked: %w", ctx.Err())}
 		}
-		return server.Answer{Response: respond(answer, err)}
+		return server.Answer{Response: respond(ctx, answer, err)}
 	}}
 }
 

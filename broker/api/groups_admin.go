@@ -10,6 +10,7 @@ import (
 	shared "github.com/klamm/klamm/api"
 	"github.com/klamm/klamm/broker/coordinator"
 	"github.com/klamm/klamm/broker/coordinator/group"
+	"github.com/klamm/klamm/internal/explain"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
 )
@@ -56,7 +57,12 @@ func (h *Groups) describe(_ context.Context, req *server.Request) server.Answer 
 	names := distinct(body.Groups)
 	byName := make(map[string]*kmsg.DescribeGroupsResponseGroup, len(names))
 	return h.each(names,
-		func(i int) any { return group.Describe{Group: names[i]} },
+		func(i int) any {
+			if explain.Requested(&body.UnknownTags) {
+				return group.Explain{Group: names[i]}
+			}
+			return group.Describe{Group: names[i]}
+		},
 		func(i int, answer any, err error) {
 			name := names[i]
 			described, ok := answer.(*kmsg.DescribeGroupsResponseGroup)
@@ -116,12 +122,37 @@ func (h *Groups) delete(_ context.Context, req *server.Request) server.Answer {
 	resp.Version = body.Version
 	// A group that is named twice is deleted, and answered for, once.
 	names := distinct(body.Groups)
-	return h.each(names,
+	shareState := make(map[int]*kmsg.DeleteShareGroupStateRequest)
+	deleted := h.each(names,
 		func(i int) any { return group.Delete{Group: names[i]} },
-		func(i int, _ any, err error) {
-			r := kmsg.NewDeleteGroupsResponseGroup()
-			r.Group, r.ErrorCode = names[i], int16(protocol.CodeOf(err))
-			resp.Groups = append(resp.Groups, r)
+		func(i int, answer any, err error) {
+			if state, ok := answer.(*kmsg.DeleteShareGroupStateRequest); ok {
+				shareState[i] = state
+			}
+			resp.Groups = append(resp.Groups, kmsg.DeleteGroupsResponseGroup{Group: names[i], ErrorCode: int16(protocol.CodeOf(err))})
 		},
 		func() kmsg.Response { return resp })
+	return server.Answer{Wait: func(ctx context.Context) server.Answer {
+		answer := deleted.Wait(ctx)
+		for i, state := range shareState {
+			err := h.deleteShareGroup(ctx, state)
+			resp.Groups[i].ErrorCode, resp.Groups[i].ErrorMessage = int16(protocol.CodeOf(err)), protocol.MessageOf(err)
+		}
+		return answer
+	}}
+}
+
+// deleteShareGroup deletes a share group's state and then the group.
+func (h *Groups) deleteShareGroup(ctx context.Context, state *kmsg.DeleteShareGroupStateRequest) error {
+	if h.Shares == nil {
+		return protocol.Errorf(protocol.ErrUnsupportedVersion, "This broker cannot delete the state of share groups.")
+	}
+	if err := h.Shares.Delete(ctx, state); err != nil {
+		return err
+	}
+	answer, err := h.await(ctx, h.submit(h.images.Image(), state.GroupID, group.FinishDelete{Group: state.GroupID}))
+	if answer != nil {
+		return protocol.ErrNonEmptyGroup // it has been used meanwhile
+	}
+	return err
 }

@@ -7,11 +7,13 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 
 	"github.com/klamm/klamm/broker"
 	brokerapi "github.com/klamm/klamm/broker/api"
 	"github.com/klamm/klamm/broker/controllerclient"
 	"github.com/klamm/klamm/broker/coordinator"
+	"github.com/klamm/klamm/broker/coordinator/group"
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/broker/replica/fetcher"
 	"github.com/klamm/klamm/config"
@@ -34,6 +36,8 @@ type brokerHalf struct {
 	requests     *controllerclient.Client
 	autoCreate   *brokerapi.AutoCreate
 	groups       *coordinator.Coordinator
+	groupImage   atomic.Pointer[cluster.Image] // published before the broker's own
+	rebalances   group.Rebalances
 	transactions *broker.Transactions
 	throttles    throttles
 	broker       *broker.Broker

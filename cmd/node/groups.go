@@ -26,6 +26,10 @@ func (h *brokerHalf) newGroups() *coordinator.Coordinator {
 		Retention:             cfg.OffsetsRetention,
 		RetentionCheck:        cfg.OffsetsCheckInterval,
 		Memory:                group.NewMemory(h.n.budget.GroupBytes),
+		Image:                 h.groupImage.Load,
+		Node:                  h.n.cfg.Node.ID,
+		Static:                h.configs.static,
+		Rebalances:            &h.rebalances,
 	}
 	log := h.n.asked.With().Str("component", "group").Logger()
 	return coordinator.New(coordinator.Config{
@@ -60,6 +64,7 @@ func (h *brokerHalf) internalTopics(create *brokerapi.AutoCreate) {
 
 // applyGroups lets the coordinators follow the metadata, once the replicas have.
 func (h *brokerHalf) applyGroups(delta *cluster.Delta, img *cluster.Image) {
+	h.groupImage.Store(img)
 	h.groups.Apply(delta, img)
 	created, deleted := make(map[string]struct{}), make(map[string]protocol.UUID)
 	for topic := range delta.ChangedTopics() {
@@ -98,5 +103,8 @@ func (h *brokerHalf) serveGroups(cfg *broker.APIConfig) {
 	if !h.n.cfg.Topics.AutoCreate {
 		cfg.AutoCreate = nil
 	}
-	cfg.Groups = brokerapi.NewGroups(h.broker, h.groups, h.n.asked).APIs()
+	groups := brokerapi.NewGroups(h.broker, h.groups, h.n.asked)
+	groups.Forward = h.requests
+	groups.Disabled = map[string]bool{group.Consumer: h.n.cfg.Groups.DisableConsumer, group.Streams: h.n.cfg.Groups.DisableStreams}
+	cfg.Groups = groups.APIs()
 }

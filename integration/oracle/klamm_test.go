@@ -12,7 +12,7 @@ import (
 )
 
 // unsupported matches the scenarios that need the newer group protocols.
-var unsupported = regexp.MustCompile(`^(group-consumer|group-share|group-streams)/`)
+var unsupported = regexp.MustCompile(`^(group-share)/`)
 
 func TestKlammRespondsLikeKafka(t *testing.T) {
 	files, err := filepath.Glob("scenarios/*.txt")

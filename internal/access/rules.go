@@ -44,6 +44,14 @@ var rules = map[protocol.ListenerKind]map[kmsg.Key]rule{
 		kmsg.OffsetFetch:     typed(offsetFetch),
 		kmsg.OffsetDelete:    typed(offsetDelete),
 
+		kmsg.ConsumerGroupHeartbeat:                typed(consumerHeartbeat),
+		kmsg.ConsumerGroupDescribe:                 typed(describeConsumerGroups),
+		kmsg.ShareGroupHeartbeat:                   typed(shareHeartbeat),
+		kmsg.ShareGroupDescribe:                    typed(describeShareGroups),
+		kmsg.StreamsGroupHeartbeat:                 typed(streamsHeartbeat),
+		kmsg.StreamsGroupDescribe:                  typed(describeStreamsGroups),
+		kmsg.StreamsGroupTopologyDescriptionUpdate: asMember(func(r *kmsg.StreamsGroupTopologyDescriptionUpdateRequest) string { return r.Group }),
+
 		kmsg.AddPartitionsToTxn:   typed(addPartitionsToTxn),
 		kmsg.AddOffsetsToTxn:      typed(addOffsetsToTxn),
 		kmsg.EndTxn:               typed(endTxn),

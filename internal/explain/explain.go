@@ -30,7 +30,7 @@ type Group struct {
 	// Waiting says what keeps the group from being stable, the most important first.
 	// OmittedWaiting counts further entries.
 	Waiting        []Wait `json:"waiting"`
-	OmittedWaiting int    `json:"omitted_waiting,omitempty"`
+	OmittedWaiting int    `json:"omittedWaiting,omitempty"`
 }
 
 // Rebalance is the time from a change until the group is stable or empty again.
@@ -42,7 +42,7 @@ type Rebalance struct {
 	Members int       `json:"members"`
 	// Events has the cause first, and then the latest events. OmittedEvents lie in between.
 	Events        []Event `json:"events"`
-	OmittedEvents int     `json:"omitted_events,omitempty"`
+	OmittedEvents int     `json:"omittedEvents,omitempty"`
 }
 
 // Event started or prolonged a rebalance.
@@ -76,8 +76,8 @@ const (
 // Member identifies a member. The coordinator shortens very long values.
 type Member struct {
 	ID         string `json:"id"`
-	InstanceID string `json:"instance_id,omitempty"`
-	ClientID   string `json:"client_id"`
+	InstanceID string `json:"instanceId,omitempty"`
+	ClientID   string `json:"clientId"`
 	Host       string `json:"host"`
 }
 

@@ -20,6 +20,14 @@ func (e cause) fillGroups(req kmsg.Request, resp kmsg.Response) {
 			g.Group, g.ErrorCode, g.ErrorMessage = name, e.code, e.message
 			return g
 		})
+	case *kmsg.ConsumerGroupDescribeResponse:
+		resp.Groups = eachGroup(e, req.(*kmsg.ConsumerGroupDescribeRequest).Groups, ConsumerGroup)
+	case *kmsg.ShareGroupDescribeResponse:
+		resp.Groups = eachGroup(e, req.(*kmsg.ShareGroupDescribeRequest).GroupIDs, ShareGroup)
+	case *kmsg.StreamsGroupDescribeResponse:
+		resp.Groups = eachGroup(e, req.(*kmsg.StreamsGroupDescribeRequest).Groups, StreamsGroup)
+	case *kmsg.StreamsGroupHeartbeatResponse:
+		resp.Status = []kmsg.StreamsGroupHeartbeatResponseStatus{}
 	case *kmsg.DeleteGroupsResponse:
 		resp.Groups = each(req.(*kmsg.DeleteGroupsRequest).Groups, func(name string) kmsg.DeleteGroupsResponseGroup {
 			return kmsg.DeleteGroupsResponseGroup{Group: name, ErrorCode: e.code, ErrorMessage: e.message}
@@ -35,6 +43,31 @@ func (e cause) fillGroups(req kmsg.Request, resp kmsg.Response) {
 			return kmsg.OffsetFetchResponseGroup{Group: g.Group, ErrorCode: e.code}
 		})
 	}
+}
+
+func eachGroup[G any](e cause, names []string, failed func(string, int16, *string) G) []G {
+	return each(names, func(name string) G { return failed(name, e.code, e.message) })
+}
+
+// ConsumerGroup fails one group of a ConsumerGroupDescribe.
+func ConsumerGroup(name string, code int16, message *string) kmsg.ConsumerGroupDescribeResponseGroup {
+	g := kmsg.NewConsumerGroupDescribeResponseGroup()
+	g.Group, g.ErrorCode, g.ErrorMessage = name, code, message
+	return g
+}
+
+// ShareGroup fails one group of a ShareGroupDescribe.
+func ShareGroup(name string, code int16, message *string) kmsg.ShareGroupDescribeResponseGroup {
+	g := kmsg.NewShareGroupDescribeResponseGroup()
+	g.GroupID, g.ErrorCode, g.ErrorMessage = name, code, message
+	return g
+}
+
+// StreamsGroup fails one group of a StreamsGroupDescribe.
+func StreamsGroup(name string, code int16, message *string) kmsg.StreamsGroupDescribeResponseGroup {
+	g := kmsg.NewStreamsGroupDescribeResponseGroup()
+	g.Group, g.ErrorCode, g.ErrorMessage = name, code, message
+	return g
 }
 
 func (e cause) commitTopic(t kmsg.OffsetCommitRequestTopic) kmsg.OffsetCommitResponseTopic {

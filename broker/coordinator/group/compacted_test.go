@@ -72,7 +72,8 @@ func TestEveryCompactedFormLoadsTheSameState(t *testing.T) {
 		}
 		out := m.Handle(time.Time{}, 1, Fetch{Group: "g", Partitions: []TopicIDPartition{{Topic: "t"}, {Topic: "t", Partition: 1}}})
 		found := out.Replies[0].Answer.([]FoundOffset)
-		return fmt.Sprint("offsets ", found[0].Offset, found[1].Offset, ", group record ", m.ensureGroup("g").sinceMs)
+		m.ensureGroup("g")
+		return fmt.Sprint("offsets ", found[0].Offset, found[1].Offset, ", group record ", m.groups["g"].sinceMs)
 	}
 	for seed := range uint64(200) {
 		rng := rand.New(rand.NewPCG(seed, 1))

@@ -1,7 +1,6 @@
 package group
 
 import (
-	"maps"
 	"slices"
 	"strings"
 
@@ -11,17 +10,19 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// Dead is the state that clients are told of a group which is not there, and
-// Classic the type of all groups here.
-const (
-	Dead    = "Dead"
-	Classic = "classic"
-)
+// Dead is the state that clients are told of a group which is not there.
+const Dead = "Dead"
 
 // describe handles one group of DescribeGroups.
-func (t *turn) describe(to coordinator.Token, name string) {
+func (t *turn) describe(to coordinator.Token, name string, explains bool) {
 	r := kmsg.NewDescribeGroupsResponseGroup()
 	r.Group = name
+	if explains && t.find(name) != nil {
+		if err := t.explain(name).Attach(&r.UnknownTags); err != nil {
+			t.refuse(to, err)
+			return
+		}
+	}
 	g := t.groups[name]
 	if g == nil {
 		r.State = Dead
@@ -50,34 +51,38 @@ func (t *turn) list(to coordinator.Token, e List) {
 	passes := func(filter []string, value string) bool {
 		return len(filter) == 0 || slices.ContainsFunc(filter, func(s string) bool { return strings.EqualFold(s, value) })
 	}
-	wanted := make(map[state]bool)
-	for _, s := range []state{empty, preparing, completing, stable} {
-		wanted[s] = passes(e.States, string(s))
+	// A filter can be long, so each value is looked up only once.
+	states, types := make(map[state]bool), make(map[string]bool)
+	for _, s := range []state{empty, preparing, completing, stable, notReady, assigning, reconciling} {
+		states[s] = passes(e.States, string(s))
 	}
-	if passes(e.Types, Classic) {
-		for _, name := range slices.Sorted(maps.Keys(t.groups)) {
-			g := t.groups[name]
-			if !wanted[g.state] {
-				continue
-			}
-			r := kmsg.NewListGroupsResponseGroup()
-			r.Group, r.ProtocolType, r.GroupState, r.GroupType = name, g.protocolType, string(g.state), Classic
-			listed = append(listed, r)
+	for _, kind := range []string{Classic, Consumer, Share, Streams} {
+		types[kind] = passes(e.Types, kind)
+	}
+	for name, g := range t.all() {
+		if s := g.summary(); states[s.state] && types[s.kind] {
+			listed = append(listed, kmsg.ListGroupsResponseGroup{Group: name, ProtocolType: s.protocolType, GroupState: string(s.state), GroupType: s.kind})
 		}
 	}
 	t.reply(to, listed)
 }
 
 // deleteGroup handles one group of DeleteGroups.
-func (t *turn) deleteGroup(to coordinator.Token, name string) {
-	g := t.groups[name]
+func (t *turn) deleteGroup(to coordinator.Token, name string, sharesDeleted bool) {
+	g := t.find(name)
 	switch {
 	case g == nil:
 		t.refuse(to, protocol.ErrGroupIDNotFound)
 		return
-	case g.state != empty:
+	case g.summary().state != empty:
 		t.refuse(to, protocol.ErrNonEmptyGroup)
 		return
+	}
+	if share := t.modern[name]; share != nil && (!sharesDeleted || len(share.share.initializing)+len(share.share.initialized) > 0) {
+		if req := t.beginShareDeletion(share, share.shareTopics()); len(req.Topics) > 0 {
+			t.reply(to, req)
+			return
+		}
 	}
 	t.out.Split = true // a large group must be deletable too
 	for tp := range t.offsets.sorted(name) {
@@ -88,7 +93,8 @@ func (t *turn) deleteGroup(to coordinator.Token, name string) {
 			t.out.Records = append(t.out.Records, offsetTombstone(name, tp.Topic, tp.Partition))
 		}
 	}
-	t.out.Records = append(t.out.Records, groupTombstone(name))
+	t.add(g.tombstones()...)
+	t.dropHistory(name)
 	t.log.Info().Str("group", name).Msg("group deleted")
 	t.reply(to, nil)
 }

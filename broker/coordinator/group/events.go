@@ -25,12 +25,18 @@ type (
 	// from v3 on.
 	Leave struct{ Request *kmsg.LeaveGroupRequest }
 	// Describe is answered with a *kmsg.DescribeGroupsResponseGroup.
+	// A modern group is described as Dead.
 	Describe struct{ Group string }
+	// Explain is Describe with the report of package explain attached.
+	Explain struct{ Group string }
 	// List is answered with a []kmsg.ListGroupsResponseGroup. Empty filters let
 	// everything through; letter case does not matter.
 	List struct{ States, Types []string }
-	// Delete is answered with nil, or an error.
+	// Delete gets nil, or an error. For a share group with state it gets a
+	// *kmsg.DeleteShareGroupStateRequest to send, after which FinishDelete must follow.
 	Delete struct{ Group string }
+	// FinishDelete is Delete for a share group whose state has been deleted.
+	FinishDelete struct{ Group string }
 	// Commit is answered with a []Committed, one per offset, or an error.
 	Commit struct {
 		Group, Member string
@@ -54,6 +60,8 @@ type (
 		Partitions []TopicIDPartition
 		// RequireStable hides the offsets that an open transaction may replace (KIP-447).
 		RequireStable bool
+		// Sender is set if the request names a member (OffsetFetch v9).
+		Sender *Sender
 	}
 	// DeleteOffsets is answered with a []Committed, one per partition, or an error.
 	DeleteOffsets struct {
@@ -65,6 +73,12 @@ type (
 	// TopicsDeleted tells that topics are gone, with their ids; nobody waits.
 	TopicsDeleted struct{ Topics map[string]protocol.UUID }
 )
+
+// Sender is a member and its epoch.
+type Sender struct {
+	Member string
+	Epoch  int32
+}
 
 // TopicIDPartition is a partition of a topic that may have a successor of the
 // same name. A zero ID means that it is not known.

@@ -25,7 +25,7 @@ const (
 // consumerType is the protocol type of consumers, whose metadata we can read.
 const consumerType = "consumer"
 
-// group is one group.
+// group is a classic group.
 type group struct {
 	name     string
 	state    state
@@ -52,13 +52,15 @@ type group struct {
 	subscribed map[string]struct{}
 	// newTopics are subscribed topics that were created during this generation.
 	newTopics []string
+	// downgraded is set if its last record is from a downgrade, after which it must rebalance.
+	downgraded bool
 
 	// bytes is what the group is charged in memory; it includes assignmentBytes.
 	memory                 *Memory
 	bytes, assignmentBytes int
 }
 
-// member is one member of a group.
+// member is a member of a classic group.
 type member struct {
 	id                   string
 	instance             *string
@@ -72,26 +74,22 @@ type member struct {
 	bytes                int // charged for it, without protocols and assignment
 }
 
-// resetGroup creates an empty group. It replaces an existing one of that name.
-func (m *Machine) resetGroup(name string) *group {
-	g := &group{
-		name: name, state: empty, previous: empty, sinceMs: -1, memory: m.cfg.Memory,
+func newGroup(name string, memory *Memory) *group {
+	return &group{
+		name: name, state: empty, previous: empty, sinceMs: -1, memory: memory,
 		byID: make(map[string]*member), static: make(map[string]string),
 		pendingJoin: make(map[string]struct{}), pendingSync: make(map[string]struct{}),
 		supported: make(map[string]int),
 	}
+}
+
+// resetGroup creates an empty classic group. It replaces an existing one of that name.
+func (m *Machine) resetGroup(name string) *group {
+	g := newGroup(name, m.cfg.Memory)
 	m.removeGroup(name)
 	g.charge(groupOverhead + len(name))
 	m.groups[name] = g
 	return g
-}
-
-// ensureGroup returns the named group, which it creates if necessary.
-func (m *Machine) ensureGroup(name string) *group {
-	if g := m.groups[name]; g != nil {
-		return g
-	}
-	return m.resetGroup(name)
 }
 
 func (m *Machine) removeGroup(name string) {

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/broker/coordinator"
+	"github.com/klamm/klamm/internal/explain"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -29,6 +30,10 @@ func (t *turn) join(to coordinator.Token, e Join) {
 	}
 	if req.Version < 1 {
 		req.RebalanceTimeoutMillis = req.SessionTimeoutMillis
+	}
+	if g := t.modern[req.Group]; g != nil {
+		t.joinModern(to, e, g)
+		return
 	}
 	g := t.groups[req.Group]
 	isNew := g == nil
@@ -74,6 +79,8 @@ func (t *turn) checkJoinSize(e Join) protocol.Error {
 	growth := protocolsSize(req.Protocols)
 	if g := t.groups[req.Group]; g != nil && g.has(req.MemberID) {
 		growth -= protocolsSize(g.byID[req.MemberID].protocols)
+	} else if g := t.modern[req.Group]; g != nil && g.members[req.MemberID] != nil {
+		return protocol.None // updateMember checks the growth
 	} else {
 		growth += memberSize(req.Group, id)
 	}
@@ -92,6 +99,7 @@ func (t *turn) found(g *group) {
 			return
 		}
 		t.removeGroup(g.name)
+		t.dropHistory(g.name)
 		for _, m := range g.members {
 			t.cancel(sessionKey(g.name, m.id))
 			t.answerJoin(g, m, joinError("", protocol.CodeOf(err)))
@@ -181,6 +189,13 @@ func (t *turn) joinKnown(to coordinator.Token, req *kmsg.JoinGroupRequest, e Joi
 		t.reply(to, joinError(req.MemberID, protocol.ErrUnknownMemberID))
 		return
 	}
+	if g.state != preparing {
+		cause := explain.Rejoined
+		if !m.sameProtocols(req.Protocols) {
+			cause = explain.SubscriptionChanged
+		}
+		t.recordClassic(g, m, cause, orEmpty(req.Reason))
+	}
 	t.update(g, m, req, to)
 	t.maybeRebalance(g)
 }
@@ -213,6 +228,7 @@ func (t *turn) addMember(to coordinator.Token, e Join, g *group, id string) {
 	g.add(m, req.ProtocolType)
 	t.timer(sessionKey(g.name, id), newMemberTimeout, sessionExpired{g.name, id})
 	t.log.Info().Str("group", g.name).Str("member", id).Str("client", e.ClientID).Msg("member joined the group")
+	t.recordClassic(g, m, explain.Joined, "")
 	t.maybeRebalance(g)
 }
 
@@ -235,6 +251,7 @@ func (t *turn) replaceStatic(to coordinator.Token, e Join, g *group, old *member
 	switch g.state {
 	case stable:
 		if g.selectProtocol() != g.protocolName() {
+			t.recordClassic(g, m, explain.SubscriptionChanged, "the static member came back with other assignors")
 			t.maybeRebalance(g)
 			return
 		}
@@ -257,6 +274,7 @@ func (t *turn) replaceStatic(to coordinator.Token, e Join, g *group, old *member
 			t.answerJoin(g, m, resp)
 		})
 	case completing:
+		t.recordClassic(g, m, explain.Rejoined, "the static member restarted before the assignment")
 		t.prepareRebalance(g)
 	default:
 		t.maybeCompleteJoin(g)
@@ -328,6 +346,7 @@ func (t *turn) sessionExpired(e sessionExpired) {
 		return // who waits for us need not say that it lives
 	}
 	t.log.Info().Str("group", g.name).Str("member", m.id).Int32("session_timeout_ms", m.sessionTimeoutMs).Msg("removed a member whose session timed out")
+	t.recordClassic(g, m, explain.SessionTimeout, "no heartbeat for "+ms(m.sessionTimeoutMs).String())
 	t.answerJoin(g, m, joinError("", protocol.ErrUnknownMemberID))
 	t.answerSync(m, syncError(protocol.ErrUnknownMemberID))
 	g.remove(m.id)

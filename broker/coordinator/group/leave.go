@@ -16,6 +16,10 @@ func (t *turn) leave(to coordinator.Token, req *kmsg.LeaveGroupRequest) {
 		t.reply(to, resp)
 		return
 	}
+	if g := t.modern[req.Group]; g != nil && g.kind == Consumer {
+		t.leaveConsumerGroup(to, g, req)
+		return
+	}
 	g := t.groups[req.Group]
 	left := false
 	for _, who := range req.Members {
@@ -59,6 +63,7 @@ func (t *turn) leaveOne(g *group, who kmsg.LeaveGroupRequestMember) error {
 	}
 	t.cancel(sessionKey(g.name, id))
 	if m := g.byID[id]; m != nil {
+		t.recordClassic(g, m, leaveCause(who), orEmpty(who.Reason))
 		t.answerJoin(g, m, joinError("", protocol.ErrUnknownMemberID))
 		t.answerSync(m, syncError(protocol.ErrUnknownMemberID))
 	}

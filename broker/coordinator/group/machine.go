@@ -11,6 +11,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/broker/coordinator"
+	"github.com/klamm/klamm/broker/internal/grouprecord"
+	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/explain"
+	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -37,6 +41,15 @@ type Config struct {
 	RetentionCheck time.Duration
 	// Memory limits the state of the groups. Default: no limit.
 	Memory *Memory
+
+	// Image returns metadata that is at least as new as the partition's leadership and as
+	// every TopicsCreated and TopicsDeleted. Default: no metadata.
+	Image func() *metadata.Image
+	// Node and Static, the broker's configuration, are needed for the settings of modern groups.
+	Node   protocol.NodeID
+	Static config.Lookup
+	// Rebalances is optional.
+	Rebalances *Rebalances
 }
 
 // newMemberTimeout is how long a new member may wait for its first assignment
@@ -48,16 +61,29 @@ const newMemberTimeout = 5 * time.Minute
 type Machine struct {
 	cfg     Config
 	log     zerolog.Logger
-	groups  map[string]*group
+	groups  map[string]*group // classic
+	modern  map[string]*modernGroup
 	offsets offsetStore
 	pending *pendingOffsets
 
 	retiring bool                // begin no generation
 	retirees []coordinator.Token // wait until those begun are complete
 
-	// What replay came across, until Loaded has said so.
-	unknown map[int16]int // records by key type that this version does not keep
-	loaded  bool
+	histories   map[string]*history
+	hashes      map[string]hashedTopic // by name
+	topicEvents int                    // counts TopicsCreated and TopicsDeleted
+	loadedAt    time.Time
+
+	// These are collected by the load, for Loaded.
+	unknown map[grouprecord.Type]int // records by key type that this version does not know
+	// superseded has the tombstones of modern groups that release 2a640a9, which skipped their
+	// records, has replaced by classic groups.
+	superseded map[string][]coordinator.Record
+	// downgrade is where a classic record would follow the last tombstone of a consumer group.
+	downgrade struct {
+		group  string
+		offset int64
+	}
 }
 
 // NewMachine returns a machine of no groups.
@@ -65,29 +91,36 @@ func NewMachine(cfg Config, log zerolog.Logger) *Machine {
 	if cfg.Memory == nil {
 		cfg.Memory = NewMemory(math.MaxInt64)
 	}
-	return &Machine{
-		cfg: cfg, log: log, groups: make(map[string]*group),
-		offsets: offsetStore{byGroup: make(map[string]*groupOffsets), memory: cfg.Memory},
-		pending: newPendingOffsets(cfg.Memory), unknown: make(map[int16]int),
+	if cfg.Image == nil {
+		img := metadata.Empty()
+		cfg.Image = func() *metadata.Image { return img }
 	}
-}
-
-// turn is the handling of one event.
-type turn struct {
-	*Machine
-	now time.Time
-	out coordinator.Outcome
+	if cfg.Rebalances == nil {
+		cfg.Rebalances = new(Rebalances)
+	}
+	return &Machine{
+		cfg: cfg, log: log, groups: make(map[string]*group), modern: make(map[string]*modernGroup),
+		histories: make(map[string]*history), hashes: make(map[string]hashedTopic),
+		offsets: offsetStore{byGroup: make(map[string]*groupOffsets), memory: cfg.Memory},
+		pending: newPendingOffsets(cfg.Memory),
+		unknown: make(map[grouprecord.Type]int), superseded: make(map[string][]coordinator.Record),
+	}
 }
 
 // Loaded implements coordinator.Machine: it gives every member that was loaded
 // a full session.
 func (m *Machine) Loaded(now time.Time) coordinator.Outcome {
 	for kind, records := range m.unknown {
-		m.log.Warn().Int16("key_type", kind).Int("records", records).
-			Msg("skipped records of consumer, share or streams groups, which are not supported; committed offsets are kept")
+		m.log.Warn().Int16("key_type", int16(kind)).Int("records", records).Msg("skipped group records of an unknown type")
 	}
-	m.unknown, m.loaded = nil, true
 	t := &turn{Machine: m, now: now}
+	for _, name := range slices.Sorted(maps.Keys(m.superseded)) {
+		t.add(m.superseded[name]...)
+	}
+	m.unknown, m.superseded, m.loadedAt, t.out.Split = nil, nil, now, true
+	for _, name := range slices.Sorted(maps.Keys(m.modern)) {
+		t.resumeModern(m.modern[name])
+	}
 	t.timer("retention", m.cfg.RetentionCheck, retentionCheck{})
 	// Timers with one deadline fire in the order in which they were set.
 	for _, name := range slices.Sorted(maps.Keys(m.groups)) {
@@ -99,10 +132,20 @@ func (m *Machine) Loaded(now time.Time) coordinator.Outcome {
 			m.log.Info().Str("group", g.name).Int("members", len(g.members)).Int32("generation", g.generation).Msg("group loaded")
 		}
 		if len(g.members) > m.cfg.MaxSize {
-			t.prepareRebalance(g) // the limit was lowered
+			t.recordEvent(name, explain.Event{Cause: explain.ConfigChanged, Detail: "the group exceeds group.max.size"})
+			t.prepareRebalance(g)
+		} else if g.downgraded {
+			t.recordEvent(name, downgradeEvent)
+			t.prepareRebalance(g)
 		}
 	}
 	return t.out
+}
+
+// Combines implements coordinator.Combiner: offset commits depend only on membership.
+func (m *Machine) Combines(event any) bool {
+	e, ok := event.(Commit)
+	return ok && e.Transaction == nil
 }
 
 // Handle implements coordinator.Machine.
@@ -117,6 +160,26 @@ func (m *Machine) Handle(now time.Time, to coordinator.Token, event any) coordin
 		t.heartbeat(to, e.Request)
 	case Leave:
 		t.leave(to, e.Request)
+	case ConsumerHeartbeat:
+		t.consumerHeartbeat(to, e)
+	case ShareHeartbeat:
+		t.shareHeartbeat(to, e)
+	case StreamsHeartbeat:
+		t.streamsHeartbeat(to, e)
+	case DescribeModern:
+		t.describeModern(to, e)
+	case SharesInitialized:
+		t.sharesInitialized(to, e)
+	case ListShares:
+		t.listShares(to, e.Group)
+	case ResetShares:
+		t.resetShares(to, e)
+	case DeleteShares:
+		t.deleteShares(to, e)
+	case SharesDeleted:
+		t.sharesDeleted(to, e)
+	case ListOffsets:
+		t.listOffsets(to)
 	case Commit:
 		t.commit(to, e)
 	case Marker:
@@ -126,16 +189,22 @@ func (m *Machine) Handle(now time.Time, to coordinator.Token, event any) coordin
 	case DeleteOffsets:
 		t.deleteOffsets(to, e)
 	case Describe:
-		t.describe(to, e.Group)
+		t.describe(to, e.Group, false)
+	case Explain:
+		t.describe(to, e.Group, true)
 	case Count:
 		t.count(to)
 	case List:
 		t.list(to, e)
 	case Delete:
-		t.deleteGroup(to, e.Group)
+		t.deleteGroup(to, e.Group, false)
+	case FinishDelete:
+		t.deleteGroup(to, e.Group, true)
 	case TopicsCreated:
+		m.topicEvents++
 		t.topicsCreated(e.Topics)
 	case TopicsDeleted:
+		m.topicEvents++
 		t.topicsDeleted(e.Topics)
 	case Retire:
 		t.retire(to)
@@ -149,6 +218,16 @@ func (m *Machine) Handle(now time.Time, to coordinator.Token, event any) coordin
 		t.initialDelayPassed(e)
 	case syncExpired:
 		t.syncExpired(e)
+	case memberExpired:
+		t.expireMember(e)
+	case assignmentDue:
+		t.assignAfterDelay(e.group)
+	case assigned:
+		t.storeAssignment(e)
+	case matched:
+		t.storeMatches(e)
+	case rewriteOffsets:
+		t.rewriteOffsets(e.group)
 	case retentionCheck:
 		t.expireOffsets()
 	default:
@@ -156,37 +235,6 @@ func (m *Machine) Handle(now time.Time, to coordinator.Token, event any) coordin
 	}
 	t.maybeRetired()
 	return t.out
-}
-
-func (t *turn) reply(to coordinator.Token, answer any) {
-	t.out.Replies = append(t.out.Replies, coordinator.Reply{To: to, Answer: answer})
-}
-
-func (t *turn) refuse(to coordinator.Token, err error) {
-	t.out.Replies = append(t.out.Replies, coordinator.Reply{To: to, Err: err})
-}
-
-func (t *turn) timer(key string, after time.Duration, event any) {
-	t.out.Timers = append(t.out.Timers, coordinator.Timer{Key: key, After: after, Event: event})
-}
-
-func (t *turn) cancel(key string) { t.timer(key, 0, nil) }
-
-// write appends a group as it is now, with the given assignments. The machine
-// has the state already.
-func (t *turn) write(g *group, assignment func(*member) []byte) {
-	t.out.Applied = true
-	t.out.Records = append(t.out.Records, groupRecord(g, assignment))
-}
-
-// then is called once the records are in the log, or are not.
-func (t *turn) then(do func(t *turn, err error)) {
-	t.out.Then = func(err error) coordinator.Outcome {
-		next := &turn{Machine: t.Machine, now: t.now}
-		do(next, err)
-		next.maybeRetired()
-		return next.out
-	}
 }
 
 // Timer keys. A session's ends with the member, who may be called anything.

@@ -4,6 +4,8 @@ import (
 	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/internal/explain"
 )
 
 // Estimated heap bytes of each object, without its strings.
@@ -14,6 +16,12 @@ const (
 	offsetOverhead   = 192
 	pendingOverhead  = 320 // of an offset in an open transaction
 	topicOverhead    = 704 // the smallest map of offsets
+
+	modernGroupOverhead = 2560
+	nameOverhead        = 64  // of a subscribed topic or a tag, with its place in an index
+	heldOverhead        = 128 // of a unit in a member's assignment, with its place in an index
+	targetOverhead      = 48  // of a unit in the target assignment
+	eventOverhead       = 256
 )
 
 // Memory limits the state of all groups on a broker. Its machines share it.
@@ -29,6 +37,9 @@ type Memory struct {
 
 // NewMemory returns a limit of the given number of bytes.
 func NewMemory(limit int64) *Memory { return &Memory{limit: limit} }
+
+// isScarce reports whether new groups are refused.
+func (m *Memory) isScarce() bool { return m.used.Load() > m.limit/4*3 }
 
 // charge records that the group has grown, or shrunk if bytes is negative.
 func (g *group) charge(bytes int) {
@@ -49,8 +60,8 @@ func (m *Machine) mayGrow(name string, bytes int) bool {
 	}
 	memory := m.cfg.Memory
 	limit, own := memory.limit/4*3, bytes
-	if g := m.groups[name]; g != nil {
-		limit, own = memory.limit, g.bytes+m.offsets.bytes(name)+m.pending.bytes[name]+bytes
+	if g := m.find(name); g != nil {
+		limit, own = memory.limit, g.size()+m.offsets.bytes(name)+m.pending.bytes[name]+bytes
 	}
 	used := memory.used.Load()
 	if used+int64(bytes) <= limit && int64(own) <= memory.limit/4 {
@@ -65,6 +76,12 @@ func (m *Machine) mayGrow(name string, bytes int) bool {
 func (m *Machine) Release() {
 	for name := range m.groups {
 		m.removeGroup(name)
+	}
+	for name := range m.modern {
+		m.removeModern(name)
+	}
+	for name := range m.histories {
+		m.dropHistory(name)
 	}
 	m.offsets.release()
 	m.pending.release()
@@ -87,6 +104,58 @@ func protocolsSize(protocols []kmsg.JoinGroupRequestProtocol) int {
 	size := 0
 	for _, p := range protocols {
 		size += protocolOverhead + len(p.Name) + len(p.Metadata)
+	}
+	return size
+}
+
+func (g *group) size() int { return g.bytes }
+
+func (g *modernGroup) size() int { return g.bytes }
+
+func namesSize(names []string) (size int) {
+	for _, name := range names {
+		size += nameOverhead + len(name)
+	}
+	return size
+}
+
+func (s *subscription) size() int {
+	size := namesSize(s.topics) + len(orEmpty(s.instance)) + len(orEmpty(s.rack)) + len(s.clientID) + 2*len(s.pattern) + len(s.process)
+	for _, tag := range s.tags {
+		size += nameOverhead + len(tag.Key) + len(tag.Value)
+	}
+	if s.endpoint != nil {
+		size += len(s.endpoint.Host)
+	}
+	if s.classic != nil {
+		size += protocolsSize(joinProtocols(s.classic))
+	}
+	return size
+}
+
+func shareTopicSize(name string, partitions int) int {
+	return 2*nameOverhead + len(name) + 4*partitions
+}
+
+// topologySize estimates a decoded topology with its indexes from its encoded size.
+func topologySize(encoded int) int { return 8 * encoded }
+
+func taskOffsetsSize(lists ...[]kmsg.TaskOffset) (size int) {
+	for _, offsets := range lists {
+		for _, o := range offsets {
+			size += nameOverhead + len(o.SubtopologyID)
+		}
+	}
+	return size
+}
+
+func historySize(rebalances []explain.Rebalance) (size int) {
+	for _, r := range rebalances {
+		for _, e := range r.Events {
+			if size += eventOverhead + len(e.Detail); e.Member != nil {
+				size += len(e.Member.ID) + len(e.Member.InstanceID) + len(e.Member.ClientID)
+			}
+		}
 	}
 	return size
 }

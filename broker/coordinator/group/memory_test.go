@@ -84,6 +84,7 @@ func TestFloodOfMembersIsLimitedAndRefunded(t *testing.T) {
 			handleAndReplay(m, sessionExpired{"g", fmt.Sprint(i, "-1")})
 		}
 		handleAndReplay(m, Delete{"h"})
+		m.dropHistory("g")
 		if used, want := memory.used.Load(), groupOverhead+len("g"+m.groups["g"].protocolType); used != int64(want) {
 			t.Errorf("v%d: %d bytes are charged for one empty group, want %d", version, used, want)
 		}

@@ -4,6 +4,8 @@ import (
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/internal/explain"
 )
 
 // topicsCreated makes sure that consumers which subscribed before their topic existed
@@ -48,6 +50,7 @@ func (t *turn) maybeAssignNewTopics(g *group) {
 	}
 	if len(missing) > 0 {
 		t.log.Info().Str("group", g.name).Strs("topics", missing).Msg("subscribed topics were created and are not assigned")
+		t.recordEvent(g.name, explain.Event{Cause: explain.TopicsChanged, Detail: "a subscribed topic was created"})
 		t.prepareRebalance(g)
 	}
 }

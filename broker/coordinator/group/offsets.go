@@ -39,7 +39,11 @@ func (t *turn) checkCommitSize(e *Commit) error {
 // the group only to store offsets.
 func (t *turn) commit(to coordinator.Token, e Commit) {
 	g := t.groups[e.Group]
-	if err := g.validateCommit(&e); err != nil {
+	validator := anyGroup(g) // a nil classic group stands for none
+	if modern := t.modern[e.Group]; modern != nil {
+		validator = modern
+	}
+	if err := validator.validateCommit(&e); err != nil {
 		t.refuse(to, err)
 		return
 	}
@@ -116,21 +120,35 @@ func (g *group) validateCommit(e *Commit) error {
 
 // fetch handles OffsetFetch. A group that is not there has no offsets.
 func (t *turn) fetch(to coordinator.Token, e Fetch) {
-	found := make([]FoundOffset, 0, len(e.Partitions))
-	if e.All {
-		for tp, o := range t.offsets.sorted(e.Group) {
-			found = append(found, o.found(TopicIDPartition{Topic: tp.Topic, ID: o.topicID, Partition: tp.Partition}))
-		}
-	} else {
-		for _, p := range e.Partitions {
-			o, ok := t.offsets.find(e.Group, p)
-			if !ok {
-				o = offset{offset: -1, leaderEpoch: -1}
-			}
-			found = append(found, o.found(p))
+	if g := t.modern[e.Group]; g != nil {
+		if err := g.validateFetch(e.Sender); err != nil {
+			t.refuse(to, err)
+			return
 		}
 	}
+	if e.All {
+		t.replyOffsets(to, e, t.allOffsets(e.Group))
+		return
+	}
+	found := make([]FoundOffset, len(e.Partitions))
+	for i, p := range e.Partitions {
+		o, ok := t.offsets.find(e.Group, p)
+		if !ok {
+			o = noCommit
+		}
+		found[i] = o.found(p)
+	}
 	t.replyOffsets(to, e, found)
+}
+
+var noCommit = offset{offset: -1, leaderEpoch: -1}
+
+func (m *Machine) allOffsets(group string) []FoundOffset {
+	found := []FoundOffset{}
+	for tp, o := range m.offsets.sorted(group) {
+		found = append(found, o.found(TopicIDPartition{Topic: tp.Topic, ID: o.topicID, Partition: tp.Partition}))
+	}
+	return found
 }
 
 func (o offset) found(p TopicIDPartition) FoundOffset {
@@ -153,13 +171,13 @@ func (t *turn) deleteOffsets(to coordinator.Token, e DeleteOffsets) {
 		t.refuse(to, protocol.ErrInvalidGroupID)
 		return
 	}
-	g := t.groups[e.Group]
-	switch {
-	case g == nil:
+	g := t.find(e.Group)
+	if g == nil {
 		t.refuse(to, protocol.ErrGroupIDNotFound)
 		return
-	case g.state != empty && g.protocolType != consumerType:
-		t.refuse(to, protocol.ErrNonEmptyGroup)
+	}
+	if err := g.checkOffsetDelete(); err != nil {
+		t.refuse(to, err)
 		return
 	}
 	answers := make([]Committed, len(e.Partitions))
@@ -180,7 +198,13 @@ func (t *turn) deleteOffsets(to coordinator.Token, e DeleteOffsets) {
 // topicsDeleted removes the offsets of topics that are gone.
 func (t *turn) topicsDeleted(topics map[string]protocol.UUID) {
 	t.out.Split = true
-	for _, name := range slices.Sorted(maps.Keys(t.groups)) {
+	for topic := range topics {
+		delete(t.hashes, topic)
+	}
+	for name := range t.all() {
+		if g := t.modern[name]; g != nil && g.kind == Share {
+			t.forgetDeletedTopics(g)
+		}
 		for _, topic := range slices.Sorted(maps.Keys(topics)) {
 			of := t.offsets.of(name)[topic]
 			for _, partition := range slices.Sorted(maps.Keys(of)) {
@@ -206,8 +230,7 @@ func (t *turn) expireOffsets() {
 	t.timer("retention", t.cfg.RetentionCheck, retentionCheck{})
 	t.out.Split = true
 	expired, groups := 0, 0
-	for _, name := range slices.Sorted(maps.Keys(t.groups)) {
-		g := t.groups[name]
+	for name, g := range t.all() {
 		all := len(t.pending.byGroup[name]) == 0
 		for tp, o := range t.offsets.sorted(name) {
 			if t.pending.has(name, tp.Topic, tp.Partition) || !g.isExpired(tp.Topic, o, nowMs(t.now), t.cfg.Retention.Milliseconds()) {
@@ -217,8 +240,9 @@ func (t *turn) expireOffsets() {
 			t.out.Records = append(t.out.Records, offsetTombstone(name, tp.Topic, tp.Partition))
 			expired++
 		}
-		if all && g.state == empty && len(g.pendingJoin) == 0 {
-			t.out.Records = append(t.out.Records, groupTombstone(name))
+		if all && g.mayExpire() {
+			t.add(g.tombstones()...)
+			t.dropHistory(name)
 			groups++
 		}
 	}
@@ -244,8 +268,13 @@ func (g *group) isExpired(topic string, o offset, nowMs, retentionMs int64) bool
 	default:
 		return false
 	}
+	return o.isExpired(base, nowMs, retentionMs)
+}
+
+// isExpired counts the retention from baseMs, unless the client has set an expiry.
+func (o offset) isExpired(baseMs, nowMs, retentionMs int64) bool {
 	if o.expireMs >= 0 {
 		return nowMs >= o.expireMs
 	}
-	return nowMs-base >= retentionMs
+	return nowMs-baseMs >= retentionMs
 }

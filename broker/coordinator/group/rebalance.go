@@ -1,6 +1,7 @@
 package group
 
 import (
+	"github.com/klamm/klamm/internal/explain"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -73,12 +74,14 @@ func (t *turn) completeJoin(g *group) {
 		return
 	}
 	var late []string
+	timeout := ms(g.rebalanceTimeoutMs())
 	for _, m := range g.members {
 		if !m.awaitsJoin() && m.instance == nil {
 			late = append(late, m.id)
 		}
 	}
 	for _, id := range late {
+		t.recordClassic(g, g.byID[id], explain.RebalanceTimeout, "it did not rejoin within "+timeout.String())
 		g.remove(id)
 		t.cancel(sessionKey(g.name, id))
 		t.log.Info().Str("group", g.name).Str("member", id).Msg("removed a member that did not rejoin within the rebalance timeout")
@@ -89,7 +92,9 @@ func (t *turn) completeJoin(g *group) {
 		return
 	}
 	g.nextGeneration(nowMs(t.now))
+	t.cfg.Rebalances.count(Classic)
 	if g.state == empty {
+		t.endRebalance(g.name, g.generation, 0)
 		t.log.Info().Str("group", g.name).Int32("generation", g.generation).Msg("group is empty")
 		t.write(g, nil)
 		return
@@ -119,6 +124,7 @@ func (t *turn) syncExpired(e syncExpired) {
 		}
 	}
 	for _, id := range silent {
+		t.recordClassic(g, g.byID[id], explain.RebalanceTimeout, "it joined but did not send SyncGroup")
 		g.remove(id)
 		t.cancel(sessionKey(g.name, id))
 		t.log.Info().Str("group", g.name).Str("member", id).Msg("removed a member that did not send SyncGroup within the rebalance timeout")

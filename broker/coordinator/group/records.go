@@ -2,11 +2,13 @@ package group
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/broker/coordinator"
+	"github.com/klamm/klamm/broker/internal/grouprecord"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -17,9 +19,6 @@ const (
 	oldOffsetKey int16 = 0
 	offsetKey    int16 = 1
 	groupKey     int16 = 2
-	// These keys have the layout of groupKey. Their tombstones delete a group.
-	consumerGroupKey int16 = 3
-	streamsGroupKey  int16 = 17
 )
 
 // The versions of values that are written, and the newest that are read.
@@ -112,20 +111,24 @@ func (m *Machine) replay(rec coordinator.Record) error {
 	if len(rec.Key) < 2 {
 		return fmt.Errorf("key has %d bytes, expected at least 2", len(rec.Key))
 	}
-	switch kind := int16(binary.BigEndian.Uint16(rec.Key)); kind {
+	switch int16(binary.BigEndian.Uint16(rec.Key)) {
 	case oldOffsetKey, offsetKey:
 		return m.replayOffset(rec)
 	case groupKey:
 		return m.replayGroup(rec)
-	default:
-		if rec.Value == nil && (kind == consumerGroupKey || kind == streamsGroupKey) {
-			return m.replayGroup(rec)
+	}
+	key, err := grouprecord.DecodeKey(rec.Key)
+	switch {
+	case err == nil:
+		if key.Type == grouprecord.ConsumerGroupKey && rec.Value == nil {
+			m.downgrade.group, m.downgrade.offset = key.Group, rec.Offset+1
 		}
-		if m.unknown != nil {
-			m.unknown[kind]++
-		}
+		return m.replayModern(key, rec.Value)
+	case errors.Is(err, grouprecord.ErrUnknownType) && m.unknown != nil:
+		m.unknown[key.Type]++
 		return nil
 	}
+	return err
 }
 
 func (m *Machine) replayOffset(rec coordinator.Record) error {
@@ -182,17 +185,18 @@ func (m *Machine) replayGroup(rec coordinator.Record) error {
 		return fmt.Errorf("key of a group: %w", err)
 	}
 	if rec.Value == nil {
-		// Offsets have tombstones of their own. Kafka also writes a group's tombstone
-		// when the group changes its protocol, and then the offsets stay.
-		if m.resetGroup(key.Group); m.offsets.of(key.Group) == nil {
-			m.removeGroup(key.Group)
-		}
+		m.removeGroup(key.Group)
+		m.keepOnlyOffsets(key.Group)
 		return nil
 	}
 	value := kmsg.NewGroupMetadataValue()
 	if err := readValue(&value, rec.Value, newestGroupValue); err != nil {
 		return fmt.Errorf("group %q: %w", key.Group, err)
 	}
+	if old := m.modern[key.Group]; old != nil && m.superseded != nil {
+		m.superseded[key.Group] = old.tombstones()
+	}
+	m.removeModern(key.Group)
 	g := m.resetGroup(key.Group)
 	g.generation, g.protocol = value.Generation, value.Protocol
 	g.setProtocolType(value.ProtocolType)
@@ -206,7 +210,7 @@ func (m *Machine) replayGroup(rec coordinator.Record) error {
 		g.leader = *value.Leader
 	}
 	if len(g.members) > 0 {
-		g.state = stable
+		g.state, g.downgraded = stable, m.downgrade.group == g.name && m.downgrade.offset == rec.Offset
 	}
 	g.subscribed = g.subscriptions()
 	return nil

@@ -166,7 +166,7 @@ func TestReplayOfOthers(t *testing.T) {
 	}
 	out.Reset()
 	for range 10 {
-		m.Replay(coordinator.Record{Key: []byte{0, 3, 0, 1, 'g'}, Value: []byte{0, 0}})
+		m.Replay(coordinator.Record{Key: []byte{0, 99, 0, 1, 'g'}, Value: []byte{0, 0}})
 	}
 	if out.Len() > 0 {
 		t.Errorf("logged %s", out.String())
@@ -175,7 +175,6 @@ func TestReplayOfOthers(t *testing.T) {
 	if got := out.String(); strings.Count(got, "skipped") != 1 || !strings.Contains(got, `"records":10`) {
 		t.Errorf("logged %s", got)
 	}
-	m.Replay(coordinator.Record{Key: []byte{0, 3, 0, 1, 'g'}, Value: []byte{0, 0}}) // nobody writes that now
 	if len(m.groups) != 2 || len(m.offsets.of("g")["t"]) != 2 {
 		t.Errorf("groups %v", m.groups)
 	}

@@ -4,6 +4,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/broker/coordinator"
+	"github.com/klamm/klamm/internal/explain"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -12,6 +13,10 @@ import (
 func (t *turn) sync(to coordinator.Token, req *kmsg.SyncGroupRequest) {
 	if req.Group == "" {
 		t.reply(to, syncError(protocol.ErrInvalidGroupID))
+		return
+	}
+	if g := t.modern[req.Group]; g != nil {
+		t.reply(to, t.syncModern(g, req))
 		return
 	}
 	g := t.groups[req.Group]
@@ -94,6 +99,7 @@ func (t *turn) assign(g *group, parts []kmsg.SyncGroupRequestGroupAssignment) {
 		}
 		g.become(stable, nowMs(t.now))
 		t.answerSyncs(g, protocol.None)
+		t.endRebalance(g.name, g.generation, len(g.members))
 		t.log.Info().Str("group", g.name).Int32("generation", g.generation).Int("members", len(g.members)).Msg("group is stable")
 		t.maybeAssignNewTopics(g)
 	})
@@ -103,6 +109,7 @@ func (t *turn) assign(g *group, parts []kmsg.SyncGroupRequestGroupAssignment) {
 // which clears the members' assignments.
 func (t *turn) failAssignment(g *group, code protocol.Error) {
 	t.answerSyncs(g, code)
+	t.recordEvent(g.name, explain.Event{Cause: explain.AssignmentFailed, Detail: code.Error()})
 	t.maybeRebalance(g)
 }
 
@@ -140,6 +147,10 @@ func (t *turn) heartbeat(to coordinator.Token, req *kmsg.HeartbeatRequest) {
 	answer := func(code protocol.Error) { t.reply(to, &kmsg.HeartbeatResponse{ErrorCode: int16(code)}) }
 	if req.Group == "" {
 		answer(protocol.ErrInvalidGroupID)
+		return
+	}
+	if g := t.modern[req.Group]; g != nil {
+		answer(t.heartbeatModern(g, req))
 		return
 	}
 	g := t.groups[req.Group]

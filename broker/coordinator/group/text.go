@@ -9,12 +9,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/broker/internal/grouprecord"
 	"github.com/klamm/klamm/protocol"
 )
 
 // RecordText is a record of __consumer_offsets in the words of Kafka's dump tool
-// (--offsets-decoder). It is not ok for records that are not known here: those
-// of the newer protocols, and what cannot be read.
+// (--offsets-decoder). It is not ok for records that cannot be decoded.
 func RecordText(key, value []byte) (keyText, valueText string, ok bool) {
 	if len(key) < 2 {
 		return "", "", false
@@ -35,6 +35,10 @@ func RecordText(key, value []byte) (keyText, valueText string, ok bool) {
 		if ok && value != nil {
 			v, ok = readGroupValue(value)
 		}
+	default:
+		var err error
+		k, v, err = grouprecord.JSON(key, value)
+		ok = err == nil
 	}
 	if !ok {
 		return "", "", false

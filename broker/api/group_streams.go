@@ -1,0 +1,84 @@
+package api
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/broker/controllerclient"
+	"github.com/klamm/klamm/broker/coordinator/group"
+	"github.com/klamm/klamm/broker/internal/topology"
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/server"
+)
+
+func (h *Groups) streamsHeartbeat(_ context.Context, req *server.Request) server.Answer {
+	body, client := req.Body.(*kmsg.StreamsGroupHeartbeatRequest), origin(req)
+	var f form
+	if body.Topology != nil {
+		f.err = group.CheckTopology(body.Topology)
+	}
+	f.requireMember(body.Group, body.MemberID, body.MemberEpoch, body.InstanceID, body.RackID)
+	reports := body.ActiveTasks != nil
+	f.require(reports == (body.StandbyTasks != nil) && reports == (body.WarmupTasks != nil), "A member must send all three types of tasks, or none.")
+	f.require((body.MemberEpoch == 0) == (body.Topology != nil), "A member must send its topology when it joins, and only then.")
+	if body.MemberEpoch == 0 {
+		f.require(body.RebalanceTimeoutMillis != -1, "A joining member must send RebalanceTimeoutMs.")
+		f.require(reports && len(body.ActiveTasks)+len(body.StandbyTasks)+len(body.WarmupTasks) == 0, "A joining member must send empty lists of tasks.")
+	}
+	event := group.StreamsHeartbeat{Request: body, Client: clientOf(req)}
+	return h.heartbeatOf(body, group.Streams, body.Group, f.err, event, func(ctx context.Context, answer any) kmsg.Response {
+		result := answer.(group.StreamsHeartbeatResult)
+		for i, status := range result.Response.Status {
+			if status.StatusCode == int8(topology.MissingInternalTopics) {
+				result.Response.Status[i].StatusDetail += h.createInternalTopics(ctx, result.Create, client)
+			}
+		}
+		return result.Response
+	})
+}
+
+// internalTopicsWait is how long a heartbeat waits for the controller. The next one tries again.
+const internalTopicsWait = 2 * time.Second
+
+// createInternalTopics creates topics with the client's permissions. It returns what the member
+// should be told about failures, which Streams reports when it gives up.
+func (h *Groups) createInternalTopics(ctx context.Context, topics []kmsg.CreateTopicsRequestTopic, client controllerclient.Origin) string {
+	ctx, cancel := context.WithTimeout(ctx, internalTopicsWait)
+	defer cancel()
+	req := &kmsg.CreateTopicsRequest{Topics: topics, TimeoutMillis: int32(internalTopicsWait.Milliseconds())}
+	req.Version = req.MaxVersion()
+	resp, err := h.Forward.Forward(ctx, controllerclient.Wrap(req, client))
+	created, ok := resp.(*kmsg.CreateTopicsResponse)
+	if err != nil || !ok {
+		return "; Creation failed: the controller did not respond."
+	}
+	var denied, failed []string
+	for _, t := range created.Topics {
+		switch code := protocol.Error(t.ErrorCode); {
+		case code == protocol.None, code == protocol.ErrTopicAlreadyExists:
+		case code == protocol.ErrTopicAuthorizationFailed:
+			denied = append(denied, t.Topic)
+		case t.ErrorMessage != nil:
+			failed = append(failed, fmt.Sprintf("%s (%s)", t.Topic, *t.ErrorMessage))
+		default:
+			failed = append(failed, fmt.Sprintf("%s (%v)", t.Topic, code))
+		}
+	}
+	const shown = 3
+	switch {
+	case len(denied) > 0:
+		return "; Unauthorized to CREATE on topics " + strings.Join(denied[:min(len(denied), shown)], ", ") + "."
+	case len(failed) > 0:
+		return "; Creation failed: " + strings.Join(failed[:min(len(failed), shown)], ", ") + "."
+	}
+	return ""
+}
+
+// updateTopologyDescription responds as Kafka does without a plugin to store descriptions.
+func (h *Groups) updateTopologyDescription(_ context.Context, req *server.Request) server.Answer {
+	return server.Answer{Response: refuseRequest(req.Body, protocol.Errorf(protocol.ErrUnsupportedVersion, "The broker does not store topology descriptions."))}
+}

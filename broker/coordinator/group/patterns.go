@@ -1,0 +1,132 @@
+package group
+
+import (
+	"maps"
+	"regexp"
+	"regexp/syntax"
+	"slices"
+	"time"
+
+	"github.com/klamm/klamm/broker/coordinator"
+	"github.com/klamm/klamm/broker/internal/grouprecord"
+	"github.com/klamm/klamm/internal/explain"
+	"github.com/klamm/klamm/protocol"
+)
+
+// maxPatternSize limits a pattern with its counted repetitions written out, and so the work of
+// matching it. A pattern without them always fits.
+const maxPatternSize = 1 << 16
+
+// CheckPattern returns INVALID_REGULAR_EXPRESSION unless a member may subscribe to the pattern.
+func CheckPattern(pattern string) error {
+	parsed, err := syntax.Parse(pattern, syntax.Perl)
+	switch {
+	case err != nil:
+		return protocol.Errorf(protocol.ErrInvalidRegularExpression, "SubscribedTopicRegex is not a valid RE2 expression: %.200v.", err)
+	case expandedSize(parsed) > maxPatternSize:
+		return protocol.Errorf(protocol.ErrInvalidRegularExpression, "SubscribedTopicRegex expands to more than %d elements.", maxPatternSize)
+	}
+	return nil
+}
+
+func expandedSize(re *syntax.Regexp) int {
+	size := 1
+	if re.Op == syntax.OpLiteral {
+		size = len(re.Rune)
+	}
+	for _, sub := range re.Sub {
+		size += expandedSize(sub)
+	}
+	return size * max(re.Min, re.Max, 1)
+}
+
+// matchState says when a group's patterns were last matched against the topics.
+type matchState struct {
+	running bool
+	at      time.Time
+	// topicEvents is Machine.topicEvents at that time.
+	topicEvents int
+}
+
+// minMatchInterval keeps a series of topic changes from causing a rebalance each.
+const minMatchInterval = time.Second
+
+// matched is the result of matching patterns.
+type matched struct {
+	group   *modernGroup
+	offset  int64 // of the image
+	matches map[string][]string
+}
+
+// maybeMatchPatterns starts a task that matches the group's patterns, if one is new, the topics
+// have changed, or ACLs may have. As in Kafka, the permissions of one member count for all.
+func (t *turn) maybeMatchPatterns(g *modernGroup, mayDescribe func(string) bool) {
+	if len(g.patterns) == 0 || g.matching.running {
+		return
+	}
+	age := t.now.Sub(g.matching.at)
+	due := age >= t.settingsOf(g).Consumer.RegexRefresh || age >= minMatchInterval && g.matching.topicEvents != t.topicEvents
+	for pattern := range g.patterns {
+		_, known := g.matches[pattern]
+		due = due || !known && (age >= minMatchInterval || !g.atMemoryLimit)
+	}
+	if !due {
+		return
+	}
+	g.matching = matchState{running: true, at: t.now, topicEvents: t.topicEvents}
+	img, patterns := t.cfg.Image(), slices.Collect(maps.Keys(g.patterns))
+	t.out.Tasks = append(t.out.Tasks, func() any {
+		result := matched{g, img.Offset(), make(map[string][]string)}
+		for _, pattern := range patterns {
+			matches := matcher(pattern)
+			var names []string
+			for topic := range img.Topics() {
+				if matches(topic.Name) && (mayDescribe == nil || mayDescribe(topic.Name)) {
+					names = append(names, topic.Name)
+				}
+			}
+			result.matches[pattern] = sortedNames(names)
+		}
+		return result
+	})
+}
+
+// matcher returns a test of whole names. A pattern that only Kafka could compile matches none.
+func matcher(pattern string) func(string) bool {
+	re, err := regexp.Compile(pattern)
+	if err != nil {
+		return func(string) bool { return false }
+	}
+	re.Longest()
+	return func(name string) bool { return len(re.FindString(name)) == len(name) }
+}
+
+// storeMatches writes the matches that have changed, with a new group epoch.
+func (t *turn) storeMatches(e matched) {
+	g := e.group
+	if g.matching.running = false; t.modern[g.name] != g {
+		return
+	}
+	growth, changed := 0, false
+	for _, pattern := range slices.Sorted(maps.Keys(e.matches)) {
+		topics := e.matches[pattern]
+		if old, known := g.matches[pattern]; g.patterns[pattern] > 0 && (!known || !slices.Equal(old, topics)) {
+			t.add(g.record(grouprecord.RegexKey, pattern, grouprecord.Encode(&grouprecord.Regex{Topics: topics, Version: e.offset, Timestamp: nowMs(t.now)})))
+			growth, changed = growth+namesSize(topics)-namesSize(old), changed || len(old)+len(topics) > 0
+		}
+	}
+	if g.atMemoryLimit = !t.mayGrow(g.name, growth); g.atMemoryLimit {
+		t.fail(coordinator.NoToken, errMemoryLimit)
+		g.matching.topicEvents = -1
+		return
+	}
+	if changed {
+		hash := t.metadataHash(t.cfg.Image(), g.subscribedTopics(nil, nil, e.matches))
+		t.startEpoch(g, g.epochRecord(g.epoch+1, hash), explain.Event{Cause: explain.TopicsChanged, Detail: "other topics match a subscribed pattern"})
+	}
+	t.then(func(_ *turn, err error) {
+		if err != nil {
+			g.matching.topicEvents = -1 // try again
+		}
+	})
+}
