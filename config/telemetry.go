@@ -1,6 +1,9 @@
 package config
 
-import "net"
+import (
+	"net"
+	"time"
+)
 
 // Telemetry is what the node shows of itself. Its keys are klamm's own.
 type Telemetry struct {
@@ -10,6 +13,11 @@ type Telemetry struct {
 	// MetricsTLS (klamm.metrics.security.protocol) serves the metrics over HTTPS, with
 	// the ssl.* keys of the listener MetricsListenerName. Default false.
 	MetricsTLS bool
+	// LagInterval (klamm.metrics.lag.interval.ms, 15 s) is the pause between two measurements
+	// of the groups' lag. It is 0 if they are off, or if there is no MetricsListener.
+	LagInterval time.Duration
+	// MaxLagSeries (klamm.metrics.lag.max.series, 10,000) limits the pairs of group and topic.
+	MaxLagSeries int
 }
 
 // MetricsListenerName is the name under which the metrics listener takes overrides.
@@ -21,8 +29,14 @@ func (r *reader) telemetry() Telemetry {
 		return Telemetry{}
 	}
 	address := trim(r.values[key].Value)
-	if _, port, err := net.SplitHostPort(address); address != "" && (err != nil || !isPort(port)) {
+	if address == "" {
+		return Telemetry{}
+	}
+	if _, port, err := net.SplitHostPort(address); err != nil || !isPort(port) {
 		r.fail(key, "expected HOST:PORT, such as localhost:9404, or nothing for no metrics")
 	}
-	return Telemetry{MetricsListener: address, MetricsTLS: address != "" && r.text("klamm.metrics.security.protocol") == "SSL"}
+	return Telemetry{
+		MetricsListener: address, MetricsTLS: r.text("klamm.metrics.security.protocol") == "SSL",
+		LagInterval: r.ms("klamm.metrics.lag.interval.ms"), MaxLagSeries: int(r.int32("klamm.metrics.lag.max.series")),
+	}
 }
