@@ -1,0 +1,187 @@
+package sharestate
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"github.com/klamm/klamm/broker/coordinator"
+	"github.com/klamm/klamm/protocol"
+)
+
+// Config is what a machine is made from.
+type Config struct {
+	// UpdatesPerSnapshot is how many updates may follow a snapshot.
+	UpdatesPerSnapshot int
+	// PruneInterval is how often the log is pruned. A share partition whose snapshot is older
+	// than ColdSnapshotInterval gets a new one, so that it does not hold the log back.
+	PruneInterval, ColdSnapshotInterval time.Duration
+	Memory                              *Memory
+
+	// Exists reports whether a partition is in metadata at least as new as the shard.
+	Exists func(Partition) bool
+	// Prune deletes the log below an offset. It is called once the snapshots that replace those
+	// records are committed.
+	Prune func(offset int64)
+}
+
+// Machine holds the share partitions of one partition. It implements coordinator.Machine.
+type Machine struct {
+	cfg     Config
+	log     zerolog.Logger
+	entries map[Key]*entry
+	// lastOffset is the offset of the last record that was replayed.
+	lastOffset int64
+}
+
+// entry is the state of one share partition.
+type entry struct {
+	State
+	snapshotEpoch int32
+	// createMs is when a change last caused a snapshot. A cold snapshot changes only writeMs.
+	createMs, writeMs int64
+	// snapshotOffset is the offset of the first record that the state depends on.
+	snapshotOffset int64
+	updates        int // since the snapshot
+	undecodable    bool
+}
+
+// NewMachine returns a machine without share partitions.
+func NewMachine(cfg Config, log zerolog.Logger) *Machine {
+	return &Machine{cfg: cfg, log: log, entries: make(map[Key]*entry)}
+}
+
+// Loaded implements coordinator.Machine.
+func (m *Machine) Loaded(time.Time) coordinator.Outcome {
+	out := m.removeDeletedTopics()
+	out.Timers = []coordinator.Timer{m.pruneTimer(), m.coldSnapshotTimer()}
+	return out
+}
+
+// Handle implements coordinator.Machine.
+func (m *Machine) Handle(now time.Time, to coordinator.Token, event any) coordinator.Outcome {
+	switch e := event.(type) {
+	case Request:
+		state, records, err := m.decide(now.UnixMilli(), e)
+		// A snapshot must not be refused for its size, or the share partition would be stuck.
+		return coordinator.Outcome{Records: records, Mandatory: true, Replies: []coordinator.Reply{{To: to, Answer: state, Err: err}}}
+	case TopicsDeleted:
+		return m.removeDeletedTopics()
+	case pruneDue:
+		return m.prune()
+	case coldSnapshotDue:
+		out := m.snapshots(now.UnixMilli(), m.coldKeys(now))
+		out.Timers = []coordinator.Timer{m.coldSnapshotTimer()}
+		return out
+	}
+	panic(fmt.Sprintf("sharestate: unknown event %T", event))
+}
+
+func (m *Machine) decide(nowMs int64, r Request) (State, []coordinator.Record, error) {
+	old := m.entries[r.Key]
+	if err := m.check(r, old); err != nil {
+		return State{}, nil, err
+	}
+	switch r.Operation {
+	case Initialize:
+		records, err := m.initialize(nowMs, r, old)
+		return State{}, records, err
+	case Read:
+		if r.LeaderEpoch == old.LeaderEpoch {
+			return old.State, nil, nil
+		}
+		next := *old
+		next.LeaderEpoch = r.LeaderEpoch
+		return next.State, m.change(nowMs, r.Key, next, nil), nil
+	case Write:
+		records, err := m.write(nowMs, r, old)
+		return State{}, records, err
+	case Delete:
+		if old == nil {
+			return State{}, nil, nil
+		}
+		return State{}, []coordinator.Record{tombstone(r.Key)}, nil
+	}
+	if old == nil {
+		return State{StartOffset: Unset, Complete: Unset}, nil, nil
+	}
+	summary := old.State
+	summary.Batches = nil
+	return summary, nil, nil
+}
+
+// check validates a request in Kafka's order.
+func (m *Machine) check(r Request, old *entry) error {
+	byLeader := r.Operation == Read || r.Operation == Write
+	hasStateEpoch := r.Operation == Initialize || r.Operation == Write
+	switch {
+	case r.Key.Index < 0:
+		return protocol.Errorf(protocol.ErrInvalidRequest, "The partition %d is negative.", r.Key.Index)
+	case byLeader && r.LeaderEpoch < 0:
+		return protocol.Errorf(protocol.ErrInvalidRequest, "The leader epoch %d is negative.", r.LeaderEpoch)
+	case hasStateEpoch && r.StateEpoch < 0:
+		return protocol.Errorf(protocol.ErrInvalidRequest, "The state epoch %d is negative.", r.StateEpoch)
+	case hasStateEpoch && r.StartOffset < Unset:
+		return protocol.Errorf(protocol.ErrInvalidRequest, "The start offset %d is below -1.", r.StartOffset)
+	case slices.ContainsFunc(r.Batches, func(b Batch) bool { return !b.valid() }):
+		return protocol.Errorf(protocol.ErrInvalidRequest, "A state batch has invalid offsets, state or delivery count.")
+	case old == nil && byLeader:
+		return protocol.Errorf(protocol.ErrInvalidRequest, "The share partition is not initialized; join the group and subscribe to the topic.")
+	case old == nil:
+	case old.undecodable && r.Operation != Initialize && r.Operation != Delete:
+		return protocol.Errorf(protocol.ErrUnknownServerError, "The share partition's record cannot be decoded; reset or delete the group's offsets.")
+	case byLeader && r.LeaderEpoch < old.LeaderEpoch:
+		return protocol.Errorf(protocol.ErrFencedLeaderEpoch, "The leader epoch %d is older than %d.", r.LeaderEpoch, old.LeaderEpoch)
+	case hasStateEpoch && r.StateEpoch < old.StateEpoch:
+		return protocol.Errorf(protocol.ErrFencedStateEpoch, "The state epoch %d is older than %d.", r.StateEpoch, old.StateEpoch)
+	}
+	if !m.cfg.Exists(r.Key.Partition) {
+		return protocol.ErrUnknownTopicOrPartition
+	}
+	return nil
+}
+
+func (m *Machine) initialize(nowMs int64, r Request, old *entry) ([]coordinator.Record, error) {
+	next := entry{State: State{StateEpoch: r.StateEpoch, StartOffset: r.StartOffset}, createMs: nowMs, writeMs: nowMs}
+	if r.StartOffset == Unset {
+		next.Complete = Unset
+	}
+	if old != nil {
+		if r.StateEpoch == old.StateEpoch && r.StartOffset == Unset && !old.undecodable {
+			return nil, nil // a retry, which may arrive after acknowledgements
+		}
+		next.snapshotEpoch = old.snapshotEpoch + 1
+	}
+	if err := m.checkGrowth(r.Key, old, &next); err != nil {
+		return nil, err
+	}
+	return []coordinator.Record{snapshotRecord(r.Key, &next)}, nil
+}
+
+func (m *Machine) write(nowMs int64, r Request, old *entry) ([]coordinator.Record, error) {
+	next := *old
+	switch {
+	case r.StartOffset > old.StartOffset:
+		next.StartOffset, next.Complete = r.StartOffset, r.Complete
+	case r.StartOffset == old.StartOffset:
+		next.Complete = max(old.Complete, r.Complete)
+	}
+	written := normalize(r.Batches, next.StartOffset)
+	next.Batches = Merge(old.Batches, written, next.StartOffset)
+	if err := m.checkGrowth(r.Key, old, &next); err != nil {
+		return nil, err
+	}
+	// The update has the merged states, so that Kafka's replay reaches the same result.
+	return m.change(nowMs, r.Key, next, intersect(next.Batches, written)), nil
+}
+
+// change returns the record that leads to next: an update, or a snapshot when one is due.
+func (m *Machine) change(nowMs int64, key Key, next entry, changed []Batch) []coordinator.Record {
+	if next.updates < m.cfg.UpdatesPerSnapshot {
+		return []coordinator.Record{updateRecord(key, &next, changed)}
+	}
+	next.snapshotEpoch, next.createMs, next.writeMs = next.snapshotEpoch+1, nowMs, nowMs
+	return []coordinator.Record{snapshotRecord(key, &next)}
+}
