@@ -23,6 +23,7 @@ type Config struct {
 	Replicas     Replicas
 	Groups       Groups
 	Transactions Transactions
+	Share        Share
 	Network      Network
 	Storage      Storage
 	Telemetry    Telemetry

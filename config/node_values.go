@@ -56,6 +56,7 @@ func (r *reader) config() *Config {
 	}
 	c.Groups = r.groups()
 	c.Transactions = r.transactions()
+	c.Share = r.share()
 	c.Network = r.network()
 	c.Telemetry = r.telemetry()
 	c.Storage = Storage{
@@ -218,14 +219,13 @@ func (r *reader) groups() Groups {
 		CommitTimeout:         r.ms("offsets.commit.timeout.ms"),
 		LoadBytes:             int(r.long("offsets.load.buffer.size")),
 		OffsetsPartitions:     r.int32("offsets.topic.num.partitions"),
-		OffsetsCodec:          r.offsetsCodec(),
+		OffsetsCodec:          r.codec("offsets.topic.compression.codec"),
 		OffsetsReplicas:       int16(r.long("offsets.topic.replication.factor")),
 		OffsetsSegmentBytes:   r.int32("offsets.topic.segment.bytes"),
 	}
 }
 
-func (r *reader) offsetsCodec() int8 {
-	const key = "offsets.topic.compression.codec"
+func (r *reader) codec(key string) int8 {
 	id := r.long(key)
 	if id < 0 || id > 4 {
 		r.warn(key, "expected 0 (none), 1 (gzip), 2 (snappy), 3 (lz4) or 4 (zstd); using 0")

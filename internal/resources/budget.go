@@ -36,9 +36,12 @@ type Budget struct {
 	GroupBytes int64
 	// TransactionBytes is for transactional IDs and the partitions of their transactions.
 	TransactionBytes int64
+	// ShareBytes is for the state of the share coordinator.
+	ShareBytes int64
 	// ProducerStates limits the pairs of producer ID and partition.
 	ProducerStates int
-	// SessionPartitions limits the partitions of all fetch sessions together.
+	// SessionPartitions limits the partitions of all fetch sessions together, and
+	// separately those of all share sessions.
 	SessionPartitions int
 }
 
@@ -55,6 +58,7 @@ func (l Limits) Budget() Budget {
 		CleanerBytes:      l.MemoryBytes / 8,
 		GroupBytes:        l.MemoryBytes / 8,
 		TransactionBytes:  l.MemoryBytes / 16,
+		ShareBytes:        l.MemoryBytes / 32,
 		ProducerStates:    int(l.MemoryBytes / 16 / producerStateBytes),
 		SessionPartitions: int(l.MemoryBytes / 16 / sessionPartitionBytes),
 	}
