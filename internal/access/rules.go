@@ -52,6 +52,17 @@ var rules = map[protocol.ListenerKind]map[kmsg.Key]rule{
 		kmsg.StreamsGroupDescribe:                  typed(describeStreamsGroups),
 		kmsg.StreamsGroupTopologyDescriptionUpdate: asMember(func(r *kmsg.StreamsGroupTopologyDescriptionUpdateRequest) string { return r.Group }),
 
+		kmsg.ShareFetch:                 typed(shareFetch),
+		kmsg.ShareAcknowledge:           typed(shareAcknowledge),
+		kmsg.DescribeShareGroupOffsets:  typed(describeShareOffsets),
+		kmsg.AlterShareGroupOffsets:     typed(alterShareOffsets),
+		kmsg.DeleteShareGroupOffsets:    typed(deleteShareOffsets),
+		kmsg.InitializeShareGroupState:  cluster(clusterAction),
+		kmsg.ReadShareGroupState:        cluster(clusterAction),
+		kmsg.WriteShareGroupState:       cluster(clusterAction),
+		kmsg.DeleteShareGroupState:      cluster(clusterAction),
+		kmsg.ReadShareGroupStateSummary: cluster(clusterAction),
+
 		kmsg.AddPartitionsToTxn:   typed(addPartitionsToTxn),
 		kmsg.AddOffsetsToTxn:      typed(addOffsetsToTxn),
 		kmsg.EndTxn:               typed(endTxn),

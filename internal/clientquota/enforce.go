@@ -55,7 +55,7 @@ func (q *Quotas) serve(ctx context.Context, req *server.Request, rule server.Rul
 	req.Conn.Mute(wait)
 
 	var fetch grant
-	if req.Key == kmsg.Fetch.Int16() {
+	if req.Key == kmsg.Fetch.Int16() || req.Key == kmsg.ShareFetch.Int16() {
 		fetch, _ = r.find(Fetch, req.Conn.Principal, req.ClientID)
 	}
 	if _, mutates := strictSince[kmsg.Key(req.Key)]; wait == 0 && fetch.rate == 0 && !mutates {
@@ -97,7 +97,7 @@ func (q *Quotas) report(answer server.Answer, conn *server.Conn, until time.Time
 			wait = max(wait, time.Duration(ms)*time.Millisecond)
 			resp.SetThrottle(millis(wait))
 		} else if len(a.Parts) > 0 {
-			// Only Fetch encodes its own response, which begins with the throttle time.
+			// Only Fetch and ShareFetch encode their own responses, which begin with the throttle time.
 			binary.BigEndian.PutUint32(a.Parts[0].Bytes, uint32(millis(wait)))
 		}
 		conn.Mute(wait)
@@ -155,7 +155,9 @@ func fromNode(req *server.Request) bool {
 		internal = body.Version >= 4
 	case *kmsg.WriteTxnMarkersRequest, *kmsg.EnvelopeRequest, *kmsg.FetchSnapshotRequest, *kmsg.BrokerRegistrationRequest, *kmsg.BrokerHeartbeatRequest,
 		*kmsg.ControllerRegistrationRequest, *kmsg.AllocateProducerIDsRequest, *kmsg.AlterPartitionRequest,
-		*kmsg.AssignReplicasToDirsRequest, *kmsg.UpdateRaftVoterRequest:
+		*kmsg.AssignReplicasToDirsRequest, *kmsg.UpdateRaftVoterRequest,
+		*kmsg.InitializeShareGroupStateRequest, *kmsg.ReadShareGroupStateRequest, *kmsg.WriteShareGroupStateRequest,
+		*kmsg.DeleteShareGroupStateRequest, *kmsg.ReadShareGroupStateSummaryRequest:
 		internal = true
 	}
 	return internal && req.Allows(kmsg.ACLOperationClusterAction, kmsg.ACLResourceTypeCluster, auth.ClusterName)

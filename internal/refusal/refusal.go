@@ -23,6 +23,7 @@ func Response(req kmsg.Request, code int16, message *string) kmsg.Response {
 	}
 	e.fillRecords(req, resp)
 	e.fillGroups(req, resp)
+	e.fillShares(req, resp)
 	e.fillTransactions(req, resp)
 	e.fillTopics(req, resp)
 	e.fillSettings(req, resp)
