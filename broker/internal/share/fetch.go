@@ -1,0 +1,237 @@
+package share
+
+import (
+	"context"
+	"errors"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/klamm/klamm/broker/internal/inflight"
+	"github.com/klamm/klamm/broker/internal/sharestate"
+	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage"
+)
+
+// FetchRequest is what a member wants from all partitions of its session together.
+type FetchRequest struct {
+	// MaxRecords, Strict and BatchSize are those of inflight.Demand.
+	MaxRecords, BatchSize int64
+	Strict                bool
+	// MaxBytes does not apply to the first batch. The fetch waits until MinBytes can be read,
+	// or until Deadline.
+	MinBytes, MaxBytes int
+	Deadline           time.Time
+	// Authorized says whether the client may read a topic. Only Session.Fetch calls it.
+	Authorized func(topic string) bool
+}
+
+// Fetched is the result for one partition.
+type Fetched struct {
+	Partition sharestate.Partition
+	Err       error
+	Acquired  []inflight.Range
+	// Records holds the acquired records, and is nil if there are none. The caller releases it.
+	Records *storage.Slice
+}
+
+// fetch is one ShareFetch.
+type fetch struct {
+	FetchRequest // the maximums count down
+	session      *Session
+	items        []fetchItem
+	acquired     bool
+	// urgent is set by an error that the client must act on, such as a leader change.
+	urgent bool
+}
+
+type fetchItem struct {
+	Fetched
+	entry     *sessionEntry
+	partition *partition // nil until the first visit, and after an error
+	// version and highWatermark are what the last visit has seen. The latter is replica.Never if
+	// new records would not help.
+	version       uint64
+	highWatermark int64
+}
+
+// Fetch prepares a fetch. The result acquires the records, and returns the partitions that the
+// response must have.
+func (x *Session) Fetch(req FetchRequest) func(context.Context) []Fetched {
+	x.s.mu.Lock()
+	entries, epoch := x.entries, int(x.epoch)
+	x.s.mu.Unlock()
+	f, img := &fetch{FetchRequest: req, session: x, items: make([]fetchItem, len(entries))}, x.s.image.Load()
+	readable := false
+	for i := range f.items {
+		// Each request starts at another partition, so that none starves.
+		it := &f.items[i]
+		it.entry = entries[(epoch%len(entries)+i)%len(entries)]
+		it.Partition = it.entry.id
+		_, it.Err = admit(img, it.Partition, req.Authorized)
+		readable = readable || it.Err == nil
+	}
+	return func(ctx context.Context) []Fetched {
+		if readable && f.MaxRecords > 0 && f.MaxBytes > 0 {
+			f.run(ctx)
+		}
+		return f.results()
+	}
+}
+
+func (f *fetch) run(ctx context.Context) {
+	var waiter *replica.Waiter
+	for ctx.Err() == nil && !f.session.ended.Load() {
+		settings, last := f.session.s.settingsOf(f.session.group), !time.Now().Before(f.Deadline)
+		again := false
+		if last || f.MinBytes <= 1 || f.hasMinBytes(settings) {
+			again = f.acquire(settings)
+		}
+		switch {
+		case f.acquired || f.urgent || last:
+			return
+		case again:
+			continue
+		case waiter == nil:
+			waiter = replica.NewWaiter(len(f.items))
+		}
+		f.wait(ctx, waiter)
+	}
+}
+
+// acquire visits the partitions until the request is satisfied. It reports whether one of them
+// has advanced without yielding records, and should be read again.
+func (f *fetch) acquire(s *settings) (again bool) {
+	for i := 0; i < len(f.items) && f.MaxRecords > 0 && f.MaxBytes > 0; i++ {
+		it := &f.items[i]
+		demand := inflight.Demand{Member: f.session.member, MaxRecords: f.MaxRecords, Strict: f.Strict, BatchSize: f.BatchSize}
+		from, read, ok := f.read(it, s, demand, f.MaxBytes)
+		if !ok {
+			continue
+		}
+		if it.Acquired = it.partition.acquire(f.session, demand, s.Rules, from, read); len(it.Acquired) > 0 {
+			f.keep(it, read)
+			continue
+		}
+		if again = true; read.Records != nil {
+			read.Records.Release()
+		}
+	}
+	return again
+}
+
+// hasMinBytes reports whether the partitions have MinBytes that could be acquired.
+func (f *fetch) hasMinBytes(s *settings) bool {
+	missing := f.MinBytes
+	for i := range f.items {
+		_, read, ok := f.read(&f.items[i], s, inflight.Demand{MaxRecords: math.MaxInt32}, missing)
+		if !ok {
+			continue
+		}
+		if read.Records == nil {
+			return true // the log start offset has moved
+		}
+		missing -= read.Records.Size()
+		more := read.Records.NextOffset() < read.Limit // waiting would not add to this read
+		read.Records.Release()
+		if missing <= 0 || more {
+			return true
+		}
+	}
+	return false
+}
+
+// read reads the next available records of a partition. It returns false if there are none.
+func (f *fetch) read(it *fetchItem, s *settings, demand inflight.Demand, maxBytes int) (from int64, read replica.Outline, ok bool) {
+	next := f.plan(it, s, demand)
+	if it.version, it.highWatermark = next.version, replica.Never; !next.ok {
+		return 0, read, false
+	}
+	read, err := it.partition.log.ReadOutline(it.partition.leaderEpoch, storage.OutlineRequest{
+		From: next.from, To: next.to, MaxBytes: maxBytes, MinOneBatch: !f.acquired, ReadCommitted: s.readCommitted,
+	})
+	if err != nil {
+		if protocol.IsBug(err) {
+			it.partition.warn(err).Msg("failed to read records for a share group")
+		}
+		f.fail(it, leaderError(err))
+		return 0, read, false
+	}
+	it.highWatermark = read.HighWatermark
+	return next.from, read, read.Records != nil || next.from < read.LogStartOffset
+}
+
+// plan finds the item's share partition, and what to read from it.
+func (f *fetch) plan(it *fetchItem, s *settings, demand inflight.Demand) plan {
+	for it.Err == nil {
+		var next plan
+		var err error
+		if it.partition == nil {
+			it.partition, err = f.session.partitionOf(it.entry)
+		}
+		if err == nil {
+			next, err = it.partition.plan(demand, s.Rules)
+		}
+		switch {
+		case err == nil:
+			return next
+		case errors.Is(err, errUnloaded), errors.Is(err, protocol.ErrCoordinatorNotAvailable):
+			it.partition = nil // load it again; Java's consumer takes the second error for fatal
+		default:
+			f.fail(it, err)
+		}
+	}
+	return plan{}
+}
+
+func (f *fetch) fail(it *fetchItem, err error) {
+	it.Err, it.partition = err, nil
+	f.urgent = f.urgent || protocol.CodeOf(err) == protocol.ErrNotLeaderForPartition
+}
+
+// keep adds the batches with the item's acquired records to the response.
+func (f *fetch) keep(it *fetchItem, read replica.Outline) {
+	holding := func(offset int64) storage.BatchOutline {
+		return read.Batches[slices.IndexFunc(read.Batches, func(b storage.BatchOutline) bool { return b.Last >= offset })]
+	}
+	it.Records = read.Records
+	it.Records.Narrow(holding(it.Acquired[0].First), holding(it.Acquired[len(it.Acquired)-1].Last))
+	f.acquired, f.MaxBytes = true, f.MaxBytes-it.Records.Size()
+	for _, r := range it.Acquired {
+		f.MaxRecords -= r.Last - r.First + 1
+	}
+	it.partition.log.Traffic().Add(replica.BytesOut, int64(it.Records.Size()))
+}
+
+// wait returns when a partition may have records, or at the deadline.
+func (f *fetch) wait(ctx context.Context, w *replica.Waiter) {
+	for i := range f.items {
+		it := &f.items[i]
+		if it.partition == nil {
+			continue
+		}
+		if it.partition.park(w, it.version); it.highWatermark != replica.Never {
+			w.Park(it.partition.log, replica.Condition{HighWatermark: it.highWatermark + 1, LEO: replica.Never, LeaderEpoch: it.partition.leaderEpoch})
+		}
+	}
+	w.Wait(ctx, f.Deadline)
+	for i := range f.items {
+		if p := f.items[i].partition; p != nil {
+			p.unpark(w)
+		}
+	}
+}
+
+// results returns the partitions with records or errors, and those that are new in the
+// session or have recovered from an error.
+func (f *fetch) results() []Fetched {
+	var results []Fetched
+	for i := range f.items {
+		it := &f.items[i]
+		if reported := it.entry.reported.Swap(it.Err == nil); !reported || it.Err != nil || it.Records != nil {
+			results = append(results, it.Fetched)
+		}
+	}
+	return results
+}

@@ -1,0 +1,81 @@
+package share
+
+import (
+	"context"
+	"errors"
+	"math"
+	"testing"
+	"testing/synctest"
+
+	"github.com/rs/zerolog"
+
+	"github.com/klamm/klamm/broker/internal/sharestate"
+	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/protocol"
+)
+
+func partitions(indexes ...int32) (ids []sharestate.Partition) {
+	for _, index := range indexes {
+		ids = append(ids, sharestate.Partition{Index: index})
+	}
+	return ids
+}
+
+func newTestService() *Service {
+	return New(Config{Share: config.Share{MaxSessions: 2}, SessionPartitions: 4, Static: config.FromMap(nil)}, zerolog.Nop())
+}
+
+// expecter returns a function that checks the error of Open or Continue.
+func expecter(t *testing.T) func(want error) func(*Session, error) *Session {
+	return func(want error) func(*Session, error) *Session {
+		return func(x *Session, err error) *Session {
+			if t.Helper(); !errors.Is(err, want) {
+				t.Fatalf("got %v, want %v", err, want)
+			}
+			return x
+		}
+	}
+}
+
+func TestSessionsAndTheirPartitionsAreLimited(t *testing.T) {
+	s, expect := newTestService(), expecter(t)
+	a := expect(nil)(s.Open(t.Context(), "g", "a", partitions(0, 1, 1)))
+	expect(protocol.ErrShareSessionLimitReached)(s.Open(t.Context(), "other", "b", partitions(0, 1, 2)))
+	b := expect(nil)(s.Open(t.Context(), "g", "b", partitions(0, 1)))
+	expect(protocol.ErrShareSessionLimitReached)(s.Open(t.Context(), "g", "c", nil))
+	expect(protocol.ErrShareSessionLimitReached)(s.Continue("g", "a", 1, partitions(2), nil))
+	expect(nil)(s.Continue("g", "a", 1, partitions(1), partitions(0)))
+	expect(nil)(s.Continue("g", "a", 2, partitions(2), nil))
+	a.Close()
+	b.Close()
+	if stats := s.Stats(); stats.Sessions != 0 || stats.SessionPartitions != 0 || len(s.groups) != 0 {
+		t.Errorf("%+v and %d groups are left", stats, len(s.groups))
+	}
+}
+
+func TestSessionEpochWrapsAround(t *testing.T) {
+	s, expect := newTestService(), expecter(t)
+	expect(nil)(s.Open(t.Context(), "g", "a", nil)).epoch = math.MaxInt32
+	expect(protocol.ErrInvalidShareSessionEpoch)(s.Continue("g", "a", 1, nil, nil))
+	expect(nil)(s.Continue("g", "a", math.MaxInt32, nil, nil))
+	expect(nil)(s.Continue("g", "a", 1, nil, nil))
+}
+
+func TestSessionEndsOnlyWithItsOwnConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, expect := newTestService(), expecter(t)
+		first, closeFirst := context.WithCancel(t.Context())
+		second, closeSecond := context.WithCancel(t.Context())
+		expect(nil)(s.Open(first, "g", "a", partitions(0)))
+		expect(nil)(s.Open(second, "g", "a", partitions(0)))
+		closeFirst()
+		synctest.Wait()
+		expect(nil)(s.Continue("g", "a", 1, nil, nil))
+		closeSecond()
+		synctest.Wait()
+		expect(protocol.ErrShareSessionNotFound)(s.Continue("g", "a", 2, nil, nil))
+		if stats := s.Stats(); stats.Evictions != 1 || stats.SessionPartitions != 0 {
+			t.Errorf("%+v", stats)
+		}
+	})
+}
