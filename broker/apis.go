@@ -28,6 +28,8 @@ type APIConfig struct {
 	InternalTopics *brokerapi.AutoCreate
 	// Transactions, if set, adds the APIs of transactions. See also Transactions.Produce.
 	Transactions *Transactions
+	// Shares, if set, has FindCoordinator find share coordinators. See also Shares.Handlers.
+	Shares *Shares
 	// TokenSecretKey is delegation.token.secret.key; empty disables tokens.
 	TokenSecretKey string
 	// KRaftVersion returns the finalized kraft.version; nil = 0.
@@ -54,6 +56,9 @@ func (b *Broker) APIs(cfg APIConfig) []server.API {
 	}
 	if cfg.Transactions != nil {
 		admin.Transactions = cfg.Transactions.service
+	}
+	if cfg.Shares != nil {
+		admin.Shares = cfg.Shares.service
 	}
 	apis := append([]server.API{api.ApiVersions(env), api.DescribeCluster(env), api.DescribeACLs(env), api.DescribeConfigs(env)}, admin.APIs()...)
 	return append(append(apis, cfg.Data...), cfg.Groups...)

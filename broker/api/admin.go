@@ -9,6 +9,7 @@ import (
 
 	shared "github.com/klamm/klamm/api"
 	"github.com/klamm/klamm/broker/controllerclient"
+	"github.com/klamm/klamm/broker/internal/share"
 	"github.com/klamm/klamm/broker/internal/txn"
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/metadata"
@@ -69,7 +70,9 @@ type Admin struct {
 	InternalTopics *AutoCreate
 	// Transactions is set by broker.APIs. Without it there is no transaction coordinator.
 	Transactions *txn.Service
-	Log          zerolog.Logger
+	// Shares is set by broker.APIs. Without it there is no share coordinator.
+	Shares *share.Service
+	Log    zerolog.Logger
 }
 
 // APIs returns what the server serves by this handler.

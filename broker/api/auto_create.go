@@ -161,6 +161,8 @@ func (a *AutoCreate) logRefusal(t kmsg.CreateTopicsResponseTopic) {
 		event.Msg("consumer groups are unavailable: offsets.topic.replication.factor exceeds the number of brokers; start more brokers or lower it")
 	case t.Topic == protocol.TransactionStateTopic:
 		event.Msg("transactions are unavailable: transaction.state.log.replication.factor exceeds the number of brokers; start more brokers or lower it")
+	case t.Topic == protocol.ShareGroupStateTopic:
+		event.Msg("share groups are unavailable: share.coordinator.state.topic.replication.factor exceeds the number of brokers; start more brokers or lower it")
 	default:
 		event.Msg("failed to auto-create the topic: default.replication.factor exceeds the number of brokers")
 	}

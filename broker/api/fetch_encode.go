@@ -228,6 +228,17 @@ type nodeEndpoint struct {
 	rack *string
 }
 
+func (w *fetchWriter) endpoints(nodes []nodeEndpoint) {
+	w.length(len(nodes))
+	for _, n := range nodes {
+		w.int32(int32(n.id))
+		w.string(n.host)
+		w.int32(n.port)
+		w.nullableString(n.rack)
+		w.noTags()
+	}
+}
+
 // trailer ends the body.
 func (w *fetchWriter) trailer(nodes []nodeEndpoint) {
 	w.endTopic()
@@ -241,14 +252,7 @@ func (w *fetchWriter) trailer(nodes []nodeEndpoint) {
 	w.buf = append(w.buf, 1, 0) // one tag, number 0
 	// The size comes first: write the array behind it and move it into place.
 	at := len(w.buf)
-	w.length(len(nodes))
-	for _, n := range nodes {
-		w.int32(int32(n.id))
-		w.string(n.host)
-		w.int32(n.port)
-		w.nullableString(n.rack)
-		w.noTags()
-	}
+	w.endpoints(nodes)
 	body := append([]byte(nil), w.buf[at:]...)
 	w.buf = binary.AppendUvarint(w.buf[:at], uint64(len(body)))
 	w.buf = append(w.buf, body...)

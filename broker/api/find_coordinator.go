@@ -2,8 +2,6 @@ package api
 
 import (
 	"context"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -11,6 +9,7 @@ import (
 	shared "github.com/klamm/klamm/api"
 	"github.com/klamm/klamm/broker/controllerclient"
 	"github.com/klamm/klamm/broker/coordinator"
+	"github.com/klamm/klamm/broker/internal/sharestate"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
@@ -38,7 +37,7 @@ const internalTopicWait = 3 * time.Second
 // coordinators' topic if necessary.
 func (a *Admin) findCoordinator(ctx context.Context, req *server.Request) server.Answer {
 	body := req.Body.(*kmsg.FindCoordinatorRequest)
-	listener, topic := req.Conn.Listener, a.coordinatorTopic(ctx, coordinatorKind(body))
+	listener, topic := req.Conn.Listener, a.coordinatorTopic(ctx, body)
 	answer := func() server.Answer { return server.Answer{Response: a.coordinators(body, topic, listener)} }
 	if topic == "" || a.InternalTopics == nil || body.Version >= 4 && len(body.CoordinatorKeys) == 0 {
 		return answer()
@@ -61,13 +60,15 @@ func (a *Admin) findCoordinator(ctx context.Context, req *server.Request) server
 	}})
 }
 
-// coordinatorTopic returns the topic of a kind of coordinator, or "" if there are none.
-func (a *Admin) coordinatorTopic(ctx context.Context, kind int8) string {
-	switch {
+// coordinatorTopic returns the topic of the coordinators that are asked for, or "" if there are none.
+func (a *Admin) coordinatorTopic(ctx context.Context, req *kmsg.FindCoordinatorRequest) string {
+	switch kind := coordinatorKind(req); {
 	case kind == groupCoordinator:
 		return protocol.OffsetsTopic
 	case kind == transactionCoordinator && a.Transactions != nil && a.Transactions.Available(ctx) == nil:
 		return protocol.TransactionStateTopic
+	case kind == shareCoordinator && req.Version >= 6 && a.Shares != nil && a.Shares.Enabled():
+		return protocol.ShareGroupStateTopic
 	}
 	return ""
 }
@@ -81,7 +82,7 @@ func coordinatorKind(req *kmsg.FindCoordinatorRequest) int8 {
 }
 
 // coordinators responds with COORDINATOR_NOT_AVAILABLE if there is no coordinator that the
-// client can reach, as for all share groups. Clients retry until their own timeout.
+// client can reach. Clients retry until their own timeout.
 func (a *Admin) coordinators(req *kmsg.FindCoordinatorRequest, topic, listener string) *kmsg.FindCoordinatorResponse {
 	resp := kmsg.NewPtrFindCoordinatorResponse()
 	resp.Version = req.Version
@@ -105,13 +106,17 @@ func (a *Admin) coordinators(req *kmsg.FindCoordinatorRequest, topic, listener s
 		// Texts are Kafka's: empty, but for a kind that it can not make out.
 		text := ""
 		c.ErrorMessage = &text
+		shareKey, isShareKey := sharestate.ParseKey(key)
 		switch {
 		case !known:
 			text = shared.InvalidRequestText
 			c.ErrorCode = int16(protocol.ErrInvalidRequest)
-		case kind == shareCoordinator && (req.Version < 6 || !sharePartitionKey(key)):
+		case kind == shareCoordinator && (req.Version < 6 || !isShareKey):
 			c.ErrorCode = int16(protocol.ErrInvalidRequest)
 		default:
+			if kind == shareCoordinator {
+				key = shareKey.String() // "g:ID:+1" has the coordinator of "g:ID:1"
+			}
 			c.ErrorCode = int16(protocol.ErrCoordinatorNotAvailable)
 			if id, ep, ok := a.coordinator(topic, key, listener); ok {
 				c.ErrorCode = int16(protocol.None)
@@ -140,17 +145,4 @@ func (a *Admin) coordinator(topicName, key, listener string) (id protocol.NodeID
 	}
 	ep, ok = shared.Endpoint(b.Endpoints, listener)
 	return b.ID, ep, ok
-}
-
-// sharePartitionKey tells whether s is GROUP:TOPIC-ID:PARTITION (KIP-932).
-func sharePartitionKey(s string) bool {
-	parts := strings.Split(s, ":")
-	if len(parts) != 3 || parts[0] == "" {
-		return false
-	}
-	if _, err := protocol.ParseUUID(parts[1]); err != nil {
-		return false
-	}
-	_, err := strconv.ParseInt(parts[2], 10, 32)
-	return err == nil
 }

@@ -39,6 +39,7 @@ type brokerHalf struct {
 	groupImage   atomic.Pointer[cluster.Image] // published before the broker's own
 	rebalances   group.Rebalances
 	transactions *broker.Transactions
+	shares       *broker.Shares
 	throttles    throttles
 	broker       *broker.Broker
 }
@@ -106,6 +107,8 @@ func (h *brokerHalf) build(below *stage, meta *metadata, moved func() <-chan str
 		return h.replicas.RunMoves(ctx)
 	}, func(ctx context.Context) error {
 		return h.transactions.Run(ctx)
+	}, func(ctx context.Context) error {
+		return h.shares.Run(ctx)
 	})
 	b := broker.Config{
 		NodeID:              cfg.Node.ID,
@@ -136,6 +139,7 @@ func (h *brokerHalf) build(below *stage, meta *metadata, moved func() <-chan str
 	}
 	h.broker = broker.New(b, h.n.asked)
 	h.transactions = h.newTransactions()
+	h.shares = h.newShares()
 	return nil
 }
 
@@ -178,6 +182,7 @@ func (h *brokerHalf) Apply(delta *cluster.Delta, img *cluster.Image) {
 	h.applyConfigs(delta, img)
 	h.replicas.Apply(delta, img)
 	h.recheckThrottle(delta)
+	h.shares.Apply(delta, img) // first, because groups may initialize share partitions of new topics
 	h.applyGroups(delta, img)
 	h.transactions.Apply(delta, img)
 }

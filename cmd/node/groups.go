@@ -106,5 +106,7 @@ func (h *brokerHalf) serveGroups(cfg *broker.APIConfig) {
 	groups := brokerapi.NewGroups(h.broker, h.groups, h.n.asked)
 	groups.Forward = h.requests
 	groups.Disabled = map[string]bool{group.Consumer: h.n.cfg.Groups.DisableConsumer, group.Streams: h.n.cfg.Groups.DisableStreams}
-	cfg.Groups = groups.APIs()
+	shares := h.shares.Handlers(groups, int(h.n.cfg.Broker.FetchMaxBytes), h.n.quotas)
+	groups.Shares, cfg.Shares = shares, h.shares
+	cfg.Groups = append(groups.APIs(), shares.APIs()...)
 }

@@ -4,15 +4,10 @@ package main
 
 import (
 	"path/filepath"
-	"regexp"
-	"slices"
 	"testing"
 
 	"github.com/klamm/klamm/integration/harness"
 )
-
-// unsupported matches the scenarios that need the newer group protocols.
-var unsupported = regexp.MustCompile(`^(group-share)/`)
 
 func TestKlammRespondsLikeKafka(t *testing.T) {
 	files, err := filepath.Glob("scenarios/*.txt")
@@ -23,7 +18,6 @@ func TestKlammRespondsLikeKafka(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	list = slices.DeleteFunc(list, func(s scenario) bool { return unsupported.MatchString(s.name) })
 	n := harness.Configured(t, "", "group.initial.rebalance.delay.ms=0")
 	n.Configure("advertised.listeners=PLAINTEXT://" + n.Address) // as when the responses were recorded
 	n.Format()

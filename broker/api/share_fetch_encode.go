@@ -1,0 +1,121 @@
+package api
+
+import (
+	"bytes"
+	"slices"
+	"time"
+
+	"github.com/klamm/klamm/broker/internal/share"
+	"github.com/klamm/klamm/broker/internal/sharestate"
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/server"
+)
+
+// shareFetchResponse collects the partitions of a ShareFetch response.
+type shareFetchResponse struct {
+	partitions []*shareFetchPartition
+	index      map[sharestate.Partition]*shareFetchPartition
+}
+
+type shareFetchPartition struct {
+	share.Fetched
+	acknowledgeErr error
+}
+
+// partition returns a partition's entry, which it adds if necessary.
+func (r *shareFetchResponse) partition(id sharestate.Partition) *shareFetchPartition {
+	if r.index == nil {
+		r.index = make(map[sharestate.Partition]*shareFetchPartition)
+	}
+	p := r.index[id]
+	if p == nil {
+		p = &shareFetchPartition{Fetched: share.Fetched{Partition: id}}
+		r.index[id], r.partitions = p, append(r.partitions, p)
+	}
+	return p
+}
+
+// encode writes the body in pieces, so that the records go from file to socket. Versions 1 and
+// 2 have the same flexible layout:
+//
+//	throttle time int32, error code int16, error message, lock timeout int32
+//	topics          array of (id uuid, partitions)
+//	  partition int32, error code and message, acknowledgement error code and message
+//	  leader        id int32, epoch int32
+//	  records       bytes
+//	  acquired      array of (first offset int64, last offset int64, delivery count int16)
+//	node endpoints  array of (id int32, host, port int32, rack)
+func (r *shareFetchResponse) encode(lock time.Duration, img *metadata.Image, listener string) []server.Part {
+	slices.SortStableFunc(r.partitions, func(a, b *shareFetchPartition) int {
+		return bytes.Compare(a.Partition.TopicID[:], b.Partition.TopicID[:])
+	})
+	var topics [][]*shareFetchPartition
+	for rest := r.partitions; len(rest) > 0; {
+		n := 1
+		for n < len(rest) && rest[n].Partition.TopicID == rest[0].Partition.TopicID {
+			n++
+		}
+		topics, rest = append(topics, rest[:n]), rest[n:]
+	}
+	w := &fetchWriter{flexible: true, buf: make([]byte, 0, fetchHeaderSize+len(r.partitions)*(fetchTopicSize+fetchPartitionSize))}
+	w.int32(0)
+	w.result(nil)
+	w.int32(int32(lock.Milliseconds()))
+	w.length(len(topics))
+	var leaders leaderEndpoints
+	for _, partitions := range topics {
+		w.buf = append(w.buf, partitions[0].Partition.TopicID[:]...)
+		w.length(len(partitions))
+		for _, p := range partitions {
+			leader, epoch := leaders.redirect(img, p.Partition, listener, p.Err)
+			p.encode(w, leader, epoch)
+		}
+		w.noTags()
+	}
+	w.endpoints(leaders.endpoints)
+	w.noTags()
+	return w.finish()
+}
+
+func (p *shareFetchPartition) encode(w *fetchWriter, leader, leaderEpoch int32) {
+	w.int32(p.Partition.Index)
+	w.result(p.Err)
+	w.result(p.acknowledgeErr)
+	w.int32(leader)
+	w.int32(leaderEpoch)
+	w.noTags()
+	if p.Records == nil {
+		w.records(nil)
+	} else {
+		w.records(p.Records)
+	}
+	w.length(len(p.Acquired))
+	for _, r := range p.Acquired {
+		w.int64(r.First)
+		w.int64(r.Last)
+		w.int16(r.DeliveryCount)
+		w.noTags()
+	}
+	w.noTags()
+}
+
+// result writes an error code and its message.
+func (w *fetchWriter) result(err error) {
+	w.int16(int16(protocol.CodeOf(err)))
+	w.nullableString(protocol.MessageOf(err))
+}
+
+// redirect returns the leader and its epoch if err says that this broker is not the leader.
+// Otherwise it returns zeros, as Kafka does.
+func (l *leaderEndpoints) redirect(img *metadata.Image, id sharestate.Partition, listener string, err error) (leader, epoch int32) {
+	if protocol.CodeOf(err) != protocol.ErrNotLeaderForPartition {
+		return 0, 0
+	}
+	topic, ok := img.TopicByID(id.TopicID)
+	if !ok {
+		return -1, -1
+	}
+	node, leaderEpoch := l.add(img, topic.Name, id.Index, listener)
+	return int32(node), int32(leaderEpoch)
+}

@@ -1,0 +1,74 @@
+package api
+
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/broker/coordinator/group"
+	"github.com/klamm/klamm/broker/internal/share"
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/server"
+)
+
+// Shares serves the APIs of share groups, apart from their membership. broker.Shares makes one.
+type Shares struct {
+	Service *share.Service
+	Image   func() *metadata.Image
+	// Groups has the group coordinator, which knows the share partitions of each group.
+	Groups *Groups
+	// MaxBytes is fetch.max.bytes, and Quota applies consumer_byte_rate.
+	MaxBytes int
+	Quota    FetchQuota
+}
+
+// APIs returns what the server serves by these handlers.
+func (h *Shares) APIs() []server.API {
+	return []server.API{
+		server.Serve(kmsg.ShareFetch, h.fetch),
+		server.Serve(kmsg.ShareAcknowledge, h.acknowledge),
+		server.Serve(kmsg.DescribeShareGroupOffsets, h.describeOffsets),
+		server.Serve(kmsg.AlterShareGroupOffsets, h.alterOffsets),
+		server.Serve(kmsg.DeleteShareGroupOffsets, h.deleteOffsets),
+		server.Serve(kmsg.InitializeShareGroupState, h.state),
+		server.Serve(kmsg.ReadShareGroupState, h.state),
+		server.Serve(kmsg.WriteShareGroupState, h.state),
+		server.Serve(kmsg.DeleteShareGroupState, h.state),
+		server.Serve(kmsg.ReadShareGroupStateSummary, h.state),
+	}
+}
+
+// state serves the share coordinator's APIs.
+func (h *Shares) state(_ context.Context, req *server.Request) server.Answer {
+	respond := h.Service.Serve(req.Body)
+	return server.Answer{Wait: func(ctx context.Context) server.Answer { return server.Answer{Response: respond(ctx)} }}
+}
+
+// ask hands an event to a group's coordinator on this broker, and waits for the reply.
+func (h *Shares) ask(ctx context.Context, groupID string, event any) (any, error) {
+	answer, err := h.Groups.await(ctx, h.Groups.submit(h.Image(), groupID, event))
+	if err != nil && ctx.Err() != nil {
+		err = protocol.ErrCoordinatorNotAvailable
+	}
+	return answer, err
+}
+
+// Initialize implements ShareState.
+func (h *Shares) Initialize(req *kmsg.InitializeShareGroupStateRequest) {
+	h.Service.Go(req, func(resp kmsg.Response) {
+		// If the event is lost, a later heartbeat repeats the request.
+		h.Groups.submit(h.Image(), req.GroupID, group.SharesInitialized{Request: req, Response: resp.(*kmsg.InitializeShareGroupStateResponse)})
+	})
+}
+
+// Delete implements ShareState.
+func (h *Shares) Delete(ctx context.Context, req *kmsg.DeleteShareGroupStateRequest) error {
+	failed := h.Service.Delete(ctx, req)
+	for _, t := range req.Topics {
+		if err := failed[t.TopicID]; err != nil {
+			return err
+		}
+	}
+	return nil
+}

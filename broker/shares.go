@@ -1,0 +1,77 @@
+package broker
+
+import (
+	"context"
+	"strconv"
+
+	brokerapi "github.com/klamm/klamm/broker/api"
+	"github.com/klamm/klamm/broker/controllerclient"
+	"github.com/klamm/klamm/broker/internal/share"
+	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/protocol"
+)
+
+// SharesConfig is what a broker needs for share groups.
+type SharesConfig struct {
+	config.Share
+	// Static are the keys of server.properties.
+	Static config.Lookup
+	// MemoryBytes limits the state of the share coordinator, and SessionPartitions the
+	// partitions of all share sessions together.
+	MemoryBytes       int64
+	SessionPartitions int
+	// Replicas is first called after Config.Load.
+	Replicas func() *replica.Manager
+	// Topics creates __share_group_state and dead-letter topics. It must not run yet.
+	Topics *brokerapi.AutoCreate
+	// Dial connects to a broker's inter-broker listener.
+	Dial func(ctx context.Context, broker protocol.NodeID) (PeerConn, error)
+}
+
+// Shares is a broker's part in share groups, as share coordinator and as partition leader.
+type Shares struct {
+	broker  *Broker
+	service *share.Service
+}
+
+// ShareStats is what an operator watches of share groups.
+type ShareStats share.Stats
+
+// NewShares returns what APIConfig.Shares needs. Its Run belongs to Config.Background, and its
+// Apply to Config.Replicas.
+func (b *Broker) NewShares(cfg SharesConfig) *Shares {
+	cfg.Topics.Internal(protocol.ShareGroupStateTopic, brokerapi.InternalTopic{
+		Partitions: cfg.Partitions, Replicas: cfg.Share.Replicas,
+		Configs: map[string]string{
+			"cleanup.policy":      "delete",
+			"compression.type":    "producer",
+			"min.insync.replicas": strconv.Itoa(int(cfg.MinISR)),
+			"retention.ms":        "-1",
+			"segment.bytes":       strconv.Itoa(int(cfg.SegmentBytes)),
+		},
+	})
+	return &Shares{b, share.New(share.Config{
+		Share: cfg.Share, Node: b.cfg.NodeID, Static: cfg.Static, MemoryBytes: cfg.MemoryBytes, SessionPartitions: cfg.SessionPartitions,
+		Replicas: cfg.Replicas, Dial: cfg.Dial, CreateTopic: cfg.Topics.CreateNow,
+		CreateStateTopic: func() {
+			cfg.Topics.Add([]string{protocol.ShareGroupStateTopic}, controllerclient.Origin{Self: true})
+		},
+	}, b.baseLog)}
+}
+
+// Run does the background work until ctx ends.
+func (s *Shares) Run(ctx context.Context) error { return s.service.Run(ctx) }
+
+// Apply follows the metadata, after the replicas have.
+func (s *Shares) Apply(delta *metadata.Delta, img *metadata.Image) { s.service.Apply(delta, img) }
+
+// Stats returns the current numbers.
+func (s *Shares) Stats() ShareStats { return ShareStats(s.service.Stats()) }
+
+// Handlers returns the handlers of the APIs that groups does not serve, which are also its
+// ShareState. maxBytes and quota limit the responses of ShareFetch.
+func (s *Shares) Handlers(groups *brokerapi.Groups, maxBytes int, quota brokerapi.FetchQuota) *brokerapi.Shares {
+	return &brokerapi.Shares{Service: s.service, Image: s.broker.Image, Groups: groups, MaxBytes: maxBytes, Quota: quota}
+}
