@@ -86,10 +86,6 @@ func (t *turn) groupWaits(g *modernGroup) (waits []explain.Wait) {
 
 // memberWaits lists first the members that hold up others.
 func (t *turn) memberWaits(g *modernGroup) []explain.Wait {
-	units := "partitions"
-	if g.kind == Streams {
-		units = "tasks"
-	}
 	var blocking, others []explain.Wait
 	for _, m := range g.sortedMembers() {
 		wait := explain.Wait{Member: explainMember(m.id, m.instance, m.clientID, m.clientHost), Deadline: m.lastHeartbeat.Add(t.sessionTimeout(g, m))}
@@ -102,10 +98,10 @@ func (t *turn) memberWaits(g *modernGroup) []explain.Wait {
 			wait.For = "to return; it has left as a static member"
 			blocking = append(blocking, wait)
 		case m.phase == unrevoked:
-			wait.For = fmt.Sprintf("to give up %d %s", len(m.revoking), units)
+			wait.For = "to give up " + g.countUnits(m.revoking)
 			blocking = append(blocking, wait)
 		case m.epoch != g.assignmentEpoch && len(surplus) > 0 && g.kind != Share:
-			wait.For = fmt.Sprintf("to send a heartbeat, and then to give up %d %s", len(surplus), units)
+			wait.For = "to send a heartbeat, and then to give up " + g.countUnits(surplus)
 			blocking = append(blocking, wait)
 		case m.epoch != g.assignmentEpoch, m.phase != settled && !g.isBlocked(m):
 			wait.For = "to send a heartbeat and receive its assignment"
@@ -113,6 +109,17 @@ func (t *turn) memberWaits(g *modernGroup) []explain.Wait {
 		}
 	}
 	return slices.Concat(blocking, others)
+}
+
+func (g *modernGroup) countUnits(a assignment) string {
+	noun := "partition"
+	if g.kind == Streams {
+		noun = "task"
+	}
+	if len(a) == 1 {
+		return "1 " + noun
+	}
+	return fmt.Sprintf("%d %ss", len(a), noun)
 }
 
 // isBlocked reports whether another member still owns a unit of m's target.

@@ -102,7 +102,7 @@ type modernMember struct {
 	progress
 
 	// Not persisted.
-	changes               int // counts its replayed records
+	changes               int // counts its requests and replayed records
 	lastHeartbeat         time.Time
 	deadline              time.Time // for its part in a rebalance; zero if there is none
 	taskOffsets, taskEnds []kmsg.TaskOffset

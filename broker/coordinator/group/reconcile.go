@@ -14,6 +14,7 @@ func (t *turn) advance(name string, c claim, resubscribed bool, respond func(*tu
 		g := t.modern[name]
 		m := g.members[c.member]
 		t.restartSession(g, m)
+		m.changes++
 		changes := m.changes
 		t.maybeAssign(g, func(t *turn) {
 			if t.modern[name] != g || g.members[m.id] != m || m.changes != changes {
@@ -71,8 +72,10 @@ func (g *modernGroup) reconcile(m *modernMember, owned ownership, resubscribed b
 
 // approach is reconcile for a member that owns no more than m.assigned.
 func (g *modernGroup) approach(m *modernMember, target assignment, owned ownership) progress {
+	// A static member's successor may run in a process that already has one of its tasks.
+	held, _ := m.assigned.split(func(u unit) bool { return m.epoch != joinEpoch || g.isFree(m, u) })
 	// A standby task keeps running until it can become the active one.
-	kept, dropped := m.assigned.split(func(u unit) bool { return target.has(u) || target.has(u.as(active)) })
+	kept, dropped := held.split(func(u unit) bool { return target.has(u) || target.has(u.as(active)) })
 	if len(dropped) > 0 && owned.mayOwn(dropped) {
 		// An active task becomes a standby without being closed.
 		demoted, _ := target.split(func(u unit) bool { return u.role == standby && dropped.has(u.as(active)) })

@@ -13,6 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/broker/coordinator"
+	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -29,6 +31,14 @@ type script struct {
 	out    strings.Builder
 	// answers are those since it was emptied; nil: not kept.
 	answers map[coordinator.Token]string
+	onReply func(coordinator.Reply)
+	quiet   bool // nothing is printed
+
+	image        *metadata.Image
+	static       map[string]string
+	tasks        []func() any
+	holdsTasks   bool
+	initializing *kmsg.InitializeShareGroupStateRequest // the last one
 }
 
 type pendingTimer struct {
@@ -43,14 +53,18 @@ func newScript() *script {
 			InitialRebalanceDelay: 3 * time.Second, MinSessionTimeout: 6 * time.Second, MaxSessionTimeout: 30 * time.Minute,
 			MaxSize: 1000, MaxMetadataBytes: 10, Retention: 24 * time.Hour, RetentionCheck: 10 * time.Minute,
 		},
-		now: time.UnixMilli(1_000_000),
+		now: time.UnixMilli(1_000_000), image: metadata.Empty(), static: map[string]string{},
 	}
+	s.cfg.Image, s.cfg.Static = func() *metadata.Image { return s.image }, config.FromMap(s.static)
 	s.load()
 	return s
 }
 
 // load makes a machine of what the log holds.
 func (s *script) load() {
+	if s.tasks = nil; s.m != nil {
+		s.m.Release()
+	}
 	s.m = NewMachine(s.cfg, zerolog.New(zerolog.ConsoleWriter{Out: &s.out, NoColor: true, PartsExclude: []string{"time"}}).Level(zerolog.Disabled))
 	s.timers = make(map[string]pendingTimer)
 	for _, r := range s.log {
@@ -67,7 +81,9 @@ func (s *script) follow(o coordinator.Outcome) {
 				for _, r := range o.Records {
 					r.Offset = int64(len(s.log))
 					s.log = append(s.log, r)
-					fmt.Fprintf(&s.out, "%d: %s\n", r.Offset, text(r))
+					if !s.quiet {
+						fmt.Fprintf(&s.out, "%d: %s\n", r.Offset, text(r))
+					}
 					if !o.Applied {
 						s.m.Replay(r)
 					}
@@ -82,19 +98,28 @@ func (s *script) follow(o coordinator.Outcome) {
 			}
 		}
 		for _, r := range o.Replies {
-			text := answerText(r.Answer)
-			switch {
-			case err != nil && o.Then == nil:
-				text = protocol.CodeOf(err).Error()
-			case r.Err != nil:
+			if err != nil && o.Then == nil {
+				r.Answer, r.Err = nil, err
+			}
+			if s.onReply != nil {
+				s.onReply(r)
+				continue
+			}
+			text, ok := s.modernAnswerText(r.Answer)
+			if r.Err != nil {
 				text = protocol.CodeOf(r.Err).Error()
+			} else if !ok {
+				text = answerText(r.Answer)
 			}
 			fmt.Fprintf(&s.out, "#%d %s\n", r.To, text)
 			if s.answers != nil {
 				s.answers[r.To] = text
 			}
 		}
-		if o.Then == nil {
+		if s.tasks = append(s.tasks, o.Tasks...); o.Then == nil {
+			if !s.holdsTasks {
+				s.finishTasks()
+			}
 			return
 		}
 		o = o.Then(err)
@@ -140,7 +165,7 @@ func orNull(s *string) string {
 // text is a record as a person reads it.
 func text(r coordinator.Record) string {
 	var b strings.Builder
-	switch kind := int16(r.Key[0])<<8 | int16(r.Key[1]); kind {
+	switch int16(r.Key[0])<<8 | int16(r.Key[1]) {
 	case offsetKey, oldOffsetKey:
 		var key kmsg.OffsetCommitKey
 		if err := key.ReadFrom(r.Key); err != nil {
@@ -179,7 +204,7 @@ func text(r coordinator.Record) string {
 		}
 		return b.String()
 	default:
-		return fmt.Sprintf("key type %d", kind)
+		return modernRecordText(r)
 	}
 	return b.String() + " gone"
 }
@@ -315,6 +340,19 @@ func consumerMetadata(s string) []byte {
 	return m.AppendTo(nil)
 }
 
+// consumerAssignment is consumerMetadata for "partitions:t-0;t-1".
+func consumerAssignment(s string) []byte {
+	list, ok := strings.CutPrefix(s, "partitions:")
+	if !ok {
+		return []byte(s)
+	}
+	var a kmsg.ConsumerMemberAssignment
+	for text := range strings.SplitSeq(list, ";") {
+		a.Topics = append(a.Topics, kmsg.ConsumerMemberAssignmentTopic{Topic: partition(text).Topic, Partitions: []int32{partition(text).Partition}})
+	}
+	return a.AppendTo(nil)
+}
+
 func (s *script) run(t *testing.T, d *datadriven.TestData) string {
 	s.out.Reset()
 	a := args{t, d}
@@ -334,7 +372,7 @@ func (s *script) run(t *testing.T, d *datadriven.TestData) string {
 		for _, part := range a.list("assign") {
 			p := kmsg.NewSyncGroupRequestGroupAssignment()
 			id, bytes, _ := strings.Cut(part, ":")
-			p.MemberID, p.MemberAssignment = id, []byte(bytes)
+			p.MemberID, p.MemberAssignment = id, consumerAssignment(bytes)
 			req.GroupAssignment = append(req.GroupAssignment, p)
 		}
 		s.call(Sync{Request: req})
@@ -416,7 +454,9 @@ func (s *script) run(t *testing.T, d *datadriven.TestData) string {
 		slices.Sort(lines)
 		s.out.WriteString(strings.Join(lines, ""))
 	default:
-		d.Fatalf(t, "unknown command %s", d.Cmd)
+		if !s.runModern(a, group) {
+			d.Fatalf(t, "unknown command %s", d.Cmd)
+		}
 	}
 	return s.out.String()
 }

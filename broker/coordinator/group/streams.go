@@ -95,7 +95,7 @@ func (t *turn) updateStreamsMember(g *modernGroup, c claim, e StreamsHeartbeat) 
 	t.advance(g.name, c, false, func(t *turn, g *modernGroup, m *modernMember) {
 		g.noteShutdown(req)
 		t.updateTaskOffsets(g, m, req)
-		t.reply(c.to, t.streamsResult(g, m, &before, req))
+		t.reply(c.to, t.streamsResult(g, m, &before, c.owned, req))
 	})
 	return nil
 }
@@ -180,7 +180,7 @@ func (t *turn) updateStreamsEpoch(g *modernGroup, state *streamsState, owned ass
 	return nil
 }
 
-func (t *turn) streamsResult(g *modernGroup, m, before *modernMember, req *kmsg.StreamsGroupHeartbeatRequest) StreamsHeartbeatResult {
+func (t *turn) streamsResult(g *modernGroup, m, before *modernMember, owned ownership, req *kmsg.StreamsGroupHeartbeatRequest) StreamsHeartbeatResult {
 	settings, layout := t.settingsOf(g).Streams, t.layoutOf(&g.streams)
 	resp := &kmsg.StreamsGroupHeartbeatResponse{
 		MemberID: m.id, MemberEpoch: m.epoch, HeartbeatIntervalMillis: t.heartbeatIntervalMs(g), Status: t.streamsStatus(g, m, req.Version),
@@ -188,7 +188,7 @@ func (t *turn) streamsResult(g *modernGroup, m, before *modernMember, req *kmsg.
 	}
 	// A member repeats its tasks after an error, and may have missed the last change.
 	changed := !m.assigned.sameUnits(before.assigned)
-	missed := req.MemberEpoch != before.epoch || req.ActiveTasks != nil && m.phase == unrevoked
+	missed := owned.reported && !owned.units.sameUnits(m.assigned)
 	if changed || missed || req.MemberEpoch == joinEpoch {
 		resp.ActiveTasks, resp.StandbyTasks, resp.WarmupTasks = m.assigned.taskIDs(active), m.assigned.taskIDs(standby), m.assigned.taskIDs(warmup)
 	}
