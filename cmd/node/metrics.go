@@ -20,6 +20,7 @@ import (
 type gauges struct {
 	broker   atomic.Pointer[broker.Broker]
 	half     atomic.Pointer[brokerHalf] // once its logs are loaded
+	lag      atomic.Pointer[broker.LagMonitor]
 	quorum   atomic.Pointer[quorum]
 	follower atomic.Pointer[follower.Follower] // where there is no quorum
 	quotas   atomic.Pointer[clientquota.Quotas]
@@ -77,6 +78,7 @@ func (g *gauges) register(m *telemetry.Metrics) {
 	g.registerCleaner(m)
 	g.registerHealing(m)
 	g.registerGroups(m)
+	g.registerLag(m)
 	g.registerTransactions(m)
 	g.registerSecurity(m)
 	m.Gauge("kafka_server_broker_metadata_metrics_last_applied_record_offset",

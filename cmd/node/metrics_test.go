@@ -80,6 +80,13 @@ func TestMetricsAreKafkas(t *testing.T) {
 	} {
 		elsewhere = append(elsewhere, "kafka_server_socket_server_metrics_"+strings.ReplaceAll(attribute, "-", "_"))
 	}
+	// Attributes of kafka.server:type=group-coordinator-metrics.
+	for _, attribute := range []string{
+		"group-count", "consumer-group-count", "share-group-count", "streams-group-count", "group-completed-rebalance-count",
+		"consumer-group-rebalance-count", "share-group-rebalance-count", "streams-group-rebalance-count",
+	} {
+		elsewhere = append(elsewhere, "kafka_server_group_coordinator_metrics_"+strings.ReplaceAll(attribute, "-", "_"))
+	}
 	m := telemetry.New("test")
 	(&gauges{}).register(m)
 	for _, name := range m.Names() {

@@ -1,0 +1,88 @@
+package lag
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/klamm/klamm/broker/coordinator/group"
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/protocol"
+)
+
+// positionsTimeout bounds the wait for the group coordinator, and that for the share
+// coordinators. Lag is overstated by what a group consumes between then and the reads.
+const positionsTimeout = 2 * time.Second
+
+// Position is how far a group has consumed a partition.
+type Position struct {
+	Partition int32
+	// Offset is the committed offset, or the start offset of a share partition.
+	Offset int64
+	// Completed counts the records after Offset whose delivery to a share group is complete.
+	Completed int64
+}
+
+// progress holds a group's positions in one topic.
+type progress struct {
+	group         string
+	topic         *metadata.Topic
+	active, share bool
+	positions     []Position
+	unknown       bool // some position is
+}
+
+// listPositions returns the progress of the groups in all shards that respond. The offsets
+// of share groups are still missing.
+func (m *Monitor) listPositions(ctx context.Context, img *metadata.Image) (all []progress) {
+	ctx, cancel := context.WithTimeout(ctx, positionsTimeout)
+	defer cancel()
+	for _, call := range m.cfg.Groups.SubmitAll(group.ListOffsets{}) {
+		// A shard fails while it is loading, moving or below min.insync.replicas.
+		if reply, err := call.Wait(ctx); err == nil {
+			for _, g := range reply.([]group.GroupOffsets) {
+				all = appendProgress(all, g, img)
+			}
+		}
+	}
+	return all
+}
+
+// appendProgress splits a group's offsets, which are ordered by topic, and leaves out those
+// of deleted topics.
+func appendProgress(all []progress, g group.GroupOffsets, img *metadata.Image) []progress {
+	first, share := len(all), g.Type == group.Share
+	for _, o := range g.Offsets {
+		topic, ok := img.Topic(o.Topic)
+		if !ok || o.ID != (protocol.UUID{}) && o.ID != topic.ID || o.Offset < 0 && !share {
+			continue
+		}
+		if len(all) == first || all[len(all)-1].topic.ID != topic.ID {
+			all = append(all, progress{group: g.Group, topic: topic, active: g.Members > 0, share: share})
+		}
+		p := &all[len(all)-1]
+		p.positions = append(p.positions, Position{Partition: o.Partition, Offset: o.Offset})
+	}
+	return all
+}
+
+// withinLimits selects by activity and then by name, so that a series does not come and go.
+func withinLimits(all []progress, maxSeries int) (selected []progress) {
+	slices.SortFunc(all, func(a, b progress) int {
+		switch {
+		case a.active == b.active:
+			return cmp.Or(cmp.Compare(a.group, b.group), cmp.Compare(a.topic.Name, b.topic.Name))
+		case a.active:
+			return -1
+		}
+		return 1
+	})
+	positions := 0
+	for _, p := range all {
+		if len(selected) < maxSeries && positions+len(p.positions) <= maxPositions && len(p.group) <= maxGroupIDBytes {
+			selected, positions = append(selected, p), positions+len(p.positions)
+		}
+	}
+	return selected
+}
