@@ -16,6 +16,7 @@
 //	klamm reassign status                   which partitions move, and how far they are
 //	klamm can-stop NODE...                  whether nodes can be stopped safely
 //	klamm txn list|describe|abort           open and hanging transactions
+//	klamm group explain GROUP               why a group rebalanced, and what it waits for
 //	klamm version
 //
 // Every subcommand is a file. They parse flags, build a config.Config and
@@ -100,7 +101,7 @@ func newRootCommand() *cobra.Command {
 		return usagef("%w; see %s --help", err, cmd.CommandPath())
 	})
 	root.SetHelpCommand(newHelpCommand())
-	root.AddCommand(newServerCommand(), newConfigCommand(), newStorageCommand(), newMetadataCommand(), newQuorumCommand(), newLogCommand(), newFsckCommand(), newReplicasCommand(), newReassignCommand(), newCanStopCommand(), newTxnCommand(), newACLCommand(), newVersionCommand())
+	root.AddCommand(newServerCommand(), newConfigCommand(), newStorageCommand(), newMetadataCommand(), newQuorumCommand(), newLogCommand(), newFsckCommand(), newReplicasCommand(), newReassignCommand(), newCanStopCommand(), newTxnCommand(), newGroupCommand(), newACLCommand(), newVersionCommand())
 	return root
 }
 

@@ -23,22 +23,7 @@ func newTxnCommand() *cobra.Command {
 }
 
 // txnFlags are the flags of all txn commands.
-type txnFlags struct {
-	clusterFlags
-	asJSON bool
-}
-
-func (f *txnFlags) register(cmd *cobra.Command) {
-	f.registerBrokers(cmd)
-	cmd.Flags().BoolVar(&f.asJSON, "json", false, "print one JSON object")
-}
-
-func (f *txnFlags) check(cmd *cobra.Command) error {
-	if !f.given() {
-		return usagef("%s needs --bootstrap-server", cmd.CommandPath())
-	}
-	return f.clusterFlags.check(cmd)
-}
+type txnFlags struct{ reportFlags }
 
 // withCluster calls do, which retries by itself. Only the loss of the bootstrap broker
 // makes it start again.
