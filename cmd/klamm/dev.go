@@ -104,6 +104,8 @@ func devConfig(data, listen string, overrides []string) (*config.Config, error) 
 		"offsets.topic.replication.factor=1",
 		"transaction.state.log.replication.factor=1",
 		"transaction.state.log.min.isr=1",
+		"share.coordinator.state.topic.replication.factor=1",
+		"share.coordinator.state.topic.min.isr=1",
 	}
 	props, err := properties.Parse(strings.NewReader(strings.Join(text, "\n")))
 	if err != nil {

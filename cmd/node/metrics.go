@@ -79,6 +79,7 @@ func (g *gauges) register(m *telemetry.Metrics) {
 	g.registerHealing(m)
 	g.registerGroups(m)
 	g.registerLag(m)
+	g.registerShares(m)
 	g.registerTransactions(m)
 	g.registerSecurity(m)
 	m.Gauge("kafka_server_broker_metadata_metrics_last_applied_record_offset",

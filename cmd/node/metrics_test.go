@@ -63,6 +63,11 @@ func TestMetricsAreKafkas(t *testing.T) {
 		"kafka_server_fetch_byte_rate", "kafka_server_fetch_throttle_time",
 		"kafka_server_request_request_time", "kafka_server_request_throttle_time",
 		"kafka_server_controllermutation_mutation_rate", "kafka_server_controllermutation_throttle_time",
+		// Beans that exist once a share group has consumed, and has written dead letters.
+		"kafka_server_sharepartitionmetrics_inflightmessagecount", "kafka_server_sharepartitionmetrics_acquisitionlocktimeout_total",
+		"kafka_server_sharegroupmetrics_deadletterqueuerecordcount_total",
+		// An attribute of kafka.server:type=share-coordinator-metrics.
+		"kafka_server_share_coordinator_metrics_write_total",
 		// Of Kafka's older brokers.
 		"kafka_controller_controllerstats_leaderelectionrateandtimems_count",
 		// No beans of name and value: kafka.server:type=raft-metrics and
