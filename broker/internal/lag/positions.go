@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/klamm/klamm/broker/coordinator/group"
@@ -38,13 +39,20 @@ type progress struct {
 func (m *Monitor) listPositions(ctx context.Context, img *metadata.Image) (all []progress) {
 	ctx, cancel := context.WithTimeout(ctx, positionsTimeout)
 	defer cancel()
-	for _, call := range m.cfg.Groups.SubmitAll(group.ListOffsets{}) {
-		// A shard fails while it is loading, moving or below min.insync.replicas.
-		if reply, err := call.Wait(ctx); err == nil {
-			for _, g := range reply.([]group.GroupOffsets) {
-				all = appendProgress(all, g, img)
+	calls := m.cfg.Groups.SubmitAll(group.ListOffsets{})
+	byShard := make([][]group.GroupOffsets, len(calls))
+	var waiting sync.WaitGroup
+	for i, call := range calls { // concurrently, so that a slow shard costs only its own groups
+		waiting.Go(func() {
+			// A shard fails while it is loading, moving or unable to commit.
+			if reply, err := call.Wait(ctx); err == nil {
+				byShard[i] = reply.([]group.GroupOffsets)
 			}
-		}
+		})
+	}
+	waiting.Wait()
+	for _, g := range slices.Concat(byShard...) {
+		all = appendProgress(all, g, img)
 	}
 	return all
 }

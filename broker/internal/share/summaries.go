@@ -2,8 +2,10 @@ package share
 
 import (
 	"context"
+	"sync"
 
 	"github.com/klamm/klamm/broker/internal/sharestate"
+	"github.com/klamm/klamm/protocol"
 )
 
 // Summary is what a share coordinator has stored of a share partition's progress. Either
@@ -17,13 +19,24 @@ type Summary struct {
 
 // Summaries returns one summary for each share partition. Unlike Progress, it asks no leader.
 func (s *Service) Summaries(ctx context.Context, keys []sharestate.Key) []Summary {
-	requests := make([]sharestate.Request, len(keys))
+	byBroker := make(map[protocol.NodeID][]int)
 	for i, key := range keys {
-		requests[i] = sharestate.Request{Operation: sharestate.ReadSummary, Key: key}
+		_, broker := s.coordinatorOf(key)
+		byBroker[broker] = append(byBroker[broker], i)
 	}
 	summaries := make([]Summary, len(keys))
-	for i, r := range s.do(ctx, requests...) {
-		summaries[i] = Summary{StartOffset: r.StartOffset, Complete: r.Complete, Err: r.err}
+	var asking sync.WaitGroup
+	for _, indexes := range byBroker { // separately, so that a silent broker costs only its own keys
+		asking.Go(func() {
+			requests := make([]sharestate.Request, len(indexes))
+			for n, i := range indexes {
+				requests[n] = sharestate.Request{Operation: sharestate.ReadSummary, Key: keys[i]}
+			}
+			for n, r := range s.do(ctx, requests...) {
+				summaries[indexes[n]] = Summary{StartOffset: r.StartOffset, Complete: r.Complete, Err: r.err}
+			}
+		})
 	}
+	asking.Wait()
 	return summaries
 }
