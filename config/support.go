@@ -48,10 +48,12 @@ var (
 	noPreallocation = Support{NotApplicable, "klamm leaves the allocation of segment files to the Linux file system"}
 	fixedStartOrder = Support{NotApplicable, "controller listeners serve super users at once, and broker listeners open after the ACLs are loaded"}
 	exactTimeouts   = Support{NotApplicable, "klamm aborts each transaction at its timeout"}
+	alwaysOffloaded = Support{NotApplicable, "klamm always computes assignments in the background"}
+	noWarmups       = Support{NotApplicable, "like Kafka 4.4, klamm assigns no warm-up tasks"}
 	kafkaInternal   = Support{NotApplicable, "it is specific to Kafka's implementation"}
 
 	noClientTelemetry = Support{Unsupported, "klamm does not collect client metrics"}
-	noNewGroups       = Support{Unsupported, "klamm supports only the classic group protocol"}
+	noGroupPlugins    = Support{Unsupported, "klamm cannot load Java classes, and uses its built-in code"}
 	noReporters       = Support{Unsupported, "klamm exports metrics only through klamm.metrics.listener"}
 	noTieredStorage   = Support{Unsupported, "klamm does not support tiered storage"}
 	noTwoPhaseCommit  = Support{Unsupported, "two-phase commit needs InitProducerId v6, which Kafka has not released"}

@@ -198,8 +198,8 @@ var topicKeys = []Key{
 		Doc:     "Whether the remote tier's data is deleted when remote.storage.enable is switched off.",
 	},
 	{
-		Name: "errors.deadletterqueue.group.enable", Type: Boolean, Default: "false", NoEffect: true,
-		Support: noNewGroups,
+		Name: "errors.deadletterqueue.group.enable", Type: Boolean, Default: "false",
+		Support: honoured,
 		Doc:     "Whether share groups may write records that could not be processed to this topic.",
 	},
 	{
