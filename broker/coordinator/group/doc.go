@@ -2,12 +2,16 @@
 // assignments, and the committed offsets.
 //
 // Machine is that state for one partition of __consumer_offsets. It is a plain value
-// that broker/coordinator drives. It implements the classic group protocol; broker/api
-// handles the wire format and everything that needs the metadata image.
+// that broker/coordinator drives. broker/api handles the wire format.
 //
 //	m := group.NewMachine(cfg, log)
 //	m.Replay(record)
 //	outcome := m.Handle(now, token, group.Join{…})
+//
+// A name belongs to a classic or a modern group, and its offsets are stored apart from both.
+// Offsets that are committed in a transaction take effect at its commit marker.
+//
+// # Classic groups
 //
 // A group is Empty until a member joins. It prepares a rebalance until all members
 // have joined or the rebalance timeout has passed, and is Stable once the leader has
@@ -21,17 +25,39 @@
 // static member gets a new ID, and when it becomes empty. A new coordinator therefore
 // has the members of the last assignment, and a rebalance in progress starts again.
 //
+// # Modern groups
+//
+// Consumer (KIP-848), share (KIP-932) and streams groups (KIP-1071) are one type, which
+// changes only by replay. A heartbeat takes up to three appends, and the state after each is valid:
+//
+//	membership.go  admit the member; write its subscription and a new group epoch
+//	target.go      compute the target assignment, off the loop, and write it
+//	reconcile.go   move the member one step towards its target
+//
+// consumer.go, share.go and streams.go add what differs. conversion.go and classic_member.go
+// let a group change its protocol while it runs. history.go and explain.go report on rebalances.
+//
+// # Records
+//
 // The records are Kafka's: OffsetCommitKey v1, GroupMetadataKey v2, OffsetCommitValue
-// v4 (v1 with a client's expiry) and GroupMetadataValue v3. All older versions are
-// read. Offsets that are committed in a transaction take effect at its commit marker.
-// Consumer and streams groups keep their offsets; their other records, and those of
-// share groups, are skipped with a warning.
+// v4 (v1 with a client's expiry), GroupMetadataValue v3, and those of package grouprecord.
+// All older versions are read.
 //
-// Differences from Kafka: Memory limits the state of all groups. A controlled shutdown
-// waits for pending assignments (Retire). A JoinGroup or SyncGroup that is repeated on
-// another connection completes the first one. Offsets of a deleted topic never apply
-// to a new topic of the same name. The oldest member becomes the next leader. A
-// group rebalances when a subscribed topic is created and nobody is assigned it.
+// # Differences from Kafka
 //
-// Start reading at Machine.Handle, then turn.join and turn.completeJoin.
+// Memory limits the state of all groups. Offsets of a deleted topic never apply to a new topic
+// of the same name.
+//
+// Classic groups: a controlled shutdown waits for pending assignments (Retire). A JoinGroup or
+// SyncGroup that is repeated on another connection completes the first one. The oldest member
+// becomes the next leader. A group rebalances when a subscribed topic is created and nobody is
+// assigned it, and always after a downgrade, even if the coordinator moves.
+//
+// Modern groups: a static member may rejoin with its own member ID. A streams member that
+// reports other tasks than it is assigned is sent them again. An assignment that the interval
+// has delayed is computed without waiting for a heartbeat. A pattern is matched again after one
+// second, not ten. Resetting a share group's offsets raises its epoch. The offsets of a classic
+// group are written again when it changes its protocol.
+//
+// Start reading at Machine.Handle, then turn.join and turn.consumerHeartbeat.
 package group
