@@ -247,8 +247,12 @@ func (t *turn) resetShares(to coordinator.Token, e ResetShares) {
 		t.refuse(to, errMemoryLimit)
 	default:
 		// A new state epoch fences the writes of leaders that still have the old state.
-		t.add(g.epochRecord(g.epoch+1, g.metadataHash))
-		t.reply(to, t.initializeShares(g, g.epoch+1, wanted, func(id protocol.UUID, p int32) int64 { return e.Offsets[id][p] }))
+		epoch := g.epoch
+		if len(g.shareTopics()) > 0 {
+			epoch++
+			t.add(g.epochRecord(epoch, g.metadataHash))
+		}
+		t.reply(to, t.initializeShares(g, epoch, wanted, func(id protocol.UUID, p int32) int64 { return e.Offsets[id][p] }))
 	}
 }
 
