@@ -1,0 +1,91 @@
+package group
+
+import (
+	"errors"
+	"fmt"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/broker/coordinator"
+	"github.com/klamm/klamm/internal/explain"
+	"github.com/klamm/klamm/protocol"
+)
+
+// limitedScript has a topic t, and returns the reply to each call.
+func limitedScript(limit int64, partitions int) (*script, func(any) coordinator.Reply) {
+	s := newScript()
+	var last coordinator.Reply
+	s.quiet, s.cfg.Memory, s.onReply = true, NewMemory(limit), func(r coordinator.Reply) { last = r }
+	s.static["group.consumer.assignment.interval.ms"] = "0"
+	s.image = growTopic(s.image, "t", topicID("t", ""), partitions)
+	s.load()
+	return s, func(event any) coordinator.Reply {
+		s.call(event)
+		return last
+	}
+}
+
+func joinConsumer(group, member string, topics ...string) ConsumerHeartbeat {
+	return ConsumerHeartbeat{Request: &kmsg.ConsumerGroupHeartbeatRequest{Group: group, MemberID: member, SubscribedTopicNames: topics}}
+}
+
+func TestFloodOfConsumerGroupsStopsNearTheLimit(t *testing.T) {
+	const limit = 8 << 20
+	heap := func() int64 {
+		var stats runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&stats)
+		return int64(stats.HeapAlloc)
+	}
+	for _, partitions := range []int{1, 500} {
+		s, call := limitedScript(limit, partitions)
+		before, groups := heap(), 0
+		for call(joinConsumer(fmt.Sprint(groups), "m", "t")).Err == nil {
+			groups++
+		}
+		s.log = nil
+		if grown := heap() - before; groups == 0 || grown > limit {
+			t.Errorf("%d groups of %d partitions take %d bytes", groups, partitions, grown)
+		}
+		if err := call(joinConsumer("0", "second", "t")).Err; err != nil {
+			t.Errorf("an existing group cannot grow: %v", err)
+		}
+	}
+}
+
+func TestAssignmentThatDoesNotFitIsReported(t *testing.T) {
+	s, call := limitedScript(1<<20, 10)
+	call(joinConsumer("g", "m", "t"))
+	s.image = growTopic(s.image, "t", topicID("t", ""), 5000)
+	resp := call(joinConsumer("g", "m", "t")).Answer.(*kmsg.ConsumerGroupHeartbeatResponse)
+	report, err := explain.Read(&call(Explain{"g"}).Answer.(*kmsg.DescribeGroupsResponseGroup).UnknownTags)
+	if err != nil || len(resp.Assignment.Topics[0].Partitions) != 10 || !strings.Contains(report.Waiting[0].For, "memory limit") {
+		t.Errorf("got %+v and %+v, %v", resp.Assignment, report, err)
+	}
+}
+
+func TestOversizedSubscriptionIsRefused(t *testing.T) {
+	s, call := limitedScript(1<<30, 1)
+	topics := slices.Repeat([]string{strings.Repeat("x", 200)}, 5000)
+	for i := range topics {
+		topics[i] += fmt.Sprint(i)
+	}
+	if err := call(joinConsumer("g", "m", topics...)).Err; !errors.Is(err, protocol.ErrInvalidRequest) || len(s.log) > 0 {
+		t.Errorf("got %v and %d records", err, len(s.log))
+	}
+}
+
+func TestHistoryKeepsTheCauseAndTheLatestEvents(t *testing.T) {
+	s, call := limitedScript(1<<30, 100)
+	for i := range 30 {
+		call(joinConsumer("g", fmt.Sprint(i), "t"))
+	}
+	r := s.m.histories["g"].current()
+	if len(r.Events) != maxEvents || r.OmittedEvents != 19 || r.Events[0].Member.ID != "1" || r.Events[maxEvents-1].Member.ID != "29" {
+		t.Errorf("got %+v", r)
+	}
+}
