@@ -99,7 +99,7 @@ func (h *brokerHalf) build(below *stage, meta *metadata, moved func() <-chan str
 	h.autoCreate = brokerapi.NewAutoCreate(cfg.Topics.NumPartitions, cfg.Topics.ReplicationFactor, cfg.Broker.RequestTimeout, h.requests, h.n.asked)
 	h.internalTopics(h.autoCreate)
 	h.groups = h.newGroups()
-	background = append(background, h.autoCreate.Run, h.groups.Run, h.watchDirs, h.runCleaner, h.runRemovals, h.runHealing, func(ctx context.Context) error {
+	background = append(background, h.autoCreate.Run, h.groups.Run, h.watchDirs, h.runCleaner, h.runRemovals, h.runHealing, h.runLag, func(ctx context.Context) error {
 		return h.replicas.Run(ctx)
 	}, func(ctx context.Context) error {
 		return h.replicas.RunAssignments(ctx)
