@@ -25,7 +25,8 @@ func succeed(_ context.Context, req *server.Request) server.Answer {
 }
 
 func TestAPIWithoutARuleCannotBeServed(t *testing.T) {
-	apis := newGuard(nil, false).Protect(protocol.BrokerListener, []server.API{server.Serve(kmsg.Metadata, succeed), server.Serve(kmsg.ShareFetch, succeed)})
+	// Every API of a broker has a rule, so this uses the controller's rules.
+	apis := newGuard(nil, false).Protect(protocol.ControllerListener, []server.API{server.Serve(kmsg.DescribeCluster, succeed), server.Serve(kmsg.ShareFetch, succeed)})
 	cfg := server.Config{Kind: protocol.BrokerListener}
 	if _, err := server.New(cfg, apis, zerolog.Nop()); err != nil {
 		t.Errorf("without an authorizer: %v", err)
