@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -87,7 +88,8 @@ func (h *Shares) fetch(ctx context.Context, req *server.Request) server.Answer {
 	return server.Answer{Wait: func(ctx context.Context) server.Answer {
 		var resp shareFetchResponse
 		for _, a := range pending {
-			resp.partition(a.id).acknowledgeErr = a.Wait(ctx)
+			p := resp.partition(a.id) // which the request may name twice
+			p.acknowledgeErr = cmp.Or(p.acknowledgeErr, a.Wait(ctx))
 		}
 		for _, fetched := range acquire(ctx) {
 			resp.partition(fetched.Partition).Fetched = fetched
