@@ -3,12 +3,12 @@
 package share
 
 import (
-	"cmp"
 	"fmt"
 	"os"
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -16,6 +16,7 @@ import (
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/grouptest"
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/batch"
 )
 
 // The acknowledgement types.
@@ -72,24 +73,25 @@ func (q *queue) configure(configs ...string) {
 	}
 }
 
-// put appends one batch, and returns the offset after it.
-func (q *queue) put(count int, change ...func(*kgo.Record)) int64 {
+// put appends one batch, whose keys count from 0.
+func (q *queue) put(count int) { q.putAged(count, 0) }
+
+func (q *queue) putAged(count int, age time.Duration) {
 	q.T.Helper()
-	producer := q.NewClient(kgo.ManualFlushing(), kgo.DisableIdempotentWrite())
-	defer producer.Close()
-	var results kgo.FirstErrPromise
-	var last *kgo.Record
+	builder := batch.NewBuilder(batch.Options{})
 	for i := range count {
-		last = &kgo.Record{Topic: q.name, Key: []byte(strconv.Itoa(i)), Value: fmt.Appendf(nil, "value %d", i)}
-		for _, apply := range change {
-			apply(last)
-		}
-		producer.Produce(q.Within(), last, results.Promise())
+		builder.Append(batch.Record{Key: []byte(strconv.Itoa(i)), Value: fmt.Appendf(nil, "value %d", i), Timestamp: time.Now().Add(-age).UnixMilli()})
 	}
-	if err := cmp.Or(producer.Flush(q.Within()), results.Err()); err != nil {
+	records, err := builder.Build()
+	if err != nil {
 		q.T.Fatal(err)
 	}
-	return last.Offset + 1
+	req := &kmsg.ProduceRequest{Acks: -1, TimeoutMillis: 60_000, Topics: []kmsg.ProduceRequestTopic{{
+		Topic: q.name, TopicID: q.topicID, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: records}},
+	}}}
+	if code := harness.AskAt[*kmsg.ProduceResponse](q.World, q.Leader(q.name), req).Topics[0].Partitions[0].ErrorCode; code != 0 {
+		q.T.Fatalf("produce to %s: %v", q.name, protocol.Error(code))
+	}
 }
 
 // describe returns the group's start offset and lag.

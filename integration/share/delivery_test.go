@@ -97,8 +97,8 @@ func TestFirstStartOffsetFollowsTheResetPolicy(t *testing.T) {
 	for policy, want := range map[string]int64{"earliest": 0, "by_duration:PT1H30M": 2, "by_duration:PT1.5S": 5, "latest": 5} {
 		t.Run(policy, func(t *testing.T) {
 			q := newQueue(t, "share.auto.offset.reset="+policy)
-			q.put(2, func(r *kgo.Record) { r.Timestamp = time.Now().Add(-2 * time.Hour) })
-			q.put(3, func(r *kgo.Record) { r.Timestamp = time.Now().Add(-time.Hour) })
+			q.putAged(2, 2 * time.Hour)
+			q.putAged(3, time.Hour)
 			q.consumer("a").poll()
 			q.awaitOffsets(want, 5-want)
 		})
@@ -161,13 +161,12 @@ func TestDeletedRecordsAreSkipped(t *testing.T) {
 func TestCompactedRecordsAreSkipped(t *testing.T) {
 	q := newQueue(t)
 	q.SetTopicConfigs(q.name, "cleanup.policy=compact", "segment.ms=1", "min.cleanable.dirty.ratio=0", "max.compaction.lag.ms=1")
-	earlier := func(r *kgo.Record) { r.Timestamp = time.Now().Add(-time.Minute) }
-	q.put(3, earlier)
+	q.putAged(3, time.Minute)
 	a := q.consumer("a")
 	a.expect("0-2/1")
 	a.acknowledge(0, 2, release)
-	q.put(3, earlier)
-	q.put(3, earlier)
+	q.putAged(3, time.Minute)
+	q.putAged(3, time.Minute)
 	q.Put(q.name, "other=1") // which rolls the segment
 	q.Await("the first two batches to be compacted", func() bool { return q.ReplicaRecords(1, q.name, false)[0].Offset == 6 })
 	a.request.MaxRecords = 1

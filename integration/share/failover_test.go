@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/grouptest"
@@ -54,6 +55,37 @@ func TestConfirmedAcknowledgementsSurviveKilledLeaders(t *testing.T) {
 	q.awaitOffsets(0, 6)
 }
 
+// coordinator returns the queue's share coordinator.
+func (q *queue) coordinator() (broker int32) {
+	req := &kmsg.FindCoordinatorRequest{CoordinatorType: 2, CoordinatorKeys: []string{fmt.Sprintf("%s:%s:0", q.name, protocol.UUID(q.topicID))}}
+	q.Await("a share coordinator", func() bool {
+		found := harness.AskAt[*kmsg.FindCoordinatorResponse](q.World, 1, req).Coordinators[0]
+		broker = found.NodeID
+		return found.ErrorCode == 0
+	})
+	return broker
+}
+
+func TestLocksSurviveAKilledShareCoordinator(t *testing.T) {
+	t.Parallel()
+	w := startCluster(t)
+	q := queueIn(w)
+	for q.coordinator() == q.Leader(q.name) {
+		q = queueIn(w)
+	}
+	q.put(4)
+	a := q.consumer("a")
+	a.expect("0-3/1")
+	a.acknowledge(1, 1, accept)
+	victim := q.coordinator()
+	q.AwaitCanStop(victim)
+	q.Node(victim).Kill()
+	a.acknowledge(2, 2, accept) // which waits for the next coordinator
+	a.acknowledge(0, 0, release)
+	a.expect("0-0/2")
+	q.awaitOffsets(0, 2)
+}
+
 // ledger is what franz-go's share consumers have seen.
 type ledger struct {
 	mu        sync.Mutex
@@ -62,8 +94,10 @@ type ledger struct {
 	repeats   []string
 }
 
-// consume accepts every record. A record counts as repeated if its acceptance was confirmed
-// before the consumer's previous poll had returned: no fetch of it can have been under way then.
+const lockDuration = 5 * time.Second
+
+// consume accepts every record. A record counts as repeated if the client received it after
+// its acceptance was confirmed; it may have waited in the client's buffer since.
 func (l *ledger) consume(ctx context.Context, w *harness.World, group, topic string) {
 	var mu sync.Mutex
 	failed := false
@@ -78,7 +112,7 @@ func (l *ledger) consume(ctx context.Context, w *harness.World, group, topic str
 		records := client.PollFetches(ctx).Records()
 		l.mu.Lock()
 		for _, r := range records {
-			if at, ok := l.confirmed[string(r.Value)]; ok {
+			if at, ok := l.confirmed[string(r.Value)]; ok && at.Before(r.AcquisitionDeadline().Add(-lockDuration)) {
 				l.repeats = append(l.repeats, fmt.Sprintf("%s, confirmed %v ago", r.Value, time.Since(at)))
 			}
 			l.delivered[string(r.Value)] = true
@@ -110,7 +144,7 @@ func TestNoRecordIsLostOrRepeatedWhileBrokersAreKilled(t *testing.T) {
 	w := startCluster(t)
 	w.Create("jobs", 6)
 	grouptest.Configure(w, "workers", "share.auto.offset.reset", "earliest")
-	grouptest.Configure(w, "workers", "share.record.lock.duration.ms", "5000")
+	grouptest.Configure(w, "workers", "share.record.lock.duration.ms", fmt.Sprint(lockDuration.Milliseconds()))
 	grouptest.Configure(w, "workers", "share.delivery.count.limit", "10")
 	l := &ledger{delivered: make(map[string]bool), confirmed: make(map[string]time.Time)}
 	ctx, stop := context.WithCancel(t.Context())

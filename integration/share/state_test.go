@@ -101,3 +101,27 @@ func TestSessionsAreLimitedAndNeedTheFeature(t *testing.T) {
 	}}})
 	q.Await("share groups to be disabled", func() bool { _, err := b.send(1); return errors.Is(err, protocol.ErrUnsupportedVersion) })
 }
+
+func TestMetricsCountSessionsAndAcknowledgements(t *testing.T) {
+	t.Parallel()
+	n := harness.Start(t, settings(harness.WithMetrics)...)
+	q := queueIn(n.World())
+	q.put(7)
+	a := q.consumer("a")
+	a.expect("0-6/1")
+	a.acknowledge(0, 2, accept)
+	a.acknowledge(3, 5, reject, release, release)
+	got, _ := n.Metrics()
+	for name, want := range map[string]float64{
+		"kafka_server_sharesessioncache_sharesessionscount":                              1,
+		"kafka_server_sharepartitionmetrics_inflightmessagecount":                        3,
+		"kafka_server_share_coordinator_metrics_write_total":                             3,
+		`kafka_server_sharegroupmetrics_recordacknowledgements_total{ackType="Accept"}`:  3,
+		`kafka_server_sharegroupmetrics_recordacknowledgements_total{ackType="Release"}`: 2,
+		`kafka_server_sharegroupmetrics_recordacknowledgements_total{ackType="Reject"}`:  1,
+	} {
+		if got[name] != want {
+			t.Errorf("%s is %v, want %v", name, got[name], want)
+		}
+	}
+}
