@@ -47,6 +47,19 @@
 // none may stay open in the healed cluster. The old protocol has no defence against a
 // late EndTxn or TxnOffsetCommit, so its producers start a new epoch after one times out.
 //
+// # Group members
+//
+// Another eighth of the seeds, or each with -members, adds one group with dynamic and static
+// members of the consumer protocol and, in most seeds, classic members. They join, leave,
+// crash, pause beyond their session and lose responses, so the group also changes its type.
+// No partition may have two owners, and no committed offset may go back, although former
+// owners repeat their commits. In the healed cluster every partition must get an owner.
+//
+// A member owns a partition only until the coordinator may have removed it. It ignores a
+// deposed coordinator, which cannot know that its successor has expired a session. The
+// protocols have no defence against a late request that reports fewer partitions, so a
+// member whose request may still arrive gives up its partitions and its member ID.
+//
 // Start reading at world.run, then faults_test.go, check_test.go, records_test.go,
-// groups_test.go, ledger_test.go and script_test.go.
+// groups_test.go, team_test.go, ledger_test.go and script_test.go.
 package sim

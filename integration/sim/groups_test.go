@@ -11,6 +11,7 @@ import (
 
 	"github.com/klamm/klamm/broker/coordinator"
 	"github.com/klamm/klamm/broker/coordinator/group"
+	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 )
@@ -19,10 +20,18 @@ import (
 const committedTopic = "safe0"
 
 func (l *life) newCoordinator() *coordinator.Coordinator {
-	cfg := group.Config{MaxSessionTimeout: time.Minute, MaxSize: 10, Retention: time.Hour, RetentionCheck: time.Hour}
+	cfg := group.Config{
+		MaxSessionTimeout: time.Minute, MaxSize: 30, Retention: time.Hour, RetentionCheck: time.Hour,
+		Image: l.groupImage.Load, Node: l.n.id,
+		Static: config.FromMap(map[string]string{
+			"group.consumer.session.timeout.ms": fmt.Sprint(memberTimeout.Milliseconds()), "group.consumer.min.session.timeout.ms": "1000",
+			"group.consumer.heartbeat.interval.ms": fmt.Sprint(memberHeartbeat.Milliseconds()), "group.consumer.min.heartbeat.interval.ms": "100",
+			"group.consumer.assignment.interval.ms": fmt.Sprint(l.n.w.seed / transactionsEvery % 2 * 400),
+		}),
+	}
 	delay := 300*time.Millisecond + 17
-	if l.n.w.mix.transactions {
-		delay /= 10 // transactions queue up behind the commits
+	if l.n.w.mix.transactions || l.n.w.mix.members {
+		delay /= 10 // transactions and heartbeats queue up behind the commits
 	}
 	return coordinator.New(coordinator.Config{
 		Topic: protocol.OffsetsTopic, Node: l.n.id, LoadBytes: 1 << 10,

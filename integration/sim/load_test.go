@@ -27,6 +27,7 @@ type load struct {
 
 	committers committers
 	ledger     ledger
+	team       *team // nil unless mix.members
 }
 
 // begin sees to it that there are topics.
@@ -83,6 +84,9 @@ func (l *load) start() {
 	w.after(0, "", l.useGroups)
 	if w.mix.transactions {
 		l.startTransactions()
+	}
+	if w.mix.members {
+		l.team = startTeam(w)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -92,6 +93,7 @@ type life struct {
 
 	broker       *broker.Broker
 	groups       *coordinator.Coordinator
+	groupImage   atomic.Pointer[metadata.Image]
 	transactions *broker.Transactions // nil unless mix.transactions
 	stop         context.CancelFunc   // begins a controlled shutdown
 	stopped      chan struct{}        // closed when it is over
@@ -473,6 +475,7 @@ type applied struct{ l *life }
 
 func (a applied) Apply(delta *metadata.Delta, img *metadata.Image) {
 	a.l.repl.Apply(delta, img)
+	a.l.groupImage.Store(img)
 	a.l.groups.Apply(delta, img)
 	if a.l.transactions != nil {
 		a.l.transactions.Apply(delta, img)

@@ -19,10 +19,14 @@ var (
 	withLog   = flag.Bool("log", false, "print the product's log too")
 
 	allTransactions = flag.Bool("transactions", false, "run transactions in every seed")
+	allMembers      = flag.Bool("members", false, "run group members in every seed, instead of transactions")
 )
 
 // transactionsEvery selects the seeds that run transactions: its multiples.
 const transactionsEvery = 8
+
+// membersSeed selects those that run group members: its remainder by transactionsEvery.
+const membersSeed = 4
 
 // One processor, and no collection of garbage but between two seeds, since it
 // interrupts who runs: which goroutine goes first is then the same in every run,
@@ -53,7 +57,8 @@ func TestSim(t *testing.T) {
 	}
 	t.Logf("%d seeds: %+v", *seeds, all)
 	if *seeds >= 100 && (all.skipped == 0 || all.restored == 0 || all.offices <= *seeds || all.leaders == 0 || all.acknowledged == 0 || all.commits == 0 ||
-		min(all.committed, all.aborted, all.compactedLedgers, all.compactedOffsets, all.compactedStates) == 0) {
+		!*allMembers && min(all.committed, all.aborted, all.compactedLedgers, all.compactedOffsets, all.compactedStates) == 0 ||
+		!*allTransactions && min(all.consumerHandovers, all.classicHandovers, all.mixedHandovers, all.staticReturns, all.staleCommits) == 0) {
 		t.Errorf("%d seeds try too little: %+v", *seeds, all)
 	}
 }
@@ -68,8 +73,8 @@ func runSeed(t *testing.T, seed uint64, verbose bool, all *counts) bool {
 			if !verbose && len(trace) > last {
 				trace = trace[len(trace)-last:]
 			}
-			t.Errorf("seed %d: %s\n%s\nreplay it: go test ./integration/sim -run TestSim -v -args -seed %d -transactions=%t",
-				seed, out.failed, strings.Join(trace, "\n"), seed, *allTransactions)
+			t.Errorf("seed %d: %s\n%s\nreplay it: go test ./integration/sim -run TestSim -v -args -seed %d -transactions=%t -members=%t",
+				seed, out.failed, strings.Join(trace, "\n"), seed, *allTransactions, *allMembers)
 		} else if verbose {
 			t.Logf("seed %d, hash %016x, %+v\n%s", seed, out.hash, out.counts, strings.Join(out.trace, "\n"))
 		}

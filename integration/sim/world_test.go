@@ -75,6 +75,8 @@ type mix struct {
 	evidence bool
 	// transactions adds transactional clients, and compacts the topics that they write to.
 	transactions bool
+	// members adds a group whose members use the consumer protocol, the classic one, or both.
+	members bool
 }
 
 func newMix(rng *rand.Rand) mix {
@@ -123,6 +125,10 @@ type counts struct {
 	steps, offices, skipped, restored, leaders, acknowledged, commits int
 
 	committed, aborted int // transactions
+	// Partitions that went from one member to another, by the protocol of the new owner.
+	consumerHandovers, classicHandovers int
+	// Handovers between the protocols, static members that returned, and stale commits.
+	mixedHandovers, staticReturns, staleCommits int
 	// Replicas that were compacted at the end.
 	compactedLedgers, compactedOffsets, compactedStates int
 }
@@ -131,6 +137,11 @@ func (c *counts) add(o counts) {
 	c.commits += o.commits
 	c.committed += o.committed
 	c.aborted += o.aborted
+	c.consumerHandovers += o.consumerHandovers
+	c.classicHandovers += o.classicHandovers
+	c.mixedHandovers += o.mixedHandovers
+	c.staticReturns += o.staticReturns
+	c.staleCommits += o.staleCommits
 	c.compactedLedgers += o.compactedLedgers
 	c.compactedOffsets += o.compactedOffsets
 	c.compactedStates += o.compactedStates
@@ -147,9 +158,12 @@ func simulate(t *testing.T, seed uint64, log bool) (out outcome) {
 	synctest.Test(t, func(t *testing.T) {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		m := newMix(rng)
-		if *allTransactions || seed%transactionsEvery == 0 {
-			// A transaction takes dozens of messages, so few would commit at the usual rates.
-			m.transactions, m.gap, m.slow, m.stray = true, 2*m.gap, m.slow/3, (m.stray+1)/2
+		// A rebalance does not fit into the small segments of a compacted __consumer_offsets.
+		m.members = *allMembers || !*allTransactions && seed%transactionsEvery == membersSeed
+		m.transactions = !m.members && (*allTransactions || seed%transactionsEvery == 0)
+		if m.transactions || m.members {
+			// A transaction or a rebalance takes dozens of messages, so few would end at the usual rates.
+			m.gap, m.slow, m.stray = 2*m.gap, m.slow/3, (m.stray+1)/2
 		}
 		w := newWorld(t, seed, rng, m, log)
 		w.run()
@@ -257,6 +271,9 @@ func (w *world) run() {
 	}
 	if w.mix.transactions {
 		w.load.ledger.awaitClosed()
+	}
+	if w.mix.members {
+		w.load.team.awaitSettled()
 	}
 	if w.failure() != "" {
 		return
