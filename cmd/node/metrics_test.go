@@ -65,7 +65,7 @@ func TestMetricsAreKafkas(t *testing.T) {
 		"kafka_server_controllermutation_mutation_rate", "kafka_server_controllermutation_throttle_time",
 		// Beans that exist once a share group has consumed, and has written dead letters.
 		"kafka_server_sharepartitionmetrics_inflightmessagecount", "kafka_server_sharepartitionmetrics_acquisitionlocktimeout_total",
-		"kafka_server_sharegroupmetrics_deadletterqueuerecordcount_total",
+		"kafka_server_sharegroupmetrics_deadletterqueuerecordcount_count",
 		// An attribute of kafka.server:type=share-coordinator-metrics.
 		"kafka_server_share_coordinator_metrics_write_total",
 		// Of Kafka's older brokers.

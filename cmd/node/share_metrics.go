@@ -14,7 +14,7 @@ var (
 	shareAcknowledgements  = counterOf(shareGroupMetric+"recordacknowledgements_total", "Records that share consumers have acknowledged, by type.")
 	shareLoads             = counterOf(shareGroupMetric+"partitionloadtimems_count", "Share partitions that this broker has loaded as their leader.")
 	shareLoadTime          = counterOf("klamm_share_partition_load_seconds_total", "Time that these loads took.")
-	shareDeadLetters       = counterOf(shareGroupMetric+"deadletterqueuerecordcount_total", "Records written to dead-letter topics.")
+	shareDeadLetters       = counterOf(shareGroupMetric+"deadletterqueuerecordcount_count", "Records written to dead-letter topics.")
 	shareDeadLetterErrors  = counterOf("klamm_share_dead_letter_failures_total", "Times that records were archived because their dead letters could not be written.")
 	shareInFlight          = gaugeOf("kafka_server_sharepartitionmetrics_inflightmessagecount", "In-flight records of all share partitions led by this broker.")
 	shareLockTimeouts      = counterOf("kafka_server_sharepartitionmetrics_acquisitionlocktimeout_total", "Records whose acquisition lock expired.")
