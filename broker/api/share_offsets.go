@@ -16,8 +16,8 @@ import (
 	"github.com/klamm/klamm/protocol/server"
 )
 
-// describeSharesTimeout bounds the wait for share coordinators, for all groups of a request.
-const describeSharesTimeout = 10 * time.Second
+// describeSharesTimeout bounds the wait for other brokers, for all groups of a request.
+const describeSharesTimeout = 20 * time.Second
 
 type (
 	describedShareGroup     = kmsg.DescribeShareGroupOffsetsResponseGroup

@@ -8,6 +8,7 @@
 //	state_client.go   sends operations to local and remote share coordinators, with retries
 //	state_wire.go     translates between operations and the five share state APIs
 //	offsets.go        reads the start offsets and the lag of share partitions
+//	summaries.go      reads the start offsets alone, for the lag metrics
 //
 // The partition leader's side:
 //
@@ -16,6 +17,7 @@
 //	partition.go      a share partition: its window, its waiters and its pending write
 //	partition_run.go  loads its state, writes its changes and expires its locks
 //	dead_letters.go   writes records to the group's dead-letter topic (KIP-1191)
+//	record_source.go  reads the records that dead letters copy
 //
 // A share partition has one write in flight, and the next carries all changes that were made
 // meanwhile. An acknowledgement is confirmed when its write is committed. A share partition

@@ -3,6 +3,7 @@ package share
 import (
 	"context"
 	"sync"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -11,6 +12,9 @@ import (
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/protocol"
 )
+
+// summaryTimeout leaves time to ask the leaders when one share coordinator is unavailable.
+const summaryTimeout = 7 * time.Second
 
 // Progress is how far a group has consumed a partition.
 type Progress struct {
@@ -30,7 +34,9 @@ func (s *Service) Progress(ctx context.Context, group string, partitions []share
 	}
 	progress, img := make([]Progress, len(partitions)), s.image.Load()
 	byLeader := make(map[protocol.NodeID][]endQuery)
-	for i, summary := range s.do(ctx, requests...) {
+	asking, cancel := context.WithTimeout(ctx, summaryTimeout)
+	defer cancel()
+	for i, summary := range s.do(asking, requests...) {
 		p := &progress[i]
 		known, unknown := lookUp(img, partitions[i])
 		switch *p = (Progress{StartOffset: sharestate.Unset, Lag: sharestate.Unset}); {
