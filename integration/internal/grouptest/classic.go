@@ -4,6 +4,7 @@ package grouptest
 
 import (
 	"errors"
+	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -72,6 +73,16 @@ func (c *Classic) Heartbeat() {
 		return
 	}
 	must(c.w, "classic heartbeat in "+c.Group, err)
+}
+
+// Settle sends heartbeats until the member has count partitions. One is not enough, because
+// a coordinator that is loading accepts every heartbeat.
+func (c *Classic) Settle(count int) {
+	c.w.T.Helper()
+	c.w.Await(fmt.Sprintf("the classic member of %s to have %d partitions", c.Group, count), func() bool {
+		c.Heartbeat()
+		return len(c.Assigned) == count
+	})
 }
 
 // Leave leaves the group.
