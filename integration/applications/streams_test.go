@@ -3,11 +3,17 @@
 package applications
 
 import (
+	"slices"
 	"strconv"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/grouptest"
 )
+
+const streamsGroup = "count"
 
 // startStreams starts an instance of StreamsCount, which keeps its state directory when
 // it is restarted.
@@ -15,7 +21,7 @@ func (w *world) startStreams(name, classPath string, settings ...string) {
 	w.T.Helper()
 	config := properties(w.T, append([]string{
 		"bootstrap.servers=" + bootstrap(w.World),
-		"application.id=count",
+		"application.id=" + streamsGroup,
 		"processing.guarantee=exactly_once_v2",
 		"state.dir=" + w.T.TempDir(),
 		"commit.interval.ms=300",
@@ -57,4 +63,47 @@ func TestStreamsCountsExactlyOnceAcrossRebalances(t *testing.T) {
 			w.run(counted, soakFaults...)
 		})
 	}
+}
+
+// With the streams protocol (KIP-1071), the coordinator creates the repartition and
+// changelog topics, and assigns the active and standby tasks.
+func TestStreamsProtocolCountsExactlyOnce(t *testing.T) {
+	harness.Soak(t)
+	classPath := harness.JavaClassPath(t, "testdata/streams/rocksdb-pom.xml", "StreamsCount.java")
+	w := newWorld(t)
+	grouptest.Configure(w.World, streamsGroup, "streams.num.standby.replicas", "1")
+	w.input = feedTopic(w.World)
+	for _, name := range []string{"streams-1", "streams-2"} {
+		w.startStreams(name, classPath, "group.protocol=streams")
+	}
+	w.awaitStandbyTasks()
+	w.run(counted, append(slices.Clone(soakFaults), killGroupCoordinator, killGroupCoordinator)...)
+	w.awaitStandbyTasks()
+}
+
+// awaitStandbyTasks waits until the streams group is stable, with an active task for each
+// partition of both subtopologies, and a standby task for each that has a store.
+func (w *world) awaitStandbyTasks() {
+	w.T.Helper()
+	w.await("a stable streams group with standby tasks", func() bool {
+		resp, err := grouptest.Ask(w.World, streamsGroup, &kmsg.StreamsGroupDescribeRequest{Groups: []string{streamsGroup}},
+			func(r *kmsg.StreamsGroupDescribeResponse) int16 { return r.Groups[0].ErrorCode })
+		group, active, standby := resp.Groups[0], 0, 0
+		for _, m := range group.Members {
+			active += countTasks(m.Assignment.ActiveTasks)
+			standby += countTasks(m.Assignment.StandbyTasks)
+		}
+		return err == nil && group.State == "Stable" && len(group.Members) == len(w.instances) && active == 2*partitions && standby == partitions
+	})
+}
+
+func countTasks(ids []kmsg.TaskIDs) (count int) {
+	for _, id := range ids {
+		count += len(id.Partitions)
+	}
+	return count
+}
+
+func killGroupCoordinator(w *world) {
+	w.killBroker(w.World, grouptest.Coordinator(w.World, streamsGroup), "the group coordinator")
 }

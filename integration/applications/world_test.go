@@ -47,6 +47,8 @@ func startCluster(t *testing.T, format ...string) *harness.World {
 		"default.replication.factor=3",
 		"min.insync.replicas=2",
 		"group.initial.rebalance.delay.ms=0",
+		"group.streams.min.heartbeat.interval.ms=500", "group.streams.heartbeat.interval.ms=500",
+		"group.streams.min.session.timeout.ms=6000", "group.streams.session.timeout.ms=6000",
 		// A restarted broker leads again soon, which also moves the coordinators back.
 		"leader.imbalance.check.interval.seconds=5",
 	)
