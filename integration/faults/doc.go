@@ -40,6 +40,9 @@
 // (B074) and described (B195); replication looks at metrics while leaders move (B201);
 // rolling has clients at work meanwhile (B026 B027 B032 B203 B207).
 //
+// consumer_groups_test.go repeats the cases about groups and offsets (B036 B108 B110-B126
+// B140 B191 B194) with the consumer protocol, and with share and streams groups where they apply.
+//
 // Security and quotas:
 //
 //	B171 B173  authorization: TestRecordedRules (topics foobar, address and name)
