@@ -9,6 +9,10 @@
 // Transactions span both kinds of broker, stay open while a directory changes kind, and
 // leave the same records in __transaction_state on both.
 //
+// Consumer, share and streams groups move between both kinds of coordinator, also in the
+// middle of a rebalance and after compaction. group_log_test.go compares the bytes that
+// both write to __consumer_offsets and __share_group_state.
+//
 // -controllers sets the number of Kafka controllers. The default is one, because JVMs
 // start slowly.
 //
