@@ -97,7 +97,7 @@ func TestFirstStartOffsetFollowsTheResetPolicy(t *testing.T) {
 	for policy, want := range map[string]int64{"earliest": 0, "by_duration:PT1H30M": 2, "by_duration:PT1.5S": 5, "latest": 5} {
 		t.Run(policy, func(t *testing.T) {
 			q := newQueue(t, "share.auto.offset.reset="+policy)
-			q.putAged(2, 2 * time.Hour)
+			q.putAged(2, 2*time.Hour)
 			q.putAged(3, time.Hour)
 			q.consumer("a").poll()
 			q.awaitOffsets(want, 5-want)
