@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/auth"
 	"github.com/klamm/klamm/broker/controllerclient"
 	"github.com/klamm/klamm/broker/coordinator/group"
 	"github.com/klamm/klamm/broker/internal/topology"
@@ -17,6 +18,7 @@ import (
 
 func (h *Groups) streamsHeartbeat(_ context.Context, req *server.Request) server.Answer {
 	body, client := req.Body.(*kmsg.StreamsGroupHeartbeatRequest), origin(req)
+	rights := &server.Request{Permissions: req.Permissions}
 	var f form
 	if body.Topology != nil {
 		f.err = group.CheckTopology(body.Topology)
@@ -34,7 +36,7 @@ func (h *Groups) streamsHeartbeat(_ context.Context, req *server.Request) server
 		result := answer.(group.StreamsHeartbeatResult)
 		for i, status := range result.Response.Status {
 			if status.StatusCode == int8(topology.MissingInternalTopics) {
-				result.Response.Status[i].StatusDetail += h.createInternalTopics(ctx, result.Create, client)
+				result.Response.Status[i].StatusDetail += h.createInternalTopics(ctx, result.Create, client, rights)
 			}
 		}
 		return result.Response
@@ -46,7 +48,20 @@ const internalTopicsWait = 2 * time.Second
 
 // createInternalTopics creates topics with the client's permissions. It returns what the member
 // should be told about failures, which Streams reports when it gives up.
-func (h *Groups) createInternalTopics(ctx context.Context, topics []kmsg.CreateTopicsRequestTopic, client controllerclient.Origin) string {
+func (h *Groups) createInternalTopics(ctx context.Context, topics []kmsg.CreateTopicsRequestTopic, client controllerclient.Origin, rights *server.Request) string {
+	const shown = 3
+	// As in Kafka, no topic is created unless the client may create all of them.
+	if !rights.Allows(kmsg.ACLOperationCreate, kmsg.ACLResourceTypeCluster, auth.ClusterName) {
+		var denied []string
+		for _, t := range topics {
+			if !rights.Authorize(kmsg.ACLOperationCreate, kmsg.ACLResourceTypeTopic, t.Topic) {
+				denied = append(denied, t.Topic)
+			}
+		}
+		if len(denied) > 0 {
+			return "; Unauthorized to CREATE on topics " + strings.Join(denied[:min(len(denied), shown)], ", ") + "."
+		}
+	}
 	ctx, cancel := context.WithTimeout(ctx, internalTopicsWait)
 	defer cancel()
 	req := &kmsg.CreateTopicsRequest{Topics: topics, TimeoutMillis: int32(internalTopicsWait.Milliseconds())}
@@ -56,23 +71,17 @@ func (h *Groups) createInternalTopics(ctx context.Context, topics []kmsg.CreateT
 	if err != nil || !ok {
 		return "; Creation failed: the controller did not respond."
 	}
-	var denied, failed []string
+	var failed []string
 	for _, t := range created.Topics {
 		switch code := protocol.Error(t.ErrorCode); {
 		case code == protocol.None, code == protocol.ErrTopicAlreadyExists:
-		case code == protocol.ErrTopicAuthorizationFailed:
-			denied = append(denied, t.Topic)
 		case t.ErrorMessage != nil:
 			failed = append(failed, fmt.Sprintf("%s (%s)", t.Topic, *t.ErrorMessage))
 		default:
 			failed = append(failed, fmt.Sprintf("%s (%v)", t.Topic, code))
 		}
 	}
-	const shown = 3
-	switch {
-	case len(denied) > 0:
-		return "; Unauthorized to CREATE on topics " + strings.Join(denied[:min(len(denied), shown)], ", ") + "."
-	case len(failed) > 0:
+	if len(failed) > 0 {
 		return "; Creation failed: " + strings.Join(failed[:min(len(failed), shown)], ", ") + "."
 	}
 	return ""

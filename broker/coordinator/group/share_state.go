@@ -226,7 +226,7 @@ func (t *turn) listShares(to coordinator.Token, name string) {
 // requireEmpty passes on the result of a lookup if the group has no members.
 func requireEmpty(g *modernGroup, err error) (*modernGroup, error) {
 	if err == nil && len(g.members) > 0 {
-		return nil, protocol.Errorf(protocol.ErrNonEmptyGroup, "Group %s has members; stop them first.", g.name)
+		return nil, protocol.Errorf(protocol.ErrNonEmptyGroup, "The group is not empty.") // kafka-share-groups prints it
 	}
 	return g, err
 }
