@@ -46,7 +46,7 @@ func cases() []apiCase {
 		c.onController = true
 		all = append(all, c)
 	}
-	return all
+	return append(all, slices.Concat(groupProtocolCases(), shareCases())...)
 }
 
 func newTopic(name string) kmsg.CreateTopicsRequestTopic {

@@ -2,7 +2,7 @@
 //
 // TestMatrix sends every served API in every version as users with different ACLs, and compares
 // the responses with those recorded from Apache Kafka 4.4.0. It fails for an API without a case
-// in cases_test.go. To record again:
+// in cases(). To record again:
 //
 //	KLAMM_NODE=kafka go test -tags integration ./integration/authorization -run 'TestMatrix|TestRecorded' -args -record
 //

@@ -83,6 +83,7 @@ func TestMatrix(t *testing.T) {
 	}
 	w := start(t, users, "auto.create.topics.enable=false", "delegation.token.secret.key=secret", "transaction.state.log.num.partitions=1")
 	w.awaitTransactionCoordinator()
+	w.awaitShareCoordinator()
 	ids := w.prepare(cells)
 	var lines []string
 	for _, c := range cells {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/klamm/klamm/auth"
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/grouptest"
 	"github.com/klamm/klamm/protocol/client"
 )
 
@@ -33,7 +34,7 @@ type world struct {
 func start(t *testing.T, users []string, settings ...string) *world {
 	t.Helper()
 	s := harness.NewSecurity(t, "SASL_PLAINTEXT", "PLAIN")
-	lines := s.Settings(slices.Concat(harness.Authorizer, []string{"offsets.topic.num.partitions=1", "group.initial.rebalance.delay.ms=0"}, settings)...)
+	lines := s.Settings(slices.Concat(harness.Authorizer, grouptest.Settings("offsets.topic.num.partitions=1", "share.coordinator.state.topic.num.partitions=1"), settings)...)
 	var accounts strings.Builder
 	for _, user := range users {
 		fmt.Fprintf(&accounts, " user_%s=%q", user, harness.Password(user))
