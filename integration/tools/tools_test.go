@@ -17,13 +17,14 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/grouptest"
 )
 
 // reasons are why klamm does not print what Kafka prints, by the names that
 // the test files use.
 var reasons = map[string]string{
-	"groups": "groups of the newer protocols (KIP-848, share, streams) are not served yet",
-	"apis":   "only the APIs that are served are advertised",
+	"apis":  "a controller does not advertise the APIs of Kafka's Raft protocol",
+	"start": "klamm stores a share partition's start offset as it is after an acknowledgement, Kafka as it was before",
 }
 
 // patience bounds every wait; nothing takes nearly as long unless it is stuck.
@@ -50,7 +51,8 @@ func onKafka() bool { return os.Getenv("KLAMM_NODE") == "kafka" }
 // TestTools runs the files of testdata. A directive has command lines and the
 // standard input of the last one below it:
 //
-//	node             settings of the node, first in its file, where it needs some
+//	node             settings of the node, first in its file, where it needs some; with
+//	  groups         …also groupSettings
 //	cluster nodes=N  three nodes (N) instead of one; with
 //	  controllers=N  …as many more, which are the controllers
 //	  dynamic        …with a dynamic quorum, and one controller more that waits for a
@@ -70,6 +72,12 @@ func onKafka() bool { return os.Getenv("KLAMM_NODE") == "kafka" }
 //	  v1             …the protocol before KIP-890
 //	  hanging        …that protocol, and without adding the partitions
 //	  end=E          …a commit or an abort after them
+//	join type=T group=G id=M [instance=I] [regex=R] [assignor=A]
+//	                 sends the first heartbeat of a member, whose topics are the input
+//	settle id=M count=N           sends heartbeats until M's group has assigned N partitions or tasks
+//	commit id=M topic=T offset=O  commits for the first partition
+//	accept id=M topic=T count=N   acquires and accepts the first partition's first N records
+//	leave id=M
 //	stop [node=N]    stops a node in order
 //	restart node=N   starts it again
 func TestTools(t *testing.T) {
@@ -132,6 +140,7 @@ type session struct {
 	joining    []string // what stands for the controller that waits, and what it is
 	background map[string]call
 	kinds      []harness.Kind // of a cluster's nodes
+	members    []*grouptest.Member
 	// differences are told at the end of a file: a failure would end it.
 	differences []string
 }
@@ -164,6 +173,9 @@ func (s *session) do(d *datadriven.TestData) (string, error) {
 	}
 	if s.node == nil {
 		settings := []string{"offsets.topic.num.partitions=4", "group.initial.rebalance.delay.ms=0"}
+		if d.Cmd == "node" && d.HasArg("groups") {
+			settings = append(settings, groupSettings()...)
+		}
 		if d.Cmd == "node" {
 			settings = append(settings, strings.Split(d.Input, "\n")...)
 		}
@@ -192,6 +204,11 @@ func (s *session) do(d *datadriven.TestData) (string, error) {
 		return s.show(d, res), err
 	case "transact":
 		return "", s.transact(d)
+	case "join":
+		s.join(d)
+		return "", nil
+	case "settle", "commit", "accept", "leave":
+		return "", s.member(d)
 	case "stop", "restart":
 		n := 1
 		if d.HasArg("node") {
