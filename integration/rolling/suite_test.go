@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 	"testing"
@@ -24,13 +25,13 @@ var suite = flag.Bool("suite", false, "run franz-go's own tests too")
 
 const franz = "github.com/twmb/franz-go/pkg/kgo"
 
-// notRun are the tests that need SASL listeners or share groups. Those of KIP-848 skip
-// themselves.
-const notRun = "SCRAM|OAuth|ShareGroup"
-
-// transactions is franz-go's test of transactions. It chains groups, so it runs without
-// restarts too.
+// transactions is franz-go's test of transactions. It chains groups, so it does not run
+// under restarts either.
 const transactions = "TestTxnEtl"
+
+// shareGroups are the tests that fail on any acknowledgement error or second delivery.
+// Both follow a leader change by design, because acquisitions are not stored.
+const shareGroups = "ShareGroup"
 
 // groups are the tests that take it for a failure when a group's member tells the
 // application that its session ended. franz-go 1.22 does so, whatever the brokers do,
@@ -47,18 +48,18 @@ const transactions = "TestTxnEtl"
 const groups = "TestGroupETL|TestGroupSimple"
 
 // franz-go's own tests, with three replicas, pass while one node after the other is
-// restarted; those of groups while none is.
+// restarted. Those of groups and transactions are left to TestFranzWholeSuite.
 func TestFranzSuite(t *testing.T) {
 	if !*suite {
 		t.Skip("takes minutes: -suite")
 	}
 	w := start(t)
 	run := franzTests(t, w.Cluster)
-	if err := run("-test.run", groups); err != nil {
-		t.Errorf("franz-go's tests of groups: %v", err)
-	}
 	done := make(chan error, 1)
-	go func() { done <- run("-test.skip", notRun+"|"+groups+"|"+transactions) }()
+	go func() {
+		_, err := run("-test.skip", strings.Join([]string{groups, shareGroups, transactions}, "|"))
+		done <- err
+	}()
 	restarts := 0
 	for id := int32(1); ; id = id%3 + 1 {
 		select {
@@ -77,7 +78,14 @@ func TestFranzSuite(t *testing.T) {
 	}
 }
 
-func TestFranzTransactions(t *testing.T) {
+// inapplicable are the tests that skip themselves, with the reasons.
+var inapplicable = map[string]string{
+	"TestIssueProduceBrokerTooOldFailsRecords": "it needs a broker that does not advertise Produce v2; Kafka 4.4 advertises it for librdkafka's sake",
+}
+
+// All of franz-go's tests pass on one node and on three, and none skips itself for lack of
+// a feature.
+func TestFranzWholeSuite(t *testing.T) {
 	if !*suite {
 		t.Skip("takes minutes: -suite")
 	}
@@ -86,15 +94,41 @@ func TestFranzTransactions(t *testing.T) {
 		"three nodes": func(t *testing.T) *harness.Cluster { return start(t).Cluster },
 	} {
 		t.Run(name, func(t *testing.T) {
-			if err := franzTests(t, cluster(t))("-test.run", transactions); err != nil {
-				t.Errorf("franz-go's test of transactions: %v", err)
+			skipped, err := franzTests(t, cluster(t), loginEnvironment(t)...)()
+			if err != nil {
+				t.Errorf("franz-go's tests: %v", err)
+			}
+			for _, test := range skipped {
+				if inapplicable[test] == "" {
+					t.Errorf("%s skipped itself", test)
+				}
 			}
 		})
 	}
 }
 
+// loginEnvironment starts a node for franz-go's tests of SCRAM and OAUTHBEARER, which take
+// their own seed brokers. It returns the variables that enable them.
+func loginEnvironment(t *testing.T) []string {
+	t.Helper()
+	const modules = "sasl.jaas.config=org.apache.kafka.common.security."
+	n, address := harness.Configured(t, ""), "localhost:"+harness.FreePort(t)
+	n.Configure(
+		"listeners=PLAINTEXT://"+n.Address+",CONTROLLER://"+n.Controller+",SASL_PLAINTEXT://"+address,
+		"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT",
+		"sasl.enabled.mechanisms=SCRAM-SHA-256,OAUTHBEARER",
+		"listener.name.sasl_plaintext.scram-sha-256."+modules+"scram.ScramLoginModule required;",
+		"listener.name.sasl_plaintext.oauthbearer."+modules+`oauthbearer.OAuthBearerLoginModule required unsecuredLoginStringClaim_sub="node";`,
+	)
+	n.Format("--add-scram", "SCRAM-SHA-256=[name=user,password=secret]")
+	n.Restart()
+	return []string{"KGO_TEST_SCRAM_SEEDS=" + address, "KGO_TEST_OAUTH_SEEDS=" + address, "KGO_TEST_SCRAM=user:secret"}
+}
+
+var skippedTest = regexp.MustCompile(`--- SKIP: (\S+)`)
+
 // franzTests builds franz-go's tests. run runs them with flags, and with a replica on each node.
-func franzTests(t *testing.T, c *harness.Cluster) (run func(flags ...string) error) {
+func franzTests(t *testing.T, c *harness.Cluster, env ...string) (run func(flags ...string) (skipped []string, err error)) {
 	t.Helper()
 	binary := filepath.Join(t.TempDir(), "kgo.test")
 	if out, err := exec.Command("go", "test", "-c", "-o", binary, franz).CombinedOutput(); err != nil {
@@ -104,11 +138,15 @@ func franzTests(t *testing.T, c *harness.Cluster) (run func(flags ...string) err
 	if err != nil {
 		t.Fatal(err)
 	}
-	return func(flags ...string) error {
+	return func(flags ...string) (skipped []string, err error) {
 		cmd := exec.Command(binary, append([]string{"-test.v", "-test.timeout", "10m"}, flags...)...)
 		cmd.Dir = strings.TrimSpace(string(dir))
 		cmd.Env = append(os.Environ(), "KGO_SEEDS="+strings.Join(c.Bootstrap(), ","), "KGO_TEST_RF="+strconv.Itoa(len(c.Nodes)), "KGO_TEST_RECORDS=100000", "KGO_LOG_LEVEL=none")
+		cmd.Env = append(cmd.Env, env...)
 		out, err := cmd.CombinedOutput()
+		for _, match := range skippedTest.FindAllStringSubmatch(string(out), -1) {
+			skipped = append(skipped, match[1])
+		}
 		passed := strings.Count(string(out), "--- PASS: Test")
 		t.Logf("%v: %d tests and parts of tests passed", flags, passed)
 		if err == nil && passed == 0 {
@@ -121,7 +159,7 @@ func franzTests(t *testing.T, c *harness.Cluster) (run func(flags ...string) err
 				}
 			}
 		}
-		return err
+		return skipped, err
 	}
 }
 
