@@ -7,6 +7,9 @@
 // transactions (transactions_test.go). The tests carry the build tag integration,
 // and `make integration` runs them.
 //
+// group_protocols_test.go runs Java's and librdkafka's consumers with the consumer protocol
+// (KIP-848), including a live upgrade and downgrade, and Java's share consumer (KIP-932).
+//
 // A file describes one client, as its users would use it, with its defaults but
 // for what makes a test slow. Those written in Go run in the test; the others
 // are processes. For Python and JavaScript these are the scripts in testdata,
