@@ -64,7 +64,7 @@ func (t *turn) recordEvent(group string, e explain.Event) {
 	}
 	r.Events = append(r.Events, e)
 	kept := maxRebalances
-	if t.cfg.Memory.isScarce() {
+	if !t.cfg.Memory.Admits(eventOverhead, true) {
 		kept = 1
 	}
 	h.rebalances = slices.Delete(h.rebalances, 0, max(len(h.rebalances)-kept, 0))
@@ -72,7 +72,7 @@ func (t *turn) recordEvent(group string, e explain.Event) {
 }
 
 func (m *Machine) chargeHistory(h *history, bytes int) {
-	m.cfg.Memory.used.Add(int64(bytes - h.bytes))
+	m.cfg.Memory.Add(int64(bytes - h.bytes))
 	h.bytes = bytes
 }
 

@@ -1,10 +1,9 @@
 package group
 
 import (
-	"sync/atomic"
-
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/broker/internal/statelimit"
 	"github.com/klamm/klamm/internal/explain"
 )
 
@@ -30,21 +29,15 @@ const (
 // quarter. So a client that creates groups, or grows one, leaves room for the other
 // existing groups. Requests that add no state are always served, and a partition is
 // always loaded in full.
-type Memory struct {
-	limit int64
-	used  atomic.Int64
-}
+type Memory = statelimit.Memory
 
 // NewMemory returns a limit of the given number of bytes.
-func NewMemory(limit int64) *Memory { return &Memory{limit: limit} }
-
-// isScarce reports whether new groups are refused.
-func (m *Memory) isScarce() bool { return m.used.Load() > m.limit/4*3 }
+func NewMemory(limit int64) *Memory { return statelimit.New(limit) }
 
 // charge records that the group has grown, or shrunk if bytes is negative.
 func (g *group) charge(bytes int) {
 	g.bytes += bytes
-	g.memory.used.Add(int64(bytes))
+	g.memory.Add(int64(bytes))
 }
 
 // chargeAssignment replaces the charge for the members' assignments.
@@ -58,16 +51,14 @@ func (m *Machine) mayGrow(name string, bytes int) bool {
 	if bytes <= 0 {
 		return true
 	}
-	memory := m.cfg.Memory
-	limit, own := memory.limit/4*3, bytes
-	if g := m.find(name); g != nil {
-		limit, own = memory.limit, g.size()+m.offsets.bytes(name)+m.pending.bytes[name]+bytes
+	memory, g, own := m.cfg.Memory, m.find(name), bytes
+	if g != nil {
+		own += g.size() + m.offsets.bytes(name) + m.pending.bytes[name]
 	}
-	used := memory.used.Load()
-	if used+int64(bytes) <= limit && int64(own) <= memory.limit/4 {
+	if memory.Admits(int64(bytes), g == nil) && int64(own) <= memory.Limit()/4 {
 		return true
 	}
-	m.log.Warn().Str("group", name).Int("group_bytes", own).Int64("used_bytes", used).Int64("limit_bytes", memory.limit).
+	m.log.Warn().Str("group", name).Int("group_bytes", own).EmbedObject(memory).
 		Msg("refused a group request at the memory limit for groups; delete unused groups or give the broker more memory")
 	return false
 }

@@ -78,14 +78,14 @@ func TestFloodOfMembersIsLimitedAndRefunded(t *testing.T) {
 			last = handleAndReplay(m, joinOf("g", fmt.Sprint(i), version))
 		}
 		if last != protocol.ErrCoordinatorNotAvailable || handleAndReplay(m, commitOf("h", 3)) != protocol.None {
-			t.Errorf("v%d: the last join got %v with %d bytes used", version, last, memory.used.Load())
+			t.Errorf("v%d: the last join got %v with %d bytes used", version, last, memory.Used())
 		}
 		for i := range 1000 {
 			handleAndReplay(m, sessionExpired{"g", fmt.Sprint(i, "-1")})
 		}
 		handleAndReplay(m, Delete{"h"})
 		m.dropHistory("g")
-		if used, want := memory.used.Load(), groupOverhead+len("g"+m.groups["g"].protocolType); used != int64(want) {
+		if used, want := memory.Used(), groupOverhead+len("g"+m.groups["g"].protocolType); used != int64(want) {
 			t.Errorf("v%d: %d bytes are charged for one empty group, want %d", version, used, want)
 		}
 	}

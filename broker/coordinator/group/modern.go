@@ -164,7 +164,7 @@ func newModernMember(id string) *modernMember {
 
 func (g *modernGroup) charge(bytes int) {
 	g.bytes += bytes
-	g.memory.used.Add(int64(bytes))
+	g.memory.Add(int64(bytes))
 }
 
 // indexSubscription adds (by = 1) or removes (by = −1) a member's subscription in the counts.

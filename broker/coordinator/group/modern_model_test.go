@@ -238,7 +238,7 @@ func TestUnitsHaveOneOwnerAndGroupsSettle(t *testing.T) {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
 		g.advance(11 * time.Minute)
-		if used := g.cfg.Memory.used.Load(); used != 0 {
+		if used := g.cfg.Memory.Used(); used != 0 {
 			t.Fatalf("seed %d: %d bytes are charged after the group has expired", seed, used)
 		}
 	}

@@ -58,7 +58,7 @@ func TestModernRecordsAreKafkas(t *testing.T) {
 			t.Errorf("record %d:\n got %x %x\nwant %x %x", i, again.Key, again.Value, r.Key, r.Value)
 		}
 	}
-	if used := memory.used.Load(); len(types) != 18 || len(m.modern)+len(m.groups) > 0 || used != 0 {
+	if used := memory.Used(); len(types) != 18 || len(m.modern)+len(m.groups) > 0 || used != 0 {
 		t.Errorf("%d types of records; %d groups and %d bytes are left", len(types), len(m.modern)+len(m.groups), used)
 	}
 }

@@ -99,7 +99,7 @@ func (s *offsetStore) drop(name offsetName) {
 
 func (s *offsetStore) charge(g *groupOffsets, bytes int) {
 	g.bytes += bytes
-	s.memory.used.Add(int64(bytes))
+	s.memory.Add(int64(bytes))
 }
 
 func (s *offsetStore) release() {

@@ -128,7 +128,7 @@ func (p *pendingOffsets) supersede(name offsetName) {
 }
 
 func (p *pendingOffsets) charge(group string, bytes int) {
-	p.memory.used.Add(int64(bytes))
+	p.memory.Add(int64(bytes))
 	if p.bytes[group] += bytes; p.bytes[group] == 0 {
 		delete(p.bytes, group)
 	}

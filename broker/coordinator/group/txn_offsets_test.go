@@ -51,8 +51,8 @@ func TestOffsetsSurviveKafkasHistory(t *testing.T) {
 		if got := out.Replies[0].Answer.([]FoundOffset)[0]; got.Unstable != (name == "open") {
 			t.Errorf("%s: with RequireStable %+v", name, got)
 		}
-		if m.Release(); m.cfg.Memory.used.Load() != 0 {
-			t.Errorf("%s: %d bytes stay charged", name, m.cfg.Memory.used.Load())
+		if m.Release(); m.cfg.Memory.Used() != 0 {
+			t.Errorf("%s: %d bytes stay charged", name, m.cfg.Memory.Used())
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/klamm/klamm/broker/coordinator"
 	"github.com/klamm/klamm/broker/internal/sharestate"
+	"github.com/klamm/klamm/broker/internal/statelimit"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -67,7 +68,7 @@ func newWorld(t *testing.T, seed uint64) *world {
 
 func (w *world) loadCoordinator() {
 	w.machine = sharestate.NewMachine(sharestate.Config{
-		UpdatesPerSnapshot: 7, Memory: sharestate.NewMemory(1 << 20), Exists: func(sharestate.Partition) bool { return true },
+		UpdatesPerSnapshot: 7, Memory: statelimit.New(1 << 20), Exists: func(sharestate.Partition) bool { return true },
 	}, zerolog.Nop())
 	for _, r := range w.records {
 		w.machine.Replay(r)

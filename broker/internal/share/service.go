@@ -10,6 +10,7 @@ import (
 	"github.com/klamm/klamm/broker/coordinator"
 	"github.com/klamm/klamm/broker/internal/peer"
 	"github.com/klamm/klamm/broker/internal/sharestate"
+	"github.com/klamm/klamm/broker/internal/statelimit"
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/wait"
@@ -76,7 +77,7 @@ func New(cfg Config, log zerolog.Logger) *Service {
 	s.image.Store(metadata.Empty())
 	s.stateCalls = peer.NewBatcher(cfg.Dial, sendStateCalls)
 	s.deadLetters = peer.NewBatcher(cfg.Dial, sendDeadLetters)
-	memory := sharestate.NewMemory(cfg.MemoryBytes)
+	memory := statelimit.New(cfg.MemoryBytes)
 	s.shards = coordinator.New(coordinator.Config{
 		Topic: protocol.ShareGroupStateTopic, Node: cfg.Node,
 		CommitTimeout: cfg.WriteTimeout, LoadBytes: cfg.LoadBytes, Codec: batch.Codec(cfg.Codec),

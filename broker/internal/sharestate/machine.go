@@ -8,6 +8,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/klamm/klamm/broker/coordinator"
+	"github.com/klamm/klamm/broker/internal/statelimit"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -18,7 +19,7 @@ type Config struct {
 	// PruneInterval is how often the log is pruned. A share partition whose snapshot is older
 	// than ColdSnapshotInterval gets a new one, so that it does not hold the log back.
 	PruneInterval, ColdSnapshotInterval time.Duration
-	Memory                              *Memory
+	Memory                              *statelimit.Memory
 
 	// Exists reports whether a partition is in metadata at least as new as the shard.
 	Exists func(Partition) bool

@@ -12,6 +12,7 @@ import (
 
 	"github.com/klamm/klamm/broker/coordinator"
 	"github.com/klamm/klamm/broker/internal/grouprecord"
+	"github.com/klamm/klamm/broker/internal/statelimit"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 )
@@ -35,7 +36,7 @@ func kafkaRecords(t testing.TB) (records []coordinator.Record) {
 }
 
 func newTestMachine() *Machine {
-	return NewMachine(Config{UpdatesPerSnapshot: 500, Memory: NewMemory(1 << 30), Exists: func(Partition) bool { return true }}, zerolog.Nop())
+	return NewMachine(Config{UpdatesPerSnapshot: 500, Memory: statelimit.New(1 << 30), Exists: func(Partition) bool { return true }}, zerolog.Nop())
 }
 
 func TestRequestsProduceKafkasRecords(t *testing.T) {
@@ -113,8 +114,8 @@ func FuzzReplay(f *testing.F) {
 				t.Errorf("undecodable state was served: %+v", reply)
 			}
 		}
-		if m.Release(); m.cfg.Memory.used.Load() != 0 {
-			t.Errorf("%d bytes are still in use", m.cfg.Memory.used.Load())
+		if m.Release(); m.cfg.Memory.Used() != 0 {
+			t.Errorf("%d bytes are still in use", m.cfg.Memory.Used())
 		}
 	})
 }

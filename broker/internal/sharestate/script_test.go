@@ -13,6 +13,7 @@ import (
 
 	"github.com/klamm/klamm/broker/coordinator"
 	"github.com/klamm/klamm/broker/internal/grouprecord"
+	"github.com/klamm/klamm/broker/internal/statelimit"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -34,7 +35,7 @@ func TestScripts(t *testing.T) {
 	datadriven.Walk(t, "testdata/scripts", func(t *testing.T, path string) {
 		w := &world{t: t, now: time.UnixMilli(1000)}
 		w.cfg = Config{
-			UpdatesPerSnapshot: 3, ColdSnapshotInterval: time.Minute, Memory: NewMemory(600),
+			UpdatesPerSnapshot: 3, ColdSnapshotInterval: time.Minute, Memory: statelimit.New(600),
 			Exists: func(p Partition) bool { return !w.deleted && p.Index < 5 },
 			Prune: func(offset int64) {
 				w.log = slices.DeleteFunc(w.log, func(r coordinator.Record) bool { return r.Offset < offset })

@@ -9,6 +9,7 @@ import (
 
 	"github.com/klamm/klamm/broker/coordinator"
 	"github.com/klamm/klamm/broker/internal/peer"
+	"github.com/klamm/klamm/broker/internal/statelimit"
 	"github.com/klamm/klamm/broker/internal/txnstate"
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/config"
@@ -73,7 +74,7 @@ func New(cfg Config, log zerolog.Logger) *Service {
 	s.verifications = peer.NewBatcher(cfg.Dial, s.sendVerifications)
 	machine := txnstate.Config{
 		Expiration: cfg.IDExpiration, ExpirationCheck: cfg.IDExpirationCheck, CompletionWait: cfg.ConcurrentWait,
-		Memory: txnstate.NewMemory(cfg.MemoryBytes),
+		Memory: statelimit.New(cfg.MemoryBytes),
 		Level: func() int16 {
 			level, _ := s.image.Load().Feature(feature.Transaction)
 			return level

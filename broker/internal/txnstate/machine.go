@@ -8,6 +8,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/klamm/klamm/broker/coordinator"
+	"github.com/klamm/klamm/broker/internal/statelimit"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -19,7 +20,7 @@ type Config struct {
 	// CompletionWait is how long a request waits for the previous transaction to complete
 	// before it gets CONCURRENT_TRANSACTIONS.
 	CompletionWait time.Duration
-	Memory         *Memory
+	Memory         *statelimit.Memory
 
 	// Level returns the cluster's transaction.version.
 	Level func() int16

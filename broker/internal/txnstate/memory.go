@@ -1,25 +1,10 @@
 package txnstate
 
-import "sync/atomic"
-
 // Estimated heap bytes of each object, without its strings.
 const (
 	transactionOverhead = 176
 	partitionOverhead   = 32
 )
-
-// Memory limits the state of all transactional IDs on a broker. Its machines share it.
-//
-// New IDs are refused once three quarters are used, which leaves room for the transactions
-// of existing ones. Ending a transaction is never refused, and a partition is always loaded
-// in full.
-type Memory struct {
-	limit int64
-	used  atomic.Int64
-}
-
-// NewMemory returns a limit of the given number of bytes.
-func NewMemory(limit int64) *Memory { return &Memory{limit: limit} }
 
 func (x *transaction) size(id string) int64 {
 	size := transactionOverhead + len(id) + partitionOverhead*len(x.partitions)
@@ -29,18 +14,16 @@ func (x *transaction) size(id string) int64 {
 	return int64(size)
 }
 
-// mayGrow reports whether the ID may get the state next.
+// mayGrow reports whether the ID may get the state next. Ending a transaction does not ask.
 func (m *Machine) mayGrow(id string, next *transaction) bool {
-	memory := m.cfg.Memory
-	limit, growth := memory.limit/4*3, next.size(id)
-	if old := m.transactions[id]; old != nil {
-		limit, growth = memory.limit, growth-old.size(id)
+	growth, old := next.size(id), m.transactions[id]
+	if old != nil {
+		growth -= old.size(id)
 	}
-	used := memory.used.Load()
-	if used+growth <= limit {
+	if m.cfg.Memory.Admits(growth, old == nil) {
 		return true
 	}
-	m.log.Warn().Str("transactional_id", id).Int64("used_bytes", used).Int64("limit_bytes", memory.limit).
+	m.log.Warn().Str("transactional_id", id).EmbedObject(m.cfg.Memory).
 		Msg("refused a request at the memory limit for transactions; reuse transactional IDs, lower transactional.id.expiration.ms or give the broker more memory")
 	return false
 }
@@ -55,12 +38,12 @@ func (m *Machine) put(id string, next transaction) {
 		growth -= x.size(id)
 	}
 	*x = next
-	m.cfg.Memory.used.Add(growth)
+	m.cfg.Memory.Add(growth)
 }
 
 func (m *Machine) remove(id string) {
 	if x := m.transactions[id]; x != nil {
-		m.cfg.Memory.used.Add(-x.size(id))
+		m.cfg.Memory.Add(-x.size(id))
 		delete(m.transactions, id)
 	}
 }

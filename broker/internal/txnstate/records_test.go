@@ -40,10 +40,10 @@ func TestReplayRestoresTheState(t *testing.T) {
 		if w.run("wait 100"); strings.Count(w.out.String(), "reply ") != int(w.tokens) {
 			t.Fatalf("seed %d: %d requests did not get one reply each:\n%s", seed, w.tokens, &w.out)
 		}
-		before, used := stored(w.m), w.cfg.Memory.used.Load()
+		before, used := stored(w.m), w.cfg.Memory.Used()
 		w.load()
-		if after := stored(w.m); !reflect.DeepEqual(before, after) || w.cfg.Memory.used.Load() != used {
-			t.Fatalf("seed %d: %+v became %+v, and %d bytes %d", seed, before, after, used, w.cfg.Memory.used.Load())
+		if after := stored(w.m); !reflect.DeepEqual(before, after) || w.cfg.Memory.Used() != used {
+			t.Fatalf("seed %d: %+v became %+v, and %d bytes %d", seed, before, after, used, w.cfg.Memory.Used())
 		}
 	}
 }

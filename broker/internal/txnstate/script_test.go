@@ -15,6 +15,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/klamm/klamm/broker/coordinator"
+	"github.com/klamm/klamm/broker/internal/statelimit"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -41,7 +42,7 @@ type dueTimer struct {
 func newWorld(memory int64) *world {
 	w := &world{now: time.UnixMilli(1000), level: 2, nextID: 100}
 	w.cfg = Config{
-		Expiration: time.Hour, ExpirationCheck: time.Hour, CompletionWait: 100 * time.Millisecond, Memory: NewMemory(memory),
+		Expiration: time.Hour, ExpirationCheck: time.Hour, CompletionWait: 100 * time.Millisecond, Memory: statelimit.New(memory),
 		Level: func() int16 { return w.level },
 		NextProducerID: func() (int64, bool) {
 			if !w.noIDs {
