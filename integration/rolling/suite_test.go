@@ -29,10 +29,6 @@ const franz = "github.com/twmb/franz-go/pkg/kgo"
 // under restarts either.
 const transactions = "TestTxnEtl"
 
-// shareGroups are the tests that fail on any acknowledgement error or second delivery.
-// Both follow a leader change by design, because acquisitions are not stored.
-const shareGroups = "ShareGroup"
-
 // groups are the tests that take it for a failure when a group's member tells the
 // application that its session ended. franz-go 1.22 does so, whatever the brokers do,
 // where a coordinator moves and
@@ -48,7 +44,7 @@ const shareGroups = "ShareGroup"
 const groups = "TestGroupETL|TestGroupSimple"
 
 // franz-go's own tests, with three replicas, pass while one node after the other is
-// restarted. Those of groups and transactions are left to TestFranzWholeSuite.
+// restarted. Those of consumer groups and transactions are left to TestFranzWholeSuite.
 func TestFranzSuite(t *testing.T) {
 	if !*suite {
 		t.Skip("takes minutes: -suite")
@@ -57,7 +53,7 @@ func TestFranzSuite(t *testing.T) {
 	run := franzTests(t, w.Cluster)
 	done := make(chan error, 1)
 	go func() {
-		_, err := run("-test.skip", strings.Join([]string{groups, shareGroups, transactions}, "|"))
+		_, err := run("-test.skip", groups+"|"+transactions)
 		done <- err
 	}()
 	restarts := 0
