@@ -56,8 +56,7 @@ var (
 	}
 )
 
-// groupsTimeout bounds how long a scrape waits for a coordinator that is busy, or whose
-// partition is not in sync.
+// groupsTimeout bounds how long a scrape waits for a coordinator that is busy.
 const groupsTimeout = time.Second
 
 // registerGroups names the numbers of the groups that are coordinated here.

@@ -30,7 +30,7 @@ func (t *turn) count(to coordinator.Token) {
 			c.Offsets += len(offsets)
 		}
 	}
-	t.reply(to, c)
+	t.report(to, c)
 }
 
 // Rebalances counts the rebalances of a broker's groups: the generations of classic groups, and
@@ -78,5 +78,5 @@ func (t *turn) listOffsets(to coordinator.Token) {
 			all = append(all, r)
 		}
 	}
-	t.reply(to, all)
+	t.report(to, all)
 }

@@ -26,6 +26,12 @@ func (t *turn) reply(to coordinator.Token, answer any) {
 	t.out.Replies = append(t.out.Replies, coordinator.Reply{To: to, Answer: answer})
 }
 
+// report replies without waiting for the commit, so that monitoring works while the partition
+// is not writable.
+func (t *turn) report(to coordinator.Token, answer any) {
+	t.out.Replies = append(t.out.Replies, coordinator.Reply{To: to, Answer: answer, Immediate: true})
+}
+
 func (t *turn) refuse(to coordinator.Token, err error) {
 	t.out.Replies = append(t.out.Replies, coordinator.Reply{To: to, Err: err})
 }
