@@ -6,7 +6,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -104,12 +103,8 @@ func describeDirs(cmd *cobra.Command, cfg *config.Config, overrides []string) (p
 // describeUnsupported prints the features that the node's data uses and klamm
 // lacks, and returns those that stop the start.
 func describeUnsupported(out io.Writer, cfg *config.Config, img *metadata.Image) (problems []string) {
-	groups, err := unsupported.Groups(cfg.Dirs.All())
-	if err != nil {
-		fmt.Fprintln(out, "warning: could not check all logs for unsupported features:", err)
-	}
 	var uses []string
-	for _, use := range slices.Concat(unsupported.InMetadata(img, cfg), groups) {
+	for _, use := range unsupported.InMetadata(img, cfg) {
 		if use.Guard {
 			problems = append(problems, use.String())
 		} else {

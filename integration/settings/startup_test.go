@@ -43,7 +43,6 @@ func alter(w *harness.World, kind kmsg.ConfigResourceType, name, key string, val
 
 func TestUnsupportedFeaturesAreNamed(t *testing.T) {
 	n, w := startKlamm(t, "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:ANONYMOUS")
-	w.CreateOn("__share_group_state", []int32{1})
 	harness.Ask[*kmsg.CreateACLsResponse](w, &kmsg.CreateACLsRequest{Creations: []kmsg.CreateACLsRequestCreation{{
 		ResourceType: kmsg.ACLResourceTypeTopic, ResourceName: "secret", ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral,
 		Principal: "User:*", Host: "*", Operation: kmsg.ACLOperationAll, PermissionType: kmsg.ACLPermissionTypeDeny,
@@ -53,7 +52,7 @@ func TestUnsupportedFeaturesAreNamed(t *testing.T) {
 	n.Kill()
 	n.Configure("authorizer.class.name=com.example.Authorizer", "klamm.allow.unsupported=authorizer.class.name")
 
-	uses := []string{"ACLs (secret)", "share groups (__share_group_state)"}
+	uses := []string{"ACLs (secret)"}
 	contains(t, harness.MustRun(t, "storage", "info", "-c", n.Config()), uses...)
 	before := len(n.Log())
 	n.Restart()

@@ -1,8 +1,5 @@
 // Package unsupported finds the features that a node's data uses and klamm lacks,
 // so that the start and "klamm storage info" can name them.
-//
-// InMetadata looks at a metadata image. Groups reads the files of the log directories,
-// and changes nothing.
 package unsupported
 
 import (
@@ -20,7 +17,7 @@ type Use struct {
 	Feature string
 	// Effect says what happens under klamm.
 	Effect string
-	// Objects name the topics, groups or partitions concerned.
+	// Objects name the topics or other resources concerned.
 	Objects []string
 	// Guard is set if a broker refuses to start because of the use.
 	Guard bool
@@ -47,7 +44,7 @@ func found(uses ...Use) []Use {
 
 // InMetadata returns the uses that the cluster's metadata shows.
 func InMetadata(img *metadata.Image, cfg *config.Config) []Use {
-	return found(slices.Concat(security(img, cfg), topics(img, cfg), otherConfigs(img), brokerConfigs(img, cfg))...)
+	return found(slices.Concat(security(img, cfg), topics(img, cfg), clientMetrics(img), brokerConfigs(img, cfg))...)
 }
 
 func security(img *metadata.Image, cfg *config.Config) []Use {
@@ -63,33 +60,25 @@ func security(img *metadata.Image, cfg *config.Config) []Use {
 
 func topics(img *metadata.Image, cfg *config.Config) []Use {
 	tiered := Use{Feature: "tiered storage", Effect: "records that exist only in remote storage cannot be read, and local retention is not applied"}
-	shares := Use{Feature: "share groups", Effect: "share consumers cannot connect"}
 	remote, _ := config.TopicKey("remote.storage.enable")
 	layers := img.Layers(cfg.Node.ID, config.FromMap(cfg.Static))
 	for topic := range img.Topics() {
 		layers.Topic = img.ConfigsOf(metadata.Resource{Type: metadata.ResourceTopic, Name: topic.Name})
-		switch {
-		case topic.Name == "__share_group_state":
-			shares.Objects = []string{topic.Name}
-		case remote.Normalize(remote.Resolve(layers).Value) == "true":
+		if remote.Normalize(remote.Resolve(layers).Value) == "true" {
 			tiered.Objects = append(tiered.Objects, topic.Name)
 		}
 	}
-	return []Use{tiered, shares}
+	return []Use{tiered}
 }
 
-func otherConfigs(img *metadata.Image) []Use {
-	groups := Use{Feature: "group configs", Effect: "stored, but they do not apply to the classic group protocol"}
+func clientMetrics(img *metadata.Image) []Use {
 	metrics := Use{Feature: "client metrics subscriptions", Effect: "stored, but client metrics are not collected"}
 	for res := range img.ConfigResources() {
-		switch res.Type {
-		case metadata.ResourceGroup:
-			groups.Objects = append(groups.Objects, res.Name)
-		case metadata.ResourceClientMetrics:
+		if res.Type == metadata.ResourceClientMetrics {
 			metrics.Objects = append(metrics.Objects, res.Name)
 		}
 	}
-	return []Use{groups, metrics}
+	return []Use{metrics}
 }
 
 // brokerConfigs returns the dynamic configs of this broker that have no effect.
