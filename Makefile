@@ -50,6 +50,7 @@ compat: build ## the Go API and a rolling upgrade, against the previous release
 
 soak: ## all long tests; about two hours
 	$(GO) test ./storage -count 1 -args -all-faults -compaction-seeds 2000
+	$(GO) test ./broker/coordinator/group -count 1 -args -modern-seeds 5000
 	KLAMM_SOAK=1 $(MAKE) integration sim nemesis mixed franz stops SCENARIO=all
 
 nemesis: build ## fault injection under load; SCENARIO=all, or names or numbers
@@ -58,7 +59,7 @@ nemesis: build ## fault injection under load; SCENARIO=all, or names or numbers
 mixed: build ## clusters of klamm and Apache Kafka nodes, with three Kafka controllers
 	KLAMM_SOAK=1 $(INTEGRATION) -v -timeout 30m ./integration/mixed -controllers 3
 
-franz: build ## franz-go's own tests on three nodes that are restarted
+franz: build ## franz-go's own tests on one node, on three, and during restarts
 	KLAMM_SOAK=1 $(INTEGRATION) -v -timeout 30m ./integration/rolling -run TestFranz -suite
 
 stops: build ## controlled shutdowns with 1,000 partitions under load
