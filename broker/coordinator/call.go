@@ -64,10 +64,13 @@ func AwaitCommit(ctx context.Context, p Partition, a replica.Appended, deadline 
 			return err
 		}
 	}
-	w := replica.NewWaiter(1)
+	var w *replica.Waiter
 	for {
 		if done, err := p.Committed(a); done || err != nil {
 			return err
+		}
+		if w == nil {
+			w = replica.NewWaiter(1)
 		}
 		p.ParkForCommit(w, a)
 		woken := w.Wait(ctx, deadline)

@@ -63,6 +63,7 @@ func (t *turn) commit(to coordinator.Token, e Commit) {
 	if e.RetentionMs != -1 {
 		expire = now + e.RetentionMs
 	}
+	t.out.Records = slices.Grow(t.out.Records, len(e.Offsets))
 	answers := make([]Committed, len(e.Offsets))
 	for i, o := range e.Offsets {
 		answers[i] = Committed{Topic: o.Topic, Partition: o.Partition}

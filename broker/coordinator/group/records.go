@@ -40,9 +40,15 @@ type offset struct {
 	expireMs    int64 // −1: as the broker says
 }
 
+// The sizes of an offset record's key and value without their strings, to allocate each once.
+const (
+	offsetKeyOverhead   = 10
+	offsetValueOverhead = 48
+)
+
 func offsetRecordKey(group, topic string, partition int32) []byte {
 	key := kmsg.OffsetCommitKey{Version: offsetKey, Group: group, Topic: topic, Partition: partition}
-	return key.AppendTo(nil)
+	return key.AppendTo(make([]byte, 0, offsetKeyOverhead+len(group)+len(topic)))
 }
 
 func offsetRecord(group, topic string, partition int32, o offset) coordinator.Record {
@@ -53,7 +59,8 @@ func offsetRecord(group, topic string, partition int32, o offset) coordinator.Re
 	if o.expireMs >= 0 {
 		value.Version = expiringOffsetValue
 	}
-	return coordinator.Record{Key: offsetRecordKey(group, topic, partition), Value: value.AppendTo(nil)}
+	encoded := value.AppendTo(make([]byte, 0, offsetValueOverhead+len(o.metadata)))
+	return coordinator.Record{Key: offsetRecordKey(group, topic, partition), Value: encoded}
 }
 
 func offsetTombstone(group, topic string, partition int32) coordinator.Record {
