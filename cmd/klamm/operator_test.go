@@ -101,8 +101,6 @@ func TestStorageInfoNamesUnsupportedFeatures(t *testing.T) {
 		dir := t.TempDir()
 		builder := batch.NewBuilder(batch.Options{})
 		builder.Append(batch.Record{Key: []byte("\x00\x03\x00\x04live"), Value: []byte{0}})
-		builder.Append(batch.Record{Key: []byte("\x00\x03\x00\x04gone"), Value: []byte{0}})
-		builder.Append(batch.Record{Key: []byte("\x00\x03\x00\x04gone")})
 		groups, err := builder.Build()
 		if err := errors.Join(err,
 			os.CopyFS(dir, fstest.MapFS{
@@ -115,9 +113,9 @@ func TestStorageInfoNamesUnsupportedFeatures(t *testing.T) {
 			t.Fatal(err)
 		}
 		info := []string{"storage", "info", "-c", serverProperties(t, dir)}
-		uses := []string{`(consumer group "live")`}
-		if out := expectOutput(t, info, 0, uses...); strings.Contains(out, "golden") {
-			t.Errorf("the transactions in golden-0 are named as unsupported:\n%s", out)
+		uses := []string{"ACLs (orders)"}
+		if out := expectOutput(t, info, 0, uses...); strings.Contains(out, "golden") || strings.Contains(out, "live") {
+			t.Errorf("transactions or consumer groups are named as unsupported:\n%s", out)
 		}
 		expectOutput(t, append(info, "--override", "create.topic.policy.class.name=com.example.Policy"), 1, append(uses, "klamm.allow.unsupported")...)
 	}
