@@ -26,9 +26,7 @@ func (h *brokerHalf) newGroups() *coordinator.Coordinator {
 		Retention:             cfg.OffsetsRetention,
 		RetentionCheck:        cfg.OffsetsCheckInterval,
 		Memory:                group.NewMemory(h.n.budget.GroupBytes),
-		Image:                 h.groupImage.Load,
-		Node:                  h.n.cfg.Node.ID,
-		Static:                h.configs.static,
+		Broker:                &group.Broker{Image: h.groupImage.Load, Node: h.n.cfg.Node.ID, Static: h.configs.static},
 		Rebalances:            &h.rebalances,
 	}
 	log := h.n.asked.With().Str("component", "group").Logger()

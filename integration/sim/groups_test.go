@@ -22,12 +22,11 @@ const committedTopic = "safe0"
 func (l *life) newCoordinator() *coordinator.Coordinator {
 	cfg := group.Config{
 		MaxSessionTimeout: time.Minute, MaxSize: 30, Retention: time.Hour, RetentionCheck: time.Hour,
-		Image: l.groupImage.Load, Node: l.n.id,
-		Static: config.FromMap(map[string]string{
+		Broker: &group.Broker{Image: l.groupImage.Load, Node: l.n.id, Static: config.FromMap(map[string]string{
 			"group.consumer.session.timeout.ms": fmt.Sprint(memberTimeout.Milliseconds()), "group.consumer.min.session.timeout.ms": "1000",
 			"group.consumer.heartbeat.interval.ms": fmt.Sprint(memberHeartbeat.Milliseconds()), "group.consumer.min.heartbeat.interval.ms": "100",
 			"group.consumer.assignment.interval.ms": fmt.Sprint(l.n.w.seed / transactionsEvery % 2 * 400),
-		}),
+		})},
 	}
 	delay := 300*time.Millisecond + 17
 	if l.n.w.mix.transactions || l.n.w.mix.members {

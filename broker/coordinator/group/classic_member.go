@@ -55,7 +55,7 @@ func (t *turn) joinConsumerGroup(to coordinator.Token, e Join, g *modernGroup) e
 	}
 	var owned []grant
 	for _, topic := range subscribed.OwnedPartitions {
-		owned = appendNamed(owned, t.cfg.Image(), topic.Topic, topic.Partitions, 0)
+		owned = appendNamed(owned, t.cfg.Broker.Image(), topic.Topic, topic.Partitions, 0)
 	}
 	c.owned.units = newAssignment(owned)
 	m, err := t.admitJoining(g, c)
@@ -112,7 +112,7 @@ func (t *turn) syncModern(g *modernGroup, req *kmsg.SyncGroupRequest) *kmsg.Sync
 	}
 	t.clearDeadline(g, m)
 	t.restartSession(g, m)
-	return &kmsg.SyncGroupResponse{ProtocolType: req.ProtocolType, Protocol: req.Protocol, MemberAssignment: classicAssignment(t.cfg.Image(), m, m.assigned)}
+	return &kmsg.SyncGroupResponse{ProtocolType: req.ProtocolType, Protocol: req.Protocol, MemberAssignment: classicAssignment(t.cfg.Broker.Image(), m, m.assigned)}
 }
 
 func (t *turn) heartbeatModern(g *modernGroup, req *kmsg.HeartbeatRequest) protocol.Error {

@@ -18,7 +18,7 @@ func (m *Machine) consumerSettings(name string) config.ConsumerGroup {
 	if g := m.modern[name]; g != nil {
 		return m.settingsOf(g).Consumer
 	}
-	return Settings(m.cfg.Image(), m.cfg.Node, m.cfg.Static, name).Consumer
+	return Settings(m.cfg.Broker.Image(), m.cfg.Broker.Node, m.cfg.Broker.Static, name).Consumer
 }
 
 // deleteClassic writes the tombstone of a classic group that a modern group replaces. Its waiting
@@ -64,7 +64,7 @@ func (t *turn) upgrade(to coordinator.Token, old *group, then func(*turn)) {
 		t.add(g.memberRecord(m.id, &m.subscription))
 		topics = append(topics, m.topics...)
 	}
-	t.add(g.epochRecord(old.generation, t.metadataHash(t.cfg.Image(), sortedNames(topics))))
+	t.add(g.epochRecord(old.generation, t.metadataHash(t.cfg.Broker.Image(), sortedNames(topics))))
 	for _, m := range members {
 		t.add(g.targetRecord(m.id, m.assigned))
 	}
@@ -106,7 +106,7 @@ func (t *turn) upgradedMembers(old *group) ([]*modernMember, error) {
 		})
 		var grants []grant
 		for _, topic := range held.Topics {
-			grants = appendNamed(grants, t.cfg.Image(), topic.Topic, topic.Partitions, old.generation)
+			grants = appendNamed(grants, t.cfg.Broker.Image(), topic.Topic, topic.Partitions, old.generation)
 		}
 		m.progress = progress{epoch: old.generation, previousEpoch: old.generation, assigned: newAssignment(grants)}
 		for _, g := range m.assigned {
@@ -144,7 +144,7 @@ func (t *turn) maybeDowngrade(g *modernGroup, generation int32, then func(*turn)
 		draft.add(&member{
 			id: m.id, instance: m.instance, clientID: m.clientID, clientHost: m.clientHost, protocols: joinProtocols(m.classic),
 			rebalanceTimeoutMs: m.rebalanceTimeoutMs, sessionTimeoutMs: m.classic.SessionTimeoutMs,
-			assignment: classicAssignment(t.cfg.Image(), m, m.assigned.with(m.revoking)),
+			assignment: classicAssignment(t.cfg.Broker.Image(), m, m.assigned.with(m.revoking)),
 		}, consumerType)
 	}
 	draft.generation, draft.protocol, draft.sinceMs = generation, new(draft.selectProtocol()), nowMs(t.now)

@@ -41,15 +41,20 @@ type Config struct {
 	RetentionCheck time.Duration
 	// Memory limits the state of the groups. Default: no limit.
 	Memory *Memory
+	// Broker is a pointer to keep Config comparable. Default: no metadata, and default settings.
+	Broker *Broker
+	// Rebalances is optional.
+	Rebalances *Rebalances
+}
 
+// Broker is what groups need to know of the coordinator's broker.
+type Broker struct {
 	// Image returns metadata that is at least as new as the partition's leadership and as
-	// every TopicsCreated and TopicsDeleted. Default: no metadata.
+	// every TopicsCreated and TopicsDeleted. It is required.
 	Image func() *metadata.Image
 	// Node and Static, the broker's configuration, are needed for the settings of modern groups.
 	Node   protocol.NodeID
 	Static config.Lookup
-	// Rebalances is optional.
-	Rebalances *Rebalances
 }
 
 // newMemberTimeout is how long a new member may wait for its first assignment
@@ -91,9 +96,9 @@ func NewMachine(cfg Config, log zerolog.Logger) *Machine {
 	if cfg.Memory == nil {
 		cfg.Memory = NewMemory(math.MaxInt64)
 	}
-	if cfg.Image == nil {
+	if cfg.Broker == nil {
 		img := metadata.Empty()
-		cfg.Image = func() *metadata.Image { return img }
+		cfg.Broker = &Broker{Image: func() *metadata.Image { return img }}
 	}
 	if cfg.Rebalances == nil {
 		cfg.Rebalances = new(Rebalances)

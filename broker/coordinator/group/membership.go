@@ -156,7 +156,7 @@ func (t *turn) updateMember(g *modernGroup, m *modernMember, next *subscription)
 		return false, protocol.Errorf(protocol.ErrInvalidRequest, "The subscription takes %d bytes, and the limit is %d.", len(record.Value), maxMemberBytes)
 	}
 	added := slices.DeleteFunc(slices.Clone(next.topics), func(topic string) bool { return g.topics[topic] > 0 })
-	growth := next.size() - m.subscription.size() + partitionCount(t.cfg.Image(), added)*(heldOverhead+targetOverhead)
+	growth := next.size() - m.subscription.size() + partitionCount(t.cfg.Broker.Image(), added)*(heldOverhead+targetOverhead)
 	if isNew {
 		growth += memberSize(g.name, m.id)
 	}
@@ -178,7 +178,7 @@ func (g *modernGroup) causeOfUpdate(m *modernMember, next *subscription) explain
 // updateEpoch starts a new group epoch if there is a cause, or if the subscribed topics have
 // changed. next is the subscription that the admitted member m is about to have.
 func (t *turn) updateEpoch(g *modernGroup, m *modernMember, next *subscription, cause *explain.Event) {
-	img := t.cfg.Image()
+	img := t.cfg.Broker.Image()
 	if cause == nil && g.hashOffset == img.Offset() {
 		return
 	}
@@ -241,7 +241,7 @@ func (t *turn) removeMembers(to coordinator.Token, g *modernGroup, gone []*moder
 		}
 	}
 	if g.kind != Streams {
-		hash = t.metadataHash(t.cfg.Image(), g.subscribedTopics(gone, nil, nil))
+		hash = t.metadataHash(t.cfg.Broker.Image(), g.subscribedTopics(gone, nil, nil))
 	}
 	t.startEpoch(g, g.epochRecord(g.epoch+1, hash), causes...)
 	if len(gone) == len(g.members) {

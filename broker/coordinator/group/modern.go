@@ -267,8 +267,8 @@ func Settings(img *metadata.Image, node protocol.NodeID, static config.Lookup, g
 
 // settingsOf returns a group's settings as of the current image.
 func (m *Machine) settingsOf(g *modernGroup) *config.Group {
-	if img := m.cfg.Image(); g.settings == nil || g.settingsOffset != img.Offset() {
-		g.settings, g.settingsOffset = new(Settings(img, m.cfg.Node, m.cfg.Static, g.name)), img.Offset()
+	if img := m.cfg.Broker.Image(); g.settings == nil || g.settingsOffset != img.Offset() {
+		g.settings, g.settingsOffset = new(Settings(img, m.cfg.Broker.Node, m.cfg.Broker.Static, g.name)), img.Offset()
 	}
 	return g.settings
 }

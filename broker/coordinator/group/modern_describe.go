@@ -27,7 +27,7 @@ func (t *turn) describeModern(to coordinator.Token, e DescribeModern) {
 // namedPartitions leaves out topics that no longer exist.
 func (t *turn) namedPartitions(a assignment) (topics []kmsg.AssignmentTopicPartition) {
 	for source, grants := range a.bySource(active) {
-		if topic, ok := t.cfg.Image().TopicByID(sourceTopic(source)); ok {
+		if topic, ok := t.cfg.Broker.Image().TopicByID(sourceTopic(source)); ok {
 			topics = append(topics, kmsg.AssignmentTopicPartition{TopicID: topic.ID, Topic: topic.Name, Partitions: grants.partitions()})
 		}
 	}

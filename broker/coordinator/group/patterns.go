@@ -74,7 +74,7 @@ func (t *turn) maybeMatchPatterns(g *modernGroup, mayDescribe func(string) bool)
 		return
 	}
 	g.matching = matchState{running: true, at: t.now, topicEvents: t.topicEvents}
-	img, patterns := t.cfg.Image(), slices.Collect(maps.Keys(g.patterns))
+	img, patterns := t.cfg.Broker.Image(), slices.Collect(maps.Keys(g.patterns))
 	t.out.Tasks = append(t.out.Tasks, func() any {
 		result := matched{g, img.Offset(), make(map[string][]string)}
 		for _, pattern := range patterns {
@@ -121,7 +121,7 @@ func (t *turn) storeMatches(e matched) {
 		return
 	}
 	if changed {
-		hash := t.metadataHash(t.cfg.Image(), g.subscribedTopics(nil, nil, e.matches))
+		hash := t.metadataHash(t.cfg.Broker.Image(), g.subscribedTopics(nil, nil, e.matches))
 		t.startEpoch(g, g.epochRecord(g.epoch+1, hash), explain.Event{Cause: explain.TopicsChanged, Detail: "other topics match a subscribed pattern"})
 	}
 	t.then(func(_ *turn, err error) {

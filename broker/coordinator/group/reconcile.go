@@ -22,7 +22,7 @@ func (t *turn) advance(name string, c claim, resubscribed bool, respond func(*tu
 				t.refuse(c.to, errOvertaken)
 				return
 			}
-			next, changed := g.reconcile(m, c.owned, resubscribed, t.cfg.Image())
+			next, changed := g.reconcile(m, c.owned, resubscribed, t.cfg.Broker.Image())
 			if changed {
 				t.add(g.progressRecord(m.id, next))
 			}

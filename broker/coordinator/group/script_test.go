@@ -55,7 +55,7 @@ func newScript() *script {
 		},
 		now: time.UnixMilli(1_000_000), image: metadata.Empty(), static: map[string]string{},
 	}
-	s.cfg.Image, s.cfg.Static = func() *metadata.Image { return s.image }, config.FromMap(s.static)
+	s.cfg.Broker = &Broker{Image: func() *metadata.Image { return s.image }, Static: config.FromMap(s.static)}
 	s.load()
 	return s
 }

@@ -78,7 +78,7 @@ func (t *turn) hasUnassignedShares(g *modernGroup) bool {
 		}
 	}
 	for name := range g.topics {
-		if topic, ok := t.cfg.Image().Topic(name); ok {
+		if topic, ok := t.cfg.Broker.Image().Topic(name); ok {
 			for _, partition := range g.share.initialized[topic.ID].Partitions {
 				if !assigned[unit{topicSource(topic.ID), partition, active}] {
 					return true

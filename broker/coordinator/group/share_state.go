@@ -137,7 +137,7 @@ func allPartitions(topic *metadata.Topic) []int32 {
 func (t *turn) initializeNewShares(g *modernGroup) *kmsg.InitializeShareGroupStateRequest {
 	retry, wanted := !t.now.Before(g.share.retryAt), topicSets{}
 	for name := range g.topics {
-		topic, ok := t.cfg.Image().Topic(name)
+		topic, ok := t.cfg.Broker.Image().Topic(name)
 		if !ok || len(g.share.initialized[topic.ID].Partitions) >= topic.NumPartitions() {
 			continue
 		}
@@ -235,7 +235,7 @@ func (t *turn) resetShares(to coordinator.Token, e ResetShares) {
 	g, err := requireEmpty(t.groupToJoin(e.Group, Share))
 	wanted, growth := topicSets{}, 0
 	for id, offsets := range e.Offsets {
-		if topic, ok := t.cfg.Image().TopicByID(id); ok && len(offsets) > 0 {
+		if topic, ok := t.cfg.Broker.Image().TopicByID(id); ok && len(offsets) > 0 {
 			wanted.add(id, topic.Name, slices.Collect(maps.Keys(offsets)))
 			growth += shareTopicSize(topic.Name, len(offsets))
 		}
@@ -269,7 +269,7 @@ func (t *turn) deleteShares(to coordinator.Token, e DeleteShares) {
 func (t *turn) beginShareDeletion(g *modernGroup, topics []protocol.UUID) *kmsg.DeleteShareGroupStateRequest {
 	next, req, seen := g.share.draft(), &kmsg.DeleteShareGroupStateRequest{GroupID: g.name}, make(map[protocol.UUID]bool)
 	for _, id := range topics {
-		topic, ok := t.cfg.Image().TopicByID(id)
+		topic, ok := t.cfg.Broker.Image().TopicByID(id)
 		if !ok || seen[id] || !next.drop(id) {
 			continue
 		}
@@ -315,7 +315,7 @@ func (t *turn) sharesDeleted(to coordinator.Token, e SharesDeleted) {
 func (t *turn) forgetDeletedTopics(g *modernGroup) {
 	next, changed := g.share.draft(), false
 	for _, id := range g.shareTopics() {
-		if _, ok := t.cfg.Image().TopicByID(id); !ok {
+		if _, ok := t.cfg.Broker.Image().TopicByID(id); !ok {
 			changed = next.drop(id) || changed
 		}
 	}

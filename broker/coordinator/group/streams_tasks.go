@@ -78,7 +78,7 @@ func (t *turn) partitionsByEndpoint(g *modernGroup) []kmsg.StreamsGroupHeartbeat
 	each := func(m *modernMember, r role, add func(topic string, partitions []int32)) {
 		for subtopology, tasks := range m.assigned.bySource(r) {
 			for _, topic := range sources[subtopology] {
-				count := int32(partitionCount(t.cfg.Image(), []string{topic}))
+				count := int32(partitionCount(t.cfg.Broker.Image(), []string{topic}))
 				add(topic, slices.DeleteFunc(tasks.partitions(), func(p int32) bool { return p >= count }))
 			}
 		}

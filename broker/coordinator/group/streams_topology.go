@@ -60,7 +60,7 @@ func (g *modernGroup) setTopology(t *grouprecord.Topology, size int) error {
 
 // layoutOf applies the topology, which must be set, to the current image.
 func (m *Machine) layoutOf(s *streamsState) *topology.Layout {
-	img := m.cfg.Image()
+	img := m.cfg.Broker.Image()
 	if s.layout != nil && s.layoutOffset == img.Offset() {
 		return s.layout
 	}

@@ -120,7 +120,7 @@ var partitionAssignors = map[string]func([]assignor.Topic, []assignor.Member) []
 
 // planPartitions plans for a consumer or share group.
 func (t *turn) planPartitions(g *modernGroup, members []*modernMember) plan {
-	img, names, assign := t.cfg.Image(), g.subscribedTopics(nil, nil, nil), partitionAssignors[t.assignorOf(g, nil)]
+	img, names, assign := t.cfg.Broker.Image(), g.subscribedTopics(nil, nil, nil), partitionAssignors[t.assignorOf(g, nil)]
 	isShare, initialized := g.kind == Share, maps.Clone(g.share.initialized)
 	subscribed, previous := make([][2][]string, len(members)), make([]assignment, len(members))
 	for i, m := range members {
