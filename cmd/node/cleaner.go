@@ -51,11 +51,7 @@ var (
 )
 
 func (g *gauges) registerCleaner(m *telemetry.Metrics) {
-	m.Collect(func(emit telemetry.Emit) {
-		if h := g.half.Load(); h != nil {
-			h.emitCleaner(emit)
-		}
-	}, cleanerRecopy, cleanerUtilization, cleanerTime, cleanerDelay, cleanerDirty, cleanerLastRun,
+	g.collect(m, (*brokerHalf).emitCleaner, cleanerRecopy, cleanerUtilization, cleanerTime, cleanerDelay, cleanerDirty, cleanerLastRun,
 		uncleanableBytes, uncleanableCount, uncleanableLog, cleanerPasses, cleanerWritten, removalHeld)
 }
 

@@ -68,14 +68,12 @@ func (g *gauges) registerGroups(m *telemetry.Metrics) {
 	for _, state := range []string{"Empty", "PreparingRebalance", "CompletingRebalance", "Stable"} {
 		families = append(families, groupStates[state])
 	}
-	m.Collect(func(emit telemetry.Emit) {
-		if h := g.half.Load(); h != nil {
-			emitGroups(h.groups, emit)
-			emit(classicRebalances, float64(h.rebalances.Classic.Load()))
-			emit(consumerRebalances, float64(h.rebalances.Consumer.Load()))
-			emit(shareRebalances, float64(h.rebalances.Share.Load()))
-			emit(streamsRebalances, float64(h.rebalances.Streams.Load()))
-		}
+	g.collect(m, func(h *brokerHalf, emit telemetry.Emit) {
+		emitGroups(h.groups, emit)
+		emit(classicRebalances, float64(h.rebalances.Classic.Load()))
+		emit(consumerRebalances, float64(h.rebalances.Consumer.Load()))
+		emit(shareRebalances, float64(h.rebalances.Share.Load()))
+		emit(streamsRebalances, float64(h.rebalances.Streams.Load()))
 	}, families...)
 }
 

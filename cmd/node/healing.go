@@ -23,11 +23,7 @@ var (
 )
 
 func (g *gauges) registerHealing(m *telemetry.Metrics) {
-	m.Collect(func(emit telemetry.Emit) {
-		if h := g.half.Load(); h != nil {
-			h.emitHealing(emit)
-		}
-	}, scrubBytes, scrubCompleted, damagedOffsets, repairedRanges, withdrawnReplicas)
+	g.collect(m, (*brokerHalf).emitHealing, scrubBytes, scrubCompleted, damagedOffsets, repairedRanges, withdrawnReplicas)
 }
 
 func (h *brokerHalf) emitHealing(emit telemetry.Emit) {

@@ -30,6 +30,15 @@ type gauges struct {
 	authorization atomic.Pointer[authorization]
 }
 
+// collect registers families that the broker emits once it has loaded its logs.
+func (g *gauges) collect(m *telemetry.Metrics, read func(*brokerHalf, telemetry.Emit), families ...*telemetry.Family) {
+	m.Collect(func(emit telemetry.Emit) {
+		if h := g.half.Load(); h != nil {
+			read(h, emit)
+		}
+	}, families...)
+}
+
 // serveMetrics serves the metrics where the configuration names a listener
 // (klamm.metrics.listener). A listener that fails later costs the metrics, not
 // the node.

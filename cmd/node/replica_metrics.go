@@ -89,30 +89,20 @@ func (g *gauges) registerReplicas(m *telemetry.Metrics) {
 	for _, t := range trafficOf {
 		families = append(families, t.family)
 	}
-	m.Collect(func(emit telemetry.Emit) {
-		if h := g.half.Load(); h != nil {
-			emitReplicas(h.replicas, emit)
-		}
+	g.collect(m, func(h *brokerHalf, emit telemetry.Emit) {
+		emitReplicas(h.replicas, emit)
 	}, families...)
-	m.Collect(func(emit telemetry.Emit) {
-		if h := g.half.Load(); h != nil {
-			h.emitLogs(emit)
-		}
-	}, logEnd, logStart, logSize, offlineDir, producerStates, openFiles)
-	m.Collect(func(emit telemetry.Emit) {
-		if h := g.half.Load(); h != nil {
-			stalls := h.puller.Stalls()
-			emit(failedPartitions, float64(len(stalls)), "clientId", "Replica")
-			for _, s := range stalls {
-				emit(stalledReplica, 1, append(labelsOf(s.TopicPartition), "reason", s.Reason)...)
-			}
+	g.collect(m, (*brokerHalf).emitLogs, logEnd, logStart, logSize, offlineDir, producerStates, openFiles)
+	g.collect(m, func(h *brokerHalf, emit telemetry.Emit) {
+		stalls := h.puller.Stalls()
+		emit(failedPartitions, float64(len(stalls)), "clientId", "Replica")
+		for _, s := range stalls {
+			emit(stalledReplica, 1, append(labelsOf(s.TopicPartition), "reason", s.Reason)...)
 		}
 	}, failedPartitions, stalledReplica)
-	m.Collect(func(emit telemetry.Emit) {
-		if h := g.half.Load(); h != nil {
-			emit(throttledOut, h.throttles.leader.BytesPerSecond())
-			emit(throttledIn, h.throttles.follower.BytesPerSecond())
-		}
+	g.collect(m, func(h *brokerHalf, emit telemetry.Emit) {
+		emit(throttledOut, h.throttles.leader.BytesPerSecond())
+		emit(throttledIn, h.throttles.follower.BytesPerSecond())
 	}, throttledOut, throttledIn)
 }
 

@@ -23,11 +23,7 @@ var (
 )
 
 func (g *gauges) registerShares(m *telemetry.Metrics) {
-	m.Collect(func(emit telemetry.Emit) {
-		if h := g.half.Load(); h != nil {
-			h.emitShares(emit)
-		}
-	}, shareSessions, shareSessionPartitions, shareSessionEvictions, shareAcknowledgements, shareLoads, shareLoadTime,
+	g.collect(m, (*brokerHalf).emitShares, shareSessions, shareSessionPartitions, shareSessionEvictions, shareAcknowledgements, shareLoads, shareLoadTime,
 		shareDeadLetters, shareDeadLetterErrors, shareInFlight, shareLockTimeouts, shareWrites, shareWriteTime)
 }
 

@@ -32,11 +32,7 @@ var (
 )
 
 func (g *gauges) registerTransactions(m *telemetry.Metrics) {
-	m.Collect(func(emit telemetry.Emit) {
-		if h := g.half.Load(); h != nil {
-			h.emitTransactions(emit)
-		}
-	}, delayedMarkers, completionRetries, longestLoad, averageLoad, verificationCount, verificationTime, verificationFailures,
+	g.collect(m, (*brokerHalf).emitTransactions, delayedMarkers, completionRetries, longestLoad, averageLoad, verificationCount, verificationTime, verificationFailures,
 		lateTransactions, stableOffsetLag, hangingTransaction, resolvedTransactions, transactionalIDs)
 }
 
