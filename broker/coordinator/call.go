@@ -64,13 +64,10 @@ func AwaitCommit(ctx context.Context, p Partition, a replica.Appended, deadline 
 			return err
 		}
 	}
-	var w *replica.Waiter
+	w := replica.NewWaiter(1)
 	for {
 		if done, err := p.Committed(a); done || err != nil {
 			return err
-		}
-		if w == nil {
-			w = replica.NewWaiter(1)
 		}
 		p.ParkForCommit(w, a)
 		woken := w.Wait(ctx, deadline)

@@ -28,8 +28,10 @@ func (s *shard) handle(ctx context.Context, queue []queued) {
 	combiner, _ := s.machine.(Combiner)
 	var batch combined
 	flush := func() {
-		s.follow(ctx, batch.Outcome)
-		batch = combined{}
+		if len(batch.Records) > 0 {
+			s.follow(ctx, batch.Outcome)
+			batch = combined{}
+		}
 	}
 	for _, q := range queue {
 		if q.call != nil {
