@@ -21,7 +21,7 @@
 //
 // A share partition has one write in flight, and the next carries all changes that were made
 // meanwhile. An acknowledgement is confirmed when its write is committed. A share partition
-// whose write fails for good is unloaded, and the next fetch loads the durable state again.
+// whose write fails permanently is unloaded, and the next fetch loads the durable state again.
 // A group's share partitions are also unloaded when its last session on the broker closes.
 //
 // Goroutines: Run owns the shards, the two batchers, one goroutine per loaded share partition
