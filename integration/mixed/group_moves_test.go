@@ -87,6 +87,11 @@ func (m *mover) swap() {
 		m.lead(topic)
 	}
 	harness.AwaitReplayed(m.T, m.Nodes)
+	// Kafka's coordinator listens to the high watermark only after it has loaded. If it misses
+	// the last advance, heartbeats time out until the next write.
+	if m.Node(m.at).Kind == harness.Kafka {
+		m.Commit("filler", m.topic, 1)
+	}
 }
 
 // compact waits until both brokers have compacted all present records of __consumer_offsets.
