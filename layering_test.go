@@ -32,7 +32,7 @@ var layers = [][]string{
 	{"internal/certs", "internal/sasl", "internal/namerules"},
 	{"internal/access", "internal/clientquota", "internal/audit", "internal/refusal"},
 	{"api"},
-	{"broker", "controller"},
+	{"broker", "controller", "admin"},
 	{"cmd"},
 	{"integration"},
 }

@@ -9,6 +9,9 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/protocol/client"
 )
 
 // What a cluster is asked wrongly is answered at once, by what was wrong and what
@@ -41,7 +44,7 @@ func TestAskedWrongly(t *testing.T) {
 	broker := string(found[1])
 
 	code, status, errs := klamm("quorum", "status", "--json", "--bootstrap-server", broker)
-	var quorum quorumStatus
+	var quorum admin.Quorum
 	if err := json.Unmarshal([]byte(status), &quorum); code != 0 || err != nil {
 		t.Fatal(code, err, errs)
 	}
@@ -51,7 +54,7 @@ func TestAskedWrongly(t *testing.T) {
 	topic := kmsg.NewCreateTopicsRequestTopic()
 	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = "orders", 3, 1
 	create.Topics, create.TimeoutMillis = append(create.Topics, topic), 60_000
-	conn, err := new(clusterFlags).dial(ctx, broker)
+	conn, err := client.Dial(ctx, broker, client.Config{})
 	if err != nil {
 		t.Fatal(err)
 	}

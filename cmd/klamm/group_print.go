@@ -6,12 +6,17 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/klamm/klamm/admin"
 	"github.com/klamm/klamm/internal/explain"
 	"github.com/klamm/klamm/internal/termsafe"
 )
 
-// print ends with what the group waits for, so that a long history does not hide it.
-func (r *groupReport) print(w io.Writer) error {
+// groupReport formats the history of a group.
+type groupReport struct{ *admin.GroupHistory }
+
+// printGroupHistory ends with what the group waits for, so that a long history does not hide it.
+func printGroupHistory(w io.Writer, history *admin.GroupHistory) error {
+	r := groupReport{history}
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintf(table, "group\t%s\ntype\t%s\nstate\t%s\n", termsafe.Line(r.ID), termsafe.Line(r.Type), termsafe.Line(r.State))
 	fmt.Fprintf(table, "%s\t%d\nmembers\t%d\n", r.epochName(), r.Epoch, r.Members)

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/klamm/klamm/admin"
 	"github.com/klamm/klamm/internal/explain"
 )
 
@@ -12,7 +13,7 @@ func TestGroupReportIsPrintedAsText(t *testing.T) {
 	at := func(seconds int) time.Time { return time.Date(2026, 1, 2, 3, 4, seconds, 0, time.UTC) }
 	a := &explain.Member{ID: "a", ClientID: "app", Host: "/10.0.0.1"}
 	b := &explain.Member{ID: "b\x1b[2J", InstanceID: "pod\t1", ClientID: "app\nstate Stable", Host: "/10.0.0.2"}
-	report := groupReport{ID: "billing", Coordinator: 2, Group: &explain.Group{
+	report := &admin.GroupHistory{ID: "billing", Coordinator: 2, Group: &explain.Group{
 		Type: "consumer", State: "Reconciling", Epoch: 9, Members: 1, Now: at(50), Since: at(0),
 		Rebalances: []explain.Rebalance{
 			{Started: at(10), Ended: at(15), Epoch: 7, Members: 2, OmittedEvents: 3, Events: []explain.Event{
@@ -25,7 +26,7 @@ func TestGroupReportIsPrintedAsText(t *testing.T) {
 		OmittedWaiting: 4,
 	}}
 	var got strings.Builder
-	if err := report.print(&got); err != nil {
+	if err := printGroupHistory(&got, report); err != nil {
 		t.Fatal(err)
 	}
 	const want = `group        billing

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/klamm/klamm/admin"
 	"github.com/klamm/klamm/metadata/inspect"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/raftlog"
@@ -29,7 +30,7 @@ type directoryStatus struct {
 	EndOffset   int64           `json:"endOffset"`
 	LastEpoch   int32           `json:"lastEpoch"`
 	Unapplied   int64           `json:"unapplied"` // of them only in Raft's store
-	Snapshot    *snapshotStatus `json:"snapshot"`
+	Snapshot    *admin.Snapshot `json:"snapshot"`
 	Raft        *raftStatus     `json:"raft"`
 	RaftError   string          `json:"raftError,omitempty"`
 }
@@ -73,7 +74,7 @@ func newDirectoryStatus(q *inspect.Quorum) *directoryStatus {
 		s.Leader = int32(protocol.NoNode) // that of an epoch that has passed
 	}
 	if q.HasSnapshot {
-		s.Snapshot = &snapshotStatus{EndOffset: q.Snapshot.Offset, Epoch: int32(q.Snapshot.Epoch), Bytes: q.SnapshotSize}
+		s.Snapshot = &admin.Snapshot{EndOffset: q.Snapshot.Offset, Epoch: int32(q.Snapshot.Epoch), Bytes: q.SnapshotSize}
 	}
 	switch {
 	case q.Store != nil:

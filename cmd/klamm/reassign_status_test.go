@@ -4,41 +4,23 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/klamm/klamm/admin"
 )
 
 // What is printed of moves: from where to where, and what each new replica has.
 func TestReassignStatusPrint(t *testing.T) {
-	list := kmsg.NewPtrListPartitionReassignmentsResponse()
-	for _, p := range []struct {
-		topic                      string
-		partition                  int32
-		replicas, adding, removing string
-	}{
-		{"t", 1, "3,4,1,2", "3,4", "1,2"},
-		{"t", 0, "5,1,2", "5", "2"},
-		{"a", 0, "1,2,3,4", "3,4", "2,4"}, // of 4 an earlier target knew
-		{"b", 0, "2,1", "-", "1"},
-	} {
-		one := kmsg.NewListPartitionReassignmentsResponseTopicPartition()
-		one.Partition, one.Replicas, one.AddingReplicas, one.RemovingReplicas = p.partition, ids(t, p.replicas), ids(t, p.adding), ids(t, p.removing)
-		topic := kmsg.NewListPartitionReassignmentsResponseTopic()
-		topic.Topic, topic.Partitions = p.topic, append(topic.Partitions, one)
-		list.Topics = append(list.Topics, topic)
-	}
-	s := &reassignStatus{Partitions: partitionsMoving(list)}
-	for i := range s.Partitions {
-		s.Partitions[i].Leader = 1
-	}
-	s.Partitions[1].Leader = -1
-	s.Partitions[0].Copies[0] = newCopy{Broker: 3, Bytes: 999, Of: 1000}
-	s.Partitions[2].Copies[0] = newCopy{Broker: 5, Bytes: -1, Of: 1000, Away: true}
-	s.Partitions[3].Copies[0] = newCopy{Broker: 3, Bytes: 510, Of: 500, InSync: true}
-	s.Partitions[3].Copies[1] = newCopy{Broker: 4, Bytes: 510, Of: 500}
-	s.Throttles = []throttle{{Broker: 1, Leader: 5, Follower: -1}, {Broker: 3, Leader: -1, Follower: 0}}
+	s := &admin.Reassignments{Partitions: []admin.Reassignment{
+		{Topic: "a", Leader: 1, From: []int32{1, 2}, To: []int32{1, 3}, Copies: []admin.NewReplica{{Broker: 3, Bytes: 999, Of: 1000}}},
+		{Topic: "b", Leader: -1, From: []int32{2, 1}, To: []int32{2}},
+		{Topic: "t", Leader: 1, From: []int32{1, 2}, To: []int32{5, 1}, Copies: []admin.NewReplica{{Broker: 5, Bytes: -1, Of: 1000, Away: true}}},
+		{Topic: "t", Partition: 1, Leader: 1, From: []int32{1, 2}, To: []int32{3, 4}, Copies: []admin.NewReplica{
+			{Broker: 3, Bytes: 510, Of: 500, InSync: true}, {Broker: 4, Bytes: 510, Of: 500},
+		}},
+	}}
+	s.Throttles = []admin.Throttle{{Broker: 1, Leader: 5, Follower: -1}, {Broker: 3, Leader: -1, Follower: 0}}
 	s.Problems = []string{"broker 2 does not answer: why"}
 	var out strings.Builder
-	if err := s.print(&out, false); err != nil {
+	if err := printReassignments(&out, s); err != nil {
 		t.Fatal(err)
 	}
 	const want = `4 reassignments in progress, 1999 of 3000 bytes have been copied

@@ -7,40 +7,20 @@ import (
 	"fmt"
 	"io"
 	"math"
-	"strconv"
 	"text/tabwriter"
-	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/klamm/klamm/cmd/internal/transactions"
+	"github.com/klamm/klamm/admin"
 	"github.com/klamm/klamm/internal/termsafe"
-	"github.com/klamm/klamm/protocol/client"
 )
 
 func newTxnCommand() *cobra.Command {
 	return group("txn", "Inspect and abort transactions", newTxnListCommand(), newTxnDescribeCommand(), newTxnAbortCommand())
 }
 
-// txnFlags are the flags of all txn commands.
-type txnFlags struct{ reportFlags }
-
-// withCluster calls do, which retries by itself. Only the loss of the bootstrap broker
-// makes it start again.
-func (f *txnFlags) withCluster(ctx context.Context, do func(context.Context, *transactions.Cluster) error) error {
-	return f.with(ctx, func(ctx context.Context, conn *client.Conn) error {
-		cluster := transactions.NewCluster(conn, f.dial)
-		defer cluster.Close()
-		err := do(ctx, cluster)
-		if err != nil && conn.Err() == nil {
-			return finalError{err}
-		}
-		return err
-	})
-}
-
 func newTxnListCommand() *cobra.Command {
-	var flags txnFlags
+	var flags clusterFlags
 	cmd := &cobra.Command{
 		Use:   "list",
 		Short: "List open transactions and the partitions that they hold back",
@@ -60,8 +40,8 @@ or partition cannot be asked, the command prints the rest and exits with code 1.
   klamm txn list -b localhost:9092 --json`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return flags.printReport(cmd, printTransactions, func(ctx context.Context, c *transactions.Cluster) (*transactions.Report, error) {
-				return c.List(ctx)
+			return printTransactionReport(cmd, &flags, printTransactions, func(ctx context.Context, c *admin.Client) (*admin.TransactionReport, error) {
+				return c.Transactions(ctx)
 			})
 		},
 	}
@@ -70,7 +50,7 @@ or partition cannot be asked, the command prints the rest and exits with code 1.
 }
 
 func newTxnDescribeCommand() *cobra.Command {
-	var flags txnFlags
+	var flags clusterFlags
 	cmd := &cobra.Command{
 		Use:   "describe TRANSACTIONAL_ID",
 		Short: "Show the latest transaction of a transactional ID",
@@ -83,9 +63,9 @@ which read_committed consumers stop, and how many offsets follow it.`,
 			if err := checkTransactionalID(args[0]); err != nil {
 				return err
 			}
-			print := func(w io.Writer, all []transactions.Transaction) error { return printTransaction(w, all[0]) }
-			return flags.printReport(cmd, print, func(ctx context.Context, c *transactions.Cluster) (*transactions.Report, error) {
-				return c.Describe(ctx, args[0])
+			print := func(w io.Writer, all []admin.Transaction) error { return printTransaction(w, all[0]) }
+			return printTransactionReport(cmd, &flags, print, func(ctx context.Context, c *admin.Client) (*admin.TransactionReport, error) {
+				return c.Transaction(ctx, args[0])
 			})
 		},
 	}
@@ -100,15 +80,12 @@ func checkTransactionalID(id string) error {
 	return nil
 }
 
-// printReport prints what ask returns, and fails if that is incomplete.
-func (f *txnFlags) printReport(cmd *cobra.Command, print func(io.Writer, []transactions.Transaction) error,
-	ask func(context.Context, *transactions.Cluster) (*transactions.Report, error),
+// printTransactionReport prints what ask returns, and fails if that is incomplete.
+func printTransactionReport(cmd *cobra.Command, f *clusterFlags, print func(io.Writer, []admin.Transaction) error,
+	ask func(context.Context, *admin.Client) (*admin.TransactionReport, error),
 ) error {
-	if err := f.check(cmd); err != nil {
-		return err
-	}
-	var report *transactions.Report
-	err := f.withCluster(cmd.Context(), func(ctx context.Context, c *transactions.Cluster) (err error) {
+	var report *admin.TransactionReport
+	err := f.with(cmd, func(ctx context.Context, c *admin.Client) (err error) {
 		report, err = ask(ctx, c)
 		return err
 	})
@@ -133,10 +110,10 @@ func (f *txnFlags) printReport(cmd *cobra.Command, print func(io.Writer, []trans
 }
 
 // printTransactions prints one row for each partition of a transaction.
-func printTransactions(w io.Writer, all []transactions.Transaction) error {
+func printTransactions(w io.Writer, all []admin.Transaction) error {
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "AGE\tSTATE\tTRANSACTIONAL ID\tPRODUCER\tTOPIC\tPARTITION\tSTART OFFSET\tHELD")
-	var hanging *transactions.Partition
+	var hanging *admin.TransactionPartition
 	for _, t := range all {
 		head := fmt.Sprintf("%s\t%s\t%s\t%d", milliseconds(t.AgeMs), t.State, transactionalID(t), t.ProducerID)
 		if len(t.Partitions) == 0 {
@@ -145,7 +122,7 @@ func printTransactions(w io.Writer, all []transactions.Transaction) error {
 		for _, p := range t.Partitions {
 			fmt.Fprintf(table, "%s\t%s\n", head, partitionRow(p))
 		}
-		if t.State == transactions.Hanging && hanging == nil {
+		if t.State == admin.TransactionHanging && hanging == nil {
 			hanging = &t.Partitions[0]
 		}
 	}
@@ -157,7 +134,7 @@ func printTransactions(w io.Writer, all []transactions.Transaction) error {
 	return err
 }
 
-func printTransaction(w io.Writer, t transactions.Transaction) error {
+func printTransaction(w io.Writer, t admin.Transaction) error {
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintf(table, "transactional ID\t%s\nstate\t%s\ncoordinator\t%s\n", transactionalID(t), t.State, orDash(int64(t.Coordinator)))
 	fmt.Fprintf(table, "producer\t%d, epoch %d\ntimeout\t%s\nage\t%s\n", t.ProducerID, t.ProducerEpoch, milliseconds(int64(t.TimeoutMs)), milliseconds(t.AgeMs))
@@ -170,30 +147,10 @@ func printTransaction(w io.Writer, t transactions.Transaction) error {
 	return table.Flush()
 }
 
-func partitionRow(p transactions.Partition) string {
+func partitionRow(p admin.TransactionPartition) string {
 	return fmt.Sprintf("%s\t%d\t%s\t%s", p.Topic, p.Partition, orDash(p.StartOffset), orDash(p.HeldRecords))
 }
 
-func transactionalID(t transactions.Transaction) string {
+func transactionalID(t admin.Transaction) string {
 	return cmp.Or(termsafe.Line(t.TransactionalID), "-")
-}
-
-// orDash prints a number that is negative if it is not known.
-func orDash(n int64) string {
-	if n < 0 {
-		return "-"
-	}
-	return strconv.FormatInt(n, 10)
-}
-
-// milliseconds prints a duration that is negative if it is not known.
-func milliseconds(ms int64) string {
-	d := time.Duration(ms) * time.Millisecond
-	switch {
-	case ms < 0:
-		return "-"
-	case d >= 10*time.Second:
-		return d.Round(time.Second).String()
-	}
-	return d.String()
 }

@@ -1,25 +1,22 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/spf13/cobra"
 
-	"github.com/klamm/klamm/cmd/internal/transactions"
+	"github.com/klamm/klamm/admin"
 	"github.com/klamm/klamm/protocol"
 )
 
 // txnAbort is one run of klamm txn abort.
 type txnAbort struct {
-	txnFlags
+	clusterFlags
 	id          string // empty for a hanging transaction
 	partition   protocol.TopicPartition
 	startOffset int64
-	yes         bool
 }
 
 func newTxnAbortCommand() *cobra.Command {
@@ -39,13 +36,15 @@ coordinator has open or is completing, and one whose coordinator cannot be asked
 		Example: `  klamm txn abort payments-1 -b localhost:9092
   klamm txn abort --topic orders --partition 3 --start-offset 1200 --yes -b localhost:9092`,
 		Args: a.parse,
-		RunE: func(cmd *cobra.Command, _ []string) error { return a.run(cmd) },
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return a.with(cmd, func(ctx context.Context, c *admin.Client) error { return a.run(ctx, cmd, c) })
+		},
 	}
 	a.register(cmd)
 	cmd.Flags().StringVar(&a.partition.Topic, "topic", "", "topic of a hanging transaction")
 	cmd.Flags().Int32Var(&a.partition.Partition, "partition", 0, "partition of a hanging transaction")
 	cmd.Flags().Int64Var(&a.startOffset, "start-offset", 0, "offset of a hanging transaction's first record")
-	cmd.Flags().BoolVar(&a.yes, "yes", false, "do not ask for confirmation")
+	a.registerYes(cmd)
 	return cmd
 }
 
@@ -67,26 +66,23 @@ func (a *txnAbort) parse(cmd *cobra.Command, args []string) error {
 	case a.partition.Partition < 0 || a.startOffset < 0:
 		return usagef("--partition and --start-offset must not be negative, got %d and %d", a.partition.Partition, a.startOffset)
 	}
-	return a.check(cmd)
+	return nil
 }
 
-func (a *txnAbort) run(cmd *cobra.Command) error {
-	var t transactions.Transaction
-	err := a.withCluster(cmd.Context(), func(ctx context.Context, c *transactions.Cluster) (err error) {
-		if a.id != "" {
-			t, err = c.FindOngoing(ctx, a.id)
-		} else {
-			t, err = c.FindHanging(ctx, a.partition, a.startOffset)
-		}
-		return err
-	})
+func (a *txnAbort) run(ctx context.Context, cmd *cobra.Command, c *admin.Client) (err error) {
+	var t admin.Transaction
+	if a.id != "" {
+		t, err = c.OngoingTransaction(ctx, a.id)
+	} else {
+		t, err = c.HangingTransaction(ctx, a.partition, a.startOffset)
+	}
 	if err != nil {
 		return err
 	}
-	abort, question := (*transactions.Cluster).Abort, "Abort this transaction and fence its producer?"
+	question := "Abort this transaction and fence its producer?"
 	done := fmt.Sprintf("aborted the transaction of %q and fenced its producer", a.id)
 	if a.id == "" {
-		abort, question = (*transactions.Cluster).AbortHanging, "Abort this transaction?"
+		question = "Abort this transaction?"
 		done = fmt.Sprintf("aborted the transaction of producer %d at offset %d of %s", t.ProducerID, a.startOffset, a.partition)
 	}
 	if !a.yes {
@@ -97,41 +93,12 @@ func (a *txnAbort) run(cmd *cobra.Command) error {
 			return errors.New("nothing was aborted; answer y, or pass --yes")
 		}
 	}
-	attempts := 0
-	err = a.withCluster(cmd.Context(), func(ctx context.Context, c *transactions.Cluster) error {
-		if attempts++; attempts > 1 {
-			// A new attempt could not tell the first one's abort from another end.
-			return errors.New("the connection was lost during the abort; check the result with klamm txn list")
-		}
-		return abort(c, ctx, t)
-	})
-	if err != nil {
+	if err := c.AbortTransaction(ctx, t); err != nil {
 		return err
 	}
 	if a.asJSON {
-		return writeJSON(cmd.OutOrStdout(), map[string]transactions.Transaction{"aborted": t})
+		return writeJSON(cmd.OutOrStdout(), map[string]admin.Transaction{"aborted": t})
 	}
 	_, err = fmt.Fprintln(cmd.OutOrStdout(), done)
 	return err
-}
-
-// confirm asks a question on standard error. The end of the input or a signal means no.
-func confirm(cmd *cobra.Command, question string) bool {
-	fmt.Fprintf(cmd.ErrOrStderr(), "\n%s [y/N] ", question)
-	lines := make(chan string, 1)
-	// A read of standard input cannot be interrupted. After a signal it ends with the process.
-	go func() {
-		line, _ := bufio.NewReader(cmd.InOrStdin()).ReadString('\n')
-		lines <- line
-	}()
-	var line string
-	select {
-	case line = <-lines:
-	case <-cmd.Context().Done():
-	}
-	if !strings.HasSuffix(line, "\n") {
-		fmt.Fprintln(cmd.ErrOrStderr())
-	}
-	line = strings.ToLower(strings.TrimSpace(line))
-	return line == "y" || line == "yes"
 }

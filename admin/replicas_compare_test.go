@@ -1,4 +1,4 @@
-package main
+package admin
 
 import (
 	"context"
@@ -77,7 +77,7 @@ func TestCompareReplicas(t *testing.T) {
 		for _, c := range copies {
 			c.highWatermark = end
 		}
-		out := verified{Equal: true}
+		out := VerifiedPartition{Equal: true}
 		if err := out.compare(t.Context(), copies, test.compact); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -99,7 +99,7 @@ func TestCompareReplicas(t *testing.T) {
 func TestCompareReplicasBounds(t *testing.T) {
 	long := fakeCopy(t, 1, 0, 6, 10, "0:ab 2:c 3:def 6:g")
 	short := fakeCopy(t, 2, 1, 3, 10, "0:ab 2:c")
-	out := verified{Equal: true}
+	out := VerifiedPartition{Equal: true}
 	if err := out.compare(t.Context(), []*replicaCopy{long, short}, false); err != nil || out.From != 1 || out.To != 3 || !out.Equal || out.Checksum == "" {
 		t.Errorf("%+v %v", out, err)
 	}

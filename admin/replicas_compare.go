@@ -1,4 +1,4 @@
-package main
+package admin
 
 import (
 	"cmp"
@@ -35,7 +35,7 @@ type replicaCopy struct {
 }
 
 // partition compares the replicas of one partition.
-func (v *verification) partition(ctx context.Context, p *kmsg.MetadataResponseTopicPartition) verified {
+func (v *verification) partition(ctx context.Context, p *kmsg.MetadataResponseTopicPartition) VerifiedPartition {
 	// Retention can delete what is being read, and compaction can remove a tombstone after
 	// its value was read. The comparison then starts over.
 	for attempt := 0; ; attempt++ {
@@ -51,8 +51,8 @@ func (v *verification) partition(ctx context.Context, p *kmsg.MetadataResponseTo
 	}
 }
 
-func (v *verification) tryPartition(ctx context.Context, p *kmsg.MetadataResponseTopicPartition) (verified, error) {
-	out := verified{Partition: p.Partition, Equal: true, Replicas: []int32{}, Ranges: []comparedPart{}, Problems: []string{}}
+func (v *verification) tryPartition(ctx context.Context, p *kmsg.MetadataResponseTopicPartition) (VerifiedPartition, error) {
+	out := VerifiedPartition{Partition: p.Partition, Equal: true, Replicas: []int32{}, Ranges: []ComparedRange{}, Problems: []string{}}
 	var copies []*replicaCopy
 	committed := int64(-1)
 	// The leader first: it knows what is committed.
@@ -63,7 +63,7 @@ func (v *verification) tryPartition(ctx context.Context, p *kmsg.MetadataRespons
 	for _, id := range ids {
 		b := v.brokers[id]
 		if b == nil {
-			b = &broker{id: id, gone: errors.New("its address is unknown")}
+			b = &replicaHost{id: id, gone: errors.New("its address is unknown")}
 			v.brokers[id] = b
 		}
 		c := &replicaCopy{broker: id, read: v.reader(b, p.Partition)}
@@ -109,7 +109,7 @@ const follow = 5 * time.Second
 
 // open learns where a replica begins and how far it is committed as far as it
 // knows, which is asked again until that is atLeast.
-func (v *verification) open(ctx context.Context, b *broker, partition int32, c *replicaCopy, atLeast int64) error {
+func (v *verification) open(ctx context.Context, b *replicaHost, partition int32, c *replicaCopy, atLeast int64) error {
 	err := v.ask(ctx, b, func(ctx context.Context, conn *client.Conn) error {
 		req := kmsg.NewPtrListOffsetsRequest()
 		req.ReplicaID = -2 // whoever debugs may ask any replica
@@ -140,14 +140,14 @@ func (v *verification) open(ctx context.Context, b *broker, partition int32, c *
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-time.After(pause):
+		case <-time.After(retryPause):
 		}
 	}
 	return err
 }
 
 // reader reads a partition from a broker, be it the leader or a follower.
-func (v *verification) reader(b *broker, partition int32) func(context.Context, int64) ([]batch.Batch, int64, error) {
+func (v *verification) reader(b *replicaHost, partition int32) func(context.Context, int64) ([]batch.Batch, int64, error) {
 	return func(ctx context.Context, offset int64) (batches []batch.Batch, highWatermark int64, err error) {
 		err = v.ask(ctx, b, func(ctx context.Context, conn *client.Conn) error {
 			batches, highWatermark, err = v.fetch(ctx, conn, partition, offset)
@@ -207,7 +207,7 @@ func (v *verification) fetch(ctx context.Context, conn *client.Conn, partition i
 }
 
 // compare goes through what all copies have, range for range.
-func (v *verified) compare(ctx context.Context, copies []*replicaCopy, compact bool) error {
+func (v *VerifiedPartition) compare(ctx context.Context, copies []*replicaCopy, compact bool) error {
 	v.From, v.To = copies[0].start, copies[0].highWatermark
 	for _, c := range copies {
 		v.From, v.To = max(v.From, c.start), min(v.To, c.highWatermark)
@@ -223,7 +223,7 @@ func (v *verified) compare(ctx context.Context, copies []*replicaCopy, compact b
 		if err != nil {
 			return err
 		}
-		part := comparedPart{From: at, To: next}
+		part := ComparedRange{From: at, To: next}
 		part.compare(copies, compact)
 		v.Bytes += part.Copies[0].Bytes
 		for _, b := range copies[0].held {
@@ -297,7 +297,7 @@ func readRange(ctx context.Context, copies []*replicaCopy, at, last int64) (int6
 }
 
 // compare compares what the copies hold of a range.
-func (r *comparedPart) compare(copies []*replicaCopy, compact bool) {
+func (r *ComparedRange) compare(copies []*replicaCopy, compact bool) {
 	r.Equal = true
 	for _, c := range copies {
 		sum, bytes := crc32.New(castagnoli), int64(0)
@@ -305,7 +305,7 @@ func (r *comparedPart) compare(copies []*replicaCopy, compact bool) {
 			_, _ = sum.Write(b)
 			bytes += int64(len(b))
 		}
-		r.Copies = append(r.Copies, copied{Broker: c.broker, Batches: len(c.held), Bytes: bytes, Checksum: fmt.Sprintf("%08x", sum.Sum32())})
+		r.Copies = append(r.Copies, RangeChecksum{Broker: c.broker, Batches: len(c.held), Bytes: bytes, Checksum: fmt.Sprintf("%08x", sum.Sum32())})
 		r.Equal = r.Equal && r.Copies[0].Checksum == r.Copies[len(r.Copies)-1].Checksum && r.Copies[0].Bytes == bytes
 	}
 	if r.Equal {

@@ -1,4 +1,4 @@
-package main
+package admin
 
 import (
 	"context"
@@ -48,7 +48,7 @@ func TestCompactedReplicasAreComparedByTheirSurvivors(t *testing.T) {
 		{"+a=1 _ +b=1 commit", "_ _ +b=1 commit", "broker 1 has the current values of 1 key(s)"},
 		{"+a=1 _", "_ _", "producer 7 has an open transaction on broker 1"},
 	} {
-		out := verified{Equal: true}
+		out := VerifiedPartition{Equal: true}
 		err := out.compare(t.Context(), []*replicaCopy{compactedCopy(t, 1, c.one), compactedCopy(t, 2, c.two)}, true)
 		if err != nil || out.Equal != (c.problem == "") || !strings.Contains(strings.Join(out.Problems, "\n"), c.problem) {
 			t.Errorf("%q and %q: equal %t, problems %q, error %v", c.one, c.two, out.Equal, out.Problems, err)

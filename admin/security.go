@@ -1,4 +1,4 @@
-package security
+package admin
 
 import (
 	"cmp"
@@ -14,9 +14,9 @@ import (
 	"github.com/klamm/klamm/protocol/client"
 )
 
-// Client returns the connection settings that Kafka's client properties describe. It uses
+// connectionConfig returns the connection settings that Kafka's client properties describe. It uses
 // client.id, security.protocol and the ssl.* and sasl.* keys, and ignores the others.
-func Client(settings map[string]string, kafkaOpts string) (client.Config, error) {
+func connectionConfig(settings map[string]string, kafkaOpts string) (client.Config, error) {
 	value := func(key, fallback string) string { return cmp.Or(strings.TrimSpace(settings[key]), fallback) }
 	cfg := client.Config{ClientID: value("client.id", ""), Dialer: new(dial.Dialer)}
 	target := config.Listener{Protocol: strings.ToUpper(value("security.protocol", "PLAINTEXT"))}

@@ -1,4 +1,4 @@
-package main
+package admin
 
 import (
 	"context"
@@ -13,7 +13,7 @@ import (
 )
 
 // Partitions that would suffer without nodes. A partition is LEADER ISR REPLICAS.
-func TestWouldSuffer(t *testing.T) {
+func TestAffectedPartitions(t *testing.T) {
 	for _, tc := range []struct {
 		partition string
 		min       int
@@ -51,7 +51,7 @@ func TestWouldSuffer(t *testing.T) {
 		topic := kmsg.NewMetadataResponseTopic()
 		topic.Topic, topic.Partitions = kmsg.StringPtr("t"), append(topic.Partitions, p)
 		var got string
-		for _, s := range wouldSuffer([]kmsg.MetadataResponseTopic{topic}, map[string]int{"t": tc.min}, tc.nodes) {
+		for _, s := range affectedPartitions([]kmsg.MetadataResponseTopic{topic}, map[string]int{"t": tc.min}, tc.nodes) {
 			got = s.Why
 		}
 		if got != tc.want {
@@ -77,17 +77,17 @@ func ids(t *testing.T, text string) (all []int32) {
 
 // A voter that has not caught up since the question is not one that is left.
 func TestWouldVote(t *testing.T) {
-	quorum := &quorumStatus{Leader: 1}
+	quorum := &Quorum{Leader: 1}
 	for node, caughtUp := range map[int32]int64{1: 1600, 2: 1300, 3: 999, 4: -1, 5: 1001} {
-		quorum.Voters = append(quorum.Voters, replicaStatus{Node: node, CaughtUpMs: caughtUp})
+		quorum.Voters = append(quorum.Voters, QuorumReplica{Node: node, CaughtUpMs: caughtUp})
 	}
 	for _, tc := range []struct {
 		nodes []int32
-		want  votersLeft
+		want  RemainingVoters
 	}{
-		{[]int32{9}, votersLeft{false, 5, 3, 3, []int32{3, 4}}},
-		{[]int32{1}, votersLeft{true, 5, 2, 3, []int32{3, 4}}},
-		{[]int32{3, 4}, votersLeft{true, 5, 3, 3, nil}},
+		{[]int32{9}, RemainingVoters{false, 5, 3, 3, []int32{3, 4}}},
+		{[]int32{1}, RemainingVoters{true, 5, 2, 3, []int32{3, 4}}},
+		{[]int32{3, 4}, RemainingVoters{true, 5, 3, 3, nil}},
 	} {
 		if got := wouldVote(quorum, 1000, tc.nodes); !reflect.DeepEqual(got, tc.want) {
 			t.Errorf("without %v: %+v, want %+v", tc.nodes, got, tc.want)
@@ -101,15 +101,15 @@ func TestVotersWithout(t *testing.T) {
 	for _, tc := range []struct {
 		name   string
 		voter2 []int64 // when voter 2 had caught up, in each answer
-		want   votersLeft
+		want   RemainingVoters
 	}{
-		{"dead", []int64{990}, votersLeft{true, 3, 1, 2, []int32{2}}},
-		{"alive", []int64{990, 990, 1490}, votersLeft{true, 3, 2, 2, nil}},
+		{"dead", []int64{990}, RemainingVoters{true, 3, 1, 2, []int32{2}}},
+		{"alive", []int64{990, 990, 1490}, RemainingVoters{true, 3, 2, 2, nil}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			now := int64(1000)
-			answer := func() *quorumStatus {
-				q := &quorumStatus{Leader: 1, Epoch: 5, Voters: []replicaStatus{
+			answer := func() *Quorum {
+				q := &Quorum{Leader: 1, Epoch: 5, Voters: []QuorumReplica{
 					{Node: 1, CaughtUpMs: now}, {Node: 2, CaughtUpMs: tc.voter2[0]}, {Node: 3, CaughtUpMs: now - 1},
 				}}
 				if now += 500; len(tc.voter2) > 1 {
@@ -118,8 +118,8 @@ func TestVotersWithout(t *testing.T) {
 				return q
 			}
 			synctest.Test(t, func(t *testing.T) {
-				ask := func(context.Context) (*quorumStatus, error) { return answer(), nil }
-				got, err := votersWithout(t.Context(), ask, answer(), []int32{3}, time.Now().Add(voterPatience))
+				ask := func(context.Context) (*Quorum, error) { return answer(), nil }
+				got, err := votersWithout(t.Context(), ask, answer(), []int32{3}, time.Now().Add(voterWait))
 				if err != nil || !reflect.DeepEqual(got, tc.want) {
 					t.Errorf("%+v %v, want %+v", got, err, tc.want)
 				}

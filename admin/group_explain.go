@@ -1,15 +1,13 @@
-package main
+package admin
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"net"
 	"slices"
 	"strconv"
 
-	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/internal/explain"
@@ -18,60 +16,24 @@ import (
 	"github.com/klamm/klamm/protocol/client"
 )
 
-func newGroupCommand() *cobra.Command {
-	return group("group", "Inspect consumer, share and streams groups", newGroupExplainCommand())
+// ExplainGroup returns a group's recent rebalances, and what it is waiting for. It fails
+// if the coordinator is a Kafka broker, which keeps no history.
+func (c *Client) ExplainGroup(ctx context.Context, id string) (*GroupHistory, error) {
+	report := &GroupHistory{ID: id}
+	return report, c.with(ctx, func(ctx context.Context, bootstrap *client.Conn) error {
+		return report.fetch(ctx, bootstrap, c.dial)
+	})
 }
 
-func newGroupExplainCommand() *cobra.Command {
-	var flags reportFlags
-	cmd := &cobra.Command{
-		Use:   "explain GROUP",
-		Short: "Show why a group rebalanced, and what it is waiting for",
-		Long: `Show the recent rebalances of a classic, consumer, share or streams group, oldest first.
-Each has its cause and the events that prolonged it: who joined, who left and why. While
-the group is not stable, the command also lists the members that it is waiting for.
-
-The coordinator keeps this history in memory, so it starts again when the coordinator
-moves or restarts. Times are in UTC, by the coordinator's clock.
-
-The command needs Describe on the group. It fails if the coordinator is a Kafka broker or
-an older klamm, which keep no history.`,
-		Example: `  klamm group explain billing -b localhost:9092
-  klamm group explain billing -b localhost:9092 --json`,
-		Args: oneArg("group ID"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if len(args[0]) > math.MaxInt16 {
-				return usagef("a group ID has at most %d bytes, not %d", math.MaxInt16, len(args[0]))
-			}
-			if err := flags.check(cmd); err != nil {
-				return err
-			}
-			report := groupReport{ID: args[0]}
-			err := flags.with(cmd.Context(), func(ctx context.Context, bootstrap *client.Conn) error {
-				return report.fetch(ctx, bootstrap, flags.dial)
-			})
-			switch {
-			case err != nil:
-				return err
-			case flags.asJSON:
-				return writeJSON(cmd.OutOrStdout(), report)
-			}
-			return report.print(cmd.OutOrStdout())
-		},
-	}
-	flags.register(cmd)
-	return cmd
-}
-
-// groupReport is what klamm group explain prints.
-type groupReport struct {
+// GroupHistory is the history that a group's coordinator keeps.
+type GroupHistory struct {
 	ID          string `json:"group"`
 	Coordinator int32  `json:"coordinator"`
 	*explain.Group
 }
 
 // fetch fills in the report from the group's coordinator.
-func (r *groupReport) fetch(ctx context.Context, bootstrap *client.Conn, dial func(context.Context, string) (*client.Conn, error)) error {
+func (r *GroupHistory) fetch(ctx context.Context, bootstrap *client.Conn, dial func(context.Context, string) (*client.Conn, error)) error {
 	address, err := r.findCoordinator(ctx, bootstrap)
 	if err != nil {
 		return err
@@ -104,7 +66,7 @@ func (r *groupReport) fetch(ctx context.Context, bootstrap *client.Conn, dial fu
 	return r.whyNoReport(ctx, conn)
 }
 
-func (r *groupReport) findCoordinator(ctx context.Context, bootstrap *client.Conn) (address string, _ error) {
+func (r *GroupHistory) findCoordinator(ctx context.Context, bootstrap *client.Conn) (address string, _ error) {
 	req := kmsg.NewPtrFindCoordinatorRequest()
 	req.CoordinatorKeys = []string{r.ID}
 	resp, err := req.RequestWith(ctx, bootstrap)
@@ -124,7 +86,7 @@ func (r *groupReport) findCoordinator(ctx context.Context, bootstrap *client.Con
 
 // whyNoReport asks ListGroups whether the group exists. Kafka's DescribeGroups also says
 // that it does not if the group is not a classic one.
-func (r *groupReport) whyNoReport(ctx context.Context, conn *client.Conn) error {
+func (r *GroupHistory) whyNoReport(ctx context.Context, conn *client.Conn) error {
 	resp, err := kmsg.NewPtrListGroupsRequest().RequestWith(ctx, conn)
 	switch {
 	case err != nil:
@@ -135,11 +97,11 @@ func (r *groupReport) whyNoReport(ctx context.Context, conn *client.Conn) error 
 		return finalError{fmt.Errorf("group %q does not exist", r.ID)}
 	}
 	return finalError{fmt.Errorf("broker %d coordinates group %q but keeps no history of it, so it is a Kafka broker or an older klamm; "+
-		"kafka-consumer-groups, kafka-share-groups or kafka-streams-groups --describe shows the current state", r.Coordinator, r.ID)}
+		"klamm group describe shows the current state", r.Coordinator, r.ID)}
 }
 
 // refused turns an error code into an error, which is final unless the coordinator is moving.
-func (r *groupReport) refused(code protocol.Error, message *string) error {
+func (r *GroupHistory) refused(code protocol.Error, message *string) error {
 	if message != nil {
 		message = new(termsafe.Line(*message))
 	}

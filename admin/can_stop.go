@@ -1,0 +1,253 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/internal/wait"
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/client"
+)
+
+// StopCheck says whether nodes can be stopped together.
+type StopCheck struct {
+	Safe       bool                `json:"safe"`
+	Nodes      []int32             `json:"nodes"`
+	Partitions []AffectedPartition `json:"partitions"`
+	Voters     RemainingVoters     `json:"voters"`
+}
+
+// AffectedPartition is a partition that the stop would impair.
+type AffectedPartition struct {
+	Topic     string  `json:"topic"`
+	Partition int32   `json:"partition"`
+	Why       string  `json:"why"`
+	Leader    int32   `json:"leader"`
+	ISR       []int32 `json:"isr"`
+	Replicas  []int32 `json:"replicas"`
+	MinInSync int     `json:"minInSync"` // no more than there are replicas
+}
+
+// RemainingVoters counts all voters, those that would remain in sync, and the majority.
+// Concerned is set if one of the nodes is a voter.
+type RemainingVoters struct {
+	Concerned bool    `json:"concerned"`
+	All       int     `json:"all"`
+	Left      int     `json:"left"`
+	Needed    int     `json:"needed"`
+	Lagging   []int32 `json:"lagging,omitempty"` // the other voters that have not caught up, sorted
+}
+
+// voterWait is how long a voter has to catch up after the check has started. Kafka's
+// voters fetch twice a second, and one that has just died still looks in sync.
+const voterWait = 5 * time.Second
+
+// CanStop checks whether the nodes can be stopped together: their partitions keep
+// min.insync.replicas, and a majority of the voters remains.
+func (c *Client) CanStop(ctx context.Context, nodes ...int32) (*StopCheck, error) {
+	var answer *StopCheck
+	err := c.with(ctx, func(ctx context.Context, conn *client.Conn) error {
+		began := time.Now()
+		ask := func(ctx context.Context) (*Quorum, error) { return voters(ctx, conn) }
+		quorum, err := ask(ctx)
+		if err != nil {
+			return err
+		}
+		if err := checkNodes(ctx, conn, quorum, nodes); err != nil {
+			return err
+		}
+		// By the end of this wait, a broker that has just died has also left the ISRs.
+		left, err := votersWithout(ctx, ask, quorum, nodes, began.Add(min(voterWait, c.cfg.Timeout/2)))
+		if err != nil {
+			return err
+		}
+		req := kmsg.NewPtrMetadataRequest() // all topics
+		req.AllowAutoTopicCreation = false
+		resp, err := conn.Request(ctx, req)
+		if err != nil {
+			return err
+		}
+		topics := resp.(*kmsg.MetadataResponse).Topics
+		minInSync, err := minInSyncReplicas(ctx, conn, topics)
+		if err != nil {
+			return err
+		}
+		answer = &StopCheck{Nodes: nodes, Partitions: affectedPartitions(topics, minInSync, nodes), Voters: left}
+		answer.Safe = len(answer.Partitions) == 0 && (!answer.Voters.Concerned || answer.Voters.Left >= answer.Voters.Needed)
+		return nil
+	})
+	return answer, err
+}
+
+// AwaitCanStop repeats CanStop until it is safe or the limit has passed, and returns the
+// last result.
+func (c *Client) AwaitCanStop(ctx context.Context, limit time.Duration, nodes ...int32) (*StopCheck, error) {
+	deadline := time.Now().Add(limit)
+	for {
+		check, err := c.CanStop(ctx, nodes...)
+		if err != nil || check.Safe || time.Now().After(deadline) {
+			return check, err
+		}
+		if wait.Sleep(ctx, time.Second); ctx.Err() != nil {
+			return nil, ctx.Err()
+		}
+	}
+}
+
+func voters(ctx context.Context, conn *client.Conn) (*Quorum, error) {
+	answer, err := conn.Request(ctx, describeQuorum())
+	if err != nil {
+		return nil, err
+	}
+	quorum, _, err := readQuorum(answer.(*kmsg.DescribeQuorumResponse))
+	return quorum, err
+}
+
+// votersWithout counts the voters other than nodes. It waits until enough of them have
+// caught up since the first response, or until the deadline.
+func votersWithout(ctx context.Context, ask func(context.Context) (*Quorum, error), first *Quorum, nodes []int32, deadline time.Time) (RemainingVoters, error) {
+	since := latest(first)
+	for quorum := first; ; {
+		left := wouldVote(quorum, since, nodes)
+		if !left.Concerned || left.Left >= left.Needed || time.Now().After(deadline) {
+			return left, nil
+		}
+		select {
+		case <-ctx.Done():
+			return RemainingVoters{}, ctx.Err()
+		case <-time.After(retryPause):
+		}
+		var err error
+		if quorum, err = ask(ctx); err != nil {
+			return RemainingVoters{}, err
+		}
+		if quorum.Epoch != first.Epoch { // the timestamps are from another clock
+			return RemainingVoters{}, errors.New("the active controller changed during the check")
+		}
+	}
+}
+
+// checkNodes refuses nodes that the cluster does not have, which could always be stopped.
+func checkNodes(ctx context.Context, conn *client.Conn, quorum *Quorum, nodes []int32) error {
+	req := kmsg.NewPtrDescribeClusterRequest()
+	req.EndpointType, req.IncludeFencedBrokers = 1, true
+	answer, err := conn.Request(ctx, req)
+	if err != nil {
+		return err
+	}
+	resp := answer.(*kmsg.DescribeClusterResponse)
+	if code := protocol.Error(resp.ErrorCode); code != protocol.None {
+		return refusal(code, resp.ErrorMessage)
+	}
+	for _, id := range nodes {
+		broker := slices.ContainsFunc(resp.Brokers, func(b kmsg.DescribeClusterResponseBroker) bool { return b.NodeID == id })
+		if !broker && !slices.ContainsFunc(slices.Concat(quorum.Voters, quorum.Observers), func(r QuorumReplica) bool { return r.Node == id }) {
+			return finalError{fmt.Errorf("the cluster has no node %d", id)}
+		}
+	}
+	return nil
+}
+
+// minInSyncReplicas returns the effective min.insync.replicas of each topic.
+func minInSyncReplicas(ctx context.Context, conn *client.Conn, topics []kmsg.MetadataResponseTopic) (map[string]int, error) {
+	const key = "min.insync.replicas"
+	found := make(map[string]int, len(topics))
+	for some := range slices.Chunk(topics, 1000) {
+		req := kmsg.NewPtrDescribeConfigsRequest()
+		for i := range some {
+			r := kmsg.NewDescribeConfigsRequestResource()
+			r.ResourceType, r.ResourceName, r.ConfigNames = kmsg.ConfigResourceTypeTopic, *some[i].Topic, []string{key}
+			req.Resources = append(req.Resources, r)
+		}
+		answer, err := conn.Request(ctx, req)
+		if err != nil {
+			return nil, err
+		}
+		for _, r := range answer.(*kmsg.DescribeConfigsResponse).Resources {
+			switch code := protocol.Error(r.ErrorCode); {
+			case code == protocol.ErrUnknownTopicOrPartition: // deleted meanwhile
+				continue
+			case code != protocol.None:
+				return nil, fmt.Errorf("topic %s: %w", r.ResourceName, refusal(code, r.ErrorMessage))
+			case len(r.Configs) != 1 || r.Configs[0].Value == nil:
+				return nil, fmt.Errorf("topic %s: the DescribeConfigs response lacks %s", r.ResourceName, key)
+			}
+			if found[r.ResourceName], err = strconv.Atoi(*r.Configs[0].Value); err != nil {
+				return nil, fmt.Errorf("topic %s: %s: %w", r.ResourceName, key, err)
+			}
+		}
+	}
+	return found, nil
+}
+
+// affectedPartitions returns the partitions that depend on nodes, sorted.
+func affectedPartitions(topics []kmsg.MetadataResponseTopic, minInSync map[string]int, nodes []int32) []AffectedPartition {
+	stopped := func(id int32) bool { return slices.Contains(nodes, id) }
+	all := []AffectedPartition{}
+	for i := range topics {
+		required, ok := minInSync[*topics[i].Topic]
+		if !ok {
+			continue
+		}
+		for _, p := range topics[i].Partitions {
+			s := AffectedPartition{
+				Topic: *topics[i].Topic, Partition: p.Partition, Leader: p.Leader, ISR: p.ISR, Replicas: p.Replicas,
+				MinInSync: min(required, len(p.Replicas)),
+			}
+			left := slices.DeleteFunc(slices.Clone(p.ISR), stopped)
+			switch {
+			case p.Leader < 0 && slices.ContainsFunc(p.Replicas, stopped):
+				s.Why = "leaderless"
+			case len(left) == len(p.ISR):
+				continue
+			case !slices.ContainsFunc(left, func(id int32) bool { return !slices.Contains(p.OfflineReplicas, id) }):
+				// A damaged replica, or one on a full disk, can be both in sync and offline.
+				s.Why = "offline"
+			case len(left) < s.MinInSync:
+				s.Why = "no acks=all"
+			default:
+				continue
+			}
+			all = append(all, s)
+		}
+	}
+	slices.SortFunc(all, func(a, b AffectedPartition) int {
+		return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+	})
+	return all
+}
+
+// latest returns the leader's current time, which it reports as the time it last caught up.
+func latest(quorum *Quorum) int64 {
+	now := int64(-1)
+	for _, r := range slices.Concat(quorum.Voters, quorum.Observers) {
+		now = max(now, r.CaughtUpMs)
+	}
+	return now
+}
+
+// wouldVote counts the voters other than nodes that have caught up after since, which is
+// in milliseconds on the leader's clock.
+func wouldVote(quorum *Quorum, since int64, nodes []int32) RemainingVoters {
+	v := RemainingVoters{All: len(quorum.Voters), Needed: len(quorum.Voters)/2 + 1}
+	for _, r := range quorum.Voters {
+		switch {
+		case slices.Contains(nodes, r.Node):
+			v.Concerned = true
+		case r.Node == quorum.Leader || r.CaughtUpMs > since:
+			v.Left++
+		default:
+			v.Lagging = append(v.Lagging, r.Node)
+		}
+	}
+	slices.Sort(v.Lagging)
+	return v
+}

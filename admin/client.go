@@ -1,0 +1,157 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/internal/dial"
+	"github.com/klamm/klamm/protocol/client"
+)
+
+// DefaultTimeout is the default of Config.Timeout.
+const DefaultTimeout = 30 * time.Second
+
+// Config names a cluster and says how to connect to it.
+type Config struct {
+	// Servers are HOST:PORT addresses of brokers, and Controllers of controllers. Exactly one
+	// of them is set. Controllers serve only the operations on the quorum and the metadata log.
+	Servers, Controllers []string
+	// Properties are Kafka's client properties. Those in use are client.id,
+	// security.protocol, ssl.* and sasl.*.
+	Properties map[string]string
+	// KafkaOpts holds Java system properties for JAAS and Kerberos, as KAFKA_OPTS does.
+	KafkaOpts string
+	// Timeout bounds one operation with its retries.
+	Timeout time.Duration
+	// Wait makes the client retry a cluster that has never responded. Otherwise a wrong
+	// address fails at once.
+	Wait bool
+	// OnDelay, if set, is called at most once, with the reason why an operation is still waiting.
+	OnDelay func(reason error)
+}
+
+// Client operates a klamm or Kafka cluster. It is safe for concurrent use.
+type Client struct {
+	cfg        Config
+	connection client.Config
+	kgo        *kgo.Client // nil if the client was given controllers
+	adm        *kadm.Client
+
+	reached  atomic.Bool // a bootstrap address has served a request
+	notified atomic.Bool
+}
+
+// New returns a client. It reads the files that the properties name, but does not connect.
+func New(cfg Config) (*Client, error) {
+	if (len(cfg.Servers) == 0) == (len(cfg.Controllers) == 0) {
+		return nil, errors.New("expected the addresses of either brokers or controllers")
+	}
+	cfg.Timeout = cmp.Or(cfg.Timeout, DefaultTimeout)
+	connection, err := connectionConfig(cfg.Properties, cfg.KafkaOpts)
+	if err != nil {
+		return nil, err
+	}
+	connection.ClientID = cmp.Or(connection.ClientID, "klamm-quorum")
+	c := &Client{cfg: cfg, connection: connection}
+	if len(cfg.Servers) == 0 {
+		return c, nil
+	}
+	// Operations read their own changes, so kadm must not serve them from its metadata cache.
+	if c.kgo, err = c.newKgo(kgo.MetadataMinAge(10 * time.Millisecond)); err != nil {
+		return nil, err
+	}
+	c.adm = kadm.NewClient(c.kgo)
+	c.adm.SetTimeoutMillis(timeoutMs(cfg.Timeout))
+	return c, nil
+}
+
+// Close closes the client's connections.
+func (c *Client) Close() {
+	if c.kgo != nil {
+		c.kgo.Close()
+	}
+}
+
+// newKgo returns a franz-go client with this client's addresses, TLS and SASL.
+func (c *Client) newKgo(more ...kgo.Opt) (*kgo.Client, error) {
+	opts := []kgo.Opt{
+		kgo.SeedBrokers(c.cfg.Servers...), kgo.ClientID(c.connection.ClientID), kgo.DisableClientMetrics(),
+		kgo.RetryTimeout(c.cfg.Timeout), kgo.Dialer(c.dialBroker),
+	}
+	if c.connection.SASL != nil {
+		opts = append(opts, kgo.SASL(c.connection.SASL))
+	}
+	return kgo.NewClient(append(opts, more...)...)
+}
+
+func (c *Client) dialBroker(ctx context.Context, _, address string) (net.Conn, error) {
+	const advice = "check that the broker is running, and that its advertised.listeners can be reached from here"
+	defer c.reportDelay(fmt.Errorf("%s does not respond; %s", address, advice))()
+	conn, err := c.connection.Dialer.Dial(ctx, address, dial.Options{})
+	if err != nil && !slices.Contains(c.cfg.Servers, address) {
+		err = fmt.Errorf("%w; %s", err, advice)
+	}
+	return conn, err
+}
+
+// connect checks, once, that a bootstrap address is a broker that accepts the login.
+// franz-go would retry such mistakes until the timeout, and then report only the last error.
+func (c *Client) connect(ctx context.Context) error {
+	if c.kgo == nil {
+		return errors.New("this operation needs a broker; use --bootstrap-server")
+	}
+	if c.reached.Load() {
+		return nil
+	}
+	return c.with(ctx, func(ctx context.Context, conn *client.Conn) error {
+		_, err := conn.Request(ctx, &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}})
+		return err
+	})
+}
+
+// call runs an operation that uses franz-go, within the timeout.
+func call[T any](ctx context.Context, c *Client, do func(context.Context) (T, error)) (result T, err error) {
+	err = c.run(ctx, func(ctx context.Context) (err error) {
+		result, err = do(ctx)
+		return err
+	})
+	return result, err
+}
+
+// run is call for an operation without a result.
+func (c *Client) run(ctx context.Context, do func(context.Context) error) error {
+	if err := c.connect(ctx); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, c.cfg.Timeout)
+	defer cancel()
+	err := do(ctx)
+	if errors.Is(err, context.DeadlineExceeded) {
+		return fmt.Errorf("no response within %v; check the cluster with klamm cluster health: %w", c.cfg.Timeout, err)
+	}
+	return convert(err, "")
+}
+
+// noticeDelay is how long an operation waits before OnDelay is called.
+const noticeDelay = 2 * time.Second
+
+func (c *Client) notify(reason error) {
+	if c.cfg.OnDelay != nil && !c.notified.Swap(true) {
+		c.cfg.OnDelay(reason)
+	}
+}
+
+// reportDelay reports the reason unless stop is called within noticeDelay.
+func (c *Client) reportDelay(reason error) (stop func() bool) {
+	return time.AfterFunc(noticeDelay, func() { c.notify(reason) }).Stop
+}

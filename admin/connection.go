@@ -1,0 +1,148 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"slices"
+	"strconv"
+	"syscall"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/internal/wait"
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/client"
+)
+
+// retryPause is the time between two attempts. An election takes about as long.
+const retryPause = 200 * time.Millisecond
+
+// with calls do with a connection to a broker, or to the active controller if the client
+// was given controllers. It retries with all bootstrap addresses until the timeout, unless
+// the error is final.
+func (c *Client) with(ctx context.Context, do func(context.Context, *client.Conn) error) error {
+	ctx, cancel := context.WithTimeout(ctx, c.cfg.Timeout)
+	defer cancel()
+	for began := time.Now(); ; {
+		var errs []error
+		for _, address := range slices.Concat(c.cfg.Servers, c.cfg.Controllers) {
+			err := c.withOne(ctx, address, do)
+			if _, final := errors.AsType[finalError](err); err == nil || final {
+				return err
+			}
+			errs = append(errs, fmt.Errorf("%s: %w", address, connectionAdvice(err)))
+		}
+		err := errors.Join(errs...)
+		if !c.cfg.Wait && !c.reached.Load() {
+			return err
+		}
+		if time.Since(began) > noticeDelay && ctx.Err() == nil {
+			c.notify(err)
+		}
+		if wait.Sleep(ctx, retryPause); ctx.Err() != nil {
+			return fmt.Errorf("no response within %v: %w", c.cfg.Timeout, err)
+		}
+	}
+}
+
+// connectionAdvice adds the next step to the error of a connection.
+func connectionAdvice(err error) error {
+	if errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, protocol.ErrHeader) {
+		return fmt.Errorf("%w; if the listener uses TLS or SASL, check security.protocol in --command-config", err)
+	}
+	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "dial" {
+		return fmt.Errorf("%w; check the address, and that the node is running", err)
+	}
+	return err
+}
+
+// finalError is an error that a retry would not fix.
+type finalError struct{ error }
+
+func (e finalError) Unwrap() error { return e.error }
+
+func (c *Client) withOne(ctx context.Context, address string, do func(context.Context, *client.Conn) error) error {
+	conn, err := c.dial(ctx, address)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	if len(c.cfg.Controllers) > 0 {
+		active, err := activeController(ctx, conn, address)
+		if err != nil {
+			return err
+		}
+		if active != address {
+			if conn, err = c.dial(ctx, active); err != nil {
+				return err
+			}
+			defer conn.Close()
+		}
+	}
+	err = do(ctx, conn)
+	if conn.Err() == nil {
+		c.reached.Store(true)
+	}
+	if errors.Is(err, context.DeadlineExceeded) {
+		return fmt.Errorf("the node is reachable, but the request timed out; check that a majority of the voters is running: %w", err)
+	}
+	if err != nil && len(c.cfg.Controllers) == 0 && isController(ctx, conn) {
+		return finalError{fmt.Errorf("%s is a controller listener, but --bootstrap-server expects a broker", address)}
+	}
+	if errors.Is(err, protocol.ErrUnsupportedVersion) || errors.Is(err, protocol.ErrClusterAuthorizationFailed) ||
+		errors.Is(err, protocol.ErrTopicAuthorizationFailed) {
+		return finalError{err}
+	}
+	return err
+}
+
+// isController tells whether a connection leads to a controller's listener.
+func isController(ctx context.Context, conn *client.Conn) bool {
+	req := kmsg.NewPtrDescribeClusterRequest()
+	req.EndpointType = 1 // brokers
+	answer, err := conn.Request(ctx, req)
+	return err == nil && protocol.Error(answer.(*kmsg.DescribeClusterResponse).ErrorCode) == protocol.ErrMismatchedEndpointType
+}
+
+// handshakeTimeout keeps one unresponsive address from using up the whole --timeout.
+const handshakeTimeout = 10 * time.Second
+
+// dial connects to a node. A refused certificate or login is a final error.
+func (c *Client) dial(ctx context.Context, address string) (*client.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
+	defer cancel()
+	defer c.reportDelay(fmt.Errorf("%s does not respond; check the address, and security.protocol in --command-config", address))()
+	conn, err := client.Dial(ctx, address, c.connection)
+	if client.IsAuthenticationFailure(err) {
+		return nil, finalError{fmt.Errorf("%w; check the credentials and certificates in --command-config", err)}
+	}
+	return conn, err
+}
+
+// activeController asks a controller where the active one is (KIP-919).
+func activeController(ctx context.Context, conn *client.Conn, address string) (string, error) {
+	req := kmsg.NewPtrDescribeClusterRequest()
+	req.EndpointType = 2 // controllers
+	answer, err := conn.Request(ctx, req)
+	if err != nil {
+		return "", err
+	}
+	resp := answer.(*kmsg.DescribeClusterResponse)
+	switch code := protocol.Error(resp.ErrorCode); code {
+	case protocol.None:
+	case protocol.ErrMismatchedEndpointType:
+		return "", finalError{fmt.Errorf("%s is a broker listener, but --bootstrap-controller expects a controller", address)}
+	default:
+		return "", finalError{refusal(code, resp.ErrorMessage)}
+	}
+	for _, b := range resp.Brokers {
+		if b.NodeID == resp.ControllerID {
+			return net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port))), nil
+		}
+	}
+	return "", errors.New("there is no active controller; check that a majority of the voters is running")
+}

@@ -1,0 +1,73 @@
+package admin
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/klamm/klamm/internal/termsafe"
+	"github.com/klamm/klamm/protocol"
+)
+
+const explainDenial = "check the ACLs of the principal in --command-config; klamm acl explain shows which rule decides"
+
+// nextSteps say what to do about an error code.
+var nextSteps = map[protocol.Error]string{
+	protocol.ErrClusterAuthorizationFailed: explainDenial,
+	protocol.ErrTopicAuthorizationFailed:   explainDenial,
+	protocol.ErrGroupAuthorizationFailed:   explainDenial,
+	protocol.ErrUnknownTopicOrPartition:    "klamm topic list shows the topics",
+	protocol.ErrGroupIDNotFound:            "klamm group list shows the groups",
+	protocol.ErrNonEmptyGroup:              "stop the group's members first",
+	protocol.ErrSecurityDisabled:           "set authorizer.class.name on all nodes",
+	protocol.ErrInvalidTopicException:      "a name has up to 249 letters, digits, dots, underscores and hyphens",
+}
+
+// refusal returns the error of a response, with its message and the next step, or nil.
+func refusal(code protocol.Error, message *string) error {
+	if code == protocol.None {
+		return nil
+	}
+	var err error = code
+	if said := strings.TrimSpace(text(message)); said != "" {
+		err = fmt.Errorf("%w: %s", code, termsafe.Line(said))
+	}
+	if step, ok := nextSteps[code]; ok {
+		err = fmt.Errorf("%w (%s)", err, step)
+	}
+	return err
+}
+
+// convert turns an error code of franz-go's into a refusal, and returns other errors as they are.
+func convert(err error, message string) error {
+	if with, ok := errors.AsType[*kadm.ErrAndMessage](err); ok {
+		err, message = with.Err, with.ErrMessage
+	}
+	if known, ok := errors.AsType[*kerr.Error](err); ok {
+		return refusal(protocol.Error(known.Code), new(cmp.Or(message, known.Description)))
+	}
+	if shards, ok := errors.AsType[*kadm.ShardErrors](err); ok {
+		return fmt.Errorf("%s to broker %d: %w", shards.Name, shards.Errs[0].Broker.NodeID, shards.Errs[0].Err)
+	}
+	return err
+}
+
+// about names the object that an error belongs to. It returns nil for nil.
+func about(kind, name string, err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("%s %q: %w", kind, name, convert(err, ""))
+}
+
+// text returns a nullable string, or "" for null.
+func text(s *string) string {
+	if s == nil {
+		return ""
+	}
+	return *s
+}

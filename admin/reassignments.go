@@ -1,0 +1,274 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/client"
+)
+
+// Reassignments lists the reassignments in progress, and the replication throttles.
+type Reassignments struct {
+	Partitions []Reassignment `json:"partitions"`
+	Throttles  []Throttle     `json:"throttles"`
+	// Problems are the brokers that did not respond, and why.
+	Problems []string `json:"problems"`
+}
+
+// Reassignment is the move of one partition from its old replicas to its new ones.
+type Reassignment struct {
+	Topic     string       `json:"topic"`
+	Partition int32        `json:"partition"`
+	Leader    int32        `json:"leader"`
+	From      []int32      `json:"from"`
+	To        []int32      `json:"to"`
+	Copies    []NewReplica `json:"copies"`
+	isr       []int32      // as the metadata has it
+	key       topicIndex   // of its sizes
+}
+
+// NewReplica is a replica that is being added. Bytes is its size and Of the leader's,
+// or -1 if unknown. Away is set if its broker is down.
+type NewReplica struct {
+	Broker int32 `json:"broker"`
+	Bytes  int64 `json:"bytes"`
+	Of     int64 `json:"of"`
+	InSync bool  `json:"inSync"`
+	Away   bool  `json:"away"`
+}
+
+// Throttle is a broker's replication rate limits in bytes per second, or -1 for none.
+type Throttle struct {
+	Broker   int32 `json:"broker"`
+	Leader   int64 `json:"leader"`
+	Follower int64 `json:"follower"`
+}
+
+type topicIndex struct {
+	topic     string
+	partition int32
+}
+
+// Reassignments reports the progress of all reassignments.
+func (c *Client) Reassignments(ctx context.Context) (*Reassignments, error) {
+	var status *Reassignments
+	err := c.with(ctx, func(ctx context.Context, conn *client.Conn) error {
+		req := kmsg.NewPtrListPartitionReassignmentsRequest() // of all topics
+		req.TimeoutMillis = timeoutMs(c.cfg.Timeout)
+		answer, err := conn.Request(ctx, req)
+		if err != nil {
+			return err
+		}
+		list := answer.(*kmsg.ListPartitionReassignmentsResponse)
+		if code := protocol.Error(list.ErrorCode); code != protocol.None {
+			return refusal(code, list.ErrorMessage)
+		}
+		status = &Reassignments{Partitions: partitionsMoving(list), Throttles: []Throttle{}, Problems: []string{}}
+		brokers, err := status.findLeaders(ctx, conn)
+		if err != nil {
+			return err
+		}
+		status.askBrokers(ctx, c, brokers)
+		return nil
+	})
+	return status, err
+}
+
+func partitionsMoving(list *kmsg.ListPartitionReassignmentsResponse) []Reassignment {
+	out := []Reassignment{}
+	for _, t := range list.Topics {
+		for _, p := range t.Partitions {
+			m := Reassignment{
+				Topic: t.Topic, Partition: p.Partition, Leader: -1, Copies: []NewReplica{}, key: topicIndex{t.Topic, p.Partition},
+				From: idsWithout(p.Replicas, p.AddingReplicas), To: idsWithout(p.Replicas, p.RemovingReplicas),
+			}
+			for _, id := range idsWithout(p.AddingReplicas, p.RemovingReplicas) {
+				m.Copies = append(m.Copies, NewReplica{Broker: id, Bytes: -1, Of: -1})
+			}
+			out = append(out, m)
+		}
+	}
+	slices.SortFunc(out, func(a, b Reassignment) int {
+		return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+	})
+	return out
+}
+
+func idsWithout(ids, out []int32) []int32 {
+	rest := []int32{}
+	for _, id := range ids {
+		if !slices.Contains(out, id) {
+			rest = append(rest, id)
+		}
+	}
+	return rest
+}
+
+// findLeaders fills in the leaders and ISRs, and returns the brokers' addresses.
+func (s *Reassignments) findLeaders(ctx context.Context, conn *client.Conn) (map[int32]string, error) {
+	req := kmsg.NewPtrMetadataRequest()
+	req.Topics, req.AllowAutoTopicCreation = []kmsg.MetadataRequestTopic{}, false
+	for i, m := range s.Partitions {
+		if i == 0 || s.Partitions[i-1].Topic != m.Topic {
+			t := kmsg.NewMetadataRequestTopic()
+			t.Topic = kmsg.StringPtr(m.Topic)
+			req.Topics = append(req.Topics, t)
+		}
+	}
+	answer, err := conn.Request(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	resp := answer.(*kmsg.MetadataResponse)
+	brokers := make(map[int32]string)
+	for _, b := range resp.Brokers {
+		brokers[b.NodeID] = net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
+	}
+	byKey := make(map[topicIndex]*Reassignment)
+	for i := range s.Partitions {
+		byKey[s.Partitions[i].key] = &s.Partitions[i]
+	}
+	for _, t := range resp.Topics {
+		for _, p := range t.Partitions {
+			if m := byKey[topicIndex{text(t.Topic), p.Partition}]; m != nil {
+				m.Leader, m.isr = p.Leader, p.ISR
+			}
+		}
+	}
+	return brokers, nil
+}
+
+// brokerTimeout bounds the wait for one broker, so that one that hangs does not use up
+// the whole timeout.
+const brokerTimeout = 5 * time.Second
+
+// askBrokers asks the brokers for the sizes of their replicas and for their rates.
+func (s *Reassignments) askBrokers(ctx context.Context, c *Client, brokers map[int32]string) {
+	sizes := make(map[int32]map[topicIndex]int64)
+	for id, address := range brokers {
+		one := func() error {
+			ctx, cancel := context.WithTimeout(ctx, brokerTimeout)
+			defer cancel()
+			conn, err := c.dial(ctx, address)
+			if err != nil {
+				return err
+			}
+			defer conn.Close()
+			if sizes[id], err = s.replicaSizes(ctx, conn, id); err != nil {
+				return err
+			}
+			t, err := throttleOf(ctx, conn, id)
+			if err == nil && (t.Leader >= 0 || t.Follower >= 0) {
+				s.Throttles = append(s.Throttles, t)
+			}
+			return err
+		}
+		if err := one(); err != nil {
+			s.Problems = append(s.Problems, fmt.Sprintf("broker %d does not respond: %v", id, err))
+		}
+	}
+	slices.SortFunc(s.Throttles, func(a, b Throttle) int { return cmp.Compare(a.Broker, b.Broker) })
+	slices.Sort(s.Problems)
+	for i := range s.Partitions {
+		m := &s.Partitions[i]
+		for j := range m.Copies {
+			c := &m.Copies[j]
+			_, there := brokers[c.Broker]
+			c.Away, c.InSync = !there, slices.Contains(m.isr, c.Broker)
+			if size, ok := sizes[m.Leader][m.key]; ok {
+				c.Of = size
+			}
+			if held := sizes[c.Broker]; held != nil {
+				c.Bytes = held[m.key] // 0 if the log has not been created yet
+			}
+		}
+	}
+}
+
+// replicaSizes returns the sizes of a broker's replicas that take part in a reassignment.
+func (s *Reassignments) replicaSizes(ctx context.Context, conn *client.Conn, id int32) (map[topicIndex]int64, error) {
+	req := kmsg.NewPtrDescribeLogDirsRequest()
+	req.Topics = []kmsg.DescribeLogDirsRequestTopic{} // nil would be all
+	for _, m := range s.Partitions {
+		if m.Leader != id && !slices.ContainsFunc(m.Copies, func(c NewReplica) bool { return c.Broker == id }) {
+			continue
+		}
+		if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != m.Topic {
+			t := kmsg.NewDescribeLogDirsRequestTopic()
+			t.Topic = m.Topic
+			req.Topics = append(req.Topics, t)
+		}
+		t := &req.Topics[len(req.Topics)-1]
+		t.Partitions = append(t.Partitions, m.Partition)
+	}
+	sizes := make(map[topicIndex]int64)
+	if len(req.Topics) == 0 {
+		return sizes, nil
+	}
+	answer, err := conn.Request(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	for _, dir := range answer.(*kmsg.DescribeLogDirsResponse).Dirs {
+		for _, t := range dir.Topics {
+			for _, p := range t.Partitions {
+				if !p.IsFuture {
+					sizes[topicIndex{t.Topic, p.Partition}] = p.Size
+				}
+			}
+		}
+	}
+	return sizes, nil
+}
+
+// The rates of a broker.
+const (
+	leaderRate   = "leader.replication.throttled.rate"
+	followerRate = "follower.replication.throttled.rate"
+)
+
+func throttleOf(ctx context.Context, conn *client.Conn, id int32) (Throttle, error) {
+	out := Throttle{Broker: id, Leader: -1, Follower: -1}
+	req := kmsg.NewPtrDescribeConfigsRequest()
+	r := kmsg.NewDescribeConfigsRequestResource()
+	r.ResourceType, r.ResourceName, r.ConfigNames = kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(id)), []string{leaderRate, followerRate}
+	req.Resources = append(req.Resources, r)
+	answer, err := conn.Request(ctx, req)
+	if err != nil {
+		return out, err
+	}
+	resp := answer.(*kmsg.DescribeConfigsResponse)
+	if len(resp.Resources) != 1 {
+		return out, errors.New("the DescribeConfigs response does not have exactly one broker")
+	}
+	if code := protocol.Error(resp.Resources[0].ErrorCode); code != protocol.None {
+		return out, refusal(code, resp.Resources[0].ErrorMessage)
+	}
+	for _, c := range resp.Resources[0].Configs {
+		if c.Value == nil {
+			continue
+		}
+		rate, err := strconv.ParseInt(*c.Value, 10, 64)
+		if err != nil || rate == math.MaxInt64 {
+			continue
+		}
+		switch c.Name {
+		case leaderRate:
+			out.Leader = rate
+		case followerRate:
+			out.Follower = rate
+		}
+	}
+	return out, nil
+}

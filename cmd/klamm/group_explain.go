@@ -1,0 +1,44 @@
+package main
+
+import (
+	"context"
+	"math"
+
+	"github.com/spf13/cobra"
+
+	"github.com/klamm/klamm/admin"
+)
+
+func newGroupCommand() *cobra.Command {
+	return group("group", "Inspect consumer, share and streams groups", newGroupExplainCommand())
+}
+
+func newGroupExplainCommand() *cobra.Command {
+	var flags clusterFlags
+	cmd := &cobra.Command{
+		Use:   "explain GROUP",
+		Short: "Show why a group rebalanced, and what it is waiting for",
+		Long: `Show the recent rebalances of a classic, consumer, share or streams group, oldest first.
+Each has its cause and the events that prolonged it: who joined, who left and why. While
+the group is not stable, the command also lists the members that it is waiting for.
+
+The coordinator keeps this history in memory, so it starts again when the coordinator
+moves or restarts. Times are in UTC, by the coordinator's clock.
+
+The command needs Describe on the group. It fails if the coordinator is a Kafka broker or
+an older klamm, which keep no history.`,
+		Example: `  klamm group explain billing -b localhost:9092
+  klamm group explain billing -b localhost:9092 --json`,
+		Args: oneArg("group ID"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args[0]) > math.MaxInt16 {
+				return usagef("a group ID has at most %d bytes, not %d", math.MaxInt16, len(args[0]))
+			}
+			return query(cmd, &flags, func(c *admin.Client, ctx context.Context) (*admin.GroupHistory, error) {
+				return c.ExplainGroup(ctx, args[0])
+			}, printGroupHistory)
+		},
+	}
+	flags.register(cmd)
+	return cmd
+}
