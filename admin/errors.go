@@ -71,3 +71,37 @@ func text(s *string) string {
 	}
 	return *s
 }
+
+// nonNil makes an empty list appear in JSON as [], not as null.
+func nonNil[T any](list []T) []T {
+	if list == nil {
+		return []T{}
+	}
+	return list
+}
+
+// maxProblems limits the problems of one result. A dead broker causes one per partition.
+const maxProblems = 10
+
+// problems collects the reasons why parts of a result are missing.
+type problems struct {
+	texts   []string
+	omitted int
+}
+
+func (p *problems) add(what string, err error) {
+	switch {
+	case err == nil:
+	case len(p.texts) < maxProblems:
+		p.texts = append(p.texts, fmt.Sprintf("%s: %v", what, convert(err, "")))
+	default:
+		p.omitted++
+	}
+}
+
+func (p *problems) list() []string {
+	if p.omitted > 0 {
+		return append(p.texts, fmt.Sprintf("and %d more", p.omitted))
+	}
+	return nonNil(p.texts)
+}

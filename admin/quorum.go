@@ -48,11 +48,13 @@ type QuorumReplica struct {
 	CaughtUpMs   int64    `json:"lastCaughtUpMs"`
 }
 
+var errNoController = errors.New("the node is reachable, but no controller has responded; check that a majority of the voters is running")
+
 // Quorum describes the controller quorum.
 func (c *Client) Quorum(ctx context.Context) (*Quorum, error) {
 	var status *Quorum
 	err := c.with(ctx, func(ctx context.Context, conn *client.Conn) error {
-		stop := c.reportDelay(errors.New("the node is reachable, but no controller has responded; check that a majority of the voters is running"))
+		stop := c.reportDelay(errNoController)
 		answer, err := conn.Request(ctx, describeQuorum())
 		stop()
 		if err != nil {

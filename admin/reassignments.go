@@ -9,7 +9,6 @@ import (
 	"net"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -55,26 +54,15 @@ type Throttle struct {
 	Follower int64 `json:"follower"`
 }
 
-type topicIndex struct {
-	topic     string
-	partition int32
-}
-
 // Reassignments reports the progress of all reassignments.
 func (c *Client) Reassignments(ctx context.Context) (*Reassignments, error) {
 	var status *Reassignments
 	err := c.with(ctx, func(ctx context.Context, conn *client.Conn) error {
-		req := kmsg.NewPtrListPartitionReassignmentsRequest() // of all topics
-		req.TimeoutMillis = timeoutMs(c.cfg.Timeout)
-		answer, err := conn.Request(ctx, req)
+		moves, err := listReassignments(ctx, conn)
 		if err != nil {
 			return err
 		}
-		list := answer.(*kmsg.ListPartitionReassignmentsResponse)
-		if code := protocol.Error(list.ErrorCode); code != protocol.None {
-			return refusal(code, list.ErrorMessage)
-		}
-		status = &Reassignments{Partitions: partitionsMoving(list), Throttles: []Throttle{}, Problems: []string{}}
+		status = &Reassignments{Partitions: moves, Throttles: []Throttle{}, Problems: []string{}}
 		brokers, err := status.findLeaders(ctx, conn)
 		if err != nil {
 			return err
@@ -83,6 +71,17 @@ func (c *Client) Reassignments(ctx context.Context) (*Reassignments, error) {
 		return nil
 	})
 	return status, err
+}
+
+func listReassignments(ctx context.Context, to kmsg.Requestor) ([]Reassignment, error) {
+	req := kmsg.NewPtrListPartitionReassignmentsRequest() // of all topics
+	deadline, _ := ctx.Deadline()
+	req.TimeoutMillis = timeoutMs(time.Until(deadline))
+	resp, err := req.RequestWith(ctx, to)
+	if err != nil {
+		return nil, err
+	}
+	return partitionsMoving(resp), refusal(protocol.Error(resp.ErrorCode), resp.ErrorMessage)
 }
 
 func partitionsMoving(list *kmsg.ListPartitionReassignmentsResponse) []Reassignment {
@@ -99,9 +98,7 @@ func partitionsMoving(list *kmsg.ListPartitionReassignmentsResponse) []Reassignm
 			out = append(out, m)
 		}
 	}
-	slices.SortFunc(out, func(a, b Reassignment) int {
-		return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
-	})
+	slices.SortFunc(out, func(a, b Reassignment) int { return a.key.compare(b.key) })
 	return out
 }
 

@@ -1,0 +1,186 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/protocol"
+)
+
+// ConfigResource is an object that has configs.
+type ConfigResource struct {
+	Type kmsg.ConfigResourceType
+	Name string // empty for the default of all brokers
+}
+
+// TopicResource returns the config resource of a topic.
+func TopicResource(name string) ConfigResource {
+	return ConfigResource{kmsg.ConfigResourceTypeTopic, name}
+}
+
+// BrokerResource returns the config resource of a broker.
+func BrokerResource(id int32) ConfigResource {
+	return ConfigResource{kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(id))}
+}
+
+var configResourceKinds = map[kmsg.ConfigResourceType]string{
+	kmsg.ConfigResourceTypeTopic:        "topic",
+	kmsg.ConfigResourceTypeBroker:       "broker",
+	kmsg.ConfigResourceTypeBrokerLogger: "broker-logger",
+	kmsg.ConfigResourceTypeGroupConfig:  "group",
+}
+
+// CutResource splits the name of an object into its kind, in the singular, and the rest.
+// topics/orders and topic:orders are the same object.
+func CutResource(s string) (kind, name string, hasName bool) {
+	kind = s
+	if i := strings.IndexAny(s, "/:"); i >= 0 {
+		kind, name, hasName = s[:i], s[i+1:], true
+	}
+	return strings.TrimSuffix(kind, "s"), name, hasName
+}
+
+// ParseConfigResource reads topics/NAME, groups/NAME, brokers/ID, broker-loggers/ID, or
+// brokers for the default of all brokers.
+func ParseConfigResource(s string) (ConfigResource, error) {
+	kind, name, hasName := CutResource(s)
+	_, notID := strconv.ParseUint(name, 10, 31)
+	for resourceType, known := range configResourceKinds {
+		named := name != "" && len(name) <= math.MaxInt16 && (notID == nil || !strings.HasPrefix(kind, "broker"))
+		if kind == known && (named || kind == "broker" && !hasName) {
+			return ConfigResource{resourceType, name}, nil
+		}
+	}
+	return ConfigResource{}, fmt.Errorf("%q is not a resource; expected topics/NAME, groups/NAME, brokers/ID, broker-loggers/ID, or brokers for the cluster default", s)
+}
+
+func (r ConfigResource) String() string {
+	if r.Name == "" {
+		return configResourceKinds[r.Type] + "s"
+	}
+	return configResourceKinds[r.Type] + "s/" + r.Name
+}
+
+// ConfigEntry is the effective value of one config.
+type ConfigEntry struct {
+	Name      string  `json:"name"`
+	Value     *string `json:"value"`  // nil if unset or sensitive
+	Source    string  `json:"source"` // Kafka's name, such as DYNAMIC_TOPIC_CONFIG
+	Sensitive bool    `json:"sensitive"`
+}
+
+// IsDefault reports whether nobody has set the config.
+func (e ConfigEntry) IsDefault() bool { return e.Source == kmsg.ConfigSourceDefaultConfig.String() }
+
+// Configs returns all configs of a resource, by name.
+func (c *Client) Configs(ctx context.Context, r ConfigResource) ([]ConfigEntry, error) {
+	return call(ctx, c, func(ctx context.Context) ([]ConfigEntry, error) {
+		if err := c.checkBroker(ctx, r); err != nil {
+			return nil, err
+		}
+		return c.configs(ctx, r)
+	})
+}
+
+// checkBroker refuses a broker that is not running, which franz-go would wait for.
+func (c *Client) checkBroker(ctx context.Context, r ConfigResource) error {
+	if r.Name == "" || r.Type != kmsg.ConfigResourceTypeBroker && r.Type != kmsg.ConfigResourceTypeBrokerLogger {
+		return nil
+	}
+	brokers, err := c.brokers(ctx)
+	if err == nil && !slices.ContainsFunc(brokers, func(b Broker) bool { return !b.Fenced && BrokerResource(b.ID).Name == r.Name }) {
+		return fmt.Errorf("broker %s is not running; klamm broker list shows the brokers", r.Name)
+	}
+	return err
+}
+
+func (c *Client) configs(ctx context.Context, r ConfigResource) ([]ConfigEntry, error) {
+	all, err := c.describeConfigs(ctx, []ConfigResource{r})
+	if entries, ok := all[r]; ok || err != nil {
+		return entries, err
+	}
+	return nil, fmt.Errorf("%s: %w", r, refusal(protocol.ErrUnknownTopicOrPartition, nil))
+}
+
+// resourcesPerRequest keeps requests for all topics of a large cluster small.
+const resourcesPerRequest = 1000
+
+// describeConfigs returns the named configs of resources, or all. It omits topics that do
+// not exist.
+func (c *Client) describeConfigs(ctx context.Context, resources []ConfigResource, names ...string) (map[ConfigResource][]ConfigEntry, error) {
+	all := make(map[ConfigResource][]ConfigEntry)
+	for some := range slices.Chunk(resources, resourcesPerRequest) {
+		req := kmsg.NewPtrDescribeConfigsRequest()
+		for _, r := range some {
+			req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: r.Type, ResourceName: r.Name, ConfigNames: names})
+		}
+		resp, err := req.RequestWith(ctx, c.kgo)
+		if err != nil {
+			return nil, err
+		}
+		for _, described := range resp.Resources {
+			r := ConfigResource{described.ResourceType, described.ResourceName}
+			if code := protocol.Error(described.ErrorCode); code == protocol.ErrUnknownTopicOrPartition {
+				continue
+			} else if code != protocol.None {
+				return nil, fmt.Errorf("%s: %w", r, refusal(code, described.ErrorMessage))
+			}
+			entries := []ConfigEntry{}
+			for _, e := range described.Configs {
+				entries = append(entries, ConfigEntry{Name: e.Name, Value: e.Value, Source: e.Source.String(), Sensitive: e.IsSensitive})
+			}
+			slices.SortFunc(entries, func(a, b ConfigEntry) int { return strings.Compare(a.Name, b.Name) })
+			all[r] = entries
+		}
+	}
+	return all, nil
+}
+
+// ConfigChanges maps configs to their new values. A nil value restores the default.
+type ConfigChanges map[string]*string
+
+// AlterConfigs changes configs of a resource atomically, and leaves its others as they are.
+func (c *Client) AlterConfigs(ctx context.Context, r ConfigResource, changes ConfigChanges) error {
+	return c.run(ctx, func(ctx context.Context) error {
+		if err := c.checkBroker(ctx, r); err != nil {
+			return err
+		}
+		return c.alterConfigs(ctx, map[ConfigResource]ConfigChanges{r: changes})
+	})
+}
+
+func (c *Client) alterConfigs(ctx context.Context, changes map[ConfigResource]ConfigChanges) error {
+	var errs []error
+	for some := range slices.Chunk(slices.Collect(maps.Keys(changes)), resourcesPerRequest) {
+		req := kmsg.NewPtrIncrementalAlterConfigsRequest()
+		for _, r := range some {
+			altered := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: r.Type, ResourceName: r.Name}
+			for name, value := range changes[r] {
+				op := kmsg.IncrementalAlterConfigOpSet
+				if value == nil {
+					op = kmsg.IncrementalAlterConfigOpDelete
+				}
+				altered.Configs = append(altered.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: name, Op: op, Value: value})
+			}
+			req.Resources = append(req.Resources, altered)
+		}
+		resp, err := req.RequestWith(ctx, c.kgo)
+		if err != nil {
+			return err
+		}
+		for _, r := range resp.Resources {
+			if err := refusal(protocol.Error(r.ErrorCode), r.ErrorMessage); err != nil && len(errs) < maxProblems {
+				errs = append(errs, fmt.Errorf("%s: %w", ConfigResource{r.ResourceType, r.ResourceName}, err))
+			}
+		}
+	}
+	return errors.Join(errs...)
+}

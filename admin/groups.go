@@ -1,0 +1,223 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/klamm/klamm/protocol"
+)
+
+// The types of groups.
+const (
+	ClassicGroup  = "classic"
+	ConsumerGroup = "consumer"
+	ShareGroup    = "share"
+	StreamsGroup  = "streams"
+)
+
+// GroupSummary is a group in a list.
+type GroupSummary struct {
+	ID          string `json:"group"`
+	Type        string `json:"type"`
+	State       string `json:"state"`
+	Coordinator int32  `json:"coordinator"`
+}
+
+// Groups lists the groups that the principal may describe, by ID. If some brokers do not
+// respond, it returns the groups of the others together with the error.
+func (c *Client) Groups(ctx context.Context) ([]GroupSummary, error) { return call(ctx, c, c.groups) }
+
+func (c *Client) groups(ctx context.Context) ([]GroupSummary, error) {
+	listed, err := c.adm.ListGroups(ctx)
+	groups := []GroupSummary{}
+	for _, g := range listed.Sorted() {
+		groups = append(groups, GroupSummary{ID: g.Group, Type: cmp.Or(strings.ToLower(g.GroupType), ClassicGroup), State: g.State, Coordinator: g.Coordinator})
+	}
+	return groups, err
+}
+
+// Group is the state of a group of any type.
+type Group struct {
+	GroupSummary
+	Assignor string        `json:"assignor"`
+	Members  []GroupMember `json:"members"`
+	// Partitions are those that have a committed offset or an owner.
+	Partitions []GroupPartition `json:"partitions"`
+	// Lag is the sum of the partitions' known lags.
+	Lag int64 `json:"lag"`
+	// Problems say why parts of the description are missing.
+	Problems []string `json:"problems"`
+}
+
+// GroupMember is a member of a group.
+type GroupMember struct {
+	ID         string             `json:"id"`
+	InstanceID string             `json:"instanceId,omitempty"`
+	ClientID   string             `json:"clientId"`
+	Host       string             `json:"host"`
+	Assignment map[string][]int32 `json:"assignment"` // partitions by topic
+}
+
+// GroupPartition is a group's progress in one partition. Unknown numbers are -1.
+type GroupPartition struct {
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	// Offset is the committed offset, or a share group's start offset.
+	Offset        int64    `json:"offset"`
+	HighWatermark int64    `json:"highWatermark"`
+	Lag           int64    `json:"lag"`
+	Members       []string `json:"members"` // IDs of the owners; only share groups have several
+}
+
+// Group describes one group with its members and its lag.
+func (c *Client) Group(ctx context.Context, id string) (*Group, error) {
+	groups, err := c.DescribeGroups(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	return groups[0], nil
+}
+
+// DescribeGroups describes the given groups, which must exist. Without IDs, it describes all
+// that Groups returns, and also returns its error.
+func (c *Client) DescribeGroups(ctx context.Context, ids ...string) ([]*Group, error) {
+	return call(ctx, c, func(ctx context.Context) ([]*Group, error) {
+		all, listErr := c.groups(ctx)
+		chosen := all
+		if len(ids) > 0 {
+			chosen = nil
+			for _, id := range ids {
+				i := slices.IndexFunc(all, func(g GroupSummary) bool { return g.ID == id })
+				if i < 0 {
+					return nil, about("group", id, cmp.Or(listErr, refusal(protocol.ErrGroupIDNotFound, new("it does not exist, or the principal may not describe it"))))
+				}
+				chosen = append(chosen, all[i])
+			}
+			listErr = nil
+		}
+		return c.describeGroups(ctx, chosen), listErr
+	})
+}
+
+// groupConcurrency limits the groups that are described at once.
+const groupConcurrency = 16
+
+// groupState is a Group while it is being described.
+type groupState struct {
+	*Group
+	partitions map[topicIndex]*GroupPartition
+	missing    problems
+}
+
+func (g *groupState) partition(topic string, index int32) *GroupPartition {
+	key := topicIndex{topic, index}
+	if g.partitions[key] == nil {
+		g.partitions[key] = &GroupPartition{Topic: topic, Partition: index, Offset: -1, HighWatermark: -1, Lag: -1, Members: []string{}}
+	}
+	return g.partitions[key]
+}
+
+func (c *Client) describeGroups(ctx context.Context, summaries []GroupSummary) []*Group {
+	states := make([]groupState, len(summaries))
+	var running errgroup.Group
+	running.SetLimit(groupConcurrency)
+	for i, summary := range summaries {
+		g := &states[i]
+		g.Group, g.partitions = &Group{GroupSummary: summary, Members: []GroupMember{}}, make(map[topicIndex]*GroupPartition)
+		running.Go(func() error {
+			g.missing.add("members", c.describeMembers(ctx, g.Group))
+			g.missing.add("offsets", c.fetchOffsets(ctx, g))
+			slices.SortFunc(g.Members, func(a, b GroupMember) int { return strings.Compare(a.ID, b.ID) })
+			for _, m := range g.Members {
+				for topic, indexes := range m.Assignment {
+					for _, index := range indexes {
+						p := g.partition(topic, index)
+						p.Members = append(p.Members, m.ID)
+					}
+				}
+			}
+			return nil
+		})
+	}
+	_ = running.Wait() // errors are each group's problems
+	// The ends are read after the commits, so that a lag cannot be negative.
+	ends, err := c.groupEnds(ctx, states)
+	groups := make([]*Group, len(states))
+	for i := range states {
+		states[i].missing.add("high watermarks", err)
+		groups[i] = states[i].finish(ends)
+	}
+	return groups
+}
+
+func (c *Client) fetchOffsets(ctx context.Context, g *groupState) error {
+	if g.Type != ShareGroup {
+		offsets, err := c.adm.FetchOffsets(ctx, g.ID)
+		offsets.Each(func(o kadm.OffsetResponse) { g.partition(o.Topic, o.Partition).Offset = o.At })
+		return cmp.Or(err, offsets.Error())
+	}
+	described, err := c.adm.DescribeShareGroupOffsets(ctx, g.ID)
+	for topic, partitions := range described[g.ID].Offsets {
+		for index, o := range partitions {
+			if err = cmp.Or(err, o.Err); o.Err == nil {
+				p := g.partition(topic, index)
+				p.Offset, p.Lag = o.StartOffset, o.Lag
+			}
+		}
+	}
+	return cmp.Or(err, described[g.ID].Err)
+}
+
+// groupEnds returns the high watermarks of the topics that the groups use.
+func (c *Client) groupEnds(ctx context.Context, groups []groupState) (map[topicIndex]listed, error) {
+	topics := make(map[string]bool)
+	for _, g := range groups {
+		for key := range g.partitions {
+			topics[key.topic] = true
+		}
+	}
+	if len(topics) == 0 {
+		return nil, nil
+	}
+	resp, err := c.metadata(ctx, slices.Collect(maps.Keys(topics))...)
+	if err != nil {
+		return nil, err
+	}
+	return c.listOffsets(ctx, latestTimestamp, false, resp.Topics...), nil
+}
+
+func (g *groupState) finish(ends map[topicIndex]listed) *Group {
+	g.Partitions = []GroupPartition{}
+	for _, key := range slices.SortedFunc(maps.Keys(g.partitions), topicIndex.compare) {
+		p := g.partitions[key]
+		end, ok := ends[key]
+		if !ok {
+			end = listed{-1, errors.New("the partition does not exist, or the principal may not describe it")}
+		}
+		g.missing.add("high watermark of "+key.String(), end.err)
+		p.HighWatermark = end.offset
+		// A share group's lag leaves out the records after its start offset that are acknowledged.
+		if g.Type != ShareGroup && p.Offset >= 0 && p.HighWatermark >= 0 {
+			p.Lag = max(0, p.HighWatermark-p.Offset)
+		}
+		g.Lag += max(0, p.Lag)
+		g.Partitions = append(g.Partitions, *p)
+	}
+	g.Problems = g.missing.list()
+	return g.Group
+}
+
+// DeleteGroup deletes a group that has no members, and its offsets.
+func (c *Client) DeleteGroup(ctx context.Context, id string) error {
+	return c.run(ctx, func(ctx context.Context) error {
+		resp, err := c.adm.DeleteGroup(ctx, id)
+		return about("group", id, convert(err, resp.ErrMessage))
+	})
+}

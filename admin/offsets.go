@@ -1,0 +1,135 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/protocol"
+)
+
+// The timestamps of ListOffsets that stand for the ends of a log.
+const (
+	latestTimestamp   = -1
+	earliestTimestamp = -2
+)
+
+// listed is the result of ListOffsets for one partition. The offset is -1 if there is an
+// error, or if no record has the timestamp.
+type listed struct {
+	offset int64
+	err    error
+}
+
+// listOffsets asks the leaders of the topics' partitions, and returns a result for each.
+// Unlike kadm, it does not wait for partitions that are offline.
+func (c *Client) listOffsets(ctx context.Context, timestamp int64, readCommitted bool, topics ...topicMetadata) map[topicIndex]listed {
+	ctx, cancel := context.WithTimeout(ctx, brokerTimeout)
+	defer cancel()
+	results := make(map[topicIndex]listed)
+	req := kmsg.NewPtrListOffsetsRequest()
+	req.TimeoutMillis, req.IsolationLevel = timeoutMs(brokerTimeout), int8(boolInt(readCommitted))
+	for _, t := range topics {
+		asked := kmsg.ListOffsetsRequestTopic{Topic: text(t.Topic)}
+		for _, p := range t.Partitions {
+			results[topicIndex{asked.Topic, p.Partition}] = listed{-1, errNoLeader}
+			if p.Leader >= 0 {
+				asked.Partitions = append(asked.Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: p.Partition, CurrentLeaderEpoch: -1, Timestamp: timestamp})
+			}
+		}
+		if len(asked.Partitions) > 0 {
+			req.Topics = append(req.Topics, asked)
+		}
+	}
+	if len(req.Topics) == 0 {
+		return results
+	}
+	for _, shard := range c.kgo.RequestSharded(ctx, req) {
+		if shard.Err != nil {
+			for _, t := range shard.Req.(*kmsg.ListOffsetsRequest).Topics {
+				for _, p := range t.Partitions {
+					results[topicIndex{t.Topic, p.Partition}] = listed{-1, shard.Err}
+				}
+			}
+			continue
+		}
+		for _, t := range shard.Resp.(*kmsg.ListOffsetsResponse).Topics {
+			for _, p := range t.Partitions {
+				results[topicIndex{t.Topic, p.Partition}] = listed{p.Offset, refusal(protocol.Error(p.ErrorCode), nil)}
+			}
+		}
+	}
+	return results
+}
+
+var errNoLeader = errors.New("it has no leader; klamm metadata explain shows why")
+
+// Position is a place in a partition. The zero value is the start.
+type Position struct {
+	offset  int64 // counted back from the end if fromEnd is set
+	fromEnd bool
+	time    time.Time
+}
+
+// ParsePosition reads start, end, an offset, -N for N offsets before the end, a time in
+// RFC 3339, or a duration such as 15m for that long before now.
+func ParsePosition(s string, now time.Time) (Position, error) {
+	switch s {
+	case "start", "earliest":
+		return Position{}, nil
+	case "end", "latest":
+		return Position{fromEnd: true}, nil
+	}
+	back, fromEnd := strings.CutPrefix(s, "-")
+	if n, err := strconv.ParseUint(back, 10, 63); err == nil {
+		return Position{offset: int64(n), fromEnd: fromEnd}, nil
+	}
+	if t, err := time.Parse(time.RFC3339, s); err == nil && t.Unix() >= 0 {
+		return Position{time: t}, nil
+	}
+	if d, err := time.ParseDuration(back); err == nil && d >= 0 && now.Add(-d).Unix() >= 0 {
+		return Position{time: now.Add(-d)}, nil
+	}
+	return Position{}, fmt.Errorf("%q is not a position; expected start, end, an offset, -N for the last N, a time such as 2026-01-31T12:00:00Z, or a duration such as 15m", s)
+}
+
+// span is the readable range of a partition, and a position within it.
+type span struct {
+	partition      int32
+	start, at, end int64
+}
+
+// resolve finds a position in each partition of a topic. One outside the log becomes its
+// nearest end.
+func (c *Client) resolve(ctx context.Context, t topicMetadata, pos Position, readCommitted bool) ([]span, error) {
+	starts, ends := c.listOffsets(ctx, earliestTimestamp, false, t), c.listOffsets(ctx, latestTimestamp, readCommitted, t)
+	var byTime map[topicIndex]listed
+	if !pos.time.IsZero() {
+		byTime = c.listOffsets(ctx, pos.time.UnixMilli(), readCommitted, t)
+	}
+	var spans []span
+	for _, p := range t.Partitions {
+		key := topicIndex{text(t.Topic), p.Partition}
+		if err := cmp.Or(starts[key].err, ends[key].err, byTime[key].err); err != nil {
+			return nil, fmt.Errorf("partition %s: %w", key, err)
+		}
+		s := span{partition: p.Partition, start: starts[key].offset, at: pos.offset, end: ends[key].offset}
+		switch {
+		case byTime != nil && byTime[key].offset >= 0:
+			s.at = byTime[key].offset
+		case byTime != nil, pos.fromEnd:
+			s.at = s.end - pos.offset
+		}
+		s.at = s.clamp(s.at)
+		spans = append(spans, s)
+	}
+	return spans, nil
+}
+
+func (s span) clamp(offset int64) int64 { return max(s.start, min(offset, s.end)) }
