@@ -50,6 +50,8 @@ type Config struct {
 	// on its structure, its array entries and its response follow from it; a request
 	// beyond them closes its connection. Default 1 GiB.
 	MaxRequestMemory int64
+	// Latencies, if set, records how long requests take.
+	Latencies *Latencies
 
 	// Security is the listener's TLS and SASL.
 	Security Security

@@ -263,6 +263,17 @@ func (cs *Connections) forgetLocked(c *Conn) {
 	}
 }
 
+// ByListener returns the number of open connections of each listener that has been served.
+func (cs *Connections) ByListener() map[string]int {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	open := make(map[string]int, len(cs.paces))
+	for listener := range cs.paces {
+		open[listener] = cs.byListener[listener]
+	}
+	return open
+}
+
 func (cs *Connections) of(listener string) int {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()

@@ -25,6 +25,8 @@ type pending struct {
 	runsAhead     bool
 	answer        Answer
 	memory        *lease // of Memory.handle
+	received      time.Time
+	latency       *histogram // nil if latencies are not recorded
 }
 
 func (p *pending) release() {
@@ -101,6 +103,9 @@ func (c *Conn) write(ctx context.Context, p *pending) error {
 // them are written unless they are small.
 func (c *Conn) add(ctx context.Context, p *pending) error {
 	defer p.release()
+	if p.latency != nil {
+		p.latency.observe(time.Since(p.received))
+	}
 	a := &p.answer
 	switch {
 	case a.Close != nil:
