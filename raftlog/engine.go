@@ -30,6 +30,7 @@ type Engine struct {
 	office  *office
 	acks    acks
 	offsets offsetIndex
+	counts  counts
 
 	applied uint64 // last entry that the state machine has; between sessions
 

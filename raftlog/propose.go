@@ -26,6 +26,7 @@ func (e *Engine) Propose(ctx context.Context, epoch protocol.ControllerEpoch, da
 	if s == nil || !e.office.holds(epoch) {
 		return Skipped, fmt.Errorf("propose in epoch %d: %w", epoch, protocol.ErrNotController)
 	}
+	begin := time.Now()
 	// The caller may use its buffer again before an entry of unknown outcome
 	// has been applied.
 	res, err := s.append(ctx, bytes.Clone(data))
@@ -35,6 +36,8 @@ func (e *Engine) Propose(ctx context.Context, epoch protocol.ControllerEpoch, da
 	if err != nil {
 		return Skipped, fmt.Errorf("propose in epoch %d: %w", epoch, err)
 	}
+	e.counts.commitNanos.Add(int64(time.Since(begin)))
+	e.counts.commits.Add(1)
 	return res.offset, nil
 }
 

@@ -64,7 +64,7 @@ func (e *Engine) newSession() *session {
 	}
 	s.fsm.applying, s.fsm.installed, s.fsm.offsets = s.pokeShape, e.logs.installed, &e.offsets
 	s.streams = newStreams(&e.cfg, e.own, e.voters, e.pins)
-	s.streams.store, s.streams.member = e.store, s.membership
+	s.streams.store, s.streams.member, s.streams.counts = e.store, s.membership, &e.counts
 	s.trans = newTransport(s.streams, rpcTimeout, e.log, &e.acks)
 	s.trans.verify = e.cfg.Verify
 	s.herald = newHerald(e.own, s.trans, &e.acks)

@@ -28,6 +28,7 @@ const maxInbound = 32
 // streams is Raft's StreamLayer: connections that a listener hands over, and
 // ones that it dials, each with the preface exchanged.
 type streams struct {
+	counts  *counts
 	self    peerID
 	own     raft.ServerID
 	cluster string
@@ -91,6 +92,7 @@ func newStreams(cfg *Config, own raft.ServerID, voters *voters, pins *pins) *str
 		voters:    voters,
 		dial:      cfg.Dial,
 		pins:      pins,
+		counts:    new(counts),
 		log:       cfg.Logger,
 		slowdowns: make(map[protocol.NodeID]*atomic.Int32),
 		accepted:  make(chan net.Conn),

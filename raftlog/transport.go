@@ -161,7 +161,7 @@ func (t *transport) SetHeartbeatHandler(func(raft.RPC)) {}
 func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	sent, last := time.Now(), t.lastIndex()
 	limitBytes(req)
-	if err := t.NetworkTransport.AppendEntries(id, target, req, resp); err != nil {
+	if err := t.counted(t.NetworkTransport.AppendEntries(id, target, req, resp)); err != nil {
 		if !heartbeat(req) {
 			t.awaitAnswer(id, req.Term, t.leads)
 		}
@@ -217,12 +217,12 @@ func (t *transport) leads(id raft.ServerID, term uint64) bool {
 // RequestVote asks again where a kept connection turns out to be of an earlier life
 // of the peer: the library would do so after an election timeout.
 func (t *transport) RequestVote(id raft.ServerID, target raft.ServerAddress, req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	return overFresh(func() error { return t.NetworkTransport.RequestVote(id, target, req, resp) })
+	return overFresh(func() error { return t.counted(t.NetworkTransport.RequestVote(id, target, req, resp)) })
 }
 
 // RequestPreVote does likewise.
 func (t *transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	return overFresh(func() error { return t.NetworkTransport.RequestPreVote(id, target, req, resp) })
+	return overFresh(func() error { return t.counted(t.NetworkTransport.RequestPreVote(id, target, req, resp)) })
 }
 
 // overFresh makes a call, once more for each kept connection that may have ended.
@@ -240,7 +240,7 @@ func overFresh(call func() error) error {
 // InstallSnapshot acknowledges everything that is in the snapshot.
 func (t *transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
 	sent, last := time.Now(), t.lastIndex()
-	if err := t.NetworkTransport.InstallSnapshot(id, target, req, resp, data); err != nil {
+	if err := t.counted(t.NetworkTransport.InstallSnapshot(id, target, req, resp, data)); err != nil {
 		t.awaitAnswer(id, req.Term, t.leads)
 		return err
 	}
