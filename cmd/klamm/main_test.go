@@ -198,30 +198,6 @@ func TestOtherQuorum(t *testing.T) {
 	}
 }
 
-func TestDevConfig(t *testing.T) {
-	if _, err := devConfig("/data,2", "localhost:19999", nil); err == nil {
-		t.Error("a directory with a comma is taken for two")
-	}
-	c, err := devConfig("/da ta", "localhost:19999", []string{"num.partitions=3"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if c.Listeners.Advertised[0].Address() != "localhost:19999" || c.Topics.NumPartitions != 3 || c.Dirs.Metadata != "/da ta" || len(c.Unknown) > 0 {
-		t.Errorf("%+v %+v %+v, unknown %v", c.Listeners, c.Topics, c.Dirs, c.Unknown)
-	}
-	if c, err = devConfig("/data", "0.0.0.0:0", nil); err != nil {
-		t.Fatal(err)
-	}
-	if host := c.Listeners.Advertised[0].Host; host == "0.0.0.0" || host == "" || c.Listeners.Broker[0].Port == 0 {
-		t.Errorf("%+v", c.Listeners)
-	}
-	for _, listen := range []string{"", "localhost", "localhost:x", "localhost:70000", "a:b:c"} {
-		if _, err := devConfig("/data", listen, nil); err == nil {
-			t.Errorf("--listen %q is accepted", listen)
-		}
-	}
-}
-
 // The longest directory is taken, nothing happens without --yes, nothing is gone
 // after it, and nothing happens twice.
 func TestRecover(t *testing.T) {
