@@ -17,11 +17,18 @@ type Stats struct {
 	UnderMinISR     []protocol.TopicPartition // fewer in sync than min.insync.replicas
 	AtMinISR        int                       // just as many
 	Reassigning     int
+	Led             []LedPartition
 	// Lags are of those that are followed, MaxLag is the largest.
 	Lags   []Lag
 	MaxLag int64
 	// Topics are those with a replica here.
 	Topics []TopicStats
+}
+
+// LedPartition is the replication state of a partition that this broker leads.
+type LedPartition struct {
+	protocol.TopicPartition
+	Replicas, InSync, MinInSync int
 }
 
 // Lag is how many records of what its leader has committed a replica lacks, as far as
@@ -89,6 +96,7 @@ func (p *Partition) stats(s *Stats) (led bool) {
 	case roleLeader:
 		s.Leaders++
 		inSync, minimum := len(p.inSync.committed), effectiveMinInSync(p.config.MinInSyncReplicas, p.replicas)
+		s.Led = append(s.Led, LedPartition{p.tp, p.replicas, inSync, minimum})
 		// Replicas that are being added are none that could lack yet.
 		if inSync < p.replicas-len(p.adding) {
 			s.UnderReplicated = append(s.UnderReplicated, p.tp)
