@@ -139,7 +139,7 @@ func refuseStrange(cfg *Config, logs *logStore) error {
 		return err
 	}
 	state.Release()
-	return errors.New("there is a metadata log of several voters, but no " + boltFile + ": the votes of Apache Kafka's controllers cannot be taken over")
+	return errors.New("there is a metadata log of several voters, but no " + boltFile + ": if Apache Kafka wrote it, run klamm migrate node")
 }
 
 func isMarked(dir string) (bool, error) {
@@ -157,7 +157,7 @@ const membershipIndex = 1
 // stands for the membership and what was before it. The log follows, so that it
 // is never without.
 func inherit(cfg *Config, snaps *snapshotStore) (ok bool, err error) {
-	if cfg.Inherited == nil || len(cfg.Voters) != 1 {
+	if cfg.Inherited == nil || len(cfg.Voters) != 1 && !cfg.Agreed {
 		return false, nil
 	}
 	state, err := cfg.Inherited()

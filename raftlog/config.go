@@ -69,6 +69,9 @@ type Config struct {
 	// there is one: what a Kafka controller has left. Nil, or a nil Snapshot, for
 	// none.
 	Inherited func() (Snapshot, error)
+	// Agreed lets several voters begin with Inherited. The caller guarantees that all of them
+	// have the same state, Voters and SeedEpoch, and that none votes in the old quorum again.
+	Agreed bool
 
 	StateMachine StateMachine
 	Snapshots    SnapshotStore

@@ -51,9 +51,9 @@
 //
 // Voters do not speak KIP-595, so Vote, BeginQuorumEpoch and EndQuorumEpoch are not
 // served. Epochs mean the same. The quorum-state file is written after raft.db; if it
-// is ahead, votes were lost and Open fails. Only a lone voter may create raft.db from
-// an existing metadata log, which is how it takes over Kafka's directory
-// (Config.Inherited).
+// is ahead, votes were lost and Open fails. A lone voter may create raft.db from an
+// existing metadata log, which is how it takes over Kafka's directory
+// (Config.Inherited). Several voters must first agree on that log (Config.Agreed).
 //
 // Start reading at raftlog.go, then Engine.Run and session.go.
 package raftlog
