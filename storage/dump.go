@@ -22,6 +22,8 @@ import (
 type DumpOptions struct {
 	// Records prints every record with its key and value below its batch.
 	Records bool
+	// JSON prints a JSON object for each line. Its "type" says what it describes.
+	JSON bool
 	// Texts print keys and values of topics whose records are not text; what one
 	// does not know is printed as of any topic.
 	Texts map[string]func(key, value []byte) (keyText, valueText string, ok bool)
@@ -43,13 +45,13 @@ func Dump(w io.Writer, path string, opts DumpOptions) error {
 	if err != nil {
 		return err
 	}
-	out := bufio.NewWriter(w)
+	out := &dumpWriter{Writer: bufio.NewWriter(w), json: opts.JSON}
 	var errs []error
 	for i, file := range files {
-		if i > 0 {
+		if i > 0 && !opts.JSON {
 			fmt.Fprintln(out)
 		}
-		fmt.Fprintf(out, "Dumping %s\n", file)
+		out.line("file", fields{"path": file}, "Dumping %s", file)
 		if err := dumpFile(out, file, opts); err != nil {
 			errs = append(errs, err)
 		}
@@ -99,7 +101,7 @@ func dumpFiles(path string) ([]string, error) {
 	return files, nil
 }
 
-func dumpFile(out *bufio.Writer, path string, opts DumpOptions) error {
+func dumpFile(out *dumpWriter, path string, opts DumpOptions) error {
 	suffix := filepath.Ext(path)
 	base, _ := segment.ParseFileName(filepath.Base(path), suffix)
 	if suffix == segment.LogSuffix {
@@ -112,17 +114,19 @@ func dumpFile(out *bufio.Writer, path string, opts DumpOptions) error {
 	switch suffix {
 	case segment.IndexSuffix:
 		err = dumpIndex(data, segment.OffsetEntrySize, func(e segment.Entry) {
-			fmt.Fprintf(out, "offset: %d position: %d\n", base+e.Key, e.Value)
+			out.line("index", fields{"offset": base + e.Key, "position": e.Value}, "offset: %d position: %d", base+e.Key, e.Value)
 		})
 	case segment.TimeIndexSuffix:
 		err = dumpIndex(data, segment.TimeEntrySize, func(e segment.Entry) {
-			fmt.Fprintf(out, "timestamp: %d offset: %d\n", e.Key, base+e.Value)
+			out.line("timeIndex", fields{"timestamp": e.Key, "offset": base + e.Value}, "timestamp: %d offset: %d", e.Key, base+e.Value)
 		})
 	case segment.TxnIndexSuffix:
 		var aborted []producer.AbortedTxn
 		aborted, err = producer.ParseAborted(data)
 		for _, t := range aborted {
-			fmt.Fprintf(out, "version: 0 producerId: %d firstOffset: %d lastOffset: %d lastStableOffset: %d\n",
+			out.line("abortedTransaction",
+				fields{"producerId": t.ProducerID, "firstOffset": t.FirstOffset, "lastOffset": t.LastOffset, "lastStableOffset": t.LastStableOffset},
+				"version: 0 producerId: %d firstOffset: %d lastOffset: %d lastStableOffset: %d",
 				t.ProducerID, t.FirstOffset, t.LastOffset, t.LastStableOffset)
 		}
 	case segment.SnapshotSuffix:
@@ -131,7 +135,7 @@ func dumpFile(out *bufio.Writer, path string, opts DumpOptions) error {
 		err = fmt.Errorf("unknown file type, expected one of %s", strings.Join(dumpSuffixes, ", "))
 	}
 	if err != nil {
-		fmt.Fprintf(out, "| error: %v\n", err)
+		out.error(err)
 		return fmt.Errorf("%s: %w", path, err)
 	}
 	return nil
@@ -153,9 +157,13 @@ func dumpIndex(data []byte, size int, print func(segment.Entry)) error {
 	return nil
 }
 
-func dumpSnapshot(out *bufio.Writer, data []byte) error {
+func dumpSnapshot(out *dumpWriter, data []byte) error {
 	producers, err := producer.ParseSnapshot(data)
 	for _, p := range producers {
+		if out.json {
+			out.producer(p)
+			continue
+		}
 		txn := "OptionalLong.empty"
 		if p.TxnFirstOffset != producer.NoTxn {
 			txn = fmt.Sprintf("OptionalLong[%d]", p.TxnFirstOffset)
@@ -172,7 +180,7 @@ func dumpSnapshot(out *bufio.Writer, data []byte) error {
 	return err
 }
 
-func dumpSegment(out *bufio.Writer, path string, base int64, opts DumpOptions) error {
+func dumpSegment(out *dumpWriter, path string, base int64, opts DumpOptions) error {
 	f, err := os.Open(path)
 	if err != nil {
 		return err
@@ -182,7 +190,7 @@ func dumpSegment(out *bufio.Writer, path string, base int64, opts DumpOptions) e
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "Log starting offset: %d\n", base)
+	out.line("segment", fields{"baseOffset": base}, "Log starting offset: %d", base)
 	if dir, err := filepath.Abs(filepath.Dir(path)); err == nil {
 		tp, _ := parseDirName(filepath.Base(dir))
 		opts.topic = tp.Topic
@@ -203,7 +211,7 @@ func dumpSegment(out *bufio.Writer, path string, base int64, opts DumpOptions) e
 			return first
 		case segment.IsDamage(err):
 			// What follows cannot be found.
-			fmt.Fprintf(out, "| error: %v\n", err)
+			out.error(err)
 			if first == nil && !torn(f, position, info.Size()) {
 				first = err
 			}
@@ -212,7 +220,7 @@ func dumpSegment(out *bufio.Writer, path string, base int64, opts DumpOptions) e
 			return errors.Join(first, err)
 		}
 		if err := dumpBatch(out, stored, b, position, opts); err != nil {
-			fmt.Fprintf(out, "| error: %v\n", err)
+			out.error(err)
 			if first == nil {
 				first = fmt.Errorf("%s: byte %d: %w", path, position, err)
 			}
@@ -235,7 +243,7 @@ func torn(f io.ReaderAt, position, size int64) bool {
 const deleteHorizonBit = 1 << 6
 
 // dumpBatch prints b. stored is its header in the file, which differs for magic 0 and 1.
-func dumpBatch(out *bufio.Writer, stored, b batch.Batch, position int64, opts DumpOptions) error {
+func dumpBatch(out *dumpWriter, stored, b batch.Batch, position int64, opts DumpOptions) error {
 	valid := b.CheckCRC() == nil
 	timeName, horizon := "CreateTime", "OptionalLong.empty"
 	if b.IsAppendTime() {
@@ -244,9 +252,9 @@ func dumpBatch(out *bufio.Writer, stored, b batch.Batch, position int64, opts Du
 	if b.Attributes()&deleteHorizonBit != 0 {
 		horizon = fmt.Sprintf("OptionalLong[%d]", b.BaseTimestamp())
 	}
-	fmt.Fprintf(out, "baseOffset: %d lastOffset: %d count: %d baseSequence: %d lastSequence: %d producerId: %d producerEpoch: %d "+
+	out.line("batch", out.batchFields(stored, b, position, timeName, valid), "baseOffset: %d lastOffset: %d count: %d baseSequence: %d lastSequence: %d producerId: %d producerEpoch: %d "+
 		"partitionLeaderEpoch: %d isTransactional: %t isControl: %t deleteHorizonMs: %s position: %d %s: %d size: %d magic: %d "+
-		"compresscodec: %s crc: %d isvalid: %t\n",
+		"compresscodec: %s crc: %d isvalid: %t",
 		b.BaseOffset(), b.LastOffset(), b.RecordCount(), b.BaseSequence(), b.LastSequence(), b.ProducerID(), b.ProducerEpoch(),
 		b.LeaderEpoch(), b.IsTransactional(), b.IsControl(), horizon, position, timeName, b.MaxTimestamp(), stored.Size(), stored.Magic(),
 		codecNames[stored.Codec()], stored.CRC(), valid)
@@ -266,13 +274,17 @@ var codecNames = map[batch.Codec]string{
 	batch.CodecNone: "none", batch.CodecGzip: "gzip", batch.CodecSnappy: "snappy", batch.CodecLZ4: "lz4", batch.CodecZstd: "zstd",
 }
 
-func dumpRecord(out *bufio.Writer, b batch.Batch, r batch.Record, timeName string, opts DumpOptions) {
+func dumpRecord(out *dumpWriter, b batch.Batch, r batch.Record, timeName string, opts DumpOptions) {
 	at, sequence := r.Timestamp, int32(-1)
 	if b.IsAppendTime() {
 		at = b.MaxTimestamp()
 	}
 	if first := b.BaseSequence(); first >= 0 {
 		sequence = int32((int64(first) + int64(r.OffsetDelta)) & 0x7fffffff)
+	}
+	if out.json {
+		out.record(b, r, fields{"timestamp": at, "sequence": sequence}, opts)
+		return
 	}
 	var keys []string
 	for h := range r.Headers.All() {
