@@ -29,7 +29,7 @@ var layers = [][]string{
 	{"metadata/snapshot"},
 	{"metadata/replay", "metadata/follower", "metadata/inspect"},
 	{"auth", "quota", "telemetry"},
-	{"internal/certs", "internal/sasl", "internal/namerules"},
+	{"internal/certs", "internal/sasl", "internal/namerules", "internal/unsupported"},
 	{"internal/access", "internal/clientquota", "internal/audit", "internal/refusal"},
 	{"api"},
 	{"broker", "controller", "admin"},

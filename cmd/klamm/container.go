@@ -6,6 +6,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/klamm/klamm/admin/offline"
 	"github.com/klamm/klamm/config"
 )
 
@@ -40,12 +41,12 @@ func formatFromEnvironment(cfg *config.Config, log zerolog.Logger) error {
 		return nil
 	}
 	for _, dir := range cfg.Dirs.All() {
-		state, err := inspectDir(dir)
-		if state.kind == dirFormatted && state.meta.ClusterID != id {
-			log.Warn().Str("dir", dir).Str("variable", variable).Str("cluster_id", state.meta.ClusterID).
+		state, err := offline.InspectDir(dir)
+		if state.Kind == offline.DirFormatted && state.Meta.ClusterID != id {
+			log.Warn().Str("dir", dir).Str("variable", variable).Str("cluster_id", state.Meta.ClusterID).
 				Msg("ignoring the cluster ID in the environment: the directory is formatted with another one")
 		}
-		if err != nil || state.kind != dirEmpty {
+		if err != nil || state.Kind != offline.DirEmpty {
 			return err
 		}
 	}
@@ -55,15 +56,11 @@ func formatFromEnvironment(cfg *config.Config, log zerolog.Logger) error {
 	if err := checkClusterID(id, variable); err != nil {
 		return err
 	}
-	plan, err := newFormatPlan(cfg, formatFlags{clusterID: id})
-	if err != nil {
-		return err
-	}
-	dirs, err := formatDirs(cfg, plan)
+	dirs, err := offline.Format(cfg, offline.FormatOptions{ClusterID: id})
 	for _, dir := range dirs {
-		log.Info().Str("dir", dir).Str("variable", variable).Str("cluster_id", id).Msg("formatted an empty directory")
+		log.Info().Str("dir", dir.Path).Str("variable", variable).Str("cluster_id", id).Msg("formatted an empty directory")
 	}
-	return err
+	return asUsage(err)
 }
 
 var log4jLevels = map[string]zerolog.Level{

@@ -13,6 +13,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/klamm/klamm/admin/offline"
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/config/properties"
 	"github.com/klamm/klamm/protocol"
@@ -161,29 +162,25 @@ func freePort(host string, wanted int) (int, error) {
 // one that a development node did not make.
 func prepareDev(cfg *config.Config) (formatted bool, err error) {
 	for _, dir := range cfg.Dirs.All() {
-		state, err := inspectDir(dir)
+		state, err := offline.InspectDir(dir)
 		switch {
 		case err != nil:
 			return false, err
-		case state.kind == dirForeign:
-			return false, fmt.Errorf("%s holds %s, not the data of a klamm node: give --data an empty or new directory", dir, state.sample)
-		case state.kind == dirFormatted && state.meta.NodeID != devNode:
-			return false, fmt.Errorf("%s belongs to node %d of cluster %s, which is not a development node: give --data another directory, or start it with its own server.properties", dir, state.meta.NodeID, state.meta.ClusterID)
-		case state.kind == dirFormatted && state.otherKafka:
-			return false, fmt.Errorf("%s has a metadata log without raft.db: either Apache Kafka wrote it, or raft.db is lost. Give --data another directory, or restore %s from a copy", dir, metadataDir)
-		case state.kind == dirEmpty:
+		case state.Kind == offline.DirForeign:
+			return false, fmt.Errorf("%s holds %s, not the data of a klamm node: give --data an empty or new directory", dir, state.Sample)
+		case state.Kind == offline.DirFormatted && state.Meta.NodeID != devNode:
+			return false, fmt.Errorf("%s belongs to node %d of cluster %s, which is not a development node: give --data another directory, or start it with its own server.properties", dir, state.Meta.NodeID, state.Meta.ClusterID)
+		case state.Kind == offline.DirFormatted && state.NoRaftStore:
+			return false, fmt.Errorf("%s has a metadata log without raft.db: either Apache Kafka wrote it, or raft.db is lost. Give --data another directory, or restore %s from a copy", dir, offline.MetadataLogDir)
+		case state.Kind == offline.DirEmpty:
 			formatted = true
 		}
 	}
 	if !formatted {
 		return false, nil
 	}
-	plan, err := newFormatPlan(cfg, formatFlags{clusterID: protocol.NewUUID().String(), ignoreFormatted: true})
-	if err != nil {
-		return false, err
-	}
-	_, err = formatDirs(cfg, plan)
-	return true, err
+	_, err = offline.Format(cfg, offline.FormatOptions{ClusterID: protocol.NewUUID().String(), IgnoreFormatted: true})
+	return true, asUsage(err)
 }
 
 // waitForPort waits until the listener accepts, and reports whether it did.

@@ -1,23 +1,14 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"io"
-	"io/fs"
-	"os"
-	"path/filepath"
-	"strings"
 	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/klamm/klamm/metadata"
-	"github.com/klamm/klamm/metadata/inspect"
-	"github.com/klamm/klamm/protocol"
-	"github.com/klamm/klamm/storage"
-	"github.com/klamm/klamm/storage/vfs"
+	"github.com/klamm/klamm/admin/offline"
 )
 
 func newLogStraysCommand() *cobra.Command {
@@ -44,16 +35,15 @@ Kafka node first, because Kafka keeps stray logs open.`,
 			if err != nil {
 				return err
 			}
-			strays, err := findStrays(dirs)
+			strays, err := offline.FindStrays(dirs)
 			if err != nil {
 				return err
 			}
 			if remove {
 				for i := range strays {
-					if err := storage.RemoveStray(vfs.OS(), strays[i].Path); err != nil {
+					if err := strays[i].Remove(); err != nil {
 						return err
 					}
-					strays[i].Removed = true
 				}
 			}
 			if asJSON {
@@ -68,7 +58,7 @@ Kafka node first, because Kafka keeps stray logs open.`,
 	return cmd
 }
 
-// straysWhere is where to look: what is named, or what the configuration has.
+// straysWhere returns the directories from the arguments or from the configuration.
 func straysWhere(cmd *cobra.Command, flags *configFlags, args []string) ([]string, error) {
 	if len(args) == 0 {
 		if !flags.given() {
@@ -86,113 +76,7 @@ func straysWhere(cmd *cobra.Command, flags *configFlags, args []string) ([]strin
 	return args, nil
 }
 
-// stray is one log that was set aside.
-type stray struct {
-	Path      string    `json:"path"`
-	Topic     string    `json:"topic"`
-	Partition int32     `json:"partition"`
-	TopicID   string    `json:"topicId"` // zero where the log had not got it yet
-	Bytes     int64     `json:"bytes"`
-	Written   time.Time `json:"lastWritten,omitzero"`
-	Origin    string    `json:"origin"`
-	Removed   bool      `json:"removed"`
-}
-
-// findStrays lists the logs that lie in directories, or are one themselves.
-func findStrays(dirs []string) ([]stray, error) {
-	var found []storage.Stray
-	own := newOrigin()
-	for _, dir := range dirs {
-		parent, name := filepath.Split(filepath.Clean(dir))
-		parent = filepath.Clean(parent)
-		if !strings.HasSuffix(name, "-stray") {
-			parent, name = dir, ""
-		}
-		strays, err := storage.Strays(vfs.OS(), parent)
-		if err != nil {
-			return nil, err
-		}
-		before := len(found)
-		for _, s := range strays {
-			if name == "" || filepath.Base(s.Path) == name {
-				found = append(found, s)
-			}
-		}
-		switch {
-		case len(found) > before:
-		case name != "":
-			return nil, fmt.Errorf("%s is not a stray log", dir)
-		default:
-			if _, err := storage.ReadMetaProperties(vfs.OS(), dir); errors.Is(err, storage.ErrNotFormatted) {
-				return nil, fmt.Errorf("%s is not a log directory: it has no meta.properties", dir)
-			}
-		}
-		if err := own.read(parent); err != nil {
-			return nil, err
-		}
-	}
-	out := []stray{}
-	for _, s := range found {
-		out = append(out, stray{
-			Path: s.Path, Topic: s.Topic, Partition: s.Partition, TopicID: s.TopicID.String(),
-			Bytes: s.Bytes, Written: s.Written.UTC(), Origin: own.of(s),
-		})
-	}
-	return out, nil
-}
-
-// origin tells why a log was set aside, by what the node knows of the cluster.
-type origin struct {
-	node  protocol.NodeID
-	image *metadata.Image // nil where there is no metadata log
-}
-
-func newOrigin() *origin { return &origin{node: protocol.NoNode} }
-
-// read takes the metadata log of a log directory, if it has one.
-func (o *origin) read(dir string) error {
-	path := filepath.Join(dir, metadataDir)
-	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	img, err := inspect.Load(path, inspect.At{})
-	if err != nil {
-		return err
-	}
-	o.image = img
-	if state, err := inspectDir(dir); err == nil && state.kind == dirFormatted {
-		o.node = state.meta.NodeID
-	}
-	return nil
-}
-
-func (o *origin) of(s storage.Stray) string {
-	switch {
-	case o.image == nil:
-		return "unknown: no metadata log here"
-	case s.TopicID == protocol.ZeroUUID:
-		return "incomplete: it has no topic ID"
-	}
-	topic, ok := o.image.TopicByID(s.TopicID)
-	if !ok {
-		if _, ok := o.image.Topic(s.Topic); ok {
-			return "topic deleted; another one has its name"
-		}
-		return "topic deleted"
-	}
-	p, ok := topic.Partition(s.Partition)
-	if !ok {
-		return "no such partition"
-	}
-	for _, id := range p.Replicas {
-		if id == o.node {
-			return "duplicate of a replica on this node"
-		}
-	}
-	return "replica moved to brokers " + list(p.Replicas)
-}
-
-func printStrays(w io.Writer, strays []stray, removed bool) error {
+func printStrays(w io.Writer, strays []offline.Stray, removed bool) error {
 	if len(strays) == 0 {
 		_, err := fmt.Fprintln(w, "no stray logs")
 		return err

@@ -7,10 +7,13 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/klamm/klamm/admin/offline"
 	"github.com/klamm/klamm/metadata/feature"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
 )
+
+const metadataDir = offline.MetadataLogDir
 
 // What was set aside is listed with size and origin, and removed when that is
 // ordered, one or all; nothing else ever is.
@@ -53,13 +56,13 @@ func TestLogStrays(t *testing.T) {
 	set("again-0.04-stray", protocol.UUID{2}, 10)
 	set("begun-0.05-stray", protocol.ZeroUUID, 0)
 
-	list := func(want int, args ...string) []stray {
+	list := func(want int, args ...string) []offline.Stray {
 		t.Helper()
 		code, out, errs := klamm(append([]string{"log", "strays", "--json"}, args...)...)
 		if code != want {
 			t.Fatalf("%q: %d %s", args, code, errs)
 		}
-		var found []stray
+		var found []offline.Stray
 		if code == 0 {
 			if err := json.Unmarshal([]byte(out), &found); err != nil {
 				t.Fatal(err)

@@ -13,6 +13,7 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/spf13/cobra"
 
+	"github.com/klamm/klamm/admin/offline"
 	"github.com/klamm/klamm/cmd/node"
 	"github.com/klamm/klamm/config"
 )
@@ -96,7 +97,7 @@ func runFile(ctx context.Context, path string, flags serverFlags, log zerolog.Lo
 	if err := formatFromEnvironment(cfg, log); err != nil {
 		return err
 	}
-	if err := checkFormatted(cfg, flags.overrides); err != nil {
+	if err := offline.CheckStart(cfg, invocation(flags.overrides)); err != nil {
 		return err
 	}
 	announce(cfg, log)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/klamm/klamm/admin/offline"
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/protocol"
 )
@@ -46,22 +47,42 @@ func (f *configFlags) load(cmd *cobra.Command) (*config.Config, error) {
 // loadOffline is load for commands that serve no clients, to which an unsupported
 // guard is only a warning.
 func (f *configFlags) loadOffline(cmd *cobra.Command) (*config.Config, error) {
-	cfg, err := f.load(cmd)
-	var guards *config.GuardError
-	if !errors.As(err, &guards) {
-		return cfg, err
-	}
-	for _, problem := range guards.Problems {
+	cfg, guards, err := f.loadGuarded(cmd)
+	for _, problem := range guards {
 		fmt.Fprintln(cmd.ErrOrStderr(), "warning: the node will not start:", problem)
 	}
-	return guards.Config, nil
+	return cfg, err
+}
+
+// invocation returns how the user named the configuration, for suggested commands.
+func invocation(overrides []string) offline.Invocation {
+	id, _ := envClusterID()
+	return offline.Invocation{Overrides: overrides, ClusterID: id}
+}
+
+// loadGuarded is load for commands that report unsupported guards themselves.
+func (f *configFlags) loadGuarded(cmd *cobra.Command) (cfg *config.Config, guards []string, err error) {
+	cfg, err = f.load(cmd)
+	if guarded, ok := errors.AsType[*config.GuardError](err); ok {
+		return guarded.Config, guarded.Problems, nil
+	}
+	return cfg, nil, err
+}
+
+// asUsage gives a mistake in the options its exit code.
+func asUsage(err error) error {
+	if _, ok := errors.AsType[*offline.InvalidError](err); ok {
+		return usageError{err}
+	}
+	return err
 }
 
 func newRandomUUIDCommand() *cobra.Command {
 	return &cobra.Command{
-		Use:   "random-uuid",
-		Short: "Generate a cluster ID or directory ID",
-		Args:  noArgs,
+		Use:     "random-uuid",
+		Short:   "Generate a cluster ID or directory ID",
+		Example: "  klamm storage random-uuid",
+		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			fmt.Fprintln(cmd.OutOrStdout(), protocol.NewUUID())
 			return nil

@@ -8,7 +8,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/klamm/klamm/cmd/internal/unsupported"
+	"github.com/klamm/klamm/internal/unsupported"
 	cluster "github.com/klamm/klamm/metadata"
 )
 

@@ -14,13 +14,15 @@ import (
 
 // Use is one unsupported feature in use.
 type Use struct {
-	Feature string
+	Feature string `json:"feature"`
 	// Effect says what happens under klamm.
-	Effect string
+	Effect string `json:"effect"`
 	// Objects name the topics or other resources concerned.
-	Objects []string
+	Objects []string `json:"objects"`
 	// Guard is set if a broker refuses to start because of the use.
-	Guard bool
+	Guard bool `json:"-"`
+	// LosesData is set if records become unreadable under klamm.
+	LosesData bool `json:"-"`
 }
 
 // String describes the use in one line, with the first few objects.
@@ -59,7 +61,7 @@ func security(img *metadata.Image, cfg *config.Config) []Use {
 }
 
 func topics(img *metadata.Image, cfg *config.Config) []Use {
-	tiered := Use{Feature: "tiered storage", Effect: "records that exist only in remote storage cannot be read, and local retention is not applied"}
+	tiered := Use{Feature: "tiered storage", LosesData: true, Effect: "records that exist only in remote storage cannot be read, and local retention is not applied"}
 	remote, _ := config.TopicKey("remote.storage.enable")
 	layers := img.Layers(cfg.Node.ID, config.FromMap(cfg.Static))
 	for topic := range img.Topics() {

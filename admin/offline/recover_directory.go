@@ -1,4 +1,4 @@
-package main
+package offline
 
 import (
 	"bufio"
@@ -21,8 +21,8 @@ import (
 	"github.com/klamm/klamm/storage/vfs"
 )
 
-// makeLone changes the directory, and returns what it has put aside.
-func (l *leftover) makeLone(epoch protocol.ControllerEpoch, listener *record.VoterEndpoint) (saved []string, err error) {
+// makeLone makes the node the only voter, and returns the paths of the backups.
+func (l *survivor) makeLone(epoch protocol.ControllerEpoch, listener *record.VoterEndpoint) (saved []string, err error) {
 	aside := backup{dir: l.q.Dir, suffix: ".before-recover-" + time.Now().UTC().Format("20060102T150405.000000Z")}
 	var voters []record.Control
 	if l.q.Dynamic {
@@ -51,9 +51,9 @@ func (l *leftover) makeLone(epoch protocol.ControllerEpoch, listener *record.Vot
 	return aside.saved, raftlog.MakeLone(lone)
 }
 
-// takeOver has the node begin a Raft store on what its metadata log holds, as on a
-// directory of Apache Kafka's: it has none, or none that is of use.
-func (l *leftover) takeOver(aside *backup, epoch protocol.ControllerEpoch, voters []record.Control) error {
+// takeOver makes a node without a usable Raft store create one from its metadata log at its
+// next start.
+func (l *survivor) takeOver(aside *backup, epoch protocol.ControllerEpoch, voters []record.Control) error {
 	names, err := os.ReadDir(l.q.Dir)
 	if err != nil {
 		return err
@@ -65,7 +65,7 @@ func (l *leftover) takeOver(aside *backup, epoch protocol.ControllerEpoch, voter
 			}
 		}
 	}
-	// The first term of the new store is not below the epoch that this file tells.
+	// The first term of the new store is at least the epoch in this file.
 	if err := aside.copy("quorum-state"); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -76,12 +76,12 @@ func (l *leftover) takeOver(aside *backup, epoch protocol.ControllerEpoch, voter
 	if err := raftlog.WriteObserverState(l.q.Dir, protocol.NoNode, epoch, ids); err != nil || voters == nil {
 		return err
 	}
-	// The voters go last: with them it is done, and who was stopped before does all again.
+	// The voters go last: they complete the recovery, so an interrupted one is repeated.
 	return l.appendVoters(aside, voters)
 }
 
 // appendVoters appends control records to the metadata log's last segment.
-func (l *leftover) appendVoters(aside *backup, voters []record.Control) error {
+func (l *survivor) appendVoters(aside *backup, voters []record.Control) error {
 	names, err := os.ReadDir(l.q.Dir) // sorted, which is by offset
 	if err != nil {
 		return err
@@ -121,7 +121,7 @@ func (l *leftover) appendVoters(aside *backup, voters []record.Control) error {
 	return f.Sync()
 }
 
-// backup puts files aside, under their names and a suffix.
+// backup saves files under their names and a suffix.
 type backup struct {
 	dir, suffix string
 	saved       []string

@@ -1,4 +1,4 @@
-package main
+package offline
 
 import (
 	"crypto/rand"
@@ -13,7 +13,7 @@ import (
 	"github.com/klamm/klamm/metadata/record"
 )
 
-// parseScram reads one --add-scram, in the words of Kafka's tool:
+// parseScram reads one --add-scram, in the notation of Kafka's tool:
 //
 //	SCRAM-SHA-256=[name=alice,password=secret]
 //	SCRAM-SHA-512=[name=alice,iterations=8192,salt="N3E=",saltedpassword="YCE="]
@@ -25,11 +25,11 @@ func parseScram(text string) (*record.UserScramCredential, error) {
 		if text != "SCRAM-SHA-256" && text != "SCRAM-SHA-512" {
 			text = "[hidden]" // it may be a password
 		}
-		return nil, usagef("Failed to find equals sign in SCRAM argument '%s'", text)
+		return nil, invalidf("Failed to find equals sign in SCRAM argument '%s'", text)
 	}
 	mechanism, ok := map[string]scram.Mechanism{"SCRAM-SHA-256": scram.SHA256, "SCRAM-SHA-512": scram.SHA512}[name]
 	if !ok {
-		return nil, usagef("The add-scram mechanism %s is not supported.", config.HideSecrets(name))
+		return nil, invalidf("The add-scram mechanism %s is not supported.", config.HideSecrets(name))
 	}
 	fields, err := scramFields(body)
 	if err != nil {
@@ -37,23 +37,23 @@ func parseScram(text string) (*record.UserScramCredential, error) {
 	}
 	c := &record.UserScramCredential{Mechanism: int8(mechanism), Name: fields["name"], Iterations: scram.MinIterations}
 	if c.Name == "" {
-		return nil, usagef("You must supply 'name' to add-scram")
+		return nil, invalidf("You must supply 'name' to add-scram")
 	}
 	if text, ok := fields["iterations"]; ok {
 		n, err := strconv.ParseInt(text, 10, 32)
 		switch {
 		case err != nil:
-			return nil, usagef("Failed to parse iterations count: %s", config.HideSecrets(text))
+			return nil, invalidf("Failed to parse iterations count: %s", config.HideSecrets(text))
 		case n < scram.MinIterations:
-			return nil, usagef("The 'iterations' value must be >= %d for add-scram using %s", scram.MinIterations, name)
+			return nil, invalidf("The 'iterations' value must be >= %d for add-scram using %s", scram.MinIterations, name)
 		case n > scram.MaxIterations:
-			return nil, usagef("The 'iterations' value must be <= %d for add-scram using %s", scram.MaxIterations, name)
+			return nil, invalidf("The 'iterations' value must be <= %d for add-scram using %s", scram.MaxIterations, name)
 		}
 		c.Iterations = int32(n)
 	}
 	if text, ok := fields["salt"]; ok {
 		if c.Salt, err = base64.StdEncoding.DecodeString(text); err != nil {
-			return nil, usagef("Failed to decode given salt: invalid base64")
+			return nil, invalidf("Failed to decode given salt: invalid base64")
 		}
 	} else {
 		c.Salt = make([]byte, 24)
@@ -73,15 +73,15 @@ func saltedPassword(mechanism scram.Mechanism, fields map[string]string, c *reco
 	_, hasSalt := fields["salt"]
 	switch {
 	case hasPassword == hasSalted || hasPassword && password == "":
-		return nil, usagef("You must supply one of 'password' or 'saltedpassword' to add-scram")
+		return nil, invalidf("You must supply one of 'password' or 'saltedpassword' to add-scram")
 	case hasPassword:
 		return mechanism.SaltedPassword(password, c.Salt, int(c.Iterations))
 	case !hasSalt:
-		return nil, usagef("You must supply 'salt' with 'saltedpassword' to add-scram")
+		return nil, invalidf("You must supply 'salt' with 'saltedpassword' to add-scram")
 	}
 	salted, err := base64.StdEncoding.DecodeString(given)
 	if err != nil || len(salted) == 0 {
-		return nil, usagef("Failed to decode given saltedpassword: invalid base64")
+		return nil, invalidf("Failed to decode given saltedpassword: invalid base64")
 	}
 	return salted, nil
 }
@@ -90,21 +90,21 @@ func saltedPassword(mechanism scram.Mechanism, fields map[string]string, c *reco
 func scramFields(text string) (map[string]string, error) {
 	text, ok := strings.CutPrefix(text, "[")
 	if !ok {
-		return nil, usagef("Expected configuration string to start with [")
+		return nil, invalidf("Expected configuration string to start with [")
 	}
 	text, ok = strings.CutSuffix(text, "]")
 	if !ok {
-		return nil, usagef("Expected configuration string to end with ]")
+		return nil, invalidf("Expected configuration string to end with ]")
 	}
 	fields := make(map[string]string)
 	for part := range strings.SplitSeq(text, ",") {
 		key, value, ok := strings.Cut(part, "=")
 		if !ok {
-			return nil, usagef("No equals sign found in a SCRAM component; expected key=value, separated by commas")
+			return nil, invalidf("No equals sign found in a SCRAM component; expected key=value, separated by commas")
 		}
 		if unquoted, ok := strings.CutPrefix(value, `"`); ok {
 			if value, ok = strings.CutSuffix(unquoted, `"`); !ok {
-				return nil, usagef("The quote that opens '%s' is not closed; a value cannot hold a comma", key)
+				return nil, invalidf("The quote that opens '%s' is not closed; a value cannot hold a comma", key)
 			}
 		}
 		fields[key] = value
@@ -112,7 +112,7 @@ func scramFields(text string) (map[string]string, error) {
 	known := []string{"iterations", "name", "password", "salt", "saltedpassword"}
 	for _, key := range slices.Sorted(maps.Keys(fields)) {
 		if !slices.Contains(known, key) {
-			return nil, usagef("Unknown SCRAM configurations: %s; valid are %s", key, strings.Join(known, ", "))
+			return nil, invalidf("Unknown SCRAM configurations: %s; valid are %s", key, strings.Join(known, ", "))
 		}
 	}
 	return fields, nil

@@ -1,0 +1,132 @@
+package offline
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage"
+	"github.com/klamm/klamm/storage/vfs"
+)
+
+// DirKind classifies a log directory.
+type DirKind int
+
+// The kinds of directories.
+const (
+	DirEmpty     DirKind = iota // missing, or nothing in it
+	DirFormatted                // has a meta.properties
+	DirForeign                  // something else is in it
+)
+
+// DirState is what a log directory looks like before anything is opened.
+type DirState struct {
+	Kind   DirKind
+	Meta   storage.MetaProperties // of a formatted directory
+	Sample string                 // some of the names in a foreign directory
+	// NoRaftStore is set if there is a metadata log without raft.db, as on a broker or under Kafka.
+	NoRaftStore bool
+}
+
+// InspectDir classifies a directory. It changes nothing.
+func InspectDir(dir string) (DirState, error) {
+	entries, err := os.ReadDir(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return DirState{Kind: DirEmpty}, nil
+	}
+	if err != nil {
+		return DirState{}, err
+	}
+	var names []string
+	for _, entry := range entries {
+		switch entry.Name() {
+		case "meta.properties":
+			meta, err := storage.ReadMetaProperties(vfs.OS(), dir)
+			if err != nil {
+				return DirState{}, err
+			}
+			other, err := lacksRaftStore(dir)
+			return DirState{Kind: DirFormatted, Meta: meta, NoRaftStore: other}, err
+		case "lost+found", "meta.properties.tmp":
+			// The root of a file system of its own; a format that was killed.
+		case MetadataLogDir:
+			begun, err := hasLog(filepath.Join(dir, MetadataLogDir))
+			if err != nil {
+				return DirState{}, err
+			}
+			if begun {
+				names = append(names, entry.Name())
+			}
+		default:
+			// Hidden files, such as .gitkeep, are not data.
+			if !strings.HasPrefix(entry.Name(), ".") || entry.IsDir() {
+				names = append(names, entry.Name())
+			}
+		}
+	}
+	if len(names) == 0 {
+		return DirState{Kind: DirEmpty}, nil
+	}
+	if len(names) > 3 {
+		names = append(names[:3], "…")
+	}
+	return DirState{Kind: DirForeign, Sample: strings.Join(names, ", ")}, nil
+}
+
+// MetadataLogDir is the name of the metadata log's directory within metadata.log.dir.
+const MetadataLogDir = protocol.MetadataTopic + "-0"
+
+const raftStore = "raft.db"
+
+// hasLog reports whether a metadata directory is more than the checkpoint of a
+// format that was killed before meta.properties.
+func hasLog(metadata string) (bool, error) {
+	entries, err := os.ReadDir(metadata)
+	for _, entry := range entries {
+		if entry.Name() == raftStore || filepath.Ext(entry.Name()) == ".log" {
+			return true, nil
+		}
+	}
+	return false, err
+}
+
+// lacksRaftStore reports whether a metadata log exists without raft.db.
+func lacksRaftStore(dir string) (bool, error) {
+	metadata := filepath.Join(dir, MetadataLogDir)
+	if _, err := os.Stat(filepath.Join(metadata, raftStore)); !errors.Is(err, fs.ErrNotExist) {
+		return false, err
+	}
+	other, err := hasLog(metadata)
+	if errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	}
+	return other, err
+}
+
+// InvalidError is a mistake in the options or the configuration that the caller gave.
+type InvalidError struct{ error }
+
+// Unwrap returns the cause.
+func (e *InvalidError) Unwrap() error { return e.error }
+
+func invalidf(format string, args ...any) error { return &InvalidError{fmt.Errorf(format, args...)} }
+
+// Lock locks a log directory as a node does, so that neither klamm nor Kafka starts on it.
+func Lock(dir string) (unlock func(), err error) {
+	path := filepath.Join(dir, ".lock")
+	lock, err := vfs.OS().Lock(path)
+	if errors.Is(err, vfs.ErrLocked) {
+		return nil, fmt.Errorf("a process holds %s: stop its node first", dir)
+	} else if err != nil {
+		return nil, err
+	}
+	return func() {
+		// A lock file that remains does no harm.
+		_ = os.Remove(path)
+		_ = lock.Close()
+	}, nil
+}

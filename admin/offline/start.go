@@ -1,0 +1,125 @@
+package offline
+
+import (
+	"fmt"
+	"net"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage"
+	"github.com/klamm/klamm/storage/vfs"
+)
+
+// Invocation is how the user named a node's configuration. Messages repeat it in the
+// commands that they suggest.
+type Invocation struct {
+	Overrides []string // KEY=VALUE
+	ClusterID string   // from the environment; empty if there is none
+}
+
+// CheckStart returns why the node cannot start on its directories, and how to prepare them.
+func CheckStart(cfg *config.Config, in Invocation) error {
+	for _, dir := range cfg.Dirs.All() {
+		state, err := InspectDir(dir)
+		if err == nil {
+			err = checkDir(cfg, dir, state, in)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkDir says why a node cannot start on a directory.
+func checkDir(cfg *config.Config, dir string, state DirState, in Invocation) error {
+	switch {
+	case state.Kind == DirForeign:
+		return fmt.Errorf("%s is not a log directory: it has no meta.properties and holds %s", dir, state.Sample)
+	case state.Kind == DirEmpty:
+		return fmt.Errorf("%s is not formatted. To format a new node, run\n\n    %s\n\nAll nodes of a cluster need the same cluster ID. %sIf this node had data, check log.dirs first: a disk may not be mounted",
+			dir, formatCommand(cfg, in), joinAdvice(cfg))
+	case state.Meta.NodeID != cfg.Node.ID:
+		return fmt.Errorf("%s belongs to node %d (node.id in its meta.properties), and %s says node.id=%d", dir, state.Meta.NodeID, cfg.File, cfg.Node.ID)
+	case cfg.Node.IsController && dir == cfg.Dirs.Metadata && state.NoRaftStore && len(cfg.Quorum.Voters) > 1:
+		return fmt.Errorf("%s has a metadata log without raft.db: if it comes from an Apache Kafka quorum of several controllers, follow docs/migration.md; if raft.db is lost, restore %s from a copy", dir, MetadataLogDir)
+	}
+	return nil
+}
+
+// formatCommand is the command that would format the node's directories: for
+// the cluster that one of them belongs to already, else for a new one.
+func formatCommand(cfg *config.Config, in Invocation) string {
+	clusterID, extra := in.ClusterID, ""
+	for _, dir := range cfg.Dirs.All() {
+		if meta, err := storage.ReadMetaProperties(vfs.OS(), dir); err == nil {
+			clusterID, extra = meta.ClusterID, " --ignore-formatted"
+		}
+	}
+	if clusterID == "" {
+		clusterID = protocol.NewUUID().String()
+	}
+	if cfg.File != config.Environment {
+		extra += " --config " + shellWord(cfg.File)
+	}
+	for _, override := range in.Overrides {
+		if key, _, _ := strings.Cut(override, "="); config.IsSecret(key) {
+			override = key + "=..."
+		}
+		extra += " --override " + shellWord(override)
+	}
+	if cfg.Node.IsController && len(cfg.Quorum.Voters) == 0 {
+		extra += " " + firstControllers(cfg)
+	}
+	return "klamm storage format --cluster-id " + shellWord(clusterID) + extra
+}
+
+// firstControllers returns the format option for a controller of a dynamic quorum.
+// A second standalone controller would split the cluster, so it is offered only
+// if the configuration names no other controller.
+func firstControllers(cfg *config.Config) string {
+	if namesOtherControllers(cfg) {
+		return "--no-initial-controllers"
+	}
+	return "--standalone"
+}
+
+// joinAdvice explains what --no-initial-controllers leaves to do.
+func joinAdvice(cfg *config.Config) string {
+	if !cfg.Node.IsController || len(cfg.Quorum.Voters) > 0 || !namesOtherControllers(cfg) {
+		return ""
+	}
+	return "This command joins an existing quorum. For a new cluster, format all controllers with the same --initial-controllers instead (docs/quorum.md). "
+}
+
+// namesOtherControllers reports whether a bootstrap server may be another node.
+// It resolves no names: one name can stand for several controllers.
+func namesOtherControllers(cfg *config.Config) bool {
+	own := make(map[string]bool)
+	hostname, _ := os.Hostname() // without it, fewer addresses count as this node's
+	for _, l := range slices.Concat(cfg.Listeners.Controller, cfg.Listeners.AdvertisedController) {
+		hosts, local := []string{l.Host}, []string{"localhost", "127.0.0.1"}
+		if l.Host == "" || net.ParseIP(l.Host).IsUnspecified() {
+			hosts = append(local, "::1", hostname)
+		} else if slices.Contains(local, l.Host) {
+			hosts = local
+		}
+		for _, l.Host = range hosts {
+			own[strings.ToLower(l.Address())] = true
+		}
+	}
+	return slices.ContainsFunc(cfg.Quorum.Bootstrap, func(server string) bool { return !own[strings.ToLower(server)] })
+}
+
+// shellWord is text as one word of a shell's command line.
+func shellWord(text string) string {
+	if strings.ContainsFunc(text, func(r rune) bool {
+		return !strings.ContainsRune("/._-=:,@+%", r) && (r < '0' || r > '9' && r < 'A' || r > 'Z' && r < 'a' || r > 'z')
+	}) {
+		return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
+	}
+	return text
+}

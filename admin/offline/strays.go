@@ -1,0 +1,128 @@
+package offline
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/metadata/inspect"
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage"
+	"github.com/klamm/klamm/storage/vfs"
+)
+
+// Stray is a log that a node has set aside, because it is no longer one of its replicas.
+type Stray struct {
+	Path      string    `json:"path"`
+	Topic     string    `json:"topic"`
+	Partition int32     `json:"partition"`
+	TopicID   string    `json:"topicId"` // zero if the log has none
+	Bytes     int64     `json:"bytes"`
+	Written   time.Time `json:"lastWritten,omitzero"`
+	Origin    string    `json:"origin"`
+	Removed   bool      `json:"removed"`
+}
+
+// Remove deletes the log permanently.
+func (s *Stray) Remove() error {
+	err := storage.RemoveStray(vfs.OS(), s.Path)
+	s.Removed = err == nil
+	return err
+}
+
+// FindStrays lists stray logs. Each of dirs is a log directory or one stray log.
+func FindStrays(dirs []string) ([]Stray, error) {
+	var found []storage.Stray
+	own := origin{node: protocol.NoNode}
+	for _, dir := range dirs {
+		parent, name := filepath.Split(filepath.Clean(dir))
+		parent = filepath.Clean(parent)
+		if !strings.HasSuffix(name, "-stray") {
+			parent, name = dir, ""
+		}
+		strays, err := storage.Strays(vfs.OS(), parent)
+		if err != nil {
+			return nil, err
+		}
+		before := len(found)
+		for _, s := range strays {
+			if name == "" || filepath.Base(s.Path) == name {
+				found = append(found, s)
+			}
+		}
+		switch {
+		case len(found) > before:
+		case name != "":
+			return nil, fmt.Errorf("%s is not a stray log", dir)
+		default:
+			if _, err := storage.ReadMetaProperties(vfs.OS(), dir); errors.Is(err, storage.ErrNotFormatted) {
+				return nil, fmt.Errorf("%s is not a log directory: it has no meta.properties", dir)
+			}
+		}
+		if err := own.read(parent); err != nil {
+			return nil, err
+		}
+	}
+	out := []Stray{}
+	for _, s := range found {
+		out = append(out, Stray{
+			Path: s.Path, Topic: s.Topic, Partition: s.Partition, TopicID: s.TopicID.String(),
+			Bytes: s.Bytes, Written: s.Written.UTC(), Origin: own.of(s),
+		})
+	}
+	return out, nil
+}
+
+// origin explains from the node's metadata why a log was set aside.
+type origin struct {
+	node  protocol.NodeID
+	image *metadata.Image // nil where there is no metadata log
+}
+
+// read loads the metadata log of a log directory, if it has one.
+func (o *origin) read(dir string) error {
+	path := filepath.Join(dir, MetadataLogDir)
+	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	img, err := inspect.Load(path, inspect.At{})
+	if err != nil {
+		return err
+	}
+	o.image = img
+	if state, err := InspectDir(dir); err == nil && state.Kind == DirFormatted {
+		o.node = state.Meta.NodeID
+	}
+	return nil
+}
+
+func (o *origin) of(s storage.Stray) string {
+	switch {
+	case o.image == nil:
+		return "unknown: no metadata log here"
+	case s.TopicID == protocol.ZeroUUID:
+		return "incomplete: it has no topic ID"
+	}
+	topic, ok := o.image.TopicByID(s.TopicID)
+	if !ok {
+		if _, ok := o.image.Topic(s.Topic); ok {
+			return "topic deleted; another one has its name"
+		}
+		return "topic deleted"
+	}
+	p, ok := topic.Partition(s.Partition)
+	if !ok {
+		return "no such partition"
+	}
+	for _, id := range p.Replicas {
+		if id == o.node {
+			return "duplicate of a replica on this node"
+		}
+	}
+	return "replica moved to brokers " + JoinIDs(p.Replicas, ",")
+}
