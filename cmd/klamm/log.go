@@ -28,7 +28,8 @@ in the format of kafka-dump-log.
 
 The command only reads, so the node may be running. It also reads Kafka's files.`,
 		Example: `  klamm log dump /var/lib/klamm/orders-0
-  klamm log dump --records /var/lib/klamm/orders-0/00000000000000000000.log`,
+  klamm log dump --records /var/lib/klamm/orders-0/00000000000000000000.log
+  klamm log dump --records --json /var/lib/klamm/orders-0 | jq 'select(.type == "record").value'`,
 		Args: oneArg("file or directory"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if !secrets {
@@ -38,6 +39,7 @@ The command only reads, so the node may be running. It also reads Kafka's files.
 		},
 	}
 	cmd.Flags().BoolVar(&options.Records, "records", false, "print each record's key and value, decoded for __consumer_offsets")
+	cmd.Flags().BoolVar(&options.JSON, "json", false, "print a JSON object for each line, whose \"type\" says what it describes")
 	addSecretsFlag(cmd, &secrets)
 	return cmd
 }
