@@ -21,6 +21,7 @@ type authorization struct {
 	denials atomic.Int64
 	// markLoaded lets clients other than super users in. It may be called repeatedly.
 	markLoaded func()
+	loaded     <-chan struct{} // closed by markLoaded, once the node has caught up with the metadata
 }
 
 func (n *node) openAuthorization(meta *metadata) (err error) {
@@ -32,7 +33,7 @@ func (n *node) openAuthorization(meta *metadata) (err error) {
 		}
 	}
 	loaded := make(chan struct{})
-	a.markLoaded = sync.OnceFunc(func() { close(loaded) })
+	a.loaded, a.markLoaded = loaded, sync.OnceFunc(func() { close(loaded) })
 	if cfg.Enabled {
 		a.guard = access.New(access.Config{
 			Authorizer: auth.Authorizer{SuperUsers: cfg.SuperUsers, AllowIfNoACL: cfg.AllowIfNoACL},

@@ -29,6 +29,9 @@ func (n *node) applyLimits(ctx context.Context) {
 		protocol.BrokerListener:     server.NewConnections(limits),
 		protocol.ControllerListener: server.NewConnections(limits),
 	}
+	if n.cfg.Telemetry.MetricsListener != "" {
+		n.latencies = map[protocol.ListenerKind]*server.Latencies{protocol.BrokerListener: {}, protocol.ControllerListener: {}}
+	}
 	brokers, controllers := b.Connections(n.cfg.Node.IsBroker, n.cfg.Node.IsController)
 	n.connections[protocol.BrokerListener].SetCapacity(brokers)
 	n.connections[protocol.ControllerListener].SetCapacity(controllers)
@@ -82,6 +85,7 @@ func (n *node) serverConfig(listener config.Listener, kind protocol.ListenerKind
 		MaxFrame:         n.maxFrame(),
 		MaxRequestMemory: n.budget.RequestBytes,
 		Connections:      n.connections[kind],
+		Latencies:        n.latencies[kind],
 		IdleTimeout:      n.cfg.Network.IdleTimeout,
 		SendBuffer:       n.cfg.Network.SendBuffer,
 		ReceiveBuffer:    n.cfg.Network.ReceiveBuffer,

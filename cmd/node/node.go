@@ -34,6 +34,7 @@ type node struct {
 	// connections are those of the broker's listeners, and of the controller's,
 	// which have the same limits, each for itself.
 	connections map[protocol.ListenerKind]*server.Connections
+	latencies   map[protocol.ListenerKind]*server.Latencies // nil without a metrics listener
 	security    *security.Security
 	gauges      gauges
 	ready       chan struct{} // closed when the node has started
