@@ -2,6 +2,7 @@ package inspect
 
 import (
 	"bufio"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -11,6 +12,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
@@ -25,6 +27,9 @@ type Options struct {
 	JSON bool
 	// Secrets makes Dump and Show print passwords and SCRAM keys.
 	Secrets bool
+	// NoDigest makes Show omit the digest. That of an image without its secrets differs
+	// from the digest on the nodes.
+	NoDigest bool
 }
 
 // visible returns what may be printed of a record.
@@ -40,17 +45,24 @@ func (o Options) visible(rec record.Record) record.Record {
 // be decoded is printed as such; Dump then goes on with the next batch and
 // returns the first such error, with file and position, at the end.
 func Dump(w io.Writer, path string, opts Options) error {
+	return DumpMatching(w, path, opts, Filter{})
+}
+
+// DumpMatching is Dump of the records that a filter selects. It fails if a type or the
+// topic of the filter occurs in no record.
+func DumpMatching(w io.Writer, path string, opts Options, filter Filter) error {
 	files, err := filesOf(path)
 	if err != nil {
 		return err
 	}
 	out := bufio.NewWriter(w)
+	matcher := newMatcher(filter)
 	var first error
 	for i, file := range files {
 		if i > 0 && !opts.JSON {
 			fmt.Fprintln(out)
 		}
-		d := dumper{out: out, path: file, opts: opts, printer: newPrinter(out, file, opts)}
+		d := dumper{out: out, path: file, opts: opts, matcher: matcher, printer: newPrinter(out, file, opts)}
 		err := d.dump()
 		if errors.Is(err, fs.ErrNotExist) && file != path {
 			continue // a running node has removed it since it was listed
@@ -59,7 +71,7 @@ func Dump(w io.Writer, path string, opts Options) error {
 			first = fmt.Errorf("%s: %w", file, err)
 		}
 	}
-	return errors.Join(first, out.Flush())
+	return errors.Join(cmp.Or(first, matcher.unused()), out.Flush())
 }
 
 var segmentName = regexp.MustCompile(`^(\d{20})\.log$`)
@@ -115,6 +127,7 @@ type dumper struct {
 	out     *bufio.Writer
 	path    string
 	opts    Options
+	matcher *matcher
 	printer printer
 }
 
@@ -154,8 +167,15 @@ func (d *dumper) scan(f io.Reader, isCheckpoint bool) error {
 			}
 			return errors.Join(first, err)
 		}
-		d.printer.batch(b, s.Position())
+		header := sync.OnceFunc(func() { d.printer.batch(b, s.Position()) })
+		if d.matcher.selectsAll() {
+			header()
+		}
 		err = record.Each(b, func(e record.Entry) error {
+			if !d.matcher.matches(e, isCheckpoint) {
+				return nil
+			}
+			header()
 			e.Record = d.opts.visible(e.Record)
 			d.printer.record(b, e)
 			return nil

@@ -1,10 +1,8 @@
 package inspect
 
 import (
-	"bufio"
 	"encoding/json"
 	"fmt"
-	"io"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,33 +12,6 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// Explain says of a partition what state it is in and why: who leads, who is in
-// sync, and who has to return. Path is what Load takes.
-func Explain(w io.Writer, path string, at At, partition Object) error {
-	img, err := Load(path, at)
-	if err != nil {
-		return err
-	}
-	p, ok := img.Partition(partition.tp)
-	if !ok {
-		return fmt.Errorf("there is no partition %s at offset %d", partition.tp, img.Offset())
-	}
-	objects := []Object{partition}
-	for _, id := range p.Replicas {
-		objects = append(objects, brokerObject(id))
-	}
-	offset := img.Offset() // the node may have gone on
-	h, err := LoadHistory(path, At{Offset: &offset}, objects...)
-	if err != nil {
-		return err
-	}
-	out := bufio.NewWriter(w)
-	for _, line := range explain(h, partition) {
-		fmt.Fprintln(out, line)
-	}
-	return out.Flush()
-}
-
 func brokerObject(id protocol.NodeID) Object {
 	o, err := ParseObject("broker", strconv.Itoa(int(id)))
 	if err != nil {
@@ -49,31 +20,31 @@ func brokerObject(id protocol.NodeID) Object {
 	return o
 }
 
-// explain is Explain's text, from the history of the partition and of the brokers
-// that have its replicas; the partition exists at its end.
-func explain(h *History, of Object) []string {
-	t, _ := h.Image.Topic(of.tp.Topic)
-	p, _ := t.Partition(of.tp.Partition)
-	e := explanation{h: h, img: h.Image, t: t, p: p, events: h.of(of)}
-	e.say("%s is %s, at offset %d (%s)", of.tp, e.state(), h.Image.Offset(), timeText(h.Image.TimestampMs()))
+// explanation explains one partition, from its history and that of its replicas' brokers.
+type explanation struct {
+	h       *History
+	img     *metadata.Image
+	t       *metadata.Topic
+	p       *metadata.Partition
+	events  []Event // of the partition
+	brokers map[protocol.NodeID][]Event
+	lines   []string
+}
+
+func (e *explanation) explain() PartitionExplanation {
+	e.say("%s-%d is %s, at offset %d (%s)", e.t.Name, e.p.ID, e.state(), e.img.Offset(), timeText(e.img.TimestampMs()))
 	e.leader()
 	e.members()
 	e.missing()
 	e.reassignment()
 	e.writes()
-	if p.Leader == protocol.NoNode {
+	if e.p.Leader == protocol.NoNode {
 		e.say("to bring the partition online: %s", e.saviours())
 	}
-	return e.lines
-}
-
-type explanation struct {
-	h      *History
-	img    *metadata.Image
-	t      *metadata.Topic
-	p      *metadata.Partition
-	events []Event // of the partition
-	lines  []string
+	return PartitionExplanation{
+		Partition: e.p.ID, State: e.state(), Leader: e.p.Leader, LeaderEpoch: e.p.LeaderEpoch,
+		Replicas: e.p.Replicas, ISR: append([]protocol.NodeID{}, e.p.ISR...), Lines: e.lines,
+	}
 }
 
 func (e *explanation) say(format string, args ...any) {
@@ -188,7 +159,7 @@ func (e *explanation) unknown() string {
 
 // status says what keeps a broker from serving its replica; ok where nothing does.
 func (e *explanation) status(id protocol.NodeID) (text string, ok bool) {
-	events := e.h.of(brokerObject(id))
+	events := e.brokers[id]
 	b, known := e.img.Broker(id)
 	switch {
 	case !known && len(events) > 0:

@@ -2,6 +2,7 @@ package inspect
 
 import (
 	"bufio"
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -28,31 +29,32 @@ type Event struct {
 	object Object
 }
 
-// History is what happened to objects, as far back as the files reach.
+// History is what happened to objects, as far back as the source reaches.
 type History struct {
 	Events []Event
 	Image  *metadata.Image // as of the end
 	// From is the first offset that the history knows. Where it is not 0, the
 	// history begins with the state in a snapshot.
 	From int64
+
+	newestOnly bool // as in Extent
 }
 
-// LoadHistory reads the history of objects up to a moment, from what Load takes.
+// LoadHistory is ReadHistory of Files(path).
 func LoadHistory(path string, at At, objects ...Object) (*History, error) {
-	return again(func() (*History, error) { return loadHistory(path, at, objects) })
+	return ReadHistory(Files(path), at, objects...)
 }
 
-func loadHistory(path string, at At, objects []Object) (*History, error) {
-	past := &history{objects: objects, names: map[protocol.UUID]string{}, settled: -1}
-	img, err := load(path, at, past)
-	if err != nil {
-		return nil, err
-	}
-	if past.settled >= 0 {
-		past.Events = past.Events[:past.settled]
-	}
-	past.Image = img
-	return &past.History, nil
+// ReadHistory reads the history of objects up to a moment.
+func ReadHistory(src Source, at At, objects ...Object) (*History, error) {
+	return again(func() (*History, error) {
+		past := newHistory(objects)
+		img, err := load(src, at, past)
+		if err != nil {
+			return nil, err
+		}
+		return past.finish(img), nil
+	})
 }
 
 // of are the events of one of the objects.
@@ -70,13 +72,26 @@ func (h *History) of(o Object) []Event {
 type history struct {
 	History
 	objects []Object
-	names   map[protocol.UUID]string // of topics that are or were
-	voters  string                   // as of the last record
-	settled int                      // events before the open transaction; −1 without one
+	names   topicNames
+	voters  string // as of the last record
+	settled int    // events before the open transaction; −1 without one
 }
 
-// begin takes the state in a snapshot.
-func (h *history) begin(img *metadata.Image) {
+func newHistory(objects []Object) *history {
+	return &history{objects: objects, names: topicNames{}, settled: -1}
+}
+
+// finish drops the events of an open transaction.
+func (h *history) finish(img *metadata.Image) *History {
+	if h.settled >= 0 {
+		h.Events = h.Events[:h.settled]
+	}
+	h.Image = img
+	return &h.History
+}
+
+func (h *history) begin(img *metadata.Image, voters *record.Voters, extent Extent) {
+	h.newestOnly = extent.NewestOnly
 	h.From = img.Offset() + 1
 	for t := range img.Topics() {
 		h.names[t.ID] = t.Name
@@ -88,11 +103,14 @@ func (h *history) begin(img *metadata.Image) {
 			})
 		}
 	}
+	h.control(voters, Event{Offset: img.Offset(), TimestampMs: img.TimestampMs(), Epoch: img.Epoch()})
 }
 
-// replay takes in a record that delta is to replay.
 func (h *history) replay(delta *metadata.Delta, e record.Entry, epoch protocol.ControllerEpoch) error {
 	switch r := e.Record.(type) {
+	case nil:
+		h.control(e.Control, Event{Offset: e.Offset, TimestampMs: e.TimestampMs, Epoch: epoch})
+		return nil
 	case *record.Topic:
 		h.names[r.TopicID] = r.Name
 	case *record.BeginTransaction:
@@ -105,7 +123,7 @@ func (h *history) replay(delta *metadata.Delta, e record.Entry, epoch protocol.C
 		}
 		h.settled = -1
 	}
-	touched := slices.ContainsFunc(h.objects, func(o Object) bool { return o.touchedBy(e.Record, h.names) })
+	touched := slices.ContainsFunc(h.objects, func(o Object) bool { return o.touchedBy(e.Record, h.names.of) })
 	if !touched {
 		return delta.Replay(e.Record)
 	}
@@ -115,7 +133,7 @@ func (h *history) replay(delta *metadata.Delta, e record.Entry, epoch protocol.C
 	}
 	after := delta.Apply(e.Offset, epoch, e.TimestampMs)
 	for _, o := range h.objects {
-		if !o.touchedBy(e.Record, h.names) {
+		if !o.touchedBy(e.Record, h.names.of) {
 			continue
 		}
 		event := Event{
@@ -174,6 +192,8 @@ func (h *History) span() string {
 		return fmt.Sprintf("offsets 0 to %d, the whole log", last)
 	case h.From > last:
 		return fmt.Sprintf("offset %d, a snapshot: no log is available for its history", last)
+	case h.newestOnly:
+		return fmt.Sprintf("offsets %d to %d, after the newest snapshot: a node's directory may hold earlier records", h.From, last)
 	default:
 		return fmt.Sprintf("offsets %d to %d, after a snapshot: earlier records were deleted", h.From, last)
 	}
@@ -205,27 +225,40 @@ func (c Change) text() string {
 }
 
 func (e *Event) writeJSON(out *bufio.Writer) {
-	type change struct {
-		Path string          `json:"path"`
-		From json.RawMessage `json:"from"`
-		To   json.RawMessage `json:"to"`
-	}
 	line := struct {
-		Offset    int64    `json:"offset"`
-		Timestamp int64    `json:"timestamp"`
-		Epoch     int32    `json:"epoch"`
-		Type      string   `json:"type,omitempty"`
-		Cause     string   `json:"cause,omitempty"`
-		Changes   []change `json:"changes"`
-	}{e.Offset, e.TimestampMs, int32(e.Epoch), e.Record, e.Cause, []change{}}
-	for _, c := range e.Changes {
-		line.Changes = append(line.Changes, change{c.Path, raw(c.From), raw(c.To)})
-	}
-	encoder := json.NewEncoder(out)
+		Offset    int64        `json:"offset"`
+		Timestamp int64        `json:"timestamp"`
+		Epoch     int32        `json:"epoch"`
+		Type      string       `json:"type,omitempty"`
+		Cause     string       `json:"cause,omitempty"`
+		Changes   []jsonChange `json:"changes"`
+	}{e.Offset, e.TimestampMs, int32(e.Epoch), e.Record, e.Cause, jsonChanges(e.Changes)}
+	writeLine(out, line)
+}
+
+// writeLine writes a value as one line of JSON. Flush returns a write error.
+func writeLine(out *bufio.Writer, value any) {
+	var line bytes.Buffer
+	encoder := json.NewEncoder(&line)
 	encoder.SetEscapeHTML(false)
-	if err := encoder.Encode(line); err != nil {
-		panic(fmt.Sprintf("inspect: cannot encode an event: %v", err))
+	if err := encoder.Encode(value); err != nil {
+		panic(fmt.Sprintf("inspect: cannot encode %T: %v", value, err))
 	}
+	_, _ = line.WriteTo(out)
+}
+
+type jsonChange struct {
+	Path string          `json:"path"`
+	From json.RawMessage `json:"from"`
+	To   json.RawMessage `json:"to"`
+}
+
+func jsonChanges(changes []Change) []jsonChange {
+	list := make([]jsonChange, len(changes))
+	for i, c := range changes {
+		list[i] = jsonChange{c.Path, raw(c.From), raw(c.To)}
+	}
+	return list
 }
 
 // raw is a value of a Change, nil for none.

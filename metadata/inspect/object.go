@@ -75,19 +75,23 @@ func ParseObject(kind, name string) (Object, error) {
 
 func (o Object) String() string { return termsafe.Line(strings.TrimSpace(o.kind + " " + o.name)) }
 
-// touchedBy tells whether a record says something about the object; names are
-// those of the topics there are and were.
-func (o Object) touchedBy(rec record.Record, names map[protocol.UUID]string) bool {
+// topicNames holds the names of current and deleted topics.
+type topicNames map[protocol.UUID]string
+
+func (n topicNames) of(id protocol.UUID) string { return n[id] }
+
+// touchedBy reports whether a record is about the object.
+func (o Object) touchedBy(rec record.Record, topicName func(protocol.UUID) string) bool {
 	switch r := rec.(type) {
 	case *record.Topic:
 		return o.kind == "topic" && r.Name == o.tp.Topic
 	case *record.RemoveTopic:
-		name := names[r.TopicID]
+		name := topicName(r.TopicID)
 		return o.tp.Topic == name && name != "" || o.resource == metadata.Resource{Type: metadata.ResourceTopic, Name: name}
 	case *record.Partition:
-		return o.holds(names[r.TopicID], r.PartitionID)
+		return o.holds(topicName(r.TopicID), r.PartitionID)
 	case *record.PartitionChange:
-		return o.holds(names[r.TopicID], r.PartitionID)
+		return o.holds(topicName(r.TopicID), r.PartitionID)
 	case *record.ClearELR:
 		return o.tp.Topic != "" && (r.TopicName == "" || r.TopicName == o.tp.Topic)
 	case *record.Config:

@@ -6,16 +6,22 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"reflect"
 	"slices"
 	"strings"
 
 	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/metadata/record"
 )
 
 // Show prints an image, or the part of it at a path, as an indented tree or as
 // one JSON object.
 func Show(w io.Writer, img *metadata.Image, path string, opts Options) error {
-	node, ok := tree(img, opts).Find(path)
+	root := tree(img, opts)
+	if opts.NoDigest {
+		root.child("image").remove("digest")
+	}
+	node, ok := root.Find(path)
 	if !ok {
 		return fmt.Errorf("there is no %s at offset %d", path, img.Offset())
 	}
@@ -79,11 +85,29 @@ type Change struct {
 // Diff returns what differs between two images, by path. Where they stand, and
 // the epochs of brokers, count like everything else that records say.
 func Diff(from, to *metadata.Image) []Change {
-	before, after := Tree(from), Tree(to)
-	before.remove("image")
-	after.remove("image")
-	return diff(before, after)
+	return diff(stateTree(from, sharedWith(to)), stateTree(to, sharedWith(from)))
 }
+
+// sharedWith returns a test for the partitions that another image has too. They are most of
+// a large cluster's state, and a diff need not format them.
+func sharedWith(other *metadata.Image) func(*record.Partition) bool {
+	return func(r *record.Partition) bool {
+		t, ok := other.TopicByID(r.TopicID)
+		if !ok {
+			return false
+		}
+		p, ok := t.Partition(r.PartitionID)
+		return ok && reflect.DeepEqual(p.Record(t.ID), r)
+	}
+}
+
+// Settings returns all values of an image except those of partitions, as changes from nothing.
+func Settings(img *metadata.Image) []Change {
+	return diff(&Node{}, stateTree(img, func(*record.Partition) bool { return true }))
+}
+
+// Text returns the two values for display. An absent one is empty.
+func (c Change) Text() (from, to string) { return plain(c.From), plain(c.To) }
 
 func diff(from, to *Node) []Change {
 	before, after := from.values(), to.values()
@@ -104,12 +128,18 @@ func diff(from, to *Node) []Change {
 
 // comparePaths orders by name, numbers by value.
 func comparePaths(a, b string) int {
-	return slices.CompareFunc(strings.Split(a, "/"), strings.Split(b, "/"), func(a, b string) int {
-		if isNumber(a) && isNumber(b) {
-			return cmp.Or(cmp.Compare(len(a), len(b)), strings.Compare(a, b))
+	for a != b {
+		nameA, restA, _ := strings.Cut(a, "/")
+		nameB, restB, _ := strings.Cut(b, "/")
+		if nameA != nameB {
+			if isNumber(nameA) && isNumber(nameB) && len(nameA) != len(nameB) {
+				return cmp.Compare(len(nameA), len(nameB))
+			}
+			return strings.Compare(nameA, nameB)
 		}
-		return strings.Compare(a, b)
-	})
+		a, b = restA, restB
+	}
+	return 0
 }
 
 func isNumber(s string) bool { return s != "" && strings.Trim(s, "0123456789") == "" }
@@ -126,5 +156,24 @@ func ShowDiff(w io.Writer, from, to *metadata.Image) error {
 			fmt.Fprintf(out, "+%s: %s\n", c.Path, plain(c.To))
 		}
 	}
+	return out.Flush()
+}
+
+// ShowDiffJSON prints what differs as one JSON object. An absent value is null.
+func ShowDiffJSON(w io.Writer, from, to *metadata.Image) error {
+	type position struct {
+		Offset    int64 `json:"offset"`
+		Epoch     int32 `json:"epoch"`
+		Timestamp int64 `json:"timestamp"`
+	}
+	of := func(img *metadata.Image) position {
+		return position{img.Offset(), int32(img.Epoch()), img.TimestampMs()}
+	}
+	out := bufio.NewWriter(w)
+	writeLine(out, struct {
+		From    position     `json:"from"`
+		To      position     `json:"to"`
+		Changes []jsonChange `json:"changes"`
+	}{of(from), of(to), jsonChanges(Diff(from, to))})
 	return out.Flush()
 }

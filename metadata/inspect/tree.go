@@ -92,14 +92,27 @@ func tree(img *metadata.Image, opts Options) *Node {
 		text, _ := json.Marshal(f.value) // numbers and a text always marshal
 		head.child(f.name).Value = string(text)
 	}
+	root.placeAll(img, opts, func(*record.Partition) bool { return false })
+	return root
+}
+
+// stateTree is Tree without the section "image", and without the partitions to omit.
+func stateTree(img *metadata.Image, omit func(*record.Partition) bool) *Node {
+	root := &Node{}
+	root.placeAll(img, Options{}, omit)
+	return root
+}
+
+func (n *Node) placeAll(img *metadata.Image, opts Options, omit func(*record.Partition) bool) {
 	topics := map[string]string{} // by id
 	for rec := range img.Records() {
 		if t, ok := rec.(*record.Topic); ok {
 			topics[t.TopicID.String()] = t.Name
 		}
-		root.placeWith(opts, rec, topics)
+		if p, ok := rec.(*record.Partition); !ok || !omit(p) {
+			n.placeWith(opts, rec, topics)
+		}
 	}
-	return root
 }
 
 // place puts what a record says where it belongs, without its secrets.

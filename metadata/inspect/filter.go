@@ -1,0 +1,91 @@
+package inspect
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/klamm/klamm/metadata/record"
+	"github.com/klamm/klamm/protocol"
+)
+
+// Filter selects records for DumpMatching. The zero value selects all.
+type Filter struct {
+	// Types are names such as PARTITION_CHANGE_RECORD or partition-change.
+	Types     []string
+	SkipNoOps bool
+	// Topic selects the records of a topic, its partitions and its configs.
+	Topic string
+	// From and To are inclusive offsets of the log. With either, checkpoints are left out,
+	// because their records have no offsets in the log.
+	From, To *int64
+}
+
+func (f *Filter) selectsAll() bool {
+	return len(f.Types) == 0 && !f.SkipNoOps && f.Topic == "" && f.From == nil && f.To == nil
+}
+
+// matcher applies a Filter to the records of all files, in order.
+type matcher struct {
+	Filter
+	names     topicNames
+	types     map[string]bool // that have occurred
+	topicSeen bool
+}
+
+func newMatcher(f Filter) *matcher {
+	m := &matcher{Filter: f, names: topicNames{}, types: map[string]bool{}}
+	m.Types = nil
+	for _, name := range f.Types {
+		m.Types = append(m.Types, shortType(name))
+	}
+	return m
+}
+
+var typeSeparators = strings.NewReplacer("_", "", "-", "")
+
+// shortType makes the spellings of a record type equal.
+func shortType(name string) string {
+	return strings.TrimSuffix(strings.ToLower(typeSeparators.Replace(name)), "record")
+}
+
+func typeName(e record.Entry) string {
+	if e.Control != nil {
+		return record.ControlName(e.Control)
+	}
+	return record.Name(e.Record)
+}
+
+func (m *matcher) matches(e record.Entry, inCheckpoint bool) bool {
+	m.types[typeName(e)] = true
+	if t, ok := e.Record.(*record.Topic); ok {
+		m.names[t.TopicID] = t.Name
+		m.topicSeen = m.topicSeen || t.Name == m.Topic
+	}
+	_, noOp := e.Record.(*record.NoOp)
+	switch {
+	case noOp && m.SkipNoOps,
+		len(m.Types) > 0 && !slices.Contains(m.Types, shortType(typeName(e))),
+		m.From != nil && (inCheckpoint || e.Offset < *m.From),
+		m.To != nil && (inCheckpoint || e.Offset > *m.To):
+		return false
+	}
+	return m.Topic == "" || Object{kind: "topic", tp: protocol.TopicPartition{Topic: m.Topic}}.touchedBy(e.Record, m.names.of)
+}
+
+// unused reports the names in the filter that never occurred, which may be mistyped.
+func (m *matcher) unused() error {
+	var errs []error
+	seen := slices.Sorted(maps.Keys(m.types))
+	for _, wanted := range m.Types {
+		if !slices.ContainsFunc(seen, func(name string) bool { return shortType(name) == wanted }) {
+			errs = append(errs, fmt.Errorf("no record has the type %q; the types in these files are %s", wanted, strings.Join(seen, ", ")))
+		}
+	}
+	if m.Topic != "" && !m.topicSeen {
+		errs = append(errs, fmt.Errorf("no record creates the topic %q; check the name, and give the whole directory so that its ID can be found", m.Topic))
+	}
+	return errors.Join(errs...)
+}

@@ -1,0 +1,119 @@
+package inspect
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"github.com/klamm/klamm/metadata/record"
+	"github.com/klamm/klamm/metadata/snapshot"
+	"github.com/klamm/klamm/protocol/batch"
+	"github.com/klamm/klamm/storage/vfs"
+)
+
+// Source is a metadata log with its checkpoints, in files or on a running node. An error
+// that matches fs.ErrNotExist means that the node has removed something since Extent.
+type Source interface {
+	// String names the source in errors.
+	String() string
+	// Extent says what the source holds now. It is called before the other methods.
+	Extent() (Extent, error)
+	// ReadCheckpoint passes the records of a checkpoint to each.
+	ReadCheckpoint(id snapshot.ID, each func(record.Record) error) (snapshot.Header, error)
+	// ReadLog passes batches to each, from the one that holds the offset or an earlier one,
+	// up to the end of the log. A batch is valid only during the call.
+	ReadLog(from int64, each func(batch.Batch) error) error
+}
+
+// Extent describes the contents of a Source.
+type Extent struct {
+	ClusterID string // "" if unknown
+	// Start is the first offset of the log, or -1 if there are only checkpoints.
+	Start int64
+	// Checkpoints are sorted, oldest first. NewestOnly is set if the node may have
+	// older ones that it does not offer.
+	Checkpoints []snapshot.ID
+	NewestOnly  bool
+}
+
+// Files returns the source at a path: a directory as Dump takes it, a checkpoint, or the
+// first segment.
+func Files(path string) Source { return &files{path: path} }
+
+type files struct {
+	path     string
+	dir      string
+	segments []string
+}
+
+func (f *files) String() string { return f.path }
+
+func (f *files) Extent() (Extent, error) {
+	all, err := filesOf(f.path)
+	if err != nil {
+		return Extent{}, err
+	}
+	extent := Extent{Start: -1}
+	f.dir, f.segments = filepath.Dir(all[0]), nil
+	for _, file := range all {
+		if id, ok := snapshot.ParseFileName(filepath.Base(file)); ok {
+			extent.Checkpoints = append(extent.Checkpoints, id)
+		} else {
+			f.segments = append(f.segments, file)
+		}
+	}
+	if len(f.segments) > 0 {
+		extent.Start = baseOf(f.segments[0])
+	}
+	return extent, nil
+}
+
+func (f *files) ReadCheckpoint(id snapshot.ID, each func(record.Record) error) (snapshot.Header, error) {
+	return snapshot.Read(vfs.OS(), f.dir, id, each)
+}
+
+func (f *files) ReadLog(from int64, each func(batch.Batch) error) error {
+	for i, file := range f.segments {
+		last := i+1 == len(f.segments)
+		if !last && baseOf(f.segments[i+1]) <= from {
+			continue
+		}
+		if err := readSegment(file, last, each); err != nil {
+			return fmt.Errorf("%s: %w", file, err)
+		}
+	}
+	return nil
+}
+
+// readSegment accepts a partly written batch at the end of the last segment.
+func readSegment(path string, last bool, each func(batch.Batch) error) error {
+	f, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	s := record.NewScanner(bufio.NewReaderSize(f, 64<<10))
+	for {
+		b, err := s.Next()
+		if err == io.EOF || errors.Is(err, batch.ErrIncomplete) && last {
+			return nil
+		}
+		if err == nil {
+			err = each(b)
+		}
+		if err != nil {
+			return fmt.Errorf("position %d: %w", s.Position(), err)
+		}
+	}
+}
+
+// baseOf returns the offset in a segment's name, or 0 if the name has none.
+func baseOf(path string) int64 {
+	base, _ := strconv.ParseInt(strings.TrimSuffix(filepath.Base(path), ".log"), 10, 64)
+	return base
+}
