@@ -34,6 +34,8 @@ type APIConfig struct {
 	TokenSecretKey string
 	// KRaftVersion returns the finalized kraft.version; nil = 0.
 	KRaftVersion func() int16
+	// MetadataLog, if set, lets clients read the broker's copy of the metadata log.
+	MetadataLog *brokerapi.MetadataLog
 	// Data are the APIs about records (Produce, Fetch, ListOffsets), and Groups
 	// those of the coordinators.
 	Data, Groups []server.API
@@ -60,6 +62,10 @@ func (b *Broker) APIs(cfg APIConfig) []server.API {
 	if cfg.Shares != nil {
 		admin.Shares = cfg.Shares.service
 	}
-	apis := append([]server.API{api.ApiVersions(env), api.DescribeCluster(env), api.DescribeACLs(env), api.DescribeConfigs(env)}, admin.APIs()...)
+	describeCluster := api.DescribeCluster(env)
+	if cfg.MetadataLog != nil {
+		describeCluster = cfg.MetadataLog.Extend(describeCluster)
+	}
+	apis := append([]server.API{api.ApiVersions(env), describeCluster, api.DescribeACLs(env), api.DescribeConfigs(env)}, admin.APIs()...)
 	return append(append(apis, cfg.Data...), cfg.Groups...)
 }

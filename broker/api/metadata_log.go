@@ -1,0 +1,216 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"path/filepath"
+
+	"github.com/rs/zerolog"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/auth"
+	"github.com/klamm/klamm/internal/metadatapage"
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/metadata/feature"
+	"github.com/klamm/klamm/metadata/record"
+	"github.com/klamm/klamm/metadata/snapshot"
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/batch"
+	"github.com/klamm/klamm/protocol/server"
+	"github.com/klamm/klamm/storage"
+	"github.com/klamm/klamm/storage/vfs"
+)
+
+// maxMetadataPageBytes limits what one request reads of the metadata log or of a checkpoint.
+// A larger batch is sent alone.
+const maxMetadataPageBytes = 1 << 20
+
+// MetadataLog serves the broker's copy of the metadata log to clients, without its secrets.
+// Package metadatapage describes the requests.
+type MetadataLog struct {
+	Records *storage.Log
+	// Committed returns the offset after the last record that is known to be committed.
+	Committed func() int64
+	// FS and Dir hold the checkpoints.
+	FS  vfs.FS
+	Dir string
+	// Log must limit repeated errors, because clients can cause them.
+	Log zerolog.Logger
+}
+
+// Extend returns DescribeCluster with pages added to the responses that ask for one.
+func (m *MetadataLog) Extend(describeCluster server.API) server.API {
+	describe := describeCluster.Handle
+	describeCluster.Handle = func(ctx context.Context, req *server.Request) server.Answer {
+		asked, err := metadatapage.ReadRequest(&req.Body.(*kmsg.DescribeClusterRequest).UnknownTags)
+		answer := describe(ctx, req)
+		resp := answer.Response.(*kmsg.DescribeClusterResponse)
+		if asked == nil || resp.ErrorCode != 0 {
+			return answer
+		}
+		var page *metadatapage.Page
+		if err != nil {
+			err = protocol.Errorf(protocol.ErrInvalidRequest, "invalid request for the metadata log")
+		} else if page, err = m.page(req, asked); err == nil {
+			page.Attach(&resp.UnknownTags)
+			return answer
+		}
+		if !isExpected(err) {
+			m.Log.Error().Err(err).Msg("cannot read the metadata log for a client")
+			err = protocol.Errorf(protocol.ErrKafkaStorageError, "the broker cannot read its metadata log; see its log for the reason")
+		}
+		resp.ErrorCode, resp.ErrorMessage = int16(protocol.CodeOf(err)), protocol.MessageOf(err)
+		return answer
+	}
+	return describeCluster
+}
+
+func isExpected(err error) bool {
+	switch protocol.CodeOf(err) {
+	case protocol.ErrInvalidRequest, protocol.ErrClusterAuthorizationFailed, protocol.ErrOffsetOutOfRange, protocol.ErrSnapshotNotFound:
+		return true
+	}
+	return false
+}
+
+func (m *MetadataLog) page(req *server.Request, asked *metadatapage.Request) (*metadatapage.Page, error) {
+	if !mayDescribe(req, kmsg.ACLResourceTypeCluster, auth.ClusterName) ||
+		!mayDescribe(req, kmsg.ACLResourceTypeTopic, "*") || !mayDescribe(req, kmsg.ACLResourceTypeGroup, "*") {
+		return nil, errMetadataLogDenied
+	}
+	if asked.Offset == nil {
+		return m.extent()
+	}
+	page := &metadatapage.Page{}
+	add := func(b batch.Batch) error {
+		b, err := visibleBatch(req, b)
+		page.Batches = append(page.Batches, b...)
+		return err
+	}
+	if c := asked.Checkpoint; c != nil {
+		return page, m.readCheckpoint(snapshot.ID{Offset: c.Offset, Epoch: protocol.ControllerEpoch(c.Epoch)}, *asked.Offset, add)
+	}
+	return page, m.readLog(*asked.Offset, add)
+}
+
+var errMetadataLogDenied = protocol.Errorf(protocol.ErrClusterAuthorizationFailed, "reading the metadata log needs %s", metadatapage.Permissions)
+
+func mayDescribe(req *server.Request, kind kmsg.ACLResourceType, name string) bool {
+	return req.Authorize(kmsg.ACLOperationDescribe, kind, name) && req.Authorize(kmsg.ACLOperationDescribeConfigs, kind, name)
+}
+
+// maySee applies the ACLs of a single topic or group, which the check of the name * misses.
+func maySee(req *server.Request, rec record.Record) bool {
+	switch r := rec.(type) {
+	case *record.Topic:
+		return mayDescribe(req, kmsg.ACLResourceTypeTopic, r.Name)
+	case *record.Config:
+		return (r.ResourceType != metadata.ResourceTopic || mayDescribe(req, kmsg.ACLResourceTypeTopic, r.ResourceName)) &&
+			(r.ResourceType != metadata.ResourceGroup || mayDescribe(req, kmsg.ACLResourceTypeGroup, r.ResourceName))
+	}
+	return true
+}
+
+// visibleBatch returns a batch without its secrets. A record that cannot be decoded might
+// hold some, and is an error.
+func visibleBatch(req *server.Request, b batch.Batch) (batch.Batch, error) {
+	redacted := map[int64]record.Record{} // by offset
+	err := record.Each(b, func(e record.Entry) error {
+		if !maySee(req, e.Record) {
+			return errMetadataLogDenied
+		}
+		if hidden := metadata.Redacted(e.Record); hidden != e.Record {
+			redacted[e.Offset] = hidden
+		}
+		return nil
+	})
+	if err != nil || len(redacted) == 0 {
+		return b, err
+	}
+	out := batch.NewBuilder(batch.Options{BaseOffset: b.BaseOffset(), LeaderEpoch: b.LeaderEpoch()})
+	err = b.Each(func(r batch.Record) error {
+		if hidden, ok := redacted[b.BaseOffset()+int64(r.OffsetDelta)]; ok {
+			r.Value = record.AppendFrame(nil, hidden, feature.Latest)
+		}
+		out.Append(r)
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return out.Build()
+}
+
+func (m *MetadataLog) extent() (*metadatapage.Page, error) {
+	ids, err := snapshot.Checkpoints(m.FS, m.Dir)
+	page := &metadatapage.Page{Start: m.Records.LogStartOffset(), End: m.Committed()}
+	for _, id := range ids {
+		page.Checkpoints = append(page.Checkpoints, metadatapage.Checkpoint{Offset: id.Offset, Epoch: int32(id.Epoch)})
+	}
+	return page, err
+}
+
+func (m *MetadataLog) readLog(offset int64, each func(batch.Batch) error) error {
+	slice, err := m.Records.Read(offset, maxMetadataPageBytes, m.Committed(), true)
+	if err != nil {
+		return err
+	}
+	defer slice.Release()
+	batches, err := slice.Bytes()
+	if err != nil {
+		return err
+	}
+	_, err = batch.Whole(batches, each)
+	return err
+}
+
+func (m *MetadataLog) readCheckpoint(id snapshot.ID, offset int64, each func(batch.Batch) error) error {
+	f, err := m.FS.Open(filepath.Join(m.Dir, id.FileName()))
+	if errors.Is(err, fs.ErrNotExist) {
+		return protocol.ErrSnapshotNotFound
+	}
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	size, err := f.Size()
+	if err != nil {
+		return err
+	}
+	position, err := findBatch(f, size, offset)
+	if err != nil {
+		return fmt.Errorf("%s: %w", id.FileName(), err)
+	}
+	for s := record.NewScanner(io.NewSectionReader(f, position, size-position)); ; {
+		b, err := s.Next()
+		if err == io.EOF || err == nil && s.Position() > 0 && s.Position()+int64(len(b)) > maxMetadataPageBytes {
+			return nil
+		}
+		if err == nil {
+			err = each(b)
+		}
+		if err != nil {
+			return fmt.Errorf("%s: position %d: %w", id.FileName(), position+s.Position(), err)
+		}
+	}
+}
+
+// findBatch returns the position of the batch that holds an offset, or the file's size.
+// Clients name offsets, because a position inside a batch could expose it unredacted.
+func findBatch(f io.ReaderAt, size, offset int64) (position int64, _ error) {
+	header := make(batch.Batch, batch.HeaderSize)
+	for position < size {
+		if n, err := f.ReadAt(header, position); n < len(header) {
+			return 0, fmt.Errorf("position %d: %w", position, err)
+		}
+		length, err := batch.PeekSize(header)
+		if err != nil || header.NextOffset() > offset {
+			return position, err
+		}
+		position += int64(length)
+	}
+	return size, nil
+}
