@@ -1,9 +1,7 @@
 package main
 
 import (
-	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"strings"
 
@@ -20,21 +18,39 @@ func newMetadataCommand() *cobra.Command {
 
 func newDumpCommand() *cobra.Command {
 	var options inspect.Options
+	var filter inspect.Filter
+	var from, to int64
 	cmd := &cobra.Command{
 		Use:   "dump DIR|FILE",
 		Short: "Print the records of a metadata log or a snapshot",
 		Long: `Print every record of a metadata segment (.log), a snapshot (.checkpoint), or all
-of them in a log directory or in the directory of the metadata log.
+of them in a log directory or in the directory of the metadata log. A record must
+pass all given filters. --from and --to leave out snapshots.
 
 The command only reads, so the node may be running. It also reads Kafka's files.`,
-		Example: `  klamm metadata dump /var/lib/klamm
+		Example: `  klamm metadata dump --skip-no-ops /var/lib/klamm
+  klamm metadata dump --topic orders --type partition-change --from 1200 /var/lib/klamm
   klamm metadata dump --json 00000000000000000000.log | jq .`,
 		Args: oneArg("directory or file"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return inspect.Dump(cmd.OutOrStdout(), args[0], options)
+			if cmd.Flags().Changed("from") {
+				filter.From = &from
+			}
+			if cmd.Flags().Changed("to") {
+				filter.To = &to
+			}
+			if from < 0 || filter.To != nil && to < from {
+				return usagef("--from and --to must be offsets with 0 <= from <= to, got %d and %d", from, to)
+			}
+			return inspect.DumpMatching(cmd.OutOrStdout(), args[0], options, filter)
 		},
 	}
 	cmd.Flags().BoolVar(&options.JSON, "json", false, "print one JSON object per record")
+	cmd.Flags().StringSliceVar(&filter.Types, "type", nil, "only records of these types, such as TOPIC_RECORD or partition-change")
+	cmd.Flags().BoolVar(&filter.SkipNoOps, "skip-no-ops", false, "leave out the records of type NO_OP_RECORD")
+	cmd.Flags().StringVar(&filter.Topic, "topic", "", "only the records of this topic, its partitions and its configs")
+	cmd.Flags().Int64Var(&from, "from", 0, "the first offset to print")
+	cmd.Flags().Int64Var(&to, "to", 0, "the last offset to print")
 	addSecretsFlag(cmd, &options.Secrets)
 	return cmd
 }
@@ -44,146 +60,188 @@ func addSecretsFlag(cmd *cobra.Command, value *bool) {
 }
 
 func newShowCommand() *cobra.Command {
-	var options inspect.Options
-	var moment string
+	var flags metadataFlags
+	var secrets bool
 	cmd := &cobra.Command{
-		Use:   "show DIR|FILE [PATH]",
+		Use:   "show [DIR|FILE] [PATH]",
 		Short: "Print the cluster's state",
 		Long: `Print the cluster metadata, now or at an earlier offset or time. PATH selects a
-part, such as topics/orders/partitions/0. A snapshot file alone is enough.
-
-The command only reads, so the node may be running. It also reads Kafka's files.`,
-		Example: `  klamm metadata show /var/lib/klamm topics
+part, such as topics/orders/partitions/0. A snapshot file alone is enough.` + sourceHelp,
+		Example: `  klamm metadata show -b localhost:9092 --at 5m topics/orders
+  klamm metadata show /var/lib/klamm topics
   klamm metadata show --at 2026-01-31T12:00:00Z --json /var/lib/klamm`,
-		Args: func(cmd *cobra.Command, args []string) error {
-			if len(args) < 1 || len(args) > 2 {
-				return usagef("%s takes a directory or file and an optional path, not %d arguments; see %s --help", cmd.CommandPath(), len(args), cmd.CommandPath())
-			}
-			return nil
-		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			img, err := loadMetadata(args[0], moment)
+			files, rest, err := cutDirectory(cmd, args, len(args) == 1 && (inspect.IsPath(args[0]) || args[0] == "/" && namesCluster(cmd)))
+			fromBroker := files == nil && len(flags.controllers) == 0
+			switch {
+			case err != nil:
+				return err
+			case len(rest) > 1, len(args) == 0 && !namesCluster(cmd) && os.Getenv(serverVariable) == "":
+				return usagef("%s takes a directory or file, or -b, and an optional path; see %[1]s --help", cmd.CommandPath())
+			case secrets && fromBroker:
+				return usagef("--show-secrets needs a directory or --bootstrap-controller, because brokers never send secrets")
+			}
+			img, err := readMetadata(cmd, &flags, files, inspect.ReadImage)
 			if err != nil {
 				return err
 			}
-			path := ""
-			if len(args) > 1 {
-				path = args[1]
-			}
-			return inspect.Show(cmd.OutOrStdout(), img, path, options)
+			return inspect.Show(cmd.OutOrStdout(), img, strings.Join(rest, ""), inspect.Options{JSON: flags.asJSON, Secrets: secrets, NoDigest: fromBroker})
 		},
 	}
-	cmd.Flags().StringVar(&moment, "at", "", "OFFSET or TIME (2006-01-02T15:04:05Z): use the state at that point")
-	cmd.Flags().BoolVar(&options.JSON, "json", false, "print one JSON object")
-	addSecretsFlag(cmd, &options.Secrets)
+	flags.register(cmd, "print one JSON object")
+	addMomentFlag(cmd, &flags.moment, "use the state at that point")
+	addSecretsFlag(cmd, &secrets)
 	return cmd
 }
 
 func newDiffCommand() *cobra.Command {
-	return &cobra.Command{
-		Use:   "diff FROM TO",
+	var flags metadataFlags
+	cmd := &cobra.Command{
+		Use:   "diff FROM [TO]",
 		Short: "Compare two states of the cluster metadata",
 		Long: `Print every value that differs between two states. Each is a directory or file,
-optionally followed by @OFFSET or @TIME.`,
-		Example: `  klamm metadata diff /var/lib/klamm@1200 /var/lib/klamm
+optionally followed by @OFFSET, @TIME or @DURATION. A state that starts with @ is the
+cluster's, and TO then defaults to @now.` + sourceHelp,
+		Example: `  klamm metadata diff -b localhost:9092 @10m
+  klamm metadata diff -b localhost:9092 @1200 @1300
+  klamm metadata diff /var/lib/klamm@1200 /var/lib/klamm
   klamm metadata diff /backup/00000000000000001200-0000000003.checkpoint /var/lib/klamm`,
-		Args: func(cmd *cobra.Command, args []string) error {
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			if len(args) == 1 && strings.HasPrefix(args[0], "@") {
+				args = append(args, "@now")
+			}
 			if len(args) != 2 {
 				return usagef("%s takes two states, not %d; see %s --help", cmd.CommandPath(), len(args), cmd.CommandPath())
 			}
-			return nil
-		},
-		RunE: func(cmd *cobra.Command, args []string) error {
+			if namesCluster(cmd) && !strings.HasPrefix(args[0], "@") && !strings.HasPrefix(args[1], "@") {
+				return usagef("%s was given a cluster, but neither state is the cluster's; write @%s for an offset or a time", cmd.CommandPath(), args[0])
+			}
 			var images [2]*metadata.Image
 			for i, arg := range args {
-				path, moment := arg, ""
-				if _, err := os.Stat(arg); errors.Is(err, fs.ErrNotExist) {
-					if at := strings.LastIndexByte(arg, '@'); at > 0 {
-						path, moment = arg[:at], arg[at+1:]
-					}
-				}
-				var err error
-				if images[i], err = loadMetadata(path, moment); err != nil {
+				var files inspect.Source
+				files, flags.moment = cutMoment(arg)
+				if images[i], err = readMetadata(cmd, &flags, files, inspect.ReadImage); err != nil {
 					return err
 				}
+			}
+			if flags.asJSON {
+				return inspect.ShowDiffJSON(cmd.OutOrStdout(), images[0], images[1])
 			}
 			return inspect.ShowDiff(cmd.OutOrStdout(), images[0], images[1])
 		},
 	}
-}
-
-func newHistoryCommand() *cobra.Command {
-	var options inspect.Options
-	var moment string
-	cmd := &cobra.Command{
-		Use:   "history DIR|FILE KIND [NAME]",
-		Short: "Print every change of one object and its cause",
-		Long: `Print every retained record about one object, with its offset, time, epoch, cause
-and effect. The kind is topic, partition (NAME is TOPIC/N), broker, config (NAME is
-topics/orders, brokers/1, or brokers for the cluster default), acl (an ID, or all),
-user, feature, quota, token, controller or voters. Only klamm's controllers record
-causes. That of an administrative change names the client's principal and address.`,
-		Example: `  klamm metadata history /var/lib/klamm partition orders/0
-  klamm metadata history --json /var/lib/klamm broker 3`,
-		Args: func(cmd *cobra.Command, args []string) error {
-			if len(args) < 2 || len(args) > 3 {
-				return usagef("%s takes a directory or file, a kind and a name, not %d; see %s --help", cmd.CommandPath(), len(args), cmd.CommandPath())
-			}
-			return nil
-		},
-		RunE: func(cmd *cobra.Command, args []string) error {
-			object, err := inspect.ParseObject(args[1], strings.Join(args[2:], ""))
-			if err != nil {
-				return usageError{err}
-			}
-			at, err := parseMoment(moment)
-			if err != nil {
-				return err
-			}
-			history, err := inspect.LoadHistory(args[0], at, object)
-			if err != nil {
-				return err
-			}
-			return inspect.ShowHistory(cmd.OutOrStdout(), history, object, options)
-		},
-	}
-	cmd.Flags().StringVar(&moment, "at", "", "OFFSET or TIME (2006-01-02T15:04:05Z): end the history at that point")
-	cmd.Flags().BoolVar(&options.JSON, "json", false, "print one JSON object per record")
+	flags.register(cmd, "print one JSON object")
 	return cmd
 }
 
-func newExplainCommand() *cobra.Command {
-	var moment string
+// cutMoment splits PATH@MOMENT. The source is nil if there is no path.
+func cutMoment(state string) (_ inspect.Source, moment string) {
+	switch at := strings.LastIndexByte(state, '@'); {
+	case at < 0 || pathExists(state):
+		return inspect.Files(state), ""
+	case at == 0:
+		return nil, state[1:]
+	default:
+		return inspect.Files(state[:at]), state[at+1:]
+	}
+}
+
+func newHistoryCommand() *cobra.Command {
+	var flags metadataFlags
 	cmd := &cobra.Command{
-		Use:   "explain DIR|FILE TOPIC/PARTITION",
-		Short: "Explain the state of a partition",
-		Long: `Show a partition's leader and ISR, when and why they last changed, and which
-brokers must be started if the partition is offline.`,
-		Example: `  klamm metadata explain /var/lib/klamm orders/0`,
-		Args: func(cmd *cobra.Command, args []string) error {
-			if len(args) != 2 {
-				return usagef("%s takes a directory or file and a partition, not %d; see %s --help", cmd.CommandPath(), len(args), cmd.CommandPath())
-			}
-			return nil
-		},
+		Use:   "history [DIR|FILE] PATH | KIND [NAME]",
+		Short: "Print every change of one object and its cause",
+		Long: `Print every retained record about one object, with its offset, time, epoch, cause
+and effect. Only klamm's controllers record causes. That of an administrative change
+names the client's principal and address.
+
+PATH is as in klamm metadata show: topics/orders, topics/orders/partitions/0,
+brokers/1, controllers/1, configs/topics/orders, acls, features, quotas or tokens;
+or it is users/NAME or voters. The same objects can be named by a kind and a name, as
+in "topic orders", "partition orders/0" and "config brokers".` + sourceHelp,
+		Example: `  klamm metadata history -b localhost:9092 topics/orders
+  klamm metadata history /var/lib/klamm topics/orders/partitions/0
+  klamm metadata history --json /var/lib/klamm brokers/3`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			partition, err := inspect.ParseObject("partition", args[1])
-			if err != nil {
-				return usageError{err}
-			}
-			at, err := parseMoment(moment)
+			_, notObject := parseObject(cmd, args)
+			files, rest, err := cutDirectory(cmd, args, notObject == nil)
 			if err != nil {
 				return err
 			}
-			return inspect.Explain(cmd.OutOrStdout(), args[0], at, partition)
+			object, err := parseObject(cmd, rest)
+			if err != nil && len(args) == 1 && !pathExists(args[0]) {
+				err = notObject
+			}
+			if err != nil {
+				return usageError{err}
+			}
+			history, err := readMetadata(cmd, &flags, files, func(src inspect.Source, at inspect.At) (*inspect.History, error) {
+				return inspect.ReadHistory(src, at, object)
+			})
+			if err != nil {
+				return err
+			}
+			return inspect.ShowHistory(cmd.OutOrStdout(), history, object, inspect.Options{JSON: flags.asJSON})
 		},
 	}
-	cmd.Flags().StringVar(&moment, "at", "", "OFFSET or TIME (2006-01-02T15:04:05Z): use the state at that point")
+	flags.register(cmd, "print one JSON object per record")
+	addMomentFlag(cmd, &flags.moment, "end the history at that point")
+	return cmd
+}
+
+// parseObject reads a path, or a kind and an optional name.
+func parseObject(cmd *cobra.Command, args []string) (inspect.Object, error) {
+	switch {
+	case len(args) == 1 && (inspect.IsPath(args[0]) || strings.Contains(args[0], "/")):
+		return inspect.ParsePath(args[0])
+	case len(args) == 1 || len(args) == 2:
+		return inspect.ParseObject(args[0], strings.Join(args[1:], ""))
+	}
+	return inspect.Object{}, fmt.Errorf("%s takes a path such as topics/orders, or a kind and a name, after an optional directory; see %[1]s --help", cmd.CommandPath())
+}
+
+func newExplainCommand() *cobra.Command {
+	var flags metadataFlags
+	cmd := &cobra.Command{
+		Use:   "explain [DIR|FILE] TOPIC[/PARTITION]",
+		Short: "Explain the state of a topic or a partition",
+		Long: `Show a partition's leader and ISR, when and why they last changed, and which
+brokers must be started if the partition is offline. For a topic, do so for every
+partition. Paths such as topics/orders/partitions/0 work too.` + sourceHelp,
+		Example: `  klamm metadata explain -b localhost:9092 orders
+  klamm metadata explain --at 5m /var/lib/klamm orders/0`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			// One argument that is also a relative path is still a topic.
+			var files inspect.Source
+			if len(args) == 2 && !namesCluster(cmd) {
+				files, args = inspect.Files(args[0]), args[1:]
+			}
+			if len(args) != 1 {
+				return usagef("%s takes a topic or a partition, and either a directory or a cluster; see %[1]s --help", cmd.CommandPath())
+			}
+			candidates, err := inspect.ParseTopicOrPartition(args[0])
+			if err != nil {
+				return usageError{err}
+			}
+			explanation, err := readMetadata(cmd, &flags, files, func(src inspect.Source, at inspect.At) (*inspect.Explanation, error) {
+				return inspect.ReadExplanation(src, at, candidates...)
+			})
+			if err != nil {
+				return err
+			}
+			if flags.asJSON {
+				return writeJSON(cmd.OutOrStdout(), explanation)
+			}
+			return explanation.Print(cmd.OutOrStdout())
+		},
+	}
+	flags.register(cmd, "print one JSON object")
+	addMomentFlag(cmd, &flags.moment, "use the state at that point")
 	return cmd
 }
 
 func newDigestCommand() *cobra.Command {
-	var moment string
+	var flags metadataFlags
 	cmd := &cobra.Command{
 		Use:   "digest DIR|FILE",
 		Short: "Print a hash of the cluster's state",
@@ -193,34 +251,18 @@ with a snapshot.`,
 		Example: `  klamm metadata digest --at 1200 /var/lib/klamm`,
 		Args:    oneArg("directory or file"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			img, err := loadMetadata(args[0], moment)
+			img, err := readMetadata(cmd, &flags, inspect.Files(args[0]), inspect.ReadImage)
 			if err != nil {
 				return err
+			}
+			if flags.asJSON {
+				return writeJSON(cmd.OutOrStdout(), map[string]any{"offset": img.Offset(), "epoch": img.Epoch(), "digest": img.Digest()})
 			}
 			_, err = fmt.Fprintf(cmd.OutOrStdout(), "offset %d epoch %d digest %s\n", img.Offset(), img.Epoch(), img.Digest())
 			return err
 		},
 	}
-	cmd.Flags().StringVar(&moment, "at", "", "OFFSET or TIME (2006-01-02T15:04:05Z): use the state at that point")
+	cmd.Flags().BoolVar(&flags.asJSON, "json", false, "print one JSON object")
+	addMomentFlag(cmd, &flags.moment, "use the state at that point")
 	return cmd
-}
-
-// loadMetadata reads the state at a moment, "" for the newest.
-func loadMetadata(path, moment string) (*metadata.Image, error) {
-	at, err := parseMoment(moment)
-	if err != nil {
-		return nil, err
-	}
-	return inspect.Load(path, at)
-}
-
-func parseMoment(text string) (inspect.At, error) {
-	if text == "" {
-		return inspect.At{}, nil
-	}
-	at, err := inspect.ParseAt(text)
-	if err != nil {
-		return at, usageError{err}
-	}
-	return at, nil
 }

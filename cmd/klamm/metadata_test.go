@@ -1,0 +1,77 @@
+package main
+
+import (
+	"strings"
+	"testing"
+)
+
+// The variable names a closed port, so that an attempt to reach a cluster shows in the error.
+func TestMetadataArguments(t *testing.T) {
+	t.Setenv(serverVariable, "localhost:1")
+	const cluster = "reading the metadata log from localhost:1"
+	for _, test := range []struct {
+		args      string
+		code      int
+		want, not string // substrings, separated by |
+	}{
+		{"history DIR topics/orders", 0, "topic orders, offsets 0|TOPIC_RECORD", ""},
+		{"history DIR topics/orders/partitions/0", 0, "partition orders-0,", ""},
+		{"history DIR /topics/orders/0", 0, "partition orders-0,", ""},
+		{"history DIR configs/topics/orders", 0, "cleanup.policy: compact", ""},
+		{"history DIR brokers/1", 0, "REGISTER_BROKER_RECORD", ""},
+		{"history DIR features", 0, "metadata.version", ""},
+		{"history DIR topics/orders/topicId", 2, "neither a topic nor a partition", ""},
+		{"explain DIR orders", 0, "orders-0 is offline|orders-1 is offline|, since offset |orders has ", "since before"},
+		{"explain DIR topics/orders/partitions/1", 0, "orders-1 is offline", "orders-0"},
+		{"explain --json DIR orders/0", 0, `"topic": "orders"|"leader": -1|"isr": []|"explanation": [`, ""},
+		{"explain DIR odrers-0", 1, "no partition odrers-0 and no topic odrers-0", ""},
+		{"diff --json DIR@34 DIR@40", 0, `"from":{"offset":34,|{"path":"/configs/topics/orders/cleanup.policy","from":null,"to":"compact"}`, ""},
+		{"digest --json --at 163 DIR", 0, `"offset": 163|"digest": "`, ""},
+		{"show --at 876000h DIR", 1, "nothing that early", ""},
+		{"show --at now DIR image", 0, "digest", ""},
+
+		{"dump --skip-no-ops DIR", 0, "TOPIC_RECORD", "NO_OP_RECORD"},
+		{"dump --type partition-change,TOPIC_RECORD DIR", 0, "PARTITION_CHANGE_RECORD|TOPIC_RECORD|baseOffset", "CONFIG_RECORD|isControl: true"},
+		{"dump --json --topic orders DIR", 0, "CONFIG_RECORD|PARTITION_RECORD", "FEATURE_LEVEL_RECORD|NO_OP_RECORD"},
+		{"dump --json --from 3 --to 4 DIR", 0, `"offset":3,|"offset":4,`, `"offset":2,|"offset":5,|checkpoint`},
+		{"dump --type tpoic DIR", 1, `no record has the type "tpoic"|TOPIC_RECORD`, ""},
+		{"dump --topic odrers DIR", 1, `no record creates the topic "odrers"`, ""},
+		{"dump --from 5 --to 4 DIR", 2, "from <= to", ""},
+
+		// A mistyped directory is never taken for a question to the cluster.
+		{"show dta", 1, "dta: no such file", "localhost"},
+		{"show dta topics", 1, "dta: no such file", "localhost"},
+		{"show topics features", 1, "topics: no such file", "localhost"},
+		{"history dta acl", 1, "dta: no such file", "localhost"},
+		{"history broker topics/orders", 1, "broker: no such file", "localhost"},
+		{"explain dta orders", 1, "dta: no such file", "localhost"},
+		{"diff dta@1 dta", 1, "dta: no such file", "localhost"},
+
+		{"show topics", 1, cluster, ""},
+		{"show", 1, cluster, ""},
+		{"history topics/orders", 1, cluster, ""},
+		{"history topic orders", 1, cluster, ""},
+		{"explain orders", 1, cluster, ""},
+		{"diff @5m", 1, cluster, ""},
+		{"history topix/orders", 2, "not an object", ""},
+		{"show -b localhost:1 DIR", 2, "not both", ""},
+		{"history -b localhost:1 DIR acl", 2, "not both", ""},
+		{"diff -b localhost:1 10 20", 2, "write @10", ""},
+		{"show -b localhost:1 --show-secrets", 2, "brokers never send secrets", ""},
+	} {
+		code, out, errs := klamm(strings.Fields("metadata " + strings.ReplaceAll(test.args, "DIR", "../../metadata/record/testdata/kafka"))...)
+		if code != test.code {
+			t.Errorf("%s: exit code %d, want %d: %s", test.args, code, test.code, errs)
+		}
+		for want := range strings.SplitSeq(test.want, "|") {
+			if !strings.Contains(out+errs, want) {
+				t.Errorf("%s: %q is missing in\n%.2000s%s", test.args, want, out, errs)
+			}
+		}
+		for not := range strings.SplitSeq(test.not, "|") {
+			if not != "" && strings.Contains(out+errs, not) {
+				t.Errorf("%s: %q appears in\n%.2000s%s", test.args, not, out, errs)
+			}
+		}
+	}
+}
