@@ -1,0 +1,212 @@
+package balance
+
+import (
+	"fmt"
+	"math"
+	"slices"
+)
+
+// Broker is a broker that has replicas, or may get some.
+type Broker struct {
+	ID      int32
+	Rack    string
+	Accepts bool // new replicas
+	Leaving bool
+}
+
+// Partition is a partition and its replicas, the preferred leader first. Every replica is on
+// one of the brokers.
+type Partition struct {
+	Topic    string
+	Index    int32
+	Replicas []int32
+}
+
+// host is a broker and what it holds.
+type host struct {
+	Broker
+	replicas, leaders int
+	byTopic           map[string]int
+}
+
+type cluster struct {
+	hosts      map[int32]*host
+	targets    []*host // those that accept replicas, in the order given
+	partitions []Partition
+}
+
+func newCluster(brokers []Broker, partitions []Partition) *cluster {
+	c := &cluster{hosts: make(map[int32]*host), partitions: slices.Clone(partitions)}
+	for _, b := range brokers {
+		c.hosts[b.ID] = &host{Broker: b, byTopic: make(map[string]int)}
+		if b.Accepts && !b.Leaving {
+			c.targets = append(c.targets, c.hosts[b.ID])
+		}
+	}
+	for i, p := range partitions {
+		c.partitions[i].Replicas = slices.Clone(p.Replicas)
+		c.count(p, 1)
+	}
+	return c
+}
+
+// count adds a partition to its brokers' totals, or with -1 removes it.
+func (c *cluster) count(p Partition, n int) {
+	c.hosts[p.Replicas[0]].leaders += n
+	for _, id := range p.Replicas {
+		c.hosts[id].replicas += n
+		c.hosts[id].byTopic[p.Topic] += n
+	}
+}
+
+// move replaces one replica, keeping its place in the list.
+func (c *cluster) move(p Partition, from, to *host) {
+	c.count(p, -1)
+	p.Replicas[slices.Index(p.Replicas, from.ID)] = to.ID
+	c.count(p, 1)
+}
+
+// sharing counts the replicas in a rack, other than the one that would move and those that
+// are leaving.
+func (c *cluster) sharing(p Partition, moving *host, rack string) (n int) {
+	for _, id := range p.Replicas {
+		if h := c.hosts[id]; h != moving && h.Rack == rack && !h.Leaving {
+			n++
+		}
+	}
+	return n
+}
+
+// bestTarget returns the broker for a replica that must move, or nil if all have one. It
+// prefers the emptiest rack, and then the emptiest broker.
+func (c *cluster) bestTarget(p Partition, from *host) (best *host) {
+	rank := func(h *host) []int { return []int{c.sharing(p, from, h.Rack), h.replicas, h.byTopic[p.Topic]} }
+	for _, h := range c.targets {
+		if !slices.Contains(p.Replicas, h.ID) && (best == nil || slices.Compare(rank(h), rank(best)) < 0) {
+			best = h
+		}
+	}
+	return best
+}
+
+// Drain returns the partitions without replicas on leaving brokers.
+func Drain(brokers []Broker, partitions []Partition) ([]Partition, error) {
+	c := newCluster(brokers, partitions)
+	for _, p := range c.partitions {
+		for _, id := range p.Replicas {
+			if from := c.hosts[id]; from.Leaving {
+				to := c.bestTarget(p, from)
+				if to == nil {
+					return nil, fmt.Errorf("%s-%d has %d replicas, and no other broker can take the one on broker %d; add a broker first", p.Topic, p.Index, len(p.Replicas), id)
+				}
+				c.move(p, from, to)
+			}
+		}
+	}
+	return c.partitions, nil
+}
+
+// Rebalance returns the partitions spread evenly over racks and brokers. Brokers that accept
+// no replicas keep theirs.
+func Rebalance(brokers []Broker, partitions []Partition) []Partition {
+	c := newCluster(brokers, partitions)
+	if len(c.targets) > 0 {
+		c.spreadRacks()
+		c.evenReplicas()
+		c.evenLeaders()
+	}
+	return c.partitions
+}
+
+func (c *cluster) spreadRacks() {
+	for _, p := range c.partitions {
+		for range p.Replicas {
+			var from, to *host
+			for _, id := range p.Replicas {
+				h := c.hosts[id]
+				if !h.Accepts || c.sharing(p, h, h.Rack) == 0 || from != nil && h.replicas <= from.replicas {
+					continue
+				}
+				if best := c.bestTarget(p, h); best != nil && c.sharing(p, h, best.Rack) < c.sharing(p, h, h.Rack) {
+					from, to = h, best
+				}
+			}
+			if from == nil {
+				break
+			}
+			c.move(p, from, to)
+		}
+	}
+}
+
+func (c *cluster) evenReplicas() {
+	total := 0
+	for _, h := range c.targets {
+		total += h.replicas
+	}
+	low, high := total/len(c.targets), (total+len(c.targets)-1)/len(c.targets)
+	// A move from a surplus to a deficit mends both, so those come first. The last kind
+	// is for racks that keep their brokers from reaching the average.
+	for _, wanted := range []func(from, to int) bool{
+		func(from, to int) bool { return from > high && to < low },
+		func(from, to int) bool { return from > high && to < high || from > low && to < low },
+		func(from, to int) bool { return from > to+1 },
+	} {
+		for _, topicSkew := range []int{2, 1, math.MinInt} {
+			c.sweep(func(p Partition) bool { return c.moveOne(p, wanted, topicSkew) })
+		}
+	}
+}
+
+// sweep applies a step to all partitions until it changes none.
+func (c *cluster) sweep(step func(Partition) (changed bool)) {
+	for changed := true; changed; {
+		changed = false
+		for _, p := range c.partitions {
+			changed = step(p) || changed
+		}
+	}
+}
+
+// moveOne makes the wanted move of p that levels the most, if its source has at least
+// topicSkew more replicas of the topic than its target.
+func (c *cluster) moveOne(p Partition, wanted func(from, to int) bool, topicSkew int) bool {
+	var from, to *host
+	for _, id := range p.Replicas {
+		source := c.hosts[id]
+		if !source.Accepts || !wanted(source.replicas, 0) {
+			continue
+		}
+		for _, target := range c.targets {
+			if wanted(source.replicas, target.replicas) &&
+				(from == nil || source.replicas-target.replicas > from.replicas-to.replicas) &&
+				source.byTopic[p.Topic]-target.byTopic[p.Topic] >= topicSkew && !slices.Contains(p.Replicas, target.ID) &&
+				c.sharing(p, source, target.Rack) <= c.sharing(p, source, source.Rack) {
+				from, to = source, target
+			}
+		}
+	}
+	if from != nil {
+		c.move(p, from, to)
+	}
+	return from != nil
+}
+
+// evenLeaders reorders replicas while that brings two brokers' leader counts closer.
+func (c *cluster) evenLeaders() {
+	c.sweep(func(p Partition) bool {
+		best := 0
+		for i, id := range p.Replicas {
+			if h := c.hosts[id]; h.Accepts && h.leaders < c.hosts[p.Replicas[best]].leaders {
+				best = i
+			}
+		}
+		if c.hosts[p.Replicas[0]].leaders-c.hosts[p.Replicas[best]].leaders < 2 {
+			return false
+		}
+		c.count(p, -1)
+		p.Replicas[0], p.Replicas[best] = p.Replicas[best], p.Replicas[0]
+		c.count(p, 1)
+		return true
+	})
+}
