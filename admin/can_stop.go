@@ -12,7 +12,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/klamm/klamm/internal/wait"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
 )
@@ -90,16 +89,8 @@ func (c *Client) CanStop(ctx context.Context, nodes ...int32) (*StopCheck, error
 // AwaitCanStop repeats CanStop until it is safe or the limit has passed, and returns the
 // last result.
 func (c *Client) AwaitCanStop(ctx context.Context, limit time.Duration, nodes ...int32) (*StopCheck, error) {
-	deadline := time.Now().Add(limit)
-	for {
-		check, err := c.CanStop(ctx, nodes...)
-		if err != nil || check.Safe || time.Now().After(deadline) {
-			return check, err
-		}
-		if wait.Sleep(ctx, time.Second); ctx.Err() != nil {
-			return nil, ctx.Err()
-		}
-	}
+	return repeat(ctx, limit, func() (*StopCheck, error) { return c.CanStop(ctx, nodes...) },
+		func(check *StopCheck, err error) bool { return err != nil || check.Safe })
 }
 
 func voters(ctx context.Context, conn *client.Conn) (*Quorum, error) {

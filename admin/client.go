@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/internal/dial"
+	"github.com/klamm/klamm/internal/wait"
 	"github.com/klamm/klamm/protocol/client"
 )
 
@@ -140,6 +141,19 @@ func (c *Client) run(ctx context.Context, do func(context.Context) error) error 
 		return fmt.Errorf("no response within %v; check the cluster with klamm cluster health: %w", c.cfg.Timeout, err)
 	}
 	return convert(err, "")
+}
+
+// repeat makes a check until it is done or the limit has passed, and returns its last result.
+func repeat[T any](ctx context.Context, limit time.Duration, check func() (T, error), done func(T, error) bool) (T, error) {
+	for deadline := time.Now().Add(limit); ; {
+		result, err := check()
+		if done(result, err) || !time.Now().Before(deadline) {
+			return result, err
+		}
+		if !wait.Sleep(ctx, progressInterval) {
+			return result, ctx.Err()
+		}
+	}
 }
 
 // noticeDelay is how long an operation waits before OnDelay is called.

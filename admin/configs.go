@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/protocol"
@@ -135,7 +136,11 @@ func (c *Client) describeConfigs(ctx context.Context, resources []ConfigResource
 			}
 			entries := []ConfigEntry{}
 			for _, e := range described.Configs {
-				entries = append(entries, ConfigEntry{Name: e.Name, Value: e.Value, Source: e.Source.String(), Sensitive: e.IsSensitive})
+				source := e.Source.String()
+				if e.Source == kmsg.ConfigSourceGroupConfig {
+					source = "DYNAMIC_GROUP_CONFIG" // kmsg has a name of its own
+				}
+				entries = append(entries, ConfigEntry{Name: e.Name, Value: e.Value, Source: source, Sensitive: e.IsSensitive})
 			}
 			slices.SortFunc(entries, func(a, b ConfigEntry) int { return strings.Compare(a.Name, b.Name) })
 			all[r] = entries
@@ -153,8 +158,37 @@ func (c *Client) AlterConfigs(ctx context.Context, r ConfigResource, changes Con
 		if err := c.checkBroker(ctx, r); err != nil {
 			return err
 		}
+		if err := c.checkConfigNames(ctx, r, changes); err != nil {
+			return err
+		}
 		return c.alterConfigs(ctx, map[ConfigResource]ConfigChanges{r: changes})
 	})
+}
+
+// checkConfigNames refuses the misspelt names that brokers would accept without effect: any
+// in a deletion, and any of a broker. It passes what it is not allowed to look up.
+func (c *Client) checkConfigNames(ctx context.Context, r ConfigResource, changes ConfigChanges) error {
+	known, err := c.configs(ctx, r)
+	if r.Type == kmsg.ConfigResourceTypeBroker && err == nil && r.Name == "" {
+		var brokers kadm.BrokerDetails
+		if brokers, err = c.adm.ListBrokers(ctx); len(brokers) > 0 {
+			var all []ConfigEntry // the default lists only what is set
+			all, err = c.configs(ctx, BrokerResource(brokers[0].NodeID))
+			known = append(known, all...)
+		}
+	}
+	if err != nil {
+		return nil
+	}
+	for _, name := range slices.Sorted(maps.Keys(changes)) {
+		// Brokers do not list these until they are set.
+		unlisted := strings.HasPrefix(name, "listener.name.") || strings.Contains(name, ".throttled.rate") || name == "replica.alter.log.dirs.io.max.bytes.per.second"
+		if !unlisted && !slices.ContainsFunc(known, func(e ConfigEntry) bool { return e.Name == name }) &&
+			(changes[name] == nil || r.Type == kmsg.ConfigResourceTypeBroker) {
+			return fmt.Errorf("%s has no config %q; klamm config describe --all lists the configs", r, name)
+		}
+	}
+	return nil
 }
 
 func (c *Client) alterConfigs(ctx context.Context, changes map[ConfigResource]ConfigChanges) error {

@@ -31,7 +31,7 @@ func (c *Client) with(ctx context.Context, do func(context.Context, *client.Conn
 		var errs []error
 		for _, address := range slices.Concat(c.cfg.Servers, c.cfg.Controllers) {
 			err := c.withOne(ctx, address, do)
-			if _, final := errors.AsType[finalError](err); err == nil || final {
+			if err == nil || isFinal(err) {
 				return err
 			}
 			errs = append(errs, fmt.Errorf("%s: %w", address, connectionAdvice(err)))
@@ -64,6 +64,11 @@ func connectionAdvice(err error) error {
 type finalError struct{ error }
 
 func (e finalError) Unwrap() error { return e.error }
+
+func isFinal(err error) bool {
+	_, final := errors.AsType[finalError](err)
+	return final
+}
 
 func (c *Client) withOne(ctx context.Context, address string, do func(context.Context, *client.Conn) error) error {
 	conn, err := c.dial(ctx, address)

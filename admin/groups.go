@@ -54,6 +54,8 @@ type Group struct {
 	Lag int64 `json:"lag"`
 	// Problems say why parts of the description are missing.
 	Problems []string `json:"problems"`
+
+	incomplete error // why members or offsets are missing
 }
 
 // GroupMember is a member of a group.
@@ -132,8 +134,8 @@ func (c *Client) describeGroups(ctx context.Context, summaries []GroupSummary) [
 		g := &states[i]
 		g.Group, g.partitions = &Group{GroupSummary: summary, Members: []GroupMember{}}, make(map[topicIndex]*GroupPartition)
 		running.Go(func() error {
-			g.missing.add("members", c.describeMembers(ctx, g.Group))
-			g.missing.add("offsets", c.fetchOffsets(ctx, g))
+			g.incomplete = cmp.Or(c.describeMembers(ctx, g.Group), c.fetchOffsets(ctx, g))
+			g.missing.add("members or offsets", g.incomplete)
 			slices.SortFunc(g.Members, func(a, b GroupMember) int { return strings.Compare(a.ID, b.ID) })
 			for _, m := range g.Members {
 				for topic, indexes := range m.Assignment {

@@ -64,6 +64,13 @@ func (c *Client) Health(ctx context.Context) (*Health, error) {
 	})
 }
 
+// AwaitHealth repeats Health until the cluster is healthy or the limit has passed, and returns
+// the last result. It outlasts an outage, but not a refused login.
+func (c *Client) AwaitHealth(ctx context.Context, limit time.Duration) (*Health, error) {
+	return repeat(ctx, limit, func() (*Health, error) { return c.Health(ctx) },
+		func(h *Health, err error) bool { return isFinal(err) || err == nil && h.Healthy })
+}
+
 func (h *Health) problemf(format string, args ...any) {
 	h.Problems = append(h.Problems, fmt.Sprintf(format, args...))
 }

@@ -2,11 +2,13 @@ package admin
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"sync/atomic"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
@@ -40,10 +42,13 @@ func (c *Client) Produce(ctx context.Context, o ProduceOptions, records <-chan R
 	defer fail(nil)
 	var acknowledged atomic.Int64
 	done := func(_ *kgo.Record, err error) {
-		if err != nil {
-			fail(err)
-		} else {
+		switch {
+		case err == nil:
 			acknowledged.Add(1)
+		case errors.Is(err, kerr.ClusterAuthorizationFailed): // InitProducerId accepts Write on any topic
+			fail(convert(kerr.TopicAuthorizationFailed, "the principal may not write to any topic"))
+		default:
+			fail(err)
 		}
 	}
 	for open := true; open && ctx.Err() == nil; {

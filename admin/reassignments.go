@@ -229,12 +229,6 @@ func (s *Reassignments) replicaSizes(ctx context.Context, conn *client.Conn, id 
 	return sizes, nil
 }
 
-// The rates of a broker.
-const (
-	leaderRate   = "leader.replication.throttled.rate"
-	followerRate = "follower.replication.throttled.rate"
-)
-
 func throttleOf(ctx context.Context, conn *client.Conn, id int32) (Throttle, error) {
 	out := Throttle{Broker: id, Leader: -1, Follower: -1}
 	req := kmsg.NewPtrDescribeConfigsRequest()

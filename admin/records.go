@@ -136,7 +136,7 @@ func (r *reader) next(ctx context.Context, s *span) ([]*kgo.Record, error) {
 	for {
 		records, err := r.fetch(ctx, s)
 		code, refused := errors.AsType[*kerr.Error](err)
-		if _, final := errors.AsType[finalError](err); err == nil || final || refused && !code.Retriable {
+		if err == nil || isFinal(err) || refused && !code.Retriable {
 			return records, err
 		}
 		if r.topic = (topicMetadata{}); !wait.Sleep(ctx, retryPause) {

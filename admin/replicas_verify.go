@@ -143,8 +143,7 @@ func (v *verification) ask(ctx context.Context, b *replicaHost, try func(context
 	defer cancel()
 	for {
 		err := v.once(ctx, b, try)
-		var final finalError
-		if err == nil || errors.As(err, &final) {
+		if err == nil || isFinal(err) {
 			return err
 		}
 		select {

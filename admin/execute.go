@@ -1,0 +1,247 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/internal/wait"
+	"github.com/klamm/klamm/protocol"
+)
+
+// Execution says how a plan is carried out.
+type Execution struct {
+	// Throttle limits each broker's traffic for new replicas, in bytes per second and
+	// direction. With 0, no throttle is set or removed.
+	Throttle int64
+	// OnProgress, if set, is called about twice a second.
+	OnProgress func(Progress)
+}
+
+// Progress is how far a plan has come.
+type Progress struct {
+	Moves int   // that are complete
+	Bytes int64 // of the plan's bytes
+	// Waiting says what holds up the rest, if that is known.
+	Waiting string
+}
+
+// Outcome is the result of a plan that was carried out.
+type Outcome struct {
+	// Unregistered are the leaving brokers that were down, and are now gone. Running are
+	// those that are empty, and can be stopped.
+	Unregistered []int32 `json:"unregistered"`
+	Running      []int32 `json:"running"`
+	// Warnings are steps that failed, or were left out, without harm to the data.
+	Warnings []string `json:"warnings"`
+}
+
+const progressInterval = 500 * time.Millisecond
+
+// movesPerWave limits the reassignments that run at once. A topic's list of throttled
+// replicas must fit a config value of 32,767 bytes.
+const movesPerWave = 500
+
+// Execute starts a plan's reassignments, waits for them, elects the preferred leaders and
+// removes the throttle. The client's timeout applies to each step, not to the wait.
+//
+// If ctx ends, the reassignments go on under their throttle. Executing a new plan then
+// completes the rest.
+func (c *Client) Execute(ctx context.Context, plan *Plan, how Execution) (*Outcome, error) {
+	out := &Outcome{Unregistered: []int32{}, Running: []int32{}, Warnings: []string{}}
+	c.cordon(ctx, plan, out)
+	moves := slices.Clone(plan.Moves)
+	slices.SortStableFunc(moves, func(a, b Move) int { return boolInt(b.InProgress) - boolInt(a.InProgress) })
+	var done Progress
+	for wave := range slices.Chunk(moves, movesPerWave) {
+		err := c.run(ctx, func(ctx context.Context) error { return c.start(ctx, wave, how.Throttle) })
+		if err == nil {
+			done, err = c.await(ctx, wave, done, how.OnProgress)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("%w\nReassignments that have started continue. Run the command again to complete the plan and remove the throttle", err)
+		}
+	}
+	return out, c.run(ctx, func(ctx context.Context) error { return c.complete(ctx, plan, how.Throttle, out) })
+}
+
+// cordon keeps new topics off the leaving brokers (KIP-1066, from Kafka 4.3).
+func (c *Client) cordon(ctx context.Context, plan *Plan, out *Outcome) {
+	for _, b := range plan.Brokers {
+		if b.Accepts && slices.Contains(plan.Leaving, b.ID) {
+			if err := c.AlterConfigs(ctx, BrokerResource(b.ID), ConfigChanges{"cordoned.log.dirs": new("*")}); err != nil {
+				out.Warnings = append(out.Warnings, fmt.Sprintf("broker %d is not cordoned, so it gets replicas of new topics until it is unregistered: %v", b.ID, err))
+			}
+		}
+	}
+}
+
+// start throttles and starts the moves, unless their partitions have changed.
+func (c *Client) start(ctx context.Context, moves []Move, rate int64) error {
+	l, err := c.stableLayout(ctx)
+	if err != nil {
+		return err
+	}
+	for _, m := range moves {
+		if now := l.replicas(m.key()); !slices.Equal(now, m.base) {
+			return fmt.Errorf("the replicas of %s changed from %v to %v after the plan was made", m.key(), m.base, now)
+		}
+	}
+	if rate > 0 {
+		if err := c.setThrottle(ctx, l, moves, rate); err != nil {
+			return err
+		}
+	}
+	return c.reassign(ctx, moves)
+}
+
+func (c *Client) reassign(ctx context.Context, moves []Move) error {
+	var req kadm.AlterPartitionAssignmentsReq
+	for _, m := range moves {
+		if !slices.Equal(m.To, m.base) {
+			req.Assign(m.Topic, m.Partition, m.To)
+		}
+	}
+	results, err := c.adm.AlterPartitionAssignments(kadm.ForbidAlterRf(ctx), req)
+	for _, r := range results.Sorted() {
+		err = cmp.Or(err, about("partition", topicIndex{r.Topic, r.Partition}.String(), convert(r.Err, r.ErrMessage)))
+	}
+	return convert(err, "")
+}
+
+// await returns once none of the moves is in progress, and adds them to done. It outlasts an outage.
+func (c *Client) await(ctx context.Context, moves []Move, done Progress, report func(Progress)) (Progress, error) {
+	for progress := done; ; {
+		status, err := c.Reassignments(ctx)
+		if isFinal(err) {
+			return done, err
+		}
+		if err == nil {
+			progress = done.add(moves, status)
+		} else {
+			progress.Waiting = err.Error()
+		}
+		if report != nil && ctx.Err() == nil {
+			report(progress)
+		}
+		if progress.Moves == done.Moves+len(moves) {
+			return progress, nil
+		}
+		if !wait.Sleep(ctx, progressInterval) {
+			return done, errors.New("interrupted")
+		}
+	}
+}
+
+// add returns the progress with that of further moves.
+func (progress Progress) add(moves []Move, status *Reassignments) Progress {
+	ongoing := make(map[topicIndex]Reassignment)
+	for _, r := range status.Partitions {
+		ongoing[r.key] = r
+	}
+	for _, m := range moves {
+		r, ok := ongoing[m.key()]
+		if !ok {
+			progress.Moves++
+			progress.Bytes += m.BytesToCopy()
+			continue
+		}
+		if r.Leader < 0 {
+			progress.Waiting = fmt.Sprintf("%s has no leader", r.key)
+		}
+		for _, replica := range r.Copies {
+			progress.Bytes += max(0, min(replica.Bytes, m.Bytes))
+			if replica.Away {
+				progress.Waiting = fmt.Sprintf("broker %d is down", replica.Broker)
+			}
+		}
+	}
+	return progress
+}
+
+func (c *Client) complete(ctx context.Context, plan *Plan, rate int64, out *Outcome) error {
+	l, err := c.stableLayout(ctx)
+	if err != nil {
+		return err
+	}
+	switch {
+	case rate == 0:
+	case len(l.moving) > 0:
+		out.Warnings = append(out.Warnings, "other reassignments are in progress, so the throttle stays; run the command again to remove it")
+	default:
+		if err := c.removeThrottle(ctx, l); err != nil {
+			return fmt.Errorf("remove the throttle: %w", err)
+		}
+	}
+	for _, m := range plan.Moves {
+		if now := l.replicas(m.key()); now != nil && !slices.Equal(now, m.To) {
+			return fmt.Errorf("%s is on brokers %v, not %v: its reassignment was cancelled or replaced; run the command again", m.key(), now, m.To)
+		}
+	}
+	if err := c.electPreferred(ctx, l, plan); err != nil {
+		out.Warnings = append(out.Warnings, fmt.Sprint("not all preferred leaders were elected: ", err))
+	}
+	return c.retire(ctx, l, plan.Leaving, out)
+}
+
+// electPreferred covers all partitions after a rebalance, because an interrupted run leaves
+// no trace of the moves that it has completed.
+func (c *Client) electPreferred(ctx context.Context, l *layout, plan *Plan) error {
+	var partitions kadm.TopicsSet
+	add := func(key topicIndex) {
+		if replicas := l.replicas(key); replicas != nil && l.leaders[key] != replicas[0] {
+			partitions.Add(key.topic, key.partition)
+		}
+	}
+	for _, m := range plan.Moves {
+		add(m.key())
+	}
+	for key := range l.leaders {
+		if len(plan.Leaving) == 0 {
+			add(key)
+		}
+	}
+	if len(partitions) == 0 {
+		return nil
+	}
+	results, err := c.adm.ElectLeaders(ctx, kadm.ElectPreferredReplica, partitions)
+	for _, topic := range results {
+		for _, r := range topic {
+			if !errors.Is(r.Err, kerr.ElectionNotNeeded) {
+				err = cmp.Or(err, about("partition", topicIndex{r.Topic, r.Partition}.String(), convert(r.Err, r.ErrMessage)))
+			}
+		}
+	}
+	return convert(err, "")
+}
+
+// retire checks that the leaving brokers are empty, and unregisters those that are down.
+func (c *Client) retire(ctx context.Context, l *layout, leaving []int32, out *Outcome) error {
+	for _, id := range leaving {
+		for _, p := range l.partitions {
+			if key := (topicIndex{p.Topic, p.Index}); slices.Contains(p.Replicas, id) || slices.Contains(l.moving[key].From, id) {
+				return fmt.Errorf("broker %d got a replica of %s after the plan was made; run the command again", id, key)
+			}
+		}
+		if l.isUp(id) {
+			out.Running = append(out.Running, id)
+			continue
+		}
+		resp, err := (&kmsg.UnregisterBrokerRequest{BrokerID: id}).RequestWith(ctx, c.kgo)
+		if err == nil && protocol.Error(resp.ErrorCode) != protocol.ErrBrokerIDNotRegistered {
+			err = refusal(protocol.Error(resp.ErrorCode), resp.ErrorMessage)
+		}
+		if err != nil {
+			return fmt.Errorf("unregister broker %d: %w", id, err)
+		}
+		out.Unregistered = append(out.Unregistered, id)
+	}
+	return nil
+}

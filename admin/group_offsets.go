@@ -1,0 +1,113 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/klamm/klamm/protocol"
+)
+
+// OffsetReset says where a group's offsets should move.
+type OffsetReset struct {
+	Group string
+	// Topics maps topics to their partitions, or to nil for all. Without topics, the reset
+	// covers the partitions in which the group has an offset.
+	Topics map[string][]int32
+	// To is the new position. If it is nil, the offsets move by Shift, which may be negative.
+	To    *Position
+	Shift int64
+}
+
+// OffsetPlan is what a reset will commit.
+type OffsetPlan struct {
+	Group   string         `json:"group"`
+	Type    string         `json:"type"`
+	Changes []OffsetChange `json:"changes"`
+}
+
+// OffsetChange is the reset of one partition. From is -1 if the group has no offset there.
+type OffsetChange struct {
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	From      int64  `json:"from"`
+	To        int64  `json:"to"`
+}
+
+// PlanOffsetReset computes a reset for a group without members, and changes nothing. An
+// offset outside a log becomes its nearest end. Given topics, the group need not exist yet.
+func (c *Client) PlanOffsetReset(ctx context.Context, r OffsetReset) (*OffsetPlan, error) {
+	g, err := c.Group(ctx, r.Group)
+	switch {
+	case errors.Is(err, protocol.ErrGroupIDNotFound) && len(r.Topics) > 0:
+		g = &Group{GroupSummary: GroupSummary{Type: ClassicGroup}}
+	case err != nil:
+		return nil, err
+	case g.incomplete != nil:
+		return nil, about("group", r.Group, g.incomplete)
+	case len(g.Members) > 0:
+		return nil, about("group", r.Group, refusal(protocol.ErrNonEmptyGroup, new(fmt.Sprintf("it is %s, with %d member(s)", g.State, len(g.Members)))))
+	}
+	committed, topics := make(map[topicIndex]int64), make(map[string][]int32)
+	for _, p := range g.Partitions {
+		if p.Offset >= 0 {
+			committed[topicIndex{p.Topic, p.Partition}] = p.Offset
+			topics[p.Topic] = append(topics[p.Topic], p.Partition)
+		}
+	}
+	if len(r.Topics) > 0 {
+		topics = r.Topics
+	} else if len(topics) == 0 {
+		return nil, fmt.Errorf("group %q has no offsets; name a topic with --topic", r.Group)
+	}
+	plan := &OffsetPlan{Group: r.Group, Type: g.Type}
+	for _, topic := range slices.Sorted(maps.Keys(topics)) {
+		spans, err := c.spans(ctx, Selection{Topic: topic, Partitions: topics[topic], From: *cmp.Or(r.To, new(Position))})
+		if err != nil {
+			return nil, err
+		}
+		for _, s := range spans {
+			key := topicIndex{topic, s.partition}
+			from, ok := committed[key]
+			switch {
+			case !ok && r.To == nil:
+				return nil, fmt.Errorf("group %q has no offset in %s to shift; give a position with --to", r.Group, key)
+			case !ok:
+				from = -1
+			case r.To == nil:
+				s.at = s.clamp(from + min(r.Shift, math.MaxInt64-from))
+			}
+			plan.Changes = append(plan.Changes, OffsetChange{Topic: topic, Partition: s.partition, From: from, To: s.at})
+		}
+	}
+	return plan, nil
+}
+
+// ResetOffsets commits a plan. The coordinator refuses it if a member has joined since.
+func (c *Client) ResetOffsets(ctx context.Context, plan *OffsetPlan) error {
+	var offsets kadm.Offsets
+	for _, change := range plan.Changes {
+		offsets.AddOffset(change.Topic, change.Partition, change.To, -1)
+	}
+	return c.run(ctx, func(ctx context.Context) error {
+		if plan.Type != ShareGroup {
+			err := c.adm.CommitAllOffsets(ctx, plan.Group, offsets)
+			if errors.Is(err, kerr.UnknownMemberID) {
+				err = refusal(protocol.ErrNonEmptyGroup, new("a member has joined"))
+			}
+			return about("group", plan.Group, err)
+		}
+		results, err := c.adm.AlterShareGroupOffsets(ctx, plan.Group, offsets)
+		for _, change := range plan.Changes {
+			err = cmp.Or(err, results[change.Topic][change.Partition])
+		}
+		return about("group", plan.Group, err)
+	})
+}

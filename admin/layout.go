@@ -1,0 +1,133 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/klamm/klamm/admin/internal/balance"
+	"github.com/klamm/klamm/internal/wait"
+	"github.com/klamm/klamm/protocol"
+)
+
+// layout is where the replicas are, or will be once the reassignments in progress are complete.
+type layout struct {
+	brokers    []Broker
+	partitions []balance.Partition // sorted
+	leaders    map[topicIndex]int32
+	moving     map[topicIndex]Reassignment
+}
+
+// readLayout combines the controller's reassignments with a broker's metadata, which may lag.
+func (c *Client) readLayout(ctx context.Context) (*layout, error) {
+	moves, err := listReassignments(ctx, c.kgo)
+	if err != nil {
+		return nil, err
+	}
+	l := &layout{leaders: make(map[topicIndex]int32), moving: make(map[topicIndex]Reassignment)}
+	for _, m := range moves {
+		l.moving[m.key] = m
+	}
+	if l.brokers, err = c.brokers(ctx); err != nil {
+		return nil, err
+	}
+	meta, err := c.metadata(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, t := range meta.Topics {
+		for _, p := range t.Partitions {
+			key := topicIndex{text(t.Topic), p.Partition}
+			if m, ok := l.moving[key]; ok {
+				p.Replicas = m.To
+			}
+			l.leaders[key] = p.Leader
+			l.partitions = append(l.partitions, balance.Partition{Topic: key.topic, Index: key.partition, Replicas: p.Replicas})
+		}
+	}
+	return l, nil
+}
+
+// stableLayout reads the layout until it is the same twice. A reassignment that starts or
+// ends during one read would look like a partition with more replicas.
+func (c *Client) stableLayout(ctx context.Context) (*layout, error) {
+	for last := (*layout)(nil); ; {
+		l, err := c.readLayout(ctx)
+		if err != nil || last != nil && reflect.DeepEqual(l.partitions, last.partitions) {
+			return l, err
+		}
+		if last = l; !wait.Sleep(ctx, retryPause) {
+			return nil, fmt.Errorf("the partitions keep changing: %w", ctx.Err())
+		}
+	}
+}
+
+// replicas returns those of a partition, or nil if it does not exist.
+func (l *layout) replicas(key topicIndex) []int32 {
+	i, ok := slices.BinarySearchFunc(l.partitions, key, func(p balance.Partition, key topicIndex) int {
+		return topicIndex{p.Topic, p.Index}.compare(key)
+	})
+	if !ok {
+		return nil
+	}
+	return l.partitions[i].Replicas
+}
+
+func (l *layout) isUp(id int32) bool {
+	return slices.ContainsFunc(l.brokers, func(b Broker) bool { return b.ID == id && !b.Fenced })
+}
+
+// hosts returns the registered brokers, and those that only partitions still name, by ID.
+func (l *layout) hosts() []Broker {
+	byID := make(map[int32]Broker)
+	for _, p := range l.partitions {
+		for _, id := range p.Replicas {
+			byID[id] = Broker{ID: id, Fenced: true}
+		}
+	}
+	for _, b := range l.brokers {
+		byID[b.ID] = b
+	}
+	return slices.SortedFunc(maps.Values(byID), func(a, b Broker) int { return cmp.Compare(a.ID, b.ID) })
+}
+
+// disks is what the log directories of the running brokers hold.
+type disks struct {
+	sizes   map[topicIndex]int64 // of each partition's largest replica
+	accepts map[int32]bool       // the broker is running, and has a directory that is online and not cordoned
+}
+
+func (c *Client) readDisks(ctx context.Context) (disks, error) {
+	d := disks{make(map[topicIndex]int64), make(map[int32]bool)}
+	described, err := c.adm.DescribeAllLogDirs(ctx, nil)
+	described.Each(func(dir kadm.DescribedLogDir) {
+		d.accepts[dir.Broker] = d.accepts[dir.Broker] || dir.Err == nil && !dir.IsCordoned
+		dir.Topics.Each(func(p kadm.DescribedLogDirPartition) {
+			key := topicIndex{p.Topic, p.Partition}
+			d.sizes[key] = max(d.sizes[key], p.Size)
+		})
+	})
+	return d, err
+}
+
+// checkSeesAll refuses to plan if the brokers hold a topic that the metadata hides.
+func (d disks) checkSeesAll(ctx context.Context, c *Client, l *layout) error {
+	hidden := make(map[string]bool)
+	for key := range d.sizes {
+		if l.replicas(key) == nil {
+			hidden[key.topic] = true
+		}
+	}
+	for topic := range hidden { // or just deleted
+		if _, err := c.topic(ctx, topic); errors.Is(err, protocol.ErrTopicAuthorizationFailed) {
+			return fmt.Errorf("a plan needs Describe on all topics: %w", err)
+		}
+	}
+	return nil
+}
