@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net/netip"
-	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -16,7 +15,7 @@ import (
 	"github.com/klamm/klamm/internal/termsafe"
 )
 
-func newACLCommand() *cobra.Command {
+func newACLExplainCommand() *cobra.Command {
 	var (
 		flags clusterFlags
 		node  configFlags
@@ -66,24 +65,19 @@ The exit code is 0 if the operation is allowed, and 1 if it is denied.`,
 	flags.registerControllers(explain)
 	node.register(explain)
 	explain.Flags().StringVar(&host, "host", "", "IP address of the client")
-	return group("acl", "Inspect access control lists", explain)
+	return explain
 }
 
 func parseACLQuestion(principal, operation, resource, host string) (q admin.ACLQuestion, err error) {
-	if q.Client.Principal = principal; !strings.Contains(principal, ":") {
-		return q, usagef("%q is not a principal; expected TYPE:NAME, such as User:alice", principal)
+	q.Client.Principal = principal
+	if err := checkPrincipal(principal); err != nil {
+		return q, err
 	}
-	if q.Operation, err = kmsg.ParseACLOperation(operation); err != nil || q.Operation <= kmsg.ACLOperationAll {
-		return q, usagef("%q is not an operation; expected read, write, create, delete, alter, describe, cluster-action, "+
-			"describe-configs, alter-configs, idempotent-write, create-tokens or describe-tokens", operation)
+	if q.Operation, err = parseACLOperation(operation, kmsg.ACLOperationRead); err != nil {
+		return q, err
 	}
-	kind, name, _ := strings.Cut(resource, ":")
-	q.Type, err = kmsg.ParseACLResourceType(kind)
-	if q.Name = name; q.Type == kmsg.ACLResourceTypeCluster {
-		q.Name = auth.ClusterName
-	}
-	if err != nil || q.Type == kmsg.ACLResourceTypeAny || q.Name == "" {
-		return q, usagef("%q is not a resource; expected cluster, or TYPE:NAME such as topic:orders", resource)
+	if q.Type, q.Name, err = parseACLResource(resource); err != nil {
+		return q, err
 	}
 	if q.Client.Address, err = netip.ParseAddr(host); err != nil && host != "" {
 		return q, usagef("--host %q is not an IP address; ACLs never match host names", host)

@@ -27,7 +27,7 @@ type clusterFlags struct {
 	servers, controllers []string
 	timeout              time.Duration
 	commandConfig        string
-	asJSON, yes          bool
+	asJSON, yes, dryRun  bool
 	wait                 bool // for an unreachable cluster, even without --timeout
 }
 

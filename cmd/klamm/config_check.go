@@ -13,7 +13,7 @@ import (
 	"github.com/klamm/klamm/config"
 )
 
-func newConfigCommand() *cobra.Command {
+func newConfigCheckCommand() *cobra.Command {
 	var flags configFlags
 	var strict bool
 	check := &cobra.Command{
@@ -25,6 +25,7 @@ JAAS configuration. The command opens no port and writes no file.
 "klamm storage info" checks the log directories.
 
 The exit code is 0 if the configuration is valid, and 2 if it is not.`,
+		Example: `  klamm config check server.properties`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case len(args) == 1 && flags.file == "":
@@ -53,7 +54,7 @@ The exit code is 0 if the configuration is valid, and 2 if it is not.`,
 	}
 	flags.register(check)
 	check.Flags().BoolVar(&strict, "strict", false, "treat warnings as errors")
-	return group("config", "Check a node's configuration", check)
+	return check
 }
 
 func printWarnings(out io.Writer, cfg *config.Config) {

@@ -9,10 +9,6 @@ import (
 	"github.com/klamm/klamm/admin"
 )
 
-func newGroupCommand() *cobra.Command {
-	return group("group", "Inspect consumer, share and streams groups", newGroupExplainCommand())
-}
-
 func newGroupExplainCommand() *cobra.Command {
 	var flags clusterFlags
 	cmd := &cobra.Command{
@@ -29,7 +25,7 @@ The command needs Describe on the group. It fails if the coordinator is a Kafka 
 an older klamm, which keep no history.`,
 		Example: `  klamm group explain billing -b localhost:9092
   klamm group explain billing -b localhost:9092 --json`,
-		Args: oneArg("group ID"),
+		Args: oneArg("group ID"), ValidArgsFunction: first(flags.completeGroups),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args[0]) > math.MaxInt16 {
 				return usagef("a group ID has at most %d bytes, not %d", math.MaxInt16, len(args[0]))

@@ -1,28 +1,10 @@
-// Command klamm runs a node, prepares its directories and reads its metadata.
+// Command klamm runs a node, prepares and inspects its directories, and operates a running
+// klamm or Kafka cluster. klamm --help lists the commands, and docs/cli.md describes them.
 //
-//	klamm server --dev                      a development node on localhost:9092
-//	klamm server FILE                       a node from a server.properties
-//	klamm config check FILE                 validate a configuration
-//	klamm storage format|info|random-uuid   directories and ids, and more of Kafka's storage tool
-//	klamm metadata dump|show|diff|history|explain|digest
-//	                                        what a metadata log or snapshot holds
-//	klamm metadata recover DIR...           a new quorum, where most controllers were lost
-//	klamm quorum status                     leader, voters and their lag
-//	klamm quorum add|remove|replace NODE    who votes
-//	klamm log dump FILE|DIR                 what a partition's files hold
-//	klamm log strays DIR...                 list or remove stray logs
-//	klamm fsck DIR                          check or repair the files of a stopped node
-//	klamm replicas verify TOPIC             whether all brokers hold the same
-//	klamm reassign status                   which partitions move, and how far they are
-//	klamm can-stop NODE...                  whether nodes can be stopped safely
-//	klamm txn list|describe|abort           open and hanging transactions
-//	klamm group explain GROUP               why a group rebalanced, and what it waits for
-//	klamm version
-//
-// Every subcommand is a file. They parse flags, build a config.Config and
-// call; what a node is lives in cmd/node. Only main exits: 0 after a clean
-// stop, 1 when something failed, 2 when the command line or the configuration
-// is wrong. fsck has further codes for what it finds.
+// The commands parse flags and print. Package admin has their logic, and cmd/node is the
+// node. Only main exits: with 0 after success or a clean shutdown, 1 when something failed,
+// and 2 when the command line or the configuration is wrong. fsck and can-stop have further
+// codes for what they find.
 package main
 
 import (
@@ -36,6 +18,7 @@ import (
 	"syscall"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/klamm/klamm/internal/termsafe"
 )
@@ -88,21 +71,55 @@ func (e usageError) Unwrap() error { return e.error }
 func usagef(format string, args ...any) error { return usageError{fmt.Errorf(format, args...)} }
 
 func newRootCommand() *cobra.Command {
-	root := &cobra.Command{
-		Use:           "klamm",
-		Short:         "A Kafka-compatible broker with Raft metadata",
-		SilenceUsage:  true,
-		SilenceErrors: true,
-		Args:          noArgs,
-		RunE:          func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
-	}
-	root.CompletionOptions.HiddenDefaultCmd = true
-	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
-		return usagef("%w; see %s --help", err, cmd.CommandPath())
-	})
+	root := group("klamm", "A Kafka-compatible broker with Raft metadata")
+	root.SilenceUsage, root.SilenceErrors = true, true
+	root.SetFlagErrorFunc(flagError)
 	root.SetHelpCommand(newHelpCommand())
-	root.AddCommand(newServerCommand(), newConfigCommand(), newStorageCommand(), newMetadataCommand(), newQuorumCommand(), newLogCommand(), newFsckCommand(), newReplicasCommand(), newReassignCommand(), newCanStopCommand(), newTxnCommand(), newGroupCommand(), newACLCommand(), newVersionCommand())
+	section := func(title string, commands ...*cobra.Command) {
+		root.AddGroup(&cobra.Group{ID: title, Title: title + ":"})
+		for _, cmd := range commands {
+			cmd.GroupID = title
+		}
+		root.AddCommand(commands...)
+	}
+	section("Use a cluster", newTopicCommand(), newGroupCommand(), newConfigCommand(), newACLCommand(), newUserCommand(), newQuotaCommand(), newTxnCommand())
+	section("Operate a cluster", newClusterCommand(), newBrokerCommand(), newQuorumCommand(), newFeatureCommand(), newMetadataCommand(),
+		newCanStopCommand(), newReassignCommand(), newReplicasCommand())
+	section("Run a node and inspect its files", newServerCommand(), newStorageCommand(), newLogCommand(), newFsckCommand())
+	root.AddCommand(newVersionCommand())
 	return root
+}
+
+// flagError suggests the command or flag that was probably meant.
+func flagError(cmd *cobra.Command, err error) error {
+	if args := cmd.Flags().Args(); cmd.HasSubCommands() && len(args) > 0 {
+		return unknownCommand(cmd, args)
+	}
+	if name, ok := strings.CutPrefix(err.Error(), "unknown flag: --"); ok {
+		// cobra suggests only commands, so each flag poses as one.
+		flags := &cobra.Command{SuggestionsMinimumDistance: suggestionDistance}
+		cmd.Flags().VisitAll(func(f *pflag.Flag) {
+			flags.AddCommand(&cobra.Command{Use: f.Name, Run: func(*cobra.Command, []string) {}})
+		})
+		if similar := flags.SuggestionsFor(name); len(similar) > 0 {
+			err = fmt.Errorf("%w (did you mean --%s?)", err, strings.Join(similar, " or --"))
+		}
+	}
+	return usagef("%w; see %s --help", err, cmd.CommandPath())
+}
+
+// suggestionDistance is the number of edits within which a name counts as misspelt.
+const suggestionDistance = 2
+
+func unknownCommand(cmd *cobra.Command, args []string) error {
+	if len(args) == 0 {
+		return nil
+	}
+	hint := ""
+	if similar := cmd.SuggestionsFor(args[0]); len(similar) > 0 {
+		hint = fmt.Sprintf(" (did you mean %s?)", strings.Join(similar, " or "))
+	}
+	return usagef("%s has no command %q%s; see %[1]s --help", cmd.CommandPath(), args[0], hint)
 }
 
 // newHelpCommand is cobra's, which takes what it does not know for the root.
@@ -138,10 +155,15 @@ func oneArg(what string) cobra.PositionalArgs {
 	}
 }
 
+// wrongArgs is the error for arguments that do not fit the command's usage line.
+func wrongArgs(cmd *cobra.Command) error {
+	return usagef("%s takes %s; see %[1]s --help", cmd.CommandPath(), strings.TrimPrefix(cmd.Use, cmd.Name()+" "))
+}
+
 // group is a command that only holds others.
 func group(use, short string, commands ...*cobra.Command) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: use, Short: short, Args: noArgs,
+		Use: use, Short: short, Args: unknownCommand, SuggestionsMinimumDistance: suggestionDistance,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(commands...)

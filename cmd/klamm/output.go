@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"strconv"
@@ -21,6 +22,28 @@ func show[T any](cmd *cobra.Command, flags *clusterFlags, result T, print func(i
 		return writeJSON(cmd.OutOrStdout(), result)
 	}
 	return print(cmd.OutOrStdout(), result)
+}
+
+// report prints that a change was made, such as: deleted topic orders. The JSON has the
+// name under the verb.
+func (f *clusterFlags) report(cmd *cobra.Command, verb, kind, name string) error {
+	if f.asJSON {
+		return writeJSON(cmd.OutOrStdout(), map[string]string{verb: name})
+	}
+	_, err := fmt.Fprintln(cmd.OutOrStdout(), verb, kind, termsafe.Line(name))
+	return err
+}
+
+// incomplete returns an error that lists the problems of a result, or nil if it has none.
+func incomplete(problems []string) error {
+	if len(problems) == 0 {
+		return nil
+	}
+	text := "the result is incomplete:"
+	for _, problem := range problems {
+		text += "\n  " + termsafe.Line(problem)
+	}
+	return errors.New(text)
 }
 
 func writeJSON(w io.Writer, value any) error {
@@ -47,6 +70,22 @@ func (t table) row(cells ...any) {
 		texts[i] = cmp.Or(termsafe.Line(fmt.Sprint(cell)), "-")
 	}
 	fmt.Fprintln(t, strings.Join(texts, "\t"))
+}
+
+// section starts another table below this one.
+func (t table) section(header ...any) {
+	fmt.Fprintln(t)
+	t.row(header...)
+}
+
+// notes adds labelled lines below the table.
+func (t table) notes(label string, texts []string) {
+	for i, text := range texts {
+		if i == 0 {
+			fmt.Fprintln(t)
+		}
+		fmt.Fprintf(t, "%s: %s\n", label, termsafe.Line(text))
+	}
 }
 
 // list formats IDs as Kafka's tools do.

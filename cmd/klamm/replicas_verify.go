@@ -32,7 +32,7 @@ The command fetches as a consumer, so it works with klamm and Kafka brokers. The
 exit code is 0 if all replicas responded and are equal.`,
 		Example: `  klamm replicas verify orders --bootstrap-server localhost:9092
   klamm replicas verify orders --partitions 0,3 --ranges --bootstrap-server localhost:9092`,
-		Args: oneArg("topic"),
+		Args: oneArg("topic"), ValidArgsFunction: first(flags.completeTopics),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			all, bad := []admin.VerifiedPartition{}, 0
 			err := flags.with(cmd, func(ctx context.Context, c *admin.Client) error {

@@ -99,14 +99,7 @@ func printTransactionReport(cmd *cobra.Command, f *clusterFlags, print func(io.W
 	case len(report.Problems) == 0:
 		_, err = fmt.Fprintln(cmd.OutOrStdout(), "no open transactions")
 	}
-	if err != nil || len(report.Problems) == 0 {
-		return err
-	}
-	text := "the result is incomplete:"
-	for _, problem := range report.Problems {
-		text += "\n  " + termsafe.Line(problem)
-	}
-	return errors.New(text)
+	return errors.Join(err, incomplete(report.Problems))
 }
 
 // printTransactions prints one row for each partition of a transaction.

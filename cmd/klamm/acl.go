@@ -1,0 +1,199 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"net/netip"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/auth"
+)
+
+const aclResources = `RESOURCE is cluster, or TYPE:NAME with the type topic, group, transactional-id,
+delegation-token or user.`
+
+func newACLCommand() *cobra.Command {
+	return group("acl", "Manage access control lists", newACLListCommand(), newACLAddCommand(), newACLDeleteCommand(), newACLExplainCommand())
+}
+
+func checkPrincipal(principal string) error {
+	if !strings.Contains(principal, ":") {
+		return usagef("%q is not a principal; expected TYPE:NAME, such as User:alice", principal)
+	}
+	return nil
+}
+
+// parseACLOperation reads an operation that is at least lowest in Kafka's numbering.
+func parseACLOperation(text string, lowest kmsg.ACLOperation) (kmsg.ACLOperation, error) {
+	op, err := kmsg.ParseACLOperation(text)
+	if err != nil || op < lowest {
+		return op, usagef("%q is not an operation; expected read, write, create, delete, alter, describe, cluster-action, "+
+			"describe-configs, alter-configs, idempotent-write, create-tokens or describe-tokens", text)
+	}
+	return op, nil
+}
+
+func parseACLResource(text string) (kmsg.ACLResourceType, string, error) {
+	kind, name, _ := admin.CutResource(text)
+	resourceType, err := kmsg.ParseACLResourceType(kind)
+	if resourceType == kmsg.ACLResourceTypeCluster {
+		name = auth.ClusterName
+	}
+	if err != nil || resourceType == kmsg.ACLResourceTypeAny || name == "" {
+		return 0, "", usagef("%q is not a resource; expected cluster, or TYPE:NAME such as topic:orders", text)
+	}
+	return resourceType, name, nil
+}
+
+func newACLListCommand() *cobra.Command {
+	var flags clusterFlags
+	var filter admin.ACLFilter
+	cmd := &cobra.Command{
+		Use:   "list [RESOURCE]",
+		Short: "List ACLs",
+		Long:  "List all ACLs, or those that cover a resource, also by a prefix or *.\n\n" + aclResources,
+		Example: `  klamm acl list --principal User:alice
+  klamm acl list topic:orders`,
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			if len(args) > 1 {
+				return wrongArgs(cmd)
+			}
+			if len(args) == 1 {
+				filter.ResourceType, filter.ResourceName, err = parseACLResource(args[0])
+			}
+			if err == nil && filter.Principal != "" {
+				err = checkPrincipal(filter.Principal)
+			}
+			if err != nil {
+				return err
+			}
+			return query(cmd, &flags, func(c *admin.Client, ctx context.Context) ([]admin.ACL, error) { return c.ACLs(ctx, filter) }, printACLs)
+		},
+	}
+	flags.register(cmd)
+	cmd.Flags().StringVar(&filter.Principal, "principal", "", "list only the rules that name this principal")
+	return cmd
+}
+
+func printACLs(w io.Writer, acls []admin.ACL) error {
+	table := newTable(w, "PERMISSION", "PRINCIPAL", "HOST", "OPERATION", "RESOURCE TYPE", "PATTERN", "NAME")
+	for _, a := range acls {
+		table.row(a.Permission, a.Principal, a.Host, a.Operation, a.ResourceType, a.Pattern, a.ResourceName)
+	}
+	return table.Flush()
+}
+
+// aclFlags are the flags of the commands that name rules.
+type aclFlags struct {
+	clusterFlags
+	host           string
+	deny, prefixed bool
+}
+
+func (f *aclFlags) register(cmd *cobra.Command) {
+	f.clusterFlags.register(cmd)
+	cmd.Flags().StringVar(&f.host, "host", "*", "IP address or subnet of the client")
+	cmd.Flags().BoolVar(&f.deny, "deny", false, "the rule denies, which overrides all that allow")
+	cmd.Flags().BoolVar(&f.prefixed, "prefixed", false, "the rule covers all names that start with NAME")
+}
+
+// rules returns a rule for each operation and resource of the arguments.
+func (f *aclFlags) rules(cmd *cobra.Command, args []string) (acls []admin.ACL, err error) {
+	if len(args) < 3 {
+		return nil, wrongArgs(cmd)
+	}
+	rule := admin.ACL{Principal: args[0], Host: f.host, Permission: kmsg.ACLPermissionTypeAllow, Pattern: kmsg.ACLResourcePatternTypeLiteral}
+	if f.deny {
+		rule.Permission = kmsg.ACLPermissionTypeDeny
+	}
+	if f.prefixed {
+		rule.Pattern = kmsg.ACLResourcePatternTypePrefixed
+	}
+	for _, resource := range args[2:] {
+		if rule.ResourceType, rule.ResourceName, err = parseACLResource(resource); err != nil {
+			return nil, err
+		}
+		for operation := range strings.SplitSeq(args[1], ",") {
+			if rule.Operation, err = parseACLOperation(operation, kmsg.ACLOperationAll); err != nil {
+				return nil, err
+			}
+			acls = append(acls, rule)
+		}
+	}
+	return acls, checkPrincipal(rule.Principal)
+}
+
+// checkMatches refuses a rule that looks like a pattern or a host, and would never match.
+func checkMatches(a admin.ACL) error {
+	_, notAddress := netip.ParseAddr(a.Host)
+	if _, notSubnet := netip.ParsePrefix(a.Host); a.Host != "*" && notAddress != nil && notSubnet != nil {
+		return usagef("--host %q is not an IP address or a subnet; ACLs never match host names", a.Host)
+	}
+	wildcard := a.ResourceName == "*" && a.Pattern == kmsg.ACLResourcePatternTypeLiteral
+	if a.ResourceType == kmsg.ACLResourceTypeTopic && strings.Contains(a.ResourceName, "*") && !wildcard {
+		return usagef("topic:%s would match no topic; use topic:* for all, or a prefix without * and --prefixed", a.ResourceName)
+	}
+	return nil
+}
+
+func newACLAddCommand() *cobra.Command {
+	var flags aclFlags
+	cmd := &cobra.Command{
+		Use:   "add PRINCIPAL OPERATION[,OPERATION...] RESOURCE...",
+		Short: "Allow or deny operations",
+		Long:  "Add a rule for each operation and resource. The operation all and the name * match any.\n\n" + aclResources,
+		Example: `  klamm acl add User:alice read topic:orders group:billing
+  klamm acl add User:shop write,create topic:shop. --prefixed --host 10.0.0.7`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			acls, err := flags.rules(cmd, args)
+			for _, a := range acls {
+				err = cmp.Or(err, checkMatches(a))
+			}
+			if err != nil {
+				return err
+			}
+			return query(cmd, &flags.clusterFlags, func(c *admin.Client, ctx context.Context) ([]admin.ACL, error) {
+				return acls, c.AddACLs(ctx, acls)
+			}, printACLs)
+		},
+	}
+	flags.register(cmd)
+	return cmd
+}
+
+func newACLDeleteCommand() *cobra.Command {
+	var flags aclFlags
+	cmd := &cobra.Command{
+		Use:     "delete PRINCIPAL OPERATION[,OPERATION...] RESOURCE...",
+		Short:   "Delete ACLs",
+		Long:    "Delete exactly the rules that klamm acl add would add with the same arguments.\n\n" + aclResources,
+		Example: `  klamm acl delete User:alice read topic:orders --yes`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			acls, err := flags.rules(cmd, args)
+			if err != nil {
+				return err
+			}
+			return flags.with(cmd, func(ctx context.Context, c *admin.Client) error {
+				if proceed, err := preview(cmd, &flags.clusterFlags, acls, printACLs, "Delete these rules?"); !proceed {
+					return err
+				}
+				if err := c.DeleteACLs(ctx, acls); err != nil {
+					return err
+				}
+				return show(cmd, &flags.clusterFlags, acls, func(w io.Writer, acls []admin.ACL) error {
+					_, err := fmt.Fprintf(w, "deleted %d rule(s)\n", len(acls))
+					return err
+				})
+			})
+		},
+	}
+	flags.register(cmd)
+	flags.registerYes(cmd)
+	return cmd
+}

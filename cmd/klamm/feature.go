@@ -1,0 +1,131 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/metadata/feature"
+)
+
+func newFeatureCommand() *cobra.Command {
+	return group("feature", "Show and change feature levels, such as metadata.version",
+		newFeatureListCommand(), newFeatureUpgradeCommand(), newFeatureDowngradeCommand())
+}
+
+func newFeatureListCommand() *cobra.Command {
+	var flags clusterFlags
+	cmd := &cobra.Command{
+		Use:     "list",
+		Short:   "List the features, their levels and the supported ranges",
+		Example: `  klamm feature list`,
+		Args:    noArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return query(cmd, &flags, (*admin.Client).Features, printFeatures)
+		},
+	}
+	flags.register(cmd)
+	flags.registerControllers(cmd)
+	return cmd
+}
+
+func printFeatures(w io.Writer, features []admin.Feature) error {
+	table := newTable(w, "FEATURE", "LEVEL", "LOWEST", "HIGHEST")
+	for _, f := range features {
+		table.row(f.Name, levelName(f.Name, f.Level), levelName(f.Name, f.MinLevel), levelName(f.Name, f.MaxLevel))
+	}
+	return table.Flush()
+}
+
+func levelName(name string, level int16) string {
+	if release := feature.Level(level); name == feature.MetadataVersion && release.Valid() {
+		return fmt.Sprintf("%d (%s)", level, release)
+	}
+	return strconv.Itoa(int(level))
+}
+
+func newFeatureUpgradeCommand() *cobra.Command {
+	return updateFeaturesCommand(&cobra.Command{
+		Use:   "upgrade FEATURE=LEVEL...",
+		Short: "Raise feature levels",
+		Long: `Raise feature levels. metadata.version also takes a release, such as 4.4. Most upgrades
+cannot be undone, so the command asks first, unless --yes is given.`,
+		Example: `  klamm feature upgrade metadata.version=4.4 --dry-run
+  klamm feature upgrade kraft.version=1 --yes`,
+	}, func() admin.UpgradeType { return admin.Upgrade })
+}
+
+func newFeatureDowngradeCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "downgrade FEATURE=LEVEL...",
+		Short:   "Lower feature levels",
+		Long:    `Lower feature levels. Level 0 disables a feature. The command asks first, unless --yes is given.`,
+		Example: `  klamm feature downgrade share.version=0`,
+	}
+	unsafe := cmd.Flags().Bool("unsafe", false, "allow a downgrade that may lose metadata")
+	return updateFeaturesCommand(cmd, func() admin.UpgradeType {
+		if *unsafe {
+			return admin.UnsafeDowngrade
+		}
+		return admin.SafeDowngrade
+	})
+}
+
+func updateFeaturesCommand(cmd *cobra.Command, how func() admin.UpgradeType) *cobra.Command {
+	var flags clusterFlags
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if len(args) == 0 {
+			return wrongArgs(cmd)
+		}
+		levels, err := parseLevels(args)
+		if err != nil {
+			return err
+		}
+		return flags.with(cmd, func(ctx context.Context, c *admin.Client) error {
+			if err := c.UpdateFeatures(ctx, levels, how(), true); err != nil {
+				return err
+			}
+			if proceed, err := preview(cmd, &flags, levels, printLevels, "Set these levels? It may not be possible to undo that."); !proceed {
+				return err
+			}
+			if err := c.UpdateFeatures(ctx, levels, how(), false); err != nil {
+				return err
+			}
+			return flags.report(cmd, "set", "features", strings.Join(args, " "))
+		})
+	}
+	flags.register(cmd)
+	flags.registerControllers(cmd)
+	flags.registerDryRun(cmd)
+	return cmd
+}
+
+func parseLevels(args []string) (map[string]int16, error) {
+	texts, err := parseAssignments(args)
+	levels := make(map[string]int16)
+	for name, text := range texts {
+		if level, err := strconv.ParseUint(text, 10, 15); err == nil {
+			levels[name] = int16(level)
+		} else if release, ok := feature.ParseRelease(text); ok && name == feature.MetadataVersion {
+			levels[name] = int16(release)
+		} else {
+			return nil, usagef("%q is not a level of %s; klamm feature list shows the levels", text, name)
+		}
+	}
+	return levels, err
+}
+
+func printLevels(w io.Writer, levels map[string]int16) error {
+	table := newTable(w, "FEATURE", "NEW LEVEL")
+	for _, name := range slices.Sorted(maps.Keys(levels)) {
+		table.row(name, levelName(name, levels[name]))
+	}
+	return table.Flush()
+}

@@ -1,0 +1,127 @@
+package main
+
+import (
+	"context"
+	"io"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/klamm/klamm/admin"
+)
+
+const quotaLimits = `Users and client IDs, alone or together, have the limits producer_byte_rate,
+consumer_byte_rate, request_percentage and controller_mutation_rate. An IP address has
+connection_creation_rate.`
+
+var quotaEntityTypes = []string{"user", "client-id", "ip"}
+
+func newQuotaCommand() *cobra.Command {
+	return group("quota", "Manage client quotas", newQuotaListCommand(), newQuotaSetCommand(), newQuotaUnsetCommand())
+}
+
+func newQuotaListCommand() *cobra.Command {
+	var flags clusterFlags
+	cmd := &cobra.Command{
+		Use:     "list",
+		Short:   "List client quotas",
+		Example: `  klamm quota list`,
+		Args:    noArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return query(cmd, &flags, (*admin.Client).Quotas, printQuotas)
+		},
+	}
+	flags.register(cmd)
+	return cmd
+}
+
+func printQuotas(w io.Writer, quotas []admin.Quota) error {
+	table := newTable(w, "ENTITY", "LIMIT", "VALUE")
+	for _, q := range quotas {
+		for _, key := range slices.Sorted(maps.Keys(q.Limits)) {
+			table.row(q.Entity, key, strconv.FormatFloat(q.Limits[key], 'f', -1, 64))
+		}
+	}
+	return table.Flush()
+}
+
+func newQuotaSetCommand() *cobra.Command {
+	return alterQuotaCommand(&cobra.Command{
+		Use:   "set LIMIT=VALUE...",
+		Short: "Set client quotas",
+		Long:  "Set limits that each broker enforces for itself. Byte rates may have a unit.\n\n" + quotaLimits,
+		Example: `  klamm quota set --user alice producer_byte_rate=10MiB
+  klamm quota set --default client-id consumer_byte_rate=50000000 request_percentage=200`,
+	}, func(args []string) (admin.QuotaChanges, error) {
+		texts, err := parseAssignments(args)
+		changes := make(admin.QuotaChanges)
+		for key, text := range texts {
+			value, err := strconv.ParseFloat(text, 64)
+			if strings.HasSuffix(key, "_byte_rate") {
+				var rate byteRate
+				err = rate.Set(text)
+				value = float64(rate)
+			}
+			if changes[key] = &value; err != nil || math.IsNaN(value) || math.IsInf(value, 0) {
+				return nil, usagef("%s=%s: expected a number, which for a byte rate may have a unit such as MB or MiB", key, text)
+			}
+		}
+		return changes, err
+	})
+}
+
+func newQuotaUnsetCommand() *cobra.Command {
+	return alterQuotaCommand(&cobra.Command{
+		Use:     "unset LIMIT...",
+		Short:   "Remove client quotas",
+		Long:    "Remove limits of an entity.\n\n" + quotaLimits,
+		Example: `  klamm quota unset --user alice producer_byte_rate`,
+	}, func(args []string) (admin.QuotaChanges, error) {
+		changes := make(admin.QuotaChanges)
+		for _, key := range args {
+			changes[key] = nil
+		}
+		return changes, nil
+	})
+}
+
+func alterQuotaCommand(cmd *cobra.Command, parse func([]string) (admin.QuotaChanges, error)) *cobra.Command {
+	var flags clusterFlags
+	var defaults []string
+	names := make(admin.QuotaEntity)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		entity := maps.Clone(names)
+		maps.DeleteFunc(entity, func(kind string, _ *string) bool { return !cmd.Flags().Changed(kind) })
+		for _, kind := range defaults {
+			if entity[kind] != nil || !slices.Contains(quotaEntityTypes, kind) {
+				return usagef("--default %q: expected user, client-id or ip, and no name for it", kind)
+			}
+			entity[kind] = nil
+		}
+		if len(args) == 0 {
+			return wrongArgs(cmd)
+		} else if len(entity) == 0 {
+			return usagef("%s needs --user, --client-id, --ip or --default", cmd.CommandPath())
+		}
+		changes, err := parse(args)
+		if err != nil {
+			return err
+		}
+		return flags.with(cmd, func(ctx context.Context, c *admin.Client) error {
+			if err := c.AlterQuota(ctx, entity, changes); err != nil {
+				return err
+			}
+			return flags.report(cmd, "altered", "quota of", entity.String())
+		})
+	}
+	flags.register(cmd)
+	for _, kind := range quotaEntityTypes {
+		names[kind] = cmd.Flags().String(kind, "", "the "+kind+" that the limits apply to")
+	}
+	cmd.Flags().StringSliceVar(&defaults, "default", nil, "user, client-id or ip: apply to each that has no limit of its own")
+	return cmd
+}

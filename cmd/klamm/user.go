@@ -1,0 +1,146 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/term"
+
+	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/internal/termsafe"
+)
+
+func newUserCommand() *cobra.Command {
+	return group("user", "Manage SCRAM users", newUserListCommand(), newUserSetCommand(), newUserDeleteCommand())
+}
+
+func newUserListCommand() *cobra.Command {
+	var flags clusterFlags
+	cmd := &cobra.Command{
+		Use:     "list",
+		Short:   "List users and their mechanisms",
+		Example: `  klamm user list --command-config admin.properties`,
+		Args:    noArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return query(cmd, &flags, (*admin.Client).Credentials, printCredentials)
+		},
+	}
+	flags.register(cmd)
+	return cmd
+}
+
+func printCredentials(w io.Writer, credentials []admin.Credential) error {
+	table := newTable(w, "USER", "MECHANISM", "ITERATIONS")
+	for _, c := range credentials {
+		table.row(c.User, c.Mechanism, c.Iterations)
+	}
+	return table.Flush()
+}
+
+func newUserSetCommand() *cobra.Command {
+	var flags clusterFlags
+	var credential admin.Credential
+	cmd := &cobra.Command{
+		Use:   "set USER",
+		Short: "Create a user, or change its password",
+		Long: `Create a SCRAM credential, or replace it. On a terminal the command asks for the password.
+Otherwise it reads the first line of standard input. A user has a separate credential for
+each mechanism.`,
+		Example: `  klamm user set alice
+  klamm user set shop --mechanism SCRAM-SHA-256 <shop.password`,
+		Args: oneArg("user name"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			credential.User = args[0]
+			return flags.with(cmd, func(ctx context.Context, c *admin.Client) error {
+				password, err := readPassword(cmd)
+				if err == nil {
+					err = c.SetPassword(ctx, credential, password)
+				}
+				if err != nil {
+					return err
+				}
+				return flags.report(cmd, "set", strings.ToUpper(credential.Mechanism)+" password of", credential.User)
+			})
+		},
+	}
+	flags.register(cmd)
+	cmd.Flags().StringVar(&credential.Mechanism, "mechanism", "SCRAM-SHA-512", "SCRAM-SHA-256 or SCRAM-SHA-512")
+	cmd.Flags().Int32Var(&credential.Iterations, "iterations", 4096, "4096 to 16384")
+	return cmd
+}
+
+// readPassword asks twice on a terminal, without an echo.
+func readPassword(cmd *cobra.Command) (string, error) {
+	in, ok := cmd.InOrStdin().(*os.File)
+	if !ok || !term.IsTerminal(int(in.Fd())) {
+		line, err := readLine(cmd)
+		return strings.TrimRight(strings.TrimPrefix(line, "\ufeff"), "\r\n"), err
+	}
+	// In raw mode Ctrl-C ends the read with an error, so the terminal is always restored.
+	state, err := term.MakeRaw(int(in.Fd()))
+	if err != nil {
+		return "", err
+	}
+	defer term.Restore(int(in.Fd()), state)
+	terminal := term.NewTerminal(struct {
+		io.Reader
+		io.Writer
+	}{in, termsafe.Unwrap(cmd.ErrOrStderr())}, "")
+	var entered [2]string
+	for i, prompt := range []string{"Password: ", "Again: "} {
+		if entered[i], err = terminal.ReadPassword(prompt); err != nil {
+			return "", errors.New("no password was entered")
+		}
+	}
+	if entered[0] != entered[1] {
+		return "", errors.New("the passwords differ; nothing was changed")
+	}
+	return entered[0], nil
+}
+
+func newUserDeleteCommand() *cobra.Command {
+	var flags clusterFlags
+	var mechanism string
+	cmd := &cobra.Command{
+		Use:   "delete USER",
+		Short: "Delete a user's credentials",
+		Long: `Delete a user's SCRAM credentials. Its ACLs and quotas stay, and so do its open connections
+until they authenticate again (connections.max.reauth.ms).`,
+		Example: `  klamm user delete alice --yes`,
+		Args:    oneArg("user name"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return flags.with(cmd, func(ctx context.Context, c *admin.Client) error {
+				credentials, err := c.Credentials(ctx)
+				if err != nil {
+					return err
+				}
+				credentials = slices.DeleteFunc(credentials, func(c admin.Credential) bool {
+					return c.User != args[0] || mechanism != "" && !strings.EqualFold(c.Mechanism, mechanism)
+				})
+				if len(credentials) == 0 {
+					return fmt.Errorf("user %q has no %s credential; klamm user list shows the users", args[0], cmp.Or(mechanism, "SCRAM"))
+				}
+				if proceed, err := preview(cmd, &flags, credentials, printCredentials, "Delete these credentials?"); !proceed {
+					return err
+				}
+				for _, credential := range credentials {
+					if err := c.DeleteCredential(ctx, credential); err != nil {
+						return err
+					}
+				}
+				return flags.report(cmd, "deleted", "credentials of", args[0])
+			})
+		},
+	}
+	flags.register(cmd)
+	flags.registerYes(cmd)
+	cmd.Flags().StringVar(&mechanism, "mechanism", "", "delete only the credential of this mechanism")
+	return cmd
+}
