@@ -77,7 +77,7 @@ func (h *LogDirs) Describe(_ context.Context, req *server.Request) server.Answer
 		out.Dir = dir.Path()
 		err := dir.Err()
 		if err == nil {
-			out.Topics = byDir[dir]
+			out.Topics, out.IsCordoned = byDir[dir], dir.Cordoned() && h.images.Image().Level().HasCordonedDirs()
 			out.TotalBytes, out.UsableBytes, err = dir.Space()
 		}
 		if err != nil {
