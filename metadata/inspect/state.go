@@ -42,8 +42,8 @@ func ParseAt(text string) (At, error) {
 	return At{}, fmt.Errorf("%q is neither an offset nor a time such as 2006-01-02T15:04:05Z, 5m (ago) or now", text)
 }
 
-// excludes reports whether a record with this offset and time comes after the moment.
-func (at At) excludes(offset, timeMs int64) bool {
+// Excludes reports whether a record with this offset and time comes after the moment.
+func (at At) Excludes(offset, timeMs int64) bool {
 	return at.Offset != nil && offset > *at.Offset || !at.Time.IsZero() && timeMs > at.Time.UnixMilli()
 }
 
@@ -149,12 +149,12 @@ func (l *loader) start(src Source, extent Extent) error {
 
 // checkpoint loads a checkpoint, unless it is later than the wanted moment.
 func (l *loader) checkpoint(src Source, extent Extent, id snapshot.ID) error {
-	if l.at.excludes(id.Offset-1, math.MinInt64) {
+	if l.at.Excludes(id.Offset-1, math.MinInt64) {
 		return nil
 	}
 	delta := metadata.NewDelta(metadata.Empty())
 	header, err := src.ReadCheckpoint(id, delta.Replay)
-	if err != nil || l.at.excludes(id.Offset-1, header.LastTimestampMs) {
+	if err != nil || l.at.Excludes(id.Offset-1, header.LastTimestampMs) {
 		return err
 	}
 	l.delta, l.next = delta, id.Offset
@@ -186,14 +186,14 @@ func (l *loader) batch(b batch.Batch) error {
 		return fmt.Errorf("the log continues at offset %d, and the records from %d on are missing: name a directory that has them or a checkpoint",
 			b.BaseOffset(), l.next)
 	}
-	if l.at.excludes(l.next, b.MaxTimestamp()) {
+	if l.at.Excludes(l.next, b.MaxTimestamp()) {
 		return errReached
 	}
 	return record.Each(b, func(e record.Entry) error {
 		if e.Offset < l.next {
 			return nil
 		}
-		if l.at.excludes(e.Offset, b.MaxTimestamp()) {
+		if l.at.Excludes(e.Offset, b.MaxTimestamp()) {
 			return errReached
 		}
 		if err := l.record(e, b); err != nil {
