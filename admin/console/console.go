@@ -1,0 +1,141 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/metadata/inspect"
+)
+
+// DefaultSampleInterval is the default of Config.SampleInterval.
+const DefaultSampleInterval = 10 * time.Second
+
+// maxRequests limits the pages that are being built at once. Further requests wait.
+const maxRequests = 8
+
+// Config is what a console is made from.
+type Config struct {
+	// Cluster is a client of the brokers.
+	Cluster *admin.Client
+	// MetadataLog, if set, reads the metadata log in place of Cluster. Kafka needs a client
+	// of the controllers here.
+	MetadataLog *admin.Client
+	// Name is shown on every page.
+	Name string
+	// Hosts are the names by which browsers may reach the console, besides localhost and IP
+	// addresses.
+	Hosts []string
+	// SampleInterval is the time between two samples of the groups' lag.
+	SampleInterval time.Duration
+}
+
+// Console serves the pages.
+type Console struct {
+	cfg   Config
+	pages templates
+	slots chan struct{} // one for each request in progress, up to maxRequests
+	lags  lagHistory
+
+	following chan struct{} // size 1: held while follower is in use
+	follower  *inspect.Follower
+}
+
+// New returns a console. It does not connect.
+func New(cfg Config) *Console {
+	cfg.MetadataLog = cmp.Or(cfg.MetadataLog, cfg.Cluster)
+	cfg.SampleInterval = cmp.Or(cfg.SampleInterval, DefaultSampleInterval)
+	return &Console{
+		cfg: cfg, pages: parseTemplates(), slots: make(chan struct{}, maxRequests),
+		following: make(chan struct{}, 1), follower: inspect.NewFollower(maxTimelineBytes),
+	}
+}
+
+// Serve serves pages and samples lag until ctx ends. It closes the listener.
+func (c *Console) Serve(ctx context.Context, ln net.Listener) error {
+	running, ctx := errgroup.WithContext(ctx)
+	server := &http.Server{
+		Handler: c.handler(), BaseContext: func(net.Listener) context.Context { return ctx },
+		ReadHeaderTimeout: 10 * time.Second, IdleTimeout: time.Minute, MaxHeaderBytes: 256 << 10,
+	}
+	running.Go(func() error {
+		if err := server.Serve(ln); !errors.Is(err, http.ErrServerClosed) {
+			return fmt.Errorf("serve the console on %s: %w", ln.Addr(), err)
+		}
+		return nil
+	})
+	running.Go(func() error {
+		c.sampleLag(ctx)
+		return server.Close() // browsers keep connections open that Shutdown would wait for
+	})
+	return running.Wait()
+}
+
+func (c *Console) handler() http.Handler {
+	mux := http.NewServeMux()
+	for pattern, p := range map[string]page{
+		"/{$}":      {"overview", "Overview", c.overview},
+		"/topics":   {"topics", "Topics", c.topics},
+		"/topic":    {"topic", "Topics", c.topic},
+		"/records":  {"records", "Topics", c.records},
+		"/groups":   {"groups", "Groups", c.groups},
+		"/group":    {"group", "Groups", c.group},
+		"/timeline": {"timeline", "Timeline", c.timeline},
+		"/state":    {"state", "Timeline", c.state},
+		"/diff":     {"diff", "Timeline", c.diff},
+		"/explain":  {"explain", "Timeline", c.explain},
+		"/":         {build: notFound},
+	} {
+		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) { c.render(w, r, p) })
+	}
+	mux.Handle("/static/{file}", http.FileServerFS(assets))
+	return c.guard(mux)
+}
+
+const contentSecurityPolicy = "default-src 'none'; style-src 'self'; img-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
+
+// guard sets the security headers, and refuses all but reads that are addressed to the console.
+func (c *Console) guard(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		h := w.Header()
+		h.Set("Content-Security-Policy", contentSecurityPolicy)
+		h.Set("Cross-Origin-Resource-Policy", "same-origin")
+		h.Set("Cross-Origin-Opener-Policy", "same-origin")
+		h.Set("X-Content-Type-Options", "nosniff")
+		h.Set("Referrer-Policy", "no-referrer")
+		h.Set("Cache-Control", "no-store")
+		switch host := hostOf(r.Host); {
+		case !c.knowsHost(host):
+			http.Error(w, fmt.Sprintf("The console does not serve the host name %q. Use its IP address, or start it with --allow-host.", host), http.StatusMisdirectedRequest)
+		case r.Method != http.MethodGet && r.Method != http.MethodHead:
+			h.Set("Allow", "GET, HEAD")
+			http.Error(w, "The console is read-only.", http.StatusMethodNotAllowed)
+		default:
+			next.ServeHTTP(w, r)
+		}
+	})
+}
+
+func hostOf(hostPort string) string {
+	if host, _, err := net.SplitHostPort(hostPort); err == nil {
+		return host
+	}
+	return strings.Trim(hostPort, "[]")
+}
+
+// knowsHost accepts every IP address, because only a name can be rebound.
+func (c *Console) knowsHost(host string) bool {
+	is := func(name string) bool { return strings.EqualFold(name, host) }
+	_, err := netip.ParseAddr(host)
+	return err == nil || is("localhost") || host != "" && slices.ContainsFunc(c.cfg.Hosts, is)
+}

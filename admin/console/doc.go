@@ -1,0 +1,19 @@
+// Package console is a read-only web console for a klamm or Kafka cluster.
+//
+//	c := console.New(console.Config{Cluster: client, Name: "localhost:9092"})
+//	err := c.Serve(ctx, listener)
+//
+// It calls package admin with one client's credentials, and has no login of its own: whoever
+// can connect sees what that principal may see. It never joins a group or changes anything.
+//
+// Pages are rendered on the server from embedded templates, and charts are SVG. There is no
+// script, and the content security policy allows none. html/template and internal/termsafe
+// keep names and record contents as text. Requests must carry a known Host, against DNS
+// rebinding.
+//
+// The console keeps two things in memory, both bounded: samples of each group's lag
+// (lag.go), which Serve collects, and the recent metadata log (timeline.go), which a page
+// brings up to date when it needs it.
+//
+// Start reading at console.go, then topics.go with templates/topics.html.
+package console

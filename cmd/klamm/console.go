@@ -1,0 +1,146 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/admin/console"
+)
+
+// consoleTimeout is the default of --timeout. Someone is waiting for the page.
+const consoleTimeout = 10 * time.Second
+
+type consoleFlags struct {
+	clusterFlags
+	listen         string
+	allowRemote    bool
+	hosts          []string
+	logControllers []string
+	sampleInterval time.Duration
+}
+
+func newConsoleCommand() *cobra.Command {
+	var flags consoleFlags
+	cmd := &cobra.Command{
+		Use:   "console",
+		Short: "Serve a read-only web console",
+		Long: `Serve a web console until SIGTERM or SIGINT. It shows the cluster's health, its topics
+and records, groups with their lag over time, and a timeline of the metadata log.
+
+The console changes nothing, and has no login. Whoever can connect to it sees all that
+the principal of --command-config may see, including records. It therefore listens only
+on a loopback address, unless --allow-remote is given.
+
+Kafka's brokers do not serve the metadata log. For the timeline of a Kafka cluster, add
+--bootstrap-controller.`,
+		Example: `  klamm console
+  klamm console -b broker1:9092 --command-config viewer.properties --listen localhost:8081`,
+		Args: noArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error { return flags.run(cmd) },
+	}
+	flags.registerConnection(cmd)
+	flags.timeout, cmd.Flags().Lookup("timeout").DefValue = consoleTimeout, consoleTimeout.String()
+	cmd.Flags().StringVar(&flags.listen, "listen", "localhost:8080", "HOST:PORT for browsers; port 0 takes a free one")
+	cmd.Flags().BoolVar(&flags.allowRemote, "allow-remote", false, "allow a --listen address that other machines can reach")
+	cmd.Flags().StringSliceVar(&flags.hosts, "allow-host", nil, "further host names in the console's URL, such as that of a proxy")
+	cmd.Flags().StringSliceVar(&flags.logControllers, "bootstrap-controller", nil, "comma-separated HOST:PORT list of controllers to read the metadata log from")
+	cmd.Flags().DurationVar(&flags.sampleInterval, "sample-interval", console.DefaultSampleInterval, "time between two samples of the groups' lag")
+	return cmd
+}
+
+// minSampleInterval protects the cluster, since every sample describes all groups.
+const minSampleInterval = 100 * time.Millisecond
+
+func (f *consoleFlags) run(cmd *cobra.Command) error {
+	if f.sampleInterval < minSampleInterval {
+		return usagef("--sample-interval must be at least %v, got %v", minSampleInterval, f.sampleInterval)
+	}
+	cfg, err := f.config(cmd)
+	if err != nil {
+		return err
+	}
+	ln, err := listenConsole(cmd.Context(), "--listen", f.listen, f.allowRemote)
+	if err != nil {
+		return err
+	}
+	defer ln.Close()
+	return f.with(cmd, func(ctx context.Context, c *admin.Client) error {
+		settings := console.Config{Cluster: c, Name: strings.Join(cfg.Servers, ","), Hosts: append(f.hosts, ln.host), SampleInterval: f.sampleInterval}
+		if len(f.logControllers) > 0 {
+			if cfg.Controllers, err = parseAddresses("--bootstrap-controller", f.logControllers); err != nil {
+				return err
+			}
+			cfg.Servers = nil
+			if settings.MetadataLog, err = admin.New(cfg); err != nil {
+				return err
+			}
+			defer settings.MetadataLog.Close()
+		}
+		// A wrong address or password is reported here, and not on the first page.
+		if _, err := c.Brokers(ctx); err != nil {
+			return err
+		}
+		if !ln.loopback {
+			fmt.Fprintf(cmd.ErrOrStderr(), "klamm: warning: anyone who can reach %s can read the cluster with your credentials, without a login or TLS\n", ln.Addr())
+		}
+		fmt.Fprintf(cmd.OutOrStdout(), "The console of %s is at %s\n", settings.Name, ln.url)
+		return console.New(settings).Serve(ctx, ln)
+	})
+}
+
+type consoleListener struct {
+	net.Listener
+	host, url string
+	loopback  bool
+}
+
+// listenConsole resolves the address first, so that it never opens one that it refuses.
+func listenConsole(ctx context.Context, flag, address string, allowRemote bool) (*consoleListener, error) {
+	resolved, err := net.ResolveTCPAddr("tcp", address)
+	if err != nil || address == "" {
+		return nil, usagef("%s %q is not an address of this machine; expected HOST:PORT, such as localhost:8080", flag, address)
+	}
+	l := &consoleListener{loopback: resolved.IP.IsLoopback()}
+	if !l.loopback && !allowRemote {
+		return nil, usagef("%s %s can be reached from other machines, and the console has no login; "+
+			"use localhost:%d with an SSH tunnel, or run klamm console --allow-remote", flag, address, resolved.Port)
+	}
+	if l.Listener, err = new(net.ListenConfig).Listen(ctx, "tcp", resolved.String()); err != nil {
+		return nil, fmt.Errorf("start the console: %w; choose another address with %s", err, flag)
+	}
+	if l.host, _, _ = net.SplitHostPort(address); resolved.IP == nil || resolved.IP.IsUnspecified() {
+		l.host = "localhost"
+	}
+	l.url = "http://" + net.JoinHostPort(l.host, fmt.Sprint(l.Addr().(*net.TCPAddr).Port))
+	return l, nil
+}
+
+// startDevConsole serves the console of a development node until stop is called. The node
+// need not be running yet.
+func startDevConsole(ctx context.Context, listen, broker string) (url string, stop func() error, _ error) {
+	ln, err := listenConsole(ctx, "--console", listen, false)
+	if err != nil {
+		return "", nil, err
+	}
+	c, err := admin.New(admin.Config{Servers: []string{broker}, Timeout: consoleTimeout})
+	if err != nil {
+		return "", nil, errors.Join(err, ln.Close())
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	done := make(chan error, 1)
+	go func() {
+		done <- console.New(console.Config{Cluster: c, Name: broker, Hosts: []string{ln.host}}).Serve(ctx, ln)
+	}()
+	return ln.url, func() error {
+		defer c.Close()
+		cancel()
+		return <-done
+	}, nil
+}
