@@ -33,6 +33,7 @@ var layers = [][]string{
 	{"internal/access", "internal/clientquota", "internal/audit", "internal/refusal"},
 	{"api"},
 	{"broker", "controller", "admin"},
+	{"internal/single"},
 	{"cmd"},
 	{"integration"},
 }

@@ -101,7 +101,7 @@ func runFile(ctx context.Context, path string, flags serverFlags, log zerolog.Lo
 		return err
 	}
 	announce(cfg, log)
-	return serve(ctx, cfg, log)
+	return serve(ctx, cfg, node.Options{Log: log})
 }
 
 // announce says for each listener what its clients are told to connect to: most
@@ -129,10 +129,12 @@ func isLoopback(host string) bool {
 }
 
 // serve runs the node. A stop that was asked for is no failure.
-func serve(ctx context.Context, cfg *config.Config, log zerolog.Logger) error {
+func serve(ctx context.Context, cfg *config.Config, opts node.Options) error {
+	log := opts.Log
+	opts.Version = version
 	started := time.Now()
 	log.Info().Str("version", version).Int32("node", int32(cfg.Node.ID)).Str("config", cfg.File).Msg("starting")
-	err := node.Run(ctx, cfg, version, log)
+	err := node.RunWith(ctx, cfg, opts)
 	if err != nil && !(ctx.Err() != nil && errors.Is(err, context.Canceled)) {
 		return err
 	}

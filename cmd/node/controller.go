@@ -206,7 +206,7 @@ func (n *node) serveController(ctx context.Context, below *stage, listener confi
 		},
 		KRaftVersion: meta.kraftVersion,
 		Static:       config.FromMap(n.cfg.Static),
-		Loggers:      api.Loggers{NodeID: n.cfg.Node.ID, Log: n.asked},
+		Loggers:      api.Loggers{NodeID: n.cfg.Node.ID, Level: n.opts.logLevel(), Log: n.asked},
 	}
 	log := &controllerapi.MetadataLog{
 		ClusterID: n.cluster, Log: meta.log, FS: vfs.OS(), Dir: meta.dir,

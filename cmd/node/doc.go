@@ -8,9 +8,11 @@
 //
 //	err := node.Run(ctx, cfg, version, log)
 //
+// RunWith also reports readiness, takes bound listeners, and lets the node share its process.
+//
 // Run returns after everything that it started. Shutdown reverses startup: the broker
 // completes a controlled shutdown, client connections close, logs are closed and marked
 // clean, the controller and Raft stop, and the metadata log closes.
 //
-// Start reading at Run.
+// Start reading at RunWith.
 package node

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"strconv"
 
 	"github.com/klamm/klamm/broker"
 	brokerapi "github.com/klamm/klamm/broker/api"
@@ -15,10 +14,9 @@ import (
 	"github.com/klamm/klamm/protocol/server"
 )
 
-// applyLimits applies the node's budget to the Go runtime and to the listeners.
+// applyLimits applies the node's budget to the listeners.
 func (n *node) applyLimits(ctx context.Context) {
 	b := n.budget
-	b.LimitHeap()
 	requestBytes := b.RequestBytes
 	if queued := n.cfg.Network.MaxQueuedBytes; queued > 0 {
 		requestBytes = queued
@@ -97,10 +95,12 @@ func (n *node) serverConfig(listener config.Listener, kind protocol.ListenerKind
 
 // listen binds a listener; the error names it.
 func (n *node) listen(ctx context.Context, listener config.Listener) (net.Listener, error) {
-	var lc net.ListenConfig
-	ln, err := lc.Listen(ctx, "tcp", net.JoinHostPort(listener.Host, strconv.Itoa(listener.Port)))
-	if err != nil {
-		return nil, fmt.Errorf("listener %s: %w", listener, err)
+	ln := n.bound.take(listener.Address())
+	if ln == nil {
+		var err error
+		if ln, err = new(net.ListenConfig).Listen(ctx, "tcp", listener.Address()); err != nil {
+			return nil, fmt.Errorf("listener %s: %w", listener, err)
+		}
 	}
 	if backlog := n.cfg.Network.Backlog; backlog > 0 {
 		if err := server.SetBacklog(ln, backlog); err != nil {
@@ -123,6 +123,7 @@ func (h *brokerHalf) serve(ctx context.Context, clients *stage, meta *metadata) 
 		Static:         h.configs.static,
 		TokenSecretKey: cfg.Tokens.SecretKey,
 		Forward:        h.requests,
+		LogLevel:       h.n.opts.logLevel(),
 		AutoCreate:     h.autoCreate,
 		Transactions:   h.transactions,
 		Data: append(brokerapi.NewLogDirs(h.broker, h.replicas, h.store, h.replicas, h.n.asked).APIs(),

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"path/filepath"
 	"time"
 
@@ -25,6 +26,8 @@ import (
 // node is what the halves of a node share.
 type node struct {
 	cfg     *config.Config
+	opts    Options
+	bound   boundListeners
 	log     zerolog.Logger
 	asked   zerolog.Logger // log for what clients can cause as often as they like
 	dirs    []*storage.Dir // the metadata log's first
@@ -46,8 +49,15 @@ type node struct {
 
 // Run runs a node until ctx ends, and returns nil after a clean shutdown. version
 // identifies the build.
-func Run(ctx context.Context, cfg *config.Config, version string, log zerolog.Logger) (err error) {
-	n := &node{cfg: cfg, log: log, asked: telemetry.LimitRepeats(log), budget: resources.Detect().Budget()}
+func Run(ctx context.Context, cfg *config.Config, version string, log zerolog.Logger) error {
+	return RunWith(ctx, cfg, Options{Version: version, Log: log})
+}
+
+// RunWith is Run with options.
+func RunWith(ctx context.Context, cfg *config.Config, opts Options) (err error) {
+	n := &node{cfg: cfg, opts: opts, log: opts.Log, asked: telemetry.LimitRepeats(opts.Log), budget: opts.claimBudget()}
+	n.bound.byAddress = maps.Clone(opts.Bound)
+	defer n.bound.close()
 	begin := time.Now()
 	n.ready = make(chan struct{})
 	n.uses = &useReporter{n: n, changed: make(chan struct{}, 1)}
@@ -59,7 +69,7 @@ func Run(ctx context.Context, cfg *config.Config, version string, log zerolog.Lo
 	if err := n.loadSecurity(); err != nil {
 		return err
 	}
-	watched, err := n.serveMetrics(ctx, version)
+	watched, err := n.serveMetrics(ctx, opts.Version)
 	if err != nil {
 		return err
 	}

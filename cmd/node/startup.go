@@ -35,7 +35,14 @@ func (n *node) runWithStartupLimit(ctx context.Context, meta *metadata, begin ti
 func (n *node) brokerReady() {
 	// Testcontainers waits for the second sentence, which Kafka logs.
 	n.log.Info().Msg("the broker accepts connections. Transitioning from RECOVERY to RUNNING")
+	n.markReady()
+}
+
+func (n *node) markReady() {
 	close(n.ready)
+	if n.opts.Ready != nil {
+		n.opts.Ready()
+	}
 }
 
 // awaitQuorum ends the start of a controller-only node, once it knows a leader.
@@ -43,7 +50,7 @@ func (n *node) awaitQuorum(ctx context.Context, c controllers) {
 	for {
 		leader, changed := c.Leader()
 		if leader >= 0 {
-			close(n.ready)
+			n.markReady()
 			return
 		}
 		if !received(ctx, changed) {

@@ -7,7 +7,6 @@ import (
 
 	"github.com/klamm/klamm/broker/replica"
 	cluster "github.com/klamm/klamm/metadata"
-	"github.com/klamm/klamm/protocol/batch"
 	"github.com/klamm/klamm/storage"
 	"github.com/klamm/klamm/storage/vfs"
 )
@@ -26,7 +25,6 @@ func (h *brokerHalf) load(ctx context.Context, img *cluster.Image) error {
 	if err := checkDirectories(img, len(h.n.logDirs())); err != nil {
 		return err
 	}
-	batch.SetMemoryLimit(h.n.budget.CodecBytes)
 	cfg := storage.DefaultStoreConfig()
 	s := h.n.cfg.Storage
 	cfg.LogConfig = func(topic string) storage.LogConfig { return h.configs.topic(img, topic).Log }
