@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/rs/zerolog"
-	"golang.org/x/sys/unix"
 
 	"github.com/klamm/klamm/storage/vfs"
 )
@@ -136,8 +135,7 @@ func (b *Ballast) write(size int64) error {
 // hold makes a new file take up size bytes of the volume.
 func hold(f vfs.File, size int64) error {
 	if file := f.OS(); file != nil {
-		err := unix.Fallocate(int(file.Fd()), 0, 0, size)
-		if !errors.Is(err, unix.EOPNOTSUPP) {
+		if err := allocate(file, size); !errors.Is(err, errors.ErrUnsupported) {
 			return err
 		}
 	}

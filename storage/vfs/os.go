@@ -111,7 +111,7 @@ func (osFS) Lock(path string) (io.Closer, error) {
 		return nil, err
 	}
 	lock := unix.Flock_t{Type: unix.F_WRLCK, Whence: io.SeekStart}
-	err = unix.FcntlFlock(f.Fd(), unix.F_OFD_SETLK, &lock)
+	err = unix.FcntlFlock(f.Fd(), setLock, &lock)
 	if err == nil {
 		return f, nil
 	}
@@ -139,17 +139,6 @@ func (f osFile) Size() (int64, error) {
 	return info.Size(), nil
 }
 
-// Sync is fdatasync: it leaves out times, which nobody relies on, and so
-// saves a journal commit where the length did not change.
-func (f osFile) Sync() error {
-	for {
-		err := unix.Fdatasync(int(f.Fd()))
-		if err != unix.EINTR {
-			return os.NewSyscallError("fdatasync", err)
-		}
-	}
-}
-
 func (f osFile) OS() *os.File { return f.File }
 
 // Locked tells whether somebody holds the lock of a file of the operating
@@ -164,7 +153,7 @@ func Locked(path string) (bool, error) {
 	}
 	defer f.Close()
 	lock := unix.Flock_t{Type: unix.F_WRLCK, Whence: io.SeekStart}
-	if err := unix.FcntlFlock(f.Fd(), unix.F_OFD_GETLK, &lock); err != nil {
+	if err := unix.FcntlFlock(f.Fd(), getLock, &lock); err != nil {
 		return false, fmt.Errorf("check the lock of %s: %w", path, err)
 	}
 	return lock.Type != unix.F_UNLCK, nil

@@ -1,7 +1,6 @@
 package vfs
 
 import (
-	"cmp"
 	"math"
 
 	"golang.org/x/sys/unix"
@@ -26,10 +25,9 @@ func Space(fsys FS, path string) (total, usable int64, err error) {
 	return total, usable, nil
 }
 
-// spaceOf converts block counts to bytes. Their unit is f_frsize; f_bsize is the
-// preferred I/O size, which can be much larger.
+// spaceOf converts block counts to bytes.
 func spaceOf(stat *unix.Statfs_t) (total, usable int64) {
-	unit := cmp.Or(int64(stat.Frsize), int64(stat.Bsize))
+	unit := blockSize(stat)
 	return blocks(stat.Blocks, unit), blocks(stat.Bavail, unit)
 }
 

@@ -44,7 +44,7 @@ func newOffsetMap(keys, maxBytes int64, loadFactor float64) (*offsetMap, error) 
 	if err != nil {
 		return nil, fmt.Errorf("allocate an offset map of %d bytes: %w", n*int(slotBytes), err)
 	}
-	_ = unix.Madvise(memory, unix.MADV_HUGEPAGE) // only saves TLB misses
+	adviseHugePages(memory)
 	return &offsetMap{
 		memory: memory, slots: unsafe.Slice((*slot)(unsafe.Pointer(&memory[0])), n),
 		seeds: [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()},

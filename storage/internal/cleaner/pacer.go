@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"golang.org/x/sys/unix"
 	"golang.org/x/time/rate"
 )
 
@@ -33,7 +32,7 @@ func (p *pacer) throttle(ctx context.Context, n int) error {
 // runs for as long as it has waited, so that it keeps its share.
 func (p *pacer) maybeYield() {
 	if began := time.Now(); !began.Before(p.nextYield) {
-		_, _, _ = unix.RawSyscall(unix.SYS_SCHED_YIELD, 0, 0, 0) // cannot fail
+		yieldProcessor()
 		if waited := time.Since(began); waited > saturatedYield {
 			p.nextYield = began.Add(2 * waited)
 		}
