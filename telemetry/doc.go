@@ -1,9 +1,9 @@
-// Package telemetry serves Prometheus metrics, and limits the log lines that clients
-// can cause.
+// Package telemetry serves Prometheus metrics and health checks, and limits the log
+// lines that clients can cause.
 //
 //	m := telemetry.New(version)
 //	m.Gauge("kafka_server_kafkaserver_brokerstate", "…", func() float64 { … })
-//	err := m.Serve(ctx, ln) // GET /metrics, until ctx ends
+//	err := m.Serve(ctx, ln) // /metrics, /livez and /readyz, until ctx ends
 //
 //	log = telemetry.LimitRepeats(log)
 //
@@ -11,7 +11,8 @@
 // dashboards work. The one above is kafka.server:type=KafkaServer,name=BrokerState.
 // Metrics without a bean start with klamm_. A gauge is a function that runs only during
 // a scrape. cmd/node registers all metrics, so other components do not depend on
-// Prometheus.
+// Prometheus. Families that can have many series bypass the Prometheus client
+// (exposition.go).
 //
 // Log messages are constant strings, so LimitRepeats counts them in one logger hook.
 //
