@@ -12,6 +12,8 @@ import (
 	"github.com/klamm/klamm/internal/clientquota"
 	"github.com/klamm/klamm/metadata/follower"
 	"github.com/klamm/klamm/metadata/replay"
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/server"
 	"github.com/klamm/klamm/telemetry"
 )
 
@@ -28,6 +30,12 @@ type gauges struct {
 	security atomic.Pointer[security.Security]
 
 	authorization atomic.Pointer[authorization]
+	raftRates     raftRates
+
+	// These are set before the metrics are served.
+	connections map[protocol.ListenerKind]*server.Connections
+	latencies   map[protocol.ListenerKind]*server.Latencies
+	readiness   *readiness
 }
 
 // collect registers families that the broker emits once it has loaded its logs.
@@ -39,7 +47,7 @@ func (g *gauges) collect(m *telemetry.Metrics, read func(*brokerHalf, telemetry.
 	}, families...)
 }
 
-// serveMetrics serves the metrics where the configuration names a listener
+// serveMetrics serves the metrics and health checks where the configuration names a listener
 // (klamm.metrics.listener). A listener that fails later costs the metrics, not
 // the node.
 func (n *node) serveMetrics(ctx context.Context, version string) (*stage, error) {
@@ -49,7 +57,10 @@ func (n *node) serveMetrics(ctx context.Context, version string) (*stage, error)
 		return s, nil
 	}
 	m := telemetry.New(version)
+	n.gauges.connections, n.gauges.latencies = n.connections, n.latencies
+	n.gauges.readiness = &readiness{n: n, stopping: ctx.Done()}
 	n.gauges.register(m)
+	m.Readiness(n.gauges.readiness.check)
 	var lc net.ListenConfig
 	ln, err := lc.Listen(ctx, "tcp", address)
 	if err != nil {
@@ -66,6 +77,7 @@ func (n *node) serveMetrics(ctx context.Context, version string) (*stage, error)
 		<-ctx.Done()
 		return nil
 	})
+	s.run("metrics sampler", n.gauges.sampleRaft)
 	n.log.Info().Stringer("listener", ln.Addr()).Msg("serving metrics")
 	return s, nil
 }
@@ -80,9 +92,12 @@ func (g *gauges) register(m *telemetry.Metrics) {
 			}
 			return float64(broker.NotRunning)
 		})
+	m.Gauge("klamm_ready", "1 if /readyz reports the node as ready, and otherwise 0.", func() float64 { return oneIf(g.readiness.check() == nil) })
 	g.registerAuthorization(m)
 	g.registerQuotas(m)
 	g.registerQuorum(m)
+	g.registerRaft(m)
+	g.registerIO(m)
 	g.registerReplicas(m)
 	g.registerCleaner(m)
 	g.registerHealing(m)

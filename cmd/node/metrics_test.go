@@ -78,10 +78,22 @@ func TestMetricsAreKafkas(t *testing.T) {
 		"kafka_server_transaction_coordinator_metrics_partition_load_time_max",
 		"kafka_server_transaction_coordinator_metrics_partition_load_time_avg",
 	}
+	// Gauges that a broker has only on Linux.
+	elsewhere = append(elsewhere, "kafka_server_kafkaserver_linux_disk_read_bytes", "kafka_server_kafkaserver_linux_disk_write_bytes")
+	// Attributes of kafka.server:type=raft-metrics and raft-channel-metrics, as Strimzi names them.
+	for _, attribute := range []string{
+		"current_leader", "current_epoch", "current_state", "current_vote", "high_watermark", "log_end_offset",
+		"append_records_rate", "fetch_records_rate", "commit_latency_avg",
+	} {
+		elsewhere = append(elsewhere, "kafka_server_raftmetrics_"+attribute)
+	}
+	for _, attribute := range []string{"incoming_byte_total", "outgoing_byte_total", "request_total", "response_total"} {
+		elsewhere = append(elsewhere, "kafka_server_raftchannelmetrics_"+attribute)
+	}
 	// Attributes of kafka.server:type=socket-server-metrics.
 	for _, attribute := range []string{
 		"successful-authentication-total", "successful-authentication-no-reauth-total", "failed-authentication-total",
-		"successful-reauthentication-total", "failed-reauthentication-total", "expired-connections-killed-count",
+		"successful-reauthentication-total", "failed-reauthentication-total", "expired-connections-killed-count", "connection-count",
 	} {
 		elsewhere = append(elsewhere, "kafka_server_socket_server_metrics_"+strings.ReplaceAll(attribute, "-", "_"))
 	}

@@ -30,7 +30,9 @@ var (
 	maxLag          = gaugeOf("kafka_server_replicafetchermanager_maxlag", "Largest lag of a follower on this broker behind its leader's high watermark, in records.")
 	replicaLag      = gaugeOf("kafka_server_fetcherlagmetrics_consumerlag", "Lag of a follower behind its leader's high watermark, in records.")
 	oneReplicated   = gaugeOf("kafka_cluster_partition_underreplicated", "1 for each partition that underreplicatedpartitions counts.")
-	oneMinISR       = gaugeOf("kafka_cluster_partition_underminisr", "1 for each partition that underminisrpartitioncount counts.")
+	oneMinISR       = gaugeOf("kafka_cluster_partition_underminisr", "1 if the ISR of a partition led by this broker is below min.insync.replicas, and otherwise 0.")
+	oneAtMinISR     = gaugeOf("kafka_cluster_partition_atminisr", "1 if the ISR of a partition led by this broker is exactly at min.insync.replicas, and otherwise 0.")
+	replicasCount   = gaugeOf("kafka_cluster_partition_replicascount", "Replicas of a partition led by this broker.")
 )
 
 // What the throttles of replication count, as attributes of beans without a name.
@@ -66,10 +68,11 @@ func brokerTopic(name, help string) *telemetry.Family {
 
 // What kafka.log has of each log and directory.
 var (
-	logEnd     = gaugeOf("kafka_log_log_logendoffset", "The offset that the next record gets.")
-	logStart   = gaugeOf("kafka_log_log_logstartoffset", "The first readable offset.")
-	logSize    = gaugeOf("kafka_log_log_size", "Bytes of records.")
-	offlineDir = gaugeOf("kafka_log_logmanager_logdirectoryoffline", "1 for a log directory that is offline.")
+	logEnd      = gaugeOf("kafka_log_log_logendoffset", "The offset that the next record gets.")
+	logStart    = gaugeOf("kafka_log_log_logstartoffset", "The first readable offset.")
+	logSize     = gaugeOf("kafka_log_log_size", "Bytes of records.")
+	offlineDir  = gaugeOf("kafka_log_logmanager_logdirectoryoffline", "1 for a log directory that is offline.")
+	offlineDirs = gaugeOf("kafka_log_logmanager_offlinelogdirectorycount", "Log directories that are offline.")
 )
 
 // Stalled replication, and the use of storage's budgets.
@@ -84,7 +87,7 @@ var (
 func (g *gauges) registerReplicas(m *telemetry.Metrics) {
 	families := []*telemetry.Family{
 		partitionCount, leaderCount, offlineReplicas, underReplicated, underMinISR, atMinISR, reassigning,
-		isrShrinks, isrExpands, failedISR, maxLag, replicaLag, oneReplicated, oneMinISR,
+		isrShrinks, isrExpands, failedISR, maxLag, replicaLag, oneReplicated, oneMinISR, oneAtMinISR, replicasCount,
 	}
 	for _, t := range trafficOf {
 		families = append(families, t.family)
@@ -92,7 +95,7 @@ func (g *gauges) registerReplicas(m *telemetry.Metrics) {
 	g.collect(m, func(h *brokerHalf, emit telemetry.Emit) {
 		emitReplicas(h.replicas, emit)
 	}, families...)
-	g.collect(m, (*brokerHalf).emitLogs, logEnd, logStart, logSize, offlineDir, producerStates, openFiles)
+	g.collect(m, (*brokerHalf).emitLogs, logEnd, logStart, logSize, offlineDir, offlineDirs, producerStates, openFiles)
 	g.collect(m, func(h *brokerHalf, emit telemetry.Emit) {
 		stalls := h.puller.Stalls()
 		emit(failedPartitions, float64(len(stalls)), "clientId", "Replica")
@@ -122,10 +125,14 @@ func emitReplicas(replicas *replica.Manager, emit telemetry.Emit) {
 	for _, lag := range s.Lags {
 		emit(replicaLag, float64(lag.Records), append(labelsOf(lag.TopicPartition), "clientId", fmt.Sprintf("ReplicaFetcherThread-0-%d", lag.Leader))...)
 	}
-	for family, tps := range map[*telemetry.Family][]protocol.TopicPartition{oneReplicated: s.UnderReplicated, oneMinISR: s.UnderMinISR} {
-		for _, tp := range tps {
-			emit(family, 1, labelsOf(tp)...)
-		}
+	for _, tp := range s.UnderReplicated {
+		emit(oneReplicated, 1, labelsOf(tp)...)
+	}
+	for _, p := range s.Led {
+		labels := labelsOf(p.TopicPartition)
+		emit(replicasCount, float64(p.Replicas), labels...)
+		emit(oneMinISR, oneIf(p.InSync < p.MinInSync), labels...)
+		emit(oneAtMinISR, oneIf(p.InSync == p.MinInSync), labels...)
 	}
 	for _, t := range trafficOf {
 		emit(t.family, float64(replicas.Traffic().Of(t.count)))
@@ -150,11 +157,18 @@ func (h *brokerHalf) emitLogs(emit telemetry.Emit) {
 		emit(logStart, float64(log.LogStartOffset()), labels...)
 		emit(logSize, float64(log.Size()), labels...)
 	}
+	var failed float64
 	for _, dir := range h.store.Dirs() {
-		offline := 0.0
-		if dir.Err() != nil {
-			offline = 1
-		}
+		offline := oneIf(dir.Err() != nil)
 		emit(offlineDir, offline, "logDirectory", dir.Path())
+		failed += offline
 	}
+	emit(offlineDirs, failed)
+}
+
+func oneIf(condition bool) float64 {
+	if condition {
+		return 1
+	}
+	return 0
 }

@@ -1,0 +1,98 @@
+package node
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+
+	"github.com/klamm/klamm/broker"
+	cluster "github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/protocol"
+)
+
+// readiness decides the response of /readyz. Kubernetes stops the next node of a rolling
+// update once this one is ready, so a restarted node is ready only after it has caught up.
+type readiness struct {
+	n        *node
+	stopping <-chan struct{}
+	// rejoined is set once the broker has been in all its ISRs. A replica that lags later
+	// must not take a broker that serves clients out of its Service.
+	rejoined atomic.Bool
+}
+
+// check returns why the node is not ready, or nil.
+func (r *readiness) check() error {
+	g := &r.n.gauges
+	if isClosed(r.stopping) {
+		return errShuttingDown
+	}
+	if g.quorum.Load() == nil && g.follower.Load() == nil {
+		return errors.New("the node is loading its metadata log")
+	}
+	if leader, _ := g.leadership(); leader == protocol.NoNode {
+		return errors.New("no quorum: this node knows no active controller; check that a majority of the controllers is running and reachable")
+	}
+	if r.n.cfg.Node.IsBroker {
+		return r.checkBroker(g.broker.Load())
+	}
+	if !isClosed(r.n.ready) || !isClosed(g.authorization.Load().loaded) {
+		return errors.New("the controller is catching up with the metadata log")
+	}
+	return nil
+}
+
+var errShuttingDown = errors.New("the node is shutting down")
+
+func (r *readiness) checkBroker(b *broker.Broker) error {
+	state := broker.NotRunning
+	if b != nil {
+		state = b.State()
+	}
+	switch {
+	case state <= broker.Starting:
+		return errors.New("the broker is registering and catching up with the metadata log")
+	case state == broker.Recovery:
+		return errors.New("the broker is loading its logs and waiting to be unfenced")
+	case state != broker.Running:
+		return errShuttingDown
+	case !isClosed(r.n.ready):
+		return errors.New("the broker is opening its listeners")
+	}
+	id, img := r.n.cfg.Node.ID, b.Image()
+	switch self, ok := img.Broker(id); {
+	case !ok || self.Epoch != b.Epoch():
+		return errors.New("the broker's registration was removed or replaced; check that no other broker has its node.id, and restart it")
+	case self.Fenced:
+		return errors.New("the broker is fenced; check that its heartbeats reach the active controller")
+	}
+	if r.rejoined.Load() {
+		return nil
+	}
+	if count, example := outOfSync(img, id); count > 0 {
+		return fmt.Errorf("replicas on this broker have not rejoined their ISR since the start: %d, such as %s", count, example)
+	}
+	r.rejoined.Store(true)
+	return nil
+}
+
+// outOfSync counts a broker's replicas that are outside their ISR. It leaves out those
+// that have no leader to copy from, and those that a reassignment is adding.
+func outOfSync(img *cluster.Image, id protocol.NodeID) (count int, example protocol.TopicPartition) {
+	for topic, p := range img.PartitionsOn(id) {
+		if p.Leader != protocol.NoNode && !slices.Contains(p.ISR, id) && !slices.Contains(p.AddingReplicas, id) {
+			count++
+			example = protocol.TopicPartition{Topic: topic.Name, Partition: p.ID}
+		}
+	}
+	return count, example
+}
+
+func isClosed(ch <-chan struct{}) bool {
+	select {
+	case <-ch:
+		return true
+	default:
+		return false
+	}
+}

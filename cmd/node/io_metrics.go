@@ -1,0 +1,46 @@
+package node
+
+import (
+	"github.com/prometheus/procfs"
+
+	"github.com/klamm/klamm/protocol/server"
+	"github.com/klamm/klamm/telemetry"
+)
+
+var (
+	connectionCount = gaugeOf("kafka_server_socket_server_metrics_connection_count", "Open connections of a listener, except those of Raft.")
+	diskRead        = gaugeOf("kafka_server_kafkaserver_linux_disk_read_bytes", "Bytes that the process has read from disks, not from the page cache.")
+	diskWritten     = gaugeOf("kafka_server_kafkaserver_linux_disk_write_bytes", "Bytes that the process has sent to disks.")
+)
+
+// registerIO registers the metrics of requests, connections and disks.
+func (g *gauges) registerIO(m *telemetry.Metrics) {
+	m.Histograms("klamm_request_duration_seconds", "Time from a complete request until its response can be written.",
+		server.LatencyBounds(), func(emit telemetry.EmitHistogram) {
+			for kind, latencies := range g.latencies {
+				for l := range latencies.All() {
+					emit(l.Counts, l.Seconds, "role", kind.String(), "request", l.Request)
+				}
+			}
+		})
+	m.Collect(func(emit telemetry.Emit) {
+		for _, connections := range g.connections {
+			for listener, open := range connections.ByListener() {
+				emit(connectionCount, float64(open), "listener", listener)
+			}
+		}
+	}, connectionCount)
+	m.Collect(emitDiskIO, diskRead, diskWritten)
+}
+
+// emitDiskIO emits nothing on a system without /proc/self/io, as in Kafka.
+func emitDiskIO(emit telemetry.Emit) {
+	self, err := procfs.Self()
+	if err != nil {
+		return
+	}
+	if io, err := self.IO(); err == nil {
+		emit(diskRead, float64(io.ReadBytes))
+		emit(diskWritten, float64(io.WriteBytes))
+	}
+}
