@@ -12,6 +12,7 @@ import (
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
+	"github.com/klamm/klamm/storage/vfs"
 )
 
 // applyLimits applies the node's budget to the listeners.
@@ -136,6 +137,7 @@ func (h *brokerHalf) serve(ctx context.Context, clients *stage, meta *metadata) 
 		),
 	}
 	apiConfig.ValidateSecurity = h.n.security.Validate
+	apiConfig.MetadataLog = &brokerapi.MetadataLog{Records: meta.log, Committed: meta.replayer.Replayed, FS: vfs.OS(), Dir: meta.dir, Log: h.n.asked}
 	h.serveGroups(&apiConfig)
 	return h.openListeners(ctx, clients, h.n.wrapAPIs(protocol.BrokerListener, h.broker.APIs(apiConfig)))
 }
