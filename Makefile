@@ -12,15 +12,21 @@ DATA ?=
 FUZZTIME ?= 20s
 SEEDS ?= 10000
 SCENARIO ?= stated
+TARGETS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
+FORMATS ?= archive deb image
+DIST ?= dist
 # make lint vets everything, so the tests need not do it again for each kind of build.
 INTEGRATION := KLAMM=$(CURDIR)/$(BIN) $(GO) test -vet=off -tags integration -count 1
 
-.PHONY: all build run test sim integration compat soak nemesis mixed franz stops bench lint fuzz clean help
+.PHONY: all build dist run test sim integration compat soak nemesis mixed franz stops bench lint fuzz clean help
 
 all: build
 
 build: ## static binary in bin/
 	$(GO) build $(TRIMPATH) -ldflags '$(LDFLAGS)' -o $(BIN) ./cmd/klamm
+
+dist: ## release files in DIST: each of FORMATS for each of TARGETS
+	@GO='$(GO)' VERSION='$(VERSION)' LDFLAGS='$(LDFLAGS)' TARGETS='$(TARGETS)' FORMATS='$(FORMATS)' DIST='$(DIST)' scripts/dist
 
 run: build ## a development node on localhost:9092, LISTEN and DATA change that
 	./$(BIN) server --dev --listen $(LISTEN) $(if $(DATA),--data $(DATA))
@@ -81,8 +87,8 @@ fuzz: ## every fuzz target for FUZZTIME
 	  done; \
 	done
 
-clean: ## remove the binary and cached test results
-	rm -rf bin
+clean: ## remove the binary, the release files and cached test results
+	rm -rf bin dist
 	$(GO) clean -testcache
 
 help: ## list the targets

@@ -1,0 +1,31 @@
+# scripts/dist runs nfpm with this file, from the root of the repository.
+name: klamm
+version: ${DEB_VERSION}
+version_schema: none
+arch: ${DEB_ARCH}
+platform: linux
+section: net
+priority: optional
+maintainer: The klamm authors
+homepage: https://github.com/klamm/klamm
+description: |
+  Kafka-compatible broker
+  A broker, a controller and the tools to operate them, in one static binary.
+overrides:
+  deb:
+    recommends: [ca-certificates]
+deb:
+  predepends: [passwd]
+contents:
+  - {src: "${STAGE}/klamm", dst: /usr/bin/klamm, expand: true, file_info: {mode: 0755}}
+  - {src: deploy/deb/klamm.service, dst: /usr/lib/systemd/system/klamm.service, file_info: {mode: 0644}}
+  - {src: deploy/deb/server.properties, dst: /etc/klamm/server.properties, type: config, file_info: {mode: 0640, group: klamm}}
+  - {dst: /var/lib/klamm, type: dir, file_info: {mode: 0750, owner: klamm, group: klamm}}
+  - {src: README.md, dst: /usr/share/doc/klamm/README.md, file_info: {mode: 0644}}
+  - {src: docs/*.md, dst: /usr/share/doc/klamm/docs/, file_info: {mode: 0644}}
+  - {src: deploy/monitoring/*, dst: /usr/share/klamm/monitoring/, file_info: {mode: 0644}}
+scripts:
+  preinstall: deploy/deb/preinst
+  postinstall: deploy/deb/postinst
+  preremove: deploy/deb/prerm
+  postremove: deploy/deb/postrm
