@@ -18,6 +18,8 @@ import (
 type Invocation struct {
 	Overrides []string // KEY=VALUE
 	ClusterID string   // from the environment; empty if there is none
+	// Migrating accepts the metadata log of one of several Kafka controllers.
+	Migrating bool
 }
 
 // CheckStart returns why the node cannot start on its directories, and how to prepare them.
@@ -44,8 +46,8 @@ func checkDir(cfg *config.Config, dir string, state DirState, in Invocation) err
 			dir, formatCommand(cfg, in), joinAdvice(cfg))
 	case state.Meta.NodeID != cfg.Node.ID:
 		return fmt.Errorf("%s belongs to node %d (node.id in its meta.properties), and %s says node.id=%d", dir, state.Meta.NodeID, cfg.File, cfg.Node.ID)
-	case cfg.Node.IsController && dir == cfg.Dirs.Metadata && state.NoRaftStore && len(cfg.Quorum.Voters) > 1:
-		return fmt.Errorf("%s has a metadata log without raft.db: if it comes from an Apache Kafka quorum of several controllers, follow docs/migration.md; if raft.db is lost, restore %s from a copy", dir, MetadataLogDir)
+	case !in.Migrating && cfg.Node.IsController && dir == cfg.Dirs.Metadata && state.NoRaftStore && len(cfg.Quorum.Voters) > 1:
+		return fmt.Errorf("%s has a metadata log without raft.db: if it comes from an Apache Kafka quorum of several controllers, run klamm migrate node (docs/migration.md); if raft.db is lost, restore %s from a copy", dir, MetadataLogDir)
 	}
 	return nil
 }

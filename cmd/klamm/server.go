@@ -13,6 +13,7 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/spf13/cobra"
 
+	"github.com/klamm/klamm/admin/migrate"
 	"github.com/klamm/klamm/admin/offline"
 	"github.com/klamm/klamm/cmd/node"
 	"github.com/klamm/klamm/config"
@@ -95,6 +96,9 @@ func runFile(ctx context.Context, path string, flags serverFlags, log zerolog.Lo
 	}
 	logWarnings(cfg, log)
 	if err := formatFromEnvironment(cfg, log); err != nil {
+		return err
+	}
+	if err := migrate.CheckIdle(cfg); err != nil {
 		return err
 	}
 	if err := offline.CheckStart(cfg, invocation(flags.overrides)); err != nil {
