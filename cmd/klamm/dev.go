@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"io"
 	"os"
 	"path/filepath"
@@ -28,7 +29,7 @@ func defaultDataDir() string {
 	return filepath.Join(home, ".local", "share", "klamm")
 }
 
-func runDev(ctx context.Context, flags serverFlags, out io.Writer, log zerolog.Logger) error {
+func runDev(ctx context.Context, flags serverFlags, out io.Writer, log zerolog.Logger) (err error) {
 	if flags.data == "" {
 		flags.data = defaultDataDir()
 	}
@@ -48,17 +49,25 @@ func runDev(ctx context.Context, flags serverFlags, out io.Writer, log zerolog.L
 	if err != nil {
 		return usageError{err}
 	}
+	defer setup.Close()
 	logWarnings(setup.Config, log)
+	consoleURL := ""
+	if flags.console != "" {
+		var stop func() error
+		if consoleURL, stop, err = startDevConsole(ctx, flags.console, setup.Config.Listeners.Advertised[0].Address()); err != nil {
+			return err
+		}
+		defer func() { err = errors.Join(err, stop()) }()
+	}
 	if formatted, err := setup.Format(); err != nil {
-		setup.Close()
 		return asUsage(err)
 	} else if formatted {
 		log.Info().Str("dir", data).Msg("formatted an empty directory")
 	}
-	return serve(ctx, setup.Config, node.Options{Log: log, Bound: setup.Bound, Ready: func() { greet(out, setup.Config) }})
+	return serve(ctx, setup.Config, node.Options{Log: log, Bound: setup.Bound, Ready: func() { greet(out, setup.Config, consoleURL) }})
 }
 
-func greet(out io.Writer, cfg *config.Config) {
+func greet(out io.Writer, cfg *config.Config, consoleURL string) {
 	address := cfg.Listeners.Advertised[0].Address()
 	lines(out,
 		"",
@@ -66,7 +75,9 @@ func greet(out io.Writer, cfg *config.Config) {
 		"",
 		"  echo hello | kcat -b "+address+" -P -t greetings",
 		"  kcat -b "+address+" -C -t greetings -e",
-		"",
-		"Ctrl-C stops it; the data stays.",
 		"")
+	if consoleURL != "" {
+		lines(out, "The web console is at "+consoleURL)
+	}
+	lines(out, "Ctrl-C stops it; the data stays.", "")
 }

@@ -23,6 +23,7 @@ type serverFlags struct {
 	dev       bool
 	data      string
 	listen    string
+	console   string
 	overrides []string
 	logLevel  string
 	logFormat string
@@ -45,7 +46,7 @@ empty or missing data directory, and refuses one that holds other data.
 
 Durations in JSON log lines are milliseconds.`,
 		Example: `  klamm server --dev
-  klamm server --dev --data /tmp/klamm --listen localhost:19092
+  klamm server --dev --data /tmp/klamm --listen localhost:19092 --console localhost:8080
   klamm server server.properties --override num.partitions=3`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if flags.dev {
@@ -73,6 +74,9 @@ Durations in JSON log lines are milliseconds.`,
 			if cmd.Flags().Changed("data") || cmd.Flags().Changed("listen") {
 				return usagef("--data and --listen require --dev; with a file, use --override to change log.dirs or listeners")
 			}
+			if cmd.Flags().Changed("console") {
+				return usagef("--console requires --dev; for another node, run klamm console")
+			}
 			file := ""
 			if len(args) > 0 {
 				file = args[0]
@@ -83,6 +87,7 @@ Durations in JSON log lines are milliseconds.`,
 	cmd.Flags().BoolVar(&flags.dev, "dev", false, "run a development node without a configuration file")
 	cmd.Flags().StringVar(&flags.data, "data", "", "with --dev: the data directory (default "+defaultDataDir()+")")
 	cmd.Flags().StringVar(&flags.listen, "listen", "localhost:9092", "with --dev: HOST:PORT for clients; port 0 takes a free one")
+	cmd.Flags().StringVar(&flags.console, "console", "", "with --dev: also serve the web console on this loopback HOST:PORT")
 	cmd.Flags().StringArrayVar(&flags.overrides, "override", nil, "KEY=VALUE that overrides the file (repeatable)")
 	cmd.Flags().StringVar(&flags.logLevel, "log-level", "info", "debug, info, warn or error")
 	cmd.Flags().StringVar(&flags.logFormat, "log-format", "auto", "json, text, or auto: text on a terminal")

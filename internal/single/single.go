@@ -118,10 +118,10 @@ func (s *Setup) bind(name, host string, port int) (config.Listener, error) {
 	return l, nil
 }
 
-// Close releases the ports of a node that will not start.
+// Close releases the ports, unless a node has done so.
 func (s *Setup) Close() {
 	for _, ln := range s.Bound {
-		_ = ln.Close() // it has served nothing
+		_ = ln.Close() // it may be closed already
 	}
 	clear(s.Bound)
 }
