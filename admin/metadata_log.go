@@ -136,10 +136,7 @@ func (p *pieces) Read(buf []byte) (n int, err error) {
 }
 
 // brokerPages reads the log from a klamm broker.
-type brokerPages struct {
-	conn      *client.Conn
-	clusterID string
-}
+type brokerPages struct{ conn *client.Conn }
 
 var errNoMetadataLog = errors.New("the broker does not serve the metadata log, so it is a Kafka broker or an older klamm; " +
 	"use --bootstrap-controller, or name a node's directory")
@@ -154,7 +151,6 @@ func (b *brokerPages) page(ctx context.Context, asked metadatapage.Request) (*me
 	if err := logError(protocol.Error(resp.ErrorCode), resp.ErrorMessage); err != nil {
 		return nil, err
 	}
-	b.clusterID = resp.ClusterID
 	page, err := metadatapage.ReadPage(&resp.UnknownTags)
 	if page == nil {
 		return nil, errNoMetadataLog
@@ -167,7 +163,7 @@ func (b *brokerPages) extent(ctx context.Context) (inspect.Extent, int64, error)
 	if err != nil {
 		return inspect.Extent{}, 0, err
 	}
-	extent := inspect.Extent{ClusterID: b.clusterID, Start: page.Start}
+	extent := inspect.Extent{Start: page.Start}
 	for _, c := range page.Checkpoints {
 		extent.Checkpoints = append(extent.Checkpoints, snapshot.ID{Offset: c.Offset, Epoch: protocol.ControllerEpoch(c.Epoch)})
 	}

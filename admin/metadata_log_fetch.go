@@ -28,10 +28,6 @@ type controllerPages struct {
 }
 
 func (c *controllerPages) extent(ctx context.Context) (extent inspect.Extent, end int64, _ error) {
-	cluster, err := (&kmsg.DescribeClusterRequest{EndpointType: 2}).RequestWith(ctx, c.conn)
-	if err != nil {
-		return extent, 0, nodeError{err}
-	}
 	resp, err := describeQuorum().RequestWith(ctx, c.conn)
 	if err != nil {
 		return extent, 0, nodeError{err}
@@ -48,7 +44,7 @@ func (c *controllerPages) extent(ctx context.Context) (extent inspect.Extent, en
 	if err != nil {
 		return extent, 0, err
 	}
-	extent = inspect.Extent{ClusterID: cluster.ClusterID, Start: p.LogStartOffset, NewestOnly: true}
+	extent = inspect.Extent{Start: p.LogStartOffset, NewestOnly: true}
 	if p.SnapshotID.EndOffset > 0 {
 		c.newest = snapshot.ID{Offset: p.SnapshotID.EndOffset, Epoch: protocol.ControllerEpoch(p.SnapshotID.Epoch)}
 		extent.Checkpoints = []snapshot.ID{c.newest}

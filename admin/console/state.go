@@ -105,7 +105,7 @@ func (p *statePage) locate(steps []inspect.Step) {
 		p.Step = &shownStep{Step: s}
 	}
 	if p.Step != nil {
-		p.Step.Category, p.Step.Headline = p.Step.Summary()
+		p.Step.Category, p.Step.Headline = p.Step.Summary(nil)
 	}
 }
 

@@ -85,13 +85,13 @@ func (c *Console) timeline(ctx context.Context, q query) (any, error) {
 	for _, s := range slices.Backward(t.Steps) {
 		if only != nil && s.Concerns(*only) || only == nil && (text == "" || s.Mentions(text)) {
 			shown := shownStep{Step: s}
-			shown.Category, shown.Headline = s.Summary()
+			shown.Category, shown.Headline = s.Summary(only)
 			steps = append(steps, shown)
 		}
 	}
 	p := timelinePage{First: t.Base.Offset() + 1, Last: t.Latest.Offset()}
 	if len(steps) > 0 {
-		p.From, p.To = time.UnixMilli(steps[len(steps)-1].TimestampMs), time.UnixMilli(t.Latest.TimestampMs())
+		p.From, p.To = time.UnixMilli(steps[len(steps)-1].TimestampMs), time.UnixMilli(steps[0].TimestampMs)
 		p.Lanes = drawLanes(q, steps, p.From.UnixMilli(), p.To.UnixMilli())
 	}
 	p.Table = paginate(q, slices.DeleteFunc(steps, func(s shownStep) bool {

@@ -32,7 +32,6 @@ type Source interface {
 
 // Extent describes the contents of a Source.
 type Extent struct {
-	ClusterID string // "" if unknown
 	// Start is the first offset of the log, or -1 if there are only checkpoints.
 	Start int64
 	// Checkpoints are sorted, oldest first. NewestOnly is set if the node may have

@@ -56,17 +56,23 @@ func (k *kept) cause() string {
 // Len returns the number of records.
 func (s *Step) Len() int { return len(s.records) }
 
-// Summary returns the step's category, and a headline: the action of its most significant record.
-func (s *Step) Summary() (Category, string) {
-	category, headline, count := OtherStep+1, "", 0
+// Summary returns the step's category, and a headline: the action of its most significant
+// record. Among equals, it prefers one about the object, unless that is nil.
+func (s *Step) Summary(prefer *Object) (Category, string) {
+	category, count := OtherStep+1, 0
+	var chosen *kept
 	for _, k := range s.records {
-		switch c, action := k.action(); {
+		switch c, _ := k.action(); {
 		case c < category:
-			category, headline, count = c, strings.TrimSpace(k.subject()+" "+action), 1
+			category, chosen, count = c, k, 1
 		case c == category:
-			count++
+			if count++; prefer != nil && !chosen.concerns(*prefer) && k.concerns(*prefer) {
+				chosen = k
+			}
 		}
 	}
+	_, action := chosen.action()
+	headline := strings.TrimSpace(chosen.subject() + " " + action)
 	if count > 1 {
 		headline += fmt.Sprintf(", and %d more", count-1)
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/batch"
 )
 
 // ErrBeforeTimeline is the error for a moment before the oldest state of a Timeline. Its
@@ -17,9 +18,8 @@ var ErrBeforeTimeline = errors.New("the moment is before the start of the timeli
 // Follower keeps the recent records of a Source in memory, without no-ops and secrets. It is
 // not safe for concurrent use, but the timelines that it returns are.
 type Follower struct {
-	maxBytes  int
-	clusterID string
-	loader    *loader // nil before the first update
+	maxBytes int
+	loader   *loader // nil if the next update must start over
 
 	base    *metadata.Image
 	records []*kept // appended to, never modified
@@ -54,15 +54,16 @@ func (f *Follower) Update(src Source) (*Timeline, error) {
 		if err != nil {
 			return nil, err
 		}
-		if f.loader == nil || extent.ClusterID != f.clusterID || extent.Start > f.loader.next {
-			*f = Follower{maxBytes: f.maxBytes, clusterID: extent.ClusterID, base: metadata.Empty(), names: topicNames{}}
+		if err = f.resume(src, extent); errors.Is(err, errOtherLog) {
+			*f = Follower{maxBytes: f.maxBytes, base: metadata.Empty(), names: topicNames{}}
 			l := newLoader(At{}, f)
 			if err := l.start(src, extent); err != nil {
 				return nil, err
 			}
 			f.loader = l
+			err = src.ReadLog(l.next, f.batch)
 		}
-		if err := src.ReadLog(f.loader.next, f.loader.batch); err != nil {
+		if err != nil {
 			return nil, err
 		}
 		if !f.loader.inTxn {
@@ -70,6 +71,37 @@ func (f *Follower) Update(src Source) (*Timeline, error) {
 		}
 		return &Timeline{Steps: slices.Clone(f.steps), Base: f.base, Latest: f.loader.image, records: slices.Clip(f.records)}, nil
 	})
+}
+
+var errOtherLog = errors.New("the log does not continue the records that were read")
+
+// resume reads on, if the source still has the last batch that was read. It does not if
+// the cluster was replaced or recovered, or if its log has been trimmed.
+func (f *Follower) resume(src Source, extent Extent) error {
+	l, continues := f.loader, false
+	if l == nil || l.next-1 <= extent.Start {
+		return errOtherLog
+	}
+	err := src.ReadLog(l.next-1, func(b batch.Batch) error {
+		if b.NextOffset() <= l.next {
+			continues = b.NextOffset() == l.next && b.MaxTimestamp() == l.timeMs && b.LeaderEpoch() == int32(l.epoch)
+		} else if !continues {
+			return errOtherLog
+		}
+		return f.batch(b)
+	})
+	if err == nil && !continues {
+		return errOtherLog
+	}
+	return err
+}
+
+func (f *Follower) batch(b batch.Batch) error {
+	err := f.loader.batch(b)
+	if err != nil {
+		f.loader = nil // its delta is unusable
+	}
+	return err
 }
 
 func (f *Follower) begin(img *metadata.Image, _ *record.Voters, _ Extent) {

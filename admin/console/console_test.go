@@ -1,0 +1,101 @@
+package console
+
+import (
+	"fmt"
+	"math"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"strings"
+	"testing"
+	"time"
+	"unicode/utf8"
+
+	"github.com/klamm/klamm/admin"
+)
+
+func TestOnlyReadsForKnownHostsAreServed(t *testing.T) {
+	handler := New(Config{Hosts: []string{"console.example"}}).handler()
+	for _, test := range []struct {
+		method, host, path string
+		status             int
+	}{
+		{"GET", "localhost:8080", "/static/console.css", http.StatusOK},
+		{"HEAD", "127.0.0.1", "/static/logo.svg", http.StatusOK},
+		{"GET", "[::1]:8080", "/static/logo.svg", http.StatusOK},
+		{"GET", "Console.Example:443", "/static/logo.svg", http.StatusOK},
+		{"GET", "localhost", "/templates/layout.html", http.StatusNotFound},
+		{"GET", "localhost", "/static/", http.StatusNotFound},
+		{"GET", "localhost", "/timeline?until=yesterday", http.StatusBadRequest},
+		{"GET", "rebound.example:8080", "/topics", http.StatusMisdirectedRequest},
+		{"GET", "localhost.rebound.example", "/topics", http.StatusMisdirectedRequest},
+		{"GET", "127.0.0.1.rebound.example", "/topics", http.StatusMisdirectedRequest},
+		{"GET", "", "/topics", http.StatusMisdirectedRequest},
+		{"POST", "localhost", "/topics", http.StatusMethodNotAllowed},
+		{"DELETE", "localhost", "/topic?name=orders", http.StatusMethodNotAllowed},
+	} {
+		r, w := httptest.NewRequest(test.method, test.path, nil), httptest.NewRecorder()
+		r.Host = test.host
+		handler.ServeHTTP(w, r)
+		if w.Code != test.status || !strings.HasPrefix(w.Header().Get("Content-Security-Policy"), "default-src 'none'") {
+			t.Errorf("%+v: status %d, headers %v", test, w.Code, w.Header())
+		}
+	}
+}
+
+func TestLagHistoryIsBounded(t *testing.T) {
+	var h lagHistory
+	var groups []*admin.Group
+	for i := range maxSampledGroups + 1 {
+		groups = append(groups, &admin.Group{GroupSummary: admin.GroupSummary{ID: fmt.Sprint(i)}, Lag: 7})
+	}
+	h.add(time.UnixMilli(0), groups, true)
+	if len(h.groups) != maxSampledGroups {
+		t.Errorf("%d groups are sampled", len(h.groups))
+	}
+	for i := range maxLagSamples + 5 {
+		h.add(time.UnixMilli(int64(i)), groups[:1], true)
+	}
+	if samples := h.of("0"); len(h.groups) != 1 || len(samples) != maxLagSamples || samples[0] != (lagSample{5, 7}) {
+		t.Errorf("%d groups, and %d samples from %v on", len(h.groups), len(samples), samples[0])
+	}
+}
+
+func TestUnknownLagIsAGapInTheChart(t *testing.T) {
+	var h lagHistory
+	for i, lag := range []int64{0, 10, -1, -2, 20} {
+		g := &admin.Group{Lag: max(lag, 0)}
+		switch lag {
+		case -1:
+			h.add(time.UnixMilli(int64(i)), nil, false) // its coordinator did not respond
+			continue
+		case -2:
+			g.Problems = []string{"a partition is offline"}
+		}
+		h.add(time.UnixMilli(int64(i)), []*admin.Group{g}, true)
+	}
+	if c, want := plot(h.of("")), "M0.00,100.00L25.00,50.00h0M100.00,0.00h0"; c.Line != want || c.Top != 20 {
+		t.Errorf("the line is %s up to %d, want %s up to 20", c.Line, c.Top, want)
+	}
+	if top := roundUp(math.MaxInt64 - 1); top != math.MaxInt64 {
+		t.Errorf("the largest lag is rounded to %d", top)
+	}
+}
+
+func TestPagesStayInRange(t *testing.T) {
+	for page, want := range map[string]string{
+		"": "1-50  ?page=2&q=a%26b", "-3": "1-50  ?page=2&q=a%26b", "2": "51-100 ?page=1&q=a%26b ?page=3&q=a%26b",
+		"99999999999999999999": "101-101 ?page=2&q=a%26b ",
+	} {
+		p := paginate(query{url.Values{"page": {page}, "q": {"a&b"}}}, make([]int, 101))
+		if got := fmt.Sprintf("%d-%d %s %s", p.First, p.Last, p.Previous, p.Next); got != want {
+			t.Errorf("page %q: %q, want %q", page, got, want)
+		}
+	}
+}
+
+func TestLongContentIsCutBetweenCharacters(t *testing.T) {
+	if c := contentOf([]byte(strings.Repeat("€", maxValueBytes))); c.Hex || !c.More || len(c.Text) > maxValueBytes || !utf8.ValidString(c.Text) {
+		t.Errorf("%d bytes, hex %t, more %t", len(c.Text), c.Hex, c.More)
+	}
+}
