@@ -47,7 +47,7 @@ func begin(cfg *Config, logs *logStore, stable *stableStore, snaps *snapshotStor
 	if err != nil {
 		return err
 	}
-	if last == 0 && (len(metas) == 0 || metas[0].Index == membershipIndex) {
+	if last == 0 && (len(metas) == 0 || metas[0].Index <= inheritedIndex) {
 		if !cfg.initial() {
 			return wait(cfg, logs, stable, qs)
 		}
@@ -62,14 +62,16 @@ func begin(cfg *Config, logs *logStore, stable *stableStore, snaps *snapshotStor
 				return err
 			}
 		}
+		first := uint64(membershipIndex)
 		if inherited {
+			first = inheritedIndex
 			// A lone voter has only ever voted for itself.
 			term = max(term, uint64(max(qs.LeaderEpoch, 0)))
 		}
 		if err := notBehind(qs, term); err != nil {
 			return err
 		}
-		return makeLog(cfg, logs, stable, term)
+		return makeLog(cfg, logs, stable, first, term)
 	}
 	switch owned, err := isOwn(cfg, logs); {
 	case err != nil:
@@ -153,6 +155,11 @@ func isMarked(dir string) (bool, error) {
 // membershipIndex is that of a log's first entry.
 const membershipIndex = 1
 
+// inheritedIndex is that of the first entry of a log that begins with inherited state. Entry 1
+// is missing from it, so a leader must send a new member the snapshot. Otherwise the member
+// would apply the entries to an empty state.
+const inheritedIndex = 2
+
 // inherit makes the state that a log begins with its first snapshot, which
 // stands for the membership and what was before it. The log follows, so that it
 // is never without.
@@ -170,10 +177,10 @@ func inherit(cfg *Config, snaps *snapshotStore) (ok bool, err error) {
 			"restore both from a copy, or remove %s too, to continue from the metadata log", boltFile, markFile))
 	}
 	sink, err := snaps.store.Create(SnapshotMeta{
-		Index:              membershipIndex,
+		Index:              inheritedIndex,
 		Term:               1,
 		Configuration:      raft.EncodeConfiguration(cfg.membership()),
-		ConfigurationIndex: membershipIndex,
+		ConfigurationIndex: inheritedIndex,
 	})
 	if err == nil {
 		if _, err = state.WriteTo(sink); err != nil {
@@ -217,7 +224,7 @@ func notBehind(qs quorumState, term uint64) error {
 		quorumStateFile, qs.LeaderEpoch, boltFile, term)
 }
 
-func makeLog(cfg *Config, logs *logStore, stable *stableStore, term uint64) error {
+func makeLog(cfg *Config, logs *logStore, stable *stableStore, first, term uint64) error {
 	if err := own(cfg, logs); err != nil {
 		return err
 	}
@@ -226,7 +233,7 @@ func makeLog(cfg *Config, logs *logStore, stable *stableStore, term uint64) erro
 	}
 	return logs.write("append the membership", func() error {
 		return logs.db.StoreLog(&raft.Log{
-			Index: membershipIndex,
+			Index: first,
 			Term:  1,
 			Type:  raft.LogConfiguration,
 			Data:  raft.EncodeConfiguration(cfg.membership()),
