@@ -78,13 +78,15 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 		n.err = errors.Join(err, release())
 	}()
 	select {
-	case <-ready:
-		return n, nil
 	case <-n.done:
 		return nil, n.Close()
+	case <-ready:
 	case <-ctx.Done():
+	}
+	if ctx.Err() != nil {
 		return nil, errors.Join(context.Cause(ctx), n.Close())
 	}
+	return n, nil
 }
 
 // prepare binds the ports and formats the directory.

@@ -140,6 +140,27 @@ func TestNodesShareAProcessAndLeaveNothingBehind(t *testing.T) {
 	}
 }
 
+func TestSmallestNodeServesTransactionsAndGroups(t *testing.T) {
+	expectNoTrace(t)
+	n := start(t, Config{MemoryBytes: minMemoryBytes, OpenFiles: minOpenFiles, Settings: map[string]string{
+		"offsets.topic.num.partitions": "1", "transaction.state.log.num.partitions": "1",
+	}})
+	create(t, n, "t")
+	c, err := kgo.NewClient(kgo.SeedBrokers(n.Addrs()...), kgo.TransactionalID("id"), kgo.ConsumerGroup("g"), kgo.ConsumeTopics("t"),
+		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.MetadataMinAge(10*time.Millisecond), kgo.RetryBackoffFn(func(int) time.Duration { return time.Millisecond }))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	value := bytes.Repeat([]byte("x"), 900_000)
+	if err := errors.Join(c.BeginTransaction(), c.ProduceSync(t.Context(), &kgo.Record{Topic: "t", Value: value}).FirstErr(), c.EndTransaction(t.Context(), kgo.TryCommit)); err != nil {
+		t.Fatal(err)
+	}
+	if fetches := c.PollFetches(t.Context()); fetches.NumRecords() != 1 || !bytes.Equal(fetches.Records()[0].Value, value) {
+		t.Errorf("consumed %d records: %v", fetches.NumRecords(), fetches.Err())
+	}
+}
+
 func TestGivenDirectoryOutlivesTheNode(t *testing.T) {
 	dir := t.TempDir()
 	first := start(t, Config{Dir: dir})
@@ -148,7 +169,7 @@ func TestGivenDirectoryOutlivesTheNode(t *testing.T) {
 		t.Error("two nodes run on one directory")
 	}
 	stop(t, first)
-	if got := partitions(t, start(t, Config{Dir: dir, Listen: first.Addrs()[0]})); got["kept"] != 1 {
+	if got := partitions(t, start(t, Config{Dir: dir})); got["kept"] != 1 {
 		t.Errorf("after a restart there are %v", got)
 	}
 }

@@ -37,7 +37,10 @@ func runDev(ctx context.Context, flags serverFlags, out io.Writer, log zerolog.L
 	if err != nil {
 		return err
 	}
-	spec := single.Spec{Dir: data, Listen: flags.listen, Env: os.Environ(), Name: "--dev", DirName: "--data", ListenName: "--listen"}
+	spec := single.Spec{
+		Dir: data, Listen: flags.listen, AdjacentController: true, Env: os.Environ(),
+		Name: "--dev", DirName: "--data", ListenName: "--listen",
+	}
 	for _, override := range flags.overrides {
 		key, value, ok := strings.Cut(override, "=")
 		if !ok {

@@ -22,6 +22,8 @@ type Spec struct {
 	Dir string
 	// Listen is HOST:PORT for clients. Port 0 takes a free one.
 	Listen string
+	// AdjacentController gives the controller the port after a given one, if that is free.
+	AdjacentController bool
 	// Settings override the defaults, and Env is for config providers.
 	Settings []properties.Property
 	Env      []string
@@ -49,7 +51,7 @@ func Configure(spec Spec) (_ *Setup, err error) {
 			s.Close()
 		}
 	}()
-	broker, controller, err := s.choosePorts(spec.Listen)
+	broker, controller, err := s.choosePorts(spec)
 	if err != nil {
 		return nil, fmt.Errorf("%s %q: %w", spec.ListenName, spec.Listen, err)
 	}
@@ -83,9 +85,9 @@ func Configure(spec Spec) (_ *Setup, err error) {
 	return s, nil
 }
 
-// choosePorts returns the two listeners. The controller gets the port after a given one, if it is free.
-func (s *Setup) choosePorts(listen string) (broker, controller config.Listener, err error) {
-	host, text, err := net.SplitHostPort(listen)
+// choosePorts returns the two listeners.
+func (s *Setup) choosePorts(spec Spec) (broker, controller config.Listener, err error) {
+	host, text, err := net.SplitHostPort(spec.Listen)
 	port, portErr := strconv.ParseUint(text, 10, 16)
 	if err != nil || portErr != nil {
 		return broker, controller, errors.New("expected HOST:PORT, such as localhost:9092")
@@ -99,6 +101,8 @@ func (s *Setup) choosePorts(listen string) (broker, controller config.Listener, 
 	if port != 0 {
 		// Scripts wait for a known port to accept, so the broker binds it only once it serves.
 		s.Close()
+	}
+	if port != 0 && spec.AdjacentController {
 		if controller, err = s.bind("CONTROLLER", "localhost", int(port)+1); err == nil {
 			return broker, controller, nil
 		}
