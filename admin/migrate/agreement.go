@@ -15,8 +15,9 @@ import (
 	"github.com/klamm/klamm/protocol/probe"
 )
 
-// pollInterval is the pause between two exchanges with a voter that is not ready.
-const pollInterval = 100 * time.Millisecond
+// The pause between two exchanges with a voter grows while they fail. A voter that arrives
+// meanwhile is not delayed, because its own requests carry its status.
+const pollInterval, maxPollInterval = 50 * time.Millisecond, time.Second
 
 // startOver is the advice when the voters cannot agree.
 const startOver = "run klamm migrate revert on every controller, start Kafka, and migrate again once klamm migrate check finds no blockers"
@@ -177,7 +178,7 @@ func (w *workspace) obtain(ctx context.Context, n *network, p plan, progress fun
 		if !reported {
 			progress(fmt.Sprintf("waiting for the log of node %d: %v", p.Source, err))
 		}
-		if !probe.Pause(ctx, pollInterval) {
+		if !probe.Pause(ctx, maxPollInterval) {
 			return fmt.Errorf("gave up copying the log of node %d: %w. Run klamm migrate node again on both nodes", p.Source, err)
 		}
 	}

@@ -91,18 +91,22 @@ func (n *network) start(ctx context.Context, a *agreement) (stop func(), err err
 		})
 	}
 	for id := range n.peers {
-		tasks.Go(func() {
-			for ok := true; ok; ok = probe.Pause(ctx, pollInterval) {
-				sent := a.status()
-				if got, err := n.exchange(ctx, id, sent); err == nil {
-					a.exchanged(sent, got)
-				} else if ctx.Err() == nil {
-					a.failed(id, sent, err)
-				}
-			}
-		})
+		tasks.Go(func() { n.poll(ctx, id, a) })
 	}
 	return func() { cancel(); tasks.Wait() }, nil
+}
+
+func (n *network) poll(ctx context.Context, id protocol.NodeID, a *agreement) {
+	for pause := time.Duration(0); probe.Pause(ctx, pause); {
+		sent := a.status()
+		if got, err := n.exchange(ctx, id, sent); err == nil {
+			a.exchanged(sent, got)
+			pause = pollInterval
+		} else if ctx.Err() == nil {
+			a.failed(id, sent, err)
+			pause = min(2*pause+pollInterval, maxPollInterval)
+		}
+	}
 }
 
 func (n *network) listen(ctx context.Context, a *agreement) (*server.Server, net.Listener, error) {

@@ -13,11 +13,15 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rs/zerolog"
+
 	"github.com/klamm/klamm/admin/offline"
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/inspect"
+	"github.com/klamm/klamm/metadata/snapshot"
 	"github.com/klamm/klamm/raftlog"
+	"github.com/klamm/klamm/storage/vfs"
 )
 
 // plaintext is the Security of a lone voter, which opens no connection.
@@ -142,6 +146,30 @@ func TestRevertCanBeRepeatedAfterACrashAtAnyStep(t *testing.T) {
 		if epoch := expectQuorum(t, cfg, false).Epoch; uint64(epoch) <= term {
 			t.Fatalf("step %d: Kafka may vote in epoch %d, and klamm's term was %d", step, epoch, term)
 		}
+	}
+}
+
+func TestRevertKeepsTheTermOfAnEntryThatIsNoRecord(t *testing.T) {
+	cfg := kafkaController(t)
+	if _, err := migrateNode(cfg, nil); err != nil {
+		t.Fatal(err)
+	}
+	before := expectQuorum(t, cfg, true)
+	snapshots, err := snapshot.OpenStore(vfs.OS(), before.Dir, zerolog.Nop())
+	if err != nil {
+		t.Fatal(err)
+	}
+	// This appends a membership.
+	if err := raftlog.MakeLone(raftlog.Lone{
+		Dir: before.Dir, NodeID: 2, DirectoryID: before.Meta.DirectoryID, ClusterID: before.Meta.ClusterID, Snapshots: snapshots, Epoch: 7,
+	}); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := Revert(cfg); err != nil {
+		t.Fatal(err)
+	}
+	if q, err := inspect.LoadQuorum(cfg.Dirs.Metadata); err != nil || q.LastEpoch != 7 || q.EndOffset != before.EndOffset+1 || q.Epoch != 8 {
+		t.Errorf("%+v, %v", q, err)
 	}
 }
 

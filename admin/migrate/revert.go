@@ -80,9 +80,11 @@ func (w *workspace) abandon() error {
 
 // beginRevert keeps klamm from starting, once it is known that the Raft store can be read.
 func (w *workspace) beginRevert() error {
-	if _, _, _, err := w.readRaftStore(); err != nil {
+	stored, _, _, err := w.readRaftStore()
+	if err != nil {
 		return err
 	}
+	w.state.Status.Epoch = max(w.state.Status.Epoch, protocol.ControllerEpoch(stored.Term))
 	return w.advance(reverting)
 }
 
