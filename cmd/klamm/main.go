@@ -83,7 +83,7 @@ func newRootCommand() *cobra.Command {
 		root.AddCommand(commands...)
 	}
 	section("Use a cluster", newTopicCommand(), newGroupCommand(), newConfigCommand(), newACLCommand(), newUserCommand(), newQuotaCommand(), newTxnCommand())
-	section("Operate a cluster", newClusterCommand(), newBrokerCommand(), newQuorumCommand(), newFeatureCommand(), newMetadataCommand(),
+	section("Operate a cluster", newClusterCommand(), newBrokerCommand(), newQuorumCommand(), newFeatureCommand(), newMetadataCommand(), newConsoleCommand(),
 		newCanStopCommand(), newReassignCommand(), newReplicasCommand())
 	section("Run a node and inspect its files", newServerCommand(), newStorageCommand(), newLogCommand(), newFsckCommand())
 	root.AddCommand(newVersionCommand())
