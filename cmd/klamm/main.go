@@ -23,8 +23,8 @@ import (
 	"github.com/klamm/klamm/internal/termsafe"
 )
 
-// version is stamped by the Makefile with -ldflags.
-var version = "unknown"
+// version is stamped by the Makefile with -ldflags, or else by version.go.
+var version = unknownVersion
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, os.Interrupt)
@@ -85,8 +85,9 @@ func newRootCommand() *cobra.Command {
 	section("Use a cluster", newTopicCommand(), newGroupCommand(), newConfigCommand(), newACLCommand(), newUserCommand(), newQuotaCommand(), newTxnCommand())
 	section("Operate a cluster", newClusterCommand(), newBrokerCommand(), newQuorumCommand(), newFeatureCommand(), newMetadataCommand(), newConsoleCommand(),
 		newCanStopCommand(), newReassignCommand(), newReplicasCommand())
-	section("Run a node and inspect its files", newServerCommand(), newStorageCommand(), newLogCommand(), newFsckCommand())
-	root.AddCommand(newVersionCommand())
+	section("Run a node and inspect its files", newServerCommand(), newProbeCommand(), newStorageCommand(), newLogCommand(), newFsckCommand())
+	root.AddCommand(newVersionCommand(), newContainerCommand())
+	addVersionFlag(root)
 	return root
 }
 
