@@ -88,6 +88,8 @@ func (c *Client) newKgo(more ...kgo.Opt) (*kgo.Client, error) {
 	opts := []kgo.Opt{
 		kgo.SeedBrokers(c.cfg.Servers...), kgo.ClientID(c.connection.ClientID), kgo.DisableClientMetrics(),
 		kgo.RetryTimeout(c.cfg.Timeout), kgo.Dialer(c.dialBroker),
+		// connect has checked TLS and SASL, so an early EOF comes from a proxy whose broker is down.
+		kgo.AlwaysRetryEOF(),
 	}
 	if c.connection.SASL != nil {
 		opts = append(opts, kgo.SASL(c.connection.SASL))
