@@ -1,6 +1,7 @@
 package telemetry
 
 import (
+	"fmt"
 	"io"
 	"slices"
 	"strconv"
@@ -15,7 +16,8 @@ import (
 type exposition struct {
 	families []*Family // in order of their first series
 	lines    map[*Family]*[]byte
-	order    []int // scratch space for sorting labels
+	sizes    map[*Family]int // bytes in the previous scrape, so that buffers need not grow
+	order    []int           // scratch space for sorting labels
 }
 
 var (
@@ -54,7 +56,8 @@ func (e *exposition) emitHistogram(f *Family, bounds []time.Duration, counts []u
 func (e *exposition) linesOf(f *Family, kind string) *[]byte {
 	buf := e.lines[f]
 	if buf == nil {
-		buf = new([]byte("# HELP " + f.Name + " " + helpEscaper.Replace(f.Help) + "\n# TYPE " + f.Name + " " + kind + "\n"))
+		last := e.sizes[f]
+		buf = new(fmt.Appendf(make([]byte, 0, last+last/16), "# HELP %s %s\n# TYPE %[1]s %[3]s\n", f.Name, helpEscaper.Replace(f.Help), kind))
 		e.lines[f] = buf
 		e.families = append(e.families, f)
 	}
@@ -107,4 +110,12 @@ func (e *exposition) writeTo(w io.Writer) error {
 		}
 	}
 	return nil
+}
+
+func (e *exposition) currentSizes() map[*Family]int {
+	sizes := make(map[*Family]int, len(e.lines))
+	for f, buf := range e.lines {
+		sizes[f] = len(*buf)
+	}
+	return sizes
 }

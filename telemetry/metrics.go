@@ -3,6 +3,7 @@ package telemetry
 import (
 	"log"
 	"runtime"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -13,6 +14,7 @@ import (
 type Metrics struct {
 	registry   *prometheus.Registry
 	collectors []func(*exposition)
+	sizes      atomic.Value // map[*Family]int, for exposition.sizes
 	ready      func() error
 	names      []string    // of all that were added
 	errorLog   *log.Logger // nil: the standard logger

@@ -119,9 +119,11 @@ func acceptsGzip(r *http.Request) bool {
 // write writes all metrics in the text format.
 func (m *Metrics) write(w io.Writer) error {
 	e := exposition{lines: make(map[*Family]*[]byte)}
+	e.sizes, _ = m.sizes.Load().(map[*Family]int)
 	for _, collect := range m.collectors {
 		collect(&e)
 	}
+	m.sizes.Store(e.currentSizes())
 	// A collector that fails costs its own metrics, not the scrape.
 	gathered, _ := m.registry.Gather()
 	for _, family := range gathered {
