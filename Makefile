@@ -8,6 +8,7 @@ LDFLAGS := -s -w -X main.version=$(VERSION)
 TRIMPATH ?= -trimpath
 export CGO_ENABLED := 0
 LISTEN ?= localhost:9092
+CONSOLE ?= localhost:8080
 DATA ?=
 FUZZTIME ?= 20s
 SEEDS ?= 10000
@@ -28,8 +29,8 @@ build: ## static binary in bin/
 dist: ## release files in DIST: each of FORMATS for each of TARGETS
 	@GO='$(GO)' VERSION='$(VERSION)' LDFLAGS='$(LDFLAGS)' TARGETS='$(TARGETS)' FORMATS='$(FORMATS)' DIST='$(DIST)' scripts/dist
 
-run: build ## a development node on localhost:9092, LISTEN and DATA change that
-	./$(BIN) server --dev --listen $(LISTEN) $(if $(DATA),--data $(DATA))
+run: build ## a development node on localhost:9092 and its console on localhost:8080; LISTEN, CONSOLE and DATA change that
+	./$(BIN) server --dev --listen $(LISTEN) $(if $(CONSOLE),--console $(CONSOLE)) $(if $(DATA),--data $(DATA))
 
 # Without a C compiler the race detector can not be built; the tests still are
 # worth running.
