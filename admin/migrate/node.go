@@ -5,12 +5,15 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 
+	"github.com/klamm/klamm/admin/offline"
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/inspect"
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/raftlog"
 )
 
 // Options are what Node needs besides the configuration.
@@ -105,12 +108,21 @@ func (w *workspace) offer() (err error) {
 	if w.state, err = w.describe(); err != nil {
 		return err
 	}
+	election, _, err := raftlog.ReadElection(w.dir)
+	if err != nil {
+		return err
+	}
+	slices.Sort(election.Voters)
 	switch s := w.state.Status; {
 	case !w.isVoter() && s.Log.EndOffset == 0:
 		w.state = nil // an observer that has no log, or was converted and has not run yet
 		return nil
 	case len(s.Voters) == 0:
 		return fmt.Errorf("the quorum is static, and %s has no controller.quorum.voters; list all voters there", w.cfg.File)
+	case s.isStatic() && election.Voters != nil && !slices.Equal(election.Voters, s.voterIDs()):
+		// A node that named only itself would become a second quorum.
+		return fmt.Errorf("%s names the voters %s, but the node last ran with %s; correct controller.quorum.voters",
+			w.cfg.File, offline.JoinIDs(s.voterIDs(), ","), offline.JoinIDs(election.Voters, ","))
 	case w.meta.DirectoryID == protocol.ZeroUUID:
 		return fmt.Errorf("%s has no directory.id; upgrade the node to Kafka 3.9 or later first", w.cfg.Dirs.Metadata)
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/inspect"
 	"github.com/klamm/klamm/metadata/snapshot"
+	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/raftlog"
 	"github.com/klamm/klamm/storage/vfs"
 )
@@ -51,6 +52,7 @@ func kafkaController(t *testing.T, more ...string) *config.Config {
 	if err := os.CopyFS(dir, os.DirFS("../../integration/metadata/testdata/three")); err != nil {
 		t.Fatal(err)
 	}
+	setVoters(t, dir, 2)
 	cfg, err := config.Load("", nil, append([]string{
 		"process.roles=controller", "node.id=2", "controller.quorum.voters=2@localhost:1", "log.dirs=" + dir,
 		"listeners=CONTROLLER://localhost:1", "controller.listener.names=CONTROLLER",
@@ -59,6 +61,13 @@ func kafkaController(t *testing.T, more ...string) *config.Config {
 		t.Fatal(err)
 	}
 	return cfg
+}
+
+func setVoters(t *testing.T, dir string, voters ...protocol.NodeID) {
+	t.Helper()
+	if err := raftlog.WriteObserverState(filepath.Join(dir, offline.MetadataLogDir), 2, 1, voters); err != nil {
+		t.Fatal(err)
+	}
 }
 
 // files returns the contents of the files in the metadata log's directory, or in one below it.
@@ -174,7 +183,8 @@ func TestRevertKeepsTheTermOfAnEntryThatIsNoRecord(t *testing.T) {
 }
 
 func TestNodeRefusesWithoutChangingAnything(t *testing.T) {
-	damaged, locked := kafkaController(t), kafkaController(t)
+	damaged, locked, oneOfThree := kafkaController(t), kafkaController(t), kafkaController(t)
+	setVoters(t, oneOfThree.Dirs.Metadata, 1, 2, 3)
 	const segment = "00000000000000000000.log"
 	content := []byte(files(t, damaged, "")[segment])
 	content[len(content)-3]++
@@ -187,7 +197,7 @@ func TestNodeRefusesWithoutChangingAnything(t *testing.T) {
 	}
 	defer unlock()
 	for want, cfg := range map[string]*config.Config{
-		"CRC": damaged, "stop its node first": locked,
+		"CRC": damaged, "stop its node first": locked, "last ran with 1,2,3": oneOfThree,
 		"ZooKeeper":                   kafkaController(t, "zookeeper.metadata.migration.enable=true"),
 		"belongs to node 2":           kafkaController(t, "node.id=3", "controller.quorum.voters=3@localhost:1"),
 		"no controller.quorum.voters": kafkaController(t, "controller.quorum.voters=", "controller.quorum.bootstrap.servers=localhost:1"),

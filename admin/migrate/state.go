@@ -71,10 +71,14 @@ func (s status) voterIDs() (ids []protocol.NodeID) {
 	return ids
 }
 
+func (s status) isStatic() bool {
+	return len(s.Voters) > 0 && s.Voters[0].Directory == protocol.ZeroUUID
+}
+
 // writeElection writes a quorum-state without a leader or a vote.
 func (s status) writeElection(dir string, epoch protocol.ControllerEpoch) error {
 	var static []protocol.NodeID
-	if len(s.Voters) > 0 && s.Voters[0].Directory == protocol.ZeroUUID {
+	if s.isStatic() {
 		static = s.voterIDs()
 	}
 	return raftlog.WriteObserverState(dir, protocol.NoNode, epoch, static)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/klamm/klamm/admin/migrate"
 	"github.com/klamm/klamm/admin/offline"
 	"github.com/klamm/klamm/metadata/feature"
 )
@@ -30,6 +31,9 @@ func newInfoCommand() *cobra.Command {
 				return err
 			}
 			info.Problems = append(info.Problems, guards...)
+			if err := migrate.CheckIdle(cfg); err != nil {
+				info.Problems = append(info.Problems, err.Error())
+			}
 			if asJSON {
 				err = writeJSON(cmd.OutOrStdout(), info)
 			} else {
