@@ -84,12 +84,19 @@ func checkLog(t *testing.T, n *harness.Node) {
 
 func newWorld(t *testing.T, format ...string) *world {
 	t.Helper()
+	return worldOn(startCluster(t, format...))
+}
+
+// worldOn creates the output topic in a running cluster, and follows it.
+func worldOn(cluster *harness.World) *world {
+	t := cluster.T
+	t.Helper()
 	seed := *seedFlag
 	if seed == 0 {
 		seed = rand.Uint64()
 	}
 	t.Logf("-seed %d", seed)
-	w := &world{World: startCluster(t, format...), rand: rand.New(rand.NewPCG(seed, 0)), start: time.Now()}
+	w := &world{World: cluster, rand: rand.New(rand.NewPCG(seed, 0)), start: time.Now()}
 	w.Create(outputTopic, partitions)
 	w.output = startReader(w.World, outputTopic)
 	return w

@@ -58,6 +58,8 @@ type Kind string
 const (
 	Klamm Kind = "klamm"
 	Kafka Kind = "kafka"
+	// Kafka39 is the last release of Kafka 3.
+	Kafka39 Kind = "kafka-3.9"
 )
 
 // Start formats a directory, with the given lines of server.properties too, and
@@ -161,12 +163,12 @@ func (n *Node) Become(kind Kind) {
 		binary := cmp.Or(n.binary, Binary(t))
 		n.storage = []string{binary, "storage"}
 		n.command = []string{binary, "server", n.Config()}
-	case Kafka:
-		java := []string{"env", "KAFKA_HEAP=" + cmp.Or(os.Getenv("KAFKA_HEAP"), "512M"), KafkaTools(t), "java"}
+	case Kafka, Kafka39:
+		java := []string{"env", "KAFKA_HEAP=" + cmp.Or(os.Getenv("KAFKA_HEAP"), "512M"), KafkaTools(t), "java" + strings.TrimPrefix(string(kind), string(Kafka))}
 		n.storage = append(slices.Clip(java), "kafka.tools.StorageTool")
 		n.command = append(slices.Clip(java), "kafka.Kafka", n.Config())
 	default:
-		t.Fatalf("KLAMM_NODE=%s is neither klamm nor kafka", kind)
+		t.Fatalf("KLAMM_NODE=%s is not klamm, kafka or kafka-3.9", kind)
 	}
 }
 

@@ -18,9 +18,8 @@ import (
 	"github.com/klamm/klamm/integration/harness"
 )
 
-// A cluster of Apache Kafka's becomes klamm's as docs/migration.md says, under load:
-// broker by broker on the directories that they have, one of which goes back first and
-// one of which was killed, then the controllers at once.
+// A Kafka cluster becomes klamm under load. The brokers move one at a time on their own
+// directories; one goes back first, and one was killed. The controllers then move together.
 func TestMigration(t *testing.T) {
 	harness.Soak(t)
 	w := startKafka(t, *kafkaControllers)
@@ -91,8 +90,8 @@ func TestMigration(t *testing.T) {
 	w.SameLogs("t", "after")
 }
 
-// takeOver has klamm's controllers go on where Apache Kafka's have stopped. Of several,
-// whose votes are not known, one is made the only voter, and the others join it anew.
+// takeOver starts klamm on the directories of Kafka's controllers without klamm migrate, as
+// after the loss of a voter: one is recovered as the only voter, and the others join it.
 func (w *world) takeOver() {
 	w.T.Helper()
 	for _, n := range w.Controllers {
