@@ -6,25 +6,41 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	g "maragu.dev/gomponents"
 )
 
 // chart is a plot of lag. Coordinates are percentages of its width and height, from the top left.
 type chart struct {
-	Line, Area string // SVG paths
-	Points     []chartPoint
-	Top        int64 // the lag at the upper edge
-	From, To   time.Time
+	line, area string // SVG paths
+	strips     []strip
+	top        int64 // the lag at the upper edge
+	from, to   time.Time
 }
 
-// chartPoint is the strip of the chart that shows one sample's value on hover.
-type chartPoint struct {
-	X, Width string
-	Time     time.Time
-	Lag      int64
+// strip is the part of a chart that shows one sample's value on hover.
+type strip struct {
+	x, width float64
+	lagSample
 }
 
-// Middle is the lag at half the height.
-func (c *chart) Middle() int64 { return c.Top / 2 }
+func (c *chart) svg(more ...any) g.Node {
+	return el("svg.plot", attrs("viewBox", "0 0 100 100", "preserveAspectRatio", "none", "role", "img", "aria-label", "Lag over time"),
+		el("path.area", attrs("d", c.area)), el("path.line", attrs("d", c.line)), group(more...))
+}
+
+func (c *chart) withAxes() g.Node {
+	return el("div.chart",
+		el("div.y", el("span", number(c.top)), el("span", number(c.top/2)), el("span", 0)),
+		c.svg(el("path.grid", attrs("d", "M0,0H100M0,50H100")), g.Map(c.strips, func(s strip) g.Node {
+			return el("rect", attrs("x", percent(s.x), "width", percent(s.width), "height", "100"), el("title", utc(time.UnixMilli(s.timeMs)), ": ", number(s.lag)))
+		})),
+		timeAxis(c.from, c.to))
+}
+
+func timeAxis(from, to time.Time) g.Node {
+	return el("div.x", el("span", utc(from)), el("span", utc(to)))
+}
 
 // plot returns nil for fewer than two samples. Unknown samples interrupt the line.
 func plot(samples []lagSample) *chart {
@@ -32,11 +48,11 @@ func plot(samples []lagSample) *chart {
 		return nil
 	}
 	first, last := samples[0].timeMs, samples[len(samples)-1].timeMs
-	c := &chart{From: time.UnixMilli(first), To: time.UnixMilli(last)}
+	c := &chart{from: time.UnixMilli(first), to: time.UnixMilli(last)}
 	for _, s := range samples {
-		c.Top = max(c.Top, s.lag)
+		c.top = max(c.top, s.lag)
 	}
-	c.Top = roundUp(c.Top)
+	c.top = roundUp(c.top)
 	x := func(s lagSample) float64 { return 100 * float64(s.timeMs-first) / float64(max(last-first, 1)) }
 	width := 100 / float64(len(samples)-1)
 	for len(samples) > 0 {
@@ -46,12 +62,12 @@ func plot(samples []lagSample) *chart {
 		}
 		var points []string
 		for _, s := range samples[:known] {
-			points = append(points, fmt.Sprintf("%.2f,%.2f", x(s), 100-100*float64(s.lag)/float64(c.Top)))
-			c.Points = append(c.Points, chartPoint{percent(x(s) - width/2), percent(width), time.UnixMilli(s.timeMs), s.lag})
+			points = append(points, fmt.Sprintf("%.2f,%.2f", x(s), 100-100*float64(s.lag)/float64(c.top)))
+			c.strips = append(c.strips, strip{x(s) - width/2, width, s})
 		}
 		if known > 0 {
-			c.Line += "M" + strings.Join(points, "L") + "h0"
-			c.Area += fmt.Sprintf("M%.2f,100L%sV100Z", x(samples[0]), strings.Join(points, "L"))
+			c.line += "M" + strings.Join(points, "L") + "h0"
+			c.area += fmt.Sprintf("M%.2f,100L%sV100Z", x(samples[0]), strings.Join(points, "L"))
 		}
 		samples = samples[min(known+1, len(samples)):]
 	}

@@ -3,6 +3,7 @@ package console
 import (
 	"cmp"
 	"context"
+	"embed"
 	"errors"
 	"fmt"
 	"net"
@@ -20,6 +21,9 @@ import (
 
 // DefaultSampleInterval is the default of Config.SampleInterval.
 const DefaultSampleInterval = 10 * time.Second
+
+//go:embed static
+var assets embed.FS
 
 // maxRequests limits the pages that are being built at once. Further requests wait.
 const maxRequests = 8
@@ -43,7 +47,6 @@ type Config struct {
 // Console serves the pages.
 type Console struct {
 	cfg   Config
-	pages templates
 	slots chan struct{} // one for each request in progress, up to maxRequests
 	lags  lagHistory
 
@@ -56,7 +59,7 @@ func New(cfg Config) *Console {
 	cfg.MetadataLog = cmp.Or(cfg.MetadataLog, cfg.Cluster)
 	cfg.SampleInterval = cmp.Or(cfg.SampleInterval, DefaultSampleInterval)
 	return &Console{
-		cfg: cfg, pages: parseTemplates(), slots: make(chan struct{}, maxRequests),
+		cfg: cfg, slots: make(chan struct{}, maxRequests),
 		following: make(chan struct{}, 1), follower: inspect.NewFollower(maxTimelineBytes),
 	}
 }
@@ -84,16 +87,16 @@ func (c *Console) Serve(ctx context.Context, ln net.Listener) error {
 func (c *Console) handler() http.Handler {
 	mux := http.NewServeMux()
 	for pattern, p := range map[string]page{
-		"/{$}":      {"overview", "Overview", c.overview},
-		"/topics":   {"topics", "Topics", c.topics},
-		"/topic":    {"topic", "Topics", c.topic},
-		"/records":  {"records", "Topics", c.records},
-		"/groups":   {"groups", "Groups", c.groups},
-		"/group":    {"group", "Groups", c.group},
-		"/timeline": {"timeline", "Timeline", c.timeline},
-		"/state":    {"state", "Timeline", c.state},
-		"/diff":     {"diff", "Timeline", c.diff},
-		"/explain":  {"explain", "Timeline", c.explain},
+		"/{$}":      {"Overview", c.overview},
+		"/topics":   {"Topics", c.topics},
+		"/topic":    {"Topics", c.topic},
+		"/records":  {"Topics", c.records},
+		"/groups":   {"Groups", c.groups},
+		"/group":    {"Groups", c.groupDetails},
+		"/timeline": {"Timeline", c.timeline},
+		"/state":    {"Timeline", c.state},
+		"/diff":     {"Timeline", c.diff},
+		"/explain":  {"Timeline", c.explain},
 		"/":         {build: notFound},
 	} {
 		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) { c.render(w, r, p) })

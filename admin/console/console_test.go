@@ -24,7 +24,6 @@ func TestOnlyReadsForKnownHostsAreServed(t *testing.T) {
 		{"HEAD", "127.0.0.1", "/static/logo.svg", http.StatusOK},
 		{"GET", "[::1]:8080", "/static/logo.svg", http.StatusOK},
 		{"GET", "Console.Example:443", "/static/logo.svg", http.StatusOK},
-		{"GET", "localhost", "/templates/layout.html", http.StatusNotFound},
 		{"GET", "localhost", "/static/", http.StatusNotFound},
 		{"GET", "localhost", "/timeline?until=yesterday", http.StatusBadRequest},
 		{"GET", "rebound.example:8080", "/topics", http.StatusMisdirectedRequest},
@@ -74,8 +73,8 @@ func TestUnknownLagIsAGapInTheChart(t *testing.T) {
 		}
 		h.add(time.UnixMilli(int64(i)), []*admin.Group{g}, true)
 	}
-	if c, want := plot(h.of("")), "M0.00,100.00L25.00,50.00h0M100.00,0.00h0"; c.Line != want || c.Top != 20 {
-		t.Errorf("the line is %s up to %d, want %s up to 20", c.Line, c.Top, want)
+	if c, want := plot(h.of("")), "M0.00,100.00L25.00,50.00h0M100.00,0.00h0"; c.line != want || c.top != 20 {
+		t.Errorf("the line is %s up to %d, want %s up to 20", c.line, c.top, want)
 	}
 	if top := roundUp(math.MaxInt64 - 1); top != math.MaxInt64 {
 		t.Errorf("the largest lag is rounded to %d", top)
@@ -88,14 +87,16 @@ func TestPagesStayInRange(t *testing.T) {
 		"99999999999999999999": "101-101 ?page=2&q=a%26b ",
 	} {
 		p := paginate(query{url.Values{"page": {page}, "q": {"a&b"}}}, make([]int, 101))
-		if got := fmt.Sprintf("%d-%d %s %s", p.First, p.Last, p.Previous, p.Next); got != want {
+		if got := fmt.Sprintf("%d-%d %s %s", p.first, p.last, p.previous, p.next); got != want {
 			t.Errorf("page %q: %q, want %q", page, got, want)
 		}
 	}
 }
 
 func TestLongContentIsCutBetweenCharacters(t *testing.T) {
-	if c := contentOf([]byte(strings.Repeat("€", maxValueBytes))); c.Hex || !c.More || len(c.Text) > maxValueBytes || !utf8.ValidString(c.Text) {
-		t.Errorf("%d bytes, hex %t, more %t", len(c.Text), c.Hex, c.More)
+	var page strings.Builder
+	err := content([]byte(strings.Repeat("€", maxValueBytes))).Render(&page)
+	if text := page.String(); err != nil || strings.Count(text, "€") != maxValueBytes/3 || !utf8.ValidString(text) || !strings.Contains(text, "shortened from 12,288 bytes") {
+		t.Errorf("%v: %s", err, text)
 	}
 }

@@ -6,14 +6,16 @@
 // It calls package admin with one client's credentials, and has no login of its own: whoever
 // can connect sees what that principal may see. It never joins a group or changes anything.
 //
-// Pages are rendered on the server from embedded templates, and charts are SVG. There is no
-// script, and the content security policy allows none. html/template and internal/termsafe
-// keep names and record contents as text. Requests must carry a known Host, against DNS
-// rebinding.
+// Pages are rendered on the server, and charts are SVG. There is no script, and the content
+// security policy allows none. The helpers in html.go escape all text, and internal/termsafe
+// makes control characters visible. Requests must carry a known Host, against DNS rebinding.
+//
+// Pages are built with gomponents. html/template calls methods by name, which stops the linker
+// from dropping unused ones, and would add megabytes to the memory of every node.
 //
 // The console keeps two things in memory, both bounded: samples of each group's lag
 // (lag.go), which Serve collects, and the recent metadata log (timeline.go), which a page
 // brings up to date when it needs it.
 //
-// Start reading at console.go, then topics.go with templates/topics.html.
+// Start reading at console.go, then html.go and topics.go.
 package console

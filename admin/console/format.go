@@ -3,25 +3,24 @@ package console
 import (
 	"encoding/hex"
 	"fmt"
-	"html/template"
 	"strings"
 	"time"
 	"unicode/utf8"
+
+	g "maragu.dev/gomponents"
 )
 
-// formats are the functions of the templates.
-var formats = template.FuncMap{
-	"number": number, "ids": ids, "ago": ago, "elapsed": elapsed, "clip": clip, "lower": strings.ToLower,
-	"millis": time.UnixMilli, "change": showChange,
-	"utc":   func(t time.Time) string { return t.UTC().Format(time.DateTime) },
-	"date":  func(t time.Time) string { return t.UTC().Format(time.DateOnly) },
-	"clock": func(t time.Time) string { return t.UTC().Format("15:04:05.000") },
+func utc(t time.Time) string { return t.UTC().Format(time.DateTime) }
+
+// exactTime formats a timestamp in milliseconds, which is negative if there is none.
+func exactTime(ms int64) string {
+	return choose(ms < 0, "–", time.UnixMilli(ms).UTC().Format("2006-01-02 15:04:05.000"))
 }
 
 // number groups the digits of an integer. Negative numbers stand for unknown ones.
-func number(n any) string {
+func number[N ~int | ~int32 | ~int64](n N) string {
 	digits := fmt.Sprint(n)
-	if strings.HasPrefix(digits, "-") {
+	if n < 0 {
 		return "–"
 	}
 	for i := len(digits) - 3; i > 0; i -= 3 {
@@ -30,16 +29,21 @@ func number(n any) string {
 	return digits
 }
 
-// ids formats a slice of integers.
-func ids(list any) string {
-	if text := strings.Trim(fmt.Sprint(list), "[]"); text != "" {
+// ids formats node IDs. A single negative one stands for none.
+func ids[ID ~int32](list ...ID) string {
+	if text := strings.Trim(fmt.Sprint(list), "[]"); text != "" && list[0] >= 0 {
 		return strings.ReplaceAll(text, " ", ", ")
 	}
 	return "–"
 }
 
-func ago(t, now time.Time) string {
-	if now.Sub(t) < time.Second {
+// ago takes a timestamp as exactTime does.
+func ago(ms int64) string {
+	t, now := time.UnixMilli(ms), time.Now()
+	switch {
+	case ms < 0:
+		return "–"
+	case now.Sub(t) < time.Second:
 		return "just now"
 	}
 	return elapsed(t, now) + " ago"
@@ -82,19 +86,17 @@ func clip(text string) string {
 	return text
 }
 
-// content is a key or a value as it is shown.
-type content struct {
-	Text            string
-	Size            int
-	Null, Hex, More bool
-}
-
-func contentOf(b []byte) content {
-	c := content{Size: len(b), Null: b == nil, Hex: !utf8.Valid(b), More: len(b) > maxValueBytes}
-	if c.Hex {
-		c.Text = hex.EncodeToString(b[:min(len(b), maxValueBytes)])
-	} else {
-		c.Text = head(string(b[:min(len(b), maxValueBytes+1)]), maxValueBytes)
+// content shows a key or a value, as text if it is UTF-8. The node does not refer to b.
+func content(b []byte) g.Node {
+	switch {
+	case b == nil:
+		return muted("null")
+	case len(b) == 0:
+		return muted("empty")
 	}
-	return c
+	shown := el("span.content", head(string(b[:min(len(b), maxValueBytes+1)]), maxValueBytes))
+	if !utf8.Valid(b) {
+		shown = group(pill(neutral, "hex"), " ", el("span.content", hex.EncodeToString(b[:min(len(b), maxValueBytes)])))
+	}
+	return group(shown, g.If(len(b) > maxValueBytes, group(" ", pill(warn, "shortened from ", number(len(b)), " bytes"))))
 }

@@ -5,86 +5,129 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"time"
+	"strings"
+
+	g "maragu.dev/gomponents"
 
 	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/internal/explain"
 )
 
-type groupsPage struct {
-	Table    paged[*admin.Group]
-	Charts   map[string]*chart // of the groups in the table
-	Problems []string
+func groupState(state string) g.Node {
+	return pill(cmp.Or(map[string]tone{"stable": good, "empty": neutral}[strings.ToLower(state)], warn), state)
 }
 
-func (c *Console) groups(ctx context.Context, q query) (any, error) {
+func (c *Console) groups(ctx context.Context, q query) (g.Node, error) {
 	groups, err := c.cfg.Cluster.DescribeGroups(ctx)
-	p := groupsPage{Charts: map[string]*chart{}}
+	var problems []string
 	if err != nil {
 		if len(groups) == 0 {
 			return nil, err
 		}
-		p.Problems = []string{"Some groups are missing: " + err.Error()}
+		problems = []string{"Some groups are missing: " + err.Error()}
 	}
-	matches := q.filter()
-	groups = slices.DeleteFunc(groups, func(g *admin.Group) bool { return !matches(g.ID, g.Type, g.State) })
+	groups = slices.DeleteFunc(groups, func(d *admin.Group) bool { return !q.matches(d.ID, d.Type, d.State) })
 	slices.SortStableFunc(groups, func(a, b *admin.Group) int { return cmp.Compare(b.Lag, a.Lag) })
-	p.Table = paginate(q, groups)
-	for _, g := range p.Table.Rows {
-		p.Charts[g.ID] = plot(c.lags.of(g.ID))
-	}
-	return p, nil
+	columns := []string{"Group.name", "Type", "State", "Members.num", "Partitions.num", "Lag.num", "Lag over time.trend"}
+	return group(
+		title("Groups", pill(neutral, number(len(groups))), "The groups with the most lag come first."), notice(warn, problems),
+		card(q.form(nil, q.search("Filter by ID, type or state"), submit("Apply")), pagedTable(q, groups, columns, func(d *admin.Group) []any {
+			trend := plot(c.lags.of(d.ID))
+			return []any{
+				link(to("/group", "id", d.ID), cmp.Or(clip(d.ID), "(empty ID)")), d.Type, groupState(d.State), number(len(d.Members)), number(len(d.Partitions)),
+				group(g.If(len(d.Problems) > 0, pill(warn, "incomplete")), " ", number(d.Lag)), g.Iff(trend != nil, func() g.Node { return trend.svg() }),
+			}
+		})),
+	), nil
 }
 
-type groupPage struct {
-	*admin.Group
-	Chart          *chart
-	SampleInterval time.Duration
-	// The parameter view selects one of the tables, or the history.
-	PartitionTable paged[admin.GroupPartition]
-	MemberTable    paged[shownMember]
-	History        *admin.GroupHistory
-	HistoryProblem error
-}
-
-type shownMember struct {
-	admin.GroupMember
-	Partitions int
-}
-
-// MaxSampledGroups is for the page of a group without samples.
-func (groupPage) MaxSampledGroups() int { return maxSampledGroups }
-
-func (c *Console) group(ctx context.Context, q query) (any, error) {
+func (c *Console) groupDetails(ctx context.Context, q query) (g.Node, error) {
 	// Group comes first, because looking up the coordinator of a group that does not exist
 	// could create __consumer_offsets.
-	g, err := c.cfg.Cluster.Group(ctx, q.Get("id"))
+	d, err := c.cfg.Cluster.Group(ctx, q.Get("id"))
 	if err != nil {
 		return nil, err
 	}
-	p, matches := groupPage{Group: g, Chart: plot(c.lags.of(g.ID)), SampleInterval: c.cfg.SampleInterval}, q.filter()
+	lag := empty("The chart appears after two samples. The console samples up to " + number(maxSampledGroups) + " groups.")
+	if chart := plot(c.lags.of(d.ID)); chart != nil {
+		lag = chart.withAxes()
+	}
+	filter := q.form([]string{"id", "view"}, q.search("Filter"), submit("Apply"))
+	var view g.Node
 	switch q.Get("view") {
 	case "members":
-		var members []shownMember
-		for _, m := range g.Members {
-			shown := shownMember{GroupMember: m}
-			for _, partitions := range m.Assignment {
-				shown.Partitions += len(partitions)
-			}
-			if matches(m.ID, m.InstanceID, m.ClientID, m.Host) {
-				members = append(members, shown)
-			}
-		}
-		p.MemberTable = paginate(q, members)
+		view = card(filter, membersTable(q, d.Members))
 	case "rebalances":
-		if p.History, p.HistoryProblem = c.cfg.Cluster.ExplainGroup(ctx, g.ID); p.HistoryProblem == nil {
-			slices.Reverse(p.History.Rebalances)
-		}
+		view = c.rebalances(ctx, d.ID)
 	default:
-		partitions := slices.DeleteFunc(slices.Clone(g.Partitions), func(p admin.GroupPartition) bool {
-			return !matches(append([]string{fmt.Sprintf("%s-%d", p.Topic, p.Partition)}, p.Members...)...)
-		})
-		slices.SortStableFunc(partitions, func(a, b admin.GroupPartition) int { return cmp.Compare(b.Lag, a.Lag) })
-		p.PartitionTable = paginate(q, partitions)
+		view = card(filter, lagTable(q, d.Partitions))
 	}
-	return p, nil
+	return group(
+		title(group(link("/groups", "Groups"), " / ", clip(d.ID)), groupState(d.State),
+			group("Type ", d.Type, " · Coordinator ", d.Coordinator, g.If(d.Assignor != "", g.Text(" · Assignor "+clip(d.Assignor))))),
+		notice(warn, d.Problems),
+		card(el("div.bar", el("h2", "Lag"), el("strong.figure", number(d.Lag)), el("span.muted.end", "Sampled every ", c.cfg.SampleInterval, " while the console runs")), lag),
+		el("nav.tabs", q.viewTab("", "Partitions ", pill(neutral, number(len(d.Partitions)))), q.viewTab("members", "Members ", pill(neutral, number(len(d.Members)))),
+			q.viewTab("rebalances", "Rebalances")),
+		view,
+	), nil
+}
+
+func membersTable(q query, members []admin.GroupMember) g.Node {
+	members = slices.DeleteFunc(slices.Clone(members), func(m admin.GroupMember) bool { return !q.matches(m.ID, m.InstanceID, m.ClientID, m.Host) })
+	return pagedTable(q, members, []string{"Member.mono", "Instance", "Client", "Host.mono", "Partitions.num"}, func(m admin.GroupMember) []any {
+		count := 0
+		for _, partitions := range m.Assignment {
+			count += len(partitions)
+		}
+		return []any{clip(m.ID), cmp.Or(clip(m.InstanceID), "–"), clip(m.ClientID), m.Host, link(q.with("view", "", "q", m.ID), number(count))}
+	})
+}
+
+func lagTable(q query, partitions []admin.GroupPartition) g.Node {
+	name := func(p admin.GroupPartition) string { return fmt.Sprintf("%s-%d", p.Topic, p.Partition) }
+	partitions = slices.DeleteFunc(slices.Clone(partitions), func(p admin.GroupPartition) bool { return !q.matches(name(p)) && !q.matches(p.Members...) })
+	slices.SortStableFunc(partitions, func(a, b admin.GroupPartition) int { return cmp.Compare(b.Lag, a.Lag) })
+	return pagedTable(q, partitions, []string{"Partition", "Member", "Offset.num", "High watermark.num", "Lag.num"}, func(p admin.GroupPartition) []any {
+		owner := choose[any](len(p.Members) > 1, fmt.Sprint(len(p.Members), " members"), "–")
+		if len(p.Members) == 1 {
+			owner = mono(clip(p.Members[0]))
+		}
+		unread := to("/records", "name", p.Topic, "partition", p.Partition, "from", max(p.Offset, 0))
+		return []any{link(unread, clip(name(p))), owner, number(p.Offset), number(p.HighWatermark), number(p.Lag)}
+	})
+}
+
+func (c *Console) rebalances(ctx context.Context, id string) g.Node {
+	history, err := c.cfg.Cluster.ExplainGroup(ctx, id)
+	if err != nil {
+		return notice(warn, []error{err})
+	}
+	waiting := g.Map(history.Waiting, func(w explain.Wait) g.Node { return group("Waiting for ", memberOf(w.Member), w.For) })
+	if history.OmittedWaiting > 0 {
+		waiting = append(waiting, group("and ", history.OmittedWaiting, " more"))
+	}
+	slices.Reverse(history.Rebalances)
+	columns := []string{"Started.tight.top", "Took.tight.top", "Epoch.top", "Members.top", "Cause and later events"}
+	return group(notice(warn, waiting), card(
+		el("div.bar", muted("The coordinator's history begins at ", utc(history.Since), ".")),
+		table(history.Rebalances, columns, func(r explain.Rebalance) []any {
+			events := g.Map(r.Events, func(e explain.Event) g.Node {
+				return el("div", pill(neutral, e.Cause), " ", memberOf(e.Member), e.Detail)
+			})
+			if r.OmittedEvents > 0 {
+				events = append(events, el("div.muted", r.OmittedEvents, " more events were not kept"))
+			}
+			if r.Ended.IsZero() {
+				return []any{utc(r.Started), pill(warn, "in progress"), "–", "–", events}
+			}
+			return []any{utc(r.Started), elapsed(r.Started, r.Ended), r.Epoch, r.Members, events}
+		})))
+}
+
+func memberOf(m *explain.Member) g.Node {
+	if m == nil {
+		return nil
+	}
+	return group(mono(m.ID), muted(" (client ", m.ClientID, " at ", m.Host, ") "))
 }

@@ -2,53 +2,32 @@ package console
 
 import (
 	"bytes"
+	"cmp"
 	"context"
-	"embed"
 	"errors"
 	"fmt"
-	"html/template"
-	"maps"
 	"net/http"
-	"net/url"
-	"strconv"
-	"strings"
 	"time"
+
+	g "maragu.dev/gomponents"
 
 	"github.com/klamm/klamm/internal/termsafe"
 	"github.com/klamm/klamm/protocol"
 )
 
-//go:embed templates static
-var assets embed.FS
-
-// templates has one definition for each page, and the parts that they share.
-type templates = *template.Template
-
-func parseTemplates() templates {
-	return template.Must(template.New("").Funcs(formats).ParseFS(assets, "templates/*.html"))
-}
-
-// page is a template, the section of the menu that it belongs to, and the source of its data.
+// page is the content of a URL, and the section of the menu that it belongs to.
 type page struct {
-	template, section string
-	build             func(context.Context, query) (any, error)
-}
-
-// view is what a template receives.
-type view struct {
-	Cluster, Section string
-	Query            query
-	Now              time.Time
-	Data             any
+	section string
+	build   func(context.Context, query) (g.Node, error)
 }
 
 // failure is the data of the error page.
 type failure struct {
 	status         int
-	Title, Message string
+	title, message string
 }
 
-func (f failure) Error() string { return f.Message }
+func (f failure) Error() string { return f.message }
 
 func badRequestf(format string, args ...any) error {
 	return failure{http.StatusBadRequest, "Invalid request", fmt.Sprintf(format, args...)}
@@ -58,7 +37,7 @@ func notFoundf(format string, args ...any) error {
 	return failure{http.StatusNotFound, "Not found", fmt.Sprintf(format, args...)}
 }
 
-func notFound(context.Context, query) (any, error) {
+func notFound(context.Context, query) (g.Node, error) {
 	return nil, notFoundf("The console has no such page.")
 }
 
@@ -88,20 +67,16 @@ func (c *Console) render(w http.ResponseWriter, r *http.Request, p page) {
 	case <-r.Context().Done():
 		return
 	}
-	v, status := view{Cluster: c.cfg.Name, Section: p.section, Query: query{r.URL.Query()}}, http.StatusOK
-	var err error
-	if v.Data, err = p.build(r.Context(), v.Query); err != nil {
+	q, status := query{r.URL.Query()}, http.StatusOK
+	content, err := p.build(r.Context(), q)
+	if err != nil {
 		f := failureOf(err)
-		p.template, v.Data, status = "failure", f, f.status
+		content, status = el("section.card.failure", el("h1", f.title), el("p", f.message), button("/", "Back to the overview")), f.status
 	}
-	v.Now = time.Now()
 	var body bytes.Buffer
 	// The writer shows control characters and bidirectional overrides as escapes.
-	if err := c.pages.ExecuteTemplate(termsafe.NewWriter(&body), p.template, v); err != nil {
-		http.Error(w, err.Error(), http.StatusInternalServerError)
-		return
-	}
-	if v.Query.Has("live") {
+	_ = c.layout(p.section, q, content).Render(termsafe.NewWriter(&body)) // a buffer does not fail
+	if q.Has("live") {
 		w.Header().Set("Refresh", refreshSeconds)
 	}
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
@@ -110,54 +85,24 @@ func (c *Console) render(w http.ResponseWriter, r *http.Request, p page) {
 	_, _ = body.WriteTo(w) // nobody is left to tell
 }
 
-// query is the parameters of a request.
-type query struct{ url.Values }
-
-// With returns a link to the same page with parameters changed. An empty value removes its
-// parameter. Unless it sets the page number, the link leads to the first page.
-func (q query) With(pairs ...string) string {
-	changed := maps.Clone(q.Values)
-	changed.Del("page")
-	for i := 0; i+1 < len(pairs); i += 2 {
-		if changed.Set(pairs[i], pairs[i+1]); pairs[i+1] == "" {
-			changed.Del(pairs[i])
-		}
-	}
-	return "?" + changed.Encode()
-}
-
-// filter returns a test of the parameter q: whether one of the texts contains it, in any case.
-func (q query) filter() func(texts ...string) bool {
-	wanted := q.filterText()
-	return func(texts ...string) bool {
-		return wanted == "" || strings.Contains(strings.ToLower(strings.Join(texts, "\n")), wanted)
-	}
-}
-
-func (q query) filterText() string { return strings.ToLower(strings.TrimSpace(q.Get("q"))) }
-
-// pageRows is the length of a table.
-const pageRows = 50
-
-// paged is one page of a list.
-type paged[T any] struct {
-	Rows               []T
-	First, Last, Total int    // First and Last count from 1
-	Previous, Next     string // links, or empty
-}
-
-// paginate selects the page that the query asks for, or the nearest one that exists.
-func paginate[T any](q query, all []T) paged[T] {
-	pages := (len(all) + pageRows - 1) / pageRows
-	number, _ := strconv.Atoi(q.Get("page"))
-	number = max(1, min(number, pages))
-	from, to := (number-1)*pageRows, min(number*pageRows, len(all))
-	p := paged[T]{Rows: all[from:to], First: from + 1, Last: to, Total: len(all)}
-	if number > 1 {
-		p.Previous = q.With("page", strconv.Itoa(number-1))
-	}
-	if number < pages {
-		p.Next = q.With("page", strconv.Itoa(number+1))
-	}
-	return p
+func (c *Console) layout(section string, q query, content g.Node) g.Node {
+	name := clip(cmp.Or(q.Get("name"), q.Get("id"), section, "Console"))
+	menu := func(href, label string) g.Node { return tab(href, section == label, label) }
+	live := q.Has("live")
+	return group(g.Raw("<!doctype html>"), el("html", attrs("lang", "en"),
+		el("head",
+			el("meta", attrs("charset", "utf-8")),
+			el("meta", attrs("name", "viewport", "content", "width=device-width, initial-scale=1")),
+			el("title", name, " · klamm"),
+			el("link", attrs("rel", "stylesheet", "href", "/static/console.css")),
+			el("link", attrs("rel", "icon", "href", "/static/logo.svg"))),
+		el("body",
+			el("header",
+				el("a.brand", attrs("href", "/"), el("img", attrs("src", "/static/logo.svg", "alt", "", "width", "24", "height", "24")), "klamm"),
+				el("nav", menu("/", "Overview"), menu("/topics", "Topics"), menu("/groups", "Groups"), menu("/timeline", "Timeline")),
+				el("span.cluster.mono", c.cfg.Name),
+				el(choose(live, "a.button.live", "a.button"), attrs("href", q.with("live", choose(live, "", "1"), "page", q.Get("page"))),
+					choose(live, "Auto-refresh on", "Auto-refresh off"))),
+			el("main", content),
+			el("footer", "Read-only · Times are UTC · Loaded at ", utc(time.Now())))))
 }

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	g "maragu.dev/gomponents"
+
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/inspect"
 )
@@ -21,9 +23,18 @@ func parseMoment(text string) (inspect.At, error) {
 	return at, nil
 }
 
+// emptyMoment is the moment before the first record.
+const emptyMoment = "empty"
+
+func momentOf(offset int64) string { return choose(offset < 0, emptyMoment, fmt.Sprint(offset)) }
+
+func position(offset, timeMs int64) string {
+	return choose(offset < 0, "before the first record", "offset "+number(offset)+", "+exactTime(timeMs))
+}
+
 // imageAt returns the state at a moment. It is empty before the cluster's first record.
 func (c *Console) imageAt(ctx context.Context, t *inspect.Timeline, moment string) (*metadata.Image, error) {
-	if moment == "empty" {
+	if moment == emptyMoment {
 		return metadata.Empty(), nil
 	}
 	at, err := parseMoment(moment)
@@ -40,25 +51,15 @@ func (c *Console) imageAt(ctx context.Context, t *inspect.Timeline, moment strin
 	return img, err
 }
 
-type statePage struct {
-	Image *metadata.Image
-	// Previous and Next are the offsets of the neighbouring states, or -1.
-	Previous, Next      int64
-	Step                *shownStep // that led to the state, if the timeline has it
-	Brokers             []*metadata.Broker
-	Partitions, Offline int
-	UnderReplicated     int
-	// The parameter view selects one of the tables.
-	PartitionTable paged[statePartition]
-	SettingTable   paged[inspect.Change]
-}
-
+// statePartition is a partition of an image.
 type statePartition struct {
-	Topic string
+	topic string
 	*metadata.Partition
 }
 
-func (c *Console) state(ctx context.Context, q query) (any, error) {
+func (p statePartition) String() string { return fmt.Sprintf("%s-%d", p.topic, p.ID) }
+
+func (c *Console) state(ctx context.Context, q query) (g.Node, error) {
 	t, err := c.currentTimeline(ctx)
 	if err != nil {
 		return nil, err
@@ -67,92 +68,124 @@ func (c *Console) state(ctx context.Context, q query) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := statePage{Image: img, Brokers: slices.Collect(img.Brokers())}
-	p.locate(t.Steps)
-	matches := q.filter()
 	var rows []statePartition
+	var partitions, offline, underReplicated int
 	for topic := range img.Topics() {
-		for part := range topic.Partitions() {
-			impaired := part.Leader < 0 || len(part.ISR) < len(part.Replicas)
-			if p.Partitions++; part.Leader < 0 {
-				p.Offline++
+		for p := range topic.Partitions() {
+			impaired := p.Leader < 0 || len(p.ISR) < len(p.Replicas)
+			if partitions++; p.Leader < 0 {
+				offline++
 			} else if impaired {
-				p.UnderReplicated++
+				underReplicated++
 			}
-			if matches(fmt.Sprintf("%s-%d", topic.Name, part.ID)) && (impaired || !q.Has("impaired")) {
-				rows = append(rows, statePartition{topic.Name, part})
+			if row := (statePartition{topic.Name, p}); q.matches(row.String()) && (impaired || !q.Has("impaired")) {
+				rows = append(rows, row)
 			}
 		}
 	}
-	p.PartitionTable = paginate(q, rows)
-	if q.Get("view") == "settings" {
-		p.SettingTable = paginate(q, matching(q, inspect.Settings(img)))
-	}
-	return p, nil
+	settings := q.Get("view") == "settings"
+	return group(
+		timelineTop("/state", "The cluster as of ", position(img.Offset(), img.TimestampMs()), "."),
+		card(q.form(nil, q.field("At", "at", "offset, time, 5m or now"), submit("Go"), neighbours(q, t.Steps, img.Offset()))),
+		el("dl.tiles", brokersTile(img), tile("Topics", number(img.NumTopics())), tile("Partitions", number(partitions)),
+			alarmTile(bad, "Offline", offline), alarmTile(warn, "Under-replicated", underReplicated)),
+		el("nav.tabs", q.viewTab("", "Partitions"), q.viewTab("settings", "Brokers, configs, ACLs and the rest")),
+		card(q.form([]string{"at", "view"}, q.search("Filter"), g.If(!settings, q.impairedOnly()), submit("Apply")),
+			g.Iff(settings, func() g.Node { return settingsTable(q, img) }), g.If(!settings, partitionsTable(q, rows, img.Offset()))),
+	), nil
 }
 
-// locate finds the state among the steps.
-func (p *statePage) locate(steps []inspect.Step) {
-	p.Previous, p.Next = -1, -1
-	for _, s := range steps {
-		if s.Last > p.Image.Offset() {
-			p.Next = s.Last
+// neighbours names the step that led to a state, and links to the states before and after it.
+func neighbours(q query, steps []inspect.Step, offset int64) g.Node {
+	var last *inspect.Step
+	var earlier, later string
+	for i, s := range steps {
+		if s.Last > offset {
+			later = q.with("at", fmt.Sprint(s.Last))
 			break
 		}
-		if p.Step != nil && p.Step.Last < s.Last {
-			p.Previous = p.Step.Last
+		last = &steps[i]
+	}
+	for _, s := range slices.Backward(steps) {
+		if last != nil && s.Last < last.Last {
+			earlier = q.with("at", fmt.Sprint(s.Last))
+			break
 		}
-		p.Step = &shownStep{Step: s}
 	}
-	if p.Step != nil {
-		p.Step.Category, p.Step.Headline = p.Step.Summary(nil)
-	}
+	return group(g.Iff(last != nil, func() g.Node {
+		_, headline := last.Summary(nil)
+		return el("span", muted("Last change: "), link(to("/timeline", "until", last.Last), clip(headline)))
+	}), el("span.end"), button(earlier, "← Earlier"), button(later, "Later →"))
+}
+
+func brokersTile(img *metadata.Image) g.Node {
+	return chipsTile("Brokers", g.Map(slices.Collect(img.Brokers()), func(b *metadata.Broker) g.Node {
+		badge := pill(good, b.ID, " up")
+		if b.Fenced {
+			badge = pill(bad, b.ID, " fenced")
+		} else if b.InControlledShutdown {
+			badge = pill(warn, b.ID, " shutting down")
+		}
+		return link(to("/timeline", "q", fmt.Sprint("brokers/", b.ID), "until", img.Offset()), badge)
+	}))
+}
+
+func partitionsTable(q query, rows []statePartition, offset int64) g.Node {
+	return pagedTable(q, rows, []string{"Partition", "State", "Leader", "Leader epoch", "Replicas", "ISR", "Eligible leaders", ".links"}, func(p statePartition) []any {
+		return []any{
+			p, partitionState(p.Leader, p.Replicas, p.ISR), ids(p.Leader), p.LeaderEpoch, ids(p.Replicas...), ids(p.ISR...), ids(p.ELR...),
+			link(to("/explain", "name", p, "at", offset), "Explain"),
+		}
+	})
+}
+
+func settingsTable(q query, img *metadata.Image) g.Node {
+	return pagedTable(q, matching(q, inspect.Settings(img)), []string{"Path.mono.path", "Value"}, func(c inspect.Change) []any {
+		_, value := c.Text()
+		return []any{clip(c.Path[1:]), el("div.scroll.content", value)}
+	})
 }
 
 func matching(q query, changes []inspect.Change) []inspect.Change {
-	matches := q.filter()
-	return slices.DeleteFunc(changes, func(c inspect.Change) bool { return !matches(c.Path, c.From, c.To) })
+	return slices.DeleteFunc(changes, func(c inspect.Change) bool { return !q.matches(c.Path, c.From, c.To) })
 }
 
-type diffPage struct {
-	From, To                *metadata.Image
-	Added, Removed, Changed int
-	Table                   paged[inspect.Change]
-}
-
-func (c *Console) diff(ctx context.Context, q query) (any, error) {
+func (c *Console) diff(ctx context.Context, q query) (g.Node, error) {
+	q.Set("from", cmp.Or(q.Get("from"), "5m"))
+	q.Set("to", cmp.Or(q.Get("to"), "now"))
 	t, err := c.currentTimeline(ctx)
 	if err != nil {
 		return nil, err
 	}
-	var p diffPage
-	if p.From, err = c.imageAt(ctx, t, cmp.Or(q.Get("from"), "5m")); err != nil {
+	before, err := c.imageAt(ctx, t, q.Get("from"))
+	if err != nil {
 		return nil, err
 	}
-	if p.To, err = c.imageAt(ctx, t, q.Get("to")); err != nil {
+	after, err := c.imageAt(ctx, t, q.Get("to"))
+	if err != nil {
 		return nil, err
 	}
-	changes := inspect.Diff(p.From, p.To)
+	changes := inspect.Diff(before, after)
+	var added, removed int
 	for _, change := range changes {
-		switch {
-		case change.From == "":
-			p.Added++
-		case change.To == "":
-			p.Removed++
-		default:
-			p.Changed++
+		if change.From == "" {
+			added++
+		} else if change.To == "" {
+			removed++
 		}
 	}
-	p.Table = paginate(q, matching(q, changes))
-	return p, nil
+	counts := el("span.end.chips", pill(good, number(added), " added"), pill(warn, number(len(changes)-added-removed), " changed"), pill(bad, number(removed), " removed"))
+	return group(
+		timelineTop("/diff", "From ", position(before.Offset(), before.TimestampMs()), " to ", position(after.Offset(), after.TimestampMs()), "."),
+		card(q.form(nil, q.field("From", "from", "offset, time or 5m"), q.field("To", "to", "offset, time or now"), q.search("Filter"), submit("Compare"), counts),
+			pagedTable(q, matching(q, changes), []string{"Path.mono.path", "Before.quarter", "After.quarter"}, func(c inspect.Change) []any {
+				was, is := c.Text()
+				return []any{clip(c.Path[1:]), el("del.scroll.content", was), el("ins.scroll.content", is)}
+			})),
+	), nil
 }
 
-type explainPage struct {
-	*inspect.Explanation
-	Table paged[inspect.PartitionExplanation]
-}
-
-func (c *Console) explain(ctx context.Context, q query) (any, error) {
+func (c *Console) explain(ctx context.Context, q query) (g.Node, error) {
 	candidates, err := inspect.ParseTopicOrPartition(q.Get("name"))
 	if err != nil {
 		return nil, badRequestf("%v", err)
@@ -177,5 +210,16 @@ func (c *Console) explain(ctx context.Context, q query) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return explainPage{e, paginate(q, e.Partitions)}, nil
+	p := paginate(q, e.Partitions)
+	return group(
+		title(group(link("/timeline", "Timeline"), " / ", e.Topic), nil, "Why each partition is in its state, as of "+position(e.Offset, e.TimestampMs)+"."),
+		g.Map(p.rows, func(p inspect.PartitionExplanation) g.Node {
+			history := to("/timeline", "q", fmt.Sprintf("topics/%s/partitions/%d", e.Topic, p.Partition), "until", e.Offset)
+			return card(
+				el("div.bar", el("h2", e.Topic, "-", p.Partition), partitionState(p.Leader, p.Replicas, p.ISR),
+					el("span.links.end", link(history, "History"), link(to("/state", "at", e.Offset), "State"))),
+				el("div.explanation", g.Map(p.Lines, func(line string) g.Node { return el("p", line) })))
+		}),
+		p.pager(),
+	), nil
 }

@@ -1,11 +1,14 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
+
+	g "maragu.dev/gomponents"
 
 	"github.com/klamm/klamm/metadata/inspect"
 )
@@ -35,38 +38,21 @@ func (c *Console) currentTimeline(ctx context.Context) (t *inspect.Timeline, err
 	return t, err
 }
 
-type timelinePage struct {
-	First, Last int64 // offsets
-	Lanes       []lane
-	From, To    time.Time // of the lanes
-	Table       paged[shownStep]
+// timelineTop is the heading and the tabs that the pages about the metadata log share.
+func timelineTop(current string, subtitle ...any) g.Node {
+	page := func(href, label string) g.Node { return tab(href, href == current, label) }
+	return group(title("Timeline", nil, group(subtitle...)),
+		el("nav.tabs", page("/timeline", "Changes"), page("/state", "State at a moment"), page("/diff", "Compare two moments")))
 }
 
-// shownStep is a step with its summary, and with effects if it is on the page.
-type shownStep struct {
+// step is a step with its summary.
+type step struct {
 	inspect.Step
-	Category inspect.Category
-	Headline string
-	Effects  []shownEffect
-	More     int // records without an effect on the page
+	category inspect.Category
+	headline string
 }
 
-// Before is the offset of the state before the step.
-func (s shownStep) Before() int64 { return s.First - 1 }
-
-type shownEffect struct {
-	Subject, Action string
-	Changes         []shownChange
-}
-
-type shownChange struct{ Path, From, To string }
-
-func showChange(c inspect.Change) shownChange {
-	from, to := c.Text()
-	return shownChange{strings.TrimPrefix(c.Path, "/"), from, to}
-}
-
-func (c *Console) timeline(ctx context.Context, q query) (any, error) {
+func (c *Console) timeline(ctx context.Context, q query) (g.Node, error) {
 	until, err := parseMoment(q.Get("until"))
 	if err != nil {
 		return nil, err
@@ -80,103 +66,128 @@ func (c *Console) timeline(ctx context.Context, q query) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	var steps []shownStep // newest first
-	text := q.filterText()
+	var steps []step // newest first
+	text, kind := q.filterText(), q.Get("kind")
 	for _, s := range slices.Backward(t.Steps) {
 		if only != nil && s.Concerns(*only) || only == nil && (text == "" || s.Mentions(text)) {
-			shown := shownStep{Step: s}
-			shown.Category, shown.Headline = s.Summary(only)
-			steps = append(steps, shown)
+			category, headline := s.Summary(only)
+			steps = append(steps, step{s, category, clip(headline)})
 		}
 	}
-	p := timelinePage{First: t.Base.Offset() + 1, Last: t.Latest.Offset()}
-	if len(steps) > 0 {
-		p.From, p.To = time.UnixMilli(steps[len(steps)-1].TimestampMs), time.UnixMilli(steps[0].TimestampMs)
-		p.Lanes = drawLanes(q, steps, p.From.UnixMilli(), p.To.UnixMilli())
-	}
-	p.Table = paginate(q, slices.DeleteFunc(steps, func(s shownStep) bool {
-		return until.Excludes(s.Last, s.TimestampMs) || q.Has("kind") && q.Get("kind") != s.Category.String()
+	overview := lanes(q, steps)
+	p := paginate(q, slices.DeleteFunc(steps, func(s step) bool {
+		return until.Excludes(s.Last, s.TimestampMs) || kind != "" && kind != s.category.String()
 	}))
-	return p, addEffects(t, p.Table.Rows, only)
+	list, err := stepList(t, p.rows, only)
+	return group(
+		timelineTop("/timeline", "Every change of the metadata log and its cause, from offset ", number(t.Base.Offset()+1), " to ", number(t.Latest.Offset()), "."),
+		overview,
+		card(q.form([]string{"kind"}, q.search("Text, or a path such as topics/orders or brokers/1"), q.field("Until", "until", "offset, time or 5m"),
+			submit("Apply"), g.If(text+kind+q.Get("until") != "", link("/timeline", "Clear filters"))), list, p.pager()),
+	), err
 }
 
-func addEffects(t *inspect.Timeline, rows []shownStep, only *inspect.Object) error {
+func stepList(t *inspect.Timeline, steps []step, only *inspect.Object) (g.Node, error) {
+	if len(steps) == 0 {
+		return empty("Nothing to show."), nil
+	}
 	var oldestFirst []inspect.Step
-	for _, row := range slices.Backward(rows) {
-		oldestFirst = append(oldestFirst, row.Step)
+	for _, s := range slices.Backward(steps) {
+		oldestFirst = append(oldestFirst, s.Step)
 	}
-	all, err := t.Effects(oldestFirst, only, maxStepEffects)
-	for i, effects := range all {
-		row := &rows[len(rows)-1-i]
-		row.More = row.Len() - len(effects)
-		for _, e := range effects {
-			if changes := mainChanges(e.Changes); len(changes) > 0 || row.Len() > 1 {
-				row.Effects = append(row.Effects, shownEffect{e.Subject, e.Action, changes})
-			}
-		}
+	effects, err := t.Effects(oldestFirst, only, maxStepEffects)
+	if err != nil {
+		return nil, err
 	}
-	return err
+	var items g.Group
+	for i, s := range steps {
+		items = append(items, s.item(effects[len(steps)-1-i]))
+	}
+	return el("ol.steps", items), nil
+}
+
+func (s step) item(effects []inspect.Effect) g.Node {
+	date, clock, _ := strings.Cut(exactTime(s.TimestampMs), " ")
+	more := s.Len() - len(effects)
+	return el("li."+s.category.String(),
+		el("div.when", mono(clock), el("small", date)),
+		el("div.what",
+			el("h3", s.headline),
+			g.If(s.Cause != "", el("p.cause", el("span", "Cause"), " ", clip(s.Cause))),
+			g.Map(effects, func(e inspect.Effect) g.Node {
+				chips := changeChips(e.Changes)
+				return g.If(len(chips) > 0 || s.Len() > 1,
+					el("div.effect", el("span.subject", clip(e.Subject)), el("span.chips", choose[any](len(chips) > 0, chips, e.Action))))
+			}),
+			g.If(more > 0, el("div.effect.muted", "and ", number(more), choose(more > 1, " more records", " more record")))),
+		el("div.links",
+			el("div", link(to("/state", "at", s.Last), "State"), link(to("/diff", "from", momentOf(s.First-1), "to", s.Last), "Diff"),
+				link(to("/diff", "from", s.Last, "to", "now"), "Since")),
+			el("small", "offset ", s.First, g.If(s.Last > s.First, group("–", s.Last)), " · epoch ", s.Epoch)))
 }
 
 // bookkeeping are the parts of paths that the timeline leaves to the diff.
 var bookkeeping = []string{"partitionEpoch", "leaderEpoch", "directories", "logDirs", "incarnationId", "isMigratingZkBroker", "zkMigrationReady", "/minSupportedVersion", "/maxSupportedVersion", "/securityProtocol"}
 
-func mainChanges(changes []inspect.Change) (shown []shownChange) {
+func changeChips(changes []inspect.Change) (chips g.Group) {
 	for _, c := range changes {
-		empty := c.From == "" && (c.To == "[]" || c.To == "null" || c.To == "false")
-		if !empty && len(shown) < maxEffectChanges && !slices.ContainsFunc(bookkeeping, func(part string) bool { return strings.Contains(c.Path, part) }) {
-			shown = append(shown, showChange(c))
+		blank := c.From == "" && (c.To == "[]" || c.To == "null" || c.To == "false")
+		if blank || slices.ContainsFunc(bookkeeping, func(part string) bool { return strings.Contains(c.Path, part) }) {
+			continue
+		}
+		from, to := c.Text()
+		chips = append(chips, el("code", clip(c.Path), " ", g.If(from != "", group(el("del", clip(from)), " → ")), el("ins", clip(cmp.Or(to, "removed")))))
+		if len(chips) == maxEffectChanges {
+			break
 		}
 	}
-	return shown
+	return chips
 }
 
 // laneSlots is the number of intervals into which the lanes divide the time.
 const laneSlots = 120
 
-// lane shows when the steps of one category happened.
-type lane struct {
-	Category inspect.Category
-	Steps    int
-	Marks    []mark
-}
-
-// mark stands for the steps in one interval. It links to the newest of them.
-type mark struct {
-	X, Title, Link string
-	Radius         int
-
-	steps, records int
-}
-
-func drawLanes(q query, steps []shownStep, fromMs, toMs int64) []lane {
-	var lanes []lane
-	for category := range inspect.OtherStep + 1 {
-		l := lane{Category: category}
-		var slots [laneSlots + 1]mark
-		for _, s := range steps {
-			if s.Category != category {
-				continue
-			}
-			slot := max(0, min(laneSlots, laneSlots*(s.TimestampMs-fromMs)/max(toMs-fromMs, 1)))
-			m := &slots[slot]
-			if m.steps == 0 {
-				m.X, m.Link = percent(1+98*float64(slot)/laneSlots), q.With("until", fmt.Sprint(s.Last), "kind", "")
-				m.Title = time.UnixMilli(s.TimestampMs).UTC().Format(time.DateTime) + ": " + clip(s.Headline)
-			}
-			l.Steps, m.steps, m.records = l.Steps+1, m.steps+1, m.records+s.Len()
-		}
-		for _, m := range slots {
-			if m.steps > 1 {
-				m.Title += fmt.Sprintf(" (and %d earlier)", m.steps-1)
-			}
-			if m.Radius = min(7, 3+len(fmt.Sprint(m.records))); m.steps > 0 {
-				l.Marks = append(l.Marks, m)
-			}
-		}
-		if l.Steps > 0 {
-			lanes = append(lanes, l)
-		}
+// lanes shows when the steps of each category happened. The steps are sorted newest first.
+func lanes(q query, steps []step) g.Node {
+	if len(steps) == 0 {
+		return nil
 	}
-	return lanes
+	fromMs, toMs := steps[len(steps)-1].TimestampMs, steps[0].TimestampMs
+	var rows g.Group
+	for category := range inspect.OtherStep + 1 {
+		var slots [laneSlots + 1][]*step
+		count := 0
+		for i := range steps {
+			if s := &steps[i]; s.category == category {
+				slot := max(0, min(laneSlots, laneSlots*(s.TimestampMs-fromMs)/max(toMs-fromMs, 1)))
+				slots[slot], count = append(slots[slot], s), count+1
+			}
+		}
+		if count == 0 {
+			continue
+		}
+		var marks g.Group
+		for slot, steps := range slots {
+			if len(steps) > 0 {
+				marks = append(marks, mark(q, 1+98*float64(slot)/laneSlots, steps))
+			}
+		}
+		name := category.String()
+		chosen := q.Get("kind") == name
+		rows = append(rows,
+			el("a.lane."+name, attrs("href", q.with("kind", choose(chosen, "", name))), g.If(chosen, g.Attr("aria-current", "true")), name, el("small", number(count))),
+			el("svg."+name, attrs("height", "22"), el("line", attrs("x1", "0", "x2", "100%", "y1", "11", "y2", "11")), marks))
+	}
+	return el("section.card.lanes", rows, timeAxis(time.UnixMilli(fromMs), time.UnixMilli(toMs)))
+}
+
+// mark stands for the steps of one interval, and links to the newest. It grows with their records.
+func mark(q query, x float64, steps []*step) g.Node {
+	newest, records := steps[0], 0
+	for _, s := range steps {
+		records += s.Len()
+	}
+	radius := min(7, 3+len(fmt.Sprint(records)))
+	return link(q.with("until", fmt.Sprint(newest.Last), "kind", ""), el("circle", attrs("cx", percent(x)+"%", "cy", "11", "r", fmt.Sprint(radius)),
+		el("title", exactTime(newest.TimestampMs), ": ", newest.headline, g.If(len(steps) > 1, group(" (and ", len(steps)-1, " earlier)")))))
 }

@@ -1,142 +1,82 @@
 package console
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
-	"strconv"
-	"strings"
-	"time"
+
+	g "maragu.dev/gomponents"
 
 	"github.com/klamm/klamm/admin"
 )
 
-func (c *Console) topics(ctx context.Context, q query) (any, error) {
+func topicHistory(name string) string { return to("/timeline", "q", "topics/"+name) }
+
+func (c *Console) topics(ctx context.Context, q query) (g.Node, error) {
 	topics, err := c.cfg.Cluster.Topics(ctx)
-	matches := q.filter()
-	return paginate(q, slices.DeleteFunc(topics, func(t admin.TopicSummary) bool {
-		return !matches(t.Name) || q.Has("impaired") && t.Offline+t.UnderReplicated == 0
-	})), err
-}
-
-type topicPage struct {
-	*admin.Topic
-	Offsets int64 // between the starts and the high watermarks
-	Table   paged[admin.Partition]
-}
-
-func (c *Console) topic(ctx context.Context, q query) (any, error) {
-	t, err := c.cfg.Cluster.Topic(ctx, q.Get("name"))
 	if err != nil {
 		return nil, err
 	}
-	p, wanted := topicPage{Topic: t}, q.filterText()
-	var rows []admin.Partition
-	for _, part := range t.Partitions {
-		if part.StartOffset >= 0 {
-			p.Offsets += max(0, part.HighWatermark-part.StartOffset)
-		}
-		impaired := part.Leader < 0 || len(part.ISR) < len(part.Replicas)
-		if (wanted == "" || wanted == fmt.Sprint(part.Partition)) && (impaired || !q.Has("impaired")) {
-			rows = append(rows, part)
-		}
-	}
-	p.Table = paginate(q, rows)
-	return p, nil
-}
-
-// maxHeaders limits the headers that a page shows of one record.
-const maxHeaders = 20
-
-type recordsPage struct {
-	*admin.Topic
-	Partition    admin.Partition
-	Records      []shownRecord
-	Older, Newer string // links, or empty
-}
-
-type shownRecord struct {
-	Offset, TimestampMs int64
-	Key, Value          content
-	Headers             []shownHeader
-	MoreHeaders         int
-}
-
-type shownHeader struct{ Key, Value content }
-
-func (c *Console) records(ctx context.Context, q query) (any, error) {
-	t, err := c.cfg.Cluster.Topic(ctx, q.Get("name"))
-	if err != nil {
-		return nil, err
-	}
-	p := recordsPage{Topic: t}
-	if p.Partition, err = choosePartition(t, q.Get("partition")); err != nil {
-		return nil, err
-	}
-	from, err := parsePosition(q.Get("from"))
-	if err != nil {
-		return nil, err
-	}
-	selection := admin.Selection{Topic: t.Name, Partitions: []int32{p.Partition.Partition}, From: from, Limit: pageRows, ReadCommitted: q.Has("committed")}
-	err = c.cfg.Cluster.Read(ctx, selection, func(records []admin.Record) error {
-		for _, r := range records {
-			p.Records = append(p.Records, showRecord(r))
-		}
-		return nil
+	topics = slices.DeleteFunc(topics, func(t admin.TopicSummary) bool {
+		return !q.matches(t.Name) || q.Has("impaired") && t.Offline+t.UnderReplicated == 0
 	})
-	p.link(q)
-	return p, err
+	return group(
+		title("Topics", pill(neutral, number(len(topics))), nil),
+		card(q.form(nil, q.search("Filter by name"), q.impairedOnly(), submit("Apply")),
+			pagedTable(q, topics, []string{"Name.name", "State", "Partitions.num", "Replication factor.num", ".links"}, topicCells)),
+	), nil
 }
 
-// link sets the links to the neighbouring pages. Offsets can have gaps, so pages may overlap.
-func (p *recordsPage) link(q query) {
-	to := func(offset int64) string {
-		return q.With("partition", fmt.Sprint(p.Partition.Partition), "from", fmt.Sprint(offset))
+func topicCells(t admin.TopicSummary) []any {
+	state := pill(good, "in sync")
+	if t.Offline > 0 {
+		state = pill(bad, number(t.Offline), " offline")
+	} else if t.UnderReplicated > 0 {
+		state = pill(warn, number(t.UnderReplicated), " under-replicated")
 	}
-	if len(p.Records) == 0 {
-		return
-	}
-	first := p.Records[0].Offset
-	if asked, err := strconv.ParseInt(q.Get("from"), 10, 64); err == nil && asked >= 0 {
-		first = min(first, asked)
-	}
-	if first > p.Partition.StartOffset {
-		p.Older = to(max(p.Partition.StartOffset, first-pageRows))
-	}
-	if next := p.Records[len(p.Records)-1].Offset + 1; len(p.Records) == pageRows && next < p.Partition.HighWatermark {
-		p.Newer = to(next)
+	return []any{
+		group(link(to("/topic", "name", t.Name), t.Name), " ", g.If(t.Internal, pill(neutral, "internal"))),
+		state, number(t.Partitions), t.ReplicationFactor,
+		group(link(to("/records", "name", t.Name), "Records"), link(topicHistory(t.Name), "History")),
 	}
 }
 
-// choosePartition defaults to the first partition that has records.
-func choosePartition(t *admin.Topic, text string) (admin.Partition, error) {
-	index, err := strconv.Atoi(text)
-	if text == "" {
-		index, err = max(0, slices.IndexFunc(t.Partitions, func(p admin.Partition) bool { return p.HighWatermark > p.StartOffset })), nil
-	}
-	if err != nil || index < 0 || index >= len(t.Partitions) {
-		return admin.Partition{}, badRequestf("Topic %s has no partition %q; it has 0 to %d.", t.Name, text, len(t.Partitions)-1)
-	}
-	return t.Partitions[index], nil
+// topicTop is the heading and the tabs that a topic's pages share.
+func topicTop(t *admin.Topic, records bool) g.Node {
+	return group(
+		title(group(link("/topics", "Topics"), " / ", t.Name), g.If(t.Internal, pill(neutral, "internal")), group("Topic ID ", mono(t.ID))),
+		el("nav.tabs", tab(to("/topic", "name", t.Name), !records, "Partitions"), tab(to("/records", "name", t.Name), records, "Records"),
+			tab(topicHistory(t.Name), false, "History")))
 }
 
-// parsePosition defaults to the last page.
-func parsePosition(text string) (admin.Position, error) {
-	position, err := admin.ParsePosition(cmp.Or(strings.TrimSpace(text), strconv.Itoa(-pageRows)), time.Now())
+func (c *Console) topic(ctx context.Context, q query) (g.Node, error) {
+	t, err := c.cfg.Cluster.Topic(ctx, q.Get("name"))
 	if err != nil {
-		return position, badRequestf("%v", err)
+		return nil, err
 	}
-	return position, nil
-}
-
-func showRecord(r admin.Record) shownRecord {
-	shown := shownRecord{
-		Offset: r.Offset, TimestampMs: r.Timestamp.UnixMilli(), Key: contentOf(r.Key), Value: contentOf(r.Value),
-		MoreHeaders: max(0, len(r.Headers)-maxHeaders),
+	var rows []admin.Partition
+	retained, wanted := int64(0), q.filterText()
+	for _, p := range t.Partitions {
+		if p.StartOffset >= 0 {
+			retained += max(0, p.HighWatermark-p.StartOffset)
+		}
+		impaired := p.Leader < 0 || len(p.ISR) < len(p.Replicas)
+		if (wanted == "" || wanted == fmt.Sprint(p.Partition)) && (impaired || !q.Has("impaired")) {
+			rows = append(rows, p)
+		}
 	}
-	for _, h := range r.Headers[:min(len(r.Headers), maxHeaders)] {
-		shown.Headers = append(shown.Headers, shownHeader{contentOf([]byte(h.Key)), contentOf(h.Value)})
-	}
-	return shown
+	configs := g.Map(t.Configs, func(e admin.ConfigEntry) g.Node {
+		return el("code", e.Name, g.Iff(e.Value != nil, func() g.Node { return g.Text("=" + clip(*e.Value)) }))
+	})
+	columns := []string{"Partition", "State", "Leader", "Replicas", "ISR", "Start offset.num", "High watermark.num", ".links"}
+	return group(
+		topicTop(t, false), notice(warn, t.Problems),
+		el("dl.tiles", tile("Partitions", number(len(t.Partitions))), tile("Retained offsets", number(retained)), chipsTile("Configs set on the topic", configs)),
+		card(q.form([]string{"name"}, q.search("Partition number"), q.impairedOnly(), submit("Apply")), pagedTable(q, rows, columns, func(p admin.Partition) []any {
+			return []any{
+				p.Partition, partitionState(p.Leader, p.Replicas, p.ISR), ids(p.Leader), ids(p.Replicas...), ids(p.ISR...), number(p.StartOffset), number(p.HighWatermark),
+				group(link(to("/records", "name", t.Name, "partition", p.Partition), "Records"), link(to("/explain", "name", fmt.Sprintf("%s/%d", t.Name, p.Partition)), "Explain")),
+			}
+		})),
+	), nil
 }

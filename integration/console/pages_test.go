@@ -42,6 +42,10 @@ func TestTimelineExplainsAFailure(t *testing.T) {
 	s.shows("/state?view=settings&q=metadata.version", http.StatusOK, "features/metadata.version")
 	s.shows("/diff?from=24h", http.StatusOK, "before the first record", "0 changed 0 removed")
 
+	w.CreateOn("moving", []int32{1})
+	w.Move("moving", []int32{2})
+	s.awaitText("/", "moving-0 1 2 Broker 2: down")
+
 	c.Nodes[0].Kill()
 	if _, stderr, ok := harness.Run(t, "console", "-b", c.Nodes[0].Address, "--listen", "localhost:0"); ok || !strings.Contains(stderr, "check the address") {
 		t.Errorf("a console without a cluster: success %t: %s", ok, stderr)
@@ -152,5 +156,24 @@ func TestLongListsArePaged(t *testing.T) {
 		if page := s.shows(path, http.StatusOK, text); len(page) > 64<<10 {
 			t.Errorf("%s has %d bytes", path, len(page))
 		}
+	}
+}
+
+func TestConsoleOfKafka(t *testing.T) {
+	harness.Soak(t)
+	n := harness.Configured(t, harness.Kafka, "offsets.topic.num.partitions=1")
+	n.Format()
+	n.Restart()
+	w := n.World()
+	w.CreateOn("orders", []int32{1})
+	w.Produce("orders", "first", "second")
+	w.Commit("billing", "orders", 1)
+	startConsole(w).shows("/timeline", http.StatusBadGateway, "Kafka broker", "--bootstrap-controller")
+	s := startConsole(w, "--bootstrap-controller", n.Controller)
+	for path, text := range map[string]string{
+		"/": "Healthy", "/topic?name=orders": "Retained offsets 2", "/records?name=orders": "second", "/group?id=billing": "orders-0 – 1 2 1",
+		"/group?id=billing&view=rebalances": "keeps no history", "/timeline": "topic orders created", "/state": "orders-0 in sync",
+	} {
+		s.shows(path, http.StatusOK, text)
 	}
 }

@@ -1,0 +1,104 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	g "maragu.dev/gomponents"
+
+	"github.com/klamm/klamm/admin"
+)
+
+// maxHeaders limits the headers that a page shows of one record.
+const maxHeaders = 20
+
+// recordRow is a record, shortened for the page.
+type recordRow struct {
+	offset int64
+	cells  []any
+}
+
+func (c *Console) records(ctx context.Context, q query) (g.Node, error) {
+	from, err := admin.ParsePosition(cmp.Or(strings.TrimSpace(q.Get("from")), strconv.Itoa(-pageRows)), time.Now())
+	if err != nil {
+		return nil, badRequestf("%v", err)
+	}
+	t, err := c.cfg.Cluster.Topic(ctx, q.Get("name"))
+	if err != nil {
+		return nil, err
+	}
+	p, err := choosePartition(t, q.Get("partition"))
+	if err != nil {
+		return nil, err
+	}
+	q.Set("partition", fmt.Sprint(p.Partition))
+	var rows []recordRow
+	selection := admin.Selection{Topic: t.Name, Partitions: []int32{p.Partition}, From: from, Limit: pageRows, ReadCommitted: q.Has("committed")}
+	err = c.cfg.Cluster.Read(ctx, selection, func(records []admin.Record) error {
+		for _, r := range records {
+			rows = append(rows, recordRow{r.Offset, recordCells(r)})
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	list := table(rows, []string{"Offset.tight.top", "Time.tight.top.muted", "Key.key.top", "Value and headers.top"}, func(r recordRow) []any { return r.cells })
+	return group(topicTop(t, true), card(
+		q.form([]string{"name"},
+			el("label", "Partition", el("input", attrs("type", "number", "name", "partition", "min", "0", "value", q.Get("partition")))),
+			q.field("From", "from", "start, an offset, -50, 15m or a time"), q.checkbox("Committed only", "committed"), submit("Read"),
+			el("span.muted.end", "Start ", number(p.StartOffset), " · High watermark ", number(p.HighWatermark))),
+		choose(len(rows) > 0, list, empty("This partition has no records from that position on.")),
+		recordsPager(q, p, rows),
+	)), nil
+}
+
+// choosePartition defaults to the first partition that has records.
+func choosePartition(t *admin.Topic, text string) (admin.Partition, error) {
+	index, err := strconv.Atoi(text)
+	if text == "" {
+		index, err = max(0, slices.IndexFunc(t.Partitions, func(p admin.Partition) bool { return p.HighWatermark > p.StartOffset })), nil
+	}
+	if err != nil || index < 0 || index >= len(t.Partitions) {
+		return admin.Partition{}, badRequestf("Topic %s has no partition %q; it has 0 to %d.", t.Name, text, len(t.Partitions)-1)
+	}
+	return t.Partitions[index], nil
+}
+
+func recordCells(r admin.Record) []any {
+	headers := g.Map(r.Headers[:min(len(r.Headers), maxHeaders)], func(h admin.Header) g.Node {
+		return el("code", content([]byte(h.Key)), ": ", content(h.Value))
+	})
+	if more := len(r.Headers) - maxHeaders; more > 0 {
+		headers = append(headers, muted("and ", number(more), " more headers"))
+	}
+	return []any{
+		r.Offset, exactTime(r.Timestamp.UnixMilli()), el("div.scroll", content(r.Key)),
+		el("div.scroll", content(r.Value), g.If(len(headers) > 0, el("div.chips", headers))),
+	}
+}
+
+// recordsPager links to the neighbouring pages. Offsets can have gaps, so pages may overlap.
+func recordsPager(q query, p admin.Partition, rows []recordRow) g.Node {
+	first := max(p.StartOffset, p.HighWatermark-pageRows)
+	if len(rows) > 0 {
+		first = rows[0].offset
+	}
+	if asked, err := strconv.ParseInt(q.Get("from"), 10, 64); err == nil && asked >= 0 {
+		first = min(first, asked)
+	}
+	var older, newer string
+	if first > p.StartOffset {
+		older = q.with("from", fmt.Sprint(max(p.StartOffset, first-pageRows)))
+	}
+	if len(rows) == pageRows && rows[pageRows-1].offset+1 < p.HighWatermark {
+		newer = q.with("from", fmt.Sprint(rows[pageRows-1].offset+1))
+	}
+	return g.If(older+newer != "", el("div.pager", el("span"), button(older, "Older"), button(newer, "Newer")))
+}
