@@ -1,0 +1,131 @@
+//go:build integration
+
+package install
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/klamm/klamm/integration/harness"
+)
+
+const (
+	checkout = "../.."
+	// distVariable names the output of make dist. If it is not set, TestMain builds it.
+	distVariable = "KLAMM_DIST"
+	patience     = 2 * time.Minute
+)
+
+func TestMain(m *testing.M) {
+	// make dist downloads nfpm, which is impossible inside the network namespace.
+	if harness.Soaking() && os.Getenv(distVariable) == "" {
+		if err := makeDist(); err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			os.Exit(1)
+		}
+	}
+	harness.WithNetwork(m)
+}
+
+func makeDist() error {
+	dir, err := filepath.Abs(checkout + "/bin/dist")
+	if err != nil {
+		return err
+	}
+	if out, err := exec.Command("make", "-C", checkout, "dist", "TARGETS=linux/"+runtime.GOARCH, "DIST="+dir).CombinedOutput(); err != nil {
+		return fmt.Errorf("make dist: %w\n%s", err, out)
+	}
+	return os.Setenv(distVariable, dir)
+}
+
+// artifact returns the path of this machine's file with a suffix.
+func artifact(suffix string) string {
+	return filepath.Join(os.Getenv(distVariable), "klamm_linux_"+runtime.GOARCH+suffix)
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// writeFile also creates the directories.
+func writeFile(t *testing.T, path, text string) {
+	t.Helper()
+	must(t, os.MkdirAll(filepath.Dir(path), 0o755))
+	must(t, os.WriteFile(path, []byte(text), 0o644))
+}
+
+// pipe runs a command that must succeed, and returns its standard output.
+func pipe(t *testing.T, input string, words ...string) string {
+	t.Helper()
+	var stderr bytes.Buffer
+	cmd := exec.Command(words[0], words[1:]...)
+	cmd.Stdin, cmd.Stderr = strings.NewReader(input), &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("%s: %v\n%s%s", strings.Join(words, " "), err, out, &stderr)
+	}
+	return string(out)
+}
+
+func run(t *testing.T, words ...string) string {
+	t.Helper()
+	return pipe(t, "", words...)
+}
+
+// cli runs an installed klamm. It holds the words that precede the arguments.
+type cli struct {
+	t     *testing.T
+	words []string
+}
+
+func (c cli) command(args ...string) []string { return slices.Concat(c.words, args) }
+
+func (c cli) run(args ...string) string {
+	c.t.Helper()
+	return run(c.t, c.command(args...)...)
+}
+
+// start runs a node in the background.
+func (c cli) start(name string, args ...string) *harness.Process {
+	c.t.Helper()
+	return harness.StartProcess(c.t, name, c.command(args...), func(string) {})
+}
+
+// awaitReady waits for the node at an address, or for the one that the environment names.
+func (c cli) awaitReady(address ...string) {
+	c.t.Helper()
+	c.run(append([]string{"probe", "--wait", patience.String()}, address...)...)
+}
+
+// expectRecords checks the values in a topic, in any order.
+func (c cli) expectRecords(bootstrap, topic string, want []string) {
+	c.t.Helper()
+	got := strings.Fields(c.run("topic", "consume", topic, "--from", "start", "--exit-at-end", "-b", bootstrap))
+	if slices.Sort(got); !slices.Equal(got, slices.Sorted(slices.Values(want))) {
+		c.t.Fatalf("%s has %d records, want %d: %.200s", topic, len(got), len(want), fmt.Sprint(got))
+	}
+}
+
+// keyed is the line for klamm topic produce -K = of a record whose value is also its key,
+// which spreads records over all partitions.
+func keyed(value string) string { return value + "=" + value + "\n" }
+
+func (c cli) produce(bootstrap, topic string, values ...string) {
+	c.t.Helper()
+	var lines strings.Builder
+	for _, value := range values {
+		lines.WriteString(keyed(value))
+	}
+	pipe(c.t, lines.String(), c.command("topic", "produce", topic, "-K", "=", "-b", bootstrap)...)
+}
