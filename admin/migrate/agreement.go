@@ -168,7 +168,9 @@ func (w *workspace) obtain(ctx context.Context, n *network, p plan, progress fun
 		if err != nil {
 			return err
 		}
-		if p.Log == w.state.Status.Log {
+		// An equally long log will not do. Its snapshots may differ, and Kafka reorders lists in them,
+		// which changes the digest.
+		if p.Source == w.meta.NodeID {
 			return w.copyOwnLog(dir)
 		}
 		err = n.fetchLog(ctx, p.Source, w.state.Status, dir)

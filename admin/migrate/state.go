@@ -84,7 +84,7 @@ func (s status) writeElection(dir string, epoch protocol.ControllerEpoch) error 
 	return raftlog.WriteObserverState(dir, protocol.NoNode, epoch, static)
 }
 
-// position is the end of a log. Logs of one cluster with the same position are equal.
+// position is the end of a log.
 type position struct {
 	LastEpoch protocol.ControllerEpoch `json:"lastEpoch"`
 	EndOffset int64                    `json:"endOffset"`
