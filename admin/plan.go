@@ -130,6 +130,10 @@ func newPlan(l *layout, d disks, after []balance.Partition, leaving []int32) (*P
 		if added > 0 && l.leaders[m.key()] < 0 {
 			return nil, fmt.Errorf("%s has no leader to copy from; start one of the brokers %v first", m.key(), m.From)
 		}
+		if i := slices.IndexFunc(m.To, func(id int32) bool { return l.isUp(id) && !d.accepts[id] }); i >= 0 && !slices.Equal(m.To, m.base) {
+			return nil, fmt.Errorf("%s cannot move while it keeps a replica on broker %d, which is cordoned; decommission that broker too, "+
+				"or run klamm config unset brokers/%[2]d cordoned.log.dirs", m.key(), m.To[i])
+		}
 		m.Bytes = d.sizes[m.key()]
 		plan.Moves, plan.Copies, plan.Bytes = append(plan.Moves, m), plan.Copies+added, plan.Bytes+m.BytesToCopy()
 	}

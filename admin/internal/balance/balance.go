@@ -106,16 +106,20 @@ func Drain(brokers []Broker, partitions []Partition) ([]Partition, error) {
 	return c.partitions, nil
 }
 
-// Rebalance returns the partitions spread evenly over racks and brokers. Brokers that accept
-// no replicas keep theirs.
+// Rebalance returns the partitions spread evenly over racks and brokers. It leaves those with
+// a replica on a broker that accepts none, because controllers refuse a target that names one.
 func Rebalance(brokers []Broker, partitions []Partition) []Partition {
 	c := newCluster(brokers, partitions)
+	all := c.partitions
+	c.partitions = slices.DeleteFunc(slices.Clone(all), func(p Partition) bool {
+		return slices.ContainsFunc(p.Replicas, func(id int32) bool { return !c.hosts[id].Accepts })
+	})
 	if len(c.targets) > 0 {
 		c.spreadRacks()
 		c.evenReplicas()
 		c.evenLeaders()
 	}
-	return c.partitions
+	return all
 }
 
 func (c *cluster) spreadRacks() {
@@ -124,7 +128,7 @@ func (c *cluster) spreadRacks() {
 			var from, to *host
 			for _, id := range p.Replicas {
 				h := c.hosts[id]
-				if !h.Accepts || c.sharing(p, h, h.Rack) == 0 || from != nil && h.replicas <= from.replicas {
+				if c.sharing(p, h, h.Rack) == 0 || from != nil && h.replicas <= from.replicas {
 					continue
 				}
 				if best := c.bestTarget(p, h); best != nil && c.sharing(p, h, best.Rack) < c.sharing(p, h, h.Rack) {
@@ -174,7 +178,7 @@ func (c *cluster) moveOne(p Partition, wanted func(from, to int) bool, topicSkew
 	var from, to *host
 	for _, id := range p.Replicas {
 		source := c.hosts[id]
-		if !source.Accepts || !wanted(source.replicas, 0) {
+		if !wanted(source.replicas, 0) {
 			continue
 		}
 		for _, target := range c.targets {
@@ -197,7 +201,7 @@ func (c *cluster) evenLeaders() {
 	c.sweep(func(p Partition) bool {
 		best := 0
 		for i, id := range p.Replicas {
-			if h := c.hosts[id]; h.Accepts && h.leaders < c.hosts[p.Replicas[best]].leaders {
+			if c.hosts[id].leaders < c.hosts[p.Replicas[best]].leaders {
 				best = i
 			}
 		}

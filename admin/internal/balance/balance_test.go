@@ -86,6 +86,14 @@ func TestCordonedBrokerNeitherGainsNorLoses(t *testing.T) {
 	}
 }
 
+func TestPartitionsOnCordonedBrokersDoNotChange(t *testing.T) {
+	brokers, before := brokersIn("aaa"), slices.Repeat([]Partition{{Topic: "t", Replicas: []int32{2, 1}}}, 4)
+	brokers[0].Accepts = false
+	if after := Rebalance(brokers, before); !reflect.DeepEqual(after, before) {
+		t.Errorf("the partitions became %v", after)
+	}
+}
+
 func TestDrainNeedsEnoughBrokers(t *testing.T) {
 	brokers := brokersIn("aaa")
 	brokers[2].Leaving = true
