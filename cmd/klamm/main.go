@@ -120,7 +120,7 @@ func unknownCommand(cmd *cobra.Command, args []string) error {
 	if similar := cmd.SuggestionsFor(args[0]); len(similar) > 0 {
 		hint = fmt.Sprintf(" (did you mean %s?)", strings.Join(similar, " or "))
 	}
-	return usagef("%s has no command %q%s; see %[1]s --help", cmd.CommandPath(), args[0], hint)
+	return usagef("unknown command %q%s; see %s --help", args[0], hint, cmd.CommandPath())
 }
 
 // newHelpCommand is cobra's, which takes what it does not know for the root.
