@@ -9,6 +9,9 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/protocol"
 )
 
 // Credential is a user's SCRAM credential, without its secret.
@@ -30,15 +33,22 @@ func scramMechanism(name string) (kadm.ScramMechanism, error) {
 // Credentials lists all SCRAM credentials by user.
 func (c *Client) Credentials(ctx context.Context) ([]Credential, error) {
 	return call(ctx, c, func(ctx context.Context) ([]Credential, error) {
-		users, err := c.adm.DescribeUserSCRAMs(ctx)
-		all := []Credential{}
-		for _, u := range users.Sorted() {
-			err = cmp.Or(err, about("user", u.User, convert(u.Err, u.ErrMessage)))
-			slices.SortFunc(u.CredInfos, func(a, b kadm.CredInfo) int { return cmp.Compare(a.Mechanism, b.Mechanism) })
-			for _, info := range u.CredInfos {
-				all = append(all, Credential{u.User, info.Mechanism.String(), info.Iterations})
+		// kadm asks for all users with a null list, to which Kafka never responds if it denies the request.
+		req := &kmsg.DescribeUserSCRAMCredentialsRequest{Users: []kmsg.DescribeUserSCRAMCredentialsRequestUser{}}
+		resp, err := req.RequestWith(ctx, c.kgo)
+		if err != nil {
+			return nil, err
+		}
+		all, err := []Credential{}, refusal(protocol.Error(resp.ErrorCode), resp.ErrorMessage)
+		for _, u := range resp.Results {
+			err = cmp.Or(err, about("user", u.User, refusal(protocol.Error(u.ErrorCode), u.ErrorMessage)))
+			for _, info := range u.CredentialInfos {
+				all = append(all, Credential{u.User, kadm.ScramMechanism(info.Mechanism).String(), info.Iterations})
 			}
 		}
+		slices.SortFunc(all, func(a, b Credential) int {
+			return cmp.Or(strings.Compare(a.User, b.User), strings.Compare(a.Mechanism, b.Mechanism))
+		})
 		return all, err
 	})
 }
