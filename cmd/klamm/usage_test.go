@@ -1,0 +1,103 @@
+package main
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/spf13/cobra"
+)
+
+func TestMistakesGetTheNextStep(t *testing.T) {
+	for line, want := range map[string]string{
+		"qourum status":                           `unknown command "qourum" (did you mean quorum?)`,
+		"topic lst -b here:1":                     "(did you mean list?); see klamm topic --help",
+		"topic create t --partitons 3":            "(did you mean --partitions?)",
+		"topic create t -p 0":                     "must be at least 1",
+		"topic create t -c a=1 -c a=2":            `"a" is given twice`,
+		"topic list -b here":                      "HOST:PORT",
+		"topic alter t":                           "needs --partitions, --config or --unset",
+		"topic alter t -c a=1 --unset a":          "takes no value",
+		"topic produce t -k a -K :":               "one of --key and --key-separator",
+		"topic consume t --from yesterday":        "expected start, end, an offset",
+		"topic consume t -g g -e":                 "excludes --partitions and --exit-at-end",
+		"topic consume t -n 0":                    "at least 1",
+		"group reset-offsets g":                   "one of --to and --shift-by",
+		"group reset-offsets g --to 1 -t t/x":     "such as orders/0,3",
+		"group reset-offsets g --to 1 -tt -tt/0":  "twice",
+		"config set orders a=1":                   "expected topics/NAME",
+		"config set topics/t":                     "takes RESOURCE KEY=VALUE...",
+		"acl add alice read topic:t":              "such as User:alice",
+		"acl add User:a reed topic:t":             "is not an operation",
+		"acl add User:a read topic:shop.*":        "--prefixed",
+		"acl add User:a read topic:t --host shop": "never match host names",
+		"quota set producer_byte_rate=1":          "needs --user, --client-id, --ip or --default",
+		"quota set --user a request_percentage=x": "expected a number",
+		"feature upgrade metadata.version=9.9":    "klamm feature list",
+		"cluster rebalance --throttle fast":       "such as 500000, 50MB or 1GiB",
+	} {
+		expectOutput(t, strings.Fields(line), 2, want)
+	}
+}
+
+func TestVariableNamesTheCluster(t *testing.T) {
+	t.Setenv(serverVariable, "nowhere")
+	expectOutput(t, []string{"topic", "list"}, 2, serverVariable, "HOST:PORT")
+	t.Setenv(serverVariable, "")
+	if cfg, err := (&clusterFlags{timeout: time.Second}).config(&cobra.Command{}); err != nil || !slices.Equal(cfg.Servers, []string{"localhost:9092"}) {
+		t.Errorf("the default is %v, %v", cfg.Servers, err)
+	}
+}
+
+// Every command has an example, and those that connect share their flags.
+func TestCommandsAreUniform(t *testing.T) {
+	var visit func(*cobra.Command)
+	visit = func(cmd *cobra.Command) {
+		for _, child := range cmd.Commands() {
+			visit(child)
+		}
+		if cmd.HasSubCommands() || cmd.Hidden {
+			return
+		}
+		if !strings.Contains(cmd.Example, cmd.CommandPath()) {
+			t.Errorf("%s has no example", cmd.CommandPath())
+		}
+		if cmd.Flags().Lookup("bootstrap-server") == nil {
+			return
+		}
+		if cmd.Flags().ShorthandLookup("b") == nil || cmd.Flags().Lookup("command-config") == nil || cmd.Flags().Lookup("json") == nil && cmd.Name() != "console" {
+			t.Errorf("%s lacks -b, --command-config or --json", cmd.CommandPath())
+		}
+	}
+	visit(newRootCommand())
+}
+
+func TestByteRates(t *testing.T) {
+	for text, want := range map[string]byteRate{
+		"0": 0, "500": 500, "50MB": 50e6, "1.5GiB/s": 3 << 29, "10 kB": 1e4,
+		"": -1, "MB": -1, "-1": -1, "0.1": -1, "5Mb": -1, "1e99": -1, "99999999999GB": -1,
+	} {
+		got := byteRate(-1)
+		if err := got.Set(text); got != want || (err != nil) != (want < 0) {
+			t.Errorf("%q is %d, %v; want %d", text, got, err, want)
+		}
+	}
+}
+
+func FuzzArguments(f *testing.F) {
+	f.Add("1.5GiB/s")
+	f.Add("orders/0,3")
+	f.Fuzz(func(t *testing.T, text string) {
+		var rate byteRate
+		if rate.Set(text) == nil && rate < 0 {
+			t.Errorf("%q is the rate %d", text, rate)
+		}
+		topics, _ := parseTopicPartitions([]string{text})
+		for _, partitions := range topics {
+			if (partitions == nil) == strings.ContainsAny(text, "/:") || slices.ContainsFunc(partitions, func(p int32) bool { return p < 0 }) {
+				t.Errorf("%q has the partitions %v", text, partitions)
+			}
+		}
+	})
+}
