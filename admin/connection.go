@@ -27,9 +27,10 @@ const retryPause = 200 * time.Millisecond
 func (c *Client) with(ctx context.Context, do func(context.Context, *client.Conn) error) error {
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.Timeout)
 	defer cancel()
-	for began := time.Now(); ; {
+	bootstrap := slices.Concat(c.cfg.Servers, c.cfg.Controllers)
+	for began, addresses := time.Now(), bootstrap; ; addresses = c.addRunningBrokers(ctx, bootstrap) {
 		var errs []error
-		for _, address := range slices.Concat(c.cfg.Servers, c.cfg.Controllers) {
+		for _, address := range addresses {
 			err := c.withOne(ctx, address, do)
 			if err == nil || isFinal(err) {
 				return err
@@ -47,6 +48,23 @@ func (c *Client) with(ctx context.Context, do func(context.Context, *client.Conn
 			return fmt.Errorf("no response within %v: %w", c.cfg.Timeout, err)
 		}
 	}
+}
+
+// addRunningBrokers lets a long-lived client outlast its bootstrap brokers.
+func (c *Client) addRunningBrokers(ctx context.Context, bootstrap []string) []string {
+	if c.kgo == nil || !c.reached.Load() {
+		return bootstrap
+	}
+	ctx, cancel := context.WithTimeout(ctx, noticeDelay)
+	defer cancel()
+	addresses := slices.Clone(bootstrap)
+	brokers, _ := c.brokers(ctx) // without them, the bootstrap addresses are tried again
+	for _, b := range brokers {
+		if !b.Fenced && !slices.Contains(addresses, b.Address) {
+			addresses = append(addresses, b.Address)
+		}
+	}
+	return addresses
 }
 
 // connectionAdvice adds the next step to the error of a connection.
