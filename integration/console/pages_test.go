@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -176,4 +177,11 @@ func TestConsoleOfKafka(t *testing.T) {
 	} {
 		s.shows(path, http.StatusOK, text)
 	}
+}
+
+func TestDevelopmentNodeServesAConsole(t *testing.T) {
+	t.Parallel()
+	s := startSite(&harness.World{T: t, Patience: 3 * time.Minute, Pause: 10 * time.Millisecond}, "server", "--dev", "--data", t.TempDir(), "--listen", "localhost:0", "--console", "localhost:0")
+	s.shows("/", http.StatusOK, "Healthy", "Brokers up 1 of 1")
+	s.shows("/timeline", http.StatusOK, "broker 1 unfenced")
 }
