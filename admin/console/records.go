@@ -38,25 +38,38 @@ func (c *Console) records(ctx context.Context, q query) (g.Node, error) {
 	}
 	q.Set("partition", fmt.Sprint(p.Partition))
 	var rows []recordRow
-	selection := admin.Selection{Topic: t.Name, Partitions: []int32{p.Partition}, From: from, Limit: pageRows, ReadCommitted: q.Has("committed")}
+	list := el("p.empty", "This partition is offline. ", link(to("/explain", "name", fmt.Sprintf("%s/%d", t.Name, p.Partition)), "Explain why"))
+	if p.Leader >= 0 {
+		selection := admin.Selection{Topic: t.Name, Partitions: []int32{p.Partition}, From: from, Limit: pageRows, ReadCommitted: q.Has("committed")}
+		if rows, err = c.readRows(ctx, selection); err != nil {
+			return nil, err
+		}
+		list = recordsTable(rows)
+	}
+	return group(topicTop(t, true), card(
+		q.form([]string{"name"},
+			el("label", "Partition", el("input", attrs("type", "number", "name", "partition", "min", "0", "value", q.Get("partition")))),
+			q.field("From", "from", "start, an offset, -50, 15m or a time"), q.checkbox("Committed only", "committed"), submit("Read"),
+			el("span.muted.end", "Start ", number(p.StartOffset), " · High watermark ", number(p.HighWatermark))),
+		list, recordsPager(q, p, rows),
+	)), nil
+}
+
+func (c *Console) readRows(ctx context.Context, selection admin.Selection) (rows []recordRow, err error) {
 	err = c.cfg.Cluster.Read(ctx, selection, func(records []admin.Record) error {
 		for _, r := range records {
 			rows = append(rows, recordRow{r.Offset, recordCells(r)})
 		}
 		return nil
 	})
-	if err != nil {
-		return nil, err
+	return rows, err
+}
+
+func recordsTable(rows []recordRow) g.Node {
+	if len(rows) == 0 {
+		return empty("This partition has no records from that position on.")
 	}
-	list := table(rows, []string{"Offset.tight.top", "Time.tight.top.muted", "Key.key.top", "Value and headers.top"}, func(r recordRow) []any { return r.cells })
-	return group(topicTop(t, true), card(
-		q.form([]string{"name"},
-			el("label", "Partition", el("input", attrs("type", "number", "name", "partition", "min", "0", "value", q.Get("partition")))),
-			q.field("From", "from", "start, an offset, -50, 15m or a time"), q.checkbox("Committed only", "committed"), submit("Read"),
-			el("span.muted.end", "Start ", number(p.StartOffset), " · High watermark ", number(p.HighWatermark))),
-		choose(len(rows) > 0, list, empty("This partition has no records from that position on.")),
-		recordsPager(q, p, rows),
-	)), nil
+	return table(rows, []string{"Offset.tight.top", "Time.tight.top.muted", "Key.key.top", "Value and headers.top"}, func(r recordRow) []any { return r.cells })
 }
 
 // choosePartition defaults to the first partition that has records.

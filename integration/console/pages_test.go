@@ -35,6 +35,7 @@ func TestTimelineExplainsAFailure(t *testing.T) {
 	state := s.shows(s.link(page, "State"), http.StatusOK, "2 fenced", "single-0 offline")
 	s.shows(s.link(state, "Explain"), http.StatusOK, "orders-0 is online, under-replicated", "broker 2 is fenced")
 	s.shows("/explain?name=single", http.StatusOK, "to bring the partition online: start broker 2")
+	s.shows("/records?name=single", http.StatusOK, "This partition is offline")
 	s.shows("/topics?impaired=1", http.StatusOK, "single 1 offline")
 
 	creation := s.shows("/timeline?q=createtopics", http.StatusOK, "topic orders created", "!broker 2 fenced Cause")
