@@ -23,13 +23,15 @@ func TestTimelineExplainsAFailure(t *testing.T) {
 	w.CreateOn("single", []int32{2})
 	w.CreateOn("orders", []int32{2, 1})
 	w.AwaitISR("orders", 1, 2)
-	s := startConsole(w)
+	// The console must outlast its bootstrap broker.
+	s := startConsole(harness.NewWorld(t, &harness.Cluster{Nodes: c.Nodes[1:]}))
 	s.awaitText("/", "Brokers up 2 of 2 Topics 2 Partitions 2 Offline 0")
 	s.shows("/", http.StatusOK, "101 leader", "2 observer")
 	s.shows("/timeline", http.StatusOK, "topic orders created", "Cause CreateTopics by User:ANONYMOUS", "controller 101 became active", "!broker 2 fenced Cause")
 
 	c.Nodes[1].Kill()
 	page := s.awaitText("/timeline?q=brokers/2&kind=broker", "broker 2 fenced Cause")
+	s.awaitText("/", "single-0 offline")
 	s.shows("/", http.StatusOK, "Not healthy", "broker 2 is down", "single-0 offline", "orders-0 under-replicated")
 	s.shows(s.link(page, "Diff"), http.StatusOK, "brokers/2/fenced false true", "topics/single/partitions/0/leader 2 -1")
 	state := s.shows(s.link(page, "State"), http.StatusOK, "2 fenced", "single-0 offline")

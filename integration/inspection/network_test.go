@@ -114,3 +114,19 @@ func TestKafkaControllersServeTheLog(t *testing.T) {
 		t.Error("a Kafka broker shows a state")
 	}
 }
+
+func TestTrimmedLogIsReadFromASnapshot(t *testing.T) {
+	t.Parallel()
+	n := harness.Start(t, "metadata.log.max.record.bytes.between.snapshots=1000", "metadata.log.segment.ms=1", "metadata.max.retention.ms=1")
+	w, topics := &world{n.World()}, 0
+	w.create("orders", 1, 1)
+	w.Await("the log to be trimmed", func() bool {
+		topics++
+		w.create("padding-"+strconv.Itoa(topics), 5, 1)
+		return strings.Contains(w.klamm("metadata", "history", n.Data(), "topics/orders"), "state in the snapshot")
+	})
+	says(t, w.klamm("metadata", "history", "-b", n.Address, "topics/orders"), "state in the snapshot", "partitions/0/leader: 1")
+	says(t, w.klamm("metadata", "history", "--bootstrap-controller", n.Controller, "topics/orders"), "partitions/0/leader: 1")
+	_, stderr, _ := harness.Run(t, "metadata", "show", "--bootstrap-controller", n.Controller, "--at", "1")
+	says(t, stderr, "it offers only its newest snapshot")
+}
