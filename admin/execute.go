@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -56,7 +57,14 @@ const movesPerWave = 500
 // completes the rest.
 func (c *Client) Execute(ctx context.Context, plan *Plan, how Execution) (*Outcome, error) {
 	out := &Outcome{Unregistered: []int32{}, Running: []int32{}, Warnings: []string{}}
-	c.cordon(ctx, plan, out)
+	for _, b := range plan.Brokers {
+		if !b.Accepts || !slices.Contains(plan.Leaving, b.ID) {
+			continue
+		}
+		if err := c.cordon(ctx, b.ID); err != nil {
+			out.Warnings = append(out.Warnings, fmt.Sprintf("broker %d may get replicas of new topics until it is unregistered, because cordoning failed: %v", b.ID, err))
+		}
+	}
 	moves := slices.Clone(plan.Moves)
 	slices.SortStableFunc(moves, func(a, b Move) int { return boolInt(b.InProgress) - boolInt(a.InProgress) })
 	var done Progress
@@ -72,15 +80,20 @@ func (c *Client) Execute(ctx context.Context, plan *Plan, how Execution) (*Outco
 	return out, c.run(ctx, func(ctx context.Context) error { return c.complete(ctx, plan, how.Throttle, out) })
 }
 
-// cordon keeps new topics off the leaving brokers (KIP-1066, from Kafka 4.3).
-func (c *Client) cordon(ctx context.Context, plan *Plan, out *Outcome) {
-	for _, b := range plan.Brokers {
-		if b.Accepts && slices.Contains(plan.Leaving, b.ID) {
-			if err := c.AlterConfigs(ctx, BrokerResource(b.ID), ConfigChanges{"cordoned.log.dirs": new("*")}); err != nil {
-				out.Warnings = append(out.Warnings, fmt.Sprintf("broker %d is not cordoned, so it gets replicas of new topics until it is unregistered: %v", b.ID, err))
-			}
+// cordon keeps new topics off a broker (KIP-1066, from Kafka 4.3). It returns after the
+// broker's next heartbeat, by which the controller learns of that.
+func (c *Client) cordon(ctx context.Context, id int32) error {
+	broker := BrokerResource(id)
+	if err := c.AlterConfigs(ctx, broker, ConfigChanges{"cordoned.log.dirs": new("*")}); err != nil {
+		return err
+	}
+	configs, err := c.Configs(ctx, broker)
+	for _, entry := range configs {
+		if ms, _ := strconv.Atoi(text(entry.Value)); entry.Name == "broker.heartbeat.interval.ms" {
+			wait.Sleep(ctx, time.Duration(ms)*time.Millisecond)
 		}
 	}
+	return err
 }
 
 // start throttles and starts the moves, unless their partitions have changed.

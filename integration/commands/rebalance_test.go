@@ -15,12 +15,13 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/internal/wait"
+	"github.com/klamm/klamm/protocol"
 )
 
 // startRacks starts a controller and a broker for each letter, which is its rack.
 func startRacks(t *testing.T, racks string, settings ...string) shell {
 	t.Parallel()
-	c := harness.StartSplit(t, []harness.Kind{""}, make([]harness.Kind, len(racks)), settings...)
+	c := harness.StartSplit(t, []harness.Kind{""}, make([]harness.Kind, len(racks)), append(settings, "broker.heartbeat.interval.ms=500")...)
 	for i, n := range c.Nodes {
 		n.Stop()
 		n.Configure("broker.rack=" + racks[i:i+1])
@@ -105,10 +106,10 @@ func TestRebalanceAndDecommissionLoseNoRecord(t *testing.T) {
 	s.expect(0, "broker decommission 1 --yes", "broker 1 is empty; stop it")
 	s.awaitReplicas("t", 0, 8, 8, 8)
 	s.await(0, "cluster rebalance --dry-run", "1 a cordoned 0 -> 0", "klamm config unset brokers/1 cordoned.log.dirs")
-	s.expect(0, "topic create later -p 8 -r 2")
-	if counts := s.replicas("later"); counts[0] != 0 {
-		t.Errorf("the cordoned broker got replicas of a new topic: %v", counts)
-	}
+	s.Await("the controller to keep new topics off the broker", func() bool {
+		req := &kmsg.CreateTopicsRequest{TimeoutMillis: 30_000, ValidateOnly: true, Topics: []kmsg.CreateTopicsRequestTopic{{Topic: "later", NumPartitions: 1, ReplicationFactor: 4}}}
+		return protocol.Error(harness.Ask[*kmsg.CreateTopicsResponse](s.World, req).Topics[0].ErrorCode) == protocol.ErrInvalidReplicationFactor
+	})
 	s.Node(1).Stop()
 	s.await(1, "cluster health", "problem: broker 1 is down")
 	s.expect(0, "broker decommission 1 --yes", "unregistered broker 1")
