@@ -25,6 +25,7 @@ func summary(times []time.Duration) string {
 // the other. With fast detection the reason of each election is evidence. The next
 // one knows what was acknowledged before (B069).
 func TestControllersKilled(t *testing.T) {
+	t.Parallel()
 	w := start(t)
 	var topics []string
 	var gaps, again []time.Duration
@@ -90,6 +91,7 @@ func (w *world) createBoth(id int32, topics ...string) map[string]protocol.Error
 
 // A broker dies that is not the active controller: it is fenced at once.
 func TestBrokersKilled(t *testing.T) {
+	t.Parallel()
 	w := start(t)
 	w.Create("t", 30)
 	w.AwaitISR("t", 1, 2, 3)
@@ -108,6 +110,7 @@ func TestBrokersKilled(t *testing.T) {
 
 // The same node is both.
 func TestControllerAndBrokerKilled(t *testing.T) {
+	t.Parallel()
 	w := start(t)
 	w.Create("t", 30)
 	w.AwaitISR("t", 1, 2, 3)
@@ -124,6 +127,7 @@ func TestControllerAndBrokerKilled(t *testing.T) {
 
 // With the detection off, the timeouts do it.
 func TestControllerKilledWithoutDetection(t *testing.T) {
+	t.Parallel()
 	w := start(t, "klamm.fast.failure.detection=false", "broker.session.timeout.ms=3000")
 	w.Create("t", 3)
 	w.AwaitISR("t", 1, 2, 3)
@@ -150,6 +154,7 @@ func TestControllerKilledWithoutDetection(t *testing.T) {
 // A controller that stands still is replaced after a timeout, once: its port does
 // not refuse. When it goes on it follows.
 func TestControllerStopped(t *testing.T) {
+	t.Parallel()
 	w := start(t)
 	w.Create("t", 3)
 	w.AwaitISR("t", 1, 2, 3)

@@ -24,6 +24,7 @@ import (
 
 // A leader dies, and comes back.
 func TestLeaderKilled(t *testing.T) {
+	t.Parallel()
 	w := start(t)
 	w.Create("t", 3)
 	w.AwaitISR("t", 1, 2, 3)
@@ -48,6 +49,7 @@ func TestLeaderKilled(t *testing.T) {
 // leader's largest record becomes larger than max.message.bytes, which followers do
 // not ask for (B045).
 func TestFollowerStopped(t *testing.T) {
+	t.Parallel()
 	w := start(t, "replica.lag.time.max.ms=2000", "broker.session.timeout.ms=60000")
 	w.Create("t", 1)
 	w.AwaitISR("t", 1, 2, 3)
@@ -116,6 +118,7 @@ func (w *world) setConfig(at *kgo.Broker, kind kmsg.ConfigResourceType, resource
 // record is lost or there twice (B204). After its return all brokers name the same
 // leaders and epochs (B207).
 func TestLeaderStopped(t *testing.T) {
+	t.Parallel()
 	w := start(t)
 	w.Create("t", 30)
 	w.AwaitISR("t", 1, 2, 3)
@@ -174,6 +177,7 @@ func TestLeaderStopped(t *testing.T) {
 
 // The power fails, as far as a process can tell.
 func TestAllKilledAtOnce(t *testing.T) {
+	t.Parallel()
 	w := start(t, "broker.session.timeout.ms=3000")
 	w.Create("t", 6)
 	w.AwaitISR("t", 1, 2, 3)

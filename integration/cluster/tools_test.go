@@ -55,6 +55,7 @@ func (w *world) says(out, want string) {
 
 // A partition with records is moved, grown, and shrunk.
 func TestReassignment(t *testing.T) {
+	t.Parallel()
 	w := start(t, "log.segment.delete.delay.ms=500")
 	w.tool("TopicCommand", "--create", "--topic", "t", "--replica-assignment", "1:2")
 	acked := numbered("r", 200)
@@ -92,6 +93,7 @@ func TestReassignment(t *testing.T) {
 // not fenced, so its death is not to be found out too soon. A config of its own the
 // controller takes meanwhile, no other broker does (B095).
 func TestReassignmentWaits(t *testing.T) {
+	t.Parallel()
 	w := start(t, "klamm.fast.failure.detection=false", "broker.session.timeout.ms=20000")
 	w.tool("TopicCommand", "--create", "--topic", "t", "--replica-assignment", "1:2")
 	w.Produce("t", numbered("r", 20)...)
@@ -140,6 +142,7 @@ func (w *world) configs(at int32, kind kmsg.ConfigResourceType, resource string)
 // of either throttle is left (B096). One of a topic that is not there begins nothing,
 // also of the others in its plan (B192).
 func TestReassignmentThrottled(t *testing.T) {
+	t.Parallel()
 	w := start(t)
 	w.tool("TopicCommand", "--create", "--topic", "t", "--replica-assignment", "1:2")
 	w.Produce("t", numbered("r", 20)...)
@@ -170,6 +173,7 @@ func TestReassignmentThrottled(t *testing.T) {
 
 // A move that cannot end is cancelled: replicas and in-sync set are as before.
 func TestReassignmentCancelled(t *testing.T) {
+	t.Parallel()
 	w := start(t, "klamm.fast.failure.detection=false", "broker.session.timeout.ms=20000")
 	w.tool("TopicCommand", "--create", "--topic", "t", "--replica-assignment", "1:2")
 	w.Produce("t", numbered("r", 20)...)
@@ -184,6 +188,7 @@ func TestReassignmentCancelled(t *testing.T) {
 
 // Leaderships that a failure has moved go back by request.
 func TestPreferredElection(t *testing.T) {
+	t.Parallel()
 	w := start(t)
 	w.tool("TopicCommand", "--create", "--topic", "t", "--replica-assignment", "1:2:3,2:3:1,3:1:2")
 	w.AwaitISR("t", 1, 2, 3)
@@ -203,6 +208,7 @@ func TestPreferredElection(t *testing.T) {
 
 // Leaderships go back by themselves, as auto.leader.rebalance.enable says.
 func TestRebalance(t *testing.T) {
+	t.Parallel()
 	w := start(t, "leader.imbalance.check.interval.seconds=1")
 	w.Create("t", 6)
 	w.AwaitISR("t", 1, 2, 3)
@@ -227,6 +233,7 @@ func (w *world) leaders(topic string) []int32 {
 
 // kcat writes to and reads from a topic whose leader dies meanwhile.
 func TestKcatOverFailover(t *testing.T) {
+	t.Parallel()
 	kcat := harness.Need(t, "kcat", "apt-get install kcat")
 	w := start(t)
 	w.Create("t", 1)
@@ -272,6 +279,7 @@ func TestKcatOverFailover(t *testing.T) {
 
 // The first write to a new topic waits for no fetch that is under way elsewhere.
 func TestFirstWriteToNewTopic(t *testing.T) {
+	t.Parallel()
 	w := start(t)
 	w.Create("old", 3)
 	w.AwaitISR("old", 1, 2, 3)
