@@ -130,24 +130,3 @@ func printable(text string) string {
 	}
 	return b.String()
 }
-
-// progressBar redraws one line of a terminal.
-type progressBar struct {
-	out  io.Writer
-	line string
-}
-
-func (p *progressBar) update(done, total int64) {
-	const width = 40
-	share := float64(done) / float64(max(total, 1))
-	if line := fmt.Sprintf("[%-*s] %5.1f%% of %d MiB", width, strings.Repeat("#", int(share*width)), 100*share, total>>20); line != p.line {
-		p.line = line
-		fmt.Fprint(p.out, "\r", line)
-	}
-}
-
-func (p *progressBar) erase() {
-	if p.line != "" {
-		fmt.Fprintf(p.out, "\r%*s\r", len(p.line), "")
-	}
-}

@@ -165,6 +165,6 @@ func (d *moveDisplay) update(p admin.Progress) {
 		d.printed = time.Now()
 	}
 	if d.bar.out != nil {
-		d.bar.draw(float64(p.Bytes+int64(p.Moves))/float64(d.plan.Bytes+int64(len(d.plan.Moves))), text)
+		d.bar.draw(20, float64(p.Bytes+int64(p.Moves))/float64(d.plan.Bytes+int64(len(d.plan.Moves))), text)
 	}
 }
