@@ -62,7 +62,7 @@ func New(cfg Config) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	connection.ClientID = cmp.Or(connection.ClientID, "klamm-quorum")
+	connection.ClientID = cmp.Or(connection.ClientID, "klamm-admin")
 	c := &Client{cfg: cfg, connection: connection}
 	if len(cfg.Servers) == 0 {
 		return c, nil
