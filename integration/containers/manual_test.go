@@ -29,6 +29,12 @@ func TestQuorumManualRunsInOrder(t *testing.T) {
 	runCommands(t, "PATH=$PWD/bin:$PATH\n"+commandsOf(t, "docs/quorum.md"), map[string]int{"hello": 2})
 }
 
+// The test is not parallel, because the README uses the same port.
+func TestCommandLineManualRunsInOrder(t *testing.T) {
+	const start, stop = "PATH=$PWD/bin:$PATH\nklamm server --dev --override group.initial.rebalance.delay.ms=0 &\nklamm cluster health --wait 3m\n", "kill $!; wait $!\n"
+	runCommands(t, start+commandsOf(t, "docs/cli.md")+"klamm topic consume prices -e -K =\n"+stop, map[string]int{"gbp=1.27": 1})
+}
+
 // commandsOf joins the sh blocks of a page, without the lines to skip.
 func commandsOf(t *testing.T, page string, skip ...string) string {
 	t.Helper()
