@@ -1,8 +1,6 @@
 package metadata
 
 import (
-	"crypto/sha256"
-	"encoding/hex"
 	"iter"
 
 	"github.com/klamm/klamm/metadata/feature"
@@ -129,16 +127,4 @@ func (img *Image) producerIDRecord(yield func(record.Record) bool) bool {
 	}
 	// Whom the last block went to is no part of the state (ProducerIdsImage.java).
 	return yield(&record.ProducerIDs{BrokerID: protocol.NoNode, BrokerEpoch: -1, NextProducerID: img.nextProducerID})
-}
-
-// Digest is a hash over everything that Records says, in hexadecimal. Two nodes
-// at the same offset have the same.
-func (img *Image) Digest() string {
-	hash := sha256.New()
-	var frame []byte
-	for rec := range img.Records() {
-		frame = record.AppendFrame(frame[:0], rec, feature.Latest)
-		hash.Write(frame) // a hash never returns an error
-	}
-	return hex.EncodeToString(hash.Sum(nil)[:16])
 }

@@ -304,6 +304,7 @@ func (w *World) Controller() int32 {
 func (w *World) SameMetadata(nodes ...*Node) {
 	w.T.Helper()
 	var digests map[string][]string
+	var at string
 	w.Await("all nodes to have the metadata that any has", func() bool {
 		var furthest int64
 		for _, n := range nodes {
@@ -315,7 +316,7 @@ func (w *World) SameMetadata(nodes ...*Node) {
 			}
 			furthest = max(furthest, end)
 		}
-		at := fmt.Sprint(furthest)
+		at = fmt.Sprint(furthest)
 		digests = make(map[string][]string)
 		for _, n := range nodes {
 			out, errOut, ok := Run(w.T, "metadata", "digest", "--at", at, n.Data())
@@ -329,6 +330,9 @@ func (w *World) SameMetadata(nodes ...*Node) {
 	})
 	if len(digests) != 1 {
 		w.T.Errorf("the metadata differs: %v", digests)
+		for _, dirs := range digests {
+			w.T.Log(MustRun(w.T, "metadata", "diff", nodes[0].Data()+"@"+at, dirs[0]+"@"+at))
+		}
 	}
 }
 

@@ -91,7 +91,7 @@ func TestDynamicQuorumMovesFromKafkaAndBack(t *testing.T) {
 		harness.StopVoters(w.Controllers[1:]...)
 		harness.Migrate(t, w.Controllers...)
 		w.write("klamm")
-		w.SameMetadata(w.Controllers...)
+		w.SameMetadata(w.All()...)
 
 		w.Controllers[0].Stop()
 		w.write("lagging")
