@@ -32,6 +32,8 @@ type Engine struct {
 	offsets offsetIndex
 	counts  counts
 
+	resigned atomic.Uint64 // the term of the first handover since this node was removed from the voters
+
 	applied uint64 // last entry that the state machine has; between sessions
 
 	turn    chan struct{} // size 1: whoever put something in has the one entry in flight

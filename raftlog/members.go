@@ -58,6 +58,7 @@ func (s *session) shapeOnce(ctx context.Context) bool {
 	}
 	next, ok := nextChange(s.serverOf, s.servers(), s.e.voters.list(), s.e.voters.guestList(), s.e.own)
 	if !ok {
+		s.e.resigned.Store(0)
 		return false
 	}
 	var future raft.Future
@@ -72,8 +73,12 @@ func (s *session) shapeOnce(ctx context.Context) bool {
 	case changeRemove:
 		future = s.raft.RemoveServer(next.id, 0, enqueueStep)
 	case changeResign:
-		s.handOver(ctx)
-		return true
+		if term := s.raft.CurrentTerm(); s.e.resigned.CompareAndSwap(0, term) || s.e.resigned.Load() == term {
+			s.handOver(ctx)
+			return true
+		}
+		// This node was elected again. The heir may need its vote, and no longer know its address.
+		future = s.raft.RemoveServer(next.id, 0, enqueueStep)
 	}
 	err := future.Error()
 	s.e.log.Info().Err(err).Str("server", string(next.id)).Msg("quorum: " + next.do.String())
