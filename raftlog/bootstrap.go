@@ -80,7 +80,20 @@ func begin(cfg *Config, logs *logStore, stable *stableStore, snaps *snapshotStor
 		return errors.New("there are snapshots of a Raft log, but " + boltFile + " is gone or new: its votes are lost")
 	}
 	term, _ := stable.current()
-	return notBehind(qs, term)
+	if err := notBehind(qs, term); err != nil || len(metas) == 0 || last <= membershipIndex {
+		return err
+	}
+	return dropFirstEntry(logs)
+}
+
+// dropFirstEntry deletes entry 1, which a snapshot covers. Earlier releases wrote it even when
+// the log began with inherited state; see inheritedIndex.
+func dropFirstEntry(logs *logStore) error {
+	first, err := logs.db.FirstIndex()
+	if err != nil || first != membershipIndex {
+		return err
+	}
+	return logs.write("delete the first entry", func() error { return logs.db.DeleteRange(first, first) })
 }
 
 // isOwn tells whether a store has an owner, and refuses one that is not this node.
