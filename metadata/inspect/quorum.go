@@ -1,10 +1,8 @@
 package inspect
 
 import (
-	"bufio"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -154,28 +152,15 @@ func (q *Quorum) readLog(files []string) error {
 }
 
 func (q *Quorum) readSegment(path string, kraft *snapshot.Quorum) error {
-	f, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	s := record.NewScanner(bufio.NewReaderSize(f, 64<<10))
-	for {
-		b, err := s.Next()
-		if err == io.EOF || errors.Is(err, batch.ErrIncomplete) {
-			return nil // a node writes here, or was killed while it did
-		}
-		if err != nil {
-			return fmt.Errorf("%s: position %d: %w", path, s.Position(), err)
-		}
+	err := readSegment(path, true, func(b batch.Batch) error {
 		if b.NextOffset() <= q.Snapshot.Offset {
-			continue
+			return nil
 		}
 		q.EndOffset, q.LastEpoch, q.LastMs = b.NextOffset(), protocol.ControllerEpoch(b.LeaderEpoch()), b.MaxTimestamp()
 		if !b.IsControl() {
-			continue
+			return nil
 		}
-		if err := record.Each(b, func(e record.Entry) error {
+		return record.Each(b, func(e record.Entry) error {
 			switch c := e.Control.(type) {
 			case *record.KRaftVersion:
 				kraft.Version = c.Version
@@ -183,10 +168,12 @@ func (q *Quorum) readSegment(path string, kraft *snapshot.Quorum) error {
 				kraft.Voters = c
 			}
 			return nil
-		}); err != nil {
-			return fmt.Errorf("%s: position %d: %w", path, s.Position(), err)
-		}
+		})
+	})
+	if err != nil {
+		return fmt.Errorf("%s: %w", path, err)
 	}
+	return nil
 }
 
 // readStore reads Raft's store, and counts what the log will get from it.
