@@ -47,14 +47,14 @@ type ACLExplanation struct {
 }
 
 func (q ACLQuestion) ask(ctx context.Context, conn *client.Conn) (ACLExplanation, error) {
-	answer, err := conn.Request(ctx, &kmsg.DescribeACLsRequest{
+	response, err := conn.Request(ctx, &kmsg.DescribeACLsRequest{
 		ResourceType: q.Type, ResourceName: &q.Name, ResourcePatternType: kmsg.ACLResourcePatternTypeMatch,
 		Operation: kmsg.ACLOperationAny, PermissionType: kmsg.ACLPermissionTypeAny,
 	})
 	if err != nil {
 		return ACLExplanation{}, err
 	}
-	resp := answer.(*kmsg.DescribeACLsResponse)
+	resp := response.(*kmsg.DescribeACLsResponse)
 	e := ACLExplanation{Principal: q.Client.Principal, Operation: q.Operation.String(), Resource: q.Type.String() + ":" + q.Name, ACLs: []string{}, Assumptions: []string{}}
 	switch code := protocol.Error(resp.ErrorCode); code {
 	case protocol.None:

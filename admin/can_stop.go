@@ -52,7 +52,7 @@ const voterWait = 5 * time.Second
 // CanStop checks whether the nodes can be stopped together: their partitions keep
 // min.insync.replicas, and a majority of the voters remains.
 func (c *Client) CanStop(ctx context.Context, nodes ...int32) (*StopCheck, error) {
-	var answer *StopCheck
+	var check *StopCheck
 	err := c.with(ctx, func(ctx context.Context, conn *client.Conn) error {
 		began := time.Now()
 		ask := func(ctx context.Context) (*Quorum, error) { return voters(ctx, conn) }
@@ -79,11 +79,11 @@ func (c *Client) CanStop(ctx context.Context, nodes ...int32) (*StopCheck, error
 		if err != nil {
 			return err
 		}
-		answer = &StopCheck{Nodes: nodes, Partitions: affectedPartitions(topics, minInSync, nodes), Voters: left}
-		answer.Safe = len(answer.Partitions) == 0 && (!answer.Voters.Concerned || answer.Voters.Left >= answer.Voters.Needed)
+		check = &StopCheck{Nodes: nodes, Partitions: affectedPartitions(topics, minInSync, nodes), Voters: left}
+		check.Safe = len(check.Partitions) == 0 && (!check.Voters.Concerned || check.Voters.Left >= check.Voters.Needed)
 		return nil
 	})
-	return answer, err
+	return check, err
 }
 
 // AwaitCanStop repeats CanStop until it is safe or the limit has passed, and returns the
@@ -94,11 +94,11 @@ func (c *Client) AwaitCanStop(ctx context.Context, limit time.Duration, nodes ..
 }
 
 func voters(ctx context.Context, conn *client.Conn) (*Quorum, error) {
-	answer, err := conn.Request(ctx, describeQuorum())
+	response, err := conn.Request(ctx, describeQuorum())
 	if err != nil {
 		return nil, err
 	}
-	quorum, _, err := readQuorum(answer.(*kmsg.DescribeQuorumResponse))
+	quorum, _, err := readQuorum(response.(*kmsg.DescribeQuorumResponse))
 	return quorum, err
 }
 
@@ -130,11 +130,11 @@ func votersWithout(ctx context.Context, ask func(context.Context) (*Quorum, erro
 func checkNodes(ctx context.Context, conn *client.Conn, quorum *Quorum, nodes []int32) error {
 	req := kmsg.NewPtrDescribeClusterRequest()
 	req.EndpointType, req.IncludeFencedBrokers = 1, true
-	answer, err := conn.Request(ctx, req)
+	response, err := conn.Request(ctx, req)
 	if err != nil {
 		return err
 	}
-	resp := answer.(*kmsg.DescribeClusterResponse)
+	resp := response.(*kmsg.DescribeClusterResponse)
 	if code := protocol.Error(resp.ErrorCode); code != protocol.None {
 		return refusal(code, resp.ErrorMessage)
 	}
@@ -158,11 +158,11 @@ func minInSyncReplicas(ctx context.Context, conn *client.Conn, topics []kmsg.Met
 			r.ResourceType, r.ResourceName, r.ConfigNames = kmsg.ConfigResourceTypeTopic, *some[i].Topic, []string{key}
 			req.Resources = append(req.Resources, r)
 		}
-		answer, err := conn.Request(ctx, req)
+		response, err := conn.Request(ctx, req)
 		if err != nil {
 			return nil, err
 		}
-		for _, r := range answer.(*kmsg.DescribeConfigsResponse).Resources {
+		for _, r := range response.(*kmsg.DescribeConfigsResponse).Resources {
 			switch code := protocol.Error(r.ErrorCode); {
 			case code == protocol.ErrUnknownTopicOrPartition: // deleted meanwhile
 				continue

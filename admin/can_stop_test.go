@@ -100,7 +100,7 @@ func TestWouldVote(t *testing.T) {
 func TestVotersWithout(t *testing.T) {
 	for _, tc := range []struct {
 		name   string
-		voter2 []int64 // when voter 2 had caught up, in each answer
+		voter2 []int64 // when voter 2 had caught up, in each response
 		want   RemainingVoters
 	}{
 		{"dead", []int64{990}, RemainingVoters{true, 3, 1, 2, []int32{2}}},
@@ -108,7 +108,7 @@ func TestVotersWithout(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			now := int64(1000)
-			answer := func() *Quorum {
+			response := func() *Quorum {
 				q := &Quorum{Leader: 1, Epoch: 5, Voters: []QuorumReplica{
 					{Node: 1, CaughtUpMs: now}, {Node: 2, CaughtUpMs: tc.voter2[0]}, {Node: 3, CaughtUpMs: now - 1},
 				}}
@@ -118,8 +118,8 @@ func TestVotersWithout(t *testing.T) {
 				return q
 			}
 			synctest.Test(t, func(t *testing.T) {
-				ask := func(context.Context) (*Quorum, error) { return answer(), nil }
-				got, err := votersWithout(t.Context(), ask, answer(), []int32{3}, time.Now().Add(voterWait))
+				ask := func(context.Context) (*Quorum, error) { return response(), nil }
+				got, err := votersWithout(t.Context(), ask, response(), []int32{3}, time.Now().Add(voterWait))
 				if err != nil || !reflect.DeepEqual(got, tc.want) {
 					t.Errorf("%+v %v, want %+v", got, err, tc.want)
 				}

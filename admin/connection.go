@@ -127,8 +127,8 @@ func (c *Client) withOne(ctx context.Context, address string, do func(context.Co
 func isController(ctx context.Context, conn *client.Conn) bool {
 	req := kmsg.NewPtrDescribeClusterRequest()
 	req.EndpointType = 1 // brokers
-	answer, err := conn.Request(ctx, req)
-	return err == nil && protocol.Error(answer.(*kmsg.DescribeClusterResponse).ErrorCode) == protocol.ErrMismatchedEndpointType
+	response, err := conn.Request(ctx, req)
+	return err == nil && protocol.Error(response.(*kmsg.DescribeClusterResponse).ErrorCode) == protocol.ErrMismatchedEndpointType
 }
 
 // handshakeTimeout keeps one unresponsive address from using up the whole --timeout.
@@ -150,11 +150,11 @@ func (c *Client) dial(ctx context.Context, address string) (*client.Conn, error)
 func activeController(ctx context.Context, conn *client.Conn, address string) (string, error) {
 	req := kmsg.NewPtrDescribeClusterRequest()
 	req.EndpointType = 2 // controllers
-	answer, err := conn.Request(ctx, req)
+	response, err := conn.Request(ctx, req)
 	if err != nil {
 		return "", err
 	}
-	resp := answer.(*kmsg.DescribeClusterResponse)
+	resp := response.(*kmsg.DescribeClusterResponse)
 	switch code := protocol.Error(resp.ErrorCode); code {
 	case protocol.None:
 	case protocol.ErrMismatchedEndpointType:

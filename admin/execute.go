@@ -171,7 +171,7 @@ func (progress Progress) add(moves []Move, status *Reassignments) Progress {
 		}
 		for _, replica := range r.Copies {
 			progress.Bytes += max(0, min(replica.Bytes, m.Bytes))
-			if replica.Away {
+			if replica.Down {
 				progress.Waiting = fmt.Sprintf("broker %d is down", replica.Broker)
 			}
 		}

@@ -55,13 +55,13 @@ func (c *Client) Quorum(ctx context.Context) (*Quorum, error) {
 	var status *Quorum
 	err := c.with(ctx, func(ctx context.Context, conn *client.Conn) error {
 		stop := c.reportDelay(errNoController)
-		answer, err := conn.Request(ctx, describeQuorum())
+		response, err := conn.Request(ctx, describeQuorum())
 		stop()
 		if err != nil {
 			return err
 		}
 		var leader string
-		if status, leader, err = readQuorum(answer.(*kmsg.DescribeQuorumResponse)); err != nil {
+		if status, leader, err = readQuorum(response.(*kmsg.DescribeQuorumResponse)); err != nil {
 			return err
 		}
 		req := kmsg.NewPtrDescribeClusterRequest()
@@ -69,10 +69,10 @@ func (c *Client) Quorum(ctx context.Context) (*Quorum, error) {
 		if len(c.cfg.Controllers) > 0 {
 			req.EndpointType = 2
 		}
-		if answer, err = conn.Request(ctx, req); err != nil {
+		if response, err = conn.Request(ctx, req); err != nil {
 			return err
 		}
-		resp := answer.(*kmsg.DescribeClusterResponse)
+		resp := response.(*kmsg.DescribeClusterResponse)
 		if code := protocol.Error(resp.ErrorCode); code != protocol.None {
 			return refusal(code, resp.ErrorMessage)
 		}
@@ -176,11 +176,11 @@ func newestSnapshot(ctx context.Context, conn *client.Conn, epoch int32) (*Snaps
 	at.CurrentLeaderEpoch, at.LastFetchedEpoch, at.PartitionMaxBytes = epoch, 0, 1
 	topic.Partitions = append(topic.Partitions, at)
 	req.Topics = append(req.Topics, topic)
-	answer, err := conn.Request(ctx, req)
+	response, err := conn.Request(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	resp := answer.(*kmsg.FetchResponse)
+	resp := response.(*kmsg.FetchResponse)
 	if code := protocol.Error(resp.ErrorCode); code != protocol.None {
 		return nil, fmt.Errorf("ask for the newest snapshot: %w", code)
 	}
@@ -208,11 +208,11 @@ func snapshotSize(ctx context.Context, conn *client.Conn, epoch int32, s *Snapsh
 	at.CurrentLeaderEpoch, at.SnapshotID.EndOffset, at.SnapshotID.Epoch = epoch, s.EndOffset, s.Epoch
 	topic.Partitions = append(topic.Partitions, at)
 	req.Topics = append(req.Topics, topic)
-	answer, err := conn.Request(ctx, req)
+	response, err := conn.Request(ctx, req)
 	if err != nil {
 		return -1, err
 	}
-	resp := answer.(*kmsg.FetchSnapshotResponse)
+	resp := response.(*kmsg.FetchSnapshotResponse)
 	if code := protocol.Error(resp.ErrorCode); code != protocol.None {
 		return -1, fmt.Errorf("ask for the size of the snapshot: %w", code)
 	}

@@ -38,13 +38,13 @@ type Reassignment struct {
 }
 
 // NewReplica is a replica that is being added. Bytes is its size and Of the leader's,
-// or -1 if unknown. Away is set if its broker is down.
+// or -1 if unknown. Down is set if its broker is down.
 type NewReplica struct {
 	Broker int32 `json:"broker"`
 	Bytes  int64 `json:"bytes"`
 	Of     int64 `json:"of"`
 	InSync bool  `json:"inSync"`
-	Away   bool  `json:"away"`
+	Down   bool  `json:"away"`
 }
 
 // Throttle is a broker's replication rate limits in bytes per second, or -1 for none.
@@ -123,11 +123,11 @@ func (s *Reassignments) findLeaders(ctx context.Context, conn *client.Conn) (map
 			req.Topics = append(req.Topics, t)
 		}
 	}
-	answer, err := conn.Request(ctx, req)
+	response, err := conn.Request(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	resp := answer.(*kmsg.MetadataResponse)
+	resp := response.(*kmsg.MetadataResponse)
 	brokers := make(map[int32]string)
 	for _, b := range resp.Brokers {
 		brokers[b.NodeID] = net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
@@ -182,7 +182,7 @@ func (s *Reassignments) askBrokers(ctx context.Context, c *Client, brokers map[i
 		for j := range m.Copies {
 			c := &m.Copies[j]
 			_, there := brokers[c.Broker]
-			c.Away, c.InSync = !there, slices.Contains(m.isr, c.Broker)
+			c.Down, c.InSync = !there, slices.Contains(m.isr, c.Broker)
 			if size, ok := sizes[m.Leader][m.key]; ok {
 				c.Of = size
 			}
@@ -213,11 +213,11 @@ func (s *Reassignments) replicaSizes(ctx context.Context, conn *client.Conn, id 
 	if len(req.Topics) == 0 {
 		return sizes, nil
 	}
-	answer, err := conn.Request(ctx, req)
+	response, err := conn.Request(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	for _, dir := range answer.(*kmsg.DescribeLogDirsResponse).Dirs {
+	for _, dir := range response.(*kmsg.DescribeLogDirsResponse).Dirs {
 		for _, t := range dir.Topics {
 			for _, p := range t.Partitions {
 				if !p.IsFuture {
@@ -235,11 +235,11 @@ func throttleOf(ctx context.Context, conn *client.Conn, id int32) (Throttle, err
 	r := kmsg.NewDescribeConfigsRequestResource()
 	r.ResourceType, r.ResourceName, r.ConfigNames = kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(id)), []string{leaderRate, followerRate}
 	req.Resources = append(req.Resources, r)
-	answer, err := conn.Request(ctx, req)
+	response, err := conn.Request(ctx, req)
 	if err != nil {
 		return out, err
 	}
-	resp := answer.(*kmsg.DescribeConfigsResponse)
+	resp := response.(*kmsg.DescribeConfigsResponse)
 	if len(resp.Resources) != 1 {
 		return out, errors.New("the DescribeConfigs response does not have exactly one broker")
 	}

@@ -119,11 +119,11 @@ func (v *verification) open(ctx context.Context, b *replicaHost, partition int32
 		p.Partition, p.CurrentLeaderEpoch, p.Timestamp = partition, -1, -2
 		t.Partitions = append(t.Partitions, p)
 		req.Topics = append(req.Topics, t)
-		answer, err := conn.Request(ctx, req)
+		response, err := conn.Request(ctx, req)
 		if err != nil {
 			return err
 		}
-		resp := answer.(*kmsg.ListOffsetsResponse)
+		resp := response.(*kmsg.ListOffsetsResponse)
 		if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
 			return errors.New("the ListOffsets response does not have exactly one partition")
 		}
@@ -174,11 +174,11 @@ func (v *verification) fetch(ctx context.Context, conn *client.Conn, partition i
 	} else if version < oldestFollowerFetch {
 		return nil, 0, fmt.Errorf("cannot fetch from followers: %w", protocol.ErrUnsupportedVersion)
 	}
-	answer, err := conn.Request(ctx, req)
+	response, err := conn.Request(ctx, req)
 	if err != nil {
 		return nil, 0, err
 	}
-	resp := answer.(*kmsg.FetchResponse)
+	resp := response.(*kmsg.FetchResponse)
 	if code := protocol.Error(resp.ErrorCode); code != protocol.None {
 		return nil, 0, code
 	}

@@ -72,11 +72,11 @@ func (v *verification) find(ctx context.Context, topic string) error {
 		asked := kmsg.NewMetadataRequestTopic()
 		asked.Topic = kmsg.StringPtr(topic)
 		req.Topics, req.AllowAutoTopicCreation = append(req.Topics, asked), false
-		answer, err := conn.Request(ctx, req)
+		response, err := conn.Request(ctx, req)
 		if err != nil {
 			return err
 		}
-		resp := answer.(*kmsg.MetadataResponse)
+		resp := response.(*kmsg.MetadataResponse)
 		if len(resp.Topics) != 1 {
 			return errors.New("the Metadata response does not have exactly one topic")
 		}
@@ -116,11 +116,11 @@ func compacted(ctx context.Context, conn *client.Conn, topic string) (bool, erro
 	r := kmsg.NewDescribeConfigsRequestResource()
 	r.ResourceType, r.ResourceName, r.ConfigNames = kmsg.ConfigResourceTypeTopic, topic, []string{"cleanup.policy"}
 	req.Resources = append(req.Resources, r)
-	answer, err := conn.Request(ctx, req)
+	response, err := conn.Request(ctx, req)
 	if err != nil {
 		return false, err
 	}
-	for _, r := range answer.(*kmsg.DescribeConfigsResponse).Resources {
+	for _, r := range response.(*kmsg.DescribeConfigsResponse).Resources {
 		if code := protocol.Error(r.ErrorCode); code != protocol.None {
 			return false, finalError{refusal(code, r.ErrorMessage)}
 		}

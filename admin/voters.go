@@ -163,11 +163,11 @@ func (q *quorumChange) removeVoter(ctx context.Context, v QuorumReplica) error {
 	req := kmsg.NewPtrRemoveRaftVoterRequest()
 	req.VoterID, req.VoterDirectoryID = v.Node, mustUUID(v.DirectoryID)
 	err := q.c.with(ctx, func(ctx context.Context, conn *client.Conn) error {
-		answer, err := conn.Request(ctx, req)
+		response, err := conn.Request(ctx, req)
 		if err != nil {
 			return err
 		}
-		resp := answer.(*kmsg.RemoveRaftVoterResponse)
+		resp := response.(*kmsg.RemoveRaftVoterResponse)
 		return final(protocol.Error(resp.ErrorCode), resp.ErrorMessage)
 	})
 	if errors.Is(err, protocol.ErrVoterNotFound) {
@@ -196,11 +196,11 @@ func (q *quorumChange) addObserver(ctx context.Context, o QuorumReplica) error {
 		req.Listeners = []kmsg.AddRaftVoterRequestListener{listener}
 		deadline, _ := ctx.Deadline()
 		req.TimeoutMillis = timeoutMs(time.Until(deadline))
-		answer, err := conn.Request(ctx, req)
+		response, err := conn.Request(ctx, req)
 		if err != nil {
 			return err
 		}
-		resp := answer.(*kmsg.AddRaftVoterResponse)
+		resp := response.(*kmsg.AddRaftVoterResponse)
 		return final(protocol.Error(resp.ErrorCode), resp.ErrorMessage)
 	})
 	if errors.Is(err, protocol.ErrDuplicateVoter) {
@@ -226,11 +226,11 @@ func timeoutMs(d time.Duration) int32 {
 // the voters' listeners have.
 func (c *Client) controllerEndpoint(ctx context.Context, conn *client.Conn, isController bool, node int32) (kmsg.AddRaftVoterRequestListener, error) {
 	listener := kmsg.NewAddRaftVoterRequestListener()
-	answer, err := conn.Request(ctx, describeQuorum())
+	response, err := conn.Request(ctx, describeQuorum())
 	if err != nil {
 		return listener, err
 	}
-	resp := answer.(*kmsg.DescribeQuorumResponse)
+	resp := response.(*kmsg.DescribeQuorumResponse)
 	_, leader, err := readQuorum(resp)
 	if err != nil {
 		return listener, err
@@ -251,10 +251,10 @@ func (c *Client) controllerEndpoint(ctx context.Context, conn *client.Conn, isCo
 	}
 	req := kmsg.NewPtrDescribeClusterRequest()
 	req.EndpointType = 2 // controllers
-	if answer, err = conn.Request(ctx, req); err != nil {
+	if response, err = conn.Request(ctx, req); err != nil {
 		return listener, err
 	}
-	cluster := answer.(*kmsg.DescribeClusterResponse)
+	cluster := response.(*kmsg.DescribeClusterResponse)
 	if code := protocol.Error(cluster.ErrorCode); code != protocol.None {
 		return listener, refusal(code, cluster.ErrorMessage)
 	}

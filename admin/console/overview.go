@@ -77,7 +77,7 @@ func (c *Console) reassignmentsCard(ctx context.Context) g.Node {
 
 func copyProgress(r admin.NewReplica) g.Node {
 	var state g.Node = group(el("progress", attrs("value", fmt.Sprint(r.Bytes), "max", fmt.Sprint(r.Of))), " ", number(r.Bytes), " of ", number(r.Of), " bytes")
-	if r.Away {
+	if r.Down {
 		state = pill(bad, "down")
 	} else if r.InSync {
 		state = pill(good, "in sync")

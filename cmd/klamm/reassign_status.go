@@ -41,7 +41,7 @@ func replicaProgress(c admin.NewReplica) string {
 	switch {
 	case c.InSync:
 		return "in sync"
-	case c.Away:
+	case c.Down:
 		return "down"
 	case c.Of <= 0 || c.Bytes < 0:
 		return "?"

@@ -12,7 +12,7 @@ func TestReassignStatusPrint(t *testing.T) {
 	s := &admin.Reassignments{Partitions: []admin.Reassignment{
 		{Topic: "a", Leader: 1, From: []int32{1, 2}, To: []int32{1, 3}, Copies: []admin.NewReplica{{Broker: 3, Bytes: 999, Of: 1000}}},
 		{Topic: "b", Leader: -1, From: []int32{2, 1}, To: []int32{2}},
-		{Topic: "t", Leader: 1, From: []int32{1, 2}, To: []int32{5, 1}, Copies: []admin.NewReplica{{Broker: 5, Bytes: -1, Of: 1000, Away: true}}},
+		{Topic: "t", Leader: 1, From: []int32{1, 2}, To: []int32{5, 1}, Copies: []admin.NewReplica{{Broker: 5, Bytes: -1, Of: 1000, Down: true}}},
 		{Topic: "t", Partition: 1, Leader: 1, From: []int32{1, 2}, To: []int32{3, 4}, Copies: []admin.NewReplica{
 			{Broker: 3, Bytes: 510, Of: 500, InSync: true}, {Broker: 4, Bytes: 510, Of: 500},
 		}},
