@@ -37,9 +37,10 @@ run: build ## a development node on localhost:9092 and its console on localhost:
 CC_FOUND := $(shell command -v $${CC:-gcc} 2>/dev/null || command -v cc 2>/dev/null || command -v clang 2>/dev/null)
 RACE := $(if $(CC_FOUND),-race)
 
+# The slowest packages start first.
 test: ## unit and datadriven tests, with the race detector
 	@$(if $(CC_FOUND),:,echo "no C compiler found: testing without the race detector (install gcc to have it)")
-	$(if $(CC_FOUND),CGO_ENABLED=1) $(GO) test -vet=off $(RACE) -timeout 5m ./...
+	$(if $(CC_FOUND),CGO_ENABLED=1) $(GO) test -vet=off $(RACE) -timeout 5m ./storage ./raftlog ./...
 	$(if $(CC_FOUND),$(GO) test -vet=off ./integration/sim)
 
 sim: ## 10,000 seeds of the simulated cluster, and the mutations that they must catch
