@@ -48,9 +48,10 @@ sim: ## 10,000 seeds of the simulated cluster, and the mutations that they must 
 	$(GO) test ./integration/mutation -count 1 -timeout 1h -args -catch
 
 # The tests mostly wait for timeouts, so more packages run at once than there may be cores.
-# The packages that are left out have targets of their own.
+# The slowest start first. The packages that are left out have targets of their own.
 integration: build ## the real binary with real clients, without the long tests
-	$(INTEGRATION) -timeout 30m -p 4 $$($(GO) list -tags integration ./integration/... | grep -Ev '/(sim|mutation|upgrade)$$')
+	$(INTEGRATION) -timeout 30m -p 4 ./integration $(addprefix ./integration/,cluster clients tools voters) \
+	  $$($(GO) list -tags integration ./integration/... | grep -Ev '/(sim|mutation|upgrade)$$')
 
 compat: build ## the Go API and a rolling upgrade, against the previous release
 	scripts/apidiff

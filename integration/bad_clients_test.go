@@ -96,6 +96,7 @@ func TestManyConnections(t *testing.T) {
 
 // TestConnectionPerRequest: so does a client that connects for each request.
 func TestConnectionPerRequest(t *testing.T) {
+	harness.Soak(t)
 	const requests = 20_000
 	n := harness.Start(t)
 	createTopic(t, n.Address, "beside", 1)

@@ -46,6 +46,7 @@ func TestConsoleRoundTrip(t *testing.T) {
 // TestTopicTools: Kafka's topic tool creates, shows, lists and deletes, and
 // the tools that only ask find their answers.
 func TestTopicTools(t *testing.T) {
+	harness.Soak(t)
 	kafka := harness.KafkaTools(t)
 	n := harness.Start(t)
 	topics := func(args ...string) string {

@@ -93,6 +93,7 @@ func TestReassignment(t *testing.T) {
 // not fenced, so its death is not to be found out too soon. A config of its own the
 // controller takes meanwhile, no other broker does (B095).
 func TestReassignmentWaits(t *testing.T) {
+	harness.Soak(t)
 	t.Parallel()
 	w := start(t, "klamm.fast.failure.detection=false", "broker.session.timeout.ms=20000")
 	w.tool("TopicCommand", "--create", "--topic", "t", "--replica-assignment", "1:2")
@@ -142,6 +143,7 @@ func (w *world) configs(at int32, kind kmsg.ConfigResourceType, resource string)
 // of either throttle is left (B096). One of a topic that is not there begins nothing,
 // also of the others in its plan (B192).
 func TestReassignmentThrottled(t *testing.T) {
+	harness.Soak(t)
 	t.Parallel()
 	w := start(t)
 	w.tool("TopicCommand", "--create", "--topic", "t", "--replica-assignment", "1:2")
@@ -173,6 +175,7 @@ func TestReassignmentThrottled(t *testing.T) {
 
 // A move that cannot end is cancelled: replicas and in-sync set are as before.
 func TestReassignmentCancelled(t *testing.T) {
+	harness.Soak(t)
 	t.Parallel()
 	w := start(t, "klamm.fast.failure.detection=false", "broker.session.timeout.ms=20000")
 	w.tool("TopicCommand", "--create", "--topic", "t", "--replica-assignment", "1:2")
