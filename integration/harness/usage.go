@@ -15,6 +15,7 @@ import (
 type Usage struct {
 	CPU       time.Duration // user and system
 	RSS, Peak int64         // bytes
+	Data      int64         // bytes that count against RLIMIT_DATA
 }
 
 // userHz is the unit of the times in /proc/PID/stat.
@@ -42,7 +43,7 @@ func (n *Node) Usage() Usage {
 		n.t.Fatal(err)
 	}
 	for line := range strings.Lines(string(status)) {
-		for field, to := range map[string]*int64{"VmRSS:": &u.RSS, "VmHWM:": &u.Peak} {
+		for field, to := range map[string]*int64{"VmRSS:": &u.RSS, "VmHWM:": &u.Peak, "VmData:": &u.Data} {
 			if rest, ok := strings.CutPrefix(line, field); ok {
 				kib, err := strconv.ParseInt(strings.Fields(rest)[0], 10, 64)
 				if err != nil {

@@ -182,7 +182,13 @@ func (w *World) AwaitISR(topic string, isr ...int32) {
 func (w *World) Produce(topic string, values ...string) {
 	w.T.Helper()
 	for _, v := range values {
-		if err := w.Client.ProduceSync(w.Within(), &kgo.Record{Topic: topic, Value: []byte(v)}).FirstErr(); err != nil {
+		// An idempotent producer ignores the context of a record that it has sent.
+		ctx, done := w.Within(), make(chan error, 1)
+		w.Client.Produce(ctx, &kgo.Record{Topic: topic, Value: []byte(v)}, func(_ *kgo.Record, err error) { done <- err })
+		if err := w.Client.Flush(ctx); err != nil {
+			w.T.Fatalf("produce %s to %s: no response: %v", v, topic, err)
+		}
+		if err := <-done; err != nil {
 			w.T.Fatalf("produce %s to %s: %v", v, topic, err)
 		}
 	}

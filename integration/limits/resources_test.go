@@ -62,7 +62,8 @@ func TestSmallNodeSurvivesOverload(t *testing.T) {
 			overload.run(s)
 			applied := time.Now()
 			s.serveSecondClient()
-			sub.Logf("took %v; second client %v; peak RSS %d MiB", applied.Sub(began), time.Since(applied), n.Usage().Peak>>20)
+			used := n.Usage()
+			sub.Logf("took %v; second client %v; peak RSS %d MiB; data segment %d MiB", applied.Sub(began), time.Since(applied), used.Peak>>20, used.Data>>20)
 		})
 		if !ok {
 			return

@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"slices"
+	"syscall"
 	"time"
 )
 
@@ -27,7 +28,8 @@ func frameSize(p []byte) int32 { return int32(binary.BigEndian.Uint32(p)) }
 type frame struct {
 	bytes   []byte
 	discard int     // bytes of the read buffer that the frame lies in
-	buf     *[]byte // nil where the frame lies in the read buffer
+	buf     *[]byte // nil if the frame is in the read buffer or in a mapping
+	mapped  bool
 
 	// Held of the budgets: eager or one of the steps, and large.
 	eager       int64
@@ -49,6 +51,16 @@ func (c *Conn) release(f *frame) {
 	if f.discard > 0 {
 		c.in.discard(f.discard)
 	}
+	if f.mapped {
+		_ = syscall.Munmap(f.bytes) // it fails only for what is not a mapping
+	}
+	c.releaseBuffer(f)
+	f.large.release()
+	*f = frame{}
+}
+
+// releaseBuffer returns the frame's pooled buffer, and its share of eager or of a step.
+func (c *Conn) releaseBuffer(f *frame) {
 	if f.buf != nil {
 		putBuffer(f.buf)
 	}
@@ -56,8 +68,7 @@ func (c *Conn) release(f *frame) {
 		c.server.cfg.Memory.eager.release(f.eager)
 	}
 	f.step.release()
-	f.large.release()
-	*f = frame{}
+	f.buf, f.eager, f.step = nil, 0, nil
 }
 
 // nextFrame reads one frame. What it allocates is bounded by what has arrived,
@@ -151,16 +162,37 @@ func (c *Conn) readLarge(ctx context.Context, f *frame, n int) error {
 		return err
 	}
 	for have := first; have < n; have = len(f.bytes) {
-		// Few, large steps: each one leaves the previous buffer as garbage.
-		size := 4 * have
-		if 2*size >= n {
-			size = n
+		switch {
+		case n > maxHeapFrame:
+			if err := c.moveOffHeap(f, n); err != nil {
+				return err
+			}
+		case 8*have >= n:
+			c.grow(f, n)
+		default: // few, large steps, because each leaves the previous buffer as garbage
+			c.grow(f, 4*have)
 		}
-		c.grow(f, size)
 		if err := c.readLeased(f.large, f.bytes[have:]); err != nil {
 			return err
 		}
 	}
+	return nil
+}
+
+// maxHeapFrame is the largest frame on the heap. The runtime never returns address space, so
+// the garbage of larger frames would fragment the heap beyond an RLIMIT_DATA.
+const maxHeapFrame = maxStructure
+
+// moveOffHeap moves a frame into a mapping of n bytes, which release unmaps. The kernel
+// provides its pages as the bytes arrive.
+func (c *Conn) moveOffHeap(f *frame, n int) error {
+	mapping, err := syscall.Mmap(-1, 0, n, syscall.PROT_READ|syscall.PROT_WRITE, syscall.MAP_ANON|syscall.MAP_PRIVATE)
+	if err != nil {
+		return fmt.Errorf("%w: no memory for its %d bytes: %v", errUnreadable, n, err)
+	}
+	copy(mapping, f.bytes)
+	c.releaseBuffer(f)
+	f.bytes, f.mapped = mapping, true
 	return nil
 }
 
@@ -227,19 +259,12 @@ func (c *Conn) readInSteps(ctx context.Context, f *frame, n, first int) error {
 	return nil
 }
 
-// grow moves a frame into a buffer of n bytes and gives back what the old one
-// held of eager and steps.
+// grow moves a frame into a buffer of n bytes.
 func (c *Conn) grow(f *frame, n int) {
 	grown := getBuffer(n)
 	copy(*grown, f.bytes)
-	if f.buf != nil {
-		putBuffer(f.buf)
-	}
-	if f.eager > 0 {
-		c.server.cfg.Memory.eager.release(f.eager)
-	}
-	f.step.release()
-	f.buf, f.bytes, f.eager, f.step = grown, *grown, 0, nil
+	c.releaseBuffer(f)
+	f.buf, f.bytes = grown, *grown
 }
 
 // awaitByte waits until a frame begins. It gives up after the idle timeout,

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"runtime"
+	"syscall"
 	"testing"
 	"time"
 )
@@ -173,5 +175,26 @@ func TestReadAhead(t *testing.T) {
 	_ = near.Close()
 	if err := <-waiting; !isGone(err) {
 		t.Errorf("at the end: %v", err)
+	}
+}
+
+func TestLargestFramesStayOffTheHeap(t *testing.T) {
+	near, far := tcpPair(t)
+	c, _ := reading(t, far, defaultMemory)
+	sent := numbered(1, 3*maxHeapFrame)
+	go func() { _, _ = near.Write(sent) }() // a failure shows in the read
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	var f frame
+	if err := c.nextFrame(t.Context(), &f); err != nil || !bytes.Equal(f.bytes, sent[4:]) {
+		t.Fatalf("read %d of %d bytes: %v", len(f.bytes), len(sent)-4, err)
+	}
+	runtime.ReadMemStats(&after)
+	if allocated := after.TotalAlloc - before.TotalAlloc; allocated > maxHeapFrame {
+		t.Errorf("allocated %d bytes", allocated)
+	}
+	mapping := f.bytes
+	if c.release(&f); syscall.Munmap(mapping) == nil {
+		t.Error("the frame was still mapped after its release")
 	}
 }
