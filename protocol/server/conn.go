@@ -79,8 +79,8 @@ type Conn struct {
 	// MaxUnanswered; when it is full the connection is not read. nil until the
 	// first answer that waits: most connections never need a writer.
 	queue chan pending
-	// held are encoded answers that leave with the next ones; nil unless the
-	// writer is at work.
+	// held are encoded responses that share a write with the next one. It belongs to
+	// the writer while responses are unanswered, and otherwise to the reader.
 	held *[]byte
 	// writing holds the leases of the response that is being written.
 	writing [2]*lease
@@ -145,6 +145,9 @@ func (c *Conn) run(parent context.Context) {
 	err := c.read(ctx, cancel)
 	if c.cutShort(parent, err) {
 		c.greet(parent)
+	}
+	if c.unanswered.Load() == 0 {
+		_ = c.writeHeld() // the connection ends in any case
 	}
 	rest := c.in.rest()
 	c.in.release()

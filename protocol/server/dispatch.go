@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"encoding/binary"
 	"fmt"
 	"time"
 
@@ -72,6 +73,7 @@ func (c *Conn) dispatch(ctx context.Context, cancel context.CancelFunc, f *frame
 	// From here on the request waits for its client or for an event.
 	f.waiting()
 	p.memory.waiting()
+	p.followed = api.RunsAhead && c.nextRunsAhead(f)
 	if err := c.answer(ctx, cancel, &p); err != nil {
 		return err
 	}
@@ -136,10 +138,24 @@ func (c *Conn) awaitWritten(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// answer writes the answer, or leaves it to the writer where it has to wait
-// for something or for its turn.
+// nextRunsAhead reports whether the request after f has arrived completely and can be
+// handled at once.
+func (c *Conn) nextRunsAhead(f *frame) bool {
+	next := c.in.buf[c.in.r+f.discard : c.in.w]
+	if len(next) < 6 || int(frameSize(next)) > len(next)-4 || c.mutedUntil.Load() > 0 || c.server.cfg.Throttle != nil {
+		return false
+	}
+	api := c.server.api(int16(binary.BigEndian.Uint16(next[4:])))
+	return api != nil && api.RunsAhead
+}
+
+// answer writes a response, or queues it for the writer if it must wait for an event or
+// for earlier responses.
 func (c *Conn) answer(ctx context.Context, cancel context.CancelFunc, p *pending) error {
 	if p.answer.Wait == nil && c.unanswered.Load() == 0 {
+		if p.followed {
+			return c.add(ctx, p) // it is written with the next response
+		}
 		return c.write(ctx, p)
 	}
 	if c.queue == nil {

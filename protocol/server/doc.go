@@ -11,9 +11,10 @@
 // handler. If the response is complete and no earlier one is outstanding, the reader
 // also writes it. The first response that waits (a parked fetch, acks=all) starts a
 // writer goroutine, which completes and writes queued responses in order. Produce is
-// handled while earlier Produce responses wait (API.RunsAhead). Every other request
-// starts after all earlier responses are written, as in Kafka. So reader and writer
-// never write at the same time, and they need no lock.
+// handled while earlier Produce responses wait (API.RunsAhead), and Produce requests that
+// arrive together share one write for their responses. Every other request starts after
+// all earlier responses are written, as in Kafka. So reader and writer never write at
+// the same time, and they need no lock.
 //
 // On a secured listener the reader first runs the TLS handshake (security.go) and the SASL
 // login (sasl.go). Until the login succeeds, only ApiVersions reaches a handler, and the

@@ -11,10 +11,10 @@ const (
 	// smallFrame is the size of a connection's read buffer. A frame that fits,
 	// its size field included, is decoded where it lies.
 	smallFrame = 4 << 10
-	// aheadFrame is the size of the buffer that takes its place on a connection
-	// whose last request was larger than smallFrame, but not than this: one read
-	// takes in all of a request, and what is pipelined behind it.
-	aheadFrame = 64<<10 + headroom
+	// aheadFrame is the size of the buffer that replaces it after a request that was
+	// larger than smallFrame and would have fit. One read then takes a whole request,
+	// and the requests that are pipelined behind it.
+	aheadFrame = 256<<10 + headroom
 )
 
 // input is the side of a connection that is read: what has come of it and has

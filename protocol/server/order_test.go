@@ -1,6 +1,7 @@
 package server
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"testing"
@@ -135,6 +136,58 @@ func TestReadyAnswersShareAWrite(t *testing.T) {
 						t.Errorf("answer %d has a write of its own", id)
 					}
 					p.expect(id)
+				}
+			})
+		})
+	}
+}
+
+// The responses to Produce requests that have arrived together are one write. They wait
+// for nothing else, whatever follows them.
+func TestPipelinedRequestsShareAWrite(t *testing.T) {
+	const ready = 3
+	produceFrame := encode(ready, produceRequest())
+	invalid := bytes.Clone(produceFrame)
+	invalid[7] = 99 // the version
+	for name, next := range map[string][]byte{
+		"nothing":                         nil,
+		"a part of a request":             produceFrame[:len(produceFrame)-1],
+		"a request that waits":            produceFrame,
+		"an invalid request":              invalid,
+		"a request whose handler is slow": encode(ready, metadataRequest()),
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				ln := newPipeListener()
+				never := func(ctx context.Context) Answer {
+					<-ctx.Done()
+					return Answer{Close: ctx.Err()}
+				}
+				_, stop := serveOn(t, Config{}, ln, metadata(func(ctx context.Context, _ *Request) Answer { return never(ctx) }),
+					produce(func(ctx context.Context, req *Request) Answer {
+						if req.CorrelationID == ready {
+							return Answer{Wait: never}
+						}
+						return empty(ctx, req)
+					}))
+				defer stop()
+				p := ln.connect(t)
+				var requests []byte
+				for id := range int32(ready) {
+					requests = append(requests, encode(id, produceRequest())...)
+				}
+				if _, err := p.Write(append(requests, next...)); err != nil {
+					t.Fatal(err)
+				}
+				sent := time.Now()
+				for id := range int32(ready) {
+					if id > 0 && p.r.Buffered() == 0 { // a read of a pipe takes one write
+						t.Errorf("response %d has a write of its own", id)
+					}
+					p.expect(id)
+				}
+				if waited := time.Since(sent); waited > 0 {
+					t.Errorf("the responses waited for %v", waited)
 				}
 			})
 		})

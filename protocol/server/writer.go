@@ -23,6 +23,7 @@ type pending struct {
 	key, version  int16
 	correlationID int32
 	runsAhead     bool
+	followed      bool // the next request is handled at once
 	answer        Answer
 	memory        *lease // of Memory.handle
 	received      time.Time
