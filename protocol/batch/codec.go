@@ -1,12 +1,10 @@
 package batch
 
 import (
-	"bytes"
 	"fmt"
 	"io"
+	"math/bits"
 	"sync"
-
-	"github.com/klauspost/compress/gzip"
 
 	"github.com/klamm/klamm/protocol"
 )
@@ -71,19 +69,19 @@ func newDecoder(codec Codec) decoder {
 	}
 }
 
-// gzipDecoder refuses bytes after the last member. Kafka ignores them, but Go's gzip
-// readers do not, so such a batch would block the Go consumers of its partition.
-type gzipDecoder struct {
-	gzip.Reader
-	src bytes.Reader
-}
+// keptBlock is the largest buffer that a pooled decoder keeps.
+const keptBlock = 2 << 20
 
-func (d *gzipDecoder) reset(src []byte, _ decodeOptions) error {
-	d.src.Reset(src)
-	return d.Reset(&d.src)
+// sized returns a buffer of n bytes with any content, which is buf if that has room.
+func sized(buf []byte, n int) []byte {
+	switch {
+	case n <= cap(buf):
+		return buf[:n]
+	case n > keptBlock:
+		return make([]byte, n)
+	}
+	return make([]byte, n, 1<<bits.Len(uint(n-1)))
 }
-
-func (d *gzipDecoder) close() { d.src.Reset(nil) }
 
 // Decompress appends the decompressed src to dst. More than limit bytes are
 // ErrDecompressedSize.

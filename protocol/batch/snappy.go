@@ -36,9 +36,6 @@ type snappyDecoder struct {
 	rest   []byte // of block, unread
 }
 
-// keptBlock is the largest buffer that a pooled decoder keeps.
-const keptBlock = 1 << 20
-
 func (d *snappyDecoder) reset(src []byte, opts decodeOptions) error {
 	d.src, d.rest, d.memory = src, nil, opts.memory
 	d.xerial = bytes.HasPrefix(src, xerialMagic)
@@ -100,62 +97,27 @@ func (d *snappyDecoder) nextBlock() ([]byte, error) {
 
 func (d *snappyDecoder) decode(block []byte) error {
 	size, err := snappy.DecodedLen(block)
-	if err != nil {
+	switch {
+	case err != nil:
 		return err
-	}
-	if size > maxSnappyRatio*len(block) || !isSnappy(block) {
+	case size > maxSnappyRatio*len(block):
 		return errSnappy
-	}
-	if size > d.memory {
+	case size > d.memory:
 		return errMemory
 	}
-	if size > cap(d.block) {
-		d.block = make([]byte, size)
-	}
-	d.rest, err = snappy.Decode(d.block[:size], block)
-	return err
-}
-
-// isSnappy tells whether a block has only elements that snappy knows. The
-// decoder also takes those of S2, which Kafka's consumers cannot read: there
-// a copy from offset 0 means a repetition.
-func isSnappy(block []byte) bool {
 	_, n := binary.Uvarint(block)
-	for p := block[n:]; len(p) > 0; {
-		tag := p[0]
-		size, offset := 0, 1
-		switch tag & 3 {
-		case 0:
-			size = 1 + int(tag>>2) + 1
-			if extra := int(tag>>2) - 59; extra > 0 {
-				if len(p) <= extra {
-					return false
-				}
-				length := 0
-				for i := extra; i > 0; i-- {
-					length = length<<8 | int(p[i])
-				}
-				size = 1 + extra + length + 1
-			}
-		case 1:
-			if size = 2; len(p) >= size {
-				offset = int(tag>>5)<<8 | int(p[1])
-			}
-		case 2:
-			if size = 3; len(p) >= size {
-				offset = int(binary.LittleEndian.Uint16(p[1:]))
-			}
-		case 3:
-			if size = 5; len(p) >= size {
-				offset = int(binary.LittleEndian.Uint32(p[1:]))
-			}
-		}
-		if size > len(p) || offset == 0 {
-			return false
-		}
-		p = p[size:]
+	elements := block[n:]
+	if snappyBuffer(size, elements) > min(d.memory, smallBatch) { // too large for a copy of the input
+		d.block = sized(d.block, size)
+		d.rest, err = snappy.DecodeStrict(d.block, block)
+		return err
 	}
-	return true
+	d.block = sized(d.block, snappyBuffer(size, elements))
+	if !decodeSnappy(d.block, size, elements) {
+		return errSnappy
+	}
+	d.rest = d.block[:size]
+	return nil
 }
 
 // xerialWriter writes the stream format of snappy-java, one block per Write.

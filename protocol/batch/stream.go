@@ -207,6 +207,52 @@ type recordHead struct {
 
 // record steps over one record, whatever its size, and returns its head.
 func (s *stream) record() (recordHead, error) {
+	if h, ok := s.bufferedRecord(); ok {
+		return h, nil
+	}
+	return s.streamedRecord()
+}
+
+// bufferedRecord is the fast path of record, for a valid record that is in buf and has only
+// short varints. It changes nothing unless it succeeds.
+func (s *stream) bufferedRecord() (h recordHead, ok bool) {
+	p := s.buf
+	size, start := shortVarint(p, 0)
+	timestamp, at := shortVarint(p, start+1) // after the attributes
+	h.timestampDelta = int64(timestamp)
+	h.offsetDelta, at = shortVarint(p, at)
+	key, at := shortVarint(p, at)
+	h.hasKey = key >= 0
+	value, at := shortVarint(p, at+max(key, 0))
+	headers, at := shortVarint(p, at+max(value, 0))
+	for range headers {
+		if key, at = shortVarint(p, at); key < 0 || at > len(p) {
+			return h, false
+		}
+		value, at = shortVarint(p, at+key)
+		at += max(value, 0)
+	}
+	if at > len(p) || at-start != size || headers < 0 || s.maxRecord > 0 && size > s.maxRecord || s.strict && s.elements <= headers {
+		return h, false
+	}
+	s.buf, s.elements = p[at:], s.elements-1-headers
+	return h, true
+}
+
+// shortVarint reads a zigzag varint of up to three bytes at p[at], and returns it with the
+// next position. If there is none, that position is beyond the end of p.
+func shortVarint(p []byte, at int) (int, int) {
+	for u, shift := 0, 0; shift < 21 && uint(at) < uint(len(p)); shift += 7 {
+		b := p[at]
+		at++
+		if u |= int(b&0x7f) << (shift & 31); b < 0x80 {
+			return u>>1 ^ -(u & 1), at
+		}
+	}
+	return 0, len(p) + 1
+}
+
+func (s *stream) streamedRecord() (recordHead, error) {
 	var h recordHead
 	s.rem = binary.MaxVarintLen64
 	size := s.length()
