@@ -142,6 +142,7 @@ func serve(ctx context.Context, cfg *config.Config, opts node.Options) error {
 	log := opts.Log
 	opts.Version = version
 	started := time.Now()
+	raiseTimerSlack()
 	log.Info().Str("version", version).Int32("node", int32(cfg.Node.ID)).Str("config", cfg.File).Msg("starting")
 	err := node.RunWith(ctx, cfg, opts)
 	if err != nil && !(ctx.Err() != nil && errors.Is(err, context.Canceled)) {
