@@ -49,6 +49,7 @@ func (p *Partition) appendLocked(batch []byte, inSync bool, opts storage.AppendO
 		return Appended{}, fmt.Errorf("%s has %d in-sync replicas, but min.insync.replicas requires %d: %w",
 			p.tp, len(p.inSync.committed), minimum, protocol.ErrNotEnoughReplicas)
 	}
+	defer p.writes.begin().Add(-1)
 	result, err := p.log.AppendAsLeader(batch, p.leaderEpoch, opts)
 	if err != nil {
 		return Appended{}, fmt.Errorf("append to %s: %w", p.tp, err)

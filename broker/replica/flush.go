@@ -33,6 +33,7 @@ func (p *Partition) unflushed() (end int64, due bool) {
 func (p *Partition) Flush(a Appended) error { return p.flush(a.LastOffset + 1) }
 
 func (p *Partition) flush(end int64) error {
+	defer p.writes.begin().Add(-1)
 	p.mu.Lock()
 	log := p.log
 	p.mu.Unlock()

@@ -70,6 +70,7 @@ func (p *Partition) AppendAsFollower(at Position, batches []byte, highWatermark,
 		return err
 	}
 	if len(batches) > 0 {
+		defer p.writes.begin().Add(-1)
 		if err := p.rewindLocked(at, batches); err != nil {
 			return err
 		}

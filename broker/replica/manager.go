@@ -89,13 +89,15 @@ type Manager struct {
 	healing      healingState
 	removalHolds atomic.Pointer[[]RemovalHold]
 
-	// mu guards partitions and topics, those that partitions are of. Lock order: Manager.mu → Partition.mu → storage.Log.mu.
-	mu         sync.RWMutex
-	partitions map[partitionKey]*Partition
-	topics     map[protocol.UUID]*Traffic
+	partitions partitionTable // only Apply changes it
+
+	// mu guards topics, which are those of the partitions. Lock order: Manager.mu → Partition.mu → storage.Log.mu.
+	mu     sync.RWMutex
+	topics map[protocol.UUID]*Traffic
 
 	traffic Traffic // of all topics
 	isrs    isrCounts
+	writes  [writeShards]pendingWrites
 
 	started bool // an image was applied; of Apply's goroutine
 }
@@ -109,7 +111,7 @@ func NewManager(cfg Config, log zerolog.Logger) *Manager {
 		cfg.Puller = noPuller{}
 	}
 	log = log.With().Str("component", "replica").Logger()
-	m := &Manager{cfg: cfg, log: log, proposer: newProposer(cfg.ISR, log), partitions: make(map[partitionKey]*Partition), topics: make(map[protocol.UUID]*Traffic)}
+	m := &Manager{cfg: cfg, log: log, proposer: newProposer(cfg.ISR, log), topics: make(map[protocol.UUID]*Traffic)}
 	m.assignments = assignments{wake: make(chan struct{}, 1), wanted: make(map[partitionKey]protocol.UUID)}
 	m.mover = newMover(cfg.Moves)
 	m.image.Store(metadata.Empty())
@@ -118,29 +120,12 @@ func NewManager(cfg Config, log zerolog.Logger) *Manager {
 
 // Partition returns the replica of a partition that this broker holds.
 func (m *Manager) Partition(topicID protocol.UUID, partition int32) (*Partition, bool) {
-	m.mu.RLock()
-	defer m.mu.RUnlock()
-	p, ok := m.partitions[partitionKey{topicID, partition}]
-	return p, ok
+	return m.partitions.get(partitionKey{topicID, partition})
 }
 
-// Partitions yields all replicas of this broker, in no order, as they were when
-// the iteration began.
-func (m *Manager) Partitions() iter.Seq[*Partition] {
-	return func(yield func(*Partition) bool) {
-		m.mu.RLock()
-		all := make([]*Partition, 0, len(m.partitions))
-		for _, p := range m.partitions {
-			all = append(all, p)
-		}
-		m.mu.RUnlock()
-		for _, p := range all {
-			if !yield(p) {
-				return
-			}
-		}
-	}
-}
+// Partitions yields all replicas of this broker, in no order. It may miss those that are
+// added or deleted meanwhile.
+func (m *Manager) Partitions() iter.Seq[*Partition] { return m.partitions.all() }
 
 // HighWatermarks yields the high watermarks to checkpoint.
 func (m *Manager) HighWatermarks() iter.Seq2[protocol.TopicPartition, int64] {
@@ -216,7 +201,7 @@ func (m *Manager) plan(delta *metadata.Delta, img *metadata.Image) plan {
 				id = before
 			}
 			key := partitionKey{topic.ID, id.ID}
-			p, hosted := m.partitions[key]
+			p, hosted := m.partitions.get(key)
 			now := known{hosted: hosted}
 			if hosted {
 				now = p.known()
@@ -226,7 +211,7 @@ func (m *Manager) plan(delta *metadata.Delta, img *metadata.Image) plan {
 			case actionNone:
 				continue
 			case actionDelete:
-				delete(m.partitions, key)
+				m.partitions.remove(key)
 				m.leaveTopicLocked(topic.ID)
 				out.deleted = append(out.deleted, step{act: act, partition: p})
 				continue
@@ -237,8 +222,8 @@ func (m *Manager) plan(delta *metadata.Delta, img *metadata.Image) plan {
 					config = &resolved
 				}
 				p = newPartition(protocol.TopicPartition{Topic: topic.Name, Partition: id.ID}, topic.ID, m.cfg.Node, config, m)
-				p.traffic = m.joinTopicLocked(topic.ID)
-				m.partitions[key] = p
+				p.traffic, p.writes = m.joinTopicLocked(topic.ID), &m.writes[(uint(topic.ID[15])+uint(id.ID))%writeShards]
+				m.partitions.add(key, p)
 			}
 			out.changed = append(out.changed, step{act: act, partition: p, after: after})
 		}

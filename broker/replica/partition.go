@@ -57,7 +57,8 @@ type Partition struct {
 	topicID protocol.UUID
 	local   protocol.NodeID
 	events  events
-	traffic *Traffic // of the topic, never nil
+	traffic *Traffic       // of the topic, never nil
+	writes  *pendingWrites // shared with other partitions, never nil
 
 	// truncation is held for a whole truncation, which releases mu while it waits for the
 	// disk. Role changes, follower appends and directory moves take it before mu, so they
@@ -111,7 +112,7 @@ type Partition struct {
 
 func newPartition(tp protocol.TopicPartition, topicID protocol.UUID, local protocol.NodeID, config *TopicConfig, events events) *Partition {
 	p := &Partition{
-		tp: tp, topicID: topicID, local: local, config: config, events: events, traffic: new(Traffic),
+		tp: tp, topicID: topicID, local: local, config: config, events: events, traffic: new(Traffic), writes: new(pendingWrites),
 		leader: protocol.NoNode, leaderEpoch: -1, partitionEpoch: -1, leadingSince: -1, unflushedFrom: Never,
 	}
 	p.waiters.init()

@@ -105,7 +105,7 @@ func proposing(t *testing.T, d *decider, do func(m *Manager, p *Partition, log *
 		log := &fakeLog{}
 		p := newPartition(protocol.TopicPartition{Topic: "t"}, protocol.UUID{1}, 1, &TopicConfig{MinInSyncReplicas: 1}, m)
 		p.become(registration(1, 0, 1, 2), actionLead, log, 0)
-		m.partitions[partitionKey{p.topicID, 0}] = p
+		m.partitions.add(partitionKey{p.topicID, 0}, p)
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error, 1)
 		go func() { done <- m.Run(ctx) }()

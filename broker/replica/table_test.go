@@ -1,0 +1,27 @@
+package replica
+
+import (
+	"testing"
+
+	"github.com/rs/zerolog"
+
+	"github.com/klamm/klamm/protocol"
+)
+
+func TestLookupDoesNotWaitForAMetadataChange(t *testing.T) {
+	m, want, topic := NewManager(Config{}, zerolog.Nop()), new(Partition), protocol.UUID{1}
+	m.partitions.add(partitionKey{topic, 3}, want)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	allocations := testing.AllocsPerRun(10, func() {
+		if got, _ := m.Partition(topic, 3); got != want {
+			t.Errorf("got %p, want %p", got, want)
+		}
+		if _, ok := m.Partition(topic, 4); ok {
+			t.Error("found a partition that was not added")
+		}
+	})
+	if allocations > 0 {
+		t.Errorf("%v allocations", allocations)
+	}
+}
