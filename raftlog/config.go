@@ -57,6 +57,10 @@ type Config struct {
 	// FastFailureDetection has a leader replaced at once whose process is seen
 	// to be gone (evidence.go), where it takes a timeout otherwise.
 	FastFailureDetection bool
+	// SilenceTimeout, if positive, is how long a majority must have heard from no leader
+	// before it elects one (silence.go). It should be below FetchTimeout, which is then
+	// the only other timeout: of followers, candidates, and a leader without a majority.
+	SilenceTimeout time.Duration
 	// SnapshotEntries is after how many entries a snapshot is taken even if
 	// nobody asks for one (4096, which is half an hour of an idle cluster's
 	// NoOps). A start replays up to so many; fewer start faster and write more.
@@ -199,6 +203,9 @@ func (c *Config) library(own raft.ServerID, notify chan<- bool) *raft.Config {
 	out.LocalID = own
 	out.ElectionTimeout = c.ElectionTimeout
 	out.HeartbeatTimeout = min(c.FetchTimeout/2, c.ElectionTimeout)
+	if c.SilenceTimeout > 0 {
+		out.ElectionTimeout, out.HeartbeatTimeout = c.FetchTimeout, c.FetchTimeout
+	}
 	out.LeaderLeaseTimeout = out.HeartbeatTimeout
 	out.MaxAppendEntries = appendEntriesMax
 	out.TrailingLogs = c.trailing

@@ -35,6 +35,7 @@
 //	progress.go   RPCs time out on lack of progress
 //	tell.go       followers learn of a commit at once
 //	evidence.go   a crashed leader is replaced without a timeout
+//	silence.go    a silent leader is replaced as soon as a majority agrees
 //
 // # Errors and goroutines
 //
@@ -43,7 +44,7 @@
 // ends with runtime.Goexit instead. Panics on broken invariants are never recovered.
 //
 // Run owns the library's goroutines and those in session.go, which forward RPCs,
-// announce commits, publish leadership, adjust membership and detect crashes. Accept
+// announce commits, publish leadership, adjust membership and detect failures. Accept
 // reads the preface on its caller's goroutine. All locks are leaves, and none is held
 // during a write, a dial or a call into the library.
 //

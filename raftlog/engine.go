@@ -32,7 +32,8 @@ type Engine struct {
 	offsets offsetIndex
 	counts  counts
 
-	resigned atomic.Uint64 // the term of the first handover since this node was removed from the voters
+	resigning atomic.Bool   // Resign was called
+	resigned  atomic.Uint64 // the term of the first handover since this node was removed from the voters
 
 	applied uint64 // last entry that the state machine has; between sessions
 

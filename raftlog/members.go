@@ -45,6 +45,12 @@ func (s *session) shape(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
+		if s.e.resigning.Swap(false) && s.raft.State() == raft.Leader {
+			if heir, ok := s.heir(); ok {
+				s.e.log.Warn().Str("to", string(heir.ID)).Msg("resigning as the active controller")
+				s.handTo(heir)
+			}
+		}
 		if again := s.shapeOnce(ctx); again {
 			timer.Reset(shapePause)
 		}
@@ -264,4 +270,13 @@ func (e *Engine) membersChanged() {
 	defer e.membersMu.Unlock()
 	close(e.membersChange)
 	e.membersChange = make(chan struct{})
+}
+
+// Resign hands the leadership to a voter that has the whole log, if this node leads and
+// there is one. It does not wait, and works even if the state machine is blocked.
+func (e *Engine) Resign() {
+	if s := e.session.Load(); s != nil && s.raft.State() == raft.Leader {
+		e.resigning.Store(true)
+		s.pokeShape()
+	}
 }

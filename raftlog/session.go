@@ -95,12 +95,17 @@ func (e *Engine) runSession(ctx context.Context) error {
 
 	var background, watcher sync.WaitGroup
 	ended := make(chan struct{})
+	watchCtx, stopWatch := context.WithCancel(ctx)
+	if e.cfg.SilenceTimeout > 0 {
+		silent := newSilence(s, &background)
+		s.trans.polled = silent.grant
+		watcher.Go(func() { silent.run(watchCtx) })
+	}
 	background.Go(s.trans.forward)
 	background.Go(func() { s.hear(notify, ended) })
 	s.herald.start = func(peer raft.ServerID, wake <-chan struct{}) {
 		background.Go(func() { s.herald.run(peer, wake, ended) })
 	}
-	watchCtx, stopWatch := context.WithCancel(ctx)
 	watcher.Go(func() { s.watch(watchCtx) })
 	watcher.Go(func() { s.shape(watchCtx) })
 	if s.detect != nil {

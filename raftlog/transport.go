@@ -39,6 +39,9 @@ type transport struct {
 	verify  verifier
 	acked   func(raft.ServerID)       // told after each note of an ack; nil for nobody
 	raft    atomic.Pointer[raft.Raft] // set once there is one
+
+	polled  func(*raft.RequestPreVoteRequest) bool // answers the polls of silence.go; may be nil
+	blocked atomic.Bool                            // an RPC of a leader waits for the main loop
 }
 
 // maxPool is how many idle connections to a peer are kept.
@@ -78,8 +81,15 @@ func (t *transport) forward() {
 				rpc.Respond(nil, err)
 				continue
 			}
+			if req, ok := rpc.Command.(*raft.RequestPreVoteRequest); ok && req.Term == 0 {
+				rpc.Respond(&raft.RequestPreVoteResponse{Granted: t.polled != nil && t.polled(req)}, nil)
+				continue
+			}
+			_, appends := rpc.Command.(*raft.AppendEntriesRequest)
+			t.blocked.Store(appends)
 			select {
 			case t.rpcs <- rpc:
+				t.blocked.Store(false)
 			case <-t.closed:
 				return
 			}

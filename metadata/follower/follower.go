@@ -102,10 +102,11 @@ type Follower struct {
 	turn int      // index into seek
 
 	// Of Run's goroutine.
-	conn     Conn
-	connAddr string
-	failing  bool       // the last round failed, and was logged
-	saved    leadership // that Learned has been told
+	conn       Conn
+	connAddr   string
+	failedAddr string     // of the connection that was given up last
+	failing    bool       // the last round failed, and was logged
+	saved      leadership // that Learned has been told
 
 	mu      sync.Mutex
 	epoch   protocol.ControllerEpoch

@@ -293,7 +293,7 @@ func TestSnapshot(t *testing.T) {
 		{w.records(1, 5, 100, 101, "z")},
 	} {
 		if leader, _ := w.Leader(); leader < 0 {
-			w.turn = 0
+			w.turn, w.failedAddr = 0, ""
 			w.says("c1:9093", redirect)
 			w.rounds(1)
 		}
@@ -400,4 +400,15 @@ func TestRumours(t *testing.T) {
 			t.Errorf("asked %d times in 10 seconds", asked)
 		}
 	})
+}
+
+func TestFailedLeaderIsNotAskedFirstForItsSuccessor(t *testing.T) {
+	for turn := range 2 {
+		w := newWorld(t)
+		w.turn, w.connAddr = turn, "c1:9093"
+		w.lost()
+		if _, addr := w.target(); addr != "c2:9093" {
+			t.Errorf("at turn %d, the next controller to ask is %s", turn, addr)
+		}
+	}
 }

@@ -33,6 +33,9 @@ func (f *Follower) target() (protocol.NodeID, string) {
 	if len(seek) == 0 {
 		return protocol.NoNode, ""
 	}
+	if seek[f.turn%len(seek)] == f.failedAddr {
+		f.turn++ // a frozen controller would cost another timeout
+	}
 	return protocol.NoNode, seek[f.turn%len(seek)]
 }
 
@@ -117,6 +120,7 @@ func (f *Follower) setLeaderLocked(leader protocol.NodeID) {
 
 // lost gives up the connection, and the leader if it was the leader's.
 func (f *Follower) lost() {
+	f.failedAddr = f.connAddr
 	f.disconnect()
 	f.mu.Lock()
 	f.setLeaderLocked(protocol.NoNode)

@@ -1,0 +1,125 @@
+package raftlog
+
+import (
+	"context"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// The library notices a silent leader after one to three heartbeat timeouts, and its leader
+// resigns after one. No timeout both replaces a frozen leader quickly and survives a short
+// pause. So the library gets a long timeout, and followers that have heard nothing for
+// Config.SilenceTimeout poll the other voters. If a majority agrees, one starts an election.
+//
+// A poll is a pre-vote request of term 0, which older releases refuse. Silence is counted in
+// ticks, so a follower that is paused, starved or stuck in a write does not blame the leader.
+const (
+	// silenceTicks is the number of ticks in a SilenceTimeout.
+	silenceTicks = 15
+	// rankTicks separates the polls of two voters, and allows for their different counts.
+	rankTicks = 3
+	// pollTicks separates two polls of one voter, and precedes the first after the start.
+	pollTicks = 10
+)
+
+// silence is the state of the polls of one session.
+type silence struct {
+	*session
+	ticks atomic.Int32 // since the last contact with a leader or a candidate
+	calls *sync.WaitGroup
+}
+
+// newSilence adds the goroutines of its polls to calls, because they end only with the transport.
+func newSilence(s *session, calls *sync.WaitGroup) *silence {
+	w := &silence{session: s, calls: calls}
+	w.ticks.Store(silenceTicks - pollTicks)
+	return w
+}
+
+func (w *silence) run(ctx context.Context) {
+	ticker := time.NewTicker(w.e.cfg.SilenceTimeout / silenceTicks)
+	defer ticker.Stop()
+	var contact time.Time
+	for {
+		select {
+		case <-ticker.C:
+		case <-ctx.Done():
+			return
+		}
+		now := w.sight()
+		if !now.contact.Equal(contact) || w.raft.State() == raft.Leader || w.trans.blocked.Load() {
+			w.ticks.Store(-1)
+		}
+		contact = now.contact
+		late := int(w.ticks.Add(1)) - silenceTicks - rankTicks*rank(w.e.voters.list(), w.e.cfg.NodeID, now.leader)
+		if late < 0 || late%pollTicks != 0 || w.raft.State() != raft.Follower || !w.poll(ctx) {
+			continue
+		}
+		if again := w.sight(); again.term == now.term && again.contact.Equal(now.contact) && w.elect() {
+			w.e.log.Info().Int32("leader", int32(now.leader)).Int32("epoch", int32(now.term)).
+				Msg("a majority of the voters hears from no active controller; starting an election")
+		}
+	}
+}
+
+// poll reports whether a majority would vote for this node.
+func (w *silence) poll(ctx context.Context) bool {
+	if _, votes := w.membership(w.e.own); !votes {
+		return false
+	}
+	req := &raft.RequestPreVoteRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(w.e.own), Addr: []byte(w.e.own)}}
+	req.LastLogIndex, req.LastLogTerm = w.lastEntry()
+	servers, others := w.servers(), 0
+	grants := make(chan bool, len(servers)) // a late response never blocks
+	for _, peer := range servers {
+		if peer.ID != w.e.own && peer.Suffrage == raft.Voter {
+			others++
+			w.calls.Go(func() {
+				var resp raft.RequestPreVoteResponse
+				grants <- w.trans.RequestPreVote(peer.ID, peer.Address, req, &resp) == nil && resp.Granted
+			})
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, w.e.cfg.SilenceTimeout/3)
+	defer cancel()
+	missing := (others + 1) / 2
+	for ; missing > 0 && others >= missing; others-- {
+		select {
+		case granted := <-grants:
+			if granted {
+				missing--
+			}
+		case <-ctx.Done():
+			return false
+		}
+	}
+	return missing == 0
+}
+
+// grant answers another voter's poll.
+func (w *silence) grant(req *raft.RequestPreVoteRequest) bool {
+	if w.ticks.Load() < silenceTicks-rankTicks || w.raft.State() == raft.Leader || time.Since(w.raft.LastContact()) < w.e.cfg.SilenceTimeout/2 {
+		return false
+	}
+	if index, term := w.lastEntry(); term > req.LastLogTerm || term == req.LastLogTerm && index > req.LastLogIndex {
+		return false
+	}
+	w.ticks.Store(silenceTicks - rankTicks) // a poll of this node would split the vote
+	return true
+}
+
+// lastEntry returns the end of the log or of the snapshot, which the library has only as text.
+func (w *silence) lastEntry() (index, term uint64) {
+	stats := w.raft.Stats()
+	for _, of := range []string{"last_log", "last_snapshot"} {
+		if i, _ := strconv.ParseUint(stats[of+"_index"], 10, 64); i > index {
+			index = i
+			term, _ = strconv.ParseUint(stats[of+"_term"], 10, 64)
+		}
+	}
+	return index, term
+}
