@@ -68,6 +68,6 @@ func (b *Broker) APIs(cfg APIConfig) []server.API {
 	if cfg.MetadataLog != nil {
 		describeCluster = cfg.MetadataLog.Extend(describeCluster)
 	}
-	apis := append([]server.API{api.ApiVersions(env), describeCluster, api.DescribeACLs(env), api.DescribeConfigs(env)}, admin.APIs()...)
+	apis := append([]server.API{b.withPings(api.ApiVersions(env)), describeCluster, api.DescribeACLs(env), api.DescribeConfigs(env)}, admin.APIs()...)
 	return append(append(apis, cfg.Data...), cfg.Groups...)
 }

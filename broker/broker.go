@@ -25,6 +25,7 @@ type Broker struct {
 	applied     *Applied
 	producerIDs *ProducerIDs
 	catchUp     *catchUp
+	monitor     *monitor
 	heart       atomic.Pointer[heart] // nil before the registration
 
 	mu         sync.Mutex // a leaf
@@ -52,6 +53,7 @@ func New(cfg Config, log zerolog.Logger) *Broker {
 	b.applied = newApplied(cfg.Replicas, b.progressed)
 	b.producerIDs = newProducerIDs(cfg.Requests, cfg.NodeID, b.Epoch, b.log)
 	b.catchUp = newCatchUp(cfg.Requests)
+	b.monitor = newMonitor(&b.cfg, b.seen.Image, b.log)
 	return b
 }
 
@@ -117,6 +119,7 @@ func (b *Broker) Run(ctx context.Context) error {
 	defer group.Wait()
 	defer stop(nil)
 	h := newHeart(&b.cfg, b.log, epoch, b.offset, b.offline)
+	h.report = b.report
 	b.heart.Store(h)
 	group.Go(func() { h.run(background) })
 
@@ -170,6 +173,9 @@ func (b *Broker) start(ctx, background context.Context, h *heart, group *sync.Wa
 	}
 	group.Go(func() { b.producerIDs.run(background) })
 	group.Go(func() { b.catchUp.run(background) })
+	if d := b.cfg.Detection; d.Dial != nil || d.PollWrites != nil {
+		group.Go(func() { b.monitor.run(background, h.beatNow) })
+	}
 	if !img.Level().HasDirectories() {
 		group.Go(func() { b.registerDirs(background) })
 	}

@@ -73,6 +73,9 @@ type Config struct {
 	// this node looks alive is one in which nobody takes over. Nil: never.
 	Lost <-chan struct{}
 
+	// Detection is optional.
+	Detection Detection
+
 	// Controller is for registration and heartbeats alone: see controllerclient.
 	Controller Controller
 	// Moved returns a channel that is closed when the controller changes: a heartbeat

@@ -8,6 +8,7 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/liveness"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -30,6 +31,8 @@ type heart struct {
 	offset func() int64
 	// offline returns the log directories that have gone out of service.
 	offline func() []protocol.UUID
+	// report is Broker.report.
+	report func() (report *liveness.Report, wantFence bool)
 
 	wake     chan struct{} // size 1: a wish for a heartbeat at once; more add nothing
 	unfenced chan struct{} // closed at the first answer that says so
@@ -140,7 +143,11 @@ func (h *heart) beat(ctx context.Context) time.Duration {
 	unfence, shutdown := h.wantUnfence, h.wantShutdown
 	h.awaiting = false
 	h.mu.Unlock()
-	req := kmsg.NewPtrBrokerHeartbeatRequest()
+	req, interval := kmsg.NewPtrBrokerHeartbeatRequest(), h.cfg.HeartbeatInterval
+	if report, wantFence := h.report(); report != nil {
+		report.Tag(&req.UnknownTags)
+		unfence, interval = unfence && !wantFence, min(interval, liveness.HeartbeatInterval)
+	}
 	req.Version = req.MaxVersion()
 	req.BrokerID, req.BrokerEpoch = int32(h.cfg.NodeID), int64(h.epoch)
 	req.CurrentMetadataOffset = h.offset()
@@ -180,9 +187,9 @@ func (h *heart) beat(ctx context.Context) time.Duration {
 		if h.offset() > req.CurrentMetadataOffset {
 			return 0 // what the controller waits for has happened meanwhile
 		}
-		return min(eagerPause, h.cfg.HeartbeatInterval)
+		return min(eagerPause, interval)
 	}
-	return h.cfg.HeartbeatInterval
+	return interval
 }
 
 // timeout bounds one heartbeat. A proxy or NAT can drop a connection without a reset,

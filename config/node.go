@@ -144,10 +144,8 @@ type Controller struct {
 	// without a leader are given one that may have lost records, where
 	// unclean.leader.election.enable allows it. Default 5 min.
 	UncleanInterval time.Duration
-	// FastFailureDetection (klamm.fast.failure.detection): a process that is
-	// seen to be gone, because its connections ended and its port refuses, is
-	// replaced or fenced at once. False leaves it to the timeouts, as in Kafka.
-	// Default true.
+	// FastFailureDetection (klamm.fast.failure.detection) replaces a node that has crashed,
+	// is silent or has a hanging disk without waiting for Kafka's timeouts. Default true.
 	FastFailureDetection bool
 	// SlowEventThreshold (controller.performance.always.log.threshold.ms) is the
 	// processing time from which a controller event is logged. Default 2 s.

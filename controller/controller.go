@@ -60,6 +60,9 @@ type Config struct {
 	// Probe dials brokers, to find out who is gone (evidence.go); nil leaves that
 	// to the session timeout.
 	Probe probe.Dial
+	// EarlyFencing acts on the brokers' reports of silent peers and hanging disks
+	// (silence.go), instead of waiting for the session timeout.
+	EarlyFencing bool
 	// InterBroker is the listener on which brokers serve each other, to be probed.
 	InterBroker string
 	// Registration is what this controller registers itself as when it takes
@@ -87,7 +90,7 @@ type Controller struct {
 
 	detector *detector // nil without a Probe
 
-	fencedBy  struct{ evidence, timeout atomic.Int64 }
+	fencedBy  struct{ evidence, silence, timeout atomic.Int64 }
 	elections elections
 
 	wake chan struct{} // size 1: a queue that is not empty needs no second ring
@@ -136,6 +139,9 @@ func (c *Controller) Publish(delta *metadata.Delta, _ *metadata.Image) {
 // FencedByEvidence is how many brokers this controller has fenced because their
 // process was gone.
 func (c *Controller) FencedByEvidence() int64 { return c.fencedBy.evidence.Load() }
+
+// FencedBySilence is how many it has fenced because several nodes found them silent.
+func (c *Controller) FencedBySilence() int64 { return c.fencedBy.silence.Load() }
 
 // FencedByTimeout is how many it has fenced because they were silent for the
 // session's timeout.

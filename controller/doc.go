@@ -23,8 +23,10 @@
 // epoch (invariant 11).
 //
 // A broker is fenced when its session expires or, with Config.Probe, as soon as its process
-// is known to have exited (evidence.go). Voters change one at a time (voters.go, KIP-853):
-// the caller waits for Raft outside the loop, and the record goes through the queue.
+// is known to have exited (evidence.go). With Config.EarlyFencing, a broker that several nodes
+// find silent, or whose disk hangs, leaves the partitions that can do without it (silence.go).
+// Voters change one at a time (voters.go, KIP-853): the caller waits for Raft outside the
+// loop, and the record goes through the queue.
 //
 // Run's goroutine owns the active state, the pending image and the sessions. It starts
 // one goroutine for Propose, and the failure detector starts some to dial. Only the queue

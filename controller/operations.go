@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/controller/decide"
+	"github.com/klamm/klamm/internal/liveness"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
 )
@@ -39,9 +40,13 @@ func (c *Controller) RegisterBroker(req *kmsg.BrokerRegistrationRequest, deadlin
 func (c *Controller) Heartbeat(req *kmsg.BrokerHeartbeatRequest, deadline time.Time) *Pending[*kmsg.BrokerHeartbeatResponse] {
 	id := protocol.NodeID(req.BrokerID)
 	var p *Pending[*kmsg.BrokerHeartbeatResponse]
+	var report *liveness.Report
+	if r, ok := liveness.ReportOf(&req.UnknownTags); ok { // now, because the tags alias the request's frame
+		report = &r
+	}
 	// It weighs nothing: large requests that wait must not make a broker silent.
 	p = newPending(nil, "BrokerHeartbeat", "", deadline, func(o *office, resp **kmsg.BrokerHeartbeatResponse) (decision, error) {
-		return c.heartbeat(o, req, p.op.received, resp)
+		return c.heartbeat(o, req, report, p.op.received, resp)
 	})
 	p.op.heartbeatOf = life{id, protocol.BrokerEpoch(req.BrokerEpoch)}
 	// A heartbeat that is too late for a decision still says that the broker lives.
@@ -54,11 +59,14 @@ func (c *Controller) Heartbeat(req *kmsg.BrokerHeartbeatRequest, deadline time.T
 	return p
 }
 
-func (c *Controller) heartbeat(o *office, req *kmsg.BrokerHeartbeatRequest, received time.Time, resp **kmsg.BrokerHeartbeatResponse) (decision, error) {
+func (c *Controller) heartbeat(o *office, req *kmsg.BrokerHeartbeatRequest, report *liveness.Report, received time.Time, resp **kmsg.BrokerHeartbeatResponse) (decision, error) {
 	id := protocol.NodeID(req.BrokerID)
 	var progress decide.Progress
 	if known, ok := o.sessions.of[id]; ok {
 		progress = known.progress
+	}
+	if report != nil && report.DiskHang > 0 {
+		progress.FenceReason = diskHangs(*report)
 	}
 	records, r, err := decide.Heartbeat(o.pending, req, progress, c.cfg.Env)
 	if err != nil {
@@ -66,6 +74,9 @@ func (c *Controller) heartbeat(o *office, req *kmsg.BrokerHeartbeatRequest, rece
 	}
 	*resp = r
 	session := o.sessions.touch(id, received)
+	if report != nil {
+		o.noteReport(life{id, protocol.BrokerEpoch(req.BrokerEpoch)}, *report, received)
+	}
 	before, _ := o.pending.Broker(id)
 	return decision{records: records, then: func(_, last int64) {
 		after, _ := o.pending.Broker(id)

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/controller/decide"
+	"github.com/klamm/klamm/internal/liveness"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 )
@@ -15,6 +16,8 @@ type sessions struct {
 	timeout time.Duration
 	own     protocol.NodeID
 	of      map[protocol.NodeID]*session
+	// Heartbeats with reports have arrived without a gap from listeningSince to lastReport.
+	listeningSince, lastReport time.Time
 }
 
 type session struct {
@@ -23,6 +26,10 @@ type session struct {
 	restarted bool      // the broker is back after a clean shutdown; see holdsRestart
 	expiring  bool      // an op to fence the broker is queued
 	progress  decide.Progress
+
+	report   liveness.Report // the latest, if any
+	reported time.Time
+	evicted  time.Time // see queueEviction
 }
 
 // noLease is far enough for a timer.

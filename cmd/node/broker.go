@@ -120,6 +120,7 @@ func (h *brokerHalf) build(below *stage, meta *metadata, moved func() <-chan str
 		SessionTimeout:      cfg.Controller.SessionTimeout,
 		RegistrationTimeout: cfg.Broker.RegistrationTimeout,
 		ControlledShutdown:  cfg.Broker.ControlledShutdown,
+		Detection:           h.detection(),
 		Controller:          h.heartbeats,
 		Moved:               moved,
 		Ended:               h.heartbeats.Ended,

@@ -163,6 +163,7 @@ func (n *node) openRaft(meta *metadata, voters *voterSet, snapshots raftlog.Snap
 		Logger: n.asked,
 
 		FastFailureDetection: n.cfg.Controller.FastFailureDetection,
+		SilenceTimeout:       n.quorumSilenceTimeout(),
 	})
 }
 
@@ -189,6 +190,7 @@ func (n *node) controllerConfig(voters *voterSet) controller.Config {
 		UncleanInterval:    n.cfg.Controller.UncleanInterval,
 		SlowEventThreshold: max(n.cfg.Controller.SlowEventThreshold, time.Nanosecond),
 		Probe:              prober,
+		EarlyFencing:       n.fencesEarly(),
 		InterBroker:        n.cfg.Listeners.InterBroker,
 	}
 }

@@ -40,8 +40,9 @@ func (g *gauges) registerQuorum(m *telemetry.Metrics) {
 	const elections, fenced = "klamm_quorum_elections_by_evidence_total", "klamm_controller_fenced_brokers_total"
 	m.Counter(elections, "Elections that this node started because the leader's process was gone.",
 		of(func(q *quorum) float64 { return float64(q.engine.ElectionsByEvidence()) }))
-	const help = "Brokers fenced by this controller, by cause: process exit (evidence) or session timeout."
+	const help = "Brokers fenced by this controller, by cause: process exit (evidence), silence towards several nodes, or session timeout."
 	m.Counter(fenced, help, of(func(q *quorum) float64 { return float64(q.controller.FencedByEvidence()) }), "by", "evidence")
+	m.Counter(fenced, help, of(func(q *quorum) float64 { return float64(q.controller.FencedBySilence()) }), "by", "silence")
 	m.Counter(fenced, help, of(func(q *quorum) float64 { return float64(q.controller.FencedByTimeout()) }), "by", "timeout")
 
 	m.Counter("kafka_controller_controllerstats_electionfromeligibleleaderreplicas_total",

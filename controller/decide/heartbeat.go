@@ -1,6 +1,7 @@
 package decide
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -21,6 +22,8 @@ type Progress struct {
 	ShutDown int64
 	// Leaving is what it has still to hand over; nil: it is looked for anew.
 	Leaving *Leaving
+	// FenceReason is the recorded cause if the broker asks to be fenced. It may be empty.
+	FenceReason string
 }
 
 // Heartbeat decides what a heartbeat changes. Directories that have gone out of
@@ -72,7 +75,7 @@ func Heartbeat(img *metadata.Image, req *kmsg.BrokerHeartbeatRequest, progress P
 
 	case req.WantFence:
 		var more bool // for the next heartbeat
-		records, more = Fence(img, id, "asked to be fenced", env, progress.Leaving)
+		records, more = Fence(img, id, cmp.Or(progress.FenceReason, "asked to be fenced"), env, progress.Leaving)
 		resp.IsFenced, resp.ShouldShutdown = !more, req.WantShutdown && !more
 
 	case req.WantShutdown:

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 )
@@ -72,10 +73,31 @@ func (n *Node) Fill(leave int64) (free func()) {
 // node. Trace returns those syncs so far.
 func (w *World) BreakSyncs(n *Node, fault string, paths ...string) (trace func() string) {
 	w.T.Helper()
+	trace, _ = w.inject(n, "fsync,fdatasync", fault, paths)
+	w.Await("a sync to be hit by "+fault, func() bool { return strings.Contains(trace(), "sync(") })
+	return trace
+}
+
+// HangWrites blocks every write of a running node to some files, until release.
+func (w *World) HangWrites(n *Node, paths ...string) (release func()) {
+	w.T.Helper()
+	_, release = w.inject(n, "pwrite64", "delay_enter=600s", paths)
+	w.Await("strace to attach", func() bool {
+		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", n.cmd.Process.Pid))
+		return !slices.ContainsFunc(threads, func(path string) bool {
+			status, _ := os.ReadFile(path) // the thread may have ended
+			return strings.Contains(string(status), "TracerPid:\t0\n")
+		})
+	})
+	return release
+}
+
+func (w *World) inject(n *Node, calls, fault string, paths []string) (trace func() string, stop func()) {
+	w.T.Helper()
 	out := filepath.Join(w.T.TempDir(), "trace")
 	args := []string{
 		"-f", "-y", "-qq", "-o", out, "-p", fmt.Sprint(n.cmd.Process.Pid),
-		"-e", "signal=none", "-e", "trace=fsync,fdatasync", "-e", "inject=fsync,fdatasync:" + fault,
+		"-e", "signal=none", "-e", "trace=" + calls, "-e", "inject=" + calls + ":" + fault,
 	}
 	for _, path := range paths {
 		args = append(args, "-P", path)
@@ -83,16 +105,15 @@ func (w *World) BreakSyncs(n *Node, fault string, paths ...string) (trace func()
 	cmd := exec.Command(Need(w.T, "strace", "apt-get install strace"), args...)
 	cmd.Stderr = os.Stderr
 	n.must(cmd.Start())
-	w.T.Cleanup(func() {
+	stop = func() {
 		_ = cmd.Process.Kill() // it ends with the node
 		_ = cmd.Wait()
-	})
-	trace = func() string {
+	}
+	w.T.Cleanup(stop)
+	return func() string {
 		text, _ := os.ReadFile(out) // missing until strace has started
 		return string(text)
-	}
-	w.Await("a sync to be hit by "+fault, func() bool { return strings.Contains(trace(), "sync(") })
-	return trace
+	}, stop
 }
 
 // Exited reports whether the node's main thread has ended. Another one can still hang in a

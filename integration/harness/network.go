@@ -228,6 +228,14 @@ func (n *Network) Reject(port int, to int32) {
 	}
 }
 
+// Lose drops a percentage of the packets that each node receives, at random.
+func (n *Network) Lose(percent int) {
+	n.t.Helper()
+	for id := range n.hosts {
+		n.rule(id, fmt.Sprintf("iifname eth0 numgen random mod 100 < %d drop", percent))
+	}
+}
+
 // Heal lets everything through again.
 func (n *Network) Heal() {
 	n.t.Helper()

@@ -1,0 +1,161 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"github.com/klamm/klamm/internal/liveness"
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/protocol"
+)
+
+// Detection configures what a broker reports of silent peers and of its own disks. The zero
+// value reports nothing.
+type Detection struct {
+	// Dial, if set, connects to the brokers that this one pings. The broker then also
+	// agrees to lose its partitions before its own session has expired.
+	Dial func(context.Context, protocol.NodeID) (PeerConn, error)
+	// PollWrites, if set, returns for how many of its calls the oldest write has been pending.
+	PollWrites func() int
+	// DiskHangs, if set, is called every few seconds while a write hangs. It must not block.
+	DiskHangs func()
+}
+
+// The monitor counts its own ticks instead of reading a clock. A broker that is paused or
+// starved misses ticks, and so does not blame others for its own slowness (as in Lifeguard).
+const (
+	pingInterval = 250 * time.Millisecond
+	// silentTicks lets a peer pause for a second and then lose a packet twice.
+	silentTicks = 7
+	// pingTimeout replaces a connection that a proxy or NAT has dropped without a reset.
+	pingTimeout = 3 * time.Second
+	// maxPingBackoff applies to a peer that has never responded.
+	maxPingBackoff = 10 * time.Second
+	// diskHangTimeout is well above what an append takes on a saturated disk.
+	diskHangTimeout = 5 * time.Second
+)
+
+// monitor pings some peers and polls the pending writes.
+type monitor struct {
+	cfg    *Config
+	log    zerolog.Logger
+	image  func() *metadata.Image
+	latest atomic.Pointer[liveness.Report]
+
+	// Of run's goroutine.
+	peers   map[liveness.Peer]*pinger
+	pingers sync.WaitGroup
+}
+
+func newMonitor(cfg *Config, image func() *metadata.Image, log zerolog.Logger) *monitor {
+	m := &monitor{cfg: cfg, log: log, image: image, peers: map[liveness.Peer]*pinger{}}
+	m.latest.Store(new(liveness.Report))
+	return m
+}
+
+// run calls heartbeat at each tick at which there is something to report.
+func (m *monitor) run(ctx context.Context, heartbeat func()) {
+	defer m.pingers.Wait()
+	ticker := time.NewTicker(pingInterval)
+	defer ticker.Stop()
+	var offset int64 = -1
+	for {
+		select {
+		case <-ticker.C:
+		case <-ctx.Done():
+			return
+		}
+		if img := m.image(); m.cfg.Detection.Dial != nil && img.Offset() != offset {
+			offset = img.Offset()
+			m.follow(ctx, pingedPeers(img, m.cfg.NodeID))
+		}
+		report := &liveness.Report{DiskHang: m.pollDisk(), Silent: m.pollPeers()}
+		if m.latest.Store(report); report.DiskHang > 0 || len(report.Silent) > 0 {
+			heartbeat()
+		}
+	}
+}
+
+// pingedPeers returns the next unfenced brokers on a ring. The ring is in hash order, because
+// brokers with adjacent IDs often fail together.
+func pingedPeers(img *metadata.Image, own protocol.NodeID) []liveness.Peer {
+	var peers []liveness.Peer
+	for b := range img.Brokers() {
+		if b.ID != own && !b.Fenced {
+			peers = append(peers, liveness.Peer{ID: b.ID, Epoch: b.Epoch})
+		}
+	}
+	distance := func(p liveness.Peer) uint32 { return uint32(p.ID-own) * 2654435761 } // Knuth's hash
+	slices.SortFunc(peers, func(a, b liveness.Peer) int { return cmp.Compare(distance(a), distance(b)) })
+	return peers[:min(len(peers), liveness.MaxPeers)]
+}
+
+// follow pings exactly these peers from now on.
+func (m *monitor) follow(ctx context.Context, peers []liveness.Peer) {
+	for peer, p := range m.peers {
+		if !slices.Contains(peers, peer) {
+			p.stop()
+			delete(m.peers, peer)
+		}
+	}
+	for _, peer := range peers {
+		if m.peers[peer] == nil {
+			ctx, stop := context.WithCancel(ctx)
+			p := &pinger{id: peer.ID, dial: m.cfg.Detection.Dial, stop: stop, due: make(chan struct{}, 1)}
+			m.peers[peer] = p
+			m.pingers.Go(func() { p.run(ctx) })
+		}
+	}
+}
+
+// pollPeers starts a round of pings, and returns the peers that have missed too many.
+func (m *monitor) pollPeers() (silent []liveness.Peer) {
+	for peer, p := range m.peers {
+		missed := p.tick()
+		if missed >= silentTicks {
+			silent = append(silent, peer)
+		}
+		if missed == silentTicks {
+			m.log.Warn().Int32("peer", int32(peer.ID)).Msg("a broker has stopped responding; reporting it to the controller")
+		}
+	}
+	return silent
+}
+
+// pollDisk returns for how long a write has been pending, if that counts as a hang.
+func (m *monitor) pollDisk() time.Duration {
+	d := &m.cfg.Detection
+	if d.PollWrites == nil {
+		return 0
+	}
+	pending, limit := time.Duration(d.PollWrites())*pingInterval, m.cfg.SessionTimeout
+	if d.Dial != nil {
+		limit = min(limit, diskHangTimeout)
+	}
+	if pending < limit {
+		return 0
+	}
+	if (pending-limit)%diskHangTimeout < pingInterval {
+		m.log.Error().Dur("waited", pending).Msg("a write to a log directory hangs; handing over the partitions. Check the disks")
+		if d.DiskHangs != nil {
+			d.DiskHangs()
+		}
+	}
+	return pending
+}
+
+// report returns what the next heartbeat says, or nil. A broker asks to be fenced once its
+// disk has hung for a whole session timeout, unless there is no other broker.
+func (b *Broker) report() (report *liveness.Report, wantFence bool) {
+	report = b.monitor.latest.Load()
+	if !b.hasPeers() || b.cfg.Detection.Dial == nil && report.DiskHang == 0 {
+		return nil, false
+	}
+	return report, report.DiskHang >= b.cfg.SessionTimeout
+}

@@ -1,0 +1,136 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/rs/zerolog"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/internal/liveness"
+	"github.com/klamm/klamm/internal/wait"
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/metadata/record"
+	"github.com/klamm/klamm/protocol"
+)
+
+func imageOfBrokers(t *testing.T, count protocol.NodeID) *metadata.Image {
+	delta := metadata.NewDelta(metadata.Empty())
+	for id := range count {
+		if err := delta.Replay(&record.RegisterBroker{BrokerID: id, BrokerEpoch: 7}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return delta.Apply(10, 1, 0)
+}
+
+// fakePeer responds to pings, except before frozenUntil.
+type fakePeer struct {
+	kafka, unreachable bool
+	frozenUntil        atomic.Int64
+}
+
+func (p *fakePeer) Request(ctx context.Context, _ kmsg.Request) (kmsg.Response, error) {
+	if p.unreachable {
+		return nil, errors.New("connection reset")
+	}
+	if d := time.Until(time.Unix(0, p.frozenUntil.Load())); d > 0 && !wait.Sleep(ctx, d) {
+		return nil, ctx.Err()
+	}
+	resp := kmsg.NewPtrApiVersionsResponse()
+	if !p.kafka {
+		liveness.MarkPing(&resp.UnknownTags)
+	}
+	return resp, nil
+}
+
+func (*fakePeer) Version(kmsg.Request) (int16, error) { return 0, nil }
+func (*fakePeer) Close() error                        { return nil }
+
+func (p *fakePeer) dial(context.Context, protocol.NodeID) (PeerConn, error) { return p, nil }
+
+func TestOnlyAPeerThatHasAgreedIsReportedSilent(t *testing.T) {
+	for name, tt := range map[string]struct {
+		peer         *fakePeer
+		frozen, want time.Duration
+	}{
+		"a frozen peer":        {new(fakePeer), 10 * time.Second, 2 * time.Second},
+		"a short pause":        {new(fakePeer), 1900 * time.Millisecond, 0},
+		"a Kafka broker":       {&fakePeer{kafka: true}, 10 * time.Second, 0},
+		"a peer never reached": {&fakePeer{unreachable: true}, 10 * time.Second, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				img := imageOfBrokers(t, 2)
+				m := newMonitor(&Config{Detection: Detection{Dial: tt.peer.dial}}, func() *metadata.Image { return img }, zerolog.Nop())
+				ctx, stop := context.WithCancel(t.Context())
+				var running sync.WaitGroup
+				var reported time.Duration
+				frozen := time.Now().Add(time.Second)
+				running.Go(func() {
+					m.run(ctx, func() {
+						if reported == 0 {
+							reported = time.Since(frozen)
+						}
+					})
+				})
+				time.Sleep(time.Second)
+				synctest.Wait()
+				tt.peer.frozenUntil.Store(frozen.Add(tt.frozen).UnixNano())
+				time.Sleep(11 * time.Second)
+				stop()
+				running.Wait()
+				if latest := m.latest.Load(); reported != tt.want || len(latest.Silent) > 0 {
+					t.Errorf("reported after %v, want %v; the last report is %+v", reported, tt.want, latest)
+				}
+			})
+		})
+	}
+}
+
+func TestEveryBrokerOfALargeClusterIsPingedEqually(t *testing.T) {
+	const brokers = 100
+	img, pingers := imageOfBrokers(t, brokers), map[protocol.NodeID]int{}
+	for id := range protocol.NodeID(brokers) {
+		for _, peer := range pingedPeers(img, id) {
+			pingers[peer.ID]++
+		}
+	}
+	for id := range protocol.NodeID(brokers) {
+		if pingers[id] != liveness.MaxPeers {
+			t.Errorf("broker %d has %d pingers", id, pingers[id])
+		}
+	}
+}
+
+func TestHangingDiskIsReportedAndThenFenced(t *testing.T) {
+	for _, tt := range []struct {
+		early              bool
+		brokers            protocol.NodeID
+		pending            time.Duration
+		reports, wantFence bool
+	}{
+		{true, 2, 4750 * time.Millisecond, false, false},
+		{true, 2, 5 * time.Second, true, false},
+		{true, 2, 9 * time.Second, true, true},
+		{true, 1, time.Minute, false, false},
+		{false, 2, 8 * time.Second, false, false},
+		{false, 2, 9 * time.Second, true, true},
+	} {
+		cfg := Config{Detection: Detection{PollWrites: func() int { return int(tt.pending / pingInterval) }}}
+		if tt.early {
+			cfg.Detection.Dial = new(fakePeer).dial
+		}
+		b := New(cfg, zerolog.Nop())
+		b.applied.image.Store(imageOfBrokers(t, tt.brokers))
+		b.monitor.latest.Store(&liveness.Report{DiskHang: b.monitor.pollDisk()})
+		if report, wantFence := b.report(); (report != nil && report.DiskHang > 0) != tt.reports || wantFence != tt.wantFence {
+			t.Errorf("%+v: got %+v and %v", tt, report, wantFence)
+		}
+	}
+}

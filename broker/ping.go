@@ -1,0 +1,105 @@
+package broker
+
+import (
+	"context"
+	"sync/atomic"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/internal/liveness"
+	"github.com/klamm/klamm/internal/wait"
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/server"
+)
+
+// pinger pings one incarnation of a peer.
+type pinger struct {
+	id   protocol.NodeID
+	dial func(context.Context, protocol.NodeID) (PeerConn, error)
+	stop context.CancelFunc
+	due  chan struct{} // size 1: a ping that is late stands for those after it
+
+	// reached is set by the first response. Silence means nothing before it, because the
+	// peer may advertise an address that only others can reach.
+	reached atomic.Bool
+	ticks   atomic.Int32 // since the last response
+}
+
+// tick requests a ping, and returns for how many ticks the oldest one has had no response.
+func (p *pinger) tick() int32 {
+	missed := int32(0)
+	if p.reached.Load() {
+		missed = p.ticks.Add(1) - 1
+	}
+	select {
+	case p.due <- struct{}{}:
+	default:
+	}
+	return missed
+}
+
+// run returns when ctx ends, or if the peer does not agree to early fencing.
+func (p *pinger) run(ctx context.Context) {
+	for backoff := pingInterval; p.pingOnNewConnection(ctx); backoff = min(2*backoff, maxPingBackoff) {
+		if !p.reached.Load() {
+			wait.Sleep(ctx, backoff)
+		}
+	}
+	p.reached.Store(false)
+}
+
+// pingOnNewConnection pings until the connection fails, and reports whether to try again.
+func (p *pinger) pingOnNewConnection(ctx context.Context) bool {
+	var conn PeerConn
+	for {
+		select {
+		case <-p.due:
+		case <-ctx.Done():
+			return false
+		}
+		if conn == nil {
+			attempt, cancel := context.WithTimeout(ctx, pingTimeout)
+			var err error
+			conn, err = p.dial(attempt, p.id)
+			if cancel(); err != nil {
+				return true
+			}
+			defer conn.Close()
+		}
+		agreed, err := ping(ctx, conn)
+		if !agreed {
+			return err != nil
+		}
+		p.ticks.Store(0)
+		p.reached.Store(true)
+	}
+}
+
+func ping(ctx context.Context, conn PeerConn) (agreed bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
+	defer cancel()
+	req := kmsg.NewPtrApiVersionsRequest()
+	req.ClientSoftwareName, req.ClientSoftwareVersion = "klamm", "1"
+	liveness.MarkPing(&req.UnknownTags)
+	resp, err := conn.Request(ctx, req)
+	if err != nil {
+		return false, err
+	}
+	versions, ok := resp.(*kmsg.ApiVersionsResponse)
+	return ok && liveness.IsPing(&versions.UnknownTags), nil
+}
+
+// withPings makes ApiVersions respond to pings, if this broker agrees to early fencing.
+func (b *Broker) withPings(versions server.API) server.API {
+	if handle := versions.Handle; b.cfg.Detection.Dial != nil {
+		versions.Handle = func(ctx context.Context, req *server.Request) server.Answer {
+			if !liveness.IsPing(&req.Body.(*kmsg.ApiVersionsRequest).UnknownTags) {
+				return handle(ctx, req)
+			}
+			resp := kmsg.NewPtrApiVersionsResponse()
+			liveness.MarkPing(&resp.UnknownTags)
+			return server.Answer{Response: resp}
+		}
+	}
+	return versions
+}

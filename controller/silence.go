@@ -1,0 +1,111 @@
+package controller
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/klamm/klamm/controller/decide"
+	"github.com/klamm/klamm/internal/liveness"
+	"github.com/klamm/klamm/protocol"
+)
+
+// A frozen or unreachable broker closes no connection. It is evicted from its partitions
+// before its session expires if it has missed heartbeats here and other brokers report that
+// it ignores their pings. A broker can also report that its own disk hangs.
+const (
+	// missedHeartbeats is the silence that the controller must have seen itself.
+	missedHeartbeats = 2 * liveness.HeartbeatInterval
+	// reportLifetime is how long a report counts. Longer without any heartbeat also means
+	// that the controller itself was paused or cut off.
+	reportLifetime = 3 * liveness.HeartbeatInterval / 2
+	// evictionInterval separates the evictions of a broker that stays unfenced. Its
+	// partitions' ISRs may have grown meanwhile.
+	evictionInterval = time.Second
+)
+
+// noteReport records the report of a heartbeat, and queues the evictions that it justifies.
+func (o *office) noteReport(from life, report liveness.Report, received time.Time) {
+	s := o.sessions
+	if received.Sub(s.lastReport) > reportLifetime {
+		s.listeningSince = received
+	}
+	s.lastReport = received
+	sender := s.of[from.broker]
+	sender.report, sender.reported = report, received
+	if report.DiskHang > 0 {
+		o.queueEviction(from, false, func() (string, bool) { return diskHangs(sender.report), sender.report.DiskHang > 0 })
+	}
+	for _, peer := range report.Silent {
+		of := life{peer.ID, peer.Epoch}
+		o.queueEviction(of, true, func() (string, bool) { return o.silence(of, time.Now()) })
+	}
+}
+
+func diskHangs(r liveness.Report) string {
+	return fmt.Sprintf("a write to its disk has hung for %v", r.DiskHang.Round(time.Second))
+}
+
+// silence reports whether enough nodes agree that a broker is silent, and describes the evidence.
+func (o *office) silence(of life, now time.Time) (string, bool) {
+	s := o.sessions
+	heard := s.of[of.broker].heard
+	if now.Sub(heard) < missedHeartbeats || now.Sub(s.listeningSince) < missedHeartbeats || !o.c.heardInQueue(of).IsZero() {
+		return "", false
+	}
+	var witnesses []protocol.NodeID
+	reporting := 0
+	for b := range o.pending.Brokers() {
+		other := s.of[b.ID]
+		if other == nil || b.Fenced || b.ID == of.broker || now.Sub(other.reported) > reportLifetime {
+			continue
+		}
+		if reporting++; slices.Contains(other.report.Silent, liveness.Peer{ID: of.broker, Epoch: of.epoch}) {
+			witnesses = append(witnesses, b.ID)
+		}
+	}
+	// Two brokers must agree. If there is only one, it must not be on the controller's node.
+	if len(witnesses) < 2 && (reporting != 1 || len(witnesses) != 1 || witnesses[0] == s.own) {
+		return "", false
+	}
+	slices.Sort(witnesses)
+	return fmt.Sprintf("silent: no heartbeat at controller %d for %v, and no response to the pings of brokers %v",
+		s.own, now.Sub(heard).Round(100*time.Millisecond), witnesses), true
+}
+
+// queueEviction queues the eviction of a broker if there is evidence. The evidence must
+// still hold at each of its decisions.
+func (o *office) queueEviction(of life, fence bool, evidence func() (why string, ok bool)) {
+	session := o.sessions.of[of.broker]
+	holds := func() (string, bool) {
+		if b, ok := o.pending.Broker(of.broker); !ok || b.Epoch != of.epoch || b.Fenced {
+			return "", false
+		}
+		return evidence()
+	}
+	if session == nil || !o.c.cfg.EarlyFencing || time.Since(session.evicted) < evictionInterval {
+		return
+	}
+	if _, ok := holds(); !ok {
+		return
+	}
+	session.evicted = time.Now()
+	evict := o.ownOp("Evict", nil)
+	evict.decide = func(*office) (decision, error) {
+		why, ok := holds()
+		if !ok {
+			return decision{}, nil
+		}
+		e := decide.Evict(o.pending, of.broker, why, fence, o.c.cfg.Env)
+		fenced := fence && !e.More && e.Kept == 0
+		if session.evicted = time.Now(); fenced {
+			o.c.fencedBy.silence.Add(1)
+		}
+		if len(e.Records) > 0 {
+			o.c.logger.Warn().Int32("broker", int32(of.broker)).Str("evidence", why).Int("kept", e.Kept).Bool("fenced", fenced).
+				Bool("more", e.More).Msg("evicted a broker from its partitions before its session expired")
+		}
+		return decision{records: e.Records, more: e.More}, nil
+	}
+	o.c.submit(evict)
+}

@@ -1,0 +1,176 @@
+//go:build integration
+
+package failover
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/integration/harness"
+)
+
+func TestMain(m *testing.M) { harness.WithNetwork(m) }
+
+const minISR = "min.insync.replicas=2"
+
+// world is a cluster with a topic t that a victim leads.
+type world struct {
+	*harness.World
+	victim *harness.Node
+	id     int32
+	others []int32
+}
+
+func start(t *testing.T) *harness.Cluster {
+	c, _ := harness.StartHosts(t, 3, minISR)
+	return c
+}
+
+// prepare picks the node of the active controller as the victim, or another one.
+func prepare(t *testing.T, c *harness.Cluster, controller bool) *world {
+	w := &world{World: harness.NewWorld(t, c, kgo.MetadataMinAge(100*time.Millisecond))}
+	w.Patience = time.Minute
+	if w.id = w.Controller(); !controller {
+		w.id = w.id%3 + 1
+	}
+	w.victim, w.others = w.Node(w.id), w.Others(w.id)[:2]
+	w.CreateOn("t", append([]int32{w.id}, w.others...))
+	w.AwaitISR("t", 1, 2, 3)
+	w.Produce("t", "before")
+	time.Sleep(2 * time.Second) // for the first pings
+	return w
+}
+
+func (w *world) partition(topic string) kmsg.MetadataResponseTopicPartition {
+	return harness.AskAt[*kmsg.MetadataResponse](w.World, w.others[0], harness.MetadataRequest(topic)).Topics[0].Partitions[0]
+}
+
+// awaitReplaced waits until the victim has left a topic's ISR, and checks the recorded cause.
+func (w *world) awaitReplaced(topic string, since time.Time, cause string) {
+	w.T.Helper()
+	w.Await("another leader", func() bool {
+		p := w.partition(topic)
+		return p.Leader != w.id && !slices.Contains(p.ISR, w.id)
+	})
+	took := time.Since(since)
+	explained := harness.MustRun(w.T, "metadata", "explain", w.Node(w.others[0]).Data(), topic+"/0")
+	if want := fmt.Sprintf("broker %d: %s", w.id, cause); !strings.Contains(explained, want) {
+		w.T.Fatalf("no %q in\n%s", want, explained)
+	}
+	w.T.Logf("%s was moved after %v:\n%s", topic, took.Round(time.Millisecond), explained)
+}
+
+// mustRecover checks that the victim is back in the ISR, and that no record is lost.
+func (w *world) mustRecover(more ...string) {
+	w.T.Helper()
+	w.AwaitISR("t", 1, 2, 3)
+	w.Produce("t", "after")
+	w.MustHave("t", append([]string{"after", "before"}, more...))
+	w.SameLogs("t")
+}
+
+// eachVictim runs a test with and without the active controller on the victim.
+func eachVictim(t *testing.T, test func(t *testing.T, controller bool)) {
+	t.Run("broker", func(t *testing.T) {
+		harness.Soak(t)
+		test(t, false)
+	})
+	t.Run("active controller", func(t *testing.T) { test(t, true) })
+}
+
+func TestFrozenHostIsReplaced(t *testing.T) {
+	eachVictim(t, func(t *testing.T, controller bool) {
+		w := prepare(t, start(t), controller)
+		w.victim.Signal(syscall.SIGSTOP)
+		w.awaitReplaced("t", time.Now(), "silent: no heartbeat")
+		w.victim.Signal(syscall.SIGCONT)
+		w.mustRecover()
+	})
+}
+
+func TestIsolatedHostIsReplaced(t *testing.T) {
+	harness.Soak(t)
+	eachVictim(t, func(t *testing.T, controller bool) {
+		c, network := harness.StartHosts(t, 3, minISR)
+		w := prepare(t, c, controller)
+		began := time.Now()
+		network.Isolate(w.id)
+		w.awaitReplaced("t", began, "silent: no heartbeat")
+		network.Heal()
+		w.mustRecover()
+	})
+}
+
+func TestDeadHostBehindAProxyIsReplaced(t *testing.T) {
+	harness.Soak(t)
+	eachVictim(t, func(t *testing.T, controller bool) {
+		c, _ := harness.Containers{Voters: 3, Settings: []string{minISR}}.Format(t)
+		c.Restart()
+		w := prepare(t, c, controller)
+		w.victim.Kill()
+		w.awaitReplaced("t", time.Now(), "silent: no heartbeat")
+		w.victim.Restart()
+		w.mustRecover()
+	})
+}
+
+func TestFrozenBrokerOfASplitClusterIsReplaced(t *testing.T) {
+	harness.Soak(t)
+	c, _ := harness.Hosts{Brokers: 3, Controllers: 3, Settings: []string{minISR}}.Start(t)
+	w := prepare(t, c, false)
+	controller := w.Node(w.Controller())
+	w.victim.Signal(syscall.SIGSTOP)
+	controller.Signal(syscall.SIGSTOP) // as if they shared a host
+	w.awaitReplaced("t", time.Now(), "silent: no heartbeat")
+	w.victim.Signal(syscall.SIGCONT)
+	controller.Signal(syscall.SIGCONT)
+	w.mustRecover()
+}
+
+func TestPartitionThatNeedsTheBrokerWaitsForItsSession(t *testing.T) {
+	harness.Soak(t)
+	w := prepare(t, start(t), false)
+	w.CreateOn("pair", []int32{w.id, w.others[0]})
+	w.victim.Signal(syscall.SIGSTOP)
+	began := time.Now()
+	w.awaitReplaced("t", began, "silent: no heartbeat")
+	w.awaitReplaced("pair", began, "session expired")
+	w.victim.Signal(syscall.SIGCONT)
+	w.mustRecover()
+}
+
+func TestSessionTimeoutThatABrokerSetsIsRespected(t *testing.T) {
+	harness.Soak(t)
+	c := start(t)
+	id := harness.NewWorld(t, c).Controller()%3 + 1
+	c.Node(id).Stop()
+	c.Node(id).Configure("broker.session.timeout.ms=9000")
+	c.Node(id).Restart()
+	w := prepare(t, c, false)
+	w.victim.Signal(syscall.SIGSTOP)
+	w.awaitReplaced("t", time.Now(), "session expired")
+	w.victim.Signal(syscall.SIGCONT)
+	w.mustRecover()
+}
+
+func TestLeaderWithAHangingDiskHandsOver(t *testing.T) {
+	eachVictim(t, func(t *testing.T, controller bool) {
+		w := prepare(t, start(t), controller)
+		release := w.HangWrites(w.victim, w.victim.Segments("t", 0)...)
+		began := time.Now()
+		w.Client.Produce(w.Within(), &kgo.Record{Topic: "t", Value: []byte("during")}, nil)
+		w.awaitReplaced("t", began, "a write to its disk has hung")
+		w.Await("the broker to be fenced", func() bool {
+			return len(harness.AskAt[*kmsg.MetadataResponse](w.World, w.others[0], harness.MetadataRequest("t")).Brokers) == 2
+		})
+		release()
+		w.mustRecover("during")
+	})
+}

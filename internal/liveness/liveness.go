@@ -1,0 +1,86 @@
+// Package liveness has the tagged fields with which klamm nodes detect a silent broker
+// before its session expires. Kafka and older releases skip them, and so keep their timeouts.
+//
+// Brokers ping each other with ApiVersions requests that have the tag. A broker that may be
+// fenced early returns the tag. Each broker's heartbeats carry a Report of the peers that
+// have stopped responding, and the active controller compares the reports.
+package liveness
+
+import (
+	"encoding/binary"
+	"math"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/protocol"
+)
+
+const (
+	// tag is far above Kafka's own, which count from 0 (KIP-482).
+	tag = 10_000
+
+	// HeartbeatInterval is the longest pause between two heartbeats with a Report.
+	HeartbeatInterval = 500 * time.Millisecond
+	// MaxPeers is the number of brokers that each broker pings.
+	MaxPeers = 5
+)
+
+// MarkPing marks an ApiVersions request or response as a ping.
+func MarkPing(tags *kmsg.Tags) { tags.Set(tag, []byte{}) }
+
+// IsPing reports whether an ApiVersions request or response is a ping.
+func IsPing(tags *kmsg.Tags) bool {
+	_, ok := field(tags)
+	return ok
+}
+
+func field(tags *kmsg.Tags) (value []byte, ok bool) {
+	tags.Each(func(key uint32, b []byte) {
+		if key == tag {
+			value, ok = b, true
+		}
+	})
+	return value, ok
+}
+
+// Peer is one incarnation of a broker.
+type Peer struct {
+	ID    protocol.NodeID
+	Epoch protocol.BrokerEpoch
+}
+
+// Report is what a broker knows of failures. It is encoded big-endian:
+//
+//	uint32    DiskHang in milliseconds
+//	per peer  int32 ID, int64 epoch
+type Report struct {
+	// DiskHang is how long one of the sender's writes has hung, or 0.
+	DiskHang time.Duration
+	// Silent are at most MaxPeers brokers that no longer respond to the sender's pings.
+	Silent []Peer
+}
+
+const hangBytes, peerBytes = 4, 12
+
+// Tag adds the report to a BrokerHeartbeat request.
+func (r Report) Tag(tags *kmsg.Tags) {
+	b := binary.BigEndian.AppendUint32(nil, uint32(min(r.DiskHang.Milliseconds(), math.MaxUint32)))
+	for _, p := range r.Silent {
+		b = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint32(b, uint32(p.ID)), uint64(p.Epoch))
+	}
+	tags.Set(tag, b)
+}
+
+// ReportOf returns the report of a BrokerHeartbeat request, if it has a valid one.
+func ReportOf(tags *kmsg.Tags) (Report, bool) {
+	b, _ := field(tags)
+	if len(b)%peerBytes != hangBytes || len(b) > hangBytes+MaxPeers*peerBytes {
+		return Report{}, false
+	}
+	r := Report{DiskHang: time.Duration(binary.BigEndian.Uint32(b)) * time.Millisecond}
+	for b = b[hangBytes:]; len(b) > 0; b = b[peerBytes:] {
+		r.Silent = append(r.Silent, Peer{protocol.NodeID(binary.BigEndian.Uint32(b)), protocol.BrokerEpoch(binary.BigEndian.Uint64(b[4:]))})
+	}
+	return r, true
+}

@@ -1,0 +1,37 @@
+package liveness
+
+import (
+	"bytes"
+	"reflect"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+const encoded = "\x00\x00\x13\x88" + "\x00\x00\x00\x02\x00\x00\x00\x00\x00\x00\x01\x00"
+
+func TestReportEncodingIsStable(t *testing.T) {
+	var tags kmsg.Tags
+	if _, ok := ReportOf(&tags); ok {
+		t.Error("a heartbeat without the tag has a report")
+	}
+	tags.Set(tag, []byte(encoded))
+	if got, _ := ReportOf(&tags); !reflect.DeepEqual(got, Report{DiskHang: 5 * time.Second, Silent: []Peer{{ID: 2, Epoch: 256}}}) {
+		t.Errorf("got %+v", got)
+	}
+}
+
+func FuzzReportOf(f *testing.F) {
+	f.Add([]byte(encoded))
+	f.Add([]byte(encoded[:9]))
+	f.Fuzz(func(t *testing.T, value []byte) {
+		var in, out kmsg.Tags
+		in.Set(tag, value)
+		report, ok := ReportOf(&in)
+		report.Tag(&out)
+		if again, _ := field(&out); ok && !bytes.Equal(again, value) || len(report.Silent) > MaxPeers {
+			t.Errorf("%x was read as %+v and written as %x", value, report, again)
+		}
+	})
+}
