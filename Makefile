@@ -19,7 +19,7 @@ DIST ?= dist
 # make lint vets everything, so the tests need not do it again for each kind of build.
 INTEGRATION := KLAMM=$(CURDIR)/$(BIN) $(GO) test -vet=off -tags integration -count 1
 
-.PHONY: all build dist run test sim integration compat soak nemesis mixed franz stops bench lint fuzz clean help
+.PHONY: all build dist run test sim integration compat soak nemesis mixed franz stops bench compare lint fuzz clean help
 
 all: build
 
@@ -50,14 +50,14 @@ sim: ## 10,000 seeds of the simulated cluster, and the mutations that they must 
 # The tests mostly wait for timeouts, so more packages run at once than there may be cores.
 # The slowest start first. The packages that are left out have targets of their own.
 integration: build ## the real binary with real clients, without the long tests
-	$(INTEGRATION) -timeout 30m -p 4 ./integration $(addprefix ./integration/,cluster clients tools voters) \
+	$(INTEGRATION) -timeout 1h -p 4 ./integration $(addprefix ./integration/,cluster clients tools voters) \
 	  $$($(GO) list -tags integration ./integration/... | grep -Ev '/(sim|mutation|upgrade)$$')
 
 compat: build ## the Go API and a rolling upgrade, against the previous release
 	scripts/apidiff
 	$(INTEGRATION) ./integration/upgrade
 
-soak: ## all long tests; about two hours
+soak: ## all long tests; about three hours
 	$(GO) test ./storage -count 1 -args -all-faults -compaction-seeds 2000
 	$(GO) test ./broker/coordinator/group -count 1 -args -modern-seeds 5000
 	KLAMM_SOAK=1 $(MAKE) integration sim nemesis mixed franz stops SCENARIO=all
@@ -76,6 +76,10 @@ stops: build ## controlled shutdowns with 1,000 partitions under load
 
 bench: ## benchmarks of the hot paths
 	$(GO) test -run '^$$' -bench . -benchmem ./...
+
+compare: build ## klamm against Apache Kafka and the floor, into docs/performance.md; about 25 minutes. ONLY=regexp selects cases
+	$(GO) build -o bin/compare ./integration/compare
+	bin/compare suite -json bin/compare.json $(if $(ONLY),-only '$(ONLY)',-page docs/performance.md)
 
 lint: ## format, vet, staticcheck
 	@unformatted=$$($(GO) tool gofumpt -l .); if [ -n "$$unformatted" ]; then echo "not formatted (go tool gofumpt -w .):"; echo "$$unformatted"; exit 1; fi

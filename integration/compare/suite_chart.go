@@ -1,0 +1,37 @@
+package main
+
+import (
+	"fmt"
+	"html"
+	"math"
+	"slices"
+)
+
+// chart draws klamm's advantage over Kafka as SVG bars on a logarithmic scale.
+func chart(rows []comparison) []byte {
+	const (
+		width, top, rowHeight = 900, 50, 18
+		labelsEnd, axis       = 440, 540 // the axis is at a factor of 1
+		perDoubling           = 45
+	)
+	rows = slices.DeleteFunc(slices.Clone(rows), func(c comparison) bool { return c.other != "kafka" })
+	bottom := top + rowHeight*len(rows)
+	x := func(factor float64) float64 { return axis + perDoubling*min(max(math.Log2(factor), -2), 7) }
+	svg := fmt.Appendf(nil, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %d %d" font-family="sans-serif" font-size="12" fill="#222">
+<rect width="100%%" height="100%%" fill="white"/>
+<text x="%d" y="18" text-anchor="middle" font-weight="bold">← Kafka is better | klamm is better →</text>
+`, width, bottom+10, axis)
+	for factor := 0.5; factor <= 128; factor *= 2 {
+		svg = fmt.Appendf(svg, `<path d="M%[1].0f %[2]dV%[3]d" stroke="#ddd"/><text x="%[1].0f" y="%[4]d" text-anchor="middle">%[5]g×</text>`+"\n",
+			x(factor), top-4, bottom, top-10, factor)
+	}
+	for i, c := range rows {
+		y, end, color := top+rowHeight*i, x(c.advantage()), "#2b6cb0"
+		if end < axis {
+			color = "#c05621"
+		}
+		svg = fmt.Appendf(svg, `<text x="%d" y="%d" text-anchor="end">%s</text><rect x="%.0f" y="%d" width="%.0f" height="12" fill="%s"/><text x="%.0f" y="%[2]d">%[9]s×</text>`+"\n",
+			labelsEnd, y+12, html.EscapeString(c.load+": "+c.label), min(end, axis), y+2, math.Abs(end-axis), color, max(end, axis)+5, figure(c.advantage()))
+	}
+	return append(svg, "</svg>\n"...)
+}

@@ -1,0 +1,176 @@
+package main
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+)
+
+// The launchers take the same arguments.
+const (
+	kafkaLauncher = "integration/kafkatools/kafka"
+	klammLauncher = "scripts/cluster"
+)
+
+const (
+	kafkaPort, klammPort = 21000, 21200
+	floorAddress         = "127.0.0.1:21500"
+	tlsPortOffset        = 50
+	caFile, keyStoreFile = "ca.pem", "node.pem"
+)
+
+// setup describes the servers of some cases.
+type setup struct {
+	nodes      int
+	tls, floor bool
+	warmup     time.Duration // the least load that Kafka gets before its first case
+}
+
+// servers are those of the current setup.
+type servers struct {
+	kafka, klamm, floor *target
+
+	mu     sync.Mutex // an interrupt closes them from another goroutine
+	stops  []func() error
+	closed bool
+}
+
+func output(name string, args ...string) (string, error) {
+	var stderr bytes.Buffer
+	cmd := exec.Command(name, args...)
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		return "", fmt.Errorf("%s: %w: %s", cmd, err, bytes.TrimSpace(stderr.Bytes()))
+	}
+	return strings.TrimSpace(string(out)), nil
+}
+
+// start replaces the running servers.
+func (s *servers) start(dir string, of *setup) (err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closed {
+		return errors.New("the suite is stopping")
+	}
+	if err := s.stopLocked(); err != nil {
+		return err
+	}
+	if of.tls {
+		if err := makeCertificate(dir); err != nil {
+			return err
+		}
+	}
+	if s.kafka, err = s.launchLocked(dir, "kafka", kafkaPort, of); err != nil {
+		return err
+	}
+	if s.klamm, err = s.launchLocked(dir, "klamm", klammPort, of); err != nil || !of.floor {
+		return err
+	}
+	return s.startFloorLocked(filepath.Join(dir, "floor"))
+}
+
+func (tg *target) launcher() string {
+	if tg.name == "kafka" {
+		return kafkaLauncher
+	}
+	return klammLauncher
+}
+
+func (s *servers) launchLocked(dir, name string, port int, of *setup) (*target, error) {
+	tg := &target{name: name, dir: filepath.Join(dir, name)}
+	if err := os.RemoveAll(tg.dir); err != nil {
+		return nil, err
+	}
+	args := []string{"start", tg.dir, strconv.Itoa(of.nodes), strconv.Itoa(port), "log.segment.delete.delay.ms=100"}
+	if of.tls {
+		brokers := fmt.Sprintf("PLAINTEXT://localhost:%d,SSL://localhost:%d", port, port+tlsPortOffset)
+		args = append(args, fmt.Sprintf("listeners=%s,CONTROLLER://localhost:%d", brokers, port+100), "advertised.listeners="+brokers,
+			"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SSL:SSL,CONTROLLER:PLAINTEXT",
+			"ssl.keystore.type=PEM", "ssl.keystore.location="+filepath.Join(dir, keyStoreFile),
+			"ssl.cipher.suites=TLS_AES_256_GCM_SHA384") // the servers prefer different ones
+	}
+	s.stops = append(s.stops, func() (err error) {
+		for node := range of.nodes { // their data is of no further use, and a node may be frozen
+			_, killErr := output(tg.launcher(), "kill-node", tg.dir, strconv.Itoa(node+1))
+			err = errors.Join(err, killErr)
+		}
+		return err
+	})
+	boot, err := output(tg.launcher(), args...)
+	if err != nil {
+		return nil, err
+	}
+	tg.boot = strings.Split(boot, ",")
+	return tg, targetList{tg}.resolve()
+}
+
+func (s *servers) startFloorLocked(dir string) error {
+	self, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	cmd := exec.Command(self, "floor", "-listen", floorAddress, "-dir", dir)
+	cmd.Stderr = os.Stderr
+	stdout, err := cmd.StdoutPipe()
+	if err != nil {
+		return err
+	}
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	s.stops = append(s.stops, func() error {
+		_ = cmd.Process.Kill()
+		_ = cmd.Wait() // it reports the kill
+		return nil
+	})
+	s.floor = &target{name: "floor", boot: []string{floorAddress}, pids: procs{cmd.Process.Pid}}
+	if _, err := stdout.Read(make([]byte, 64)); err != nil { // it prints its address once it listens
+		return fmt.Errorf("start the floor: %w", err)
+	}
+	return nil
+}
+
+func (s *servers) stopLocked() (err error) {
+	for _, stop := range s.stops {
+		err = errors.Join(err, stop())
+	}
+	s.stops = nil
+	return err
+}
+
+// close stops the servers, and keeps others from starting.
+func (s *servers) close() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.closed = true
+	return s.stopLocked()
+}
+
+func makeCertificate(dir string) error {
+	ca := filepath.Join(dir, caFile)
+	key, err := output("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=localhost",
+		"-addext", "subjectAltName=DNS:localhost", "-keyout", "-", "-out", ca)
+	if err != nil {
+		return err
+	}
+	certificate, err := os.ReadFile(ca)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(filepath.Join(dir, keyStoreFile), append([]byte(key+"\n"), certificate...), 0o600)
+}
+
+// tlsListener returns a single node under the address of its TLS listener.
+func tlsListener(tg *target) *target {
+	secured := *tg
+	secured.boot = []string{fmt.Sprint("localhost:", portOf(tg.boot[0])+tlsPortOffset)}
+	return &secured
+}
