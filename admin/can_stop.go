@@ -148,32 +148,23 @@ func checkNodes(ctx context.Context, conn *client.Conn, quorum *Quorum, nodes []
 }
 
 // minInSyncReplicas returns the effective min.insync.replicas of each topic.
-func minInSyncReplicas(ctx context.Context, conn *client.Conn, topics []kmsg.MetadataResponseTopic) (map[string]int, error) {
+func minInSyncReplicas(ctx context.Context, from kmsg.Requestor, topics []kmsg.MetadataResponseTopic) (map[string]int, error) {
 	const key = "min.insync.replicas"
-	found := make(map[string]int, len(topics))
-	for some := range slices.Chunk(topics, 1000) {
-		req := kmsg.NewPtrDescribeConfigsRequest()
-		for i := range some {
-			r := kmsg.NewDescribeConfigsRequestResource()
-			r.ResourceType, r.ResourceName, r.ConfigNames = kmsg.ConfigResourceTypeTopic, *some[i].Topic, []string{key}
-			req.Resources = append(req.Resources, r)
+	resources := make([]ConfigResource, len(topics))
+	for i := range topics {
+		resources[i] = TopicResource(text(topics[i].Topic))
+	}
+	configs, err := describeConfigs(ctx, from, resources, key)
+	if err != nil {
+		return nil, err
+	}
+	found := make(map[string]int, len(configs))
+	for r, entries := range configs {
+		if len(entries) != 1 {
+			return nil, fmt.Errorf("%s: the DescribeConfigs response lacks %s", r, key)
 		}
-		response, err := conn.Request(ctx, req)
-		if err != nil {
-			return nil, err
-		}
-		for _, r := range response.(*kmsg.DescribeConfigsResponse).Resources {
-			switch code := protocol.Error(r.ErrorCode); {
-			case code == protocol.ErrUnknownTopicOrPartition: // deleted meanwhile
-				continue
-			case code != protocol.None:
-				return nil, fmt.Errorf("topic %s: %w", r.ResourceName, refusal(code, r.ErrorMessage))
-			case len(r.Configs) != 1 || r.Configs[0].Value == nil:
-				return nil, fmt.Errorf("topic %s: the DescribeConfigs response lacks %s", r.ResourceName, key)
-			}
-			if found[r.ResourceName], err = strconv.Atoi(*r.Configs[0].Value); err != nil {
-				return nil, fmt.Errorf("topic %s: %s: %w", r.ResourceName, key, err)
-			}
+		if found[r.Name], err = strconv.Atoi(text(entries[0].Value)); err != nil {
+			return nil, fmt.Errorf("%s: %s: %w", r, key, err)
 		}
 	}
 	return found, nil

@@ -104,7 +104,7 @@ func (c *Client) checkBroker(ctx context.Context, r ConfigResource) error {
 }
 
 func (c *Client) configs(ctx context.Context, r ConfigResource) ([]ConfigEntry, error) {
-	all, err := c.describeConfigs(ctx, []ConfigResource{r})
+	all, err := describeConfigs(ctx, c.kgo, []ConfigResource{r})
 	if entries, ok := all[r]; ok || err != nil {
 		return entries, err
 	}
@@ -116,14 +116,14 @@ const resourcesPerRequest = 1000
 
 // describeConfigs returns the named configs of resources, or all. It omits topics that do
 // not exist.
-func (c *Client) describeConfigs(ctx context.Context, resources []ConfigResource, names ...string) (map[ConfigResource][]ConfigEntry, error) {
+func describeConfigs(ctx context.Context, from kmsg.Requestor, resources []ConfigResource, names ...string) (map[ConfigResource][]ConfigEntry, error) {
 	all := make(map[ConfigResource][]ConfigEntry)
 	for some := range slices.Chunk(resources, resourcesPerRequest) {
 		req := kmsg.NewPtrDescribeConfigsRequest()
 		for _, r := range some {
 			req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: r.Type, ResourceName: r.Name, ConfigNames: names})
 		}
-		resp, err := req.RequestWith(ctx, c.kgo)
+		resp, err := req.RequestWith(ctx, from)
 		if err != nil {
 			return nil, err
 		}

@@ -216,8 +216,8 @@ func (c *Client) electPreferred(ctx context.Context, l *layout, plan *Plan) erro
 	for _, m := range plan.Moves {
 		add(m.key())
 	}
-	for key := range l.leaders {
-		if len(plan.Leaving) == 0 {
+	if len(plan.Leaving) == 0 {
+		for key := range l.leaders {
 			add(key)
 		}
 	}

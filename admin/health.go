@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -139,21 +138,15 @@ func (h *Health) checkBrokers(topics []topicMetadata) {
 
 // minISRs returns min.insync.replicas of the topics that have a replica out of sync.
 func (h *Health) minISRs(ctx context.Context, c *Client, topics []topicMetadata) map[string]int {
-	var affected []ConfigResource
+	var affected []kmsg.MetadataResponseTopic
 	for _, t := range topics {
 		if slices.ContainsFunc(t.Partitions, func(p kmsg.MetadataResponseTopicPartition) bool { return len(p.ISR) < len(p.Replicas) }) {
-			affected = append(affected, TopicResource(text(t.Topic)))
+			affected = append(affected, kmsg.MetadataResponseTopic{Topic: t.Topic})
 		}
 	}
-	configs, err := c.describeConfigs(ctx, affected, "min.insync.replicas")
+	required, err := minInSyncReplicas(ctx, c.kgo, affected)
 	if err != nil {
 		h.failed("min.insync.replicas", err)
-	}
-	required := make(map[string]int)
-	for r, entries := range configs {
-		for _, e := range entries {
-			required[r.Name], _ = strconv.Atoi(text(e.Value)) // the broker has validated it
-		}
 	}
 	return required
 }

@@ -102,7 +102,7 @@ func (c *Client) newProducer(ctx context.Context, o ProduceOptions) (*kgo.Client
 		opts = append(opts, kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	}
 	// A principal that may only write keeps franz-go's default, which is just below Kafka's.
-	limits, _ := c.describeConfigs(ctx, []ConfigResource{TopicResource(o.Topic)}, "max.message.bytes")
+	limits, _ := describeConfigs(ctx, c.kgo, []ConfigResource{TopicResource(o.Topic)}, "max.message.bytes")
 	for _, entry := range limits[TopicResource(o.Topic)] {
 		if limit, err := strconv.Atoi(text(entry.Value)); err == nil {
 			opts = append(opts, kgo.ProducerBatchMaxBytes(int32(max(512, min(limit, MaxRecordBytes)))))
