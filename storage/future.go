@@ -86,6 +86,7 @@ func (s *Store) CreateFuture(tp protocol.TopicPartition, dir *Dir) (*Log, error)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.futures[tp] = future
+	s.logCounts = nil
 	return future, nil
 }
 
@@ -111,6 +112,7 @@ func (s *Store) dropFuture(tp protocol.TopicPartition) error {
 	s.mu.Lock()
 	l := s.futures[tp]
 	delete(s.futures, tp)
+	s.logCounts = nil
 	s.mu.Unlock()
 	if l == nil {
 		return nil
@@ -164,6 +166,7 @@ func (s *Store) replace(tp protocol.TopicPartition, l, future *Log) error {
 	s.mu.Lock()
 	s.logs[tp] = future
 	delete(s.futures, tp)
+	s.logCounts = nil
 	s.mu.Unlock()
 	if l.owner.Err() != nil {
 		l.abandon()
@@ -253,6 +256,7 @@ func (s *Store) openFuture(d *Dir, path string, tp protocol.TopicPartition) erro
 		s.mu.Lock()
 		if s.futures[tp] == l {
 			delete(s.futures, tp)
+			s.logCounts = nil
 		}
 		s.mu.Unlock()
 		return s.setAside(d, l, tp)
@@ -270,6 +274,7 @@ func (s *Store) checkFutures() error {
 		}
 		s.mu.Lock()
 		delete(s.futures, tp)
+		s.logCounts = nil
 		s.mu.Unlock()
 		if err := s.setAside(future.owner, future, tp); err != nil {
 			return err
@@ -289,6 +294,7 @@ func (s *Store) withoutSource(tp protocol.TopicPartition, topicID protocol.UUID,
 	}
 	s.mu.Lock()
 	delete(s.futures, tp)
+	s.logCounts = nil
 	s.mu.Unlock()
 	if future.owner != dir || future.TopicID() != topicID {
 		return nil, s.setAside(future.owner, future, tp)
@@ -301,6 +307,7 @@ func (s *Store) withoutSource(tp protocol.TopicPartition, topicID protocol.UUID,
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.logs[tp] = future
+	s.logCounts = nil
 	return future, nil
 }
 

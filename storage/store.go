@@ -97,6 +97,9 @@ type Store struct {
 	logs map[protocol.TopicPartition]*Log
 	// futures are the copies that are being made in other directories (future.go).
 	futures map[protocol.TopicPartition]*Log
+	// logCounts caches the logs and futures per directory, so that creating n logs is not
+	// quadratic. Create updates it, and every other change clears it.
+	logCounts map[*Dir]int
 	// preferred is where logs that are not here yet shall be created.
 	preferred map[protocol.TopicPartition]*Dir
 	// deleted are directories under a -delete name, by when they go.
@@ -259,25 +262,33 @@ func (s *Store) Create(tp protocol.TopicPartition, topicID protocol.UUID, dir *D
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.logs[tp] = l
+	if s.logCounts != nil {
+		s.logCounts[dir]++
+	}
 	return l, nil
 }
 
 // emptiestLocked returns the online directory with the fewest logs. It returns a cordoned
 // one only if there is no other, because the controller has already assigned the replica.
 func (s *Store) emptiestLocked() *Dir {
-	count := map[*Dir]int{}
-	for _, l := range s.logs {
-		count[l.owner]++
+	if s.logCounts == nil {
+		s.logCounts = map[*Dir]int{}
+		for _, l := range s.logs {
+			s.logCounts[l.owner]++
+		}
+		for _, l := range s.futures {
+			s.logCounts[l.owner]++
+		}
 	}
-	for _, l := range s.futures {
-		count[l.owner]++
+	weight := func(d *Dir) int {
+		if d.Cordoned() {
+			return s.logCounts[d] + math.MaxInt32
+		}
+		return s.logCounts[d]
 	}
 	var best *Dir
 	for _, d := range s.dirs {
-		if d.Cordoned() {
-			count[d] += math.MaxInt32
-		}
-		if d.Err() == nil && (best == nil || count[d] < count[best]) {
+		if d.Err() == nil && (best == nil || weight(d) < weight(best)) {
 			best = d
 		}
 	}
@@ -324,6 +335,7 @@ func (s *Store) take(tp protocol.TopicPartition) (l, future *Log) {
 	l, future = s.logs[tp], s.futures[tp]
 	delete(s.logs, tp)
 	delete(s.futures, tp)
+	s.logCounts = nil
 	return l, future
 }
 

@@ -606,3 +606,25 @@ func TestProducersExpire(t *testing.T) {
 		t.Fatalf("left are: %s", got)
 	}
 }
+
+func TestNewLogsGoToTheEmptiestDirectoryAfterDeletionsAndMoves(t *testing.T) {
+	mem := vfs.NewMem()
+	s := openStore(t, mem, formatDirs(t, mem, "/a", "/b"), storeConfig())
+	next := int32(0)
+	create := func(want ...string) {
+		t.Helper()
+		for _, path := range want {
+			l, err := s.Create(tp("t", next), protocol.UUID{1}, nil)
+			check(t, err)
+			if next++; l.Dir().path != path {
+				t.Fatalf("log %d is in %s, want %s", next-1, l.Dir().path, path)
+			}
+		}
+	}
+	create("/a", "/b", "/a", "/b")
+	check(t, s.Delete(tp("t", 1), tp("t", 3)))
+	create("/b", "/b")
+	_, err := s.CreateFuture(tp("t", 4), s.dirs[0])
+	check(t, err)
+	create("/b", "/a")
+}
