@@ -90,7 +90,7 @@ func (d *lz4Decoder) Read(p []byte) (int, error) {
 		if d.ended {
 			return 0, io.EOF
 		}
-		if err := d.nextBlock(); err != nil {
+		if err := d.nextBlock(p); err != nil {
 			return 0, err
 		}
 		if d.strict && afterEmpty && len(d.rest) > 0 {
@@ -102,7 +102,8 @@ func (d *lz4Decoder) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-func (d *lz4Decoder) nextBlock() error {
+// nextBlock decodes into p if it is large enough, which saves the copy.
+func (d *lz4Decoder) nextBlock(p []byte) error {
 	head, err := d.take(4)
 	if err != nil {
 		return err
@@ -133,11 +134,12 @@ func (d *lz4Decoder) nextBlock() error {
 		d.rest = block
 		return nil
 	}
-	if d.blockSize > cap(d.block) {
-		d.block = make([]byte, d.blockSize)
+	if len(p) < d.blockSize {
+		d.block = sized(d.block, d.blockSize)
+		p = d.block
 	}
-	n, err := lz4.UncompressBlock(block, d.block[:d.blockSize])
-	d.rest = d.block[:n]
+	n, err := lz4.UncompressBlock(block, p[:d.blockSize])
+	d.rest = p[:n]
 	return err
 }
 

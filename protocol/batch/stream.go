@@ -29,8 +29,9 @@ var errElements = fmt.Errorf("batch has too many records and headers for its siz
 var errRecords = fmt.Errorf("cannot parse records: %w", protocol.ErrInvalidRecord)
 
 // window is how much of the decompressed records is in memory at a time, as
-// long as nobody wants a larger record as a whole.
-const window = 64 << 10
+// long as nobody wants a larger record as a whole. It has room for an LZ4 block of
+// the usual size behind the start of a varint.
+const window = 64<<10 + 64
 
 // stream reads the records of a batch, decompressing them bit by bit. Plain
 // records are read where they are.
