@@ -2,7 +2,13 @@
 
 package nemesis
 
-import "time"
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/klamm/klamm/integration/harness"
+)
 
 var _ = register(scenario{
 	number: 1, name: "leader-killed", stated: true, short: 10 * time.Second,
@@ -46,6 +52,32 @@ var _ = register(scenario{
 			w.awaitWhole()
 			z.refused(victim, epochs)
 			z.end()
+		}
+	},
+})
+
+var _ = register(scenario{
+	number: 31, name: "leader-silent", stated: true, combined: true, defaultSession: true, atLeast: 40 * time.Second,
+	does: "a leader's node is frozen or cut off for about as long as early fencing takes",
+	run: func(w *world) {
+		for w.next(2 * time.Second) {
+			victim := w.leader(w.anyPartition())
+			silence := 1500*time.Millisecond + time.Duration(w.rand.Int64N(int64(3*time.Second)))
+			if w.rand.IntN(2) == 0 {
+				w.freeze(victim)
+				time.Sleep(silence)
+				w.thaw(victim)
+			} else {
+				w.fault("isolate %d", victim)
+				w.net.Isolate(victim)
+				time.Sleep(silence)
+				w.heal()
+			}
+			w.awaitWhole()
+			w.goesOn()
+		}
+		if !slices.ContainsFunc(w.Nodes, func(n *harness.Node) bool { return strings.Contains(n.Log(), "evicted a broker") }) {
+			w.T.Error("no broker was evicted before its session expired")
 		}
 	},
 })

@@ -33,18 +33,20 @@ type scenario struct {
 	name   string
 	does   string // in a line
 
-	brokers  int               // 0 is three
-	combined bool              // the brokers are the controllers, ids 1 to 3
-	dynamic  bool              // voters come and go (KIP-853)
-	waiting  int               // controllers beyond three that have no vote yet; only where the quorum is dynamic
-	settings []string          // of all nodes, over the common ones
-	configs  map[string]string // of the topic, over min.insync.replicas=2
-	acks     string            // of the producers, "" is all
-	padding  int               // bytes that the producers on franz-go add to each record
-	mutation string            // the binary is built with this mutation (package mutation)
-	stated   bool              // one of those that `make nemesis` runs
-	short    time.Duration     // how long it is broken for in `make integration`; 0 is that it is not part of it
-	atLeast  time.Duration     // how long it must be broken for to be worth it
+	brokers  int  // 0 is three
+	combined bool // the brokers are the controllers, ids 1 to 3
+	// defaultSession leaves the session timeout unset, which enables early fencing.
+	defaultSession bool
+	dynamic        bool              // voters come and go (KIP-853)
+	waiting        int               // controllers beyond three that have no vote yet; only where the quorum is dynamic
+	settings       []string          // of all nodes, over the common ones
+	configs        map[string]string // of the topic, over min.insync.replicas=2
+	acks           string            // of the producers, "" is all
+	padding        int               // bytes that the producers on franz-go add to each record
+	mutation       string            // the binary is built with this mutation (package mutation)
+	stated         bool              // one of those that `make nemesis` runs
+	short          time.Duration     // how long it is broken for in `make integration`; 0 is that it is not part of it
+	atLeast        time.Duration     // how long it must be broken for to be worth it
 
 	// variant, if set, is built into the binary.
 	variant *mutation.Mutation

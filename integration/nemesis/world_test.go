@@ -68,13 +68,15 @@ func begin(t *testing.T, s scenario, seed uint64) *world {
 		Brokers: cmp.Or(s.brokers, 3), Controllers: 3, Dynamic: s.dynamic, Waiting: s.waiting, Binary: mutated(t, s.mutation),
 		Settings: append([]string{
 			"auto.create.topics.enable=false",
-			fmt.Sprintf("broker.session.timeout.ms=%d", session.Milliseconds()),
-			"broker.heartbeat.interval.ms=500",
 			"replica.lag.time.max.ms=3000",
 			"group.initial.rebalance.delay.ms=0",
 			"offsets.topic.num.partitions=4",
 			"offsets.topic.replication.factor=3",
 		}, s.settings...),
+	}
+	if !s.defaultSession {
+		short := []string{fmt.Sprint("broker.session.timeout.ms=", session.Milliseconds()), "broker.heartbeat.interval.ms=500"}
+		hosts.Settings = append(short, hosts.Settings...)
 	}
 	if s.variant != nil {
 		hosts.Binary = harness.BuildWith(t, s.variant.Overlay(t))
