@@ -78,6 +78,13 @@ func (d *Dir) saveHighWatermarks(offsets map[protocol.TopicPartition]int64) erro
 	return nil
 }
 
+// hasHighWatermarks reports whether the file has exactly these high watermarks.
+func (d *Dir) hasHighWatermarks(offsets map[protocol.TopicPartition]int64) bool {
+	d.checkpoint.Lock()
+	defer d.checkpoint.Unlock()
+	return maps.Equal(offsets, d.highWatermarks)
+}
+
 // raiseHighWatermark makes sure that the file says no less than offset of a partition.
 func (d *Dir) raiseHighWatermark(tp protocol.TopicPartition, offset int64) error {
 	d.checkpoint.Lock()

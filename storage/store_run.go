@@ -46,6 +46,7 @@ func (s *Store) Run(ctx context.Context, highWatermarks func() iter.Seq2[protoco
 	defer crowded.Stop()
 	removal := time.NewTimer(0)
 	defer removal.Stop()
+	skip := 0 // ticks of watermarks
 	for {
 		select {
 		case <-ctx.Done():
@@ -61,8 +62,8 @@ func (s *Store) Run(ctx context.Context, highWatermarks func() iter.Seq2[protoco
 		case <-starts.C:
 			s.eachDir(s.checkpointLogStarts)
 		case <-watermarks.C:
-			if highWatermarks != nil {
-				s.checkpointHighWatermarks(highWatermarks())
+			if skip--; highWatermarks != nil && skip < 0 {
+				skip = s.checkpointHighWatermarks(highWatermarks())
 			}
 		case <-crowded.C:
 			s.maybeExpireIdleProducers()
@@ -207,9 +208,23 @@ func (s *Store) forget(d *Dir, tp protocol.TopicPartition) error {
 	})
 }
 
-func (s *Store) checkpointHighWatermarks(offsets iter.Seq2[protocol.TopicPartition, int64]) {
-	sorted := byDir(s, collect(offsets))
-	s.eachDir(func(d *Dir) error { return d.saveHighWatermarks(sorted[d]) })
+// idleLogsPerTick is how many unchanged high watermarks are worth one tick of their checkpoint.
+const idleLogsPerTick = 5000
+
+// checkpointHighWatermarks writes the checkpoints, and returns how many ticks the next one
+// can skip. That bounds the CPU time of an idle broker with many partitions. An older
+// checkpoint only makes the high watermarks start lower after a crash.
+func (s *Store) checkpointHighWatermarks(offsets iter.Seq2[protocol.TopicPartition, int64]) (skip int) {
+	all := collect(offsets)
+	sorted, changed := byDir(s, all), false
+	s.eachDir(func(d *Dir) error {
+		changed = changed || !d.hasHighWatermarks(sorted[d])
+		return d.saveHighWatermarks(sorted[d])
+	})
+	if changed {
+		return 0
+	}
+	return len(all) / idleLogsPerTick
 }
 
 // untilRemoval is the time until a deleted log is due; long where there is none.

@@ -628,3 +628,23 @@ func TestNewLogsGoToTheEmptiestDirectoryAfterDeletionsAndMoves(t *testing.T) {
 	check(t, err)
 	create("/b", "/a")
 }
+
+func TestOnlyManyUnchangedHighWatermarksDelayTheirCheckpoint(t *testing.T) {
+	mem := vfs.NewMem()
+	s := openStore(t, mem, formatDirs(t, mem, "/a"), storeConfig())
+	_, err := s.Create(tp("t", 0), protocol.UUID{1}, nil)
+	check(t, err)
+	offsets := map[protocol.TopicPartition]int64{}
+	for i, step := range []struct {
+		partitions    int32
+		highWatermark int64
+		skip          int
+	}{{1, 0, 0}, {1, 0, 0}, {2 * idleLogsPerTick, 0, 2}, {2 * idleLogsPerTick, 1, 0}} {
+		for p := range step.partitions {
+			offsets[tp("t", p)] = step.highWatermark
+		}
+		if skip := s.checkpointHighWatermarks(maps.All(offsets)); skip != step.skip {
+			t.Errorf("step %d skips %d ticks, want %d", i, skip, step.skip)
+		}
+	}
+}

@@ -16,6 +16,8 @@ import (
 const (
 	// scanInterval is the time between two searches for open transactions.
 	scanInterval = 2 * time.Second
+	// partitionsPerScan stretches that interval on a broker with more partitions, to bound its idle CPU time.
+	partitionsPerScan = 5000
 	// suspectAge is how long a transaction is seen open before its coordinator is asked. A
 	// partition knows neither the transactional ID nor the timeout.
 	suspectAge = 3 * time.Second
@@ -31,6 +33,7 @@ const (
 type overdue struct {
 	// suspects belongs to runOverdue.
 	suspects map[suspectKey]*suspect
+	scanned  int // partitions of the last scan
 	// late holds the partitions with a transaction that is reported, sorted.
 	late atomic.Pointer[[]protocol.TopicPartition]
 }
@@ -43,7 +46,7 @@ type suspectKey struct {
 }
 
 func (s *Service) runOverdue(ctx context.Context) {
-	for wait.Sleep(ctx, scanInterval) {
+	for wait.Sleep(ctx, scanInterval*time.Duration(max(1, s.overdue.scanned/partitionsPerScan))) {
 		due := s.scan(time.Now())
 		s.report(time.Now()) // after the scan, because a marker may have arrived during the last check
 		if len(due) > 0 {
@@ -55,7 +58,9 @@ func (s *Service) runOverdue(ctx context.Context) {
 // scan updates the suspects, and returns those whose coordinators should be asked.
 func (s *Service) scan(now time.Time) (due []*suspect) {
 	current := make(map[suspectKey]*suspect)
+	s.overdue.scanned = 0
 	for p := range s.cfg.Replicas().Partitions() {
+		s.overdue.scanned++
 		for _, open := range p.OpenTransactions() {
 			key := suspectKey{p.TopicID(), p.TopicPartition().Partition, open.ProducerID, open.FirstOffset}
 			t := s.overdue.suspects[key]
