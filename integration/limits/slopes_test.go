@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
+	"syscall"
 	"testing"
 	"time"
 
@@ -22,7 +24,6 @@ var most = flag.Int("most", 10_000, "the most partitions in TestPartitionSlopes"
 
 const (
 	slopeTopicSize = 1000
-	idleTime       = 10 * time.Second
 	costedRequests = 20_000
 )
 
@@ -32,10 +33,9 @@ type costs struct {
 	record batch.Batch
 }
 
-func startCosts(t *testing.T) *costs {
-	n := harness.Start(t, "auto.create.topics.enable=false")
+func newCosts(n *harness.Node) *costs {
 	c := &costs{smallNode: smallNode{node: n, World: n.World()}}
-	c.Patience = 10 * time.Minute
+	c.Patience, c.Pause = 10*time.Minute, 50*time.Millisecond
 	c.record = c.batchOf(batch.Options{}, 100)
 	return c
 }
@@ -53,9 +53,28 @@ func (c *costs) writeEverywhere(topics int) {
 	}
 }
 
+// stop is Node.Stop with more patience.
+func (c *costs) stop() {
+	c.node.Signal(syscall.SIGTERM)
+	c.Await("the node to exit", c.node.Exited)
+	c.node.Stop()
+}
+
+// awaitLeaders waits until all partitions have a leader. Beyond 10,000, the port opens before.
+func (c *costs) awaitLeaders(topics int) {
+	for i := range topics {
+		req := harness.MetadataRequest(slopeTopic(i))
+		req.Version = 8
+		c.Await("leaders", func() bool {
+			partitions := mustServe[*kmsg.MetadataResponse](&c.smallNode, req).Topics[0].Partitions
+			return !slices.ContainsFunc(partitions, func(p kmsg.MetadataResponseTopicPartition) bool { return p.Leader < 0 })
+		})
+	}
+}
+
 // idle returns the RSS in MiB, and the percentage of a core that the idle node uses.
-func (c *costs) idle() (float64, float64) {
-	time.Sleep(2 * time.Second)
+func (c *costs) idle(idleTime time.Duration) (float64, float64) {
+	time.Sleep(idleTime / 3)
 	before := c.node.Usage()
 	time.Sleep(idleTime)
 	after := c.node.Usage()
@@ -99,19 +118,20 @@ func (c *costs) timed(do ...func()) time.Duration {
 // Each row has ten times the partitions of the one before, all with data.
 func TestPartitionSlopes(t *testing.T) {
 	harness.Soak(t)
-	c := startCosts(t)
+	c := newCosts(harness.Start(t))
 	records := map[string]int64{slopeTopic(0): 0}
 	for topics, created := 1, 0; topics*slopeTopicSize <= *most; topics *= 10 {
 		for ; created < topics; created++ {
-			c.Create(slopeTopic(created), slopeTopicSize)
+			c.CreateOn(slopeTopic(created), slices.Repeat([][]int32{{1}}, slopeTopicSize)...)
 		}
 		c.writeEverywhere(topics)
-		rss, idle := c.idle()
+		rss, idle := c.idle(30 * time.Second) // longer than the intervals of most periodic tasks
 		produce, fetch := c.requestCosts(c.dial())
-		stop, start := c.timed(c.node.Stop), c.timed(c.node.Restart)
+		led := func() { c.awaitLeaders(topics) }
+		stop, start := c.timed(c.stop), c.timed(c.node.Restart, led)
 		c.writeEverywhere(topics)
 		c.node.Kill()
-		t.Logf("| %d | %.0f MiB | %.1f%% | %v | %v | %v | %v | %v |", topics*slopeTopicSize, rss, idle, produce, fetch, stop, start, c.timed(c.node.Restart))
+		t.Logf("| %d | %.0f MiB | %.1f%% | %v | %v | %v | %v | %v |", topics*slopeTopicSize, rss, idle, produce, fetch, stop, start, c.timed(c.node.Restart, led))
 
 		records[slopeTopic(0)] += costedRequests
 		for i := range topics {
@@ -123,22 +143,25 @@ func TestPartitionSlopes(t *testing.T) {
 	}
 }
 
-// Each row has ten times the connections of the one before, all in use.
+// Each row has ten times the connections of the one before, all in use. The last one fits
+// a limit of 20,000 descriptors.
 func TestConnectionSlopes(t *testing.T) {
 	harness.Soak(t)
-	c := startCosts(t)
-	c.Create(slopeTopic(0), 1)
+	// A node that is only a broker gives half of its descriptors to clients.
+	c := newCosts(harness.StartSplit(t, []harness.Kind{harness.Klamm}, []harness.Kind{harness.Klamm}).Nodes[0])
+	c.CreateOn(slopeTopic(0), []int32{1})
 	var conns []net.Conn
-	for row, count := range []int{100, 1000, 10_000} {
+	for row, count := range []int{100, 1000, 9990} {
 		for len(conns) < count {
 			conn := c.dial()
 			_ = conn.SetDeadline(time.Now().Add(c.Patience))
 			conns = append(conns, conn)
 		}
-		produce, fetch := c.requestCosts(conns...)
-		rss, idle := c.idle()
-		t.Logf("| %d | %.0f MiB | %.1f%% | %v | %v |", count, rss, idle, produce, fetch)
-		if got, want := c.Count(slopeTopic(0)), int64(row+1)*costedRequests; got != want {
+		produceInTurn, fetchInTurn := c.requestCosts(conns...)
+		rss, idle := c.idle(6 * time.Second)
+		produce, fetch := c.requestCosts(conns[0])
+		t.Logf("| %d | %.0f MiB | %.1f%% | %v | %v | %v | %v |", count, rss, idle, produce, fetch, produceInTurn, fetchInTurn)
+		if got, want := c.Count(slopeTopic(0)), int64(row+1)*2*costedRequests; got != want {
 			t.Fatalf("%d records, want %d", got, want)
 		}
 	}
