@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"slices"
 	"testing"
 
 	"github.com/klauspost/compress/s2"
@@ -66,6 +67,16 @@ func TestWholeBlockDecodersRestoreTheText(t *testing.T) {
 		if got, err := Decompress(CodecSnappy, nil, snappy.Encode(nil, text), 1<<20); err != nil || !bytes.Equal(got, text) {
 			t.Errorf("snappy of %d bytes: got %d bytes, %v", size, len(got), err)
 		}
+	}
+}
+
+func TestGzipWithManyTinyBlocksIsLeftToTheLibrary(t *testing.T) {
+	src := gzipped(t, gzip.NoCompression, slices.Repeat([][]byte{{'a'}}, 100)...)
+	if _, whole := new(gzipDecoder).decodeWhole(src, smallBatch); whole {
+		t.Error("decoded at once")
+	}
+	if got, err := Decompress(CodecGzip, nil, src, 1<<20); err != nil || len(got) != 100 {
+		t.Errorf("got %d bytes, %v", len(got), err)
 	}
 }
 

@@ -19,6 +19,10 @@ const (
 	// whole words.
 	copySlack = 64
 
+	// Building a block's tables costs as much as decoding a few hundred bytes, so a stream
+	// of many smaller blocks is declined.
+	freeBlocks, bytesPerBlock = 16, 256
+
 	maxCodeBits     = 15
 	endOfBlock      = 256
 	literalSymbols  = 288
@@ -64,7 +68,7 @@ func (f *inflater) inflate(dst, src []byte, size int) bool {
 	f.bitReader = bitReader{src: src}
 	defer func() { f.src = nil }()
 	out := 0
-	for last := false; !last; {
+	for blocks, last := 0, false; !last; blocks++ {
 		last = f.take(1) == 1
 		switch kind := f.take(2); {
 		case kind == 0:
@@ -74,7 +78,7 @@ func (f *inflater) inflate(dst, src []byte, size int) bool {
 		default:
 			return false
 		}
-		if out < 0 || f.pos > len(src)+8 {
+		if out < 0 || f.pos > len(src)+8 || blocks > freeBlocks+f.pos/bytesPerBlock {
 			return false
 		}
 	}
