@@ -13,6 +13,7 @@ import (
 // whose files lose with the process what was not synced. What was acknowledged is
 // lost where all lose their power and nothing was synced, and nowhere else.
 func TestPowerCut(t *testing.T) {
+	harness.Soak(t) // it builds a second binary
 	t.Parallel()
 	binary := harness.Build(t, "powercut")
 	for _, mode := range []struct {
