@@ -21,9 +21,10 @@
 // With Config.Detection, the broker pings a few peers and polls its pending writes
 // (monitor.go). Its heartbeats report silent peers and a hanging disk.
 //
-// Goroutines: Run owns heartbeats, the monitor and its pingers, producer ID allocation, queries of the controller's
-// high watermark, topic auto-creation and Config.Background, which includes
-// Transactions.Run. The metadata goroutine calls Publish, which waits for the replicas.
+// Goroutines: Run owns heartbeats, the monitor and its pingers, producer ID allocation,
+// queries of the controller's high watermark, topic auto-creation and Config.Background,
+// which includes Transactions.Run. The metadata goroutine calls Publish, which waits for
+// the replicas.
 // Broker.mu, heart.mu, Applied.mu, ProducerIDs.mu and catchUp.mu are leaf locks.
 //
 // Start reading at Run.

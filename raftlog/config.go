@@ -44,11 +44,10 @@ type Config struct {
 	// ElectionTimeout is how long a candidate waits for votes
 	// (controller.quorum.election.timeout.ms, 1 s).
 	ElectionTimeout time.Duration
-	// FetchTimeout is Kafka's bound for a leader without followers
-	// (controller.quorum.fetch.timeout.ms, 2 s). Half of it, but no more than
-	// ElectionTimeout, is how long a follower waits for a leader, and a leader
-	// for its followers. Shorter finds a dead leader sooner; a follower's fsync
-	// or the restore of a snapshot must stay under it, or a living one falls.
+	// FetchTimeout is controller.quorum.fetch.timeout.ms (2 s). Without a SilenceTimeout, a
+	// follower waits for its leader, and a leader for its followers, for half of it or
+	// ElectionTimeout, whichever is less. A follower's fsync and the restore of a snapshot
+	// must take less, or a healthy leader is deposed.
 	FetchTimeout time.Duration
 	// StoreTimeout is how long a write to Raft's store may take before the
 	// process is better off dead (20 s). A leader that the others can do without

@@ -27,10 +27,13 @@
 // calls Apply, which uses workers while it runs. A waiting request is a Waiter on which
 // its connection's writer blocks.
 //
-// Lock order: Manager.mu, Partition.truncation, Partition.mu, storage.Log.mu. Starting or
-// finishing a move takes mover.ordering first, and finishing also the store's lock on its
-// set of logs. The other locks are leaves. An append holds Partition.mu, so the role
-// cannot change during it. Reads and truncations do their I/O without it.
+// PollWrites finds appends and syncs that hang (pending_writes.go).
+//
+// Requests find their partition without a lock. Lock order: Manager.mu, Partition.truncation,
+// Partition.mu, storage.Log.mu. Starting or finishing a move takes mover.ordering first, and
+// finishing also the store's lock on its set of logs. The other locks are leaves. An append
+// holds Partition.mu, so the role cannot change during it. Reads and truncations do their I/O
+// without it.
 //
 // Differences from Kafka:
 //   - There is no purgatory.

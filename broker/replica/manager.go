@@ -92,7 +92,7 @@ type Manager struct {
 	partitions partitionTable // only Apply changes it
 
 	// mu guards topics, which are those of the partitions. Lock order: Manager.mu → Partition.mu → storage.Log.mu.
-	mu     sync.RWMutex
+	mu     sync.Mutex
 	topics map[protocol.UUID]*Traffic
 
 	traffic Traffic // of all topics

@@ -10,7 +10,7 @@
 //
 // The decisions cover:
 //
-//   - broker and controller registration, fencing and controlled shutdown;
+//   - broker and controller registration, fencing, early eviction and controlled shutdown;
 //   - topics, partitions, reassignments and log directory assignments;
 //   - configs, features, client quotas, SCRAM credentials and ACLs;
 //   - producer IDs, voters and the first records of a new cluster;
