@@ -77,7 +77,7 @@ stops: build ## controlled shutdowns with 1,000 partitions under load
 bench: ## benchmarks of the hot paths
 	$(GO) test -run '^$$' -bench . -benchmem ./...
 
-compare: build ## klamm against Apache Kafka and the floor, into docs/performance.md; about 30 minutes. ONLY=regexp selects cases
+compare: build ## klamm against Apache Kafka and the floor, into docs/performance.md; about 40 minutes. ONLY=regexp selects cases
 	$(GO) build -o bin/compare ./integration/compare
 	bin/compare suite -json bin/compare.json $(if $(ONLY),-only '$(ONLY)',-page docs/performance.md)
 

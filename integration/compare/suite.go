@@ -14,7 +14,7 @@ import (
 )
 
 const suiteAbout = `Starts Apache Kafka, klamm and the floor, warms Kafka up until its cost is flat, runs the published
-cases on all of them in turn, and prints the tables. It takes about 30 minutes and 15 GB of disk,
+cases on all of them in turn, and prints the tables. It takes about 40 minutes and 15 GB of disk,
 uses ports 21000 to 21599, and needs Java, Maven, kcat and OpenSSL. Run it in the repository's root.`
 
 const suiteTimeout = time.Minute

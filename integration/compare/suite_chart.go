@@ -22,8 +22,8 @@ func chart(rows []comparison) []byte {
 <text x="%d" y="18" text-anchor="middle" font-weight="bold">← Kafka is better | klamm is better →</text>
 `, width, bottom+10, axis)
 	for factor := 0.5; factor <= 128; factor *= 2 {
-		svg = fmt.Appendf(svg, `<path d="M%[1].0f %[2]dV%[3]d" stroke="#ddd"/><text x="%[1].0f" y="%[4]d" text-anchor="middle">%[5]g×</text>`+"\n",
-			x(factor), top-4, bottom, top-10, factor)
+		svg = fmt.Appendf(svg, `<path d="M%[1]d %[2]dV%[3]d" stroke="#ddd"/><text x="%[1]d" y="%[4]d" text-anchor="middle">%[5]g×</text>`+"\n",
+			int(x(factor)), top-4, bottom, top-10, factor)
 	}
 	for i, c := range rows {
 		y, end, color := top+rowHeight*i, x(c.advantage()), "#2b6cb0"

@@ -44,6 +44,9 @@ func TestPublishedTablesShowLossesAndMissedTargets(t *testing.T) {
 		}
 	}
 	image, _ := os.ReadFile(strings.TrimSuffix(page, ".md") + ".svg")
+	if strings.Contains(string(image), "%!") {
+		t.Errorf("a formatting error in\n%s", image)
+	}
 	var svg struct {
 		Texts []string `xml:"text"`
 	}
