@@ -89,11 +89,8 @@ type Manager struct {
 	healing      healingState
 	removalHolds atomic.Pointer[[]RemovalHold]
 
-	partitions partitionTable // only Apply changes it
-
-	// mu guards topics, which are those of the partitions. Lock order: Manager.mu → Partition.mu → storage.Log.mu.
-	mu     sync.Mutex
-	topics map[protocol.UUID]*Traffic
+	partitions partitionTable             // only Apply changes it
+	topics     map[protocol.UUID]*Traffic // of the partitions; only Apply uses it
 
 	traffic Traffic // of all topics
 	isrs    isrCounts
@@ -190,8 +187,6 @@ func (p plan) count(act action) int {
 // plan decides about every partition that changed, and puts the new ones into
 // the table: who asks for them is told to come again until they have a role.
 func (m *Manager) plan(delta *metadata.Delta, img *metadata.Image) plan {
-	m.mu.Lock()
-	defer m.mu.Unlock()
 	var out plan
 	for topic := range delta.ChangedTopics() {
 		var config *TopicConfig // of the topic, once it is needed
@@ -212,7 +207,7 @@ func (m *Manager) plan(delta *metadata.Delta, img *metadata.Image) plan {
 				continue
 			case actionDelete:
 				m.partitions.remove(key)
-				m.leaveTopicLocked(topic.ID)
+				m.leaveTopic(topic.ID)
 				out.deleted = append(out.deleted, step{act: act, partition: p})
 				continue
 			}
@@ -222,7 +217,7 @@ func (m *Manager) plan(delta *metadata.Delta, img *metadata.Image) plan {
 					config = &resolved
 				}
 				p = newPartition(protocol.TopicPartition{Topic: topic.Name, Partition: id.ID}, topic.ID, m.cfg.Node, config, m)
-				p.traffic, p.writes = m.joinTopicLocked(topic.ID), &m.writes[(uint(topic.ID[15])+uint(id.ID))%writeShards]
+				p.traffic, p.writes = m.joinTopic(topic.ID), &m.writes[(uint(topic.ID[15])+uint(id.ID))%writeShards]
 				m.partitions.add(key, p)
 			}
 			out.changed = append(out.changed, step{act: act, partition: p, after: after})

@@ -67,7 +67,7 @@ type Partition struct {
 
 	// mu guards everything below. An append holds it, so that no append is under
 	// way when the role changes; reads of records take a look under it and then
-	// read without it. Lock order: Manager.mu → Partition.mu → storage.Log.mu.
+	// read without it. Lock order: Partition.mu → storage.Log.mu.
 	mu      sync.Mutex
 	role    role
 	err     error // why there is no log, while role is roleNone or roleGone

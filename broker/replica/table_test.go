@@ -8,11 +8,9 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-func TestLookupDoesNotWaitForAMetadataChange(t *testing.T) {
+func TestLookupDoesNotAllocate(t *testing.T) {
 	m, want, topic := NewManager(Config{}, zerolog.Nop()), new(Partition), protocol.UUID{1}
 	m.partitions.add(partitionKey{topic, 3}, want)
-	m.mu.Lock()
-	defer m.mu.Unlock()
 	allocations := testing.AllocsPerRun(10, func() {
 		if got, _ := m.Partition(topic, 3); got != want {
 			t.Errorf("got %p, want %p", got, want)

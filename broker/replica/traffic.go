@@ -42,7 +42,7 @@ func (c Count) ofLeaders() bool { return c != BytesOut && c != Fetches && c != F
 type Traffic struct {
 	n          [numCounts]atomic.Int64
 	all        *Traffic // nil for that of all topics
-	partitions int      // that it is of; guarded by Manager.mu
+	partitions int      // on this broker; only Manager.Apply uses it
 }
 
 // Add counts.
@@ -67,8 +67,8 @@ func (p *Partition) CountReplicated(reader protocol.NodeID, bytes int) {
 	}
 }
 
-// joinTopicLocked returns what counts for one more partition of a topic.
-func (m *Manager) joinTopicLocked(topicID protocol.UUID) *Traffic {
+// joinTopic returns what counts for one more partition of a topic.
+func (m *Manager) joinTopic(topicID protocol.UUID) *Traffic {
 	t := m.topics[topicID]
 	if t == nil {
 		t = &Traffic{all: &m.traffic}
@@ -78,8 +78,8 @@ func (m *Manager) joinTopicLocked(topicID protocol.UUID) *Traffic {
 	return t
 }
 
-// leaveTopicLocked lets go of it with the last partition.
-func (m *Manager) leaveTopicLocked(topicID protocol.UUID) {
+// leaveTopic drops the counters of a topic with its last partition.
+func (m *Manager) leaveTopic(topicID protocol.UUID) {
 	t := m.topics[topicID]
 	if t.partitions--; t.partitions == 0 {
 		delete(m.topics, topicID)
