@@ -97,12 +97,12 @@ func (o *office) queueEviction(of life, fence bool, evidence func() (why string,
 			return decision{}, nil
 		}
 		e := decide.Evict(o.pending, of.broker, why, fence, o.c.cfg.Env)
-		fenced := fence && !e.More && e.Kept == 0
-		if session.evicted = time.Now(); fenced {
+		session.evicted = time.Now()
+		if e.Fenced {
 			o.c.fencedBy.silence.Add(1)
 		}
 		if len(e.Records) > 0 {
-			o.c.logger.Warn().Int32("broker", int32(of.broker)).Str("evidence", why).Int("kept", e.Kept).Bool("fenced", fenced).
+			o.c.logger.Warn().Int32("broker", int32(of.broker)).Str("evidence", why).Int("kept", e.Kept).Bool("fenced", e.Fenced).
 				Bool("more", e.More).Msg("evicted a broker from its partitions before its session expired")
 		}
 		return decision{records: e.Records, more: e.More}, nil

@@ -15,6 +15,8 @@ type Eviction struct {
 	More bool
 	// Kept counts the partitions that need the broker.
 	Kept int
+	// Fenced is set if the records also fence the broker.
+	Fenced bool
 }
 
 // Evict removes a broker from the partitions that can do without it, before its session has
@@ -44,7 +46,7 @@ func Evict(img *metadata.Image, id protocol.NodeID, why string, fence bool, env 
 		leaving = leaving[:env.maxPartitions()]
 	}
 	e.Records = leaveISRsOf(img, env, id, leaving)
-	if fence && !e.More && e.Kept == 0 {
+	if e.Fenced = fence && !e.More && e.Kept == 0; e.Fenced {
 		e.Records = append(e.Records, fencing(b, 1))
 	}
 	because(e.Records, ofBroker(id, why))
