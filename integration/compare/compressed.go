@@ -1,11 +1,9 @@
 package main
 
 import (
-	"bytes"
 	"fmt"
 	"math/rand/v2"
 	"os"
-	"os/exec"
 	"strings"
 	"time"
 
@@ -49,9 +47,8 @@ func (l compressedLoad) run(tg *target, _ time.Duration) ([]metric, error) {
 		return nil, err
 	}
 	m := startMeter(tg.pids)
-	kcat := exec.Command("kcat", "-P", "-b", tg.boot[0], "-t", t.name, "-z", l.codec, "-X", "batch.size=131072", "-l", l.file)
-	if out, err := kcat.CombinedOutput(); err != nil {
-		return nil, fmt.Errorf("kcat: %w: %s", err, bytes.TrimSpace(out))
+	if _, err := output("kcat", "-P", "-b", tg.boot[0], "-t", t.name, "-z", l.codec, "-X", "batch.size=131072", "-l", l.file); err != nil {
+		return nil, err
 	}
 	u, err := m.stop()
 	if err != nil {
