@@ -138,10 +138,10 @@ func (h *Health) checkBrokers(topics []topicMetadata) {
 
 // minISRs returns min.insync.replicas of the topics that have a replica out of sync.
 func (h *Health) minISRs(ctx context.Context, c *Client, topics []topicMetadata) map[string]int {
-	var affected []kmsg.MetadataResponseTopic
+	var affected []topicMetadata
 	for _, t := range topics {
 		if slices.ContainsFunc(t.Partitions, func(p kmsg.MetadataResponseTopicPartition) bool { return len(p.ISR) < len(p.Replicas) }) {
-			affected = append(affected, kmsg.MetadataResponseTopic{Topic: t.Topic})
+			affected = append(affected, t)
 		}
 	}
 	required, err := minInSyncReplicas(ctx, c.kgo, affected)

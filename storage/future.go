@@ -256,7 +256,6 @@ func (s *Store) openFuture(d *Dir, path string, tp protocol.TopicPartition) erro
 		s.mu.Lock()
 		if s.futures[tp] == l {
 			delete(s.futures, tp)
-			s.logCounts = nil
 		}
 		s.mu.Unlock()
 		return s.setAside(d, l, tp)
@@ -274,7 +273,6 @@ func (s *Store) checkFutures() error {
 		}
 		s.mu.Lock()
 		delete(s.futures, tp)
-		s.logCounts = nil
 		s.mu.Unlock()
 		if err := s.setAside(future.owner, future, tp); err != nil {
 			return err

@@ -98,7 +98,7 @@ type Store struct {
 	// futures are the copies that are being made in other directories (future.go).
 	futures map[protocol.TopicPartition]*Log
 	// logCounts caches the logs and futures per directory, so that creating n logs is not
-	// quadratic. Create updates it, and every other change clears it.
+	// quadratic. Create updates it, and every other change after Open clears it.
 	logCounts map[*Dir]int
 	// preferred is where logs that are not here yet shall be created.
 	preferred map[protocol.TopicPartition]*Dir

@@ -34,8 +34,8 @@ type gzipDecoder struct {
 	src       bytes.Reader // the payload if streaming, and otherwise the records
 }
 
-func (d *gzipDecoder) reset(src []byte, opts decodeOptions) error {
-	records, ok := d.decodeWhole(src, min(opts.memory, smallBatch))
+func (d *gzipDecoder) reset(src []byte, _ decodeOptions) error {
+	records, ok := d.decodeWhole(src, smallBatch)
 	if d.streaming = !ok; ok {
 		d.src.Reset(records)
 		return nil

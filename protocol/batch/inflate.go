@@ -6,7 +6,7 @@ import (
 )
 
 // inflater decompresses a DEFLATE stream (RFC 1951) whose input and output are both in
-// memory. That makes it about three times as fast as a streaming decoder. It only reports
+// memory, so it needs neither a window nor a call for each input byte. It only reports
 // success or failure, and declines rare but valid streams, such as those with an incomplete
 // code. The caller then uses the library, which has the last word.
 type inflater struct {

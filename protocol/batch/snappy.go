@@ -107,7 +107,7 @@ func (d *snappyDecoder) decode(block []byte) error {
 	}
 	_, n := binary.Uvarint(block)
 	elements := block[n:]
-	if snappyBuffer(size, elements) > min(d.memory, smallBatch) { // too large for a copy of the input
+	if snappyBuffer(size, elements) > smallBatch { // too large for a copy of the input
 		d.block = sized(d.block, size)
 		d.rest, err = snappy.DecodeStrict(d.block, block)
 		return err
