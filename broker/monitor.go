@@ -49,12 +49,12 @@ type monitor struct {
 	latest atomic.Pointer[liveness.Report]
 
 	// Of run's goroutine.
-	peers   map[liveness.Peer]*pinger
+	peers   []*pinger
 	pingers sync.WaitGroup
 }
 
 func newMonitor(cfg *Config, image func() *metadata.Image, log zerolog.Logger) *monitor {
-	m := &monitor{cfg: cfg, log: log, image: image, peers: map[liveness.Peer]*pinger{}}
+	m := &monitor{cfg: cfg, log: log, image: image}
 	m.latest.Store(new(liveness.Report))
 	return m
 }
@@ -98,17 +98,18 @@ func pingedPeers(img *metadata.Image, own protocol.NodeID) []liveness.Peer {
 
 // follow pings exactly these peers from now on.
 func (m *monitor) follow(ctx context.Context, peers []liveness.Peer) {
-	for peer, p := range m.peers {
-		if !slices.Contains(peers, peer) {
+	m.peers = slices.DeleteFunc(m.peers, func(p *pinger) bool {
+		gone := !slices.Contains(peers, p.peer)
+		if gone {
 			p.stop()
-			delete(m.peers, peer)
 		}
-	}
+		return gone
+	})
 	for _, peer := range peers {
-		if m.peers[peer] == nil {
+		if !slices.ContainsFunc(m.peers, func(p *pinger) bool { return p.peer == peer }) {
 			ctx, stop := context.WithCancel(ctx)
-			p := &pinger{id: peer.ID, dial: m.cfg.Detection.Dial, stop: stop, due: make(chan struct{}, 1)}
-			m.peers[peer] = p
+			p := &pinger{peer: peer, dial: m.cfg.Detection.Dial, stop: stop, due: make(chan struct{}, 1)}
+			m.peers = append(m.peers, p)
 			m.pingers.Go(func() { p.run(ctx) })
 		}
 	}
@@ -116,13 +117,13 @@ func (m *monitor) follow(ctx context.Context, peers []liveness.Peer) {
 
 // pollPeers starts a round of pings, and returns the peers that have missed too many.
 func (m *monitor) pollPeers() (silent []liveness.Peer) {
-	for peer, p := range m.peers {
+	for _, p := range m.peers {
 		missed := p.tick()
 		if missed >= silentTicks {
-			silent = append(silent, peer)
+			silent = append(silent, p.peer)
 		}
 		if missed == silentTicks {
-			m.log.Warn().Int32("peer", int32(peer.ID)).Msg("a broker has stopped responding; reporting it to the controller")
+			m.log.Warn().Int32("peer", int32(p.peer.ID)).Msg("a broker has stopped responding; reporting it to the controller")
 		}
 	}
 	return silent

@@ -14,7 +14,7 @@ import (
 
 // pinger pings one incarnation of a peer.
 type pinger struct {
-	id   protocol.NodeID
+	peer liveness.Peer
 	dial func(context.Context, protocol.NodeID) (PeerConn, error)
 	stop context.CancelFunc
 	due  chan struct{} // size 1: a ping that is late stands for those after it
@@ -60,7 +60,7 @@ func (p *pinger) pingOnNewConnection(ctx context.Context) bool {
 		if conn == nil {
 			attempt, cancel := context.WithTimeout(ctx, pingTimeout)
 			var err error
-			conn, err = p.dial(attempt, p.id)
+			conn, err = p.dial(attempt, p.peer.ID)
 			if cancel(); err != nil {
 				return true
 			}
