@@ -182,6 +182,7 @@ func (c *checks) committed(b batch.Batch, to *metadata.Image) {
 		case *record.PartitionChange:
 			c.epochs[key{r.TopicID, r.PartitionID}]++
 			elr.change(r)
+			c.maybeEvicted(r, to)
 		case *record.ClearELR:
 			for _, k := range elr.clear(r) {
 				c.epochs[k]++

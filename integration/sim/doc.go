@@ -31,6 +31,10 @@
 // metadata must be on a majority, a broker must leave every ISR and ELR after an
 // unclean shutdown (KIP-966), and a leader must append only in its own epoch.
 //
+// In every third seed the brokers ping each other, and the controller evicts silent ones
+// before their sessions expire. That must leave each partition a leader and
+// min.insync.replicas.
+//
 // Invariant 1 applies to the topics named safe…, which have three replicas,
 // min.insync.replicas=2, an idempotent producer and a consumer. Topics named wild… may
 // lose records. Power is cut at only one broker, and not in runs that kill others or

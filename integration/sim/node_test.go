@@ -282,7 +282,7 @@ func (l *life) openController() error {
 			Rand: l.rand(),
 		},
 		SessionTimeout: sessionTimeout, MaxIdle: 2 * time.Second, RebalanceInterval: 20 * time.Second,
-		InterBroker: "PLAINTEXT", Bootstrap: bootstrap,
+		InterBroker: "PLAINTEXT", Bootstrap: bootstrap, EarlyFencing: n.w.mix.earlyFencing,
 	}
 	if n.w.mix.evidence {
 		cfg.Probe = func(ctx context.Context, addr string) error {
@@ -441,12 +441,16 @@ func (l *life) openBroker() {
 	if n.w.mix.transactions {
 		background = append(background, l.transactionTasks()...)
 	}
+	var detection broker.Detection
+	if n.w.mix.earlyFencing {
+		detection.Dial = n.dialForPings
+	}
 	l.broker = broker.New(broker.Config{
 		NodeID: n.id, ClusterID: clusterID, PreviousEpoch: previous,
 		Endpoints:         []record.Endpoint{{Name: "PLAINTEXT", Host: host, Port: port}},
 		LogDirs:           []protocol.UUID{l.dir.ID()},
 		HeartbeatInterval: heartbeatInterval, SessionTimeout: sessionTimeout, RegistrationTimeout: time.Hour,
-		ControlledShutdown: true, Lost: l.lost,
+		ControlledShutdown: true, Lost: l.lost, Detection: detection,
 		Controller: heartbeats, Requests: requests,
 		Subscribe: func(s broker.Subscriber) { l.replayer.Subscribe(s) },
 		Load: func(ctx context.Context, img *metadata.Image) error {
@@ -458,6 +462,14 @@ func (l *life) openBroker() {
 	if n.w.mix.transactions {
 		l.transactions = l.newTransactions(requests)
 	}
+}
+
+func (n *node) dialPeer(ctx context.Context, id protocol.NodeID) (broker.PeerConn, error) {
+	c, err := n.w.net.dial(ctx, n, hostPort(id, protocol.BrokerListener))
+	if err != nil {
+		return nil, err
+	}
+	return c, nil
 }
 
 func (l *life) serveAll(kind protocol.ListenerKind, apis []server.API) {

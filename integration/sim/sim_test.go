@@ -28,6 +28,9 @@ const transactionsEvery = 8
 // membersSeed selects those that run group members: its remainder by transactionsEvery.
 const membersSeed = 4
 
+// earlyFencingEvery selects the seeds with early fencing: its multiples.
+const earlyFencingEvery = 3
+
 // One processor, and no collection of garbage but between two seeds, since it
 // interrupts who runs: which goroutine goes first is then the same in every run,
 // as long as the operating system does not take the processor away for the 10 ms
@@ -56,7 +59,7 @@ func TestSim(t *testing.T) {
 		}
 	}
 	t.Logf("%d seeds: %+v", *seeds, all)
-	if *seeds >= 100 && (all.skipped == 0 || all.restored == 0 || all.offices <= *seeds || all.leaders == 0 || all.acknowledged == 0 || all.commits == 0 ||
+	if *seeds >= 100 && (all.skipped == 0 || all.restored == 0 || all.offices <= *seeds || all.leaders == 0 || all.evictions == 0 || all.acknowledged == 0 || all.commits == 0 ||
 		!*allMembers && min(all.committed, all.aborted, all.compactedLedgers, all.compactedOffsets, all.compactedStates) == 0 ||
 		!*allTransactions && min(all.consumerHandovers, all.classicHandovers, all.mixedHandovers, all.staticReturns, all.staleCommits) == 0) {
 		t.Errorf("%d seeds try too little: %+v", *seeds, all)

@@ -27,13 +27,7 @@ func (l *life) newTransactions(forward brokerapi.Forwarder) *broker.Transactions
 		Replicas:       func() *replica.Manager { return l.repl },
 		Groups:         l.groups,
 		InternalTopics: brokerapi.NewAutoCreate(1, 3, requestTimeout, forward, n.w.log),
-		Dial: func(ctx context.Context, id protocol.NodeID) (broker.PeerConn, error) {
-			c, err := n.w.net.dial(ctx, n, hostPort(id, protocol.BrokerListener))
-			if err != nil {
-				return nil, err
-			}
-			return c, nil
-		},
+		Dial:           n.dialPeer,
 	})
 }
 

@@ -73,6 +73,8 @@ type mix struct {
 	synced   bool
 	during   time.Duration
 	evidence bool
+	// earlyFencing lets brokers ping each other, and the controller evict the silent ones.
+	earlyFencing bool
 	// transactions adds transactional clients, and compacts the topics that they write to.
 	transactions bool
 	// members adds a group whose members use the consumer protocol, the classic one, or both.
@@ -122,7 +124,7 @@ type outcome struct {
 
 // counts are how often something happened without which a run proves little.
 type counts struct {
-	steps, offices, skipped, restored, leaders, acknowledged, commits int
+	steps, offices, skipped, restored, leaders, evictions, acknowledged, commits int
 
 	committed, aborted int // transactions
 	// Partitions that went from one member to another, by the protocol of the new owner.
@@ -150,6 +152,7 @@ func (c *counts) add(o counts) {
 	c.skipped += o.skipped
 	c.restored += o.restored
 	c.leaders += o.leaders
+	c.evictions += o.evictions
 	c.acknowledged += o.acknowledged
 }
 
@@ -161,6 +164,7 @@ func simulate(t *testing.T, seed uint64, log bool) (out outcome) {
 		// A rebalance does not fit into the small segments of a compacted __consumer_offsets.
 		m.members = *allMembers || !*allTransactions && seed%transactionsEvery == membersSeed
 		m.transactions = !m.members && (*allTransactions || seed%transactionsEvery == 0)
+		m.earlyFencing = seed%earlyFencingEvery == 0
 		if m.transactions || m.members {
 			// A transaction or a rebalance takes dozens of messages, so few would end at the usual rates.
 			m.gap, m.slow, m.stray = 2*m.gap, m.slow/3, (m.stray+1)/2
