@@ -108,7 +108,7 @@ func (m *monitor) follow(ctx context.Context, peers []liveness.Peer) {
 	for _, peer := range peers {
 		if !slices.ContainsFunc(m.peers, func(p *pinger) bool { return p.peer == peer }) {
 			ctx, stop := context.WithCancel(ctx)
-			p := &pinger{peer: peer, dial: m.cfg.Detection.Dial, stop: stop, due: make(chan struct{}, 1)}
+			p := &pinger{peer: peer, log: m.log, dial: m.cfg.Detection.Dial, stop: stop, due: make(chan struct{}, 1)}
 			m.peers = append(m.peers, p)
 			m.pingers.Go(func() { p.run(ctx) })
 		}

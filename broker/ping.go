@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync/atomic"
 
+	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/internal/liveness"
@@ -15,6 +16,7 @@ import (
 // pinger pings one incarnation of a peer.
 type pinger struct {
 	peer liveness.Peer
+	log  zerolog.Logger
 	dial func(context.Context, protocol.NodeID) (PeerConn, error)
 	stop context.CancelFunc
 	due  chan struct{} // size 1: a ping that is late stands for those after it
@@ -67,8 +69,14 @@ func (p *pinger) pingOnNewConnection(ctx context.Context) bool {
 			defer conn.Close()
 		}
 		agreed, err := ping(ctx, conn)
+		if err != nil {
+			return true
+		}
+		if !p.reached.Load() {
+			p.log.Info().Int32("peer", int32(p.peer.ID)).Bool("early_fencing", agreed).Msg("a broker responded to the first ping")
+		}
 		if !agreed {
-			return err != nil
+			return false
 		}
 		p.ticks.Store(0)
 		p.reached.Store(true)

@@ -35,6 +35,12 @@ func start(t *testing.T) *harness.Cluster {
 
 // prepare picks the node of the active controller as the victim, or another one.
 func prepare(t *testing.T, c *harness.Cluster, controller bool) *world {
+	w := withVictim(t, c, controller)
+	w.awaitPings(true)
+	return w
+}
+
+func withVictim(t *testing.T, c *harness.Cluster, controller bool) *world {
 	w := &world{World: harness.NewWorld(t, c, kgo.MetadataMinAge(100*time.Millisecond))}
 	w.Patience = time.Minute
 	if w.id = w.Controller(); !controller {
@@ -44,8 +50,16 @@ func prepare(t *testing.T, c *harness.Cluster, controller bool) *world {
 	w.CreateOn("t", append([]int32{w.id}, w.others...))
 	w.AwaitISR("t", 1, 2, 3)
 	w.Produce("t", "before")
-	time.Sleep(2 * time.Second) // for the first pings
 	return w
+}
+
+// awaitPings waits until the other brokers know whether the victim agrees to early fencing.
+func (w *world) awaitPings(agrees bool) {
+	w.T.Helper()
+	logged := fmt.Sprintf(`"peer":%d,"early_fencing":%t`, w.id, agrees)
+	for _, id := range w.others {
+		w.Await("the first ping", func() bool { return strings.Contains(w.Node(id).Log(), logged) })
+	}
 }
 
 func (w *world) partition(topic string) kmsg.MetadataResponseTopicPartition {
@@ -153,7 +167,8 @@ func TestSessionTimeoutThatABrokerSetsIsRespected(t *testing.T) {
 	c.Node(id).Stop()
 	c.Node(id).Configure("broker.session.timeout.ms=9000")
 	c.Node(id).Restart()
-	w := prepare(t, c, false)
+	w := withVictim(t, c, false)
+	w.awaitPings(false)
 	w.victim.Signal(syscall.SIGSTOP)
 	w.awaitReplaced("t", time.Now(), "session expired")
 	w.victim.Signal(syscall.SIGCONT)
