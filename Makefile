@@ -19,7 +19,7 @@ DIST ?= dist
 # make lint vets everything, so the tests need not do it again for each kind of build.
 INTEGRATION := KLAMM=$(CURDIR)/$(BIN) $(GO) test -vet=off -tags integration -count 1
 
-.PHONY: all build dist run test sim integration compat soak nemesis mixed franz stops bench compare lint fuzz clean help
+.PHONY: all build dist run test sim integration compat soak nemesis mixed franz stops stress bench compare lint fuzz clean help
 
 all: build
 
@@ -60,7 +60,7 @@ compat: build ## the Go API and a rolling upgrade, against the previous release
 soak: ## all long tests; about three hours
 	$(GO) test ./storage -count 1 -args -all-faults -compaction-seeds 2000
 	$(GO) test ./broker/coordinator/group -count 1 -args -modern-seeds 5000
-	KLAMM_SOAK=1 $(MAKE) integration sim nemesis mixed franz stops SCENARIO=all
+	KLAMM_SOAK=1 $(MAKE) integration sim nemesis mixed franz stops stress SCENARIO=all
 
 nemesis: build ## fault injection under load; SCENARIO=all, or names or numbers
 	KLAMM_SOAK=1 $(INTEGRATION) -v -timeout 2h ./integration/nemesis -scenario $(SCENARIO)
@@ -73,6 +73,9 @@ franz: build ## franz-go's own tests on one node, on three, and during restarts
 
 stops: build ## controlled shutdowns with 1,000 partitions under load
 	KLAMM_SOAK=1 $(INTEGRATION) -v -timeout 30m ./integration/rolling -run TestStopsOfManyPartitions -partitions 1000
+
+stress: build ## 30 minutes of saturation, pauses and packet loss without a false alarm
+	$(INTEGRATION) -v -timeout 1h ./integration/failover -run TestStress -stress 30m
 
 bench: ## benchmarks of the hot paths
 	$(GO) test -run '^$$' -bench . -benchmem ./...

@@ -21,12 +21,14 @@ import (
 	"github.com/klamm/klamm/integration/harness"
 )
 
-var stress = flag.Duration("stress", 30*time.Minute, "duration of TestStressRaisesNoFalseAlarm")
+var stress = flag.Duration("stress", 0, "duration of TestStressRaisesNoFalseAlarm")
 
 // The cores and the disk are saturated, 2% of all packets are lost, and about every three
 // seconds a node is paused for one. No broker may be fenced and no leader may change.
 func TestStressRaisesNoFalseAlarm(t *testing.T) {
-	harness.Soak(t)
+	if *stress == 0 {
+		t.Skip("it would starve other tests: run make stress")
+	}
 	c, network := harness.StartHosts(t, 3, minISR)
 	w := harness.NewWorld(t, c, kgo.ProducerBatchCompression(kgo.NoCompression()))
 	w.Create("t", 6)
