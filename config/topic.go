@@ -100,7 +100,7 @@ var topicKeys = []Key{
 	{
 		Name: "cleanup.policy", Type: List, Default: "delete", Valid: listOf{words: []string{"compact", "delete"}, orEmpty: true}, Synonyms: same("log.cleanup.policy"),
 		Support: honoured,
-		Doc:     "Cleanup of old segments: delete removes them by age or size; compact is accepted, but klamm does not compact logs. An empty list keeps everything.",
+		Doc:     "Cleanup of old segments: delete removes them by age or size; compact keeps the latest record of each key. An empty list keeps everything.",
 	},
 	{
 		Name: "unclean.leader.election.enable", Type: Boolean, Default: "false", Synonyms: same("unclean.leader.election.enable"),
