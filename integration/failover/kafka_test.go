@@ -1,0 +1,59 @@
+//go:build integration
+
+package failover
+
+import (
+	"slices"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/klamm/klamm/integration/harness"
+)
+
+// Broker 4 is Kafka's, and ignores the tag of a ping.
+func TestKafkaBrokerKeepsItsSessionTimeout(t *testing.T) {
+	harness.Soak(t)
+	harness.PrivateLoopback(t)
+	c := harness.StartSplit(t, []harness.Kind{harness.Klamm}, []harness.Kind{harness.Klamm, harness.Klamm, harness.Klamm, harness.Kafka}, minISR)
+	w := &world{World: harness.NewWorld(t, c), victim: c.Node(4), id: 4, others: []int32{1, 2}}
+	w.Patience = time.Minute
+	w.CreateOn("t", []int32{4, 1, 2})
+	w.Produce("t", "before")
+	w.awaitPings(false)
+	w.victim.Signal(syscall.SIGSTOP)
+	w.awaitReplaced("t", time.Now(), "session expired")
+	w.victim.Signal(syscall.SIGCONT)
+	w.AwaitISR("t", 1, 2, 4)
+
+	// It accepts the lead from a broker that is fenced early.
+	w.victim, w.id, w.others = c.Node(3), 3, []int32{1, 2}
+	w.CreateOn("early", []int32{3, 4, 1})
+	w.Produce("early", "before")
+	w.awaitPings(true)
+	w.victim.Signal(syscall.SIGSTOP)
+	w.awaitReplaced("early", time.Now(), "silent: no heartbeat")
+	w.victim.Signal(syscall.SIGCONT)
+	w.AwaitISR("early", 1, 3, 4)
+	w.Produce("early", "after")
+	w.MustHave("early", []string{"after", "before"})
+	w.SameLogs("early")
+}
+
+func TestKafkaControllerAcceptsHeartbeatsWithReports(t *testing.T) {
+	harness.Soak(t)
+	harness.PrivateLoopback(t)
+	c := harness.StartSplit(t, []harness.Kind{harness.Kafka}, []harness.Kind{harness.Klamm, harness.Klamm, harness.Klamm}, minISR)
+	w := &world{World: harness.NewWorld(t, c), victim: c.Node(3), id: 3, others: []int32{1, 2}}
+	w.Patience = time.Minute
+	w.CreateOn("t", []int32{3, 1, 2})
+	w.Produce("t", "before")
+	w.awaitPings(true)
+	w.victim.Signal(syscall.SIGSTOP)
+	w.Await("the session to expire", func() bool { return !slices.Contains(w.partition("t").ISR, w.id) })
+	if isr := w.partition("t").ISR; len(isr) != 2 {
+		t.Errorf("the ISR is %v: the brokers that reported the silent one have lost their sessions", isr)
+	}
+	w.victim.Signal(syscall.SIGCONT)
+	w.mustRecover()
+}
