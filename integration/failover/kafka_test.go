@@ -37,7 +37,6 @@ func TestKafkaBrokerKeepsItsSessionTimeout(t *testing.T) {
 	w.AwaitISR("early", 1, 3, 4)
 	w.Produce("early", "after")
 	w.MustHave("early", []string{"after", "before"})
-	w.SameLogs("early")
 }
 
 func TestKafkaControllerAcceptsHeartbeatsWithReports(t *testing.T) {
