@@ -37,21 +37,21 @@ run: build ## a development node on localhost:9092 and its console on localhost:
 CC_FOUND := $(shell command -v $${CC:-gcc} 2>/dev/null || command -v cc 2>/dev/null || command -v clang 2>/dev/null)
 RACE := $(if $(CC_FOUND),-race)
 
-# The slowest packages start first.
+# The slowest packages start first. TestReplay needs a quiet machine and no race detector.
 test: ## unit and datadriven tests, with the race detector
 	@$(if $(CC_FOUND),:,echo "no C compiler found: testing without the race detector (install gcc to have it)")
 	$(if $(CC_FOUND),CGO_ENABLED=1) $(GO) test -vet=off $(RACE) -timeout 5m ./storage ./raftlog ./...
-	$(if $(CC_FOUND),$(GO) test -vet=off ./integration/sim)
+	$(if $(CC_FOUND),$(GO) test -vet=off ./integration/sim -run TestReplay)
 
 sim: ## 10,000 seeds of the simulated cluster, and the mutations that they must catch
 	$(GO) test ./integration/sim -run 'TestSim|TestReplay' -timeout 3h -args -seeds $(SEEDS) -replays 100
 	$(GO) test ./integration/mutation -count 1 -timeout 1h -args -catch
 
 # The tests mostly wait for timeouts, so more packages run at once than there may be cores.
-# The slowest start first. The packages that are left out have targets of their own.
-integration: build ## the real binary with real clients, without the long tests
-	$(INTEGRATION) -timeout 1h -p 4 ./integration $(addprefix ./integration/,cluster clients tools voters) \
-	  $$($(GO) list -tags integration ./integration/... | grep -Ev '/(sim|mutation|upgrade)$$')
+# The slowest start first. Other targets run what is left out; the skipped tests need a quiet machine.
+integration: build ## the real binary with real clients, and 100 simulated clusters, without the long tests
+	$(INTEGRATION) -timeout 1h -p 4 -skip '^TestReplay$$|^TestRatesHold' ./integration $(addprefix ./integration/,clients tools limits voters) \
+	  $$($(GO) list -tags integration ./integration/... | grep -Ev '/(mutation|upgrade)$$')
 
 compat: build ## the Go API and a rolling upgrade, against the previous release
 	scripts/apidiff
@@ -61,6 +61,7 @@ soak: ## all long tests; about three hours
 	$(GO) test ./storage -count 1 -args -all-faults -compaction-seeds 2000
 	$(GO) test ./broker/coordinator/group -count 1 -args -modern-seeds 5000
 	KLAMM_SOAK=1 $(MAKE) integration sim nemesis mixed franz stops stress SCENARIO=all
+	KLAMM_SOAK=1 $(INTEGRATION) ./integration/quotas -run TestRatesHold
 
 nemesis: build ## fault injection under load; SCENARIO=all, or names or numbers
 	KLAMM_SOAK=1 $(INTEGRATION) -v -timeout 2h ./integration/nemesis -scenario $(SCENARIO)

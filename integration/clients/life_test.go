@@ -35,6 +35,9 @@ const (
 func TestLife(t *testing.T) {
 	for _, c := range clients {
 		t.Run(c.name, func(t *testing.T) {
+			if c.name == "console" { // it starts a JVM for each step
+				harness.Soak(t)
+			}
 			t.Parallel()
 			// The default waits for more members to come, which the test has
 			// them do anyway.

@@ -55,6 +55,7 @@ func (w *world) says(out, want string) {
 
 // A partition with records is moved, grown, and shrunk.
 func TestReassignment(t *testing.T) {
+	harness.Soak(t)
 	t.Parallel()
 	w := start(t, "log.segment.delete.delay.ms=500")
 	w.tool("TopicCommand", "--create", "--topic", "t", "--replica-assignment", "1:2")
@@ -191,6 +192,7 @@ func TestReassignmentCancelled(t *testing.T) {
 
 // Leaderships that a failure has moved go back by request.
 func TestPreferredElection(t *testing.T) {
+	harness.Soak(t)
 	t.Parallel()
 	w := start(t)
 	w.tool("TopicCommand", "--create", "--topic", "t", "--replica-assignment", "1:2:3,2:3:1,3:1:2")

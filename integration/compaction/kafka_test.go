@@ -110,6 +110,7 @@ func expectSame(t *testing.T, what string, got, want []string) {
 }
 
 func TestSurvivorsEqualKafkas(t *testing.T) {
+	harness.Soak(t)
 	t.Parallel()
 	kafkaNode, klammNode := writtenByKafka(t, "kept", "expired")
 	kafkaNode.Restart()
