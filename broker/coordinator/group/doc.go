@@ -51,7 +51,9 @@
 // Classic groups: a controlled shutdown waits for pending assignments (Retire). A JoinGroup or
 // SyncGroup that is repeated on another connection completes the first one. The oldest member
 // becomes the next leader. A group rebalances when a subscribed topic is created and nobody is
-// assigned it, and always after a downgrade, even if the coordinator moves.
+// assigned it, and always after a downgrade, even if the coordinator moves. It is stable once its
+// assignment is appended, and only the responses wait for the commit. So a SyncGroup restarts
+// the member's session in a stable group too, as in Kafka 3.
 //
 // Modern groups: a static member may rejoin with its own member ID. A streams member that
 // reports other tasks than it is assigned is sent them again. An assignment that the interval

@@ -8,8 +8,7 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// sync handles SyncGroup: the leader brings the assignment, everybody takes
-// their part of it.
+// sync handles SyncGroup. The leader's request has the assignment, and each member gets its part.
 func (t *turn) sync(to coordinator.Token, req *kmsg.SyncGroupRequest) {
 	if req.Group == "" {
 		t.reply(to, syncError(protocol.ErrInvalidGroupID))
@@ -34,6 +33,7 @@ func (t *turn) sync(to coordinator.Token, req *kmsg.SyncGroupRequest) {
 		t.reply(to, syncError(protocol.ErrRebalanceInProgress))
 	case stable:
 		t.synced(g, m)
+		t.session(g, m)
 		t.reply(to, g.assigned(m))
 	case completing:
 		t.answerSync(m, syncError(protocol.ErrRebalanceInProgress)) // on another connection
