@@ -22,6 +22,7 @@ const commitPause = 500 * time.Millisecond
 type stormMember struct {
 	s           *storm
 	name, group string
+	classic     bool
 	instance    *string
 	client      *kgo.Client
 	plug        *plug
@@ -31,6 +32,9 @@ type stormMember struct {
 	// mu is held during a commit, so that a revocation waits for it.
 	mu    sync.Mutex
 	owned map[int32]bool
+	// generation is that of the latest assignment. A classic member must not commit with the one
+	// from JoinGroup: it is not stored yet, and the next coordinator may use its number again.
+	generation int32
 	// sent has the latest commit of each partition that the member has ever owned.
 	sent map[int32]*kmsg.OffsetCommitRequest
 }
@@ -41,7 +45,7 @@ func (m *stormMember) String() string { return m.name }
 func (m *stormMember) OnGroupManageError(err error) { m.failures = append(m.failures, err) }
 
 func (s *storm) startMember(name, group string, classic bool, instance string) *stormMember {
-	m := &stormMember{s: s, name: name, group: group, plug: newPlug(), owned: map[int32]bool{}, sent: map[int32]*kmsg.OffsetCommitRequest{}}
+	m := &stormMember{s: s, name: name, group: group, classic: classic, plug: newPlug(), owned: map[int32]bool{}, sent: map[int32]*kmsg.OffsetCommitRequest{}}
 	m.committing.ctx, m.committing.stop = context.WithCancel(m.plug.ctx)
 	opts := []kgo.Opt{
 		kgo.ClientID(name), kgo.WithHooks(m), kgo.Dialer(m.plug.dial), kgo.ConsumerGroup(group), kgo.ConsumeTopics(stormTopic), kgo.DisableAutoCommit(),
@@ -60,6 +64,8 @@ func (s *storm) startMember(name, group string, classic bool, instance string) *
 	if instance != "" {
 		m.instance, opts = &instance, append(opts, kgo.InstanceID(instance))
 	}
+	m.mu.Lock() // the callbacks use m.client
+	defer m.mu.Unlock()
 	m.client = s.w.NewClient(opts...)
 	m.client.PauseFetchTopics(stormTopic) // the offsets are beyond the empty topic
 	m.committing.running.Go(func() {
@@ -77,6 +83,7 @@ func (m *stormMember) assigned(partitions []int32) {
 	if m.plug.ctx.Err() != nil {
 		return
 	}
+	_, m.generation = m.client.GroupMetadata()
 	for _, p := range partitions {
 		m.owned[p] = true
 	}
@@ -104,6 +111,9 @@ func (m *stormMember) commit() {
 	partitions := slices.Sorted(maps.Keys(m.owned))
 	offsets := m.s.fetchOffsets(ctx, m.client, m.group, partitions)
 	memberID, epoch := m.client.GroupMetadata()
+	if m.classic {
+		epoch = m.generation
+	}
 	if offsets == nil || memberID == "" || epoch <= 0 {
 		return
 	}
@@ -136,7 +146,10 @@ func (m *stormMember) repeatStaleCommits() {
 	for p, req := range m.sent {
 		if m.s.superseded(m, p, req.Topics[0].Partitions[0].Offset) {
 			delete(m.sent, p)
-			_, _ = req.RequestWith(m.committing.ctx, m.client)
+			resp, err := req.RequestWith(m.committing.ctx, m.client)
+			if err == nil && resp.Topics[0].Partitions[0].ErrorCode == 0 {
+				m.s.w.T.Logf("%s of %s repeated its commit of partition %d in epoch %d, and it was accepted", m, m.group, p, req.Generation)
+			}
 		}
 	}
 }
