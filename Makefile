@@ -57,7 +57,7 @@ compat: build ## the Go API and a rolling upgrade, against the previous release
 	scripts/apidiff
 	$(INTEGRATION) ./integration/upgrade
 
-soak: ## all long tests; about three hours
+soak: ## all long tests; three to four hours on two cores
 	$(GO) test ./storage -count 1 -args -all-faults -compaction-seeds 2000
 	$(GO) test ./broker/coordinator/group -count 1 -args -modern-seeds 5000
 	KLAMM_SOAK=1 $(MAKE) integration sim nemesis mixed franz stops stress SCENARIO=all
