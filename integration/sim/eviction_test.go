@@ -46,8 +46,11 @@ func (c *checks) maybeEvicted(r *record.PartitionChange, img *metadata.Image) {
 	if !ok || !strings.Contains(record.CauseOf(r), ": silent: ") {
 		return
 	}
+	p, ok := topic.Partition(r.PartitionID)
+	if !ok { // the same batch creates it
+		return
+	}
 	c.evictions++
-	p, _ := topic.Partition(r.PartitionID)
 	layers := img.Layers(protocol.NoNode, static())
 	layers.Topic = img.ConfigsOf(metadata.Resource{Type: metadata.ResourceTopic, Name: topic.Name})
 	minISR := min(int(config.ResolveTopic(layers).MinInsyncReplicas), len(p.Replicas))
