@@ -60,7 +60,8 @@
 // owners repeat their commits. In the healed cluster every partition must get an owner.
 //
 // A member owns a partition only until the coordinator may have removed it. It ignores a
-// deposed coordinator, which cannot know that its successor has expired a session. The
+// deposed coordinator, which cannot know that its successor has expired a session, and a classic
+// heartbeat does not revive an expired session, because a loading coordinator accepts any. The
 // protocols have no defence against a late request that reports fewer partitions, so a
 // member whose request may still arrive gives up its partitions and its member ID.
 //

@@ -25,7 +25,7 @@ func (m *member) stepClassic() {
 		m.refused("Heartbeat", resp.ErrorCode)
 	case m.w.load.stopped && m.team.unowned() != "" && m.w.rng.IntN(30) == 0:
 		m.synced, m.partitions = false, nil // as a leader does that sees new partitions
-	default:
+	case m.leased(): // a loading coordinator accepts any heartbeat, as in Kafka, even of a removed member
 		m.lease = sent.Add(memberTimeout)
 		m.team.checkOwner(m)
 	}
