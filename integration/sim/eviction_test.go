@@ -9,7 +9,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/broker"
-	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -51,9 +50,7 @@ func (c *checks) maybeEvicted(r *record.PartitionChange, img *metadata.Image) {
 		return
 	}
 	c.evictions++
-	layers := img.Layers(protocol.NoNode, static())
-	layers.Topic = img.ConfigsOf(metadata.Resource{Type: metadata.ResourceTopic, Name: topic.Name})
-	minISR := min(int(config.ResolveTopic(layers).MinInsyncReplicas), len(p.Replicas))
+	minISR := min(topicConfig(protocol.NoNode)(img, topic.Name).MinInSyncReplicas, len(p.Replicas))
 	if r.Leader == protocol.NoNode || r.ISR != nil && len(r.ISR) < minISR {
 		c.w.failf("early fencing leaves %s-%d with ISR %v and min.insync.replicas=%d; it had %s", topic.Name, p.ID, r.ISR, minISR, brief(p))
 	}
