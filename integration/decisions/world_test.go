@@ -133,18 +133,22 @@ func (w *world) askIn(version int16, to, what string, req kmsg.Request) kmsg.Res
 	return resp
 }
 
-// upToDate tells whether a broker describes partitions as the metadata log has them:
-// it follows the log when it comes to it.
+// upToDate reports whether a broker describes partitions as the metadata log has them.
+// A broker replays a change after the controller has responded to it.
 func (w *world) upToDate(resp kmsg.Response) bool {
 	r, ok := resp.(*kmsg.DescribeTopicPartitionsResponse)
 	if !ok {
 		return true
 	}
+	same := func(described []int32, logged []protocol.NodeID) bool {
+		return slices.Equal(described, protocol.Int32s(logged))
+	}
 	for _, t := range r.Topics {
 		for _, p := range t.Partitions {
 			now, ok := w.image.Partition(protocol.TopicPartition{Topic: *t.Topic, Partition: p.Partition})
-			if !ok || p.LeaderID != int32(now.Leader) || p.LeaderEpoch != int32(now.LeaderEpoch) || !slices.Equal(p.ISR, protocol.Int32s(now.ISR)) ||
-				!slices.Equal(p.EligibleLeaderReplicas, protocol.Int32s(now.ELR)) {
+			if !ok || p.LeaderID != int32(now.Leader) || p.LeaderEpoch != int32(now.LeaderEpoch) ||
+				!same(p.Replicas, now.Replicas) || !same(p.ISR, now.ISR) ||
+				!same(p.EligibleLeaderReplicas, now.ELR) || !same(p.LastKnownELR, now.LastKnownELR) {
 				return false
 			}
 		}
