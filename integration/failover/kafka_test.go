@@ -16,10 +16,8 @@ func TestKafkaBrokerKeepsItsSessionTimeout(t *testing.T) {
 	harness.Soak(t)
 	harness.PrivateLoopback(t)
 	c := harness.StartSplit(t, []harness.Kind{harness.Klamm}, []harness.Kind{harness.Klamm, harness.Klamm, harness.Klamm, harness.Kafka}, minISR)
-	w := &world{World: harness.NewWorld(t, c), victim: c.Node(4), id: 4, others: []int32{1, 2}}
-	w.Patience = time.Minute
-	w.CreateOn("t", []int32{4, 1, 2})
-	w.Produce("t", "before")
+	w := newWorld(t, c)
+	w.leadByVictim("t", 4, 1, 2)
 	w.awaitPings(false)
 	w.victim.Signal(syscall.SIGSTOP)
 	w.awaitReplaced("t", time.Now(), "session expired")
@@ -27,9 +25,8 @@ func TestKafkaBrokerKeepsItsSessionTimeout(t *testing.T) {
 	w.AwaitISR("t", 1, 2, 4)
 
 	// It accepts the lead from a broker that is fenced early.
-	w.victim, w.id, w.others = c.Node(3), 3, []int32{1, 2}
-	w.CreateOn("early", []int32{3, 4, 1})
-	w.Produce("early", "before")
+	w.leadByVictim("early", 3, 4, 1)
+	w.others = []int32{1, 2} // only klamm's brokers ping
 	w.awaitPings(true)
 	w.victim.Signal(syscall.SIGSTOP)
 	w.awaitReplaced("early", time.Now(), "silent: no heartbeat")
@@ -43,10 +40,8 @@ func TestKafkaControllerAcceptsHeartbeatsWithReports(t *testing.T) {
 	harness.Soak(t)
 	harness.PrivateLoopback(t)
 	c := harness.StartSplit(t, []harness.Kind{harness.Kafka}, []harness.Kind{harness.Klamm, harness.Klamm, harness.Klamm}, minISR)
-	w := &world{World: harness.NewWorld(t, c), victim: c.Node(3), id: 3, others: []int32{1, 2}}
-	w.Patience = time.Minute
-	w.CreateOn("t", []int32{3, 1, 2})
-	w.Produce("t", "before")
+	w := newWorld(t, c)
+	w.leadByVictim("t", 3, 1, 2)
 	w.awaitPings(true)
 	w.victim.Signal(syscall.SIGSTOP)
 	w.Await("the session to expire", func() bool { return !slices.Contains(w.partition("t").ISR, w.id) })

@@ -41,16 +41,29 @@ func prepare(t *testing.T, c *harness.Cluster, controller bool) *world {
 }
 
 func withVictim(t *testing.T, c *harness.Cluster, controller bool) *world {
+	w := newWorld(t, c)
+	id := w.Controller()
+	if !controller {
+		id = id%3 + 1
+	}
+	w.leadByVictim("t", id, w.Others(id)[:2]...)
+	return w
+}
+
+func newWorld(t *testing.T, c *harness.Cluster) *world {
 	w := &world{World: harness.NewWorld(t, c, kgo.MetadataMinAge(100*time.Millisecond))}
 	w.Patience = time.Minute
-	if w.id = w.Controller(); !controller {
-		w.id = w.id%3 + 1
-	}
-	w.victim, w.others = w.Node(w.id), w.Others(w.id)[:2]
-	w.CreateOn("t", append([]int32{w.id}, w.others...))
-	w.AwaitISR("t", 1, 2, 3)
-	w.Produce("t", "before")
 	return w
+}
+
+// leadByVictim makes a broker the victim, and the leader of a new topic with one record.
+func (w *world) leadByVictim(topic string, id int32, followers ...int32) {
+	w.T.Helper()
+	w.id, w.victim, w.others = id, w.Node(id), followers
+	replicas := append([]int32{id}, followers...)
+	w.CreateOn(topic, replicas)
+	w.AwaitISR(topic, slices.Sorted(slices.Values(replicas))...)
+	w.Produce(topic, "before")
 }
 
 // awaitPings waits until the other brokers know whether the victim agrees to early fencing.
