@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/admin/internal/balance"
 	"github.com/klamm/klamm/internal/wait"
@@ -25,7 +26,7 @@ type layout struct {
 }
 
 // readLayout combines the controller's reassignments with a broker's metadata, which may lag.
-func (c *Client) readLayout(ctx context.Context) (*layout, error) {
+func (c *Client) readLayout(ctx context.Context, broker kmsg.Requestor) (*layout, error) {
 	moves, err := listReassignments(ctx, c.kgo)
 	if err != nil {
 		return nil, err
@@ -37,7 +38,7 @@ func (c *Client) readLayout(ctx context.Context) (*layout, error) {
 	if l.brokers, err = c.brokers(ctx); err != nil {
 		return nil, err
 	}
-	meta, err := c.metadata(ctx)
+	meta, err := metadataFrom(ctx, broker)
 	if err != nil {
 		return nil, err
 	}
@@ -58,7 +59,7 @@ func (c *Client) readLayout(ctx context.Context) (*layout, error) {
 // ends during one read would look like a partition with more replicas.
 func (c *Client) stableLayout(ctx context.Context) (*layout, error) {
 	for last := (*layout)(nil); ; {
-		l, err := c.readLayout(ctx)
+		l, err := c.readLayout(ctx, c.kgo)
 		if err != nil || last != nil && reflect.DeepEqual(l.partitions, last.partitions) {
 			return l, err
 		}
@@ -66,6 +67,36 @@ func (c *Client) stableLayout(ctx context.Context) (*layout, error) {
 			return nil, fmt.Errorf("the partitions keep changing: %w", ctx.Err())
 		}
 	}
+}
+
+// agreedLayout reads the layout until all running brokers have the same. One that lags may
+// lack a whole topic, which a plan would leave where it is.
+func (c *Client) agreedLayout(ctx context.Context) (*layout, error) {
+	for disagreement := error(nil); ; {
+		l, err := c.stableLayout(ctx)
+		if err != nil {
+			return nil, errors.Join(disagreement, err)
+		}
+		if disagreement = c.checkAgreement(ctx, l); disagreement == nil {
+			return l, nil
+		}
+	}
+}
+
+func (c *Client) checkAgreement(ctx context.Context, l *layout) error {
+	for _, b := range l.brokers {
+		if b.Fenced {
+			continue
+		}
+		other, err := c.readLayout(ctx, c.kgo.Broker(int(b.ID)))
+		if err != nil {
+			return fmt.Errorf("read the metadata of broker %d: %w", b.ID, err)
+		}
+		if !reflect.DeepEqual(other.partitions, l.partitions) {
+			return errors.New("the brokers do not agree on the partitions and their replicas; one lags behind the controller, or topics keep changing")
+		}
+	}
+	return nil
 }
 
 // replicas returns those of a partition, or nil if it does not exist.

@@ -66,6 +66,10 @@ type topicMetadata = kmsg.MetadataResponseTopic
 // metadata returns the named topics, or all, sorted and with sorted partitions. It bypasses
 // franz-go's cache.
 func (c *Client) metadata(ctx context.Context, names ...string) (*kmsg.MetadataResponse, error) {
+	return metadataFrom(ctx, c.kgo, names...)
+}
+
+func metadataFrom(ctx context.Context, broker kmsg.Requestor, names ...string) (*kmsg.MetadataResponse, error) {
 	req := kmsg.NewPtrMetadataRequest()
 	for _, name := range names {
 		if len(name) > math.MaxInt16 {
@@ -73,7 +77,7 @@ func (c *Client) metadata(ctx context.Context, names ...string) (*kmsg.MetadataR
 		}
 		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &name})
 	}
-	resp, err := req.RequestWith(ctx, c.kgo)
+	resp, err := req.RequestWith(ctx, broker)
 	if err != nil {
 		return nil, err
 	}

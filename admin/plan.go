@@ -78,7 +78,7 @@ func (c *Client) PlanDecommission(ctx context.Context, ids ...int32) (*Plan, err
 
 func (c *Client) plan(ctx context.Context, leaving []int32, decide func(*layout, []balance.Broker) ([]balance.Partition, error)) (*Plan, error) {
 	return call(ctx, c, func(ctx context.Context) (*Plan, error) {
-		l, err := c.stableLayout(ctx)
+		l, err := c.agreedLayout(ctx)
 		if err != nil {
 			return nil, err
 		}
