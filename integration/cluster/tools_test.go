@@ -96,7 +96,7 @@ func TestReassignment(t *testing.T) {
 func TestReassignmentWaits(t *testing.T) {
 	harness.Soak(t)
 	t.Parallel()
-	w := start(t, "klamm.fast.failure.detection=false", "broker.session.timeout.ms=20000")
+	w := start(t, "klamm.fast.failure.detection=false", "broker.session.timeout.ms=60000")
 	w.tool("TopicCommand", "--create", "--topic", "t", "--replica-assignment", "1:2")
 	w.Produce("t", numbered("r", 20)...)
 	w.Node(3).Kill()
@@ -178,7 +178,8 @@ func TestReassignmentThrottled(t *testing.T) {
 func TestReassignmentCancelled(t *testing.T) {
 	harness.Soak(t)
 	t.Parallel()
-	w := start(t, "klamm.fast.failure.detection=false", "broker.session.timeout.ms=20000")
+	// The tool refuses a fenced broker, so the session of the dead one must outlast the test.
+	w := start(t, "klamm.fast.failure.detection=false", "broker.session.timeout.ms=600000")
 	w.tool("TopicCommand", "--create", "--topic", "t", "--replica-assignment", "1:2")
 	w.Produce("t", numbered("r", 20)...)
 	w.Node(3).Kill()
