@@ -13,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 )
@@ -25,6 +26,17 @@ func alterBroker(c *conn, name string, pairs ...string) {
 		ops = append(ops, op{pairs[i], set, &pairs[i+1]})
 	}
 	wantCode(c.t, "alter "+strings.Join(pairs, " "), incrementalAlter(c, kmsg.ConfigResourceTypeBroker, name, ops...), protocol.None)
+}
+
+// awaitBrokerConfig waits until the broker describes a config of broker 1, or of all, with a value.
+func awaitBrokerConfig(c *conn, name, key, value string) {
+	c.t.Helper()
+	req := kmsg.NewPtrDescribeConfigsRequest()
+	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: name, ConfigNames: []string{key}}}
+	eventually(c.t, key+" is "+value, func() bool {
+		configs := ask[*kmsg.DescribeConfigsResponse](c, 4, req).Resources[0].Configs
+		return len(configs) == 1 && text(configs[0].Value) == value
+	})
 }
 
 // resetBroker takes configs of broker 1, or of all, away.
@@ -139,7 +151,8 @@ func TestSegmentsFollowTheBroker(t *testing.T) {
 // of listeners and overrides of addresses included.
 func TestConnectionLimitsChange(t *testing.T) {
 	t.Parallel()
-	n := ownNode(t)
+	// On a combined node, a limit of 1 could lock the broker out of its own controller.
+	n := harness.StartSplit(t, []harness.Kind{""}, []harness.Kind{""}).Node(1)
 	c := dial(t, n.Address)
 	// served tells whether one more connection is, which may stay to the end.
 	served := func(stays bool) bool {
@@ -171,6 +184,8 @@ func TestConnectionLimitsChange(t *testing.T) {
 		eventually(t, "a connection before "+pairs[0], answered)
 		for _, name := range []string{"", "1"} {
 			alterBroker(c, name, pairs...)
+			// A probe that connects before the limit applies would be kept, and c closed.
+			awaitBrokerConfig(c, name, pairs[0], pairs[1])
 			eventually(t, strings.Join(pairs, "=")+" keeps one out", func() bool { return !answered() })
 			resetBroker(c, name, pairs[0])
 			eventually(t, pairs[0]+" is gone", answered)
@@ -179,6 +194,7 @@ func TestConnectionLimitsChange(t *testing.T) {
 
 	// What was set counts from the start on, next time.
 	alterBroker(c, "", "max.connections", "2")
+	awaitBrokerConfig(c, "", "max.connections", "2")
 	restart(n, syscall.SIGKILL)
 	for range 2 {
 		// One that was closed has its place until the node has seen that.
