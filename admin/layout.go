@@ -26,40 +26,48 @@ type layout struct {
 }
 
 // readLayout combines the controller's reassignments with a broker's metadata, which may lag.
-func (c *Client) readLayout(ctx context.Context, broker kmsg.Requestor) (*layout, error) {
+func (c *Client) readLayout(ctx context.Context) (*layout, error) {
 	moves, err := listReassignments(ctx, c.kgo)
 	if err != nil {
 		return nil, err
 	}
-	l := &layout{leaders: make(map[topicIndex]int32), moving: make(map[topicIndex]Reassignment)}
+	l := &layout{moving: make(map[topicIndex]Reassignment)}
 	for _, m := range moves {
 		l.moving[m.key] = m
 	}
 	if l.brokers, err = c.brokers(ctx); err != nil {
 		return nil, err
 	}
-	meta, err := metadataFrom(ctx, broker)
+	meta, err := c.metadata(ctx)
 	if err != nil {
 		return nil, err
 	}
+	l.partitions, l.leaders = partitionsOf(meta, l.moving)
+	return l, nil
+}
+
+// partitionsOf returns the partitions of a broker's metadata, and their leaders. A partition
+// that is moving has its target replicas.
+func partitionsOf(meta *kmsg.MetadataResponse, moving map[topicIndex]Reassignment) (partitions []balance.Partition, leaders map[topicIndex]int32) {
+	leaders = make(map[topicIndex]int32)
 	for _, t := range meta.Topics {
 		for _, p := range t.Partitions {
 			key := topicIndex{text(t.Topic), p.Partition}
-			if m, ok := l.moving[key]; ok {
+			if m, ok := moving[key]; ok {
 				p.Replicas = m.To
 			}
-			l.leaders[key] = p.Leader
-			l.partitions = append(l.partitions, balance.Partition{Topic: key.topic, Index: key.partition, Replicas: p.Replicas})
+			leaders[key] = p.Leader
+			partitions = append(partitions, balance.Partition{Topic: key.topic, Index: key.partition, Replicas: p.Replicas})
 		}
 	}
-	return l, nil
+	return partitions, leaders
 }
 
 // stableLayout reads the layout until it is the same twice. A reassignment that starts or
 // ends during one read would look like a partition with more replicas.
 func (c *Client) stableLayout(ctx context.Context) (*layout, error) {
 	for last := (*layout)(nil); ; {
-		l, err := c.readLayout(ctx, c.kgo)
+		l, err := c.readLayout(ctx)
 		if err != nil || last != nil && reflect.DeepEqual(l.partitions, last.partitions) {
 			return l, err
 		}
@@ -88,11 +96,11 @@ func (c *Client) checkAgreement(ctx context.Context, l *layout) error {
 		if b.Fenced {
 			continue
 		}
-		other, err := c.readLayout(ctx, c.kgo.Broker(int(b.ID)))
+		meta, err := metadataFrom(ctx, c.kgo.Broker(int(b.ID)))
 		if err != nil {
 			return fmt.Errorf("read the metadata of broker %d: %w", b.ID, err)
 		}
-		if !reflect.DeepEqual(other.partitions, l.partitions) {
+		if partitions, _ := partitionsOf(meta, l.moving); !reflect.DeepEqual(partitions, l.partitions) {
 			return errors.New("the brokers do not agree on the partitions and their replicas; one lags behind the controller, or topics keep changing")
 		}
 	}
