@@ -62,7 +62,7 @@ func (w *world) leadByVictim(topic string, id int32, followers ...int32) {
 	w.id, w.victim, w.others = id, w.Node(id), followers
 	replicas := append([]int32{id}, followers...)
 	w.CreateOn(topic, replicas)
-	w.AwaitISR(topic, slices.Sorted(slices.Values(replicas))...)
+	w.AwaitISR(topic, replicas...)
 	w.Produce(topic, "before")
 }
 

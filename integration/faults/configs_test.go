@@ -13,15 +13,20 @@ import (
 // describeTopic asks for the settings of a topic: the named ones, or all.
 func describeTopic(c *conn, topic string, keys ...string) []kmsg.DescribeConfigsResponseResourceConfig {
 	c.t.Helper()
+	return describeConfigs(c, kmsg.ConfigResourceTypeTopic, topic, keys...)
+}
+
+func describeConfigs(c *conn, kind kmsg.ConfigResourceType, name string, keys ...string) []kmsg.DescribeConfigsResponseResourceConfig {
+	c.t.Helper()
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	resource := kmsg.NewDescribeConfigsRequestResource()
-	resource.ResourceType, resource.ResourceName = kmsg.ConfigResourceTypeTopic, topic
+	resource.ResourceType, resource.ResourceName = kind, name
 	if len(keys) > 0 {
 		resource.ConfigNames = keys
 	}
 	req.Resources = append(req.Resources, resource)
 	resp := ask[*kmsg.DescribeConfigsResponse](c, 4, req).Resources[0]
-	wantCode(c.t, "DescribeConfigs of "+topic, resp.ErrorCode, protocol.None)
+	wantCode(c.t, "DescribeConfigs of "+name, resp.ErrorCode, protocol.None)
 	return resp.Configs
 }
 

@@ -31,10 +31,8 @@ func alterBroker(c *conn, name string, pairs ...string) {
 // awaitBrokerConfig waits until the broker describes a config of broker 1, or of all, with a value.
 func awaitBrokerConfig(c *conn, name, key, value string) {
 	c.t.Helper()
-	req := kmsg.NewPtrDescribeConfigsRequest()
-	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: name, ConfigNames: []string{key}}}
 	eventually(c.t, key+" is "+value, func() bool {
-		configs := ask[*kmsg.DescribeConfigsResponse](c, 4, req).Resources[0].Configs
+		configs := describeConfigs(c, kmsg.ConfigResourceTypeBroker, name, key)
 		return len(configs) == 1 && text(configs[0].Value) == value
 	})
 }

@@ -157,12 +157,8 @@ func TestB179Secrets(t *testing.T) {
 	scram.Upsertions = append(scram.Upsertions, upsert)
 	wantCode(t, "credential", ask[*kmsg.AlterUserSCRAMCredentialsResponse](c, 0, scram).Results[0].ErrorCode, protocol.None)
 
-	req := kmsg.NewPtrDescribeConfigsRequest()
-	resource := kmsg.NewDescribeConfigsRequestResource()
-	resource.ResourceType, resource.ResourceName, resource.ConfigNames = kmsg.ConfigResourceTypeBroker, "1", []string{key}
-	req.Resources = append(req.Resources, resource)
 	eventually(t, "the password is set and not told", func() bool {
-		configs := ask[*kmsg.DescribeConfigsResponse](c, 4, req).Resources[0].Configs
+		configs := describeConfigs(c, kmsg.ConfigResourceTypeBroker, "1", key)
 		return len(configs) == 1 && configs[0].IsSensitive && configs[0].Value == nil
 	})
 	restart(n, syscall.SIGTERM)

@@ -11,7 +11,7 @@ import (
 	"github.com/klamm/klamm/integration/harness"
 )
 
-// Broker 1 still runs, but does not learn of its new replica. By its metadata it is empty.
+// Broker 1 still runs, but does not learn of its new replica. A plan from its metadata would miss that.
 func TestPlanWaitsForABrokerWhoseMetadataLags(t *testing.T) {
 	t.Parallel()
 	c, network := harness.Hosts{Brokers: 3, Controllers: 1, Settings: []string{"broker.session.timeout.ms=600000"}}.Start(t)
