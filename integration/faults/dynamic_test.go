@@ -150,7 +150,10 @@ func TestSegmentsFollowTheBroker(t *testing.T) {
 func TestConnectionLimitsChange(t *testing.T) {
 	t.Parallel()
 	// On a combined node, a limit of 1 could lock the broker out of its own controller.
-	n := harness.StartSplit(t, []harness.Kind{""}, []harness.Kind{""}).Node(1)
+	// Fast failure detection connects to the broker, and could displace c. Without it, the
+	// restart below waits for the session to expire.
+	n := harness.StartSplit(t, []harness.Kind{""}, []harness.Kind{""},
+		"klamm.fast.failure.detection=false", "broker.session.timeout.ms=2000", "broker.heartbeat.interval.ms=200").Node(1)
 	c := dial(t, n.Address)
 	// served tells whether one more connection is, which may stay to the end.
 	served := func(stays bool) bool {
