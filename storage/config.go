@@ -111,4 +111,5 @@ type LogOptions struct {
 	producerLimit *producerLimit // nil outside a Store
 	health        *health        // likewise
 	verifyReads   Verification
+	highWatermark int64 // from the checkpoint
 }

@@ -156,12 +156,12 @@ func (d *Dir) forget(gone func(protocol.TopicPartition) bool) error {
 	return nil
 }
 
-// lowerCheckpoints makes sure that neither the recovery point nor the first dirty offset of
-// a log is saved as more than offset.
+// lowerCheckpoints makes sure that the recovery point, the high watermark and the first dirty
+// offset of a log are not saved as more than offset.
 func (d *Dir) lowerCheckpoints(tp protocol.TopicPartition, offset int64) error {
 	d.checkpoint.Lock()
 	defer d.checkpoint.Unlock()
-	for _, name := range []string{checkpoint.CleanerFile, checkpoint.RecoveryPointFile} {
+	for _, name := range []string{checkpoint.CleanerFile, checkpoint.RecoveryPointFile, checkpoint.HighWatermarkFile} {
 		saved := d.checkpointsLocked()[name]
 		if (*saved)[tp] <= offset {
 			continue

@@ -160,6 +160,9 @@ func (s *Store) replace(tp protocol.TopicPartition, l, future *Log) error {
 	if err := future.SaveLogStart(); err != nil {
 		return err
 	}
+	if err := future.inheritIncomplete(l); err != nil {
+		return err
+	}
 	if err := s.giveName(tp, future); err != nil {
 		return err
 	}
@@ -296,6 +299,12 @@ func (s *Store) withoutSource(tp protocol.TopicPartition, topicID protocol.UUID,
 	s.mu.Unlock()
 	if future.owner != dir || future.TopicID() != topicID {
 		return nil, s.setAside(future.owner, future, tp)
+	}
+	if err := future.MarkIncomplete(); err != nil {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.futures[tp] = future
+		return nil, err
 	}
 	if err := s.giveName(tp, future); err != nil {
 		return nil, err

@@ -82,9 +82,12 @@ func (l *Log) loadLocked() error {
 		return err
 	}
 	if len(entries) == 0 {
-		return l.loadEndsLocked() // new: there is nothing to find
+		return l.loadEndsLocked(nil) // new: there is nothing to find
 	}
 	if entries, err = segment.FinishSwaps(l.fs, l.path, entries); err != nil {
+		return err
+	}
+	if err := l.checkLastSegmentLocked(entries); err != nil {
 		return err
 	}
 	epochsKnown, err := l.loadEpochs()
@@ -100,7 +103,7 @@ func (l *Log) loadLocked() error {
 			return err
 		}
 	}
-	if err := l.loadEndsLocked(); err != nil {
+	if err := l.loadEndsLocked(entries); err != nil {
 		return err
 	}
 	if err := l.confirmEpochsLocked(checked); err != nil {
@@ -386,7 +389,7 @@ func (l *Log) reportMissing() {
 
 // loadEndsLocked sets where the log begins and ends, and begins a segment
 // where there is none.
-func (l *Log) loadEndsLocked() error {
+func (l *Log) loadEndsLocked(entries []vfs.Entry) error {
 	start := l.opts.LogStartOffset
 	if n := len(l.segments); n > 0 {
 		l.leo = l.segments[n-1].Next
@@ -408,6 +411,9 @@ func (l *Log) loadEndsLocked() error {
 	}
 	l.oldest = l.segments[0].Base
 	l.logStart = max(start, l.oldest)
+	if err := l.checkEndLocked(entries); err != nil {
+		return err
+	}
 	l.keepMissingTailLocked()
 	if l.leo < l.opts.RecoveryPoint && !l.recovered.Cut {
 		l.reportMissing()

@@ -37,6 +37,8 @@ type Log struct {
 	damageReported atomic.Bool
 	// swaps counts the replacements of segments by the cleaner. It changes under mu.
 	swaps atomic.Int64
+	// incomplete changes under syncing (incomplete.go).
+	incomplete atomic.Bool
 
 	// confirming and auditing are held while old time indexes and old transactions are
 	// checked, so that readers share the work. Either is taken before syncing.
@@ -49,6 +51,8 @@ type Log struct {
 	syncing sync.Mutex
 	// parentSynced: the directory's own name is durable. Guarded by syncing.
 	parentSynced bool
+	// incompleteSaved is set while incompleteFile is durable. Guarded by syncing.
+	incompleteSaved bool
 
 	// mu guards everything below, and is held over the write of an append.
 	mu       sync.Mutex

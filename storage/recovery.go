@@ -24,8 +24,8 @@ type Recovery struct {
 	Position int64
 	Offset   int64
 	Reason   string
-	// Torn: nothing whole followed, as after a crash in an append. Otherwise
-	// records that were whole are cut off with those that were not.
+	// Torn is set if only a partial batch was cut off, as after a crash in an append.
+	// Otherwise a complete batch was, valid or not.
 	Torn bool
 	// Synced: what was cut off had been synced, so that not a crash but the disk
 	// has damaged it. Otherwise a power cut may have done it: a kernel writes
@@ -63,6 +63,7 @@ func (l *Log) recoverLocked(i int) (cut *segment.Damage, _ error) {
 		return true
 	}
 	scan.Found = func(r damage.Range) bool {
+		changed := l.changedBatchLocked(i, r, scan.End)
 		switch {
 		case r.Suspected:
 		case l.keepsLocked(i, r) && !l.tornLocked(i, r, scan.End):
@@ -72,6 +73,11 @@ func (l *Log) recoverLocked(i int) (cut *segment.Damage, _ error) {
 					epochs.Observe(e.Epoch, e.Start)
 				}
 			}
+		case changed != nil:
+			r.To = changed.NextOffset()
+			kept.ranges, s.Size, s.Next = append(kept.ranges, r), r.End, r.To
+			kept.transactional = kept.transactional || changed.IsTransactional()
+			epochs.Observe(protocol.LeaderEpoch(changed.LeaderEpoch()), r.From)
 		case r.Start < r.End:
 			cut = &segment.Damage{Path: l.file(s.Base, segment.LogSuffix), Position: r.Start, Reason: r.Reason}
 		}
@@ -115,7 +121,12 @@ func (l *Log) cutDamageLocked(i int, bad *segment.Damage) error {
 		if err != nil {
 			return err
 		}
-		r.Torn = !whole
+		r.Torn = !whole && !completeBatchAt(s.File, bad.Position, info.Size)
+	}
+	if !r.Torn {
+		if err := l.foundIncompleteLocked("recovery truncates complete batches: " + bad.Reason); err != nil {
+			return err
+		}
 	}
 	if !r.Torn || r.Synced {
 		if err := l.keepAsideLocked(i, bad.Position, info.Size, &r); err != nil {

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"io"
 	"math"
 	"slices"
 
@@ -51,6 +52,42 @@ func (l *Log) tornLocked(i int, r damage.Range, size int64) bool {
 	frame := make(batch.Batch, batch.FrameSize)
 	n, _ := l.segments[i].File.ReadAt(frame, r.Start)
 	return n < len(frame) || r.Start+int64(frame.Size()) > size
+}
+
+// changedBatchLocked returns the header of the batch that a range above the recovery point
+// consists of, if the batch can stay for a repair. It must have been changed, not partly written,
+// and the next batch or the checkpointed high watermark must confirm its offsets.
+func (l *Log) changedBatchLocked(i int, r damage.Range, size int64) batch.Batch {
+	file, b := l.segments[i].File, make(batch.Batch, batch.HeaderSize)
+	if !l.opts.KeepDamage || r.Suspected || r.End-r.Start < batch.HeaderSize {
+		return nil
+	}
+	if i == len(l.segments)-1 && r.End == size {
+		r.To = l.opts.highWatermark
+	}
+	if n, _ := file.ReadAt(b, r.Start); n < len(b) || b.Magic() != 2 || int64(b.Size()) != r.End-r.Start ||
+		b.BaseOffset() != r.From || b.NextOffset() != r.To || r.To <= r.From {
+		return nil
+	}
+	// With a valid CRC, the epoch is what is wrong, and it is needed to identify the records.
+	if valid, err := damage.MatchesCRC(file, r.Start, r.End); valid || err != nil || damage.Unwritten(file, r.Start, r.End) {
+		return nil
+	}
+	return b
+}
+
+// completeBatchAt reports whether a file has all bytes of the invalid batch at a position: as
+// many as its length says, or as match its CRC if the length is what has changed.
+func completeBatchAt(file io.ReaderAt, position, size int64) bool {
+	frame := make(batch.Batch, batch.FrameSize)
+	if n, _ := file.ReadAt(frame, position); n < len(frame) {
+		return false
+	}
+	if length := int64(frame.Size()); length >= batch.MinStoredSize && position+length <= size {
+		return true
+	}
+	valid, err := damage.MatchesCRC(file, position, size)
+	return valid || err != nil
 }
 
 // keepMissingTailLocked lists the records as damaged that a log lacks at its end. With a lower

@@ -56,11 +56,8 @@ func TestRecoveryChecksEveryCRC(t *testing.T) {
 		}
 		r := l.Recovery()
 		if !r.Cut || r.Path != firstLog || r.Position != int64(damaged*size) || r.Offset != int64(damaged) ||
-			r.Torn != (damaged == 9) || r.Synced || !strings.Contains(r.Reason, "CRC") {
+			r.Torn || r.Synced || !strings.Contains(r.Reason, "CRC") {
 			t.Fatalf("damage in batch %d: reported as %+v", damaged, r)
-		}
-		if r.Torn {
-			continue
 		}
 		kept := readFile(t, mem, r.Kept[0])
 		if len(r.Kept) != 1 || len(kept) != (10-damaged)*size {
@@ -231,7 +228,9 @@ func TestRecoveryCutsTornTail(t *testing.T) {
 			if l.LEO() != 9 || l.FlushedTo() != 9 {
 				t.Fatalf("cut %d: log ends at %d, synced to %d", cut, l.LEO(), l.FlushedTo())
 			}
-			if r := l.Recovery(); (cut > 0 || tail != "") && (!r.Cut || !r.Torn) {
+			// A tail that fills the batch up to its length cannot be told from a changed byte.
+			complete := cut >= batch.FrameSize && cut+len(tail) >= size
+			if r := l.Recovery(); (cut > 0 || tail != "") && (!r.Cut || r.Torn == complete) {
 				t.Fatalf("cut %d, tail %q: reported as %+v", cut, tail, r)
 			}
 			appendTest(t, l, record(t, "new"), 2)

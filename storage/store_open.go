@@ -161,6 +161,7 @@ func (s *Store) openLog(d *Dir, path string, tp protocol.TopicPartition) error {
 	opts := s.options(d, tp)
 	opts.Clean = d.clean
 	opts.RecoveryPoint, opts.LogStartOffset = d.saved(tp)
+	opts.highWatermark = d.savedHighWatermark(tp)
 	l, err := OpenLog(s.fs, path, opts)
 	if err != nil {
 		return s.dirFailed(d, err)
