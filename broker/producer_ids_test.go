@@ -126,7 +126,8 @@ func TestProducerIDsWithoutAController(t *testing.T) {
 }
 
 func TestProducerIDsRefused(t *testing.T) {
-	a := &allocator{errors: []protocol.Error{protocol.ErrStaleBrokerEpoch}}
+	// The response takes time, so that it arrives while Next waits and not before.
+	a := &allocator{takes: time.Millisecond, errors: []protocol.Error{protocol.ErrStaleBrokerEpoch}}
 	runProducerIDs(t, a, func(t *testing.T, p *ProducerIDs) {
 		if _, err := p.Next(t.Context()); protocol.CodeOf(err) != protocol.ErrCoordinatorLoadInProgress {
 			t.Errorf("got %v, want a code that makes producers try again", err)

@@ -74,7 +74,8 @@ async function read(address, count, ...topics) {
   await consumer.subscribe({ topics, fromBeginning: true })
   let left = Number(count)
   await new Promise((resolve, reject) => {
-    consumer.on(consumer.events.CRASH, ({ payload }) => reject(payload.error))
+    // After a retriable error, such as COORDINATOR_LOAD_IN_PROGRESS, kafkajs restarts the consumer.
+    consumer.on(consumer.events.CRASH, ({ payload }) => payload.restart || reject(payload.error))
     consumer.run({
       eachMessage: async ({ topic, partition, message }) => {
         if (left-- > 0) show(topic, partition, message)
