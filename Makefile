@@ -53,9 +53,9 @@ integration: build ## the real binary with real clients, and 100 simulated clust
 	$(INTEGRATION) -timeout 1h -p 4 -skip '^TestReplay$$|^TestRatesHold' ./integration $(addprefix ./integration/,clients tools limits voters) \
 	  $$($(GO) list -tags integration ./integration/... | grep -Ev '/(mutation|upgrade)$$')
 
-compat: build ## the Go API and a rolling upgrade, against the previous release
+compat: build ## the Go API and a rolling upgrade, against each release
 	scripts/apidiff
-	$(INTEGRATION) ./integration/upgrade
+	$(INTEGRATION) -parallel 4 ./integration/upgrade
 
 soak: ## all long tests; three to four hours on two cores
 	$(GO) test ./storage -count 1 -args -all-faults -compaction-seeds 2000

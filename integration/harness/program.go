@@ -49,14 +49,33 @@ func BuildWith(t *testing.T, flag string) string {
 	return path
 }
 
-// Released returns the binary of the last release, built from the git history.
+// FirstRelease is the oldest release. It lacks transactions, an authorizer and the newer group protocols.
+const FirstRelease = "2a640a9"
+
+// Released returns the binary of FirstRelease.
 func Released(t *testing.T) string {
 	t.Helper()
-	cmd := exec.Command(filepath.Join(root(t), "scripts", "released"))
+	return Release(t, FirstRelease)
+}
+
+// Releases returns the commits of all releases, oldest first.
+func Releases(t *testing.T) []string {
+	t.Helper()
+	out, err := exec.Command(filepath.Join(root(t), "scripts", "released")).Output()
+	if err != nil {
+		t.Fatalf("list the releases: %v", err)
+	}
+	return strings.Fields(string(out))
+}
+
+// Release returns the binary of a release, built from the git history.
+func Release(t *testing.T, commit string) string {
+	t.Helper()
+	cmd := exec.Command(filepath.Join(root(t), "scripts", "released"), commit)
 	cmd.Stderr = os.Stderr
 	dir, err := cmd.Output()
 	if err != nil {
-		t.Fatalf("build the last release: %v", err)
+		t.Fatalf("build release %s: %v", commit, err)
 	}
 	return filepath.Join(strings.TrimSpace(string(dir)), "bin", "klamm")
 }

@@ -13,7 +13,7 @@ import (
 // docs/upgrading.md keeps their quorum.
 func TestAnonymousPeersNeedSuperUsers(t *testing.T) {
 	t.Parallel()
-	w := startReleased(t, false, harness.Authorizer...)
+	w := startRelease(t, harness.FirstRelease, false, harness.Authorizer...)
 	w.Create("load", 3)
 	w.AwaitISR("load", 1, 2, 3)
 	stop := produceUntilStopped(w, "load")

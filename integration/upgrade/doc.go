@@ -1,4 +1,4 @@
-// Package upgrade tests that clusters and directories of the last release work with
-// this build. scripts/released builds that release from the git history. The tests
+// Package upgrade tests that clusters and directories of each release work with
+// this build. scripts/released builds the releases from the git history. The tests
 // carry the build tag integration.
 package upgrade

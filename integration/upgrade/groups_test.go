@@ -17,7 +17,7 @@ import (
 // then load what both have written.
 func TestConsumerGroupsVisitTheLastRelease(t *testing.T) {
 	t.Parallel()
-	w := startReleased(t, false, grouptest.Settings("offsets.topic.num.partitions=1",
+	w := startRelease(t, harness.FirstRelease, false, grouptest.Settings("offsets.topic.num.partitions=1",
 		"group.consumer.max.session.timeout.ms=600000", "group.consumer.session.timeout.ms=600000")...)
 	const upgraded, released = 1, 2
 	w.Node(upgraded).Stop()

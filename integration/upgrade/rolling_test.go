@@ -16,13 +16,22 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// Three nodes of the last release are upgraded one at a time, under load. In each mixed
+// Three nodes of each release are upgraded one at a time, under load. In each mixed
 // state the active controller is killed, so that elections cross versions too.
 func TestRollingUpgrade(t *testing.T) {
-	for _, quorum := range []string{"static", "dynamic"} {
-		t.Run(quorum, func(t *testing.T) {
-			t.Parallel()
-			w := startReleased(t, quorum == "dynamic")
+	t.Parallel()
+	for _, release := range harness.Releases(t) {
+		for _, quorum := range []string{"static", "dynamic"} {
+			t.Run(release+"/"+quorum, func(t *testing.T) {
+				t.Parallel()
+				upgradeUnderLoad(t, release, quorum == "dynamic")
+			})
+		}
+	}
+}
+
+func upgradeUnderLoad(t *testing.T, release string, dynamic bool) {
+			w := startRelease(t, release, dynamic)
 			w.Create("load", 6)
 			w.AwaitISR("load", 1, 2, 3)
 			stop := produceUntilStopped(w, "load")
@@ -56,11 +65,9 @@ func TestRollingUpgrade(t *testing.T) {
 			}
 			w.SameMetadata(w.Nodes...)
 			w.SameLogs("load")
-		})
-	}
 }
 
-func startReleased(t *testing.T, dynamic bool, settings ...string) *harness.World {
+func startRelease(t *testing.T, release string, dynamic bool, settings ...string) *harness.World {
 	t.Helper()
 	c := harness.ConfiguredCluster(t, harness.Klamm, 3,
 		append([]string{"min.insync.replicas=2", "offsets.topic.num.partitions=3", "metadata.log.max.record.bytes.between.snapshots=2000"}, settings...)...)
@@ -70,7 +77,7 @@ func startReleased(t *testing.T, dynamic bool, settings ...string) *harness.Worl
 		voters = append(voters, fmt.Sprintf("%d@%s:%s", i+1, n.Controller, protocol.UUID{0: 1, 1: byte(i)}))
 	}
 	for _, n := range c.Nodes {
-		n.Use(harness.Released(t))
+		n.Use(harness.Release(t, release))
 		if !dynamic {
 			n.Format()
 			continue

@@ -97,7 +97,7 @@ func TestTransactionsFinishAfterAnOldNodeReturns(t *testing.T) {
 // startForTransactions starts the last release with the topic "t". Each node leads one partition.
 func startForTransactions(t *testing.T, settings ...string) *harness.World {
 	t.Helper()
-	w := startReleased(t, false, append(settings, "transaction.state.log.num.partitions=1")...)
+	w := startRelease(t, harness.FirstRelease, false, append(settings, "transaction.state.log.num.partitions=1")...)
 	w.CreateOn("t", []int32{1, 2, 3}, []int32{2, 3, 1}, []int32{3, 1, 2})
 	w.AwaitISR("t", 1, 2, 3)
 	return w
