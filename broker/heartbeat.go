@@ -162,11 +162,14 @@ func (h *heart) beat(ctx context.Context) time.Duration {
 	cancel()
 	r, ok := resp.(*kmsg.BrokerHeartbeatResponse)
 	if err != nil || !ok {
-		if ctx.Err() == nil {
+		if ctx.Err() == nil && h.failures == 0 {
 			h.log.Warn().Err(err).Msg("no response to a heartbeat; retrying")
 		}
 		h.failures++
 		return retryPause
+	}
+	if h.failures > 0 {
+		h.log.Info().Int("failures", h.failures).Msg("the controller responds to heartbeats again")
 	}
 	h.failures = 0
 	code := protocol.Error(r.ErrorCode)
@@ -224,7 +227,11 @@ func (h *heart) cordoned(caughtUp bool) [][16]byte {
 func (h *heart) refused(code protocol.Error, shutdown bool) time.Duration {
 	if h.lastError != code {
 		h.lastError = code
-		h.log.Error().Err(code).Int64("broker_epoch", int64(h.epoch)).Msg("heartbeat refused")
+		level := zerolog.ErrorLevel
+		if code == protocol.ErrRequestTimedOut || code == protocol.ErrNotController {
+			level = zerolog.WarnLevel
+		}
+		h.log.WithLevel(level).Err(code).Int64("broker_epoch", int64(h.epoch)).Msg("heartbeat refused")
 	}
 	if shutdown && (code == protocol.ErrStaleBrokerEpoch || code == protocol.ErrBrokerIDNotRegistered) {
 		closeOnce(h.released) // there is nothing left to hand over

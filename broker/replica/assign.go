@@ -87,14 +87,7 @@ func (m *Manager) compareDirectories(plan plan, img *metadata.Image) {
 		return
 	}
 	for _, s := range plan.changed {
-		at := slices.Index(s.after.Replicas, m.cfg.Node)
-		if at < 0 {
-			continue
-		}
-		named := protocol.UnassignedDir
-		if at < len(s.after.Directories) {
-			named = s.after.Directories[at]
-		}
+		named := assignedDirectory(s.after, m.cfg.Node)
 		// RunHealing decides when a withdrawal ends.
 		isWithdrawn := named == protocol.LostDir && m.cfg.Healing.Logs != nil
 		if isWithdrawn || s.after.Leader == protocol.NoNode {

@@ -3,6 +3,7 @@ package replica
 import (
 	"iter"
 	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -10,6 +11,7 @@ import (
 
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage"
 )
 
 // Store is what the manager asks of the logs in this broker's directories.
@@ -79,6 +81,7 @@ type partitionKey struct {
 // Manager has the partitions of this broker and follows the metadata with them.
 type Manager struct {
 	cfg      Config
+	logs     *storage.Store // behind cfg.Store; nil if NewStore did not make that
 	log      zerolog.Logger
 	proposer *proposer
 	image    atomic.Pointer[metadata.Image] // the newest that Apply was given
@@ -96,7 +99,14 @@ type Manager struct {
 	isrs    isrCounts
 	writes  [writeShards]pendingWrites
 
-	started bool // an image was applied; of Apply's goroutine
+	// unopened are the replicas whose logs cannot be opened or are refused. untruncated are
+	// those that cannot follow their leader, because a copy of their records does not fit.
+	unopened, untruncated offlineSet
+
+	// applying is held while roles change, by Apply and by the retries of offline replicas.
+	// It is taken before every other lock.
+	applying sync.Mutex
+	started  bool // an image was applied
 }
 
 // NewManager returns a manager of no partitions; Apply makes them.
@@ -110,6 +120,9 @@ func NewManager(cfg Config, log zerolog.Logger) *Manager {
 	log = log.With().Str("component", "replica").Logger()
 	m := &Manager{cfg: cfg, log: log, proposer: newProposer(cfg.ISR, log), topics: make(map[protocol.UUID]*Traffic)}
 	m.assignments = assignments{wake: make(chan struct{}, 1), wanted: make(map[partitionKey]protocol.UUID)}
+	if disk, ok := cfg.Store.(diskStore); ok {
+		m.logs = disk.logs
+	}
 	m.mover = newMover(cfg.Moves)
 	m.image.Store(metadata.Empty())
 	return m
@@ -140,14 +153,26 @@ func (m *Manager) HighWatermarks() iter.Seq2[protocol.TopicPartition, int64] {
 // every partition that is concerned has its new role. The first call brings all
 // there is: logs that no image knows are set aside then.
 func (m *Manager) Apply(delta *metadata.Delta, img *metadata.Image) {
+	m.applying.Lock()
+	defer m.applying.Unlock()
 	m.image.Store(img)
 	plan := m.plan(delta, img)
-	m.reconfigure(delta, img)
+	refused := m.reconfigure(delta, img)
 	m.delete(plan.deleted, img)
 	if !m.started {
 		m.started = true
 		m.setAside(img)
 	}
+	m.carryOut(plan, img)
+	m.reassignRoles(refused)
+	if leading, following := plan.count(actionLead), plan.count(actionFollow); leading+following+len(plan.deleted) > 0 {
+		m.log.Info().Int("leading", leading).Int("following", following).
+			Int("deleted", len(plan.deleted)).Int64("offset", img.Offset()).Msg("applied partition changes")
+	}
+}
+
+// carryOut gives the partitions of a plan their new roles.
+func (m *Manager) carryOut(plan plan, img *metadata.Image) {
 	led, left := plan.arriving()
 	m.arrivals.forget(left)
 	m.arrivals.expect(led)
@@ -155,10 +180,6 @@ func (m *Manager) Apply(delta *metadata.Delta, img *metadata.Image) {
 	m.arrivals.ring(led)
 	m.pull(plan)
 	m.compareDirectories(plan, img)
-	if n := len(plan.deleted) + len(plan.changed); n > 0 {
-		m.log.Info().Int("leading", plan.count(actionLead)).Int("following", plan.count(actionFollow)).
-			Int("deleted", len(plan.deleted)).Int64("offset", img.Offset()).Msg("applied partition changes")
-	}
 }
 
 // step is what is to be done about one partition.
@@ -272,21 +293,24 @@ func (m *Manager) pull(plan plan) {
 // change gives a partition its new role.
 func (m *Manager) change(s step) {
 	p := s.partition
-	log, checkpointed, err := p.openLog(m.cfg.Store, m.cfg.Node, s.after)
+	defer p.writes.begin().Add(-1) // opening a log can hang like an append
+	log, checkpointed, err := p.openLog(m.cfg.Store, s.after)
 	if err == nil {
 		err = m.maybeResetAddingReplica(p, log, s.after)
 	}
 	if err != nil {
-		p.fail(err)
-		m.log.Error().Err(err).Str("topic", p.tp.Topic).Int32("partition", p.tp.Partition).Msg("partition is offline")
+		m.takeOffline(p, s.after, err)
 		return
+	}
+	if m.unopened.remove(p) {
+		s.act = transition(p.local, known{}, s.after) // it has no role to update
+		m.log.Info().Str("topic", p.tp.Topic).Int32("partition", p.tp.Partition).Msg("partition is online again")
 	}
 	p.become(s.after, s.act, log, checkpointed)
 	m.resume(p)
 	if end, due := p.unflushed(); due && s.act == actionLead {
 		if err := p.flush(end); err != nil {
-			p.fail(err)
-			m.log.Error().Err(err).Str("topic", p.tp.Topic).Int32("partition", p.tp.Partition).Msg("partition is offline")
+			m.takeOffline(p, s.after, err)
 			return
 		}
 	}
@@ -305,15 +329,33 @@ func (m *Manager) delete(steps []step, img *metadata.Image) {
 		} else {
 			s.partition.stop(protocol.ErrUnknownTopicOrPartition)
 		}
-		tps = append(tps, s.partition.tp)
+		m.untruncated.remove(s.partition)
+		if !m.unopened.remove(s.partition) || m.hasLog(s.partition) {
+			tps = append(tps, s.partition.tp)
+		}
 	}
-	if len(tps) == 0 {
-		return
+	// Each chunk counts as one write, so that a large deletion is not taken for a hanging disk.
+	for chunk := range slices.Chunk(tps, deletionChunk) {
+		pending := m.writes[0].begin()
+		err := m.cfg.Store.Delete(chunk...)
+		pending.Add(-1)
+		if err != nil {
+			// They are set aside at the next start.
+			m.log.Error().Err(err).Msg("cannot delete logs")
+		}
 	}
-	if err := m.cfg.Store.Delete(tps...); err != nil {
-		// They are set aside at the next start.
-		m.log.Error().Err(err).Msg("cannot delete logs")
+}
+
+// deletionChunk is how many logs one call to the store deletes.
+const deletionChunk = 500
+
+// hasLog reports whether the store has a log of the partition, with its topic ID.
+func (m *Manager) hasLog(p *Partition) bool {
+	if m.logs == nil {
+		return false
 	}
+	log, ok := m.logs.Get(p.tp)
+	return ok && log.TopicID() == p.topicID
 }
 
 // setAside renames the logs of partitions that are not, or no longer, assigned
@@ -330,8 +372,8 @@ func (m *Manager) setAside(img *metadata.Image) {
 }
 
 // reconfigure passes changed configurations on to the partitions that were here
-// before this delta.
-func (m *Manager) reconfigure(delta *metadata.Delta, img *metadata.Image) {
+// before this delta. It returns those whose topics are refused now.
+func (m *Manager) reconfigure(delta *metadata.Delta, img *metadata.Image) (refused []*Partition) {
 	all := false
 	topics := make(map[string]*TopicConfig)
 	for res := range delta.ChangedConfigs() {
@@ -343,7 +385,7 @@ func (m *Manager) reconfigure(delta *metadata.Delta, img *metadata.Image) {
 		}
 	}
 	if !m.started || len(topics) == 0 && !all {
-		return
+		return nil
 	}
 	for p := range m.Partitions() {
 		config, ok := topics[p.tp.Topic]
@@ -357,7 +399,11 @@ func (m *Manager) reconfigure(delta *metadata.Delta, img *metadata.Image) {
 		}
 		p.setConfig(config)
 		m.cfg.Store.Configure(p.tp, config)
+		if config.Refusal != nil {
+			refused = append(refused, p)
+		}
 	}
+	return refused
 }
 
 // events is what a partition tells of itself. It is called with Partition.mu

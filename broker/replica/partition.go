@@ -108,6 +108,9 @@ type Partition struct {
 	leaderHighWatermark int64
 	// appendFailed is set if the last append as a follower failed.
 	appendFailed bool
+	// missedTombstones is set while the log may be from an earlier assignment; see
+	// maybeResetAddingReplica.
+	missedTombstones bool
 }
 
 func newPartition(tp protocol.TopicPartition, topicID protocol.UUID, local protocol.NodeID, config *TopicConfig, events events) *Partition {
@@ -124,6 +127,8 @@ func (p *Partition) TopicPartition() protocol.TopicPartition { return p.tp }
 
 // TopicID returns the id of the partition's topic.
 func (p *Partition) TopicID() protocol.UUID { return p.topicID }
+
+func (p *Partition) key() partitionKey { return partitionKey{p.topicID, p.tp.Partition} }
 
 // Config returns what applies to the partition's topic now. It is never modified.
 func (p *Partition) Config() *TopicConfig {
@@ -177,18 +182,17 @@ func (p *Partition) known() known {
 }
 
 // openLog returns the partition's log, opening it the first time.
-func (p *Partition) openLog(store Store, node protocol.NodeID, after *metadata.Partition) (Log, int64, error) {
+func (p *Partition) openLog(store Store, after *metadata.Partition) (Log, int64, error) {
 	p.mu.Lock()
 	log, config := p.log, p.config
 	p.mu.Unlock()
-	if log != nil {
+	switch {
+	case config.Refusal != nil:
+		return nil, 0, config.Refusal
+	case log != nil:
 		return log, 0, nil
 	}
-	dir := protocol.UnassignedDir
-	if i := slices.Index(after.Replicas, node); i >= 0 && i < len(after.Directories) {
-		dir = after.Directories[i]
-	}
-	return store.Open(p.tp, p.topicID, dir, config)
+	return store.Open(p.tp, p.topicID, assignedDirectory(after, p.local), config)
 }
 
 // become takes over what the image says of the partition, and the leadership

@@ -92,9 +92,12 @@ func (p *proposer) take() []*Partition {
 	return out
 }
 
-// Run looks for followers that lag and carries proposals to the controller until
-// ctx ends.
+// Run looks for followers that lag, carries proposals to the controller and retries
+// offline replicas, until ctx ends.
 func (m *Manager) Run(ctx context.Context) error {
+	var maintenance sync.WaitGroup
+	defer maintenance.Wait()
+	maintenance.Go(func() { m.runMaintenance(ctx) })
 	if m.proposer.cfg.Controller == nil {
 		<-ctx.Done()
 		return nil

@@ -41,6 +41,11 @@ type TopicConfig struct {
 	// throttles hold on this broker (leader.replication.throttled.replicas and the
 	// follower's).
 	LeaderThrottled, FollowerThrottled quota.Replicas
+	// UncleanElections is unclean.leader.election.enable. Copies of the records that such a
+	// topic has lost expire.
+	UncleanElections bool
+	// Refusal, if set, is why this broker must not serve the topic. Its replicas stay offline.
+	Refusal error
 }
 
 // FetchNeedsZstd tells whether the topic's records may only go to clients that

@@ -59,8 +59,7 @@ func (c condition) nextStep() withdrawalStep {
 }
 
 func withdrawn(p *metadata.Partition, id protocol.NodeID) bool {
-	i := slices.Index(p.Replicas, id)
-	return i >= 0 && i < len(p.Directories) && p.Directories[i] == protocol.LostDir
+	return assignedDirectory(p, id) == protocol.LostDir
 }
 
 // electable returns the replicas that could lead without an unclean election.
@@ -85,8 +84,6 @@ type onlineReplica struct {
 	// moving is set once a directory move has reported its destination.
 	moving bool
 }
-
-func (r onlineReplica) key() partitionKey { return partitionKey{r.topicID, r.tp.Partition} }
 
 func (p *Partition) online(img *metadata.Image) (onlineReplica, bool) {
 	p.mu.Lock()

@@ -1,0 +1,118 @@
+package replica
+
+import (
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/protocol"
+)
+
+// OfflineReplica is a replica that this broker neither serves nor replicates, although its
+// log directory is online.
+type OfflineReplica struct {
+	protocol.TopicPartition
+	// Err names the cause.
+	Err error
+}
+
+// offlineSet holds the offline replicas and their causes.
+type offlineSet struct {
+	mu     sync.Mutex // a leaf
+	causes map[*Partition]error
+}
+
+// add records a cause and reports whether the replica was online until now.
+func (s *offlineSet) add(p *Partition, cause error) (first bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.causes == nil {
+		s.causes = map[*Partition]error{}
+	}
+	first = s.causes[p] == nil
+	s.causes[p] = cause
+	return first
+}
+
+// remove reports whether the replica was offline.
+func (s *offlineSet) remove(p *Partition) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	_, ok := s.causes[p]
+	delete(s.causes, p)
+	return ok
+}
+
+func (s *offlineSet) all() map[*Partition]error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return maps.Clone(s.causes)
+}
+
+// OfflineReplicas returns the replicas that are offline for a cause of their own, by topic
+// and partition. It omits those of a failed log directory.
+func (m *Manager) OfflineReplicas() []OfflineReplica {
+	var out []OfflineReplica
+	for _, set := range []*offlineSet{&m.unopened, &m.untruncated} {
+		for p, err := range set.all() {
+			out = append(out, OfflineReplica{p.tp, err})
+		}
+	}
+	slices.SortFunc(out, func(a, b OfflineReplica) int { return a.Compare(b.TopicPartition) })
+	return out
+}
+
+// takeOffline stops serving a replica until retryOffline can open it, and withdraws it
+// from elections so that another replica leads.
+func (m *Manager) takeOffline(p *Partition, after *metadata.Partition, cause error) {
+	p.fail(cause)
+	if m.unopened.add(p, cause) {
+		m.log.Error().Err(cause).Str("topic", p.tp.Topic).Int32("partition", p.tp.Partition).Msg("partition is offline")
+	}
+	// Without healing nothing would end the withdrawal.
+	img := m.image.Load()
+	if m.cfg.Healing.Logs != nil && img.Level().HasDirectories() && directoryOnline(img, after, p.local) {
+		m.assignments.add(map[partitionKey]protocol.UUID{p.key(): protocol.LostDir})
+	}
+}
+
+// directoryOnline reports whether the controller takes a replica's directory for usable.
+func directoryOnline(img *metadata.Image, p *metadata.Partition, id protocol.NodeID) bool {
+	dir := assignedDirectory(p, id)
+	b, ok := img.Broker(id)
+	return ok && (dir == protocol.UnassignedDir || dir == protocol.MigratingDir || slices.Contains(b.LogDirs, dir))
+}
+
+// assignedDirectory returns the directory that the metadata names for a replica.
+func assignedDirectory(p *metadata.Partition, id protocol.NodeID) protocol.UUID {
+	if i := slices.Index(p.Replicas, id); i >= 0 && i < len(p.Directories) {
+		return p.Directories[i]
+	}
+	return protocol.UnassignedDir
+}
+
+// retryOffline tries again to open the replicas that takeOffline has stopped.
+func (m *Manager) retryOffline() {
+	if len(m.unopened.all()) == 0 {
+		return
+	}
+	m.applying.Lock()
+	defer m.applying.Unlock()
+	m.reassignRoles(slices.Collect(maps.Keys(m.unopened.all())))
+}
+
+// reassignRoles gives replicas the roles of the newest image again. The caller holds applying.
+func (m *Manager) reassignRoles(partitions []*Partition) {
+	img := m.image.Load()
+	slices.SortFunc(partitions, func(a, b *Partition) int { return a.tp.Compare(b.tp) })
+	var retry plan
+	for _, p := range partitions {
+		if after, ok := img.Partition(p.tp); ok {
+			retry.changed = append(retry.changed, step{act: transition(p.local, known{}, after), partition: p, after: after})
+		}
+	}
+	if len(retry.changed) > 0 {
+		m.carryOut(retry, img)
+	}
+}
