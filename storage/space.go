@@ -43,6 +43,25 @@ type space struct {
 	full atomic.Bool
 	// exhausted is when a write last failed for lack of space. A quota does not show in free.
 	exhausted atomic.Pointer[time.Time]
+	refused   atomic.Int64 // writes
+}
+
+// SpaceStatus is the state of a log directory's volume.
+type SpaceStatus struct {
+	// TotalBytes and FreeBytes are at most a second old. Both are 0 if they are unknown.
+	TotalBytes, FreeBytes int64
+	// Short is set while segments are rolled and deleted early, and Full as in Dir.Full.
+	Short, Full bool
+	// RefusedWrites counts the writes that have failed for lack of space since the start.
+	RefusedWrites int64
+}
+
+// SpaceStatus returns the state of the volume as last seen. It does no I/O.
+func (d *Dir) SpaceStatus() SpaceStatus {
+	return SpaceStatus{
+		TotalBytes: d.space.total.Load(), FreeBytes: max(d.space.free.Load(), 0),
+		Short: d.tight(), Full: d.Full(), RefusedWrites: d.space.refused.Load(),
+	}
 }
 
 // exhaustedFor is how long a directory counts as full after such a write.
@@ -59,10 +78,11 @@ func (d *Dir) Full() bool {
 	return d.space.full.Load() || at != nil && time.Since(*at) < exhaustedFor
 }
 
-// writeFailed notes if an append has failed for lack of space.
+// writeFailed notes if a write has failed for lack of space.
 func (d *Dir) writeFailed(err error) {
 	if d != nil && isFull(err) {
 		d.space.exhausted.Store(new(time.Now()))
+		d.space.refused.Add(1)
 	}
 }
 
@@ -110,6 +130,7 @@ func (d *Dir) admit(n int64, half bool) error {
 	}
 	if free := d.space.free.Load(); free-n < keep {
 		d.space.full.Store(!HasSpace(total, free))
+		d.space.refused.Add(1)
 		return fmt.Errorf("%w: log directory %s has %d bytes left, of which %d are reserved for metadata", protocol.ErrKafkaStorageError, d.path, free, keep)
 	}
 	return nil
