@@ -136,7 +136,9 @@ func (h *brokerHalf) build(below *stage, meta *metadata, moved func() <-chan str
 		b.Rack = &cfg.Node.Rack
 	}
 	for _, dir := range dirs {
-		b.LogDirs = append(b.LogDirs, dir.ID())
+		if dir.Err() == nil {
+			b.LogDirs = append(b.LogDirs, dir.ID())
+		}
 	}
 	h.broker = broker.New(b, h.n.asked)
 	h.transactions = h.newTransactions()

@@ -25,6 +25,9 @@ func (r *Replayer) load() error {
 		// The checkpoint was received from the leader, and the power went before
 		// the log was emptied for it. All that the log has is in the checkpoint.
 		r.log.Info().Int64("offset", base).Int64("log_end", log.LEO()).Msg("metadata log reset to the end of its snapshot")
+		if err := r.keep("a snapshot replaced the log"); err != nil {
+			return err
+		}
 		if err := log.TruncateFullyAndStartAt(base); err != nil {
 			return err
 		}
@@ -39,6 +42,14 @@ func (r *Replayer) load() error {
 	r.log.Info().Int64("checkpoint", base).Int64("offset", img.Offset()).
 		Int64("replayed", r.end-base).Msg("loaded metadata")
 	return nil
+}
+
+// keep saves a copy of the log before it is truncated.
+func (r *Replayer) keep(reason string) error {
+	if r.cfg.Keep == nil {
+		return nil
+	}
+	return r.cfg.Keep(reason)
 }
 
 // loadCheckpoint replays the newest checkpoint that is whole and that the log
@@ -68,6 +79,9 @@ func (r *Replayer) loadCheckpoint() (int64, error) {
 	if start > 0 && r.cfg.Observer {
 		r.log.Error().Err(damage).Int64("log_start_offset", start).
 			Msg("no snapshot covers the start of the metadata log; fetching all metadata again")
+		if err := r.keep("no usable snapshot covered the start of the log"); err != nil {
+			return 0, err
+		}
 		return 0, r.cfg.Log.TruncateFullyAndStartAt(0)
 	}
 	if start > 0 {

@@ -29,6 +29,9 @@ type Config struct {
 	// Observer says that the log is filled from a leader's (observe.go): what it
 	// holds may not be committed, and is replayed as far as Advance says.
 	Observer bool
+	// Keep, if set, is called before records that may be committed leave the log, and must
+	// save a copy of them. If it fails, the log is not changed.
+	Keep func(reason string) error
 }
 
 // Subscriber is told of every change. Both arguments may be kept; nobody
