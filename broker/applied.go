@@ -6,12 +6,15 @@ import (
 	"sync/atomic"
 
 	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/protocol"
 )
 
 // Replicas is what acts on the metadata: it leads, follows, stops and deletes.
 type Replicas interface {
 	// Apply does what a delta asks for and returns when clients can see it: a
-	// partition that is to be led here can be produced to. It is called in order.
+	// partition that is to be led here can be produced to. It is called in order,
+	// on a goroutine of the broker. A delta may merge many changes, so that states in
+	// between are never seen.
 	Apply(delta *metadata.Delta, img *metadata.Image)
 }
 
@@ -34,8 +37,7 @@ func newApplied(replicas Replicas, notify func()) *Applied {
 	return a
 }
 
-// Publish has the replicas act on the next image. It is called by the
-// metadata's goroutine only.
+// Publish has the replicas act on the next image. Calls must not overlap.
 func (a *Applied) Publish(delta *metadata.Delta, img *metadata.Image) {
 	if a.replicas != nil {
 		a.replicas.Apply(delta, img)
@@ -88,28 +90,33 @@ func (a *Applied) WaitApplied(ctx context.Context, offset int64) error {
 
 // Expectation waits for topics to appear, or to be gone, in the applied image.
 // It looks at every image from its making on: a topic that is created by one
-// image and deleted by the next has appeared.
+// image and deleted by the next has appeared, and one whose name has passed to
+// another topic is gone.
 type Expectation struct {
 	applied *Applied
 	appear  bool
 
 	// The rest is guarded by applied.mu.
-	pending map[string]struct{}
-	changed chan struct{} // closed when a name leaves pending
+	pending map[string]protocol.UUID // the topic ID at the beginning, if any
+	changed chan struct{}            // closed when a name leaves pending
 }
 
 // ExpectTopics begins to look for the named topics: for their presence where
 // appear is set, else for their absence. Begin before asking the controller;
 // Close when done.
 func (a *Applied) ExpectTopics(appear bool, names []string) *Expectation {
-	e := &Expectation{applied: a, appear: appear, pending: make(map[string]struct{}, len(names)), changed: make(chan struct{})}
-	for _, name := range names {
-		e.pending[name] = struct{}{}
-	}
+	e := &Expectation{applied: a, appear: appear, pending: make(map[string]protocol.UUID, len(names)), changed: make(chan struct{})}
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	img := a.image.Load()
+	for _, name := range names {
+		e.pending[name] = protocol.UUID{}
+		if t, ok := img.Topic(name); ok {
+			e.pending[name] = t.ID
+		}
+	}
 	a.expected[e] = struct{}{}
-	e.observe(a.image.Load())
+	e.observe(img)
 	return e
 }
 
@@ -123,8 +130,8 @@ func (e *Expectation) Close() {
 // observe strikes out the names that are as expected. Called under applied.mu.
 func (e *Expectation) observe(img *metadata.Image) {
 	struck := false
-	for name := range e.pending {
-		if _, ok := img.Topic(name); ok == e.appear {
+	for name, id := range e.pending {
+		if t, ok := img.Topic(name); ok == e.appear || ok && t.ID != id {
 			delete(e.pending, name)
 			struck = true
 		}

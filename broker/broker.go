@@ -143,6 +143,11 @@ func orderly(ctx context.Context, err error) error {
 	return err
 }
 
+// applyReceived waits until the broker has applied the metadata that has reached this node.
+func (b *Broker) applyReceived(ctx context.Context) error {
+	return b.applied.WaitApplied(ctx, b.seen.Image().Offset())
+}
+
 // progressed lets the controller know that the broker has acted on more.
 func (b *Broker) progressed() {
 	if h := b.heart.Load(); h != nil {
@@ -186,7 +191,9 @@ func (b *Broker) start(ctx, background context.Context, h *heart, group *sync.Wa
 			}
 		})
 	}
-	b.cfg.Subscribe(b.applied)
+	applier := newApplier(b.applied)
+	b.cfg.Subscribe(applier)
+	group.Go(func() { applier.run(background) })
 	if err := b.applied.WaitApplied(ctx, img.Offset()); err != nil {
 		return fmt.Errorf("become leader and follower: %w", err)
 	}

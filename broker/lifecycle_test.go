@@ -570,6 +570,9 @@ func TestClientsHearWhereToGo(t *testing.T) {
 			<-b.Serving()
 			c.mu.Lock()
 			c.publish(&record.RegisterBroker{BrokerID: 2, BrokerEpoch: 3, Fenced: test.alone})
+			c.mu.Unlock()
+			synctest.Wait() // until it is applied
+			c.mu.Lock()
 			c.events, c.began = nil, time.Now()
 			c.mu.Unlock()
 			if err := stop(); err != nil {

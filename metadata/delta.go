@@ -3,6 +3,7 @@ package metadata
 import (
 	"fmt"
 	"iter"
+	"slices"
 
 	"github.com/tidwall/btree"
 
@@ -55,6 +56,12 @@ func (c *changes[K]) add(key K) {
 	c.keys = append(c.keys, key)
 }
 
+func (c *changes[K]) addAll(other changes[K]) {
+	for _, key := range other.keys {
+		c.add(key)
+	}
+}
+
 // NewDelta returns a delta of nothing over img.
 func NewDelta(img *Image) *Delta {
 	return &Delta{
@@ -93,6 +100,23 @@ func Whole(img *Image) *Delta {
 		d.changedFeatures = true
 	}
 	return d
+}
+
+// Merged returns one delta with the changes of earlier and then those of d. Each must start
+// from the image that the one before it produced. The result must not be replayed into.
+func (d *Delta) Merged(earlier []*Delta) *Delta {
+	merged := *d
+	merged.changedTopics, merged.changedBrokers, merged.changedConfigs = changes[protocol.UUID]{}, changes[protocol.NodeID]{}, changes[Resource]{}
+	for i, part := range slices.Concat(earlier, []*Delta{d}) {
+		if i == 0 {
+			merged.base = part.base
+		}
+		merged.changedTopics.addAll(part.changedTopics)
+		merged.changedBrokers.addAll(part.changedBrokers)
+		merged.changedConfigs.addAll(part.changedConfigs)
+		merged.changedFeatures = merged.changedFeatures || part.changedFeatures
+	}
+	return &merged
 }
 
 // Base is the image that the delta started from.

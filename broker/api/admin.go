@@ -60,6 +60,8 @@ type Admin struct {
 	// CatchUp waits until this broker has acted on what the controller had committed
 	// when it was called. Nil: what is not known here does not exist.
 	CatchUp func(ctx context.Context) error
+	// ApplyReceived, if set, waits until this broker has applied the metadata that has reached its node.
+	ApplyReceived func(ctx context.Context) error
 	// ProducerIDs hands out ids to idempotent producers.
 	ProducerIDs ProducerIDs
 	// AutoCreate creates the topics that Metadata is asked for and that do not

@@ -42,9 +42,24 @@ func (a *Admin) forward(req *server.Request, timeout time.Duration, done func(ct
 		}
 		if done != nil && timeout > 0 {
 			done(ctx, resp)
+		} else {
+			a.applyReceived(ctx)
 		}
 		return server.Answer{Response: resp}
 	}}
+}
+
+// applyReceived lets a client of the active controller's node, such as a single node, see its
+// change in its next request. The change stands even if the broker is too slow for that.
+func (a *Admin) applyReceived(ctx context.Context) {
+	if a.ApplyReceived == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
+	defer cancel()
+	if err := a.ApplyReceived(ctx); err != nil {
+		a.Log.Debug().Err(err).Msg("responding to a forwarded request before its change is applied")
+	}
 }
 
 // forwardAsIs handles an API that the controller alone checks, and that has no timeout.

@@ -35,7 +35,7 @@ func (h *brokerHalf) detection() (d broker.Detection) {
 		return d
 	}
 	d.PollWrites = func() int { return h.replicas.PollWrites() }
-	// A hanging append blocks the metadata goroutine too, which an active controller needs.
+	// The metadata log is often on the same disk, and an active controller must append to it.
 	d.DiskHangs = func() {
 		if q := h.n.gauges.quorum.Load(); q != nil {
 			q.engine.Resign()
