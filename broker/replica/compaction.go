@@ -91,15 +91,25 @@ func (p *Partition) undoesCompactionLocked(offset int64) bool {
 	return log != nil && offset < max(p.highWatermark, log.CompactionState().FirstDirtyOffset)
 }
 
-// maybeResetAddingReplica empties a compacted log that the broker finds at its start for
-// a replica that is being added. The log may be from an earlier assignment, and tombstones
-// did not wait for it in between.
+// maybeResetAddingReplica empties the compacted log of a replica that is being added, if the
+// log may be from an earlier assignment: tombstones did not wait for it in between. The broker
+// misses that removal if it was down, or if one delta merges it with the addition.
 func (m *Manager) maybeResetAddingReplica(p *Partition, log Log, after *metadata.Partition) error {
-	if !slices.Contains(after.AddingReplicas, p.local) || slices.Contains(after.ISR, p.local) || slices.Contains(after.ELR, p.local) ||
-		after.Leader == protocol.NoNode || p.known().partitionEpoch >= 0 || !p.Config().Log.Compaction.Enabled || log.LEO() == log.LogStartOffset() {
-		return nil
+	adding := slices.Contains(after.AddingReplicas, p.local)
+	p.truncation.Lock()
+	defer p.truncation.Unlock()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	// A removal takes a leader epoch, and with the addition two partition epochs.
+	mayHaveLeft := p.partitionEpoch < 0 || after.PartitionEpoch >= p.partitionEpoch+2 && after.LeaderEpoch > p.leaderEpoch
+	p.missedTombstones = (p.missedTombstones || adding && mayHaveLeft) && p.config.Log.Compaction.Enabled && log.LEO() > log.LogStartOffset() &&
+		!slices.Contains(after.ISR, p.local) && !slices.Contains(after.ELR, p.local)
+	if !p.missedTombstones || after.Leader == protocol.NoNode {
+		return nil // without a leader, this log may be the last copy
 	}
+	p.missedTombstones = false
 	m.log.Info().Str("topic", p.tp.Topic).Int32("partition", p.tp.Partition).
 		Msg("restarting the copy of a compacted replica that a reassignment adds")
-	return log.TruncateFullyAndStartAt(log.LogStartOffset())
+	p.role = roleNone // nothing may be appended under the old role
+	return p.truncateLocked(log.TruncateFullyAndStartAt, log.LogStartOffset())
 }

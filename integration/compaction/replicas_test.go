@@ -5,6 +5,7 @@ package compaction
 import (
 	"fmt"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -79,6 +80,21 @@ func TestReplicaThatWasRemovedAndAddedWhileDownStartsOver(t *testing.T) {
 	c.awaitRecords("b=2", 1, 2)
 	c.Move("t", []int32{1, 2, 3})
 	c.Node(3).Restart()
+	c.awaitRecords("b=2", 3)
+	c.verify()
+}
+
+// The broker learns of both reassignments in one delta.
+func TestReplicaThatWasRemovedAndAddedWhileFrozenStartsOver(t *testing.T) {
+	c := startCluster(t)
+	c.Node(3).Signal(syscall.SIGSTOP)
+	c.AwaitISR("t", 1, 2)
+	c.Move("t", []int32{1, 2})
+	c.Put("t", "a")
+	c.Put("t", "b=2")
+	c.awaitRecords("b=2", 1, 2)
+	c.Move("t", []int32{1, 2, 3})
+	c.Node(3).Signal(syscall.SIGCONT)
 	c.awaitRecords("b=2", 3)
 	c.verify()
 }
