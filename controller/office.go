@@ -3,6 +3,7 @@ package controller
 import (
 	"context"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -33,6 +34,8 @@ type office struct {
 	results  chan outcome
 	ctx      context.Context // ends with the office: proposals do not outlive it
 	cancel   context.CancelFunc
+
+	background sync.WaitGroup
 }
 
 // outcome is what the log said of the batch in flight.
@@ -70,6 +73,7 @@ func newOffice(ctx context.Context, c *Controller, leadership raftlog.Leadership
 	o.began = time.Now()
 	o.lastAppend, o.chores = o.began, c.chores(o.began)
 	o.sessions = newSessions(c.cfg.SessionTimeout, c.cfg.Env.NodeID, o.base, o.began)
+	o.background.Go(func() { o.sessions.clock.Run(o.ctx) })
 	return o, nil
 }
 
@@ -87,6 +91,7 @@ func (o *office) write(rec record.Record) (int64, error) {
 // Whether it was committed, the next controller's image will show.
 func (o *office) end() {
 	o.cancel()
+	o.background.Wait()
 	if o.inFlight != nil {
 		<-o.results
 	}

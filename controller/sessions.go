@@ -5,6 +5,7 @@ import (
 
 	"github.com/klamm/klamm/controller/decide"
 	"github.com/klamm/klamm/internal/liveness"
+	"github.com/klamm/klamm/internal/wait"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 )
@@ -16,21 +17,47 @@ type sessions struct {
 	timeout time.Duration
 	own     protocol.NodeID
 	of      map[protocol.NodeID]*session
+	clock   wait.Clock    // notices pauses of this process
+	paused  time.Duration // what clock had counted at the last excusePauses
 	// Heartbeats with reports have arrived without a gap from listeningSince to lastReport.
 	listeningSince, lastReport time.Time
 }
 
 type session struct {
-	heard     time.Time // last heartbeat or registration, or the grant of a new office
-	granted   bool      // never heard of in this office
-	restarted bool      // the broker is back after a clean shutdown; see holdsRestart
-	expiring  bool      // an op to fence the broker is queued
+	heard     time.Time     // last heartbeat or registration, or the grant of a new office
+	excused   time.Duration // this process's pauses since then, which extend the lease
+	granted   bool          // never heard of in this office
+	restarted bool          // the broker is back after a clean shutdown; see holdsRestart
+	expiring  bool          // an op to fence the broker is queued
 	progress  decide.Progress
 
 	report   liveness.Report // the latest, if any
 	reported time.Time
 	evicted  time.Time // see queueEviction
 }
+
+// renew begins a new lease if at is later than the current one's beginning.
+func (b *session) renew(at time.Time) {
+	if at.After(b.heard) {
+		b.heard, b.excused = at, 0
+	}
+}
+
+// excusePauses extends all leases by the time for which this process has stood still, with
+// heartbeats unread in its sockets. It must precede each renewal and each check of a lease.
+func (s *sessions) excusePauses() {
+	paused := s.clock.Paused()
+	if paused == s.paused {
+		return
+	}
+	for _, b := range s.of {
+		b.excused += paused - s.paused
+	}
+	s.paused = paused
+}
+
+// end is when a lease ends.
+func (s *sessions) end(b *session) time.Time { return b.heard.Add(s.timeout + b.excused) }
 
 // noLease is far enough for a timer.
 const noLease = 24 * time.Hour
@@ -55,13 +82,15 @@ func newSessions(timeout time.Duration, own protocol.NodeID, img *metadata.Image
 // node's broker: it lives in this process, and if another incarnation of it
 // registers, the earlier one died with the process before.
 func (s *sessions) alive(id protocol.NodeID, now time.Time) bool {
+	s.excusePauses()
 	b, ok := s.of[id]
-	return ok && now.Sub(b.heard) < s.timeout && !(b.granted && id == s.own)
+	return ok && now.Before(s.end(b)) && !(b.granted && id == s.own)
 }
 
 // registered begins a broker's session with its registration record at offset,
 // or goes on with it where the same life of the broker registered again.
 func (s *sessions) registered(id protocol.NodeID, offset int64, newLife bool, now time.Time) {
+	s.excusePauses()
 	shutDown := int64(-1)
 	if b, ok := s.of[id]; ok && !newLife {
 		shutDown = b.progress.ShutDown
@@ -71,14 +100,13 @@ func (s *sessions) registered(id protocol.NodeID, offset int64, newLife bool, no
 
 // touch renews a lease as of the time when the heartbeat came.
 func (s *sessions) touch(id protocol.NodeID, at time.Time) *session {
+	s.excusePauses()
 	b, ok := s.of[id]
 	if !ok {
 		b = &session{progress: decide.Progress{Registered: -1, ShutDown: -1, Leaving: new(decide.Leaving)}}
 		s.of[id] = b
 	}
-	if at.After(b.heard) {
-		b.heard = at
-	}
+	b.renew(at)
 	b.granted = false
 	return b
 }
@@ -91,7 +119,7 @@ func (s *sessions) nextExpiry(img *metadata.Image) time.Time {
 		if !ok || b.Fenced || lease.expiring {
 			continue
 		}
-		if at := lease.heard.Add(s.timeout); next.IsZero() || at.Before(next) {
+		if at := s.end(lease); next.IsZero() || at.Before(next) {
 			next = at
 		}
 	}
@@ -104,10 +132,11 @@ func (s *sessions) nextExpiry(img *metadata.Image) time.Time {
 // expired returns the unfenced brokers whose lease has ended, once each. Those that
 // have restarted come last.
 func (s *sessions) expired(img *metadata.Image, now time.Time) []protocol.NodeID {
+	s.excusePauses()
 	var ids, restarted []protocol.NodeID
 	for b := range img.Brokers() {
 		lease, ok := s.of[b.ID]
-		if !ok || b.Fenced || lease.expiring || now.Sub(lease.heard) < s.timeout {
+		if !ok || b.Fenced || lease.expiring || now.Before(s.end(lease)) {
 			continue
 		}
 		lease.expiring = true
@@ -128,10 +157,9 @@ func (s *sessions) confirmExpiry(id protocol.NodeID, heard, now time.Time) bool 
 		return false
 	}
 	lease.expiring = false
-	if heard.After(lease.heard) {
-		lease.heard = heard
-	}
-	return now.Sub(lease.heard) >= s.timeout
+	s.excusePauses()
+	lease.renew(heard)
+	return !now.Before(s.end(lease))
 }
 
 // confirmEnd tells whether a life whose process was found gone has not been heard

@@ -9,6 +9,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/internal/wait"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
@@ -70,6 +71,7 @@ type Coordinator struct {
 	wake chan struct{} // size 1: there are shards to start; more adds nothing
 	// taskSlots has an element for each running task, and room for one per processor.
 	taskSlots chan struct{}
+	clock     wait.Clock // of the shards' timers
 
 	// mu guards the rest. It is a leaf.
 	mu      sync.Mutex
@@ -93,6 +95,7 @@ func (c *Coordinator) Run(ctx context.Context) error {
 	var loops sync.WaitGroup
 	defer loops.Wait()
 	defer c.stop()
+	loops.Go(func() { c.clock.Run(ctx) })
 	for {
 		select {
 		case <-c.wake:

@@ -9,6 +9,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/internal/wait"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -22,6 +23,7 @@ type shard struct {
 	epoch     protocol.LeaderEpoch
 	wake      chan struct{} // size 1: the queue or the state changed; more adds nothing
 	taskSlots chan struct{}
+	clock     *wait.Clock // of the timers, so that no session expires while this process is paused
 
 	// mu guards the queue. It is a leaf.
 	mu     sync.Mutex
@@ -62,7 +64,7 @@ func newShard(c *Coordinator, topicID protocol.UUID, partition int32, epoch prot
 	return &shard{
 		cfg: &c.cfg, log: c.log.With().Int32("partition", partition).Int32("leader_epoch", int32(epoch)).Logger(),
 		topicID: topicID, partition: partition, epoch: epoch,
-		wake: make(chan struct{}, 1), taskSlots: c.taskSlots, pending: make(map[Token]*Call),
+		wake: make(chan struct{}, 1), taskSlots: c.taskSlots, clock: &c.clock, pending: make(map[Token]*Call),
 	}
 }
 
@@ -160,7 +162,7 @@ func (s *shard) run(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		timer.Reset(s.timers.next(time.Now()))
+		timer.Reset(s.timers.next(s.clock.Now()))
 		select {
 		case <-ctx.Done():
 			return
@@ -168,7 +170,7 @@ func (s *shard) run(ctx context.Context) {
 		case <-timer.C:
 		}
 		// Requests go first, so that no session expires while its heartbeat is in the queue.
-		now := time.Now()
+		now := s.clock.Now()
 		s.handle(ctx, s.take())
 		for event, ok := s.timers.due(now); ok; event, ok = s.timers.due(now) {
 			s.follow(ctx, s.machine.Handle(time.Now(), NoToken, event))
@@ -202,7 +204,7 @@ func (s *shard) follow(ctx context.Context, o Outcome) {
 			}
 		}
 		for _, t := range o.Timers {
-			s.timers.set(t, time.Now())
+			s.timers.set(t, s.clock.Now())
 		}
 		for _, r := range o.Replies {
 			if err != nil && o.Then == nil {

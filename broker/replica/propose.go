@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -12,6 +13,7 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/wait"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -28,6 +30,9 @@ type proposer struct {
 	log zerolog.Logger
 	// wake has size 1: a token says that wanted is not empty.
 	wake chan struct{}
+	// clock notices pauses of this process, and excused is how much of them Run has dealt with.
+	clock   wait.Clock
+	excused time.Duration
 
 	mu     sync.Mutex // a leaf
 	wanted map[*Partition]struct{}
@@ -102,6 +107,9 @@ func (m *Manager) Run(ctx context.Context) error {
 		<-ctx.Done()
 		return nil
 	}
+	var clock sync.WaitGroup
+	defer clock.Wait()
+	clock.Go(func() { m.proposer.clock.Run(ctx) })
 	lagging := time.NewTicker(max(m.proposer.cfg.MaxLag/2, time.Millisecond))
 	defer lagging.Stop()
 	for {
@@ -131,8 +139,33 @@ func (m *Manager) Run(ctx context.Context) error {
 	}
 }
 
+// excusePauses keeps the time for which this process has stood still from counting as its
+// followers' lag. Read the current time before calling it.
+func (m *Manager) excusePauses() {
+	pause := m.proposer.clock.Paused() - m.proposer.excused
+	if pause == 0 {
+		return
+	}
+	m.proposer.excused += pause
+	now := time.Now()
+	for p := range m.Partitions() {
+		p.excuse(pause, now)
+	}
+}
+
+func (p *Partition) excuse(pause time.Duration, now time.Time) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for i := range p.followers {
+		if f := &p.followers[i]; !f.caughtUp.IsZero() {
+			f.caughtUp = f.caughtUp.Add(min(pause, now.Sub(f.caughtUp)))
+		}
+	}
+}
+
 // addLagging has the ISRs looked at that a member lags behind in.
 func (m *Manager) addLagging(now time.Time) {
+	m.excusePauses()
 	for p := range m.Partitions() {
 		if p.lags(now, m.proposer.cfg.MaxLag) {
 			m.proposer.add(p)
@@ -162,6 +195,7 @@ func (m *Manager) propose(ctx context.Context) (retry []*Partition) {
 		return b.Epoch, true
 	}
 	now := time.Now()
+	m.excusePauses()
 	var proposals []proposal
 	for _, p := range m.proposer.take() {
 		if want, ok := p.wantISR(now, m.proposer.cfg.MaxLag, lives); ok {
@@ -180,7 +214,9 @@ func (m *Manager) propose(ctx context.Context) (retry []*Partition) {
 		if err == nil && ok {
 			err = protocol.Error(resp.ErrorCode)
 		}
-		m.log.Warn().Err(err).Int("partitions", len(proposals)).Msg("AlterPartition request failed")
+		if !errors.Is(ctx.Err(), context.Canceled) { // otherwise the broker is shutting down
+			m.log.Warn().Err(err).Int("partitions", len(proposals)).Msg("AlterPartition request failed")
+		}
 		for _, want := range proposals {
 			retry = append(retry, want.partition)
 			m.isrs.failed.Add(1)

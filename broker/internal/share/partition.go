@@ -124,7 +124,7 @@ func (p *partition) acquire(x *Session, d inflight.Demand, rules inflight.Rules,
 	for i, b := range read.Batches {
 		batches[i] = inflight.LogBatch{First: b.First, Last: b.Last, Hidden: b.Hidden}
 	}
-	now := time.Now()
+	now := p.s.clock.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed != nil || x.ended.Load() {
@@ -149,7 +149,7 @@ func (p *partition) lockedUntilLocked(expiry time.Time) {
 }
 
 func (p *partition) acknowledge(member string, rules inflight.Rules, acks []inflight.Ack) Confirmation {
-	now := time.Now()
+	now := p.s.clock.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {

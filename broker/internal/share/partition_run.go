@@ -63,7 +63,7 @@ type work struct {
 
 // nextWork also releases the records whose locks have expired.
 func (p *partition) nextWork() work {
-	now, rules := time.Now(), p.s.settingsOf(p.group).Rules
+	now, rules := p.s.clock.Now(), p.s.settingsOf(p.group).Rules
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !p.expiry.IsZero() && !p.expiry.After(now) && p.closed == nil {

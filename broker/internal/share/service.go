@@ -48,8 +48,9 @@ type Config struct {
 
 // Service is a broker's share coordinator, share sessions and share partitions.
 type Service struct {
-	cfg Config
-	log zerolog.Logger
+	clock wait.Clock // of the record locks, which do not expire while this process is paused
+	cfg   Config
+	log   zerolog.Logger
 	// image is at least as new as the leadership of every shard.
 	image atomic.Pointer[metadata.Image]
 
@@ -101,6 +102,7 @@ func (s *Service) Run(ctx context.Context) error {
 	running.Go(func() { s.stateCalls.Run(ctx) })
 	running.Go(func() { s.deadLetters.Run(ctx) })
 	running.Go(func() { s.runTasks(ctx) })
+	running.Go(func() { s.clock.Run(ctx) })
 	return s.shards.Run(ctx)
 }
 
