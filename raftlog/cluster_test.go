@@ -475,9 +475,7 @@ func TestBadDisk(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
 			c := newCluster(t, func(cfg *raftlog.Config) {
-				if cfg.StoreTimeout = 4 * time.Second; tt.leader {
-					cfg.StoreTimeout = time.Hour // which a leader is not given
-				}
+				cfg.StoreTimeout = 4 * time.Second
 			})
 			disks := startOnBadDisks(t, c)
 			bad := c.propose("before", 0, 1, 2)
@@ -511,6 +509,37 @@ func TestBadDisk(t *testing.T) {
 			c.agree(lead, 0, 1, 2)
 		})
 	}
+}
+
+// A leader whose disk stalls makes way for another, and follows it once the write returns.
+func TestLeaderWithAStalledDiskResignsAndLives(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, func(cfg *raftlog.Config) { cfg.StoreTimeout, cfg.FastFailureDetection = time.Hour, true })
+	disks := startOnBadDisks(t, c)
+	stalled := c.propose("before", 0, 1, 2)
+	_, cur := c.leader(stalled)
+	disks[stalled].mode.Store(diskHangs)
+	engine := c.nodes[stalled].engine.Load()
+	_, changed := engine.Leadership()
+	ctx, cancel := context.WithCancel(within(t))
+	go func() {
+		<-changed // as the controller does
+		cancel()
+	}()
+	if _, err := engine.Propose(ctx, cur.Epoch, entry(cur.Epoch, "lost")); err == nil {
+		t.Error("Propose succeeded without a disk")
+	}
+	if now, _ := engine.Leadership(); now.Leading {
+		t.Fatal("the node with the stalled disk still leads")
+	}
+	c.propose("meanwhile", (stalled+1)%3, (stalled+2)%3)
+	select {
+	case err := <-c.nodes[stalled].run.done:
+		t.Fatalf("the node with the stalled disk has ended: %v", err)
+	default:
+	}
+	close(disks[stalled].free)
+	c.agree(c.propose("after", 0, 1, 2), 0, 1, 2)
 }
 
 // TestBusyDisk has a write take longer than a leader is given, on a node whose end

@@ -195,7 +195,8 @@ func TestFailedWriteStops(t *testing.T) {
 }
 
 func TestHangingWriteStops(t *testing.T) {
-	for inTheWay, want := range map[bool]time.Duration{true: 4 * time.Second, false: 20 * time.Second} {
+	const want = 20 * time.Second
+	for _, inTheWay := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
 			db := newFakeDB()
 			db.hang = make(chan struct{})
@@ -211,6 +212,9 @@ func TestHangingWriteStops(t *testing.T) {
 			}
 			if err := logs.fail.get(); err == nil || !strings.Contains(err.Error(), "hangs") {
 				t.Errorf("failure: %v", err)
+			}
+			if resigns := len(logs.stalled) > 0; resigns != inTheWay {
+				t.Errorf("in the way %t: resigns %t", inTheWay, resigns)
 			}
 			if !logs.hung.Load() {
 				t.Error("Close would wait for the write")

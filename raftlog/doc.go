@@ -27,7 +27,7 @@
 // # Workarounds for the library
 //
 //	transport.go  heartbeats pass the main loop (#695); no pipelining (#612)
-//	store.go      a write that fails or hangs is fatal (#503, #614, #666)
+//	store.go      a write that fails or hangs is fatal; a leader resigns first (#503, #614, #666)
 //	vote.go       the term and candidate of a vote are one write (#661)
 //	snapshots.go  only the newest snapshot is offered (#522)
 //	repair.go     entries that do not connect to a snapshot are deleted (#697)

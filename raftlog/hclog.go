@@ -2,11 +2,16 @@ package raftlog
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"log"
+	"net"
+	"regexp"
+	"slices"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
 	"github.com/rs/zerolog"
 )
 
@@ -39,6 +44,9 @@ func lowered(l hclog.Level) zerolog.Level {
 }
 
 func (l *raftLogger) Log(level hclog.Level, msg string, args ...any) {
+	if routine(msg, args) {
+		level = hclog.Info
+	}
 	if !l.enabled(level) {
 		return
 	}
@@ -50,6 +58,26 @@ func (l *raftLogger) Log(level hclog.Level, msg string, args ...any) {
 	fields(ev, args)
 	ev.Msg(cmp.Or(sentences[msg], msg))
 }
+
+// routine reports whether a message only repeats that a peer is away, which peerLog says
+// once, or that a connection has ended.
+func routine(msg string, args []any) bool {
+	switch msg {
+	case "failed to appendEntries to", "failed to contact", "failed to heartbeat to", "failed to make requestVote RPC":
+		return true
+	case "failed to decode incoming command", "failed to flush response", "failed to accept connection":
+		return slices.ContainsFunc(args, func(arg any) bool {
+			err, _ := arg.(error)
+			var network *net.OpError
+			return errors.As(err, &network) || errors.Is(err, net.ErrClosed) || errors.Is(err, io.ErrUnexpectedEOF) ||
+				errors.Is(err, raft.ErrTransportShutdown) || err != nil && connectionEnded.MatchString(err.Error())
+		})
+	}
+	return false
+}
+
+// connectionEnded matches the errors that the library's decoder passes on only as text.
+var connectionEnded = regexp.MustCompile(`use of closed network connection|connection reset|broken pipe|EOF$`)
 
 // sentences replaces the library's messages that run on into their first field.
 var sentences = map[string]string{

@@ -36,6 +36,16 @@ func (o *office) heard(leading bool) {
 	}
 }
 
+// resign publishes the loss of an epoch's leadership before the library has noticed it.
+func (o *office) resign(epoch protocol.ControllerEpoch) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.raft.Leading && o.raft.Epoch == epoch {
+		o.raft = Leadership{Epoch: epoch, Leader: protocol.NoNode, Offset: Skipped}
+		o.publishLocked()
+	}
+}
+
 // listen returns the library's last word and its number.
 func (o *office) listen() (leading bool, word uint64) {
 	o.mu.Lock()

@@ -110,6 +110,7 @@ func (e *Engine) runSession(ctx context.Context) error {
 	watcher.Go(func() { s.shape(watchCtx) })
 	if s.detect != nil {
 		watcher.Go(func() { s.detect.run(watchCtx) })
+		watcher.Go(func() { s.resignWhenStalled(watchCtx) })
 	}
 	if s.alone() {
 		// Nobody else can have been elected, so there is nobody to wait for.
@@ -150,6 +151,23 @@ func (e *Engine) runSession(ctx context.Context) error {
 		err = e.fail.get()
 	}
 	return err
+}
+
+// resignWhenStalled gives up the leadership when a write to the Raft store hangs. The library
+// cannot hand it over, because its main loop waits for that write while its heartbeats go on.
+// So the transport falls silent for the rest of the term, and the other voters hold an election.
+func (s *session) resignWhenStalled(ctx context.Context) {
+	for {
+		select {
+		case <-s.e.logs.stalled:
+		case <-ctx.Done():
+			return
+		}
+		if term := s.raft.CurrentTerm(); s.raft.State() == raft.Leader && s.trans.silenced.Swap(term) != term {
+			s.e.log.Error().Dur("waited", leaderDeadline).Msg("a write to the Raft store hangs; resigning as the active controller. Check the disk of metadata.log.dir")
+			s.e.office.resign(protocol.ControllerEpoch(term))
+		}
+	}
 }
 
 // start makes the library. It restores the newest snapshot on this goroutine.

@@ -34,7 +34,8 @@ const deleteChunk = 1024
 type logStore struct {
 	db       database
 	deadline time.Duration
-	inTheWay func() bool // this node leads, and the others could go on without it
+	inTheWay func() bool   // this node leads, and the others could go on without it
+	stalled  chan struct{} // size 1: a leader that is in the way has passed leaderDeadline
 	fail     *failure
 	hung     atomic.Bool // a write never came back: Close would wait for it
 	guarded  atomic.Bool // Raft's goroutines run, so their errors must not reach them
@@ -50,12 +51,12 @@ func (s *logStore) start() {
 }
 
 func newLogStore(db database, deadline time.Duration, fail *failure) *logStore {
-	return &logStore{db: db, deadline: deadline, inTheWay: func() bool { return false }, fail: fail}
+	return &logStore{db: db, deadline: deadline, inTheWay: func() bool { return false }, stalled: make(chan struct{}, 1), fail: fail}
 }
 
-// leaderDeadline is the deadline of a leader that is in the way. Nobody else is ended
-// so soon: a disk that is only busy takes seconds too, what loads one replica's loads
-// the others', and nodes that all end for it are an outage.
+// leaderDeadline is how long a leader that the others can do without may wait for a write.
+// It then resigns. It exits only at the general deadline, because a busy disk takes seconds
+// too, and often on all voters at once.
 const leaderDeadline = 4 * time.Second
 
 // deadlinePart is the step in which a deadline is waited for. A process that
@@ -90,7 +91,10 @@ func (s *logStore) await(done <-chan error, parts <-chan time.Time) error {
 			return err
 		case <-parts:
 		}
-		if waited >= s.deadline || waited >= leaderDeadline && s.inTheWay() {
+		if waited >= leaderDeadline && s.inTheWay() {
+			poke(s.stalled)
+		}
+		if waited >= s.deadline {
 			s.hung.Store(true)
 			return fmt.Errorf("not done after %s: the disk hangs", waited)
 		}

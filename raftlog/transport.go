@@ -42,7 +42,12 @@ type transport struct {
 
 	polled  func(*raft.RequestPreVoteRequest) bool // answers the polls of silence.go; may be nil
 	blocked atomic.Bool                            // an RPC of a leader waits for the main loop
+
+	silenced atomic.Uint64 // a term in which this node sends no more appends; see resignWhenStalled
+	peers    peerLog
 }
+
+var errResigned = errors.New("this node has resigned")
 
 // maxPool is how many idle connections to a peer are kept.
 const maxPool = 3
@@ -62,6 +67,7 @@ func newTransport(s *streams, timeout time.Duration, log zerolog.Logger, acks *a
 		rpcs:    make(chan raft.RPC),
 		closed:  make(chan struct{}),
 		acks:    acks,
+		peers:   peerLog{log: log, lost: make(map[raft.ServerID]time.Time)},
 	}
 }
 
@@ -80,6 +86,9 @@ func (t *transport) forward() {
 			if err != nil {
 				rpc.Respond(nil, err)
 				continue
+			}
+			if req, ok := rpc.Command.(*raft.AppendEntriesRequest); ok {
+				t.peers.note(raft.ServerID(req.ID), nil) // a follower makes no call that could show this
 			}
 			if req, ok := rpc.Command.(*raft.RequestPreVoteRequest); ok && req.Term == 0 {
 				rpc.Respond(&raft.RequestPreVoteResponse{Granted: t.polled != nil && t.polled(req)}, nil)
@@ -169,9 +178,12 @@ func (t *transport) SetHeartbeatHandler(func(raft.RPC)) {}
 
 // AppendEntries also carries heartbeats, which acknowledge nothing but life.
 func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	if req.Term != 0 && req.Term == t.silenced.Load() {
+		return errResigned
+	}
 	sent, last := time.Now(), t.lastIndex()
 	limitBytes(req)
-	if err := t.counted(t.NetworkTransport.AppendEntries(id, target, req, resp)); err != nil {
+	if err := t.noted(id, t.counted(t.NetworkTransport.AppendEntries(id, target, req, resp))); err != nil {
 		if !heartbeat(req) {
 			t.awaitAnswer(id, req.Term, t.leads)
 		}
@@ -189,6 +201,16 @@ func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, r
 		t.acked(id)
 	}
 	return nil
+}
+
+// noted passes on the result of a call, and logs if it shows that the peer is lost or back.
+func (t *transport) noted(id raft.ServerID, err error) error {
+	select {
+	case <-t.closed: // this node has ended the call
+	default:
+		t.peers.note(id, err)
+	}
+	return err
 }
 
 // heartbeat tells the library's heartbeats, which have neither entries nor a place
@@ -227,12 +249,12 @@ func (t *transport) leads(id raft.ServerID, term uint64) bool {
 // RequestVote asks again where a kept connection turns out to be of an earlier life
 // of the peer: the library would do so after an election timeout.
 func (t *transport) RequestVote(id raft.ServerID, target raft.ServerAddress, req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	return overFresh(func() error { return t.counted(t.NetworkTransport.RequestVote(id, target, req, resp)) })
+	return t.noted(id, overFresh(func() error { return t.counted(t.NetworkTransport.RequestVote(id, target, req, resp)) }))
 }
 
 // RequestPreVote does likewise.
 func (t *transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	return overFresh(func() error { return t.counted(t.NetworkTransport.RequestPreVote(id, target, req, resp)) })
+	return t.noted(id, overFresh(func() error { return t.counted(t.NetworkTransport.RequestPreVote(id, target, req, resp)) }))
 }
 
 // overFresh makes a call, once more for each kept connection that may have ended.
