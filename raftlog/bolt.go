@@ -9,9 +9,12 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"go.etcd.io/bbolt"
 	berrors "go.etcd.io/bbolt/errors"
+
+	"github.com/klamm/klamm/internal/ballast"
 )
 
 // boltFile is Raft's store inside the metadata log's directory.
@@ -33,6 +36,31 @@ func boltOptions() *bbolt.Options {
 	o.NoFreelistSync = true
 	o.FreelistType = bbolt.FreelistMapType
 	return &o
+}
+
+// boltStore is a store whose writes use the ballast on a full volume. Bolt rolls a transaction
+// back if it cannot write its pages, so the transaction can be repeated.
+type boltStore struct {
+	*raftboltdb.BoltStore
+	dir string
+}
+
+func (s *boltStore) StoreLog(log *raft.Log) error { return s.StoreLogs([]*raft.Log{log}) }
+
+func (s *boltStore) StoreLogs(logs []*raft.Log) error {
+	return ballast.Retry(s.dir, func() error { return s.BoltStore.StoreLogs(logs) })
+}
+
+func (s *boltStore) DeleteRange(lo, hi uint64) error {
+	return ballast.Retry(s.dir, func() error { return s.BoltStore.DeleteRange(lo, hi) })
+}
+
+func (s *boltStore) Set(key, value []byte) error {
+	return ballast.Retry(s.dir, func() error { return s.BoltStore.Set(key, value) })
+}
+
+func (s *boltStore) SetUint64(key []byte, value uint64) error {
+	return ballast.Retry(s.dir, func() error { return s.BoltStore.SetUint64(key, value) })
 }
 
 // openBolt opens or makes the store, and makes it smaller where most of it is free.

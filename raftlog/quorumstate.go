@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/klamm/klamm/internal/ballast"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -86,6 +87,10 @@ func readQuorumState(dir string) (qs quorumState, ok bool, err error) {
 
 // write replaces the file, or leaves the old one.
 func (qs quorumState) write(dir string) error {
+	return ballast.Retry(dir, func() error { return qs.writeOnce(dir) })
+}
+
+func (qs quorumState) writeOnce(dir string) error {
 	raw, err := qs.encode()
 	if err != nil {
 		return err

@@ -10,16 +10,16 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/klamm/klamm/internal/ballast"
 	"github.com/klamm/klamm/storage/vfs"
 )
 
-// A start has to write: an election, a registration, indexes that were not
-// written at the end before. On a volume that somebody has filled to the last
-// byte there is no room for it, and a node that does not start cannot be asked to
-// delete anything. So a node keeps a file in the directory of its metadata log
-// that says nothing, and gives it up when it starts on a full volume.
+// A node has to write metadata to start and to delete a topic, even on a volume that another
+// process has filled to the last byte. So it keeps a file without content in the directory of its
+// metadata log. A start on a full volume gives up half of it, and a metadata write that finds no
+// space gives up what it needs (package internal/ballast).
 
-const ballastFile = "klamm.ballast"
+const ballastFile = ballast.FileName
 
 // ballastBytes is the size of the file, less on a small volume. Elections and
 // registrations are a few KiB a start.
@@ -45,7 +45,7 @@ func NewBallast(fsys vfs.FS, dir string, log zerolog.Logger) *Ballast {
 	return &Ballast{fs: fsys, dir: dir, path: filepath.Join(dir, ballastFile), log: log}
 }
 
-// Release gives the file up where the volume is full.
+// Release gives up half of the file if the volume is full.
 func (b *Ballast) Release() error {
 	total, free, err := vfs.Space(b.fs, b.dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -57,15 +57,27 @@ func (b *Ballast) Release() error {
 	if total <= 0 || !tooFull(total, free) {
 		return nil
 	}
-	switch err := b.fs.Remove(b.path); {
+	switch err := b.halve(); {
 	case err == nil:
-		b.log.Warn().Str("path", b.dir).Int64("free", free).Msg("metadata log volume is full, removed the ballast file to start")
+		b.log.Warn().Str("path", b.dir).Int64("free", free).Msg("metadata log volume is full, shrank the ballast file to start")
 		return nil
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
 	default:
-		return fmt.Errorf("remove %s: %w", b.path, err)
+		return fmt.Errorf("shrink %s: %w", b.path, err)
 	}
+}
+
+func (b *Ballast) halve() error {
+	f, err := b.fs.OpenWrite(b.path)
+	if err != nil {
+		return err
+	}
+	size, err := f.Size()
+	if err == nil {
+		err = f.Truncate(size / 2)
+	}
+	return errors.Join(err, f.Close())
 }
 
 // Run makes the file as soon as there is space for it, and says when the volume
@@ -96,7 +108,7 @@ func (b *Ballast) keep() error {
 	if full := tooFull(total, free); full != b.said {
 		b.said = full
 		if full {
-			b.log.Error().Str("path", b.dir).Int64("free", free).Msg("metadata log volume is nearly full; free space now, or the node will stop")
+			b.log.Error().Str("path", b.dir).Int64("free", free).Msg("metadata log volume is nearly full; free space now, or the node will stop when its ballast file is used up")
 		} else {
 			b.log.Info().Str("path", b.dir).Int64("free", free).Msg("metadata log volume has space again")
 		}

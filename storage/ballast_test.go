@@ -52,19 +52,19 @@ func TestBallast(t *testing.T) {
 		t.Error("nobody was told")
 	}
 	check(t, b.Release())
-	if left := free(); left != volume/16 {
+	if left := free(); left != volume/32 {
 		t.Fatalf("%d bytes are left for a start", left)
 	}
-	check(t, b.Release()) // of nothing
+	check(t, b.Release()) // the volume is no longer full
 	check(t, b.keep())
-	if left := free(); left != volume/16 {
+	if left := free(); left != volume/32 {
 		t.Fatal("taken again from a volume that is full")
 	}
 	check(t, f.Truncate(0))
 	check(t, b.keep())
 	fill()
 	check(t, b.Release())
-	if left := free(); left != volume/16 {
+	if left := free(); left != volume/32 {
 		t.Fatalf("%d bytes are left for a second start", left)
 	}
 }
