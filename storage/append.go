@@ -226,7 +226,6 @@ func (l *Log) writeLocked(batches []byte, set appendSet) (AppendResult, error) {
 	}
 	if l.shouldRollLocked(int64(len(batches)), set) {
 		if err := l.rollLocked(set); err != nil {
-			l.owner.writeFailed(err)
 			return AppendResult{}, err
 		}
 	}
@@ -240,15 +239,14 @@ func (l *Log) writeLocked(batches []byte, set appendSet) (AppendResult, error) {
 			return AppendResult{}, err
 		}
 	}
-	if _, err := file.WriteAt(batches, s.Size); err != nil {
+	if err := l.withBallastLocked(func() error { _, err := file.WriteAt(batches, s.Size); return err }); err != nil {
 		// What is there may be half a batch. A disk that is only full lets go of it
 		// and goes on; otherwise the log is offline, and its file at least ends
 		// where it should.
 		cut := file.Truncate(s.Size)
 		err = fmt.Errorf("append to segment %d of %s at byte %d: %w", s.Base, l.path, s.Size, err)
 		if isFull(err) && cut == nil {
-			l.owner.writeFailed(err)
-			return AppendResult{}, fmt.Errorf("%w: %w", protocol.ErrKafkaStorageError, err)
+			return AppendResult{}, l.owner.refused(err)
 		}
 		return AppendResult{}, l.failLocked(err)
 	}

@@ -177,7 +177,7 @@ func (c *dirCheck) segments(path string) []int64 {
 func (c *dirCheck) describe(path string) (fsck.Replica, LogOptions) {
 	tp, _ := parseDirName(filepath.Base(path))
 	opts := LogOptions{
-		Config: DefaultLogConfig(), Clean: c.report.CleanShutdown, KeepDamage: true,
+		Config: DefaultLogConfig(), Clean: c.report.CleanShutdown, KeepDamage: true, needsTopicID: c.formatted,
 		RecoveryPoint: c.checkpoints[checkpoint.RecoveryPointFile][tp], LogStartOffset: c.checkpoints[checkpoint.LogStartOffsetFile][tp],
 		highWatermark: c.checkpoints[checkpoint.HighWatermarkFile][tp],
 	}

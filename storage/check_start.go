@@ -12,9 +12,10 @@ import (
 )
 
 const (
-	startFails       = "fails"
-	startGoesOffline = "takes the log directory offline"
-	startMakesStray  = "renames the directory to a stray"
+	startFails        = "fails"
+	startGoesOffline  = "takes the log directory offline"
+	startSkipsReplica = "leaves this replica offline"
+	startMakesStray   = "renames the directory to a stray"
 )
 
 // simulatedStart is the outcome of opening a log on a view that discards all changes. Running
@@ -38,7 +39,7 @@ func (c *dirCheck) simulateStart(r fsck.Replica, opts LogOptions) simulatedStart
 		return s
 	}
 	defer l.abandon()
-	if s.err = l.requireTopicID(); s.metadata && c.LoadMetadata != nil {
+	if s.metadata && c.LoadMetadata != nil {
 		s.err = c.LoadMetadata(l)
 	}
 	if s.err == nil {
@@ -77,11 +78,13 @@ func (s simulatedStart) explain(dir string, findings []Finding) []Finding {
 
 func (s simulatedStart) action(dir string, f Finding) string {
 	_, kind := parseDirName(filepath.Base(dir))
-	_, badFormat := errors.AsType[*FormatError](s.err)
+	local := s.err != nil && !s.metadata && affectsOneReplica(s.err)
 	topicID := filepath.Base(f.Path) == checkpoint.PartitionMetadataFile
 	switch {
-	case badFormat && kind == dirFuture:
+	case local && kind == dirFuture:
 		return startMakesStray
+	case local:
+		return startSkipsReplica
 	case errors.Is(s.err, protocol.ErrKafkaStorageError) && !s.metadata:
 		return startGoesOffline
 	case s.err != nil:

@@ -244,7 +244,7 @@ func (c *Cleaner) noteOutcome(d dirtyLog, err error) {
 // checkpointCleaner writes the first dirty offsets of a directory's logs.
 func (s *Store) checkpointCleaner(d *Dir) error {
 	return d.save(checkpoint.CleanerFile, &d.firstDirtyOffsets, func() map[protocol.TopicPartition]int64 {
-		offsets := map[protocol.TopicPartition]int64{}
+		offsets := s.offsetsOfUnopened(d, d.firstDirtyOffsets)
 		for tp, l := range s.everyLog() {
 			l.mu.Lock()
 			if l.owner == d && l.compaction.firstDirty > 0 {
@@ -256,17 +256,14 @@ func (s *Store) checkpointCleaner(d *Dir) error {
 	})
 }
 
-// loadCleanerCheckpoint gives the logs of a directory their first dirty offsets at a start.
-// An offset beyond the closed segments is of records that are gone, and is dropped.
-func (s *Store) loadCleanerCheckpoint(d *Dir) error {
-	for tp, offset := range d.firstDirtyOffsets {
-		if l, ok := s.Get(tp); ok && l.owner == d {
-			l.mu.Lock()
-			if offset <= l.activeLocked().Base {
-				l.compaction.firstDirty = offset
-			}
-			l.mu.Unlock()
-		}
+// loadFirstDirty gives a log that was just opened its checkpointed first dirty offset. An offset
+// beyond the closed segments is of records that are gone, and is dropped.
+func (d *Dir) loadFirstDirty(tp protocol.TopicPartition, l *Log) {
+	d.checkpoint.Lock()
+	defer d.checkpoint.Unlock()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if offset := d.firstDirtyOffsets[tp]; offset <= l.activeLocked().Base {
+		l.compaction.firstDirty = offset
 	}
-	return s.checkpointCleaner(d)
 }

@@ -112,4 +112,5 @@ type LogOptions struct {
 	health        *health        // likewise
 	verifyReads   Verification
 	highWatermark int64 // from the checkpoint
+	needsTopicID  bool  // a log with records must have partition.metadata
 }

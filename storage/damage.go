@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"maps"
 	"math"
+	"os"
 	"path/filepath"
 	"slices"
 
@@ -209,7 +210,11 @@ func (l *Log) saveDamage(below int64) error {
 
 // writeFailed takes the log directory offline if err is an I/O error other than a full volume.
 func (l *Log) writeFailed(err error) error {
-	if _, failedIO := errors.AsType[*fs.PathError](err); failedIO && !isFull(err) {
+	if isFull(err) {
+		return l.owner.refused(err)
+	}
+	_, failedRename := errors.AsType[*os.LinkError](err)
+	if _, failedIO := errors.AsType[*fs.PathError](err); failedIO || failedRename {
 		return l.fail(err)
 	}
 	return err

@@ -10,8 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rs/zerolog"
-
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 	"github.com/klamm/klamm/storage/internal/checkpoint"
@@ -287,7 +285,8 @@ func TestLostTopicIDIsRefusedByName(t *testing.T) {
 	eachStoppedLog(t, func(t *testing.T, s *stoppedLog) {
 		s.versions = map[string][][]byte{path: nil}
 		for fault, mem := range s.faults() {
-			if _, err := OpenStore(t.Context(), mem, openDirs(t, mem, "/a"), storeConfig(), zerolog.Nop()); !strings.Contains(fmt.Sprint(err), path) {
+			store := openStore(t, mem, openDirs(t, mem, "/a"), storeConfig())
+			if _, err := store.Create(tp("t", 0), s.TopicID(), nil); !strings.Contains(fmt.Sprint(err), path) {
 				t.Errorf("%v: %v", fault, err)
 			}
 		}

@@ -191,7 +191,10 @@ func (d *Dir) Failed() <-chan struct{} { return d.failed }
 
 // Close gives the directory back.
 func (d *Dir) Close() error {
-	err := d.fs.Remove(filepath.Join(d.path, lockFile))
+	var err error
+	if !d.Full() { // or the next start may find no room to create it
+		err = d.fs.Remove(filepath.Join(d.path, lockFile))
+	}
 	if d.Err() != nil {
 		err = nil // it is out of reach
 	}

@@ -42,9 +42,10 @@ func (d *Dir) writeCheckpoint(name string, offsets map[protocol.TopicPartition]i
 	if err != nil {
 		err = fmt.Errorf("write %s in %s: %w", name, d.path, err)
 		// Where it is full, the file of before is there, and the next one may find space.
-		if !isFull(err) {
-			d.Fail(err)
+		if isFull(err) {
+			return d.refused(err)
 		}
+		d.Fail(err)
 		return fmt.Errorf("%w: %w", protocol.ErrKafkaStorageError, err)
 	}
 	return nil

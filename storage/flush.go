@@ -6,7 +6,6 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage/internal/checkpoint"
 	"github.com/klamm/klamm/storage/internal/durable"
 	"github.com/klamm/klamm/storage/internal/producer"
@@ -19,7 +18,8 @@ import (
 // the others find that they have what they wanted.
 //
 // An error takes the log directory offline. It is never tried again: after a
-// failed fsync the kernel may have dropped what it could not write.
+// failed fsync the kernel may have dropped what it could not write. A full volume is no
+// error: the indexes and other derived files wait for a later flush, or a start rebuilds them.
 func (l *Log) Flush(upTo int64) error {
 	return l.flush(func() (*flushWork, error) { return l.flushWorkLocked(upTo, true) })
 }
@@ -42,11 +42,6 @@ func (l *Log) flush(workLocked func() (*flushWork, error)) error {
 	}
 	err = l.sync(work)
 	work.release()
-	if err != nil && isFull(err) && !work.unsynced {
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		return l.undoneLocked(err)
-	}
 	if err != nil {
 		return l.fail(err)
 	}
@@ -54,13 +49,6 @@ func (l *Log) flush(workLocked func() (*flushWork, error)) error {
 	defer l.mu.Unlock()
 	l.flushedLocked(work)
 	return l.usableLocked()
-}
-
-// undoneLocked leaves to the next flush what one could not write on a full
-// volume: all of it is new files, which are written anew.
-func (l *Log) undoneLocked(err error) error {
-	l.dirDirty, l.epochs.Saved = true, checkpoint.UnreadableEpochs
-	return fmt.Errorf("%w: %w", protocol.ErrKafkaStorageError, err)
 }
 
 // flushWork is what one flush has to make durable, taken under the lock.
@@ -76,8 +64,8 @@ type flushWork struct {
 	dir       bool
 	// parentLater: the caller syncs the directory that the log's own lies in.
 	parentLater bool
-	// unsynced: a file's bytes may be lost, and asking again would not tell.
-	unsynced bool
+	// postponed is set if the derived files found no space.
+	postponed bool
 }
 
 // sealing is the content of the index files of a closed segment.
@@ -148,9 +136,36 @@ func (w *flushWork) addSeal(s *segment.Segment) {
 func (l *Log) sync(w *flushWork) error {
 	for _, h := range w.files {
 		if err := h.Sync(); err != nil {
-			w.unsynced = true
 			return fmt.Errorf("sync %s: %w", w.path, err)
 		}
+	}
+	if err := l.writeDerived(w); isFull(err) {
+		w.postponed = true
+	} else if err != nil {
+		return err
+	}
+	if w.dir {
+		if err := l.fs.SyncDir(w.path); err != nil {
+			return fmt.Errorf("sync directory %s: %w", w.path, err)
+		}
+	}
+	return l.syncCreation(w.path, w.parentLater)
+}
+
+// writeDerived writes the indexes, producer snapshots and leader epochs of a flush.
+func (l *Log) writeDerived(w *flushWork) error {
+	if len(w.indexes)+len(w.snapshots) == 0 && !w.hasEpochs {
+		return nil
+	}
+	size := smallFilesBytes
+	for _, x := range w.indexes {
+		size += len(x.offsets) + len(x.times)
+	}
+	for _, snap := range w.snapshots {
+		size += len(snap.data)
+	}
+	if err := l.admitFiles(int64(size)); err != nil {
+		return err
 	}
 	for _, x := range w.indexes {
 		if err := segment.WriteIndexFiles(l.fs, w.path, x.base, x.offsets, x.times, x.aborted); err != nil {
@@ -169,12 +184,7 @@ func (l *Log) sync(w *flushWork) error {
 		}
 		w.dir = true
 	}
-	if w.dir {
-		if err := l.fs.SyncDir(w.path); err != nil {
-			return fmt.Errorf("sync directory %s: %w", w.path, err)
-		}
-	}
-	return l.syncCreation(w.path, w.parentLater)
+	return nil
 }
 
 // syncCreation makes durable what creating the log has left to the first flush:
@@ -199,7 +209,10 @@ func (l *Log) syncCreation(path string, parentLater bool) error {
 
 // flushedLocked makes the outcome true.
 func (l *Log) flushedLocked(w *flushWork) {
-	l.flushedTo = max(l.flushedTo, w.to)
+	if l.flushedTo = max(l.flushedTo, w.to); w.postponed {
+		l.epochs.Saved = checkpoint.UnreadableEpochs
+		return
+	}
 	for _, s := range w.seal {
 		s.MarkSealed()
 	}
@@ -235,6 +248,9 @@ func (l *Log) close(parentLater bool) error {
 }
 
 func (l *Log) closeSyncing(parentLater bool) error {
+	if err := l.finishCut(); err != nil {
+		return err
+	}
 	l.mu.Lock()
 	if err := l.usableLocked(); err != nil {
 		l.mu.Unlock()

@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"math"
@@ -71,18 +70,11 @@ func (s *Store) CreateFuture(tp protocol.TopicPartition, dir *Dir) (*Log, error)
 	if err := s.dropFuture(tp); err != nil {
 		return nil, err
 	}
-	if err := s.forget(dir, tp); err != nil {
-		return nil, err
-	}
-	opts := s.options(dir, tp)
-	opts.Config, opts.TopicID, opts.Clean = l.Config(), l.TopicID(), true
-	future, err := OpenLog(s.fs, filepath.Join(dir.path, retiredDirName(tp, protocol.NewUUID(), futureDirSuffix)), opts)
+	future, err := s.newLog(dir, tp, retiredDirName(tp, protocol.NewUUID(), futureDirSuffix), l.TopicID())
 	if err != nil {
-		if errors.Is(err, protocol.ErrKafkaStorageError) {
-			dir.Fail(err)
-		}
 		return nil, err
 	}
+	future.SetConfig(l.Config())
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.futures[tp] = future
@@ -237,8 +229,7 @@ func (s *Store) openFuture(d *Dir, path string, tp protocol.TopicPartition) erro
 	opts.Clean = d.clean
 	opts.RecoveryPoint, opts.LogStartOffset = d.saved(tp)
 	l, err := OpenLog(s.fs, path, opts)
-	var bad *FormatError
-	if errors.As(err, &bad) {
+	if err != nil && affectsOneReplica(err) {
 		s.log.Warn().Err(err).Str("path", path).Msg("cannot read future replica, renaming it to a stray directory")
 		aside := filepath.Join(d.path, retiredDirName(tp, protocol.NewUUID(), strayDirSuffix))
 		if err := s.fs.Rename(path, aside); err != nil {

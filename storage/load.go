@@ -130,9 +130,7 @@ func (l *Log) loadLocked() error {
 	return nil
 }
 
-// loadTopicID reads partition.metadata, or writes it where it is missing. A
-// file that a crash has left half written says nothing; the log was young then,
-// and its owner will say (AssignTopicID).
+// loadTopicID reads partition.metadata, or writes the ID of the options if the file has none.
 func (l *Log) loadTopicID(entries []vfs.Entry) error {
 	path := filepath.Join(l.path, checkpoint.PartitionMetadataFile)
 	if slices.ContainsFunc(entries, func(e vfs.Entry) bool { return e.Name == checkpoint.PartitionMetadataFile }) {
@@ -144,19 +142,20 @@ func (l *Log) loadTopicID(entries []vfs.Entry) error {
 		switch {
 		case errors.Is(err, checkpoint.ErrUnknownVersion):
 			return &FormatError{Path: path, Err: err}
-		case err != nil && l.opts.TopicID == protocol.ZeroUUID && (l.opts.Clean || l.opts.RecoveryPoint > 0):
+		case err != nil && l.opts.TopicID == protocol.ZeroUUID && (l.opts.Clean || l.opts.RecoveryPoint > 0 ||
+			!checkpoint.IsPartialPartitionMetadata(data) && hasRecords(l.fs, l.path, entries)):
 			return lostTopicID(l.path, err)
-		case err != nil:
-			l.log.Warn().Err(err).Str("path", path).Msg("removing partition.metadata, which is unreadable after a crash")
-			if err := l.fs.Remove(path); err != nil {
-				return err
-			}
+		case err != nil: // the log was never flushed, and AssignTopicID writes the file again
+			l.log.Warn().Err(err).Str("path", path).Msg("ignoring partition.metadata, which is unreadable after a crash")
 		case l.opts.TopicID != protocol.ZeroUUID && id != l.opts.TopicID:
 			return fmt.Errorf("%s has topic id %s, not %s: %w", path, id, l.opts.TopicID, protocol.ErrInconsistentTopicID)
 		default:
 			l.topicID = id
 			return nil
 		}
+	} else if l.opts.needsTopicID && (l.opts.RecoveryPoint > 0 || hasRecords(l.fs, l.path, entries)) {
+		// The broker would take the log for a stray, and serve an empty one in its place.
+		return lostTopicID(l.path, errors.New("the file is missing"))
 	}
 	if l.topicID = l.opts.TopicID; l.topicID == protocol.ZeroUUID {
 		return nil
@@ -164,20 +163,19 @@ func (l *Log) loadTopicID(entries []vfs.Entry) error {
 	return writeFile(l.fs, path, checkpoint.FormatPartitionMetadata(l.topicID))
 }
 
-// requireTopicID fails for a log with flushed records but no topic ID. The broker would take
-// it for a stray, and serve an empty log in its place.
-func (l *Log) requireTopicID() error {
-	if l.TopicID() != protocol.ZeroUUID || l.FlushedTo() == 0 {
-		return nil
-	}
-	return lostTopicID(l.Path(), errors.New("the file is missing"))
+// hasRecords reports whether a replica's directory may have or have had records.
+func hasRecords(fsys vfs.FS, dir string, entries []vfs.Entry) bool {
+	return slices.ContainsFunc(segment.Offsets(entries, segment.LogSuffix), func(base int64) bool {
+		info, err := fsys.Stat(filepath.Join(dir, segment.FileName(base, segment.LogSuffix)))
+		return base > 0 || err != nil || info.Size > 0
+	})
 }
 
+// errNoTopicID is the cause for which a replica without a readable topic ID is not opened.
+var errNoTopicID = errors.New("the replica's topic is unknown")
+
 func lostTopicID(dir string, cause error) error {
-	return &FormatError{
-		Path: filepath.Join(dir, checkpoint.PartitionMetadataFile),
-		Err:  fmt.Errorf("%w; restore it with klamm fsck --repair, or remove the replica's directory", cause),
-	}
+	return &FormatError{Path: filepath.Join(dir, checkpoint.PartitionMetadataFile), Err: fmt.Errorf("%w, so %w", cause, errNoTopicID)}
 }
 
 // writeFile writes a file that the first flush will sync.
@@ -363,9 +361,16 @@ func (l *Log) sealReplayedLocked() error {
 	return nil
 }
 
-// sealNowLocked writes the index files that were missing.
+// sealNowLocked writes the index files that were missing. On a full volume they stay on the heap.
 func (l *Log) sealNowLocked(s *segment.Segment) error {
-	if err := segment.WriteIndexFiles(l.fs, l.path, s.Base, s.Offsets.Heap, s.Times.Heap, s.Aborted); err != nil {
+	err := l.admitFiles(smallFilesBytes + int64(len(s.Offsets.Heap)+len(s.Times.Heap)))
+	if err == nil {
+		err = segment.WriteIndexFiles(l.fs, l.path, s.Base, s.Offsets.Heap, s.Times.Heap, s.Aborted)
+	}
+	if isFull(err) {
+		return nil
+	}
+	if err != nil {
 		return err
 	}
 	if err := l.fs.SyncDir(l.path); err != nil {

@@ -65,7 +65,7 @@ type Log struct {
 	// oldest is the base offset of the first segment that a power cut now would
 	// leave.
 	oldest int64
-	// flushedTo is the recovery point: everything below is synced, with its indexes.
+	// flushedTo is the recovery point: the records below are synced.
 	flushedTo int64
 	epochs    checkpoint.Epochs
 	producers *producer.State
@@ -91,8 +91,11 @@ type Log struct {
 	recovered Recovery
 	// cutting: a truncation is under way, which nobody may append into.
 	cutting bool
-	failed  error
-	closed  bool
+	// cutPending is set while the active segment's file still has truncated batches, because the
+	// volume is full. cutting stays set until finishCut succeeds.
+	cutPending bool
+	failed     error
+	closed     bool
 }
 
 // snapshot is an encoded producer state before an offset.
@@ -147,7 +150,7 @@ func (l *Log) AssignTopicID(id protocol.UUID) error {
 	}
 	path := filepath.Join(l.path, checkpoint.PartitionMetadataFile)
 	if err := durable.WriteFile(l.fs, path, checkpoint.FormatPartitionMetadata(id)); err != nil {
-		return l.fail(fmt.Errorf("write %s: %w", path, err))
+		return l.writeFailed(fmt.Errorf("write %s: %w", path, err))
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -304,6 +307,9 @@ func (l *Log) failLocked(err error) error {
 		return l.failed
 	}
 	l.failed = fmt.Errorf("%w: %w", protocol.ErrKafkaStorageError, err)
+	if !l.damage.loaded {
+		return l.failed // the caller of OpenLog decides whether the directory is at fault
+	}
 	if l.owner != nil {
 		l.owner.Fail(err)
 	}

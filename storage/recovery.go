@@ -132,6 +132,10 @@ func (l *Log) cutDamageLocked(i int, bad *segment.Damage) error {
 		if err := l.keepAsideLocked(i, bad.Position, info.Size, &r); err != nil {
 			return err
 		}
+		// The copy's name must be durable before the cut is.
+		if err := l.fs.SyncDir(l.path); err != nil {
+			return err
+		}
 	}
 	if err := l.removeFromLocked(i + 1); err != nil {
 		return err
@@ -171,17 +175,32 @@ func (l *Log) keepAsideLocked(i int, position, size int64, r *Recovery) error {
 	for _, later := range l.segments[i+1:] {
 		later.Close()
 		from := l.file(later.Base, segment.LogSuffix)
-		if err := l.fs.Rename(from, from+segment.CorruptSuffix); err != nil {
+		to := l.corruptPath(from)
+		if err := l.fs.Rename(from, to); err != nil {
 			return err
 		}
-		r.Kept = append(r.Kept, from+segment.CorruptSuffix)
+		r.Kept = append(r.Kept, to)
 	}
 	return nil
 }
 
+// corruptPath returns a name for a .corrupt file that does not replace one of an earlier recovery.
+func (l *Log) corruptPath(stem string) string {
+	path := stem + segment.CorruptSuffix
+	for n := 2; ; n++ {
+		if _, err := l.fs.Stat(path); err != nil {
+			return path
+		}
+		path = fmt.Sprintf("%s-%d%s", stem, n, segment.CorruptSuffix)
+	}
+}
+
 // saveCorrupt copies a part of a segment file to a .corrupt file and returns its path.
 func (l *Log) saveCorrupt(file io.ReaderAt, base, start, end int64) (string, error) {
-	path := fmt.Sprintf("%s.%d%s", l.file(base, segment.LogSuffix), start, segment.CorruptSuffix)
+	path := l.corruptPath(fmt.Sprintf("%s.%d", l.file(base, segment.LogSuffix), start))
+	if err := l.admitFiles(end - start); err != nil {
+		return "", fmt.Errorf("save the damaged part of segment %d: %w", base, err)
+	}
 	f, err := l.fs.Create(path)
 	if err != nil {
 		return "", err
@@ -190,7 +209,10 @@ func (l *Log) saveCorrupt(file io.ReaderAt, base, start, end int64) (string, err
 	if err == nil {
 		err = f.Sync()
 	}
-	return path, errors.Join(err, f.Close())
+	if err = errors.Join(err, f.Close()); err != nil {
+		_ = l.fs.Remove(path) // the segment still has the bytes
+	}
+	return path, err
 }
 
 // wholeBatchFrom looks for a batch from the damage on that is whole by its CRC:

@@ -295,7 +295,7 @@ func (s *scratch) Write(p []byte) (int, error) {
 		return 0, err
 	}
 	if _, err := s.file.WriteAt(p, s.size); err != nil {
-		return 0, err
+		return 0, s.log.writeFailed(err)
 	}
 	s.log.owner.appended(int64(len(p)))
 	s.size += int64(len(p))

@@ -153,6 +153,7 @@ func (s *Store) retain(ctx context.Context, highWatermarks iter.Seq2[protocol.To
 		if !ok {
 			continue
 		}
+		l.resumeCut()
 		r, err := l.Retain(highWatermark)
 		if err != nil {
 			continue // it was deleted meanwhile, or its directory is offline, which was logged

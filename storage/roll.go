@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"math"
 
-	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage/internal/producer"
 	"github.com/klamm/klamm/storage/internal/segment"
+	"github.com/klamm/klamm/storage/vfs"
 )
 
 // shouldRollLocked tells whether an append must begin a new segment.
@@ -37,7 +37,7 @@ func (l *Log) ageLocked(s *segment.Segment, maxTimestamp int64) int64 {
 func (l *Log) Roll() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if err := l.usableLocked(); err != nil {
+	if err := l.appendableLocked(); err != nil {
 		return err
 	}
 	if l.activeLocked().Size == 0 {
@@ -59,18 +59,21 @@ func (l *Log) rollLocked(set appendSet) error {
 	if set.next-1-base > math.MaxInt32 {
 		base = set.first
 	}
-	if old.Size == 0 && len(l.damage.ranges[old]) == 0 {
-		// Nothing was ever written to it, and its base is too far away.
-		if err := l.removeEmptyLocked(old); err != nil {
-			return err
-		}
+	unused := old.Size == 0 && len(l.damage.ranges[old]) == 0
+	if unused && base == old.Base {
+		return nil
 	}
 	s, err := l.createLocked(base)
 	switch {
-	case err != nil && isFull(err) && old.Size > 0:
-		return fmt.Errorf("%w: %w", protocol.ErrKafkaStorageError, err) // nothing has changed
+	case isFull(err):
+		return l.owner.refused(err) // nothing has changed
 	case err != nil:
 		return l.failLocked(err)
+	case unused: // its base is too far away
+		if err := l.removeEmptyLocked(old); err != nil {
+			s.Close()
+			return err
+		}
 	case old.Sealed:
 		old.MarkSealed() // nothing was appended since it was opened
 	case old.Size > 0:
@@ -96,13 +99,21 @@ func (l *Log) snapshotLocked(offset int64) {
 // createLocked makes the N.log of a new, empty segment.
 func (l *Log) createLocked(base int64) (*segment.Segment, error) {
 	s := segment.New(base, l.now())
-	f, err := l.fs.Create(l.file(base, segment.LogSuffix))
+	f, err := l.createFileLocked(l.file(base, segment.LogSuffix))
 	if err != nil {
 		return nil, fmt.Errorf("create segment %d of %s: %w", base, l.path, err)
 	}
 	s.File = segment.NewHandle(f)
 	l.dirDirty = true
 	return s, nil
+}
+
+func (l *Log) createFileLocked(path string) (f vfs.File, err error) {
+	err = l.withBallastLocked(func() error {
+		f, err = l.fs.Create(path)
+		return err
+	})
+	return f, err
 }
 
 // removeEmptyLocked takes the empty active segment away.

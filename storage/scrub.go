@@ -161,7 +161,7 @@ func (c *scrubber) save() {
 		return
 	}
 	data, err := json.Marshal(c.cursor)
-	if err = errors.Join(err, durable.WriteFile(c.store.fs, filepath.Join(c.dir.path, scrubFile), data)); err != nil {
+	if err = errors.Join(err, durable.WriteFile(c.store.fs, filepath.Join(c.dir.path, scrubFile), data)); err != nil && !isFull(err) {
 		c.store.log.Warn().Err(err).Str("path", c.dir.path).Msg("cannot save the position of the scrub")
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/klamm/klamm/internal/ballast"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage/vfs"
 )
@@ -78,14 +79,6 @@ func (d *Dir) Full() bool {
 	return d.space.full.Load() || at != nil && time.Since(*at) < exhaustedFor
 }
 
-// writeFailed notes if a write has failed for lack of space.
-func (d *Dir) writeFailed(err error) {
-	if d != nil && isFull(err) {
-		d.space.exhausted.Store(new(time.Now()))
-		d.space.refused.Add(1)
-	}
-}
-
 // look asks the volume. It fails where the volume cannot be asked, which changes
 // nothing.
 func (d *Dir) look() error {
@@ -134,6 +127,54 @@ func (d *Dir) admit(n int64, half bool) error {
 		return fmt.Errorf("%w: log directory %s has %d bytes left, of which %d are reserved for metadata", protocol.ErrKafkaStorageError, d.path, free, keep)
 	}
 	return nil
+}
+
+// admitFiles refuses other files than segments if they would take the space that the metadata
+// log needs. It counts those that it admits. Its error is that of a full volume.
+func (d *Dir) admitFiles(n int64) error {
+	if d == nil {
+		return nil
+	}
+	fits := func() bool {
+		total := d.space.total.Load()
+		return total == 0 || !tooFull(total, d.space.free.Load()-n)
+	}
+	if !fits() && d.look() == nil && !fits() {
+		return fmt.Errorf("log directory %s has %d bytes left, too few to write %d: %w", d.path, d.space.free.Load(), n, syscall.ENOSPC)
+	}
+	d.appended(n)
+	return nil
+}
+
+// smallFilesBytes is the least that a log's few small files take in blocks.
+const smallFilesBytes = 16 << 10
+
+// admitFiles is Dir.admitFiles, from which the metadata log is exempt.
+func (l *Log) admitFiles(n int64) error {
+	if l.opts.TopicID == protocol.MetadataTopicID {
+		return nil
+	}
+	return l.owner.admitFiles(n)
+}
+
+// withBallastLocked runs a write that can be repeated. The metadata log may use its ballast for it.
+func (l *Log) withBallastLocked(write func() error) error {
+	if l.opts.TopicID != protocol.MetadataTopicID {
+		return write()
+	}
+	return ballast.Retry(l.path, write)
+}
+
+// refused returns the error for a write that found no space. The directory stays online.
+func (d *Dir) refused(err error) error {
+	if d != nil {
+		d.space.exhausted.Store(new(time.Now()))
+		d.space.refused.Add(1)
+	}
+	if errors.Is(err, protocol.ErrKafkaStorageError) {
+		return err
+	}
+	return fmt.Errorf("%w: %w", protocol.ErrKafkaStorageError, err)
 }
 
 // appended counts what went to the volume since the last look.
@@ -213,7 +254,7 @@ func (s *Store) watch(d *Dir, said string) string {
 	case d.tight():
 		now, event = volumeTight, s.log.Warn()
 	}
-	if now != volumeFine {
+	if now != volumeFine || d.Full() {
 		s.retainSoon()
 		s.signal()
 	}

@@ -220,7 +220,7 @@ func TestFollowerOnFullVolume(t *testing.T) {
 }
 
 // TestNoSpaceForIndexes: indexes and checkpoints that find no space are written
-// later, and nothing counts as synced meanwhile; a sync that fails is a failure.
+// later, and the records are synced meanwhile; a sync that fails is a failure.
 func TestNoSpaceForIndexes(t *testing.T) {
 	mem := vfs.NewMem()
 	dirs := formatDirs(t, mem, "/data")
@@ -242,17 +242,17 @@ func TestNoSpaceForIndexes(t *testing.T) {
 	})
 	full = true
 	for range 2 {
-		if err := l.Flush(math.MaxInt64); !errors.Is(err, protocol.ErrKafkaStorageError) {
-			t.Fatalf("flush: %v", err)
-		}
+		check(t, l.Flush(math.MaxInt64))
 		store.eachDir(store.checkpointRecoveryPoints)
 		store.checkpointHighWatermarks(func(yield func(protocol.TopicPartition, int64) bool) { yield(tp("t", 0), 6) })
 	}
-	if dirs[0].Err() != nil || l.Err() != nil || l.FlushedTo() != 0 {
+	if dirs[0].Err() != nil || l.Err() != nil || l.FlushedTo() != 6 || l.segments[0].Sealed {
 		t.Fatalf("directory %v, log %v, synced up to %d", dirs[0].Err(), l.Err(), l.FlushedTo())
 	}
 	full = false
-	check(t, l.Flush(math.MaxInt64))
+	if check(t, l.Flush(math.MaxInt64)); !l.segments[0].Sealed {
+		t.Error("the indexes are not written once there is space")
+	}
 	store.eachDir(store.checkpointRecoveryPoints)
 	crashed := mem.Kill()
 	again := openStore(t, crashed, openDirs(t, crashed, "/data"), cfg)

@@ -97,6 +97,8 @@ type Store struct {
 	logs map[protocol.TopicPartition]*Log
 	// futures are the copies that are being made in other directories (future.go).
 	futures map[protocol.TopicPartition]*Log
+	// unopened are the replicas whose directories could not be opened (unopened.go).
+	unopened map[protocol.TopicPartition]*unopened
 	// logCounts caches the logs and futures per directory, so that creating n logs is not
 	// quadratic. Create updates it, and every other change after Open clears it.
 	logCounts map[*Dir]int
@@ -212,8 +214,11 @@ func (s *Store) HighWatermark(tp protocol.TopicPartition) int64 {
 
 // Create makes a log, or returns the one that is there if it has the topic id;
 // protocol.ErrInconsistentTopicID otherwise. A nil dir leaves the choice to the
-// store: the directory with the fewest logs. Where Prefer was told another one, it
+// store: the directory with space and the fewest logs. Where Prefer was told another one, it
 // counts. The files become durable with the log's first flush.
+//
+// If the partition has a directory that could not be opened, Create tries again and returns the
+// cause. It never puts an empty log in its place. On a full volume only this call fails.
 func (s *Store) Create(tp protocol.TopicPartition, topicID protocol.UUID, dir *Dir) (*Log, error) {
 	s.changing.Lock()
 	defer s.changing.Unlock()
@@ -228,6 +233,12 @@ func (s *Store) Create(tp protocol.TopicPartition, topicID protocol.UUID, dir *D
 		dir = s.emptiestLocked()
 	}
 	s.mu.Unlock()
+	if l == nil && !closed {
+		var err error
+		if l, err = s.openLate(tp, topicID); err != nil {
+			return nil, err
+		}
+	}
 	switch {
 	case closed:
 		return nil, errClosed
@@ -245,18 +256,8 @@ func (s *Store) Create(tp protocol.TopicPartition, topicID protocol.UUID, dir *D
 			return l, err
 		}
 	}
-	if err := s.forget(dir, tp); err != nil {
-		return nil, err
-	}
-	opts := s.options(dir, tp)
-	opts.TopicID, opts.Clean = topicID, true
-	l, err := OpenLog(s.fs, filepath.Join(dir.path, tp.String()), opts)
+	l, err := s.newLog(dir, tp, tp.String(), topicID)
 	if err != nil {
-		if errors.Is(err, protocol.ErrKafkaStorageError) {
-			dir.Fail(err)
-			// It is begun in another directory next. What can not be removed now, the next start sets aside.
-			_ = s.fs.RemoveAll(filepath.Join(dir.path, tp.String()))
-		}
 		return nil, err
 	}
 	s.mu.Lock()
@@ -268,7 +269,32 @@ func (s *Store) Create(tp protocol.TopicPartition, topicID protocol.UUID, dir *D
 	return l, nil
 }
 
-// emptiestLocked returns the online directory with the fewest logs. It returns a cordoned
+// newLog creates an empty log under a name that nothing in the directory has.
+func (s *Store) newLog(d *Dir, tp protocol.TopicPartition, name string, topicID protocol.UUID) (*Log, error) {
+	if err := d.admitFiles(smallFilesBytes); err != nil {
+		return nil, d.refused(fmt.Errorf("create log of %s: %w", tp, err))
+	}
+	if err := s.forget(d, tp); err != nil {
+		return nil, err
+	}
+	opts, path := s.options(d, tp), filepath.Join(d.path, name)
+	opts.TopicID, opts.Clean = topicID, true
+	l, err := OpenLog(s.fs, path, opts)
+	if !errors.Is(err, protocol.ErrKafkaStorageError) {
+		return l, err
+	}
+	// The next attempt may choose another directory. What cannot be removed now, a start sets aside.
+	if !s.hasRecords(path) {
+		_ = s.fs.RemoveAll(path)
+	}
+	if isFull(err) {
+		return nil, d.refused(err)
+	}
+	d.Fail(err)
+	return nil, err
+}
+
+// emptiestLocked returns the online directory with the fewest logs. It returns a full or cordoned
 // one only if there is no other, because the controller has already assigned the replica.
 func (s *Store) emptiestLocked() *Dir {
 	if s.logCounts == nil {
@@ -280,11 +306,15 @@ func (s *Store) emptiestLocked() *Dir {
 			s.logCounts[l.owner]++
 		}
 	}
-	weight := func(d *Dir) int {
-		if d.Cordoned() {
-			return s.logCounts[d] + math.MaxInt32
+	weight := func(d *Dir) int64 {
+		count := int64(s.logCounts[d])
+		if d.Full() {
+			count += math.MaxInt32
 		}
-		return s.logCounts[d]
+		if d.Cordoned() {
+			count += 2 * math.MaxInt32
+		}
+		return count
 	}
 	var best *Dir
 	for _, d := range s.dirs {
@@ -305,7 +335,9 @@ func (s *Store) Delete(tps ...protocol.TopicPartition) error {
 	renamed := map[*Dir]bool{}
 	for _, tp := range tps {
 		l, future := s.take(tp)
-		if l == nil {
+		if found, err := s.retireUnopened(tp, deleteDirSuffix); found {
+			errs = append(errs, err)
+		} else if l == nil {
 			errs = append(errs, fmt.Errorf("delete log of %s: %w", tp, protocol.ErrUnknownTopicOrPartition))
 		}
 		for _, l := range []*Log{l, future} {
@@ -313,6 +345,10 @@ func (s *Store) Delete(tps ...protocol.TopicPartition) error {
 				continue // it is out of reach, and set aside once it is not
 			}
 			path, err := l.retire(tp, deleteDirSuffix)
+			if isFull(err) { // there is no room for the longer name
+				renamed[l.owner], errs = true, append(errs, s.fs.RemoveAll(l.Path()))
+				continue
+			}
 			if err != nil {
 				errs = append(errs, err)
 				continue
@@ -345,10 +381,11 @@ func (s *Store) SetAside(tp protocol.TopicPartition) error {
 	s.changing.Lock()
 	defer s.changing.Unlock()
 	l, future := s.take(tp)
-	if l == nil && future == nil {
+	found, err := s.retireUnopened(tp, strayDirSuffix)
+	if l == nil && future == nil && !found {
 		return fmt.Errorf("rename stray log of %s: %w", tp, protocol.ErrUnknownTopicOrPartition)
 	}
-	var errs []error
+	errs := []error{err}
 	for _, l := range []*Log{l, future} {
 		if l != nil {
 			errs = append(errs, s.setAside(l.owner, l, tp))
@@ -361,6 +398,9 @@ func (s *Store) setAside(d *Dir, l *Log, tp protocol.TopicPartition) error {
 	path, err := l.retire(tp, strayDirSuffix)
 	if err == nil {
 		err = d.syncNames()
+	}
+	if isFull(err) {
+		return err // Create finds the directory, and refuses to replace it
 	}
 	if err != nil {
 		return s.dirFailed(d, err)
@@ -378,7 +418,7 @@ func (l *Log) retire(tp protocol.TopicPartition, suffix string) (string, error) 
 	l.abandon()
 	path := filepath.Join(filepath.Dir(l.path), retiredDirName(tp, protocol.NewUUID(), suffix))
 	if err := l.fs.Rename(l.path, path); err != nil {
-		return "", l.fail(fmt.Errorf("rename %s to %s: %w", l.path, path, err))
+		return "", l.writeFailed(fmt.Errorf("rename %s to %s: %w", l.path, path, err))
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -433,11 +473,16 @@ func (s *Store) Close(epoch protocol.BrokerEpoch, highWatermarks iter.Seq2[proto
 		if offline[d] {
 			continue
 		}
-		if err, ok := failed.Load(d); ok {
-			errs = append(errs, err.(error))
+		first, _ := failed.Load(d)
+		err, _ := first.(error)
+		if err == nil {
+			err = s.closeDir(d, epoch, sorted[d])
+		}
+		if isFull(err) && d.Err() == nil {
+			s.log.Warn().Err(err).Str("path", d.path).Msg("log directory is too full to record a clean shutdown; the next start will check its logs")
 			continue
 		}
-		errs = append(errs, s.closeDir(d, epoch, sorted[d]))
+		errs = append(errs, err)
 	}
 	return errors.Join(errs...)
 }
@@ -461,6 +506,9 @@ func (s *Store) closeDir(d *Dir, epoch protocol.BrokerEpoch, highWatermarks map[
 		if err := d.saveHighWatermarks(highWatermarks); err != nil {
 			return err
 		}
+	}
+	if !d.clean && len(s.unopenedIn(d)) > 0 {
+		return nil // they still need their recovery
 	}
 	return d.markClean(epoch)
 }
@@ -487,6 +535,13 @@ func byDir(s *Store, offsets map[protocol.TopicPartition]int64) map[*Dir]map[pro
 			sorted[l.owner] = map[protocol.TopicPartition]int64{}
 		}
 		sorted[l.owner][tp] = offset
+	}
+	for _, d := range s.dirs {
+		for _, tp := range s.unopenedIn(d) {
+			offsets := sorted[d]
+			put(&offsets, tp, d.savedHighWatermark(tp))
+			sorted[d] = offsets
+		}
 	}
 	return sorted
 }

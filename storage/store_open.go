@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"math"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -20,7 +22,8 @@ import (
 // OpenStore opens all logs in directories that belong together, each
 // directory's in parallel, after it has removed their marks of a clean
 // shutdown. A directory whose disk fails goes offline and the others serve;
-// a directory that is no replica's is an error, as it is for Kafka.
+// a directory that is no replica's is an error, as it is for Kafka. A replica that cannot
+// be opened is left as it is, and Create returns the cause.
 func OpenStore(ctx context.Context, fsys vfs.FS, dirs []*Dir, cfg StoreConfig, log zerolog.Logger) (*Store, error) {
 	if err := CheckDirs(dirs); err != nil {
 		return nil, err
@@ -38,13 +41,17 @@ func OpenStore(ctx context.Context, fsys vfs.FS, dirs []*Dir, cfg StoreConfig, l
 	s := &Store{
 		producerLimit: producerLimit{max: int64(cmp.Or(cfg.MaxProducerStates, math.MaxInt))},
 		fs:            files, cfg: cfg, dirs: dirs, log: log, logs: map[protocol.TopicPartition]*Log{},
-		futures: map[protocol.TopicPartition]*Log{}, preferred: map[protocol.TopicPartition]*Dir{},
+		unopened: map[protocol.TopicPartition]*unopened{},
+		futures:  map[protocol.TopicPartition]*Log{}, preferred: map[protocol.TopicPartition]*Dir{},
 		wake: make(chan struct{}, 1), toFlush: map[*Log]struct{}{}, clock: newFlushClock(), retainNow: make(chan struct{}, 1),
 		toEvict: make(chan *Log, evictQueue), health: health{wake: make(chan struct{}, 1)},
 	}
 	found, err := s.findLogs()
 	if err == nil {
 		err = inParallel(len(dirs), dirs, func(d *Dir) error { return s.openDir(ctx, d, found[d]) })
+	}
+	if err == nil {
+		err = s.openDuplicates(found)
 	}
 	if err == nil {
 		err = s.checkFutures()
@@ -55,7 +62,7 @@ func OpenStore(ctx context.Context, fsys vfs.FS, dirs []*Dir, cfg StoreConfig, l
 		}
 		return nil, err
 	}
-	s.eachDir(s.loadCleanerCheckpoint)
+	s.eachDir(s.checkpointCleaner)
 	return s, nil
 }
 
@@ -86,15 +93,18 @@ func inParallel[T any](n int, items []T, do func(T) error) error {
 
 // foundLog is a replica's directory.
 type foundLog struct {
+	dir    *Dir
 	tp     protocol.TopicPartition
 	path   string
 	future bool
+	// duplicate is set if another log directory has the partition too.
+	duplicate bool
 }
 
 // findLogs lists the logs in all directories. It changes nothing, so that a
 // start that is refused leaves the marks of a clean shutdown.
 func (s *Store) findLogs() (map[*Dir][]foundLog, error) {
-	found := map[*Dir][]foundLog{}
+	found, copies := map[*Dir][]foundLog{}, map[protocol.TopicPartition]int{}
 	for _, d := range s.dirs {
 		entries, err := s.fs.ReadDir(d.path)
 		if err != nil {
@@ -115,8 +125,16 @@ func (s *Store) findLogs() (map[*Dir][]foundLog, error) {
 			case dirDeleted:
 				s.deleteLater(d, path, s.cfg.LogConfig(tp.Topic), nil)
 			case dirLog, dirFuture:
-				found[d] = append(found[d], foundLog{tp, path, kind == dirFuture})
+				found[d] = append(found[d], foundLog{dir: d, tp: tp, path: path, future: kind == dirFuture})
+				if kind == dirLog {
+					copies[tp]++
+				}
 			}
+		}
+	}
+	for _, logs := range found {
+		for i, f := range logs {
+			logs[i].duplicate = !f.future && copies[f.tp] > 1
 		}
 	}
 	return found, nil
@@ -128,6 +146,7 @@ func (s *Store) openDir(ctx context.Context, d *Dir, found []foundLog) error {
 		return nil
 	}
 	began := s.cfg.Now()
+	_ = d.look() // Run reports a volume that cannot be asked
 	if !d.clean && len(found) > 0 {
 		s.log.Warn().Str("path", d.path).Int("logs", len(found)).Msg("log directory was not shut down cleanly, recovering unflushed segments")
 	}
@@ -144,7 +163,10 @@ func (s *Store) openDir(ctx context.Context, d *Dir, found []foundLog) error {
 		if f.future {
 			return s.openFuture(d, f.path, f.tp)
 		}
-		return s.openLog(d, f.path, f.tp)
+		if f.duplicate {
+			return nil
+		}
+		return s.openAtStart(f)
 	}); err != nil {
 		return err
 	}
@@ -153,41 +175,49 @@ func (s *Store) openDir(ctx context.Context, d *Dir, found []foundLog) error {
 	return nil
 }
 
-// openLog opens one log that was found.
-func (s *Store) openLog(d *Dir, path string, tp protocol.TopicPartition) error {
-	if d.Err() != nil {
-		return nil // offline meanwhile
+// openDuplicates opens the partitions that are in several log directories.
+func (s *Store) openDuplicates(found map[*Dir][]foundLog) error {
+	copies := map[protocol.TopicPartition][]foundLog{}
+	for _, d := range s.dirs {
+		for _, f := range found[d] {
+			if f.duplicate {
+				copies[f.tp] = append(copies[f.tp], f)
+			}
+		}
 	}
-	opts := s.options(d, tp)
-	opts.Clean = d.clean
-	opts.RecoveryPoint, opts.LogStartOffset = d.saved(tp)
-	opts.highWatermark = d.savedHighWatermark(tp)
-	l, err := OpenLog(s.fs, path, opts)
-	if err != nil {
-		return s.dirFailed(d, err)
+	for _, tp := range slices.SortedFunc(maps.Keys(copies), protocol.TopicPartition.Compare) {
+		if err := s.openAtStart(copies[tp]...); err != nil {
+			return err
+		}
 	}
-	if err := l.requireTopicID(); err != nil {
-		l.abandon()
-		return err
-	}
-	if s.cfg.IsStray != nil && s.cfg.IsStray(tp, l.TopicID()) {
-		return s.setAside(d, l, tp)
-	}
-	s.mu.Lock()
-	other := s.logs[tp]
-	replaces := other == nil || l.supersedes(other)
-	if replaces {
-		s.logs[tp] = l
-	}
-	s.mu.Unlock()
-	switch {
-	case other == nil:
+	return nil
+}
+
+// openAtStart opens a partition's log. If that fails, the replica or its log directory is offline.
+func (s *Store) openAtStart(copies ...foundLog) error {
+	if copies = online(copies); len(copies) == 0 {
 		return nil
-	case replaces:
-		return s.setAside(other.owner, other, tp)
-	case other.supersedes(l):
-		return s.setAside(d, l, tp)
 	}
-	l.abandon()
-	return fmt.Errorf("%s is in both %s and %s: remove the older of the two", tp, other.Path(), path)
+	l, err := s.openReplica(copies, protocol.ZeroUUID)
+	if tp := copies[0].tp; err == nil && s.cfg.IsStray != nil && s.cfg.IsStray(tp, l.TopicID()) {
+		s.mu.Lock()
+		delete(s.logs, tp)
+		s.mu.Unlock()
+		return s.setAside(l.owner, l, tp)
+	}
+	return nil
+}
+
+// online returns the copies whose log directories are online.
+func online(copies []foundLog) []foundLog {
+	return slices.DeleteFunc(slices.Clone(copies), func(f foundLog) bool { return f.dir.Err() != nil })
+}
+
+// optionsFor returns the options with which a replica's directory is opened.
+func (s *Store) optionsFor(f foundLog) LogOptions {
+	opts := s.options(f.dir, f.tp)
+	opts.Clean, opts.highWatermark = f.dir.clean, f.dir.savedHighWatermark(f.tp)
+	opts.needsTopicID = true
+	opts.RecoveryPoint, opts.LogStartOffset = f.dir.saved(f.tp)
+	return opts
 }

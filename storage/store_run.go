@@ -158,10 +158,9 @@ func (s *Store) eachDir(do func(*Dir) error) {
 
 // checkpointRecoveryPoints writes the recovery points of a directory's logs.
 func (s *Store) checkpointRecoveryPoints(d *Dir) error {
-	logs := s.everyLog()
 	return d.save(checkpoint.RecoveryPointFile, &d.recoveryPoints, func() map[protocol.TopicPartition]int64 {
-		offsets := map[protocol.TopicPartition]int64{}
-		for tp, l := range logs {
+		offsets := s.offsetsOfUnopened(d, d.recoveryPoints)
+		for tp, l := range s.everyLog() {
 			if l.owner == d {
 				offsets[tp] = l.FlushedTo()
 			}
@@ -172,10 +171,9 @@ func (s *Store) checkpointRecoveryPoints(d *Dir) error {
 
 // checkpointLogStarts writes the log starts that the files do not show.
 func (s *Store) checkpointLogStarts(d *Dir) error {
-	logs := s.everyLog()
 	return d.save(checkpoint.LogStartOffsetFile, &d.logStarts, func() map[protocol.TopicPartition]int64 {
-		offsets := map[protocol.TopicPartition]int64{}
-		for tp, l := range logs {
+		offsets := s.offsetsOfUnopened(d, d.logStarts)
+		for tp, l := range s.everyLog() {
 			if start, named := l.checkpointStart(); named && l.owner == d {
 				offsets[tp] = start
 			}
@@ -203,8 +201,9 @@ func (s *Store) forget(d *Dir, tp protocol.TopicPartition) error {
 	s.mu.Lock()
 	logs, futures := maps.Clone(s.logs), maps.Clone(s.futures)
 	s.mu.Unlock()
+	unopened := s.unopenedIn(d)
 	return d.forget(func(tp protocol.TopicPartition) bool {
-		return (logs[tp] == nil || logs[tp].owner != d) && (futures[tp] == nil || futures[tp].owner != d)
+		return !slices.Contains(unopened, tp) && (logs[tp] == nil || logs[tp].owner != d) && (futures[tp] == nil || futures[tp].owner != d)
 	})
 }
 

@@ -193,7 +193,7 @@ func TestDirectoryGetsAnID(t *testing.T) {
 	}
 }
 
-// One log in two directories is an error that names both.
+// Logs of two topics under one name wait for the topic ID that tells them apart.
 func TestStoreFindsDuplicates(t *testing.T) {
 	mem := vfs.NewMem()
 	dirs := formatDirs(t, mem, "/a", "/b")
@@ -201,9 +201,14 @@ func TestStoreFindsDuplicates(t *testing.T) {
 		check(t, mem.Mkdir(path))
 		check(t, writeFile(mem, path+"/"+checkpoint.PartitionMetadataFile, checkpoint.FormatPartitionMetadata(protocol.UUID{byte(i + 1)})))
 	}
-	_, err := OpenStore(context.Background(), mem, dirs, storeConfig(), zerolog.Nop())
-	if err == nil || !strings.Contains(err.Error(), "/a/x-0") || !strings.Contains(err.Error(), "/b/x-0") {
-		t.Fatalf("error %v", err)
+	s := openStore(t, mem, dirs, storeConfig())
+	if _, err := s.Create(tp("x", 0), protocol.UUID{3}, nil); !s.Unopened(tp("x", 0)) || !errors.Is(err, protocol.ErrInconsistentTopicID) {
+		t.Fatalf("a third topic: %v", err)
+	}
+	l, err := s.Create(tp("x", 0), protocol.UUID{2}, nil)
+	check(t, err)
+	if strays, _ := Strays(mem, "/a"); l.Path() != "/b/x-0" || len(strays) != 1 {
+		t.Fatalf("the log is %s, strays %v", l.Path(), strays)
 	}
 }
 

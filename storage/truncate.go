@@ -20,9 +20,15 @@ import (
 //
 // At or above the log end only epochs that start there are removed: several
 // elections without records may have left some that the new leader lacks.
+//
+// On a full volume it can fail with the log's end already lowered. Appends are then refused
+// until a later call, or Store.Run, has finished the truncation.
 func (l *Log) TruncateTo(offset int64) error {
 	l.syncing.Lock()
 	defer l.syncing.Unlock()
+	if err := l.finishCut(); err != nil {
+		return err
+	}
 	l.mu.Lock()
 	err := l.usableLocked()
 	first, leo := l.segments[0].Base, l.leo
@@ -77,7 +83,7 @@ func (l *Log) truncate(offset int64) error {
 	l.mu.Unlock()
 	defer func() {
 		l.mu.Lock()
-		l.cutting = false
+		l.cutting = l.cutPending
 		l.mu.Unlock()
 	}()
 	if err != nil {
@@ -88,21 +94,52 @@ func (l *Log) truncate(offset int64) error {
 	}
 	l.mu.Lock()
 	err = l.forgetFromLocked(offset)
-	s := l.activeLocked()
-	file, position := s.File, s.Size
-	shared := err == nil && file.Shared()
+	l.cutPending = err == nil
 	l.mu.Unlock()
 	if err != nil {
 		return l.fail(err)
 	}
+	return l.finishCut()
+}
+
+// finishCut makes the files agree with a log that was truncated in memory, if they do not yet.
+// The caller holds syncing.
+func (l *Log) finishCut() error {
+	l.mu.Lock()
+	if err := l.usableLocked(); err != nil || !l.cutPending {
+		l.mu.Unlock()
+		return err
+	}
+	s := l.activeLocked()
+	file, position, shared, offset := s.File, s.Size, s.File.Shared(), l.leo
+	l.mu.Unlock()
 	if err := l.cutFile(s, file, position, shared); err != nil {
-		return l.fail(fmt.Errorf("truncate segment %d of %s to %d bytes: %w", s.Base, path, position, err))
+		err = fmt.Errorf("truncate segment %d of %s to %d bytes: %w", s.Base, l.path, position, err)
+		if shared && isFull(err) {
+			return l.owner.refused(err) // no copy is needed once the readers are gone
+		}
+		return l.fail(err)
 	}
 	if err := l.writeEpochs(); err != nil {
-		return l.fail(fmt.Errorf("write %s in %s: %w", checkpoint.EpochsFile, path, err))
+		return l.fail(fmt.Errorf("write %s in %s: %w", checkpoint.EpochsFile, l.path, err))
 	}
-	l.log.Info().Str("path", path).Int64("offset", offset).Msg("log truncated")
+	l.mu.Lock()
+	l.cutting, l.cutPending = false, false
+	l.mu.Unlock()
+	l.log.Info().Str("path", l.path).Int64("offset", offset).Msg("log truncated")
 	return nil
+}
+
+// resumeCut finishes a truncation that a full volume has interrupted.
+func (l *Log) resumeCut() {
+	l.mu.Lock()
+	pending := l.cutPending
+	l.mu.Unlock()
+	if pending {
+		l.syncing.Lock()
+		defer l.syncing.Unlock()
+		_ = l.finishCut() // it is logged, or the volume is still full
+	}
 }
 
 // forgetFromLocked makes the log end at an offset in its last segment, in
@@ -160,15 +197,14 @@ func (l *Log) lowerRecoveryPoint(offset int64) error {
 		return err
 	}
 	l.mu.Lock()
-	lower := offset < max(l.flushedTo, l.compaction.firstDirty)
 	l.truncateCompactionLocked(offset)
 	l.flushedTo = min(l.flushedTo, offset)
 	l.mu.Unlock()
-	if l.opts.BeforeTruncate == nil || !lower {
+	if l.opts.BeforeTruncate == nil {
 		return nil
 	}
 	if err := l.opts.BeforeTruncate(offset); err != nil {
-		return l.fail(fmt.Errorf("lower the recovery point of %s to %d: %w", l.path, offset, err))
+		return l.writeFailed(fmt.Errorf("lower the recovery point of %s to %d: %w", l.path, offset, err))
 	}
 	return nil
 }
@@ -257,7 +293,15 @@ func (l *Log) writeEpochs() error {
 	if slices.Equal(entries, saved) {
 		return nil
 	}
-	if err := durable.WriteFile(l.fs, filepath.Join(l.path, checkpoint.EpochsFile), checkpoint.FormatEpochs(entries)); err != nil {
+	path := filepath.Join(l.path, checkpoint.EpochsFile)
+	err := durable.WriteFile(l.fs, path, checkpoint.FormatEpochs(entries))
+	if isFull(err) { // without the file, a start takes the epochs from the batches
+		l.mu.Lock()
+		l.epochs.Saved = checkpoint.UnreadableEpochs
+		l.mu.Unlock()
+		err = durable.Remove(l.fs, path)
+	}
+	if err != nil {
 		return err
 	}
 	return l.fs.SyncDir(l.path)
@@ -266,6 +310,9 @@ func (l *Log) writeEpochs() error {
 // copyHead replaces N.log by a copy of its first bytes. Its temporary name has
 // the suffix of what is removed at every start, Kafka's too.
 func (l *Log) copyHead(base int64, from *segment.Handle, size int64) (*segment.Handle, error) {
+	if err := l.admitFiles(size); err != nil {
+		return nil, err
+	}
 	tmp := l.file(base, segment.LogSuffix+segment.DeletedSuffix)
 	f, err := l.fs.Create(tmp)
 	if err != nil {
@@ -281,7 +328,7 @@ func (l *Log) copyHead(base int64, from *segment.Handle, size int64) (*segment.H
 		err = l.fs.SyncDir(l.path)
 	}
 	if err != nil {
-		_ = f.Close()
+		_, _ = f.Close(), l.fs.Remove(tmp) // or the next start does
 		return nil, err
 	}
 	return segment.NewHandle(f), nil
@@ -341,15 +388,30 @@ func (l *Log) removeAllLocked() error {
 	return l.dropSnapshotsLocked(-1)
 }
 
+// startAtLocked replaces all segments with an empty one. It creates the file first, so that
+// nothing has changed if the volume has no room for it.
 func (l *Log) startAtLocked(offset int64) error {
-	if err := l.removeAllLocked(); err != nil {
-		return err
+	tmp := l.file(offset, segment.LogSuffix+segment.DeletedSuffix)
+	f, err := l.createFileLocked(tmp)
+	if isFull(err) {
+		return l.owner.refused(err)
 	}
-	s, err := l.createLocked(offset)
+	if err == nil {
+		err = f.Close()
+	}
+	if err == nil {
+		err = l.removeAllLocked()
+	}
+	if err == nil {
+		err = l.fs.Rename(tmp, l.file(offset, segment.LogSuffix))
+	}
+	if len(l.segments) == 0 {
+		l.segments = append(l.segments, segment.New(offset, l.now()))
+	}
 	if err != nil {
 		return l.failLocked(err)
 	}
-	l.segments = append(l.segments, s)
+	l.cutting, l.cutPending = false, false
 	l.leo, l.logStart, l.oldest, l.flushedTo = offset, offset, offset, offset
 	l.setProducersLocked(segment.Restored{State: producer.NewState()})
 	return nil

@@ -50,3 +50,11 @@ func ParsePartitionMetadata(data []byte) (protocol.UUID, error) {
 	}
 	return id, nil
 }
+
+// IsPartialPartitionMetadata reports whether a power loss can have left this content: the
+// beginning of a valid file, possibly followed by zeros.
+func IsPartialPartitionMetadata(data []byte) bool {
+	text, sample := strings.TrimRight(string(data), "\x00"), string(FormatPartitionMetadata(protocol.ZeroUUID))
+	n := min(len(text), len(partitionMetaVersion+"\n"+partitionMetaTopic))
+	return len(text) < len(sample) && text[:n] == sample[:n]
+}

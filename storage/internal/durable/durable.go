@@ -29,6 +29,7 @@ func WriteFile(fsys vfs.FS, path string, data []byte) error {
 		err = closeErr
 	}
 	if err != nil {
+		_ = fsys.Remove(tmp) // or the next start does
 		return err
 	}
 	return fsys.Rename(tmp, path)
