@@ -78,7 +78,9 @@ func (p *pinger) pingOnNewConnection(ctx context.Context) bool {
 		if !agreed {
 			return false
 		}
-		p.ticks.Store(0)
+		if p.ticks.Swap(0) > silentTicks {
+			p.log.Info().Int32("peer", int32(p.peer.ID)).Msg("a broker responds again")
+		}
 		p.reached.Store(true)
 	}
 }

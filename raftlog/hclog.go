@@ -60,10 +60,11 @@ func (l *raftLogger) Log(level hclog.Level, msg string, args ...any) {
 }
 
 // routine reports whether a message only repeats that a peer is away, which peerLog says
-// once, or that a connection has ended.
+// once, or that a connection or a term has ended.
 func routine(msg string, args []any) bool {
 	switch msg {
-	case "failed to appendEntries to", "failed to contact", "failed to heartbeat to", "failed to make requestVote RPC":
+	case "failed to appendEntries to", "failed to contact", "failed to heartbeat to", "failed to make requestVote RPC",
+		"peer has newer term, stopping replication":
 		return true
 	case "failed to decode incoming command", "failed to flush response", "failed to accept connection":
 		return slices.ContainsFunc(args, func(arg any) bool {
