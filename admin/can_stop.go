@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/problem"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
 )
@@ -75,6 +76,9 @@ func (c *Client) CanStop(ctx context.Context, nodes ...int32) (*StopCheck, error
 			return err
 		}
 		topics := resp.(*kmsg.MetadataResponse).Topics
+		if err := c.checkSeesAllOn(ctx, conn, nodes, topics); err != nil {
+			return err
+		}
 		minInSync, err := minInSyncReplicas(ctx, conn, topics)
 		if err != nil {
 			return err
@@ -84,6 +88,48 @@ func (c *Client) CanStop(ctx context.Context, nodes ...int32) (*StopCheck, error
 		return nil
 	})
 	return check, err
+}
+
+// checkSeesAllOn fails if the nodes may hold a topic that the Metadata response omits, because
+// the principal may not describe it.
+func (c *Client) checkSeesAllOn(ctx context.Context, conn *client.Conn, nodes []int32, visible []topicMetadata) error {
+	req := kmsg.NewPtrDescribeClusterRequest()
+	problem.Ask(&req.UnknownTags)
+	cluster, err := req.RequestWith(ctx, conn)
+	if err != nil {
+		return err
+	}
+	running := slices.DeleteFunc(cluster.Brokers, func(b kmsg.DescribeClusterResponseBroker) bool { return !slices.Contains(nodes, b.NodeID) })
+	if len(running) == 0 {
+		return nil
+	}
+	report, err := problem.Read(&cluster.UnknownTags)
+	if err != nil {
+		return err
+	}
+	var hidden int
+	if report != nil {
+		hidden = report.HiddenTopics
+	} else if hidden, err = c.hiddenTopicsOn(ctx, running, visible); err != nil {
+		return err
+	}
+	if hidden > 0 {
+		return protocol.Errorf(protocol.ErrTopicAuthorizationFailed, "the check needs Describe on all topics, and this principal lacks it for %d", hidden)
+	}
+	return nil
+}
+
+// hiddenTopicsOn reads the log directories of brokers that give no report.
+func (c *Client) hiddenTopicsOn(ctx context.Context, brokers []kmsg.DescribeClusterResponseBroker, visible []topicMetadata) (int, error) {
+	var all []kmsg.DescribeLogDirsResponseDir
+	for _, b := range brokers {
+		dirs, err := describeLogDirs(ctx, c.kgo.Broker(int(b.NodeID)))
+		if err != nil {
+			return 0, fmt.Errorf("list the replicas of broker %d: %w", b.NodeID, err)
+		}
+		all = append(all, dirs...)
+	}
+	return c.hiddenTopics(ctx, all, visible)
 }
 
 // AwaitCanStop repeats CanStop until it is safe or the limit has passed, and returns the

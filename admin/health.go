@@ -4,22 +4,34 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/problem"
 	"github.com/klamm/klamm/protocol"
 )
+
+// Problem is one finding of a health check. docs/health.md lists the kinds.
+type Problem = problem.Problem
 
 // Health is the state of a cluster, as far as the principal may see it.
 type Health struct {
 	Healthy bool `json:"healthy"`
 	// Problems say why the cluster is not healthy.
 	Problems []string `json:"problems"`
+	// Warnings need attention, but do not make the cluster unhealthy.
+	Warnings []string `json:"warnings"`
 	// Skipped names the checks that the principal is not allowed to make.
-	Skipped   []string `json:"skipped"`
+	Skipped []string `json:"skipped"`
+	// Details has each entry of the three lists above with its kind.
+	Details []Problem `json:"details"`
+	// Stale is set without an active controller. Brokers and partitions are then as it last recorded them.
+	Stale bool `json:"stale"`
+	// Unreachable are the brokers that are not fenced, but did not respond.
+	Unreachable []int32 `json:"unreachable"`
+
 	ClusterID string   `json:"clusterId"`
 	Brokers   []Broker `json:"brokers"`
 	Quorum    *Quorum  `json:"quorum"` // nil if unknown; never has a snapshot
@@ -42,11 +54,14 @@ const controllerTimeout = 5 * time.Second
 // maxVoterLag is how long a healthy voter may go without catching up.
 const maxVoterLag = 10 * time.Second
 
-// Health checks the brokers, the quorum and all partitions. It returns an error only if no
-// broker responds.
+// Health checks the quorum, the brokers with their disks and lost records, and all partitions.
+// It returns an error only if no broker responds.
 func (c *Client) Health(ctx context.Context) (*Health, error) {
 	return call(ctx, c, func(ctx context.Context) (_ *Health, err error) {
-		h := &Health{Problems: []string{}, Skipped: []string{}, Offline: []string{}, UnderMinISR: []string{}, UnderReplicated: []string{}}
+		h := &Health{
+			Problems: []string{}, Warnings: []string{}, Skipped: []string{}, Details: []Problem{}, Unreachable: []int32{},
+			Offline: []string{}, UnderMinISR: []string{}, UnderReplicated: []string{},
+		}
 		adding := h.checkQuorum(ctx, c)
 		if h.Brokers, err = c.brokers(ctx); err != nil {
 			return nil, err
@@ -56,8 +71,10 @@ func (c *Client) Health(ctx context.Context) (*Health, error) {
 			return nil, err
 		}
 		h.ClusterID, h.Topics = text(meta.ClusterID), len(meta.Topics)
-		h.checkBrokers(meta.Topics)
+		probes := c.probeBrokers(ctx, h.ClusterID, h.Brokers)
+		h.checkBrokers(meta.Topics, probes)
 		h.checkPartitions(meta.Topics, adding, h.minISRs(ctx, c, meta.Topics))
+		h.addReports(ctx, c, meta.Topics, probes)
 		h.Healthy = len(h.Problems) == 0
 		return h, nil
 	})
@@ -70,17 +87,30 @@ func (c *Client) AwaitHealth(ctx context.Context, limit time.Duration) (*Health,
 		func(h *Health, err error) bool { return isFinal(err) || err == nil && h.Healthy })
 }
 
-func (h *Health) problemf(format string, args ...any) {
-	h.Problems = append(h.Problems, fmt.Sprintf(format, args...))
+func (h *Health) add(p Problem) {
+	h.Details = append(h.Details, p)
+	switch {
+	case p.Kind == problem.NotChecked:
+		h.Skipped = append(h.Skipped, p.Message)
+	case p.Severity == problem.Warning:
+		h.Warnings = append(h.Warnings, p.Message)
+	default:
+		h.Problems = append(h.Problems, p.Message)
+	}
 }
 
 // failed records a check that could not be made.
 func (h *Health) failed(check string, err error) {
-	if err = convert(err, ""); errors.Is(err, protocol.ErrClusterAuthorizationFailed) || errors.Is(err, protocol.ErrTopicAuthorizationFailed) {
-		h.Skipped = append(h.Skipped, fmt.Sprintf("%s: %v", check, err))
-	} else {
-		h.problemf("%s: %v", check, err)
+	kind := problem.CheckFailed
+	if isDenial(err) {
+		kind = problem.NotChecked
 	}
+	h.add(problem.New(kind, "%s: %v", check, convert(err, "")))
+}
+
+func isDenial(err error) bool {
+	err = convert(err, "")
+	return errors.Is(err, protocol.ErrClusterAuthorizationFailed) || errors.Is(err, protocol.ErrTopicAuthorizationFailed)
 }
 
 // checkQuorum also returns the replicas that reassignments are adding.
@@ -92,8 +122,10 @@ func (h *Health) checkQuorum(ctx context.Context, c *Client) (adding map[topicIn
 	if err == nil {
 		h.Quorum, _, err = readQuorum(resp)
 	}
-	if ctx.Err() != nil {
-		err = errNoController
+	if h.Stale = err != nil && ctx.Err() != nil; h.Stale {
+		h.add(problem.New(problem.NoQuorum, "quorum: %v", errNoController))
+		h.add(problem.New(problem.MetadataStale, "the metadata is stale: without an active controller, failed brokers stay listed as leaders and in sync"))
+		return nil
 	}
 	if err != nil {
 		h.failed("quorum", err)
@@ -101,7 +133,7 @@ func (h *Health) checkQuorum(ctx context.Context, c *Client) (adding map[topicIn
 	}
 	for _, v := range h.Quorum.Voters {
 		if v.Node != h.Quorum.Leader && (v.LagMs < 0 || v.LagMs > maxVoterLag.Milliseconds()) {
-			h.problemf("voter %d is down or lagging", v.Node)
+			h.add(problem.New(problem.VoterLagging, "voter %d is down or lagging", v.Node).OnNode(v.Node))
 		}
 	}
 	moves, err := listReassignments(ctx, c.kgo)
@@ -114,26 +146,6 @@ func (h *Health) checkQuorum(ctx context.Context, c *Client) (adding map[topicIn
 	}
 	h.Reassigning = len(moves)
 	return adding
-}
-
-// checkBrokers also finds the brokers that only partitions still name.
-func (h *Health) checkBrokers(topics []topicMetadata) {
-	up := make(map[int32]bool)
-	for _, t := range topics {
-		for _, p := range t.Partitions {
-			for _, id := range p.Replicas {
-				up[id] = false
-			}
-		}
-	}
-	for _, b := range h.Brokers {
-		up[b.ID] = !b.Fenced
-	}
-	for _, id := range slices.Sorted(maps.Keys(up)) {
-		if !up[id] {
-			h.problemf("broker %d is down; start it, or remove it with klamm broker decommission %[1]d", id)
-		}
-	}
 }
 
 // minISRs returns min.insync.replicas of the topics that have a replica out of sync.
@@ -152,6 +164,7 @@ func (h *Health) minISRs(ctx context.Context, c *Client, topics []topicMetadata)
 }
 
 func (h *Health) checkPartitions(topics []topicMetadata, adding map[topicIndex][]int32, minISR map[string]int) {
+	var advice string // for the first offline partition
 	for _, t := range topics {
 		h.Partitions += len(t.Partitions)
 		for _, p := range t.Partitions {
@@ -159,7 +172,9 @@ func (h *Health) checkPartitions(topics []topicMetadata, adding map[topicIndex][
 			expected := idsWithout(p.Replicas, adding[key])
 			switch {
 			case p.Leader < 0:
-				h.Offline = append(h.Offline, key.String())
+				if h.Offline = append(h.Offline, key.String()); advice == "" {
+					advice = h.adviceForOffline(key, p)
+				}
 			case len(p.ISR) < min(minISR[key.topic], len(expected)):
 				h.UnderMinISR = append(h.UnderMinISR, key.String())
 			case len(idsWithout(expected, p.ISR)) > 0:
@@ -167,12 +182,30 @@ func (h *Health) checkPartitions(topics []topicMetadata, adding map[topicIndex][
 			}
 		}
 	}
-	report := func(state string, partitions []string) {
+	if len(h.Offline) > 0 {
+		h.add(problem.New(problem.PartitionOffline, "offline partitions: %d, such as %s%s", len(h.Offline), h.Offline[0], advice))
+	}
+	report := func(kind problem.Kind, state string, partitions []string) {
 		if len(partitions) > 0 {
-			h.problemf("%s partitions: %d, such as %s", state, len(partitions), partitions[0])
+			h.add(problem.New(kind, "%s partitions: %d, such as %s", state, len(partitions), partitions[0]))
 		}
 	}
-	report("offline", h.Offline)
-	report("under min ISR", h.UnderMinISR)
-	report("under-replicated", h.UnderReplicated)
+	report(problem.UnderMinISR, "under min ISR", h.UnderMinISR)
+	report(problem.UnderReplicated, "under-replicated", h.UnderReplicated)
+}
+
+// adviceForOffline names the brokers that a partition without a leader waits for, and the way back.
+func (h *Health) adviceForOffline(key topicIndex, p kmsg.MetadataResponseTopicPartition) string {
+	away := slices.DeleteFunc(slices.Clone(p.Replicas), func(id int32) bool {
+		return !slices.Contains(p.OfflineReplicas, id) && slices.ContainsFunc(h.Brokers, func(b Broker) bool { return b.ID == id && !b.Fenced })
+	})
+	switch {
+	case h.Stale:
+		return "; no leader can be elected without an active controller"
+	case len(away) == len(p.Replicas):
+		return fmt.Sprintf(", which waits for its replicas on brokers %v; bring one back", away)
+	case len(away) > 0:
+		return fmt.Sprintf(", which waits for its replicas on brokers %v; bring them back, or see what klamm partition recover %s/%d would lose", away, key.topic, key.partition)
+	}
+	return fmt.Sprintf("; if that lasts, run klamm partition recover %s/%d", key.topic, key.partition)
 }

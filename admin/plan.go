@@ -56,7 +56,7 @@ func (c *Client) PlanRebalance(ctx context.Context) (*Plan, error) {
 	return c.plan(ctx, nil, func(l *layout, brokers []balance.Broker) ([]balance.Partition, error) {
 		for _, p := range l.partitions {
 			if i := slices.IndexFunc(p.Replicas, func(id int32) bool { return !l.isUp(id) }); i >= 0 {
-				return nil, fmt.Errorf("broker %d has replicas and is down; start it, or remove it with klamm broker decommission %[1]d", p.Replicas[i])
+				return nil, fmt.Errorf("broker %d has replicas and is down; %s", p.Replicas[i], l.adviceForDown(p.Replicas[i], true))
 			}
 		}
 		return balance.Rebalance(brokers, l.partitions), nil

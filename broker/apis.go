@@ -6,6 +6,7 @@ import (
 	"github.com/klamm/klamm/api"
 	brokerapi "github.com/klamm/klamm/broker/api"
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/problem"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
 )
@@ -38,6 +39,8 @@ type APIConfig struct {
 	KRaftVersion func() int16
 	// MetadataLog, if set, lets clients read the broker's copy of the metadata log.
 	MetadataLog *brokerapi.MetadataLog
+	// Problems, if set, lists what is wrong with this broker, for admin clients.
+	Problems func() []problem.Problem
 	// Data are the APIs about records (Produce, Fetch, ListOffsets), and Groups
 	// those of the coordinators.
 	Data, Groups []server.API
@@ -67,6 +70,9 @@ func (b *Broker) APIs(cfg APIConfig) []server.API {
 	describeCluster := api.DescribeCluster(env)
 	if cfg.MetadataLog != nil {
 		describeCluster = cfg.MetadataLog.Extend(describeCluster)
+	}
+	if cfg.Problems != nil {
+		describeCluster = b.withProblems(describeCluster, cfg.Problems)
 	}
 	apis := append([]server.API{b.withPings(api.ApiVersions(env)), describeCluster, api.DescribeACLs(env), api.DescribeConfigs(env)}, admin.APIs()...)
 	return append(append(apis, cfg.Data...), cfg.Groups...)

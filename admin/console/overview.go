@@ -16,24 +16,26 @@ func (c *Console) overview(ctx context.Context, q query) (g.Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	up := slices.DeleteFunc(slices.Clone(h.Brokers), func(b admin.Broker) bool { return b.Fenced })
+	up := slices.DeleteFunc(slices.Clone(h.Brokers), func(b admin.Broker) bool { return b.Fenced || slices.Contains(h.Unreachable, b.ID) })
 	return group(
 		title("Overview", choose(h.Healthy, pill(good, "Healthy"), pill(bad, "Not healthy")), group("Cluster ", mono(h.ClusterID))),
 		notice(bad, h.Problems),
+		notice(warn, h.Warnings),
 		notice(warn, g.Map(h.Skipped, func(check string) g.Node { return g.Text("Not checked: " + check) })),
 		el("dl.tiles",
 			tile("Brokers up", len(up), el("small", " of ", len(h.Brokers))), tile("Topics", number(h.Topics)), tile("Partitions", number(h.Partitions)),
 			alarmTile(bad, "Offline", len(h.Offline)), alarmTile(bad, "Under min ISR", len(h.UnderMinISR)), alarmTile(warn, "Under-replicated", len(h.UnderReplicated))),
-		el("div.columns", brokersCard(h.Brokers), quorumCard(h.Quorum)),
+		el("div.columns", brokersCard(h), quorumCard(h.Quorum)),
 		g.Iff(h.Reassigning > 0, func() g.Node { return c.reassignmentsCard(ctx) }),
 		impairedCard(q, h),
 	), nil
 }
 
-func brokersCard(brokers []admin.Broker) g.Node {
-	return card(el("div.bar", el("h2", "Brokers")), table(brokers, []string{"ID", "Address.mono", "Rack", "State", ".links"}, func(b admin.Broker) []any {
+func brokersCard(h *admin.Health) g.Node {
+	return card(el("div.bar", el("h2", "Brokers")), table(h.Brokers, []string{"ID", "Address.mono", "Rack", "State", ".links"}, func(b admin.Broker) []any {
+		state := choose(slices.Contains(h.Unreachable, b.ID), pill(bad, "unreachable"), pill(good, "up"))
 		return []any{
-			b.ID, b.Address, cmp.Or(b.Rack, "–"), choose(b.Fenced, pill(bad, "fenced"), pill(good, "up")),
+			b.ID, b.Address, cmp.Or(b.Rack, "–"), choose(b.Fenced, pill(bad, "fenced"), state),
 			link(to("/timeline", "q", fmt.Sprint("brokers/", b.ID)), "History"),
 		}
 	}))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -26,9 +27,10 @@ func newHealthCommand() *cobra.Command {
 		Use:   "health",
 		Short: "Check the brokers, the quorum and all partitions",
 		Long: `Check that all brokers are running, all voters have caught up, and every partition has a
-leader and all of its replicas in sync. A replica that is being added does not count.
+leader and all of its replicas in sync. A replica that is being added does not count. Each
+broker is asked about its disks, its offline and damaged replicas, and lost records.
 
-The exit code is 0 if the cluster is healthy, and otherwise 1.`,
+The exit code is 0 if the cluster is healthy, and otherwise 1. Warnings do not count.`,
 		Example: `  klamm cluster health
   klamm cluster health --wait 10m`,
 		Args: noArgs,
@@ -54,7 +56,7 @@ The exit code is 0 if the cluster is healthy, and otherwise 1.`,
 func printHealth(w io.Writer, h *admin.Health) error {
 	var running, voters []int32
 	for _, b := range h.Brokers {
-		if !b.Fenced {
+		if !b.Fenced && !slices.Contains(h.Unreachable, b.ID) {
 			running = append(running, b.ID)
 		}
 	}
@@ -73,8 +75,16 @@ func printHealth(w io.Writer, h *admin.Health) error {
 	table.row("partitions", h.Partitions)
 	table.row("reassignments", h.Reassigning)
 	table.notes("problem", h.Problems)
+	table.notes("warning", h.Warnings)
 	table.notes("not checked", h.Skipped)
 	return table.Flush()
+}
+
+// warnIfStale qualifies what a command is about to show of brokers, leaders or ISRs.
+func warnIfStale(ctx context.Context, cmd *cobra.Command, c *admin.Client) {
+	if stale, err := c.MetadataIsStale(ctx); err == nil && stale {
+		fmt.Fprintln(cmd.ErrOrStderr(), "klamm: warning: this may be out of date, because the broker cannot reach an active controller; see klamm cluster health")
+	}
 }
 
 func newBrokerListCommand() *cobra.Command {
@@ -85,7 +95,13 @@ func newBrokerListCommand() *cobra.Command {
 		Example: `  klamm broker list`,
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return query(cmd, &flags, (*admin.Client).Brokers, printBrokers)
+			return query(cmd, &flags, func(c *admin.Client, ctx context.Context) ([]admin.Broker, error) {
+				brokers, err := c.Brokers(ctx)
+				if err == nil {
+					warnIfStale(ctx, cmd, c)
+				}
+				return brokers, err
+			}, printBrokers)
 		},
 	}
 	flags.register(cmd)

@@ -62,6 +62,9 @@ func newTopicListCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return query(cmd, &flags, func(c *admin.Client, ctx context.Context) ([]admin.TopicSummary, error) {
 				topics, err := c.Topics(ctx)
+				if err == nil {
+					warnIfStale(ctx, cmd, c)
+				}
 				return slices.DeleteFunc(topics, func(t admin.TopicSummary) bool { return t.Internal && !internal }), err
 			}, printTopics)
 		},
@@ -92,6 +95,7 @@ func newTopicDescribeCommand() *cobra.Command {
 				if err != nil {
 					return err
 				}
+				warnIfStale(ctx, cmd, c)
 				return errors.Join(show(cmd, &flags, t, printTopic), incomplete(t.Problems))
 			})
 		},

@@ -101,6 +101,7 @@ func (g *gauges) register(m *telemetry.Metrics) {
 	g.registerReplicas(m)
 	g.registerCleaner(m)
 	g.registerHealing(m)
+	g.registerProblems(m)
 	g.registerGroups(m)
 	g.registerLag(m)
 	g.registerShares(m)

@@ -1,0 +1,233 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/internal/problem"
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/client"
+	"github.com/klamm/klamm/storage"
+)
+
+const (
+	// probeTimeout bounds the questions of a health check to one broker. One that is fenced
+	// is probably down, and gets less.
+	probeTimeout, fencedProbeTimeout = 5 * time.Second, time.Second
+	// maxProbes bounds the brokers that are asked at a time.
+	maxProbes = 64
+)
+
+// probe is what one broker says about itself.
+type probe struct {
+	err    error           // it did not respond
+	report *problem.Report // nil from Kafka, from earlier releases, and without Describe on the cluster
+	// dirs stand in for a missing report.
+	dirs    []kmsg.DescribeLogDirsResponseDir
+	dirsErr error
+}
+
+// probeBrokers asks each broker at its own address, because stale metadata lists dead brokers as running.
+func (c *Client) probeBrokers(ctx context.Context, cluster string, brokers []Broker) map[int32]probe {
+	probes := make([]probe, len(brokers))
+	slots := make(chan struct{}, maxProbes)
+	var group sync.WaitGroup
+	for i, b := range brokers {
+		slots <- struct{}{}
+		group.Go(func() {
+			probes[i] = c.probeBroker(ctx, cluster, b)
+			<-slots
+		})
+	}
+	group.Wait()
+	byID := make(map[int32]probe)
+	for i, b := range brokers {
+		byID[b.ID] = probes[i]
+	}
+	return byID
+}
+
+func (c *Client) probeBroker(ctx context.Context, cluster string, b Broker) probe {
+	timeout := probeTimeout
+	if b.Fenced {
+		timeout = fencedProbeTimeout
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	conn, err := client.Dial(ctx, b.Address, c.connection)
+	if err != nil {
+		return probe{err: err}
+	}
+	defer conn.Close()
+	var p probe
+	var own string
+	switch p.report, own, p.err = askReport(ctx, conn); {
+	case p.err != nil:
+	case own != cluster:
+		return probe{err: fmt.Errorf("the address leads to cluster %s", own)}
+	case p.report == nil:
+		p.dirs, p.dirsErr = describeLogDirs(ctx, conn)
+	case p.report.Broker != b.ID:
+		return probe{err: fmt.Errorf("the address leads to broker %d", p.report.Broker)}
+	}
+	return p
+}
+
+// askReport returns a broker's report, which is nil if it gives none, and its cluster ID.
+func askReport(ctx context.Context, broker kmsg.Requestor) (*problem.Report, string, error) {
+	req := kmsg.NewPtrDescribeClusterRequest()
+	problem.Ask(&req.UnknownTags)
+	resp, err := req.RequestWith(ctx, broker)
+	if err == nil {
+		err = refusal(protocol.Error(resp.ErrorCode), resp.ErrorMessage)
+	}
+	if err != nil {
+		return nil, "", err
+	}
+	report, err := problem.Read(&resp.UnknownTags)
+	return report, resp.ClusterID, err
+}
+
+func describeLogDirs(ctx context.Context, broker kmsg.Requestor) ([]kmsg.DescribeLogDirsResponseDir, error) {
+	resp, err := kmsg.NewPtrDescribeLogDirsRequest().RequestWith(ctx, broker)
+	if err != nil {
+		return nil, err
+	}
+	return resp.Dirs, refusal(protocol.Error(resp.ErrorCode), nil)
+}
+
+// hiddenTopics counts the topics in the log directories that the principal may not describe.
+func (c *Client) hiddenTopics(ctx context.Context, dirs []kmsg.DescribeLogDirsResponseDir, visible []topicMetadata) (count int, err error) {
+	missing := make(map[string]bool)
+	for _, dir := range dirs {
+		for _, t := range dir.Topics {
+			missing[t.Topic] = true
+		}
+	}
+	for _, t := range visible {
+		delete(missing, text(t.Topic))
+	}
+	if len(missing) == 0 {
+		return 0, nil
+	}
+	resp, err := c.metadata(ctx, slices.Collect(maps.Keys(missing))...)
+	if err != nil {
+		return 0, err
+	}
+	for _, t := range resp.Topics { // the others were just created or deleted
+		count += boolInt(protocol.Error(t.ErrorCode) == protocol.ErrTopicAuthorizationFailed)
+	}
+	return count, nil
+}
+
+// checkBrokers also finds the brokers that only partitions still name.
+func (h *Health) checkBrokers(topics []topicMetadata, probes map[int32]probe) {
+	l := &layout{brokers: h.Brokers}
+	l.partitions, l.leaders = partitionsOf(&kmsg.MetadataResponse{Topics: topics}, nil)
+	for _, b := range l.hosts() {
+		switch p := probes[b.ID]; {
+		case b.Fenced && p.report != nil:
+			h.add(problem.New(problem.BrokerFenced, "broker %d is running, but fenced; check its disks, and that it can reach the controllers", b.ID).OnNode(b.ID))
+		case b.Fenced:
+			h.add(problem.New(problem.BrokerDown, "broker %d is down; %s", b.ID, l.adviceForDown(b.ID, !h.Stale)).OnNode(b.ID))
+		case p.err != nil:
+			h.Unreachable = append(h.Unreachable, b.ID)
+			h.add(problem.New(problem.BrokerUnreachable, "broker %d does not respond at %s: %v; check that it is running, and can be reached from here",
+				b.ID, b.Address, p.err).OnNode(b.ID))
+		}
+	}
+}
+
+// adviceForDown says what can be done about a broker that is down.
+func (l *layout) adviceForDown(id int32, hasController bool) string {
+	if !hasController {
+		return "start it"
+	}
+	replaceable := true
+	for _, p := range l.partitions {
+		if !slices.Contains(p.Replicas, id) {
+			continue
+		}
+		if l.leaders[topicIndex{p.Topic, p.Index}] < 0 {
+			return "start it, because partitions without a leader may need its records"
+		}
+		replaceable = replaceable && slices.ContainsFunc(l.brokers, func(b Broker) bool { return !b.Fenced && !slices.Contains(p.Replicas, b.ID) })
+	}
+	if !replaceable {
+		return "start it; if it is lost for good, replace it (docs/quorum.md), because the other brokers are too few to take its replicas"
+	}
+	return fmt.Sprintf("start it, or remove it with klamm broker decommission %d", id)
+}
+
+// addReports adds the problems that the brokers know of, and says what the principal cannot see.
+func (h *Health) addReports(ctx context.Context, c *Client, topics []topicMetadata, probes map[int32]probe) {
+	var (
+		hidden, impaired int
+		dirs             []kmsg.DescribeLogDirsResponseDir
+		denied           error
+	)
+	for _, b := range h.Brokers {
+		switch p := probes[b.ID]; {
+		case p.report != nil:
+			for _, reported := range p.report.Problems {
+				if reported.Kind != problem.MetadataStale || !h.Stale { // otherwise it is listed already
+					h.add(reported)
+				}
+			}
+			hidden, impaired = max(hidden, p.report.HiddenTopics), max(impaired, p.report.HiddenImpaired)
+		case b.Fenced || p.err != nil:
+		case isDenial(p.dirsErr):
+			denied = p.dirsErr
+		case p.dirsErr != nil:
+			h.failed(fmt.Sprintf("log directories of broker %d", b.ID), p.dirsErr)
+		default:
+			h.checkLogDirs(b.ID, p.dirs)
+			dirs = append(dirs, p.dirs...)
+		}
+	}
+	if denied != nil {
+		h.failed("disks, lost records, and topics that this principal may not describe", denied)
+	}
+	inDirs, err := c.hiddenTopics(ctx, dirs, topics)
+	if err != nil {
+		h.failed("topics that this principal may not describe", err)
+	}
+	if hidden = max(hidden, inDirs); hidden > 0 {
+		h.add(problem.New(problem.NotChecked, "topics that this principal may not describe: %d", hidden))
+	}
+	if impaired > 0 {
+		h.add(problem.New(problem.HiddenImpaired,
+			"offline or under-replicated partitions in topics that this principal may not describe: %d; repeat the check with Describe on all topics", impaired))
+	}
+}
+
+// checkLogDirs finds what it can about the disks of a broker that gives no report.
+func (h *Health) checkLogDirs(broker int32, dirs []kmsg.DescribeLogDirsResponseDir) {
+	for _, dir := range dirs {
+		switch total, free := dir.TotalBytes, dir.UsableBytes; {
+		case dir.ErrorCode != 0:
+			h.add(problem.OfflineDir(broker, dir.Dir, protocol.Error(dir.ErrorCode)))
+		case total <= 0:
+		case !storage.HasSpace(total, free):
+			h.add(problem.New(problem.DiskFull, "log directory %s of broker %d is almost full, with %d of %d bytes free; delete topics, lower their retention, or enlarge the volume",
+				dir.Dir, broker, free, total).OnNode(broker))
+		case free < total/8:
+			h.add(problem.ShortDir(broker, dir.Dir, total, free))
+		}
+	}
+}
+
+// MetadataIsStale reports whether a broker says that it cannot reach an active controller. What
+// it then lists of brokers, leaders and ISRs may be out of date. Kafka's brokers do not tell.
+func (c *Client) MetadataIsStale(ctx context.Context) (bool, error) {
+	return call(ctx, c, func(ctx context.Context) (bool, error) {
+		report, _, err := askReport(ctx, c.kgo)
+		return report != nil && slices.ContainsFunc(report.Problems, func(p Problem) bool { return p.Kind == problem.MetadataStale }), err
+	})
+}

@@ -1,0 +1,68 @@
+package broker
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/auth"
+	"github.com/klamm/klamm/internal/problem"
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/server"
+)
+
+// DiskHang returns for how long a write to a log directory has hung, or 0.
+func (b *Broker) DiskHang() time.Duration { return b.monitor.latest.Load().DiskHang }
+
+// ControllerSilence returns for how long no controller has responded to a heartbeat.
+func (b *Broker) ControllerSilence() time.Duration {
+	if h := b.heart.Load(); h != nil {
+		return h.silence()
+	}
+	return 0
+}
+
+// withProblems makes DescribeCluster report the broker's problems to a client that asks for
+// them and has Describe on the cluster.
+func (b *Broker) withProblems(describeCluster server.API, problems func() []problem.Problem) server.API {
+	describe := describeCluster.Handle
+	describeCluster.Handle = func(ctx context.Context, req *server.Request) server.Answer {
+		asked := problem.Asked(&req.Body.(*kmsg.DescribeClusterRequest).UnknownTags)
+		answer := describe(ctx, req)
+		resp := answer.Response.(*kmsg.DescribeClusterResponse)
+		if !asked || resp.ErrorCode != 0 || !req.Allows(kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeCluster, auth.ClusterName) {
+			return answer
+		}
+		mayDescribe := func(topic string) bool {
+			return req.Allows(kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeTopic, topic)
+		}
+		id := int32(b.cfg.NodeID)
+		report := problem.Report{Broker: id, Problems: problem.Summarize(id, problems(), mayDescribe)}
+		for topic := range b.Image().Topics() {
+			if !mayDescribe(topic.Name) {
+				report.HiddenTopics++
+				report.HiddenImpaired += countImpaired(topic)
+			}
+		}
+		report.Attach(&resp.UnknownTags)
+		return answer
+	}
+	return describeCluster
+}
+
+// countImpaired counts the partitions that have no leader, or a replica out of sync other
+// than one that is being added.
+func countImpaired(topic *metadata.Topic) (count int) {
+	for p := range topic.Partitions() {
+		lags := func(id protocol.NodeID) bool {
+			return !slices.Contains(p.ISR, id) && !slices.Contains(p.AddingReplicas, id)
+		}
+		if p.Leader == protocol.NoNode || slices.ContainsFunc(p.Replicas, lags) {
+			count++
+		}
+	}
+	return count
+}

@@ -1,0 +1,88 @@
+//go:build integration
+
+package commands
+
+import (
+	"fmt"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/klamm/klamm/integration/harness"
+)
+
+func TestHealthReportsADiskThatFillsUp(t *testing.T) {
+	t.Parallel()
+	n := harness.New(t, harness.WithMetrics)
+	n.MountVolume(256 << 20)
+	n.Restart()
+	s := newShell(n.World())
+	s.await(0, "cluster health", "healthy true")
+	free := n.Fill(64 << 20)
+	s.await(0, "cluster health", "warning: log directory "+n.Data()+" of broker 1 is short of space")
+	free()
+	free = n.Fill(4 << 20)
+	s.await(1, "cluster health", "problem: log directory "+n.Data()+" of broker 1 is full and refuses writes", "of 268435456 bytes free")
+	s.expect(1, "cluster health --json", `"kind": "disk_full"`, `"severity": "error"`, `"node": 1`)
+	series, _ := n.Metrics()
+	dir := fmt.Sprintf("{logDirectory=%q}", n.Data())
+	for name, want := range map[string]float64{
+		`klamm_problems{kind="disk_full",severity="error"}`: 1, "klamm_log_directory_full" + dir: 1, "klamm_log_directory_size_bytes" + dir: 256 << 20,
+	} {
+		if series[name] != want {
+			t.Errorf("%s is %v, want %v", name, series[name], want)
+		}
+	}
+	free()
+	s.await(0, "cluster health", "healthy true")
+}
+
+func TestHealthAdviceFitsTheBrokersThatAreLeft(t *testing.T) {
+	t.Parallel()
+	c := harness.StartCluster(t, 3)
+	s := newShell(harness.NewWorld(t, c))
+	s.CreateOn("pair", []int32{1, 3})
+	c.Node(3).Stop()
+	s.await(1, "cluster health", "broker 3 is down; start it, or remove it with klamm broker decommission 3")
+	s.expect(0, "broker decommission 3 --dry-run")
+
+	c.Node(3).Restart()
+	s.CreateOn("everywhere", []int32{1, 2, 3})
+	s.AwaitISR("pair", 1, 3)
+	c.Node(3).Stop()
+	s.await(1, "cluster health", "broker 3 is down; start it; if it is lost for good, replace it")
+	s.expect(1, "broker decommission 3 --dry-run", "add a broker first")
+}
+
+func TestHealthWithoutAQuorumSaysThatTheMetadataIsStale(t *testing.T) {
+	t.Parallel()
+	c := harness.StartCluster(t, 3)
+	s := newShell(harness.NewWorld(t, c))
+	s.CreateOn("t", []int32{1, 2, 3})
+	survivor := s.Controller()%3 + 1
+	for _, id := range c.Others(survivor) {
+		c.Node(id).Signal(syscall.SIGSTOP) // so that neither sees the other die
+	}
+	for _, id := range c.Others(survivor) {
+		c.Node(id).Kill()
+	}
+	s.await(1, "cluster health", "problem: the metadata is stale", fmt.Sprintf("running brokers %d\n", survivor),
+		fmt.Sprintf("broker %d does not respond at", c.Others(survivor)[0]))
+	s.await(0, "topic list", "warning: this may be out of date")
+}
+
+func TestChecksSayWhatThePrincipalCannotSee(t *testing.T) {
+	t.Parallel()
+	security := harness.NewSecurity(t, "SASL_PLAINTEXT", "PLAIN")
+	n := security.Start(harness.Authorizer...)
+	s := newShell(n.World(security.Options("admin")...))
+	admin, alice := s.as(security.CommandConfig("admin", harness.Password("admin"))), s.as(security.CommandConfig("alice", harness.Password("alice")))
+	s.CreateOn("secret", []int32{1})
+	alice.await(0, "cluster health", "not checked: disks, lost records, and topics that this principal may not describe")
+	admin.expect(0, "acl add User:alice describe cluster")
+	alice.await(0, "cluster health", "not checked: topics that this principal may not describe: 1")
+	admin.expect(1, "can-stop 1", "secret")
+	if r := alice.run("can-stop 1"); r.code == 0 || !r.has("needs Describe on all topics") || strings.Contains(r.stdout+r.stderr, "secret") {
+		t.Errorf("can-stop exited with %d:\n%s%s", r.code, r.stdout, r.stderr)
+	}
+}

@@ -1,0 +1,103 @@
+// Package problem defines what can be wrong with a cluster. One list of problems feeds
+// klamm cluster health, the console, the klamm_problems metric and the alerts.
+//
+// A broker knows some problems that Kafka's APIs do not show. A DescribeCluster request asks
+// for them in a tagged field, which Kafka and earlier releases ignore, and the response has a
+// Report as JSON in the same field (report.go). The admin client adds what it sees itself.
+package problem
+
+import "fmt"
+
+// Kind classifies a problem. The values appear in JSON and as metric labels, and never change.
+type Kind string
+
+// The kinds that a broker reports about itself.
+const (
+	RecordsLost    Kind = "records_lost"
+	DiskFull       Kind = "disk_full"
+	DiskHanging    Kind = "disk_hanging"
+	DiskShort      Kind = "disk_short"
+	DirOffline     Kind = "log_dir_offline"
+	ReplicaOffline Kind = "replica_offline"
+	ReplicaDamaged Kind = "replica_damaged"
+	MetadataStale  Kind = "metadata_stale"
+)
+
+// BrokerKinds lists the kinds that a broker reports about itself.
+func BrokerKinds() []Kind {
+	return []Kind{RecordsLost, DiskFull, DiskHanging, DiskShort, DirOffline, ReplicaOffline, ReplicaDamaged, MetadataStale}
+}
+
+// The kinds that the admin client finds.
+const (
+	NoQuorum          Kind = "no_quorum"
+	VoterLagging      Kind = "voter_lagging"
+	BrokerDown        Kind = "broker_down"
+	BrokerFenced      Kind = "broker_fenced"
+	BrokerUnreachable Kind = "broker_unreachable"
+	PartitionOffline  Kind = "partition_offline"
+	UnderMinISR       Kind = "under_min_isr"
+	UnderReplicated   Kind = "under_replicated"
+	HiddenImpaired    Kind = "hidden_partitions_impaired"
+	CheckFailed       Kind = "check_failed"
+	NotChecked        Kind = "not_checked"
+)
+
+// Severity says whether a problem makes the cluster unhealthy.
+type Severity string
+
+// Only an Error makes the cluster unhealthy.
+const (
+	Error   Severity = "error"
+	Warning Severity = "warning"
+)
+
+// Severity returns that of all problems of the kind.
+func (k Kind) Severity() Severity {
+	switch k {
+	case DiskShort, NotChecked:
+		return Warning
+	}
+	return Error
+}
+
+// Problem is one thing that is wrong.
+type Problem struct {
+	Kind Kind `json:"kind"`
+	// Severity travels with the problem, because a client may not know a newer broker's kind.
+	Severity Severity `json:"severity"`
+	// Node is the broker or voter that the problem is about, if any.
+	Node *int32 `json:"node,omitempty"`
+	// Topic is set if the message names one. Only who may describe it gets the message.
+	Topic string `json:"topic,omitempty"`
+	// Message says what is wrong, and then what to do. It may contain users' text.
+	Message string `json:"message"`
+}
+
+// New returns a problem with a formatted message.
+func New(kind Kind, format string, args ...any) Problem {
+	return Problem{Kind: kind, Severity: kind.Severity(), Message: fmt.Sprintf(format, args...)}
+}
+
+// OnNode returns the problem with its node set.
+func (p Problem) OnNode(id int32) Problem {
+	p.Node = &id
+	return p
+}
+
+// OfTopic returns the problem with its topic set.
+func (p Problem) OfTopic(name string) Problem {
+	p.Topic = name
+	return p
+}
+
+// OfflineDir is the problem of a failed log directory. Kafka's brokers show it too.
+func OfflineDir(broker int32, path string, cause error) Problem {
+	return New(DirOffline, "log directory %s of broker %d is offline: %v; repair or replace the disk, and restart the broker", path, broker, cause).OnNode(broker)
+}
+
+// ShortDir is the problem of a log directory with little free space. Kafka's brokers show it too.
+func ShortDir(broker int32, path string, total, free int64) Problem {
+	return New(DiskShort, "log directory %s of broker %d is short of space, with %d of %d bytes free; lower the retention of topics, or add space",
+		path, broker, free, total).OnNode(broker)
+}

@@ -1,0 +1,84 @@
+package problem
+
+import (
+	"encoding/json"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// tag is the field of DescribeCluster. Package metadatapage has the two before it.
+const tag = 10_002
+
+// MaxPerKind bounds the problems of one kind that a Report spells out.
+const MaxPerKind = 10
+
+// Report is what a broker tells a principal that has Describe on the cluster.
+type Report struct {
+	Broker   int32     `json:"broker"`
+	Problems []Problem `json:"problems,omitempty"`
+	// HiddenTopics counts the topics that the principal may not describe, and HiddenImpaired
+	// those of their partitions that lack a leader or an in-sync replica.
+	HiddenTopics   int `json:"hiddenTopics,omitempty"`
+	HiddenImpaired int `json:"hiddenImpaired,omitempty"`
+}
+
+// Summarize returns a broker's problems as a principal may see them. Those about hidden
+// topics, and those beyond MaxPerKind, are only counted.
+func Summarize(broker int32, all []Problem, mayDescribe func(topic string) bool) []Problem {
+	var listed []Problem
+	shown, hidden, more := map[Kind]int{}, map[Kind]int{}, map[Kind]int{}
+	for _, p := range all {
+		switch {
+		case p.Topic != "" && !mayDescribe(p.Topic):
+			hidden[p.Kind]++
+		case shown[p.Kind] == MaxPerKind:
+			more[p.Kind]++
+		default:
+			shown[p.Kind]++
+			listed = append(listed, p.OnNode(broker))
+		}
+	}
+	for _, kind := range BrokerKinds() {
+		if n := more[kind]; n > 0 {
+			listed = append(listed, New(kind, "broker %d has %d more of the kind %s", broker, n, kind).OnNode(broker))
+		}
+		if n := hidden[kind]; n > 0 {
+			listed = append(listed, New(kind, "broker %d has %d of the kind %s in topics that this principal may not describe", broker, n, kind).OnNode(broker))
+		}
+	}
+	return listed
+}
+
+// Ask marks a DescribeCluster request as asking for a Report.
+func Ask(tags *kmsg.Tags) { tags.Set(tag, []byte("{}")) }
+
+// Asked reports whether a DescribeCluster request asks for a Report.
+func Asked(tags *kmsg.Tags) bool { return field(tags) != nil }
+
+// Attach adds the report to the tags of a DescribeCluster response.
+func (r *Report) Attach(tags *kmsg.Tags) {
+	text, _ := json.Marshal(r) // numbers and strings always marshal
+	tags.Set(tag, text)
+}
+
+// Read returns the report in the tags of a DescribeCluster response, or nil if they have none.
+func Read(tags *kmsg.Tags) (*Report, error) {
+	text := field(tags)
+	if text == nil {
+		return nil, nil
+	}
+	r := new(Report)
+	if err := json.Unmarshal(text, r); err != nil {
+		return nil, err
+	}
+	return r, nil
+}
+
+func field(tags *kmsg.Tags) (value []byte) {
+	tags.Each(func(t uint32, b []byte) {
+		if t == tag {
+			value = b
+		}
+	})
+	return value
+}
