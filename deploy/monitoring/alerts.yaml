@@ -1,10 +1,24 @@
-# Prometheus alert rules for klamm. They expect one scrape job per cluster, with a name
-# that contains "klamm".
+# Prometheus alert rules for klamm. They treat a scrape job as a cluster.
 groups:
   - name: klamm
     rules:
+      - alert: KlammAbsent
+        expr: absent(klamm_build_info)
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: No klamm node reports metrics.
+          description: All nodes are down, or Prometheus does not scrape their klamm.metrics.listener.
+      # The series of a node that is down are absent, and with service discovery so is its "up".
+      - alert: KlammClusterDown
+        expr: count by (job) (last_over_time(klamm_build_info[1d])) unless count by (job) (klamm_build_info)
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: No node of cluster {{ $labels.job }} reports metrics.
+          description: Check the nodes' processes and their klamm.metrics.listener.
       - alert: KlammNodeDown
-        expr: up{job=~".*klamm.*"} == 0
+        expr: up{job=~".*klamm.*"} == 0 or (up == 0 and on (job, instance) last_over_time(klamm_build_info[1d]))
         for: 2m
         labels: {severity: warning}
         annotations:
@@ -30,7 +44,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Cluster {{ $labels.job }} has {{ $value }} partitions without a leader.
-          description: klamm metadata explain names the brokers that must return.
+          description: klamm cluster health names the brokers that must return.
       - alert: KlammUnderMinISR
         expr: sum by (job) (kafka_server_replicamanager_underminisrpartitioncount) > 0
         for: 1m
@@ -46,11 +60,36 @@ groups:
           summary: Cluster {{ $labels.job }} has {{ $value }} under-replicated partitions.
           description: A broker is down or too slow. klamm cluster health lists the problems.
       - alert: KlammUncleanLeaderElection
-        expr: max by (job) (increase(kafka_controller_controllerstats_uncleanleaderelections_total[15m])) > 0
+        # increase() misses an election before the first scrape of a new instance.
+        expr: >-
+          max by (job) (increase(kafka_controller_controllerstats_uncleanleaderelections_total[15m])) > 0
+          or max by (job) (kafka_controller_controllerstats_uncleanleaderelections_total > 0
+            unless kafka_controller_controllerstats_uncleanleaderelections_total offset 15m)
         labels: {severity: critical}
         annotations:
           summary: Cluster {{ $labels.job }} may have lost records in an unclean leader election.
           description: klamm metadata history lists the elections with their causes.
+      - alert: KlammRecordsLost
+        expr: klamm_problems{kind="records_lost"} > 0
+        labels: {severity: critical}
+        annotations:
+          summary: Broker {{ $labels.instance }} reports lost records.
+          description: klamm cluster health lists them until an operator acknowledges them. See docs/recovery.md.
+      - alert: KlammDiskShortOfSpace
+        expr: klamm_problems{kind="disk_short"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A log directory of {{ $labels.instance }} is short of space.
+          description: klamm cluster health names it. Lower the retention of topics, or add space.
+      # The remaining errors that a broker reports. The three kinds that are left out have their own rules.
+      - alert: KlammBrokerProblem
+        expr: klamm_problems{severity="error", kind!~"records_lost|log_dir_offline|replica_damaged"} > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: Broker {{ $labels.instance }} reports the problem {{ $labels.kind }}.
+          description: klamm cluster health has the details and says what to do. See docs/health.md.
       - alert: KlammLogDirectoryOffline
         expr: kafka_log_logmanager_logdirectoryoffline > 0
         for: 1m
@@ -64,7 +103,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Partition {{ $labels.topic }}-{{ $labels.partition }} has unreadable offsets on {{ $labels.instance }}.
-          description: No replica has supplied them. See docs/durability.md.
+          description: No replica has supplied them. See docs/disks.md.
       - alert: KlammHangingTransaction
         expr: kafka_server_replicamanager_partitionswithlatetransactionscount > 0
         for: 5m

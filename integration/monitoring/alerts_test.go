@@ -3,7 +3,9 @@
 package monitoring
 
 import (
+	"maps"
 	"os"
+	"os/exec"
 	"strings"
 	"syscall"
 	"testing"
@@ -41,14 +43,26 @@ func TestDashboardHasDataAndHealthyClusterNoAlerts(t *testing.T) {
 			return p.hasData(query)
 		})
 	}
-	// On a slow machine, a Produce request may really take a second.
+	// A Produce request may really take a second here, and the disk be short of space.
 	w.Await("no alerts", func() bool {
 		alerts := p.firing()
 		delete(alerts, "KlammSlowProduce")
+		delete(alerts, "KlammDiskShortOfSpace")
 		return len(alerts) == 0
 	})
 	w.Node(2).Kill()
 	p.awaitAlert("KlammUnderReplicatedPartitions", "Cluster klamm has 1 under-replicated")
+}
+
+const seriesFile = "testdata/series.yaml"
+
+// Series that vanish or begin late take hours to cause, so promtool simulates them.
+func TestAlertsFireOnSimulatedSeries(t *testing.T) {
+	t.Parallel()
+	promtool := harness.Need(t, "promtool", "apt-get install --no-install-recommends prometheus")
+	if out, err := exec.Command(promtool, "test", "rules", seriesFile).CombinedOutput(); err != nil {
+		t.Errorf("promtool: %v\n%s", err, out)
+	}
 }
 
 func TestEveryAlertFires(t *testing.T) {
@@ -88,8 +102,11 @@ func TestEveryAlertFires(t *testing.T) {
 	w.Controllers[0].Kill()
 	p.awaitAlert("KlammNoActiveController", "Cluster klamm")
 	p.awaitAlert("KlammNodeNotReady", "klamm probe "+w.listeners[w.Node(2)])
+	series, err := os.ReadFile(seriesFile)
+	w.must(err)
+	maps.DeleteFunc(p.unfired, func(alert string, _ bool) bool { return strings.Contains(string(series), "alertname: "+alert+"\n") })
 	if len(p.unfired) > 0 {
-		t.Errorf("this test does not cause the alerts %v", p.unfired)
+		t.Errorf("neither this test nor %s causes the alerts %v", seriesFile, p.unfired)
 	}
 }
 

@@ -1,0 +1,85 @@
+# Unit tests of the alert rules, for promtool. A sample is a minute.
+rule_files: [../../../deploy/monitoring/alerts.yaml]
+tests:
+  - name: service discovery drops all targets of the only cluster
+    interval: 1m
+    input_series:
+      - {series: 'klamm_build_info{job="pods", instance="a"}', values: 1 1 stale}
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: KlammAbsent
+      - eval_time: 5m
+        alertname: KlammAbsent
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations:
+              summary: No klamm node reports metrics.
+              description: All nodes are down, or Prometheus does not scrape their klamm.metrics.listener.
+
+  - name: one of two clusters is down, in a job whose name lacks klamm
+    interval: 1m
+    input_series:
+      - {series: 'klamm_build_info{job="pods", instance="a"}', values: 1 1 stale}
+      - {series: 'up{job="pods", instance="a"}', values: 1 1 0x10}
+      - {series: 'up{job="pods", instance="another-program"}', values: 0x12}
+      - {series: 'klamm_build_info{job="other", instance="b"}', values: 1x12}
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: KlammClusterDown
+        exp_alerts:
+          - exp_labels: {severity: critical, job: pods}
+            exp_annotations:
+              summary: No node of cluster pods reports metrics.
+              description: Check the nodes' processes and their klamm.metrics.listener.
+      - eval_time: 5m
+        alertname: KlammNodeDown
+        exp_alerts:
+          - exp_labels: {severity: warning, job: pods, instance: a}
+            exp_annotations:
+              summary: Prometheus cannot scrape a.
+              description: Check the node's process and its klamm.metrics.listener.
+
+  - name: an unclean election precedes the first scrape
+    interval: 1m
+    input_series:
+      - {series: 'kafka_controller_controllerstats_uncleanleaderelections_total{job="klamm", instance="a"}', values: _ _ 1x30}
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: KlammUncleanLeaderElection
+        exp_alerts:
+          - exp_labels: {severity: critical, job: klamm}
+            exp_annotations:
+              summary: Cluster klamm may have lost records in an unclean leader election.
+              description: klamm metadata history lists the elections with their causes.
+      - eval_time: 20m
+        alertname: KlammUncleanLeaderElection
+
+  - name: a broker reports problems
+    interval: 1m
+    input_series:
+      - {series: 'klamm_problems{instance="a", kind="records_lost", severity="error"}', values: 1x10}
+      - {series: 'klamm_problems{instance="a", kind="disk_full", severity="error"}', values: 1x10}
+      - {series: 'klamm_problems{instance="a", kind="disk_short", severity="warning"}', values: 1x10}
+      - {series: 'klamm_problems{instance="a", kind="metadata_stale", severity="error"}', values: 0x10}
+    alert_rule_test:
+      - eval_time: 0m
+        alertname: KlammRecordsLost
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: a, kind: records_lost}
+            exp_annotations:
+              summary: Broker a reports lost records.
+              description: klamm cluster health lists them until an operator acknowledges them. See docs/recovery.md.
+      - eval_time: 6m
+        alertname: KlammDiskShortOfSpace
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, kind: disk_short}
+            exp_annotations:
+              summary: A log directory of a is short of space.
+              description: klamm cluster health names it. Lower the retention of topics, or add space.
+      - eval_time: 6m
+        alertname: KlammBrokerProblem
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: a, kind: disk_full}
+            exp_annotations:
+              summary: Broker a reports the problem disk_full.
+              description: klamm cluster health has the details and says what to do. See docs/health.md.
