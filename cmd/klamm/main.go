@@ -4,7 +4,7 @@
 // The commands parse flags and print. Package admin has their logic, and cmd/node is the
 // node. Only main exits: with 0 after success or a clean shutdown, 1 when something failed,
 // and 2 when the command line or the configuration is wrong. fsck and can-stop have further
-// codes for what they find.
+// codes for what they find. A panic or a fatal runtime error ends the process with SIGABRT.
 package main
 
 import (
@@ -14,6 +14,7 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"runtime/debug"
 	"strings"
 	"syscall"
 
@@ -27,6 +28,9 @@ import (
 var version = unknownVersion
 
 func main() {
+	// By default the runtime exits with 2 after a panic or a fatal error, which tells a
+	// service manager not to restart the node. With this setting it raises SIGABRT.
+	debug.SetTraceback("crash")
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, os.Interrupt)
 	// The first signal asks for a clean stop. After it the default action is
 	// back, so a second one ends a stop that takes too long.
