@@ -15,11 +15,15 @@
 // keeps the highest epoch in quorum-state, so it ignores a deposed leader even after a
 // restart.
 //
+// On each new connection and in each new epoch, the follower first fetches a committed
+// batch again and compares it with its own (verify.go). Kafka's observers do not, and so
+// follow a quorum that was founded anew under the same cluster ID.
+//
 // A snapshot is downloaded to a temporary file and verified before it replaces the log.
 // A corrupt one is fetched again.
 //
 // Network and leader errors are retried indefinitely. Run fails only if this node
-// cannot continue, as after a disk error, an unknown record or a divergence in replayed
+// cannot continue, as after a disk error, an unknown record or a divergence in committed
 // records.
 //
 // Run does the fetching. Leader and Address are safe for concurrent use.

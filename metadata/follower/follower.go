@@ -56,6 +56,8 @@ type Config struct {
 	// any time over a slow link.
 	DialNode func(ctx context.Context, node protocol.NodeID, addr string) (Conn, error)
 	Replica  Replica
+	// History, if set, makes the follower verify each leader before it takes records from it.
+	History History
 	// FS and Dir are where checkpoints go: the log's own directory.
 	FS  vfs.FS
 	Dir string
@@ -94,6 +96,9 @@ const (
 	maxPause   = 500 * time.Millisecond
 )
 
+// warnAfter is how long fetches fail before one warning is logged. An election takes less.
+const warnAfter = 2 * time.Second
+
 // Follower fetches the metadata log.
 type Follower struct {
 	cfg  Config
@@ -107,6 +112,11 @@ type Follower struct {
 	failedAddr string     // of the connection that was given up last
 	failing    bool       // the last round failed, and was logged
 	saved      leadership // that Learned has been told
+	// checked is the epoch in which the leader on conn was compared with History, or noEpoch.
+	checked      protocol.ControllerEpoch
+	deposedSince time.Time // see checkEpoch
+
+	verified chan struct{} // closed when the first leader has passed that check
 
 	mu      sync.Mutex
 	epoch   protocol.ControllerEpoch
@@ -114,6 +124,8 @@ type Follower struct {
 	addrs   map[protocol.NodeID]string // Voters, and what answers said
 	changed chan struct{}              // closed when leader changes
 }
+
+const noEpoch protocol.ControllerEpoch = -1
 
 type leadership struct {
 	leader protocol.NodeID
@@ -133,7 +145,7 @@ func New(cfg Config, log zerolog.Logger) *Follower {
 	f := &Follower{
 		cfg: cfg, log: log.With().Str("component", "follower").Logger(),
 		epoch: cfg.Epoch, leader: protocol.NoNode, changed: make(chan struct{}),
-		addrs: make(map[protocol.NodeID]string),
+		addrs: make(map[protocol.NodeID]string), checked: noEpoch, verified: make(chan struct{}),
 	}
 	maps.Copy(f.addrs, cfg.Voters)
 	for _, id := range slices.Sorted(maps.Keys(cfg.Voters)) {
@@ -159,6 +171,9 @@ func (f *Follower) Leadership() (protocol.NodeID, protocol.ControllerEpoch, <-ch
 // Leader is the active controller as far as this node knows, NoNode where it
 // does not, and a channel that is closed at the next change.
 func (f *Follower) Leader() (protocol.NodeID, <-chan struct{}) {
+	if f.unverified() {
+		return protocol.NoNode, f.verified
+	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.leader, f.changed
@@ -178,6 +193,9 @@ func (f *Follower) Address(id protocol.NodeID) (string, bool) {
 // Controllers are those whose address is known. One of them may lead already while
 // Run is busy with what the last answer brought, and does not know.
 func (f *Follower) Controllers() []protocol.NodeID {
+	if f.unverified() {
+		return nil
+	}
 	f.mu.Lock()
 	ids := slices.Collect(maps.Keys(f.addrs))
 	f.mu.Unlock()
@@ -205,11 +223,12 @@ var errNews error = errTryAgain{errors.New("the leader has changed")}
 func (f *Follower) Run(ctx context.Context) error {
 	defer f.disconnect()
 	pause := f.cfg.RetryBackoff
+	var failingSince time.Time
 	for {
 		if f.cfg.Due != nil {
 			f.cfg.Due(ctx, func() { // who leads meanwhile is not this follower's to say
 				f.lost()
-				pause, f.failing = f.cfg.RetryBackoff, false
+				pause, f.failing, failingSince = f.cfg.RetryBackoff, false, time.Time{}
 			})
 		}
 		err := f.round(ctx)
@@ -218,14 +237,20 @@ func (f *Follower) Run(ctx context.Context) error {
 		case ctx.Err() != nil:
 			return nil
 		case err == nil:
-			pause, f.failing = f.cfg.RetryBackoff, false
+			if f.failing {
+				f.log.Info().Msg("fetching metadata again")
+			}
+			pause, f.failing, failingSince = f.cfg.RetryBackoff, false, time.Time{}
 			continue
 		case errors.Is(err, errNews):
 			continue // no success yet: they may all name one that leads no more
 		case !errors.As(err, &again):
 			return err
 		}
-		if !f.failing { // controllers that are away, or elect, are told of once
+		if failingSince.IsZero() {
+			failingSince = time.Now()
+		}
+		if !f.failing && time.Since(failingSince) >= warnAfter {
 			f.failing = true
 			f.log.Warn().Err(err).Msg("failed to fetch metadata; retrying")
 		}
@@ -244,6 +269,10 @@ func (f *Follower) round(ctx context.Context) error {
 		return tryAgain("connect to controller %s: %w", addr, err)
 	}
 	req, asked := f.request()
+	witness, err := f.witness(req, asked.epoch)
+	if err != nil {
+		return err
+	}
 	answer, err := f.ask(ctx, req, f.cfg.MaxWait+f.cfg.RequestTimeout)
 	if err != nil {
 		f.lost()
@@ -263,6 +292,9 @@ func (f *Follower) round(ctx context.Context) error {
 		return tryAgain("the response of controller %s is not for the metadata log", addr)
 	}
 	p := &resp.Topics[0].Partitions[0]
+	if err := f.checkEpoch(witness, p.CurrentLeader.LeaderID, p.CurrentLeader.LeaderEpoch); err != nil {
+		return err
+	}
 	endpoints := make(map[protocol.NodeID]string)
 	for _, b := range resp.Brokers {
 		endpoints[protocol.NodeID(b.NodeID)] = hostPort(b.Host, b.Port)
@@ -274,7 +306,13 @@ func (f *Follower) round(ctx context.Context) error {
 	if !follow {
 		return errNews
 	}
-	return f.take(ctx, asked, p)
+	if witness != nil {
+		return f.compare(witness, asked.epoch, p)
+	}
+	if err := f.take(ctx, asked, p); err != nil || p.DivergingEpoch.Epoch >= 0 {
+		return err
+	}
+	return f.trust(asked.epoch)
 }
 
 // position is where this node stood when it asked.

@@ -89,12 +89,11 @@ func (f *Follower) learn(leader protocol.NodeID, epoch protocol.ControllerEpoch,
 	f.mu.Unlock()
 	leader = max(leader, protocol.NoNode)
 	// Durable before it is acted on: what this node has once known of an epoch
-	// must hold after a restart.
-	if f.cfg.Learned != nil && (f.saved != leadership{leader, epoch}) {
-		if err := f.cfg.Learned(leader, epoch); err != nil {
+	// must hold after a restart. With a History, trust saves it.
+	if f.cfg.History == nil {
+		if err := f.save(leadership{leader, epoch}); err != nil {
 			return false, err
 		}
-		f.saved = leadership{leader, epoch}
 	}
 	if !reachable {
 		leader = protocol.NoNode
@@ -107,6 +106,17 @@ func (f *Follower) learn(leader protocol.NodeID, epoch protocol.ControllerEpoch,
 		f.log.Info().Int32("leader", int32(leader)).Int32("epoch", int32(epoch)).Msg("following the active controller")
 	}
 	return leader >= 0, nil
+}
+
+func (f *Follower) save(l leadership) error {
+	if f.cfg.Learned == nil || f.saved == l {
+		return nil
+	}
+	if err := f.cfg.Learned(l.leader, l.epoch); err != nil {
+		return err
+	}
+	f.saved = l
+	return nil
 }
 
 func (f *Follower) setLeaderLocked(leader protocol.NodeID) {
@@ -153,7 +163,7 @@ func (f *Follower) dial(ctx context.Context, node protocol.NodeID, addr string) 
 func (f *Follower) disconnect() {
 	if f.conn != nil {
 		_ = f.conn.Close() // of no further use, whatever it says
-		f.conn, f.connAddr = nil, ""
+		f.conn, f.connAddr, f.checked = nil, "", noEpoch
 	}
 }
 

@@ -14,6 +14,11 @@ import (
 // It does not go on with a part of an earlier try: the leader may have another by
 // now, and a part may be what was damaged.
 func (f *Follower) fetchSnapshot(ctx context.Context, epoch protocol.ControllerEpoch, id snapshot.ID) error {
+	if f.cfg.History != nil {
+		if err := f.cfg.History.CheckSnapshot(id); err != nil {
+			return err
+		}
+	}
 	f.log.Info().Str("checkpoint", id.FileName()).Msg("fetching a snapshot of the metadata")
 	w, err := snapshot.Create(f.cfg.FS, f.cfg.Dir, id)
 	if err != nil {

@@ -77,14 +77,7 @@ func (r *Replayer) Advance(highWatermark int64) error {
 func (r *Replayer) Truncate(epoch protocol.LeaderEpoch, end int64) error {
 	return r.observe("truncate", func() error {
 		log := r.cfg.Log
-		to := min(end, log.LEO())
-		if epoch > 0 {
-			own, ownEnd := log.EndOffsetFor(epoch)
-			to = ownEnd
-			if own == epoch {
-				to = min(ownEnd, end)
-			}
-		}
+		to := r.truncationPoint(epoch, end)
 		r.log.Info().Int64("from", log.LEO()).Int64("offset", to).Int32("epoch", int32(epoch)).
 			Msg("truncating the metadata log where it diverges from the leader's")
 		switch {
@@ -98,6 +91,18 @@ func (r *Replayer) Truncate(epoch protocol.LeaderEpoch, end int64) error {
 		return fmt.Errorf("the leader's metadata log ends its epoch %d at %d, and this node has replayed up to %d: the metadata logs have diverged",
 			epoch, end, r.end)
 	})
+}
+
+// truncationPoint is where this log parts from the leader's, in which epoch ends at end.
+func (r *Replayer) truncationPoint(epoch protocol.LeaderEpoch, end int64) int64 {
+	if epoch <= 0 {
+		return min(end, r.cfg.Log.LEO())
+	}
+	own, ownEnd := r.cfg.Log.EndOffsetFor(epoch)
+	if own == epoch {
+		return min(ownEnd, end)
+	}
+	return ownEnd
 }
 
 // Install makes a checkpoint that lies in the directory the state, and lets the

@@ -8,6 +8,7 @@ import (
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/metadata/snapshot"
+	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/raftlog"
 )
 
@@ -165,6 +166,12 @@ func (r *Replayer) replace(id snapshot.ID, read func(each func(record.Record) er
 	if before.Offset() >= 0 {
 		target := delta.Apply(id.Offset-1, id.Epoch, header.LastTimestampMs)
 		if delta, err = difference(before, target); err != nil {
+			return err
+		}
+	}
+	// A snapshot of the epoch in which the log ends continues it. Of a later one, nothing shows that.
+	if last, _ := r.cfg.Log.LatestEpoch(); last != protocol.LeaderEpoch(id.Epoch) {
+		if err := r.keep("a snapshot of a later epoch replaced the log"); err != nil {
 			return err
 		}
 	}

@@ -1,0 +1,217 @@
+package replay
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io/fs"
+	"path/filepath"
+
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/metadata/snapshot"
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/batch"
+	"github.com/klamm/klamm/storage/vfs"
+)
+
+// committedFile holds an offset below which an observer's log is committed. It is overwritten
+// without a sync, so after a power loss it may be too low, or fail its checksum.
+//
+//	offset  8
+//	CRC-32  4  of the offset
+const committedFile = "klamm.committed"
+
+// History is a Replayer for a follower that defends what is committed, also across restarts.
+//
+// Offsets and epochs do not identify a log: a quorum that is founded anew or restored from a copy
+// uses them again. History therefore compares a committed batch with the leader's, and refuses a
+// truncation or a snapshot that would discard committed records. A refusal changes nothing, so the
+// next start reaches it again. Only the follower's goroutine may call the methods that History adds.
+type History struct {
+	*Replayer
+	committed int64    // from committedFile; the replay may be behind it after a start
+	inherited int64    // the log's end at the start; what lies below may be committed too
+	file      vfs.File // committedFile, once it has been written
+}
+
+// NewHistory reads what was committed before this start.
+func NewHistory(r *Replayer) (*History, error) {
+	log := r.cfg.Log
+	h := &History{Replayer: r, inherited: log.LEO()}
+	if !r.cfg.Observer {
+		return h, nil // a controller has replayed its whole log
+	}
+	data, err := vfs.ReadFile(r.cfg.FS, filepath.Join(r.cfg.Dir, committedFile))
+	switch {
+	case err != nil && !errors.Is(err, fs.ErrNotExist):
+		return nil, err
+	case len(data) == 12 && crc32.ChecksumIEEE(data[:8]) == binary.BigEndian.Uint32(data[8:]):
+		h.committed = min(int64(binary.BigEndian.Uint64(data)), log.LEO())
+		return h, nil
+	}
+	// Kafka and earlier releases leave no such file. The first two batches open the first epoch and
+	// bootstrap the cluster; they identify it, and are committed if the node has ever registered.
+	end := log.LogStartOffset()
+	for range 2 {
+		if end == log.LEO() {
+			return h, nil
+		}
+		b, err := r.header(end)
+		if err != nil {
+			return nil, err
+		}
+		end = b.NextOffset()
+	}
+	h.committed = end
+	return h, nil
+}
+
+// Close closes committedFile.
+func (h *History) Close() error {
+	if h.file == nil {
+		return nil
+	}
+	return h.file.Close()
+}
+
+func (h *History) committedEnd() int64 { return max(h.committed, h.Replayed()) }
+
+// record writes committedFile. It always does so once, before the log first grows.
+func (h *History) record() (err error) {
+	end := h.committedEnd()
+	if !h.cfg.Observer || h.file != nil && end == h.committed {
+		return nil
+	}
+	if path := filepath.Join(h.cfg.Dir, committedFile); h.file == nil {
+		file, err := h.cfg.FS.OpenWrite(path)
+		if errors.Is(err, fs.ErrNotExist) {
+			file, err = h.cfg.FS.Create(path)
+		}
+		if err != nil {
+			return err
+		}
+		h.file = file
+	}
+	data := binary.BigEndian.AppendUint64(nil, uint64(end))
+	_, err = h.file.WriteAt(binary.BigEndian.AppendUint32(data, crc32.ChecksumIEEE(data)), 0)
+	h.committed = end
+	return err
+}
+
+// Append is Replayer.Append.
+func (h *History) Append(batches []byte) error {
+	if err := h.record(); err != nil {
+		return err
+	}
+	return h.Replayer.Append(batches)
+}
+
+// Advance is Replayer.Advance, and remembers what is committed.
+func (h *History) Advance(highWatermark int64) error {
+	if err := h.Replayer.Advance(highWatermark); err != nil {
+		return err
+	}
+	return h.record()
+}
+
+// LastCommitted returns the header of the last committed batch and the epoch of the record before
+// it. The header is nil if the log has no such pair.
+func (h *History) LastCommitted() (header batch.Batch, previous protocol.LeaderEpoch, err error) {
+	end := h.committedEnd()
+	h.feeding.Lock()
+	defer h.feeding.Unlock()
+	log := h.cfg.Log
+	if end <= log.LogStartOffset() {
+		return nil, 0, nil
+	}
+	if header, err = h.header(end - 1); err != nil {
+		return nil, 0, err
+	}
+	switch offset := header.BaseOffset(); {
+	case offset > log.LogStartOffset():
+		return header, max(log.EpochFor(offset-1), 0), nil
+	case offset == h.base.offset:
+		return header, protocol.LeaderEpoch(h.base.epoch), nil
+	}
+	return nil, 0, nil
+}
+
+// Diverged returns the error that stops a node whose leader lacks committed records.
+func (h *History) Diverged(evidence string) error {
+	return fmt.Errorf("%s: the metadata logs have diverged. The controllers were founded anew, restored from an old copy or recovered, "+
+		"and this node may hold the last copy of the cluster's metadata; it has deleted nothing. Check the controllers' volumes and addresses. "+
+		"If their disks are lost, stop them and run klamm metadata recover on this node's directory. "+
+		"To follow them anyway, move %s out of the log directory (docs/quorum.md)", evidence, h.cfg.Dir)
+}
+
+// Truncate is Replayer.Truncate, and keeps a copy unless the records are known to be uncommitted.
+func (h *History) Truncate(epoch protocol.LeaderEpoch, end int64) error {
+	to, committed := h.truncationPoint(epoch, end), h.committedEnd()
+	if to < committed && !h.predatesCheckpoint() {
+		return h.Diverged(fmt.Sprintf("the leader's log parts from this node's at offset %d, which is committed here up to %d", to, committed))
+	}
+	if to < h.inherited {
+		if err := h.keep(fmt.Sprintf("the leader lacked the records from offset %d on", to)); err != nil {
+			return err
+		}
+		h.inherited = to
+	}
+	return h.Replayer.Truncate(epoch, end)
+}
+
+// predatesCheckpoint reports whether the log may be older than a fetched checkpoint, because the
+// node stopped before it had emptied the log.
+func (h *History) predatesCheckpoint() bool {
+	h.feeding.Lock()
+	defer h.feeding.Unlock()
+	log, base := h.cfg.Log, h.base
+	return h.end == base.offset && log.LEO() > base.offset && log.LogStartOffset() < base.offset &&
+		log.EpochFor(base.offset-1) != protocol.LeaderEpoch(base.epoch)
+}
+
+// CheckSnapshot refuses a snapshot of the leader that ends before the committed records do.
+func (h *History) CheckSnapshot(id snapshot.ID) error {
+	if err := h.Advance(h.committed); err != nil {
+		return err
+	}
+	if img := h.Image(); h.cfg.Observer && (id.Offset <= img.Offset() || img.Offset() >= 0 && id.Epoch < img.Epoch()) {
+		return h.Diverged(fmt.Sprintf("the leader's snapshot ends at offset %d in epoch %d, and this node's log is committed up to %d in epoch %d",
+			id.Offset, id.Epoch, img.Offset()+1, img.Epoch()))
+	}
+	return nil
+}
+
+// Install is Replayer.Install, but refuses and removes a checkpoint of another cluster history.
+func (h *History) Install(id snapshot.ID) error {
+	if own := h.Image(); own.NumTopics() > 0 && id.Offset > own.Offset()+1 {
+		delta := metadata.NewDelta(metadata.Empty())
+		if _, err := snapshot.Read(h.cfg.FS, h.cfg.Dir, id, delta.Replay); err != nil {
+			return err
+		}
+		if !areRelated(own, delta.Apply(id.Offset-1, id.Epoch, 0)) {
+			return errors.Join(h.Diverged("the leader's snapshot shares no topic and no registration with this node's metadata"),
+				h.cfg.FS.Remove(filepath.Join(h.cfg.Dir, id.FileName())), h.cfg.FS.SyncDir(h.cfg.Dir))
+		}
+	}
+	if err := h.Replayer.Install(id); err != nil {
+		return err
+	}
+	h.inherited = 0
+	return h.record()
+}
+
+// areRelated reports whether two images share a random ID that only a common history explains.
+func areRelated(old, img *metadata.Image) bool {
+	for topic := range old.Topics() {
+		if _, ok := img.TopicByID(topic.ID); ok {
+			return true
+		}
+	}
+	for b := range old.Brokers() {
+		if same, ok := img.Broker(b.ID); ok && same.IncarnationID == b.IncarnationID && same.Epoch == b.Epoch {
+			return true
+		}
+	}
+	return false
+}
