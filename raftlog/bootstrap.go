@@ -96,6 +96,8 @@ func dropFirstEntry(logs *logStore) error {
 	return logs.write("delete the first entry", func() error { return logs.db.DeleteRange(first, first) })
 }
 
+const movedAdvice = "To move a controller's metadata log, move its meta.properties with it (docs/quorum.md)"
+
 // isOwn tells whether a store has an owner, and refuses one that is not this node.
 func isOwn(cfg *Config, logs *logStore) (bool, error) {
 	owner, err := logs.db.Get([]byte(keyIdentity))
@@ -105,7 +107,7 @@ func isOwn(cfg *Config, logs *logStore) (bool, error) {
 	case err != nil:
 		return false, fmt.Errorf("raft store: read its owner: %w", err)
 	case string(owner) != cfg.identity():
-		return false, fmt.Errorf("%s belongs to %s, but this is %s", boltFile, owner, cfg.identity())
+		return false, fmt.Errorf("%s belongs to %s, but this is %s. %s", boltFile, owner, cfg.identity(), movedAdvice)
 	}
 	return true, nil
 }
@@ -213,13 +215,16 @@ const markFile = "raft.mark"
 
 // mark is made once there is a log, so that a takeover that a crash cut short is
 // done again.
-func mark(dir string) error {
-	f, err := os.OpenFile(filepath.Join(dir, markFile), os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o644)
+func mark(dir string) error { return createMark(dir, markFile) }
+
+// createMark makes an empty file durably, unless it exists.
+func createMark(dir, name string) error {
+	f, err := os.OpenFile(filepath.Join(dir, name), os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o644)
 	if errors.Is(err, fs.ErrExist) {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("mark the directory as klamm's: %w", err)
+		return fmt.Errorf("create %s: %w", name, err)
 	}
 	if err := f.Close(); err != nil {
 		return err
@@ -268,7 +273,7 @@ func sameVoters(cfg *Config, log raft.Configuration) error {
 	if ok {
 		return nil
 	}
-	return fmt.Errorf("the configured voters %v are not those of the metadata log, %v", ids(cfg.membership()), ids(log))
+	return fmt.Errorf("the configured voters %v are not those of the metadata log, %v: restore controller.quorum.voters; docs/quorum.md describes how to change the voters", ids(cfg.membership()), ids(log))
 }
 
 func ids(c raft.Configuration) []raft.ServerID {

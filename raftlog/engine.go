@@ -39,7 +39,9 @@ type Engine struct {
 
 	turn    chan struct{} // size 1: whoever put something in has the one entry in flight
 	session atomic.Pointer[session]
-	hurried atomic.Int64 // elections that evidence started
+	// obstacle is why Raft has not started, while the node waits for admission.
+	obstacle atomic.Pointer[error]
+	hurried  atomic.Int64 // elections that evidence started
 
 	membersMu     sync.Mutex
 	membersChange chan struct{} // closed and replaced when Raft's membership was changed here
@@ -113,6 +115,7 @@ func openOver(cfg Config, db database) (*Engine, error) {
 	if e.pins, err = openPins(e.logs, slices.Concat(cfg.Voters, e.voters.list())); err != nil {
 		return nil, err
 	}
+	e.pins.answerInquiry = e.answerInquiry
 	return e, nil
 }
 
@@ -139,7 +142,10 @@ func (e *Engine) Run(ctx context.Context) error {
 	}
 	e.state = engineRunning
 	e.mu.Unlock()
-	err := e.sessions(ctx)
+	err := e.awaitAdmission(ctx)
+	if err == nil && ctx.Err() == nil {
+		err = e.sessions(ctx)
+	}
 	e.mu.Lock()
 	e.state = engineClosed
 	e.mu.Unlock()
@@ -187,7 +193,7 @@ func (e *Engine) Accept(conn net.Conn) {
 		s.streams.take(conn)
 		return
 	}
-	_ = conn.Close()
+	e.acceptInquiry(conn)
 }
 
 // Leadership returns the latest state and a channel closed at the next change.

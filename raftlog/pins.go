@@ -1,6 +1,7 @@
 package raftlog
 
 import (
+	"bytes"
 	"fmt"
 	"sync"
 
@@ -14,6 +15,8 @@ import (
 // votes and entries of the voter whose place it takes.
 type pins struct {
 	logs *logStore
+	// answerInquiry tells a voter with an empty log how it stands with these pins.
+	answerInquiry func(hello) welcome
 
 	mu   sync.Mutex
 	seen map[protocol.NodeID]protocol.UUID
@@ -95,4 +98,35 @@ func (p *pins) checkStore(id raft.ServerID, store protocol.UUID, member, votes b
 			"format it with --no-initial-controllers, then run klamm quorum replace", id, boltFile)
 	}
 	return p.logs.write("pin a store", func() error { return p.logs.db.Set(storeKey(id), store[:]) })
+}
+
+// replace pins a voter's directory and store, whatever was pinned before.
+func (p *pins) replace(who peerID, id raft.ServerID, store protocol.UUID) error {
+	byNode := peerOf(id).Directory == protocol.ZeroUUID
+	if byNode && p.of(who.Node) != who.Directory {
+		err := p.logs.write("pin a directory id", func() error { return p.logs.db.Set(pinKey(who.Node), who.Directory[:]) })
+		if err != nil {
+			return err
+		}
+		p.mu.Lock()
+		p.seen[who.Node] = who.Directory
+		p.mu.Unlock()
+	}
+	return p.checkStore(id, store, true, false)
+}
+
+// standingOf compares the caller of an inquiry with the pins, and changes none.
+func (p *pins) standingOf(h hello) (standing, error) {
+	if pinned := p.of(h.Caller.Node); !h.ByDirectory && pinned != protocol.ZeroUUID && pinned != h.Caller.Directory {
+		return standingReplaced, nil
+	}
+	switch raw, err := p.logs.db.Get(storeKey(h.server())); {
+	case isNotFound(err):
+		return standingUnknown, nil
+	case err != nil:
+		return "", fmt.Errorf("raft store: read the store of server %s: %w", h.server(), err)
+	case bytes.Equal(raw, h.Store[:]):
+		return standingKnown, nil
+	}
+	return standingReplaced, nil
 }

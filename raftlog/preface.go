@@ -47,12 +47,14 @@ func (p peerID) String() string {
 //	wanted           4 + 16  whom the caller means to talk to
 //	by directory     1  the caller's server id: 0 = its node id, 1 = that and its directory id
 //	store            16  the caller's raft.db
+//	inquiry          1  optional, 1 = the caller only asks how it stands (founding.go)
 type hello struct {
 	Cluster     string
 	Caller      peerID
 	Want        peerID
 	ByDirectory bool
 	Store       protocol.UUID
+	Inquiry     bool
 }
 
 // server is the caller's id in Raft.
@@ -71,7 +73,7 @@ func (h hello) server() raft.ServerID {
 //	code             1  0 = welcome, else refused
 //	answerer         4 + 16
 //	store            16  its raft.db
-//	reason           2 + n  for the caller's log
+//	reason           2 + n  for the caller's log, or the standing that an inquiry asked for
 type welcome struct {
 	Refused bool
 	Who     peerID
@@ -107,7 +109,11 @@ func (h hello) encode() []byte {
 	if h.ByDirectory {
 		by = 1
 	}
-	return framed(append(append(body, by), h.Store[:]...))
+	body = append(append(body, by), h.Store[:]...)
+	if h.Inquiry {
+		body = append(body, 1)
+	}
+	return framed(body)
 }
 
 func (w welcome) encode() []byte {
@@ -192,6 +198,9 @@ func readHello(r io.Reader) (hello, error) {
 	h.Want = c.peer()
 	h.ByDirectory = c.next(1)[0] != 0
 	copy(h.Store[:], c.next(16))
+	if h.Inquiry = len(c.b) == 1 && c.b[0] == 1; h.Inquiry {
+		c.next(1)
+	}
 	if c.bad || len(c.b) > 0 {
 		return hello{}, errPreface
 	}

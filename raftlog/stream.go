@@ -152,6 +152,10 @@ func (s *streams) take(conn net.Conn) {
 		return
 	}
 	who, err := s.greet(c)
+	if errors.Is(err, errInquiry) {
+		_ = c.Close()
+		return
+	}
 	if err != nil {
 		s.log.Warn().Err(err).Stringer("remote", conn.RemoteAddr()).Msg("refused a Raft connection")
 		_ = c.Close()
@@ -167,12 +171,19 @@ func (s *streams) take(conn net.Conn) {
 	}
 }
 
+// errInquiry ends a connection whose inquiry has been answered.
+var errInquiry = errors.New("the caller only inquired")
+
 // greet reads the caller's hello and answers it.
 func (s *streams) greet(conn net.Conn) (peerID, error) {
 	if err := conn.SetDeadline(time.Now().Add(prefaceTimeout)); err != nil {
 		return peerID{}, err
 	}
 	h, err := readHello(conn)
+	if err == nil && h.Inquiry && s.pins.answerInquiry != nil {
+		_, _ = conn.Write(s.pins.answerInquiry(h).encode()) // the caller asks again
+		return h.Caller, errInquiry
+	}
 	if err == nil {
 		err = s.judge(h)
 	}

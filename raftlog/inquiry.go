@@ -1,0 +1,85 @@
+package raftlog
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/klamm/klamm/protocol"
+)
+
+// standing is a voter's response to an inquiry, in the reason of its welcome.
+type standing string
+
+const (
+	standingEmpty    standing = "empty"    // the responder has no entries
+	standingKnown    standing = "known"    // it has entries, and knows the caller's disk
+	standingUnknown  standing = "unknown"  // it has entries, and has never met the caller
+	standingReplaced standing = "replaced" // it has entries, and knew the caller with another disk
+)
+
+// dynamicSuffix follows the standing if the responder's voters are in the log.
+const dynamicSuffix = ",dynamic"
+
+// answer is a decoded response to an inquiry.
+type answer struct {
+	standing standing
+	dynamic  bool
+	who      peerID
+	server   raft.ServerID
+	store    protocol.UUID
+}
+
+// parseAnswer returns nil for a standing that this release does not know.
+func parseAnswer(w welcome, from Voter) *answer {
+	text, dynamic := strings.CutSuffix(w.Reason, dynamicSuffix)
+	switch s := standing(text); {
+	case s == standingEmpty && from.DirectoryID != protocol.ZeroUUID && from.DirectoryID != w.Who.Directory:
+		return nil // it has the voter's node ID, but is not that voter
+	case s == standingEmpty, s == standingKnown, s == standingUnknown, s == standingReplaced:
+		return &answer{standing: s, dynamic: dynamic, who: w.Who, server: from.peer().server(), store: w.Store}
+	}
+	return nil
+}
+
+func (e *Engine) answerInquiry(h hello) welcome {
+	w := welcome{Who: peerID{Node: e.cfg.NodeID, Directory: e.cfg.DirectoryID}, Store: e.store}
+	s, err := e.standingOf(h)
+	switch {
+	case err != nil:
+		w.Refused, w.Reason = true, err.Error()
+	case e.voters.dynamic():
+		w.Reason = string(s) + dynamicSuffix
+	default:
+		w.Reason = string(s)
+	}
+	return w
+}
+
+func (e *Engine) standingOf(h hello) (standing, error) {
+	_, isVoter := e.voters.endpoint(peerOf(h.server()))
+	switch {
+	case h.Cluster != e.cfg.ClusterID:
+		return "", fmt.Errorf("%s belongs to cluster %q, but node %d to cluster %q", h.Caller, h.Cluster, e.cfg.NodeID, e.cfg.ClusterID)
+	case h.Want.Node != e.cfg.NodeID || h.Caller.Node == e.cfg.NodeID:
+		return "", fmt.Errorf("%s expected %s, but this is node %d", h.Caller, h.Want, e.cfg.NodeID)
+	case h.Caller.Directory == protocol.ZeroUUID:
+		return "", errors.New("the caller has no directory id")
+	}
+	switch has, err := e.hasEntries(); {
+	case err != nil:
+		return "", err
+	case !has && isVoter:
+		// Without entries, this node has no reason to hold on to an earlier disk of the caller.
+		return standingEmpty, e.pins.replace(h.Caller, h.server(), h.Store)
+	case !has:
+		return standingEmpty, nil
+	case !isVoter && h.ByDirectory:
+		return standingUnknown, nil
+	case !isVoter && e.voters.dynamic():
+		return standingReplaced, nil // a former static voter, which can only join again
+	}
+	return e.pins.standingOf(h)
+}
