@@ -6,8 +6,10 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
+	"github.com/klamm/klamm/metadata/snapshot"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage"
 	"github.com/klamm/klamm/storage/vfs"
@@ -30,6 +32,8 @@ type DirState struct {
 	Sample string                 // some of the names in a foreign directory
 	// NoRaftStore is set if there is a metadata log without raft.db, as on a broker or under Kafka.
 	NoRaftStore bool
+	// Unused is set if a formatted directory holds nothing but what a format writes.
+	Unused bool
 }
 
 // InspectDir classifies a directory. It changes nothing.
@@ -50,7 +54,7 @@ func InspectDir(dir string) (DirState, error) {
 				return DirState{}, err
 			}
 			other, err := lacksRaftStore(dir)
-			return DirState{Kind: DirFormatted, Meta: meta, NoRaftStore: other}, err
+			return DirState{Kind: DirFormatted, Meta: meta, NoRaftStore: other, Unused: isUnused(dir, entries)}, err
 		case "lost+found", "meta.properties.tmp":
 			// The root of a file system of its own; a format that was killed.
 		case MetadataLogDir:
@@ -77,17 +81,27 @@ func InspectDir(dir string) (DirState, error) {
 	return DirState{Kind: DirForeign, Sample: strings.Join(names, ", ")}, nil
 }
 
+func isUnused(dir string, entries []os.DirEntry) bool {
+	return !slices.ContainsFunc(entries, func(e os.DirEntry) bool {
+		if e.Name() == MetadataLogDir {
+			begun, err := hasLog(filepath.Join(dir, MetadataLogDir))
+			return begun || err != nil
+		}
+		return e.Name() != "meta.properties" && e.Name() != "lost+found"
+	})
+}
+
 // MetadataLogDir is the name of the metadata log's directory within metadata.log.dir.
 const MetadataLogDir = protocol.MetadataTopic + "-0"
 
 const raftStore = "raft.db"
 
-// hasLog reports whether a metadata directory is more than the checkpoint of a
-// format that was killed before meta.properties.
+// hasLog reports whether a metadata directory holds more than what a format writes.
 func hasLog(metadata string) (bool, error) {
 	entries, err := os.ReadDir(metadata)
 	for _, entry := range entries {
-		if entry.Name() == raftStore || filepath.Ext(entry.Name()) == ".log" {
+		id, isCheckpoint := snapshot.ParseFileName(entry.Name())
+		if entry.Name() == raftStore || filepath.Ext(entry.Name()) == ".log" || isCheckpoint && id.Offset > 0 || entry.IsDir() {
 			return true, nil
 		}
 	}

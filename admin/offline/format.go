@@ -12,6 +12,7 @@ import (
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/metadata/snapshot"
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/raftlog"
 	"github.com/klamm/klamm/storage"
 	"github.com/klamm/klamm/storage/vfs"
 )
@@ -31,6 +32,10 @@ type FormatOptions struct {
 	// A controller of a dynamic quorum needs exactly one of these three.
 	Standalone, NoInitialControllers bool
 	InitialControllers               string // ID@HOST:PORT:DIRECTORY,...
+
+	// Unattended says that no operator has confirmed that the cluster is new. A controller then
+	// founds a quorum only together with all other voters, if none of them holds metadata.
+	Unattended bool
 }
 
 // Formatted is a directory that Format has written.
@@ -60,6 +65,7 @@ func Format(cfg *config.Config, opts FormatOptions) ([]Formatted, error) {
 type formatPlan struct {
 	clusterID       string
 	ignoreFormatted bool
+	unattended      bool
 	directory       protocol.UUID // of the directory with the metadata log
 
 	// The rest is the bootstrap checkpoint of a controller.
@@ -82,7 +88,7 @@ func (p *formatPlan) role(cfg *config.Config, dir string) string {
 
 // newFormatPlan decides what goes into the directories.
 func newFormatPlan(cfg *config.Config, opts FormatOptions) (formatPlan, error) {
-	p := formatPlan{clusterID: opts.ClusterID, ignoreFormatted: opts.IgnoreFormatted, directory: protocol.NewUUID()}
+	p := formatPlan{clusterID: opts.ClusterID, ignoreFormatted: opts.IgnoreFormatted, unattended: opts.Unattended, directory: protocol.NewUUID()}
 	if err := p.setQuorum(cfg, opts); err != nil {
 		return p, err
 	}
@@ -160,6 +166,11 @@ func writeBootstrap(fsys vfs.FS, dir string, p formatPlan) error {
 	}
 	if err := snapshot.WriteBootstrap(fsys, metadata, time.Now().UnixMilli(), p.quorum, p.records); err != nil {
 		return err
+	}
+	if p.unattended {
+		if err := raftlog.RequireAllVoters(metadata); err != nil {
+			return err
+		}
 	}
 	return fsys.SyncDir(dir)
 }

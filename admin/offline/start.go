@@ -26,6 +26,9 @@ type Invocation struct {
 func CheckStart(cfg *config.Config, in Invocation) error {
 	for _, dir := range cfg.Dirs.All() {
 		state, err := InspectDir(dir)
+		if err != nil && dir != cfg.Dirs.Metadata && !in.Migrating {
+			continue // the node takes this directory offline, and serves the others
+		}
 		if err == nil {
 			err = checkDir(cfg, dir, state, in)
 		}
@@ -42,7 +45,7 @@ func checkDir(cfg *config.Config, dir string, state DirState, in Invocation) err
 	case state.Kind == DirForeign:
 		return fmt.Errorf("%s is not a log directory: it has no meta.properties and holds %s", dir, state.Sample)
 	case state.Kind == DirEmpty:
-		return fmt.Errorf("%s is not formatted. To format a new node, run\n\n    %s\n\nAll nodes of a cluster need the same cluster ID. %sIf this node had data, check log.dirs first: a disk may not be mounted",
+		return fmt.Errorf("%s is not formatted. To format a new node, run\n\n    %s\n\nAll nodes of a cluster need the same cluster ID: take cluster.id from the meta.properties of another node, or for a new cluster run klamm storage random-uuid once. %sIf this node had data, check log.dirs first: a disk may not be mounted",
 			dir, formatCommand(cfg, in), joinAdvice(cfg))
 	case state.Meta.NodeID != cfg.Node.ID:
 		return fmt.Errorf("%s belongs to node %d (node.id in its meta.properties), and %s says node.id=%d", dir, state.Meta.NodeID, cfg.File, cfg.Node.ID)
@@ -52,8 +55,11 @@ func checkDir(cfg *config.Config, dir string, state DirState, in Invocation) err
 	return nil
 }
 
-// formatCommand is the command that would format the node's directories: for
-// the cluster that one of them belongs to already, else for a new one.
+// unknownClusterID stands for an ID that only the operator knows. A shell rejects it.
+const unknownClusterID = "<cluster-id>"
+
+// formatCommand is the command that would format the node's directories. It makes up a
+// cluster ID only for a node that is the whole quorum: any other must use its cluster's.
 func formatCommand(cfg *config.Config, in Invocation) string {
 	clusterID, extra := in.ClusterID, ""
 	for _, dir := range cfg.Dirs.All() {
@@ -61,8 +67,13 @@ func formatCommand(cfg *config.Config, in Invocation) string {
 			clusterID, extra = meta.ClusterID, " --ignore-formatted"
 		}
 	}
-	if clusterID == "" {
+	switch {
+	case clusterID != "":
+		clusterID = shellWord(clusterID)
+	case isWholeQuorum(cfg):
 		clusterID = protocol.NewUUID().String()
+	default:
+		clusterID = unknownClusterID
 	}
 	if cfg.File != config.Environment {
 		extra += " --config " + shellWord(cfg.File)
@@ -76,7 +87,11 @@ func formatCommand(cfg *config.Config, in Invocation) string {
 	if cfg.Node.IsController && len(cfg.Quorum.Voters) == 0 {
 		extra += " " + firstControllers(cfg)
 	}
-	return "klamm storage format --cluster-id " + shellWord(clusterID) + extra
+	return "klamm storage format --cluster-id " + clusterID + extra
+}
+
+func isWholeQuorum(cfg *config.Config) bool {
+	return cfg.Node.IsController && (len(cfg.Quorum.Voters) == 1 || len(cfg.Quorum.Voters) == 0 && !namesOtherControllers(cfg))
 }
 
 // firstControllers returns the format option for a controller of a dynamic quorum.
@@ -94,7 +109,8 @@ func joinAdvice(cfg *config.Config) string {
 	if !cfg.Node.IsController || len(cfg.Quorum.Voters) > 0 || !namesOtherControllers(cfg) {
 		return ""
 	}
-	return "This command joins an existing quorum. For a new cluster, format all controllers with the same --initial-controllers instead (docs/quorum.md). "
+	return fmt.Sprintf("This command prepares the node to join an existing quorum: start it, and then run klamm quorum replace %d if it was a voter before, or klamm quorum add %[1]d. "+
+		"For a new cluster, format all controllers with the same --initial-controllers instead (docs/quorum.md). ", cfg.Node.ID)
 }
 
 // namesOtherControllers reports whether a bootstrap server may be another node.

@@ -32,31 +32,37 @@ func checkClusterID(id, source string) error {
 }
 
 // formatFromEnvironment formats a new node with CLUSTER_ID, as Kafka's image does.
-// It does nothing unless all directories are empty, because one empty directory
-// may be an unmounted disk. It skips a controller of a dynamic quorum, which must
-// be told whether it starts a quorum or joins one.
+// It does nothing once a directory has been used, because an empty one beside it may
+// be an unmounted disk; it completes a format that was interrupted. It skips a controller
+// of a dynamic quorum, which must be told whether it starts a quorum or joins one.
 func formatFromEnvironment(cfg *config.Config, log zerolog.Logger) error {
 	id, variable := envClusterID()
 	if id == "" {
 		return nil
 	}
-	for _, dir := range cfg.Dirs.All() {
+	interrupted, empty := false, len(cfg.Dirs.All())
+	for i, dir := range cfg.Dirs.All() {
 		state, err := offline.InspectDir(dir)
 		if state.Kind == offline.DirFormatted && state.Meta.ClusterID != id {
 			log.Warn().Str("dir", dir).Str("variable", variable).Str("cluster_id", state.Meta.ClusterID).
 				Msg("ignoring the cluster ID in the environment: the directory is formatted with another one")
 		}
-		if err != nil || state.Kind != offline.DirEmpty {
-			return err
+		// A format writes the metadata log's directory first.
+		begun := state.Unused && state.Meta.ClusterID == id && state.Meta.NodeID == cfg.Node.ID && (i == 0 || interrupted)
+		if err != nil || state.Kind != offline.DirEmpty && !begun {
+			return nil // the start reports a directory that it cannot use
+		}
+		if begun {
+			interrupted, empty = true, empty-1
 		}
 	}
-	if cfg.Node.IsController && len(cfg.Quorum.Voters) == 0 {
+	if empty == 0 || cfg.Node.IsController && len(cfg.Quorum.Voters) == 0 {
 		return nil
 	}
 	if err := checkClusterID(id, variable); err != nil {
 		return err
 	}
-	dirs, err := offline.Format(cfg, offline.FormatOptions{ClusterID: id})
+	dirs, err := offline.Format(cfg, offline.FormatOptions{ClusterID: id, IgnoreFormatted: interrupted, Unattended: true})
 	for _, dir := range dirs {
 		log.Info().Str("dir", dir.Path).Str("variable", variable).Str("cluster_id", id).Msg("formatted an empty directory")
 	}

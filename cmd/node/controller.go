@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	controllerapi "github.com/klamm/klamm/controller/api"
 	"github.com/klamm/klamm/controller/decide"
 	"github.com/klamm/klamm/metadata/follower"
+	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/metadata/replay"
 	"github.com/klamm/klamm/metadata/snapshot"
 	"github.com/klamm/klamm/protocol"
@@ -81,6 +83,11 @@ func (n *node) startController(ctx context.Context, below *stage, meta *metadata
 	if err != nil {
 		return nil, err
 	}
+	if formattedToJoin(header.KRaft) {
+		if err := raftlog.DiscardEmptyStore(meta.dir); err != nil {
+			return nil, err
+		}
+	}
 	voters, err := n.voters(meta, header.KRaft)
 	if err != nil {
 		return nil, err
@@ -92,7 +99,7 @@ func (n *node) startController(ctx context.Context, below *stage, meta *metadata
 	if err != nil {
 		return nil, err
 	}
-	guard := &splitGuard{n: n, voters: voters, connect: n.quorumConnector()}
+	guard := &splitGuard{n: n, dir: meta.dir, voters: voters, connect: n.quorumConnector()}
 	if err := guard.check(ctx); err != nil {
 		return nil, err
 	}
@@ -119,7 +126,16 @@ func (n *node) startController(ctx context.Context, below *stage, meta *metadata
 	meta.replayer.Subscribe(aclLoader{q, registration.IncarnationID, n.authorization.markLoaded})
 
 	n.startObserver(below, meta, q)
-	below.run("raft", engine.Run)
+	below.run("raft", func(ctx context.Context) error {
+		if err := guard.checkRecorded(ctx); err != nil {
+			return err
+		}
+		err := engine.Run(ctx)
+		if errors.Is(err, raftlog.ErrMustJoin) {
+			return n.prepareToJoin(meta, bootstrap, err)
+		}
+		return err
+	})
 	below.run("controller", q.controller.Run)
 	below.run("registration", (&registrar{n: n, q: q, req: registration, meta: meta, news: make(chan struct{}, 1)}).run)
 	below.run("own vote", n.newOwnVote(q, meta, registration).run)
@@ -139,6 +155,18 @@ func (n *node) startController(ctx context.Context, below *stage, meta *metadata
 		}
 	}
 	return q, nil
+}
+
+// formattedToJoin reports whether a bootstrap checkpoint is that of --no-initial-controllers.
+func formattedToJoin(q snapshot.Quorum) bool { return q.Version > 0 && q.Voters == nil }
+
+// prepareToJoin turns the empty directory of a static voter into one that joins the quorum at
+// its next start. The configuration can stay as it is, which a StatefulSet needs.
+func (n *node) prepareToJoin(meta *metadata, bootstrap []record.Record, cause error) error {
+	if err := snapshot.WriteBootstrap(vfs.OS(), meta.dir, time.Now().UnixMilli(), snapshot.Quorum{Version: 1}, bootstrap); err != nil {
+		return errors.Join(cause, err)
+	}
+	return fmt.Errorf("%w. It joins as an observer at its next start: restart it, and then run klamm quorum replace %d", cause, n.cfg.Node.ID)
 }
 
 func (n *node) openRaft(meta *metadata, voters *voterSet, snapshots raftlog.SnapshotStore) (*raftlog.Engine, error) {

@@ -11,8 +11,8 @@ import (
 	"github.com/klamm/klamm/storage/vfs"
 )
 
-// openDirs takes the node's directories, the metadata log's first, and checks
-// that they belong to this node and to one cluster.
+// openDirs locks the node's directories, the metadata log's first, and checks that they
+// belong to this node and to one cluster, and that none of its earlier data is left out.
 func (n *node) openDirs() (err error) {
 	defer func() {
 		if err != nil {
@@ -20,8 +20,9 @@ func (n *node) openDirs() (err error) {
 			n.dirs = nil
 		}
 	}()
+	known := readDirList(n.cfg.Dirs.All())
 	for _, path := range n.cfg.Dirs.All() {
-		dir, err := storage.OpenDir(vfs.OS(), path, time.Now())
+		dir, err := n.openDir(path, known)
 		if err != nil {
 			return err
 		}
@@ -33,9 +34,30 @@ func (n *node) openDirs() (err error) {
 	if err := storage.CheckDirs(n.dirs); err != nil {
 		return err
 	}
+	if dirs := n.logDirs(); n.cfg.Node.IsBroker && !slices.ContainsFunc(dirs, isOnline) {
+		return fmt.Errorf("no log directory is usable: %w", dirs[0].Err())
+	}
 	n.cluster = n.dirs[0].MetaProperties().ClusterID
-	return nil
+	return n.checkEarlierData(known)
 }
+
+// openDir opens one directory. One that is unusable is taken offline, as in Kafka, unless it
+// holds the metadata log. One that is unformatted or locked is a mistake, and stops the start.
+func (n *node) openDir(path string, known dirList) (*storage.Dir, error) {
+	dir, err := storage.OpenDir(vfs.OS(), path, time.Now())
+	if err == nil || path == n.cfg.Dirs.Metadata || errors.Is(err, storage.ErrNotFormatted) || errors.Is(err, vfs.ErrLocked) {
+		return dir, err
+	}
+	n.log.Error().Err(err).Str("path", path).Msg("log directory is unusable; its replicas are offline until it is repaired and the node restarts")
+	meta := n.dirs[0].MetaProperties()
+	meta.DirectoryID = protocol.NewUUID()
+	if i := slices.IndexFunc(known, func(d knownDir) bool { return d.Path == absolute(path) }); i >= 0 {
+		meta.DirectoryID = known[i].ID
+	}
+	return storage.OfflineDir(vfs.OS(), path, meta, err), nil
+}
+
+func isOnline(dir *storage.Dir) bool { return dir.Err() == nil }
 
 func (n *node) closeDirs() error {
 	var errs []error

@@ -81,7 +81,8 @@ func (n *node) followerConfig(meta *metadata) follower.Config {
 			}
 			return conn, nil
 		},
-		Replica:          meta.replayer,
+		Replica:          meta.history,
+		History:          meta.history,
 		FS:               vfs.OS(),
 		Dir:              meta.dir,
 		RequestTimeout:   n.cfg.Quorum.RequestTimeout,

@@ -14,6 +14,7 @@ import (
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/clientquota"
 	"github.com/klamm/klamm/internal/resources"
+	"github.com/klamm/klamm/metadata/kept"
 	"github.com/klamm/klamm/metadata/replay"
 	"github.com/klamm/klamm/metadata/snapshot"
 	"github.com/klamm/klamm/protocol"
@@ -31,12 +32,14 @@ type node struct {
 	log     zerolog.Logger
 	asked   zerolog.Logger // log for what clients can cause as often as they like
 	dirs    []*storage.Dir // the metadata log's first
+	missing dirList        // directories that the node had, and that are gone without a replacement
 	cluster string
 	budget  resources.Budget
 	memory  *server.Memory // of requests, over all listeners
 	// connections are those of the broker's listeners, and of the controller's,
 	// which have the same limits, each for itself.
 	connections map[protocol.ListenerKind]*server.Connections
+	limits      *connectionLimits                           // of both
 	latencies   map[protocol.ListenerKind]*server.Latencies // nil without a metrics listener
 	security    *security.Security
 	gauges      gauges
@@ -84,13 +87,13 @@ func RunWith(ctx context.Context, cfg *config.Config, opts Options) (err error) 
 		return err
 	}
 	defer func() { err = errors.Join(err, n.authorization.audit.Close()) }()
-	kept := newStage(ctx)
-	defer func() { err = errors.Join(err, kept.stop()) }()
-	kept.run("ballast", meta.ballast.Run)
-	n.startQuotas(kept, meta)
+	base := newStage(ctx)
+	defer func() { err = errors.Join(err, base.stop()) }()
+	base.run("ballast", meta.ballast.Run)
+	n.startQuotas(base, meta)
 	meta.replayer.Subscribe(n.security)
-	kept.run("security", n.security.Run)
-	kept.run("check for unsupported features", func(ctx context.Context) error { return n.uses.run(ctx, meta) })
+	base.run("security", n.security.Run)
+	base.run("check for unsupported features", func(ctx context.Context) error { return n.uses.run(ctx, meta) })
 
 	return n.runWithStartupLimit(ctx, meta, begin)
 }
@@ -100,6 +103,7 @@ type metadata struct {
 	dir      string
 	log      *storage.Log
 	replayer *replay.Replayer
+	history  *replay.History // the replayer as the follower uses it
 	ballast  *storage.Ballast
 }
 
@@ -138,16 +142,35 @@ func (n *node) openMetadata() (*metadata, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open the metadata log: %w", err)
 	}
-	replayer, err := replay.New(replay.Config{Log: log, FS: vfs.OS(), Dir: dir, Observer: !n.cfg.Node.IsController}, n.log)
+	replayer, err := replay.New(replay.Config{Log: log, FS: vfs.OS(), Dir: dir, Observer: !n.cfg.Node.IsController, Keep: n.keepMetadata(log, dir)}, n.log)
+	if err != nil {
+		return nil, errors.Join(err, log.Close())
+	}
+	history, err := replay.NewHistory(replayer)
 	if err != nil {
 		return nil, errors.Join(err, log.Close())
 	}
 	n.gauges.replayer.Store(replayer)
-	return &metadata{dir: dir, log: log, replayer: replayer, ballast: ballast}, nil
+	return &metadata{dir: dir, log: log, replayer: replayer, history: history, ballast: ballast}, nil
+}
+
+// keepMetadata returns the function that saves a copy of the metadata log before it is truncated.
+func (n *node) keepMetadata(log *storage.Log, dir string) func(reason string) error {
+	return func(reason string) error {
+		if log.LEO() == 0 {
+			return nil
+		}
+		path, err := kept.Save(vfs.OS(), dir, log.LEO(), reason, time.Now())
+		if err != nil {
+			return fmt.Errorf("%w; free space on that volume, because the log is not truncated without a copy", err)
+		}
+		n.log.Warn().Str("path", path).Str("reason", reason).Msg("kept a copy of the metadata log; klamm metadata dump prints it")
+		return nil
+	}
 }
 
 func (m *metadata) close() error {
-	if err := m.log.Close(); err != nil {
+	if err := errors.Join(m.history.Close(), m.log.Close()); err != nil {
 		return fmt.Errorf("close the metadata log: %w", err)
 	}
 	return nil

@@ -28,6 +28,14 @@ func (n *node) startObserver(below *stage, meta *metadata, q *quorum) {
 		}
 		return known
 	}
+	if len(q.voters.initial) == 0 {
+		// It joins a quorum that its configuration may still describe as static.
+		for _, v := range n.cfg.Quorum.Voters {
+			if v.ID != q.own.ID {
+				cfg.Bootstrap = append(slices.Clip(cfg.Bootstrap), v.Address())
+			}
+		}
+	}
 	cfg.Due = q.awaitUnfed
 	q.told = follower.New(cfg, n.log)
 	below.run("metadata follower", q.told.Run)

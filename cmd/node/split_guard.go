@@ -1,11 +1,18 @@
 package node
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"net"
+	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -28,6 +35,7 @@ const (
 // would acknowledge different records at the same offsets.
 type splitGuard struct {
 	n       *node
+	dir     string // of the metadata log
 	voters  *voterSet
 	connect connectFunc
 }
@@ -54,19 +62,71 @@ func (g *splitGuard) check(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, g.n.quorumRequestTimeout())
 	defer cancel()
 	checks, ctx := errgroup.WithContext(ctx)
+	var recording sync.Mutex
 	for _, addr := range g.n.cfg.Quorum.Bootstrap {
 		checks.Go(func() error {
 			other := g.describe(ctx, addr)
 			if other == nil || slices.ContainsFunc(other.CurrentVoters, g.isOwn) || !g.alone() || g.voters.version() != version {
 				return nil
 			}
-			return fmt.Errorf("node %d is the only voter of its quorum, but bootstrap server %s belongs to another quorum of cluster %s, led by node %d. "+
+			recording.Lock()
+			defer recording.Unlock()
+			recorded := replaceFile(g.dir, splitFile, []byte(addr+"\n"))
+			return errors.Join(recorded, fmt.Errorf("node %d is the only voter of its quorum, but bootstrap server %s belongs to another quorum of cluster %s, led by node %d. "+
 				"Serving would split the cluster. Only one node may be formatted with --standalone: to join the other quorum, "+
 				"format empty directories for this node with --no-initial-controllers (docs/quorum.md)",
-				g.n.cfg.Node.ID, addr, g.n.cluster, other.LeaderID)
+				g.n.cfg.Node.ID, addr, g.n.cluster, other.LeaderID))
 		})
 	}
 	return checks.Wait()
+}
+
+// splitFile holds the address of a bootstrap server that was found in another quorum.
+const splitFile = "klamm.split"
+
+// checkRecorded upholds the verdict of an earlier start until the other quorum is known to be
+// gone: that quorum may have stopped for the same reason. It runs while the listener serves.
+func (g *splitGuard) checkRecorded(ctx context.Context) error {
+	path := filepath.Join(g.dir, splitFile)
+	data, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	addr := strings.TrimSpace(string(data))
+	asking, cancel := context.WithTimeout(ctx, g.n.quorumRequestTimeout())
+	defer cancel()
+	for g.alone() && slices.Contains(g.n.cfg.Quorum.Bootstrap, addr) && !g.hasNoOtherQuorum(asking, addr) {
+		if !probe.Pause(asking, firstSplitCheck) {
+			return cmp.Or(ctx.Err(), fmt.Errorf("an earlier start found bootstrap server %s in another quorum of cluster %s, and nothing shows that this has changed. "+
+				"Serving would split the cluster. Format empty directories for one of the two nodes with --no-initial-controllers, and start it; "+
+				"if the other quorum is gone, delete %s (docs/quorum.md)", addr, g.n.cluster, path))
+		}
+	}
+	return os.Remove(path)
+}
+
+// hasNoOtherQuorum reports whether the controller at addr responds, and has no metadata of
+// this cluster that lacks this node.
+func (g *splitGuard) hasNoOtherQuorum(ctx context.Context, addr string) bool {
+	conn, err := g.connect(ctx, protocol.NoNode, addr)
+	if err != nil {
+		return false
+	}
+	defer conn.Close()
+	resp, err := describeControllers(ctx, conn)
+	if err != nil || resp.ErrorCode != 0 {
+		return false
+	}
+	return resp.ClusterID != g.n.cluster || len(resp.Brokers) == 0 ||
+		slices.ContainsFunc(resp.Brokers, func(b kmsg.DescribeClusterResponseBroker) bool { return protocol.NodeID(b.NodeID) == g.n.cfg.Node.ID })
+}
+
+func describeControllers(ctx context.Context, conn *client.Conn) (*kmsg.DescribeClusterResponse, error) {
+	req := kmsg.NewPtrDescribeClusterRequest()
+	req.EndpointType = 2 // controllers
+	return req.RequestWith(ctx, conn)
 }
 
 func (g *splitGuard) isOwn(v kmsg.DescribeQuorumResponseTopicPartitionReplicaState) bool {
@@ -82,9 +142,7 @@ func (g *splitGuard) describe(ctx context.Context, addr string) *kmsg.DescribeQu
 		return nil
 	}
 	defer conn.Close()
-	req := kmsg.NewPtrDescribeClusterRequest()
-	req.EndpointType = 2 // controllers
-	resp, err := req.RequestWith(ctx, conn)
+	resp, err := describeControllers(ctx, conn)
 	if err != nil || resp.ClusterID != g.n.cluster {
 		return nil
 	}

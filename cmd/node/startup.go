@@ -26,9 +26,12 @@ func (n *node) runWithStartupLimit(ctx context.Context, meta *metadata, begin ti
 	}
 	err := n.runRoles(ctx, meta)
 	if errors.Is(context.Cause(ctx), tooSlow) {
-		return errors.Join(tooSlow, err)
+		err = errors.Join(tooSlow, err)
 	}
-	return err
+	if err != nil {
+		return errors.Join(n.obstacle(), err)
+	}
+	return nil
 }
 
 // brokerReady ends the start of a broker, once its listeners accept connections.
@@ -67,4 +70,12 @@ func received[T any](ctx context.Context, ch <-chan T) bool {
 	case <-ctx.Done():
 		return false
 	}
+}
+
+// obstacle returns why this node takes no part in the quorum or cannot follow it, if it knows.
+func (n *node) obstacle() error {
+	if q := n.gauges.quorum.Load(); q != nil {
+		return q.engine.Obstacle()
+	}
+	return nil
 }

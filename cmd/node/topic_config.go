@@ -3,6 +3,7 @@ package node
 import (
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/unsupported"
 	cluster "github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol/batch"
 	"github.com/klamm/klamm/quota"
@@ -44,11 +45,16 @@ func (c configs) topic(img *cluster.Image, topic string) replica.TopicConfig {
 		Deletes:              v.Delete,
 		Recompress:           recompress,
 		Codec:                codec,
+		UncleanElections:     v.UncleanLeaderElectionEnable,
 		LeaderThrottled:      quota.ReplicasOf(v.LeaderThrottled, c.node),
 		FollowerThrottled:    quota.ReplicasOf(v.FollowerThrottled, c.node),
 	}
 	if v.Delete {
 		cfg.Log.RetentionMs, cfg.Log.RetentionBytes = v.RetentionMs, v.RetentionBytes
+	}
+	if cfg.Refusal = unsupported.CheckTopic(topic, layers); cfg.Refusal != nil {
+		// The store opens the log anyway, and must leave it as it is.
+		cfg.Log.RetentionMs, cfg.Log.RetentionBytes, cfg.Log.Compaction.Enabled = -1, -1, false
 	}
 	switch codec {
 	case batch.CodecGzip:

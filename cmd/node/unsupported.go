@@ -21,6 +21,9 @@ func (h *brokerHalf) checkAndLoad(ctx context.Context, img *cluster.Image) error
 			return errors.New(use.String())
 		}
 	}
+	if err := h.n.checkMissingDirs(img); err != nil {
+		return err
+	}
 	h.n.uses.report(img)
 	return h.load(ctx, img)
 }

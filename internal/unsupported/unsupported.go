@@ -61,16 +61,32 @@ func security(img *metadata.Image, cfg *config.Config) []Use {
 }
 
 func topics(img *metadata.Image, cfg *config.Config) []Use {
-	tiered := Use{Feature: "tiered storage", LosesData: true, Effect: "records that exist only in remote storage cannot be read, and local retention is not applied"}
-	remote, _ := config.TopicKey("remote.storage.enable")
+	tiered := Use{Feature: "tiered storage", LosesData: true, Effect: "records that exist only in remote storage cannot be read, so a klamm broker keeps its replicas of these topics offline"}
 	layers := img.Layers(cfg.Node.ID, config.FromMap(cfg.Static))
 	for topic := range img.Topics() {
 		layers.Topic = img.ConfigsOf(metadata.Resource{Type: metadata.ResourceTopic, Name: topic.Name})
-		if remote.Normalize(remote.Resolve(layers).Value) == "true" {
+		if isTiered(layers) {
 			tiered.Objects = append(tiered.Objects, topic.Name)
 		}
 	}
 	return []Use{tiered}
+}
+
+// isTiered reports whether a topic may have remote segments. Kafka switches remote.storage.enable
+// off only while deleting them. With remote.log.copy.disable they remain, and so does the key.
+func isTiered(topic config.Layers) bool {
+	remote, _ := config.TopicKey("remote.storage.enable")
+	return remote.Normalize(remote.Resolve(topic).Value) == "true"
+}
+
+// CheckTopic returns why a broker must not serve a topic, or nil. As the leader of a tiered topic
+// it would report its local log start offset, and Kafka would delete the remote segments below it.
+func CheckTopic(name string, topic config.Layers) error {
+	if !isTiered(topic) {
+		return nil
+	}
+	return fmt.Errorf("topic %s uses tiered storage (remote.storage.enable), which klamm does not support, and serving it would delete its remote segments. "+
+		"Move its replicas to Kafka brokers, or give up the remote records as docs/migration.md describes", name)
 }
 
 func clientMetrics(img *metadata.Image) []Use {
