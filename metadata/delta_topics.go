@@ -99,6 +99,7 @@ func (d *Delta) putPartition(r *record.Partition) error {
 		LeaderRecovery:   r.LeaderRecovery,
 		LeaderEpoch:      r.LeaderEpoch,
 		PartitionEpoch:   r.PartitionEpoch,
+		UncleanEpoch:     r.UncleanEpoch,
 	})
 	d.place(r.TopicID, r.PartitionID, from, r.Replicas)
 	return nil

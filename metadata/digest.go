@@ -19,6 +19,9 @@ func (img *Image) Digest() string {
 	var frame []byte
 	for rec := range img.Records() {
 		sortRegistration(rec)
+		if p, ok := rec.(*record.Partition); ok {
+			p.UncleanEpoch = 0
+		}
 		frame = record.AppendFrame(frame[:0], rec, feature.Latest)
 		hash.Write(frame) // a hash never returns an error
 	}

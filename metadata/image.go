@@ -59,6 +59,10 @@ type Partition struct {
 	LeaderRecovery   int8            // 0 recovered, 1 recovering (KIP-704)
 	LeaderEpoch      protocol.LeaderEpoch
 	PartitionEpoch   protocol.PartitionEpoch
+	// UncleanEpoch is the leader epoch of the last election that may have lost committed
+	// records, or 0. Replay derives it. A snapshot from Kafka or an older release lacks it,
+	// so it is not part of the Digest.
+	UncleanEpoch protocol.LeaderEpoch
 }
 
 // Resource names what a config belongs to; the name "" of a broker is the

@@ -97,6 +97,7 @@ func (p *Partition) Record(topic protocol.UUID) *record.Partition {
 		LeaderRecovery:   p.LeaderRecovery,
 		LeaderEpoch:      p.LeaderEpoch,
 		PartitionEpoch:   p.PartitionEpoch,
+		UncleanEpoch:     p.UncleanEpoch,
 		Directories:      p.Directories,
 		ELR:              nilIfEmpty(p.ELR),
 		LastKnownELR:     nilIfEmpty(p.LastKnownELR),

@@ -2,6 +2,7 @@ package metadata
 
 import (
 	"iter"
+	"slices"
 
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -59,6 +60,9 @@ func (p *Partition) Changed(r *record.PartitionChange) *Partition {
 	}
 	if r.LeaderRecovery != record.RecoveryUnchanged {
 		next.LeaderRecovery = r.LeaderRecovery
+	}
+	if r.Leader >= 0 && next.LeaderRecovery != 0 && !slices.Contains(p.ISR, r.Leader) && !slices.Contains(p.ELR, r.Leader) {
+		next.UncleanEpoch = next.LeaderEpoch
 	}
 	if r.Directories != nil {
 		next.Directories = r.Directories

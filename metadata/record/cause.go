@@ -6,6 +6,10 @@ package record
 // know (KIP-482).
 const causeTag = 10_000
 
+// uncleanEpochTag is klamm's other tagged field. It is the lower one, because the cause is
+// written last and tags must ascend.
+const uncleanEpochTag = causeTag - 1
+
 // Caused is the part of a record that says why it was written, such as "broker 3:
 // session expired". It is about the log, not about the state that the record
 // makes: images know nothing of it, nor do records of Kafka's controllers.

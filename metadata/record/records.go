@@ -83,6 +83,8 @@ type Partition struct {
 	Directories      []protocol.UUID
 	ELR              []protocol.NodeID // nil = null
 	LastKnownELR     []protocol.NodeID // nil = null
+	// UncleanEpoch is that of metadata.Partition. Only klamm's snapshots have it.
+	UncleanEpoch protocol.LeaderEpoch
 }
 
 // Config sets one config of a resource; a nil Value deletes it.
