@@ -1,19 +1,23 @@
 package storage
 
 import (
+	"encoding/json"
+	"errors"
 	"fmt"
+	"io/fs"
 	"path/filepath"
 	"time"
 
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage/internal/checkpoint"
+	"github.com/klamm/klamm/storage/internal/durable"
 	"github.com/klamm/klamm/storage/internal/segment"
 	"github.com/klamm/klamm/storage/vfs"
 )
 
 // Stray is a log that was set aside because it does not belong on its node any
-// more: <topic>-<partition>.<id>-stray. Nothing serves it and nothing removes it
-// but RemoveStray.
+// more: <topic>-<partition>.<id>-stray. Nothing serves it unless RestoreStray brings it
+// back, and only RemoveStray removes it.
 type Stray struct {
 	// TopicPartition is what the directory's name says; a very long topic name is
 	// cut there.
@@ -22,6 +26,10 @@ type Stray struct {
 	TopicID protocol.UUID // zero where the log had not got it yet
 	Bytes   int64         // of all its files
 	Written time.Time     // when the last of its records came; zero without any
+	// RecordBytes is the size of its segments.
+	RecordBytes int64
+	// Loss is set if this is not a whole log, but the record of a loss (kept.go).
+	Loss *Loss
 }
 
 // Strays lists what was set aside in a log directory. It changes nothing, and a
@@ -35,13 +43,75 @@ func Strays(fsys vfs.FS, dir string) ([]Stray, error) {
 	for _, e := range entries {
 		if tp, kind := parseDirName(e.Name); e.IsDir && kind == dirStray {
 			s := Stray{TopicPartition: tp, Path: filepath.Join(dir, e.Name)}
-			if err := s.look(fsys); err != nil {
+			if err := s.look(fsys); errors.Is(err, fs.ErrNotExist) {
+				continue // it is being removed
+			} else if err != nil {
 				return nil, err
 			}
 			strays = append(strays, s)
 		}
 	}
 	return strays, nil
+}
+
+// Strays lists the strays of all online log directories.
+func (s *Store) Strays() (all []Stray, err error) {
+	for _, d := range s.dirs {
+		if d.Err() == nil {
+			strays, dirErr := Strays(s.fs, d.path)
+			all, err = append(all, strays...), errors.Join(err, dirErr)
+		}
+	}
+	return all, err
+}
+
+// RestoreStray makes a stray log the log of a partition that has none. It does nothing if
+// a directory has the partition's name, or the stray has been removed.
+func (s *Store) RestoreStray(tp protocol.TopicPartition, stray Stray) error {
+	s.changing.Lock()
+	defer s.changing.Unlock()
+	var home *Dir
+	for _, d := range s.dirs {
+		if d.Err() != nil {
+			continue
+		}
+		if _, err := s.fs.Stat(filepath.Join(d.path, tp.String())); !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		if filepath.Clean(d.path) == filepath.Dir(stray.Path) {
+			home = d
+		}
+	}
+	if _, err := s.fs.Stat(stray.Path); home == nil || errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err := s.forget(home, tp); err != nil {
+		return err
+	}
+	// Its records were not synced when it was set aside, and it has missed all that came since.
+	if err := durable.WriteFile(s.fs, filepath.Join(stray.Path, incompleteFile), nil); err != nil {
+		return fmt.Errorf("restore %s: %w", stray.Path, err)
+	}
+	opts := s.options(home, tp)
+	path := filepath.Join(home.path, tp.String())
+	if err := errors.Join(s.fs.SyncDir(stray.Path), s.fs.Rename(stray.Path, path)); err != nil {
+		return fmt.Errorf("restore %s: %w", stray.Path, err)
+	}
+	err := home.syncNames()
+	var l *Log
+	if err == nil {
+		l, err = OpenLog(s.fs, path, opts)
+	}
+	if err != nil {
+		// Under its own name, Create would take it for the remains of a failed creation.
+		return errors.Join(fmt.Errorf("restore %s: %w", stray.Path, err), s.fs.Rename(path, stray.Path))
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.logs[tp], s.logCounts = l, nil
+	s.log.Info().Str("topic", tp.Topic).Int32("partition", tp.Partition).Str("path", stray.Path).Int64("end", l.LEO()).
+		Msg("restored a stray log, because its partition is assigned to this broker again")
+	return nil
 }
 
 // look reads sizes, times and the topic's id.
@@ -60,8 +130,19 @@ func (s *Stray) look(fsys vfs.FS) error {
 			return err
 		}
 		s.Bytes += info.Size
-		if _, ok := segment.ParseFileName(e.Name, segment.LogSuffix); ok && info.Size > 0 && info.Modified.After(s.Written) {
-			s.Written = info.Modified
+		if _, ok := segment.ParseFileName(e.Name, segment.LogSuffix); ok && info.Size > 0 {
+			if s.RecordBytes += info.Size; info.Modified.After(s.Written) {
+				s.Written = info.Modified
+			}
+		}
+		if e.Name == lossFile {
+			data, err := vfs.ReadFile(fsys, path)
+			if err != nil {
+				return err
+			}
+			if s.Loss = new(Loss); json.Unmarshal(data, s.Loss) != nil {
+				*s.Loss = Loss{Reason: lossFile + " is unreadable", Time: info.Modified}
+			}
 		}
 		if e.Name == checkpoint.PartitionMetadataFile {
 			data, err := vfs.ReadFile(fsys, path)

@@ -1,0 +1,65 @@
+package storage
+
+import (
+	"encoding/json"
+	"fmt"
+	"path/filepath"
+
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage/internal/durable"
+	"github.com/klamm/klamm/storage/vfs"
+)
+
+const bootFile = "klamm.boot"
+
+// Boot names the last broker process that found all logs of a directory whole. The next
+// process can tell from it whether a reboot has taken unsynced records, or the directory is
+// an old copy.
+type Boot struct {
+	// ID is vfs.BootID.
+	ID          string               `json:"bootId"`
+	BrokerEpoch protocol.BrokerEpoch `json:"brokerEpoch"`
+}
+
+// LastBoot returns what SaveBoot has stored, if that can be read.
+func (d *Dir) LastBoot() (Boot, bool) {
+	var b Boot
+	data, err := vfs.ReadFile(d.fs, filepath.Join(d.path, bootFile))
+	return b, err == nil && json.Unmarshal(data, &b) == nil
+}
+
+// SaveBoot durably stores b. A failure leaves the directory online.
+func (d *Dir) SaveBoot(b Boot) error {
+	data, err := json.Marshal(b)
+	if err == nil {
+		err = durable.WriteFile(d.fs, filepath.Join(d.path, bootFile), data)
+	}
+	if err == nil {
+		err = d.fs.SyncDir(d.path)
+	}
+	if err != nil {
+		return fmt.Errorf("write %s in %s: %w", bootFile, d.path, err)
+	}
+	return nil
+}
+
+// MissingLogs returns the partitions that had records according to a directory's checkpoints,
+// and now have no log. The first Create erases that evidence.
+func (s *Store) MissingLogs() map[protocol.TopicPartition]bool {
+	missing := map[protocol.TopicPartition]bool{}
+	for _, d := range s.dirs {
+		d.checkpoint.Lock()
+		for _, offsets := range d.checkpointsLocked() {
+			for tp, offset := range *offsets {
+				if offset > 0 {
+					missing[tp] = true
+				}
+			}
+		}
+		d.checkpoint.Unlock()
+	}
+	for tp := range s.Logs() {
+		delete(missing, tp)
+	}
+	return missing
+}

@@ -1,0 +1,6 @@
+package filecache
+
+import "github.com/klamm/klamm/storage/vfs"
+
+// Link passes vfs.Link on.
+func (c *Cache) Link(from, to string) error { return vfs.Link(c.fs, from, to) }
