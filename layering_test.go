@@ -22,7 +22,7 @@ const module = "github.com/klamm/klamm/"
 var layers = [][]string{
 	{"internal"},
 	{"protocol", "config/properties"},
-	{"config", "raftlog", "storage", "internal/liveness"},
+	{"config", "raftlog", "storage", "internal/liveness", "internal/logreport"},
 	{"metadata/feature"},
 	{"metadata/record"},
 	{"metadata"},

@@ -116,6 +116,7 @@ func New(cfg Config, log Log, images Images, logger zerolog.Logger) *Controller 
 	if cfg.Env.Rand == nil {
 		cfg.Env.Rand = rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64()))
 	}
+	cfg.Env.Logs = new(decide.LogReports)
 	c := &Controller{
 		cfg: cfg, log: log, images: images,
 		logger:      logger.With().Str("component", "controller").Logger(),
@@ -196,6 +197,7 @@ func (c *Controller) lead(ctx context.Context, leadership raftlog.Leadership, ch
 		return err
 	}
 	c.logger.Info().Int32("controller_epoch", int32(leadership.Epoch)).Int64("offset", o.base.Offset()).Msg("became the active controller")
+	c.cfg.Env.Logs.Reset()
 	c.open(o.activation())
 	if c.detector != nil {
 		c.detector.suspectAll(o.base, c.predecessor, leadership.Gone, o.began)

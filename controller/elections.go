@@ -14,7 +14,7 @@ import (
 type elections struct {
 	all      atomic.Int64
 	eligible atomic.Int64 // out of the ELR: nothing committed can be missing (KIP-966)
-	unclean  atomic.Int64 // others, the last known leader among them
+	unclean  atomic.Int64 // those that may have lost committed records
 }
 
 func (e *elections) publish(delta *metadata.Delta) {
@@ -26,11 +26,10 @@ func (e *elections) publish(delta *metadata.Delta) {
 			switch {
 			case before == nil || after == nil || after.Leader == protocol.NoNode || after.Leader == before.Leader:
 				continue
-			case slices.Contains(before.ISR, after.Leader):
+			case after.UncleanEpoch > before.LeaderEpoch:
+				e.unclean.Add(1)
 			case slices.Contains(before.ELR, after.Leader):
 				e.eligible.Add(1)
-			default:
-				e.unclean.Add(1)
 			}
 			e.all.Add(1)
 		}

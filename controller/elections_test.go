@@ -40,15 +40,20 @@ func TestElectionsAreCounted(t *testing.T) {
 		{"nobody again", protocol.NoNode, []protocol.NodeID{}, []protocol.NodeID{2, 3}, 1, 0},
 		{"neither", 1, []protocol.NodeID{1}, []protocol.NodeID{}, 1, 1},
 		{"the same", record.LeaderUnchanged, []protocol.NodeID{1, 2}, nil, 1, 1},
+		{"nobody at last", protocol.NoNode, []protocol.NodeID{}, nil, 1, 1},
+		{"shown to be complete", 2, []protocol.NodeID{2}, nil, 1, 1},
 	} {
 		change := record.NewPartitionChange(topic, 0)
 		change.Leader, change.ISR, change.ELR = step.leader, step.isr, step.elr
+		if change.LeaderRecovery = 0; step.what == "neither" {
+			change.LeaderRecovery = 1
+		}
 		replay(change)
 		if e, u := counted.eligible.Load(), counted.unclean.Load(); e != step.eligible || u != step.unclean {
 			t.Errorf("%s: %d eligible and %d unclean, want %d and %d", step.what, e, u, step.eligible, step.unclean)
 		}
 	}
-	if n := counted.all.Load(); n != 3 {
-		t.Errorf("%d elections in all, want 3", n)
+	if n := counted.all.Load(); n != 4 {
+		t.Errorf("%d elections in all, want 4", n)
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/klamm/klamm/controller/decide"
 	"github.com/klamm/klamm/internal/liveness"
+	"github.com/klamm/klamm/internal/logreport"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
 )
@@ -27,8 +28,13 @@ func (c *Controller) RegisterBroker(req *kmsg.BrokerRegistrationRequest, deadlin
 			return decision{records: records, more: err == nil}, err
 		}
 		*epoch = e
+		previous := o.sessions.replaced(id)
+		if old, ok := o.pending.Broker(id); ok && old.Epoch != e {
+			previous = old.Epoch
+		}
 		return decision{records: records, then: func(first, last int64) {
 			o.sessions.registered(id, last, int64(e) == first, now)
+			o.sessions.of[id].previousEpoch = &previous
 			c.logger.Info().Int32("broker", int32(id)).Int64("broker_epoch", int64(e)).Msg("registered broker")
 		}}, nil
 	})
@@ -44,9 +50,20 @@ func (c *Controller) Heartbeat(req *kmsg.BrokerHeartbeatRequest, deadline time.T
 	if r, ok := liveness.ReportOf(&req.UnknownTags); ok { // now, because the tags alias the request's frame
 		report = &r
 	}
+	var logs *logreport.Report
+	if r, ok := logreport.ReportOf(&req.UnknownTags); ok {
+		logs = &r
+	}
 	// It weighs nothing: large requests that wait must not make a broker silent.
 	p = newPending(nil, "BrokerHeartbeat", "", deadline, func(o *office, resp **kmsg.BrokerHeartbeatResponse) (decision, error) {
-		return c.heartbeat(o, req, report, p.op.received, resp)
+		if b, ok := o.pending.Broker(id); ok && int64(b.Epoch) == req.BrokerEpoch {
+			o.noteLogs(b, logs, p.op.received)
+		}
+		d, err := c.heartbeat(o, req, report, p.op.received, resp)
+		if err == nil && logs != nil {
+			logreport.Ack{PreviousEpoch: o.sessions.replaced(id)}.Tag(&(*resp).UnknownTags)
+		}
+		return d, err
 	})
 	p.op.heartbeatOf = life{id, protocol.BrokerEpoch(req.BrokerEpoch)}
 	// A heartbeat that is too late for a decision still says that the broker lives.

@@ -31,6 +31,11 @@ type session struct {
 	expiring  bool          // an op to fence the broker is queued
 	progress  decide.Progress
 
+	// previousEpoch is that of the registration which the present one replaced, if this
+	// controller saw that. unfencedSince is when it first had a heartbeat of the unfenced broker.
+	previousEpoch *protocol.BrokerEpoch
+	unfencedSince time.Time
+
 	report   liveness.Report // the latest, if any
 	reported time.Time
 	evicted  time.Time // see queueEviction

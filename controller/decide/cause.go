@@ -15,10 +15,13 @@ import (
 
 // What comes of a change, for the record of the partition.
 const (
-	preferredElection = "preferred election"
-	uncleanElection   = "unclean election"
-	lastKnownElection = "last known leader elected"
-	reassigned        = "reassignment completed"
+	preferredElection   = "preferred election"
+	uncleanElection     = "unclean election"
+	lastKnownElection   = "last known leader elected"
+	recoveryElection    = "most complete replica elected"
+	onlyReplicaElection = "only replica elected"
+	chosenElection      = "chosen replica elected"
+	reassigned          = "reassignment completed"
 )
 
 // Why a broker is fenced that does not ask for it.
@@ -36,10 +39,10 @@ func because(records []record.Record, cause string) []record.Record {
 }
 
 func explain(rec record.Record, cause string) {
-	switch own := record.CauseOf(rec); own {
-	case "", cause:
+	switch own := record.CauseOf(rec); {
+	case own == "":
 		record.SetCause(rec, cause)
-	default:
+	case own != cause && !strings.HasPrefix(own, cause+":"):
 		record.SetCause(rec, cause+"; "+own)
 	}
 }

@@ -37,7 +37,7 @@ func AssignReplicasToDirs(img *metadata.Image, req *kmsg.AssignReplicasToDirsReq
 			for _, asked := range dir.Topics[j].Partitions {
 				at, err := replicaOn(img, broker, topic.TopicID, asked.Partition)
 				if err == nil {
-					if rec := moveTo(at, broker, dir.ID); rec != nil {
+					if rec := moveTo(img, at, broker, dir.ID); rec != nil {
 						records = append(records, rec)
 					}
 					if !dirOnline(img, broker, dir.ID) {
@@ -75,8 +75,9 @@ func replicaOn(img *metadata.Image, broker protocol.NodeID, topic protocol.UUID,
 	return hosted{t, p}, nil
 }
 
-// moveTo records another directory of a replica.
-func moveTo(at hosted, broker protocol.NodeID, dir protocol.UUID) record.Record {
+// moveTo records another directory of a replica. If the broker no longer has the previous
+// one, the replica may have started empty, and so does not count as complete.
+func moveTo(img *metadata.Image, at hosted, broker protocol.NodeID, dir protocol.UUID) record.Record {
 	p := at.partition
 	dirs := make([]protocol.UUID, len(p.Replicas))
 	for i, id := range p.Replicas {
@@ -92,6 +93,11 @@ func moveTo(at hosted, broker protocol.NodeID, dir protocol.UUID) record.Record 
 	}
 	rec := record.NewPartitionChange(at.topic.ID, p.ID)
 	rec.Directories = dirs
+	want := as(p)
+	previous := want.directory(p, broker)
+	if !reservedDir(previous) && !reservedDir(dir) && !dirOnline(img, broker, previous) && disqualify(rec, p, broker) {
+		rec.Cause = fmt.Sprintf("the new directory %s replaces %s", dir, previous)
+	}
 	return rec
 }
 

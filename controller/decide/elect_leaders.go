@@ -3,6 +3,7 @@ package decide
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/logreport"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -22,6 +23,10 @@ func ElectLeaders(img *metadata.Image, req *kmsg.ElectLeadersRequest, env Env) (
 	if req.Version < 1 {
 		kind = electPreferred
 	}
+	var chosen *protocol.NodeID
+	if id, ok := logreport.Chosen(req); ok {
+		kind, chosen = electUnclean, &id
+	}
 	if kind != electPreferred && kind != electUnclean {
 		return nil, nil, protocol.Errorf(protocol.ErrInvalidRequest, "Unknown election type %d", kind)
 	}
@@ -34,7 +39,7 @@ func ElectLeaders(img *metadata.Image, req *kmsg.ElectLeadersRequest, env Env) (
 		return &resp.Topics[len(resp.Topics)-1]
 	}
 	elect := func(to *kmsg.ElectLeadersResponseTopic, id int32, all bool) {
-		rec, err := electLeader(img, to.Topic, id, kind, env)
+		rec, err := electLeader(img, to.Topic, id, kind, chosen, env)
 		if rec != nil {
 			records = append(records, rec)
 		}
@@ -63,7 +68,7 @@ func ElectLeaders(img *metadata.Image, req *kmsg.ElectLeadersRequest, env Env) (
 	return records, resp, nil
 }
 
-func electLeader(img *metadata.Image, topic string, id int32, kind int8, env Env) (record.Record, error) {
+func electLeader(img *metadata.Image, topic string, id int32, kind int8, chosen *protocol.NodeID, env Env) (record.Record, error) {
 	t, ok := img.Topic(topic)
 	if !ok {
 		return nil, protocol.Errorf(protocol.ErrUnknownTopicOrPartition, "No such topic as %s", quotable(topic))
@@ -77,7 +82,7 @@ func electLeader(img *metadata.Image, topic string, id int32, kind int8, env Env
 	}
 	want := as(p)
 	r := rulesFor(img, env, t, func(id protocol.NodeID) bool { return active(img, id) })
-	r.unclean = kind == electUnclean
+	r.unclean, r.immediately, r.chosen = kind == electUnclean, true, chosen
 	want.preferred = kind == electPreferred
 	rec := partitionChange(t.ID, p, want, r)
 	switch {

@@ -1,6 +1,7 @@
 package decide
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/klamm/klamm/metadata"
@@ -19,6 +20,12 @@ type rules struct {
 	elr bool
 	// unclean is unclean.leader.election.enable.
 	unclean bool
+	// immediately is set if an operator asks for an unclean election, which waits for no report.
+	immediately bool
+	// chosen is the replica that an operator has named, if any.
+	chosen *protocol.NodeID
+	// logsOf returns what a broker has reported of its logs.
+	logsOf func(protocol.NodeID) *brokerLogs
 }
 
 // recovering is a leader recovery state: the leader may miss committed records
@@ -59,16 +66,20 @@ func (t *target) directory(p *metadata.Partition, id protocol.NodeID) protocol.U
 	return protocol.MigratingDir
 }
 
+func (t *target) setDirectory(id protocol.NodeID, dir protocol.UUID) {
+	dirs := map[protocol.NodeID]protocol.UUID{}
+	maps.Copy(dirs, t.dirs)
+	dirs[id], t.dirs = dir, dirs
+}
+
 // partitionChange returns the record that makes the target of a partition and,
 // where its leader may not lead any longer, gives it another one. It returns nil
 // where nothing changes. A reassignment whose added replicas are in the target's
 // ISR is completed.
 //
-// The order of preference is: the leader that is; an ISR member in assignment
-// order; where the ISR is empty, an eligible leader replica; where both are
-// empty, the last known leader (it has everything that anybody has); where the
-// topic allows it, any replica that lives. The last two may lose records, so they
-// start over with an ISR of one, marked as recovering.
+// The order of preference is: the present leader; an ISR member in assignment order;
+// if the ISR is empty, an eligible leader replica; the result of recoverLeader. A leader from
+// outside the ISR starts an ISR of one, marked as recovering if it may lack committed records.
 func partitionChange(topic protocol.UUID, p *metadata.Partition, want target, r rules) *record.PartitionChange {
 	rec := record.NewPartitionChange(topic, p.ID)
 	if want.completeReassignment() {
@@ -76,7 +87,11 @@ func partitionChange(topic protocol.UUID, p *metadata.Partition, want target, r 
 	}
 	isr := want.isr
 	elr := eligible(p, want, r)
-	leader, lossy := elect(p, want, elr, r)
+	elected := election{leader: electClean(p, want, elr, r)}
+	if elected.leader == protocol.NoNode {
+		elected = recoverLeader(topic, p, want, elr, r)
+	}
+	leader := elected.leader
 
 	if leader != p.Leader || !containsAll(want.replicas, p.Replicas) {
 		// A replica that leaves stops by the leader epoch, so it is raised also
@@ -84,11 +99,13 @@ func partitionChange(topic protocol.UUID, p *metadata.Partition, want target, r 
 		rec.Leader = leader
 	}
 	switch {
-	case lossy:
-		isr, elr, want.recovery = []protocol.NodeID{leader}, nil, recovering
-		rec.Cause = uncleanElection
-		if slices.Equal(p.LastKnownELR, isr) {
-			rec.Cause = lastKnownElection
+	case elected.cause != "":
+		isr, elr, rec.Cause = []protocol.NodeID{leader}, nil, elected.cause
+		if want.recovery = 0; elected.lossy {
+			want.recovery = recovering
+		}
+		if !r.mayLead(leader, want.directory(p, leader)) {
+			want.setDirectory(leader, elected.directory) // it had withdrawn, or its disk is new
 		}
 	case leader != protocol.NoNode && !slices.Contains(isr, leader):
 		isr, elr = []protocol.NodeID{leader}, without(elr, leader)
@@ -152,9 +169,8 @@ func eligible(p *metadata.Partition, want target, r rules) []protocol.NodeID {
 	return elr
 }
 
-// elect returns the leader, NoNode where there can be none, and whether choosing
-// it may lose committed records.
-func elect(p *metadata.Partition, want target, elr []protocol.NodeID, r rules) (leader protocol.NodeID, lossy bool) {
+// electClean returns a leader that has all committed records, or NoNode.
+func electClean(p *metadata.Partition, want target, elr []protocol.NodeID, r rules) protocol.NodeID {
 	lives := func(id protocol.NodeID) bool {
 		return slices.Contains(want.replicas, id) && r.mayLead(id, want.directory(p, id))
 	}
@@ -162,25 +178,15 @@ func elect(p *metadata.Partition, want target, elr []protocol.NodeID, r rules) (
 		return (slices.Contains(want.isr, id) || len(want.isr) == 0 && slices.Contains(elr, id)) && lives(id)
 	}
 	if want.preferred && clean(want.replicas[0]) {
-		return want.replicas[0], false
+		return want.replicas[0]
 	}
 	if clean(p.Leader) {
-		return p.Leader, false
+		return p.Leader
 	}
 	if i := slices.IndexFunc(want.replicas, clean); i >= 0 {
-		return want.replicas[i], false
+		return want.replicas[i]
 	}
-	// Kafka elects the last known leader without a look at whether it lives; we
-	// wait for it (invariant 10).
-	if r.elr && len(want.isr) == 0 && len(elr) == 0 && len(p.LastKnownELR) == 1 && lives(p.LastKnownELR[0]) {
-		return p.LastKnownELR[0], true
-	}
-	if r.unclean {
-		if i := slices.IndexFunc(want.replicas, lives); i >= 0 {
-			return want.replicas[i], true
-		}
-	}
-	return protocol.NoNode, false
+	return protocol.NoNode
 }
 
 // setLastKnownLeader records who led when the ISR became empty, and forgets it
@@ -216,6 +222,7 @@ func rulesFor(img *metadata.Image, env Env, t *metadata.Topic, mayLead func(prot
 		mayLead: func(id protocol.NodeID, dir protocol.UUID) bool {
 			return mayLead(id) && dirOnline(img, id, dir)
 		},
+		logsOf: func(id protocol.NodeID) *brokerLogs { return env.Logs.of(img, id) },
 	}
 }
 

@@ -44,6 +44,8 @@ type Env struct {
 	MaxPartitions int
 	// Admit is the mutation quota of the client whose request is decided.
 	Admit Admit
+	// Logs are the brokers' reports of their logs. The controller sets it.
+	Logs *LogReports
 	// NewID returns ids for topics and ACLs.
 	NewID func() protocol.UUID
 	// Rand places replicas.

@@ -48,6 +48,10 @@ func Heartbeat(img *metadata.Image, req *kmsg.BrokerHeartbeatRequest, progress P
 	if records := loseDirs(img, b, req, env); len(records) > 0 {
 		return records, resp, nil
 	}
+	// The same goes for replicas that it reports as incomplete, before it can be elected.
+	if records := disqualifyReported(img, env, b); len(records) > 0 {
+		return records, resp, nil
+	}
 	var records []record.Record
 
 	switch {
@@ -55,7 +59,9 @@ func Heartbeat(img *metadata.Image, req *kmsg.BrokerHeartbeatRequest, progress P
 		resp.ShouldShutdown = true
 
 	case b.Fenced:
-		if !req.WantFence && resp.IsCaughtUp {
+		logs := env.Logs.of(img, id)
+		unfinished := logs != nil && logs.latest != nil && logs.latest.Unfinished
+		if !req.WantFence && resp.IsCaughtUp && !unfinished {
 			records = append(records, fencing(b, -1))
 			records = because(append(records, electLeaderless(img, env, id)...), ofBroker(id, "caught up with the metadata"))
 			resp.IsFenced = false
@@ -89,6 +95,9 @@ func Heartbeat(img *metadata.Image, req *kmsg.BrokerHeartbeatRequest, progress P
 			BrokerID: id, BrokerEpoch: b.Epoch, InControlledShutdown: 1,
 		})
 		records = because(append(records, moves...), ofBroker(id, shutdown))
+
+	default:
+		records = because(electReported(img, env, id), ofBroker(id, "reported its logs"))
 	}
 	return append(records, cordon(img, b, req)...), resp, nil
 }

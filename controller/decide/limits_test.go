@@ -50,7 +50,7 @@ func TestDeleteACLsBoundsItsResponse(t *testing.T) {
 
 func TestPartitionErrorsDoNotRepeatALongName(t *testing.T) {
 	c, name := newCluster(), strings.Repeat("x", 30_000)
-	_, electErr := electLeader(c.img, name, 0, electPreferred, c.env)
+	_, electErr := electLeader(c.img, name, 0, electPreferred, nil, c.env)
 	_, reassignErr := reassign(c.img, name, nil, true, c.env)
 	for _, err := range []error{electErr, reassignErr} {
 		if n := len(*messageOf(err)); n > 300 {

@@ -1,0 +1,199 @@
+package decide
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/klamm/klamm/internal/logreport"
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/protocol"
+)
+
+// When no running replica is known to be complete, the controller compares the logs that the
+// brokers report, and elects the one with the highest last leader epoch and log end offset
+// (KIP-966's unclean recovery). It waits for every replica, because after a power loss even one
+// that had left the ISR may hold the only copy of an acknowledged record.
+
+// election is the result of an election.
+type election struct {
+	leader protocol.NodeID // NoNode if there can be none
+	// lossy is set if the leader may lack committed records.
+	lossy bool
+	// cause is empty for an election from the ISR or ELR.
+	cause string
+	// directory is where the leader has reported its log, or zero.
+	directory protocol.UUID
+}
+
+var noElection = election{leader: protocol.NoNode}
+
+// candidate is a running replica that has reported its log.
+type candidate struct {
+	id protocol.NodeID
+	logreport.Log
+	waited bool
+}
+
+// candidates sorts the replicas of a partition by what is known of their logs.
+type candidates struct {
+	reported []candidate
+	// pending replicas run and will report soon. unable replicas run, but cannot report.
+	// away replicas do not run, or their logs are offline.
+	pending, unable, away []protocol.NodeID
+}
+
+func candidatesOf(topic protocol.UUID, p *metadata.Partition, want target, r rules) (c candidates) {
+	for _, id := range want.replicas {
+		logs := r.logsOf(id)
+		switch {
+		case !r.mayLead(id, protocol.UnassignedDir):
+			c.away = append(c.away, id)
+		case logs == nil:
+			c.pending = append(c.pending, id)
+		case logs.latest == nil && r.mayLead(id, want.directory(p, id)):
+			c.unable = append(c.unable, id)
+		case logs.latest == nil:
+			c.away = append(c.away, id)
+		default:
+			l, ok := logs.logs[partitionID{topic, p.ID}]
+			switch {
+			case !ok || !leaderless(p) || l.LeaderEpoch != p.LeaderEpoch:
+				c.pending = append(c.pending, id)
+			case l.State.Has(logreport.Offline) || !r.mayLead(id, l.Directory):
+				c.away = append(c.away, id)
+			default:
+				c.reported = append(c.reported, candidate{id, l, logs.waited})
+			}
+		}
+	}
+	return c
+}
+
+func (c candidates) find(id protocol.NodeID) (candidate, bool) {
+	if i := slices.IndexFunc(c.reported, func(one candidate) bool { return one.id == id }); i >= 0 {
+		return c.reported[i], true
+	}
+	return candidate{}, false
+}
+
+// best returns the most complete of the reported replicas, of which there must be one. Among
+// equals it prefers the last leader, and then the order of the assignment.
+func (c candidates) best(lastLeader protocol.NodeID) candidate {
+	best := c.reported[0]
+	for _, other := range c.reported[1:] {
+		if order := other.Compare(best.Log); order > 0 || order == 0 && other.id == lastLeader {
+			best = other
+		}
+	}
+	return best
+}
+
+// elect makes the election of a reported replica.
+func (c candidate) elect(rule string, lossy bool) election {
+	return election{c.id, lossy, fmt.Sprintf("%s: broker %d: %s", rule, c.id, describeLog(c.Log)), c.Directory}
+}
+
+// recoverLeader elects a leader for a partition whose ISR and ELR have no member that may lead.
+func recoverLeader(topic protocol.UUID, p *metadata.Partition, want target, elr []protocol.NodeID, r rules) election {
+	c := candidatesOf(topic, p, want, r)
+	lastLeader := protocol.NoNode
+	if r.elr && len(p.LastKnownELR) == 1 {
+		lastLeader = p.LastKnownELR[0]
+	}
+	if r.chosen != nil {
+		return c.electChosen(*r.chosen)
+	}
+	if len(want.isr) == 0 && leaderless(p) {
+		if e := c.electComplete(lastLeader, elr, r); e.leader != protocol.NoNode {
+			return e
+		}
+	}
+	if r.unclean {
+		return c.electUnclean(p, want, lastLeader, r)
+	}
+	return noElection
+}
+
+// electComplete elects a replica if no other can have more, as far as brokers can tell.
+func (c candidates) electComplete(lastLeader protocol.NodeID, elr []protocol.NodeID, r rules) election {
+	if len(elr) == 0 && slices.Contains(c.unable, lastLeader) {
+		// Kafka elects the last known leader even if it is fenced; klamm waits for it.
+		return election{leader: lastLeader, lossy: true, cause: lastKnownElection}
+	}
+	missing := len(c.pending) + len(c.unable) + len(c.away)
+	if len(c.reported) == 0 {
+		if missing == 1 && len(c.unable) == 1 {
+			return election{leader: c.unable[0], lossy: true, cause: onlyReplicaElection}
+		}
+		return noElection
+	}
+	best := c.best(lastLeader)
+	last, lastReported := c.find(lastLeader)
+	lastIsWhole := lastReported && last.State.Has(logreport.Whole)
+	// A longer log elsewhere disproves that the last leader's is whole.
+	lossless := lastIsWhole && last.End.Compare(best.End) >= 0
+	switch {
+	case missing == 0:
+		return best.elect(recoveryElection, !lossless && !c.holdAllCommitted(elr, r.minISR))
+	case lastIsWhole && last.waited:
+		return best.elect(recoveryElection, !lossless)
+	case len(c.unable) == 0 || len(c.pending) > 0 || len(elr) > 0:
+		return noElection
+	case lastReported && !last.State.Has(logreport.Incomplete), !r.elr && !best.State.Has(logreport.Incomplete):
+		// Waiting for a report that cannot come would stop a cluster of mixed versions.
+		return best.elect(lastKnownElection, !lossless)
+	}
+	return noElection
+}
+
+// holdAllCommitted reports whether every committed record is on one of the reported
+// replicas, which must be all. Each such record was written to at least minISR of them.
+func (c candidates) holdAllCommitted(elr []protocol.NodeID, minISR int) bool {
+	doubtful := 0
+	for _, one := range c.reported {
+		if slices.Contains(elr, one.id) && !one.State.Has(logreport.Incomplete) {
+			return true
+		}
+		if !one.State.Has(logreport.Whole) {
+			doubtful++
+		}
+	}
+	return doubtful < min(minISR, len(c.reported))
+}
+
+// electUnclean elects the best of the running replicas, although one that is away may have more.
+func (c candidates) electUnclean(p *metadata.Partition, want target, lastLeader protocol.NodeID, r rules) election {
+	onlySuccessor := !leaderless(p) && len(c.pending) == 1
+	if r.immediately || len(c.unable) > 0 || onlySuccessor {
+		// Without all reports, the order of the assignment decides, as in Kafka.
+		for _, id := range want.replicas {
+			one, reported := c.find(id)
+			switch {
+			case reported && !one.State.Has(logreport.Incomplete):
+				return c.best(lastLeader).elect(uncleanElection, true)
+			case slices.Contains(c.unable, id), slices.Contains(c.pending, id) && r.mayLead(id, want.directory(p, id)):
+				return election{leader: id, lossy: true, cause: uncleanElection}
+			}
+		}
+	}
+	if len(c.reported) == 0 {
+		return noElection
+	}
+	// After a restart of several brokers, the first to return gives the others a moment.
+	waited := len(c.away) == 0 || slices.ContainsFunc(c.reported, func(one candidate) bool { return one.waited })
+	if r.immediately || len(c.pending) == 0 && waited {
+		return c.best(lastLeader).elect(uncleanElection, true)
+	}
+	return noElection
+}
+
+// electChosen elects the replica that an operator has named, if it runs.
+func (c candidates) electChosen(id protocol.NodeID) election {
+	if one, ok := c.find(id); ok {
+		return one.elect(chosenElection, true)
+	}
+	if slices.Contains(c.unable, id) {
+		return election{leader: id, lossy: true, cause: chosenElection}
+	}
+	return noElection
+}

@@ -1,0 +1,95 @@
+package logreport
+
+import (
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/protocol"
+)
+
+// A Query travels as JSON in a DescribeLogDirs request, and a Release in an AlterReplicaLogDirs
+// request. They therefore need Describe and Alter on the cluster. Both responses have a Result.
+
+// Query asks a broker for one replica or, if that is nil, for its losses.
+type Query struct {
+	Replica *protocol.TopicPartition `json:"replica,omitempty"`
+}
+
+// Release asks a broker to remove losses, with their copies. It names them by path, so that
+// a loss that the operator has not seen stays.
+type Release struct {
+	Paths []string `json:"paths"`
+}
+
+// MaxLosses limits the losses in a Result and a Release.
+const MaxLosses = 10_000
+
+// Result is a broker's response.
+type Result struct {
+	// Replica is nil if it was not asked for, or the broker does not have it.
+	Replica *Replica `json:"replica,omitempty"`
+	// Losses are the oldest ones, or those that were released. Omitted counts the others.
+	Losses  []Loss `json:"losses,omitempty"`
+	Omitted int    `json:"omitted,omitempty"`
+	// Error says why a Release has stopped.
+	Error string `json:"error,omitempty"`
+}
+
+// Replica describes a replica to an operator.
+type Replica struct {
+	End
+	State          State `json:"state"`
+	LogStartOffset int64 `json:"logStartOffset"`
+	HighWatermark  int64 `json:"highWatermark"`
+	// Epochs are the last leader epochs of the log, in ascending order.
+	Epochs []EpochStart `json:"epochs,omitempty"`
+	// Error says why it is Offline.
+	Error string `json:"error,omitempty"`
+}
+
+// EpochStart is the offset of a leader epoch's first record.
+type EpochStart struct {
+	Epoch  protocol.LeaderEpoch `json:"epoch"`
+	Offset int64                `json:"offset"`
+}
+
+// Loss describes records that a partition has lost or may have lost. It stays on its broker
+// until an operator releases it.
+type Loss struct {
+	Topic     string    `json:"topic"`
+	Partition int32     `json:"partition"`
+	Reason    string    `json:"reason"`
+	Time      time.Time `json:"time"`
+	// From and To (exclusive) are the offsets. They are equal if only the start is known.
+	From int64 `json:"from"`
+	To   int64 `json:"to"`
+	// Bytes is the size of the records that are kept in Path, or 0.
+	Bytes int64  `json:"bytes"`
+	Path  string `json:"path"`
+}
+
+// String describes the loss in a line.
+func (l Loss) String() string {
+	if l.To <= l.From {
+		return fmt.Sprintf("%s-%d may have lost records from offset %d on: %s", l.Topic, l.Partition, l.From, l.Reason)
+	}
+	return fmt.Sprintf("%s-%d has lost offsets %d to %d: %s", l.Topic, l.Partition, l.From, l.To-1, l.Reason)
+}
+
+// Message is what travels as JSON.
+type Message interface{ Query | Release | Result }
+
+// Put adds a message to a request or response.
+func Put[M Message](tags *kmsg.Tags, message M) {
+	b, _ := json.Marshal(message) // it fails only for times beyond the year 9999
+	tags.Set(tag, b)
+}
+
+// Get returns the message of a request or response, if it has a valid one.
+func Get[M Message](tags *kmsg.Tags) (message M, ok bool) {
+	b, ok := field(tags)
+	return message, ok && json.Unmarshal(b, &message) == nil
+}

@@ -1,0 +1,183 @@
+// Package logreport has the tagged fields with which brokers describe their logs. Kafka and
+// older releases skip them.
+//
+// A broker's heartbeats carry a Report of the replicas that the controller must compare
+// before it elects a leader, and the controller responds with an Ack. Administrators ask
+// a broker for the same facts, and for its losses, with a Query (admin.go).
+package logreport
+
+import (
+	"cmp"
+	"encoding/binary"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/protocol"
+)
+
+// tag is far above Kafka's own, which count from 0 (KIP-482).
+const tag = 10_100
+
+func field(tags *kmsg.Tags) (value []byte, ok bool) {
+	tags.Each(func(key uint32, b []byte) {
+		if key == tag {
+			value, ok = b, true
+		}
+	})
+	return value, ok
+}
+
+// State is a set of facts about a log.
+type State uint8
+
+const (
+	// Whole: the log has every record that it had when it was last in the ISR, and every
+	// record that it has received since.
+	Whole State = 1 << iota
+	// Incomplete: the log was missing, or valid batches were cut off. A log that is neither
+	// Whole nor Incomplete may have lost unsynced records.
+	Incomplete
+	// NewDirectory: the log is Incomplete because its log directory was replaced.
+	NewDirectory
+	// Damaged: some offsets cannot be read until they are repaired.
+	Damaged
+	// Offline: the broker cannot open the log, so its End is unknown.
+	Offline
+)
+
+// Has reports whether all of the given facts hold.
+func (s State) Has(facts State) bool { return s&facts == facts }
+
+// End is where the readable records of a log end.
+type End struct {
+	// LastEpoch is the leader epoch of the last record, or -1 if it is unknown.
+	LastEpoch protocol.LeaderEpoch `json:"lastEpoch"`
+	LEO       int64                `json:"logEndOffset"`
+}
+
+// Compare orders logs by completeness (KIP-966). A log that has restarted at its leader's
+// log start offset knows no epoch, so only its offset counts.
+func (e End) Compare(other End) int {
+	if e.LastEpoch < 0 || other.LastEpoch < 0 {
+		return cmp.Or(cmp.Compare(e.LEO, other.LEO), cmp.Compare(e.LastEpoch, other.LastEpoch))
+	}
+	return cmp.Or(cmp.Compare(e.LastEpoch, other.LastEpoch), cmp.Compare(e.LEO, other.LEO))
+}
+
+// Log describes one replica.
+type Log struct {
+	TopicID   protocol.UUID
+	Partition int32
+	// LeaderEpoch is the partition's epoch as the broker knows it. A log does not change
+	// during an epoch without a leader, so End holds for as long as that epoch lasts.
+	LeaderEpoch protocol.LeaderEpoch
+	End
+	Directory protocol.UUID
+	State     State
+}
+
+// Compare orders replicas by their claim to lead: by End, and then an intact one first.
+func (l Log) Compare(other Log) int {
+	const defects = Incomplete | Damaged
+	return cmp.Or(l.End.Compare(other.End), cmp.Compare(other.State&defects, l.State&defects))
+}
+
+// MaxLogs limits a Report to about 260 KiB.
+const MaxLogs = 5000
+
+// Report lists a broker's replicas that have no leader, or that are incomplete while the
+// metadata counts on them. It is encoded big-endian:
+//
+//	uint8    1 = Partial, 2 = Unfinished
+//	per log  topic ID, int32 partition, int32 leader epoch, int32 last epoch, int64 LEO,
+//	         directory ID, uint8 state
+type Report struct {
+	Logs []Log
+	// Partial is set if further logs follow in the next heartbeats.
+	Partial bool
+	// Unfinished asks the controller to leave the broker fenced, because it has more to report
+	// that must be known before it is elected.
+	Unfinished bool
+}
+
+const logBytes = 16 + 4 + 4 + 4 + 8 + 16 + 1
+
+// Tag adds the report to a BrokerHeartbeat request.
+func (r Report) Tag(tags *kmsg.Tags) {
+	b := make([]byte, 1, 1+len(r.Logs)*logBytes)
+	if r.Partial {
+		b[0] |= 1
+	}
+	if r.Unfinished {
+		b[0] |= 2
+	}
+	for _, l := range r.Logs {
+		b = append(b, l.TopicID[:]...)
+		b = binary.BigEndian.AppendUint32(b, uint32(l.Partition))
+		b = binary.BigEndian.AppendUint32(b, uint32(l.LeaderEpoch))
+		b = binary.BigEndian.AppendUint32(b, uint32(l.LastEpoch))
+		b = binary.BigEndian.AppendUint64(b, uint64(l.LEO))
+		b = append(append(b, l.Directory[:]...), byte(l.State))
+	}
+	tags.Set(tag, b)
+}
+
+// ReportOf returns the report of a BrokerHeartbeat request, if it has a valid one.
+func ReportOf(tags *kmsg.Tags) (Report, bool) {
+	b, _ := field(tags)
+	if len(b)%logBytes != 1 || len(b) > 1+MaxLogs*logBytes {
+		return Report{}, false
+	}
+	r := Report{Partial: b[0]&1 != 0, Unfinished: b[0]&2 != 0}
+	for b = b[1:]; len(b) > 0; b = b[logBytes:] {
+		r.Logs = append(r.Logs, Log{
+			TopicID:     protocol.UUID(b),
+			Partition:   int32(binary.BigEndian.Uint32(b[16:])),
+			LeaderEpoch: protocol.LeaderEpoch(binary.BigEndian.Uint32(b[20:])),
+			End:         End{protocol.LeaderEpoch(binary.BigEndian.Uint32(b[24:])), int64(binary.BigEndian.Uint64(b[28:]))},
+			Directory:   protocol.UUID(b[36:]),
+			State:       State(b[52]),
+		})
+	}
+	return r, true
+}
+
+// Ack says that the controller elects leaders by the reports. It is one int64.
+type Ack struct {
+	// PreviousEpoch is the epoch of the registration that the broker's present one has
+	// replaced, or -1 if there was none or the controller does not know it.
+	PreviousEpoch protocol.BrokerEpoch
+}
+
+// Tag adds the acknowledgement to a BrokerHeartbeat response.
+func (a Ack) Tag(tags *kmsg.Tags) {
+	tags.Set(tag, binary.BigEndian.AppendUint64(nil, uint64(a.PreviousEpoch)))
+}
+
+// AckOf returns the acknowledgement of a BrokerHeartbeat response, if it has one.
+func AckOf(tags *kmsg.Tags) (Ack, bool) {
+	b, _ := field(tags)
+	if len(b) != 8 {
+		return Ack{PreviousEpoch: -1}, false
+	}
+	return Ack{protocol.BrokerEpoch(binary.BigEndian.Uint64(b))}, true
+}
+
+// ElectChosen is the type of an ElectLeaders request that names the leader. Other controllers
+// refuse the type, whereas they would ignore a tagged field and elect another replica.
+const ElectChosen int8 = 100
+
+// Choose makes req elect the given replica in those of its partitions that have no leader.
+func Choose(req *kmsg.ElectLeadersRequest, leader protocol.NodeID) {
+	req.ElectionType = ElectChosen
+	req.UnknownTags.Set(tag, binary.BigEndian.AppendUint32(nil, uint32(leader)))
+}
+
+// Chosen returns the replica that Choose has named.
+func Chosen(req *kmsg.ElectLeadersRequest) (protocol.NodeID, bool) {
+	b, _ := field(&req.UnknownTags)
+	if req.ElectionType != ElectChosen || len(b) != 4 {
+		return protocol.NoNode, false
+	}
+	return protocol.NodeID(binary.BigEndian.Uint32(b)), true
+}
