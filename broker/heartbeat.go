@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -33,6 +34,8 @@ type heart struct {
 	offline func() []protocol.UUID
 	// report is Broker.report.
 	report func() (report *liveness.Report, wantFence bool)
+	// logs is nil until the logs are loaded.
+	logs atomic.Pointer[LogReporter]
 
 	wake     chan struct{} // size 1: a wish for a heartbeat at once; more add nothing
 	unfenced chan struct{} // closed at the first answer that says so
@@ -86,7 +89,7 @@ func (h *heart) progressed() {
 	h.mu.Lock()
 	awaiting := h.awaiting
 	h.mu.Unlock()
-	if awaiting {
+	if awaiting || h.logReportDue() {
 		h.beatNow()
 	}
 }
@@ -117,6 +120,10 @@ func (h *heart) run(ctx context.Context) {
 			}
 		case <-ctx.Done():
 			return
+		}
+		select {
+		case <-h.wake: // this heartbeat serves that wish too
+		default:
 		}
 		last = time.Now()
 		moved = closedAt(h.cfg.Moved) // before the heartbeat, which may come to the one before
@@ -156,6 +163,10 @@ func (h *heart) beat(ctx context.Context) time.Duration {
 		req.OfflineLogDirs = append(req.OfflineLogDirs, dir)
 	}
 	req.CordonedLogDirs = h.cordoned(unfence)
+	logsAnswered, logsPending := h.addLogReport(req)
+	if logsPending {
+		interval = min(interval, liveness.HeartbeatInterval)
+	}
 
 	attempt, cancel := context.WithTimeout(ctx, h.timeout())
 	resp, err := h.cfg.Controller.Do(attempt, req)
@@ -182,9 +193,13 @@ func (h *heart) beat(ctx context.Context) time.Duration {
 		return h.refused(code, shutdown)
 	}
 	h.lastError = protocol.None
+	logsAnswered(r)
 	h.noteFenced(r.IsFenced, shutdown)
 	if shutdown && granted {
 		closeOnce(h.released)
+	}
+	if h.logReportDue() {
+		return 0
 	}
 	if !granted {
 		if h.offset() > req.CurrentMetadataOffset {

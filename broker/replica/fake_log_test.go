@@ -194,6 +194,8 @@ type told struct {
 
 func (t *told) inSyncChanges(*Partition) { t.looks++ }
 
+func (t *told) keep(*Partition, Log, storage.Loss) error { return nil }
+
 func (t *told) came(*Partition, protocol.NodeID, protocol.LeaderEpoch) {}
 
 func (t *told) truncated(_ protocol.TopicPartition, offset, _ int64) { t.cut = append(t.cut, offset) }

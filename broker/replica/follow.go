@@ -69,6 +69,7 @@ func (p *Partition) AppendAsFollower(at Position, batches []byte, highWatermark,
 	if err := p.followsLocked(at); err != nil {
 		return err
 	}
+	p.matchedIn = at.LeaderEpoch
 	if len(batches) > 0 {
 		defer p.writes.begin().Add(-1)
 		if err := p.rewindLocked(at, batches); err != nil {
@@ -107,6 +108,9 @@ func (p *Partition) AppendAsFollower(at Position, batches []byte, highWatermark,
 // replica's where epoch, or the largest below it that the leader knows, ends
 // there at end. The next fetch may diverge again, in an earlier epoch.
 func (p *Partition) Truncate(at Position, epoch protocol.LeaderEpoch, end int64) error {
+	if err := p.keepBeforeTruncation(at, func() int64 { return divergence(epoch, end, p.log.EndOffsetFor) }); err != nil {
+		return err
+	}
 	p.truncation.Lock()
 	defer p.truncation.Unlock()
 	p.mu.Lock()
@@ -175,6 +179,9 @@ func (p *Partition) rewindLocked(at Position, batches []byte) error {
 // StartOver drops everything and goes on at an offset: the leader's log starts
 // there, beyond this replica's end.
 func (p *Partition) StartOver(at Position, offset int64) error {
+	if err := p.keepBeforeTruncation(at, func() int64 { return offset }); err != nil {
+		return err
+	}
 	p.truncation.Lock()
 	defer p.truncation.Unlock()
 	p.mu.Lock()

@@ -5,20 +5,49 @@ import (
 	"time"
 )
 
-// maintenanceInterval is the time between two attempts to open an offline replica.
-const maintenanceInterval = time.Second
+const (
+	// maintenanceInterval is the time between two attempts at what has failed, such as opening
+	// a replica.
+	maintenanceInterval = time.Second
+	// lossInterval is the time between two looks at the recorded losses, while there are any.
+	// Their copies expire, and an operator may remove them.
+	lossInterval = 10 * time.Second
+)
 
-// runMaintenance does the manager's periodic disk work until ctx ends. It is apart from the
+// maintenance is the work that waits for runMaintenance.
+type maintenance struct {
+	wake chan struct{} // size 1: one round does everything
+	// complete are the replicas whose logs are still marked as incomplete.
+	complete partitionSet[struct{}]
+}
+
+func (m *maintenance) ring() {
+	select {
+	case m.wake <- struct{}{}:
+	default:
+	}
+}
+
+// runMaintenance does the manager's background disk work until ctx ends. It is apart from the
 // ISR proposals, which must go on while a disk is slow.
 func (m *Manager) runMaintenance(ctx context.Context) {
 	ticker := time.NewTicker(maintenanceInterval)
 	defer ticker.Stop()
+	looked := time.Now()
 	for {
 		select {
 		case <-ctx.Done():
 			return
+		case <-m.maintenance.wake:
 		case <-ticker.C:
+			m.retryOffline()
 		}
-		m.retryOffline()
+		m.saveLosses()
+		m.markComplete()
+		m.saveBoots()
+		if len(m.losses.saved()) > 0 && time.Since(looked) >= lossInterval {
+			m.readLosses()
+			looked = time.Now()
+		}
 	}
 }

@@ -69,6 +69,8 @@ type Config struct {
 	Moves MoveConfig
 	// Healing is optional.
 	Healing HealingConfig
+	// BootID is vfs.BootID. Without it, a log is not known to be whole after a crash.
+	BootID string
 }
 
 // partitionKey names a partition for its whole life: a topic that is created
@@ -101,12 +103,16 @@ type Manager struct {
 
 	// unopened are the replicas whose logs cannot be opened or are refused. untruncated are
 	// those that cannot follow their leader, because a copy of their records does not fit.
-	unopened, untruncated offlineSet
+	unopened, untruncated partitionSet[error]
+	startup               startup
+	reports               reportSet
+	losses                lossList
+	maintenance           maintenance
 
 	// applying is held while roles change, by Apply and by the retries of offline replicas.
 	// It is taken before every other lock.
 	applying sync.Mutex
-	started  bool // an image was applied
+	started  atomic.Bool // the first image has been applied
 }
 
 // NewManager returns a manager of no partitions; Apply makes them.
@@ -120,8 +126,11 @@ func NewManager(cfg Config, log zerolog.Logger) *Manager {
 	log = log.With().Str("component", "replica").Logger()
 	m := &Manager{cfg: cfg, log: log, proposer: newProposer(cfg.ISR, log), topics: make(map[protocol.UUID]*Traffic)}
 	m.assignments = assignments{wake: make(chan struct{}, 1), wanted: make(map[partitionKey]protocol.UUID)}
-	if disk, ok := cfg.Store.(diskStore); ok {
+	m.maintenance.wake = make(chan struct{}, 1)
+	if disk, ok := cfg.Store.(*diskStore); ok {
 		m.logs = disk.logs
+		m.startup.read(m.logs)
+		m.readLosses()
 	}
 	m.mover = newMover(cfg.Moves)
 	m.image.Store(metadata.Empty())
@@ -159,11 +168,12 @@ func (m *Manager) Apply(delta *metadata.Delta, img *metadata.Image) {
 	plan := m.plan(delta, img)
 	refused := m.reconfigure(delta, img)
 	m.delete(plan.deleted, img)
-	if !m.started {
-		m.started = true
+	if !m.started.Load() {
+		m.noteOrigins(plan, img)
 		m.setAside(img)
 	}
 	m.carryOut(plan, img)
+	m.started.Store(true)
 	m.reassignRoles(refused)
 	if leading, following := plan.count(actionLead), plan.count(actionFollow); leading+following+len(plan.deleted) > 0 {
 		m.log.Info().Int("leading", leading).Int("following", following).
@@ -294,7 +304,8 @@ func (m *Manager) pull(plan plan) {
 func (m *Manager) change(s step) {
 	p := s.partition
 	defer p.writes.begin().Add(-1) // opening a log can hang like an append
-	log, checkpointed, err := p.openLog(m.cfg.Store, s.after)
+	defer m.track(p, s.after)
+	log, checkpointed, err := m.openLog(p, s.after)
 	if err == nil {
 		err = m.maybeResetAddingReplica(p, log, s.after)
 	}
@@ -306,7 +317,9 @@ func (m *Manager) change(s step) {
 		s.act = transition(p.local, known{}, s.after) // it has no role to update
 		m.log.Info().Str("topic", p.tp.Topic).Int32("partition", p.tp.Partition).Msg("partition is online again")
 	}
+	m.noteElection(p, log, s.after)
 	p.become(s.after, s.act, log, checkpointed)
+	m.confirm(p, log, s.after)
 	m.resume(p)
 	if end, due := p.unflushed(); due && s.act == actionLead {
 		if err := p.flush(end); err != nil {
@@ -320,18 +333,30 @@ func (m *Manager) change(s step) {
 	}
 }
 
-// delete stops replicas that were deleted or reassigned, and removes their logs.
+// delete stops replicas that were deleted or reassigned, and removes their logs. A log that
+// may have records which the remaining replicas lack becomes a stray instead.
 func (m *Manager) delete(steps []step, img *metadata.Image) {
 	tps := make([]protocol.TopicPartition, 0, len(steps))
+	strays := map[protocol.TopicPartition]bool{}
 	for _, s := range steps {
-		if _, exists := img.TopicByID(s.partition.topicID); exists {
-			s.partition.stop(protocol.ErrNotLeaderForPartition)
-		} else {
-			s.partition.stop(protocol.ErrUnknownTopicOrPartition)
+		p, reason := s.partition, protocol.ErrUnknownTopicOrPartition
+		if t, exists := img.TopicByID(p.topicID); exists {
+			reason = protocol.ErrNotLeaderForPartition
+			if after, ok := t.Partition(p.tp.Partition); !ok || !p.isRedundant(after) {
+				strays[p.tp] = true
+			}
 		}
-		m.untruncated.remove(s.partition)
-		if !m.unopened.remove(s.partition) || m.hasLog(s.partition) {
-			tps = append(tps, s.partition.tp)
+		p.stop(reason)
+		m.forgetOrigin(p)
+		m.reports.put(p, false, false)
+		m.untruncated.remove(p)
+		if neverOpened := m.unopened.remove(p) && !m.hasLog(p); !neverOpened && !strays[p.tp] {
+			tps = append(tps, p.tp)
+		}
+	}
+	if len(strays) > 0 {
+		if err := m.cfg.Store.SetAside(func(tp protocol.TopicPartition, _ protocol.UUID) bool { return !strays[tp] }); err != nil {
+			m.log.Error().Err(err).Msg("cannot rename stray logs")
 		}
 	}
 	// Each chunk counts as one write, so that a large deletion is not taken for a hanging disk.
@@ -349,13 +374,14 @@ func (m *Manager) delete(steps []step, img *metadata.Image) {
 // deletionChunk is how many logs one call to the store deletes.
 const deletionChunk = 500
 
-// hasLog reports whether the store has a log of the partition, with its topic ID.
+// hasLog reports whether the store has a log of the partition with its topic ID, or a
+// directory that it cannot open.
 func (m *Manager) hasLog(p *Partition) bool {
 	if m.logs == nil {
 		return false
 	}
 	log, ok := m.logs.Get(p.tp)
-	return ok && log.TopicID() == p.topicID
+	return ok && log.TopicID() == p.topicID || m.logs.Unopened(p.tp)
 }
 
 // setAside renames the logs of partitions that are not, or no longer, assigned
@@ -384,7 +410,7 @@ func (m *Manager) reconfigure(delta *metadata.Delta, img *metadata.Image) (refus
 			all = true // defaults of topic configs may be among them
 		}
 	}
-	if !m.started || len(topics) == 0 && !all {
+	if !m.started.Load() || len(topics) == 0 && !all {
 		return nil
 	}
 	for p := range m.Partitions() {
@@ -416,6 +442,8 @@ type events interface {
 	// truncated: what its leader does not have is gone, from offset to the end
 	// that was.
 	truncated(tp protocol.TopicPartition, offset, end int64)
+	// keep copies records before they are truncated. It is called without Partition.mu.
+	keep(p *Partition, log Log, loss storage.Loss) error
 	// lost: what is gone had been committed, up to end.
 	lost(tp protocol.TopicPartition, offset, end int64)
 	// unclean: this broker leads without having been in sync, from offset on.
@@ -441,12 +469,15 @@ func (m *Manager) lost(tp protocol.TopicPartition, offset, end int64) {
 }
 
 func (m *Manager) unclean(tp protocol.TopicPartition, epoch protocol.LeaderEpoch, offset int64) {
-	m.log.Error().Str("topic", tp.Topic).Int32("partition", tp.Partition).Int32("leader_epoch", int32(epoch)).
-		Int64("offset", offset).Msg("unclean leader election: records of other replicas from this offset on are lost")
+	m.log.Warn().Str("topic", tp.Topic).Int32("partition", tp.Partition).Int32("leader_epoch", int32(epoch)).
+		Int64("offset", offset).Msg("unclean leader election: records from this offset on may be lost")
 }
 
 func (m *Manager) gaveUp(tp protocol.TopicPartition, follower protocol.NodeID, loss protocol.Loss) {
-	m.log.Error().Str("topic", tp.Topic).Int32("partition", tp.Partition).Int32("replica", int32(follower)).
-		Int64("from", loss.From).Int64("to", loss.To).Int64("committed", loss.Committed).
-		Msg("records are lost: a follower truncated them after an unclean leader election")
+	level, message := zerolog.ErrorLevel, "records are lost: a follower truncated them after an unclean leader election"
+	if loss.Committed <= loss.From {
+		level, message = zerolog.WarnLevel, "records may be lost: a follower truncated records above its high watermark after an unclean leader election"
+	}
+	m.log.WithLevel(level).Str("topic", tp.Topic).Int32("partition", tp.Partition).Int32("replica", int32(follower)).
+		Int64("from", loss.From).Int64("to", loss.To).Int64("committed", loss.Committed).Msg(message)
 }

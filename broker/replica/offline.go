@@ -1,9 +1,7 @@
 package replica
 
 import (
-	"maps"
 	"slices"
-	"sync"
 
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
@@ -17,44 +15,11 @@ type OfflineReplica struct {
 	Err error
 }
 
-// offlineSet holds the offline replicas and their causes.
-type offlineSet struct {
-	mu     sync.Mutex // a leaf
-	causes map[*Partition]error
-}
-
-// add records a cause and reports whether the replica was online until now.
-func (s *offlineSet) add(p *Partition, cause error) (first bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.causes == nil {
-		s.causes = map[*Partition]error{}
-	}
-	first = s.causes[p] == nil
-	s.causes[p] = cause
-	return first
-}
-
-// remove reports whether the replica was offline.
-func (s *offlineSet) remove(p *Partition) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	_, ok := s.causes[p]
-	delete(s.causes, p)
-	return ok
-}
-
-func (s *offlineSet) all() map[*Partition]error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return maps.Clone(s.causes)
-}
-
 // OfflineReplicas returns the replicas that are offline for a cause of their own, by topic
 // and partition. It omits those of a failed log directory.
 func (m *Manager) OfflineReplicas() []OfflineReplica {
 	var out []OfflineReplica
-	for _, set := range []*offlineSet{&m.unopened, &m.untruncated} {
+	for _, set := range []*partitionSet[error]{&m.unopened, &m.untruncated} {
 		for p, err := range set.all() {
 			out = append(out, OfflineReplica{p.tp, err})
 		}
@@ -99,13 +64,12 @@ func (m *Manager) retryOffline() {
 	}
 	m.applying.Lock()
 	defer m.applying.Unlock()
-	m.reassignRoles(slices.Collect(maps.Keys(m.unopened.all())))
+	m.reassignRoles(sortedPartitions(m.unopened.all()))
 }
 
 // reassignRoles gives replicas the roles of the newest image again. The caller holds applying.
 func (m *Manager) reassignRoles(partitions []*Partition) {
 	img := m.image.Load()
-	slices.SortFunc(partitions, func(a, b *Partition) int { return a.tp.Compare(b.tp) })
 	var retry plan
 	for _, p := range partitions {
 		if after, ok := img.Partition(p.tp); ok {

@@ -111,12 +111,22 @@ type Partition struct {
 	// missedTombstones is set while the log may be from an earlier assignment; see
 	// maybeResetAddingReplica.
 	missedTombstones bool
+
+	origin origin
+	// uncleanEpoch is the metadata's UncleanEpoch. lastKnownLeader is set while the partition
+	// has no leader and this replica was the last.
+	uncleanEpoch    protocol.LeaderEpoch
+	lastKnownLeader bool
+	// matchedIn is the last leader epoch in which this log was found to be a prefix of the
+	// leader's, or -1.
+	matchedIn protocol.LeaderEpoch
+	kept      keptRange
 }
 
 func newPartition(tp protocol.TopicPartition, topicID protocol.UUID, local protocol.NodeID, config *TopicConfig, events events) *Partition {
 	p := &Partition{
 		tp: tp, topicID: topicID, local: local, config: config, events: events, traffic: new(Traffic), writes: new(pendingWrites),
-		leader: protocol.NoNode, leaderEpoch: -1, partitionEpoch: -1, leadingSince: -1, unflushedFrom: Never,
+		leader: protocol.NoNode, leaderEpoch: -1, partitionEpoch: -1, leadingSince: -1, matchedIn: -1, unflushedFrom: Never,
 	}
 	p.waiters.init()
 	return p
@@ -283,7 +293,11 @@ func (p *Partition) setReplicasLocked(after *metadata.Partition) {
 	p.replicas = len(after.Replicas)
 	p.inSync = inSyncState{committed: after.ISR}
 	p.eligible = after.ELR
-	p.recovery = after.LeaderRecovery
+	p.recovery, p.uncleanEpoch = after.LeaderRecovery, after.UncleanEpoch
+	p.lastKnownLeader = slices.Contains(after.LastKnownELR, p.local)
+	if after.Leader != protocol.NoNode && slices.Contains(after.ISR, p.local) {
+		p.matchedIn = after.LeaderEpoch
+	}
 	p.adding = after.AddingReplicas
 	p.reassigning = len(after.AddingReplicas)+len(after.RemovingReplicas) > 0
 }

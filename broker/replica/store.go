@@ -4,18 +4,70 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"sync"
 
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage"
 )
 
 // NewStore returns the logs of a storage.Store as a Manager wants them.
-func NewStore(store *storage.Store) Store { return diskStore{store} }
+func NewStore(store *storage.Store) Store { return &diskStore{logs: store} }
 
-type diskStore struct{ logs *storage.Store }
+type diskStore struct {
+	logs *storage.Store
 
-func (s diskStore) Open(tp protocol.TopicPartition, topicID, id protocol.UUID, config *TopicConfig) (Log, int64, error) {
+	mu sync.Mutex // guards strays; held while they are listed
+	// strays are the whole stray logs, or nil if they must be listed again.
+	strays map[partitionKey]storage.Stray
+}
+
+// takeStray returns the most recently written stray log of a partition, once.
+func (s *diskStore) takeStray(key partitionKey) (storage.Stray, bool, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.strays == nil {
+		all, err := s.logs.Strays()
+		if err != nil {
+			return storage.Stray{}, false, fmt.Errorf("look for a stray log: %w", err)
+		}
+		s.strays = map[partitionKey]storage.Stray{}
+		for _, stray := range all {
+			of := partitionKey{stray.TopicID, stray.Partition}
+			if stray.Loss == nil && stray.RecordBytes > 0 && !stray.Written.Before(s.strays[of].Written) {
+				s.strays[of] = stray
+			}
+		}
+	}
+	stray, ok := s.strays[key]
+	delete(s.strays, key)
+	return stray, ok, nil
+}
+
+func (s *diskStore) forgetStrays() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.strays = nil
+}
+
+// restoreStray brings a partition's stray log back, if it has one and no other log.
+func (s *diskStore) restoreStray(tp protocol.TopicPartition, topicID protocol.UUID) error {
+	if _, ok := s.logs.Get(tp); ok {
+		return nil
+	}
+	stray, ok, err := s.takeStray(partitionKey{topicID, tp.Partition})
+	if ok {
+		if err = s.logs.RestoreStray(tp, stray); err != nil {
+			s.forgetStrays()
+		}
+	}
+	return err
+}
+
+func (s *diskStore) Open(tp protocol.TopicPartition, topicID, id protocol.UUID, config *TopicConfig) (Log, int64, error) {
 	dir, err := s.dir(tp, id)
+	if err == nil {
+		err = s.restoreStray(tp, topicID)
+	}
 	if err != nil {
 		return nil, 0, err
 	}
@@ -23,7 +75,11 @@ func (s diskStore) Open(tp protocol.TopicPartition, topicID, id protocol.UUID, c
 	if errors.Is(err, protocol.ErrInconsistentTopicID) {
 		// A log of an earlier topic of this name, whose end failed or was not
 		// seen. What it holds is kept, under another name.
-		if err = s.logs.SetAside(tp); err == nil {
+		err = s.logs.SetAside(tp)
+		if s.forgetStrays(); err == nil {
+			err = s.restoreStray(tp, topicID)
+		}
+		if err == nil {
 			log, err = s.logs.Create(tp, topicID, dir)
 		}
 	}
@@ -38,7 +94,7 @@ func (s diskStore) Open(tp protocol.TopicPartition, topicID, id protocol.UUID, c
 // chooses, and where it names none of ours, but not while one of ours is out of
 // service: the replica may be in that one, and must not begin again empty in
 // another.
-func (s diskStore) dir(tp protocol.TopicPartition, id protocol.UUID) (*storage.Dir, error) {
+func (s *diskStore) dir(tp protocol.TopicPartition, id protocol.UUID) (*storage.Dir, error) {
 	var offline error
 	for _, d := range s.logs.Dirs() {
 		if d.ID() == id {
@@ -54,7 +110,7 @@ func (s diskStore) dir(tp protocol.TopicPartition, id protocol.UUID) (*storage.D
 	return nil, fmt.Errorf("%s may be in a log directory that is offline: %w", tp, offline)
 }
 
-func (s diskStore) Configure(tp protocol.TopicPartition, config *TopicConfig) {
+func (s *diskStore) Configure(tp protocol.TopicPartition, config *TopicConfig) {
 	if log, ok := s.logs.Get(tp); ok {
 		log.SetConfig(logConfig(config))
 	}
@@ -72,9 +128,10 @@ func logConfig(config *TopicConfig) storage.LogConfig {
 	return c
 }
 
-func (s diskStore) Delete(tps ...protocol.TopicPartition) error { return s.logs.Delete(tps...) }
+func (s *diskStore) Delete(tps ...protocol.TopicPartition) error { return s.logs.Delete(tps...) }
 
-func (s diskStore) SetAside(keep func(tp protocol.TopicPartition, topicID protocol.UUID) bool) error {
+func (s *diskStore) SetAside(keep func(tp protocol.TopicPartition, topicID protocol.UUID) bool) error {
+	defer s.forgetStrays()
 	var errs []error
 	for tp, log := range s.logs.Logs() {
 		if !keep(tp, log.TopicID()) {

@@ -131,7 +131,9 @@ func (h *healer) updateWithdrawals(ctx context.Context, img *metadata.Image, rep
 		h.spacePolled = time.Now()
 	}
 	h.report(ctx, dirs)
-	h.elect(ctx, leaderless)
+	if !h.startup.compares.Load() {
+		h.elect(ctx, leaderless)
+	}
 }
 
 // report sends the directories to the controller.
@@ -153,7 +155,8 @@ func (h *healer) report(ctx context.Context, dirs map[partitionKey]protocol.UUID
 	h.assign(ctx, request)
 }
 
-// elect requests elections, because a controller holds none when a directory is restored.
+// elect requests elections, because Kafka's controllers and those of older releases hold none
+// when a directory is restored.
 func (h *healer) elect(ctx context.Context, replicas []onlineReplica) {
 	if len(replicas) == 0 {
 		return

@@ -128,7 +128,7 @@ func (h *brokerHalf) serve(ctx context.Context, clients *stage, meta *metadata) 
 		AutoCreate:     h.autoCreate,
 		Transactions:   h.transactions,
 		Problems:       h.problems,
-		Data: append(brokerapi.NewLogDirs(h.broker, h.replicas, h.store, h.replicas, h.n.asked).APIs(),
+		Data: append(brokerapi.WithLogReports(h.replicas, brokerapi.NewLogDirs(h.broker, h.replicas, h.store, h.replicas, h.n.asked).APIs()),
 			h.transactions.Produce(brokerapi.NewProduce(h.broker, h.replicas, h.n.asked)).API(),
 			brokerapi.NewFetch(fetch, h.broker, h.replicas, h.n.asked).API(),
 			brokerapi.NewListOffsets(h.broker, h.replicas, h.n.asked).API(),

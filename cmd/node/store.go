@@ -54,10 +54,11 @@ func (h *brokerHalf) load(ctx context.Context, img *cluster.Image) error {
 	h.puller = h.newPuller()
 	h.replicas = replica.NewManager(replica.Config{
 		Node: h.n.cfg.Node.ID, Store: replica.NewStore(store), TopicConfig: h.configs.topic,
-		Puller: h.puller, ISR: h.inSync(),
+		Puller: h.puller, ISR: h.inSync(), BootID: vfs.BootID(),
 		Healing: replica.HealingConfig{Logs: store, Request: h.peerRequests("repair")},
 		Moves:   replica.MoveConfig{Directories: store, Threads: h.n.cfg.Replicas.MoveThreads, Rate: h.throttles.moves},
 	}, h.n.log)
+	h.broker.ReportLogs(h.replicas)
 	h.cleaner = storage.NewCleaner(store, h.cleanerConfig(dynamic.Cleaner), h.replicas.HighWatermark)
 	h.n.gauges.half.Store(h)
 	return nil

@@ -1,0 +1,212 @@
+package replica
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/klamm/klamm/internal/logreport"
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage"
+)
+
+// A replica that the broker finds at its start is unconfirmed until it is in the ISR again.
+// Meanwhile it counts as whole only if its directory shows that nothing can be missing: the
+// previous broker process found the directory whole, and has either shut down cleanly, synced
+// every append, or left its writes in the page cache of the same boot.
+
+// origin is what the start has found of a replica. Partition.mu guards it.
+type origin struct {
+	unconfirmed bool
+	// newDirectory is set if the metadata named a directory that the broker no longer has.
+	newDirectory bool
+	// neverWritten is set if the log was missing, but nothing says that it ever had records.
+	neverWritten bool
+}
+
+// startup is what the manager knows of the previous broker process.
+type startup struct {
+	// boots and missing do not change after NewManager.
+	boots   map[*storage.Dir]storage.Boot
+	missing map[protocol.TopicPartition]bool
+
+	// unconfirmed counts the replicas whose origin says so.
+	unconfirmed atomic.Int64
+	// compares is set while the active controller elects leaders by the reports.
+	compares atomic.Bool
+
+	mu sync.Mutex // a leaf
+	// previous is the epoch of the broker's previous registration, once a controller has responded.
+	previous *protocol.BrokerEpoch
+
+	saved map[*storage.Dir]bool // of the maintenance goroutine
+}
+
+func (s *startup) read(logs *storage.Store) {
+	s.boots, s.saved, s.missing = map[*storage.Dir]storage.Boot{}, map[*storage.Dir]bool{}, logs.MissingLogs()
+	for _, d := range logs.Dirs() {
+		if d.Err() != nil {
+			continue
+		}
+		if boot, ok := d.LastBoot(); ok {
+			s.boots[d] = boot
+		}
+	}
+}
+
+func (s *startup) previousEpoch() (epoch protocol.BrokerEpoch, known bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.previous == nil {
+		return -1, false
+	}
+	return *s.previous, true
+}
+
+// keptAllWrites reports whether a directory has all that earlier processes wrote to it. With
+// synced, only the writes that they synced count.
+func (m *Manager) keptAllWrites(d *storage.Dir, synced bool) bool {
+	previous, _ := m.startup.previousEpoch()
+	cleanEpoch, clean := d.CleanShutdown()
+	boot, ok := m.startup.boots[d]
+	switch {
+	case !ok: // Kafka and older releases record no boot
+		return clean && previous >= 0 && cleanEpoch == previous
+	case boot.BrokerEpoch != previous:
+		return false
+	}
+	return clean || synced || boot.ID != "" && boot.ID == m.cfg.BootID
+}
+
+// saveBoots records this process in each directory whose logs are known to be whole.
+func (m *Manager) saveBoots() {
+	if _, known := m.startup.previousEpoch(); !known || m.logs == nil || !m.started.Load() {
+		return
+	}
+	for _, d := range m.logs.Dirs() {
+		if m.startup.saved[d] || d.Err() != nil || m.startup.unconfirmed.Load() > 0 && !m.keptAllWrites(d, false) {
+			continue
+		}
+		err := d.SaveBoot(storage.Boot{ID: m.cfg.BootID, BrokerEpoch: m.cfg.ISR.Epoch()})
+		if m.startup.saved[d] = err == nil; err != nil {
+			m.log.Debug().Err(err).Msg("cannot record the boot; retrying")
+		}
+	}
+}
+
+// noteOrigins marks the replicas of the first image, before their logs are opened.
+func (m *Manager) noteOrigins(plan plan, img *metadata.Image) {
+	if m.logs == nil {
+		return
+	}
+	for _, s := range plan.changed {
+		p := s.partition
+		o := origin{unconfirmed: true}
+		if !m.hasLog(p) {
+			o.newDirectory = !withdrawn(s.after, p.local) && !directoryOnline(img, s.after, p.local)
+			o.neverWritten = !o.newDirectory && !m.startup.missing[p.tp]
+		}
+		p.mu.Lock()
+		p.origin = o
+		p.mu.Unlock()
+	}
+	m.startup.unconfirmed.Store(int64(len(plan.changed)))
+}
+
+// openLog opens a replica's log. A log that the broker should have had at its start, and has
+// to create or take from a stray directory, is incomplete.
+func (m *Manager) openLog(p *Partition, after *metadata.Partition) (Log, int64, error) {
+	p.mu.Lock()
+	expected := p.origin.unconfirmed && p.log == nil
+	p.mu.Unlock()
+	missing, unopened := expected && !m.hasLog(p), expected && m.logs.Unopened(p.tp)
+	log, checkpointed, err := p.openLog(m.cfg.Store, after)
+	if disk, ok := log.(*storage.Log); ok && err == nil && (missing || unopened && disk.LEO() == 0 || expected && disk.Incomplete()) {
+		err = disk.MarkIncomplete()
+	}
+	return log, checkpointed, err
+}
+
+// confirm ends the doubts about a replica that is in the ISR of a partition with a leader.
+func (m *Manager) confirm(p *Partition, log Log, after *metadata.Partition) {
+	if after.Leader == protocol.NoNode || !slices.Contains(after.ISR, p.local) {
+		return
+	}
+	m.forgetOrigin(p)
+	if disk, ok := log.(*storage.Log); ok && disk.Incomplete() {
+		m.maintenance.complete.add(p, struct{}{})
+		m.maintenance.ring()
+	}
+}
+
+func (m *Manager) forgetOrigin(p *Partition) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.origin.unconfirmed && m.startup.unconfirmed.Add(-1) == 0 {
+		m.maintenance.ring()
+	}
+	p.origin = origin{}
+}
+
+// markComplete clears the marks of confirmed replicas. It syncs their logs, so Apply leaves
+// it to the maintenance goroutine. A loss is recorded first, because the mark is its evidence.
+func (m *Manager) markComplete() {
+	for _, p := range sortedPartitions(m.maintenance.complete.all()) {
+		if log := p.diskLog(); log == nil || !m.losses.unsaved.has(p) && log.MarkComplete() == nil {
+			m.maintenance.complete.remove(p)
+		}
+	}
+}
+
+// diskLog returns the log of a replica that is online, or nil.
+func (p *Partition) diskLog() *storage.Log {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.role != roleLeader && p.role != roleFollower {
+		return nil
+	}
+	log, _ := p.log.(*storage.Log)
+	return log
+}
+
+// describeLog returns what elections need to know of a replica.
+func (m *Manager) describeLog(p *Partition) logreport.Log {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	out := logreport.Log{TopicID: p.topicID, Partition: p.tp.Partition, LeaderEpoch: p.leaderEpoch, End: logreport.End{LastEpoch: -1}}
+	log, _ := p.log.(*storage.Log)
+	if log == nil || p.role != roleLeader && p.role != roleFollower {
+		out.State = logreport.Offline
+		if p.origin.unconfirmed && p.config.Refusal == nil {
+			out.State |= logreport.Incomplete // it may yet start empty
+		}
+		return out
+	}
+	out.Directory, out.LEO = log.Dir().ID(), log.LEO()
+	for _, r := range slices.Backward(log.Damage()) {
+		if r.Suspected {
+			continue
+		}
+		if out.State |= logreport.Damaged; r.To >= out.LEO {
+			out.LEO = min(out.LEO, r.From)
+		}
+	}
+	if out.LEO > 0 {
+		out.LastEpoch = log.EpochFor(out.LEO - 1)
+	}
+	switch {
+	case !p.origin.unconfirmed:
+		out.State |= logreport.Whole
+	case p.origin.newDirectory:
+		out.State |= logreport.Incomplete | logreport.NewDirectory
+	case log.Incomplete():
+		out.State |= logreport.Incomplete
+	case m.keptAllWrites(log.Dir(), p.config.Log.FlushMessages == 1):
+		out.State |= logreport.Whole
+	}
+	if out.LEO < log.LEO() {
+		out.State &^= logreport.Whole
+	}
+	return out
+}

@@ -1,0 +1,243 @@
+package replica
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/klamm/klamm/internal/logreport"
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage"
+)
+
+// A loss is recorded on the disk of the broker that can tell, and is listed until an operator
+// releases it. A replica that must truncate records which may have been acknowledged keeps
+// a copy of them with the loss.
+
+// lossList holds the broker's losses.
+type lossList struct {
+	// listed is what the disks had at the last look, oldest first.
+	listed atomic.Pointer[[]storage.Stray]
+	// reading orders the looks, so that an older one never replaces a newer one.
+	reading sync.Mutex
+	// unsaved are the losses without records that the maintenance goroutine has yet to write.
+	unsaved partitionSet[storage.Loss]
+}
+
+func (l *lossList) saved() []storage.Stray {
+	if listed := l.listed.Load(); listed != nil {
+		return *listed
+	}
+	return nil
+}
+
+// Losses returns the losses that no operator has released, oldest first. It reads no disk.
+func (m *Manager) Losses() []logreport.Loss {
+	var out []logreport.Loss
+	for _, s := range m.losses.saved() {
+		out = append(out, describeLoss(s))
+	}
+	for p, loss := range m.losses.unsaved.all() {
+		out = append(out, describeLoss(storage.Stray{TopicPartition: p.tp, Loss: &loss}))
+	}
+	return out
+}
+
+func describeLoss(s storage.Stray) logreport.Loss {
+	return logreport.Loss{
+		Topic: s.Topic, Partition: s.Partition, Reason: s.Loss.Reason, Time: s.Loss.Time,
+		From: s.Loss.From, To: s.Loss.To, Bytes: s.RecordBytes, Path: s.Path,
+	}
+}
+
+// ReleaseLosses permanently removes the losses at the given paths, and returns them.
+func (m *Manager) ReleaseLosses(paths []string) (released []logreport.Loss, err error) {
+	defer m.readLosses()
+	wanted := make(map[string]bool, len(paths))
+	for _, path := range paths {
+		wanted[path] = true
+	}
+	for _, s := range m.losses.saved() {
+		if !wanted[s.Path] {
+			continue
+		}
+		if err := m.logs.ReleaseLoss(s); err != nil {
+			return released, err
+		}
+		m.log.Info().Str("topic", s.Topic).Int32("partition", s.Partition).Str("path", s.Path).Msg("an operator has acknowledged lost records")
+		released = append(released, describeLoss(s))
+	}
+	return released, nil
+}
+
+// readLosses lists the losses on the disks, and removes the copies that have expired.
+func (m *Manager) readLosses() {
+	if m.logs == nil {
+		return
+	}
+	m.losses.reading.Lock()
+	defer m.losses.reading.Unlock()
+	losses, err := m.logs.ExpireLosses()
+	if err != nil {
+		m.log.Warn().Err(err).Msg("cannot list the lost records")
+	}
+	if err == nil || len(losses) >= len(m.losses.saved()) {
+		m.losses.listed.Store(&losses)
+	}
+}
+
+// saveLosses writes the unsaved losses. Those that fail, as on a full disk, stay listed.
+func (m *Manager) saveLosses() {
+	unsaved := m.losses.unsaved.all()
+	var done []*Partition
+	for _, p := range sortedPartitions(unsaved) {
+		p.mu.Lock()
+		log, _ := p.log.(*storage.Log)
+		gone := p.role == roleGone
+		p.mu.Unlock()
+		if gone || m.logs.NoteLoss(p.tp, log, unsaved[p]) == nil {
+			done = append(done, p)
+		}
+	}
+	if len(done) == 0 {
+		return
+	}
+	m.readLosses()
+	for _, p := range done {
+		m.losses.unsaved.remove(p)
+	}
+}
+
+// noteElection records a loss if an election may have lost records of which no replica will
+// keep a copy. It is called before the replica takes its new role.
+func (m *Manager) noteElection(p *Partition, log Log, after *metadata.Partition) {
+	disk, ok := log.(*storage.Log)
+	if !ok || m.logs == nil || after.Leader == protocol.NoNode {
+		return
+	}
+	p.mu.Lock()
+	known, o, wasLastLeader, expires := p.leaderEpoch, p.origin, p.lastKnownLeader, p.config.UncleanElections
+	p.mu.Unlock()
+	leads, unclean := after.Leader == p.local, known >= 0 && after.UncleanEpoch > known
+	lostOwn := o.unconfirmed && disk.Incomplete() && !o.neverWritten
+	var reason string
+	switch {
+	case lostOwn && (unclean || leads && !m.startup.compares.Load()):
+		reason = fmt.Sprintf("the log of broker %d was missing or cut short", p.local)
+		if o.newDirectory {
+			reason = fmt.Sprintf("broker %d has the new log directory %s", p.local, disk.Dir().ID())
+		}
+		reason += ", and no replica is known to have had all records"
+	case unclean && leads && !wasLastLeader:
+		if away := unavailableReplicas(m.image.Load(), after); len(away) > 0 {
+			reason = fmt.Sprintf("broker %d was elected while the replicas on brokers %v, which may have more, were unavailable", p.local, away)
+		}
+	}
+	if reason == "" {
+		return
+	}
+	from := disk.LEO()
+	m.log.Error().Str("topic", p.tp.Topic).Int32("partition", p.tp.Partition).Int64("offset", from).Str("reason", reason).
+		Msg("records may be lost; see klamm partition losses")
+	m.losses.unsaved.add(p, storage.Loss{Reason: reason, Time: time.Now().UTC(), From: from, To: from, Expires: expires})
+	m.maintenance.ring()
+}
+
+func unavailableReplicas(img *metadata.Image, p *metadata.Partition) []protocol.NodeID {
+	return slices.DeleteFunc(slices.Clone(p.Replicas), func(id protocol.NodeID) bool {
+		b, ok := img.Broker(id)
+		return ok && !b.Fenced && directoryOnline(img, p, id)
+	})
+}
+
+// lossByTruncationLocked returns the loss that a truncation to offset would be. Records that
+// were never committed, and that a clean election has passed over, are none.
+func (p *Partition) lossByTruncationLocked(offset int64) (loss storage.Loss, ok bool) {
+	loss = storage.Loss{From: max(offset, p.log.LogStartOffset()), To: p.log.LEO(), Expires: p.config.UncleanElections}
+	switch {
+	case loss.From >= loss.To:
+		return loss, false
+	case loss.From < p.highWatermark:
+		loss.Reason = fmt.Sprintf("leader %d lacks them, although those below offset %d were committed", p.leader, p.highWatermark)
+	case p.uncleanEpoch > max(p.log.EpochFor(loss.From), 0):
+		// A follower's high watermark lags behind the acknowledgements, most of all after a crash.
+		loss.Reason = fmt.Sprintf("leader %d lacks them after the unclean election of leader epoch %d", p.leader, p.uncleanEpoch)
+	default:
+		return loss, false
+	}
+	return loss, true
+}
+
+// keepBeforeTruncation copies what a truncation would lose. It holds no lock while it copies,
+// so the caller must check its position again. cut returns the offset, under mu.
+func (p *Partition) keepBeforeTruncation(at Position, cut func() int64) error {
+	p.mu.Lock()
+	err := p.followsLocked(at)
+	var loss storage.Loss
+	var lossy bool
+	if err == nil {
+		loss, lossy = p.lossByTruncationLocked(cut())
+	}
+	log, kept := p.log, p.kept
+	p.mu.Unlock()
+	copied := keptRange{at.LeaderEpoch, loss.From, loss.To}
+	if !lossy || kept == copied { // only the truncation failed last time
+		return err
+	}
+	if err := p.events.keep(p, log, loss); err != nil {
+		return err
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.kept = copied
+	return nil
+}
+
+// keptRange names the records of the last copy.
+type keptRange struct {
+	leaderEpoch protocol.LeaderEpoch
+	from, to    int64
+}
+
+func (m *Manager) keep(p *Partition, log Log, loss storage.Loss) error {
+	disk, ok := log.(*storage.Log)
+	if !ok || m.logs == nil {
+		return nil
+	}
+	err := m.logs.KeepRecords(p.tp, disk, loss)
+	if loss.Expires && errors.Is(err, storage.ErrCopyDoesNotFit) {
+		err = m.logs.NoteLoss(p.tp, disk, loss) // the topic prefers availability
+	}
+	if err != nil {
+		err = fmt.Errorf("the replica must give up offsets %d to %d and cannot keep a copy; free space in its log directory: %w", loss.From, loss.To-1, err)
+		if m.untruncated.add(p, err) {
+			m.log.Error().Err(err).Str("topic", p.tp.Topic).Int32("partition", p.tp.Partition).Msg("partition is offline")
+		}
+		return err
+	}
+	m.untruncated.remove(p)
+	m.readLosses()
+	m.log.Warn().Str("topic", p.tp.Topic).Int32("partition", p.tp.Partition).Int64("from", loss.From).Int64("to", loss.To).
+		Str("reason", loss.Reason).Msg("giving up records that may have been acknowledged; see klamm partition losses")
+	return nil
+}
+
+// isRedundant reports whether a replica that is no longer assigned to this broker has nothing
+// that the remaining replicas lack. after is the partition without it.
+func (p *Partition) isRedundant(after *metadata.Partition) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	switch {
+	case p.log == nil:
+		return false
+	case p.log.LEO() == p.log.LogStartOffset():
+		return true
+	case len(after.ISR) == 0 || after.UncleanEpoch > p.leaderEpoch:
+		return false
+	}
+	return p.role == roleLeader || p.role == roleFollower && p.matchedIn >= p.uncleanEpoch
+}

@@ -1,0 +1,163 @@
+package replica
+
+import (
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/klamm/klamm/internal/logreport"
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/protocol"
+)
+
+// reportSet holds the replicas that heartbeats describe to the controller.
+type reportSet struct {
+	mu sync.Mutex // a leaf
+	// urgent says for each replica whether the broker must stay fenced until it is reported.
+	urgent map[*Partition]bool
+	// due are the replicas that this round of heartbeats has not described yet.
+	due     []*Partition
+	changed bool
+}
+
+func (s *reportSet) put(p *Partition, wanted, urgent bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !wanted {
+		delete(s.urgent, p)
+		return
+	}
+	if s.urgent == nil {
+		s.urgent = map[*Partition]bool{}
+	}
+	s.urgent[p], s.changed = urgent, true
+}
+
+// next returns the replicas for one heartbeat, the urgent ones first.
+func (s *reportSet) next() (batch []*Partition, partial, moreUrgent bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.due) == 0 {
+		s.changed = false
+		s.due = slices.SortedFunc(maps.Keys(s.urgent), func(a, b *Partition) int {
+			switch {
+			case s.urgent[a] == s.urgent[b]:
+				return a.tp.Compare(b.tp)
+			case s.urgent[a]:
+				return -1
+			}
+			return 1
+		})
+	}
+	n := min(len(s.due), logreport.MaxLogs)
+	batch, s.due = s.due[:n], s.due[n:]
+	if partial = len(s.urgent) > n; !partial {
+		return batch, false, false
+	}
+	// A heartbeat can get lost, so only the metadata shows that an urgent report has arrived.
+	urgent := 0
+	for _, is := range s.urgent {
+		if is {
+			urgent++
+		}
+	}
+	for _, p := range batch {
+		if s.urgent[p] {
+			urgent--
+		}
+	}
+	return batch, true, urgent > 0
+}
+
+// track decides whether heartbeats describe a replica from now on.
+func (m *Manager) track(p *Partition, after *metadata.Partition) {
+	p.mu.Lock()
+	unconfirmed := p.origin.unconfirmed
+	p.mu.Unlock()
+	leaderless := after.Leader == protocol.NoNode
+	if m.logs == nil || !leaderless && !unconfirmed {
+		m.reports.put(p, false, false)
+		return
+	}
+	inISR := leaderless && slices.Contains(after.ISR, p.local)
+	trusted := inISR || slices.Contains(after.ELR, p.local) || slices.Contains(after.LastKnownELR, p.local)
+	urgent := trusted && m.describeLog(p).State.Has(logreport.Incomplete)
+	m.reports.put(p, leaderless || urgent, urgent)
+}
+
+// LogReport returns the report for the next heartbeat.
+func (m *Manager) LogReport() logreport.Report {
+	batch, partial, moreUrgent := m.reports.next()
+	// Until the controller has named the previous registration, no log can be shown to be whole.
+	_, known := m.startup.previousEpoch()
+	report := logreport.Report{Partial: partial, Unfinished: moreUrgent || len(batch) > 0 && !known}
+	for _, p := range batch {
+		report.Logs = append(report.Logs, m.describeLog(p))
+	}
+	return report
+}
+
+// LogReportDue reports whether LogReport has something that it has not returned yet.
+func (m *Manager) LogReportDue() bool {
+	m.reports.mu.Lock()
+	defer m.reports.mu.Unlock()
+	return m.reports.changed && len(m.reports.urgent) > 0
+}
+
+// LogReportAnswered takes the response to a heartbeat. compares is false if the controller
+// has ignored the report.
+func (m *Manager) LogReportAnswered(ack logreport.Ack, compares bool) {
+	if m.startup.compares.Swap(compares) && !compares {
+		m.healing.unsettled.Store(true) // elections must be requested again
+	}
+	m.startup.mu.Lock()
+	first := m.startup.previous == nil
+	if first {
+		m.startup.previous = &ack.PreviousEpoch
+	}
+	m.startup.mu.Unlock()
+	if first {
+		m.reports.mu.Lock()
+		m.reports.changed = true
+		m.reports.mu.Unlock()
+		m.maintenance.ring()
+	}
+}
+
+// maxReportedEpochs limits the leader epochs in DescribeReplica.
+const maxReportedEpochs = 100
+
+// DescribeReplica returns what an operator needs to choose a leader, or nil if the broker
+// has no such replica.
+func (m *Manager) DescribeReplica(tp protocol.TopicPartition) *logreport.Replica {
+	t, ok := m.image.Load().Topic(tp.Topic)
+	if !ok {
+		return nil
+	}
+	p, ok := m.Partition(t.ID, tp.Partition)
+	if !ok {
+		return nil
+	}
+	l := m.describeLog(p)
+	out := &logreport.Replica{End: l.End, State: l.State}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if l.State.Has(logreport.Offline) {
+		if p.err != nil {
+			out.Error = p.err.Error()
+		}
+		return out
+	}
+	out.LogStartOffset, out.HighWatermark = p.log.LogStartOffset(), p.highWatermark
+	for end := l.LEO; end > out.LogStartOffset && len(out.Epochs) < maxReportedEpochs; {
+		epoch := p.log.EpochFor(end - 1)
+		// The previous epoch ends where this one starts.
+		_, start := p.log.EndOffsetFor(epoch - 1)
+		if start < 0 || start >= end {
+			start = out.LogStartOffset
+		}
+		out.Epochs, end = append(out.Epochs, logreport.EpochStart{Epoch: epoch, Offset: start}), start
+	}
+	slices.Reverse(out.Epochs)
+	return out
+}
