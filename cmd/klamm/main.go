@@ -88,7 +88,7 @@ func newRootCommand() *cobra.Command {
 	}
 	section("Use a cluster", newTopicCommand(), newGroupCommand(), newConfigCommand(), newACLCommand(), newUserCommand(), newQuotaCommand(), newTxnCommand())
 	section("Operate a cluster", newClusterCommand(), newBrokerCommand(), newQuorumCommand(), newFeatureCommand(), newMetadataCommand(), newConsoleCommand(),
-		newCanStopCommand(), newReassignCommand(), newReplicasCommand())
+		newCanStopCommand(), newReassignCommand(), newReplicasCommand(), newPartitionCommand())
 	section("Run a node and inspect its files", newServerCommand(), newProbeCommand(), newMigrateCommand(), newStorageCommand(), newLogCommand(), newFsckCommand())
 	root.AddCommand(newVersionCommand(), newContainerCommand())
 	addVersionFlag(root)

@@ -236,19 +236,26 @@ func (e *explanation) writes() {
 	e.say("writes with acks=all: %s; %d in sync, min.insync.replicas is %d (%s)", verb, len(e.p.ISR), least, from)
 }
 
-// saviours are the replicas of which one must return for a leader without loss, in
-// the order of an election.
+// saviours says what gives the partition a leader again.
 func (e *explanation) saviours() string {
 	level, _ := e.img.Feature(feature.ELR)
+	otherwise := fmt.Sprintf("; otherwise run klamm partition recover %s/%d", e.t.Name, e.p.ID)
 	switch {
 	case len(e.p.ISR) > 0:
-		return e.any(e.p.ISR, "it is in sync, so no data is lost")
+		return e.any(e.p.ISR, "it is in sync, so no data is lost if its disk is intact") + otherwise
 	case level >= 1 && len(e.p.ELR) > 0:
-		return e.any(e.p.ELR, "it is an eligible leader replica, so no data is lost")
-	case level >= 1 && len(e.p.LastKnownELR) == 1:
-		return e.any(e.p.LastKnownELR, "it is the last known leader and may lack records")
+		return e.any(e.p.ELR, "it is an eligible leader replica, so no data is lost if its disk is intact") + otherwise
 	}
-	return "run an unclean leader election, which may lose data; no replica is known to have all records"
+	var awaited []string
+	for _, id := range e.p.Replicas {
+		if status, ok := e.status(id); !ok {
+			awaited = append(awaited, fmt.Sprintf("%d (%s)", id, status))
+		}
+	}
+	if len(awaited) == 0 {
+		return fmt.Sprintf("run klamm partition recover %s/%d; no replica is known to have all records", e.t.Name, e.p.ID)
+	}
+	return "start broker " + strings.Join(awaited, " and ") + "; no replica is known to have all records, so the controller waits to compare their logs" + otherwise
 }
 
 func (e *explanation) any(candidates []protocol.NodeID, what string) string {

@@ -1,0 +1,130 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/internal/logreport"
+	"github.com/klamm/klamm/internal/termsafe"
+	"github.com/klamm/klamm/protocol"
+)
+
+// Loss describes records that a partition has lost or may have lost.
+type Loss struct {
+	// Broker has recorded the loss, and has the copy if there is one.
+	Broker int32 `json:"broker"`
+	logreport.Loss
+}
+
+// Losses are the losses that no operator has acknowledged.
+type Losses struct {
+	Losses []Loss `json:"losses"`
+	// Problems name the brokers whose losses are unknown.
+	Problems []string `json:"problems"`
+}
+
+// brokerQueryTimeout limits the wait for one broker, so that a frozen one does not hide the others.
+const brokerQueryTimeout = 5 * time.Second
+
+// queryLogs asks one broker. ok is false if it is Kafka's or of an older release.
+func (c *Client) queryLogs(ctx context.Context, broker int32, query logreport.Query) (_ logreport.Result, ok bool, _ error) {
+	ctx, cancel := context.WithTimeout(ctx, min(brokerQueryTimeout, c.cfg.Timeout/2))
+	defer cancel()
+	req := kmsg.NewPtrDescribeLogDirsRequest()
+	req.Topics = []kmsg.DescribeLogDirsRequestTopic{}
+	logreport.Put(&req.UnknownTags, query)
+	resp, err := req.RequestWith(ctx, c.kgo.Broker(int(broker)))
+	if err == nil {
+		err = refusal(protocol.Error(resp.ErrorCode), nil)
+	}
+	if err != nil {
+		return logreport.Result{}, false, err
+	}
+	result, ok := logreport.Get[logreport.Result](&resp.UnknownTags)
+	return result, ok, nil
+}
+
+// Losses lists the losses of all brokers, by broker and then by age.
+func (c *Client) Losses(ctx context.Context) (Losses, error) {
+	return call(ctx, c, func(ctx context.Context) (Losses, error) {
+		brokers, err := c.brokers(ctx)
+		if err != nil {
+			return Losses{}, err
+		}
+		results, errs := make([]logreport.Result, len(brokers)), make([]error, len(brokers))
+		var queries sync.WaitGroup
+		for i, b := range brokers {
+			if errs[i] = errors.New("it is not running"); !b.Fenced {
+				queries.Go(func() { results[i], _, errs[i] = c.queryLogs(ctx, b.ID, logreport.Query{}) })
+			}
+		}
+		queries.Wait()
+		var missing problems
+		out := Losses{Losses: []Loss{}}
+		for i, b := range brokers {
+			if omitted := results[i].Omitted; omitted > 0 {
+				errs[i] = fmt.Errorf("%d newer losses are listed once these are acknowledged", omitted)
+			}
+			missing.add("broker "+strconv.Itoa(int(b.ID)), errs[i])
+			for _, loss := range results[i].Losses {
+				out.Losses = append(out.Losses, Loss{b.ID, loss})
+			}
+		}
+		out.Problems = missing.list()
+		return out, nil
+	})
+}
+
+// AcknowledgeLosses removes losses from their brokers, and permanently deletes the copies of
+// their records. It returns those that it has removed, also with an error.
+func (c *Client) AcknowledgeLosses(ctx context.Context, losses []Loss) ([]Loss, error) {
+	done := []Loss{}
+	err := c.run(ctx, func(ctx context.Context) error {
+		var errs []error
+		for pending := slices.Clone(losses); len(pending) > 0; {
+			broker := pending[0].Broker
+			var release logreport.Release
+			pending = slices.DeleteFunc(pending, func(l Loss) bool {
+				if l.Broker == broker {
+					release.Paths = append(release.Paths, l.Path)
+				}
+				return l.Broker == broker
+			})
+			released, err := c.releaseLosses(ctx, broker, release)
+			for _, loss := range released {
+				done = append(done, Loss{broker, loss})
+			}
+			if err != nil {
+				errs = append(errs, fmt.Errorf("broker %d: %w", broker, err))
+			}
+		}
+		return errors.Join(errs...)
+	})
+	return done, err
+}
+
+func (c *Client) releaseLosses(ctx context.Context, broker int32, release logreport.Release) ([]logreport.Loss, error) {
+	req := kmsg.NewPtrAlterReplicaLogDirsRequest()
+	logreport.Put(&req.UnknownTags, release)
+	resp, err := req.RequestWith(ctx, c.kgo.Broker(int(broker)))
+	if err != nil {
+		return nil, err
+	}
+	result, ok := logreport.Get[logreport.Result](&resp.UnknownTags)
+	switch {
+	case !ok: // the response has no error code of its own
+		return nil, refusal(protocol.ErrClusterAuthorizationFailed, new("acknowledging needs Alter on the cluster"))
+	case result.Error != "":
+		return result.Losses, errors.New(termsafe.Line(result.Error))
+	case len(result.Losses) < len(release.Paths):
+		return result.Losses, fmt.Errorf("%d losses were gone already or are not yet on its disk; list them again", len(release.Paths)-len(result.Losses))
+	}
+	return result.Losses, nil
+}

@@ -1,0 +1,120 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/klamm/klamm/admin"
+)
+
+// selectLosses returns the losses of the named topics and partitions, or all for no name.
+func selectLosses(ctx context.Context, c *admin.Client, names []string) (admin.Losses, error) {
+	all, err := c.Losses(ctx)
+	all.Losses = slices.DeleteFunc(all.Losses, func(l admin.Loss) bool {
+		return len(names) > 0 && !slices.ContainsFunc(names, func(name string) bool {
+			tp, ok := parsePartition(name)
+			return name == l.Topic || ok && tp.Topic == l.Topic && tp.Partition == l.Partition
+		})
+	})
+	return all, err
+}
+
+func newPartitionLossesCommand() *cobra.Command {
+	var flags clusterFlags
+	cmd := &cobra.Command{
+		Use:   "losses [TOPIC[/PARTITION]...]",
+		Short: "List lost records and their copies",
+		Long: `List the records that partitions have lost or may have lost, until you acknowledge them.
+
+A replica that gives up records keeps a copy in its log directory. To print the records,
+run klamm log dump --records PATH on that broker.`,
+		Example: `  klamm partition losses
+  klamm partition losses orders --json`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return flags.with(cmd, func(ctx context.Context, c *admin.Client) error {
+				losses, err := selectLosses(ctx, c, args)
+				if err == nil {
+					err = show(cmd, &flags, losses, printLostRecords)
+				}
+				if err == nil {
+					err = incomplete(losses.Problems)
+				}
+				return err
+			})
+		},
+	}
+	flags.register(cmd)
+	return cmd
+}
+
+func printLostRecords(w io.Writer, losses admin.Losses) error {
+	if len(losses.Losses) == 0 {
+		_, err := fmt.Fprintln(w, "no losses are recorded")
+		return err
+	}
+	t := newTable(w, "PARTITION", "BROKER", "TIME", "OFFSETS", "KEPT BYTES", "PATH", "REASON")
+	for _, l := range losses.Losses {
+		offsets, path := fmt.Sprintf("%d to ?", l.From), ""
+		if l.To > l.From {
+			offsets = fmt.Sprintf("%d to %d", l.From, l.To-1)
+		}
+		if l.Bytes > 0 {
+			path = l.Path
+		}
+		t.row(fmt.Sprintf("%s-%d", l.Topic, l.Partition), l.Broker, l.Time.Format(time.RFC3339), offsets, l.Bytes, path, l.Reason)
+	}
+	return t.Flush()
+}
+
+func newPartitionAcknowledgeCommand() *cobra.Command {
+	var flags clusterFlags
+	var all bool
+	cmd := &cobra.Command{
+		Use:   "acknowledge {TOPIC[/PARTITION]... | --all}",
+		Short: "Accept lost records and delete their copies",
+		Long: `Remove losses from klamm partition losses and klamm cluster health, and permanently delete
+the copies of their records. A copy may be the last one. The command asks first.`,
+		Example: `  klamm partition acknowledge orders/3
+  klamm partition acknowledge --all --dry-run`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if all == (len(args) > 0) {
+				return usagef("%s takes either topics and partitions, or --all", cmd.CommandPath())
+			}
+			return flags.with(cmd, func(ctx context.Context, c *admin.Client) error { return acknowledgeLosses(ctx, cmd, &flags, c, args) })
+		},
+	}
+	flags.register(cmd)
+	flags.registerDryRun(cmd)
+	cmd.Flags().BoolVar(&all, "all", false, "acknowledge the losses of all partitions")
+	return cmd
+}
+
+func acknowledgeLosses(ctx context.Context, cmd *cobra.Command, flags *clusterFlags, c *admin.Client, names []string) error {
+	losses, err := selectLosses(ctx, c, names)
+	if err != nil {
+		return err
+	}
+	if len(losses.Losses) == 0 && len(names) > 0 {
+		return errors.Join(errors.New("no such loss is recorded; klamm partition losses lists them"), incomplete(losses.Problems))
+	}
+	if len(losses.Losses) > 0 {
+		if proceed, err := preview(cmd, flags, losses, printLostRecords, "Accept these losses, and permanently delete their copies?"); !proceed {
+			return err
+		}
+		losses.Losses, err = c.AcknowledgeLosses(ctx, losses.Losses)
+	}
+	// A broker that is gone for good must not make every acknowledgement fail.
+	if err := incomplete(losses.Problems); err != nil {
+		fmt.Fprintln(cmd.ErrOrStderr(), "klamm: warning:", err)
+	}
+	return errors.Join(err, show(cmd, flags, losses, func(w io.Writer, done admin.Losses) error {
+		_, err := fmt.Fprintf(w, "acknowledged %d loss(es)\n", len(done.Losses))
+		return err
+	}))
+}
