@@ -262,7 +262,8 @@ func brief(p *metadata.Partition) string {
 func (c *checks) comesBack(before, img *metadata.Image) {
 	for b := range img.Brokers() {
 		n := c.w.node(b.ID)
-		if old, ok := before.Broker(b.ID); ok && old.Epoch == b.Epoch || !n.unclean {
+		// Without ELR the last member stays in the ISR until its broker has reported its log.
+		if old, ok := before.Broker(b.ID); ok && old.Epoch == b.Epoch || !n.unclean || c.w.mix.withoutELR {
 			continue
 		}
 		n.unclean = false
@@ -449,7 +450,7 @@ func (c *checks) leads(topic *metadata.Topic, p *metadata.Partition) {
 			c.agrees(l, topic, r, hw)
 		}
 		log := c.log(id, topic, p.ID)
-		if hosted && log != nil {
+		if hosted && log != nil && !c.w.mix.diskFaults { // it cannot read a damaged log
 			c.inEpochs(l, topic, p, log)
 		}
 		if _, _, err := r.EndOffsetForEpoch(p.LeaderEpoch, p.LeaderEpoch); err != nil {

@@ -340,6 +340,10 @@ func (l *load) cancelReassignments() {
 }
 
 func (l *load) alterAssignments(t target, replicas []int32) {
+	l.alterAssignmentsAt(l.anyBroker(), t, replicas)
+}
+
+func (l *load) alterAssignmentsAt(n *node, t target, replicas []int32) {
 	req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
 	req.TimeoutMillis = 5000
 	rt := kmsg.NewAlterPartitionAssignmentsRequestTopic()
@@ -348,7 +352,7 @@ func (l *load) alterAssignments(t target, replicas []int32) {
 	rp.Partition, rp.Replicas = t.partition.ID, replicas
 	rt.Partitions = append(rt.Partitions, rp)
 	req.Topics = append(req.Topics, rt)
-	l.ask(l.anyBroker(), req, nil)
+	l.ask(n, req, nil)
 }
 
 func (l *load) electLeaders() {

@@ -26,6 +26,7 @@ import (
 	controllerapi "github.com/klamm/klamm/controller/api"
 	"github.com/klamm/klamm/controller/decide"
 	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/metadata/feature"
 	"github.com/klamm/klamm/metadata/follower"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/metadata/replay"
@@ -57,10 +58,13 @@ type node struct {
 	id                 protocol.NodeID
 	controller, broker bool
 
-	fs    *vfs.Mem
-	raft  *memlog.Disk
-	known protocol.ControllerEpoch // quorum-state of a node without a vote
-	lives int
+	fs     *vfs.Mem
+	raft   *memlog.Disk
+	known  protocol.ControllerEpoch // quorum-state of a node without a vote
+	lives  int
+	boots  int   // how often the machine has lost power
+	disks  int   // how often its disk was replaced
+	volume int64 // the size of its disk; 0 for no limit
 
 	mu        sync.Mutex
 	life      *life // nil while it is down
@@ -155,10 +159,14 @@ func (n *node) format() error {
 	if err := n.fs.Mkdir(metadataDir); err != nil {
 		return err
 	}
-	if err := snapshot.WriteBootstrap(n.fs, metadataDir, 0, snapshot.Quorum{}, decide.DefaultFeatures()); err != nil {
+	features := slices.DeleteFunc(decide.DefaultFeatures(), func(r record.Record) bool {
+		level, ok := r.(*record.FeatureLevel)
+		return ok && level.Name == feature.ELR && n.w.mix.withoutELR
+	})
+	if err := snapshot.WriteBootstrap(n.fs, metadataDir, 0, snapshot.Quorum{}, features); err != nil {
 		return err
 	}
-	id := protocol.UUID{0: 0xd1, 1: byte(n.id), 15: 1}
+	id := protocol.UUID{0: 0xd1, 1: byte(n.id), 2: byte(n.disks), 15: 1}
 	meta := storage.MetaProperties{ClusterID: clusterID, NodeID: n.id, DirectoryID: id}
 	if err := storage.Format(n.fs, root, meta, time.Now()); err != nil {
 		return err
@@ -178,6 +186,7 @@ func (n *node) start() {
 		}
 	}
 	n.lives++
+	n.fs.SetVolume(n.volume)
 	n.w.tracef("node %d starts, life %d", n.id, n.lives)
 	l := &life{
 		n: n, number: n.lives, lost: make(chan struct{}), stopped: make(chan struct{}),
@@ -441,6 +450,11 @@ func (l *life) openBroker() {
 	if n.w.mix.transactions {
 		background = append(background, l.transactionTasks()...)
 	}
+	if n.w.mix.diskFaults {
+		background = append(background,
+			func(ctx context.Context) error { return l.repl.RunAssignments(ctx) },
+			func(ctx context.Context) error { return l.repl.RunHealing(ctx) })
+	}
 	var detection broker.Detection
 	if n.w.mix.earlyFencing {
 		detection.Dial = n.dialForPings
@@ -500,6 +514,9 @@ func (l *life) load(ctx context.Context, img *metadata.Image, requests *controll
 	cfg.LogConfig = func(topic string) storage.LogConfig { return topicConfig(n.id)(img, topic).Log }
 	cfg.RecoveryThreads = 1
 	cfg.HighWatermarkInterval = 5 * time.Second
+	if n.w.mix.diskFaults {
+		cfg.VerifyReads, cfg.ScrubInterval, cfg.ScrubBytesPerSecond = storage.VerifyPreexisting, 10*time.Second, 8<<20
+	}
 	store, err := storage.OpenStore(ctx, n.fs, []*storage.Dir{l.dir}, cfg, n.w.log)
 	if err != nil {
 		return err
@@ -522,10 +539,16 @@ func (l *life) load(ctx context.Context, img *metadata.Image, requests *controll
 			return c, nil
 		},
 	}, n.w.log)
+	var healing replica.HealingConfig
+	if n.w.mix.diskFaults {
+		healing = replica.HealingConfig{Logs: store, Request: n.requestPeer}
+	}
 	repl := replica.NewManager(replica.Config{
 		Node: n.id, Store: replica.NewStore(store), TopicConfig: topicConfig(n.id), Parallel: 1, Puller: pull,
-		ISR: replica.ISRConfig{Controller: requests, Epoch: l.broker.Epoch, MaxLag: maxLag},
+		ISR:    replica.ISRConfig{Controller: requests, Epoch: l.broker.Epoch, MaxLag: maxLag},
+		BootID: fmt.Sprint(n.boots), Healing: healing,
 	}, n.w.log)
+	l.broker.ReportLogs(repl)
 	l.mu.Lock()
 	l.store, l.repl, l.pull = store, repl, pull
 	l.mu.Unlock()
@@ -536,12 +559,12 @@ func (l *life) load(ctx context.Context, img *metadata.Image, requests *controll
 	l.serveAll(protocol.BrokerListener, l.broker.APIs(broker.APIConfig{
 		Static: static(), RequestTimeout: requestTimeout, Forward: requests, Transactions: l.transactions,
 		Groups: brokerapi.NewGroups(l.broker, l.groups, n.w.log).APIs(),
-		Data: []server.API{
+		Data: append(brokerapi.NewLogDirs(l.broker, repl, store, repl, n.w.log).APIs(),
 			produce.API(),
 			brokerapi.NewFetch(brokerapi.FetchConfig{}, l.broker, repl, n.w.log).API(),
 			brokerapi.NewListOffsets(l.broker, repl, n.w.log).API(),
 			brokerapi.NewDeleteRecords(l.broker, repl, n.w.log).API(),
-		},
+		),
 	}))
 	return nil
 }
@@ -618,6 +641,15 @@ func (n *node) kill(powerCut *rand.Rand) {
 // cutPower loses everything that was not synced.
 func (n *node) cutPower() { n.end(n.fs.Crash(nil), true) }
 
+// losePower is cutPower for a machine whose process may have ended before.
+func (n *node) losePower() {
+	if n.dead() {
+		n.fs, n.ends = n.fs.Crash(nil), nil
+		n.boots++
+	}
+	n.cutPower()
+}
+
 // end ends the process at once, and leaves a disk.
 func (n *node) end(rest *vfs.Mem, lostPower bool) {
 	l := n.running()
@@ -629,6 +661,9 @@ func (n *node) end(rest *vfs.Mem, lostPower bool) {
 	n.mu.Lock()
 	n.life = nil
 	n.lostPower = n.lostPower || lostPower
+	if lostPower {
+		n.boots++
+	}
 	n.mu.Unlock()
 	disk := n.fs
 	n.fs = rest

@@ -21,8 +21,9 @@ import (
 // at after each step as in any run.
 type script struct {
 	*world
-	topic string
-	acked []string // values, in order
+	topic  string
+	acked  []string // values, in order
+	spares int      // brokers at the end that get no replica
 }
 
 func newScript(t *testing.T, brokers int, topic string) *script {
@@ -50,7 +51,7 @@ func (s *script) begin(configs map[string]string) {
 	t := kmsg.NewCreateTopicsRequestTopic()
 	t.Topic, t.NumPartitions, t.ReplicationFactor = s.topic, -1, -1
 	a := kmsg.NewCreateTopicsRequestTopicReplicaAssignment()
-	for _, n := range s.brokers() {
+	for _, n := range s.brokers()[:s.mix.brokers-s.spares] {
 		a.Replicas = append(a.Replicas, int32(n.id))
 	}
 	t.ReplicaAssignment = append(t.ReplicaAssignment, a)

@@ -79,6 +79,10 @@ type mix struct {
 	transactions bool
 	// members adds a group whose members use the consumer protocol, the classic one, or both.
 	members bool
+	// diskFaults lets a script damage and fill disks, and the brokers repair their logs.
+	diskFaults bool
+	// withoutELR formats the cluster without eligible leader replicas, as Kafka 3.9 has it.
+	withoutELR bool
 }
 
 func newMix(rng *rand.Rand) mix {

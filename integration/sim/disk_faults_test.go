@@ -1,0 +1,122 @@
+package sim
+
+import (
+	"context"
+	"path/filepath"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/batch"
+	"github.com/klamm/klamm/storage/vfs"
+)
+
+// The faults of a disk. All but fill need a node that is down.
+
+func (n *node) must(err error) {
+	if err != nil {
+		n.w.failf("disk of node %d: %v", n.id, err)
+	}
+}
+
+// wipe replaces the disk with a newly formatted one.
+func (n *node) wipe() {
+	n.disks++
+	n.fs, n.ends, n.known, n.volume = vfs.NewMem(), nil, 0, 0
+	n.must(n.format())
+}
+
+func partitionDir(tp protocol.TopicPartition) string { return filepath.Join(root, tp.String()) }
+
+// removeDirectory deletes a partition's directory.
+func (n *node) removeDirectory(tp protocol.TopicPartition) {
+	n.ends = nil
+	n.must(n.fs.RemoveAll(partitionDir(tp)))
+	n.must(n.fs.SyncDir(root))
+}
+
+// storedBatch is a batch in a segment file.
+type storedBatch struct {
+	path     string
+	position int
+	batch.Batch
+}
+
+// intactBatches reads a partition's segment files without the product's help.
+func (n *node) intactBatches(tp protocol.TopicPartition) (intact []storedBatch) {
+	entries, _ := n.fs.ReadDir(partitionDir(tp)) // it may be gone
+	for _, e := range entries {
+		if !strings.HasSuffix(e.Name, ".log") {
+			continue
+		}
+		path := filepath.Join(partitionDir(tp), e.Name)
+		data, err := vfs.ReadFile(n.fs, path)
+		n.must(err)
+		for at := 0; at < len(data); {
+			if b, _, err := batch.Next(data[at:]); err == nil && b.CheckCRC() == nil {
+				intact, at = append(intact, storedBatch{path, at, b}), at+len(b)
+			} else {
+				at++
+			}
+		}
+	}
+	return intact
+}
+
+// changeByte inverts a byte that a batch's CRC covers. It prefers the first and the last
+// batch, where recovery has the least to go by.
+func (n *node) changeByte(tp protocol.TopicPartition) {
+	const crcStart = 21
+	batches, rng := n.intactBatches(tp), n.w.rng
+	if len(batches) == 0 {
+		return
+	}
+	b := batches[[]int{0, len(batches) - 1, rng.IntN(len(batches))}[rng.IntN(3)]]
+	at := crcStart + rng.IntN(len(b.Batch)-crcStart)
+	n.w.tracef("byte %d of the batch at offset %d changes on node %d", at, b.BaseOffset(), n.id)
+	n.ends = nil
+	n.write(b.path, n.fs.OpenWrite, []byte{^b.Batch[at]}, b.position+at)
+}
+
+func (n *node) write(path string, open func(string) (vfs.File, error), data []byte, position int) {
+	f, err := open(path)
+	if n.must(err); err != nil {
+		return
+	}
+	_, err = f.WriteAt(data, int64(position))
+	n.must(err)
+	n.must(f.Sync())
+	n.must(f.Close())
+}
+
+const (
+	filler     = "/filler"
+	volumeSize = 4 << 20
+)
+
+// fill leaves so little of the volume that only the metadata log can grow.
+func (n *node) fill() {
+	const left = volumeSize / 50
+	n.volume = volumeSize
+	n.fs.SetVolume(n.volume)
+	if _, free, _ := n.fs.Space(root); free > left {
+		n.write(filler, n.fs.Create, make([]byte, free-left), 0)
+		n.must(n.fs.SyncDir("/"))
+	}
+}
+
+func (n *node) freeSpace() {
+	n.must(n.fs.RemoveAll(filler))
+	n.must(n.fs.SyncDir("/"))
+}
+
+// requestPeer carries the requests of repairs and withdrawals.
+func (n *node) requestPeer(ctx context.Context, id protocol.NodeID, req kmsg.Request) (kmsg.Response, error) {
+	c, err := n.w.net.dial(ctx, n, hostPort(id, protocol.BrokerListener))
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = c.Close() }()
+	return c.Request(ctx, req)
+}

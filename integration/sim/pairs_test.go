@@ -1,0 +1,293 @@
+package sim
+
+import (
+	"flag"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+	"testing/cryptotest"
+	"testing/synctest"
+	"time"
+
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/batch"
+	"github.com/klamm/klamm/storage"
+)
+
+var pairRounds = flag.Int("pair-rounds", 0, "play every pair of faults with this many seeds; 0 plays a sample")
+
+// pairFault strikes a broker, and lasts until endFaults.
+type pairFault struct {
+	name   string
+	strike func(r *pairRun, n *node)
+}
+
+var pairFaults = []pairFault{
+	{"crash", func(_ *pairRun, n *node) { n.kill(nil) }},
+	{"power-loss", func(_ *pairRun, n *node) { n.losePower() }},
+	{"wiped-disk", func(r *pairRun, n *node) { r.stopSomehow(n); n.wipe() }},
+	{"missing-directory", func(r *pairRun, n *node) { r.stopSomehow(n); n.removeDirectory(r.tp) }},
+	{"changed-byte", func(r *pairRun, n *node) { r.stopSomehow(n); n.changeByte(r.tp) }},
+	{"full-disk", func(_ *pairRun, n *node) { n.fill() }},
+	{"freeze", func(r *pairRun, n *node) { r.net.setPaused(n.id, true) }},
+	{"isolation", func(r *pairRun, n *node) { r.net.setCut(r.linksOf(n), true) }},
+	{"reassignment", (*pairRun).moveAway},
+}
+
+// pair is one run: two faults, on one broker or on two, maybe after a crash of all.
+type pair struct {
+	first, second      pairFault
+	twoNodes, crashAll bool
+	seed               uint64
+}
+
+func (p pair) String() string {
+	where := map[bool]string{false: "one-node", true: "two-nodes"}[p.twoNodes]
+	if p.crashAll {
+		where += "-after-crash"
+	}
+	return fmt.Sprintf("%s,%s,%s,%d", p.first.name, p.second.name, where, p.seed)
+}
+
+func allPairs(rounds int) (pairs []pair) {
+	for range rounds {
+		for _, first := range pairFaults {
+			for _, second := range pairFaults {
+				for variant := range 4 {
+					pairs = append(pairs, pair{first, second, variant&1 != 0, variant&2 != 0, uint64(len(pairs))})
+				}
+			}
+		}
+	}
+	return pairs
+}
+
+// TestPairs plays every ordered pair of faults against a partition with three replicas, and
+// checks invariant 15. The seed decides the rest: min.insync.replicas, the ELR, whether a
+// replica lags, whether the faults overlap, and the order in which brokers stop and return.
+func TestPairs(t *testing.T) {
+	stride := 1
+	switch {
+	case *pairRounds > 0:
+	case shuffled:
+		stride = 83
+	default:
+		stride = 7
+	}
+	for i, p := range allPairs(max(*pairRounds, 1)) {
+		if i%stride != 0 {
+			continue
+		}
+		t.Run(p.String(), func(t *testing.T) {
+			cryptotest.SetGlobalRandom(t, p.seed)
+			defer runtime.GC()
+			synctest.Test(t, func(t *testing.T) {
+				r := newPairRun(t, p)
+				if r.play(); r.failed != "" {
+					t.Errorf("%s\n%s", r.failed, strings.Join(r.trace, "\n"))
+				}
+			})
+		})
+	}
+}
+
+// pairRun has the controller 1, the replicas 2 (the leader), 3 and 4, and the spare broker 5.
+type pairRun struct {
+	*script
+	pair
+	tp       protocol.TopicPartition
+	sent     int
+	inFlight map[string]*flight
+	// destroyed are the values whose last intact copy a fault has taken.
+	destroyed map[string]bool
+}
+
+func newPairRun(t *testing.T, p pair) *pairRun {
+	rng := rand.New(rand.NewPCG(p.seed, 1))
+	m := mix{brokers: 4, controllers: 1, evidence: rng.IntN(4) > 0, diskFaults: true, withoutELR: rng.IntN(5) == 0}
+	s := &script{world: newWorld(t, p.seed, rng, m, *withLog), topic: "pairs", spares: 1}
+	return &pairRun{script: s, pair: p, tp: protocol.TopicPartition{Topic: s.topic}, inFlight: map[string]*flight{}, destroyed: map[string]bool{}}
+}
+
+func (r *pairRun) play() {
+	defer r.end()
+	r.begin(map[string]string{"min.insync.replicas": fmt.Sprint(2 - r.rng.IntN(4)/3)})
+	r.write(30)
+	if r.rng.IntN(3) == 0 {
+		r.tracef("replica 4 lags")
+		r.net.setCut([][2]protocol.NodeID{{4, 2}, {4, 3}}, true)
+		r.wait(2 * maxLag)
+		r.write(10)
+	}
+	r.wait(r.between(0, 7*time.Second)) // with or without a checkpoint of the high watermark
+	if r.crashAll {
+		gap := time.Duration(r.rng.IntN(2)) * time.Second
+		for _, id := range []protocol.NodeID{5, 4, 3, 2} {
+			r.node(id).kill(nil)
+			r.wait(gap)
+		}
+	}
+	victims := []*node{r.node(2), r.node(2)}
+	if r.twoNodes {
+		victims[r.rng.IntN(2)] = r.node(3)
+	}
+	r.inflict(r.first, victims[0])
+	r.write(5)
+	r.wait(r.between(0, 2*sessionTimeout))
+	if r.rng.IntN(2) == 0 {
+		r.endFaults(victims[0])
+		r.wait(r.between(0, time.Second))
+	}
+	r.write(5)
+	r.inflict(r.second, victims[1])
+	r.write(5)
+	r.wait(r.between(0, 2*sessionTimeout))
+	r.net.mu.Lock()
+	clear(r.net.cut)
+	r.net.mu.Unlock()
+	brokers := r.brokers()
+	r.rng.Shuffle(len(brokers), func(i, j int) { brokers[i], brokers[j] = brokers[j], brokers[i] })
+	for _, n := range brokers {
+		r.endFaults(n)
+		r.wait(time.Duration(r.rng.IntN(2)) * r.between(0, 8*time.Second))
+		r.write(1)
+	}
+	r.drive(time.Minute, func() bool { return r.rng.IntN(50) == 0 && r.unsettled() == "" })
+	if why := r.unsettled(); why != "" {
+		r.failf("invariant 15: %s", why)
+	}
+}
+
+func (r *pairRun) wait(d time.Duration) { r.drive(d, nil) }
+
+// write sends values with acks=all, if there is a leader.
+func (r *pairRun) write(count int) {
+	for range count {
+		r.sent++
+		value := fmt.Sprintf("%03d%s", r.sent, strings.Repeat(".", 200))
+		if f := r.produce(value, -1); f != nil {
+			r.inFlight[value] = f
+			r.drive(50*time.Millisecond, func() bool { _, over := f.landed(); return over })
+		}
+	}
+}
+
+// inflict lets a fault strike, and notes the values whose last intact copy it has taken.
+func (r *pairRun) inflict(f pairFault, n *node) {
+	r.tracef("fault: %s on node %d", f.name, n.id)
+	before := r.intactValues()
+	f.strike(r, n)
+	after := r.intactValues()
+	for value := range before {
+		r.destroyed[value] = r.destroyed[value] || !after[value]
+	}
+}
+
+func (r *pairRun) intactValues() map[string]bool {
+	values := map[string]bool{}
+	_, p := r.partition()
+	for _, id := range p.Replicas {
+		for _, b := range r.node(id).intactBatches(r.tp) {
+			r.check.each(b.Batch, func(_ int64, value string) { values[value] = true })
+		}
+	}
+	return values
+}
+
+// stopSomehow stops a broker that runs, cleanly or not.
+func (r *pairRun) stopSomehow(n *node) {
+	if !n.dead() && r.rng.IntN(2) == 0 {
+		n.shutDown()
+		r.drive(10*time.Second, n.dead)
+	}
+	n.kill(nil)
+}
+
+func (r *pairRun) linksOf(n *node) (links [][2]protocol.NodeID) {
+	for _, other := range r.nodes {
+		links = append(links, [2]protocol.NodeID{n.id, other.id}, [2]protocol.NodeID{other.id, n.id})
+	}
+	return links
+}
+
+// moveAway reassigns a broker's replica to a broker that has none, which may be the one that
+// the first fault has moved it from.
+func (r *pairRun) moveAway(n *node) {
+	spare := r.node(5)
+	spare.start()
+	r.drive(2*sessionTimeout, func() bool { return spare.listens(protocol.BrokerListener) != 0 })
+	t, p := r.partition()
+	replicas := slices.DeleteFunc([]int32{2, 3, 4, 5}, func(id int32) bool { return id == int32(n.id) })
+	if !slices.Contains(p.Replicas, n.id) {
+		replicas = []int32{2, 3, 4}
+	}
+	r.load.alterAssignmentsAt(spare, target{t, p}, replicas)
+}
+
+func (r *pairRun) endFaults(n *node) {
+	r.tracef("the faults of node %d end", n.id)
+	r.net.setPaused(n.id, false)
+	r.net.setCut(r.linksOf(n), false)
+	r.net.reopen()
+	n.freeSpace()
+	n.start()
+}
+
+// unsettled says what keeps invariant 15 from holding. All brokers are back, so the partition
+// must have a leader, which serves every acknowledged record that no fault has destroyed.
+func (r *pairRun) unsettled() string {
+	t, p := r.partition()
+	leader := r.leading()
+	if leader == nil {
+		return "the partition has no leader: " + brief(p)
+	}
+	for _, value := range slices.Sorted(maps.Keys(r.inFlight)) {
+		if r.outcome(value, r.inFlight[value]) != "not answered" {
+			delete(r.inFlight, value)
+		}
+	}
+	log := r.check.log(leader.id, t, 0)
+	served, lost := r.readable(log), false
+	for _, value := range r.acked {
+		switch _, ok := served[value]; {
+		case !ok && !r.destroyed[value]:
+			return fmt.Sprintf("leader %d lacks the acknowledged record %.3s, of which the faults left an intact copy", leader.id, value)
+		case !ok:
+			lost = true
+		}
+	}
+	// Followers and consumers stop at damage that no replica can repair, which the broker reports.
+	if len(log.Damage()) > 0 && slices.Contains(slices.Collect(maps.Values(r.destroyed)), true) {
+		return ""
+	}
+	if lost && p.UncleanEpoch == 0 {
+		return "acknowledged records are lost, but no election counts as unclean"
+	}
+	for _, id := range p.Replicas {
+		if !slices.Contains(p.ISR, id) || r.leo(id) != log.LEO() || r.highWatermark(leader.id) != log.LEO() {
+			return fmt.Sprintf("replica %d has not caught up: %s", id, brief(p))
+		}
+	}
+	return ""
+}
+
+// readable returns the offsets of the values that a log can serve.
+func (r *pairRun) readable(log *storage.Log) map[string]int64 {
+	values := map[string]int64{}
+	for offset := log.LogStartOffset(); offset < log.LEO(); offset++ {
+		slice, err := log.Read(offset, 1, log.LEO(), true)
+		if err != nil {
+			continue
+		}
+		data, _ := slice.Bytes()
+		slice.Release()
+		if b, _, err := batch.Next(data); err == nil && b.CheckCRC() == nil {
+			r.check.each(b, func(offset int64, value string) { values[value] = offset })
+		}
+	}
+	return values
+}
