@@ -1,10 +1,8 @@
 package node
 
 import (
-	"context"
 	"slices"
 	"strconv"
-	"time"
 
 	"github.com/klamm/klamm/config"
 	cluster "github.com/klamm/klamm/metadata"
@@ -57,10 +55,7 @@ func (h *brokerHalf) applyConfigs(delta *cluster.Delta, img *cluster.Image) {
 	h.cordonDirs(dynamic.CordonedDirs)
 	h.cleaner.SetConfig(h.cleanerConfig(dynamic.Cleaner))
 	h.puller.Resize(dynamic.Fetchers)
-	limits := h.n.connectionLimits(context.Background(), dynamic.Connections)
-	for _, connections := range h.n.connections {
-		connections.SetLimits(limits)
-	}
+	h.n.limits.set(dynamic.Connections)
 }
 
 // recheckThrottle has replicas fetched at once that a throttle may hold no more: of
@@ -71,6 +66,3 @@ func (h *brokerHalf) recheckThrottle(delta *cluster.Delta) {
 		return
 	}
 }
-
-// lookupTime is what the name of one host may take.
-const lookupTime = time.Second

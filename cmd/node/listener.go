@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"net"
 
+	"github.com/rs/zerolog"
+
 	"github.com/klamm/klamm/broker"
 	brokerapi "github.com/klamm/klamm/broker/api"
 	"github.com/klamm/klamm/config"
@@ -23,11 +25,13 @@ func (n *node) applyLimits(ctx context.Context) {
 		requestBytes = queued
 	}
 	n.memory = server.NewMemory(requestBytes)
-	limits := n.connectionLimits(ctx, n.cfg.Dynamic.Connections)
 	n.connections = map[protocol.ListenerKind]*server.Connections{
-		protocol.BrokerListener:     server.NewConnections(limits),
-		protocol.ControllerListener: server.NewConnections(limits),
+		protocol.BrokerListener:     server.NewConnections(server.ConnectionLimits{}),
+		protocol.ControllerListener: server.NewConnections(server.ConnectionLimits{}),
 	}
+	n.limits = n.newConnectionLimits()
+	n.limits.set(n.cfg.Dynamic.Connections)
+	n.limits.resolve(ctx, zerolog.DebugLevel) // before the first connection; run reports failures
 	if n.cfg.Telemetry.MetricsListener != "" {
 		n.latencies = map[protocol.ListenerKind]*server.Latencies{protocol.BrokerListener: {}, protocol.ControllerListener: {}}
 	}
@@ -45,30 +49,6 @@ func (n *node) applyLimits(ctx context.Context) {
 
 func (n *node) maxFrame() int32 {
 	return int32(min(int64(n.cfg.Network.MaxRequestBytes), n.budget.FrameBytes))
-}
-
-// connectionLimits are a node's limits as its servers take them. Names become
-// addresses once, as in Kafka.
-func (n *node) connectionLimits(ctx context.Context, c config.Connections) server.ConnectionLimits {
-	limits := server.ConnectionLimits{
-		Max: c.Max, PerIP: c.PerIP, Rate: c.Rate, Protected: n.cfg.Listeners.InterBroker,
-		PerIPOverrides: make(map[string]int), Listeners: make(map[string]server.ListenerLimits),
-	}
-	for host, most := range c.PerIPOverrides {
-		ctx, cancel := context.WithTimeout(ctx, lookupTime)
-		addresses, err := net.DefaultResolver.LookupIPAddr(ctx, host)
-		cancel()
-		if err != nil {
-			n.log.Warn().Err(err).Str("host", host).Msg("cannot resolve a host in max.connections.per.ip.overrides; its limit does not apply")
-		}
-		for _, address := range addresses {
-			limits.PerIPOverrides[address.IP.String()] = most
-		}
-	}
-	for name, own := range c.Listeners {
-		limits.Listeners[name] = server.ListenerLimits{Max: own.Max, Rate: own.Rate}
-	}
-	return limits
 }
 
 // serverConfig is what all listeners of the node have in common.

@@ -56,6 +56,7 @@ func (s *stage) stop() error {
 // follows the metadata that lies below.
 func (n *node) runRoles(ctx context.Context, meta *metadata) error {
 	below := newStage(ctx)
+	below.run("connection limits", n.limits.run)
 	if !n.cfg.Node.IsController {
 		follower, err := n.startFollower(below, meta)
 		if err != nil {
