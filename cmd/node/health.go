@@ -31,6 +31,9 @@ func (r *readiness) check() error {
 		return errors.New("the node is loading its metadata log")
 	}
 	if leader, _ := g.leadership(); leader == protocol.NoNode {
+		if err := r.n.obstacle(); err != nil {
+			return err
+		}
 		return errors.New("no quorum: this node knows no active controller; check that a majority of the controllers is running and reachable")
 	}
 	if r.n.cfg.Node.IsBroker {
