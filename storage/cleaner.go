@@ -55,6 +55,8 @@ type UncleanableLog struct {
 	protocol.TopicPartition
 	Dir        *Dir
 	DirtyBytes int64
+	// Err is the error of the last pass.
+	Err error
 
 	backoff time.Duration
 	retryAt time.Time
@@ -64,6 +66,8 @@ const (
 	// The retries of an uncleanable log back off between these. Kafka never retries, but a
 	// full disk or a damaged segment can be mended while the broker runs.
 	minCleanRetry, maxCleanRetry = time.Second, 15 * time.Minute
+	// maxInterruptions is how many interrupted passes in a row make a log uncleanable.
+	maxInterruptions = 3
 	// cleanerBurst is how many bytes may exceed the I/O limit at once.
 	cleanerBurst = 64 << 10
 )
@@ -79,6 +83,8 @@ type Cleaner struct {
 	restart     context.CancelFunc
 	stats       CleanerStats
 	uncleanable map[*Log]UncleanableLog
+	// interruptions counts the consecutive passes that a change of the log has ended.
+	interruptions map[*Log]int
 }
 
 // NewCleaner returns a cleaner that is not running. highWatermark returns a partition's
@@ -87,6 +93,7 @@ func NewCleaner(store *Store, cfg CleanerConfig, highWatermark func(topicID prot
 	return &Cleaner{
 		store: store, highWatermark: highWatermark, log: store.log.With().Str("component", "cleaner").Logger(),
 		cfg: cfg, restart: func() {}, stats: CleanerStats{LastCheck: store.cfg.Now()}, uncleanable: map[*Log]UncleanableLog{},
+		interruptions: map[*Log]int{},
 	}
 }
 
@@ -198,6 +205,7 @@ func (c *Cleaner) dueLogs(running map[*Log]bool) (due []dirtyLog) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	maps.DeleteFunc(c.uncleanable, func(l *Log, _ UncleanableLog) bool { return !compacted[l] })
+	maps.DeleteFunc(c.interruptions, func(l *Log, _ int) bool { return !compacted[l] })
 	c.stats.LastCheck, c.stats.MaxDirtyRatio, c.stats.MaxOverdue = now, ratio, overdue
 	return due
 }
@@ -231,12 +239,18 @@ func (c *Cleaner) clean(ctx context.Context, d dirtyLog, resources cleaner.Resou
 func (c *Cleaner) noteOutcome(d dirtyLog, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if err == nil || errors.Is(err, errSuperseded) || errors.Is(err, protocol.ErrNotLeaderForPartition) {
+	interrupted := errors.Is(err, errSuperseded)
+	if interrupted {
+		c.interruptions[d.log]++
+	} else if d.due {
+		delete(c.interruptions, d.log)
+	}
+	if err == nil || interrupted && c.interruptions[d.log] < maxInterruptions || errors.Is(err, protocol.ErrNotLeaderForPartition) {
 		delete(c.uncleanable, d.log)
 		return
 	}
 	backoff := min(max(2*c.uncleanable[d.log].backoff, minCleanRetry), maxCleanRetry)
-	c.uncleanable[d.log] = UncleanableLog{d.tp, d.log.owner, d.dirtyBytes, backoff, c.store.cfg.Now().Add(backoff)}
+	c.uncleanable[d.log] = UncleanableLog{d.tp, d.log.owner, d.dirtyBytes, err, backoff, c.store.cfg.Now().Add(backoff)}
 	c.log.Error().Err(err).Str("topic", d.tp.Topic).Int32("partition", d.tp.Partition).Dur("retry_in", backoff).
 		Msg("cannot compact the log; it grows until the cause is fixed")
 }

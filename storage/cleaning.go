@@ -113,6 +113,35 @@ func (c *cleaning) find(base int64) (int, error) {
 	return c.findLocked(base)
 }
 
+// Hold implements cleaner.Log.
+func (c *cleaning) Hold(base int64) error {
+	if err := c.release(); err != nil {
+		return err
+	}
+	l := c.log
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	i, err := c.findLocked(base)
+	if err == nil {
+		l.held = l.segments[i]
+	}
+	return err
+}
+
+// release ends a Hold, and deletes the segments that it has kept.
+func (c *cleaning) release() error {
+	l := c.log
+	l.mu.Lock()
+	held := l.held != nil
+	l.held = nil
+	l.mu.Unlock()
+	if !held {
+		return nil
+	}
+	_, err := l.DeleteSegmentsBelowStart()
+	return err
+}
+
 // Open implements cleaner.Log.
 func (c *cleaning) Open(s cleaner.Segment) (in cleaner.Input, err error) {
 	l := c.log
@@ -171,8 +200,9 @@ func (c *cleaning) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// discard removes a cleaned segment that was not swapped in.
+// discard ends a pass. It removes a cleaned segment that was not swapped in.
 func (c *cleaning) discard() {
+	defer func() { _ = c.release() }() // it is logged, or the log is closed
 	if c.file == nil {
 		return
 	}
@@ -227,6 +257,7 @@ func (c *cleaning) replace(old []cleaner.Segment, cleaned *segment.Segment) ([]s
 	}
 	cleaned.File, cleaned.Created, c.file = c.file, l.now(), nil
 	l.segments = slices.Replace(l.segments, first, first+len(old), cleaned)
+	l.installing = cleaned
 	l.swaps.Add(1)
 	l.mu.Unlock()
 
@@ -240,5 +271,6 @@ func (c *cleaning) replace(old []cleaner.Segment, cleaned *segment.Segment) ([]s
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	cleaned.MarkSealed()
+	l.installing = nil
 	return deleted, nil
 }

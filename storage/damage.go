@@ -36,7 +36,10 @@ type damageState struct {
 	// verifyBelow is the offset below which reads verify their batches.
 	verifyBelow int64
 	truncations int
-	loaded      bool // OpenLog has returned
+	// orphans are the base offsets of index files whose segment was found missing at the start.
+	orphans      []int64
+	repairFailed bool // the last Repair had sources, and failed
+	loaded       bool // OpenLog has returned
 	// replayedFrom and replayedTo enclose the offsets whose producer state was read back from
 	// the disk. Damage elsewhere has not affected it.
 	replayedFrom, replayedTo int64

@@ -19,8 +19,7 @@ import (
 )
 
 const (
-	// maxSuspected limits the suspected ranges of a segment. A topic that was once compacted
-	// has a gap after almost every batch.
+	// maxSuspected limits the suspected ranges of a segment.
 	maxSuspected = 8
 	// inspectionPause keeps readers that retry from causing continuous inspections.
 	inspectionPause = 200 * time.Millisecond
@@ -52,7 +51,7 @@ func findDamage(scan damage.Scan) (f findings, err error) {
 // scanLocked describes the scan of a whole segment that ends at an offset. It can run without mu.
 func (l *Log) scanLocked(file io.ReaderAt, base, size, end int64) damage.Scan {
 	epochs, saved, index := l.epochs.Entries, l.damage.saved, l.file(base, segment.IndexSuffix)
-	compacted, firstDirty, logStart := l.cfg.Compaction.Enabled, l.compaction.firstDirty, l.logStart
+	orphans, firstDirty, logStart := l.damage.orphans, l.compaction.firstDirty, l.logStart
 	return damage.Scan{
 		File: file, Base: base, End: size, From: base, To: end, Limit: end,
 		Epoch: func(offset int64) int32 {
@@ -66,14 +65,19 @@ func (l *Log) scanLocked(file io.ReaderAt, base, size, end int64) damage.Scan {
 			switch {
 			case gap.To <= logStart:
 				return damage.Harmless
-			case listed, last && indexesGap(l.fs, index, base, gap):
+			case listed, last && (listsGap(saved, gap) || slices.Contains(orphans, gap.From) || indexesGap(l.fs, index, base, gap)):
 				return damage.Damaged
-			case gap.From < firstDirty, compacted && !last:
+			case !last, gap.From < firstDirty, damage.ShowsCompaction(file, base, gap.Start):
 				return damage.Harmless
 			}
 			return damage.Suspected
 		},
 	}
+}
+
+// listsGap reports whether a list of damage has any offset of a gap.
+func listsGap(list []damage.Range, gap damage.Range) bool {
+	return slices.ContainsFunc(list, func(r damage.Range) bool { return r.From < gap.To && gap.From < r.To && r.From < r.To })
 }
 
 // indexesGap reports whether an offset index ends with a batch that its segment has lost.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage/internal/checkpoint"
+	"github.com/klamm/klamm/storage/internal/damage"
 	"github.com/klamm/klamm/storage/internal/filecache"
 	"github.com/klamm/klamm/storage/internal/producer"
 	"github.com/klamm/klamm/storage/internal/segment"
@@ -215,7 +216,11 @@ func (l *Log) loadSegmentsLocked(entries []vfs.Entry) (map[*segment.Segment]bool
 	}
 	slices.Sort(bases)
 	for _, base := range slices.Sorted(maps.Keys(sealed)) {
-		if _, ok := slices.BinarySearch(bases, base); !ok {
+		switch i, ok := slices.BinarySearch(bases, base); {
+		case ok:
+		case i > 0 && i < len(bases) && l.opts.KeepDamage:
+			l.damage.orphans = append(l.damage.orphans, base) // they prove a loss until it is listed
+		default:
 			if err := segment.RemoveIndexFiles(l.fs, l.path, base); err != nil {
 				return nil, err
 			}
@@ -234,7 +239,17 @@ func (l *Log) loadSegmentsLocked(entries []vfs.Entry) (map[*segment.Segment]bool
 		}
 		l.segments = append(l.segments, s)
 	}
-	return l.checkSegmentsLocked()
+	checked, err := l.checkSegmentsLocked()
+	orphans := l.damage.orphans
+	l.damage.orphans = nil
+	for _, base := range orphans {
+		if listsGap(l.damageLocked(), damage.Range{From: base, To: base + 1}) {
+			l.damage.orphans = append(l.damage.orphans, base)
+		} else if err == nil {
+			err = segment.RemoveIndexFiles(l.fs, l.path, base)
+		}
+	}
+	return checked, err
 }
 
 // checkSegmentsLocked recovers what an unclean stop may have damaged and makes

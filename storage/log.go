@@ -86,7 +86,13 @@ type Log struct {
 	// unread counts the bytes copied in bulk since the last read or eviction (evict.go).
 	unread     int
 	compaction compaction
-	damage     damageState
+	trim       trimState
+	// installing is a cleaned segment whose files do not have their names yet.
+	installing *segment.Segment
+	// held is the first segment that the cleaner is rewriting. Its files and those of the later
+	// segments outlive their retention until the cleaner moves on, unless the volume is full.
+	held   *segment.Segment
+	damage damageState
 	// recovered is what opening the log had to cut off.
 	recovered Recovery
 	// cutting: a truncation is under way, which nobody may append into.

@@ -109,6 +109,9 @@ func (l *Log) newestLocked(s *segment.Segment) (int64, error) {
 	case newest > segment.NoTimestamp:
 		return newest, nil
 	}
+	if s == l.installing {
+		return math.MaxInt64, nil // its name is missing, or still that of an older file
+	}
 	info, err := l.fs.Stat(l.file(s.Base, segment.LogSuffix))
 	if err != nil {
 		return 0, l.failLocked(fmt.Errorf("stat segment %d of %s: %w", s.Base, l.path, err))

@@ -47,16 +47,15 @@ func (r *reader) read(maxBytes int, minOneBatch bool) (*Slice, error) {
 			}
 			return slice, nil
 		}
-		r.file.Release()
-		switch {
-		case err != nil:
-			return nil, l.readFailed(err)
-		case slice != nil:
-			return slice, nil
+		if err = l.readFailed(err); err == nil && slice == nil {
+			// The segment ends before the offset: compaction has left a gap.
+			err = r.checkGap()
 		}
-		// The segment ends before the offset: compaction has left a gap.
-		if err := r.checkGap(); err != nil {
+		if r.file.Release(); err != nil {
 			return nil, err
+		}
+		if slice != nil {
+			return slice, nil
 		}
 		r.offset = r.end
 		if r.offset >= limit {

@@ -44,7 +44,7 @@ func (r *reader) checkGap() error {
 	if !r.verify || r.last {
 		return nil
 	}
-	gap := Slice{log: r.log, segment: r.base, offset: r.offset, next: r.end, read: span{position: r.size}}
+	gap := Slice{log: r.log, file: r.file, segment: r.base, offset: r.offset, next: r.end, read: span{position: r.size}}
 	return gap.verify(r.end)
 }
 

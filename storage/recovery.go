@@ -56,7 +56,9 @@ func (l *Log) recoverLocked(i int) (cut *segment.Damage, _ error) {
 	s.File, s.Stale = file, stale
 	var epochs checkpoint.Epochs
 	var kept findings
+	skips := false // the last batch follows a gap
 	scan.Intact = func(b batch.Batch, position int64) bool {
+		skips = b.BaseOffset() > s.Next && !b.IsLegacy()
 		indexBatch(s, b, position, l.cfg.IndexIntervalBytes)
 		epochs.Observe(protocol.LeaderEpoch(b.LeaderEpoch()), b.BaseOffset())
 		kept.transactional = kept.transactional || b.IsTransactional()
@@ -88,6 +90,10 @@ func (l *Log) recoverLocked(i int) (cut *segment.Damage, _ error) {
 	}
 	l.epochs.Replace(s.Base, s.Next, epochs.Entries)
 	l.setDamageLocked(s, kept)
+	if skips && i == len(l.segments)-1 && !l.opts.Clean && s.Next > max(l.syncedLocked(), l.opts.highWatermark) && !l.cfg.Compaction.Enabled {
+		// No CRC covers the offset, and a raised one would win an election.
+		return cut, l.foundIncompleteLocked("nothing confirms the offset of its last batch, which follows a gap")
+	}
 	return cut, nil
 }
 

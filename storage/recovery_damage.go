@@ -26,9 +26,10 @@ func (l *Log) listedEndLocked() int64 {
 	return 0
 }
 
-// listedLocked reports whether damageFile has a range in or next to segment i.
+// listedLocked reports whether damageFile has a range in or next to segment i, or whether the
+// segment after it is missing.
 func (l *Log) listedLocked(i int) bool {
-	return slices.ContainsFunc(l.damage.saved, func(r damage.Range) bool {
+	return slices.ContainsFunc(l.damage.orphans, func(base int64) bool { return l.segmentIndexLocked(base) == i }) || slices.ContainsFunc(l.damage.saved, func(r damage.Range) bool {
 		return r.To >= l.segments[i].Base && (i == len(l.segments)-1 || r.From < l.segments[i+1].Base)
 	})
 }

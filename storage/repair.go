@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/klamm/klamm/protocol/batch"
 	"github.com/klamm/klamm/storage/internal/damage"
 	"github.com/klamm/klamm/storage/internal/durable"
 	"github.com/klamm/klamm/storage/internal/segment"
@@ -28,23 +27,79 @@ var errChanged = errors.New("the log changed during the repair")
 func (s *Store) Repair(ctx context.Context, l *Log, sources []Source) (repaired int, err error) {
 	discardPath := filepath.Join(l.Path(), discardFile)
 	_, noDiscard := l.fs.Stat(discardPath)
-	var bases []int64
-	l.mu.Lock()
-	for _, s := range l.segments {
-		if len(l.damage.ranges[s]) > 0 {
-			bases = append(bases, s.Base)
+	l.setRepairFailed(false)
+	for from := int64(0); ; {
+		base, ok, splitErr := l.nextToRepair(from)
+		if err = cmp.Or(err, splitErr); !ok {
+			break
+		}
+		r := &repair{store: s, discard: noDiscard == nil}
+		failure := r.run(ctx, l, base, sources)
+		if from, repaired, err = base+1, repaired+r.repaired, cmp.Or(err, failure); r.unfinished {
+			from = base
 		}
 	}
-	l.mu.Unlock()
-	for _, base := range bases {
-		r := &repair{store: s, discard: noDiscard == nil}
-		err = cmp.Or(err, r.run(ctx, l, base, sources))
-		repaired += r.repaired
+	if errors.Is(err, errChanged) || errors.Is(err, errClosed) {
+		return repaired, nil // whatever damage remains is still listed
 	}
+	l.setRepairFailed(err != nil && len(sources) > 0)
 	if err == nil && noDiscard == nil {
 		err = durable.Remove(l.fs, discardPath)
 	}
 	return repaired, err
+}
+
+func (l *Log) setRepairFailed(failed bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.damage.repairFailed = failed
+}
+
+// AwaitsSegments reports whether the log has lost whole batches that Repair is expected to bring
+// back without the help of replication. It is false after a Repair that failed, and for a compacted
+// log, whose repair waits until the replica has caught up.
+func (l *Log) AwaitsSegments() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.damage.ranges) > 0 && !l.damage.repairFailed && !l.cfg.Compaction.Enabled &&
+		slices.ContainsFunc(l.damageLocked(), func(r damage.Range) bool { return !r.Suspected && r.Start == r.End })
+}
+
+// nextToRepair returns the first damaged segment whose base offset is at least from. Batches that
+// are missing after a well-filled segment get a new one, because there can be any number of them.
+func (l *Log) nextToRepair(from int64) (base int64, ok bool, _ error) {
+	l.syncing.Lock()
+	defer l.syncing.Unlock()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	i := slices.IndexFunc(l.segments, func(s *segment.Segment) bool { return s.Base >= from && len(l.damage.ranges[s]) > 0 })
+	if err := l.usableLocked(); err != nil || i < 0 {
+		return 0, false, err
+	}
+	s := l.segments[i]
+	ranges := l.damage.ranges[s]
+	last := ranges[len(ranges)-1]
+	// A start recognizes the gap in the new segment by the saved list.
+	if last.Suspected || last.Start < s.Size || last.From == s.Base || s.Size < int64(l.cfg.SegmentBytes)/2 || !listsGap(l.damage.saved, last) ||
+		s == l.activeLocked() {
+		return s.Base, true, nil
+	}
+	added, err := l.createLocked(last.From)
+	if isFull(err) {
+		return 0, false, l.owner.refused(err)
+	} else if err != nil {
+		return 0, false, l.failLocked(err)
+	}
+	last.Start, last.End = 0, 0
+	s.Next, added.Next, added.Stale = last.From, last.To, true
+	l.segments = slices.Insert(l.segments, i+1, added)
+	l.damage.ranges[s], l.damage.ranges[added] = ranges[:len(ranges)-1:len(ranges)-1], []damage.Range{last}
+	l.damage.truncations++ // scans of the old extent are outdated
+	l.swaps.Add(1)
+	if len(ranges) > 1 {
+		return s.Base, true, nil
+	}
+	return added.Base, true, nil
 }
 
 // repair is the repair of one segment.
@@ -55,10 +110,14 @@ type repair struct {
 	staged   *scratch
 	patches  []patch
 	repaired int
+	// unfinished is set if the segment is full, and more batches are missing after it.
+	unfinished bool
 }
 
 func (r *repair) run(ctx context.Context, l *Log, base int64, sources []Source) (err error) {
-	if r.inspection, err = l.openInspection(base); err != nil {
+	if r.inspection, err = l.openInspection(base); err == io.EOF {
+		return errChanged
+	} else if err != nil {
 		return err
 	}
 	defer r.file.Release()
@@ -77,6 +136,10 @@ func (r *repair) run(ctx context.Context, l *Log, base int64, sources []Source) 
 		return err
 	}
 	for _, p := range r.patches {
+		if r.unfinished = p.partial; p.partial {
+			l.log.Info().Str("path", l.Path()).Int64("from", p.From).Int64("to", p.after).Msg("fetched missing records, continuing")
+			continue
+		}
 		event, text := l.log.Error(), "discarded damaged records as requested"
 		if !p.discarded {
 			event, text = l.log.Info(), "repaired damaged records"
@@ -119,26 +182,6 @@ func (r *repair) dismiss(bad damage.Range, cause error) {
 	l.damage.ranges[r.segment] = slices.DeleteFunc(slices.Clone(l.damage.ranges[r.segment]), func(other damage.Range) bool { return other == bad })
 }
 
-// closeSegment stops appends to the segment, and syncs the log: the patches may lack
-// records that later ones replace.
-func (r *repair) closeSegment() (err error) {
-	l := r.log
-	l.mu.Lock()
-	if !r.currentLocked() || l.cutting {
-		err = errChanged
-	} else if r.segment == l.activeLocked() {
-		err = l.rollLocked(appendSet{first: l.leo, next: l.leo})
-	}
-	if err == nil {
-		r.scan.End, r.scan.To = r.segment.Size, l.endLocked(l.segmentIndexLocked(r.segment.Base))
-	}
-	l.mu.Unlock()
-	if err != nil {
-		return err
-	}
-	return l.Flush(math.MaxInt64)
-}
-
 // rewrite copies the segment with its patches, scans the copy and installs it.
 func (r *repair) rewrite(ctx context.Context) error {
 	l := r.log
@@ -163,26 +206,24 @@ func (r *repair) rewrite(ctx context.Context) error {
 	if _, err := io.Copy(out, io.MultiReader(append(parts, io.NewSectionReader(old, position, r.scan.End-position))...)); err != nil {
 		return err
 	}
-	if err := out.file.Sync(); err != nil {
-		return err
+	if last := r.patches[len(r.patches)-1]; last.partial {
+		judge := r.scan.Gap
+		r.scan.Gap = func(gap damage.Range, atEnd bool) damage.Verdict {
+			if atEnd {
+				return damage.Damaged
+			}
+			return judge(gap, atEnd)
+		}
 	}
-	fresh, interval, scan := segment.New(r.scan.Base, l.now()), l.Config().IndexIntervalBytes, r.scan
-	scan.File, scan.End, scan.Limit = out.file, out.size, scan.To
-	scan.Intact = func(b batch.Batch, position int64) bool {
-		indexBatch(fresh, b, position, interval)
-		return true
-	}
-	left, err := findDamage(scan)
+	fresh, left, err := r.index(out, r.scan.Base)
 	if err != nil {
 		return err
 	}
-	fresh.Size, fresh.Next = out.size, scan.To
-	fresh.IndexMaxTimestamp()
 	if err := r.install(out, fresh, left); err != nil {
 		return err
 	}
 	if left.transactional && len(l.Damage()) == 0 {
-		_, err = l.abortedBetween(scan.Base, scan.To) // it rebuilds the transaction indexes
+		_, err = l.abortedBetween(r.scan.Base, r.scan.To) // it rebuilds the transaction indexes
 	}
 	return err
 }
@@ -212,18 +253,13 @@ func (r *repair) install(out *scratch, fresh *segment.Segment, left findings) er
 	if err != nil {
 		err = l.failLocked(fmt.Errorf("install repaired segment %d of %s: %w", fresh.Base, l.path, err))
 	}
-	aborted := fresh.Aborted
 	l.mu.Unlock()
+	if err == nil {
+		err = l.seal(fresh)
+	}
 	if err != nil {
 		return err
 	}
-	err = segment.WriteIndexFiles(l.fs, l.path, fresh.Base, fresh.Offsets.Heap, fresh.Times.Heap, aborted)
-	if err = cmp.Or(l.fs.SyncDir(l.path), err); err != nil {
-		return err
-	}
-	l.mu.Lock()
-	fresh.MarkSealed()
-	l.mu.Unlock()
 	return l.saveDamage(math.MaxInt64)
 }
 
@@ -266,45 +302,4 @@ func (r *repair) keepDiscarded() error {
 		}
 	}
 	return err
-}
-
-// scratch is a temporary file in a log's directory. Any start removes it, Kafka's too.
-type scratch struct {
-	log  *Log
-	name string
-	file *segment.Handle
-	size int64
-}
-
-func (r *repair) createScratch(kind string) (*scratch, error) {
-	l, name := r.log, segment.FileName(r.scan.Base, kind+segment.DeletedSuffix)
-	l.syncing.Lock()
-	defer l.syncing.Unlock()
-	if err := l.Err(); err != nil {
-		return nil, err
-	}
-	file, err := l.fs.Create(filepath.Join(l.path, name))
-	if err != nil {
-		return nil, l.writeFailed(err)
-	}
-	return &scratch{log: l, name: name, file: segment.NewHandle(file)}, nil
-}
-
-func (s *scratch) Write(p []byte) (int, error) {
-	if err := s.log.owner.admit(int64(len(p)), true); err != nil {
-		return 0, err
-	}
-	if _, err := s.file.WriteAt(p, s.size); err != nil {
-		return 0, s.log.writeFailed(err)
-	}
-	s.log.owner.appended(int64(len(p)))
-	s.size += int64(len(p))
-	return len(p), nil
-}
-
-func (s *scratch) remove() {
-	s.file.Release()
-	s.log.syncing.Lock()
-	defer s.log.syncing.Unlock()
-	_ = durable.Remove(s.log.fs, filepath.Join(s.log.path, s.name)) // or the next start does
 }

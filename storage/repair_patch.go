@@ -30,10 +30,14 @@ type patch struct {
 	damage.Range
 	at, size  int64 // in the scratch file
 	discarded bool
+	// partial is set if the patch fills the segment, and ends before the range does.
+	partial bool
 
 	next  int64 // the offset to fetch
 	after int64 // the offset after the last staged batch
-	gaps  bool
+	gaps  int   // in the offsets
+	// sparse is set if a batch has lost records to compaction.
+	sparse bool
 }
 
 // fetchPatch stages a range. Each source gets a turn as the first one, because the result
@@ -56,7 +60,7 @@ func (r *repair) fetchPatch(ctx context.Context, bad damage.Range, sources []Sou
 func (r *repair) fill(ctx context.Context, p *patch, sources []Source) error {
 	used := map[int]bool{}
 	var failures []error
-	for i := 0; p.next < p.To; {
+	for i := 0; p.next < p.To && !p.partial; {
 		if len(failures) == len(sources) {
 			return fmt.Errorf("fetch offset %d: %w", p.next, cmp.Or(errors.Join(failures...), errors.New("no other replica is available")))
 		}
@@ -65,7 +69,7 @@ func (r *repair) fill(ctx context.Context, p *patch, sources []Source) error {
 		if err == nil {
 			err = r.stage(p, data)
 		}
-		if p.next > before {
+		if p.next > before || p.partial {
 			used[i], failures = true, nil
 		} else {
 			i, failures = (i+1)%len(sources), append(failures, err)
@@ -76,7 +80,7 @@ func (r *repair) fill(ctx context.Context, p *patch, sources []Source) error {
 	switch {
 	case p.Suspected && p.size == 0:
 		return errHarmless
-	case !compacted && p.gaps && !same:
+	case !compacted && p.gaps > 0 && !same && !r.wasCompacted(p):
 		return errors.New("the other replicas lack some of these offsets too")
 	case compacted:
 		for i := range used {
@@ -87,7 +91,25 @@ func (r *repair) fill(ctx context.Context, p *patch, sources []Source) error {
 			}
 		}
 	}
+	if p.partial {
+		return nil
+	}
 	return r.pad(p)
+}
+
+// wasCompacted reports whether an earlier compaction explains the gaps of a patch.
+func (r *repair) wasCompacted(p *patch) bool {
+	l := r.log
+	l.mu.Lock()
+	cleaned := p.From < l.compaction.firstDirty
+	l.mu.Unlock()
+	return cleaned || p.sparse || p.Start == p.End && p.gaps > 1 || damage.ShowsCompaction(r.scan.File, r.scan.Base, p.Start)
+}
+
+// fills reports whether a patch at the end of a segment has no room for a batch.
+func (r *repair) fills(p *patch, b batch.Batch) bool {
+	room := max(int64(r.log.Config().SegmentBytes)-p.Start, p.End-p.Start)
+	return p.size > 0 && p.End >= r.scan.End && (p.size+int64(b.Size()) > room || b.LastOffset()-r.scan.Base > math.MaxInt32)
 }
 
 // stage adds the leading valid batches that are in the range. It returns why it has stopped
@@ -105,19 +127,31 @@ func (r *repair) stage(p *patch, data []byte) error {
 			return err
 		}
 		if b.BaseOffset() >= p.To {
-			p.next, p.gaps = p.To, p.gaps || !b.IsLegacy()
+			p.noteGap(b)
+			p.next = p.To
 			break
 		}
 		if b.BaseOffset() < p.after || b.NextOffset() <= p.next || b.NextOffset() > p.To || !r.hasEpoch(p, b) {
 			return fmt.Errorf("the other replica's batch at offset %d, of leader epoch %d, does not fit this log", b.BaseOffset(), b.LeaderEpoch())
 		}
+		if p.partial = r.fills(p, b); p.partial {
+			break
+		}
 		if _, err := r.staged.Write(data[:b.Size()]); err != nil {
 			return err
 		}
-		p.gaps = p.gaps || b.BaseOffset() > p.next && !b.IsLegacy()
+		p.noteGap(b)
+		p.sparse = p.sparse || damage.Sparse(b) && b.RecordCount() > 0
 		p.next, p.after, p.size, data = b.NextOffset(), b.NextOffset(), p.size+int64(b.Size()), rest
 	}
 	return nil
+}
+
+// noteGap counts the gap before the next batch of a source, if there is one.
+func (p *patch) noteGap(b batch.Batch) {
+	if b.BaseOffset() > p.next && !b.IsLegacy() {
+		p.gaps++
+	}
 }
 
 // hasEpoch reports whether a batch belongs to this log's history, which offset and leader

@@ -27,7 +27,8 @@ type Retained struct {
 // old is closed and goes too; by size it never does.
 //
 // The active segment is also closed when it has been open for SegmentMs, so
-// that the records of a topic that has become quiet can go one day.
+// that the records of a topic that has become quiet can go one day. On a full
+// volume, the expired beginning of a segment goes too (trim.go).
 func (l *Log) Retain(highWatermark int64) (Retained, error) {
 	err := l.confirmExtendedClaim()
 	if keepMs := l.Config().RetentionMs; err == nil && keepMs >= 0 {
@@ -44,6 +45,9 @@ func (l *Log) Retain(highWatermark int64) (Retained, error) {
 	before := l.sizeLocked()
 	l.mu.Unlock()
 	r.Segments, err = l.DeleteSegmentsBelowStart()
+	if err == nil && r.Segments == 0 {
+		err = l.maybeTrim(highWatermark)
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	r.Start, r.Bytes = l.logStart, max(before-l.sizeLocked(), 0)
@@ -68,12 +72,14 @@ func (l *Log) expire(highWatermark int64) (Retained, error) {
 		NowMs: now.UnixMilli(), Ms: l.cfg.RetentionMs, Bytes: l.cfg.RetentionBytes, HighWatermark: highWatermark,
 	})
 	active := l.activeLocked()
-	_, age := l.rollAtLocked()
-	if n == len(l.segments) || active.Size > 0 && now.Sub(active.Created).Milliseconds() > age {
-		if err := l.rollLocked(appendSet{first: l.leo, next: l.leo}); err != nil {
+	size, age := l.rollAtLocked()
+	if n == len(l.segments) || active.Size > 0 && (active.Size > size && l.owner.tight() || now.Sub(active.Created).Milliseconds() > age) {
+		err := l.rollLocked(appendSet{first: l.leo, next: l.leo})
+		if err != nil && !isFull(err) {
 			return r, err
 		}
-		r.Rolled = true
+		// Without room for a new segment, the closed ones can still go.
+		r.Rolled, n = err == nil, min(n, len(l.segments)-1)
 	}
 	if n > 0 && l.segments[n].Base > l.logStart {
 		l.logStart = l.segments[n].Base

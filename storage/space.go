@@ -75,6 +75,9 @@ func HasSpace(total, free int64) bool { return total <= 0 || free > 2*reserve(to
 // Full reports whether the directory has run out of space for produce requests and has not
 // recovered.
 func (d *Dir) Full() bool {
+	if d == nil {
+		return false
+	}
 	at := d.space.exhausted.Load()
 	return d.space.full.Load() || at != nil && time.Since(*at) < exhaustedFor
 }
@@ -124,7 +127,8 @@ func (d *Dir) admit(n int64, half bool) error {
 	if free := d.space.free.Load(); free-n < keep {
 		d.space.full.Store(!HasSpace(total, free))
 		d.space.refused.Add(1)
-		return fmt.Errorf("%w: log directory %s has %d bytes left, of which %d are reserved for metadata", protocol.ErrKafkaStorageError, d.path, free, keep)
+		return fmt.Errorf("%s: %w", d.path, protocol.Errorf(protocol.ErrKafkaStorageError,
+			"the log directory is full: it has %d bytes left, and %d are reserved for metadata", free, keep))
 	}
 	return nil
 }
@@ -165,16 +169,19 @@ func (l *Log) withBallastLocked(write func() error) error {
 	return ballast.Retry(l.path, write)
 }
 
+// errNoSpace is what a client is told.
+var errNoSpace = protocol.Errorf(protocol.ErrKafkaStorageError, "the log directory is full")
+
 // refused returns the error for a write that found no space. The directory stays online.
 func (d *Dir) refused(err error) error {
 	if d != nil {
 		d.space.exhausted.Store(new(time.Now()))
 		d.space.refused.Add(1)
 	}
-	if errors.Is(err, protocol.ErrKafkaStorageError) {
+	if errors.Is(err, errNoSpace) {
 		return err
 	}
-	return fmt.Errorf("%w: %w", protocol.ErrKafkaStorageError, err)
+	return fmt.Errorf("%w: %w", errNoSpace, err)
 }
 
 // appended counts what went to the volume since the last look.

@@ -132,9 +132,19 @@ func (h *healer) maybeRepair(ctx context.Context, img *metadata.Image, r onlineR
 		a.ended, a.backoff = time.Now(), min(max(2*a.backoff, healingInterval), maxRepairBackoff)
 		if err != nil && ctx.Err() == nil {
 			h.log.Error().Err(err).Str("topic", r.tp.Topic).Int32("partition", r.tp.Partition).
-				Msg("cannot repair a damaged replica, retrying; see \"Damaged records\" in docs/durability.md")
+				Msg("cannot repair a damaged replica, retrying; see \"Damaged records\" in docs/disks.md")
 		}
 	})
+}
+
+// AwaitsRepair reports whether a follower should not fetch yet. Its log end offset would get it
+// into the ISR, although it lacks segments that a repair is bringing back.
+func (p *Partition) AwaitsRepair() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	log, _ := p.log.(*storage.Log)
+	m, _ := p.events.(*Manager)
+	return log != nil && m != nil && m.cfg.Healing.Logs != nil && !slices.Contains(p.inSync.committed, p.local) && log.AwaitsSegments()
 }
 
 // damageErrorLocked makes the error for damaged records retriable if another replica can

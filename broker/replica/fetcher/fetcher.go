@@ -161,13 +161,17 @@ func (f *fetcher) run() {
 		err := f.round(wants, next)
 		switch {
 		case err == nil:
+			if !f.failure.warned.IsZero() {
+				f.log.Info().Msg("fetching from the leader again")
+			}
 			f.clearFailure(&f.failure)
 			if f.misrouted {
 				f.disconnect()
 			}
 		case f.ctx.Err() == nil:
 			f.disconnect()
-			if f.noteFailure(&f.failure, reasonConnection, 0) {
+			// A leader that has crashed is replaced sooner, which needs no warning here.
+			if f.noteFailure(&f.failure, reasonConnection, 2*time.Second) {
 				f.log.Warn().Err(err).Int("partitions", f.count()).Msg("fetch from leader failed, retrying")
 			}
 			f.pause(f.pool.cfg.Backoff)
@@ -189,6 +193,12 @@ func (f *fetcher) wants(now time.Time) ([]want, time.Duration) {
 		at, ok := e.partition.Position()
 		if !ok || at.Leader != f.source {
 			f.session.forget(e.key)
+			continue
+		}
+		if e.partition.AwaitsRepair() {
+			if f.rest(e); next < 0 || e.rested < next {
+				next = e.rested
+			}
 			continue
 		}
 		if at.Throttled {

@@ -8,7 +8,7 @@ import (
 	"github.com/klamm/klamm/storage/internal/segment"
 )
 
-// ErrDeleted is returned by Log.Open for a segment that retention has deleted.
+// ErrDeleted is returned by Log.Open and Log.Hold for a segment that retention has deleted.
 var ErrDeleted = errors.New("the segment was deleted")
 
 // Segment describes a closed segment.
@@ -28,6 +28,9 @@ type Input struct {
 // Log is the log under a pass. Any error ends the pass.
 type Log interface {
 	Open(Segment) (Input, error)
+	// Hold keeps retention from deleting the segments from base on, until the next Hold or the
+	// end of the pass. Otherwise a cleaned segment that takes long would never be finished.
+	Hold(base int64) error
 	// Create starts the file of a cleaned segment. There is one at a time, and the log
 	// removes it if the pass ends before Swap.
 	Create(base int64) (io.Writer, error)

@@ -143,11 +143,15 @@ func (p *pass) copySegments(ctx context.Context) error {
 			}
 			out = output{pass: p}
 		}
+		if len(out.inputs) == 0 {
+			if err := p.log.Hold(s.Base); errors.Is(err, ErrDeleted) {
+				continue
+			} else if err != nil {
+				return err
+			}
+		}
 		out.addInput(s)
-		err := p.read(ctx, s, func(b stored) error { return p.copyBatch(ctx, b, &out) })
-		if errors.Is(err, ErrDeleted) && out.file == nil {
-			out = output{pass: p}
-		} else if err != nil {
+		if err := p.read(ctx, s, func(b stored) error { return p.copyBatch(ctx, b, &out) }); err != nil {
 			return fmt.Errorf("clean segment %d: %w", s.Base, err)
 		}
 	}

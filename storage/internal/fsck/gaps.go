@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/klamm/klamm/storage/internal/damage"
 	"github.com/klamm/klamm/storage/internal/segment"
 	"github.com/klamm/klamm/storage/vfs"
 )
@@ -14,7 +15,7 @@ type gap struct{ base, from, to int64 }
 // checkGaps reports the records that are missing between segments and at the end of the log.
 func (c *checker) checkGaps(between []gap) {
 	for _, g := range between {
-		if !c.Compacted || c.wasIndexed(g) {
+		if c.wasIndexed(g) || !c.Compacted && !c.showsCompaction(g.base) {
 			c.addGap(g, "before the next segment")
 		}
 	}
@@ -25,6 +26,16 @@ func (c *checker) checkGaps(between []gap) {
 	case c.Clean && last.to > last.from && c.next-c.RecoveryPoint == last.to-last.from:
 		c.addGap(last, "before the last batch, whose base offset must be corrupt")
 	}
+}
+
+func (c *checker) showsCompaction(base int64) bool {
+	file, err := c.view.Open(c.path(base, segment.LogSuffix))
+	if err != nil {
+		return false
+	}
+	defer file.Close()
+	size, err := file.Size()
+	return err == nil && damage.ShowsCompaction(file, base, size)
 }
 
 // wasIndexed reports whether an index shows batches in a gap, which rules out compaction.

@@ -1,0 +1,126 @@
+package storage
+
+import (
+	"bytes"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/klamm/klamm/storage/internal/segment"
+)
+
+// losing returns a stopped replica with three segments, of which the given log files are removed.
+func losing(t *testing.T, bases ...int64) *testReplica {
+	r := fullReplica(t)
+	closeStore(t, r.store, 1)
+	for _, base := range bases {
+		check(t, r.mem.Remove(r.file(base, segment.LogSuffix)))
+	}
+	r.cfg.LogConfig = func(string) LogConfig {
+		cfg := smallConfig()
+		cfg.SegmentBytes = 4 * replicaBatchBytes
+		return cfg
+	}
+	r.open(r.mem)
+	r.inspectRequested()
+	return r
+}
+
+func TestMissingSegmentsAreRepairedInPieces(t *testing.T) {
+	healthy := fullReplica(t)
+	for _, bases := range [][]int64{{10}, {10, 20}, {0, 10, 20}} {
+		for step, done := 1, false; !done; step += 3 {
+			r := losing(t, bases...)
+			if !r.AwaitsSegments() {
+				t.Fatalf("without %v: damage %v", bases, r.Damage())
+			}
+			r.mem.CutPowerAt(r.mem.Ops() + step)
+			if done = r.repair(healthy) == nil; done {
+				r.mem.CutPowerAt(0)
+				for _, s := range r.segments {
+					if s.Base >= bases[0] && s.Base <= bases[len(bases)-1] && s.Size > 4*replicaBatchBytes {
+						t.Fatalf("without %v: segment %d has %d bytes", bases, s.Base, s.Size)
+					}
+				}
+				r.expectIntact()
+			}
+			r.open(r.mem.Crash(rand.New(rand.NewPCG(1, uint64(step)))))
+			r.inspectRequested()
+			check(t, r.repair(healthy))
+			r.scrub()
+			r.expectIntact()
+		}
+	}
+}
+
+func TestReplicaStopsWaitingForSegmentsThatNobodyHas(t *testing.T) {
+	r := losing(t, 10)
+	if r.repair(emptyReplica(t)) == nil || r.AwaitsSegments() {
+		t.Fatal("the replica still waits")
+	}
+}
+
+func TestCopyOfACompactedLogIsNotDamaged(t *testing.T) {
+	r := fullReplica(t, 0, 3, 5, 9, 10, 15, 22)
+	closeStore(t, r.store, 1)
+	r.open(r.mem)
+	want := values(t, r.Log, 0)
+	r.scrub()
+	check(t, r.repair(fullReplica(t)))
+	if got := values(t, r.Log, 0); len(got) != replicaEnd-7 || !slices.Equal(got, want) {
+		t.Fatalf("%d records after a scrub", len(got))
+	}
+}
+
+// The topic is no longer compacted, and no checkpoint says that it was.
+func TestLogThatKafkaHasCompactedIsNotDamaged(t *testing.T) {
+	for _, missing := range []string{"nothing", ".index", ".timeindex", ".txnindex", ".snapshot", "leader-epoch-checkpoint", "index"} {
+		for _, clean := range []bool{true, false} {
+			s := copiedLog(t, kafkaCompacted, 455)
+			for _, name := range fileNames(t, s.mem, "/a/t-0") {
+				if strings.HasSuffix(name, missing) {
+					check(t, s.mem.Remove("/a/t-0/"+name))
+				}
+			}
+			if !clean {
+				check(t, s.mem.Remove("/a/"+cleanShutdownFile))
+			}
+			r := &testReplica{t: t, mem: s.mem, cfg: emptyReplica(t).cfg}
+			report, err := Check(t.Context(), s.mem, "/a", CheckOptions{})
+			if i := slices.IndexFunc(report.Findings, func(f Finding) bool { return f.Severity == SeverityDamaged }); err != nil || i >= 0 {
+				t.Errorf("without %s, clean %t: fsck finds %+v, %v", missing, clean, report.Findings, err)
+			}
+			r.store = openStore(t, s.mem, openDirs(t, s.mem, "/a"), r.cfg)
+			r.Log, _ = r.store.Get(tp("t", 0))
+			_, err = readAll(r.Log, r.LogStartOffset())
+			if r.scrub(); err != nil || r.LEO() != 455 || len(r.Damage()) > 0 || r.Incomplete() {
+				t.Errorf("without %s, clean %t: end %d, damage %v, incomplete %t, %v", missing, clean, r.LEO(), r.Damage(), r.Incomplete(), err)
+			}
+		}
+	}
+}
+
+func TestRaisedLastOffsetMakesTheLogIncomplete(t *testing.T) {
+	r := unflushedReplica(t, 9)
+	r.flip(9, 6, 1)
+	if r.open(r.mem.Kill()); !r.Incomplete() {
+		t.Fatalf("the log ends at %d, and is not incomplete", r.LEO())
+	}
+}
+
+func TestSecondRecoveryKeepsTheFirstOnesFiles(t *testing.T) {
+	r := unflushedReplica(t, 0)
+	var kept [][]byte
+	for round := range 2 {
+		r.flip(9, 100+round, 1)
+		r.open(r.mem.Kill())
+		kept = append(kept, readFile(t, r.mem, r.Recovery().Kept[0]))
+		_, err := r.AppendAsFollower(replicaBatch(t, 9))
+		check(t, err)
+	}
+	if first := readFile(t, r.mem, r.file(0, fmt.Sprint(".log.", 9*replicaBatchBytes, ".corrupt"))); !bytes.Equal(first, kept[0]) || bytes.Equal(first, kept[1]) {
+		t.Fatal("the first copy was replaced")
+	}
+}
