@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"strconv"
 	"sync/atomic"
 	"time"
@@ -33,7 +34,8 @@ const MaxRecordBytes = 64 << 20
 // and with acks=all, until the channel is closed. It stops at the first error, and returns
 // how many records were acknowledged.
 func (c *Client) Produce(ctx context.Context, o ProduceOptions, records <-chan Record) (int64, error) {
-	producer, err := call(ctx, c, func(ctx context.Context) (*kgo.Client, error) { return c.newProducer(ctx, o) })
+	var refused refusals
+	producer, err := call(ctx, c, func(ctx context.Context) (*kgo.Client, error) { return c.newProducer(ctx, o, &refused) })
 	if err != nil {
 		return 0, err
 	}
@@ -41,12 +43,21 @@ func (c *Client) Produce(ctx context.Context, o ProduceOptions, records <-chan R
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	var acknowledged atomic.Int64
+	timedOut := func(records string) {
+		advice := errors.New("check the cluster with klamm cluster health")
+		if last := refused.last.Load(); last != nil {
+			advice = fmt.Errorf("the broker's last error was: %w", *last)
+		}
+		fail(fmt.Errorf("%s were not acknowledged within %v, and may or may not be stored; %w", records, c.cfg.Timeout, advice))
+	}
 	done := func(_ *kgo.Record, err error) {
 		switch {
 		case err == nil:
 			acknowledged.Add(1)
 		case errors.Is(err, kerr.ClusterAuthorizationFailed): // InitProducerId accepts Write on any topic
 			fail(convert(kerr.TopicAuthorizationFailed, "the principal may not write to any topic"))
+		case errors.Is(err, kgo.ErrRecordTimeout) && refused.last.Load() != nil:
+			timedOut("records")
 		default:
 			fail(err)
 		}
@@ -65,8 +76,7 @@ func (c *Client) Produce(ctx context.Context, o ProduceOptions, records <-chan R
 	flush, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.cfg.Timeout)
 	defer cancel()
 	if err := producer.Flush(flush); err != nil {
-		fail(fmt.Errorf("%d records were not acknowledged within %v, and may or may not be stored; check the cluster with klamm cluster health",
-			producer.BufferedProduceRecords(), c.cfg.Timeout))
+		timedOut(fmt.Sprint(producer.BufferedProduceRecords(), " records"))
 	}
 	return acknowledged.Load(), about("topic", o.Topic, context.Cause(ctx))
 }
@@ -82,7 +92,7 @@ func producedRecord(r Record, o ProduceOptions) *kgo.Record {
 	return out
 }
 
-func (c *Client) newProducer(ctx context.Context, o ProduceOptions) (*kgo.Client, error) {
+func (c *Client) newProducer(ctx context.Context, o ProduceOptions, refused *refusals) (*kgo.Client, error) {
 	codec, ok := codecs[o.Compression]
 	if !ok {
 		return nil, fmt.Errorf("%q is not a compression; expected none, gzip, snappy, lz4 or zstd", o.Compression)
@@ -94,6 +104,13 @@ func (c *Client) newProducer(ctx context.Context, o ProduceOptions) (*kgo.Client
 	opts := []kgo.Opt{
 		kgo.ProducerBatchCompression(codec), kgo.RecordDeliveryTimeout(max(c.cfg.Timeout, time.Second)),
 		kgo.AllowIdempotentProduceCancellation(), kgo.StopProducerOnDataLossDetected(), kgo.MaxBufferedBytes(2 * MaxRecordBytes),
+		kgo.Dialer(func(ctx context.Context, network, address string) (net.Conn, error) {
+			conn, err := c.dialBroker(ctx, network, address)
+			if err != nil {
+				return nil, err
+			}
+			return refused.watch(conn), nil
+		}),
 	}
 	if o.Partition != nil {
 		if _, err := selectPartitions(t, []int32{*o.Partition}); err != nil {
