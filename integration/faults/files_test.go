@@ -309,12 +309,8 @@ func TestB218UnknownVersionOfAFile(t *testing.T) {
 	}{
 		{[]string{"meta.properties"}, `version=1`, `version=99`},
 		{[]string{"__cluster_metadata-0", "quorum-state"}, `"data_version":\d`, `"data_version":99`},
-		{[]string{topic + "-0", "partition.metadata"}, `version: 0`, `version: 99`},
 	} {
 		path := n.Data(file.path...)
-		if onKafka && filepath.Base(path) == "partition.metadata" {
-			continue // it does not serve then, but its process goes on
-		}
 		before := readFile(t, path)
 		after := regexp.MustCompile(file.version).ReplaceAll(before, []byte(file.newer))
 		if bytes.Equal(before, after) {

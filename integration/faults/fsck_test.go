@@ -39,10 +39,11 @@ func TestLostTopicIDIsRestored(t *testing.T) {
 	if err := os.Remove(path); err != nil {
 		t.Fatal(err)
 	}
-	wantFsck(t, 3, "A start fails.", n.Data())
-	if said := n.Refuses(path); !strings.Contains(said, "klamm fsck --repair") {
-		t.Errorf("the log says\n%s", said)
-	}
+	wantFsck(t, 3, "A start leaves this replica offline.", n.Data())
+	other := createTopic(mustStart(t, n))
+	mustProduce(dial(t, n.Address), other, "a")
+	eventually(t, "the log names the steps", func() bool { return strings.Contains(n.Log(), "klamm fsck --repair") })
+	n.End(syscall.SIGTERM)
 	wantFsck(t, 0, "repaired: "+path, "--repair", n.Data())
 	c := mustStart(t, n)
 	awaitLed(c, topic)
@@ -70,4 +71,18 @@ func TestFsckChecksTheMetadataDirectory(t *testing.T) {
 	if kept := filesOf(t, n, "__cluster_metadata", ".corrupt"); len(kept) != 1 {
 		t.Errorf("the start saved %q", kept)
 	}
+}
+
+func TestFsckReportsAChangedLastBatch(t *testing.T) {
+	if t.Parallel(); onKafka {
+		t.Skip("fsck predicts klamm's start")
+	}
+	n := ownNode(t)
+	c := dial(t, n.Address)
+	topic := createTopic(c)
+	mustProduce(c, topic, "the only batch")
+	n.Kill()
+	path := n.Segments(topic, 0)[0]
+	n.FlipBit(path, 70)
+	wantFsck(t, 4, "damaged: "+path, n.Data())
 }
