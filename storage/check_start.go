@@ -23,13 +23,14 @@ const (
 type simulatedStart struct {
 	err             error
 	logStart, leo   int64
+	highWatermark   int64 // from the checkpoint
 	recovery        Recovery
 	damage          []DamagedRange
 	clean, metadata bool
 }
 
 func (c *dirCheck) simulateStart(r fsck.Replica, opts LogOptions) simulatedStart {
-	s := simulatedStart{logStart: -1, leo: -1, clean: c.report.CleanShutdown, metadata: opts.TopicID == protocol.MetadataTopicID}
+	s := simulatedStart{logStart: -1, leo: -1, highWatermark: opts.highWatermark, clean: c.report.CleanShutdown, metadata: opts.TopicID == protocol.MetadataTopicID}
 	view, err := r.View()
 	var l *Log
 	if err == nil {
@@ -68,7 +69,7 @@ func (s simulatedStart) explain(dir string, findings []Finding) []Finding {
 	for i := range findings {
 		if f := &findings[i]; open(*f) {
 			f.AtStart = s.action(dir, *f)
-			if cut := s.recovery; cut.Torn && !cut.Synced && !s.clean && f.Offset != nil && *f.Offset >= cut.Offset {
+			if cut := s.recovery; cut.Torn && !cut.Synced && cut.Offset >= s.highWatermark && !s.clean && f.Offset != nil && *f.Offset >= cut.Offset {
 				f.Severity, f.Problem = SeverityNote, "an incomplete write: "+f.Problem
 			}
 		}

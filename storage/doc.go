@@ -20,9 +20,10 @@
 // Only Flush, truncation, renames and checkpoints sync. An I/O error takes the log
 // directory offline; a full volume (space.go) or a lack of descriptors does not.
 // FlushedTo is the recovery point. After an unclean shutdown, recovery checks every
-// batch from there and truncates at the first invalid one. If valid batches follow, the
-// removed data is kept in *.corrupt files and reported by Log.Recovery. Damage below the
-// recovery point stays in place until it is repaired (damage.go, scrub.go, repair.go).
+// batch from there and truncates at the first invalid one. If that removes complete batches,
+// they are kept in *.corrupt files and the log is Incomplete. A single changed batch, and damage
+// below the recovery point, stay in place until they are repaired (damage.go, scrub.go, repair.go).
+// A replica that cannot be opened does not affect the others (unopened.go).
 // Derived files from before the start are checked against the batches at their first use,
 // and rebuilt if they are wrong (reindex.go).
 //
@@ -34,14 +35,16 @@
 // Formats: batches of magic 2, and messages of magic 0 and 1, which are served and
 // replicated unchanged; N.log, N.index, N.timeindex, N.txnindex, N.snapshot (version 1),
 // leader-epoch-checkpoint (0), partition.metadata (0), the offset checkpoints (0),
-// meta.properties (1, and 0 is read), .kafka_cleanshutdown (0), klamm.ballast, and
+// meta.properties (1, and 0 is read), .kafka_cleanshutdown (0), klamm.ballast,
+// klamm.incomplete (empty), and
 // klamm.damage and klamm.scrub (JSON).
 //
 // Differences from Kafka:
 //   - The active segment's indexes are on the heap until a roll or a clean shutdown.
 //   - Files are neither memory-mapped nor preallocated.
 //   - flush.ms counts from the append, not from a scheduler's next run.
-//   - On a nearly full volume, a log with a retention limit rolls early.
+//   - On a nearly full volume, a log with a retention limit rolls early. On a full one,
+//     retention also removes the beginning of a segment (trim.go).
 //   - Recovery writes no producer snapshot; the next roll or clean shutdown does.
 //   - Producer states are limited, and a new log requires sequence 0 (producer_limit.go).
 //   - Unread data that a follower copies in bulk leaves the page cache (evict.go).

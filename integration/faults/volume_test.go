@@ -133,7 +133,7 @@ func TestStartsOnAVolumeWithoutAByte(t *testing.T) {
 	for range 2 {
 		eventually(t, "space is kept for a start", func() bool {
 			info, err := os.Stat(n.Data("__cluster_metadata-0", "klamm.ballast"))
-			return err == nil && info.Size() > 1<<20
+			return err == nil && info.Size() > 3<<20
 		})
 		filler := n.Data("filler")
 		fillVolume(t, filler)
