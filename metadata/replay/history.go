@@ -7,6 +7,7 @@ import (
 	"hash/crc32"
 	"io/fs"
 	"path/filepath"
+	"syscall"
 
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/snapshot"
@@ -77,8 +78,16 @@ func (h *History) Close() error {
 
 func (h *History) committedEnd() int64 { return max(h.committed, h.Replayed()) }
 
-// record writes committedFile. It always does so once, before the log first grows.
-func (h *History) record() (err error) {
+// record writes committedFile. It always does so once, before the log first grows. A full disk
+// is no reason to stop: without the file, the next start falls back on the log's first batches.
+func (h *History) record() error {
+	if err := h.writeCommitted(); !errors.Is(err, syscall.ENOSPC) {
+		return err
+	}
+	return nil
+}
+
+func (h *History) writeCommitted() (err error) {
 	end := h.committedEnd()
 	if !h.cfg.Observer || h.file != nil && end == h.committed {
 		return nil
