@@ -69,7 +69,7 @@ func Open(cfg Config) (*Engine, error) {
 	if err != nil {
 		return nil, err
 	}
-	e, err := openOver(cfg, db)
+	e, err := openOver(cfg, &boltStore{db, cfg.Dir})
 	if err != nil {
 		_ = db.Close()
 		return nil, fmt.Errorf("%s: %w", cfg.Dir, err)
