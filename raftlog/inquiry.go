@@ -47,6 +47,9 @@ func parseAnswer(w welcome, from Voter) *answer {
 func (e *Engine) answerInquiry(h hello) welcome {
 	w := welcome{Who: peerID{Node: e.cfg.NodeID, Directory: e.cfg.DirectoryID}, Store: e.store}
 	s, err := e.standingOf(h)
+	if s == standingReplaced {
+		e.log.Warn().Err(ErrDiskReplaced).Int32("peer", int32(h.Caller.Node)).Msg("a voter has lost its disk; its log says how to replace it")
+	}
 	switch {
 	case err != nil:
 		w.Refused, w.Reason = true, err.Error()
