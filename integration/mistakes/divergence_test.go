@@ -44,7 +44,7 @@ func TestBrokerRefusesAnotherQuorumUnderItsClusterID(t *testing.T) {
 		longer        bool
 		restore       bool
 	}{
-		"shorter log":   {after: 1},
+		"shorter log":   {after: 1, soak: true},
 		"longer log":    {after: 1, longer: true},
 		"higher epoch":  {after: 3, soak: true},
 		"lower epoch":   {before: 2, after: 1, soak: true},
@@ -55,7 +55,7 @@ func TestBrokerRefusesAnotherQuorumUnderItsClusterID(t *testing.T) {
 				harness.Soak(t)
 			}
 			t.Parallel()
-			w, controller, broker := startSplit(t)
+			w, controller, broker := startSplit(t, shortSessions...)
 			if c.restore {
 				controller.Stop()
 				must(t, os.CopyFS(beside(controller, "backup"), os.DirFS(controller.Data())))
@@ -93,6 +93,21 @@ func TestBrokerRefusesAnotherQuorumUnderItsClusterID(t *testing.T) {
 			w.MustHave("late", []string{"late"})
 		})
 	}
+}
+
+func TestBrokerVerifiesKafkasController(t *testing.T) {
+	harness.Soak(t)
+	t.Parallel()
+	w := withData(t, harness.StartSplit(t, []harness.Kind{harness.Kafka}, []harness.Kind{harness.Klamm}))
+	controller, broker := w.Controllers[0], w.Node(1)
+	broker.Stop()
+	broker.Restart()
+	w.mustHaveAll()
+	broker.Stop()
+	wipe(t, controller)
+	controller.Format()
+	controller.Restart()
+	says(t, w.supervise(broker)[0], diverged)
 }
 
 // The steps are those that the broker's refusal names.

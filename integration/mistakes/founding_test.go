@@ -38,7 +38,7 @@ func awaitNotReady(w *harness.World, address, text string) {
 
 func TestTwoLostVolumesFoundNoCluster(t *testing.T) {
 	t.Parallel()
-	w := withData(t, startFromEnvironment(t, 3, quickStop))
+	w := withData(t, startFromEnvironment(t, 3, append(shortSessions, quickStop)...))
 	lost, survivor := w.Nodes[:2], w.Node(3)
 	stop(w.Nodes...)
 	var mounts []func()

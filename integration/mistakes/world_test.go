@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -19,6 +20,9 @@ const (
 	impatient = "initial.broker.registration.timeout.ms=2000"
 	patient   = "initial.broker.registration.timeout.ms=120000"
 )
+
+// shortSessions let a broker register soon after the whole cluster has restarted.
+var shortSessions = []string{"broker.session.timeout.ms=2000", "broker.heartbeat.interval.ms=200"}
 
 // world is a cluster with records in a replicated topic and in one with single replicas.
 type world struct {
@@ -99,8 +103,12 @@ func (w *world) supervise(nodes ...*harness.Node) []string {
 			before[i] = len(n.Log())
 			n.Launch()
 		}
-		for _, n := range nodes {
-			w.Await("the node to exit or serve", func() bool { return n.Exited() || serves(w.T, n) })
+		for i, n := range nodes {
+			w.Await("the node to exit or serve", func() bool {
+				// A broker that has registered waits without a limit for the quorum to return.
+				stranded := strings.Contains(n.Log()[before[i]:], `"message":"registered"`) && mostHaveExited(nodes)
+				return n.Exited() || serves(w.T, n) || stranded
+			})
 		}
 		for i, n := range nodes {
 			n.Kill()
@@ -108,6 +116,11 @@ func (w *world) supervise(nodes ...*harness.Node) []string {
 		}
 	}
 	return logs
+}
+
+func mostHaveExited(nodes []*harness.Node) bool {
+	running := slices.DeleteFunc(slices.Clone(nodes), (*harness.Node).Exited)
+	return 2*len(running) < len(nodes)
 }
 
 func serves(t *testing.T, n *harness.Node) bool {
