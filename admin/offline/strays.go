@@ -11,6 +11,7 @@ import (
 
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/inspect"
+	"github.com/klamm/klamm/metadata/kept"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage"
 	"github.com/klamm/klamm/storage/vfs"
@@ -26,20 +27,55 @@ type Stray struct {
 	Written   time.Time `json:"lastWritten,omitzero"`
 	Origin    string    `json:"origin"`
 	Removed   bool      `json:"removed"`
+	// Kept is set for what a node has given up in favour of another node's data: the records of
+	// a partition's loss, or metadata. It may be the last copy.
+	Kept bool `json:"kept,omitempty"`
 }
 
 // Remove deletes the log permanently.
 func (s *Stray) Remove() error {
-	err := storage.RemoveStray(vfs.OS(), s.Path)
+	remove := func(path string) error { return storage.RemoveStray(vfs.OS(), path) }
+	if s.Kept && s.Topic == protocol.MetadataTopic {
+		remove = os.RemoveAll
+	}
+	err := remove(s.Path)
 	s.Removed = err == nil
 	return err
 }
 
-// FindStrays lists stray logs. Each of dirs is a log directory or one stray log.
+// keptMetadata lists the copies of the metadata log in a log directory. If dir is itself such a
+// copy, it returns only that.
+func keptMetadata(dir string) (out []Stray, isCopy bool, _ error) {
+	dir = filepath.Clean(dir)
+	logDir := dir
+	if isCopy = filepath.Base(filepath.Dir(dir)) == MetadataLogDir; isCopy {
+		logDir = filepath.Dir(filepath.Dir(dir))
+	}
+	copies, err := kept.List(logDir)
+	for _, c := range copies {
+		if !isCopy || c.Path == dir {
+			out = append(out, Stray{
+				Path: c.Path, Topic: protocol.MetadataTopic, TopicID: protocol.MetadataTopicID.String(),
+				Bytes: c.Bytes, Written: c.Time, Origin: c.Reason, Kept: true,
+			})
+		}
+	}
+	return out, isCopy && len(out) > 0, err
+}
+
+// FindStrays lists stray logs and kept copies. Each of dirs is a log directory or one of those.
 func FindStrays(dirs []string) ([]Stray, error) {
 	var found []storage.Stray
 	own := origin{node: protocol.NoNode}
+	out := []Stray{}
 	for _, dir := range dirs {
+		copies, isCopy, err := keptMetadata(dir)
+		if err != nil {
+			return nil, err
+		}
+		if out = append(out, copies...); isCopy {
+			continue
+		}
 		parent, name := filepath.Split(filepath.Clean(dir))
 		parent = filepath.Clean(parent)
 		if !strings.HasSuffix(name, "-stray") {
@@ -68,11 +104,10 @@ func FindStrays(dirs []string) ([]Stray, error) {
 			return nil, err
 		}
 	}
-	out := []Stray{}
 	for _, s := range found {
 		out = append(out, Stray{
 			Path: s.Path, Topic: s.Topic, Partition: s.Partition, TopicID: s.TopicID.String(),
-			Bytes: s.Bytes, Written: s.Written.UTC(), Origin: own.of(s),
+			Bytes: s.Bytes, Written: s.Written.UTC(), Origin: own.of(s), Kept: s.Loss != nil,
 		})
 	}
 	return out, nil
@@ -103,6 +138,10 @@ func (o *origin) read(dir string) error {
 
 func (o *origin) of(s storage.Stray) string {
 	switch {
+	case s.Loss != nil && s.Loss.To > s.Loss.From:
+		return fmt.Sprintf("lost offsets %d to %d: %s", s.Loss.From, s.Loss.To-1, s.Loss.Reason)
+	case s.Loss != nil:
+		return fmt.Sprintf("records from offset %d on may be lost: %s", s.Loss.From, s.Loss.Reason)
 	case o.image == nil:
 		return "unknown: no metadata log here"
 	case s.TopicID == protocol.ZeroUUID:

@@ -14,10 +14,11 @@ func newLogCommand() *cobra.Command {
 	return group("log", "Inspect partition logs", newLogDumpCommand(), newLogStraysCommand())
 }
 
+// recordTexts decode the records of internal topics.
+var recordTexts = map[string]func(key, value []byte) (string, string, bool){protocol.OffsetsTopic: groups.RecordText}
+
 func newLogDumpCommand() *cobra.Command {
-	options := storage.DumpOptions{Texts: map[string]func(key, value []byte) (string, string, bool){
-		protocol.OffsetsTopic: groups.RecordText,
-	}}
+	options := storage.DumpOptions{Texts: recordTexts}
 	var secrets bool
 	cmd := &cobra.Command{
 		Use:   "dump FILE|DIR",

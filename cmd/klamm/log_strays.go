@@ -3,34 +3,44 @@ package main
 import (
 	"fmt"
 	"io"
+	"path/filepath"
+	"slices"
 	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/klamm/klamm/admin/offline"
+	"github.com/klamm/klamm/internal/termsafe"
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage"
 )
 
 func newLogStraysCommand() *cobra.Command {
 	var flags configFlags
-	var remove, asJSON bool
+	var remove, records, asJSON bool
 	cmd := &cobra.Command{
 		Use:   "strays [DIR...]",
-		Short: "List or remove stray logs",
-		Long: `List the logs that a node renamed with the suffix -stray. At startup, a node marks
-a log as stray if its topic was deleted or recreated, or the replica was reassigned,
-while the node was down. Stray logs are not served, and stay until you remove them.
+		Short: "List or remove stray logs and kept copies",
+		Long: `List the logs that a node renamed with the suffix -stray, and the copies that it kept of
+lost records and of its metadata log. A log becomes a stray if its topic was deleted or
+its replica was reassigned while the node was down. It is not served, and stays until you
+remove it or its partition is assigned to the node again.
 
-DIR is a log directory or one stray log. With --config, the command searches all of
-the node's log directories. If the metadata log is among them, it also shows what
+DIR is a log directory, or one stray log or copy. With --config, the command searches all
+of the node's log directories. If the metadata log is among them, it also shows what
 happened to each topic.
 
---remove deletes the listed logs permanently. A klamm node may be running. Stop a
-Kafka node first, because Kafka keeps stray logs open.`,
+--remove deletes the listed logs permanently. A kept copy may be the last one, so it is
+removed only if you name its path. A klamm node may be running. Stop a Kafka node first,
+because Kafka keeps stray logs open.`,
 		Example: `  klamm log strays /var/lib/klamm
   klamm log strays --config server.properties --json
   klamm log strays --remove /var/lib/klamm/orders-0.5f1c0a7e9b3d4c2f8a6e1d0b7c9f2e4a-stray`,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if records && (remove || asJSON) {
+				return usagef("--records cannot be combined with --remove or --json; klamm log dump --records --json PATH prints JSON")
+			}
 			dirs, err := straysWhere(cmd, &flags, args)
 			if err != nil {
 				return err
@@ -41,7 +51,10 @@ Kafka node first, because Kafka keeps stray logs open.`,
 			}
 			if remove {
 				for i := range strays {
-					if err := strays[i].Remove(); err != nil {
+					named := slices.ContainsFunc(args, func(arg string) bool { return filepath.Clean(arg) == strays[i].Path })
+					if strays[i].Kept && !named {
+						fmt.Fprintf(cmd.ErrOrStderr(), "klamm: not removing the kept copy %s; name its path to remove it\n", termsafe.Line(strays[i].Path))
+					} else if err := strays[i].Remove(); err != nil {
 						return err
 					}
 				}
@@ -49,11 +62,15 @@ Kafka node first, because Kafka keeps stray logs open.`,
 			if asJSON {
 				return writeJSON(cmd.OutOrStdout(), strays)
 			}
-			return printStrays(cmd.OutOrStdout(), strays, remove)
+			if err := printStrays(cmd.OutOrStdout(), strays, remove); err != nil || !records {
+				return err
+			}
+			return printStrayRecords(cmd.OutOrStdout(), strays)
 		},
 	}
 	flags.register(cmd)
 	cmd.Flags().BoolVar(&remove, "remove", false, "permanently remove the listed logs")
+	cmd.Flags().BoolVar(&records, "records", false, "also print the records of the listed partition logs")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "a JSON array")
 	return cmd
 }
@@ -83,14 +100,16 @@ func printStrays(w io.Writer, strays []offline.Stray, removed bool) error {
 	}
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "TOPIC\tPARTITION\tTOPIC ID\tBYTES\tLAST WRITTEN\tORIGIN\tPATH")
-	var total int64
+	var total, count int64
 	for _, s := range strays {
 		written := "-"
 		if !s.Written.IsZero() {
 			written = s.Written.Format(time.RFC3339)
 		}
-		fmt.Fprintf(table, "%s\t%d\t%s\t%d\t%s\t%s\t%s\n", s.Topic, s.Partition, s.TopicID, s.Bytes, written, s.Origin, s.Path)
-		total += s.Bytes
+		fmt.Fprintf(table, "%s\t%d\t%s\t%d\t%s\t%s\t%s\n", s.Topic, s.Partition, s.TopicID, s.Bytes, written, termsafe.Line(s.Origin), s.Path)
+		if s.Removed == removed {
+			total, count = total+s.Bytes, count+1
+		}
 	}
 	if err := table.Flush(); err != nil {
 		return err
@@ -100,9 +119,27 @@ func printStrays(w io.Writer, strays []offline.Stray, removed bool) error {
 		verb = "removed with"
 	}
 	logs := "logs"
-	if len(strays) == 1 {
+	if count == 1 {
 		logs = "log"
 	}
-	_, err := fmt.Fprintf(w, "%d bytes %s %d %s\n", total, verb, len(strays), logs)
+	_, err := fmt.Fprintf(w, "%d bytes %s %d %s\n", total, verb, count, logs)
 	return err
+}
+
+func printStrayRecords(w io.Writer, strays []offline.Stray) error {
+	options := storage.DumpOptions{Records: true, Secret: holdsSecret, Texts: recordTexts}
+	for _, s := range strays {
+		var err error
+		switch segments, _ := filepath.Glob(filepath.Join(s.Path, "*.log")); {
+		case s.Topic == protocol.MetadataTopic:
+			_, err = fmt.Fprintf(w, "\nklamm metadata dump %s prints the metadata\n", s.Path)
+		case len(segments) > 0:
+			fmt.Fprintln(w)
+			err = storage.Dump(w, s.Path, options)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
