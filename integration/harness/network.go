@@ -118,10 +118,14 @@ func (h Hosts) Start(t *testing.T) (*Cluster, *Network) {
 		for i := range voters {
 			voters[i] += ":" + protocol.NewUUID().String()
 		}
-		for i, node := range c.Controllers {
+		nodes, count := c.Controllers, h.Controllers
+		if count == 0 {
+			nodes, count = c.Nodes, h.Brokers
+		}
+		for i, node := range nodes {
 			node.options = []string{"--no-initial-controllers"}
-			if i < h.Controllers {
-				node.options = []string{"--initial-controllers", strings.Join(voters[:h.Controllers], ",")}
+			if i < count {
+				node.options = []string{"--initial-controllers", strings.Join(voters[:count], ",")}
 			}
 		}
 	}

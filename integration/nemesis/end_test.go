@@ -179,7 +179,7 @@ func (w *world) elections() {
 		text := harness.MustRun(w.T, "metadata", "history", "--json", w.All()[0].Data(), "partition", name)
 		state := struct {
 			leader, leaderEpoch, partitionEpoch int32
-			isr, eligible, last                 []int32
+			isr, eligible                       []int32
 		}{leader: -1, leaderEpoch: -1, partitionEpoch: -1}
 		for line := range strings.Lines(text) {
 			var c change
@@ -194,7 +194,7 @@ func (w *world) elections() {
 			for _, field := range c.Changes {
 				to := map[string]any{
 					"leader": &state.leader, "leaderEpoch": &state.leaderEpoch, "partitionEpoch": &state.partitionEpoch,
-					"isr": &state.isr, "eligibleLeaderReplicas": &state.eligible, "lastKnownElr": &state.last,
+					"isr": &state.isr, "eligibleLeaderReplicas": &state.eligible,
 				}[field.Path]
 				if to == nil {
 					continue
@@ -222,8 +222,8 @@ func (w *world) elections() {
 				w.T.Errorf("%s: another leader, not the next epoch: %s", name, line)
 			}
 			may := slices.Concat(before.isr, before.eligible)
-			if len(before.isr)+len(state.eligible) == 0 && strings.Contains(c.Cause, "last known leader elected") {
-				may = before.last // who led alone has all that was acknowledged, unless its disk lost it
+			if len(before.isr) == 0 && strings.Contains(c.Cause, "most complete replica elected") {
+				may = append(may, state.leader) // the history shows whether it was
 			}
 			if strings.Contains(c.Cause, "reassignment completed") {
 				may = append(may, state.isr...)
