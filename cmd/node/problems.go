@@ -12,13 +12,22 @@ import (
 
 // problems lists what is wrong with this broker, for admin clients and the metrics.
 func (h *brokerHalf) problems() []problem.Problem {
-	all := slices.Concat(h.metadataProblems(), h.diskProblems())
+	all := slices.Concat(h.lossProblems(), h.metadataProblems(), h.diskProblems())
 	if hang := h.broker.DiskHang(); hang > 0 {
 		// The other checks need locks that the hanging write may hold.
 		return append(all, problem.New(problem.DiskHanging, "a write to a log directory of broker %d has hung for %v; check its disks",
 			h.n.cfg.Node.ID, hang.Round(time.Second)))
 	}
 	return slices.Concat(all, h.offlineReplicaProblems(), h.damageProblems())
+}
+
+func (h *brokerHalf) lossProblems() (all []problem.Problem) {
+	for _, loss := range h.replicas.Losses() {
+		all = append(all, problem.New(problem.RecordsLost,
+			"on broker %d, %s; see klamm partition losses, and accept it with klamm partition acknowledge %s/%d",
+			h.n.cfg.Node.ID, loss, loss.Topic, loss.Partition).OfTopic(loss.Topic))
+	}
+	return all
 }
 
 func (h *brokerHalf) metadataProblems() []problem.Problem {

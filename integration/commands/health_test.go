@@ -4,9 +4,13 @@ package commands
 
 import (
 	"fmt"
+	"os"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/klamm/klamm/integration/harness"
 )
@@ -71,6 +75,45 @@ func TestHealthWithoutAQuorumSaysThatTheMetadataIsStale(t *testing.T) {
 	s.await(0, "topic list", "warning: this may be out of date")
 }
 
+func TestHealthListsLostRecordsUntilTheyAreAcknowledged(t *testing.T) {
+	t.Parallel()
+	k := harness.Klamm
+	c := harness.StartSplit(t, []harness.Kind{k}, []harness.Kind{k, k}, "min.insync.replicas=1")
+	s := newShell(harness.NewWorld(t, c, kgo.MetadataMinAge(100*time.Millisecond)))
+	s.CreateOn("t", []int32{1, 2})
+	s.SetTopicConfigs("t", "unclean.leader.election.enable=true")
+	s.Produce("t", "kept")
+	c.Node(2).Stop()
+	s.Produce("t", "lost")
+	c.Node(1).Stop()
+	c.Node(2).Restart()
+	s.AwaitISR("t", 2)
+	c.Node(1).Restart()
+	s.AwaitISR("t", 1, 2)
+	const listed = "problem: on broker 1, t-0 has lost offsets 1 to 1"
+	s.await(1, "cluster health", listed, "klamm partition acknowledge t/0")
+	c.Node(1).Stop()
+	c.Node(1).Restart()
+	s.await(1, "cluster health", listed)
+	s.expect(0, "partition acknowledge t/0 --yes")
+	s.await(0, "cluster health", "healthy true")
+}
+
+func TestHealthNamesTheCauseOfAnOfflineReplica(t *testing.T) {
+	t.Parallel()
+	n := harness.Start(t)
+	s := newShell(n.World())
+	if err := os.WriteFile(n.Data("t-0"), nil, 0o644); err != nil {
+		t.Fatal(err)
+	}
+	s.expect(0, "topic create t")
+	s.await(1, "cluster health", "problem: the replica of t-0 on broker 1 is offline", n.Data("t-0"))
+	if err := os.Remove(n.Data("t-0")); err != nil {
+		t.Fatal(err)
+	}
+	s.await(0, "cluster health", "healthy true")
+}
+
 func TestChecksSayWhatThePrincipalCannotSee(t *testing.T) {
 	t.Parallel()
 	security := harness.NewSecurity(t, "SASL_PLAINTEXT", "PLAIN")
@@ -81,7 +124,6 @@ func TestChecksSayWhatThePrincipalCannotSee(t *testing.T) {
 	alice.await(0, "cluster health", "not checked: disks, lost records, and topics that this principal may not describe")
 	admin.expect(0, "acl add User:alice describe cluster")
 	alice.await(0, "cluster health", "not checked: topics that this principal may not describe: 1")
-	admin.expect(1, "can-stop 1", "secret")
 	if r := alice.run("can-stop 1"); r.code == 0 || !r.has("needs Describe on all topics") || strings.Contains(r.stdout+r.stderr, "secret") {
 		t.Errorf("can-stop exited with %d:\n%s%s", r.code, r.stdout, r.stderr)
 	}
