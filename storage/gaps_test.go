@@ -55,6 +55,17 @@ func TestMissingSegmentsAreRepairedInPieces(t *testing.T) {
 	}
 }
 
+func TestAppendsLeaveRoomForMissingSegments(t *testing.T) {
+	r := losing(t, 0, 10, 20)
+	_, err := r.AppendAsFollower(replicaBatch(t, replicaEnd))
+	check(t, err)
+	check(t, r.repair(fullReplica(t)))
+	oversized := slices.ContainsFunc(r.segments, func(s *segment.Segment) bool { return s.Size > 4*replicaBatchBytes })
+	if got := len(values(t, r.Log, 0)); oversized || got != replicaEnd+1 {
+		t.Fatalf("%d records in %d segments", got, r.SegmentCount())
+	}
+}
+
 func TestReplicaStopsWaitingForSegmentsThatNobodyHas(t *testing.T) {
 	r := losing(t, 10)
 	if r.repair(emptyReplica(t)) == nil || r.AwaitsSegments() {

@@ -15,6 +15,9 @@ func (l *Log) shouldRollLocked(bytes int64, set appendSet) bool {
 	if set.next-1-s.Base > math.MaxInt32 {
 		return true // offsets in the indexes are relative to the base
 	}
+	if ranges := l.damage.ranges[s]; len(ranges) > 0 && ranges[len(ranges)-1].Start == s.Size {
+		return true // a repair can add segments for the missing batches only after this one
+	}
 	if s.Size == 0 {
 		return false
 	}

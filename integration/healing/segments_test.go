@@ -54,6 +54,9 @@ func loseSegments(w world, records int) {
 	if size(2) != size(1) {
 		w.T.Fatalf("the replica is in the ISR with %d of %d bytes", size(2), size(1))
 	}
+	if got, want := len(w.Node(2).Segments(topic, 0)), len(w.Node(1).Segments(topic, 0)); got < want {
+		w.T.Fatalf("the records of %d segments are in %d", want, got)
+	}
 	w.Node(2).Stop()
 	harness.MustRun(w.T, "fsck", w.Node(2).Data())
 }
