@@ -2,6 +2,7 @@ package replica
 
 import (
 	"encoding/binary"
+	"fmt"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -107,9 +108,18 @@ func (m *Manager) maybeResetAddingReplica(p *Partition, log Log, after *metadata
 	if !p.missedTombstones || after.Leader == protocol.NoNode {
 		return nil // without a leader, this log may be the last copy
 	}
+	p.role = roleNone // nothing may be appended under the old role
+	if start, end := log.LogStartOffset(), log.LEO(); after.UncleanEpoch > max(log.EpochFor(end-1), 0) {
+		loss := storage.Loss{From: start, To: end, Expires: p.config.UncleanElections, Reason: fmt.Sprintf(
+			"the replica starts over, and leader %d may lack some of them after the unclean election of leader epoch %d", after.Leader, after.UncleanEpoch)}
+		p.mu.Unlock()
+		err := m.keep(p, log, loss)
+		if p.mu.Lock(); err != nil {
+			return err
+		}
+	}
 	p.missedTombstones = false
 	m.log.Info().Str("topic", p.tp.Topic).Int32("partition", p.tp.Partition).
 		Msg("restarting the copy of a compacted replica that a reassignment adds")
-	p.role = roleNone // nothing may be appended under the old role
 	return p.truncateLocked(log.TruncateFullyAndStartAt, log.LogStartOffset())
 }
