@@ -1,0 +1,34 @@
+package admin
+
+import (
+	"testing"
+
+	"github.com/klamm/klamm/internal/logreport"
+	"github.com/klamm/klamm/protocol"
+)
+
+func TestCommonEnd(t *testing.T) {
+	// log takes the log end offset, and then each epoch with its first offset.
+	log := func(end int64, epochs ...int64) ReplicaLog {
+		r := ReplicaLog{LogEndOffset: end}
+		for i := 0; i < len(epochs); i += 2 {
+			r.epochs = append(r.epochs, logreport.EpochStart{Epoch: protocol.LeaderEpoch(epochs[i]), Offset: epochs[i+1]})
+		}
+		return r
+	}
+	for _, c := range []struct {
+		name string
+		a, b ReplicaLog
+		want int64
+	}{
+		{"a prefix", log(10, 0, 0), log(20, 0, 0, 2, 15), 10},
+		{"a longer tail of an earlier epoch", log(30, 0, 0), log(20, 0, 0, 2, 15), 15},
+		{"each with an epoch of its own", log(30, 0, 0, 1, 12), log(20, 0, 0, 2, 15), 12},
+		{"nothing in common", log(30, 1, 0), log(20, 2, 0), 0},
+		{"an empty log", log(30, 0, 0), log(0), 0},
+	} {
+		if ab, ba := commonEnd(c.a, c.b), commonEnd(c.b, c.a); ab != c.want || ba != c.want {
+			t.Errorf("%s: got %d and %d, want %d", c.name, ab, ba, c.want)
+		}
+	}
+}

@@ -1,0 +1,209 @@
+package replica
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/klamm/klamm/internal/logreport"
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/metadata/record"
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage"
+	"github.com/klamm/klamm/storage/vfs"
+)
+
+var firstTopic = protocol.UUID{1}
+
+// formerLeader has offsets 0 to 5 in three batches, of which the first two are committed.
+func formerLeader(t *testing.T) (*node, *Partition) {
+	n := newNode(t)
+	n.apply(&record.RegisterBroker{BrokerID: 1, LogDirs: []protocol.UUID{n.store.Dirs()[0].ID()}})
+	n.apply(topicRecords("t", 1, 1)...)
+	n.appendTo(1, 2)
+	n.appendTo(1, 2)
+	n.change(func(c *record.PartitionChange) { c.ISR = []protocol.NodeID{1, 2} })
+	n.appendTo(1, 2)
+	p, _ := n.manager.Partition(firstTopic, 0)
+	return n, p
+}
+
+func (n *node) change(edits ...func(*record.PartitionChange)) {
+	n.t.Helper()
+	var changes []record.Record
+	for _, edit := range edits {
+		c := record.NewPartitionChange(firstTopic, 0)
+		edit(c)
+		changes = append(changes, c)
+	}
+	n.apply(changes...)
+}
+
+func electCleanly(c *record.PartitionChange) { c.Leader, c.ISR = 2, []protocol.NodeID{2} }
+
+// electUncleanly has already ended the recovery state, as a follower may find it.
+var electUncleanly = []func(*record.PartitionChange){
+	func(c *record.PartitionChange) { c.Leader, c.ISR = protocol.NoNode, []protocol.NodeID{1} },
+	func(c *record.PartitionChange) { electCleanly(c); c.LeaderRecovery = recovering },
+	func(c *record.PartitionChange) { c.LeaderRecovery = 0 },
+}
+
+func truncate(p *Partition, offset int64) error {
+	at, _ := p.Position()
+	return p.Truncate(at, 0, offset)
+}
+
+func (n *node) wantLosses(want string) {
+	n.t.Helper()
+	var got []string
+	for _, l := range n.manager.Losses() {
+		got = append(got, fmt.Sprintf("%d-%d in %d batches", l.From, l.To, l.Bytes/int64(len(records(2)))))
+	}
+	if strings.Join(got, ", ") != want {
+		n.t.Fatalf("the losses are %q, want %q", got, want)
+	}
+}
+
+func TestTruncationKeepsWhatMayHaveBeenAcknowledged(t *testing.T) {
+	clean := []func(*record.PartitionChange){electCleanly}
+	for _, c := range []struct {
+		name     string
+		election []func(*record.PartitionChange)
+		offset   int64
+		want     string
+	}{
+		{"an uncommitted tail after a clean election", clean, 4, ""},
+		{"the same tail after an unclean election", electUncleanly, 4, "4-6 in 1 batches"},
+		{"committed records after any election", clean, 2, "2-6 in 2 batches"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			n, p := formerLeader(t)
+			n.change(c.election...)
+			n.restart(n.image) // through a snapshot's records
+			p, _ = n.manager.Partition(firstTopic, p.tp.Partition)
+			if err := truncate(p, c.offset); err != nil {
+				t.Fatal(err)
+			}
+			n.wantLosses(c.want)
+			n.restart(n.image)
+			n.wantLosses(c.want)
+		})
+	}
+}
+
+func TestReplicaDoesNotTruncateWhileItsCopyDoesNotFit(t *testing.T) {
+	n, p := formerLeader(t)
+	n.change(electUncleanly...)
+	mem := n.fs.(*vfs.Mem)
+	mem.SetHook(func(op vfs.Op) error {
+		if filepath.Ext(op.Path) == ".log" && strings.Contains(op.Path, "-delete") {
+			return syscall.ENOSPC
+		}
+		return nil
+	})
+	if err := truncate(p, 0); !errors.Is(err, storage.ErrCopyDoesNotFit) || p.log.LEO() != 6 || len(n.manager.OfflineReplicas()) != 1 {
+		t.Fatalf("got %v, log end offset %d and offline replicas %v", err, p.log.LEO(), n.manager.OfflineReplicas())
+	}
+	n.wantLosses("")
+
+	mem.SetHook(nil)
+	if err := truncate(p, 0); err != nil {
+		t.Fatal(err)
+	}
+	n.wantOffline()
+	n.wantLosses("0-6 in 3 batches")
+	if _, err := n.manager.ReleaseLosses([]string{"/data/t-0", n.manager.Losses()[0].Path}); err != nil {
+		t.Fatal(err)
+	}
+	n.wantLosses("")
+	n.wantDirs("t-0")
+}
+
+func TestReassignedReplicaIsDeletedOnlyIfRedundant(t *testing.T) {
+	remove := func(c *record.PartitionChange) {
+		electCleanly(c)
+		c.Replicas, c.Directories = []protocol.NodeID{2}, make([]protocol.UUID, 1)
+	}
+	for name, c := range map[string]struct {
+		before [][]func(*record.PartitionChange) // one delta each; the last has the removal too
+		strays int
+	}{
+		"in sync":                                {[][]func(*record.PartitionChange){nil}, 0},
+		"an unclean election in the same delta":  {[][]func(*record.PartitionChange){electUncleanly}, 1},
+		"not compared since an unclean election": {[][]func(*record.PartitionChange){electUncleanly, nil}, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n, _ := formerLeader(t)
+			for i, edits := range c.before {
+				if i == len(c.before)-1 {
+					edits = append(edits[:len(edits):len(edits)], remove)
+				}
+				n.change(edits...)
+			}
+			if strays, err := n.store.Strays(); err != nil || len(strays) != c.strays {
+				t.Errorf("got the strays %+v and %v, want %d", strays, err, c.strays)
+			}
+		})
+	}
+}
+
+func TestAddedCompactedReplicaKeepsACopyAfterAnUncleanElection(t *testing.T) {
+	n, p := formerLeader(t)
+	config := *p.Config()
+	config.Log.Compaction.Enabled = true
+	p.setConfig(&config)
+	n.change(append(electUncleanly[:2:2], func(c *record.PartitionChange) { c.AddingReplicas = []protocol.NodeID{1} })...)
+	if p.log.LEO() != 0 {
+		t.Fatalf("the replica did not start over: it ends at offset %d", p.log.LEO())
+	}
+	n.wantLosses("0-6 in 3 batches")
+}
+
+func TestStrayReturnsWithItsTopicID(t *testing.T) {
+	n, _ := formerLeader(t)
+	n.change(func(c *record.PartitionChange) { c.Leader, c.ISR = protocol.NoNode, []protocol.NodeID{1} })
+	withTopic := n.image
+	n.restart(metadata.Empty())
+	n.apply(topicRecords("t", 2, 1)...)
+	if log, _ := n.store.Get(protocol.TopicPartition{Topic: "t"}); log.LEO() != 0 {
+		t.Fatalf("another topic of that name has %d records", log.LEO())
+	}
+
+	n.restart(withTopic)
+	report := n.manager.LogReport()
+	if len(report.Logs) != 1 || report.Logs[0].End != (logreport.End{LastEpoch: 0, LEO: 6}) || report.Logs[0].State != logreport.Incomplete {
+		t.Fatalf("the report is %+v, want an incomplete log that ends at offset 6", report)
+	}
+}
+
+func TestLogIsWholeOnlyAfterAnUnbrokenChainOfProcesses(t *testing.T) {
+	for name, c := range map[string]struct {
+		boot   storage.Boot
+		synced bool
+		want   bool
+	}{
+		"a crash":                     {storage.Boot{ID: "this", BrokerEpoch: 7}, false, true},
+		"a reboot":                    {storage.Boot{ID: "other", BrokerEpoch: 7}, false, false},
+		"a reboot in flush mode":      {storage.Boot{ID: "other", BrokerEpoch: 7}, true, true},
+		"an old copy of the log":      {storage.Boot{ID: "this", BrokerEpoch: 6}, true, false},
+		"a boot that has no identity": {storage.Boot{BrokerEpoch: 7}, false, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n := newNode(t)
+			dir := n.store.Dirs()[0]
+			if err := dir.SaveBoot(c.boot); err != nil {
+				t.Fatal(err)
+			}
+			cfg := n.manager.cfg
+			cfg.BootID = "this"
+			m := NewManager(cfg, n.manager.log)
+			m.LogReportAnswered(logreport.Ack{PreviousEpoch: 7}, true)
+			if got := m.keptAllWrites(dir, c.synced); got != c.want {
+				t.Errorf("got %v, want %v", got, c.want)
+			}
+		})
+	}
+}

@@ -1,0 +1,106 @@
+package decide
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/klamm/klamm/internal/logreport"
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/protocol"
+)
+
+// replicaRules describes the brokers 1, 2, ... by one text each: "away", "unheard", "unable",
+// or "EPOCH/LEO" followed by any of whole, incomplete, damaged, offline, waited and stale.
+func replicaRules(t *testing.T, p *metadata.Partition, replicas []string) rules {
+	logs := map[protocol.NodeID]*brokerLogs{}
+	for i, text := range replicas {
+		id := protocol.NodeID(i + 1)
+		p.Replicas = append(p.Replicas, id)
+		switch text {
+		case "away", "unheard":
+		case "unable":
+			logs[id] = &brokerLogs{}
+		default:
+			l := logreport.Log{LeaderEpoch: p.LeaderEpoch}
+			if _, err := fmt.Sscanf(text, "%d/%d", &l.LastEpoch, &l.LEO); err != nil {
+				t.Fatalf("%q: %v", text, err)
+			}
+			for word, state := range map[string]logreport.State{
+				"whole": logreport.Whole, "incomplete": logreport.Incomplete, "damaged": logreport.Damaged, "offline": logreport.Offline,
+			} {
+				if strings.Contains(text, word) {
+					l.State |= state
+				}
+			}
+			if strings.Contains(text, "stale") {
+				l.LeaderEpoch--
+			}
+			logs[id] = &brokerLogs{latest: &logreport.Report{}, waited: strings.Contains(text, "waited"), logs: map[partitionID]logreport.Log{{}: l}}
+		}
+	}
+	return rules{
+		minISR: 2, elr: true,
+		mayLead: func(id protocol.NodeID, _ protocol.UUID) bool { return replicas[id-1] != "away" },
+		logsOf:  func(id protocol.NodeID) *brokerLogs { return logs[id] },
+	}
+}
+
+// In each case the ISR and the ELR are empty, and broker 1 was the last leader.
+func TestRecoverLeader(t *testing.T) {
+	unclean := func(r *rules) { r.unclean = true }
+	for _, c := range []struct {
+		name     string
+		replicas []string
+		change   func(*rules)
+		want     string
+	}{
+		{"the last leader wins among equals", []string{"4/10 whole", "4/10 whole", "4/9 whole"}, nil, "1"},
+		{"the epoch counts before the offset", []string{"-1/0 incomplete", "3/99 whole", "4/10 whole"}, nil, "3"},
+		{"a log that restarted at the log start has no epoch", []string{"-1/0 incomplete", "3/5 whole", "-1/10 whole"}, nil, "3"},
+		{"an intact log wins over an equal damaged one", []string{"4/10 whole damaged", "4/10 whole", "4/9 whole"}, nil, "2"},
+		{"a cut log wins if it is still the longest", []string{"4/10 incomplete", "4/9 whole", "4/9 whole"}, nil, "1"},
+		{"two doubtful logs may have held the only copies", []string{"4/10", "4/10", "4/9 whole"}, nil, "1 lossy"},
+		{"one may with min.insync.replicas=1", []string{"-1/0 incomplete", "4/10 whole"}, func(r *rules) { r.minISR = 1 }, "2 lossy"},
+		{"the only replica leads with what it has", []string{"-1/0 incomplete"}, nil, "1 lossy"},
+
+		{"a cut log waits for a replica that is away", []string{"4/10 incomplete waited", "4/9 whole waited", "away"}, nil, "none"},
+		{"so does a last leader after a reboot", []string{"4/10 waited", "4/10 whole waited", "away"}, nil, "none"},
+		{"and for one that is offline", []string{"4/10 waited", "-1/0 offline"}, nil, "none"},
+		{"and for one that this controller has not heard", []string{"4/10 waited", "unheard"}, nil, "none"},
+		{"a report from an earlier leader epoch does not count", []string{"4/10 waited", "4/9 whole stale"}, nil, "none"},
+		{"followers wait for the last leader", []string{"away", "4/10 whole waited", "4/10 whole waited"}, nil, "none"},
+		{"a whole last leader waits a moment", []string{"4/10 whole", "away", "away"}, nil, "none"},
+		{"and then leads", []string{"4/10 whole waited", "away", "away"}, nil, "1"},
+		{"but yields to a longer log", []string{"4/10 whole waited", "4/11 whole", "away"}, nil, "2 lossy"},
+
+		{"a last leader that cannot report leads at once", []string{"unable", "away", "4/10 whole"}, nil, "1 lossy"},
+		{"the last leader does not wait for one that cannot report", []string{"4/10", "unable", "away"}, nil, "1 lossy"},
+		{"unless its log is incomplete", []string{"-1/0 incomplete waited", "unable", "4/10 whole"}, nil, "none"},
+
+		{"an unclean election takes the best that responds", []string{"away", "4/9 whole waited", "4/10 whole"}, unclean, "3 lossy"},
+		{"it waits for the report of a running replica", []string{"away", "4/9 whole waited", "unheard"}, unclean, "none"},
+		{"and a moment for the others after a restart", []string{"-1/0 incomplete", "away"}, unclean, "none"},
+		{"it passes over an empty log for one that cannot report", []string{"away", "-1/0 incomplete waited", "unable"}, unclean, "3 lossy"},
+		{"an operator's does not wait", []string{"-1/0 incomplete", "away"}, func(r *rules) { r.unclean, r.immediately = true, true }, "1 lossy"},
+		{"an operator can choose a shorter log", []string{"away", "4/9 whole", "4/10 whole"}, func(r *rules) { r.chosen = new(protocol.NodeID(2)) }, "2 lossy"},
+		{"but none that is away", []string{"away", "4/9 whole"}, func(r *rules) { r.chosen = new(protocol.NodeID(1)) }, "none"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			p := &metadata.Partition{Leader: protocol.NoNode, LeaderEpoch: 5, LastKnownELR: []protocol.NodeID{1}}
+			r := replicaRules(t, p, c.replicas)
+			if c.change != nil {
+				c.change(&r)
+			}
+			got := "none"
+			if rec := partitionChange(protocol.UUID{}, p, as(p), r); rec != nil && rec.Leader >= 0 {
+				if got = fmt.Sprint(rec.Leader); p.Changed(rec).UncleanEpoch > 0 {
+					got += " lossy"
+				}
+			}
+			if got != c.want {
+				t.Errorf("%q elect %s, want %s", c.replicas, got, c.want)
+			}
+		})
+	}
+}

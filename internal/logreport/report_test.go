@@ -1,0 +1,44 @@
+package logreport
+
+import (
+	"reflect"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/protocol"
+)
+
+var sample = Report{Unfinished: true, Logs: []Log{
+	{TopicID: protocol.UUID{1}, Partition: 2, LeaderEpoch: 3, End: End{-1, 1 << 40}, Directory: protocol.UUID{15: 4}, State: Incomplete | Offline},
+	{Partition: 5, State: Whole},
+}}
+
+func TestReportSurvivesEncoding(t *testing.T) {
+	var tags kmsg.Tags
+	if _, ok := ReportOf(&tags); ok {
+		t.Error("a heartbeat without the field has a report")
+	}
+	sample.Tag(&tags)
+	if got, ok := ReportOf(&tags); !ok || !reflect.DeepEqual(got, sample) {
+		t.Errorf("got %+v, want %+v", got, sample)
+	}
+}
+
+func FuzzReport(f *testing.F) {
+	var tags kmsg.Tags
+	sample.Tag(&tags)
+	valid, _ := field(&tags)
+	f.Add(valid)
+	f.Add(valid[:30])
+	f.Fuzz(func(t *testing.T, data []byte) {
+		var in, out kmsg.Tags
+		in.Set(tag, data)
+		AckOf(&in)
+		report, ok := ReportOf(&in)
+		report.Tag(&out)
+		if again, _ := ReportOf(&out); ok && !reflect.DeepEqual(again, report) {
+			t.Errorf("%+v became %+v", report, again)
+		}
+	})
+}
