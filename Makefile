@@ -43,8 +43,8 @@ test: ## unit and datadriven tests, with the race detector
 	$(if $(CC_FOUND),CGO_ENABLED=1) $(GO) test -vet=off $(RACE) -timeout 5m ./storage ./raftlog ./...
 	$(if $(CC_FOUND),$(GO) test -vet=off ./integration/sim -run TestReplay)
 
-sim: ## 10,000 seeds of the simulated cluster, and the mutations that they must catch
-	$(GO) test ./integration/sim -run 'TestSim|TestReplay' -timeout 3h -args -seeds $(SEEDS) -replays 100
+sim: ## 10,000 seeds of the simulated cluster, all pairs of faults, and the mutations that they must catch
+	$(GO) test ./integration/sim -run 'TestSim|TestReplay|TestPairs' -timeout 3h -args -seeds $(SEEDS) -replays 100 -pair-rounds 6
 	$(GO) test ./integration/mutation -count 1 -timeout 1h -args -catch
 
 # The tests mostly wait for timeouts, so more packages run at once than there may be cores.

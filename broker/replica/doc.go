@@ -19,9 +19,12 @@
 // log directories through a future replica (KIP-113, move.go). loss.go reports the
 // records that an unclean election has lost. A damaged replica fetches the damaged offsets
 // again (heal.go), and withdraws from elections meanwhile, as does one on a full disk
-// (withdraw.go).
+// (withdraw.go) and one that cannot be opened (offline.go). Heartbeats report the logs of
+// partitions without a leader (log_report.go), and whether they are whole (completeness.go).
+// A follower copies records that may have been acknowledged before it truncates them (kept.go).
 //
-// Goroutines: Run proposes ISR changes (KIP-497), RunAssignments reports the replicas'
+// Goroutines: Run proposes ISR changes (KIP-497) and has a second one for disk work
+// (maintenance.go), RunAssignments reports the replicas'
 // directories (KIP-858), RunMoves copies future replicas, and RunHealing has a goroutine
 // for each repair. The metadata goroutine
 // calls Apply, which uses workers while it runs. A waiting request is a Waiter on which
@@ -29,7 +32,8 @@
 //
 // PollWrites finds appends and syncs that hang (pending_writes.go).
 //
-// Requests find their partition without a lock. Lock order: Partition.truncation,
+// Requests find their partition without a lock. Lock order: Manager.applying,
+// Partition.truncation,
 // Partition.mu, storage.Log.mu. Starting or finishing a move takes mover.ordering first, and
 // finishing also the store's lock on its set of logs. The other locks are leaves. An append
 // holds Partition.mu, so the role cannot change during it. Reads and truncations do their I/O

@@ -15,7 +15,8 @@
 //   - configs, features, client quotas, SCRAM credentials and ACLs;
 //   - producer IDs, voters and the first records of a new cluster;
 //   - leaders and ISRs, always through partitionChange in election.go, which holds
-//     the rules of KIP-966.
+//     the rules of KIP-966. recovery.go compares the logs that brokers report
+//     (log_reports.go) where Kafka elects the last known leader.
 //
 // Record order, error codes and error messages follow Kafka 4.4. Records also carry
 // their cause (cause.go), and limits.go has limits that Kafka lacks.

@@ -41,6 +41,13 @@
 // cancel reassignments, since two such faults exceed the guarantee. With
 // flush.messages=1 it is cut anywhere.
 //
+// # Pairs of faults
+//
+// TestPairs plays every ordered pair of crash, power loss, wiped disk, missing partition
+// directory, changed byte, full disk, freeze, isolation and reassignment, on one broker and on
+// two, with and without a crash of all before. It checks invariant 15, and reads the segment
+// files itself to learn which records a fault has destroyed. Without -pair-rounds it plays a sample.
+//
 // # Transactions
 //
 // Every eighth seed, or each with -transactions, adds producers of both transaction
