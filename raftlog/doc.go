@@ -18,7 +18,8 @@
 // vote in its name. Each connection therefore starts with a preface that names both
 // nodes and their directories, and either side refuses a mismatch (preface.go). The ID
 // of each voter's raft.db is pinned too, because formatting again can reproduce a
-// directory ID (pins.go).
+// directory ID (pins.go). A voter with an empty log first asks the others whether they
+// knew it with another disk, and starts no Raft if one did (founding.go).
 //
 // In a dynamic quorum, the leader makes Raft's membership follow the Voters records
 // (KIP-853, members.go). A non-member runs the library with an empty log until it is

@@ -26,6 +26,9 @@
 // hold uncommitted records. New then publishes only the snapshot, and Advance replays
 // up to the leader's high watermark (observe.go).
 //
+// History wraps a Replayer for a follower. It remembers the committed offset across
+// restarts, and refuses a leader that would discard committed records (history.go).
+//
 // Subscribers run on the goroutine of Raft, of the follower or of Subscribe. Lock
 // order: feeding, which serializes the sources of records, then mu, which is held
 // during Publish. A subscriber must not wait for a disk or the network, call Subscribe or
