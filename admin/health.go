@@ -11,6 +11,7 @@ import (
 
 	"github.com/klamm/klamm/internal/problem"
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/client"
 )
 
 // Problem is one finding of a health check. docs/health.md lists the kinds.
@@ -63,10 +64,18 @@ func (c *Client) Health(ctx context.Context) (*Health, error) {
 			Offline: []string{}, UnderMinISR: []string{}, UnderReplicated: []string{},
 		}
 		adding := h.checkQuorum(ctx, c)
-		if h.Brokers, err = c.brokers(ctx); err != nil {
-			return nil, err
+		var meta *kmsg.MetadataResponse
+		read := func(ctx context.Context, from kmsg.Requestor) (err error) {
+			if h.Brokers, err = brokersFrom(ctx, from); err == nil {
+				meta, err = metadataFrom(ctx, from)
+			}
+			return err
 		}
-		meta, err := c.metadata(ctx)
+		if h.Stale { // franz-go would keep trying the dead brokers that stale metadata lists
+			err = c.with(ctx, func(ctx context.Context, conn *client.Conn) error { return read(ctx, conn) })
+		} else {
+			err = read(ctx, c.kgo)
+		}
 		if err != nil {
 			return nil, err
 		}

@@ -30,10 +30,12 @@ type Broker struct {
 // Brokers lists the registered brokers by ID.
 func (c *Client) Brokers(ctx context.Context) ([]Broker, error) { return call(ctx, c, c.brokers) }
 
-func (c *Client) brokers(ctx context.Context) ([]Broker, error) {
+func (c *Client) brokers(ctx context.Context) ([]Broker, error) { return brokersFrom(ctx, c.kgo) }
+
+func brokersFrom(ctx context.Context, broker kmsg.Requestor) ([]Broker, error) {
 	req := kmsg.NewPtrDescribeClusterRequest()
 	req.IncludeFencedBrokers = true
-	resp, err := req.RequestWith(ctx, c.kgo)
+	resp, err := req.RequestWith(ctx, broker)
 	if err == nil {
 		err = refusal(protocol.Error(resp.ErrorCode), resp.ErrorMessage)
 	}
