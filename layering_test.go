@@ -27,7 +27,7 @@ var layers = [][]string{
 	{"metadata/record"},
 	{"metadata"},
 	{"metadata/snapshot"},
-	{"metadata/replay", "metadata/follower", "metadata/inspect", "metadata/kept"},
+	{"metadata/replay", "metadata/follower", "metadata/inspect", "internal/kept"},
 	{"auth", "quota", "telemetry"},
 	{"internal/certs", "internal/sasl", "internal/namerules", "internal/unsupported"},
 	{"internal/access", "internal/clientquota", "internal/audit", "internal/refusal"},

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/klamm/klamm/internal/kept"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/inspect"
-	"github.com/klamm/klamm/metadata/kept"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage"
 	"github.com/klamm/klamm/storage/vfs"

@@ -13,8 +13,8 @@ import (
 	"github.com/klamm/klamm/cmd/internal/security"
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/clientquota"
+	"github.com/klamm/klamm/internal/kept"
 	"github.com/klamm/klamm/internal/resources"
-	"github.com/klamm/klamm/metadata/kept"
 	"github.com/klamm/klamm/metadata/replay"
 	"github.com/klamm/klamm/metadata/snapshot"
 	"github.com/klamm/klamm/protocol"
@@ -142,7 +142,7 @@ func (n *node) openMetadata() (*metadata, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open the metadata log: %w", err)
 	}
-	replayer, err := replay.New(replay.Config{Log: log, FS: vfs.OS(), Dir: dir, Observer: !n.cfg.Node.IsController, Keep: n.keepMetadata(log, dir)}, n.log)
+	replayer, err := replay.New(replay.Config{Log: log, FS: vfs.OS(), Dir: dir, Observer: !n.cfg.Node.IsController, Keep: new(replay.KeepFunc(n.keepMetadata(log, dir)))}, n.log)
 	if err != nil {
 		return nil, errors.Join(err, log.Close())
 	}

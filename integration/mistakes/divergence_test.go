@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/integration/harness"
-	"github.com/klamm/klamm/metadata/kept"
+	"github.com/klamm/klamm/internal/kept"
 )
 
 const diverged = "the metadata logs have diverged"

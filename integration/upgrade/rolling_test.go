@@ -31,40 +31,40 @@ func TestRollingUpgrade(t *testing.T) {
 }
 
 func upgradeUnderLoad(t *testing.T, release string, dynamic bool) {
-			w := startRelease(t, release, dynamic)
-			w.Create("load", 6)
-			w.AwaitISR("load", 1, 2, 3)
-			stop := produceUntilStopped(w, "load")
-			for id := int32(1); id <= 3; id++ {
-				w.Create(fmt.Sprint("before-", id), 30) // enough metadata for a snapshot
-				w.Commit(fmt.Sprint("group-", id), "load", int64(id))
-				w.AwaitCanStop(id)
-				n := w.Node(id)
-				n.Stop()
-				n.Use(harness.Binary(t))
-				n.Restart()
-				w.AwaitISR("load", 1, 2, 3)
+	w := startRelease(t, release, dynamic)
+	w.Create("load", 6)
+	w.AwaitISR("load", 1, 2, 3)
+	stop := produceUntilStopped(w, "load")
+	for id := int32(1); id <= 3; id++ {
+		w.Create(fmt.Sprint("before-", id), 30) // enough metadata for a snapshot
+		w.Commit(fmt.Sprint("group-", id), "load", int64(id))
+		w.AwaitCanStop(id)
+		n := w.Node(id)
+		n.Stop()
+		n.Use(harness.Binary(t))
+		n.Restart()
+		w.AwaitISR("load", 1, 2, 3)
 
-				active := w.Controller()
-				w.AwaitCanStop(active)
-				w.Node(active).Kill()
-				w.AwaitISR("load", w.Others(active)...)
-				w.Node(active).Restart()
-				w.AwaitISR("load", 1, 2, 3)
-			}
-			acked := stop()
-			w.MustHave("load", acked)
-			if count := w.Count("load"); count == 0 || count != int64(len(acked)) {
-				t.Errorf("the topic has %d records, %d were acknowledged", count, len(acked))
-			}
-			for id := int64(1); id <= 3; id++ {
-				w.AwaitISR(fmt.Sprint("before-", id), 1, 2, 3)
-				if got := w.Committed(fmt.Sprint("group-", id)); got != id {
-					t.Errorf("group-%d has offset %d", id, got)
-				}
-			}
-			w.SameMetadata(w.Nodes...)
-			w.SameLogs("load")
+		active := w.Controller()
+		w.AwaitCanStop(active)
+		w.Node(active).Kill()
+		w.AwaitISR("load", w.Others(active)...)
+		w.Node(active).Restart()
+		w.AwaitISR("load", 1, 2, 3)
+	}
+	acked := stop()
+	w.MustHave("load", acked)
+	if count := w.Count("load"); count == 0 || count != int64(len(acked)) {
+		t.Errorf("the topic has %d records, %d were acknowledged", count, len(acked))
+	}
+	for id := int64(1); id <= 3; id++ {
+		w.AwaitISR(fmt.Sprint("before-", id), 1, 2, 3)
+		if got := w.Committed(fmt.Sprint("group-", id)); got != id {
+			t.Errorf("group-%d has offset %d", id, got)
+		}
+	}
+	w.SameMetadata(w.Nodes...)
+	w.SameLogs("load")
 }
 
 func startRelease(t *testing.T, release string, dynamic bool, settings ...string) *harness.World {

@@ -49,7 +49,7 @@ func (r *Replayer) keep(reason string) error {
 	if r.cfg.Keep == nil {
 		return nil
 	}
-	return r.cfg.Keep(reason)
+	return (*r.cfg.Keep)(reason)
 }
 
 // loadCheckpoint replays the newest checkpoint that is whole and that the log

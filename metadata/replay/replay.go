@@ -31,8 +31,11 @@ type Config struct {
 	Observer bool
 	// Keep, if set, is called before records that may be committed leave the log, and must
 	// save a copy of them. If it fails, the log is not changed.
-	Keep func(reason string) error
+	Keep *KeepFunc
 }
+
+// KeepFunc saves a copy of the log. Config holds a pointer to it, and so stays comparable.
+type KeepFunc func(reason string) error
 
 // Subscriber is told of every change. Both arguments may be kept; nobody
 // modifies them any more. It is called in the order of the log.
