@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -117,6 +118,13 @@ func (c *Controller) heartbeat(o *office, req *kmsg.BrokerHeartbeatRequest, repo
 func (c *Controller) AssignReplicasToDirs(req *kmsg.AssignReplicasToDirsRequest, deadline time.Time) *Pending[*kmsg.AssignReplicasToDirsResponse] {
 	p := newPending(req, "AssignReplicasToDirs", "", deadline, func(o *office, resp **kmsg.AssignReplicasToDirsResponse) (decision, error) {
 		records, r, err := decide.AssignReplicasToDirs(o.pending, req, c.cfg.Env)
+		// A broker that cannot report its logs requests no election for a replica on a new disk.
+		if slices.ContainsFunc(records, func(rec record.Record) bool {
+			change, ok := rec.(*record.PartitionChange)
+			return ok && change.Directories != nil && change.LastKnownELR != nil
+		}) {
+			o.soon(electLeaderless)
+		}
 		*resp = r
 		return decision{records: records}, err
 	})

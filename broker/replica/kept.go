@@ -132,7 +132,10 @@ func (m *Manager) noteElection(p *Partition, log Log, after *metadata.Partition)
 			reason = fmt.Sprintf("broker %d has the new log directory %s", p.local, disk.Dir().ID())
 		}
 		reason += ", and no replica is known to have had all records"
-	case unclean && leads && !wasLastLeader:
+	case unclean && leads && len(after.RemovingReplicas) > 0 && slices.Contains(after.AddingReplicas, p.local):
+		// A loss that a departing replica records would leave with it.
+		reason = fmt.Sprintf("broker %d was elected before a reassignment had brought it in sync", p.local)
+	case unclean && leads && (!wasLastLeader || m.startup.compares.Load()):
 		if away := unavailableReplicas(m.image.Load(), after); len(away) > 0 {
 			reason = fmt.Sprintf("broker %d was elected while the replicas on brokers %v, which may have more, were unavailable", p.local, away)
 		}

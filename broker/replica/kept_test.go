@@ -173,6 +173,10 @@ func TestStrayReturnsWithItsTopicID(t *testing.T) {
 	}
 
 	n.restart(withTopic)
+	if early := n.manager.LogReport(); len(early.Logs) > 0 || !early.Unfinished {
+		t.Fatalf("before the controller has responded, the report is %+v", early)
+	}
+	n.manager.LogReportAnswered(logreport.Ack{PreviousEpoch: 1}, true)
 	report := n.manager.LogReport()
 	if len(report.Logs) != 1 || report.Logs[0].End != (logreport.End{LastEpoch: 0, LEO: 6}) || report.Logs[0].State != logreport.Incomplete {
 		t.Fatalf("the report is %+v, want an incomplete log that ends at offset 6", report)

@@ -89,8 +89,10 @@ func (m *Manager) track(p *Partition, after *metadata.Partition) {
 func (m *Manager) LogReport() logreport.Report {
 	batch, partial, moreUrgent := m.reports.next()
 	// Until the controller has named the previous registration, no log can be shown to be whole.
-	_, known := m.startup.previousEpoch()
-	report := logreport.Report{Partial: partial, Unfinished: moreUrgent || len(batch) > 0 && !known}
+	if _, known := m.startup.previousEpoch(); !known {
+		return logreport.Report{Unfinished: len(batch) > 0}
+	}
+	report := logreport.Report{Partial: partial, Unfinished: moreUrgent}
 	for _, p := range batch {
 		report.Logs = append(report.Logs, m.describeLog(p))
 	}

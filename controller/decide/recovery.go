@@ -57,9 +57,11 @@ func candidatesOf(topic protocol.UUID, p *metadata.Partition, want target, r rul
 		default:
 			l, ok := logs.logs[partitionID{topic, p.ID}]
 			switch {
+			case ok && l.State.Has(logreport.Offline): // it does not follow the leader epoch
+				c.away = append(c.away, id)
 			case !ok || !leaderless(p) || l.LeaderEpoch != p.LeaderEpoch:
 				c.pending = append(c.pending, id)
-			case l.State.Has(logreport.Offline) || !r.mayLead(id, l.Directory):
+			case !r.mayLead(id, l.Directory):
 				c.away = append(c.away, id)
 			default:
 				c.reported = append(c.reported, candidate{id, l, logs.waited})
@@ -96,6 +98,8 @@ func (c candidate) elect(rule string, lossy bool) election {
 // recoverLeader elects a leader for a partition whose ISR and ELR have no member that may lead.
 func recoverLeader(topic protocol.UUID, p *metadata.Partition, want target, elr []protocol.NodeID, r rules) election {
 	c := candidatesOf(topic, p, want, r)
+	// Records may have been committed before a reassignment added replicas.
+	r.minISR = min(r.minISR, len(without(want.replicas, want.adding...)))
 	lastLeader := protocol.NoNode
 	if r.elr && len(p.LastKnownELR) == 1 {
 		lastLeader = p.LastKnownELR[0]
@@ -158,7 +162,7 @@ func (c candidates) holdAllCommitted(elr []protocol.NodeID, minISR int) bool {
 			doubtful++
 		}
 	}
-	return doubtful < min(minISR, len(c.reported))
+	return doubtful < minISR
 }
 
 // electUnclean elects the best of the running replicas, although one that is away may have more.

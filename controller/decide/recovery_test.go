@@ -79,6 +79,7 @@ func TestRecoverLeader(t *testing.T) {
 		{"unless its log is incomplete", []string{"-1/0 incomplete waited", "unable", "4/10 whole"}, nil, "none"},
 
 		{"an unclean election takes the best that responds", []string{"away", "4/9 whole waited", "4/10 whole"}, unclean, "3 lossy"},
+		{"it does not wait for an offline replica", []string{"away", "4/9 whole waited", "-1/0 offline stale"}, unclean, "2 lossy"},
 		{"it waits for the report of a running replica", []string{"away", "4/9 whole waited", "unheard"}, unclean, "none"},
 		{"and a moment for the others after a restart", []string{"-1/0 incomplete", "away"}, unclean, "none"},
 		{"it passes over an empty log for one that cannot report", []string{"away", "-1/0 incomplete waited", "unable"}, unclean, "3 lossy"},
@@ -102,5 +103,13 @@ func TestRecoverLeader(t *testing.T) {
 				t.Errorf("%q elect %s, want %s", c.replicas, got, c.want)
 			}
 		})
+	}
+}
+
+func TestEmptyAddedReplicaDoesNotMakeAnElectionLossless(t *testing.T) {
+	p := &metadata.Partition{Leader: protocol.NoNode, LeaderEpoch: 5, AddingReplicas: []protocol.NodeID{1}, RemovingReplicas: []protocol.NodeID{2}}
+	r := replicaRules(t, p, []string{"-1/0 whole", "-1/0 incomplete"})
+	if rec := partitionChange(protocol.UUID{}, p, as(p), r); rec == nil || p.Changed(rec).UncleanEpoch == 0 {
+		t.Errorf("got %+v, want an unclean election", rec)
 	}
 }
