@@ -333,11 +333,16 @@ func TestLogLevels(t *testing.T) {
 	}
 	l.Info("entering follower state")
 	l.Warn("heartbeat timeout reached", "last-leader-addr", raft.ServerAddress("1"), "took", hclog.Fmt("%d ms", 7))
-	l.Error("failed to heartbeat to", "error", io.EOF, "odd")
-	l.Warn("failed to contact", "time", time.Second)
+	l.Error("failed to get log", "error", io.EOF, "odd")
+	// Messages about a peer that is away appear only at the debug level.
+	for _, l := range []hclog.Logger{l, newRaftLogger(zerolog.New(&out).Level(zerolog.DebugLevel))} {
+		l.Error("failed to heartbeat to", "error", io.EOF)
+		l.Warn("failed to contact", "time", time.Second)
+	}
 	want := `{"level":"info","source":"net","peer":"2","last-leader-addr":"1","took":"7 ms","message":"heartbeat timeout reached"}
-{"level":"warn","source":"net","peer":"2","error":"EOF","message":"failed to send a heartbeat to a Raft peer"}
-{"level":"info","source":"net","peer":"2","duration":"1s","message":"a Raft peer is not responding"}
+{"level":"warn","source":"net","peer":"2","error":"EOF","message":"failed to get log"}
+{"level":"debug","error":"EOF","message":"failed to send a heartbeat to a Raft peer"}
+{"level":"debug","duration":"1s","message":"a Raft peer is not responding"}
 `
 	if out.String() != want {
 		t.Errorf("got\n%swant\n%s", out.String(), want)

@@ -79,7 +79,7 @@ func TestLossStatement(t *testing.T) {
 			w.electUnclean("t", 2)
 			w.AwaitISR("t", 2)
 			w.Logged(w.Node(2), `"offset":10,`)
-			w.Logged(w.Node(2), "unclean leader election: records of other replicas from this offset on are lost")
+			w.Logged(w.Node(2), "unclean leader election: records from this offset on may be lost")
 			after := numbered("after", 3)
 			w.Produce("t", after...)
 			w.Node(1).Restart()
