@@ -21,7 +21,21 @@ var differences = map[string]string{
 	"access":                                                              "Kafka fails with an unknown error, and creates nothing, where an operation is none; klamm says what is wrong",
 	"requests to a controller that does not lead":                         "Kafka's answers some of them by what it knows itself, a deletion that of an unknown topic; klamm's refers to the leader",
 	"what a controller serves":                                            "klamm's voters speak Raft among themselves (docs/architecture.md), and its controllers describe neither credentials nor tokens",
+
+	"it is put back, and the broker started again": wholeLastLeader,
+	"it comes back": wholeLastLeader,
+	"the last known leader comes back from an unclean stop": wholeLastLeader,
+	"the replica in sync goes while the other is out":       onlyReplica,
+	"the one that was in sync comes back":                   onlyReplica,
+	"unregister brokers":                                    onlyReplica,
+	"it registers again":                                    onlyReplica,
+	"directories of replicas":                               onlyReplica,
 }
+
+const (
+	wholeLastLeader = "Kafka marks every election of the last known leader as unclean; klamm does not if the leader shows that its log is whole"
+	onlyReplica     = "a change of min.insync.replicas has cleared the ELR of only3, and Kafka leaves it offline; klamm elects its only replica"
+)
 
 // compare compares what was written down with what Kafka said, or keeps it.
 func compare(t *testing.T, name, got string) {
