@@ -237,7 +237,7 @@ func checkpointText(t *testing.T, n *node, dump string) string {
 // what they are instead is in testdata/differences.txt.
 var differences = map[string]string{
 	"kill and start": "Kafka refuses a broker until the session of its former life has ended, which writes a batch of its own; " +
-		"klamm knows that a new incarnation means the end of the old one",
+		"klamm knows that a new incarnation means the end of the old one, and that its logs are whole, so the election is not unclean",
 }
 
 // golden compares with what Kafka said, or takes it down.
