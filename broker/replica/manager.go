@@ -196,6 +196,7 @@ func (m *Manager) carryOut(plan plan, img *metadata.Image) {
 type step struct {
 	act       action
 	partition *Partition
+	before    *metadata.Partition // only where it is deleted
 	after     *metadata.Partition // nil where it is deleted
 }
 
@@ -239,7 +240,7 @@ func (m *Manager) plan(delta *metadata.Delta, img *metadata.Image) plan {
 			case actionDelete:
 				m.partitions.remove(key)
 				m.leaveTopic(topic.ID)
-				out.deleted = append(out.deleted, step{act: act, partition: p})
+				out.deleted = append(out.deleted, step{act: act, partition: p, before: before})
 				continue
 			}
 			if !hosted {
@@ -313,6 +314,9 @@ func (m *Manager) change(s step) {
 		m.takeOffline(p, s.after, err)
 		return
 	}
+	if s.act != actionUpdate {
+		m.untruncated.remove(p) // whether it must truncate depends on the leader
+	}
 	if m.unopened.remove(p) {
 		s.act = transition(p.local, known{}, s.after) // it has no role to update
 		m.log.Info().Str("topic", p.tp.Topic).Int32("partition", p.tp.Partition).Msg("partition is online again")
@@ -342,7 +346,7 @@ func (m *Manager) delete(steps []step, img *metadata.Image) {
 		p, reason := s.partition, protocol.ErrUnknownTopicOrPartition
 		if t, exists := img.TopicByID(p.topicID); exists {
 			reason = protocol.ErrNotLeaderForPartition
-			if after, ok := t.Partition(p.tp.Partition); !ok || !p.isRedundant(after) {
+			if after, ok := t.Partition(p.tp.Partition); !ok || !p.isRedundant(after) || onlyWithdrawnRemain(s.before, after) {
 				strays[p.tp] = true
 			}
 		}
@@ -369,6 +373,15 @@ func (m *Manager) delete(steps []step, img *metadata.Image) {
 			m.log.Error().Err(err).Msg("cannot delete logs")
 		}
 	}
+}
+
+// onlyWithdrawnRemain reports whether a reassignment leaves only withdrawn replicas in the ISR.
+// They may be damaged, and then the departing replica has the last copy of what they lack.
+// A replica ends its withdrawal when no other can lead, so the state before the change counts too.
+func onlyWithdrawnRemain(before, after *metadata.Partition) bool {
+	return len(after.ISR) > 0 && !slices.ContainsFunc(after.ISR, func(id protocol.NodeID) bool {
+		return !withdrawn(after, id) && (before == nil || !withdrawn(before, id))
+	})
 }
 
 // deletionChunk is how many logs one call to the store deletes.
