@@ -30,14 +30,26 @@ type Stray struct {
 	RecordBytes int64
 	// Loss is set if this is not a whole log, but the record of a loss (kept.go).
 	Loss *Loss
+	// Err is set by Store.Strays if the directory cannot be read. Only its name is known then.
+	Err error
 }
 
 // Strays lists what was set aside in a log directory. It changes nothing, and a
 // node may be at work there.
 func Strays(fsys vfs.FS, dir string) ([]Stray, error) {
+	strays, err := listStrays(fsys, dir)
+	for _, s := range strays {
+		if s.Err != nil {
+			return nil, s.Err
+		}
+	}
+	return strays, err
+}
+
+func listStrays(fsys vfs.FS, dir string) ([]Stray, error) {
 	entries, err := fsys.ReadDir(dir)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("list %s: %w", dir, err)
 	}
 	var strays []Stray
 	for _, e := range entries {
@@ -46,7 +58,7 @@ func Strays(fsys vfs.FS, dir string) ([]Stray, error) {
 			if err := s.look(fsys); errors.Is(err, fs.ErrNotExist) {
 				continue // it is being removed
 			} else if err != nil {
-				return nil, err
+				s = Stray{TopicPartition: tp, Path: s.Path, Err: err}
 			}
 			strays = append(strays, s)
 		}
@@ -54,11 +66,12 @@ func Strays(fsys vfs.FS, dir string) ([]Stray, error) {
 	return strays, nil
 }
 
-// Strays lists the strays of all online log directories.
+// Strays lists the strays of all online log directories. One that cannot be read is listed
+// with its Err, so that it does not hide the others.
 func (s *Store) Strays() (all []Stray, err error) {
 	for _, d := range s.dirs {
 		if d.Err() == nil {
-			strays, dirErr := Strays(s.fs, d.path)
+			strays, dirErr := listStrays(s.fs, d.path)
 			all, err = append(all, strays...), errors.Join(err, dirErr)
 		}
 	}
@@ -137,10 +150,10 @@ func (s *Stray) look(fsys vfs.FS) error {
 		}
 		if e.Name == lossFile {
 			data, err := vfs.ReadFile(fsys, path)
-			if err != nil {
+			if errors.Is(err, fs.ErrNotExist) {
 				return err
 			}
-			if s.Loss = new(Loss); json.Unmarshal(data, s.Loss) != nil {
+			if s.Loss = new(Loss); err != nil || json.Unmarshal(data, s.Loss) != nil {
 				*s.Loss = Loss{Reason: lossFile + " is unreadable", Time: info.Modified}
 			}
 		}

@@ -2,12 +2,15 @@ package replica
 
 import (
 	"errors"
+	"io/fs"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage/vfs"
 )
 
 // failingStore cannot open the logs of one topic while err is set.
@@ -76,4 +79,52 @@ func TestRefusedTopicIsOfflineUntilItsConfigChanges(t *testing.T) {
 	n.manager.retryOffline()
 	n.wantOffline()
 	n.appendTo(1, 3)
+}
+
+func TestReplicaIsNotOfflineOnceItNeedNotTruncate(t *testing.T) {
+	n, p := formerLeader(t)
+	n.change(electUncleanly...)
+	n.fs.(*vfs.Mem).SetHook(func(op vfs.Op) error {
+		if strings.Contains(op.Path, "-delete") {
+			return syscall.ENOSPC
+		}
+		return nil
+	})
+	if err := truncate(p, 0); err == nil || len(n.manager.OfflineReplicas()) != 1 {
+		t.Fatalf("got %v and the offline replicas %v", err, n.manager.OfflineReplicas())
+	}
+	n.change(func(c *record.PartitionChange) { c.Leader, c.ISR = 1, []protocol.NodeID{1} })
+	n.wantOffline()
+}
+
+// lockedStrays refuses to list stray directories while it is locked.
+type lockedStrays struct {
+	vfs.FS
+	locked bool
+}
+
+func (l *lockedStrays) ReadDir(path string) ([]vfs.Entry, error) {
+	if l.locked && strings.HasSuffix(path, "-stray") {
+		return nil, fs.ErrPermission
+	}
+	return l.FS.ReadDir(path)
+}
+
+func TestUnreadableStrayTakesOnlyItsPartitionOffline(t *testing.T) {
+	n, _ := formerLeader(t)
+	disk := &lockedStrays{FS: n.fs, locked: true}
+	n.fs = disk
+	n.restart(metadata.Empty())
+	n.apply(append(topicRecords("t", 1, 1), topicRecords("other", 2, 1)...)...)
+	n.appendTo(2, 3)
+	if offline := n.manager.OfflineReplicas(); len(offline) != 1 || offline[0].Topic != "t" || !errors.Is(offline[0].Err, fs.ErrPermission) {
+		t.Fatalf("the offline replicas are %v, want t-0", offline)
+	}
+
+	disk.locked = false
+	n.manager.retryOffline()
+	n.wantOffline()
+	if log, _ := n.store.Get(protocol.TopicPartition{Topic: "t"}); log.LEO() != 6 {
+		t.Errorf("the log ends at offset %d, want the stray's 6", log.LEO())
+	}
 }

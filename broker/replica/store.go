@@ -19,25 +19,35 @@ type diskStore struct {
 	mu sync.Mutex // guards strays; held while they are listed
 	// strays are the whole stray logs, or nil if they must be listed again.
 	strays map[partitionKey]storage.Stray
+	// unreadable are the causes for the strays whose topic IDs are unknown, by their names.
+	unreadable map[protocol.TopicPartition]error
 }
 
-// takeStray returns the most recently written stray log of a partition, once.
-func (s *diskStore) takeStray(key partitionKey) (storage.Stray, bool, error) {
+// takeStray returns the most recently written stray log of a partition, once. It fails if a
+// stray of that name cannot be read, because that may be the log.
+func (s *diskStore) takeStray(tp protocol.TopicPartition, topicID protocol.UUID) (storage.Stray, bool, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.strays == nil {
+	if s.strays == nil || s.unreadable[tp] != nil {
 		all, err := s.logs.Strays()
 		if err != nil {
 			return storage.Stray{}, false, fmt.Errorf("look for a stray log: %w", err)
 		}
-		s.strays = map[partitionKey]storage.Stray{}
+		s.strays, s.unreadable = map[partitionKey]storage.Stray{}, map[protocol.TopicPartition]error{}
 		for _, stray := range all {
+			if stray.Err != nil {
+				s.unreadable[stray.TopicPartition] = stray.Err
+			}
 			of := partitionKey{stray.TopicID, stray.Partition}
 			if stray.Loss == nil && stray.RecordBytes > 0 && !stray.Written.Before(s.strays[of].Written) {
 				s.strays[of] = stray
 			}
 		}
 	}
+	if err := s.unreadable[tp]; err != nil {
+		return storage.Stray{}, false, fmt.Errorf("a stray log that may be this replica cannot be read: %w. Make it readable, or move it out of the log directory", err)
+	}
+	key := partitionKey{topicID, tp.Partition}
 	stray, ok := s.strays[key]
 	delete(s.strays, key)
 	return stray, ok, nil
@@ -54,7 +64,7 @@ func (s *diskStore) restoreStray(tp protocol.TopicPartition, topicID protocol.UU
 	if _, ok := s.logs.Get(tp); ok {
 		return nil
 	}
-	stray, ok, err := s.takeStray(partitionKey{topicID, tp.Partition})
+	stray, ok, err := s.takeStray(tp, topicID)
 	if ok {
 		if err = s.logs.RestoreStray(tp, stray); err != nil {
 			s.forgetStrays()
