@@ -295,6 +295,24 @@ func TestReplacedIsClosed(t *testing.T) {
 	}
 }
 
+func TestMoveFreesAVolumeThatIsShortOfSpace(t *testing.T) {
+	w := moved(t)
+	old := w.log
+	future, err := w.store.CreateFuture(crashTP, w.store.dirs[1])
+	check(t, err)
+	check(t, w.copyMore(future, -1))
+	check(t, w.finish(future))
+	old.owner.space.total.Store(100 * mib)
+	old.owner.space.free.Store(mib)
+	if w.store.removeDeleted(); old.closed {
+		t.Fatal("the source was closed under its readers")
+	}
+	w.store.cfg.Now = func() time.Time { return now().Add(movedLogGrace) }
+	if w.store.removeDeleted(); !old.closed {
+		t.Error("the source waits for file.delete.delay.ms")
+	}
+}
+
 // A copy goes with its log, or by itself.
 func TestFutureGoes(t *testing.T) {
 	for name, drop := range map[string]func(*Store) error{

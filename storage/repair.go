@@ -125,6 +125,7 @@ func (r *repair) run(ctx context.Context, l *Log, base int64, sources []Source) 
 		return err
 	}
 	defer r.staged.remove()
+	r.staged.floor = l.owner.repairFloor()
 	missing := r.fetchPatches(ctx, sources)
 	if len(r.patches) == 0 {
 		return missing
@@ -195,7 +196,7 @@ func (r *repair) rewrite(ctx context.Context) error {
 	if size > math.MaxInt32 {
 		return fmt.Errorf("the repaired segment would have %d bytes, more than the maximum; reassign this replica", size)
 	}
-	if err := l.owner.admit(size, true); err != nil {
+	if err := l.owner.admitAbove(r.staged.floor, size); err != nil {
 		return err
 	}
 	out, err := r.createScratch(".repaired")
@@ -203,6 +204,7 @@ func (r *repair) rewrite(ctx context.Context) error {
 		return err
 	}
 	defer out.remove()
+	out.floor = r.staged.floor
 	if _, err := io.Copy(out, io.MultiReader(append(parts, io.NewSectionReader(old, position, r.scan.End-position))...)); err != nil {
 		return err
 	}

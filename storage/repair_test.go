@@ -390,6 +390,24 @@ func TestRepairWaitsForSpace(t *testing.T) {
 	r.expectIntact()
 }
 
+// The patch fits above the reserve, but the copy of the segment would reach into it.
+func TestRepairLeavesTheReserveToProducers(t *testing.T) {
+	const total = 100_000
+	r := fullReplica(t).spoil(14)
+	r.mem.SetVolume(total)
+	_, free, _ := r.mem.Space("")
+	check(t, writeFile(r.mem, "/filler", make([]byte, free-reserve(total)-6*replicaBatchBytes)))
+	check(t, r.owner.look())
+	if err := r.repair(fullReplica(t)); err == nil || r.owner.Full() {
+		t.Fatalf("got %v and %+v, want a repair that waits and a directory that is not full", err, r.owner.SpaceStatus())
+	}
+
+	// Once producers are refused anyway, the repair may use half of the reserve.
+	check(t, writeFile(r.mem, "/more", make([]byte, 6*replicaBatchBytes)))
+	check(t, r.repair(fullReplica(t)))
+	r.expectIntact()
+}
+
 func TestSliceWithoutEmptyBatchesVerifies(t *testing.T) {
 	r := emptyReplica(t)
 	r.Log.cfg.Compaction.Enabled = true

@@ -76,6 +76,8 @@ type scratch struct {
 	name string
 	file *segment.Handle
 	size int64
+	// floor is how many bytes of the volume Write leaves free.
+	floor int64
 }
 
 func (in *inspection) createScratch(kind string) (*scratch, error) {
@@ -93,7 +95,7 @@ func (in *inspection) createScratch(kind string) (*scratch, error) {
 }
 
 func (s *scratch) Write(p []byte) (int, error) {
-	if err := s.log.owner.admit(int64(len(p)), true); err != nil {
+	if err := s.log.owner.admitAbove(s.floor, int64(len(p))); err != nil {
 		return 0, err
 	}
 	if _, err := s.file.WriteAt(p, s.size); err != nil {

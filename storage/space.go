@@ -133,6 +133,32 @@ func (d *Dir) admit(n int64, half bool) error {
 	return nil
 }
 
+// repairFloor returns how many bytes a repair that begins now must leave free. Its copies are
+// temporary and may not fit in the end, so they must not cause producers to be refused. On a full
+// volume, where they are refused already, a repair gets what replication gets.
+func (d *Dir) repairFloor() int64 {
+	if d == nil {
+		return 0
+	}
+	_ = d.look() // the last look serves
+	keep := reserve(d.space.total.Load())
+	if d.Full() {
+		return keep / 2
+	}
+	return min(2*keep, (keep+d.space.free.Load())/2)
+}
+
+// admitAbove refuses a write that would leave less than floor. Unlike admit, it does not mark the
+// directory as full.
+func (d *Dir) admitAbove(floor, n int64) error {
+	fits := func() bool { return d == nil || d.space.total.Load() == 0 || d.space.free.Load()-n >= floor }
+	if !fits() && d.look() == nil && !fits() {
+		return fmt.Errorf("%w: log directory %s has too little space for the copies that a repair needs; free space for two segments",
+			protocol.ErrKafkaStorageError, d.path)
+	}
+	return nil
+}
+
 // admitFiles refuses other files than segments if they would take the space that the metadata
 // log needs. It counts those that it admits. Its error is that of a full volume.
 func (d *Dir) admitFiles(n int64) error {

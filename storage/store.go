@@ -125,7 +125,8 @@ type Store struct {
 type deletion struct {
 	dir  *Dir
 	path string
-	at   time.Time
+	// since is when it got that name, and at when it goes unless space is short.
+	since, at time.Time
 	// log is open for who reads it still; nil where it is closed.
 	log *Log
 }
@@ -431,8 +432,8 @@ func (l *Log) retire(tp protocol.TopicPartition, suffix string) (string, error) 
 func (s *Store) deleteLater(d *Dir, path string, cfg LogConfig, open *Log) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	at := s.cfg.Now().Add(time.Duration(cfg.DeleteDelayMs) * time.Millisecond)
-	s.deleted = append(s.deleted, deletion{d, path, at, open})
+	now := s.cfg.Now()
+	s.deleted = append(s.deleted, deletion{d, path, now, now.Add(time.Duration(cfg.DeleteDelayMs) * time.Millisecond), open})
 }
 
 // closeParallel is how many logs of a directory are closed at a time. They wait

@@ -232,17 +232,24 @@ func (s *Store) untilRemoval() time.Duration {
 	defer s.mu.Unlock()
 	wait := time.Hour
 	for _, d := range s.deleted {
-		if d.early() {
-			return 0
-		}
-		wait = min(wait, max(d.at.Sub(s.cfg.Now()), 0))
+		wait = min(wait, max(d.due().Sub(s.cfg.Now()), 0))
 	}
 	return wait
 }
 
-// early tells whether a directory goes before its time, since space is short. One that is
-// read still does not.
-func (d deletion) early() bool { return d.log == nil && d.dir.tight() }
+// movedLogGrace is how long the source of a move stays open for its readers while space is short.
+const movedLogGrace = 2 * time.Second
+
+// due returns when a directory is removed, which is early while space is short.
+func (d deletion) due() time.Time {
+	switch {
+	case !d.dir.tight():
+		return d.at
+	case d.log == nil:
+		return d.since
+	}
+	return d.since.Add(min(movedLogGrace, d.at.Sub(d.since)))
+}
 
 // removeDeleted removes the deleted logs that are due.
 func (s *Store) removeDeleted() {
@@ -250,7 +257,7 @@ func (s *Store) removeDeleted() {
 	var due []deletion
 	s.mu.Lock()
 	s.deleted = slices.DeleteFunc(s.deleted, func(d deletion) bool {
-		if d.at.After(now) && !d.early() {
+		if d.due().After(now) {
 			return false
 		}
 		due = append(due, d)
