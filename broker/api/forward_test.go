@@ -129,7 +129,7 @@ func TestTopicChangesAreAwaited(t *testing.T) {
 		want   string
 		took   time.Duration
 	}{
-		{"created", createTopicsRequest(5000, "a", "b"), createdTopics("a", ok, "b", exists), 10 * time.Millisecond, "[expect true [a b] wait [a] close]", 12 * time.Millisecond},
+		{"created", createTopicsRequest(5000, "a", "b", "c"), createdTopics("a", ok, "b", exists, "c", protocol.ErrInvalidPartitions), 10 * time.Millisecond, "[expect true [a b c] wait [a b] close]", 12 * time.Millisecond},
 		{"slow broker", createTopicsRequest(5000, "a"), createdTopics("a", ok), time.Hour, "[expect true [a] wait [a] close]", 5 * time.Second},
 		{"no time", createTopicsRequest(0, "a"), createdTopics("a", ok), time.Hour, "[expect true [a] close]", 2 * time.Millisecond},
 		{"negative time", createTopicsRequest(-1, "a"), createdTopics("a", ok), time.Hour, "[expect true [a] close]", 2 * time.Millisecond},

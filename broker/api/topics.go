@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
 )
 
@@ -27,7 +28,8 @@ func (a *Admin) createTopics(_ context.Context, req *server.Request) server.Answ
 		}
 		var created []string
 		for _, t := range resp.(*kmsg.CreateTopicsResponse).Topics {
-			if t.ErrorCode == 0 {
+			// A client that creates a topic unless it exists goes on to use it in both cases.
+			if code := protocol.Error(t.ErrorCode); code == protocol.None || code == protocol.ErrTopicAlreadyExists {
 				created = append(created, t.Topic)
 			}
 		}

@@ -223,18 +223,21 @@ func (w *world) topic(t testing.TB, name string, configs ...string) protocol.UUI
 		topic.Configs = append(topic.Configs, c)
 	}
 	req.Topics = append(req.Topics, topic)
-	created := w.ask(t, protocol.BrokerListener, req).(*kmsg.CreateTopicsResponse).Topics[0]
-	switch protocol.Error(created.ErrorCode) {
-	case protocol.None:
-		return created.TopicID
-	case protocol.ErrTopicAlreadyExists:
+	// A deletion whose response the test did not await can overtake one attempt.
+	for range 2 {
+		created := w.ask(t, protocol.BrokerListener, req).(*kmsg.CreateTopicsResponse).Topics[0]
+		if code := protocol.Error(created.ErrorCode); code == protocol.None {
+			return created.TopicID
+		} else if code != protocol.ErrTopicAlreadyExists {
+			t.Fatalf("create %s: %v", name, code)
+		}
 		for _, known := range w.topics(t) {
 			if *known.Topic == name {
 				return known.TopicID
 			}
 		}
 	}
-	t.Fatalf("create %s: error %d", name, created.ErrorCode)
+	t.Fatalf("topic %s exists, but the broker does not list it", name)
 	return protocol.UUID{}
 }
 
