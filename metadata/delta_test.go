@@ -106,6 +106,29 @@ func TestClearedELRIsAChange(t *testing.T) {
 	}
 }
 
+func TestMinCopiesLastsUntilTheISRIsFull(t *testing.T) {
+	isr := func(ids ...protocol.NodeID) record.Record {
+		change := record.NewPartitionChange(uuid(1), 0)
+		change.ISR = ids
+		return change
+	}
+	img := replayAll(t, Empty(), &record.Topic{Name: "a", TopicID: uuid(1)}, partition(uuid(1), 0, 1, 2, 3))
+	for i, step := range []struct {
+		rec  record.Record
+		want int32
+	}{
+		{&record.ClearELR{}, 0}, {isr(1), 0}, {&record.ClearELR{}, 1}, {isr(1, 2), 2}, {isr(1), 2}, {&record.ClearELR{}, 1}, {isr(1, 2, 3), 0},
+	} {
+		img = replayAll(t, img, step.rec)
+		for _, img := range []*Image{img, replayAll(t, Empty(), slices.Collect(img.Records())...)} {
+			topic, _ := img.Topic("a")
+			if p, _ := topic.Partition(0); p.MinCopies != step.want {
+				t.Fatalf("step %d: MinCopies is %d, want %d", i, p.MinCopies, step.want)
+			}
+		}
+	}
+}
+
 func TestDeletedTopicTakesItsConfigs(t *testing.T) {
 	value := "1000"
 	img := replayAll(

@@ -100,6 +100,7 @@ func (d *Delta) putPartition(r *record.Partition) error {
 		LeaderEpoch:      r.LeaderEpoch,
 		PartitionEpoch:   r.PartitionEpoch,
 		UncleanEpoch:     r.UncleanEpoch,
+		MinCopies:        r.MinCopies,
 	})
 	d.place(r.TopicID, r.PartitionID, from, r.Replicas)
 	return nil
@@ -145,14 +146,24 @@ func (d *Delta) clearELR(r *record.ClearELR) error {
 
 func (d *Delta) clearTopicELR(t *Topic) error {
 	for p := range t.Partitions() {
-		if len(p.ELR) == 0 && len(p.LastKnownELR) == 0 {
+		next := p
+		if len(p.ELR) > 0 || len(p.LastKnownELR) > 0 {
+			change := record.NewPartitionChange(t.ID, p.ID)
+			change.ELR, change.LastKnownELR = []protocol.NodeID{}, []protocol.NodeID{}
+			next = p.Changed(change)
+		}
+		if copies := int32(max(len(p.ISR)+len(p.ELR), 1)); p.MinCopies == 0 && int(copies) < len(p.Replicas) || copies < p.MinCopies {
+			next = new(*next)
+			next.MinCopies = copies
+		}
+		if next == p {
 			continue
 		}
-		change := record.NewPartitionChange(t.ID, p.ID)
-		change.ELR, change.LastKnownELR = []protocol.NodeID{}, []protocol.NodeID{}
-		if err := d.changePartition(change); err != nil {
+		e, err := d.topic(t.ID)
+		if err != nil {
 			return err
 		}
+		e.put(next)
 	}
 	return nil
 }

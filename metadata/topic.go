@@ -79,6 +79,12 @@ func (p *Partition) Changed(r *record.PartitionChange) *Partition {
 			*field.dst = *field.src
 		}
 	}
+	switch {
+	case len(next.ISR) >= len(next.Replicas):
+		next.MinCopies = 0
+	case next.MinCopies > 0:
+		next.MinCopies = max(next.MinCopies, int32(len(next.ISR)))
+	}
 	return &next
 }
 

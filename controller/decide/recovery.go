@@ -100,6 +100,9 @@ func recoverLeader(topic protocol.UUID, p *metadata.Partition, want target, elr 
 	c := candidatesOf(topic, p, want, r)
 	// Records may have been committed before a reassignment added replicas.
 	r.minISR = min(r.minISR, len(without(want.replicas, want.adding...)))
+	if p.MinCopies > 0 {
+		r.minISR = min(r.minISR, int(p.MinCopies))
+	}
 	lastLeader := protocol.NoNode
 	if r.elr && len(p.LastKnownELR) == 1 {
 		lastLeader = p.LastKnownELR[0]

@@ -113,3 +113,11 @@ func TestEmptyAddedReplicaDoesNotMakeAnElectionLossless(t *testing.T) {
 		t.Errorf("got %+v, want an unclean election", rec)
 	}
 }
+
+func TestRaisedMinISRDoesNotMakeAnElectionLossless(t *testing.T) {
+	p := &metadata.Partition{Leader: protocol.NoNode, LeaderEpoch: 5, MinCopies: 1}
+	r := replicaRules(t, p, []string{"-1/0 incomplete", "4/9 whole", "4/9 whole"})
+	if rec := partitionChange(protocol.UUID{}, p, as(p), r); rec == nil || p.Changed(rec).UncleanEpoch == 0 {
+		t.Errorf("got %+v, want an unclean election", rec)
+	}
+}

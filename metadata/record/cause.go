@@ -6,9 +6,11 @@ package record
 // know (KIP-482).
 const causeTag = 10_000
 
-// uncleanEpochTag is klamm's other tagged field. It is the lower one, because the cause is
-// written last and tags must ascend.
-const uncleanEpochTag = causeTag - 1
+// klamm's other tagged fields are lower, because the cause is written last and tags must ascend.
+const (
+	minCopiesTag    = causeTag - 2
+	uncleanEpochTag = causeTag - 1
+)
 
 // Caused is the part of a record that says why it was written, such as "broker 3:
 // session expired". It is about the log, not about the state that the record
