@@ -25,10 +25,29 @@ func (o *office) noteLogs(b *metadata.Broker, report *logreport.Report, received
 	}
 }
 
-// replaced returns the epoch of a broker's previous registration, or -1 if it is unknown.
-func (s *sessions) replaced(id protocol.NodeID) protocol.BrokerEpoch {
-	if b, ok := s.of[id]; ok && b.previousEpoch != nil {
-		return *b.previousEpoch
+// historyAfter returns session.previous and session.served for the registration with the given
+// epoch, which follows old. old is nil for a new broker.
+func (s *sessions) historyAfter(old *metadata.Broker, epoch protocol.BrokerEpoch) (previous *logreport.Ack, served bool) {
+	if old == nil {
+		return &logreport.Ack{PreviousEpoch: -1}, false
 	}
-	return -1
+	b, ok := s.of[old.ID]
+	switch {
+	case !ok:
+		return &logreport.Ack{PreviousEpoch: old.Epoch}, false
+	case old.Epoch == epoch:
+		return b.previous, b.served
+	case b.previous != nil && !b.served:
+		// A process that ended before it was unfenced has acknowledged nothing.
+		return b.previous, false
+	}
+	return &logreport.Ack{PreviousEpoch: old.Epoch, Served: b.served}, false
+}
+
+// ack returns what the response to a broker's log report says.
+func (s *sessions) ack(id protocol.NodeID) logreport.Ack {
+	if b, ok := s.of[id]; ok && b.previous != nil {
+		return *b.previous
+	}
+	return logreport.Ack{PreviousEpoch: -1}
 }

@@ -29,13 +29,11 @@ func (c *Controller) RegisterBroker(req *kmsg.BrokerRegistrationRequest, deadlin
 			return decision{records: records, more: err == nil}, err
 		}
 		*epoch = e
-		previous := o.sessions.replaced(id)
-		if old, ok := o.pending.Broker(id); ok && old.Epoch != e {
-			previous = old.Epoch
-		}
+		old, _ := o.pending.Broker(id)
+		previous, served := o.sessions.historyAfter(old, e)
 		return decision{records: records, then: func(first, last int64) {
 			o.sessions.registered(id, last, int64(e) == first, now)
-			o.sessions.of[id].previousEpoch = &previous
+			o.sessions.of[id].previous, o.sessions.of[id].served = previous, served
 			c.logger.Info().Int32("broker", int32(id)).Int64("broker_epoch", int64(e)).Msg("registered broker")
 		}}, nil
 	})
@@ -62,7 +60,7 @@ func (c *Controller) Heartbeat(req *kmsg.BrokerHeartbeatRequest, deadline time.T
 		}
 		d, err := c.heartbeat(o, req, report, p.op.received, resp)
 		if err == nil && logs != nil {
-			logreport.Ack{PreviousEpoch: o.sessions.replaced(id)}.Tag(&(*resp).UnknownTags)
+			o.sessions.ack(id).Tag(&(*resp).UnknownTags)
 		}
 		return d, err
 	})
@@ -102,6 +100,7 @@ func (c *Controller) heartbeat(o *office, req *kmsg.BrokerHeartbeatRequest, repo
 			session.progress.ShutDown = last
 		}
 		if before.Fenced && !after.Fenced {
+			session.served = true
 			o.soon(electLeaderless) // they may be too many for this op
 		}
 		if before.Fenced != after.Fenced || before.InControlledShutdown != after.InControlledShutdown {

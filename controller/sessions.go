@@ -5,6 +5,7 @@ import (
 
 	"github.com/klamm/klamm/controller/decide"
 	"github.com/klamm/klamm/internal/liveness"
+	"github.com/klamm/klamm/internal/logreport"
 	"github.com/klamm/klamm/internal/wait"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
@@ -31,9 +32,11 @@ type session struct {
 	expiring  bool          // an op to fence the broker is queued
 	progress  decide.Progress
 
-	// previousEpoch is that of the registration which the present one replaced, if this
-	// controller saw that. unfencedSince is when it first had a heartbeat of the unfenced broker.
-	previousEpoch *protocol.BrokerEpoch
+	// previous describes the broker's earlier registrations, if this controller has registered
+	// it. served is set once it has seen the present one unfenced, and unfencedSince is when it
+	// first had a heartbeat of the unfenced broker.
+	previous      *logreport.Ack
+	served        bool
 	unfencedSince time.Time
 
 	report   liveness.Report // the latest, if any
@@ -77,7 +80,7 @@ func newSessions(timeout time.Duration, own protocol.NodeID, img *metadata.Image
 		if b.InControlledShutdown {
 			p.ShutDown = img.Offset()
 		}
-		s.of[b.ID] = &session{heard: now, granted: true, progress: p}
+		s.of[b.ID] = &session{heard: now, granted: true, served: !b.Fenced, progress: p}
 	}
 	return s
 }

@@ -88,10 +88,11 @@ func (s *Store) writeLoss(tp protocol.TopicPartition, l *Log, loss Loss, addReco
 	} {
 		if err := step(); err != nil {
 			_ = s.fs.RemoveAll(tmp) // or the next start does; the log still has the records
+			var kind error = protocol.ErrKafkaStorageError
 			if isFull(err) {
-				err = fmt.Errorf("%w: %w", ErrCopyDoesNotFit, err)
+				kind = ErrCopyDoesNotFit
 			}
-			return fmt.Errorf("keep offsets from %d of %s in %s: %w: %w", loss.From, tp, d.path, protocol.ErrKafkaStorageError, err)
+			return fmt.Errorf("keep offsets from %d of %s in %s: %w: %w", loss.From, tp, d.path, kind, err)
 		}
 	}
 	return nil

@@ -37,8 +37,8 @@ type startup struct {
 	compares atomic.Bool
 
 	mu sync.Mutex // a leaf
-	// previous is the epoch of the broker's previous registration, once a controller has responded.
-	previous *protocol.BrokerEpoch
+	// previous describes the broker's previous registration, once a controller has responded.
+	previous *logreport.Ack
 
 	saved map[*storage.Dir]bool // of the maintenance goroutine
 }
@@ -55,11 +55,11 @@ func (s *startup) read(logs *storage.Store) {
 	}
 }
 
-func (s *startup) previousEpoch() (epoch protocol.BrokerEpoch, known bool) {
+func (s *startup) previousRegistration() (previous logreport.Ack, known bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.previous == nil {
-		return -1, false
+		return logreport.Ack{PreviousEpoch: -1}, false
 	}
 	return *s.previous, true
 }
@@ -67,21 +67,34 @@ func (s *startup) previousEpoch() (epoch protocol.BrokerEpoch, known bool) {
 // keptAllWrites reports whether a directory has all that earlier processes wrote to it. With
 // synced, only the writes that they synced count.
 func (m *Manager) keptAllWrites(d *storage.Dir, synced bool) bool {
-	previous, _ := m.startup.previousEpoch()
+	previous, _ := m.startup.previousRegistration()
 	cleanEpoch, clean := d.CleanShutdown()
 	boot, ok := m.startup.boots[d]
 	switch {
+	case previous.PreviousEpoch < 0:
+		return false
 	case !ok: // Kafka and older releases record no boot
-		return clean && previous >= 0 && cleanEpoch == previous
-	case boot.BrokerEpoch != previous:
+		return clean && cleanEpoch == previous.PreviousEpoch
+	case boot.BrokerEpoch < previous.PreviousEpoch:
 		return false
 	}
-	return clean || synced || boot.ID != "" && boot.ID == m.cfg.BootID
+	// The clean shutdown of a later process says nothing of a reboot before it.
+	return clean && cleanEpoch == boot.BrokerEpoch || synced || boot.ID != "" && boot.ID == m.cfg.BootID
+}
+
+// restoredFromCopy reports whether the broker has served clients since all of its directories
+// were last shut down. One such directory among others may only have been offline.
+func (m *Manager) restoredFromCopy() bool {
+	previous, _ := m.startup.previousRegistration()
+	return previous.Served && !slices.ContainsFunc(m.logs.Dirs(), func(d *storage.Dir) bool {
+		epoch, clean := d.CleanShutdown()
+		return !clean || epoch < 0 || epoch >= previous.PreviousEpoch
+	})
 }
 
 // saveBoots records this process in each directory whose logs are known to be whole.
 func (m *Manager) saveBoots() {
-	if _, known := m.startup.previousEpoch(); !known || m.logs == nil || !m.started.Load() {
+	if _, known := m.startup.previousRegistration(); !known || m.logs == nil || !m.started.Load() {
 		return
 	}
 	for _, d := range m.logs.Dirs() {

@@ -132,6 +132,8 @@ func (m *Manager) noteElection(p *Partition, log Log, after *metadata.Partition)
 			reason = fmt.Sprintf("broker %d has the new log directory %s", p.local, disk.Dir().ID())
 		}
 		reason += ", and no replica is known to have had all records"
+	case o.unconfirmed && (unclean || len(after.Replicas) == 1) && m.restoredFromCopy():
+		reason = fmt.Sprintf("broker %d has started from an old copy of its log directories, and no replica is known to have had all records", p.local)
 	case unclean && leads && len(after.RemovingReplicas) > 0 && slices.Contains(after.AddingReplicas, p.local):
 		// A loss that a departing replica records would leave with it.
 		reason = fmt.Sprintf("broker %d was elected before a reassignment had brought it in sync", p.local)

@@ -189,11 +189,12 @@ func TestLogIsWholeOnlyAfterAnUnbrokenChainOfProcesses(t *testing.T) {
 		synced bool
 		want   bool
 	}{
-		"a crash":                     {storage.Boot{ID: "this", BrokerEpoch: 7}, false, true},
-		"a reboot":                    {storage.Boot{ID: "other", BrokerEpoch: 7}, false, false},
-		"a reboot in flush mode":      {storage.Boot{ID: "other", BrokerEpoch: 7}, true, true},
-		"an old copy of the log":      {storage.Boot{ID: "this", BrokerEpoch: 6}, true, false},
-		"a boot that has no identity": {storage.Boot{BrokerEpoch: 7}, false, false},
+		"a crash":                       {storage.Boot{ID: "this", BrokerEpoch: 7}, false, true},
+		"a reboot":                      {storage.Boot{ID: "other", BrokerEpoch: 7}, false, false},
+		"a reboot in flush mode":        {storage.Boot{ID: "other", BrokerEpoch: 7}, true, true},
+		"an old copy of the log":        {storage.Boot{ID: "this", BrokerEpoch: 6}, true, false},
+		"a crash, and one at the start": {storage.Boot{ID: "this", BrokerEpoch: 8}, false, true},
+		"a boot that has no identity":   {storage.Boot{BrokerEpoch: 7}, false, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := newNode(t)
@@ -209,5 +210,20 @@ func TestLogIsWholeOnlyAfterAnUnbrokenChainOfProcesses(t *testing.T) {
 				t.Errorf("got %v, want %v", got, c.want)
 			}
 		})
+	}
+}
+
+func TestBrokerStaysFencedUntilAllUrgentReportsHaveArrived(t *testing.T) {
+	var s reportSet
+	for i := range int32(logreport.MaxLogs + 1) {
+		s.put(&Partition{tp: protocol.TopicPartition{Partition: i}}, true, true)
+	}
+	for i, heartbeat := range []struct{ unfinished, arrives bool }{{true, false}, {true, true}, {false, true}} {
+		if _, _, unfinished := s.next(); unfinished != heartbeat.unfinished {
+			t.Fatalf("heartbeat %d: unfinished is %v", i, unfinished)
+		}
+		if heartbeat.arrives {
+			s.answered()
+		}
 	}
 }

@@ -16,7 +16,9 @@ type reportSet struct {
 	// urgent says for each replica whether the broker must stay fenced until it is reported.
 	urgent map[*Partition]bool
 	// due are the replicas that this round of heartbeats has not described yet.
-	due     []*Partition
+	due []*Partition
+	// sent are the replicas of the last heartbeat.
+	sent    []*Partition
 	changed bool
 }
 
@@ -51,10 +53,10 @@ func (s *reportSet) next() (batch []*Partition, partial, moreUrgent bool) {
 	}
 	n := min(len(s.due), logreport.MaxLogs)
 	batch, s.due = s.due[:n], s.due[n:]
+	s.sent = batch
 	if partial = len(s.urgent) > n; !partial {
 		return batch, false, false
 	}
-	// A heartbeat can get lost, so only the metadata shows that an urgent report has arrived.
 	urgent := 0
 	for _, is := range s.urgent {
 		if is {
@@ -69,6 +71,18 @@ func (s *reportSet) next() (batch []*Partition, partial, moreUrgent bool) {
 	return batch, true, urgent > 0
 }
 
+// answered notes that the last heartbeat has arrived.
+func (s *reportSet) answered() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, p := range s.sent {
+		if s.urgent[p] {
+			s.urgent[p] = false
+		}
+	}
+	s.sent = nil
+}
+
 // track decides whether heartbeats describe a replica from now on.
 func (m *Manager) track(p *Partition, after *metadata.Partition) {
 	p.mu.Lock()
@@ -81,7 +95,8 @@ func (m *Manager) track(p *Partition, after *metadata.Partition) {
 	}
 	inISR := leaderless && slices.Contains(after.ISR, p.local)
 	trusted := inISR || slices.Contains(after.ELR, p.local) || slices.Contains(after.LastKnownELR, p.local)
-	urgent := trusted && m.describeLog(p).State.Has(logreport.Incomplete)
+	// Without ELR, the last member stays in the ISR unless its report shows a doubt.
+	urgent := inISR && unconfirmed || trusted && m.describeLog(p).State.Has(logreport.Incomplete)
 	m.reports.put(p, leaderless || urgent, urgent)
 }
 
@@ -89,7 +104,7 @@ func (m *Manager) track(p *Partition, after *metadata.Partition) {
 func (m *Manager) LogReport() logreport.Report {
 	batch, partial, moreUrgent := m.reports.next()
 	// Until the controller has named the previous registration, no log can be shown to be whole.
-	if _, known := m.startup.previousEpoch(); !known {
+	if _, known := m.startup.previousRegistration(); !known {
 		return logreport.Report{Unfinished: len(batch) > 0}
 	}
 	report := logreport.Report{Partial: partial, Unfinished: moreUrgent}
@@ -115,15 +130,18 @@ func (m *Manager) LogReportAnswered(ack logreport.Ack, compares bool) {
 	m.startup.mu.Lock()
 	first := m.startup.previous == nil
 	if first {
-		m.startup.previous = &ack.PreviousEpoch
+		m.startup.previous = &ack
 	}
 	m.startup.mu.Unlock()
-	if first {
-		m.reports.mu.Lock()
-		m.reports.changed = true
-		m.reports.mu.Unlock()
-		m.maintenance.ring()
+	if !first {
+		m.reports.answered()
+		return
 	}
+	// The first heartbeat has described no replica.
+	m.reports.mu.Lock()
+	m.reports.due, m.reports.changed = nil, true
+	m.reports.mu.Unlock()
+	m.maintenance.ring()
 }
 
 // maxReportedEpochs limits the leader epochs in DescribeReplica.

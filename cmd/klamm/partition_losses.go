@@ -109,7 +109,7 @@ func acknowledgeLosses(ctx context.Context, cmd *cobra.Command, flags *clusterFl
 		}
 		losses.Losses, err = c.AcknowledgeLosses(ctx, losses.Losses)
 	}
-	// A broker that is gone for good must not make every acknowledgement fail.
+	// A broker that is gone permanently must not make every acknowledgement fail.
 	if err := incomplete(losses.Problems); err != nil {
 		fmt.Fprintln(cmd.ErrOrStderr(), "klamm: warning:", err)
 	}

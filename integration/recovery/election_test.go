@@ -106,3 +106,22 @@ func TestOnlyReplicaOnANewDiskIsListedAsALoss(t *testing.T) {
 	c.expect(1, "partition acknowledge t-0 --yes", true, "acknowledged 1 loss")
 	c.expect(1, "cluster health", true)
 }
+
+func TestOnlyReplicaRestoredFromAnOldCopyIsListedAsALoss(t *testing.T) {
+	t.Parallel()
+	c := start(t, harness.Klamm, 1)
+	n, backup := c.Node(1), t.TempDir()
+	c.endInTurn((*harness.Node).Stop, 1)
+	must(t, os.CopyFS(backup, os.DirFS(n.Data())))
+	n.Restart()
+	c.AwaitISR(topic, 1)
+	c.write(5)
+	c.expect(1, "cluster health", true)
+
+	c.endInTurn((*harness.Node).Stop, 1)
+	must(t, os.RemoveAll(n.Data()))
+	must(t, os.CopyFS(n.Data(), os.DirFS(backup)))
+	n.Restart()
+	contains(t, "the loss", c.awaitLoss(1, 0).Reason, "old copy")
+	c.expect(1, "cluster health", false, "t-0 may have lost records from offset 10")
+}

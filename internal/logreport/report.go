@@ -142,25 +142,34 @@ func ReportOf(tags *kmsg.Tags) (Report, bool) {
 	return r, true
 }
 
-// Ack says that the controller elects leaders by the reports. It is one int64.
+// Ack says that the controller elects leaders by the reports.
+//
+//	int64  PreviousEpoch
+//	uint8  1 = Served
 type Ack struct {
-	// PreviousEpoch is the epoch of the registration that the broker's present one has
-	// replaced, or -1 if there was none or the controller does not know it.
+	// PreviousEpoch is the epoch of the broker's last earlier registration that may have been
+	// unfenced, or -1 if there was none or the controller does not know it.
 	PreviousEpoch protocol.BrokerEpoch
+	// Served is set if the controller has seen that registration unfenced.
+	Served bool
 }
 
 // Tag adds the acknowledgement to a BrokerHeartbeat response.
 func (a Ack) Tag(tags *kmsg.Tags) {
-	tags.Set(tag, binary.BigEndian.AppendUint64(nil, uint64(a.PreviousEpoch)))
+	var flags byte
+	if a.Served {
+		flags = 1
+	}
+	tags.Set(tag, append(binary.BigEndian.AppendUint64(nil, uint64(a.PreviousEpoch)), flags))
 }
 
 // AckOf returns the acknowledgement of a BrokerHeartbeat response, if it has one.
 func AckOf(tags *kmsg.Tags) (Ack, bool) {
 	b, _ := field(tags)
-	if len(b) != 8 {
+	if len(b) != 9 {
 		return Ack{PreviousEpoch: -1}, false
 	}
-	return Ack{protocol.BrokerEpoch(binary.BigEndian.Uint64(b))}, true
+	return Ack{protocol.BrokerEpoch(binary.BigEndian.Uint64(b)), b[8]&1 != 0}, true
 }
 
 // ElectChosen is the type of an ElectLeaders request that names the leader. Other controllers
