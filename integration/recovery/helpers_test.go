@@ -28,10 +28,14 @@ type cluster struct {
 
 func start(t *testing.T, controller harness.Kind, brokers int, settings ...string) *cluster {
 	t.Helper()
-	nodes := harness.StartSplit(t, []harness.Kind{controller}, slices.Repeat([]harness.Kind{harness.Klamm}, brokers), settings...)
+	return withTopic(t, harness.StartSplit(t, []harness.Kind{controller}, slices.Repeat([]harness.Kind{harness.Klamm}, brokers), settings...))
+}
+
+func withTopic(t *testing.T, nodes *harness.Cluster) *cluster {
+	t.Helper()
 	c := &cluster{World: harness.NewWorld(t, nodes, kgo.MetadataMinAge(50*time.Millisecond))}
 	c.Patience, c.Pause = time.Minute, 50*time.Millisecond
-	for i := range int32(brokers) {
+	for i := range int32(len(nodes.Nodes)) {
 		c.brokers = append(c.brokers, i+1)
 	}
 	c.CreateOn(topic, c.brokers)

@@ -22,14 +22,15 @@ func leaveOnlyCopyOnLeader(t *testing.T, controller harness.Kind, settings ...st
 	return c
 }
 
-// recoverOnSecond runs klamm partition recover once the partition has no leader.
-func (c *cluster) recoverOnSecond() {
+// recoverOnSecond runs klamm partition recover once the partition has no leader. state is what
+// the command must say of broker 2's log.
+func (c *cluster) recoverOnSecond(state string) {
 	c.T.Helper()
 	c.Await("the partition to be offline", func() bool {
 		_, ok := c.run(2, "partition", "recover", "t/0", "--dry-run")
 		return ok
 	})
-	c.expect(2, "partition recover t/0", false, "1 ? ? - ? broker is not running", "2 0 10 0 nothing (leader) whole",
+	c.expect(2, "partition recover t/0", false, "1 ? ? - ? broker is not running", "2 0 10 0 nothing (leader) "+state,
 		"records that exist only on broker 1 will be lost", "nothing was changed")
 	c.expect(2, "partition recover t/0 --leader 1 --yes", false, "the replica on broker 1 cannot lead")
 	c.expect(2, "partition recover t/0 --yes", true, "elected broker 2")
@@ -58,7 +59,7 @@ func TestRecoverElectsAndTheReturningReplicaKeepsItsRecords(t *testing.T) {
 		return strings.Contains(out, "klamm partition recover t/0")
 	})
 	contains(t, "the explanation", c.explain(), "start broker 1", "klamm partition recover t/0")
-	c.recoverOnSecond()
+	c.recoverOnSecond("whole")
 	c.expect(2, "partition recover t/0 --yes", false, "needs no recovery")
 	contains(t, "the loss", c.awaitLoss(2, 0).Reason, "brokers [1]")
 	path := c.checkCopy()
@@ -79,7 +80,7 @@ func TestCopyIsKeptUnderKafkasController(t *testing.T) {
 	harness.Soak(t)
 	t.Parallel()
 	c := leaveOnlyCopyOnLeader(t, harness.Kafka)
-	c.recoverOnSecond()
+	c.recoverOnSecond("may have lost unsynced records") // Kafka does not name the previous registration
 	c.checkCopy()
 }
 
