@@ -209,7 +209,7 @@ func (e *explanation) reassignment() {
 	}
 }
 
-// writes says whether acks=all is accepted, as far as records tell.
+// writes says whether the ISR permits acks=all. The metadata does not show the state of the disks.
 func (e *explanation) writes() {
 	least, from := 1, "Kafka's default, if no server.properties says otherwise"
 	for _, layer := range []struct {
@@ -231,7 +231,7 @@ func (e *explanation) writes() {
 	case e.p.Leader == protocol.NoNode:
 		verb = "impossible without a leader"
 	case len(e.p.ISR) >= min(least, len(e.p.Replicas)):
-		verb = "accepted"
+		verb = "accepted unless a disk is full, which klamm cluster health shows"
 	}
 	e.say("writes with acks=all: %s; %d in sync, min.insync.replicas is %d (%s)", verb, len(e.p.ISR), least, from)
 }
