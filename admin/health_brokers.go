@@ -160,7 +160,7 @@ func (l *layout) adviceForDown(id int32, hasController bool) string {
 		replaceable = replaceable && slices.ContainsFunc(l.brokers, func(b Broker) bool { return !b.Fenced && !slices.Contains(p.Replicas, b.ID) })
 	}
 	if !replaceable {
-		return "start it; if it is lost for good, replace it (docs/quorum.md), because the other brokers are too few to take its replicas"
+		return "start it; if it is permanently lost, replace it (docs/quorum.md), because the other brokers are too few to take its replicas"
 	}
 	return fmt.Sprintf("start it, or remove it with klamm broker decommission %d", id)
 }

@@ -54,7 +54,7 @@ func TestHealthAdviceFitsTheBrokersThatAreLeft(t *testing.T) {
 	s.CreateOn("everywhere", []int32{1, 2, 3})
 	s.AwaitISR("pair", 1, 3)
 	c.Node(3).Stop()
-	s.await(1, "cluster health", "broker 3 is down; start it; if it is lost for good, replace it")
+	s.await(1, "cluster health", "broker 3 is down; start it; if it is permanently lost, replace it")
 	s.expect(1, "broker decommission 3 --dry-run", "add a broker first")
 }
 
