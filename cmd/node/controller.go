@@ -83,7 +83,8 @@ func (n *node) startController(ctx context.Context, below *stage, meta *metadata
 	if err != nil {
 		return nil, err
 	}
-	if formattedToJoin(header.KRaft) {
+	// An earlier release joins without removing the founding mark, so the log must be empty too.
+	if formattedToJoin(header.KRaft) && meta.log.LEO() == 0 {
 		if err := raftlog.DiscardEmptyStore(meta.dir); err != nil {
 			return nil, err
 		}
