@@ -31,7 +31,9 @@ func (h *brokerHalf) lossProblems() (all []problem.Problem) {
 }
 
 func (h *brokerHalf) metadataProblems() []problem.Problem {
-	if leader, _ := h.n.gauges.leadership(); leader != protocol.NoNode && h.broker.ControllerSilence() < h.n.cfg.Controller.SessionTimeout {
+	// The session timeout may be raised only in the controllers' configuration.
+	limit := max(h.n.cfg.Controller.SessionTimeout, 2*h.n.cfg.Broker.HeartbeatInterval)
+	if leader, _ := h.n.gauges.leadership(); leader != protocol.NoNode && h.broker.ControllerSilence() < limit {
 		return nil
 	}
 	return []problem.Problem{problem.New(problem.MetadataStale,
