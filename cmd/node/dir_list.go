@@ -12,13 +12,13 @@ import (
 	"github.com/klamm/klamm/storage/vfs"
 )
 
-// dirListFile is in every directory of a node that has several, and lists them all. It lets a
+// dirListFile is in every directory of a node, and lists them all. It lets a
 // start notice that one is no longer configured. Kafka ignores the file.
 const dirListFile = "klamm.directories"
 
 // knownDir is a directory that the node used at an earlier start.
 type knownDir struct {
-	Path string // absolute
+	Path string // absolute; empty if only the metadata knows the directory
 	ID   protocol.UUID
 }
 
@@ -72,8 +72,7 @@ func (n *node) saveDirList() {
 		stored = append(stored, storedDir{Path: dir.Path, ID: dir.ID.String()})
 	}
 	for _, dir := range n.dirs {
-		old := readOneDirList(dir.Path())
-		if !isOnline(dir) || slices.Equal(old, list) || len(list) == 1 && old == nil {
+		if !isOnline(dir) || slices.Equal(readOneDirList(dir.Path()), list) {
 			continue
 		}
 		data, err := json.Marshal(stored)

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -54,6 +55,8 @@ func (n *node) checkEarlierData(known dirList) error {
 	switch {
 	case !n.cfg.Node.IsBroker && len(known) > 0:
 		// The list stays as it is, in case the broker role returns.
+	case n.cfg.Node.IsBroker && len(known) == 0:
+		n.unlisted = true
 	case len(gone) > 0 && !replaced:
 		n.missing = gone
 	default:
@@ -103,24 +106,56 @@ func (n *node) checkDroppedDirs(dropped []string) error {
 // checkMissingDirs refuses to create empty replicas in place of those in a directory that has
 // disappeared, unless other brokers lead their partitions. The image is up to date.
 func (n *node) checkMissingDirs(img *cluster.Image) error {
-	if len(n.missing) == 0 {
+	if len(n.missing) == 0 && !n.unlisted {
 		return nil
 	}
-	id := n.cfg.Node.ID
+	missing, id := n.missing, n.cfg.Node.ID
+	if n.unlisted {
+		missing = n.missingByMetadata(img)
+	}
 	for topic, p := range img.PartitionsOn(id) {
-		at := slices.Index(p.Replicas, id)
-		if at >= len(p.Directories) || p.Leader != protocol.NoNode && p.Leader != id {
+		if p.Leader != protocol.NoNode && p.Leader != id {
 			continue
 		}
-		tp := protocol.TopicPartition{Topic: topic.Name, Partition: p.ID}
-		i := slices.IndexFunc(n.missing, func(d knownDir) bool { return d.ID == p.Directories[at] })
-		if i >= 0 && !slices.ContainsFunc(n.logDirs(), func(d *storage.Dir) bool { return exists(filepath.Join(d.Path(), tp.String())) }) {
-			return fmt.Errorf("log directory %s is gone and no longer in log.dirs, but it held %s, which no other broker leads. Mount it and add it to log.dirs again, "+
-				"or start the other replicas first. If it is lost, add an empty directory in its place and run klamm storage format --ignore-formatted (docs/quorum.md)", n.missing[i].Path, tp)
+		tp, dir := protocol.TopicPartition{Topic: topic.Name, Partition: p.ID}, assignedDir(p, id)
+		i := slices.IndexFunc(missing, func(d knownDir) bool { return d.ID == dir })
+		if i < 0 || slices.ContainsFunc(n.logDirs(), func(d *storage.Dir) bool { return exists(filepath.Join(d.Path(), tp.String())) }) {
+			continue
 		}
+		return fmt.Errorf("log directory %s is gone and no longer in log.dirs, but it held %s, which no other broker leads. Mount it and add it to log.dirs again. "+
+			"If it is lost, add an empty directory in its place and run klamm storage format --ignore-formatted (docs/quorum.md)",
+			cmp.Or(missing[i].Path, "with the ID "+dir.String()), tp)
 	}
 	n.saveDirList()
 	return nil
+}
+
+// missingByMetadata stands in for the list of directories, which Kafka and earlier releases do not
+// write. It returns those that the metadata assigns replicas to and that the node lacks, without
+// their paths. A directory without replicas may be a replacement or unusable, and then it returns none.
+func (n *node) missingByMetadata(img *cluster.Image) (missing dirList) {
+	if slices.ContainsFunc(n.logDirs(), func(d *storage.Dir) bool { return !isOnline(d) || len(replicasIn(d.Path())) == 0 }) {
+		return nil
+	}
+	current := listOf(n.dirs)
+	for _, p := range img.PartitionsOn(n.cfg.Node.ID) {
+		switch dir := assignedDir(p, n.cfg.Node.ID); dir {
+		case protocol.MigratingDir, protocol.UnassignedDir, protocol.LostDir:
+		default:
+			if !current.has(dir) && !missing.has(dir) {
+				missing = append(missing, knownDir{ID: dir})
+			}
+		}
+	}
+	return missing
+}
+
+// assignedDir returns the directory in which the metadata expects a broker's replica.
+func assignedDir(p *cluster.Partition, broker protocol.NodeID) protocol.UUID {
+	if at := slices.Index(p.Replicas, broker); at < len(p.Directories) {
+		return p.Directories[at]
+	}
+	return protocol.MigratingDir
 }
 
 // checkNewQuorum refuses to begin an empty metadata log as a voter while replicas exist. A
@@ -137,8 +172,8 @@ func (n *node) checkNewQuorum() error {
 	for _, dir := range n.cfg.Dirs.All() {
 		if replicas := replicasIn(dir); len(replicas) > 0 {
 			return fmt.Errorf("%s holds %d replicas, such as %s, but %s has no metadata log. Starting would found an empty cluster. "+
-				"Check log.dirs and metadata.log.dir, and that all disks are mounted. If the log is lost, restore %s from a copy, "+
-				"or replace this controller's disk as docs/quorum.md describes", dir, len(replicas), replicas[0], meta, metadataLogName)
+				"Check log.dirs and metadata.log.dir, and that all disks are mounted. If the log is lost and a majority of the voters is running, "+
+				"keep the replicas, and follow \"Replace only the metadata log\" in docs/quorum.md", dir, len(replicas), replicas[0], meta)
 		}
 	}
 	return nil

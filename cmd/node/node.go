@@ -33,9 +33,11 @@ type node struct {
 	asked   zerolog.Logger // log for what clients can cause as often as they like
 	dirs    []*storage.Dir // the metadata log's first
 	missing dirList        // directories that the node had, and that are gone without a replacement
-	cluster string
-	budget  resources.Budget
-	memory  *server.Memory // of requests, over all listeners
+	// unlisted is set if a broker starts without a list of its directories.
+	unlisted bool
+	cluster  string
+	budget   resources.Budget
+	memory   *server.Memory // of requests, over all listeners
 	// connections are those of the broker's listeners, and of the controller's,
 	// which have the same limits, each for itself.
 	connections map[protocol.ListenerKind]*server.Connections

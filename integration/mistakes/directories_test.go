@@ -146,3 +146,37 @@ func TestFormatAdviceInventsNoClusterID(t *testing.T) {
 	n.Configure("controller.quorum.voters=", "controller.quorum.bootstrap.servers="+n.Controller+",localhost:"+harness.FreePort(t))
 	says(t, n.Refuses("its disk is empty"), "--cluster-id <cluster-id> ", "--no-initial-controllers", "klamm quorum replace 1")
 }
+
+// Kafka and earlier releases write no list of the directories, and an upgrade often rewrites the configuration.
+func TestDirectoryThatIsDroppedDuringAnUpgradeIsNoticed(t *testing.T) {
+	t.Parallel()
+	w := withData(t, startFromEnvironment(t, 1, twoDirs, quickStop))
+	n := w.Node(1)
+	n.Stop()
+	must(t, os.RemoveAll(n.Data("klamm.directories")))
+	must(t, os.RemoveAll(beside(n, "more", "klamm.directories")))
+	config := read(t, n.Config())
+	n.Configure("log.dirs=" + n.Data())
+	says(t, w.supervise(n)[0], "is gone and no longer in log.dirs")
+	must(t, os.WriteFile(n.Config(), []byte(config), 0o644))
+	n.Restart()
+	w.mustHaveAll()
+}
+
+// The steps are those of docs/quorum.md.
+func TestVoterWithoutItsMetadataLogKeepsItsReplicas(t *testing.T) {
+	harness.Soak(t)
+	t.Parallel()
+	w := withData(t, startFromEnvironment(t, 3))
+	n := w.Node(3)
+	harness.MustRun(t, "feature", "upgrade", "kraft.version=1", "--yes", "-b", n.Address)
+	n.Stop()
+	must(t, os.RemoveAll(n.Data("__cluster_metadata-0")))
+	says(t, n.Refuses("its metadata log is lost"), "Replace only the metadata log")
+	n.Configure("controller.quorum.voters=", "controller.quorum.bootstrap.servers="+w.Node(1).Controller+","+w.Node(2).Controller, "metadata.log.dir="+beside(n, "metadata"))
+	n.Format("--no-initial-controllers", "--ignore-formatted")
+	n.Restart()
+	harness.MustRun(t, "quorum", "replace", "3", "-b", n.Address)
+	w.AwaitISR("replicated", 1, 2, 3)
+	w.mustHaveAll()
+}
