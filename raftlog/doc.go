@@ -19,7 +19,8 @@
 // nodes and their directories, and either side refuses a mismatch (preface.go). The ID
 // of each voter's raft.db is pinned too, because formatting again can reproduce a
 // directory ID (pins.go). A voter with an empty log first asks the others whether they
-// knew it with another disk, and starts no Raft if one did (founding.go).
+// knew it with another disk, and starts no Raft if one did (founding.go). A voter stops if a
+// leader contradicts what it has applied, as after a restore of the others (divergence.go).
 //
 // In a dynamic quorum, the leader makes Raft's membership follow the Voters records
 // (KIP-853, members.go). A non-member runs the library with an empty log until it is

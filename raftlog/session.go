@@ -67,6 +67,7 @@ func (e *Engine) newSession() *session {
 	s.streams.store, s.streams.member, s.streams.counts = e.store, s.membership, &e.counts
 	s.trans = newTransport(s.streams, rpcTimeout, e.log, &e.acks)
 	s.trans.verify = e.cfg.Verify
+	s.trans.guard = &divergenceGuard{logs: e.logs, sm: e.cfg.StateMachine, fail: e.fail}
 	s.herald = newHerald(e.own, s.trans, &e.acks)
 	s.trans.acked, s.fsm.committed = s.herald.acked, s.herald.committed
 	if e.cfg.FastFailureDetection {

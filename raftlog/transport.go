@@ -37,6 +37,7 @@ type transport struct {
 	once    sync.Once
 	acks    *acks
 	verify  verifier
+	guard   *divergenceGuard          // may be nil
 	acked   func(raft.ServerID)       // told after each note of an ack; nil for nobody
 	raft    atomic.Pointer[raft.Raft] // set once there is one
 
@@ -89,6 +90,9 @@ func (t *transport) forward() {
 			}
 			if req, ok := rpc.Command.(*raft.AppendEntriesRequest); ok {
 				t.peers.note(raft.ServerID(req.ID), nil) // a follower makes no call that could show this
+				if t.guarded(rpc, req) {
+					continue
+				}
 			}
 			if req, ok := rpc.Command.(*raft.RequestPreVoteRequest); ok && req.Term == 0 {
 				rpc.Respond(&raft.RequestPreVoteResponse{Granted: t.polled != nil && t.polled(req)}, nil)
@@ -106,6 +110,23 @@ func (t *transport) forward() {
 			return
 		}
 	}
+}
+
+// guarded reports whether the divergence guard has responded to an append in place of Raft.
+func (t *transport) guarded(rpc raft.RPC, req *raft.AppendEntriesRequest) bool {
+	r := t.raft.Load()
+	if t.guard == nil || r == nil || len(req.Entries) == 0 {
+		return false
+	}
+	if err := t.guard.check(r, req); err != nil {
+		rpc.Respond(nil, err)
+		return true
+	}
+	rejection := t.guard.askToRepeat(r, req)
+	if rejection != nil {
+		rpc.Respond(rejection, nil)
+	}
+	return rejection != nil
 }
 
 // admit verifies the entries of a received append before they are stored.

@@ -5,6 +5,7 @@ package mistakes
 import (
 	"os"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/klamm/klamm/integration/harness"
@@ -155,4 +156,65 @@ func TestLogThatASnapshotReplacesIsKept(t *testing.T) {
 		t.Fatalf("the copies are %v, want one: %v", copies, err)
 	}
 	says(t, harness.MustRun(t, "metadata", "dump", copies[0].Path), "late")
+}
+
+// The restored voters use Raft's terms again, so their entries can pass for the survivor's.
+func TestVoterRefusesAMajorityOfOldCopies(t *testing.T) {
+	t.Parallel()
+	for name, sameTerm := range map[string]bool{"same term": true, "later term": false} {
+		t.Run(name, func(t *testing.T) {
+			harness.Soak(t)
+			t.Parallel()
+			w := withData(t, startFromEnvironment(t, 3, append(shortSessions, quickStop)...))
+			restored, survivor := w.Nodes[:2], w.Node(3)
+			killAll := func() {
+				for _, n := range w.Nodes {
+					n.Signal(syscall.SIGSTOP)
+				}
+				for _, n := range w.Nodes {
+					n.Kill()
+				}
+			}
+			for _, n := range restored {
+				n.Signal(syscall.SIGSTOP)
+			}
+			for _, n := range restored {
+				must(t, os.CopyFS(beside(n, "backup"), os.DirFS(n.Data())))
+			}
+			for _, n := range restored {
+				n.Signal(syscall.SIGCONT)
+			}
+			if sameTerm {
+				killAll()
+				w.Restart()
+			}
+			w.CreateOn("late", []int32{3})
+			w.Produce("late", "late")
+			killAll()
+			history := harness.MustRun(t, "metadata", "dump", survivor.Data())
+
+			var mounts []func()
+			for _, n := range restored {
+				mounts = append(mounts, unmount(t, n.Data()))
+				must(t, os.CopyFS(n.Data(), os.DirFS(beside(n, "backup"))))
+			}
+			restart(restored...)
+			w.Await("the other log to be longer", func() bool {
+				dump, _, _ := harness.Run(t, "metadata", "dump", restored[0].Data())
+				return strings.Count(dump, "baseOffset") > strings.Count(history, "baseOffset")+2
+			})
+			says(t, w.supervise(survivor)[0], diverged, "klamm metadata recover")
+			if got := harness.MustRun(t, "metadata", "dump", survivor.Data()); strings.Count(got, "baseOffset") > strings.Count(history, "baseOffset")+1 {
+				t.Errorf("the survivor's metadata log has grown:\n%s", got)
+			}
+
+			for i, n := range restored {
+				n.Kill()
+				mounts[i]()
+			}
+			w.Restart()
+			w.mustHaveAll()
+			w.MustHave("late", []string{"late"})
+		})
+	}
 }

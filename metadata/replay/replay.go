@@ -157,6 +157,19 @@ func (r *Replayer) Apply(entries []raftlog.Entry) ([]int64, error) {
 	return offsets, nil
 }
 
+// IsLastApplied reports whether the data of a Raft entry is the last batch of the log. Raft asks
+// before a leader may replace that entry.
+func (r *Replayer) IsLastApplied(data []byte) bool {
+	r.feeding.Lock()
+	defer r.feeding.Unlock()
+	b, _, err := batch.Next(data)
+	if err != nil || r.end <= r.cfg.Log.LogStartOffset() {
+		return false
+	}
+	held, err := r.header(r.end - 1)
+	return err == nil && held.LeaderEpoch() == b.LeaderEpoch() && held.Size() == b.Size() && held.CRC() == b.CRC()
+}
+
 // VerifyEntry checks that the data of a Raft entry is exactly one intact batch.
 func VerifyEntry(data []byte) error {
 	b, rest, err := batch.Next(data)
