@@ -123,7 +123,7 @@ func (m *monitor) pollPeers() (silent []liveness.Peer) {
 			silent = append(silent, p.peer)
 		}
 		if missed == silentTicks {
-			m.log.Warn().Int32("peer", int32(p.peer.ID)).Msg("a broker has stopped responding; reporting it to the controller")
+			m.log.Info().Int32("peer", int32(p.peer.ID)).Msg("a broker has stopped responding; reporting it to the controller")
 		}
 	}
 	return silent

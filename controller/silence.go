@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rs/zerolog"
+
 	"github.com/klamm/klamm/controller/decide"
 	"github.com/klamm/klamm/internal/liveness"
 	"github.com/klamm/klamm/protocol"
@@ -102,7 +104,11 @@ func (o *office) queueEviction(of life, fence bool, evidence func() (why string,
 			o.c.fencedBy.silence.Add(1)
 		}
 		if len(e.Records) > 0 {
-			o.c.logger.Warn().Int32("broker", int32(of.broker)).Str("evidence", why).Int("kept", e.Kept).Bool("fenced", e.Fenced).
+			level := zerolog.WarnLevel
+			if _, ok := o.pending.Controller(of.broker); ok {
+				level = zerolog.InfoLevel // Raft logs the one warning about a combined node
+			}
+			o.c.logger.WithLevel(level).Int32("broker", int32(of.broker)).Str("evidence", why).Int("kept", e.Kept).Bool("fenced", e.Fenced).
 				Bool("more", e.More).Msg("evicted a broker from its partitions before its session expired")
 		}
 		return decision{records: e.Records, more: e.More}, nil

@@ -122,6 +122,25 @@ func TestFrozenHostIsReplaced(t *testing.T) {
 	})
 }
 
+func TestFrozenHostIsLoggedOnce(t *testing.T) {
+	harness.Soak(t)
+	w := prepare(t, start(t), false)
+	leader := w.Node(w.Controller())
+	from := len(leader.Log())
+	logged := func(text string) {
+		t.Helper()
+		w.Await(text, func() bool { return strings.Contains(leader.Log()[from:], text) })
+	}
+	w.victim.Signal(syscall.SIGSTOP)
+	logged("evicted a broker")
+	logged("lost contact with a Raft peer")
+	w.victim.Signal(syscall.SIGCONT)
+	logged("a Raft peer is back")
+	if log := leader.Log()[from:]; strings.Count(log, `"level":"warn"`) != 1 || strings.Contains(log, `"level":"error"`) {
+		t.Errorf("want one warning about the node, got:\n%s", log)
+	}
+}
+
 func TestIsolatedHostIsReplaced(t *testing.T) {
 	harness.Soak(t)
 	eachVictim(t, func(t *testing.T, controller bool) {
