@@ -94,7 +94,7 @@ func (c *Client) CanStop(ctx context.Context, nodes ...int32) (*StopCheck, error
 // the principal may not describe it.
 func (c *Client) checkSeesAllOn(ctx context.Context, conn *client.Conn, nodes []int32, visible []topicMetadata) error {
 	req := kmsg.NewPtrDescribeClusterRequest()
-	problem.Ask(&req.UnknownTags)
+	problem.Ask(&req.UnknownTags, problem.Question{})
 	cluster, err := req.RequestWith(ctx, conn)
 	if err != nil {
 		return err

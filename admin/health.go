@@ -84,6 +84,7 @@ func (c *Client) Health(ctx context.Context) (*Health, error) {
 		h.checkBrokers(meta.Topics, probes)
 		h.checkPartitions(meta.Topics, adding, h.minISRs(ctx, c, meta.Topics))
 		h.addReports(ctx, c, meta.Topics, probes)
+		h.checkControllers(ctx, c, probes)
 		h.Healthy = len(h.Problems) == 0
 		return h, nil
 	})
@@ -141,7 +142,7 @@ func (h *Health) checkQuorum(ctx context.Context, c *Client) (adding map[topicIn
 		return nil
 	}
 	for _, v := range h.Quorum.Voters {
-		if v.Node != h.Quorum.Leader && (v.LagMs < 0 || v.LagMs > maxVoterLag.Milliseconds()) {
+		if h.lags(v) {
 			h.add(problem.New(problem.VoterLagging, "voter %d is down or lagging", v.Node).OnNode(v.Node))
 		}
 	}
@@ -155,6 +156,10 @@ func (h *Health) checkQuorum(ctx context.Context, c *Client) (adding map[topicIn
 	}
 	h.Reassigning = len(moves)
 	return adding
+}
+
+func (h *Health) lags(voter QuorumReplica) bool {
+	return voter.Node != h.Quorum.Leader && (voter.LagMs < 0 || voter.LagMs > maxVoterLag.Milliseconds())
 }
 
 // minISRs returns min.insync.replicas of the topics that have a replica out of sync.

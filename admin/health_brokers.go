@@ -67,7 +67,7 @@ func (c *Client) probeBroker(ctx context.Context, cluster string, b Broker) prob
 	defer conn.Close()
 	var p probe
 	var own string
-	switch p.report, own, p.err = askReport(ctx, conn); {
+	switch p.report, own, p.err = askReport(ctx, conn, problem.Question{}); {
 	case p.err != nil:
 	case own != cluster:
 		return probe{err: fmt.Errorf("the address leads to cluster %s", own)}
@@ -80,9 +80,9 @@ func (c *Client) probeBroker(ctx context.Context, cluster string, b Broker) prob
 }
 
 // askReport returns a broker's report, which is nil if it gives none, and its cluster ID.
-func askReport(ctx context.Context, broker kmsg.Requestor) (*problem.Report, string, error) {
+func askReport(ctx context.Context, broker kmsg.Requestor, q problem.Question) (*problem.Report, string, error) {
 	req := kmsg.NewPtrDescribeClusterRequest()
-	problem.Ask(&req.UnknownTags)
+	problem.Ask(&req.UnknownTags, q)
 	resp, err := req.RequestWith(ctx, broker)
 	if err == nil {
 		err = refusal(protocol.Error(resp.ErrorCode), resp.ErrorMessage)
@@ -207,6 +207,38 @@ func (h *Health) addReports(ctx context.Context, c *Client, topics []topicMetada
 	}
 }
 
+// checkControllers adds the problems of the running voters that are no brokers. A broker fetches them.
+func (h *Health) checkControllers(ctx context.Context, c *Client, probes map[int32]probe) {
+	relay := slices.IndexFunc(h.Brokers, func(b Broker) bool { return !b.Fenced && probes[b.ID].report != nil })
+	if h.Quorum == nil || relay < 0 {
+		return
+	}
+	var q problem.Question
+	for _, v := range h.Quorum.Voters {
+		if _, isBroker := probes[v.Node]; !isBroker && !h.lags(v) {
+			q.Controllers = append(q.Controllers, v.Node)
+		}
+	}
+	if len(q.Controllers) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	var report *problem.Report
+	conn, err := client.Dial(ctx, h.Brokers[relay].Address, c.connection)
+	if err == nil {
+		defer conn.Close()
+		report, _, err = askReport(ctx, conn, q)
+	}
+	if err != nil {
+		h.failed("disks of the controllers", err)
+	} else if report != nil {
+		for _, p := range report.Problems {
+			h.add(p)
+		}
+	}
+}
+
 // checkLogDirs finds what it can about the disks of a broker that gives no report.
 func (h *Health) checkLogDirs(broker int32, dirs []kmsg.DescribeLogDirsResponseDir) {
 	for _, dir := range dirs {
@@ -227,7 +259,7 @@ func (h *Health) checkLogDirs(broker int32, dirs []kmsg.DescribeLogDirsResponseD
 // it then lists of brokers, leaders and ISRs may be out of date. Kafka's brokers do not tell.
 func (c *Client) MetadataIsStale(ctx context.Context) (bool, error) {
 	return call(ctx, c, func(ctx context.Context) (bool, error) {
-		report, _, err := askReport(ctx, c.kgo)
+		report, _, err := askReport(ctx, c.kgo, problem.Question{})
 		return report != nil && slices.ContainsFunc(report.Problems, func(p Problem) bool { return p.Kind == problem.MetadataStale }), err
 	})
 }

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"context"
 	"time"
 
 	"github.com/klamm/klamm/api"
@@ -41,6 +42,8 @@ type APIConfig struct {
 	MetadataLog *brokerapi.MetadataLog
 	// Problems, if set, lists what is wrong with this broker, for admin clients.
 	Problems func() []problem.Problem
+	// ControllerProblems, if set, asks controllers for theirs. It returns within seconds.
+	ControllerProblems func(ctx context.Context, ids []int32) []problem.Problem
 	// Data are the APIs about records (Produce, Fetch, ListOffsets), and Groups
 	// those of the coordinators.
 	Data, Groups []server.API
@@ -72,7 +75,7 @@ func (b *Broker) APIs(cfg APIConfig) []server.API {
 		describeCluster = cfg.MetadataLog.Extend(describeCluster)
 	}
 	if cfg.Problems != nil {
-		describeCluster = b.withProblems(describeCluster, cfg.Problems)
+		describeCluster = b.withProblems(describeCluster, cfg)
 	}
 	apis := append([]server.API{b.withPings(api.ApiVersions(env)), describeCluster, api.DescribeACLs(env), api.DescribeConfigs(env)}, admin.APIs()...)
 	return append(append(apis, cfg.Data...), cfg.Groups...)

@@ -27,20 +27,27 @@ func (b *Broker) ControllerSilence() time.Duration {
 
 // withProblems makes DescribeCluster report the broker's problems to a client that asks for
 // them and has Describe on the cluster.
-func (b *Broker) withProblems(describeCluster server.API, problems func() []problem.Problem) server.API {
+func (b *Broker) withProblems(describeCluster server.API, cfg APIConfig) server.API {
 	describe := describeCluster.Handle
 	describeCluster.Handle = func(ctx context.Context, req *server.Request) server.Answer {
-		asked := problem.Asked(&req.Body.(*kmsg.DescribeClusterRequest).UnknownTags)
+		question, asked := problem.Asked(&req.Body.(*kmsg.DescribeClusterRequest).UnknownTags)
 		answer := describe(ctx, req)
 		resp := answer.Response.(*kmsg.DescribeClusterResponse)
 		if !asked || resp.ErrorCode != 0 || !req.Allows(kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeCluster, auth.ClusterName) {
 			return answer
 		}
+		id := int32(b.cfg.NodeID)
+		if len(question.Controllers) > 0 && cfg.ControllerProblems != nil {
+			return server.Answer{Wait: func(ctx context.Context) server.Answer {
+				report := problem.Report{Broker: id, Problems: cfg.ControllerProblems(ctx, question.Controllers)}
+				report.Attach(&resp.UnknownTags)
+				return answer
+			}}
+		}
 		mayDescribe := func(topic string) bool {
 			return req.Allows(kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeTopic, topic)
 		}
-		id := int32(b.cfg.NodeID)
-		report := problem.Report{Broker: id, Problems: problem.Summarize(id, problems(), mayDescribe)}
+		report := problem.Report{Broker: id, Problems: problem.Summarize(id, cfg.Problems(), mayDescribe)}
 		for topic := range b.Image().Topics() {
 			if !mayDescribe(topic.Name) {
 				report.HiddenTopics++

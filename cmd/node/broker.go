@@ -27,6 +27,7 @@ import (
 type brokerHalf struct {
 	n            *node
 	meta         *metadata
+	controllers  controllers
 	configs      configs
 	store        *storage.Store // nil until the broker is registered
 	cleaner      *storage.Cleaner
@@ -47,7 +48,7 @@ type brokerHalf struct {
 // runBroker lives the broker's life, and its listeners' from the moment that it
 // serves until it has been let go.
 func (n *node) runBroker(ctx context.Context, below *stage, meta *metadata, c controllers) error {
-	h := &brokerHalf{n: n, meta: meta, throttles: newThrottles(n.cfg.Replicas), configs: configs{
+	h := &brokerHalf{n: n, meta: meta, controllers: c, throttles: newThrottles(n.cfg.Replicas), configs: configs{
 		node: n.cfg.Node.ID, static: config.FromMap(n.cfg.Static), listeners: n.cfg.Listeners.Names(),
 	}}
 	h.heartbeats, h.requests = n.controllerClient(c), n.controllerClient(c)

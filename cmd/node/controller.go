@@ -245,7 +245,7 @@ func (n *node) serveController(ctx context.Context, below *stage, listener confi
 	}
 	wrap := func(apis []server.API) []server.API { return n.wrapAPIs(protocol.ControllerListener, apis) }
 	apis := append(controllerapi.APIs(controllerapi.Config{Controller: q.controller, Metadata: log, Listener: n.cfg.Listeners.Controller[0].Name, Loggers: env.Loggers, Quotas: n.quotas, Wrap: wrap, Log: n.asked}),
-		wrap(append(server.SASLAPIs(), api.ApiVersions(env), api.DescribeCluster(env), api.DescribeACLs(env), api.DescribeConfigs(env)))...)
+		wrap(append(server.SASLAPIs(), api.ApiVersions(env), n.withVolumeProblems(api.DescribeCluster(env)), api.DescribeACLs(env), api.DescribeConfigs(env)))...)
 	cfg := n.serverConfig(listener, protocol.ControllerListener)
 	cfg.Security = n.security.ControllerListener(listener)
 	cfg.Preface = []byte(raftlog.Preface)

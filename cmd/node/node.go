@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"path/filepath"
+	"sync/atomic"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -45,8 +46,10 @@ type node struct {
 	latencies   map[protocol.ListenerKind]*server.Latencies // nil without a metrics listener
 	security    *security.Security
 	gauges      gauges
-	ready       chan struct{} // closed when the node has started
-	uses        *useReporter
+	// metadataVolume is nil if the metadata log is in a log directory of a broker.
+	metadataVolume atomic.Pointer[volume]
+	ready          chan struct{} // closed when the node has started
+	uses           *useReporter
 
 	authorization authorization
 	quotas        *clientquota.Quotas
@@ -92,6 +95,7 @@ func RunWith(ctx context.Context, cfg *config.Config, opts Options) (err error) 
 	base := newStage(ctx)
 	defer func() { err = errors.Join(err, base.stop()) }()
 	base.run("ballast", meta.ballast.Run)
+	base.run("metadata volume", n.watchMetadataVolume)
 	n.startQuotas(base, meta)
 	meta.replayer.Subscribe(n.security)
 	base.run("security", n.security.Run)

@@ -12,7 +12,7 @@ import (
 
 // problems lists what is wrong with this broker, for admin clients and the metrics.
 func (h *brokerHalf) problems() []problem.Problem {
-	all := slices.Concat(h.lossProblems(), h.metadataProblems(), h.diskProblems())
+	all := slices.Concat(h.lossProblems(), h.metadataProblems(), h.diskProblems(), h.n.metadataVolumeProblems())
 	if hang := h.broker.DiskHang(); hang > 0 {
 		// The other checks need locks that the hanging write may hold.
 		return append(all, problem.New(problem.DiskHanging, "a write to a log directory of broker %d has hung for %v; check its disks",
@@ -72,7 +72,7 @@ func (h *brokerHalf) damageProblems() (all []problem.Problem) {
 		damage := log.Damage()
 		if i := slices.IndexFunc(damage, func(r storage.DamagedRange) bool { return !r.Suspected }); i >= 0 {
 			all = append(all, problem.New(problem.ReplicaDamaged,
-				"offsets %d to %d of %s are unreadable on broker %d; it repairs them once a replica that has them is running (docs/disks.md)",
+				"offsets %d to %d of %s are unreadable on broker %d; it repairs them once a replica that has them is running and its disk has room for two segments (docs/disks.md)",
 				damage[i].From, damage[i].To-1, tp, h.n.cfg.Node.ID).OfTopic(tp.Topic))
 		}
 	}
@@ -80,7 +80,7 @@ func (h *brokerHalf) damageProblems() (all []problem.Problem) {
 }
 
 var (
-	problemCount = gaugeOf("klamm_problems", "Problems of a kind that this broker reports to klamm cluster health.")
+	problemCount = gaugeOf("klamm_problems", "Problems of a kind that this node reports to klamm cluster health.")
 	dirSize      = gaugeOf("klamm_log_directory_size_bytes", "Size of a log directory's volume.")
 	dirFree      = gaugeOf("klamm_log_directory_free_bytes", "Free bytes on a log directory's volume.")
 	dirFull      = gaugeOf("klamm_log_directory_full", "1 for a log directory that refuses writes for lack of space.")
@@ -88,22 +88,40 @@ var (
 )
 
 func (g *gauges) registerProblems(m *telemetry.Metrics) {
-	g.collect(m, func(h *brokerHalf, emit telemetry.Emit) {
-		counts := make(map[problem.Kind]float64)
-		for _, p := range h.problems() {
-			counts[p.Kind]++
+	m.Collect(func(emit telemetry.Emit) {
+		n := g.readiness.n
+		if v := n.metadataVolume.Load(); v != nil {
+			emit(dirSize, float64(v.total), "logDirectory", n.cfg.Dirs.Metadata)
+			emit(dirFree, float64(v.free), "logDirectory", n.cfg.Dirs.Metadata)
 		}
-		for _, kind := range problem.BrokerKinds() {
-			emit(problemCount, counts[kind], "kind", string(kind), "severity", string(kind.Severity()))
-		}
-		for _, dir := range h.n.logDirs() {
-			space := dir.SpaceStatus()
-			if space.TotalBytes > 0 && dir.Err() == nil {
-				emit(dirSize, float64(space.TotalBytes), "logDirectory", dir.Path())
-				emit(dirFree, float64(space.FreeBytes), "logDirectory", dir.Path())
-			}
-			emit(dirFull, oneIf(space.Full), "logDirectory", dir.Path())
-			emit(dirRefused, float64(space.RefusedWrites), "logDirectory", dir.Path())
+		switch h := g.half.Load(); {
+		case h != nil:
+			emitProblems(emit, h.problems())
+			h.emitSpace(emit)
+		case !n.cfg.Node.IsBroker:
+			emitProblems(emit, n.metadataVolumeProblems())
 		}
 	}, problemCount, dirSize, dirFree, dirFull, dirRefused)
+}
+
+func emitProblems(emit telemetry.Emit, problems []problem.Problem) {
+	counts := make(map[problem.Kind]float64)
+	for _, p := range problems {
+		counts[p.Kind]++
+	}
+	for _, kind := range problem.BrokerKinds() {
+		emit(problemCount, counts[kind], "kind", string(kind), "severity", string(kind.Severity()))
+	}
+}
+
+func (h *brokerHalf) emitSpace(emit telemetry.Emit) {
+	for _, dir := range h.n.logDirs() {
+		space := dir.SpaceStatus()
+		if space.TotalBytes > 0 && dir.Err() == nil {
+			emit(dirSize, float64(space.TotalBytes), "logDirectory", dir.Path())
+			emit(dirFree, float64(space.FreeBytes), "logDirectory", dir.Path())
+		}
+		emit(dirFull, oneIf(space.Full), "logDirectory", dir.Path())
+		emit(dirRefused, float64(space.RefusedWrites), "logDirectory", dir.Path())
+	}
 }

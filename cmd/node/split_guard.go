@@ -115,7 +115,7 @@ func (g *splitGuard) hasNoOtherQuorum(ctx context.Context, addr string) bool {
 		return false
 	}
 	defer conn.Close()
-	resp, err := describeControllers(ctx, conn)
+	resp, err := describeControllersRequest().RequestWith(ctx, conn)
 	if err != nil || resp.ErrorCode != 0 {
 		return false
 	}
@@ -123,10 +123,10 @@ func (g *splitGuard) hasNoOtherQuorum(ctx context.Context, addr string) bool {
 		slices.ContainsFunc(resp.Brokers, func(b kmsg.DescribeClusterResponseBroker) bool { return protocol.NodeID(b.NodeID) == g.n.cfg.Node.ID })
 }
 
-func describeControllers(ctx context.Context, conn *client.Conn) (*kmsg.DescribeClusterResponse, error) {
+func describeControllersRequest() *kmsg.DescribeClusterRequest {
 	req := kmsg.NewPtrDescribeClusterRequest()
 	req.EndpointType = 2 // controllers
-	return req.RequestWith(ctx, conn)
+	return req
 }
 
 func (g *splitGuard) isOwn(v kmsg.DescribeQuorumResponseTopicPartitionReplicaState) bool {
@@ -142,7 +142,7 @@ func (g *splitGuard) describe(ctx context.Context, addr string) *kmsg.DescribeQu
 		return nil
 	}
 	defer conn.Close()
-	resp, err := describeControllers(ctx, conn)
+	resp, err := describeControllersRequest().RequestWith(ctx, conn)
 	if err != nil || resp.ClusterID != g.n.cluster {
 		return nil
 	}

@@ -88,7 +88,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: Broker {{ $labels.instance }} reports the problem {{ $labels.kind }}.
+          summary: Node {{ $labels.instance }} reports the problem {{ $labels.kind }}.
           description: klamm cluster health has the details and says what to do. See docs/health.md.
       - alert: KlammLogDirectoryOffline
         expr: kafka_log_logmanager_logdirectoryoffline > 0

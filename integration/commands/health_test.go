@@ -41,6 +41,39 @@ func TestHealthReportsADiskThatFillsUp(t *testing.T) {
 	s.await(0, "cluster health", "healthy true")
 }
 
+func TestHealthReportsTheDiskOfAController(t *testing.T) {
+	t.Parallel()
+	klamm := []harness.Kind{harness.Klamm}
+	c := harness.StartSplit(t, klamm, klamm, harness.WithMetrics)
+	s, n := newShell(harness.NewWorld(t, c)), c.Controllers[0]
+	n.Stop()
+	n.MountVolume(256 << 20)
+	n.Restart()
+	free := n.Fill(30 << 20)
+	s.await(0, "cluster health", "warning: metadata directory "+n.Data()+" of node 101 is short of space")
+	free()
+	n.Fill(8 << 20)
+	s.await(1, "cluster health", "problem: metadata directory "+n.Data()+" of node 101 is almost full")
+	const full = `klamm_problems{kind="disk_full",severity="error"}`
+	if series, _ := n.Metrics(); series[full] != 1 {
+		t.Errorf("%s is %v on the controller, want 1", full, series[full])
+	}
+}
+
+func TestHealthAllowsALongHeartbeatInterval(t *testing.T) {
+	harness.Soak(t)
+	t.Parallel()
+	klamm := []harness.Kind{harness.Klamm}
+	c := harness.StartSplit(t, klamm, klamm, "broker.session.timeout.ms=60000")
+	s, n := newShell(harness.NewWorld(t, c)), c.Node(1)
+	n.Stop()
+	n.Configure("broker.session.timeout.ms=1000", "broker.heartbeat.interval.ms=3000", "klamm.fast.failure.detection=false")
+	n.Restart()
+	for begin := time.Now(); time.Since(begin) < 4*time.Second && !t.Failed(); {
+		s.expect(0, "cluster health", "healthy true")
+	}
+}
+
 func TestHealthAdviceFitsTheBrokersThatAreLeft(t *testing.T) {
 	t.Parallel()
 	c := harness.StartCluster(t, 3)

@@ -49,11 +49,27 @@ func Summarize(broker int32, all []Problem, mayDescribe func(topic string) bool)
 	return listed
 }
 
-// Ask marks a DescribeCluster request as asking for a Report.
-func Ask(tags *kmsg.Tags) { tags.Set(tag, []byte("{}")) }
+// Question is what a client asks a broker to report.
+type Question struct {
+	// Controllers, if set, are the nodes whose problems the broker fetches in place of its own.
+	Controllers []int32 `json:"controllers,omitempty"`
+}
 
-// Asked reports whether a DescribeCluster request asks for a Report.
-func Asked(tags *kmsg.Tags) bool { return field(tags) != nil }
+// maxQuestionBytes bounds what a node decodes for a client.
+const maxQuestionBytes = 4096
+
+// Ask marks a DescribeCluster request as asking for a Report.
+func Ask(tags *kmsg.Tags, q Question) {
+	text, _ := json.Marshal(q) // numbers always marshal
+	tags.Set(tag, text)
+}
+
+// Asked returns the question of a DescribeCluster request, if it has a valid one.
+func Asked(tags *kmsg.Tags) (q Question, ok bool) {
+	text := field(tags)
+	ok = len(text) <= maxQuestionBytes && json.Unmarshal(text, &q) == nil
+	return q, ok
+}
 
 // Attach adds the report to the tags of a DescribeCluster response.
 func (r *Report) Attach(tags *kmsg.Tags) {

@@ -81,5 +81,5 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, instance: a, kind: disk_full}
             exp_annotations:
-              summary: Broker a reports the problem disk_full.
+              summary: Node a reports the problem disk_full.
               description: klamm cluster health has the details and says what to do. See docs/health.md.
