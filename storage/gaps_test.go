@@ -4,11 +4,14 @@ import (
 	"bytes"
 	"fmt"
 	"math/rand/v2"
+	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/klamm/klamm/storage/internal/segment"
+	"github.com/klamm/klamm/storage/vfs"
 )
 
 // losing returns a stopped replica with three segments, of which the given log files are removed.
@@ -64,6 +67,55 @@ func TestAppendsLeaveRoomForMissingSegments(t *testing.T) {
 	if got := len(values(t, r.Log, 0)); oversized || got != replicaEnd+1 {
 		t.Fatalf("%d records in %d segments", got, r.SegmentCount())
 	}
+}
+
+// refusePatches lets no repair stage a batch.
+func refusePatches(op vfs.Op) error {
+	if op.Kind == "write" && strings.Contains(op.Path, ".patch") {
+		return syscall.ENOSPC
+	}
+	return nil
+}
+
+// Without its indexes, only another replica can show that a segment is missing.
+func TestGapThatAnotherReplicaFillsIsDamageEvenWithoutSpace(t *testing.T) {
+	r := fullReplica(t)
+	closeStore(t, r.store, 1)
+	check(t, segment.RemoveFiles(r.mem, r.Path(), 10))
+	r.open(r.mem)
+	r.scrub()
+	if got := r.Damage(); len(got) != 1 || !got[0].Suspected {
+		t.Fatalf("the damage is %v, want a suspected range", got)
+	}
+	r.mem.SetHook(refusePatches)
+	if r.repair(fullReplica(t)) == nil {
+		t.Error("no error")
+	}
+	r.inspectRequested()
+	r.open(r.mem.Crash(rand.New(rand.NewPCG(1, 1))))
+	if got, want := r.Damage(), []DamagedRange{{From: 10, To: 20}}; !slices.Equal(got, want) {
+		t.Fatalf("after a restart the damage is %v, want %v", got, want)
+	}
+	check(t, r.repair(fullReplica(t)))
+	r.expectIntact()
+}
+
+func TestDiscardSparesWhatOnlyLacksSpace(t *testing.T) {
+	r := fullReplica(t).spoil(14)
+	check(t, writeFile(r.mem, filepath.Join(r.Path(), discardFile), nil))
+	refusals := 1
+	r.mem.SetHook(func(op vfs.Op) error {
+		if refusals > 0 && refusePatches(op) != nil {
+			refusals--
+			return syscall.ENOSPC
+		}
+		return nil
+	})
+	if r.repair(fullReplica(t)) == nil {
+		t.Error("no error")
+	}
+	check(t, r.repair(fullReplica(t)))
+	r.expectIntact()
 }
 
 func TestReplicaStopsWaitingForSegmentsThatNobodyHas(t *testing.T) {

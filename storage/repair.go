@@ -156,11 +156,13 @@ func (r *repair) fetchPatches(ctx context.Context, sources []Source) (missing er
 	for _, bad := range r.known {
 		p, err := r.fetchPatch(ctx, bad, sources)
 		switch {
+		case bad.Suspected && (err == nil || lacksRoom(err)):
+			r.confirm(bad)
 		case err == nil, ctx.Err() != nil:
 		case bad.Suspected:
 			r.dismiss(bad, err)
 			continue
-		case r.discard:
+		case r.discard && !lacksRoom(err):
 			p = patch{Range: bad, at: r.staged.size, after: bad.From, discarded: true}
 			err = r.pad(&p)
 		}
@@ -169,6 +171,22 @@ func (r *repair) fetchPatches(ctx context.Context, sources []Source) (missing er
 		}
 	}
 	return missing
+}
+
+// lacksRoom reports whether a patch has failed on this volume, and not at its sources.
+func lacksRoom(err error) bool { return errors.Is(err, errNoRepairRoom) || isFull(err) }
+
+// confirm marks a suspected range as damaged, because another replica has batches for it. It stays
+// so if the repair is interrupted or does not fit.
+func (r *repair) confirm(bad damage.Range) {
+	l := r.log
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	ranges := slices.Clone(l.damage.ranges[r.segment])
+	if i := slices.Index(ranges, bad); i >= 0 && r.currentLocked() {
+		ranges[i].Suspected = false
+		l.setDamageLocked(r.segment, findings{ranges: ranges})
+	}
 }
 
 // dismiss makes a suspected range readable again. The next scrub asks anew.

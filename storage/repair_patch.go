@@ -49,7 +49,10 @@ func (r *repair) fetchPatch(ctx context.Context, bad damage.Range, sources []Sou
 		if failure == nil {
 			return p, nil
 		}
-		if r.staged.size = p.at; err == nil || err == errHarmless {
+		if r.staged.size = p.at; lacksRoom(failure) {
+			return p, failure
+		}
+		if err == nil || err == errHarmless {
 			err = failure
 		}
 	}
@@ -67,7 +70,9 @@ func (r *repair) fill(ctx context.Context, p *patch, sources []Source) error {
 		before := p.next
 		data, err := sources[i].Fetch(ctx, p.next)
 		if err == nil {
-			err = r.stage(p, data)
+			if err = r.stage(p, data); lacksRoom(err) {
+				return err
+			}
 		}
 		if p.next > before || p.partial {
 			used[i], failures = true, nil

@@ -148,13 +148,14 @@ func (d *Dir) repairFloor() int64 {
 	return min(2*keep, (keep+d.space.free.Load())/2)
 }
 
+var errNoRepairRoom = fmt.Errorf("%w: too little space for the copies that a repair needs; free space for two segments", protocol.ErrKafkaStorageError)
+
 // admitAbove refuses a write that would leave less than floor. Unlike admit, it does not mark the
 // directory as full.
 func (d *Dir) admitAbove(floor, n int64) error {
 	fits := func() bool { return d == nil || d.space.total.Load() == 0 || d.space.free.Load()-n >= floor }
 	if !fits() && d.look() == nil && !fits() {
-		return fmt.Errorf("%w: log directory %s has too little space for the copies that a repair needs; free space for two segments",
-			protocol.ErrKafkaStorageError, d.path)
+		return fmt.Errorf("log directory %s: %w", d.path, errNoRepairRoom)
 	}
 	return nil
 }
