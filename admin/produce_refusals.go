@@ -73,7 +73,8 @@ func (c *refusalConn) inspect(frame []byte) {
 	}
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
-			if p.ErrorCode != 0 {
+			// The batches after a refused one are out of order, which would hide the cause.
+			if p.ErrorCode != 0 && (p.ErrorCode != kerr.OutOfOrderSequenceNumber.Code || c.refusals.last.Load() == nil) {
 				c.refusals.last.Store(new(convert(kerr.ErrorForCode(p.ErrorCode), text(p.ErrorMessage))))
 			}
 		}
