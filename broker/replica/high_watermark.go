@@ -27,6 +27,8 @@ type follower struct {
 	fetchedEnd        int64
 	// repeats counts its consecutive fetches of one offset at which there were records.
 	repeats int
+	// withdrawn is set while it has withdrawn from elections.
+	withdrawn bool
 	// diverged is what it said when its log parted from the leader's, nil where it
 	// does not, or it has cut off what was too much; loss is what that was.
 	diverged *diverged

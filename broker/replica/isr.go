@@ -99,6 +99,10 @@ func (in *isrInput) caughtUp(f follower) bool {
 	if !hasAll(f.leo, in.highWatermark, in.epochStart) || f.start >= 0 && f.start < in.logStart {
 		return false
 	}
+	// One that cannot append leaves the ISR by itself, and would come and go without end.
+	if f.withdrawn && f.repeats > 0 {
+		return false
+	}
 	epoch, ok := in.lives(f.id)
 	return ok && (f.epoch == epoch || f.epoch < 0)
 }

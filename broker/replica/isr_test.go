@@ -8,6 +8,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -60,4 +61,20 @@ func TestNextISRAgainstNaive(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestFollowerThatCannotAppendStaysOutOfTheISR(t *testing.T) {
+	n, p := formerLeader(t)
+	n.change(func(c *record.PartitionChange) {
+		c.Replicas, c.Directories = []protocol.NodeID{1, 2}, []protocol.UUID{n.store.Dirs()[0].ID(), protocol.LostDir}
+	})
+	f, now := p.followers[0], time.Now()
+	in := isrInput{highWatermark: 4, leo: 6, now: now, lives: func(protocol.NodeID) (protocol.BrokerEpoch, bool) { return 7, true }}
+	f.reached(4, 6, 7, now)
+	if f.reached(4, 6, 7, now); in.caughtUp(f) {
+		t.Error("a withdrawn follower that fetches the same records again counts as caught up")
+	}
+	if f.reached(6, 6, 7, now); !in.caughtUp(f) {
+		t.Error("it stays out although it has appended them")
+	}
 }

@@ -263,7 +263,7 @@ func (p *Partition) become(after *metadata.Partition, act action, log Log, check
 func (p *Partition) beginFollowersLocked(now time.Time) {
 	for i := range p.followers {
 		f := &p.followers[i]
-		*f = follower{id: f.id, leo: unknownLEO, epoch: -1}
+		*f = follower{id: f.id, leo: unknownLEO, epoch: -1, withdrawn: f.withdrawn}
 		if slices.Contains(p.inSync.committed, f.id) {
 			f.caughtUp = now
 		}
@@ -288,6 +288,7 @@ func (p *Partition) setReplicasLocked(after *metadata.Partition) {
 		if slices.Contains(after.ISR, id) {
 			next.loss = protocol.Loss{} // it has been told
 		}
+		next.withdrawn = withdrawn(after, id)
 		p.followers = append(p.followers, next)
 	}
 	p.replicas = len(after.Replicas)
