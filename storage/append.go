@@ -112,7 +112,11 @@ func (l *Log) AppendAsLeader(batches []byte, epoch protocol.LeaderEpoch, opts Ap
 		return AppendResult{}, protocol.Errorf(protocol.ErrRecordListTooLarge,
 			"batch of %d bytes exceeds segment.bytes (%d)", len(batches), l.cfg.SegmentBytes)
 	}
-	if err := l.owner.admit(int64(len(batches)), opts.Coordinator); err != nil {
+	by := byProducer
+	if opts.Coordinator {
+		by = l.brokerWriter()
+	}
+	if err := l.owner.admit(int64(len(batches)), by); err != nil {
 		return AppendResult{}, err
 	}
 	return l.writeLocked(batches, set)
@@ -139,7 +143,7 @@ func (l *Log) AppendAsFollower(batches []byte) (AppendResult, error) {
 		}
 		// A follower may use half of the reserve, to keep up with an equally full leader.
 		if l.topicID != protocol.MetadataTopicID {
-			if err := l.owner.admit(int64(size), true); err != nil {
+			if err := l.owner.admit(int64(size), l.brokerWriter()); err != nil {
 				return AppendResult{}, err
 			}
 		}

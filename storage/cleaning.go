@@ -189,7 +189,7 @@ func (c *cleaning) Write(p []byte) (int, error) {
 	if _, err := c.find(c.base); err != nil {
 		return 0, err
 	}
-	if err := c.log.owner.admit(int64(len(p)), true); err != nil {
+	if err := c.log.owner.admit(int64(len(p)), c.log.brokerWriter()); err != nil {
 		return 0, err
 	}
 	n, err := c.file.WriteAt(p, c.size)

@@ -113,4 +113,5 @@ type LogOptions struct {
 	verifyReads   Verification
 	highWatermark int64 // from the checkpoint
 	needsTopicID  bool  // a log with records must have partition.metadata
+	internalTopic bool  // the log belongs to a coordinator
 }

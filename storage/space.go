@@ -17,7 +17,7 @@ import (
 // topics do not keep for good roll early, so that retention can let go of more,
 // retention runs after each such roll, and deleted logs are removed at once. What
 // clients append is refused when no more is left than the reserve, and what a
-// follower's leader sends at half of it. The reserve is for the metadata, the
+// follower's leader sends at half of it, but for the coordinators' topics. The reserve is for the metadata, the
 // coordinators' records, indexes and checkpoints: topics can be deleted and settings
 // changed on a disk that is full to everybody else. The directory stays in service,
 // and appends go on when there is space again.
@@ -106,17 +106,33 @@ func (d *Dir) tight() bool {
 	return total > 0 && d.space.free.Load() < tightBelow(total)
 }
 
-// admit refuses an append that would take from the reserve; one of a coordinator, or of
-// a follower, may take half of it.
-func (d *Dir) admit(n int64, half bool) error {
+// writer says how far a write may reach into the reserve: it leaves the reserve divided by this.
+type writer int64
+
+const (
+	byProducer writer = 1
+	// byBroker is for replication, transaction markers and the cleaner.
+	byBroker writer = 2
+	// byCoordinator is for the same in the coordinators' topics, so that consumer groups can read
+	// from a volume that replication has filled.
+	byCoordinator writer = 3
+)
+
+// brokerWriter returns the writer of what the broker itself adds to the log.
+func (l *Log) brokerWriter() writer {
+	if l.opts.internalTopic {
+		return byCoordinator
+	}
+	return byBroker
+}
+
+// admit refuses an append that would take more of the reserve than its writer may.
+func (d *Dir) admit(n int64, by writer) error {
 	if d == nil {
 		return nil
 	}
 	total := d.space.total.Load()
-	keep := reserve(total)
-	if half {
-		keep /= 2
-	}
+	keep := reserve(total) / int64(by)
 	if total == 0 || d.space.free.Load()-n >= keep {
 		return nil
 	}
@@ -143,7 +159,7 @@ func (d *Dir) repairFloor() int64 {
 	_ = d.look() // the last look serves
 	keep := reserve(d.space.total.Load())
 	if d.Full() {
-		return keep / 2
+		return keep / int64(byBroker)
 	}
 	return min(2*keep, (keep+d.space.free.Load())/2)
 }

@@ -311,3 +311,24 @@ func TestNoSpaceIsNoFailure(t *testing.T) {
 		})
 	}
 }
+
+func TestReplicationLeavesRoomForOffsetCommits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cfg := DefaultLogConfig()
+		cfg.RetentionMs = -1
+		v := newVolume(t, 20*mib, cfg)
+		defer v.stop()
+		data, led, followed := v.create("data", 0), v.create(protocol.OffsetsTopic, 0), v.create(protocol.OffsetsTopic, 1)
+		replicate := func(l *Log) error {
+			b := batch.Batch(records(t, 1, 50_000))
+			b.SetBaseOffset(l.LEO())
+			_, err := l.AppendAsFollower(b)
+			return err
+		}
+		for replicate(data) == nil {
+		}
+		check(t, replicate(followed))
+		_, err := led.AppendAsLeader(records(t, 1, 50_000), 0, AppendOptions{Coordinator: true})
+		check(t, err)
+	})
+}

@@ -136,6 +136,7 @@ func (s *Store) options(d *Dir, tp protocol.TopicPartition) LogOptions {
 		Config: s.cfg.LogConfig(tp.Topic), Dir: d, FlushSoon: s.flushSoon, FlushWithin: s.clock.within, Now: s.cfg.Now, Log: s.log,
 		KeepDamage: true, health: &s.health, verifyReads: s.cfg.VerifyReads,
 		producerLimit:  &s.producerLimit,
+		internalTopic:  protocol.IsInternalTopic(tp.Topic),
 		EvictSoon:      s.evictSoon,
 		BeforeTruncate: func(offset int64) error { return d.lowerCheckpoints(tp, offset) },
 		SaveLogStart:   func(start int64) error { return s.saveLogStart(d, tp, start) },
