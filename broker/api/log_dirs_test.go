@@ -1,6 +1,8 @@
 package api
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"maps"
@@ -215,6 +217,9 @@ func TestDescribeLeader(t *testing.T) {
 	check(epochs("t", 0, 0), "NONE epoch 0 end 3")
 	check(epochs("t", 5, 0), "UNKNOWN_LEADER_EPOCH epoch -1 end -1")
 	check(epochs("t", -1, 9), "NONE epoch -1 end -1")
+	w.catchUp = func(context.Context) error { return errors.New("no controller") }
+	check(epochs("t", -1, 9), "UNKNOWN_LEADER_EPOCH epoch -1 end -1") // another broker may lead in it
+	check(epochs("t", 0, 0), "NONE epoch 0 end 3")
 	check(epochs("none", -1, 0), "UNKNOWN_TOPIC_OR_PARTITION epoch -1 end -1")
 	w.lead(id, 2)
 	check(epochs("t", -1, 0), "NOT_LEADER_FOR_PARTITION epoch -1 end -1")

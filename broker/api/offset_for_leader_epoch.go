@@ -31,7 +31,30 @@ func (h *OffsetForLeaderEpoch) API() server.API {
 // Handle answers from the leaders' histories of epochs.
 func (h *OffsetForLeaderEpoch) Handle(_ context.Context, req *server.Request) server.Answer {
 	body := req.Body.(*kmsg.OffsetForLeaderEpochRequest)
-	resp := kmsg.NewPtrOffsetForLeaderEpochResponse()
+	resp, undefined := h.lookUp(body)
+	source, canCatchUp := h.images.(caughtUpSource)
+	if len(undefined) == 0 || !canCatchUp {
+		return server.Answer{Response: resp}
+	}
+	// A leader that was frozen or isolated may not know that it has been replaced. If it
+	// called its successor's epoch undefined, the consumer would reset its position.
+	return server.Answer{Wait: func(ctx context.Context) server.Answer {
+		ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
+		defer cancel()
+		err := source.CatchUp(ctx)
+		resp, undefined := h.lookUp(body)
+		if err != nil {
+			for _, p := range undefined {
+				p.ErrorCode = int16(protocol.ErrUnknownLeaderEpoch)
+			}
+		}
+		return server.Answer{Response: resp}
+	}}
+}
+
+// lookUp returns the response, and those of its partitions that have no offset for a valid epoch.
+func (h *OffsetForLeaderEpoch) lookUp(body *kmsg.OffsetForLeaderEpochRequest) (resp *kmsg.OffsetForLeaderEpochResponse, undefined []*kmsg.OffsetForLeaderEpochResponseTopicPartition) {
+	resp = kmsg.NewPtrOffsetForLeaderEpochResponse()
 	resp.Version = body.Version
 	img := h.images.Image()
 	for i := range body.Topics {
@@ -53,7 +76,12 @@ func (h *OffsetForLeaderEpoch) Handle(_ context.Context, req *server.Request) se
 			}
 			t.Partitions = append(t.Partitions, p)
 		}
+		for j, in := range body.Topics[i].Partitions {
+			if p := &t.Partitions[j]; p.ErrorCode == 0 && p.EndOffset < 0 && in.LeaderEpoch >= 0 {
+				undefined = append(undefined, p)
+			}
+		}
 		resp.Topics = append(resp.Topics, t)
 	}
-	return server.Answer{Response: resp}
+	return resp, undefined
 }
