@@ -113,8 +113,8 @@ type Follower struct {
 	failing    bool       // the last round failed, and was logged
 	saved      leadership // that Learned has been told
 	// checked is the epoch in which the leader on conn was compared with History, or noEpoch.
-	checked      protocol.ControllerEpoch
-	deposedSince time.Time // see checkEpoch
+	checked                   protocol.ControllerEpoch
+	deposedSince, deposedLast time.Time // see checkEpoch
 
 	verified chan struct{} // closed when the first leader has passed that check
 

@@ -3,6 +3,8 @@ package follower
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -70,4 +72,32 @@ func TestSnapshotBelowTheCommittedOffsetIsNotFetched(t *testing.T) {
 	if err := w.round(t.Context()); err == nil || !strings.Contains(err.Error(), "have diverged") {
 		t.Fatalf("got %v, want a divergence", err)
 	}
+}
+
+func TestRunningNodeRefusesAQuorumInALowerEpoch(t *testing.T) {
+	w := newWorld(t)
+	w.startWithHistory()
+	w.says("c1:9093", w.refused(protocol.ErrNotLeaderForPartition, 1, 5, ""))
+	w.says("c1:9093", w.records(1, 5, 0, 1, "a"))
+	w.says("c1:9093", w.records(1, 5, 1, 2, "b"))
+	w.rounds(3)
+	own, _, err := w.cfg.History.LastCommitted()
+	if err != nil || own == nil || !w.isVerified() {
+		t.Fatalf("the node has not verified a committed batch: %v", err)
+	}
+	synctest.Test(t, func(t *testing.T) {
+		hearEvery := func(interval time.Duration) (err error) {
+			for i := 0; i < 20 && err == nil; i++ {
+				time.Sleep(interval)
+				err = w.checkEpoch(own, 1, 2)
+			}
+			return err
+		}
+		if err := hearEvery(time.Minute); err != nil {
+			t.Errorf("single responses of deposed leaders stop the node: %v", err)
+		}
+		if err := hearEvery(time.Second); err == nil || !strings.Contains(err.Error(), "have diverged") {
+			t.Errorf("got %v, want a divergence", err)
+		}
+	})
 }

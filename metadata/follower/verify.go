@@ -22,7 +22,7 @@ type History interface {
 	Diverged(evidence string) error
 }
 
-// deposedPatience is how long a starting node hears only of a leader in an epoch below that of its
+// deposedPatience is how long a node hears only of a leader in an epoch below that of its
 // committed records. A deposed leader resigns within seconds, so this one leads another quorum.
 const deposedPatience = 10 * time.Second
 
@@ -84,16 +84,19 @@ func (f *Follower) isVerified() bool {
 	}
 }
 
-// checkEpoch stops a starting node if the controllers keep naming a leader in an epoch that its
+// checkEpoch stops the node if the controllers keep naming a leader in an epoch that its
 // committed records have passed.
 func (f *Follower) checkEpoch(own batch.Batch, leader, epoch int32) error {
 	switch {
-	case own == nil || f.isVerified() || epoch >= own.LeaderEpoch():
+	case own == nil || epoch >= own.LeaderEpoch():
 		f.deposedSince = time.Time{}
 	case leader < 0:
-	case f.deposedSince.IsZero():
-		f.deposedSince = time.Now()
-	case time.Since(f.deposedSince) > deposedPatience:
+	case f.deposedSince.IsZero() || time.Since(f.deposedLast) > deposedPatience/2:
+		// Two deposed leaders that are far apart in time are no evidence.
+		f.deposedSince, f.deposedLast = time.Now(), time.Now()
+	case time.Since(f.deposedSince) <= deposedPatience:
+		f.deposedLast = time.Now()
+	default:
 		return f.cfg.History.Diverged(fmt.Sprintf("controller %d leads in epoch %d, and this node has committed records of epoch %d", leader, epoch, own.LeaderEpoch()))
 	}
 	return nil
