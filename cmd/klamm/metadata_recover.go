@@ -133,13 +133,12 @@ func printRecovered(w io.Writer, p *offline.RecoveryPlan) {
 	fmt.Fprintf(w, "3. start the other brokers, or leave them running. One that logs \"the metadata logs have diverged\" had metadata that is\n"+
 		"   lost now: move its %s away, and it fetches the recovered log. Its partitions are kept;\n",
 		offline.MetadataLogDir)
-	fmt.Fprintf(w, "4. the other controllers must not come back as they were: format new directories for them.")
+	fmt.Fprintf(w, "4. the other controllers must not come back as they were. One that is a broker too keeps its records if it comes back\n"+
+		"   as a broker alone, process.roles=broker, with its %s moved away. Format new directories for the others;\n", offline.MetadataLogDir)
 	if p.Dynamic {
-		fmt.Fprintf(w, " klamm quorum add lets\n"+
-			"   them vote again. One that is a broker too and must keep its records comes back as a broker alone, process.roles=broker,\n"+
-			"   with its %s moved away;\n", offline.MetadataLogDir)
+		fmt.Fprintln(w, "   klamm quorum add lets them vote again;")
 	} else {
-		fmt.Fprint(w, " In a static quorum\n   they come back as brokers; kafka-features upgrade --feature kraft.version=1 makes it a dynamic one, and klamm quorum\n   add lets them vote again;\n")
+		fmt.Fprintln(w, "   klamm feature upgrade kraft.version=1 makes the quorum dynamic, and klamm quorum add then lets them vote again;")
 	}
 	fmt.Fprintln(w, "5. a partition without a leader had its last in-sync replicas on brokers that are lost too. To elect a surviving\n"+
 		"   replica, run kafka-leader-election --election-type unclean --all-topic-partitions.")
