@@ -99,7 +99,7 @@ func (h *brokerHalf) controllerProblems(ctx context.Context, ids []int32) []prob
 			group.Go(func() {
 				var err error
 				if found[i], err = h.askController(ctx, c.ID, addr); err != nil {
-					found[i] = []problem.Problem{problem.New(problem.NotChecked, "the disk of controller %d: broker %d cannot reach it: %v", c.ID, h.n.cfg.Node.ID, err).OnNode(int32(c.ID))}
+					found[i] = []problem.Problem{problem.New(problem.NotChecked, "the disk of controller %d: broker %d cannot ask it: %v", c.ID, h.n.cfg.Node.ID, err).OnNode(int32(c.ID))}
 				}
 			})
 		}
@@ -121,6 +121,9 @@ func (h *brokerHalf) askController(ctx context.Context, id protocol.NodeID, addr
 	resp, err := req.RequestWith(ctx, conn)
 	if err != nil {
 		return nil, err
+	}
+	if code := protocol.Error(resp.ErrorCode); code != protocol.None {
+		return nil, code
 	}
 	report, err := problem.Read(&resp.UnknownTags)
 	if report == nil {

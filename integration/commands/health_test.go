@@ -44,7 +44,7 @@ func TestHealthReportsADiskThatFillsUp(t *testing.T) {
 func TestHealthReportsTheDiskOfAController(t *testing.T) {
 	t.Parallel()
 	klamm := []harness.Kind{harness.Klamm}
-	c := harness.StartSplit(t, klamm, klamm, harness.WithMetrics)
+	c := harness.StartSplit(t, klamm, klamm, harness.WithMetrics, "controlled.shutdown.enable=false")
 	s, n := newShell(harness.NewWorld(t, c)), c.Controllers[0]
 	n.Stop()
 	n.MountVolume(256 << 20)
