@@ -2,6 +2,7 @@ package storage
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"path/filepath"
@@ -10,6 +11,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/klamm/klamm/storage/internal/checkpoint"
 	"github.com/klamm/klamm/storage/internal/segment"
 	"github.com/klamm/klamm/storage/vfs"
 )
@@ -161,6 +163,32 @@ func TestLogThatKafkaHasCompactedIsNotDamaged(t *testing.T) {
 			if r.scrub(); err != nil || r.LEO() != 455 || len(r.Damage()) > 0 || r.Incomplete() {
 				t.Errorf("without %s, clean %t: end %d, damage %v, incomplete %t, %v", missing, clean, r.LEO(), r.Damage(), r.Incomplete(), err)
 			}
+		}
+	}
+}
+
+// Nothing says which segments were synced, so each gap looks like the end of a torn segment.
+func TestCompactedLogSurvivesACrashWithoutIndexesAndCheckpoints(t *testing.T) {
+	for name, c := range map[string]struct {
+		sources []Source
+		want    int
+	}{
+		"Kafka's cleaner has left the gap":     {nil, replicaEnd - 3},
+		"a copy has lost the end of a segment": {[]Source{fullReplica(t, 3)}, replicaEnd - 1},
+	} {
+		r := fullReplica(t, 3)
+		closeStore(t, r.store, 1)
+		r.edit(10, func(data []byte) []byte { return data[:8*replicaBatchBytes] })
+		for _, base := range []int64{0, 10, 20} {
+			check(t, segment.RemoveIndexFiles(r.mem, r.Path(), base))
+		}
+		check(t, errors.Join(r.mem.Remove("/d/"+cleanShutdownFile), r.mem.Remove("/d/"+checkpoint.RecoveryPointFile)))
+		r.open(r.mem)
+		check(t, r.repair(c.sources...))
+		r.scrub() // readers wait until a gap has been inspected
+		check(t, r.repair())
+		if got := len(values(t, r.Log, 0)); got != c.want || r.Incomplete() {
+			t.Errorf("%s: %d records, want %d; incomplete %t", name, got, c.want, r.Incomplete())
 		}
 	}
 }

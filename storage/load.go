@@ -8,6 +8,7 @@ import (
 	"math"
 	"path/filepath"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/klamm/klamm/protocol"
@@ -261,6 +262,10 @@ func (l *Log) checkSegmentsLocked() (map[*segment.Segment]bool, error) {
 	if l.opts.RecoveryPoint > 0 {
 		firstUnsynced = max(l.segmentIndexLocked(l.opts.RecoveryPoint), 0)
 	}
+	unindexed := slices.DeleteFunc(slices.Clone(l.segments), func(s *segment.Segment) bool { return s.Sealed || s.Stale })
+	compacted := sync.OnceValue(func() bool {
+		return l.opts.KeepDamage && l.opts.RecoveryPoint == 0 && l.showsCompactionLocked(unindexed)
+	})
 	for i := 0; i < len(l.segments); i++ {
 		s := l.segments[i]
 		active := i == len(l.segments)-1
@@ -281,7 +286,9 @@ func (l *Log) checkSegmentsLocked() (map[*segment.Segment]bool, error) {
 			return nil, err
 		}
 		checked[s] = true
-		if suspect && bad == nil && s.Next < l.segments[i+1].Base {
+		if short := suspect && bad == nil && s.Next < l.segments[i+1].Base; short && compacted() {
+			l.suspectEndLocked(s, l.segments[i+1].Base)
+		} else if short {
 			bad = &segment.Damage{Path: l.file(s.Base, segment.LogSuffix), Position: s.Size, Reason: fmt.Sprintf(
 				"it ends at offset %d, but the next segment begins at %d", s.Next, l.segments[i+1].Base)}
 		}

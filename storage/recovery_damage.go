@@ -34,6 +34,22 @@ func (l *Log) listedLocked(i int) bool {
 	})
 }
 
+// showsCompactionLocked reports whether one of the segments has gaps that only compaction leaves.
+func (l *Log) showsCompactionLocked(segments []*segment.Segment) bool {
+	return slices.ContainsFunc(segments, func(s *segment.Segment) bool {
+		file, err := l.openLocked(s)
+		return err == nil && damage.ShowsCompaction(file, s.Base, s.Size)
+	})
+}
+
+// suspectEndLocked leaves it to a repair to tell why a segment ends below the next one's base
+// offset. Kafka's cleaner leaves such gaps, and without indexes and a recovery point they look
+// like writes that a power loss has taken.
+func (l *Log) suspectEndLocked(s *segment.Segment, next int64) {
+	gap := damage.Range{From: s.Next, To: next, Start: s.Size, End: s.Size, Reason: "batches are missing", Suspected: true}
+	l.setDamageLocked(s, findings{ranges: append(slices.Clone(l.damage.ranges[s]), gap)})
+}
+
 // keepsLocked reports whether recovery leaves a range of segment i in place for a repair.
 // Otherwise it truncates the log there.
 func (l *Log) keepsLocked(i int, r damage.Range) bool {
