@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -124,6 +125,11 @@ func (c *checks) agrees(l *life, topic *metadata.Topic, r *replica.Partition, hi
 	log := c.log(l.n.id, topic, partition)
 	if log == nil {
 		return
+	}
+	// A compacted replica that a reassignment adds starts over if it may have missed tombstones.
+	if p, _ := topic.Partition(partition); c.w.compacted(topic.Name) && slices.Contains(p.AddingReplicas, l.n.id) &&
+		!slices.Contains(p.ISR, l.n.id) && !slices.Contains(p.ELR, l.n.id) {
+		from = min(from, highWatermark)
 	}
 	if known && highWatermark < from {
 		c.w.failf("invariant 3: at node %d the high watermark of %s-%d goes back from %d to %d", l.n.id, topic.Name, partition, from, highWatermark)
