@@ -106,24 +106,39 @@ func TestClearedELRIsAChange(t *testing.T) {
 	}
 }
 
-func TestMinCopiesLastsUntilTheISRIsFull(t *testing.T) {
-	isr := func(ids ...protocol.NodeID) record.Record {
+func TestFormerISRListsTheLatestFirst(t *testing.T) {
+	type ids = []protocol.NodeID
+	change := func(isr, elr ids) *record.PartitionChange {
 		change := record.NewPartitionChange(uuid(1), 0)
-		change.ISR = ids
+		change.ISR, change.ELR = isr, elr
 		return change
 	}
+	unclean := change(ids{2}, ids{})
+	unclean.Leader, unclean.LeaderRecovery = 2, 1
+	withoutFirst := change(ids{2}, nil)
+	withoutFirst.Replicas = ids{2, 3}
 	img := replayAll(t, Empty(), &record.Topic{Name: "a", TopicID: uuid(1)}, partition(uuid(1), 0, 1, 2, 3))
 	for i, step := range []struct {
 		rec  record.Record
-		want int32
+		want ids
 	}{
-		{&record.ClearELR{}, 0}, {isr(1), 0}, {&record.ClearELR{}, 1}, {isr(1, 2), 2}, {isr(1), 2}, {&record.ClearELR{}, 1}, {isr(1, 2, 3), 0},
+		{change(ids{1, 2}, nil), ids{3}},
+		{change(ids{1}, ids{2}), ids{2, 3}},
+		{change(ids{1, 3}, ids{}), ids{2}},
+		{change(ids{1}, ids{3}), ids{3, 2}},
+		{&record.ClearELR{}, ids{3}},
+		{change(ids{}, nil), ids{1, 3}},
+		{&record.ClearELR{}, ids{1}},
+		{unclean, nil},
+		{change(ids{1, 2, 3}, nil), nil},
+		{change(ids{1, 2}, nil), ids{3}},
+		{withoutFirst, nil},
 	} {
 		img = replayAll(t, img, step.rec)
 		for _, img := range []*Image{img, replayAll(t, Empty(), slices.Collect(img.Records())...)} {
 			topic, _ := img.Topic("a")
-			if p, _ := topic.Partition(0); p.MinCopies != step.want {
-				t.Fatalf("step %d: MinCopies is %d, want %d", i, p.MinCopies, step.want)
+			if p, _ := topic.Partition(0); !slices.Equal(p.FormerISR, step.want) {
+				t.Fatalf("step %d: FormerISR is %v, want %v", i, p.FormerISR, step.want)
 			}
 		}
 	}

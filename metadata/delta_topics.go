@@ -100,7 +100,7 @@ func (d *Delta) putPartition(r *record.Partition) error {
 		LeaderEpoch:      r.LeaderEpoch,
 		PartitionEpoch:   r.PartitionEpoch,
 		UncleanEpoch:     r.UncleanEpoch,
-		MinCopies:        r.MinCopies,
+		FormerISR:        r.FormerISR,
 	})
 	d.place(r.TopicID, r.PartitionID, from, r.Replicas)
 	return nil
@@ -152,9 +152,9 @@ func (d *Delta) clearTopicELR(t *Topic) error {
 			change.ELR, change.LastKnownELR = []protocol.NodeID{}, []protocol.NodeID{}
 			next = p.Changed(change)
 		}
-		if copies := int32(max(len(p.ISR)+len(p.ELR), 1)); p.MinCopies == 0 && int(copies) < len(p.Replicas) || copies < p.MinCopies {
+		if complete := p.completeFormerISR(); len(complete) < len(p.FormerISR) {
 			next = new(*next)
-			next.MinCopies = copies
+			next.FormerISR = complete
 		}
 		if next == p {
 			continue

@@ -20,7 +20,7 @@ func (img *Image) Digest() string {
 	for rec := range img.Records() {
 		sortRegistration(rec)
 		if p, ok := rec.(*record.Partition); ok {
-			p.UncleanEpoch, p.MinCopies = 0, 0
+			p.UncleanEpoch, p.FormerISR = 0, nil
 		}
 		frame = record.AppendFrame(frame[:0], rec, feature.Latest)
 		hash.Write(frame) // a hash never returns an error

@@ -63,9 +63,9 @@ type Partition struct {
 	// records, or 0. Replay derives it. A snapshot from Kafka or an older release lacks it,
 	// so it is not part of the Digest.
 	UncleanEpoch protocol.LeaderEpoch
-	// MinCopies, unless it is 0, is the number of replicas that are known to have the records
-	// committed before min.insync.replicas was last set. It is derived like UncleanEpoch.
-	MinCopies int32
+	// FormerISR are the replicas that have left the ISR, the latest first. It is derived like
+	// UncleanEpoch, and starts anew after an unclean election or a change of min.insync.replicas.
+	FormerISR []protocol.NodeID
 }
 
 // Resource names what a config belongs to; the name "" of a broker is the

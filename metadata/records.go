@@ -98,7 +98,7 @@ func (p *Partition) Record(topic protocol.UUID) *record.Partition {
 		LeaderEpoch:      p.LeaderEpoch,
 		PartitionEpoch:   p.PartitionEpoch,
 		UncleanEpoch:     p.UncleanEpoch,
-		MinCopies:        p.MinCopies,
+		FormerISR:        p.FormerISR,
 		Directories:      p.Directories,
 		ELR:              nilIfEmpty(p.ELR),
 		LastKnownELR:     nilIfEmpty(p.LastKnownELR),

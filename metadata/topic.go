@@ -80,12 +80,36 @@ func (p *Partition) Changed(r *record.PartitionChange) *Partition {
 		}
 	}
 	switch {
-	case len(next.ISR) >= len(next.Replicas):
-		next.MinCopies = 0
-	case next.MinCopies > 0:
-		next.MinCopies = max(next.MinCopies, int32(len(next.ISR)))
+	case next.UncleanEpoch != p.UncleanEpoch:
+		next.FormerISR = nil
+	case r.ISR != nil || r.Replicas != nil:
+		next.FormerISR = p.formerISRIn(&next)
 	}
 	return &next
+}
+
+// formerISRIn returns the FormerISR of the partition's next version.
+func (p *Partition) formerISRIn(next *Partition) (former []protocol.NodeID) {
+	for _, id := range slices.Concat(p.ISR, p.FormerISR) {
+		if !slices.Contains(next.Replicas, id) {
+			break // without it, the earlier members would seem more recent than they are
+		}
+		if !slices.Contains(next.ISR, id) {
+			former = append(former, id)
+		}
+	}
+	return former
+}
+
+// completeFormerISR returns the members of FormerISR that have all committed records, whatever
+// min.insync.replicas was: the eligible ones, and the last member of an ISR that is empty.
+func (p *Partition) completeFormerISR() (complete []protocol.NodeID) {
+	for i, id := range p.FormerISR {
+		if i == 0 && len(p.ISR) == 0 || slices.Contains(p.ELR, id) {
+			complete = append(complete, id)
+		}
+	}
+	return complete
 }
 
 // topicEdit is a topic that a delta is writing: it owns the topic and those

@@ -206,7 +206,7 @@ func (m *Manager) describeLog(p *Partition) logreport.Log {
 		}
 	}
 	if out.LEO > 0 {
-		out.LastEpoch = log.EpochFor(out.LEO - 1)
+		out.LastEpoch, out.EpochStart = epochBefore(log, out.LEO)
 	}
 	switch {
 	case !p.origin.unconfirmed:

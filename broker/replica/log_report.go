@@ -170,14 +170,19 @@ func (m *Manager) DescribeReplica(tp protocol.TopicPartition) *logreport.Replica
 	}
 	out.LogStartOffset, out.HighWatermark = p.log.LogStartOffset(), p.highWatermark
 	for end := l.LEO; end > out.LogStartOffset && len(out.Epochs) < maxReportedEpochs; {
-		epoch := p.log.EpochFor(end - 1)
-		// The previous epoch ends where this one starts.
-		_, start := p.log.EndOffsetFor(epoch - 1)
-		if start < 0 || start >= end {
-			start = out.LogStartOffset
-		}
+		epoch, start := epochBefore(p.log, end)
 		out.Epochs, end = append(out.Epochs, logreport.EpochStart{Epoch: epoch, Offset: start}), start
 	}
 	slices.Reverse(out.Epochs)
 	return out
+}
+
+// epochBefore returns the leader epoch of the record before end, and where that epoch starts.
+func epochBefore(log Log, end int64) (epoch protocol.LeaderEpoch, start int64) {
+	epoch = log.EpochFor(end - 1)
+	// The previous epoch ends where this one starts.
+	if _, start = log.EndOffsetFor(epoch - 1); start < 0 || start >= end {
+		start = log.LogStartOffset()
+	}
+	return epoch, start
 }

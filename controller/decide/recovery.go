@@ -32,6 +32,10 @@ type candidate struct {
 	id protocol.NodeID
 	logreport.Log
 	waited bool
+	// rank counts the replicas that were in the ISR after it.
+	rank int
+	// complete is set if it is known to have all committed records.
+	complete bool
 }
 
 // candidates sorts the replicas of a partition by what is known of their logs.
@@ -64,10 +68,21 @@ func candidatesOf(topic protocol.UUID, p *metadata.Partition, want target, r rul
 			case !r.mayLead(id, l.Directory):
 				c.away = append(c.away, id)
 			default:
-				c.reported = append(c.reported, candidate{id, l, logs.waited})
+				c.reported = append(c.reported, newCandidate(p, id, l, logs.waited, r.minISR))
 			}
 		}
 	}
+	return c
+}
+
+func newCandidate(p *metadata.Partition, id protocol.NodeID, l logreport.Log, waited bool, minISR int) candidate {
+	c := candidate{id: id, Log: l, waited: waited, rank: len(p.Replicas)}
+	if i := slices.Index(p.FormerISR, id); i >= 0 {
+		c.rank = len(p.ISR) + i
+		// Nothing is committed while the ISR is smaller than min.insync.replicas.
+		c.complete = c.rank < minISR && l.State.Has(logreport.Whole)
+	}
+	c.complete = c.complete || slices.Contains(p.ELR, id) && !l.State.Has(logreport.Incomplete)
 	return c
 }
 
@@ -80,14 +95,32 @@ func (c candidates) find(id protocol.NodeID) (candidate, bool) {
 
 // best returns the most complete of the reported replicas, of which there must be one. Among
 // equals it prefers the last leader, and then the order of the assignment.
+//
+// The highest epoch does not always win. A leader can commit records of an earlier epoch
+// without writing any of its own (figure 8 of the Raft paper), so a replica that has left the
+// ISR may hold uncommitted records of a higher epoch in their place.
 func (c candidates) best(lastLeader protocol.NodeID) candidate {
-	best := c.reported[0]
-	for _, other := range c.reported[1:] {
+	remaining := slices.DeleteFunc(slices.Clone(c.reported), func(one candidate) bool {
+		return slices.ContainsFunc(c.reported, func(later candidate) bool {
+			return later.complete && later.rank < one.rank && one.Overwrites(later.Log)
+		})
+	})
+	best := remaining[0]
+	for _, other := range remaining[1:] {
 		if order := other.Compare(best.Log); order > 0 || order == 0 && other.id == lastLeader {
 			best = other
 		}
 	}
 	return best
+}
+
+// contested reports whether the election of best may truncate committed records on a replica
+// that was in the ISR after it.
+func (c candidates) contested(best candidate) bool {
+	return slices.ContainsFunc(c.reported, func(later candidate) bool {
+		// A report shows only the last epoch. An earlier one may overwrite a complete log too.
+		return later.rank < best.rank && (best.Overwrites(later.Log) || later.complete && later.LastEpoch >= 0 && best.LastEpoch > later.LastEpoch+1)
+	})
 }
 
 // elect makes the election of a reported replica.
@@ -98,11 +131,6 @@ func (c candidate) elect(rule string, lossy bool) election {
 // recoverLeader elects a leader for a partition whose ISR and ELR have no member that may lead.
 func recoverLeader(topic protocol.UUID, p *metadata.Partition, want target, elr []protocol.NodeID, r rules) election {
 	c := candidatesOf(topic, p, want, r)
-	// Records may have been committed before a reassignment added replicas.
-	r.minISR = min(r.minISR, len(without(want.replicas, want.adding...)))
-	if p.MinCopies > 0 {
-		r.minISR = min(r.minISR, int(p.MinCopies))
-	}
 	lastLeader := protocol.NoNode
 	if r.elr && len(p.LastKnownELR) == 1 {
 		lastLeader = p.LastKnownELR[0]
@@ -139,9 +167,10 @@ func (c candidates) electComplete(lastLeader protocol.NodeID, elr []protocol.Nod
 	lastIsWhole := lastReported && last.State.Has(logreport.Whole)
 	// A longer log elsewhere disproves that the last leader's is whole.
 	lossless := lastIsWhole && last.End.Compare(best.End) >= 0
+	anyComplete := slices.ContainsFunc(c.reported, func(one candidate) bool { return one.complete })
 	switch {
 	case missing == 0:
-		return best.elect(recoveryElection, !lossless && !c.holdAllCommitted(elr, r.minISR))
+		return best.elect(recoveryElection, !lossless && !anyComplete || c.contested(best))
 	case lastIsWhole && last.waited:
 		return best.elect(recoveryElection, !lossless)
 	case len(c.unable) == 0 || len(c.pending) > 0 || len(elr) > 0:
@@ -151,21 +180,6 @@ func (c candidates) electComplete(lastLeader protocol.NodeID, elr []protocol.Nod
 		return best.elect(lastKnownElection, !lossless)
 	}
 	return noElection
-}
-
-// holdAllCommitted reports whether every committed record is on one of the reported
-// replicas, which must be all. Each such record was written to at least minISR of them.
-func (c candidates) holdAllCommitted(elr []protocol.NodeID, minISR int) bool {
-	doubtful := 0
-	for _, one := range c.reported {
-		if slices.Contains(elr, one.id) && !one.State.Has(logreport.Incomplete) {
-			return true
-		}
-		if !one.State.Has(logreport.Whole) {
-			doubtful++
-		}
-	}
-	return doubtful < minISR
 }
 
 // electUnclean elects the best of the running replicas, although one that is away may have more.

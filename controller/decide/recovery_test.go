@@ -11,7 +11,8 @@ import (
 )
 
 // replicaRules describes the brokers 1, 2, ... by one text each: "away", "unheard", "unable",
-// or "EPOCH/LEO" followed by any of whole, incomplete, damaged, offline, waited and stale.
+// or "EPOCH/LEO" followed by any of whole, incomplete, damaged, offline, waited, stale and
+// from=EPOCHSTART. Without the latter, the last epoch has one record.
 func replicaRules(t *testing.T, p *metadata.Partition, replicas []string) rules {
 	logs := map[protocol.NodeID]*brokerLogs{}
 	for i, text := range replicas {
@@ -25,6 +26,12 @@ func replicaRules(t *testing.T, p *metadata.Partition, replicas []string) rules 
 			l := logreport.Log{LeaderEpoch: p.LeaderEpoch}
 			if _, err := fmt.Sscanf(text, "%d/%d", &l.LastEpoch, &l.LEO); err != nil {
 				t.Fatalf("%q: %v", text, err)
+			}
+			l.EpochStart = l.LEO - 1
+			if _, from, ok := strings.Cut(text, "from="); ok {
+				if _, err := fmt.Sscan(from, &l.EpochStart); err != nil {
+					t.Fatalf("%q: %v", text, err)
+				}
 			}
 			for word, state := range map[string]logreport.State{
 				"whole": logreport.Whole, "incomplete": logreport.Incomplete, "damaged": logreport.Damaged, "offline": logreport.Offline,
@@ -46,7 +53,7 @@ func replicaRules(t *testing.T, p *metadata.Partition, replicas []string) rules 
 	}
 }
 
-// In each case the ISR and the ELR are empty, and broker 1 was the last leader.
+// In each case the ISR and the ELR are empty. Broker 1 was the last leader, and 2 left the ISR after 3.
 func TestRecoverLeader(t *testing.T) {
 	unclean := func(r *rules) { r.unclean = true }
 	for _, c := range []struct {
@@ -56,7 +63,13 @@ func TestRecoverLeader(t *testing.T) {
 		want     string
 	}{
 		{"the last leader wins among equals", []string{"4/10 whole", "4/10 whole", "4/9 whole"}, nil, "1"},
-		{"the epoch counts before the offset", []string{"-1/0 incomplete", "3/99 whole", "4/10 whole"}, nil, "3"},
+		{"the epoch counts before the offset", []string{"-1/0 incomplete", "4/10 whole", "3/99 whole"}, nil, "2"},
+		{"but not if a complete replica was in the ISR later", []string{"3/12 whole", "3/12 whole", "4/12 whole from=7"}, nil, "1"},
+		{"which need not be the last leader", []string{"-1/0 incomplete", "3/12 whole", "4/15 whole from=7"}, nil, "2"},
+		{"if none is complete, the overwritten records may be committed", []string{"3/12", "3/12", "4/12 whole from=7"}, nil, "3 lossy"},
+		{"a higher epoch that only adds records wins", []string{"3/12 whole", "3/12 whole", "4/15 whole from=12"}, nil, "3"},
+		{"an epoch in between may overwrite", []string{"2/12 whole", "2/12 whole", "4/15 whole from=12"}, nil, "3 lossy"},
+		{"a doubtful log that had left the ISR early loses nothing", []string{"4/10", "4/10 whole", "4/9"}, nil, "1"},
 		{"a log that restarted at the log start has no epoch", []string{"-1/0 incomplete", "3/5 whole", "-1/10 whole"}, nil, "3"},
 		{"an intact log wins over an equal damaged one", []string{"4/10 whole damaged", "4/10 whole", "4/9 whole"}, nil, "2"},
 		{"a cut log wins if it is still the longest", []string{"4/10 incomplete", "4/9 whole", "4/9 whole"}, nil, "1"},
@@ -90,6 +103,7 @@ func TestRecoverLeader(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			p := &metadata.Partition{Leader: protocol.NoNode, LeaderEpoch: 5, LastKnownELR: []protocol.NodeID{1}}
 			r := replicaRules(t, p, c.replicas)
+			p.FormerISR = p.Replicas
 			if c.change != nil {
 				c.change(&r)
 			}
@@ -107,7 +121,7 @@ func TestRecoverLeader(t *testing.T) {
 }
 
 func TestEmptyAddedReplicaDoesNotMakeAnElectionLossless(t *testing.T) {
-	p := &metadata.Partition{Leader: protocol.NoNode, LeaderEpoch: 5, AddingReplicas: []protocol.NodeID{1}, RemovingReplicas: []protocol.NodeID{2}}
+	p := &metadata.Partition{Leader: protocol.NoNode, LeaderEpoch: 5, AddingReplicas: []protocol.NodeID{1}, RemovingReplicas: []protocol.NodeID{2}, FormerISR: []protocol.NodeID{2}}
 	r := replicaRules(t, p, []string{"-1/0 whole", "-1/0 incomplete"})
 	if rec := partitionChange(protocol.UUID{}, p, as(p), r); rec == nil || p.Changed(rec).UncleanEpoch == 0 {
 		t.Errorf("got %+v, want an unclean election", rec)
@@ -115,7 +129,7 @@ func TestEmptyAddedReplicaDoesNotMakeAnElectionLossless(t *testing.T) {
 }
 
 func TestRaisedMinISRDoesNotMakeAnElectionLossless(t *testing.T) {
-	p := &metadata.Partition{Leader: protocol.NoNode, LeaderEpoch: 5, MinCopies: 1}
+	p := &metadata.Partition{Leader: protocol.NoNode, LeaderEpoch: 5, FormerISR: []protocol.NodeID{1}}
 	r := replicaRules(t, p, []string{"-1/0 incomplete", "4/9 whole", "4/9 whole"})
 	if rec := partitionChange(protocol.UUID{}, p, as(p), r); rec == nil || p.Changed(rec).UncleanEpoch == 0 {
 		t.Errorf("got %+v, want an unclean election", rec)

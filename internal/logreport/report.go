@@ -72,8 +72,10 @@ type Log struct {
 	// during an epoch without a leader, so End holds for as long as that epoch lasts.
 	LeaderEpoch protocol.LeaderEpoch
 	End
-	Directory protocol.UUID
-	State     State
+	// EpochStart is the offset of the first record of LastEpoch that the log still has.
+	EpochStart int64
+	Directory  protocol.UUID
+	State      State
 }
 
 // Compare orders replicas by their claim to lead: by End, and then an intact one first.
@@ -82,7 +84,13 @@ func (l Log) Compare(other Log) int {
 	return cmp.Or(l.End.Compare(other.End), cmp.Compare(other.State&defects, l.State&defects))
 }
 
-// MaxLogs limits a Report to about 260 KiB.
+// Overwrites reports whether l has records of a later epoch at offsets that other also has, so
+// that one of the two must be truncated.
+func (l Log) Overwrites(other Log) bool {
+	return other.LastEpoch >= 0 && l.LastEpoch > other.LastEpoch && l.EpochStart < other.LEO
+}
+
+// MaxLogs limits a Report to about 300 KiB.
 const MaxLogs = 5000
 
 // Report lists a broker's replicas that have no leader, or that are incomplete while the
@@ -90,7 +98,7 @@ const MaxLogs = 5000
 //
 //	uint8    1 = Partial, 2 = Unfinished
 //	per log  topic ID, int32 partition, int32 leader epoch, int32 last epoch, int64 LEO,
-//	         directory ID, uint8 state
+//	         directory ID, uint8 state, int64 epoch start
 type Report struct {
 	Logs []Log
 	// Partial is set if further logs follow in the next heartbeats.
@@ -100,7 +108,7 @@ type Report struct {
 	Unfinished bool
 }
 
-const logBytes = 16 + 4 + 4 + 4 + 8 + 16 + 1
+const logBytes = 16 + 4 + 4 + 4 + 8 + 16 + 1 + 8
 
 // Tag adds the report to a BrokerHeartbeat request.
 func (r Report) Tag(tags *kmsg.Tags) {
@@ -118,6 +126,7 @@ func (r Report) Tag(tags *kmsg.Tags) {
 		b = binary.BigEndian.AppendUint32(b, uint32(l.LastEpoch))
 		b = binary.BigEndian.AppendUint64(b, uint64(l.LEO))
 		b = append(append(b, l.Directory[:]...), byte(l.State))
+		b = binary.BigEndian.AppendUint64(b, uint64(l.EpochStart))
 	}
 	tags.Set(tag, b)
 }
@@ -137,6 +146,7 @@ func ReportOf(tags *kmsg.Tags) (Report, bool) {
 			End:         End{protocol.LeaderEpoch(binary.BigEndian.Uint32(b[24:])), int64(binary.BigEndian.Uint64(b[28:]))},
 			Directory:   protocol.UUID(b[36:]),
 			State:       State(b[52]),
+			EpochStart:  int64(binary.BigEndian.Uint64(b[53:])),
 		})
 	}
 	return r, true

@@ -8,7 +8,7 @@ const causeTag = 10_000
 
 // klamm's other tagged fields are lower, because the cause is written last and tags must ascend.
 const (
-	minCopiesTag    = causeTag - 2
+	formerISRTag    = causeTag - 2
 	uncleanEpochTag = causeTag - 1
 )
 

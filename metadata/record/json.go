@@ -158,7 +158,7 @@ func (p *printer) structure(name string, walk func()) {
 
 // tag prints only the fields that Kafka's tools know.
 func (p *printer) tag(number uint32, set bool, field func()) {
-	if set && number < minCopiesTag {
+	if set && number < formerISRTag {
 		field()
 	}
 }

@@ -124,7 +124,7 @@ func (r *Partition) walk(v visitor, version int16) {
 		v.tag(1, r.ELR != nil, func() { v.nodes("eligibleLeaderReplicas", &r.ELR) })
 		v.tag(2, r.LastKnownELR != nil, func() { v.nodes("lastKnownElr", &r.LastKnownELR) })
 	}
-	v.tag(minCopiesTag, r.MinCopies != 0, func() { v.int32("minCopies", &r.MinCopies) })
+	v.tag(formerISRTag, r.FormerISR != nil, func() { v.nodes("formerIsr", &r.FormerISR) })
 	v.tag(uncleanEpochTag, r.UncleanEpoch != 0, func() { v.int32("uncleanEpoch", (*int32)(&r.UncleanEpoch)) })
 	r.end(v)
 }

@@ -83,9 +83,9 @@ type Partition struct {
 	Directories      []protocol.UUID
 	ELR              []protocol.NodeID // nil = null
 	LastKnownELR     []protocol.NodeID // nil = null
-	// UncleanEpoch and MinCopies are those of metadata.Partition. Only klamm's snapshots have them.
+	// UncleanEpoch and FormerISR are those of metadata.Partition. Only klamm's snapshots have them.
 	UncleanEpoch protocol.LeaderEpoch
-	MinCopies    int32
+	FormerISR    []protocol.NodeID
 }
 
 // Config sets one config of a resource; a nil Value deletes it.
