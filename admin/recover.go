@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/internal/logreport"
+	"github.com/klamm/klamm/internal/wait"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -186,6 +188,12 @@ func commonEnd(a, b ReplicaLog) int64 {
 	return min(endA, endB)
 }
 
+// Recover waits this often and this long for the controller to have the chosen replica's report.
+const (
+	reportAttempts = 15
+	reportPause    = 200 * time.Millisecond
+)
+
 // Recover elects the leader of a plan.
 func (c *Client) Recover(ctx context.Context, plan Recovery) error {
 	return c.run(ctx, func(ctx context.Context) error {
@@ -194,6 +202,11 @@ func (c *Client) Recover(ctx context.Context, plan Recovery) error {
 		req.TimeoutMillis = timeoutMs(c.cfg.Timeout)
 		logreport.Choose(req, protocol.NodeID(plan.Leader))
 		err := c.elect(ctx, req)
+		// Just after a partition has lost its leader, the replica's log report is still on its way.
+		for attempt := 0; attempt < reportAttempts && errors.Is(err, protocol.ErrEligibleLeadersNotAvailable); attempt++ {
+			wait.Sleep(ctx, reportPause)
+			err = c.elect(ctx, req)
+		}
 		if errors.Is(err, protocol.ErrInvalidRequest) {
 			// Kafka's controllers and those of older releases take the first replica that runs.
 			first := plan.Replicas[slices.IndexFunc(plan.Replicas, func(r ReplicaLog) bool { return r.Available })]
