@@ -37,10 +37,15 @@ run: build ## a development node on localhost:9092 and its console on localhost:
 CC_FOUND := $(shell command -v $${CC:-gcc} 2>/dev/null || command -v cc 2>/dev/null || command -v clang 2>/dev/null)
 RACE := $(if $(CC_FOUND),-race)
 
-# The slowest packages start first. TestReplay needs a quiet machine and no race detector.
+# These tests repeat one goroutine's work thousands of times. The race detector has nothing to
+# find in them, and makes them ten times slower. TestReplay also needs a quiet machine.
+EXHAUSTIVE := ^Test(NoSpaceAtEveryWrite|PowerCutAtEvery(Change|WriteOfATrim)|CheckAcceptsAKillAtAnyWrite|MissingSegmentsAreRepairedInPieces|OffsetForTimestamp|CheckBolt(Noise)?|Levels|RecompressionStreams|ClaimedLengthsAllocateNothing)$$
+
+# The slowest packages start first.
 test: ## unit and datadriven tests, with the race detector
 	@$(if $(CC_FOUND),:,echo "no C compiler found: testing without the race detector (install gcc to have it)")
-	$(if $(CC_FOUND),CGO_ENABLED=1) $(GO) test -vet=off $(RACE) -timeout 5m ./storage ./raftlog ./...
+	$(if $(CC_FOUND),CGO_ENABLED=1) $(GO) test -vet=off $(RACE) -timeout 5m -skip '$(EXHAUSTIVE)' ./raftlog ./storage ./...
+	$(GO) test -vet=off -run '$(EXHAUSTIVE)' ./storage ./protocol/server ./raftlog ./protocol/batch
 	$(if $(CC_FOUND),$(GO) test -vet=off ./integration/sim -run TestReplay)
 
 sim: ## 10,000 seeds of the simulated cluster, all pairs of faults, and the mutations that they must catch
