@@ -52,7 +52,7 @@ func New(cfg Config, log zerolog.Logger) *Broker {
 	b.epoch.Store(-1)
 	b.applied = newApplied(cfg.Replicas, b.progressed)
 	b.producerIDs = newProducerIDs(cfg.Requests, cfg.NodeID, b.Epoch, b.log)
-	b.catchUp = newCatchUp(cfg.Requests)
+	b.catchUp = newCatchUp(cfg.Requests, b.log)
 	b.monitor = newMonitor(&b.cfg, b.seen.Image, b.log)
 	return b
 }

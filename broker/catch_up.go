@@ -7,8 +7,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/broker/internal/peer"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -20,6 +22,8 @@ const askTimeout = 5 * time.Second
 // question alone.
 type catchUp struct {
 	controller Controller
+	log        zerolog.Logger
+	denials    peer.Denials
 	need       chan struct{} // size 1: somebody has come; more adds nothing
 
 	mu   sync.Mutex // a leaf
@@ -35,8 +39,8 @@ type question struct {
 
 func newQuestion() *question { return &question{done: make(chan struct{})} }
 
-func newCatchUp(controller Controller) *catchUp {
-	return &catchUp{controller: controller, need: make(chan struct{}, 1), next: newQuestion()}
+func newCatchUp(controller Controller, log zerolog.Logger) *catchUp {
+	return &catchUp{controller: controller, log: log, need: make(chan struct{}, 1), next: newQuestion()}
 }
 
 // committed returns an offset up to which everything had been committed when it was
@@ -91,6 +95,7 @@ func (c *catchUp) ask(ctx context.Context) (int64, error) {
 		return -1, fmt.Errorf("the controller responded with %T", answer)
 	}
 	if code := protocol.Error(resp.ErrorCode); code != protocol.None {
+		c.denials.Check(c.log, kmsg.DescribeQuorum, code)
 		return -1, code
 	}
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/internal/wait"
@@ -56,7 +57,7 @@ func (q *quorum) commit() int64 {
 
 func runCatchUp(t *testing.T, q *quorum, test func(t *testing.T, c *catchUp)) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCatchUp(q)
+		c := newCatchUp(q, zerolog.Nop())
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		running.Go(func() { c.run(ctx) })

@@ -167,7 +167,13 @@ func (h *healer) elect(ctx context.Context, replicas []onlineReplica) {
 	for topic, partitions := range byTopic(replicas[:min(len(replicas), mostAssignments)]) {
 		req.Topics = append(req.Topics, kmsg.ElectLeadersRequestTopic{Topic: topic, Partitions: partitions})
 	}
-	if _, err := h.cfg.ISR.Controller.Do(ctx, req); err != nil {
+	answer, err := h.cfg.ISR.Controller.Do(ctx, req)
+	if resp, ok := answer.(*kmsg.ElectLeadersResponse); ok && resp.ErrorCode != 0 {
+		if code := protocol.Error(resp.ErrorCode); !h.denials.Check(h.log, kmsg.ElectLeaders, code) {
+			err = code
+		}
+	}
+	if err != nil {
 		h.log.Warn().Err(err).Int("partitions", len(replicas)).Msg("cannot request leader elections")
 	}
 }
@@ -220,8 +226,10 @@ func (h *healer) pollSpace(ctx context.Context, id protocol.NodeID, replicas []o
 		h.log.Debug().Err(err).Int32("replica", int32(id)).Msg("cannot ask a replica for its free space")
 		return nil
 	}
+	described := resp.(*kmsg.DescribeLogDirsResponse)
+	h.denials.Check(h.log, kmsg.DescribeLogDirs, protocol.Error(described.ErrorCode))
 	hasSpace := map[protocol.TopicPartition]bool{}
-	for _, dir := range resp.(*kmsg.DescribeLogDirsResponse).Dirs {
+	for _, dir := range described.Dirs {
 		for _, t := range dir.Topics {
 			for _, p := range t.Partitions {
 				if !p.IsFuture && dir.ErrorCode == 0 && storage.HasSpace(dir.TotalBytes, dir.UsableBytes) {

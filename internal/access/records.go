@@ -88,8 +88,9 @@ func fetchMetadataLog(c *check, body kmsg.Request) verdict {
 	return respond(resp)
 }
 
+// listOffsets admits brokers, which ask as followers, for repairs, and for the lag of groups.
 func listOffsets(c *check, req *kmsg.ListOffsetsRequest) verdict {
-	if req.ReplicaID == protocol.DebuggingReplica && c.hasCluster(clusterAction) {
+	if c.hasCluster(clusterAction) {
 		return verdict{}
 	}
 	for _, t := range req.Topics {

@@ -84,7 +84,7 @@ var rules = map[protocol.ListenerKind]map[kmsg.Key]rule{
 		kmsg.DescribeClientQuotas:         cluster(describeConfigs),
 		kmsg.DescribeACLs:                 cluster(describe),
 		kmsg.DescribeUserSCRAMCredentials: cluster(describe),
-		kmsg.DescribeLogDirs:              cluster(describe),
+		kmsg.DescribeLogDirs:              clusterOrNode(describe),
 		kmsg.AlterReplicaLogDirs:          cluster(alter),
 
 		kmsg.CreateTopics:               byController,
@@ -121,7 +121,7 @@ var rules = map[protocol.ListenerKind]map[kmsg.Key]rule{
 		kmsg.CreateTopics:               typed(createTopics),
 		kmsg.DeleteTopics:               typed(deleteTopics),
 		kmsg.CreatePartitions:           typed(createPartitions),
-		kmsg.ElectLeaders:               cluster(alter),
+		kmsg.ElectLeaders:               clusterOrNode(alter),
 		kmsg.AlterPartitionAssignments:  cluster(alter),
 		kmsg.ListPartitionReassignments: cluster(describe),
 
@@ -138,7 +138,7 @@ var rules = map[protocol.ListenerKind]map[kmsg.Key]rule{
 		kmsg.ExpireDelegationToken:     byHandler,
 
 		kmsg.DescribeCluster:      cluster(alter),
-		kmsg.DescribeQuorum:       cluster(describe),
+		kmsg.DescribeQuorum:       clusterOrNode(describe),
 		kmsg.UpdateFeatures:       cluster(alter),
 		kmsg.AddRaftVoter:         cluster(alter),
 		kmsg.RemoveRaftVoter:      cluster(alter),
@@ -154,6 +154,18 @@ func cluster(op kmsg.ACLOperation) rule {
 			return refuse(body, protocol.ErrClusterAuthorizationFailed)
 		}
 		return verdict{}
+	}
+}
+
+// clusterOrNode is cluster for an API that brokers also use under their own principal. Kafka
+// requires op of them too, but ClusterAction already lets its holder act as any principal.
+func clusterOrNode(op kmsg.ACLOperation) rule {
+	ofClient := cluster(op)
+	return func(c *check, body kmsg.Request) verdict {
+		if c.hasCluster(clusterAction) {
+			return verdict{}
+		}
+		return ofClient(c, body)
 	}
 }
 

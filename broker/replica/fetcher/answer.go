@@ -125,8 +125,10 @@ func (f *fetcher) offset(w want, which int64) (int64, error) {
 	if !ok || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
 		return -1, errors.New("expected one partition in the ListOffsets response")
 	}
-	if got := resp.Topics[0].Partitions[0]; got.ErrorCode == 0 {
+	got := resp.Topics[0].Partitions[0]
+	if got.ErrorCode == 0 {
 		return got.Offset, nil
 	}
+	f.denials.Check(f.log, kmsg.ListOffsets, protocol.Error(got.ErrorCode))
 	return -1, nil
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/broker/internal/peer"
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/protocol"
 )
@@ -28,6 +29,7 @@ type fetcher struct {
 	pool *Pool
 	share
 	log     zerolog.Logger
+	denials peer.Denials
 	ctx     context.Context
 	cancel  context.CancelFunc
 	started bool // guarded by Pool.mu
