@@ -51,7 +51,7 @@ func (m *Metrics) Readiness(check func() error) { m.ready = check }
 func (m *Metrics) Serve(ctx context.Context, ln net.Listener) error {
 	srv := &http.Server{
 		Handler: m.routes(), ReadTimeout: readTimeout, WriteTimeout: writeTimeout, MaxHeaderBytes: 64 << 10,
-		ConnState: new(connections).track, ErrorLog: m.errorLog,
+		ConnState: new(connections).track, ConnContext: withClientAuth, ErrorLog: m.errorLog,
 	}
 	closed := make(chan struct{})
 	stop := context.AfterFunc(ctx, func() {
@@ -72,6 +72,10 @@ func (m *Metrics) routes() http.Handler {
 	mux := http.NewServeMux()
 	scrapes := make(chan struct{}, maxScrapes) // a semaphore
 	mux.HandleFunc("GET /metrics", func(w http.ResponseWriter, r *http.Request) {
+		if lacksCertificate(r) {
+			http.Error(w, "the metrics need a client certificate", http.StatusForbidden)
+			return
+		}
 		select {
 		case scrapes <- struct{}{}:
 			defer func() { <-scrapes }()

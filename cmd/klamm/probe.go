@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -41,6 +42,8 @@ type probeResult struct {
 	URL    string `json:"url"`
 	OK     bool   `json:"ok"`
 	Status string `json:"status"`
+
+	plainHTTP bool // the server responded to HTTPS with HTTP
 }
 
 func newProbeCommand() *cobra.Command {
@@ -51,7 +54,9 @@ func newProbeCommand() *cobra.Command {
 		Long: `Check a node's /readyz or /livez, for images without curl.
 
 The address is the node's klamm.metrics.listener. The default is
-$` + metricsListenerVariable + `, or ` + defaultMetricsListener + `.
+$` + metricsListenerVariable + `, or ` + defaultMetricsListener + `. Without an address, the
+probe finds out whether the node uses HTTPS, and verifies its certificate only
+with --ca-file.
 The exit code is 0 if the check passes, and 1 if it does not.`,
 		Example: `  klamm probe
   klamm probe --live node1:9404
@@ -76,14 +81,26 @@ func runProbe(cmd *cobra.Command, args []string, flags probeFlags) error {
 	if target.Path = telemetry.ReadyPath; flags.live {
 		target.Path = telemetry.LivePath
 	}
+	// The local node's certificate need not name localhost, and its CA is not among the system's.
+	local := len(args) == 0
+	flags.insecure = flags.insecure || local && flags.caFile == ""
 	client, err := flags.client()
 	if err != nil {
 		return err
 	}
+	probe := func() probeResult {
+		result := probeOnce(cmd.Context(), client, target)
+		// HTTPS is tried first, because a node logs a warning for HTTP on a TLS listener.
+		if local && result.plainHTTP && !metricsUseTLS() {
+			target.Scheme = "http"
+			result = probeOnce(cmd.Context(), client, target)
+		}
+		return result
+	}
 	deadline := time.Now().Add(flags.wait)
-	result := probeOnce(cmd.Context(), client, target)
+	result := probe()
 	for !result.OK && time.Now().Before(deadline) && wait.Sleep(cmd.Context(), probePause) {
-		result = probeOnce(cmd.Context(), client, target)
+		result = probe()
 	}
 	if flags.asJSON {
 		err = writeJSON(cmd.OutOrStdout(), result)
@@ -104,7 +121,7 @@ func probeURL(args []string) (*url.URL, error) {
 		if given, rest, ok := strings.Cut(address, "://"); ok {
 			scheme, address = given, rest
 		}
-	} else if strings.EqualFold(strings.TrimSpace(os.Getenv(metricsProtocolVariable)), "SSL") {
+	} else {
 		scheme = "https"
 	}
 	target, err := url.Parse(scheme + "://" + address)
@@ -115,6 +132,10 @@ func probeURL(args []string) (*url.URL, error) {
 		target.Host = "localhost:" + target.Port()
 	}
 	return target, nil
+}
+
+func metricsUseTLS() bool {
+	return strings.EqualFold(strings.TrimSpace(os.Getenv(metricsProtocolVariable)), "SSL")
 }
 
 // client returns a client that uses no proxy and follows no redirect.
@@ -142,6 +163,7 @@ func (f probeFlags) client() (*http.Client, error) {
 func probeOnce(ctx context.Context, client *http.Client, target *url.URL) probeResult {
 	result := probeResult{URL: target.String()}
 	resp, err := client.Do((&http.Request{URL: target, Header: http.Header{}}).WithContext(ctx))
+	result.plainHTTP = errors.Is(err, http.ErrSchemeMismatch)
 	var body []byte
 	if err == nil {
 		defer resp.Body.Close()

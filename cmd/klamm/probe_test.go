@@ -63,4 +63,9 @@ func TestProbe(t *testing.T) {
 			t.Errorf("%q: exit code %d, output %q", test.args, code, out.String())
 		}
 	}
+	t.Setenv(metricsListenerVariable, secured.Listener.Addr().String())
+	var out bytes.Buffer
+	if code := run(t.Context(), []string{"probe", "--timeout", "1m"}, &out, &out); code != 0 {
+		t.Errorf("the local node with HTTPS: exit code %d, output %q", code, out.String())
+	}
 }

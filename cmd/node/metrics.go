@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"crypto/tls"
 	"fmt"
 	"net"
 	"sync/atomic"
@@ -66,12 +65,13 @@ func (n *node) serveMetrics(ctx context.Context, version string) (*stage, error)
 	if err != nil {
 		return nil, fmt.Errorf("%s: klamm.metrics.listener: %w", n.cfg.File, err)
 	}
+	serve := m.Serve
 	if config := n.security.MetricsTLS(); config != nil {
-		ln = tls.NewListener(ln, config)
+		serve = func(ctx context.Context, ln net.Listener) error { return m.ServeTLS(ctx, ln, config) }
 	}
 	m.LogErrors(n.asked)
 	s.run("metrics", func(ctx context.Context) error {
-		if err := m.Serve(ctx, ln); err != nil {
+		if err := serve(ctx, ln); err != nil {
 			n.log.Error().Err(err).Str("listener", address).Msg("the metrics listener failed")
 		}
 		<-ctx.Done()

@@ -3,6 +3,7 @@
 package security
 
 import (
+	"os/exec"
 	"crypto/tls"
 	"errors"
 	"io"
@@ -150,7 +151,7 @@ func TestBadSecuritySettingsStopTheStart(t *testing.T) {
 	}
 }
 
-func TestMetricsListenerRequiresClientCertificate(t *testing.T) {
+func TestMetricsRequireAClientCertificateAndProbesDoNot(t *testing.T) {
 	s := harness.NewSecurity(t, "SSL", "")
 	address := "localhost:" + harness.FreePort(t)
 	n := s.Start("klamm.metrics.listener="+address, "klamm.metrics.security.protocol=SSL",
@@ -176,6 +177,18 @@ func TestMetricsListenerRequiresClientCertificate(t *testing.T) {
 		if _, err := scrape(scheme, config); err == nil {
 			t.Errorf("%s without a certificate was served", scheme)
 		}
+	}
+	stranger := &tls.Config{RootCAs: s.CA.Pool(), GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+		return &harness.NewSecurity(t, "SSL", "").TLS("alice").Certificates[0], nil
+	}}
+	if _, err := scrape("https", stranger); err == nil {
+		t.Error("a certificate of another CA was served")
+	}
+	harness.MustRun(t, "probe", "--wait", "1m", "--ca-file", s.TrustStore, "https://"+address)
+	healthCheck := exec.Command(harness.Binary(t), "probe", "--live", "--timeout", "1m")
+	healthCheck.Env = []string{"KAFKA_KLAMM_METRICS_LISTENER=" + address}
+	if out, err := healthCheck.CombinedOutput(); err != nil {
+		t.Errorf("the image's health check: %v\n%s", err, out)
 	}
 	if strings.Contains(n.Log(), "ssl.client.auth: ignored") {
 		t.Errorf("the override is reported as ignored:\n%s", n.Log())
