@@ -102,6 +102,7 @@ func (h *brokerHalf) serve(ctx context.Context, clients *stage, meta *metadata) 
 	apiConfig := broker.APIConfig{
 		KRaftVersion:       meta.kraftVersion,
 		Static:             h.configs.static,
+		RequestTimeout:     cfg.Broker.RequestTimeout,
 		TokenSecretKey:     cfg.Tokens.SecretKey,
 		Forward:            h.requests,
 		LogLevel:           h.n.opts.logLevel(),

@@ -28,7 +28,7 @@ func (n *node) controllerRegistration(voters *voterSet) (*kmsg.ControllerRegistr
 	}
 	for _, l := range endpoints {
 		listener := kmsg.NewControllerRegistrationRequestListener()
-		listener.Name, listener.Host, listener.Port = l.Name, l.Host, l.Port
+		listener.Name, listener.Host, listener.Port, listener.SecurityProtocol = l.Name, l.Host, l.Port, l.SecurityProtocol
 		req.Listeners = append(req.Listeners, listener)
 	}
 	for _, f := range api.SupportedFeatures() {
