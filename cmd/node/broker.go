@@ -75,7 +75,7 @@ func (n *node) runBroker(ctx context.Context, below *stage, meta *metadata, c co
 		case <-h.broker.Serving():
 			n.authorization.markLoaded() // a broker serves only once it has caught up
 			if err := h.serve(ctx, clients, meta); err != nil {
-				clients.cancel(err)
+				clients.fail(err)
 			} else {
 				n.brokerReady()
 			}

@@ -136,7 +136,7 @@ func (b *brokerListeners) start(ctx context.Context, l config.Listener) error {
 		defer close(open.done)
 		defer stop()
 		if err := srv.Serve(serving, ln); err != nil {
-			b.clients.cancel(fmt.Errorf("listener %s: %w", l.Name, err))
+			b.clients.fail(fmt.Errorf("listener %s: %w", l.Name, err))
 		}
 	})
 	return nil

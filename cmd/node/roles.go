@@ -3,53 +3,7 @@ package node
 import (
 	"context"
 	"errors"
-	"fmt"
-	"sync"
 )
-
-// stage is goroutines that end together: the first error ends them all, and
-// whoever waits for the stage gets it.
-type stage struct {
-	ctx    context.Context
-	cancel context.CancelCauseFunc
-	group  sync.WaitGroup
-}
-
-// newStage returns a stage that does not end with ctx: the order of a stop is
-// the node's to keep.
-func newStage(ctx context.Context) *stage {
-	s := &stage{}
-	s.ctx, s.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
-	return s
-}
-
-// errStopped is the cause of a stage that was told to end.
-var errStopped = errors.New("stopped")
-
-// run starts fn. An error, or a return before the stage is told to end, ends
-// the stage.
-func (s *stage) run(name string, fn func(context.Context) error) {
-	s.group.Go(func() {
-		err := fn(s.ctx)
-		if s.ctx.Err() != nil && (err == nil || errors.Is(err, context.Canceled)) {
-			return
-		}
-		if err == nil {
-			err = errors.New("stopped unexpectedly")
-		}
-		s.cancel(fmt.Errorf("%s: %w", name, err))
-	})
-}
-
-// stop ends the stage, waits for it and returns what made it fail, if anything.
-func (s *stage) stop() error {
-	s.cancel(errStopped)
-	s.group.Wait()
-	if err := context.Cause(s.ctx); !errors.Is(err, errStopped) {
-		return err
-	}
-	return nil
-}
 
 // runRoles runs the controller below the broker: the broker needs it to the
 // very end of its controlled shutdown. On a node without a controller it is what
