@@ -80,16 +80,9 @@ var _ = register(scenario{
 			if w.electPreferred(victim - 1) {
 				w.T.Errorf("broker %d leads again while its disk is full", victim)
 			}
-			if leave == 0 {
-				w.Await("the broker to stop, since it cannot write its metadata log", w.Node(victim).Exited)
-				w.Node(victim).Kill()
-			} else {
-				w.servesOnlyValidBatches(victim)
-			}
+			w.servesOnlyValidBatches(victim)
 			w.fault("the disk of %d has space", victim)
-			if free(); leave == 0 {
-				w.start(victim)
-			}
+			free()
 			w.servesOnlyValidBatches(victim)
 			w.awaitWhole()
 		}
@@ -144,8 +137,8 @@ func (w *world) flipUnsyncedTail(victim, p int32) {
 	before := len(w.Node(victim).Log())
 	w.flip(victim, w.lastSegment(victim, p), -2)
 	w.start(victim)
-	if !strings.Contains(w.Node(victim).Log()[before:], "truncated an incomplete batch") {
-		w.T.Errorf("broker %d did not truncate partition %d", victim, p)
+	if !strings.Contains(w.Node(victim).Log()[before:], "log is damaged") {
+		w.T.Errorf("broker %d did not take the changed last batch of partition %d for damage", victim, p)
 	}
 	w.servesOnlyValidBatches(victim)
 }
