@@ -109,7 +109,10 @@ func eachVictim(t *testing.T, test func(t *testing.T, controller bool)) {
 		harness.Soak(t)
 		test(t, false)
 	})
-	t.Run("active controller", func(t *testing.T) { test(t, true) })
+	t.Run("active controller", func(t *testing.T) {
+		harness.NotInProduction(t, "combined nodes")
+		test(t, true)
+	})
 }
 
 func TestFrozenHostIsReplaced(t *testing.T) {
@@ -124,6 +127,7 @@ func TestFrozenHostIsReplaced(t *testing.T) {
 
 func TestFrozenHostIsLoggedOnce(t *testing.T) {
 	harness.Soak(t)
+	harness.NotInProduction(t, "combined nodes")
 	w := prepare(t, start(t), false)
 	leader := w.Node(w.Controller())
 	from := len(leader.Log())

@@ -21,17 +21,15 @@ type Cluster struct {
 // too, and starts a node on each. The processes end with the test.
 func StartCluster(t *testing.T, count int, settings ...string) *Cluster {
 	t.Helper()
-	c := ConfiguredCluster(t, "", count, settings...)
-	for _, n := range c.Nodes {
-		n.Format()
-	}
-	c.Restart()
-	return c
+	return ConfiguredCluster(t, "", count, settings...).start()
 }
 
 // ConfiguredCluster is StartCluster of nodes whose directories are not formatted yet.
 func ConfiguredCluster(t *testing.T, kind Kind, count int, settings ...string) *Cluster {
 	t.Helper()
+	if p := productionFor(t, settings, kind); p != nil {
+		return splitCluster(t, p, make([]Kind, min(count, 3)|1), make([]Kind, count), settings)
+	}
 	ports := freePorts(t, 2*count)
 	c := &Cluster{}
 	var voters []string
@@ -50,6 +48,21 @@ func ConfiguredCluster(t *testing.T, kind Kind, count int, settings ...string) *
 // StartSplit is StartCluster with the roles apart, each node of its kind.
 func StartSplit(t *testing.T, controllers, brokers []Kind, settings ...string) *Cluster {
 	t.Helper()
+	return splitCluster(t, productionFor(t, settings, slices.Concat(controllers, brokers)...), controllers, brokers, settings).start()
+}
+
+// start formats the brokers, and starts all nodes.
+func (c *Cluster) start() *Cluster {
+	for _, n := range c.Nodes {
+		n.Format()
+	}
+	c.Restart()
+	return c
+}
+
+// splitCluster configures nodes with one role each, and formats the controllers. p may be nil.
+func splitCluster(t *testing.T, p *production, controllers, brokers []Kind, settings []string) *Cluster {
+	t.Helper()
 	ports := freePorts(t, len(controllers)+len(brokers))
 	c := &Cluster{}
 	var voters []string
@@ -58,16 +71,22 @@ func StartSplit(t *testing.T, controllers, brokers []Kind, settings ...string) *
 		c.Controllers = append(c.Controllers, n)
 		voters = append(voters, fmt.Sprintf("%d@%s", i+101, n.Controller))
 	}
-	settings = append([]string{"controller.quorum.voters=" + strings.Join(voters, ",")}, settings...)
+	settingsOf := func(n *Node) []string {
+		lines := []string{"controller.quorum.voters=" + strings.Join(voters, ",")}
+		if p != nil {
+			lines = append(lines, p.onLoopback(n)...)
+		}
+		return append(lines, settings...)
+	}
 	for i, n := range c.Controllers {
-		n.format(i+101, settings)
+		n.format(i+101, settingsOf(n))
 	}
 	for i, kind := range brokers {
 		n := &Node{t: t, dir: t.TempDir(), Kind: kind, Address: "localhost:" + ports[len(controllers)+i]}
 		c.Nodes = append(c.Nodes, n)
-		n.format(i+1, settings)
+		n.configure(i+1, settingsOf(n))
+		n.endWithTest(i + 1)
 	}
-	c.Restart()
 	return c
 }
 
@@ -75,6 +94,9 @@ func StartSplit(t *testing.T, controllers, brokers []Kind, settings ...string) *
 // may be killed beside.
 func StartLed(t *testing.T, count int, settings ...string) *Cluster {
 	t.Helper()
+	if productionFor(t, settings) != nil {
+		return StartSplit(t, make([]Kind, 1), make([]Kind, count), settings...)
+	}
 	ports := freePorts(t, count+1)
 	c := &Cluster{}
 	settings = append([]string{"controller.quorum.voters=1@localhost:" + ports[count]}, settings...)
@@ -94,7 +116,10 @@ func StartLed(t *testing.T, count int, settings ...string) *Cluster {
 func (c *Cluster) Restart() {
 	for _, n := range c.All() {
 		n.t.Helper()
-		n.Launch()
+		// A test of combined nodes does not know that the profile has added controllers.
+		if n.production == nil || !n.runs() {
+			n.Launch()
+		}
 	}
 	for _, n := range c.All() {
 		n.Await()

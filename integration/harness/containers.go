@@ -38,10 +38,10 @@ func (c Containers) Format(t *testing.T) (*Cluster, Ports) {
 		n.add(id)
 		node := &Node{t: t, dir: t.TempDir(), Kind: Klamm, binary: c.Binary, Address: fmt.Sprintf("%s:%d", n.address(id), BrokerPort)}
 		cluster.Nodes = append(cluster.Nodes, node)
-		ports.Broker[id] = newMapping(t, n.address(254), node.Address)
+		ports.Broker[id] = mapAt(t, n.address(254)+":0", node.Address, nil)
 		if i < c.Voters+c.Observers {
 			node.Controller = fmt.Sprintf("%s:%d", n.address(id), ControllerPort)
-			ports.Controller[id] = newMapping(t, n.address(254), node.Controller)
+			ports.Controller[id] = mapAt(t, n.address(254)+":0", node.Controller, nil)
 			servers = append(servers, ports.Controller[id].Address)
 		}
 		if i < c.Voters {

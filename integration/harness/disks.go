@@ -43,30 +43,39 @@ func (n *Node) FlipBit(path string, position int64) {
 	n.must(errors.Join(err, f.Close()))
 }
 
-// MountVolume puts a stopped node's data on a volume of its own. It skips the test without root.
+// MountVolume puts each log directory of a stopped node on a volume of its own. It skips the
+// test without root.
 func (n *Node) MountVolume(bytes int64) {
 	n.t.Helper()
-	old := filepath.Join(n.dir, "unmounted")
-	n.must(errors.Join(os.MkdirAll(n.Data(), 0o755), os.Rename(n.Data(), old), os.Mkdir(n.Data(), 0o755)))
-	if err := syscall.Mount("tmpfs", n.Data(), "tmpfs", 0, fmt.Sprint("size=", bytes)); err != nil {
-		n.t.Skipf("only root may mount a volume: %v", err)
+	for _, dir := range n.LogDirs() {
+		old := filepath.Join(n.dir, "unmounted-"+filepath.Base(dir))
+		n.must(errors.Join(os.MkdirAll(dir, 0o755), os.Rename(dir, old), os.Mkdir(dir, 0o755)))
+		if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, fmt.Sprint("size=", bytes)); err != nil {
+			n.t.Skipf("only root may mount a volume: %v", err)
+		}
+		n.t.Cleanup(func() {
+			n.Kill()
+			n.must(syscall.Unmount(dir, 0))
+		})
+		n.must(os.CopyFS(dir, os.DirFS(old)))
 	}
-	n.t.Cleanup(func() {
-		n.Kill()
-		n.must(syscall.Unmount(n.Data(), 0))
-	})
-	n.must(os.CopyFS(n.Data(), os.DirFS(old)))
 }
 
-// Fill takes all but some bytes of the volume from MountVolume, until free is called.
+// Fill takes all but some bytes of each volume from MountVolume, until free is called.
 func (n *Node) Fill(leave int64) (free func()) {
 	n.t.Helper()
-	var stat syscall.Statfs_t
-	n.must(syscall.Statfs(n.Data(), &stat))
-	if err := os.WriteFile(n.Data("filler"), make([]byte, int64(stat.Bavail)*stat.Bsize-leave), 0o644); !errors.Is(err, syscall.ENOSPC) {
-		n.must(err)
+	for _, dir := range n.LogDirs() {
+		var stat syscall.Statfs_t
+		n.must(syscall.Statfs(dir, &stat))
+		if err := os.WriteFile(filepath.Join(dir, "filler"), make([]byte, int64(stat.Bavail)*stat.Bsize-leave), 0o644); !errors.Is(err, syscall.ENOSPC) {
+			n.must(err)
+		}
 	}
-	return func() { n.must(os.Remove(n.Data("filler"))) }
+	return func() {
+		for _, dir := range n.LogDirs() {
+			n.must(os.Remove(filepath.Join(dir, "filler")))
+		}
+	}
 }
 
 // BreakSyncs injects a fault, in strace's syntax, into every sync of some files by a running

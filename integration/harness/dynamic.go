@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -56,10 +57,10 @@ func (n *Node) WipeAlike() { n.wipe(n.options...) }
 func (n *Node) wipe(options ...string) {
 	n.t.Helper()
 	cluster := n.Meta("cluster.id")
-	if err := os.RemoveAll(n.Data()); err != nil {
-		n.t.Fatal(err)
+	for _, dir := range n.LogDirs() {
+		n.must(os.RemoveAll(dir))
 	}
-	MustRun(n.t, append([]string{"storage", "format", "-t", cluster, "-c", n.Config()}, options...)...)
+	MustRun(n.t, slices.Concat([]string{"storage", "format", "-t", cluster, "-c", n.Config()}, options, n.profileOptions())...)
 }
 
 // Meta is a value of the meta.properties of a node's directory.

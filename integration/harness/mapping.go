@@ -3,7 +3,9 @@
 package harness
 
 import (
+	"context"
 	"net"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -15,6 +17,7 @@ import (
 type Mapping struct {
 	Address string // where it listens
 	home    string // the listener behind it
+	dial    dialFunc
 	line    line
 	running sync.WaitGroup
 
@@ -29,13 +32,25 @@ type link struct {
 	silent    atomic.Bool
 }
 
-func newMapping(t *testing.T, host, target string) *Mapping {
+type dialFunc func(ctx context.Context, address string) (net.Conn, error)
+
+// mapAt listens at an address, whose port may be 0. It connects to target with dial, or with
+// plain TCP if that is nil.
+func mapAt(t *testing.T, address, target string, dial dialFunc) *Mapping {
 	t.Helper()
-	listener, err := net.Listen("tcp", host+":0")
+	listener, err := net.Listen("tcp", address)
 	if err != nil {
 		t.Fatal(err)
 	}
-	m := &Mapping{Address: listener.Addr().String(), home: target, target: target, links: make(map[*link]bool)}
+	if strings.HasSuffix(address, ":0") {
+		address = listener.Addr().String()
+	}
+	if dial == nil {
+		dial = func(ctx context.Context, address string) (net.Conn, error) {
+			return new(net.Dialer).DialContext(ctx, "tcp", address)
+		}
+	}
+	m := &Mapping{Address: address, dial: dial, home: target, target: target, links: make(map[*link]bool)}
 	m.running.Go(func() {
 		for {
 			near, err := listener.Accept()
@@ -102,7 +117,9 @@ func (m *Mapping) serve(near net.Conn) {
 	m.mu.Lock()
 	target := m.target
 	m.mu.Unlock()
-	far, err := net.DialTimeout("tcp", target, 10*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	defer cancel()
+	far, err := m.dial(ctx, target)
 	if err != nil {
 		near.Close()
 		return

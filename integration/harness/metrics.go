@@ -4,6 +4,7 @@ package harness
 
 import (
 	"bufio"
+	"crypto/tls"
 	"net/http"
 	"regexp"
 	"strconv"
@@ -23,7 +24,13 @@ func (n *Node) Metrics() (series map[string]float64, ok bool) {
 	if len(served) == 0 {
 		return nil, false
 	}
-	resp, err := http.Get("http://" + served[len(served)-1][1] + "/metrics")
+	scheme, scraper := "http://", http.DefaultClient
+	if n.production != nil {
+		ca := n.production.security.CA
+		config := &tls.Config{RootCAs: ca.Pool(), ServerName: "localhost", Certificates: []tls.Certificate{ca.Issue(n.t, "prometheus").TLS()}}
+		scheme, scraper = "https://", &http.Client{Transport: &http.Transport{TLSClientConfig: config, DisableKeepAlives: true}}
+	}
+	resp, err := scraper.Get(scheme + served[len(served)-1][1] + "/metrics")
 	if err != nil {
 		return nil, false
 	}

@@ -3,6 +3,7 @@
 package harness
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -84,6 +85,7 @@ type Hosts struct {
 	Dynamic     bool   // the quorum is as with StartDynamic
 	Waiting     int    // controllers besides, which have no vote in it yet
 	Binary      string // of all nodes, "" is the one that the tests are about
+	Production  bool   // use the production profile, whatever KLAMM_PROFILE says
 	Settings    []string
 }
 
@@ -91,6 +93,13 @@ type Hosts struct {
 func (h Hosts) Start(t *testing.T) (*Cluster, *Network) {
 	t.Helper()
 	n := newNetwork(t)
+	p := productionFor(t, h.Settings)
+	if h.Production {
+		p = newProduction(t)
+	}
+	if p != nil {
+		h.Controllers = cmp.Or(h.Controllers, 3)
+	}
 	c := &Cluster{}
 	var quorum, voters []string
 	node := func(id int32, broker, controller bool) *Node {
@@ -132,7 +141,11 @@ func (h Hosts) Start(t *testing.T) (*Cluster, *Network) {
 	settings := append([]string{known}, h.Settings...)
 	format := func(nodes []*Node, first int) {
 		for i, node := range nodes {
-			node.format(first+i, settings)
+			var own []string
+			if p != nil {
+				own = p.onHost(node, n.address(int32(first+i)), n.address(254))
+			}
+			node.format(first+i, append(own, settings...))
 			node.command = append(n.hosts[int32(first+i)].enter(), node.command...)
 		}
 	}

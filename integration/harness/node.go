@@ -49,6 +49,9 @@ type Node struct {
 	cmd     *exec.Cmd
 	done    chan struct{} // closed when the process has ended
 	err     error         // of the process, once done
+
+	production *production // nil outside the production profile
+	bound      string      // in it, the address of the listener behind Address or Controller
 }
 
 // Kind is whose a node is.
@@ -82,6 +85,9 @@ func New(t *testing.T, settings ...string) *Node {
 // Configured is New of a node whose directory is not formatted yet.
 func Configured(t *testing.T, kind Kind, settings ...string) *Node {
 	t.Helper()
+	if p := productionFor(t, settings); p != nil && kind == "" {
+		return splitCluster(t, p, make([]Kind, 1), make([]Kind, 1), slices.Concat(singleReplicas, settings)).Nodes[0]
+	}
 	n := single(t, kind, t.TempDir(), settings)
 	n.endWithTest(1)
 	return n
@@ -92,15 +98,17 @@ func single(t *testing.T, kind Kind, dir string, settings []string) *Node {
 	t.Helper()
 	ports := freePorts(t, 2)
 	n := &Node{t: t, dir: dir, Kind: kind, Address: "localhost:" + ports[0], Controller: "localhost:" + ports[1]}
-	n.configure(1, append([]string{
-		"controller.quorum.voters=1@" + n.Controller,
-		"offsets.topic.replication.factor=1",
-		"transaction.state.log.replication.factor=1",
-		"transaction.state.log.min.isr=1",
-		"share.coordinator.state.topic.replication.factor=1",
-		"share.coordinator.state.topic.min.isr=1",
-	}, settings...))
+	n.configure(1, slices.Concat([]string{"controller.quorum.voters=1@" + n.Controller}, singleReplicas, settings))
 	return n
+}
+
+// singleReplicas lets one broker hold the internal topics.
+var singleReplicas = []string{
+	"offsets.topic.replication.factor=1",
+	"transaction.state.log.replication.factor=1",
+	"transaction.state.log.min.isr=1",
+	"share.coordinator.state.topic.replication.factor=1",
+	"share.coordinator.state.topic.min.isr=1",
 }
 
 // StartDev starts a node in development mode, which formats its directory itself.
@@ -132,14 +140,19 @@ func (n *Node) configure(id int, settings []string) {
 	if n.Controller != "" {
 		roles, listeners = append(roles, "controller"), append(listeners, "CONTROLLER://"+n.Controller)
 	}
-	lines := append([]string{
-		"process.roles=" + strings.Join(roles, ","),
-		"node.id=" + strconv.Itoa(id),
-		"listeners=" + strings.Join(listeners, ","),
-		"controller.listener.names=CONTROLLER",
-	}, settings...)
-	if !slices.ContainsFunc(settings, func(s string) bool { return strings.HasPrefix(s, "log.dirs=") }) {
+	has := func(key string) bool {
+		return slices.ContainsFunc(settings, func(s string) bool { return strings.HasPrefix(s, key+"=") })
+	}
+	lines := []string{"process.roles=" + strings.Join(roles, ","), "node.id=" + strconv.Itoa(id)}
+	if !has("listeners") {
+		lines = append(lines, "listeners="+strings.Join(listeners, ","))
+	}
+	lines = append(append(lines, "controller.listener.names=CONTROLLER"), settings...)
+	if !has("log.dirs") {
 		lines = append(lines, "log.dirs="+n.Data())
+	}
+	if n.production != nil && slices.Contains(settings, WithMetrics) {
+		lines = append(lines, metricsSettings...)
 	}
 	for i := range lines {
 		lines[i] = strings.ReplaceAll(lines[i], "$NODE", n.dir)
@@ -217,9 +230,17 @@ func (n *Node) Format(options ...string) string {
 
 // TryFormat is Format that may fail.
 func (n *Node) TryFormat(options ...string) (string, error) {
-	args := slices.Concat(n.storage, []string{"format", "-t", ClusterID, "-c", n.Config()}, options)
+	args := slices.Concat(n.storage, []string{"format", "-t", ClusterID, "-c", n.Config()}, options, n.profileOptions())
 	out, err := exec.Command(args[0], args[1:]...).CombinedOutput()
 	return string(out), err
+}
+
+// profileOptions are the options of storage format that the production profile needs.
+func (n *Node) profileOptions() []string {
+	if n.production == nil || n.Address != "" {
+		return nil
+	}
+	return n.production.formatOptions()
 }
 
 // Binary is the klamm that the tests are about.
@@ -247,6 +268,9 @@ func (n *Node) Restart() {
 // serve before there are others.
 func (n *Node) Launch() {
 	n.t.Helper()
+	if n.production != nil && n.Address != "" {
+		n.production.prepare()
+	}
 	log, err := os.OpenFile(n.logPath(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
 		n.t.Fatal(err)
@@ -268,10 +292,7 @@ func (n *Node) Launch() {
 // Await waits until the node's port takes connections.
 func (n *Node) Await() {
 	n.t.Helper()
-	address := n.Address
-	if address == "" {
-		address = n.Controller
-	}
+	address := cmp.Or(n.bound, n.Address, n.Controller)
 	for deadline := time.Now().Add(startTimeout); time.Now().Before(deadline); time.Sleep(5 * time.Millisecond) {
 		select {
 		case <-n.done:
@@ -374,9 +395,27 @@ func (n *Node) End(s syscall.Signal) {
 	}
 }
 
-// Data is the directory in which the node's logs are, or a file in it.
+// Data is the node's first log directory, or a file in it. A path that starts with a replica's
+// directory is in the log directory that has it.
 func (n *Node) Data(elem ...string) string {
-	return filepath.Join(append([]string{n.dir, "data"}, elem...)...)
+	dirs := n.LogDirs()
+	if len(elem) > 0 && len(dirs) > 1 {
+		if _, err := os.Stat(filepath.Join(dirs[0], elem[0])); err != nil {
+			if _, err := os.Stat(filepath.Join(dirs[1], elem[0])); err == nil {
+				dirs = dirs[1:]
+			}
+		}
+	}
+	return filepath.Join(append(dirs[:1], elem...)...)
+}
+
+// LogDirs are the log directories that the harness has given the node.
+func (n *Node) LogDirs() []string {
+	dirs := []string{filepath.Join(n.dir, "data")}
+	if n.production != nil && n.Address != "" {
+		dirs = append(dirs, filepath.Join(n.dir, "data2"))
+	}
+	return dirs
 }
 
 // Log is what the node has written to its log.

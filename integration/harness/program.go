@@ -55,6 +55,7 @@ const FirstRelease = "2a640a9"
 // Released returns the binary of FirstRelease.
 func Released(t *testing.T) string {
 	t.Helper()
+	NotInProduction(t, "nodes without TLS and an authorizer")
 	return Release(t, FirstRelease)
 }
 

@@ -20,6 +20,9 @@ type Shared struct {
 // the given lines of server.properties.
 func (s *Shared) Node(t *testing.T, settings ...string) *Node {
 	t.Helper()
+	if productionFor(t, settings) != nil {
+		return Start(t, settings...) // its port mappings end with the test
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.node == nil {

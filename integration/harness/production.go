@@ -1,0 +1,242 @@
+//go:build integration
+
+package harness
+
+import (
+	"context"
+	"crypto/tls"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/internal/certs/certstest"
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/client"
+)
+
+// The production profile runs a test's nodes as a careful operator would:
+//
+//   - Controllers and brokers are separate processes.
+//   - Every Kafka listener has TLS and SCRAM, and the metrics listener requires a client certificate.
+//   - An authorizer is on. Only the controllers are super users. The brokers have the ACLs that
+//     docs/authorization.md names, and the tests' clients have ACLs on all resources.
+//   - Brokers have two log directories, and all users have quotas.
+//   - No listener is reached at the address that it binds, unless its node has a host of its own.
+//
+// Tests need no changes for it. A broker's Address is a sidecar proxy, which accepts plaintext
+// and connects to the broker with TLS and SCRAM. So every client works, in any language.
+
+// The users of the profile. NodeUser is that of the controllers.
+const (
+	brokerUser = "broker"
+	clientUser = "alice"
+)
+
+const productionMechanism = "SCRAM-SHA-256"
+
+// clientPort is where a broker on a host of its own listens for its sidecar.
+const clientPort = 9094
+
+// InProduction reports whether KLAMM_PROFILE selects the production profile.
+func InProduction(t *testing.T) bool {
+	t.Helper()
+	profile := os.Getenv("KLAMM_PROFILE")
+	if profile != "" && profile != "production" {
+		t.Fatalf("KLAMM_PROFILE=%s: the only profile is production", profile)
+	}
+	return profile != ""
+}
+
+// NotInProduction skips a test whose subject the production profile does not have.
+func NotInProduction(t *testing.T, subject string) {
+	t.Helper()
+	if InProduction(t) {
+		t.Skip("the production profile has no " + subject)
+	}
+}
+
+// ownKeys are settings that the profile makes. A test that has one of them runs as it is written.
+var ownKeys = []string{
+	"listeners=", "advertised.listeners=", "listener.", "inter.broker.listener.name=", "controller.listener.names=",
+	"authorizer.class.name=", "log.dirs=", "metadata.log.dir=", "process.roles=",
+	"controller.quorum.voters=", "controller.quorum.bootstrap.servers=",
+}
+
+// production is what the nodes of one cluster in the profile share.
+type production struct {
+	t           *testing.T
+	security    *Security
+	controllers []*Node
+	granted     bool // the ACLs and quotas exist
+}
+
+// productionFor returns nil unless the profile is selected and applies to nodes of these kinds
+// and settings. Kafka's controllers cannot use SCRAM among themselves (KAFKA-15513).
+func productionFor(t *testing.T, settings []string, kinds ...Kind) *production {
+	t.Helper()
+	foreign := func(k Kind) bool { return k != "" && k != Klamm }
+	if !InProduction(t) || foreign(Kind(os.Getenv("KLAMM_NODE"))) || slices.ContainsFunc(kinds, foreign) {
+		return nil
+	}
+	for _, key := range ownKeys {
+		if slices.ContainsFunc(settings, func(s string) bool { return strings.HasPrefix(s, key) }) {
+			return nil
+		}
+	}
+	return newProduction(t)
+}
+
+func newProduction(t *testing.T) *production {
+	return &production{t: t, security: NewSecurity(t, "SASL_SSL", productionMechanism)}
+}
+
+// onLoopback puts a node behind port mappings at its addresses, and returns its settings.
+func (p *production) onLoopback(n *Node) []string {
+	ports := freePorts(p.t, 3)
+	n.bound = "localhost:" + ports[0]
+	if n.Address == "" {
+		mapAt(p.t, n.Controller, n.bound, nil)
+		return p.enroll(n, "listeners=CONTROLLER://"+n.bound, "advertised.listeners=CONTROLLER://"+n.Controller)
+	}
+	internal := "localhost:" + ports[1]
+	return p.enroll(n, "listeners=PLAINTEXT://"+n.bound+",INTERNAL://"+internal,
+		"advertised.listeners=PLAINTEXT://"+mapAt(p.t, n.Address, n.bound, p.dialAs(clientUser)).Address+
+			",INTERNAL://"+mapAt(p.t, "localhost:"+ports[2], internal, nil).Address)
+}
+
+// onHost returns the settings of a node on a host of its own. The nodes reach each other
+// directly, so that a Network's rules apply. The sidecar of a broker listens at gateway.
+func (p *production) onHost(n *Node, host, gateway string) []string {
+	if n.Address == "" {
+		n.bound = n.Controller
+		return p.enroll(n, fmt.Sprint("listeners=CONTROLLER://0.0.0.0:", ControllerPort), "advertised.listeners=CONTROLLER://"+n.Controller)
+	}
+	internal := n.Address
+	n.bound = fmt.Sprint(host, ":", clientPort)
+	n.Address = mapAt(p.t, gateway+":0", n.bound, p.dialAs(clientUser)).Address
+	return p.enroll(n, fmt.Sprintf("listeners=PLAINTEXT://0.0.0.0:%d,INTERNAL://0.0.0.0:%d", clientPort, BrokerPort),
+		"advertised.listeners=PLAINTEXT://"+n.Address+",INTERNAL://"+internal)
+}
+
+// enroll makes a node part of the cluster, and returns its listeners and its other settings.
+func (p *production) enroll(n *Node, listeners ...string) []string {
+	n.production = p
+	s, user, names := p.security, brokerUser, []string{"plaintext", "internal", "controller"}
+	lines := listeners
+	if n.Address == "" {
+		p.controllers, user, names = append(p.controllers, n), NodeUser, names[2:]
+	} else {
+		lines = append(lines, "inter.broker.listener.name=INTERNAL", "sasl.mechanism.inter.broker.protocol="+productionMechanism,
+			"log.dirs="+strings.Join(n.LogDirs(), ","))
+	}
+	host, _, _ := net.SplitHostPort(n.bound)
+	keys := s.CA.Issue(p.t, user, certstest.Hosts("localhost", host)).KeyStore(p.t, certstest.PEM)
+	for _, name := range names {
+		lines = append(lines, fmt.Sprintf("listener.name.%s.%s.sasl.jaas.config=%s;", name, strings.ToLower(productionMechanism), s.jaas(user, Password(user))))
+	}
+	return slices.Concat(lines, Authorizer, []string{
+		"listener.security.protocol.map=PLAINTEXT:SASL_SSL,INTERNAL:SASL_SSL,CONTROLLER:SASL_SSL",
+		"sasl.enabled.mechanisms=" + productionMechanism, "sasl.mechanism.controller.protocol=" + productionMechanism,
+		"ssl.keystore.type=PEM", "ssl.keystore.location=" + certstest.WriteFile(p.t, filepath.Join(n.dir, "node.pem"), keys),
+		"ssl.truststore.type=PEM", "ssl.truststore.location=" + s.TrustStore,
+	})
+}
+
+// metricsSettings secure the metrics listener.
+var metricsSettings = []string{"klamm.metrics.security.protocol=SSL", "listener.name.metrics.ssl.client.auth=required"}
+
+// formatOptions create the users.
+func (p *production) formatOptions() []string {
+	return append(p.security.FormatOptions(), "--add-scram", fmt.Sprintf("%s=[name=%s,password=%s]", productionMechanism, brokerUser, Password(brokerUser)))
+}
+
+func (p *production) clientConfig(user string) client.Config {
+	return client.Config{SASL: p.security.Login(user, Password(user)), Dial: (&tls.Dialer{Config: p.security.TLS(user)}).DialContext}
+}
+
+// dialAs returns the connecting half of a sidecar.
+func (p *production) dialAs(user string) dialFunc {
+	cfg := p.clientConfig(user)
+	return func(ctx context.Context, address string) (net.Conn, error) {
+		return client.DialStream(ctx, address, cfg)
+	}
+}
+
+// prepare runs before the first broker starts, which could not register without its ACLs.
+func (p *production) prepare() {
+	p.t.Helper()
+	if p.granted {
+		return
+	}
+	p.granted = true
+	for _, n := range p.controllers {
+		if !n.runs() {
+			n.Launch()
+		}
+	}
+	acls := kmsg.NewPtrCreateACLsRequest()
+	allow := func(user string, op kmsg.ACLOperation, kind kmsg.ACLResourceType, pattern kmsg.ACLResourcePatternType, name string) {
+		acls.Creations = append(acls.Creations, kmsg.CreateACLsRequestCreation{
+			Principal: "User:" + user, Host: "*", Operation: op, PermissionType: kmsg.ACLPermissionTypeAllow,
+			ResourceType: kind, ResourcePatternType: pattern, ResourceName: name,
+		})
+	}
+	const literal, cluster = kmsg.ACLResourcePatternTypeLiteral, "kafka-cluster"
+	allow(brokerUser, kmsg.ACLOperationClusterAction, kmsg.ACLResourceTypeCluster, literal, cluster)
+	allow(brokerUser, kmsg.ACLOperationCreate, kmsg.ACLResourceTypeCluster, literal, cluster)
+	allow(brokerUser, kmsg.ACLOperationWrite, kmsg.ACLResourceTypeTopic, kmsg.ACLResourcePatternTypePrefixed, "dlq.")
+	allow(clientUser, kmsg.ACLOperationAll, kmsg.ACLResourceTypeCluster, literal, cluster)
+	for _, kind := range []kmsg.ACLResourceType{kmsg.ACLResourceTypeTopic, kmsg.ACLResourceTypeGroup, kmsg.ACLResourceTypeTransactionalId} {
+		allow(clientUser, kmsg.ACLOperationAll, kind, literal, "*")
+	}
+	p.atActiveController(acls, func(resp kmsg.Response) bool {
+		return !slices.ContainsFunc(resp.(*kmsg.CreateACLsResponse).Results, func(r kmsg.CreateACLsResponseResult) bool { return r.ErrorCode != 0 })
+	})
+	quotas := kmsg.NewPtrAlterClientQuotasRequest()
+	quotas.Entries = append(quotas.Entries,
+		Quota("user", "producer_byte_rate=200000000", "consumer_byte_rate=200000000", "request_percentage=1000", "controller_mutation_rate=5000"))
+	p.atActiveController(quotas, func(resp kmsg.Response) bool {
+		return protocol.Error(resp.(*kmsg.AlterClientQuotasResponse).Entries[0].ErrorCode) == protocol.None
+	})
+}
+
+// atActiveController sends a request to the controllers in turn, until one accepts it.
+func (p *production) atActiveController(req kmsg.Request, accepted func(kmsg.Response) bool) {
+	p.t.Helper()
+	ask := func(n *Node) (kmsg.Response, error) {
+		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+		defer cancel()
+		conn, err := client.Dial(ctx, n.bound, p.clientConfig("admin"))
+		if err != nil {
+			return nil, err
+		}
+		defer conn.Close()
+		return conn.Request(ctx, req)
+	}
+	deadline := time.Now().Add(startTimeout)
+	for i := 0; ; i++ {
+		n := p.controllers[i%len(p.controllers)]
+		n.Await()
+		resp, err := ask(n)
+		if err == nil && accepted(resp) {
+			return
+		}
+		if time.Now().After(deadline) {
+			p.t.Fatalf("%s: %+v, %v", kmsg.NameForKey(req.Key()), resp, err)
+		}
+		time.Sleep(20 * time.Millisecond)
+	}
+}
+
+// StartProduction starts a controller and brokers in the profile, whatever KLAMM_PROFILE says.
+func StartProduction(t *testing.T, brokers int, settings ...string) *Cluster {
+	t.Helper()
+	return splitCluster(t, newProduction(t), make([]Kind, 1), make([]Kind, brokers), settings).start()
+}
