@@ -40,34 +40,14 @@ var _ = register(scenario{
 
 // outliveTombstones keeps one broker after another down while tombstones expire. It returns
 // how the surviving state of the replicas differs from what was acknowledged.
-func outliveTombstones(w *world, wipes bool) (differences []string) {
-	w.CreateOn(compactedTopic, w.replicas)
-	w.SetTopicConfigs(compactedTopic, append([]string{"min.insync.replicas=2"}, harness.EagerCompaction...)...)
-	want, version := map[string]bool{}, 0 // the surviving pairs
-	write := func() {
-		var pairs []string
-		for _, pair := range slices.Sorted(maps.Keys(want)) {
-			key, _, _ := strings.Cut(pair, "=")
-			if fate := w.rand.IntN(10); fate < 2 {
-				delete(want, pair)
-				pairs = append(pairs, []string{key, fmt.Sprint(key, "=", version)}[fate])
-			}
-		}
-		for range 20 {
-			version++
-			pairs = append(pairs, fmt.Sprint("key", version, "=new"))
-		}
-		w.Put(compactedTopic, pairs...)
-		for _, pair := range slices.DeleteFunc(pairs, isTombstone) {
-			want[pair] = true
-		}
-	}
-	for write(); w.next(time.Second); {
+func outliveTombstones(w *world, wipes bool) []string {
+	keys := w.startKeys()
+	for keys.write(); w.next(time.Second); {
 		victim := w.replicas[w.rand.IntN(len(w.replicas))]
-		write()
+		keys.write()
 		w.kill(victim)
 		for range 5 {
-			write()
+			keys.write()
 			w.rest(600 * time.Millisecond)
 		}
 		if wipes && w.rand.IntN(4) == 0 {
@@ -77,7 +57,44 @@ func outliveTombstones(w *world, wipes bool) (differences []string) {
 		w.awaitWhole()
 		w.AwaitISR(compactedTopic, w.replicas...)
 	}
+	return keys.differences()
+}
 
+// keyLoad writes, overwrites and deletes the keys of a compacted topic.
+type keyLoad struct {
+	w       *world
+	want    map[string]bool // the surviving pairs
+	version int
+}
+
+func (w *world) startKeys() *keyLoad {
+	w.CreateOn(compactedTopic, w.replicas)
+	w.SetTopicConfigs(compactedTopic, append([]string{"min.insync.replicas=2"}, harness.EagerCompaction...)...)
+	return &keyLoad{w: w, want: map[string]bool{}}
+}
+
+func (l *keyLoad) write() {
+	var pairs []string
+	for _, pair := range slices.Sorted(maps.Keys(l.want)) {
+		key, _, _ := strings.Cut(pair, "=")
+		if fate := l.w.rand.IntN(10); fate < 2 {
+			delete(l.want, pair)
+			pairs = append(pairs, []string{key, fmt.Sprint(key, "=", l.version)}[fate])
+		}
+	}
+	for range 20 {
+		l.version++
+		pairs = append(pairs, fmt.Sprint("key", l.version, "=new"))
+	}
+	l.w.Put(compactedTopic, pairs...)
+	for _, pair := range slices.DeleteFunc(pairs, isTombstone) {
+		l.want[pair] = true
+	}
+}
+
+// differences waits until each replica is compacted, and compares it with what was acknowledged.
+func (l *keyLoad) differences() (differences []string) {
+	w, want := l.w, l.want
 	want["last=1"] = true
 	end := w.Put(compactedTopic, "last=1")
 	for _, id := range w.replicas {

@@ -61,13 +61,24 @@ var _ = register(scenario{
 func (w *world) move(to ...int32) {
 	w.T.Helper()
 	w.fault("move to %v", to)
-	targets := make([][]int32, partitions)
+	w.Move(topic, rotations(to, partitions)...)
+	w.awaitMoved(to)
+}
+
+// rotations returns assignments in which each broker is the first in turn.
+func rotations(brokers []int32, count int) [][]int32 {
+	targets := make([][]int32, count)
 	for p := range targets {
-		for i := range to {
-			targets[p] = append(targets[p], to[(p+i)%len(to)])
+		for i := range brokers {
+			targets[p] = append(targets[p], brokers[(p+i)%len(brokers)])
 		}
 	}
-	w.Move(topic, targets...)
+	return targets
+}
+
+// awaitMoved waits until no reassignment is in progress, and the topic is in sync on its new brokers.
+func (w *world) awaitMoved(to []int32) {
+	w.T.Helper()
 	began := time.Now()
 	w.Await("the move to end", func() bool {
 		resp := harness.Ask[*kmsg.ListPartitionReassignmentsResponse](w.World, kmsg.NewPtrListPartitionReassignmentsRequest())

@@ -33,8 +33,9 @@ type scenario struct {
 	name   string
 	does   string // in a line
 
-	brokers  int  // 0 is three
-	combined bool // the brokers are the controllers, ids 1 to 3
+	brokers    int  // 0 is three
+	combined   bool // the brokers are the controllers, ids 1 to 3
+	production bool // the nodes run in the harness's production profile
 	// defaultSession leaves the session timeout unset, which enables early fencing.
 	defaultSession bool
 	dynamic        bool              // voters come and go (KIP-853)

@@ -69,17 +69,9 @@ type delivery struct {
 // runShareGroup returns the records that were accepted twice or skipped.
 func (w *world) runShareGroup() []string {
 	w.T.Helper()
-	grouptest.Configure(w.World, shareGroup, "share.auto.offset.reset", "earliest")
-	l := &shareLoad{w: w, records: map[recordAt]*delivery{}}
-	for range shareConsumers {
-		l.consumers = append(l.consumers, l.startConsumer())
-	}
-	l.awaitAccepted()
+	l := w.startShareLoad()
 	for w.next(2 * time.Second) {
-		seat := w.rand.IntN(shareConsumers)
-		w.fault("kill share consumer %d", seat)
-		l.consumers[seat].kill()
-		l.consumers[seat] = l.startConsumer()
+		l.replaceConsumer()
 		victim := w.leader(w.anyPartition())
 		switch fault := w.rand.IntN(10); {
 		case fault == 0:
@@ -94,11 +86,34 @@ func (w *world) runShareGroup() []string {
 		w.awaitWhole()
 		w.AwaitISR(shareState, w.replicas...)
 	}
+	return l.finish()
+}
+
+func (w *world) startShareLoad() *shareLoad {
+	w.T.Helper()
+	grouptest.Configure(w.World, shareGroup, "share.auto.offset.reset", "earliest")
+	l := &shareLoad{w: w, records: map[recordAt]*delivery{}}
+	for range shareConsumers {
+		l.consumers = append(l.consumers, l.startConsumer())
+	}
+	l.awaitAccepted()
+	return l
+}
+
+func (l *shareLoad) replaceConsumer() {
+	seat := l.w.rand.IntN(shareConsumers)
+	l.w.fault("kill share consumer %d", seat)
+	l.consumers[seat].kill()
+	l.consumers[seat] = l.startConsumer()
+}
+
+// finish waits until all records are accepted, and returns the first findings.
+func (l *shareLoad) finish() []string {
 	l.awaitAccepted()
 	for _, c := range l.consumers {
 		c.kill()
 	}
-	w.T.Logf("%d records, %d redeliveries", len(l.records), l.redelivered)
+	l.w.T.Logf("%d records, %d redeliveries", len(l.records), l.redelivered)
 	return l.findings[:min(len(l.findings), 20)]
 }
 

@@ -65,7 +65,7 @@ func begin(t *testing.T, s scenario, seed uint64) *world {
 		dead: make(map[int32]bool), frozen: make(map[int32]bool),
 	}
 	hosts := harness.Hosts{
-		Brokers: cmp.Or(s.brokers, 3), Controllers: 3, Dynamic: s.dynamic, Waiting: s.waiting, Binary: mutated(t, s.mutation),
+		Brokers: cmp.Or(s.brokers, 3), Controllers: 3, Dynamic: s.dynamic, Waiting: s.waiting, Production: s.production, Binary: mutated(t, s.mutation),
 		Settings: append([]string{
 			"auto.create.topics.enable=false",
 			"replica.lag.time.max.ms=3000",
