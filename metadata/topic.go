@@ -101,6 +101,21 @@ func (p *Partition) formerISRIn(next *Partition) (former []protocol.NodeID) {
 	return former
 }
 
+// ISRRank returns the number of replicas that were in the ISR after id, or len(Replicas) if that
+// is unknown. hadAll reports whether id had all committed records when it left: nothing is
+// committed while the ISR is smaller than minISR.
+func (p *Partition) ISRRank(id protocol.NodeID, minISR int) (rank int, hadAll bool) {
+	if i := slices.Index(p.FormerISR, id); i >= 0 {
+		rank = len(p.ISR) + i
+		return rank, rank < minISR
+	}
+	// A snapshot from Kafka or an older release has no FormerISR, but names the last leader.
+	if len(p.ISR) == 0 && len(p.LastKnownELR) == 1 && p.LastKnownELR[0] == id {
+		return 0, true
+	}
+	return len(p.Replicas), false
+}
+
 // completeFormerISR returns the members of FormerISR that have all committed records, whatever
 // min.insync.replicas was: the eligible ones, and the last member of an ISR that is empty.
 func (p *Partition) completeFormerISR() (complete []protocol.NodeID) {

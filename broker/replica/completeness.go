@@ -187,7 +187,7 @@ func (p *Partition) diskLog() *storage.Log {
 func (m *Manager) describeLog(p *Partition) logreport.Log {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	out := logreport.Log{TopicID: p.topicID, Partition: p.tp.Partition, LeaderEpoch: p.leaderEpoch, End: logreport.End{LastEpoch: -1}}
+	out := logreport.Log{TopicID: p.topicID, Partition: p.tp.Partition, LeaderEpoch: p.leaderEpoch, End: logreport.End{LastEpoch: -1}, PreviousEpoch: -1}
 	log, _ := p.log.(*storage.Log)
 	if log == nil || p.role != roleLeader && p.role != roleFollower {
 		out.State = logreport.Offline
@@ -196,7 +196,7 @@ func (m *Manager) describeLog(p *Partition) logreport.Log {
 		}
 		return out
 	}
-	out.Directory, out.LEO = log.Dir().ID(), log.LEO()
+	out.Directory, out.LEO, out.HighWatermark = log.Dir().ID(), log.LEO(), p.highWatermark
 	for _, r := range slices.Backward(log.Damage()) {
 		if r.Suspected {
 			continue
@@ -207,6 +207,9 @@ func (m *Manager) describeLog(p *Partition) logreport.Log {
 	}
 	if out.LEO > 0 {
 		out.LastEpoch, out.EpochStart = epochBefore(log, out.LEO)
+	}
+	if out.EpochStart > log.LogStartOffset() {
+		out.PreviousEpoch = log.EpochFor(out.EpochStart - 1)
 	}
 	switch {
 	case !p.origin.unconfirmed:

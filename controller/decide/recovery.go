@@ -30,12 +30,8 @@ var noElection = election{leader: protocol.NoNode}
 // candidate is a running replica that has reported its log.
 type candidate struct {
 	id protocol.NodeID
-	logreport.Log
+	logreport.Claim
 	waited bool
-	// rank counts the replicas that were in the ISR after it.
-	rank int
-	// complete is set if it is known to have all committed records.
-	complete bool
 }
 
 // candidates sorts the replicas of a partition by what is known of their logs.
@@ -76,14 +72,8 @@ func candidatesOf(topic protocol.UUID, p *metadata.Partition, want target, r rul
 }
 
 func newCandidate(p *metadata.Partition, id protocol.NodeID, l logreport.Log, waited bool, minISR int) candidate {
-	c := candidate{id: id, Log: l, waited: waited, rank: len(p.Replicas)}
-	if i := slices.Index(p.FormerISR, id); i >= 0 {
-		c.rank = len(p.ISR) + i
-		// Nothing is committed while the ISR is smaller than min.insync.replicas.
-		c.complete = c.rank < minISR && l.State.Has(logreport.Whole)
-	}
-	c.complete = c.complete || slices.Contains(p.ELR, id) && !l.State.Has(logreport.Incomplete)
-	return c
+	rank, hadAll := p.ISRRank(id, minISR)
+	return candidate{id, logreport.Claim{Log: l, Standing: logreport.StandingOf(l.State, rank, hadAll, slices.Contains(p.ELR, id))}, waited}
 }
 
 func (c candidates) find(id protocol.NodeID) (candidate, bool) {
@@ -95,15 +85,9 @@ func (c candidates) find(id protocol.NodeID) (candidate, bool) {
 
 // best returns the most complete of the reported replicas, of which there must be one. Among
 // equals it prefers the last leader, and then the order of the assignment.
-//
-// The highest epoch does not always win. A leader can commit records of an earlier epoch
-// without writing any of its own (figure 8 of the Raft paper), so a replica that has left the
-// ISR may hold uncommitted records of a higher epoch in their place.
 func (c candidates) best(lastLeader protocol.NodeID) candidate {
 	remaining := slices.DeleteFunc(slices.Clone(c.reported), func(one candidate) bool {
-		return slices.ContainsFunc(c.reported, func(later candidate) bool {
-			return later.complete && later.rank < one.rank && one.Overwrites(later.Log)
-		})
+		return slices.ContainsFunc(c.reported, func(later candidate) bool { return one.YieldsTo(later.Claim) })
 	})
 	best := remaining[0]
 	for _, other := range remaining[1:] {
@@ -114,12 +98,14 @@ func (c candidates) best(lastLeader protocol.NodeID) candidate {
 	return best
 }
 
-// contested reports whether the election of best may truncate committed records on a replica
-// that was in the ISR after it.
+// contested reports whether the election of best may truncate committed records on another replica.
 func (c candidates) contested(best candidate) bool {
-	return slices.ContainsFunc(c.reported, func(later candidate) bool {
-		// A report shows only the last epoch. An earlier one may overwrite a complete log too.
-		return later.rank < best.rank && (best.Overwrites(later.Log) || later.complete && later.LastEpoch >= 0 && best.LastEpoch > later.LastEpoch+1)
+	return slices.ContainsFunc(c.reported, func(other candidate) bool {
+		if other.Rank < best.Rank {
+			return best.Overwrites(other.Log) || other.Complete && best.MayOverwrite(other.Log)
+		}
+		// If other only extends best, then best may be a restored copy that seems whole.
+		return other.MayOverwrite(best.Log) && !other.Overwrites(best.Log)
 	})
 }
 
@@ -167,12 +153,12 @@ func (c candidates) electComplete(lastLeader protocol.NodeID, elr []protocol.Nod
 	lastIsWhole := lastReported && last.State.Has(logreport.Whole)
 	// A longer log elsewhere disproves that the last leader's is whole.
 	lossless := lastIsWhole && last.End.Compare(best.End) >= 0
-	anyComplete := slices.ContainsFunc(c.reported, func(one candidate) bool { return one.complete })
+	anyComplete := slices.ContainsFunc(c.reported, func(one candidate) bool { return one.Complete })
 	switch {
 	case missing == 0:
 		return best.elect(recoveryElection, !lossless && !anyComplete || c.contested(best))
 	case lastIsWhole && last.waited:
-		return best.elect(recoveryElection, !lossless)
+		return best.elect(recoveryElection, !lossless || c.contested(best))
 	case len(c.unable) == 0 || len(c.pending) > 0 || len(elr) > 0:
 		return noElection
 	case lastReported && !last.State.Has(logreport.Incomplete), !r.elr && !best.State.Has(logreport.Incomplete):

@@ -11,8 +11,9 @@ import (
 )
 
 // replicaRules describes the brokers 1, 2, ... by one text each: "away", "unheard", "unable",
-// or "EPOCH/LEO" followed by any of whole, incomplete, damaged, offline, waited, stale and
-// from=EPOCHSTART. Without the latter, the last epoch has one record.
+// or "EPOCH/LEO" followed by any of whole, incomplete, damaged, offline, waited, stale,
+// from=EPOCHSTART, after=PREVIOUSEPOCH and hw=HIGHWATERMARK. By default, the last epoch has one
+// record, and the previous epoch is unknown.
 func replicaRules(t *testing.T, p *metadata.Partition, replicas []string) rules {
 	logs := map[protocol.NodeID]*brokerLogs{}
 	for i, text := range replicas {
@@ -27,10 +28,12 @@ func replicaRules(t *testing.T, p *metadata.Partition, replicas []string) rules 
 			if _, err := fmt.Sscanf(text, "%d/%d", &l.LastEpoch, &l.LEO); err != nil {
 				t.Fatalf("%q: %v", text, err)
 			}
-			l.EpochStart = l.LEO - 1
-			if _, from, ok := strings.Cut(text, "from="); ok {
-				if _, err := fmt.Sscan(from, &l.EpochStart); err != nil {
-					t.Fatalf("%q: %v", text, err)
+			l.EpochStart, l.PreviousEpoch = l.LEO-1, -1
+			for key, field := range map[string]any{"from=": &l.EpochStart, "after=": &l.PreviousEpoch, "hw=": &l.HighWatermark} {
+				if _, value, ok := strings.Cut(text, key); ok {
+					if _, err := fmt.Sscan(value, field); err != nil {
+						t.Fatalf("%q: %v", text, err)
+					}
 				}
 			}
 			for word, state := range map[string]logreport.State{
@@ -67,8 +70,14 @@ func TestRecoverLeader(t *testing.T) {
 		{"but not if a complete replica was in the ISR later", []string{"3/12 whole", "3/12 whole", "4/12 whole from=7"}, nil, "1"},
 		{"which need not be the last leader", []string{"-1/0 incomplete", "3/12 whole", "4/15 whole from=7"}, nil, "2"},
 		{"if none is complete, the overwritten records may be committed", []string{"3/12", "3/12", "4/12 whole from=7"}, nil, "3 lossy"},
-		{"a higher epoch that only adds records wins", []string{"3/12 whole", "3/12 whole", "4/15 whole from=12"}, nil, "3"},
-		{"an epoch in between may overwrite", []string{"2/12 whole", "2/12 whole", "4/15 whole from=12"}, nil, "3 lossy"},
+		{"a higher epoch that only adds records wins", []string{"3/12 whole", "3/12 whole", "4/15 whole from=12 after=3"}, nil, "3"},
+		{"also after epochs without records", []string{"1/12 whole", "1/12 whole", "4/15 whole from=12 after=1"}, nil, "3"},
+		{"but not if it follows an older epoch", []string{"3/12 whole", "3/12 whole", "4/15 whole from=12 after=2"}, nil, "1"},
+		{"nor if an epoch in between overwrites", []string{"2/12 whole", "2/12 whole", "4/15 whole from=12 after=3"}, nil, "1"},
+		{"nor if one may overwrite", []string{"2/12 whole", "2/12 whole", "4/15 whole from=14 after=3 hw=7"}, nil, "1 lossy"},
+		{"even while a replica is away", []string{"2/12 whole waited", "away", "4/15 whole from=14 after=3 hw=7"}, nil, "1 lossy"},
+		{"unless it has more committed records", []string{"2/12 whole", "2/12 whole", "4/15 whole from=14 after=3 hw=13"}, nil, "3 lossy"},
+		{"a log that was cut several epochs ago contests nothing", []string{"1/5 incomplete", "4/15 whole from=14 after=3", "4/14 whole after=3"}, nil, "2"},
 		{"a doubtful log that had left the ISR early loses nothing", []string{"4/10", "4/10 whole", "4/9"}, nil, "1"},
 		{"a log that restarted at the log start has no epoch", []string{"-1/0 incomplete", "3/5 whole", "-1/10 whole"}, nil, "3"},
 		{"an intact log wins over an equal damaged one", []string{"4/10 whole damaged", "4/10 whole", "4/9 whole"}, nil, "2"},
@@ -133,5 +142,13 @@ func TestRaisedMinISRDoesNotMakeAnElectionLossless(t *testing.T) {
 	r := replicaRules(t, p, []string{"-1/0 incomplete", "4/9 whole", "4/9 whole"})
 	if rec := partitionChange(protocol.UUID{}, p, as(p), r); rec == nil || p.Changed(rec).UncleanEpoch == 0 {
 		t.Errorf("got %+v, want an unclean election", rec)
+	}
+}
+
+func TestWholeLastLeaderIsNotOverwrittenAfterASnapshotWithoutFormerISR(t *testing.T) {
+	p := &metadata.Partition{Leader: protocol.NoNode, LeaderEpoch: 5, LastKnownELR: []protocol.NodeID{1}}
+	r := replicaRules(t, p, []string{"3/12 whole", "3/12 whole", "4/12 whole from=7"})
+	if rec := partitionChange(protocol.UUID{}, p, as(p), r); rec == nil || rec.Leader != 1 || p.Changed(rec).UncleanEpoch != 0 {
+		t.Errorf("got %+v, want a clean election of broker 1", rec)
 	}
 }

@@ -74,8 +74,12 @@ type Log struct {
 	End
 	// EpochStart is the offset of the first record of LastEpoch that the log still has.
 	EpochStart int64
-	Directory  protocol.UUID
-	State      State
+	// PreviousEpoch is the leader epoch of the record before EpochStart, or -1 if it is unknown.
+	PreviousEpoch protocol.LeaderEpoch
+	// HighWatermark may lag, most of all after a crash.
+	HighWatermark int64
+	Directory     protocol.UUID
+	State         State
 }
 
 // Compare orders replicas by their claim to lead: by End, and then an intact one first.
@@ -84,13 +88,23 @@ func (l Log) Compare(other Log) int {
 	return cmp.Or(l.End.Compare(other.End), cmp.Compare(other.State&defects, l.State&defects))
 }
 
-// Overwrites reports whether l has records of a later epoch at offsets that other also has, so
-// that one of the two must be truncated.
+// Overwrites reports whether l ends in a later epoch than other and lacks other's last record,
+// so that one of the two must be truncated.
 func (l Log) Overwrites(other Log) bool {
-	return other.LastEpoch >= 0 && l.LastEpoch > other.LastEpoch && l.EpochStart < other.LEO
+	if other.LastEpoch < 0 || l.LastEpoch <= other.LastEpoch {
+		return false
+	}
+	skipsEpoch := l.PreviousEpoch >= 0 && l.PreviousEpoch < other.LastEpoch
+	return l.EpochStart < other.LEO || skipsEpoch || l.EpochStart == other.LEO && l.PreviousEpoch > other.LastEpoch
 }
 
-// MaxLogs limits a Report to about 300 KiB.
+// MayOverwrite is like Overwrites, but also holds if the reports cannot tell, because l has
+// more than one epoch after other's last.
+func (l Log) MayOverwrite(other Log) bool {
+	return l.Overwrites(other) || other.LastEpoch >= 0 && l.PreviousEpoch > other.LastEpoch
+}
+
+// MaxLogs limits a Report to about 360 KiB.
 const MaxLogs = 5000
 
 // Report lists a broker's replicas that have no leader, or that are incomplete while the
@@ -98,7 +112,8 @@ const MaxLogs = 5000
 //
 //	uint8    1 = Partial, 2 = Unfinished
 //	per log  topic ID, int32 partition, int32 leader epoch, int32 last epoch, int64 LEO,
-//	         directory ID, uint8 state, int64 epoch start
+//	         directory ID, uint8 state, int64 epoch start, int32 previous epoch,
+//	         int64 high watermark
 type Report struct {
 	Logs []Log
 	// Partial is set if further logs follow in the next heartbeats.
@@ -108,7 +123,7 @@ type Report struct {
 	Unfinished bool
 }
 
-const logBytes = 16 + 4 + 4 + 4 + 8 + 16 + 1 + 8
+const logBytes = 16 + 4 + 4 + 4 + 8 + 16 + 1 + 8 + 4 + 8
 
 // Tag adds the report to a BrokerHeartbeat request.
 func (r Report) Tag(tags *kmsg.Tags) {
@@ -127,6 +142,8 @@ func (r Report) Tag(tags *kmsg.Tags) {
 		b = binary.BigEndian.AppendUint64(b, uint64(l.LEO))
 		b = append(append(b, l.Directory[:]...), byte(l.State))
 		b = binary.BigEndian.AppendUint64(b, uint64(l.EpochStart))
+		b = binary.BigEndian.AppendUint32(b, uint32(l.PreviousEpoch))
+		b = binary.BigEndian.AppendUint64(b, uint64(l.HighWatermark))
 	}
 	tags.Set(tag, b)
 }
@@ -140,13 +157,15 @@ func ReportOf(tags *kmsg.Tags) (Report, bool) {
 	r := Report{Partial: b[0]&1 != 0, Unfinished: b[0]&2 != 0}
 	for b = b[1:]; len(b) > 0; b = b[logBytes:] {
 		r.Logs = append(r.Logs, Log{
-			TopicID:     protocol.UUID(b),
-			Partition:   int32(binary.BigEndian.Uint32(b[16:])),
-			LeaderEpoch: protocol.LeaderEpoch(binary.BigEndian.Uint32(b[20:])),
-			End:         End{protocol.LeaderEpoch(binary.BigEndian.Uint32(b[24:])), int64(binary.BigEndian.Uint64(b[28:]))},
-			Directory:   protocol.UUID(b[36:]),
-			State:       State(b[52]),
-			EpochStart:  int64(binary.BigEndian.Uint64(b[53:])),
+			TopicID:       protocol.UUID(b),
+			Partition:     int32(binary.BigEndian.Uint32(b[16:])),
+			LeaderEpoch:   protocol.LeaderEpoch(binary.BigEndian.Uint32(b[20:])),
+			End:           End{protocol.LeaderEpoch(binary.BigEndian.Uint32(b[24:])), int64(binary.BigEndian.Uint64(b[28:]))},
+			Directory:     protocol.UUID(b[36:]),
+			State:         State(b[52]),
+			EpochStart:    int64(binary.BigEndian.Uint64(b[53:])),
+			PreviousEpoch: protocol.LeaderEpoch(binary.BigEndian.Uint32(b[61:])),
+			HighWatermark: int64(binary.BigEndian.Uint64(b[65:])),
 		})
 	}
 	return r, true
