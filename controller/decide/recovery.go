@@ -153,7 +153,8 @@ func (c candidates) electComplete(lastLeader protocol.NodeID, elr []protocol.Nod
 	lastIsWhole := lastReported && last.State.Has(logreport.Whole)
 	// A longer log elsewhere disproves that the last leader's is whole.
 	lossless := lastIsWhole && last.End.Compare(best.End) >= 0
-	anyComplete := slices.ContainsFunc(c.reported, func(one candidate) bool { return one.Complete })
+	// Without ELR, min.insync.replicas can change unnoticed, so only the last member of the ISR is proof.
+	anyComplete := slices.ContainsFunc(c.reported, func(one candidate) bool { return one.Complete && (r.elr || one.Rank == 0) })
 	switch {
 	case missing == 0:
 		return best.elect(recoveryElection, !lossless && !anyComplete || c.contested(best))

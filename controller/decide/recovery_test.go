@@ -152,3 +152,14 @@ func TestWholeLastLeaderIsNotOverwrittenAfterASnapshotWithoutFormerISR(t *testin
 		t.Errorf("got %+v, want a clean election of broker 1", rec)
 	}
 }
+
+// Without ELR, no record tells replay that min.insync.replicas has changed. Here it was 1 while
+// broker 1 was alone in the ISR, and is 2 now.
+func TestRaisedMinISRDoesNotMakeAnElectionLosslessWithoutELR(t *testing.T) {
+	p := &metadata.Partition{Leader: protocol.NoNode, LeaderEpoch: 5, FormerISR: []protocol.NodeID{1, 2, 3}}
+	r := replicaRules(t, p, []string{"-1/0 incomplete", "4/9 whole", "4/9 whole"})
+	r.elr = false
+	if rec := partitionChange(protocol.UUID{}, p, as(p), r); rec == nil || rec.Leader != 2 || p.Changed(rec).UncleanEpoch == 0 {
+		t.Errorf("got %+v, want an unclean election of broker 2", rec)
+	}
+}
