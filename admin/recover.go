@@ -37,7 +37,7 @@ type ReplicaLog struct {
 	// leader has all of its records.
 	LostFrom int64 `json:"lostFrom"`
 
-	log    logreport.Log
+	log    logreport.Claim
 	epochs []logreport.EpochStart
 }
 
@@ -102,7 +102,7 @@ func (c *Client) describeReplica(ctx context.Context, tp protocol.TopicPartition
 		return nil
 	default:
 		r.State, r.LogStartOffset, r.epochs = describeLogState(replica.State), replica.LogStartOffset, replica.Epochs
-		r.log = logreport.Log{End: replica.End, State: replica.State}
+		r.log = replica.Claim()
 	}
 	r.Available, r.LogEndOffset, r.LastEpoch = true, r.log.LEO, int32(r.log.LastEpoch)
 	return nil
@@ -152,7 +152,8 @@ func (plan *Recovery) choose(named int32) error {
 		case named >= 0 && r.Broker != named:
 		case named >= 0 && !r.Available:
 			return fmt.Errorf("the replica on broker %d cannot lead: %s", named, r.State)
-		case r.Available && (leader == nil || r.log.Compare(leader.log) > 0):
+		case named < 0 && slices.ContainsFunc(plan.Replicas, func(later ReplicaLog) bool { return r.log.YieldsTo(later.log) }):
+		case r.Available && (leader == nil || r.log.Compare(leader.log.Log) > 0):
 			leader = r
 		}
 	}

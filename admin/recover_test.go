@@ -32,3 +32,20 @@ func TestCommonEnd(t *testing.T) {
 		}
 	}
 }
+
+func TestRecoveryDoesNotProposeToOverwriteACompleteReplica(t *testing.T) {
+	replica := func(id int32, standing logreport.Standing, epochs ...logreport.EpochStart) ReplicaLog {
+		r := logreport.Replica{End: logreport.End{LastEpoch: epochs[len(epochs)-1].Epoch, LEO: 12}, Standing: standing, State: logreport.Whole, Epochs: epochs}
+		return ReplicaLog{Broker: id, Available: true, LogEndOffset: r.LEO, log: r.Claim(), epochs: epochs}
+	}
+	for named, want := range map[int32]int32{-1: 2, 3: 3} {
+		plan := Recovery{Replicas: []ReplicaLog{
+			{Broker: 1},
+			replica(2, logreport.Standing{Rank: 1, Complete: true}, logreport.EpochStart{Epoch: 3}),
+			replica(3, logreport.Standing{Rank: 2}, logreport.EpochStart{Epoch: 3}, logreport.EpochStart{Epoch: 4, Offset: 7}),
+		}}
+		if err := plan.choose(named); err != nil || plan.Leader != want {
+			t.Errorf("with --leader %d: got leader %d and error %v, want leader %d", named, plan.Leader, err, want)
+		}
+	}
+}

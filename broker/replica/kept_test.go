@@ -183,6 +183,25 @@ func TestStrayReturnsWithItsTopicID(t *testing.T) {
 	}
 }
 
+func TestReplicaDescribesItsEpochsAndStanding(t *testing.T) {
+	n, p := formerLeader(t)
+	n.change(func(c *record.PartitionChange) { c.Leader = 1 }, func(c *record.PartitionChange) { c.Leader = 1 })
+	n.appendTo(1, 2)
+	n.change(
+		func(c *record.PartitionChange) { c.ISR = []protocol.NodeID{1} },
+		func(c *record.PartitionChange) { c.Leader, c.ISR = protocol.NoNode, []protocol.NodeID{} },
+	)
+	claim := n.manager.DescribeReplica(p.tp).Claim()
+	for _, l := range []logreport.Log{n.manager.describeLog(p), claim.Log} {
+		if l.LastEpoch != 2 || l.EpochStart != 6 || l.PreviousEpoch != 0 || l.HighWatermark < 4 {
+			t.Errorf("got %+v, want epoch 2 from offset 6 after epoch 0, with 4 committed records or more", l)
+		}
+	}
+	if want := (logreport.Standing{Complete: true}); claim.Standing != want {
+		t.Errorf("the standing is %+v, want %+v", claim.Standing, want)
+	}
+}
+
 func TestLogIsWholeOnlyAfterAnUnbrokenChainOfProcesses(t *testing.T) {
 	for name, c := range map[string]struct {
 		boot   storage.Boot

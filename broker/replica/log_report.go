@@ -169,6 +169,10 @@ func (m *Manager) DescribeReplica(tp protocol.TopicPartition) *logreport.Replica
 		return out
 	}
 	out.LogStartOffset, out.HighWatermark = p.log.LogStartOffset(), p.highWatermark
+	if state, ok := t.Partition(tp.Partition); ok {
+		rank, hadAll := state.ISRRank(p.local, p.config.MinInSyncReplicas)
+		out.Standing = logreport.StandingOf(l.State, rank, hadAll, slices.Contains(state.ELR, p.local))
+	}
 	for end := l.LEO; end > out.LogStartOffset && len(out.Epochs) < maxReportedEpochs; {
 		epoch, start := epochBefore(p.log, end)
 		out.Epochs, end = append(out.Epochs, logreport.EpochStart{Epoch: epoch, Offset: start}), start

@@ -41,6 +41,7 @@ type Result struct {
 // Replica describes a replica to an operator.
 type Replica struct {
 	End
+	Standing
 	State          State `json:"state"`
 	LogStartOffset int64 `json:"logStartOffset"`
 	HighWatermark  int64 `json:"highWatermark"`
@@ -48,6 +49,18 @@ type Replica struct {
 	Epochs []EpochStart `json:"epochs,omitempty"`
 	// Error says why it is Offline.
 	Error string `json:"error,omitempty"`
+}
+
+// Claim returns what the controller knows of the replica in an election.
+func (r Replica) Claim() Claim {
+	l := Log{End: r.End, State: r.State, PreviousEpoch: -1, HighWatermark: r.HighWatermark}
+	if n := len(r.Epochs); n > 0 {
+		l.EpochStart = r.Epochs[n-1].Offset
+		if n > 1 {
+			l.PreviousEpoch = r.Epochs[n-2].Epoch
+		}
+	}
+	return Claim{l, r.Standing}
 }
 
 // EpochStart is the offset of a leader epoch's first record.
