@@ -59,6 +59,9 @@ type shareState struct {
 	// Not persisted.
 	checkedEpoch int32     // an assignment epoch that has all initialized partitions
 	retryAt      time.Time // of the partitions that are initializing
+	// firstCounts has the number of partitions that each initializing topic had when it was new
+	// to the group.
+	firstCounts map[protocol.UUID]int32
 }
 
 // topicSets has sorted partitions by topic. The slices are never modified.
@@ -122,6 +125,7 @@ func (g *modernGroup) setShareState(v *grouprecord.ShareState) {
 		add(next.deleting, topic.TopicID, topic.TopicName, nil)
 	}
 	g.charge(size - g.share.bytes)
+	maps.DeleteFunc(g.share.firstCounts, func(id protocol.UUID, _ int32) bool { return len(next.initializing[id].Partitions) == 0 })
 	g.share.shareSets, g.share.bytes, g.share.checkedEpoch = next, size, 0
 }
 
@@ -134,6 +138,9 @@ func allPartitions(topic *metadata.Topic) []int32 {
 }
 
 // initializeNewShares starts to initialize the subscribed partitions that have no state yet.
+// The partitions of a topic that is new to the group follow share.auto.offset.reset. Those that
+// are added later start at offset 0, so the group misses none of their records. A coordinator
+// that takes over an unfinished initialization cannot tell the two apart, and also chooses 0.
 func (t *turn) initializeNewShares(g *modernGroup) *kmsg.InitializeShareGroupStateRequest {
 	retry, wanted := !t.now.Before(g.share.retryAt), topicSets{}
 	for name := range g.topics {
@@ -150,7 +157,20 @@ func (t *turn) initializeNewShares(g *modernGroup) *kmsg.InitializeShareGroupSta
 	if len(wanted) == 0 {
 		return nil
 	}
-	return t.initializeShares(g, g.epoch, wanted, func(protocol.UUID, int32) int64 { return -1 })
+	if g.share.firstCounts == nil {
+		g.share.firstCounts = make(map[protocol.UUID]int32)
+	}
+	for id, topic := range wanted {
+		if len(g.share.initialized[id].Partitions)+len(g.share.initializing[id].Partitions) == 0 {
+			g.share.firstCounts[id] = int32(len(topic.Partitions))
+		}
+	}
+	return t.initializeShares(g, g.epoch, wanted, func(id protocol.UUID, partition int32) int64 {
+		if partition < g.share.firstCounts[id] {
+			return -1
+		}
+		return 0
+	})
 }
 
 // initializeShares records that partitions are initializing, and returns the request for that.
