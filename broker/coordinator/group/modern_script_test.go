@@ -143,6 +143,10 @@ func streamsRequest(a args, group string) *kmsg.StreamsGroupHeartbeatRequest {
 	if a.has("port") {
 		req.UserEndpoint = &kmsg.StreamsGroupHeartbeatRequestUserEndpoint{Host: "h", Port: uint16(a.num("port", 0))}
 	}
+	for p, offset := range a.list("offsets") { // one for each task
+		n, _ := strconv.ParseInt(offset, 10, 64)
+		req.TaskOffsets = append(req.TaskOffsets, kmsg.TaskOffset{SubtopologyID: "0", Partition: int32(p), Offset: n})
+	}
 	if owned := ownedBy(a); owned != nil {
 		req.ActiveTasks, req.StandbyTasks, req.WarmupTasks = []kmsg.TaskIDs{}, []kmsg.TaskIDs{}, []kmsg.TaskIDs{}
 		for _, text := range owned {

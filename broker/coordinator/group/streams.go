@@ -92,9 +92,13 @@ func (t *turn) updateStreamsMember(g *modernGroup, c claim, e StreamsHeartbeat) 
 			t.delayAssignment(t.modern[g.name], delay)
 		})
 	}
+	// The assignment that this heartbeat may start needs the offsets.
+	t.afterAppend(func(t *turn) {
+		g := t.modern[g.name]
+		t.updateTaskOffsets(g, g.members[c.member], req)
+	})
 	t.advance(g.name, c, false, func(t *turn, g *modernGroup, m *modernMember) {
 		g.noteShutdown(req)
-		t.updateTaskOffsets(g, m, req)
 		t.reply(c.to, t.streamsResult(g, m, &before, c.owned, req))
 	})
 	return nil

@@ -42,7 +42,7 @@ func (t *turn) planTasks(g *modernGroup, members []*modernMember) plan {
 			threads[i].Racks = append(threads[i].Racks, orEmpty(m.tag(key)))
 		}
 		for _, o := range m.taskOffsets {
-			threads[i].Stored = append(threads[i].Stored, assignor.Partition{Source: o.SubtopologyID, Index: o.Partition})
+			threads[i].Stored = append(threads[i].Stored, assignor.State{Task: assignor.Partition{Source: o.SubtopologyID, Index: o.Partition}, Offset: o.Offset})
 		}
 	}
 	p.run = func() []assignment { return fromAssignor(assignor.Tasks(subtopologies, threads, settings.Standbys)) }

@@ -213,6 +213,39 @@ func TestTaskOfALostProcessMovesToItsStandby(t *testing.T) {
 	}
 }
 
+func TestTasksFollowTheMostRecentState(t *testing.T) {
+	first, second := Partition{"0", 0}, Partition{"0", 1}
+	for name, tc := range map[string]struct {
+		tasks           int32
+		threads         []Thread
+		active, standby string
+	}{
+		"cold start": {2, []Thread{
+			{Process: "a", Stored: []State{{first, 10}, {second, 90_000}}},
+			{Process: "b", Stored: []State{{first, 90_000}, {second, 10}}},
+		}, "[[{0 1}] [{0 0}]]", "[[{0 0}] [{0 1}]]"},
+		"fewer tasks than processes": {1, []Thread{
+			{Process: "a", Stored: []State{{first, 10}}},
+			{Process: "b", Stored: []State{{first, 20}}},
+			{Process: "c", Stored: []State{{first, 30}}},
+		}, "[[] [] [{0 0}]]", "[[] [{0 0}] []]"},
+		"standby copies before stored state": {1, []Thread{
+			{Process: "a", Stored: []State{{first, 30}}},
+			{Process: "b", Standby: []Partition{first}, Stored: []State{{first, 10}}},
+			{Process: "c", Standby: []Partition{first}, Stored: []State{{first, 20}}},
+		}, "[[] [] [{0 0}]]", "[[] [{0 0}] []]"},
+		"an active task stays": {1, []Thread{
+			{Process: "a", Stored: []State{{first, 30}}},
+			{Process: "b", Active: []Partition{first}},
+		}, "[[] [{0 0}]]", "[[{0 0}] []]"},
+	} {
+		active, standby := Tasks([]Subtopology{{"0", tc.tasks, true}}, tc.threads, 1)
+		if fmt.Sprint(active) != tc.active || fmt.Sprint(standby) != tc.standby {
+			t.Errorf("%s: got active %v and standby %v, want %s and %s", name, active, standby, tc.active, tc.standby)
+		}
+	}
+}
+
 func BenchmarkUniform(b *testing.B) {
 	var topics []Topic
 	var all []int

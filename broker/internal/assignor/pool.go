@@ -100,7 +100,8 @@ func (o owners) in(p *pool, partition Partition) (int, bool) {
 
 // quotas divides total in proportion to weights. Where the shares are not whole, those are
 // rounded up that already hold more, and then those that lose most by rounding down.
-func quotas(total int, weights, held []int) []int {
+// If held has several counts for each, a later one only decides where the earlier ones do not.
+func quotas(total int, weights []int, held ...[]int) []int {
 	sum := 0
 	for _, w := range weights {
 		sum += w
@@ -113,7 +114,12 @@ func quotas(total int, weights, held []int) []int {
 			fractional = append(fractional, i)
 		}
 	}
-	claim := func(i int) int { return min(max(held[i]-quota[i], 0), 1)*sum + total*weights[i]%sum }
+	claim := func(i int) (strength int) {
+		for _, counts := range held {
+			strength = 2*strength + min(max(counts[i]-quota[i], 0), 1)
+		}
+		return strength*sum + total*weights[i]%sum
+	}
 	slices.SortStableFunc(fractional, func(a, b int) int { return cmp.Compare(claim(b), claim(a)) })
 	for _, i := range fractional[:left] {
 		quota[i]++
@@ -122,6 +128,6 @@ func quotas(total int, weights, held []int) []int {
 }
 
 // equalQuotas is quotas with equal weights.
-func equalQuotas(total int, held []int) []int {
-	return quotas(total, slices.Repeat([]int{1}, len(held)), held)
+func equalQuotas(total int, held ...[]int) []int {
+	return quotas(total, slices.Repeat([]int{1}, len(held[0])), held...)
 }

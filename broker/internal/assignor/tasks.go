@@ -20,13 +20,22 @@ type Thread struct {
 	// Racks has the values of the client tags over which standby tasks are spread. All threads
 	// have equally many.
 	Racks []string
-	// Active and Standby are its previous assignment. Stored are other tasks with local state.
-	Active, Standby, Stored []Partition
+	// Active and Standby are its previous assignment.
+	Active, Standby []Partition
+	// Stored is the local state that it has reported, also of tasks that it is not assigned.
+	Stored []State
+}
+
+// State is a thread's local state of a task.
+type State struct {
+	Task Partition
+	// Offset is the sum of the changelog offsets that the state includes.
+	Offset int64
 }
 
 // Tasks assigns each task to one thread, and up to standbys copies of each stateful task to
 // other processes. A process gets active tasks in proportion to its threads. A task that must
-// move prefers a process that has its state.
+// move prefers a process with a standby copy, and then the one with the most recent state.
 func Tasks(subtopologies []Subtopology, threads []Thread, standbys int) (active, standby [][]Partition) {
 	a := newTaskAssignment(subtopologies, threads)
 	if len(threads) > 0 {
@@ -51,8 +60,34 @@ type task struct {
 	Partition
 	stateful bool
 	owner    int        // the thread that had it active, or −1
-	local    []int      // threads that have its state, the most recent state first
+	local    []holder   // the best first, each thread once
 	hosts    []*process // the result, the active one first
+}
+
+// holder is a thread that has a task's state.
+type holder struct {
+	thread int
+	rank   rank
+	offset int64
+}
+
+// rank orders the holders of a task's state. A standby copy comes before stored state with a
+// higher offset, because it has kept up since the offsets were reported.
+type rank int
+
+const (
+	wasActive rank = iota
+	wasStandby
+	onlyStored
+)
+
+// holder returns a thread's entry in local, which it adds with the given rank if necessary.
+// The threads must come in order.
+func (t *task) holder(thread int, r rank) *holder {
+	if len(t.local) == 0 || t.local[len(t.local)-1].thread != thread {
+		t.local = append(t.local, holder{thread: thread, rank: r})
+	}
+	return &t.local[len(t.local)-1]
 }
 
 type taskAssignment struct {
@@ -81,16 +116,25 @@ func newTaskAssignment(subtopologies []Subtopology, threads []Thread) *taskAssig
 		}
 		p.threads, a.processOf = append(p.threads, i), append(a.processOf, p)
 	}
-	for rank := range 3 {
-		for i, thread := range threads {
-			for _, partition := range [][]Partition{thread.Active, thread.Standby, thread.Stored}[rank] {
-				if t := byPartition[partition]; t != nil {
-					if t.local = append(t.local, i); rank == 0 {
-						t.owner = i
-					}
-				}
+	for i, thread := range threads {
+		for _, partition := range thread.Active {
+			if t := byPartition[partition]; t != nil {
+				t.owner = t.holder(i, wasActive).thread
 			}
 		}
+		for _, partition := range thread.Standby {
+			if t := byPartition[partition]; t != nil {
+				t.holder(i, wasStandby)
+			}
+		}
+		for _, state := range thread.Stored {
+			if t := byPartition[state.Task]; t != nil {
+				t.holder(i, onlyStored).offset = state.Offset
+			}
+		}
+	}
+	for _, t := range a.tasks {
+		slices.SortStableFunc(t.local, func(a, b holder) int { return cmp.Or(cmp.Compare(a.rank, b.rank), cmp.Compare(b.offset, a.offset)) })
 	}
 	return a
 }
@@ -101,29 +145,43 @@ func (a *taskAssignment) place(t *task, thread int, tasks [][]Partition) {
 	a.processOf[thread].load++
 }
 
-// activeQuotas returns how many active tasks each thread gets.
+// activeQuotas returns how many active tasks each thread gets. The tasks that do not divide
+// evenly go first to the threads that run them, and then to those that have the best state.
 func (a *taskAssignment) activeQuotas() []int {
-	held := make([]int, len(a.processOf))
+	owned, best := make([]int, len(a.processOf)), make([]int, len(a.processOf))
 	for _, t := range a.tasks {
 		if t.owner >= 0 {
-			held[t.owner]++
+			owned[t.owner]++
+		}
+		if len(t.local) > 0 {
+			best[t.local[0].thread]++
 		}
 	}
-	weights, heldByProcess, heldByThread := make([]int, len(a.processes)), make([]int, len(a.processes)), make([][]int, len(a.processes))
+	weights, ownedByProcess, bestByProcess := make([]int, len(a.processes)), make([]int, len(a.processes)), make([]int, len(a.processes))
 	for i, p := range a.processes {
 		weights[i] = len(p.threads)
 		for _, thread := range p.threads {
-			heldByProcess[i] += held[thread]
-			heldByThread[i] = append(heldByThread[i], held[thread])
+			ownedByProcess[i] += owned[thread]
+			bestByProcess[i] += best[thread]
 		}
 	}
-	room := make([]int, len(held))
-	for i, total := range quotas(len(a.tasks), weights, heldByProcess) {
-		for j, quota := range equalQuotas(total, heldByThread[i]) {
-			room[a.processes[i].threads[j]] = quota
+	room := make([]int, len(owned))
+	for i, total := range quotas(len(a.tasks), weights, ownedByProcess, bestByProcess) {
+		p := a.processes[i]
+		for j, quota := range equalQuotas(total, p.ofThreads(owned), p.ofThreads(best)) {
+			room[p.threads[j]] = quota
 		}
 	}
 	return room
+}
+
+// ofThreads selects the process's entries from counts by thread.
+func (p *process) ofThreads(counts []int) []int {
+	own := make([]int, len(p.threads))
+	for i, thread := range p.threads {
+		own[i] = counts[thread]
+	}
+	return own
 }
 
 func (a *taskAssignment) assignActive() {
@@ -133,8 +191,8 @@ func (a *taskAssignment) assignActive() {
 	for _, choose := range []func(*task) int{
 		func(t *task) int { return t.owner },
 		func(t *task) int {
-			for _, thread := range t.local {
-				siblings := append([]int{thread}, a.processOf[thread].threads...)
+			for _, h := range t.local {
+				siblings := append([]int{h.thread}, a.processOf[h.thread].threads...)
 				if i := slices.IndexFunc(siblings, hasRoom); i >= 0 {
 					return siblings[i]
 				}
@@ -166,8 +224,8 @@ func (a *taskAssignment) assignStandby(copies int) {
 	threads := len(a.processOf)
 	perThread := (len(a.tasks) + copies*len(stateful) + threads - 1) / threads
 	for _, t := range stateful {
-		for _, thread := range t.local {
-			p := a.processOf[thread]
+		for _, h := range t.local {
+			thread, p := h.thread, a.processOf[h.thread]
 			if len(t.hosts) > copies || p.load >= perThread*len(p.threads) || t.spread(p) < t.spread(a.bestHost(t)) {
 				continue
 			}
