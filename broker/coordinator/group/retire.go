@@ -2,11 +2,12 @@ package group
 
 import "github.com/klamm/klamm/broker/coordinator"
 
-// Retire tells that the coordinator is about to move: groups that prepare a
-// rebalance wait from then on, so that their members begin it anew where it moves
-// to. It is answered, with the number of members that will move along, once all
-// generations that have begun have their assignment. A generation whose assignment
-// is not written is lost with its coordinator, and clients tell their applications.
+// Retire announces that the coordinator is about to move. From then on, classic groups that
+// prepare a rebalance wait, so that their members start it again at the next coordinator.
+//
+// The reply is the number of members in groups of all types. It is sent once every classic
+// generation that has begun has its assignment, because a generation without a written
+// assignment is lost with its coordinator, and clients report that to their applications.
 type Retire struct{}
 
 func (t *turn) retire(to coordinator.Token) {
@@ -14,7 +15,7 @@ func (t *turn) retire(to coordinator.Token) {
 	t.retirees = append(t.retirees, to)
 }
 
-// maybeRetired answers those who wait for the last assignment.
+// maybeRetired replies to Retire if no assignment is pending.
 func (t *turn) maybeRetired() {
 	if len(t.retirees) == 0 {
 		return
@@ -24,6 +25,9 @@ func (t *turn) maybeRetired() {
 		if g.state == completing {
 			return
 		}
+		members += len(g.members)
+	}
+	for _, g := range t.modern {
 		members += len(g.members)
 	}
 	for _, to := range t.retirees {
