@@ -36,7 +36,7 @@ func (t *turn) end(e End) error {
 		return t.x.repeats(e.Commit)
 	}
 	x := t.x
-	x.version, x.ownEpoch, x.abortedByClient = 0, false, true
+	x.version, x.lastEpoch, x.ownEpoch, x.abortedByClient = 0, -1, false, true
 	t.prepare(x, e.Commit)
 	return nil
 }

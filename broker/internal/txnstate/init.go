@@ -51,6 +51,9 @@ func (t *turn) init(e Init) error {
 		}
 	case e.Expected.Epoch == x.lastEpoch && x.producer.Epoch < math.MaxInt16:
 		x.attempt = 0 // a retry gets the epoch that the first request may have got
+		if rotated {
+			t.x.producer.ID = x.previousID // the record keeps the previous ID for further retries
+		}
 	default:
 		return protocol.ErrProducerFenced
 	}

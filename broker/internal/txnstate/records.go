@@ -14,6 +14,22 @@ import (
 // newestValueVersion is the one with tagged fields (KIP-915).
 const newestValueVersion = 1
 
+// lastEpochTag is klamm's tagged field for transaction.lastEpoch (int16), which Kafka skips.
+// A record has it only if it differs from impliedLastEpoch.
+const lastEpochTag = 10_000
+
+// impliedLastEpoch returns the lastEpoch that follows from Kafka's fields: the end of a
+// transaction at EpochBumpVersion has raised the epoch by one, or replaced the producer ID.
+func (x *transaction) impliedLastEpoch() int16 {
+	switch {
+	case x.state == Empty || x.state == Ongoing || x.version < EpochBumpVersion:
+		return -1
+	case x.producer.Epoch == 0 && x.previousID != x.producer.ID:
+		return lastClientEpoch
+	}
+	return x.producer.Epoch - 1
+}
+
 func recordKey(id string) []byte {
 	key := kmsg.TxnMetadataKey{TransactionalID: id}
 	return key.AppendTo(make([]byte, 0, 4+len(id)))
@@ -28,6 +44,11 @@ func (x *transaction) record(id string, level int16) coordinator.Record {
 	}
 	if level > 0 || x.version > 0 {
 		value.Version = newestValueVersion
+	}
+	// An ongoing transaction shows that the producer has got its epoch.
+	if x.state != Ongoing && x.lastEpoch != x.impliedLastEpoch() {
+		value.Version = newestValueVersion
+		value.UnknownTags.Set(lastEpochTag, binary.BigEndian.AppendUint16(nil, uint16(x.lastEpoch)))
 	}
 	if x.state != Empty {
 		value.Topics = []kmsg.TxnMetadataValueTopic{} // not null
@@ -52,8 +73,14 @@ func decodeValue(raw []byte) (transaction, error) {
 	x := transaction{
 		producer: Producer{value.ProducerID, value.ProducerEpoch}, previousID: value.PreviousProducerID, nextID: value.NextProducerID,
 		startMs: value.StartTimestamp, updateMs: value.LastUpdateTimestamp, timeoutMs: value.TimeoutMillis,
-		version: value.ClientTransactionVersion, state: State(value.State), lastEpoch: -1,
+		version: value.ClientTransactionVersion, state: State(value.State),
 	}
+	x.lastEpoch = x.impliedLastEpoch()
+	value.UnknownTags.Each(func(tag uint32, field []byte) {
+		if tag == lastEpochTag && len(field) == 2 {
+			x.lastEpoch = int16(binary.BigEndian.Uint16(field))
+		}
+	})
 	if x.state < Empty || x.state > CompleteAbort || x.producer.ID < 0 || x.producer.Epoch < 0 {
 		return transaction{}, fmt.Errorf("invalid state %d, producer ID %d or epoch %d", x.state, x.producer.ID, x.producer.Epoch)
 	}

@@ -52,12 +52,12 @@ type transaction struct {
 	timeoutMs          int32
 	version            int16 // the client's transaction version
 	state              State
+	// lastEpoch is the epoch whose retried Init gets the current one, or −1.
+	lastEpoch int16
 
 	// The rest is not in the records.
 
 	ownEpoch bool // see Description
-	// lastEpoch is the epoch whose retried Init gets the current one, or −1.
-	lastEpoch int16
 	// abortedByClient distinguishes the last abort from a timeout or a fencing.
 	abortedByClient bool
 	// attempt is the only Init that can have issued the epoch, or 0. If it has failed, the
