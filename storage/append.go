@@ -49,7 +49,8 @@ type AppendResult struct {
 //
 // It fails with what an idempotent producer is answered:
 // protocol.ErrInvalidProducerEpoch, ErrOutOfOrderSequenceNumber,
-// ErrInvalidTxnState, ErrTransactionCoordinatorFenced; with
+// ErrInvalidTxnState, ErrTransactionCoordinatorFenced, or ErrNotEnoughReplicas
+// if its first batch in a new log must be sent again; with
 // ErrRecordListTooLarge where the batches are larger than a segment, and with
 // ErrKafkaStorageError when the disk has failed, now or before, or is full.
 func (l *Log) AppendAsLeader(batches []byte, epoch protocol.LeaderEpoch, opts AppendOptions) (AppendResult, error) {

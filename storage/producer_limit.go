@@ -36,18 +36,27 @@ func (s *Store) ProducerStates() int { return int(s.producerLimit.count.Load()) 
 
 // admitProducerLocked checks a client's batch whose producer may be unknown to the log.
 func (l *Log) admitProducerLocked(b batch.Batch) error {
-	switch {
-	case l.producers.ByID[b.ProducerID()] != nil:
+	id := b.ProducerID()
+	if l.producers.ByID[id] != nil {
 		return nil
-	case b.BaseOffset() == 0 && b.BaseSequence() != 0:
-		// No state can have expired in a log that never had a record, so this batch has
-		// overtaken the producer's first. Kafka 4.4 accepts it and then refuses the first.
-		return protocol.Errorf(protocol.ErrOutOfOrderSequenceNumber,
-			"the first batch of producer %d in a new partition has sequence %d, expected 0", b.ProducerID(), b.BaseSequence())
-	case l.producers.Verifications[b.ProducerID()] != nil:
-		return nil // it has been counted
 	}
-	return l.checkProducerLimitLocked()
+	_, deferred := l.producers.Deferrals[id]
+	if counted := deferred || l.producers.Verifications[id] != nil; !counted {
+		if err := l.checkProducerLimitLocked(); err != nil {
+			return err
+		}
+	}
+	// In a log that has had records, the producer's state may simply have expired.
+	if b.BaseOffset() > 0 && !deferred {
+		return nil
+	}
+	defer l.countProducersLocked()
+	if l.producers.DeferFirstBatch(b, l.now()) {
+		// Every client retries after this code, and none takes it for lost records.
+		return protocol.Errorf(protocol.ErrNotEnoughReplicas,
+			"the first batch of producer %d in a new partition has sequence %d; retry from the oldest unacknowledged batch", id, b.BaseSequence())
+	}
+	return nil
 }
 
 // checkProducerLimitLocked returns an error if the log cannot take another producer.
@@ -61,7 +70,7 @@ func (l *Log) checkProducerLimitLocked() error {
 
 // countProducersLocked updates the node's count after the log's producers have changed.
 func (l *Log) countProducersLocked() {
-	n := len(l.producers.ByID) + len(l.producers.Verifications)
+	n := len(l.producers.ByID) + len(l.producers.Verifications) + len(l.producers.Deferrals)
 	if l.closed {
 		n = 0
 	}
@@ -81,6 +90,7 @@ func (l *Log) dropProducers(drop func(*producer.Entry) bool) {
 		l.producers.ByID = maps.Collect(maps.All(l.producers.ByID)) // a map never shrinks
 	}
 	l.producers.ExpireVerifications(l.now().Add(-verificationExpiration))
+	l.producers.ExpireDeferrals(l.now().Add(-verificationExpiration))
 	l.countProducersLocked()
 }
 

@@ -45,7 +45,7 @@ func TestB003FirstSequence(t *testing.T) {
 	t.Parallel()
 	c := dial(t, sharedNode(t).Address)
 	topic, producer := createTopic(c), initProducer(c)
-	wantCode(t, "new partition, sequence 7", produce(c, topic, numbered(producer, 7, 2)).ErrorCode, protocol.ErrOutOfOrderSequenceNumber)
+	wantCode(t, "new partition, sequence 7", produce(c, topic, numbered(producer, 7, 2)).ErrorCode, protocol.ErrNotEnoughReplicas)
 	wantCode(t, "another producer", produce(c, topic, numbered(initProducer(c), 0, 1)).ErrorCode, protocol.None)
 	wantCode(t, "first batch, sequence 7", produce(c, topic, numbered(producer, 7, 2)).ErrorCode, protocol.None)
 	wantCode(t, "sequence 9", produce(c, topic, numbered(producer, 9, 2)).ErrorCode, protocol.None)

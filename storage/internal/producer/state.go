@@ -164,6 +164,8 @@ type State struct {
 	ending  []endedTxn
 	// Verifications are the pending ones, by producer ID. The map may be nil.
 	Verifications map[int64]*Verification
+	// Deferrals are the unknown producers whose retry is awaited, by ID. The map may be nil.
+	Deferrals map[int64]Deferral
 }
 
 // NewState returns a state without producers.
