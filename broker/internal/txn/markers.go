@@ -13,14 +13,22 @@ import (
 	"github.com/klamm/klamm/broker/internal/peer"
 	"github.com/klamm/klamm/broker/internal/txnstate"
 	"github.com/klamm/klamm/internal/wait"
+	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 )
 
-// The pause before a marker is sent again doubles from the minimum to the maximum. New
-// metadata ends it early.
+// The pause before a marker is sent again doubles from the minimum to the maximum. A change of
+// the marker's partitions or of a broker ends it early.
 const (
 	minMarkerBackoff = 10 * time.Millisecond
 	maxMarkerBackoff = time.Second
+)
+
+// A marker that is still unwritten markerWarningAge after the decision is logged, and then
+// again every markerWarningInterval.
+const (
+	markerWarningAge      = 2 * time.Second
+	markerWarningInterval = 30 * time.Second
 )
 
 // decision is a committed decision whose markers are being written.
@@ -43,6 +51,7 @@ type delivery struct {
 	partitions []protocol.TopicPartition
 	backoff    time.Duration // the last one; 0 before the first failure
 	due        time.Time
+	warnAt     time.Time // the next failure from then on is logged
 }
 
 func (d delivery) Key() int64  { return d.Producer.ID }
@@ -77,7 +86,7 @@ func newMarkerSender(s *Service) *markerSender {
 func (m *markerSender) send(shard coordinator.Shard, markers txnstate.Markers) {
 	d := &decision{Markers: markers, shard: shard}
 	d.unwritten.Store(int64(len(markers.Partitions)) + 1)
-	m.route(delivery{decision: d, partitions: markers.Partitions})
+	m.route(delivery{decision: d, partitions: markers.Partitions, warnAt: time.Now().Add(markerWarningAge)})
 	d.written(1) // a transaction may have no partitions
 }
 
@@ -99,7 +108,7 @@ func (m *markerSender) route(d delivery) {
 	}
 	for _, leader := range leaders {
 		if d.partitions = led[leader]; leader == protocol.NoNode {
-			m.delay(d)
+			m.retry(d, leader, protocol.ErrLeaderNotAvailable)
 		} else {
 			m.batcher.Add(leader, d)
 		}
@@ -157,29 +166,39 @@ func (m *markerSender) settle(d delivery, leader protocol.NodeID, codes []protoc
 }
 
 func (m *markerSender) retry(d delivery, leader protocol.NodeID, err error) {
-	if d.backoff == maxMarkerBackoff {
+	now := time.Now()
+	if !now.Before(d.warnAt) {
+		d.warnAt = now.Add(markerWarningInterval)
 		m.s.log.Warn().Err(err).Str("transactional_id", d.TransactionalID).Int32("leader", int32(leader)).
 			Str("topic", d.partitions[0].Topic).Int32("partition", d.partitions[0].Partition).
 			Msg("cannot write a transaction marker; retrying, and the transaction stays open until then")
 	}
-	m.delay(d)
-}
-
-func (m *markerSender) delay(d delivery) {
 	d.backoff = min(max(2*d.backoff, minMarkerBackoff), maxMarkerBackoff)
-	d.due = time.Now().Add(d.backoff)
+	d.due = now.Add(d.backoff)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.delayed = append(m.delayed, d)
 	wait.Signal(m.wake)
 }
 
-// retryNow ends all backoffs, because leaders may have changed.
-func (m *markerSender) retryNow() {
+// endBackoffs retries at once the markers that a metadata change may have unblocked: all if a
+// broker has changed, and otherwise those with a partition whose leader or ISR has.
+func (m *markerSender) endBackoffs(delta *metadata.Delta, img *metadata.Image) {
+	brokerChanged := false
+	for range delta.ChangedBrokers() {
+		brokerChanged = true
+	}
+	changed := func(tp protocol.TopicPartition) bool {
+		before, existed := delta.Base().Partition(tp)
+		after, exists := img.Partition(tp)
+		return existed != exists || exists && (before.PartitionEpoch != after.PartitionEpoch || before.Leader != after.Leader)
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for i := range m.delayed {
-		m.delayed[i].due, m.delayed[i].backoff = time.Time{}, 0
+	for i, d := range m.delayed {
+		if brokerChanged || slices.ContainsFunc(d.partitions, changed) {
+			m.delayed[i].due, m.delayed[i].backoff = time.Time{}, 0
+		}
 	}
 }
 

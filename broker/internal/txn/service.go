@@ -116,7 +116,7 @@ func (s *Service) Apply(delta *metadata.Delta, img *metadata.Image) {
 			s.verifications.Interrupt(before.ID)
 		}
 	}
-	s.markers.retryNow()
+	s.markers.endBackoffs(delta, img)
 }
 
 // SetVerification sets transaction.partition.verification.enable.
