@@ -7,7 +7,6 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/rs/zerolog"
 
@@ -26,7 +25,8 @@ type Broker struct {
 	producerIDs *ProducerIDs
 	catchUp     *catchUp
 	monitor     *monitor
-	heart       atomic.Pointer[heart] // nil before the registration
+	heart       atomic.Pointer[heart]    // nil before the registration
+	farewell    atomic.Pointer[farewell] // nil until a controlled shutdown needs one
 
 	mu         sync.Mutex // a leaf
 	failedDirs []protocol.UUID
@@ -158,6 +158,9 @@ func (b *Broker) progressed() {
 // offset is the end of what the broker has acted on; before it acts on
 // anything, of what has arrived.
 func (b *Broker) offset() int64 {
+	if f := b.farewell.Load(); f != nil {
+		return f.offset(b.applied.Image())
+	}
 	if offset := b.applied.Image().Offset(); offset >= 0 {
 		return offset
 	}
@@ -225,75 +228,4 @@ func (b *Broker) registeredIn(img *metadata.Image) bool {
 func (b *Broker) unfencedIn(img *metadata.Image) bool {
 	self, ok := img.Broker(b.cfg.NodeID)
 	return ok && self.Epoch == b.Epoch() && !self.Fenced
-}
-
-// controlledShutdown asks the controller to take everything from this broker
-// and waits until it has, within bounds.
-func (b *Broker) controlledShutdown(ctx context.Context, h *heart) {
-	if !b.cfg.ControlledShutdown {
-		return
-	}
-	b.setState(PendingControlledShutdown)
-	begin := time.Now()
-	sought := b.retire(ctx)
-	h.shutdown()
-	deadline := time.NewTimer(b.cfg.ShutdownTimeout)
-	defer deadline.Stop()
-	tick := time.NewTicker(b.cfg.ShutdownSilence / 10)
-	defer tick.Stop()
-	for {
-		select {
-		case <-h.released:
-			b.log.Info().Dur("took", time.Since(begin)).Msg("controlled shutdown done")
-			if sought {
-				b.farewell(ctx)
-			}
-			return
-		case <-deadline.C:
-			b.log.Warn().Dur("waited", time.Since(begin)).Msg("controlled shutdown abandoned: it timed out")
-			return
-		case <-tick.C:
-			if time.Since(begin) >= b.cfg.ShutdownSilence && h.silence() >= b.cfg.ShutdownSilence {
-				b.log.Warn().Dur("waited", time.Since(begin)).Msg("controlled shutdown abandoned: no controller is responding")
-				return
-			}
-		case <-b.cfg.Lost:
-			b.log.Warn().Msg("controlled shutdown skipped: the metadata log has failed")
-			return
-		case <-ctx.Done():
-			return
-		}
-	}
-}
-
-// retire prepares what clients will look for on another broker, and tells whether
-// they will.
-func (b *Broker) retire(ctx context.Context) bool {
-	if b.cfg.Retire == nil || isClosed(b.cfg.Lost) || !b.hasPeers() {
-		return false
-	}
-	ctx, cancel := context.WithTimeout(ctx, b.cfg.RetireTimeout)
-	defer cancel()
-	return b.cfg.Retire(ctx)
-}
-
-// hasPeers tells whether another broker can take over.
-func (b *Broker) hasPeers() bool {
-	for other := range b.Image().Brokers() {
-		if other.ID != b.cfg.NodeID && !other.Fenced && !other.InControlledShutdown {
-			return true
-		}
-	}
-	return false
-}
-
-// farewell lets clients be answered for a while.
-func (b *Broker) farewell(ctx context.Context) {
-	timer := time.NewTimer(b.cfg.Farewell)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-b.cfg.Lost:
-	case <-ctx.Done():
-	}
 }

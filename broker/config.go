@@ -60,14 +60,17 @@ type Config struct {
 	// The broker then stops without its leaderships having moved: clients notice,
 	// no record is lost.
 	ShutdownSilence time.Duration
-	// Retire is called before that. It prepares what clients will look for on another
-	// broker, and tells whether they will: then they are still answered for Farewell
-	// once the controller has let the broker go (default 500 ms), so that they hear
-	// where to go to from here and not from a port that refuses. Its context ends after
-	// RetireTimeout (default 1 s). It is not called where there is no other broker. Nil:
-	// there is nothing to prepare.
+	// Retire is called before the handover, if there is another broker. It prepares the
+	// coordinators for their move, and reports whether they have clients. If so, the broker
+	// responds and stays in the metadata for Farewell (default 500 ms) after the handover, so
+	// that it can redirect them. Retire's context ends after RetireTimeout (default 1 s). It
+	// may be nil.
 	Retire                  func(context.Context) bool
 	RetireTimeout, Farewell time.Duration
+	// NeedsLongFarewell reports whether the broker has clients that hang unless it redirects
+	// them. The farewell then lasts HeartbeatInterval, which is its upper bound in Kafka. It
+	// may be nil.
+	NeedsLongFarewell func() bool
 	// Lost is closed when the node can not go on, because the metadata log below
 	// the broker has failed: nothing is waited for then, since each second in which
 	// this node looks alive is one in which nobody takes over. Nil: never.

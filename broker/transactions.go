@@ -68,6 +68,10 @@ func (t *Transactions) Apply(delta *metadata.Delta, img *metadata.Image) { t.ser
 // SetVerification sets transaction.partition.verification.enable, which is true at first.
 func (t *Transactions) SetVerification(enabled bool) { t.service.SetVerification(enabled) }
 
+// HasCommittedOffsets reports whether a transactional producer has used this broker as the
+// coordinator of a group, and so may have it cached.
+func (t *Transactions) HasCommittedOffsets() bool { return t.service.HasCommittedOffsets() }
+
 // Stats returns the current numbers.
 func (t *Transactions) Stats(ctx context.Context) TransactionStats {
 	return TransactionStats(t.service.Stats(ctx))

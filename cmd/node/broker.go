@@ -130,6 +130,7 @@ func (h *brokerHalf) build(below *stage, meta *metadata, moved func() <-chan str
 		Load:                h.checkAndLoad,
 		Replicas:            h,
 		Retire:              h.retireGroups,
+		NeedsLongFarewell:   func() bool { return h.transactions.HasCommittedOffsets() },
 		Lost:                below.ctx.Done(),
 		Background:          background,
 	}

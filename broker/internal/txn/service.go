@@ -54,6 +54,8 @@ type Service struct {
 	// verifies is transaction.partition.verification.enable.
 	verifies atomic.Bool
 	attempts atomic.Uint64
+	// committedOffsets is set by the first CommitOffsets that succeeds.
+	committedOffsets atomic.Bool
 
 	shards        *coordinator.Coordinator
 	markers       *markerSender

@@ -190,5 +190,11 @@ func (s *Service) CommitOffsets(ctx context.Context, w Writer, commit group.Comm
 	commit.Transaction = &group.Transaction{ProducerID: w.Producer.ID, ProducerEpoch: w.Producer.Epoch, Conditions: writes[0].Options}
 	answer, err := s.cfg.Groups.Submit(tp.Partition, commit).Wait(ctx)
 	committed, _ := answer.([]group.Committed)
+	if err == nil {
+		s.committedOffsets.Store(true)
+	}
 	return committed, err
 }
+
+// HasCommittedOffsets reports whether CommitOffsets has ever succeeded.
+func (s *Service) HasCommittedOffsets() bool { return s.committedOffsets.Load() }

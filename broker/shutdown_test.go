@@ -1,0 +1,69 @@
+package broker
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/klamm/klamm/metadata/record"
+	"github.com/klamm/klamm/protocol"
+)
+
+// The controller fences a broker when it lets it go, which removes it from Metadata responses.
+func TestBrokerStaysListedWhileItRedirectsClients(t *testing.T) {
+	for name, test := range map[string]struct {
+		members, transactional bool
+		want                   time.Duration
+	}{
+		"no clients":            {},
+		"group members":         {members: true, want: 500 * time.Millisecond},
+		"transactional offsets": {transactional: true, want: 2 * time.Second},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newCluster(t)
+			c.follow = true
+			cfg := c.config()
+			cfg.Retire = func(context.Context) bool { return test.members }
+			cfg.NeedsLongFarewell = func() bool { return test.transactional }
+			b, stop := life(t, cfg)
+			<-b.Serving()
+			c.mu.Lock()
+			c.publish(&record.RegisterBroker{BrokerID: 2, BrokerEpoch: 3})
+			c.mu.Unlock()
+			synctest.Wait()
+			begin, released := time.Now(), make(chan time.Duration, 1)
+			go func() {
+				<-b.heart.Load().released
+				released <- time.Since(begin)
+			}()
+			if err := stop(); err != nil {
+				t.Error(name, err)
+			}
+			if got, took := <-released, time.Since(begin); got < test.want || took > test.want+2*eagerPause {
+				t.Errorf("%s: fenced after %v and stopped after %v, want both after %v", name, got, took, test.want)
+			}
+		})
+	}
+}
+
+func TestFarewellDoesNotDelayTheHandover(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, topic, replicas := newCluster(t), protocol.UUID{1}, []protocol.NodeID{1, 2}
+		c.publish(&record.RegisterBroker{BrokerID: 1, BrokerEpoch: 1, InControlledShutdown: true}, &record.Topic{Name: "t", TopicID: topic},
+			&record.Partition{TopicID: topic, Replicas: replicas, ISR: replicas, Leader: 2})
+		f := &farewell{node: 1, length: time.Second}
+		expect := func(when string, want int64) {
+			t.Helper()
+			if got := f.offset(c.img); got != want {
+				t.Errorf("%s: reported offset %d, want %d", when, got, want)
+			}
+		}
+		first := c.img.Offset()
+		expect("while the broker is in an ISR", first)
+		c.publish(&record.PartitionChange{TopicID: topic, Leader: 2, ISR: []protocol.NodeID{2}, LeaderRecovery: record.RecoveryUnchanged})
+		expect("after the last piece", first)
+		time.Sleep(time.Second)
+		expect("after the farewell", c.img.Offset())
+	})
+}
