@@ -22,7 +22,10 @@ var xerialMagic = []byte("\x82SNAPPY\x00")
 
 const xerialHeader = 16
 
-var errSnappy = errors.New("not a snappy block")
+var (
+	errSnappy        = errors.New("not a snappy block")
+	errSnappyVersion = errors.New("a joined snappy stream has a version below 1")
+)
 
 // maxSnappyRatio bounds what a block may claim: its densest element makes 64
 // bytes of 3. So the claim allocates in proportion to what was sent.
@@ -31,13 +34,15 @@ const maxSnappyRatio = 22
 type snappyDecoder struct {
 	src    []byte
 	xerial bool
+	joined bool // the first stream header has been read
+	strict bool
 	memory int
 	block  []byte // decoded, kept for the next one up to keptBlock
 	rest   []byte // of block, unread
 }
 
 func (d *snappyDecoder) reset(src []byte, opts decodeOptions) error {
-	d.src, d.rest, d.memory = src, nil, opts.memory
+	d.src, d.rest, d.memory, d.strict, d.joined = src, nil, opts.memory, opts.strict, false
 	d.xerial = bytes.HasPrefix(src, xerialMagic)
 	return nil
 }
@@ -78,7 +83,11 @@ func (d *snappyDecoder) nextBlock() ([]byte, error) {
 		if len(d.src) < xerialHeader {
 			return nil, io.ErrUnexpectedEOF
 		}
-		d.src = d.src[xerialHeader:]
+		// snappy-java checks the version in every header but the first.
+		if version := int32(binary.BigEndian.Uint32(d.src[len(xerialMagic):])); d.strict && d.joined && version < 1 {
+			return nil, errSnappyVersion
+		}
+		d.src, d.joined = d.src[xerialHeader:], true
 	}
 	if len(d.src) == 0 {
 		return nil, io.EOF
