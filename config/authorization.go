@@ -64,7 +64,7 @@ func (r *reader) authorization() Authorization {
 		}
 		return a
 	default:
-		r.guard(authorizerKey, "klamm cannot load Java classes, and has only "+standardAuthorizer)
+		r.guard(authorizerKey, "klamm cannot load Java classes, and has only "+standardAuthorizer+r.pluginAdvice(authorizerKey))
 		return a
 	}
 	// Like Kafka, this takes any other value for false.

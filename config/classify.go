@@ -42,18 +42,21 @@ func (r *reader) classify(c *Config) (unknown, unused []string) {
 			unknown = append(unknown, name)
 			continue
 		case Honoured:
+			if advice := r.pluginAdvice(name); advice != "" && strings.HasPrefix(name, providersKey+".") {
+				r.note(name, "klamm cannot load Java classes"+advice)
+			}
 			base, ok := listenerKey(name)
 			if !ok || slices.ContainsFunc(listeners, func(l string) bool { return name == listenerPrefix(l)+base }) {
 				continue
 			}
 			r.note(name, "ignored: the prefix is not the lower-case name of one of this node's listeners")
 		case Unsupported:
-			r.note(name, "ignored: "+support.Reason)
+			r.note(name, "ignored: "+support.Reason+r.pluginAdvice(name))
 		case Guard:
 			if support == guardTLSProvider && !c.usesProtocol(Listener.UsesTLS) {
 				r.note(name, "ignored: "+support.Reason)
 			} else if restricts(name, r.values[name].Value) {
-				r.guard(name, support.Reason)
+				r.guard(name, support.Reason+r.pluginAdvice(name))
 			}
 		}
 		unused = append(unused, name)

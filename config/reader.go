@@ -29,7 +29,7 @@ type reader struct {
 // fail reports an invalid value.
 func (r *reader) fail(key, format string, args ...any) {
 	r.wrong[key] = true
-	r.errs = append(r.errs, errors.New(r.message(key, format, args)))
+	r.errs = append(r.errs, errors.New(r.message(key, format, args)+r.pluginAdvice(key)))
 }
 
 // warn reports a questionable value that does not stop the start.

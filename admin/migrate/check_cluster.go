@@ -127,14 +127,18 @@ func checkBrokerConfigs(entries []admin.ConfigEntry) *Report {
 		if config.SupportOf(name).Status == config.Honoured {
 			static[name] = value
 		} else if support := config.DynamicSupport(name, value, config.Layers{Static: config.FromMap(static)}); support.Status == config.Guard {
-			addf(&r.Blockers, "dynamic config %s: %s; delete it with klamm config", name, support.Reason)
+			addf(&r.Blockers, "dynamic config %s: %s; delete it with klamm config%s", name, support.Reason, config.PluginAdvice(value))
 		} else if support.Status == config.Unsupported {
-			addf(&r.Warnings, "dynamic config %s: ignored: %s", name, support.Reason)
+			addf(&r.Warnings, "dynamic config %s: ignored: %s%s", name, support.Reason, config.PluginAdvice(value))
 		}
 	}
 	r.checkZooKeeper(static)
 	var props []properties.Property
 	for name, value := range static {
+		// Parse does not load the SASL settings, in which a broker hides the secrets.
+		if advice := config.PluginAdvice(value); advice != "" && strings.HasSuffix(name, ".callback.handler.class") {
+			addf(&r.Blockers, "%s: klamm cannot load Java classes%s", name, advice)
+		}
 		props = append(props, properties.Property{Key: name, Value: value, Line: 1})
 	}
 	// The messages begin with a file and a line, which a broker does not describe.

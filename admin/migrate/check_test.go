@@ -44,3 +44,28 @@ func TestUnknownFeatureLevelsAreBlockers(t *testing.T) {
 		t.Errorf("%q", r.Blockers)
 	}
 }
+
+func TestCommonPluginsAreNamedWithTheirReplacements(t *testing.T) {
+	const cruiseControl = "metric.reporters=org.apache.kafka.common.metrics.JmxReporter, com.linkedin.kafka.cruisecontrol.metricsreporter.CruiseControlMetricsReporter"
+	for _, c := range []struct {
+		setting string
+		source  kmsg.ConfigSource
+		want    string
+	}{
+		{cruiseControl, kmsg.ConfigSourceStaticBrokerConfig, "klamm cluster rebalance"},
+		{cruiseControl, kmsg.ConfigSourceDynamicDefaultBrokerConfig, "Cruise Control: it gets no samples"},
+		{"authorizer.class.name=org.apache.ranger.authorization.kafka.authorizer.RangerKafkaAuthorizer", kmsg.ConfigSourceStaticBrokerConfig, "Apache Ranger"},
+		{"client.quota.callback.class=io.strimzi.kafka.quotas.StaticQuotaCallback", kmsg.ConfigSourceStaticBrokerConfig, "klamm quota set"},
+		{"sasl.server.callback.handler.class=io.strimzi.kafka.oauth.server.JaasServerOauthValidatorCallbackHandler", kmsg.ConfigSourceStaticBrokerConfig, "jwks"},
+	} {
+		var entries []admin.ConfigEntry
+		for _, setting := range []string{"process.roles=broker", "node.id=1", "controller.quorum.voters=2@c:9093", "controller.listener.names=CONTROLLER", c.setting} {
+			name, value, _ := strings.Cut(setting, "=")
+			entries = append(entries, admin.ConfigEntry{Name: name, Value: &value, Source: kmsg.ConfigSourceStaticBrokerConfig.String()})
+		}
+		entries[len(entries)-1].Source = c.source.String()
+		if r := checkBrokerConfigs(entries); !strings.Contains(strings.Join(append(r.Blockers, r.Warnings...), "\n"), c.want) {
+			t.Errorf("%s: want %q in %+v", c.setting, c.want, r)
+		}
+	}
+}

@@ -123,5 +123,5 @@ func (r *Reader) CheckClass(key string, builtIn ...string) {
 	if _, own := r.Own(key); own {
 		key = r.Name(key)
 	}
-	r.Failf("%s: klamm cannot load the Java class %s; remove the key, or use %s", key, class, strings.Join(builtIn, " or "))
+	r.Failf("%s: klamm cannot load the Java class %s; remove the key, or use %s%s", key, class, strings.Join(builtIn, " or "), config.PluginAdvice(class))
 }
