@@ -236,6 +236,19 @@ func TestLogIsNotFlooded(t *testing.T) {
 	n.Stop()
 }
 
+// A client that is too old sees only a closed connection, so the log must explain it.
+func TestLogNamesTheClientOfAnUnsupportedVersion(t *testing.T) {
+	n := harness.Start(t)
+	conn := dial(t, n.Address)
+	createTopicsV1 := []byte{0, 19, 0, 1, 0, 0, 0, 9, 0, 5, 'f', 'a', 'u', 's', 't'}
+	if _, err := conn.Write(frame(createTopicsV1)); err != nil {
+		t.Fatal(err)
+	}
+	w := n.World()
+	w.Patience = 30 * time.Second
+	w.Logged(n, `CreateTopics (key 19) version 1 from client ID \"faust\"; the supported versions are 2 to 7`)
+}
+
 // TestConnectionLimits: what server.properties allows is let in, one more is not,
 // and there is room again once somebody leaves.
 func TestConnectionLimits(t *testing.T) {

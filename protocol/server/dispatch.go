@@ -34,7 +34,7 @@ func (c *Conn) dispatch(ctx context.Context, cancel context.CancelFunc, f *frame
 	}
 	api := c.server.api(h.Key)
 	if api == nil {
-		return fmt.Errorf("%w: key %d", errUnsupported, h.Key)
+		return unsupported(h, nil)
 	}
 	if !(api.RunsAhead && c.ahead) {
 		f.waiting()
@@ -49,7 +49,7 @@ func (c *Conn) dispatch(ctx context.Context, cancel context.CancelFunc, f *frame
 	p := pending{key: h.Key, version: h.Version, correlationID: h.CorrelationID, runsAhead: api.RunsAhead}
 	if h.Version < api.Min || h.Version > api.Max {
 		if h.Key != protocol.KeyAPIVersions {
-			return fmt.Errorf("%w: key %d version %d", errUnsupported, h.Key, h.Version)
+			return unsupported(h, api)
 		}
 		f.waiting()
 		p.version = 0
@@ -184,4 +184,14 @@ func pause(ctx context.Context, d time.Duration) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+}
+
+// unsupported names the request and its client, because the client sees only a closed connection.
+// api is nil if the listener does not serve the key.
+func unsupported(h protocol.RequestHeader, api *API) error {
+	served := "this listener does not serve it"
+	if api != nil {
+		served = fmt.Sprintf("the supported versions are %d to %d", api.Min, api.Max)
+	}
+	return fmt.Errorf("%w: %s (key %d) version %d from client ID %.100q; %s", errUnsupported, kmsg.NameForKey(h.Key), h.Key, h.Version, h.ClientID, served)
 }
