@@ -24,6 +24,8 @@ func TestSubjectRules(t *testing.T) {
 		{`RULE:^CN=(\w+)$/$1/,DEFAULT`, "CN=ü", "CN=ü"},
 		{`RULE:^CN=(.*)$/$1/,DEFAULT`, "CN=a\rb", "CN=a\rb"},
 		{`RULE:(?i)^cn=([\p{Digit}\-\_]+),o=\1$/$1/`, "CN=1-_,O=1-_", "1-_"},
+		{`RULE:^CN=\x41*+\u00fc*+\040*+b$/x/,DEFAULT`, "CN=AAüü  b", "x"},
+		{`RULE:^CN=\x41*+A$/x/,DEFAULT`, "CN=AA", "CN=AA"},
 		{`RULE:^CN=(a|ab)*+c$/x/,DEFAULT`, "CN=abc", "CN=abc"},
 	} {
 		rules, err := ParseSubjectRules(test.rules)

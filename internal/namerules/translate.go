@@ -25,6 +25,8 @@ const (
 var (
 	quantifier  = regexp.MustCompile(`^(?:[*+?]|\{\d+(?:,\d*)?\})`)
 	groupOpener = regexp.MustCompile(`^\((?:\?(?:[:=!>]|<[=!]|<[a-zA-Z][a-zA-Z0-9]*>|i?(?:-i)?[:)]))?`)
+	// longEscape is an escape with arguments. A quantifier repeats all of it.
+	longEscape = regexp.MustCompile(`^\\(?:x[0-9a-fA-F]{2}|x\{[0-9a-fA-F]+\}|u[0-9a-fA-F]{4}|0[0-7]{1,2}|c[A-Z]|k<[a-zA-Z][a-zA-Z0-9]*>)`)
 	property    = regexp.MustCompile(`^\\([pP])(?:\{(\w+)\}|([A-Z]))`)
 )
 
@@ -130,6 +132,10 @@ func (t *translator) escape(inClass bool) error {
 	}
 	if m := property.FindStringSubmatch(t.rest); m != nil {
 		return t.property(len(m[0]), m[2]+m[3], m[1] == "P", inClass)
+	}
+	if escape := longEscape.FindString(t.rest); escape != "" {
+		t.emit(len(escape), escape)
+		return nil
 	}
 	c, n := utf8.DecodeRuneInString(t.rest[1:])
 	switch {
