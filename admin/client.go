@@ -50,6 +50,10 @@ type Client struct {
 
 	reached  atomic.Bool // a bootstrap address has served a request
 	notified atomic.Bool
+	// seed is the address that responded last, and kgo's only seed: kgo returns to each of its
+	// seeds in turn, even to a frozen one. It is nil before that, and after an operation has
+	// failed to reach a broker.
+	seed atomic.Pointer[string]
 }
 
 // New returns a client. It reads the files that the properties name, but does not connect.
@@ -85,8 +89,12 @@ func (c *Client) Close() {
 
 // newKgo returns a franz-go client with this client's addresses, TLS and SASL.
 func (c *Client) newKgo(more ...kgo.Opt) (*kgo.Client, error) {
+	seeds := c.cfg.Servers
+	if seed := c.seed.Load(); seed != nil {
+		seeds = []string{*seed}
+	}
 	opts := []kgo.Opt{
-		kgo.SeedBrokers(c.cfg.Servers...), kgo.ClientID(c.connection.ClientID), kgo.DisableClientMetrics(),
+		kgo.SeedBrokers(seeds...), kgo.ClientID(c.connection.ClientID), kgo.DisableClientMetrics(),
 		kgo.RetryTimeout(c.cfg.Timeout), kgo.Dialer(c.dialBroker),
 		// connect has checked TLS and SASL, so an early EOF comes from a proxy whose broker is down.
 		kgo.AlwaysRetryEOF(),
@@ -107,13 +115,13 @@ func (c *Client) dialBroker(ctx context.Context, _, address string) (net.Conn, e
 	return conn, err
 }
 
-// connect checks, once, that a bootstrap address is a broker that accepts the login.
+// connect checks that a bootstrap address is a broker that accepts the login.
 // franz-go would retry such mistakes until the timeout, and then report only the last error.
 func (c *Client) connect(ctx context.Context) error {
 	if c.kgo == nil {
 		return errors.New("this operation needs a broker; use --bootstrap-server")
 	}
-	if c.reached.Load() {
+	if c.seed.Load() != nil {
 		return nil
 	}
 	return c.with(ctx, func(ctx context.Context, conn *client.Conn) error {
@@ -139,6 +147,9 @@ func (c *Client) run(ctx context.Context, do func(context.Context) error) error 
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.Timeout)
 	defer cancel()
 	err := do(ctx)
+	if _, unreachable := errors.AsType[*net.OpError](err); unreachable || errors.Is(err, context.DeadlineExceeded) {
+		c.seed.Store(nil)
+	}
 	if errors.Is(err, context.DeadlineExceeded) {
 		return fmt.Errorf("no response within %v; check the cluster with klamm cluster health: %w", c.cfg.Timeout, err)
 	}

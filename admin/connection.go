@@ -28,6 +28,9 @@ func (c *Client) with(ctx context.Context, do func(context.Context, *client.Conn
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.Timeout)
 	defer cancel()
 	bootstrap := slices.Concat(c.cfg.Servers, c.cfg.Controllers)
+	if seed := c.seed.Load(); seed != nil {
+		bootstrap = slices.Insert(slices.DeleteFunc(bootstrap, func(a string) bool { return a == *seed }), 0, *seed)
+	}
 	for began, addresses := time.Now(), bootstrap; ; addresses = c.addRunningBrokers(ctx, bootstrap) {
 		var errs []error
 		for _, address := range addresses {
@@ -108,7 +111,7 @@ func (c *Client) withOne(ctx context.Context, address string, do func(context.Co
 	}
 	err = do(ctx, conn)
 	if conn.Err() == nil {
-		c.reached.Store(true)
+		c.responded(address)
 	}
 	if errors.Is(err, context.DeadlineExceeded) {
 		return fmt.Errorf("the node is reachable, but the request timed out; check that a majority of the voters is running: %w", err)
@@ -121,6 +124,14 @@ func (c *Client) withOne(ctx context.Context, address string, do func(context.Co
 		return finalError{err}
 	}
 	return err
+}
+
+// responded makes an address the first that later operations try.
+func (c *Client) responded(address string) {
+	c.reached.Store(true)
+	if previous := c.seed.Swap(&address); c.kgo != nil && (previous == nil || *previous != address) {
+		_ = c.kgo.UpdateSeedBrokers(address) // the address has just been dialed, so it is valid
+	}
 }
 
 // isController tells whether a connection leads to a controller's listener.

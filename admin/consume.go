@@ -28,7 +28,9 @@ func (c *Client) Consume(ctx context.Context, s Selection, group string, handle 
 	if group == "" {
 		opts = append(opts, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{s.Topic: offsets}))
 	} else {
-		opts = append(opts, kgo.ConsumerGroup(group), kgo.ConsumeTopics(s.Topic), kgo.AutoCommitMarks(), kgo.AdjustFetchOffsetsFn(
+		// The group's other members may be of any library, and must share an assignor with this one.
+		anyAssignor := kgo.Balancers(kgo.CooperativeStickyBalancer(), kgo.RangeBalancer(), kgo.RoundRobinBalancer(), kgo.StickyBalancer())
+		opts = append(opts, kgo.ConsumerGroup(group), kgo.ConsumeTopics(s.Topic), kgo.AutoCommitMarks(), anyAssignor, kgo.AdjustFetchOffsetsFn(
 			func(_ context.Context, assigned map[string]map[int32]kgo.Offset) (map[string]map[int32]kgo.Offset, error) {
 				for partition, committed := range assigned[s.Topic] {
 					if first, ok := offsets[partition]; ok && committed.EpochOffset().Offset < 0 {

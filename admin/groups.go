@@ -4,14 +4,17 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/client"
 )
 
 // The types of groups.
@@ -30,8 +33,8 @@ type GroupSummary struct {
 	Coordinator int32  `json:"coordinator"`
 }
 
-// Groups lists the groups that the principal may describe, by ID. If some brokers do not
-// respond, it returns the groups of the others together with the error.
+// Groups lists the groups that the principal may describe, by ID. If some coordinators are
+// unavailable, it returns the groups of the others together with the error.
 func (c *Client) Groups(ctx context.Context) ([]GroupSummary, error) { return call(ctx, c, c.groups) }
 
 func (c *Client) groups(ctx context.Context) ([]GroupSummary, error) {
@@ -40,7 +43,56 @@ func (c *Client) groups(ctx context.Context) ([]GroupSummary, error) {
 	for _, g := range listed.Sorted() {
 		groups = append(groups, GroupSummary{ID: g.Group, Type: cmp.Or(strings.ToLower(g.GroupType), ClassicGroup), State: g.State, Coordinator: g.Coordinator})
 	}
-	return groups, err
+	return groups, cmp.Or(err, c.checkCoordinators(ctx))
+}
+
+// checkCoordinators fails if a partition of __consumer_offsets is offline: no broker lists its
+// groups then. A principal that may not describe that topic cannot know.
+func (c *Client) checkCoordinators(ctx context.Context) error {
+	topic, err := c.offsetsTopic(ctx)
+	if err != nil {
+		return err
+	}
+	var offline []int32
+	for _, p := range topic.Partitions {
+		if p.Leader < 0 {
+			offline = append(offline, p.Partition)
+		}
+	}
+	if slices.Sort(offline); len(offline) > 0 {
+		return refusal(protocol.ErrCoordinatorNotAvailable, new(fmt.Sprintf(
+			"the groups in partitions %v of %s are unavailable, because these have no leader; see klamm cluster health", offline, protocol.OffsetsTopic)))
+	}
+	return nil
+}
+
+func (c *Client) offsetsTopic(ctx context.Context) (kmsg.MetadataResponseTopic, error) {
+	resp, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: new(protocol.OffsetsTopic)}}}).RequestWith(ctx, c.kgo)
+	if err != nil || len(resp.Topics) != 1 {
+		return kmsg.MetadataResponseTopic{}, err
+	}
+	return resp.Topics[0], nil
+}
+
+// whyUnlisted explains the absence of a group from a list that had no error.
+func (c *Client) whyUnlisted(ctx context.Context, id string) error {
+	notFound := refusal(protocol.ErrGroupIDNotFound, new("it does not exist, or the principal may not describe it"))
+	// FindCoordinator would create the topic, so it is the last resort.
+	if topic, err := c.offsetsTopic(ctx); err != nil || protocol.Error(topic.ErrorCode) != protocol.ErrTopicAuthorizationFailed {
+		return cmp.Or(err, notFound)
+	}
+	var code protocol.Error
+	err := c.with(ctx, func(ctx context.Context, conn *client.Conn) error {
+		resp, err := (&kmsg.FindCoordinatorRequest{CoordinatorKey: id, CoordinatorKeys: []string{id}}).RequestWith(ctx, conn)
+		if err == nil && len(resp.Coordinators) == 1 {
+			code = protocol.Error(resp.Coordinators[0].ErrorCode)
+		}
+		return err
+	})
+	if err == nil && code == protocol.ErrCoordinatorNotAvailable {
+		return refusal(code, new("its coordinator is not available; see klamm cluster health"))
+	}
+	return cmp.Or(err, notFound)
 }
 
 // Group is the state of a group of any type.
@@ -97,8 +149,10 @@ func (c *Client) DescribeGroups(ctx context.Context, ids ...string) ([]*Group, e
 			chosen = nil
 			for _, id := range ids {
 				i := slices.IndexFunc(all, func(g GroupSummary) bool { return g.ID == id })
-				if i < 0 {
-					return nil, about("group", id, cmp.Or(listErr, refusal(protocol.ErrGroupIDNotFound, new("it does not exist, or the principal may not describe it"))))
+				if i < 0 && listErr != nil {
+					return nil, about("group", id, listErr)
+				} else if i < 0 {
+					return nil, about("group", id, c.whyUnlisted(ctx, id))
 				}
 				chosen = append(chosen, all[i])
 			}

@@ -8,9 +8,12 @@ import (
 	"os"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/grouptest"
+	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 func TestGroupCommitsWhatWasPrintedAndCanBeReset(t *testing.T) {
@@ -80,4 +83,32 @@ func TestGroupsOfEveryTypeAreDescribed(t *testing.T) {
 		s.await(0, "group describe "+name, "t 0 4 10 6 -\n")
 		s.expect(0, "group delete "+name+" --yes")
 	}
+}
+
+func TestConsumerJoinsAGroupWithOnlyTheRangeAssignor(t *testing.T) {
+	s := startNode(t)
+	s.Patience = time.Minute
+	s.expect(0, "topic create t -p 2")
+	s.typing("a\n").expect(0, "topic produce t -p 0")
+	s.typing("a\n").expect(0, "topic produce t -p 1")
+	s.NewClient(kgo.ConsumerGroup("g"), kgo.ConsumeTopics("t"), kgo.Balancers(kgo.RangeBalancer()), kgo.DisableAutoCommit(), kgo.HeartbeatInterval(100*time.Millisecond))
+	s.await(0, "group describe g", "state Stable")
+	s.prints("topic consume t -g g -n 1", "a\n")
+}
+
+func TestGroupWithoutACoordinatorIsNotCalledMissing(t *testing.T) {
+	t.Parallel()
+	security := harness.NewSecurity(t, "SASL_PLAINTEXT", "PLAIN")
+	settings := security.Settings(append([]string{"offsets.topic.replication.factor=1"}, harness.Authorizer...)...)
+	s := newShell(harness.NewWorld(t, harness.StartLed(t, 2, settings...), security.Options("admin")...))
+	s.Patience = time.Minute
+	admin, alice := s.as(security.CommandConfig("admin", harness.Password("admin"))), s.as(security.CommandConfig("alice", harness.Password("alice")))
+	s.CreateOn("__consumer_offsets", []int32{2})
+	s.CreateOn("t", []int32{1})
+	admin.expect(0, "acl add User:alice describe group:g")
+	admin.await(0, "group reset-offsets g --to start -t t --yes")
+	s.Node(2).Stop()
+	admin.await(1, "group list", "the groups in partitions [0] of __consumer_offsets are unavailable")
+	admin.expect(1, "group describe g", "are unavailable")
+	alice.expect(1, "group describe g", "its coordinator is not available")
 }

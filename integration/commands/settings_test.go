@@ -3,6 +3,8 @@
 package commands
 
 import (
+	"net"
+	"sync"
 	"testing"
 
 	"github.com/klamm/klamm/admin"
@@ -109,4 +111,29 @@ func TestWrongAddressesNameTheCauseAndTheNextStep(t *testing.T) {
 	s.expect(1, "quorum status -b "+closed+" --timeout 4s", "still trying", "no response within 4s")
 	s.expect(3, "can-stop 1 -b "+closed+" --timeout 1ms --wait 1s", "no response within 1ms")
 	s.expect(1, "group list", closed, "advertised.listeners")
+}
+
+func TestFrozenBootstrapAddressIsTriedOnce(t *testing.T) {
+	harness.Soak(t)
+	s := startNode(t)
+	frozen, err := net.Listen("tcp", "localhost:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var accepted []net.Conn
+	var accepting sync.WaitGroup
+	accepting.Go(func() {
+		for conn, err := frozen.Accept(); err == nil; conn, err = frozen.Accept() {
+			accepted = append(accepted, conn)
+		}
+	})
+	s.expect(0, "cluster health -b "+frozen.Addr().String()+","+s.Nodes[0].Address, "healthy")
+	frozen.Close()
+	accepting.Wait()
+	for _, conn := range accepted {
+		conn.Close()
+	}
+	if len(accepted) != 1 {
+		t.Errorf("the frozen address got %d connections", len(accepted))
+	}
 }
