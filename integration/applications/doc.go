@@ -1,5 +1,6 @@
 // Package applications runs Kafka Streams, Kafka Connect, MirrorMaker 2 and Flink with
 // exactly-once processing on three nodes, while brokers and the applications are killed.
+// It also runs Apicurio Registry, a schema registry that stores its state in a topic.
 // The tests carry the build tag integration. All but the short Streams test are soak tests.
 //
 // A test feeds numbered records to an application, and follows the output topic with a
