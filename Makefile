@@ -19,7 +19,7 @@ DIST ?= dist
 # make lint vets everything, so the tests need not do it again for each kind of build.
 INTEGRATION := KLAMM=$(CURDIR)/$(BIN) $(GO) test -vet=off -tags integration -count 1
 
-.PHONY: all build dist run test sim integration compat soak nemesis mixed franz stops stress bench compare lint fuzz clean help
+.PHONY: all build dist run test sim integration production compat soak nemesis mixed franz stops stress bench compare lint fuzz clean help
 
 all: build
 
@@ -58,6 +58,12 @@ integration: build ## the real binary with real clients, and 100 simulated clust
 	$(INTEGRATION) -timeout 1h -p 4 -skip '^TestReplay$$|^TestRatesHold' ./integration $(addprefix ./integration/,clients tools limits voters) \
 	  $$($(GO) list -tags integration ./integration/... | grep -Ev '/(mutation|upgrade)$$')
 
+# The gate runs a few tests that cross brokers, and make soak all of these packages.
+PRODUCTION := $(addprefix ./integration/,transactions groups share compaction healing failover)
+PRODUCTION_SHORT := ^Test(DamagedReplicaLeadsOnlyAsTheLastOne|FullLeaderHandsOver|LagOfShareGroup|HangingTransactions|RejectedAndExhausted|LocksSurviveAKilled)
+production: build ## tests in the production profile: split roles, TLS, SCRAM, ACLs, two log directories, quotas and port mappings
+	KLAMM_PROFILE=production $(INTEGRATION) -timeout 1h -p 3 $(if $(KLAMM_SOAK),$(PRODUCTION),-run '$(PRODUCTION_SHORT)' $(filter-out %/compaction %/failover,$(PRODUCTION)))
+
 compat: build ## the Go API and a rolling upgrade, against each release
 	scripts/apidiff
 	$(INTEGRATION) -parallel 4 ./integration/upgrade
@@ -65,7 +71,7 @@ compat: build ## the Go API and a rolling upgrade, against each release
 soak: ## all long tests; three to four hours on two cores
 	$(GO) test ./storage -count 1 -args -all-faults -compaction-seeds 2000
 	$(GO) test ./broker/coordinator/group -count 1 -args -modern-seeds 5000
-	KLAMM_SOAK=1 $(MAKE) integration sim nemesis mixed franz stops stress SCENARIO=all
+	KLAMM_SOAK=1 $(MAKE) integration production sim nemesis mixed franz stops stress SCENARIO=all
 	KLAMM_SOAK=1 $(INTEGRATION) ./integration/quotas -run TestRatesHold
 
 nemesis: build ## fault injection under load; SCENARIO=all, or names or numbers

@@ -117,7 +117,10 @@ func TestUncleanElectionRestoresTheValuesThatWereCompactedAway(t *testing.T) {
 }
 
 func TestReplicaWithoutCompactionReportsCountsWhileInSync(t *testing.T) {
-	others := map[string]func(*harness.Node){"previous release": func(n *harness.Node) { n.Use(harness.Released(t)) }}
+	others := map[string]func(*harness.Node){}
+	if !harness.InProduction(t) {
+		others["previous release"] = func(n *harness.Node) { n.Use(harness.Released(t)) }
+	}
 	if harness.Soaking() {
 		others["Kafka"] = func(n *harness.Node) { n.Become(harness.Kafka); n.Wipe() }
 	}

@@ -27,7 +27,7 @@ import (
 //   - Every Kafka listener has TLS and SCRAM, and the metrics listener requires a client certificate.
 //   - An authorizer is on. Only the controllers are super users. The brokers have the ACLs that
 //     docs/authorization.md names, and the tests' clients have ACLs on all resources.
-//   - Brokers have two log directories, and all users have quotas.
+//   - Brokers have two log directories, and all clients have a default quota, which a test's own overrides.
 //   - No listener is reached at the address that it binds, unless its node has a host of its own.
 //
 // Tests need no changes for it. A broker's Address is a sidecar proxy, which accepts plaintext
@@ -201,7 +201,7 @@ func (p *production) prepare() {
 	})
 	quotas := kmsg.NewPtrAlterClientQuotasRequest()
 	quotas.Entries = append(quotas.Entries,
-		Quota("user", "producer_byte_rate=200000000", "consumer_byte_rate=200000000", "request_percentage=1000", "controller_mutation_rate=5000"))
+		Quota("client-id", "producer_byte_rate=200000000", "consumer_byte_rate=200000000", "request_percentage=1000", "controller_mutation_rate=5000"))
 	p.atActiveController(quotas, func(resp kmsg.Response) bool {
 		return protocol.Error(resp.(*kmsg.AlterClientQuotasResponse).Entries[0].ErrorCode) == protocol.None
 	})
