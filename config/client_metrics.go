@@ -1,10 +1,10 @@
 package config
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/klamm/klamm/internal/clientregexp"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -61,6 +61,5 @@ func validPattern(pattern string) bool {
 	if len(parts) != 2 || parts[1] == "" || !slices.Contains(matchNames, strings.TrimSpace(parts[0])) {
 		return false
 	}
-	_, err := regexp.Compile(strings.TrimSpace(parts[1]))
-	return err == nil
+	return clientregexp.Check(strings.TrimSpace(parts[1])) == nil
 }

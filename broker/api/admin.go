@@ -12,6 +12,7 @@ import (
 	"github.com/klamm/klamm/broker/internal/share"
 	"github.com/klamm/klamm/broker/internal/txn"
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/clientregexp"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
@@ -75,6 +76,9 @@ type Admin struct {
 	// Shares is set by broker.APIs. Without it there is no share coordinator.
 	Shares *share.Service
 	Log    zerolog.Logger
+
+	// patterns limits the work on the patterns of ListTransactions.
+	patterns clientregexp.Queue
 }
 
 // APIs returns what the server serves by this handler.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/klamm/klamm/broker/internal/txn"
 	"github.com/klamm/klamm/broker/internal/txnstate"
+	"github.com/klamm/klamm/internal/clientregexp"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
 )
@@ -54,9 +55,12 @@ const maxPatternBytes = 1024
 func (a *Admin) listTransactions(_ context.Context, req *server.Request) server.Answer {
 	body := req.Body.(*kmsg.ListTransactionsRequest)
 	resp := &kmsg.ListTransactionsResponse{Version: body.Version}
-	pattern, ok := compileIDPattern(body.TransactionalIDPattern)
-	if !ok {
-		resp.ErrorCode = int16(protocol.ErrInvalidRegularExpression)
+	pattern := ""
+	if body.TransactionalIDPattern != nil {
+		pattern = *body.TransactionalIDPattern
+	}
+	if err := retryIfBusy(a.patterns.Check(pattern, checkIDPattern)); err != nil {
+		resp.ErrorCode = int16(protocol.CodeOf(err))
 		return server.Answer{Response: resp}
 	}
 	states := make(map[txnstate.State]bool)
@@ -76,31 +80,39 @@ func (a *Admin) listTransactions(_ context.Context, req *server.Request) server.
 			(body.DurationFilterMillis < 0 || nowMs-d.StartMs > body.DurationFilterMillis)
 	}
 	return respondLater(func(ctx context.Context) kmsg.Response {
-		found, err := a.Transactions.List(ctx, match)
+		found, err := a.findTransactions(ctx, match, pattern)
 		resp.ErrorCode = int16(txn.CodeOf(err))
 		slices.SortFunc(found, func(a, b txnstate.Description) int { return cmp.Compare(a.TransactionalID, b.TransactionalID) })
 		for _, d := range found {
-			if ctx.Err() == nil && (pattern == nil || pattern.MatchString(d.TransactionalID)) {
-				resp.TransactionStates = append(resp.TransactionStates, kmsg.ListTransactionsResponseTransactionState{
-					TransactionalID: d.TransactionalID, ProducerID: d.Producer.ID, TransactionState: d.State.String(),
-				})
-			}
+			resp.TransactionStates = append(resp.TransactionStates, kmsg.ListTransactionsResponseTransactionState{
+				TransactionalID: d.TransactionalID, ProducerID: d.Producer.ID, TransactionState: d.State.String(),
+			})
 		}
 		return resp
 	})
 }
 
-// compileIDPattern returns nil if there is no pattern. As in Kafka, it must match a whole ID.
-func compileIDPattern(pattern *string) (*regexp.Regexp, bool) {
-	if pattern == nil || *pattern == "" {
-		return nil, true
+func checkIDPattern(pattern string) error {
+	if len(pattern) > maxPatternBytes || clientregexp.Check(pattern) != nil {
+		return protocol.ErrInvalidRegularExpression
 	}
-	if len(*pattern) > maxPatternBytes {
-		return nil, false
+	return nil
+}
+
+// findTransactions lists the IDs that match accepts. As in Kafka, a pattern must match a whole ID.
+func (a *Admin) findTransactions(ctx context.Context, match func(*txnstate.Description) bool, pattern string) ([]txnstate.Description, error) {
+	if pattern == "" {
+		return a.Transactions.List(ctx, match)
 	}
-	if _, err := regexp.Compile(*pattern); err != nil {
-		return nil, false // the parentheses below could balance it
-	}
-	whole, err := regexp.Compile(`^(?:` + *pattern + `)$`)
-	return whole, err == nil
+	var found []txnstate.Description
+	err := a.patterns.Do(func() error {
+		whole, err := regexp.Compile(`^(?:` + pattern + `)$`)
+		if err != nil {
+			return protocol.ErrInvalidRegularExpression
+		}
+		found, err = a.Transactions.List(ctx, match)
+		found = slices.DeleteFunc(found, func(d txnstate.Description) bool { return ctx.Err() != nil || !whole.MatchString(d.TransactionalID) })
+		return err
+	})
+	return found, retryIfBusy(err)
 }

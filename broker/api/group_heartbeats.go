@@ -2,11 +2,13 @@ package api
 
 import (
 	"context"
+	"errors"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/broker/coordinator/group"
+	"github.com/klamm/klamm/internal/clientregexp"
 	"github.com/klamm/klamm/internal/refusal"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/feature"
@@ -93,7 +95,7 @@ func (h *Groups) consumerHeartbeat(_ context.Context, req *server.Request) serve
 		f.require(body.SubscribedTopicNames != nil || body.SubscribedTopicRegex != nil, "A joining member must send SubscribedTopicNames or SubscribedTopicRegex.")
 	}
 	if f.err == nil && body.SubscribedTopicRegex != nil {
-		f.err = group.CheckPattern(*body.SubscribedTopicRegex)
+		f.err = retryIfBusy(h.patterns.Check(*body.SubscribedTopicRegex, group.CheckPattern))
 	}
 	event := group.ConsumerHeartbeat{Request: body, Client: clientOf(req)}
 	if permissions := req.Permissions; permissions != nil {
@@ -104,6 +106,14 @@ func (h *Groups) consumerHeartbeat(_ context.Context, req *server.Request) serve
 	return h.heartbeatOf(body, group.Consumer, body.Group, f.err, event, func(_ context.Context, answer any) kmsg.Response {
 		return answer.(*kmsg.ConsumerGroupHeartbeatResponse)
 	})
+}
+
+// retryIfBusy turns the refusal of a full clientregexp.Queue into an error that clients retry.
+func retryIfBusy(err error) error {
+	if errors.Is(err, clientregexp.ErrBusy) {
+		return protocol.Errorf(protocol.ErrCoordinatorLoadInProgress, "The broker is busy: %v.", err)
+	}
+	return err
 }
 
 // maxShareMemberID is Kafka's limit, the length of a UUID.

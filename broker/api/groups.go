@@ -13,6 +13,7 @@ import (
 
 	"github.com/klamm/klamm/broker/coordinator"
 	"github.com/klamm/klamm/broker/coordinator/group"
+	"github.com/klamm/klamm/internal/clientregexp"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
@@ -38,6 +39,8 @@ type Groups struct {
 	images imageSource
 	shards groupShards
 	log    zerolog.Logger
+	// patterns limits the parsing of subscribed patterns.
+	patterns clientregexp.Queue
 }
 
 // NewGroups returns the handlers over the coordinators on this broker.

@@ -124,7 +124,7 @@ func FuzzModernReplay(f *testing.F) {
 func TestPatternsAreLimited(t *testing.T) {
 	for pattern, ok := range map[string]bool{
 		strings.Repeat("a", 32767): true, `orders\.[a-z]{1,200}`: true,
-		"a(": false, strings.Repeat("[a-z]{1000}", 100): false,
+		"a(": false, strings.Repeat("[a-z]{1000}", 100): false, strings.Repeat(`\pL`, 10_000): false,
 	} {
 		if err := CheckPattern(pattern); (err == nil) != ok {
 			t.Errorf("%.20s: %v", pattern, err)

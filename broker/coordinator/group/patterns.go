@@ -3,41 +3,22 @@ package group
 import (
 	"maps"
 	"regexp"
-	"regexp/syntax"
 	"slices"
 	"time"
 
 	"github.com/klamm/klamm/broker/coordinator"
 	"github.com/klamm/klamm/broker/internal/grouprecord"
+	"github.com/klamm/klamm/internal/clientregexp"
 	"github.com/klamm/klamm/internal/explain"
 	"github.com/klamm/klamm/protocol"
 )
 
-// maxPatternSize limits a pattern with its counted repetitions written out, and so the work of
-// matching it. A pattern without them always fits.
-const maxPatternSize = 1 << 16
-
 // CheckPattern returns INVALID_REGULAR_EXPRESSION unless a member may subscribe to the pattern.
 func CheckPattern(pattern string) error {
-	parsed, err := syntax.Parse(pattern, syntax.Perl)
-	switch {
-	case err != nil:
+	if err := clientregexp.Check(pattern); err != nil {
 		return protocol.Errorf(protocol.ErrInvalidRegularExpression, "SubscribedTopicRegex is not a valid RE2 expression: %.200v.", err)
-	case expandedSize(parsed) > maxPatternSize:
-		return protocol.Errorf(protocol.ErrInvalidRegularExpression, "SubscribedTopicRegex expands to more than %d elements.", maxPatternSize)
 	}
 	return nil
-}
-
-func expandedSize(re *syntax.Regexp) int {
-	size := 1
-	if re.Op == syntax.OpLiteral {
-		size = len(re.Rune)
-	}
-	for _, sub := range re.Sub {
-		size += expandedSize(sub)
-	}
-	return size * max(re.Min, re.Max, 1)
 }
 
 // matchState says when a group's patterns were last matched against the topics.
