@@ -63,7 +63,7 @@ func TestThrottledFetchKeepsItsSession(t *testing.T) {
 
 	resp, throttle := ask[*kmsg.FetchResponse](w.dial("alice", ""), fetchRequest("t", 0))
 	expect(w, "one batch exceeds the allowance", recordBytes(resp)/200_000, 1)
-	expect(w, "throttled", throttle > 100*time.Second, true)
+	expect(w, "the longest throttle time of a fetch", throttle, 5*time.Second)
 	resp, throttle = ask[*kmsg.FetchResponse](w.dial("alice", ""), open)
 	expect(w, "full fetch in debt", fmt.Sprint(resp.ErrorCode, resp.SessionID, len(resp.Topics), throttle > 0), "0 0 0 true")
 	resp, throttle = incremental(1)

@@ -1,6 +1,7 @@
 package clientquota
 
 import (
+	"cmp"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -35,6 +36,8 @@ type buckets struct {
 	window Window
 	burst  time.Duration // how much unused quota a client can save
 	limit  time.Duration // the greatest debt
+	// maxThrottle is the longest throttle time, if that is less than limit.
+	maxThrottle time.Duration
 
 	throttled atomic.Int64
 
@@ -73,16 +76,16 @@ func (bs *buckets) charge(g grant, amount int, mode chargeMode) (wait time.Durat
 	}
 	bs.throttled.Add(1)
 	b.throttles.Add(1)
-	b.throttledMs.Add(int(millis(debt)))
+	b.throttledMs.Add(int(millis(min(debt, cmp.Or(bs.maxThrottle, debt)))))
 	return debt, ok
 }
 
-// inDebt reports whether a client has to wait.
-func (bs *buckets) inDebt(g grant) bool {
+// debt returns the time until a client's bucket is out of debt, which is not positive if it is.
+func (bs *buckets) debt(g grant) time.Duration {
 	bs.mu.Lock()
 	defer bs.mu.Unlock()
 	now := time.Now()
-	return bs.findLocked(g, now).full.Sub(now) > bs.burst
+	return bs.findLocked(g, now).full.Sub(now) - bs.burst
 }
 
 // findLocked returns a client's bucket, brought up to now and to the client's rate.

@@ -8,9 +8,10 @@
 // rules.go finds a client's quota, and which other clients share it. buckets.go
 // charges what they use to a token bucket, which may go into debt. enforce.go
 // reports the time to repay the debt as throttle_time_ms and mutes the connection
-// for as long; it never delays a response (KIP-219). The controller charges
-// mutations while it decides them (mutations.go), and the listeners charge new
-// connections (addresses.go).
+// for as long; it never delays a response (KIP-219). Consumers that share
+// a quota take turns (fetch.go). The controller charges mutations while it
+// decides them (mutations.go), and the listeners charge new connections
+// (addresses.go).
 //
 // Without quotas, a request costs one atomic load. Otherwise it takes one leaf
 // lock for each kind of quota that applies to its client.

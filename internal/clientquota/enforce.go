@@ -3,7 +3,6 @@ package clientquota
 import (
 	"context"
 	"encoding/binary"
-	"math"
 	"slices"
 	"time"
 
@@ -89,8 +88,7 @@ func (q *Quotas) report(answer server.Answer, conn *server.Conn, until time.Time
 	return answer.Then(func(a server.Answer) server.Answer {
 		wait := time.Until(until)
 		if fetch.rate > 0 {
-			debt, _ := q.buckets[Fetch].charge(fetch, sizeOf(a.Parts), always)
-			wait = max(wait, debt)
+			wait = max(wait, q.chargeFetch(fetch, conn, sizeOf(a.Parts)))
 		}
 		if resp, ok := a.Response.(throttleResponse); ok {
 			ms, _ := resp.Throttle()
@@ -117,23 +115,6 @@ func sizeOf(parts []server.Part) (size int) {
 		}
 	}
 	return size
-}
-
-// FetchAllowance returns how many bytes of records a fetch may return: one window's
-// worth. As always, a first batch that is larger is returned whole.
-//
-// It returns 0 if the response must be empty, because the client is in debt and this
-// connection has never waited. Reconnecting then gains nothing, and connections that
-// have waited take turns.
-func (q *Quotas) FetchAllowance(req *server.Request) int {
-	g, ok := q.rules.Load().find(Fetch, req.Conn.Principal, req.ClientID)
-	switch {
-	case !ok || fromNode(req):
-		return math.MaxInt32
-	case !req.Conn.WasMuted() && q.buckets[Fetch].inDebt(g):
-		return 0
-	}
-	return int(min(math.Ceil(g.rate*q.cfg.Clients.Size.Seconds()), math.MaxInt32))
 }
 
 // fromNode reports whether a request is one that nodes send to each other, and its

@@ -170,6 +170,55 @@ func TestRatesHoldForConnectionsThatShareAQuota(t *testing.T) {
 	}
 }
 
+// Each consumer has a backlog in whole batches, and waits as it is told.
+func TestManyConsumersGetShortThrottleTimesAndTakeTurns(t *testing.T) {
+	const rate = 100_000
+	for _, c := range []struct {
+		consumers, batch int
+		body             kmsg.Request
+	}{
+		{60, 16_000, &kmsg.FetchRequest{ReplicaID: -1}},
+		{150, 16_000, &kmsg.ShareFetchRequest{}},
+		{10, 1 << 20, &kmsg.FetchRequest{ReplicaID: -1}},
+	} {
+		inWorld(t, func(w *world) {
+			w.set("user", Fetch, rate)
+			// That is enough for four turns each.
+			length := 4 * time.Duration(c.consumers*max(c.batch, rate/turnsPerWindow)) * time.Second / rate
+			totals, end := make(chan int), time.Now().Add(length)
+			for range c.consumers {
+				go func() {
+					total, longest, req := 0, time.Duration(0), request("u", "c", c.body)
+					for time.Now().Before(end) {
+						wait := w.send(req, func(context.Context, *server.Request) server.Answer {
+							size := w.FetchAllowance(req)
+							if size > 0 {
+								size = max(size/c.batch, 1) * c.batch
+							}
+							total += size
+							return server.Answer{Parts: []server.Part{{Bytes: make([]byte, 20+size)}}}
+						})
+						longest = max(longest, wait)
+						time.Sleep(wait + time.Millisecond)
+					}
+					if longest > 5*time.Second {
+						t.Errorf("one of %d consumers was throttled for %v", c.consumers, longest)
+					}
+					totals <- total
+				}()
+			}
+			sum, least, quota := 0, math.MaxInt, rate*length.Seconds()
+			for range c.consumers {
+				total := <-totals
+				sum, least = sum+total, min(least, total)
+			}
+			if used, share := float64(sum)/quota, float64(least*c.consumers)/quota; math.Abs(used-1) > 0.1 || share < 0.4 {
+				t.Errorf("%d consumers used %.2f of the quota, and one got %.2f of its share", c.consumers, used, share)
+			}
+		})
+	}
+}
+
 func TestChangedQuotaAppliesToADebt(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.set("user=u", Produce, 10)
@@ -207,16 +256,16 @@ func TestFetches(t *testing.T) {
 		consumer := request("u", "", &kmsg.FetchRequest{ReplicaID: -1})
 		w.fetch(consumer)
 		bytes, wait := w.fetch(consumer)
-		expect(w, "second fetch", fmt.Sprint(bytes, wait), "1000 1s")
+		expect(w, "second fetch", fmt.Sprint(bytes, wait), "250 250ms")
 		bytes, wait = w.fetch(request("u", "", &kmsg.FetchRequest{ReplicaID: -1}))
-		expect(w, "new connection", fmt.Sprint(bytes, wait), "0 1.004s")
+		expect(w, "new connection", fmt.Sprint(bytes, wait), "0 125ms")
 
 		follower := request("u", "", &kmsg.FetchRequest{ReplicaID: 2})
 		bytes, wait = w.fetch(follower)
 		expect(w, "follower", fmt.Sprint(bytes, wait), "1048576 0s")
 		follower.Permissions = deny{}
 		bytes, wait = w.fetch(follower)
-		expect(w, "replica id without ClusterAction", fmt.Sprint(bytes, wait), "0 1.008s")
+		expect(w, "replica id without ClusterAction", fmt.Sprint(bytes, wait), "0 125ms")
 	})
 }
 

@@ -61,6 +61,8 @@ type Conn struct {
 
 	// mutedUntil is when the next request may be read, in nanoseconds since 1970.
 	mutedUntil atomic.Int64
+	// deferredSince is when a quota began to withhold records, likewise, or 0.
+	deferredSince atomic.Int64
 	// lastActive is when a request was last read or an answer written, in
 	// nanoseconds since 1970.
 	lastActive atomic.Int64

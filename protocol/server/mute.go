@@ -25,6 +25,24 @@ func (c *Conn) Mute(d time.Duration) {
 // WasMuted reports whether the connection is or has ever been muted.
 func (c *Conn) WasMuted() bool { return c.mutedUntil.Load() != 0 }
 
+// SetDeferred records whether a quota withholds records from the connection's fetches.
+func (c *Conn) SetDeferred(deferred bool) {
+	if deferred {
+		c.deferredSince.CompareAndSwap(0, time.Now().UnixNano())
+	} else {
+		c.deferredSince.Store(0)
+	}
+}
+
+// Deferred returns for how long a quota has withheld records, and false if it does not.
+func (c *Conn) Deferred() (time.Duration, bool) {
+	since := c.deferredSince.Load()
+	if since == 0 {
+		return 0, false
+	}
+	return max(0, time.Since(time.Unix(0, since))), true
+}
+
 // LoggingIn reports whether the SASL login is still to come, so that Principal is not
 // the client's yet. Only a Handler or a Rule may call it.
 func (c *Conn) LoggingIn() bool { return c.session.loggingIn() }
