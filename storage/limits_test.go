@@ -2,6 +2,7 @@ package storage
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"iter"
@@ -246,6 +247,46 @@ func TestProducerStatesAreLimited(t *testing.T) {
 		time.Sleep(6 * time.Minute)
 		write(0, 40, 0, protocol.None)
 		write(0, 1, 9, protocol.ErrOutOfOrderSequenceNumber) // the active producer is still known
+	})
+}
+
+func TestShortLivedProducersAreNeverRefused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mem, cfg := vfs.NewMem(), DefaultStoreConfig()
+		cfg.MaxProducerStates = 80
+		dirs := formatDirs(t, mem, "/a")
+		run := func(s *Store) (stop func()) {
+			ctx, cancel := context.WithCancel(t.Context())
+			go func() { _ = s.Run(ctx, nil) }()
+			synctest.Wait()
+			return func() { cancel(); synctest.Wait() }
+		}
+		write := func(s *Store, id int64, sequence int32, timestamp int64) error {
+			b := produced{timestamp: timestamp, producer: &batch.Producer{ID: id, BaseSequence: sequence}}.build(t)
+			_, err := createTest(t, s, 0).AppendAsLeader(b, 0, AppendOptions{})
+			return err
+		}
+		s := openStore(t, mem, dirs, cfg)
+		stop := run(s)
+		for id := range int64(300) {
+			if id%4 == 0 {
+				time.Sleep(time.Minute + 7*time.Second)
+			}
+			check(t, write(s, id, 0, time.Now().UnixMilli()))
+		}
+		check(t, write(s, 1000, 0, time.Now().Add(-time.Hour).UnixMilli()))
+		stop()
+		check(t, s.Close(1, nil))
+
+		// A restart restores more states than fit, as a crash does with those that had expired early.
+		cfg.MaxProducerStates = 30
+		time.Sleep(crowdedExpiration)
+		s = openStore(t, mem, dirs, cfg)
+		defer run(s)()
+		check(t, write(s, 2000, 0, time.Now().UnixMilli()))
+		if err := write(s, 1000, 9, 1); protocol.CodeOf(err) != protocol.ErrOutOfOrderSequenceNumber {
+			t.Errorf("the last producer before the restart was forgotten for its old timestamps: %v", err)
+		}
 	})
 }
 

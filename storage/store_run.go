@@ -42,7 +42,7 @@ func (s *Store) Run(ctx context.Context, highWatermarks func() iter.Seq2[protoco
 	defer watermarks.Stop()
 	expire := newTicker(s.cfg.ExpireInterval)
 	defer expire.Stop()
-	crowded := newTicker(crowdedInterval)
+	loaded, crowded := s.cfg.Now(), time.NewTimer(0)
 	defer crowded.Stop()
 	removal := time.NewTimer(0)
 	defer removal.Stop()
@@ -66,7 +66,7 @@ func (s *Store) Run(ctx context.Context, highWatermarks func() iter.Seq2[protoco
 				skip = s.checkpointHighWatermarks(highWatermarks())
 			}
 		case <-crowded.C:
-			s.maybeExpireIdleProducers()
+			crowded.Reset(s.expireIdleProducers(loaded))
 		case <-expire.C:
 			for _, l := range s.everyLog() {
 				l.ExpireProducers(s.cfg.Now())

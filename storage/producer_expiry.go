@@ -1,0 +1,61 @@
+package storage
+
+import (
+	"slices"
+	"time"
+
+	"github.com/klamm/klamm/storage/internal/producer"
+)
+
+// crowdedCheck is the time between two checks of the limit while there is room.
+const crowdedCheck = time.Second
+
+// crowded reports whether the limit is near. Idle producers expire from there on, so that they
+// cause no refusal.
+func (p *producerLimit) crowded() bool { return p.count.Load() >= p.max-p.max/8 }
+
+// expireIdleProducers makes room for new producers, and returns when to call it again. States that
+// were last seen at or before loaded have only been restored from the log.
+func (s *Store) expireIdleProducers(loaded time.Time) time.Duration {
+	if !s.producerLimit.crowded() {
+		return crowdedCheck
+	}
+	before, idleMs := s.ProducerStates(), s.cfg.Now().Add(-crowdedExpiration).UnixMilli()
+	for _, l := range s.everyLog() {
+		// A restored state has only its client's timestamp, which may be old although the producer is
+		// about to retry. The log's latest producers are therefore given time to return.
+		latest := l.latestProducersFrom()
+		l.dropProducers(func(p *producer.Entry) bool {
+			restoredIdle := p.SeenMs <= loaded.UnixMilli() && 0 <= p.LastTimestamp && p.LastTimestamp <= idleMs && lastOffsetOf(p) < latest
+			return p.TxnFirstOffset == producer.NoTxn && (p.SeenMs <= idleMs || restoredIdle)
+		})
+	}
+	s.log.Warn().Int64("max_producer_states", s.producerLimit.max).Int("expired", max(0, before-s.ProducerStates())).
+		Msg("producer states are near their limit, so idle ones expire early; reuse producers or add memory")
+	if s.producerLimit.crowded() {
+		return crowdedInterval
+	}
+	return crowdedCheck
+}
+
+// latestProducersFrom returns the lowest last offset among the reservedProducers that wrote last.
+func (l *Log) latestProducersFrom() int64 {
+	l.mu.Lock()
+	offsets := make([]int64, 0, len(l.producers.ByID))
+	for _, p := range l.producers.ByID {
+		offsets = append(offsets, lastOffsetOf(p))
+	}
+	l.mu.Unlock()
+	if len(offsets) <= reservedProducers {
+		return -1
+	}
+	slices.Sort(offsets)
+	return offsets[len(offsets)-reservedProducers]
+}
+
+func lastOffsetOf(p *producer.Entry) int64 {
+	if p.Count == 0 {
+		return -1
+	}
+	return p.Batches[p.Count-1].LastOffset
+}
