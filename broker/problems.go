@@ -25,6 +25,9 @@ func (b *Broker) ControllerSilence() time.Duration {
 	return 0
 }
 
+// Memory returns how much of its limit the transaction coordinator uses.
+func (t *Transactions) Memory() problem.Usage { return t.service.Memory() }
+
 // withProblems makes DescribeCluster report the broker's problems to a client that asks for
 // them and has Describe on the cluster.
 func (b *Broker) withProblems(describeCluster server.API, cfg APIConfig) server.API {

@@ -1,7 +1,9 @@
 package broker
 
 import (
+	"cmp"
 	"context"
+	"math"
 	"strconv"
 
 	brokerapi "github.com/klamm/klamm/broker/api"
@@ -9,6 +11,7 @@ import (
 	"github.com/klamm/klamm/broker/internal/share"
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/problem"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 )
@@ -22,6 +25,8 @@ type SharesConfig struct {
 	// partitions of all share sessions together.
 	MemoryBytes       int64
 	SessionPartitions int
+	// PartitionBytes limits the share partitions that the broker leads. Default: no limit.
+	PartitionBytes int64
 	// Replicas is first called after Config.Load.
 	Replicas func() *replica.Manager
 	// Topics creates __share_group_state and dead-letter topics. It must not run yet.
@@ -54,7 +59,8 @@ func (b *Broker) NewShares(cfg SharesConfig) *Shares {
 	})
 	return &Shares{b, share.New(share.Config{
 		Share: cfg.Share, Node: b.cfg.NodeID, Static: cfg.Static, MemoryBytes: cfg.MemoryBytes, SessionPartitions: cfg.SessionPartitions,
-		Replicas: cfg.Replicas, Dial: cfg.Dial, CreateTopic: cfg.Topics.CreateNow,
+		PartitionBytes: cmp.Or(cfg.PartitionBytes, math.MaxInt64),
+		Replicas:       cfg.Replicas, Dial: cfg.Dial, CreateTopic: cfg.Topics.CreateNow,
 		CreateStateTopic: func() {
 			cfg.Topics.Add([]string{protocol.ShareGroupStateTopic}, controllerclient.Origin{Self: true})
 		},
@@ -75,3 +81,6 @@ func (s *Shares) Stats() ShareStats { return ShareStats(s.service.Stats()) }
 func (s *Shares) Handlers(groups *brokerapi.Groups, maxBytes int, quota brokerapi.FetchQuota) *brokerapi.Shares {
 	return &brokerapi.Shares{Service: s.service, Image: s.broker.Image, Groups: groups, MaxBytes: maxBytes, Quota: quota}
 }
+
+// Memory returns how much of their limits the share coordinator and the share partitions use.
+func (s *Shares) Memory() (state, partitions problem.Usage) { return s.service.Memory() }

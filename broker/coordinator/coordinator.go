@@ -8,7 +8,9 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/klamm/klamm/broker/internal/statelimit"
 	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/internal/problem"
 	"github.com/klamm/klamm/internal/wait"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
@@ -50,6 +52,10 @@ type Config struct {
 	Codec batch.Codec
 	// Loaded, if set, is called with the duration of each load.
 	Loaded func(took time.Duration)
+	// Memory, if set, is the limit that the machines share. MakeRoom, if also set, removes their
+	// dead state when that limit is near.
+	Memory   *statelimit.Memory
+	MakeRoom func(context.Context, *Coordinator)
 }
 
 func (c *Config) setDefaults() {
@@ -96,6 +102,9 @@ func (c *Coordinator) Run(ctx context.Context) error {
 	defer loops.Wait()
 	defer c.stop()
 	loops.Go(func() { c.clock.Run(ctx) })
+	if c.cfg.MakeRoom != nil {
+		loops.Go(func() { c.cfg.Memory.Reclaim(ctx, func(ctx context.Context) { c.cfg.MakeRoom(ctx, c) }) })
+	}
 	for {
 		select {
 		case <-c.wake:
@@ -110,6 +119,14 @@ func (c *Coordinator) Run(ctx context.Context) error {
 			loops.Go(func() { s.run(ctx) })
 		}
 	}
+}
+
+// Memory returns how much of Config.Memory is used.
+func (c *Coordinator) Memory() problem.Usage {
+	if c.cfg.Memory == nil {
+		return problem.Usage{}
+	}
+	return c.cfg.Memory.Usage()
 }
 
 // stop ends all shards, also those that never ran.

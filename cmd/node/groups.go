@@ -43,6 +43,12 @@ func (h *brokerHalf) newGroups() *coordinator.Coordinator {
 		CommitTimeout: cfg.CommitTimeout,
 		LoadBytes:     cfg.LoadBytes,
 		Codec:         batch.Codec(cfg.OffsetsCodec),
+		Memory:        machine.Memory,
+		MakeRoom: func(ctx context.Context, c *coordinator.Coordinator) {
+			for _, call := range c.SubmitAll(group.MakeRoom{}) {
+				_, _ = call.Wait(ctx) // the shard logs a failed append
+			}
+		},
 	}, h.n.asked)
 }
 

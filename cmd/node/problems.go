@@ -12,7 +12,7 @@ import (
 
 // problems lists what is wrong with this broker, for admin clients and the metrics.
 func (h *brokerHalf) problems() []problem.Problem {
-	all := slices.Concat(h.lossProblems(), h.metadataProblems(), h.diskProblems(), h.n.metadataVolumeProblems())
+	all := slices.Concat(h.lossProblems(), h.metadataProblems(), h.diskProblems(), h.n.metadataVolumeProblems(), h.limitProblems())
 	if hang := h.broker.DiskHang(); hang > 0 {
 		// The other checks need locks that the hanging write may hold.
 		return append(all, problem.New(problem.DiskHanging, "a write to a log directory of broker %d has hung for %v; check its disks",
@@ -38,6 +38,30 @@ func (h *brokerHalf) metadataProblems() []problem.Problem {
 	}
 	return []problem.Problem{problem.New(problem.MetadataStale,
 		"broker %d cannot reach an active controller, so its metadata may be stale; check that a majority of the voters is running and reachable from it", h.n.cfg.Node.ID)}
+}
+
+// limitProblems lists the limits that are filled by state which the broker must not evict.
+func (h *brokerHalf) limitProblems() (all []problem.Problem) {
+	shareState, sharePartitions := h.shares.Memory()
+	producers := problem.Usage{Used: int64(h.store.ProducerStates()), Limit: int64(h.n.budget.ProducerStates)}
+	producers.Reached = producers.Used >= producers.Limit
+	for _, limit := range []struct {
+		problem.Usage
+		what, unit, remedy string
+	}{
+		{h.groups.Memory(), "groups and their offsets", "bytes", "delete unused groups, lower offsets.retention.minutes"},
+		{h.transactions.Memory(), "transactions", "bytes", "end open transactions"},
+		{shareState, "the state of share groups", "bytes", "delete unused share groups"},
+		{sharePartitions, "share partitions", "bytes", "spread the leaders over more brokers"},
+		{producers, "producer states", "states", "reuse producers"},
+	} {
+		if limit.Reached {
+			all = append(all, problem.New(problem.LimitReached,
+				"broker %d refuses clients at its limit for %s, with %d of %d %s in use; %s, or give the broker more memory (docs/limits.md)",
+				h.n.cfg.Node.ID, limit.what, limit.Used, limit.Limit, limit.unit, limit.remedy))
+		}
+	}
+	return all
 }
 
 func (h *brokerHalf) diskProblems() (all []problem.Problem) {

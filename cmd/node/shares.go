@@ -17,6 +17,7 @@ func (h *brokerHalf) newShares() *broker.Shares {
 		Static:            h.configs.static,
 		MemoryBytes:       h.n.budget.ShareBytes,
 		SessionPartitions: h.n.budget.SessionPartitions,
+		PartitionBytes:    h.n.budget.SharePartitionBytes,
 		Replicas:          func() *replica.Manager { return h.replicas },
 		Topics:            h.autoCreate,
 		Dial: func(ctx context.Context, id protocol.NodeID) (broker.PeerConn, error) {

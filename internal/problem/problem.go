@@ -21,11 +21,12 @@ const (
 	ReplicaOffline Kind = "replica_offline"
 	ReplicaDamaged Kind = "replica_damaged"
 	MetadataStale  Kind = "metadata_stale"
+	LimitReached   Kind = "limit_reached"
 )
 
 // BrokerKinds lists the kinds that a broker reports about itself.
 func BrokerKinds() []Kind {
-	return []Kind{RecordsLost, DiskFull, DiskHanging, DiskShort, DirOffline, ReplicaOffline, ReplicaDamaged, MetadataStale}
+	return []Kind{RecordsLost, DiskFull, DiskHanging, DiskShort, DirOffline, ReplicaOffline, ReplicaDamaged, MetadataStale, LimitReached}
 }
 
 // The kinds that the admin client finds.
@@ -55,7 +56,7 @@ const (
 // Severity returns that of all problems of the kind.
 func (k Kind) Severity() Severity {
 	switch k {
-	case DiskShort, NotChecked:
+	case DiskShort, LimitReached, NotChecked:
 		return Warning
 	}
 	return Error
@@ -100,4 +101,11 @@ func OfflineDir(broker int32, path string, cause error) Problem {
 func ShortDir(broker int32, path string, total, free int64) Problem {
 	return New(DiskShort, "log directory %s of broker %d is short of space, with %d of %d bytes free; lower the retention of topics, or add space",
 		path, broker, free, total).OnNode(broker)
+}
+
+// Usage is how much of one of its limits a broker uses.
+type Usage struct {
+	Used, Limit int64
+	// Reached is set if clients are refused, or the next new one would be.
+	Reached bool
 }

@@ -38,6 +38,8 @@ type Budget struct {
 	TransactionBytes int64
 	// ShareBytes is for the state of the share coordinator.
 	ShareBytes int64
+	// SharePartitionBytes is for the share partitions that a broker has loaded as their leader.
+	SharePartitionBytes int64
 	// ProducerStates limits the pairs of producer ID and partition.
 	ProducerStates int
 	// SessionPartitions limits the partitions of all fetch sessions together, and
@@ -49,18 +51,19 @@ type Budget struct {
 // outgoing connections, Raft's store, checkpoints and other short-lived files.
 func (l Limits) Budget() Budget {
 	return Budget{
-		Limits:            l,
-		StorageFiles:      l.Descriptors * 3 / 8,
-		HeapBytes:         l.MemoryBytes / 8 * 5,
-		RequestBytes:      min(l.MemoryBytes/4, 1024*mib),
-		FrameBytes:        l.MemoryBytes / 8,
-		CodecBytes:        min(l.MemoryBytes/8, 1024*mib),
-		CleanerBytes:      l.MemoryBytes / 8,
-		GroupBytes:        l.MemoryBytes / 8,
-		TransactionBytes:  l.MemoryBytes / 16,
-		ShareBytes:        l.MemoryBytes / 32,
-		ProducerStates:    int(l.MemoryBytes / 16 / producerStateBytes),
-		SessionPartitions: int(l.MemoryBytes / 16 / sessionPartitionBytes),
+		Limits:              l,
+		StorageFiles:        l.Descriptors * 3 / 8,
+		HeapBytes:           l.MemoryBytes / 8 * 5,
+		RequestBytes:        min(l.MemoryBytes/4, 1024*mib),
+		FrameBytes:          l.MemoryBytes / 8,
+		CodecBytes:          min(l.MemoryBytes/8, 1024*mib),
+		CleanerBytes:        l.MemoryBytes / 8,
+		GroupBytes:          l.MemoryBytes / 8,
+		TransactionBytes:    l.MemoryBytes / 16,
+		ShareBytes:          l.MemoryBytes / 32,
+		SharePartitionBytes: l.MemoryBytes / 8,
+		ProducerStates:      int(l.MemoryBytes / 16 / producerStateBytes),
+		SessionPartitions:   int(l.MemoryBytes / 16 / sessionPartitionBytes),
 	}
 }
 

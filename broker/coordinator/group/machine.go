@@ -234,7 +234,10 @@ func (m *Machine) Handle(now time.Time, to coordinator.Token, event any) coordin
 	case rewriteOffsets:
 		t.rewriteOffsets(e.group)
 	case retentionCheck:
-		t.expireOffsets()
+		t.timer("retention", t.cfg.RetentionCheck, retentionCheck{})
+		t.expireOffsets(anyGroup.mayExpire)
+	case MakeRoom:
+		t.makeRoom(to)
 	default:
 		panic(fmt.Sprintf("group: unknown event %T", event))
 	}

@@ -3,6 +3,7 @@ package group
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/broker/coordinator"
 	"github.com/klamm/klamm/broker/internal/statelimit"
 	"github.com/klamm/klamm/internal/explain"
 )
@@ -58,9 +59,31 @@ func (m *Machine) mayGrow(name string, bytes int) bool {
 	if memory.Admits(int64(bytes), g == nil) && int64(own) <= memory.Limit()/4 {
 		return true
 	}
+	memory.Refuse()
 	m.log.Warn().Str("group", name).Int("group_bytes", own).EmbedObject(memory).
 		Msg("refused a group request at the memory limit for groups; delete unused groups or give the broker more memory")
 	return false
+}
+
+// MakeRoom removes what no client will miss: expired offsets, groups without members, offsets or
+// share state, and the histories of groups without members. The reply is nil.
+type MakeRoom struct{}
+
+func (t *turn) makeRoom(to coordinator.Token) {
+	if t.cfg.Memory.Crowded() {
+		t.expireOffsets(func(g anyGroup) bool {
+			if modern, ok := g.(*modernGroup); ok && modern.kind == Share {
+				return len(modern.members) == 0 && len(modern.shareTopics()) == 0
+			}
+			return g.mayExpire()
+		})
+		for name := range t.histories {
+			if g := t.find(name); g == nil || g.summary().members == 0 {
+				t.dropHistory(name)
+			}
+		}
+	}
+	t.report(to, nil)
 }
 
 // Release implements coordinator.Releaser.

@@ -57,6 +57,37 @@ func TestFloodOfConsumerGroupsStopsNearTheLimit(t *testing.T) {
 	}
 }
 
+func TestDeadGroupsGiveWayButOffsetsStay(t *testing.T) {
+	s, call := limitedScript(1<<20, 1)
+	call(commitOf("offsets", 1))
+	call(joinConsumer("living", "m", "t"))
+	call(ShareHeartbeat{Request: &kmsg.ShareGroupHeartbeatRequest{GroupID: "state", MemberID: "m", SubscribedTopicNames: []string{"t"}}})
+	call(ShareHeartbeat{Request: &kmsg.ShareGroupHeartbeatRequest{GroupID: "state", MemberID: "m", MemberEpoch: leaveEpoch}})
+	for i := range 1500 {
+		var join, leave any
+		if name := fmt.Sprint(i); i%2 == 0 {
+			join, leave = joinConsumer(name, "m", "t"), ConsumerHeartbeat{Request: &kmsg.ConsumerGroupHeartbeatRequest{Group: name, MemberID: "m", MemberEpoch: leaveEpoch}}
+		} else {
+			join = ShareHeartbeat{Request: &kmsg.ShareGroupHeartbeatRequest{GroupID: name, MemberID: "m", SubscribedTopicNames: []string{"absent"}}}
+			leave = ShareHeartbeat{Request: &kmsg.ShareGroupHeartbeatRequest{GroupID: name, MemberID: "m", MemberEpoch: leaveEpoch}}
+		}
+		if err := errors.Join(call(join).Err, call(leave).Err, call(MakeRoom{}).Err); err != nil {
+			t.Fatalf("group %d: %v", i, err)
+		}
+	}
+	if s.m.offsets.of("offsets") == nil || s.m.modern["living"] == nil || s.m.histories["living"] == nil || s.m.modern["state"] == nil {
+		t.Error("a group with offsets, members or share state was evicted")
+	}
+	committed := 0
+	for call(commitOf(fmt.Sprint("committed-", committed), 10)).Err == nil {
+		committed++
+		call(MakeRoom{})
+	}
+	if usage := s.cfg.Memory.Usage(); len(s.m.offsets.byGroup) != committed+1 || !usage.Reached {
+		t.Errorf("%d of %d groups have kept their offsets, and health reports %+v", len(s.m.offsets.byGroup), committed+1, usage)
+	}
+}
+
 func TestAssignmentThatDoesNotFitIsReported(t *testing.T) {
 	s, call := limitedScript(1<<20, 10)
 	call(joinConsumer("g", "m", "t"))

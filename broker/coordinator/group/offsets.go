@@ -226,9 +226,8 @@ func (t *turn) topicsDeleted(topics map[string]protocol.UUID) {
 }
 
 // expireOffsets removes offsets that are older than they are kept, and groups
-// that have neither offsets nor members.
-func (t *turn) expireOffsets() {
-	t.timer("retention", t.cfg.RetentionCheck, retentionCheck{})
+// without offsets that removable accepts.
+func (t *turn) expireOffsets(removable func(anyGroup) bool) {
 	t.out.Split = true
 	expired, groups := 0, 0
 	for name, g := range t.all() {
@@ -241,7 +240,7 @@ func (t *turn) expireOffsets() {
 			t.out.Records = append(t.out.Records, offsetTombstone(name, tp.Topic, tp.Partition))
 			expired++
 		}
-		if all && g.mayExpire() {
+		if all && removable(g) {
 			t.add(g.tombstones()...)
 			t.dropHistory(name)
 			groups++

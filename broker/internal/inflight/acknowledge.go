@@ -44,6 +44,23 @@ func Validate(acks []Ack, renew bool) error {
 	return nil
 }
 
+// Growth estimates the bytes that valid acknowledgements take while they are applied, if they
+// split the window into many runs. For a few it returns 0.
+func Growth(acks []Ack) int64 {
+	runs := len(acks)
+	for _, a := range acks {
+		for i := 1; i < len(a.Types); i++ {
+			if a.Types[i] != a.Types[i-1] {
+				runs++
+			}
+		}
+	}
+	if runs <= keptRuns {
+		return 0
+	}
+	return int64(runs) * 4 * (runBytes + batchBytes) // they are collected, merged and written
+}
+
 // Acknowledge applies a member's valid acknowledgements, all or none. It ignores offsets below
 // the start offset.
 func (w *Window) Acknowledge(now time.Time, member string, rules Rules, acks []Ack) error {

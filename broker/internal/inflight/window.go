@@ -2,6 +2,7 @@ package inflight
 
 import (
 	"math"
+	"slices"
 	"time"
 
 	"github.com/klamm/klamm/broker/internal/sharestate"
@@ -60,6 +61,16 @@ type Changes struct {
 	DeadLetters []DeadLetter
 }
 
+// Heap bytes of the elements of a window.
+const (
+	runBytes    = 64
+	batchBytes  = 24
+	letterBytes = 32
+)
+
+// keptRuns is the capacity up to which a window keeps a slice that it does not need.
+const keptRuns = 32
+
 // Window is the state of a share partition at its leader.
 type Window struct {
 	// runs cover the offsets from start up to end (exclusive) without gaps. The first is not
@@ -99,6 +110,19 @@ func Load(state sharestate.State, rules Rules) *Window {
 
 // InFlight returns the number of offsets in the window.
 func (w *Window) InFlight() int64 { return w.end - w.start }
+
+// Bytes returns the size of the window's slices.
+func (w *Window) Bytes() int64 {
+	return int64(runBytes*(cap(w.runs)+cap(w.spare)) + batchBytes*cap(w.unwritten) + letterBytes*cap(w.deadLetters))
+}
+
+// Delivered reports whether an offset is in the window or before it.
+func (w *Window) Delivered(offset int64) bool { return offset < w.end }
+
+// Locked reports whether a member holds any record.
+func (w *Window) Locked() bool {
+	return slices.ContainsFunc(w.runs, func(r run) bool { return r.state == sharestate.Acquired })
+}
 
 // Dirty reports whether there are changes that should be written now.
 func (w *Window) Dirty() bool { return w.dirty }
@@ -202,6 +226,13 @@ func (w *Window) overlay(changes []run) {
 		w.reopened, w.full = w.reopened || w.full, false
 	}
 	w.runs, w.spare = append(out[:0], out[done:]...), w.runs
+	needed := max(keptRuns, 2*len(w.runs))
+	if cap(w.runs) > needed {
+		w.runs = append([]run(nil), w.runs...)
+	}
+	if cap(w.spare) > keptRuns {
+		w.spare = nil
+	}
 }
 
 func appendRun(runs []run, r run) []run {

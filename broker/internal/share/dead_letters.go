@@ -46,7 +46,7 @@ func (p *partition) runDeadLetters(ctx context.Context) {
 			p.warn(err).Int64("offset", letters[0].First).Int("ranges", len(letters)).Msg("failed to write to the dead-letter topic; archiving the records without it")
 		}
 		p.mu.Lock()
-		p.letters = p.letters[len(letters):]
+		p.letters = append([]inflight.DeadLetter(nil), p.letters[len(letters):]...)
 		p.window.Archive(letters)
 		p.changedLocked()
 		p.mu.Unlock()
@@ -59,6 +59,11 @@ func (p *partition) writeDeadLetters(ctx context.Context, letters []inflight.Dea
 		return err
 	}
 	w := letterWriter{p: p, topic: s.deadLetterTopic, maxBytes: p.s.deadLetterSettings(s.deadLetterTopic).MaxMessageBytes, builder: batch.NewBuilder(batch.Options{})}
+	need := min(w.bytesFor(letters, s.copyRecords), p.s.letterLimit())
+	if err := p.s.letterMemory.Acquire(ctx, need); err != nil {
+		return err
+	}
+	defer p.s.letterMemory.Release(need)
 	source := recordSource{p: p}
 	for _, l := range letters {
 		for offset := l.First; offset <= l.Last; offset++ {
@@ -126,6 +131,22 @@ type letterWriter struct {
 	topic    string
 	maxBytes int
 	builder  *batch.Builder
+}
+
+// letterLimit is the size of Service.letterMemory.
+func (s *Service) letterLimit() int64 { return s.cfg.PartitionBytes / 4 }
+
+// bytesFor estimates the memory that writing the letters takes. A batch is also in its request.
+func (w *letterWriter) bytesFor(letters []inflight.DeadLetter, copyRecords bool) int64 {
+	if copyRecords {
+		return 3*int64(w.maxBytes) + maxCopiedBytes
+	}
+	const headerBytes = 512
+	var count int64
+	for _, l := range letters {
+		count += l.Last - l.First + 1
+	}
+	return 2 * min(count*int64(headerBytes+len(w.p.key.Group)), int64(w.maxBytes))
 }
 
 // fieldRoom is more than the lengths and other fixed fields of a record or a header take.

@@ -16,6 +16,7 @@
 //	fetch.go          acquires records from a session's partitions, or waits for them
 //	partition.go      a share partition: its window, its waiters and its pending write
 //	partition_run.go  loads its state, writes its changes and expires its locks
+//	memory.go         limits the memory of all share partitions together
 //	dead_letters.go   writes records to the group's dead-letter topic (KIP-1191)
 //	record_source.go  reads the records that dead letters copy
 //
@@ -24,9 +25,9 @@
 // whose write fails permanently is unloaded, and the next fetch loads the durable state again.
 // A group's share partitions are also unloaded when its last session on the broker closes.
 //
-// Goroutines: Run owns the shards, the two batchers, one goroutine per loaded share partition
-// with one more for its dead letters, and one per initialization. Service.mu is taken before
-// partition.mu. Neither is held during I/O.
+// Goroutines: Run owns the shards, the two batchers, one goroutine per share partition that has
+// locks or changes, with one more for its dead letters, and one per initialization. Service.mu is
+// taken before partition.mu. Neither is held during I/O.
 //
 // docs/share-groups.md lists the differences from Kafka.
 //

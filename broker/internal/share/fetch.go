@@ -42,6 +42,7 @@ type fetch struct {
 	session      *Session
 	items        []fetchItem
 	acquired     bool
+	now          time.Time // of the current visit to the partitions
 	// urgent is set by an error that the client must act on, such as a leader change.
 	urgent bool
 }
@@ -74,7 +75,12 @@ func (x *Session) Fetch(req FetchRequest) func(context.Context) []Fetched {
 	}
 	return func(ctx context.Context) []Fetched {
 		if readable && f.MaxRecords > 0 && f.MaxBytes > 0 {
-			f.run(ctx)
+			waiting, end := context.WithCancel(ctx)
+			defer end()
+			x.s.mu.Lock()
+			x.replaceFetchLocked(end)
+			x.s.mu.Unlock()
+			f.run(waiting)
 		}
 		return f.results()
 	}
@@ -83,7 +89,8 @@ func (x *Session) Fetch(req FetchRequest) func(context.Context) []Fetched {
 func (f *fetch) run(ctx context.Context) {
 	var waiter *replica.Waiter
 	for ctx.Err() == nil && !f.session.ended.Load() {
-		settings, last := f.session.s.settingsOf(f.session.group), !time.Now().Before(f.Deadline)
+		f.now = time.Now()
+		settings, last := f.session.s.settingsOf(f.session.group), !f.now.Before(f.Deadline)
 		again := false
 		if last || f.MinBytes <= 1 || f.hasMinBytes(settings) {
 			again = f.acquire(settings)
@@ -171,7 +178,7 @@ func (f *fetch) plan(it *fetchItem, s *settings, demand inflight.Demand) plan {
 			it.partition, err = f.session.partitionOf(it.entry)
 		}
 		if err == nil {
-			next, err = it.partition.plan(demand, s.Rules)
+			next, err = it.partition.plan(f.now, demand, s.Rules)
 		}
 		switch {
 		case err == nil:

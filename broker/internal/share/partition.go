@@ -30,9 +30,15 @@ type partition struct {
 	// mu guards the rest. It is taken after Service.mu.
 	mu     sync.Mutex
 	window *inflight.Window // nil until loaded
+	// running is set while run has a goroutine. A share partition without locks or changes has none.
+	running bool
+	charged int64     // bytes
+	fetched time.Time // of the last plan
 	// loading is set while the stored state has to be read. Nothing is acquired meanwhile.
 	loading bool
 	closed  error
+	// failed is set if the changes that are left can no longer be written.
+	failed bool
 	// writing is the write in flight, and next the one that will carry the window's changes.
 	// Each is nil if there is none, or nobody waits for it yet.
 	writing, next *write
@@ -71,19 +77,34 @@ func (c Confirmation) Wait(ctx context.Context) error {
 }
 
 func newPartition(s *Service, g *group, id sharestate.Partition, log *replica.Partition, epoch protocol.LeaderEpoch) *partition {
-	return &partition{
+	p := &partition{
 		s: s, group: g, key: sharestate.Key{Group: g.name, Partition: id}, log: log, leaderEpoch: epoch,
 		wake: make(chan struct{}, 1), lettersDue: make(chan struct{}, 1), loading: true, waiters: make(map[*replica.Waiter]struct{}),
+		fetched: time.Now(),
 	}
+	p.chargeLocked()
+	return p
 }
 
-// recheck has the stored state read again, because a session is new to the partition. The
+// wakeLocked tells run that it has work, and starts it if necessary.
+func (p *partition) wakeLocked() {
+	switch {
+	case p.running:
+		wait.Signal(p.wake)
+	case p.closed == nil:
+		if p.running = p.s.start(p.run); !p.running {
+			p.closeLocked(protocol.ErrNotLeaderForPartition)
+		}
+	}
+	p.chargeLocked()
+}
+
+// recheck has the next fetch read the stored state, because a session is new to the partition. The
 // group may have been empty and its offsets reset, while an idle session kept it loaded.
 func (p *partition) recheck() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.loading = true
-	wait.Signal(p.wake)
 }
 
 func (p *partition) close(reason error) {
@@ -96,7 +117,7 @@ func (p *partition) closeLocked(reason error) {
 	if p.closed == nil {
 		p.closed = reason
 		p.wakeWaitersLocked()
-		wait.Signal(p.wake)
+		p.wakeLocked()
 	}
 }
 
@@ -108,12 +129,19 @@ type plan struct {
 	version uint64
 }
 
-func (p *partition) plan(d inflight.Demand, rules inflight.Rules) (plan, error) {
+func (p *partition) plan(now time.Time, d inflight.Demand, rules inflight.Rules) (plan, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	next := plan{version: p.version}
-	if p.closed == nil && !p.loading {
+	switch p.fetched = now; {
+	case p.closed != nil:
+	case p.loading:
+		if p.running || p.admitsWorkLocked(p.window != nil) {
+			p.wakeLocked()
+		}
+	default:
 		next.from, next.to, next.ok = p.window.Plan(d, rules)
+		next.ok = next.ok && p.admitsWorkLocked(p.window.Delivered(next.from))
 	}
 	return next, p.closed
 }
@@ -144,12 +172,12 @@ func (p *partition) acquire(x *Session, d inflight.Demand, rules inflight.Rules,
 func (p *partition) lockedUntilLocked(expiry time.Time) {
 	if p.expiry.IsZero() || expiry.Before(p.expiry) {
 		p.expiry = expiry
-		wait.Signal(p.wake)
+		p.wakeLocked()
 	}
 }
 
 func (p *partition) acknowledge(member string, rules inflight.Rules, acks []inflight.Ack) Confirmation {
-	now := p.s.clock.Now()
+	now, growth := p.s.clock.Now(), inflight.Growth(acks)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
@@ -157,7 +185,12 @@ func (p *partition) acknowledge(member string, rules inflight.Rules, acks []infl
 		return Confirmation{err: p.closed}
 	case p.window == nil:
 		return Confirmation{err: protocol.Errorf(protocol.ErrInvalidRecordState, "The share partition is being loaded, so the member holds none of its records.")}
+	case !p.group.admits(p.s, toDeliver, growth):
+		return Confirmation{err: errNoRoomToAcknowledge}
 	}
+	// Concurrent acknowledgements must see that the room is taken.
+	p.s.memory.Add(growth)
+	defer p.s.memory.Add(-growth)
 	if err := p.window.Acknowledge(now, member, rules, acks); err != nil {
 		return Confirmation{err: err}
 	}
@@ -180,7 +213,8 @@ func (p *partition) nextWriteLocked() *write {
 	return p.next
 }
 
-func (p *partition) releaseMember(member string, rules inflight.Rules) {
+// releaseMember releases a member's records, and reports whether run has no work left.
+func (p *partition) releaseMember(member string, rules inflight.Rules) (idle bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.window != nil {
@@ -188,7 +222,10 @@ func (p *partition) releaseMember(member string, rules inflight.Rules) {
 		p.changedLocked()
 	}
 	p.wakeWaitersLocked() // the member's own fetch may be among them
-	wait.Signal(p.wake)   // the group may be unused now
+	if p.running {
+		p.wakeLocked() // the group may be unused now
+	}
+	return !p.running
 }
 
 // changedLocked follows a change of the window.
@@ -197,8 +234,9 @@ func (p *partition) changedLocked() {
 		p.wakeWaitersLocked()
 	}
 	if p.window.Dirty() {
-		wait.Signal(p.wake)
+		p.wakeLocked()
 	}
+	p.chargeLocked()
 }
 
 func (p *partition) wakeWaitersLocked() {

@@ -14,9 +14,38 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// run does the share partition's I/O with its coordinator, one request at a time, until the
-// share partition is unloaded and its changes are written.
+// run works until the share partition has nothing to do, or is unloaded and has written its changes.
 func (p *partition) run(ctx context.Context) {
+	for p.work(ctx); !p.tryStop(); {
+		p.work(ctx)
+	}
+}
+
+// tryStop ends run unless more work has arrived. It unloads the share partition if its group has
+// no session.
+func (p *partition) tryStop() bool {
+	p.s.mu.Lock()
+	defer p.s.mu.Unlock()
+	p.mu.Lock()
+	select {
+	case <-p.wake:
+		if !p.failed {
+			p.mu.Unlock()
+			return false
+		}
+	default:
+	}
+	p.running = false
+	p.chargeLocked()
+	p.mu.Unlock()
+	if len(p.group.sessions) == 0 {
+		p.s.unloadLocked(p, errUnloaded)
+	}
+	return true
+}
+
+// work does the share partition's I/O with its coordinator, one request at a time.
+func (p *partition) work(ctx context.Context) {
 	var sender sync.WaitGroup
 	defer sender.Wait()
 	sending, stopSending := context.WithCancel(ctx)
@@ -33,9 +62,8 @@ func (p *partition) run(ctx context.Context) {
 			if err = p.flush(ctx, work.write, work.changes); len(work.changes.DeadLetters) > 0 {
 				startSender()
 			}
-		case work.closed:
+		case work.done:
 			return
-		case p.group.unused.Load() && p.unloadIfIdle():
 		default:
 			timer.Reset(work.pause)
 			select {
@@ -57,7 +85,7 @@ type work struct {
 	load    bool
 	write   *write
 	changes inflight.Changes
-	closed  bool
+	done    bool
 	pause   time.Duration
 }
 
@@ -72,6 +100,11 @@ func (p *partition) nextWork() work {
 		p.s.counters.lockTimeouts.Add(expired)
 		p.changedLocked()
 	}
+	// Waiting for an expiry that has no locks left saves a busy share partition from restarts.
+	if !p.expiry.IsZero() && (p.group.unused.Load() || p.s.memory.Crowded()) && !p.window.Locked() {
+		p.expiry = time.Time{}
+	}
+	defer p.chargeLocked()
 	switch {
 	case p.loading && p.closed == nil:
 		return work{load: true}
@@ -79,9 +112,9 @@ func (p *partition) nextWork() work {
 		p.writing, p.next = p.nextWriteLocked(), nil
 		return work{write: p.writing, changes: p.window.TakeChanges()}
 	case p.expiry.IsZero():
-		return work{closed: p.closed != nil, pause: time.Hour}
+		return work{done: p.closed != nil || len(p.letters) == 0, pause: time.Hour}
 	}
-	return work{closed: p.closed != nil, pause: p.expiry.Sub(now)}
+	return work{done: p.closed != nil, pause: p.expiry.Sub(now)}
 }
 
 // load reads the stored state, which also fences former leaders. If the share partition is
@@ -210,18 +243,5 @@ func (p *partition) fail(err error) {
 			close(w.done)
 		}
 	}
-	p.writing, p.next = nil, nil
-}
-
-// unloadIfIdle unloads the share partition if its group has no session and no work is left.
-func (p *partition) unloadIfIdle() bool {
-	p.s.mu.Lock()
-	defer p.s.mu.Unlock()
-	p.mu.Lock()
-	idle := len(p.group.sessions) == 0 && !p.window.Dirty() && len(p.letters) == 0
-	p.mu.Unlock()
-	if idle {
-		p.s.unloadLocked(p, errUnloaded)
-	}
-	return idle
+	p.writing, p.next, p.failed = nil, nil, true
 }

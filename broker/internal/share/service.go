@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/rs/zerolog"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/klamm/klamm/broker/coordinator"
 	"github.com/klamm/klamm/broker/internal/peer"
@@ -34,6 +35,8 @@ type Config struct {
 	Static config.Lookup
 	// MemoryBytes limits the state of the share coordinator.
 	MemoryBytes int64
+	// PartitionBytes limits the share partitions that the broker has loaded as their leader.
+	PartitionBytes int64
 	// SessionPartitions limits the partitions of all share sessions together.
 	SessionPartitions int
 
@@ -60,13 +63,21 @@ type Service struct {
 	counters    counters
 	tasksAdded  chan struct{} // size 1: there are tasks to start
 
+	// memory limits the loaded share partitions.
+	memory *statelimit.Memory
+	// letterMemory limits the dead letters that are being built and sent.
+	letterMemory *semaphore.Weighted
+
+	// tasksMu is a leaf.
+	tasksMu sync.Mutex
+	tasks   []func(context.Context)
+	stopped bool
+
 	// mu guards the rest, and the groups and their sessions. It is taken before partition.mu.
 	mu                sync.Mutex
 	groups            map[string]*group
 	sessions          int
 	sessionPartitions int
-	tasks             []func(context.Context)
-	stopped           bool
 }
 
 // New returns a service that does nothing until Run and Apply are called.
@@ -78,9 +89,11 @@ func New(cfg Config, log zerolog.Logger) *Service {
 	s.image.Store(metadata.Empty())
 	s.stateCalls = peer.NewBatcher(cfg.Dial, sendStateCalls)
 	s.deadLetters = peer.NewBatcher(cfg.Dial, sendDeadLetters)
+	s.memory = statelimit.New(cfg.PartitionBytes)
+	s.letterMemory = semaphore.NewWeighted(s.letterLimit())
 	memory := statelimit.New(cfg.MemoryBytes)
 	s.shards = coordinator.New(coordinator.Config{
-		Topic: protocol.ShareGroupStateTopic, Node: cfg.Node,
+		Topic: protocol.ShareGroupStateTopic, Node: cfg.Node, Memory: memory,
 		CommitTimeout: cfg.WriteTimeout, LoadBytes: cfg.LoadBytes, Codec: batch.Codec(cfg.Codec),
 		NewMachine: func(index int32) coordinator.Machine {
 			return sharestate.NewMachine(sharestate.Config{
@@ -103,6 +116,7 @@ func (s *Service) Run(ctx context.Context) error {
 	running.Go(func() { s.deadLetters.Run(ctx) })
 	running.Go(func() { s.runTasks(ctx) })
 	running.Go(func() { s.clock.Run(ctx) })
+	running.Go(func() { s.memory.Reclaim(ctx, s.unloadUnused) })
 	return s.shards.Run(ctx)
 }
 
@@ -117,18 +131,20 @@ func (s *Service) runTasks(ctx context.Context) {
 		case <-ctx.Done():
 			stopped = true
 		}
-		s.mu.Lock()
+		s.tasksMu.Lock()
 		tasks := s.tasks
 		s.tasks, s.stopped = nil, stopped
-		s.mu.Unlock()
+		s.tasksMu.Unlock()
 		for _, task := range tasks {
 			running.Go(func() { task(ctx) })
 		}
 	}
 }
 
-// startLocked has a task run, unless the service has stopped.
-func (s *Service) startLocked(task func(context.Context)) bool {
+// start has a task run, unless the service has stopped.
+func (s *Service) start(task func(context.Context)) bool {
+	s.tasksMu.Lock()
+	defer s.tasksMu.Unlock()
 	if !s.stopped {
 		s.tasks = append(s.tasks, task)
 		wait.Signal(s.tasksAdded)

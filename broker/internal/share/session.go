@@ -26,6 +26,7 @@ type group struct {
 	settings atomic.Pointer[settings]
 	// unused is set while there are no sessions.
 	unused atomic.Bool
+	bytes  atomic.Int64 // charged for its share partitions
 
 	// Service.mu guards the maps.
 	sessions   map[string]*Session
@@ -47,6 +48,8 @@ type Session struct {
 	index   map[sharestate.Partition]*sessionEntry
 	// detach keeps the end of the connection from closing the session.
 	detach func() bool
+	// endFetch ends the wait of the latest fetch, if there was one.
+	endFetch context.CancelFunc
 }
 
 // sessionEntry is a partition that a session fetches from.
@@ -155,7 +158,9 @@ func (x *Session) Close() bool {
 	x.removeLocked()
 	g.unused.Store(len(g.sessions) == 0)
 	for _, p := range g.partitions {
-		p.releaseMember(x.member, rules)
+		if idle := p.releaseMember(x.member, rules); idle && len(g.sessions) == 0 {
+			s.unloadLocked(p, errUnloaded)
+		}
 	}
 	s.forgetIfEmptyLocked(g)
 	return true
@@ -163,9 +168,19 @@ func (x *Session) Close() bool {
 
 func (x *Session) removeLocked() {
 	x.detach()
+	x.replaceFetchLocked(nil)
 	delete(x.group.sessions, x.member)
 	x.s.sessions--
 	x.s.sessionPartitions -= len(x.entries)
+}
+
+// replaceFetchLocked lets only one fetch of the session wait. Each holds memory for all of the
+// session's partitions, however small its request is.
+func (x *Session) replaceFetchLocked(end context.CancelFunc) {
+	if x.endFetch != nil {
+		x.endFetch()
+	}
+	x.endFetch = end
 }
 
 func (s *Service) forgetIfEmptyLocked(g *group) {
@@ -221,7 +236,7 @@ func admit(img *metadata.Image, id sharestate.Partition, authorized func(topic s
 	return lookUp(img, id)
 }
 
-// partitionOf returns the share partition of an entry, and starts to load it if necessary.
+// partitionOf returns the share partition of an entry, and creates it if necessary.
 func (x *Session) partitionOf(e *sessionEntry) (*partition, error) {
 	s, g := x.s, x.group
 	s.mu.Lock()
@@ -244,10 +259,10 @@ func (x *Session) partitionOf(e *sessionEntry) (*partition, error) {
 	if !hosted || known.Leader != s.cfg.Node {
 		return nil, protocol.ErrNotLeaderForPartition
 	}
-	p := newPartition(s, g, e.id, log, known.LeaderEpoch)
-	if !s.startLocked(p.run) {
-		return nil, protocol.ErrNotLeaderForPartition
+	if !g.admits(s, toLoad, partitionBytes) {
+		return nil, errNoRoomToLoad
 	}
+	p := newPartition(s, g, e.id, log, known.LeaderEpoch)
 	g.partitions[e.id] = p
 	return p, nil
 }

@@ -158,9 +158,7 @@ func (s *Service) Do(ctx context.Context, req kmsg.Request) kmsg.Response {
 
 // Go is Do in the background. It does not call done once the service has stopped.
 func (s *Service) Go(req kmsg.Request, done func(kmsg.Response)) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.startLocked(func(ctx context.Context) { done(s.Do(ctx, req)) })
+	s.start(func(ctx context.Context) { done(s.Do(ctx, req)) })
 }
 
 // Delete deletes share partitions at their coordinators. The state of a deleted topic needs

@@ -10,18 +10,23 @@ const (
 	batchBytes = 24
 )
 
+// fewBatches is the most batches with which a share partition may grow into the last quarter of
+// the limit. Fragmented ones would otherwise fill it, and fail the writes of all others.
+const fewBatches = 64
+
 func sizeOf(key Key, e *entry) int64 {
 	if e == nil {
 		return 0
 	}
-	return int64(entryBytes + len(key.Group) + batchBytes*len(e.Batches))
+	return int64(entryBytes + len(key.Group) + batchBytes*cap(e.Batches))
 }
 
 // checkGrowth returns an error if there is no room to replace old by next.
 func (m *Machine) checkGrowth(key Key, old, next *entry) error {
-	if m.cfg.Memory.Admits(sizeOf(key, next)-sizeOf(key, old), old == nil) {
+	if m.cfg.Memory.Admits(sizeOf(key, next)-sizeOf(key, old), old == nil || len(next.Batches) > fewBatches) {
 		return nil
 	}
+	m.cfg.Memory.Refuse()
 	m.log.Warn().Str("group", key.Group).EmbedObject(m.cfg.Memory).
 		Msg("refused a request at the memory limit for share state; delete unused share groups or give the broker more memory")
 	return protocol.Errorf(protocol.ErrCoordinatorNotAvailable, "The share coordinator has reached its memory limit.")

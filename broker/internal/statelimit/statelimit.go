@@ -2,22 +2,37 @@
 //
 // New objects are refused once three quarters are used, which leaves room for existing ones to
 // grow. A change that adds no state is never refused, and a partition is always loaded in full.
+// Shortly before new objects would be refused, Reclaim has the owner remove dead state.
 package statelimit
 
 import (
+	"context"
 	"sync/atomic"
+	"time"
 
 	"github.com/rs/zerolog"
+
+	"github.com/klamm/klamm/internal/problem"
+	"github.com/klamm/klamm/internal/wait"
+)
+
+const (
+	// reportedFor is how long a refusal is reported. Refused clients retry much sooner.
+	reportedFor = time.Minute
+	// minFruitlessPause is the least time after an attempt that has not made enough room.
+	minFruitlessPause = time.Second
 )
 
 // Memory counts estimated heap bytes. It is safe for concurrent use.
 type Memory struct {
-	limit int64
-	used  atomic.Int64
+	limit   int64
+	used    atomic.Int64
+	refused atomic.Int64  // time of the last refusal, in nanoseconds since 1970
+	wanted  chan struct{} // size 1: room is wanted
 }
 
 // New returns a limit of the given number of bytes.
-func New(limit int64) *Memory { return &Memory{limit: limit} }
+func New(limit int64) *Memory { return &Memory{limit: limit, wanted: make(chan struct{}, 1)} }
 
 // Limit returns that number.
 func (m *Memory) Limit() int64 { return m.limit }
@@ -26,7 +41,11 @@ func (m *Memory) Limit() int64 { return m.limit }
 func (m *Memory) Used() int64 { return m.used.Load() }
 
 // Add records growth, which may be negative.
-func (m *Memory) Add(bytes int64) { m.used.Add(bytes) }
+func (m *Memory) Add(bytes int64) {
+	if m.used.Add(bytes); bytes > 0 && m.Crowded() {
+		wait.Signal(m.wanted)
+	}
+}
 
 // Admits reports whether a new or an existing object may grow by bytes.
 func (m *Memory) Admits(bytes int64, isNew bool) bool {
@@ -35,6 +54,41 @@ func (m *Memory) Admits(bytes int64, isNew bool) bool {
 		limit = limit / 4 * 3
 	}
 	return bytes <= 0 || m.Used()+bytes <= limit
+}
+
+// Refuse records that a client was refused, and asks for room for its retry.
+func (m *Memory) Refuse() {
+	m.refused.Store(time.Now().UnixNano())
+	wait.Signal(m.wanted)
+}
+
+// Crowded reports whether the limit for new objects is near.
+func (m *Memory) Crowded() bool { return m.Used() > m.limit/16*11 }
+
+// Excess returns how many bytes of dead state should go, so that the next removal is not due soon.
+func (m *Memory) Excess() int64 { return max(0, m.Used()-m.limit/8*5) }
+
+// Reclaim calls makeRoom whenever the memory has become crowded or a client was refused, until ctx
+// ends. While that does not help, it spends at most a tenth of the time on it.
+func (m *Memory) Reclaim(ctx context.Context, makeRoom func(context.Context)) {
+	for {
+		select {
+		case <-m.wanted:
+		case <-ctx.Done():
+			return
+		}
+		begin, before := time.Now(), m.Used()
+		if makeRoom(ctx); before-m.Used() < m.limit/64 {
+			wait.Sleep(ctx, max(minFruitlessPause, 10*time.Since(begin)))
+		}
+	}
+}
+
+// Usage returns what health reports. The limit counts as reached while a refusal is recent, and
+// while less than a hundredth of the room for new objects is left.
+func (m *Memory) Usage() problem.Usage {
+	recent := time.Since(time.Unix(0, m.refused.Load())) < reportedFor
+	return problem.Usage{Used: m.Used(), Limit: m.limit, Reached: recent || !m.Admits(max(m.limit/400*3, 1), true)}
 }
 
 // MarshalZerologObject adds the fields of a refusal's log line.

@@ -26,10 +26,10 @@ func (t *turn) add(e Add) error {
 	if !begins && len(x.partitions) == len(t.x.partitions) {
 		return nil
 	}
+	x.state, x.version, x.ownEpoch = Ongoing, 0, e.EpochBump
 	if !t.mayGrow(t.id, &x) {
 		return protocol.ErrCoordinatorNotAvailable
 	}
-	x.state, x.version, x.ownEpoch = Ongoing, 0, e.EpochBump
 	if e.EpochBump {
 		x.version = EpochBumpVersion
 	}

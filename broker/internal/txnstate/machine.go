@@ -121,6 +121,10 @@ func (m *Machine) Handle(now time.Time, to coordinator.Token, event any) coordin
 		return immediate(coordinator.Reply{To: to, Answer: m.list(e.Match)})
 	case Count:
 		return immediate(coordinator.Reply{To: to, Answer: m.count()})
+	case ListIdle:
+		return immediate(coordinator.Reply{To: to, Answer: m.listIdle()})
+	case Evict:
+		return m.tombstones(e).And(immediate(coordinator.Reply{To: to}))
 	case expiryCheck:
 		return m.expire(now)
 	}
@@ -167,11 +171,9 @@ func (m *Machine) expiryTimer() coordinator.Timer {
 
 // expire writes tombstones for the IDs that have been unused for too long. Replay removes them.
 func (m *Machine) expire(now time.Time) coordinator.Outcome {
-	out := coordinator.Outcome{Split: true, Timers: []coordinator.Timer{m.expiryTimer()}}
 	unusedSince := now.Add(-m.cfg.Expiration).UnixMilli()
-	for _, id := range m.sortedIDs(func(x *transaction) bool { return !x.state.Open() && x.updateMs <= unusedSince }) {
-		out.Records = append(out.Records, coordinator.Record{Key: recordKey(id)})
-	}
+	out := m.tombstones(Evict{EmptyMs: unusedSince, CompleteMs: unusedSince})
+	out.Timers = []coordinator.Timer{m.expiryTimer()}
 	if len(out.Records) > 0 {
 		m.log.Info().Int("transactional_ids", len(out.Records)).Msg("removing expired transactional IDs")
 	}

@@ -4,10 +4,18 @@ package txnstate
 const (
 	transactionOverhead = 176
 	partitionOverhead   = 32
+	openOverhead        = 192 // the timer of the timeout, whose key repeats the ID
 )
+
+// fewPartitions is the most partitions with which a transaction may grow into the last quarter of
+// the limit. Large ones would otherwise fill it, and keep all others from beginning.
+const fewPartitions = 64
 
 func (x *transaction) size(id string) int64 {
 	size := transactionOverhead + len(id) + partitionOverhead*len(x.partitions)
+	if x.state.Open() {
+		size += openOverhead + len(id)
+	}
 	for _, tp := range x.partitions {
 		size += len(tp.Topic)
 	}
@@ -20,11 +28,12 @@ func (m *Machine) mayGrow(id string, next *transaction) bool {
 	if old != nil {
 		growth -= old.size(id)
 	}
-	if m.cfg.Memory.Admits(growth, old == nil) {
+	if m.cfg.Memory.Admits(growth, old == nil || len(next.partitions) > fewPartitions) {
 		return true
 	}
+	m.cfg.Memory.Refuse()
 	m.log.Warn().Str("transactional_id", id).EmbedObject(m.cfg.Memory).
-		Msg("refused a request at the memory limit for transactions; reuse transactional IDs, lower transactional.id.expiration.ms or give the broker more memory")
+		Msg("refused a request at the memory limit for transactions; end open transactions or give the broker more memory")
 	return false
 }
 
