@@ -2,6 +2,9 @@ module github.com/klamm/klamm
 
 go 1.26.0
 
+// Java accepts certificates with negative serial numbers, and some CAs issue them.
+godebug x509negativeserial=1
+
 require (
 	github.com/IBM/sarama v1.61.1
 	github.com/cockroachdb/datadriven v1.0.3

@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
+	"strings"
 	"syscall"
 
 	"github.com/klamm/klamm/config"
@@ -53,13 +55,17 @@ func (c *Client) Handshake(ctx context.Context, conn net.Conn, host string) (*tl
 
 func (c *Client) config(host string, checkHost bool) *tls.Config {
 	m, config := c.current.Load(), c.settings.protocols.config()
-	config.ServerName, config.Certificates = host, m.keyStore.keys
+	config.ServerName, config.GetClientCertificate = host, m.keyStore.selectKey
 	// VerifyConnection replaces the built-in verification, which cannot omit the
 	// host name or fall back to the common name.
 	config.InsecureSkipVerify = true
 	config.VerifyConnection = func(state tls.ConnectionState) error {
 		leaf := state.PeerCertificates[0] // crypto/tls refuses a server without one
-		if _, err := leaf.Verify(x509.VerifyOptions{Roots: m.roots, Intermediates: newPool(state.PeerCertificates[1:])}); err != nil {
+		p := asServer
+		if strings.HasPrefix(tls.CipherSuiteName(state.CipherSuite), "TLS_RSA_") {
+			p = asDecryptingServer
+		}
+		if err := m.roots.verify(state.PeerCertificates, p); err != nil {
 			return fmt.Errorf("the server's certificate %q is not accepted: %w", Subject(leaf), err)
 		}
 		if checkHost && !matchesHost(leaf, host) {
@@ -71,12 +77,42 @@ func (c *Client) config(host string, checkHost bool) *tls.Config {
 	return config
 }
 
+// selectKey returns the first key that the server can verify. crypto/tls would compare the
+// names of the server's CAs byte by byte.
+func (st store) selectKey(request *tls.CertificateRequestInfo) (*tls.Certificate, error) {
+	accepted := make(map[string]bool)
+	for _, name := range request.AcceptableCAs {
+		accepted[canonicalName(name)] = true
+	}
+	hasAcceptedIssuer := func(der []byte) bool {
+		cert, err := x509.ParseCertificate(der)
+		return err == nil && accepted[canonicalName(cert.RawIssuer)]
+	}
+	anyIssuer := *request
+	anyIssuer.AcceptableCAs = nil
+	for _, key := range st.keys {
+		if anyIssuer.SupportsCertificate(&key) == nil && (len(accepted) == 0 || slices.ContainsFunc(key.Certificate, hasAcceptedIssuer)) {
+			return &key, nil
+		}
+	}
+	return new(tls.Certificate), nil
+}
+
 // matchesHost follows Java: the common name counts if the certificate has no DNS
-// names, but never for an IP address.
+// names, but never for an IP address, and a wildcard may be a part of the first label.
 func matchesHost(cert *x509.Certificate, host string) bool {
-	names := x509.Certificate{DNSNames: cert.DNSNames, IPAddresses: cert.IPAddresses}
+	names := x509.Certificate{DNSNames: slices.Clone(cert.DNSNames), IPAddresses: cert.IPAddresses}
 	if len(names.DNSNames) == 0 && cert.Subject.CommonName != "" {
 		names.DNSNames = []string{cert.Subject.CommonName}
+	}
+	label, _, _ := strings.Cut(strings.ToLower(host), ".")
+	for i, name := range names.DNSNames {
+		pattern, domain, _ := strings.Cut(strings.ToLower(name), ".")
+		if prefix, suffix, wild := strings.Cut(pattern, "*"); wild && domain != "" {
+			if rest, ok := strings.CutPrefix(label, prefix); ok && strings.HasSuffix(rest, suffix) {
+				names.DNSNames[i] = "*." + domain
+			}
+		}
 	}
 	return names.VerifyHostname(host) == nil
 }

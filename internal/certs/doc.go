@@ -10,5 +10,9 @@
 // them atomically and never affects an open connection. Sessions are not
 // resumed, so a CA that leaves the trust store is distrusted at once.
 //
+// Java decides which stores and chains work: verify.go adapts crypto/x509 to its rules, and
+// the tests compare the results with the recorded ones of Kafka's classes. An entry that
+// cannot be used is skipped, and Findings reports it.
+//
 // docs/tls.md lists the differences from Kafka. Start reading at server.go.
 package certs

@@ -22,39 +22,37 @@ func (s storeSettings) decodePEM(data []byte, wantKeys bool) (store, error) {
 	if len(blocks) != strings.Count(string(data), "-----BEGIN") {
 		return store{}, errors.New("a PEM block has no END line; the text may be truncated")
 	}
-	var certs []*x509.Certificate
+	var st store
 	var keys []crypto.PrivateKey
 	for i, block := range blocks {
-		var err error
+		name := fmt.Sprintf("PEM block %d (%s)", i+1, block[1])
 		switch kind, body := block[1], block[2]; {
-		case kind == "CERTIFICATE", kind == "X509 CERTIFICATE":
-			var cert *x509.Certificate
-			cert, err = parseCertificateBlock(body)
-			certs = append(certs, cert)
+		case kind == "CERTIFICATE", kind == "X509 CERTIFICATE", kind == "TRUSTED CERTIFICATE":
+			cert, err := parseCertificateBlock(body)
+			st.trust(name, cert, err)
 		case wantKeys && strings.HasSuffix(kind, "PRIVATE KEY"):
-			var key crypto.PrivateKey
-			key, err = parseKeyBlock(kind, body, s.keyPassword)
+			key, err := parseKeyBlock(kind, body, s.keyPassword)
+			if err != nil {
+				return store{}, fmt.Errorf("%s: %w", name, err)
+			}
 			keys = append(keys, key)
-		}
-		if err != nil {
-			return store{}, fmt.Errorf("PEM block %d (%s): %w", i+1, block[1], err)
 		}
 	}
 	switch {
 	case len(keys) == 0:
-		return store{trusted: certs}, nil
+		return st, nil
 	case len(keys) > 1:
 		return store{}, fmt.Errorf("expected one private key, found %d", len(keys))
-	case len(certs) == 0:
+	case len(st.trusted)+len(st.skipped) == 0:
 		return store{}, errors.New("there is a private key but no certificate; append the certificate chain")
 	}
-	var st store
-	if err := st.addKey(keys[0], certs); err != nil {
-		return store{}, err
+	if err := st.addKey(keys[0], st.trusted); err != nil {
+		st.skip("the key", err)
+		return st, nil
 	}
 	// A PEM key store is one entry. Its other certificates, such as those of a
 	// cross-signed CA, may help the peer to build a chain.
-	for _, cert := range st.trusted {
+	for _, cert := range st.outsideChains(st.trusted) {
 		st.keys[0].Certificate = append(st.keys[0].Certificate, cert.Raw)
 	}
 	st.trusted = nil
@@ -70,7 +68,7 @@ func parseCertificateBlock(body string) (*x509.Certificate, error) {
 	if err != nil {
 		return nil, err
 	}
-	return x509.ParseCertificate(der)
+	return parseCertificate(der)
 }
 
 func parseKeyBlock(kind, body, password string) (crypto.PrivateKey, error) {
@@ -90,7 +88,9 @@ func parseKeyBlock(kind, body, password string) (crypto.PrivateKey, error) {
 		if password == "" {
 			return nil, fmt.Errorf("the key is encrypted; set %s", keyPassword)
 		}
-		if der, err = decryptPKCS8(der, password); err != nil {
+		if der, err = decryptPKCS8(der, password); errors.Is(err, errWrongPassword) {
+			return nil, fmt.Errorf("%s is wrong", keyPassword)
+		} else if err != nil {
 			return nil, err
 		}
 	}
@@ -100,7 +100,7 @@ func parseKeyBlock(kind, body, password string) (crypto.PrivateKey, error) {
 func parsePKCS8(der []byte) (crypto.PrivateKey, error) {
 	key, err := x509.ParsePKCS8PrivateKey(der)
 	if err != nil {
-		return nil, fmt.Errorf("expected an RSA, EC or Ed25519 key: %w", err)
+		return nil, fmt.Errorf("the private key is not supported; %s: %w", supportedKeys, err)
 	}
 	return key, nil
 }

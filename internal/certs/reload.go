@@ -17,8 +17,9 @@ type material struct {
 	keyBytes, trustBytes []byte
 	err                  error // why the bytes could not be decoded
 
-	keyStore store
-	roots    *x509.CertPool // nil for the system's CAs
+	keyStore     store
+	roots        *anchors // nil for the system's CAs
+	trustSkipped []error  // the unusable entries of the trust store
 }
 
 // stores holds the current material of a Server or a Client.
@@ -56,18 +57,10 @@ func (s *stores) readLocked() (*material, error) {
 	trustStore, trustErr := s.settings.trustStore.decode(trustBytes, false)
 	m := &material{keyBytes: keyBytes, trustBytes: trustBytes, err: errors.Join(keyErr, trustErr), keyStore: keyStore}
 	if s.settings.trustStore.isSet() {
-		m.roots = newPool(trustStore.trusted)
+		m.roots, m.trustSkipped = newAnchors(trustStore.trusted), trustStore.skipped
 	}
 	s.latest = m
 	return m, m.err
-}
-
-func newPool(certs []*x509.Certificate) *x509.CertPool {
-	pool := x509.NewCertPool()
-	for _, cert := range certs {
-		pool.AddCert(cert)
-	}
-	return pool
 }
 
 // Reload switches to the content of the files if it has changed and is a valid
@@ -111,8 +104,7 @@ func (m *material) verifyOwn() error {
 		return nil
 	}
 	for _, key := range m.keyStore.keys {
-		options := x509.VerifyOptions{Roots: m.roots, Intermediates: newPool(m.keyStore.chains), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}
-		if _, err := key.Leaf.Verify(options); err != nil {
+		if err := m.roots.verify(slices.Concat([]*x509.Certificate{key.Leaf}, m.keyStore.chains), purpose{}); err != nil {
 			return err
 		}
 	}

@@ -14,8 +14,9 @@ import (
 // Anonymous is the principal of a client that presents no certificate.
 const Anonymous = "User:ANONYMOUS"
 
+// clientAuthModes only ask for a certificate. The VerifyConnection of configFor verifies it.
 var clientAuthModes = map[string]tls.ClientAuthType{
-	"none": tls.NoClientCert, "requested": tls.VerifyClientCertIfGiven, "required": tls.RequireAndVerifyClientCert,
+	"none": tls.NoClientCert, "requested": tls.RequestClientCert, "required": tls.RequireAnyClientCert,
 }
 
 // Server is the TLS side of one listener. It is safe for concurrent use.
@@ -47,7 +48,8 @@ func NewServer(get config.Lookup) (*Server, error) {
 	return s, nil
 }
 
-// TLSConfig returns a configuration that follows Reload, for an HTTP server.
+// TLSConfig returns a configuration that follows Reload, for an HTTP server. The
+// PeerCertificates of its connections are verified, although VerifiedChains is empty.
 func (s *Server) TLSConfig() *tls.Config {
 	return &tls.Config{GetConfigForClient: s.configFor, SessionTicketsDisabled: true}
 }
@@ -55,7 +57,18 @@ func (s *Server) TLSConfig() *tls.Config {
 func (s *Server) configFor(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 	s.settings.protocols.hideUnlisted(hello)
 	m, c := s.current.Load(), s.settings.protocols.config()
-	c.Certificates, c.ClientAuth, c.ClientCAs = m.keyStore.keys, s.clientAuth, m.roots
+	c.Certificates, c.ClientAuth = m.keyStore.keys, s.clientAuth
+	if m.roots != nil {
+		c.ClientCAs = m.roots.hints
+	}
+	c.VerifyConnection = func(state tls.ConnectionState) error {
+		if presented := state.PeerCertificates; len(presented) > 0 {
+			if err := m.roots.verify(presented, asClient); err != nil {
+				return &tls.CertificateVerificationError{UnverifiedCertificates: presented, Err: err}
+			}
+		}
+		return s.settings.protocols.checkSuite(state)
+	}
 	return c, nil
 }
 

@@ -85,6 +85,8 @@ type settings struct {
 	protocols            protocols
 	allowDNChanges       bool
 	allowSANChanges      bool
+	// asksForCertificates is set if ssl.client.auth is on. Peers usually have the same setting.
+	asksForCertificates bool
 }
 
 func readSettings(v values) (settings, error) {
@@ -114,6 +116,7 @@ func readSettings(v values) (settings, error) {
 	}
 	s.allowDNChanges = choice(allowDNChanges, "false", "true") == "true"
 	s.allowSANChanges = choice(allowSANChanges, "false", "true") == "true"
+	s.asksForCertificates = !strings.EqualFold(v.text("ssl.client.auth", "none"), "none")
 	// These only rule out what klamm has no equivalent for, such as PKCS11.
 	choice("ssl.keystore.type", "JKS", "PKCS12", "PEM")
 	choice("ssl.truststore.type", "JKS", "PKCS12", "PEM")

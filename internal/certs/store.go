@@ -2,9 +2,11 @@ package certs
 
 import (
 	"bytes"
+	"cmp"
 	"crypto"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/asn1"
 	"errors"
 	"fmt"
 	"io"
@@ -13,7 +15,6 @@ import (
 	"strings"
 
 	"github.com/pavlo-v-chernykh/keystore-go/v4"
-	"software.sslmate.com/src/go-pkcs12"
 )
 
 // maxStoreBytes is a hundred times the size of Java's default trust store.
@@ -24,6 +25,38 @@ type store struct {
 	keys    []tls.Certificate   // with Leaf set
 	chains  []*x509.Certificate // the certificates of all keys
 	trusted []*x509.Certificate
+	skipped []error // one for each entry that cannot be used
+}
+
+func (st *store) skip(entry string, reason error) {
+	st.skipped = append(st.skipped, fmt.Errorf("%s: %w", entry, reason))
+}
+
+// trust adds a certificate to a trust store, or skips it if parsing it has failed with err.
+func (st *store) trust(entry string, cert *x509.Certificate, err error) {
+	if err == nil && (cert.PublicKeyAlgorithm == x509.DSA || cert.PublicKeyAlgorithm == x509.UnknownPublicKeyAlgorithm) {
+		err = fmt.Errorf("the key of %q is not supported; %s", Subject(cert), supportedKeys)
+	}
+	if err != nil {
+		st.skip(entry, err)
+	} else {
+		st.trusted = append(st.trusted, cert)
+	}
+}
+
+const supportedKeys = "use an RSA, EC or Ed25519 key, and not DSA, Ed448 or RSASSA-PSS"
+
+// parseCertificate ignores what follows the certificate, such as OpenSSL's trust settings.
+func parseCertificate(der []byte) (*x509.Certificate, error) {
+	var first asn1.RawValue
+	if _, err := asn1.Unmarshal(der, &first); err == nil {
+		der = first.FullBytes
+	}
+	cert, err := x509.ParseCertificate(der)
+	if err != nil {
+		return nil, fmt.Errorf("the certificate is damaged or violates RFC 5280; have it issued again: %w", err)
+	}
+	return cert, nil
 }
 
 // read returns the bytes of the store, or nil if none is configured.
@@ -60,19 +93,24 @@ func (s storeSettings) decode(data []byte, wantKeys bool) (st store, err error) 
 		err = errors.New("JCEKS is not supported; convert the store with keytool -importkeystore -deststoretype PKCS12")
 	case bytes.Contains(data, []byte("-----BEGIN")):
 		st, err = s.decodePEM(data, wantKeys)
-	case data[0] == 0x30 && s.path != "": // an ASN.1 sequence
+	case data[0] == sequenceTag && s.path != "":
 		st, err = s.decodePKCS12(data, wantKeys)
 	default:
 		err = errors.New("the content is not in the format JKS, PKCS12 or PEM")
 	}
 	switch {
 	case err != nil:
-	case wantKeys && len(st.keys) == 0:
-		err = errors.New("the store has no private key; is it a trust store?")
-	case !wantKeys && len(st.trusted) == 0:
-		err = errors.New("the store has no certificate")
-	default:
+	case wantKeys && len(st.keys) > 0, !wantKeys && len(st.trusted) > 0:
 		return st, nil
+	case len(st.skipped) > 0:
+		err = st.skipped[0]
+		for _, next := range st.skipped[1:min(len(st.skipped), maxListed)] {
+			err = fmt.Errorf("%w; %w", err, next)
+		}
+	case wantKeys:
+		err = errors.New("the store has no private key; is it a trust store?")
+	default:
+		err = errors.New("the store has no certificate")
 	}
 	return store{}, fmt.Errorf("%s: %w", s, err)
 }
@@ -84,6 +122,13 @@ func (s storeSettings) wrongPassword() error {
 	return fmt.Errorf("%s is wrong, or the store is damaged", s.passwordKey)
 }
 
+func (s storeSettings) wrongKeyPassword() error {
+	if s.keyPassword == "" {
+		return fmt.Errorf("%s is wrong for the key; if the key has its own password, set %s", s.passwordKey, keyPassword)
+	}
+	return fmt.Errorf("%s is wrong", keyPassword)
+}
+
 func (s storeSettings) decodeJKS(data []byte, wantKeys bool) (store, error) {
 	ks := keystore.New(keystore.WithOrderedAliases(), keystore.WithCaseExactAliases())
 	// The library has loaded all entries when it checks the digest, and has no
@@ -92,49 +137,67 @@ func (s storeSettings) decodeJKS(data []byte, wantKeys bool) (store, error) {
 	case err == nil:
 	case err.Error() != "got invalid digest":
 		return store{}, fmt.Errorf("the JKS store is damaged: %w", err)
+	case !isLatin1(s.password):
+		return store{}, errWidePassword
 	case wantKeys || s.password != "":
 		return store{}, s.wrongPassword()
 	}
 	var st store
 	for _, alias := range ks.Aliases() {
-		if err := s.addJKSEntry(&st, ks, alias, wantKeys); err != nil {
-			return store{}, fmt.Errorf("entry %q: %w", alias, err)
-		}
+		s.addJKSEntry(&st, ks, alias, wantKeys)
 	}
 	return st, nil
 }
 
-func (s storeSettings) addJKSEntry(st *store, ks keystore.KeyStore, alias string, wantKeys bool) error {
+func (s storeSettings) addJKSEntry(st *store, ks keystore.KeyStore, alias string, wantKeys bool) {
+	name := fmt.Sprintf("entry %q", alias)
 	encoded, _ := ks.GetPrivateKeyEntryCertificateChain(alias) // nil for a trusted certificate
 	if entry, err := ks.GetTrustedCertificateEntry(alias); err == nil {
 		encoded = []keystore.Certificate{entry.Certificate}
 	}
-	var chain []*x509.Certificate
-	for _, c := range encoded {
-		cert, err := x509.ParseCertificate(c.Content)
-		if err != nil {
-			return err
-		}
-		chain = append(chain, cert)
-	}
 	if !wantKeys || !ks.IsPrivateKeyEntry(alias) {
 		// Of a key's chain, Java trusts only the first certificate.
-		st.trusted = append(st.trusted, chain[:min(len(chain), 1)]...)
-		return nil
+		if len(encoded) > 0 {
+			cert, err := parseCertificate(encoded[0].Content)
+			st.trust(name, cert, err)
+		}
+		return
 	}
-	password, problem := s.keyPassword, keyPassword+" is wrong"
-	if password == "" {
-		password, problem = s.password, "the key has its own password; set "+keyPassword
+	var chain []*x509.Certificate
+	for i, c := range encoded {
+		if cert, err := parseCertificate(c.Content); err != nil {
+			st.skip(fmt.Sprintf("certificate %d of %s", i+1, name), err)
+		} else {
+			chain = append(chain, cert)
+		}
 	}
+	key, err := s.openJKSKey(ks, alias)
+	if err == nil {
+		err = st.addKey(key, chain)
+	}
+	if err != nil {
+		st.skip(name, err)
+		return
+	}
+	st.trusted = append(st.trusted, st.outsideChains(chain)...)
+}
+
+func (s storeSettings) openJKSKey(ks keystore.KeyStore, alias string) (crypto.PrivateKey, error) {
+	password := cmp.Or(s.keyPassword, s.password)
 	entry, err := ks.GetPrivateKeyEntry(alias, latin1(password))
-	if err != nil {
-		return errors.New(problem)
+	switch {
+	case err == nil:
+		return parsePKCS8(entry.PrivateKey)
+	case !isLatin1(password):
+		return nil, errWidePassword
 	}
-	key, err := parsePKCS8(entry.PrivateKey)
-	if err != nil {
-		return err
-	}
-	return st.addKey(key, chain)
+	return nil, s.wrongKeyPassword()
+}
+
+var errWidePassword = errors.New("a JKS password must consist of Latin-1 characters; change it with keytool -storepasswd and -keypasswd")
+
+func isLatin1(password string) bool {
+	return !strings.ContainsFunc(password, func(c rune) bool { return c > 0xff })
 }
 
 // latin1 encodes a JKS password for the library, which widens each byte to one
@@ -150,39 +213,12 @@ func latin1(password string) []byte {
 	return b
 }
 
-func (s storeSettings) decodePKCS12(data []byte, wantKeys bool) (store, error) {
-	if _, err := x509.ParseCertificate(data); err == nil {
-		return store{}, errors.New("the file is a DER certificate; convert it with openssl x509 -inform DER")
-	}
-	trusted, trustErr := pkcs12.DecodeTrustStore(data, s.password)
-	if trustErr == nil {
-		return store{trusted: trusted}, nil
-	}
-	key, first, others, err := pkcs12.DecodeChain(data, s.password)
-	switch {
-	case errors.Is(err, pkcs12.ErrIncorrectPassword):
-		return store{}, s.wrongPassword()
-	case err != nil && !wantKeys && strings.Contains(trustErr.Error(), "not marked as trusted"):
-		return store{}, errors.New("the certificates are not marked as trusted; import them with keytool -importcert, or use a PEM file")
-	case err != nil:
-		return store{}, fmt.Errorf("expected a PKCS12 store with at most one key, which has the store's password: %w", err)
-	}
-	var st store
-	if err := st.addKey(key, append([]*x509.Certificate{first}, others...)); err != nil {
-		return store{}, err
-	}
-	if !wantKeys {
-		return store{trusted: append(st.trusted, st.keys[0].Leaf)}, nil
-	}
-	return st, nil
-}
-
 // addKey adds a key with the chain that it finds among certs, which may be in any
-// order. The remaining certificates count as trusted entries.
+// order.
 func (st *store) addKey(key crypto.PrivateKey, certs []*x509.Certificate) error {
 	signer, ok := key.(crypto.Signer)
 	if !ok {
-		return errors.New("the private key cannot sign; use an RSA, EC or Ed25519 key")
+		return errors.New("the private key cannot sign; " + supportedKeys)
 	}
 	public, ok := signer.Public().(interface{ Equal(crypto.PublicKey) bool })
 	i := slices.IndexFunc(certs, func(c *x509.Certificate) bool { return ok && public.Equal(c.PublicKey) })
@@ -192,20 +228,25 @@ func (st *store) addKey(key crypto.PrivateKey, certs []*x509.Certificate) error 
 	entry := tls.Certificate{PrivateKey: key, Leaf: certs[i]}
 	for i >= 0 {
 		cert := certs[i]
-		certs = slices.Delete(certs, i, i+1)
+		certs = slices.DeleteFunc(slices.Clone(certs), cert.Equal)
 		entry.Certificate, st.chains = append(entry.Certificate, cert.Raw), append(st.chains, cert)
-		if bytes.Equal(cert.RawIssuer, cert.RawSubject) {
+		if isSelfIssued(cert) {
 			break
 		}
 		i = slices.IndexFunc(certs, func(c *x509.Certificate) bool { return issued(c, cert) })
 	}
-	st.keys, st.trusted = append(st.keys, entry), append(st.trusted, certs...)
+	st.keys = append(st.keys, entry)
 	return nil
+}
+
+// outsideChains returns the certificates that belong to no key.
+func (st *store) outsideChains(certs []*x509.Certificate) []*x509.Certificate {
+	return slices.DeleteFunc(slices.Clone(certs), func(c *x509.Certificate) bool { return slices.ContainsFunc(st.chains, c.Equal) })
 }
 
 // issued tells apart CAs of one name by their key identifiers. Checking the
 // signature is left to the peer.
 func issued(ca, cert *x509.Certificate) bool {
-	return bytes.Equal(ca.RawSubject, cert.RawIssuer) &&
+	return canonicalName(ca.RawSubject) == canonicalName(cert.RawIssuer) &&
 		(len(ca.SubjectKeyId) == 0 || len(cert.AuthorityKeyId) == 0 || bytes.Equal(ca.SubjectKeyId, cert.AuthorityKeyId))
 }

@@ -1,10 +1,13 @@
 package certs
 
 import (
+	"bytes"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"software.sslmate.com/src/go-pkcs12"
 
 	"github.com/klamm/klamm/internal/certs/certstest"
 )
@@ -149,6 +152,38 @@ func FuzzPEM(f *testing.F) {
 		for _, key := range st.keys {
 			if Subject(key.Leaf) == "" && len(key.Leaf.Subject.Names) > 0 {
 				t.Fatal("the subject is lost")
+			}
+		}
+	})
+}
+
+func TestReadsPBMAC1(t *testing.T) {
+	id := certstest.NewCA(t, "root").Issue(t, "node")
+	data, err := pkcs12.Modern2026.Encode(id.Key, id.Cert, nil, "right")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for password, want := range map[string]string{"right": "", "other": "is wrong"} {
+		_, err := storeSettings{path: "store", password: password}.decode(data, true)
+		wantError(t, err, want)
+	}
+}
+
+func FuzzPKCS12(f *testing.F) {
+	for _, name := range []string{"openssl.p12", "legacy.p12", "unmarked.p12"} {
+		f.Add([]byte(text(f, name)))
+	}
+	f.Add([]byte("\x30\x80\x02\x01\x03\x24\x80\x04\x81\x01a\x04\x01b\x00\x00\x00\x00"))
+	f.Fuzz(func(t *testing.T, data []byte) {
+		if der, _, err := toDER(data, 0); err == nil {
+			if again, rest, err := toDER(der, 0); err != nil || len(rest) > 0 || !bytes.Equal(again, der) {
+				t.Errorf("%x became %x, and then %x: %v", data, der, again, err)
+			}
+		}
+		// Without a password there is no MAC check, which would stop every mutation.
+		for _, password := range []string{"", "store-S3cret"} {
+			if st, err := (storeSettings{path: "store", password: password}).decode(data, true); err == nil && st.keys[0].Leaf == nil {
+				t.Error("a key has no certificate")
 			}
 		}
 	})

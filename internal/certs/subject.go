@@ -5,6 +5,7 @@ import (
 	"encoding/asn1"
 	"encoding/hex"
 	"slices"
+	"strconv"
 	"strings"
 	"unicode/utf16"
 	"unicode/utf8"
@@ -27,10 +28,12 @@ type attributeSET []attribute
 
 // Subject formats a certificate's subject as Java's X500Principal.getName does.
 // ACLs and mapping rules are written against that text.
-func Subject(cert *x509.Certificate) string {
+func Subject(cert *x509.Certificate) string { return formatName(cert.RawSubject) }
+
+func formatName(der []byte) string {
 	var names []attributeSET
-	if _, err := asn1.Unmarshal(cert.RawSubject, &names); err != nil {
-		return "#" + hex.EncodeToString(cert.RawSubject) // still unique to the subject
+	if _, err := asn1.Unmarshal(der, &names); err != nil {
+		return "#" + hex.EncodeToString(der) // still unique to the subject
 	}
 	var parts []string
 	for _, name := range slices.Backward(names) {
@@ -41,6 +44,29 @@ func Subject(cert *x509.Certificate) string {
 		parts = append(parts, strings.Join(attributes, "+"))
 	}
 	return strings.Join(parts, ",")
+}
+
+// canonicalName returns a text that is equal for names that differ only in string types, case
+// and spacing (RFC 5280, section 7.1). The text of a name starts with those of its ancestors.
+func canonicalName(der []byte) string {
+	var names []attributeSET
+	if _, err := asn1.Unmarshal(der, &names); err != nil {
+		return "#" + hex.EncodeToString(der)
+	}
+	var out strings.Builder
+	for _, name := range names {
+		var attributes []string
+		for _, a := range name {
+			value := "#" + hex.EncodeToString(a.Value.FullBytes)
+			if text, ok := decodeString(a.Value); ok {
+				value = strconv.Quote(strings.ToLower(strings.Join(strings.Fields(text), " ")))
+			}
+			attributes = append(attributes, a.Type.String()+"="+value)
+		}
+		slices.Sort(attributes)
+		out.WriteString(strings.Join(attributes, "+") + ",")
+	}
+	return out.String()
 }
 
 func (a attribute) String() string {
