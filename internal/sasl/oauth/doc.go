@@ -1,7 +1,7 @@
 // Package oauth implements SASL OAUTHBEARER (RFC 7628, KIP-255, KIP-768, KIP-1139).
 //
-// A listener validates signed tokens against a JSON Web Key Set (signed.go, keys.go) or, as
-// Kafka does by default, accepts unsigned ones (unsecured.go). A client gets its token from a
+// A listener validates signed tokens against a JSON Web Key Set (signed.go, keys.go, jwk.go) or,
+// as Kafka does by default, accepts unsigned ones (unsecured.go). A client gets its token from a
 // token endpoint (grant.go, assertion.go), reads it from a file, or makes an unsigned one.
 //
 // Server.Run alone fetches the key set. A login with an unknown key id wakes it and waits.

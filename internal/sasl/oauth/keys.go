@@ -2,7 +2,6 @@ package oauth
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -11,6 +10,8 @@ import (
 
 	"github.com/go-jose/go-jose/v4"
 	"github.com/rs/zerolog"
+
+	"github.com/klamm/klamm/internal/finding"
 )
 
 const (
@@ -34,7 +35,7 @@ type keySet struct {
 
 // keyState is the outcome of a fetch. A failed one keeps the earlier keys.
 type keyState struct {
-	keys     []jose.JSONWebKey
+	keys     []webKey
 	err      error
 	replaced chan struct{} // closed when the next fetch has ended
 }
@@ -71,7 +72,7 @@ func (s *keySet) run(ctx context.Context) {
 		case ctx.Err() != nil:
 			return
 		case err != nil:
-			s.log.Warn().Err(err).Int("keys", len(s.state.Load().keys)).Msg("cannot load the OAuth signing keys; keeping the current ones")
+			s.log.Warn().Err(err).Int("keys", len(usableIDs(s.state.Load().keys))).Msg("cannot load the OAuth signing keys; keeping the current ones")
 			delay, backoff = backoff, min(2*backoff, s.maxBackoff)
 		default:
 			backoff = s.backoff
@@ -97,15 +98,15 @@ func sleep(ctx context.Context, d time.Duration, wake <-chan struct{}) bool {
 func (s *keySet) fetch(ctx context.Context) error {
 	old := s.state.Load()
 	next := &keyState{keys: old.keys, replaced: make(chan struct{})}
-	var keys []jose.JSONWebKey
+	var keys []webKey
 	data, err := s.source.get(ctx)
 	if err == nil {
 		keys, err = parseKeys(data)
 	}
 	if next.err = err; err == nil {
 		next.keys = keys
-		if ids := keyIDs(keys); old.keys == nil || old.err != nil || !slices.Equal(ids, keyIDs(old.keys)) {
-			s.log.Info().Strs("key_ids", ids).Msg("loaded the OAuth signing keys")
+		if old.keys == nil || old.err != nil || !slices.Equal(describe(keys), describe(old.keys)) {
+			s.logKeys(keys)
 		}
 	}
 	s.state.Store(next)
@@ -113,35 +114,51 @@ func (s *keySet) fetch(ctx context.Context) error {
 	return err
 }
 
-func keyIDs(keys []jose.JSONWebKey) []string {
-	ids := make([]string, len(keys))
-	for i, key := range keys {
-		ids[i] = key.KeyID
+// describe returns what logKeys says about a set, in an order that does not depend on the provider.
+func describe(keys []webKey) []string {
+	var lines []string
+	for _, key := range keys {
+		lines = append(lines, fmt.Sprint(key.id, key.skipped))
+	}
+	slices.Sort(lines)
+	return lines
+}
+
+func usableIDs(keys []webKey) []string {
+	ids := []string{}
+	for _, key := range keys {
+		if key.skipped == nil {
+			ids = append(ids, key.id)
+		}
 	}
 	slices.Sort(ids)
 	return ids
 }
 
-// parseKeys returns the public signing keys, and skips the others, as RFC 7517 asks. An empty
-// set is valid: it revokes every key.
-func parseKeys(data []byte) ([]jose.JSONWebKey, error) {
-	var document struct {
-		Keys []json.RawMessage `json:"keys"`
-	}
-	if json.Unmarshal(data, &document) != nil || document.Keys == nil {
-		return nil, errors.New(`the document is not a JSON Web Key Set: it needs an array "keys"`)
-	}
-	keys := []jose.JSONWebKey{}
-	for _, raw := range document.Keys {
-		var key jose.JSONWebKey
-		if key.UnmarshalJSON(raw) != nil || key.Use != "" && key.Use != "sig" {
-			continue
-		}
-		if key = key.Public(); key.Valid() {
-			keys = append(keys, key)
+func (s *keySet) logKeys(keys []webKey) {
+	for _, key := range keys {
+		if errors.Is(key.skipped, errEncryptionKey) {
+			s.log.Info().Str("key_id", key.id).Msg("skipped an OAuth key that is for encryption")
+		} else if key.skipped != nil {
+			s.log.Warn().Str("key_id", key.id).Err(key.skipped).Msg("skipped an OAuth signing key; tokens that it signs are refused")
 		}
 	}
-	return keys, nil
+	s.log.Info().Strs("key_ids", usableIDs(keys)).Msg("loaded the OAuth signing keys")
+}
+
+// findings fetches the set, and reports the keys that are skipped.
+func (s *keySet) findings(ctx context.Context) (all []finding.Finding) {
+	ctx, cancel := context.WithTimeout(ctx, maxKeyWait)
+	defer cancel()
+	if err := s.fetch(ctx); err != nil {
+		return append(all, finding.New(finding.Note, "%s: cannot check the OAuth signing keys: %v", s.source, err))
+	}
+	for _, key := range s.state.Load().keys {
+		if key.skipped != nil && !errors.Is(key.skipped, errEncryptionKey) {
+			all = append(all, finding.New(finding.Warning, "%s: tokens that are signed with the key %.64q are refused: %v", s.source, key.id, key.skipped))
+		}
+	}
+	return all
 }
 
 // verify checks the signature and returns the payload. For a key that is not in the set it
@@ -152,16 +169,17 @@ func (s *keySet) verify(ctx context.Context, token *jose.JSONWebSignature) ([]by
 	header := token.Signatures[0].Protected
 	for fetches := 0; ; fetches++ {
 		state, known := s.state.Load(), false
+		var skipped error
 		for _, key := range state.keys {
-			if header.KeyID != "" && key.KeyID != header.KeyID {
-				continue
-			}
-			known = header.KeyID != ""
-			if key.Algorithm != "" && key.Algorithm != header.Algorithm {
-				continue
-			}
-			if payload, err := token.Verify(key.Key); err == nil {
-				return payload, nil
+			switch {
+			case header.KeyID != "" && key.id != header.KeyID:
+			case key.skipped != nil && header.KeyID != "":
+				skipped = key.skipped
+			case key.skipped == nil:
+				known = header.KeyID != ""
+				if payload, err := token.Verify(key.public); err == nil {
+					return payload, nil
+				}
 			}
 		}
 		switch {
@@ -173,6 +191,8 @@ func (s *keySet) verify(ctx context.Context, token *jose.JSONWebSignature) ([]by
 			default:
 			}
 			sleep(ctx, maxKeyWait, state.replaced)
+		case skipped != nil:
+			return nil, fmt.Errorf("the token's key %.64q in %s cannot be used: %w", header.KeyID, s.source, skipped)
 		case state.err != nil:
 			return nil, fmt.Errorf("the token's key %.64q is unknown, and loading %s failed: %w", header.KeyID, s.source, state.err)
 		default:

@@ -1,8 +1,14 @@
 package oauth
 
 import (
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
 	"testing"
 	"time"
+
+	"github.com/rs/zerolog"
 )
 
 func TestRenewalSchedule(t *testing.T) {
@@ -26,6 +32,42 @@ func FuzzUnsecuredToken(f *testing.F) {
 		start := time.Now()
 		if user, expires, err := v.validate(t.Context(), token); err == nil && (user == "" || !expires.After(start)) {
 			t.Errorf("accepted the user %q until %s", user, expires)
+		}
+	})
+}
+
+const mixedKeys = `{"keys":[{"kid":"small","kty":"RSA","n":"AQAB","e":"AQAB"},7,{"kid":"wrap","use":"enc"},
+	{"kid":"good","kty":"OKP","crv":"Ed25519","x":"AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA="}]}`
+
+func TestSkippedKeysAreLoggedOnce(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "keys")
+	if err := os.WriteFile(path, []byte(mixedKeys), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	var log strings.Builder
+	s := &keySet{source: &endpoint{url: &url.URL{Path: path}, path: path}, log: zerolog.New(&log)}
+	s.state.Store(&keyState{replaced: make(chan struct{})})
+	for range 2 {
+		if findings := s.findings(t.Context()); len(findings) != 2 {
+			t.Errorf("got the findings %v, want two", findings)
+		}
+	}
+	for _, want := range []string{`"warn","key_id":"small","error":"it is an RSA key of 17 bits`, `"info","key_id":"wrap"`, `"key_ids":["good"]`} {
+		if strings.Count(log.String(), want) != 1 {
+			t.Errorf("want %s once in:\n%s", want, &log)
+		}
+	}
+}
+
+func FuzzKeySet(f *testing.F) {
+	f.Add([]byte(mixedKeys))
+	f.Add([]byte(`{"keys":[{"kty":"EC","crv":"P-256","x":"AA","y":"AQ","key_ops":["verify"]}]}`))
+	f.Fuzz(func(t *testing.T, data []byte) {
+		keys, _ := parseKeys(data)
+		for _, key := range keys {
+			if (key.public == nil) == (key.skipped == nil) {
+				t.Errorf("got %+v", key)
+			}
 		}
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/klamm/klamm/internal/finding"
 	"github.com/klamm/klamm/internal/login"
 )
 
@@ -51,6 +52,15 @@ func (s *Server) Run(ctx context.Context) {
 	if s.keys != nil {
 		s.keys.run(ctx)
 	}
+}
+
+// Findings fetches the signing keys, and reports those that cannot be used. It must not be
+// called together with Run.
+func (s *Server) Findings(ctx context.Context) []finding.Finding {
+	if s.keys == nil {
+		return nil
+	}
+	return s.keys.findings(ctx)
 }
 
 type exchange struct {
