@@ -11,6 +11,7 @@ import (
 
 	"github.com/klamm/klamm/auth/scram"
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/finding"
 	"github.com/klamm/klamm/internal/login"
 	"github.com/klamm/klamm/internal/sasl/kerberos"
 	"github.com/klamm/klamm/internal/sasl/oauth"
@@ -104,6 +105,19 @@ func newMechanism(cfg ServerConfig, name string) (login.Mechanism, error) {
 
 // Mechanisms returns the mechanisms in the configured order.
 func (s *Server) Mechanisms() []login.Mechanism { return s.mechanisms }
+
+// Findings reports the keys and settings that the mechanisms skip or refuse. It may use the
+// network, and must not be called together with Run.
+func (s *Server) Findings(ctx context.Context) (all []finding.Finding) {
+	for _, mechanism := range s.mechanisms {
+		if checked, ok := mechanism.(interface {
+			Findings(context.Context) []finding.Finding
+		}); ok {
+			all = append(all, checked.Findings(ctx)...)
+		}
+	}
+	return all
+}
 
 // Run refreshes what the mechanisms have cached, until ctx ends. It returns nil.
 func (s *Server) Run(ctx context.Context) error {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -15,15 +14,13 @@ import (
 	"github.com/jcmturner/gokrb5/v8/types"
 	"github.com/rs/zerolog"
 
+	"github.com/klamm/klamm/internal/finding"
 	"github.com/klamm/klamm/internal/sasl/jaas"
 	"github.com/klamm/klamm/internal/sasl/settings"
 )
 
 // Name is the mechanism's name in SaslHandshake.
 const Name = "GSSAPI"
-
-// maxIncludeDepth stops a krb5.conf that includes itself.
-const maxIncludeDepth = 8
 
 // Config configures either side.
 type Config struct {
@@ -36,21 +33,22 @@ type Config struct {
 }
 
 // realms reads krb5.conf. As in Java, system properties can name another file, or give the
-// realm and its KDCs directly.
-func (c Config) realms() (*krb5.Config, error) {
+// realm and its KDCs directly. It logs and returns the settings that it has skipped.
+func (c Config) realms() (*krb5.Config, []finding.Finding, error) {
 	const property = "java.security.krb5."
 	realm, kdcs := c.Properties[property+"realm"], c.Properties[property+"kdc"]
 	if (realm == "") != (kdcs == "") {
-		return nil, errors.New("set both " + property + "realm and " + property + "kdc in KAFKA_OPTS, or neither")
+		return nil, nil, errors.New("set both " + property + "realm and " + property + "kdc in KAFKA_OPTS, or neither")
 	}
 	path := cmp.Or(c.Properties[property+"conf"], os.Getenv("KRB5_CONFIG"), "/etc/krb5.conf")
-	conf, err := loadRealms(path)
+	conf, skipped, err := loadRealms(path)
 	if realm != "" && errors.Is(err, os.ErrNotExist) {
 		conf, err = krb5.New(), nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read the Kerberos configuration %s (-D%sconf in KAFKA_OPTS names another): %w", path, property, err)
+		return nil, nil, fmt.Errorf("read the Kerberos configuration %s (-D%sconf in KAFKA_OPTS names another): %w", path, property, err)
 	}
+	c.logFindings(skipped)
 	// gokrb5's default encryption types lack those of RFC 8009, and it drops names such as DEFAULT.
 	defaults := &conf.LibDefaults
 	for _, ids := range []*[]int32{&defaults.DefaultTktEnctypeIDs, &defaults.DefaultTGSEnctypeIDs} {
@@ -63,7 +61,13 @@ func (c Config) realms() (*krb5.Config, error) {
 		conf.Realms = slices.DeleteFunc(conf.Realms, func(r krb5.Realm) bool { return r.Realm == realm })
 		conf.Realms = append(conf.Realms, krb5.Realm{Realm: realm, KDC: splitKDCs(kdcs)})
 	}
-	return conf, nil
+	return conf, skipped, nil
+}
+
+func (c Config) logFindings(all []finding.Finding) {
+	for _, f := range all {
+		c.Log.Warn().Str("detail", f.Text).Msg("check the Kerberos configuration")
+	}
 }
 
 // splitKDCs reads Java's list of hosts, in which colons separate both hosts and ports.
@@ -73,74 +77,6 @@ func splitKDCs(list string) []string {
 		kdcs = append(kdcs, match[1]+":"+cmp.Or(match[2], "88"))
 	}
 	return kdcs
-}
-
-func loadRealms(path string) (conf *krb5.Config, err error) {
-	defer recoverAs(&err, "the file is malformed")
-	sections := map[string]string{}
-	if err := readSections(path, sections, 0); err != nil {
-		return nil, err
-	}
-	var text string
-	for _, name := range []string{"[libdefaults]", "[realms]", "[domain_realm]"} {
-		if sections[name] != "" {
-			text += name + "\n" + sections[name]
-		}
-	}
-	conf, err = krb5.NewFromString(text)
-	if _, ok := errors.AsType[krb5.UnsupportedDirective](err); ok { // Kerberos 4 settings
-		return conf, nil
-	}
-	return conf, err
-}
-
-// readSections collects the lines of each section from a file and those that it includes.
-// gokrb5 ignores includes, and keeps only the last [realms] section.
-func readSections(path string, sections map[string]string, depth int) error {
-	if depth > maxIncludeDepth {
-		return fmt.Errorf("includes are nested more than %d deep", maxIncludeDepth)
-	}
-	data, err := os.ReadFile(path)
-	if err != nil {
-		return err
-	}
-	var section string
-	for line := range strings.Lines(string(data)) {
-		line = strings.TrimSpace(line)
-		var included []string
-		switch directive, argument, _ := strings.Cut(line, " "); {
-		case directive == "include":
-			included = []string{strings.TrimSpace(argument)}
-		case directive == "includedir":
-			if included, err = includedFiles(strings.TrimSpace(argument)); err != nil {
-				return err
-			}
-		case strings.HasPrefix(line, "["):
-			section = line[:strings.Index(line, "]")+1]
-		case line != "":
-			sections[section] += line + "\n"
-		}
-		for _, file := range included {
-			if err := readSections(file, sections, depth+1); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-// includedName matches the files that includedir reads.
-var includedName = regexp.MustCompile(`^([\w-]+|[^.].*\.conf)$`)
-
-func includedFiles(dir string) ([]string, error) {
-	entries, err := os.ReadDir(dir)
-	var files []string
-	for _, entry := range entries {
-		if !entry.IsDir() && includedName.MatchString(entry.Name()) {
-			files = append(files, filepath.Join(dir, entry.Name()))
-		}
-	}
-	return files, err
 }
 
 // principal is a Kerberos principal.
@@ -175,6 +111,7 @@ func (c Config) keyFile(conf *krb5.Config) (keyFile, error) {
 	return f, err
 }
 
+// load returns the principal's entries of the keytab.
 func (f keyFile) load() (*keytab.Keytab, error) {
 	data, err := os.ReadFile(f.path)
 	if err != nil {
@@ -188,12 +125,17 @@ func (f keyFile) load() (*keytab.Keytab, error) {
 	if unmarshal() != nil { // gokrb5's error can quote the keys
 		return nil, fmt.Errorf("%s is not a keytab, or is damaged", f.path)
 	}
+	// gokrb5 has no type for an entry, so the slice is filtered in place.
+	own := keys.Entries[:0]
 	for _, entry := range keys.Entries {
 		if entry.Principal.Realm == f.realm && slices.Equal(entry.Principal.Components, f.name.NameString) {
-			return keys, nil
+			own = append(own, entry)
 		}
 	}
-	return nil, fmt.Errorf("the keytab %s has no key of %s; klist -k lists its principals", f.path, f.principal)
+	if keys.Entries = own; len(own) == 0 {
+		return nil, fmt.Errorf("the keytab %s has no key of %s; klist -k lists its principals", f.path, f.principal)
+	}
+	return keys, nil
 }
 
 // recoverAs turns a panic into an error. gokrb5 indexes its input without checking the length,

@@ -3,6 +3,7 @@ package kerberos
 import (
 	"bytes"
 	"cmp"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -11,7 +12,9 @@ import (
 	"time"
 
 	krb5 "github.com/jcmturner/gokrb5/v8/config"
+	"github.com/jcmturner/gokrb5/v8/crypto"
 	"github.com/jcmturner/gokrb5/v8/iana/etypeID"
+	"github.com/jcmturner/gokrb5/v8/iana/keyusage"
 	"github.com/jcmturner/gokrb5/v8/keytab"
 	"github.com/jcmturner/gokrb5/v8/messages"
 	"github.com/jcmturner/gokrb5/v8/types"
@@ -148,6 +151,79 @@ func TestRefusedTickets(t *testing.T) {
 	}
 }
 
+func TestTicketOfAnotherKeyVersion(t *testing.T) {
+	r := newRealm(t)
+	tk := r.issue(t, "alice@A.TEST", "kafka/host", time.Hour)
+	tk.ticket.EncPart.KVNO = 2
+	_, message := present(t, tk, nil)
+	_, _, err := r.server.Start().Step(t.Context(), message)
+	check(t, err)
+}
+
+func TestWeakTicketsNeedAllowWeakCrypto(t *testing.T) {
+	r := newRealm(t)
+	check(t, r.keys.AddEntry("kafka/host", "A.TEST", "secret", time.Now(), 1, etypeID.RC4_HMAC))
+	data, err := r.keys.Marshal()
+	check(t, err)
+	r.Module.Options["keyTab"] = write(t, t.TempDir(), "keytab", string(data))
+	// Active Directory encrypts a ticket with RC4 even if its session key is AES.
+	tk := r.issue(t, "alice@A.TEST", "kafka/host", time.Hour)
+	plain, err := crypto.DecryptEncPart(tk.ticket.EncPart, r.keys.Entries[0].Key, keyusage.KDC_REP_TICKET)
+	check(t, err)
+	tk.ticket.EncPart, err = crypto.GetEncryptedData(plain, r.keys.Entries[2].Key, keyusage.KDC_REP_TICKET, 1)
+	check(t, err)
+	for file, allowed := range map[string]bool{"rhel9.conf": false, "weak-crypto.conf": true} {
+		r.Properties["java.security.krb5.conf"] = filepath.Join("testdata", file)
+		mechanism, err := NewServer(r.Config)
+		check(t, err)
+		_, message := present(t, tk, nil)
+		_, _, err = mechanism.Start().Step(t.Context(), message)
+		if findings := mechanism.(*server).Findings(t.Context()); (err == nil) != allowed || (len(findings) == 0) != allowed {
+			t.Errorf("%s: got %v and the findings %v", file, err, findings)
+		} else if !allowed {
+			expectError(t, err, "weak encryption type 23")
+		}
+	}
+}
+
+// integration/credentials records what Java reads from the files.
+func TestReadsConfigurationsAsJavaDoes(t *testing.T) {
+	verdicts, err := os.ReadFile("testdata/verdicts.txt")
+	check(t, err)
+	for line := range strings.Lines(string(verdicts)) {
+		file, want, _ := strings.Cut(strings.TrimSpace(line), " ")
+		conf, skipped, err := loadRealms(filepath.Join("testdata", file))
+		check(t, err)
+		got := conf.LibDefaults.DefaultRealm + " "
+		for _, r := range conf.Realms {
+			if r.Realm == conf.LibDefaults.DefaultRealm {
+				got += strings.Join(r.KDC, ",")
+			}
+		}
+		if got += fmt.Sprint(" rc4=", conf.LibDefaults.AllowWeakCrypto); got != want {
+			t.Errorf("%s: got %q, want %q", file, got, want)
+		}
+		if (len(skipped) > 0) != (file == "invalid-value.conf") {
+			t.Errorf("%s: skipped %v", file, skipped)
+		}
+	}
+}
+
+func FuzzProfile(f *testing.F) {
+	f.Add("[realms]\nA = { kdc = a }\nB =\n{\nx = {\n}\n}*\n}")
+	f.Fuzz(func(t *testing.T, text string) {
+		var p profile
+		for line := range strings.Lines(text) {
+			p.addLine(line)
+		}
+		for _, r := range p.relations {
+			if len(r.path) < 2 || len(r.path) > 3 {
+				t.Errorf("got the path %q", r.path)
+			}
+		}
+	})
+}
+
 func TestReplayCacheRemembersForTwiceTheSkew(t *testing.T) {
 	var cache replayCache
 	start := time.Now()
@@ -186,7 +262,7 @@ func TestRealmsFromIncludesAndProperties(t *testing.T) {
 	dir := t.TempDir()
 	write(t, dir, "b.conf", "[realms]\nB.TEST = {\nkdc = b\n}\n")
 	write(t, dir, "b.conf~", "[realms]\nOLD.TEST = {\nkdc = b\n}\n")
-	conf, err := Config{Properties: map[string]string{
+	conf, _, err := Config{Properties: map[string]string{
 		"java.security.krb5.conf":  write(t, dir, "main.ini", "includedir "+dir+"\n[realms]\nA.TEST = {\nkdc = a\n}\n"),
 		"java.security.krb5.realm": "C.TEST", "java.security.krb5.kdc": "c1:c2:99:c3",
 	}}.realms()

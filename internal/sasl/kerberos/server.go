@@ -5,43 +5,80 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/jcmturner/gokrb5/v8/gssapi"
 	"github.com/jcmturner/gokrb5/v8/iana"
 	"github.com/jcmturner/gokrb5/v8/iana/asnAppTag"
 	"github.com/jcmturner/gokrb5/v8/iana/chksumtype"
+	"github.com/jcmturner/gokrb5/v8/iana/etypeID"
 	"github.com/jcmturner/gokrb5/v8/iana/keyusage"
 	"github.com/jcmturner/gokrb5/v8/iana/msgtype"
 	"github.com/jcmturner/gokrb5/v8/messages"
 	"github.com/jcmturner/gokrb5/v8/types"
 
+	"github.com/klamm/klamm/internal/finding"
 	"github.com/klamm/klamm/internal/login"
 )
 
-const malformedRequest = "malformed GSSAPI message: expected a Kerberos 5 service ticket"
+const (
+	malformedRequest = "malformed GSSAPI message: expected a Kerberos 5 service ticket"
+	useAES           = "make the KDC use AES for the principal, or set allow_weak_crypto = true in krb5.conf"
+)
 
 type server struct {
 	service keyFile
 	rules   rules
 	skew    time.Duration
+	// allowWeak is allow_weak_crypto, without which Java refuses tickets in RC4 and 3DES.
+	allowWeak bool
+	findings  []finding.Finding
 }
 
 // NewServer returns the mechanism of a listener.
 func NewServer(c Config) (login.Mechanism, error) {
-	conf, err := c.realms()
+	conf, skipped, err := c.realms()
 	if err != nil {
 		return nil, err
 	}
-	s := &server{skew: conf.LibDefaults.Clockskew}
+	s := &server{skew: conf.LibDefaults.Clockskew, allowWeak: conf.LibDefaults.AllowWeakCrypto}
 	if s.service, err = c.keyFile(conf); err != nil {
 		return nil, err
 	}
 	if s.rules, err = parseRules(c.Keys.List(rulesKey), conf.LibDefaults.DefaultRealm); err != nil {
 		return nil, err
 	}
+	weak := s.checkKeyTypes()
+	c.logFindings(weak)
+	s.findings = append(skipped, weak...)
 	return s, c.Keys.Err()
 }
+
+// checkKeyTypes reports a keytab that suggests that the KDC issues tickets which are refused.
+func (s *server) checkKeyTypes() []finding.Finding {
+	keys, err := s.service.load()
+	if err != nil {
+		return nil // every login reports it
+	}
+	var hasAES, hasWeak bool
+	for _, entry := range keys.Entries {
+		hasAES = hasAES || slices.Contains(aesTypes, entry.Key.KeyType)
+		hasWeak = hasWeak || entry.Key.KeyType == etypeID.RC4_HMAC || entry.Key.KeyType == etypeID.DES3_CBC_SHA1_KD
+	}
+	switch {
+	case hasWeak && !s.allowWeak:
+		return []finding.Finding{finding.New(finding.Warning, "%s has an RC4 or 3DES key of %s, but tickets that are encrypted with it are refused; %s",
+			s.service.path, s.service.principal, useAES)}
+	case !hasAES:
+		return []finding.Finding{finding.New(finding.Warning, "%s has no AES key of %s, and klamm accepts only AES session keys; enable AES for the principal",
+			s.service.path, s.service.principal)}
+	}
+	return nil
+}
+
+// Findings reports the skipped settings of krb5.conf, and keys of weak types.
+func (s *server) Findings(context.Context) []finding.Finding { return s.findings }
 
 func (*server) Name() string            { return Name }
 func (s *server) Start() login.Exchange { return &exchange{server: s} }
@@ -122,14 +159,19 @@ func (s *server) openTicket(ticket *messages.Ticket) error {
 	if err != nil {
 		return err
 	}
-	named := principal{ticket.SName, ticket.Realm}
-	// The name is not authenticated, and may be an alias, so only the key decides.
-	key, _, err := keys.GetEncryptionKey(s.service.name, s.service.realm, ticket.EncPart.KVNO, ticket.EncPart.EType)
-	if err != nil || ticket.Decrypt(key) != nil {
-		return fmt.Errorf("no key of %s in %s decrypts the ticket, which is for %.256q with key version %d and encryption type %d",
-			s.service.principal, s.service.path, named, ticket.EncPart.KVNO, ticket.EncPart.EType)
+	kind := ticket.EncPart.EType
+	if !s.allowWeak && !slices.Contains(aesTypes, kind) {
+		return fmt.Errorf("the ticket has the weak encryption type %d; %s", kind, useAES)
 	}
-	return nil
+	// The ticket's name and key version are not authenticated, so only the key decides. The name
+	// may be an alias, and a keytab that was made from a password often has another version.
+	for _, entry := range keys.Entries {
+		if entry.Key.KeyType == kind && ticket.Decrypt(entry.Key) == nil {
+			return nil
+		}
+	}
+	return fmt.Errorf("no key of %s in %s decrypts the ticket, which is for %.256q with key version %d and encryption type %d",
+		s.service.principal, s.service.path, principal{ticket.SName, ticket.Realm}, ticket.EncPart.KVNO, kind)
 }
 
 func (s *server) checkAuthenticator(request *messages.APReq, client principal) error {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -42,7 +43,7 @@ type ticketSource struct {
 }
 
 func newTicketSource(c Config) (*ticketSource, error) {
-	conf, err := c.realms()
+	conf, _, err := c.realms()
 	if err != nil {
 		return nil, err
 	}
@@ -113,16 +114,41 @@ func (s *ticketSource) grantingTicket() (ticket, error) {
 		return ticket{}, err
 	}
 	p := s.keys.principal
-	request, err := messages.NewASReqForTGT(p.realm, s.conf, p.name)
-	if err != nil {
-		return ticket{}, err
+	reply, err := s.logIn(p, keys)
+	if err != nil && adoptKeyVersion(keys, err) {
+		reply, err = s.logIn(p, keys)
 	}
-	request.ReqBody.EType = typesWithKeys(request.ReqBody.EType, keys, p)
-	reply, err := s.connect(p, keys).ASExchange(p.realm, request, 0)
 	if err != nil {
 		return ticket{}, fmt.Errorf("log in as %s with %s: %w", p, s.keys.path, err)
 	}
 	return ticket{p, reply.Ticket, reply.DecryptedEncPart.Key, reply.DecryptedEncPart.EndTime}, nil
+}
+
+func (s *ticketSource) logIn(p principal, keys *keytab.Keytab) (messages.ASRep, error) {
+	request, err := messages.NewASReqForTGT(p.realm, s.conf, p.name)
+	if err != nil {
+		return messages.ASRep{}, err
+	}
+	request.ReqBody.EType = typesWithKeys(request.ReqBody.EType, keys, p)
+	return s.connect(p, keys).ASExchange(p.realm, request, 0)
+}
+
+// missingVersion matches gokrb5's error for a reply whose key version is not in the keytab.
+// The library returns neither the reply nor a typed error.
+var missingVersion = regexp.MustCompile(`matching key not found in keytab.* kvno: ([1-9]\d*) `)
+
+// adoptKeyVersion gives all keys the version that the KDC has used, if err names one. Like Java,
+// klamm then tries the newest key, whatever version the keytab claims for it.
+func adoptKeyVersion(keys *keytab.Keytab, err error) bool {
+	match := missingVersion.FindStringSubmatch(err.Error())
+	if match == nil {
+		return false
+	}
+	version, err := strconv.ParseUint(match[1], 10, 32)
+	for i := range keys.Entries {
+		keys.Entries[i].KVNO = uint32(version)
+	}
+	return err == nil
 }
 
 // typesWithKeys moves the encryption types that the keytab has to the front, because the KDC
