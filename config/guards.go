@@ -69,8 +69,8 @@ func DynamicSupport(name, value string, l Layers) Support {
 	switch {
 	case name == "listeners" && movesFixedListener(value, l), name == protocolMapKey && changesFixedProtocol(value, l):
 		support = guardListeners
-	case name == providersKey:
-		return staticOnly
+	case IsProviderKey(name):
+		return honoured
 	case support == honoured && DynamicMode(name) == ReadOnly && !perListener:
 		return staticOnly
 	case slices.Contains([]string{leaderRateKey, followerRateKey, moveRateKey}, name):

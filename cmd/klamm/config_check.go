@@ -3,14 +3,15 @@ package main
 import (
 	"fmt"
 	"io"
-	"os"
 	"slices"
 
 	"github.com/rs/zerolog"
 	"github.com/spf13/cobra"
 
-	"github.com/klamm/klamm/cmd/internal/security"
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/finding"
+	"github.com/klamm/klamm/internal/termsafe"
+	"github.com/klamm/klamm/metadata"
 )
 
 func newConfigCheckCommand() *cobra.Command {
@@ -20,8 +21,9 @@ func newConfigCheckCommand() *cobra.Command {
 		Use:   "check FILE",
 		Short: "Validate a configuration without starting a node",
 		Long: `Read a server.properties and the KAFKA_* variables as "klamm server" does, and
-print the errors and warnings. It also loads the key stores, the trust stores and the
-JAAS configuration. The command opens no port and writes no file.
+print the errors and warnings. It also loads the stores, keytabs and JAAS configuration,
+with the dynamic settings in the node's metadata log, and fetches the OAuth signing keys.
+The command listens on no port and writes no file.
 "klamm storage info" checks the log directories.
 
 The exit code is 0 if the configuration is valid, and 2 if it is not.`,
@@ -37,15 +39,17 @@ The exit code is 0 if the configuration is valid, and 2 if it is not.`,
 			if err != nil {
 				return err
 			}
-			if _, err := security.New(security.Config{Node: cfg, KafkaOpts: os.Getenv("KAFKA_OPTS"), Log: zerolog.Nop()}); err != nil {
+			loaded, err := loadSecurity(cfg, metadata.Empty())
+			if err != nil {
 				return usageError{err}
 			}
 			out := cmd.OutOrStdout()
 			printWarnings(out, cfg)
+			warned := printFindings(out, loaded.Findings(cmd.Context()))
 			for _, key := range notApplicable(cfg) {
 				fmt.Fprintf(out, "note: %s is not needed: %s\n", key, config.SupportOf(key).Reason)
 			}
-			if strict && len(cfg.Warnings) > 0 {
+			if strict && (len(cfg.Warnings) > 0 || warned) {
 				return usagef("%s has warnings, and --strict is set", cfg.File)
 			}
 			fmt.Fprintf(out, "The configuration in %s is valid.\n", cfg.File)
@@ -61,6 +65,18 @@ func printWarnings(out io.Writer, cfg *config.Config) {
 	for _, w := range cfg.Warnings {
 		fmt.Fprintln(out, "warning:", w.Text)
 	}
+}
+
+// printFindings reports whether any finding is more than a note.
+func printFindings(out io.Writer, findings []finding.Finding) (warned bool) {
+	for _, f := range findings {
+		label := "note:"
+		if f.Level != finding.Note {
+			label, warned = "warning:", true
+		}
+		fmt.Fprintln(out, label, termsafe.Line(f.Text))
+	}
+	return warned
 }
 
 func logWarnings(cfg *config.Config, log zerolog.Logger) {

@@ -7,7 +7,6 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"strings"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -97,9 +96,7 @@ func checkNodeFiles(cmd *cobra.Command, flags *configFlags, args []string) (*mig
 		return nil, err
 	}
 	report.Blockers = append(report.Blockers, guards...)
-	if _, err := loadSecurity(cfg, metadata.Empty()); err != nil {
-		report.Blockers = append(report.Blockers, strings.Split(err.Error(), "\n")...)
-	}
+	checkCredentials(cmd.Context(), cfg, report)
 	return report, nil
 }
 

@@ -46,6 +46,8 @@ type endpoint struct {
 
 func (e *endpoint) dials() bool { return e.mechanismKey != "" }
 
+func (e *endpoint) isSecured() bool { return e.listener.UsesTLS() || e.listener.UsesSASL() }
+
 // tlsSide is what an endpoint's TLS settings were loaded into.
 type tlsSide struct {
 	settings map[string]string
@@ -77,16 +79,14 @@ func (s *Security) settings(e *endpoint, dynamic map[string]string) (tlsKeys, sa
 // load returns the endpoint's sides for the given dynamic configs, without applying them.
 // A side whose settings are unchanged is returned as it is.
 func (s *Security) load(e *endpoint, dynamic map[string]string) (t *tlsSide, a *saslSide, err error) {
-	if !e.listener.UsesTLS() && !e.listener.UsesSASL() {
+	if !e.isSecured() {
 		return nil, nil, nil
 	}
-	// Taken literally, a reference would become a password that is easy to guess.
-	own := config.SecuritySettings(e.listener, nil, dynamic)
-	for _, key := range slices.Sorted(maps.Keys(own)) {
-		if config.HasReference(own[key]) {
-			return nil, nil, fmt.Errorf("listener %s: the dynamic config %s refers to a config provider; set it in the configuration file instead", e.listener.Name, key)
-		}
+	dynamic, provided, err := s.resolve(e.listener, dynamic)
+	if err != nil {
+		return nil, nil, err
 	}
+	defer func() { err = hideProvided(err, provided) }()
 	tlsKeys, saslKeys := s.settings(e, dynamic)
 	if t = e.tls.Load(); e.listener.UsesTLS() && (t == nil || !maps.Equal(t.settings, tlsKeys)) {
 		if t, err = e.loadTLS(tlsKeys); err != nil {

@@ -74,6 +74,7 @@ func (s *Security) runMechanisms(ctx context.Context, before map[*sasl.Server]co
 func (s *Security) refresh() {
 	s.applying.Lock()
 	defer s.applying.Unlock()
+	defer s.logFindingsLocked()
 	dynamic := s.dynamic()
 	for _, e := range s.all() {
 		log := &s.cfg.Log

@@ -8,14 +8,15 @@ import (
 	"maps"
 	"net"
 	"slices"
-	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/rs/zerolog"
 	franz "github.com/twmb/franz-go/pkg/sasl"
 
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/finding"
 	"github.com/klamm/klamm/internal/sasl"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
@@ -44,15 +45,20 @@ type Security struct {
 	// peers are the endpoints that the node dials, by listener name. The map is immutable.
 	peers   map[string]*endpoint
 	metrics *endpoint // nil unless the metrics listener uses TLS
+	// stored stands in for the image's dynamic configs until the node has replayed its log.
+	stored atomic.Pointer[storedConfigs]
+	unread []finding.Finding // why New did not use dynamic configs
 
 	// applying serializes changes of the endpoints' sides, which read files. Take it before mu.
 	applying sync.Mutex
+	logged   []finding.Finding
 
 	mu        sync.Mutex
 	endpoints map[string]*endpoint // by listener name, without metrics
 }
 
-// New loads what the static configuration names. It reads files and opens no connection.
+// New loads what the configuration names, with the dynamic configs that the node has stored.
+// It reads files and opens no connection.
 func New(cfg Config) (*Security, error) {
 	if cfg.Image == nil {
 		cfg.Image = metadata.Empty
@@ -78,15 +84,37 @@ func New(cfg Config) (*Security, error) {
 	if cfg.Node.Telemetry.MetricsTLS {
 		s.metrics = &endpoint{listener: config.Listener{Name: config.MetricsListenerName, Protocol: "SSL"}, accepts: true}
 	}
+	if slices.ContainsFunc(s.all(), (*endpoint).isSecured) {
+		s.readStored()
+	}
 	var errs []error
 	for _, e := range s.all() {
-		_, err := s.applyLocked(e, nil)
-		errs = append(errs, err)
+		errs = append(errs, s.start(e))
 	}
 	if err := errors.Join(errs...); err != nil {
 		return nil, fmt.Errorf("%s: %w", cfg.Node.File, err)
 	}
 	return s, nil
+}
+
+// start loads an endpoint for the first time. If its dynamic configs cannot be loaded, it falls
+// back on the file, so that the node can reach the quorum and learn of a correction.
+func (s *Security) start(e *endpoint) error {
+	dynamic := s.dynamic()
+	_, err := s.applyLocked(e, dynamic)
+	if err == nil || len(config.SecuritySettings(e.listener, nil, dynamic)) == 0 {
+		return err
+	}
+	err = fmt.Errorf("with the dynamic configs of node %d: %w", s.cfg.Node.Node.ID, err)
+	if _, staticErr := s.applyLocked(e, nil); staticErr != nil {
+		return errors.Join(staticErr, err)
+	}
+	level := finding.Warning
+	if slices.Contains(s.cfg.Node.Listeners.Broker, e.listener) {
+		level = finding.Blocker // see BrokerListener
+	}
+	s.unread = append(s.unread, finding.New(level, "%v", err))
+	return nil
 }
 
 // all returns the endpoints in the order of their names, and that of the metrics last.
@@ -113,15 +141,6 @@ func (s *Security) endpointOf(l config.Listener) *endpoint {
 	return &endpoint{listener: l, accepts: true}
 }
 
-// resource names this node's dynamic configs. TLS and SASL keys cannot be set cluster-wide.
-func (s *Security) resource() metadata.Resource {
-	return metadata.Resource{Type: metadata.ResourceBroker, Name: strconv.Itoa(int(s.cfg.Node.Node.ID))}
-}
-
-func (s *Security) dynamic() map[string]string {
-	return maps.Collect(s.cfg.Image().Configs(s.resource()))
-}
-
 // applyLocked switches an endpoint to the given dynamic configs. The caller holds applying.
 func (s *Security) applyLocked(e *endpoint, dynamic map[string]string) (changed bool, err error) {
 	t, a, err := s.load(e, dynamic)
@@ -143,6 +162,7 @@ func (s *Security) ControllerListener(l config.Listener) server.Security {
 func (s *Security) BrokerListener(l config.Listener) (server.Security, error) {
 	s.applying.Lock()
 	defer s.applying.Unlock()
+	s.stored.Store(nil) // the broker has caught up, and its log may have been truncated
 	e := s.endpointOf(l)
 	if _, err := s.applyLocked(e, s.dynamic()); err != nil {
 		return server.Security{}, err

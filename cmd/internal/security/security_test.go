@@ -2,7 +2,10 @@ package security
 
 import (
 	"errors"
+	"os"
+	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -34,9 +37,9 @@ listener.name.in.scram-sha-256.sasl.jaas.config=org.apache.kafka.common.security
 listener.name.ctl.scram-sha-512.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username="node" password="p";
 `
 
-func load(t *testing.T) *Security {
+func load(t *testing.T, more ...string) *Security {
 	t.Helper()
-	props, err := properties.Parse(strings.NewReader(broker + "log.dirs=" + t.TempDir()))
+	props, err := properties.Parse(strings.NewReader(broker + "log.dirs=" + t.TempDir() + "\n" + strings.Join(more, "\n")))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -85,6 +88,48 @@ func TestValidateRefusesWhatCannotBeLoaded(t *testing.T) {
 		}
 		if test.want == "" || !errors.Is(err, protocol.ErrInvalidRequest) || !strings.Contains(err.Error(), test.want) || strings.Contains(err.Error(), "S3cret") {
 			t.Errorf("%s: %v, want %q", test.value, err, test.want)
+		}
+	}
+}
+
+func TestProvidersInDynamicSettings(t *testing.T) {
+	const class = "org.apache.kafka.common.config.provider.DirectoryConfigProvider"
+	open, closed := t.TempDir(), t.TempDir()
+	for _, dir := range []string{open, closed} {
+		if err := errors.Join(os.WriteFile(filepath.Join(dir, "ann"), []byte("S3cret,x"), 0o600), syscall.Mkfifo(filepath.Join(dir, "pipe"), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	free, limited := load(t), load(t, "config.providers=d", "config.providers.d.class="+class, "config.providers.d.param.allowed.paths="+open)
+	disabled := load(t)
+	disabled.properties = map[string]string{allowedProvidersProperty: "none"}
+	const jaas = "listener.name.in.plain.sasl.jaas.config"
+	login := func(reference string) string {
+		return strings.Replace(plainLogin, ";", ` user_ann="${`+reference+`}";`, 1)
+	}
+	for _, test := range []struct {
+		s                *Security
+		key, value, want string
+	}{
+		{free, jaas, login("d:" + closed + ":ann"), ""},
+		{free, jaas, login("d:" + open + ":missing"), "no such file"},
+		{free, jaas, login("d:" + open + ":pipe"), "regular file"},
+		{free, "listener.name.in.sasl.enabled.mechanisms", "${d:" + open + ":ann}", "the broker's log has the reason"},
+		{disabled, jaas, login("d:" + open + ":ann"), allowedProvidersProperty},
+		{limited, jaas, login("d:" + open + ":ann"), ""},
+		{limited, jaas, login("d:" + closed + ":ann"), "outside allowed.paths"},
+		{limited, jaas, login("other:" + closed + ":ann"), "declare the provider there"},
+	} {
+		dynamic := map[string]string{
+			test.key: test.value, "config.providers": "d,other", "config.providers.d.class": class, "config.providers.other.class": class,
+			"config.providers.d.param.allowed.paths": "/",
+		}
+		err := test.s.Validate(dynamic)
+		if (err == nil) != (test.want == "") || err != nil && (!strings.Contains(err.Error(), test.want) || strings.Contains(err.Error(), "S3cret")) {
+			t.Errorf("%s: %v, want %q", test.value, err, test.want)
+		}
+		if _, a, err := test.s.load(test.s.peers["IN"], dynamic); err == nil && !strings.Contains(a.settings["plain.sasl.jaas.config"], `user_ann="S3cret,x"`) {
+			t.Errorf("%s is not resolved", test.value)
 		}
 	}
 }

@@ -25,8 +25,14 @@ func (s *Security) Validate(next map[string]string) error {
 	for _, l := range listeners {
 		endpoints = append(endpoints, s.endpointOf(l))
 	}
+	next = withProviders(s.cfg.Image(), next)
 	for _, e := range endpoints {
-		if err := s.validate(e, next); err != nil {
+		err := s.validate(e, next)
+		if _, secret := errors.AsType[providedError](err); secret {
+			s.cfg.Log.Warn().Err(err).Str("listener", e.listener.Name).Msg("refused new security settings")
+			err = fmt.Errorf("listener %s: the settings cannot be loaded with the values from config providers; the broker's log has the reason", e.listener.Name)
+		}
+		if err != nil {
 			return protocol.Errorf(protocol.ErrInvalidRequest, "Invalid dynamic configuration: %s", err)
 		}
 	}
@@ -39,13 +45,14 @@ func (s *Security) validate(e *endpoint, next map[string]string) error {
 	if err != nil || old == nil {
 		return err
 	}
+	_, provided, _ := s.resolve(e.listener, next) // load has reported an error
 	if t == old {
 		if !namesStore(e.listener, next) {
 			return nil
 		}
 		// Setting a location to its present value asks for the file to be read again.
 		if t, err = e.loadTLS(old.settings); err != nil {
-			return err
+			return hideProvided(err, provided)
 		}
 	}
 	if e.accepts {
@@ -58,7 +65,7 @@ func (s *Security) validate(e *endpoint, next map[string]string) error {
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("listener %s: %w", e.listener.Name, err)
+		return hideProvided(fmt.Errorf("listener %s: %w", e.listener.Name, err), provided)
 	}
 	return nil
 }

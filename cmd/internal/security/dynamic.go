@@ -1,0 +1,107 @@
+package security
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/finding"
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/metadata/inspect"
+	"github.com/klamm/klamm/protocol"
+)
+
+// allowedProvidersProperty lists the provider classes that a dynamic config may declare.
+const allowedProvidersProperty = "org.apache.kafka.automatic.config.providers"
+
+// storedConfigs are the node's dynamic configs as its own copy of the metadata log has them.
+type storedConfigs struct {
+	offset  int64
+	configs map[string]string
+}
+
+// resource names this node's dynamic configs. TLS and SASL keys cannot be set cluster-wide.
+func (s *Security) resource() metadata.Resource {
+	return metadata.Resource{Type: metadata.ResourceBroker, Name: strconv.Itoa(int(s.cfg.Node.Node.ID))}
+}
+
+// readStored reads the dynamic configs from the files of the metadata log. A broker replays its
+// log only after a controller has confirmed it, and may need these configs to reach one.
+func (s *Security) readStored() {
+	dir := filepath.Join(s.cfg.Node.Dirs.Metadata, protocol.MetadataTopic+"-0")
+	if entries, err := os.ReadDir(dir); errors.Is(err, fs.ErrNotExist) || err == nil && len(entries) == 0 {
+		return
+	}
+	img, err := inspect.Load(dir, inspect.At{})
+	if err != nil {
+		s.unread = append(s.unread, finding.New(finding.Note, "cannot read the node's dynamic security settings from its metadata log: %v", err))
+		return
+	}
+	s.stored.Store(&storedConfigs{img.Offset(), withProviders(img, maps.Collect(img.Configs(s.resource())))})
+}
+
+// dynamic returns the newest dynamic configs that the node knows.
+func (s *Security) dynamic() map[string]string {
+	img := s.cfg.Image()
+	if stored := s.stored.Load(); stored != nil && img.Offset() < stored.offset {
+		return stored.configs
+	}
+	return withProviders(img, maps.Collect(img.Configs(s.resource())))
+}
+
+// withProviders returns a node's dynamic configs, and the declarations of config providers for all brokers.
+func withProviders(img *metadata.Image, own map[string]string) map[string]string {
+	all := maps.Collect(img.Configs(metadata.Resource{Type: metadata.ResourceBroker}))
+	maps.DeleteFunc(all, func(name, _ string) bool { return !config.IsProviderKey(name) })
+	maps.Copy(all, own)
+	return all
+}
+
+// resolve replaces the references to config providers in the dynamic configs that apply to a
+// listener, and also returns the provided values. A reference that cannot be resolved is an
+// error: taken literally, it would become a password that is easy to guess.
+func (s *Security) resolve(l config.Listener, dynamic map[string]string) (resolved map[string]string, provided []string, err error) {
+	resolved = maps.Clone(dynamic)
+	for _, name := range slices.Sorted(maps.Keys(dynamic)) {
+		if !config.HasReference(dynamic[name]) || len(config.SecuritySettings(l, nil, map[string]string{name: ""})) == 0 {
+			continue
+		}
+		providers := config.Providers{Static: s.cfg.Node.Static, Dynamic: dynamic, Env: os.Environ()}
+		if classes, ok := s.properties[allowedProvidersProperty]; ok {
+			providers.Classes = strings.Split(strings.ReplaceAll(classes, " ", ""), ",")
+		}
+		value, values, err := providers.Resolve(dynamic[name])
+		if err != nil {
+			return nil, nil, fmt.Errorf("listener %s: the dynamic config %s refers to a config provider: %w", l.Name, name, err)
+		}
+		resolved[name], provided = value, append(provided, values...)
+	}
+	return resolved, provided, nil
+}
+
+// providedError is a failure to load settings that contain values from config providers.
+// Its text may quote parts of them, so clients do not get it.
+type providedError struct{ text string }
+
+func (e providedError) Error() string { return e.text }
+
+// hideProvided removes the provided values from an error.
+func hideProvided(err error, provided []string) error {
+	if err == nil || len(provided) == 0 {
+		return err
+	}
+	text := err.Error()
+	for _, value := range provided {
+		if value = strings.TrimSpace(value); value != "" {
+			text = strings.ReplaceAll(text, value, "[hidden]")
+		}
+	}
+	return providedError{text}
+}

@@ -1,0 +1,76 @@
+package config
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/klamm/klamm/config/properties"
+)
+
+// Providers resolves references to config providers in dynamic configs.
+type Providers struct {
+	// Static and Dynamic may both declare providers. If Static does, only its declarations
+	// count, so that a client that may alter configs cannot evade their restrictions.
+	Static, Dynamic map[string]string
+	// Classes, unless it is nil, lists the provider classes that Dynamic may declare.
+	Classes []string
+	// Env has NAME=VALUE pairs for EnvVarConfigProvider.
+	Env []string
+}
+
+// IsProviderKey reports whether a key declares or configures a config provider.
+func IsProviderKey(name string) bool {
+	return name == providersKey || strings.HasPrefix(name, providersKey+".")
+}
+
+// Resolve replaces the references in a value, and also returns what it has put in their place.
+// Its errors quote neither these values nor the references, which may be part of a password.
+func (p Providers) Resolve(value string) (resolved string, provided []string, err error) {
+	declarations, static := p.Dynamic, len(splitList(p.Static[providersKey])) > 0
+	if static {
+		declarations = p.Static
+	}
+	r := &reader{values: make(map[string]properties.Property)}
+	for name, value := range declarations {
+		if IsProviderKey(name) {
+			r.values[name] = properties.Property{Key: name, Value: value}
+		}
+	}
+	lookUp := func(provider, path, key string) (string, error) {
+		class := trim(declarations[providersKey+"."+provider+".class"])
+		switch declared := slices.Contains(splitList(declarations[providersKey]), provider); {
+		case !declared && static:
+			return "", errors.New("config.providers in the configuration file does not list its provider; declare the provider there")
+		case !declared:
+			return "", errors.New("config.providers does not list its provider")
+		case !static && p.Classes != nil && !slices.Contains(p.Classes, class):
+			return "", errors.New("-Dorg.apache.kafka.automatic.config.providers in KAFKA_OPTS does not list the class of its provider")
+		case isSpecialFile(path) || isSpecialFile(filepath.Join(path, key)):
+			return "", fmt.Errorf("%s does not lead to a regular file", path)
+		}
+		return r.provide(provider, path, key, p.Env)
+	}
+	resolved = reference.ReplaceAllStringFunc(value, func(text string) string {
+		parts := reference.FindStringSubmatch(text)
+		found, lookUpErr := lookUp(parts[1], parts[2], parts[3])
+		if err == nil {
+			err = lookUpErr
+		}
+		provided = append(provided, found)
+		return found
+	})
+	if err != nil {
+		return "", nil, err
+	}
+	return resolved, provided, nil
+}
+
+// isSpecialFile reports whether path is a pipe or a device, which could block its reader.
+func isSpecialFile(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && !info.Mode().IsRegular() && !info.IsDir()
+}

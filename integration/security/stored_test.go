@@ -1,0 +1,67 @@
+//go:build integration
+
+package security
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/internal/certs/certstest"
+)
+
+// A broker without a vote must use its dynamic settings before it can reach a controller.
+// Kafka 4.4 does not start once the file is gone.
+func TestStartsWithoutReplacedStores(t *testing.T) {
+	t.Parallel()
+	s, dir := harness.NewSecurity(t, "SSL", ""), t.TempDir()
+	store := func(name string, id *certstest.Identity) string {
+		return certstest.WriteFile(t, filepath.Join(dir, name), id.KeyStore(t, certstest.PEM))
+	}
+	one := []harness.Kind{harness.Klamm}
+	c := harness.StartSplit(t, one, one, s.Settings()...)
+	w, broker := harness.NewWorld(t, c, s.Options("admin")...), c.Nodes[0]
+	renewed := s.CA.Issue(t, harness.NodeUser)
+	second := "ssl.keystore.location=" + store("second.pem", renewed)
+	if err := alter(w, 1, "listener.name.plaintext."+second, "listener.name.controller."+second); err != nil {
+		t.Fatal(err)
+	}
+	w.Await("the new certificate", func() bool { return serves(s, broker.Address, renewed) })
+
+	for _, first := range []string{store("expired.pem", s.CA.Issue(t, harness.NodeUser, certstest.Expired())), filepath.Join(dir, "gone.pem")} {
+		broker.Stop()
+		broker.Configure("ssl.keystore.location=" + first)
+		harness.MustRun(t, "config", "check", broker.Config())
+		broker.Restart()
+		if !serves(s, broker.Address, renewed) {
+			t.Errorf("with %s, the broker does not serve the new certificate", first)
+		}
+	}
+
+	// With neither store, the error names both.
+	broker.Stop()
+	if err := os.Remove(filepath.Join(dir, "second.pem")); err != nil {
+		t.Fatal(err)
+	}
+	mustContain(t, broker.Refuses("no key store"), "gone.pem", "second.pem", "dynamic configs")
+}
+
+// This test also passes with KLAMM_NODE=kafka.
+func TestDynamicPasswordComesFromAProvider(t *testing.T) {
+	t.Parallel()
+	s, dir := harness.NewSecurity(t, "SSL", ""), t.TempDir()
+	n := s.Start()
+	w, renewed := n.World(s.Options("admin")...), s.CA.Issue(t, harness.NodeUser)
+	secrets := certstest.WriteFile(t, filepath.Join(dir, "secrets"), []byte("store="+certstest.Password+"\n"))
+	const prefix = "listener.name.plaintext.ssl.keystore."
+	if err := alter(w, 1, "config.providers=file", "config.providers.file.class=org.apache.kafka.common.config.provider.FileConfigProvider",
+		prefix+"type=PKCS12", prefix+"password=${file:"+secrets+":store}",
+		prefix+"location="+certstest.WriteFile(t, filepath.Join(dir, "node.p12"), renewed.KeyStore(t, certstest.PKCS12))); err != nil {
+		t.Fatal(err)
+	}
+	w.Await("the new certificate", func() bool { return serves(s, n.Address, renewed) })
+	n.Stop()
+	n.Restart()
+	w.Await("the new certificate after a restart", func() bool { return serves(s, n.Address, renewed) })
+}
