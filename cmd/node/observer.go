@@ -11,14 +11,15 @@ import (
 )
 
 // leaderless is for how long a voter waits for Raft to find a leader before it
-// fetches the log instead: it may have been removed while it was away.
+// fetches the log instead. It may have been removed while it was away, or it may
+// refuse the leader's login because it lacks the metadata that only the leader can bring.
 const leaderless = 3 * time.Second
 
 // startPause is how soon it is looked again whether Raft runs.
 const startPause = 20 * time.Millisecond
 
-// startObserver starts in the stage what feeds a controller of a dynamic quorum
-// while Raft does not: before it is a voter, and once it is none any more.
+// startObserver starts in the stage the follower that fetches the log while Raft does not
+// bring it: on a controller that is not a voter, and on a voter without a leader.
 func (n *node) startObserver(below *stage, meta *metadata, q *quorum) {
 	cfg := n.followerConfig(meta)
 	cfg.Known = func() map[protocol.NodeID]string {
@@ -51,9 +52,9 @@ func (q *quorum) awaitUnfed(ctx context.Context, idle func()) {
 		switch voters := q.voters.logVoters(); {
 		case !known:
 			wait = startPause
-		case q.engine.HasLeader(), voters == nil && member: // the latter: a static quorum
+		case q.engine.HasLeader():
 			q.fed = time.Now()
-		case member && slices.ContainsFunc(voters, q.isOwn):
+		case member && (voters == nil || slices.ContainsFunc(voters, q.isOwn)): // nil in a static quorum
 			if wait -= time.Since(q.fed); wait <= 0 {
 				return
 			}
