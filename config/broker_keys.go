@@ -31,7 +31,7 @@ var generalKeys = []Key{
 	{Name: "compression.lz4.level", Type: Int, Default: "9", Valid: between{1, 17}, Support: honoured, Doc: "Compression level where compression.type is lz4. Default of the topic config compression.lz4.level."},
 	{Name: "compression.type", Type: String, Default: "producer", Valid: oneOf{"uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"}, Support: honoured, Doc: "Codec in which the records of this topic are stored. Default of the topic config compression.type."},
 	{Name: "compression.zstd.level", Type: Int, Default: "3", Valid: between{-131072, 22}, Support: honoured, Doc: "Compression level where compression.type is zstd. Default of the topic config compression.zstd.level."},
-	{Name: "config.providers", Type: List, Valid: itemList{orEmpty: true}, Support: honoured, Doc: "Names of the providers that resolve references in the static configuration."},
+	{Name: "config.providers", Type: List, Valid: itemList{orEmpty: true}, Support: honoured, Doc: "Names of the providers that resolve references in the static configuration, and in dynamic TLS and SASL settings."},
 	{Name: "connections.max.idle.ms", Type: Long, Default: "600000", Support: honoured, Doc: "How long a connection may be idle before the node closes it."},
 	{Name: "controlled.shutdown.enable", Type: Boolean, Default: "true", Support: honoured, Doc: "Whether a broker hands over its leaderships before it stops."},
 	{Name: "controller.listener.names", Type: List, Required: true, Valid: itemList{}, Support: honoured, Doc: "Names of the controller listeners. Outgoing connections use the first."},
