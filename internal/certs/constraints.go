@@ -49,21 +49,13 @@ func parseConstraints(ca *x509.Certificate) (c constraints) {
 	return c
 }
 
-// checkSubjectConstraints applies the name constraints of a chain's intermediate CAs to the
-// subjects below them. crypto/x509 checks only alternative names, but the subject is a client's
-// principal, and its common name can be a server's host name.
-func checkSubjectConstraints(adjusted []*x509.Certificate) error {
-	for i := 1; i < len(adjusted)-1; i++ {
-		if extension(adjusted[i], oidNameConstraints) == nil {
+// checkSubjectConstraints applies the name constraints of intermediate CAs to the subjects below
+// them. crypto/x509 checks only alternative names, but the subject is a client's principal, and
+// its common name can be a server's host name. chain does not include its trust anchor.
+func checkSubjectConstraints(chain []*x509.Certificate) error {
+	for i := 1; i < len(chain); i++ {
+		if extension(chain[i], oidNameConstraints) == nil {
 			continue
-		}
-		var chain []*x509.Certificate // with the names as they are encoded
-		for _, c := range adjusted[:i+1] {
-			cert, err := x509.ParseCertificate(c.Raw)
-			if err != nil {
-				return err
-			}
-			chain = append(chain, cert)
 		}
 		ca, c := chain[i], parseConstraints(chain[i])
 		for j, cert := range chain[:i] {
@@ -76,6 +68,14 @@ func checkSubjectConstraints(adjusted []*x509.Certificate) error {
 				return fmt.Errorf("the name constraints of the CA %q do not permit the subject %q", Subject(ca), Subject(cert))
 			}
 		}
+	}
+	return nil
+}
+
+// checkConstraintTypes reports critical name constraints that klamm cannot apply.
+func checkConstraintTypes(ca *x509.Certificate) error {
+	if slices.ContainsFunc(ca.UnhandledCriticalExtensions, oidNameConstraints.Equal) && !parseConstraints(ca).understood {
+		return fmt.Errorf("the CA %q has critical name constraints of a type that klamm cannot check; add that CA to the trust stores", Subject(ca))
 	}
 	return nil
 }

@@ -1,8 +1,12 @@
 package certs
 
 import (
+	"bytes"
+	"cmp"
+	"crypto/tls"
 	"crypto/x509"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -36,9 +40,7 @@ func (s *stores) findings(p purpose, peers string) []finding.Finding {
 			}
 			all = append(all, finding.New(level, "%s: %s refuse the certificate %q: %v", keys, peers, Subject(key.Leaf), err))
 		}
-	}
-	for _, cert := range m.keyStore.chains {
-		if err := checkSignatureAlgorithm(cert); err != nil && !isSelfIssued(cert) && !m.roots.contains(cert) {
+		if err := m.checkChain(key); err != nil {
 			all = append(all, finding.New(finding.Warning, "%s: %v", keys, err))
 		}
 	}
@@ -52,6 +54,23 @@ func (s *stores) findings(p purpose, peers string) []finding.Finding {
 		all = append(all, finding.New(finding.Note, "%s: klamm applies the name constraints of trusted certificates, which Kafka ignores; check the alternative names that are issued by %s", trust, names))
 	}
 	return all
+}
+
+// checkChain reports why klamm would refuse a key's chain, whoever its root is.
+func (m *material) checkChain(key tls.Certificate) error {
+	var chain []*x509.Certificate
+	for _, der := range key.Certificate {
+		i := slices.IndexFunc(m.keyStore.chains, func(c *x509.Certificate) bool { return bytes.Equal(c.Raw, der) })
+		if i < 0 || isSelfIssued(m.keyStore.chains[i]) || m.roots.contains(m.keyStore.chains[i]) {
+			break
+		}
+		cert := m.keyStore.chains[i]
+		if err := cmp.Or(checkSignatureAlgorithm(cert), checkConstraintTypes(cert)); err != nil {
+			return err
+		}
+		chain = append(chain, cert)
+	}
+	return checkSubjectConstraints(chain)
 }
 
 // subjects lists the certificates that match, or returns "".

@@ -2,6 +2,7 @@ package certs
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/x509"
 	"encoding/asn1"
 	"errors"
@@ -86,7 +87,11 @@ func (a *anchors) verify(presented []*x509.Certificate, p purpose) error {
 		return explain(presented, err)
 	}
 	for _, chain := range chains {
-		if err = checkSubjectConstraints(chain); err == nil {
+		var originals []*x509.Certificate
+		for _, cert := range chain[:len(chain)-1] {
+			originals = append(originals, presented[slices.IndexFunc(presented, cert.Equal)])
+		}
+		if err = checkSubjectConstraints(originals); err == nil {
 			return p.check(presented[0])
 		}
 	}
@@ -103,8 +108,8 @@ func explain(presented []*x509.Certificate, err error) error {
 		if i > 0 && isSelfIssued(cert) {
 			continue
 		}
-		if weak := checkSignatureAlgorithm(cert); weak != nil {
-			return weak
+		if unsupported := cmp.Or(checkSignatureAlgorithm(cert), checkConstraintTypes(cert)); unsupported != nil {
+			return unsupported
 		}
 		if now.Before(cert.NotBefore) || now.After(cert.NotAfter) {
 			return fmt.Errorf("the certificate of the CA %q is valid only from %s to %s: %w",

@@ -15,6 +15,7 @@ import (
 
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/certs"
+	"github.com/klamm/klamm/internal/finding"
 )
 
 const (
@@ -125,6 +126,11 @@ func (c Config) tlsDialer(dialer *net.Dialer) (func(ctx context.Context, network
 	client, err := certs.NewClient(config.FromMap(options))
 	if err != nil {
 		return nil, err
+	}
+	for _, f := range client.Findings() {
+		if f.Level != finding.Note {
+			c.Log.Warn().Str("detail", f.Text).Msg("check the TLS stores")
+		}
 	}
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
 		if _, err := client.Reload(); err != nil {
