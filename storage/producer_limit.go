@@ -15,10 +15,10 @@ const (
 	// limit, so that a client that uses up the limit does not lock others out of
 	// their partitions.
 	reservedProducers = 16
-	// crowdedExpiration replaces producer.id.expiration.ms at the limit. It is far above
+	// crowdedExpiration replaces producer.id.expiration.ms near the limit. It is far above
 	// the default delivery.timeout.ms, after which a producer no longer retries a batch.
 	crowdedExpiration = 15 * time.Minute
-	// crowdedInterval is the time between two checks of the limit.
+	// crowdedInterval is the pause after an expiry that has not made enough room.
 	crowdedInterval = 30 * time.Second
 )
 
@@ -92,17 +92,4 @@ func (l *Log) dropProducers(drop func(*producer.Entry) bool) {
 	l.producers.ExpireVerifications(l.now().Add(-verificationExpiration))
 	l.producers.ExpireDeferrals(l.now().Add(-verificationExpiration))
 	l.countProducersLocked()
-}
-
-// maybeExpireIdleProducers makes room for new producers if the limit is reached.
-func (s *Store) maybeExpireIdleProducers() {
-	if !s.producerLimit.reached() {
-		return
-	}
-	before, idleSince := s.ProducerStates(), s.cfg.Now().Add(-crowdedExpiration).UnixMilli()
-	for _, l := range s.everyLog() {
-		l.dropProducers(func(p *producer.Entry) bool { return p.TxnFirstOffset == producer.NoTxn && p.SeenMs <= idleSince })
-	}
-	s.log.Warn().Int64("max_producer_states", s.producerLimit.max).Int("expired", max(0, before-s.ProducerStates())).
-		Msg("producer state limit reached: new producers are refused and idle ones expire early; reuse producers or add memory")
 }

@@ -86,6 +86,7 @@ func New(cfg Config, log zerolog.Logger) *Service {
 	}
 	s.shards = coordinator.New(coordinator.Config{
 		Topic: protocol.TransactionStateTopic, Node: cfg.Node, LoadBytes: cfg.LoadBytes, Loaded: s.counters.loaded,
+		Memory: machine.Memory, MakeRoom: s.idleIDEvictor(machine.Memory),
 		NewMachine: func(partition int32) coordinator.Machine {
 			return txnstate.NewMachine(machine, s.log.With().Int32("partition", partition).Logger())
 		},
