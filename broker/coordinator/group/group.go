@@ -58,6 +58,7 @@ type group struct {
 	// bytes is what the group is charged in memory; it includes assignmentBytes.
 	memory                 *Memory
 	bytes, assignmentBytes int
+	peak                   peak
 }
 
 // member is a member of a classic group.
@@ -236,6 +237,7 @@ func (g *group) remove(id string) {
 	}
 	g.removePending(id)
 	delete(g.pendingSync, id)
+	g.maybeShrink()
 }
 
 // electJoined makes sure that the leader is somebody who has joined. False:

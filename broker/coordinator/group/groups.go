@@ -60,12 +60,17 @@ func (m *Machine) find(name string) anyGroup {
 	return nil
 }
 
+// names returns those of all groups, sorted.
+func (m *Machine) names() []string {
+	names := slices.AppendSeq(slices.Collect(maps.Keys(m.groups)), maps.Keys(m.modern))
+	slices.Sort(names)
+	return names
+}
+
 // all returns the groups by name.
 func (m *Machine) all() iter.Seq2[string, anyGroup] {
 	return func(yield func(string, anyGroup) bool) {
-		names := slices.AppendSeq(slices.Collect(maps.Keys(m.groups)), maps.Keys(m.modern))
-		slices.Sort(names)
-		for _, name := range names {
+		for _, name := range m.names() {
 			if !yield(name, m.find(name)) {
 				return
 			}

@@ -235,7 +235,7 @@ func (m *Machine) Handle(now time.Time, to coordinator.Token, event any) coordin
 		t.rewriteOffsets(e.group)
 	case retentionCheck:
 		t.timer("retention", t.cfg.RetentionCheck, retentionCheck{})
-		t.expireOffsets(anyGroup.mayExpire)
+		t.expireOffsets(m.names(), anyGroup.mayExpire)
 	case MakeRoom:
 		t.makeRoom(to)
 	default:

@@ -1,6 +1,8 @@
 package group
 
 import (
+	"maps"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/broker/coordinator"
@@ -38,6 +40,7 @@ func NewMemory(limit int64) *Memory { return statelimit.New(limit) }
 // charge records that the group has grown, or shrunk if bytes is negative.
 func (g *group) charge(bytes int) {
 	g.bytes += bytes
+	g.peak = max(g.peak, peak(g.bytes))
 	g.memory.Add(int64(bytes))
 }
 
@@ -71,7 +74,7 @@ type MakeRoom struct{}
 
 func (t *turn) makeRoom(to coordinator.Token) {
 	if t.cfg.Memory.Crowded() {
-		t.expireOffsets(func(g anyGroup) bool {
+		t.expireOffsets(t.names(), func(g anyGroup) bool {
 			if modern, ok := g.(*modernGroup); ok && modern.kind == Share {
 				return len(modern.members) == 0 && len(modern.shareTopics()) == 0
 			}
@@ -83,7 +86,57 @@ func (t *turn) makeRoom(to coordinator.Token) {
 			}
 		}
 	}
-	t.report(to, nil)
+	t.out = replyLast(t.out, to)
+}
+
+// replyLast adds a reply to the last of a chain of outcomes.
+func replyLast(o coordinator.Outcome, to coordinator.Token) coordinator.Outcome {
+	if rest := o.Then; rest != nil {
+		o.Then = func(err error) coordinator.Outcome { return replyLast(rest(err), to) }
+	} else {
+		o.Replies = append(o.Replies, coordinator.Reply{To: to, Immediate: true})
+	}
+	return o
+}
+
+// peak is the most that a group was charged since its maps were built. A map never shrinks, so a
+// group that has lost its members would keep memory that is no longer charged.
+type peak int
+
+// halved reports whether the maps should be built again, now that the group is charged bytes.
+func (p *peak) halved(bytes int) bool {
+	const slack = 4 << 10
+	if *p = max(*p, peak(bytes)); int(*p) <= 2*bytes+slack {
+		return false
+	}
+	*p = peak(bytes)
+	return true
+}
+
+func rebuild[M ~map[K]V, K comparable, V any](m *M) { *m = maps.Collect(maps.All(*m)) }
+
+func (g *group) maybeShrink() {
+	if g.peak.halved(g.bytes) {
+		g.members = append([]*member(nil), g.members...)
+		rebuild(&g.byID)
+		rebuild(&g.static)
+		rebuild(&g.pendingJoin)
+		rebuild(&g.pendingSync)
+		rebuild(&g.supported)
+	}
+}
+
+func (g *modernGroup) maybeShrink() {
+	if g.peak.halved(g.bytes) {
+		rebuild(&g.targets)
+		rebuild(&g.members)
+		rebuild(&g.static)
+		rebuild(&g.topics)
+		rebuild(&g.patterns)
+		rebuild(&g.owners)
+		rebuild(&g.hosted)
+		rebuild(&g.matches)
+	}
 }
 
 // Release implements coordinator.Releaser.

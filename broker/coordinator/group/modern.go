@@ -79,6 +79,7 @@ type modernGroup struct {
 
 	memory *Memory
 	bytes  int
+	peak   peak
 }
 
 type hostedTask struct {

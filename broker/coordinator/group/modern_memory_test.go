@@ -33,14 +33,48 @@ func joinConsumer(group, member string, topics ...string) ConsumerHeartbeat {
 	return ConsumerHeartbeat{Request: &kmsg.ConsumerGroupHeartbeatRequest{Group: group, MemberID: member, SubscribedTopicNames: topics}}
 }
 
+func heap() int64 {
+	var stats runtime.MemStats
+	runtime.GC()
+	runtime.ReadMemStats(&stats)
+	return int64(stats.HeapAlloc)
+}
+
+func leaveConsumer(group, member string) ConsumerHeartbeat {
+	return ConsumerHeartbeat{Request: &kmsg.ConsumerGroupHeartbeatRequest{Group: group, MemberID: member, MemberEpoch: leaveEpoch}}
+}
+
+func TestEmptyGroupsHoldWhatTheyAreCharged(t *testing.T) {
+	s, call := limitedScript(1<<30, 1000)
+	before := heap()
+	for i := range 100 {
+		call(joinConsumer(fmt.Sprint(i), "m", "t"))
+		call(leaveConsumer(fmt.Sprint(i), "m"))
+	}
+	s.log = nil
+	if grown, charged := heap()-before, s.cfg.Memory.Used(); grown > 2*charged || len(s.m.modern) != 100 {
+		t.Errorf("%d empty groups hold %d bytes, and are charged %d", len(s.m.modern), grown, charged)
+	}
+}
+
+func TestExpiryBuildsFewTombstonesAtATime(t *testing.T) {
+	s, call := limitedScript(1<<30, 1)
+	for i := range 50 {
+		name := fmt.Sprintf("%030000d", i)
+		call(joinConsumer(name, "m", "t"))
+		call(leaveConsumer(name, "m"))
+	}
+	out, bytes := s.m.Handle(s.now, coordinator.NoToken, retentionCheck{}), 0
+	for _, r := range out.Records {
+		bytes += len(r.Key)
+	}
+	if s.follow(out); bytes > 2<<20 || len(s.m.modern) != 0 {
+		t.Errorf("the first append has %d bytes, and %d groups are left in the end", bytes, len(s.m.modern))
+	}
+}
+
 func TestFloodOfConsumerGroupsStopsNearTheLimit(t *testing.T) {
 	const limit = 8 << 20
-	heap := func() int64 {
-		var stats runtime.MemStats
-		runtime.GC()
-		runtime.ReadMemStats(&stats)
-		return int64(stats.HeapAlloc)
-	}
 	for _, partitions := range []int{1, 500} {
 		s, call := limitedScript(limit, partitions)
 		before, groups := heap(), 0
@@ -66,7 +100,7 @@ func TestDeadGroupsGiveWayButOffsetsStay(t *testing.T) {
 	for i := range 1500 {
 		var join, leave any
 		if name := fmt.Sprint(i); i%2 == 0 {
-			join, leave = joinConsumer(name, "m", "t"), ConsumerHeartbeat{Request: &kmsg.ConsumerGroupHeartbeatRequest{Group: name, MemberID: "m", MemberEpoch: leaveEpoch}}
+			join, leave = joinConsumer(name, "m", "t"), leaveConsumer(name, "m")
 		} else {
 			join = ShareHeartbeat{Request: &kmsg.ShareGroupHeartbeatRequest{GroupID: name, MemberID: "m", SubscribedTopicNames: []string{"absent"}}}
 			leave = ShareHeartbeat{Request: &kmsg.ShareGroupHeartbeatRequest{GroupID: name, MemberID: "m", MemberEpoch: leaveEpoch}}

@@ -33,6 +33,7 @@ func (m *Machine) replayModern(key grouprecord.Key, value []byte) error {
 		return nil
 	case value == nil:
 		g.replayTombstone(key)
+		g.maybeShrink()
 		return nil
 	case !exists:
 		m.removeModern(key.Group)
@@ -41,6 +42,7 @@ func (m *Machine) replayModern(key grouprecord.Key, value []byte) error {
 		g.charge(modernGroupOverhead + len(g.name))
 		m.modern[g.name] = g
 	}
+	defer g.maybeShrink()
 	return g.replayValue(key, value)
 }
 

@@ -225,12 +225,17 @@ func (t *turn) topicsDeleted(topics map[string]protocol.UUID) {
 	}
 }
 
-// expireOffsets removes offsets that are older than they are kept, and groups
-// without offsets that removable accepts.
-func (t *turn) expireOffsets(removable func(anyGroup) bool) {
+// maxExpiryBytes limits the tombstones that are built before an append, beside those of one
+// group. Each repeats the group ID, so they can be much larger than the state that they remove.
+const maxExpiryBytes = 1 << 20
+
+// expireOffsets removes the named groups' offsets that are older than they are kept, and then the
+// groups without offsets that removable accepts.
+func (t *turn) expireOffsets(names []string, removable func(anyGroup) bool) {
 	t.out.Split = true
-	expired, groups := 0, 0
-	for name, g := range t.all() {
+	expired, groups, bytes := 0, 0, 0
+	for ; len(names) > 0 && bytes < maxExpiryBytes; names = names[1:] {
+		name, g, first := names[0], t.find(names[0]), len(t.out.Records)
 		all := len(t.pending.byGroup[name]) == 0
 		for tp, o := range t.offsets.sorted(name) {
 			if t.pending.has(name, tp.Topic, tp.Partition) || !g.isExpired(tp.Topic, o, nowMs(t.now), t.cfg.Retention.Milliseconds()) {
@@ -245,9 +250,19 @@ func (t *turn) expireOffsets(removable func(anyGroup) bool) {
 			t.dropHistory(name)
 			groups++
 		}
+		for _, r := range t.out.Records[first:] {
+			bytes += len(r.Key)
+		}
 	}
 	if expired > 0 || groups > 0 {
 		t.log.Info().Int("offsets", expired).Int("groups", groups).Msg("offsets expired")
+	}
+	if len(names) > 0 {
+		t.then(func(t *turn, err error) {
+			if err == nil {
+				t.expireOffsets(names, removable)
+			}
+		})
 	}
 }
 
