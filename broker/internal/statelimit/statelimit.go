@@ -27,6 +27,7 @@ const (
 type Memory struct {
 	limit   int64
 	used    atomic.Int64
+	freed   atomic.Int64  // in total
 	refused atomic.Int64  // time of the last refusal, in nanoseconds since 1970
 	wanted  chan struct{} // size 1: room is wanted
 }
@@ -42,7 +43,9 @@ func (m *Memory) Used() int64 { return m.used.Load() }
 
 // Add records growth, which may be negative.
 func (m *Memory) Add(bytes int64) {
-	if m.used.Add(bytes); bytes > 0 && m.Crowded() {
+	if m.used.Add(bytes); bytes < 0 {
+		m.freed.Add(-bytes)
+	} else if m.Crowded() {
 		wait.Signal(m.wanted)
 	}
 }
@@ -77,9 +80,14 @@ func (m *Memory) Reclaim(ctx context.Context, makeRoom func(context.Context)) {
 		case <-ctx.Done():
 			return
 		}
-		begin, before := time.Now(), m.Used()
-		if makeRoom(ctx); before-m.Used() < m.limit/64 {
-			wait.Sleep(ctx, max(minFruitlessPause, 10*time.Since(begin)))
+		begin, freed, crowded := time.Now(), m.freed.Load(), m.Crowded()
+		makeRoom(ctx)
+		switch pause := 10 * time.Since(begin); {
+		case m.freed.Load()-freed >= m.limit/64:
+		case crowded:
+			wait.Sleep(ctx, max(pause, minFruitlessPause))
+		default:
+			wait.Sleep(ctx, pause)
 		}
 	}
 }

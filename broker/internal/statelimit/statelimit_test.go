@@ -12,7 +12,10 @@ func TestRoomIsMadeBeforeNewObjectsAreRefused(t *testing.T) {
 		m, calls := New(1600), 0
 		go m.Reclaim(t.Context(), func(context.Context) {
 			calls++
-			m.Add(-m.Excess())
+			if m.Crowded() {
+				m.Add(10) // a concurrent request asks for another call, which finds nothing to do
+				m.Add(-m.Excess())
+			}
 		})
 		for i := range 1000 {
 			if !m.Admits(10, true) || m.Usage().Reached {
@@ -21,7 +24,7 @@ func TestRoomIsMadeBeforeNewObjectsAreRefused(t *testing.T) {
 			m.Add(10)
 			synctest.Wait()
 		}
-		if calls > 100 {
+		if calls > 200 {
 			t.Errorf("room was made %d times", calls)
 		}
 	})
@@ -31,6 +34,7 @@ func TestFruitlessAttemptsPauseAndRefusalsAreReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, calls := New(1600), make(chan struct{}, 100)
 		go m.Reclaim(t.Context(), func(context.Context) { calls <- struct{}{} })
+		m.Add(1150)
 		for range 100 {
 			m.Refuse()
 			synctest.Wait()
@@ -41,7 +45,7 @@ func TestFruitlessAttemptsPauseAndRefusalsAreReported(t *testing.T) {
 		if time.Sleep(reportedFor); m.Usage().Reached {
 			t.Error("an old refusal is still reported")
 		}
-		if m.Add(1195); !m.Usage().Reached {
+		if m.Add(45); !m.Usage().Reached {
 			t.Error("a limit without room for new objects is not reported")
 		}
 	})
