@@ -81,10 +81,10 @@ func (q *Queue) Do(work func() error) error {
 	return work()
 }
 
-// Check calls check for the expression. One that is cheap to parse bypasses the queue, so that
-// costly ones cannot keep it out.
+// Check calls check, which wraps the function Check. An expression that is cheap to parse or to
+// refuse bypasses the queue, so that costly ones cannot keep it out.
 func (q *Queue) Check(expr string, check func(string) error) error {
-	if len(expr) <= shortBytes && countWideClasses(expr) == 0 {
+	if wide := countWideClasses(expr); wide > maxWideClasses || wide == 0 && len(expr) <= shortBytes {
 		return check(expr)
 	}
 	return q.Do(func() error { return check(expr) })
