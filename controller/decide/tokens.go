@@ -45,13 +45,17 @@ func CreateDelegationToken(img *metadata.Image, req *kmsg.CreateDelegationTokenR
 		renewer := "User:" + r.PrincipalName
 		token.Renewers, bytes = append(token.Renewers, renewer), bytes+len(renewer)
 	}
-	all, own := 0, 0
+	stored, all, own := 0, 0, 0
 	for other := range img.DelegationTokens() {
+		// Expired tokens wait up to delegation.token.expiry.check.interval.ms for their removal.
+		if stored++; expired(other, by.NowMs) {
+			continue
+		}
 		if all++; other.Requester == by.Principal {
 			own++
 		}
 	}
-	if all >= maxTokens || own >= maxTokensPerRequester || bytes > maxTokenRenewerBytes {
+	if stored >= 2*maxTokens || all >= maxTokens || own >= maxTokensPerRequester || bytes > maxTokenRenewerBytes {
 		return nil, protocol.ErrPolicyViolation
 	}
 	token.TokenID = env.NewID().String()

@@ -53,6 +53,9 @@ func TestTokenCreationIsLimited(t *testing.T) {
 			t.Errorf("%s: got %v, want %v", test.principal, err, test.want)
 		}
 	}
+	if _, err := CreateDelegationToken(full, &kmsg.CreateDelegationTokenRequest{}, "User:a", TokenRequest{"User:a", 101}, tokenEnv); err != nil {
+		t.Errorf("after the requester's tokens have expired: %v", err)
+	}
 }
 
 func TestTokenIsRenewedUntilItExpires(t *testing.T) {
