@@ -82,6 +82,13 @@ groups:
         annotations:
           summary: A log directory of {{ $labels.instance }} is short of space.
           description: klamm cluster health names it. Lower the retention of topics, or add space.
+      - alert: KlammLimitReached
+        expr: klamm_problems{kind="limit_reached"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Broker {{ $labels.instance }} refuses clients at a memory limit.
+          description: klamm cluster health names the limit. See docs/limits.md.
       # The remaining errors that a broker reports. The three kinds that are left out have their own rules.
       - alert: KlammBrokerProblem
         expr: klamm_problems{severity="error", kind!~"records_lost|log_dir_offline|replica_damaged"} > 0

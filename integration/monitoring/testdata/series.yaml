@@ -60,6 +60,7 @@ tests:
       - {series: 'klamm_problems{instance="a", kind="records_lost", severity="error"}', values: 1x10}
       - {series: 'klamm_problems{instance="a", kind="disk_full", severity="error"}', values: 1x10}
       - {series: 'klamm_problems{instance="a", kind="disk_short", severity="warning"}', values: 1x10}
+      - {series: 'klamm_problems{instance="a", kind="limit_reached", severity="warning"}', values: 1x10}
       - {series: 'klamm_problems{instance="a", kind="metadata_stale", severity="error"}', values: 0x10}
     alert_rule_test:
       - eval_time: 0m
@@ -76,6 +77,13 @@ tests:
             exp_annotations:
               summary: A log directory of a is short of space.
               description: klamm cluster health names it. Lower the retention of topics, or add space.
+      - eval_time: 6m
+        alertname: KlammLimitReached
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, kind: limit_reached}
+            exp_annotations:
+              summary: Broker a refuses clients at a memory limit.
+              description: klamm cluster health names the limit. See docs/limits.md.
       - eval_time: 6m
         alertname: KlammBrokerProblem
         exp_alerts:
