@@ -40,11 +40,14 @@ type startup struct {
 	// previous describes the broker's previous registration, once a controller has responded.
 	previous *logreport.Ack
 
-	saved map[*storage.Dir]bool // of the maintenance goroutine
+	// These belong to the maintenance goroutine: the directories that record this process, and
+	// those that record that no process has found them whole.
+	saved, doubted map[*storage.Dir]bool
 }
 
 func (s *startup) read(logs *storage.Store) {
 	s.boots, s.saved, s.missing = map[*storage.Dir]storage.Boot{}, map[*storage.Dir]bool{}, logs.MissingLogs()
+	s.doubted = map[*storage.Dir]bool{}
 	for _, d := range logs.Dirs() {
 		if d.Err() != nil {
 			continue
@@ -98,11 +101,19 @@ func (m *Manager) saveBoots() {
 		return
 	}
 	for _, d := range m.logs.Dirs() {
-		if m.startup.saved[d] || d.Err() != nil || m.startup.unconfirmed.Load() > 0 && !m.keptAllWrites(d, false) {
+		if m.startup.saved[d] || d.Err() != nil {
 			continue
 		}
-		err := d.SaveBoot(storage.Boot{ID: m.cfg.BootID, BrokerEpoch: m.cfg.ISR.Epoch()})
-		if m.startup.saved[d] = err == nil; err != nil {
+		var err error
+		if _, recorded := m.startup.boots[d]; m.startup.unconfirmed.Load() == 0 || m.keptAllWrites(d, false) {
+			err = d.SaveBoot(storage.Boot{ID: m.cfg.BootID, BrokerEpoch: m.cfg.ISR.Epoch()})
+			m.startup.saved[d] = err == nil
+		} else if !recorded && !m.startup.doubted[d] {
+			// Without any boot, the next process would trust this one's clean shutdown.
+			err = d.SaveBoot(storage.Boot{BrokerEpoch: -1})
+			m.startup.doubted[d] = err == nil
+		}
+		if err != nil {
 			m.log.Debug().Err(err).Msg("cannot record the boot; retrying")
 		}
 	}

@@ -232,6 +232,19 @@ func TestLogIsWholeOnlyAfterAnUnbrokenChainOfProcesses(t *testing.T) {
 	}
 }
 
+// The directory comes from a crash of Kafka or of an earlier release, which record no boot.
+func TestDoubtAboutADirectoryWithoutABootOutlastsTheProcess(t *testing.T) {
+	n := newNode(t)
+	m := NewManager(n.manager.cfg, n.manager.log)
+	m.LogReportAnswered(logreport.Ack{PreviousEpoch: 7}, true)
+	m.started.Store(true)
+	m.startup.unconfirmed.Store(1)
+	m.saveBoots()
+	if boot, ok := n.store.Dirs()[0].LastBoot(); !ok || boot.BrokerEpoch >= 7 {
+		t.Errorf("the directory records %+v, %v; want a boot that precedes every registration", boot, ok)
+	}
+}
+
 func TestBrokerStaysFencedUntilAllUrgentReportsHaveArrived(t *testing.T) {
 	var s reportSet
 	for i := range int32(logreport.MaxLogs + 1) {
