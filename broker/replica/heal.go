@@ -12,7 +12,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/klamm/klamm/broker/internal/peer"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage"
@@ -54,7 +53,6 @@ type healer struct {
 	attempts    map[*storage.Log]*repairAttempt
 	repairs     sync.WaitGroup
 	running     atomic.Int32
-	denials     peer.Denials
 }
 
 // repairAttempt is the last repair of a log. Its goroutine owns it while running is set.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/klamm/klamm/broker/internal/peer"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage"
@@ -88,6 +89,7 @@ type Manager struct {
 	proposer *proposer
 	image    atomic.Pointer[metadata.Image] // the newest that Apply was given
 	arrivals arrivals
+	denials  peer.Denials
 	// assignments is what the controller has to know of directories.
 	assignments  assignments
 	mover        *mover

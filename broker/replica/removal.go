@@ -159,6 +159,7 @@ func (m *Manager) pollReplicas(ctx context.Context, cfg RemovalConfig, pending m
 			defer mu.Unlock()
 			for _, t := range resp.(*kmsg.ListOffsetsResponse).Topics {
 				for _, p := range t.Partitions {
+					m.denials.Check(m.log, kmsg.ListOffsets, protocol.Error(p.ErrorCode))
 					if r := byName[protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition}]; r != nil && p.ErrorCode == 0 {
 						r.reports[id] = nil
 						if report, ok := compactionReportOf(&p.UnknownTags); ok {

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -20,14 +19,7 @@ import (
 // The test uses its Confluent-compatible API.
 func TestSchemaRegistryKeepsItsSchemas(t *testing.T) {
 	harness.Soak(t)
-	archives, err := filepath.Glob(harness.JavaClassPath(t, "testdata/registry/pom.xml") + ".tar.gz")
-	if err != nil || len(archives) != 1 {
-		t.Fatalf("the distribution: %v, %v", archives, err)
-	}
-	home := t.TempDir()
-	if out, err := exec.Command("tar", "-xzf", archives[0], "-C", home).CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
+	home := harness.Unpacked(t, "testdata/registry.txt") // later versions need Java 21
 	w, port := startCluster(t), harness.FreePort(t)
 	w.Patience, w.Pause = 10*time.Minute, 500*time.Millisecond
 	registry := startJVM(t, "registry", filepath.Join(home, "quarkus-run.jar"), func() []string {

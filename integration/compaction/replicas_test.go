@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
 )
@@ -88,7 +89,13 @@ func TestReplicaThatWasRemovedAndAddedWhileDownStartsOver(t *testing.T) {
 func TestReplicaThatWasRemovedAndAddedWhileFrozenStartsOver(t *testing.T) {
 	c := startCluster(t)
 	c.Node(3).Signal(syscall.SIGSTOP)
-	c.AwaitISR("t", 1, 2)
+	// A client that knows the frozen broker may send it the reassignments.
+	for _, id := range []int32{1, 2} {
+		c.Await("broker 3 to be fenced", func() bool {
+			return len(harness.AskAt[*kmsg.MetadataResponse](c.World, id, harness.MetadataRequest("t")).Brokers) == 2
+		})
+	}
+	c.Client = c.NewClient(kgo.SeedBrokers(c.Node(1).Address))
 	c.Move("t", []int32{1, 2})
 	c.Put("t", "a")
 	c.Put("t", "b=2")

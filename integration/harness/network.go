@@ -98,6 +98,7 @@ func (h Hosts) Start(t *testing.T) (*Cluster, *Network) {
 		p = newProduction(t)
 	}
 	if p != nil {
+		PrivateLoopback(t) // the test's clients connect to its own sidecars
 		h.Controllers = cmp.Or(h.Controllers, 3)
 	}
 	c := &Cluster{}

@@ -270,6 +270,9 @@ func (n *Node) Launch() {
 	n.t.Helper()
 	if n.production != nil && n.Address != "" {
 		n.production.prepare()
+		if n.Kind == Kafka {
+			n.production.admitKafka()
+		}
 	}
 	log, err := os.OpenFile(n.logPath(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {

@@ -181,29 +181,48 @@ func (p *production) prepare() {
 			n.Launch()
 		}
 	}
-	acls := kmsg.NewPtrCreateACLsRequest()
-	allow := func(user string, op kmsg.ACLOperation, kind kmsg.ACLResourceType, pattern kmsg.ACLResourcePatternType, name string) {
-		acls.Creations = append(acls.Creations, kmsg.CreateACLsRequestCreation{
-			Principal: "User:" + user, Host: "*", Operation: op, PermissionType: kmsg.ACLPermissionTypeAllow,
-			ResourceType: kind, ResourcePatternType: pattern, ResourceName: name,
-		})
-	}
-	const literal, cluster = kmsg.ACLResourcePatternTypeLiteral, "kafka-cluster"
-	allow(brokerUser, kmsg.ACLOperationClusterAction, kmsg.ACLResourceTypeCluster, literal, cluster)
-	allow(brokerUser, kmsg.ACLOperationCreate, kmsg.ACLResourceTypeCluster, literal, cluster)
-	allow(brokerUser, kmsg.ACLOperationWrite, kmsg.ACLResourceTypeTopic, kmsg.ACLResourcePatternTypePrefixed, "dlq.")
-	allow(clientUser, kmsg.ACLOperationAll, kmsg.ACLResourceTypeCluster, literal, cluster)
-	for _, kind := range []kmsg.ACLResourceType{kmsg.ACLResourceTypeTopic, kmsg.ACLResourceTypeGroup, kmsg.ACLResourceTypeTransactionalId} {
-		allow(clientUser, kmsg.ACLOperationAll, kind, literal, "*")
-	}
-	p.atActiveController(acls, func(resp kmsg.Response) bool {
-		return !slices.ContainsFunc(resp.(*kmsg.CreateACLsResponse).Results, func(r kmsg.CreateACLsResponseResult) bool { return r.ErrorCode != 0 })
-	})
+	deadLetters := allow(brokerUser, kmsg.ACLOperationWrite, kmsg.ACLResourceTypeTopic, "dlq.")
+	deadLetters.ResourcePatternType = kmsg.ACLResourcePatternTypePrefixed
+	p.grant(
+		allow(brokerUser, kmsg.ACLOperationClusterAction, kmsg.ACLResourceTypeCluster, clusterResource),
+		allow(brokerUser, kmsg.ACLOperationCreate, kmsg.ACLResourceTypeCluster, clusterResource),
+		deadLetters,
+		allow(clientUser, kmsg.ACLOperationAll, kmsg.ACLResourceTypeCluster, clusterResource),
+		allow(clientUser, kmsg.ACLOperationAll, kmsg.ACLResourceTypeTopic, "*"),
+		allow(clientUser, kmsg.ACLOperationAll, kmsg.ACLResourceTypeGroup, "*"),
+		allow(clientUser, kmsg.ACLOperationAll, kmsg.ACLResourceTypeTransactionalId, "*"),
+	)
 	quotas := kmsg.NewPtrAlterClientQuotasRequest()
 	quotas.Entries = append(quotas.Entries,
 		Quota("client-id", "producer_byte_rate=200000000", "consumer_byte_rate=200000000", "request_percentage=1000", "controller_mutation_rate=5000"))
 	p.atActiveController(quotas, func(resp kmsg.Response) bool {
 		return protocol.Error(resp.(*kmsg.AlterClientQuotasResponse).Entries[0].ErrorCode) == protocol.None
+	})
+}
+
+// admitKafka grants the brokers what docs/authorization.md adds for a cluster with Kafka nodes.
+func (p *production) admitKafka() {
+	p.t.Helper()
+	p.grant(
+		allow(brokerUser, kmsg.ACLOperationAlter, kmsg.ACLResourceTypeCluster, clusterResource),
+		allow(brokerUser, kmsg.ACLOperationRead, kmsg.ACLResourceTypeTopic, "*"),
+		allow(brokerUser, kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeTransactionalId, "*"),
+	)
+}
+
+const clusterResource = "kafka-cluster"
+
+func allow(user string, op kmsg.ACLOperation, kind kmsg.ACLResourceType, name string) kmsg.CreateACLsRequestCreation {
+	return kmsg.CreateACLsRequestCreation{
+		Principal: "User:" + user, Host: "*", Operation: op, PermissionType: kmsg.ACLPermissionTypeAllow,
+		ResourceType: kind, ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral, ResourceName: name,
+	}
+}
+
+func (p *production) grant(acls ...kmsg.CreateACLsRequestCreation) {
+	p.t.Helper()
+	p.atActiveController(&kmsg.CreateACLsRequest{Creations: acls}, func(resp kmsg.Response) bool {
+		return !slices.ContainsFunc(resp.(*kmsg.CreateACLsResponse).Results, func(r kmsg.CreateACLsResponseResult) bool { return r.ErrorCode != 0 })
 	})
 }
 
