@@ -76,7 +76,7 @@ type stormReport struct {
 func (w *world) startStorm() *storm {
 	s := &storm{w: w, seats: make([]*stormMember, stormSeats), partitions: map[groupPartition]*contested{}}
 	s.report.fenced = map[*stormMember][]int32{}
-	w.Create(stormTopic, stormPartitions)
+	w.CreateOn(stormTopic, rotations(w.replicas, stormPartitions)...)
 	w.AwaitISR(stormTopic, w.replicas...)
 	s.topicID = grouptest.TopicID(w.World, stormTopic)
 	for _, group := range stormGroups {
