@@ -22,11 +22,11 @@ func TestSchemaRegistryKeepsItsSchemas(t *testing.T) {
 	home := harness.Unpacked(t, "testdata/registry.txt") // later versions need Java 21
 	w, port := startCluster(t), harness.FreePort(t)
 	w.Patience, w.Pause = 10*time.Minute, 500*time.Millisecond
-	registry := startJVM(t, "registry", filepath.Join(home, "quarkus-run.jar"), func() []string {
+	registry := startJVM(t, "registry", filepath.Join(home, "apicurio-registry-app-3.0.9-runner.jar"), func() []string {
 		return []string{
 			"-Dapicurio.storage.kind=kafkasql", "-Dapicurio.kafkasql.bootstrap.servers=" + bootstrap(w),
 			"-Dquarkus.http.host=localhost", "-Dquarkus.http.port=" + port,
-			"-Dquarkus.otel.sdk.disabled=true", "io.quarkus.bootstrap.runner.QuarkusEntryPoint",
+			"-Dquarkus.otel.sdk.disabled=true", "io.quarkus.runner.GeneratedMain",
 		}
 	})
 	// call repeats a request until it succeeds. Registering a schema is idempotent.

@@ -92,6 +92,7 @@ func TestHealthAdviceFitsTheBrokersThatAreLeft(t *testing.T) {
 }
 
 func TestHealthWithoutAQuorumSaysThatTheMetadataIsStale(t *testing.T) {
+	harness.NotInProduction(t, "combined nodes")
 	t.Parallel()
 	c := harness.StartCluster(t, 3)
 	s := newShell(harness.NewWorld(t, c))

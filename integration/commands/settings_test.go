@@ -34,6 +34,7 @@ func TestConfigs(t *testing.T) {
 }
 
 func TestQuotas(t *testing.T) {
+	harness.NotInProduction(t, "cluster without quotas")
 	s := startNode(t)
 	s.expect(0, "quota set --user CN=a,O=b producer_byte_rate=10MiB request_percentage=12.5")
 	s.expect(0, "quota set --user alice --default client-id consumer_byte_rate=5000")

@@ -102,6 +102,7 @@ func TestReplicaThatWasRemovedAndAddedWhileFrozenStartsOver(t *testing.T) {
 	c.awaitRecords("b=2", 1, 2)
 	c.Move("t", []int32{1, 2, 3})
 	c.Node(3).Signal(syscall.SIGCONT)
+	c.AwaitISR("t", 1, 2, 3)
 	c.awaitRecords("b=2", 3)
 	c.verify()
 }

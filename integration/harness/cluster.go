@@ -60,7 +60,7 @@ func (c *Cluster) start() *Cluster {
 	return c
 }
 
-// splitCluster configures nodes with one role each, and formats the controllers. p may be nil.
+// splitCluster configures nodes with one role each. It formats the controllers unless p is set.
 func splitCluster(t *testing.T, p *production, controllers, brokers []Kind, settings []string) *Cluster {
 	t.Helper()
 	ports := freePorts(t, len(controllers)+len(brokers))

@@ -126,7 +126,9 @@ func (n *Node) format(id int, settings []string) {
 	n.t.Helper()
 	n.configure(id, settings)
 	n.endWithTest(id)
-	n.Format(n.options...)
+	if n.production == nil || n.Address != "" {
+		n.Format(n.options...)
+	}
 }
 
 // configure writes the node's configuration, in which $NODE is its own directory.
@@ -147,7 +149,10 @@ func (n *Node) configure(id int, settings []string) {
 	if !has("listeners") {
 		lines = append(lines, "listeners="+strings.Join(listeners, ","))
 	}
-	lines = append(append(lines, "controller.listener.names=CONTROLLER"), settings...)
+	if !has("controller.listener.names") {
+		lines = append(lines, "controller.listener.names=CONTROLLER")
+	}
+	lines = append(lines, settings...)
 	if !has("log.dirs") {
 		lines = append(lines, "log.dirs="+n.Data())
 	}
@@ -230,6 +235,9 @@ func (n *Node) Format(options ...string) string {
 
 // TryFormat is Format that may fail.
 func (n *Node) TryFormat(options ...string) (string, error) {
+	if n.production != nil && n.Address != "" {
+		n.production.formatControllers(options)
+	}
 	args := slices.Concat(n.storage, []string{"format", "-t", ClusterID, "-c", n.Config()}, options, n.profileOptions())
 	out, err := exec.Command(args[0], args[1:]...).CombinedOutput()
 	return string(out), err

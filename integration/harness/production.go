@@ -74,6 +74,7 @@ type production struct {
 	t           *testing.T
 	security    *Security
 	controllers []*Node
+	formatted   bool // the controllers are
 	granted     bool // the ACLs and quotas exist
 }
 
@@ -102,8 +103,11 @@ func (p *production) onLoopback(n *Node) []string {
 	ports := freePorts(p.t, 3)
 	n.bound = "localhost:" + ports[0]
 	if n.Address == "" {
-		mapAt(p.t, n.Controller, n.bound, nil)
-		return p.enroll(n, "listeners=CONTROLLER://"+n.bound, "advertised.listeners=CONTROLLER://"+n.Controller)
+		// The nodes use the first listener, and the test the second.
+		quorum, admin := mapAt(p.t, n.Controller, n.bound, nil).Address, "localhost:"+ports[1]
+		n.Controller = mapAt(p.t, "localhost:"+ports[2], admin, p.dialAs(clientUser)).Address
+		return p.enroll(n, "controller.listener.names=CONTROLLER,ADMIN", "listeners=CONTROLLER://"+n.bound+",ADMIN://"+admin,
+			"advertised.listeners=CONTROLLER://"+quorum+",ADMIN://"+n.Controller)
 	}
 	internal := "localhost:" + ports[1]
 	return p.enroll(n, "listeners=PLAINTEXT://"+n.bound+",INTERNAL://"+internal,
@@ -132,6 +136,9 @@ func (p *production) enroll(n *Node, listeners ...string) []string {
 	lines := listeners
 	if n.Address == "" {
 		p.controllers, user, names = append(p.controllers, n), NodeUser, names[2:]
+		if slices.Contains(listeners, "controller.listener.names=CONTROLLER,ADMIN") {
+			names = append(names, "admin")
+		}
 	} else {
 		lines = append(lines, "inter.broker.listener.name=INTERNAL", "sasl.mechanism.inter.broker.protocol="+productionMechanism,
 			"log.dirs="+strings.Join(n.LogDirs(), ","))
@@ -142,7 +149,7 @@ func (p *production) enroll(n *Node, listeners ...string) []string {
 		lines = append(lines, fmt.Sprintf("listener.name.%s.%s.sasl.jaas.config=%s;", name, strings.ToLower(productionMechanism), s.jaas(user, Password(user))))
 	}
 	return slices.Concat(lines, Authorizer, []string{
-		"listener.security.protocol.map=PLAINTEXT:SASL_SSL,INTERNAL:SASL_SSL,CONTROLLER:SASL_SSL",
+		"listener.security.protocol.map=PLAINTEXT:SASL_SSL,INTERNAL:SASL_SSL,CONTROLLER:SASL_SSL,ADMIN:SASL_SSL",
 		"sasl.enabled.mechanisms=" + productionMechanism, "sasl.mechanism.controller.protocol=" + productionMechanism,
 		"ssl.keystore.type=PEM", "ssl.keystore.location=" + certstest.WriteFile(p.t, filepath.Join(n.dir, "node.pem"), keys),
 		"ssl.truststore.type=PEM", "ssl.truststore.location=" + s.TrustStore,
@@ -155,6 +162,17 @@ var metricsSettings = []string{"klamm.metrics.security.protocol=SSL", "listener.
 // formatOptions create the users.
 func (p *production) formatOptions() []string {
 	return append(p.security.FormatOptions(), "--add-scram", fmt.Sprintf("%s=[name=%s,password=%s]", productionMechanism, brokerUser, Password(brokerUser)))
+}
+
+// formatControllers runs when the first broker is formatted, whose options may choose features.
+func (p *production) formatControllers(options []string) {
+	p.t.Helper()
+	if !p.formatted {
+		p.formatted = true
+		for _, n := range p.controllers {
+			n.Format(slices.Concat(n.options, options)...)
+		}
+	}
 }
 
 func (p *production) clientConfig(user string) client.Config {
