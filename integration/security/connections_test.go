@@ -3,12 +3,12 @@
 package security
 
 import (
-	"os/exec"
 	"crypto/tls"
 	"errors"
 	"io"
 	"net"
 	"net/http"
+	"os/exec"
 	"regexp"
 	"strings"
 	"testing"

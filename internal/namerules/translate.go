@@ -27,7 +27,7 @@ var (
 	groupOpener = regexp.MustCompile(`^\((?:\?(?:[:=!>]|<[=!]|<[a-zA-Z][a-zA-Z0-9]*>|i?(?:-i)?[:)]))?`)
 	// longEscape is an escape with arguments. A quantifier repeats all of it.
 	longEscape = regexp.MustCompile(`^\\(?:x[0-9a-fA-F]{2}|x\{[0-9a-fA-F]+\}|u[0-9a-fA-F]{4}|0[0-7]{1,2}|c[A-Z]|k<[a-zA-Z][a-zA-Z0-9]*>)`)
-	property    = regexp.MustCompile(`^\\([pP])(?:\{(\w+)\}|([A-Z]))`)
+	property   = regexp.MustCompile(`^\\([pP])(?:\{(\w+)\}|([A-Z]))`)
 )
 
 // translator rewrites a Java pattern in the dialect of regexp2.
