@@ -54,11 +54,15 @@ func (p Providers) Resolve(value string) (resolved string, provided []string, er
 		}
 		return r.provide(provider, path, key, p.Env)
 	}
-	resolved = reference.ReplaceAllStringFunc(value, func(text string) string {
+	size := 0
+	resolved = reference.ReplaceAllStringFunc(value, func(text string) (found string) {
+		if err != nil {
+			return ""
+		}
 		parts := reference.FindStringSubmatch(text)
-		found, lookUpErr := lookUp(parts[1], parts[2], parts[3])
-		if err == nil {
-			err = lookUpErr
+		found, err = lookUp(parts[1], parts[2], parts[3])
+		if size += len(found); size > maxProvidedBytes {
+			err = fmt.Errorf("its references yield more than %d bytes", maxProvidedBytes)
 		}
 		provided = append(provided, found)
 		return found

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -67,7 +68,7 @@ func withProviders(img *metadata.Image, own map[string]string) map[string]string
 // resolve replaces the references to config providers in the dynamic configs that apply to a
 // listener, and also returns the provided values. A reference that cannot be resolved is an
 // error: taken literally, it would become a password that is easy to guess.
-func (s *Security) resolve(l config.Listener, dynamic map[string]string) (resolved map[string]string, provided []string, err error) {
+func (s *Security) resolve(l config.Listener, dynamic map[string]string) (resolved map[string]string, provided providedValues, err error) {
 	resolved = maps.Clone(dynamic)
 	for _, name := range slices.Sorted(maps.Keys(dynamic)) {
 		if !config.HasReference(dynamic[name]) || len(config.SecuritySettings(l, nil, map[string]string{name: ""})) == 0 {
@@ -79,9 +80,12 @@ func (s *Security) resolve(l config.Listener, dynamic map[string]string) (resolv
 		}
 		value, values, err := providers.Resolve(dynamic[name])
 		if err != nil {
-			return nil, nil, fmt.Errorf("listener %s: the dynamic config %s refers to a config provider: %w", l.Name, name, err)
+			return nil, provided, fmt.Errorf("listener %s: the dynamic config %s refers to a config provider: %w", l.Name, name, err)
 		}
-		resolved[name], provided = value, append(provided, values...)
+		resolved[name], provided.all = value, append(provided.all, values...)
+		if key, ok := config.DynamicKey(name); (!ok || !key.Sensitive()) && !strings.HasSuffix(name, "store.location") {
+			provided.quotable += strings.ToLower(strings.Join(values, " ")) + " "
+		}
 	}
 	return resolved, provided, nil
 }
@@ -92,16 +96,34 @@ type providedError struct{ text string }
 
 func (e providedError) Error() string { return e.text }
 
-// hideProvided removes the provided values from an error.
-func hideProvided(err error, provided []string) error {
-	if err == nil || len(provided) == 0 {
+// providedValues are what config providers have put into a listener's settings.
+type providedValues struct {
+	all []string
+	// quotable joins, in lower case, those that an error may split, escape or shorten. It quotes
+	// no password, and a store's path only as a whole.
+	quotable string
+}
+
+// wordOrEscape matches the words of an error, and the escapes with which %q separates them.
+var wordOrEscape = regexp.MustCompile(`\\(x..|u....|.)|[\pL\pN]{3,}`)
+
+// hide removes the provided values from an error.
+func (p providedValues) hide(err error) error {
+	if err == nil || len(p.all) == 0 {
 		return err
 	}
+	const hidden = "[hidden]"
 	text := err.Error()
-	for _, value := range provided {
+	// One value may contain another, so the longest goes first.
+	for _, value := range slices.SortedFunc(slices.Values(p.all), func(a, b string) int { return len(b) - len(a) }) {
 		if value = strings.TrimSpace(value); value != "" {
-			text = strings.ReplaceAll(text, value, "[hidden]")
+			text = strings.ReplaceAll(text, value, hidden)
 		}
 	}
-	return providedError{text}
+	return providedError{wordOrEscape.ReplaceAllStringFunc(text, func(word string) string {
+		if strings.Contains(p.quotable, strings.ToLower(word)) {
+			return hidden
+		}
+		return word
+	})}
 }

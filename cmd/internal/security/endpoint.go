@@ -86,7 +86,7 @@ func (s *Security) load(e *endpoint, dynamic map[string]string) (t *tlsSide, a *
 	if err != nil {
 		return nil, nil, err
 	}
-	defer func() { err = hideProvided(err, provided) }()
+	defer func() { err = provided.hide(err) }()
 	tlsKeys, saslKeys := s.settings(e, dynamic)
 	if t = e.tls.Load(); e.listener.UsesTLS() && (t == nil || !maps.Equal(t.settings, tlsKeys)) {
 		if t, err = e.loadTLS(tlsKeys); err != nil {

@@ -1,6 +1,7 @@
 package security
 
 import (
+	"bytes"
 	"errors"
 	"os"
 	"path/filepath"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/config/properties"
+	"github.com/klamm/klamm/internal/certs/certstest"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -131,5 +133,49 @@ func TestProvidersInDynamicSettings(t *testing.T) {
 		if _, a, err := test.s.load(test.s.peers["IN"], dynamic); err == nil && !strings.Contains(a.settings["plain.sasl.jaas.config"], `user_ann="S3cret,x"`) {
 			t.Errorf("%s is not resolved", test.value)
 		}
+	}
+}
+
+// provide returns dynamic configs that declare a provider, and a reference to a file with the content.
+func provide(t *testing.T, content string) (dynamic map[string]string, reference string) {
+	t.Helper()
+	dir := t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, "file"), []byte(content), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return map[string]string{
+		"config.providers": "d", "config.providers.d.class": "org.apache.kafka.common.config.provider.DirectoryConfigProvider",
+	}, "${d:" + dir + ":file}"
+}
+
+// Errors split, quote and shorten the values of settings that are not passwords.
+func TestProvidedValuesStayOutOfTheLog(t *testing.T) {
+	s := load(t)
+	store := certstest.WriteFile(t, filepath.Join(t.TempDir(), "pem"), certstest.NewCA(t, "root").Issue(t, "node").KeyStore(t, certstest.PEM))
+	for _, key := range []string{
+		"in.sasl.enabled.mechanisms", "in.plain.sasl.jaas.config", "tls.ssl.cipher.suites", "tls.ssl.enabled.protocols",
+		"tls.ssl.principal.mapping.rules", "tls.ssl.keystore.location", "tls.ssl.keystore.type",
+	} {
+		for _, content := range []string{"S3cret,x", "x\nS3cret\n", `x"S3cret`, strings.Repeat("S3cret", 200)} {
+			var log bytes.Buffer
+			s.cfg.Log = zerolog.New(&log)
+			dynamic, reference := provide(t, content)
+			dynamic["listeners"] = "IN://localhost:9092,TLS://localhost:9094"
+			dynamic["listener.security.protocol.map"] = "IN:SASL_PLAINTEXT,CTL:SASL_PLAINTEXT,TLS:SSL"
+			dynamic["listener.name.tls.ssl.keystore.location"] = store
+			dynamic["listener.name."+key] = reference
+			err := s.Validate(dynamic)
+			if err == nil || log.Len() == 0 || strings.Contains(strings.ToLower(err.Error()+log.String()), "s3cret") {
+				t.Errorf("%s=%.20q: got %v and the log %.300s", key, content, err, &log)
+			}
+		}
+	}
+}
+
+func TestRepeatedReferencesAreLimited(t *testing.T) {
+	dynamic, reference := provide(t, strings.Repeat("x", 1<<20))
+	dynamic["listener.name.in.plain.sasl.jaas.config"] = strings.Replace(plainLogin, ";", ` user_ann="`+strings.Repeat(reference, 5)+`";`, 1)
+	if err := load(t).Validate(dynamic); err == nil || !strings.Contains(err.Error(), "more than 4194304 bytes") {
+		t.Errorf("got %v", err)
 	}
 }

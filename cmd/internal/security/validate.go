@@ -52,7 +52,7 @@ func (s *Security) validate(e *endpoint, next map[string]string) error {
 		}
 		// Setting a location to its present value asks for the file to be read again.
 		if t, err = e.loadTLS(old.settings); err != nil {
-			return hideProvided(err, provided)
+			return provided.hide(err)
 		}
 	}
 	if e.accepts {
@@ -65,7 +65,7 @@ func (s *Security) validate(e *endpoint, next map[string]string) error {
 		}
 	}
 	if err != nil {
-		return hideProvided(fmt.Errorf("listener %s: %w", e.listener.Name, err), provided)
+		return provided.hide(fmt.Errorf("listener %s: %w", e.listener.Name, err))
 	}
 	return nil
 }
