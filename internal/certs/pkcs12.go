@@ -293,7 +293,8 @@ func (s storeSettings) openKeyBag(b bag) (crypto.PrivateKey, error) {
 // pkcs12Trust returns what Java trusts: the marked certificates, and the first of each key's chain.
 func pkcs12Trust(bags []bag) (st store) {
 	keys := slices.DeleteFunc(slices.Clone(bags), func(b bag) bool { return !b.isKey() })
-	isFirst, unmarked := true, 0
+	isFirst := true
+	var leaves, unmarked []*x509.Certificate
 	for i, b := range bags {
 		if b.Type.String() != oidCertBag {
 			continue
@@ -302,15 +303,37 @@ func pkcs12Trust(bags []bag) (st store) {
 		ofKey := slices.ContainsFunc(keys, func(key bag) bool {
 			return bytes.Equal(key.keyID(), b.keyID()) && (isFirst || len(b.keyID()) > 0)
 		})
-		if isFirst = false; !marked && !ofKey {
-			unmarked++
-			continue
-		}
+		isFirst = false
 		cert, err := b.certificate()
-		st.trust(b.name(i), cert, err)
+		switch {
+		case marked || ofKey:
+			st.trust(b.name(i), cert, err)
+		case err != nil:
+			st.skip(b.name(i), err)
+		default:
+			unmarked = append(unmarked, cert)
+		}
+		if ofKey && err == nil {
+			leaves = append(leaves, cert)
+		}
 	}
-	if unmarked > 0 && len(keys) == 0 {
-		st.skip(fmt.Sprintf("%d of the certificates", unmarked), errors.New("not marked as trusted; import them with keytool -importcert, or use a PEM file"))
+	if names := subjects(withoutIssuers(unmarked, leaves), func(*x509.Certificate) bool { return true }); names != "" {
+		st.skip(names, errors.New("not marked as trusted; import the certificates with keytool -importcert, or use a PEM file"))
 	}
 	return st
+}
+
+// withoutIssuers removes from certs one copy of each certificate that completes the chain of a leaf.
+func withoutIssuers(certs, leaves []*x509.Certificate) []*x509.Certificate {
+	for _, cert := range leaves {
+		for !isSelfIssued(cert) {
+			i := slices.IndexFunc(certs, func(ca *x509.Certificate) bool { return issued(ca, cert) })
+			if i < 0 {
+				break
+			}
+			cert = certs[i]
+			certs = slices.Delete(certs, i, i+1)
+		}
+	}
+	return certs
 }
