@@ -86,5 +86,6 @@ func (n *node) raftDialer() func(context.Context, string) (net.Conn, error) {
 func (n *node) reportRefusal(ctx context.Context, listener, addr string, err error) {
 	if ctx.Err() == nil && client.IsAuthenticationFailure(err) {
 		n.asked.Warn().Err(err).Str("listener", listener).Str("endpoint", addr).Msg("cannot authenticate with a peer")
+		n.security.PeerRefused(listener)
 	}
 }

@@ -5,10 +5,14 @@ package security
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/internal/certs/certstest"
+	"github.com/klamm/klamm/protocol/client"
 )
 
 // A broker without a vote must use its dynamic settings before it can reach a controller.
@@ -45,6 +49,36 @@ func TestStartsWithoutReplacedStores(t *testing.T) {
 		t.Fatal(err)
 	}
 	mustContain(t, broker.Refuses("no key store"), "gone.pem", "second.pem", "dynamic configs")
+}
+
+// The broker must reach the controller to learn that its dynamic login has been corrected.
+func TestStartsWithAMistakenDynamicLogin(t *testing.T) {
+	t.Parallel()
+	s, one := harness.NewSecurity(t, "SASL_PLAINTEXT", "PLAIN"), []harness.Kind{harness.Klamm}
+	c := harness.StartSplit(t, one, one, s.Settings()...)
+	w, broker := harness.NewWorld(t, c, s.Options("admin")...), c.Nodes[0]
+	const key = "listener.name.controller.plain.sasl.jaas.config"
+	if err := alter(w, 1, key+"=org.apache.kafka.common.security.plain.PlainLoginModule required "+loginOf(harness.NodeUser, "mistyped")+";"); err != nil {
+		t.Fatal(err)
+	}
+	w.Await("the mistaken login", func() bool { return strings.Contains(broker.Log(), "applied new security settings") })
+	broker.Kill()
+
+	conn, err := client.Dial(w.Within(), c.Controllers[0].Controller, as(s, "admin"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
+	req.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{
+		ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: "1",
+		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: key, Op: kmsg.IncrementalAlterConfigOpDelete}},
+	}}
+	if resp, err := req.RequestWith(w.Within(), conn); err != nil || resp.Resources[0].ErrorCode != 0 {
+		t.Fatalf("delete the login: %+v, %v", resp, err)
+	}
+	broker.Restart()
+	w.CreateOn("t", []int32{1})
 }
 
 // This test also passes with KLAMM_NODE=kafka.

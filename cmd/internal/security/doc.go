@@ -14,7 +14,8 @@
 // Differences from Kafka: stores are also reloaded when their files change. Dynamic
 // changes of all ssl.* and sasl.* keys take effect at once, where Kafka applies those of
 // the stores and keeps the rest for the next start. A node starts with the dynamic configs
-// in its own metadata log, so it does not need the stores that they have replaced.
+// in its own metadata log, so it does not need the stores that they have replaced. If the
+// controllers refuse a starting broker with those configs, it also tries its file alone.
 //
 // Start reading at security.go, then endpoint.go.
 package security

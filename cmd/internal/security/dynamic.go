@@ -57,6 +57,34 @@ func (s *Security) dynamic() map[string]string {
 	return withProviders(img, maps.Collect(img.Configs(s.resource())))
 }
 
+// PeerRefused notes that authentication with a peer's listener of that name has failed.
+func (s *Security) PeerRefused(listener string) {
+	if e := s.peers[listener]; e != nil {
+		e.refused.Store(true)
+	}
+}
+
+// dynamicForLocked returns the dynamic configs that an endpoint is to use now, or nil for the
+// configuration file alone. A broker's stored configs may be mistaken or outdated, and only the
+// controllers can correct them. So until it has caught up, each refusal makes it switch between
+// them and the file. A listener never does, because it would accept replaced credentials again.
+// The caller holds applying.
+func (s *Security) dynamicForLocked(e *endpoint, dynamic map[string]string) map[string]string {
+	if e.accepts || s.stored.Load() == nil || len(config.SecuritySettings(e.listener, nil, dynamic)) == 0 {
+		return dynamic
+	}
+	if e.refused.Swap(false) {
+		_, _, err := s.load(e, nil)
+		if e.usesFile = !e.usesFile && err == nil; e.usesFile {
+			s.cfg.Log.Warn().Str("listener", e.listener.Name).Msg("cannot authenticate with the dynamic security settings; trying those of the configuration file")
+		}
+	}
+	if e.usesFile {
+		return nil
+	}
+	return dynamic
+}
+
 // withProviders returns a node's dynamic configs, and the declarations of config providers for all brokers.
 func withProviders(img *metadata.Image, own map[string]string) map[string]string {
 	all := maps.Collect(img.Configs(metadata.Resource{Type: metadata.ResourceBroker}))

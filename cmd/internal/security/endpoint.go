@@ -38,6 +38,10 @@ type endpoint struct {
 	sasl  atomic.Pointer[saslSide] // nil without SASL
 	stats server.LoginStats
 
+	// See dynamicForLocked. Security.applying guards usesFile.
+	refused  atomic.Bool
+	usesFile bool
+
 	// What has been logged: the last error, and the expiry of a certificate.
 	// Security.applying guards both.
 	problem string

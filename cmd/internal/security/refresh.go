@@ -78,7 +78,7 @@ func (s *Security) refresh() {
 	dynamic := s.dynamic()
 	for _, e := range s.all() {
 		log := &s.cfg.Log
-		changed, err := s.applyLocked(e, dynamic)
+		changed, err := s.applyLocked(e, s.dynamicForLocked(e, dynamic))
 		if changed {
 			log.Info().Str("listener", e.listener.Name).Msg("applied new security settings")
 		}
