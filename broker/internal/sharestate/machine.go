@@ -49,6 +49,11 @@ type entry struct {
 	undecodable    bool
 }
 
+// usedByLeader reports whether the state shows a change since its initialization.
+func (e *entry) usedByLeader() bool {
+	return e.updates > 0 || e.LeaderEpoch > 0 || e.Complete > 0 || len(e.Batches) > 0
+}
+
 // NewMachine returns a machine without share partitions.
 func NewMachine(cfg Config, log zerolog.Logger) *Machine {
 	return &Machine{cfg: cfg, log: log, entries: make(map[Key]*entry)}
@@ -150,8 +155,10 @@ func (m *Machine) initialize(nowMs int64, r Request, old *entry) ([]coordinator.
 		next.Complete = Unset
 	}
 	if old != nil {
-		if r.StateEpoch == old.StateEpoch && r.StartOffset == Unset && !old.undecodable {
-			return nil, nil // a retry, which may arrive after acknowledgements
+		// A retry may arrive after acknowledgements. Added partitions start at 0, but so may a reset.
+		retry := r.StartOffset == Unset || r.StartOffset == 0 && old.usedByLeader()
+		if r.StateEpoch == old.StateEpoch && retry && !old.undecodable {
+			return nil, nil
 		}
 		next.snapshotEpoch = old.snapshotEpoch + 1
 	}
