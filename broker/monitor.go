@@ -155,7 +155,7 @@ func (m *monitor) pollDisk() time.Duration {
 // disk has hung for a whole session timeout, unless there is no other broker.
 func (b *Broker) report() (report *liveness.Report, wantFence bool) {
 	report = b.monitor.latest.Load()
-	if !b.hasPeers() || b.cfg.Detection.Dial == nil && report.DiskHang == 0 {
+	if !hasPeers(b.Image(), b.cfg.NodeID) || b.cfg.Detection.Dial == nil && report.DiskHang == 0 {
 		return nil, false
 	}
 	return report, report.DiskHang >= b.cfg.SessionTimeout

@@ -52,7 +52,7 @@ func (b *Broker) controlledShutdown(ctx context.Context, h *heart) {
 // retire prepares the coordinators for their move, and returns how long their clients need to
 // learn of it.
 func (b *Broker) retire(ctx context.Context) (length time.Duration) {
-	if isClosed(b.cfg.Lost) || !b.hasPeers() {
+	if isClosed(b.cfg.Lost) || !hasPeers(b.Image(), b.cfg.NodeID) {
 		return 0
 	}
 	ctx, cancel := context.WithTimeout(ctx, b.cfg.RetireTimeout)
@@ -67,9 +67,9 @@ func (b *Broker) retire(ctx context.Context) (length time.Duration) {
 }
 
 // hasPeers tells whether another broker can take over.
-func (b *Broker) hasPeers() bool {
-	for other := range b.Image().Brokers() {
-		if other.ID != b.cfg.NodeID && !other.Fenced && !other.InControlledShutdown {
+func hasPeers(img *metadata.Image, node protocol.NodeID) bool {
+	for other := range img.Brokers() {
+		if other.ID != node && !other.Fenced && !other.InControlledShutdown {
 			return true
 		}
 	}
@@ -98,7 +98,11 @@ type farewell struct {
 func (f *farewell) offset(img *metadata.Image) int64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.end.IsZero() && hasHandedOver(img, f.node) {
+	switch {
+	case !hasPeers(img, f.node):
+		// Clients have nowhere to go, and the quorum may be stopping too.
+		f.end = time.Now()
+	case f.end.IsZero() && hasHandedOver(img, f.node):
 		f.end = time.Now().Add(f.length)
 	}
 	if !time.Now().Before(f.end) {

@@ -50,6 +50,7 @@ func TestBrokerStaysListedWhileItRedirectsClients(t *testing.T) {
 func TestFarewellDoesNotDelayTheHandover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, topic, replicas := newCluster(t), protocol.UUID{1}, []protocol.NodeID{1, 2}
+		c.publish(&record.RegisterBroker{BrokerID: 2, BrokerEpoch: 1})
 		c.publish(&record.RegisterBroker{BrokerID: 1, BrokerEpoch: 1, InControlledShutdown: true}, &record.Topic{Name: "t", TopicID: topic},
 			&record.Partition{TopicID: topic, Replicas: replicas, ISR: replicas, Leader: 2})
 		f := &farewell{node: 1, length: time.Second}
@@ -65,5 +66,21 @@ func TestFarewellDoesNotDelayTheHandover(t *testing.T) {
 		expect("after the last piece", first)
 		time.Sleep(time.Second)
 		expect("after the farewell", c.img.Offset())
+	})
+}
+
+// When all nodes stop together, a broker that stayed would be left without a quorum to fence it.
+func TestFarewellEndsWhenNoOtherBrokerRemains(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		c.publish(&record.RegisterBroker{BrokerID: 2, BrokerEpoch: 1}, &record.RegisterBroker{BrokerID: 1, BrokerEpoch: 2, InControlledShutdown: true})
+		f := &farewell{node: 1, length: time.Second}
+		if got := f.offset(c.img); got != 0 {
+			t.Errorf("reported offset %d while broker 2 takes over, want 0", got)
+		}
+		c.publish(&record.RegisterBroker{BrokerID: 2, BrokerEpoch: 1, InControlledShutdown: true})
+		if got, left := f.offset(c.img), f.remaining(); got != c.img.Offset() || left > 0 {
+			t.Errorf("reported offset %d with %v left, want %d at once", got, left, c.img.Offset())
+		}
 	})
 }
