@@ -290,6 +290,45 @@ func TestShortLivedProducersAreNeverRefused(t *testing.T) {
 	})
 }
 
+// Producers that retry for ever outlast any outage, and many may have had a batch in flight.
+func TestRetriesAfterALongOutageAreRecognizedNearTheLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const gone, living = 10, 4 * reservedProducers
+		mem, cfg := vfs.NewMem(), DefaultStoreConfig()
+		cfg.MaxProducerStates = gone + living
+		dirs := formatDirs(t, mem, "/a")
+		write := func(s *Store, id int64) AppendResult {
+			b := produced{timestamp: time.Now().UnixMilli(), producer: &batch.Producer{ID: id}}.build(t)
+			result, err := createTest(t, s, 0).AppendAsLeader(b, 0, AppendOptions{})
+			check(t, err)
+			return result
+		}
+		s := openStore(t, mem, dirs, cfg)
+		for id := range int64(gone + living) {
+			if id == gone {
+				time.Sleep(crowdedExpiration)
+			}
+			write(s, id)
+		}
+		check(t, s.Close(1, nil))
+
+		time.Sleep(time.Hour)
+		s = openStore(t, mem, dirs, cfg)
+		ctx, cancel := context.WithCancel(t.Context())
+		defer synctest.Wait()
+		defer cancel()
+		go func() { _ = s.Run(ctx, nil) }()
+		time.Sleep(time.Second)
+		write(s, 1000) // takes the place of one that is gone
+		time.Sleep(2 * crowdedInterval)
+		for id := int64(gone); id < gone+living; id++ {
+			if !write(s, id).Duplicate {
+				t.Fatalf("the retry of producer %d was appended again", id)
+			}
+		}
+	})
+}
+
 func TestRetentionWaitsForInitialDelay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mem, cfg := vfs.NewMem(), DefaultStoreConfig()

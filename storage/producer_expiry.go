@@ -20,15 +20,15 @@ func (s *Store) expireIdleProducers(loaded time.Time) time.Duration {
 	if !s.producerLimit.crowded() {
 		return crowdedCheck
 	}
-	before, idleMs := s.ProducerStates(), s.cfg.Now().Add(-crowdedExpiration).UnixMilli()
+	before, nowMs := s.ProducerStates(), s.cfg.Now().UnixMilli()
+	// No producer could write while the broker was down, so that time counts only to avoid refusals.
 	for _, l := range s.everyLog() {
-		// A restored state has only its client's timestamp, which may be old although the producer is
-		// about to retry. The log's latest producers are therefore given time to return.
-		latest := l.latestProducersFrom()
-		l.dropProducers(func(p *producer.Entry) bool {
-			restoredIdle := p.SeenMs <= loaded.UnixMilli() && 0 <= p.LastTimestamp && p.LastTimestamp <= idleMs && lastOffsetOf(p) < latest
-			return p.TxnFirstOffset == producer.NoTxn && (p.SeenMs <= idleMs || restoredIdle)
-		})
+		l.dropIdleProducers(loaded, nowMs, min(nowMs, l.newestRestoredTimestamp(loaded)))
+	}
+	if s.producerLimit.reached() {
+		for _, l := range s.everyLog() {
+			l.dropIdleProducers(loaded, nowMs, nowMs)
+		}
 	}
 	s.log.Warn().Int64("max_producer_states", s.producerLimit.max).Int("expired", max(0, before-s.ProducerStates())).
 		Msg("producer states are near their limit, so idle ones expire early; reuse producers or add memory")
@@ -36,6 +36,32 @@ func (s *Store) expireIdleProducers(loaded time.Time) time.Duration {
 		return crowdedInterval
 	}
 	return crowdedCheck
+}
+
+// dropIdleProducers removes the states that have been idle for crowdedExpiration. For restored
+// ones, that is measured from their timestamp up to restoredUntilMs.
+func (l *Log) dropIdleProducers(loaded time.Time, nowMs, restoredUntilMs int64) {
+	// A restored state has only its client's timestamp, which may be old although the producer is
+	// about to retry. The log's latest producers are therefore given time to return.
+	latest, idleMs := l.latestProducersFrom(), crowdedExpiration.Milliseconds()
+	l.dropProducers(func(p *producer.Entry) bool {
+		restoredIdle := isRestored(p, loaded) && 0 <= p.LastTimestamp && p.LastTimestamp <= restoredUntilMs-idleMs && lastOffsetOf(p) < latest
+		return p.TxnFirstOffset == producer.NoTxn && (p.SeenMs <= nowMs-idleMs || restoredIdle)
+	})
+}
+
+func isRestored(p *producer.Entry, loaded time.Time) bool { return p.SeenMs <= loaded.UnixMilli() }
+
+// newestRestoredTimestamp estimates when the log was last written before it was loaded.
+func (l *Log) newestRestoredTimestamp(loaded time.Time) (newestMs int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, p := range l.producers.ByID {
+		if isRestored(p, loaded) {
+			newestMs = max(newestMs, p.LastTimestamp)
+		}
+	}
+	return newestMs
 }
 
 // latestProducersFrom returns the lowest last offset among the reservedProducers that wrote last.
