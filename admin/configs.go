@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -180,9 +181,14 @@ func (c *Client) checkConfigNames(ctx context.Context, r ConfigResource, changes
 	if err != nil {
 		return nil
 	}
+	return changes.checkNames(r, known)
+}
+
+func (changes ConfigChanges) checkNames(r ConfigResource, known []ConfigEntry) error {
 	for _, name := range slices.Sorted(maps.Keys(changes)) {
 		// Brokers do not list these until they are set.
-		unlisted := strings.HasPrefix(name, "listener.name.") || strings.Contains(name, ".throttled.rate") || name == "replica.alter.log.dirs.io.max.bytes.per.second"
+		unlisted := strings.HasPrefix(name, "listener.name.") || config.IsProviderKey(name) ||
+			strings.Contains(name, ".throttled.rate") || name == "replica.alter.log.dirs.io.max.bytes.per.second"
 		if !unlisted && !slices.ContainsFunc(known, func(e ConfigEntry) bool { return e.Name == name }) &&
 			(changes[name] == nil || r.Type == kmsg.ConfigResourceTypeBroker) {
 			return fmt.Errorf("%s has no config %q; klamm config describe --all lists the configs", r, name)
