@@ -1,6 +1,7 @@
 package telemetry
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"net"
@@ -13,10 +14,11 @@ func (m *Metrics) ServeTLS(ctx context.Context, ln net.Listener, config *tls.Con
 	return m.Serve(ctx, tls.NewListener(ln, &tls.Config{GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		chosen := config
 		if config.GetConfigForClient != nil {
-			var err error
-			if chosen, err = config.GetConfigForClient(hello); err != nil {
+			own, err := config.GetConfigForClient(hello)
+			if err != nil {
 				return nil, err
 			}
+			chosen = cmp.Or(own, config)
 		}
 		optional, required := optionalClientAuth[chosen.ClientAuth]
 		if required {
