@@ -195,3 +195,17 @@ func TestClusterActionReadsAnyReplica(t *testing.T) {
 		}
 	}
 }
+
+func TestAllowingEveryoneMakesNoClientANode(t *testing.T) {
+	t.Parallel()
+	w := start(t, nil, "allow.everyone.if.no.acl.found=true")
+	w.topic("t")
+	w.grant("allow alice describe topic t")
+	req := &kmsg.ListOffsetsRequest{ReplicaID: -1, Topics: []kmsg.ListOffsetsRequestTopic{{
+		Topic: "t", Partitions: []kmsg.ListOffsetsRequestTopicPartition{{CurrentLeaderEpoch: -1, Timestamp: -1}},
+	}}}
+	got := ask[*kmsg.ListOffsetsResponse](w, w.connect("bob", false), req).Topics[0].Partitions[0]
+	if protocol.Error(got.ErrorCode) != protocol.ErrTopicAuthorizationFailed {
+		t.Errorf("%+v", got)
+	}
+}

@@ -165,6 +165,15 @@ func (c *check) hasCluster(op kmsg.ACLOperation) bool {
 	return c.Allows(op, kmsg.ACLResourceTypeCluster, auth.ClusterName)
 }
 
+// allowedAsNode reports whether an ACL grants ClusterAction, and none denies the operation.
+// allow.everyone.if.no.acl.found does not make a client a node.
+func (c *check) allowedAsNode(op kmsg.ACLOperation, kind kmsg.ACLResourceType, name string) bool {
+	if !c.hasCluster(kmsg.ACLOperationClusterAction) || c.decision.Reason != auth.MatchingACL {
+		return false
+	}
+	return c.Allows(op, kind, name) || c.decision.Reason != auth.MatchingACL
+}
+
 func (c *check) logDenial() {
 	cfg := &c.guard.cfg
 	if cfg.Denied != nil {

@@ -90,7 +90,7 @@ func fetchMetadataLog(c *check, body kmsg.Request) verdict {
 
 // listOffsets admits brokers, which ask as followers, for repairs, and for the lag of groups.
 func listOffsets(c *check, req *kmsg.ListOffsetsRequest) verdict {
-	if c.hasCluster(clusterAction) {
+	if req.ReplicaID == protocol.DebuggingReplica && c.hasCluster(clusterAction) {
 		return verdict{}
 	}
 	for _, t := range req.Topics {
@@ -99,7 +99,12 @@ func listOffsets(c *check, req *kmsg.ListOffsetsRequest) verdict {
 		}
 	}
 	return perItem(req, &req.Topics, func(r *kmsg.ListOffsetsResponse) *[]kmsg.ListOffsetsResponseTopic { return &r.Topics },
-		func(t kmsg.ListOffsetsRequestTopic) protocol.Error { return c.denyTopic(describe, t.Topic) })
+		func(t kmsg.ListOffsetsRequestTopic) protocol.Error {
+			if c.allowedAsNode(describe, kmsg.ACLResourceTypeTopic, t.Topic) {
+				return protocol.None
+			}
+			return c.denyTopic(describe, t.Topic)
+		})
 }
 
 func offsetForLeaderEpoch(c *check, req *kmsg.OffsetForLeaderEpochRequest) verdict {

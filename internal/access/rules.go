@@ -3,6 +3,7 @@ package access
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/auth"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -162,7 +163,7 @@ func cluster(op kmsg.ACLOperation) rule {
 func clusterOrNode(op kmsg.ACLOperation) rule {
 	ofClient := cluster(op)
 	return func(c *check, body kmsg.Request) verdict {
-		if c.hasCluster(clusterAction) {
+		if c.allowedAsNode(op, kmsg.ACLResourceTypeCluster, auth.ClusterName) {
 			return verdict{}
 		}
 		return ofClient(c, body)
