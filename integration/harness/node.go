@@ -126,7 +126,7 @@ func (n *Node) format(id int, settings []string) {
 	n.t.Helper()
 	n.configure(id, settings)
 	n.endWithTest(id)
-	if n.production == nil || n.Address != "" {
+	if !n.isProductionController() {
 		n.Format(n.options...)
 	}
 }
@@ -235,7 +235,7 @@ func (n *Node) Format(options ...string) string {
 
 // TryFormat is Format that may fail.
 func (n *Node) TryFormat(options ...string) (string, error) {
-	if n.production != nil && n.Address != "" {
+	if n.isProductionBroker() {
 		n.production.formatControllers(options)
 	}
 	args := slices.Concat(n.storage, []string{"format", "-t", ClusterID, "-c", n.Config()}, options, n.profileOptions())
@@ -245,7 +245,7 @@ func (n *Node) TryFormat(options ...string) (string, error) {
 
 // profileOptions are the options of storage format that the production profile needs.
 func (n *Node) profileOptions() []string {
-	if n.production == nil || n.Address != "" {
+	if !n.isProductionController() {
 		return nil
 	}
 	return n.production.formatOptions()
@@ -276,7 +276,7 @@ func (n *Node) Restart() {
 // serve before there are others.
 func (n *Node) Launch() {
 	n.t.Helper()
-	if n.production != nil && n.Address != "" {
+	if n.isProductionBroker() {
 		n.production.prepare()
 		if n.Kind == Kafka {
 			n.production.admitKafka()
@@ -423,7 +423,7 @@ func (n *Node) Data(elem ...string) string {
 // LogDirs are the log directories that the harness has given the node.
 func (n *Node) LogDirs() []string {
 	dirs := []string{filepath.Join(n.dir, "data")}
-	if n.production != nil && n.Address != "" {
+	if n.isProductionBroker() {
 		dirs = append(dirs, filepath.Join(n.dir, "data2"))
 	}
 	return dirs

@@ -16,6 +16,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/auth"
 	"github.com/klamm/klamm/internal/certs/certstest"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
@@ -98,6 +99,9 @@ func newProduction(t *testing.T) *production {
 	return &production{t: t, security: NewSecurity(t, "SASL_SSL", productionMechanism)}
 }
 
+func (n *Node) isProductionBroker() bool     { return n.production != nil && n.Address != "" }
+func (n *Node) isProductionController() bool { return n.production != nil && n.Address == "" }
+
 // onLoopback puts a node behind port mappings at its addresses, and returns its settings.
 func (p *production) onLoopback(n *Node) []string {
 	ports := freePorts(p.t, 3)
@@ -106,11 +110,11 @@ func (p *production) onLoopback(n *Node) []string {
 		// The nodes use the first listener, and the test the second.
 		quorum, admin := mapAt(p.t, n.Controller, n.bound, nil).Address, "localhost:"+ports[1]
 		n.Controller = mapAt(p.t, "localhost:"+ports[2], admin, p.dialAs(clientUser)).Address
-		return p.enroll(n, "controller.listener.names=CONTROLLER,ADMIN", "listeners=CONTROLLER://"+n.bound+",ADMIN://"+admin,
+		return p.enrollController(n, []string{"CONTROLLER", "ADMIN"}, "listeners=CONTROLLER://"+n.bound+",ADMIN://"+admin,
 			"advertised.listeners=CONTROLLER://"+quorum+",ADMIN://"+n.Controller)
 	}
 	internal := "localhost:" + ports[1]
-	return p.enroll(n, "listeners=PLAINTEXT://"+n.bound+",INTERNAL://"+internal,
+	return p.enrollBroker(n, "listeners=PLAINTEXT://"+n.bound+",INTERNAL://"+internal,
 		"advertised.listeners=PLAINTEXT://"+mapAt(p.t, n.Address, n.bound, p.dialAs(clientUser)).Address+
 			",INTERNAL://"+mapAt(p.t, "localhost:"+ports[2], internal, nil).Address)
 }
@@ -120,33 +124,39 @@ func (p *production) onLoopback(n *Node) []string {
 func (p *production) onHost(n *Node, host, gateway string) []string {
 	if n.Address == "" {
 		n.bound = n.Controller
-		return p.enroll(n, fmt.Sprint("listeners=CONTROLLER://0.0.0.0:", ControllerPort), "advertised.listeners=CONTROLLER://"+n.Controller)
+		return p.enrollController(n, []string{"CONTROLLER"},
+			fmt.Sprint("listeners=CONTROLLER://0.0.0.0:", ControllerPort), "advertised.listeners=CONTROLLER://"+n.Controller)
 	}
 	internal := n.Address
 	n.bound = fmt.Sprint(host, ":", clientPort)
 	n.Address = mapAt(p.t, gateway+":0", n.bound, p.dialAs(clientUser)).Address
-	return p.enroll(n, fmt.Sprintf("listeners=PLAINTEXT://0.0.0.0:%d,INTERNAL://0.0.0.0:%d", clientPort, BrokerPort),
+	return p.enrollBroker(n, fmt.Sprintf("listeners=PLAINTEXT://0.0.0.0:%d,INTERNAL://0.0.0.0:%d", clientPort, BrokerPort),
 		"advertised.listeners=PLAINTEXT://"+n.Address+",INTERNAL://"+internal)
 }
 
-// enroll makes a node part of the cluster, and returns its listeners and its other settings.
-func (p *production) enroll(n *Node, listeners ...string) []string {
+// enrollController makes a controller with the named listeners part of the cluster. It returns
+// the given settings, followed by its others.
+func (p *production) enrollController(n *Node, names []string, listeners ...string) []string {
+	n.production, p.controllers = p, append(p.controllers, n)
+	return slices.Concat(listeners, []string{"controller.listener.names=" + strings.Join(names, ",")}, p.secure(n, NodeUser, names...))
+}
+
+// enrollBroker is enrollController for a broker.
+func (p *production) enrollBroker(n *Node, listeners ...string) []string {
 	n.production = p
-	s, user, names := p.security, brokerUser, []string{"plaintext", "internal", "controller"}
-	lines := listeners
-	if n.Address == "" {
-		p.controllers, user, names = append(p.controllers, n), NodeUser, names[2:]
-		if slices.Contains(listeners, "controller.listener.names=CONTROLLER,ADMIN") {
-			names = append(names, "admin")
-		}
-	} else {
-		lines = append(lines, "inter.broker.listener.name=INTERNAL", "sasl.mechanism.inter.broker.protocol="+productionMechanism,
-			"log.dirs="+strings.Join(n.LogDirs(), ","))
-	}
+	return slices.Concat(listeners, []string{
+		"inter.broker.listener.name=INTERNAL", "sasl.mechanism.inter.broker.protocol=" + productionMechanism,
+		"log.dirs=" + strings.Join(n.LogDirs(), ","),
+	}, p.secure(n, brokerUser, "PLAINTEXT", "INTERNAL", "CONTROLLER"))
+}
+
+// secure returns the security settings of a node that logs in as user on the named listeners.
+func (p *production) secure(n *Node, user string, names ...string) (lines []string) {
+	s := p.security
 	host, _, _ := net.SplitHostPort(n.bound)
 	keys := s.CA.Issue(p.t, user, certstest.Hosts("localhost", host)).KeyStore(p.t, certstest.PEM)
 	for _, name := range names {
-		lines = append(lines, fmt.Sprintf("listener.name.%s.%s.sasl.jaas.config=%s;", name, strings.ToLower(productionMechanism), s.jaas(user, Password(user))))
+		lines = append(lines, strings.ToLower("listener.name."+name+"."+productionMechanism)+".sasl.jaas.config="+s.jaas(user, Password(user))+";")
 	}
 	return slices.Concat(lines, Authorizer, []string{
 		"listener.security.protocol.map=PLAINTEXT:SASL_SSL,INTERNAL:SASL_SSL,CONTROLLER:SASL_SSL,ADMIN:SASL_SSL",
@@ -202,10 +212,10 @@ func (p *production) prepare() {
 	deadLetters := allow(brokerUser, kmsg.ACLOperationWrite, kmsg.ACLResourceTypeTopic, "dlq.")
 	deadLetters.ResourcePatternType = kmsg.ACLResourcePatternTypePrefixed
 	p.grant(
-		allow(brokerUser, kmsg.ACLOperationClusterAction, kmsg.ACLResourceTypeCluster, clusterResource),
-		allow(brokerUser, kmsg.ACLOperationCreate, kmsg.ACLResourceTypeCluster, clusterResource),
+		allow(brokerUser, kmsg.ACLOperationClusterAction, kmsg.ACLResourceTypeCluster, auth.ClusterName),
+		allow(brokerUser, kmsg.ACLOperationCreate, kmsg.ACLResourceTypeCluster, auth.ClusterName),
 		deadLetters,
-		allow(clientUser, kmsg.ACLOperationAll, kmsg.ACLResourceTypeCluster, clusterResource),
+		allow(clientUser, kmsg.ACLOperationAll, kmsg.ACLResourceTypeCluster, auth.ClusterName),
 		allow(clientUser, kmsg.ACLOperationAll, kmsg.ACLResourceTypeTopic, "*"),
 		allow(clientUser, kmsg.ACLOperationAll, kmsg.ACLResourceTypeGroup, "*"),
 		allow(clientUser, kmsg.ACLOperationAll, kmsg.ACLResourceTypeTransactionalId, "*"),
@@ -222,13 +232,11 @@ func (p *production) prepare() {
 func (p *production) admitKafka() {
 	p.t.Helper()
 	p.grant(
-		allow(brokerUser, kmsg.ACLOperationAlter, kmsg.ACLResourceTypeCluster, clusterResource),
+		allow(brokerUser, kmsg.ACLOperationAlter, kmsg.ACLResourceTypeCluster, auth.ClusterName),
 		allow(brokerUser, kmsg.ACLOperationRead, kmsg.ACLResourceTypeTopic, "*"),
 		allow(brokerUser, kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeTransactionalId, "*"),
 	)
 }
-
-const clusterResource = "kafka-cluster"
 
 func allow(user string, op kmsg.ACLOperation, kind kmsg.ACLResourceType, name string) kmsg.CreateACLsRequestCreation {
 	return kmsg.CreateACLsRequestCreation{
