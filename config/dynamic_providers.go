@@ -3,12 +3,14 @@ package config
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/klamm/klamm/config/properties"
+	"github.com/klamm/klamm/protocol"
 )
 
 // Providers resolves references to config providers in dynamic configs.
@@ -71,6 +73,35 @@ func (p Providers) Resolve(value string) (resolved string, provided []string, er
 		return "", nil, err
 	}
 	return resolved, provided, nil
+}
+
+// ValidateProviderChange refuses to replace now by next as the dynamic configs of all brokers, if
+// that changes a provider to which own, the dynamic configs of one node, refer. Only that node can
+// tell whether its references would still resolve, and it does not start if they do not.
+func ValidateProviderChange(node protocol.NodeID, own, now, next map[string]string) error {
+	for _, name := range sortedNames(own) {
+		for _, parts := range reference.FindAllStringSubmatch(own[name], -1) {
+			provider := parts[1]
+			if was := declaration(provider, own, now); was != nil && !maps.Equal(was, declaration(provider, own, next)) {
+				return protocol.Errorf(protocol.ErrInvalidRequest, "Invalid dynamic configuration: %s of node %d refers to the config provider %s, "+
+					"which this would change or remove; first remove the reference, or set the provider's keys for that node", name, node, provider)
+			}
+		}
+	}
+	return nil
+}
+
+// declaration returns the class and the parameters of a provider by a node's own dynamic configs
+// and those of all brokers, or nil if they do not declare it.
+func declaration(provider string, own, shared map[string]string) map[string]string {
+	keys, prefix := make(map[string]string), providersKey+"."+provider+"."
+	maps.Copy(keys, shared)
+	maps.Copy(keys, own)
+	if !slices.Contains(splitList(keys[providersKey]), provider) || keys[prefix+"class"] == "" {
+		return nil
+	}
+	maps.DeleteFunc(keys, func(name, _ string) bool { return !strings.HasPrefix(name, prefix) })
+	return keys
 }
 
 // isSpecialFile reports whether path is a pipe or a device, which could block its reader.

@@ -37,3 +37,38 @@ func FuzzProvidedValuesStayHidden(f *testing.F) {
 		}
 	})
 }
+
+func TestProviderInUseCannotChangeForAllBrokers(t *testing.T) {
+	const list, class, paths = "config.providers=f", "config.providers.f.class=C", "config.providers.f.param.allowed.paths=/a"
+	const use = "listener.name.in.ssl.key.password=${f:/S3cret:key}"
+	configs := func(text string) map[string]string {
+		all := make(map[string]string)
+		for setting := range strings.FieldsSeq(text) {
+			name, value, _ := strings.Cut(setting, "=")
+			all[name] = value
+		}
+		return all
+	}
+	declared := list + " " + class
+	for _, test := range []struct {
+		own, now, next string
+		refused        bool
+	}{
+		{use, declared, class, true},
+		{use, declared, list, true},
+		{use, declared, declared + "2", true},
+		{use, declared, declared + " " + paths, true},
+		{use + " " + list, class, "", true},
+		{use, declared, list + ",g config.providers.g.class=C num.io.threads=4 " + class, false},
+		{use + " " + paths, declared, declared + " " + paths, false},
+		{use + " " + declared, declared, "", false},
+		{use, list, declared, false}, // a repair
+		{use, "", "", false},         // the node's file declares it
+		{"", declared, "", false},
+	} {
+		err := ValidateProviderChange(1, configs(test.own), configs(test.now), configs(test.next))
+		if (err != nil) != test.refused || err != nil && strings.Contains(err.Error(), "S3cret") {
+			t.Errorf("%+v: got %v", test, err)
+		}
+	}
+}

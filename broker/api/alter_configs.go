@@ -2,7 +2,9 @@ package api
 
 import (
 	"context"
+	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -262,10 +264,34 @@ func (a *Admin) validateBroker(name string, props map[string]string) error {
 			return err
 		}
 	}
-	if err := config.ValidateDynamic(props, name != "", a.brokerLayers()); err != nil || name == "" || a.ValidateSecurity == nil {
+	if err := config.ValidateDynamic(props, name != "", a.brokerLayers()); err != nil || a.ValidateSecurity == nil {
 		return err
 	}
+	if name == "" {
+		return validateSharedProviders(a.Image(), props)
+	}
 	return a.ValidateSecurity(props)
+}
+
+// validateSharedProviders checks new configs for all brokers against those of each registered node.
+func validateSharedProviders(img *metadata.Image, next map[string]string) error {
+	var nodes []protocol.NodeID
+	for b := range img.Brokers() {
+		nodes = append(nodes, b.ID)
+	}
+	for c := range img.Controllers() {
+		nodes = append(nodes, c.ID)
+	}
+	configs := func(name string) map[string]string {
+		return maps.Collect(img.Configs(metadata.Resource{Type: metadata.ResourceBroker, Name: name}))
+	}
+	now := configs("")
+	for _, id := range nodes {
+		if err := config.ValidateProviderChange(id, configs(strconv.Itoa(int(id))), now, next); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // brokerLayers are where this broker's configs come from.

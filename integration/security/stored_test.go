@@ -5,6 +5,7 @@ package security
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -98,4 +99,32 @@ func TestDynamicPasswordComesFromAProvider(t *testing.T) {
 	n.Stop()
 	n.Restart()
 	w.Await("the new certificate after a restart", func() bool { return serves(s, n.Address, renewed) })
+}
+
+// The node would not start again with a reference that it cannot resolve.
+func TestProviderInUseCannotBeRemovedForAllBrokers(t *testing.T) {
+	t.Parallel()
+	s := harness.NewSecurity(t, "SSL", "")
+	n := s.Start()
+	w, flags := n.World(s.Options("admin")...), []string{"-b", n.Address, "--command-config", s.CommandConfig("admin", "")}
+	config := func(args ...string) (stderr string, ok bool) {
+		_, stderr, ok = harness.Run(t, slices.Concat([]string{"config"}, args, flags)...)
+		return stderr, ok
+	}
+	// The broker checks a change against the ones that it has applied.
+	await := func(args ...string) {
+		w.Await(strings.Join(args, " "), func() bool { _, ok := config(args...); return ok })
+	}
+	const key = "listener.name.plaintext.ssl.keystore.location"
+	paths := certstest.WriteFile(t, filepath.Join(t.TempDir(), "paths"), []byte("store="+s.KeyStore+"\n"))
+	await("set", "brokers", "config.providers=file", "config.providers.file.class=org.apache.kafka.common.config.provider.FileConfigProvider")
+	await("set", "brokers/1", key+"=${file:"+paths+":store}")
+	w.Await("the reference", func() bool {
+		return strings.Contains(harness.MustRun(t, append([]string{"config", "describe", "brokers/1"}, flags...)...), key)
+	})
+
+	stderr, _ := config("unset", "brokers", "config.providers")
+	mustContain(t, stderr, key+" of node 1 refers to the config provider file")
+	await("unset", "brokers/1", key)
+	await("unset", "brokers", "config.providers")
 }
