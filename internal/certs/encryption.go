@@ -19,8 +19,17 @@ import (
 	"unicode/utf16"
 )
 
-// maxIterations keeps a key from occupying a core for minutes. OpenSSL uses 2,048.
-const maxIterations = 10_000_000
+// These keep a store from occupying a core for minutes. OpenSSL uses 2,048 iterations.
+const (
+	maxIterations = 10_000_000
+	// maxStoreIterations suffices for a MAC, the certificates, and a key with two passwords to try.
+	maxStoreIterations = 4 * maxIterations
+)
+
+// decrypter opens the encrypted parts of one store. The zero value is ready to use.
+type decrypter struct {
+	iterations int // of all key derivations so far
+}
 
 const (
 	oidPBES2  = "1.2.840.113549.1.5.13"
@@ -74,7 +83,7 @@ func unsupportedEncryption(oid asn1.ObjectIdentifier) error {
 }
 
 // decryptPKCS8 opens an EncryptedPrivateKeyInfo (RFC 5958).
-func decryptPKCS8(der []byte, password string) ([]byte, error) {
+func (r *decrypter) decryptPKCS8(der []byte, password string) ([]byte, error) {
 	var info struct {
 		Algorithm pkix.AlgorithmIdentifier
 		Data      []byte
@@ -82,20 +91,20 @@ func decryptPKCS8(der []byte, password string) ([]byte, error) {
 	if unmarshalBER(der, &info) != nil {
 		return nil, errDamagedEncryption
 	}
-	return decrypt(info.Algorithm, info.Data, password)
+	return r.decrypt(info.Algorithm, info.Data, password)
 }
 
 // decrypt returns, as DER, the ASN.1 sequence that was encrypted with a password.
-func decrypt(scheme pkix.AlgorithmIdentifier, data []byte, password string) ([]byte, error) {
+func (r *decrypter) decrypt(scheme pkix.AlgorithmIdentifier, data []byte, password string) ([]byte, error) {
 	oid, params := scheme.Algorithm.String(), scheme.Parameters.FullBytes
 	if oid == oidPBES2 {
-		return decryptPBES2(params, data, password)
+		return r.decryptPBES2(params, data, password)
 	}
 	c, known := pkcs12Ciphers[oid]
 	if !known && oid != oidMD5WithDES {
 		return nil, unsupportedEncryption(scheme.Algorithm)
 	}
-	d, err := parseDerivation(params)
+	d, err := r.parseDerivation(params)
 	if err != nil {
 		return nil, err
 	}
@@ -116,7 +125,7 @@ func decrypt(scheme pkix.AlgorithmIdentifier, data []byte, password string) ([]b
 }
 
 // decryptPBES2 implements RFC 8018, section 6.2.
-func decryptPBES2(der, data []byte, password string) ([]byte, error) {
+func (r *decrypter) decryptPBES2(der, data []byte, password string) ([]byte, error) {
 	var params struct{ Derivation, Cipher pkix.AlgorithmIdentifier }
 	if _, err := asn1.Unmarshal(der, &params); err != nil {
 		return nil, errDamagedEncryption
@@ -125,7 +134,7 @@ func decryptPBES2(der, data []byte, password string) ([]byte, error) {
 	if !ok {
 		return nil, unsupportedEncryption(params.Cipher.Algorithm)
 	}
-	key, err := derivePBKDF2(params.Derivation, password, c.keyBytes)
+	key, err := r.derivePBKDF2(params.Derivation, password, c.keyBytes)
 	if err != nil {
 		return nil, err
 	}
@@ -171,26 +180,31 @@ type derivation struct {
 	Hash       pkix.AlgorithmIdentifier `asn1:"optional"`
 }
 
-func parseDerivation(der []byte) (d derivation, err error) {
+func (r *decrypter) parseDerivation(der []byte) (d derivation, err error) {
 	if _, err := asn1.Unmarshal(der, &d); err != nil {
 		return d, errDamagedEncryption
 	}
-	return d, d.check()
+	return d, r.admit(d)
 }
 
-func (d derivation) check() error {
+// admit counts a derivation that is about to run, unless it exceeds a limit.
+func (r *decrypter) admit(d derivation) error {
 	if d.Iterations < 1 || d.Iterations > maxIterations {
 		return fmt.Errorf("the password is hashed with %d iterations; expected 1 to %d", d.Iterations, maxIterations)
 	}
+	if r.iterations+d.Iterations > maxStoreIterations {
+		return fmt.Errorf("the entries hash the password with more than %d iterations in total; remove the keys that are not needed", maxStoreIterations)
+	}
+	r.iterations += d.Iterations
 	return nil
 }
 
 // derivePBKDF2 derives n bytes or, if n is 0, as many as the parameters say.
-func derivePBKDF2(function pkix.AlgorithmIdentifier, password string, n int) ([]byte, error) {
+func (r *decrypter) derivePBKDF2(function pkix.AlgorithmIdentifier, password string, n int) ([]byte, error) {
 	if function.Algorithm.String() != oidPBKDF2 {
 		return nil, unsupportedEncryption(function.Algorithm)
 	}
-	d, err := parseDerivation(function.Parameters.FullBytes)
+	d, err := r.parseDerivation(function.Parameters.FullBytes)
 	if err != nil {
 		return nil, err
 	}

@@ -23,7 +23,7 @@ func (s storeSettings) decodePEM(data []byte, wantKeys bool) (store, error) {
 		return store{}, errors.New("a PEM block has no END line; the text may be truncated")
 	}
 	var st store
-	var keys []crypto.PrivateKey
+	var key crypto.PrivateKey
 	for i, block := range blocks {
 		name := fmt.Sprintf("PEM block %d (%s)", i+1, block[1])
 		switch kind, body := block[1], block[2]; {
@@ -31,22 +31,22 @@ func (s storeSettings) decodePEM(data []byte, wantKeys bool) (store, error) {
 			cert, err := parseCertificateBlock(body)
 			st.trust(name, cert, err)
 		case wantKeys && strings.HasSuffix(kind, "PRIVATE KEY"):
-			key, err := parseKeyBlock(kind, body, s.keyPassword)
-			if err != nil {
+			if key != nil {
+				return store{}, fmt.Errorf("expected one private key, but %s is another", name)
+			}
+			var err error
+			if key, err = parseKeyBlock(kind, body, s.keyPassword); err != nil {
 				return store{}, fmt.Errorf("%s: %w", name, err)
 			}
-			keys = append(keys, key)
 		}
 	}
 	switch {
-	case len(keys) == 0:
+	case key == nil:
 		return st, nil
-	case len(keys) > 1:
-		return store{}, fmt.Errorf("expected one private key, found %d", len(keys))
 	case len(st.trusted)+len(st.skipped) == 0:
 		return store{}, errors.New("there is a private key but no certificate; append the certificate chain")
 	}
-	if err := st.addKey(keys[0], st.trusted); err != nil {
+	if err := st.addKey(key, st.trusted); err != nil {
 		st.skip("the key", err)
 		return st, nil
 	}
@@ -88,7 +88,7 @@ func parseKeyBlock(kind, body, password string) (crypto.PrivateKey, error) {
 		if password == "" {
 			return nil, fmt.Errorf("the key is encrypted; set %s", keyPassword)
 		}
-		if der, err = decryptPKCS8(der, password); errors.Is(err, errWrongPassword) {
+		if der, err = new(decrypter).decryptPKCS8(der, password); errors.Is(err, errWrongPassword) {
 			return nil, fmt.Errorf("%s is wrong", keyPassword)
 		} else if err != nil {
 			return nil, err

@@ -103,31 +103,37 @@ func (b bag) certificate() (*x509.Certificate, error) {
 	return parseCertificate(der)
 }
 
-func (s storeSettings) decodePKCS12(data []byte, wantKeys bool) (store, error) {
+// pkcs12Reader reads one store.
+type pkcs12Reader struct {
+	storeSettings
+	decrypter
+}
+
+func (r *pkcs12Reader) decodeStore(data []byte, wantKeys bool) (store, error) {
 	if _, err := x509.ParseCertificate(data); err == nil {
 		return store{}, errors.New("the file is a DER certificate; convert it with openssl x509 -inform DER")
 	}
-	bags, locked, err := s.readBags(data)
+	bags, locked, err := r.readBags(data)
 	if err != nil {
 		return store{}, err
 	}
 	var st store
 	if wantKeys {
-		st = s.pkcs12Keys(bags)
+		st = r.keys(bags)
 	} else {
 		st = pkcs12Trust(bags)
 	}
 	if locked && (wantKeys && len(st.keys) == 0 || !wantKeys && len(st.trusted) == 0) {
-		return store{}, s.wrongPassword()
+		return store{}, r.wrongPassword()
 	} else if locked {
-		st.skip("a part of the store", s.wrongPassword())
+		st.skip("a part of the store", r.wrongPassword())
 	}
 	return st, nil
 }
 
 // readBags checks the MAC if there are a MAC and a password. Without a password, it leaves
 // out the encrypted parts, and reports that as locked.
-func (s storeSettings) readBags(data []byte) (bags []bag, locked bool, err error) {
+func (r *pkcs12Reader) readBags(data []byte) (bags []bag, locked bool, err error) {
 	var pfx struct {
 		Version int
 		Content typedValue
@@ -139,19 +145,19 @@ func (s storeSettings) readBags(data []byte) (bags []bag, locked bool, err error
 		unmarshalBER(pfx.Content.Value.Bytes, &content) != nil || unmarshalBER(content, &parts) != nil {
 		return nil, false, errors.New("the file is damaged, or is not a PKCS12 store")
 	}
-	if len(pfx.MAC.FullBytes) > 0 && s.password != "" {
-		if err := s.checkMAC(pfx.MAC.FullBytes, content); err != nil {
+	if len(pfx.MAC.FullBytes) > 0 && r.password != "" {
+		if err := r.checkMAC(pfx.MAC.FullBytes, content); err != nil {
 			return nil, false, err
 		}
 	}
 	for _, part := range parts {
-		plain, err := openPart(part, s.password)
+		plain, err := r.openPart(part)
 		var more []bag
 		switch wrong := errors.Is(err, errWrongPassword); {
-		case wrong && s.password == "":
+		case wrong && r.password == "":
 			locked = true
 		case wrong:
-			return nil, false, s.wrongPassword()
+			return nil, false, r.wrongPassword()
 		case err != nil:
 			return nil, false, err
 		case unmarshalBER(plain, &more) != nil:
@@ -162,24 +168,24 @@ func (s storeSettings) readBags(data []byte) (bags []bag, locked bool, err error
 	return bags, locked, nil
 }
 
-func (s storeSettings) checkMAC(der, content []byte) error {
+func (r *pkcs12Reader) checkMAC(der, content []byte) error {
 	var mac macData
 	if unmarshalBER(der, &mac) != nil {
 		return errDamagedPKCS12
 	}
-	newHash, key, err := mac.key(s.password)
+	newHash, key, err := r.macKey(mac)
 	if err != nil {
 		return err
 	}
 	h := hmac.New(newHash, key)
 	h.Write(content)
 	if !hmac.Equal(h.Sum(nil), mac.Digest.Value) {
-		return s.wrongPassword()
+		return r.wrongPassword()
 	}
 	return nil
 }
 
-func (m macData) key(password string) (newHash func() hash.Hash, key []byte, err error) {
+func (r *pkcs12Reader) macKey(m macData) (newHash func() hash.Hash, key []byte, err error) {
 	algorithm := m.Digest.Algorithm
 	if algorithm.Algorithm.String() == oidPBMAC1 { // RFC 9579
 		var params struct{ Derivation, MAC pkix.AlgorithmIdentifier }
@@ -189,21 +195,21 @@ func (m macData) key(password string) (newHash func() hash.Hash, key []byte, err
 		if newHash = hmacHashes[params.MAC.Algorithm.String()]; newHash == nil {
 			return nil, nil, unsupportedEncryption(params.MAC.Algorithm)
 		}
-		key, err = derivePBKDF2(params.Derivation, password, 0)
+		key, err = r.derivePBKDF2(params.Derivation, r.password, 0)
 		return newHash, key, err
 	}
 	if newHash = macHashes[algorithm.Algorithm.String()]; newHash == nil {
 		return nil, nil, unsupportedEncryption(algorithm.Algorithm)
 	}
 	d := derivation{Salt: m.Salt, Iterations: m.Iterations}
-	if err := d.check(); err != nil {
+	if err := r.admit(d); err != nil {
 		return nil, nil, err
 	}
-	return newHash, d.pkcs12Bytes(newHash, widePasswords(password)[0], forMAC, newHash().Size()), nil
+	return newHash, d.pkcs12Bytes(newHash, widePasswords(r.password)[0], forMAC, newHash().Size()), nil
 }
 
 // openPart returns the encoded bags of one part of a store.
-func openPart(part typedValue, password string) (plain []byte, err error) {
+func (r *pkcs12Reader) openPart(part typedValue) (plain []byte, err error) {
 	if part.Type.String() == oidData {
 		if unmarshalBER(part.Value.Bytes, &plain) != nil {
 			return nil, errDamagedPKCS12
@@ -227,11 +233,11 @@ func openPart(part typedValue, password string) (plain []byte, err error) {
 			return nil, errDamagedPKCS12
 		}
 	}
-	return decrypt(encrypted.Info.Algorithm, data, password)
+	return r.decrypt(encrypted.Info.Algorithm, data, r.password)
 }
 
-// pkcs12Keys returns the keys with their chains, and the trusted entries.
-func (s storeSettings) pkcs12Keys(bags []bag) (st store) {
+// keys returns the keys with their chains, and the trusted entries.
+func (r *pkcs12Reader) keys(bags []bag) (st store) {
 	var certs []*x509.Certificate
 	var keyIDs [][]byte // of certs
 	for i, b := range bags {
@@ -256,7 +262,7 @@ func (s storeSettings) pkcs12Keys(bags []bag) (st store) {
 		if own := slices.IndexFunc(keyIDs, func(id []byte) bool { return len(id) > 0 && bytes.Equal(id, b.keyID()) }); own >= 0 {
 			candidates = slices.Concat(certs[own:own+1], certs)
 		}
-		key, err := s.openKeyBag(b)
+		key, err := r.openKeyBag(b)
 		if err == nil {
 			err = st.addKey(key, candidates)
 		}
@@ -267,27 +273,27 @@ func (s storeSettings) pkcs12Keys(bags []bag) (st store) {
 	return st
 }
 
-func (s storeSettings) openKeyBag(b bag) (crypto.PrivateKey, error) {
+func (r *pkcs12Reader) openKeyBag(b bag) (crypto.PrivateKey, error) {
 	if b.Type.String() == oidKeyBag {
 		return parsePKCS8(b.Value.Bytes)
 	}
 	der, err := []byte(nil), errWrongPassword
-	if s.keyPassword != "" {
-		der, err = decryptPKCS8(b.Value.Bytes, s.keyPassword)
+	if r.keyPassword != "" {
+		der, err = r.decryptPKCS8(b.Value.Bytes, r.keyPassword)
 	}
 	// keytool ignores -keypass for PKCS12, so configurations have key passwords that were never used.
 	if errors.Is(err, errWrongPassword) {
-		der, err = decryptPKCS8(b.Value.Bytes, s.password)
+		der, err = r.decryptPKCS8(b.Value.Bytes, r.password)
 	}
 	switch {
 	case err == nil:
 		return parsePKCS8(der)
 	case !errors.Is(err, errWrongPassword):
 		return nil, err
-	case s.password == "":
-		return nil, s.wrongPassword()
+	case r.password == "":
+		return nil, r.wrongPassword()
 	}
-	return nil, s.wrongKeyPassword()
+	return nil, r.wrongKeyPassword()
 }
 
 // pkcs12Trust returns what Java trusts: the marked certificates, and the first of each key's chain.

@@ -94,7 +94,7 @@ func (s storeSettings) decode(data []byte, wantKeys bool) (st store, err error) 
 	case bytes.Contains(data, []byte("-----BEGIN")):
 		st, err = s.decodePEM(data, wantKeys)
 	case data[0] == sequenceTag && s.path != "":
-		st, err = s.decodePKCS12(data, wantKeys)
+		st, err = (&pkcs12Reader{storeSettings: s}).decodeStore(data, wantKeys)
 	default:
 		err = errors.New("the content is not in the format JKS, PKCS12 or PEM")
 	}

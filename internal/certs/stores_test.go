@@ -2,6 +2,7 @@ package certs
 
 import (
 	"bytes"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -99,6 +100,7 @@ func TestOperatorMistakes(t *testing.T) {
 		{[]string{key}, "ssl.keystore.certificate.chain is not"},
 		{[]string{key, chain, keyStore("node.jks")}, "remove one"},
 		{[]string{key, chain, storePassword}, "a PEM store has no password"},
+		{[]string{key + " " + text(t, "aes.pem"), chain}, "expected one private key"},
 		{[]string{key, chain[:200]}, "truncated"},
 		{[]string{key, inline(t, keyStoreChain, "ca.pem")}, "does not match"},
 		{[]string{inline(t, keyStoreKey, "aes.pem"), chain}, "set ssl.key.password"},
@@ -166,6 +168,22 @@ func TestReadsPBMAC1(t *testing.T) {
 	for password, want := range map[string]string{"right": "", "other": "is wrong"} {
 		_, err := storeSettings{path: "store", password: password}.decode(data, true)
 		wantError(t, err, want)
+	}
+}
+
+// OpenSSL hashes the password 2,048 times each for the MAC, the certificates and the key.
+func TestIterationsAreLimitedForTheWholeStore(t *testing.T) {
+	for _, name := range []string{"openssl.p12", "legacy.p12"} {
+		for left, wantKeys := range []int{0, 0, 0, 1} {
+			r := pkcs12Reader{storeSettings{password: "store-S3cret"}, decrypter{iterations: maxStoreIterations - left*2048}}
+			st, err := r.decodeStore([]byte(text(t, name)), true)
+			if len(st.keys) != wantKeys {
+				t.Errorf("%s, with room for %d derivations: got %d keys", name, left, len(st.keys))
+			}
+			if wantKeys == 0 {
+				wantError(t, errors.Join(err, errors.Join(st.skipped...)), "iterations in total")
+			}
+		}
 	}
 }
 
