@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"strconv"
 	"sync/atomic"
 	"time"
 
@@ -54,6 +55,8 @@ type Client struct {
 	// seeds in turn, even to a frozen one. It is nil before that, and after an operation has
 	// failed to reach a broker.
 	seed atomic.Pointer[string]
+	// advertised are the addresses of the brokers that were running when connect last asked.
+	advertised atomic.Pointer[[]string]
 }
 
 // New returns a client. It reads the files that the properties name, but does not connect.
@@ -95,7 +98,7 @@ func (c *Client) newKgo(more ...kgo.Opt) (*kgo.Client, error) {
 	}
 	opts := []kgo.Opt{
 		kgo.SeedBrokers(seeds...), kgo.ClientID(c.connection.ClientID), kgo.DisableClientMetrics(),
-		kgo.RetryTimeout(c.cfg.Timeout), kgo.Dialer(c.dialBroker),
+		kgo.RetryTimeout(c.cfg.Timeout), kgo.Dialer(c.dialBroker), kgo.WithHooks(&seedRotation{c: c}),
 		// connect has checked TLS and SASL, so an early EOF comes from a proxy whose broker is down.
 		kgo.AlwaysRetryEOF(),
 	}
@@ -125,8 +128,16 @@ func (c *Client) connect(ctx context.Context) error {
 		return nil
 	}
 	return c.with(ctx, func(ctx context.Context, conn *client.Conn) error {
-		_, err := conn.Request(ctx, &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}})
-		return err
+		resp, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}).RequestWith(ctx, conn)
+		if err != nil {
+			return err
+		}
+		var addresses []string
+		for _, b := range resp.Brokers {
+			addresses = append(addresses, net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port))))
+		}
+		c.advertised.Store(&addresses)
+		return nil
 	})
 }
 
