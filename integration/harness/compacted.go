@@ -5,6 +5,7 @@ package harness
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 
@@ -83,7 +84,8 @@ func (w *World) Pairs(id int32, topic string) (pairs []string) {
 
 // FirstDirtyOffset returns how far the node has compacted partition 0, by its checkpoint.
 func (n *Node) FirstDirtyOffset(topic string) int64 {
-	checkpoint, _ := os.ReadFile(n.Data("cleaner-offset-checkpoint")) // missing before the first pass
+	logDir := filepath.Dir(n.Data(topic + "-0"))
+	checkpoint, _ := os.ReadFile(filepath.Join(logDir, "cleaner-offset-checkpoint")) // missing before the first pass
 	_, rest, _ := strings.Cut(string(checkpoint), "\n"+topic+" 0 ")
 	text, _, _ := strings.Cut(rest, "\n")
 	offset, _ := strconv.ParseInt(text, 10, 64)

@@ -29,6 +29,7 @@ type Ports struct{ Broker, Controller map[int32]*Mapping }
 // the mappings. The package's TestMain must call WithNetwork.
 func (c Containers) Format(t *testing.T) (*Cluster, Ports) {
 	t.Helper()
+	NotInProduction(t, "combined nodes")
 	n := newNetwork(t)
 	PrivateLoopback(t) // the test's own clients use the mappings too
 	cluster, ports := &Cluster{}, Ports{make(map[int32]*Mapping), make(map[int32]*Mapping)}

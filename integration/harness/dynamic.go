@@ -17,6 +17,7 @@ import (
 // them, are formatted with one another, the others with nobody, and wait to be added.
 func StartDynamic(t *testing.T, voters, waiting, brokers int, settings ...string) *Cluster {
 	t.Helper()
+	NotInProduction(t, "dynamic quorum on the loopback interface")
 	count := voters + waiting
 	ports := freePorts(t, count+brokers)
 	c := &Cluster{}

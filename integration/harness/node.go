@@ -85,7 +85,10 @@ func New(t *testing.T, settings ...string) *Node {
 // Configured is New of a node whose directory is not formatted yet.
 func Configured(t *testing.T, kind Kind, settings ...string) *Node {
 	t.Helper()
-	if p := productionFor(t, settings); p != nil && kind == "" {
+	if kind == Klamm {
+		NotInProduction(t, "combined nodes") // these tests format the node, or give it to Kafka
+	}
+	if p := productionFor(t, settings, kind); p != nil {
 		return splitCluster(t, p, make([]Kind, 1), make([]Kind, 1), slices.Concat(singleReplicas, settings)).Nodes[0]
 	}
 	n := single(t, kind, t.TempDir(), settings)
@@ -114,6 +117,7 @@ var singleReplicas = []string{
 // StartDev starts a node in development mode, which formats its directory itself.
 func StartDev(t *testing.T) *Node {
 	t.Helper()
+	NotInProduction(t, "development mode")
 	n := &Node{t: t, dir: t.TempDir(), Address: "localhost:" + FreePort(t)}
 	n.command = []string{Binary(t), "server", "--dev", "--data", n.Data(), "--listen", n.Address}
 	n.endWithTest(1)

@@ -26,8 +26,8 @@ import (
 //
 //   - Controllers and brokers are separate processes.
 //   - Every Kafka listener has TLS and SCRAM, and the metrics listener requires a client certificate.
-//   - An authorizer is on. Only the controllers are super users. The brokers have the ACLs that
-//     docs/authorization.md names, and the tests' clients have ACLs on all resources.
+//   - An authorizer is on. Only the controllers and the harness are super users. The brokers have the ACLs
+//     that docs/authorization.md names, and the tests' clients have ACLs on all resources.
 //   - Brokers have two log directories, and all clients have a default quota, which a test's own overrides.
 //   - No listener is reached at the address that it binds, unless its node has a host of its own.
 //
@@ -63,7 +63,7 @@ func NotInProduction(t *testing.T, subject string) {
 	}
 }
 
-// ownKeys are settings that the profile makes. A test that has one of them runs as it is written.
+// ownKeys are settings that the profile makes. A test that has one of them is skipped.
 var ownKeys = []string{
 	"listeners=", "advertised.listeners=", "listener.", "inter.broker.listener.name=", "controller.listener.names=",
 	"authorizer.class.name=", "log.dirs=", "metadata.log.dir=", "process.roles=",
@@ -79,17 +79,20 @@ type production struct {
 	granted     bool // the ACLs and quotas exist
 }
 
-// productionFor returns nil unless the profile is selected and applies to nodes of these kinds
-// and settings. Kafka's controllers cannot use SCRAM among themselves (KAFKA-15513).
+// productionFor returns nil unless the profile is selected. It skips a test whose kinds of nodes or
+// settings do not fit the profile, because passing would prove nothing about it.
 func productionFor(t *testing.T, settings []string, kinds ...Kind) *production {
 	t.Helper()
-	foreign := func(k Kind) bool { return k != "" && k != Klamm }
-	if !InProduction(t) || foreign(Kind(os.Getenv("KLAMM_NODE"))) || slices.ContainsFunc(kinds, foreign) {
+	if !InProduction(t) {
 		return nil
+	}
+	// Kafka's controllers cannot use SCRAM among themselves (KAFKA-15513).
+	if slices.ContainsFunc(append(slices.Clip(kinds), Kind(os.Getenv("KLAMM_NODE"))), func(k Kind) bool { return k != "" && k != Klamm }) {
+		NotInProduction(t, "clusters that start with Kafka nodes")
 	}
 	for _, key := range ownKeys {
 		if slices.ContainsFunc(settings, func(s string) bool { return strings.HasPrefix(s, key) }) {
-			return nil
+			t.Skipf("the test sets %s..., which the production profile sets itself", key)
 		}
 	}
 	return newProduction(t)

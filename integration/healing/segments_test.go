@@ -58,5 +58,7 @@ func loseSegments(w world, records int) {
 		w.T.Fatalf("the records of %d segments are in %d", want, got)
 	}
 	w.Node(2).Stop()
-	harness.MustRun(w.T, "fsck", w.Node(2).Data())
+	for _, dir := range w.Node(2).LogDirs() {
+		harness.MustRun(w.T, "fsck", dir)
+	}
 }

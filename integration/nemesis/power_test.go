@@ -5,7 +5,6 @@ package nemesis
 import (
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"time"
 
@@ -158,9 +157,9 @@ func (w *world) cutPower(ids ...int32) {
 // onDisk is how many bytes of the topic a broker's disk has.
 func (w *world) onDisk(id int32) (size int64) {
 	w.T.Helper()
-	files, err := filepath.Glob(w.Node(id).Data(fmt.Sprint(topic, "-[0-9]*"), "*.log"))
-	if err != nil {
-		w.T.Fatal(err)
+	var files []string
+	for p := range int32(partitions) {
+		files = append(files, w.Node(id).Segments(topic, p)...)
 	}
 	for _, file := range files {
 		info, err := os.Stat(file)
