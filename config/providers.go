@@ -84,7 +84,8 @@ func (r *reader) provide(provider, path, key string, env []string) (string, erro
 		}
 		return readProvided(filepath.Join(path, key), allowedPaths)
 	}
-	return "", fmt.Errorf("%sclass must be %sEnvVarConfigProvider, FileConfigProvider or DirectoryConfigProvider", prefix, providerPackage)
+	return "", fmt.Errorf("%sclass must be %sEnvVarConfigProvider, FileConfigProvider or DirectoryConfigProvider%s",
+		prefix, providerPackage, r.pluginAdvice(prefix+"class"))
 }
 
 func provideVariable(env []string, name, pattern string) (string, error) {

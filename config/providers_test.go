@@ -72,3 +72,12 @@ func TestProviderInUseCannotChangeForAllBrokers(t *testing.T) {
 		}
 	}
 }
+
+func TestReferenceToAKnownPluginNamesItsReplacement(t *testing.T) {
+	_, _, err := Providers{Static: map[string]string{
+		"config.providers": "s", "config.providers.s.class": "io.strimzi.kafka.KubernetesSecretConfigProvider",
+	}}.Resolve("${s:namespace/secret:key}")
+	if err == nil || !strings.Contains(err.Error(), "mount the Secret") {
+		t.Errorf("got %v", err)
+	}
+}
