@@ -42,7 +42,7 @@ func (r *reader) classify(c *Config) (unknown, unused []string) {
 			unknown = append(unknown, name)
 			continue
 		case Honoured:
-			if advice := r.pluginAdvice(name); advice != "" && strings.HasPrefix(name, providersKey+".") {
+			if advice := r.pluginAdvice(name); advice != "" && IsProviderKey(name) {
 				r.note(name, "klamm cannot load Java classes"+advice)
 			}
 			base, ok := listenerKey(name)
