@@ -90,7 +90,12 @@ func (s *Security) load(e *endpoint, dynamic map[string]string) (t *tlsSide, a *
 	if err != nil {
 		return nil, nil, err
 	}
-	defer func() { err = provided.hide(err) }()
+	t, a, err = s.loadResolved(e, dynamic)
+	return t, a, provided.hide(err)
+}
+
+// loadResolved is load for dynamic configs without references. Its error may quote provided values.
+func (s *Security) loadResolved(e *endpoint, dynamic map[string]string) (t *tlsSide, a *saslSide, err error) {
 	tlsKeys, saslKeys := s.settings(e, dynamic)
 	if t = e.tls.Load(); e.listener.UsesTLS() && (t == nil || !maps.Equal(t.settings, tlsKeys)) {
 		if t, err = e.loadTLS(tlsKeys); err != nil {

@@ -40,19 +40,29 @@ func (s *Security) Validate(next map[string]string) error {
 }
 
 func (s *Security) validate(e *endpoint, next map[string]string) error {
+	if !e.isSecured() {
+		return nil
+	}
+	next, provided, err := s.resolve(e.listener, next)
+	if err != nil {
+		return err
+	}
+	return provided.hide(s.validateResolved(e, next))
+}
+
+func (s *Security) validateResolved(e *endpoint, next map[string]string) error {
 	old := e.tls.Load()
-	t, _, err := s.load(e, next)
+	t, _, err := s.loadResolved(e, next)
 	if err != nil || old == nil {
 		return err
 	}
-	_, provided, _ := s.resolve(e.listener, next) // load has reported an error
 	if t == old {
 		if !namesStore(e.listener, next) {
 			return nil
 		}
 		// Setting a location to its present value asks for the file to be read again.
 		if t, err = e.loadTLS(old.settings); err != nil {
-			return provided.hide(err)
+			return err
 		}
 	}
 	if e.accepts {
@@ -65,7 +75,7 @@ func (s *Security) validate(e *endpoint, next map[string]string) error {
 		}
 	}
 	if err != nil {
-		return provided.hide(fmt.Errorf("listener %s: %w", e.listener.Name, err))
+		return fmt.Errorf("listener %s: %w", e.listener.Name, err)
 	}
 	return nil
 }
