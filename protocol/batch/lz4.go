@@ -142,51 +142,11 @@ func (d *lz4Decoder) nextBlock(p []byte) error {
 		p = d.block
 	}
 	n, err := lz4.UncompressBlock(block, p[:d.blockSize])
-	if err == nil && d.strict && !lz4BlockEndsWell(block, d.blockSize-n) {
+	if err == nil && d.strict && lz4MayEndBadly(block, p[:n], d.blockSize-n) && !lz4BlockEndsWell(block, d.blockSize-n) {
 		return errLZ4BlockEnd
 	}
 	d.rest = p[:n]
 	return err
-}
-
-// A block is a series of sequences (lz4_Block_format.md):
-//
-//	token     byte    the number of literals, and in the low four bits the match length − 4
-//	literals          a number of 15 first continues in bytes, up to one that is not 255
-//	offset    uint16  of the match; the last sequence ends before it
-//	length            the match length continues in the same way
-const (
-	lz4LongLength = 15
-	lz4MinMatch   = 4
-	// lz4LastLiterals is the least number of literals after the last match.
-	lz4LastLiterals = 5
-	// lz4LastMatchMargin is the least distance from the start of the last match to the end of
-	// the decoder's buffer.
-	lz4LastMatchMargin = 12
-)
-
-// lz4BlockEndsWell checks a block that the library has decoded against the rules for the end of
-// a block. liblz4, which Kafka's Java client and librdkafka use, enforces them, and the library
-// does not. spare is the part of the block maximum that the decoded block leaves unused.
-func lz4BlockEndsWell(block []byte, spare int) bool {
-	at, match := 0, 0
-	length := func(n int) int {
-		for more := n == lz4LongLength; more && at < len(block); at++ {
-			n, more = n+int(block[at]), block[at] == 255
-		}
-		return n
-	}
-	for at < len(block) {
-		token := int(block[at])
-		at++
-		literals := length(token >> 4)
-		if at += literals; at >= len(block) {
-			return at == len(block) && (match == 0 || literals >= lz4LastLiterals && match+literals+spare >= lz4LastMatchMargin)
-		}
-		at += 2
-		match = lz4MinMatch + length(token&lz4LongLength)
-	}
-	return false
 }
 
 // end reads what follows the last block. The checksum of the content is not
