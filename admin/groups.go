@@ -43,7 +43,10 @@ func (c *Client) groups(ctx context.Context) ([]GroupSummary, error) {
 	for _, g := range listed.Sorted() {
 		groups = append(groups, GroupSummary{ID: g.Group, Type: cmp.Or(strings.ToLower(g.GroupType), ClassicGroup), State: g.State, Coordinator: g.Coordinator})
 	}
-	return groups, cmp.Or(err, c.checkCoordinators(ctx))
+	if err != nil {
+		return groups, err
+	}
+	return groups, c.checkCoordinators(ctx)
 }
 
 // checkCoordinators fails if a partition of __consumer_offsets is offline: no broker lists its
@@ -67,7 +70,7 @@ func (c *Client) checkCoordinators(ctx context.Context) error {
 }
 
 func (c *Client) offsetsTopic(ctx context.Context) (kmsg.MetadataResponseTopic, error) {
-	resp, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: new(protocol.OffsetsTopic)}}}).RequestWith(ctx, c.kgo)
+	resp, err := c.metadata(ctx, protocol.OffsetsTopic)
 	if err != nil || len(resp.Topics) != 1 {
 		return kmsg.MetadataResponseTopic{}, err
 	}
