@@ -1,7 +1,10 @@
 package replica
 
 import (
+	"errors"
 	"fmt"
+	"slices"
+	"time"
 
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage"
@@ -52,6 +55,11 @@ func (p *Partition) appendLocked(batch []byte, inSync bool, opts storage.AppendO
 	defer p.writes.begin().Add(-1)
 	result, err := p.log.AppendAsLeader(batch, p.leaderEpoch, opts)
 	if err != nil {
+		if errors.Is(err, protocol.ErrOutOfOrderSequenceNumber) && p.mayBeReplacedLocked(time.Now()) {
+			// The missing batches may be on a new leader. librdkafka would end the producer.
+			return Appended{}, fmt.Errorf("%s lacks the producer's earlier batches, and an in-sync follower does not fetch: %w",
+				p.tp, protocol.ErrNotLeaderForPartition)
+		}
 		return Appended{}, fmt.Errorf("append to %s: %w", p.tp, err)
 	}
 	if result.FlushDue {
@@ -60,6 +68,18 @@ func (p *Partition) appendLocked(batch []byte, inSync bool, opts storage.AppendO
 	}
 	p.advanceLocked()
 	return Appended{AppendResult: result, LeaderEpoch: p.leaderEpoch}, nil
+}
+
+// followerSilence is twice the default of replica.fetch.wait.max.ms.
+const followerSilence = time.Second
+
+// mayBeReplacedLocked reports whether an in-sync follower has stopped fetching, as it does when it
+// has become the leader. Until it fetches again or leaves the ISR, nothing can be committed here.
+func (p *Partition) mayBeReplacedLocked(now time.Time) bool {
+	p.waiters.wakeWatches() // records the last fetch of idle followers
+	return slices.ContainsFunc(p.followers, func(f follower) bool {
+		return slices.Contains(p.inSync.committed, f.id) && min(now.Sub(f.fetched), now.Sub(f.caughtUp)) > followerSilence
+	})
 }
 
 // Committed tells whether what was appended has reached the high watermark. An
