@@ -182,6 +182,37 @@ func TestOpenTransactionsSurviveMigration(t *testing.T) {
 	}
 }
 
+// After an epoch bump, klamm stores the previous epoch in a tagged field of its own. Kafka and the
+// last release must load such a record, and klamm needs the field for a repeated request.
+func TestBumpedEpochSurvivesMigration(t *testing.T) {
+	harness.Soak(t)
+	releases := harness.Releases(t)
+	for name, replace := range map[string]func(*harness.Node){
+		"kafka":   func(n *harness.Node) { n.Become(harness.Kafka) },
+		"release": func(n *harness.Node) { n.Use(harness.Release(t, releases[len(releases)-1])) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, harness.StartSplit(t, kinds(1, harness.Klamm), kinds(1, harness.Klamm), transactionSettings(1)...))
+			n := w.Node(1)
+			w.CreateOn("t", []int32{1})
+			p := txntest.Start(w.World, "app", txntest.V2)
+			retry := *p
+			p.BumpEpoch(time.Minute)
+			n.Stop()
+			n.Restart()
+			if retry.BumpEpoch(time.Minute); retry.ID != p.ID || retry.Epoch != p.Epoch {
+				t.Fatalf("the repeated request got producer %d with epoch %d, want %d with %d", retry.ID, retry.Epoch, p.ID, p.Epoch)
+			}
+			n.Stop()
+			replace(n)
+			n.Restart()
+			p.Send("t", 0, "value")
+			p.Commit()
+			txntest.MustHaveCommitted(w.World, "t", "value")
+		})
+	}
+}
+
 // Kafka is killed with transactions open, and their producers never return.
 func TestInheritedTransactionsTimeOut(t *testing.T) {
 	harness.Soak(t)

@@ -70,8 +70,20 @@ func Start(w *harness.World, transactionalID string, version Protocol) *Producer
 // Init gets a producer ID and epoch, which fences earlier producers. It returns p.
 func (p *Producer) Init(timeout time.Duration) *Producer {
 	p.w.T.Helper()
-	req := kmsg.NewPtrInitProducerIDRequest()
-	req.Version, req.TransactionalID, req.TransactionTimeoutMillis = 4, &p.TransactionalID, int32(timeout.Milliseconds())
+	return p.initialize(timeout, -1, -1)
+}
+
+// BumpEpoch is Init for a producer that names its current ID and epoch (KIP-360).
+func (p *Producer) BumpEpoch(timeout time.Duration) *Producer {
+	p.w.T.Helper()
+	return p.initialize(timeout, p.ID, p.Epoch)
+}
+
+func (p *Producer) initialize(timeout time.Duration, id int64, epoch int16) *Producer {
+	p.w.T.Helper()
+	req := &kmsg.InitProducerIDRequest{
+		Version: 4, TransactionalID: &p.TransactionalID, TransactionTimeoutMillis: int32(timeout.Milliseconds()), ProducerID: id, ProducerEpoch: epoch,
+	}
 	resp, err := send(p, p.Coordinator, req, func(r *kmsg.InitProducerIDResponse) int16 { return r.ErrorCode })
 	p.must("InitProducerId", err)
 	p.ID, p.Epoch = resp.ProducerID, resp.ProducerEpoch
