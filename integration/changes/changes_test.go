@@ -200,9 +200,7 @@ func runTogether(t *testing.T, c *harness.Cluster, change change, clients map[st
 func TestClientsAcrossChanges(t *testing.T) {
 	harness.Soak(t)
 	c := harness.StartLed(t, 2, settings...)
-	classPath := harness.JavaClassPath(t, "../applications/testdata/streams/pom.xml", "../../../changes/testdata/Clients.java")
-	java := startHost(t, "Java", "java", "-Xmx1G", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1",
-		"-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", classPath, "Clients", t.TempDir())
+	java := startJava(t)
 	librdkafka := startHost(t, "librdkafka", script(t, harness.Python, "librdkafka_clients.py")...)
 	producers := map[string]producerLibrary{
 		"java": java.producer, "librdkafka": librdkafka.producer, "franz": newFranzProducer, "sarama": newSaramaProducer,

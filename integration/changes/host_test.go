@@ -65,6 +65,12 @@ func startHost(t *testing.T, library string, command ...string) *host {
 	return h
 }
 
+func startJava(t *testing.T) *host {
+	classPath := harness.JavaClassPath(t, "../applications/testdata/streams/pom.xml", "../../../changes/testdata/Clients.java")
+	return startHost(t, "Java", "java", "-Xmx1G", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1",
+		"-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", classPath, "Clients", t.TempDir())
+}
+
 func script(t *testing.T, language *harness.Language, file string, args ...string) []string {
 	_, words := language.Ready(t)
 	return slices.Concat([]string{"env"}, words, []string{filepath.Join("testdata", file)}, args)
