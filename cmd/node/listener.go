@@ -25,6 +25,7 @@ func (n *node) applyLimits(ctx context.Context) {
 		requestBytes = queued
 	}
 	n.memory = server.NewMemory(requestBytes)
+	n.memory.LimitWaitingResponses(b.WaitingResponseBytes)
 	n.connections = map[protocol.ListenerKind]*server.Connections{
 		protocol.BrokerListener:     server.NewConnections(server.ConnectionLimits{}),
 		protocol.ControllerListener: server.NewConnections(server.ConnectionLimits{}),
@@ -57,6 +58,7 @@ func (n *node) serverConfig(listener config.Listener, kind protocol.ListenerKind
 	if kind == protocol.ControllerListener && n.cfg.Node.IsBroker {
 		// A forwarded request holds the broker's memory while the controller handles it.
 		memory = server.NewMemory(n.budget.RequestBytes / 4)
+		memory.LimitWaitingResponses(n.budget.WaitingResponseBytes)
 	}
 	cfg := server.Config{
 		Listener:         listener.Name,

@@ -26,6 +26,8 @@ type Budget struct {
 	HeapBytes int64
 	// RequestBytes is for requests that are being received and handled.
 	RequestBytes int64
+	// WaitingResponseBytes is for large responses that wait for their share of RequestBytes.
+	WaitingResponseBytes int64
 	// FrameBytes is the size of the largest request.
 	FrameBytes int64
 	// CodecBytes is for the windows and buffers of compression codecs.
@@ -51,19 +53,20 @@ type Budget struct {
 // outgoing connections, Raft's store, checkpoints and other short-lived files.
 func (l Limits) Budget() Budget {
 	return Budget{
-		Limits:              l,
-		StorageFiles:        l.Descriptors * 3 / 8,
-		HeapBytes:           l.MemoryBytes / 8 * 5,
-		RequestBytes:        min(l.MemoryBytes/4, 1024*mib),
-		FrameBytes:          l.MemoryBytes / 8,
-		CodecBytes:          min(l.MemoryBytes/8, 1024*mib),
-		CleanerBytes:        l.MemoryBytes / 8,
-		GroupBytes:          l.MemoryBytes / 8,
-		TransactionBytes:    l.MemoryBytes / 16,
-		ShareBytes:          l.MemoryBytes / 32,
-		SharePartitionBytes: l.MemoryBytes / 8,
-		ProducerStates:      int(l.MemoryBytes / 16 / producerStateBytes),
-		SessionPartitions:   int(l.MemoryBytes / 16 / sessionPartitionBytes),
+		Limits:               l,
+		StorageFiles:         l.Descriptors * 3 / 8,
+		HeapBytes:            l.MemoryBytes / 8 * 5,
+		RequestBytes:         min(l.MemoryBytes/4, 1024*mib),
+		WaitingResponseBytes: l.MemoryBytes / 8,
+		FrameBytes:           l.MemoryBytes / 8,
+		CodecBytes:           min(l.MemoryBytes/8, 1024*mib),
+		CleanerBytes:         l.MemoryBytes / 8,
+		GroupBytes:           l.MemoryBytes / 8,
+		TransactionBytes:     l.MemoryBytes / 16,
+		ShareBytes:           l.MemoryBytes / 32,
+		SharePartitionBytes:  l.MemoryBytes / 8,
+		ProducerStates:       int(l.MemoryBytes / 16 / producerStateBytes),
+		SessionPartitions:    int(l.MemoryBytes / 16 / sessionPartitionBytes),
 	}
 }
 

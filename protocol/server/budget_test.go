@@ -166,3 +166,62 @@ func TestRegionIsReadWhenSendfileFails(t *testing.T) {
 		t.Error("the response does not end with the region")
 	}
 }
+
+func TestReplacedConnectionEndsWhateverItWaitsFor(t *testing.T) {
+	for name, limit := range map[string]func(*Connections){
+		"capacity": func(cs *Connections) { cs.SetCapacity(1) },
+		"max.connections": func(cs *Connections) {
+			cs.SetLimits(ConnectionLimits{PerIP: Unlimited, Rate: Unlimited})
+			cs.SetLimits(NoConnectionLimits())
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var muted context.Context
+			connections, ln := NewConnections(NoConnectionLimits()), newPipeListener()
+			_, stop := serveOn(t, Config{Connections: connections}, ln, metadata(func(ctx context.Context, req *Request) Answer {
+				if muted == nil {
+					muted = ctx
+					req.Conn.Mute(10 * time.Minute)
+				}
+				return empty(ctx, req)
+			}))
+			defer stop()
+			p := ln.connect(t)
+			p.served()
+			p.send(2, metadataRequest())
+			time.Sleep(2 * expendableAfter)
+			limit(connections)
+			ln.connect(t).served()
+			p.expectClosed()
+			if muted.Err() == nil {
+				t.Errorf("%s: the closed connection is no longer counted, but still has its goroutine", name)
+			}
+		})
+	}
+}
+
+func TestUnreadResponsesStayWithinTheirLimit(t *testing.T) {
+	const clients, megabyte = 20, 1_000_000
+	for name, build := range map[string]func() Answer{
+		"decoded": func() Answer {
+			topics := []kmsg.MetadataResponseTopic{{Topic: new(strings.Repeat("x", megabyte/100))}}
+			return Answer{Response: &kmsg.MetadataResponse{Topics: slices.Repeat(topics, 100)}}
+		},
+		"encoded": func() Answer { return Answer{Parts: []Part{{Bytes: make([]byte, megabyte)}}} },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			memory, ln := NewMemory(8*2<<20), newPipeListener() // two responses are written at a time
+			memory.LimitWaitingResponses(3 << 20)
+			s, stop := serveOn(t, Config{Memory: memory}, ln, metadata(func(context.Context, *Request) Answer { return build() }))
+			defer stop()
+			for range clients {
+				ln.connect(t).send(1, metadataRequest())
+			}
+			if synctest.Wait(); s.Connections() != 2+3 {
+				t.Errorf("%s: %d of %d connections hold an unread response, want 5", name, s.Connections(), clients)
+			}
+			time.Sleep(2 * stallGrace)
+			ln.connect(t).served()
+		})
+	}
+}

@@ -133,10 +133,10 @@ func newConn(s *Server, id uint64, nc net.Conn) *Conn {
 }
 
 // run serves the connection until it ends, and returns when its goroutines
-// have. Then it is closed, unless it was handed over.
-func (c *Conn) run(parent context.Context) {
-	ctx, cancel := context.WithCancel(parent)
-	c.cancel = cancel
+// have. Then it is closed, unless it was handed over. parent is the server's
+// context, and ctx the connection's, which c.cancel ends.
+func (c *Conn) run(parent, ctx context.Context) {
+	cancel := c.cancel
 	// The end of ctx ends reads at once and leaves writes a moment.
 	stop := context.AfterFunc(ctx, func() {
 		end := time.Now().Add(shutdownGrace)
@@ -177,7 +177,7 @@ func (c *Conn) run(parent context.Context) {
 	_ = c.stream.Close()
 }
 
-// abort ends a running connection from another goroutine, whatever it waits for.
+// abort ends an admitted connection from another goroutine, whatever it waits for.
 func (c *Conn) abort() {
 	c.clientGone.Store(true)
 	c.cancel()

@@ -140,7 +140,7 @@ func (cs *Connections) shedLocked() {
 			return
 		}
 		cs.forgetLocked(oldest)
-		_ = oldest.netConn.Close()
+		oldest.abort()
 	}
 }
 
@@ -200,7 +200,7 @@ func (cs *Connections) admit(c *Conn) bool {
 		victim.log.Warn().Int("limit", cs.capacity).
 			Msg("closing a connection to admit a new one; raise the limit of open files or of memory")
 		cs.forgetLocked(victim)
-		_ = victim.netConn.Close()
+		victim.abort()
 	}
 	cs.open[c] = ip
 	cs.byIP[ip]++

@@ -1,5 +1,7 @@
 package server
 
+import "math"
+
 // defaultMemory is what a server without a Memory of its own may use.
 const defaultMemory = 512 << 20
 
@@ -27,6 +29,8 @@ type Memory struct {
 	eager                           *allowance
 	steps                           [classes]*budget // by class; the first is not used
 	large, decode, handle, response *budget
+	// waitingResponses counts the responses that wait for their share of response.
+	waitingResponses *allowance
 }
 
 // NewMemory divides bytes among the budgets.
@@ -37,9 +41,17 @@ func NewMemory(bytes int64) *Memory {
 		decode:   newBudget(max(bytes/8, maxPooled)),
 		handle:   newBudget(max(bytes/4, maxPooled)),
 		response: newBudget(max(bytes/8, maxPooled)),
+
+		waitingResponses: &allowance{size: math.MaxInt64},
 	}
 	for c := range m.steps {
 		m.steps[c] = newBudget(max(bytes/32, int64(classSize(c))))
 	}
 	return m
 }
+
+// LimitWaitingResponses limits the bytes of large responses that wait for memory. Unlike a
+// waiting request, such a response has already been built, so one that does not fit closes
+// its connection. The limit must hold the largest response, which is half of
+// Config.MaxRequestMemory. Call it before the first connection. The default is no limit.
+func (m *Memory) LimitWaitingResponses(bytes int64) { m.waitingResponses.size = bytes }

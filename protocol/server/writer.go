@@ -3,12 +3,14 @@ package server
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
 	"time"
 
 	"github.com/klamm/klamm/protocol"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // shutdownGrace is how long answers may still be written once the connection
@@ -152,24 +154,44 @@ func (c *Conn) add(ctx context.Context, p *pending) error {
 	return c.writeHeld(a.Parts...)
 }
 
-// reserveResponse estimates the encoded size of a response before it is encoded, and
-// leases the memory for a large one.
+// reserveResponse leases the memory for a large response. It returns the estimated size
+// of what has yet to be encoded.
 func (c *Conn) reserveResponse(ctx context.Context, p *pending) (int, *lease, error) {
 	if p.answer.Response == nil {
-		return 0, nil, nil
+		// A small incremental fetch can get a response for all partitions of its session.
+		var size int64
+		for i := range p.answer.Parts {
+			size += int64(len(p.answer.Parts[i].Bytes))
+		}
+		l, err := c.leaseResponse(ctx, p.key, size)
+		return 0, l, err
 	}
 	limit := c.server.cfg.responseLimit()
 	s := measure(p.answer.Response, limit)
 	size := s.encodedBytes()
-	switch {
-	case size > limit:
+	if size > limit {
 		return 0, nil, tooLarge(p.key, "or more bytes in its response", size, limit)
-	case size <= flushSize:
-		return int(size), nil, nil
 	}
-	l, err := c.server.cfg.Memory.response.acquire(ctx, c, size)
+	l, err := c.leaseResponse(ctx, p.key, size)
 	return int(size), l, err
 }
+
+// leaseResponse waits until a response may be written. The lease of a small one is nil.
+func (c *Conn) leaseResponse(ctx context.Context, key int16, size int64) (*lease, error) {
+	if size <= flushSize {
+		return nil, nil
+	}
+	m := c.server.cfg.Memory
+	if !m.waitingResponses.tryAcquire(size) {
+		c.log.Warn().Str("api", kmsg.NameForKey(key)).Int64("bytes", size).
+			Msg("closing a connection because too many large responses wait for their clients; give the node more memory")
+		return nil, errTooManyResponses
+	}
+	defer m.waitingResponses.release(size)
+	return m.response.acquire(ctx, c, size)
+}
+
+var errTooManyResponses = errors.New("too many large responses are waiting")
 
 // writeHeld writes the answers that are held, if any, and the parts of the last one.
 func (c *Conn) writeHeld(parts ...Part) error {
