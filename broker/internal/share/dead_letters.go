@@ -60,6 +60,12 @@ func (p *partition) writeDeadLetters(ctx context.Context, letters []inflight.Dea
 	}
 	w := letterWriter{p: p, topic: s.deadLetterTopic, maxBytes: p.s.deadLetterSettings(s.deadLetterTopic).MaxMessageBytes, builder: batch.NewBuilder(batch.Options{})}
 	need := min(w.bytesFor(letters, s.copyRecords), p.s.letterLimit())
+	// The group's own limit comes first, so that its writers do not queue up ahead of other groups.
+	own := min(need, p.s.groupLetterLimit())
+	if err := p.group.letterMemory.Acquire(ctx, own); err != nil {
+		return err
+	}
+	defer p.group.letterMemory.Release(own)
 	if err := p.s.letterMemory.Acquire(ctx, need); err != nil {
 		return err
 	}
@@ -135,6 +141,10 @@ type letterWriter struct {
 
 // letterLimit is the size of Service.letterMemory.
 func (s *Service) letterLimit() int64 { return s.cfg.PartitionBytes / 4 }
+
+// groupLetterLimit is the size of group.letterMemory. A writer holds its memory while it retries, so
+// a group whose dead-letter topic is unavailable would otherwise hold all of it.
+func (s *Service) groupLetterLimit() int64 { return s.letterLimit() / 2 }
 
 // bytesFor estimates the memory that writing the letters takes. A batch is also in its request.
 func (w *letterWriter) bytesFor(letters []inflight.DeadLetter, copyRecords bool) int64 {

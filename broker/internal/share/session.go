@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/klamm/klamm/broker/internal/inflight"
 	"github.com/klamm/klamm/broker/internal/sharestate"
 	"github.com/klamm/klamm/metadata"
@@ -27,6 +29,8 @@ type group struct {
 	// unused is set while there are no sessions.
 	unused atomic.Bool
 	bytes  atomic.Int64 // charged for its share partitions
+	// letterMemory is the group's share of Service.letterMemory.
+	letterMemory *semaphore.Weighted
 
 	// Service.mu guards the maps.
 	sessions   map[string]*Session
@@ -67,7 +71,10 @@ func (s *Service) Open(connection context.Context, groupID, member string, parti
 	defer s.mu.Unlock()
 	g := s.groups[groupID]
 	if g == nil {
-		g = &group{name: groupID, sessions: make(map[string]*Session), partitions: make(map[sharestate.Partition]*partition)}
+		g = &group{
+			name: groupID, letterMemory: semaphore.NewWeighted(s.groupLetterLimit()),
+			sessions: make(map[string]*Session), partitions: make(map[sharestate.Partition]*partition),
+		}
 	}
 	old := g.sessions[member]
 	if old == nil && s.sessions >= s.cfg.MaxSessions {

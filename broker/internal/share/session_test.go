@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"math"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/rs/zerolog"
 
@@ -76,6 +78,34 @@ func TestSessionEndsOnlyWithItsOwnConnection(t *testing.T) {
 		expect(protocol.ErrShareSessionNotFound)(s.Continue("g", "a", 2, nil, nil))
 		if stats := s.Stats(); stats.Evictions != 1 || stats.SessionPartitions != 0 {
 			t.Errorf("%+v", stats)
+		}
+	})
+}
+
+func TestOnlyTheLatestFetchOfASessionWaits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newLetterTest(t)
+		s.cfg.SessionPartitions = 1
+		topic, _ := s.image.Load().Topic("dlq.online")
+		id := sharestate.Partition{TopicID: topic.ID}
+		x := expecter(t)(nil)(s.Open(t.Context(), "g", "a", []sharestate.Partition{id}))
+		x.group.partitions[id] = newPartition(s.Service, x.group, id, nil, 0) // its state is never loaded
+		var waiting [3]atomic.Bool
+		for i := range waiting {
+			acquire := x.Fetch(FetchRequest{MaxRecords: 1, MaxBytes: 1, Deadline: time.Now().Add(time.Hour), Authorized: func(string) bool { return true }})
+			waiting[i].Store(true)
+			go func() {
+				acquire(t.Context())
+				waiting[i].Store(false)
+			}()
+			synctest.Wait()
+			if !waiting[i].Load() || i > 0 && waiting[i-1].Load() {
+				t.Fatalf("fetch %d must wait, and the one before it must return", i)
+			}
+		}
+		x.Close()
+		if synctest.Wait(); waiting[2].Load() {
+			t.Error("a fetch waits after its session has closed")
 		}
 	})
 }
