@@ -1,8 +1,11 @@
 package sharestate
 
 import (
+	"errors"
 	"testing"
 	"time"
+
+	"github.com/klamm/klamm/protocol"
 )
 
 // apply handles a request for one share partition, replays its records, and returns the state.
@@ -34,5 +37,32 @@ func TestLateInitializationKeepsAcknowledgements(t *testing.T) {
 				t.Errorf("the start offset is %d after a reset to %d", got.StartOffset, reset)
 			}
 		}
+	}
+}
+
+func TestFragmentedStateLeavesRoomForOthers(t *testing.T) {
+	m := newTestMachine()
+	apply(t, m, Initialize, State{})
+	memory := m.cfg.Memory
+	memory.Add(memory.Limit() / 4 * 3)
+	separate := func(n int) (state State) {
+		for i := range int64(n) {
+			state.Batches = append(state.Batches, Batch{First: 2*i + 1, Last: 2*i + 1, State: Acknowledged, DeliveryCount: 1})
+		}
+		return state
+	}
+	apply(t, m, Write, separate(fewBatches))
+	// Memory is counted by capacity, so the first ranges beyond the limit may still fit.
+	fragmented := Request{Operation: Write, Key: Key{Group: "g"}, State: separate(4 * fewBatches)}
+	out := m.Handle(time.UnixMilli(1000), 1, fragmented)
+	if err := out.Replies[0].Err; !errors.Is(err, protocol.ErrCoordinatorNotAvailable) || len(out.Records) > 0 {
+		t.Errorf("a fragmented write near the limit has %d records and the error %v", len(out.Records), err)
+	}
+
+	memory.Add(-memory.Limit() / 4)
+	apply(t, m, Write, fragmented.State)
+	memory.Add(memory.Limit() / 2)
+	if got := apply(t, m, Write, State{StartOffset: 4 * fewBatches}); len(got.Batches) != 2*fewBatches {
+		t.Errorf("%d ranges are left after half of them were completed at the limit", len(got.Batches))
 	}
 }
