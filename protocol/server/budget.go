@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -26,6 +27,8 @@ const (
 // budget is a number of bytes that connections lease.
 type budget struct {
 	size int64
+	// queued, if set, limits the bytes of the leases that wait.
+	queued *allowance
 
 	mu      sync.Mutex // a leaf
 	used    int64
@@ -47,6 +50,8 @@ type lease struct {
 
 func newBudget(size int64) *budget { return &budget{size: size, holders: make(map[*lease]struct{})} }
 
+var errQueueFull = errors.New("too many bytes are waiting for memory")
+
 // acquire waits for n bytes. A request for more than the whole budget gets most of
 // it, so that such requests run one at a time and small ones still pass.
 func (b *budget) acquire(ctx context.Context, c *Conn, n int64) (*lease, error) {
@@ -56,6 +61,13 @@ func (b *budget) acquire(ctx context.Context, c *Conn, n int64) (*lease, error) 
 	}
 	if b.enqueue(l) {
 		return l, nil
+	}
+	if b.queued != nil {
+		if !b.queued.tryAcquire(n) {
+			l.release()
+			return nil, errQueueFull
+		}
+		defer b.queued.release(n)
 	}
 	ticker := time.NewTicker(reclaimInterval)
 	defer ticker.Stop()

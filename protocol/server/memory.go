@@ -1,7 +1,5 @@
 package server
 
-import "math"
-
 // defaultMemory is what a server without a Memory of its own may use.
 const defaultMemory = 512 << 20
 
@@ -29,8 +27,6 @@ type Memory struct {
 	eager                           *allowance
 	steps                           [classes]*budget // by class; the first is not used
 	large, decode, handle, response *budget
-	// waitingResponses counts the responses that wait for their share of response.
-	waitingResponses *allowance
 }
 
 // NewMemory divides bytes among the budgets.
@@ -41,8 +37,6 @@ func NewMemory(bytes int64) *Memory {
 		decode:   newBudget(max(bytes/8, maxPooled)),
 		handle:   newBudget(max(bytes/4, maxPooled)),
 		response: newBudget(max(bytes/8, maxPooled)),
-
-		waitingResponses: &allowance{size: math.MaxInt64},
 	}
 	for c := range m.steps {
 		m.steps[c] = newBudget(max(bytes/32, int64(classSize(c))))
@@ -54,4 +48,4 @@ func NewMemory(bytes int64) *Memory {
 // waiting request, such a response has already been built, so one that does not fit closes
 // its connection. The limit must hold the largest response, which is half of
 // Config.MaxRequestMemory. Call it before the first connection. The default is no limit.
-func (m *Memory) LimitWaitingResponses(bytes int64) { m.waitingResponses.size = bytes }
+func (m *Memory) LimitWaitingResponses(bytes int64) { m.response.queued = &allowance{size: bytes} }

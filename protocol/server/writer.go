@@ -181,17 +181,13 @@ func (c *Conn) leaseResponse(ctx context.Context, key int16, size int64) (*lease
 	if size <= flushSize {
 		return nil, nil
 	}
-	m := c.server.cfg.Memory
-	if !m.waitingResponses.tryAcquire(size) {
+	l, err := c.server.cfg.Memory.response.acquire(ctx, c, size)
+	if errors.Is(err, errQueueFull) {
 		c.log.Warn().Str("api", kmsg.NameForKey(key)).Int64("bytes", size).
 			Msg("closing a connection because too many large responses wait for their clients; give the node more memory")
-		return nil, errTooManyResponses
 	}
-	defer m.waitingResponses.release(size)
-	return m.response.acquire(ctx, c, size)
+	return l, err
 }
-
-var errTooManyResponses = errors.New("too many large responses are waiting")
 
 // writeHeld writes the answers that are held, if any, and the parts of the last one.
 func (c *Conn) writeHeld(parts ...Part) error {
