@@ -6,8 +6,8 @@
 // of six libraries, and with members of classic, consumer, share and streams groups. Its subtests
 // are named CHANGE/LIBRARY-KIND. clientFaults lists the combinations that fail on Kafka too.
 //
-// TestLibrdkafkaHangsInRollingRestarts measures a fault of librdkafka that docs/client-faults.md
-// describes. Both run only with KLAMM_SOAK=1.
+// TestLibrdkafkaHangsInRollingRestarts and TestJavaConsumersSkipRecordsOfARecreatedTopic measure
+// faults of clients that docs/client-faults.md describes. All three run only with KLAMM_SOAK=1.
 //
 // Start reading at changes_test.go, then producers_test.go and members_test.go.
 package changes
