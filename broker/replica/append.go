@@ -55,7 +55,7 @@ func (p *Partition) appendLocked(batch []byte, inSync bool, opts storage.AppendO
 	defer p.writes.begin().Add(-1)
 	result, err := p.log.AppendAsLeader(batch, p.leaderEpoch, opts)
 	if err != nil {
-		if errors.Is(err, protocol.ErrOutOfOrderSequenceNumber) && p.mayBeReplacedLocked(time.Now()) {
+		if errors.Is(err, protocol.ErrOutOfOrderSequenceNumber) && p.awaitSilentFollowersLocked(time.Now()) {
 			// The missing batches may be on a new leader. librdkafka would end the producer.
 			return Appended{}, fmt.Errorf("%s lacks the producer's earlier batches, and an in-sync follower does not fetch: %w",
 				p.tp, protocol.ErrNotLeaderForPartition)
@@ -73,13 +73,17 @@ func (p *Partition) appendLocked(batch []byte, inSync bool, opts storage.AppendO
 // followerSilence is twice the default of replica.fetch.wait.max.ms.
 const followerSilence = time.Second
 
-// mayBeReplacedLocked reports whether an in-sync follower has stopped fetching, as it does when it
-// has become the leader. Until it fetches again or leaves the ISR, nothing can be committed here.
-func (p *Partition) mayBeReplacedLocked(now time.Time) bool {
+// awaitSilentFollowersLocked marks the in-sync followers that have stopped fetching, and reports
+// whether there are any. One of them may have become the leader.
+func (p *Partition) awaitSilentFollowersLocked(now time.Time) (found bool) {
 	p.waiters.wakeWatches() // records the last fetch of idle followers
-	return slices.ContainsFunc(p.followers, func(f follower) bool {
-		return slices.Contains(p.inSync.committed, f.id) && min(now.Sub(f.fetched), now.Sub(f.caughtUp)) > followerSilence
-	})
+	for i := range p.followers {
+		f := &p.followers[i]
+		if slices.Contains(p.inSync.committed, f.id) && min(now.Sub(f.fetched), now.Sub(f.caughtUp)) > followerSilence {
+			f.awaited, found = true, true
+		}
+	}
+	return found
 }
 
 // Committed tells whether what was appended has reached the high watermark. An

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -33,5 +34,40 @@ func TestSequenceGapIsRetriableWhileAFollowerIsSilent(t *testing.T) {
 		time.Sleep(2 * followerSilence)
 		w.inSync.committed = []protocol.NodeID{1}
 		expect("after the follower has left the ISR", protocol.ErrOutOfOrderSequenceNumber)
+	})
+}
+
+// A silent follower that has every record would otherwise stay in the ISR, and the producer would retry forever.
+func TestSilentFollowerThatDelaysASequenceErrorLeavesTheISR(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const maxLag = 30 * time.Second
+		w := watching(t, 1, 2)
+		w.log.(*fakeLog).failAppend = protocol.ErrOutOfOrderSequenceNumber
+		sendGap := func() {
+			t.Helper()
+			if _, err := w.AppendAsLeader(nil, true, storage.AppendOptions{}); protocol.CodeOf(err) != protocol.ErrNotLeaderForPartition {
+				t.Fatalf("got %v, want NOT_LEADER_OR_FOLLOWER", err)
+			}
+		}
+		told := w.fetch(2, 0)
+		time.Sleep(2 * followerSilence)
+		sendGap()
+		if w.watch.Begin(w.watcher, w.Partition, fetchBy(2, 0), told) {
+			t.Error("the follower watches the partition, so its fetches would not be noticed")
+		}
+		w.fetch(2, 0)
+		time.Sleep(2 * maxLag)
+		if w.lags(time.Now(), maxLag) {
+			t.Error("a follower that has fetched again and has every record lags")
+		}
+
+		sendGap()
+		if !w.lags(time.Now(), maxLag) {
+			t.Error("the silent follower does not lag")
+		}
+		want, _ := w.wantISR(time.Now(), maxLag, func(protocol.NodeID) (protocol.BrokerEpoch, bool) { return 1, true })
+		if !slices.Equal(want.isr, []protocol.NodeID{1}) {
+			t.Errorf("the leader proposes the ISR %v, want [1]", want.isr)
+		}
 	})
 }

@@ -27,6 +27,9 @@ type follower struct {
 	fetchedEnd        int64
 	// repeats counts its consecutive fetches of one offset at which there were records.
 	repeats int
+	// awaited is set while a producer must retry until the follower fetches again. The
+	// follower then lags even if it has every record.
+	awaited bool
 	// withdrawn is set while it has withdrawn from elections.
 	withdrawn bool
 	// diverged is what it said when its log parted from the leader's, nil where it
@@ -50,7 +53,7 @@ func (f *follower) reached(offset, leaderLEO int64, epoch protocol.BrokerEpoch, 
 	if f.repeats++; offset != f.leo || offset >= f.fetchedEnd {
 		f.repeats = 0
 	}
-	f.leo, f.epoch = offset, epoch
+	f.leo, f.epoch, f.awaited = offset, epoch, false
 	f.fetched, f.fetchedEnd = now, leaderLEO
 }
 

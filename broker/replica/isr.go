@@ -87,7 +87,7 @@ func nextISR(in isrInput) []protocol.NodeID {
 }
 
 func (in *isrInput) lags(f follower) bool {
-	return f.leo != in.leo && in.now.Sub(f.caughtUp) > in.maxLag
+	return (f.leo != in.leo || f.awaited) && in.now.Sub(f.caughtUp) > in.maxLag
 }
 
 // hasAll tells whether a follower has reached what it must have to come in.

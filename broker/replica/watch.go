@@ -109,7 +109,7 @@ func (p *Partition) idleLocked(req FetchRequest, told Fetched) bool {
 		return false
 	}
 	f := &p.followers[i]
-	return f.leo == leo && f.start == req.LogStartOffset && f.epoch == req.ReplicaEpoch
+	return !f.awaited && f.leo == leo && f.start == req.LogStartOffset && f.epoch == req.ReplicaEpoch
 }
 
 // wokenLocked tells the watcher. The home's mu is held.
