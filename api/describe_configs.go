@@ -16,20 +16,13 @@ import (
 // InvalidRequestText is Kafka's text of INVALID_REQUEST.
 const InvalidRequestText = "This most likely occurs because of a request being malformed by the client library or the message was sent to an incompatible broker. See the broker logs for more details."
 
-// maxConfigAnswers is how many responses for several resources are built at a time. Each can
-// take megabytes, which the server counts only once the response is complete.
-const maxConfigAnswers = 4
-
 // DescribeConfigs returns the API of that name.
 func DescribeConfigs(env Env) server.API {
-	building := make(chan struct{}, maxConfigAnswers) // a semaphore
 	return server.Serve(kmsg.DescribeConfigs, func(_ context.Context, req *server.Request) server.Answer {
-		body := req.Body.(*kmsg.DescribeConfigsRequest)
-		if len(body.Resources) > 1 {
-			building <- struct{}{}
-			defer func() { <-building }()
+		d := configAnswer{
+			self: env.NodeID, img: env.Image(), static: env.Static, logLevel: env.Loggers.name(),
+			req: req.Body.(*kmsg.DescribeConfigsRequest),
 		}
-		d := configAnswer{self: env.NodeID, img: env.Image(), static: env.Static, logLevel: env.Loggers.name(), req: body}
 		return server.Answer{Response: d.answer()}
 	})
 }

@@ -72,6 +72,10 @@ func (c *Conn) dispatch(ctx context.Context, cancel context.CancelFunc, f *frame
 			return err
 		}
 	}
+	if err := c.server.awaitTurn(ctx, &p, req.Body); err != nil {
+		p.release()
+		return err
+	}
 	p.received, p.latency = now, c.server.cfg.Latencies.histogramOf(req)
 	p.answer = c.handle(ctx, api, req)
 	// From here on the request waits for its client or for an event.

@@ -16,6 +16,7 @@ const defaultMemory = 512 << 20
 //	large     all of a request above 1 MiB, once its first MiB has arrived
 //	decode    the most that decoding can allocate, until the request is measured
 //	handle    an estimate from the request's entries, until the response is written
+//	          (a listing now waits for its turn, which it keeps until it is encoded)
 //	response  a large encoded response, until it is written
 //
 // Nobody waits for eager, so clients that use it up and then stall only make the

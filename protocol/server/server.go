@@ -28,6 +28,8 @@ type Server struct {
 	log    zerolog.Logger
 	byKey  []*API
 	listed []VersionRange
+	// listings has a semaphore of size maxListings for each API key.
+	listings map[int16]chan struct{}
 
 	lastID atomic.Uint64
 }
@@ -38,7 +40,7 @@ func New(cfg Config, apis []API, log zerolog.Logger) (*Server, error) {
 		return nil, err
 	}
 	s := &Server{
-		cfg: cfg,
+		cfg: cfg, listings: make(map[int16]chan struct{}),
 		log: log.With().Str("component", "server").Str("listener", cfg.Listener).Logger(),
 	}
 	s.cfg.Connections.serve(cfg.Listener)
@@ -46,6 +48,7 @@ func New(cfg Config, apis []API, log zerolog.Logger) (*Server, error) {
 		if err := s.addAPI(api); err != nil {
 			return nil, err
 		}
+		s.listings[api.Key] = make(chan struct{}, maxListings)
 	}
 	return s, nil
 }

@@ -9,8 +9,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/klamm/klamm/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/protocol"
 )
 
 // shutdownGrace is how long answers may still be written once the connection
@@ -27,13 +28,15 @@ type pending struct {
 	runsAhead     bool
 	followed      bool // the next request is handled at once
 	answer        Answer
-	memory        *lease // of Memory.handle
+	memory        *lease        // of Memory.handle
+	turn          chan struct{} // the semaphore that a listing holds
 	received      time.Time
 	latency       *histogram // nil if latencies are not recorded
 }
 
 func (p *pending) release() {
 	p.answer.release()
+	p.endTurn()
 	p.memory.release()
 }
 
@@ -136,6 +139,7 @@ func (c *Conn) add(ctx context.Context, p *pending) error {
 		head = a.Response.AppendTo(head)
 		a.Response = nil // not kept during a slow write
 	}
+	p.endTurn()
 	size := len(head) - start - 4
 	for i := range a.Parts {
 		size += len(a.Parts[i].Bytes)
