@@ -33,7 +33,8 @@ func (s *shard) handle(ctx context.Context, queue []queued) {
 			batch = combined{}
 		}
 	}
-	for _, q := range queue {
+	for i, q := range queue {
+		queue[i] = queued{} // the result of a call that nobody awaits must not stay until the last event
 		if q.call != nil {
 			s.pending[q.token] = q.call
 		}
