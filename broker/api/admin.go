@@ -87,7 +87,7 @@ func (a *Admin) APIs() []server.API {
 		a.RequestTimeout = 30 * time.Second
 	}
 	return append(append(server.SASLAPIs(), a.transactionAPIs()...),
-		server.Serve(kmsg.Metadata, a.metadata),
+		a.metadataAPI(),
 		server.Serve(kmsg.FindCoordinator, a.findCoordinator),
 		server.Serve(kmsg.CreateTopics, a.createTopics),
 		server.Serve(kmsg.DeleteTopics, a.deleteTopics),

@@ -23,6 +23,33 @@ import (
 // metadata.recovery.strategy.
 var errNoBroker = errors.New("all brokers are fenced")
 
+func (a *Admin) metadataAPI() server.API {
+	api := server.Serve(kmsg.Metadata, a.metadata)
+	api.IsListing = a.namesManyPartitions
+	return api
+}
+
+// listingPartitions is the number of partitions from which Metadata of named topics is a listing.
+// With three replicas each, they take about 180 KB.
+const listingPartitions = 4096
+
+// namesManyPartitions reports whether a Metadata request is a listing. A request with an unknown
+// topic is not, because it waits for the controller and would delay other listings meanwhile.
+func (a *Admin) namesManyPartitions(body kmsg.Request) bool {
+	img, partitions := a.Image(), 0
+	for _, named := range body.(*kmsg.MetadataRequest).Topics {
+		t, ok := img.TopicByID(named.TopicID)
+		if !ok && named.Topic != nil {
+			t, ok = img.Topic(*named.Topic)
+		}
+		if !ok {
+			return false
+		}
+		partitions += t.NumPartitions()
+	}
+	return partitions >= listingPartitions
+}
+
 func (a *Admin) metadata(_ context.Context, req *server.Request) server.Answer {
 	body := req.Body.(*kmsg.MetadataRequest)
 	if err := checkMetadata(body); err != nil {

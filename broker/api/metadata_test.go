@@ -64,6 +64,29 @@ func TestMetadataWithoutBrokers(t *testing.T) {
 	}
 }
 
+func TestMetadataOfManyNamedPartitionsIsAListing(t *testing.T) {
+	var image strings.Builder
+	image.WriteString("broker 1 PLAINTEXT=one:9092\ntopic a id=1\ntopic b id=2\n")
+	for p := range listingPartitions {
+		fmt.Fprintf(&image, "partition %c/%d replicas=1 isr=1 leader=1 epoch=0\n", 'a'+p%2, p/2)
+	}
+	api := (&Admin{Image: imageFunc(parseImage(t, image.String()))}).metadataAPI()
+	a, b := kmsg.MetadataRequestTopic{Topic: new("a")}, kmsg.MetadataRequestTopic{Topic: new("b")}
+	for name, test := range map[string]struct {
+		topics []kmsg.MetadataRequestTopic
+		want   bool
+	}{
+		"few partitions":   {[]kmsg.MetadataRequestTopic{a}, false},
+		"by name":          {[]kmsg.MetadataRequestTopic{a, b}, true},
+		"by ID":            {[]kmsg.MetadataRequestTopic{{TopicID: uuid(t, "1")}, {TopicID: uuid(t, "2")}}, true},
+		"an unknown topic": {[]kmsg.MetadataRequestTopic{a, b, {Topic: new("c")}}, false},
+	} {
+		if got := api.IsListing(&kmsg.MetadataRequest{Topics: test.topics}); got != test.want {
+			t.Errorf("%s: listing is %t, want %t", name, got, test.want)
+		}
+	}
+}
+
 func runMetadata(t *testing.T, d *datadriven.TestData, img *metadata.Image) string {
 	req := kmsg.NewPtrMetadataRequest()
 	listener := "PLAINTEXT"

@@ -120,6 +120,9 @@ type API struct {
 	// answers have been written, as Kafka's connections do one request at a
 	// time. Only Produce sets it.
 	RunsAhead bool
+	// IsListing, if set, reports whether a request that names its resources gets a large
+	// response. The server builds only a few of those at a time, like lists of all resources.
+	IsListing func(kmsg.Request) bool
 }
 
 // Serve is an API in all versions that Kafka has of it.

@@ -30,7 +30,7 @@ func isListing(body kmsg.Request) bool {
 // awaitTurn waits until a listing may be built. Its turn lasts until its response is encoded, so
 // that further listings wait, and are not built, while the memory for responses is used up.
 func (s *Server) awaitTurn(ctx context.Context, p *pending, body kmsg.Request) error {
-	if !isListing(body) {
+	if large := s.api(p.key).IsListing; !isListing(body) && (large == nil || !large(body)) {
 		return nil
 	}
 	select {

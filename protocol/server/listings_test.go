@@ -38,3 +38,24 @@ func TestListingsAreNotBuiltWhileTheyCannotBeSent(t *testing.T) {
 		}
 	})
 }
+
+func TestAPIDeclaresFurtherListings(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var building atomic.Int32
+		api := metadata(func(ctx context.Context, req *Request) Answer {
+			building.Add(1)
+			<-ctx.Done()
+			return empty(ctx, req)
+		})
+		api.IsListing = func(kmsg.Request) bool { return true }
+		ln := newPipeListener()
+		_, stop := serveOn(t, Config{}, ln, api)
+		defer stop()
+		for range 2 * maxListings {
+			ln.connect(t).send(1, &kmsg.MetadataRequest{Version: 4, Topics: []kmsg.MetadataRequestTopic{{Topic: new("a")}}})
+		}
+		if synctest.Wait(); building.Load() != maxListings {
+			t.Errorf("%d responses are being built, want %d", building.Load(), maxListings)
+		}
+	})
+}
