@@ -20,6 +20,7 @@ import (
 	"github.com/klamm/klamm/internal/certs/certstest"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
+	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 // The production profile runs a test's nodes as a careful operator would:
@@ -287,4 +288,16 @@ func (p *production) atActiveController(req kmsg.Request, accepted func(kmsg.Res
 func StartProduction(t *testing.T, brokers int, settings ...string) *Cluster {
 	t.Helper()
 	return splitCluster(t, newProduction(t), make([]Kind, 1), make([]Kind, brokers), settings).start()
+}
+
+// refreshAfterReset is a hook of the tests' clients. franz-go chooses another broker for admin
+// requests only after a failed dial, and the port mapping of a stopped broker accepts connections.
+type refreshAfterReset struct{ client *kgo.Client }
+
+func (r *refreshAfterReset) OnNewClient(client *kgo.Client) { r.client = client }
+
+func (r *refreshAfterReset) OnBrokerConnect(_ kgo.BrokerMetadata, _ time.Duration, _ net.Conn, err error) {
+	if err != nil {
+		r.client.ForceMetadataRefresh()
+	}
 }

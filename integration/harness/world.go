@@ -45,7 +45,11 @@ func NewWorld(t *testing.T, c *Cluster, opts ...kgo.Opt) *World {
 // NewClient is one more client, which ends with the test.
 func (w *World) NewClient(opts ...kgo.Opt) *kgo.Client {
 	w.T.Helper()
-	client, err := kgo.NewClient(slices.Concat([]kgo.Opt{kgo.SeedBrokers(w.Bootstrap()...)}, w.opts, opts)...)
+	own := []kgo.Opt{kgo.SeedBrokers(w.Bootstrap()...)}
+	if InProduction(w.T) {
+		own = append(own, kgo.WithHooks(new(refreshAfterReset)))
+	}
+	client, err := kgo.NewClient(slices.Concat(own, w.opts, opts)...)
 	if err != nil {
 		w.T.Fatal(err)
 	}
