@@ -7,6 +7,7 @@ import (
 	"net"
 	"strconv"
 	"sync"
+	"syscall"
 	"testing"
 )
 
@@ -36,16 +37,29 @@ func freePorts(t *testing.T, count int) []string {
 		if tries == portCount {
 			t.Fatal("no free port")
 		}
-		port := strconv.Itoa(firstPort + rand.IntN(portCount))
+		number := firstPort + rand.IntN(portCount)
+		port := strconv.Itoa(number)
 		socket, err := net.ListenPacket("udp4", "127.0.0.1:"+port)
 		if err != nil {
 			continue
 		}
 		reserved.sockets = append(reserved.sockets, socket)
-		if listener, err := net.Listen("tcp4", "127.0.0.1:"+port); err == nil {
-			listener.Close()
+		if canBind(number) {
 			ports = append(ports, port)
 		}
 	}
 	return ports
+}
+
+// canBind reports whether nothing listens on a TCP port. It does not listen itself: a process that
+// another test is starting holds a copy of the socket until its exec, which would occupy the port.
+func canBind(port int) bool {
+	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)
+	if err != nil {
+		return false
+	}
+	defer syscall.Close(fd)
+	syscall.CloseOnExec(fd)
+	return syscall.SetsockoptInt(fd, syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1) == nil &&
+		syscall.Bind(fd, &syscall.SockaddrInet4{Port: port, Addr: [4]byte{127, 0, 0, 1}}) == nil
 }
