@@ -38,7 +38,8 @@ CC_FOUND := $(shell command -v $${CC:-gcc} 2>/dev/null || command -v cc 2>/dev/n
 RACE := $(if $(CC_FOUND),-race)
 
 # These tests repeat one goroutine's work thousands of times. The race detector has nothing to
-# find in them, and makes them ten times slower. TestReplay also needs a quiet machine.
+# find in them, and makes them ten times slower. TestReplay and TestCells compare exact
+# histories of the simulation, which repeat only on a quiet machine.
 EXHAUSTIVE := ^Test(NoSpaceAtEveryWrite|PowerCutAtEvery(Change|WriteOfATrim)|CheckAcceptsAKillAtAnyWrite|MissingSegmentsAreRepairedInPieces|OffsetForTimestamp|CheckBolt(Noise)?|Levels|RecompressionStreams|ClaimedLengthsAllocateNothing)$$
 
 # The slowest packages start first.
@@ -46,7 +47,7 @@ test: ## unit and datadriven tests, with the race detector
 	@$(if $(CC_FOUND),:,echo "no C compiler found: testing without the race detector (install gcc to have it)")
 	$(if $(CC_FOUND),CGO_ENABLED=1) $(GO) test -vet=off $(RACE) -timeout 5m -skip '$(EXHAUSTIVE)' ./raftlog ./storage ./...
 	$(GO) test -vet=off -run '$(EXHAUSTIVE)' ./storage ./protocol/server ./raftlog ./protocol/batch
-	$(if $(CC_FOUND),$(GO) test -vet=off ./integration/sim -run TestReplay)
+	$(if $(CC_FOUND),$(GO) test -vet=off ./integration/sim -run 'TestReplay|TestCells')
 
 sim: ## 10,000 seeds of the simulated cluster, all pairs of faults, and the mutations that they must catch
 	$(GO) test ./integration/sim -run 'TestSim|TestReplay|TestPairs' -timeout 3h -args -seeds $(SEEDS) -replays 100 -pair-rounds 6
@@ -55,7 +56,7 @@ sim: ## 10,000 seeds of the simulated cluster, all pairs of faults, and the muta
 # The tests mostly wait for timeouts, so more packages run at once than there may be cores.
 # The slowest start first. Other targets run what is left out; the skipped tests need a quiet machine.
 integration: build ## the real binary with real clients, and 100 simulated clusters, without the long tests
-	$(INTEGRATION) -timeout 1h -p 4 -skip '^TestReplay$$|^TestRatesHold' ./integration $(addprefix ./integration/,clients tools limits voters) \
+	$(INTEGRATION) -timeout 1h -p 4 -skip '^Test(Replay|Cells)$$|^TestRatesHold' ./integration $(addprefix ./integration/,clients tools limits voters) \
 	  $$($(GO) list -tags integration ./integration/... | grep -Ev '/(mutation|upgrade)$$')
 
 # The gate runs a few tests that cross brokers, and make soak all of these packages.
