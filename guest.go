@@ -10,7 +10,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/klamm/klamm/cmd/node"
-	"github.com/klamm/klamm/internal/resources"
+	"github.com/klamm/klamm/internal/base/resources"
 )
 
 // The bounds of a node's default share. A share below the minimum cannot serve default clients.

@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/klamm/klamm/internal/resources"
+	"github.com/klamm/klamm/internal/base/resources"
 	"github.com/klamm/klamm/protocol/client"
 )
 

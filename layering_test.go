@@ -20,7 +20,7 @@ const module = "github.com/klamm/klamm/"
 // same height. So packages of one line never import each other: controller
 // and broker meet in the metadata log only.
 var layers = [][]string{
-	{"internal"},
+	{"internal/base", "internal/explain", "internal/metadatapage"},
 	{"protocol", "config/properties"},
 	{"config", "raftlog", "storage", "internal/liveness", "internal/logreport"},
 	{"metadata/feature"},
@@ -29,8 +29,8 @@ var layers = [][]string{
 	{"metadata/snapshot"},
 	{"metadata/replay", "metadata/follower", "metadata/inspect", "internal/kept"},
 	{"auth", "quota", "telemetry"},
-	{"internal/certs", "internal/sasl", "internal/namerules", "internal/unsupported"},
-	{"internal/access", "internal/clientquota", "internal/audit", "internal/refusal"},
+	{"internal/security", "internal/unsupported"},
+	{"internal/request"},
 	{"api"},
 	{"broker", "controller", "admin"},
 	{"internal/single"},

@@ -11,8 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/base/termsafe"
 	"github.com/klamm/klamm/internal/logreport"
-	"github.com/klamm/klamm/internal/termsafe"
 	"github.com/klamm/klamm/protocol"
 )
 

@@ -8,9 +8,9 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/klamm/klamm/config"
-	"github.com/klamm/klamm/internal/certs"
-	"github.com/klamm/klamm/internal/dial"
-	"github.com/klamm/klamm/internal/sasl"
+	"github.com/klamm/klamm/internal/base/dial"
+	"github.com/klamm/klamm/internal/security/certs"
+	"github.com/klamm/klamm/internal/security/sasl"
 	"github.com/klamm/klamm/protocol/client"
 )
 

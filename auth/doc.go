@@ -2,7 +2,7 @@
 //
 // An Authorizer decides whether a client may perform an operation on a resource. A Filter
 // selects ACLs for DescribeAcls and DeleteAcls. Both are pure functions of a metadata image;
-// internal/access applies the decisions to requests.
+// internal/request/access applies the decisions to requests.
 //
 //	a := auth.Authorizer{SuperUsers: []string{"User:admin"}}
 //	d := a.Decide(img, client, kmsg.ACLOperationRead, kmsg.ACLResourceTypeTopic, "orders")

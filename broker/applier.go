@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync"
 
-	"github.com/klamm/klamm/internal/wait"
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/metadata"
 )
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/klamm/klamm/internal/clientregexp"
+	"github.com/klamm/klamm/internal/base/clientregexp"
 	"github.com/klamm/klamm/protocol"
 )
 

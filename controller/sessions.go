@@ -4,9 +4,9 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/controller/decide"
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/liveness"
 	"github.com/klamm/klamm/internal/logreport"
-	"github.com/klamm/klamm/internal/wait"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 )

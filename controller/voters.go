@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/controller/decide"
-	"github.com/klamm/klamm/internal/dial"
+	"github.com/klamm/klamm/internal/base/dial"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/metadata/snapshot"

@@ -14,7 +14,7 @@ import (
 	"go.etcd.io/bbolt"
 	berrors "go.etcd.io/bbolt/errors"
 
-	"github.com/klamm/klamm/internal/ballast"
+	"github.com/klamm/klamm/internal/base/ballast"
 )
 
 // boltFile is Raft's store inside the metadata log's directory.

@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/rs/zerolog"
 
-	"github.com/klamm/klamm/internal/dial"
+	"github.com/klamm/klamm/internal/base/dial"
 	"github.com/klamm/klamm/protocol"
 )
 

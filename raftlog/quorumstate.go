@@ -8,7 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/klamm/klamm/internal/ballast"
+	"github.com/klamm/klamm/internal/base/ballast"
 	"github.com/klamm/klamm/protocol"
 )
 

@@ -10,14 +10,14 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/klamm/klamm/internal/ballast"
+	"github.com/klamm/klamm/internal/base/ballast"
 	"github.com/klamm/klamm/storage/vfs"
 )
 
 // A node has to write metadata to start and to delete a topic, even on a volume that another
 // process has filled to the last byte. So it keeps a file without content in the directory of its
 // metadata log. A start on a full volume gives up half of it, and a metadata write that finds no
-// space gives up what it needs (package internal/ballast).
+// space gives up what it needs (package internal/base/ballast).
 
 const ballastFile = ballast.FileName
 

@@ -11,7 +11,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/klamm/klamm/internal/termsafe"
+	"github.com/klamm/klamm/internal/base/termsafe"
 	"github.com/klamm/klamm/protocol/batch"
 	"github.com/klamm/klamm/storage/internal/producer"
 	"github.com/klamm/klamm/storage/internal/segment"

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/klamm/klamm/internal/ballast"
+	"github.com/klamm/klamm/internal/base/ballast"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage/vfs"
 )

@@ -7,7 +7,7 @@
 // can connect sees what that principal may see. It never joins a group or changes anything.
 //
 // Pages are rendered on the server, and charts are SVG. There is no script, and the content
-// security policy allows none. The helpers in html.go escape all text, and internal/termsafe
+// security policy allows none. The helpers in html.go escape all text, and internal/base/termsafe
 // makes control characters visible. Requests must carry a known Host, against DNS rebinding.
 //
 // Pages are built with gomponents. html/template calls methods by name, which stops the linker

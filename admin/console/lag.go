@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/admin"
-	"github.com/klamm/klamm/internal/wait"
+	"github.com/klamm/klamm/internal/base/wait"
 )
 
 // The limits of the lag history: an hour at the default interval, in under 10 MB.

@@ -11,7 +11,7 @@ import (
 
 	g "maragu.dev/gomponents"
 
-	"github.com/klamm/klamm/internal/termsafe"
+	"github.com/klamm/klamm/internal/base/termsafe"
 	"github.com/klamm/klamm/protocol"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/klamm/klamm/broker/internal/share"
 	"github.com/klamm/klamm/broker/internal/txn"
 	"github.com/klamm/klamm/config"
-	"github.com/klamm/klamm/internal/clientregexp"
+	"github.com/klamm/klamm/internal/base/clientregexp"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"

@@ -7,7 +7,7 @@ import (
 
 	shared "github.com/klamm/klamm/api"
 	"github.com/klamm/klamm/broker/coordinator/group"
-	"github.com/klamm/klamm/internal/refusal"
+	"github.com/klamm/klamm/internal/request/refusal"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
 )

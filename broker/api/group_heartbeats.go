@@ -8,8 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/broker/coordinator/group"
-	"github.com/klamm/klamm/internal/clientregexp"
-	"github.com/klamm/klamm/internal/refusal"
+	"github.com/klamm/klamm/internal/base/clientregexp"
+	"github.com/klamm/klamm/internal/request/refusal"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/feature"
 	"github.com/klamm/klamm/protocol"

@@ -11,7 +11,7 @@ import (
 	"github.com/klamm/klamm/auth"
 	"github.com/klamm/klamm/broker/controllerclient"
 	"github.com/klamm/klamm/broker/coordinator/group"
-	"github.com/klamm/klamm/broker/internal/topology"
+	"github.com/klamm/klamm/broker/internal/group/topology"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
 )

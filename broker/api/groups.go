@@ -13,7 +13,7 @@ import (
 
 	"github.com/klamm/klamm/broker/coordinator"
 	"github.com/klamm/klamm/broker/coordinator/group"
-	"github.com/klamm/klamm/internal/clientregexp"
+	"github.com/klamm/klamm/internal/base/clientregexp"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"

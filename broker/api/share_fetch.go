@@ -7,11 +7,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/klamm/klamm/broker/internal/inflight"
 	"github.com/klamm/klamm/broker/internal/share"
-	"github.com/klamm/klamm/broker/internal/sharestate"
-	"github.com/klamm/klamm/internal/refusal"
-	"github.com/klamm/klamm/internal/wait"
+	"github.com/klamm/klamm/broker/internal/share/inflight"
+	"github.com/klamm/klamm/broker/internal/share/sharestate"
+	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/internal/request/refusal"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
 )

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/broker/internal/share"
-	"github.com/klamm/klamm/broker/internal/sharestate"
+	"github.com/klamm/klamm/broker/internal/share/sharestate"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"

@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/klamm/klamm/config"
-	"github.com/klamm/klamm/internal/finding"
-	"github.com/klamm/klamm/internal/termsafe"
+	"github.com/klamm/klamm/internal/base/finding"
+	"github.com/klamm/klamm/internal/base/termsafe"
 	"github.com/klamm/klamm/metadata"
 )
 

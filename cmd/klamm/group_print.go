@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/internal/base/termsafe"
 	"github.com/klamm/klamm/internal/explain"
-	"github.com/klamm/klamm/internal/termsafe"
 )
 
 // groupReport formats the history of a group.

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/klamm/klamm/admin/offline"
-	"github.com/klamm/klamm/internal/termsafe"
+	"github.com/klamm/klamm/internal/base/termsafe"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage"
 )

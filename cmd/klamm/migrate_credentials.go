@@ -7,7 +7,7 @@ import (
 
 	"github.com/klamm/klamm/admin/migrate"
 	"github.com/klamm/klamm/config"
-	"github.com/klamm/klamm/internal/finding"
+	"github.com/klamm/klamm/internal/base/finding"
 	"github.com/klamm/klamm/metadata"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/klamm/klamm/internal/termsafe"
+	"github.com/klamm/klamm/internal/base/termsafe"
 )
 
 // show prints a result as JSON if --json was given, and otherwise with print.

@@ -17,8 +17,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/klamm/klamm/internal/termsafe"
-	"github.com/klamm/klamm/internal/wait"
+	"github.com/klamm/klamm/internal/base/termsafe"
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/telemetry"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/klamm/klamm/admin"
-	"github.com/klamm/klamm/internal/termsafe"
+	"github.com/klamm/klamm/internal/base/termsafe"
 )
 
 func newTxnCommand() *cobra.Command {

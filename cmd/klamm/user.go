@@ -14,7 +14,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/klamm/klamm/admin"
-	"github.com/klamm/klamm/internal/termsafe"
+	"github.com/klamm/klamm/internal/base/termsafe"
 )
 
 func newUserCommand() *cobra.Command {

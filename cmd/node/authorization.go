@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 
 	"github.com/klamm/klamm/auth"
-	"github.com/klamm/klamm/internal/access"
-	"github.com/klamm/klamm/internal/audit"
+	"github.com/klamm/klamm/internal/request/access"
+	"github.com/klamm/klamm/internal/request/audit"
 	cluster "github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"

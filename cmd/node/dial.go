@@ -6,7 +6,7 @@ import (
 	"net"
 
 	"github.com/klamm/klamm/cmd/internal/security"
-	"github.com/klamm/klamm/internal/dial"
+	"github.com/klamm/klamm/internal/base/dial"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
 )

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/klamm/klamm/internal/dial"
+	"github.com/klamm/klamm/internal/base/dial"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/probe"
 	"github.com/klamm/klamm/raftlog"

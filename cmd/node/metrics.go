@@ -8,7 +8,7 @@ import (
 
 	"github.com/klamm/klamm/broker"
 	"github.com/klamm/klamm/cmd/internal/security"
-	"github.com/klamm/klamm/internal/clientquota"
+	"github.com/klamm/klamm/internal/request/clientquota"
 	"github.com/klamm/klamm/metadata/follower"
 	"github.com/klamm/klamm/metadata/replay"
 	"github.com/klamm/klamm/protocol"

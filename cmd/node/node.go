@@ -13,9 +13,9 @@ import (
 
 	"github.com/klamm/klamm/cmd/internal/security"
 	"github.com/klamm/klamm/config"
-	"github.com/klamm/klamm/internal/clientquota"
+	"github.com/klamm/klamm/internal/base/resources"
 	"github.com/klamm/klamm/internal/kept"
-	"github.com/klamm/klamm/internal/resources"
+	"github.com/klamm/klamm/internal/request/clientquota"
 	"github.com/klamm/klamm/metadata/replay"
 	"github.com/klamm/klamm/metadata/snapshot"
 	"github.com/klamm/klamm/protocol"

@@ -7,7 +7,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/klamm/klamm/api"
-	"github.com/klamm/klamm/internal/resources"
+	"github.com/klamm/klamm/internal/base/resources"
 	"github.com/klamm/klamm/protocol/batch"
 )
 

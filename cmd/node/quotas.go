@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/config"
-	"github.com/klamm/klamm/internal/clientquota"
+	"github.com/klamm/klamm/internal/request/clientquota"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/telemetry"
 )

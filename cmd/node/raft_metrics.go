@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/klamm/klamm/internal/wait"
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/raftlog"
 	"github.com/klamm/klamm/telemetry"

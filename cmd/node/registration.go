@@ -10,7 +10,7 @@ import (
 
 	"github.com/klamm/klamm/api"
 	"github.com/klamm/klamm/config"
-	"github.com/klamm/klamm/internal/dial"
+	"github.com/klamm/klamm/internal/base/dial"
 	cluster "github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/raftlog"

@@ -11,7 +11,7 @@ import (
 
 	shared "github.com/klamm/klamm/api"
 	"github.com/klamm/klamm/controller"
-	"github.com/klamm/klamm/internal/clientquota"
+	"github.com/klamm/klamm/internal/request/clientquota"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
 )

@@ -11,8 +11,8 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/config"
-	"github.com/klamm/klamm/internal/certs"
-	"github.com/klamm/klamm/internal/sasl"
+	"github.com/klamm/klamm/internal/security/certs"
+	"github.com/klamm/klamm/internal/security/sasl"
 )
 
 const (

@@ -16,7 +16,7 @@ import (
 var rewrite = flag.Bool("rewrite", false, "replace the corpus and the recorded verdicts")
 
 // kerberosCorpus holds the krb5.conf files, which the package's own tests compare.
-const kerberosCorpus = "../../internal/sasl/kerberos/testdata"
+const kerberosCorpus = "../../internal/security/sasl/kerberos/testdata"
 
 func TestKafkaJudgesCredentials(t *testing.T) {
 	harness.Soak(t)

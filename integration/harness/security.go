@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
-	"github.com/klamm/klamm/internal/certs/certstest"
+	"github.com/klamm/klamm/internal/security/certs/certstest"
 )
 
 // NodeUser is the user that nodes authenticate as.

@@ -12,7 +12,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/validate"
 
 	"github.com/klamm/klamm/integration/harness"
-	"github.com/klamm/klamm/internal/certs/certstest"
+	"github.com/klamm/klamm/internal/security/certs/certstest"
 )
 
 func TestImageIsAValidOCILayout(t *testing.T) {

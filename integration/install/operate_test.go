@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/integration/harness"
-	"github.com/klamm/klamm/internal/wait"
+	"github.com/klamm/klamm/internal/base/wait"
 )
 
 // operate runs a cluster with nothing but an installed klamm. It adds a broker, rebalances

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/integration/harness"
-	"github.com/klamm/klamm/internal/sasl/oauth/oauthtest"
+	"github.com/klamm/klamm/internal/security/sasl/oauth/oauthtest"
 )
 
 // TestClients has each client produce the name of a topic to it and consume it again, with

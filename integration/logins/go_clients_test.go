@@ -16,7 +16,7 @@ import (
 	xdg "github.com/xdg-go/scram"
 
 	"github.com/klamm/klamm/config"
-	"github.com/klamm/klamm/internal/sasl"
+	"github.com/klamm/klamm/internal/security/sasl"
 )
 
 func check(t *testing.T, err error) {

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/integration/harness"
-	"github.com/klamm/klamm/internal/certs/certstest"
+	"github.com/klamm/klamm/internal/security/certs/certstest"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 	"github.com/jcmturner/gokrb5/v8/keytab"
 
 	"github.com/klamm/klamm/integration/harness"
-	"github.com/klamm/klamm/internal/certs/certstest"
+	"github.com/klamm/klamm/internal/security/certs/certstest"
 )
 
 // ktutil addent -password -k 1 writes such keytabs. Java logs in with them, and accepts tickets.

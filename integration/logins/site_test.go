@@ -16,8 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/klamm/klamm/integration/harness"
-	"github.com/klamm/klamm/internal/certs/certstest"
-	"github.com/klamm/klamm/internal/sasl/oauth/oauthtest"
+	"github.com/klamm/klamm/internal/security/certs/certstest"
+	"github.com/klamm/klamm/internal/security/sasl/oauth/oauthtest"
 )
 
 const (

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
-	"github.com/klamm/klamm/internal/certs/certstest"
+	"github.com/klamm/klamm/internal/security/certs/certstest"
 )
 
 // The SCRAM case also shows that controllers elect their first leader with the credentials

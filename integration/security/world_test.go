@@ -17,8 +17,8 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl"
 
 	"github.com/klamm/klamm/integration/harness"
-	"github.com/klamm/klamm/internal/certs/certstest"
-	"github.com/klamm/klamm/internal/dial"
+	"github.com/klamm/klamm/internal/base/dial"
+	"github.com/klamm/klamm/internal/security/certs/certstest"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
 )

@@ -16,8 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl"
 
-	"github.com/klamm/klamm/internal/dial"
-	"github.com/klamm/klamm/internal/tlsconn"
+	"github.com/klamm/klamm/internal/base/dial"
+	"github.com/klamm/klamm/internal/base/tlsconn"
 	"github.com/klamm/klamm/protocol"
 )
 

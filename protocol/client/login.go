@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/klamm/klamm/internal/tlsconn"
+	"github.com/klamm/klamm/internal/base/tlsconn"
 	"github.com/klamm/klamm/protocol"
 )
 

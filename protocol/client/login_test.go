@@ -13,9 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
-	"github.com/klamm/klamm/internal/certs/certstest"
-	transport "github.com/klamm/klamm/internal/dial"
-	"github.com/klamm/klamm/internal/login"
+	transport "github.com/klamm/klamm/internal/base/dial"
+	"github.com/klamm/klamm/internal/base/login"
+	"github.com/klamm/klamm/internal/security/certs/certstest"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
 	"github.com/klamm/klamm/protocol/server"

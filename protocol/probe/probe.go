@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/klamm/klamm/internal/dial"
+	"github.com/klamm/klamm/internal/base/dial"
 )
 
 // Dial connects to an address and hangs up at once.

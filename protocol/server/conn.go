@@ -13,7 +13,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/klamm/klamm/internal/tlsconn"
+	"github.com/klamm/klamm/internal/base/tlsconn"
 	"github.com/klamm/klamm/protocol"
 )
 

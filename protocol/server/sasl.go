@@ -11,7 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/klamm/klamm/internal/login"
+	"github.com/klamm/klamm/internal/base/login"
 	"github.com/klamm/klamm/protocol"
 )
 

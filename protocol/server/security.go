@@ -10,8 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/klamm/klamm/internal/login"
-	"github.com/klamm/klamm/internal/tlsconn"
+	"github.com/klamm/klamm/internal/base/login"
+	"github.com/klamm/klamm/internal/base/tlsconn"
 )
 
 // Security is how a listener protects its connections. The zero value is PLAINTEXT.

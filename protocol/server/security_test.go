@@ -19,8 +19,8 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/klamm/klamm/internal/certs/certstest"
-	"github.com/klamm/klamm/internal/login"
+	"github.com/klamm/klamm/internal/base/login"
+	"github.com/klamm/klamm/internal/security/certs/certstest"
 	"github.com/klamm/klamm/protocol"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/klamm/klamm/broker/internal/topology"
+	"github.com/klamm/klamm/broker/internal/group/topology"
 	"github.com/klamm/klamm/internal/explain"
 )
 

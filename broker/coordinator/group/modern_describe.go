@@ -4,7 +4,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/broker/coordinator"
-	"github.com/klamm/klamm/broker/internal/grouprecord"
+	"github.com/klamm/klamm/broker/internal/group/grouprecord"
 )
 
 // DescribeModern gets a *kmsg.ConsumerGroupDescribeResponseGroup, or its counterpart for the

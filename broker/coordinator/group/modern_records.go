@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/klamm/klamm/broker/coordinator"
-	"github.com/klamm/klamm/broker/internal/grouprecord"
+	"github.com/klamm/klamm/broker/internal/group/grouprecord"
 )
 
 // keyTypes are the types of the five records that each modern protocol has.

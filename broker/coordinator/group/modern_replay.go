@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/klamm/klamm/broker/internal/grouprecord"
+	"github.com/klamm/klamm/broker/internal/group/grouprecord"
 )
 
 // kindOf returns the type of group that a record belongs to.

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/broker/coordinator"
-	"github.com/klamm/klamm/broker/internal/grouprecord"
-	"github.com/klamm/klamm/internal/clientregexp"
+	"github.com/klamm/klamm/broker/internal/group/grouprecord"
+	"github.com/klamm/klamm/internal/base/clientregexp"
 	"github.com/klamm/klamm/internal/explain"
 	"github.com/klamm/klamm/protocol"
 )

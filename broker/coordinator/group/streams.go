@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/broker/coordinator"
-	"github.com/klamm/klamm/broker/internal/grouprecord"
-	"github.com/klamm/klamm/broker/internal/topology"
+	"github.com/klamm/klamm/broker/internal/group/grouprecord"
+	"github.com/klamm/klamm/broker/internal/group/topology"
 	"github.com/klamm/klamm/internal/explain"
 	"github.com/klamm/klamm/protocol"
 )

@@ -8,8 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/klamm/klamm/broker/internal/assignor"
-	"github.com/klamm/klamm/broker/internal/grouprecord"
+	"github.com/klamm/klamm/broker/internal/group/assignor"
+	"github.com/klamm/klamm/broker/internal/group/grouprecord"
 	"github.com/klamm/klamm/config"
 )
 

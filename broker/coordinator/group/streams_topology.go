@@ -7,8 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/klamm/klamm/broker/internal/grouprecord"
-	"github.com/klamm/klamm/broker/internal/topology"
+	"github.com/klamm/klamm/broker/internal/group/grouprecord"
+	"github.com/klamm/klamm/broker/internal/group/topology"
 	"github.com/klamm/klamm/protocol"
 )
 

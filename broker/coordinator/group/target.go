@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/klamm/klamm/broker/internal/assignor"
+	"github.com/klamm/klamm/broker/internal/group/assignor"
 )
 
 // plan computes a target assignment from a snapshot of a group, off the machine's goroutine.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/klamm/klamm/broker/internal/sharestate"
+	"github.com/klamm/klamm/broker/internal/share/sharestate"
 )
 
 // addShareOffsets asks the share coordinators for the positions of share groups. A share

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/klamm/klamm/broker/internal/inflight"
-	"github.com/klamm/klamm/broker/internal/sharestate"
+	"github.com/klamm/klamm/broker/internal/share/inflight"
+	"github.com/klamm/klamm/broker/internal/share/sharestate"
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage"

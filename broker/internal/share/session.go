@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"github.com/klamm/klamm/broker/internal/inflight"
-	"github.com/klamm/klamm/broker/internal/sharestate"
+	"github.com/klamm/klamm/broker/internal/share/inflight"
+	"github.com/klamm/klamm/broker/internal/share/sharestate"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 )

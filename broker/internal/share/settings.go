@@ -4,7 +4,7 @@ import (
 	"time"
 
 	groups "github.com/klamm/klamm/broker/coordinator/group"
-	"github.com/klamm/klamm/broker/internal/inflight"
+	"github.com/klamm/klamm/broker/internal/share/inflight"
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/feature"

@@ -10,8 +10,8 @@ import (
 
 	"github.com/klamm/klamm/broker/coordinator"
 	"github.com/klamm/klamm/broker/internal/peer"
-	"github.com/klamm/klamm/broker/internal/sharestate"
-	"github.com/klamm/klamm/internal/wait"
+	"github.com/klamm/klamm/broker/internal/share/sharestate"
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 )
 

@@ -4,7 +4,7 @@ import (
 	"reflect"
 	"testing"
 
-	"github.com/klamm/klamm/broker/internal/sharestate"
+	"github.com/klamm/klamm/broker/internal/share/sharestate"
 	"github.com/klamm/klamm/protocol"
 )
 

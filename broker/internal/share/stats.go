@@ -4,7 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/klamm/klamm/broker/internal/inflight"
+	"github.com/klamm/klamm/broker/internal/share/inflight"
 )
 
 // Stats are a broker's numbers about share groups. The counts are totals since its start.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/broker/coordinator"
-	"github.com/klamm/klamm/broker/internal/txnstate"
+	"github.com/klamm/klamm/broker/internal/txn/txnstate"
 	"github.com/klamm/klamm/protocol"
 )
 

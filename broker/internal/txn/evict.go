@@ -6,8 +6,8 @@ import (
 
 	"github.com/klamm/klamm/broker/coordinator"
 	"github.com/klamm/klamm/broker/internal/statelimit"
-	"github.com/klamm/klamm/broker/internal/txnstate"
-	"github.com/klamm/klamm/internal/problem"
+	"github.com/klamm/klamm/broker/internal/txn/txnstate"
+	"github.com/klamm/klamm/internal/base/problem"
 )
 
 // Memory returns how much of its limit the coordinator uses.

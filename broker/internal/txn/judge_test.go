@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/klamm/klamm/broker/internal/txnstate"
+	"github.com/klamm/klamm/broker/internal/txn/txnstate"
 	"github.com/klamm/klamm/protocol"
 )
 

@@ -11,8 +11,8 @@ import (
 
 	"github.com/klamm/klamm/broker/coordinator"
 	"github.com/klamm/klamm/broker/internal/peer"
-	"github.com/klamm/klamm/broker/internal/txnstate"
-	"github.com/klamm/klamm/internal/wait"
+	"github.com/klamm/klamm/broker/internal/txn/txnstate"
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 )

@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/klamm/klamm/broker/internal/txnstate"
-	"github.com/klamm/klamm/internal/wait"
+	"github.com/klamm/klamm/broker/internal/txn/txnstate"
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/klamm/klamm/broker/coordinator"
 	"github.com/klamm/klamm/broker/coordinator/group"
-	"github.com/klamm/klamm/broker/internal/txnstate"
+	"github.com/klamm/klamm/broker/internal/txn/txnstate"
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"

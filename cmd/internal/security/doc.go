@@ -9,7 +9,7 @@
 // As in Kafka, connections to a peer use the settings of the listener that they lead to:
 // the inter-broker listener or the first controller listener. A change affects new
 // connections only. A change that cannot be loaded is logged and tried again, and the old
-// settings stay in use. The formats and mechanisms are in internal/certs and internal/sasl.
+// settings stay in use. The formats and mechanisms are in internal/security/certs and internal/security/sasl.
 //
 // Differences from Kafka: stores are also reloaded when their files change. Dynamic
 // changes of all ssl.* and sasl.* keys take effect at once, where Kafka applies those of

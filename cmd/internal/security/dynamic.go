@@ -13,7 +13,7 @@ import (
 	"strings"
 
 	"github.com/klamm/klamm/config"
-	"github.com/klamm/klamm/internal/finding"
+	"github.com/klamm/klamm/internal/base/finding"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/inspect"
 	"github.com/klamm/klamm/protocol"

@@ -15,8 +15,8 @@ import (
 	franz "github.com/twmb/franz-go/pkg/sasl"
 
 	"github.com/klamm/klamm/config"
-	"github.com/klamm/klamm/internal/certs"
-	"github.com/klamm/klamm/internal/sasl"
+	"github.com/klamm/klamm/internal/security/certs"
+	"github.com/klamm/klamm/internal/security/sasl"
 	"github.com/klamm/klamm/protocol/server"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/klamm/klamm/internal/finding"
+	"github.com/klamm/klamm/internal/base/finding"
 )
 
 // Findings reports what the node would skip or refuse in its credentials. It fetches the key

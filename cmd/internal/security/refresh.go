@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/klamm/klamm/internal/sasl"
+	"github.com/klamm/klamm/internal/security/sasl"
 	"github.com/klamm/klamm/metadata"
 )
 

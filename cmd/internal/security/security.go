@@ -16,8 +16,8 @@ import (
 	franz "github.com/twmb/franz-go/pkg/sasl"
 
 	"github.com/klamm/klamm/config"
-	"github.com/klamm/klamm/internal/finding"
-	"github.com/klamm/klamm/internal/sasl"
+	"github.com/klamm/klamm/internal/base/finding"
+	"github.com/klamm/klamm/internal/security/sasl"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol/server"

@@ -14,7 +14,7 @@ import (
 
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/config/properties"
-	"github.com/klamm/klamm/internal/certs/certstest"
+	"github.com/klamm/klamm/internal/security/certs/certstest"
 	"github.com/klamm/klamm/protocol"
 )
 

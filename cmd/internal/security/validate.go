@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/klamm/klamm/config"
-	"github.com/klamm/klamm/internal/certs"
+	"github.com/klamm/klamm/internal/security/certs"
 	"github.com/klamm/klamm/protocol"
 )
 

@@ -1,0 +1,109 @@
+package access
+
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/auth"
+	"github.com/klamm/klamm/internal/request/refusal"
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/protocol"
+)
+
+// createTopics returns a new topic's configs only to a client that may describe them.
+func createTopics(c *check, req *kmsg.CreateTopicsRequest) verdict {
+	var v verdict
+	if !c.hasCluster(create) {
+		v = perItem(req, &req.Topics, func(r *kmsg.CreateTopicsResponse) *[]kmsg.CreateTopicsResponseTopic { return &r.Topics },
+			func(t kmsg.CreateTopicsRequestTopic) protocol.Error { return c.denyTopic(create, t.Topic) })
+	}
+	return v.after(amend(func(resp *kmsg.CreateTopicsResponse) {
+		for i := range resp.Topics {
+			if t := &resp.Topics[i]; t.ErrorCode == 0 && !c.Allows(describeConfigs, kmsg.ACLResourceTypeTopic, t.Topic) {
+				t.ConfigErrorCode, t.NumPartitions, t.ReplicationFactor = int16(protocol.ErrTopicAuthorizationFailed), -1, -1
+				t.Configs = []kmsg.CreateTopicsResponseTopicConfig{}
+			}
+		}
+	}))
+}
+
+func createPartitions(c *check, req *kmsg.CreatePartitionsRequest) verdict {
+	return perItem(req, &req.Topics, func(r *kmsg.CreatePartitionsResponse) *[]kmsg.CreatePartitionsResponseTopic { return &r.Topics },
+		func(t kmsg.CreatePartitionsRequestTopic) protocol.Error { return c.denyTopic(alter, t.Topic) })
+}
+
+func deleteTopics(c *check, req *kmsg.DeleteTopicsRequest) verdict {
+	if c.hasCluster(remove) {
+		return verdict{}
+	}
+	list := func(r *kmsg.DeleteTopicsResponse) *[]kmsg.DeleteTopicsResponseTopic { return &r.Topics }
+	if req.Version < 6 {
+		return perItem(req, &req.TopicNames, list, c.denyDeletion)
+	}
+	denied := extract(&req.Topics, func(t kmsg.DeleteTopicsRequestTopic) protocol.Error {
+		switch {
+		case (t.Topic == nil) == (t.TopicID == protocol.ZeroUUID):
+			return protocol.None // the handler refuses both a name and an id, or neither
+		case t.Topic != nil:
+			return c.denyDeletion(*t.Topic)
+		}
+		return c.denyTopicRef(remove, true, "", t.TopicID)
+	}, func(t kmsg.DeleteTopicsRequestTopic, code int16) kmsg.DeleteTopicsResponseTopic {
+		if topic, ok := c.img.TopicByID(t.TopicID); ok && !c.hides(topic.Name) {
+			t.Topic = &topic.Name
+		}
+		return refusal.DeletedTopic(t, code, nil)
+	})
+	return amend(func(resp *kmsg.DeleteTopicsResponse) { resp.Topics = append(resp.Topics, denied...) })
+}
+
+// denyDeletion tells that a topic is missing to a client that may describe it.
+func (c *check) denyDeletion(name string) protocol.Error {
+	if code := c.denyTopic(describe, name); code != protocol.None {
+		return code
+	}
+	if _, exists := c.img.Topic(name); !exists && !c.Allows(remove, kmsg.ACLResourceTypeTopic, name) {
+		return protocol.ErrUnknownTopicOrPartition
+	}
+	return c.denyTopic(remove, name)
+}
+
+// denyConfigs authorizes the configs of a resource. Those of anything but a topic or a group
+// belong to the cluster.
+func (c *check) denyConfigs(op kmsg.ACLOperation, kind kmsg.ConfigResourceType, name string) protocol.Error {
+	switch int8(kind) {
+	case metadata.ResourceTopic:
+		return c.denyTopic(op, name)
+	case metadata.ResourceGroup:
+		return c.denyGroup(op, name)
+	}
+	return c.deny(op, kmsg.ACLResourceTypeCluster, auth.ClusterName)
+}
+
+func describeConfigResources(c *check, req *kmsg.DescribeConfigsRequest) verdict {
+	return perItem(req, &req.Resources, func(r *kmsg.DescribeConfigsResponse) *[]kmsg.DescribeConfigsResponseResource { return &r.Resources },
+		func(r kmsg.DescribeConfigsRequestResource) protocol.Error {
+			return c.denyConfigs(describeConfigs, r.ResourceType, r.ResourceName)
+		})
+}
+
+func replaceConfigs(c *check, req *kmsg.AlterConfigsRequest) verdict {
+	return perItem(req, &req.Resources, func(r *kmsg.AlterConfigsResponse) *[]kmsg.AlterConfigsResponseResource { return &r.Resources },
+		func(r kmsg.AlterConfigsRequestResource) protocol.Error {
+			return c.denyConfigs(alterConfigs, r.ResourceType, r.ResourceName)
+		})
+}
+
+// changeConfigs is the rule of IncrementalAlterConfigs. Log levels need loggerOp on the cluster.
+func changeConfigs(loggerOp kmsg.ACLOperation) rule {
+	list := func(r *kmsg.IncrementalAlterConfigsResponse) *[]kmsg.IncrementalAlterConfigsResponseResource {
+		return &r.Resources
+	}
+	return typed(func(c *check, req *kmsg.IncrementalAlterConfigsRequest) verdict {
+		return perItem(req, &req.Resources, list, func(r kmsg.IncrementalAlterConfigsRequestResource) protocol.Error {
+			if int8(r.ResourceType) == metadata.ResourceBrokerLogger {
+				return c.denyConfigs(loggerOp, r.ResourceType, r.ResourceName)
+			}
+			return c.denyConfigs(alterConfigs, r.ResourceType, r.ResourceName)
+		})
+	})
+}
