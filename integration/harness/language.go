@@ -13,6 +13,8 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+
+	"github.com/klamm/klamm/integration/internal/checkout"
 )
 
 // Language is one that clients are written in, and how what their scripts import
@@ -84,7 +86,7 @@ func (l *Language) Ready(t *testing.T) (dir string, words []string) {
 	t.Helper()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	dir = filepath.Join(root(t), "integration", "clients", "testdata", l.dir)
+	dir = checkout.Path(t, "integration", "clients", "testdata", l.dir)
 	at := l.installed(t, dir)
 	program, env := l.interpreter(t, at)
 	return dir, append(env, program)

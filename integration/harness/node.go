@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/klamm/klamm/integration/internal/checkout"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sys/unix"
 )
@@ -258,7 +259,7 @@ func (n *Node) profileOptions() []string {
 // Binary is the klamm that the tests are about.
 func Binary(t *testing.T) string {
 	t.Helper()
-	path, err := filepath.Abs(cmp.Or(os.Getenv("KLAMM"), filepath.Join(root(t), "bin", "klamm")))
+	path, err := filepath.Abs(cmp.Or(os.Getenv("KLAMM"), checkout.Path(t, "bin", "klamm")))
 	if err != nil {
 		t.Fatal(err)
 	}

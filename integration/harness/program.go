@@ -6,9 +6,10 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"testing"
+
+	"github.com/klamm/klamm/integration/internal/checkout"
 )
 
 // Need finds a program that a test can not do without.
@@ -28,7 +29,7 @@ func KafkaTools(t *testing.T) string {
 		return path
 	}
 	Need(t, "java", "apt-get install default-jre-headless")
-	return filepath.Join(root(t), "integration", "kafkatools", "kafka")
+	return checkout.Path(t, "integration", "kafkatools", "kafka")
 }
 
 // Build is a klamm of this checkout that is built with tags.
@@ -42,7 +43,7 @@ func BuildWith(t *testing.T, flag string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "klamm")
 	cmd := exec.Command("go", "build", flag, "-o", path, "./cmd/klamm")
-	cmd.Dir, cmd.Env = root(t), append(os.Environ(), "CGO_ENABLED=0")
+	cmd.Dir, cmd.Env = checkout.Path(t), append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("build with %s: %v\n%s", flag, err, out)
 	}
@@ -62,7 +63,7 @@ func Released(t *testing.T) string {
 // Releases returns the commits of all releases, oldest first.
 func Releases(t *testing.T) []string {
 	t.Helper()
-	out, err := exec.Command(filepath.Join(root(t), "scripts", "released")).Output()
+	out, err := exec.Command(checkout.Path(t, "scripts", "released")).Output()
 	if err != nil {
 		t.Fatalf("list the releases: %v", err)
 	}
@@ -72,21 +73,11 @@ func Releases(t *testing.T) []string {
 // Release returns the binary of a release, built from the git history.
 func Release(t *testing.T, commit string) string {
 	t.Helper()
-	cmd := exec.Command(filepath.Join(root(t), "scripts", "released"), commit)
+	cmd := exec.Command(checkout.Path(t, "scripts", "released"), commit)
 	cmd.Stderr = os.Stderr
 	dir, err := cmd.Output()
 	if err != nil {
 		t.Fatalf("build release %s: %v", commit, err)
 	}
 	return filepath.Join(strings.TrimSpace(string(dir)), "bin", "klamm")
-}
-
-// root is the directory of the checkout.
-func root(t *testing.T) string {
-	t.Helper()
-	_, file, _, ok := runtime.Caller(0)
-	if !ok {
-		t.Fatal("the place of the sources is unknown")
-	}
-	return filepath.Join(filepath.Dir(file), "..", "..")
 }

@@ -19,10 +19,10 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"runtime"
 	"strings"
 	"testing"
 
+	"github.com/klamm/klamm/integration/internal/checkout"
 	"golang.org/x/tools/txtar"
 )
 
@@ -39,16 +39,10 @@ type check struct {
 	failure *regexp.Regexp
 }
 
-// root returns the module's directory.
-func root() string {
-	_, file, _, _ := runtime.Caller(0)
-	return filepath.Join(filepath.Dir(file), "..", "..")
-}
-
 // Load reads testdata/NAME.txt.
 func Load(t *testing.T, name string) Mutation {
 	t.Helper()
-	archive, err := txtar.ParseFile(filepath.Join(root(), "integration", "mutation", "testdata", name+".txt"))
+	archive, err := txtar.ParseFile(checkout.Path(t, "integration", "mutation", "testdata", name+".txt"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -57,7 +51,7 @@ func Load(t *testing.T, name string) Mutation {
 		text := strings.TrimSuffix(string(section.Data), "\n")
 		switch section.Name {
 		case "file":
-			m.file = filepath.Join(root(), text)
+			m.file = text
 		case "old":
 			m.old = text
 		case "new":
@@ -75,7 +69,8 @@ func Load(t *testing.T, name string) Mutation {
 // Overlay returns the flag that makes go build or go test apply the mutation.
 func (m Mutation) Overlay(t *testing.T) string {
 	t.Helper()
-	source, err := os.ReadFile(m.file)
+	file := checkout.Path(t, m.file)
+	source, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -90,7 +85,7 @@ func (m Mutation) Overlay(t *testing.T) string {
 		return path
 	}
 	mutated := write("mutated.go", []byte(strings.Replace(string(source), m.old, m.new, 1)))
-	overlay, err := json.Marshal(map[string]map[string]string{"Replace": {m.file: mutated}})
+	overlay, err := json.Marshal(map[string]map[string]string{"Replace": {file: mutated}})
 	if err != nil {
 		t.Fatal(err)
 	}

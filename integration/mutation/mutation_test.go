@@ -6,6 +6,8 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+
+	"github.com/klamm/klamm/integration/internal/checkout"
 )
 
 var catch = flag.Bool("catch", false, "run the tests that must catch each mutation; otherwise only check that it applies")
@@ -28,7 +30,7 @@ func TestMutationsAreCaught(t *testing.T) {
 			}
 			for _, c := range m.checks {
 				cmd := exec.Command("go", append([]string{"test", overlay, "-vet=off", "-timeout=30m"}, c.args...)...)
-				cmd.Dir = root()
+				cmd.Dir = checkout.Path(t)
 				out, err := cmd.CombinedOutput()
 				if err == nil || strings.Contains(string(out), "[build failed]") || !c.failure.Match(out) {
 					t.Errorf("%s\ngo test %s did not fail with %q:\n%s", m.description, strings.Join(c.args, " "), c.failure, out)

@@ -1,9 +1,7 @@
 package mutation
 
-import "path/filepath"
-
 // Variant is a replacement in a source file that is not a bug, such as a lower limit that a
 // test can reach.
 func Variant(file, old, replacement string) Mutation {
-	return Mutation{name: replacement, file: filepath.Join(root(), file), old: old, new: replacement}
+	return Mutation{name: replacement, file: file, old: old, new: replacement}
 }
