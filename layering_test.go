@@ -20,9 +20,9 @@ const module = "github.com/klamm/klamm/"
 // same height. So packages of one line never import each other: controller
 // and broker meet in the metadata log only.
 var layers = [][]string{
-	{"internal/base", "internal/explain", "internal/metadatapage"},
+	{"internal/base", "internal/wire"},
 	{"protocol", "config/properties"},
-	{"config", "raftlog", "storage", "internal/liveness", "internal/logreport"},
+	{"config", "raftlog", "storage", "internal/wire/liveness", "internal/wire/logreport"},
 	{"metadata/feature"},
 	{"metadata/record"},
 	{"metadata"},

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/internal/base/termsafe"
-	"github.com/klamm/klamm/internal/logreport"
+	"github.com/klamm/klamm/internal/wire/logreport"
 	"github.com/klamm/klamm/protocol"
 )
 

@@ -3,7 +3,7 @@ package admin
 import (
 	"testing"
 
-	"github.com/klamm/klamm/internal/logreport"
+	"github.com/klamm/klamm/internal/wire/logreport"
 	"github.com/klamm/klamm/protocol"
 )
 

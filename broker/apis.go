@@ -7,7 +7,7 @@ import (
 	"github.com/klamm/klamm/api"
 	brokerapi "github.com/klamm/klamm/broker/api"
 	"github.com/klamm/klamm/config"
-	"github.com/klamm/klamm/internal/base/problem"
+	"github.com/klamm/klamm/internal/wire/problem"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
 )

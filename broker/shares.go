@@ -11,7 +11,7 @@ import (
 	"github.com/klamm/klamm/broker/internal/share"
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/config"
-	"github.com/klamm/klamm/internal/base/problem"
+	"github.com/klamm/klamm/internal/wire/problem"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 )

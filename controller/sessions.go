@@ -5,8 +5,8 @@ import (
 
 	"github.com/klamm/klamm/controller/decide"
 	"github.com/klamm/klamm/internal/base/wait"
-	"github.com/klamm/klamm/internal/liveness"
-	"github.com/klamm/klamm/internal/logreport"
+	"github.com/klamm/klamm/internal/wire/liveness"
+	"github.com/klamm/klamm/internal/wire/logreport"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 )

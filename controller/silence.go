@@ -8,7 +8,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/klamm/klamm/controller/decide"
-	"github.com/klamm/klamm/internal/liveness"
+	"github.com/klamm/klamm/internal/wire/liveness"
 	"github.com/klamm/klamm/protocol"
 )
 

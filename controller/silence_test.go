@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/config"
-	"github.com/klamm/klamm/internal/liveness"
+	"github.com/klamm/klamm/internal/wire/liveness"
 	"github.com/klamm/klamm/protocol"
 )
 

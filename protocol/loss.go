@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -36,11 +37,6 @@ func (l Loss) With(other Loss) Loss {
 	return Loss{min(l.From, other.From), max(l.To, other.To), max(l.Committed, other.Committed)}
 }
 
-// lossTag is the number of the tagged field in which a leader tells the controller of
-// a loss, in a partition of AlterPartition. Kafka numbers its own fields from 0
-// without gaps, and skips a number that it does not know (KIP-482).
-const lossTag = 10_000
-
 // Tag adds the loss to the tagged fields of a request.
 func (l Loss) Tag(tags *kmsg.Tags) {
 	if l.IsZero() {
@@ -50,20 +46,17 @@ func (l Loss) Tag(tags *kmsg.Tags) {
 	for _, offset := range []int64{l.From, l.To, l.Committed} {
 		b = binary.BigEndian.AppendUint64(b, uint64(offset))
 	}
-	tags.Set(lossTag, b)
+	wire.Loss.Set(tags, b)
 }
 
 // LossOf is the loss among the tagged fields of a request, zero where there is none,
 // or none that makes sense.
 func LossOf(tags *kmsg.Tags) Loss {
-	var l Loss
-	tags.Each(func(tag uint32, b []byte) {
-		if tag != lossTag || len(b) != 24 {
-			return
-		}
-		l.From, l.To = int64(binary.BigEndian.Uint64(b)), int64(binary.BigEndian.Uint64(b[8:]))
-		l.Committed = int64(binary.BigEndian.Uint64(b[16:]))
-	})
+	b := wire.Loss.Value(tags)
+	if len(b) != 24 {
+		return Loss{}
+	}
+	l := Loss{From: int64(binary.BigEndian.Uint64(b)), To: int64(binary.BigEndian.Uint64(b[8:])), Committed: int64(binary.BigEndian.Uint64(b[16:]))}
 	if l.From < 0 || l.Committed < l.From || l.Committed > l.To {
 		return Loss{}
 	}

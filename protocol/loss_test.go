@@ -3,6 +3,7 @@ package protocol
 import (
 	"testing"
 
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -40,11 +41,11 @@ func TestForeignLoss(t *testing.T) {
 				b = append(b, byte(offset>>shift))
 			}
 		}
-		tags.Set(lossTag, b)
+		wire.Loss.Set(&tags, b)
 		if got := LossOf(&tags); !got.IsZero() {
 			t.Errorf("%+v is read as %+v", l, got)
 		}
-		tags.Set(lossTag, b[1:])
+		wire.Loss.Set(&tags, b[1:])
 		if got := LossOf(&tags); !got.IsZero() {
 			t.Errorf("%d bytes are read as %+v", len(b)-1, got)
 		}

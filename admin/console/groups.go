@@ -10,7 +10,7 @@ import (
 	g "maragu.dev/gomponents"
 
 	"github.com/klamm/klamm/admin"
-	"github.com/klamm/klamm/internal/explain"
+	"github.com/klamm/klamm/internal/wire/explain"
 )
 
 func groupState(state string) g.Node {

@@ -10,7 +10,7 @@ import (
 	shared "github.com/klamm/klamm/api"
 	"github.com/klamm/klamm/broker/coordinator"
 	"github.com/klamm/klamm/broker/coordinator/group"
-	"github.com/klamm/klamm/internal/explain"
+	"github.com/klamm/klamm/internal/wire/explain"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
 )

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/klamm/klamm/internal/metadatapage"
+	"github.com/klamm/klamm/internal/wire/metadatapage"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/metadata/snapshot"

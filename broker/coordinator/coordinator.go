@@ -10,8 +10,8 @@ import (
 
 	"github.com/klamm/klamm/broker/internal/statelimit"
 	"github.com/klamm/klamm/broker/replica"
-	"github.com/klamm/klamm/internal/base/problem"
 	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/internal/wire/problem"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"

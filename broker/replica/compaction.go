@@ -7,21 +7,19 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage"
 )
 
-// compactionTag is the tagged field of a ListOffsets partition in which replicas exchange
+// wire.Compaction is the tagged field of a ListOffsets partition in which replicas exchange
 // a compactionReport. Kafka and earlier releases skip it (KIP-482).
 //
 //	 0 topic ID         16 bytes
 //	16 partition epoch  int32
 //	20 offset           int64
-const (
-	compactionTag      = 10_000
-	compactionTagBytes = 28
-)
+const compactionTagBytes = 28
 
 // compactionReport has, in a request, the offset up to which the receiver should compact,
 // and in the response the offset up to which it has.
@@ -33,16 +31,14 @@ type compactionReport struct {
 
 func (r compactionReport) addTo(tags *kmsg.Tags) {
 	b := binary.BigEndian.AppendUint32(r.topicID[:], uint32(r.epoch))
-	tags.Set(compactionTag, binary.BigEndian.AppendUint64(b, uint64(r.offset)))
+	wire.Compaction.Set(tags, binary.BigEndian.AppendUint64(b, uint64(r.offset)))
 }
 
 func compactionReportOf(tags *kmsg.Tags) (r compactionReport, ok bool) {
-	tags.Each(func(tag uint32, b []byte) {
-		if tag == compactionTag && len(b) == compactionTagBytes {
-			r.topicID, ok = protocol.UUID(b), true
-			r.epoch, r.offset = protocol.PartitionEpoch(binary.BigEndian.Uint32(b[16:])), int64(binary.BigEndian.Uint64(b[20:]))
-		}
-	})
+	if b := wire.Compaction.Value(tags); len(b) == compactionTagBytes {
+		r.topicID, ok = protocol.UUID(b), true
+		r.epoch, r.offset = protocol.PartitionEpoch(binary.BigEndian.Uint32(b[16:])), int64(binary.BigEndian.Uint64(b[20:]))
+	}
 	return r, ok
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage"
@@ -83,7 +84,7 @@ func FuzzCompactionReport(f *testing.F) {
 	f.Add([]byte{1})
 	f.Fuzz(func(t *testing.T, field []byte) {
 		var in, out kmsg.Tags
-		in.Set(compactionTag, field)
+		wire.Compaction.Set(&in, field)
 		if report, ok := compactionReportOf(&in); ok {
 			if report.addTo(&out); !bytes.Equal(in.AppendEach(nil), out.AppendEach(nil)) {
 				t.Errorf("%x is read as %+v", field, report)

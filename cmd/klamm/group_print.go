@@ -8,7 +8,7 @@ import (
 
 	"github.com/klamm/klamm/admin"
 	"github.com/klamm/klamm/internal/base/termsafe"
-	"github.com/klamm/klamm/internal/explain"
+	"github.com/klamm/klamm/internal/wire/explain"
 )
 
 // groupReport formats the history of a group.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/admin"
-	"github.com/klamm/klamm/internal/explain"
+	"github.com/klamm/klamm/internal/wire/explain"
 )
 
 func TestGroupReportIsPrintedAsText(t *testing.T) {

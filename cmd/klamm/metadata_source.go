@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/klamm/klamm/admin"
-	"github.com/klamm/klamm/internal/metadatapage"
+	"github.com/klamm/klamm/internal/wire/metadatapage"
 	"github.com/klamm/klamm/metadata/inspect"
 )
 

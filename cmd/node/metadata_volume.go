@@ -13,7 +13,7 @@ import (
 
 	"github.com/klamm/klamm/api"
 	"github.com/klamm/klamm/auth"
-	"github.com/klamm/klamm/internal/base/problem"
+	"github.com/klamm/klamm/internal/wire/problem"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
 	"github.com/klamm/klamm/protocol/probe"

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/klamm/klamm/internal/base/problem"
+	"github.com/klamm/klamm/internal/wire/problem"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage"
 	"github.com/klamm/klamm/telemetry"

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/klamm/klamm/internal/logreport"
+	"github.com/klamm/klamm/internal/wire/logreport"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 )

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/klamm/klamm/internal/logreport"
+	"github.com/klamm/klamm/internal/wire/logreport"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 )

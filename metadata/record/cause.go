@@ -1,17 +1,5 @@
 package record
 
-// causeTag is the number of the tagged field in which our controllers write why
-// they decided a record. Kafka numbers its own fields of a record from 0 without
-// gaps, so the two never meet, and its readers skip a number that they do not
-// know (KIP-482).
-const causeTag = 10_000
-
-// klamm's other tagged fields are lower, because the cause is written last and tags must ascend.
-const (
-	formerISRTag    = causeTag - 2
-	uncleanEpochTag = causeTag - 1
-)
-
 // Caused is the part of a record that says why it was written, such as "broker 3:
 // session expired". It is about the log, not about the state that the record
 // makes: images know nothing of it, nor do records of Kafka's controllers.

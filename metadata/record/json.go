@@ -7,6 +7,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -158,7 +159,7 @@ func (p *printer) structure(name string, walk func()) {
 
 // tag prints only the fields that Kafka's tools know.
 func (p *printer) tag(number uint32, set bool, field func()) {
-	if set && number < formerISRTag {
+	if set && number < wire.FormerISR {
 		field()
 	}
 }

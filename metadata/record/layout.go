@@ -1,6 +1,7 @@
 package record
 
 import (
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/metadata/feature"
 	"github.com/klamm/klamm/protocol"
 )
@@ -124,8 +125,8 @@ func (r *Partition) walk(v visitor, version int16) {
 		v.tag(1, r.ELR != nil, func() { v.nodes("eligibleLeaderReplicas", &r.ELR) })
 		v.tag(2, r.LastKnownELR != nil, func() { v.nodes("lastKnownElr", &r.LastKnownELR) })
 	}
-	v.tag(formerISRTag, r.FormerISR != nil, func() { v.nodes("formerIsr", &r.FormerISR) })
-	v.tag(uncleanEpochTag, r.UncleanEpoch != 0, func() { v.int32("uncleanEpoch", (*int32)(&r.UncleanEpoch)) })
+	v.tag(wire.FormerISR, r.FormerISR != nil, func() { v.nodes("formerIsr", &r.FormerISR) })
+	v.tag(wire.UncleanEpoch, r.UncleanEpoch != 0, func() { v.int32("uncleanEpoch", (*int32)(&r.UncleanEpoch)) })
 	r.end(v)
 }
 

@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -137,7 +138,7 @@ func (w *writer) end() {
 	// Its number is the highest.
 	var length [binary.MaxVarintLen64]byte
 	size := binary.PutUvarint(length[:], uint64(len(w.why))+1) + len(w.why)
-	w.uvarint(causeTag)
+	w.uvarint(wire.Cause)
 	w.uvarint(uint64(size))
 	w.string("cause", &w.why)
 	w.why = ""
@@ -379,7 +380,7 @@ func (r *reader) end() {
 func (r *reader) readTag(number uint32, size int) {
 	whole, end := r.buf, r.at+size
 	known := slices.IndexFunc(r.tags, func(t taggedField) bool { return t.number == number })
-	isCause := number == causeTag && r.why != nil
+	isCause := number == wire.Cause && r.why != nil
 	if known < 0 && !isCause {
 		r.at = end
 		return

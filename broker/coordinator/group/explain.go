@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/broker/internal/group/topology"
-	"github.com/klamm/klamm/internal/explain"
+	"github.com/klamm/klamm/internal/wire/explain"
 )
 
 // maxWaits limits what a report lists as being waited for.

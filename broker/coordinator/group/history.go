@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/klamm/klamm/internal/explain"
+	"github.com/klamm/klamm/internal/wire/explain"
 )
 
 // Limits of a group's history.

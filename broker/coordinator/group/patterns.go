@@ -9,7 +9,7 @@ import (
 	"github.com/klamm/klamm/broker/coordinator"
 	"github.com/klamm/klamm/broker/internal/group/grouprecord"
 	"github.com/klamm/klamm/internal/base/clientregexp"
-	"github.com/klamm/klamm/internal/explain"
+	"github.com/klamm/klamm/internal/wire/explain"
 	"github.com/klamm/klamm/protocol"
 )
 

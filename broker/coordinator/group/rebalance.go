@@ -1,7 +1,7 @@
 package group
 
 import (
-	"github.com/klamm/klamm/internal/explain"
+	"github.com/klamm/klamm/internal/wire/explain"
 	"github.com/klamm/klamm/protocol"
 )
 

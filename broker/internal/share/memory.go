@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/klamm/klamm/internal/base/problem"
+	"github.com/klamm/klamm/internal/wire/problem"
 	"github.com/klamm/klamm/protocol"
 )
 

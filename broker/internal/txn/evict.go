@@ -7,7 +7,7 @@ import (
 	"github.com/klamm/klamm/broker/coordinator"
 	"github.com/klamm/klamm/broker/internal/statelimit"
 	"github.com/klamm/klamm/broker/internal/txn/txnstate"
-	"github.com/klamm/klamm/internal/base/problem"
+	"github.com/klamm/klamm/internal/wire/problem"
 )
 
 // Memory returns how much of its limit the coordinator uses.

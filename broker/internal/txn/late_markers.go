@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -19,10 +20,7 @@ import (
 //
 // The sender starts a new generation after each failure, and a leader refuses an older one than
 // it has seen. It also refuses a marker from before its current leader epoch.
-const (
-	markerTag      = 10_000
-	senderTagBytes = 20
-)
+const senderTagBytes = 20
 
 // generation orders the requests of one sender.
 type generation struct {
@@ -49,7 +47,7 @@ func (s *Service) tagMarkers(req *kmsg.WriteTxnMarkersRequest, number int64) {
 	}
 	sender := binary.BigEndian.AppendUint32(make([]byte, 0, senderTagBytes), uint32(self.ID))
 	sender = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(sender, uint64(self.Epoch)), uint64(number))
-	req.UnknownTags.Set(markerTag, sender)
+	wire.Marker.Set(&req.UnknownTags, sender)
 	for _, m := range req.Markers {
 		if m.TransactionVersion > 0 {
 			continue // its producer epoch protects it
@@ -63,7 +61,7 @@ func (s *Service) tagMarkers(req *kmsg.WriteTxnMarkersRequest, number int64) {
 				}
 				epochs = binary.BigEndian.AppendUint32(epochs, uint32(epoch))
 			}
-			m.Topics[i].UnknownTags.Set(markerTag, epochs)
+			wire.Marker.Set(&m.Topics[i].UnknownTags, epochs)
 		}
 	}
 }
@@ -71,7 +69,7 @@ func (s *Service) tagMarkers(req *kmsg.WriteTxnMarkersRequest, number int64) {
 // UnlessLate calls write, unless the request's tagged fields show that it may have been repeated
 // since. Its sender retries it if not.
 func (s *Service) UnlessLate(req *kmsg.WriteTxnMarkersRequest, write func()) {
-	sender := tagOf(&req.UnknownTags)
+	sender := wire.Marker.Value(&req.UnknownTags)
 	if len(sender) != senderTagBytes {
 		write()
 		return
@@ -94,7 +92,7 @@ func (s *Service) leadersChanged(req *kmsg.WriteTxnMarkersRequest) bool {
 	img := s.image.Load()
 	for _, m := range req.Markers {
 		for _, t := range m.Topics {
-			epochs := tagOf(&t.UnknownTags)
+			epochs := wire.Marker.Value(&t.UnknownTags)
 			for i := range min(len(t.Partitions), len(epochs)/4) {
 				p, ok := img.Partition(protocol.TopicPartition{Topic: t.Topic, Partition: t.Partitions[i]})
 				if ok && p.LeaderEpoch > protocol.LeaderEpoch(binary.BigEndian.Uint32(epochs[4*i:])) {
@@ -104,13 +102,4 @@ func (s *Service) leadersChanged(req *kmsg.WriteTxnMarkersRequest) bool {
 		}
 	}
 	return false
-}
-
-func tagOf(tags *kmsg.Tags) (value []byte) {
-	tags.Each(func(tag uint32, b []byte) {
-		if tag == markerTag {
-			value = b
-		}
-	})
-	return value
 }

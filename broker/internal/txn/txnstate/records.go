@@ -8,15 +8,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/broker/coordinator"
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
 )
 
 // newestValueVersion is the one with tagged fields (KIP-915).
 const newestValueVersion = 1
-
-// lastEpochTag is klamm's tagged field for transaction.lastEpoch (int16), which Kafka skips.
-// A record has it only if it differs from impliedLastEpoch.
-const lastEpochTag = 10_000
 
 // impliedLastEpoch returns the lastEpoch that follows from Kafka's fields: the end of a
 // transaction at EpochBumpVersion has raised the epoch by one, or replaced the producer ID.
@@ -48,7 +45,8 @@ func (x *transaction) record(id string, level int16) coordinator.Record {
 	// An ongoing transaction shows that the producer has got its epoch.
 	if x.state != Ongoing && x.lastEpoch != x.impliedLastEpoch() {
 		value.Version = newestValueVersion
-		value.UnknownTags.Set(lastEpochTag, binary.BigEndian.AppendUint16(nil, uint16(x.lastEpoch)))
+		// The record has this field only if the epoch cannot be derived from the others.
+		wire.LastEpoch.Set(&value.UnknownTags, binary.BigEndian.AppendUint16(nil, uint16(x.lastEpoch)))
 	}
 	if x.state != Empty {
 		value.Topics = []kmsg.TxnMetadataValueTopic{} // not null
@@ -76,11 +74,9 @@ func decodeValue(raw []byte) (transaction, error) {
 		version: value.ClientTransactionVersion, state: State(value.State),
 	}
 	x.lastEpoch = x.impliedLastEpoch()
-	value.UnknownTags.Each(func(tag uint32, field []byte) {
-		if tag == lastEpochTag && len(field) == 2 {
-			x.lastEpoch = int16(binary.BigEndian.Uint16(field))
-		}
-	})
+	if field := wire.LastEpoch.Value(&value.UnknownTags); len(field) == 2 {
+		x.lastEpoch = int16(binary.BigEndian.Uint16(field))
+	}
 	if x.state < Empty || x.state > CompleteAbort || x.producer.ID < 0 || x.producer.Epoch < 0 {
 		return transaction{}, fmt.Errorf("invalid state %d, producer ID %d or epoch %d", x.state, x.producer.ID, x.producer.Epoch)
 	}

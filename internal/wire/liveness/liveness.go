@@ -13,13 +13,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
 )
 
 const (
-	// tag is far above Kafka's own, which count from 0 (KIP-482).
-	tag = 10_000
-
 	// HeartbeatInterval is the longest pause between two heartbeats with a Report.
 	HeartbeatInterval = 500 * time.Millisecond
 	// MaxPeers is the number of brokers that each broker pings.
@@ -27,21 +25,11 @@ const (
 )
 
 // MarkPing marks an ApiVersions request or response as a ping.
-func MarkPing(tags *kmsg.Tags) { tags.Set(tag, []byte{}) }
+func MarkPing(tags *kmsg.Tags) { wire.Liveness.Set(tags, []byte{}) }
 
 // IsPing reports whether an ApiVersions request or response is a ping.
 func IsPing(tags *kmsg.Tags) bool {
-	_, ok := field(tags)
-	return ok
-}
-
-func field(tags *kmsg.Tags) (value []byte, ok bool) {
-	tags.Each(func(key uint32, b []byte) {
-		if key == tag {
-			value, ok = b, true
-		}
-	})
-	return value, ok
+	return wire.Liveness.In(tags)
 }
 
 // Peer is one incarnation of a broker.
@@ -69,12 +57,12 @@ func (r Report) Tag(tags *kmsg.Tags) {
 	for _, p := range r.Silent {
 		b = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint32(b, uint32(p.ID)), uint64(p.Epoch))
 	}
-	tags.Set(tag, b)
+	wire.Liveness.Set(tags, b)
 }
 
 // ReportOf returns the report of a BrokerHeartbeat request, if it has a valid one.
 func ReportOf(tags *kmsg.Tags) (Report, bool) {
-	b, _ := field(tags)
+	b := wire.Liveness.Value(tags)
 	if len(b)%peerBytes != hangBytes || len(b) > hangBytes+MaxPeers*peerBytes {
 		return Report{}, false
 	}

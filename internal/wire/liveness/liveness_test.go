@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -16,7 +17,7 @@ func TestReportEncodingIsStable(t *testing.T) {
 	if _, ok := ReportOf(&tags); ok {
 		t.Error("a heartbeat without the tag has a report")
 	}
-	tags.Set(tag, []byte(encoded))
+	wire.Liveness.Set(&tags, []byte(encoded))
 	if got, _ := ReportOf(&tags); !reflect.DeepEqual(got, Report{DiskHang: 5 * time.Second, Silent: []Peer{{ID: 2, Epoch: 256}}}) {
 		t.Errorf("got %+v", got)
 	}
@@ -27,10 +28,10 @@ func FuzzReportOf(f *testing.F) {
 	f.Add([]byte(encoded[:9]))
 	f.Fuzz(func(t *testing.T, value []byte) {
 		var in, out kmsg.Tags
-		in.Set(tag, value)
+		wire.Liveness.Set(&in, value)
 		report, ok := ReportOf(&in)
 		report.Tag(&out)
-		if again, _ := field(&out); ok && !bytes.Equal(again, value) || len(report.Silent) > MaxPeers {
+		if again := wire.Liveness.Value(&out); ok && !bytes.Equal(again, value) || len(report.Silent) > MaxPeers {
 			t.Errorf("%x was read as %+v and written as %x", value, report, again)
 		}
 	})

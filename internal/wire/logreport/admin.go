@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -98,11 +99,11 @@ type Message interface{ Query | Release | Result }
 // Put adds a message to a request or response.
 func Put[M Message](tags *kmsg.Tags, message M) {
 	b, _ := json.Marshal(message) // it fails only for times beyond the year 9999
-	tags.Set(tag, b)
+	wire.LogReport.Set(tags, b)
 }
 
 // Get returns the message of a request or response, if it has a valid one.
 func Get[M Message](tags *kmsg.Tags) (message M, ok bool) {
-	b, ok := field(tags)
+	b, ok := wire.LogReport.Lookup(tags)
 	return message, ok && json.Unmarshal(b, &message) == nil
 }

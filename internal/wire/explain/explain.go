@@ -10,6 +10,7 @@ import (
 	"encoding/json"
 	"time"
 
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -91,41 +92,29 @@ type Wait struct {
 	Deadline time.Time `json:"deadline,omitzero"`
 }
 
-const tag = 10_000
-
 // Request asks for reports. tags are those of a DescribeGroups request.
-func Request(tags *kmsg.Tags) { tags.Set(tag, nil) }
+func Request(tags *kmsg.Tags) { wire.Explain.Set(tags, nil) }
 
 // Requested reports whether a request asks for them.
 func Requested(tags *kmsg.Tags) bool {
-	_, ok := field(tags)
-	return ok
+	return wire.Explain.In(tags)
 }
 
 // Attach adds the report to the tags of a described group.
 func (g *Group) Attach(tags *kmsg.Tags) error {
 	text, err := json.Marshal(g)
 	if err == nil {
-		tags.Set(tag, text)
+		wire.Explain.Set(tags, text)
 	}
 	return err
 }
 
 // Read returns the report in the tags of a described group, or nil if they have none.
 func Read(tags *kmsg.Tags) (*Group, error) {
-	text, ok := field(tags)
+	text, ok := wire.Explain.Lookup(tags)
 	if !ok {
 		return nil, nil
 	}
 	g := new(Group)
 	return g, json.Unmarshal(text, g)
-}
-
-func field(tags *kmsg.Tags) (value []byte, found bool) {
-	tags.Each(func(number uint32, v []byte) {
-		if number == tag {
-			value, found = v, true
-		}
-	})
-	return value, found
 }

@@ -3,11 +3,9 @@ package problem
 import (
 	"encoding/json"
 
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
-
-// tag is the field of DescribeCluster. Package metadatapage has the two before it.
-const tag = 10_002
 
 // MaxPerKind bounds the problems of one kind that a Report spells out.
 const MaxPerKind = 10
@@ -61,12 +59,12 @@ const maxQuestionBytes = 4096
 // Ask marks a DescribeCluster request as asking for a Report.
 func Ask(tags *kmsg.Tags, q Question) {
 	text, _ := json.Marshal(q) // numbers always marshal
-	tags.Set(tag, text)
+	wire.Problems.Set(tags, text)
 }
 
 // Asked returns the question of a DescribeCluster request, if it has a valid one.
 func Asked(tags *kmsg.Tags) (q Question, ok bool) {
-	text := field(tags)
+	text := wire.Problems.Value(tags)
 	ok = len(text) <= maxQuestionBytes && json.Unmarshal(text, &q) == nil
 	return q, ok
 }
@@ -74,12 +72,12 @@ func Asked(tags *kmsg.Tags) (q Question, ok bool) {
 // Attach adds the report to the tags of a DescribeCluster response.
 func (r *Report) Attach(tags *kmsg.Tags) {
 	text, _ := json.Marshal(r) // numbers and strings always marshal
-	tags.Set(tag, text)
+	wire.Problems.Set(tags, text)
 }
 
 // Read returns the report in the tags of a DescribeCluster response, or nil if they have none.
 func Read(tags *kmsg.Tags) (*Report, error) {
-	text := field(tags)
+	text := wire.Problems.Value(tags)
 	if text == nil {
 		return nil, nil
 	}
@@ -88,13 +86,4 @@ func Read(tags *kmsg.Tags) (*Report, error) {
 		return nil, err
 	}
 	return r, nil
-}
-
-func field(tags *kmsg.Tags) (value []byte) {
-	tags.Each(func(t uint32, b []byte) {
-		if t == tag {
-			value = b
-		}
-	})
-	return value
 }

@@ -12,20 +12,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
 )
-
-// tag is far above Kafka's own, which count from 0 (KIP-482).
-const tag = 10_100
-
-func field(tags *kmsg.Tags) (value []byte, ok bool) {
-	tags.Each(func(key uint32, b []byte) {
-		if key == tag {
-			value, ok = b, true
-		}
-	})
-	return value, ok
-}
 
 // State is a set of facts about a log.
 type State uint8
@@ -145,12 +134,12 @@ func (r Report) Tag(tags *kmsg.Tags) {
 		b = binary.BigEndian.AppendUint32(b, uint32(l.PreviousEpoch))
 		b = binary.BigEndian.AppendUint64(b, uint64(l.HighWatermark))
 	}
-	tags.Set(tag, b)
+	wire.LogReport.Set(tags, b)
 }
 
 // ReportOf returns the report of a BrokerHeartbeat request, if it has a valid one.
 func ReportOf(tags *kmsg.Tags) (Report, bool) {
-	b, _ := field(tags)
+	b := wire.LogReport.Value(tags)
 	if len(b)%logBytes != 1 || len(b) > 1+MaxLogs*logBytes {
 		return Report{}, false
 	}
@@ -189,12 +178,12 @@ func (a Ack) Tag(tags *kmsg.Tags) {
 	if a.Served {
 		flags = 1
 	}
-	tags.Set(tag, append(binary.BigEndian.AppendUint64(nil, uint64(a.PreviousEpoch)), flags))
+	wire.LogReport.Set(tags, append(binary.BigEndian.AppendUint64(nil, uint64(a.PreviousEpoch)), flags))
 }
 
 // AckOf returns the acknowledgement of a BrokerHeartbeat response, if it has one.
 func AckOf(tags *kmsg.Tags) (Ack, bool) {
-	b, _ := field(tags)
+	b := wire.LogReport.Value(tags)
 	if len(b) != 9 {
 		return Ack{PreviousEpoch: -1}, false
 	}
@@ -208,12 +197,12 @@ const ElectChosen int8 = 100
 // Choose makes req elect the given replica in those of its partitions that have no leader.
 func Choose(req *kmsg.ElectLeadersRequest, leader protocol.NodeID) {
 	req.ElectionType = ElectChosen
-	req.UnknownTags.Set(tag, binary.BigEndian.AppendUint32(nil, uint32(leader)))
+	wire.LogReport.Set(&req.UnknownTags, binary.BigEndian.AppendUint32(nil, uint32(leader)))
 }
 
 // Chosen returns the replica that Choose has named.
 func Chosen(req *kmsg.ElectLeadersRequest) (protocol.NodeID, bool) {
-	b, _ := field(&req.UnknownTags)
+	b := wire.LogReport.Value(&req.UnknownTags)
 	if req.ElectionType != ElectChosen || len(b) != 4 {
 		return protocol.NoNode, false
 	}

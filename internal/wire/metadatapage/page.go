@@ -8,6 +8,7 @@ package metadatapage
 import (
 	"encoding/json"
 
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -39,49 +40,37 @@ type Page struct {
 	Batches []byte `json:"-"`
 }
 
-const (
-	jsonTag    = 10_000
-	batchesTag = 10_001
-)
-
 // Attach adds the request to the tags of a DescribeCluster request.
 func (r Request) Attach(tags *kmsg.Tags) { attach(tags, r) }
 
 // Attach adds the page to the tags of a DescribeCluster response.
 func (p *Page) Attach(tags *kmsg.Tags) {
 	attach(tags, p)
-	tags.Set(batchesTag, p.Batches)
+	wire.PageBatches.Set(tags, p.Batches)
 }
 
 func attach(tags *kmsg.Tags, value any) {
 	text, _ := json.Marshal(value) // numbers always marshal
-	tags.Set(jsonTag, text)
+	wire.Page.Set(tags, text)
 }
 
 // ReadRequest returns the request in the tags, or nil if they have none.
-func ReadRequest(tags *kmsg.Tags) (*Request, error) {
-	r, _, err := read[Request](tags)
-	return r, err
-}
+func ReadRequest(tags *kmsg.Tags) (*Request, error) { return read[Request](tags) }
 
 // ReadPage returns the page in the tags, or nil if they have none.
 func ReadPage(tags *kmsg.Tags) (*Page, error) {
-	p, batches, err := read[Page](tags)
+	p, err := read[Page](tags)
 	if p != nil {
-		p.Batches = batches
+		p.Batches = wire.PageBatches.Value(tags)
 	}
 	return p, err
 }
 
-func read[T any](tags *kmsg.Tags) (value *T, batches []byte, err error) {
-	tags.Each(func(tag uint32, field []byte) {
-		switch tag {
-		case jsonTag:
-			value = new(T)
-			err = json.Unmarshal(field, value)
-		case batchesTag:
-			batches = field
-		}
-	})
-	return value, batches, err
+func read[T Request | Page](tags *kmsg.Tags) (*T, error) {
+	text, ok := wire.Page.Lookup(tags)
+	if !ok {
+		return nil, nil
+	}
+	value := new(T)
+	return value, json.Unmarshal(text, value)
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -28,12 +29,12 @@ func TestReportSurvivesEncoding(t *testing.T) {
 func FuzzReport(f *testing.F) {
 	var tags kmsg.Tags
 	sample.Tag(&tags)
-	valid, _ := field(&tags)
+	valid := wire.LogReport.Value(&tags)
 	f.Add(valid)
 	f.Add(valid[:30])
 	f.Fuzz(func(t *testing.T, data []byte) {
 		var in, out kmsg.Tags
-		in.Set(tag, data)
+		wire.LogReport.Set(&in, data)
 		AckOf(&in)
 		report, ok := ReportOf(&in)
 		report.Tag(&out)

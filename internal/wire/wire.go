@@ -1,0 +1,59 @@
+// Package wire lists the tagged fields (KIP-482) that klamm adds to Kafka's messages and records.
+//
+// Kafka numbers its own fields from 0 without gaps and skips those that it does not know, as do
+// older releases of klamm. A number needs to be unique only within one struct, and never changes.
+// The subpackages define the values that several layers exchange.
+package wire
+
+import "github.com/twmb/franz-go/pkg/kmsg"
+
+// Tag is the number of a tagged field.
+type Tag uint32
+
+// The fields of requests and responses, with the code that defines each value.
+const (
+	Liveness    Tag = 10_000 // ApiVersions and BrokerHeartbeat: package liveness
+	LogReport   Tag = 10_100 // BrokerHeartbeat and the admin APIs that describe logs: package logreport
+	Explain     Tag = 10_000 // DescribeGroups: package explain
+	Page        Tag = 10_000 // DescribeCluster: package metadatapage
+	PageBatches Tag = 10_001 // DescribeCluster: package metadatapage
+	Problems    Tag = 10_002 // DescribeCluster: package problem
+	Loss        Tag = 10_000 // a partition of AlterPartition: protocol/loss.go
+	Transaction Tag = 10_000 // ListTransactions and DescribeTransactions: protocol/transaction_tag.go
+	Marker      Tag = 10_000 // WriteTxnMarkers and its topics: broker/internal/txn/late_markers.go
+	Compaction  Tag = 10_000 // a partition of ListOffsets: broker/replica/compaction.go
+)
+
+// The fields of stored records. Package metadata/record has its own codec, hence no type.
+const (
+	LastEpoch Tag = 10_000 // a value in __transaction_state: package txnstate
+
+	Cause        = 10_000 // any metadata record; it is written last, and tags must ascend
+	UncleanEpoch = 9_999  // a partition in a metadata snapshot
+	FormerISR    = 9_998  // a partition in a metadata snapshot
+)
+
+// Set stores the field in tags.
+func (t Tag) Set(tags *kmsg.Tags, value []byte) { tags.Set(uint32(t), value) }
+
+// Lookup returns the field's value, and whether tags have the field. The value may be empty.
+func (t Tag) Lookup(tags *kmsg.Tags) (value []byte, found bool) {
+	tags.Each(func(number uint32, b []byte) {
+		if number == uint32(t) {
+			value, found = b, true
+		}
+	})
+	return value, found
+}
+
+// Value returns the field's value, or nil if tags lack the field.
+func (t Tag) Value(tags *kmsg.Tags) []byte {
+	value, _ := t.Lookup(tags)
+	return value
+}
+
+// In reports whether tags have the field.
+func (t Tag) In(tags *kmsg.Tags) bool {
+	_, found := t.Lookup(tags)
+	return found
+}
