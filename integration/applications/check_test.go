@@ -14,7 +14,7 @@ import (
 const keys = 17
 
 // A check returns the first defect in the results of the input numbers below inputs.
-type check func(results []result, inputs int) error
+type outputCheck func(results []result, inputs int) error
 
 // exactlyOnce checks that each input has one result.
 func exactlyOnce(results []result, inputs int) error {
@@ -58,9 +58,9 @@ func copied(results []result, inputs int) error {
 	if err := exactlyOnce(results, inputs); err != nil {
 		return err
 	}
-	var last [partitions][partitions]int
+	var last [pipelinePartitions][pipelinePartitions]int
 	for _, r := range results {
-		previous := &last[r.partition][r.number%partitions]
+		previous := &last[r.partition][r.number%pipelinePartitions]
 		if r.number < *previous {
 			return fmt.Errorf("%+v is out of order: it follows number %d", r, *previous)
 		}
@@ -77,7 +77,7 @@ func TestChecksDetectWrongResults(t *testing.T) {
 	}
 	for _, c := range []struct {
 		name   string
-		check  check
+		check  outputCheck
 		damage func(r []result) []result
 		want   string
 	}{

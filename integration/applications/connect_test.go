@@ -35,7 +35,7 @@ var workerSettings = []string{
 func TestConnectCopiesFilesExactlyOnce(t *testing.T) {
 	harness.Soak(t)
 	classPath := harness.JavaClassPath(t, connectPOM)
-	w := newWorld(t)
+	w := newPipeline(t)
 	var url string
 	for _, name := range []string{"worker-1", "worker-2"} {
 		url = "http://localhost:" + harness.FreePort(t)
@@ -54,7 +54,7 @@ func TestConnectCopiesFilesExactlyOnce(t *testing.T) {
 		}))
 	}
 	w.watchStatus("connect-status")
-	var files [partitions]string
+	var files [pipelinePartitions]string
 	for i := range files {
 		files[i] = filepath.Join(t.TempDir(), "input")
 	}
@@ -76,7 +76,7 @@ func TestConnectCopiesFilesExactlyOnce(t *testing.T) {
 func TestMirrorMakerCopiesExactlyOnce(t *testing.T) {
 	harness.Soak(t)
 	classPath := harness.JavaClassPath(t, connectPOM)
-	w, source := newWorld(t), startCluster(t)
+	w, source := newPipeline(t), startCluster(t)
 	w.input = feedTopic(source)
 	for _, name := range []string{"mirror-1", "mirror-2"} {
 		settings := []string{
@@ -102,12 +102,12 @@ func TestMirrorMakerCopiesExactlyOnce(t *testing.T) {
 		}))
 	}
 	w.watchStatus("mm2-status.source.internal")
-	killInputLeader := func(w *world) { w.killBroker(source, source.Leader(inputTopic), "a leader of the input") }
+	killInputLeader := func(w *pipeline) { w.killBroker(source, source.Leader(inputTopic), "a leader of the input") }
 	w.run(copied, append(slices.Clip(soakFaults), killInputLeader)...)
 }
 
 // putConnector creates a connector through a worker's REST API, once the workers are ready.
-func (w *world) putConnector(url, name string, config map[string]string) {
+func (w *pipeline) putConnector(url, name string, config map[string]string) {
 	w.T.Helper()
 	body, err := json.Marshal(config)
 	if err != nil {
@@ -131,7 +131,7 @@ func (w *world) putConnector(url, name string, config map[string]string) {
 }
 
 // watchStatus fails the test when the workers' status topic reports a failed connector or task.
-func (w *world) watchStatus(topic string) {
+func (w *pipeline) watchStatus(topic string) {
 	client := w.NewClient(kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	w.healthy = func() {
 		ctx, cancel := context.WithTimeout(w.T.Context(), time.Millisecond)

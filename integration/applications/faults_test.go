@@ -12,7 +12,7 @@ import (
 )
 
 // A fault kills processes, and starts them again before it returns.
-type fault func(w *world)
+type fault func(w *pipeline)
 
 // soakFaults are the faults of the long tests.
 var soakFaults = []fault{
@@ -26,7 +26,7 @@ const maxExtraKills = 10
 
 // run injects the faults in random order, lets the application catch up after each, and
 // checks the output.
-func (w *world) run(check check, faults ...fault) {
+func (w *pipeline) run(check outputCheck, faults ...fault) {
 	w.T.Helper()
 	faults = slices.Clone(faults)
 	w.rand.Shuffle(len(faults), func(i, j int) { faults[i], faults[j] = faults[j], faults[i] })
@@ -45,13 +45,13 @@ func (w *world) run(check check, faults ...fault) {
 }
 
 // sleepUpTo sleeps for a random time below limit.
-func (w *world) sleepUpTo(limit time.Duration) {
+func (w *pipeline) sleepUpTo(limit time.Duration) {
 	time.Sleep(time.Duration(w.rand.Int64N(int64(limit))))
 }
 
 // awaitKillMoment sleeps for a random time, and then waits until a transaction with
 // records is open in the output.
-func (w *world) awaitKillMoment() {
+func (w *pipeline) awaitKillMoment() {
 	w.T.Helper()
 	w.sleepUpTo(time.Second)
 	w.await("an open transaction in the output", func() bool {
@@ -67,7 +67,7 @@ func (w *world) awaitKillMoment() {
 }
 
 // coordinator returns a broker that coordinates an open transaction.
-func (w *world) coordinator() (id int32) {
+func (w *pipeline) coordinator() (id int32) {
 	w.T.Helper()
 	order := w.rand.Perm(len(w.Nodes))
 	w.await("a coordinator with an open transaction", func() bool {
@@ -83,7 +83,7 @@ func (w *world) coordinator() (id int32) {
 }
 
 // killInstance kills a random instance of the application, and returns it.
-func (w *world) killInstance() *jvm {
+func (w *pipeline) killInstance() *jvm {
 	w.T.Helper()
 	instance := w.instances[w.rand.IntN(len(w.instances))]
 	w.awaitKillMoment()
@@ -94,7 +94,7 @@ func (w *world) killInstance() *jvm {
 
 // killBroker kills a broker of a cluster. It restarts the broker either at once or after
 // the application has caught up without it.
-func (w *world) killBroker(cluster *harness.World, id int32, role string) {
+func (w *pipeline) killBroker(cluster *harness.World, id int32, role string) {
 	w.T.Helper()
 	w.awaitKillMoment()
 	cluster.Node(id).Kill()
@@ -105,7 +105,7 @@ func (w *world) killBroker(cluster *harness.World, id int32, role string) {
 	cluster.Node(id).Restart()
 }
 
-func killApplication(w *world) {
+func killApplication(w *pipeline) {
 	before := w.output.current().aborted
 	w.killInstance().start()
 	w.catchUp()
@@ -117,7 +117,7 @@ func killApplication(w *world) {
 
 // killApplicationAndCoordinator leaves an open transaction to a coordinator that must
 // load it from the log.
-func killApplicationAndCoordinator(w *world) {
+func killApplicationAndCoordinator(w *pipeline) {
 	id := w.coordinator()
 	instance := w.killInstance()
 	w.Node(id).Kill()
@@ -127,19 +127,19 @@ func killApplicationAndCoordinator(w *world) {
 	w.Node(id).Restart()
 }
 
-func killCoordinator(w *world) {
+func killCoordinator(w *pipeline) {
 	w.killBroker(w.World, w.coordinator(), "a transaction coordinator")
 }
 
-func killOutputLeader(w *world) {
+func killOutputLeader(w *pipeline) {
 	w.killBroker(w.World, w.Leader(outputTopic), "a leader of the output")
 }
 
-func killController(w *world) {
+func killController(w *pipeline) {
 	w.killBroker(w.World, w.Controller(), "the active controller")
 }
 
-func killAllBrokers(w *world) {
+func killAllBrokers(w *pipeline) {
 	w.awaitKillMoment()
 	for _, n := range w.Nodes {
 		n.Kill()

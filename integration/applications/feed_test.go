@@ -17,9 +17,9 @@ import (
 	"github.com/klamm/klamm/integration/harness"
 )
 
-// partitions is the number of partitions of each topic, and the number of input files.
+// pipelinePartitions is the number of partitions of each topic, and the number of input files.
 // Number n goes to partition or file n % partitions.
-const partitions = 3
+const pipelinePartitions = 3
 
 // feedInterval is far below any commit interval, so that a transaction is nearly always open.
 const feedInterval = 10 * time.Millisecond
@@ -54,11 +54,11 @@ func (f *feed) count() int { return int(f.written.Load()) }
 // feedTopic creates the input topic and feeds it with an idempotent producer.
 func feedTopic(w *harness.World) *feed {
 	w.T.Helper()
-	w.Create(inputTopic, partitions)
+	w.Create(inputTopic, pipelinePartitions)
 	producer := w.NewClient(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.UnknownTopicRetries(-1))
 	ctx := w.T.Context()
 	return startFeed(w.T, func(n int) error {
-		record := &kgo.Record{Topic: inputTopic, Partition: int32(n % partitions), Value: []byte(strconv.Itoa(n))}
+		record := &kgo.Record{Topic: inputTopic, Partition: int32(n % pipelinePartitions), Value: []byte(strconv.Itoa(n))}
 		producer.Produce(ctx, record, func(_ *kgo.Record, err error) {
 			if err != nil && ctx.Err() == nil {
 				w.T.Errorf("produce input %d: %v", n, err)
@@ -69,9 +69,9 @@ func feedTopic(w *harness.World) *feed {
 }
 
 // feedFiles creates the files and appends a line for each number.
-func feedFiles(t *testing.T, paths [partitions]string) *feed {
+func feedFiles(t *testing.T, paths [pipelinePartitions]string) *feed {
 	t.Helper()
-	var files [partitions]*os.File
+	var files [pipelinePartitions]*os.File
 	for i, path := range paths {
 		file, err := os.Create(path)
 		if err != nil {
@@ -81,7 +81,7 @@ func feedFiles(t *testing.T, paths [partitions]string) *feed {
 		files[i] = file
 	}
 	return startFeed(t, func(n int) error {
-		_, err := fmt.Fprintln(files[n%partitions], n)
+		_, err := fmt.Fprintln(files[n%pipelinePartitions], n)
 		return err
 	})
 }

@@ -20,7 +20,7 @@ func TestFlinkCountsExactlyOnceFromCheckpoints(t *testing.T) {
 	classPath := harness.JavaClassPath(t, "testdata/flink/pom.xml", "FlinkCount.java")
 	for _, naming := range []string{"INCREMENTING", "POOLING"} {
 		t.Run(naming, func(t *testing.T) {
-			w := newWorld(t)
+			w := newPipeline(t)
 			w.input = feedTopic(w.World)
 			checkpoints, started := t.TempDir(), false
 			w.instances = append(w.instances, startJVM(t, "flink", classPath, func() []string {
@@ -36,14 +36,14 @@ func TestFlinkCountsExactlyOnceFromCheckpoints(t *testing.T) {
 				started = true
 				return args
 			}))
-			w.run(counted, append(slices.Clip(soakFaults), func(w *world) { killBeforeCommit(w, checkpoints) })...)
+			w.run(counted, append(slices.Clip(soakFaults), func(w *pipeline) { killBeforeCommit(w, checkpoints) })...)
 		})
 	}
 }
 
 // killBeforeCommit kills the job after a checkpoint has completed and before its transactions
 // are committed. The restored job must commit them with its predecessor's producer IDs and epochs.
-func killBeforeCommit(w *world, checkpoints string) {
+func killBeforeCommit(w *pipeline, checkpoints string) {
 	job := w.instances[0]
 	for range maxExtraKills {
 		before, _ := w.latestCheckpoint(checkpoints)
@@ -71,7 +71,7 @@ func killBeforeCommit(w *world, checkpoints string) {
 // latestCheckpoint returns the newest complete checkpoint of any job in dir. A restored job
 // has a directory of its own, and continues its predecessor's numbering. The number is 0 if
 // there is none, or if a running job replaces its checkpoint during the search.
-func (w *world) latestCheckpoint(dir string) (highest int, latest string) {
+func (w *pipeline) latestCheckpoint(dir string) (highest int, latest string) {
 	w.T.Helper()
 	complete, err := filepath.Glob(filepath.Join(dir, "*", "chk-*", "_metadata"))
 	if err != nil {

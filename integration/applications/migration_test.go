@@ -29,7 +29,7 @@ func TestStreamsCountsExactlyOnceAcrossAMigration(t *testing.T) {
 		n.Format()
 	}
 	cluster.Restart()
-	w := worldOn(harness.NewWorld(t, cluster, append(s.Options("admin"), kgo.MetadataMinAge(100*time.Millisecond))...))
+	w := pipelineOn(harness.NewWorld(t, cluster, append(s.Options("admin"), kgo.MetadataMinAge(100*time.Millisecond))...))
 	w.Pause = 50 * time.Millisecond
 	as := func(user string, args ...string) []string {
 		return append(args, "-b", bootstrap(w.World), "--command-config", s.CommandConfig(user, harness.Password(user)))

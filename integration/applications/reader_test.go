@@ -34,7 +34,7 @@ func parseResult(record *kgo.Record) (r result, err error) {
 }
 
 // offsets holds an offset for each partition of the output.
-type offsets [partitions]int64
+type offsets [pipelinePartitions]int64
 
 // progress is how far a reader has come.
 type progress struct {

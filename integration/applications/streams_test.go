@@ -17,7 +17,7 @@ const streamsGroup = "count"
 
 // startStreams starts an instance of StreamsCount, which keeps its state directory when
 // it is restarted.
-func (w *world) startStreams(name, classPath string, settings ...string) {
+func (w *pipeline) startStreams(name, classPath string, settings ...string) {
 	w.T.Helper()
 	config := properties(w.T, append([]string{
 		"bootstrap.servers=" + bootstrap(w.World),
@@ -37,7 +37,7 @@ func (w *world) startStreams(name, classPath string, settings ...string) {
 // transactional ID. Only its timeout ends the transaction of the killed instance.
 func TestStreamsCountsExactlyOnce(t *testing.T) {
 	classPath := harness.JavaClassPath(t, "testdata/streams/pom.xml", "StreamsCount.java")
-	w := newWorld(t)
+	w := newPipeline(t)
 	w.startStreams("streams", classPath,
 		"dsl.store.suppliers.class=org.apache.kafka.streams.state.BuiltInDslStoreSuppliers$InMemoryDslStoreSuppliers",
 		"transaction.timeout.ms=4000",
@@ -55,7 +55,7 @@ func TestStreamsCountsExactlyOnceAcrossRebalances(t *testing.T) {
 	classPath := harness.JavaClassPath(t, "testdata/streams/rocksdb-pom.xml", "StreamsCount.java")
 	for _, feature := range []string{"transaction.version=1", "transaction.version=2"} {
 		t.Run(feature, func(t *testing.T) {
-			w := newWorld(t, "--feature", feature)
+			w := newPipeline(t, "--feature", feature)
 			for _, name := range []string{"streams-1", "streams-2"} {
 				w.startStreams(name, classPath, "num.standby.replicas=1", "session.timeout.ms=6000", "heartbeat.interval.ms=1000")
 			}
@@ -70,7 +70,7 @@ func TestStreamsCountsExactlyOnceAcrossRebalances(t *testing.T) {
 func TestStreamsProtocolCountsExactlyOnce(t *testing.T) {
 	harness.Soak(t)
 	classPath := harness.JavaClassPath(t, "testdata/streams/rocksdb-pom.xml", "StreamsCount.java")
-	w := newWorld(t)
+	w := newPipeline(t)
 	grouptest.Configure(w.World, streamsGroup, "streams.num.standby.replicas", "1")
 	w.input = feedTopic(w.World)
 	for _, name := range []string{"streams-1", "streams-2"} {
@@ -83,7 +83,7 @@ func TestStreamsProtocolCountsExactlyOnce(t *testing.T) {
 
 // awaitStandbyTasks waits until the streams group is stable, with an active task for each
 // partition of both subtopologies, and a standby task for each that has a store.
-func (w *world) awaitStandbyTasks() {
+func (w *pipeline) awaitStandbyTasks() {
 	w.T.Helper()
 	w.await("a stable streams group with standby tasks", func() bool {
 		resp, err := grouptest.Ask(w.World, streamsGroup, &kmsg.StreamsGroupDescribeRequest{Groups: []string{streamsGroup}},
@@ -93,7 +93,7 @@ func (w *world) awaitStandbyTasks() {
 			active += countTasks(m.Assignment.ActiveTasks)
 			standby += countTasks(m.Assignment.StandbyTasks)
 		}
-		return err == nil && group.State == "Stable" && len(group.Members) == len(w.instances) && active == 2*partitions && standby == partitions
+		return err == nil && group.State == "Stable" && len(group.Members) == len(w.instances) && active == 2*pipelinePartitions && standby == pipelinePartitions
 	})
 }
 
@@ -104,6 +104,6 @@ func countTasks(ids []kmsg.TaskIDs) (count int) {
 	return count
 }
 
-func killGroupCoordinator(w *world) {
+func killGroupCoordinator(w *pipeline) {
 	w.killBroker(w.World, grouptest.Coordinator(w.World, streamsGroup), "the group coordinator")
 }

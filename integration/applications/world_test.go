@@ -24,8 +24,8 @@ var seedFlag = flag.Uint64("seed", 0, "the seed of the faults; 0 picks one")
 // The output has the name that MirrorMaker gives to a copy of the input.
 const inputTopic, outputTopic = "input", "source.input"
 
-// world is an application and the cluster that it writes to.
-type world struct {
+// pipeline is an application and the cluster that it writes to.
+type pipeline struct {
 	*harness.World
 	rand   *rand.Rand
 	start  time.Time
@@ -82,13 +82,13 @@ func checkLog(t *testing.T, n *harness.Node) {
 	}
 }
 
-func newWorld(t *testing.T, format ...string) *world {
+func newPipeline(t *testing.T, format ...string) *pipeline {
 	t.Helper()
-	return worldOn(startCluster(t, format...))
+	return pipelineOn(startCluster(t, format...))
 }
 
-// worldOn creates the output topic in a running cluster, and follows it.
-func worldOn(cluster *harness.World) *world {
+// pipelineOn creates the output topic in a running cluster, and follows it.
+func pipelineOn(cluster *harness.World) *pipeline {
 	t := cluster.T
 	t.Helper()
 	seed := *seedFlag
@@ -96,21 +96,21 @@ func worldOn(cluster *harness.World) *world {
 		seed = rand.Uint64()
 	}
 	t.Logf("-seed %d", seed)
-	w := &world{World: cluster, rand: rand.New(rand.NewPCG(seed, 0)), start: time.Now()}
-	w.Create(outputTopic, partitions)
+	w := &pipeline{World: cluster, rand: rand.New(rand.NewPCG(seed, 0)), start: time.Now()}
+	w.Create(outputTopic, pipelinePartitions)
 	w.output = startReader(w.World, outputTopic)
 	return w
 }
 
 func bootstrap(w *harness.World) string { return strings.Join(w.Bootstrap(), ",") }
 
-func (w *world) logf(format string, args ...any) {
+func (w *pipeline) logf(format string, args ...any) {
 	w.T.Helper()
 	w.T.Logf("%5.1fs %s", time.Since(w.start).Seconds(), fmt.Sprintf(format, args...))
 }
 
 // await is Await that gives up as soon as the application or a client has failed.
-func (w *world) await(what string, ok func() bool) {
+func (w *pipeline) await(what string, ok func() bool) {
 	w.T.Helper()
 	w.Await(what, func() bool {
 		for _, instance := range w.instances {
@@ -127,7 +127,7 @@ func (w *world) await(what string, ok func() bool) {
 }
 
 // awaitResults waits until the first count inputs have committed results.
-func (w *world) awaitResults(count int) {
+func (w *pipeline) awaitResults(count int) {
 	w.T.Helper()
 	defer func() {
 		if w.T.Failed() {
@@ -138,20 +138,20 @@ func (w *world) awaitResults(count int) {
 }
 
 // catchUp waits for the results of all inputs so far, and of the next one in each partition.
-func (w *world) catchUp() {
+func (w *pipeline) catchUp() {
 	w.T.Helper()
-	w.awaitResults(w.input.count() + partitions)
+	w.awaitResults(w.input.count() + pipelinePartitions)
 }
 
 // The isolation levels of ListOffsets.
 const readUncommitted, readCommitted int8 = 0, 1
 
 // ends returns the output's high watermarks, or with readCommitted its last stable offsets.
-func (w *world) ends(isolation int8) (ends offsets) {
+func (w *pipeline) ends(isolation int8) (ends offsets) {
 	w.T.Helper()
 	topic := kmsg.NewListOffsetsRequestTopic()
 	topic.Topic = outputTopic
-	for i := range int32(partitions) {
+	for i := range int32(pipelinePartitions) {
 		p := kmsg.NewListOffsetsRequestTopicPartition()
 		p.Partition, p.Timestamp = i, -1
 		topic.Partitions = append(topic.Partitions, p)
@@ -172,13 +172,13 @@ func (w *world) ends(isolation int8) (ends offsets) {
 				}
 			}
 		}
-		return answered == partitions
+		return answered == pipelinePartitions
 	})
 	return ends
 }
 
 // verify stops the input and checks the complete output.
-func (w *world) verify(check check) {
+func (w *pipeline) verify(check outputCheck) {
 	w.T.Helper()
 	w.input.stop()
 	inputs := w.input.count()

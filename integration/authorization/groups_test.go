@@ -119,19 +119,19 @@ func findShareCoordinator() *kmsg.FindCoordinatorRequest {
 }
 
 // awaitShareCoordinator waits until the only partition of __share_group_state is loaded.
-func (w *world) awaitShareCoordinator() {
+func (w *aclNode) awaitShareCoordinator() {
 	w.topic("loaded")
 	grouptest.Settle(1, grouptest.Join(w.World, grouptest.Share, "loaded", "a", "loaded"))
 }
 
 // as returns the node with a client of another user.
-func (w *world) as(user string) *harness.World { return w.node.World(w.security.Options(user)...) }
+func (w *aclNode) as(user string) *harness.World { return w.node.World(w.security.Options(user)...) }
 
 // A regex matches only the topics that the member may describe, and is matched again
 // after the refresh interval, which is at least 10 s.
 func TestRecordedRegexSubscriptions(t *testing.T) {
 	t.Parallel()
-	s := &script{world: start(t, nil, "group.consumer.regex.refresh.interval.ms=10000")}
+	s := &transcript{aclNode: startACLNode(t, nil, "group.consumer.regex.refresh.interval.ms=10000")}
 	for _, topic := range []string{"orders-open", "orders-hidden", "orders-later", "other"} {
 		s.topic(topic)
 	}
@@ -149,13 +149,13 @@ func TestRecordedRegexSubscriptions(t *testing.T) {
 	s.note("describe with the assigned topic", bob, describe)
 	s.grant("allow alice describe topic orders-later")
 	assigned("the assignment after a new ACL", 2)
-	compare(t, "regex", s.lines)
+	compareWithKafka(t, "regex", s.lines)
 }
 
 // The internal topics of a streams group are created with the member's rights.
 func TestRecordedStreamsTopics(t *testing.T) {
 	t.Parallel()
-	s := &script{world: start(t, nil, "auto.create.topics.enable=false")}
+	s := &transcript{aclNode: startACLNode(t, nil, "auto.create.topics.enable=false")}
 	s.topic("input")
 	s.Commit("loaded", "input", 0)
 	alice, bob := s.connect("alice", false), s.connect("bob", false)
@@ -188,13 +188,13 @@ func TestRecordedStreamsTopics(t *testing.T) {
 	describe := &kmsg.StreamsGroupDescribeRequest{Groups: []string{"full"}}
 	s.grant("allow bob describe topic input")
 	s.note("describe without the internal topics", bob, describe)
-	compare(t, "streams", s.lines)
+	compareWithKafka(t, "streams", s.lines)
 }
 
 // Share consumers need Read on the topic for each request, not only to open a session.
 func TestRecordedShareRules(t *testing.T) {
 	t.Parallel()
-	s := &script{world: start(t, nil)}
+	s := &transcript{aclNode: startACLNode(t, nil)}
 	queue := s.topic("queue")
 	grouptest.Configure(s.World, "g", "share.auto.offset.reset", "earliest")
 	s.grant("allow alice read group g", "allow alice read topic queue", "allow bob describe group g")
@@ -209,5 +209,5 @@ func TestRecordedShareRules(t *testing.T) {
 	s.grant("deny alice read topic queue")
 	err := m.TryAcknowledge(queue.name, 0, grouptest.Accept)
 	s.lines = append(s.lines, fmt.Sprint("acknowledge after a denial: ", protocol.CodeOf(err)))
-	compare(t, "share", s.lines)
+	compareWithKafka(t, "share", s.lines)
 }

@@ -81,7 +81,7 @@ func TestMatrix(t *testing.T) {
 			cells, users = append(cells, cell{c, user, level}), append(users, user)
 		}
 	}
-	w := start(t, users, "auto.create.topics.enable=false", "delegation.token.secret.key=secret", "transaction.state.log.num.partitions=1")
+	w := startACLNode(t, users, "auto.create.topics.enable=false", "delegation.token.secret.key=secret", "transaction.state.log.num.partitions=1")
 	w.awaitTransactionCoordinator()
 	w.awaitShareCoordinator()
 	ids := w.prepare(cells)
@@ -98,14 +98,14 @@ func TestMatrix(t *testing.T) {
 			}
 		}
 	}
-	compare(t, "matrix", lines)
+	compareWithKafka(t, "matrix", lines)
 	if !*record {
 		w.checkAllServedAreTried()
 	}
 }
 
 // prepare creates the topics, the groups and the ACLs, and returns the ids of the topics.
-func (w *world) prepare(cells []cell) map[string]protocol.UUID {
+func (w *aclNode) prepare(cells []cell) map[string]protocol.UUID {
 	var acls []string
 	creation := &kmsg.CreateTopicsRequest{TimeoutMillis: 60_000}
 	for _, c := range cells {
@@ -134,7 +134,7 @@ func (w *world) prepare(cells []cell) map[string]protocol.UUID {
 }
 
 // try sends a case in each version, and returns one line for each run of equal responses.
-func (w *world) try(c cell, to target) (lines []string) {
+func (w *aclNode) try(c cell, to target) (lines []string) {
 	var conn *client.Conn
 	info, _ := protocol.API(c.request(to).Key())
 	first, previous := int16(0), ""
@@ -166,10 +166,10 @@ func (w *world) try(c cell, to target) (lines []string) {
 	return lines
 }
 
-func (w *world) checkAllServedAreTried() {
+func (w *aclNode) checkAllServedAreTried() {
 	for _, controller := range []bool{false, true} {
 		versions := &kmsg.ApiVersionsRequest{ClientSoftwareName: "test", ClientSoftwareVersion: "1", NodeID: -1}
-		for _, served := range ask[*kmsg.ApiVersionsResponse](w, w.connect("admin", controller), versions).ApiKeys {
+		for _, served := range askOn[*kmsg.ApiVersionsResponse](w, w.connect("admin", controller), versions).ApiKeys {
 			if !slices.ContainsFunc(cases(), func(c apiCase) bool {
 				return c.onController == controller && c.request(target{}).Key() == served.ApiKey
 			}) {

@@ -19,7 +19,7 @@ import (
 	"github.com/klamm/klamm/protocol/client"
 )
 
-func (w *world) metadataAs(user string, args ...string) (output string, ok bool) {
+func (w *aclNode) metadataAs(user string, args ...string) (output string, ok bool) {
 	w.T.Helper()
 	stdout, stderr, ok := harness.Run(w.T, slices.Concat([]string{"metadata", "--command-config", w.security.CommandConfig(user, harness.Password(user))}, args)...)
 	return stdout + stderr, ok
@@ -43,7 +43,7 @@ func TestMetadataLogNeedsEveryPermission(t *testing.T) {
 			}
 		}
 	}
-	w := start(t, users)
+	w := startACLNode(t, users)
 	w.CreateOn("payroll-2026", []int32{1})
 	w.grant(acls...)
 	for _, user := range users {
@@ -58,11 +58,11 @@ func TestMetadataLogNeedsEveryPermission(t *testing.T) {
 	}
 }
 
-func (w *world) page(conn *client.Conn, asked metadatapage.Request) (*metadatapage.Page, protocol.Error) {
+func (w *aclNode) page(conn *client.Conn, asked metadatapage.Request) (*metadatapage.Page, protocol.Error) {
 	w.T.Helper()
 	req := kmsg.NewPtrDescribeClusterRequest()
 	asked.Attach(&req.UnknownTags)
-	resp := ask[*kmsg.DescribeClusterResponse](w, conn, req)
+	resp := askOn[*kmsg.DescribeClusterResponse](w, conn, req)
 	page, err := metadatapage.ReadPage(&resp.UnknownTags)
 	check(w.T, err)
 	return page, protocol.Error(resp.ErrorCode)
@@ -70,7 +70,7 @@ func (w *world) page(conn *client.Conn, asked metadatapage.Request) (*metadatapa
 
 // pages returns all bytes that the broker sends of its log or of a checkpoint. It reports
 // false if the broker has deleted the checkpoint.
-func (w *world) pages(conn *client.Conn, checkpoint *metadatapage.Checkpoint) (sent []byte, ok bool) {
+func (w *aclNode) pages(conn *client.Conn, checkpoint *metadatapage.Checkpoint) (sent []byte, ok bool) {
 	w.T.Helper()
 	for offset := int64(0); ; {
 		page, code := w.page(conn, metadatapage.Request{Checkpoint: checkpoint, Offset: &offset})
@@ -88,7 +88,7 @@ func (w *world) pages(conn *client.Conn, checkpoint *metadatapage.Checkpoint) (s
 func TestSecretsNeverLeaveTheBroker(t *testing.T) {
 	t.Parallel()
 	const password = "the-keystore-password"
-	w := start(t, nil, "metadata.log.max.record.bytes.between.snapshots=1000")
+	w := startACLNode(t, nil, "metadata.log.max.record.bytes.between.snapshots=1000")
 	login := []string{"-b", w.node.Address, "--command-config", w.security.CommandConfig("admin", harness.Password("admin"))}
 	harness.MustRun(t, append([]string{"config", "set", "brokers/1", "listener.name.other.ssl.keystore.password=" + password}, login...)...)
 	harness.Ask[*kmsg.AlterUserSCRAMCredentialsResponse](w.World, &kmsg.AlterUserSCRAMCredentialsRequest{Upsertions: []kmsg.AlterUserSCRAMCredentialsRequestUpsertion{
@@ -131,7 +131,7 @@ func TestSecretsNeverLeaveTheBroker(t *testing.T) {
 	}
 	malformed := kmsg.NewPtrDescribeClusterRequest()
 	malformed.UnknownTags.Set(10_000, []byte("{"))
-	if code := protocol.Error(ask[*kmsg.DescribeClusterResponse](w, conn, malformed).ErrorCode); code != protocol.ErrInvalidRequest {
+	if code := protocol.Error(askOn[*kmsg.DescribeClusterResponse](w, conn, malformed).ErrorCode); code != protocol.ErrInvalidRequest {
 		t.Errorf("a malformed request: %v", code)
 	}
 }

@@ -20,7 +20,7 @@ import (
 
 func TestExplainNamesTheDecidingRule(t *testing.T) {
 	t.Parallel()
-	w := start(t, nil)
+	w := startACLNode(t, nil)
 	w.grant("allow alice write topic orders", "deny * write topic ord~", "allow alice read topic orders 192.0.2.0/24", "allow bob read group \x1b[2J~")
 	common := []string{"acl", "explain", "--bootstrap-server", w.node.Address, "--command-config", w.security.CommandConfig("admin", harness.Password("admin"))}
 	for args, want := range map[string]string{
@@ -55,15 +55,15 @@ type auditEvent struct {
 func TestChangesAreAttributed(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "audit.log")
-	w := start(t, nil, "klamm.audit.log="+path, "delegation.token.secret.key=secret")
+	w := startACLNode(t, nil, "klamm.audit.log="+path, "delegation.token.secret.key=secret")
 	w.grant("allow alice all topic orders", "allow alice alterconfigs cluster kafka-cluster")
 	alice := w.connect("alice", false)
 	for range 2 {
-		ask[kmsg.Response](w, alice, &kmsg.CreateTopicsRequest{TimeoutMillis: 30_000, Topics: []kmsg.CreateTopicsRequestTopic{newTopic("orders"), newTopic("forged\n{}")}})
+		askOn[kmsg.Response](w, alice, &kmsg.CreateTopicsRequest{TimeoutMillis: 30_000, Topics: []kmsg.CreateTopicsRequestTopic{newTopic("orders"), newTopic("forged\n{}")}})
 	}
-	ask[kmsg.Response](w, alice, &kmsg.AlterClientQuotasRequest{Entries: []kmsg.AlterClientQuotasRequestEntry{harness.Quota("client-id=app", "producer_byte_rate=1000")}})
-	ask[kmsg.Response](w, alice, &kmsg.CreateDelegationTokenRequest{})
-	ask[kmsg.Response](w, alice, &kmsg.DeleteRecordsRequest{Topics: []kmsg.DeleteRecordsRequestTopic{{Topic: "orders", Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{}}}}})
+	askOn[kmsg.Response](w, alice, &kmsg.AlterClientQuotasRequest{Entries: []kmsg.AlterClientQuotasRequestEntry{harness.Quota("client-id=app", "producer_byte_rate=1000")}})
+	askOn[kmsg.Response](w, alice, &kmsg.CreateDelegationTokenRequest{})
+	askOn[kmsg.Response](w, alice, &kmsg.DeleteRecordsRequest{Topics: []kmsg.DeleteRecordsRequestTopic{{Topic: "orders", Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{}}}}})
 	if _, err := w.dial(w.node.Address, w.security.Login("bob", "wrong-S3cret")); err == nil {
 		t.Fatal("a wrong password is accepted")
 	}
@@ -109,7 +109,7 @@ func TestChangesAreAttributed(t *testing.T) {
 // A broker vouches for the principal and the address in an Envelope, and the ACLs of both apply.
 func TestEnvelopeIsAuthorizedAsItsClient(t *testing.T) {
 	t.Parallel()
-	w := start(t, nil)
+	w := startACLNode(t, nil)
 	w.grant("allow bob clusteraction cluster kafka-cluster", "allow alice create topic t 192.0.2.7")
 	for _, test := range []struct {
 		sender, client string
@@ -122,7 +122,7 @@ func TestEnvelopeIsAuthorizedAsItsClient(t *testing.T) {
 		{"alice", "admin", []byte{127, 0, 0, 1}, protocol.ErrClusterAuthorizationFailed},
 	} {
 		inner := &kmsg.CreateTopicsRequest{Version: 4, TimeoutMillis: 30_000, ValidateOnly: true, Topics: []kmsg.CreateTopicsRequestTopic{newTopic("t")}}
-		resp := ask[*kmsg.EnvelopeResponse](w, w.connect(test.sender, true), &kmsg.EnvelopeRequest{
+		resp := askOn[*kmsg.EnvelopeResponse](w, w.connect(test.sender, true), &kmsg.EnvelopeRequest{
 			RequestData:      kmsg.NewRequestFormatter().AppendRequest(nil, inner, 1)[4:],
 			RequestPrincipal: (&kmsg.DefaultPrincipalData{Type: "User", Name: test.client}).AppendTo(nil), ClientHostAddress: test.host,
 		})
@@ -143,7 +143,7 @@ func TestOnlySuperUsersAreServedBeforeTheACLsAreLoaded(t *testing.T) {
 	t.Parallel()
 	s := harness.NewSecurity(t, "SASL_PLAINTEXT", "PLAIN")
 	c := s.StartCluster(3, append(slices.Clip(harness.Authorizer), "allow.everyone.if.no.acl.found=true")...)
-	w := &world{World: harness.NewWorld(t, c, s.Options("admin")...), security: s, node: c.Nodes[0]}
+	w := &aclNode{World: harness.NewWorld(t, c, s.Options("admin")...), security: s, node: c.Nodes[0]}
 	late := c.Nodes[2]
 	late.Kill()
 	w.Await("the fencing of the killed broker", func() bool {
@@ -158,7 +158,7 @@ func TestOnlySuperUsersAreServedBeforeTheACLsAreLoaded(t *testing.T) {
 		admin, _ = w.dial(late.Controller, s.Login("admin", harness.Password("admin")))
 		return admin != nil
 	})
-	if resp := ask[*kmsg.DescribeACLsResponse](w, admin, aclsOf("User:alice")); resp.ErrorCode != 0 || len(resp.Resources) != 0 {
+	if resp := askOn[*kmsg.DescribeACLsResponse](w, admin, aclsOf("User:alice")); resp.ErrorCode != 0 || len(resp.Resources) != 0 {
 		t.Fatalf("a super user does not get the stale ACLs: %+v", resp)
 	}
 	w.node = late
@@ -178,11 +178,11 @@ func TestOnlySuperUsersAreServedBeforeTheACLsAreLoaded(t *testing.T) {
 // Brokers repair replicas with these requests, and may have no right but ClusterAction.
 func TestClusterActionReadsAnyReplica(t *testing.T) {
 	t.Parallel()
-	w := start(t, nil)
+	w := startACLNode(t, nil)
 	topic := w.topic("t")
 	w.grant("allow bob clusteraction cluster kafka-cluster", "allow alice describe topic t")
 	bob := w.connect("bob", false)
-	if p := ask[*kmsg.FetchResponse](w, bob, fetch(topic, -2)).Topics[0].Partitions[0]; p.ErrorCode != 0 || len(p.RecordBatches) < batch.HeaderSize {
+	if p := askOn[*kmsg.FetchResponse](w, bob, fetch(topic, -2)).Topics[0].Partitions[0]; p.ErrorCode != 0 || len(p.RecordBatches) < batch.HeaderSize {
 		t.Errorf("fetch: %+v", p)
 	}
 	const compactionTag = 10_000
@@ -190,7 +190,7 @@ func TestClusterActionReadsAnyReplica(t *testing.T) {
 		p := kmsg.ListOffsetsRequestTopicPartition{CurrentLeaderEpoch: -1, Timestamp: -1}
 		p.UnknownTags.Set(compactionTag, make([]byte, 28))
 		req := &kmsg.ListOffsetsRequest{ReplicaID: -2, Topics: []kmsg.ListOffsetsRequestTopic{{Topic: "t", Partitions: []kmsg.ListOffsetsRequestTopicPartition{p}}}}
-		if got := ask[*kmsg.ListOffsetsResponse](w, conn, req).Topics[0].Partitions[0]; got.Offset != 1 || got.UnknownTags.Len() != reports {
+		if got := askOn[*kmsg.ListOffsetsResponse](w, conn, req).Topics[0].Partitions[0]; got.Offset != 1 || got.UnknownTags.Len() != reports {
 			t.Errorf("%+v; want %d compaction reports", got, reports)
 		}
 	}
@@ -198,13 +198,13 @@ func TestClusterActionReadsAnyReplica(t *testing.T) {
 
 func TestAllowingEveryoneMakesNoClientANode(t *testing.T) {
 	t.Parallel()
-	w := start(t, nil, "allow.everyone.if.no.acl.found=true")
+	w := startACLNode(t, nil, "allow.everyone.if.no.acl.found=true")
 	w.topic("t")
 	w.grant("allow alice describe topic t")
 	req := &kmsg.ListOffsetsRequest{ReplicaID: -1, Topics: []kmsg.ListOffsetsRequestTopic{{
 		Topic: "t", Partitions: []kmsg.ListOffsetsRequestTopicPartition{{CurrentLeaderEpoch: -1, Timestamp: -1}},
 	}}}
-	got := ask[*kmsg.ListOffsetsResponse](w, w.connect("bob", false), req).Topics[0].Partitions[0]
+	got := askOn[*kmsg.ListOffsetsResponse](w, w.connect("bob", false), req).Topics[0].Partitions[0]
 	if protocol.Error(got.ErrorCode) != protocol.ErrTopicAuthorizationFailed {
 		t.Errorf("%+v", got)
 	}

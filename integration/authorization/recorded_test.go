@@ -16,19 +16,19 @@ import (
 	"github.com/klamm/klamm/protocol/client"
 )
 
-// script collects the responses that a test compares with Kafka's.
-type script struct {
-	*world
+// transcript collects the responses that a test compares with Kafka's.
+type transcript struct {
+	*aclNode
 	lines []string
 }
 
-func (s *script) note(title string, conn *client.Conn, req kmsg.Request) kmsg.Response {
+func (s *transcript) note(title string, conn *client.Conn, req kmsg.Request) kmsg.Response {
 	resp, err := conn.Request(s.Within(), req)
 	s.lines = append(s.lines, title+": "+describe(resp, err))
 	return resp
 }
 
-func (w *world) topic(name string) target {
+func (w *aclNode) topic(name string) target {
 	w.CreateOn(name, []int32{1})
 	w.Produce(name, "first")
 	return target{name, harness.Ask[*kmsg.MetadataResponse](w.World, harness.MetadataRequest(name)).Topics[0].TopicID}
@@ -42,7 +42,7 @@ func metadataOf(topic string, autoCreate bool) *kmsg.MetadataRequest {
 
 func TestRecordedRules(t *testing.T) {
 	t.Parallel()
-	s := &script{world: start(t, nil)}
+	s := &transcript{aclNode: startACLNode(t, nil)}
 	alice, bob, admin := s.connect("alice", false), s.connect("bob", false), s.connect("admin", false)
 	rules := []struct {
 		topic string
@@ -79,10 +79,10 @@ func TestRecordedRules(t *testing.T) {
 	s.note("auto-creation without Create", bob, metadataOf("new-denied", true))
 	s.note("auto-creation with Create", bob, metadataOf("new-allowed", true))
 	s.Await("the auto-creation", func() bool {
-		return len(ask[*kmsg.MetadataResponse](s.world, bob, metadataOf("new-allowed", false)).Topics[0].Partitions) > 0
+		return len(askOn[*kmsg.MetadataResponse](s.aclNode, bob, metadataOf("new-allowed", false)).Topics[0].Partitions) > 0
 	})
 	s.Await("a coordinator for a client that may not create its topic", func() bool {
-		return ask[*kmsg.FindCoordinatorResponse](s.world, bob, &kmsg.FindCoordinatorRequest{CoordinatorKeys: []string{"g"}}).Coordinators[0].ErrorCode == 0
+		return askOn[*kmsg.FindCoordinatorResponse](s.aclNode, bob, &kmsg.FindCoordinatorRequest{CoordinatorKeys: []string{"g"}}).Coordinators[0].ErrorCode == 0
 	})
 	mixed := produce(s.topic("mixed-allowed"), batch.Options{})
 	mixed.Topics = append(produce(s.topic("mixed-denied"), batch.Options{}).Topics, mixed.Topics...)
@@ -98,25 +98,25 @@ func TestRecordedRules(t *testing.T) {
 	opened := s.note("a new session", bob, session).(*kmsg.FetchResponse)
 	session.SessionID, session.SessionEpoch, session.Topics = opened.SessionID, 1, nil
 	s.grant("deny bob read topic session")
-	revoked := ask[*kmsg.FetchResponse](s.world, bob, session)
+	revoked := askOn[*kmsg.FetchResponse](s.aclNode, bob, session)
 	revoked.SessionID = 0
 	s.lines = append(s.lines, "the session after a denial: "+describe(revoked, nil))
 
 	s.grant("allow alice read topic *")
 	s.note("a wildcard", alice, metadataOf("anything", false))
-	compare(t, "rules", s.lines)
+	compareWithKafka(t, "rules", s.lines)
 }
 
 func TestRecordedResourcesWithoutACLs(t *testing.T) {
 	t.Parallel()
-	s := &script{world: start(t, nil, "allow.everyone.if.no.acl.found=true")}
+	s := &transcript{aclNode: startACLNode(t, nil, "allow.everyone.if.no.acl.found=true")}
 	alice := s.connect("alice", false)
 	s.grant("allow bob read topic bobs", "allow bob read topic prefix~")
 	for _, topic := range []string{"open", "bobs", "prefixed", "pre"} {
 		s.note("operations on "+topic, alice, metadataOf(topic, false))
 	}
 	idempotent := &kmsg.InitProducerIDRequest{ProducerID: -1, ProducerEpoch: -1}
-	s.Await("a producer id", func() bool { return ask[*kmsg.InitProducerIDResponse](s.world, alice, idempotent).ErrorCode == 0 })
+	s.Await("a producer id", func() bool { return askOn[*kmsg.InitProducerIDResponse](s.aclNode, alice, idempotent).ErrorCode == 0 })
 	s.grant("allow bob read topic *")
 	s.note("after a wildcard for another user", alice, metadataOf("open", false))
 	s.note("a producer id without a topic", alice, idempotent)
@@ -124,13 +124,13 @@ func TestRecordedResourcesWithoutACLs(t *testing.T) {
 	s.note("a producer id with a prefix that a shorter one denies", alice, idempotent)
 	s.grant("allow alice write topic x~", "deny alice write topic x")
 	s.note("a producer id with a prefix of which one name is denied", alice, idempotent)
-	compare(t, "without-acls", s.lines)
+	compareWithKafka(t, "without-acls", s.lines)
 }
 
 func TestRecordedTokens(t *testing.T) {
 	t.Parallel()
 	const module = "scram-sha-256.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;"
-	s := &script{world: start(t, []string{"carol"}, "delegation.token.secret.key=secret", "delegation.token.expiry.time.ms=3600000",
+	s := &transcript{aclNode: startACLNode(t, []string{"carol"}, "delegation.token.secret.key=secret", "delegation.token.expiry.time.ms=3600000",
 		"delegation.token.max.lifetime.ms=7200000", "delegation.token.expiry.check.interval.ms=200",
 		"listener.name.plaintext.sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256", "listener.name.plaintext."+module)}
 	alice, bob, carol, admin := s.connect("alice", false), s.connect("bob", false), s.connect("carol", false), s.connect("admin", false)
@@ -177,7 +177,7 @@ func TestRecordedTokens(t *testing.T) {
 	}
 	create("a short lifetime", alice, &kmsg.CreateDelegationTokenRequest{MaxLifetimeMillis: time.Second.Milliseconds()})
 	s.Await("the removal of the expired token", func() bool {
-		return len(ask[*kmsg.DescribeDelegationTokenResponse](s.world, alice, all).TokenDetails) == 0
+		return len(askOn[*kmsg.DescribeDelegationTokenResponse](s.aclNode, alice, all).TokenDetails) == 0
 	})
-	compare(t, "tokens", s.lines)
+	compareWithKafka(t, "tokens", s.lines)
 }

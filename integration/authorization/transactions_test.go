@@ -65,7 +65,7 @@ func transactionCases() []apiCase {
 }
 
 // awaitTransactionCoordinator waits until all partitions of __transaction_state are loaded.
-func (w *world) awaitTransactionCoordinator() {
+func (w *aclNode) awaitTransactionCoordinator() {
 	w.Await("a transaction coordinator", func() bool {
 		find := &kmsg.FindCoordinatorRequest{CoordinatorType: 1, CoordinatorKeys: []string{"t"}}
 		return harness.Ask[*kmsg.FindCoordinatorResponse](w.World, find).Coordinators[0].ErrorCode == 0
@@ -79,7 +79,7 @@ func (w *world) awaitTransactionCoordinator() {
 
 func TestRecordedTransactions(t *testing.T) {
 	t.Parallel()
-	s := &script{world: start(t, nil, "transaction.state.log.num.partitions=1")}
+	s := &transcript{aclNode: startACLNode(t, nil, "transaction.state.log.num.partitions=1")}
 	s.awaitTransactionCoordinator()
 	alice, bob := s.connect("alice", false), s.connect("bob", false)
 	s.topic("seen")
@@ -90,7 +90,7 @@ func TestRecordedTransactions(t *testing.T) {
 	for _, id := range []string{"pay-1", "pay-2"} {
 		var producer *kmsg.InitProducerIDResponse
 		s.Await("a producer", func() bool {
-			producer = ask[*kmsg.InitProducerIDResponse](s.world, alice, &kmsg.InitProducerIDRequest{TransactionalID: &id, TransactionTimeoutMillis: 600_000, ProducerID: -1, ProducerEpoch: -1})
+			producer = askOn[*kmsg.InitProducerIDResponse](s.aclNode, alice, &kmsg.InitProducerIDRequest{TransactionalID: &id, TransactionTimeoutMillis: 600_000, ProducerID: -1, ProducerEpoch: -1})
 			return producer.ErrorCode == 0
 		})
 		for _, second := range []string{"denied", "hidden"} {
@@ -101,7 +101,7 @@ func TestRecordedTransactions(t *testing.T) {
 			s.lines = append(s.lines, "add seen and "+second+": "+describe(resp, err))
 		}
 	}
-	for _, state := range ask[*kmsg.DescribeTransactionsResponse](s.world, bob, &kmsg.DescribeTransactionsRequest{TransactionalIDs: []string{"pay-1", "pay-2"}}).TransactionStates {
+	for _, state := range askOn[*kmsg.DescribeTransactionsResponse](s.aclNode, bob, &kmsg.DescribeTransactionsRequest{TransactionalIDs: []string{"pay-1", "pay-2"}}).TransactionStates {
 		line := "describe " + state.TransactionalID + ": " + protocol.Error(state.ErrorCode).Error()
 		for _, topic := range state.Topics {
 			line += " " + topic.Topic
@@ -109,10 +109,10 @@ func TestRecordedTransactions(t *testing.T) {
 		s.lines = append(s.lines, line)
 	}
 	list := kmsg.NewPtrListTransactionsRequest()
-	for _, state := range ask[*kmsg.ListTransactionsResponse](s.world, bob, list).TransactionStates {
+	for _, state := range askOn[*kmsg.ListTransactionsResponse](s.aclNode, bob, list).TransactionStates {
 		s.lines = append(s.lines, "list: "+state.TransactionalID)
 	}
-	compare(t, "transactions", s.lines)
+	compareWithKafka(t, "transactions", s.lines)
 
 	// A leader's question needs ClusterAction, and gives nobody else more.
 	protocol.SetTransactionTag(&list.UnknownTags)
@@ -120,7 +120,7 @@ func TestRecordedTransactions(t *testing.T) {
 		if want == 0 {
 			s.grant("deny bob clusteraction cluster kafka-cluster", "deny bob describe transactionalid pay-1")
 		}
-		if got := ask[*kmsg.ListTransactionsResponse](s.world, bob, list).TransactionStates; len(got) != want && !*record {
+		if got := askOn[*kmsg.ListTransactionsResponse](s.aclNode, bob, list).TransactionStates; len(got) != want && !*record {
 			t.Errorf("a tagged request lists %v, want %d transactions", got, want)
 		}
 	}

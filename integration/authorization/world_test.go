@@ -23,15 +23,15 @@ import (
 
 var record = flag.Bool("record", false, "write the responses of the node (KLAMM_NODE=kafka) to testdata")
 
-// world is one node with an authorizer, whose users log in with PLAIN. Its client is admin's.
-type world struct {
+// aclNode is one node with an authorizer, whose users log in with PLAIN. Its client is admin's.
+type aclNode struct {
 	*harness.World
 	security *harness.Security
 	node     *harness.Node
 	barriers int
 }
 
-func start(t *testing.T, users []string, settings ...string) *world {
+func startACLNode(t *testing.T, users []string, settings ...string) *aclNode {
 	t.Helper()
 	s := harness.NewSecurity(t, "SASL_PLAINTEXT", "PLAIN")
 	lines := s.Settings(slices.Concat(harness.Authorizer, grouptest.Settings("offsets.topic.num.partitions=1", "share.coordinator.state.topic.num.partitions=1"), settings)...)
@@ -45,11 +45,11 @@ func start(t *testing.T, users []string, settings ...string) *world {
 		}
 	}
 	n := harness.Start(t, lines...)
-	return &world{World: n.World(s.Options("admin")...), security: s, node: n}
+	return &aclNode{World: n.World(s.Options("admin")...), security: s, node: n}
 }
 
 // connect logs in to the broker's listener, or to the controller's.
-func (w *world) connect(user string, controller bool) *client.Conn {
+func (w *aclNode) connect(user string, controller bool) *client.Conn {
 	w.T.Helper()
 	address := w.node.Address
 	if controller {
@@ -60,7 +60,7 @@ func (w *world) connect(user string, controller bool) *client.Conn {
 	return conn
 }
 
-func (w *world) dial(address string, login sasl.Mechanism) (*client.Conn, error) {
+func (w *aclNode) dial(address string, login sasl.Mechanism) (*client.Conn, error) {
 	conn, err := client.Dial(w.Within(), address, client.Config{ClientID: "test", SASL: login})
 	if err == nil {
 		w.T.Cleanup(func() { conn.Close() })
@@ -68,7 +68,7 @@ func (w *world) dial(address string, login sasl.Mechanism) (*client.Conn, error)
 	return conn, err
 }
 
-func ask[R kmsg.Response](w *world, conn *client.Conn, req kmsg.Request) R {
+func askOn[R kmsg.Response](w *aclNode, conn *client.Conn, req kmsg.Request) R {
 	w.T.Helper()
 	resp, err := conn.Request(w.Within(), req)
 	check(w.T, err)
@@ -87,7 +87,7 @@ func acl(text string) kmsg.CreateACLsRequestCreation {
 }
 
 // grant creates ACLs, and waits until the broker has them.
-func (w *world) grant(acls ...string) {
+func (w *aclNode) grant(acls ...string) {
 	w.T.Helper()
 	req := &kmsg.CreateACLsRequest{}
 	for _, text := range acls {
@@ -102,7 +102,7 @@ func (w *world) grant(acls ...string) {
 }
 
 // awaitBroker waits until the broker's authorizer has applied all earlier changes.
-func (w *world) awaitBroker() {
+func (w *aclNode) awaitBroker() {
 	w.T.Helper()
 	w.barriers++
 	barrier := acl(fmt.Sprintf("allow barrier%d describe cluster %s", w.barriers, auth.ClusterName))
@@ -119,8 +119,8 @@ func aclsOf(principal string) *kmsg.DescribeACLsRequest {
 	}
 }
 
-// compare checks lines against those recorded from Kafka, or records them.
-func compare(t *testing.T, name string, got []string) {
+// compareWithKafka checks lines against those recorded from Kafka, or records them.
+func compareWithKafka(t *testing.T, name string, got []string) {
 	t.Helper()
 	path := filepath.Join("testdata", name+".txt")
 	if *record {

@@ -24,8 +24,8 @@ import (
 // patience bounds every wait.
 const patience = 90 * time.Second
 
-// settings make groups settle quickly, and give each kind of coordinator one partition.
-var settings = []string{
+// changeSettings make groups settle quickly, and give each kind of coordinator one partition.
+var changeSettings = []string{
 	"auto.create.topics.enable=false", "auto.leader.rebalance.enable=false",
 	"offsets.topic.num.partitions=1", "offsets.topic.replication.factor=1",
 	"transaction.state.log.num.partitions=1", "transaction.state.log.replication.factor=1", "transaction.state.log.min.isr=1",
@@ -199,13 +199,13 @@ func runTogether(t *testing.T, c *harness.Cluster, change change, clients map[st
 
 func TestClientsAcrossChanges(t *testing.T) {
 	harness.Soak(t)
-	c := harness.StartLed(t, 2, settings...)
+	c := harness.StartLed(t, 2, changeSettings...)
 	java := startJava(t)
-	librdkafka := startHost(t, "librdkafka", script(t, harness.Python, "librdkafka_clients.py")...)
+	librdkafka := startChangeHost(t, "librdkafka", scriptCommand(t, harness.Python, "librdkafka_clients.py")...)
 	producers := map[string]producerLibrary{
 		"java": java.producer, "librdkafka": librdkafka.producer, "franz": newFranzProducer, "sarama": newSaramaProducer,
-		"aiokafka": startHost(t, "aiokafka", script(t, harness.Python, "aiokafka_clients.py")...).producer,
-		"kafkajs":  startHost(t, "kafkajs", script(t, harness.JavaScript, "kafkajs_clients.js")...).producer,
+		"aiokafka": startChangeHost(t, "aiokafka", scriptCommand(t, harness.Python, "aiokafka_clients.py")...).producer,
+		"kafkajs":  startChangeHost(t, "kafkajs", scriptCommand(t, harness.JavaScript, "kafkajs_clients.js")...).producer,
 	}
 	members := []struct {
 		name    string
@@ -245,11 +245,11 @@ func TestClientsAcrossChanges(t *testing.T) {
 
 func TestIdempotentProducerContinuesInARecreatedTopic(t *testing.T) {
 	t.Parallel()
-	librdkafka := startHost(t, "librdkafka", script(t, harness.Python, "librdkafka_clients.py")...)
-	newTrial(t, harness.StartLed(t, 1, settings...), recreated).checkProducer(librdkafka.producer, idempotent)
+	librdkafka := startChangeHost(t, "librdkafka", scriptCommand(t, harness.Python, "librdkafka_clients.py")...)
+	newTrial(t, harness.StartLed(t, 1, changeSettings...), recreated).checkProducer(librdkafka.producer, idempotent)
 }
 
 func TestShareGroupGetsTheFirstRecordsOfAnAddedPartition(t *testing.T) {
 	t.Parallel()
-	newTrial(t, harness.StartLed(t, 1, settings...), partitionsAdded).checkStoppedMember(newFranzMember, share)
+	newTrial(t, harness.StartLed(t, 1, changeSettings...), partitionsAdded).checkStoppedMember(newFranzMember, share)
 }

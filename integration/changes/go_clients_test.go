@@ -112,7 +112,7 @@ type franzMember struct {
 	stop   func() // ends the polling
 }
 
-func newFranzMember(bootstrap []string, kind groupType, topic string, in *inbox) (member, error) {
+func newFranzMember(bootstrap []string, kind groupType, topic string, in *inbox) (changeMember, error) {
 	opts := append(franzOptions(bootstrap), kgo.ConsumeTopics(topic), kgo.FetchMaxWait(500*time.Millisecond))
 	switch kind {
 	case share:

@@ -15,7 +15,7 @@ import (
 	"github.com/klamm/klamm/integration/harness"
 )
 
-// host is a process that runs many clients of one library. A line of input is a client's name
+// changeHost is a process that runs many clients of one library. A line of input is a client's name
 // and a command, and gets the reply "NAME ok" or "NAME failed TEXT":
 //
 //	NAME producer BOOTSTRAP KIND         creates a producer
@@ -26,7 +26,7 @@ import (
 //	NAME close                           commits what a member has read, and closes the client
 //
 // A member also prints "NAME read VALUE" for each record, and "NAME died TEXT" at a fatal error.
-type host struct {
+type changeHost struct {
 	process *harness.Process
 
 	mu      sync.Mutex
@@ -35,14 +35,14 @@ type host struct {
 
 // hosted is a producer or a member in a host.
 type hosted struct {
-	host    *host
+	host    *changeHost
 	name    string
 	replies chan error // size 1: a client has one command at a time
 	inbox   *inbox     // of a member
 }
 
-func startHost(t *testing.T, library string, command ...string) *host {
-	h := &host{clients: make(map[string]*hosted)}
+func startChangeHost(t *testing.T, library string, command ...string) *changeHost {
+	h := &changeHost{clients: make(map[string]*hosted)}
 	h.process = harness.StartProcess(t, library, command, func(line string) {
 		name, rest, _ := strings.Cut(line, " ")
 		event, text, _ := strings.Cut(rest, " ")
@@ -65,18 +65,18 @@ func startHost(t *testing.T, library string, command ...string) *host {
 	return h
 }
 
-func startJava(t *testing.T) *host {
+func startJava(t *testing.T) *changeHost {
 	classPath := harness.JavaClassPath(t, "../applications/testdata/streams/pom.xml", "../../../changes/testdata/Clients.java")
-	return startHost(t, "Java", "java", "-Xmx1G", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1",
+	return startChangeHost(t, "Java", "java", "-Xmx1G", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1",
 		"-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", classPath, "Clients", t.TempDir())
 }
 
-func script(t *testing.T, language *harness.Language, file string, args ...string) []string {
+func scriptCommand(t *testing.T, language *harness.Language, file string, args ...string) []string {
 	_, words := language.Ready(t)
 	return slices.Concat([]string{"env"}, words, []string{filepath.Join("testdata", file)}, args)
 }
 
-func (h *host) open(in *inbox, command ...string) (*hosted, error) {
+func (h *changeHost) open(in *inbox, command ...string) (*hosted, error) {
 	h.mu.Lock()
 	c := &hosted{host: h, name: fmt.Sprint("c", len(h.clients)), replies: make(chan error, 1), inbox: in}
 	h.clients[c.name] = c
@@ -84,11 +84,11 @@ func (h *host) open(in *inbox, command ...string) (*hosted, error) {
 	return c, c.call(command...)
 }
 
-func (h *host) producer(bootstrap []string, kind producerKind) (producer, error) {
+func (h *changeHost) producer(bootstrap []string, kind producerKind) (producer, error) {
 	return h.open(nil, "producer", strings.Join(bootstrap, ","), string(kind))
 }
 
-func (h *host) member(bootstrap []string, kind groupType, topic string, in *inbox) (member, error) {
+func (h *changeHost) member(bootstrap []string, kind groupType, topic string, in *inbox) (changeMember, error) {
 	return h.open(in, "member", strings.Join(bootstrap, ","), string(kind), topic)
 }
 

@@ -19,15 +19,15 @@ const (
 	streams  groupType = "streams"
 )
 
-// member is the only member of a group. Without a position, a share group starts at the end of
+// changeMember is the only member of a group. Without a position, a share group starts at the end of
 // a partition, which is its default, and the others at the start.
-type member interface {
+type changeMember interface {
 	subscribe(topics ...string) error
 	// close commits or accepts what the member has read, and leaves the group.
 	close() error
 }
 
-type memberLibrary func(bootstrap []string, kind groupType, topic string, in *inbox) (member, error)
+type memberLibrary func(bootstrap []string, kind groupType, topic string, in *inbox) (changeMember, error)
 
 // inbox collects what a member delivers.
 type inbox struct {
@@ -48,22 +48,22 @@ func (in *inbox) fail(err error) {
 	in.err = err
 }
 
-// reader is a member and what it has delivered.
-type reader struct {
+// groupReader is a member and what it has delivered.
+type groupReader struct {
 	*trial
-	member member
+	member changeMember
 	kind   groupType
 	inbox  *inbox
 	close  func() error
 }
 
-func (r *trial) join(library memberLibrary, kind groupType) reader {
+func (r *trial) join(library memberLibrary, kind groupType) groupReader {
 	in := new(inbox)
 	m, err := library(r.Bootstrap(), kind, r.topic, in)
 	r.must("create the member", err)
 	closeOnce := sync.OnceValue(m.close)
 	r.T.Cleanup(func() { _ = closeOnce() }) // its results have been checked
-	return reader{r, m, kind, in, closeOnce}
+	return groupReader{r, m, kind, in, closeOnce}
 }
 
 // write uses a new producer, which knows nothing of the topic's past.
@@ -80,7 +80,7 @@ func (r *trial) write(topic string, partition int32, values ...string) []string 
 }
 
 // delivered returns those of the values that the member has delivered, as often as it has.
-func (m reader) delivered(values []string) []string {
+func (m groupReader) delivered(values []string) []string {
 	m.T.Helper()
 	m.inbox.mu.Lock()
 	defer m.inbox.mu.Unlock()
@@ -88,7 +88,7 @@ func (m reader) delivered(values []string) []string {
 	return slices.DeleteFunc(slices.Clone(m.inbox.values), func(v string) bool { return !slices.Contains(values, v) })
 }
 
-func (m reader) expect(values []string) {
+func (m groupReader) expect(values []string) {
 	m.T.Helper()
 	m.Await(fmt.Sprint("the delivery of ", values), func() bool {
 		return len(slices.Compact(slices.Sorted(slices.Values(m.delivered(values))))) == len(values)
@@ -96,7 +96,7 @@ func (m reader) expect(values []string) {
 }
 
 // expectNone is called once a later record has been delivered.
-func (m reader) expectNone(why string, values []string) {
+func (m groupReader) expectNone(why string, values []string) {
 	m.T.Helper()
 	if got := m.delivered(values); len(got) > 0 {
 		m.T.Errorf("delivered %v, %s", got, why)
@@ -104,7 +104,7 @@ func (m reader) expectNone(why string, values []string) {
 }
 
 // awaitPosition waits until a share group has its position in a topic that is new to it.
-func (m reader) awaitPosition(topic string) {
+func (m groupReader) awaitPosition(topic string) {
 	m.T.Helper()
 	if m.kind == share {
 		m.probe(topic)
@@ -112,7 +112,7 @@ func (m reader) awaitPosition(topic string) {
 }
 
 // probe writes records until the member delivers one.
-func (m reader) probe(topic string) {
+func (m groupReader) probe(topic string) {
 	m.T.Helper()
 	var probes []string
 	m.Await("a record of "+topic, func() bool {
@@ -122,7 +122,7 @@ func (m reader) probe(topic string) {
 }
 
 // start joins the group, and reads the first records.
-func (r *trial) start(library memberLibrary, kind groupType) (m reader, before []string) {
+func (r *trial) start(library memberLibrary, kind groupType) (m groupReader, before []string) {
 	m = r.join(library, kind)
 	m.awaitPosition(r.topic)
 	before = r.write(r.topic, 0, numbered("before", 10)...)

@@ -17,7 +17,7 @@ import (
 func TestJavaConsumersSkipRecordsOfARecreatedTopic(t *testing.T) {
 	harness.Soak(t)
 	const rounds, consumers = 4, 6
-	c, java := harness.StartLed(t, 2, settings...), startJava(t)
+	c, java := harness.StartLed(t, 2, changeSettings...), startJava(t)
 	for _, pause := range []time.Duration{0, 3 * time.Second} {
 		for _, kind := range []groupType{classic, consumer, streams} {
 			var skipped atomic.Int32

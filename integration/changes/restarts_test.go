@@ -78,7 +78,7 @@ func countHangs(w *harness.World, broker int32, prefix string) int {
 	groups := groupsAt(w, broker, prefix)
 	var mu sync.Mutex
 	commits, failures := make(map[string]int), make(map[string]string)
-	command := script(w.T, harness.Python, "librdkafka_offsets.py", append([]string{strings.Join(w.Bootstrap(), ","), "t"}, groups...)...)
+	command := scriptCommand(w.T, harness.Python, "librdkafka_offsets.py", append([]string{strings.Join(w.Bootstrap(), ","), "t"}, groups...)...)
 	process := harness.StartProcess(w.T, "librdkafka", command, func(line string) {
 		mu.Lock()
 		defer mu.Unlock()

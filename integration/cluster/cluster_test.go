@@ -9,13 +9,10 @@ import (
 	"github.com/klamm/klamm/integration/harness"
 )
 
-// world is three combined nodes and a client with its defaults.
-type world struct{ *harness.World }
-
-func start(t *testing.T, settings ...string) *world {
+func start(t *testing.T, settings ...string) *harness.World {
 	t.Helper()
 	settings = append([]string{"auto.create.topics.enable=false"}, settings...)
-	return &world{harness.NewWorld(t, harness.StartCluster(t, 3, settings...))}
+	return harness.NewWorld(t, harness.StartCluster(t, 3, settings...))
 }
 
 func numbered(prefix string, count int) []string {

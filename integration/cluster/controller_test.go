@@ -43,7 +43,7 @@ func TestControllersKilled(t *testing.T) {
 		killed := time.Now()
 		// At a living broker: how the client finds one is the client's affair.
 		last, topic := topics[len(topics)-1], fmt.Sprintf("t-%02d-without", round)
-		if codes := w.createBoth(victim%3+1, last, topic); codes[last] != protocol.ErrTopicAlreadyExists {
+		if codes := createBoth(w, victim%3+1, last, topic); codes[last] != protocol.ErrTopicAlreadyExists {
 			t.Errorf("round %d: the creation of %s, which exists, is answered with %v", round, last, codes[last])
 		}
 		topics = append(topics, topic)
@@ -70,7 +70,7 @@ func TestControllersKilled(t *testing.T) {
 }
 
 // createBoth creates topics at a broker that lives, in one request, until they exist.
-func (w *world) createBoth(id int32, topics ...string) map[string]protocol.Error {
+func createBoth(w *harness.World, id int32, topics ...string) map[string]protocol.Error {
 	w.T.Helper()
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.TimeoutMillis = 30_000
@@ -80,7 +80,7 @@ func (w *world) createBoth(id int32, topics ...string) map[string]protocol.Error
 		req.Topics = append(req.Topics, t)
 	}
 	codes := make(map[string]protocol.Error)
-	for _, t := range harness.AskAt[*kmsg.CreateTopicsResponse](w.World, id, req).Topics {
+	for _, t := range harness.AskAt[*kmsg.CreateTopicsResponse](w, id, req).Topics {
 		codes[t.Topic] = protocol.Error(t.ErrorCode)
 		if codes[t.Topic] != protocol.None && codes[t.Topic] != protocol.ErrTopicAlreadyExists {
 			w.T.Fatalf("create %s: %v", t.Topic, codes[t.Topic])

@@ -63,14 +63,14 @@ func TestFollowerStopped(t *testing.T) {
 	_, _ = rand.Read(large) // compressed it would not be large
 	during = append(during, string(large))
 	w.Produce("t", during...)
-	if code := w.setConfig(w.Client.Broker(int(leader)), kmsg.ConfigResourceTypeTopic, "t", "max.message.bytes", "100000"); code != protocol.None {
+	if code := setConfig(w, w.Client.Broker(int(leader)), kmsg.ConfigResourceTypeTopic, "t", "max.message.bytes", "100000"); code != protocol.None {
 		t.Fatal(code)
 	}
-	if code := w.createWithin(leader, "soon", 100*time.Millisecond); code != protocol.None && code != protocol.ErrRequestTimedOut {
+	if code := createWithin(w, leader, "soon", 100*time.Millisecond); code != protocol.None && code != protocol.ErrRequestTimedOut {
 		t.Errorf("a creation while a replica stands still is answered with %v", code)
 	}
 	w.Await("the topic to exist", func() bool {
-		return w.createWithin(leader, "soon", 10*time.Second) == protocol.ErrTopicAlreadyExists
+		return createWithin(w, leader, "soon", 10*time.Second) == protocol.ErrTopicAlreadyExists
 	})
 	w.AwaitISR("t", w.Others(follower)...)
 	w.Node(follower).Signal(syscall.SIGCONT)
@@ -84,7 +84,7 @@ func TestFollowerStopped(t *testing.T) {
 }
 
 // createWithin creates a topic of three replicas at a broker, in so much time.
-func (w *world) createWithin(id int32, topic string, limit time.Duration) protocol.Error {
+func createWithin(w *harness.World, id int32, topic string, limit time.Duration) protocol.Error {
 	w.T.Helper()
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.TimeoutMillis = int32(limit.Milliseconds())
@@ -99,7 +99,7 @@ func (w *world) createWithin(id int32, topic string, limit time.Duration) protoc
 }
 
 // setConfig sets one config, at a broker or a controller.
-func (w *world) setConfig(at *kgo.Broker, kind kmsg.ConfigResourceType, resource, name, value string) protocol.Error {
+func setConfig(w *harness.World, at *kgo.Broker, kind kmsg.ConfigResourceType, resource, name, value string) protocol.Error {
 	w.T.Helper()
 	config := kmsg.NewIncrementalAlterConfigsRequestResourceConfig()
 	config.Name, config.Value = name, &value

@@ -20,8 +20,8 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// tool runs one of Kafka's tools by its class, and returns what it printed.
-func (w *world) tool(class string, args ...string) string {
+// runTool runs one of Kafka's tools by its class, and returns what it printed.
+func runTool(w *harness.World, class string, args ...string) string {
 	w.T.Helper()
 	args = append([]string{"java", "org.apache.kafka.tools." + class, "--bootstrap-server", strings.Join(w.Bootstrap(), ",")}, args...)
 	out, err := exec.Command(harness.KafkaTools(w.T), args...).CombinedOutput()
@@ -36,8 +36,8 @@ const (
 	election = "LeaderElectionCommand"
 )
 
-// file writes a tool's JSON.
-func (w *world) file(text string) string {
+// planFile writes a tool's JSON.
+func planFile(w *harness.World, text string) string {
 	w.T.Helper()
 	path := filepath.Join(w.T.TempDir(), "plan.json")
 	if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
@@ -46,7 +46,7 @@ func (w *world) file(text string) string {
 	return path
 }
 
-func (w *world) says(out, want string) {
+func says(w *harness.World, out, want string) {
 	w.T.Helper()
 	if !strings.Contains(out, want) {
 		w.T.Errorf("no %q in:\n%s", want, out)
@@ -58,7 +58,7 @@ func TestReassignment(t *testing.T) {
 	harness.Soak(t)
 	t.Parallel()
 	w := start(t, "log.segment.delete.delay.ms=500")
-	w.tool("TopicCommand", "--create", "--topic", "t", "--replica-assignment", "1:2")
+	runTool(w, "TopicCommand", "--create", "--topic", "t", "--replica-assignment", "1:2")
 	acked := numbered("r", 200)
 	w.Produce("t", acked...)
 	for _, step := range []struct {
@@ -69,12 +69,12 @@ func TestReassignment(t *testing.T) {
 		{"[2,3,1]", []int32{1, 2, 3}},
 		{"[1,2]", []int32{1, 2}},
 	} {
-		plan := w.file(fmt.Sprintf(`{"version":1,"partitions":[{"topic":"t","partition":0,"replicas":%s}]}`, step.to))
-		w.says(w.tool(reassign, "--execute", "--reassignment-json-file", plan), "Successfully started partition reassignment for t-0")
+		plan := planFile(w, fmt.Sprintf(`{"version":1,"partitions":[{"topic":"t","partition":0,"replicas":%s}]}`, step.to))
+		says(w, runTool(w, reassign, "--execute", "--reassignment-json-file", plan), "Successfully started partition reassignment for t-0")
 		w.Await("the reassignment to "+step.to, func() bool {
-			return strings.Contains(w.tool(reassign, "--verify", "--reassignment-json-file", plan), "Reassignment of partition t-0 is completed.")
+			return strings.Contains(runTool(w, reassign, "--verify", "--reassignment-json-file", plan), "Reassignment of partition t-0 is completed.")
 		})
-		w.says(w.tool(reassign, "--list"), "No partition reassignments found.")
+		says(w, runTool(w, reassign, "--list"), "No partition reassignments found.")
 		w.AwaitISR("t", step.isr...)
 		more := numbered("to"+step.to, 20)
 		w.Produce("t", more...)
@@ -97,31 +97,31 @@ func TestReassignmentWaits(t *testing.T) {
 	harness.Soak(t)
 	t.Parallel()
 	w := start(t, "klamm.fast.failure.detection=false", "broker.session.timeout.ms=60000")
-	w.tool("TopicCommand", "--create", "--topic", "t", "--replica-assignment", "1:2")
+	runTool(w, "TopicCommand", "--create", "--topic", "t", "--replica-assignment", "1:2")
 	w.Produce("t", numbered("r", 20)...)
 	w.Node(3).Kill()
-	plan := w.file(`{"version":1,"partitions":[{"topic":"t","partition":0,"replicas":[1,3]}]}`)
-	w.tool(reassign, "--execute", "--reassignment-json-file", plan)
-	w.says(w.tool(reassign, "--list"), "t-0: replicas: 1,3,2. adding: 3. removing: 2.")
-	if code := w.setConfig(w.Client.Broker(1), kmsg.ConfigResourceTypeBroker, "3", rate, "1000000"); code != protocol.ErrInvalidRequest {
+	plan := planFile(w, `{"version":1,"partitions":[{"topic":"t","partition":0,"replicas":[1,3]}]}`)
+	runTool(w, reassign, "--execute", "--reassignment-json-file", plan)
+	says(w, runTool(w, reassign, "--list"), "t-0: replicas: 1,3,2. adding: 3. removing: 2.")
+	if code := setConfig(w, w.Client.Broker(1), kmsg.ConfigResourceTypeBroker, "3", rate, "1000000"); code != protocol.ErrInvalidRequest {
 		t.Errorf("broker 1 answers %v for broker 3", code)
 	}
 	// There may be another controller now.
 	controller := w.NewClient(kgo.SeedBrokers(w.Node(w.Controller()).Controller)).SeedBrokers()[0]
-	if code := w.setConfig(controller, kmsg.ConfigResourceTypeBroker, "3", rate, "1000000"); code != protocol.None {
+	if code := setConfig(w, controller, kmsg.ConfigResourceTypeBroker, "3", rate, "1000000"); code != protocol.None {
 		t.Errorf("the controller answers %v for broker 3", code)
 	}
 	w.Node(3).Restart()
 	w.AwaitISR("t", 1, 3)
-	if got := w.configs(3, kmsg.ConfigResourceTypeBroker, "3")[rate]; got != "1000000" {
+	if got := dynamicConfigs(w, 3, kmsg.ConfigResourceTypeBroker, "3")[rate]; got != "1000000" {
 		t.Errorf("%s is %q", rate, got)
 	}
 }
 
 const rate = "leader.replication.throttled.rate"
 
-// configs are the set ones of a resource, as a broker tells them.
-func (w *world) configs(at int32, kind kmsg.ConfigResourceType, resource string) map[string]string {
+// dynamicConfigs are the set ones of a resource, as a broker tells them.
+func dynamicConfigs(w *harness.World, at int32, kind kmsg.ConfigResourceType, resource string) map[string]string {
 	w.T.Helper()
 	r := kmsg.NewDescribeConfigsRequestResource()
 	r.ResourceType, r.ResourceName = kind, resource
@@ -147,29 +147,29 @@ func TestReassignmentThrottled(t *testing.T) {
 	harness.Soak(t)
 	t.Parallel()
 	w := start(t)
-	w.tool("TopicCommand", "--create", "--topic", "t", "--replica-assignment", "1:2")
+	runTool(w, "TopicCommand", "--create", "--topic", "t", "--replica-assignment", "1:2")
 	w.Produce("t", numbered("r", 20)...)
 	plan := func(replicas string) string {
-		return w.file(fmt.Sprintf(`{"version":1,"partitions":[{"topic":"t","partition":0,"replicas":%s}]}`, replicas))
+		return planFile(w, fmt.Sprintf(`{"version":1,"partitions":[{"topic":"t","partition":0,"replicas":%s}]}`, replicas))
 	}
 	args := append([]string{"java", "org.apache.kafka.tools." + reassign, "--bootstrap-server", strings.Join(w.Bootstrap(), ","), "--execute", "--reassignment-json-file"},
-		w.file(`{"version":1,"partitions":[{"topic":"t","partition":0,"replicas":[1,3]},{"topic":"missing","partition":0,"replicas":[1,3]}]}`))
+		planFile(w, `{"version":1,"partitions":[{"topic":"t","partition":0,"replicas":[1,3]},{"topic":"missing","partition":0,"replicas":[1,3]}]}`))
 	out, err := exec.Command(harness.KafkaTools(t), args...).CombinedOutput()
 	if err == nil {
 		t.Errorf("a plan with a missing topic is executed:\n%s", out)
 	}
-	w.says(string(out), "UnknownTopicOrPartition")
+	says(w, string(out), "UnknownTopicOrPartition")
 	w.AwaitISR("t", 1, 2)
 
-	w.tool(reassign, "--execute", "--reassignment-json-file", plan("[1,3]"), "--throttle", "1000000")
-	w.tool(reassign, "--execute", "--additional", "--reassignment-json-file", plan("[3,2]"), "--throttle", "2000000")
-	w.Await("the throttle of the second", func() bool { return w.configs(3, kmsg.ConfigResourceTypeBroker, "3")[rate] == "2000000" })
+	runTool(w, reassign, "--execute", "--reassignment-json-file", plan("[1,3]"), "--throttle", "1000000")
+	runTool(w, reassign, "--execute", "--additional", "--reassignment-json-file", plan("[3,2]"), "--throttle", "2000000")
+	w.Await("the throttle of the second", func() bool { return dynamicConfigs(w, 3, kmsg.ConfigResourceTypeBroker, "3")[rate] == "2000000" })
 	w.AwaitISR("t", 2, 3)
-	w.says(w.tool(reassign, "--verify", "--reassignment-json-file", plan("[3,2]")), "Reassignment of partition t-0 is completed.")
+	says(w, runTool(w, reassign, "--verify", "--reassignment-json-file", plan("[3,2]")), "Reassignment of partition t-0 is completed.")
 	for id := range int32(3) {
 		broker := strconv.Itoa(int(id + 1))
 		w.Await("no throttles at "+broker, func() bool {
-			return len(w.configs(id+1, kmsg.ConfigResourceTypeTopic, "t"))+len(w.configs(id+1, kmsg.ConfigResourceTypeBroker, broker)) == 0
+			return len(dynamicConfigs(w, id+1, kmsg.ConfigResourceTypeTopic, "t"))+len(dynamicConfigs(w, id+1, kmsg.ConfigResourceTypeBroker, broker)) == 0
 		})
 	}
 }
@@ -180,14 +180,14 @@ func TestReassignmentCancelled(t *testing.T) {
 	t.Parallel()
 	// The tool refuses a fenced broker, so the session of the dead one must outlast the test.
 	w := start(t, "klamm.fast.failure.detection=false", "broker.session.timeout.ms=600000")
-	w.tool("TopicCommand", "--create", "--topic", "t", "--replica-assignment", "1:2")
+	runTool(w, "TopicCommand", "--create", "--topic", "t", "--replica-assignment", "1:2")
 	w.Produce("t", numbered("r", 20)...)
 	w.Node(3).Kill()
-	plan := w.file(`{"version":1,"partitions":[{"topic":"t","partition":0,"replicas":[1,3]}]}`)
-	w.tool(reassign, "--execute", "--reassignment-json-file", plan)
+	plan := planFile(w, `{"version":1,"partitions":[{"topic":"t","partition":0,"replicas":[1,3]}]}`)
+	runTool(w, reassign, "--execute", "--reassignment-json-file", plan)
 	// Without this the tool would go on to lift the throttles of a broker that is gone.
-	w.says(w.tool(reassign, "--cancel", "--preserve-throttles", "--reassignment-json-file", plan), "Successfully cancelled partition reassignment")
-	w.says(w.tool(reassign, "--list"), "No partition reassignments found.")
+	says(w, runTool(w, reassign, "--cancel", "--preserve-throttles", "--reassignment-json-file", plan), "Successfully cancelled partition reassignment")
+	says(w, runTool(w, reassign, "--list"), "No partition reassignments found.")
 	w.AwaitISR("t", 1, 2)
 }
 
@@ -196,7 +196,7 @@ func TestPreferredElection(t *testing.T) {
 	harness.Soak(t)
 	t.Parallel()
 	w := start(t)
-	w.tool("TopicCommand", "--create", "--topic", "t", "--replica-assignment", "1:2:3,2:3:1,3:1:2")
+	runTool(w, "TopicCommand", "--create", "--topic", "t", "--replica-assignment", "1:2:3,2:3:1,3:1:2")
 	w.AwaitISR("t", 1, 2, 3)
 	w.Node(1).Kill()
 	w.AwaitISR("t", 2, 3)
@@ -205,9 +205,9 @@ func TestPreferredElection(t *testing.T) {
 	if p := w.Partitions("t")[0]; p.Leader == 1 {
 		t.Fatalf("partition 0 is led by 1 already: %+v", p)
 	}
-	w.says(w.tool(election, "--election-type", "preferred", "--topic", "t", "--partition", "0"),
+	says(w, runTool(w, election, "--election-type", "preferred", "--topic", "t", "--partition", "0"),
 		"Successfully completed leader election (PREFERRED) for partitions t-0")
-	w.says(w.tool(election, "--election-type", "preferred", "--topic", "t", "--partition", "0"),
+	says(w, runTool(w, election, "--election-type", "preferred", "--topic", "t", "--partition", "0"),
 		"Valid replica already elected for partitions t-0")
 	w.Await("the election at a broker", func() bool { return w.Partitions("t")[0].Leader == 1 })
 }
@@ -218,16 +218,16 @@ func TestRebalance(t *testing.T) {
 	w := start(t, "leader.imbalance.check.interval.seconds=1")
 	w.Create("t", 6)
 	w.AwaitISR("t", 1, 2, 3)
-	before := w.leaders("t")
+	before := leadersOf(w, "t")
 	w.Node(2).Kill()
 	w.AwaitISR("t", 1, 3)
 	w.Node(2).Restart()
 	w.AwaitISR("t", 1, 2, 3)
-	w.Await("leaders as before", func() bool { return slices.Equal(w.leaders("t"), before) })
+	w.Await("leaders as before", func() bool { return slices.Equal(leadersOf(w, "t"), before) })
 }
 
-// leaders are those of a topic's partitions.
-func (w *world) leaders(topic string) []int32 {
+// leadersOf are those of a topic's partitions.
+func leadersOf(w *harness.World, topic string) []int32 {
 	w.T.Helper()
 	parts := w.Partitions(topic)
 	out := make([]int32, len(parts))

@@ -35,8 +35,8 @@ type sample struct {
 	payload []byte
 }
 
-// plain returns an uncompressed batch with one record.
-func plain(value []byte) batch.Batch {
+// plainBatch returns an uncompressed batch with one record.
+func plainBatch(value []byte) batch.Batch {
 	b := batch.NewBuilder(batch.Options{})
 	b.Append(batch.Record{Value: value})
 	built, err := b.Build()
@@ -47,7 +47,7 @@ func plain(value []byte) batch.Batch {
 }
 
 func (s sample) batch() batch.Batch {
-	b := append(plain(nil)[:batchHeader:batchHeader], s.payload...)
+	b := append(plainBatch(nil)[:batchHeader:batchHeader], s.payload...)
 	binary.BigEndian.PutUint32(b[lengthAt:], uint32(len(b)-lengthPrefix))
 	b[codecAt] |= byte(s.codec)
 	b.SetCRC()
@@ -62,7 +62,7 @@ func (s sample) with(change string, payload ...[]byte) sample {
 // can change, so the recorded verdicts come with their own copies.
 func intactSamples(t *testing.T) []sample {
 	text := strings.Repeat(`{"id":17,"tags":["red","green","blue"],"price":3.50}`, 3) + strings.Repeat("\x00", 40)
-	records := []byte(plain([]byte(text))[batchHeader:])
+	records := []byte(plainBatch([]byte(text))[batchHeader:])
 	compress := func(codec batch.Codec, src []byte) []byte {
 		out, err := batch.Compress(codec, 0, nil, src)
 		if err != nil {
@@ -137,7 +137,7 @@ func (s sample) damaged(rng *rand.Rand) sample {
 // lengths, in a small block and in blocks that reach the block maximum.
 func lz4Endings() (all []sample) {
 	for _, size := range []int{60, 65_520, 65_523, 65_524, 65_525} {
-		records := plain(make([]byte, size))[batchHeader:]
+		records := plainBatch(make([]byte, size))[batchHeader:]
 		const head = 14 // the record's fields before the value, and some of its zeros
 		for _, match := range []int{4, 5, 6, 7, 18, 19, 20} {
 			for literals := -1; literals <= 13; literals++ {

@@ -20,8 +20,8 @@ import (
 )
 
 var (
-	rewrite = flag.Bool("rewrite", false, "record the verdicts of the Java client")
-	seed    = flag.Uint64("seed", 1, "the seed of the random damage")
+	rewrite    = flag.Bool("rewrite", false, "record the verdicts of the Java client")
+	damageSeed = flag.Uint64("seed", 1, "the seed of the random damage")
 )
 
 // verdictsFile has a line for each series: its name, codec and intact payload, and a
@@ -152,7 +152,7 @@ func TestRecordedVerdictsAreJavas(t *testing.T) {
 func TestRandomlyDamagedBatchesAreRefusedOrReadableByJava(t *testing.T) {
 	harness.Soak(t)
 	var accepted []sample
-	rng := rand.New(rand.NewPCG(*seed, 0))
+	rng := rand.New(rand.NewPCG(*damageSeed, 0))
 	for _, s := range intactSamples(t) {
 		for range 10_000 {
 			if d := s.damaged(rng); d.validate() == nil {

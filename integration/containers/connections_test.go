@@ -18,7 +18,7 @@ var longSession = []string{"broker.session.timeout.ms=6000", "broker.heartbeat.i
 
 // outlastSession kills the last broker, waits until its session has expired, and checks
 // that the controller has fenced no other broker.
-func (w *world) outlastSession() {
+func (w *mappedCluster) outlastSession() {
 	w.T.Helper()
 	last := len(w.Nodes)
 	w.Nodes[last-1].Kill()

@@ -31,24 +31,24 @@ func TestMain(m *testing.M) {
 	harness.WithNetwork(m)
 }
 
-type world struct {
+type mappedCluster struct {
 	*harness.World
 	ports harness.Ports
 }
 
-func format(t *testing.T, c harness.Containers) *world {
+func format(t *testing.T, c harness.Containers) *mappedCluster {
 	t.Helper()
 	t.Parallel()
 	if c.Settings == nil {
 		c.Settings = []string{"broker.session.timeout.ms=3000", "broker.heartbeat.interval.ms=300"}
 	}
 	cluster, ports := c.Format(t)
-	w := &world{harness.NewWorld(t, cluster, kgo.MetadataMinAge(100*time.Millisecond)), ports}
+	w := &mappedCluster{harness.NewWorld(t, cluster, kgo.MetadataMinAge(100*time.Millisecond)), ports}
 	w.Patience, w.Pause = time.Minute, 50*time.Millisecond
 	return w
 }
 
-func start(t *testing.T, c harness.Containers) *world {
+func start(t *testing.T, c harness.Containers) *mappedCluster {
 	t.Helper()
 	w := format(t, c)
 	w.Restart()
@@ -70,7 +70,7 @@ func ask[R kmsg.Response](n *harness.Node, req kmsg.Request) (resp R, ok bool) {
 }
 
 // quorum waits for an active controller and returns its DescribeQuorum response.
-func (w *world) quorum() (resp *kmsg.DescribeQuorumResponse) {
+func (w *mappedCluster) quorum() (resp *kmsg.DescribeQuorumResponse) {
 	w.T.Helper()
 	w.Await("an active controller", func() bool {
 		return slices.ContainsFunc(w.Nodes, func(n *harness.Node) (ok bool) {
@@ -81,11 +81,11 @@ func (w *world) quorum() (resp *kmsg.DescribeQuorumResponse) {
 	return resp
 }
 
-func (w *world) active() int32 { return w.quorum().Topics[0].Partitions[0].LeaderID }
+func (w *mappedCluster) active() int32 { return w.quorum().Topics[0].Partitions[0].LeaderID }
 
 // awaitAdvertised waits until exactly these nodes vote, and DescribeQuorum and
 // DescribeCluster both return their advertised addresses.
-func (w *world) awaitAdvertised(ids ...int32) {
+func (w *mappedCluster) awaitAdvertised(ids ...int32) {
 	w.T.Helper()
 	want := make(map[int32]string)
 	for _, id := range ids {
@@ -111,14 +111,14 @@ func (w *world) awaitAdvertised(ids ...int32) {
 	})
 }
 
-func (w *world) killAll() {
+func (w *mappedCluster) killAll() {
 	for _, n := range w.Nodes {
 		n.Kill()
 	}
 }
 
 // setQuotas commits count records of about size bytes each, in one request.
-func (w *world) setQuotas(count, size int) {
+func (w *mappedCluster) setQuotas(count, size int) {
 	w.T.Helper()
 	req := kmsg.NewPtrAlterClientQuotasRequest()
 	for i := range count {

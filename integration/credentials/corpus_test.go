@@ -91,10 +91,10 @@ func read(t *testing.T, path string) string {
 }
 
 func TestAcceptsWhatKafkaAccepts(t *testing.T) {
-	compare(t, corpus, read(t, filepath.Join(corpus, verdictsFile)))
+	compareVerdicts(t, corpus, read(t, filepath.Join(corpus, verdictsFile)))
 }
 
-func compare(t *testing.T, dir, verdicts string) {
+func compareVerdicts(t *testing.T, dir, verdicts string) {
 	kafka := make(map[string]string)
 	for line := range strings.Lines(verdicts) {
 		name, verdict, _ := strings.Cut(strings.TrimSpace(line), " ")

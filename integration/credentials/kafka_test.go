@@ -52,5 +52,5 @@ func TestKafkaJudgesCredentials(t *testing.T) {
 			t.Errorf("Kafka's verdicts differ from %s:\n%s", path, verdicts)
 		}
 	}
-	compare(t, fresh, java(fresh, "Judge"))
+	compareVerdicts(t, fresh, java(fresh, "Judge"))
 }

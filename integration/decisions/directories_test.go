@@ -24,7 +24,7 @@ func TestDirectories(t *testing.T) {
 		"log.dirs=$NODE/data,$NODE/more", "metadata.log.dir=$NODE/metadata",
 		"replica.high.watermark.checkpoint.interval.ms=200",
 	}, settings...)...)
-	w := newWorld(t, c)
+	w := newRecorder(t, c)
 	w.metadata = filepath.Join(filepath.Dir(c.Node(1).Data()), "metadata")
 	w.anyDir = true
 	w.until("a cluster", all(fenced(1, false), fenced(2, false), fenced(3, false)))
@@ -81,7 +81,7 @@ func TestDirectories(t *testing.T) {
 }
 
 // assigned waits until the log says where each replica of a topic is.
-func (w *world) assigned(topic string) {
+func (w *recorder) assigned(topic string) {
 	w.t.Helper()
 	w.until("directories of "+topic, func(img *metadata.Image) bool {
 		p, ok := img.Partition(protocol.TopicPartition{Topic: topic})
@@ -90,7 +90,7 @@ func (w *world) assigned(topic string) {
 }
 
 // state writes down what the log says of partition 0 of topics.
-func (w *world) state(topics ...string) {
+func (w *recorder) state(topics ...string) {
 	w.t.Helper()
 	for _, name := range topics {
 		p, _ := w.image.Partition(protocol.TopicPartition{Topic: name})
@@ -103,7 +103,7 @@ func (w *world) state(topics ...string) {
 }
 
 // logDirs writes down a broker's directories: which can be used, and what is in them.
-func (w *world) logDirs(id int32) {
+func (w *recorder) logDirs(id int32) {
 	w.t.Helper()
 	resp, err := w.send(w.broker(id), newest, kmsg.NewPtrDescribeLogDirsRequest())
 	if err != nil {

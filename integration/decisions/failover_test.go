@@ -17,7 +17,7 @@ import (
 func TestB089PlacementAfterFailover(t *testing.T) {
 	kinds := make([]harness.Kind, 3)
 	c := harness.StartSplit(t, kinds, kinds, "broker.session.timeout.ms=3000", "broker.heartbeat.interval.ms=500")
-	w := newWorld(t, c)
+	w := newRecorder(t, c)
 	w.until("a cluster", all(fenced(1, false), fenced(2, false), fenced(3, false)))
 	leader := w.leader()
 	c.Node(3).Kill()

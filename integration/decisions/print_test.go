@@ -19,7 +19,7 @@ import (
 
 // printed is an answer, a line for what is not a list, indented below it the
 // elements of lists. Fields that say nothing are left out, but codes.
-func (w *world) printed(req kmsg.Request, resp kmsg.Response) string {
+func (w *recorder) printed(req kmsg.Request, resp kmsg.Response) string {
 	sortAnswer(req, resp)
 	var out strings.Builder
 	w.printStruct(&out, "  ", "", reflect.ValueOf(resp).Elem())
@@ -94,7 +94,7 @@ var passing = []string{
 // defaultConfig is the source of a config that nobody has set.
 const defaultConfig = 5
 
-func (w *world) printStruct(out *strings.Builder, indent, name string, v reflect.Value) {
+func (w *recorder) printStruct(out *strings.Builder, indent, name string, v reflect.Value) {
 	var fields []string
 	var lists []int
 	for i := range v.NumField() {
@@ -123,7 +123,7 @@ func (w *world) printStruct(out *strings.Builder, indent, name string, v reflect
 }
 
 // value is a field of an answer; "" says nothing.
-func (w *world) value(name string, f reflect.Value) string {
+func (w *recorder) value(name string, f reflect.Value) string {
 	if f.Kind() == reflect.Pointer {
 		if f.IsNil() {
 			return ""
@@ -160,7 +160,7 @@ func (w *world) value(name string, f reflect.Value) string {
 }
 
 // name notes the ids that a record brings up.
-func (w *world) name(e record.Entry) {
+func (w *recorder) name(e record.Entry) {
 	switch r := e.Record.(type) {
 	case *record.Topic:
 		w.topic[r.TopicID] = r.Name
@@ -176,7 +176,7 @@ func (w *world) name(e record.Entry) {
 }
 
 // renamed replaces what differs from one cluster to the next.
-func (w *world) renamed(text string) string {
+func (w *recorder) renamed(text string) string {
 	for of, name := range w.names {
 		if _, err := strconv.Atoi(of); err == nil { // a port, which must not match inside another number
 			text = regexp.MustCompile(`\b`+of+`\b`).ReplaceAllLiteralString(text, name)
@@ -190,7 +190,7 @@ func (w *world) renamed(text string) string {
 var passingFields = regexp.MustCompile(`"(brokerEpoch|incarnationId|id|features)":(\[[^\]]*\]|"[^"]*"|\d+)`)
 
 // recordText is records as Kafka's dump tool prints them, without their causes.
-func (w *world) recordText(entries []record.Entry) string {
+func (w *recorder) recordText(entries []record.Entry) string {
 	var out strings.Builder
 	last := ""
 	for _, e := range w.ordered(entries) {
@@ -212,7 +212,7 @@ func (w *world) recordText(entries []record.Entry) string {
 // one that goes. It puts changes of partitions in the order of the partitions, and
 // configs, quotas and features in that of their names; those of one remain in theirs. A change
 // that Kafka writes twice in a row is shown once.
-func (w *world) ordered(entries []record.Entry) []record.Entry {
+func (w *recorder) ordered(entries []record.Entry) []record.Entry {
 	var out []record.Entry
 	for _, e := range entries {
 		switch r := e.Record.(type) {
@@ -242,7 +242,7 @@ func (w *world) ordered(entries []record.Entry) []record.Entry {
 	return out
 }
 
-func (w *world) compare(a, b record.Entry) int {
+func (w *recorder) compare(a, b record.Entry) int {
 	if p, ok := a.Record.(*record.PartitionChange); ok {
 		q := b.Record.(*record.PartitionChange)
 		return cmp.Or(cmp.Compare(w.topic[p.TopicID], w.topic[q.TopicID]), cmp.Compare(p.PartitionID, q.PartitionID))

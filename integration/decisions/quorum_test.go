@@ -19,7 +19,7 @@ import (
 // TestQuorum: what three voters say of themselves, the one that leads and one that
 // does not, and what they serve.
 func TestQuorum(t *testing.T) {
-	w := newWorld(t, harness.StartCluster(t, 3, settings...))
+	w := newRecorder(t, harness.StartCluster(t, 3, settings...))
 	w.until("a cluster", all(fenced(1, false), fenced(2, false), fenced(3, false), func(img *metadata.Image) bool {
 		return len(slices.Collect(img.Controllers())) == 3
 	}))
@@ -79,9 +79,9 @@ func TestQuorum(t *testing.T) {
 }
 
 // leader waits for a leader that the voters agree on.
-func (w *world) leader() int32 {
+func (w *recorder) leader() int32 {
 	w.t.Helper()
-	for deadline := time.Now().Add(patience); time.Now().Before(deadline); time.Sleep(50 * time.Millisecond) {
+	for deadline := time.Now().Add(decisionPatience); time.Now().Before(deadline); time.Sleep(50 * time.Millisecond) {
 		resp, err := w.send(w.broker(1), newest, harness.QuorumRequest(protocol.MetadataTopic, 0))
 		if err != nil {
 			continue
@@ -99,7 +99,7 @@ func (w *world) leader() int32 {
 }
 
 // served writes down the APIs and features that a listener advertises.
-func (w *world) served(by string) {
+func (w *recorder) served(by string) {
 	w.t.Helper()
 	req := kmsg.NewPtrApiVersionsRequest()
 	req.ClientSoftwareName, req.ClientSoftwareVersion = "decisions", "1"

@@ -32,7 +32,7 @@ var settings = []string{
 
 // TestDecisions: what a controller answers and writes.
 func TestDecisions(t *testing.T) {
-	w := newWorld(t, harness.StartLed(t, 3, settings...))
+	w := newRecorder(t, harness.StartLed(t, 3, settings...))
 	w.until("a cluster", all(fenced(1, false), fenced(2, false), fenced(3, false), func(img *metadata.Image) bool {
 		_, ok := img.Controller(1)
 		return ok
@@ -53,7 +53,7 @@ func TestDecisions(t *testing.T) {
 	compare(t, "decisions", w.out.String())
 }
 
-func (w *world) topics() {
+func (w *recorder) topics() {
 	w.part("create topics", func() {
 		w.ask(w.broker(2), "every kind of assignment", create(
 			topic("t", "1,2,3 2,3,1 3,1,2", "min.insync.replicas=2"),
@@ -83,7 +83,7 @@ func (w *world) topics() {
 	})
 }
 
-func (w *world) elections() {
+func (w *recorder) elections() {
 	w.part("elections that nobody needs", func() {
 		w.ask(w.broker(2), "preferred", elect(preferred, "t 0,1,7", "nobody 0", "r 0"))
 		w.ask(w.broker(2), "unclean", elect(unclean, "t 0,7", "nobody 0"))
@@ -94,7 +94,7 @@ func (w *world) elections() {
 	})
 }
 
-func (w *world) reassignmentsRefused() {
+func (w *recorder) reassignmentsRefused() {
 	w.part("reassignments that are refused", func() {
 		w.ask(w.broker(2), "what is not there", move("nobody 0 1,2", "r 7 1,2", "r 0"))
 		w.ask(w.broker(2), "what can not be", move("r 0 1,9", "d 0 1,1", "e 0 -", "t 0 1,-5"))
@@ -108,7 +108,7 @@ func (w *world) reassignmentsRefused() {
 // brokerAway is what a broker's death brings, and what may be asked meanwhile: of moves
 // also what is added and what goes (B092 of package faults), and to cancel them, once
 // and twice (B093).
-func (w *world) brokerAway() {
+func (w *recorder) brokerAway() {
 	w.part("a broker is killed", func() {
 		w.Node(3).Kill()
 		w.until("fenced", fenced(3, true))
@@ -154,7 +154,7 @@ func (w *world) brokerAway() {
 	})
 }
 
-func (w *world) reassignments() {
+func (w *recorder) reassignments() {
 	w.part("reassignments that end", func() {
 		w.ask(w.broker(2), "to others", move("r 0 3,1", "e 0 1,2"))
 		w.until("the end", all(isr("r", 0, 1, 3), isr("e", 0, 1, 2)))
@@ -179,7 +179,7 @@ func (w *world) reassignments() {
 	})
 }
 
-func (w *world) controlledShutdown() {
+func (w *recorder) controlledShutdown() {
 	w.part("a controlled shutdown", func() {
 		w.Node(3).Stop()
 		w.until("fenced", fenced(3, true))
@@ -193,7 +193,7 @@ func (w *world) controlledShutdown() {
 }
 
 // eligibleLeaders is about an in-sync set below min.insync.replicas (KIP-966).
-func (w *world) eligibleLeaders() {
+func (w *recorder) eligibleLeaders() {
 	w.part("preferred again", func() {
 		w.ask(w.broker(2), "of all", elect(preferred))
 	})
@@ -256,7 +256,7 @@ func (w *world) eligibleLeaders() {
 }
 
 // uncleanElections begins with broker 3 away.
-func (w *world) uncleanElections() {
+func (w *recorder) uncleanElections() {
 	leads := func(topic string, id protocol.NodeID) func(*metadata.Image) bool {
 		return func(img *metadata.Image) bool {
 			p, ok := img.Partition(protocol.TopicPartition{Topic: topic, Partition: 0})
@@ -292,7 +292,7 @@ func (w *world) uncleanElections() {
 	})
 }
 
-func (w *world) unregistration() {
+func (w *recorder) unregistration() {
 	w.part("unregister brokers", func() {
 		w.ask(w.broker(2), "nobody", unregister(9))
 		w.ask(w.broker(2), "negative", unregister(-1))

@@ -9,7 +9,7 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-func (w *world) configs() {
+func (w *recorder) configs() {
 	w.part("configs of brokers", func() {
 		w.ask(w.broker(2), "its own", alter(change(ofBroker, "2", "log.cleaner.threads=2")))
 		w.ask(w.broker(1), "another's", alter(change(ofBroker, "2", "log.cleaner.threads=2")))
@@ -54,7 +54,7 @@ func (w *world) configs() {
 	})
 }
 
-func (w *world) features() {
+func (w *recorder) features() {
 	w.part("features that are refused", func() {
 		for _, levels := range [][]string{
 			{"nonsense=1"},
@@ -97,7 +97,7 @@ func (w *world) features() {
 	})
 }
 
-func (w *world) security() {
+func (w *recorder) security() {
 	w.part("quotas", func() {
 		w.ask(w.broker(2), "some", quotas(harness.Quota("user=ann", "producer_byte_rate=1024", "consumer_byte_rate=2048"), harness.Quota("user", "request_percentage=50"), harness.Quota("client-id=c user=bob", "producer_byte_rate=1")))
 		w.ask(w.controller(1), "changed", quotas(harness.Quota("user=ann", "producer_byte_rate", "consumer_byte_rate=2048"), harness.Quota("ip=127.0.0.1", "connection_creation_rate=10")))
@@ -130,7 +130,7 @@ func (w *world) security() {
 
 // brokersWords is what brokers say to a controller: broker 1's own epochs are the
 // right ones, all else must change nothing.
-func (w *world) brokersWords() {
+func (w *recorder) brokersWords() {
 	b, _ := w.image.Broker(1)
 	self, _ := w.image.Controller(1)
 	to := w.controller(1)
@@ -235,7 +235,7 @@ func (w *world) brokersWords() {
 	w.part("directories of replicas", w.directories)
 }
 
-func (w *world) epoch(id protocol.NodeID) int64 {
+func (w *recorder) epoch(id protocol.NodeID) int64 {
 	b, ok := w.image.Broker(id)
 	if !ok {
 		w.t.Fatalf("broker %d is not registered", id)
@@ -243,7 +243,7 @@ func (w *world) epoch(id protocol.NodeID) int64 {
 	return int64(b.Epoch)
 }
 
-func (w *world) members(ids ...protocol.NodeID) []kmsg.AlterPartitionRequestTopicPartitionNewEpochISR {
+func (w *recorder) members(ids ...protocol.NodeID) []kmsg.AlterPartitionRequestTopicPartitionNewEpochISR {
 	var out []kmsg.AlterPartitionRequestTopicPartitionNewEpochISR
 	for _, id := range ids {
 		m := kmsg.NewAlterPartitionRequestTopicPartitionNewEpochISR()
@@ -254,7 +254,7 @@ func (w *world) members(ids ...protocol.NodeID) []kmsg.AlterPartitionRequestTopi
 }
 
 // registration is that of a broker like the others, with an id of its own.
-func (w *world) registration(id int32) *kmsg.BrokerRegistrationRequest {
+func (w *recorder) registration(id int32) *kmsg.BrokerRegistrationRequest {
 	like, _ := w.image.Broker(1)
 	req := kmsg.NewPtrBrokerRegistrationRequest()
 	req.BrokerID, req.ClusterID, req.PreviousBrokerEpoch = id, harness.ClusterID, -1
@@ -272,7 +272,7 @@ func (w *world) registration(id int32) *kmsg.BrokerRegistrationRequest {
 
 // directories asks what AssignReplicasToDirs is refused for, and what it does: in
 // the name of a broker that is away, since one that is there would contradict.
-func (w *world) directories() {
+func (w *recorder) directories() {
 	w.Node(3).Stop()
 	w.until("fenced", fenced(3, true))
 	b, _ := w.image.Broker(3)

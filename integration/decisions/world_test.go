@@ -24,11 +24,11 @@ import (
 	"github.com/klamm/klamm/protocol/client"
 )
 
-// patience bounds what a test waits for.
-const patience = 30 * time.Second
+// decisionPatience bounds what a test waits for.
+const decisionPatience = 30 * time.Second
 
-// world is a cluster, what its metadata log says, and what has been written down.
-type world struct {
+// recorder is a cluster, what its metadata log says, and what has been written down.
+type recorder struct {
 	*harness.Cluster
 	t     *testing.T
 	conns map[string]*client.Conn
@@ -47,8 +47,8 @@ type world struct {
 	out strings.Builder
 }
 
-func newWorld(t *testing.T, c *harness.Cluster) *world {
-	w := &world{
+func newRecorder(t *testing.T, c *harness.Cluster) *recorder {
+	w := &recorder{
 		t: t, Cluster: c, metadata: c.Node(1).Data(), conns: map[string]*client.Conn{}, image: metadata.Empty(),
 		names: map[string]string{}, topic: map[protocol.UUID]string{}, fenced: map[protocol.NodeID]bool{},
 	}
@@ -69,8 +69,8 @@ func newWorld(t *testing.T, c *harness.Cluster) *world {
 func port(address string) string { return address[strings.LastIndexByte(address, ':')+1:] }
 
 // broker and controller are where requests go.
-func (w *world) broker(id int32) string     { return w.Node(id).Address }
-func (w *world) controller(id int32) string { return w.Node(id).Controller }
+func (w *recorder) broker(id int32) string     { return w.Node(id).Address }
+func (w *recorder) controller(id int32) string { return w.Node(id).Controller }
 
 // answerWithin bounds the wait for an answer: some requests Kafka never answers.
 const answerWithin = 20 * time.Second
@@ -79,7 +79,7 @@ const answerWithin = 20 * time.Second
 const newest = -1
 
 // send sends a request in a version.
-func (w *world) send(to string, version int16, req kmsg.Request) (kmsg.Response, error) {
+func (w *recorder) send(to string, version int16, req kmsg.Request) (kmsg.Response, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), answerWithin)
 	defer cancel()
 	conn := w.conns[to]
@@ -98,12 +98,12 @@ func (w *world) send(to string, version int16, req kmsg.Request) (kmsg.Response,
 }
 
 // ask sends a request and writes down what it asks and what is answered.
-func (w *world) ask(to, what string, req kmsg.Request) kmsg.Response {
+func (w *recorder) ask(to, what string, req kmsg.Request) kmsg.Response {
 	w.t.Helper()
 	return w.askIn(newest, to, what, req)
 }
 
-func (w *world) askIn(version int16, to, what string, req kmsg.Request) kmsg.Response {
+func (w *recorder) askIn(version int16, to, what string, req kmsg.Request) kmsg.Response {
 	w.t.Helper()
 	listener := "broker"
 	for _, n := range w.Nodes {
@@ -117,7 +117,7 @@ func (w *world) askIn(version int16, to, what string, req kmsg.Request) kmsg.Res
 	fmt.Fprintf(&w.out, "%s at a %s: %s\n", kmsg.NameForKey(req.Key()), listener, what)
 	resp, err := w.send(to, version, req)
 	w.follow() // so that what was created has a name
-	for deadline := time.Now().Add(patience); err == nil && !w.upToDate(resp) && time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
+	for deadline := time.Now().Add(decisionPatience); err == nil && !w.upToDate(resp) && time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
 		resp, err = w.send(to, version, req)
 	}
 	switch {
@@ -135,7 +135,7 @@ func (w *world) askIn(version int16, to, what string, req kmsg.Request) kmsg.Res
 
 // upToDate reports whether a broker describes partitions as the metadata log has them.
 // A broker replays a change after the controller has responded to it.
-func (w *world) upToDate(resp kmsg.Response) bool {
+func (w *recorder) upToDate(resp kmsg.Response) bool {
 	r, ok := resp.(*kmsg.DescribeTopicPartitionsResponse)
 	if !ok {
 		return true
@@ -157,7 +157,7 @@ func (w *world) upToDate(resp kmsg.Response) bool {
 }
 
 // part begins a part of what is written down, and ends it with its records.
-func (w *world) part(name string, do func()) {
+func (w *recorder) part(name string, do func()) {
 	w.t.Helper()
 	w.follow()
 	_ = w.ordered(w.fresh)
@@ -176,20 +176,20 @@ func (w *world) part(name string, do func()) {
 }
 
 // until waits until the metadata log says that something is so.
-func (w *world) until(what string, so func(img *metadata.Image) bool) {
+func (w *recorder) until(what string, so func(img *metadata.Image) bool) {
 	w.t.Helper()
-	for deadline := time.Now().Add(patience); ; time.Sleep(5 * time.Millisecond) {
+	for deadline := time.Now().Add(decisionPatience); ; time.Sleep(5 * time.Millisecond) {
 		if w.follow(); so(w.image) {
 			return
 		}
 		if time.Now().After(deadline) {
-			w.t.Fatalf("after %v not yet: %s, but\n%s%s", patience, what, w.out.String(), w.recordText(w.fresh))
+			w.t.Fatalf("after %v not yet: %s, but\n%s%s", decisionPatience, what, w.out.String(), w.recordText(w.fresh))
 		}
 	}
 }
 
 // follow reads on in node 1's metadata log.
-func (w *world) follow() {
+func (w *recorder) follow() {
 	w.t.Helper()
 	f, err := os.Open(filepath.Join(w.metadata, protocol.MetadataTopic+"-0", "00000000000000000000.log"))
 	if err != nil {
@@ -234,14 +234,14 @@ func isr(topic string, partition int32, want ...protocol.NodeID) func(*metadata.
 }
 
 // append has a partition's leader append a record.
-func (w *world) append(leader int32, topic string) {
+func (w *recorder) append(leader int32, topic string) {
 	w.t.Helper()
 	client, err := kgo.NewClient(kgo.SeedBrokers(w.broker(leader)), kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite())
 	if err != nil {
 		w.t.Fatal(err)
 	}
 	defer client.Close()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), decisionPatience)
 	defer cancel()
 	if err := client.ProduceSync(ctx, &kgo.Record{Topic: topic, Value: []byte("record")}).FirstErr(); err != nil {
 		w.t.Fatal(err)
@@ -264,7 +264,7 @@ func all(conditions ...func(*metadata.Image) bool) func(*metadata.Image) bool {
 
 // inSync waits until every replica on a broker that is not fenced is in sync,
 // where somebody leads.
-func (w *world) inSync() {
+func (w *recorder) inSync() {
 	w.t.Helper()
 	w.until("all in sync", func(img *metadata.Image) bool {
 		for t := range img.Topics() {

@@ -20,28 +20,28 @@ func TestMain(m *testing.M) { harness.WithNetwork(m) }
 
 const minISR = "min.insync.replicas=2"
 
-// world is a cluster with a topic t that a victim leads.
-type world struct {
+// victimCluster is a cluster with a topic t that a victim leads.
+type victimCluster struct {
 	*harness.World
 	victim *harness.Node
 	id     int32
 	others []int32
 }
 
-func start(t *testing.T) *harness.Cluster {
+func startHosts(t *testing.T) *harness.Cluster {
 	c, _ := harness.StartHosts(t, 3, minISR)
 	return c
 }
 
 // prepare picks the node of the active controller as the victim, or another one.
-func prepare(t *testing.T, c *harness.Cluster, controller bool) *world {
+func prepare(t *testing.T, c *harness.Cluster, controller bool) *victimCluster {
 	w := withVictim(t, c, controller)
 	w.awaitPings(true)
 	return w
 }
 
-func withVictim(t *testing.T, c *harness.Cluster, controller bool) *world {
-	w := newWorld(t, c)
+func withVictim(t *testing.T, c *harness.Cluster, controller bool) *victimCluster {
+	w := newVictimCluster(t, c)
 	id := w.Controller()
 	if !controller {
 		id = id%3 + 1
@@ -50,14 +50,14 @@ func withVictim(t *testing.T, c *harness.Cluster, controller bool) *world {
 	return w
 }
 
-func newWorld(t *testing.T, c *harness.Cluster) *world {
-	w := &world{World: harness.NewWorld(t, c, kgo.MetadataMinAge(100*time.Millisecond))}
+func newVictimCluster(t *testing.T, c *harness.Cluster) *victimCluster {
+	w := &victimCluster{World: harness.NewWorld(t, c, kgo.MetadataMinAge(100*time.Millisecond))}
 	w.Patience = time.Minute
 	return w
 }
 
 // leadByVictim makes a broker the victim, and the leader of a new topic with one record.
-func (w *world) leadByVictim(topic string, id int32, followers ...int32) {
+func (w *victimCluster) leadByVictim(topic string, id int32, followers ...int32) {
 	w.T.Helper()
 	w.id, w.victim, w.others = id, w.Node(id), followers
 	replicas := append([]int32{id}, followers...)
@@ -67,7 +67,7 @@ func (w *world) leadByVictim(topic string, id int32, followers ...int32) {
 }
 
 // awaitPings waits until the other brokers know whether the victim agrees to early fencing.
-func (w *world) awaitPings(agrees bool) {
+func (w *victimCluster) awaitPings(agrees bool) {
 	w.T.Helper()
 	logged := fmt.Sprintf(`"peer":%d,"early_fencing":%t`, w.id, agrees)
 	for _, id := range w.others {
@@ -75,12 +75,12 @@ func (w *world) awaitPings(agrees bool) {
 	}
 }
 
-func (w *world) partition(topic string) kmsg.MetadataResponseTopicPartition {
+func (w *victimCluster) partition(topic string) kmsg.MetadataResponseTopicPartition {
 	return harness.AskAt[*kmsg.MetadataResponse](w.World, w.others[0], harness.MetadataRequest(topic)).Topics[0].Partitions[0]
 }
 
 // awaitReplaced waits until the victim has left a topic's ISR, and checks the recorded cause.
-func (w *world) awaitReplaced(topic string, since time.Time, cause string) {
+func (w *victimCluster) awaitReplaced(topic string, since time.Time, cause string) {
 	w.T.Helper()
 	w.Await("another leader", func() bool {
 		p := w.partition(topic)
@@ -95,7 +95,7 @@ func (w *world) awaitReplaced(topic string, since time.Time, cause string) {
 }
 
 // mustRecover checks that the victim is back in the ISR, and that no record is lost.
-func (w *world) mustRecover(more ...string) {
+func (w *victimCluster) mustRecover(more ...string) {
 	w.T.Helper()
 	w.AwaitISR("t", 1, 2, 3)
 	w.Produce("t", "after")
@@ -117,7 +117,7 @@ func eachVictim(t *testing.T, test func(t *testing.T, controller bool)) {
 
 func TestFrozenHostIsReplaced(t *testing.T) {
 	eachVictim(t, func(t *testing.T, controller bool) {
-		w := prepare(t, start(t), controller)
+		w := prepare(t, startHosts(t), controller)
 		w.victim.Signal(syscall.SIGSTOP)
 		w.awaitReplaced("t", time.Now(), "silent: no heartbeat")
 		w.victim.Signal(syscall.SIGCONT)
@@ -128,7 +128,7 @@ func TestFrozenHostIsReplaced(t *testing.T) {
 func TestFrozenHostIsLoggedOnce(t *testing.T) {
 	harness.Soak(t)
 	harness.NotInProduction(t, "combined nodes")
-	w := prepare(t, start(t), false)
+	w := prepare(t, startHosts(t), false)
 	leader := w.Node(w.Controller())
 	from := len(leader.Log())
 	logged := func(text string) {
@@ -186,7 +186,7 @@ func TestFrozenBrokerOfASplitClusterIsReplaced(t *testing.T) {
 
 func TestPartitionThatNeedsTheBrokerWaitsForItsSession(t *testing.T) {
 	harness.Soak(t)
-	w := prepare(t, start(t), false)
+	w := prepare(t, startHosts(t), false)
 	w.CreateOn("pair", []int32{w.id, w.others[0]})
 	w.victim.Signal(syscall.SIGSTOP)
 	began := time.Now()
@@ -198,7 +198,7 @@ func TestPartitionThatNeedsTheBrokerWaitsForItsSession(t *testing.T) {
 
 func TestSessionTimeoutThatABrokerSetsIsRespected(t *testing.T) {
 	harness.Soak(t)
-	c := start(t)
+	c := startHosts(t)
 	id := harness.NewWorld(t, c).Controller()%3 + 1
 	c.Node(id).Stop()
 	c.Node(id).Configure("broker.session.timeout.ms=9000")
@@ -213,7 +213,7 @@ func TestSessionTimeoutThatABrokerSetsIsRespected(t *testing.T) {
 
 func TestLeaderWithAHangingDiskHandsOver(t *testing.T) {
 	eachVictim(t, func(t *testing.T, controller bool) {
-		w := prepare(t, start(t), controller)
+		w := prepare(t, startHosts(t), controller)
 		release := w.HangWrites(w.victim, w.victim.Segments("t", 0)...)
 		began := time.Now()
 		w.Client.Produce(w.Within(), &kgo.Record{Topic: "t", Value: []byte("during")}, nil)

@@ -62,7 +62,7 @@ func (r report) waitsFirstFor() string {
 
 // explain runs klamm group explain, and checks its exit code and that its output, with
 // runs of spaces collapsed, contains the texts.
-func (w *world) explain(args []string, code int, texts ...string) string {
+func (w *observed) explain(args []string, code int, texts ...string) string {
 	w.T.Helper()
 	cmd := exec.Command(harness.Binary(w.T), slices.Concat([]string{"group", "explain"}, args, w.flags)...)
 	output, err := cmd.CombinedOutput()
@@ -77,7 +77,7 @@ func (w *world) explain(args []string, code int, texts ...string) string {
 	return string(output)
 }
 
-func (w *world) report(group string) (r report) {
+func (w *observed) report(group string) (r report) {
 	w.T.Helper()
 	if err := json.Unmarshal([]byte(w.explain([]string{group, "--json"}, 0)), &r); err != nil {
 		w.T.Fatal(err)
@@ -87,7 +87,7 @@ func (w *world) report(group string) (r report) {
 
 func TestExplainNamesWhoJoinedWhoLeftAndWhoHoldsTheGroupUp(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, harness.StartLed(t, 2, settings...))
+	w := newObserved(t, harness.StartLed(t, 2, lagSettings...))
 	w.CreateOn("orders", []int32{1}, []int32{2})
 	for _, groupType := range grouptest.Types {
 		kind := string(groupType)
@@ -151,8 +151,8 @@ func TestExplainClassicGroupKeepsClientsTextHarmless(t *testing.T) {
 func TestExplainRefusals(t *testing.T) {
 	t.Parallel()
 	security := harness.NewSecurity(t, "SASL_PLAINTEXT", "PLAIN")
-	n := security.Start(slices.Concat(settings, harness.Authorizer)...)
-	w := newWorld(t, &harness.Cluster{Nodes: []*harness.Node{n}}, security.Options("admin")...)
+	n := security.Start(slices.Concat(lagSettings, harness.Authorizer)...)
+	w := newObserved(t, &harness.Cluster{Nodes: []*harness.Node{n}}, security.Options("admin")...)
 	grouptest.JoinClassic(w.World, "billing", "orders")
 	w.explain(nil, 2, "takes one group ID")
 	w.flags = append(w.flags, "--command-config", security.CommandConfig("alice", harness.Password("alice")))
@@ -167,12 +167,12 @@ func TestExplainRefusals(t *testing.T) {
 
 func TestExplainSaysThatOtherCoordinatorsKeepNoHistory(t *testing.T) {
 	harness.Soak(t)
-	kafka, released := harness.Configured(t, harness.Kafka, settings...), harness.Configured(t, harness.Klamm)
+	kafka, released := harness.Configured(t, harness.Kafka, lagSettings...), harness.Configured(t, harness.Klamm)
 	released.Use(harness.Released(t))
 	for _, n := range []*harness.Node{released, kafka} {
 		n.Format()
 		n.Restart()
-		w := newWorld(t, &harness.Cluster{Nodes: []*harness.Node{n}})
+		w := newObserved(t, &harness.Cluster{Nodes: []*harness.Node{n}})
 		grouptest.JoinClassic(w.World, "classic", "orders")
 		w.explain([]string{"classic"}, 1, "a Kafka broker or an older klamm")
 		w.explain([]string{"missing"}, 1, `group "missing" does not exist`)

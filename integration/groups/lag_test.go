@@ -22,7 +22,7 @@ const hour = time.Hour
 
 func TestLagWithLocalAndRemoteLeaders(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, harness.StartLed(t, 2, settings...))
+	w := newObserved(t, harness.StartLed(t, 2, lagSettings...))
 	for leader := range int32(2) {
 		w.checkLags(leader + 1)
 	}
@@ -30,12 +30,12 @@ func TestLagWithLocalAndRemoteLeaders(t *testing.T) {
 
 func TestLagWithKafkaAsLeader(t *testing.T) {
 	harness.Soak(t)
-	w := newWorld(t, harness.StartSplit(t, []harness.Kind{harness.Kafka}, []harness.Kind{harness.Klamm, harness.Kafka}, settings...))
+	w := newObserved(t, harness.StartSplit(t, []harness.Kind{harness.Kafka}, []harness.Kind{harness.Klamm, harness.Kafka}, lagSettings...))
 	w.checkLags(2)
 }
 
 // checkLags checks topics of all kinds that one broker leads.
-func (w *world) checkLags(leader int32) {
+func (w *observed) checkLags(leader int32) {
 	create := func(kind string) string {
 		topic := fmt.Sprint(kind, leader)
 		w.CreateOn(topic, []int32{leader})
@@ -52,7 +52,7 @@ func (w *world) checkLags(leader int32) {
 	w.awaitLag("reader", compacted, 2, 2*hour)
 }
 
-func (w *world) checkPlainLag(topic string) {
+func (w *observed) checkPlainLag(topic string) {
 	w.produce(topic, 0, "key", 3*hour, 2*hour, hour)
 	for offset := range int64(5) {
 		w.Commit(fmt.Sprint("at", offset), topic, offset)
@@ -74,7 +74,7 @@ func (w *world) checkPlainLag(topic string) {
 	w.awaitNoLag("at0", topic, "unknown", 0)
 }
 
-func (w *world) checkTransactionalLag(topic string) {
+func (w *observed) checkTransactionalLag(topic string) {
 	p := txntest.Start(w.World, topic, txntest.V2)
 	p.Send(topic, 0, "committed")
 	p.Commit()
@@ -89,7 +89,7 @@ func (w *world) checkTransactionalLag(topic string) {
 
 func TestLagIsAbsentWhileLeaderIsSilentAndMovesWithCoordinator(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, harness.StartLed(t, 2, slices.Concat(settings, []string{"broker.session.timeout.ms=60000"})...))
+	w := newObserved(t, harness.StartLed(t, 2, slices.Concat(lagSettings, []string{"broker.session.timeout.ms=60000"})...))
 	for leader, topic := range []string{"near", "far"} {
 		w.CreateOn(topic, []int32{int32(leader + 1)})
 		w.produce(topic, 0, "key", hour)
@@ -111,7 +111,7 @@ func TestLagIsAbsentWhileLeaderIsSilentAndMovesWithCoordinator(t *testing.T) {
 func TestLagNeedsOnlyClusterAction(t *testing.T) {
 	t.Parallel()
 	security := harness.NewSecurity(t, "SASL_PLAINTEXT", "PLAIN")
-	w := newWorld(t, harness.StartLed(t, 2, security.Settings(slices.Concat(settings, harness.Authorizer)...)...), security.Options("admin")...)
+	w := newObserved(t, harness.StartLed(t, 2, security.Settings(slices.Concat(lagSettings, harness.Authorizer)...)...), security.Options("admin")...)
 	w.allow(harness.NodeUser, kmsg.ACLResourceTypeCluster, "kafka-cluster", kmsg.ACLOperationClusterAction)
 	leader := w.Node(2)
 	leader.Stop()
@@ -121,7 +121,7 @@ func TestLagNeedsOnlyClusterAction(t *testing.T) {
 	w.checkPlainLag("orders")
 }
 
-func (w *world) allow(user string, resource kmsg.ACLResourceType, name string, operation kmsg.ACLOperation) {
+func (w *observed) allow(user string, resource kmsg.ACLResourceType, name string, operation kmsg.ACLOperation) {
 	w.T.Helper()
 	resp := harness.Ask[*kmsg.CreateACLsResponse](w.World, &kmsg.CreateACLsRequest{Creations: []kmsg.CreateACLsRequestCreation{{
 		ResourceType: resource, ResourceName: name, ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral,

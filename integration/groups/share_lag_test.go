@@ -13,7 +13,7 @@ import (
 
 func TestLagOfShareGroup(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, harness.StartLed(t, 2, settings...))
+	w := newObserved(t, harness.StartLed(t, 2, lagSettings...))
 	w.CreateOn("jobs", []int32{2})
 	grouptest.Configure(w.World, "workers", "share.auto.offset.reset", "earliest")
 	w.produce("jobs", 0, "key", 3*hour, 2*hour, hour)

@@ -17,33 +17,33 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// settings are those of all nodes.
-var settings = grouptest.Settings(
+// lagSettings are those of all nodes.
+var lagSettings = grouptest.Settings(
 	harness.WithMetrics, "klamm.metrics.lag.interval.ms=50", "log.cleaner.backoff.ms=50", "offsets.topic.num.partitions=1",
 	"transaction.state.log.num.partitions=1", "transaction.state.log.replication.factor=1", "transaction.state.log.min.isr=1",
 	"share.coordinator.state.topic.num.partitions=4", "share.coordinator.state.topic.replication.factor=1", "share.coordinator.state.topic.min.isr=1",
 )
 
-// world is a cluster in which broker 1 coordinates all groups.
-type world struct {
+// observed is a cluster in which broker 1 coordinates all groups.
+type observed struct {
 	*harness.World
 	coordinator *harness.Node
 	flags       []string // with which commands reach the cluster
 }
 
-func newWorld(t *testing.T, c *harness.Cluster, opts ...kgo.Opt) *world {
+func newObserved(t *testing.T, c *harness.Cluster, opts ...kgo.Opt) *observed {
 	t.Helper()
 	opts = append(opts, kgo.MetadataMinAge(50*time.Millisecond), kgo.RecordPartitioner(kgo.ManualPartitioner()))
-	w := &world{World: harness.NewWorld(t, c, opts...), coordinator: c.Node(1), flags: []string{"-b", c.Nodes[len(c.Nodes)-1].Address}}
+	w := &observed{World: harness.NewWorld(t, c, opts...), coordinator: c.Node(1), flags: []string{"-b", c.Nodes[len(c.Nodes)-1].Address}}
 	w.Pause = 20 * time.Millisecond
 	w.CreateOn(protocol.OffsetsTopic, []int32{1})
 	return w
 }
 
 // startNode starts one node with the topic "orders", of two partitions.
-func startNode(t *testing.T, more ...string) *world {
+func startNode(t *testing.T, more ...string) *observed {
 	t.Helper()
-	w := newWorld(t, &harness.Cluster{Nodes: []*harness.Node{harness.Start(t, slices.Concat(settings, more)...)}})
+	w := newObserved(t, &harness.Cluster{Nodes: []*harness.Node{harness.Start(t, slices.Concat(lagSettings, more)...)}})
 	w.CreateOn("orders", []int32{1}, []int32{1})
 	return w
 }
@@ -57,7 +57,7 @@ func assignable(t grouptest.Type) int {
 }
 
 // produce writes one record of each age, all with the same key.
-func (w *world) produce(topic string, partition int32, key string, ages ...time.Duration) {
+func (w *observed) produce(topic string, partition int32, key string, ages ...time.Duration) {
 	w.T.Helper()
 	for _, age := range ages {
 		r := &kgo.Record{Topic: topic, Partition: partition, Key: []byte(key), Value: []byte("value"), Timestamp: time.Now().Add(-age)}
@@ -68,7 +68,7 @@ func (w *world) produce(topic string, partition int32, key string, ages ...time.
 }
 
 // awaitMetrics waits until one scrape of the coordinator satisfies ok.
-func (w *world) awaitMetrics(what string, ok func(series map[string]float64) bool) {
+func (w *observed) awaitMetrics(what string, ok func(series map[string]float64) bool) {
 	w.T.Helper()
 	var last map[string]float64
 	done := false
@@ -87,7 +87,7 @@ func (w *world) awaitMetrics(what string, ok func(series map[string]float64) boo
 }
 
 // awaitSeries waits until the coordinator serves all these values.
-func (w *world) awaitSeries(want map[string]float64) {
+func (w *observed) awaitSeries(want map[string]float64) {
 	w.T.Helper()
 	w.awaitMetrics(fmt.Sprint(want), func(series map[string]float64) bool {
 		for name, value := range want {
@@ -104,7 +104,7 @@ func lagSeries(unit, group, topic string) string {
 }
 
 // awaitLag waits for a lag whose oldest record was produced with an age, in whole hours.
-func (w *world) awaitLag(group, topic string, records float64, age time.Duration) {
+func (w *observed) awaitLag(group, topic string, records float64, age time.Duration) {
 	w.T.Helper()
 	w.awaitMetrics(fmt.Sprintf("a lag of %v records and %v of %s in %s", records, age, group, topic), func(series map[string]float64) bool {
 		gotRecords, hasRecords := series[lagSeries("records", group, topic)]
@@ -115,7 +115,7 @@ func (w *world) awaitLag(group, topic string, records float64, age time.Duration
 }
 
 // awaitNoLag waits until a lag is not served, and so many are left out for a reason.
-func (w *world) awaitNoLag(group, topic, reason string, omitted float64) {
+func (w *observed) awaitNoLag(group, topic, reason string, omitted float64) {
 	w.T.Helper()
 	w.awaitMetrics(fmt.Sprintf("no lag of %s in %s, and %v omitted as %s", group, topic, omitted, reason), func(series map[string]float64) bool {
 		_, hasRecords := series[lagSeries("records", group, topic)]

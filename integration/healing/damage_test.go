@@ -25,18 +25,15 @@ const (
 
 var values = []string{"value-0", "value-1", "value-2", "value-3", "value-4"}
 
-// world has one partition, with a replica on each broker. Broker 1 leads at first.
-type world struct{ *harness.World }
-
-func start(t *testing.T, brokers int, settings ...string) world {
+func startWithValues(t *testing.T, brokers int, settings ...string) *harness.World {
 	t.Helper()
 	t.Parallel()
-	return fill(t, harness.StartSplit(t, make([]harness.Kind, 1), make([]harness.Kind, brokers), append(settings, harness.WithMetrics)...))
+	return withValues(t, harness.StartSplit(t, make([]harness.Kind, 1), make([]harness.Kind, brokers), append(settings, harness.WithMetrics)...))
 }
 
-func fill(t *testing.T, c *harness.Cluster) world {
+func withValues(t *testing.T, c *harness.Cluster) *harness.World {
 	t.Helper()
-	w := world{harness.NewWorld(t, c, kgo.MetadataMinAge(50*time.Millisecond), kgo.ProducerBatchCompression(kgo.NoCompression()))}
+	w := harness.NewWorld(t, c, kgo.MetadataMinAge(50*time.Millisecond), kgo.ProducerBatchCompression(kgo.NoCompression()))
 	w.Patience = 45 * time.Second
 	w.CreateOn(topic, w.Others(0))
 	w.AwaitISR(topic, w.Others(0)...)
@@ -45,7 +42,7 @@ func fill(t *testing.T, c *harness.Cluster) world {
 }
 
 // damage flips a bit of a record's value on a broker.
-func (w world) damage(id int32, value string) {
+func damage(w *harness.World, id int32, value string) {
 	w.T.Helper()
 	for _, path := range w.Node(id).Segments(topic, 0) {
 		data, _ := os.ReadFile(path)
@@ -57,7 +54,7 @@ func (w world) damage(id int32, value string) {
 	w.T.Fatalf("broker %d does not have %s", id, value)
 }
 
-func (w world) awaitMetric(id int32, name string, want float64) {
+func awaitMetric(w *harness.World, id int32, name string, want float64) {
 	w.T.Helper()
 	w.Await(fmt.Sprintf("%s to be %v on broker %d", name, want, id), func() bool {
 		series, ok := w.Node(id).Metrics()
@@ -65,29 +62,29 @@ func (w world) awaitMetric(id int32, name string, want float64) {
 	})
 }
 
-func (w world) awaitLeader(id int32) {
+func awaitLeader(w *harness.World, id int32) {
 	w.T.Helper()
 	w.Await(fmt.Sprint("broker ", id, " to lead"), func() bool { return w.Leader(topic) == id })
 }
 
-func (w world) electPreferred() protocol.Error {
+func electPreferred(w *harness.World) protocol.Error {
 	w.T.Helper()
 	req := kmsg.NewPtrElectLeadersRequest()
 	req.Topics = []kmsg.ElectLeadersRequestTopic{{Topic: topic, Partitions: []int32{0}}}
-	return protocol.Error(harness.Ask[*kmsg.ElectLeadersResponse](w.World, req).Topics[0].Partitions[0].ErrorCode)
+	return protocol.Error(harness.Ask[*kmsg.ElectLeadersResponse](w, req).Topics[0].Partitions[0].ErrorCode)
 }
 
-func (w world) expectNotElectable() {
+func expectNotElectable(w *harness.World) {
 	w.T.Helper()
-	if code := w.electPreferred(); code != protocol.ErrPreferredLeaderNotAvailable {
+	if code := electPreferred(w); code != protocol.ErrPreferredLeaderNotAvailable {
 		w.T.Fatalf("preferred election: %v", code)
 	}
 }
 
 // expectHealed checks that broker 1 can lead again, and that the replicas are equal.
-func (w world) expectHealed() {
+func expectHealed(w *harness.World) {
 	w.T.Helper()
-	w.Await("a preferred election", func() bool { return w.electPreferred() == protocol.ErrElectionNotNeeded })
+	w.Await("a preferred election", func() bool { return electPreferred(w) == protocol.ErrElectionNotNeeded })
 	w.AwaitISR(topic, w.Others(0)...)
 	w.MustHave(topic, values)
 	w.SameLogs(topic)
@@ -100,56 +97,58 @@ const (
 )
 
 func TestDamagedLeaderHandsOverAndHeals(t *testing.T) {
-	w := start(t, 2, eagerScrub)
-	w.damage(1, values[2])
-	w.awaitLeader(2)
-	w.awaitMetric(1, repairs, 1)
-	w.expectHealed()
+	w := startWithValues(t, 2, eagerScrub)
+	damage(w, 1, values[2])
+	awaitLeader(w, 2)
+	awaitMetric(w, 1, repairs, 1)
+	expectHealed(w)
 }
 
 func TestAllReplicasDamagedInDifferentPlaces(t *testing.T) {
-	w := start(t, 3, eagerScrub)
+	w := startWithValues(t, 3, eagerScrub)
 	for _, id := range w.Others(0) {
-		w.damage(id, values[id])
+		damage(w, id, values[id])
 	}
 	for _, id := range w.Others(0) {
-		w.awaitMetric(id, repairs, 1)
+		awaitMetric(w, id, repairs, 1)
 	}
-	w.expectHealed()
+	expectHealed(w)
 }
 
 // Both replicas have the same damage, but only broker 1 knows.
-func TestDamagedReplicaLeadsOnlyAsTheLastOne(t *testing.T) { leadAsLastOne(start(t, 2, noScrub)) }
+func TestDamagedReplicaLeadsOnlyAsTheLastOne(t *testing.T) {
+	leadAsLastOne(startWithValues(t, 2, noScrub))
+}
 
-func leadAsLastOne(w world) {
+func leadAsLastOne(w *harness.World) {
 	w.Node(1).Stop()
-	w.damage(1, values[2])
-	w.damage(2, values[2])
+	damage(w, 1, values[2])
+	damage(w, 2, values[2])
 	w.Node(1).Configure("klamm.scrub.bytes.per.second=10000000", eagerScrub)
 	w.Node(1).Restart()
-	w.awaitMetric(1, withdrawn, 1)
+	awaitMetric(w, 1, withdrawn, 1)
 	w.Node(1).Stop()
 	w.Node(1).Configure(noScrub)
 	w.Node(1).Restart()
-	w.awaitMetric(1, withdrawn, 1)
+	awaitMetric(w, 1, withdrawn, 1)
 	w.AwaitISR(topic, 1, 2)
-	w.expectNotElectable()
+	expectNotElectable(w)
 
 	w.Node(2).Stop()
-	w.awaitLeader(1)
+	awaitLeader(w, 1)
 	w.Produce(topic, "written to the damaged replica")
-	w.awaitMetric(1, damaged, 1)
+	awaitMetric(w, 1, damaged, 1)
 
-	w.damage(2, "walue-2") // flips the bit back
+	damage(w, 2, "walue-2") // flips the bit back
 	w.Node(2).Restart()
-	w.awaitMetric(1, repairs, 1)
-	w.expectHealed()
+	awaitMetric(w, 1, repairs, 1)
+	expectHealed(w)
 }
 
 func TestHealingAmongOtherVersions(t *testing.T) {
 	harness.Soak(t)
 	t.Run("Kafka", func(t *testing.T) {
-		leadAsLastOne(fill(t, harness.StartSplit(t, []harness.Kind{harness.Kafka}, []harness.Kind{harness.Klamm, harness.Kafka},
+		leadAsLastOne(withValues(t, harness.StartSplit(t, []harness.Kind{harness.Kafka}, []harness.Kind{harness.Klamm, harness.Kafka},
 			harness.WithMetrics, "initial.broker.registration.timeout.ms=180000")))
 	})
 	t.Run("previous release", func(t *testing.T) {
@@ -159,22 +158,22 @@ func TestHealingAmongOtherVersions(t *testing.T) {
 			c.Node(id).Use(harness.Released(t))
 			c.Node(id).Restart()
 		}
-		leadAsLastOne(fill(t, c))
+		leadAsLastOne(withValues(t, c))
 	})
 }
 
 func TestStuckFollowerRevealsDamageOfItsLeader(t *testing.T) {
-	w := start(t, 3, noScrub)
+	w := startWithValues(t, 3, noScrub)
 	w.Node(3).Stop()
 	w.Produce(topic, "without broker 3")
-	w.damage(1, "without broker 3")
+	damage(w, 1, "without broker 3")
 	w.Node(3).Restart()
-	w.awaitMetric(1, repairs, 1)
-	w.expectHealed()
+	awaitMetric(w, 1, repairs, 1)
+	expectHealed(w)
 }
 
 func TestShortenedLeaderDoesNotTruncateItsFollower(t *testing.T) {
-	w := start(t, 2, noScrub)
+	w := startWithValues(t, 2, noScrub)
 	w.Node(2).Stop()
 	w.Node(1).Stop()
 	if err := os.Truncate(w.Node(1).Segments(topic, 0)[0], 100); err != nil {
@@ -183,35 +182,35 @@ func TestShortenedLeaderDoesNotTruncateItsFollower(t *testing.T) {
 	w.Node(1).Restart()
 	w.Node(2).Restart()
 	w.MustHave(topic, values)
-	w.awaitMetric(1, repairs, 1)
-	w.expectHealed()
+	awaitMetric(w, 1, repairs, 1)
+	expectHealed(w)
 }
 
 func TestOnlyCopyIsKeptUntilTheOperatorDiscardsIt(t *testing.T) {
-	w := start(t, 1, eagerScrub)
-	w.damage(1, values[2])
-	w.awaitMetric(1, damaged, 1)
+	w := startWithValues(t, 1, eagerScrub)
+	damage(w, 1, values[2])
+	awaitMetric(w, 1, damaged, 1)
 	w.Logged(w.Node(1), "cannot repair a damaged replica")
 	w.Node(1).Kill()
 	w.Node(1).Restart()
-	w.awaitMetric(1, damaged, 1)
+	awaitMetric(w, 1, damaged, 1)
 	if err := os.WriteFile(w.Node(1).Data("t-0", "klamm.discard-damage"), nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	w.awaitMetric(1, damaged, 0)
+	awaitMetric(w, 1, damaged, 0)
 	w.MustHave(topic, slices.Concat(values[:2], values[3:]))
 }
 
 func TestRepairFromReplicaThatHasCompactedFurther(t *testing.T) {
-	w := start(t, 2, eagerScrub, "log.cleaner.backoff.ms=50")
+	w := startWithValues(t, 2, eagerScrub, "log.cleaner.backoff.ms=50")
 	w.Put(topic, "a=first", "b=only")
 	w.Node(1).Stop()
-	w.damage(1, "first")
+	damage(w, 1, "first")
 	w.SetTopicConfigs(topic, harness.EagerCompaction...)
 	end := w.Put(topic, "a=second")
 	w.Await("broker 2 to compact", func() bool { return w.Node(2).FirstDirtyOffset(topic) == end })
 	w.Node(1).Restart()
-	w.awaitMetric(1, repairs, 1)
+	awaitMetric(w, 1, repairs, 1)
 	w.Await("broker 1 to have both keys, compacted", func() bool {
 		return slices.Equal(w.Pairs(1, topic), []string{"b=only", "a=second"})
 	})

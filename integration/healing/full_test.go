@@ -17,23 +17,23 @@ func TestFullLeaderHandsOverToReplicaWithSpace(t *testing.T) {
 		n.Format()
 	}
 	c.Restart()
-	w := fill(t, c)
+	w := withValues(t, c)
 
 	free1 := w.Node(1).Fill(belowReserve)
-	w.awaitLeader(2)
+	awaitLeader(w, 2)
 	w.AwaitISR(topic, 1, 2)
-	w.expectNotElectable()
+	expectNotElectable(w)
 	w.Produce(topic, "without waiting for the full follower")
 
 	free2 := w.Node(2).Fill(belowReserve)
 	w.Logged(w.Node(2), "log directory is full")
 	w.MustHave(topic, values)
 	free1()
-	w.awaitLeader(1)
+	awaitLeader(w, 1)
 	w.AwaitISR(topic, 1, 2)
 	if epoch := w.Partitions(topic)[0].LeaderEpoch; epoch != 2 {
 		t.Errorf("%d leader changes, want 2", epoch)
 	}
 	free2()
-	w.expectHealed()
+	expectHealed(w)
 }

@@ -14,19 +14,19 @@ import (
 )
 
 func TestLostSegmentsReturnBeforeTheReplicaIsInSync(t *testing.T) {
-	loseSegments(start(t, 2, "log.segment.bytes=1048576"), 20)
+	loseSegments(startWithValues(t, 2, "log.segment.bytes=1048576"), 20)
 }
 
 // More is missing than one segment can hold.
 func TestLostSegmentsOfTheDefaultSize(t *testing.T) {
 	harness.Soak(t)
-	w := start(t, 2)
+	w := startWithValues(t, 2)
 	w.Patience = 5 * time.Minute
 	loseSegments(w, 2400)
 }
 
 // loseSegments writes records of 900 kB, and removes the follower's log files as a script would.
-func loseSegments(w world, records int) {
+func loseSegments(w *harness.World, records int) {
 	value := strings.Repeat("x", 900_000)
 	client := w.NewClient(kgo.ProducerBatchCompression(kgo.NoCompression()))
 	for range records {

@@ -27,10 +27,10 @@ type replica struct {
 	Lag, LagMs   int64
 }
 
-func (w *world) quorum(args ...string) quorum {
+func quorumStatus(w *harness.World, args ...string) quorum {
 	w.T.Helper()
 	var q quorum
-	if err := json.Unmarshal([]byte(w.klamm(append([]string{"quorum", "status", "--json"}, args...)...)), &q); err != nil {
+	if err := json.Unmarshal([]byte(klamm(w, append([]string{"quorum", "status", "--json"}, args...)...)), &q); err != nil {
 		w.T.Fatal(err)
 	}
 	return q
@@ -50,16 +50,16 @@ func TestQuorumStatus(t *testing.T) {
 	w := newWorld(t, harness.StartSplit(t, make([]harness.Kind, 3), make([]harness.Kind, 2), "auto.create.topics.enable=false",
 		"offsets.topic.replication.factor=2", "metadata.log.max.record.bytes.between.snapshots=3000"))
 	for _, name := range []string{"a", "b", "c"} {
-		w.create(name, 3, 2)
+		createTopic(w, name, 3, 2)
 	}
-	w.Await("a snapshot", func() bool { return w.quorum("--bootstrap-server", w.Nodes[0].Address).Snapshot != nil })
-	first := w.quorum("--bootstrap-server", w.Nodes[0].Address)
+	w.Await("a snapshot", func() bool { return quorumStatus(w, "--bootstrap-server", w.Nodes[0].Address).Snapshot != nil })
+	first := quorumStatus(w, "--bootstrap-server", w.Nodes[0].Address)
 	for _, n := range w.All() {
 		args := []string{"--bootstrap-server", n.Address}
 		if n.Address == "" {
 			args = []string{"--bootstrap-controller", n.Controller}
 		}
-		q := w.quorum(args...)
+		q := quorumStatus(w, args...)
 		if q.Leader != first.Leader || q.Epoch != first.Epoch || q.HighWatermark < first.HighWatermark || q.SnapshotError != "" ||
 			q.Snapshot == nil || q.Snapshot.Bytes <= 0 ||
 			!slices.Equal(nodes(q.Voters), []int32{101, 102, 103}) || !slices.Equal(nodes(q.Observers), []int32{1, 2}) {
@@ -76,18 +76,18 @@ func TestQuorumStatus(t *testing.T) {
 		n.Signal(syscall.SIGSTOP)
 	}
 	w.Await("both behind", func() bool {
-		q := w.quorum("--bootstrap-server", w.Nodes[0].Address)
+		q := quorumStatus(w, "--bootstrap-server", w.Nodes[0].Address)
 		return behind(q.Voters, voter) && behind(q.Observers, 2)
 	})
 	for _, n := range stalled {
 		n.Signal(syscall.SIGCONT)
 	}
 	w.Await("nobody behind", func() bool {
-		q := w.quorum("--bootstrap-server", w.Nodes[0].Address)
+		q := quorumStatus(w, "--bootstrap-server", w.Nodes[0].Address)
 		return !slices.ContainsFunc(slices.Concat(q.Voters, q.Observers), func(r replica) bool { return r.Lag > 1 })
 	})
 
-	w.killAll(w.Controllers...)
+	killAll(w, w.Controllers...)
 	if out, text, ok := harness.Run(t, "quorum", "status", "--bootstrap-server", w.Nodes[0].Address, "--timeout", "1s"); ok {
 		t.Errorf("without controllers this is the quorum:\n%s", out)
 	} else {

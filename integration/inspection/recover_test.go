@@ -22,9 +22,9 @@ import (
 )
 
 // activeController is the node that leads, by klamm quorum status.
-func (w *world) activeController() *harness.Node {
+func activeController(w *harness.World) *harness.Node {
 	w.T.Helper()
-	out := w.klamm("quorum", "status", "--bootstrap-server", strings.Join(w.Bootstrap(), ","))
+	out := klamm(w, "quorum", "status", "--bootstrap-server", strings.Join(w.Bootstrap(), ","))
 	for i, n := range w.Nodes {
 		if strings.Contains(out, ": controller "+string(rune('1'+i))+" leads") {
 			return n
@@ -41,13 +41,13 @@ func TestRecover(t *testing.T) {
 	w := newWorld(t, harness.StartCluster(t, 3, "auto.create.topics.enable=false", "offsets.topic.replication.factor=3",
 		"metadata.log.max.record.bytes.between.snapshots=4000", "broker.session.timeout.ms=3000",
 		"metadata.max.idle.interval.ms=0")) // an uncommitted no-op would keep the topic below out of the store
-	w.create("orders", 3, 3)
-	w.create("users", 1, 3)
-	w.awaitInSync("orders", 3)
-	w.produce("orders", 100)
-	before := w.topic("orders").TopicID
+	createTopic(w, "orders", 3, 3)
+	createTopic(w, "users", 1, 3)
+	awaitInSync(w, "orders", 3)
+	produceCount(w, "orders", 100)
+	before := topicMetadata(w, "orders").TopicID
 
-	survivor := w.activeController()
+	survivor := activeController(w)
 	others := slices.DeleteFunc(slices.Clone(w.Nodes), func(n *harness.Node) bool { return n == survivor })
 	if _, text, ok := harness.Run(t, "metadata", "recover", survivor.Data()); ok {
 		t.Error("a running node's directory is recovered")
@@ -58,8 +58,8 @@ func TestRecover(t *testing.T) {
 	for _, n := range others {
 		n.Signal(syscall.SIGSTOP)
 	}
-	w.createInVain(survivor, "half")
-	w.killAll(w.Nodes...)
+	createInVain(w, survivor, "half")
+	killAll(w, w.Nodes...)
 
 	if _, text, ok := harness.Run(t, "metadata", "recover", w.Nodes[0].Data(), w.Nodes[1].Data(), w.Nodes[2].Data()); ok {
 		t.Error("a quorum is recovered that has a majority")
@@ -67,12 +67,12 @@ func TestRecover(t *testing.T) {
 		says(t, text, "a majority: nothing is lost")
 	}
 	had := files(t, survivor.Data())
-	plan := w.klamm("metadata", "recover", survivor.Data())
+	plan := klamm(w, "metadata", "recover", survivor.Data())
 	says(t, plan, "The longest is "+survivor.Data(), "these are missing: ", "may never have been committed", "Nothing was changed.")
 	if now := files(t, survivor.Data()); !maps.Equal(had, now) {
 		t.Error("without --yes something has changed")
 	}
-	done := w.klamm("metadata", "recover", "--yes", survivor.Data())
+	done := klamm(w, "metadata", "recover", "--yes", survivor.Data())
 	says(t, done, "is the only voter of a new quorum now", "controller.quorum.voters=")
 	keptAside(t, had, survivor.Data())
 
@@ -82,20 +82,20 @@ func TestRecover(t *testing.T) {
 	}
 	survivor.Configure("controller.quorum.voters=" + voters)
 	survivor.Restart()
-	says(t, w.klamm("metadata", "show", survivor.Data(), "topics/half/partitions/0"), "replicas")
-	says(t, w.klamm("metadata", "show", survivor.Data(), "configs/topics/orders"), "retention.ms: 7200000")
-	if now := w.topic("orders").TopicID; now != before {
+	says(t, klamm(w, "metadata", "show", survivor.Data(), "topics/half/partitions/0"), "replicas")
+	says(t, klamm(w, "metadata", "show", survivor.Data(), "configs/topics/orders"), "retention.ms: 7200000")
+	if now := topicMetadata(w, "orders").TopicID; now != before {
 		t.Errorf("orders has the id %v, and had %v", now, before)
 	}
-	w.create("new", 1, 1)
+	createTopic(w, "new", 1, 1)
 
 	// The survivor died too, so the last in sync were on the lost disks, as far as
 	// metadata tell: what there is is taken.
 	w.Await("the survivor leads every partition", func() bool {
-		w.elect(1)
-		return !slices.ContainsFunc(w.topic("orders").Partitions, func(p kmsg.MetadataResponseTopicPartition) bool { return p.Leader != w.id(survivor) })
+		electAll(w, 1)
+		return !slices.ContainsFunc(topicMetadata(w, "orders").Partitions, func(p kmsg.MetadataResponseTopicPartition) bool { return p.Leader != nodeID(w, survivor) })
 	})
-	w.consume("orders", 100)
+	consumeCount(w, "orders", 100)
 
 	// The others come back with new disks: one as a broker, and, where the quorum is
 	// made a dynamic one, one as a voter too.
@@ -104,28 +104,28 @@ func TestRecover(t *testing.T) {
 	broker.Controller = ""
 	broker.Wipe()
 	broker.Restart()
-	w.upgradeKRaft()
+	upgradeKRaft(w)
 	_, address, _ := strings.Cut(voters, "@")
 	both.Configure("controller.quorum.voters=", "controller.quorum.bootstrap.servers="+address)
 	both.WipeDynamic()
 	both.Restart()
-	w.klamm("quorum", "add", strconv.Itoa(int(w.id(both))), "--bootstrap-server", survivor.Address)
-	status := w.klamm("quorum", "status", "--bootstrap-server", survivor.Address)
-	says(t, status, fmt.Sprintf("leader    %d ", w.id(survivor)), fmt.Sprintf("voter     %d ", w.id(both)), fmt.Sprintf("observer  %d ", w.id(broker)))
-	w.awaitInSync("orders", 3)
+	klamm(w, "quorum", "add", strconv.Itoa(int(nodeID(w, both))), "--bootstrap-server", survivor.Address)
+	status := klamm(w, "quorum", "status", "--bootstrap-server", survivor.Address)
+	says(t, status, fmt.Sprintf("leader    %d ", nodeID(w, survivor)), fmt.Sprintf("voter     %d ", nodeID(w, both)), fmt.Sprintf("observer  %d ", nodeID(w, broker)))
+	awaitInSync(w, "orders", 3)
 	// They lead again what they are preferred for: the controller knows their disks.
 	w.Await("every partition under its preferred leader", func() bool {
-		w.elect(0)
-		return !slices.ContainsFunc(w.topic("orders").Partitions, func(p kmsg.MetadataResponseTopicPartition) bool { return p.Leader != p.Replicas[0] })
+		electAll(w, 0)
+		return !slices.ContainsFunc(topicMetadata(w, "orders").Partitions, func(p kmsg.MetadataResponseTopicPartition) bool { return p.Leader != p.Replicas[0] })
 	})
-	w.produce("orders", 10)
-	w.consume("orders", 110)
+	produceCount(w, "orders", 10)
+	consumeCount(w, "orders", 110)
 	w.SameMetadata(w.All()...)
 }
 
 // createInVain asks a controller that has lost its followers for a topic, until it
 // has the request in its store.
-func (w *world) createInVain(n *harness.Node, name string) {
+func createInVain(w *harness.World, n *harness.Node, name string) {
 	w.T.Helper()
 	client, err := kgo.NewClient(kgo.SeedBrokers(n.Address), kgo.RequestRetries(0))
 	if err != nil {
@@ -138,7 +138,7 @@ func (w *world) createInVain(n *harness.Node, name string) {
 	answered := make(chan struct{})
 	go func() {
 		defer close(answered)
-		_, _ = client.Broker(int(w.id(n))).Request(ctx, creation(name, 1, 1)) // in vain
+		_, _ = client.Broker(int(nodeID(w, n))).Request(ctx, creation(name, 1, 1)) // in vain
 	}()
 	w.Await("the request in "+store, func() bool {
 		content, err := os.ReadFile(store)
@@ -157,24 +157,24 @@ func (w *world) createInVain(n *harness.Node, name string) {
 	<-answered
 }
 
-func (w *world) id(n *harness.Node) int32 { return int32(slices.Index(w.Nodes, n) + 1) }
+func nodeID(w *harness.World, n *harness.Node) int32 { return int32(slices.Index(w.Nodes, n) + 1) }
 
-// elect asks for leaders: 0 the preferred ones, 1 out of what there is.
-func (w *world) elect(kind int8) {
+// electAll asks for leaders: 0 the preferred ones, 1 out of what there is.
+func electAll(w *harness.World, kind int8) {
 	w.T.Helper()
 	req := kmsg.NewPtrElectLeadersRequest()
 	req.ElectionType, req.TimeoutMillis = kind, int32(w.Patience/time.Millisecond)
-	harness.Ask[*kmsg.ElectLeadersResponse](w.World, req)
+	harness.Ask[*kmsg.ElectLeadersResponse](w, req)
 }
 
 // upgradeKRaft makes the quorum a dynamic one.
-func (w *world) upgradeKRaft() {
+func upgradeKRaft(w *harness.World) {
 	w.T.Helper()
 	req := kmsg.NewPtrUpdateFeaturesRequest()
 	update := kmsg.NewUpdateFeaturesRequestFeatureUpdate()
 	update.Feature, update.MaxVersionLevel, update.UpgradeType = "kraft.version", 1, 1
 	req.FeatureUpdates = append(req.FeatureUpdates, update)
-	resp := harness.Ask[*kmsg.UpdateFeaturesResponse](w.World, req)
+	resp := harness.Ask[*kmsg.UpdateFeaturesResponse](w, req)
 	if resp.ErrorCode != 0 {
 		w.T.Fatalf("kraft.version is not upgraded: %+v", resp)
 	}
@@ -207,30 +207,30 @@ func keptAside(t *testing.T, had map[string]string, dir string) {
 func TestRecoverDynamic(t *testing.T) {
 	w := newWorld(t, harness.StartDynamic(t, 3, 0, 1, "auto.create.topics.enable=false", "offsets.topic.replication.factor=1",
 		"metadata.log.max.record.bytes.between.snapshots=4000"))
-	w.create("orders", 3, 1)
-	w.produce("orders", 10)
-	w.killAll(w.Controllers...)
+	createTopic(w, "orders", 3, 1)
+	produceCount(w, "orders", 10)
+	killAll(w, w.Controllers...)
 	survivor, again := w.Controllers[1], w.Controllers[0]
-	done := w.klamm("metadata", "recover", "--yes", survivor.Data())
+	done := klamm(w, "metadata", "recover", "--yes", survivor.Data())
 	says(t, done, "controller.quorum.bootstrap.servers="+survivor.Controller, "klamm quorum add", "as a broker alone")
-	says(t, w.klamm("quorum", "status", survivor.Data()), "voters of a dynamic quorum: ")
+	says(t, klamm(w, "quorum", "status", survivor.Data()), "voters of a dynamic quorum: ")
 	survivor.Restart()
-	w.create("under-the-survivor", 1, 1)
-	w.consume("orders", 10)
-	says(t, w.klamm("quorum", "status", survivor.Data()), "voters of a dynamic quorum: 102 (")
+	createTopic(w, "under-the-survivor", 1, 1)
+	consumeCount(w, "orders", 10)
+	says(t, klamm(w, "quorum", "status", survivor.Data()), "voters of a dynamic quorum: 102 (")
 	again.WipeDynamic()
 	again.Restart()
-	w.klamm("quorum", "add", "101", "--bootstrap-controller", survivor.Controller)
-	says(t, w.klamm("quorum", "status", "--bootstrap-controller", survivor.Controller), "leader    102 ", "voter     101 ", "observer  1 ")
-	w.create("with-another", 1, 1)
+	klamm(w, "quorum", "add", "101", "--bootstrap-controller", survivor.Controller)
+	says(t, klamm(w, "quorum", "status", "--bootstrap-controller", survivor.Controller), "leader    102 ", "voter     101 ", "observer  1 ")
+	createTopic(w, "with-another", 1, 1)
 	w.Controllers = w.Controllers[:2]
 	w.SameMetadata(w.All()...)
 	survivor.Kill()
 	survivor.Restart()
-	w.create("after-a-restart", 1, 1)
+	createTopic(w, "after-a-restart", 1, 1)
 
 	// A broker's directory of a dynamic quorum says nothing of its own listener.
-	w.killAll(w.All()...)
+	killAll(w, w.All()...)
 	heir := w.Nodes[0]
 	if _, text, ok := harness.Run(t, "metadata", "recover", "--yes", heir.Data()); ok {
 		t.Error("a directory is recovered that says nowhere where its controller listens")
@@ -238,13 +238,13 @@ func TestRecoverDynamic(t *testing.T) {
 		says(t, text, "--listener NAME://HOST:PORT")
 	}
 	heir.Controller = survivor.Controller
-	w.klamm("metadata", "recover", "--yes", "--listener", "CONTROLLER://"+heir.Controller, heir.Data())
+	klamm(w, "metadata", "recover", "--yes", "--listener", "CONTROLLER://"+heir.Controller, heir.Data())
 	heir.Configure("process.roles=broker,controller", "listeners=PLAINTEXT://"+heir.Address+",CONTROLLER://"+heir.Controller,
 		"controller.quorum.bootstrap.servers="+heir.Controller)
 	heir.Restart()
-	w.consume("orders", 10)
-	w.create("under-a-broker", 1, 1)
-	says(t, w.klamm("quorum", "status", "--bootstrap-controller", heir.Controller), "leader  1 ")
+	consumeCount(w, "orders", 10)
+	createTopic(w, "under-a-broker", 1, 1)
+	says(t, klamm(w, "quorum", "status", "--bootstrap-controller", heir.Controller), "leader  1 ")
 }
 
 // TestRecoverUnderBrokers: of three controllers two are lost, then the last; the
@@ -253,26 +253,26 @@ func TestRecoverUnderBrokers(t *testing.T) {
 	c := harness.StartSplit(t, []harness.Kind{"", "", ""}, []harness.Kind{"", ""}, "auto.create.topics.enable=false",
 		"offsets.topic.replication.factor=2", "metadata.log.max.record.bytes.between.snapshots=4000", "broker.session.timeout.ms=3000")
 	w := newWorld(t, c)
-	w.create("orders", 3, 2)
-	w.awaitInSync("orders", 2)
-	w.produce("orders", 100)
+	createTopic(w, "orders", 3, 2)
+	awaitInSync(w, "orders", 2)
+	produceCount(w, "orders", 100)
 
-	w.killAll(w.Controllers...)
+	killAll(w, w.Controllers...)
 	survivor := w.Controllers[0]
-	voters := quorumVoters(t, w.klamm("metadata", "recover", "--yes", survivor.Data()))
+	voters := quorumVoters(t, klamm(w, "metadata", "recover", "--yes", survivor.Data()))
 	survivor.Configure("controller.quorum.voters=" + voters)
 	survivor.Restart()
-	w.create("under-the-survivor", 1, 2)
-	w.awaitInSync("orders", 2)
-	w.consume("orders", 100)
+	createTopic(w, "under-the-survivor", 1, 2)
+	awaitInSync(w, "orders", 2)
+	consumeCount(w, "orders", 100)
 	w.Controllers = w.Controllers[:1]
 	w.SameMetadata(w.All()...)
-	says(t, w.klamm("quorum", "status", "--bootstrap-controller", survivor.Controller), "controller 101 leads", "observer  1 ", "observer  2 ")
+	says(t, klamm(w, "quorum", "status", "--bootstrap-controller", survivor.Controller), "controller 101 leads", "observer  1 ", "observer  2 ")
 
 	// All controllers are gone.
-	w.killAll(w.All()...)
+	killAll(w, w.All()...)
 	heir := w.Nodes[0]
-	done := w.klamm("metadata", "recover", "--yes", w.Nodes[0].Data(), w.Nodes[1].Data())
+	done := klamm(w, "metadata", "recover", "--yes", w.Nodes[0].Data(), w.Nodes[1].Data())
 	if strings.Contains(done, w.Nodes[1].Data()+" (node 2) is the only voter") {
 		heir = w.Nodes[1]
 	}
@@ -284,8 +284,8 @@ func TestRecoverUnderBrokers(t *testing.T) {
 	heir.Configure("process.roles=broker,controller", "listeners=PLAINTEXT://"+heir.Address+",CONTROLLER://"+heir.Controller)
 	w.Controllers = nil
 	w.Restart()
-	w.create("under-a-broker", 1, 2)
-	w.awaitInSync("orders", 2)
-	w.consume("orders", 100)
+	createTopic(w, "under-a-broker", 1, 2)
+	awaitInSync(w, "orders", 2)
+	consumeCount(w, "orders", 100)
 	w.SameMetadata(w.All()...)
 }

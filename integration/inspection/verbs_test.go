@@ -21,21 +21,21 @@ func TestVerbs(t *testing.T) {
 	c := harness.StartSplit(t, make([]harness.Kind, 1), make([]harness.Kind, 2), "auto.create.topics.enable=false",
 		"offsets.topic.replication.factor=2", "metadata.log.max.record.bytes.between.snapshots=3000")
 	w := newWorld(t, c)
-	w.create("orders", 3, 2)
+	createTopic(w, "orders", 3, 2)
 	after := time.Now()
 	moment := after.UTC().Format(time.RFC3339Nano)
 	w.Await("the next millisecond", func() bool { return time.Now().UnixMilli() > after.UnixMilli() })
 	for _, name := range []string{"a", "b", "c", "d"} {
-		w.create(name, 3, 2)
+		createTopic(w, name, 3, 2)
 	}
-	w.awaitInSync("orders", 2)
+	awaitInSync(w, "orders", 2)
 	whole, short := c.Nodes[0], c.Nodes[1]
 	short.Stop()
 	w.Await("a snapshot of the controller", func() bool { return len(checkpoints(t, c.Controllers[0])) > 1 })
 	short.Wipe()
 	short.Restart()
-	w.awaitInSync("orders", 2)
-	w.create("last", 1, 2)
+	awaitInSync(w, "orders", 2)
+	createTopic(w, "last", 1, 2)
 	w.Await("the last topic everywhere", func() bool {
 		_, _, one := harness.Run(t, "metadata", "show", whole.Data(), "topics/last")
 		_, _, two := harness.Run(t, "metadata", "show", short.Data(), "topics/last")
@@ -44,20 +44,20 @@ func TestVerbs(t *testing.T) {
 
 	// Where the log reaches back to its beginning.
 	for _, path := range paths(t, whole) {
-		w.verbs(path)
+		checkVerbs(w, path)
 		if filepath.Ext(path) == ".checkpoint" {
 			continue
 		}
-		says(t, w.klamm("metadata", "history", path, "topic", "orders"), "the whole log", "TOPIC_RECORD  CreateTopics by User:ANONYMOUS")
-		says(t, w.klamm("metadata", "explain", path, "orders/0"), "in sync: ", ", since offset ")
+		says(t, klamm(w, "metadata", "history", path, "topic", "orders"), "the whole log", "TOPIC_RECORD  CreateTopics by User:ANONYMOUS")
+		says(t, klamm(w, "metadata", "explain", path, "orders/0"), "in sync: ", ", since offset ")
 	}
-	then := w.klamm("metadata", "show", "--at", moment, whole.Data(), "topics")
+	then := klamm(w, "metadata", "show", "--at", moment, whole.Data(), "topics")
 	if says(t, then, "orders\n"); strings.Contains(then, "a\n") {
 		t.Errorf("before its creation there is the topic a:\n%s", then)
 	}
 
 	// Where it begins behind a snapshot.
-	base := w.start(short)
+	base := startOffset(w, short)
 	if base == 0 {
 		t.Fatal("the wiped broker has the log from its beginning")
 	}
@@ -69,18 +69,18 @@ func TestVerbs(t *testing.T) {
 				t.Errorf("%s shows a state", path)
 			}
 			says(t, text, "the records from 0 on are missing: name a directory that has them or a checkpoint")
-			says(t, w.klamm("metadata", "dump", path), "Log starting offset: "+strconv.FormatInt(base, 10))
+			says(t, klamm(w, "metadata", "dump", path), "Log starting offset: "+strconv.FormatInt(base, 10))
 			continue
 		}
-		w.verbs(path)
-		history := w.klamm("metadata", "history", path, "topic", "orders")
+		checkVerbs(w, path)
+		history := klamm(w, "metadata", "history", path, "topic", "orders")
 		says(t, history, "state in the snapshot")
 		if filepath.Ext(path) != ".checkpoint" {
 			says(t, history, "offsets "+strconv.FormatInt(base, 10)+" to ", "after a snapshot: earlier records were deleted")
 		} else {
 			says(t, history, "a snapshot: no log is available for its history")
 		}
-		says(t, w.klamm("metadata", "explain", path, "a/0"), "since before offset ", "where the log begins")
+		says(t, klamm(w, "metadata", "explain", path, "a/0"), "since before offset ", "where the log begins")
 	}
 	for _, early := range []string{"5", moment} {
 		_, text, ok := harness.Run(t, "metadata", "show", "--at", early, short.Data())
@@ -91,52 +91,52 @@ func TestVerbs(t *testing.T) {
 	}
 
 	// The same, stopped.
-	w.killAll(w.All()...)
+	killAll(w, w.All()...)
 	for _, n := range []*harness.Node{whole, short} {
 		for _, path := range paths(t, n) {
 			if n == short && filepath.Ext(path) == ".log" {
 				continue
 			}
-			w.verbs(path)
+			checkVerbs(w, path)
 		}
-		says(t, w.klamm("quorum", "status", n.Data()), "its node is stopped", "voters of a static quorum: 101", "newest snapshot: offsets below ")
+		says(t, klamm(w, "quorum", "status", n.Data()), "its node is stopped", "voters of a static quorum: 101", "newest snapshot: offsets below ")
 	}
-	says(t, w.klamm("quorum", "status", c.Controllers[0].Data()), "voted for 101", "Raft's store: term ")
+	says(t, klamm(w, "quorum", "status", c.Controllers[0].Data()), "voted for 101", "Raft's store: term ")
 }
 
-// verbs runs every verb on a path that holds the topic a.
-func (w *world) verbs(path string) {
+// checkVerbs runs every verb on a path that holds the topic a.
+func checkVerbs(w *harness.World, path string) {
 	w.T.Helper()
-	says(w.T, w.klamm("metadata", "dump", path), "baseOffset: ")
-	for line := range strings.Lines(w.klamm("metadata", "dump", "--json", path)) {
+	says(w.T, klamm(w, "metadata", "dump", path), "baseOffset: ")
+	for line := range strings.Lines(klamm(w, "metadata", "dump", "--json", path)) {
 		if !json.Valid([]byte(line)) {
 			w.T.Errorf("%s: dump --json prints %q", path, line)
 		}
 	}
-	says(w.T, w.klamm("metadata", "show", path), "topics\n", "  a\n", "brokers\n")
+	says(w.T, klamm(w, "metadata", "show", path), "topics\n", "  a\n", "brokers\n")
 	var tree struct {
 		Image  struct{ Offset int64 }
 		Topics map[string]any
 	}
-	if err := json.Unmarshal([]byte(w.klamm("metadata", "show", "--json", path)), &tree); err != nil || tree.Topics["a"] == nil {
+	if err := json.Unmarshal([]byte(klamm(w, "metadata", "show", "--json", path)), &tree); err != nil || tree.Topics["a"] == nil {
 		w.T.Errorf("%s: %v, %v", path, err, tree)
 	}
 	at := strconv.FormatInt(tree.Image.Offset, 10)
-	says(w.T, w.klamm("metadata", "show", "--at", at, path, "topics/a/partitions/0"), "replicas: [")
-	says(w.T, w.klamm("metadata", "show", "--at", time.Now().Add(time.Hour).UTC().Format(time.RFC3339), "--json", path, "topics/a/topicId"), `"`)
-	says(w.T, w.klamm("metadata", "digest", "--at", at, path), "offset "+at+" epoch ", " digest ")
-	if diff := w.klamm("metadata", "diff", path+"@"+at, path+"@"+at); strings.Count(diff, "\n") != 2 {
+	says(w.T, klamm(w, "metadata", "show", "--at", at, path, "topics/a/partitions/0"), "replicas: [")
+	says(w.T, klamm(w, "metadata", "show", "--at", time.Now().Add(time.Hour).UTC().Format(time.RFC3339), "--json", path, "topics/a/topicId"), `"`)
+	says(w.T, klamm(w, "metadata", "digest", "--at", at, path), "offset "+at+" epoch ", " digest ")
+	if diff := klamm(w, "metadata", "diff", path+"@"+at, path+"@"+at); strings.Count(diff, "\n") != 2 {
 		w.T.Errorf("%s differs from itself:\n%s", path, diff)
 	}
-	says(w.T, w.klamm("metadata", "explain", path, "a/0"), "a-0 is ", "leader: ")
-	says(w.T, w.klamm("metadata", "history", path, "partition", "a/0"), "partition a-0, ")
-	for line := range strings.Lines(w.klamm("metadata", "history", "--json", path, "broker", "1")) {
+	says(w.T, klamm(w, "metadata", "explain", path, "a/0"), "a-0 is ", "leader: ")
+	says(w.T, klamm(w, "metadata", "history", path, "partition", "a/0"), "partition a-0, ")
+	for line := range strings.Lines(klamm(w, "metadata", "history", "--json", path, "broker", "1")) {
 		if !json.Valid([]byte(line)) {
 			w.T.Errorf("%s: history --json prints %q", path, line)
 		}
 	}
-	says(w.T, w.klamm("quorum", "status", path), "log: offsets ")
-	if out := w.klamm("quorum", "status", "--json", path); !json.Valid([]byte(out)) {
+	says(w.T, klamm(w, "quorum", "status", path), "log: offsets ")
+	if out := klamm(w, "quorum", "status", "--json", path); !json.Valid([]byte(out)) {
 		w.T.Errorf("%s: quorum status --json prints %s", path, out)
 	}
 }
@@ -162,11 +162,11 @@ func checkpoints(t *testing.T, n *harness.Node) []string {
 	return all
 }
 
-// start is the offset at which a node's metadata log begins.
-func (w *world) start(n *harness.Node) int64 {
+// startOffset is the offset at which a node's metadata log begins.
+func startOffset(w *harness.World, n *harness.Node) int64 {
 	w.T.Helper()
 	var status struct{ StartOffset int64 }
-	if err := json.Unmarshal([]byte(w.klamm("quorum", "status", "--json", n.Data())), &status); err != nil {
+	if err := json.Unmarshal([]byte(klamm(w, "quorum", "status", "--json", n.Data())), &status); err != nil {
 		w.T.Fatal(err)
 	}
 	return status.StartOffset

@@ -18,12 +18,9 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// world is a cluster and a client of it.
-type world struct{ *harness.World }
-
-func newWorld(t *testing.T, c *harness.Cluster) *world {
+func newWorld(t *testing.T, c *harness.Cluster) *harness.World {
 	t.Helper()
-	return &world{harness.NewWorld(t, c, kgo.MetadataMinAge(100*time.Millisecond))}
+	return harness.NewWorld(t, c, kgo.MetadataMinAge(100*time.Millisecond))
 }
 
 // creation is a request for a topic with a config of its own.
@@ -38,11 +35,11 @@ func creation(name string, partitions int32, replicas int16) *kmsg.CreateTopicsR
 	return req
 }
 
-// create creates a topic. An attempt that was cut off may have created it.
-func (w *world) create(name string, partitions int32, replicas int16) {
+// createTopic creates a topic. An attempt that was cut off may have created it.
+func createTopic(w *harness.World, name string, partitions int32, replicas int16) {
 	w.T.Helper()
 	w.Await("topic "+name, func() bool {
-		resp := harness.Ask[*kmsg.CreateTopicsResponse](w.World, creation(name, partitions, replicas))
+		resp := harness.Ask[*kmsg.CreateTopicsResponse](w, creation(name, partitions, replicas))
 		code := protocol.Error(resp.Topics[0].ErrorCode)
 		if code == protocol.ErrInvalidTopicException {
 			w.T.Fatalf("%s: %v", name, code)
@@ -51,24 +48,24 @@ func (w *world) create(name string, partitions int32, replicas int16) {
 	})
 }
 
-// topic is what a broker's metadata says of a topic.
-func (w *world) topic(name string) kmsg.MetadataResponseTopic {
+// topicMetadata is what a broker's metadata says of a topic.
+func topicMetadata(w *harness.World, name string) kmsg.MetadataResponseTopic {
 	w.T.Helper()
-	return harness.Ask[*kmsg.MetadataResponse](w.World, harness.MetadataRequest(name)).Topics[0]
+	return harness.Ask[*kmsg.MetadataResponse](w, harness.MetadataRequest(name)).Topics[0]
 }
 
 // awaitInSync waits until all partitions have a leader and so many replicas in sync.
-func (w *world) awaitInSync(name string, replicas int) {
+func awaitInSync(w *harness.World, name string, replicas int) {
 	w.T.Helper()
 	w.Await(fmt.Sprintf("%s with %d in sync", name, replicas), func() bool {
-		t := w.topic(name)
+		t := topicMetadata(w, name)
 		return t.ErrorCode == 0 && !slices.ContainsFunc(t.Partitions, func(p kmsg.MetadataResponseTopicPartition) bool {
 			return p.Leader < 0 || len(p.ISR) != replicas
 		})
 	})
 }
 
-func (w *world) produce(topic string, count int) {
+func produceCount(w *harness.World, topic string, count int) {
 	w.T.Helper()
 	for i := range count {
 		if err := w.Client.ProduceSync(w.Within(), &kgo.Record{Topic: topic, Value: fmt.Appendf(nil, "%d", i)}).FirstErr(); err != nil {
@@ -77,8 +74,8 @@ func (w *world) produce(topic string, count int) {
 	}
 }
 
-// consume reads so many records of a topic.
-func (w *world) consume(topic string, count int) {
+// consumeCount reads so many records of a topic.
+func consumeCount(w *harness.World, topic string, count int) {
 	w.T.Helper()
 	client, err := kgo.NewClient(kgo.SeedBrokers(w.Bootstrap()...), kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	if err != nil {
@@ -96,7 +93,7 @@ func (w *world) consume(topic string, count int) {
 }
 
 // klamm runs a command that does not fail.
-func (w *world) klamm(args ...string) string {
+func klamm(w *harness.World, args ...string) string {
 	w.T.Helper()
 	return harness.MustRun(w.T, args...)
 }
@@ -112,7 +109,7 @@ func says(t *testing.T, text string, all ...string) {
 }
 
 // killAll kills all nodes at once.
-func (w *world) killAll(nodes ...*harness.Node) {
+func killAll(w *harness.World, nodes ...*harness.Node) {
 	w.T.Helper()
 	for _, n := range nodes {
 		n.Kill()

@@ -24,29 +24,29 @@ const (
 	perRequest = 1000
 )
 
-// world is a cluster and what it used.
-type world struct {
+// measured is a cluster and what it used.
+type measured struct {
 	*harness.World
 	used  time.Duration // CPU of all nodes at the last step
 	began time.Time
 }
 
-// newWorld is a world without a client, as there may be no brokers. It looks seldom:
+// newMeasured is a world without a client, as there may be no brokers. It looks seldom:
 // looks take CPU too, which is measured.
-func newWorld(t *testing.T, c *harness.Cluster) *world {
-	return &world{World: &harness.World{T: t, Cluster: c, Patience: 5 * time.Minute, Pause: 20 * time.Millisecond}}
+func newMeasured(t *testing.T, c *harness.Cluster) *measured {
+	return &measured{World: &harness.World{T: t, Cluster: c, Patience: 5 * time.Minute, Pause: 20 * time.Millisecond}}
 }
 
 // startThree is three combined nodes and a client.
-func startThree(t *testing.T, settings ...string) *world {
+func startThree(t *testing.T, settings ...string) *measured {
 	t.Helper()
-	w := newWorld(t, harness.StartCluster(t, 3, append([]string{"auto.create.topics.enable=false"}, settings...)...))
+	w := newMeasured(t, harness.StartCluster(t, 3, append([]string{"auto.create.topics.enable=false"}, settings...)...))
 	w.Client = w.NewClient(kgo.RequestRetries(20))
 	return w
 }
 
 // step begins the next step.
-func (w *world) step() {
+func (w *measured) step() {
 	w.used, w.began = 0, time.Now()
 	for _, n := range w.All() {
 		w.used += n.Usage().CPU
@@ -54,7 +54,7 @@ func (w *world) step() {
 }
 
 // report logs what the step took. living are its nodes.
-func (w *world) report(what string, living ...*harness.Node) {
+func (w *measured) report(what string, living ...*harness.Node) {
 	w.T.Helper()
 	took := time.Since(w.began)
 	var cpu time.Duration
@@ -85,7 +85,7 @@ func oneTopic(name string, replicas int16) *kmsg.CreateTopicsRequest {
 }
 
 // created may be called by any goroutine.
-func (w *world) created(resp *kmsg.CreateTopicsResponse) {
+func (w *measured) created(resp *kmsg.CreateTopicsResponse) {
 	w.T.Helper()
 	for _, r := range resp.Topics {
 		if code := protocol.Error(r.ErrorCode); code != protocol.None && code != protocol.ErrTopicAlreadyExists {
@@ -96,7 +96,7 @@ func (w *world) created(resp *kmsg.CreateTopicsResponse) {
 
 // count returns how many partitions a broker knows of, and how many of them are as
 // they should be.
-func (w *world) count(at int32, good func(p *kmsg.MetadataResponseTopicPartition) bool) (all, right int) {
+func (w *measured) count(at int32, good func(p *kmsg.MetadataResponseTopicPartition) bool) (all, right int) {
 	w.T.Helper()
 	req := kmsg.NewPtrMetadataRequest()
 	req.Topics = nil
@@ -117,7 +117,7 @@ func (w *world) count(at int32, good func(p *kmsg.MetadataResponseTopicPartition
 
 // awaitAll waits until brokers say of all partitions that they are led and in sync
 // on all living.
-func (w *world) awaitAll(want int, living ...int32) {
+func (w *measured) awaitAll(want int, living ...int32) {
 	w.T.Helper()
 	last := ""
 	defer func() {
@@ -137,7 +137,7 @@ func (w *world) awaitAll(want int, living ...int32) {
 }
 
 // awaitLed waits until a broker says of all partitions that one of the living leads.
-func (w *world) awaitLed(want int, at int32, living ...int32) {
+func (w *measured) awaitLed(want int, at int32, living ...int32) {
 	w.T.Helper()
 	w.Await("all partitions led", func() bool {
 		all, right := w.count(at, func(p *kmsg.MetadataResponseTopicPartition) bool { return slices.Contains(living, p.Leader) })
@@ -146,7 +146,7 @@ func (w *world) awaitLed(want int, at int32, living ...int32) {
 }
 
 // giveBack has the preferred replicas of all partitions lead.
-func (w *world) giveBack(at int32) {
+func (w *measured) giveBack(at int32) {
 	w.T.Helper()
 	req := kmsg.NewPtrElectLeadersRequest()
 	req.TimeoutMillis = 120_000
@@ -162,7 +162,7 @@ func (w *world) giveBack(at int32) {
 
 // writes produces so many records to the partitions of one topic among the many, each
 // acknowledged by all in sync before the next, and returns how long they took, sorted.
-func (w *world) writes(n int) []time.Duration {
+func (w *measured) writes(n int) []time.Duration {
 	w.T.Helper()
 	client := w.NewClient(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0))
 	took := make([]time.Duration, n)

@@ -24,7 +24,7 @@ import (
 
 // quorum is controllers, asked as brokers ask them.
 type quorum struct {
-	*world
+	*measured
 	mu     sync.Mutex
 	conns  map[line]*client.Conn
 	active string // address of the active controller, as far as is known
@@ -40,7 +40,7 @@ type line struct {
 func startQuorum(t *testing.T, controllers int, settings ...string) *quorum {
 	t.Helper()
 	kinds := slices.Repeat([]harness.Kind{harness.Klamm}, controllers)
-	q := &quorum{conns: map[line]*client.Conn{}, world: newWorld(t, harness.StartSplit(t, kinds, nil, settings...))}
+	q := &quorum{conns: map[line]*client.Conn{}, measured: newMeasured(t, harness.StartSplit(t, kinds, nil, settings...))}
 	t.Cleanup(func() {
 		for _, c := range q.conns {
 			_ = c.Close()

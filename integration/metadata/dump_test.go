@@ -82,8 +82,8 @@ var (
 	preamble   = regexp.MustCompile(`^(|Log starting offset: .*|Snapshot end offset: .*)$`)
 )
 
-// batch is a record batch as the dump tool prints it.
-type batch struct {
+// dumpedBatch is a record batch as the dump tool prints it.
+type dumpedBatch struct {
 	position int64
 	epoch    string
 	header   string
@@ -103,14 +103,14 @@ func (e entry) kind() string {
 }
 
 // parse reads a dump.
-func parse(t *testing.T, dump string) []batch {
+func parse(t *testing.T, dump string) []dumpedBatch {
 	t.Helper()
-	var out []batch
+	var out []dumpedBatch
 	for line := range strings.Lines(dump) {
 		line = strings.TrimSuffix(line, "\n")
 		if m := batchLine.FindStringSubmatch(line); m != nil {
 			position, _ := strconv.ParseInt(m[4], 10, 64)
-			out = append(out, batch{position: position, epoch: m[2], header: strings.Join([]string{m[1], m[3], m[5], m[6]}, " ")})
+			out = append(out, dumpedBatch{position: position, epoch: m[2], header: strings.Join([]string{m[1], m[3], m[5], m[6]}, " ")})
 			continue
 		}
 		m := recordLine.FindStringSubmatch(line)
@@ -169,7 +169,7 @@ var usual = strings.NewReplacer(
 )
 
 // print prints a batch.
-func (z *namer) print(b batch) string {
+func (z *namer) print(b dumpedBatch) string {
 	out := fmt.Sprintf("%s of %s\n", usual.Replace(b.header), z.name("epoch", b.epoch))
 	for _, e := range b.entries {
 		out += fmt.Sprintf("  %s%s\n", usual.Replace(e.frame), z.entry(e))
@@ -197,9 +197,9 @@ func (z *namer) entry(e entry) string {
 	})
 	text = ports.ReplaceAllStringFunc(text, func(pair string) string {
 		switch ports.FindStringSubmatch(pair)[1] {
-		case port(z.n.t, z.n.Address):
+		case portOf(z.n.t, z.n.Address):
 			return `"port":<broker port>`
-		case port(z.n.t, z.n.Controller):
+		case portOf(z.n.t, z.n.Controller):
 			return `"port":<controller port>`
 		}
 		return pair

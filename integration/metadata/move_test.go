@@ -29,7 +29,7 @@ func furnish(n *node) {
 		o.do(n)
 	}
 	for name, codec := range codecs {
-		createTopics(n, topic(name, 1))
+		createTopics(n, newTopic(name, 1))
 		produceWith(n, codec, name, 0, "first of "+name, strings.Repeat("second of "+name, 100))
 	}
 }

@@ -121,8 +121,8 @@ func (n *node) stop() {
 	n.end(syscall.SIGTERM)
 }
 
-// port is that of an address.
-func port(t *testing.T, address string) string {
+// portOf is that of an address.
+func portOf(t *testing.T, address string) string {
 	t.Helper()
 	_, port, err := net.SplitHostPort(address)
 	if err != nil {

@@ -34,25 +34,25 @@ var operationSettings = []string{
 // not be one that a client splits into some for different brokers.
 var operations = []operation{
 	{"create a topic", func(n *node) {
-		createTopics(n, topic("plain", 3))
+		createTopics(n, newTopic("plain", 3))
 	}},
 	{"create topics with assignments, configs and defaults", func(n *node) {
-		assigned := topic("assigned", -1)
+		assigned := newTopic("assigned", -1)
 		assigned.ReplicationFactor = -1
 		for partition := range int32(2) {
 			a := kmsg.NewCreateTopicsRequestTopicReplicaAssignment()
 			a.Partition, a.Replicas = partition, []int32{1}
 			assigned.ReplicaAssignment = append(assigned.ReplicaAssignment, a)
 		}
-		defaults := topic("defaults", -1)
+		defaults := newTopic("defaults", -1)
 		defaults.ReplicationFactor = -1
 		createTopics(n, assigned, defaults,
-			topic("configured", 1, "segment.bytes", "1048576", "cleanup.policy", "compact,delete", "retention.ms", "3600000"),
-			topic("minimum", 2, "retention.bytes", "1000000", "min.insync.replicas", "1", "max.message.bytes", "2000000"))
+			newTopic("configured", 1, "segment.bytes", "1048576", "cleanup.policy", "compact,delete", "retention.ms", "3600000"),
+			newTopic("minimum", 2, "retention.bytes", "1000000", "min.insync.replicas", "1", "max.message.bytes", "2000000"))
 	}},
 	{"create a topic only to see whether it could be", func(n *node) {
 		req := kmsg.NewPtrCreateTopicsRequest()
-		req.Topics, req.ValidateOnly = append(req.Topics, topic("imagined", 1)), true
+		req.Topics, req.ValidateOnly = append(req.Topics, newTopic("imagined", 1)), true
 		ask[*kmsg.CreateTopicsResponse](n, req)
 	}},
 	{"grow topics", func(n *node) {
@@ -68,39 +68,39 @@ var operations = []operation{
 		ask[*kmsg.CreatePartitionsResponse](n, req)
 	}},
 	{"alter configs of everything that has some", func(n *node) {
-		alter(n,
-			configs(topicConfig, "plain", "set retention.ms 7200000", "append cleanup.policy compact"),
-			configs(topicConfig, "configured", "subtract cleanup.policy delete", "delete retention.ms", "set segment.ms 60000"),
-			configs(brokerConfig, "", "set log.cleaner.threads 2", "set message.max.bytes 2000000"),
-			configs(clientMetricsConfig, "subscription", "set interval.ms 60000", "set metrics org.apache.kafka.", "set match client_id=a.*"),
-			configs(groupConfig, "group", "set consumer.session.timeout.ms 50000"),
+		alterConfigs(n,
+			configChanges(topicConfig, "plain", "set retention.ms 7200000", "append cleanup.policy compact"),
+			configChanges(topicConfig, "configured", "subtract cleanup.policy delete", "delete retention.ms", "set segment.ms 60000"),
+			configChanges(brokerConfig, "", "set log.cleaner.threads 2", "set message.max.bytes 2000000"),
+			configChanges(clientMetricsConfig, "subscription", "set interval.ms 60000", "set metrics org.apache.kafka.", "set match client_id=a.*"),
+			configChanges(groupConfig, "group", "set consumer.session.timeout.ms 50000"),
 		)
-		alter(n, configs(brokerConfig, "1", "set log.cleaner.threads 2", "set background.threads 12"))
+		alterConfigs(n, configChanges(brokerConfig, "1", "set log.cleaner.threads 2", "set background.threads 12"))
 	}},
 	{"alter configs that require records of their own", func(n *node) {
-		alter(n, configs(topicConfig, "plain", "set min.insync.replicas 1", "set segment.ms 60000"))
-		alter(n, configs(brokerConfig, "", "set min.insync.replicas 1"))
-		alter(n, configs(brokerConfig, "", "set min.insync.replicas 2"))
-		alter(n, configs(topicConfig, "plain", "delete min.insync.replicas"))
-		alter(n, configs(brokerConfig, "", "set min.insync.replicas 1"), configs(topicConfig, "minimum", "set min.insync.replicas 2"))
+		alterConfigs(n, configChanges(topicConfig, "plain", "set min.insync.replicas 1", "set segment.ms 60000"))
+		alterConfigs(n, configChanges(brokerConfig, "", "set min.insync.replicas 1"))
+		alterConfigs(n, configChanges(brokerConfig, "", "set min.insync.replicas 2"))
+		alterConfigs(n, configChanges(topicConfig, "plain", "delete min.insync.replicas"))
+		alterConfigs(n, configChanges(brokerConfig, "", "set min.insync.replicas 1"), configChanges(topicConfig, "minimum", "set min.insync.replicas 2"))
 	}},
 	{"alter configs to what they are", func(n *node) {
-		alter(n, configs(topicConfig, "plain", "set retention.ms 7200000"))
-		alter(n, configs(brokerConfig, "1", "set background.threads 12"))
-		alter(n, configs(clientMetricsConfig, "subscription", "set interval.ms 60000"))
+		alterConfigs(n, configChanges(topicConfig, "plain", "set retention.ms 7200000"))
+		alterConfigs(n, configChanges(brokerConfig, "1", "set background.threads 12"))
+		alterConfigs(n, configChanges(clientMetricsConfig, "subscription", "set interval.ms 60000"))
 	}},
 	{"replace all configs", func(n *node) {
-		replace(n, replacement(topicConfig, "configured", "retention.ms", "1000", "segment.ms", "70000"),
+		replaceConfigs(n, replacement(topicConfig, "configured", "retention.ms", "1000", "segment.ms", "70000"),
 			replacement(groupConfig, "group", "consumer.heartbeat.interval.ms", "6000"))
-		replace(n, replacement(brokerConfig, "1", "background.threads", "14"))
+		replaceConfigs(n, replacement(brokerConfig, "1", "background.threads", "14"))
 	}},
 	{"delete configs", func(n *node) {
-		alter(n, configs(brokerConfig, "1", "delete background.threads"))
-		alter(n, configs(groupConfig, "group", "delete consumer.heartbeat.interval.ms"),
-			configs(clientMetricsConfig, "subscription", "delete match"))
+		alterConfigs(n, configChanges(brokerConfig, "1", "delete background.threads"))
+		alterConfigs(n, configChanges(groupConfig, "group", "delete consumer.heartbeat.interval.ms"),
+			configChanges(clientMetricsConfig, "subscription", "delete match"))
 	}},
 	{"set quotas", func(n *node) {
-		quotas(n,
+		alterQuotas(n,
 			harness.Quota("user=ann", "producer_byte_rate=1000", "request_percentage=12.5"),
 			harness.Quota("user=ann client-id=one", "consumer_byte_rate=2000"),
 			harness.Quota("client-id=one", "consumer_byte_rate=3000"),
@@ -111,30 +111,30 @@ var operations = []operation{
 			harness.Quota("ip", "connection_creation_rate=200"))
 	}},
 	{"change and remove quotas", func(n *node) {
-		quotas(n,
+		alterQuotas(n,
 			harness.Quota("user=ann", "producer_byte_rate=1500", "request_percentage"),
 			harness.Quota("client-id=one", "consumer_byte_rate"),
 			harness.Quota("ip", "connection_creation_rate=200"))
 	}},
 	{"set credentials", func(n *node) {
-		scram(n, []string{"ann/1", "bob/1"}, nil)
-		scram(n, []string{"ann/2", "cid/2"}, nil)
+		alterScram(n, []string{"ann/1", "bob/1"}, nil)
+		alterScram(n, []string{"ann/2", "cid/2"}, nil)
 	}},
 	{"change and remove credentials", func(n *node) {
-		scram(n, []string{"ann/1", "dan/2"}, []string{"bob/1", "cid/2"})
+		alterScram(n, []string{"ann/1", "dan/2"}, []string{"bob/1", "cid/2"})
 	}},
 	{"create ACLs", func(n *node) {
 		createACLs(n,
-			acl(kmsg.ACLResourceTypeTopic, "orders", kmsg.ACLResourcePatternTypeLiteral, "User:ann", "*", kmsg.ACLOperationRead, kmsg.ACLPermissionTypeAllow),
-			acl(kmsg.ACLResourceTypeTopic, "ord", kmsg.ACLResourcePatternTypePrefixed, "User:bob", "127.0.0.1", kmsg.ACLOperationWrite, kmsg.ACLPermissionTypeDeny),
-			acl(kmsg.ACLResourceTypeGroup, "*", kmsg.ACLResourcePatternTypeLiteral, "User:*", "*", kmsg.ACLOperationAll, kmsg.ACLPermissionTypeAllow),
-			acl(kmsg.ACLResourceTypeCluster, "kafka-cluster", kmsg.ACLResourcePatternTypeLiteral, "User:ann", "*", kmsg.ACLOperationIdempotentWrite, kmsg.ACLPermissionTypeAllow),
-			acl(kmsg.ACLResourceTypeTransactionalId, "tx", kmsg.ACLResourcePatternTypeLiteral, "User:ann", "*", kmsg.ACLOperationDescribe, kmsg.ACLPermissionTypeAllow))
+			newACL(kmsg.ACLResourceTypeTopic, "orders", kmsg.ACLResourcePatternTypeLiteral, "User:ann", "*", kmsg.ACLOperationRead, kmsg.ACLPermissionTypeAllow),
+			newACL(kmsg.ACLResourceTypeTopic, "ord", kmsg.ACLResourcePatternTypePrefixed, "User:bob", "127.0.0.1", kmsg.ACLOperationWrite, kmsg.ACLPermissionTypeDeny),
+			newACL(kmsg.ACLResourceTypeGroup, "*", kmsg.ACLResourcePatternTypeLiteral, "User:*", "*", kmsg.ACLOperationAll, kmsg.ACLPermissionTypeAllow),
+			newACL(kmsg.ACLResourceTypeCluster, "kafka-cluster", kmsg.ACLResourcePatternTypeLiteral, "User:ann", "*", kmsg.ACLOperationIdempotentWrite, kmsg.ACLPermissionTypeAllow),
+			newACL(kmsg.ACLResourceTypeTransactionalId, "tx", kmsg.ACLResourcePatternTypeLiteral, "User:ann", "*", kmsg.ACLOperationDescribe, kmsg.ACLPermissionTypeAllow))
 	}},
 	{"create ACLs that are there", func(n *node) {
 		createACLs(n,
-			acl(kmsg.ACLResourceTypeTopic, "orders", kmsg.ACLResourcePatternTypeLiteral, "User:ann", "*", kmsg.ACLOperationRead, kmsg.ACLPermissionTypeAllow),
-			acl(kmsg.ACLResourceTypeTopic, "orders", kmsg.ACLResourcePatternTypeLiteral, "User:ann", "*", kmsg.ACLOperationDescribe, kmsg.ACLPermissionTypeAllow))
+			newACL(kmsg.ACLResourceTypeTopic, "orders", kmsg.ACLResourcePatternTypeLiteral, "User:ann", "*", kmsg.ACLOperationRead, kmsg.ACLPermissionTypeAllow),
+			newACL(kmsg.ACLResourceTypeTopic, "orders", kmsg.ACLResourcePatternTypeLiteral, "User:ann", "*", kmsg.ACLOperationDescribe, kmsg.ACLPermissionTypeAllow))
 	}},
 	{"delete ACLs", func(n *node) {
 		req := kmsg.NewPtrDeleteACLsRequest()
@@ -185,22 +185,22 @@ var operations = []operation{
 		deleteTopics(n, "configured", [16]byte{})
 	}},
 	{"create a topic of a name that was deleted", func(n *node) {
-		createTopics(n, topic("configured", 1))
+		createTopics(n, newTopic("configured", 1))
 	}},
 	{"change levels of features", func(n *node) {
-		features(n, "group.version=0", "share.version=1")
-		features(n, "group.version=1")
-		features(n, "transaction.version=1", "share.version=0", "streams.version=0")
-		features(n, "transaction.version=2")
+		updateFeatures(n, "group.version=0", "share.version=1")
+		updateFeatures(n, "group.version=1")
+		updateFeatures(n, "transaction.version=1", "share.version=0", "streams.version=0")
+		updateFeatures(n, "transaction.version=2")
 	}},
 	{"set levels of features that they have", func(n *node) {
-		features(n, "group.version=1", fmt.Sprint("metadata.version=", n.level("metadata.version")))
+		updateFeatures(n, "group.version=1", fmt.Sprint("metadata.version=", n.level("metadata.version")))
 	}},
 	{"switch eligible leader replicas off and on", func(n *node) {
-		features(n, "eligible.leader.replicas.version=0")
-		alter(n, configs(brokerConfig, "", "delete min.insync.replicas"))
-		alter(n, configs(brokerConfig, "1", "set min.insync.replicas 1"))
-		features(n, "eligible.leader.replicas.version=1")
+		updateFeatures(n, "eligible.leader.replicas.version=0")
+		alterConfigs(n, configChanges(brokerConfig, "", "delete min.insync.replicas"))
+		alterConfigs(n, configChanges(brokerConfig, "1", "set min.insync.replicas 1"))
+		updateFeatures(n, "eligible.leader.replicas.version=1")
 	}},
 }
 
@@ -211,8 +211,8 @@ const (
 	groupConfig         = kmsg.ConfigResourceTypeGroupConfig
 )
 
-// topic is a topic to create; settings are KEY, VALUE, ...
-func topic(name string, partitions int32, settings ...string) kmsg.CreateTopicsRequestTopic {
+// newTopic is a topic to create; settings are KEY, VALUE, ...
+func newTopic(name string, partitions int32, settings ...string) kmsg.CreateTopicsRequestTopic {
 	topic := kmsg.NewCreateTopicsRequestTopic()
 	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = name, partitions, 1
 	for i := 0; i < len(settings); i += 2 {
@@ -242,8 +242,8 @@ func deleteTopics(n *node, name string, id [16]byte) {
 	ask[*kmsg.DeleteTopicsResponse](n, req)
 }
 
-// configs are changes of a resource: "set KEY VALUE", "delete KEY", ...
-func configs(kind kmsg.ConfigResourceType, name string, changes ...string) kmsg.IncrementalAlterConfigsRequestResource {
+// configChanges are changes of a resource: "set KEY VALUE", "delete KEY", ...
+func configChanges(kind kmsg.ConfigResourceType, name string, changes ...string) kmsg.IncrementalAlterConfigsRequestResource {
 	resource := kmsg.NewIncrementalAlterConfigsRequestResource()
 	resource.ResourceType, resource.ResourceName = kind, name
 	for _, change := range changes {
@@ -262,7 +262,7 @@ func configs(kind kmsg.ConfigResourceType, name string, changes ...string) kmsg.
 	return resource
 }
 
-func alter(n *node, resources ...kmsg.IncrementalAlterConfigsRequestResource) {
+func alterConfigs(n *node, resources ...kmsg.IncrementalAlterConfigsRequestResource) {
 	n.t.Helper()
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	req.Resources = resources
@@ -281,22 +281,22 @@ func replacement(kind kmsg.ConfigResourceType, name string, settings ...string) 
 	return resource
 }
 
-func replace(n *node, resources ...kmsg.AlterConfigsRequestResource) {
+func replaceConfigs(n *node, resources ...kmsg.AlterConfigsRequestResource) {
 	n.t.Helper()
 	req := kmsg.NewPtrAlterConfigsRequest()
 	req.Resources = resources
 	ask[*kmsg.AlterConfigsResponse](n, req)
 }
 
-func quotas(n *node, entries ...kmsg.AlterClientQuotasRequestEntry) {
+func alterQuotas(n *node, entries ...kmsg.AlterClientQuotasRequestEntry) {
 	n.t.Helper()
 	req := kmsg.NewPtrAlterClientQuotasRequest()
 	req.Entries = entries
 	ask[*kmsg.AlterClientQuotasResponse](n, req)
 }
 
-// scram sets and deletes credentials, each "USER/MECHANISM".
-func scram(n *node, set, remove []string) {
+// alterScram sets and deletes credentials, each "USER/MECHANISM".
+func alterScram(n *node, set, remove []string) {
 	n.t.Helper()
 	req := kmsg.NewPtrAlterUserSCRAMCredentialsRequest()
 	for _, s := range set {
@@ -313,7 +313,7 @@ func scram(n *node, set, remove []string) {
 	ask[*kmsg.AlterUserSCRAMCredentialsResponse](n, req)
 }
 
-func acl(kind kmsg.ACLResourceType, name string, pattern kmsg.ACLResourcePatternType, principal, host string, operation kmsg.ACLOperation, permission kmsg.ACLPermissionType) kmsg.CreateACLsRequestCreation {
+func newACL(kind kmsg.ACLResourceType, name string, pattern kmsg.ACLResourcePatternType, principal, host string, operation kmsg.ACLOperation, permission kmsg.ACLPermissionType) kmsg.CreateACLsRequestCreation {
 	a := kmsg.NewCreateACLsRequestCreation()
 	a.ResourceType, a.ResourceName, a.ResourcePatternType = kind, name, pattern
 	a.Principal, a.Host, a.Operation, a.PermissionType = principal, host, operation, permission
@@ -327,8 +327,8 @@ func createACLs(n *node, acls ...kmsg.CreateACLsRequestCreation) {
 	ask[*kmsg.CreateACLsResponse](n, req)
 }
 
-// features sets levels, "NAME=LEVEL", up or down.
-func features(n *node, levels ...string) {
+// updateFeatures sets levels, "NAME=LEVEL", up or down.
+func updateFeatures(n *node, levels ...string) {
 	n.t.Helper()
 	req := kmsg.NewPtrUpdateFeaturesRequest()
 	req.TimeoutMillis = 30_000

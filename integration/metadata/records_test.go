@@ -17,15 +17,15 @@ import (
 	"github.com/klamm/klamm/metadata/snapshot"
 )
 
-var record = flag.Bool("record", false, "ask a Kafka node instead and write its answers to testdata")
+var recording = flag.Bool("record", false, "ask a Kafka node instead and write its answers to testdata")
 
 const firstSegment = "00000000000000000000.log"
 
 // shellRelease is the newest that Kafka's metadata shell reads.
 const shellRelease = "4.3-IV0"
 
-// life is what happened to a node, and what of its metadata log came of what.
-type life struct {
+// history is what happened to a node, and what of its metadata log came of what.
+type history struct {
 	n     *node
 	parts []part
 	// Copies of files as they were on the way; empty where nobody asked.
@@ -39,7 +39,7 @@ type part struct {
 	end  int64 // of the log, in bytes
 }
 
-func (l *life) ended(name string) {
+func (l *history) ended(name string) {
 	l.n.t.Helper()
 	info, err := os.Stat(l.n.metadata(firstSegment))
 	if err != nil {
@@ -49,19 +49,19 @@ func (l *life) ended(name string) {
 }
 
 // restart starts the node anew after a signal, with more settings.
-func (l *life) restart(s syscall.Signal, settings ...string) {
+func (l *history) restart(s syscall.Signal, settings ...string) {
 	l.n.t.Helper()
 	l.n.end(s)
 	l.n.Configure(settings...)
 	l.n.start()
 }
 
-// newest runs through all operations and the ends that a node may have, at the
-// newest metadata.version.
-func newest(t *testing.T, k harness.Kind) *life {
+// newestHistory runs through all operations and the ends that a node may have, at the
+// newestHistory metadata.version.
+func newestHistory(t *testing.T, k harness.Kind) *history {
 	// Without NoOps a checkpoint follows on an operation or not at all.
 	n := newNode(t, k, "", append(operationSettings, "metadata.max.idle.interval.ms=0")...)
-	l := &life{n: n}
+	l := &history{n: n}
 	n.start()
 	l.ended("start")
 	for _, o := range operations {
@@ -70,7 +70,7 @@ func newest(t *testing.T, k harness.Kind) *life {
 	}
 	l.restart(syscall.SIGTERM, "metadata.log.max.record.bytes.between.snapshots=1")
 	l.ended("stop and start")
-	createTopics(n, topic("again", 1))
+	createTopics(n, newTopic("again", 1))
 	l.ended("create another topic")
 	l.copyCheckpoint()
 	l.restart(syscall.SIGKILL, "metadata.log.max.record.bytes.between.snapshots=20971520") // the default
@@ -80,11 +80,11 @@ func newest(t *testing.T, k harness.Kind) *life {
 	return l
 }
 
-// older runs through all operations at the level that the shell reads, then
+// olderHistory runs through all operations at the level that the shell reads, then
 // makes it the newest.
-func older(t *testing.T, k harness.Kind) *life {
+func olderHistory(t *testing.T, k harness.Kind) *history {
 	n := newNode(t, k, shellRelease, operationSettings...)
-	l := &life{n: n}
+	l := &history{n: n}
 	n.start()
 	l.ended("start")
 	for _, o := range operations {
@@ -94,10 +94,10 @@ func older(t *testing.T, k harness.Kind) *life {
 	n.wait("NoOp", func() bool { return n.logHas(&metarecord.NoOp{}) })
 	l.log = filepath.Join(t.TempDir(), firstSegment)
 	copyFile(t, n.metadata(firstSegment), l.log)
-	features(n, "metadata.version=33")
+	updateFeatures(n, "metadata.version=33")
 	l.ended("raise metadata.version")
-	features(n, "share.version=2")
-	createTopics(n, topic("again", 1))
+	updateFeatures(n, "share.version=2")
+	createTopics(n, newTopic("again", 1))
 	l.ended("use what is new")
 	n.stop()
 	l.ended("stop")
@@ -105,7 +105,7 @@ func older(t *testing.T, k harness.Kind) *life {
 }
 
 // copyCheckpoint waits for the checkpoint that has all of the log.
-func (l *life) copyCheckpoint() {
+func (l *history) copyCheckpoint() {
 	l.n.t.Helper()
 	end := l.n.logEnd()
 	var path string
@@ -138,10 +138,10 @@ func copyFile(t *testing.T, from, to string) {
 // in its metadata shell.
 func TestRecords(t *testing.T) {
 	k := harness.Klamm
-	if *record {
+	if *recording {
 		k = harness.Kafka
 	}
-	whole, old := newest(t, k), older(t, k)
+	whole, old := newestHistory(t, k), olderHistory(t, k)
 	bootstrap := whole.n.metadata("00000000000000000000-0000000000.checkpoint")
 	oldBootstrap := old.n.metadata("00000000000000000000-0000000000.checkpoint")
 	log, oldLog := whole.n.metadata(firstSegment), old.n.metadata(firstSegment)
@@ -162,14 +162,14 @@ func TestRecords(t *testing.T) {
 }
 
 // formatted prints what the format tool wrote.
-func formatted(t *testing.T, l *life, dump string) string {
+func formatted(t *testing.T, l *history, dump string) string {
 	t.Helper()
 	return "== format\n" + checkpointText(t, l.n, dump) + "\n"
 }
 
 // records prints the batches of a log under the operations that they came from.
 // NoOps, which time brings about, are left out.
-func (l *life) records(t *testing.T, dump string) string {
+func (l *history) records(t *testing.T, dump string) string {
 	t.Helper()
 	z := newNamer(l.n)
 	noOps := 0
@@ -197,8 +197,8 @@ func (l *life) records(t *testing.T, dump string) string {
 // What a broker says of its directories and the change of state that it asks for
 // come in one heartbeat or in two: here always in one. The registrations of
 // broker and controller may share a batch: here never.
-func rejoin(batches []batch) []batch {
-	var out []batch
+func rejoin(batches []dumpedBatch) []dumpedBatch {
+	var out []dumpedBatch
 	var cordoned []entry
 	for _, b := range batches {
 		if len(b.entries) == 0 {
@@ -233,9 +233,9 @@ func checkpointText(t *testing.T, n *node, dump string) string {
 	return out.String()
 }
 
-// differences are the parts in which klamm's records are not Kafka's, and why;
+// recordDifferences are the parts in which klamm's records are not Kafka's, and why;
 // what they are instead is in testdata/differences.txt.
-var differences = map[string]string{
+var recordDifferences = map[string]string{
 	"kill and start": "Kafka refuses a broker until the session of its former life has ended, which writes a batch of its own; " +
 		"klamm knows that a new incarnation means the end of the old one, and that its logs are whole, so the election is not unclean",
 }
@@ -244,7 +244,7 @@ var differences = map[string]string{
 func golden(t *testing.T, name, got string) {
 	t.Helper()
 	path := filepath.Join("testdata", name+".txt")
-	if *record {
+	if *recording {
 		if err := os.WriteFile(path, []byte(got), 0o644); err != nil {
 			t.Fatal(err)
 		}
@@ -258,7 +258,7 @@ func golden(t *testing.T, name, got string) {
 			t.Fatalf("Kafka has nothing of this:\n%s", strings.Join(have[i:], "\n== "))
 		}
 		w := want[i]
-		if title, _, _ := strings.Cut(g, "\n"); differences[title] != "" {
+		if title, _, _ := strings.Cut(g, "\n"); recordDifferences[title] != "" {
 			at := slices.IndexFunc(ours, func(s string) bool { return strings.HasPrefix(s, title+"\n") })
 			if at < 0 {
 				t.Fatalf("testdata/differences.txt does not say what klamm has instead of this:\n%s\nbut this:\n%s", w, g)

@@ -36,16 +36,16 @@ func furnishThree(nodes []*node) {
 	n := nodes[0]
 	createTopics(n, spread("orders", [][]int32{{1, 2, 3}, {2, 3, 1}, {3, 1, 2}}, "retention.ms", "7200000", "cleanup.policy", "compact,delete"),
 		spread("moved", [][]int32{{1, 2}}), spread("deleted", [][]int32{{2}}), spread("single", [][]int32{{3}}, "segment.bytes", "1048576"))
-	alter(n, configs(topicConfig, "single", "set max.message.bytes 2000000"), configs(brokerConfig, "", "set log.cleaner.threads 2"))
-	alter(n, configs(brokerConfig, "2", "set background.threads 12"))
-	quotas(n, harness.Quota("user=ann", "producer_byte_rate=1000", "request_percentage=12.5"), harness.Quota("user=ann client-id=one", "consumer_byte_rate=2000"),
+	alterConfigs(n, configChanges(topicConfig, "single", "set max.message.bytes 2000000"), configChanges(brokerConfig, "", "set log.cleaner.threads 2"))
+	alterConfigs(n, configChanges(brokerConfig, "2", "set background.threads 12"))
+	alterQuotas(n, harness.Quota("user=ann", "producer_byte_rate=1000", "request_percentage=12.5"), harness.Quota("user=ann client-id=one", "consumer_byte_rate=2000"),
 		harness.Quota("client-id=one", "consumer_byte_rate=3000"), harness.Quota("user", "producer_byte_rate=4000"))
-	scram(n, []string{"ann/1", "bob/2"}, nil)
-	scram(n, []string{"ann/2", "cid/1"}, nil)
+	alterScram(n, []string{"ann/1", "bob/2"}, nil)
+	alterScram(n, []string{"ann/2", "cid/1"}, nil)
 	createACLs(n,
-		acl(kmsg.ACLResourceTypeTopic, "orders", kmsg.ACLResourcePatternTypeLiteral, "User:ann", "*", kmsg.ACLOperationRead, kmsg.ACLPermissionTypeAllow),
-		acl(kmsg.ACLResourceTypeTopic, "ord", kmsg.ACLResourcePatternTypePrefixed, "User:bob", "127.0.0.1", kmsg.ACLOperationWrite, kmsg.ACLPermissionTypeDeny),
-		acl(kmsg.ACLResourceTypeGroup, "*", kmsg.ACLResourcePatternTypeLiteral, "User:*", "*", kmsg.ACLOperationAll, kmsg.ACLPermissionTypeAllow))
+		newACL(kmsg.ACLResourceTypeTopic, "orders", kmsg.ACLResourcePatternTypeLiteral, "User:ann", "*", kmsg.ACLOperationRead, kmsg.ACLPermissionTypeAllow),
+		newACL(kmsg.ACLResourceTypeTopic, "ord", kmsg.ACLResourcePatternTypePrefixed, "User:bob", "127.0.0.1", kmsg.ACLOperationWrite, kmsg.ACLPermissionTypeDeny),
+		newACL(kmsg.ACLResourceTypeGroup, "*", kmsg.ACLResourcePatternTypeLiteral, "User:*", "*", kmsg.ACLOperationAll, kmsg.ACLPermissionTypeAllow))
 	deleteTopics(n, "deleted", [16]byte{})
 	reassign := kmsg.NewPtrAlterPartitionAssignmentsRequest()
 	reassign.TimeoutMillis = 30_000
@@ -70,7 +70,7 @@ func furnishThree(nodes []*node) {
 
 // spread is a topic with its replicas assigned.
 func spread(name string, replicas [][]int32, settings ...string) kmsg.CreateTopicsRequestTopic {
-	t := topic(name, -1, settings...)
+	t := newTopic(name, -1, settings...)
 	t.ReplicationFactor = -1
 	for i, r := range replicas {
 		a := kmsg.NewCreateTopicsRequestTopicReplicaAssignment()
@@ -91,7 +91,7 @@ var isrList = regexp.MustCompile(`isr=\[[\d, ]+\]`)
 // prints of Kafka's.
 func TestThreeNodes(t *testing.T) {
 	k := harness.Klamm
-	if *record {
+	if *recording {
 		k = harness.Kafka
 	}
 	nodes := newCluster(t, k, 3, shellRelease, threeSettings...)
@@ -116,7 +116,7 @@ func TestThreeNodes(t *testing.T) {
 		log := filepath.Join(t.TempDir(), firstSegment)
 		copyFile(t, n.metadata(firstSegment), log)
 		got := isrList.ReplaceAllStringFunc(treeText(tree(n, log), nodes...), sortedList)
-		if *record && n != nodes[0] {
+		if *recording && n != nodes[0] {
 			continue
 		}
 		t.Run(fmt.Sprint("tree of node ", i+1), func(t *testing.T) { golden(t, "three_tree", "== tree\n"+got) })
@@ -126,7 +126,7 @@ func TestThreeNodes(t *testing.T) {
 		}
 		paths = append(append(paths, log), checkpoints...)
 	}
-	if *record {
+	if *recording {
 		return
 	}
 	dumps := dumpLog(t, paths...)
@@ -167,7 +167,7 @@ const threeData, threeFacts = "testdata/three", "testdata/three.txt"
 // does it to living nodes, compares each, and takes down what the test reads
 // otherwise.
 func TestThreeNodesOfKafka(t *testing.T) {
-	if !*record {
+	if !*recording {
 		want, err := os.ReadFile(threeFacts)
 		if err != nil {
 			t.Fatal(err)
@@ -244,16 +244,16 @@ func sameFacts(t *testing.T, what, want, got string) {
 }
 
 var (
-	topicHead   = regexp.MustCompile(`^Topic: (\S+)\tTopicId: (\S+)\t`)
-	topicLine   = regexp.MustCompile(`^\tTopic: (\S+)\tPartition: (\d+)\tLeader: (\S+)\tReplicas: (\S*)\tIsr: (\S*)\t`)
-	configHead  = regexp.MustCompile(`^(?:Dynamic configs for (topic|broker) (\S+) are:|Default configs for (broker)s in the cluster are:)$`)
-	configLine  = regexp.MustCompile(`^  (\S+?)=(.*?) sensitive=`)
-	quotaLine   = regexp.MustCompile(`^Quota configs for (.*) are (.*)$`)
-	quotaPart   = regexp.MustCompile(`the default (user-principal|client-id)|(user-principal|client-id) '([^']*)'`)
-	scramLine   = regexp.MustCompile(`^SCRAM credential configs for user-principal '(\S+)' are (.*)$`)
-	aclHead     = regexp.MustCompile("^Current ACLs for resource `ResourcePattern\\(resourceType=(\\w+), name=(\\S+), patternType=(\\w+)\\)`:")
-	aclLine     = regexp.MustCompile(`\(principal=(\S+), host=(\S+), operation=(\w+), permissionType=(\w+)\)`)
-	credentials = regexp.MustCompile(`(SCRAM-SHA-\d+)=iterations=(\d+)`)
+	topicHead      = regexp.MustCompile(`^Topic: (\S+)\tTopicId: (\S+)\t`)
+	topicLine      = regexp.MustCompile(`^\tTopic: (\S+)\tPartition: (\d+)\tLeader: (\S+)\tReplicas: (\S*)\tIsr: (\S*)\t`)
+	configHead     = regexp.MustCompile(`^(?:Dynamic configs for (topic|broker) (\S+) are:|Default configs for (broker)s in the cluster are:)$`)
+	configLine     = regexp.MustCompile(`^  (\S+?)=(.*?) sensitive=`)
+	quotaLine      = regexp.MustCompile(`^Quota configs for (.*) are (.*)$`)
+	quotaPart      = regexp.MustCompile(`the default (user-principal|client-id)|(user-principal|client-id) '([^']*)'`)
+	scramLine      = regexp.MustCompile(`^SCRAM credential configs for user-principal '(\S+)' are (.*)$`)
+	aclHead        = regexp.MustCompile("^Current ACLs for resource `ResourcePattern\\(resourceType=(\\w+), name=(\\S+), patternType=(\\w+)\\)`:")
+	aclLine        = regexp.MustCompile(`\(principal=(\S+), host=(\S+), operation=(\w+), permissionType=(\w+)\)`)
+	credentialPart = regexp.MustCompile(`(SCRAM-SHA-\d+)=iterations=(\d+)`)
 )
 
 // toolFacts is what Kafka's tools print, a fact a line, in order.
@@ -304,7 +304,7 @@ func toolFacts(t *testing.T, n *node) string {
 						fact("quota of %s: %s", sorted(entity), strings.TrimSuffix(q, ".0"))
 					}
 				} else if m := scramLine.FindStringSubmatch(line); m != nil {
-					for _, c := range credentials.FindAllStringSubmatch(m[2], -1) {
+					for _, c := range credentialPart.FindAllStringSubmatch(m[2], -1) {
 						fact("user %s %s iterations %s", m[1], c[1], c[2])
 					}
 				}

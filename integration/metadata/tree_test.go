@@ -22,7 +22,7 @@ var (
 func portNames(nodes ...*node) []string {
 	var names []string
 	for _, n := range nodes {
-		names = append(names, "port="+port(n.t, n.Address), "port=<broker port>", "port="+port(n.t, n.Controller), "port=<controller port>")
+		names = append(names, "port="+portOf(n.t, n.Address), "port=<broker port>", "port="+portOf(n.t, n.Controller), "port=<controller port>")
 	}
 	return names
 }

@@ -20,7 +20,7 @@ func eachKafka(t *testing.T, test func(*testing.T, harness.Kind)) {
 	}
 }
 
-func (w *world) expectNoBlockers() {
+func (w *migrated) expectNoBlockers() {
 	w.T.Helper()
 	w.Await("a cluster without blockers", func() bool {
 		r := w.check("-b", w.bootstrap())
@@ -45,7 +45,7 @@ func goBack(kafka harness.Kind, nodes ...*harness.Node) {
 
 func TestCombinedNodesMoveFromKafkaAndBack(t *testing.T) {
 	eachKafka(t, func(t *testing.T, kafka harness.Kind) {
-		w := newWorld(t, harness.StartCluster(t, 3, settings...))
+		w := newMigrated(t, harness.StartCluster(t, 3, migrationSettings...))
 		w.write("kafka")
 		w.expectNoBlockers()
 
@@ -77,7 +77,7 @@ func TestCombinedNodesMoveFromKafkaAndBack(t *testing.T) {
 
 func TestDynamicQuorumMovesFromKafkaAndBack(t *testing.T) {
 	eachKafka(t, func(t *testing.T, kafka harness.Kind) {
-		w := newWorld(t, harness.StartDynamic(t, 3, 0, 3, settings...))
+		w := newMigrated(t, harness.StartDynamic(t, 3, 0, 3, migrationSettings...))
 		w.write("kafka")
 		w.expectNoBlockers()
 		for i, n := range w.Nodes {

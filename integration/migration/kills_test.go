@@ -50,7 +50,7 @@ func revertWithKills(t *testing.T, nodes ...*harness.Node) {
 func TestSecuredCombinedNodesMoveDespiteKills(t *testing.T) {
 	t.Parallel()
 	s := harness.NewSecurity(t, "SASL_SSL", "SCRAM-SHA-256")
-	w := newWorld(t, s.StartCluster(3, slices.Concat(settings, harness.Authorizer)...), s.Options("admin")...)
+	w := newMigrated(t, s.StartCluster(3, slices.Concat(migrationSettings, harness.Authorizer)...), s.Options("admin")...)
 	w.write("before")
 	as := func(user string) []string {
 		return []string{"-b", w.Nodes[1].Address, "--command-config", s.CommandConfig(user, harness.Password(user))}
@@ -80,7 +80,7 @@ func TestSecuredCombinedNodesMoveDespiteKills(t *testing.T) {
 }
 
 // expectLogOnlyForNodes lets a node wait alone, and asks for its log with and without permission.
-func expectLogOnlyForNodes(w *world, s *harness.Security, n *harness.Node) {
+func expectLogOnlyForNodes(w *migrated, s *harness.Security, n *harness.Node) {
 	cmd := exec.CommandContext(w.T.Context(), harness.Binary(w.T), "migrate", "node", n.Config())
 	if err := cmd.Start(); err != nil {
 		w.T.Fatal(err)
@@ -110,7 +110,7 @@ func expectLogOnlyForNodes(w *world, s *harness.Security, n *harness.Node) {
 
 func TestDynamicQuorumMovesDespiteKillsAndTakesNewVoters(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, harness.StartDynamic(t, 3, 1, 3, settings...))
+	w := newMigrated(t, harness.StartDynamic(t, 3, 1, 3, migrationSettings...))
 	w.write("before")
 	for _, n := range w.Controllers {
 		n.Kill()

@@ -17,7 +17,7 @@ import (
 	"github.com/klamm/klamm/integration/harness"
 )
 
-var settings = []string{
+var migrationSettings = []string{
 	"min.insync.replicas=2", "offsets.topic.num.partitions=3", "group.initial.rebalance.delay.ms=0",
 	"broker.session.timeout.ms=4000", "broker.heartbeat.interval.ms=500",
 	"initial.broker.registration.timeout.ms=180000", // six JVMs start slowly on a busy machine
@@ -25,21 +25,21 @@ var settings = []string{
 	"metadata.log.max.record.bytes.between.snapshots=2048",
 }
 
-// world is a cluster of three brokers, and what has been written to it.
-type world struct {
+// migrated is a cluster of three brokers, and what has been written to it.
+type migrated struct {
 	*harness.World
 	topics []string
 }
 
-func newWorld(t *testing.T, c *harness.Cluster, opts ...kgo.Opt) *world {
+func newMigrated(t *testing.T, c *harness.Cluster, opts ...kgo.Opt) *migrated {
 	t.Helper()
-	w := &world{World: harness.NewWorld(t, c, append(opts, kgo.MetadataMinAge(100*time.Millisecond))...)}
+	w := &migrated{World: harness.NewWorld(t, c, append(opts, kgo.MetadataMinAge(100*time.Millisecond))...)}
 	w.Pause = 50 * time.Millisecond
 	return w
 }
 
 // write checks all that was written so far, and adds a topic, a record in each topic and a group's offset.
-func (w *world) write(topic string) {
+func (w *migrated) write(topic string) {
 	w.T.Helper()
 	w.Await("three unfenced brokers", func() bool {
 		resp, err := kmsg.NewPtrMetadataRequest().RequestWith(w.Within(), w.Client)
@@ -65,7 +65,7 @@ func (w *world) write(topic string) {
 }
 
 // check runs klamm migrate check, whose exit code must match its blockers.
-func (w *world) check(args ...string) (report migrate.Report) {
+func (w *migrated) check(args ...string) (report migrate.Report) {
 	w.T.Helper()
 	out, errOut, ok := harness.Run(w.T, append([]string{"migrate", "check", "--json"}, args...)...)
 	if err := json.Unmarshal([]byte(out), &report); err != nil || ok != (len(report.Blockers) == 0) {
@@ -74,7 +74,7 @@ func (w *world) check(args ...string) (report migrate.Report) {
 	return report
 }
 
-func (w *world) bootstrap() string { return strings.Join(w.Bootstrap(), ",") }
+func (w *migrated) bootstrap() string { return strings.Join(w.Bootstrap(), ",") }
 
 func mentions(texts []string, part string) bool {
 	return slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(text, part) })

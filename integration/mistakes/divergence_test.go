@@ -14,7 +14,7 @@ import (
 
 const diverged = "the metadata logs have diverged"
 
-func startSplit(t *testing.T, settings ...string) (w *world, controller, broker *harness.Node) {
+func startSplit(t *testing.T, settings ...string) (w *filledCluster, controller, broker *harness.Node) {
 	t.Helper()
 	klamm := []harness.Kind{harness.Klamm}
 	w = withData(t, harness.StartSplit(t, klamm, klamm, append(settings, quickStop)...))
@@ -23,12 +23,12 @@ func startSplit(t *testing.T, settings ...string) (w *world, controller, broker 
 
 func TestBrokerRefusesAnotherQuorumUnderItsClusterID(t *testing.T) {
 	t.Parallel()
-	foundAnew := func(w *world, controller *harness.Node) func() {
+	foundAnew := func(w *filledCluster, controller *harness.Node) func() {
 		mount := unmount(w.T, controller.Data())
 		setClusterID(controller)
 		return mount
 	}
-	elect := func(w *world, controller *harness.Node, times int) {
+	elect := func(w *filledCluster, controller *harness.Node, times int) {
 		for range times {
 			controller.Kill()
 			controller.Restart()

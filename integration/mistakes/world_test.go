@@ -24,15 +24,15 @@ const (
 // shortSessions let a broker register soon after the whole cluster has restarted.
 var shortSessions = []string{"broker.session.timeout.ms=2000", "broker.heartbeat.interval.ms=200"}
 
-// world is a cluster with records in a replicated topic and in one with single replicas.
-type world struct {
+// filledCluster is a cluster with records in a replicated topic and in one with single replicas.
+type filledCluster struct {
 	*harness.World
 	values []string
 }
 
-func withData(t *testing.T, c *harness.Cluster) *world {
+func withData(t *testing.T, c *harness.Cluster) *filledCluster {
 	t.Helper()
-	w := &world{World: harness.NewWorld(t, c)}
+	w := &filledCluster{World: harness.NewWorld(t, c)}
 	var all []int32
 	var single [][]int32
 	for i := range c.Nodes {
@@ -46,7 +46,7 @@ func withData(t *testing.T, c *harness.Cluster) *world {
 	return w
 }
 
-func (w *world) produce(count int) {
+func (w *filledCluster) produce(count int) {
 	w.T.Helper()
 	for range count {
 		value := fmt.Sprint("record ", len(w.values))
@@ -56,7 +56,7 @@ func (w *world) produce(count int) {
 	}
 }
 
-func (w *world) mustHaveAll() {
+func (w *filledCluster) mustHaveAll() {
 	w.T.Helper()
 	w.MustHave("replicated", w.values)
 	w.MustHave("single", w.values)
@@ -94,7 +94,7 @@ func restart(nodes ...*harness.Node) { (&harness.Cluster{Nodes: nodes}).Restart(
 
 // supervise starts nodes three times, and each time waits until they have exited or serve. It
 // returns what each has logged in its last run.
-func (w *world) supervise(nodes ...*harness.Node) []string {
+func (w *filledCluster) supervise(nodes ...*harness.Node) []string {
 	w.T.Helper()
 	logs := make([]string, len(nodes))
 	for range 3 {

@@ -34,7 +34,7 @@ func TestGroupsMoveBetweenKinds(t *testing.T) {
 			run := func(name string, test func(m *mover, name string)) {
 				name = fmt.Sprintf("%s-from-%s-compacted-%t", name, kind, compacted)
 				t.Run(name, func(t *testing.T) {
-					m := &mover{world: newWorld(t, c), topic: name, at: int32(2 - i), compacted: compacted}
+					m := &mover{World: newWorld(t, c), topic: name, at: int32(2 - i), compacted: compacted}
 					m.CreateOn(name, []int32{1, 2}, []int32{2, 1})
 					m.swap()
 					test(m, name)
@@ -48,7 +48,7 @@ func TestGroupsMoveBetweenKinds(t *testing.T) {
 			}
 		}
 	}
-	newWorld(t, c).verify(protocol.OffsetsTopic, protocol.ShareGroupStateTopic)
+	verifyReplicas(newWorld(t, c), protocol.OffsetsTopic, protocol.ShareGroupStateTopic)
 	for _, line := range coordinatorFailure.FindAllString(c.Node(1).Log(), 10) {
 		t.Errorf("Kafka logged: %s", line)
 	}
@@ -58,14 +58,14 @@ func TestGroupsMoveBetweenKinds(t *testing.T) {
 var coordinatorFailure = regexp.MustCompile(`(?m)^.*(Failed to load|[Rr]eplaying record|[Uu]nknown record|Deserialization|Illegal(State|Argument)Exception|NullPointerException).*$`)
 
 // createCoordinatorTopics has both internal topics created by their first use.
-func createCoordinatorTopics(w *world) {
+func createCoordinatorTopics(w *harness.World) {
 	w.CreateOn("first", []int32{1, 2})
-	grouptest.Settle(1, grouptest.Join(w.World, grouptest.Share, "first", "a", "first"))
+	grouptest.Settle(1, grouptest.Join(w, grouptest.Share, "first", "a", "first"))
 }
 
 // mover moves the coordinators, and the leader of the first partition of a topic.
 type mover struct {
-	*world
+	*harness.World
 	topic     string
 	at        int32 // the broker with the group coordinator
 	compacted bool  // __consumer_offsets is compacted before each move
@@ -83,8 +83,8 @@ func (m *mover) swap() {
 	}
 	for topic, replicas := range map[string][][]int32{protocol.OffsetsTopic: {here}, protocol.ShareGroupStateTopic: {shareState}, m.topic: {here, there}} {
 		m.AwaitISR(topic, 1, 2)
-		m.move(topic, replicas...)
-		m.lead(topic)
+		moveAndAwait(m.World, topic, replicas...)
+		electPreferred(m.World, topic)
 	}
 	harness.AwaitReplayed(m.T, m.Nodes)
 	// Kafka's coordinator listens to the high watermark only after it has loaded. If it misses

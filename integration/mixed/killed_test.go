@@ -27,23 +27,23 @@ func TestUnderKafkaControllers(t *testing.T) {
 }
 
 func mixed(t *testing.T, controllers, brokers []harness.Kind) {
-	w := start(t, controllers, brokers)
+	w := startMixed(t, controllers, brokers)
 	w.CreateOn("t", []int32{1, 2, 3}, []int32{2, 3, 1}, []int32{3, 1, 2})
 	w.CreateOn("tail", []int32{1, 2, 3}, []int32{2, 3, 1}, []int32{3, 1, 2})
 	w.CreateOn("moved", []int32{1, 2}, []int32{2, 3}, []int32{3, 1})
 	w.AwaitISR("t", 1, 2, 3)
 	w.Await("the brokers to be observers", func() bool {
-		quorum := harness.Ask[*kmsg.DescribeQuorumResponse](w.World, harness.QuorumRequest(protocol.MetadataTopic, 0))
+		quorum := harness.Ask[*kmsg.DescribeQuorumResponse](w, harness.QuorumRequest(protocol.MetadataTopic, 0))
 		return len(quorum.Topics[0].Partitions[0].Observers) == len(w.Nodes)
 	})
-	l, moved := w.load("t"), w.load("moved")
-	g := w.member("t", "readers")
+	l, moved := startLoad(w, "t"), startLoad(w, "moved")
+	g := startMember(w, "t", "readers")
 
-	for _, id := range w.everyBroker() {
-		w.lead("t")
-		w.lead("tail")
+	for _, id := range everyBroker(w) {
+		electPreferred(w, "t")
+		electPreferred(w, "tail")
 		l.goOn()
-		w.killWithTail(id, "tail")
+		killWithTail(w, id, "tail")
 		w.AwaitISR("t", w.Others(id)...)
 		l.goOn()
 		w.Node(id).Restart()
@@ -54,7 +54,7 @@ func mixed(t *testing.T, controllers, brokers []harness.Kind) {
 		t.Errorf("all %d records are there, and nothing had to be given up", kept)
 	}
 
-	active := w.active()
+	active := activeController(w)
 	active.Kill()
 	l.goOn()
 	if len(w.Controllers) == 1 {
@@ -67,9 +67,9 @@ func mixed(t *testing.T, controllers, brokers []harness.Kind) {
 	}
 
 	for range 2 {
-		w.move("moved", []int32{3, 1}, []int32{1, 2}, []int32{2, 3})
+		moveAndAwait(w, "moved", []int32{3, 1}, []int32{1, 2}, []int32{2, 3})
 		moved.goOn()
-		w.move("moved", []int32{2, 3}, []int32{3, 1}, []int32{1, 2})
+		moveAndAwait(w, "moved", []int32{2, 3}, []int32{3, 1}, []int32{1, 2})
 		moved.goOn()
 	}
 	moved.end()
@@ -84,7 +84,7 @@ func mixed(t *testing.T, controllers, brokers []harness.Kind) {
 	}
 	l.end()
 	g.end()
-	w.verify("t", "tail", "after")
+	verifyReplicas(w, "t", "tail", "after")
 	w.SameLogs("t", "tail", "after")
 }
 
@@ -94,7 +94,7 @@ const tail = 20
 // killWithTail kills the leader of partition id-1 when it has records that no other
 // replica has, and that it must do without when it is back. The first of them may be
 // in an answer that a follower finds when it goes on.
-func (w *world) killWithTail(id int32, topic string) {
+func killWithTail(w *harness.World, id int32, topic string) {
 	w.T.Helper()
 	client := w.NewClient(kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite(), kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	defer client.Close()

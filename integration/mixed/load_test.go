@@ -28,7 +28,7 @@ type place struct {
 
 // load writes to a topic and reads it, until it is ended.
 type load struct {
-	w     *world
+	w     *harness.World
 	topic string
 	stop  context.CancelFunc // of the writers
 	done  sync.WaitGroup
@@ -49,9 +49,9 @@ type load struct {
 // pause is from one record of a writer to its next.
 const pause = 10 * time.Millisecond
 
-// load starts two idempotent writers with acks=all, franz-go's and librdkafka's, and
+// startLoad starts two idempotent writers with acks=all, franz-go's and librdkafka's, and
 // a reader. No error may surface at any of them.
-func (w *world) load(topic string) *load {
+func startLoad(w *harness.World, topic string) *load {
 	w.T.Helper()
 	// franz-go gives up on a topic that a broker does not know after a few attempts.
 	for id := 1; id <= len(w.Nodes); id++ {

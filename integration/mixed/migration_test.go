@@ -25,11 +25,11 @@ func TestMigration(t *testing.T) {
 	w := startKafka(t, *kafkaControllers)
 	w.CreateOn("t", []int32{1, 2, 3}, []int32{2, 3, 1}, []int32{3, 1, 2})
 	w.AwaitISR("t", 1, 2, 3)
-	compacted := w.compacted("compacted", []int32{3, 1})
-	w.commit("group", "compacted", 2)
-	was := w.config("compacted")
-	l := w.load("t")
-	g := w.member("t", "readers")
+	compacted := createCompacted(w, "compacted", []int32{3, 1})
+	commit(w, "group", "compacted", 2)
+	was := topicConfigs(w, "compacted")
+	l := startLoad(w, "t")
+	g := startMember(w, "t", "readers")
 	l.goOn()
 
 	drain := func(id int32) {
@@ -43,7 +43,7 @@ func TestMigration(t *testing.T) {
 		n.Become(kind)
 		n.Restart()
 		w.AwaitISR("t", 1, 2, 3)
-		w.lead("t")
+		electPreferred(w, "t")
 		l.goOn()
 	}
 	drain(1)
@@ -54,7 +54,7 @@ func TestMigration(t *testing.T) {
 	become(w.Node(1), harness.Klamm)
 	drain(2)
 	become(w.Node(2), harness.Klamm)
-	w.move("compacted", []int32{3, 2}) // it comes from Apache Kafka's log
+	moveAndAwait(w, "compacted", []int32{3, 2}) // it comes from Apache Kafka's log
 	w.Node(3).Kill()
 	become(w.Node(3), harness.Klamm)
 
@@ -62,7 +62,7 @@ func TestMigration(t *testing.T) {
 		n.Stop()
 	}
 	l.goOn() // records need no controller
-	w.takeOver()
+	takeOver(w)
 	w.CreateOn("after", []int32{1, 2, 3})
 	w.AwaitISR("after", 1, 2, 3)
 	w.Node(2).Kill()
@@ -71,28 +71,28 @@ func TestMigration(t *testing.T) {
 	w.AwaitISR("t", 1, 2, 3)
 	l.goOn()
 
-	if is := w.config("compacted"); !slices.Equal(is, was) {
+	if is := topicConfigs(w, "compacted"); !slices.Equal(is, was) {
 		t.Errorf("the configs of a topic were %v and are %v", was, is)
 	}
-	if got := w.committed("group", "compacted"); got != 2 {
+	if got := committed(w, "group", "compacted"); got != 2 {
 		t.Errorf("a group has committed offset 2, and finds %d", got)
 	}
 	for _, replicas := range [][]int32{{3, 2}, {2, 3}, {1, 2}} {
-		w.move("compacted", replicas)
-		w.lead("compacted")
-		if got := w.records("compacted"); !slices.Equal(got, compacted) {
+		moveAndAwait(w, "compacted", replicas)
+		electPreferred(w, "compacted")
+		if got := recordsOf(w, "compacted"); !slices.Equal(got, compacted) {
 			t.Errorf("broker %d has of a compacted topic %q, and there was %q", replicas[0], got, compacted)
 		}
 	}
 	l.end()
 	g.end()
-	w.verify("t", "after", "compacted")
+	verifyReplicas(w, "t", "after", "compacted")
 	w.SameLogs("t", "after")
 }
 
 // takeOver starts klamm on the directories of Kafka's controllers without klamm migrate, as
 // after the loss of a voter: one is recovered as the only voter, and the others join it.
-func (w *world) takeOver() {
+func takeOver(w *harness.World) {
 	w.T.Helper()
 	for _, n := range w.Controllers {
 		n.Become(harness.Klamm)
@@ -123,8 +123,8 @@ func (w *world) takeOver() {
 	}
 }
 
-// compacted creates a topic in whose log there are gaps already, and gives its records.
-func (w *world) compacted(topic string, replicas []int32) []string {
+// createCompacted creates a topic in whose log there are gaps already, and gives its records.
+func createCompacted(w *harness.World, topic string, replicas []int32) []string {
 	w.T.Helper()
 	w.CreateOn(topic, replicas)
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
@@ -136,7 +136,7 @@ func (w *world) compacted(topic string, replicas []int32) []string {
 		r.Configs = append(r.Configs, c)
 	}
 	req.Resources = append(req.Resources, r)
-	if answer := harness.Ask[*kmsg.IncrementalAlterConfigsResponse](w.World, req).Resources[0]; answer.ErrorCode != 0 {
+	if answer := harness.Ask[*kmsg.IncrementalAlterConfigsResponse](w, req).Resources[0]; answer.ErrorCode != 0 {
 		w.T.Fatalf("configs of %s: %d %v", topic, answer.ErrorCode, answer.ErrorMessage)
 	}
 	// Each round is a segment, and the last is the active one.
@@ -153,14 +153,14 @@ func (w *world) compacted(topic string, replicas []int32) []string {
 	}
 	var records []string
 	w.Await("a compaction", func() bool {
-		records = w.records(topic)
+		records = recordsOf(w, topic)
 		return len(records) == 20
 	})
 	return records
 }
 
-// records are those of a topic's only partition, with their offsets.
-func (w *world) records(topic string) (records []string) {
+// recordsOf are those of a topic's only partition, with their offsets.
+func recordsOf(w *harness.World, topic string) (records []string) {
 	w.T.Helper()
 	client := w.NewClient(kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	defer client.Close()
@@ -178,14 +178,14 @@ func (w *world) records(topic string) (records []string) {
 	return records
 }
 
-// config are the configs of a topic that are set for it.
-func (w *world) config(topic string) (set []string) {
+// topicConfigs are the configs of a topic that are set for it.
+func topicConfigs(w *harness.World, topic string) (set []string) {
 	w.T.Helper()
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	r := kmsg.NewDescribeConfigsRequestResource()
 	r.ResourceType, r.ResourceName = kmsg.ConfigResourceTypeTopic, topic
 	req.Resources = append(req.Resources, r)
-	resource := harness.Ask[*kmsg.DescribeConfigsResponse](w.World, req).Resources[0]
+	resource := harness.Ask[*kmsg.DescribeConfigsResponse](w, req).Resources[0]
 	if resource.ErrorCode != 0 {
 		w.T.Fatalf("configs of %s: %d", topic, resource.ErrorCode)
 	}
@@ -199,33 +199,33 @@ func (w *world) config(topic string) (set []string) {
 }
 
 // commit has a group of no members commit an offset of a topic's only partition.
-func (w *world) commit(group, topic string, offset int64) {
+func commit(w *harness.World, group, topic string, offset int64) {
 	w.T.Helper()
 	req := kmsg.NewPtrOffsetCommitRequest()
 	req.Group, req.Generation = group, -1
 	t := kmsg.NewOffsetCommitRequestTopic()
-	t.Topic, t.TopicID = topic, w.topicID(topic)
+	t.Topic, t.TopicID = topic, topicID(w, topic)
 	p := kmsg.NewOffsetCommitRequestTopicPartition()
 	p.Offset = offset
 	t.Partitions = append(t.Partitions, p)
 	req.Topics = append(req.Topics, t)
 	w.Await("the offset to be committed", func() bool {
-		return harness.Ask[*kmsg.OffsetCommitResponse](w.World, req).Topics[0].Partitions[0].ErrorCode == 0
+		return harness.Ask[*kmsg.OffsetCommitResponse](w, req).Topics[0].Partitions[0].ErrorCode == 0
 	})
 }
 
 // committed is that offset.
-func (w *world) committed(group, topic string) (offset int64) {
+func committed(w *harness.World, group, topic string) (offset int64) {
 	w.T.Helper()
 	req := kmsg.NewPtrOffsetFetchRequest()
 	g := kmsg.NewOffsetFetchRequestGroup()
 	g.Group = group
 	t := kmsg.NewOffsetFetchRequestGroupTopic()
-	t.Topic, t.TopicID, t.Partitions = topic, w.topicID(topic), []int32{0}
+	t.Topic, t.TopicID, t.Partitions = topic, topicID(w, topic), []int32{0}
 	g.Topics = append(g.Topics, t)
 	req.Groups = append(req.Groups, g)
 	w.Await("the offset of a group", func() bool {
-		found := harness.Ask[*kmsg.OffsetFetchResponse](w.World, req).Groups[0]
+		found := harness.Ask[*kmsg.OffsetFetchResponse](w, req).Groups[0]
 		if found.ErrorCode != 0 || found.Topics[0].Partitions[0].ErrorCode != 0 {
 			return false
 		}
@@ -235,14 +235,14 @@ func (w *world) committed(group, topic string) (offset int64) {
 	return offset
 }
 
-func (w *world) topicID(topic string) [16]byte {
+func topicID(w *harness.World, topic string) [16]byte {
 	w.T.Helper()
-	return harness.Ask[*kmsg.MetadataResponse](w.World, harness.MetadataRequest(topic)).Topics[0].TopicID
+	return harness.Ask[*kmsg.MetadataResponse](w, harness.MetadataRequest(topic)).Topics[0].TopicID
 }
 
 // member is a member of a group.
 type member struct {
-	w      *world
+	w      *harness.World
 	topic  string
 	group  string
 	client *kgo.Client
@@ -250,8 +250,8 @@ type member struct {
 	done   chan struct{}
 }
 
-// member has a group read a topic, whose only member it is.
-func (w *world) member(topic, group string) *member {
+// startMember has a group read a topic, whose only member it is.
+func startMember(w *harness.World, topic, group string) *member {
 	w.T.Helper()
 	ctx, stop := context.WithCancel(context.Background())
 	m := &member{w: w, topic: topic, group: group, stop: stop, done: make(chan struct{})}

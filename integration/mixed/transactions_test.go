@@ -35,24 +35,24 @@ func TestTransactionsAcrossKinds(t *testing.T) {
 		for _, version := range txntest.Protocols {
 			name := fmt.Sprintf("%s-coordinates-%s", kind, version)
 			t.Run(name, func(t *testing.T) {
-				newWorld(t, c).transactAcross(name, version, int32(1+i), int32(2-i))
+				transactAcross(newWorld(t, c), name, version, int32(1+i), int32(2-i))
 			})
 		}
 	}
 }
 
 // transactAcross uses name for the topic, the group and the transactional ID.
-func (w *world) transactAcross(name string, version txntest.Protocol, coordinator, leader int32) {
+func transactAcross(w *harness.World, name string, version txntest.Protocol, coordinator, leader int32) {
 	place := func(topic string, replicas ...int32) {
 		w.T.Helper()
 		w.Leader(topic)
-		w.move(topic, replicas)
-		w.lead(topic)
+		moveAndAwait(w, topic, replicas)
+		electPreferred(w, topic)
 	}
 	w.CreateOn(name, []int32{leader, coordinator}, []int32{leader, coordinator})
 	w.AwaitISR(name, 1, 2)
 	w.Commit(name, name, 0)
-	p := txntest.Start(w.World, name, version)
+	p := txntest.Start(w, name, version)
 	place(protocol.OffsetsTopic, leader, coordinator)
 	place(protocol.TransactionStateTopic, coordinator, leader)
 
@@ -72,7 +72,7 @@ func (w *world) transactAcross(name string, version txntest.Protocol, coordinato
 	}
 	check := func() {
 		w.T.Helper()
-		txntest.MustHaveCommitted(w.World, name, slices.Concat(committed, committed)...)
+		txntest.MustHaveCommitted(w, name, slices.Concat(committed, committed)...)
 		if got := w.Committed(name); got != committedOffset {
 			w.T.Errorf("the group has offset %d, want %d", got, committedOffset)
 		}
@@ -91,7 +91,7 @@ func (w *world) transactAcross(name string, version txntest.Protocol, coordinato
 
 	write("fenced")
 	zombie := p
-	p = txntest.Start(w.World, name, version)
+	p = txntest.Start(w, name, version)
 	if _, err := zombie.TryProduce(name, 0, "zombie"); !errors.Is(err, protocol.ErrInvalidProducerEpoch) {
 		w.T.Errorf("a write of a fenced producer returned %v", err)
 	}
@@ -111,11 +111,11 @@ func (w *world) transactAcross(name string, version txntest.Protocol, coordinato
 	write("moved")
 	place(protocol.TransactionStateTopic, leader, coordinator)
 	place(protocol.OffsetsTopic, coordinator, leader)
-	w.move(name, []int32{coordinator, leader}, []int32{coordinator, leader})
-	w.lead(name)
+	moveAndAwait(w, name, []int32{coordinator, leader}, []int32{coordinator, leader})
+	electPreferred(w, name)
 	commit("moved")
 	check()
-	w.verify(name, protocol.TransactionStateTopic)
+	verifyReplicas(w, name, protocol.TransactionStateTopic)
 }
 
 // One broker's directory goes from Kafka to klamm and back while transactions are open.
@@ -127,8 +127,8 @@ func TestOpenTransactionsSurviveMigration(t *testing.T) {
 	// what they began there. Those called "twice" commit once on each kind.
 	var through, twice []*txntest.Producer
 	for _, version := range txntest.Protocols {
-		through = append(through, txntest.Start(w.World, "through-"+version.String(), version))
-		twice = append(twice, txntest.Start(w.World, "twice-"+version.String(), version))
+		through = append(through, txntest.Start(w, "through-"+version.String(), version))
+		twice = append(twice, txntest.Start(w, "twice-"+version.String(), version))
 	}
 	all := slices.Concat(through, twice)
 	write := func(value string, offset int64, producers ...*txntest.Producer) {
@@ -141,7 +141,7 @@ func TestOpenTransactionsSurviveMigration(t *testing.T) {
 	mustBeHeld := func(producers ...*txntest.Producer) {
 		t.Helper()
 		for _, p := range producers {
-			if got := txntest.LastStableOffset(w.World, p.TransactionalID, 0); got != 0 {
+			if got := txntest.LastStableOffset(w, p.TransactionalID, 0); got != 0 {
 				t.Errorf("%s has the last stable offset %d on %s, want 0", p.TransactionalID, got, n.Kind)
 			}
 		}
@@ -158,7 +158,7 @@ func TestOpenTransactionsSurviveMigration(t *testing.T) {
 	write("klamm", 2, all...)
 	for _, p := range twice {
 		p.Commit()
-		txntest.MustHaveCommitted(w.World, p.TransactionalID, "kafka", "klamm")
+		txntest.MustHaveCommitted(w, p.TransactionalID, "kafka", "klamm")
 		write("aborted", 3, p)
 		p.Abort()
 		write("klamm again", 4, p)
@@ -175,7 +175,7 @@ func TestOpenTransactionsSurviveMigration(t *testing.T) {
 		if slices.Contains(twice, p) {
 			want = slices.Insert(want, 2, "klamm again")
 		}
-		txntest.MustHaveCommitted(w.World, p.TransactionalID, want...)
+		txntest.MustHaveCommitted(w, p.TransactionalID, want...)
 		if got := w.Committed(p.TransactionalID); got != 5 {
 			t.Errorf("group %s has offset %d, want 5", p.TransactionalID, got)
 		}
@@ -195,7 +195,7 @@ func TestBumpedEpochSurvivesMigration(t *testing.T) {
 			w := newWorld(t, harness.StartSplit(t, kinds(1, harness.Klamm), kinds(1, harness.Klamm), transactionSettings(1)...))
 			n := w.Node(1)
 			w.CreateOn("t", []int32{1})
-			p := txntest.Start(w.World, "app", txntest.V2)
+			p := txntest.Start(w, "app", txntest.V2)
 			retry := *p
 			p.BumpEpoch(time.Minute)
 			n.Stop()
@@ -208,7 +208,7 @@ func TestBumpedEpochSurvivesMigration(t *testing.T) {
 			n.Restart()
 			p.Send("t", 0, "value")
 			p.Commit()
-			txntest.MustHaveCommitted(w.World, "t", "value")
+			txntest.MustHaveCommitted(w, "t", "value")
 		})
 	}
 }

@@ -23,11 +23,8 @@ func kinds(count int, kind harness.Kind) []harness.Kind {
 	return slices.Repeat([]harness.Kind{kind}, count)
 }
 
-// world is a cluster and a client.
-type world struct{ *harness.World }
-
-// settings are those of all nodes.
-var settings = []string{
+// mixedSettings are those of all nodes.
+var mixedSettings = []string{
 	"auto.create.topics.enable=false",
 	"min.insync.replicas=2",
 	"offsets.topic.replication.factor=3",
@@ -40,51 +37,51 @@ var settings = []string{
 	"auto.leader.rebalance.enable=false", // the tests say who leads
 }
 
-func start(t *testing.T, controllers, brokers []harness.Kind) *world {
+func startMixed(t *testing.T, controllers, brokers []harness.Kind) *harness.World {
 	t.Helper()
-	return newWorld(t, harness.StartSplit(t, controllers, brokers, settings...))
+	return newWorld(t, harness.StartSplit(t, controllers, brokers, mixedSettings...))
 }
 
 // startKafka starts Apache Kafka's controllers, in a dynamic quorum, and three brokers.
-func startKafka(t *testing.T, controllers int) *world {
+func startKafka(t *testing.T, controllers int) *harness.World {
 	t.Helper()
 	t.Setenv("KLAMM_NODE", string(harness.Kafka))
-	return newWorld(t, harness.StartDynamic(t, controllers, 0, 3, settings...))
+	return newWorld(t, harness.StartDynamic(t, controllers, 0, 3, mixedSettings...))
 }
 
-func newWorld(t *testing.T, c *harness.Cluster) *world {
+func newWorld(t *testing.T, c *harness.Cluster) *harness.World {
 	t.Helper()
-	return &world{harness.NewWorld(t, c, kgo.MetadataMinAge(100*time.Millisecond))}
+	return harness.NewWorld(t, c, kgo.MetadataMinAge(100*time.Millisecond))
 }
 
-// lead has the first replica of every partition lead, which is in sync.
-func (w *world) lead(topic string) {
+// electPreferred has the first replica of every partition lead, which is in sync.
+func electPreferred(w *harness.World, topic string) {
 	w.T.Helper()
 	req := kmsg.NewPtrElectLeadersRequest()
 	req.TimeoutMillis = 30_000
 	w.Await("the first replicas to lead "+topic, func() bool {
-		harness.Ask[*kmsg.ElectLeadersResponse](w.World, req)
+		harness.Ask[*kmsg.ElectLeadersResponse](w, req)
 		parts := w.Partitions(topic)
 		return len(parts) > 0 && !slices.ContainsFunc(parts, func(p kmsg.MetadataResponseTopicPartition) bool { return p.Leader != p.Replicas[0] })
 	})
 }
 
-// active is the active controller.
-func (w *world) active() *harness.Node {
+// activeController is the active controller.
+func activeController(w *harness.World) *harness.Node {
 	w.T.Helper()
 	return w.Controllers[w.Controller()-101]
 }
 
 // everyBroker are the ids of all brokers.
-func (w *world) everyBroker() (ids []int32) {
+func everyBroker(w *harness.World) (ids []int32) {
 	for i := range w.Nodes {
 		ids = append(ids, int32(i+1))
 	}
 	return ids
 }
 
-// move reassigns partitions, and waits until all of it is done.
-func (w *world) move(topic string, targets ...[]int32) {
+// moveAndAwait reassigns partitions, and waits until all of it is done.
+func moveAndAwait(w *harness.World, topic string, targets ...[]int32) {
 	w.T.Helper()
 	w.Move(topic, targets...)
 	w.Await(fmt.Sprintf("%s to be on %v", topic, targets), func() bool {
@@ -96,8 +93,8 @@ func (w *world) move(topic string, targets ...[]int32) {
 	})
 }
 
-// verify has klamm compare the replicas of topics over the wire.
-func (w *world) verify(topics ...string) {
+// verifyReplicas has klamm compare the replicas of topics over the wire.
+func verifyReplicas(w *harness.World, topics ...string) {
 	w.T.Helper()
 	for _, topic := range topics {
 		if out, errOut, ok := harness.Run(w.T, "replicas", "verify", topic, "--timeout", w.Patience.String(), "--bootstrap-server", strings.Join(w.Bootstrap(), ",")); !ok {

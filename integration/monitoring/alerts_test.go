@@ -20,9 +20,9 @@ import (
 )
 
 // withGroup starts a cluster with a topic on both brokers, and a group that has committed in it.
-func withGroup(t *testing.T) *world {
+func withGroup(t *testing.T) *monitored {
 	t.Helper()
-	w := split(t, "offsets.topic.replication.factor=1", "offsets.topic.num.partitions=1", "klamm.metrics.lag.interval.ms=200")
+	w := splitMonitored(t, "offsets.topic.replication.factor=1", "offsets.topic.num.partitions=1", "klamm.metrics.lag.interval.ms=200")
 	w.Restart()
 	w.CreateOn("orders", []int32{1, 2})
 	w.Produce("orders", "a")
@@ -111,7 +111,7 @@ func TestEveryAlertFires(t *testing.T) {
 }
 
 // produceInParallel sends enough requests to outweigh the earlier ones in a percentile.
-func (w *world) produceInParallel(topic string) {
+func (w *monitored) produceInParallel(topic string) {
 	const producers = 20
 	results := make(chan error, producers) // one for each
 	for range producers {
@@ -124,7 +124,7 @@ func (w *world) produceInParallel(topic string) {
 
 // sickNode starts a healthy cluster of one node. fail gives it a damaged log, a hanging
 // transaction, a failed log directory and a certificate that is about to expire.
-func (w *world) sickNode() (n *harness.Node, fail func()) {
+func (w *monitored) sickNode() (n *harness.Node, fail func()) {
 	t := w.T
 	n = harness.New(t, "klamm.scrub.interval.ms=100", "replica.high.watermark.checkpoint.interval.ms=100", "transaction.state.log.num.partitions=1",
 		"transaction.state.log.replication.factor=1", "transaction.state.log.min.isr=1")
@@ -157,7 +157,7 @@ func (w *world) sickNode() (n *harness.Node, fail func()) {
 	}
 }
 
-func (w *world) addExpiringListener(n *harness.Node) {
+func (w *monitored) addExpiringListener(n *harness.Node) {
 	t := w.T
 	ca := certstest.NewCA(t, "ca")
 	settings := []string{

@@ -16,10 +16,10 @@ import (
 
 // These tests log measurements, and assert nothing about time. Run them with -v on a quiet machine.
 
-func single(t *testing.T) (*world, *harness.Node) {
+func singleMonitored(t *testing.T) (*monitored, *harness.Node) {
 	t.Helper()
 	n := harness.New(t)
-	w := newWorld(t, &harness.Cluster{Nodes: []*harness.Node{n}})
+	w := newMonitored(t, &harness.Cluster{Nodes: []*harness.Node{n}})
 	n.Restart()
 	w.awaitReady(n)
 	return w, n
@@ -28,7 +28,7 @@ func single(t *testing.T) (*world, *harness.Node) {
 func TestMeasureScrapeOfManyPartitions(t *testing.T) {
 	harness.Soak(t)
 	const topics, perTopic, scrapes = 100, 100, 51
-	w, n := single(t)
+	w, n := singleMonitored(t)
 	for i := range topics {
 		w.CreateOn(fmt.Sprint("topic-", i), slices.Repeat([][]int32{{1}}, perTopic)...)
 	}
@@ -66,7 +66,7 @@ func TestMeasureIdleNode(t *testing.T) {
 	harness.Soak(t)
 	const scrapeInterval, scrapes = 15 * time.Second, 4
 	plain := harness.Start(t)
-	w, scraped := single(t)
+	w, scraped := singleMonitored(t)
 	for range scrapes {
 		if status, body := get("http://" + w.listeners[scraped] + "/metrics"); status != http.StatusOK {
 			t.Fatalf("%d %s", status, body)

@@ -10,19 +10,19 @@ import (
 	"github.com/klamm/klamm/integration/harness"
 )
 
-// combined returns three formatted nodes that have not started.
-func combined(t *testing.T, settings ...string) *world {
+// combinedMonitored returns three formatted nodes that have not started.
+func combinedMonitored(t *testing.T, settings ...string) *monitored {
 	t.Helper()
 	c := harness.ConfiguredCluster(t, harness.Klamm, 3, settings...)
 	for _, n := range c.Nodes {
 		n.Format()
 	}
-	return newWorld(t, c)
+	return newMonitored(t, c)
 }
 
 func TestCombinedNodeNeedsAQuorum(t *testing.T) {
 	t.Parallel()
-	w := combined(t)
+	w := combinedMonitored(t)
 	first, second := w.Node(1), w.Node(2)
 	first.Launch()
 	w.awaitUnready(first, "no quorum")
@@ -45,7 +45,7 @@ func TestCombinedNodeNeedsAQuorum(t *testing.T) {
 
 func TestSeparateRolesNeedAQuorum(t *testing.T) {
 	t.Parallel()
-	w := split(t)
+	w := splitMonitored(t)
 	controller, broker := w.Controllers[0], w.Node(1)
 	broker.Launch()
 	w.awaitUnready(broker, "no quorum")
@@ -61,7 +61,7 @@ func TestSeparateRolesNeedAQuorum(t *testing.T) {
 
 func TestControllerNeedsAQuorum(t *testing.T) {
 	t.Parallel()
-	w := combined(t)
+	w := combinedMonitored(t)
 	for _, n := range w.Nodes {
 		n.Configure("process.roles=controller", "listeners=CONTROLLER://"+n.Controller)
 	}
@@ -76,7 +76,7 @@ func TestControllerNeedsAQuorum(t *testing.T) {
 // A rolling update must not stop the next broker while this one's replicas are missing.
 func TestRestartedBrokerIsReadyOnceItIsInSync(t *testing.T) {
 	t.Parallel()
-	w := split(t)
+	w := splitMonitored(t)
 	w.Restart()
 	leader, follower := w.Node(1), w.Node(2)
 	w.CreateOn("t", []int32{1, 2})

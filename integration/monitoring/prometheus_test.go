@@ -25,12 +25,12 @@ const (
 
 // prometheus is a server that scrapes a world and evaluates the alert rules.
 type prometheus struct {
-	w       *world
+	w       *monitored
 	address string
 	unfired map[string]bool // alerts that the test has not seen
 }
 
-func (w *world) must(err error) {
+func (w *monitored) must(err error) {
 	w.T.Helper()
 	if err != nil {
 		w.T.Fatal(err)
@@ -38,7 +38,7 @@ func (w *world) must(err error) {
 }
 
 // startPrometheus loads the rules without their "for" clauses, so that they fire at once.
-func (w *world) startPrometheus() *prometheus {
+func (w *monitored) startPrometheus() *prometheus {
 	w.T.Helper()
 	const install = "apt-get install --no-install-recommends prometheus"
 	if out, err := exec.Command(harness.Need(w.T, "promtool", install), "check", "rules", rulesFile).CombinedOutput(); err != nil {
@@ -109,7 +109,7 @@ func (p *prometheus) awaitAlert(name, want string) {
 }
 
 // dashboardQueries returns the queries of all panels and variables, as Grafana would send them.
-func (w *world) dashboardQueries() (queries []string) {
+func (w *monitored) dashboardQueries() (queries []string) {
 	w.T.Helper()
 	text, err := os.ReadFile(dashboardFile)
 	w.must(err)

@@ -9,7 +9,7 @@ import (
 
 func TestMetricsOfStrimzisDashboards(t *testing.T) {
 	t.Parallel()
-	w := combined(t, "min.insync.replicas=2")
+	w := combinedMonitored(t, "min.insync.replicas=2")
 	w.Restart()
 	leader := w.Controller()
 	others := w.Others(leader)

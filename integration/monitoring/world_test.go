@@ -14,16 +14,16 @@ import (
 	"github.com/klamm/klamm/integration/harness"
 )
 
-// world is a cluster whose nodes keep their metrics ports across restarts.
-type world struct {
+// monitored is a cluster whose nodes keep their metrics ports across restarts.
+type monitored struct {
 	*harness.World
 	listeners map[*harness.Node]string
 }
 
-// newWorld gives each node of a stopped cluster a metrics listener.
-func newWorld(t *testing.T, c *harness.Cluster) *world {
+// newMonitored gives each node of a stopped cluster a metrics listener.
+func newMonitored(t *testing.T, c *harness.Cluster) *monitored {
 	t.Helper()
-	w := &world{harness.NewWorld(t, c, kgo.MetadataMinAge(100*time.Millisecond), kgo.RecordPartitioner(kgo.ManualPartitioner())), make(map[*harness.Node]string)}
+	w := &monitored{harness.NewWorld(t, c, kgo.MetadataMinAge(100*time.Millisecond), kgo.RecordPartitioner(kgo.ManualPartitioner())), make(map[*harness.Node]string)}
 	w.Patience, w.Pause = time.Minute, 20*time.Millisecond
 	for _, n := range c.All() {
 		w.listen(n)
@@ -31,20 +31,20 @@ func newWorld(t *testing.T, c *harness.Cluster) *world {
 	return w
 }
 
-func (w *world) listen(n *harness.Node) {
+func (w *monitored) listen(n *harness.Node) {
 	w.listeners[n] = "localhost:" + harness.FreePort(w.T)
 	n.Configure("klamm.metrics.listener=" + w.listeners[n])
 }
 
-// split returns a stopped cluster of one controller and two brokers.
-func split(t *testing.T, settings ...string) *world {
+// splitMonitored returns a stopped cluster of one controller and two brokers.
+func splitMonitored(t *testing.T, settings ...string) *monitored {
 	t.Helper()
 	settings = append(settings, "broker.session.timeout.ms=2500", "broker.heartbeat.interval.ms=200")
 	c := harness.StartSplit(t, []harness.Kind{harness.Klamm}, []harness.Kind{harness.Klamm, harness.Klamm}, settings...)
 	for _, n := range c.All() {
 		n.Kill()
 	}
-	return newWorld(t, c)
+	return newMonitored(t, c)
 }
 
 // get returns the status and the body of a response, or 0 and the error.
@@ -62,7 +62,7 @@ func get(url string) (status int, body string) {
 }
 
 // awaitReady waits until the nodes are ready.
-func (w *world) awaitReady(nodes ...*harness.Node) {
+func (w *monitored) awaitReady(nodes ...*harness.Node) {
 	w.T.Helper()
 	for _, n := range nodes {
 		harness.MustRun(w.T, "probe", "--wait", w.Patience.String(), w.listeners[n])
@@ -70,7 +70,7 @@ func (w *world) awaitReady(nodes ...*harness.Node) {
 }
 
 // awaitUnready waits until a node gives the reason, and checks that it is live.
-func (w *world) awaitUnready(n *harness.Node, reason string) {
+func (w *monitored) awaitUnready(n *harness.Node, reason string) {
 	w.T.Helper()
 	var last string
 	w.Await("not ready: "+reason, func() bool {
@@ -84,7 +84,7 @@ func (w *world) awaitUnready(n *harness.Node, reason string) {
 	harness.MustRun(w.T, "probe", "--live", "--timeout", w.Patience.String(), w.listeners[n])
 }
 
-func (w *world) awaitMetric(n *harness.Node, series string, ok func(float64) bool) {
+func (w *monitored) awaitMetric(n *harness.Node, series string, ok func(float64) bool) {
 	w.T.Helper()
 	w.Await(series+" at "+w.listeners[n], func() bool {
 		all, _ := n.Metrics()

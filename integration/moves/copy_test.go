@@ -12,8 +12,8 @@ import (
 	"github.com/klamm/klamm/integration/harness"
 )
 
-// oneBatch writes records of a size as one batch.
-func (w *world) oneBatch(topic string, count, size int) {
+// produceOneBatch writes records of a size as one batch.
+func produceOneBatch(w *harness.World, topic string, count, size int) {
 	w.T.Helper()
 	client := w.NewClient(kgo.ManualFlushing(), kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerBatchMaxBytes(5<<20))
 	defer client.Close()
@@ -30,11 +30,11 @@ func TestMoveAfterDeletionInsideBatch(t *testing.T) {
 	t.Parallel()
 	w := start(t)
 	w.CreateOn("t", []int32{1})
-	w.oneBatch("t", 10, 1)
+	produceOneBatch(w, "t", 10, 1)
 	req := kmsg.NewPtrDeleteRecordsRequest()
 	req.Topics = []kmsg.DeleteRecordsRequestTopic{{Topic: "t", Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: 5}}}}
 	lowWatermark := func(id int32) int64 {
-		return harness.AskAt[*kmsg.DeleteRecordsResponse](w.World, id, req).Topics[0].Partitions[0].LowWatermark
+		return harness.AskAt[*kmsg.DeleteRecordsResponse](w, id, req).Topics[0].Partitions[0].LowWatermark
 	}
 	if got := lowWatermark(1); got != 5 {
 		t.Fatalf("low watermark %d", got)
@@ -52,9 +52,9 @@ func TestMoveAfterLoweringSegmentBytes(t *testing.T) {
 	t.Parallel()
 	w := start(t, "message.max.bytes=5000000", "replica.fetch.max.bytes=10000000")
 	w.CreateOn("t", []int32{1})
-	w.oneBatch("t", 3, 1_000_000)
-	w.large("t", 47)
-	w.setTopic("t", "segment.bytes=1048576")
+	produceOneBatch(w, "t", 3, 1_000_000)
+	produceLarge(w, "t", 47)
+	setTopic(w, "t", "segment.bytes=1048576")
 	w.Move("t", []int32{2})
 	w.AwaitISR("t", 2)
 	if got := w.Consume("t", 50); len(got) != 50 {
@@ -66,7 +66,7 @@ func TestMoveWithLargeFetchResponses(t *testing.T) {
 	harness.Soak(t)
 	w := start(t, "fetch.max.bytes=209715200", "replica.fetch.response.max.bytes=209715200", "replica.fetch.max.bytes=209715200")
 	w.CreateOn("t", []int32{1})
-	w.large("t", 2200)
+	produceLarge(w, "t", 2200)
 	w.Move("t", []int32{2})
 	w.AwaitISR("t", 2)
 }

@@ -23,12 +23,12 @@ import (
 const moveRate = "replica.alter.log.dirs.io.max.bytes.per.second"
 
 // disks is a node with two log directories.
-type disks struct{ *world }
+type disks struct{ *harness.World }
 
 func startDisks(t *testing.T) *disks {
 	c := harness.StartCluster(t, 1, "auto.create.topics.enable=false", "log.dirs=$NODE/data/a,$NODE/data/b",
 		"log.segment.bytes=1048576", "log.segment.delete.delay.ms=100")
-	return &disks{&world{harness.NewWorld(t, c)}}
+	return &disks{harness.NewWorld(t, c)}
 }
 
 // order has t-0 move to a directory.
@@ -99,11 +99,11 @@ func TestMoveBetweenDirectories(t *testing.T) {
 	w := startDisks(t)
 	// So slow that the kill finds the move under way: that needs 80 seconds and more. Who
 	// has created a topic has acted on this before.
-	w.setBroker("1", moveRate+"=1")
+	setBroker(w.World, "1", moveRate+"=1")
 	w.CreateOn("t", []int32{1})
 	w.order("a")
 	w.awaitIn("a")
-	w.large("t", 8*mib/(64<<10))
+	produceLarge(w.World, "t", 8*mib/(64<<10))
 
 	w.order("b")
 	ctx, stop := context.WithCancel(t.Context())
@@ -119,7 +119,7 @@ func TestMoveBetweenDirectories(t *testing.T) {
 	w.Node(1).Kill()
 	w.Node(1).Restart()
 	underWay("after the kill")
-	w.setBroker("1", moveRate)
+	setBroker(w.World, "1", moveRate)
 	w.awaitIn("b")
 	before := w.bytes("b")
 	w.order("a")

@@ -42,10 +42,10 @@ func TestThrottle(t *testing.T) {
 			w := start(t, harness.WithMetrics)
 			w.CreateOn("t", []int32{1, 2})
 			const size = 16 * mib
-			w.large("t", size/(64<<10))
+			produceLarge(w, "t", size/(64<<10))
 			rate := side.name + ".replication.throttled.rate"
-			w.setTopic("t", side.topic)
-			w.setBroker(side.broker, rate+"=1")
+			setTopic(w, "t", side.topic)
+			setBroker(w, side.broker, rate+"=1")
 			w.Move("t", []int32{1, 3})
 
 			slowed := delayed{make(chan time.Duration, 1)}
@@ -63,11 +63,11 @@ func TestThrottle(t *testing.T) {
 			default:
 			}
 			w.Produce("t", "one", "more")
-			out := w.status()
-			if !w.moving() {
+			out := reassignStatus(w)
+			if !isMoving(w) {
 				t.Fatalf("16 MiB have moved at a byte a second:\n%s", out)
 			}
-			w.says(out, "1 reassignment in progress,", "t 0 1,2 1,3 1 3 ", fmt.Sprintf(side.line, 1))
+			saysLines(w, out, "1 reassignment in progress,", "t 0 1,2 1,3 1 3 ", fmt.Sprintf(side.line, 1))
 			w.Await("the metric of what is throttled", func() bool {
 				id, _ := strconv.Atoi(side.broker)
 				all, _ := w.Node(int32(id)).Metrics()
@@ -77,17 +77,17 @@ func TestThrottle(t *testing.T) {
 			const bytesPerSecond = 4 * mib
 			began := time.Now()
 			left := size - len(w.Logs(2, "t")["t-0"])
-			w.setBroker(side.broker, fmt.Sprintf("%s=%d", rate, bytesPerSecond))
-			w.Await("the end of the move", func() bool { return !w.moving() })
+			setBroker(w, side.broker, fmt.Sprintf("%s=%d", rate, bytesPerSecond))
+			w.Await("the end of the move", func() bool { return !isMoving(w) })
 			// What a second allows may go at once, and a fetch is on its way.
 			slow := left - bytesPerSecond - 2*mib
 			if took := time.Since(began); took < time.Duration(slow)*time.Second/bytesPerSecond {
 				t.Errorf("%d bytes moved within %v at %d a second", left, took, bytesPerSecond)
 			}
 			w.AwaitISR("t", 1, 3)
-			w.says(w.status(), "No reassignments in progress.", fmt.Sprintf(side.line, bytesPerSecond))
-			w.setBroker(side.broker, rate)
-			w.Await("all to know that there is no throttle", func() bool { return w.status() == "No reassignments in progress.\n" })
+			saysLines(w, reassignStatus(w), "No reassignments in progress.", fmt.Sprintf(side.line, bytesPerSecond))
+			setBroker(w, side.broker, rate)
+			w.Await("all to know that there is no throttle", func() bool { return reassignStatus(w) == "No reassignments in progress.\n" })
 		})
 	}
 }
@@ -97,18 +97,18 @@ func TestThrottle(t *testing.T) {
 func TestThrottleOfAll(t *testing.T) {
 	w := start(t)
 	w.CreateOn("t", []int32{1})
-	w.large("t", 8*mib/(64<<10))
-	w.setTopic("t", leaders+"=*")
-	w.setBroker("", leaderRate+"=1")
+	produceLarge(w, "t", 8*mib/(64<<10))
+	setTopic(w, "t", leaders+"=*")
+	setBroker(w, "", leaderRate+"=1")
 	w.Node(1).Stop()
 	w.Node(1).Restart()
 	w.Move("t", []int32{1, 2})
 	w.Await("the first bytes", func() bool { return len(w.Logs(1, "t")["t-0"]) > 0 })
-	w.says(w.status(), "1 reassignment in progress", "broker 1 has a leader throttle of 1 bytes/s", "broker 3 has a leader throttle of 1 bytes/s")
-	if !w.moving() {
+	saysLines(w, reassignStatus(w), "1 reassignment in progress", "broker 1 has a leader throttle of 1 bytes/s", "broker 3 has a leader throttle of 1 bytes/s")
+	if !isMoving(w) {
 		t.Error("8 MiB have moved at a byte a second")
 	}
-	w.setBroker("", leaderRate)
+	setBroker(w, "", leaderRate)
 	w.AwaitISR("t", 1, 2)
 }
 
@@ -119,12 +119,12 @@ func TestStatusOfDeadTarget(t *testing.T) {
 	w.Produce("t", "a", "b")
 	w.Node(3).Kill()
 	w.Await("the death to be found out", func() bool {
-		w.says(w.status(), "No reassignments in progress.")
-		return len(w.alive()) == 2
+		saysLines(w, reassignStatus(w), "No reassignments in progress.")
+		return len(liveBrokers(w)) == 2
 	})
 	w.Move("t", []int32{3})
-	w.says(w.status(), "1 reassignment in progress", "t 0 1 3 1 3 ? 1", "down")
+	saysLines(w, reassignStatus(w), "1 reassignment in progress", "t 0 1 3 1 3 ? 1", "down")
 	w.Node(3).Restart()
 	w.AwaitISR("t", 3)
-	w.Await("the end of the move", func() bool { return !w.moving() })
+	w.Await("the end of the move", func() bool { return !isMoving(w) })
 }

@@ -15,18 +15,15 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// world is three combined nodes and a client.
-type world struct{ *harness.World }
-
-func start(t *testing.T, settings ...string) *world {
+func start(t *testing.T, settings ...string) *harness.World {
 	t.Helper()
 	settings = append([]string{"auto.create.topics.enable=false"}, settings...)
-	return &world{harness.NewWorld(t, harness.StartCluster(t, 3, settings...))}
+	return harness.NewWorld(t, harness.StartCluster(t, 3, settings...))
 }
 
-// set sets configs, "KEY=VALUE", or removes them, "KEY". A broker's are asked of
+// setConfigs sets configs, "KEY=VALUE", or removes them, "KEY". A broker's are asked of
 // itself, as Kafka wants it.
-func (w *world) set(kind kmsg.ConfigResourceType, resource string, settings ...string) {
+func setConfigs(w *harness.World, kind kmsg.ConfigResourceType, resource string, settings ...string) {
 	w.T.Helper()
 	r := kmsg.NewIncrementalAlterConfigsRequestResource()
 	r.ResourceType, r.ResourceName = kind, resource
@@ -42,37 +39,37 @@ func (w *world) set(kind kmsg.ConfigResourceType, resource string, settings ...s
 	req.Resources = append(req.Resources, r)
 	var resp *kmsg.IncrementalAlterConfigsResponse
 	if id, err := strconv.Atoi(resource); kind == kmsg.ConfigResourceTypeBroker && err == nil {
-		resp = harness.AskAt[*kmsg.IncrementalAlterConfigsResponse](w.World, int32(id), req)
+		resp = harness.AskAt[*kmsg.IncrementalAlterConfigsResponse](w, int32(id), req)
 	} else {
-		resp = harness.Ask[*kmsg.IncrementalAlterConfigsResponse](w.World, req)
+		resp = harness.Ask[*kmsg.IncrementalAlterConfigsResponse](w, req)
 	}
 	if code := protocol.Error(resp.Resources[0].ErrorCode); code != protocol.None {
 		w.T.Fatalf("set %v of %q: %v", settings, resource, code)
 	}
 }
 
-func (w *world) setTopic(topic string, settings ...string) {
+func setTopic(w *harness.World, topic string, settings ...string) {
 	w.T.Helper()
-	w.set(kmsg.ConfigResourceTypeTopic, topic, settings...)
+	setConfigs(w, kmsg.ConfigResourceTypeTopic, topic, settings...)
 }
 
-func (w *world) setBroker(id string, settings ...string) {
+func setBroker(w *harness.World, id string, settings ...string) {
 	w.T.Helper()
-	w.set(kmsg.ConfigResourceTypeBroker, id, settings...)
+	setConfigs(w, kmsg.ConfigResourceTypeBroker, id, settings...)
 }
 
-// moving tells whether a partition is on its way.
-func (w *world) moving() bool {
+// isMoving tells whether a partition is on its way.
+func isMoving(w *harness.World) bool {
 	w.T.Helper()
-	resp := harness.Ask[*kmsg.ListPartitionReassignmentsResponse](w.World, kmsg.NewPtrListPartitionReassignmentsRequest())
+	resp := harness.Ask[*kmsg.ListPartitionReassignmentsResponse](w, kmsg.NewPtrListPartitionReassignmentsRequest())
 	if code := protocol.Error(resp.ErrorCode); code != protocol.None {
 		w.T.Fatal(code)
 	}
 	return len(resp.Topics) > 0
 }
 
-// large writes records of 64 KiB.
-func (w *world) large(topic string, count int) {
+// produceLarge writes records of 64 KiB.
+func produceLarge(w *harness.World, topic string, count int) {
 	w.T.Helper()
 	value := bytes.Repeat([]byte("klamm "), 64<<10/6)
 	var records []*kgo.Record
@@ -86,13 +83,13 @@ func (w *world) large(topic string, count int) {
 	}
 }
 
-// status is what klamm says of the moves.
-func (w *world) status() string {
+// reassignStatus is what klamm says of the moves.
+func reassignStatus(w *harness.World) string {
 	w.T.Helper()
 	return harness.MustRun(w.T, "reassign", "status", "--bootstrap-server", strings.Join(w.Bootstrap(), ","))
 }
 
-func (w *world) says(out string, lines ...string) {
+func saysLines(w *harness.World, out string, lines ...string) {
 	w.T.Helper()
 	for _, line := range lines {
 		if !strings.Contains(strings.Join(strings.Fields(out), " "), line) {
@@ -101,10 +98,10 @@ func (w *world) says(out string, lines ...string) {
 	}
 }
 
-// alive are the brokers that the metadata has.
-func (w *world) alive() (ids []int32) {
+// liveBrokers are the brokers that the metadata has.
+func liveBrokers(w *harness.World) (ids []int32) {
 	w.T.Helper()
-	for _, b := range harness.Ask[*kmsg.MetadataResponse](w.World, harness.MetadataRequest("t")).Brokers {
+	for _, b := range harness.Ask[*kmsg.MetadataResponse](w, harness.MetadataRequest("t")).Brokers {
 		ids = append(ids, b.NodeID)
 	}
 	return ids

@@ -24,7 +24,7 @@ import (
 // a record between them: it kept entries of epochs that its leader did not have.
 // It rejoins the in-sync set.
 func TestB039ElectionsWithoutWrites(t *testing.T) {
-	w := start(t)
+	w := startLoaded(t)
 	before := w.elections()
 	pair := w.Others(w.Controller())
 	w.place("t", pair...)
@@ -51,7 +51,7 @@ func TestB039ElectionsWithoutWrites(t *testing.T) {
 // Elsewhere a deposed leader took over the new one's high watermark before it had
 // cut off what only itself had, and showed it to consumers.
 func TestB041DeposedLeader(t *testing.T) {
-	w := start(t)
+	w := startLoaded(t)
 	before := w.elections()
 	controller := w.Controller()
 	rest := w.Others(controller)
@@ -80,7 +80,7 @@ func TestB041DeposedLeader(t *testing.T) {
 // Elsewhere a controller that was stale itself said that a leader's epoch was
 // fenced, and the leader gave up. It says that it is not the controller.
 func TestB054DeposedController(t *testing.T) {
-	w := start(t)
+	w := startLoaded(t)
 	old := w.Controller()
 	before := w.elections()
 	rest := w.Others(old)
@@ -111,7 +111,7 @@ func TestB054DeposedController(t *testing.T) {
 // clients do not try again after, and two brokers listed one group. It answers what
 // clients know, and once all is quiet each group is at one broker (B125).
 func TestB113IsolatedCoordinator(t *testing.T) {
-	w := start(t)
+	w := startLoaded(t)
 	before := w.elections()
 	alone := w.Others(w.Controller())[0]
 	var at string // a group that is coordinated there
@@ -175,7 +175,7 @@ func TestB113IsolatedCoordinator(t *testing.T) {
 const offsets = "__consumer_offsets"
 
 // commit commits an offset of a group, at the coordinator that a broker names.
-func (w *world) commit(group, topic string, asked int32) (coordinator int32) {
+func (w *cutCluster) commit(group, topic string, asked int32) (coordinator int32) {
 	w.T.Helper()
 	p := kmsg.NewOffsetCommitRequestTopicPartition()
 	p.Offset = 1
@@ -201,7 +201,7 @@ func (w *world) commit(group, topic string, asked int32) (coordinator int32) {
 }
 
 // elect has the preferred leader of a topic's partition lead.
-func (w *world) elect(topic string, want int32) {
+func (w *cutCluster) elect(topic string, want int32) {
 	w.T.Helper()
 	t := kmsg.NewElectLeadersRequestTopic()
 	t.Topic, t.Partitions = topic, []int32{0}
@@ -215,7 +215,7 @@ func (w *world) elect(topic string, want int32) {
 
 // readAt consumes a partition from its start at one node, again and again. What it
 // returns gives all that came so far.
-func (w *world) readAt(id int32, topic string) (shown func() []byte) {
+func (w *cutCluster) readAt(id int32, topic string) (shown func() []byte) {
 	w.T.Helper()
 	p := kmsg.NewFetchRequestTopicPartition()
 	p.PartitionMaxBytes = 1 << 20

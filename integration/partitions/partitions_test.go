@@ -18,7 +18,7 @@ import (
 // No node reaches another: nothing is acknowledged any more, and no controller
 // elected. What was asked for meanwhile is done when they are together again.
 func TestMajorityLost(t *testing.T) {
-	w := start(t)
+	w := startLoaded(t)
 	w.goesOn()
 	before := w.elections()
 	w.net.Isolate(1)
@@ -39,7 +39,7 @@ func TestMajorityLost(t *testing.T) {
 // nothing that others must have, the others go on without it, and what it took
 // in alone is gone when it is back (B068 of package faults).
 func TestMinorityIsolated(t *testing.T) {
-	w := start(t)
+	w := startLoaded(t)
 	old := w.Controller()
 	rest := w.Others(old)
 	w.place("t", old, rest[0], rest[1])
@@ -88,7 +88,7 @@ func TestMuteController(t *testing.T) {
 // another is elected, once.
 func oneWay(t *testing.T, drop func(net *harness.Network, controller, other int32)) {
 	t.Helper()
-	w := start(t)
+	w := startLoaded(t)
 	controller := w.Controller()
 	before := w.elections()
 	for _, other := range w.Others(controller) {
@@ -103,7 +103,7 @@ func oneWay(t *testing.T, drop func(net *harness.Network, controller, other int3
 // One link is cut, that of the active controller and another node, which a third
 // still reaches: the node is missing, the controller stays.
 func TestLinkOfController(t *testing.T) {
-	w := start(t)
+	w := startLoaded(t)
 	controller := w.Controller()
 	missing := w.Others(controller)[0]
 	before := w.elections()
@@ -117,7 +117,7 @@ func TestLinkOfController(t *testing.T) {
 // One link is cut between two nodes that both reach the controller: whoever
 // follows over it leaves the in-sync sets.
 func TestLinkOfFollowers(t *testing.T) {
-	w := start(t)
+	w := startLoaded(t)
 	controller := w.Controller()
 	rest := w.Others(controller)
 	w.place("t", rest[0], rest[1], controller)
@@ -132,7 +132,7 @@ func TestLinkOfFollowers(t *testing.T) {
 // A broker's heartbeats do not reach the active controller, and all else does:
 // the broker is fenced and leads nothing, until they do.
 func TestHeartbeatsLost(t *testing.T) {
-	w := start(t)
+	w := startLoaded(t)
 	controller := w.Controller()
 	silent := w.Others(controller)[0]
 	before := w.elections()
@@ -149,7 +149,7 @@ func TestHeartbeatsLost(t *testing.T) {
 // old one meanwhile it finds when it goes on, and may not act upon (B060 of package
 // faults).
 func TestControllerStopped(t *testing.T) {
-	w := start(t)
+	w := startLoaded(t)
 	old := w.Controller()
 	rest := w.Others(old)
 	w.place("t", old, rest[0], rest[1])
@@ -179,7 +179,7 @@ func TestControllerStopped(t *testing.T) {
 // A firewall refuses what comes to the active controller's port. Nobody may take
 // the controller for dead, to whom it still talks itself.
 func TestControllerPortRejected(t *testing.T) {
-	w := start(t)
+	w := startLoaded(t)
 	controller := w.Controller()
 	before := w.elections()
 	w.net.Reject(harness.ControllerPort, controller)
@@ -193,7 +193,7 @@ func TestControllerPortRejected(t *testing.T) {
 // A firewall refuses all that comes to the active controller's host: it looks
 // dead and is not. One election follows, and not a series of them.
 func TestControllerHostRejected(t *testing.T) {
-	w := start(t)
+	w := startLoaded(t)
 	controller := w.Controller()
 	before := w.elections()
 	w.net.Reject(0, controller)
@@ -205,7 +205,7 @@ func TestControllerHostRejected(t *testing.T) {
 
 // All nodes die in one moment, under load.
 func TestAllKilledAtOnce(t *testing.T) {
-	w := start(t)
+	w := startLoaded(t)
 	before := w.elections()
 	for range 2 {
 		w.goesOn()

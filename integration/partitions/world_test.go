@@ -23,8 +23,8 @@ import (
 
 func TestMain(m *testing.M) { harness.WithNetwork(m) }
 
-// world is three combined nodes on hosts of their own, and a load on them.
-type world struct {
+// cutCluster is three combined nodes on hosts of their own, and a load on them.
+type cutCluster struct {
 	*harness.World
 	net  *harness.Network
 	load *load
@@ -33,7 +33,7 @@ type world struct {
 // The session is short, as much here waits for its end.
 const session = 3 * time.Second
 
-func start(t *testing.T) *world {
+func startLoaded(t *testing.T) *cutCluster {
 	t.Helper()
 	t.Parallel()
 	cluster, network := harness.StartHosts(t, 3,
@@ -42,7 +42,7 @@ func start(t *testing.T) *world {
 		"broker.heartbeat.interval.ms=500",
 		"replica.lag.time.max.ms=2000",
 	)
-	w := &world{net: network}
+	w := &cutCluster{net: network}
 	// A leader that is cut off takes a record and waits for the others as long as
 	// the client lets it. Values are found in the bytes of an answer.
 	w.World = harness.NewWorld(t, cluster, kgo.ProduceRequestTimeout(time.Second), kgo.RequestTimeoutOverhead(time.Second),
@@ -56,7 +56,7 @@ func start(t *testing.T) *world {
 // whole waits until the cluster is whole again, and then compares what is there
 // with what was acknowledged, and the nodes with each other. No more than so many
 // elections may have come after those before.
-func (w *world) whole(before []int, most int) {
+func (w *cutCluster) whole(before []int, most int) {
 	w.T.Helper()
 	began := time.Now()
 	w.net.Heal()
@@ -84,7 +84,7 @@ var elected = regexp.MustCompile(`"epoch":(\d+),.*"message":"elected controller"
 
 // elections are the controller epochs that there were; each must have had one
 // controller.
-func (w *world) elections() (epochs []int) {
+func (w *cutCluster) elections() (epochs []int) {
 	w.T.Helper()
 	for i, n := range w.Nodes {
 		last := 0
@@ -109,7 +109,7 @@ func (w *world) elections() (epochs []int) {
 
 // mostElections fails where more than so many elections came after those that
 // there were, or many that were in vain, which take an epoch too.
-func (w *world) mostElections(before []int, most int) {
+func (w *cutCluster) mostElections(before []int, most int) {
 	w.T.Helper()
 	now := w.elections()
 	if len(now)-len(before) > most || now[len(now)-1]-before[len(before)-1] > 5*most {
@@ -118,7 +118,7 @@ func (w *world) mostElections(before []int, most int) {
 }
 
 // place creates a topic with one partition, whose first replica leads.
-func (w *world) place(topic string, replicas ...int32) {
+func (w *cutCluster) place(topic string, replicas ...int32) {
 	w.T.Helper()
 	a := kmsg.NewCreateTopicsRequestTopicReplicaAssignment()
 	a.Replicas = replicas
@@ -145,7 +145,7 @@ func codeOf(resp *kmsg.CreateTopicsResponse) protocol.Error {
 }
 
 // only is a client that reaches one node and no other.
-func (w *world) only(id int32, opts ...kgo.Opt) *kgo.Client {
+func (w *cutCluster) only(id int32, opts ...kgo.Opt) *kgo.Client {
 	w.T.Helper()
 	address := w.Node(id).Address
 	return w.NewClient(append([]kgo.Opt{
@@ -176,7 +176,7 @@ type load struct {
 	topics []string
 }
 
-func (w *world) startLoad() *load {
+func (w *cutCluster) startLoad() *load {
 	w.T.Helper()
 	l := &load{}
 	ctx, cancel := context.WithCancel(context.Background())
@@ -244,7 +244,7 @@ func (l *load) count() (records, topics int) {
 
 // goesOn waits until records and a topic are acknowledged that were not when it
 // was called.
-func (w *world) goesOn() {
+func (w *cutCluster) goesOn() {
 	w.T.Helper()
 	began := time.Now()
 	records, topics := w.load.count()

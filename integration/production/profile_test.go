@@ -20,7 +20,7 @@ import (
 
 // The other tests would also pass if the profile lost a feature, so this one asks the cluster for each.
 func TestProfileHasItsFeatures(t *testing.T) {
-	w := start(t, 1)
+	w := startProduction(t, 1)
 	adm := kadm.NewClient(w.Client)
 
 	described, err := adm.DescribeBrokerConfigs(w.Within(), 1)
@@ -66,9 +66,9 @@ func TestProfileHasItsFeatures(t *testing.T) {
 	}
 
 	// Neither the clients nor the brokers are super users: denying ACLs apply to them.
-	harness.MustRun(t, "acl", "add", "User:alice", "write", "topic:"+topic, "--deny", "-b", w.Node(1).Address)
+	harness.MustRun(t, "acl", "add", "User:alice", "write", "topic:"+productionTopic, "--deny", "-b", w.Node(1).Address)
 	w.Await("the client to be denied", func() bool {
-		err := w.Client.ProduceSync(w.Within(), &kgo.Record{Topic: topic}).FirstErr()
+		err := w.Client.ProduceSync(w.Within(), &kgo.Record{Topic: productionTopic}).FirstErr()
 		return errors.Is(err, kerr.TopicAuthorizationFailed)
 	})
 	harness.MustRun(t, "acl", "add", "User:broker", "cluster-action", "cluster", "--deny", "-b", w.Node(1).Address)

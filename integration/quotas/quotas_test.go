@@ -18,7 +18,7 @@ import (
 
 func TestProducerIsAnsweredAtOnceAndThenMuted(t *testing.T) {
 	t.Parallel()
-	w := start(t, 1)
+	w := startQuotaCluster(t, 1)
 	w.CreateOn("t", []int32{1})
 	w.set("user", "producer_byte_rate=1000")
 	w.set("user=bob", "producer_byte_rate=100000")
@@ -45,15 +45,15 @@ func TestProducerIsAnsweredAtOnceAndThenMuted(t *testing.T) {
 
 func TestThrottledFetchKeepsItsSession(t *testing.T) {
 	t.Parallel()
-	w := start(t, 1)
+	w := startQuotaCluster(t, 1)
 	w.CreateOn("t", []int32{1})
 	open := fetchRequest("t", 0)
 	open.SessionEpoch = 0
-	opened, _ := ask[*kmsg.FetchResponse](w.dial("alice", ""), open)
+	opened, _ := askThrottled[*kmsg.FetchResponse](w.dial("alice", ""), open)
 	incremental := func(epoch int32) (*kmsg.FetchResponse, time.Duration) {
 		req := fetchRequest("t")
 		req.SessionID, req.SessionEpoch = opened.SessionID, epoch
-		return ask[*kmsg.FetchResponse](w.dial("alice", ""), req)
+		return askThrottled[*kmsg.FetchResponse](w.dial("alice", ""), req)
 	}
 	producer := w.dial("admin", "")
 	for range 3 {
@@ -61,10 +61,10 @@ func TestThrottledFetchKeepsItsSession(t *testing.T) {
 	}
 	w.set("user=alice", "consumer_byte_rate=1000")
 
-	resp, throttle := ask[*kmsg.FetchResponse](w.dial("alice", ""), fetchRequest("t", 0))
+	resp, throttle := askThrottled[*kmsg.FetchResponse](w.dial("alice", ""), fetchRequest("t", 0))
 	expect(w, "one batch exceeds the allowance", recordBytes(resp)/200_000, 1)
 	expect(w, "the longest throttle time of a fetch", throttle, 5*time.Second)
-	resp, throttle = ask[*kmsg.FetchResponse](w.dial("alice", ""), open)
+	resp, throttle = askThrottled[*kmsg.FetchResponse](w.dial("alice", ""), open)
 	expect(w, "full fetch in debt", fmt.Sprint(resp.ErrorCode, resp.SessionID, len(resp.Topics), throttle > 0), "0 0 0 true")
 	resp, throttle = incremental(1)
 	expect(w, "incremental fetch in debt", fmt.Sprint(resp.ErrorCode, resp.SessionID, len(resp.Topics), throttle > 0), fmt.Sprint(0, opened.SessionID, 0, true))
@@ -76,7 +76,7 @@ func TestThrottledFetchKeepsItsSession(t *testing.T) {
 
 func TestNodesAreExemptButNotThoseWhoClaimToBe(t *testing.T) {
 	t.Parallel()
-	w := start(t, 3, harness.Authorizer...)
+	w := startQuotaCluster(t, 3, harness.Authorizer...)
 	w.set("user=admin", "producer_byte_rate=1e9", "consumer_byte_rate=1e9", "request_percentage=1000")
 	w.set("user", "producer_byte_rate=1", "consumer_byte_rate=1", "request_percentage=0.000001")
 	w.CreateOn("t", []int32{1, 2, 3})
@@ -92,15 +92,15 @@ func TestNodesAreExemptButNotThoseWhoClaimToBe(t *testing.T) {
 	}
 	impostor := fetchRequest("t", 0)
 	impostor.ReplicaID = 2
-	resp, throttle := ask[*kmsg.FetchResponse](w.dial("alice", ""), impostor)
+	resp, throttle := askThrottled[*kmsg.FetchResponse](w.dial("alice", ""), impostor)
 	expect(w, "a replica id without ClusterAction", fmt.Sprint(recordBytes(resp), throttle), "0 1s")
 }
 
 func TestRequestQuotaIsReportedInEveryResponse(t *testing.T) {
 	t.Parallel()
-	w := start(t, 1)
-	served, _ := ask[*kmsg.ApiVersionsResponse](w.dial("alice", ""), &kmsg.ApiVersionsRequest{Version: 2})
-	conns := make([]*conn, len(served.ApiKeys)) // one each, since every request mutes its connection
+	w := startQuotaCluster(t, 1)
+	served, _ := askThrottled[*kmsg.ApiVersionsResponse](w.dial("alice", ""), &kmsg.ApiVersionsRequest{Version: 2})
+	conns := make([]*quotaConn, len(served.ApiKeys)) // one each, since every request mutes its connection
 	for i := range conns {
 		conns[i] = w.dial("alice", "slow")
 	}
@@ -124,7 +124,7 @@ func TestRequestQuotaIsReportedInEveryResponse(t *testing.T) {
 		}
 		// The wait for the controller may use up the throttle time.
 		w.Await(kmsg.NameForKey(api.ApiKey)+" reports a throttle time", func() bool {
-			_, throttle := ask[kmsg.ThrottleResponse](conns[i], req)
+			_, throttle := askThrottled[kmsg.ThrottleResponse](conns[i], req)
 			return throttle > 0 && throttle <= time.Second
 		})
 		checked++
@@ -133,13 +133,13 @@ func TestRequestQuotaIsReportedInEveryResponse(t *testing.T) {
 }
 
 // create returns the topics' error codes and whether the client was throttled.
-func (c *conn) create(version int16, partitions int32, topics ...string) string {
+func (c *quotaConn) create(version int16, partitions int32, topics ...string) string {
 	c.w.T.Helper()
 	req := &kmsg.CreateTopicsRequest{Version: version, TimeoutMillis: 60_000}
 	for _, topic := range topics {
 		req.Topics = append(req.Topics, kmsg.CreateTopicsRequestTopic{Topic: topic, NumPartitions: partitions, ReplicationFactor: 1})
 	}
-	resp, throttle := ask[*kmsg.CreateTopicsResponse](c, req)
+	resp, throttle := askThrottled[*kmsg.CreateTopicsResponse](c, req)
 	codes := map[string]int16{}
 	for _, t := range resp.Topics {
 		codes[t.Topic] = t.ErrorCode
@@ -150,19 +150,19 @@ func (c *conn) create(version int16, partitions int32, topics ...string) string 
 func TestMutationsThroughBrokersAndAtTheController(t *testing.T) {
 	t.Parallel()
 	const exceeded = int16(protocol.ErrThrottlingQuotaExceeded) // 89
-	w := start(t, 1)
+	w := startQuotaCluster(t, 1)
 	w.set("user=alice", "controller_mutation_rate=0.001")
-	alice := func() *conn { return w.dial("alice", "") }
+	alice := func() *quotaConn { return w.dial("alice", "") }
 	expect(w, "the first topic overdraws the quota", alice().create(7, 2, "a"), "map[a:0] false")
 	expect(w, "in debt", alice().create(7, 1, "a", "b"), "map[a:36 b:89] true")
 	expect(w, "an old version", alice().create(5, 1, "c"), "map[c:0] true")
 	expect(w, "another user", w.dial("bob", "").create(7, 3, "d", "e"), "map[d:0 e:0] false")
 
-	grown, throttle := ask[*kmsg.CreatePartitionsResponse](alice(), &kmsg.CreatePartitionsRequest{
+	grown, throttle := askThrottled[*kmsg.CreatePartitionsResponse](alice(), &kmsg.CreatePartitionsRequest{
 		Version: 3, TimeoutMillis: 60_000, Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: "a", Count: 3}},
 	})
 	expect(w, "CreatePartitions", fmt.Sprint(grown.Topics[0].ErrorCode, throttle > 0), fmt.Sprint(exceeded, true))
-	deleted, throttle := ask[*kmsg.DeleteTopicsResponse](alice(), &kmsg.DeleteTopicsRequest{Version: 5, TimeoutMillis: 60_000, TopicNames: []string{"a"}})
+	deleted, throttle := askThrottled[*kmsg.DeleteTopicsResponse](alice(), &kmsg.DeleteTopicsRequest{Version: 5, TimeoutMillis: 60_000, TopicNames: []string{"a"}})
 	expect(w, "DeleteTopics", fmt.Sprint(deleted.Topics[0].ErrorCode, throttle > 0), fmt.Sprint(exceeded, true))
 	expect(w, "partitions after the refusals", len(w.Partitions("a")), 2)
 
@@ -175,7 +175,7 @@ func TestMutationsThroughBrokersAndAtTheController(t *testing.T) {
 
 func TestConnectionRate(t *testing.T) {
 	t.Parallel()
-	w := start(t, 1, "quota.window.num=2")
+	w := startQuotaCluster(t, 1, "quota.window.num=2")
 	admin := w.dial("admin", "")
 	w.set("ip", "connection_creation_rate=1")
 	// Logins in parallel, because one after the other would each wait for their turn.
@@ -197,14 +197,14 @@ func TestConnectionRate(t *testing.T) {
 		t.Errorf("%d connections were accepted, want 1 to %d", accepted, most)
 	}
 	w.Logged(w.Nodes[0], "connection_creation_rate quota")
-	_, throttle := ask[*kmsg.MetadataResponse](admin, &kmsg.MetadataRequest{Version: 9})
+	_, throttle := askThrottled[*kmsg.MetadataResponse](admin, &kmsg.MetadataRequest{Version: 9})
 	expect(w, "an open connection", throttle, 0)
 	if _, err := w.dialAt(w.Nodes[0].Controller, "admin", ""); err != nil {
 		t.Errorf("the controller listener: %v", err)
 	}
 }
 
-func (w *world) tool(name string, args ...string) string {
+func (w *quotaCluster) tool(name string, args ...string) string {
 	w.T.Helper()
 	out, err := exec.Command(harness.KafkaTools(w.T), append([]string{name}, args...)...).CombinedOutput()
 	if err != nil {
@@ -216,7 +216,7 @@ func (w *world) tool(name string, args ...string) string {
 func TestQuotaOfKafkaConfigsSlowsLibrdkafka(t *testing.T) {
 	t.Parallel()
 	const rate, records = 100_000, 300
-	w := start(t, 1)
+	w := startQuotaCluster(t, 1)
 	w.CreateOn("t", []int32{1})
 	w.tool("configs", "--bootstrap-server", w.Nodes[0].Address, "--command-config", w.security.CommandConfig("admin", harness.Password("admin")),
 		"--alter", "--entity-type", "users", "--entity-name", "alice", "--entity-type", "clients", "--entity-default",

@@ -32,7 +32,7 @@ func report(t *testing.T, who string, bytesPerSecond float64) {
 }
 
 // measure runs two clients with one client id, and returns the rate of what they count.
-func (w *world) measure(run func(ctx context.Context, c *kgo.Client, bytes *atomic.Int64), opts ...kgo.Opt) float64 {
+func (w *quotaCluster) measure(run func(ctx context.Context, c *kgo.Client, bytes *atomic.Int64), opts ...kgo.Opt) float64 {
 	ctx, cancel := context.WithTimeout(w.T.Context(), soakLength)
 	defer cancel()
 	var bytes atomic.Int64
@@ -51,7 +51,7 @@ func (w *world) measure(run func(ctx context.Context, c *kgo.Client, bytes *atom
 
 func TestRatesHold(t *testing.T) {
 	harness.Soak(t)
-	w := start(t, 1)
+	w := startQuotaCluster(t, 1)
 	w.CreateOn("t", []int32{1})
 	rate := strconv.Itoa(soakRate)
 	w.set("client-id=limited", "producer_byte_rate="+rate, "consumer_byte_rate="+rate)
@@ -73,7 +73,7 @@ func TestRatesHold(t *testing.T) {
 
 func TestRatesHoldForJava(t *testing.T) {
 	harness.Soak(t)
-	w := start(t, 1, "offsets.topic.replication.factor=1", "offsets.topic.num.partitions=1")
+	w := startQuotaCluster(t, 1, "offsets.topic.replication.factor=1", "offsets.topic.num.partitions=1")
 	w.CreateOn("t", []int32{1})
 	rate, records := strconv.Itoa(soakRate), strconv.Itoa(int(soakLength.Seconds())*soakRate/recordSize)
 	w.set("user=alice", "producer_byte_rate="+rate, "consumer_byte_rate="+rate)

@@ -14,20 +14,20 @@ import (
 	"github.com/klamm/klamm/protocol/client"
 )
 
-// world is a cluster in which clients log in with PLAIN.
-type world struct {
+// quotaCluster is a cluster in which clients log in with PLAIN.
+type quotaCluster struct {
 	*harness.World
 	security *harness.Security
 }
 
-func start(t *testing.T, nodes int, settings ...string) *world {
+func startQuotaCluster(t *testing.T, nodes int, settings ...string) *quotaCluster {
 	s := harness.NewSecurity(t, "SASL_PLAINTEXT", "PLAIN")
 	c := s.StartCluster(nodes, append(settings, harness.WithMetrics)...)
-	return &world{harness.NewWorld(t, c, append(s.Options("admin"), kgo.ProducerBatchCompression(kgo.NoCompression()))...), s}
+	return &quotaCluster{harness.NewWorld(t, c, append(s.Options("admin"), kgo.ProducerBatchCompression(kgo.NoCompression()))...), s}
 }
 
 // set changes quotas in the notation of harness.Quota, and waits until the nodes have them.
-func (w *world) set(entity string, ops ...string) {
+func (w *quotaCluster) set(entity string, ops ...string) {
 	w.T.Helper()
 	req := &kmsg.AlterClientQuotasRequest{Entries: []kmsg.AlterClientQuotasRequestEntry{harness.Quota(entity, ops...)}}
 	if code := harness.Ask[*kmsg.AlterClientQuotasResponse](w.World, req).Entries[0].ErrorCode; code != 0 {
@@ -37,7 +37,7 @@ func (w *world) set(entity string, ops ...string) {
 }
 
 // settle waits until every broker has applied what is committed now.
-func (w *world) settle() {
+func (w *quotaCluster) settle() {
 	w.T.Helper()
 	quorum := harness.Ask[*kmsg.DescribeQuorumResponse](w.World, harness.QuorumRequest("__cluster_metadata", 0))
 	committed := float64(quorum.Topics[0].Partitions[0].HighWatermark - 1)
@@ -49,22 +49,22 @@ func (w *world) settle() {
 	}
 }
 
-// conn is a connection that ignores throttle_time_ms.
-type conn struct {
+// quotaConn is a connection that ignores throttle_time_ms.
+type quotaConn struct {
 	*client.Conn
-	w *world
+	w *quotaCluster
 }
 
-func (w *world) dialAt(address, user, clientID string) (*conn, error) {
+func (w *quotaCluster) dialAt(address, user, clientID string) (*quotaConn, error) {
 	c, err := client.Dial(w.Within(), address, client.Config{ClientID: clientID, SASL: w.security.Login(user, harness.Password(user))})
 	if err != nil {
 		return nil, err
 	}
 	w.T.Cleanup(func() { c.Close() })
-	return &conn{c, w}, nil
+	return &quotaConn{c, w}, nil
 }
 
-func (w *world) dial(user, clientID string) *conn {
+func (w *quotaCluster) dial(user, clientID string) *quotaConn {
 	w.T.Helper()
 	c, err := w.dialAt(w.Nodes[0].Address, user, clientID)
 	if err != nil {
@@ -73,8 +73,8 @@ func (w *world) dial(user, clientID string) *conn {
 	return c
 }
 
-// ask sends a request in the version that it has.
-func ask[R kmsg.ThrottleResponse](c *conn, req kmsg.Request) (R, time.Duration) {
+// askThrottled sends a request in the version that it has.
+func askThrottled[R kmsg.ThrottleResponse](c *quotaConn, req kmsg.Request) (R, time.Duration) {
 	c.w.T.Helper()
 	resp, err := c.RequestVersion(c.w.Within(), req)
 	if err != nil {
@@ -85,7 +85,7 @@ func ask[R kmsg.ThrottleResponse](c *conn, req kmsg.Request) (R, time.Duration) 
 }
 
 // produce writes one record to partition 0, and returns the throttle time.
-func (c *conn) produce(version int16, topic string, bytes int) time.Duration {
+func (c *quotaConn) produce(version int16, topic string, bytes int) time.Duration {
 	c.w.T.Helper()
 	b := batch.NewBuilder(batch.Options{})
 	b.Append(batch.Record{Timestamp: time.Now().UnixMilli(), Value: make([]byte, bytes)})
@@ -93,7 +93,7 @@ func (c *conn) produce(version int16, topic string, bytes int) time.Duration {
 	if err != nil {
 		c.w.T.Fatal(err)
 	}
-	resp, throttle := ask[*kmsg.ProduceResponse](c, &kmsg.ProduceRequest{
+	resp, throttle := askThrottled[*kmsg.ProduceResponse](c, &kmsg.ProduceRequest{
 		Version: version, Acks: -1, TimeoutMillis: 60_000,
 		Topics: []kmsg.ProduceRequestTopic{{Topic: topic, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: records}}}},
 	})
@@ -124,7 +124,7 @@ func recordBytes(resp *kmsg.FetchResponse) (n int) {
 	return n
 }
 
-func expect[T comparable](w *world, what string, got, want T) {
+func expect[T comparable](w *quotaCluster, what string, got, want T) {
 	w.T.Helper()
 	if got != want {
 		w.T.Errorf("%s: got %v, want %v", what, got, want)

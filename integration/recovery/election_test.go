@@ -31,7 +31,7 @@ func TestIntactReplicasOutliveTheLastLeadersLoss(t *testing.T) {
 				harness.Soak(t)
 			}
 			t.Parallel()
-			c := start(t, harness.Klamm, 3, "min.insync.replicas=2")
+			c := startWithTopic(t, harness.Klamm, 3, "min.insync.replicas=2")
 			c.endInTurn(kill, 3, 2)
 			c.endInTurn(fault.end, 1)
 			fault.damage(t, c.Node(1))
@@ -52,7 +52,7 @@ func TestIntactReplicasOutliveTheLastLeadersLoss(t *testing.T) {
 
 func TestWholeLastLeaderDoesNotWaitForTheOthers(t *testing.T) {
 	t.Parallel()
-	c := start(t, harness.Klamm, 3, "min.insync.replicas=2")
+	c := startWithTopic(t, harness.Klamm, 3, "min.insync.replicas=2")
 	c.endInTurn((*harness.Node).Kill, 3, 2, 1)
 	c.Node(1).Restart()
 	c.AwaitISR(topic, 1)
@@ -85,7 +85,7 @@ func TestRestartOfAllNodesIsNoLoss(t *testing.T) {
 
 func TestOnlyReplicaOnANewDiskIsListedAsALoss(t *testing.T) {
 	t.Parallel()
-	c := start(t, harness.Klamm, 1)
+	c := startWithTopic(t, harness.Klamm, 1)
 	c.endInTurn((*harness.Node).Stop, 1)
 	c.Node(1).Wipe()
 	c.Node(1).Restart()
@@ -109,7 +109,7 @@ func TestOnlyReplicaOnANewDiskIsListedAsALoss(t *testing.T) {
 
 func TestOnlyReplicaRestoredFromAnOldCopyIsListedAsALoss(t *testing.T) {
 	t.Parallel()
-	c := start(t, harness.Klamm, 1)
+	c := startWithTopic(t, harness.Klamm, 1)
 	n, backup := c.Node(1), t.TempDir()
 	c.endInTurn((*harness.Node).Stop, 1)
 	must(t, os.CopyFS(backup, os.DirFS(n.Data())))

@@ -26,7 +26,7 @@ type cluster struct {
 	values  []string // acknowledged
 }
 
-func start(t *testing.T, controller harness.Kind, brokers int, settings ...string) *cluster {
+func startWithTopic(t *testing.T, controller harness.Kind, brokers int, settings ...string) *cluster {
 	t.Helper()
 	return withTopic(t, harness.StartSplit(t, []harness.Kind{controller}, slices.Repeat([]harness.Kind{harness.Klamm}, brokers), settings...))
 }

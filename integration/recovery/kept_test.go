@@ -13,7 +13,7 @@ import (
 // leaveOnlyCopyOnLeader returns a cluster in which broker 1 is down with the only copy of
 // offsets 10 to 14, and broker 2 runs without them.
 func leaveOnlyCopyOnLeader(t *testing.T, controller harness.Kind, settings ...string) *cluster {
-	c := start(t, controller, 2, settings...)
+	c := startWithTopic(t, controller, 2, settings...)
 	c.Node(2).Stop()
 	c.AwaitISR(topic, 1)
 	c.write(5)

@@ -25,8 +25,8 @@ type event struct {
 	} `json:"changes"`
 }
 
-// history is what the metadata of node 1 say of a partition.
-func (w *world) history(partition string) (events []event) {
+// partitionHistory is what the metadata of node 1 say of a partition.
+func partitionHistory(w *harness.World, partition string) (events []event) {
 	w.T.Helper()
 	out := harness.MustRun(w.T, "metadata", "history", "--json", w.Nodes[0].Data(), "partition", partition)
 	for line := range strings.Lines(out) {
@@ -39,13 +39,13 @@ func (w *world) history(partition string) (events []event) {
 	return events
 }
 
-// causes fails where a change of a topic's partitions says no cause, and returns those
+// countCauses fails where a change of a topic's partitions says no cause, and returns those
 // that are said.
-func (w *world) causes(topic string) map[string]int {
+func countCauses(w *harness.World, topic string) map[string]int {
 	w.T.Helper()
 	said := make(map[string]int)
 	for _, p := range w.Partitions(topic) {
-		for _, e := range w.history(fmt.Sprintf("%s/%d", topic, p.Partition)) {
+		for _, e := range partitionHistory(w, fmt.Sprintf("%s/%d", topic, p.Partition)) {
 			if e.Cause == "" && e.Type != "" {
 				w.T.Errorf("%s of %s-%d says no cause: %+v", e.Type, topic, p.Partition, e.Changes)
 			}
@@ -56,17 +56,17 @@ func (w *world) causes(topic string) map[string]int {
 }
 
 // awaitFenced waits until clients are not told of a broker any more.
-func (w *world) awaitFenced(id int32) {
+func awaitFenced(w *harness.World, id int32) {
 	w.T.Helper()
 	w.Await(fmt.Sprintf("broker %d to be fenced", id), func() bool {
-		resp := harness.Ask[*kmsg.MetadataResponse](w.World, harness.MetadataRequest("t"))
+		resp := harness.Ask[*kmsg.MetadataResponse](w, harness.MetadataRequest("t"))
 		return !slices.ContainsFunc(resp.Brokers, func(b kmsg.MetadataResponseBroker) bool { return b.NodeID == id })
 	})
 }
 
 // Each way in which an in-sync set or a leader changes is in the metadata with its cause.
 func TestCauses(t *testing.T) {
-	w := start(t, "replica.lag.time.max.ms=1000", "broker.session.timeout.ms=600000", "auto.leader.rebalance.enable=false")
+	w := startWithQuickClient(t, "replica.lag.time.max.ms=1000", "broker.session.timeout.ms=600000", "auto.leader.rebalance.enable=false")
 	w.Create("t", 1)
 	w.AwaitISR("t", 1, 2, 3)
 	w.Produce("t", "a")
@@ -91,7 +91,7 @@ func TestCauses(t *testing.T) {
 		asked := kmsg.NewElectLeadersRequestTopic()
 		asked.Topic, asked.Partitions = "t", []int32{0}
 		req.Topics, req.TimeoutMillis = append(req.Topics, asked), 30_000
-		harness.Ask[*kmsg.ElectLeadersResponse](w.World, req)
+		harness.Ask[*kmsg.ElectLeadersResponse](w, req)
 		w.Await("the preferred leader", func() bool { return w.Leader("t") == preferred })
 	}
 	// This one has lived for a while, and dies again as soon as it is back.
@@ -101,11 +101,11 @@ func TestCauses(t *testing.T) {
 	for range 3 {
 		w.Node(killed).Restart()
 		w.Node(killed).Kill()
-		w.awaitFenced(killed)
+		awaitFenced(w, killed)
 	}
 	w.Node(killed).Restart()
 	w.AwaitISR("t", 1, 2, 3)
-	said := w.causes("t")
+	said := countCauses(w, "t")
 	for _, part := range []string{
 		fmt.Sprintf("lag of %d", slow), fmt.Sprintf("%d caught up", slow), "preferred election",
 		fmt.Sprintf("broker %d: process gone", killed), fmt.Sprintf("%d caught up", killed),
@@ -126,7 +126,7 @@ func TestCauses(t *testing.T) {
 // sets changed for the reasons that are said.
 func TestManyPartitions(t *testing.T) {
 	const partitions = 1000
-	w := start(t)
+	w := startWithQuickClient(t)
 	w.Create("many", partitions)
 	w.AwaitISR("many", 1, 2, 3)
 	victim := w.Controller()%3 + 1
@@ -142,7 +142,7 @@ func TestManyPartitions(t *testing.T) {
 	w.MustHave("many", []string{"while", "it", "is", "away"})
 	for _, p := range []string{"many/0", "many/1", "many/2", fmt.Sprint("many/", partitions-1)} {
 		var gone, back bool
-		for _, e := range w.history(p) {
+		for _, e := range partitionHistory(w, p) {
 			gone = gone || strings.Contains(e.Cause, fmt.Sprintf("broker %d: process gone", victim))
 			back = back || strings.Contains(e.Cause, fmt.Sprintf("%d caught up", victim))
 		}

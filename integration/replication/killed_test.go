@@ -21,13 +21,11 @@ import (
 
 var kills = flag.Int("kills", 30, "how often a leader is killed")
 
-type world struct{ *harness.World }
-
-func start(t *testing.T, settings ...string) *world {
+func startWithQuickClient(t *testing.T, settings ...string) *harness.World {
 	t.Helper()
 	settings = append([]string{"auto.create.topics.enable=false", "min.insync.replicas=2"}, settings...)
 	// By default a client looks for another leader after up to five seconds.
-	return &world{harness.NewWorld(t, harness.StartCluster(t, 3, settings...), kgo.MetadataMinAge(100*time.Millisecond))}
+	return harness.NewWorld(t, harness.StartCluster(t, 3, settings...), kgo.MetadataMinAge(100*time.Millisecond))
 }
 
 // load writes unique records, several at a time, until it is stopped.
@@ -43,7 +41,7 @@ type load struct {
 }
 
 // writers write to a topic: idempotent ones, as the client is by default.
-func (w *world) writers(topic string, count int) *load {
+func writers(w *harness.World, topic string, count int) *load {
 	w.T.Helper()
 	ctx, cancel := context.WithCancel(w.T.Context())
 	l := &load{last: time.Now()}
@@ -87,14 +85,14 @@ func (l *load) acknowledged(value string) {
 }
 
 // awaitMore waits for so many more records to be acknowledged.
-func (w *world) awaitMore(l *load, count int64) {
+func awaitMore(w *harness.World, l *load, count int64) {
 	w.T.Helper()
 	before := l.count.Load()
 	w.Await("more acknowledged records", func() bool { return l.count.Load() >= before+count })
 }
 
 // mustHaveOnce fails where a record that was acknowledged is not there, or is twice.
-func (w *world) mustHaveOnce(topic string, l *load) {
+func mustHaveOnce(w *harness.World, topic string, l *load) {
 	w.T.Helper()
 	got := w.Consume(topic, int(w.Count(topic)))
 	for i := 1; i < len(got); i++ {
@@ -110,8 +108,8 @@ func (w *world) mustHaveOnce(topic string, l *load) {
 	w.T.Logf("%d records, %d acknowledged, at most %v between two", len(got), len(l.acked), l.gap.Round(time.Millisecond))
 }
 
-// verify is klamm replicas verify of a topic.
-func (w *world) verify(topic string) (out string, equal bool) {
+// verifyReplicas is klamm replicas verify of a topic.
+func verifyReplicas(w *harness.World, topic string) (out string, equal bool) {
 	w.T.Helper()
 	stdout, stderr, ok := harness.Run(w.T, "replicas", "verify", topic, "--bootstrap-server", strings.Join(w.Bootstrap(), ","))
 	return stdout + stderr, ok
@@ -119,16 +117,16 @@ func (w *world) verify(topic string) (out string, equal bool) {
 
 // The leader dies again and again under load.
 func TestLeaderKilledAgainAndAgain(t *testing.T) {
-	w := start(t)
+	w := startWithQuickClient(t)
 	w.Create("t", 3)
 	w.AwaitISR("t", 1, 2, 3)
-	l := w.writers("t", 2)
-	w.awaitMore(l, 1000)
+	l := writers(w, "t", 2)
+	awaitMore(w, l, 1000)
 	var gaps []time.Duration
 	for range *kills {
 		victim := w.Leader("t")
 		w.Node(victim).Kill()
-		w.awaitMore(l, 1000)
+		awaitMore(w, l, 1000)
 		l.mu.Lock()
 		gaps = append(gaps, l.gap)
 		l.gap = 0
@@ -140,11 +138,11 @@ func TestLeaderKilledAgainAndAgain(t *testing.T) {
 	l.gap = slices.Max(gaps)
 	slices.Sort(gaps)
 	t.Logf("%d kills: without an acknowledged record for %v, median %v", len(gaps), gaps[len(gaps)-1], gaps[len(gaps)/2])
-	w.mustHaveOnce("t", l)
-	out, equal := w.verify("t")
+	mustHaveOnce(w, "t", l)
+	out, equal := verifyReplicas(w, "t")
 	if !equal || strings.Count(out, "of brokers 1,2,3 are equal") != 3 {
 		t.Errorf("replicas verify:\n%s", out)
 	}
-	w.causes("t")
+	countCauses(w, "t")
 	w.SameLogs("t")
 }

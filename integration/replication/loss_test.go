@@ -14,22 +14,22 @@ import (
 )
 
 // startApart is a controller and three brokers, any of which may be away.
-func startApart(t *testing.T) *world {
+func startApart(t *testing.T) *harness.World {
 	t.Helper()
 	c := harness.StartSplit(t, make([]harness.Kind, 1), make([]harness.Kind, 3), "auto.create.topics.enable=false")
-	return &world{harness.NewWorld(t, c)}
+	return harness.NewWorld(t, c)
 }
 
 // electUnclean elects a leader for partition 0 that may have lost records, which is
 // this broker. Who lives, and who does not, has to be found out first.
-func (w *world) electUnclean(topic string, to int32) {
+func electUnclean(w *harness.World, topic string, to int32) {
 	w.T.Helper()
 	t := kmsg.NewElectLeadersRequestTopic()
 	t.Topic, t.Partitions = topic, []int32{0}
 	req := kmsg.NewPtrElectLeadersRequest()
 	req.ElectionType, req.TimeoutMillis, req.Topics = 1, 30_000, append(req.Topics, t)
 	w.Await("an unclean election", func() bool {
-		resp := harness.Ask[*kmsg.ElectLeadersResponse](w.World, req)
+		resp := harness.Ask[*kmsg.ElectLeadersResponse](w, req)
 		switch code := protocol.Error(resp.Topics[0].Partitions[0].ErrorCode); code {
 		case protocol.None:
 			return true
@@ -76,7 +76,7 @@ func TestLossStatement(t *testing.T) {
 			w.Produce("t", numbered("lost", 5)...)
 			how.end(w.Node(1))
 			w.Node(2).Restart()
-			w.electUnclean("t", 2)
+			electUnclean(w, "t", 2)
 			w.AwaitISR("t", 2)
 			w.Logged(w.Node(2), `"offset":10,`)
 			w.Logged(w.Node(2), "unclean leader election: records from this offset on may be lost")
@@ -106,7 +106,7 @@ func TestLossOfAll(t *testing.T) {
 	w.Move("t", []int32{1, 3})
 	w.Node(1).Stop()
 	w.Node(3).Restart()
-	w.electUnclean("t", 3)
+	electUnclean(w, "t", 3)
 	w.AwaitISR("t", 3)
 	after := numbered("after", 3)
 	w.Produce("t", after...)

@@ -15,7 +15,7 @@ import (
 // A broker was away while topics were deleted, and one made anew: its old copies are set
 // aside, served to nobody, kept over restarts, and go when somebody says so.
 func TestStrays(t *testing.T) {
-	w := start(t)
+	w := startWithQuickClient(t)
 	for _, topic := range []string{"gone", "again"} {
 		w.Create(topic, 1)
 		w.AwaitISR(topic, 1, 2, 3)
@@ -29,7 +29,7 @@ func TestStrays(t *testing.T) {
 		named := kmsg.NewDeleteTopicsRequestTopic()
 		named.Topic = kmsg.StringPtr(topic)
 		req.Topics, req.TopicNames, req.TimeoutMillis = append(req.Topics, named), []string{topic}, 30_000
-		for _, r := range harness.AskAt[*kmsg.DeleteTopicsResponse](w.World, w.Others(away)[0], req).Topics {
+		for _, r := range harness.AskAt[*kmsg.DeleteTopicsResponse](w, w.Others(away)[0], req).Topics {
 			if r.ErrorCode != 0 {
 				t.Fatalf("delete %s: %d", topic, r.ErrorCode)
 			}
@@ -58,7 +58,7 @@ func TestStrays(t *testing.T) {
 			t.Errorf("set aside: %v", origins)
 		}
 		w.MustHave("again", produced)
-		if out, equal := w.verify("again"); !equal {
+		if out, equal := verifyReplicas(w, "again"); !equal {
 			t.Errorf("verify:\n%s", out)
 		}
 		w.Node(away).Stop()

@@ -15,11 +15,11 @@ import (
 // A record that is another one on one replica is found, and bytes that are nobody's
 // records are; a broker that is away is named.
 func TestVerifyFindsDifferences(t *testing.T) {
-	w := start(t)
+	w := startWithQuickClient(t)
 	w.Create("t", 1)
 	w.AwaitISR("t", 1, 2, 3)
 	w.Produce("t", "first", "second", "third")
-	if out, equal := w.verify("t"); !equal || !strings.Contains(out, "t-0: offsets 0 to 2 of brokers 1,2,3 are equal: ") {
+	if out, equal := verifyReplicas(w, "t"); !equal || !strings.Contains(out, "t-0: offsets 0 to 2 of brokers 1,2,3 are equal: ") {
 		t.Fatalf("as it should be:\n%s", out)
 	}
 	victim := w.Leader("t")%3 + 1
@@ -38,7 +38,7 @@ func TestVerifyFindsDifferences(t *testing.T) {
 	} {
 		w.Node(victim).Stop()
 		if damage.what == "another record" {
-			if out, equal := w.verifyWithout(victim); equal || !strings.Contains(out, "does not respond") {
+			if out, equal := verifyWithout(w, victim); equal || !strings.Contains(out, "does not respond") {
 				t.Errorf("without a broker:\n%s", out)
 			}
 		}
@@ -61,14 +61,14 @@ func TestVerifyFindsDifferences(t *testing.T) {
 		}
 		w.Node(victim).Restart()
 		w.AwaitISR("t", 1, 2, 3)
-		if out, equal := w.verify("t"); equal || !strings.Contains(out, damage.want) {
+		if out, equal := verifyReplicas(w, "t"); equal || !strings.Contains(out, damage.want) {
 			t.Errorf("%s:\n%s", damage.what, out)
 		}
 	}
 }
 
 // verifyWithout verifies while a broker is away.
-func (w *world) verifyWithout(id int32) (out string, equal bool) {
+func verifyWithout(w *harness.World, id int32) (out string, equal bool) {
 	w.T.Helper()
 	var others []string
 	for _, other := range w.Others(id) {

@@ -27,26 +27,26 @@ func metadataLog(t *testing.T, n *harness.Node) []byte {
 // Three controllers and three brokers: the active controller dies, a broker dies,
 // and the brokers' metadata logs are the controllers'.
 func TestSplit(t *testing.T) {
-	w := start(t, three, three)
-	w.create("t", []int32{1, 2, 3}, []int32{2, 3, 1}, []int32{3, 1, 2})
-	w.produce("t", 3, 100)
-	w.consume("t", "g", 300)
+	w := startSplit(t, three, three)
+	createInSync(w, "t", []int32{1, 2, 3}, []int32{2, 3, 1}, []int32{3, 1, 2})
+	produceToEach(w, "t", 3, 100)
+	consumeInGroup(w, "t", "g", 300)
 
-	w.Await("three observers", func() bool { _, ends := w.observers(); return len(ends) == 3 })
-	w.Await("three registered controllers", func() bool { return w.registered() == 3 })
-	active, _ := w.observers()
+	w.Await("three observers", func() bool { _, ends := observerEnds(w); return len(ends) == 3 })
+	w.Await("three registered controllers", func() bool { return countRegistered(w) == 3 })
+	active, _ := observerEnds(w)
 	w.Controllers[active-101].Kill()
-	w.create("after", []int32{1, 2, 3})
-	w.produce("after", 1, 100)
+	createInSync(w, "after", []int32{1, 2, 3})
+	produceToEach(w, "after", 1, 100)
 	w.Controllers[active-101].Restart()
 
 	w.Node(2).Kill()
-	w.awaitISR("after", []int32{1, 3})
-	w.produce("after", 1, 100)
+	awaitISR(w, "after", []int32{1, 3})
+	produceToEach(w, "after", 1, 100)
 	w.Node(2).Restart()
-	w.awaitISR("after", []int32{1, 2, 3})
-	w.consume("after", "g2", 200)
-	w.Await("three registered controllers again", func() bool { return w.registered() == 3 })
+	awaitISR(w, "after", []int32{1, 2, 3})
+	consumeInGroup(w, "after", "g2", 200)
+	w.Await("three registered controllers again", func() bool { return countRegistered(w) == 3 })
 
 	for _, n := range w.Nodes {
 		n.Stop()
@@ -68,9 +68,9 @@ func TestSplit(t *testing.T) {
 
 // A broker whose metadata is gone gets a snapshot first.
 func TestBrokerFetchesASnapshot(t *testing.T) {
-	w := start(t, []harness.Kind{harness.Klamm}, []harness.Kind{harness.Klamm, harness.Klamm}, "metadata.log.max.record.bytes.between.snapshots=2000")
+	w := startSplit(t, []harness.Kind{harness.Klamm}, []harness.Kind{harness.Klamm, harness.Klamm}, "metadata.log.max.record.bytes.between.snapshots=2000")
 	for _, topic := range []string{"a", "b", "c"} {
-		w.create(topic, []int32{1, 2}, []int32{2, 1}, []int32{1, 2}, []int32{2, 1})
+		createInSync(w, topic, []int32{1, 2}, []int32{2, 1}, []int32{1, 2}, []int32{2, 1})
 	}
 	w.Await("a snapshot", func() bool {
 		found, err := filepath.Glob(filepath.Join(w.Controllers[0].Data(), "__cluster_metadata-0", "*[1-9]-*.checkpoint"))
@@ -81,8 +81,8 @@ func TestBrokerFetchesASnapshot(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.Node(2).Restart()
-	w.awaitISR("c", []int32{2, 1}, []int32{2, 1}, []int32{2, 1}, []int32{2, 1})
-	w.produce("c", 4, 10)
+	awaitISR(w, "c", []int32{2, 1}, []int32{2, 1}, []int32{2, 1}, []int32{2, 1})
+	produceToEach(w, "c", 4, 10)
 	if !strings.Contains(w.Node(2).Log(), "metadata replaced by a snapshot") {
 		t.Error("the broker did without a snapshot")
 	}

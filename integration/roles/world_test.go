@@ -15,10 +15,7 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// world is a cluster and a client.
-type world struct{ *harness.World }
-
-func start(t *testing.T, controllers, brokers []harness.Kind, settings ...string) *world {
+func startSplit(t *testing.T, controllers, brokers []harness.Kind, settings ...string) *harness.World {
 	t.Helper()
 	settings = append([]string{
 		"auto.create.topics.enable=false",
@@ -26,21 +23,21 @@ func start(t *testing.T, controllers, brokers []harness.Kind, settings ...string
 		fmt.Sprintf("offsets.topic.replication.factor=%d", min(len(brokers), 3)),
 		"group.initial.rebalance.delay.ms=0",
 	}, settings...)
-	return &world{harness.NewWorld(t, harness.StartSplit(t, controllers, brokers, settings...),
-		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.MetadataMinAge(100*time.Millisecond))}
+	return harness.NewWorld(t, harness.StartSplit(t, controllers, brokers, settings...),
+		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.MetadataMinAge(100*time.Millisecond))
 }
 
-// create creates a topic with the given replicas of each partition, and waits
+// createInSync creates a topic with the given replicas of each partition, and waits
 // until they are all in sync.
-func (w *world) create(topic string, assignment ...[]int32) {
+func createInSync(w *harness.World, topic string, assignment ...[]int32) {
 	w.T.Helper()
 	w.CreateOn(topic, assignment...)
-	w.awaitISR(topic, assignment...)
+	awaitISR(w, topic, assignment...)
 }
 
 // awaitISR waits until every broker says of each partition that these are in
 // sync, and that the first of them leads if it is to.
-func (w *world) awaitISR(topic string, isr ...[]int32) {
+func awaitISR(w *harness.World, topic string, isr ...[]int32) {
 	w.T.Helper()
 	w.Await(fmt.Sprintf("in-sync sets of %s to be %v", topic, isr), func() bool {
 		for _, id := range isr[0] {
@@ -63,8 +60,8 @@ func (w *world) awaitISR(topic string, isr ...[]int32) {
 	})
 }
 
-// produce writes n records to each partition with acks=all.
-func (w *world) produce(topic string, partitions, n int) {
+// produceToEach writes n records to each partition with acks=all.
+func produceToEach(w *harness.World, topic string, partitions, n int) {
 	w.T.Helper()
 	var records []*kgo.Record
 	for i := range n {
@@ -77,8 +74,8 @@ func (w *world) produce(topic string, partitions, n int) {
 	}
 }
 
-// consume reads n records by a group, which is new.
-func (w *world) consume(topic, group string, n int) {
+// consumeInGroup reads n records by a group, which is new.
+func consumeInGroup(w *harness.World, topic, group string, n int) {
 	w.T.Helper()
 	client := w.NewClient(kgo.ConsumeTopics(topic), kgo.ConsumerGroup(group), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	ctx := w.Within()
@@ -94,11 +91,11 @@ func (w *world) consume(topic, group string, n int) {
 	}
 }
 
-// observers are those that the active controller lists, with their log ends, and
+// observerEnds are those that the active controller lists, with their log ends, and
 // the active controller.
-func (w *world) observers() (leader int32, ends map[int32]int64) {
+func observerEnds(w *harness.World) (leader int32, ends map[int32]int64) {
 	w.T.Helper()
-	p := w.quorum().Topics[0].Partitions[0]
+	p := describeQuorum(w).Topics[0].Partitions[0]
 	ends = make(map[int32]int64)
 	for _, o := range p.Observers {
 		ends[o.ReplicaID] = o.LogEndOffset
@@ -106,10 +103,10 @@ func (w *world) observers() (leader int32, ends map[int32]int64) {
 	return p.LeaderID, ends
 }
 
-// registered is how many voters have said where they listen.
-func (w *world) registered() (n int) {
+// countRegistered is how many voters have said where they listen.
+func countRegistered(w *harness.World) (n int) {
 	w.T.Helper()
-	for _, node := range w.quorum().Nodes {
+	for _, node := range describeQuorum(w).Nodes {
 		if len(node.Listeners) > 0 {
 			n++
 		}
@@ -117,7 +114,7 @@ func (w *world) registered() (n int) {
 	return n
 }
 
-func (w *world) quorum() *kmsg.DescribeQuorumResponse {
+func describeQuorum(w *harness.World) *kmsg.DescribeQuorumResponse {
 	w.T.Helper()
-	return harness.Ask[*kmsg.DescribeQuorumResponse](w.World, harness.QuorumRequest(protocol.MetadataTopic, 0))
+	return harness.Ask[*kmsg.DescribeQuorumResponse](w, harness.QuorumRequest(protocol.MetadataTopic, 0))
 }

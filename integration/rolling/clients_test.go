@@ -59,20 +59,20 @@ func (c *client) counts() (acked, read int) {
 	return len(c.acked), len(c.read)
 }
 
-// clients are one of each kind. Settings are of librdkafka's and Java's consumer; more
+// startClients are one of each kind. Settings are of librdkafka's and Java's consumer; more
 // are options of franz-go's.
-func (w *world) clients(topic string, settings []string, opts ...kgo.Opt) []*client {
+func startClients(w *harness.World, topic string, settings []string, opts ...kgo.Opt) []*client {
 	w.T.Helper()
 	bootstrap := strings.Join(w.Bootstrap(), ",")
 	_, python := harness.Python.Ready(w.T)
 	return []*client{
-		w.franz(topic, opts...),
-		w.program("librdkafka", slices.Concat(python, []string{filepath.Join("testdata", "client.py"), bootstrap, topic, "librdkafka"}, settings)),
-		w.program("java", slices.Concat([]string{harness.KafkaTools(w.T), "java", filepath.Join("testdata", "Client.java"), bootstrap, topic, "java"}, settings)),
+		startFranz(w, topic, opts...),
+		startProgram(w, "librdkafka", slices.Concat(python, []string{filepath.Join("testdata", "client.py"), bootstrap, topic, "librdkafka"}, settings)),
+		startProgram(w, "java", slices.Concat([]string{harness.KafkaTools(w.T), "java", filepath.Join("testdata", "Client.java"), bootstrap, topic, "java"}, settings)),
 	}
 }
 
-func (w *world) franz(topic string, opts ...kgo.Opt) *client {
+func startFranz(w *harness.World, topic string, opts ...kgo.Opt) *client {
 	w.T.Helper()
 	c := &client{t: w.T, name: "franz-go", read: make(map[string]int)}
 	producer := w.NewClient()
@@ -118,8 +118,8 @@ func (w *world) franz(topic string, opts ...kgo.Opt) *client {
 	return c
 }
 
-// program is a client that is one.
-func (w *world) program(name string, words []string) *client {
+// startProgram is a client that is one.
+func startProgram(w *harness.World, name string, words []string) *client {
 	w.T.Helper()
 	c := &client{t: w.T, name: name, read: make(map[string]int)}
 	p := harness.StartProcess(w.T, name, words, func(line string) {

@@ -17,7 +17,7 @@ import (
 
 // startRacks starts three nodes in racks a, b and c, whose leaders send consumers to
 // the replica in theirs.
-func startRacks(t *testing.T) *world {
+func startRacks(t *testing.T) *harness.World {
 	t.Helper()
 	c := harness.ConfiguredCluster(t, "", 3, harness.WithMetrics, "auto.create.topics.enable=false", "min.insync.replicas=2",
 		"replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector")
@@ -26,7 +26,7 @@ func startRacks(t *testing.T) *world {
 		n.Format()
 	}
 	c.Restart()
-	return &world{World: harness.NewWorld(t, c)}
+	return harness.NewWorld(t, c)
 }
 
 // Consumers of three kinds that say where they stand read from the follower there,
@@ -35,8 +35,8 @@ func TestReadsFromRack(t *testing.T) {
 	w := startRacks(t)
 	w.CreateOn("t", []int32{1, 2, 3}, []int32{1, 2, 3}, []int32{1, 2, 3})
 	w.AwaitISR("t", 1, 2, 3)
-	all := w.clients("t", []string{"client.rack=b"}, kgo.Rack("b"))
-	load := w.load(all)
+	all := startClients(w, "t", []string{"client.rack=b"}, kgo.Rack("b"))
+	load := startClientLoad(w, all)
 	load.moved("with all")
 	from := func(id int32) float64 {
 		all, _ := w.Node(id).Metrics()
@@ -68,7 +68,7 @@ func TestReadsFromRack(t *testing.T) {
 	w.Node(1).Restart()
 	w.AwaitISR("t", 1, 2, 3)
 	load.end()
-	w.whole("t", all)
+	checkComplete(w, "t", all)
 }
 
 func kafka() bool { return cmp.Or(os.Getenv("KLAMM_NODE"), "klamm") == "kafka" }
@@ -82,7 +82,7 @@ func TestPreferredReadReplica(t *testing.T) {
 	w.CreateOn("t", []int32{1, 2, 3})
 	w.AwaitISR("t", 1, 2, 3)
 	w.Produce("t", "one", "two")
-	w.Await("node 2 to know that all is committed", func() bool { return w.fetch(2, 12, 0, -1, "").HighWatermark == 2 })
+	w.Await("node 2 to know that all is committed", func() bool { return fetchAt(w, 2, 12, 0, -1, "").HighWatermark == 2 })
 	for _, tc := range []struct {
 		at           int32
 		version      int16
@@ -109,7 +109,7 @@ func TestPreferredReadReplica(t *testing.T) {
 		{2, 17, 2, 0, "c", protocol.None, -1, false, -1},
 		{2, 17, 0, 7, "b", protocol.ErrUnknownLeaderEpoch, -1, false, -1},
 	} {
-		p := w.fetch(tc.at, tc.version, tc.offset, tc.epoch, tc.rack)
+		p := fetchAt(w, tc.at, tc.version, tc.offset, tc.epoch, tc.rack)
 		if protocol.Error(p.ErrorCode) != tc.code || p.PreferredReadReplica != tc.elsewhere || (len(p.RecordBatches) > 0) != tc.records {
 			t.Errorf("%+v: %v at %d, %d bytes", tc, protocol.Error(p.ErrorCode), p.PreferredReadReplica, len(p.RecordBatches))
 		}
@@ -118,21 +118,21 @@ func TestPreferredReadReplica(t *testing.T) {
 	w.AwaitISR("t", 2, 3)
 	leader := w.Leader("t")
 	for _, at := range []int32{2, 3} {
-		if p := w.fetch(at, 17, 0, 0, "b"); protocol.Error(p.ErrorCode) != protocol.ErrFencedLeaderEpoch || p.CurrentLeader.LeaderID != leader {
+		if p := fetchAt(w, at, 17, 0, 0, "b"); protocol.Error(p.ErrorCode) != protocol.ErrFencedLeaderEpoch || p.CurrentLeader.LeaderID != leader {
 			t.Errorf("a fetch of the last epoch at %d: %v, leader %d; %d leads", at, protocol.Error(p.ErrorCode), p.CurrentLeader.LeaderID, leader)
 		}
 	}
 }
 
-// fetch asks a broker for partition 0 of topic t, and does not wait for records.
-func (w *world) fetch(at int32, version int16, offset int64, epoch int32, rack string) kmsg.FetchResponseTopicPartition {
+// fetchAt asks a broker for partition 0 of topic t, and does not wait for records.
+func fetchAt(w *harness.World, at int32, version int16, offset int64, epoch int32, rack string) kmsg.FetchResponseTopicPartition {
 	w.T.Helper()
 	client := w.NewClient(kgo.SeedBrokers(w.Node(at).Address), kgo.MaxVersions(fetchVersion(version)))
 	defer client.Close()
 	req := kmsg.NewPtrFetchRequest()
 	req.MaxBytes, req.MinBytes, req.Rack, req.SessionEpoch = 1<<20, 1, rack, -1
 	topic := kmsg.NewFetchRequestTopic()
-	topic.Topic, topic.TopicID = "t", w.described(at, harness.MetadataRequest("t")).TopicID
+	topic.Topic, topic.TopicID = "t", describeAt(w, at, harness.MetadataRequest("t")).TopicID
 	p := kmsg.NewFetchRequestTopicPartition()
 	p.FetchOffset, p.CurrentLeaderEpoch, p.PartitionMaxBytes = offset, epoch, 1<<20
 	topic.Partitions = append(topic.Partitions, p)

@@ -21,7 +21,7 @@ import (
 // What is between the high watermark and the end is not out of range, and not to be
 // seen either (B026 of package faults).
 func TestBetweenHighWatermarkAndEnd(t *testing.T) {
-	w := start(t, "min.insync.replicas=1", "broker.session.timeout.ms=600000", "replica.lag.time.max.ms=600000")
+	w := startWithMinISR(t, "min.insync.replicas=1", "broker.session.timeout.ms=600000", "replica.lag.time.max.ms=600000")
 	// The follower stands still; the active controller does not, which knows what is
 	// out of range.
 	leader := w.Controller()
@@ -37,13 +37,13 @@ func TestBetweenHighWatermarkAndEnd(t *testing.T) {
 		}
 	}
 	for offset, want := range map[int64]protocol.Error{0: 0, 3: 0, 5: 0, 6: protocol.ErrOffsetOutOfRange, -1: protocol.ErrOffsetOutOfRange} {
-		p := w.fetch(leader, 12, offset, -1, "")
+		p := fetchAt(w, leader, 12, offset, -1, "")
 		if code := protocol.Error(p.ErrorCode); code != want || len(p.RecordBatches) > 0 || want == 0 && p.HighWatermark != 0 {
 			t.Errorf("a fetch at %d: %v, %d bytes, high watermark %d", offset, code, len(p.RecordBatches), p.HighWatermark)
 		}
 	}
 	w.Node(follower).Signal(syscall.SIGCONT)
-	w.Await("the follower to have them", func() bool { return len(w.fetch(leader, 12, 0, -1, "").RecordBatches) > 0 })
+	w.Await("the follower to have them", func() bool { return len(fetchAt(w, leader, 12, 0, -1, "").RecordBatches) > 0 })
 }
 
 // Leaderships go round, and a node stands still for so long that it leaves the
@@ -52,7 +52,7 @@ func TestBetweenHighWatermarkAndEnd(t *testing.T) {
 // has nowhere to begin anew reads on (B027 of package faults).
 func TestNeverOutOfRange(t *testing.T) {
 	const partitions = 6
-	w := start(t, "replica.lag.time.max.ms=1000", "broker.session.timeout.ms=3000", "broker.heartbeat.interval.ms=500")
+	w := startWithMinISR(t, "replica.lag.time.max.ms=1000", "broker.session.timeout.ms=3000", "broker.heartbeat.interval.ms=500")
 	w.Create("t", partitions)
 	w.AwaitISR("t", 1, 2, 3)
 	var running sync.WaitGroup
@@ -95,23 +95,24 @@ func TestNeverOutOfRange(t *testing.T) {
 			})
 		}
 	})
-	topicID := w.described(1, harness.MetadataRequest("t")).TopicID
+	topicID := describeAt(w, 1, harness.MetadataRequest("t")).TopicID
+	var mu sync.Mutex
 	answers := make([]int, 3)
 	for _, id := range []int32{1, 2, 3} {
 		for _, version := range []int16{10, 17} {
 			// What a node is asked while it stands still it answers when it goes on.
 			client := w.NewClient(kgo.MaxVersions(fetchVersion(version)), kgo.RequestTimeoutOverhead(w.Patience))
 			running.Go(func() {
-				n := w.ask(ctx, client, id, topicID, partitions, acked)
-				w.mu.Lock()
+				n := fetchAcknowledged(w, ctx, client, id, topicID, partitions, acked)
+				mu.Lock()
 				answers[id-1] += n
-				w.mu.Unlock()
+				mu.Unlock()
 			})
 		}
 	}
 	w.Await("records", func() bool { return acked.sum() > 100 })
 	for round := range 12 {
-		w.rotate("t", partitions, round)
+		rotate(w, "t", partitions, round)
 		if round == 5 {
 			still := w.Controller()%3 + 1
 			w.Node(still).Signal(syscall.SIGSTOP)
@@ -155,9 +156,9 @@ func (e *ends) sum() (all int64) {
 	return all
 }
 
-// ask fetches from one node what was acknowledged, without an epoch and whoever
+// fetchAcknowledged fetches from one node what was acknowledged, without an epoch and whoever
 // leads, until ctx ends, and counts the answers.
-func (w *world) ask(ctx context.Context, client *kgo.Client, id int32, topicID [16]byte, partitions int32, acked *ends) (answers int) {
+func fetchAcknowledged(w *harness.World, ctx context.Context, client *kgo.Client, id int32, topicID [16]byte, partitions int32, acked *ends) (answers int) {
 	for ; ctx.Err() == nil; time.Sleep(time.Millisecond) { // which leaves others room
 		p := kmsg.NewFetchRequestTopicPartition()
 		p.Partition = rand.Int32N(partitions)
@@ -186,7 +187,7 @@ func (w *world) ask(ctx context.Context, client *kgo.Client, id int32, topicID [
 }
 
 // rotate gives each partition the leader after the one that it has.
-func (w *world) rotate(topic string, partitions int32, round int) {
+func rotate(w *harness.World, topic string, partitions int32, round int) {
 	w.T.Helper()
 	elect := kmsg.NewElectLeadersRequestTopic()
 	elect.Topic = topic
@@ -201,7 +202,7 @@ func (w *world) rotate(topic string, partitions int32, round int) {
 	w.Await("the leaders to be others", func() bool {
 		req := kmsg.NewPtrElectLeadersRequest()
 		req.Topics = append(req.Topics, elect)
-		harness.Ask[*kmsg.ElectLeadersResponse](w.World, req)
+		harness.Ask[*kmsg.ElectLeadersResponse](w, req)
 		for _, p := range w.Partitions(topic) {
 			if p.Leader != wanted[p.Partition][0] {
 				return false

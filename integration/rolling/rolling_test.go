@@ -8,17 +8,19 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/klamm/klamm/integration/harness"
 )
 
 // Nodes are restarted one after the other, each when `klamm can-stop` says so, under
 // clients of three kinds. None of them reports an error; what they were acknowledged
 // is there, once where the producer is idempotent, and everybody reads all of it.
 func TestRollingRestart(t *testing.T) {
-	w := start(t)
+	w := startWithMinISR(t)
 	w.Create("t", 12)
 	w.AwaitISR("t", 1, 2, 3)
-	all := w.clients("t", nil)
-	load := w.load(all)
+	all := startClients(w, "t", nil)
+	load := startClientLoad(w, all)
 	load.moved("with all")
 	for _, id := range []int32{1, 2, 3} {
 		w.AwaitCanStop(id)
@@ -35,11 +37,11 @@ func TestRollingRestart(t *testing.T) {
 	w.AwaitISR("t", 1, 2, 3)
 	load.moved("with all")
 	load.end()
-	w.whole("t", all)
+	checkComplete(w, "t", all)
 }
 
-// whole compares what is there with what clients were told.
-func (w *world) whole(topic string, all []*client) {
+// checkComplete compares what is there with what clients were told.
+func checkComplete(w *harness.World, topic string, all []*client) {
 	w.T.Helper()
 	acked := make(map[string]bool)
 	for _, c := range all {
@@ -65,9 +67,9 @@ func (w *world) whole(topic string, all []*client) {
 	w.SameLogs(topic)
 }
 
-// load has clients write.
-type load struct {
-	w       *world
+// clientLoad has clients write.
+type clientLoad struct {
+	w       *harness.World
 	clients []*client
 	stop    chan struct{}
 	done    chan struct{}
@@ -79,8 +81,8 @@ type load struct {
 // pace is the time between two records of a client.
 const pace = 5 * time.Millisecond
 
-func (w *world) load(clients []*client) *load {
-	l := &load{
+func startClientLoad(w *harness.World, clients []*client) *clientLoad {
+	l := &clientLoad{
 		w: w, clients: clients, stop: make(chan struct{}), done: make(chan struct{}),
 		acked: make([]int, len(clients)), read: make([]int, len(clients)), written: make(map[string]int),
 	}
@@ -104,7 +106,7 @@ func (w *world) load(clients []*client) *load {
 	return l
 }
 
-func (l *load) halt() {
+func (l *clientLoad) halt() {
 	select {
 	case <-l.stop:
 	default:
@@ -114,7 +116,7 @@ func (l *load) halt() {
 }
 
 // mark notes how far all are.
-func (l *load) mark() {
+func (l *clientLoad) mark() {
 	for i, c := range l.clients {
 		l.acked[i], l.read[i] = c.counts()
 	}
@@ -122,7 +124,7 @@ func (l *load) mark() {
 
 // moved waits until each has got some records further since the last mark, writing
 // and, but for those named, reading.
-func (l *load) moved(when string, waiting ...string) {
+func (l *clientLoad) moved(when string, waiting ...string) {
 	l.w.T.Helper()
 	const some = 30
 	for i, c := range l.clients {
@@ -135,7 +137,7 @@ func (l *load) moved(when string, waiting ...string) {
 
 // end waits until all that was written is acknowledged and has been read by all, and
 // ends the clients.
-func (l *load) end() {
+func (l *clientLoad) end() {
 	l.w.T.Helper()
 	l.halt()
 	all := 0

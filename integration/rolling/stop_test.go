@@ -24,7 +24,7 @@ var many = flag.Int("partitions", 200, "partitions of the nodes that TestStopsOf
 // ends when its leaderships have moved, with the mark of a clean one (B203 of package
 // faults). When it is back all brokers name the same leaders and epochs (B207).
 func TestStopsOfManyPartitions(t *testing.T) {
-	w := start(t)
+	w := startWithMinISR(t)
 	w.Create("many", int32(*many))
 	w.AwaitISR("many", 1, 2, 3)
 	ctx, end := context.WithCancel(t.Context())
@@ -78,7 +78,7 @@ func TestStopsOfManyPartitions(t *testing.T) {
 	w.Await("all brokers to name the same leaders", func() bool {
 		all := make(map[string]bool)
 		for _, id := range []int32{1, 2, 3} {
-			all[fmt.Sprintf("%+v", w.described(id, harness.MetadataRequest("many")).Partitions)] = true
+			all[fmt.Sprintf("%+v", describeAt(w, id, harness.MetadataRequest("many")).Partitions)] = true
 		}
 		return len(all) == 1
 	})

@@ -49,7 +49,7 @@ func TestFranzSuite(t *testing.T) {
 	if !*suite {
 		t.Skip("takes minutes: -suite")
 	}
-	w := start(t)
+	w := startWithMinISR(t)
 	run := franzTests(t, w.Cluster)
 	done := make(chan error, 1)
 	go func() {
@@ -87,7 +87,7 @@ func TestFranzWholeSuite(t *testing.T) {
 	}
 	for name, cluster := range map[string]func(*testing.T) *harness.Cluster{
 		"one node":    func(t *testing.T) *harness.Cluster { return harness.Start(t).World().Cluster },
-		"three nodes": func(t *testing.T) *harness.Cluster { return start(t).Cluster },
+		"three nodes": func(t *testing.T) *harness.Cluster { return startWithMinISR(t).Cluster },
 	} {
 		t.Run(name, func(t *testing.T) {
 			skipped, err := franzTests(t, cluster(t), loginEnvironment(t)...)()
@@ -166,7 +166,7 @@ func TestFranzGivesUp(t *testing.T) {
 	if !*suite {
 		t.Skip("is about franz-go: -suite")
 	}
-	w := start(t)
+	w := startWithMinISR(t)
 	c := w.NewClient(kgo.AlwaysRetryEOF(), kgo.ConnIdleTimeout(10*time.Minute))
 	if _, err := kmsg.NewPtrMetadataRequest().RequestWith(w.Within(), c); err != nil {
 		t.Fatal(err)

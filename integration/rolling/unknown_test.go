@@ -15,22 +15,21 @@ import (
 // Whoever has been told that a topic was created finds it at every broker, by name
 // and by id, also while a node restarts.
 func TestCreatedIsKnownEverywhere(t *testing.T) {
-	w := start(t)
-	w.created(100, 1, 2, 3)
+	w := startWithMinISR(t)
+	checkCreated(w, 100, 1, 2, 3)
 	w.Node(3).Stop()
-	w.created(30, 1, 2)
+	checkCreated(w, 30, 1, 2)
 	w.Node(3).Restart()
-	w.created(30, 1, 2, 3)
+	checkCreated(w, 30, 1, 2, 3)
 }
 
-// created creates topics, each at the next of some brokers, and asks the others.
-func (w *world) created(count int, at ...int32) {
+// checkCreated creates topics, each at the next of some brokers, and asks the others.
+func checkCreated(w *harness.World, count int, at ...int32) {
 	w.T.Helper()
 	for i := range count {
-		name := fmt.Sprint("new-", len(at), "-", i, "-", w.topics)
-		w.topics++
+		name := fmt.Sprint("new-", count, "-", len(at), "-", i)
 		w.CreateAt(at[i%len(at)], name, 1)
-		id := w.described(at[i%len(at)], harness.MetadataRequest(name)).TopicID
+		id := describeAt(w, at[i%len(at)], harness.MetadataRequest(name)).TopicID
 		byID := kmsg.NewPtrMetadataRequest()
 		topic := kmsg.NewMetadataRequestTopic()
 		topic.TopicID = id
@@ -40,15 +39,15 @@ func (w *world) created(count int, at ...int32) {
 			if i%2 == 1 {
 				asked = byID
 			}
-			if code := protocol.Error(w.described(other, asked).ErrorCode); code != protocol.None {
+			if code := protocol.Error(describeAt(w, other, asked).ErrorCode); code != protocol.None {
 				w.T.Errorf("%s, created at %d, is at broker %d: %v", name, at[i%len(at)], other, code)
 			}
 		}
 	}
 }
 
-// described asks a broker for one topic.
-func (w *world) described(at int32, req *kmsg.MetadataRequest) kmsg.MetadataResponseTopic {
+// describeAt asks a broker for one topic.
+func describeAt(w *harness.World, at int32, req *kmsg.MetadataRequest) kmsg.MetadataResponseTopic {
 	w.T.Helper()
-	return harness.AskAt[*kmsg.MetadataResponse](w.World, at, req).Topics[0]
+	return harness.AskAt[*kmsg.MetadataResponse](w, at, req).Topics[0]
 }

@@ -3,7 +3,6 @@
 package rolling
 
 import (
-	"sync"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -12,18 +11,11 @@ import (
 	"github.com/klamm/klamm/integration/harness"
 )
 
-// world is three combined nodes and a client.
-type world struct {
-	*harness.World
-	topics int // created so far
-	mu     sync.Mutex
-}
-
-// start starts nodes whose topics need two replicas in sync.
-func start(t *testing.T, settings ...string) *world {
+// startWithMinISR starts nodes whose topics need two replicas in sync.
+func startWithMinISR(t *testing.T, settings ...string) *harness.World {
 	t.Helper()
 	settings = append([]string{"auto.create.topics.enable=false", "min.insync.replicas=2"}, settings...)
-	return &world{World: harness.NewWorld(t, harness.StartCluster(t, 3, settings...))}
+	return harness.NewWorld(t, harness.StartCluster(t, 3, settings...))
 }
 
 // fetchVersion has a client fetch by one version.

@@ -27,7 +27,7 @@ const (
 	renew
 )
 
-func settings(more ...string) []string {
+func shareSettings(more ...string) []string {
 	return grouptest.Settings(append([]string{
 		"share.coordinator.state.topic.num.partitions=3", "offsets.topic.num.partitions=3", "transaction.state.log.num.partitions=1",
 		"group.share.min.record.lock.duration.ms=1000", "group.share.max.record.lock.duration.ms=3600000", "group.share.record.lock.duration.ms=600000",
@@ -53,7 +53,7 @@ type queue struct {
 // newQueue returns a queue on the node that the tests share.
 func newQueue(t *testing.T, configs ...string) *queue {
 	t.Parallel()
-	n := shared.Node(t, settings("log.cleaner.backoff.ms=20", "errors.deadletterqueue.auto.create.topics.enable=true")...)
+	n := shared.Node(t, shareSettings("log.cleaner.backoff.ms=20", "errors.deadletterqueue.auto.create.topics.enable=true")...)
 	return queueIn(n.World(), configs...)
 }
 

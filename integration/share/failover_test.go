@@ -18,15 +18,15 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-func startCluster(t *testing.T) *harness.World {
-	return harness.NewWorld(t, harness.StartCluster(t, 3, settings("share.coordinator.state.topic.replication.factor=3",
+func startShareCluster(t *testing.T) *harness.World {
+	return harness.NewWorld(t, harness.StartCluster(t, 3, shareSettings("share.coordinator.state.topic.replication.factor=3",
 		"share.coordinator.state.topic.min.isr=2", "default.replication.factor=3", "min.insync.replicas=2")...))
 }
 
 // Each round kills the partition's leader. The share coordinator is killed with it, or survives.
 func TestConfirmedAcknowledgementsSurviveKilledLeaders(t *testing.T) {
 	t.Parallel()
-	q := queueIn(startCluster(t))
+	q := queueIn(startShareCluster(t))
 	q.AwaitISR(q.name, 1, 2, 3)
 	q.put(10)
 	a := q.consumer("a")
@@ -68,7 +68,7 @@ func (q *queue) coordinator() (broker int32) {
 
 func TestLocksSurviveAKilledShareCoordinator(t *testing.T) {
 	t.Parallel()
-	w := startCluster(t)
+	w := startShareCluster(t)
 	q := queueIn(w)
 	for q.coordinator() == q.Leader(q.name) {
 		q = queueIn(w)
@@ -141,7 +141,7 @@ func (l *ledger) count() int {
 
 func TestNoRecordIsLostOrRepeatedWhileBrokersAreKilled(t *testing.T) {
 	harness.Soak(t)
-	w := startCluster(t)
+	w := startShareCluster(t)
 	w.Create("jobs", 6)
 	grouptest.Configure(w, "workers", "share.auto.offset.reset", "earliest")
 	grouptest.Configure(w, "workers", "share.record.lock.duration.ms", fmt.Sprint(lockDuration.Milliseconds()))

@@ -47,7 +47,7 @@ func TestResetAndDeletedOffsetsReachTheLeader(t *testing.T) {
 
 func TestStateSurvivesPruningAndAKill(t *testing.T) {
 	t.Parallel()
-	n := harness.Start(t, settings("share.coordinator.state.topic.num.partitions=1", "share.coordinator.snapshot.update.records.per.snapshot=3",
+	n := harness.Start(t, shareSettings("share.coordinator.state.topic.num.partitions=1", "share.coordinator.snapshot.update.records.per.snapshot=3",
 		"share.coordinator.state.topic.prune.interval.ms=50", "share.coordinator.cold.partition.snapshot.interval.ms=50")...)
 	q := queueIn(n.World())
 	q.put(10)
@@ -70,7 +70,7 @@ func TestStateSurvivesPruningAndAKill(t *testing.T) {
 // Kafka chooses the latest offset again, and so loses the record.
 func TestLatestIsChosenOnlyOnce(t *testing.T) {
 	t.Parallel()
-	n := harness.Start(t, settings()...)
+	n := harness.Start(t, shareSettings()...)
 	q := queueIn(n.World(), "share.auto.offset.reset=latest")
 	q.put(3)
 	a := q.consumer("a")
@@ -85,7 +85,7 @@ func TestLatestIsChosenOnlyOnce(t *testing.T) {
 
 func TestSessionsAreLimitedAndNeedTheFeature(t *testing.T) {
 	t.Parallel()
-	q := queueIn(harness.Start(t, settings("group.share.max.share.sessions=1")...).World())
+	q := queueIn(harness.Start(t, shareSettings("group.share.max.share.sessions=1")...).World())
 	a, b := q.consumer("a"), q.consumer("b")
 	if _, err := a.send(1); err != nil {
 		t.Fatal(err)
@@ -104,7 +104,7 @@ func TestSessionsAreLimitedAndNeedTheFeature(t *testing.T) {
 
 func TestMetricsCountSessionsAndAcknowledgements(t *testing.T) {
 	t.Parallel()
-	n := harness.Start(t, settings(harness.WithMetrics)...)
+	n := harness.Start(t, shareSettings(harness.WithMetrics)...)
 	q := queueIn(n.World())
 	q.put(7)
 	a := q.consumer("a")

@@ -51,8 +51,8 @@ func topicOn(name string, broker int32) kmsg.CreateTopicsRequestTopic {
 	}
 }
 
-// pause stops the nodes for as long as the longest timeout of the tests.
-func pause(nodes ...*harness.Node) {
+// freeze stops the nodes for as long as the longest timeout of the tests.
+func freeze(nodes ...*harness.Node) {
 	for _, n := range nodes {
 		n.Signal(syscall.SIGSTOP)
 	}
@@ -65,7 +65,7 @@ func TestPausedControllerFencesNobody(t *testing.T) {
 	k := []harness.Kind{harness.Klamm}
 	w := newWorld(t, harness.StartSplit(t, k, k, "broker.session.timeout.ms=4000", "broker.heartbeat.interval.ms=200"))
 	controller, broker := w.Controllers[0], w.Node(1)
-	pause(controller, broker)
+	freeze(controller, broker)
 	controller.Signal(syscall.SIGCONT)
 	time.Sleep(200 * time.Millisecond)
 	broker.Signal(syscall.SIGCONT)
@@ -85,7 +85,7 @@ func TestPausedCoordinatorKeepsItsMembers(t *testing.T) {
 	w.CreateOn("t", []int32{1})
 	member := grouptest.Join(w, grouptest.Consumer, "g", "a", "t")
 	grouptest.Settle(1, member)
-	pause(n)
+	freeze(n)
 	n.Signal(syscall.SIGCONT)
 	w.Produce("t", "the broker is running")
 	if err := member.TryHeartbeat(); err != nil {
@@ -106,7 +106,7 @@ func TestPausedLeaderKeepsItsISR(t *testing.T) {
 	if err := client.ProduceSync(w.Within(), &kgo.Record{Topic: "t"}).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
-	pause(leader)
+	freeze(leader)
 	leader.Signal(syscall.SIGCONT)
 	time.Sleep(2600 * time.Millisecond) // the leader checks every 2.5 s
 	follower.Signal(syscall.SIGCONT)
@@ -127,7 +127,7 @@ func TestPausedBrokerKeepsShareLocks(t *testing.T) {
 	sharer := grouptest.Join(w, grouptest.Share, "queue", "a", "t")
 	grouptest.Settle(1, sharer)
 	w.Await("the record", func() bool { return len(sharer.Acquire("t")) == 1 })
-	pause(n)
+	freeze(n)
 	n.Signal(syscall.SIGCONT)
 	w.Produce("t", "the broker is running")
 	if err := sharer.TryAcknowledge("t", 0, grouptest.Accept); err != nil {

@@ -44,7 +44,7 @@ var variable = []struct {
 
 // normal is a result as it stands in a test file, with the lines of each
 // stream in order if the tool does not give them one.
-func (s *session) normal(res result, sorted bool) string {
+func (s *session) normal(res toolResult, sorted bool) string {
 	out, errOut := s.replace(res.out), s.replace(res.errOut)
 	if sorted {
 		out, errOut = sortLines(out), sortLines(errOut)

@@ -47,8 +47,8 @@ var mains = map[string]string{
 	"verifiable-producer":      "VerifiableProducer",
 }
 
-// result is how a tool ended.
-type result struct {
+// toolResult is how a tool ended.
+type toolResult struct {
 	code        int32
 	out, errOut string
 }
@@ -62,11 +62,11 @@ type runner struct {
 
 	mu      sync.Mutex
 	next    int32
-	waiting map[int32]chan result // of size 1; closed without a result if the JVM ends
+	waiting map[int32]chan toolResult // of size 1; closed without a result if the JVM ends
 }
 
 func newRunner(launcher string) (*runner, error) {
-	r := &runner{cmd: exec.Command(launcher, "java", "--add-opens=java.base/java.lang=ALL-UNNAMED", "Runner.java"), done: make(chan struct{}), waiting: make(map[int32]chan result)}
+	r := &runner{cmd: exec.Command(launcher, "java", "--add-opens=java.base/java.lang=ALL-UNNAMED", "Runner.java"), done: make(chan struct{}), waiting: make(map[int32]chan toolResult)}
 	r.cmd.Stderr = &r.log
 	var err error
 	if r.stdin, err = r.cmd.StdinPipe(); err != nil {
@@ -111,29 +111,29 @@ func (r *runner) read(from io.Reader) {
 	}
 }
 
-func readResult(from io.Reader) (int32, result, error) {
+func readResult(from io.Reader) (int32, toolResult, error) {
 	var head struct{ ID, Code int32 }
 	if err := binary.Read(from, binary.BigEndian, &head); err != nil {
-		return 0, result{}, err
+		return 0, toolResult{}, err
 	}
 	var texts [2]string
 	for i := range texts {
 		var size int32
 		if err := binary.Read(from, binary.BigEndian, &size); err != nil {
-			return 0, result{}, err
+			return 0, toolResult{}, err
 		}
 		text := make([]byte, size)
 		if _, err := io.ReadFull(from, text); err != nil {
-			return 0, result{}, err
+			return 0, toolResult{}, err
 		}
 		texts[i] = string(text)
 	}
-	return head.ID, result{code: head.Code, out: texts[0], errOut: texts[1]}, nil
+	return head.ID, toolResult{code: head.Code, out: texts[0], errOut: texts[1]}, nil
 }
 
 // start starts a tool. The channel gets its result, or is closed if the JVM
 // ends before.
-func (r *runner) start(tool string, args []string, stdin string) (int32, <-chan result, error) {
+func (r *runner) start(tool string, args []string, stdin string) (int32, <-chan toolResult, error) {
 	class, ok := mains[tool]
 	if !ok {
 		return 0, nil, fmt.Errorf("no tool %q", tool)
@@ -145,7 +145,7 @@ func (r *runner) start(tool string, args []string, stdin string) (int32, <-chan 
 		return 0, nil, fmt.Errorf("the JVM has ended\n%s", r.log.String())
 	}
 	r.next++
-	id, wait := r.next, make(chan result, 1)
+	id, wait := r.next, make(chan toolResult, 1)
 	r.waiting[id] = wait
 	return id, wait, r.request(id, "org.apache.kafka.tools."+class, args, stdin)
 }

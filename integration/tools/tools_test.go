@@ -147,7 +147,7 @@ type session struct {
 
 type call struct {
 	id   int32
-	wait <-chan result
+	wait <-chan toolResult
 }
 
 func (s *session) directive(t *testing.T, d *datadriven.TestData) string {
@@ -291,7 +291,7 @@ func (s *session) callAt(text, address string) (call, error) {
 		harness.AwaitReplayed(s.t, s.nodes)
 	}
 	line, input, _ := strings.Cut(text, "\n")
-	words, err := split(s.expandFor(line, address))
+	words, err := splitWords(s.expandFor(line, address))
 	if err != nil {
 		return call{}, err
 	}
@@ -312,7 +312,7 @@ func (s *session) callAt(text, address string) (call, error) {
 	return call{id: id, wait: wait}, err
 }
 
-func (c call) result() (result, error) {
+func (c call) result() (toolResult, error) {
 	select {
 	case res, ok := <-c.wait:
 		if !ok {
@@ -329,17 +329,17 @@ func (c call) result() (result, error) {
 		case <-time.After(patience):
 		}
 	}
-	return result{}, err
+	return toolResult{}, err
 }
 
-func (s *session) end(name string) (result, error) {
+func (s *session) end(name string) (toolResult, error) {
 	c, ok := s.background[name]
 	if !ok {
-		return result{}, fmt.Errorf("nothing runs under the name %q", name)
+		return toolResult{}, fmt.Errorf("nothing runs under the name %q", name)
 	}
 	delete(s.background, name)
 	if err := java.interrupt(c.id); err != nil {
-		return result{}, err
+		return toolResult{}, err
 	}
 	return c.result()
 }
@@ -438,7 +438,7 @@ func pattern(t *testing.T, d *datadriven.TestData, name string) (*regexp.Regexp,
 }
 
 // show prints a result as the arguments of the directive want it.
-func (s *session) show(d *datadriven.TestData, res result) string {
+func (s *session) show(d *datadriven.TestData, res toolResult) string {
 	out := s.normal(res, d.HasArg("sorted"))
 	if d.HasArg("shape") {
 		if out = shape(out); d.HasArg("sorted") {
@@ -456,9 +456,9 @@ func (s *session) show(d *datadriven.TestData, res result) string {
 	return out
 }
 
-// split takes a command line apart as a shell does: at blanks that are not in
+// splitWords takes a command line apart as a shell does: at blanks that are not in
 // quotes.
-func split(line string) ([]string, error) {
+func splitWords(line string) ([]string, error) {
 	var words []string
 	var word strings.Builder
 	var quote rune

@@ -19,7 +19,7 @@ func TestHiddenTransactionsAreNotHanging(t *testing.T) {
 	t.Parallel()
 	security := harness.NewSecurity(t, "SASL_PLAINTEXT", "PLAIN")
 	n := security.Start(slices.Concat(settings, harness.Authorizer)...)
-	w := newWorld(t, &harness.Cluster{Nodes: []*harness.Node{n}}, security.Options("admin")...)
+	w := newTxnShell(t, &harness.Cluster{Nodes: []*harness.Node{n}}, security.Options("admin")...)
 	w.CreateOn("orders", []int32{1})
 	p := txntest.New(w.World, "app", txntest.V2)
 	p.Dial.SASL = security.Login("admin", harness.Password("admin"))

@@ -160,7 +160,7 @@ func TestHangingTransactionsAreListedAndAborted(t *testing.T) {
 // Broker 3 has the only replica of one partition, and broker 2 that of the coordinator.
 func TestAbortNeverTearsATransaction(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, harness.StartLed(t, 3, slices.Concat(settings, []string{
+	w := newTxnShell(t, harness.StartLed(t, 3, slices.Concat(settings, []string{
 		"transaction.state.log.num.partitions=1",
 		"transaction.state.log.replication.factor=1", "transaction.state.log.min.isr=1",
 	})...))

@@ -36,7 +36,7 @@ func TestAbortReportsACommitThatCameFirst(t *testing.T) {
 		}
 	})
 	n.Restart()
-	w := newWorld(t, &harness.Cluster{Nodes: []*harness.Node{n}})
+	w := newTxnShell(t, &harness.Cluster{Nodes: []*harness.Node{n}})
 	w.CreateOn("orders", []int32{1})
 
 	for _, version := range txntest.Protocols {

@@ -23,29 +23,29 @@ var settings = []string{"offsets.topic.num.partitions=1", "transaction.state.log
 // that began under its own leadership, so the tests restart the leader.
 const noVerification = "transaction.partition.verification.enable=false"
 
-// world is a cluster and the flags with which the commands reach it.
-type world struct {
+// txnShell is a cluster and the flags with which the commands reach it.
+type txnShell struct {
 	*harness.World
 	flags []string
 }
 
-func newWorld(t *testing.T, c *harness.Cluster, opts ...kgo.Opt) *world {
+func newTxnShell(t *testing.T, c *harness.Cluster, opts ...kgo.Opt) *txnShell {
 	t.Helper()
 	w := harness.NewWorld(t, c, append(opts, kgo.MetadataMinAge(50*time.Millisecond))...)
-	return &world{World: w, flags: []string{"-b", strings.Join(c.Bootstrap(), ",")}}
+	return &txnShell{World: w, flags: []string{"-b", strings.Join(c.Bootstrap(), ",")}}
 }
 
 // startNode starts one node with the topic "orders", of two partitions.
-func startNode(t *testing.T, more ...string) *world {
+func startNode(t *testing.T, more ...string) *txnShell {
 	t.Helper()
-	w := newWorld(t, &harness.Cluster{Nodes: []*harness.Node{harness.Start(t, slices.Concat(settings, more)...)}})
+	w := newTxnShell(t, &harness.Cluster{Nodes: []*harness.Node{harness.Start(t, slices.Concat(settings, more)...)}})
 	w.CreateOn("orders", []int32{1}, []int32{1})
 	return w
 }
 
 // txn runs klamm txn with a standard input, and checks its exit code and that its output,
 // with runs of spaces collapsed, contains the texts. It returns standard output.
-func (w *world) txn(input string, args []string, code int, texts ...string) string {
+func (w *txnShell) txn(input string, args []string, code int, texts ...string) string {
 	w.T.Helper()
 	var stdout, stderr strings.Builder
 	cmd := exec.Command(harness.Binary(w.T), slices.Concat([]string{"txn"}, args, w.flags)...)
@@ -64,7 +64,7 @@ func (w *world) txn(input string, args []string, code int, texts ...string) stri
 }
 
 // run is txn without input, for arguments without spaces.
-func (w *world) run(args string, code int, texts ...string) string {
+func (w *txnShell) run(args string, code int, texts ...string) string {
 	w.T.Helper()
 	return w.txn("", strings.Fields(args), code, texts...)
 }
@@ -92,7 +92,7 @@ func (t transaction) String() string {
 }
 
 // mustList checks the exit code of klamm txn list --json, and the transactions in order.
-func (w *world) mustList(code int, want ...string) []transaction {
+func (w *txnShell) mustList(code int, want ...string) []transaction {
 	w.T.Helper()
 	var report struct {
 		Transactions []transaction `json:"transactions"`
@@ -111,7 +111,7 @@ func (w *world) mustList(code int, want ...string) []transaction {
 }
 
 // awaitComplete waits until all coordinators and leaders respond.
-func (w *world) awaitComplete() {
+func (w *txnShell) awaitComplete() {
 	w.T.Helper()
 	w.Await("a complete list of transactions", func() bool {
 		_, _, ok := harness.Run(w.T, append([]string{"txn", "list"}, w.flags...)...)

@@ -16,8 +16,8 @@ import (
 // name, and go on.
 func TestAnotherCluster(t *testing.T) {
 	t.Parallel()
-	w := start(t, 1, 0)
-	ours := w.controller(101)
+	w := startVoters(t, 1, 0)
+	ours := controllerNode(w, 101)
 	const other = "YW5vdGhlci1jbHVzdGVyLWlk"
 	foreign := harness.Foreign(t, other, 104, func(own string) string {
 		return "101@" + ours.Controller + ":" + ours.Meta("directory.id") + ",104@" + own + ":" + protocol.NewUUID().String()
@@ -26,10 +26,10 @@ func TestAnotherCluster(t *testing.T) {
 		w.Logged(n, `to cluster \"`+other+`\"`)
 		w.Logged(n, `to cluster \"`+ours.Meta("cluster.id")+`\"`)
 	}
-	if q := w.quorum(101); q.Leader != 101 || !slices.Equal(ids(q.Voters), []int{101}) || len(ids(q.Observers)) != 1 {
+	if q := votersStatus(w, 101); q.Leader != 101 || !slices.Equal(nodeIDs(q.Voters), []int{101}) || len(nodeIDs(q.Observers)) != 1 {
 		t.Errorf("%+v", q)
 	}
-	w.load().end()
+	startLoad(w).end()
 }
 
 // A quorum that its configuration names becomes a dynamic one while it works. Then a
@@ -37,48 +37,48 @@ func TestAnotherCluster(t *testing.T) {
 func TestStaticBecomesDynamic(t *testing.T) {
 	t.Parallel()
 	c := harness.StartSplit(t, make([]harness.Kind, 3), make([]harness.Kind, 1), "offsets.topic.replication.factor=1")
-	w := &world{harness.NewWorld(t, c)}
-	l := w.load()
+	w := harness.NewWorld(t, c)
+	l := startLoad(w)
 	all := []int{101, 102, 103}
-	_, errOut, ok := harness.Run(t, "quorum", "remove", "103", "--bootstrap-controller", w.addresses(all))
+	_, errOut, ok := harness.Run(t, "quorum", "remove", "103", "--bootstrap-controller", controllerAddresses(w, all))
 	if ok || !strings.Contains(errOut, "kraft.version=1") {
 		t.Errorf("a voter of a static quorum was removed: %s", errOut)
 	}
-	out := w.tool("java", "org.apache.kafka.tools.FeatureCommand", "--bootstrap-server", w.Nodes[0].Address, "upgrade", "--feature", "kraft.version=1")
+	out := tool(w, "java", "org.apache.kafka.tools.FeatureCommand", "--bootstrap-server", w.Nodes[0].Address, "upgrade", "--feature", "kraft.version=1")
 	if !strings.Contains(out, "kraft.version was upgraded to 1") {
 		t.Fatal(out)
 	}
-	haveTheirDirectories := func(voters []replica) {
+	haveTheirDirectories := func(voters []voterReplica) {
 		t.Helper()
 		for _, v := range voters {
-			if directory := w.controller(v.Node).Meta("directory.id"); v.DirectoryID != directory {
+			if directory := controllerNode(w, v.Node).Meta("directory.id"); v.DirectoryID != directory {
 				t.Errorf("voter %+v has directory %s", v, directory)
 			}
 		}
 	}
-	q := w.awaitVoters(all, all...)
+	q := awaitVoters(w, all, all...)
 	haveTheirDirectories(q.Voters)
 	l.goesOn()
 	for _, id := range all { // each starts again on what it has
-		w.controller(id).Stop()
-		w.controller(id).Restart()
+		controllerNode(w, id).Stop()
+		controllerNode(w, id).Restart()
 		l.goesOn()
 	}
-	q = w.awaitVoters(all, all...)
+	q = awaitVoters(w, all, all...)
 	lost := without(all, q.Leader)[0]
 	left := without(all, lost)
-	n := w.controller(lost)
+	n := controllerNode(w, lost)
 	n.Kill()
-	n.Configure("controller.quorum.voters=", "controller.quorum.bootstrap.servers="+w.addresses(all))
+	n.Configure("controller.quorum.voters=", "controller.quorum.bootstrap.servers="+controllerAddresses(w, all))
 	n.WipeDynamic()
 	n.Restart()
-	w.change("replace", lost, left...)
-	q = w.awaitVoters(all, all...)
+	changeVoter(w, "replace", lost, left...)
+	q = awaitVoters(w, all, all...)
 	haveTheirDirectories(q.Voters)
-	w.controller(q.Leader).Kill()
+	controllerNode(w, q.Leader).Kill()
 	l.goesOn()
 	l.end()
-	w.controller(q.Leader).Restart()
+	controllerNode(w, q.Leader).Restart()
 	w.SameMetadata(w.Controllers...)
 }
 
@@ -86,17 +86,17 @@ func TestStaticBecomesDynamic(t *testing.T) {
 // new disk in the place of a lost one. One that listens elsewhere says so.
 func TestAutoJoin(t *testing.T) {
 	t.Parallel()
-	w := start(t, 1, 2, "controller.quorum.auto.join.enable=true")
+	w := startVoters(t, 1, 2, "controller.quorum.auto.join.enable=true")
 	all := []int{101, 102, 103}
-	q := w.awaitVoters(all, 101)
+	q := awaitVoters(w, all, 101)
 	lost := without(all[1:], q.Leader)[0]
 	left := without(all, lost)
-	n := w.controller(lost)
+	n := controllerNode(w, lost)
 	n.Kill()
 	n.WipeDynamic()
 	n.Restart()
 	w.Await("the new disk to vote", func() bool {
-		return slices.ContainsFunc(w.quorum(left...).Voters, func(v replica) bool {
+		return slices.ContainsFunc(votersStatus(w, left...).Voters, func(v voterReplica) bool {
 			return v.Node == lost && v.DirectoryID == n.Meta("directory.id")
 		})
 	})
@@ -105,17 +105,17 @@ func TestAutoJoin(t *testing.T) {
 	n.Move()
 	n.Restart()
 	w.Await("the new address to be known", func() bool {
-		out := harness.MustRun(t, "quorum", "status", "--bootstrap-controller", w.addresses(left))
+		out := harness.MustRun(t, "quorum", "status", "--bootstrap-controller", controllerAddresses(w, left))
 		return strings.Contains(out, "CONTROLLER://"+n.Controller)
 	})
 	// The others reach it there: two of three are enough.
-	leader := w.quorum(left...).Leader
+	leader := votersStatus(w, left...).Leader
 	other := left[0] + left[1] - leader
-	w.controller(other).Kill()
-	l := w.load()
+	controllerNode(w, other).Kill()
+	l := startLoad(w)
 	l.goesOn()
 	l.end()
-	if out := strconv.Itoa(w.quorum(lost, leader).Leader); out == "-1" {
+	if out := strconv.Itoa(votersStatus(w, lost, leader).Leader); out == "-1" {
 		t.Error("nobody leads")
 	}
 }
@@ -124,12 +124,12 @@ func TestAutoJoin(t *testing.T) {
 // directory id. It is not the voter that it was: its votes and records are gone.
 func TestWipedByTheSameCommand(t *testing.T) {
 	t.Parallel()
-	w := start(t, 3, 0)
+	w := startVoters(t, 3, 0)
 	all := []int{101, 102, 103}
-	q := w.quorum(all...)
+	q := votersStatus(w, all...)
 	lost := without(all, q.Leader)[0]
 	left := without(all, lost)
-	n := w.controller(lost)
+	n := controllerNode(w, lost)
 	directory := n.Meta("directory.id")
 	n.Kill()
 	n.WipeAlike()
@@ -137,22 +137,22 @@ func TestWipedByTheSameCommand(t *testing.T) {
 		t.Fatalf("directory %s, before %s", got, directory)
 	}
 	n.Restart()
-	for _, at := range []*harness.Node{n, w.controller(q.Leader)} {
+	for _, at := range []*harness.Node{n, controllerNode(w, q.Leader)} {
 		w.Logged(at, "a wiped disk may not take a voter's place")
 	}
 	// Two of three are needed, and it is none of them.
 	other := left[0] + left[1] - q.Leader
-	w.controller(other).Kill()
+	controllerNode(w, other).Kill()
 	w.Await("nobody to lead", func() bool {
-		_, _, ok := harness.Run(t, "quorum", "status", "--bootstrap-controller", w.addresses(all), "--timeout", "1s")
+		_, _, ok := harness.Run(t, "quorum", "status", "--bootstrap-controller", controllerAddresses(w, all), "--timeout", "1s")
 		return !ok
 	})
-	w.controller(other).Restart()
-	w.awaitVoters(all, left...)
+	controllerNode(w, other).Restart()
+	awaitVoters(w, all, left...)
 	n.Stop()
 	n.WipeDynamic()
 	n.Restart()
-	w.change("replace", lost, left...)
-	w.awaitVoters(all, all...)
+	changeVoter(w, "replace", lost, left...)
+	awaitVoters(w, all, all...)
 	w.SameMetadata(w.Controllers...)
 }

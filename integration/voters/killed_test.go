@@ -24,20 +24,20 @@ func glob(t *testing.T, pattern, but string) []string {
 
 const fed = "adding a voter: replicating as a non-voter until caught up"
 
-// adding begins to add a controller that does not go on, and returns once the leader
+// startAdding begins to add a controller that does not go on, and returns once the leader
 // feeds it; the channel tells how the command ended.
-func (w *world) adding(id int, timeout string, at ...int) <-chan string {
+func startAdding(w *harness.World, id int, timeout string, at ...int) <-chan string {
 	w.T.Helper()
-	w.Await("the new one to follow", func() bool { return slices.Contains(ids(w.quorum(at...).Observers), id) })
-	leader := w.quorum(at...).Leader
-	before := strings.Count(w.controller(leader).Log(), fed)
-	w.controller(id).Signal(syscall.SIGSTOP)
+	w.Await("the new one to follow", func() bool { return slices.Contains(nodeIDs(votersStatus(w, at...).Observers), id) })
+	leader := votersStatus(w, at...).Leader
+	before := strings.Count(controllerNode(w, leader).Log(), fed)
+	controllerNode(w, id).Signal(syscall.SIGSTOP)
 	ended := make(chan string, 1)
 	go func() {
-		out, errOut, ok := harness.Run(w.T, "quorum", "add", fmt.Sprint(id), "--bootstrap-controller", w.addresses(at), "--timeout", timeout)
+		out, errOut, ok := harness.Run(w.T, "quorum", "add", fmt.Sprint(id), "--bootstrap-controller", controllerAddresses(w, at), "--timeout", timeout)
 		ended <- fmt.Sprint(ok, " ", out, errOut)
 	}()
-	w.Await("the leader to feed the new one", func() bool { return strings.Count(w.controller(leader).Log(), fed) > before })
+	w.Await("the leader to feed the new one", func() bool { return strings.Count(controllerNode(w, leader).Log(), fed) > before })
 	return ended
 }
 
@@ -45,26 +45,26 @@ func (w *world) adding(id int, timeout string, at ...int) <-chan string {
 // member that no record names, and lets it go; added again it becomes a voter.
 func TestAdderIsKilled(t *testing.T) {
 	t.Parallel()
-	w := start(t, 3, 1)
+	w := startVoters(t, 3, 1)
 	all := []int{101, 102, 103}
-	l := w.load()
-	leader := w.quorum(all...).Leader
-	ended := w.adding(104, "20s", all...)
-	w.controller(leader).Kill()
+	l := startLoad(w)
+	leader := votersStatus(w, all...).Leader
+	ended := startAdding(w, 104, "20s", all...)
+	controllerNode(w, leader).Kill()
 	left := without(all, leader)
-	w.Await("another controller", func() bool { return w.quorum(left...).Leader != leader })
-	q := w.quorum(left...)
-	if !slices.Equal(ids(q.Voters), all) {
-		t.Errorf("voters %v", ids(q.Voters))
+	w.Await("another controller", func() bool { return votersStatus(w, left...).Leader != leader })
+	q := votersStatus(w, left...)
+	if !slices.Equal(nodeIDs(q.Voters), all) {
+		t.Errorf("voters %v", nodeIDs(q.Voters))
 	}
 	l.goesOn()
-	w.controller(104).Signal(syscall.SIGCONT)
+	controllerNode(w, 104).Signal(syscall.SIGCONT)
 	t.Log("the command ended: " + <-ended)
-	w.controller(leader).Restart()
-	if slices.Equal(ids(w.quorum(left...).Voters), all) { // the command may have made it, at the next leader
-		w.change("add", 104, left...)
+	controllerNode(w, leader).Restart()
+	if slices.Equal(nodeIDs(votersStatus(w, left...).Voters), all) { // the command may have made it, at the next leader
+		changeVoter(w, "add", 104, left...)
 	}
-	w.awaitVoters([]int{101, 102, 103, 104}, left...)
+	awaitVoters(w, []int{101, 102, 103, 104}, left...)
 	l.goesOn()
 	l.end()
 	w.SameMetadata(append(slices.Clone(w.Controllers), w.Nodes...)...)
@@ -75,26 +75,26 @@ func TestAdderIsKilled(t *testing.T) {
 // added again (B066 of package faults).
 func TestJoinerIsKilled(t *testing.T) {
 	t.Parallel()
-	w := start(t, 1, 1)
-	l := w.load()
-	ended := w.adding(102, "4s", 101)
-	w.controller(102).Kill()
+	w := startVoters(t, 1, 1)
+	l := startLoad(w)
+	ended := startAdding(w, 102, "4s", 101)
+	controllerNode(w, 102).Kill()
 	// Which of them gives up first is up to the machine, the controller or the command.
 	if how := <-ended; !strings.HasPrefix(how, "false") || !strings.Contains(how, "REQUEST_TIMED_OUT") && !strings.Contains(how, "no response within 4s") {
 		t.Errorf("the command ended: %s", how)
 	}
-	if q := w.quorum(101); !slices.Equal(ids(q.Voters), []int{101}) {
-		t.Errorf("voters %v", ids(q.Voters))
+	if q := votersStatus(w, 101); !slices.Equal(nodeIDs(q.Voters), []int{101}) {
+		t.Errorf("voters %v", nodeIDs(q.Voters))
 	}
 	l.goesOn()
-	w.Logged(w.controller(101), "removed a member")
-	w.controller(102).Restart()
-	w.change("add", 102, 101)
-	w.awaitVoters([]int{101, 102}, 101)
+	w.Logged(controllerNode(w, 101), "removed a member")
+	controllerNode(w, 102).Restart()
+	changeVoter(w, "add", 102, 101)
+	awaitVoters(w, []int{101, 102}, 101)
 	// Its vote is needed now; and it is killed and started again.
-	w.controller(102).Kill()
-	w.controller(102).Restart()
-	if out, errOut, ok := harness.Run(t, "quorum", "add", "102", "--bootstrap-controller", w.addresses([]int{101})); ok || !strings.Contains(errOut, "controller 102 is already a voter") {
+	controllerNode(w, 102).Kill()
+	controllerNode(w, 102).Restart()
+	if out, errOut, ok := harness.Run(t, "quorum", "add", "102", "--bootstrap-controller", controllerAddresses(w, []int{101})); ok || !strings.Contains(errOut, "controller 102 is already a voter") {
 		t.Errorf("a voter is added again: %s%s", out, errOut)
 	}
 	l.goesOn()
@@ -105,15 +105,15 @@ func TestJoinerIsKilled(t *testing.T) {
 // What would leave no living majority is refused at once, and changes nothing.
 func TestNoMajorityIsRefused(t *testing.T) {
 	t.Parallel()
-	w := start(t, 3, 0)
+	w := startVoters(t, 3, 0)
 	all := []int{101, 102, 103}
-	leader := w.quorum(all...).Leader
+	leader := votersStatus(w, all...).Leader
 	left := without(all, leader)
-	w.controller(left[0]).Kill()
-	out, errOut, ok := harness.Run(t, "quorum", "remove", fmt.Sprint(left[1]), "--bootstrap-controller", w.addresses([]int{leader}))
+	controllerNode(w, left[0]).Kill()
+	out, errOut, ok := harness.Run(t, "quorum", "remove", fmt.Sprint(left[1]), "--bootstrap-controller", controllerAddresses(w, []int{leader}))
 	if ok || !strings.Contains(errOut, "which is not a majority") {
 		t.Errorf("one of two living voters was removed: %s%s", out, errOut)
 	}
-	w.change("remove", left[0], leader)
-	w.awaitVoters(slices.Sorted(slices.Values([]int{leader, left[1]})), leader)
+	changeVoter(w, "remove", left[0], leader)
+	awaitVoters(w, slices.Sorted(slices.Values([]int{leader, left[1]})), leader)
 }

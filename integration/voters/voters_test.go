@@ -16,33 +16,33 @@ import (
 // that go, while topics are created and records written all the time.
 func TestGrowAndShrink(t *testing.T) {
 	t.Parallel()
-	w := start(t, 1, 4)
-	l := w.load()
+	w := startVoters(t, 1, 4)
+	l := startLoad(w)
 	l.goesOn()
 	for _, id := range []int{102, 103} {
-		w.change("add", id, 101)
+		changeVoter(w, "add", id, 101)
 		l.goesOn()
 	}
-	w.awaitVoters([]int{101, 102, 103}, 101)
+	awaitVoters(w, []int{101, 102, 103}, 101)
 	for _, id := range []int{104, 105} { // by Kafka's tool
-		out := w.kafka("--command-config", w.controller(id).Config(), "add-controller")
+		out := quorumTool(w, "--command-config", controllerNode(w, id).Config(), "add-controller")
 		if !strings.Contains(out, "Added controller "+strconv.Itoa(id)) {
 			t.Error(out)
 		}
 		l.goesOn()
 	}
 	five := []int{101, 102, 103, 104, 105}
-	q := w.awaitVoters(five, 101)
+	q := awaitVoters(w, five, 101)
 	left := five
 	for range 2 { // the active one each time
 		left = without(left, q.Leader)
-		out := w.kafka("remove-controller", "-i", strconv.Itoa(q.Leader), "-d", w.controller(q.Leader).Meta("directory.id"))
+		out := quorumTool(w, "remove-controller", "-i", strconv.Itoa(q.Leader), "-d", controllerNode(w, q.Leader).Meta("directory.id"))
 		if !strings.Contains(out, "Removed KRaft controller "+strconv.Itoa(q.Leader)) {
 			t.Error(out)
 		}
 		l.goesOn()
 		before := q
-		q = w.awaitVoters(left, left...)
+		q = awaitVoters(w, left, left...)
 		if q.Leader == before.Leader || q.Epoch <= before.Epoch {
 			t.Errorf("controller %d leads in epoch %d, after %d in epoch %d", q.Leader, q.Epoch, before.Leader, before.Epoch)
 		}
@@ -56,48 +56,48 @@ func TestGrowAndShrink(t *testing.T) {
 	}
 	// Those that were removed go on as observers.
 	w.Await("the removed to be observers", func() bool {
-		observers := ids(w.quorum(left...).Observers)
+		observers := nodeIDs(votersStatus(w, left...).Observers)
 		return !slices.ContainsFunc(five, func(id int) bool { return !slices.Contains(left, id) && !slices.Contains(observers, id) })
 	})
 	// Three of three vote: one may go.
-	w.controller(q.Leader).Kill()
+	controllerNode(w, q.Leader).Kill()
 	others := without(left, q.Leader)
-	w.Await("another controller", func() bool { return w.quorum(others...).Leader != q.Leader })
+	w.Await("another controller", func() bool { return votersStatus(w, others...).Leader != q.Leader })
 }
 
 // The active controller removes itself: another leads, in a later epoch (B059 of
 // package faults).
 func TestRemoveTheActive(t *testing.T) {
 	t.Parallel()
-	w := start(t, 3, 0)
+	w := startVoters(t, 3, 0)
 	all := []int{101, 102, 103}
-	before := w.quorum(all...)
+	before := votersStatus(w, all...)
 	began := time.Now()
-	w.change("remove", before.Leader, all...)
+	changeVoter(w, "remove", before.Leader, all...)
 	left := without(all, before.Leader)
-	q := w.awaitVoters(left, left...)
+	q := awaitVoters(w, left, left...)
 	t.Logf("controller %d leads in epoch %d after %v", q.Leader, q.Epoch, time.Since(began).Round(time.Millisecond))
 	if q.Leader == before.Leader || q.Epoch <= before.Epoch {
 		t.Errorf("controller %d leads in epoch %d, after %d in epoch %d", q.Leader, q.Epoch, before.Leader, before.Epoch)
 	}
-	observes := func() bool { return slices.Contains(ids(w.quorum(left...).Observers), before.Leader) }
+	observes := func() bool { return slices.Contains(nodeIDs(votersStatus(w, left...).Observers), before.Leader) }
 	w.Await("the removed to be an observer", observes)
 	w.SameMetadata(w.Controllers...)
 	// It stays one over a restart, and votes for nobody: of two voters both are needed.
-	w.controller(before.Leader).Stop()
-	w.controller(before.Leader).Restart()
+	controllerNode(w, before.Leader).Stop()
+	controllerNode(w, before.Leader).Restart()
 	w.Await("the removed to be an observer again", observes)
 	other := left[0] + left[1] - q.Leader
-	w.controller(other).Kill()
+	controllerNode(w, other).Kill()
 	w.Await("the leader to resign", func() bool {
-		_, _, ok := harness.Run(t, "quorum", "status", "--bootstrap-controller", w.addresses(left), "--timeout", "1s")
+		_, _, ok := harness.Run(t, "quorum", "status", "--bootstrap-controller", controllerAddresses(w, left), "--timeout", "1s")
 		return !ok
 	})
-	w.controller(other).Restart()
-	w.awaitVoters(left, left...)
+	controllerNode(w, other).Restart()
+	awaitVoters(w, left, left...)
 	// And it can come back.
-	w.change("add", before.Leader, left...)
-	w.awaitVoters(all, all...)
+	changeVoter(w, "add", before.Leader, left...)
+	awaitVoters(w, all, all...)
 	w.SameMetadata(w.Controllers...)
 }
 
@@ -106,51 +106,51 @@ func TestRemoveTheActive(t *testing.T) {
 // vote disturbs nobody (B065 of package faults).
 func TestRemovedWhileAway(t *testing.T) {
 	t.Parallel()
-	w := start(t, 3, 0, "metadata.log.max.record.bytes.between.snapshots=20000")
+	w := startVoters(t, 3, 0, "metadata.log.max.record.bytes.between.snapshots=20000")
 	all := []int{101, 102, 103}
-	q := w.quorum(all...)
+	q := votersStatus(w, all...)
 	away := without(all, q.Leader)[0]
 	left := without(all, away)
-	w.controller(away).Kill()
-	w.change("remove", away, left...)
-	w.awaitVoters(left, left...)
-	l := w.load()
-	w.Await("a snapshot", func() bool { return len(w.checkpoints(left[0])) > 1 && len(w.checkpoints(left[1])) > 1 })
+	controllerNode(w, away).Kill()
+	changeVoter(w, "remove", away, left...)
+	awaitVoters(w, left, left...)
+	l := startLoad(w)
+	w.Await("a snapshot", func() bool { return len(snapshotsOf(w, left[0])) > 1 && len(snapshotsOf(w, left[1])) > 1 })
 	l.end()
 	for _, id := range left {
-		for _, file := range w.checkpoints(id) {
-			if out := harness.MustRun(t, "metadata", "dump", file); strings.Contains(out, w.controller(away).Meta("directory.id")) {
+		for _, file := range snapshotsOf(w, id) {
+			if out := harness.MustRun(t, "metadata", "dump", file); strings.Contains(out, controllerNode(w, away).Meta("directory.id")) {
 				t.Errorf("%s still names the removed voter", file)
 			}
 		}
 	}
 	// Kafka's tool reads who votes from them.
-	files := w.checkpoints(left[0])
+	files := snapshotsOf(w, left[0])
 	newest := files[len(files)-1]
-	out := w.tool("dump-log", "--cluster-metadata-decoder", "--files", newest)
+	out := tool(w, "dump-log", "--cluster-metadata-decoder", "--files", newest)
 	for _, want := range []string{`KRaftVersion {"version":0,"kRaftVersion":1}`, `KRaftVoters {"version":0,"voters":[{"voterId":` + strconv.Itoa(left[0])} {
 		if !strings.Contains(out, want) {
 			t.Errorf("no %s in %s:\n%s", want, newest, out)
 		}
 	}
-	before := w.quorum(left...)
+	before := votersStatus(w, left...)
 	for range 2 {
-		w.controller(away).Restart()
+		controllerNode(w, away).Restart()
 		w.Await("the removed to be an observer", func() bool {
-			return slices.Contains(ids(w.quorum(left...).Observers), away)
+			return slices.Contains(nodeIDs(votersStatus(w, left...).Observers), away)
 		})
-		if now := w.quorum(left...); now.Leader != before.Leader || now.Epoch != before.Epoch {
+		if now := votersStatus(w, left...); now.Leader != before.Leader || now.Epoch != before.Epoch {
 			t.Errorf("controller %d leads in epoch %d, before %d in epoch %d", now.Leader, now.Epoch, before.Leader, before.Epoch)
 		}
-		if got := ids(w.quorum(left...).Voters); !slices.Equal(got, left) {
+		if got := nodeIDs(votersStatus(w, left...).Voters); !slices.Equal(got, left) {
 			t.Errorf("voters %v", got)
 		}
 		w.SameMetadata(w.Controllers...)
-		w.controller(away).Stop()
+		controllerNode(w, away).Stop()
 	}
-	w.controller(away).Restart()
-	w.change("add", away, left...)
-	w.awaitVoters(all, all...)
+	controllerNode(w, away).Restart()
+	changeVoter(w, "add", away, left...)
+	awaitVoters(w, all, all...)
 	w.SameMetadata(w.Controllers...)
 }
 
@@ -158,35 +158,35 @@ func TestRemovedWhileAway(t *testing.T) {
 // place, and the cluster works all the time.
 func TestWipedVoterIsReplaced(t *testing.T) {
 	t.Parallel()
-	w := start(t, 3, 0)
-	l := w.load()
+	w := startVoters(t, 3, 0)
+	l := startLoad(w)
 	all := []int{101, 102, 103}
-	q := w.quorum(all...)
+	q := votersStatus(w, all...)
 	lost := without(all, q.Leader)[0]
 	left := without(all, lost)
-	n := w.controller(lost)
+	n := controllerNode(w, lost)
 	old := n.Meta("directory.id")
 	n.Kill()
-	out, errOut, ok := harness.Run(t, "quorum", "replace", strconv.Itoa(lost), "--bootstrap-controller", w.addresses(left), "--timeout", "1s")
+	out, errOut, ok := harness.Run(t, "quorum", "replace", strconv.Itoa(lost), "--bootstrap-controller", controllerAddresses(w, left), "--timeout", "1s")
 	if ok || !strings.Contains(errOut, "format its new disk with --no-initial-controllers") {
 		t.Errorf("replaced by nothing: %s%s", out, errOut)
 	}
 	n.WipeDynamic()
 	began := time.Now()
 	n.Restart()
-	w.Await("the new disk to be an observer", func() bool { return slices.Contains(ids(w.quorum(left...).Observers), lost) })
-	for _, v := range w.quorum(left...).Voters {
+	w.Await("the new disk to be an observer", func() bool { return slices.Contains(nodeIDs(votersStatus(w, left...).Observers), lost) })
+	for _, v := range votersStatus(w, left...).Voters {
 		if v.Node == lost && v.DirectoryID != old {
 			t.Errorf("the new disk votes: %+v", v)
 		}
 	}
-	w.change("replace", lost, left...)
+	changeVoter(w, "replace", lost, left...)
 	took := time.Since(began)
 	t.Logf("healed %v after the start on an empty disk", took.Round(time.Millisecond))
 	if took > time.Minute {
 		t.Error("that was too slow")
 	}
-	q = w.awaitVoters(all, all...)
+	q = awaitVoters(w, all, all...)
 	for _, v := range q.Voters {
 		if v.Node == lost && v.DirectoryID != n.Meta("directory.id") {
 			t.Errorf("the voter is %+v", v)
@@ -194,15 +194,15 @@ func TestWipedVoterIsReplaced(t *testing.T) {
 	}
 	l.goesOn()
 	// Its vote counts: with it one of the others may go.
-	w.controller(q.Leader).Kill()
+	controllerNode(w, q.Leader).Kill()
 	l.goesOn()
 	l.end()
-	w.controller(q.Leader).Restart()
+	controllerNode(w, q.Leader).Restart()
 	w.SameMetadata(w.Controllers...)
 }
 
-// checkpoints are the snapshots of a controller.
-func (w *world) checkpoints(id int) []string {
+// snapshotsOf are the snapshots of a controller.
+func snapshotsOf(w *harness.World, id int) []string {
 	w.T.Helper()
-	return glob(w.T, w.controller(id).Data()+"/__cluster_metadata-0/*.checkpoint", "00000000000000000000-0000000000.checkpoint")
+	return glob(w.T, controllerNode(w, id).Data()+"/__cluster_metadata-0/*.checkpoint", "00000000000000000000-0000000000.checkpoint")
 }

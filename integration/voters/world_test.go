@@ -21,43 +21,40 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// world is a cluster whose controllers, 101 and following, come and go.
-type world struct{ *harness.World }
-
-func start(t *testing.T, voters, waiting int, settings ...string) *world {
+func startVoters(t *testing.T, voters, waiting int, settings ...string) *harness.World {
 	t.Helper()
-	return &world{harness.NewWorld(t, harness.StartDynamic(t, voters, waiting, 1, append([]string{"offsets.topic.replication.factor=1"}, settings...)...))}
+	return harness.NewWorld(t, harness.StartDynamic(t, voters, waiting, 1, append([]string{"offsets.topic.replication.factor=1"}, settings...)...))
 }
 
-func (w *world) controller(id int) *harness.Node { return w.Controllers[id-101] }
+func controllerNode(w *harness.World, id int) *harness.Node { return w.Controllers[id-101] }
 
-// quorum is what klamm quorum status says.
-type quorum struct {
+// voterStatus is what klamm quorum status says.
+type voterStatus struct {
 	Leader, Epoch int
-	Voters        []replica
-	Observers     []replica
+	Voters        []voterReplica
+	Observers     []voterReplica
 }
 
-type replica struct {
+type voterReplica struct {
 	Node        int
 	DirectoryID string
 	Lag         int64
 }
 
-// quorum asks whoever answers of these controllers.
-func (w *world) quorum(at ...int) quorum {
+// votersStatus asks whoever answers of these controllers.
+func votersStatus(w *harness.World, at ...int) voterStatus {
 	w.T.Helper()
-	var q quorum
-	if err := json.Unmarshal([]byte(harness.MustRun(w.T, "quorum", "status", "--json", "--bootstrap-controller", w.addresses(at))), &q); err != nil {
+	var q voterStatus
+	if err := json.Unmarshal([]byte(harness.MustRun(w.T, "quorum", "status", "--json", "--bootstrap-controller", controllerAddresses(w, at))), &q); err != nil {
 		w.T.Fatal(err)
 	}
 	return q
 }
 
-func (w *world) addresses(at []int) string {
+func controllerAddresses(w *harness.World, at []int) string {
 	var servers []string
 	for _, id := range at {
-		servers = append(servers, w.controller(id).Controller)
+		servers = append(servers, controllerNode(w, id).Controller)
 	}
 	return strings.Join(servers, ",")
 }
@@ -67,7 +64,7 @@ func without(ids []int, id int) []int {
 	return slices.DeleteFunc(slices.Clone(ids), func(other int) bool { return other == id })
 }
 
-func ids(replicas []replica) []int {
+func nodeIDs(replicas []voterReplica) []int {
 	out := []int{}
 	for _, r := range replicas {
 		out = append(out, r.Node)
@@ -76,22 +73,22 @@ func ids(replicas []replica) []int {
 	return out
 }
 
-// change runs klamm quorum add, remove or replace, asking these controllers.
-func (w *world) change(what string, id int, at ...int) {
+// changeVoter runs klamm quorum add, remove or replace, asking these controllers.
+func changeVoter(w *harness.World, what string, id int, at ...int) {
 	w.T.Helper()
 	began := time.Now()
-	harness.MustRun(w.T, "quorum", what, strconv.Itoa(id), "--bootstrap-controller", w.addresses(at), "--timeout", "60s")
+	harness.MustRun(w.T, "quorum", what, strconv.Itoa(id), "--bootstrap-controller", controllerAddresses(w, at), "--timeout", "60s")
 	w.T.Logf("quorum %s %d: %v", what, id, time.Since(began).Round(time.Millisecond))
 }
 
-// kafka runs Kafka's own tool at the broker.
-func (w *world) kafka(args ...string) string {
+// quorumTool runs Kafka's own tool at the broker.
+func quorumTool(w *harness.World, args ...string) string {
 	w.T.Helper()
-	return w.tool("metadata-quorum", append([]string{"--bootstrap-server", w.Nodes[0].Address}, args...)...)
+	return tool(w, "metadata-quorum", append([]string{"--bootstrap-server", w.Nodes[0].Address}, args...)...)
 }
 
 // tool runs one of Kafka's tools.
-func (w *world) tool(name string, args ...string) string {
+func tool(w *harness.World, name string, args ...string) string {
 	w.T.Helper()
 	out, err := exec.Command(harness.KafkaTools(w.T), append([]string{name}, args...)...).CombinedOutput()
 	if err != nil {
@@ -101,19 +98,19 @@ func (w *world) tool(name string, args ...string) string {
 }
 
 // awaitVoters waits until these vote, and one of them leads.
-func (w *world) awaitVoters(want []int, at ...int) quorum {
+func awaitVoters(w *harness.World, want []int, at ...int) voterStatus {
 	w.T.Helper()
-	var q quorum
+	var q voterStatus
 	w.Await(fmt.Sprintf("voters %v", want), func() bool {
-		q = w.quorum(at...)
-		return slices.Equal(ids(q.Voters), want) && slices.Contains(want, q.Leader)
+		q = votersStatus(w, at...)
+		return slices.Equal(nodeIDs(q.Voters), want) && slices.Contains(want, q.Leader)
 	})
 	return q
 }
 
 // load creates topics and writes records, without a break, until it is stopped.
 type load struct {
-	w      *world
+	w      *harness.World
 	client *kgo.Client
 	stop   context.CancelFunc
 	done   sync.WaitGroup
@@ -127,7 +124,7 @@ type load struct {
 
 const records = "records"
 
-func (w *world) load() *load {
+func startLoad(w *harness.World) *load {
 	w.T.Helper()
 	client := w.NewClient(kgo.DefaultProduceTopic(records))
 	l := &load{w: w, client: client}
