@@ -56,36 +56,37 @@ sim: ## 10,000 seeds of the simulated cluster, all pairs of faults, and the muta
 # The tests mostly wait for timeouts, so more packages run at once than there may be cores.
 # The slowest start first. Other targets run what is left out; the skipped tests need a quiet machine.
 integration: build ## the real binary with real clients, and 100 simulated clusters, without the long tests
-	$(INTEGRATION) -timeout 1h -p 4 -skip '^Test(Replay|Cells)$$|^TestRatesHold' ./integration $(addprefix ./integration/,clients tools limits voters) \
-	  $$($(GO) list -tags integration ./integration/... | grep -Ev '/(mutation|upgrade)$$')
+	$(INTEGRATION) -timeout 1h -p 3 -parallel 3 -skip '^Test(Replay|Cells)$$|^TestRatesHold|^TestRelease' $(addprefix ./integration/,clients replication quorum operations) \
+	  $$($(GO) list -tags integration ./integration/... | grep -Ev '/mutation$$')
 
 # The gate runs a few tests that cross brokers, and make soak all of these packages.
-PRODUCTION := $(addprefix ./integration/,transactions groups share compaction healing failover)
-PRODUCTION_SHORT := ^Test(DamagedReplicaLeadsOnlyAsTheLastOne|FullLeaderHandsOver|LagOfShareGroup|HangingTransactions|RejectedAndExhausted|LocksSurviveAKilled)
+PRODUCTION := $(addprefix ./integration/,transactions groups)
+PRODUCTION_SHORT := ^Test(HealingDamagedReplicaLeadsOnlyAsTheLastOne|HealingFullLeaderHandsOver|LagOfShareGroup|HangingTransactions|RejectedAndExhausted|LocksSurviveAKilled)
 production: build ## tests in the production profile: split roles, TLS, SCRAM, ACLs, two log directories, quotas and port mappings
-	KLAMM_PROFILE=production $(INTEGRATION) -timeout 1h -p 3 $(if $(KLAMM_SOAK),$(PRODUCTION),-run '$(PRODUCTION_SHORT)' $(filter-out %/compaction %/failover,$(PRODUCTION)))
+	KLAMM_PROFILE=production $(INTEGRATION) -timeout 1h -p 3 $(if $(KLAMM_SOAK),$(PRODUCTION),-run '$(PRODUCTION_SHORT)' $(PRODUCTION) ./integration/storage)
+	$(if $(KLAMM_SOAK),KLAMM_PROFILE=production $(INTEGRATION) -timeout 1h -run '^Test(Compaction|Healing|Detection)' ./integration/storage ./integration/failover)
 
 compat: build ## the Go API and a rolling upgrade, against each release
 	scripts/apidiff
-	$(INTEGRATION) -parallel 4 ./integration/upgrade
+	$(INTEGRATION) -parallel 4 ./integration/upgrade -run '^TestRelease'
 
 soak: ## all long tests; three to four hours on two cores
 	$(GO) test ./storage -count 1 -args -all-faults -compaction-seeds 2000
 	$(GO) test ./broker/coordinator/group -count 1 -args -modern-seeds 5000
 	KLAMM_SOAK=1 $(MAKE) integration production sim nemesis mixed franz stops stress SCENARIO=all
-	KLAMM_SOAK=1 $(INTEGRATION) ./integration/quotas -run TestRatesHold
+	KLAMM_SOAK=1 $(INTEGRATION) ./integration/security -run TestRatesHold
 
 nemesis: build ## fault injection under load; SCENARIO=all, or names or numbers
 	KLAMM_SOAK=1 $(INTEGRATION) -v -timeout 2h ./integration/nemesis -scenario $(SCENARIO)
 
 mixed: build ## clusters of klamm and Apache Kafka nodes, with three Kafka controllers
-	KLAMM_SOAK=1 $(INTEGRATION) -v -timeout 30m ./integration/mixed -controllers 3
+	KLAMM_SOAK=1 $(INTEGRATION) -v -timeout 30m ./integration/upgrade -run '^TestMixed' -controllers 3
 
 franz: build ## franz-go's own tests on one node, on three, and during restarts
-	KLAMM_SOAK=1 $(INTEGRATION) -v -timeout 30m ./integration/rolling -run TestFranz -suite
+	KLAMM_SOAK=1 $(INTEGRATION) -v -timeout 30m ./integration/replication -run TestFranz -suite
 
 stops: build ## controlled shutdowns with 1,000 partitions under load
-	KLAMM_SOAK=1 $(INTEGRATION) -v -timeout 30m ./integration/rolling -run TestStopsOfManyPartitions -partitions 1000
+	KLAMM_SOAK=1 $(INTEGRATION) -v -timeout 30m ./integration/replication -run TestStopsOfManyPartitions -partitions 1000
 
 stress: build ## 30 minutes of saturation, pauses and packet loss without a false alarm
 	$(INTEGRATION) -v -timeout 1h ./integration/failover -run TestStress -stress 30m

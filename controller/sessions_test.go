@@ -42,7 +42,7 @@ func TestSessionTimeout(t *testing.T) {
 			t.Errorf("%+v, %v", resp, err)
 		}
 		// Both at once: the second decision sees the first one's result (B057 of package
-		// integration/faults).
+		// integration/regressions).
 		w.machine.take()
 		time.Sleep(9 * time.Second)
 		synctest.Wait()
@@ -180,7 +180,7 @@ func TestControlledShutdown(t *testing.T) {
 }
 
 // A broker that has what was there when it registered is unfenced, however far the
-// log has gone on (B087 of package integration/faults).
+// log has gone on (B087 of package integration/regressions).
 func TestUnfencedOnABusyLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, testConfig())
@@ -203,7 +203,7 @@ func TestUnfencedOnABusyLog(t *testing.T) {
 }
 
 // What others do while a broker shuts down, and its own heartbeats, do not raise what
-// it must have replayed (B203 of package integration/faults).
+// it must have replayed (B203 of package integration/regressions).
 func TestShutdownIsNotPutOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, testConfig())

@@ -50,10 +50,10 @@ func finalized(t *testing.T, address string) map[string]int16 {
 	return levels
 }
 
-// TestReleaseVersions: what a cluster of an old release holds is what its
+// TestFormatReleaseVersions: what a cluster of an old release holds is what its
 // readers know. A record of a version that the level does not have, or a record
 // that it does not have, would stop them.
-func TestReleaseVersions(t *testing.T) {
+func TestFormatReleaseVersions(t *testing.T) {
 	for release, c := range map[string]struct {
 		level int16
 		// Versions of these records, and what is not there at all.

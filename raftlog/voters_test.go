@@ -168,7 +168,7 @@ func TestLeaderIsRemoved(t *testing.T) {
 }
 
 // A hand-over that fails leaves nothing behind, whether the leadership stays (B063 of
-// package integration/faults) or is lost in the middle (B062): the same node leads
+// package integration/regressions) or is lost in the middle (B062): the same node leads
 // again and takes entries. The library has refused them for ever after one.
 func TestFailedHandOver(t *testing.T) {
 	const (

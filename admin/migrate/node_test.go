@@ -49,7 +49,7 @@ func migrateNode(cfg *config.Config, afterChange func() error) (*Result, error) 
 func kafkaController(t *testing.T, more ...string) *config.Config {
 	t.Helper()
 	dir := t.TempDir()
-	if err := os.CopyFS(dir, os.DirFS("../../integration/metadata/testdata/three")); err != nil {
+	if err := os.CopyFS(dir, os.DirFS("../../integration/quorum/testdata/metadata/three")); err != nil {
 		t.Fatal(err)
 	}
 	setVoters(t, dir, 2)
@@ -90,7 +90,7 @@ func files(t *testing.T, cfg *config.Config, below string) map[string]string {
 // expectQuorum checks that the directory has the metadata that it had at first, and whose it is.
 func expectQuorum(t *testing.T, cfg *config.Config, klamm bool) *inspect.Quorum {
 	t.Helper()
-	want, wantErr := inspect.Load("../../integration/metadata/testdata/three", inspect.At{})
+	want, wantErr := inspect.Load("../../integration/quorum/testdata/metadata/three", inspect.At{})
 	got, gotErr := inspect.Load(cfg.Dirs.Metadata, inspect.At{})
 	q, err := inspect.LoadQuorum(cfg.Dirs.Metadata)
 	if err := errors.Join(wantErr, gotErr, err, CheckIdle(cfg)); err != nil {
@@ -211,7 +211,7 @@ func TestNodeRefusesWithoutChangingAnything(t *testing.T) {
 
 func FuzzReceiveLog(f *testing.F) {
 	var archive bytes.Buffer
-	if err := sendLog(&archive, "../../integration/metadata/testdata/three/"+offline.MetadataLogDir); err != nil {
+	if err := sendLog(&archive, "../../integration/quorum/testdata/metadata/three/"+offline.MetadataLogDir); err != nil {
 		f.Fatal(err)
 	}
 	f.Add(archive.Bytes())

@@ -9,7 +9,7 @@ import (
 )
 
 // TestOutOfRangeIsMadeSure: a leader that does not know that it was replaced does not
-// call out of range what it does not have (B027 of package integration/faults). From
+// call out of range what it does not have (B027 of package integration/regressions). From
 // consumers it does not take that it is the leader for granted; a replica's epoch says
 // so.
 func TestOutOfRangeIsMadeSure(t *testing.T) {

@@ -48,7 +48,7 @@ func (w *dataWorld) fetched(req *kmsg.FetchRequest, topic string) (size int, too
 
 // A follower that moves is held to its rate: its fetch ends when the rate has some
 // left, or with nothing, and then it comes again. Others' records and consumers go on
-// (B185 of package integration/faults).
+// (B185 of package integration/regressions).
 func TestFetchThrottled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := throttledWorld(t, 100)

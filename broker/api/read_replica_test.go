@@ -130,7 +130,7 @@ func TestPreferredReadReplicaOfSession(t *testing.T) {
 }
 
 // TestFetchAtFollower: consumers from v11 on are served by a follower, whatever the
-// selector; those before are not (B032 of package integration/faults).
+// selector; those before are not (B032 of package integration/regressions).
 func TestFetchAtFollower(t *testing.T) {
 	w := newDataWorld(t)
 	w.topic("t", 1, 1, 1, 2)

@@ -43,7 +43,7 @@ func TestFollow(t *testing.T) {
 	}
 	// A leader whose own high watermark lags behind does not pull ours back. Nor does an
 	// answer without records change what the next fetch says was the last epoch (B042 of
-	// package integration/faults).
+	// package integration/regressions).
 	before := position(t, p)
 	if err := p.AppendAsFollower(before, nil, 2, 0); err != nil {
 		t.Fatal(err)

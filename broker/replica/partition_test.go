@@ -234,7 +234,7 @@ func TestCheckpointedHighWatermark(t *testing.T) {
 	}
 }
 
-// TestFetchErrors is B026, B032 and B038 of package integration/faults too: what lies
+// TestFetchErrors is B026, B032 and B038 of package integration/regressions too: what lies
 // between high watermark and end is in range, whoever does not lead serves no
 // consumer, and whoever is no replica is no follower.
 func TestFetchErrors(t *testing.T) {

@@ -247,7 +247,7 @@ func TestProposalForUnknownTopic(t *testing.T) {
 
 // TestAnswerLost: a proposal was taken up, the answer got lost, and the same one is
 // refused for its partition epoch. It is not made for ever (B050 of package
-// integration/faults): the image that shows it brings the epoch for the next.
+// integration/regressions): the image that shows it brings the epoch for the next.
 func TestAnswerLost(t *testing.T) {
 	d := &decider{}
 	lost := false

@@ -204,7 +204,7 @@ func TestRecover(t *testing.T) {
 	dirs := []string{filepath.Join(t.TempDir(), "longest"), filepath.Join(t.TempDir(), "other")}
 	const log = "__cluster_metadata-0/00000000000000000000.log"
 	for _, dir := range dirs {
-		if err := os.CopyFS(dir, os.DirFS("../../integration/metadata/testdata/three")); err != nil {
+		if err := os.CopyFS(dir, os.DirFS("../../integration/quorum/testdata/metadata/three")); err != nil {
 			t.Fatal(err)
 		}
 	}

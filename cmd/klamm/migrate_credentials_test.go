@@ -8,7 +8,7 @@ import (
 )
 
 func TestChecksReportCredentials(t *testing.T) {
-	corpus, err := filepath.Abs("../../integration/credentials/testdata/corpus")
+	corpus, err := filepath.Abs("../../integration/security/testdata/credentials/corpus")
 	if err != nil {
 		t.Fatal(err)
 	}

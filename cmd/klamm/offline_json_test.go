@@ -12,7 +12,7 @@ import (
 
 func TestOfflineCommandsPrintJSON(t *testing.T) {
 	dir := t.TempDir()
-	if err := os.CopyFS(dir, os.DirFS("../../integration/metadata/testdata/three")); err != nil {
+	if err := os.CopyFS(dir, os.DirFS("../../integration/quorum/testdata/metadata/three")); err != nil {
 		t.Fatal(err)
 	}
 	// The directory is node 2's, and the configuration node 1's.

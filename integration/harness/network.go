@@ -54,6 +54,10 @@ var noNetwork = "the tests' process was not started by WithNetwork"
 func WithNetwork(m *testing.M) {
 	if os.Getenv(insideEnv) != "" {
 		noNetwork = ""
+		// Tests without a Network use the loopback interface, which is down in a new namespace.
+		if out, err := exec.Command("ip", "link", "set", "lo", "up").CombinedOutput(); err != nil {
+			fmt.Fprintf(os.Stderr, "bring up the loopback interface (apt-get install iproute2): %v\n%s", err, out)
+		}
 		os.Exit(m.Run())
 	}
 	unshare, err := exec.LookPath("unshare")

@@ -4,6 +4,7 @@ package install
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"os"
 	"os/exec"
@@ -25,7 +26,11 @@ const (
 )
 
 func TestMain(m *testing.M) {
-	// make dist downloads nfpm, which is impossible inside the network namespace.
+	// Nothing can be downloaded inside the network namespace: neither Kafka's tools, nor nfpm for make dist.
+	tools := cmp.Or(os.Getenv("KLAMM_KAFKA_TOOLS"), "../kafkatools/kafka")
+	if out, err := exec.Command(tools, "install").CombinedOutput(); err != nil {
+		fmt.Fprintf(os.Stderr, "install Kafka's tools: %v\n%s", err, out)
+	}
 	if harness.Soaking() && os.Getenv(distVariable) == "" {
 		if err := makeDist(); err != nil {
 			fmt.Fprintln(os.Stderr, err)

@@ -3,7 +3,6 @@
 package replication
 
 import (
-	"fmt"
 	"strings"
 	"testing"
 
@@ -43,14 +42,6 @@ func electUnclean(w *harness.World, topic string, to int32) {
 		}
 		return false
 	})
-}
-
-func numbered(prefix string, count int) []string {
-	var out []string
-	for i := range count {
-		out = append(out, fmt.Sprintf("%s-%02d", prefix, i))
-	}
-	return out
 }
 
 // An unclean election says what it costs: at once from where on, and when a replica

@@ -378,7 +378,7 @@ func (c *checks) done(n *node, req kmsg.Request, resp kmsg.Response) {
 		if r.ErrorCode == 0 && r.ProducerIDStart+int64(r.ProducerIDLen) > c.newest.NextProducerID() {
 			early("producer ids up to %d are given out", r.ProducerIDStart+int64(r.ProducerIDLen))
 		}
-		if r.ErrorCode == 0 { // B134 of package faults
+		if r.ErrorCode == 0 { // B134 of package regressions
 			if c.blocks[r.ProducerIDStart] {
 				c.w.failf("node %d gives out the producer ids from %d on a second time", n.id, r.ProducerIDStart)
 			}

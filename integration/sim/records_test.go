@@ -66,7 +66,7 @@ func (c *checks) committedEnd(k key) int64 {
 }
 
 // consumed looks at what a consumer was given that asked when so much was committed.
-// Nobody calls that out of range (B027 of package faults), nor shows more than is
+// Nobody calls that out of range (B027 of package regressions), nor shows more than is
 // committed (B048).
 func (c *checks) consumed(k key, topic string, from, committed int64, p kmsg.FetchResponseTopicPartition) {
 	c.mu.Lock()

@@ -25,7 +25,7 @@ import (
 	"github.com/klamm/klamm/internal/security/sasl/settings"
 )
 
-// integration/logins tests with a KDC and other implementations. These tests issue their own tickets.
+// integration/security tests with a KDC and other implementations. These tests issue their own tickets.
 
 const aes = etypeID.AES128_CTS_HMAC_SHA1_96
 
@@ -186,7 +186,7 @@ func TestWeakTicketsNeedAllowWeakCrypto(t *testing.T) {
 	}
 }
 
-// integration/credentials records what Java reads from the files.
+// integration/security records what Java reads from the files.
 func TestReadsConfigurationsAsJavaDoes(t *testing.T) {
 	verdicts, err := os.ReadFile("testdata/verdicts.txt")
 	check(t, err)

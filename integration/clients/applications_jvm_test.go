@@ -1,0 +1,98 @@
+//go:build integration
+
+package clients
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/klamm/klamm/integration/harness"
+)
+
+// jvm is one instance of an application. It can be killed and started again.
+type jvm struct {
+	t         *testing.T
+	name      string
+	classPath string
+	// args returns the main class and its arguments for the next start.
+	args func() []string
+
+	dir, log string // shared by all incarnations
+	cmd      *exec.Cmd
+	done     chan struct{} // closed when cmd has exited
+}
+
+// startJVM starts an instance, which is killed at the end of the test.
+func startJVM(t *testing.T, name, classPath string, args func() []string) *jvm {
+	t.Helper()
+	j := &jvm{t: t, name: name, classPath: classPath, args: args, dir: t.TempDir(), log: filepath.Join(t.ArtifactDir(), name+".log")}
+	j.start()
+	t.Cleanup(func() {
+		j.kill()
+		if t.Failed() {
+			text, _ := os.ReadFile(j.log) // The test has failed already.
+			t.Logf("the end of the log of %s:\n%s", name, text[max(0, len(text)-8000):])
+		}
+	})
+	return j
+}
+
+func (j *jvm) start() {
+	j.t.Helper()
+	log, err := os.OpenFile(j.log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
+	if err != nil {
+		j.t.Fatal(err)
+	}
+	defer log.Close()
+	options := []string{
+		"-Xmx384M", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1",
+		// A killed JVM does not remove its temporary files.
+		"-XX:-UsePerfData", "-Djava.io.tmpdir=" + j.dir,
+		"-Dorg.slf4j.simpleLogger.showDateTime=true", "-Dorg.slf4j.simpleLogger.dateTimeFormat=HH:mm:ss.SSS",
+		"-Dorg.slf4j.simpleLogger.showShortLogName=true",
+		"-cp", j.classPath,
+	}
+	cmd := exec.Command(harness.Need(j.t, "java", "apt-get install default-jdk-headless"), append(options, j.args()...)...)
+	cmd.Dir, cmd.Stdout, cmd.Stderr = j.dir, log, log
+	if err := cmd.Start(); err != nil {
+		j.t.Fatal(err)
+	}
+	done := make(chan struct{})
+	j.cmd, j.done = cmd, done
+	go func() {
+		defer close(done)
+		_ = cmd.Wait() // mustRun reports cmd.ProcessState.
+	}()
+}
+
+// kill sends SIGKILL and waits for the exit.
+func (j *jvm) kill() {
+	if j.cmd != nil {
+		_ = j.cmd.Process.Kill() // It fails only if the process has exited.
+		<-j.done
+		j.cmd, j.done = nil, nil
+	}
+}
+
+// mustRun fails the test if the instance has exited without being killed.
+func (j *jvm) mustRun() {
+	j.t.Helper()
+	select {
+	case <-j.done:
+		j.t.Fatalf("%s ended by itself: %v", j.name, j.cmd.ProcessState)
+	default:
+	}
+}
+
+// properties writes a Java properties file and returns its path.
+func properties(t *testing.T, lines ...string) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "application.properties")
+	if err := os.WriteFile(path, []byte(strings.Join(lines, "\n")+"\n"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}

@@ -1,0 +1,102 @@
+//go:build integration
+
+package install
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/klamm/klamm/integration/harness"
+)
+
+// The test is not parallel, because docs/quorum.md uses the same ports.
+func TestReadmeRunsInOrder(t *testing.T) {
+	// The binary is already built, and the test run must not start another one.
+	script := commandsOf(t, "README.md", "make build", "make test")
+	runCommands(t, script, map[string]int{"hello": 1, "order-1": 1})
+}
+
+func TestQuorumManualRunsInOrder(t *testing.T) {
+	harness.Soak(t)
+	t.Parallel()
+	runCommands(t, "PATH=$PWD/bin:$PATH\n"+commandsOf(t, "docs/quorum.md"), map[string]int{"hello": 2})
+}
+
+// The test is not parallel, because the README uses the same port.
+func TestCommandLineManualRunsInOrder(t *testing.T) {
+	const start, stop = "PATH=$PWD/bin:$PATH\nklamm server --dev --override group.initial.rebalance.delay.ms=0 &\nklamm cluster health --wait 3m\n", "kill $!; wait $!\n"
+	runCommands(t, start+commandsOf(t, "docs/cli.md")+"klamm topic consume prices -e -K =\n"+stop, map[string]int{"gbp=1.27": 1})
+}
+
+// commandsOf joins the sh blocks of a page, without the lines to skip.
+func commandsOf(t *testing.T, page string, skip ...string) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join("..", "..", page))
+	if err != nil {
+		t.Fatal(err)
+	}
+	script := "\n"
+	for _, block := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllSubmatch(text, -1) {
+		script += string(block[1])
+	}
+	for _, line := range skip {
+		before, after, found := strings.Cut(script, "\n"+line+"\n")
+		if !found {
+			t.Fatalf("%s has no command %q", page, line)
+		}
+		script = before + "\n" + after
+	}
+	return script
+}
+
+// defineKafkaTools defines each of Kafka's tools as kafka-NAME and as kafka-NAME.sh.
+const defineKafkaTools = `for tool in $("$TOOLS" tools); do
+  for name in kafka-$tool kafka-$tool.sh; do eval "$name() { \"\$TOOLS\" $tool \"\$@\"; }"; done
+done
+`
+
+// runCommands runs a script in a directory that holds only bin/klamm. Every command
+// must succeed, and each record in reads must be printed that many times.
+func runCommands(t *testing.T, script string, reads map[string]int) {
+	t.Helper()
+	harness.PrivateLoopback(t)
+	harness.Need(t, "kcat", "apt-get install kcat")
+	dir := t.TempDir()
+	if err := os.Mkdir(filepath.Join(dir, "bin"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Symlink(harness.Binary(t), filepath.Join(dir, "bin", "klamm")); err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, "bash", "-ec", defineKafkaTools+"set -x\n"+script)
+	cmd.Dir, cmd.WaitDelay = dir, time.Second
+	cmd.Env = append(os.Environ(), "XDG_DATA_HOME="+t.TempDir(), "TOOLS="+harness.KafkaTools(t))
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	// Separate buffers keep a node's log lines from splitting a record's line.
+	var stdout, stderr strings.Builder
+	cmd.Stdout, cmd.Stderr = &stdout, &stderr
+	if err := cmd.Run(); err != nil {
+		t.Error(err)
+		if cmd.Process != nil {
+			_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // the nodes that the script left running
+		}
+	}
+	for record, want := range reads {
+		if got := strings.Count(stdout.String(), "\n"+record+"\n"); got != want {
+			t.Errorf("record %q was read %d times, want %d", record, got, want)
+		}
+	}
+	if t.Failed() {
+		tail := func(s string) string { return s[max(0, len(s)-6000):] }
+		t.Logf("stdout:\n%s\nstderr:\n%s", tail(stdout.String()), tail(stderr.String()))
+	}
+}

@@ -1,0 +1,190 @@
+//go:build integration
+
+package operations
+
+import (
+	"fmt"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/integration/harness"
+)
+
+func TestTimelineExplainsAFailure(t *testing.T) {
+	t.Parallel()
+	c := harness.StartSplit(t, make([]harness.Kind, 1), make([]harness.Kind, 2))
+	w := harness.NewWorld(t, c)
+	w.CreateOn("single", []int32{2})
+	w.CreateOn("orders", []int32{2, 1})
+	w.AwaitISR("orders", 1, 2)
+	// The console must outlast its bootstrap broker.
+	s := startConsole(harness.NewWorld(t, &harness.Cluster{Nodes: c.Nodes[1:]}))
+	s.awaitText("/", "Brokers up 2 of 2 Topics 2 Partitions 2 Offline 0")
+	s.shows("/", http.StatusOK, "101 leader", "2 observer")
+	s.shows("/timeline", http.StatusOK, "topic orders created", "Cause CreateTopics by User:ANONYMOUS", "controller 101 became active", "!broker 2 fenced Cause")
+
+	c.Nodes[1].Kill()
+	page := s.awaitText("/timeline?q=brokers/2&kind=broker", "broker 2 fenced Cause")
+	s.awaitText("/", "single-0 offline")
+	s.shows("/", http.StatusOK, "Not healthy", "broker 2 is down", "single-0 offline", "orders-0 under-replicated")
+	s.shows(s.link(page, "Diff"), http.StatusOK, "brokers/2/fenced false true", "topics/single/partitions/0/leader 2 -1")
+	state := s.shows(s.link(page, "State"), http.StatusOK, "2 fenced", "single-0 offline")
+	s.shows(s.link(state, "Explain"), http.StatusOK, "orders-0 is online, under-replicated", "broker 2 is fenced")
+	s.shows("/explain?name=single", http.StatusOK, "to bring the partition online: start broker 2")
+	s.shows("/records?name=single", http.StatusOK, "This partition is offline")
+	s.shows("/topics?impaired=1", http.StatusOK, "single 1 offline")
+
+	creation := s.shows("/timeline?q=createtopics", http.StatusOK, "topic orders created", "!broker 2 fenced Cause")
+	s.shows(s.link(creation, "State"), http.StatusOK, "2 up", "single-0 in sync 2")
+	s.shows(s.link(creation, "Since"), http.StatusOK, "brokers/2/fenced false true")
+	s.shows("/state?view=settings&q=metadata.version", http.StatusOK, "features/metadata.version")
+	s.shows("/diff?from=24h", http.StatusOK, "before the first record", "0 changed 0 removed")
+
+	w.CreateOn("moving", []int32{1})
+	w.Move("moving", []int32{2})
+	s.awaitText("/", "moving-0 1 2 Broker 2: down")
+
+	c.Nodes[0].Kill()
+	if _, stderr, ok := harness.Run(t, "console", "-b", c.Nodes[0].Address, "--listen", "localhost:0"); ok || !strings.Contains(stderr, "check the address") {
+		t.Errorf("a console without a cluster: success %t: %s", ok, stderr)
+	}
+}
+
+func TestRecordsAndLag(t *testing.T) {
+	t.Parallel()
+	w := harness.Start(t, "offsets.topic.num.partitions=1", "auto.create.topics.enable=true").World()
+	w.CreateOn("orders", []int32{1})
+	var values []string
+	for i := range 120 {
+		values = append(values, fmt.Sprintf("order-%03d", i))
+	}
+	w.Produce("orders", values...)
+	s := startConsole(w)
+
+	// No page creates what it does not find.
+	for _, path := range []string{"/topic?name=absent", "/records?name=absent", "/group?id=absent&view=rebalances", "/explain?name=absent", "/absent"} {
+		s.shows(path, http.StatusNotFound, "Not found")
+	}
+	s.shows("/groups", http.StatusOK, "Nothing to show")
+	s.shows("/timeline?kind=topic", http.StatusOK, "topic orders created", "!absent", "!__consumer_offsets")
+	for _, path := range []string{"/records?name=orders&partition=1", "/records?name=orders&from=soon", "/state?at=soon", "/diff?to=soon"} {
+		s.shows(path, http.StatusBadRequest, "Invalid request")
+	}
+
+	last := s.shows("/records?name=orders", http.StatusOK, "order-070", "order-119", "!order-069")
+	older := s.shows("/records"+s.link(last, "Older"), http.StatusOK, "order-020", "order-069", "!order-070")
+	s.shows("/records"+s.link(older, "Newer"), http.StatusOK, "order-070", "!order-069")
+	s.shows("/records?name=orders&from=end", http.StatusOK, "no records")
+
+	w.Commit("billing", "orders", 20)
+	s.awaitText("/group?id=billing", ": 100 ")
+	w.Commit("billing", "orders", 113)
+	s.awaitText("/group?id=billing", ": 7 ")
+	s.shows("/group?id=billing", http.StatusOK, ": 100 ", "orders-0 – 113 120 7")
+	if page := s.shows("/groups", http.StatusOK, "billing classic Empty 0 1 7", "Groups 1"); !strings.Contains(page, `<path class="line" d="M`) {
+		t.Errorf("the list of groups has no chart: %s", page)
+	}
+}
+
+func TestConsoleActsAsItsUser(t *testing.T) {
+	t.Parallel()
+	security := harness.NewSecurity(t, "SASL_PLAINTEXT", "PLAIN")
+	n := security.Start(harness.Authorizer...)
+	w := n.World(security.Options("admin")...)
+	w.CreateOn("visible", []int32{1})
+	w.CreateOn("payroll", []int32{1})
+	harness.Ask[*kmsg.CreateACLsResponse](w, &kmsg.CreateACLsRequest{Creations: []kmsg.CreateACLsRequestCreation{{
+		Principal: "User:alice", Host: "*", Operation: kmsg.ACLOperationDescribe, PermissionType: kmsg.ACLPermissionTypeAllow,
+		ResourceType: kmsg.ACLResourceTypeTopic, ResourceName: "visible", ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral,
+	}}})
+	w.Produce("visible", "confidential")
+	s := startConsole(w, "--command-config", security.CommandConfig("alice", harness.Password("alice")))
+	s.awaitText("/topics", "visible")
+	s.shows("/topics", http.StatusOK, "!payroll")
+	s.shows("/", http.StatusOK, "Not checked: quorum")
+	s.shows("/records?name=visible", http.StatusForbidden, "Not authorized", "!confidential")
+	s.shows("/timeline", http.StatusForbidden, "needs Describe and DescribeConfigs on the cluster", "!payroll")
+
+	_, stderr, ok := harness.Run(t, "console", "-b", n.Address, "--listen", "localhost:0", "--command-config", security.CommandConfig("alice", "wrong"))
+	if ok || !strings.Contains(stderr, "check the credentials") {
+		t.Errorf("a wrong password: success %t: %s", ok, stderr)
+	}
+}
+
+func TestListenAddressIsChecked(t *testing.T) {
+	t.Parallel()
+	taken, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer taken.Close()
+	for listen, want := range map[string]string{
+		"0.0.0.0:0": "--allow-remote", ":0": "--allow-remote", "8080": "expected HOST:PORT", "": "expected HOST:PORT",
+		taken.Addr().String(): "choose another address with --listen",
+	} {
+		if _, stderr, ok := harness.Run(t, "console", "-b", taken.Addr().String(), "--listen", listen); ok || !strings.Contains(stderr, want) {
+			t.Errorf("--listen %q: success %t: %s; want %q", listen, ok, stderr, want)
+		}
+	}
+}
+
+func TestLongListsArePaged(t *testing.T) {
+	t.Parallel()
+	partitions := 200
+	if harness.Soaking() {
+		partitions = 10_000
+	}
+	w := harness.Start(t).World()
+	w.CreateOn("wide", slices.Repeat([][]int32{{1}}, partitions)...)
+	w.AwaitISR("wide", 1)
+	s := startConsole(w)
+	last, lastPage := fmt.Sprint(partitions-1), fmt.Sprint("&page=", partitions/50)
+	for path, text := range map[string]string{
+		"/": "Partitions", "/topics": "wide", "/timeline": "topic wide created",
+		"/topic?name=wide":                     "1–50 of ",
+		"/topic?name=wide" + lastPage:          last + " in sync",
+		"/topic?name=wide&q=" + last:           last + " in sync",
+		"/records?name=wide&partition=" + last: "no records",
+		"/state?q=wide" + lastPage:             "wide-" + last + " in sync",
+		"/diff?from=24h":                       "1–50 of ",
+		"/diff?from=24h&q=partitions/" + last:  "topics/wide/partitions/" + last + "/leader",
+		"/explain?name=wide" + lastPage:        "wide-" + last + " is online",
+		"/timeline?q=topics/wide/" + last:      "partition wide-" + last,
+	} {
+		if page := s.shows(path, http.StatusOK, text); len(page) > 64<<10 {
+			t.Errorf("%s has %d bytes", path, len(page))
+		}
+	}
+}
+
+func TestConsoleOfKafka(t *testing.T) {
+	harness.Soak(t)
+	n := harness.Configured(t, harness.Kafka, "offsets.topic.num.partitions=1")
+	n.Format()
+	n.Restart()
+	w := n.World()
+	w.CreateOn("orders", []int32{1})
+	w.Produce("orders", "first", "second")
+	w.Commit("billing", "orders", 1)
+	startConsole(w).shows("/timeline", http.StatusBadGateway, "Kafka broker", "--bootstrap-controller")
+	s := startConsole(w, "--bootstrap-controller", n.Controller)
+	for path, text := range map[string]string{
+		"/": "Healthy", "/topic?name=orders": "Retained offsets 2", "/records?name=orders": "second", "/group?id=billing": "orders-0 – 1 2 1",
+		"/group?id=billing&view=rebalances": "keeps no history", "/timeline": "topic orders created", "/state": "orders-0 in sync",
+	} {
+		s.shows(path, http.StatusOK, text)
+	}
+}
+
+func TestDevelopmentNodeServesAConsole(t *testing.T) {
+	t.Parallel()
+	s := startSite(&harness.World{T: t, Patience: 3 * time.Minute, Pause: 10 * time.Millisecond}, "server", "--dev", "--data", t.TempDir(), "--listen", "localhost:0", "--console", "localhost:0")
+	s.shows("/", http.StatusOK, "Healthy", "Brokers up 1 of 1")
+	s.shows("/timeline", http.StatusOK, "broker 1 unfenced")
+}

@@ -1,0 +1,139 @@
+//go:build integration
+
+package operations
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/klamm/klamm/integration/harness"
+)
+
+const (
+	rulesFile     = "../../deploy/monitoring/alerts.yaml"
+	dashboardFile = "../../deploy/monitoring/dashboard.json"
+)
+
+// prometheus is a server that scrapes a world and evaluates the alert rules.
+type prometheus struct {
+	w       *monitored
+	address string
+	unfired map[string]bool // alerts that the test has not seen
+}
+
+func (w *monitored) must(err error) {
+	w.T.Helper()
+	if err != nil {
+		w.T.Fatal(err)
+	}
+}
+
+// startPrometheus loads the rules without their "for" clauses, so that they fire at once.
+func (w *monitored) startPrometheus() *prometheus {
+	w.T.Helper()
+	const install = "apt-get install --no-install-recommends prometheus"
+	if out, err := exec.Command(harness.Need(w.T, "promtool", install), "check", "rules", rulesFile).CombinedOutput(); err != nil {
+		w.T.Fatalf("promtool: %v\n%s", err, out)
+	}
+	rules, err := os.ReadFile(rulesFile)
+	w.must(err)
+	p := &prometheus{w: w, address: "localhost:" + harness.FreePort(w.T), unfired: make(map[string]bool)}
+	for _, match := range regexp.MustCompile(`alert: (\w+)`).FindAllSubmatch(rules, -1) {
+		p.unfired[string(match[1])] = true
+	}
+	dir := w.T.TempDir()
+	config := fmt.Sprintf(`
+global: {scrape_interval: 250ms, evaluation_interval: 250ms}
+rule_files: [alerts.yaml]
+scrape_configs: [{job_name: klamm, static_configs: [{targets: ["%s"]}]}]
+`, strings.Join(slices.Collect(maps.Values(w.listeners)), `", "`))
+	w.must(os.WriteFile(filepath.Join(dir, "alerts.yaml"), regexp.MustCompile(`(?m)^ +for: .*\n`).ReplaceAll(rules, nil), 0o644))
+	w.must(os.WriteFile(filepath.Join(dir, "prometheus.yaml"), []byte(config), 0o644))
+	harness.StartProcess(w.T, "Prometheus", []string{
+		harness.Need(w.T, "prometheus", install), "--config.file", filepath.Join(dir, "prometheus.yaml"), "--storage.tsdb.path", filepath.Join(dir, "data"),
+		"--web.listen-address", p.address, "--scrape.discovery-reload-interval", "100ms",
+	}, func(string) {})
+	w.Await("Prometheus", func() bool {
+		status, _ := get("http://" + p.address + "/-/ready")
+		return status == http.StatusOK
+	})
+	return p
+}
+
+// call decodes the data of an API response.
+func (p *prometheus) call(path string, data any) {
+	p.w.T.Helper()
+	status, body := get("http://" + p.address + "/api/v1/" + path)
+	if status != http.StatusOK {
+		p.w.T.Fatalf("%s: %d %s", path, status, body)
+	}
+	p.w.must(json.Unmarshal([]byte(body), &struct{ Data any }{data}))
+}
+
+// hasData reports whether a query returns a number.
+func (p *prometheus) hasData(query string) bool {
+	p.w.T.Helper()
+	var data struct{ Result []struct{ Value [2]any } }
+	p.call("query?query="+url.QueryEscape(query), &data)
+	return len(data.Result) > 0 && data.Result[0].Value[1] != "NaN"
+}
+
+// firing returns the texts of the firing alerts by name.
+func (p *prometheus) firing() map[string]string {
+	p.w.T.Helper()
+	var data struct {
+		Alerts []struct{ Labels, Annotations map[string]string }
+	}
+	p.call("alerts", &data)
+	alerts := make(map[string]string)
+	for _, a := range data.Alerts {
+		alerts[a.Labels["alertname"]] += a.Annotations["summary"] + " " + a.Annotations["description"] + "\n"
+	}
+	return alerts
+}
+
+// awaitAlert waits until an alert fires with a text that contains want.
+func (p *prometheus) awaitAlert(name, want string) {
+	p.w.T.Helper()
+	p.w.Await(fmt.Sprintf("alert %s with %q", name, want), func() bool { return strings.Contains(p.firing()[name], want) })
+	delete(p.unfired, name)
+}
+
+// dashboardQueries returns the queries of all panels and variables, as Grafana would send them.
+func (w *monitored) dashboardQueries() (queries []string) {
+	w.T.Helper()
+	text, err := os.ReadFile(dashboardFile)
+	w.must(err)
+	var dashboard struct {
+		Templating struct {
+			List []struct{ Type, Query string }
+		}
+		Panels []struct{ Targets []struct{ Expr string } }
+	}
+	w.must(json.Unmarshal(text, &dashboard))
+	variables := strings.NewReplacer("$job", "klamm", "$instance", ".+", "$topic", ".+", "$__rate_interval", "1m")
+	labelValues := regexp.MustCompile(`^label_values\((.*), (\w+)\)$`)
+	for _, v := range dashboard.Templating.List {
+		if v.Type == "query" {
+			queries = append(queries, variables.Replace(labelValues.ReplaceAllString(v.Query, `label_replace($1, "found", "yes", "$2", ".+")`))+` and on (found) label_replace(vector(1), "found", "yes", "", "")`)
+		}
+	}
+	for _, panel := range dashboard.Panels {
+		for _, target := range panel.Targets {
+			queries = append(queries, variables.Replace(target.Expr))
+		}
+	}
+	if len(queries) != strings.Count(string(text), `"expr"`)+strings.Count(string(text), "label_values") {
+		w.T.Fatalf("found only %d queries in %s", len(queries), dashboardFile)
+	}
+	return queries
+}

@@ -1,0 +1,120 @@
+//go:build integration
+
+package quorum
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/protocol"
+)
+
+func startSplit(t *testing.T, controllers, brokers []harness.Kind, settings ...string) *harness.World {
+	t.Helper()
+	settings = append([]string{
+		"auto.create.topics.enable=false",
+		// Groups must outlive any one broker.
+		fmt.Sprintf("offsets.topic.replication.factor=%d", min(len(brokers), 3)),
+		"group.initial.rebalance.delay.ms=0",
+	}, settings...)
+	return harness.NewWorld(t, harness.StartSplit(t, controllers, brokers, settings...),
+		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.MetadataMinAge(100*time.Millisecond))
+}
+
+// createInSync creates a topic with the given replicas of each partition, and waits
+// until they are all in sync.
+func createInSync(w *harness.World, topic string, assignment ...[]int32) {
+	w.T.Helper()
+	w.CreateOn(topic, assignment...)
+	awaitISR(w, topic, assignment...)
+}
+
+// awaitISR waits until every broker says of each partition that these are in
+// sync, and that the first of them leads if it is to.
+func awaitISR(w *harness.World, topic string, isr ...[]int32) {
+	w.T.Helper()
+	w.Await(fmt.Sprintf("in-sync sets of %s to be %v", topic, isr), func() bool {
+		for _, id := range isr[0] {
+			resp, err := w.Client.Broker(int(id)).Request(w.Within(), harness.MetadataRequest(topic))
+			if err != nil {
+				return false
+			}
+			topics := resp.(*kmsg.MetadataResponse).Topics
+			if len(topics) != 1 || len(topics[0].Partitions) != len(isr) {
+				return false
+			}
+			for _, p := range topics[0].Partitions {
+				want := isr[p.Partition]
+				if !slices.Equal(slices.Sorted(slices.Values(p.ISR)), slices.Sorted(slices.Values(want))) || !slices.Contains(want, p.Leader) {
+					return false
+				}
+			}
+		}
+		return true
+	})
+}
+
+// produceToEach writes n records to each partition with acks=all.
+func produceToEach(w *harness.World, topic string, partitions, n int) {
+	w.T.Helper()
+	var records []*kgo.Record
+	for i := range n {
+		for p := range partitions {
+			records = append(records, &kgo.Record{Topic: topic, Partition: int32(p), Value: fmt.Appendf(nil, "%d-%d", p, i)})
+		}
+	}
+	if err := w.Client.ProduceSync(w.Within(), records...).FirstErr(); err != nil {
+		w.T.Fatal(err)
+	}
+}
+
+// consumeInGroup reads n records by a group, which is new.
+func consumeInGroup(w *harness.World, topic, group string, n int) {
+	w.T.Helper()
+	client := w.NewClient(kgo.ConsumeTopics(topic), kgo.ConsumerGroup(group), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
+	ctx := w.Within()
+	for got := 0; got < n; {
+		fetches := client.PollFetches(ctx)
+		if ctx.Err() != nil {
+			w.T.Fatalf("read %d of %d records of %s: %v", got, n, topic, fetches.Err())
+		}
+		got += fetches.NumRecords()
+	}
+	if err := client.CommitUncommittedOffsets(ctx); err != nil {
+		w.T.Fatal(err)
+	}
+}
+
+// observerEnds are those that the active controller lists, with their log ends, and
+// the active controller.
+func observerEnds(w *harness.World) (leader int32, ends map[int32]int64) {
+	w.T.Helper()
+	p := describeQuorum(w).Topics[0].Partitions[0]
+	ends = make(map[int32]int64)
+	for _, o := range p.Observers {
+		ends[o.ReplicaID] = o.LogEndOffset
+	}
+	return p.LeaderID, ends
+}
+
+// countRegistered is how many voters have said where they listen.
+func countRegistered(w *harness.World) (n int) {
+	w.T.Helper()
+	for _, node := range describeQuorum(w).Nodes {
+		if len(node.Listeners) > 0 {
+			n++
+		}
+	}
+	return n
+}
+
+func describeQuorum(w *harness.World) *kmsg.DescribeQuorumResponse {
+	w.T.Helper()
+	return harness.Ask[*kmsg.DescribeQuorumResponse](w, harness.QuorumRequest(protocol.MetadataTopic, 0))
+}

@@ -1,0 +1,119 @@
+//go:build integration
+
+package quorum
+
+import (
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/klamm/klamm/integration/harness"
+)
+
+func glob(t *testing.T, pattern, but string) []string {
+	t.Helper()
+	files, err := filepath.Glob(pattern)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return slices.DeleteFunc(files, func(f string) bool { return filepath.Base(f) == but })
+}
+
+const fed = "adding a voter: replicating as a non-voter until caught up"
+
+// startAdding begins to add a controller that does not go on, and returns once the leader
+// feeds it; the channel tells how the command ended.
+func startAdding(w *harness.World, id int, timeout string, at ...int) <-chan string {
+	w.T.Helper()
+	w.Await("the new one to follow", func() bool { return slices.Contains(nodeIDs(votersStatus(w, at...).Observers), id) })
+	leader := votersStatus(w, at...).Leader
+	before := strings.Count(controllerNode(w, leader).Log(), fed)
+	controllerNode(w, id).Signal(syscall.SIGSTOP)
+	ended := make(chan string, 1)
+	go func() {
+		out, errOut, ok := harness.Run(w.T, "quorum", "add", fmt.Sprint(id), "--bootstrap-controller", controllerAddresses(w, at), "--timeout", timeout)
+		ended <- fmt.Sprint(ok, " ", out, errOut)
+	}()
+	w.Await("the leader to feed the new one", func() bool { return strings.Count(controllerNode(w, leader).Log(), fed) > before })
+	return ended
+}
+
+// The controller that adds another is killed in the middle. The next one finds a
+// member that no record names, and lets it go; added again it becomes a voter.
+func TestAdderIsKilled(t *testing.T) {
+	t.Parallel()
+	w := startVoters(t, 3, 1)
+	all := []int{101, 102, 103}
+	l := startLoad(w)
+	leader := votersStatus(w, all...).Leader
+	ended := startAdding(w, 104, "20s", all...)
+	controllerNode(w, leader).Kill()
+	left := without(all, leader)
+	w.Await("another controller", func() bool { return votersStatus(w, left...).Leader != leader })
+	q := votersStatus(w, left...)
+	if !slices.Equal(nodeIDs(q.Voters), all) {
+		t.Errorf("voters %v", nodeIDs(q.Voters))
+	}
+	l.goesOn()
+	controllerNode(w, 104).Signal(syscall.SIGCONT)
+	t.Log("the command ended: " + <-ended)
+	controllerNode(w, leader).Restart()
+	if slices.Equal(nodeIDs(votersStatus(w, left...).Voters), all) { // the command may have made it, at the next leader
+		changeVoter(w, "add", 104, left...)
+	}
+	awaitVoters(w, []int{101, 102, 103, 104}, left...)
+	l.goesOn()
+	l.end()
+	w.SameMetadata(append(slices.Clone(w.Controllers), w.Nodes...)...)
+}
+
+// The controller that is being added is killed: it gets no vote, nobody waits for it,
+// and it can be added later. Killed as a voter it votes again, and may not be
+// added again (B066 of package regressions).
+func TestJoinerIsKilled(t *testing.T) {
+	t.Parallel()
+	w := startVoters(t, 1, 1)
+	l := startLoad(w)
+	ended := startAdding(w, 102, "4s", 101)
+	controllerNode(w, 102).Kill()
+	// Which of them gives up first is up to the machine, the controller or the command.
+	if how := <-ended; !strings.HasPrefix(how, "false") || !strings.Contains(how, "REQUEST_TIMED_OUT") && !strings.Contains(how, "no response within 4s") {
+		t.Errorf("the command ended: %s", how)
+	}
+	if q := votersStatus(w, 101); !slices.Equal(nodeIDs(q.Voters), []int{101}) {
+		t.Errorf("voters %v", nodeIDs(q.Voters))
+	}
+	l.goesOn()
+	w.Logged(controllerNode(w, 101), "removed a member")
+	controllerNode(w, 102).Restart()
+	changeVoter(w, "add", 102, 101)
+	awaitVoters(w, []int{101, 102}, 101)
+	// Its vote is needed now; and it is killed and started again.
+	controllerNode(w, 102).Kill()
+	controllerNode(w, 102).Restart()
+	if out, errOut, ok := harness.Run(t, "quorum", "add", "102", "--bootstrap-controller", controllerAddresses(w, []int{101})); ok || !strings.Contains(errOut, "controller 102 is already a voter") {
+		t.Errorf("a voter is added again: %s%s", out, errOut)
+	}
+	l.goesOn()
+	l.end()
+	w.SameMetadata(append(slices.Clone(w.Controllers), w.Nodes...)...)
+}
+
+// What would leave no living majority is refused at once, and changes nothing.
+func TestNoMajorityIsRefused(t *testing.T) {
+	t.Parallel()
+	w := startVoters(t, 3, 0)
+	all := []int{101, 102, 103}
+	leader := votersStatus(w, all...).Leader
+	left := without(all, leader)
+	controllerNode(w, left[0]).Kill()
+	out, errOut, ok := harness.Run(t, "quorum", "remove", fmt.Sprint(left[1]), "--bootstrap-controller", controllerAddresses(w, []int{leader}))
+	if ok || !strings.Contains(errOut, "which is not a majority") {
+		t.Errorf("one of two living voters was removed: %s%s", out, errOut)
+	}
+	changeVoter(w, "remove", left[0], leader)
+	awaitVoters(w, slices.Sorted(slices.Values([]int{leader, left[1]})), leader)
+}

@@ -1,0 +1,175 @@
+//go:build integration
+
+package replication
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/protocol"
+)
+
+const moveRate = "replica.alter.log.dirs.io.max.bytes.per.second"
+
+// disks is a node with two log directories.
+type disks struct{ *harness.World }
+
+func startDisks(t *testing.T) *disks {
+	c := harness.StartCluster(t, 1, "auto.create.topics.enable=false", "log.dirs=$NODE/data/a,$NODE/data/b",
+		"log.segment.bytes=1048576", "log.segment.delete.delay.ms=100")
+	return &disks{harness.NewWorld(t, c)}
+}
+
+// order has t-0 move to a directory.
+func (w *disks) order(dir string) {
+	w.T.Helper()
+	req := kmsg.NewPtrAlterReplicaLogDirsRequest()
+	d := kmsg.NewAlterReplicaLogDirsRequestDir()
+	d.Dir = w.Node(1).Data(dir)
+	topic := kmsg.NewAlterReplicaLogDirsRequestDirTopic()
+	topic.Topic, topic.Partitions = "t", []int32{0}
+	d.Topics = append(d.Topics, topic)
+	req.Dirs = append(req.Dirs, d)
+	resp := harness.AskAt[*kmsg.AlterReplicaLogDirsResponse](w.World, 1, req)
+	if code := protocol.Error(resp.Topics[0].Partitions[0].ErrorCode); code != protocol.None {
+		w.T.Fatalf("move to %s: %v", dir, code)
+	}
+}
+
+// where is where t-0 is, and where it is going.
+func (w *disks) where() (now, next string) {
+	w.T.Helper()
+	for _, d := range harness.AskAt[*kmsg.DescribeLogDirsResponse](w.World, 1, kmsg.NewPtrDescribeLogDirsRequest()).Dirs {
+		for _, topic := range d.Topics {
+			for _, p := range topic.Partitions {
+				switch {
+				case topic.Topic != "t":
+				case p.IsFuture:
+					next = filepath.Base(d.Dir)
+				default:
+					now = filepath.Base(d.Dir)
+				}
+			}
+		}
+	}
+	return now, next
+}
+
+func (w *disks) awaitIn(dir string) {
+	w.T.Helper()
+	w.Await("the end of the move to "+dir, func() bool {
+		now, next := w.where()
+		return now == dir && next == ""
+	})
+}
+
+// bytes is what the log in a directory holds.
+func (w *disks) bytes(dir string) (data []byte) {
+	w.T.Helper()
+	files, err := filepath.Glob(w.Node(1).Data(dir, "t-0", "*.log"))
+	if err != nil {
+		w.T.Fatal(err)
+	}
+	slices.Sort(files)
+	for _, file := range files {
+		b, err := os.ReadFile(file)
+		if err != nil {
+			w.T.Fatal(err)
+		}
+		data = append(data, b...)
+	}
+	return data
+}
+
+// A replica moves from disk to disk and back under load. Its node is killed in the middle of a move,
+// and goes on with it. Nothing that was acknowledged is lost, and what did not change is the
+// same in each place, byte for byte.
+func TestMoveBetweenDirectories(t *testing.T) {
+	w := startDisks(t)
+	// So slow that the kill finds the move under way: that needs 80 seconds and more. Who
+	// has created a topic has acted on this before.
+	setBroker(w.World, "1", moveRate+"=1")
+	w.CreateOn("t", []int32{1})
+	w.order("a")
+	w.awaitIn("a")
+	produceLarge(w.World, "t", 8*mib/(64<<10))
+
+	w.order("b")
+	ctx, stop := context.WithCancel(t.Context())
+	acked := make(chan []string, 1)
+	go func() { acked <- w.load(ctx) }()
+	underWay := func(when string) {
+		t.Helper()
+		if now, next := w.where(); now != "a" || next != "b" {
+			t.Fatalf("%s the log is in %q and on its way to %q", when, now, next)
+		}
+	}
+	underWay("before the kill")
+	w.Node(1).Kill()
+	w.Node(1).Restart()
+	underWay("after the kill")
+	setBroker(w.World, "1", moveRate)
+	w.awaitIn("b")
+	before := w.bytes("b")
+	w.order("a")
+	w.awaitIn("a")
+	if after := w.bytes("a"); !bytes.HasPrefix(after, before) {
+		t.Errorf("%d bytes that were in the other directory are not the same %d here", len(before), len(after))
+	}
+	stop()
+	values := <-acked
+	if len(values) == 0 {
+		t.Fatal("nothing was acknowledged")
+	}
+	has := make(map[string]bool)
+	for _, v := range w.Consume("t", int(w.Ends("t")[0])) {
+		has[v] = true
+	}
+	for _, v := range values {
+		if !has[v] {
+			t.Errorf("record %s was acknowledged and is lost", strings.Fields(v)[0])
+		}
+	}
+	if names, err := filepath.Glob(w.Node(1).Data("*", "t-0.*-stray")); err != nil || len(names) > 0 {
+		t.Errorf("left aside: %q, %v", names, err)
+	}
+}
+
+// load writes until ctx ends, and gives what was acknowledged.
+func (w *disks) load(ctx context.Context) (acked []string) {
+	client := w.NewClient(kgo.RecordDeliveryTimeout(w.Patience))
+	defer client.Close()
+	for i := 0; ctx.Err() == nil; i++ {
+		value := fmt.Sprintf("%d %s", i, strings.Repeat("x", 2000))
+		if client.ProduceSync(context.WithoutCancel(ctx), &kgo.Record{Topic: "t", Value: []byte(value)}).FirstErr() == nil {
+			acked = append(acked, value)
+		}
+		time.Sleep(time.Millisecond)
+	}
+	return acked
+}
+
+func TestUnreportedDirectoryFailureStopsBroker(t *testing.T) {
+	t.Parallel()
+	w := start(t, "log.dirs=$NODE/data/a,$NODE/data/b", "log.dir.failure.timeout.ms=200", "replica.high.watermark.checkpoint.interval.ms=100")
+	w.CreateOn("t", []int32{1})
+	w.Produce("t", "a")
+	w.Node(2).Kill()
+	w.Node(3).Kill()
+	if err := os.Rename(w.Node(1).Data("b"), w.Node(1).Data("gone")); err != nil {
+		t.Fatal(err)
+	}
+	w.Logged(w.Node(1), "within log.dir.failure.timeout.ms")
+	w.Node(1).Kill()
+}

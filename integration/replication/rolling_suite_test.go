@@ -1,0 +1,189 @@
+//go:build integration
+
+package replication
+
+import (
+	"errors"
+	"flag"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/integration/harness"
+)
+
+var suite = flag.Bool("suite", false, "run franz-go's own tests too")
+
+const franz = "github.com/twmb/franz-go/pkg/kgo"
+
+// transactions is franz-go's test of transactions. It chains groups, so it does not run
+// under restarts either.
+const transactions = "TestTxnEtl"
+
+// groups are the tests that take it for a failure when a group's member tells the
+// application that its session ended. franz-go 1.22 does so, whatever the brokers do,
+// where a coordinator moves and
+//
+//   - FindCoordinator goes to a broker that was restarted since, or is away: it is sent
+//     once (doLoadCoordinators), and an OffsetFetch that needs it is not tried again
+//     (handleShardedReq), a JoinGroup once only (retryable.Request). TestFranzGivesUp
+//     shows it, and on Apache Kafka it is the same.
+//   - a rebalance is on: SyncGroup meets a coordinator that knows nothing of it
+//     (joinAndSync). A node that stops in order lets assignments be written first, and
+//     says for a while where to go to, which Kafka's do not; it is not enough.
+//   - its JoinGroup is moved on for as long as its session timeout.
+const groups = "TestGroupETL|TestGroupSimple"
+
+// franz-go's own tests, with three replicas, pass while one node after the other is
+// restarted. Those of consumer groups and transactions are left to TestFranzWholeSuite.
+func TestFranzSuite(t *testing.T) {
+	if !*suite {
+		t.Skip("takes minutes: -suite")
+	}
+	w := startWithMinISR(t)
+	run := franzTests(t, w.Cluster)
+	done := make(chan error, 1)
+	go func() {
+		_, err := run("-test.skip", groups+"|"+transactions)
+		done <- err
+	}()
+	restarts := 0
+	for id := int32(1); ; id = id%3 + 1 {
+		select {
+		case err := <-done:
+			if err != nil {
+				t.Errorf("franz-go's tests: %v", err)
+			}
+			t.Logf("%d restarts meanwhile", restarts)
+			return
+		case <-time.After(2 * time.Second): // of all nodes
+		}
+		w.AwaitCanStop(id)
+		w.Node(id).Stop()
+		w.Node(id).Restart()
+		restarts++
+	}
+}
+
+// inapplicable are the tests that skip themselves, with the reasons.
+var inapplicable = map[string]string{
+	"TestIssueProduceBrokerTooOldFailsRecords": "it needs a broker that does not advertise Produce v2; Kafka 4.4 advertises it for librdkafka's sake",
+}
+
+// All of franz-go's tests pass on one node and on three, and none skips itself for lack of
+// a feature.
+func TestFranzWholeSuite(t *testing.T) {
+	if !*suite {
+		t.Skip("takes minutes: -suite")
+	}
+	for name, cluster := range map[string]func(*testing.T) *harness.Cluster{
+		"one node":    func(t *testing.T) *harness.Cluster { return harness.Start(t).World().Cluster },
+		"three nodes": func(t *testing.T) *harness.Cluster { return startWithMinISR(t).Cluster },
+	} {
+		t.Run(name, func(t *testing.T) {
+			skipped, err := franzTests(t, cluster(t), loginEnvironment(t)...)()
+			if err != nil {
+				t.Errorf("franz-go's tests: %v", err)
+			}
+			for _, test := range skipped {
+				if inapplicable[test] == "" {
+					t.Errorf("%s skipped itself", test)
+				}
+			}
+		})
+	}
+}
+
+// loginEnvironment starts a node for franz-go's tests of SCRAM and OAUTHBEARER, which take
+// their own seed brokers. It returns the variables that enable them.
+func loginEnvironment(t *testing.T) []string {
+	t.Helper()
+	const modules = "sasl.jaas.config=org.apache.kafka.common.security."
+	n, address := harness.Configured(t, ""), "localhost:"+harness.FreePort(t)
+	n.Configure(
+		"listeners=PLAINTEXT://"+n.Address+",CONTROLLER://"+n.Controller+",SASL_PLAINTEXT://"+address,
+		"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT",
+		"sasl.enabled.mechanisms=SCRAM-SHA-256,OAUTHBEARER",
+		"listener.name.sasl_plaintext.scram-sha-256."+modules+"scram.ScramLoginModule required;",
+		"listener.name.sasl_plaintext.oauthbearer."+modules+`oauthbearer.OAuthBearerLoginModule required unsecuredLoginStringClaim_sub="node";`,
+	)
+	n.Format("--add-scram", "SCRAM-SHA-256=[name=user,password=secret]")
+	n.Restart()
+	return []string{"KGO_TEST_SCRAM_SEEDS=" + address, "KGO_TEST_OAUTH_SEEDS=" + address, "KGO_TEST_SCRAM=user:secret"}
+}
+
+var skippedTest = regexp.MustCompile(`--- SKIP: (\S+)`)
+
+// franzTests builds franz-go's tests. run runs them with flags, and with a replica on each node.
+func franzTests(t *testing.T, c *harness.Cluster, env ...string) (run func(flags ...string) (skipped []string, err error)) {
+	t.Helper()
+	binary := filepath.Join(t.TempDir(), "kgo.test")
+	if out, err := exec.Command("go", "test", "-c", "-o", binary, franz).CombinedOutput(); err != nil {
+		t.Fatalf("build franz-go's tests: %v\n%s", err, out)
+	}
+	dir, err := exec.Command("go", "list", "-f", "{{.Dir}}", franz).Output() // where they find their files
+	if err != nil {
+		t.Fatal(err)
+	}
+	return func(flags ...string) (skipped []string, err error) {
+		cmd := exec.Command(binary, append([]string{"-test.v", "-test.timeout", "10m"}, flags...)...)
+		cmd.Dir = strings.TrimSpace(string(dir))
+		cmd.Env = append(os.Environ(), "KGO_SEEDS="+strings.Join(c.Bootstrap(), ","), "KGO_TEST_RF="+strconv.Itoa(len(c.Nodes)), "KGO_TEST_RECORDS=100000", "KGO_LOG_LEVEL=none")
+		cmd.Env = append(cmd.Env, env...)
+		out, err := cmd.CombinedOutput()
+		for _, match := range skippedTest.FindAllStringSubmatch(string(out), -1) {
+			skipped = append(skipped, match[1])
+		}
+		passed := strings.Count(string(out), "--- PASS: Test")
+		t.Logf("%v: %d tests and parts of tests passed", flags, passed)
+		if err == nil && passed == 0 {
+			err = errors.New("no test ran")
+		}
+		if err != nil {
+			for line := range strings.Lines(string(out)) {
+				if strings.Contains(line, "_test.go:") && !strings.Contains(line, ": deleting ") || strings.Contains(line, "--- FAIL") {
+					t.Log(strings.TrimSpace(line))
+				}
+			}
+		}
+		return skipped, err
+	}
+}
+
+// All nodes are there, but were restarted, and franz-go's client is told to try again
+// whenever a connection ends: still it gives up where it looks for a coordinator. If it
+// no longer does, its tests of groups should be run under restarts.
+func TestFranzGivesUp(t *testing.T) {
+	if !*suite {
+		t.Skip("is about franz-go: -suite")
+	}
+	w := startWithMinISR(t)
+	c := w.NewClient(kgo.AlwaysRetryEOF(), kgo.ConnIdleTimeout(10*time.Minute))
+	if _, err := kmsg.NewPtrMetadataRequest().RequestWith(w.Within(), c); err != nil {
+		t.Fatal(err)
+	}
+	for _, b := range append(c.SeedBrokers(), c.DiscoveredBrokers()...) { // connect to all
+		if _, err := b.Request(w.Within(), kmsg.NewPtrListGroupsRequest()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, id := range []int32{1, 2, 3} {
+		w.AwaitCanStop(id)
+		w.Node(id).Stop()
+		w.Node(id).Restart()
+	}
+	req := kmsg.NewPtrOffsetFetchRequest()
+	req.Group = "g"
+	if _, err := req.RequestWith(w.Within(), c); !errors.Is(err, io.EOF) {
+		t.Errorf("it says %v", err)
+	}
+}

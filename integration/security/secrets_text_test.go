@@ -1,0 +1,93 @@
+//go:build integration
+
+package security
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/integration/harness"
+)
+
+// hostile tries to clear the screen in two ways, to reverse the text, and to start a line.
+const hostile = "x\x1b[2J\u009b2J\x7f\u202e\r\nFORGED"
+
+func expectHarmless(t *testing.T, what, text string, isJSON bool) {
+	t.Helper()
+	if !strings.Contains(text, "FORGED") {
+		t.Errorf("%s does not show the client's text at all", what)
+	}
+	for line := range strings.SplitSeq(strings.TrimSpace(text), "\n") {
+		control := strings.ContainsFunc(line, func(c rune) bool { return unicode.IsControl(c) || c == '\u202e' })
+		if control || !utf8.ValidString(line) || strings.HasPrefix(line, "FORGED") || isJSON && !json.Valid([]byte(line)) {
+			t.Errorf("%s has the line %q", what, line)
+		}
+	}
+}
+
+// sendHostileText puts the text wherever a client can name something.
+func sendHostileText(t *testing.T, n *harness.Node) {
+	w := n.World(kgo.ClientID(hostile))
+	mustSetConfig(w, kmsg.ConfigResourceTypeBrokerLogger, "1", "root", "TRACE")
+	mustSetConfig(w, kmsg.ConfigResourceTypeBroker, "1", hostile, hostile)
+	mustSetConfig(w, kmsg.ConfigResourceTypeBroker, "1", "listener.name.external.ssl.keystore.location", "\u009b\u202eFORGED")
+	mustSetConfig(w, kmsg.ConfigResourceTypeGroupConfig, hostile, "consumer.session.timeout.ms", "50000")
+	addUser(w, hostile)
+
+	quota := harness.Quota("user=x client-id=x", "producer_byte_rate=1000")
+	quota.Entity[0].Name, quota.Entity[1].Name = new(hostile), new(hostile)
+	if code := harness.Ask[*kmsg.AlterClientQuotasResponse](w, &kmsg.AlterClientQuotasRequest{Entries: []kmsg.AlterClientQuotasRequestEntry{quota}}).Entries[0].ErrorCode; code != 0 {
+		t.Fatalf("set a quota: error %d", code)
+	}
+	acl := kmsg.CreateACLsRequestCreation{
+		ResourceType: kmsg.ACLResourceTypeTopic, ResourceName: hostile, ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral,
+		Principal: "User:" + hostile, Host: "*", Operation: kmsg.ACLOperationRead, PermissionType: kmsg.ACLPermissionTypeAllow,
+	}
+	if code := harness.Ask[*kmsg.CreateACLsResponse](w, &kmsg.CreateACLsRequest{Creations: []kmsg.CreateACLsRequestCreation{acl}}).Results[0].ErrorCode; code != 0 {
+		t.Fatalf("create an ACL: error %d", code)
+	}
+
+	w.CreateOn("orders", []int32{1})
+	record := &kgo.Record{Topic: "orders", Key: []byte(hostile), Value: []byte(hostile), Headers: []kgo.RecordHeader{{Key: hostile + "\x9b"}}}
+	if err := w.Client.ProduceSync(w.Within(), record).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+	member := w.NewClient(kgo.ConsumerGroup(hostile), kgo.ConsumeTopics("orders"))
+	if err := member.CommitRecords(w.Within(), member.PollFetches(w.Within()).Records()...); err != nil {
+		t.Fatal(err)
+	}
+	member.Close()
+}
+
+func TestClientsCannotForgeOutput(t *testing.T) {
+	for _, format := range []string{"json", "text"} {
+		t.Run(format, func(t *testing.T) {
+			t.Parallel()
+			n := harness.Configured(t, harness.Klamm, "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+				"super.users=User:ANONYMOUS", "offsets.topic.num.partitions=1", "group.initial.rebalance.delay.ms=0")
+			n.Format()
+			n.Wrap("sh", "-c", `exec "$@" --log-format `+format, "sh")
+			n.Restart()
+			sendHostileText(t, n)
+			n.Stop()
+			expectHarmless(t, "the log", n.Log(), format == "json")
+			if format == "text" {
+				return
+			}
+			for _, command := range []string{
+				"metadata dump DIR", "metadata dump --json DIR", "metadata show DIR", "metadata show --show-secrets DIR", "metadata diff DIR@1 DIR",
+				"metadata history DIR acl", "metadata history DIR config brokers/1", "metadata history --json DIR config brokers/1", "log dump --records DIR",
+			} {
+				out := harness.MustRun(t, strings.Fields(strings.ReplaceAll(command, "DIR", n.Data()))...)
+				expectHarmless(t, command, out, strings.Contains(command, "--json"))
+			}
+			expectHarmless(t, "metadata history of a user", harness.MustRun(t, "metadata", "history", n.Data(), "user", hostile), false)
+		})
+	}
+}

@@ -1,0 +1,27 @@
+//go:build integration
+
+package storage
+
+import (
+	"os/exec"
+	"syscall"
+	"testing"
+
+	"github.com/klamm/klamm/integration/harness"
+)
+
+// SIGQUIT takes the runtime's path of a fatal error. A service manager does not restart a node
+// after exit code 2, which stands for a wrong configuration.
+func TestFatalErrorEndsWithSIGABRT(t *testing.T) {
+	t.Parallel()
+	n := harness.New(t)
+	cmd := exec.Command("sh", "-c", `ulimit -c 0; exec "$@"`, "sh", harness.Binary(t), "server", n.Config())
+	must(t, cmd.Start())
+	t.Cleanup(func() { _ = cmd.Process.Kill() })
+	n.World().Await("the node to serve", func() bool { return accepts(n.Address) })
+	must(t, cmd.Process.Signal(syscall.SIGQUIT))
+	err := cmd.Wait()
+	if status := cmd.ProcessState.Sys().(syscall.WaitStatus); status.Signal() != syscall.SIGABRT {
+		t.Errorf("the node ended with %v, want SIGABRT", err)
+	}
+}
