@@ -10,7 +10,7 @@ import (
 	"github.com/klamm/klamm/storage"
 )
 
-// Appended is what became of a batch, and the claim to ask by whether it is
+// Appended is the result of an append. Pass it to Committed to learn whether the batch is
 // committed.
 type Appended struct {
 	storage.AppendResult
@@ -18,13 +18,12 @@ type Appended struct {
 	LeaderEpoch protocol.LeaderEpoch
 }
 
-// AppendAsLeader appends a batch that was validated with Config. It patches base
-// offset and leader epoch in the caller's buffer. With inSync, as acks=all asks,
-// it refuses with NOT_ENOUGH_REPLICAS while the ISR is below the minimum.
+// AppendAsLeader appends a batch that was validated with Config. It sets the base offset and leader
+// epoch in the caller's buffer. With inSync, which is for acks=all, it returns NOT_ENOUGH_REPLICAS
+// while the ISR is below the minimum.
 //
-// When it returns the batch is in the log, and where this broker is the only
-// in-sync replica the high watermark has passed it; unless FlushDue is set, which
-// asks the caller to Flush before it answers.
+// On return the batch is in the log. If this broker is the only in-sync replica, the high watermark
+// has passed it too, unless FlushDue is set. The caller must then call Flush before it responds.
 func (p *Partition) AppendAsLeader(batch []byte, inSync bool, opts storage.AppendOptions) (Appended, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -48,15 +47,16 @@ func (p *Partition) appendLocked(batch []byte, inSync bool, opts storage.AppendO
 	if err := p.checkRoleLocked(-1); err != nil {
 		return Appended{}, err
 	}
-	if minimum := effectiveMinInSync(p.config.MinInSyncReplicas, p.replicas); inSync && len(p.inSync.committed) < minimum {
+	if minimum := effectiveMinInSync(p.config.MinInSyncReplicas, p.replicas); inSync && len(p.isr.committed) < minimum {
 		return Appended{}, fmt.Errorf("%s has %d in-sync replicas, but min.insync.replicas requires %d: %w",
-			p.tp, len(p.inSync.committed), minimum, protocol.ErrNotEnoughReplicas)
+			p.tp, len(p.isr.committed), minimum, protocol.ErrNotEnoughReplicas)
 	}
 	defer p.writes.begin().Add(-1)
 	result, err := p.log.AppendAsLeader(batch, p.leaderEpoch, opts)
 	if err != nil {
 		if errors.Is(err, protocol.ErrOutOfOrderSequenceNumber) && p.awaitSilentFollowersLocked(time.Now()) {
-			// The missing batches may be on a new leader. librdkafka would end the producer.
+			// The missing batches may be on a new leader. librdkafka treats a sequence error as
+			// fatal.
 			return Appended{}, fmt.Errorf("%s lacks the producer's earlier batches, and an in-sync follower does not fetch: %w",
 				p.tp, protocol.ErrNotLeaderForPartition)
 		}
@@ -79,16 +79,16 @@ func (p *Partition) awaitSilentFollowersLocked(now time.Time) (found bool) {
 	p.waiters.wakeWatches() // records the last fetch of idle followers
 	for i := range p.followers {
 		f := &p.followers[i]
-		if slices.Contains(p.inSync.committed, f.id) && min(now.Sub(f.fetched), now.Sub(f.caughtUp)) > followerSilence {
+		if slices.Contains(p.isr.committed, f.id) && min(now.Sub(f.fetched), now.Sub(f.caughtUp)) > followerSilence {
 			f.awaited, found = true, true
 		}
 	}
 	return found
 }
 
-// Committed tells whether what was appended has reached the high watermark. An
-// error says that it never will under this leadership, or that it has with fewer
-// in-sync replicas than acks=all asks for.
+// Committed reports whether the high watermark has passed an append. It returns an error if the
+// leadership has ended, or if the append was committed with fewer in-sync replicas than acks=all
+// requires.
 func (p *Partition) Committed(a Appended) (bool, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -98,18 +98,18 @@ func (p *Partition) Committed(a Appended) (bool, error) {
 	if p.highWatermark <= a.LastOffset {
 		return false, nil
 	}
-	if p.inSync.maximalSize() < effectiveMinInSync(p.config.MinInSyncReplicas, p.replicas) {
+	if p.isr.maximalSize() < effectiveMinInSync(p.config.MinInSyncReplicas, p.replicas) {
 		return false, protocol.ErrNotEnoughReplicasAfterAppend
 	}
 	return true, nil
 }
 
-// ParkForCommit parks a waiter until Committed has news of a.
+// ParkForCommit parks a waiter until the result of Committed may have changed.
 func (p *Partition) ParkForCommit(w *Waiter, a Appended) {
 	p.mu.Lock()
 	epoch := p.leaderEpoch
 	p.mu.Unlock()
-	// Under a later epoch of the same leadership the wait goes on; where the
-	// epoch moves in between, Park wakes at once.
+	// Use the current epoch, so that the wait continues under a later epoch of the same leader. If
+	// the epoch changes before Park, the waiter wakes at once.
 	w.Park(p, Condition{HighWatermark: a.LastOffset + 1, LEO: Never, LeaderEpoch: epoch})
 }

@@ -32,7 +32,7 @@ func TestSequenceGapIsRetriableWhileAFollowerIsSilent(t *testing.T) {
 		expect("after a fetch that did not visit the partition", protocol.ErrOutOfOrderSequenceNumber)
 
 		time.Sleep(2 * followerSilence)
-		w.inSync.committed = []protocol.NodeID{1}
+		w.isr.committed = []protocol.NodeID{1}
 		expect("after the follower has left the ISR", protocol.ErrOutOfOrderSequenceNumber)
 	})
 }
@@ -49,10 +49,10 @@ func TestSilentFollowerThatDelaysASequenceErrorLeavesTheISR(t *testing.T) {
 				t.Fatalf("got %v, want NOT_LEADER_OR_FOLLOWER", err)
 			}
 		}
-		told := w.fetch(2, 0)
+		sent := w.fetch(2, 0)
 		time.Sleep(2 * followerSilence)
 		sendGap()
-		if w.watch.Begin(w.watcher, w.Partition, fetchBy(2, 0), told) {
+		if w.watch.Begin(w.watcher, w.Partition, fetchBy(2, 0), sent) {
 			t.Error("the follower watches the partition, so its fetches would not be noticed")
 		}
 		w.fetch(2, 0)
@@ -65,7 +65,7 @@ func TestSilentFollowerThatDelaysASequenceErrorLeavesTheISR(t *testing.T) {
 		if !w.lags(time.Now(), maxLag) {
 			t.Error("the silent follower does not lag")
 		}
-		want, _ := w.wantISR(time.Now(), maxLag, func(protocol.NodeID) (protocol.BrokerEpoch, bool) { return 1, true })
+		want, _ := w.nextProposal(time.Now(), maxLag, func(protocol.NodeID) (protocol.BrokerEpoch, bool) { return 1, true })
 		if !slices.Equal(want.isr, []protocol.NodeID{1}) {
 			t.Errorf("the leader proposes the ISR %v, want [1]", want.isr)
 		}

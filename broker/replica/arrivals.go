@@ -8,24 +8,23 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// arrivals is which followers have still to come to partitions that this broker has
-// begun to lead. A follower that waits here in a long fetch of others would ask for
-// a new one when that is over, and the first acks=all write of a new topic would
-// wait for it: so its fetch ends at once. Its metadata may be behind, and it comes
-// back without the new one: then it is held for a short time only, longer each
-// time, until it asks for all, or until there is nothing to win any more.
+// arrivals tracks the followers that have not yet fetched a partition that this broker has begun to
+// lead. A follower that is parked in a long fetch of other partitions would add the new one only
+// afterwards, which would delay a new topic's first acks=all write. So its fetch ends at once. If
+// the follower's metadata lags, its next fetch still lacks the partition. Its fetches then wait
+// only briefly, longer each time, until it requests all partitions or the wait exceeds lastHold.
 type arrivals struct {
 	mu sync.Mutex // a leaf: nothing is locked under it
 	of map[protocol.NodeID]*arrival
 }
 
-// arrival is of one follower.
+// arrival is the state of one follower.
 type arrival struct {
-	// awaited are the partitions, with the leader epoch under which it has to come.
+	// awaited maps each partition to the leader epoch in which the follower must fetch it.
 	awaited map[*Partition]protocol.LeaderEpoch
 	since   time.Time // when the last of them was added
 	parked  map[*Waiter]struct{}
-	rung    int // how often there were others
+	wakeups int // how often partitions were added
 }
 
 // A follower's metadata is a few milliseconds behind. Its fetch is held for firstHold plus the
@@ -36,8 +35,8 @@ const (
 	lastHold  = 320 * time.Millisecond
 )
 
-// expect has followers awaited at partitions that get their leader here. It comes
-// before they do, ring after.
+// expect marks the followers of newly led partitions as awaited. Call it before the roles change,
+// and wake afterwards.
 func (a *arrivals) expect(led []step) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -51,8 +50,8 @@ func (a *arrivals) expect(led []step) {
 	}
 }
 
-// ring ends the fetches of those that are awaited anew.
-func (a *arrivals) ring(led []step) {
+// wake ends the parked fetches of the followers of newly led partitions.
+func (a *arrivals) wake(led []step) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	ids := make(map[protocol.NodeID]struct{})
@@ -63,7 +62,7 @@ func (a *arrivals) ring(led []step) {
 	}
 	for id := range ids {
 		if at := a.of[id]; at != nil {
-			at.rung++
+			at.wakeups++
 			for w := range at.parked {
 				w.signal()
 			}
@@ -83,8 +82,8 @@ func (a *arrivals) atLocked(id protocol.NodeID) *arrival {
 	return at
 }
 
-// came takes note that a follower has asked for a partition under a leader epoch.
-func (a *arrivals) came(id protocol.NodeID, p *Partition, epoch protocol.LeaderEpoch) {
+// arrived records that a follower has fetched a partition in a leader epoch.
+func (a *arrivals) arrived(id protocol.NodeID, p *Partition, epoch protocol.LeaderEpoch) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if at := a.of[id]; at != nil && at.awaited[p] <= epoch {
@@ -92,7 +91,7 @@ func (a *arrivals) came(id protocol.NodeID, p *Partition, epoch protocol.LeaderE
 	}
 }
 
-// forget ends the waiting at partitions that this broker leads no more.
+// forget stops awaiting followers for partitions that this broker no longer leads.
 func (a *arrivals) forget(left []step) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -103,10 +102,10 @@ func (a *arrivals) forget(left []step) {
 	}
 }
 
-// ParkForArrival has a waiter woken when a follower gets another partition here. It
-// returns when its fetch should end at the latest: at deadline, or earlier while it
-// has not asked for all. leave, which has to be called after the waiting, tells
-// whether there was another one.
+// ParkForArrival wakes a waiter when this broker begins to lead another partition of the follower.
+// It returns the fetch's deadline, which is earlier than the given one while the follower has not
+// requested all its partitions. The caller must call leave after the wait. leave reports whether a
+// partition was added.
 func (m *Manager) ParkForArrival(w *Waiter, follower protocol.NodeID, deadline time.Time) (until time.Time, leave func() bool) {
 	a := &m.arrivals
 	a.mu.Lock()
@@ -114,7 +113,7 @@ func (m *Manager) ParkForArrival(w *Waiter, follower protocol.NodeID, deadline t
 	at := a.of[follower]
 	if at == nil {
 		if _, known := m.image.Load().Broker(follower); !known {
-			return deadline, func() bool { return false } // an id that somebody made up
+			return deadline, func() bool { return false } // keep no state for unknown broker IDs
 		}
 		at = a.atLocked(follower)
 	}
@@ -125,17 +124,17 @@ func (m *Manager) ParkForArrival(w *Waiter, follower protocol.NodeID, deadline t
 		}
 	}
 	at.parked[w] = struct{}{}
-	rung := at.rung
+	wakeups := at.wakeups
 	return deadline, func() bool {
 		a.mu.Lock()
 		defer a.mu.Unlock()
 		delete(at.parked, w)
-		return at.rung != rung
+		return at.wakeups != wakeups
 	}
 }
 
-// arriving are the steps of a plan after which followers are awaited, and those
-// after which they are not any longer.
+// arriving returns the steps in which this broker gains a leadership, and those in which it may
+// lose one.
 func (p plan) arriving() (led, left []step) {
 	for _, s := range p.changed {
 		switch s.act {

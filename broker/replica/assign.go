@@ -13,75 +13,73 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// Where a log lies, the store decides where the metadata leave it open, and where
-// they name a directory that this broker has no more, since its disk was replaced.
-// The controller has to know: it elects nobody whose replica is in a directory that
-// the broker does not have (KIP-858).
+// The store chooses a log's directory if the metadata names none, or names one that is gone because
+// its disk was replaced. The broker must report that choice, because the controller does not elect
+// a replica in a directory that its broker lacks (KIP-858).
 
 const (
-	// mostAssignments bounds one request.
-	mostAssignments = 2000
-	// assignmentRetry is waited after a request that was not taken up.
+	// maxAssignments limits the partitions in one request.
+	maxAssignments = 2000
+	// assignmentRetry is the backoff after a failed request.
 	assignmentRetry = 500 * time.Millisecond
 )
 
-// assignments are the replicas of which the controller has to be told where they are.
+// assignments queues the directory assignments to report to the controller.
 type assignments struct {
-	// wake has size 1: a token says that wanted is not empty.
+	// wake has size 1, and holds a token while pending is not empty.
 	wake chan struct{}
 
-	mu     sync.Mutex // a leaf
-	wanted map[partitionKey]protocol.UUID
+	mu      sync.Mutex // a leaf
+	pending map[partitionKey]protocol.UUID
 }
 
-// add takes what differs between the metadata and the directories here.
+// add queues assignments that differ from the metadata.
 func (a *assignments) add(wanted map[partitionKey]protocol.UUID) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	maps.Copy(a.wanted, wanted)
+	maps.Copy(a.pending, wanted)
 	a.wakeLocked()
 }
 
-// again takes back what was not taken up; what has been added since is newer.
-func (a *assignments) again(retry map[partitionKey]protocol.UUID) {
+// requeue queues failed assignments again, unless newer ones were added meanwhile.
+func (a *assignments) requeue(retry map[partitionKey]protocol.UUID) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for key, dir := range retry {
-		if _, ok := a.wanted[key]; !ok {
-			a.wanted[key] = dir
+		if _, ok := a.pending[key]; !ok {
+			a.pending[key] = dir
 		}
 	}
 	a.wakeLocked()
 }
 
 func (a *assignments) wakeLocked() {
-	if len(a.wanted) == 0 {
+	if len(a.pending) == 0 {
 		return
 	}
 	select {
 	case a.wake <- struct{}{}:
-	default: // whoever added meanwhile has left a token
+	default: // a token is already there
 	}
 }
 
-// take gives what one request may carry, and a token if there is more.
+// take removes the assignments for one request, and signals wake if more remain.
 func (a *assignments) take() map[partitionKey]protocol.UUID {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	out := make(map[partitionKey]protocol.UUID)
-	for key, dir := range a.wanted {
-		if len(out) == mostAssignments {
+	for key, dir := range a.pending {
+		if len(out) == maxAssignments {
 			a.wakeLocked()
 			break
 		}
 		out[key] = dir
-		delete(a.wanted, key)
+		delete(a.pending, key)
 	}
 	return out
 }
 
-// compareDirectories finds the replicas of a plan that are not where the metadata
-// say.
+// compareDirectories queues the replicas of a plan whose directory differs from the metadata.
 func (m *Manager) compareDirectories(plan plan, img *metadata.Image) {
 	if !img.Level().HasDirectories() {
 		return
@@ -99,7 +97,7 @@ func (m *Manager) compareDirectories(plan plan, img *metadata.Image) {
 	}
 }
 
-// RunAssignments tells the controller where replicas are, until ctx ends.
+// RunAssignments reports the replicas' directories to the controller until ctx ends.
 func (m *Manager) RunAssignments(ctx context.Context) error {
 	for {
 		select {
@@ -116,19 +114,19 @@ func (m *Manager) RunAssignments(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		}
-		m.assignments.again(retry)
+		m.assignments.requeue(retry)
 	}
 }
 
-// assign carries one request, and returns what has to be told again.
+// assign sends one AssignReplicasToDirs request, and returns the assignments to retry.
 func (m *Manager) assign(ctx context.Context, wanted map[partitionKey]protocol.UUID) (retry map[partitionKey]protocol.UUID) {
 	if len(wanted) == 0 || m.proposer.cfg.Controller == nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, proposalTimeout)
 	defer cancel()
-	answer, err := m.proposer.cfg.Controller.Do(ctx, assignReplicas(m.cfg.Node, m.proposer.cfg.Epoch(), wanted))
-	resp, ok := answer.(*kmsg.AssignReplicasToDirsResponse)
+	result, err := m.proposer.cfg.Controller.Do(ctx, assignReplicas(m.cfg.Node, m.proposer.cfg.Epoch(), wanted))
+	resp, ok := result.(*kmsg.AssignReplicasToDirsResponse)
 	if err == nil && ok && resp.ErrorCode != 0 {
 		err = protocol.Error(resp.ErrorCode)
 	}
@@ -142,12 +140,12 @@ func (m *Manager) assign(ctx context.Context, wanted map[partitionKey]protocol.U
 			for _, p := range t.Partitions {
 				switch protocol.Error(p.ErrorCode) {
 				case protocol.None:
-					m.tookNote(partitionKey{t.TopicID, p.Partition}, d.ID)
+					m.assignmentAcknowledged(partitionKey{t.TopicID, p.Partition}, d.ID)
 				case protocol.ErrUnknownTopicID, protocol.ErrUnknownTopicOrPartition, protocol.ErrNotLeaderForPartition:
-					// There is no such replica any more.
+					// The replica no longer exists.
 				default:
 					key := partitionKey{t.TopicID, p.Partition}
-					if dir, asked := wanted[key]; asked {
+					if dir, sent := wanted[key]; sent {
 						retry[key] = dir
 					}
 				}

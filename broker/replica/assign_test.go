@@ -11,17 +11,17 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// clerk answers AssignReplicasToDirs with a code for the request, or for each
+// fakeAssigner responds to AssignReplicasToDirs with an error code for the request, or for each
 // partition.
-type clerk struct {
-	asked     []*kmsg.AssignReplicasToDirsRequest
+type fakeAssigner struct {
+	requests  []*kmsg.AssignReplicasToDirsRequest
 	code      protocol.Error
 	partition map[int32]protocol.Error
 }
 
-func (c *clerk) Do(_ context.Context, req kmsg.Request) (kmsg.Response, error) {
+func (c *fakeAssigner) Do(_ context.Context, req kmsg.Request) (kmsg.Response, error) {
 	r := req.(*kmsg.AssignReplicasToDirsRequest)
-	c.asked = append(c.asked, r)
+	c.requests = append(c.requests, r)
 	resp := kmsg.NewPtrAssignReplicasToDirsResponse()
 	resp.ErrorCode = int16(c.code)
 	for _, d := range r.Directories {
@@ -42,67 +42,66 @@ func (c *clerk) Do(_ context.Context, req kmsg.Request) (kmsg.Response, error) {
 	return resp, nil
 }
 
-// The controller is told again of what it did not take note of, and of nothing else.
+// Only the assignments that the controller has not accepted are retried.
 func TestAssign(t *testing.T) {
 	topic, dir, other := protocol.NewUUID(), protocol.NewUUID(), protocol.NewUUID()
 	wanted := map[partitionKey]protocol.UUID{{topic, 0}: dir, {topic, 1}: dir, {topic, 2}: other}
 	for _, test := range []struct {
-		clerk clerk
-		again []int32
+		assigner fakeAssigner
+		again    []int32
 	}{
-		{clerk{}, nil},
-		{clerk{code: protocol.ErrStaleBrokerEpoch}, []int32{0, 1, 2}},
-		{clerk{partition: map[int32]protocol.Error{1: protocol.ErrUnknownServerError}}, []int32{1}},
-		{clerk{partition: map[int32]protocol.Error{0: protocol.ErrUnknownTopicID, 2: protocol.ErrNotLeaderForPartition}}, nil},
+		{fakeAssigner{}, nil},
+		{fakeAssigner{code: protocol.ErrStaleBrokerEpoch}, []int32{0, 1, 2}},
+		{fakeAssigner{partition: map[int32]protocol.Error{1: protocol.ErrUnknownServerError}}, []int32{1}},
+		{fakeAssigner{partition: map[int32]protocol.Error{0: protocol.ErrUnknownTopicID, 2: protocol.ErrNotLeaderForPartition}}, nil},
 	} {
-		m := NewManager(Config{Node: 1, ISR: ISRConfig{Controller: &test.clerk, Epoch: func() protocol.BrokerEpoch { return 7 }}}, zerolog.Nop())
+		m := NewManager(Config{Node: 1, ISR: ISRConfig{Controller: &test.assigner, Epoch: func() protocol.BrokerEpoch { return 7 }}}, zerolog.Nop())
 		retry := m.assign(t.Context(), maps.Clone(wanted))
 		if len(retry) != len(test.again) {
-			t.Errorf("%+v: told again of %v", test.clerk.partition, retry)
+			t.Errorf("%+v: retried %v", test.assigner.partition, retry)
 		}
 		for _, partition := range test.again {
 			if retry[partitionKey{topic, partition}] != wanted[partitionKey{topic, partition}] {
-				t.Errorf("not told again of %d: %v", partition, retry)
+				t.Errorf("partition %d is not retried: %v", partition, retry)
 			}
 		}
-		if r := test.clerk.asked[0]; r.BrokerID != 1 || r.BrokerEpoch != 7 || len(r.Directories) != 2 {
-			t.Errorf("asked %+v", r)
+		if r := test.assigner.requests[0]; r.BrokerID != 1 || r.BrokerEpoch != 7 || len(r.Directories) != 2 {
+			t.Errorf("request %+v", r)
 		}
 	}
 }
 
-// What has been added while a request was under way is not undone by what it did not
-// get done.
+// A retry does not overwrite an assignment that was added during the failed request.
 func TestNewAssignmentIsKept(t *testing.T) {
-	a := assignments{wake: make(chan struct{}, 1), wanted: map[partitionKey]protocol.UUID{}}
+	a := assignments{wake: make(chan struct{}, 1), pending: map[partitionKey]protocol.UUID{}}
 	key, other := partitionKey{protocol.NewUUID(), 0}, partitionKey{protocol.NewUUID(), 0}
 	old, dir := protocol.NewUUID(), protocol.NewUUID()
 	a.add(map[partitionKey]protocol.UUID{key: old, other: old})
 	failed := a.take()
 	a.add(map[partitionKey]protocol.UUID{key: dir})
-	a.again(failed)
+	a.requeue(failed)
 	if got := a.take(); got[key] != dir || got[other] != old {
 		t.Errorf("%v, want %v at its new place %v", got, key, dir)
 	}
 }
 
-// However many there are, each goes once, so many at a time.
+// Every assignment is sent, in requests of limited size.
 func TestAssignmentsAreBounded(t *testing.T) {
-	a := assignments{wake: make(chan struct{}, 1), wanted: map[partitionKey]protocol.UUID{}}
+	a := assignments{wake: make(chan struct{}, 1), pending: map[partitionKey]protocol.UUID{}}
 	topic, dir := protocol.NewUUID(), protocol.NewUUID()
 	all := map[partitionKey]protocol.UUID{}
-	for i := range int32(mostAssignments + 10) {
+	for i := range int32(maxAssignments + 10) {
 		all[partitionKey{topic, i}] = dir
 	}
 	a.add(all)
 	seen := map[partitionKey]protocol.UUID{}
-	for _, want := range []int{mostAssignments, 10} {
+	for _, want := range []int{maxAssignments, 10} {
 		select {
 		case <-a.wake:
 		default:
-			t.Fatal("nobody is woken")
+			t.Fatal("wake has no token")
 		}
-		a.add(map[partitionKey]protocol.UUID{{topic, 0}: dir}) // a token beside the one that was taken
+		a.add(map[partitionKey]protocol.UUID{{topic, 0}: dir}) // signals wake again before take does
 		got := a.take()
 		if len(got) < want {
 			t.Errorf("%d are taken, want %d", len(got), want)
@@ -110,6 +109,6 @@ func TestAssignmentsAreBounded(t *testing.T) {
 		maps.Copy(seen, got)
 	}
 	if len(seen) != len(all) {
-		t.Errorf("%d of %d went", len(seen), len(all))
+		t.Errorf("%d of %d were sent", len(seen), len(all))
 	}
 }

@@ -21,8 +21,8 @@ import (
 //	20 offset           int64
 const compactionTagBytes = 28
 
-// compactionReport has, in a request, the offset up to which the receiver should compact,
-// and in the response the offset up to which it has.
+// compactionReport is the content of that field. In a request, offset is how far the receiver
+// should compact. In a response, it is how far the receiver has compacted.
 type compactionReport struct {
 	topicID protocol.UUID
 	epoch   protocol.PartitionEpoch
@@ -42,21 +42,21 @@ func compactionReportOf(tags *kmsg.Tags) (r compactionReport, ok bool) {
 	return r, ok
 }
 
-// ReportCompaction responds to another replica that asks, in the tagged fields of a
-// ListOffsets partition, how far this one is compacted.
+// ReportCompaction reports how far this replica is compacted, if the tagged fields of a ListOffsets
+// partition request that.
 func (p *Partition) ReportCompaction(request, response *kmsg.Tags) {
-	if asked, ok := compactionReportOf(request); ok {
-		p.reportCompaction(asked).addTo(response)
+	if query, ok := compactionReportOf(request); ok {
+		p.reportCompaction(query).addTo(response)
 	}
 }
 
-func (p *Partition) reportCompaction(asked compactionReport) compactionReport {
+func (p *Partition) reportCompaction(query compactionReport) compactionReport {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	report := compactionReport{topicID: p.topicID, epoch: p.partitionEpoch}
 	// A future replica is never compacted, and needs the tombstones of what it has copied.
-	if log := p.compactedLogLocked(); log != nil && p.move == nil && asked.topicID == p.topicID {
-		log.RequestCleaning(asked.offset)
+	if log := p.compactedLogLocked(); log != nil && p.move == nil && query.topicID == p.topicID {
+		log.RequestCleaning(query.offset)
 		report.offset = log.CompactionState().FirstDirtyOffset
 	}
 	return report
@@ -71,7 +71,7 @@ func (p *Partition) compactedLogLocked() *storage.Log {
 	return log
 }
 
-// HighWatermark returns that of a local replica, or 0 if there is none online.
+// HighWatermark returns the high watermark of a local replica, or 0 if it is not online.
 func (m *Manager) HighWatermark(topicID protocol.UUID, partition int32) int64 {
 	if p, ok := m.Partition(topicID, partition); ok {
 		if offset, ok := p.HighWatermark(); ok {
@@ -81,8 +81,8 @@ func (m *Manager) HighWatermark(topicID protocol.UUID, partition int32) int64 {
 	return 0
 }
 
-// undoesCompactionLocked reports whether a truncation removes records that may have
-// replaced earlier ones, which the leader then still has. It takes an unclean election.
+// undoesCompactionLocked reports whether a truncation removes records that may have replaced
+// earlier ones, which the leader then still has. That requires an unclean election.
 func (p *Partition) undoesCompactionLocked(offset int64) bool {
 	log := p.compactedLogLocked()
 	return log != nil && offset < max(p.highWatermark, log.CompactionState().FirstDirtyOffset)
@@ -97,7 +97,7 @@ func (m *Manager) maybeResetAddingReplica(p *Partition, log Log, after *metadata
 	defer p.truncation.Unlock()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	// A removal takes a leader epoch, and with the addition two partition epochs.
+	// A removal bumps the leader epoch. A removal and an addition bump the partition epoch twice.
 	mayHaveLeft := p.partitionEpoch < 0 || after.PartitionEpoch >= p.partitionEpoch+2 && after.LeaderEpoch > p.leaderEpoch
 	p.missedTombstones = (p.missedTombstones || adding && mayHaveLeft) && p.config.Log.Compaction.Enabled && log.LEO() > log.LogStartOffset() &&
 		!slices.Contains(after.ISR, p.local) && !slices.Contains(after.ELR, p.local)

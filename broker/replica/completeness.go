@@ -12,11 +12,11 @@ import (
 )
 
 // A replica that the broker finds at its start is unconfirmed until it is in the ISR again.
-// Meanwhile it counts as whole only if its directory shows that nothing can be missing: the
-// previous broker process found the directory whole, and has either shut down cleanly, synced
-// every append, or left its writes in the page cache of the same boot.
+// Meanwhile it counts as whole only if its directory shows that nothing can be missing. The
+// previous broker process must have found the directory whole. It must also have shut down cleanly,
+// synced every append, or left its writes in the page cache of the same boot.
 
-// origin is what the start has found of a replica. Partition.mu guards it.
+// origin describes how the broker found a replica at startup. Partition.mu guards it.
 type origin struct {
 	unconfirmed bool
 	// newDirectory is set if the metadata named a directory that the broker no longer has.
@@ -31,23 +31,24 @@ type startup struct {
 	boots   map[*storage.Dir]storage.Boot
 	missing map[protocol.TopicPartition]bool
 
-	// unconfirmed counts the replicas whose origin says so.
+	// unconfirmed counts the unconfirmed replicas.
 	unconfirmed atomic.Int64
-	// compares is set while the active controller elects leaders by the reports.
+	// compares is set while the active controller uses the log reports for elections.
 	compares atomic.Bool
 
 	mu sync.Mutex // a leaf
 	// previous describes the broker's previous registration, once a controller has responded.
 	previous *logreport.Ack
 
-	// These belong to the maintenance goroutine: the directories that record this process, and
-	// those that record that no process has found them whole.
-	saved, doubted map[*storage.Dir]bool
+	// Only the maintenance goroutine uses these. saved holds the directories in which this process
+	// has recorded its boot. untrusted holds those that record that no process has found them
+	// whole.
+	saved, untrusted map[*storage.Dir]bool
 }
 
 func (s *startup) read(logs *storage.Store) {
 	s.boots, s.saved, s.missing = map[*storage.Dir]storage.Boot{}, map[*storage.Dir]bool{}, logs.MissingLogs()
-	s.doubted = map[*storage.Dir]bool{}
+	s.untrusted = map[*storage.Dir]bool{}
 	for _, d := range logs.Dirs() {
 		if d.Err() != nil {
 			continue
@@ -108,10 +109,10 @@ func (m *Manager) saveBoots() {
 		if _, recorded := m.startup.boots[d]; m.startup.unconfirmed.Load() == 0 || m.keptAllWrites(d, false) {
 			err = d.SaveBoot(storage.Boot{ID: m.cfg.BootID, BrokerEpoch: m.cfg.ISR.Epoch()})
 			m.startup.saved[d] = err == nil
-		} else if !recorded && !m.startup.doubted[d] {
+		} else if !recorded && !m.startup.untrusted[d] {
 			// Without any boot, the next process would trust this one's clean shutdown.
 			err = d.SaveBoot(storage.Boot{BrokerEpoch: -1})
-			m.startup.doubted[d] = err == nil
+			m.startup.untrusted[d] = err == nil
 		}
 		if err != nil {
 			m.log.Debug().Err(err).Msg("cannot record the boot; retrying")
@@ -152,7 +153,7 @@ func (m *Manager) openLog(p *Partition, after *metadata.Partition) (Log, int64, 
 	return log, checkpointed, err
 }
 
-// confirm ends the doubts about a replica that is in the ISR of a partition with a leader.
+// confirm marks a replica as complete once it is in the ISR of a partition with a leader.
 func (m *Manager) confirm(p *Partition, log Log, after *metadata.Partition) {
 	if after.Leader == protocol.NoNode || !slices.Contains(after.ISR, p.local) {
 		return
@@ -160,7 +161,7 @@ func (m *Manager) confirm(p *Partition, log Log, after *metadata.Partition) {
 	m.forgetOrigin(p)
 	if disk, ok := log.(*storage.Log); ok && disk.Incomplete() {
 		m.maintenance.complete.add(p, struct{}{})
-		m.maintenance.ring()
+		m.maintenance.notify()
 	}
 }
 
@@ -168,7 +169,7 @@ func (m *Manager) forgetOrigin(p *Partition) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.origin.unconfirmed && m.startup.unconfirmed.Add(-1) == 0 {
-		m.maintenance.ring()
+		m.maintenance.notify()
 	}
 	p.origin = origin{}
 }

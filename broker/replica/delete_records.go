@@ -8,18 +8,19 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// UpToHighWatermark asks DeleteRecords for everything that consumers can see.
+// UpToHighWatermark makes DeleteRecords delete everything that consumers can see.
 const UpToHighWatermark int64 = -1
 
-// Deletion is the claim to ask by whether records are gone everywhere.
+// Deletion is the result of DeleteRecords. Pass it to Deleted to learn whether all replicas have
+// applied it.
 type Deletion struct {
 	// Before is the first offset that stays.
 	Before int64
 }
 
-// DeleteRecords raises the log start to an offset, UpToHighWatermark for all
-// that is committed. At or below the present start it changes nothing. Other
-// replicas follow with what they fetch: ask Deleted.
+// DeleteRecords raises the log start offset to offset, which may be UpToHighWatermark. It changes
+// nothing at or below the current log start offset. Followers learn the new one from their fetches;
+// see Deleted.
 func (p *Partition) DeleteRecords(offset int64) (Deletion, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -28,7 +29,7 @@ func (p *Partition) DeleteRecords(offset int64) (Deletion, error) {
 	}
 	if !p.config.Deletes {
 		return Deletion{}, protocol.Errorf(protocol.ErrPolicyViolation,
-			"Records of partition %s can not be deleted due to the configured policy", p.tp)
+			"Records of partition %s cannot be deleted due to the configured policy", p.tp)
 	}
 	if offset == UpToHighWatermark {
 		offset = p.highWatermark
@@ -40,14 +41,14 @@ func (p *Partition) DeleteRecords(offset int64) (Deletion, error) {
 	if err := p.log.AdvanceLogStart(offset); err != nil {
 		return Deletion{}, fmt.Errorf("advance log start of %s: %w", p.tp, err)
 	}
-	p.waiters.wakeWatches() // followers are to hear of it
+	p.waiters.wakeWatches() // followers must learn the new log start offset
 	return Deletion{Before: offset}, nil
 }
 
-// SaveDeletion makes the log start durable on this replica, along with all others of its
-// log directory. It takes a sync, or waits for somebody else's. A follower does so before
-// its leader hears of it (FlushFollowed), so that what was deleted everywhere does not
-// come back, whoever ends. (Kafka leaves it to the checkpoint, once a minute.)
+// SaveDeletion makes the log start offsets of this replica's log directory durable. It syncs, or
+// waits for a sync in progress. A follower calls it before it reports the offset to its leader
+// (FlushFollowed), so that no crash brings deleted records back. Kafka leaves that to a checkpoint
+// once a minute.
 func (p *Partition) SaveDeletion() error {
 	p.mu.Lock()
 	log := p.log
@@ -71,13 +72,13 @@ func (p *Partition) Deleted(d Deletion, alive func(protocol.NodeID) bool) (low i
 		return -1, false, err
 	}
 	low = lowWatermark(p.log.LogStartOffset(), p.followers, func(id protocol.NodeID) bool {
-		return alive(id) || p.inSync.inMaximal(id) || slices.Contains(p.eligible, id)
+		return alive(id) || p.isr.inMaximal(id) || slices.Contains(p.eligible, id)
 	})
 	return low, low >= d.Before, nil
 }
 
-// ParkForDeletion parks a waiter until all replicas have deleted, or Deleted has
-// other news. A replica whose broker dies gives no sign of it.
+// ParkForDeletion parks a waiter until all replicas have applied the deletion, or the role changes.
+// The failure of a follower's broker does not wake it.
 func (p *Partition) ParkForDeletion(w *Waiter, d Deletion) {
 	p.mu.Lock()
 	epoch := p.leaderEpoch
@@ -85,8 +86,8 @@ func (p *Partition) ParkForDeletion(w *Waiter, d Deletion) {
 	w.Park(p, Condition{HighWatermark: Never, LEO: Never, LowWatermark: d.Before, LeaderEpoch: epoch})
 }
 
-// lowWatermark is the lowest log start of the leader and of those followers that
-// are alive. One that has not told its start yet holds it at 0.
+// lowWatermark returns the lowest log start offset of the leader and the live followers. A follower
+// that has not reported its offset yet counts as 0.
 func lowWatermark(leaderStart int64, followers []follower, alive func(protocol.NodeID) bool) int64 {
 	low := leaderStart
 	for _, f := range followers {
@@ -97,7 +98,7 @@ func lowWatermark(leaderStart int64, followers []follower, alive func(protocol.N
 	return low
 }
 
-// lowWatermarkLocked is the low watermark over all replicas, for who waits.
+// lowWatermarkLocked returns the low watermark over all replicas, which waiters wait for.
 func (p *Partition) lowWatermarkLocked() int64 {
 	if p.log == nil {
 		return math.MinInt64

@@ -8,10 +8,9 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-func everybody(protocol.NodeID) bool { return true }
+func allAlive(protocol.NodeID) bool { return true }
 
-// TestDeleteRecords goes through the offsets that a client may ask for (known
-// faults B029, B030).
+// TestDeleteRecords covers the offsets that a client may request (regressions B029 and B030).
 func TestDeleteRecords(t *testing.T) {
 	for _, tc := range []struct {
 		name    string
@@ -42,7 +41,7 @@ func TestDeleteRecords(t *testing.T) {
 				}
 				return
 			}
-			low, done, err := p.Deleted(d, everybody)
+			low, done, err := p.Deleted(d, allAlive)
 			if want := max(5, tc.before); d.Before != tc.before || low != want || !done || err != nil {
 				t.Errorf("before %d, low watermark %d, done %v, %v; want %d, %d", d.Before, low, done, err, tc.before, want)
 			}
@@ -50,8 +49,7 @@ func TestDeleteRecords(t *testing.T) {
 	}
 }
 
-// TestDeleteRecordsOnlyCommitted: what is not on all in-sync replicas is not
-// deleted, however long the leader's log is.
+// Records above the high watermark are not deleted.
 func TestDeleteRecordsOnlyCommitted(t *testing.T) {
 	log := &fakeLog{}
 	p := leading(log, TopicConfig{Deletes: true}, 1, 2)
@@ -64,8 +62,7 @@ func TestDeleteRecordsOnlyCommitted(t *testing.T) {
 	}
 }
 
-// TestDeletionWaitsForFollowers: a deletion is done when the replicas on brokers
-// that are alive say that their logs start there too.
+// A deletion is done when all replicas on live brokers have reported the new log start offset.
 func TestDeletionWaitsForFollowers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &fakeLog{}
@@ -83,7 +80,7 @@ func TestDeletionWaitsForFollowers(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if low, done, _ := p.Deleted(d, everybody); low != 0 || done {
+		if low, done, _ := p.Deleted(d, allAlive); low != 0 || done {
 			t.Fatalf("low watermark %d, done %v, before any follower knows", low, done)
 		}
 		began := time.Now()
@@ -97,7 +94,7 @@ func TestDeletionWaitsForFollowers(t *testing.T) {
 		if took := time.Since(began); took != 2*time.Second {
 			t.Errorf("was woken after %v, the last replica followed after 2 s", took)
 		}
-		if low, done, err := p.Deleted(d, everybody); low != 4 || !done || err != nil {
+		if low, done, err := p.Deleted(d, allAlive); low != 4 || !done || err != nil {
 			t.Errorf("low watermark %d, done %v, %v", low, done, err)
 		}
 		p.ParkForDeletion(w, d)
@@ -107,8 +104,8 @@ func TestDeletionWaitsForFollowers(t *testing.T) {
 	})
 }
 
-// TestDeletionWithoutTheDead: a broker that is down holds up nobody.
-func TestDeletionWithoutTheDead(t *testing.T) {
+// A broker that is down and outside of the ISR does not delay a deletion.
+func TestDeletionDoesNotWaitForDeadBrokers(t *testing.T) {
 	log := &fakeLog{}
 	p := leading(log, TopicConfig{Deletes: true, MinInSyncReplicas: 1}, 1, 2)
 	mustAppend(t, p, 10)
@@ -119,15 +116,15 @@ func TestDeletionWithoutTheDead(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, done, _ := p.Deleted(d, everybody); done {
-		t.Error("done though broker 2 lives and has not followed")
+	if _, done, _ := p.Deleted(d, allAlive); done {
+		t.Error("done though broker 2 is alive and has not deleted")
 	}
 	if low, done, _ := p.Deleted(d, func(id protocol.NodeID) bool { return id != 2 }); low != 4 || !done {
 		t.Errorf("low watermark %d, done %v without broker 2", low, done)
 	}
 }
 
-// TestDeletionEndsWithTheLeadership: whoever waits is told to look elsewhere.
+// A waiting deletion gets NOT_LEADER_OR_FOLLOWER when the leadership ends.
 func TestDeletionEndsWithTheLeadership(t *testing.T) {
 	log := &fakeLog{}
 	p := leading(log, TopicConfig{Deletes: true}, 1, 2)
@@ -137,7 +134,7 @@ func TestDeletionEndsWithTheLeadership(t *testing.T) {
 	if !w.Wait(t.Context(), time.Now().Add(time.Minute)) {
 		t.Error("was not woken")
 	}
-	if _, _, err := p.Deleted(Deletion{Before: 1}, everybody); protocol.CodeOf(err) != protocol.ErrNotLeaderForPartition {
+	if _, _, err := p.Deleted(Deletion{Before: 1}, allAlive); protocol.CodeOf(err) != protocol.ErrNotLeaderForPartition {
 		t.Errorf("%v", err)
 	}
 }
@@ -152,7 +149,7 @@ func TestReplicaDeletesBeforeJoiningISR(t *testing.T) {
 		if _, err := p.Fetch(FetchRequest{Offset: 10, Replica: 2, LogStartOffset: start, LastFetchedEpoch: -1}); err != nil {
 			t.Fatal(err)
 		}
-		_, joins := p.wantISR(time.Now(), time.Minute, func(protocol.NodeID) (protocol.BrokerEpoch, bool) { return 0, true })
+		_, joins := p.nextProposal(time.Now(), time.Minute, func(protocol.NodeID) (protocol.BrokerEpoch, bool) { return 0, true })
 		if joins != (start == 5) {
 			t.Errorf("with log start offset %d, joins is %v", start, joins)
 		}

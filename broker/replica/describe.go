@@ -5,13 +5,12 @@ import (
 	"github.com/klamm/klamm/storage"
 )
 
-// EndOffsetForEpoch returns the largest leader epoch known that is not above the
-// one asked for, and where it ends (exclusive); −1, −1 where there is none
-// (KIP-101). believed is the epoch that the asker takes for the present one, −1
-// for no belief.
-func (p *Partition) EndOffsetForEpoch(believed, epoch protocol.LeaderEpoch) (protocol.LeaderEpoch, int64, error) {
+// EndOffsetForEpoch returns the largest known leader epoch that is not above epoch, and its end
+// offset (exclusive). Both are −1 if no such epoch exists (KIP-101). currentEpoch is the leader
+// epoch that the client knows, or −1.
+func (p *Partition) EndOffsetForEpoch(currentEpoch, epoch protocol.LeaderEpoch) (protocol.LeaderEpoch, int64, error) {
 	p.mu.Lock()
-	log, err := p.log, p.checkRoleLocked(believed)
+	log, err := p.log, p.checkRoleLocked(currentEpoch)
 	p.mu.Unlock()
 	if err != nil {
 		return -1, -1, err
@@ -20,7 +19,7 @@ func (p *Partition) EndOffsetForEpoch(believed, epoch protocol.LeaderEpoch) (pro
 	return found, end, nil
 }
 
-// ActiveProducers returns what the leader's log remembers of producers.
+// ActiveProducers returns the producer states of the leader's log.
 func (p *Partition) ActiveProducers() ([]storage.ActiveProducer, error) {
 	p.mu.Lock()
 	log, err := p.log, p.checkRoleLocked(-1)

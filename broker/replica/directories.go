@@ -2,7 +2,7 @@ package replica
 
 import "github.com/klamm/klamm/protocol"
 
-// dirErr is why the directory of a log is out of service, nil where it is not.
+// dirErr returns the error that took a log's directory offline, or nil.
 func dirErr(log Log) error {
 	if dir := log.Dir(); dir != nil {
 		return dir.Err()
@@ -10,30 +10,31 @@ func dirErr(log Log) error {
 	return nil
 }
 
-// compareDirectory has the controller told where the log is, or is about to be, where the
-// metadata name another directory. It does so under mu, so that a move does not change that before it is said.
-func (p *Partition) compareDirectory(named protocol.UUID, tell *assignments) {
+// compareDirectory queues a report to the controller if the log's directory, or the reported
+// destination of its move, differs from the metadata. It holds mu, so that a move cannot reorder
+// the reports.
+func (p *Partition) compareDirectory(named protocol.UUID, reports *assignments) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.log == nil || p.log.Dir() == nil {
 		return
 	}
 	dir := p.log.Dir().ID()
-	if p.move != nil && p.move.told {
+	if p.move != nil && p.move.reported {
 		dir = p.move.future.Dir().ID()
 	}
 	if dir != named {
-		tell.add(map[partitionKey]protocol.UUID{{p.topicID, p.tp.Partition}: dir})
+		reports.add(map[partitionKey]protocol.UUID{{p.topicID, p.tp.Partition}: dir})
 	}
 }
 
-// DirFailed takes the partitions offline whose log directory is out of service.
+// DirFailed takes the partitions in failed log directories offline.
 func (m *Manager) DirFailed() {
 	var leave []*Partition
 	for p := range m.Partitions() {
 		if p.FailWithDir() {
 			leave = append(leave, p)
-			// A copy that may lack something does not take its place.
+			// A future replica may lack records, so it must not replace the failed log.
 			p.endMove(&m.assignments)
 		} else if mv, _, _ := p.moving(); mv != nil && mv.future.Dir().Err() != nil {
 			m.dropMove(p, mv, "replica move cancelled: the destination log directory has failed")
@@ -43,12 +44,12 @@ func (m *Manager) DirFailed() {
 	m.log.Error().Int("partitions", len(leave)).Msg("partitions are offline: their log directory has failed")
 }
 
-// FailWithDir takes the partition offline if its log directory is out of service, and
-// tells whether it is.
+// FailWithDir takes the partition offline if its log directory has failed, and reports whether it
+// has.
 func (p *Partition) FailWithDir() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.log == nil || p.role == roleGone {
+	if p.log == nil || p.role == roleDeleted {
 		return false
 	}
 	err := dirErr(p.log)

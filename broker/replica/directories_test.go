@@ -62,8 +62,8 @@ func (n *node) works(id byte) bool {
 	return p.role == roleLeader
 }
 
-// A directory that fails takes its partitions offline, whatever the metadata says
-// next, and no others. What may be in it is not begun anew elsewhere.
+// A failed directory takes only its own partitions offline, and later metadata does not bring them
+// back. A replica that may be in it is not recreated elsewhere.
 func TestDirectoryFails(t *testing.T) {
 	n := twoDirs(t)
 	n.apply(&record.FeatureLevel{Name: feature.MetadataVersion, Level: int16(feature.Latest)})
@@ -82,12 +82,12 @@ func TestDirectoryFails(t *testing.T) {
 	}
 	p, _ := n.manager.Partition(protocol.UUID{1}, 0)
 	if _, err := p.AppendAsLeader(nil, false, storage.AppendOptions{}); protocol.CodeOf(err) != protocol.ErrKafkaStorageError {
-		t.Errorf("an append is answered with %v", err)
+		t.Errorf("an append fails with %v", err)
 	}
 	for id, dir := range map[byte]protocol.UUID{3: protocol.MigratingDir, 4: protocol.LostDir, 5: {77}, 6: {8}} {
 		n.apply(n.in(id, dir)...)
 		if n.works(id) {
-			t.Errorf("a replica was begun anew that may be in the failed directory (%v)", dir)
+			t.Errorf("a replica was recreated that may be in the failed directory (%v)", dir)
 		}
 	}
 	n.apply(n.in(7, protocol.UnassignedDir)...)
@@ -100,14 +100,13 @@ func TestDirectoryFails(t *testing.T) {
 	}
 }
 
-// The controller has to know where a replica is that the metadata have nowhere, or in a
-// directory that is not here, and of no other.
+// The broker reports a replica's directory only if the metadata names none, or an unknown one.
 func TestDirectoriesAreCompared(t *testing.T) {
 	n := twoDirs(t)
 	n.apply(&record.FeatureLevel{Name: feature.MetadataVersion, Level: int16(feature.Latest)})
 	n.apply(n.in(1, protocol.UUID{8})...)
-	if told := n.manager.assignments.take(); len(told) != 0 {
-		t.Errorf("told of %v, which the metadata have right", told)
+	if reported := n.manager.assignments.take(); len(reported) != 0 {
+		t.Errorf("reported %v, although the metadata is correct", reported)
 	}
 	for id, named := range map[byte]protocol.UUID{2: protocol.UnassignedDir, 3: {77}} {
 		n.apply(n.in(id, named)...)
@@ -115,9 +114,9 @@ func TestDirectoriesAreCompared(t *testing.T) {
 		if !ok {
 			t.Fatal("there is no log")
 		}
-		told := n.manager.assignments.take()
-		if dir := told[partitionKey{protocol.UUID{id}, 0}]; len(told) != 1 || dir != l.Dir().ID() {
-			t.Errorf("named %v: told of %v, and it is in %v", named, told, l.Dir().ID())
+		reported := n.manager.assignments.take()
+		if dir := reported[partitionKey{protocol.UUID{id}, 0}]; len(reported) != 1 || dir != l.Dir().ID() {
+			t.Errorf("named %v: reported %v, but the log is in %v", named, reported, l.Dir().ID())
 		}
 	}
 }

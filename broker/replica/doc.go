@@ -4,7 +4,7 @@
 // Manager.Apply turns each metadata change into a role for every local Partition. A
 // Partition appends as the leader, reads for consumers and followers, and wakes the
 // requests that wait for it. Package storage holds the logs, broker/api validates batches
-// and handles requests, and package fetcher brings a follower's records.
+// and handles requests, and package fetcher fetches a follower's records.
 //
 //	p, ok := manager.Partition(topicID, 0)
 //	a, err := p.AppendAsLeader(batch, true, storage.AppendOptions{})
@@ -24,20 +24,17 @@
 // A follower copies records that may have been acknowledged before it truncates them (kept.go).
 //
 // Goroutines: Run proposes ISR changes (KIP-497) and has a second one for disk work
-// (maintenance.go), RunAssignments reports the replicas'
-// directories (KIP-858), RunMoves copies future replicas, and RunHealing has a goroutine
-// for each repair. The metadata goroutine
-// calls Apply, which uses workers while it runs. A waiting request is a Waiter on which
-// its connection's writer blocks.
+// (maintenance.go). RunAssignments reports the replicas' directories (KIP-858), RunMoves copies
+// future replicas, and RunHealing has a goroutine for each repair. The metadata goroutine calls
+// Apply, which uses workers while it runs. A waiting request is a Waiter on which its
+// connection's writer blocks.
 //
 // PollWrites finds appends and syncs that hang (pending_writes.go).
 //
-// Requests find their partition without a lock. Lock order: Manager.applying,
-// Partition.truncation,
+// Requests find their partition without a lock. Lock order: Manager.applying, Partition.truncation,
 // Partition.mu, storage.Log.mu. Starting or finishing a move takes mover.ordering first, and
-// finishing also the store's lock on its set of logs. The other locks are leaves. An append
-// holds Partition.mu, so the role cannot change during it. Reads and truncations do their I/O
-// without it.
+// finishing also the store's lock on its set of logs. The other locks are leaves. An append holds
+// Partition.mu, so the role cannot change during it. Reads and truncations do their I/O without it.
 //
 // Differences from Kafka:
 //   - There is no purgatory.

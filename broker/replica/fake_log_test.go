@@ -9,17 +9,16 @@ import (
 	"github.com/klamm/klamm/storage"
 )
 
-// fakeLog is a log without bytes: it counts offsets, keeps epochs, and fails
-// when told to.
+// fakeLog is a log without bytes. It counts offsets, keeps epochs, and fails on demand.
 type fakeLog struct {
 	start, leo int64
-	epochs     []protocol.LeaderEpoch // with starts, ascending
+	epochs     []protocol.LeaderEpoch // ascending, parallel to starts
 	starts     []int64
 	failAppend error
 	failFlush  error
-	flushDue   bool // every append is to be flushed
+	flushDue   bool // every append requires a flush
 	flushed    int64
-	saved      int64 // start
+	saved      int64 // the durable log start offset
 	reads      int
 }
 
@@ -179,33 +178,37 @@ func registration(leader protocol.NodeID, epoch protocol.LeaderEpoch, replicas .
 
 // leading returns a partition that broker 1 leads under epoch 0.
 func leading(log *fakeLog, config TopicConfig, replicas ...protocol.NodeID) *Partition {
-	p := newPartition(protocol.TopicPartition{Topic: "t"}, protocol.UUID{1}, 1, &config, &told{})
+	p := newPartition(protocol.TopicPartition{Topic: "t"}, protocol.UUID{1}, 1, &config, &recordedEvents{})
 	p.become(registration(1, 0, replicas...), actionLead, log, 0)
 	return p
 }
 
-// told keeps what a partition tells of itself.
-type told struct {
-	looks     int
-	cut, lose []int64 // offsets
-	uncleanAt []int64 // likewise
-	losses    []protocol.Loss
+// recordedEvents records a partition's events.
+type recordedEvents struct {
+	isrChecks           int
+	truncatedAt, lostAt []int64 // offsets
+	uncleanAt           []int64 // offsets
+	losses              []protocol.Loss
 }
 
-func (t *told) inSyncChanges(*Partition) { t.looks++ }
+func (t *recordedEvents) isrMayChange(*Partition) { t.isrChecks++ }
 
-func (t *told) keep(*Partition, Log, storage.Loss) error { return nil }
+func (t *recordedEvents) keep(*Partition, Log, storage.Loss) error { return nil }
 
-func (t *told) came(*Partition, protocol.NodeID, protocol.LeaderEpoch) {}
+func (t *recordedEvents) firstFetch(*Partition, protocol.NodeID, protocol.LeaderEpoch) {}
 
-func (t *told) truncated(_ protocol.TopicPartition, offset, _ int64) { t.cut = append(t.cut, offset) }
+func (t *recordedEvents) truncated(_ protocol.TopicPartition, offset, _ int64) {
+	t.truncatedAt = append(t.truncatedAt, offset)
+}
 
-func (t *told) lost(_ protocol.TopicPartition, offset, _ int64) { t.lose = append(t.lose, offset) }
+func (t *recordedEvents) lostCommitted(_ protocol.TopicPartition, offset, _ int64) {
+	t.lostAt = append(t.lostAt, offset)
+}
 
-func (t *told) unclean(_ protocol.TopicPartition, _ protocol.LeaderEpoch, offset int64) {
+func (t *recordedEvents) electedUncleanly(_ protocol.TopicPartition, _ protocol.LeaderEpoch, offset int64) {
 	t.uncleanAt = append(t.uncleanAt, offset)
 }
 
-func (t *told) gaveUp(_ protocol.TopicPartition, _ protocol.NodeID, loss protocol.Loss) {
+func (t *recordedEvents) followerLostRecords(_ protocol.TopicPartition, _ protocol.NodeID, loss protocol.Loss) {
 	t.losses = append(t.losses, loss)
 }

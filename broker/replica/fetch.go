@@ -10,7 +10,7 @@ import (
 	"github.com/klamm/klamm/storage"
 )
 
-// FetchRequest is what a consumer, or another replica, wants of one partition.
+// FetchRequest is one partition of a fetch by a consumer or a follower.
 type FetchRequest struct {
 	Offset   int64
 	MaxBytes int
@@ -18,45 +18,42 @@ type FetchRequest struct {
 	MinOneBatch bool
 	// ReadCommitted stops at the last stable offset instead of the high watermark.
 	ReadCommitted bool
-	// Replica is the broker that fetches; NoNode for a consumer. ReplicaEpoch is
-	// its broker epoch, −1 where it does not tell it.
+	// Replica is the fetching broker, or NoNode for a consumer. ReplicaEpoch is its broker epoch,
+	// or −1 if the request has none.
 	Replica      protocol.NodeID
 	ReplicaEpoch protocol.BrokerEpoch
-	// Unproven says that it may be another who fetches than that broker as it is now:
-	// whoever it is gets an answer, and what it says of itself counts for nothing.
+	// Unproven is set if the sender may not be the current incarnation of that broker. The fetch is
+	// served, but does not update the follower's state.
 	Unproven bool
-	// LogStartOffset is where that replica's own log starts; −1 for a consumer.
+	// LogStartOffset is the follower's log start offset, or −1 for a consumer.
 	LogStartOffset int64
-	// HighWatermark is that which the replica knows, Never where it does not tell
-	// (KIP-1166).
+	// HighWatermark is the follower's high watermark, or Never if the request has none (KIP-1166).
 	HighWatermark int64
-	// CurrentLeaderEpoch is the leader epoch that the fetcher believes in, −1 for
-	// none (KIP-320). LastFetchedEpoch is that of the last record it has, −1 for
-	// none (KIP-595).
+	// CurrentLeaderEpoch is the leader epoch that the fetcher knows (KIP-320). LastFetchedEpoch is
+	// the epoch of its last record (KIP-595). Either is −1 if absent.
 	CurrentLeaderEpoch protocol.LeaderEpoch
 	LastFetchedEpoch   protocol.LeaderEpoch
-	// FollowerToo lets a follower answer as well (KIP-392).
+	// FollowerToo lets a follower serve the fetch (KIP-392).
 	FollowerToo bool
-	// Throttle is the rate that replicas are held to that are not in sync, where the
-	// topic says so; nil is none.
+	// Throttle limits out-of-sync replicas of throttled partitions. It may be nil.
 	Throttle *quota.Rate
 }
 
-// Fetched is what the leader answers, or a follower.
+// Fetched is the result of a fetch.
 type Fetched struct {
-	Records          *storage.Slice // nil where there are none; the caller releases it
+	Records          *storage.Slice // nil if there are no records; the caller releases it
 	HighWatermark    int64
 	LastStableOffset int64
 	LogStartOffset   int64
-	// Diverges says that the fetcher's log is not a prefix of ours: its last
-	// epoch, or the largest below it that we know, ends at DivergingEnd here.
+	// Diverges is set if the fetcher's log is not a prefix of this one. DivergingEpoch is the
+	// largest epoch here that is not above the fetcher's last, and DivergingEnd is its end offset.
 	Diverges       bool
 	DivergingEpoch protocol.LeaderEpoch
 	DivergingEnd   int64
-	// Throttled says that the records count for the throttle, Held that it keeps
-	// them back.
+	// Throttled is set if the records count toward the throttle. Held is set if the throttle has
+	// withheld them.
 	Throttled, Held bool
-	// LeaderEpoch is the epoch under which this was read.
+	// LeaderEpoch is the leader epoch at the time of the read.
 	LeaderEpoch protocol.LeaderEpoch
 
 	aborted *[]storage.AbortedTransaction // a pointer keeps Fetched comparable
@@ -114,8 +111,8 @@ func (f *Fetched) read(log Log, req FetchRequest, limit int64) error {
 	return nil
 }
 
-// Fetch reads whole batches from the offset on: for consumers below the high
-// watermark, or the last stable offset.
+// Fetch reads whole batches from the requested offset. Consumers get only those below the high
+// watermark, or below the last stable offset.
 func (p *Partition) Fetch(req FetchRequest) (Fetched, error) {
 	p.mu.Lock()
 	log, err := p.log, p.checkReaderLocked(req.CurrentLeaderEpoch, req.FollowerToo)
@@ -123,21 +120,21 @@ func (p *Partition) Fetch(req FetchRequest) (Fetched, error) {
 	if err == nil && req.Replica >= 0 {
 		err = p.checkFollowerLocked(req)
 	}
-	throttled, stuck := p.throttledLocked(req), p.stuckLocked(req)
+	throttled, stuck := p.leaderThrottledLocked(req), p.stuckLocked(req)
 	out := Fetched{HighWatermark: p.highWatermark, LeaderEpoch: p.leaderEpoch}
 	p.mu.Unlock()
 	if err != nil {
 		return Fetched{}, err
 	}
 
-	// The log is read without mu: what is below the high watermark does not
-	// change, whoever leads.
+	// The log is read without mu. Records below the high watermark do not change, even if the
+	// leader does.
 	out.LogStartOffset = log.LogStartOffset()
 	out.LastStableOffset = log.LastStableOffset(out.HighWatermark)
 	leo := log.LEO()
 	if req.Offset < out.LogStartOffset {
-		// Also where the epochs diverge: what is truncated below the start is
-		// of no use to the fetcher (Kafka once answered success here).
+		// This applies even if the epochs diverge, because a truncation point below the log start
+		// offset is useless to the fetcher. Kafka once returned success here.
 		return Fetched{}, p.outOfRange(req.Offset, out.LogStartOffset, leo)
 	}
 	if req.LastFetchedEpoch >= 0 {
@@ -155,8 +152,8 @@ func (p *Partition) Fetch(req FetchRequest) (Fetched, error) {
 	}
 	if req.Offset > leo {
 		if follows {
-			// Kafka says that it is out of range, and consumers that take that for
-			// the truth begin elsewhere. That this replica lags it can not know.
+			// Kafka returns OFFSET_OUT_OF_RANGE, which makes consumers reset their position. But
+			// this follower may only be lagging.
 			return Fetched{}, fmt.Errorf("offset %d of %s is beyond this follower's end %d: %w", req.Offset, p.tp, leo, protocol.ErrOffsetNotAvailable)
 		}
 		return Fetched{}, p.outOfRange(req.Offset, out.LogStartOffset, leo)
@@ -172,7 +169,7 @@ func (p *Partition) Fetch(req FetchRequest) (Fetched, error) {
 	case req.ReadCommitted:
 		limit = out.LastStableOffset
 	}
-	if req.Offset < limit { // at or above it there is nothing to see, but it is in range
+	if req.Offset < limit { // an offset at or above the limit is in range, but has no visible records
 		if req.MaxBytes < 0 {
 			return Fetched{}, fmt.Errorf("%s: invalid fetch size %d: %w", p.tp, req.MaxBytes, protocol.ErrUnknownServerError)
 		}
@@ -187,7 +184,7 @@ func (p *Partition) Fetch(req FetchRequest) (Fetched, error) {
 		}
 	}
 	if req.Replica >= 0 && !req.Unproven {
-		out.HighWatermark = max(out.HighWatermark, p.followerReached(req, out.LeaderEpoch, leo))
+		out.HighWatermark = max(out.HighWatermark, p.updateFollower(req, out.LeaderEpoch, leo))
 	}
 	return out, nil
 }
@@ -201,32 +198,31 @@ func (p *Partition) stuckLocked(req FetchRequest) bool {
 	return f != nil && f.leo == req.Offset && f.repeats >= stuckRepeats
 }
 
-// followerReached takes over how far another replica's log reaches: what it
-// fetches next it does not have, and everything before it has. It returns the
-// high watermark, which that may have moved.
-func (p *Partition) followerReached(req FetchRequest, epoch protocol.LeaderEpoch, leo int64) int64 {
+// updateFollower records the fetch offset as the follower's LEO. It returns the high watermark,
+// which may have advanced, or −1 if the fetch is stale.
+func (p *Partition) updateFollower(req FetchRequest, epoch protocol.LeaderEpoch, leo int64) int64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.role != roleLeader || p.leaderEpoch != epoch {
-		return -1 // it fetched from an earlier leadership
+		return -1 // the leadership has changed since the read
 	}
 	for i := range p.followers {
 		f := &p.followers[i]
 		if f.id != req.Replica {
 			continue
 		}
-		if f.outlived(req.ReplicaEpoch) {
+		if f.isStaleEpoch(req.ReplicaEpoch) {
 			return -1
 		}
 		if f.leo == unknownLEO {
-			p.events.came(p, f.id, epoch)
+			p.events.firstFetch(p, f.id, epoch)
 		}
-		f.reached(req.Offset, leo, req.ReplicaEpoch, time.Now())
+		f.recordFetch(req.Offset, leo, req.ReplicaEpoch, time.Now())
 		if f.diverged != nil {
-			p.cutLocked(f, req.Offset)
+			p.recordTruncationLocked(f, req.Offset)
 		}
 		p.advanceLocked()
-		p.comesInLocked(f)
+		p.maybeExpandISRLocked(f)
 		if f.start != req.LogStartOffset {
 			f.start = req.LogStartOffset
 			p.waiters.wakeDeletions(p.lowWatermarkLocked())
@@ -236,11 +232,10 @@ func (p *Partition) followerReached(req FetchRequest, epoch protocol.LeaderEpoch
 	return p.highWatermark
 }
 
-// comesInLocked has the ISR looked at where a follower outside of it may have
-// caught up.
-func (p *Partition) comesInLocked(f *follower) {
-	if p.inSync.proposed == nil && hasAll(f.leo, p.highWatermark, p.epochStart) && !slices.Contains(p.inSync.committed, f.id) {
-		p.events.inSyncChanges(p)
+// maybeExpandISRLocked schedules an ISR check if a follower outside of the ISR may have caught up.
+func (p *Partition) maybeExpandISRLocked(f *follower) {
+	if p.isr.proposed == nil && canJoinISR(f.leo, p.highWatermark, p.epochStart) && !slices.Contains(p.isr.committed, f.id) {
+		p.events.isrMayChange(p)
 	}
 }
 
@@ -253,36 +248,35 @@ func (p *Partition) outOfRange(offset, start, end int64) error {
 func (p *Partition) readError(offset int64, err error) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.role == roleGone {
+	if p.role == roleDeleted {
 		return p.err
 	}
 	return fmt.Errorf("read %s at %d: %w", p.tp, offset, p.damageErrorLocked(err))
 }
 
-// checkFollowerLocked tells whether a broker may fetch as a replica. The leader
-// itself is none of its own followers.
+// checkFollowerLocked returns an error unless the broker may fetch as a follower. The leader is not
+// its own follower.
 func (p *Partition) checkFollowerLocked(req FetchRequest) error {
 	for _, f := range p.followers {
 		if f.id != req.Replica {
 			continue
 		}
-		if f.outlived(req.ReplicaEpoch) {
-			return protocol.ErrNotLeaderForPartition // as Kafka answers
+		if f.isStaleEpoch(req.ReplicaEpoch) {
+			return protocol.ErrNotLeaderForPartition // as in Kafka
 		}
 		return nil
 	}
 	if req.CurrentLeaderEpoch >= 0 {
-		// The epoch is right, so the fetcher may know of an assignment that has
-		// not reached this broker: it shall come again.
+		// The epoch is current, so the fetcher may know of an assignment that has not reached this
+		// broker. This error makes it retry.
 		return protocol.ErrUnknownLeaderEpoch
 	}
 	return protocol.ErrNotLeaderForPartition
 }
 
-// ParkForFetch parks a waiter until there is more than a fetch has just seen: a
-// higher high watermark, and for other replicas a higher log end too. What is there
-// already, records that a throttle keeps back or a watermark that a replica does not
-// know, ends no wait: whoever parks comes back for it.
+// ParkForFetch parks a waiter until the high watermark exceeds the one that the fetch has seen, or,
+// for a follower, until the log grows. Records that a throttle withholds, and a high watermark that
+// the follower does not know yet, do not end the wait. The caller must set a deadline for those.
 func (p *Partition) ParkForFetch(w *Waiter, req FetchRequest, seen Fetched) {
 	cond := Condition{HighWatermark: seen.HighWatermark + 1, LEO: Never, LeaderEpoch: seen.LeaderEpoch, FollowerToo: req.FollowerToo}
 	if req.Replica >= 0 && !seen.Held {

@@ -2,34 +2,33 @@ package replica
 
 import "fmt"
 
-// With flush.messages a replica counts as having what it has synced. A leader's own
-// end is bounded by unflushedFrom until whoever appended has called Flush; a follower
-// calls FlushFollowed before it asks for more, as its fetch says how far it is.
-// Whoever begins to lead with records that nobody waits for, a follower's or what
-// a recovery found, flushes them first (Manager.change).
+// With flush.messages, only synced records count as replicated. unflushedFrom limits the leader's
+// own position until the appender has called Flush. A follower calls FlushFollowed before its next
+// fetch, because that reports its position. A new leader first flushes the records that no request
+// waits for: those that it fetched as a follower or found in recovery (Manager.change).
 
-// flushDueLocked tells whether so much is unsynced that it must not count.
+// flushDueLocked reports whether the unsynced records have reached flush.messages.
 func (p *Partition) flushDueLocked() bool {
 	unsynced := p.log.LEO() - p.log.FlushedTo()
 	return unsynced > 0 && unsynced >= p.config.Log.FlushMessages && p.config.Log.FlushMessages > 0
 }
 
-// beginLeadingLocked bounds the end of a log that was not written by this leader.
+// beginLeadingLocked keeps a new leader's unsynced records from counting as replicated.
 func (p *Partition) beginLeadingLocked() {
 	if p.flushDueLocked() {
 		p.unflushedFrom, p.unflushedTo = p.log.FlushedTo(), p.log.LEO()
 	}
 }
 
-// unflushed is the end of what must be synced before this leader counts it.
+// unflushed returns the offset up to which this leader must sync, and whether a sync is due.
 func (p *Partition) unflushed() (end int64, due bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.unflushedTo, p.role == roleLeader && p.unflushedFrom != Never
 }
 
-// Flush syncs the log up to what was appended, together with whatever others
-// wait for, and counts it as being on this replica from then on.
+// Flush syncs the log up to the end of an append, which then counts as replicated here. Concurrent
+// calls share a sync.
 func (p *Partition) Flush(a Appended) error { return p.flush(a.LastOffset + 1) }
 
 func (p *Partition) flush(end int64) error {
@@ -56,16 +55,16 @@ func (p *Partition) flush(end int64) error {
 	return nil
 }
 
-// FollowedDue tells whether a replica that follows must call FlushFollowed before
-// its leader may hear of its position.
+// FollowedDue reports whether a follower must call FlushFollowed before it reports its position to
+// the leader.
 func (p *Partition) FollowedDue() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.role == roleFollower && (p.flushDueLocked() || p.unsavedStart > 0)
 }
 
-// FlushFollowed makes durable what was taken over at or before a position: what must be
-// of what was appended, and a log start, on which a deletion may wait.
+// FlushFollowed syncs the follower's records up to a position, if flush.messages requires it. It
+// also saves a new log start offset, for which a DeleteRecords request may be waiting.
 func (p *Partition) FlushFollowed(at Position) error {
 	p.mu.Lock()
 	records, start := p.flushDueLocked(), p.unsavedStart

@@ -15,11 +15,11 @@ func flushing() TopicConfig {
 	return TopicConfig{Log: storage.LogConfig{FlushMessages: 1}}
 }
 
-// TestFollowerFlushes: with flush.messages=1 a follower is told to sync before it says
-// how far it is, what a recovery found included.
+// With flush.messages=1, a follower must sync before it reports its position. That includes the
+// records that recovery has found.
 func TestFollowerFlushes(t *testing.T) {
 	log, config := &fakeLog{leo: 2}, flushing()
-	p := newPartition(protocol.TopicPartition{Topic: "t"}, protocol.UUID{1}, 1, &config, &told{})
+	p := newPartition(protocol.TopicPartition{Topic: "t"}, protocol.UUID{1}, 1, &config, &recordedEvents{})
 	p.become(registration(2, 0, 1, 2), actionFollow, log, 0)
 	want := func(due bool) Position {
 		t.Helper()
@@ -35,7 +35,7 @@ func TestFollowerFlushes(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	flush(want(true)) // the recovery's
+	flush(want(true)) // the recovered records
 	if err := p.AppendAsFollower(want(false), records(3), 0, 0); err != nil {
 		t.Fatal(err)
 	}
@@ -51,16 +51,16 @@ func TestFollowerFlushes(t *testing.T) {
 	if log.flushed != log.leo {
 		t.Fatalf("synced up to %d", log.flushed)
 	}
-	// A leader's are synced for those who wait.
+	// On a leader, the appending requests do the sync.
 	p.become(registration(1, 1, 1, 2), actionLead, log, 0)
 	want(false)
 }
 
-// TestFollowerSavesStart: where the leader has deleted records a follower is told to make
-// that durable before it says so, whether or not it syncs records.
+// A follower must save a new log start offset before it reports it, even if it does not sync
+// records.
 func TestFollowerSavesStart(t *testing.T) {
 	log, config := &fakeLog{}, TopicConfig{}
-	p := newPartition(protocol.TopicPartition{Topic: "t"}, protocol.UUID{1}, 1, &config, &told{})
+	p := newPartition(protocol.TopicPartition{Topic: "t"}, protocol.UUID{1}, 1, &config, &recordedEvents{})
 	p.become(registration(2, 0, 1, 2), actionFollow, log, 0)
 	take := func(batches []byte, start int64) Position {
 		t.Helper()
@@ -72,7 +72,7 @@ func TestFollowerSavesStart(t *testing.T) {
 		return at
 	}
 	if take(records(3), 0); p.FollowedDue() {
-		t.Fatal("nothing was deleted, and is to be saved")
+		t.Fatal("a save is due although nothing was deleted")
 	}
 	at := take(nil, 2)
 	log.failFlush = errDisk
@@ -84,18 +84,18 @@ func TestFollowerSavesStart(t *testing.T) {
 		t.Fatalf("saved %d, synced up to %d, %v", log.saved, log.flushed, err)
 	}
 	if take(nil, 2); p.FollowedDue() {
-		t.Fatal("the start is where it was, and to be saved again")
+		t.Fatal("a save is due although the log start offset is unchanged")
 	}
 }
 
-// TestNewLeaderFlushes: what a new leader has that is not synced does not count,
-// though nobody waits for it, until Apply has synced it.
+// A new leader's unsynced records do not count toward the high watermark until they are synced,
+// although no request waits for them.
 func TestNewLeaderFlushes(t *testing.T) {
 	log, config := &fakeLog{leo: 4, flushed: 1}, flushing()
-	p := newPartition(protocol.TopicPartition{Topic: "t"}, protocol.UUID{1}, 1, &config, &told{})
+	p := newPartition(protocol.TopicPartition{Topic: "t"}, protocol.UUID{1}, 1, &config, &recordedEvents{})
 	p.become(registration(2, 0, 1, 2), actionFollow, log, 1)
 	p.become(registration(1, 1, 1, 2), actionLead, log, 1)
-	p.followerReached(FetchRequest{Replica: 2, Offset: 4}, 1, log.leo)
+	p.updateFollower(FetchRequest{Replica: 2, Offset: 4}, 1, log.leo)
 	wantHighWatermark(t, p, log, 1)
 	end, due := p.unflushed()
 	if !due || end != 4 {
@@ -108,19 +108,19 @@ func TestNewLeaderFlushes(t *testing.T) {
 
 	// Without flush.messages the page cache counts.
 	log, config = &fakeLog{leo: 4, flushed: 1}, TopicConfig{}
-	p = newPartition(protocol.TopicPartition{Topic: "t"}, protocol.UUID{1}, 1, &config, &told{})
+	p = newPartition(protocol.TopicPartition{Topic: "t"}, protocol.UUID{1}, 1, &config, &recordedEvents{})
 	p.become(registration(1, 1, 1), actionLead, log, 1)
 	wantHighWatermark(t, p, log, 4)
 }
 
-// TestApplyFlushes: it is Apply that syncs.
+// The manager syncs the log of a new leader.
 func TestApplyFlushes(t *testing.T) {
 	log, config := &fakeLog{leo: 4}, flushing()
 	m := NewManager(Config{
 		Node: 1, Store: oneLog{Log: log},
 		TopicConfig: func(*metadata.Image, string) TopicConfig { return config },
 	}, zerolog.Nop())
-	p := newPartition(protocol.TopicPartition{Topic: "t"}, protocol.UUID{1}, 1, &config, &told{})
+	p := newPartition(protocol.TopicPartition{Topic: "t"}, protocol.UUID{1}, 1, &config, &recordedEvents{})
 	m.change(step{act: actionLead, partition: p, after: registration(1, 0, 1)})
 	wantHighWatermark(t, p, log, 4)
 	if log.flushed != 4 {

@@ -8,22 +8,20 @@ import (
 	"github.com/klamm/klamm/protocol/batch"
 )
 
-// Position is where a replica that follows stands: what it asks its leader for.
+// Position is the state of a follower from which its next fetch is built.
 type Position struct {
-	Leader      protocol.NodeID // NoNode: nobody leads
+	Leader      protocol.NodeID // NoNode if the partition has no leader
 	LeaderEpoch protocol.LeaderEpoch
-	// Offset is the LEO, LastEpoch the leader epoch of the record before it, −1
-	// where there is none (KIP-595).
+	// Offset is the LEO. LastEpoch is the leader epoch of the record before it, or −1 (KIP-595).
 	Offset         int64
 	LastEpoch      protocol.LeaderEpoch
 	LogStartOffset int64
 	HighWatermark  int64
-	// Throttled says that what is fetched counts for the follower's throttle.
+	// Throttled is set if fetched records count toward the follower throttle.
 	Throttled bool
 }
 
-// Position returns where this replica stands; ok is false where it does not
-// follow.
+// Position returns the follower's position. ok is false if this replica is not a follower.
 func (p *Partition) Position() (at Position, ok bool) {
 	p.truncation.Lock()
 	defer p.truncation.Unlock()
@@ -36,7 +34,7 @@ func (p *Partition) Position() (at Position, ok bool) {
 		Leader: p.leader, LeaderEpoch: p.leaderEpoch,
 		Offset: p.log.LEO(), LastEpoch: -1,
 		LogStartOffset: p.log.LogStartOffset(), HighWatermark: p.highWatermark,
-		Throttled: p.throttlesItselfLocked(),
+		Throttled: p.followerThrottledLocked(),
 	}
 	if epoch, ok := p.log.LatestEpoch(); ok {
 		at.LastEpoch = epoch
@@ -44,29 +42,28 @@ func (p *Partition) Position() (at Position, ok bool) {
 	return at, true
 }
 
-// errMoved says that a replica does not stand any more where it stood when its
-// leader was asked.
-var errMoved = fmt.Errorf("the replica changed after the fetch was sent: %w", protocol.ErrFencedLeaderEpoch)
+// errStalePosition means that the position has changed since the request to the leader.
+var errStalePosition = fmt.Errorf("the replica changed after the fetch was sent: %w", protocol.ErrFencedLeaderEpoch)
 
-// followsLocked tells whether an answer to a question of that position is still
-// of use: a late one of an earlier leader must not touch the log.
-func (p *Partition) followsLocked(at Position) error {
+// checkPositionLocked returns an error if a response for that position is stale. A late response
+// from an earlier leader must not change the log.
+func (p *Partition) checkPositionLocked(at Position) error {
 	moved := p.role != roleFollower || p.leaderEpoch != at.LeaderEpoch
 	if moved || p.log.LEO() != at.Offset {
-		return errMoved
+		return errStalePosition
 	}
 	return nil
 }
 
-// AppendAsFollower appends what the leader answered to a fetch at a position,
-// whole batches whose CRC was checked, none or more, and takes over how far the
-// leader says that the log is committed, and where it starts.
+// AppendAsFollower applies the response to a fetch at a position. batches holds zero or more whole
+// batches whose CRCs the caller has checked. It also adopts the leader's high watermark and log
+// start offset.
 func (p *Partition) AppendAsFollower(at Position, batches []byte, highWatermark, leaderLogStart int64) error {
 	p.truncation.Lock()
 	defer p.truncation.Unlock()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if err := p.followsLocked(at); err != nil {
+	if err := p.checkPositionLocked(at); err != nil {
 		return err
 	}
 	p.matchedIn = at.LeaderEpoch
@@ -84,17 +81,16 @@ func (p *Partition) AppendAsFollower(at Position, batches []byte, highWatermark,
 			p.traffic.Add(ReassignedIn, int64(len(batches)))
 		}
 	}
-	// Of what the leader has committed, this replica knows what it has.
+	// A follower's high watermark cannot exceed its LEO.
 	leo := p.log.LEO()
 	p.leaderHighWatermark = highWatermark
 	if committed := min(highWatermark, leo); committed > p.highWatermark {
 		p.highWatermark = committed
 		if !p.waiters.empty() {
-			p.waiters.wake(committed, leo) // consumers that read from here
+			p.waiters.wake(committed, leo) // consumers that fetch from this follower
 		}
 	}
-	// The leader's start says what was deleted; what is not committed here, as
-	// far as is known, stays until it is.
+	// Adopt the leader's log start offset, but only up to this replica's high watermark.
 	if start := min(leaderLogStart, p.highWatermark); start > p.log.LogStartOffset() {
 		if err := p.log.AdvanceLogStart(start); err != nil {
 			return fmt.Errorf("advance the start of %s to %d: %w", p.tp, start, err)
@@ -104,9 +100,9 @@ func (p *Partition) AppendAsFollower(at Position, batches []byte, highWatermark,
 	return nil
 }
 
-// Truncate cuts off what the leader does not have: its log parts from this
-// replica's where epoch, or the largest below it that the leader knows, ends
-// there at end. The next fetch may diverge again, in an earlier epoch.
+// Truncate removes the records that the leader lacks. epoch and end are the diverging epoch of the
+// fetch response and its end offset on the leader. The next fetch may diverge again, in an earlier
+// epoch.
 func (p *Partition) Truncate(at Position, epoch protocol.LeaderEpoch, end int64) error {
 	if err := p.keepBeforeTruncation(at, func() int64 { return divergence(epoch, end, p.log.EndOffsetFor) }); err != nil {
 		return err
@@ -115,7 +111,7 @@ func (p *Partition) Truncate(at Position, epoch protocol.LeaderEpoch, end int64)
 	defer p.truncation.Unlock()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if err := p.followsLocked(at); err != nil {
+	if err := p.checkPositionLocked(at); err != nil {
 		return err
 	}
 	offset, committed := divergence(epoch, end, p.log.EndOffsetFor), p.highWatermark
@@ -127,16 +123,15 @@ func (p *Partition) Truncate(at Position, epoch protocol.LeaderEpoch, end int64)
 		return err
 	}
 	if offset < committed { // only after an unclean election
-		p.events.lost(p.tp, offset, committed)
+		p.events.lostCommitted(p.tp, offset, committed)
 	}
 	p.events.truncated(p.tp, to, at.Offset)
 	return nil
 }
 
-// divergence is the offset up to which two logs are the same for certain, when
-// the other one says that epoch ends at end there, and endOffsetFor tells the
-// same of this one. Where this one does not know the epoch, all of the epoch
-// below stays, up to where the other may have more of it (KIP-101, KIP-279).
+// divergence returns the offset up to which two logs certainly match. epoch ends at end in the
+// other log, and endOffsetFor looks up epochs in this one. If this log lacks the epoch, it keeps
+// all of the preceding one, and the next round compares that (KIP-101, KIP-279).
 func divergence(epoch protocol.LeaderEpoch, end int64, endOffsetFor func(protocol.LeaderEpoch) (protocol.LeaderEpoch, int64)) int64 {
 	known, knownEnd := endOffsetFor(epoch)
 	switch {
@@ -151,7 +146,7 @@ func divergence(epoch protocol.LeaderEpoch, end int64, endOffsetFor func(protoco
 // truncateLocked shortens the log with one of its truncation methods. The caller holds
 // truncation and mu; mu is released while the disk works.
 func (p *Partition) truncateLocked(truncate func(int64) error, offset int64) error {
-	p.cuts++
+	p.truncations++
 	p.highWatermark = min(p.highWatermark, offset)
 	p.mu.Unlock()
 	err := truncate(offset)
@@ -176,8 +171,8 @@ func (p *Partition) rewindLocked(at Position, batches []byte) error {
 	return p.truncateLocked(p.log.TruncateTo, b.BaseOffset())
 }
 
-// StartOver drops everything and goes on at an offset: the leader's log starts
-// there, beyond this replica's end.
+// StartOver empties the log and restarts it at offset. The fetcher calls it if the leader's log
+// starts there, beyond this replica's LEO.
 func (p *Partition) StartOver(at Position, offset int64) error {
 	if err := p.keepBeforeTruncation(at, func() int64 { return offset }); err != nil {
 		return err
@@ -186,7 +181,7 @@ func (p *Partition) StartOver(at Position, offset int64) error {
 	defer p.truncation.Unlock()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if err := p.followsLocked(at); err != nil {
+	if err := p.checkPositionLocked(at); err != nil {
 		return err
 	}
 	if err := p.truncateLocked(p.log.TruncateFullyAndStartAt, offset); err != nil {

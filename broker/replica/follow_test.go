@@ -9,8 +9,8 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// following returns a partition that broker 1 follows broker 2 with, under epoch 3.
-func following(log *fakeLog, events *told) *Partition {
+// following returns a partition on broker 1 that follows broker 2 in leader epoch 3.
+func following(log *fakeLog, events *recordedEvents) *Partition {
 	p := newPartition(protocol.TopicPartition{Topic: "t"}, protocol.UUID{1}, 1, &TopicConfig{}, events)
 	p.become(registration(2, 3, 1, 2), actionFollow, log, 0)
 	return p
@@ -25,11 +25,11 @@ func position(t *testing.T, p *Partition) Position {
 	return at
 }
 
-// TestFollow: records, high watermark and log start come from the leader, none
-// of them further than the log reaches.
+// A follower adopts the leader's records, high watermark and log start offset, but no offset beyond
+// its LEO.
 func TestFollow(t *testing.T) {
 	log := &fakeLog{}
-	p := following(log, &told{})
+	p := following(log, &recordedEvents{})
 	at := position(t, p)
 	if want := (Position{Leader: 2, LeaderEpoch: 3, LastEpoch: -1}); at != want {
 		t.Fatalf("position %+v, want %+v", at, want)
@@ -41,24 +41,22 @@ func TestFollow(t *testing.T) {
 	if log.start != 5 {
 		t.Errorf("log start %d, want 5", log.start)
 	}
-	// A leader whose own high watermark lags behind does not pull ours back. Nor does an
-	// answer without records change what the next fetch says was the last epoch (B042 of
-	// package integration/regressions).
+	// A leader with a lower high watermark does not lower the follower's. An empty response does
+	// not change the last fetched epoch (regression B042).
 	before := position(t, p)
 	if err := p.AppendAsFollower(before, nil, 2, 0); err != nil {
 		t.Fatal(err)
 	}
 	wantHighWatermark(t, p, log, 5)
 	if at := position(t, p); at.LastEpoch != before.LastEpoch || at.LastEpoch < 0 || at.Offset != before.Offset {
-		t.Errorf("position %+v after an empty answer, before %+v", at, before)
+		t.Errorf("position %+v after an empty response, before %+v", at, before)
 	}
 }
 
-// TestLateAnswer: what was asked in another position, under another epoch or in
-// another role touches nothing (B044).
-func TestLateAnswer(t *testing.T) {
+// A response for another position, leader epoch or role changes nothing (regression B044).
+func TestStaleResponseChangesNothing(t *testing.T) {
 	log := &fakeLog{}
-	p := following(log, &told{})
+	p := following(log, &recordedEvents{})
 	at := position(t, p)
 	refused := func(what string) {
 		t.Helper()
@@ -85,28 +83,28 @@ func TestLateAnswer(t *testing.T) {
 	}
 }
 
-// TestTruncate: the high watermark stays within the log, and records that had
-// been committed are not cut off in silence.
+// A truncation keeps the high watermark within the log, and reports the committed records that it
+// removes.
 func TestTruncate(t *testing.T) {
-	events := &told{}
+	events := &recordedEvents{}
 	log := &fakeLog{}
 	p := following(log, events)
 	if err := p.AppendAsFollower(position(t, p), records(5), 3, 0); err != nil {
 		t.Fatal(err)
 	}
 	log.epochs, log.starts = []protocol.LeaderEpoch{1, 2}, []int64{0, 4}
-	if err := p.Truncate(position(t, p), 1, 9); err != nil { // the leader has more of epoch 1 than we
+	if err := p.Truncate(position(t, p), 1, 9); err != nil { // the leader has more records of epoch 1
 		t.Fatal(err)
 	}
-	if log.leo != 4 || len(events.lose) > 0 {
-		t.Errorf("log end %d, lost %v", log.leo, events.lose)
+	if log.leo != 4 || len(events.lostAt) > 0 {
+		t.Errorf("log end %d, lost %v", log.leo, events.lostAt)
 	}
 	if err := p.Truncate(position(t, p), 1, 2); err != nil {
 		t.Fatal(err)
 	}
 	wantHighWatermark(t, p, log, 2)
-	if !slices.Equal(events.lose, []int64{2}) || !slices.Equal(events.cut, []int64{4, 2}) {
-		t.Errorf("lost %v, cut %v", events.lose, events.cut)
+	if !slices.Equal(events.lostAt, []int64{2}) || !slices.Equal(events.truncatedAt, []int64{4, 2}) {
+		t.Errorf("lost %v, truncated %v", events.lostAt, events.truncatedAt)
 	}
 	if err := p.StartOver(position(t, p), 40); err != nil {
 		t.Fatal(err)
@@ -114,8 +112,8 @@ func TestTruncate(t *testing.T) {
 	wantHighWatermark(t, p, log, 40)
 }
 
-// TestDivergence is KIP-101 and KIP-279 in one table: this log against what the
-// other says of where an epoch ends.
+// TestDivergence checks the truncation offset (KIP-101, KIP-279) for the epoch end offsets that a
+// leader may return.
 func TestDivergence(t *testing.T) {
 	log := &fakeLog{leo: 20, epochs: []protocol.LeaderEpoch{1, 3, 5}, starts: []int64{0, 8, 15}}
 	for _, tc := range []struct {
@@ -136,24 +134,24 @@ func TestDivergence(t *testing.T) {
 	}
 }
 
-// TestReached: a follower is caught up when it asks for what there is, and as of
-// its last fetch where it now has what there was then.
-func TestReached(t *testing.T) {
+// A follower is caught up now if it fetches at the leader's LEO. It was caught up at its previous
+// fetch if it has reached the LEO of that time.
+func TestFollowerCaughtUpTime(t *testing.T) {
 	at := func(s int) time.Time { return time.Unix(int64(s), 0) }
 	f := follower{id: 2, leo: unknownLEO}
-	f.reached(0, 10, 1, at(1))
+	f.recordFetch(0, 10, 1, at(1))
 	if !f.caughtUp.IsZero() {
 		t.Errorf("caught up at %v with nothing of 10", f.caughtUp)
 	}
-	f.reached(10, 20, 1, at(2))
+	f.recordFetch(10, 20, 1, at(2))
 	if f.caughtUp != at(1) {
 		t.Errorf("caught up at %v, want the fetch before", f.caughtUp)
 	}
-	f.reached(15, 30, 1, at(3)) // not even what there was at the fetch before
+	f.recordFetch(15, 30, 1, at(3)) // below the LEO at the previous fetch
 	if f.caughtUp != at(1) {
 		t.Errorf("caught up at %v, want still the first", f.caughtUp)
 	}
-	f.reached(30, 30, 1, at(4))
+	f.recordFetch(30, 30, 1, at(4))
 	if f.caughtUp != at(4) {
 		t.Errorf("caught up at %v, want now", f.caughtUp)
 	}
@@ -172,7 +170,7 @@ func (l observedLog) TruncateTo(offset int64) error {
 
 func TestTruncationDoesNotBlockRequests(t *testing.T) {
 	log := &fakeLog{leo: 5, epochs: []protocol.LeaderEpoch{1}, starts: []int64{0}}
-	p := following(log, &told{})
+	p := following(log, &recordedEvents{})
 	free := false
 	p.log = observedLog{log, func() {
 		if free = p.mu.TryLock(); free {

@@ -17,7 +17,7 @@ import (
 	"github.com/klamm/klamm/storage"
 )
 
-// HealingConfig is what RunHealing needs.
+// HealingConfig configures RunHealing.
 type HealingConfig struct {
 	// Logs is the store of the replicas. If it is set, RunHealing must run.
 	Logs *storage.Store
@@ -144,7 +144,7 @@ func (p *Partition) AwaitsRepair() bool {
 	defer p.mu.Unlock()
 	log, _ := p.log.(*storage.Log)
 	m, _ := p.events.(*Manager)
-	return log != nil && m != nil && m.cfg.Healing.Logs != nil && !slices.Contains(p.inSync.committed, p.local) && log.AwaitsSegments()
+	return log != nil && m != nil && m.cfg.Healing.Logs != nil && !slices.Contains(p.isr.committed, p.local) && log.AwaitsSegments()
 }
 
 // damageErrorLocked makes the error for damaged records retriable if another replica can

@@ -10,19 +10,17 @@ import (
 // leader epoch yet. It is below every offset, so the high watermark waits for it.
 const unknownLEO int64 = -1
 
-// follower is what the leader knows of one other replica.
+// follower is the leader's state of another replica.
 type follower struct {
 	id  protocol.NodeID
 	leo int64 // unknownLEO until its first fetch under this leader epoch
-	// start is its log start, 0 until it has told it.
+	// start is its log start offset, or 0 until it has reported one.
 	start int64
-	// epoch is its broker's as its last fetch told it, −1 where it did not
-	// (KIP-903).
+	// epoch is the broker epoch in its last fetch, or −1 if that had none (KIP-903).
 	epoch protocol.BrokerEpoch
-	// caughtUp is when it last had everything that the leader had at the time of
-	// a fetch. A fetch asks for what there is; having caught up with it shows at
-	// the next one: so fetched is when it fetched last, and fetchedEnd the
-	// leader's LEO then.
+	// caughtUp is the last time at which the follower had all of the leader's records. Under
+	// constant appends, only the next fetch shows that it has reached an earlier LEO. So fetched is
+	// the time of its last fetch, and fetchedEnd is the leader's LEO at that time.
 	caughtUp, fetched time.Time
 	fetchedEnd        int64
 	// repeats counts its consecutive fetches of one offset at which there were records.
@@ -32,18 +30,20 @@ type follower struct {
 	awaited bool
 	// withdrawn is set while it has withdrawn from elections.
 	withdrawn bool
-	// diverged is what it said when its log parted from the leader's, nil where it
-	// does not, or it has cut off what was too much; loss is what that was.
+	// diverged is set from a diverging fetch until the follower has truncated. loss describes the
+	// records that it truncated.
 	diverged *diverged
 	loss     protocol.Loss
 }
 
-// outlived tells whether a fetch is of an earlier life of the follower's broker than
-// has fetched before: what it had then it may have lost.
-func (f *follower) outlived(epoch protocol.BrokerEpoch) bool { return epoch >= 0 && epoch < f.epoch }
+// isStaleEpoch reports whether a fetch comes from an earlier incarnation of the follower's broker,
+// whose records may have been lost since.
+func (f *follower) isStaleEpoch(epoch protocol.BrokerEpoch) bool {
+	return epoch >= 0 && epoch < f.epoch
+}
 
-// reached takes over what a fetch says of the follower.
-func (f *follower) reached(offset, leaderLEO int64, epoch protocol.BrokerEpoch, now time.Time) {
+// recordFetch updates the follower's state from a fetch.
+func (f *follower) recordFetch(offset, leaderLEO int64, epoch protocol.BrokerEpoch, now time.Time) {
 	switch {
 	case offset >= leaderLEO:
 		f.caughtUp = now
@@ -61,22 +61,21 @@ func (f *follower) reached(offset, leaderLEO int64, epoch protocol.BrokerEpoch, 
 type watermarkInput struct {
 	current   int64 // the high watermark until now
 	leaderLEO int64
-	inSync    inSyncState
+	isr       isrState
 	followers []follower
 	minInSync int // as effectiveMinInSync returns it
 }
 
-// nextHighWatermark returns the leader's high watermark: the smallest LEO over
-// the leader and the MaximalISR, and never less than before. While the committed
-// ISR is below the minimum it stays where it is (KIP-966), so that what it passes
-// is on as many replicas as acks=all promises.
+// nextHighWatermark returns the leader's high watermark: the smallest LEO of the leader and the
+// maximal ISR. It never decreases. It does not advance while the committed ISR is below the minimum
+// (KIP-966), so every record below it is on as many replicas as acks=all promises.
 func nextHighWatermark(in watermarkInput) int64 {
-	if len(in.inSync.committed) < in.minInSync {
+	if len(in.isr.committed) < in.minInSync {
 		return in.current
 	}
 	next := in.leaderLEO
 	for _, f := range in.followers {
-		if f.leo < next && in.inSync.inMaximal(f.id) {
+		if f.leo < next && in.isr.inMaximal(f.id) {
 			next = f.leo
 		}
 	}

@@ -7,29 +7,27 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// inSyncState is the in-sync set of a partition as its leader sees it. Both
-// slices belong to an image or to whoever made the proposal: never modified.
-type inSyncState struct {
-	// committed is the ISR as the last image has it.
+// isrState is the leader's view of the ISR. The slices are shared with an image or a proposal, and
+// are never modified.
+type isrState struct {
+	// committed is the ISR in the last image.
 	committed []protocol.NodeID
-	// proposed is the ISR that the controller was asked for and that no image
-	// has shown yet; nil where none is.
+	// proposed is the ISR that was sent to the controller and that no image has shown yet, or nil.
 	proposed []protocol.NodeID
-	// epochs are the brokers' of proposed when it was made: a later life of one
-	// shall not come in by it.
+	// epochs are the broker epochs of the proposed members at the time of the proposal, so that it
+	// cannot admit a later incarnation.
 	epochs []protocol.BrokerEpoch
 }
 
-// inMaximal tells whether a replica is in the MaximalISR: committed or proposed
-// (KIP-497). A proposed member counts before the controller has agreed, since it
-// may have agreed already and made it the leader; a member that is proposed to
-// leave counts until that is committed, for the same reason.
-func (s inSyncState) inMaximal(id protocol.NodeID) bool {
+// inMaximal reports whether a replica is in the maximal ISR: committed or proposed (KIP-497). A
+// proposed member counts at once, since the controller may already have accepted it and made it the
+// leader. For the same reason, a member counts until its removal is committed.
+func (s isrState) inMaximal(id protocol.NodeID) bool {
 	return slices.Contains(s.committed, id) || slices.Contains(s.proposed, id)
 }
 
-// maximalSize is the number of members of the MaximalISR.
-func (s inSyncState) maximalSize() int {
+// maximalSize returns the size of the maximal ISR.
+func (s isrState) maximalSize() int {
 	n := len(s.committed)
 	for _, id := range s.proposed {
 		if !slices.Contains(s.committed, id) {
@@ -39,9 +37,9 @@ func (s inSyncState) maximalSize() int {
 	return n
 }
 
-// effectiveMinInSync is the number of in-sync replicas that acks=all asks for:
-// never more than there are replicas, or else a topic whose min.insync.replicas
-// is above its replication factor could not be written at all.
+// effectiveMinInSync returns the number of in-sync replicas that acks=all requires. It is at most
+// the number of replicas. Otherwise a topic whose min.insync.replicas exceeds its replication
+// factor could not be written at all.
 func effectiveMinInSync(configured, replicas int) int {
 	return max(1, min(configured, replicas))
 }
@@ -51,22 +49,22 @@ type isrInput struct {
 	local     protocol.NodeID
 	committed []protocol.NodeID
 	followers []follower
-	// highWatermark and epochStart are what a follower must have reached to come
-	// in: with less, it could be elected without a committed record, or without
-	// having cut off what an earlier leader left it. leo is the leader's.
+	// A follower must reach highWatermark and epochStart to join. Otherwise it could be elected
+	// without a committed record, or before it has truncated an earlier leader's records. leo is
+	// the leader's LEO.
 	highWatermark, epochStart, leo int64
 	// logStart is the leader's log start offset. A follower that still has earlier records
 	// would bring them back as the leader, so it does not join yet.
 	logStart int64
 	now      time.Time
 	maxLag   time.Duration
-	// lives tells a broker's epoch; ok is false for one that may not come in.
-	lives func(protocol.NodeID) (epoch protocol.BrokerEpoch, ok bool)
+	// brokerEpoch returns a broker's epoch. ok is false if the broker may not join.
+	brokerEpoch func(protocol.NodeID) (epoch protocol.BrokerEpoch, ok bool)
 }
 
-// nextISR returns the ISR that the leader wants: those who are in it, but for
-// who has not been caught up for too long, and who has caught up since, by their
-// ids, as Kafka proposes them.
+// nextISR returns the ISR that the leader should propose. It removes the members that have lagged
+// for too long, and adds the followers that have caught up. A changed ISR is sorted by broker ID,
+// as in Kafka.
 func nextISR(in isrInput) []protocol.NodeID {
 	isr := make([]protocol.NodeID, 0, len(in.committed)+1)
 	for _, id := range in.committed {
@@ -90,19 +88,19 @@ func (in *isrInput) lags(f follower) bool {
 	return (f.leo != in.leo || f.awaited) && in.now.Sub(f.caughtUp) > in.maxLag
 }
 
-// hasAll tells whether a follower has reached what it must have to come in.
-func hasAll(leo, highWatermark, epochStart int64) bool {
+// canJoinISR reports whether a follower's LEO is high enough to join the ISR.
+func canJoinISR(leo, highWatermark, epochStart int64) bool {
 	return leo >= highWatermark && leo >= epochStart
 }
 
 func (in *isrInput) caughtUp(f follower) bool {
-	if !hasAll(f.leo, in.highWatermark, in.epochStart) || f.start >= 0 && f.start < in.logStart {
+	if !canJoinISR(f.leo, in.highWatermark, in.epochStart) || f.start >= 0 && f.start < in.logStart {
 		return false
 	}
-	// One that cannot append leaves the ISR by itself, and would come and go without end.
+	// A replica that cannot append leaves the ISR by itself, and would rejoin and leave forever.
 	if f.withdrawn && f.repeats > 0 {
 		return false
 	}
-	epoch, ok := in.lives(f.id)
+	epoch, ok := in.brokerEpoch(f.id)
 	return ok && (f.epoch == epoch || f.epoch < 0)
 }

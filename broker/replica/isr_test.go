@@ -12,19 +12,19 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// naiveISR says in another way whom the leader, broker 1, wants in sync: it asks of
-// each broker that there is what procedures say of who leaves and who comes in.
+// naiveISR is a second implementation of nextISR for leader 1. It applies the rules for leaving and
+// joining to each follower.
 func naiveISR(in isrInput, epochs map[protocol.NodeID]protocol.BrokerEpoch) map[protocol.NodeID]bool {
 	want := map[protocol.NodeID]bool{1: true}
 	for _, f := range in.followers {
 		behind := f.leo < in.leo && f.caughtUp.Add(in.maxLag).Before(in.now)
 		current, alive := epochs[f.id]
 		hasAll := f.leo >= max(in.highWatermark, in.epochStart)
-		sameLife := f.epoch == -1 || f.epoch == current
+		sameIncarnation := f.epoch == -1 || f.epoch == current
 		if slices.Contains(in.committed, f.id) {
 			want[f.id] = !behind
 		} else {
-			want[f.id] = alive && hasAll && sameLife
+			want[f.id] = alive && hasAll && sameIncarnation
 		}
 	}
 	return want
@@ -36,7 +36,7 @@ func TestNextISRAgainstNaive(t *testing.T) {
 		in := isrInput{
 			local: 1, committed: []protocol.NodeID{1}, leo: rapid.Int64Range(0, 20).Draw(t, "leo"),
 			now: time.Unix(1000, 0), maxLag: 30 * time.Second,
-			lives: func(id protocol.NodeID) (protocol.BrokerEpoch, bool) { e, ok := epochs[id]; return e, ok },
+			brokerEpoch: func(id protocol.NodeID) (protocol.BrokerEpoch, bool) { e, ok := epochs[id]; return e, ok },
 		}
 		in.highWatermark = rapid.Int64Range(0, in.leo).Draw(t, "highWatermark")
 		in.epochStart = rapid.Int64Range(0, in.leo).Draw(t, "epochStart")
@@ -69,12 +69,12 @@ func TestFollowerThatCannotAppendStaysOutOfTheISR(t *testing.T) {
 		c.Replicas, c.Directories = []protocol.NodeID{1, 2}, []protocol.UUID{n.store.Dirs()[0].ID(), protocol.LostDir}
 	})
 	f, now := p.followers[0], time.Now()
-	in := isrInput{highWatermark: 4, leo: 6, now: now, lives: func(protocol.NodeID) (protocol.BrokerEpoch, bool) { return 7, true }}
-	f.reached(4, 6, 7, now)
-	if f.reached(4, 6, 7, now); in.caughtUp(f) {
+	in := isrInput{highWatermark: 4, leo: 6, now: now, brokerEpoch: func(protocol.NodeID) (protocol.BrokerEpoch, bool) { return 7, true }}
+	f.recordFetch(4, 6, 7, now)
+	if f.recordFetch(4, 6, 7, now); in.caughtUp(f) {
 		t.Error("a withdrawn follower that fetches the same records again counts as caught up")
 	}
-	if f.reached(6, 6, 7, now); !in.caughtUp(f) {
+	if f.recordFetch(6, 6, 7, now); !in.caughtUp(f) {
 		t.Error("it stays out although it has appended them")
 	}
 }

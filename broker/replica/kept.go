@@ -14,15 +14,15 @@ import (
 	"github.com/klamm/klamm/storage"
 )
 
-// A loss is recorded on the disk of the broker that can tell, and is listed until an operator
-// releases it. A replica that must truncate records which may have been acknowledged keeps
-// a copy of them with the loss.
+// The broker that detects a loss records it on its disk, and lists it until an operator releases
+// it. A replica that must truncate records which may have been acknowledged keeps a copy of them
+// with the loss.
 
 // lossList holds the broker's losses.
 type lossList struct {
-	// listed is what the disks had at the last look, oldest first.
+	// listed is the result of the last scan of the disks, oldest first.
 	listed atomic.Pointer[[]storage.Stray]
-	// reading orders the looks, so that an older one never replaces a newer one.
+	// reading serializes the scans, so that an older result never replaces a newer one.
 	reading sync.Mutex
 	// unsaved are the losses without records that the maintenance goroutine has yet to write.
 	unsaved partitionSet[storage.Loss]
@@ -97,7 +97,7 @@ func (m *Manager) saveLosses() {
 	for _, p := range sortedPartitions(unsaved) {
 		p.mu.Lock()
 		log, _ := p.log.(*storage.Log)
-		gone := p.role == roleGone
+		gone := p.role == roleDeleted
 		p.mu.Unlock()
 		if gone || m.logs.NoteLoss(p.tp, log, unsaved[p]) == nil {
 			done = append(done, p)
@@ -149,7 +149,7 @@ func (m *Manager) noteElection(p *Partition, log Log, after *metadata.Partition)
 	m.log.Error().Str("topic", p.tp.Topic).Int32("partition", p.tp.Partition).Int64("offset", from).Str("reason", reason).
 		Msg("records may be lost; see klamm partition losses")
 	m.losses.unsaved.add(p, storage.Loss{Reason: reason, Time: time.Now().UTC(), From: from, To: from, Expires: expires})
-	m.maintenance.ring()
+	m.maintenance.notify()
 }
 
 func unavailableReplicas(img *metadata.Image, p *metadata.Partition) []protocol.NodeID {
@@ -159,8 +159,8 @@ func unavailableReplicas(img *metadata.Image, p *metadata.Partition) []protocol.
 	})
 }
 
-// lossByTruncationLocked returns the loss that a truncation to offset would be. Records that
-// were never committed, and that a clean election has passed over, are none.
+// lossByTruncationLocked returns the loss that a truncation to offset would cause. Uncommitted
+// records that a clean election has discarded do not count as a loss.
 func (p *Partition) lossByTruncationLocked(offset int64) (loss storage.Loss, ok bool) {
 	loss = storage.Loss{From: max(offset, p.log.LogStartOffset()), To: p.log.LEO(), Expires: p.config.UncleanElections}
 	switch {
@@ -181,7 +181,7 @@ func (p *Partition) lossByTruncationLocked(offset int64) (loss storage.Loss, ok 
 // so the caller must check its position again. cut returns the offset, under mu.
 func (p *Partition) keepBeforeTruncation(at Position, cut func() int64) error {
 	p.mu.Lock()
-	err := p.followsLocked(at)
+	err := p.checkPositionLocked(at)
 	var loss storage.Loss
 	var lossy bool
 	if err == nil {

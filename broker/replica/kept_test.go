@@ -233,7 +233,7 @@ func TestLogIsWholeOnlyAfterAnUnbrokenChainOfProcesses(t *testing.T) {
 }
 
 // The directory comes from a crash of Kafka or of an earlier release, which record no boot.
-func TestDoubtAboutADirectoryWithoutABootOutlastsTheProcess(t *testing.T) {
+func TestDirectoryWithoutABootStaysUntrusted(t *testing.T) {
 	n := newNode(t)
 	m := NewManager(n.manager.cfg, n.manager.log)
 	m.LogReportAnswered(logreport.Ack{PreviousEpoch: 7}, true)
@@ -255,7 +255,7 @@ func TestBrokerStaysFencedUntilAllUrgentReportsHaveArrived(t *testing.T) {
 			t.Fatalf("heartbeat %d: unfinished is %v", i, unfinished)
 		}
 		if heartbeat.arrives {
-			s.answered()
+			s.acknowledged()
 		}
 	}
 }

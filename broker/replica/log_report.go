@@ -71,8 +71,8 @@ func (s *reportSet) next() (batch []*Partition, partial, moreUrgent bool) {
 	return batch, true, urgent > 0
 }
 
-// answered notes that the last heartbeat has arrived.
-func (s *reportSet) answered() {
+// acknowledged records that the controller has received the last heartbeat.
+func (s *reportSet) acknowledged() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, p := range s.sent {
@@ -95,7 +95,8 @@ func (m *Manager) track(p *Partition, after *metadata.Partition) {
 	}
 	inISR := leaderless && slices.Contains(after.ISR, p.local)
 	trusted := inISR || slices.Contains(after.ELR, p.local) || slices.Contains(after.LastKnownELR, p.local)
-	// Without ELR, the last member stays in the ISR unless its report shows a doubt.
+	// Without ELR, the last member stays in the ISR unless its report shows that it may lack
+	// records.
 	urgent := inISR && unconfirmed || trusted && m.describeLog(p).State.Has(logreport.Incomplete)
 	m.reports.put(p, leaderless || urgent, urgent)
 }
@@ -121,8 +122,8 @@ func (m *Manager) LogReportDue() bool {
 	return m.reports.changed && len(m.reports.urgent) > 0
 }
 
-// LogReportAnswered takes the response to a heartbeat. compares is false if the controller
-// has ignored the report.
+// LogReportAnswered handles the response to a heartbeat. compares is false if the controller has
+// ignored the report.
 func (m *Manager) LogReportAnswered(ack logreport.Ack, compares bool) {
 	if m.startup.compares.Swap(compares) && !compares {
 		m.healing.unsettled.Store(true) // elections must be requested again
@@ -134,14 +135,14 @@ func (m *Manager) LogReportAnswered(ack logreport.Ack, compares bool) {
 	}
 	m.startup.mu.Unlock()
 	if !first {
-		m.reports.answered()
+		m.reports.acknowledged()
 		return
 	}
 	// The first heartbeat has described no replica.
 	m.reports.mu.Lock()
 	m.reports.due, m.reports.changed = nil, true
 	m.reports.mu.Unlock()
-	m.maintenance.ring()
+	m.maintenance.notify()
 }
 
 // maxReportedEpochs limits the leader epochs in DescribeReplica.

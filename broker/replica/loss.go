@@ -7,33 +7,32 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// An unclean election costs records, and which ones nobody knows until those come back
-// who had them: what they cut off is it. The leader says it in its log, and the
-// controller in the record that takes the replica back into the ISR.
+// The records that an unclean election has lost become known only when the replicas that had them
+// return and truncate. The leader logs the loss, and the controller stores it in the record that
+// adds the replica to the ISR again.
 
-// recovering is the leader recovery state since an election that may have lost records
-// (KIP-704).
+// recovering is the leader recovery state after an election that may have lost records (KIP-704).
 const recovering int8 = 1
 
-// diverged is how far the log of a follower reached that parts from the leader's.
+// diverged is the state of a follower's log at its first diverging fetch.
 type diverged struct {
 	end, highWatermark int64
-	leaderEnd          int64 // of the follower's last epoch
+	leaderEnd          int64 // where the follower's last epoch ends on the leader
 	epoch              protocol.BrokerEpoch
 }
 
-// uncleanLocked tells whether an image makes this broker the leader without its
-// having been in sync. After a start the election may have been long ago.
+// uncleanLocked reports whether an image makes this broker the leader although it was not in sync.
+// It ignores the first image after a start, because that election may be old.
 func (p *Partition) uncleanLocked(after *metadata.Partition) bool {
 	if len(after.Replicas) == 1 && p.replicas <= 1 {
 		return false // no other replica can have had more
 	}
-	isr := p.inSync.committed
+	isr := p.isr.committed
 	return p.partitionEpoch >= 0 && after.LeaderRecovery == recovering &&
 		(p.recovery != recovering || len(isr) > 0 && !slices.Contains(isr, p.local))
 }
 
-// followerDiverges takes note of a follower whose log parts from this one.
+// followerDiverges records a follower's diverging fetch.
 func (p *Partition) followerDiverges(req FetchRequest, epoch protocol.LeaderEpoch, leaderEnd int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -42,14 +41,13 @@ func (p *Partition) followerDiverges(req FetchRequest, epoch protocol.LeaderEpoc
 	}
 }
 
-// cutLocked takes note of what a follower has cut off that now goes on at an offset.
-// What nobody was promised is no loss: it is one where it was committed, or where this
-// leader was elected without having been in sync.
-func (p *Partition) cutLocked(f *follower, offset int64) {
+// recordTruncationLocked records that a diverged follower has truncated to offset. The truncated
+// records are a loss only if they were committed, or if this leader was elected uncleanly.
+func (p *Partition) recordTruncationLocked(f *follower, offset int64) {
 	d := f.diverged
 	f.diverged = nil
 	if d.epoch != f.epoch {
-		return // it may have another disk
+		return // the broker has restarted, possibly with another disk
 	}
 	if p.config.Log.Compaction.Enabled && offset <= p.log.LogStartOffset() {
 		offset = max(offset, d.leaderEnd) // it also discarded the records that it fetches again
@@ -62,14 +60,14 @@ func (p *Partition) cutLocked(f *follower, offset int64) {
 		return
 	}
 	f.loss = f.loss.With(loss)
-	p.events.gaveUp(p.tp, f.id, loss)
+	p.events.followerLostRecords(p.tp, f.id, loss)
 }
 
-// lossLocked is what those had to cut off who come into the ISR.
+// lossLocked returns the combined losses of the followers that join the ISR.
 func (p *Partition) lossLocked(isr []protocol.NodeID) (loss protocol.Loss) {
 	for i := range p.followers {
 		f := &p.followers[i]
-		if slices.Contains(isr, f.id) && !slices.Contains(p.inSync.committed, f.id) {
+		if slices.Contains(isr, f.id) && !slices.Contains(p.isr.committed, f.id) {
 			loss = loss.With(f.loss)
 		}
 	}

@@ -8,9 +8,8 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// TestLoss: what a follower cuts off is told by its leader, in its log and in the
-// proposal that takes the follower in, where it was promised to somebody or may have
-// been: the leader was elected without having been in sync.
+// The leader reports the records that a follower truncates, in its log and in the proposal that
+// adds the follower to the ISR. It does so if they were committed, or if it was elected uncleanly.
 func TestLoss(t *testing.T) {
 	for _, test := range []struct {
 		name          string
@@ -21,13 +20,13 @@ func TestLoss(t *testing.T) {
 	}{
 		{"committed", 0, 9, 7, protocol.Loss{From: 4, To: 9, Committed: 9}},
 		{"some of it committed", 0, 6, 7, protocol.Loss{From: 4, To: 9, Committed: 6}},
-		{"nobody was promised it", 0, 4, 7, protocol.Loss{}},
-		{"a follower that does not tell", 0, Never, 7, protocol.Loss{}},
+		{"uncommitted", 0, 4, 7, protocol.Loss{}},
+		{"a follower that sends no high watermark", 0, Never, 7, protocol.Loss{}},
 		{"an unclean election", recovering, 4, 7, protocol.Loss{From: 4, To: 9, Committed: 4}},
-		{"an unclean election, and it does not tell", recovering, Never, 7, protocol.Loss{From: 4, To: 9, Committed: 4}},
-		{"a later life of the broker", recovering, 9, 8, protocol.Loss{}},
+		{"an unclean election, and no high watermark", recovering, Never, 7, protocol.Loss{From: 4, To: 9, Committed: 4}},
+		{"a later incarnation of the broker", recovering, 9, 8, protocol.Loss{}},
 	} {
-		events := &told{}
+		events := &recordedEvents{}
 		log := &fakeLog{leo: 5, epochs: []protocol.LeaderEpoch{1}, starts: []int64{0}}
 		p := following(log, events)
 		lead := registration(1, 4, 1, 2)
@@ -54,32 +53,31 @@ func TestLoss(t *testing.T) {
 			t.Fatalf("%s: it still diverges", test.name)
 		}
 		fetch(5, test.again, 4)
-		lives := func(protocol.NodeID) (protocol.BrokerEpoch, bool) { return test.again, true }
-		want, ok := p.wantISR(time.Now(), time.Minute, lives)
+		brokerEpoch := func(protocol.NodeID) (protocol.BrokerEpoch, bool) { return test.again, true }
+		want, ok := p.nextProposal(time.Now(), time.Minute, brokerEpoch)
 		if !ok || want.loss != test.want {
-			t.Errorf("%s: asked for %v: loss %+v, want %+v", test.name, ok, want.loss, test.want)
+			t.Errorf("%s: proposed %v: loss %+v, want %+v", test.name, ok, want.loss, test.want)
 		}
-		var told []protocol.Loss
+		var reported []protocol.Loss
 		if !test.want.IsZero() {
-			told = []protocol.Loss{test.want}
+			reported = []protocol.Loss{test.want}
 		}
-		if !slices.Equal(events.losses, told) {
-			t.Errorf("%s: told %+v", test.name, events.losses)
+		if !slices.Equal(events.losses, reported) {
+			t.Errorf("%s: reported %+v", test.name, events.losses)
 		}
-		// Once it is told it is not told again.
+		// The loss is reported only once.
 		in := registration(1, 4, 1, 2)
 		in.PartitionEpoch = 5
 		p.become(in, actionUpdate, log, 0)
 		if f := p.followerLocked(2); !f.loss.IsZero() {
-			t.Errorf("%s: there is still %+v to tell", test.name, f.loss)
+			t.Errorf("%s: the loss %+v is still pending", test.name, f.loss)
 		}
 	}
 }
 
-// TestUncleanOnce: only the election is told, not a later one of a leader that was in
-// sync by then, nor one that is found after a start.
-func TestUncleanOnce(t *testing.T) {
-	events := &told{}
+// An unclean election is reported once: not again in a later leader epoch, and not after a start.
+func TestUncleanElectionIsReportedOnce(t *testing.T) {
+	events := &recordedEvents{}
 	log := &fakeLog{leo: 5}
 	p := following(log, events)
 	for epoch := protocol.LeaderEpoch(4); epoch < 6; epoch++ {
@@ -90,7 +88,7 @@ func TestUncleanOnce(t *testing.T) {
 	if !slices.Equal(events.uncleanAt, []int64{5}) {
 		t.Errorf("elected uncleanly at %v", events.uncleanAt)
 	}
-	events = &told{}
+	events = &recordedEvents{}
 	p = newPartition(protocol.TopicPartition{Topic: "t"}, protocol.UUID{1}, 1, &TopicConfig{}, events)
 	lead := registration(1, 4, 1, 2)
 	lead.LeaderRecovery = recovering
@@ -101,7 +99,7 @@ func TestUncleanOnce(t *testing.T) {
 }
 
 func TestSoleReplicaReportsNoLoss(t *testing.T) {
-	events, log := &told{}, &fakeLog{}
+	events, log := &recordedEvents{}, &fakeLog{}
 	p := newPartition(protocol.TopicPartition{Topic: "t"}, protocol.UUID{1}, 1, &TopicConfig{}, events)
 	p.become(registration(protocol.NoNode, 1, 1), actionFollow, log, 0)
 	lead := registration(1, 2, 1)

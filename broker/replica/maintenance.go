@@ -6,11 +6,10 @@ import (
 )
 
 const (
-	// maintenanceInterval is the time between two attempts at what has failed, such as opening
-	// a replica.
+	// maintenanceInterval is the time between retries of failed work, such as opening a replica.
 	maintenanceInterval = time.Second
-	// lossInterval is the time between two looks at the recorded losses, while there are any.
-	// Their copies expire, and an operator may remove them.
+	// lossInterval is the time between scans of the recorded losses, while there are any. Their
+	// copies expire, and an operator may remove them.
 	lossInterval = 10 * time.Second
 )
 
@@ -21,19 +20,19 @@ type maintenance struct {
 	complete partitionSet[struct{}]
 }
 
-func (m *maintenance) ring() {
+func (m *maintenance) notify() {
 	select {
 	case m.wake <- struct{}{}:
 	default:
 	}
 }
 
-// runMaintenance does the manager's background disk work until ctx ends. It is apart from the
-// ISR proposals, which must go on while a disk is slow.
+// runMaintenance does the manager's background disk work until ctx ends. It has its own goroutine,
+// because ISR proposals must continue while a disk is slow.
 func (m *Manager) runMaintenance(ctx context.Context) {
 	ticker := time.NewTicker(maintenanceInterval)
 	defer ticker.Stop()
-	looked := time.Now()
+	scanned := time.Now()
 	for {
 		select {
 		case <-ctx.Done():
@@ -45,9 +44,9 @@ func (m *Manager) runMaintenance(ctx context.Context) {
 		m.saveLosses()
 		m.markComplete()
 		m.saveBoots()
-		if len(m.losses.saved()) > 0 && time.Since(looked) >= lossInterval {
+		if len(m.losses.saved()) > 0 && time.Since(scanned) >= lossInterval {
 			m.readLosses()
-			looked = time.Now()
+			scanned = time.Now()
 		}
 	}
 }

@@ -15,89 +15,85 @@ import (
 	"github.com/klamm/klamm/storage"
 )
 
-// Store is what the manager asks of the logs in this broker's directories.
+// Store holds the logs in this broker's directories.
 type Store interface {
-	// Open returns the partition's log, creating it if there is none, and the
-	// high watermark of the last checkpoint, 0 without one. Dir is the directory
-	// that the metadata assigns; one of the reserved ids leaves the choice to
-	// the store.
+	// Open returns the partition's log, creating it if necessary, and the checkpointed high
+	// watermark, or 0 without one. dir is the directory that the metadata assigns. A reserved ID
+	// leaves the choice to the store.
 	Open(tp protocol.TopicPartition, topicID, dir protocol.UUID, config *TopicConfig) (Log, int64, error)
 	// Configure applies a new configuration to the partition's log.
 	Configure(tp protocol.TopicPartition, config *TopicConfig)
 	// Delete takes logs out of the store at once and removes them from disk later.
 	Delete(tps ...protocol.TopicPartition) error
-	// SetAside renames the directories of logs that keep says no to, so that
-	// their names are free again and nothing is lost.
+	// SetAside renames the directories of the logs for which keep returns false. That frees their
+	// names and loses no data.
 	SetAside(keep func(tp protocol.TopicPartition, topicID protocol.UUID) bool) error
 }
 
-// Puller fetches for the partitions that follow, from their leaders.
+// Puller runs the replica fetchers.
 type Puller interface {
-	// Update is told after a change of roles who follows whom now, also where the
-	// leader is the same one under another epoch, and who leads, follows nobody,
-	// or is gone.
+	// Update is called after roles have changed. follow lists the followers with a new leader or
+	// leader epoch. leave lists the partitions that now lead, have no leader, or were deleted.
 	Update(follow []Following, leave []*Partition)
 }
 
-// Following is a partition and whom it follows.
+// Following is a follower and its leader.
 type Following struct {
 	*Partition
 	Leader protocol.NodeID
 }
 
-// noPuller is that of a broker without peers.
+// noPuller is the Puller of a broker without peers.
 type noPuller struct{}
 
 func (noPuller) Update([]Following, []*Partition) {}
 
-// Config is what a Manager is made from.
+// Config configures a Manager.
 type Config struct {
 	// Node is this broker.
 	Node protocol.NodeID
-	// Store has the logs.
+	// Store holds the logs.
 	Store Store
-	// TopicConfig resolves the configuration of a topic as an image has it.
+	// TopicConfig resolves a topic's configuration in an image.
 	TopicConfig func(img *metadata.Image, topic string) TopicConfig
-	// Parallel is how many partitions change their role at a time. Opening a log
-	// waits for the disk, so more than one per processor is of use. Default:
-	// four per processor.
+	// Parallel is how many partitions change their role at a time. Opening a log waits for the
+	// disk, so more than one per processor helps. Default: four per processor.
 	Parallel int
-	// Puller is told who follows whom. Default: nobody is fetched from.
+	// Puller is notified of role changes. Default: followers do not fetch.
 	Puller Puller
-	// ISR is what the in-sync sets go by.
+	// ISR configures ISR changes.
 	ISR ISRConfig
-	// Moves is what moves between log directories go by.
+	// Moves configures moves between log directories.
 	Moves MoveConfig
 	// Healing is optional.
 	Healing HealingConfig
-	// BootID is vfs.BootID. Without it, a log is not known to be whole after a crash.
+	// BootID is vfs.BootID. Without it, a log is not known to be complete after a crash.
 	BootID string
 }
 
-// partitionKey names a partition for its whole life: a topic that is created
-// anew under the same name has another id.
+// partitionKey identifies a partition by topic ID, so a recreated topic has different keys.
 type partitionKey struct {
 	topic     protocol.UUID
 	partition int32
 }
 
-// Manager has the partitions of this broker and follows the metadata with them.
+// Manager holds the partitions of this broker and applies metadata changes to them.
 type Manager struct {
 	cfg      Config
-	logs     *storage.Store // behind cfg.Store; nil if NewStore did not make that
+	logs     *storage.Store // the store behind cfg.Store; nil unless that came from NewStore
 	log      zerolog.Logger
 	proposer *proposer
 	image    atomic.Pointer[metadata.Image] // the newest that Apply was given
 	arrivals arrivals
 	denials  peer.Denials
-	// assignments is what the controller has to know of directories.
+	// assignments are the directory assignments to report to the controller.
 	assignments  assignments
 	mover        *mover
 	healing      healingState
 	removalHolds atomic.Pointer[[]RemovalHold]
 
 	partitions partitionTable             // only Apply changes it
-	topics     map[protocol.UUID]*Traffic // of the partitions; only Apply uses it
+	topics     map[protocol.UUID]*Traffic // by topic ID; only Apply uses it
 
 	traffic Traffic // of all topics
 	isrs    isrCounts
@@ -117,7 +113,7 @@ type Manager struct {
 	started  atomic.Bool // the first image has been applied
 }
 
-// NewManager returns a manager of no partitions; Apply makes them.
+// NewManager returns a manager without partitions. Apply creates them.
 func NewManager(cfg Config, log zerolog.Logger) *Manager {
 	if cfg.Parallel <= 0 {
 		cfg.Parallel = 4 * runtime.GOMAXPROCS(0)
@@ -127,7 +123,7 @@ func NewManager(cfg Config, log zerolog.Logger) *Manager {
 	}
 	log = log.With().Str("component", "replica").Logger()
 	m := &Manager{cfg: cfg, log: log, proposer: newProposer(cfg.ISR, log), topics: make(map[protocol.UUID]*Traffic)}
-	m.assignments = assignments{wake: make(chan struct{}, 1), wanted: make(map[partitionKey]protocol.UUID)}
+	m.assignments = assignments{wake: make(chan struct{}, 1), pending: make(map[partitionKey]protocol.UUID)}
 	m.maintenance.wake = make(chan struct{}, 1)
 	if disk, ok := cfg.Store.(*diskStore); ok {
 		m.logs = disk.logs
@@ -159,10 +155,10 @@ func (m *Manager) HighWatermarks() iter.Seq2[protocol.TopicPartition, int64] {
 	}
 }
 
-// Apply follows a change of the metadata: what LeaderAndIsr and StopReplica
-// requests once said. It is called in order, by one goroutine, and returns when
-// every partition that is concerned has its new role. The first call brings all
-// there is: logs that no image knows are set aside then.
+// Apply applies a metadata change, which replaces Kafka's former LeaderAndIsr and StopReplica
+// requests. One goroutine must call it, in order. It returns when every affected partition has its
+// new role. The first call must carry the whole metadata, because it sets aside the logs that the
+// image does not contain.
 func (m *Manager) Apply(delta *metadata.Delta, img *metadata.Image) {
 	m.applying.Lock()
 	defer m.applying.Unlock()
@@ -174,7 +170,7 @@ func (m *Manager) Apply(delta *metadata.Delta, img *metadata.Image) {
 		m.noteOrigins(plan, img)
 		m.setAside(img)
 	}
-	m.carryOut(plan, img)
+	m.applyPlan(plan, img)
 	m.started.Store(true)
 	m.reassignRoles(refused)
 	if leading, following := plan.count(actionLead), plan.count(actionFollow); leading+following+len(plan.deleted) > 0 {
@@ -183,27 +179,27 @@ func (m *Manager) Apply(delta *metadata.Delta, img *metadata.Image) {
 	}
 }
 
-// carryOut gives the partitions of a plan their new roles.
-func (m *Manager) carryOut(plan plan, img *metadata.Image) {
+// applyPlan gives the partitions of a plan their new roles.
+func (m *Manager) applyPlan(plan plan, img *metadata.Image) {
 	led, left := plan.arriving()
 	m.arrivals.forget(left)
 	m.arrivals.expect(led)
-	m.each(plan.changed, m.change)
-	m.arrivals.ring(led)
-	m.pull(plan)
+	m.runSteps(plan.changed, m.change)
+	m.arrivals.wake(led)
+	m.updateFetchers(plan)
 	m.compareDirectories(plan, img)
 }
 
-// step is what is to be done about one partition.
+// step is the action for one partition.
 type step struct {
 	act       action
 	partition *Partition
-	before    *metadata.Partition // only where it is deleted
-	after     *metadata.Partition // nil where it is deleted
+	before    *metadata.Partition // set only for a deletion
+	after     *metadata.Partition // nil for a deletion
 }
 
-// plan is what a delta means for this broker. What is deleted goes first, since
-// a new topic may take the name of an old one.
+// plan holds the steps for one delta. Deletions come first, since a new topic may take the name of
+// an old one.
 type plan struct {
 	deleted, changed []step
 }
@@ -218,12 +214,12 @@ func (p plan) count(act action) int {
 	return n
 }
 
-// plan decides about every partition that changed, and puts the new ones into
-// the table: who asks for them is told to come again until they have a role.
+// plan chooses the action for each changed partition, and adds new partitions to the table. Until
+// those have a role, requests for them get a retriable error.
 func (m *Manager) plan(delta *metadata.Delta, img *metadata.Image) plan {
 	var out plan
 	for topic := range delta.ChangedTopics() {
-		var config *TopicConfig // of the topic, once it is needed
+		var config *TopicConfig // resolved on first use
 		for before, after := range topic.Partitions() {
 			id := after
 			if id == nil {
@@ -231,9 +227,9 @@ func (m *Manager) plan(delta *metadata.Delta, img *metadata.Image) plan {
 			}
 			key := partitionKey{topic.ID, id.ID}
 			p, hosted := m.partitions.get(key)
-			now := known{hosted: hosted}
+			now := localState{hosted: hosted}
 			if hosted {
-				now = p.known()
+				now = p.localState()
 			}
 			act := transition(m.cfg.Node, now, after)
 			switch act {
@@ -260,8 +256,8 @@ func (m *Manager) plan(delta *metadata.Delta, img *metadata.Image) plan {
 	return out
 }
 
-// each does steps of a plan, several at a time, and waits for all.
-func (m *Manager) each(steps []step, do func(step)) {
+// runSteps runs steps concurrently and waits for all of them.
+func (m *Manager) runSteps(steps []step, do func(step)) {
 	workers := min(m.cfg.Parallel, len(steps))
 	if workers <= 1 {
 		for _, s := range steps {
@@ -285,9 +281,9 @@ func (m *Manager) each(steps []step, do func(step)) {
 	wg.Wait()
 }
 
-// pull tells the puller what has become of a plan. Until then a follower's earlier
-// leader may be asked, whose answers are refused.
-func (m *Manager) pull(plan plan) {
+// updateFetchers reports the new roles to the Puller. Until then a follower may still fetch from
+// its previous leader, but rejects the responses.
+func (m *Manager) updateFetchers(plan plan) {
 	var follow []Following
 	var leave []*Partition
 	for _, s := range plan.deleted {
@@ -320,13 +316,13 @@ func (m *Manager) change(s step) {
 		m.untruncated.remove(p) // whether it must truncate depends on the leader
 	}
 	if m.unopened.remove(p) {
-		s.act = transition(p.local, known{}, s.after) // it has no role to update
+		s.act = transition(p.local, localState{}, s.after) // it has no role to update
 		m.log.Info().Str("topic", p.tp.Topic).Int32("partition", p.tp.Partition).Msg("partition is online again")
 	}
 	m.noteElection(p, log, s.after)
 	p.become(s.after, s.act, log, checkpointed)
 	m.confirm(p, log, s.after)
-	m.resume(p)
+	m.resumeMove(p)
 	if end, due := p.unflushed(); due && s.act == actionLead {
 		if err := p.flush(end); err != nil {
 			m.takeOffline(p, s.after, err)
@@ -371,7 +367,7 @@ func (m *Manager) delete(steps []step, img *metadata.Image) {
 		err := m.cfg.Store.Delete(chunk...)
 		pending.Add(-1)
 		if err != nil {
-			// They are set aside at the next start.
+			// The next start sets them aside.
 			m.log.Error().Err(err).Msg("cannot delete logs")
 		}
 	}
@@ -399,8 +395,8 @@ func (m *Manager) hasLog(p *Partition) bool {
 	return ok && log.TopicID() == p.topicID || m.logs.Unopened(p.tp)
 }
 
-// setAside renames the logs of partitions that are not, or no longer, assigned
-// to this broker: it was down when they were deleted. They are told by topic id.
+// setAside renames the logs of partitions that are not assigned to this broker, such as those that
+// were deleted while it was down. It matches logs by topic ID.
 func (m *Manager) setAside(img *metadata.Image) {
 	err := m.cfg.Store.SetAside(func(tp protocol.TopicPartition, topicID protocol.UUID) bool {
 		_, ok := m.Partition(topicID, tp.Partition)
@@ -412,8 +408,8 @@ func (m *Manager) setAside(img *metadata.Image) {
 	}
 }
 
-// reconfigure passes changed configurations on to the partitions that were here
-// before this delta. It returns those whose topics are refused now.
+// reconfigure applies changed configurations to the partitions that existed before this delta. It
+// returns those whose topics are now refused.
 func (m *Manager) reconfigure(delta *metadata.Delta, img *metadata.Image) (refused []*Partition) {
 	all := false
 	topics := make(map[string]*TopicConfig)
@@ -422,7 +418,7 @@ func (m *Manager) reconfigure(delta *metadata.Delta, img *metadata.Image) (refus
 		case metadata.ResourceTopic:
 			topics[res.Name] = nil
 		case metadata.ResourceBroker:
-			all = true // defaults of topic configs may be among them
+			all = true // the defaults of topic configs may have changed
 		}
 	}
 	if !m.started.Load() || len(topics) == 0 && !all {
@@ -447,30 +443,29 @@ func (m *Manager) reconfigure(delta *metadata.Delta, img *metadata.Image) (refus
 	return refused
 }
 
-// events is what a partition tells of itself. It is called with Partition.mu
-// held.
+// events receives a partition's notifications. The partition holds Partition.mu during the calls.
 type events interface {
-	// inSyncChanges: its leader may want another ISR.
-	inSyncChanges(p *Partition)
-	// came: a follower fetches for the first time under a leader epoch.
-	came(p *Partition, follower protocol.NodeID, epoch protocol.LeaderEpoch)
-	// truncated: what its leader does not have is gone, from offset to the end
-	// that was.
+	// isrMayChange reports that the leader may need to propose a new ISR.
+	isrMayChange(p *Partition)
+	// firstFetch reports a follower's first fetch in a leader epoch.
+	firstFetch(p *Partition, follower protocol.NodeID, epoch protocol.LeaderEpoch)
+	// truncated reports a truncation to offset. end is the previous LEO.
 	truncated(tp protocol.TopicPartition, offset, end int64)
 	// keep copies records before they are truncated. It is called without Partition.mu.
 	keep(p *Partition, log Log, loss storage.Loss) error
-	// lost: what is gone had been committed, up to end.
-	lost(tp protocol.TopicPartition, offset, end int64)
-	// unclean: this broker leads without having been in sync, from offset on.
-	unclean(tp protocol.TopicPartition, epoch protocol.LeaderEpoch, offset int64)
-	// gaveUp: a follower has cut off what its leader should have had.
-	gaveUp(tp protocol.TopicPartition, follower protocol.NodeID, loss protocol.Loss)
+	// lostCommitted reports that a truncation has removed the committed records from offset to end.
+	lostCommitted(tp protocol.TopicPartition, offset, end int64)
+	// electedUncleanly reports that this broker leads from offset on without having been in sync.
+	electedUncleanly(tp protocol.TopicPartition, epoch protocol.LeaderEpoch, offset int64)
+	// followerLostRecords reports that a follower has truncated records that the leader should have
+	// had.
+	followerLostRecords(tp protocol.TopicPartition, follower protocol.NodeID, loss protocol.Loss)
 }
 
-func (m *Manager) inSyncChanges(p *Partition) { m.proposer.add(p) }
+func (m *Manager) isrMayChange(p *Partition) { m.proposer.add(p) }
 
-func (m *Manager) came(p *Partition, follower protocol.NodeID, epoch protocol.LeaderEpoch) {
-	m.arrivals.came(follower, p, epoch)
+func (m *Manager) firstFetch(p *Partition, follower protocol.NodeID, epoch protocol.LeaderEpoch) {
+	m.arrivals.arrived(follower, p, epoch)
 }
 
 func (m *Manager) truncated(tp protocol.TopicPartition, offset, end int64) {
@@ -478,17 +473,17 @@ func (m *Manager) truncated(tp protocol.TopicPartition, offset, end int64) {
 		Int64("offset", offset).Int64("end", end).Msg("truncated replica to match its leader")
 }
 
-func (m *Manager) lost(tp protocol.TopicPartition, offset, end int64) {
+func (m *Manager) lostCommitted(tp protocol.TopicPartition, offset, end int64) {
 	m.log.Error().Str("topic", tp.Topic).Int32("partition", tp.Partition).
 		Int64("from", offset).Int64("to", end).Msg("truncated committed records: the leader was elected without them")
 }
 
-func (m *Manager) unclean(tp protocol.TopicPartition, epoch protocol.LeaderEpoch, offset int64) {
+func (m *Manager) electedUncleanly(tp protocol.TopicPartition, epoch protocol.LeaderEpoch, offset int64) {
 	m.log.Warn().Str("topic", tp.Topic).Int32("partition", tp.Partition).Int32("leader_epoch", int32(epoch)).
 		Int64("offset", offset).Msg("unclean leader election: records from this offset on may be lost")
 }
 
-func (m *Manager) gaveUp(tp protocol.TopicPartition, follower protocol.NodeID, loss protocol.Loss) {
+func (m *Manager) followerLostRecords(tp protocol.TopicPartition, follower protocol.NodeID, loss protocol.Loss) {
 	level, message := zerolog.ErrorLevel, "records are lost: a follower truncated them after an unclean leader election"
 	if loss.Committed <= loss.From {
 		level, message = zerolog.WarnLevel, "records may be lost: a follower truncated records above its high watermark after an unclean leader election"

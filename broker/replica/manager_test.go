@@ -24,7 +24,7 @@ type node struct {
 	store   *storage.Store
 	manager *Manager
 	image   *metadata.Image
-	configs []string // topics that were asked for
+	configs []string // the topics whose configuration was resolved
 }
 
 func newNode(t *testing.T) *node {
@@ -61,7 +61,7 @@ func (n *node) start() {
 	}, zerolog.Nop())
 }
 
-// restart stops cleanly, starts, and gives the manager all there is as one delta.
+// restart shuts down cleanly, starts, and applies the whole image as one delta.
 func (n *node) restart(img *metadata.Image) {
 	n.t.Helper()
 	if err := n.store.Close(1, n.manager.HighWatermarks()); err != nil {
@@ -96,7 +96,7 @@ func (n *node) apply(records ...record.Record) {
 	n.manager.Apply(delta, n.image)
 }
 
-// topic is the records of a topic of one partition per leader.
+// topicRecords returns the records of a topic with one partition per leader.
 func topicRecords(name string, id byte, leaders ...protocol.NodeID) []record.Record {
 	out := []record.Record{&record.Topic{Name: name, TopicID: protocol.UUID{id}}}
 	for i, leader := range leaders {
@@ -108,13 +108,13 @@ func topicRecords(name string, id byte, leaders ...protocol.NodeID) []record.Rec
 	return out
 }
 
-// roles is what the manager has, and the directories.
+// roles describes each partition's role, leader epoch and high watermark.
 func (n *node) roles() string {
 	n.t.Helper()
 	var out []string
 	for p := range n.manager.Partitions() {
 		p.mu.Lock()
-		role := map[role]string{roleNone: "offline", roleLeader: "leader", roleFollower: "follower", roleGone: "gone"}[p.role]
+		role := map[role]string{roleNone: "offline", roleLeader: "leader", roleFollower: "follower", roleDeleted: "gone"}[p.role]
 		out = append(out, fmt.Sprintf("%s/%d %s epoch %d hw %d", p.tp, p.topicID[0], role, p.leaderEpoch, p.highWatermark))
 		p.mu.Unlock()
 	}
@@ -129,7 +129,7 @@ func (n *node) wantRoles(want ...string) {
 	}
 }
 
-// dirs are the replicas' directories, without the unique part of retired ones.
+// dirs lists the replicas' directories, without the unique IDs of renamed ones.
 func (n *node) dirs() string {
 	n.t.Helper()
 	entries, err := n.fs.ReadDir("/data")
@@ -195,8 +195,8 @@ func TestApply(t *testing.T) {
 	n.wantDirs("a-0 a-1-delete a-2")
 }
 
-// TestRecreatedInOneDelta: a topic is deleted and created under the same name
-// between two images. The new one begins empty (B107).
+// If one delta deletes a topic and creates another of the same name, the new one starts empty
+// (regression B107).
 func TestRecreatedInOneDelta(t *testing.T) {
 	n := newNode(t)
 	n.apply(topicRecords("a", 1, 1)...)
@@ -213,8 +213,8 @@ func TestRecreatedInOneDelta(t *testing.T) {
 	}
 }
 
-// TestRestart: high watermarks and records are there again, and what was deleted
-// or moved away meanwhile is set aside, told by topic id.
+// A restart restores the records and high watermarks. It sets aside the logs that were deleted or
+// reassigned meanwhile, matching them by topic ID.
 func TestRestart(t *testing.T) {
 	n := newNode(t)
 	for i, name := range []string{"kept", "deleted", "recreated"} {
@@ -222,7 +222,7 @@ func TestRestart(t *testing.T) {
 		n.appendTo(byte(i+1), i+1)
 	}
 	n.wantDirs("deleted-0 kept-0 recreated-0")
-	// What the metadata says when the broker is back.
+	// The metadata changes while the broker is down.
 	delta := metadata.NewDelta(n.image)
 	for _, r := range append([]record.Record{
 		&record.RemoveTopic{TopicID: protocol.UUID{2}}, &record.RemoveTopic{TopicID: protocol.UUID{3}},
@@ -241,7 +241,7 @@ func TestReconfigure(t *testing.T) {
 	n.apply(topicRecords("a", 1, 1, 1)...)
 	n.apply(topicRecords("b", 2, 1)...)
 	if want := []string{"a", "b"}; !slices.Equal(n.configs, want) {
-		t.Errorf("asked for the configuration of %v, want %v: once a topic", n.configs, want)
+		t.Errorf("resolved the configuration of %v, want %v: once a topic", n.configs, want)
 	}
 	p, _ := n.manager.Partition(protocol.UUID{1}, 1)
 	other, _ := n.manager.Partition(protocol.UUID{2}, 0)
@@ -254,11 +254,11 @@ func TestReconfigure(t *testing.T) {
 	n.apply(&record.Config{ResourceType: metadata.ResourceBroker, ResourceName: "", Name: "log.segment.bytes", Value: &value})
 	slices.Sort(n.configs)
 	if want := []string{"a", "b"}; !slices.Equal(n.configs, want) {
-		t.Errorf("after a change of a default: asked for %v, want %v", n.configs, want)
+		t.Errorf("after a change of a default: resolved %v, want %v", n.configs, want)
 	}
 }
 
-// TestApplyMany gives many partitions their roles at a time; run it with -race.
+// TestApplyMany changes the roles of many partitions concurrently. Run it with -race.
 func TestApplyMany(t *testing.T) {
 	n := newNode(t)
 	var leaders []protocol.NodeID
@@ -268,7 +268,7 @@ func TestApplyMany(t *testing.T) {
 	n.apply(topicRecords("a", 1, leaders...)...)
 	leading := 0
 	for p := range n.manager.Partitions() {
-		if p.known().leaderEpoch != 0 {
+		if p.localState().leaderEpoch != 0 {
 			t.Errorf("%s has no role", p.tp)
 		}
 		p.mu.Lock()

@@ -10,54 +10,55 @@ import (
 	"github.com/klamm/klamm/storage"
 )
 
-// A replica moves to another log directory of this broker as a copy of its log (KIP-113).
-// The copy follows the log as a replica follows its leader, by epochs (KIP-101), except that both
-// are here. Once it is close behind the controller is told of the new directory, so
-// that nobody is elected by an old one (KIP-858); when it has taken note, the rest
-// is copied under Partition.mu, and the copy is the log from then on. Who reads the log meanwhile
-// reads on in its files.
+// A replica moves to another log directory of this broker through a copy of its log, the future
+// replica (KIP-113). The copy follows the log by leader epochs, as a follower does (KIP-101). When
+// it has nearly caught up, the broker reports the new directory to the controller, so that no
+// election relies on the old one (KIP-858). After the controller has acknowledged that, the rest is
+// copied under Partition.mu and the copy replaces the log. Reads in progress continue in the old
+// files.
 
 const (
-	// copyBytes is what one step copies.
+	// copyBytes is how much one step copies.
 	copyBytes = 1 << 20
-	// closeBehind is how much may be left to be copied while appends wait.
-	closeBehind = copyBytes
+	// maxFinalCopyBytes limits how much is copied while appends wait.
+	maxFinalCopyBytes = copyBytes
 )
 
-// move is a replica's way to another directory.
+// move is the state of a replica's move to another directory.
 type move struct {
 	future *storage.Log
-	// told: the controller was asked to take note of the directory; taken: it has.
-	told, taken bool
-	// failing: a step has failed. Of whoever makes its steps.
+	// reported is set once the destination is queued for the controller, and acknowledged once the
+	// controller has accepted it.
+	reported, acknowledged bool
+	// failing is set once a step has failed. Only the goroutine that runs the step uses it.
 	failing bool
 }
 
-// copied is what a step of a move has brought.
-type copied struct {
-	move  *move // nil: there is none
-	bytes int
-	close bool // what is left can be copied while appends wait
+// copyResult is the result of one step of a move.
+type copyResult struct {
+	move     *move // nil if the replica is not moving
+	bytes    int
+	caughtUp bool // the rest can be copied while appends wait
 }
 
-// moving returns what a step works on, nil where the replica does not move.
-func (p *Partition) moving() (mv *move, log Log, cuts int) {
+// moving returns the state that a step needs. mv is nil if the replica is not moving.
+func (p *Partition) moving() (mv *move, log Log, truncations int) {
 	p.truncation.Lock()
 	defer p.truncation.Unlock()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.move == nil || p.role == roleNone || p.role == roleGone {
+	if p.move == nil || p.role == roleNone || p.role == roleDeleted {
 		return nil, nil, 0
 	}
-	return p.move, p.log, p.cuts
+	return p.move, p.log, p.truncations
 }
 
-// beginMove has the replica move into a copy, in which it may do so already; it tells whether
-// it does. Under mover.ordering.
+// beginMove starts a move into future, unless that move is in progress. It returns false if the
+// replica is offline or deleted. The caller holds mover.ordering.
 func (p *Partition) beginMove(future *storage.Log) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.role == roleNone || p.role == roleGone {
+	if p.role == roleNone || p.role == roleDeleted {
 		return false
 	}
 	if p.move == nil || p.move.future != future {
@@ -66,57 +67,57 @@ func (p *Partition) beginMove(future *storage.Log) bool {
 	return true
 }
 
-// movesInto tells whether the replica moves into a copy.
+// movesInto reports whether the replica is moving into future.
 func (p *Partition) movesInto(future *storage.Log) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.move != nil && p.move.future == future
 }
 
-// endMove ends a move before its end, if there is one, and has the controller told that the
-// log stays, if it was told otherwise. It does so under mu: what is said next is newer.
-func (p *Partition) endMove(tell *assignments) {
+// endMove cancels the move, if any. If the destination was reported to the controller, it reports
+// the current directory again. It does so under mu, which keeps the reports in order.
+func (p *Partition) endMove(reports *assignments) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	mv := p.move
 	p.move = nil
-	if mv != nil && mv.told && p.log != nil && p.log.Dir() != nil {
-		tell.add(map[partitionKey]protocol.UUID{{p.topicID, p.tp.Partition}: p.log.Dir().ID()})
+	if mv != nil && mv.reported && p.log != nil && p.log.Dir() != nil {
+		reports.add(map[partitionKey]protocol.UUID{{p.topicID, p.tp.Partition}: p.log.Dir().ID()})
 	}
 }
 
-// copyMore copies what comes next from the log to its copy, by way of buf, which it
-// returns, or a larger one.
-func (p *Partition) copyMore(buf []byte) (copied, []byte, error) {
-	mv, log, cuts := p.moving()
-	at := copied{move: mv}
+// copyMore copies the next batches to the future replica. It returns buf, or a larger buffer.
+func (p *Partition) copyMore(buf []byte) (copyResult, []byte, error) {
+	mv, log, truncations := p.moving()
+	at := copyResult{move: mv}
 	if mv == nil {
 		return at, buf, nil
 	}
-	if err := follow(log, mv.future); err != nil {
+	if err := alignFuture(log, mv.future); err != nil {
 		return at, buf, err
 	}
 	end := log.LEO()
-	records, buf, err := readOn(log, mv.future, buf)
+	records, buf, err := readNext(log, mv.future, buf)
 	if err != nil {
 		return at, buf, err
 	}
-	// What was read goes on where the copy ends only if the log was not cut meanwhile. If it
-	// is from now on, the copy parts from it, which follow sees.
-	if now, _, after := p.moving(); now != mv || after != cuts {
+	// The batches continue the copy only if the log was not truncated meanwhile. alignFuture
+	// detects later truncations.
+	if now, _, after := p.moving(); now != mv || after != truncations {
 		return at, buf, nil
 	}
 	if err := appendCopy(log, mv.future, records); err != nil {
 		return at, buf, err
 	}
-	at.bytes, at.close = len(records), len(records) == 0 || mv.future.LEO() >= end
+	at.bytes, at.caughtUp = len(records), len(records) == 0 || mv.future.LEO() >= end
 	return at, buf, nil
 }
 
-// follow cuts off what the copy has and the log has not, and lets go of what the log has let go.
-func follow(log Log, future *storage.Log) error {
+// alignFuture truncates the future replica where it diverges from the log, and advances its log
+// start offset to the log's.
+func alignFuture(log Log, future *storage.Log) error {
 	for {
-		end := agreed(log, future)
+		end := commonEnd(log, future)
 		if end >= future.LEO() {
 			break
 		}
@@ -138,23 +139,23 @@ func follow(log Log, future *storage.Log) error {
 	return err
 }
 
-// agreed is the offset up to which the copy is the same as the log for certain.
-func agreed(log Log, future *storage.Log) int64 {
+// commonEnd returns the offset up to which the future replica certainly matches the log.
+func commonEnd(log Log, future *storage.Log) int64 {
 	mine, ok := future.LatestEpoch()
 	if !ok {
-		return min(future.LEO(), log.LEO()) // it has no records
+		return min(future.LEO(), log.LEO()) // the future replica has no records
 	}
 	theirs, ok := log.LatestEpoch()
 	if !ok {
-		return log.LogStartOffset() // the log has none
+		return log.LogStartOffset() // the log has no records
 	}
 	epoch, end := log.EndOffsetFor(min(mine, theirs))
 	return min(divergence(epoch, end, future.EndOffsetFor), log.LEO())
 }
 
-// readOn reads what follows the copy in the log, none at its end. It returns buf, or a
-// larger one.
-func readOn(log Log, future *storage.Log, buf []byte) (records, grown []byte, err error) {
+// readNext reads the batches that follow the future replica's LEO, if any. It returns buf, or a
+// larger buffer.
+func readNext(log Log, future *storage.Log, buf []byte) (records, grown []byte, err error) {
 	from := future.LEO()
 	if from >= log.LEO() {
 		return nil, buf, nil
@@ -181,8 +182,8 @@ func readOn(log Log, future *storage.Log, buf []byte) (records, grown []byte, er
 	return records, buf, err
 }
 
-// appendCopy appends what was read. Where the copy ends within a batch, since it was cut there or
-// the log starts there, it gets all of that batch.
+// appendCopy appends batches to the future replica. That can end inside the first batch, after a
+// truncation or if the log starts there. It then gets the whole batch.
 func appendCopy(log Log, future *storage.Log, records []byte) error {
 	if len(records) == 0 {
 		return nil
@@ -206,28 +207,28 @@ func appendCopy(log Log, future *storage.Log, records []byte) error {
 	return nil
 }
 
-// errNotYet says that too much is left for appends to wait for it.
-var errNotYet = errors.New("the future replica has not caught up")
+// errNotCaughtUp means that too much remains to be copied while appends wait.
+var errNotCaughtUp = errors.New("the future replica has not caught up")
 
-// finishMove copies the rest and puts the copy in the log's place, which replace does on
-// disk. Nobody appends to the log meanwhile.
+// finishMove copies the remaining batches and makes the future replica the partition's log. replace
+// swaps them on disk. Appends wait meanwhile.
 func (p *Partition) finishMove(mv *move, buf []byte, replace func() error) (copied int, err error) {
 	p.truncation.Lock()
 	defer p.truncation.Unlock()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.move != mv || p.role == roleNone || p.role == roleGone {
-		return 0, nil // it is dropped, or its log is
+	if p.move != mv || p.role == roleNone || p.role == roleDeleted {
+		return 0, nil // the move was cancelled, or the replica is offline or deleted
 	}
-	if err := follow(p.log, mv.future); err != nil {
+	if err := alignFuture(p.log, mv.future); err != nil {
 		return 0, err
 	}
 	for mv.future.LEO() < p.log.LEO() {
-		if copied >= closeBehind {
-			return copied, errNotYet
+		if copied >= maxFinalCopyBytes {
+			return copied, errNotCaughtUp
 		}
 		var records []byte
-		if records, buf, err = readOn(p.log, mv.future, buf); err != nil {
+		if records, buf, err = readNext(p.log, mv.future, buf); err != nil {
 			return copied, err
 		}
 		if len(records) == 0 {
@@ -238,18 +239,18 @@ func (p *Partition) finishMove(mv *move, buf []byte, replace func() error) (copi
 		}
 		copied += len(records)
 	}
-	if err := follow(p.log, mv.future); err != nil {
+	if err := alignFuture(p.log, mv.future); err != nil {
 		return copied, err
 	}
 	mv.future.SkipTo(p.log.LEO())
 	if epoch, ok := p.log.LatestEpoch(); ok {
-		mv.future.AssignEpoch(epoch, mv.future.LEO()) // one without records
+		mv.future.AssignEpoch(epoch, mv.future.LEO()) // the latest epoch may have no records
 	}
 	if err := replace(); err != nil {
 		return copied, err
 	}
 	p.log, p.move = mv.future, nil
-	p.unflushedFrom, p.unflushedTo = Never, 0 // all of it was flushed
+	p.unflushedFrom, p.unflushedTo = Never, 0 // replace has flushed everything
 	if p.role == roleLeader {
 		p.advanceLocked()
 	}

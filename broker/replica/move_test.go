@@ -29,16 +29,16 @@ import (
 // moving is a node whose partition t1-0 is in the first of two directories.
 type moving struct {
 	*node
-	clerk *clerk
-	p     *Partition
-	next  int
+	assigner *fakeAssigner
+	p        *Partition
+	next     int
 }
 
 var movingTP = protocol.TopicPartition{Topic: "t1"}
 
 func newMoving(t *testing.T) *moving {
-	w := &moving{node: twoDirs(t), clerk: &clerk{}}
-	w.manager.proposer.cfg.Controller = w.clerk
+	w := &moving{node: twoDirs(t), assigner: &fakeAssigner{}}
+	w.manager.proposer.cfg.Controller = w.assigner
 	w.manager.proposer.cfg.Epoch = func() protocol.BrokerEpoch { return 7 }
 	w.apply(&record.FeatureLevel{Name: feature.MetadataVersion, Level: int16(feature.Latest)})
 	w.apply(w.in(1, protocol.UUID{8})...)
@@ -46,7 +46,7 @@ func newMoving(t *testing.T) *moving {
 	return w
 }
 
-// batch is one of n records.
+// batch returns a batch of n records.
 func (w *moving) batch(n int) []byte {
 	b := batch.NewBuilder(batch.Options{})
 	for range n {
@@ -71,17 +71,17 @@ func (w *moving) append(n int) {
 	w.check(err)
 }
 
-func (w *moving) order(path string) error { return w.manager.MoveTo(movingTP, w.p, path) }
+func (w *moving) moveTo(path string) error { return w.manager.MoveTo(movingTP, w.p, path) }
 
-// step does what is due for a partition that moves, if anything is.
+// step runs the next step of a move, and reports whether one was due.
 func (w *moving) step() bool {
 	v := w.manager.mover
 	if len(v.queue) == 0 {
 		return false
 	}
 	p := v.next(w.t.Context())
-	again, _, _ := w.manager.moveOn(p, nil)
-	v.stepped(p, again, 0)
+	again, _, _ := w.manager.stepMove(p, nil)
+	v.finishStep(p, again, 0)
 	return true
 }
 
@@ -90,16 +90,17 @@ func (w *moving) steps() {
 	}
 }
 
-// tell has the controller told what it has to be, and returns the directory.
-func (w *moving) tell() protocol.UUID {
-	told := w.manager.assignments.take()
-	if retry := w.manager.assign(w.t.Context(), told); len(retry) > 0 {
-		w.manager.assignments.again(retry)
+// report sends the queued assignments to the controller, and returns the directory of t1-0 among
+// them.
+func (w *moving) report() protocol.UUID {
+	reported := w.manager.assignments.take()
+	if retry := w.manager.assign(w.t.Context(), reported); len(retry) > 0 {
+		w.manager.assignments.requeue(retry)
 	}
-	return told[partitionKey{protocol.UUID{1}, 0}]
+	return reported[partitionKey{protocol.UUID{1}, 0}]
 }
 
-// records are those that are read from a log.
+// records reads all batches of a log.
 func (w *moving) records(log Log) []byte {
 	w.t.Helper()
 	var out []byte
@@ -124,14 +125,15 @@ func (w *moving) records(log Log) []byte {
 
 func (w *moving) dir() string { return w.p.log.Dir().Path() }
 
-// A copy takes the place of its log once the controller has taken note, with what was
-// appended meanwhile, and the metadata that say so are not contradicted.
+// Once the controller has acknowledged the destination, the future replica replaces the log and has
+// the records that were appended meanwhile. If the metadata shows the destination early, the broker
+// does not contradict it.
 func TestMove(t *testing.T) {
 	w := newMoving(t)
 	for range 20 {
 		w.append(3)
 	}
-	w.check(w.order("/data9"))
+	w.check(w.moveTo("/data9"))
 	w.steps()
 	if w.dir() != "/data8" {
 		t.Fatal("moved before the controller knows")
@@ -139,64 +141,65 @@ func TestMove(t *testing.T) {
 	w.append(2)
 	named := record.NewPartitionChange(protocol.UUID{1}, 0)
 	named.Directories = []protocol.UUID{{9}}
-	w.apply(named) // the metadata are faster than the answer
-	if dir := w.tell(); dir != (protocol.UUID{9}) {
-		t.Fatalf("the controller was told of %v", dir)
+	w.apply(named) // the metadata arrives before the response
+	if dir := w.report(); dir != (protocol.UUID{9}) {
+		t.Fatalf("the broker reported %v", dir)
 	}
 	want, end := w.records(w.p.log), w.p.log.LEO()
 	w.steps()
 	if w.dir() != "/data9" || w.p.log.LEO() != end || !bytes.Equal(w.records(w.p.log), want) {
 		t.Fatalf("the log in %s has %d of %d bytes", w.dir(), len(w.records(w.p.log)), len(want))
 	}
-	if dir := w.tell(); dir != protocol.ZeroUUID {
-		t.Errorf("the controller was told of %v after that", dir)
+	if dir := w.report(); dir != protocol.ZeroUUID {
+		t.Errorf("the broker reported %v after that", dir)
 	}
 	w.append(1)
 	if hw, _ := w.p.HighWatermark(); hw != end+1 {
 		t.Errorf("the high watermark is %d, appended up to %d", hw, end+1)
 	}
-	w.check(w.order("/data8/"))
+	w.check(w.moveTo("/data8/"))
 	w.steps()
-	w.tell()
+	w.report()
 	w.steps()
 	if w.dir() != "/data8" || w.p.log.LEO() != end+1 {
 		t.Errorf("back in %s with %d records", w.dir(), w.p.log.LEO())
 	}
 }
 
-// An order to stay ends a move, and the controller is told so if it was told otherwise.
+// A move to the current directory cancels a move. If the destination was reported, the broker
+// reports the current directory again.
 func TestMoveIsCancelled(t *testing.T) {
-	for _, told := range []bool{false, true} {
+	for _, reported := range []bool{false, true} {
 		w := newMoving(t)
 		w.append(3)
-		w.check(w.order("/data9"))
-		if told {
+		w.check(w.moveTo("/data9"))
+		if reported {
 			w.steps()
-			w.tell()
+			w.report()
 		}
-		w.check(w.order("/data8"))
+		w.check(w.moveTo("/data8"))
 		w.steps()
 		if _, ok := w.store.Future(movingTP); ok || w.dir() != "/data8" {
-			t.Errorf("told %t: the copy is there, or the log in %s", told, w.dir())
+			t.Errorf("reported %t: the future replica remains, or the log is in %s", reported, w.dir())
 		}
-		if dir := w.tell(); told != (dir == protocol.UUID{8}) {
-			t.Errorf("told %t: then of %v", told, dir)
+		if dir := w.report(); reported != (dir == protocol.UUID{8}) {
+			t.Errorf("reported %t: then reported %v", reported, dir)
 		}
-		w.check(w.order("/data9"))
+		w.check(w.moveTo("/data9"))
 		w.steps()
-		w.tell()
+		w.report()
 		w.steps()
 		if w.dir() != "/data9" {
-			t.Errorf("told %t: ordered again it stays in %s", told, w.dir())
+			t.Errorf("reported %t: after another move it stays in %s", reported, w.dir())
 		}
 	}
 }
 
-// A move that a process has not ended is gone on with by the next.
+// A new process resumes an unfinished move.
 func TestMoveIsResumed(t *testing.T) {
 	w := newMoving(t)
 	w.append(5)
-	w.check(w.order("/data9"))
+	w.check(w.moveTo("/data9"))
 	w.steps()
 	again := NewManager(w.manager.cfg, w.manager.log)
 	again.proposer.cfg = w.manager.proposer.cfg
@@ -207,39 +210,39 @@ func TestMoveIsResumed(t *testing.T) {
 	w.p, _ = w.manager.Partition(protocol.UUID{1}, 0)
 	w.append(1)
 	w.steps()
-	w.tell()
+	w.report()
 	w.steps()
 	if w.dir() != "/data9" || w.p.log.LEO() != 6 {
 		t.Errorf("the log is in %s up to %d", w.dir(), w.p.log.LEO())
 	}
 }
 
-// Where the target fails the replica stays. Where the source fails it is offline, and what was
-// copied does not serve.
+// If the destination fails, the replica stays. If the source fails, the replica is offline and the
+// future replica does not replace it.
 func TestMoveAndDirectoryFails(t *testing.T) {
 	for failed, name := range []string{"source", "target"} {
 		w := newMoving(t)
 		w.append(3)
-		w.check(w.order("/data9"))
+		w.check(w.moveTo("/data9"))
 		w.steps()
-		w.tell()
-		w.append(1) // which the copy lacks
+		w.report()
+		w.append(1) // the future replica lacks this record
 		w.store.Dirs()[failed].Fail(errors.New("input/output error"))
 		w.manager.DirFailed()
 		w.steps()
-		if dir := w.tell(); dir != (protocol.UUID{8}) {
+		if dir := w.report(); dir != (protocol.UUID{8}) {
 			t.Errorf("%s: the controller believes that it is in %v", name, dir)
 		}
 		if serves := w.works(1); serves != (name == "target") || w.dir() != "/data8" {
 			t.Errorf("%s: serves %t from %s", name, serves, w.dir())
 		}
-		if err := w.order("/data9"); protocol.CodeOf(err) != protocol.ErrKafkaStorageError {
-			t.Errorf("%s: a new order is answered with %v", name, err)
+		if err := w.moveTo("/data9"); protocol.CodeOf(err) != protocol.ErrKafkaStorageError {
+			t.Errorf("%s: a new move fails with %v", name, err)
 		}
 	}
 }
 
-// Orders that can not be followed are answered as Kafka does.
+// Invalid moves get Kafka's errors.
 func TestMoveIsRefused(t *testing.T) {
 	w := newMoving(t)
 	for _, tc := range []struct {
@@ -262,24 +265,24 @@ func TestMoveIsRefused(t *testing.T) {
 	w.apply(w.in(2, protocol.UUID{8})...)
 	p, _ := w.manager.Partition(protocol.UUID{2}, 0)
 	if p.log.Dir().Path() != "/data9" {
-		t.Errorf("what came later is in %s", p.log.Dir().Path())
+		t.Errorf("the replica that was assigned later is in %s", p.log.Dir().Path())
 	}
 }
 
-// A throttled move makes no step until it may.
+// A throttled move runs no step until the rate allows it.
 func TestMoveIsThrottled(t *testing.T) {
 	w := newMoving(t)
 	w.append(100)
 	rate := quota.NewRate(11, time.Second)
 	w.manager.mover.cfg.Rate = rate
 	rate.Set(1)
-	w.check(w.order("/data9"))
+	w.check(w.moveTo("/data9"))
 	w.step()
 	for range 5 {
 		w.step()
 	}
-	if dir := w.tell(); dir != (protocol.UUID{9}) && dir != protocol.ZeroUUID {
-		t.Errorf("told of %v", dir)
+	if dir := w.report(); dir != (protocol.UUID{9}) && dir != protocol.ZeroUUID {
+		t.Errorf("reported %v", dir)
 	}
 	if rate.Wait() <= 0 {
 		t.Error("what was copied does not count")
@@ -293,15 +296,15 @@ func TestMoveIsThrottled(t *testing.T) {
 		t.Error("the throttle does not hold")
 	}
 	rate.Set(quota.Unlimited)
-	w.tell()
+	w.report()
 	w.steps()
 	if w.dir() != "/data9" || w.p.log.LEO() != 101 {
 		t.Errorf("the log is in %s up to %d", w.dir(), w.p.log.LEO())
 	}
 }
 
-// Whatever happens to a log that moves (appends, cuts as a follower, deletions), in whatever order
-// with the steps of the copy, the copy is the same log in the end.
+// The future replica ends up equal to the log, however appends, truncations and deletions
+// interleave with the steps of the move.
 func TestMoveUnderChanges(t *testing.T) {
 	for seed := range uint64(200) {
 		rng := rand.New(rand.NewPCG(seed, 1))
@@ -310,7 +313,7 @@ func TestMoveUnderChanges(t *testing.T) {
 		w.manager.cfg.Store.Configure(movingTP, w.p.config)
 		epoch := protocol.LeaderEpoch(0)
 		w.append(2)
-		w.check(w.order("/data9"))
+		w.check(w.moveTo("/data9"))
 		for range 60 {
 			switch log := w.p.log; rng.IntN(8) {
 			case 0, 1, 2:
@@ -339,7 +342,7 @@ func TestMoveUnderChanges(t *testing.T) {
 		want, start, end := w.records(w.p.log), w.p.log.LogStartOffset(), w.p.log.LEO()
 		w.manager.mover.add(w.p)
 		w.steps()
-		w.tell()
+		w.report()
 		w.steps()
 		log := w.p.log
 		if got := w.records(log); w.dir() != "/data9" || !bytes.Equal(got, want) || log.LogStartOffset() != start || log.LEO() != end {
@@ -357,28 +360,28 @@ func TestMoveUnderChanges(t *testing.T) {
 	}
 }
 
-// cutLog is a log to which something happens right before it is read.
-type cutLog struct {
+// hookedLog calls a function before each read.
+type hookedLog struct {
 	Log
 	before func()
 }
 
-func (l cutLog) Read(offset int64, maxBytes int, limit int64, minOneBatch bool) (*storage.Slice, error) {
+func (l hookedLog) Read(offset int64, maxBytes int, limit int64, minOneBatch bool) (*storage.Slice, error) {
 	l.before()
 	return l.Log.Read(offset, maxBytes, limit, minOneBatch)
 }
 
-// What is read after a cut does not go on where the copy ended before it.
-func TestMoveSeesCuts(t *testing.T) {
+// Batches that are read after a truncation are not appended to the stale end of the future replica.
+func TestMoveDetectsTruncation(t *testing.T) {
 	w := newMoving(t)
 	w.append(1)
 	w.append(1)
 	w.append(1)
-	w.check(w.order("/data9"))
+	w.check(w.moveTo("/data9"))
 	w.step()
 	w.append(1)
 	log := w.p.log
-	w.p.log = cutLog{log, func() {
+	w.p.log = hookedLog{log, func() {
 		w.p.log = log
 		w.p.mu.Lock()
 		defer w.p.mu.Unlock()
@@ -392,14 +395,14 @@ func TestMoveSeesCuts(t *testing.T) {
 	w.manager.mover.add(w.p)
 	w.steps()
 	want := w.records(log)
-	w.tell()
+	w.report()
 	w.steps()
 	if got := w.records(w.p.log); w.dir() != "/data9" || !bytes.Equal(got, want) {
 		t.Errorf("the log in %s is another one", w.dir())
 	}
 }
 
-// slowDirs are directories where something happens before each call.
+// slowDirs calls a function at each operation.
 type slowDirs struct {
 	Directories
 	before func(call string)
@@ -426,11 +429,11 @@ func (d slowDirs) Replace(tp protocol.TopicPartition, future *storage.Log, excha
 	return d.Directories.Replace(tp, future, exchange)
 }
 
-// Who comes upon a copy while orders put another one in its place does not go on with the old one.
-func TestMoveIsResumedDuringOrders(t *testing.T) {
+// If MoveTo replaces the future replica during resumeMove, the move continues with the new one.
+func TestMoveIsResumedDuringAnotherMove(t *testing.T) {
 	w := newMoving(t)
 	w.append(3)
-	w.check(w.order("/data9"))
+	w.check(w.moveTo("/data9"))
 	w.steps()
 	w.p.endMove(&w.manager.assignments) // as after a start
 	began := false
@@ -439,37 +442,36 @@ func TestMoveIsResumedDuringOrders(t *testing.T) {
 			return
 		}
 		began = true
-		w.check(w.order("/data8"))
-		w.check(w.order("/data9"))
+		w.check(w.moveTo("/data8"))
+		w.check(w.moveTo("/data9"))
 	}}
-	w.manager.resume(w.p)
+	w.manager.resumeMove(w.p)
 	if future, _ := w.store.Future(movingTP); !began || !w.p.movesInto(future) {
-		t.Fatal("it moves into a copy that was given up")
+		t.Fatal("it moves into a dropped future replica")
 	}
 	w.steps()
-	w.tell()
+	w.report()
 	w.steps()
 	if w.dir() != "/data9" || w.p.log.LEO() != 3 {
 		t.Errorf("the log is in %s up to %d", w.dir(), w.p.log.LEO())
 	}
 }
 
-// The controller is told of a directory once the copy there is close, not when one that was
-// given up was.
-func TestMoveIsToldWhenItIsClose(t *testing.T) {
+// A cancelled move that had caught up does not cause a report of the new, empty future replica.
+func TestDestinationIsReportedOnlyAfterCatchingUp(t *testing.T) {
 	w := newMoving(t)
 	w.append(3)
-	w.check(w.order("/data9"))
+	w.check(w.moveTo("/data9"))
 	old, _, _ := w.p.moving()
-	w.check(w.order("/data8"))
-	w.check(w.order("/data9"))
-	if w.manager.tell(w.p, old) || len(w.manager.assignments.take()) > 0 {
-		t.Error("told of a copy that is empty")
+	w.check(w.moveTo("/data8"))
+	w.check(w.moveTo("/data9"))
+	if w.manager.reportDestination(w.p, old) || len(w.manager.assignments.take()) > 0 {
+		t.Error("reported an empty future replica")
 	}
 }
 
-// An order for a replica that is deleted meanwhile leaves no copy of the log that has its name then.
-func TestMoveOfDeleted(t *testing.T) {
+// If the replica is deleted and its topic recreated during MoveTo, no future replica remains.
+func TestMoveOfDeletedReplica(t *testing.T) {
 	w := newMoving(t)
 	w.manager.mover.cfg.Directories = slowDirs{w.store, func(call string) {
 		if call == "create" {
@@ -478,23 +480,23 @@ func TestMoveOfDeleted(t *testing.T) {
 				&record.Partition{TopicID: protocol.UUID{2}, Leader: 1, Replicas: []protocol.NodeID{1}, ISR: []protocol.NodeID{1}, Directories: []protocol.UUID{{8}}})
 		}
 	}}
-	if err := w.order("/data9"); protocol.CodeOf(err) != protocol.ErrReplicaNotAvailable {
-		t.Errorf("the order is answered with %v", err)
+	if err := w.moveTo("/data9"); protocol.CodeOf(err) != protocol.ErrReplicaNotAvailable {
+		t.Errorf("the move fails with %v", err)
 	}
 	if _, ok := w.store.Future(movingTP); ok {
-		t.Error("a copy is there that nobody fills")
+		t.Error("an orphaned future replica remains")
 	}
 }
 
-// The end of a node waits for no move.
-func TestMovesEnd(t *testing.T) {
+// A shutdown does not wait for a move.
+func TestShutdownDoesNotWaitForMoves(t *testing.T) {
 	w := newMoving(t)
 	w.append(3)
 	rate := quota.NewRate(11, time.Second)
 	rate.Set(1)
-	rate.Add(1 << 40) // a step is always due, and none is made
+	rate.Add(1 << 40) // a step is always due, but throttled
 	w.manager.mover.cfg.Rate = rate
-	w.check(w.order("/data9"))
+	w.check(w.moveTo("/data9"))
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	ended := make(chan error, 1)
@@ -503,35 +505,35 @@ func TestMovesEnd(t *testing.T) {
 	case err := <-ended:
 		w.check(err)
 	case <-time.After(10 * time.Second):
-		t.Fatal("they go on")
+		t.Fatal("RunMoves does not return")
 	}
 	if len(w.manager.mover.queue) != 1 {
 		t.Error("a step was made")
 	}
 }
 
-// Whoever rests after a failure holds up nobody else.
-func TestMoverRests(t *testing.T) {
+// A partition in backoff does not delay the others.
+func TestMoverBackoff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		v, stuck, well := newMover(MoveConfig{}), &Partition{}, &Partition{}
+		v, stuck, healthy := newMover(MoveConfig{}), &Partition{}, &Partition{}
 		v.add(stuck)
-		v.add(well)
+		v.add(healthy)
 		begin := time.Now()
 		for _, want := range []struct {
 			p     *Partition
-			rest  time.Duration
+			delay time.Duration
 			after time.Duration
-		}{{stuck, time.Second, 0}, {well, 0, 0}, {well, 0, 0}, {well, 2 * time.Second, 0}, {stuck, 0, time.Second}} {
+		}{{stuck, time.Second, 0}, {healthy, 0, 0}, {healthy, 0, 0}, {healthy, 2 * time.Second, 0}, {stuck, 0, time.Second}} {
 			p := v.next(t.Context())
 			if p != want.p || time.Since(begin) != want.after {
 				t.Fatalf("after %v the stuck one is due: %v, want it after %v: %v", time.Since(begin), p == stuck, want.after, want.p == stuck)
 			}
-			v.stepped(p, true, want.rest)
+			v.finishStep(p, true, want.delay)
 		}
 	})
 }
 
-// A step is due for what was said during one.
+// A partition that is added during its step gets one more step.
 func TestMoverStepsAgain(t *testing.T) {
 	v, p := newMover(MoveConfig{}), &Partition{}
 	v.add(p)
@@ -542,25 +544,25 @@ func TestMoverStepsAgain(t *testing.T) {
 		v.next(t.Context())
 		v.add(p)
 		v.add(p)
-		v.stepped(p, false, 0)
+		v.finishStep(p, false, 0)
 	}
 	if len(v.queue) != 1 {
 		t.Fatal("no step is due")
 	}
 	v.next(t.Context())
-	v.stepped(p, false, 0)
+	v.finishStep(p, false, 0)
 	if len(v.queue)+len(v.busy) > 0 {
-		t.Error("a step is due that nobody asked for")
+		t.Error("an unrequested step is due")
 	}
 }
 
-// registrar is a controller that answers late, or not at all, and whose records come later still.
-type registrar struct {
+// flakyController responds late or not at all, and publishes its records even later.
+type flakyController struct {
 	rng     *rand.Rand
 	records chan record.Record
 }
 
-func (r *registrar) Do(_ context.Context, req kmsg.Request) (kmsg.Response, error) {
+func (r *flakyController) Do(_ context.Context, req kmsg.Request) (kmsg.Response, error) {
 	late := func() {
 		if r.rng.IntN(2) == 0 {
 			time.Sleep(time.Duration(r.rng.IntN(300)) * time.Millisecond)
@@ -571,9 +573,9 @@ func (r *registrar) Do(_ context.Context, req kmsg.Request) (kmsg.Response, erro
 	if fate == 0 {
 		return nil, errors.New("the request was lost")
 	}
-	var clerk clerk
+	var assigner fakeAssigner
 	if fate == 1 {
-		clerk.partition = map[int32]protocol.Error{0: protocol.ErrUnknownServerError}
+		assigner.partition = map[int32]protocol.Error{0: protocol.ErrUnknownServerError}
 	} else {
 		for _, d := range req.(*kmsg.AssignReplicasToDirsRequest).Directories {
 			named := record.NewPartitionChange(protocol.UUID{1}, 0)
@@ -583,13 +585,13 @@ func (r *registrar) Do(_ context.Context, req kmsg.Request) (kmsg.Response, erro
 	}
 	late()
 	if fate == 2 {
-		return nil, errors.New("the answer was lost")
+		return nil, errors.New("the response was lost")
 	}
-	return clerk.Do(context.Background(), req)
+	return assigner.Do(context.Background(), req)
 }
 
-// Whatever orders come, and however late the controller hears of them and the metadata follow: where the
-// last one says the replica gets, and nobody believes it elsewhere in the end.
+// After any sequence of moves, with any delays of the controller and the metadata, the replica ends
+// up in the last destination and the metadata agrees.
 func TestMovesMakeProgress(t *testing.T) {
 	for seed := range uint64(100) {
 		synctest.Test(t, func(t *testing.T) {
@@ -598,8 +600,8 @@ func TestMovesMakeProgress(t *testing.T) {
 			for range 5 {
 				w.append(20)
 			}
-			keeper := &registrar{rand.New(rand.NewPCG(seed, 3)), make(chan record.Record, 1000)}
-			w.manager.proposer.cfg.Controller = keeper
+			controller := &flakyController{rand.New(rand.NewPCG(seed, 3)), make(chan record.Record, 1000)}
+			w.manager.proposer.cfg.Controller = controller
 			var mu sync.Mutex
 			turns := rand.New(rand.NewPCG(seed, 4))
 			w.manager.mover.cfg.Directories = slowDirs{w.store, func(string) {
@@ -623,7 +625,7 @@ func TestMovesMakeProgress(t *testing.T) {
 			group.Go(func() {
 				for {
 					select {
-					case r := <-keeper.records:
+					case r := <-controller.records:
 						w.apply(r)
 					case <-ctx.Done():
 						return
@@ -632,7 +634,7 @@ func TestMovesMakeProgress(t *testing.T) {
 			})
 			group.Go(func() {
 				for range 300 {
-					keeper.records <- record.NewPartitionChange(protocol.UUID{1}, 0)
+					controller.records <- record.NewPartitionChange(protocol.UUID{1}, 0)
 					time.Sleep(17 * time.Millisecond)
 				}
 			})
@@ -647,7 +649,7 @@ func TestMovesMakeProgress(t *testing.T) {
 			last := ""
 			for range 30 {
 				last = []string{"/data8", "/data9"}[rng.IntN(2)]
-				w.check(w.order(last))
+				w.check(w.moveTo(last))
 				switch rng.IntN(8) {
 				case 0:
 					w.manager.mover.cfg.Rate.Set(0)
@@ -659,14 +661,14 @@ func TestMovesMakeProgress(t *testing.T) {
 					time.Sleep(3 * time.Second)
 				}
 			}
-			time.Sleep(2 * time.Minute) // the lowest rate, and requests that fail, take their time
+			time.Sleep(2 * time.Minute) // allow for the lowest rate and for failed requests
 			stop()
 			group.Wait()
 			topic, _ := w.image.TopicByID(protocol.UUID{1})
 			named, _ := topic.Partition(0)
 			future, under := w.store.Future(movingTP)
 			if under || w.dir() != last || named.Directories[0] != w.p.log.Dir().ID() {
-				t.Fatalf("seed %d: ordered to %s it is in %s, the metadata have it in %v; moves on: %t (%v)", seed, last, w.dir(), named.Directories, under, w.p.movesInto(future))
+				t.Fatalf("seed %d: moved to %s, it is in %s and the metadata names %v; still moving: %t (%v)", seed, last, w.dir(), named.Directories, under, w.p.movesInto(future))
 			}
 		})
 	}

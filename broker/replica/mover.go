@@ -16,57 +16,57 @@ import (
 	"github.com/klamm/klamm/storage"
 )
 
-// Directories is where logs move: *storage.Store is one.
+// Directories are the log directories between which replicas move. *storage.Store implements it.
 type Directories interface {
 	Dirs() []*storage.Dir
-	// Prefer has a log that is not here yet created in a directory.
+	// Prefer chooses the directory for a log that does not exist yet.
 	Prefer(tp protocol.TopicPartition, dir *storage.Dir)
-	// Future is the copy of a log that is being made in another directory, CreateFuture
-	// begins one, and DropFuture gives it up.
+	// Future returns a log's future replica, CreateFuture creates it, and DropFuture removes it.
 	Future(tp protocol.TopicPartition) (*storage.Log, bool)
 	CreateFuture(tp protocol.TopicPartition, dir *storage.Dir) (*storage.Log, error)
 	DropFuture(tp protocol.TopicPartition) error
-	// Replace puts it in the log's place once exchange has it do so.
+	// Replace calls exchange with a function that replaces the log with its future replica.
 	Replace(tp protocol.TopicPartition, future *storage.Log, exchange func(replace func() error) error) error
 }
 
-// MoveConfig is what moves between log directories go by.
+// MoveConfig configures moves between log directories.
 type MoveConfig struct {
-	// Directories are those of the logs; nil: replicas stay where they are.
+	// Directories holds the logs. If it is nil, replicas do not move.
 	Directories Directories
 	// Threads is how many replicas are copied at a time
 	// (num.replica.alter.log.dirs.threads). Default: one per directory.
 	Threads int
-	// Rate is what they are held to together
-	// (replica.alter.log.dirs.io.max.bytes.per.second). Default: no limit.
+	// Rate limits all moves together (replica.alter.log.dirs.io.max.bytes.per.second). Default: no
+	// limit.
 	Rate *quota.Rate
 }
 
 const (
-	// moveRetry is how long a replica rests after a step that failed.
+	// moveRetry is the backoff after a failed step.
 	moveRetry = time.Second
-	// moveLook bounds how long a throttled one rests, since the rate may be another.
-	moveLook = 500 * time.Millisecond
+	// maxThrottleDelay limits the wait of a throttled move, since the rate may change.
+	maxThrottleDelay = 500 * time.Millisecond
 )
 
-// mover shares the replicas that move out among its goroutines: a step each, in turn.
+// mover schedules the moving replicas on its goroutines, one step at a time in round-robin order.
 type mover struct {
 	cfg MoveConfig
-	// ordering is held by whoever begins, drops or ends a move, over the disk's work. It is
+	// ordering is held while a move starts, is cancelled or finishes, including the disk I/O. It is
 	// taken before all other locks.
 	ordering sync.Mutex
 
 	mu sync.Mutex // a leaf
-	// wake has size 1: a token says that queue is not empty.
+	// wake has size 1, and holds a token while queue is not empty.
 	wake  chan struct{}
 	queue []*Partition
-	// resting will be in it again later: they hold up nobody else.
-	resting []resting
-	// busy are those in the queue, at rest and under way; true: another step is due after that.
+	// delayed holds the partitions in backoff, so that they do not hold up the queue.
+	delayed []delayedMove
+	// busy holds the partitions that are queued, delayed or in a step. The value is true if another
+	// step is due afterwards.
 	busy map[*Partition]bool
 }
 
-type resting struct {
+type delayedMove struct {
 	partition *Partition
 	until     time.Time
 }
@@ -81,7 +81,7 @@ func newMover(cfg MoveConfig) *mover {
 	return &mover{cfg: cfg, wake: make(chan struct{}, 1), busy: make(map[*Partition]bool)}
 }
 
-// add has a step made for a partition.
+// add schedules a step for a partition.
 func (v *mover) add(p *Partition) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -101,39 +101,40 @@ func (v *mover) pushLocked(p *Partition) {
 func (v *mover) wakeLocked() {
 	select {
 	case v.wake <- struct{}{}:
-	default: // there is a token
+	default: // a token is already there
 	}
 }
 
-// next waits for a partition that is due; nil when ctx ends.
+// next waits for a partition that is due. It returns nil when ctx ends.
 func (v *mover) next(ctx context.Context) *Partition {
 	for ctx.Err() == nil {
-		p, rest := v.due(time.Now())
+		p, delay := v.due(time.Now())
 		if p != nil {
 			return p
 		}
-		v.pause(ctx, rest)
+		v.pause(ctx, delay)
 	}
 	return nil
 }
 
-// due returns the next one, or when the first rest ends, −1 where nobody rests.
-func (v *mover) due(now time.Time) (p *Partition, rest time.Duration) {
+// due returns the next partition. Without one, it returns the time until the first backoff ends, or
+// −1 if no partition is delayed.
+func (v *mover) due(now time.Time) (p *Partition, delay time.Duration) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	rest = -1
-	v.resting = slices.DeleteFunc(v.resting, func(r resting) bool {
+	delay = -1
+	v.delayed = slices.DeleteFunc(v.delayed, func(r delayedMove) bool {
 		left := r.until.Sub(now)
 		switch {
 		case left <= 0:
 			v.queue = append(v.queue, r.partition)
-		case rest < 0 || left < rest:
-			rest = left
+		case delay < 0 || left < delay:
+			delay = left
 		}
 		return left <= 0
 	})
 	if len(v.queue) == 0 {
-		return nil, rest
+		return nil, delay
 	}
 	p, v.queue = v.queue[0], v.queue[1:]
 	if len(v.queue) > 0 {
@@ -142,11 +143,11 @@ func (v *mover) due(now time.Time) (p *Partition, rest time.Duration) {
 	return p, 0
 }
 
-// pause waits until somebody is in the queue or, where it is not negative, for a time.
-func (v *mover) pause(ctx context.Context, rest time.Duration) {
+// pause waits until a partition is queued, or until delay has passed unless it is negative.
+func (v *mover) pause(ctx context.Context, delay time.Duration) {
 	var over <-chan time.Time
-	if rest >= 0 {
-		t := time.NewTimer(rest)
+	if delay >= 0 {
+		t := time.NewTimer(delay)
 		defer t.Stop()
 		over = t.C
 	}
@@ -157,14 +158,14 @@ func (v *mover) pause(ctx context.Context, rest time.Duration) {
 	}
 }
 
-// stepped says that a step is over, and whether another one is due, after a rest.
-func (v *mover) stepped(p *Partition, again bool, rest time.Duration) {
+// finishStep ends a step. With again, it schedules another one after delay.
+func (v *mover) finishStep(p *Partition, again bool, delay time.Duration) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	switch {
-	case again && rest > 0:
+	case again && delay > 0:
 		v.busy[p] = false
-		v.resting = append(v.resting, resting{p, time.Now().Add(rest)})
+		v.delayed = append(v.delayed, delayedMove{p, time.Now().Add(delay)})
 	case again || v.busy[p]:
 		v.pushLocked(p)
 	default:
@@ -172,7 +173,7 @@ func (v *mover) stepped(p *Partition, again bool, rest time.Duration) {
 	}
 }
 
-// RunMoves copies replicas to the directories that they were ordered to, until ctx ends.
+// RunMoves copies replicas to their destination directories until ctx ends.
 func (m *Manager) RunMoves(ctx context.Context) error {
 	var group sync.WaitGroup
 	defer group.Wait()
@@ -190,18 +191,17 @@ func (m *Manager) runMoves(ctx context.Context) {
 			return
 		}
 		var again bool
-		var rest time.Duration
-		again, rest, buf = m.moveOn(p, buf)
-		m.mover.stepped(p, again, rest)
+		var delay time.Duration
+		again, delay, buf = m.stepMove(p, buf)
+		m.mover.finishStep(p, again, delay)
 	}
 }
 
-// moveOn makes a step of a partition's move, and tells whether another one is due, after
-// a rest.
-func (m *Manager) moveOn(p *Partition, buf []byte) (again bool, rest time.Duration, _ []byte) {
+// stepMove runs one step of a move. It reports whether another step is due, and after what delay.
+func (m *Manager) stepMove(p *Partition, buf []byte) (again bool, delay time.Duration, _ []byte) {
 	rate := m.mover.cfg.Rate
 	if wait := rate.Wait(); wait > 0 {
-		return true, min(wait, moveLook), buf
+		return true, min(wait, maxThrottleDelay), buf
 	}
 	at, buf, err := p.copyMore(buf)
 	rate.Add(at.bytes)
@@ -210,12 +210,12 @@ func (m *Manager) moveOn(p *Partition, buf []byte) (again bool, rest time.Durati
 	case mv == nil:
 		return false, 0, buf
 	case err != nil:
-		again, rest = m.moveFailed(p, mv, err)
-		return again, rest, buf
-	case !at.close:
+		again, delay = m.moveFailed(p, mv, err)
+		return again, delay, buf
+	case !at.caughtUp:
 		return true, 0, buf
-	case !m.tell(p, mv):
-		return false, 0, buf // it goes on once the controller has taken note
+	case !m.reportDestination(p, mv):
+		return false, 0, buf // the controller's acknowledgement resumes the move
 	}
 	ended, err := m.finish(p, mv, buf)
 	switch {
@@ -223,16 +223,17 @@ func (m *Manager) moveOn(p *Partition, buf []byte) (again bool, rest time.Durati
 		m.log.Info().Str("topic", p.tp.Topic).Int32("partition", p.tp.Partition).
 			Str("path", mv.future.Dir().Path()).Int64("offset", mv.future.LEO()).Msg("replica has moved to another log directory")
 		return false, 0, buf
-	case errors.Is(err, errNotYet):
+	case errors.Is(err, errNotCaughtUp):
 		return true, 0, buf
 	case err != nil:
-		again, rest = m.moveFailed(p, mv, err)
-		return again, rest, buf
+		again, delay = m.moveFailed(p, mv, err)
+		return again, delay, buf
 	}
 	return false, 0, buf
 }
 
-// finish puts the copy in the log's place, if it is close enough and still wanted.
+// finish replaces the log with its future replica, if that has caught up and the move is still
+// current.
 func (m *Manager) finish(p *Partition, mv *move, buf []byte) (ended bool, err error) {
 	m.mover.ordering.Lock()
 	defer m.mover.ordering.Unlock()
@@ -248,9 +249,9 @@ func (m *Manager) finish(p *Partition, mv *move, buf []byte) (ended bool, err er
 	return ended, err
 }
 
-// tell has the controller take note of where a replica is going to be, once, and tells
-// whether it has. Where there is another move by now, that one's steps are due.
-func (m *Manager) tell(p *Partition, mv *move) (taken bool) {
+// reportDestination reports a move's destination to the controller once, and returns whether the
+// controller has acknowledged it. It returns false if another move has replaced mv.
+func (m *Manager) reportDestination(p *Partition, mv *move) (acknowledged bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.move != mv {
@@ -259,23 +260,23 @@ func (m *Manager) tell(p *Partition, mv *move) (taken bool) {
 	if !m.image.Load().Level().HasDirectories() {
 		return true
 	}
-	if !mv.told {
-		mv.told = true
+	if !mv.reported {
+		mv.reported = true
 		m.assignments.add(map[partitionKey]protocol.UUID{{p.topicID, p.tp.Partition}: mv.future.Dir().ID()})
 	}
-	return mv.taken
+	return mv.acknowledged
 }
 
-// tookNote is told of a directory that the controller has taken note of.
-func (m *Manager) tookNote(key partitionKey, dir protocol.UUID) {
+// assignmentAcknowledged resumes a move whose destination the controller has accepted.
+func (m *Manager) assignmentAcknowledged(key partitionKey, dir protocol.UUID) {
 	p, ok := m.Partition(key.topic, key.partition)
 	if !ok {
 		return
 	}
 	p.mu.Lock()
-	waits := p.move != nil && p.move.told && p.move.future.Dir().ID() == dir
+	waits := p.move != nil && p.move.reported && p.move.future.Dir().ID() == dir
 	if waits {
-		p.move.taken = true
+		p.move.acknowledged = true
 	}
 	p.mu.Unlock()
 	if waits {
@@ -283,60 +284,60 @@ func (m *Manager) tookNote(key partitionKey, dir protocol.UUID) {
 	}
 }
 
-// moveFailed decides what becomes of a move of which a step has failed.
-func (m *Manager) moveFailed(p *Partition, mv *move, err error) (again bool, rest time.Duration) {
+// moveFailed decides whether to retry a move after a failed step.
+func (m *Manager) moveFailed(p *Partition, mv *move, err error) (again bool, delay time.Duration) {
 	now, log, _ := p.moving()
 	switch {
 	case now != mv:
 		return now != nil, 0
 	case dirErr(log) != nil:
-		return false, 0 // DirFailed sees to it
+		return false, 0 // DirFailed handles this
 	case mv.future.Dir().Err() != nil:
 		m.dropMove(p, mv, "replica move cancelled: the destination log directory has failed")
 		return false, 0
 	case errors.Is(err, protocol.ErrOffsetOutOfRange):
-		return true, 0 // retention was faster
+		return true, 0 // retention has overtaken the copy
 	case errors.Is(err, protocol.ErrCorruptMessage) && !m.canRepair(p):
 		m.log.Error().Err(err).Str("topic", p.tp.Topic).Int32("partition", p.tp.Partition).Msg("a damaged log cannot be moved")
 		m.dropMove(p, mv, "replica move cancelled")
 		return false, 0
 	}
 	level := zerolog.DebugLevel
-	if !mv.failing { // told once, it is tried every second
+	if !mv.failing { // warn only once, since the step is retried every second
 		mv.failing, level = true, zerolog.WarnLevel
 	}
 	m.log.WithLevel(level).Err(err).Str("topic", p.tp.Topic).Int32("partition", p.tp.Partition).Msg("cannot move replica, retrying")
 	return true, moveRetry
 }
 
-// dropMove ends a move before its end, if it is still under way.
+// dropMove cancels a move if it is still in progress.
 func (m *Manager) dropMove(p *Partition, mv *move, why string) {
 	m.mover.ordering.Lock()
 	defer m.mover.ordering.Unlock()
 	if !p.movesInto(mv.future) {
 		return
 	}
-	if err := m.dropMoveOrdering(p); err != nil {
+	if err := m.dropMoveLocked(p); err != nil {
 		m.log.Error().Err(err).Str("topic", p.tp.Topic).Int32("partition", p.tp.Partition).Msg("cannot remove future replica")
 	}
 	m.log.Warn().Str("topic", p.tp.Topic).Int32("partition", p.tp.Partition).Msg(why)
 }
 
-func (m *Manager) dropMoveOrdering(p *Partition) error {
+func (m *Manager) dropMoveLocked(p *Partition) error {
 	p.endMove(&m.assignments)
 	return m.mover.cfg.Directories.DropFuture(p.tp)
 }
 
-// resume goes on with a move that an earlier process had begun, or that rested while the
-// replica had no role.
-func (m *Manager) resume(p *Partition) {
+// resumeMove continues a move that an earlier process began, or that paused while the replica had
+// no role.
+func (m *Manager) resumeMove(p *Partition) {
 	dirs := m.mover.cfg.Directories
 	if dirs == nil {
 		return
 	}
 	future, ok := dirs.Future(p.tp)
 	if ok && !p.movesInto(future) {
-		// Orders may be changing that.
+		// MoveTo may be changing the future replica.
 		m.mover.ordering.Lock()
 		defer m.mover.ordering.Unlock()
 		future, ok = dirs.Future(p.tp)
@@ -347,17 +348,18 @@ func (m *Manager) resume(p *Partition) {
 	}
 }
 
-// maxDirName is how long the name of a copy's directory may be, and futureDirTail what stands
-// there behind the partition: ".", the id, and "-future".
+// maxDirName limits the name of a future replica's directory. futureDirTail is the length of what
+// follows the partition in that name: ".", the ID and "-future".
 const (
 	maxDirName    = 255
 	futureDirTail = 1 + 32 + len("-future")
 )
 
-// MoveTo has a replica moved to a log directory. P is nil where it is not here: it is
-// created there if it comes. One that is on its way elsewhere goes here instead, and one that is here
-// stays. It fails with ErrLogDirNotFound, ErrInvalidTopicException, ErrKafkaStorageError and, where
-// the replica is not here, ErrReplicaNotAvailable.
+// MoveTo moves a replica to a log directory. p is nil if the replica is not on this broker; it is
+// then created in that directory if it is assigned later. A move in progress is redirected, and a
+// replica that is already in the directory stays. MoveTo fails with ErrLogDirNotFound,
+// ErrInvalidTopicException, ErrKafkaStorageError or, if the replica is not on this broker,
+// ErrReplicaNotAvailable.
 func (m *Manager) MoveTo(tp protocol.TopicPartition, p *Partition, path string) error {
 	dirs := m.mover.cfg.Directories
 	if len(tp.String())+futureDirTail > maxDirName {
@@ -385,7 +387,7 @@ func (m *Manager) MoveTo(tp protocol.TopicPartition, p *Partition, path string) 
 		return fmt.Errorf("%s is not on this broker: %w", tp, protocol.ErrReplicaNotAvailable)
 	}
 	p.mu.Lock()
-	log, err, gone := p.log, p.err, p.role == roleGone
+	log, err, gone := p.log, p.err, p.role == roleDeleted
 	p.mu.Unlock()
 	switch {
 	case err != nil && !gone:
@@ -395,7 +397,7 @@ func (m *Manager) MoveTo(tp protocol.TopicPartition, p *Partition, path string) 
 		return fmt.Errorf("%s is not on this broker: %w", tp, protocol.ErrReplicaNotAvailable)
 	}
 	if future, ok := dirs.Future(tp); ok && future.Dir() != to {
-		if err := m.dropMoveOrdering(p); err != nil {
+		if err := m.dropMoveLocked(p); err != nil {
 			return err
 		}
 	}
@@ -406,12 +408,12 @@ func (m *Manager) MoveTo(tp protocol.TopicPartition, p *Partition, path string) 
 	if err != nil {
 		return err
 	}
-	under := p.movesInto(future)
+	inProgress := p.movesInto(future)
 	if !p.beginMove(future) {
-		// It was deleted meanwhile, and the log here is that of another topic of the name.
+		// The replica was deleted meanwhile, and the log belongs to another topic of the same name.
 		return errors.Join(fmt.Errorf("%s is no longer on this broker: %w", tp, protocol.ErrReplicaNotAvailable), dirs.DropFuture(tp))
 	}
-	if !under {
+	if !inProgress {
 		m.log.Info().Str("topic", tp.Topic).Int32("partition", tp.Partition).Str("path", to.Path()).Msg("moving replica to another log directory")
 		m.mover.add(p)
 	}

@@ -42,7 +42,7 @@ func (m *Manager) takeOffline(p *Partition, after *metadata.Partition, cause err
 	}
 }
 
-// directoryOnline reports whether the controller takes a replica's directory for usable.
+// directoryOnline reports whether the controller considers a replica's directory usable.
 func directoryOnline(img *metadata.Image, p *metadata.Partition, id protocol.NodeID) bool {
 	dir := assignedDirectory(p, id)
 	b, ok := img.Broker(id)
@@ -73,10 +73,10 @@ func (m *Manager) reassignRoles(partitions []*Partition) {
 	var retry plan
 	for _, p := range partitions {
 		if after, ok := img.Partition(p.tp); ok {
-			retry.changed = append(retry.changed, step{act: transition(p.local, known{}, after), partition: p, after: after})
+			retry.changed = append(retry.changed, step{act: transition(p.local, localState{}, after), partition: p, after: after})
 		}
 	}
 	if len(retry.changed) > 0 {
-		m.carryOut(retry, img)
+		m.applyPlan(retry, img)
 	}
 }

@@ -7,35 +7,35 @@ import (
 	"github.com/klamm/klamm/storage"
 )
 
-// Timestamps of ListOffsets with a meaning of their own (ListOffsetsRequest.java).
+// The special timestamps of ListOffsets (ListOffsetsRequest.java).
 const (
-	// LatestTimestamp is the end of what the asker may read.
+	// LatestTimestamp selects the end of what the client may read.
 	LatestTimestamp int64 = -1
-	// EarliestTimestamp is the log start.
+	// EarliestTimestamp selects the log start offset.
 	EarliestTimestamp int64 = -2
 	// MaxTimestamp is the first record with the largest timestamp (KIP-734).
 	MaxTimestamp int64 = -3
-	// EarliestLocal is the first offset on this disk: without tiered storage
-	// the log start (KIP-405).
+	// EarliestLocal selects the first offset on this disk (KIP-405). Without tiered storage that is
+	// the log start offset.
 	EarliestLocal int64 = -4
-	// LatestTiered is the last offset in tiered storage: none (KIP-1005).
+	// LatestTiered selects the last offset in tiered storage (KIP-1005). No such offset exists.
 	LatestTiered int64 = -5
-	// EarliestPendingUpload is the first offset that is to be tiered: none
-	// (KIP-1023).
+	// EarliestPendingUpload selects the first offset that awaits upload (KIP-1023). No such offset
+	// exists.
 	EarliestPendingUpload int64 = -6
 )
 
-// ListOffsetRequest asks for the offset that belongs to a timestamp.
+// ListOffsetRequest is a lookup of an offset by timestamp.
 type ListOffsetRequest struct {
 	Timestamp          int64 // ms, or one of the constants above
 	ReadCommitted      bool
 	Client             bool // a consumer; replicas see up to the log end
-	FollowerToo        bool // a debugging tool, which may ask any replica
+	FollowerToo        bool // a debugging tool, which may query any replica
 	CurrentLeaderEpoch protocol.LeaderEpoch
 }
 
-// FoundOffset is an offset, the timestamp of its record where one was looked
-// for, and the leader epoch of the record, or −1 each.
+// FoundOffset is the result of a lookup. Timestamp is set only for a search by time. Unknown fields
+// are −1.
 type FoundOffset struct {
 	Timestamp   int64
 	Offset      int64
@@ -44,7 +44,7 @@ type FoundOffset struct {
 
 var noOffset = FoundOffset{Timestamp: -1, Offset: -1, LeaderEpoch: -1}
 
-// ListOffset finds the offset.
+// ListOffset returns the offset for a timestamp.
 func (p *Partition) ListOffset(req ListOffsetRequest) (FoundOffset, error) {
 	p.mu.Lock()
 	log, highWatermark, epochStart := p.log, p.highWatermark, p.epochStart
@@ -57,7 +57,7 @@ func (p *Partition) ListOffset(req ListOffsetRequest) (FoundOffset, error) {
 	if err != nil {
 		return noOffset, err
 	}
-	end := log.LEO() // exclusive bound of what the asker may see
+	end := log.LEO() // exclusive bound of what the caller may see
 	var lagging error
 	if req.Client {
 		end = highWatermark
@@ -65,8 +65,8 @@ func (p *Partition) ListOffset(req ListOffsetRequest) (FoundOffset, error) {
 			end = log.LastStableOffset(highWatermark)
 		}
 		if epochStart > highWatermark {
-			// A new leader that does not know yet what was committed before it
-			// must not send consumers backwards (KIP-207).
+			// A new leader's high watermark can be below its predecessor's. Returning it would send
+			// consumers backwards (KIP-207).
 			lagging = fmt.Errorf("high watermark %d of %s is below %d, where its leader epoch began: %w",
 				highWatermark, p.tp, epochStart, protocol.ErrOffsetNotAvailable)
 		}

@@ -17,8 +17,8 @@ type Outline struct {
 	LogStartOffset, HighWatermark int64
 }
 
-// ReadOutline reads committed batches in a leader epoch. Offsets outside of the log are no
-// error: the result then has no batches.
+// ReadOutline reads committed batches in a leader epoch. For offsets outside of the log it returns
+// no batches and no error.
 func (p *Partition) ReadOutline(epoch protocol.LeaderEpoch, req storage.OutlineRequest) (Outline, error) {
 	p.mu.Lock()
 	log, stored := p.log.(*storage.Log)

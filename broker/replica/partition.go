@@ -12,7 +12,7 @@ import (
 	"github.com/klamm/klamm/storage"
 )
 
-// Log is what a partition asks of its log on disk; *storage.Log is one.
+// Log is a partition's log on disk. *storage.Log implements it.
 type Log interface {
 	AppendAsLeader(batches []byte, epoch protocol.LeaderEpoch, opts storage.AppendOptions) (storage.AppendResult, error)
 	AppendAsFollower(batches []byte) (storage.AppendResult, error)
@@ -33,25 +33,23 @@ type Log interface {
 	AdvanceLogStart(offset int64) error
 	SaveLogStart() error
 	ActiveProducers() []storage.ActiveProducer
-	// Dir is the log directory that it lies in; nil in tests.
+	// Dir returns the log directory that holds the log. It is nil in tests.
 	Dir() *storage.Dir
 }
 
-// role is what this broker does for a partition.
+// role is this broker's role for a partition.
 type role int8
 
 const (
-	// roleNone: nothing yet, or its log could not be opened.
+	// roleNone means that the replica has no role yet, or that its log could not be opened.
 	roleNone role = iota
 	roleLeader
 	roleFollower
-	// roleGone: the replica was deleted. The partition comes back as another
-	// Partition, if at all.
-	roleGone
+	// roleDeleted is final. If the partition is assigned again, it gets a new Partition.
+	roleDeleted
 )
 
-// Partition is the replica of one partition on this broker. Its methods may be
-// called by anybody.
+// Partition is the replica of one partition on this broker. It is safe for concurrent use.
 type Partition struct {
 	tp      protocol.TopicPartition
 	topicID protocol.UUID
@@ -65,46 +63,43 @@ type Partition struct {
 	// never see a half-truncated log. Requests and metrics take only mu.
 	truncation sync.Mutex
 
-	// mu guards everything below. An append holds it, so that no append is under
-	// way when the role changes; reads of records take a look under it and then
-	// read without it. Lock order: Partition.mu → storage.Log.mu.
-	mu      sync.Mutex
-	role    role
-	err     error // why there is no log, while role is roleNone or roleGone
-	log     Log
-	config  *TopicConfig
-	waiters waiterList
-	move    *move // nil where the log stays in its directory
-	cuts    int   // how often the log was truncated
+	// mu guards everything below. An append holds it, so the role cannot change during one. A read
+	// copies the state that it needs under mu, and then reads without it. Lock order: Partition.mu
+	// → storage.Log.mu.
+	mu          sync.Mutex
+	role        role
+	err         error // why there is no log, while role is roleNone or roleDeleted
+	log         Log
+	config      *TopicConfig
+	waiters     waiterList
+	move        *move // nil unless the log is moving to another directory
+	truncations int   // how often the log was truncated
 
 	leader         protocol.NodeID
 	leaderEpoch    protocol.LeaderEpoch
 	partitionEpoch protocol.PartitionEpoch
-	// leadingSince is the leader epoch since which this broker leads without a
-	// break. What was appended before it may have been truncated since.
+	// leadingSince is the leader epoch since which this broker has led continuously. Records that
+	// were appended earlier may have been truncated.
 	leadingSince protocol.LeaderEpoch
 	// leadingFrom is the LEO at the start of leadingSince.
 	leadingFrom int64
 	// epochStart is the LEO at which the leader epoch began.
 	epochStart    int64
 	highWatermark int64
-	// unflushedFrom is the first offset that must be synced before this replica
-	// counts as having it, Never where there is none; unflushedTo is the end of
-	// the last append that said so (flush.messages).
+	// unflushedFrom is the first offset that must be synced before it counts as replicated here, or
+	// Never. unflushedTo is the end of the last append that required a sync (flush.messages).
 	unflushedFrom, unflushedTo int64
-	// unsavedStart is where the log starts since the leader said so, as long as that is
-	// not durable; 0 where it is.
+	// unsavedStart is the log start offset that the leader has sent, until it is durable; then 0.
 	unsavedStart int64
-	replicas     int // their number, the local one included
-	inSync       inSyncState
+	replicas     int // including the local one
+	isr          isrState
 	eligible     []protocol.NodeID // the ELR (KIP-966)
 	recovery     int8
 	followers    []follower // the other replicas, while leading
-	// adding are replicas that a reassignment brings; reassigning is set while one is
-	// under way.
+	// adding are the replicas that a reassignment adds. reassigning is set during a reassignment.
 	adding      []protocol.NodeID
 	reassigning bool
-	// leaderHighWatermark is what the leader said last to this follower.
+	// leaderHighWatermark is the high watermark in this follower's last fetch response.
 	leaderHighWatermark int64
 	// appendFailed is set if the last append as a follower failed.
 	appendFailed bool
@@ -135,35 +130,35 @@ func newPartition(tp protocol.TopicPartition, topicID protocol.UUID, local proto
 // TopicPartition returns the partition's name.
 func (p *Partition) TopicPartition() protocol.TopicPartition { return p.tp }
 
-// TopicID returns the id of the partition's topic.
+// TopicID returns the ID of the partition's topic.
 func (p *Partition) TopicID() protocol.UUID { return p.topicID }
 
 func (p *Partition) key() partitionKey { return partitionKey{p.topicID, p.tp.Partition} }
 
-// Config returns what applies to the partition's topic now. It is never modified.
+// Config returns the topic's current configuration, which is never modified.
 func (p *Partition) Config() *TopicConfig {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.config
 }
 
-// HighWatermark returns the first offset that is not committed as far as this
-// replica knows, for the checkpoint; ok is false where there is no log.
+// HighWatermark returns the high watermark that this replica knows, for the checkpoint. ok is false
+// if the replica is offline.
 func (p *Partition) HighWatermark() (offset int64, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.highWatermark, p.role == roleLeader || p.role == roleFollower
 }
 
-// checkRoleLocked tells whether this replica may be asked as the leader, by
-// somebody who believes in the given leader epoch; −1 is no belief.
-func (p *Partition) checkRoleLocked(believed protocol.LeaderEpoch) error {
+// checkRoleLocked returns an error unless this replica is the leader. currentEpoch is the leader
+// epoch in the request, or −1 to skip that check.
+func (p *Partition) checkRoleLocked(currentEpoch protocol.LeaderEpoch) error {
 	switch {
 	case p.role == roleNone && p.err != nil:
 		return fmt.Errorf("%s is offline on this broker: %w", p.tp, protocol.ErrKafkaStorageError)
-	case believed >= 0 && believed < p.leaderEpoch:
+	case currentEpoch >= 0 && currentEpoch < p.leaderEpoch:
 		return protocol.ErrFencedLeaderEpoch
-	case believed >= 0 && believed > p.leaderEpoch:
+	case currentEpoch >= 0 && currentEpoch > p.leaderEpoch:
 		return protocol.ErrUnknownLeaderEpoch
 	case p.role != roleLeader:
 		return protocol.ErrNotLeaderForPartition
@@ -171,24 +166,23 @@ func (p *Partition) checkRoleLocked(believed protocol.LeaderEpoch) error {
 	return nil
 }
 
-// checkReaderLocked is checkRoleLocked for somebody who may read from a follower, if
-// the caller says so.
-func (p *Partition) checkReaderLocked(believed protocol.LeaderEpoch, followerToo bool) error {
-	if p.role == roleGone {
+// checkReaderLocked is checkRoleLocked for a read. With followerToo, it also accepts a follower.
+func (p *Partition) checkReaderLocked(currentEpoch protocol.LeaderEpoch, followerToo bool) error {
+	if p.role == roleDeleted {
 		return p.err
 	}
-	err := p.checkRoleLocked(believed)
+	err := p.checkRoleLocked(currentEpoch)
 	if followerToo && p.role == roleFollower && errors.Is(err, protocol.ErrNotLeaderForPartition) {
 		return nil
 	}
 	return err
 }
 
-// known is what the next image is compared with.
-func (p *Partition) known() known {
+// localState returns the state that the next image is compared with.
+func (p *Partition) localState() localState {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return known{hosted: true, leaderEpoch: p.leaderEpoch, partitionEpoch: p.partitionEpoch}
+	return localState{hosted: true, leaderEpoch: p.leaderEpoch, partitionEpoch: p.partitionEpoch}
 }
 
 // openLog returns the partition's log, opening it the first time.
@@ -205,9 +199,8 @@ func (p *Partition) openLog(store Store, after *metadata.Partition) (Log, int64,
 	return store.Open(p.tp, p.topicID, assignedDirectory(after, p.local), config)
 }
 
-// become takes over what the image says of the partition, and the leadership
-// where the image gives it to this broker. Log is the partition's log;
-// checkpointed is the high watermark that was known when it was opened.
+// become applies the partition's state in an image, and assumes the role that act names.
+// checkpointed is the high watermark that was known when log was opened.
 func (p *Partition) become(after *metadata.Partition, act action, log Log, checkpointed int64) {
 	p.truncation.Lock()
 	defer p.truncation.Unlock()
@@ -224,7 +217,7 @@ func (p *Partition) become(after *metadata.Partition, act action, log Log, check
 	p.leader, p.leaderEpoch, p.partitionEpoch = after.Leader, after.LeaderEpoch, after.PartitionEpoch
 	p.setReplicasLocked(after)
 	if err := dirErr(p.log); err != nil {
-		p.failLocked(err) // whatever the metadata says, until it says that it moves
+		p.failLocked(err) // it stays offline until the metadata assigns it elsewhere
 		return
 	}
 	switch act {
@@ -232,7 +225,7 @@ func (p *Partition) become(after *metadata.Partition, act action, log Log, check
 		p.epochStart = p.log.LEO()
 		p.log.AssignEpoch(p.leaderEpoch, p.epochStart)
 		if unclean {
-			p.events.unclean(p.tp, p.leaderEpoch, p.epochStart)
+			p.events.electedUncleanly(p.tp, p.leaderEpoch, p.epochStart)
 		}
 		if !wasLeader {
 			p.leadingSince, p.leadingFrom = p.leaderEpoch, p.epochStart
@@ -240,16 +233,16 @@ func (p *Partition) become(after *metadata.Partition, act action, log Log, check
 		p.beginLeadingLocked()
 		p.beginFollowersLocked(time.Now())
 		p.role = roleLeader
-		// Whoever waited for a follower's role, or under the old epoch, looks again.
+		// Requests that were parked at the follower, or under the old epoch, must check again.
 		p.waiters.wakeAll()
 	case actionFollow:
 		p.role = roleFollower
 		p.followers = nil
-		// What it appended may be truncated now, so no sync will reach its end.
+		// Its appends may now be truncated, so a sync may never reach their end.
 		p.unflushedFrom, p.unflushedTo = Never, 0
 		p.waiters.wakeAll()
 	case actionUpdate:
-		p.waiters.wakeWatches() // the ISR may be another
+		p.waiters.wakeWatches() // the ISR may have changed
 	default:
 		panic(fmt.Sprintf("replica: %s cannot %s", p.tp, act))
 	}
@@ -258,20 +251,20 @@ func (p *Partition) become(after *metadata.Partition, act action, log Log, check
 	}
 }
 
-// beginFollowersLocked starts a leader epoch, in which nothing is known of the
-// followers yet. Those in the ISR get the time that they may lag to be heard of.
+// beginFollowersLocked resets the followers' states for a new leader epoch. ISR members count as
+// caught up now, so they have the full lag time to fetch.
 func (p *Partition) beginFollowersLocked(now time.Time) {
 	for i := range p.followers {
 		f := &p.followers[i]
 		*f = follower{id: f.id, leo: unknownLEO, epoch: -1, withdrawn: f.withdrawn}
-		if slices.Contains(p.inSync.committed, f.id) {
+		if slices.Contains(p.isr.committed, f.id) {
 			f.caughtUp = now
 		}
 	}
 }
 
-// setReplicasLocked takes over assignment and ISR. What is known of a follower
-// that stays is kept.
+// setReplicasLocked applies the assignment and the ISR. It keeps the state of the followers that
+// remain.
 func (p *Partition) setReplicasLocked(after *metadata.Partition) {
 	known := p.followers
 	p.followers = make([]follower, 0, max(0, len(after.Replicas)-1))
@@ -286,13 +279,13 @@ func (p *Partition) setReplicasLocked(after *metadata.Partition) {
 			}
 		}
 		if slices.Contains(after.ISR, id) {
-			next.loss = protocol.Loss{} // it has been told
+			next.loss = protocol.Loss{} // the controller has recorded it
 		}
 		next.withdrawn = withdrawn(after, id)
 		p.followers = append(p.followers, next)
 	}
 	p.replicas = len(after.Replicas)
-	p.inSync = inSyncState{committed: after.ISR}
+	p.isr = isrState{committed: after.ISR}
 	p.eligible = after.ELR
 	p.recovery, p.uncleanEpoch = after.LeaderRecovery, after.UncleanEpoch
 	p.lastKnownLeader = slices.Contains(after.LastKnownELR, p.local)
@@ -303,14 +296,14 @@ func (p *Partition) setReplicasLocked(after *metadata.Partition) {
 	p.reassigning = len(after.AddingReplicas)+len(after.RemovingReplicas) > 0
 }
 
-// advanceLocked moves the high watermark as far as it may go and wakes those
-// who waited for it, or for the log end.
+// advanceLocked advances the high watermark if possible, and wakes the requests that wait for it or
+// for the LEO.
 func (p *Partition) advanceLocked() {
 	leo := p.log.LEO()
 	p.highWatermark = nextHighWatermark(watermarkInput{
 		current:   p.highWatermark,
 		leaderLEO: min(leo, p.unflushedFrom),
-		inSync:    p.inSync,
+		isr:       p.isr,
 		followers: p.followers,
 		minInSync: effectiveMinInSync(p.config.MinInSyncReplicas, p.replicas),
 	})
@@ -319,7 +312,6 @@ func (p *Partition) advanceLocked() {
 	}
 }
 
-// setConfig takes over a new configuration of the topic.
 func (p *Partition) setConfig(config *TopicConfig) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -329,7 +321,7 @@ func (p *Partition) setConfig(config *TopicConfig) {
 	}
 }
 
-// fail takes the partition offline: its log cannot be used.
+// fail takes the partition offline because its log cannot be used.
 func (p *Partition) fail(err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -346,12 +338,12 @@ func (p *Partition) failLocked(err error) {
 func (p *Partition) stop(reason protocol.Error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.role, p.err = roleGone, reason
+	p.role, p.err = roleDeleted, reason
 	p.waiters.wakeAll()
 }
 
-// park puts a place into the list, or signals at once.
-func (p *Partition) park(at *place) {
+// park adds an entry to the wait list, or signals its waiter if the condition already holds.
+func (p *Partition) park(at *waitEntry) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !(p.role == roleLeader || p.role == roleFollower && at.cond.FollowerToo) || p.leaderEpoch != at.cond.LeaderEpoch ||
@@ -363,14 +355,14 @@ func (p *Partition) park(at *place) {
 	p.waiters.add(at)
 }
 
-// unpark takes a place out of the list, if it is still in it.
-func (p *Partition) unpark(at *place) {
+// unpark removes an entry from the wait list, if it is still there.
+func (p *Partition) unpark(at *waitEntry) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.waiters.remove(at)
 }
 
-// LogStartOffset returns the first offset that is there, −1 without a log.
+// LogStartOffset returns the log start offset, or −1 without a log.
 func (p *Partition) LogStartOffset() int64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()

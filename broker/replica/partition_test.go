@@ -21,7 +21,6 @@ func mustAppend(t *testing.T, p *Partition, n int) Appended {
 	return a
 }
 
-// wantCommitted checks what Committed says of a.
 func wantCommitted(t *testing.T, p *Partition, a Appended, want bool, code protocol.Error) {
 	t.Helper()
 	done, err := p.Committed(a)
@@ -43,8 +42,8 @@ func wantHighWatermark(t *testing.T, p *Partition, log *fakeLog, want int64) {
 	}
 }
 
-// TestAppendAlone: the only in-sync replica commits what it appends.
-func TestAppendAlone(t *testing.T) {
+// The only in-sync replica commits its appends at once.
+func TestSoleReplicaCommitsAtOnce(t *testing.T) {
 	log := &fakeLog{}
 	p := leading(log, TopicConfig{MinInSyncReplicas: 2}, 1)
 	a := mustAppend(t, p, 3)
@@ -55,8 +54,7 @@ func TestAppendAlone(t *testing.T) {
 	wantCommitted(t, p, a, true, protocol.None)
 }
 
-// TestFailedAppendMovesNothing: a batch that did not reach the log is no offset
-// and wakes nobody.
+// A failed append does not advance the high watermark.
 func TestFailedAppendMovesNothing(t *testing.T) {
 	log := &fakeLog{}
 	p := leading(log, TopicConfig{}, 1)
@@ -68,8 +66,7 @@ func TestFailedAppendMovesNothing(t *testing.T) {
 	wantHighWatermark(t, p, log, 1)
 }
 
-// TestHighWatermarkFollowsReplicas walks through case A of the follower fetch:
-// a record is committed when the fetch after it says that the follower has it.
+// A record is committed when each follower's next fetch shows that it has the record.
 func TestHighWatermarkFollowsReplicas(t *testing.T) {
 	log := &fakeLog{}
 	p := leading(log, TopicConfig{MinInSyncReplicas: 1}, 1, 2, 3)
@@ -93,7 +90,7 @@ func TestHighWatermarkFollowsReplicas(t *testing.T) {
 	wantCommitted(t, p, a, true, protocol.None)
 }
 
-// TestFlushBeforeCommit: with flush.messages=1 a record counts when it is synced.
+// With flush.messages=1, a record is committed only after it is synced.
 func TestFlushBeforeCommit(t *testing.T) {
 	log := &fakeLog{flushDue: true}
 	p := leading(log, TopicConfig{}, 1)
@@ -118,8 +115,8 @@ func TestFlushBeforeCommit(t *testing.T) {
 	wantCommitted(t, p, b, true, protocol.None)
 }
 
-// TestUnflushedAfterLeadership: what was to be synced under a leadership that is
-// over holds nothing back under the next one, which may have a shorter log.
+// Unsynced appends of an earlier leadership do not hold back the high watermark in a later one,
+// whose log may be shorter.
 func TestUnflushedAfterLeadership(t *testing.T) {
 	log := &fakeLog{flushDue: true}
 	p := leading(log, TopicConfig{}, 1)
@@ -129,15 +126,14 @@ func TestUnflushedAfterLeadership(t *testing.T) {
 	p.become(registration(1, 2, 1), actionLead, log, 0)
 	mustAppend(t, p, 1)
 	wantHighWatermark(t, p, log, 3)
-	if err := p.Flush(a); err != nil { // whoever still waits for the old one
+	if err := p.Flush(a); err != nil { // a request of the earlier leadership
 		t.Fatal(err)
 	}
 	wantHighWatermark(t, p, log, 3)
 	wantCommitted(t, p, a, false, protocol.ErrNotLeaderForPartition)
 }
 
-// TestFollowerOfAnEarlierEpoch: what a replica fetched under an earlier
-// leadership says nothing about what it has now.
+// A fetch from an earlier leader epoch does not update the follower's state.
 func TestFollowerOfAnEarlierEpoch(t *testing.T) {
 	log := &fakeLog{}
 	p := leading(log, TopicConfig{}, 1, 2)
@@ -146,30 +142,30 @@ func TestFollowerOfAnEarlierEpoch(t *testing.T) {
 		t.Fatal(err)
 	}
 	p.become(registration(1, 1, 1, 2), actionLead, log, 0)
-	p.followerReached(FetchRequest{Replica: 2, Offset: 1}, 0, log.leo) // a fetch that was on its way
+	p.updateFollower(FetchRequest{Replica: 2, Offset: 1}, 0, log.leo) // a fetch that was in flight
 	wantHighWatermark(t, p, log, 0)
-	p.followerReached(FetchRequest{Replica: 2, Offset: 1}, 1, log.leo)
+	p.updateFollower(FetchRequest{Replica: 2, Offset: 1}, 1, log.leo)
 	wantHighWatermark(t, p, log, 1)
 }
 
-// TestFetchOfAnEarlierLife: a fetch that was on its way when its broker lost its disk
-// says nothing of what the broker has now, be it in sync again or not.
-func TestFetchOfAnEarlierLife(t *testing.T) {
+// A delayed fetch of a broker's earlier incarnation is rejected, because the broker may have lost
+// its disk since.
+func TestFetchOfAnEarlierIncarnation(t *testing.T) {
 	log := &fakeLog{}
 	p := leading(log, TopicConfig{}, 1, 2)
 	mustAppend(t, p, 5)
-	fetch := func(offset int64, life protocol.BrokerEpoch) error {
-		_, err := p.Fetch(FetchRequest{Offset: offset, Replica: 2, ReplicaEpoch: life, CurrentLeaderEpoch: 0, LastFetchedEpoch: -1})
+	fetch := func(offset int64, epoch protocol.BrokerEpoch) error {
+		_, err := p.Fetch(FetchRequest{Offset: offset, Replica: 2, ReplicaEpoch: epoch, CurrentLeaderEpoch: 0, LastFetchedEpoch: -1})
 		return err
 	}
 	if err := fetch(2, 13); err != nil {
 		t.Fatal(err)
 	}
 	if err := fetch(5, 12); !errors.Is(err, protocol.ErrNotLeaderForPartition) {
-		t.Errorf("a fetch of an earlier life: %v", err)
+		t.Errorf("a fetch of an earlier incarnation: %v", err)
 	}
 	wantHighWatermark(t, p, log, 2)
-	if err := fetch(3, -1); err != nil { // a version that does not tell
+	if err := fetch(3, -1); err != nil { // a Fetch version without broker epochs
 		t.Fatal(err)
 	}
 	wantHighWatermark(t, p, log, 3)
@@ -195,13 +191,12 @@ func TestMinInSync(t *testing.T) {
 	wantHighWatermark(t, p, log, 2)
 }
 
-// TestShrunkAfterAppend: the ISR was large enough for the append and for the
-// high watermark, and then shrank before the answer.
+// The ISR is large enough for the append and its commit, but shrinks before the response.
 func TestShrunkAfterAppend(t *testing.T) {
 	log := &fakeLog{}
 	p := leading(log, TopicConfig{MinInSyncReplicas: 2}, 1, 2)
 	a := mustAppend(t, p, 1)
-	p.followerReached(FetchRequest{Replica: 2, Offset: 1}, 0, log.leo)
+	p.updateFollower(FetchRequest{Replica: 2, Offset: 1}, 0, log.leo)
 	wantHighWatermark(t, p, log, 1)
 	after := registration(1, 0, 1, 2)
 	after.ISR, after.PartitionEpoch = []protocol.NodeID{1}, 1
@@ -209,41 +204,40 @@ func TestShrunkAfterAppend(t *testing.T) {
 	wantCommitted(t, p, a, false, protocol.ErrNotEnoughReplicasAfterAppend)
 }
 
-// TestLeadershipLostAndRegained: what was appended before the break may have
-// been truncated, so it is never reported as committed.
+// An append from before a loss of leadership may have been truncated, so it is never reported as
+// committed.
 func TestLeadershipLostAndRegained(t *testing.T) {
 	log := &fakeLog{}
 	p := leading(log, TopicConfig{}, 1)
 	a := mustAppend(t, p, 1)
 	p.become(registration(1, 1, 1), actionLead, log, 0)
-	wantCommitted(t, p, a, true, protocol.None) // led on under a new epoch
+	wantCommitted(t, p, a, true, protocol.None) // the same leader in a new epoch
 	p.become(registration(2, 2, 1, 2), actionFollow, log, 0)
 	wantCommitted(t, p, a, false, protocol.ErrNotLeaderForPartition)
 	p.become(registration(1, 3, 1), actionLead, log, 0)
 	wantCommitted(t, p, a, false, protocol.ErrNotLeaderForPartition)
 }
 
-// TestCheckpointedHighWatermark: neither a checkpoint that is ahead of the log
-// nor one that is behind its start is believed.
+// A checkpointed high watermark is clamped to the log's range.
 func TestCheckpointedHighWatermark(t *testing.T) {
 	for _, tc := range []struct{ start, leo, checkpointed, want int64 }{{0, 10, 7, 7}, {0, 5, 7, 5}, {8, 10, 7, 8}, {0, 0, 3, 0}} {
-		p := newPartition(protocol.TopicPartition{Topic: "t"}, protocol.UUID{1}, 1, &TopicConfig{}, &told{})
+		p := newPartition(protocol.TopicPartition{Topic: "t"}, protocol.UUID{1}, 1, &TopicConfig{}, &recordedEvents{})
 		log := &fakeLog{start: tc.start, leo: tc.leo}
 		p.become(registration(1, 0, 1, 2), actionLead, log, tc.checkpointed)
 		wantHighWatermark(t, p, log, tc.want)
 	}
 }
 
-// TestFetchErrors is B026, B032 and B038 of package integration/regressions too: what lies
-// between high watermark and end is in range, whoever does not lead serves no
-// consumer, and whoever is no replica is no follower.
+// TestFetchErrors includes regressions B026, B032 and B038: offsets between the high watermark and
+// the LEO are in range, only the leader serves consumers by default, and only assigned replicas may
+// fetch as followers.
 func TestFetchErrors(t *testing.T) {
 	log := &fakeLog{start: 3, leo: 3}
 	p := leading(log, TopicConfig{}, 1, 2)
 	p.become(registration(1, 4, 1, 2), actionLead, log, 0)
 	mustAppend(t, p, 7) // offsets 3 to 9
-	p.followerReached(FetchRequest{Replica: 2, Offset: 8}, 4, log.leo)
-	ask := FetchRequest{Offset: 5, MaxBytes: 1, Replica: protocol.NoNode, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1}
+	p.updateFollower(FetchRequest{Replica: 2, Offset: 8}, 4, log.leo)
+	base := FetchRequest{Offset: 5, MaxBytes: 1, Replica: protocol.NoNode, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1}
 	for _, tc := range []struct {
 		name   string
 		change func(*FetchRequest)
@@ -270,7 +264,7 @@ func TestFetchErrors(t *testing.T) {
 		{"no replica, with an epoch", func(r *FetchRequest) { r.Replica, r.CurrentLeaderEpoch = 5, 4 }, protocol.ErrUnknownLeaderEpoch},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			req := ask
+			req := base
 			tc.change(&req)
 			if _, err := p.Fetch(req); protocol.CodeOf(err) != tc.want {
 				t.Errorf("%v, want %v", err, tc.want)
@@ -278,22 +272,21 @@ func TestFetchErrors(t *testing.T) {
 		})
 	}
 	p.become(registration(2, 5, 1, 2), actionFollow, log, 0)
-	if _, err := p.Fetch(ask); protocol.CodeOf(err) != protocol.ErrNotLeaderForPartition {
+	if _, err := p.Fetch(base); protocol.CodeOf(err) != protocol.ErrNotLeaderForPartition {
 		t.Errorf("a follower: %v", err)
 	}
 	p.stop(protocol.ErrNotLeaderForPartition)
-	if _, err := p.Fetch(ask); protocol.CodeOf(err) != protocol.ErrNotLeaderForPartition {
+	if _, err := p.Fetch(base); protocol.CodeOf(err) != protocol.ErrNotLeaderForPartition {
 		t.Errorf("after the end: %v", err)
 	}
-	p = newPartition(protocol.TopicPartition{Topic: "t"}, protocol.UUID{1}, 1, &TopicConfig{}, &told{})
+	p = newPartition(protocol.TopicPartition{Topic: "t"}, protocol.UUID{1}, 1, &TopicConfig{}, &recordedEvents{})
 	p.fail(errDisk)
-	if _, err := p.Fetch(ask); protocol.CodeOf(err) != protocol.ErrKafkaStorageError {
+	if _, err := p.Fetch(base); protocol.CodeOf(err) != protocol.ErrKafkaStorageError {
 		t.Errorf("offline: %v", err)
 	}
 }
 
-// TestFetchSeesNoUncommitted: a consumer is never read from at or above the high
-// watermark (invariant 3).
+// A consumer gets no records at or above the high watermark (invariant 3).
 func TestFetchSeesNoUncommitted(t *testing.T) {
 	log := &fakeLog{}
 	p := leading(log, TopicConfig{}, 1, 2)
@@ -337,7 +330,7 @@ func TestDivergingEpoch(t *testing.T) {
 	}
 }
 
-// waitFor parks a waiter and returns what Wait returned, after how long.
+// waitFor parks a waiter, and returns the result and the duration of Wait.
 func waitFor(p *Partition, cond Condition, limit time.Duration) (bool, time.Duration) {
 	begin := time.Now()
 	w := NewWaiter(1)
@@ -391,7 +384,7 @@ func TestWaiterCancelled(t *testing.T) {
 	})
 }
 
-// TestParkMissesNothing: what happened between the look and the park wakes.
+// A change between a read and the following Park wakes the waiter.
 func TestParkMissesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &fakeLog{}
@@ -415,7 +408,7 @@ func TestParkMissesNothing(t *testing.T) {
 	})
 }
 
-// TestRoleChangeWakes: whoever waits under a role that ends looks again.
+// A role change wakes the parked requests.
 func TestRoleChangeWakes(t *testing.T) {
 	for name, change := range map[string]func(p *Partition, log *fakeLog){
 		"follow": func(p *Partition, log *fakeLog) { p.become(registration(2, 1, 1, 2), actionFollow, log, 0) },
@@ -437,8 +430,7 @@ func TestRoleChangeWakes(t *testing.T) {
 	}
 }
 
-// TestManyWaiters lets many waiters come and go on two partitions while both are
-// appended to; run it with -race.
+// TestManyWaiters parks many waiters on two partitions during appends to both. Run it with -race.
 func TestManyWaiters(t *testing.T) {
 	a, b := leading(&fakeLog{}, TopicConfig{}, 1), leading(&fakeLog{}, TopicConfig{}, 1)
 	const rounds = 200

@@ -17,32 +17,33 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// Controller is the road to the active controller; *controllerclient.Client is
-// one. Do tries until there is an answer or ctx ends.
+// Controller sends requests to the active controller. *controllerclient.Client implements it. Do
+// retries until it gets a response or ctx ends.
 type Controller interface {
 	Do(ctx context.Context, req kmsg.Request) (kmsg.Response, error)
 }
 
-// proposer asks the controller for the ISRs that the leaders here want: one
-// request at a time, with all that has come together meanwhile (KIP-497).
+// proposer sends the ISR changes of this broker's leaders to the controller (KIP-497). One request
+// is in flight at a time, and the next one carries all changes that were queued meanwhile.
 type proposer struct {
 	cfg ISRConfig
 	log zerolog.Logger
-	// wake has size 1: a token says that wanted is not empty.
+	// wake has size 1, and holds a token while pending is not empty.
 	wake chan struct{}
-	// clock notices pauses of this process, and excused is how much of them Run has dealt with.
-	clock   wait.Clock
-	excused time.Duration
+	// clock detects pauses of this process. discounted is how much of them discountPauses has
+	// handled.
+	clock      wait.Clock
+	discounted time.Duration
 
-	mu     sync.Mutex // a leaf
-	wanted map[*Partition]struct{}
+	mu      sync.Mutex // a leaf
+	pending map[*Partition]struct{}
 }
 
-// ISRConfig is what the in-sync sets go by.
+// ISRConfig configures ISR changes.
 type ISRConfig struct {
-	// Controller decides. Nil: nobody does, and every ISR stays.
+	// Controller accepts or rejects the changes. If it is nil, no ISR changes.
 	Controller Controller
-	// Epoch is this broker's own.
+	// Epoch returns this broker's epoch.
 	Epoch func() protocol.BrokerEpoch
 	// MaxLag is replica.lag.time.max.ms: a follower that has not been caught up
 	// for so long leaves the ISR.
@@ -50,55 +51,55 @@ type ISRConfig struct {
 }
 
 const (
-	// proposalTimeout bounds one AlterPartition. When it is over, whether it was
-	// decided is unknown, and it is asked again.
+	// proposalTimeout limits one AlterPartition request. After a timeout the outcome is unknown,
+	// and the proposal is sent again.
 	proposalTimeout = 10 * time.Second
-	// proposalRetry is waited after a proposal that was not taken up.
+	// proposalRetry is the backoff after a failed proposal.
 	proposalRetry = 50 * time.Millisecond
-	// mostProposals bounds one request.
-	mostProposals = 5000
+	// maxProposals limits the partitions in one request.
+	maxProposals = 5000
 )
 
 func newProposer(cfg ISRConfig, log zerolog.Logger) *proposer {
-	return &proposer{cfg: cfg, log: log, wake: make(chan struct{}, 1), wanted: make(map[*Partition]struct{})}
+	return &proposer{cfg: cfg, log: log, wake: make(chan struct{}, 1), pending: make(map[*Partition]struct{})}
 }
 
-// add has a partition's ISR looked at soon. The caller may hold its mu.
+// add schedules an ISR check for a partition. The caller may hold Partition.mu.
 func (p *proposer) add(partition *Partition) {
 	if p.cfg.Controller == nil {
 		return
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.wanted[partition] = struct{}{}
+	p.pending[partition] = struct{}{}
 	p.wakeLocked()
 }
 
 func (p *proposer) wakeLocked() {
 	select {
 	case p.wake <- struct{}{}:
-	default: // whoever added meanwhile has left a token
+	default: // a token is already there
 	}
 }
 
-// take gives what one request may carry, and a token if there is more.
+// take removes the partitions for one request, and signals wake if more remain.
 func (p *proposer) take() []*Partition {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var out []*Partition
-	for partition := range p.wanted {
-		if len(out) == mostProposals {
+	for partition := range p.pending {
+		if len(out) == maxProposals {
 			p.wakeLocked()
 			break
 		}
 		out = append(out, partition)
-		delete(p.wanted, partition)
+		delete(p.pending, partition)
 	}
 	return out
 }
 
-// Run looks for followers that lag, carries proposals to the controller and retries
-// offline replicas, until ctx ends.
+// Run detects lagging followers, sends ISR proposals to the controller and retries offline
+// replicas, until ctx ends.
 func (m *Manager) Run(ctx context.Context) error {
 	var maintenance sync.WaitGroup
 	defer maintenance.Wait()
@@ -121,11 +122,11 @@ func (m *Manager) Run(ctx context.Context) error {
 		case <-m.proposer.wake:
 			select {
 			case now := <-lagging.C:
-				m.addLagging(now) // it goes with the same request
+				m.addLagging(now) // include them in the same request
 			default:
 			}
 			if retry := m.propose(ctx); len(retry) > 0 {
-				// Before anything else: what follows depends on it.
+				// Retry these first, because later changes depend on their outcome.
 				select {
 				case <-time.After(proposalRetry):
 				case <-ctx.Done():
@@ -139,21 +140,21 @@ func (m *Manager) Run(ctx context.Context) error {
 	}
 }
 
-// excusePauses keeps the time for which this process has stood still from counting as its
-// followers' lag. Read the current time before calling it.
-func (m *Manager) excusePauses() {
-	pause := m.proposer.clock.Paused() - m.proposer.excused
+// discountPauses keeps pauses of this process from counting as its followers' lag. Read the current
+// time before calling it.
+func (m *Manager) discountPauses() {
+	pause := m.proposer.clock.Paused() - m.proposer.discounted
 	if pause == 0 {
 		return
 	}
-	m.proposer.excused += pause
+	m.proposer.discounted += pause
 	now := time.Now()
 	for p := range m.Partitions() {
-		p.excuse(pause, now)
+		p.discountPause(pause, now)
 	}
 }
 
-func (p *Partition) excuse(pause time.Duration, now time.Time) {
+func (p *Partition) discountPause(pause time.Duration, now time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for i := range p.followers {
@@ -163,9 +164,9 @@ func (p *Partition) excuse(pause time.Duration, now time.Time) {
 	}
 }
 
-// addLagging has the ISRs looked at that a member lags behind in.
+// addLagging schedules an ISR check for each partition with a lagging member.
 func (m *Manager) addLagging(now time.Time) {
-	m.excusePauses()
+	m.discountPauses()
 	for p := range m.Partitions() {
 		if p.lags(now, m.proposer.cfg.MaxLag) {
 			m.proposer.add(p)
@@ -173,21 +174,20 @@ func (m *Manager) addLagging(now time.Time) {
 	}
 }
 
-// proposal is what one leader wants.
+// proposal is one partition's ISR change.
 type proposal struct {
 	partition      *Partition
 	isr, before    []protocol.NodeID
 	epochs         []protocol.BrokerEpoch // of the members
 	leaderEpoch    protocol.LeaderEpoch
 	partitionEpoch protocol.PartitionEpoch
-	loss           protocol.Loss // of those who come in
+	loss           protocol.Loss // of the joining members
 }
 
-// propose carries what is wanted to the controller, and returns what has to be
-// asked again.
+// propose sends the pending ISR changes to the controller, and returns the partitions to retry.
 func (m *Manager) propose(ctx context.Context) (retry []*Partition) {
 	img := m.image.Load()
-	lives := func(id protocol.NodeID) (protocol.BrokerEpoch, bool) {
+	brokerEpoch := func(id protocol.NodeID) (protocol.BrokerEpoch, bool) {
 		b, ok := img.Broker(id)
 		if !ok || b.Fenced || b.InControlledShutdown {
 			return 0, false
@@ -195,10 +195,10 @@ func (m *Manager) propose(ctx context.Context) (retry []*Partition) {
 		return b.Epoch, true
 	}
 	now := time.Now()
-	m.excusePauses()
+	m.discountPauses()
 	var proposals []proposal
 	for _, p := range m.proposer.take() {
-		if want, ok := p.wantISR(now, m.proposer.cfg.MaxLag, lives); ok {
+		if want, ok := p.nextProposal(now, m.proposer.cfg.MaxLag, brokerEpoch); ok {
 			proposals = append(proposals, want)
 		}
 	}
@@ -208,8 +208,8 @@ func (m *Manager) propose(ctx context.Context) (retry []*Partition) {
 	req := alterPartition(m.cfg.Node, m.proposer.cfg.Epoch(), proposals)
 	ctx, cancel := context.WithTimeout(ctx, proposalTimeout)
 	defer cancel()
-	answer, err := m.proposer.cfg.Controller.Do(ctx, req)
-	resp, ok := answer.(*kmsg.AlterPartitionResponse)
+	result, err := m.proposer.cfg.Controller.Do(ctx, req)
+	resp, ok := result.(*kmsg.AlterPartitionResponse)
 	if err != nil || !ok || resp.ErrorCode != 0 {
 		if err == nil && ok {
 			err = protocol.Error(resp.ErrorCode)
@@ -223,65 +223,65 @@ func (m *Manager) propose(ctx context.Context) (retry []*Partition) {
 		}
 		return retry
 	}
-	answers := make(map[partitionKey]*kmsg.AlterPartitionResponseTopicPartition)
+	results := make(map[partitionKey]*kmsg.AlterPartitionResponseTopicPartition)
 	for i := range resp.Topics {
 		t := &resp.Topics[i]
 		for j := range t.Partitions {
-			answers[partitionKey{t.TopidID, t.Partitions[j].Partition}] = &t.Partitions[j]
+			results[partitionKey{t.TopidID, t.Partitions[j].Partition}] = &t.Partitions[j]
 		}
 	}
-	var round asked
+	var summary proposalSummary
 	for _, want := range proposals {
 		p := want.partition
-		answer, ok := answers[partitionKey{p.topicID, p.tp.Partition}]
+		result, ok := results[partitionKey{p.topicID, p.tp.Partition}]
 		if !ok {
 			retry = append(retry, p)
 			continue
 		}
-		code := protocol.Error(answer.ErrorCode)
-		m.isrs.took(want, code)
-		if p.proposalAnswered(want, code, protocol.PartitionEpoch(answer.PartitionEpoch)) {
+		code := protocol.Error(result.ErrorCode)
+		m.isrs.record(want, code)
+		if p.handleProposalResponse(want, code, protocol.PartitionEpoch(result.PartitionEpoch)) {
 			retry = append(retry, p)
 		}
-		round.add(want, code)
+		summary.add(want, code)
 		m.log.Debug().Str("topic", p.tp.Topic).Int32("partition", p.tp.Partition).
 			Ints32("isr", protocol.Int32s(want.isr)).Str("answer", code.Error()).Msg("requested ISR change")
 	}
-	round.write(m.log)
+	summary.write(m.log)
 	return retry
 }
 
-// asked is what the log says of one round: a broker that comes or goes makes for as
-// many proposals as it has partitions.
-type asked struct {
-	first                       []string
-	answered, smaller, notTaken int
+// proposalSummary condenses one request into one log line. A broker that starts or stops causes a
+// proposal for each of its partitions.
+type proposalSummary struct {
+	first                        []string
+	responses, shrinks, rejected int
 }
 
-// mostNamed is how many partitions a line names.
-const mostNamed = 3
+// maxNamed is how many partitions the line names.
+const maxNamed = 3
 
-func (a *asked) add(want proposal, code protocol.Error) {
-	if a.answered++; len(a.first) < mostNamed {
+func (a *proposalSummary) add(want proposal, code protocol.Error) {
+	if a.responses++; len(a.first) < maxNamed {
 		a.first = append(a.first, fmt.Sprintf("%s %v: %s", want.partition.tp, want.isr, code.Error()))
 	}
 	if len(want.isr) < len(want.before) {
-		a.smaller++
+		a.shrinks++
 	}
 	if code != protocol.None {
-		a.notTaken++
+		a.rejected++
 	}
 }
 
-func (a *asked) write(log zerolog.Logger) {
-	if a.answered > 0 {
-		log.Info().Int("partitions", a.answered).Int("smaller", a.smaller).Int("not_taken", a.notTaken).
+func (a *proposalSummary) write(log zerolog.Logger) {
+	if a.responses > 0 {
+		log.Info().Int("partitions", a.responses).Int("smaller", a.shrinks).Int("not_taken", a.rejected).
 			Strs("first", a.first).Msg("requested ISR changes")
 	}
 }
 
-// alterPartition is the request. A broker epoch goes with each member, so that a
-// later life of it does not come in on the strength of an earlier one (KIP-903).
+// alterPartition builds the request. Each member carries its broker epoch, so that a later
+// incarnation cannot join with the position of an earlier one (KIP-903).
 func alterPartition(node protocol.NodeID, epoch protocol.BrokerEpoch, proposals []proposal) *kmsg.AlterPartitionRequest {
 	req := kmsg.NewPtrAlterPartitionRequest()
 	req.BrokerID, req.BrokerEpoch = int32(node), int64(epoch)
@@ -310,75 +310,75 @@ func alterPartition(node protocol.NodeID, epoch protocol.BrokerEpoch, proposals 
 	return req
 }
 
-// lags tells whether a member of the ISR has not been caught up for too long.
+// lags reports whether an ISR member has not been caught up for longer than maxLag.
 func (p *Partition) lags(now time.Time, maxLag time.Duration) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.role != roleLeader || p.inSync.proposed != nil {
+	if p.role != roleLeader || p.isr.proposed != nil {
 		return false
 	}
 	in := isrInput{leo: p.log.LEO(), now: now, maxLag: maxLag}
 	return slices.ContainsFunc(p.followers, func(f follower) bool {
-		return slices.Contains(p.inSync.committed, f.id) && in.lags(f)
+		return slices.Contains(p.isr.committed, f.id) && in.lags(f)
 	})
 }
 
-// wantISR returns the proposal that the leader has to make, if any, and counts
-// its ISR from now on. One that was made and not answered is made again.
-func (p *Partition) wantISR(now time.Time, maxLag time.Duration, lives func(protocol.NodeID) (protocol.BrokerEpoch, bool)) (proposal, bool) {
+// nextProposal returns the leader's ISR proposal, if any, and adds its members to the maximal ISR.
+// It repeats a proposal that is still unconfirmed.
+func (p *Partition) nextProposal(now time.Time, maxLag time.Duration, brokerEpoch func(protocol.NodeID) (protocol.BrokerEpoch, bool)) (proposal, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.role != roleLeader {
 		return proposal{}, false
 	}
-	if p.inSync.proposed == nil {
+	if p.isr.proposed == nil {
 		isr := nextISR(isrInput{
-			local: p.local, committed: p.inSync.committed, followers: p.followers,
+			local: p.local, committed: p.isr.committed, followers: p.followers,
 			highWatermark: p.highWatermark, epochStart: p.epochStart, leo: p.log.LEO(), logStart: p.log.LogStartOffset(),
-			now: now, maxLag: maxLag, lives: lives,
+			now: now, maxLag: maxLag, brokerEpoch: brokerEpoch,
 		})
-		if slices.Equal(isr, p.inSync.committed) {
+		if slices.Equal(isr, p.isr.committed) {
 			return proposal{}, false
 		}
-		p.inSync.proposed, p.inSync.epochs = isr, make([]protocol.BrokerEpoch, len(isr))
+		p.isr.proposed, p.isr.epochs = isr, make([]protocol.BrokerEpoch, len(isr))
 		for i, id := range isr {
-			p.inSync.epochs[i] = -1
-			if epoch, ok := lives(id); ok {
-				p.inSync.epochs[i] = epoch
+			p.isr.epochs[i] = -1
+			if epoch, ok := brokerEpoch(id); ok {
+				p.isr.epochs[i] = epoch
 			}
 		}
 	}
 	return proposal{
-		partition: p, isr: p.inSync.proposed, before: p.inSync.committed, epochs: p.inSync.epochs,
-		leaderEpoch: p.leaderEpoch, partitionEpoch: p.partitionEpoch, loss: p.lossLocked(p.inSync.proposed),
+		partition: p, isr: p.isr.proposed, before: p.isr.committed, epochs: p.isr.epochs,
+		leaderEpoch: p.leaderEpoch, partitionEpoch: p.partitionEpoch, loss: p.lossLocked(p.isr.proposed),
 	}, true
 }
 
-// proposalAnswered takes over what the controller said, and returns whether it
-// is to be asked again. What it agreed to counts when an image shows it.
-func (p *Partition) proposalAnswered(want proposal, code protocol.Error, partitionEpoch protocol.PartitionEpoch) (again bool) {
+// handleProposalResponse applies the controller's response, and reports whether to retry. An
+// accepted ISR takes effect when an image shows it.
+func (p *Partition) handleProposalResponse(want proposal, code protocol.Error, partitionEpoch protocol.PartitionEpoch) (again bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.role != roleLeader || p.leaderEpoch != want.leaderEpoch || p.partitionEpoch != want.partitionEpoch {
-		return false // an image has been here since
+		return false // a newer image has been applied
 	}
 	switch code {
 	case protocol.None:
-		if partitionEpoch <= p.partitionEpoch { // it is so already, no image will tell
-			p.inSync.proposed = nil
+		if partitionEpoch <= p.partitionEpoch { // nothing has changed, so no image will follow
+			p.isr.proposed = nil
 		}
 		return false
 	case protocol.ErrIneligibleReplica, protocol.ErrInvalidRequest:
-		// It was not done, and will not be: what was proposed counts no more. As in
-		// Kafka nothing keeps a copy from being taken up that was given up before this
-		// one was sent, and comes after it.
-		p.inSync.proposed = nil
+		// The controller has rejected the proposal for good, so it leaves the maximal ISR. As in
+		// Kafka, the controller could still accept a copy that timed out earlier and arrives after
+		// this one.
+		p.isr.proposed = nil
 		p.advanceLocked()
-		return false // the follower's next fetch has it looked at again
+		return false // the follower's next fetch triggers another check
 	case protocol.ErrFencedLeaderEpoch, protocol.ErrInvalidUpdateVersion, protocol.ErrNewLeaderElected,
 		protocol.ErrUnknownTopicID, protocol.ErrUnknownTopicOrPartition:
-		// The image that says more is on its way. A controller that does not know the
-		// topic may be behind one that has taken up the proposal.
+		// Wait for the next image. A controller that does not know the topic may be behind one that
+		// has accepted the proposal.
 		return false
 	}
 	return true

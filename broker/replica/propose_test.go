@@ -22,7 +22,7 @@ func TestNextISR(t *testing.T) {
 	epochs := map[protocol.NodeID]protocol.BrokerEpoch{1: 11, 2: 12, 3: 13}
 	base := isrInput{
 		local: 1, highWatermark: 50, epochStart: 40, leo: 60, now: now, maxLag: 30 * time.Second,
-		lives: func(id protocol.NodeID) (protocol.BrokerEpoch, bool) { e, ok := epochs[id]; return e, ok },
+		brokerEpoch: func(id protocol.NodeID) (protocol.BrokerEpoch, bool) { e, ok := epochs[id]; return e, ok },
 	}
 	two := func(leo int64, epoch protocol.BrokerEpoch, caughtUp time.Time) follower {
 		return follower{id: 2, leo: leo, epoch: epoch, caughtUp: caughtUp}
@@ -37,16 +37,16 @@ func TestNextISR(t *testing.T) {
 		{"stays", []protocol.NodeID{1, 2}, two(55, 12, ago(10)), nil, []protocol.NodeID{1, 2}},
 		{"lags", []protocol.NodeID{1, 2}, two(55, 12, ago(31)), nil, []protocol.NodeID{1}},
 		{"idle at the end", []protocol.NodeID{1, 2}, two(60, 12, ago(99)), nil, []protocol.NodeID{1, 2}},
-		{"comes in", []protocol.NodeID{1}, two(50, 12, ago(0)), nil, []protocol.NodeID{1, 2}},
+		{"joins", []protocol.NodeID{1}, two(50, 12, ago(0)), nil, []protocol.NodeID{1, 2}},
 		{"below the high watermark", []protocol.NodeID{1}, two(49, 12, ago(0)), nil, []protocol.NodeID{1}},
 		{"below the start of the epoch", []protocol.NodeID{1}, two(50, 12, ago(0)), func(in *isrInput) { in.epochStart = 51 }, []protocol.NodeID{1}},
-		// B051: it asked before it lost its disk.
-		{"an earlier life of its broker", []protocol.NodeID{1}, two(60, 9, ago(0)), nil, []protocol.NodeID{1}},
-		{"a broker that tells no epoch", []protocol.NodeID{1}, two(60, -1, ago(0)), nil, []protocol.NodeID{1, 2}},
+		// Regression B051: the follower fetched before it lost its disk.
+		{"an earlier incarnation of its broker", []protocol.NodeID{1}, two(60, 9, ago(0)), nil, []protocol.NodeID{1}},
+		{"a broker that sends no epoch", []protocol.NodeID{1}, two(60, -1, ago(0)), nil, []protocol.NodeID{1, 2}},
 		{"fenced", []protocol.NodeID{1}, follower{id: 4, leo: 60, epoch: 14}, nil, []protocol.NodeID{1}},
-		{"nothing heard of", []protocol.NodeID{1}, two(unknownLEO, -1, time.Time{}), func(in *isrInput) { in.highWatermark, in.epochStart = 0, 0 }, []protocol.NodeID{1}},
-		{"comes in before the others", []protocol.NodeID{1, 3}, two(50, 12, ago(0)), func(in *isrInput) { in.local = 3 }, []protocol.NodeID{2, 3}},
-		{"as it was assigned", []protocol.NodeID{2, 1}, two(60, 12, ago(0)), nil, []protocol.NodeID{2, 1}},
+		{"has never fetched", []protocol.NodeID{1}, two(unknownLEO, -1, time.Time{}), func(in *isrInput) { in.highWatermark, in.epochStart = 0, 0 }, []protocol.NodeID{1}},
+		{"a changed ISR is sorted", []protocol.NodeID{1, 3}, two(50, 12, ago(0)), func(in *isrInput) { in.local = 3 }, []protocol.NodeID{2, 3}},
+		{"an unchanged ISR keeps its order", []protocol.NodeID{2, 1}, two(60, 12, ago(0)), nil, []protocol.NodeID{2, 1}},
 		{"not a replica any more", []protocol.NodeID{1, 3}, two(55, 12, ago(0)), nil, []protocol.NodeID{1, 2}},
 	} {
 		in := base
@@ -60,38 +60,38 @@ func TestNextISR(t *testing.T) {
 	}
 }
 
-// decider is a controller that answers as it is told.
-type decider struct {
-	answer func(*kmsg.AlterPartitionRequest) (kmsg.Response, error)
-	asked  chan *kmsg.AlterPartitionRequest
+// fakeController responds to AlterPartition by calling a function.
+type fakeController struct {
+	respond  func(*kmsg.AlterPartitionRequest) (kmsg.Response, error)
+	requests chan *kmsg.AlterPartitionRequest
 }
 
-func (d *decider) Do(_ context.Context, req kmsg.Request) (kmsg.Response, error) {
+func (d *fakeController) Do(_ context.Context, req kmsg.Request) (kmsg.Response, error) {
 	alter := req.(*kmsg.AlterPartitionRequest)
-	d.asked <- alter
-	return d.answer(alter)
+	d.requests <- alter
+	return d.respond(alter)
 }
 
-// agree makes an answer of one partition.
-func agree(req *kmsg.AlterPartitionRequest, code protocol.Error, partitionEpoch int32) *kmsg.AlterPartitionResponse {
+// alterResponse returns a response with the same result for every partition.
+func alterResponse(req *kmsg.AlterPartitionRequest, code protocol.Error, partitionEpoch int32) *kmsg.AlterPartitionResponse {
 	resp := kmsg.NewPtrAlterPartitionResponse()
 	for _, t := range req.Topics {
 		topic := kmsg.NewAlterPartitionResponseTopic()
 		topic.TopidID = t.TopicID
 		for _, p := range t.Partitions {
-			answer := kmsg.NewAlterPartitionResponseTopicPartition()
-			answer.Partition, answer.ErrorCode, answer.PartitionEpoch = p.Partition, int16(code), partitionEpoch
-			topic.Partitions = append(topic.Partitions, answer)
+			result := kmsg.NewAlterPartitionResponseTopicPartition()
+			result.Partition, result.ErrorCode, result.PartitionEpoch = p.Partition, int16(code), partitionEpoch
+			topic.Partitions = append(topic.Partitions, result)
 		}
 		resp.Topics = append(resp.Topics, topic)
 	}
 	return resp
 }
 
-// proposing runs a manager of one partition that broker 1 leads, with 2 following.
-func proposing(t *testing.T, d *decider, do func(m *Manager, p *Partition, log *fakeLog)) {
+// proposing runs a manager with one partition that broker 1 leads and broker 2 follows.
+func proposing(t *testing.T, d *fakeController, do func(m *Manager, p *Partition, log *fakeLog)) {
 	synctest.Test(t, func(t *testing.T) {
-		d.asked = make(chan *kmsg.AlterPartitionRequest, 10)
+		d.requests = make(chan *kmsg.AlterPartitionRequest, 10)
 		m := NewManager(Config{Node: 1, ISR: ISRConfig{
 			Controller: d, Epoch: func() protocol.BrokerEpoch { return 11 }, MaxLag: 10 * time.Second,
 		}}, zerolog.Nop())
@@ -124,17 +124,17 @@ func fetchFrom2(t *testing.T, p *Partition, offset int64) {
 	}
 }
 
-// TestMoreThanOneRequestCarries: what is wanted beyond one request goes into the
-// next, also when more comes between the token and the request.
-func TestMoreThanOneRequestCarries(t *testing.T) {
+// Partitions beyond the limit of one request go into the next, even if more are added between the
+// wakeup and the request.
+func TestProposalsAreSplitIntoRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newProposer(ISRConfig{Controller: &decider{}}, zerolog.Nop())
-		for range mostProposals + 1 {
+		p := newProposer(ISRConfig{Controller: &fakeController{}}, zerolog.Nop())
+		for range maxProposals + 1 {
 			p.add(new(Partition))
 		}
 		<-p.wake
 		p.add(new(Partition))
-		if n := len(p.take()); n != mostProposals {
+		if n := len(p.take()); n != maxProposals {
 			t.Errorf("a request carries %d", n)
 		}
 		<-p.wake
@@ -144,47 +144,47 @@ func TestMoreThanOneRequestCarries(t *testing.T) {
 	})
 }
 
-// TestISRShrinksAndGrows: a follower that is silent leaves the ISR, which lets the
-// high watermark go on once an image shows it; when it is back it comes in.
+// A silent follower leaves the ISR, and the high watermark advances once an image shows that. The
+// follower rejoins when it has caught up.
 func TestISRShrinksAndGrows(t *testing.T) {
-	d := &decider{answer: func(req *kmsg.AlterPartitionRequest) (kmsg.Response, error) {
-		return agree(req, protocol.None, req.Topics[0].Partitions[0].PartitionEpoch+1), nil
+	d := &fakeController{respond: func(req *kmsg.AlterPartitionRequest) (kmsg.Response, error) {
+		return alterResponse(req, protocol.None, req.Topics[0].Partitions[0].PartitionEpoch+1), nil
 	}}
 	proposing(t, d, func(_ *Manager, p *Partition, log *fakeLog) {
 		mustAppend(t, p, 3)
-		req := <-d.asked
+		req := <-d.requests
 		if got := req.Topics[0].Partitions[0]; len(got.NewEpochISR) != 1 || got.NewEpochISR[0].BrokerID != 1 || got.NewEpochISR[0].BrokerEpoch != 11 || req.BrokerEpoch != 11 {
 			t.Fatalf("proposed %+v", req)
 		}
 		synctest.Wait()
-		wantHighWatermark(t, p, log, 0) // agreed, but no image has shown it
+		wantHighWatermark(t, p, log, 0) // accepted, but no image has shown it
 		after := registration(1, 0, 1, 2)
 		after.ISR, after.PartitionEpoch = []protocol.NodeID{1}, 1
 		p.become(after, actionUpdate, log, 0)
 		wantHighWatermark(t, p, log, 3)
 
-		fetchFrom2(t, p, 2) // not yet
+		fetchFrom2(t, p, 2) // still below the high watermark
 		synctest.Wait()
-		if len(d.asked) > 0 {
+		if len(d.requests) > 0 {
 			t.Fatal("a follower below the high watermark is proposed")
 		}
 		fetchFrom2(t, p, 3)
-		req = <-d.asked
+		req = <-d.requests
 		if got := req.Topics[0].Partitions[0]; len(got.NewEpochISR) != 2 || got.NewEpochISR[1].BrokerEpoch != 12 || got.PartitionEpoch != 1 {
 			t.Fatalf("proposed %+v", got)
 		}
 		synctest.Wait()
 		mustAppend(t, p, 1)
-		wantHighWatermark(t, p, log, 3) // whoever is proposed counts already
+		wantHighWatermark(t, p, log, 3) // a proposed member already counts
 		fetchFrom2(t, p, 4)
 		wantHighWatermark(t, p, log, 4)
 	})
 }
 
-// TestUnknownOutcome: without an answer the same proposal is made again, and
-// counts meanwhile; an answer that refuses it for good ends that.
+// A proposal with an unknown outcome is repeated, and stays in the maximal ISR until the controller
+// rejects it for good.
 func TestUnknownOutcome(t *testing.T) {
-	answers := []func(*kmsg.AlterPartitionRequest) (kmsg.Response, error){
+	responses := []func(*kmsg.AlterPartitionRequest) (kmsg.Response, error){
 		func(*kmsg.AlterPartitionRequest) (kmsg.Response, error) { return nil, errors.New("timed out") },
 		func(*kmsg.AlterPartitionRequest) (kmsg.Response, error) {
 			resp := kmsg.NewPtrAlterPartitionResponse()
@@ -192,13 +192,13 @@ func TestUnknownOutcome(t *testing.T) {
 			return resp, nil
 		},
 		func(req *kmsg.AlterPartitionRequest) (kmsg.Response, error) {
-			return agree(req, protocol.ErrIneligibleReplica, 0), nil
+			return alterResponse(req, protocol.ErrIneligibleReplica, 0), nil
 		},
 	}
-	d := &decider{}
-	d.answer = func(req *kmsg.AlterPartitionRequest) (kmsg.Response, error) {
-		next := answers[0]
-		answers = answers[1:]
+	d := &fakeController{}
+	d.respond = func(req *kmsg.AlterPartitionRequest) (kmsg.Response, error) {
+		next := responses[0]
+		responses = responses[1:]
 		return next(req)
 	}
 	proposing(t, d, func(_ *Manager, p *Partition, log *fakeLog) {
@@ -207,78 +207,78 @@ func TestUnknownOutcome(t *testing.T) {
 		p.become(after, actionUpdate, log, 0)
 		fetchFrom2(t, p, 0)
 		for round := range 3 {
-			if req := <-d.asked; len(req.Topics[0].Partitions[0].NewEpochISR) != 2 {
+			if req := <-d.requests; len(req.Topics[0].Partitions[0].NewEpochISR) != 2 {
 				t.Fatalf("proposed %+v", req)
 			}
-			if round < 2 { // the third answer may be here already
+			if round < 2 { // the third response may already have arrived
 				mustAppend(t, p, 1)
 				wantHighWatermark(t, p, log, 0)
 			}
 		}
 		synctest.Wait()
-		wantHighWatermark(t, p, log, log.leo) // refused: the leader is alone again
+		wantHighWatermark(t, p, log, log.leo) // after the rejection, the leader is the only member
 	})
 }
 
-// TestProposalForUnknownTopic: a controller that does not know the topic, because it is
-// deleted or because it is none any more, has not refused what another may have taken up:
-// it counts until an image shows what became of it.
+// A controller may not know a topic because it was deleted, or because that controller is no longer
+// active. Another controller may have accepted the proposal, so it stays in the maximal ISR until
+// an image shows the outcome.
 func TestProposalForUnknownTopic(t *testing.T) {
 	for _, code := range []protocol.Error{protocol.ErrUnknownTopicID, protocol.ErrUnknownTopicOrPartition} {
-		d := &decider{}
-		d.answer = func(req *kmsg.AlterPartitionRequest) (kmsg.Response, error) { return agree(req, code, 0), nil }
+		d := &fakeController{}
+		d.respond = func(req *kmsg.AlterPartitionRequest) (kmsg.Response, error) { return alterResponse(req, code, 0), nil }
 		proposing(t, d, func(_ *Manager, p *Partition, log *fakeLog) {
 			after := registration(1, 0, 1, 2)
 			after.ISR, after.PartitionEpoch = []protocol.NodeID{1}, 1
 			p.become(after, actionUpdate, log, 0)
 			fetchFrom2(t, p, 0)
-			<-d.asked
+			<-d.requests
 			synctest.Wait()
 			mustAppend(t, p, 1)
 			wantHighWatermark(t, p, log, 0)
 			time.Sleep(time.Minute)
 			synctest.Wait()
-			if n := len(d.asked); n != 0 {
-				t.Errorf("%v: asked %d times more", code, n)
+			if n := len(d.requests); n != 0 {
+				t.Errorf("%v: %d more requests", code, n)
 			}
 		})
 	}
 }
 
-// TestAnswerLost: a proposal was taken up, the answer got lost, and the same one is
-// refused for its partition epoch. It is not made for ever (B050 of package
-// integration/regressions): the image that shows it brings the epoch for the next.
-func TestAnswerLost(t *testing.T) {
-	d := &decider{}
+// The controller accepts a proposal, the response is lost, and the retry fails for its partition
+// epoch. The leader then stops retrying (regression B050), and takes the next partition epoch from
+// the image.
+func TestLostAlterPartitionResponse(t *testing.T) {
+	d := &fakeController{}
 	lost := false
-	d.answer = func(req *kmsg.AlterPartitionRequest) (kmsg.Response, error) {
+	d.respond = func(req *kmsg.AlterPartitionRequest) (kmsg.Response, error) {
 		p := req.Topics[0].Partitions[0]
 		switch {
 		case !lost:
 			lost = true
 			return nil, errors.New("connection reset")
 		case p.PartitionEpoch == 0:
-			return agree(req, protocol.ErrInvalidUpdateVersion, 0), nil
+			return alterResponse(req, protocol.ErrInvalidUpdateVersion, 0), nil
 		}
-		return agree(req, protocol.None, p.PartitionEpoch+1), nil
+		return alterResponse(req, protocol.None, p.PartitionEpoch+1), nil
 	}
 	proposing(t, d, func(_ *Manager, p *Partition, log *fakeLog) {
 		mustAppend(t, p, 3)
 		for range 2 {
-			if got := (<-d.asked).Topics[0].Partitions[0]; len(got.NewEpochISR) != 1 || got.PartitionEpoch != 0 {
+			if got := (<-d.requests).Topics[0].Partitions[0]; len(got.NewEpochISR) != 1 || got.PartitionEpoch != 0 {
 				t.Fatalf("proposed %+v", got)
 			}
 		}
 		time.Sleep(time.Minute)
 		synctest.Wait()
-		if n := len(d.asked); n != 0 {
+		if n := len(d.requests); n != 0 {
 			t.Errorf("the refused proposal was made %d times more", n)
 		}
 		after := registration(1, 0, 1, 2)
 		after.ISR, after.PartitionEpoch = []protocol.NodeID{1}, 1
 		p.become(after, actionUpdate, log, 0)
 		fetchFrom2(t, p, 3)
-		if got := (<-d.asked).Topics[0].Partitions[0]; len(got.NewEpochISR) != 2 || got.PartitionEpoch != 1 {
+		if got := (<-d.requests).Topics[0].Partitions[0]; len(got.NewEpochISR) != 2 || got.PartitionEpoch != 1 {
 			t.Fatalf("proposed %+v", got)
 		}
 	})

@@ -12,14 +12,13 @@ import (
 type ReadReplica struct {
 	ID  protocol.NodeID
 	LEO int64
-	// CaughtUp is when it last had everything.
+	// CaughtUp is when the follower was last caught up with the leader.
 	CaughtUp time.Time
 }
 
-// ReadReplicas returns the leader, this broker, and the followers that are in sync
-// and have the offset. A follower outside of the ISR is none of them: it may lag
-// further and further, and consumers with it. Where this broker does not lead there
-// are none, and no leader.
+// ReadReplicas returns the leader, which is this broker, and the in-sync followers that have the
+// offset. It omits followers outside of the ISR, because their consumers could lag without limit.
+// If this broker is not the leader, it returns NoNode and no followers.
 func (p *Partition) ReadReplicas(offset int64) (leader protocol.NodeID, followers []ReadReplica) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -27,7 +26,7 @@ func (p *Partition) ReadReplicas(offset int64) (leader protocol.NodeID, follower
 		return protocol.NoNode, nil
 	}
 	for _, f := range p.followers {
-		if f.start <= offset && offset <= f.leo && slices.Contains(p.inSync.committed, f.id) {
+		if f.start <= offset && offset <= f.leo && slices.Contains(p.isr.committed, f.id) {
 			followers = append(followers, ReadReplica{ID: f.id, LEO: f.leo, CaughtUp: f.caughtUp})
 		}
 	}

@@ -11,12 +11,11 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// TestReadFromFollower: a follower serves consumers what it knows to be committed,
-// if they may read from followers. What it does not have, the leader may: that is
-// not out of range.
+// A follower serves the records that it knows to be committed, if the consumer may read from
+// followers. An offset beyond its LEO is not out of range, because the leader may have it.
 func TestReadFromFollower(t *testing.T) {
 	log := &fakeLog{}
-	p := following(log, &told{})
+	p := following(log, &recordedEvents{})
 	if err := p.AppendAsFollower(position(t, p), records(5), 2, 0); err != nil {
 		t.Fatal(err)
 	}
@@ -49,12 +48,11 @@ func TestReadFromFollower(t *testing.T) {
 	}
 }
 
-// TestWaitAtFollower: a consumer that waits at a follower goes on when that learns
-// that more is committed, and when its role changes.
+// A fetch that is parked at a follower wakes when the high watermark advances or the role changes.
 func TestWaitAtFollower(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &fakeLog{}
-		p := following(log, &told{})
+		p := following(log, &recordedEvents{})
 		w := NewWaiter(1)
 		waits := func(wake func()) bool {
 			t.Helper()
@@ -93,7 +91,7 @@ func TestWaitAtFollower(t *testing.T) {
 	})
 }
 
-// TestReadReplicas: which followers a leader may send consumers to.
+// TestReadReplicas checks to which followers a leader may redirect consumers.
 func TestReadReplicas(t *testing.T) {
 	log := &fakeLog{}
 	p := leading(log, TopicConfig{}, 1, 2, 3, 4)

@@ -23,7 +23,7 @@ import (
 // takes the furthest compacted offset of all replicas as its target, asks them to reach it,
 // and polls. Nothing is stored, so a restart merely starts over.
 
-// RemovalConfig is what RunRemovals needs.
+// RemovalConfig configures RunRemovals.
 type RemovalConfig struct {
 	// Request sends a request to another broker.
 	Request func(ctx context.Context, broker protocol.NodeID, req kmsg.Request) (kmsg.Response, error)
@@ -69,7 +69,7 @@ type removal struct {
 	targetAt  time.Time // zero until all replicas have responded
 	confirmed int
 
-	// Of the current poll. A replica that responds without a report has nil.
+	// These belong to the current poll. A replica that responds without a report has a nil entry.
 	assignment *metadata.Partition
 	reports    map[protocol.NodeID]*compactionReport
 }
@@ -133,22 +133,22 @@ func (m *Manager) pollReplicas(ctx context.Context, cfg RemovalConfig, pending m
 	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
 	defer cancel()
 	byName := map[protocol.TopicPartition]*removal{}
-	asked := map[protocol.NodeID][]kmsg.ListOffsetsRequestTopic{}
+	requests := map[protocol.NodeID][]kmsg.ListOffsetsRequestTopic{}
 	for _, r := range pending {
 		tp := r.partition.tp
 		byName[tp] = r
 		p := kmsg.ListOffsetsRequestTopicPartition{Partition: tp.Partition, CurrentLeaderEpoch: -1, Timestamp: EarliestTimestamp}
 		r.request().addTo(&p.UnknownTags)
 		for _, id := range r.assignment.Replicas {
-			asked[id] = append(asked[id], kmsg.ListOffsetsRequestTopic{Topic: tp.Topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{p}})
+			requests[id] = append(requests[id], kmsg.ListOffsetsRequestTopic{Topic: tp.Topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{p}})
 		}
 		r.reports[m.cfg.Node] = new(r.partition.reportCompaction(r.request()))
 	}
-	delete(asked, m.cfg.Node)
+	delete(requests, m.cfg.Node)
 
 	var mu sync.Mutex // guards the reports
 	var polls sync.WaitGroup
-	for id, topics := range asked {
+	for id, topics := range requests {
 		polls.Go(func() {
 			resp, err := cfg.Request(ctx, id, &kmsg.ListOffsetsRequest{ReplicaID: protocol.DebuggingReplica, Topics: topics, TimeoutMillis: int32(pollTimeout.Milliseconds())})
 			if err != nil {
@@ -173,7 +173,8 @@ func (m *Manager) pollReplicas(ctx context.Context, cfg RemovalConfig, pending m
 	polls.Wait()
 }
 
-// evaluate takes in a poll that began at the given time, and returns what holds the removal.
+// evaluate processes a poll that began at the given time, and returns the replicas that hold back
+// the removal.
 func (r *removal) evaluate(began time.Time) (holds []RemovalHold) {
 	hold := func(id protocol.NodeID, reason HoldReason) {
 		holds = append(holds, RemovalHold{r.partition.tp, id, reason, r.since})

@@ -73,7 +73,7 @@ func TestMovingReplicaReportsNoCompaction(t *testing.T) {
 		return report.offset
 	}
 	before := reported()
-	w.check(w.order(w.store.Dirs()[1].Path()))
+	w.check(w.moveTo(w.store.Dirs()[1].Path()))
 	if during := reported(); before != 5 || during != 0 {
 		t.Errorf("reported offset %d before the move and %d during it, want 5 and 0", before, during)
 	}

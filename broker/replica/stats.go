@@ -7,21 +7,21 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// Stats is what an operator watches of the replicas on a broker.
+// Stats holds the metrics of a broker's replicas.
 type Stats struct {
 	Partitions int // replicas
-	Offline    int // those whose log can not be used
-	// Leaders and what follows are of the partitions that are led here.
+	Offline    int // replicas whose log cannot be used
+	// Leaders and the following fields cover the partitions that this broker leads.
 	Leaders         int
 	UnderReplicated []protocol.TopicPartition // fewer in sync than are assigned
 	UnderMinISR     []protocol.TopicPartition // fewer in sync than min.insync.replicas
-	AtMinISR        int                       // just as many
+	AtMinISR        int                       // exactly min.insync.replicas in sync
 	Reassigning     int
 	Led             []LedPartition
-	// Lags are of those that are followed, MaxLag is the largest.
+	// Lags has an entry for each follower on this broker. MaxLag is the largest.
 	Lags   []Lag
 	MaxLag int64
-	// Topics are those with a replica here.
+	// Topics has an entry for each topic with a replica on this broker.
 	Topics []TopicStats
 }
 
@@ -31,8 +31,7 @@ type LedPartition struct {
 	Replicas, InSync, MinInSync int
 }
 
-// Lag is how many records of what its leader has committed a replica lacks, as far as
-// it knows.
+// Lag is how many committed records a follower lacks, according to its last fetch response.
 type Lag struct {
 	protocol.TopicPartition
 	Leader  protocol.NodeID
@@ -42,16 +41,17 @@ type Lag struct {
 // TopicStats is the traffic of one topic.
 type TopicStats struct {
 	Topic   string
-	Led     bool // a partition of it is led here
+	Led     bool // this broker leads one of its partitions
 	traffic *Traffic
 }
 
-// Of returns a count; ok is false where it is of leaders, and none is here.
+// Of returns a count. ok is false if the count is not kept per topic, or applies only to leaders
+// and this broker leads none of the topic's partitions.
 func (t TopicStats) Of(c Count) (n int64, ok bool) {
 	return t.traffic.Of(c), c < BadCRC && (t.Led || !c.ofLeaders())
 }
 
-// Stats looks at every replica.
+// Stats collects the metrics of all replicas.
 func (m *Manager) Stats() Stats {
 	var s Stats
 	topics := make(map[*Traffic]*TopicStats)
@@ -70,14 +70,14 @@ func (m *Manager) Stats() Stats {
 	return s
 }
 
-// Traffic is what went through all partitions.
+// Traffic returns the counters for all topics together.
 func (m *Manager) Traffic() *Traffic { return &m.traffic }
 
-// stats adds a replica, and tells whether it leads.
+// stats adds the replica to s, and reports whether it is the leader.
 func (p *Partition) stats(s *Stats) (led bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.role == roleGone {
+	if p.role == roleDeleted {
 		return false
 	}
 	s.Partitions++
@@ -95,9 +95,9 @@ func (p *Partition) stats(s *Stats) (led bool) {
 		s.Lags = append(s.Lags, lag)
 	case roleLeader:
 		s.Leaders++
-		inSync, minimum := len(p.inSync.committed), effectiveMinInSync(p.config.MinInSyncReplicas, p.replicas)
+		inSync, minimum := len(p.isr.committed), effectiveMinInSync(p.config.MinInSyncReplicas, p.replicas)
 		s.Led = append(s.Led, LedPartition{p.tp, p.replicas, inSync, minimum})
-		// Replicas that are being added are none that could lack yet.
+		// Replicas that a reassignment is adding do not count as missing.
 		if inSync < p.replicas-len(p.adding) {
 			s.UnderReplicated = append(s.UnderReplicated, p.tp)
 		}
@@ -115,13 +115,13 @@ func (p *Partition) stats(s *Stats) (led bool) {
 	return false
 }
 
-// isrCounts count what became of the proposals of this broker.
+// isrCounts counts the outcomes of this broker's ISR proposals.
 type isrCounts struct {
 	shrinks, expands, failed atomic.Int64
 }
 
-// took counts an answer to a proposal.
-func (c *isrCounts) took(want proposal, code protocol.Error) {
+// record counts the response to a proposal.
+func (c *isrCounts) record(want proposal, code protocol.Error) {
 	if code != protocol.None {
 		c.failed.Add(1)
 		return
@@ -137,8 +137,8 @@ func (c *isrCounts) took(want proposal, code protocol.Error) {
 	}
 }
 
-// ISRChanges are how often leaders here made an in-sync set smaller and larger, and
-// how often the controller did not take up what one asked for.
+// ISRChanges returns how often this broker's leaders have shrunk and expanded an ISR, and how many
+// proposals have failed.
 func (m *Manager) ISRChanges() (shrinks, expands, failed int64) {
 	return m.isrs.shrinks.Load(), m.isrs.expands.Load(), m.isrs.failed.Load()
 }

@@ -9,7 +9,8 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// What is counted of partitions, and when a topic's traffic is not shown any more (B201).
+// TestStats checks the partition counts, and when a topic's traffic is no longer shown (regression
+// B201).
 func TestStats(t *testing.T) {
 	n := newNode(t)
 	summary := func() string {
@@ -44,7 +45,7 @@ func TestStats(t *testing.T) {
 	n.apply(&record.Config{ResourceType: 2, ResourceName: "t", Name: "min.insync.replicas", Value: &value})
 	want("two are wanted", "4 replicas, 0 offline, 2 lead, 1 under-replicated, 1 under min, 1 at min, 0 reassigned, lag 0 of 1")
 
-	// Replicas that are being added are not missed.
+	// Replicas that are being added do not count as missing.
 	moved := change(0, record.LeaderUnchanged)
 	moved.Replicas, moved.AddingReplicas = []protocol.NodeID{1, 2, 3}, []protocol.NodeID{3}
 	n.apply(moved)
@@ -84,11 +85,11 @@ func TestStats(t *testing.T) {
 func TestISRCounts(t *testing.T) {
 	var c isrCounts
 	ids := func(ids ...protocol.NodeID) []protocol.NodeID { return ids }
-	c.took(proposal{before: ids(1, 2, 3), isr: ids(1, 2)}, protocol.None)
-	c.took(proposal{before: ids(1, 2), isr: ids(1, 2, 3)}, protocol.None)
-	c.took(proposal{before: ids(1, 2), isr: ids(1, 3)}, protocol.None)
-	c.took(proposal{before: ids(1), isr: ids(1)}, protocol.None)
-	c.took(proposal{before: ids(1, 2), isr: ids(1)}, protocol.ErrIneligibleReplica)
+	c.record(proposal{before: ids(1, 2, 3), isr: ids(1, 2)}, protocol.None)
+	c.record(proposal{before: ids(1, 2), isr: ids(1, 2, 3)}, protocol.None)
+	c.record(proposal{before: ids(1, 2), isr: ids(1, 3)}, protocol.None)
+	c.record(proposal{before: ids(1), isr: ids(1)}, protocol.None)
+	c.record(proposal{before: ids(1, 2), isr: ids(1)}, protocol.ErrIneligibleReplica)
 	if shrinks, expands, failed := c.shrinks.Load(), c.expands.Load(), c.failed.Load(); shrinks != 2 || expands != 2 || failed != 1 {
 		t.Errorf("%d shrinks, %d expands, %d failed", shrinks, expands, failed)
 	}

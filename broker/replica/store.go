@@ -10,16 +10,16 @@ import (
 	"github.com/klamm/klamm/storage"
 )
 
-// NewStore returns the logs of a storage.Store as a Manager wants them.
+// NewStore adapts a storage.Store to the Store interface.
 func NewStore(store *storage.Store) Store { return &diskStore{logs: store} }
 
 type diskStore struct {
 	logs *storage.Store
 
 	mu sync.Mutex // guards strays; held while they are listed
-	// strays are the whole stray logs, or nil if they must be listed again.
+	// strays are the stray logs that can be restored, or nil if they must be listed again.
 	strays map[partitionKey]storage.Stray
-	// unreadable are the causes for the strays whose topic IDs are unknown, by their names.
+	// unreadable holds the errors of the strays whose topic IDs are unknown, by partition name.
 	unreadable map[protocol.TopicPartition]error
 }
 
@@ -59,7 +59,7 @@ func (s *diskStore) forgetStrays() {
 	s.strays = nil
 }
 
-// restoreStray brings a partition's stray log back, if it has one and no other log.
+// restoreStray restores a partition's stray log, if it has one and no other log.
 func (s *diskStore) restoreStray(tp protocol.TopicPartition, topicID protocol.UUID) error {
 	if _, ok := s.logs.Get(tp); ok {
 		return nil
@@ -83,8 +83,8 @@ func (s *diskStore) Open(tp protocol.TopicPartition, topicID, id protocol.UUID, 
 	}
 	log, err := s.logs.Create(tp, topicID, dir)
 	if errors.Is(err, protocol.ErrInconsistentTopicID) {
-		// A log of an earlier topic of this name, whose end failed or was not
-		// seen. What it holds is kept, under another name.
+		// The log belongs to an earlier topic of this name, whose deletion failed or was missed.
+		// Keep its data under another name.
 		err = s.logs.SetAside(tp)
 		if s.forgetStrays(); err == nil {
 			err = s.restoreStray(tp, topicID)
@@ -100,10 +100,9 @@ func (s *diskStore) Open(tp protocol.TopicPartition, topicID, id protocol.UUID, 
 	return log, s.logs.HighWatermark(tp), nil
 }
 
-// dir finds a directory by its id. Where the metadata names none at all the store
-// chooses, and where it names none of ours, but not while one of ours is out of
-// service: the replica may be in that one, and must not begin again empty in
-// another.
+// dir finds a directory by its ID. It returns nil, which lets the store choose, if the metadata
+// names no directory or an unknown one. But an unknown ID is an error while a directory is offline:
+// the replica may be there, and must not start empty in another.
 func (s *diskStore) dir(tp protocol.TopicPartition, id protocol.UUID) (*storage.Dir, error) {
 	var offline error
 	for _, d := range s.logs.Dirs() {
@@ -129,7 +128,7 @@ func (s *diskStore) Configure(tp protocol.TopicPartition, config *TopicConfig) {
 	}
 }
 
-// logConfig draws the jitter, which is each log's own.
+// logConfig draws a random jitter for one log.
 func logConfig(config *TopicConfig) storage.LogConfig {
 	c := config.Log
 	if c.SegmentJitterMs > 0 {

@@ -5,8 +5,8 @@ import (
 	"sync"
 )
 
-// partitionTable has the partitions of a broker. Every request looks into it, so reading
-// takes no lock and does not wait for a metadata change.
+// partitionTable holds the partitions of a broker. Every request uses it, so a lookup takes no lock
+// and does not wait for a metadata change.
 type partitionTable struct{ byKey sync.Map }
 
 func (t *partitionTable) get(key partitionKey) (*Partition, bool) {

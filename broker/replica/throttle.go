@@ -2,19 +2,16 @@ package replica
 
 import "slices"
 
-// A replication throttle (KIP-73) holds replicas that have to catch up, those of
-// partitions that move before all. Who is in sync is not held, on neither side: it
-// would leave the ISR.
+// A replication throttle (KIP-73) limits replicas that are catching up, mainly those of
+// reassignments. Neither side throttles an in-sync replica, because it would fall out of the ISR.
 
-// throttledLocked tells whether what a follower fetches counts for the leader's
-// throttle.
-func (p *Partition) throttledLocked(req FetchRequest) bool {
+// leaderThrottledLocked reports whether a follower's fetch counts toward the leader throttle.
+func (p *Partition) leaderThrottledLocked(req FetchRequest) bool {
 	return req.Throttle != nil && req.Replica >= 0 && p.role == roleLeader &&
-		p.config.LeaderThrottled.Has(p.tp.Partition) && !slices.Contains(p.inSync.committed, req.Replica)
+		p.config.LeaderThrottled.Has(p.tp.Partition) && !slices.Contains(p.isr.committed, req.Replica)
 }
 
-// throttlesItselfLocked tells whether what this replica fetches counts for the
-// follower's throttle.
-func (p *Partition) throttlesItselfLocked() bool {
-	return p.config.FollowerThrottled.Has(p.tp.Partition) && !slices.Contains(p.inSync.committed, p.local)
+// followerThrottledLocked reports whether this replica's fetches count toward the follower throttle.
+func (p *Partition) followerThrottledLocked() bool {
+	return p.config.FollowerThrottled.Has(p.tp.Partition) && !slices.Contains(p.isr.committed, p.local)
 }

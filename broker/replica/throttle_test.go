@@ -8,7 +8,7 @@ import (
 	"github.com/klamm/klamm/quota"
 )
 
-// exhausted is a rate that lets nothing go now.
+// exhausted returns a rate that is used up.
 func exhausted() *quota.Rate {
 	r := quota.NewRate(11, time.Second)
 	r.Set(1)
@@ -16,9 +16,9 @@ func exhausted() *quota.Rate {
 	return r
 }
 
-// TestHeld: records are kept back from who is not in sync, where the topic's throttle
-// is for the leader's replica and its rate is used up. Nobody else waits for them.
-func TestHeld(t *testing.T) {
+// The leader withholds records only from an out-of-sync follower, and only if the topic throttles
+// the leader's replica and the rate is used up.
+func TestLeaderThrottle(t *testing.T) {
 	unlimited := quota.NewRate(11, time.Second)
 	for _, test := range []struct {
 		name            string
@@ -56,8 +56,8 @@ func TestHeld(t *testing.T) {
 	}
 }
 
-// TestHeldAtTheEnd: what has everything is not held: it waits for more like others.
-func TestHeldAtTheEnd(t *testing.T) {
+// A follower at the LEO is not held back by the throttle. It waits for records like any other.
+func TestLeaderThrottleSparesACaughtUpFollower(t *testing.T) {
 	log := &fakeLog{}
 	p := leading(log, TopicConfig{LeaderThrottled: quota.ReplicasOf([]string{"*"}, 1)}, 1, 2)
 	after := registration(1, 0, 1, 2)
@@ -70,11 +70,10 @@ func TestHeldAtTheEnd(t *testing.T) {
 	}
 }
 
-// TestThrottlesItself: a follower says that what it fetches counts while it is out of
-// the ISR, and no longer.
-func TestThrottlesItself(t *testing.T) {
+// A follower's fetches count toward the throttle only while it is outside of the ISR.
+func TestFollowerThrottle(t *testing.T) {
 	log := &fakeLog{}
-	p := newPartition(protocol.TopicPartition{Topic: "t"}, protocol.UUID{1}, 1, &TopicConfig{FollowerThrottled: quota.ReplicasOf([]string{"0:1"}, 1)}, &told{})
+	p := newPartition(protocol.TopicPartition{Topic: "t"}, protocol.UUID{1}, 1, &TopicConfig{FollowerThrottled: quota.ReplicasOf([]string{"0:1"}, 1)}, &recordedEvents{})
 	after := registration(2, 3, 1, 2)
 	after.ISR = []protocol.NodeID{2}
 	p.become(after, actionFollow, log, 0)

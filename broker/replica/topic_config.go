@@ -6,40 +6,37 @@ import (
 	"github.com/klamm/klamm/storage"
 )
 
-// TopicConfig is what a topic's configuration says about its partitions. The
-// values are those in force, with broker and static defaults resolved. Partitions
-// of a topic share one; it is never modified.
+// TopicConfig is a topic's effective configuration, with broker and static defaults resolved. The
+// partitions of a topic share one, and it is never modified.
 type TopicConfig struct {
-	// Log is what the log itself needs: segments, indexes, flushing. Its jitter is
-	// the largest; each log draws its own.
+	// Log configures segments, indexes and flushing. Its jitter is the maximum, below which each
+	// log draws its own.
 	Log storage.LogConfig
-	// MinInSyncReplicas is how many in-sync replicas acks=all asks for
-	// (min.insync.replicas). More than there are replicas counts as all.
+	// MinInSyncReplicas is how many in-sync replicas acks=all requires (min.insync.replicas). A
+	// value above the number of replicas means all of them.
 	MinInSyncReplicas int
 	// MaxMessageBytes bounds a batch as it is sent (max.message.bytes).
 	MaxMessageBytes int
-	// MaxDecompressedBytes bounds what a batch unpacks to
-	// (max.decompressed.message.bytes).
+	// MaxDecompressedBytes bounds a batch after decompression (max.decompressed.message.bytes).
 	MaxDecompressedBytes int
-	// AppendTime has the leader's clock in place of the producer's
+	// AppendTime replaces the producer's timestamps with the leader's clock
 	// (message.timestamp.type=LogAppendTime).
 	AppendTime bool
-	// TimestampBeforeMs and TimestampAfterMs are how far a producer's timestamp may
-	// lie from now (message.timestamp.before.max.ms, message.timestamp.after.max.ms).
-	// The default of the first is the largest int64, too long for a time.Duration.
+	// TimestampBeforeMs and TimestampAfterMs limit how far a producer's timestamp may be from now
+	// (message.timestamp.before.max.ms, message.timestamp.after.max.ms). The first defaults to the
+	// largest int64, which overflows a time.Duration.
 	TimestampBeforeMs, TimestampAfterMs int64
-	// Compacted topics want a key in every record (cleanup.policy).
+	// Compacted requires a key in every record (cleanup.policy).
 	Compacted bool
-	// Deletes: old records may go, and clients may ask for it (cleanup.policy).
+	// Deletes allows retention and DeleteRecords to remove records (cleanup.policy).
 	Deletes bool
-	// Recompress rewrites batches of another codec to Codec, at Level where the
-	// codec has levels (compression.type). False keeps the producer's.
+	// Recompress converts batches of other codecs to Codec, at Level if the codec has levels
+	// (compression.type). If it is false, batches keep the producer's codec.
 	Recompress bool
 	Codec      batch.Codec
 	Level      int
-	// LeaderThrottled and FollowerThrottled are the partitions that replication
-	// throttles hold on this broker (leader.replication.throttled.replicas and the
-	// follower's).
+	// LeaderThrottled and FollowerThrottled are the throttled partitions on this broker
+	// (leader.replication.throttled.replicas, follower.replication.throttled.replicas).
 	LeaderThrottled, FollowerThrottled quota.Replicas
 	// UncleanElections is unclean.leader.election.enable. Copies of the records that such a
 	// topic has lost expire.
@@ -48,7 +45,6 @@ type TopicConfig struct {
 	Refusal error
 }
 
-// FetchNeedsZstd tells whether the topic's records may only go to clients that
-// know zstd (KIP-110). A single batch that a producer compressed so is served to
-// all, as Kafka does.
+// FetchNeedsZstd reports whether only clients that support zstd may fetch the topic (KIP-110). As
+// in Kafka, a batch that its producer compressed with zstd is served to all clients.
 func (c *TopicConfig) FetchNeedsZstd() bool { return c.Recompress && c.Codec == batch.CodecZstd }

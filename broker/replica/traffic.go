@@ -7,23 +7,23 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// Count is what Traffic counts.
+// Count identifies a counter of Traffic.
 type Count int
 
-// What goes through partitions, by the names of Kafka's BrokerTopicMetrics.
+// The counters follow Kafka's BrokerTopicMetrics.
 const (
 	BytesIn        Count = iota // that producers wrote
 	BytesOut                    // that consumers read
 	MessagesIn                  // records that producers wrote
 	Rejected                    // bytes of batches that were too large
 	Produces                    // produce requests, once for each partition
-	ProducesFailed              // those that failed for a reason that is no everyday one
-	Fetches                     // answers to fetches, once for each partition in them
-	FetchesFailed               // those with an error that is no everyday one
+	ProducesFailed              // produce requests that failed with an unexpected error
+	Fetches                     // fetch responses, once for each partition in them
+	FetchesFailed               // fetch responses with an unexpected error
 
-	// The rest is of all topics together: batches whose bytes are not those of their
-	// checksum, batches of another format, and what other brokers wrote here and read,
-	// with the part of it that goes to replicas that are being added.
+	// The remaining counters are reported only for all topics together: batches with a wrong CRC,
+	// batches of another format, replication bytes, and the part of those that is for
+	// reassignments.
 	BadCRC
 	BadMagic
 	ReplicatedIn
@@ -33,19 +33,18 @@ const (
 	numCounts
 )
 
-// ofLeaders tells whether a count is of partitions that are led here: a follower's is
-// of the past, and not shown.
+// ofLeaders reports whether a counter applies only to leaders. A follower's value is stale, and is
+// not shown.
 func (c Count) ofLeaders() bool { return c != BytesOut && c != Fetches && c != FetchesFailed }
 
-// Traffic counts what goes through the partitions of one topic on this broker, and
-// with it what goes through all of them.
+// Traffic holds the counters of one topic on this broker, or of all topics together.
 type Traffic struct {
 	n          [numCounts]atomic.Int64
-	all        *Traffic // nil for that of all topics
+	all        *Traffic // nil if this is the total
 	partitions int      // on this broker; only Manager.Apply uses it
 }
 
-// Add counts.
+// Add adds n to a counter and to its total.
 func (t *Traffic) Add(c Count, n int64) {
 	t.n[c].Add(n)
 	if t.all != nil {
@@ -56,7 +55,7 @@ func (t *Traffic) Add(c Count, n int64) {
 // Of returns a count.
 func (t *Traffic) Of(c Count) int64 { return t.n[c].Load() }
 
-// CountReplicated counts what another replica read.
+// CountReplicated counts the bytes that a follower has fetched.
 func (p *Partition) CountReplicated(reader protocol.NodeID, bytes int) {
 	p.traffic.Add(ReplicatedOut, int64(bytes))
 	p.mu.Lock()
@@ -67,7 +66,7 @@ func (p *Partition) CountReplicated(reader protocol.NodeID, bytes int) {
 	}
 }
 
-// joinTopic returns what counts for one more partition of a topic.
+// joinTopic returns the counters for a new partition of a topic.
 func (m *Manager) joinTopic(topicID protocol.UUID) *Traffic {
 	t := m.topics[topicID]
 	if t == nil {
@@ -86,5 +85,5 @@ func (m *Manager) leaveTopic(topicID protocol.UUID) {
 	}
 }
 
-// Traffic counts what goes through the partitions of this one's topic.
+// Traffic returns the counters of the partition's topic.
 func (p *Partition) Traffic() *Traffic { return p.traffic }

@@ -11,17 +11,15 @@ import (
 type action int
 
 const (
-	// actionNone: nothing here changes, or the news is older than what is known.
+	// actionNone means that nothing changes here, or that the change is stale.
 	actionNone action = iota
-	// actionLead: this broker leads from now on, under a new leader epoch.
+	// actionLead makes this broker the leader in a new leader epoch.
 	actionLead
-	// actionUpdate: the leader and its epoch stay, what is around it (ISR,
-	// replicas, partition epoch) does not.
+	// actionUpdate changes the ISR, the replicas or the partition epoch within a leader epoch.
 	actionUpdate
-	// actionFollow: somebody else leads, or nobody.
+	// actionFollow makes this replica a follower. The partition may have no leader.
 	actionFollow
-	// actionDelete: the topic or the assignment says that this broker holds no
-	// replica any more.
+	// actionDelete removes the replica, because its topic was deleted or it was reassigned.
 	actionDelete
 )
 
@@ -29,18 +27,17 @@ func (a action) String() string {
 	return [...]string{"none", "lead", "update", "follow", "delete"}[a]
 }
 
-// known is what this broker does for a partition until now.
-type known struct {
+// localState is a partition's state on this broker before a change.
+type localState struct {
 	hosted         bool // there is a replica here
 	leaderEpoch    protocol.LeaderEpoch
 	partitionEpoch protocol.PartitionEpoch
 }
 
-// transition decides what broker local does about a partition: what LeaderAndIsr
-// and StopReplica requests once said. After is nil for a partition that is no
-// more. An older leader epoch than the known one is never acted on: images come
-// in order, so it can only be an echo of a topic that this replica left behind.
-func transition(local protocol.NodeID, now known, after *metadata.Partition) action {
+// transition chooses the action of broker local for a partition. after is nil if the partition was
+// deleted. A leader epoch below the known one is ignored: images come in order, so it can only be
+// stale.
+func transition(local protocol.NodeID, now localState, after *metadata.Partition) action {
 	switch {
 	case after == nil || !slices.Contains(after.Replicas, local):
 		if now.hosted {

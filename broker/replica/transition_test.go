@@ -12,20 +12,19 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// TestTransition runs testdata/transition: what a broker does about each change
-// of a partition.
+// TestTransition runs testdata/transition, which lists the action for each change of a partition.
 func TestTransition(t *testing.T) {
 	datadriven.RunTest(t, "testdata/transition", func(t *testing.T, d *datadriven.TestData) string {
 		var out strings.Builder
 		for _, line := range strings.Split(d.Input, "\n") {
-			var now known
+			var now localState
 			var after *metadata.Partition
 			left, right, ok := strings.Cut(line, "->")
 			if !ok {
 				d.Fatalf(t, "no arrow in %q", line)
 			}
 			if f := strings.Fields(left); f[0] != "none" {
-				now = known{
+				now = localState{
 					hosted:         true,
 					leaderEpoch:    protocol.LeaderEpoch(number(t, f[1])),
 					partitionEpoch: protocol.PartitionEpoch(number(t, f[2])),

@@ -11,70 +11,64 @@ import (
 // Never is an offset that no log reaches.
 const Never int64 = math.MaxInt64
 
-// Condition is what a parked request waits for at one partition. A change of
-// the partition's role fulfils it too: whoever parked has to look again.
+// Condition is what a parked request waits for at one partition. A role change also wakes the
+// request, which must then check the partition again.
 type Condition struct {
-	// HighWatermark is fulfilled when the high watermark is at least this, LEO
-	// when the log end is. What is not waited for is Never.
+	// HighWatermark and LEO are met when the partition's offset reaches them. Never disables
+	// either.
 	HighWatermark int64
 	LEO           int64
-	// LowWatermark is fulfilled when no replica has anything below this any more;
-	// 0 is not waited for.
+	// LowWatermark is met when the log start offset of every replica reaches it. 0 disables it.
 	LowWatermark int64
-	// LeaderEpoch is the epoch under which the caller looked; any other one
-	// fulfils the condition.
+	// LeaderEpoch is the epoch that the caller has seen. Any other epoch meets the condition.
 	LeaderEpoch protocol.LeaderEpoch
-	// FollowerToo says that it can be waited for at a follower.
+	// FollowerToo allows the wait at a follower.
 	FollowerToo bool
 }
 
-// Waiter is one parked request: a Fetch that waits for bytes, or a Produce that
-// waits for the high watermark. It stands in the lists of the partitions that it
-// waits for. It belongs to the goroutine that waits, the writer of the request's
-// connection; the partitions only ever send it a token.
+// Waiter is one parked request, such as a Fetch that waits for bytes or a Produce that waits for
+// the high watermark. It has an entry in the wait list of each of its partitions. It belongs to the
+// waiting goroutine, which is the connection's writer. Partitions only signal it.
 type Waiter struct {
-	// wake has size 1: a token says that something happened since the last
-	// look, and a second one would say no more. Senders never block.
-	wake   chan struct{}
-	places []place
+	// wake has size 1, because one token is enough to show that something has happened. Senders
+	// never block.
+	wake    chan struct{}
+	entries []waitEntry
 }
 
-// place is a waiter's place in the list of one partition, or a watch's.
-type place struct {
-	waiter *Waiter
-	watch  *Watch
-	home   *Partition // of whose list
+// waitEntry is the entry of a waiter or a watch in one partition's wait list.
+type waitEntry struct {
+	waiter    *Waiter
+	watch     *Watch
+	partition *Partition // the owner of the list
 
-	// Guarded by home.mu.
+	// Guarded by partition.mu.
 	cond       Condition
-	prev, next *place // nil while in no list
+	prev, next *waitEntry // nil while in no list
 }
 
-// NewWaiter returns a waiter for n partitions at a time; more than n would cost
-// further allocations, so n should be their number.
+// NewWaiter returns a waiter that can park at up to n partitions at a time.
 func NewWaiter(n int) *Waiter {
-	return &Waiter{wake: make(chan struct{}, 1), places: make([]place, 0, n)}
+	return &Waiter{wake: make(chan struct{}, 1), entries: make([]waitEntry, 0, n)}
 }
 
-// Park puts the waiter into the partition's list until cond is fulfilled. Where
-// it is already, Wait will return at once. At most as many partitions as
-// NewWaiter was told may be parked at.
+// Park adds the waiter to the partition's wait list until cond is met. If it is met already, Wait
+// returns at once. Park panics beyond the number of partitions that was passed to NewWaiter.
 func (w *Waiter) Park(p *Partition, cond Condition) {
-	if len(w.places) == cap(w.places) {
+	if len(w.entries) == cap(w.entries) {
 		panic("replica: a waiter parks at more partitions than it was made for")
 	}
-	w.places = append(w.places, place{waiter: w, home: p, cond: cond})
-	p.park(&w.places[len(w.places)-1])
+	w.entries = append(w.entries, waitEntry{waiter: w, partition: p, cond: cond})
+	p.park(&w.entries[len(w.entries)-1])
 }
 
-// Wait returns true when a partition woke the waiter, false at the deadline or
-// when ctx ended. Afterwards the waiter is in no list and may park again. Since
-// Park looks under the partition's lock, no change between a look of the caller
-// and its Park is missed.
+// Wait returns true if the waiter was woken, and false at the deadline or when ctx ends. Afterwards
+// the waiter is in no list and may park again. Park checks its condition under the partition's
+// lock, so a change between the caller's read and Park is not missed.
 func (w *Waiter) Wait(ctx context.Context, deadline time.Time) bool {
 	defer w.leave()
 	select {
-	case <-w.wake: // no timer for what has happened already
+	case <-w.wake: // avoid the timer if a token is there
 		return true
 	default:
 	}
@@ -90,13 +84,13 @@ func (w *Waiter) Wait(ctx context.Context, deadline time.Time) bool {
 	}
 }
 
-// leave takes the waiter out of all lists. No partition sends a token after it.
+// leave removes the waiter from all wait lists. No partition signals it afterwards.
 func (w *Waiter) leave() {
-	for i := range w.places {
-		at := &w.places[i]
-		at.home.unpark(at)
+	for i := range w.entries {
+		at := &w.entries[i]
+		at.partition.unpark(at)
 	}
-	w.places = w.places[:0]
+	w.entries = w.entries[:0]
 	select {
 	case <-w.wake:
 	default:
@@ -107,17 +101,17 @@ func (w *Waiter) leave() {
 // goroutine may call it.
 func (w *Waiter) Wake() { w.signal() }
 
-// signal leaves a token. One that comes after leave, of a Watcher or of an arrival, has
-// the next Wait return for nothing.
+// signal leaves a token. A Watcher or an arrival can send one after leave, which makes the next
+// Wait return spuriously.
 func (w *Waiter) signal() {
 	select {
 	case w.wake <- struct{}{}:
-	default: // there is one already
+	default: // a token is already there
 	}
 }
 
-// signal tells whoever waits here. The caller holds home.mu.
-func (at *place) signal() {
+// signal wakes the entry's watch or waiter. The caller holds partition.mu.
+func (at *waitEntry) signal() {
 	if at.watch != nil {
 		at.watch.wokenLocked()
 		return
@@ -125,30 +119,30 @@ func (at *place) signal() {
 	at.waiter.signal()
 }
 
-// waiterList is the list of those that wait at one partition, in order of
-// arrival. It is guarded by the partition's mu; its zero value is not ready.
+// waiterList is a partition's wait list, in order of arrival. Partition.mu guards it. Call init
+// before using it.
 type waiterList struct {
-	root place // the ring's neutral element
+	root waitEntry // the sentinel of the ring
 }
 
 func (l *waiterList) init() { l.root.prev, l.root.next = &l.root, &l.root }
 
 func (l *waiterList) empty() bool { return l.root.next == &l.root }
 
-func (l *waiterList) add(at *place) {
+func (l *waiterList) add(at *waitEntry) {
 	at.prev, at.next = l.root.prev, &l.root
 	at.prev.next, at.next.prev = at, at
 }
 
-func (l *waiterList) remove(at *place) {
+func (l *waiterList) remove(at *waitEntry) {
 	if at.next == nil {
-		return // a waker took it out
+		return // a wake has removed it
 	}
 	at.prev.next, at.next.prev = at.next, at.prev
 	at.prev, at.next = nil, nil
 }
 
-// wake signals and removes everybody whose condition is fulfilled.
+// wake signals and removes the entries whose condition is met.
 func (l *waiterList) wake(highWatermark, leo int64) {
 	for at := l.root.next; at != &l.root; {
 		next := at.next
@@ -160,8 +154,7 @@ func (l *waiterList) wake(highWatermark, leo int64) {
 	}
 }
 
-// wakeDeletions signals and removes those who wait for a low watermark that is
-// reached.
+// wakeDeletions signals and removes the entries whose low watermark is reached.
 func (l *waiterList) wakeDeletions(lowWatermark int64) {
 	for at := l.root.next; at != &l.root; {
 		next := at.next
@@ -173,7 +166,7 @@ func (l *waiterList) wakeDeletions(lowWatermark int64) {
 	}
 }
 
-// wakeAll signals and removes everybody: the role under which they wait is over.
+// wakeAll signals and removes all entries, after a role change.
 func (l *waiterList) wakeAll() {
 	for at := l.root.next; at != &l.root; {
 		next := at.next

@@ -8,32 +8,32 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// Watcher is a follower's fetch session as partitions see it: at those where there is
-// nothing for the follower it waits with a Watch from fetch to fetch, so that a fetch
-// is about those with news alone, however many it follows here.
+// Watcher connects a follower's fetch session to its idle partitions. Each has a Watch that lasts
+// across fetches, so a fetch visits only the partitions that have changed.
 type Watcher struct {
 	replica protocol.NodeID
 
 	mu sync.Mutex // a leaf: nothing is locked under it
-	// seen is when the follower fetched last, and with that asked for all it watches.
+	// seen is the time of the follower's last fetch, which implicitly covers all watched
+	// partitions.
 	seen   time.Time
-	waiter *Waiter // of the fetch that is parked, if one is
+	waiter *Waiter // of the parked fetch, if any
 	woken  []*Watch
 }
 
 // NewWatcher returns the watcher of a follower.
 func NewWatcher(replica protocol.NodeID) *Watcher { return &Watcher{replica: replica} }
 
-// Replica is the follower.
+// Replica returns the follower's broker ID.
 func (w *Watcher) Replica() protocol.NodeID { return w.replica }
 
-// Watch is a watcher's place at one partition. Its owner guards it: Begin, End and the
-// look at what Woken returned may not run at once. Its zero value waits nowhere.
+// Watch is a Watcher's entry at one partition. The owner must serialize Begin, End and its use of
+// the result of Woken. The zero value watches nothing.
 type Watch struct {
-	// Owner is whatever the watch is for.
+	// Owner is for the caller's use.
 	Owner any
 
-	place
+	waitEntry
 	watcher *Watcher
 }
 
@@ -46,7 +46,7 @@ func (w *Watcher) Seen(now time.Time) {
 	}
 }
 
-// Wake has a waiter woken by what is watched too; nil for no one.
+// Wake sets the waiter that the watches wake. It may be nil.
 func (w *Watcher) Wake(waiter *Waiter) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -56,7 +56,7 @@ func (w *Watcher) Wake(waiter *Waiter) {
 	}
 }
 
-// Woken returns the watches that are over, each once.
+// Woken returns the watches that were woken since the last call.
 func (w *Watcher) Woken() []*Watch {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -65,43 +65,43 @@ func (w *Watcher) Woken() []*Watch {
 	return woken
 }
 
-// Begin watches a partition of which the follower has everything, and knows so: told
-// is what a fetch has just seen there and the follower was told. It returns false
-// where that is not so: then the next fetch has to look again.
-func (w *Watch) Begin(watcher *Watcher, p *Partition, req FetchRequest, told Fetched) bool {
+// Begin watches a partition on which the follower is caught up. sent is the result that the
+// follower has just received. Begin returns false if the partition is not idle, and the next fetch
+// must then read it again.
+func (w *Watch) Begin(watcher *Watcher, p *Partition, req FetchRequest, sent Fetched) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.idleLocked(req, told) {
+	if !p.idleLocked(req, sent) {
 		return false
 	}
 	w.watcher = watcher
-	w.place = place{watch: w, home: p, cond: Condition{
-		HighWatermark: told.HighWatermark + 1, LEO: req.Offset + 1, LeaderEpoch: told.LeaderEpoch,
+	w.waitEntry = waitEntry{watch: w, partition: p, cond: Condition{
+		HighWatermark: sent.HighWatermark + 1, LEO: req.Offset + 1, LeaderEpoch: sent.LeaderEpoch,
 	}}
-	p.waiters.add(&w.place)
+	p.waiters.add(&w.waitEntry)
 	return true
 }
 
-// End stops watching. What was woken before is still among Woken.
+// End stops watching. Woken still returns a watch that was woken earlier.
 func (w *Watch) End() {
-	p := w.home
+	p := w.partition
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if w.next != nil {
-		p.waiters.remove(&w.place)
+		p.waiters.remove(&w.waitEntry)
 		w.seenLocked()
 	}
 }
 
-// idleLocked tells whether a fetch like this one would find nothing, and change
-// nothing either, until the partition wakes its watches.
-func (p *Partition) idleLocked(req FetchRequest, told Fetched) bool {
-	if p.role != roleLeader || p.leaderEpoch != told.LeaderEpoch || told.Diverges || req.Unproven ||
-		p.inSync.proposed != nil || !slices.Contains(p.inSync.committed, req.Replica) {
+// idleLocked reports whether repeating a fetch would return nothing and change nothing, until the
+// partition wakes its watches.
+func (p *Partition) idleLocked(req FetchRequest, sent Fetched) bool {
+	if p.role != roleLeader || p.leaderEpoch != sent.LeaderEpoch || sent.Diverges || req.Unproven ||
+		p.isr.proposed != nil || !slices.Contains(p.isr.committed, req.Replica) {
 		return false
 	}
 	leo := p.log.LEO()
-	if req.Offset != leo || told.HighWatermark != p.highWatermark || told.LogStartOffset != p.log.LogStartOffset() {
+	if req.Offset != leo || sent.HighWatermark != p.highWatermark || sent.LogStartOffset != p.log.LogStartOffset() {
 		return false
 	}
 	i := slices.IndexFunc(p.followers, func(f follower) bool { return f.id == req.Replica })
@@ -112,7 +112,7 @@ func (p *Partition) idleLocked(req FetchRequest, told Fetched) bool {
 	return !f.awaited && f.leo == leo && f.start == req.LogStartOffset && f.epoch == req.ReplicaEpoch
 }
 
-// wokenLocked tells the watcher. The home's mu is held.
+// wokenLocked notifies the watcher. The caller holds partition.mu.
 func (w *Watch) wokenLocked() {
 	w.seenLocked()
 	w.watcher.mu.Lock()
@@ -123,21 +123,20 @@ func (w *Watch) wokenLocked() {
 	}
 }
 
-// seenLocked makes up for the fetches that were not about this partition: the follower
-// had everything at each of them. The home's mu is held.
+// seenLocked accounts for the fetches that skipped this partition: the follower was caught up at
+// each of them. The caller holds partition.mu.
 func (w *Watch) seenLocked() {
 	w.watcher.mu.Lock()
 	seen := w.watcher.seen
 	w.watcher.mu.Unlock()
-	for i := range w.home.followers {
-		if f := &w.home.followers[i]; f.id == w.watcher.replica && seen.After(f.caughtUp) && f.leo != unknownLEO {
+	for i := range w.partition.followers {
+		if f := &w.partition.followers[i]; f.id == w.watcher.replica && seen.After(f.caughtUp) && f.leo != unknownLEO {
 			f.caughtUp = seen
 		}
 	}
 }
 
-// wakeWatches signals and removes the watches: the partition has changed in something
-// that is no condition.
+// wakeWatches signals and removes the watches, after a change that no Condition describes.
 func (l *waiterList) wakeWatches() {
 	for at := l.root.next; at != &l.root; {
 		next := at.next

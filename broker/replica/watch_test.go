@@ -13,31 +13,31 @@ type watched struct {
 	t       *testing.T
 	watcher *Watcher
 	watch   Watch
-	told    Fetched
+	sent    Fetched
 }
 
-// fetchBy is a fetch of a follower that has so much.
+// fetchBy returns a follower's fetch at an offset.
 func fetchBy(id protocol.NodeID, offset int64) FetchRequest {
 	return FetchRequest{Offset: offset, MaxBytes: 100, Replica: id, ReplicaEpoch: -1, CurrentLeaderEpoch: 0, LastFetchedEpoch: -1}
 }
 
 func (w *watched) fetch(id protocol.NodeID, offset int64) Fetched {
 	w.t.Helper()
-	told, err := w.Fetch(fetchBy(id, offset))
+	sent, err := w.Fetch(fetchBy(id, offset))
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	if told.Records != nil {
-		told.Records.Release()
+	if sent.Records != nil {
+		sent.Records.Release()
 	}
-	return told
+	return sent
 }
 
-// begin tells whether the follower may watch after a fetch that says it has so much.
+// begin fetches at an offset, and reports whether the follower may then watch the partition.
 func (w *watched) begin(offset int64) bool {
 	w.t.Helper()
-	w.told = w.fetch(2, offset)
-	return w.watch.Begin(w.watcher, w.Partition, fetchBy(2, offset), w.told)
+	w.sent = w.fetch(2, offset)
+	return w.watch.Begin(w.watcher, w.Partition, fetchBy(2, offset), w.sent)
 }
 
 func (w *watched) woken() bool {
@@ -55,11 +55,11 @@ func watching(t *testing.T, replicas ...protocol.NodeID) *watched {
 	return &watched{Partition: leading(&fakeLog{}, TopicConfig{MinInSyncReplicas: 1, Deletes: true}, replicas...), t: t, watcher: NewWatcher(2)}
 }
 
-// A follower watches where it has everything and knows so, and only there.
-func TestWatchWhatIsIdle(t *testing.T) {
+// A follower watches a partition only while it is caught up.
+func TestOnlyIdlePartitionsAreWatched(t *testing.T) {
 	w := watching(t, 1, 2)
 	if !w.begin(0) {
-		t.Fatal("an empty log can not be watched")
+		t.Fatal("an empty log cannot be watched")
 	}
 	waiter := NewWaiter(0)
 	w.watcher.Wake(waiter)
@@ -70,9 +70,9 @@ func TestWatchWhatIsIdle(t *testing.T) {
 	if w.begin(0) {
 		t.Fatal("it watches, and lacks a record")
 	}
-	w.told = w.fetch(2, 1)
-	if !w.watch.Begin(w.watcher, w.Partition, fetchBy(2, 1), w.told) {
-		t.Fatal("it has all, and can not watch")
+	w.sent = w.fetch(2, 1)
+	if !w.watch.Begin(w.watcher, w.Partition, fetchBy(2, 1), w.sent) {
+		t.Fatal("it has all, and cannot watch")
 	}
 	w.watch.End()
 	mustAppend(t, w.Partition, 1)
@@ -81,45 +81,45 @@ func TestWatchWhatIsIdle(t *testing.T) {
 	}
 }
 
-// What a follower was told that is not so any more it has to be told again.
+// A follower cannot watch until it has received the current high watermark.
 func TestWatchKnowsTheHighWatermark(t *testing.T) {
 	w := watching(t, 1, 2, 3)
 	mustAppend(t, w.Partition, 1)
 	if !w.begin(1) {
-		t.Fatal("can not watch")
+		t.Fatal("cannot watch")
 	}
 	w.fetch(3, 1)
 	if hw, _ := w.HighWatermark(); hw != 1 || !w.woken() {
 		t.Fatalf("high watermark %d does not wake", hw)
 	}
-	if w.watch.Begin(w.watcher, w.Partition, fetchBy(2, 1), w.told) {
-		t.Fatal("it watches, and believes in an old high watermark")
+	if w.watch.Begin(w.watcher, w.Partition, fetchBy(2, 1), w.sent) {
+		t.Fatal("it watches with an old high watermark")
 	}
 }
 
-// Who is not in the ISR is looked at with every fetch: it may come in.
-func TestWatchIsForTheISR(t *testing.T) {
+// A follower outside of the ISR cannot watch, because any fetch may let it join.
+func TestOnlyISRMembersWatch(t *testing.T) {
 	w := watching(t, 1, 2)
-	w.inSync.committed = []protocol.NodeID{1}
+	w.isr.committed = []protocol.NodeID{1}
 	if w.begin(0) {
 		t.Fatal("it watches and is not in the ISR")
 	}
-	w.inSync.committed = []protocol.NodeID{1, 2}
-	w.inSync.proposed = []protocol.NodeID{1}
+	w.isr.committed = []protocol.NodeID{1, 2}
+	w.isr.proposed = []protocol.NodeID{1}
 	if w.begin(0) {
 		t.Fatal("it watches while it is to leave the ISR")
 	}
-	w.inSync.proposed = nil
+	w.isr.proposed = nil
 	if !w.begin(0) {
-		t.Fatal("can not watch")
+		t.Fatal("cannot watch")
 	}
 	if _, err := w.DeleteRecords(0); err != nil || !w.woken() {
 		t.Fatal("a deletion does not wake")
 	}
 }
 
-// While it watches, a follower is as caught up as its last fetch of anything is
-// young: an append must not make it lag, and a follower that is away must.
+// A watching follower counts as caught up at its last fetch of any partition. So an append makes it
+// lag only if it has stopped fetching.
 func TestWatcherDoesNotLag(t *testing.T) {
 	const lag = 30 * time.Second
 	start := time.Now()
@@ -133,7 +133,7 @@ func TestWatcherDoesNotLag(t *testing.T) {
 	} {
 		w := watching(t, 1, 2)
 		if !w.begin(0) {
-			t.Fatal("can not watch")
+			t.Fatal("cannot watch")
 		}
 		w.watcher.Seen(start.Add(tc.seen))
 		if w.lags(start.Add(tc.now), lag) {
@@ -143,7 +143,7 @@ func TestWatcherDoesNotLag(t *testing.T) {
 		if w.lags(start.Add(tc.now), lag) != tc.lags {
 			t.Errorf("%v: lags %v", tc, !tc.lags)
 		}
-		// The same where the fetch itself ends the watch.
+		// The same holds if the fetch itself ends the watch.
 		w = watching(t, 1, 2)
 		w.begin(0)
 		w.watcher.Seen(start.Add(tc.seen))

@@ -27,7 +27,7 @@ const (
 	withdrawalTimeout = 2 * time.Second
 )
 
-// condition is what decides whether a replica should be electable.
+// condition holds the facts that decide whether a replica should be electable.
 type condition struct {
 	withdrawn, damaged, full bool
 	// stalls is set if the replica cannot append, and acks=all could do without it.
@@ -99,7 +99,7 @@ func (p *Partition) online(img *metadata.Image) (onlineReplica, bool) {
 		full:         log.Dir().Full(),
 		stalls:       p.appendFailed && slices.Contains(assignment.ISR, p.local) && len(assignment.ISR) > p.config.MinInSyncReplicas,
 		alternatives: slices.DeleteFunc(electable(img, assignment), func(id protocol.NodeID) bool { return id == p.local }),
-	}, log, assignment, p.move != nil && p.move.told}, true
+	}, log, assignment, p.move != nil && p.move.reported}, true
 }
 
 // updateWithdrawals takes the next step for each replica.
@@ -145,7 +145,7 @@ func (h *healer) report(ctx context.Context, dirs map[partitionKey]protocol.UUID
 		if request[key] = dir; dir == protocol.LostDir {
 			lost++
 		}
-		if len(request) == mostAssignments {
+		if len(request) == maxAssignments {
 			break
 		}
 	}
@@ -164,11 +164,11 @@ func (h *healer) elect(ctx context.Context, replicas []onlineReplica) {
 	ctx, cancel := context.WithTimeout(ctx, withdrawalTimeout)
 	defer cancel()
 	req := kmsg.NewPtrElectLeadersRequest()
-	for topic, partitions := range byTopic(replicas[:min(len(replicas), mostAssignments)]) {
+	for topic, partitions := range byTopic(replicas[:min(len(replicas), maxAssignments)]) {
 		req.Topics = append(req.Topics, kmsg.ElectLeadersRequestTopic{Topic: topic, Partitions: partitions})
 	}
-	answer, err := h.cfg.ISR.Controller.Do(ctx, req)
-	if resp, ok := answer.(*kmsg.ElectLeadersResponse); ok && resp.ErrorCode != 0 {
+	result, err := h.cfg.ISR.Controller.Do(ctx, req)
+	if resp, ok := result.(*kmsg.ElectLeadersResponse); ok && resp.ErrorCode != 0 {
 		if code := protocol.Error(resp.ErrorCode); !h.denials.Check(h.log, kmsg.ElectLeaders, code) {
 			err = code
 		}
@@ -188,16 +188,16 @@ func byTopic(replicas []onlineReplica) map[string][]int32 {
 
 // withSpaceElsewhere returns withdrawals for the replicas of which an alternative has space.
 func (h *healer) withSpaceElsewhere(ctx context.Context, replicas []onlineReplica) map[partitionKey]protocol.UUID {
-	asked := map[protocol.NodeID][]onlineReplica{}
+	byBroker := map[protocol.NodeID][]onlineReplica{}
 	for _, r := range replicas {
 		for _, id := range r.alternatives {
-			asked[id] = append(asked[id], r)
+			byBroker[id] = append(byBroker[id], r)
 		}
 	}
 	dirs := map[partitionKey]protocol.UUID{}
 	var mu sync.Mutex // guards dirs
 	var polls sync.WaitGroup
-	for id, replicas := range asked {
+	for id, replicas := range byBroker {
 		polls.Go(func() {
 			hasSpace := h.pollSpace(ctx, id, replicas)
 			mu.Lock()

@@ -22,5 +22,5 @@
 // Update starts one goroutine per fetcher. It ends with its last partition or on Close,
 // which waits for it. Lock order: Pool.mu, then fetcher.mu. Neither is held during I/O.
 //
-// Start reading at fetcher.run, then answer.go.
+// Start reading at fetcher.run, then response.go.
 package fetcher

@@ -24,7 +24,7 @@ type key struct {
 
 func keyOf(p *replica.Partition) key { return key{p.TopicID(), p.TopicPartition().Partition} }
 
-// fetcher pulls from one broker.
+// fetcher replicates partitions from one broker.
 type fetcher struct {
 	pool *Pool
 	share
@@ -34,47 +34,47 @@ type fetcher struct {
 	cancel  context.CancelFunc
 	started bool // guarded by Pool.mu
 
-	// changed has size 1: a token says that there are other partitions than at
-	// the last look, or that those may be asked for which a throttle held.
+	// changed has size 1. A token means that partitions were added, or that a throttle has changed.
 	changed chan struct{}
 	mu      sync.Mutex
 	entries map[key]*entry
-	// queue are those to look at before the next fetch: whose position may be another
-	// than the leader was told. resting are those that rest.
-	queue, resting []*entry
-	// failure is that of the connection. Only run's goroutine writes it.
+	// queue holds the partitions whose position must be read again before the next fetch. delayed
+	// holds those in backoff.
+	queue, delayed []*entry
+	// failure is the connection's. Only run's goroutine writes it.
 	failure failure
 
-	// Of run's goroutine.
+	// Only run's goroutine uses the following fields.
 	conn      Conn
 	session   session
 	connected time.Time
 	// misrouted is set when the peer keeps denying a partition that it should lead.
 	misrouted bool
-	looked    time.Time // when all positions were last looked at
+	refreshed time.Time // when all positions were last read
 }
 
-// entry is one partition that is pulled.
+// entry is one partition of a fetcher.
 type entry struct {
 	key       key
 	partition *replica.Partition
-	// Guarded by fetcher.mu: whether it is in the queue, and when its rest after a
-	// failure ends, zero where it has none.
+	// queued is set while the entry is in the queue. until is the end of its backoff, or zero.
+	// fetcher.mu guards both.
 	queued bool
 	until  time.Time
 	// failure is guarded by fetcher.mu. Only run's goroutine writes it.
 	failure failure
-	// at is the position that the leader was told in this session. Of run's goroutine.
+	// Only run's goroutine uses the following fields. at is the position that was last sent in this
+	// session.
 	at replica.Position
-	// rested is how long it has rested since it was last well. Of run's goroutine.
-	rested time.Duration
-	// synced: nothing was appended, and the log starts where it did, since it was last
-	// seen to that what must be synced is. Of run's goroutine.
+	// backoff is the length of the last backoff, or 0 after a success.
+	backoff time.Duration
+	// synced is set if neither the records nor the log start offset have changed since flush last
+	// checked the replica.
 	synced bool
 }
 
-// want is what one partition asks for.
-type want struct {
+// target is a partition and the position to fetch it from.
+type target struct {
 	*entry
 	at replica.Position
 }
@@ -88,14 +88,14 @@ func newFetcher(p *Pool, s share) *fetcher {
 	return f
 }
 
-// add pulls for partitions, without a rest that an earlier failure gave them.
+// add adds partitions, and resets their backoff.
 func (f *fetcher) add(partitions []*replica.Partition) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, p := range partitions {
 		e := &entry{key: keyOf(p), partition: p}
 		f.entries[e.key] = e
-		f.lookAtLocked(e)
+		f.enqueueLocked(e)
 	}
 	f.wake()
 }
@@ -108,59 +108,58 @@ func (f *fetcher) wake() {
 	}
 }
 
-// remove returns how many are left.
+// remove returns how many partitions remain.
 func (f *fetcher) remove(p *replica.Partition) int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if e := f.entries[keyOf(p)]; e != nil {
 		delete(f.entries, e.key)
-		f.lookAtLocked(e)
+		f.enqueueLocked(e)
 	}
 	return len(f.entries)
 }
 
-// lookAtLocked has an entry's position looked at before the next fetch.
-func (f *fetcher) lookAtLocked(e *entry) {
+// enqueueLocked schedules a read of the entry's position before the next fetch.
+func (f *fetcher) enqueueLocked(e *entry) {
 	if !e.queued {
 		e.queued = true
 		f.queue = append(f.queue, e)
 	}
 }
 
-// lookAtAllLocked is lookAtLocked for all.
-func (f *fetcher) lookAtAllLocked() {
+func (f *fetcher) enqueueAllLocked() {
 	for _, e := range f.entries {
-		f.lookAtLocked(e)
+		f.enqueueLocked(e)
 	}
 }
 
-// firstRest is the rest after the first failure: the leader may know of its
-// leadership a few milliseconds later than this broker does.
-const firstRest = 20 * time.Millisecond
+// firstBackoff is short, because the leader may learn of its leadership a few milliseconds after
+// this broker does.
+const firstBackoff = 20 * time.Millisecond
 
-// rest leaves a partition alone for a while, for longer each time until Backoff.
-func (f *fetcher) rest(e *entry) {
+// backOff removes a partition from the fetches for a time that doubles up to Config.Backoff.
+func (f *fetcher) backOff(e *entry) {
 	f.session.forget(e.key)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	e.rested = min(max(firstRest, 2*e.rested), f.pool.cfg.Backoff)
+	e.backoff = min(max(firstBackoff, 2*e.backoff), f.pool.cfg.Backoff)
 	if e.until.IsZero() {
-		f.resting = append(f.resting, e)
+		f.delayed = append(f.delayed, e)
 	}
-	e.until = time.Now().Add(e.rested)
+	e.until = time.Now().Add(e.backoff)
 }
 
-// run pulls until the fetcher is told to end.
+// run fetches until the fetcher is cancelled.
 func (f *fetcher) run() {
 	defer f.cancel()
 	defer f.disconnect()
 	for f.ctx.Err() == nil {
-		wants, next := f.wants(time.Now())
-		if len(wants) == 0 && len(f.session.known) == 0 {
+		targets, next := f.targets(time.Now())
+		if len(targets) == 0 && len(f.session.known) == 0 {
 			f.pause(next)
 			continue
 		}
-		err := f.round(wants, next)
+		err := f.round(targets, next)
 		switch {
 		case err == nil:
 			if !f.failure.warned.IsZero() {
@@ -181,16 +180,16 @@ func (f *fetcher) run() {
 	}
 }
 
-// lookAtAll is how often all positions are looked at, also those that nothing has
-// changed as far as is known here: retention moves the start of a log.
-const lookAtAll = 30 * time.Second
+// refreshInterval is how often all positions are read again. Retention moves a log start offset
+// without notifying the fetcher.
+const refreshInterval = 30 * time.Second
 
-// wants is what the leader has to be told of before the next fetch, and when the next
-// rest ends, or what a throttle holds may go, −1 where nothing does. What is not to be
-// fetched now the session forgets.
-func (f *fetcher) wants(now time.Time) ([]want, time.Duration) {
+// targets returns the positions that may have changed since the last fetch. It also returns the
+// time until the next backoff or throttle ends, or −1. It removes the partitions that must not be
+// fetched now from the session.
+func (f *fetcher) targets(now time.Time) ([]target, time.Duration) {
 	queue, next := f.due(now)
-	var wants []want
+	var targets []target
 	for _, e := range queue {
 		at, ok := e.partition.Position()
 		if !ok || at.Leader != f.source {
@@ -198,8 +197,8 @@ func (f *fetcher) wants(now time.Time) ([]want, time.Duration) {
 			continue
 		}
 		if e.partition.AwaitsRepair() {
-			if f.rest(e); next < 0 || e.rested < next {
-				next = e.rested
+			if f.backOff(e); next < 0 || e.backoff < next {
+				next = e.backoff
 			}
 			continue
 		}
@@ -209,22 +208,22 @@ func (f *fetcher) wants(now time.Time) ([]want, time.Duration) {
 					next = held
 				}
 				f.session.forget(e.key)
-				f.lookAt(e)
+				f.enqueue(e)
 				continue
 			}
 		}
-		wants = append(wants, want{e, at})
+		targets = append(targets, target{e, at})
 	}
-	return wants, next
+	return targets, next
 }
 
-// due empties the queue, with those whose rest is over.
+// due empties the queue, after adding the partitions whose backoff has ended.
 func (f *fetcher) due(now time.Time) (queue []*entry, next time.Duration) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	next = -1
-	if len(f.resting) > 0 {
-		f.resting = slices.DeleteFunc(f.resting, func(e *entry) bool {
+	if len(f.delayed) > 0 {
+		f.delayed = slices.DeleteFunc(f.delayed, func(e *entry) bool {
 			left := e.until.Sub(now)
 			if left > 0 {
 				if next < 0 || left < next {
@@ -233,13 +232,13 @@ func (f *fetcher) due(now time.Time) (queue []*entry, next time.Duration) {
 				return false
 			}
 			e.until = time.Time{}
-			f.lookAtLocked(e)
+			f.enqueueLocked(e)
 			return true
 		})
 	}
-	if now.Sub(f.looked) > lookAtAll {
-		f.looked = now
-		f.lookAtAllLocked()
+	if now.Sub(f.refreshed) > refreshInterval {
+		f.refreshed = now
+		f.enqueueAllLocked()
 	}
 	queue = f.queue
 	f.queue = nil
@@ -257,10 +256,10 @@ func (f *fetcher) due(now time.Time) (queue []*entry, next time.Duration) {
 	return queue[:n], next
 }
 
-func (f *fetcher) lookAt(e *entry) {
+func (f *fetcher) enqueue(e *entry) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.lookAtLocked(e)
+	f.enqueueLocked(e)
 }
 
 func (f *fetcher) count() int {
@@ -269,15 +268,15 @@ func (f *fetcher) count() int {
 	return len(f.entries)
 }
 
-// endSession has the leader told of everything again, in another session.
+// endSession makes the next fetch a full one, in a new session.
 func (f *fetcher) endSession() {
 	f.session = session{id: f.session.id}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.lookAtAllLocked()
+	f.enqueueAllLocked()
 }
 
-// pause waits for other partitions or, where it is not negative, for a time.
+// pause waits for a signal on changed, or until d has passed unless it is negative.
 func (f *fetcher) pause(d time.Duration) {
 	var over <-chan time.Time
 	if d >= 0 {
@@ -292,16 +291,16 @@ func (f *fetcher) pause(d time.Duration) {
 	}
 }
 
-// round is one fetch and what comes of it. Where next is not negative there is more to
-// ask for then.
-func (f *fetcher) round(wants []want, next time.Duration) error {
+// round sends one fetch and applies its response. Unless next is negative, the fetch ends by then,
+// because another partition becomes due.
+func (f *fetcher) round(targets []target, next time.Duration) error {
 	if err := f.connect(); err != nil {
 		return err
 	}
-	if wants = f.flush(wants); len(wants) == 0 && len(f.session.known) == 0 {
+	if targets = f.flush(targets); len(targets) == 0 && len(f.session.known) == 0 {
 		return nil
 	}
-	req := f.session.request(wants)
+	req := f.session.request(targets)
 	cfg := &f.pool.cfg
 	req.ReplicaID = int32(cfg.Node)
 	req.ReplicaState.ID, req.ReplicaState.Epoch = int32(cfg.Node), int64(cfg.Epoch())
@@ -315,13 +314,13 @@ func (f *fetcher) round(wants []want, next time.Duration) error {
 			req.Topics[i].Partitions[j].PartitionMaxBytes = cfg.PartitionBytes
 		}
 	}
-	answer, err := f.request(req, cfg.MaxWait+cfg.Timeout)
+	result, err := f.request(req, cfg.MaxWait+cfg.Timeout)
 	if err != nil {
 		return err
 	}
-	resp, ok := answer.(*kmsg.FetchResponse)
+	resp, ok := result.(*kmsg.FetchResponse)
 	if !ok {
-		return fmt.Errorf("unexpected response %T to a Fetch request", answer)
+		return fmt.Errorf("unexpected response %T to a Fetch request", result)
 	}
 	if code := protocol.Error(resp.ErrorCode); code != protocol.None {
 		if code == protocol.ErrFetchSessionIDNotFound {
@@ -329,27 +328,27 @@ func (f *fetcher) round(wants []want, next time.Duration) error {
 		}
 		f.endSession()
 		if code == protocol.ErrFetchSessionIDNotFound || code == protocol.ErrInvalidFetchSessionEpoch {
-			return nil // the next one begins another session
+			return nil // the next fetch begins a new session
 		}
 		return code
 	}
-	asked := f.session.known
-	if !f.session.answered(resp.SessionID) {
+	requested := f.session.known
+	if !f.session.advance(resp.SessionID) {
 		f.endSession()
 	}
-	return f.take(resp, asked)
+	return f.handleResponse(resp, requested)
 }
 
-// flushes is how many partitions are synced at a time: a file system commits for all
-// who wait at once.
-const flushes = 16
+// maxFlushes is how many partitions are synced at a time. A file system commits concurrent syncs
+// together.
+const maxFlushes = 16
 
-// flush syncs what must be before the leader counts it (flush.messages, log starts), and
-// leaves out partitions that can not. It is here, not where records are appended, so that
-// partitions of one answer are synced together.
-func (f *fetcher) flush(wants []want) []want {
-	var due []want
-	for _, w := range wants {
+// flush syncs the records (flush.messages) and log start offsets that must be durable before the
+// leader learns of them. It omits the partitions that fail. Syncing here instead of after each
+// append lets the partitions of one response sync together.
+func (f *fetcher) flush(targets []target) []target {
+	var due []target
+	for _, w := range targets {
 		if w.synced {
 			continue
 		}
@@ -359,12 +358,12 @@ func (f *fetcher) flush(wants []want) []want {
 		}
 	}
 	if len(due) == 0 {
-		return wants
+		return targets
 	}
 	errs := make([]error, len(due))
 	next := make(chan int)
 	var workers sync.WaitGroup
-	for range min(flushes, len(due)) {
+	for range min(maxFlushes, len(due)) {
 		workers.Go(func() {
 			for i := range next {
 				errs[i] = due[i].partition.FlushFollowed(due[i].at)
@@ -381,17 +380,17 @@ func (f *fetcher) flush(wants []want) []want {
 		if err != nil {
 			due[i].synced = false
 			failed[due[i].entry] = true
-			f.done(due[i], err)
-			f.lookAt(due[i].entry)
+			f.handleResult(due[i], err)
+			f.enqueue(due[i].entry)
 		}
 	}
-	return slices.DeleteFunc(wants, func(w want) bool { return failed[w.entry] })
+	return slices.DeleteFunc(targets, func(w target) bool { return failed[w.entry] })
 }
 
 var errUnknownAddress = errors.New("the leader has no endpoint for the inter-broker listener; check inter.broker.listener.name")
 
-// dialTimeout bounds an attempt to connect: the system asks again at growing
-// intervals, so that after a cut a new attempt is faster than one that is under way.
+// dialTimeout limits an attempt to connect. The kernel retransmits at growing intervals, so after a
+// network outage a new attempt succeeds sooner than a pending one.
 const dialTimeout = 4 * time.Second
 
 func (f *fetcher) connect() error {
@@ -425,7 +424,7 @@ func (f *fetcher) disconnect() {
 	f.misrouted = false
 	f.endSession()
 	if f.conn != nil {
-		_ = f.conn.Close() // of no further use, whatever it says
+		_ = f.conn.Close() // the connection is discarded anyway
 		f.conn = nil
 	}
 }

@@ -27,20 +27,20 @@ import (
 
 var topicID = protocol.UUID{'T'}
 
-// leader is broker 2 as a script: what it answers to each request in turn.
+// leader is a scripted broker 2. The test supplies the response to each request.
 type leader struct {
-	requests chan kmsg.Request
-	answers  chan any // a kmsg.Response or an error
+	requests  chan kmsg.Request
+	responses chan any // a kmsg.Response or an error
 }
 
 func (l *leader) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
 	l.requests <- req
 	select {
-	case answer := <-l.answers:
-		if err, ok := answer.(error); ok {
+	case result := <-l.responses:
+		if err, ok := result.(error); ok {
 			return nil, err
 		}
-		return answer.(kmsg.Response), nil
+		return result.(kmsg.Response), nil
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
@@ -58,10 +58,10 @@ type world struct {
 	img     *metadata.Image
 }
 
-// throttled is what the topic's throttle names.
+// throttled is the topic's follower.replication.throttled.replicas.
 var throttled quota.Replicas
 
-// run builds the world in a bubble, with so many partitions.
+// run runs a test in a synctest bubble, with the given number of partitions.
 func run(t *testing.T, partitions int, do func(w *world)) {
 	runWith(t, partitions, storage.DefaultLogConfig(), do)
 }
@@ -69,7 +69,7 @@ func run(t *testing.T, partitions int, do func(w *world)) {
 // runWith is run with a configuration of the logs.
 func runWith(t *testing.T, partitions int, config storage.LogConfig, do func(w *world)) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{leader: &leader{requests: make(chan kmsg.Request, 100), answers: make(chan any, 100)}}
+		w := &world{leader: &leader{requests: make(chan kmsg.Request, 100), responses: make(chan any, 100)}}
 		pool := New(Config{
 			Node: 1, Epoch: func() protocol.BrokerEpoch { return 7 },
 			Addr: func(protocol.NodeID) (string, bool) { return "b2:9092", true },
@@ -125,17 +125,17 @@ func (w *world) replay(t *testing.T, recs ...record.Record) {
 	w.manager.Apply(delta, w.img)
 }
 
-// fetch takes the next request, which is to be a fetch.
+// fetch returns the next request, which must be a Fetch.
 func (w *world) fetch(t *testing.T) *kmsg.FetchRequest {
 	t.Helper()
 	req, ok := (<-w.requests).(*kmsg.FetchRequest)
 	if !ok {
-		t.Fatal("the request is no fetch")
+		t.Fatal("the request is not a Fetch")
 	}
 	return req
 }
 
-// partitions are the ids that a fetch names.
+// partitions returns the partition numbers in a fetch.
 func partitions(req *kmsg.FetchRequest) (ids []int32) {
 	for _, topic := range req.Topics {
 		for _, p := range topic.Partitions {
@@ -145,8 +145,8 @@ func partitions(req *kmsg.FetchRequest) (ids []int32) {
 	return ids
 }
 
-// answer is one with partitions as they are set.
-func answer(session int32, parts ...func(*kmsg.FetchResponseTopicPartition)) *kmsg.FetchResponse {
+// response builds a fetch response with one partition for each function.
+func response(session int32, parts ...func(*kmsg.FetchResponseTopicPartition)) *kmsg.FetchResponse {
 	resp := kmsg.NewPtrFetchResponse()
 	resp.SessionID = session
 	topic := kmsg.NewFetchResponseTopic()
@@ -160,7 +160,7 @@ func answer(session int32, parts ...func(*kmsg.FetchResponseTopicPartition)) *km
 	return resp
 }
 
-// records is a batch of n records from an offset on, of epoch 3.
+// records returns a batch of n records at an offset, in leader epoch 3.
 func records(t *testing.T, offset int64, n int) []byte {
 	t.Helper()
 	b := batch.NewBuilder(batch.Options{})
@@ -193,8 +193,8 @@ func (w *world) wantEnd(t *testing.T, id int32, end, highWatermark int64) {
 	}
 }
 
-// TestSession: after the first fetch only what is different is asked for, and an
-// answer that is cut short, or does not match its CRC, brings what is whole.
+// After the first fetch, a request lists only the changed partitions. Of a truncated response, the
+// whole batches are appended.
 func TestSession(t *testing.T) {
 	run(t, 2, func(w *world) {
 		first := w.fetch(t)
@@ -205,7 +205,7 @@ func TestSession(t *testing.T) {
 			t.Fatalf("partition 0: %+v", p)
 		}
 		two := append(records(t, 0, 2), records(t, 2, 3)...)
-		w.answers <- answer(9, func(p *kmsg.FetchResponseTopicPartition) {
+		w.responses <- response(9, func(p *kmsg.FetchResponseTopicPartition) {
 			p.Partition, p.RecordBatches, p.HighWatermark = 1, two[:len(two)-1], 1
 		})
 		second := w.fetch(t)
@@ -216,35 +216,35 @@ func TestSession(t *testing.T) {
 		if p := second.Topics[0].Partitions[0]; p.FetchOffset != 2 || p.LastFetchedEpoch != 3 || p.HighWatermark != 1 {
 			t.Fatalf("partition 1: %+v", p)
 		}
-		// Partition 0 goes: the session forgets it.
+		// Partition 0 is reassigned, so the session forgets it.
 		w.replay(t, &record.PartitionChange{
 			TopicID: topicID, PartitionID: 0, Leader: record.LeaderUnchanged, LeaderRecovery: record.RecoveryUnchanged,
 			Replicas: []protocol.NodeID{2}, ISR: []protocol.NodeID{2},
 		})
-		w.answers <- answer(9)
+		w.responses <- response(9)
 		if third := w.fetch(t); len(third.Topics) != 0 || len(third.ForgottenTopics) != 1 || third.SessionEpoch != 2 {
 			t.Fatalf("third fetch: %+v", third)
 		}
-		// The leader forgot the session: all again.
-		lost := answer(0)
+		// The leader has lost the session, so a full fetch follows.
+		lost := response(0)
 		lost.ErrorCode = int16(protocol.ErrFetchSessionIDNotFound)
-		w.answers <- lost
+		w.responses <- lost
 		if fourth := w.fetch(t); !slices.Equal(partitions(fourth), []int32{1}) || fourth.SessionID != 0 || fourth.SessionEpoch != 0 {
 			t.Fatalf("fourth fetch: %+v", fourth)
 		}
 	})
 }
 
-// TestDiverging: the log is cut back to where the leader's parts from it.
+// The follower truncates its log where it diverges from the leader's.
 func TestDiverging(t *testing.T) {
 	run(t, 1, func(w *world) {
 		w.fetch(t)
-		w.answers <- answer(9, func(p *kmsg.FetchResponseTopicPartition) {
+		w.responses <- response(9, func(p *kmsg.FetchResponseTopicPartition) {
 			p.RecordBatches = append(records(t, 0, 2), records(t, 2, 2)...)
 		})
 		w.fetch(t)
 		w.wantEnd(t, 0, 4, 0)
-		w.answers <- answer(9, func(p *kmsg.FetchResponseTopicPartition) {
+		w.responses <- response(9, func(p *kmsg.FetchResponseTopicPartition) {
 			p.DivergingEpoch.Epoch, p.DivergingEpoch.EndOffset = 3, 2
 		})
 		if req := w.fetch(t); req.Topics[0].Partitions[0].FetchOffset != 2 {
@@ -254,15 +254,15 @@ func TestDiverging(t *testing.T) {
 	})
 }
 
-// TestRest: a partition with an error rests, the others go on; a new leader epoch
-// ends the rest.
-func TestRest(t *testing.T) {
+// A partition with an error backs off while the others continue. A new leader epoch ends the
+// backoff.
+func TestBackoff(t *testing.T) {
 	run(t, 2, func(w *world) {
 		w.fetch(t)
-		spoilt := records(t, 0, 1)
-		spoilt[len(spoilt)-1] ^= 1
-		w.answers <- answer(9, func(p *kmsg.FetchResponseTopicPartition) { p.ErrorCode = int16(protocol.ErrNotLeaderForPartition) },
-			func(p *kmsg.FetchResponseTopicPartition) { p.Partition, p.RecordBatches = 1, spoilt })
+		corrupt := records(t, 0, 1)
+		corrupt[len(corrupt)-1] ^= 1
+		w.responses <- response(9, func(p *kmsg.FetchResponseTopicPartition) { p.ErrorCode = int16(protocol.ErrNotLeaderForPartition) },
+			func(p *kmsg.FetchResponseTopicPartition) { p.Partition, p.RecordBatches = 1, corrupt })
 		start := time.Now()
 		w.wantEnd(t, 1, 0, 0)
 		w.replay(t, &record.PartitionChange{
@@ -272,48 +272,48 @@ func TestRest(t *testing.T) {
 			t.Fatalf("fetch %+v after %v", req, time.Since(start))
 		}
 		time.Sleep(2 * time.Second)
-		w.answers <- answer(9)
+		w.responses <- response(9)
 		if req := w.fetch(t); !slices.Equal(partitions(req), []int32{0}) {
 			t.Fatalf("fetch %+v", req)
 		}
 	})
 }
 
-// TestRestBoundsFetch: a fetch of the others does not outlast a partition's rest.
-func TestRestBoundsFetch(t *testing.T) {
+// A fetch of the other partitions ends when a partition's backoff does.
+func TestBackoffBoundsFetch(t *testing.T) {
 	run(t, 2, func(w *world) {
 		w.fetch(t)
-		w.answers <- answer(9, func(p *kmsg.FetchResponseTopicPartition) { p.ErrorCode = int16(protocol.ErrUnknownLeaderEpoch) })
+		w.responses <- response(9, func(p *kmsg.FetchResponseTopicPartition) { p.ErrorCode = int16(protocol.ErrUnknownLeaderEpoch) })
 		req := w.fetch(t)
-		if most := firstRest + time.Millisecond; len(partitions(req)) != 0 || time.Duration(req.MaxWaitMillis)*time.Millisecond > most {
+		if most := firstBackoff + time.Millisecond; len(partitions(req)) != 0 || time.Duration(req.MaxWaitMillis)*time.Millisecond > most {
 			t.Fatalf("fetch of %v waits %d ms, want %v", partitions(req), req.MaxWaitMillis, most)
 		}
 		time.Sleep(time.Duration(req.MaxWaitMillis) * time.Millisecond)
-		w.answers <- answer(9)
+		w.responses <- response(9)
 		if req := w.fetch(t); !slices.Equal(partitions(req), []int32{0}) || req.MaxWaitMillis != 500 {
 			t.Fatalf("fetch %+v", req)
 		}
 	})
 }
 
-// TestConnectionLost: another connection, another session, in place of the one that was.
+// After a lost connection, the fetcher reconnects and replaces its session.
 func TestConnectionLost(t *testing.T) {
 	run(t, 1, func(w *world) {
 		w.fetch(t)
-		w.answers <- answer(9)
+		w.responses <- response(9)
 		w.fetch(t)
-		w.answers <- errors.New("connection reset")
+		w.responses <- errors.New("connection reset")
 		if req := w.fetch(t); w.dials.Load() != 2 || req.SessionID != 9 || req.SessionEpoch != 0 {
 			t.Fatalf("after %d dials: %+v", w.dials.Load(), req)
 		}
 	})
 }
 
-// TestStartOver: the leader has deleted what comes next here.
+// The follower starts over if the leader has deleted its next offset.
 func TestStartOver(t *testing.T) {
 	run(t, 1, func(w *world) {
 		w.fetch(t)
-		w.answers <- answer(9, func(p *kmsg.FetchResponseTopicPartition) { p.ErrorCode = int16(protocol.ErrOffsetOutOfRange) })
+		w.responses <- response(9, func(p *kmsg.FetchResponseTopicPartition) { p.ErrorCode = int16(protocol.ErrOffsetOutOfRange) })
 		for _, offset := range []int64{40, 50} {
 			req, ok := (<-w.requests).(*kmsg.ListOffsetsRequest)
 			if !ok || req.Topics[0].Partitions[0].CurrentLeaderEpoch != 3 {
@@ -325,7 +325,7 @@ func TestStartOver(t *testing.T) {
 			p.Offset = offset
 			topic.Partitions = append(topic.Partitions, p)
 			resp.Topics = append(resp.Topics, topic)
-			w.answers <- resp
+			w.responses <- resp
 		}
 		if req := w.fetch(t); req.Topics[0].Partitions[0].FetchOffset != 40 {
 			t.Fatalf("fetch %+v", req)
@@ -334,27 +334,26 @@ func TestStartOver(t *testing.T) {
 	})
 }
 
-// TestRecordsBeforeNextRequest: the memory of an answer is used again for the next one,
-// so its records are taken before the leader is asked where its log starts.
+// The next response reuses the memory of a fetch response, so the records are appended before a
+// ListOffsets request is sent.
 func TestRecordsBeforeNextRequest(t *testing.T) {
 	run(t, 2, func(w *world) {
 		w.fetch(t)
 		kept := records(t, 0, 2)
-		w.answers <- answer(9, func(p *kmsg.FetchResponseTopicPartition) { p.ErrorCode = int16(protocol.ErrOffsetOutOfRange) },
+		w.responses <- response(9, func(p *kmsg.FetchResponseTopicPartition) { p.ErrorCode = int16(protocol.ErrOffsetOutOfRange) },
 			func(p *kmsg.FetchResponseTopicPartition) { p.Partition, p.RecordBatches = 1, kept })
 		if req, ok := (<-w.requests).(*kmsg.ListOffsetsRequest); !ok {
 			t.Fatalf("request %+v", req)
 		}
 		clear(kept)
-		w.answers <- errors.New("connection reset")
+		w.responses <- errors.New("connection reset")
 		if req := w.fetch(t); !slices.Equal(partitions(req), []int32{0, 1}) || req.Topics[0].Partitions[1].FetchOffset != 2 {
 			t.Fatalf("fetch %+v", req)
 		}
 	})
 }
 
-// TestFullVolume: a replica whose volume is full fetches again what it had no room
-// for, and goes on when there is space.
+// A replica on a full volume fetches the same records again, and continues once there is space.
 func TestFullVolume(t *testing.T) {
 	run(t, 1, func(w *world) {
 		full := true
@@ -366,27 +365,27 @@ func TestFullVolume(t *testing.T) {
 		})
 		w.fetch(t)
 		for range 2 {
-			w.answers <- answer(9, func(p *kmsg.FetchResponseTopicPartition) { p.RecordBatches, p.HighWatermark = records(t, 0, 2), 2 })
+			w.responses <- response(9, func(p *kmsg.FetchResponseTopicPartition) { p.RecordBatches, p.HighWatermark = records(t, 0, 2), 2 })
 			w.wantEnd(t, 0, 0, 0)
 			if req := w.fetch(t); req.Topics[0].Partitions[0].FetchOffset != 0 {
 				t.Fatalf("fetch %+v", req)
 			}
 		}
 		full = false
-		w.answers <- answer(9, func(p *kmsg.FetchResponseTopicPartition) { p.RecordBatches, p.HighWatermark = records(t, 0, 2), 2 })
+		w.responses <- response(9, func(p *kmsg.FetchResponseTopicPartition) { p.RecordBatches, p.HighWatermark = records(t, 0, 2), 2 })
 		w.fetch(t)
 		w.wantEnd(t, 0, 2, 2)
 	})
 }
 
-// TestFlushBeforeFetch: with flush.messages=1 a fetch says that a replica has
-// records once they are synced: a power cut right then takes none of them.
+// With flush.messages=1, a fetch reports only synced records, so a power cut at that moment loses
+// none of them.
 func TestFlushBeforeFetch(t *testing.T) {
 	config := storage.DefaultLogConfig()
 	config.FlushMessages = 1
 	runWith(t, 2, config, func(w *world) {
 		w.fetch(t)
-		w.answers <- answer(9, func(p *kmsg.FetchResponseTopicPartition) { p.RecordBatches = records(t, 0, 2) },
+		w.responses <- response(9, func(p *kmsg.FetchResponseTopicPartition) { p.RecordBatches = records(t, 0, 2) },
 			func(p *kmsg.FetchResponseTopicPartition) { p.Partition, p.RecordBatches = 1, records(t, 0, 3) })
 		req := w.fetch(t)
 		after := w.fs.Crash(nil)
@@ -399,14 +398,14 @@ func TestFlushBeforeFetch(t *testing.T) {
 				t.Errorf("after a power cut %s has %d bytes, %v, want %d", file, len(data), err, want)
 			}
 		}
-		// A disk that can not sync takes the partition offline, and nobody is told.
+		// A failed sync takes the partition offline, and its position is not reported.
 		w.fs.SetHook(func(op vfs.Op) error {
 			if op.Kind == "sync" {
 				return errors.New("input/output error")
 			}
 			return nil
 		})
-		w.answers <- answer(9, func(p *kmsg.FetchResponseTopicPartition) { p.RecordBatches = records(t, 2, 1) })
+		w.responses <- response(9, func(p *kmsg.FetchResponseTopicPartition) { p.RecordBatches = records(t, 2, 1) })
 		synctest.Wait()
 		w.fs.SetHook(nil)
 		for len(w.requests) > 0 {
@@ -417,12 +416,12 @@ func TestFlushBeforeFetch(t *testing.T) {
 	})
 }
 
-// TestSaveStartBeforeFetch: where its leader's log starts a replica's does durably before
-// a fetch says so, on which a deletion of records may wait. One write does for all.
+// A follower saves a new log start offset before a fetch reports it, because DeleteRecords may be
+// waiting for that. One write covers all partitions.
 func TestSaveStartBeforeFetch(t *testing.T) {
 	run(t, 2, func(w *world) {
 		w.fetch(t)
-		w.answers <- answer(9, func(p *kmsg.FetchResponseTopicPartition) { p.RecordBatches, p.HighWatermark = records(t, 0, 3), 3 },
+		w.responses <- response(9, func(p *kmsg.FetchResponseTopicPartition) { p.RecordBatches, p.HighWatermark = records(t, 0, 3), 3 },
 			func(p *kmsg.FetchResponseTopicPartition) {
 				p.Partition, p.RecordBatches, p.HighWatermark = 1, records(t, 0, 3), 3
 			})
@@ -434,7 +433,7 @@ func TestSaveStartBeforeFetch(t *testing.T) {
 			}
 			return nil
 		})
-		w.answers <- answer(9, func(p *kmsg.FetchResponseTopicPartition) { p.HighWatermark, p.LogStartOffset = 3, 1 },
+		w.responses <- response(9, func(p *kmsg.FetchResponseTopicPartition) { p.HighWatermark, p.LogStartOffset = 3, 1 },
 			func(p *kmsg.FetchResponseTopicPartition) { p.Partition, p.HighWatermark, p.LogStartOffset = 1, 3, 2 })
 		req := w.fetch(t)
 		after := w.fs.Crash(nil)
@@ -443,11 +442,11 @@ func TestSaveStartBeforeFetch(t *testing.T) {
 			want := fmt.Sprintf("t %d %d\n", p.Partition, p.Partition+1)
 			data, err := vfs.ReadFile(after, "/data/log-start-offset-checkpoint")
 			if err != nil || !strings.Contains(string(data), want) || p.LogStartOffset != int64(p.Partition)+1 {
-				t.Errorf("%d is told to start at %d; after a power cut %q, %v", p.Partition, p.LogStartOffset, data, err)
+				t.Errorf("partition %d reports log start offset %d; after a power cut %q, %v", p.Partition, p.LogStartOffset, data, err)
 			}
 		}
 		if len(partitions(req)) != 2 || writes != 1 {
-			t.Errorf("told of %v after %d writes", partitions(req), writes)
+			t.Errorf("reported %v after %d writes", partitions(req), writes)
 		}
 	})
 }

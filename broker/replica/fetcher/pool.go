@@ -15,43 +15,40 @@ import (
 
 // Conn is one connection to a broker.
 type Conn interface {
-	// Request sends a request, in the highest version that both sides know, and
-	// returns its answer. After an error the connection is of no further use.
+	// Request sends a request in the highest version that both sides support, and returns the
+	// response. After an error the connection is unusable.
 	Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error)
 	Close() error
 }
 
-// Config is what a Pool is made from. Zero values mean the defaults named.
+// Config configures a Pool. Zero values select the defaults.
 type Config struct {
 	// Node is this broker, Epoch its broker epoch.
 	Node  protocol.NodeID
 	Epoch func() protocol.BrokerEpoch
-	// Addr is where a broker listens for brokers, HOST:PORT; ok is false where it
-	// is not known.
+	// Addr returns a broker's inter-broker address as HOST:PORT. ok is false if it is unknown.
 	Addr func(id protocol.NodeID) (addr string, ok bool)
 	// Dial opens a connection.
 	Dial func(ctx context.Context, addr string) (Conn, error)
 	// DialBroker, if set, replaces Dial and Timeout. It verifies the broker's identity, and
 	// its connections time out on lack of progress, so a slow response is never abandoned.
 	DialBroker func(ctx context.Context, id protocol.NodeID, addr string) (Conn, error)
-	// PerSource (num.replica.fetchers) is how many fetchers pull from one broker.
-	// Default 1.
+	// PerSource is the number of fetchers for each leader (num.replica.fetchers). Default 1.
 	PerSource int
-	// MaxWait and MinBytes (replica.fetch.wait.max.ms, replica.fetch.min.bytes)
-	// are for how long, and for how much, a leader holds a fetch. Defaults 500 ms
-	// and 1.
+	// A leader holds a fetch for up to MaxWait, until it has MinBytes (replica.fetch.wait.max.ms,
+	// replica.fetch.min.bytes). Defaults 500 ms and 1.
 	MaxWait  time.Duration
 	MinBytes int32
-	// MaxBytes and PartitionBytes (replica.fetch.response.max.bytes,
-	// replica.fetch.max.bytes) bound an answer. Defaults 10 MiB and 1 MiB.
+	// MaxBytes and PartitionBytes limit a response (replica.fetch.response.max.bytes,
+	// replica.fetch.max.bytes). Defaults 10 MiB and 1 MiB.
 	MaxBytes, PartitionBytes int32
-	// Backoff (replica.fetch.backoff.ms) is the rest after a failure, of a
-	// partition, whose first ones are shorter, or of a connection. Default 1 s.
+	// Backoff is the pause after a connection has failed, and the longest one after a partition has
+	// failed (replica.fetch.backoff.ms). Default 1 s.
 	Backoff time.Duration
 	// Timeout (request.timeout.ms) bounds a request beyond MaxWait. Default 30 s.
 	Timeout time.Duration
-	// Throttle holds what is fetched for replicas that have to catch up, where topics
-	// say so (follower.replication.throttled.rate). Default: no limit.
+	// Throttle limits the fetches of throttled, out-of-sync replicas
+	// (follower.replication.throttled.rate). Default: no limit.
 	Throttle *quota.Rate
 }
 
@@ -81,7 +78,7 @@ func (c *Config) setDefaults() {
 	}
 }
 
-// Pool is the fetchers of a broker.
+// Pool holds the fetchers of a broker.
 type Pool struct {
 	cfg    Config
 	log    zerolog.Logger
@@ -95,13 +92,13 @@ type Pool struct {
 	at       map[*replica.Partition]*fetcher
 }
 
-// share is the part of a broker's partitions that one fetcher pulls.
+// share identifies one of a leader's fetchers.
 type share struct {
 	source protocol.NodeID
 	number int
 }
 
-// New returns a pool that pulls nothing yet.
+// New returns a pool without fetchers.
 func New(cfg Config, log zerolog.Logger) *Pool {
 	cfg.setDefaults()
 	p := &Pool{
@@ -139,8 +136,8 @@ func (p *Pool) Update(follow []replica.Following, leave []*replica.Partition) {
 	p.joinLocked(follow)
 }
 
-// joinLocked has partitions pulled. Nothing leaves a fetcher any more: those that get
-// some are not ended.
+// joinLocked assigns partitions to fetchers. Call it after all removals, because those can end a
+// fetcher.
 func (p *Pool) joinLocked(follow []replica.Following) {
 	added := make(map[*fetcher][]*replica.Partition)
 	for _, following := range follow {
@@ -162,7 +159,7 @@ func (p *Pool) joinLocked(follow []replica.Following) {
 	}
 }
 
-// Resize changes how many fetchers pull from one broker.
+// Resize changes the number of fetchers for each leader.
 func (p *Pool) Resize(perSource int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -183,8 +180,8 @@ func (p *Pool) Resize(perSource int) {
 	p.log.Info().Int("fetchers", perSource).Int("moved", len(moving)).Msg("resized the replica fetcher pool")
 }
 
-// Recheck has what a throttle holds looked at anew: the rate is another, or is not for
-// all of the replicas any more that it was for.
+// Recheck makes the fetchers check their throttled partitions again, after the rate or the set of
+// throttled replicas has changed.
 func (p *Pool) Recheck() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -205,7 +202,7 @@ func (p *Pool) leaveLocked(partition *replica.Partition) {
 	}
 }
 
-// number spreads partitions over the fetchers of a broker, the same one always.
+// number hashes a partition to one of its leader's fetchers.
 func (p *Pool) number(partition *replica.Partition) int {
 	id := partition.TopicID()
 	h := uint32(partition.TopicPartition().Partition)

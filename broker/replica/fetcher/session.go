@@ -9,34 +9,33 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// session is an incremental fetch session (KIP-227): what the leader knows that
-// we want need not be said again. Its zero value begins a new one.
+// session is an incremental fetch session (KIP-227), in which a request omits unchanged partitions.
+// Its zero value begins a new one.
 type session struct {
-	// id is 0 for none. With epoch, that of the next request, 0 another session is asked
-	// for, and the leader forgets this one, which would stay there until it needs the
-	// place.
+	// id is 0 without a session. epoch is for the next request. Epoch 0 requests a new session and
+	// closes the one with this id, which the leader would otherwise keep until it evicts it.
 	id, epoch int32
-	// known are those that the leader fetches for, each with what it was told, gone
-	// those that it has still to forget.
-	known map[key]*entry
-	gone  map[key]struct{}
+	// known holds the partitions in the leader's session. forgotten holds those that the next
+	// request removes from it.
+	known     map[key]*entry
+	forgotten map[key]struct{}
 }
 
-// request is the next fetch: what is different from what the leader knows.
-func (s *session) request(wants []want) *kmsg.FetchRequest {
+// request builds the next fetch from the positions that have changed.
+func (s *session) request(targets []target) *kmsg.FetchRequest {
 	req := kmsg.NewPtrFetchRequest()
 	req.SessionID, req.SessionEpoch = s.id, s.epoch
 	if s.known == nil {
-		s.known = make(map[key]*entry, len(wants))
+		s.known = make(map[key]*entry, len(targets))
 	}
-	// Partitions of a topic stand together.
-	slices.SortFunc(wants, func(a, b want) int { return compare(a.key, b.key) })
-	for _, w := range wants {
+	// Group the partitions by topic.
+	slices.SortFunc(targets, func(a, b target) int { return compare(a.key, b.key) })
+	for _, w := range targets {
 		if s.known[w.key] == w.entry && w.entry.at == w.at {
 			continue
 		}
 		s.known[w.key], w.entry.at = w.entry, w.at
-		delete(s.gone, w.key)
+		delete(s.forgotten, w.key)
 		id := w.key.topic
 		if n := len(req.Topics); n == 0 || req.Topics[n-1].TopicID != id {
 			t := kmsg.NewFetchRequestTopic()
@@ -50,7 +49,7 @@ func (s *session) request(wants []want) *kmsg.FetchRequest {
 		p.LogStartOffset, p.HighWatermark = w.at.LogStartOffset, w.at.HighWatermark
 		t.Partitions = append(t.Partitions, p)
 	}
-	for k := range s.gone {
+	for k := range s.forgotten {
 		t := kmsg.NewFetchRequestForgottenTopic()
 		t.TopicID, t.Partitions = k.topic, []int32{k.partition}
 		req.ForgottenTopics = append(req.ForgottenTopics, t)
@@ -58,21 +57,21 @@ func (s *session) request(wants []want) *kmsg.FetchRequest {
 	return req
 }
 
-// forget has the leader fetch no more for a partition.
+// forget removes a partition from the session.
 func (s *session) forget(k key) {
 	if s.known[k] == nil {
 		return
 	}
 	delete(s.known, k)
-	if s.gone == nil {
-		s.gone = make(map[key]struct{})
+	if s.forgotten == nil {
+		s.forgotten = make(map[key]struct{})
 	}
-	s.gone[k] = struct{}{}
+	s.forgotten[k] = struct{}{}
 }
 
-// answered goes on to the next epoch, in the session that the leader gave. It returns
-// false where it has none to give.
-func (s *session) answered(id int32) bool {
+// advance moves to the next epoch of the session in a response. It returns false if the leader has
+// granted no session.
+func (s *session) advance(id int32) bool {
 	switch {
 	case id == 0:
 		s.id = 0
@@ -82,7 +81,7 @@ func (s *session) answered(id int32) bool {
 	default:
 		s.epoch++
 	}
-	s.id, s.gone = id, nil
+	s.id, s.forgotten = id, nil
 	return true
 }
 

@@ -77,8 +77,8 @@ func (f *fetcher) clearFailure(run *failure) {
 }
 
 // failed puts a partition into backoff, and reports it if it keeps failing.
-func (f *fetcher) failed(w want, err error) {
-	f.rest(w.entry)
+func (f *fetcher) failed(w target, err error) {
+	f.backOff(w.entry)
 	code := protocol.CodeOf(err)
 	level, grace := zerolog.WarnLevel, stallAfter
 	if protocol.IsBug(err) || code == protocol.ErrCorruptMessage {
@@ -100,7 +100,7 @@ func (f *fetcher) failed(w want, err error) {
 }
 
 // recovered ends a partition's run of errors.
-func (f *fetcher) recovered(w want) {
+func (f *fetcher) recovered(w target) {
 	if !w.failure.warned.IsZero() {
 		tp := w.partition.TopicPartition()
 		f.log.Info().Str("topic", tp.Topic).Int32("partition", tp.Partition).Msg("replication resumed")

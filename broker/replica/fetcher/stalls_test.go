@@ -16,13 +16,13 @@ func TestDeniedPartitionIsReportedAndReconnects(t *testing.T) {
 				t.Error("a short failure counts as a stall")
 			}
 			w.fetch(t)
-			w.answers <- answer(9, func(p *kmsg.FetchResponseTopicPartition) { p.ErrorCode = int16(protocol.ErrUnknownTopicID) })
+			w.responses <- response(9, func(p *kmsg.FetchResponseTopicPartition) { p.ErrorCode = int16(protocol.ErrUnknownTopicID) })
 		}
 		w.fetch(t)
 		if stalls := w.pool.Stalls(); w.dials.Load() != 2 || len(stalls) != 1 || stalls[0].Reason != "UNKNOWN_TOPIC_ID" {
 			t.Errorf("%d dials, stalls %v", w.dials.Load(), stalls)
 		}
-		w.answers <- answer(9, func(*kmsg.FetchResponseTopicPartition) {})
+		w.responses <- response(9, func(*kmsg.FetchResponseTopicPartition) {})
 		w.fetch(t)
 		if stalls := w.pool.Stalls(); len(stalls) > 0 {
 			t.Errorf("stalls after recovery: %v", stalls)

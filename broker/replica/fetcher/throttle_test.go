@@ -13,9 +13,8 @@ import (
 	"github.com/klamm/klamm/quota"
 )
 
-// TestThrottle: a partition that has to catch up is not asked for while its rate is
-// used up, the others are, and the leader holds that fetch until the partition may be
-// asked for again; then it is.
+// While the rate is used up, fetches omit the throttled partition but include the others. They end
+// in time for it to be fetched again.
 func TestThrottle(t *testing.T) {
 	throttled = quota.ReplicasOf([]string{"1:1"}, 1)
 	defer func() { throttled = quota.Replicas{} }()
@@ -23,15 +22,15 @@ func TestThrottle(t *testing.T) {
 		rate := quota.NewRate(11, time.Second)
 		rate.Set(1)
 		w.pool.cfg.Throttle = rate
-		w.fetch(t) // of both, in sync
+		w.fetch(t) // both partitions, which are in sync
 		w.replay(t, &record.PartitionChange{
 			TopicID: topicID, PartitionID: 1, Leader: record.LeaderUnchanged, LeaderRecovery: record.RecoveryUnchanged, ISR: []protocol.NodeID{2},
 		})
-		w.answers <- answer(9)
+		w.responses <- response(9)
 		if req := w.fetch(t); req.MaxWaitMillis != 500 {
 			t.Fatalf("fetch for %d ms", req.MaxWaitMillis)
 		}
-		w.answers <- answer(9, func(p *kmsg.FetchResponseTopicPartition) { p.Partition, p.RecordBatches = 1, records(t, 0, 10) })
+		w.responses <- response(9, func(p *kmsg.FetchResponseTopicPartition) { p.Partition, p.RecordBatches = 1, records(t, 0, 10) })
 		req := w.fetch(t)
 		if len(req.ForgottenTopics) != 1 || !slices.Equal(req.ForgottenTopics[0].Partitions, []int32{1}) || len(req.Topics) != 0 {
 			t.Fatalf("fetch %+v", req)
@@ -41,23 +40,22 @@ func TestThrottle(t *testing.T) {
 			t.Fatalf("the rate is used up for %v", wait)
 		}
 		time.Sleep(9800 * time.Millisecond)
-		w.answers <- answer(9)
+		w.responses <- response(9)
 		if req := w.fetch(t); req.MaxWaitMillis > 201 {
-			t.Fatalf("the leader is to hold it for %d ms", req.MaxWaitMillis)
+			t.Fatalf("the fetch waits for %d ms", req.MaxWaitMillis)
 		}
 		time.Sleep(200 * time.Millisecond)
-		w.answers <- answer(9)
+		w.responses <- response(9)
 		if req := w.fetch(t); !slices.Equal(partitions(req), []int32{1}) {
 			t.Fatalf("fetch %+v", req)
 		}
-		w.answers <- answer(9)
+		w.responses <- response(9)
 		w.fetch(t)
 		synctest.Wait()
 	})
 }
 
-// holdOnly has the one partition out of the ISR, and held for ten seconds by a rate
-// that is used up.
+// holdOnly removes the only partition from the ISR, and uses up its rate for ten seconds.
 func (w *world) holdOnly(t *testing.T) *quota.Rate {
 	rate := quota.NewRate(11, time.Second)
 	w.pool.cfg.Throttle = rate
@@ -70,17 +68,16 @@ func (w *world) holdOnly(t *testing.T) *quota.Rate {
 	return rate
 }
 
-// TestThrottleLifted: what a throttle held is asked for when it is told that it is
-// lifted, not when it would have let it go.
+// When a throttle is lifted, Recheck resumes fetching at once.
 func TestThrottleLifted(t *testing.T) {
 	throttled = quota.ReplicasOf([]string{"*"}, 1)
 	defer func() { throttled = quota.Replicas{} }()
 	run(t, 1, func(w *world) {
 		rate := w.holdOnly(t)
-		w.answers <- answer(9)
+		w.responses <- response(9)
 		synctest.Wait()
 		start := time.Now()
-		w.pool.Recheck() // it still holds
+		w.pool.Recheck() // still throttled
 		synctest.Wait()
 		rate.Set(quota.Unlimited)
 		w.pool.Recheck()
@@ -91,14 +88,14 @@ func TestThrottleLifted(t *testing.T) {
 	})
 }
 
-// TestThrottleAlone: with nothing else to fetch nobody is asked meanwhile.
-func TestThrottleAlone(t *testing.T) {
+// No fetch is sent while all partitions are throttled.
+func TestNoFetchWhileAllPartitionsAreThrottled(t *testing.T) {
 	throttled = quota.ReplicasOf([]string{"*"}, 1)
 	defer func() { throttled = quota.Replicas{} }()
 	run(t, 1, func(w *world) {
 		w.holdOnly(t)
 		start := time.Now()
-		w.answers <- answer(9)
+		w.responses <- response(9)
 		w.fetch(t)
 		if took := time.Since(start); took != 10*time.Second {
 			t.Errorf("the next fetch came after %v", took)

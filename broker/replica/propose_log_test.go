@@ -13,13 +13,12 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// TestOneLineARound: however many in-sync sets are asked for together, the log has one
-// line of it.
-func TestOneLineARound(t *testing.T) {
+// One AlterPartition request causes one log line, however many partitions it has.
+func TestOneLogLinePerAlterPartitionRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := &decider{asked: make(chan *kmsg.AlterPartitionRequest, 1)}
-		d.answer = func(req *kmsg.AlterPartitionRequest) (kmsg.Response, error) {
-			resp := agree(req, protocol.None, 1)
+		d := &fakeController{requests: make(chan *kmsg.AlterPartitionRequest, 1)}
+		d.respond = func(req *kmsg.AlterPartitionRequest) (kmsg.Response, error) {
+			resp := alterResponse(req, protocol.None, 1)
 			resp.Topics[0].Partitions[0].ErrorCode = int16(protocol.ErrIneligibleReplica)
 			return resp, nil
 		}
@@ -31,7 +30,7 @@ func TestOneLineARound(t *testing.T) {
 		for i := range int32(1000) {
 			p := newPartition(protocol.TopicPartition{Topic: "t", Partition: i}, protocol.UUID{1}, 1, &TopicConfig{MinInSyncReplicas: 1}, m)
 			p.become(registration(1, 0, 1, 2), actionLead, &fakeLog{}, 0)
-			p.log.(*fakeLog).leo = 1 // and 2 does not come for it
+			p.log.(*fakeLog).leo = 1 // broker 2 never fetches that record
 			m.proposer.add(p)
 		}
 		time.Sleep(time.Second)
