@@ -33,7 +33,8 @@ var layers = [][]string{
 	{"internal/request"},
 	{"api"},
 	{"broker", "controller", "admin"},
-	{"internal/single"},
+	{"internal/host", "internal/single"},
+	{"broker/role"},
 	{"cmd"},
 	{"integration"},
 }

@@ -3,6 +3,8 @@ package telemetry
 import (
 	"log"
 	"runtime"
+	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -10,14 +12,16 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 )
 
-// Metrics are what a node shows of itself.
+// Metrics are a node's metrics. More can be added while they are served.
 type Metrics struct {
-	registry   *prometheus.Registry
+	registry *prometheus.Registry
+	sizes    atomic.Value // map[*Family]int, for exposition.sizes
+	ready    func() error
+	errorLog *log.Logger // nil: the standard logger
+
+	mu         sync.Mutex // a leaf; both slices only grow
 	collectors []func(*exposition)
-	sizes      atomic.Value // map[*Family]int, for exposition.sizes
-	ready      func() error
-	names      []string    // of all that were added
-	errorLog   *log.Logger // nil: the standard logger
+	names      []string
 }
 
 // New returns metrics of the process and of the build.
@@ -36,14 +40,14 @@ func New(version string) *Metrics {
 // Gauge adds a number that read is asked for, from any goroutine, whenever
 // somebody looks. A name can be added once.
 func (m *Metrics) Gauge(name, help string, read func() float64) {
-	m.names = append(m.names, name)
+	m.addName(name)
 	m.registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, read))
 }
 
 // Counter adds a number that only grows while the process lives. Its labels are
 // alternating names and values, which tell it from others of its name.
 func (m *Metrics) Counter(name, help string, read func() float64, labels ...string) {
-	m.names = append(m.names, name)
+	m.addName(name)
 	of := make(prometheus.Labels, len(labels)/2)
 	for i := 0; i+1 < len(labels); i += 2 {
 		of[labels[i]] = labels[i+1]
@@ -54,7 +58,7 @@ func (m *Metrics) Counter(name, help string, read func() float64, labels ...stri
 // Labelled adds a number with one label, whose value may change with it; ok false
 // leaves it out.
 func (m *Metrics) Labelled(name, help, label string, read func() (of string, value float64, ok bool)) {
-	m.names = append(m.names, name)
+	m.addName(name)
 	m.registry.MustRegister(labelled{desc: prometheus.NewDesc(name, help, []string{label}, nil), read: read})
 }
 
@@ -87,9 +91,9 @@ type Emit func(f *Family, value float64, labels ...string)
 // whose series come and go.
 func (m *Metrics) Collect(read func(Emit), families ...*Family) {
 	for _, f := range families {
-		m.names = append(m.names, f.Name)
+		m.addName(f.Name)
 	}
-	m.collectors = append(m.collectors, func(e *exposition) { read(e.emit) })
+	m.addCollector(func(e *exposition) { read(e.emit) })
 }
 
 // EmitHistogram takes one histogram of durations. counts has an entry per bound and a last
@@ -99,14 +103,30 @@ type EmitHistogram func(counts []uint64, seconds float64, labels ...string)
 // Histograms adds a family of histograms with the given upper bounds, which read emits
 // during each scrape.
 func (m *Metrics) Histograms(name, help string, bounds []time.Duration, read func(EmitHistogram)) {
-	m.names = append(m.names, name)
+	m.addName(name)
 	f := &Family{Name: name, Help: help}
-	m.collectors = append(m.collectors, func(e *exposition) {
+	m.addCollector(func(e *exposition) {
 		read(func(counts []uint64, seconds float64, labels ...string) {
 			e.emitHistogram(f, bounds, counts, seconds, labels)
 		})
 	})
 }
 
-// Names are those of all metrics that were added here.
-func (m *Metrics) Names() []string { return m.names }
+// Names returns the names of all metrics that were added.
+func (m *Metrics) Names() []string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.Clone(m.names)
+}
+
+func (m *Metrics) addName(name string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.names = append(m.names, name)
+}
+
+func (m *Metrics) addCollector(collect func(*exposition)) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.collectors = append(m.collectors, collect)
+}

@@ -124,7 +124,10 @@ func acceptsGzip(r *http.Request) bool {
 func (m *Metrics) write(w io.Writer) error {
 	e := exposition{lines: make(map[*Family]*[]byte)}
 	e.sizes, _ = m.sizes.Load().(map[*Family]int)
-	for _, collect := range m.collectors {
+	m.mu.Lock()
+	collectors := m.collectors
+	m.mu.Unlock()
+	for _, collect := range collectors {
 		collect(&e)
 	}
 	m.sizes.Store(e.currentSizes())

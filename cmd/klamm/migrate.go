@@ -14,8 +14,8 @@ import (
 
 	"github.com/klamm/klamm/admin"
 	"github.com/klamm/klamm/admin/migrate"
-	"github.com/klamm/klamm/cmd/internal/security"
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/security"
 	"github.com/klamm/klamm/metadata"
 )
 

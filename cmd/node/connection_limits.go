@@ -37,7 +37,7 @@ type connectionLimits struct {
 
 func (n *node) newConnectionLimits() *connectionLimits {
 	return &connectionLimits{
-		protected: n.cfg.Listeners.InterBroker, lookup: net.DefaultResolver.LookupIPAddr, log: n.asked,
+		protected: n.Config.Listeners.InterBroker, lookup: net.DefaultResolver.LookupIPAddr, log: n.RequestLog,
 		changed: make(chan struct{}, 1), addresses: make(map[string][]net.IPAddr),
 		apply: func(limits server.ConnectionLimits) {
 			for _, connections := range n.connections {

@@ -12,6 +12,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/host"
 	"github.com/klamm/klamm/protocol/server"
 )
 
@@ -22,7 +23,7 @@ func TestConnectionLimitsDoNotWaitForDNS(t *testing.T) {
 			lookups atomic.Int32
 			hangs   atomic.Bool
 		)
-		n := &node{cfg: &config.Config{}, asked: zerolog.Nop()}
+		n := &node{Node: host.Node{Config: &config.Config{}, RequestLog: zerolog.Nop()}}
 		l := n.newConnectionLimits()
 		l.apply = func(limits server.ConnectionLimits) { applied.Store(&limits) }
 		l.lookup = func(ctx context.Context, host string) ([]net.IPAddr, error) {

@@ -2,14 +2,13 @@ package node
 
 import (
 	"encoding/json"
-	"errors"
 	"os"
 	"path/filepath"
 	"slices"
 
+	"github.com/klamm/klamm/internal/host"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage"
-	"github.com/klamm/klamm/storage/vfs"
 )
 
 // dirListFile is in every directory of a node, and lists them all. It lets a
@@ -66,21 +65,21 @@ func (l dirList) has(id protocol.UUID) bool {
 // saveDirList records the node's current directories. A failure, as on a full disk, does not
 // stop the start.
 func (n *node) saveDirList() {
-	list := listOf(n.dirs)
+	list := listOf(n.Dirs)
 	var stored []storedDir
 	for _, dir := range list {
 		stored = append(stored, storedDir{Path: dir.Path, ID: dir.ID.String()})
 	}
-	for _, dir := range n.dirs {
+	for _, dir := range n.Dirs {
 		if !isOnline(dir) || slices.Equal(readOneDirList(dir.Path()), list) {
 			continue
 		}
 		data, err := json.Marshal(stored)
 		if err == nil {
-			err = replaceFile(dir.Path(), dirListFile, append(data, '\n'))
+			err = host.ReplaceFile(dir.Path(), dirListFile, append(data, '\n'))
 		}
 		if err != nil {
-			n.log.Warn().Err(err).Str("path", dir.Path()).Msg("cannot record the node's directories; the next start may not notice that one is missing")
+			n.Log.Warn().Err(err).Str("path", dir.Path()).Msg("cannot record the node's directories; the next start may not notice that one is missing")
 		}
 	}
 }
@@ -99,21 +98,4 @@ func absolute(path string) string {
 		return abs
 	}
 	return path
-}
-
-// replaceFile writes a file atomically and durably.
-func replaceFile(dir, name string, data []byte) error {
-	path := filepath.Join(dir, name)
-	f, err := os.Create(path + ".tmp")
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(data)
-	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	if err := os.Rename(path+".tmp", path); err != nil {
-		return err
-	}
-	return vfs.OS().SyncDir(dir)
 }

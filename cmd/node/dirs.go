@@ -17,27 +17,27 @@ func (n *node) openDirs() (err error) {
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, n.closeDirs())
-			n.dirs = nil
+			n.Dirs = nil
 		}
 	}()
-	known := readDirList(n.cfg.Dirs.All())
-	for _, path := range n.cfg.Dirs.All() {
+	known := readDirList(n.Config.Dirs.All())
+	for _, path := range n.Config.Dirs.All() {
 		dir, err := n.openDir(path, known)
 		if err != nil {
 			return err
 		}
-		n.dirs = append(n.dirs, dir)
-		if id := dir.MetaProperties().NodeID; id != n.cfg.Node.ID {
-			return fmt.Errorf("%s belongs to node %d (node.id in its meta.properties), and %s says node.id=%d", path, id, n.cfg.File, n.cfg.Node.ID)
+		n.Dirs = append(n.Dirs, dir)
+		if id := dir.MetaProperties().NodeID; id != n.Config.Node.ID {
+			return fmt.Errorf("%s belongs to node %d (node.id in its meta.properties), and %s says node.id=%d", path, id, n.Config.File, n.Config.Node.ID)
 		}
 	}
-	if err := storage.CheckDirs(n.dirs); err != nil {
+	if err := storage.CheckDirs(n.Dirs); err != nil {
 		return err
 	}
-	if dirs := n.logDirs(); n.cfg.Node.IsBroker && !slices.ContainsFunc(dirs, isOnline) {
+	if dirs := n.LogDirs(); n.Config.Node.IsBroker && !slices.ContainsFunc(dirs, isOnline) {
 		return fmt.Errorf("no log directory is usable: %w", dirs[0].Err())
 	}
-	n.cluster = n.dirs[0].MetaProperties().ClusterID
+	n.ClusterID = n.Dirs[0].MetaProperties().ClusterID
 	return n.checkEarlierData(known)
 }
 
@@ -45,11 +45,11 @@ func (n *node) openDirs() (err error) {
 // holds the metadata log. One that is unformatted or locked is a mistake, and stops the start.
 func (n *node) openDir(path string, known dirList) (*storage.Dir, error) {
 	dir, err := storage.OpenDir(vfs.OS(), path, time.Now())
-	if err == nil || path == n.cfg.Dirs.Metadata || errors.Is(err, storage.ErrNotFormatted) || errors.Is(err, vfs.ErrLocked) {
+	if err == nil || path == n.Config.Dirs.Metadata || errors.Is(err, storage.ErrNotFormatted) || errors.Is(err, vfs.ErrLocked) {
 		return dir, err
 	}
-	n.log.Error().Err(err).Str("path", path).Msg("log directory is unusable; its replicas are offline until it is repaired and the node restarts")
-	meta := n.dirs[0].MetaProperties()
+	n.Log.Error().Err(err).Str("path", path).Msg("log directory is unusable; its replicas are offline until it is repaired and the node restarts")
+	meta := n.Dirs[0].MetaProperties()
 	meta.DirectoryID = protocol.NewUUID()
 	if i := slices.IndexFunc(known, func(d knownDir) bool { return d.Path == absolute(path) }); i >= 0 {
 		meta.DirectoryID = known[i].ID
@@ -61,33 +61,8 @@ func isOnline(dir *storage.Dir) bool { return dir.Err() == nil }
 
 func (n *node) closeDirs() error {
 	var errs []error
-	for _, dir := range n.dirs {
+	for _, dir := range n.Dirs {
 		errs = append(errs, dir.Close())
 	}
 	return errors.Join(errs...)
-}
-
-// logDirs are the directories that hold partitions (log.dirs).
-func (n *node) logDirs() []*storage.Dir {
-	var dirs []*storage.Dir
-	for _, dir := range n.dirs {
-		if slices.Contains(n.cfg.Dirs.Log, dir.Path()) {
-			dirs = append(dirs, dir)
-		}
-	}
-	return dirs
-}
-
-// previousEpoch is the broker epoch that all clean-shutdown marks agree on, −1
-// where one is missing or says otherwise.
-func previousEpoch(dirs []*storage.Dir) protocol.BrokerEpoch {
-	var previous protocol.BrokerEpoch = -1
-	for i, dir := range dirs {
-		epoch, clean := dir.CleanShutdown()
-		if !clean || i > 0 && epoch != previous {
-			return -1
-		}
-		previous = epoch
-	}
-	return previous
 }

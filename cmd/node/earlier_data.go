@@ -7,7 +7,8 @@ import (
 	"path/filepath"
 	"slices"
 
-	cluster "github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/cmd/node/internal/quorum"
+	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/inspect"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/metadata/snapshot"
@@ -25,7 +26,7 @@ const metadataLogName = protocol.MetadataTopic + "-0"
 // checkEarlierData runs before the node opens its metadata log. known are the directories of
 // its previous start.
 func (n *node) checkEarlierData(known dirList) error {
-	current := listOf(n.dirs)
+	current := listOf(n.Dirs)
 	var dropped []string // are no longer configured, but still exist
 	var gone dirList
 	for _, dir := range known {
@@ -51,11 +52,11 @@ func (n *node) checkEarlierData(known dirList) error {
 		return err
 	}
 	// A newly formatted directory shows that the operator has replaced a disk.
-	replaced := slices.ContainsFunc(n.dirs, func(d *storage.Dir) bool { return isOnline(d) && !known.has(d.ID()) })
+	replaced := slices.ContainsFunc(n.Dirs, func(d *storage.Dir) bool { return isOnline(d) && !known.has(d.ID()) })
 	switch {
-	case !n.cfg.Node.IsBroker && len(known) > 0:
+	case !n.Config.Node.IsBroker && len(known) > 0:
 		// The list stays as it is, in case the broker role returns.
-	case n.cfg.Node.IsBroker && len(known) == 0:
+	case n.Config.Node.IsBroker && len(known) == 0:
 		n.unlisted = true
 	case len(gone) > 0 && !replaced:
 		n.missing = gone
@@ -67,9 +68,9 @@ func (n *node) checkEarlierData(known dirList) error {
 
 // checkMetadataLocation refuses a metadata log outside of the directory that should hold it.
 func (n *node) checkMetadataLocation(dropped []string) error {
-	want := n.cfg.Dirs.Metadata
-	others := n.cfg.Dirs.All()[1:]
-	if n.cfg.Node.IsController {
+	want := n.Config.Dirs.Metadata
+	others := n.Config.Dirs.All()[1:]
+	if n.Config.Node.IsController {
 		others = append(others, dropped...)
 	}
 	for _, dir := range others {
@@ -78,7 +79,7 @@ func (n *node) checkMetadataLocation(dropped []string) error {
 		case !hasMetadataLog(want):
 			return fmt.Errorf("found the metadata log in %s, but the configuration expects it in %s (metadata.log.dir, or else the first of log.dirs). "+
 				"Starting would begin a second one. Restore the order of log.dirs, or set metadata.log.dir=%s; to move the log, see docs/quorum.md", found, want, dir)
-		case n.cfg.Node.IsController && !slices.Contains(dropped, dir):
+		case n.Config.Node.IsController && !slices.Contains(dropped, dir):
 			return fmt.Errorf("found two metadata logs, %s and %s. Compare them with klamm metadata show, move the wrong one out of the log directories, "+
 				"and set metadata.log.dir to the directory of the other", filepath.Join(want, metadataLogName), found)
 		}
@@ -88,10 +89,10 @@ func (n *node) checkMetadataLocation(dropped []string) error {
 
 // checkDroppedDirs refuses to leave replicas behind. The broker would create them again, empty.
 func (n *node) checkDroppedDirs(dropped []string) error {
-	if !n.cfg.Node.IsBroker {
+	if !n.Config.Node.IsBroker {
 		return nil
 	}
-	if meta := n.cfg.Dirs.Metadata; !slices.Contains(n.cfg.Dirs.Log, meta) {
+	if meta := n.Config.Dirs.Metadata; !slices.Contains(n.Config.Dirs.Log, meta) {
 		dropped = append(slices.Clip(dropped), meta)
 	}
 	for _, dir := range dropped {
@@ -105,11 +106,11 @@ func (n *node) checkDroppedDirs(dropped []string) error {
 
 // checkMissingDirs refuses to create empty replicas in place of those in a directory that has
 // disappeared, unless other brokers lead their partitions. The image is up to date.
-func (n *node) checkMissingDirs(img *cluster.Image) error {
+func (n *node) checkMissingDirs(img *metadata.Image) error {
 	if len(n.missing) == 0 && !n.unlisted {
 		return nil
 	}
-	missing, id := n.missing, n.cfg.Node.ID
+	missing, id := n.missing, n.Config.Node.ID
 	if n.unlisted {
 		missing = n.missingByMetadata(img)
 	}
@@ -119,7 +120,7 @@ func (n *node) checkMissingDirs(img *cluster.Image) error {
 		}
 		tp, dir := protocol.TopicPartition{Topic: topic.Name, Partition: p.ID}, assignedDir(p, id)
 		i := slices.IndexFunc(missing, func(d knownDir) bool { return d.ID == dir })
-		if i < 0 || slices.ContainsFunc(n.logDirs(), func(d *storage.Dir) bool { return exists(filepath.Join(d.Path(), tp.String())) }) {
+		if i < 0 || slices.ContainsFunc(n.LogDirs(), func(d *storage.Dir) bool { return exists(filepath.Join(d.Path(), tp.String())) }) {
 			continue
 		}
 		return fmt.Errorf("log directory %s is gone and no longer in log.dirs, but it held %s, which no other broker leads. Mount it and add it to log.dirs again. "+
@@ -133,13 +134,13 @@ func (n *node) checkMissingDirs(img *cluster.Image) error {
 // missingByMetadata stands in for the list of directories, which Kafka and earlier releases do not
 // write. It returns those that the metadata assigns replicas to and that the node lacks, without
 // their paths. A directory without replicas may be a replacement or unusable, and then it returns none.
-func (n *node) missingByMetadata(img *cluster.Image) (missing dirList) {
-	if slices.ContainsFunc(n.logDirs(), func(d *storage.Dir) bool { return !isOnline(d) || len(replicasIn(d.Path())) == 0 }) {
+func (n *node) missingByMetadata(img *metadata.Image) (missing dirList) {
+	if slices.ContainsFunc(n.LogDirs(), func(d *storage.Dir) bool { return !isOnline(d) || len(replicasIn(d.Path())) == 0 }) {
 		return nil
 	}
-	current := listOf(n.dirs)
-	for _, p := range img.PartitionsOn(n.cfg.Node.ID) {
-		switch dir := assignedDir(p, n.cfg.Node.ID); dir {
+	current := listOf(n.Dirs)
+	for _, p := range img.PartitionsOn(n.Config.Node.ID) {
+		switch dir := assignedDir(p, n.Config.Node.ID); dir {
 		case protocol.MigratingDir, protocol.UnassignedDir, protocol.LostDir:
 		default:
 			if !current.has(dir) && !missing.has(dir) {
@@ -151,7 +152,7 @@ func (n *node) missingByMetadata(img *cluster.Image) (missing dirList) {
 }
 
 // assignedDir returns the directory in which the metadata expects a broker's replica.
-func assignedDir(p *cluster.Partition, broker protocol.NodeID) protocol.UUID {
+func assignedDir(p *metadata.Partition, broker protocol.NodeID) protocol.UUID {
 	if at := slices.Index(p.Replicas, broker); at < len(p.Directories) {
 		return p.Directories[at]
 	}
@@ -161,15 +162,15 @@ func assignedDir(p *cluster.Partition, broker protocol.NodeID) protocol.UUID {
 // checkNewQuorum refuses to begin an empty metadata log as a voter while replicas exist. A
 // broker, and a controller that was formatted to join, fetch the metadata instead.
 func (n *node) checkNewQuorum() error {
-	meta := n.cfg.Dirs.Metadata
-	if !n.cfg.Node.IsController || hasMetadataLog(meta) {
+	meta := n.Config.Dirs.Metadata
+	if !n.Config.Node.IsController || hasMetadataLog(meta) {
 		return nil
 	}
 	header, _, _, err := snapshot.ReadBootstrap(vfs.OS(), filepath.Join(meta, metadataLogName))
-	if err != nil || formattedToJoin(header.KRaft) {
+	if err != nil || quorum.FormattedToJoin(header.KRaft) {
 		return err
 	}
-	for _, dir := range n.cfg.Dirs.All() {
+	for _, dir := range n.Config.Dirs.All() {
 		if replicas := replicasIn(dir); len(replicas) > 0 {
 			return fmt.Errorf("%s holds %d replicas, such as %s, but %s has no metadata log. Starting would found an empty cluster. "+
 				"Check log.dirs and metadata.log.dir, and that all disks are mounted. If the log is lost and a majority of the voters is running, "+
@@ -182,10 +183,10 @@ func (n *node) checkNewQuorum() error {
 // checkRole refuses a voter that is configured as a broker only, which would outdate its Raft
 // store, and a former non-voter that is configured as the only voter, which would split the cluster.
 func (n *node) checkRole() error {
-	meta, id := n.cfg.Dirs.Metadata, n.cfg.Node.ID
+	meta, id := n.Config.Dirs.Metadata, n.Config.Node.ID
 	hasStore := slices.ContainsFunc(filesIn(filepath.Join(meta, metadataLogName)), func(e os.DirEntry) bool { return raftlog.IsStoreFile(e.Name()) })
-	leavesQuorum := !n.cfg.Node.IsController && hasStore
-	becomesLone := n.cfg.Node.IsController && !hasStore && len(n.cfg.Quorum.Voters) == 1
+	leavesQuorum := !n.Config.Node.IsController && hasStore
+	becomesLone := n.Config.Node.IsController && !hasStore && len(n.Config.Quorum.Voters) == 1
 	if !leavesQuorum && !becomesLone || !hasMetadataLog(meta) {
 		return nil
 	}
@@ -200,7 +201,7 @@ func (n *node) checkRole() error {
 			voters = append(voters, m.ID)
 		}
 	}
-	isOwn := func(v record.Voter) bool { return v.ID == id && v.DirectoryID == n.dirs[0].ID() }
+	isOwn := func(v record.Voter) bool { return v.ID == id && v.DirectoryID == n.Dirs[0].ID() }
 	switch {
 	case leavesQuorum && slices.Contains(voters, id) && (!q.Dynamic || slices.ContainsFunc(q.Members, isOwn)):
 		return fmt.Errorf("node %d is one of the voters %v, but process.roles does not include controller. Restore the role. "+

@@ -1,13 +1,15 @@
 package node
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
 	"sync/atomic"
 
 	"github.com/klamm/klamm/broker"
-	cluster "github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -23,29 +25,29 @@ type readiness struct {
 
 // check returns why the node is not ready, or nil.
 func (r *readiness) check() error {
-	g := &r.n.gauges
-	if isClosed(r.stopping) {
+	if wait.IsClosed(r.stopping) {
 		return errShuttingDown
 	}
-	if g.quorum.Load() == nil && g.follower.Load() == nil {
+	member := r.n.quorumMember()
+	if member == nil {
 		return errors.New("the node is loading its metadata log")
 	}
-	if leader, _ := g.leadership(); leader == protocol.NoNode {
-		if err := r.n.obstacle(); err != nil {
-			return err
-		}
-		return errors.New("no quorum: this node knows no active controller; check that a majority of the controllers is running and reachable")
+	if leader, _ := member.Leader(); leader == protocol.NoNode {
+		return cmp.Or(member.Obstacle(), errNoQuorum)
 	}
-	if r.n.cfg.Node.IsBroker {
-		return r.checkBroker(g.broker.Load())
+	if r.n.Config.Node.IsBroker {
+		return r.checkBroker(r.n.broker.Load())
 	}
-	if !isClosed(r.n.ready) || !isClosed(g.authorization.Load().loaded) {
+	if !wait.IsClosed(r.n.ready) || !wait.IsClosed(r.n.authorization.loaded) {
 		return errors.New("the controller is catching up with the metadata log")
 	}
 	return nil
 }
 
-var errShuttingDown = errors.New("the node is shutting down")
+var (
+	errShuttingDown = errors.New("the node is shutting down")
+	errNoQuorum     = errors.New("no quorum: this node knows no active controller; check that a majority of the controllers is running and reachable")
+)
 
 func (r *readiness) checkBroker(b *broker.Broker) error {
 	state := broker.NotRunning
@@ -59,10 +61,10 @@ func (r *readiness) checkBroker(b *broker.Broker) error {
 		return errors.New("the broker is loading its logs and waiting to be unfenced")
 	case state != broker.Running:
 		return errShuttingDown
-	case !isClosed(r.n.ready):
+	case !wait.IsClosed(r.n.ready):
 		return errors.New("the broker is opening its listeners")
 	}
-	id, img := r.n.cfg.Node.ID, b.Image()
+	id, img := r.n.Config.Node.ID, b.Image()
 	switch self, ok := img.Broker(id); {
 	case !ok || self.Epoch != b.Epoch():
 		return errors.New("the broker's registration was removed or replaced; check that no other broker has its node.id, and restart it")
@@ -81,7 +83,7 @@ func (r *readiness) checkBroker(b *broker.Broker) error {
 
 // outOfSync counts a broker's replicas that are outside their ISR. It leaves out those
 // that have no leader to copy from, and those that a reassignment is adding.
-func outOfSync(img *cluster.Image, id protocol.NodeID) (count int, example protocol.TopicPartition) {
+func outOfSync(img *metadata.Image, id protocol.NodeID) (count int, example protocol.TopicPartition) {
 	for topic, p := range img.PartitionsOn(id) {
 		if p.Leader != protocol.NoNode && !slices.Contains(p.ISR, id) && !slices.Contains(p.AddingReplicas, id) {
 			count++
@@ -89,13 +91,4 @@ func outOfSync(img *cluster.Image, id protocol.NodeID) (count int, example proto
 		}
 	}
 	return count, example
-}
-
-func isClosed(ch <-chan struct{}) bool {
-	select {
-	case <-ch:
-		return true
-	default:
-		return false
-	}
 }

@@ -3,28 +3,29 @@ package node
 import (
 	"github.com/prometheus/procfs"
 
+	"github.com/klamm/klamm/internal/host"
 	"github.com/klamm/klamm/protocol/server"
 	"github.com/klamm/klamm/telemetry"
 )
 
 var (
-	connectionCount = gaugeOf("kafka_server_socket_server_metrics_connection_count", "Open connections of a listener, except those of Raft.")
-	diskRead        = gaugeOf("kafka_server_kafkaserver_linux_disk_read_bytes", "Bytes that the process has read from disks, not from the page cache.")
-	diskWritten     = gaugeOf("kafka_server_kafkaserver_linux_disk_write_bytes", "Bytes that the process has sent to disks.")
+	connectionCount = host.Gauge("kafka_server_socket_server_metrics_connection_count", "Open connections of a listener, except those of Raft.")
+	diskRead        = host.Gauge("kafka_server_kafkaserver_linux_disk_read_bytes", "Bytes that the process has read from disks, not from the page cache.")
+	diskWritten     = host.Gauge("kafka_server_kafkaserver_linux_disk_write_bytes", "Bytes that the process has sent to disks.")
 )
 
 // registerIO registers the metrics of requests, connections and disks.
-func (g *gauges) registerIO(m *telemetry.Metrics) {
+func (n *node) registerIO(m *telemetry.Metrics) {
 	m.Histograms("klamm_request_duration_seconds", "Time from a complete request until its response can be written.",
 		server.LatencyBounds(), func(emit telemetry.EmitHistogram) {
-			for kind, latencies := range g.latencies {
+			for kind, latencies := range n.latencies {
 				for l := range latencies.All() {
 					emit(l.Counts, l.Seconds, "role", kind.String(), "request", l.Request)
 				}
 			}
 		})
 	m.Collect(func(emit telemetry.Emit) {
-		for _, connections := range g.connections {
+		for _, connections := range n.connections {
 			for listener, open := range connections.ByListener() {
 				emit(connectionCount, float64(open), "listener", listener)
 			}

@@ -6,14 +6,16 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/klamm/klamm/telemetry"
 )
+
+// metricNames returns the names that a running combined node has registered.
+func metricNames(t *testing.T) []string {
+	w := startWorld(t, "klamm.metrics.listener=127.0.0.1:"+freePorts(t, 1)[0])
+	return slices.Compact(slices.Sorted(slices.Values(w.node.Metrics.Names())))
+}
 
 // docs/metrics.md names every metric, and no other.
 func TestMetricsAreDocumented(t *testing.T) {
-	m := telemetry.New("test")
-	(&gauges{}).register(m)
 	text, err := os.ReadFile("../../docs/metrics.md")
 	if err != nil {
 		t.Fatal(err)
@@ -24,8 +26,7 @@ func TestMetricsAreDocumented(t *testing.T) {
 		documented = append(documented, found[1])
 	}
 	slices.Sort(documented)
-	names := slices.Sorted(slices.Values(m.Names()))
-	names = slices.Compact(names) // one for each value of a label
+	names := metricNames(t)
 	for _, name := range names {
 		if !slices.Contains(documented, name) {
 			t.Errorf("%s is not in docs/metrics.md", name)
@@ -104,9 +105,7 @@ func TestMetricsAreKafkas(t *testing.T) {
 	} {
 		elsewhere = append(elsewhere, "kafka_server_group_coordinator_metrics_"+strings.ReplaceAll(attribute, "-", "_"))
 	}
-	m := telemetry.New("test")
-	(&gauges{}).register(m)
-	for _, name := range m.Names() {
+	for _, name := range metricNames(t) {
 		if strings.HasPrefix(name, "kafka_") && !beans[name] && !slices.Contains(elsewhere, name) {
 			t.Errorf("%s is no bean of Kafka's", name)
 		}

@@ -3,181 +3,151 @@ package node
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
-	"path/filepath"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/rs/zerolog"
 
-	"github.com/klamm/klamm/cmd/internal/security"
+	"github.com/klamm/klamm/broker"
+	"github.com/klamm/klamm/broker/role"
+	"github.com/klamm/klamm/cmd/node/internal/quorum"
 	"github.com/klamm/klamm/config"
-	"github.com/klamm/klamm/internal/base/resources"
-	"github.com/klamm/klamm/internal/kept"
-	"github.com/klamm/klamm/internal/request/clientquota"
+	"github.com/klamm/klamm/internal/host"
 	"github.com/klamm/klamm/metadata/replay"
-	"github.com/klamm/klamm/metadata/snapshot"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
 	"github.com/klamm/klamm/storage"
-	"github.com/klamm/klamm/storage/vfs"
 	"github.com/klamm/klamm/telemetry"
 )
 
-// node is what the halves of a node share.
+// node owns what its roles share. It implements host.Listeners.
 type node struct {
-	cfg     *config.Config
+	host.Node
 	opts    Options
 	bound   boundListeners
-	log     zerolog.Logger
-	asked   zerolog.Logger // log for what clients can cause as often as they like
-	dirs    []*storage.Dir // the metadata log's first
-	missing dirList        // directories that the node had, and that are gone without a replacement
+	ballast *storage.Ballast
+
+	// missing are directories that the node had, and that are gone without a replacement.
+	missing dirList
 	// unlisted is set if a broker starts without a list of its directories.
 	unlisted bool
-	cluster  string
-	budget   resources.Budget
-	memory   *server.Memory // of requests, over all listeners
-	// connections are those of the broker's listeners, and of the controller's,
-	// which have the same limits, each for itself.
-	connections map[protocol.ListenerKind]*server.Connections
-	limits      *connectionLimits                           // of both
-	latencies   map[protocol.ListenerKind]*server.Latencies // nil without a metrics listener
-	security    *security.Security
-	gauges      gauges
-	// metadataVolume is nil if the metadata log is in a log directory of a broker.
-	metadataVolume atomic.Pointer[volume]
-	ready          chan struct{} // closed when the node has started
-	uses           *useReporter
 
+	memory *server.Memory // of requests, over all listeners
+	// The broker's listeners and the controller's have the same limits, but count separately.
+	connections   map[protocol.ListenerKind]*server.Connections
+	limits        *connectionLimits
+	latencies     map[protocol.ListenerKind]*server.Latencies // nil without a metrics listener
 	authorization authorization
-	quotas        *clientquota.Quotas
+	uses          *useReporter
+	ready         chan struct{} // closed when the node has started
+
+	// The health checks are served during the start, and so before these exist.
+	replayer atomic.Pointer[replay.Replayer]
+	member   atomic.Pointer[quorum.Member]
+	broker   atomic.Pointer[broker.Broker]
 }
 
-// Run runs a node until ctx ends, and returns nil after a clean shutdown. version
-// identifies the build.
+// Run runs a node until ctx ends, and returns nil after a clean shutdown. version identifies
+// the build.
 func Run(ctx context.Context, cfg *config.Config, version string, log zerolog.Logger) error {
 	return RunWith(ctx, cfg, Options{Version: version, Log: log})
 }
 
 // RunWith is Run with options.
-func RunWith(ctx context.Context, cfg *config.Config, opts Options) (err error) {
-	n := &node{cfg: cfg, opts: opts, log: opts.Log, asked: telemetry.LimitRepeats(opts.Log), budget: opts.claimBudget()}
+func RunWith(ctx context.Context, cfg *config.Config, opts Options) error {
+	return newNode(cfg, opts).run(ctx)
+}
+
+func newNode(cfg *config.Config, opts Options) *node {
+	n := &node{opts: opts, ready: make(chan struct{})}
+	n.Config, n.Static, n.Budget, n.Listeners = cfg, config.FromMap(cfg.Static), opts.claimBudget(), n
+	n.Log, n.RequestLog, n.LogLevel = opts.Log, telemetry.LimitRepeats(opts.Log), opts.logLevel()
 	n.bound.byAddress = maps.Clone(opts.Bound)
+	n.uses = &useReporter{n: n, changed: make(chan struct{}, 1)}
+	n.authorization.loaded = make(chan struct{})
+	n.CaughtUp = sync.OnceFunc(func() { close(n.authorization.loaded) })
+	if cfg.Telemetry.MetricsListener != "" {
+		n.Metrics = telemetry.New(opts.Version)
+	}
+	return n
+}
+
+// run starts the node from the bottom up, and stops it in the reverse order.
+func (n *node) run(ctx context.Context) (err error) {
 	defer n.bound.close()
 	begin := time.Now()
-	n.ready = make(chan struct{})
-	n.uses = &useReporter{n: n, changed: make(chan struct{}, 1)}
 	n.applyLimits(ctx)
 	if err := n.openDirs(); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, n.closeDirs()) }()
+
 	if err := n.loadSecurity(); err != nil {
 		return err
 	}
-	watched, err := n.serveMetrics(ctx, opts.Version)
+	metrics, err := n.serveMetrics(ctx)
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, watched.stop()) }()
+	defer func() { err = errors.Join(err, metrics.Stop()) }()
 
-	meta, err := n.openMetadata()
-	if err != nil {
+	if err := n.openMetadata(); err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, meta.close()) }()
-	if err := n.openAuthorization(meta); err != nil {
+	defer func() { err = errors.Join(err, n.closeMetadata()) }()
+	if err := n.openAuthorization(); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, n.authorization.audit.Close()) }()
-	base := newStage(ctx)
-	defer func() { err = errors.Join(err, base.stop()) }()
-	base.run("ballast", meta.ballast.Run)
-	base.run("metadata volume", n.watchMetadataVolume)
-	n.startQuotas(base, meta)
-	meta.replayer.Subscribe(n.security)
-	base.run("security", n.security.Run)
-	base.run("check for unsupported features", func(ctx context.Context) error { return n.uses.run(ctx, meta) })
 
-	return n.runWithStartupLimit(ctx, meta, begin)
+	base := host.NewStage(ctx)
+	defer func() { err = errors.Join(err, base.Stop()) }()
+	base.Run("ballast", n.ballast.Run)
+	base.Run("metadata volume", n.WatchVolume)
+	n.startQuotas(base)
+	n.Metadata.Replayer.Subscribe(n.Security)
+	base.Run("security", n.Security.Run)
+	base.Run("check for unsupported features", n.uses.run)
+	if n.Metrics != nil {
+		n.registerOpenedMetrics()
+	}
+	return n.runWithStartupLimit(ctx, begin)
 }
 
-// metadata is the node's copy of the metadata log and what comes of it.
-type metadata struct {
-	dir      string
-	log      *storage.Log
-	replayer *replay.Replayer
-	history  *replay.History // the replayer as the follower uses it
-	ballast  *storage.Ballast
+// runRoles runs the quorum member below the broker, which needs the metadata until its controlled
+// shutdown ends. The broker stops early if the metadata log fails.
+func (n *node) runRoles(ctx context.Context) (err error) {
+	member, err := quorum.Open(ctx, &n.Node)
+	if err != nil {
+		return err
+	}
+	n.member.Store(&member)
+	below := host.NewStage(ctx)
+	defer func() { err = errors.Join(err, below.Stop(), member.Close()) }()
+	below.Run("connection limits", n.limits.run)
+	if err := member.Start(ctx, below); err != nil {
+		return err
+	}
+
+	ctx, cancel := below.Guard(ctx)
+	defer cancel()
+	if n.Config.Node.IsBroker {
+		return role.Run(ctx, host.BrokerParams{
+			Node: &n.Node, Quorum: member, Lost: below.Context().Done(),
+			Created: n.broker.Store, BeforeLoad: n.checkBeforeLoad, Ready: n.brokerReady,
+		})
+	}
+	n.awaitQuorum(ctx, member)
+	<-ctx.Done()
+	return nil
 }
 
-func (n *node) openMetadata() (*metadata, error) {
-	dir := filepath.Join(n.cfg.Dirs.Metadata, protocol.MetadataTopic+"-0")
-	ballast := storage.NewBallast(vfs.OS(), dir, n.log)
-	if err := ballast.Release(); err != nil {
-		return nil, err
-	}
-	logConfig := storage.DefaultLogConfig()
-	logConfig.SegmentBytes = n.cfg.Metadata.SegmentBytes
-	logConfig.SegmentMs = n.cfg.Metadata.SegmentAge.Milliseconds()
-	// What lies below the snapshots goes by these (replay.RunSnapshots).
-	logConfig.RetentionBytes = n.cfg.Metadata.RetentionBytes
-	logConfig.RetentionMs = -1
-	if n.cfg.Metadata.RetentionAge >= 0 {
-		logConfig.RetentionMs = n.cfg.Metadata.RetentionAge.Milliseconds()
-	}
-	// A clean-shutdown mark speaks for the partitions' logs: this one is closed
-	// after they are. What a snapshot holds was synced before it counted.
-	checkpoints, err := snapshot.Checkpoints(vfs.OS(), dir)
-	if err != nil {
-		return nil, fmt.Errorf("find snapshots: %w", err)
-	}
-	var synced int64
-	for _, id := range checkpoints {
-		synced = max(synced, id.Offset)
-	}
-	log, err := storage.OpenLog(vfs.OS(), dir, storage.LogOptions{
-		Config:        logConfig,
-		TopicID:       protocol.MetadataTopicID,
-		RecoveryPoint: synced,
-		Dir:           n.dirs[0],
-		Log:           n.log,
-	})
-	if err != nil {
-		return nil, fmt.Errorf("open the metadata log: %w", err)
-	}
-	replayer, err := replay.New(replay.Config{Log: log, FS: vfs.OS(), Dir: dir, Observer: !n.cfg.Node.IsController, Keep: new(replay.KeepFunc(n.keepMetadata(log, dir)))}, n.log)
-	if err != nil {
-		return nil, errors.Join(err, log.Close())
-	}
-	history, err := replay.NewHistory(replayer)
-	if err != nil {
-		return nil, errors.Join(err, log.Close())
-	}
-	n.gauges.replayer.Store(replayer)
-	return &metadata{dir: dir, log: log, replayer: replayer, history: history, ballast: ballast}, nil
-}
-
-// keepMetadata returns the function that saves a copy of the metadata log before it is truncated.
-func (n *node) keepMetadata(log *storage.Log, dir string) func(reason string) error {
-	return func(reason string) error {
-		if log.LEO() == 0 {
-			return nil
-		}
-		path, err := kept.Save(vfs.OS(), dir, log.LEO(), reason, time.Now())
-		if err != nil {
-			return fmt.Errorf("%w; free space on that volume, because the log is not truncated without a copy", err)
-		}
-		n.log.Warn().Str("path", path).Str("reason", reason).Msg("kept a copy of the metadata log; klamm metadata dump prints it")
-		return nil
-	}
-}
-
-func (m *metadata) close() error {
-	if err := errors.Join(m.history.Close(), m.log.Close()); err != nil {
-		return fmt.Errorf("close the metadata log: %w", err)
+// quorumMember returns nil until the member is open.
+func (n *node) quorumMember() quorum.Member {
+	if member := n.member.Load(); member != nil {
+		return *member
 	}
 	return nil
 }

@@ -5,40 +5,38 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/klamm/klamm/cmd/internal/security"
-	cluster "github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/internal/security"
+	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/snapshot"
-	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage/vfs"
 	"github.com/klamm/klamm/telemetry"
 )
 
 // loadSecurity reads the stores and the JAAS configuration. It runs before any port opens.
 func (n *node) loadSecurity() error {
-	empty := cluster.Empty()
+	empty := metadata.Empty()
 	cfg := security.Config{
-		Node: n.cfg, KafkaOpts: os.Getenv("KAFKA_OPTS"), ClusterID: n.cluster, Log: n.asked,
-		Image: func() *cluster.Image {
-			if r := n.gauges.replayer.Load(); r != nil {
+		Node: n.Config, KafkaOpts: os.Getenv("KAFKA_OPTS"), ClusterID: n.ClusterID, Log: n.RequestLog,
+		Image: func() *metadata.Image {
+			if r := n.replayer.Load(); r != nil {
 				return r.Image()
 			}
 			return empty
 		},
 	}
 	var err error
-	if n.cfg.Node.IsController {
-		dir := filepath.Join(n.cfg.Dirs.Metadata, protocol.MetadataTopic+"-0")
+	if n.Config.Node.IsController {
+		dir := filepath.Join(n.Config.Dirs.Metadata, metadataLogName)
 		if _, cfg.Bootstrap, _, err = snapshot.ReadBootstrap(vfs.OS(), dir); err != nil {
 			return err
 		}
 	}
-	n.security, err = security.New(cfg)
-	n.gauges.security.Store(n.security)
+	n.Security, err = security.New(cfg)
 	return err
 }
 
 // registerSecurity adds the metrics of the listeners that use TLS or SASL.
-func (g *gauges) registerSecurity(m *telemetry.Metrics) {
+func registerSecurity(m *telemetry.Metrics, s *security.Security) {
 	counter := func(name, help string) *telemetry.Family {
 		return &telemetry.Family{Name: "kafka_server_socket_server_metrics_" + name, Help: help, Counter: true}
 	}
@@ -50,10 +48,6 @@ func (g *gauges) registerSecurity(m *telemetry.Metrics) {
 	expired := counter("expired_connections_killed_count", "Connections closed for a request after their session had expired.")
 	expiry := &telemetry.Family{Name: "klamm_tls_certificate_expiry_days", Help: "Days until the listener's certificate or one of its issuers expires; negative afterwards."}
 	m.Collect(func(emit telemetry.Emit) {
-		s := g.security.Load()
-		if s == nil {
-			return
-		}
 		for _, status := range s.Status() {
 			if !status.Expiry.IsZero() {
 				emit(expiry, time.Until(status.Expiry).Hours()/24, "listener", status.Listener)

@@ -8,24 +8,25 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/unsupported"
-	cluster "github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/metadata"
 )
 
 // checkAndLoad reports the unsupported features in use and then loads the logs.
 // The image is up to date here, so a guard that was deleted while the broker was
 // down does not stop it.
-func (h *brokerHalf) checkAndLoad(ctx context.Context, img *cluster.Image) error {
-	for _, use := range unsupported.InMetadata(img, h.n.cfg) {
+func (n *node) checkBeforeLoad(img *metadata.Image) error {
+	for _, use := range unsupported.InMetadata(img, n.Config) {
 		if use.Guard {
 			return errors.New(use.String())
 		}
 	}
-	if err := h.n.checkMissingDirs(img); err != nil {
+	if err := n.checkMissingDirs(img); err != nil {
 		return err
 	}
-	h.n.uses.report(img)
-	return h.load(ctx, img)
+	n.uses.report(img)
+	return nil
 }
 
 // useReporter logs the unsupported features that the metadata uses, at startup
@@ -41,12 +42,9 @@ type useReporter struct {
 const useCheckInterval = 5 * time.Second
 
 // Publish implements replay.Subscriber.
-func (r *useReporter) Publish(delta *cluster.Delta, img *cluster.Image) {
+func (r *useReporter) Publish(delta *metadata.Delta, img *metadata.Image) {
 	if nonEmpty(delta.ChangedConfigs()) || nonEmpty(delta.Base().ACLs()) != nonEmpty(img.ACLs()) {
-		select {
-		case r.changed <- struct{}{}:
-		default:
-		}
+		wait.Signal(r.changed)
 	}
 }
 
@@ -57,22 +55,22 @@ func nonEmpty[T any](seq iter.Seq[T]) bool {
 	return false
 }
 
-func (r *useReporter) run(ctx context.Context, meta *metadata) error {
-	if !received(ctx, r.n.ready) {
+func (r *useReporter) run(ctx context.Context) error {
+	if !wait.Receive(ctx, r.n.ready) {
 		return nil
 	}
-	meta.replayer.Subscribe(r)
-	for received(ctx, r.changed) {
-		r.report(meta.replayer.Image())
-		received(ctx, time.After(useCheckInterval))
+	r.n.Metadata.Replayer.Subscribe(r)
+	for wait.Receive(ctx, r.changed) {
+		r.report(r.n.Metadata.Replayer.Image())
+		wait.Sleep(ctx, useCheckInterval)
 	}
 	return nil
 }
 
 // report logs the uses that are new since the previous call.
-func (r *useReporter) report(img *cluster.Image) {
+func (r *useReporter) report(img *metadata.Image) {
 	current := make(map[string]bool)
-	for _, use := range unsupported.InMetadata(img, r.n.cfg) {
+	for _, use := range unsupported.InMetadata(img, r.n.Config) {
 		text := use.String()
 		if current[text] = true; !r.logged[text] {
 			r.log(use)
@@ -86,5 +84,5 @@ func (r *useReporter) log(use unsupported.Use) {
 	if use.Guard {
 		level = zerolog.ErrorLevel
 	}
-	r.n.log.WithLevel(level).Str("feature", use.Feature).Stringer("detail", use).Msg("the cluster uses a feature that klamm does not support")
+	r.n.Log.WithLevel(level).Str("feature", use.Feature).Stringer("detail", use).Msg("the cluster uses a feature that klamm does not support")
 }

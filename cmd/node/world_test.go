@@ -29,6 +29,7 @@ import (
 // world is a whole node in this process.
 type world struct {
 	broker, controller string // addresses
+	node               *node
 	ended              chan error
 
 	mu     sync.Mutex
@@ -75,7 +76,8 @@ func (w *world) start(t testing.TB, id protocol.NodeID, dir string, lines []stri
 	check(t, storage.Format(vfs.OS(), dir, meta, time.Now()))
 
 	ctx, cancel := context.WithCancel(context.Background())
-	go func() { w.ended <- Run(ctx, cfg, "", zerolog.New(w).Level(zerolog.ErrorLevel)) }()
+	w.node = newNode(cfg, Options{Log: zerolog.New(w).Level(zerolog.ErrorLevel)})
+	go func() { w.ended <- w.node.run(ctx) }()
 	t.Cleanup(func() {
 		cancel()
 		if err := <-w.ended; err != nil {

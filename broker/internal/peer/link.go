@@ -24,6 +24,13 @@ type Conn interface {
 // Dial connects to a broker's inter-broker listener.
 type Dial func(ctx context.Context, broker protocol.NodeID) (Conn, error)
 
+// Request sends one request on a connection of its own. Only ctx bounds it.
+func (d Dial) Request(ctx context.Context, broker protocol.NodeID, req kmsg.Request) (kmsg.Response, error) {
+	l := Link{Broker: broker, Dial: d}
+	defer l.Close()
+	return l.request(ctx, req)
+}
+
 // Link is a connection to one broker, for one goroutine. It opens with the first request,
 // and again after a failure.
 type Link struct {

@@ -25,3 +25,23 @@ func Signal(c chan<- struct{}) {
 	default:
 	}
 }
+
+// Receive waits for a value from c or for its closing, and reports false if ctx ends first.
+func Receive(ctx context.Context, c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// IsClosed reports whether c, on which nothing is ever sent, is closed. It does not block.
+func IsClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}

@@ -1,0 +1,58 @@
+package role
+
+import (
+	"cmp"
+
+	"github.com/klamm/klamm/broker"
+	brokerapi "github.com/klamm/klamm/broker/api"
+	"github.com/klamm/klamm/broker/coordinator/group"
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/server"
+	"github.com/klamm/klamm/storage/vfs"
+)
+
+// apis returns everything that the broker's listeners serve. Broker.APIs adds the APIs that
+// read or change metadata, which brokerapi.Admin lists.
+func (s *services) apis() []server.API {
+	cfg, b, log := s.Config, s.broker, s.RequestLog
+	fetch := brokerapi.FetchConfig{
+		MaxBytes: cfg.Broker.FetchMaxBytes, RackAware: cfg.Broker.RackAware, Throttle: s.throttles.leader, Quota: s.Quotas,
+		// A configured 0 means no sessions, which FetchConfig writes as -1.
+		SessionSlots: cmp.Or(cfg.Broker.FetchSessions, -1), SessionPartitions: s.Budget.SessionPartitions,
+	}
+	groups := brokerapi.NewGroups(b, s.groups, log)
+	groups.Forward = s.requests
+	groups.Disabled = map[string]bool{group.Consumer: cfg.Groups.DisableConsumer, group.Streams: cfg.Groups.DisableStreams}
+	shares := s.shares.Handlers(groups, int(cfg.Broker.FetchMaxBytes), s.Quotas)
+	groups.Shares = shares
+
+	all := broker.APIConfig{
+		Data: append(brokerapi.WithLogReports(s.replicas, brokerapi.NewLogDirs(b, s.replicas, s.store, s.replicas, log).APIs()),
+			s.transactions.Produce(brokerapi.NewProduce(b, s.replicas, log)).API(),
+			brokerapi.NewFetch(fetch, b, s.replicas, log).API(),
+			brokerapi.NewListOffsets(b, s.replicas, log).API(),
+			brokerapi.NewDeleteRecords(b, s.replicas, log).API(),
+			brokerapi.NewOffsetForLeaderEpoch(b, s.replicas, log).API(),
+			brokerapi.NewDescribeProducers(b, s.replicas).API(),
+		),
+		Groups:       append(groups.APIs(), shares.APIs()...),
+		Transactions: s.transactions,
+		Shares:       s.shares,
+		MetadataLog:  &brokerapi.MetadataLog{Records: s.Metadata.Log, Committed: s.Metadata.Replayer.Replayed, FS: vfs.OS(), Dir: s.Metadata.Dir, Log: log},
+
+		Static:             s.Static,
+		KRaftVersion:       s.Metadata.KRaftVersion,
+		RequestTimeout:     cfg.Broker.RequestTimeout,
+		TokenSecretKey:     cfg.Tokens.SecretKey,
+		LogLevel:           s.LogLevel,
+		Forward:            s.requests,
+		InternalTopics:     s.autoCreate,
+		ValidateSecurity:   s.Security.Validate,
+		Problems:           s.problems,
+		ControllerProblems: s.controllerProblems,
+	}
+	if cfg.Topics.AutoCreate {
+		all.AutoCreate = s.autoCreate
+	}
+	return s.Listeners.WrapAPIs(protocol.BrokerListener, b.APIs(all))
+}

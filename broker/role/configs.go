@@ -1,0 +1,57 @@
+package role
+
+import (
+	"slices"
+	"strconv"
+
+	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/protocol"
+)
+
+// configs resolves this broker's configs as an image has them: what records set
+// for it, what they set for all brokers, server.properties, Kafka's defaults.
+type configs struct {
+	node      protocol.NodeID
+	static    config.Lookup
+	listeners []string
+}
+
+// dynamic returns what can change at run time and is no default of topics.
+func (c configs) dynamic(img *metadata.Image) config.Dynamic {
+	names := slices.Clone(c.listeners)
+	current, _ := c.brokerListeners(img) // an invalid list adds no listener
+	for _, l := range current {
+		names = append(names, l.Name)
+	}
+	return config.ResolveDynamic(img.Layers(c.node, c.static), names)
+}
+
+// brokerListeners returns the broker listeners that should be open.
+func (c configs) brokerListeners(img *metadata.Image) ([]config.Listener, error) {
+	return config.BrokerListeners(img.Layers(c.node, c.static))
+}
+
+// changedIn tells whether configs of this broker, or of all brokers, are among the
+// changes.
+func (c configs) changedIn(delta *metadata.Delta) bool {
+	for res := range delta.ChangedConfigs() {
+		if res.Type == metadata.ResourceBroker && (res.Name == "" || res.Name == strconv.Itoa(int(c.node))) {
+			return true
+		}
+	}
+	return false
+}
+
+// applyConfigs applies this broker's dynamic configs. The replicas apply the defaults of topics.
+func (s *services) applyConfigs(dynamic config.Dynamic) {
+	s.throttles.set(dynamic)
+	s.transactions.SetVerification(dynamic.VerifyTransactions)
+	s.cordonDirs(dynamic.CordonedDirs)
+	if limit := s.Budget.CleanerBytes; dynamic.Cleaner.MapBytes > limit {
+		s.Log.Info().Int64("bytes", limit).Msg("log.cleaner.dedupe.buffer.size is limited to an eighth of the memory")
+	}
+	s.cleaner.SetConfig(s.cleanerConfig(dynamic.Cleaner))
+	s.fetchers.Resize(dynamic.Fetchers)
+	s.Listeners.SetConnectionLimits(dynamic.Connections)
+}

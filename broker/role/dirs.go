@@ -1,0 +1,98 @@
+package role
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage"
+)
+
+// watchDirs sees to log directories that go out of service, until ctx ends: their
+// partitions are offline here, and the controller hears of it. It fails, and the
+// node stops, with the last one, and with that which holds the metadata log.
+func (s *services) watchDirs(ctx context.Context) error {
+	dirs := s.LogDirs()
+	failed := make(chan *storage.Dir)
+	ctx, cancel := context.WithCancel(ctx)
+	var group sync.WaitGroup
+	defer group.Wait()
+	defer cancel()
+	for _, dir := range dirs {
+		group.Go(func() {
+			select {
+			case <-dir.Failed():
+				select {
+				case failed <- dir:
+				case <-ctx.Done():
+				}
+			case <-ctx.Done():
+			}
+		})
+	}
+	timeout := s.Config.Storage.DirFailureTimeout
+	overdue := make(chan *storage.Dir, len(dirs)) // each directory fails once, so no timer blocks
+	for left := len(dirs); ; {
+		select {
+		case <-ctx.Done():
+			return nil
+		case dir := <-overdue:
+			// Until the controller knows, the directory's partitions get no other leader.
+			if b, ok := s.Metadata.Replayer.Image().Broker(s.Config.Node.ID); ok && slices.Contains(b.LogDirs, dir.ID()) {
+				return fmt.Errorf("the controller did not record a failed log directory within log.dir.failure.timeout.ms (%v): %w", timeout, dir.Err())
+			}
+		case dir := <-failed:
+			left--
+			if dir == s.Dirs[0] {
+				return fmt.Errorf("it holds the metadata log: %w", dir.Err())
+			}
+			if left == 0 {
+				return errors.Join(errors.New("no log directory is left"), dir.Err())
+			}
+			s.replicas.DirFailed()
+			s.broker.DirFailed(dir.ID())
+			time.AfterFunc(timeout, func() { overdue <- dir })
+		}
+	}
+}
+
+// cordonDirs closes the log directories with these paths to new replicas, and opens the others.
+func (r *role) cordonDirs(paths []string) {
+	for _, dir := range r.LogDirs() {
+		dir.SetCordoned(isAmong(dir, paths))
+	}
+}
+
+// cordonedDirIDs returns the IDs of the log directories that cordoned.log.dirs selects.
+func (r *role) cordonedDirIDs() (ids []protocol.UUID) {
+	paths := r.configs.dynamic(r.Metadata.Replayer.Image()).CordonedDirs
+	for _, dir := range r.LogDirs() {
+		if isAmong(dir, paths) {
+			ids = append(ids, dir.ID())
+		}
+	}
+	return ids
+}
+
+func isAmong(dir *storage.Dir, paths []string) bool {
+	return slices.ContainsFunc(paths, func(path string) bool { return filepath.Clean(path) == filepath.Clean(dir.Path()) })
+}
+
+// previousEpoch is the broker epoch that all clean-shutdown marks agree on, −1
+// where one is missing or says otherwise.
+func previousEpoch(dirs []*storage.Dir) protocol.BrokerEpoch {
+	var previous protocol.BrokerEpoch = -1
+	for i, dir := range dirs {
+		epoch, clean := dir.CleanShutdown()
+		if !clean || i > 0 && epoch != previous {
+			return -1
+		}
+		previous = epoch
+	}
+	return previous
+}

@@ -1,0 +1,96 @@
+package role
+
+import (
+	"context"
+	"strconv"
+
+	brokerapi "github.com/klamm/klamm/broker/api"
+	"github.com/klamm/klamm/broker/coordinator"
+	"github.com/klamm/klamm/broker/coordinator/group"
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/batch"
+)
+
+// newGroups makes the coordinator of groups; its Run belongs to the broker's
+// background.
+func (s *services) newGroups() *coordinator.Coordinator {
+	cfg := s.Config.Groups
+	s.autoCreate.Internal(protocol.OffsetsTopic, brokerapi.InternalTopic{
+		Partitions: cfg.OffsetsPartitions,
+		Replicas:   cfg.OffsetsReplicas,
+		Configs: map[string]string{
+			"cleanup.policy":   "compact",
+			"compression.type": "producer",
+			"segment.bytes":    strconv.Itoa(int(cfg.OffsetsSegmentBytes)),
+		},
+	})
+	machine := group.Config{
+		InitialRebalanceDelay: cfg.InitialRebalanceDelay,
+		MinSessionTimeout:     cfg.MinSessionTimeout,
+		MaxSessionTimeout:     cfg.MaxSessionTimeout,
+		MaxSize:               cfg.MaxSize,
+		MaxMetadataBytes:      cfg.OffsetMetadataBytes,
+		Retention:             cfg.OffsetsRetention,
+		RetentionCheck:        cfg.OffsetsCheckInterval,
+		Memory:                group.NewMemory(s.Budget.GroupBytes),
+		Broker:                &group.Broker{Image: s.groupImage.Load, Node: s.Config.Node.ID, Static: s.configs.static},
+		Rebalances:            &s.rebalances,
+	}
+	log := s.RequestLog.With().Str("component", "group").Logger()
+	return coordinator.New(coordinator.Config{
+		Topic: protocol.OffsetsTopic,
+		Node:  s.Config.Node.ID,
+		NewMachine: func(partition int32) coordinator.Machine {
+			return group.NewMachine(machine, log.With().Int32("partition", partition).Logger())
+		},
+		Partition: func(topicID protocol.UUID, partition int32) (coordinator.Partition, bool) {
+			p, ok := s.replicas.Partition(topicID, partition)
+			return p, ok
+		},
+		CommitTimeout: cfg.CommitTimeout,
+		LoadBytes:     cfg.LoadBytes,
+		Codec:         batch.Codec(cfg.OffsetsCodec),
+		Memory:        machine.Memory,
+		MakeRoom: func(ctx context.Context, c *coordinator.Coordinator) {
+			for _, call := range c.SubmitAll(group.MakeRoom{}) {
+				_, _ = call.Wait(ctx) // the shard logs a failed append
+			}
+		},
+	}, s.RequestLog)
+}
+
+// applyGroups lets the coordinators follow the metadata, once the replicas have.
+func (s *services) applyGroups(delta *metadata.Delta, img *metadata.Image, first bool) {
+	s.groupImage.Store(img)
+	s.groups.Apply(delta, img)
+	created, deleted := make(map[string]struct{}), make(map[string]protocol.UUID)
+	for topic := range delta.ChangedTopics() {
+		switch {
+		case topic.New == nil:
+			deleted[topic.Name] = topic.ID
+		case topic.Old == nil:
+			created[topic.Name] = struct{}{}
+		}
+	}
+	// The first delta after a start holds every topic, and none of them is new.
+	if len(created) > 0 && !first {
+		s.groups.Tell(group.TopicsCreated{Topics: created})
+	}
+	if len(deleted) > 0 {
+		s.groups.Tell(group.TopicsDeleted{Topics: deleted})
+	}
+}
+
+// retireGroups lets the rebalances end that are about to, and tells whether groups
+// have members who will look for another coordinator. One that does not answer in
+// time has a group with members.
+func (s *services) retireGroups(ctx context.Context) bool {
+	moving := false
+	for _, call := range s.groups.SubmitAll(group.Retire{}) {
+		answer, err := call.Wait(ctx)
+		members, _ := answer.(int)
+		moving = moving || members > 0 || err != nil && ctx.Err() != nil
+	}
+	return moving
+}

@@ -1,0 +1,93 @@
+package role
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"time"
+
+	"github.com/klamm/klamm/broker/internal/peer"
+	"github.com/klamm/klamm/broker/replica/fetcher"
+	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/client"
+	"github.com/klamm/klamm/quota"
+)
+
+// leaderSilence is for how long a leader's host may not be heard of. A follower that
+// waits longer than a cut lasts leaves the ISR, or holds up all acks=all writes.
+const leaderSilence = 4 * time.Second
+
+// newFetchers pulls from the other brokers what is followed here.
+func (s *services) newFetchers() *fetcher.Pool {
+	cfg := s.Config
+	connect := s.Connector(cfg.Listeners.InterBroker, client.Config{
+		ClientID: s.BrokerClientID() + "-fetcher", Serial: true, Silence: leaderSilence,
+		StallTimeout:  cfg.Replicas.FetchWait + cfg.Replicas.SocketTimeout,
+		ReceiveBuffer: int(cfg.Replicas.ReceiveBuffer),
+		// A leader sends its first batch whole, and no setting of this broker limits the
+		// size of a batch that another one accepted in the past.
+		MaxFrame: math.MaxInt32,
+	}, nil)
+	return fetcher.New(fetcher.Config{
+		Node:  cfg.Node.ID,
+		Epoch: s.broker.Epoch,
+		Addr:  s.peerAddress,
+		DialBroker: func(ctx context.Context, id protocol.NodeID, addr string) (fetcher.Conn, error) {
+			return connect(ctx, id, addr)
+		},
+		PerSource:      cfg.Replicas.Fetchers,
+		MaxWait:        max(cfg.Replicas.FetchWait, 1),
+		MinBytes:       cmp.Or(cfg.Replicas.FetchMinBytes, -1), // zero would select the default
+		MaxBytes:       max(cfg.Replicas.ResponseBytes, 1),
+		PartitionBytes: max(cfg.Replicas.FetchBytes, 1),
+		Backoff:        max(cfg.Replicas.FetchBackoff, 1),
+		Throttle:       s.throttles.follower,
+	}, s.Log)
+}
+
+// throttles are the rates that replication is held to (KIP-73): what is sent from
+// here, what is fetched, and what moves between log directories.
+type throttles struct{ leader, follower, moves *quota.Rate }
+
+func newThrottles(cfg config.Replicas) throttles {
+	return throttles{
+		leader:   quota.NewRate(cfg.QuotaWindows, cfg.QuotaWindow),
+		follower: quota.NewRate(cfg.QuotaWindows, cfg.QuotaWindow),
+		moves:    quota.NewRate(cfg.MoveWindows, cfg.MoveWindow),
+	}
+}
+
+func (t throttles) set(d config.Dynamic) {
+	t.leader.Set(d.LeaderRate)
+	t.follower.Set(d.FollowerRate)
+	t.moves.Set(d.MoveRate)
+}
+
+// peerAddress is where a broker listens for brokers. It is looked for in the newest
+// image: who is to be fetched from is asked for while that is being acted on.
+func (r *role) peerAddress(id protocol.NodeID) (string, bool) {
+	b, ok := r.Metadata.Replayer.Image().Broker(id)
+	if !ok {
+		return "", false
+	}
+	for _, e := range b.Endpoints {
+		if e.Name == r.Config.Listeners.InterBroker {
+			return e.Address(), true
+		}
+	}
+	return "", false
+}
+
+// peerDialer connects to other brokers by their IDs. The purpose is part of the client ID.
+func (r *role) peerDialer(purpose string, cfg client.Config) peer.Dial {
+	cfg.ClientID = r.BrokerClientID() + "-" + purpose
+	connect := r.Connector(r.Config.Listeners.InterBroker, cfg, nil)
+	return func(ctx context.Context, id protocol.NodeID) (peer.Conn, error) {
+		addr, ok := r.peerAddress(id)
+		if !ok {
+			return nil, protocol.ErrBrokerNotAvailable
+		}
+		return connect(ctx, id, addr)
+	}
+}

@@ -1,0 +1,182 @@
+package role
+
+import (
+	"context"
+	"net"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/klamm/klamm/api"
+	"github.com/klamm/klamm/internal/host"
+	"github.com/klamm/klamm/internal/wire/problem"
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/client"
+	"github.com/klamm/klamm/storage"
+	"github.com/klamm/klamm/telemetry"
+)
+
+// problems lists what is wrong with this broker, for admin clients and the metrics.
+func (s *services) problems() []problem.Problem {
+	all := slices.Concat(s.lossProblems(), s.metadataProblems(), s.diskProblems(), s.VolumeProblems(), s.limitProblems())
+	if hang := s.broker.DiskHang(); hang > 0 {
+		// The other checks need locks that the hanging write may hold.
+		return append(all, problem.New(problem.DiskHanging, "a write to a log directory of broker %d has hung for %v; check its disks",
+			s.Config.Node.ID, hang.Round(time.Second)))
+	}
+	return slices.Concat(all, s.offlineReplicaProblems(), s.damageProblems())
+}
+
+func (s *services) lossProblems() (all []problem.Problem) {
+	for _, loss := range s.replicas.Losses() {
+		all = append(all, problem.New(problem.RecordsLost,
+			"on broker %d, %s; see klamm partition losses, and accept it with klamm partition acknowledge %s/%d",
+			s.Config.Node.ID, loss, loss.Topic, loss.Partition).OfTopic(loss.Topic))
+	}
+	return all
+}
+
+func (s *services) metadataProblems() []problem.Problem {
+	// The session timeout may be raised only in the controllers' configuration.
+	limit := max(s.Config.Controller.SessionTimeout, 2*s.Config.Broker.HeartbeatInterval)
+	if leader, _ := s.Quorum.Leader(); leader != protocol.NoNode && s.broker.ControllerSilence() < limit {
+		return nil
+	}
+	return []problem.Problem{problem.New(problem.MetadataStale,
+		"broker %d cannot reach an active controller, so its metadata may be stale; check that a majority of the voters is running and reachable from it", s.Config.Node.ID)}
+}
+
+// limitProblems lists the limits that are filled by state which the broker must not evict.
+func (s *services) limitProblems() (all []problem.Problem) {
+	shareState, sharePartitions := s.shares.Memory()
+	producers := problem.Usage{Used: int64(s.store.ProducerStates()), Limit: int64(s.Budget.ProducerStates)}
+	producers.Reached = producers.Used >= producers.Limit
+	for _, limit := range []struct {
+		problem.Usage
+		what, unit, remedy string
+	}{
+		{s.groups.Memory(), "groups and their offsets", "bytes", "delete unused groups, lower offsets.retention.minutes"},
+		{s.transactions.Memory(), "transactions", "bytes", "end open transactions"},
+		{shareState, "the state of share groups", "bytes", "delete unused share groups"},
+		{sharePartitions, "share partitions", "bytes", "spread the leaders over more brokers"},
+		{producers, "producer states", "states", "reuse producers"},
+	} {
+		if limit.Reached {
+			all = append(all, problem.New(problem.LimitReached,
+				"broker %d refuses clients at its limit for %s, with %d of %d %s in use; %s, or give the broker more memory (docs/limits.md)",
+				s.Config.Node.ID, limit.what, limit.Used, limit.Limit, limit.unit, limit.remedy))
+		}
+	}
+	return all
+}
+
+func (s *services) diskProblems() (all []problem.Problem) {
+	id := int32(s.Config.Node.ID)
+	for _, dir := range s.LogDirs() {
+		switch space := dir.SpaceStatus(); {
+		case dir.Err() != nil:
+			all = append(all, problem.OfflineDir(id, dir.Path(), dir.Err()))
+		case space.Full:
+			all = append(all, problem.New(problem.DiskFull,
+				"log directory %s of broker %d is full and refuses writes, with %d of %d bytes free; delete topics, lower their retention, or enlarge the volume (docs/disks.md)",
+				dir.Path(), id, space.FreeBytes, space.TotalBytes))
+		case space.Short:
+			all = append(all, problem.ShortDir(id, dir.Path(), space.TotalBytes, space.FreeBytes))
+		}
+	}
+	return all
+}
+
+func (s *services) offlineReplicaProblems() (all []problem.Problem) {
+	for _, r := range s.replicas.OfflineReplicas() {
+		all = append(all, problem.New(problem.ReplicaOffline, "the replica of %s on broker %d is offline: %v", r.TopicPartition, s.Config.Node.ID, r.Err).OfTopic(r.Topic))
+	}
+	return all
+}
+
+func (s *services) damageProblems() (all []problem.Problem) {
+	if len(s.store.DamagedLogs()) == 0 {
+		return nil
+	}
+	for tp, log := range s.store.Logs() {
+		damage := log.Damage()
+		if i := slices.IndexFunc(damage, func(r storage.DamagedRange) bool { return !r.Suspected }); i >= 0 {
+			all = append(all, problem.New(problem.ReplicaDamaged,
+				"offsets %d to %d of %s are unreadable on broker %d; it repairs them once a replica that has them is running and its disk has room for two segments (docs/disks.md)",
+				damage[i].From, damage[i].To-1, tp, s.Config.Node.ID).OfTopic(tp.Topic))
+		}
+	}
+	return all
+}
+
+// controllerReportTimeout bounds the request to one controller.
+const controllerReportTimeout = 2 * time.Second
+
+// controllerProblems collects the problems of those given controllers that are registered. A broker
+// relays them, because admin clients often cannot reach a controller listener.
+func (s *services) controllerProblems(ctx context.Context, ids []int32) []problem.Problem {
+	ctx, cancel := context.WithTimeout(ctx, controllerReportTimeout)
+	defer cancel()
+	registered := slices.Collect(s.Metadata.Replayer.Image().Controllers())
+	found := make([][]problem.Problem, len(registered))
+	var group sync.WaitGroup
+	for i, c := range registered {
+		endpoint, _ := api.Endpoint(c.Endpoints, s.ControllerListener())
+		addr, ok := s.Quorum.Address(c.ID)
+		if !ok {
+			addr = net.JoinHostPort(endpoint.Host, strconv.Itoa(int(endpoint.Port)))
+		}
+		if slices.Contains(ids, int32(c.ID)) {
+			group.Go(func() {
+				var err error
+				if found[i], err = s.problemsOfController(ctx, c.ID, addr); err != nil {
+					found[i] = []problem.Problem{problem.New(problem.NotChecked, "the disk of controller %d: broker %d cannot ask it: %v", c.ID, s.Config.Node.ID, err).OnNode(int32(c.ID))}
+				}
+			})
+		}
+	}
+	group.Wait()
+	return slices.Concat(found...)
+}
+
+// problemsOfController returns no problems for Kafka's controllers and those of earlier releases.
+func (s *services) problemsOfController(ctx context.Context, id protocol.NodeID, addr string) ([]problem.Problem, error) {
+	conn, err := s.Quorum.Connector(client.Config{ClientID: s.BrokerClientID()})(ctx, id, addr)
+	if err != nil {
+		return nil, err
+	}
+	defer conn.Close()
+	req := host.DescribeControllers()
+	problem.Ask(&req.UnknownTags, problem.Question{})
+	resp, err := req.RequestWith(ctx, conn)
+	if err != nil {
+		return nil, err
+	}
+	if code := protocol.Error(resp.ErrorCode); code != protocol.None {
+		return nil, code
+	}
+	report, err := problem.Read(&resp.UnknownTags)
+	if report == nil {
+		return nil, err
+	}
+	return report.Problems, nil
+}
+
+var (
+	dirFull    = host.Gauge("klamm_log_directory_full", "1 for a log directory that refuses writes for lack of space.")
+	dirRefused = host.Counter("klamm_log_directory_refused_writes_total", "Writes that a log directory has refused for lack of space.")
+)
+
+func (s *services) emitProblems(emit telemetry.Emit) {
+	host.EmitProblems(emit, s.problems())
+	for _, dir := range s.LogDirs() {
+		space := dir.SpaceStatus()
+		if space.TotalBytes > 0 && dir.Err() == nil {
+			emit(host.DirSize, float64(space.TotalBytes), "logDirectory", dir.Path())
+			emit(host.DirFree, float64(space.FreeBytes), "logDirectory", dir.Path())
+		}
+		emit(dirFull, host.OneIf(space.Full), "logDirectory", dir.Path())
+		emit(dirRefused, float64(space.RefusedWrites), "logDirectory", dir.Path())
+	}
+}

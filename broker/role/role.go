@@ -1,0 +1,126 @@
+package role
+
+import (
+	"context"
+	"errors"
+
+	"github.com/klamm/klamm/broker"
+	"github.com/klamm/klamm/broker/controllerclient"
+	"github.com/klamm/klamm/internal/host"
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/protocol/client"
+)
+
+// role is what a broker has before its logs are loaded.
+type role struct {
+	host.BrokerParams
+	configs configs
+	// Heartbeats have a client of their own, so that they never wait behind other requests.
+	heartbeats, requests *controllerclient.Client
+	broker               *broker.Broker
+
+	// services is set by load. The broker calls nothing that uses it before then.
+	services *services
+}
+
+// Run runs the broker until ctx ends and its controlled shutdown is complete. It then closes the
+// listeners and the logs.
+func Run(ctx context.Context, p host.BrokerParams) error {
+	r := &role{
+		BrokerParams: p,
+		configs:      configs{node: p.Config.Node.ID, static: p.Static, listeners: p.Config.Listeners.Names()},
+		heartbeats:   p.ControllerClient(p.Quorum),
+		requests:     p.ControllerClient(p.Quorum),
+	}
+	defer r.heartbeats.Close()
+	defer r.requests.Close()
+	cfg, err := r.brokerConfig()
+	if err != nil {
+		return err
+	}
+	r.broker = broker.New(cfg, p.RequestLog)
+	p.Created(r.broker)
+
+	listeners := host.NewStage(ctx)
+	ctx, cancel := listeners.Guard(ctx) // a listener that fails stops the broker
+	defer cancel()
+	listeners.Go(func(context.Context) error {
+		select {
+		case <-r.broker.Serving():
+		case <-r.broker.Done():
+			return nil
+		}
+		p.CaughtUp()
+		if err := r.services.openListeners(ctx, listeners); err != nil {
+			return err
+		}
+		p.Ready()
+		return nil
+	})
+	err = r.broker.Run(ctx)
+	if r.services == nil {
+		return errors.Join(err, listeners.Stop())
+	}
+	r.services.tasks.Wait()
+	return errors.Join(err, listeners.Stop(), r.services.closeLogs())
+}
+
+func (r *role) brokerConfig() (broker.Config, error) {
+	cfg, dirs := r.Config, r.LogDirs()
+	endpoints, err := host.Advertised(cfg.Listeners.Advertised)
+	if err != nil {
+		return broker.Config{}, err
+	}
+	b := broker.Config{
+		NodeID:              cfg.Node.ID,
+		ClusterID:           r.ClusterID,
+		Endpoints:           endpoints,
+		Cordoned:            r.cordonedDirIDs,
+		PreviousEpoch:       previousEpoch(dirs),
+		HeartbeatInterval:   cfg.Broker.HeartbeatInterval,
+		SessionTimeout:      cfg.Controller.SessionTimeout,
+		RegistrationTimeout: cfg.Broker.RegistrationTimeout,
+		ControlledShutdown:  cfg.Broker.ControlledShutdown,
+		Detection:           r.detection(),
+		Controller:          r.heartbeats,
+		Ended:               r.heartbeats.Ended,
+		Requests:            r.requests,
+		Lost:                r.Lost,
+		Moved: func() <-chan struct{} {
+			_, changed := r.Quorum.Leader()
+			return changed
+		},
+		Subscribe: func(s broker.Subscriber) { r.Metadata.Replayer.Subscribe(s) },
+
+		Load:              r.load,
+		Replicas:          r,
+		Background:        []func(context.Context) error{func(ctx context.Context) error { return r.services.run(ctx) }},
+		Retire:            func(ctx context.Context) bool { return r.services.retireGroups(ctx) },
+		NeedsLongFarewell: func() bool { return r.services.transactions.HasCommittedOffsets() },
+	}
+	if cfg.Node.Rack != "" {
+		b.Rack = &cfg.Node.Rack
+	}
+	for _, dir := range dirs {
+		if dir.Err() == nil {
+			b.LogDirs = append(b.LogDirs, dir.ID())
+		}
+	}
+	return b, nil
+}
+
+// Apply implements broker.Replicas.
+func (r *role) Apply(delta *metadata.Delta, img *metadata.Image) { r.services.apply(delta, img) }
+
+func (r *role) detection() (d broker.Detection) {
+	if !r.DetectsEarly() {
+		return d
+	}
+	d.PollWrites = func() int { return r.services.replicas.PollWrites() }
+	// The metadata log is often on the same disk, and an active controller must append to it.
+	d.DiskHangs = r.Quorum.Resign
+	if r.FencesEarly() {
+		d.Dial = r.peerDialer("ping", client.Config{Serial: true})
+	}
+	return d
+}

@@ -1,0 +1,131 @@
+package role
+
+import (
+	"context"
+	"math"
+	"sync"
+	"sync/atomic"
+
+	"github.com/klamm/klamm/broker"
+	brokerapi "github.com/klamm/klamm/broker/api"
+	"github.com/klamm/klamm/broker/coordinator"
+	"github.com/klamm/klamm/broker/coordinator/group"
+	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/broker/replica/fetcher"
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/protocol/client"
+	"github.com/klamm/klamm/storage"
+	"github.com/klamm/klamm/storage/vfs"
+)
+
+// services are the parts of a broker that need its logs.
+type services struct {
+	*role
+	store     *storage.Store
+	cleaner   *storage.Cleaner
+	throttles throttles
+	fetchers  *fetcher.Pool
+	replicas  *replica.Manager
+
+	autoCreate   *brokerapi.AutoCreate
+	groups       *coordinator.Coordinator
+	groupImage   atomic.Pointer[metadata.Image] // published before the broker's own image
+	rebalances   group.Rebalances
+	transactions *broker.Transactions
+	shares       *broker.Shares
+	lag          *broker.LagMonitor
+
+	tasks sync.WaitGroup
+}
+
+// load opens the logs and builds the services. It implements broker.Config.Load.
+func (r *role) load(ctx context.Context, img *metadata.Image) error {
+	if err := r.BeforeLoad(img); err != nil {
+		return err
+	}
+	cfg, dynamic := r.Config, r.configs.dynamic(img)
+	store, err := r.openStore(ctx, img, dynamic)
+	if err != nil {
+		return err
+	}
+
+	s := &services{role: r, store: store, throttles: newThrottles(cfg.Replicas)}
+	s.throttles.set(dynamic)
+	s.fetchers = s.newFetchers()
+	s.replicas = replica.NewManager(replica.Config{
+		Node: cfg.Node.ID, Store: replica.NewStore(store), TopicConfig: r.configs.topic, Puller: s.fetchers, BootID: vfs.BootID(),
+		ISR:     replica.ISRConfig{Controller: r.requests, Epoch: r.broker.Epoch, MaxLag: cfg.Replicas.LagTime},
+		Healing: replica.HealingConfig{Logs: store, Request: r.peerDialer("repair", client.Config{MaxFrame: math.MaxInt32}).Request},
+		Moves:   replica.MoveConfig{Directories: store, Threads: cfg.Replicas.MoveThreads, Rate: s.throttles.moves},
+	}, r.Log)
+	r.broker.ReportLogs(s.replicas)
+	s.cleaner = storage.NewCleaner(store, r.cleanerConfig(dynamic.Cleaner), s.replicas.HighWatermark)
+
+	replicas := func() *replica.Manager { return s.replicas }
+	s.autoCreate = brokerapi.NewAutoCreate(cfg.Topics.NumPartitions, cfg.Topics.ReplicationFactor, cfg.Broker.RequestTimeout, r.requests, r.RequestLog)
+	s.groups = s.newGroups()
+	s.transactions = r.broker.NewTransactions(broker.TransactionsConfig{
+		Transactions: cfg.Transactions, OffsetsPartitions: cfg.Groups.OffsetsPartitions, MemoryBytes: r.Budget.TransactionBytes,
+		Replicas: replicas, Groups: s.groups, InternalTopics: s.autoCreate, Dial: r.peerDialer("transactions", client.Config{Serial: true}),
+	})
+	s.shares = r.broker.NewShares(broker.SharesConfig{
+		Share: cfg.Share, Static: r.Static,
+		MemoryBytes: r.Budget.ShareBytes, SessionPartitions: r.Budget.SessionPartitions, PartitionBytes: r.Budget.SharePartitionBytes,
+		Replicas: replicas, Topics: s.autoCreate, Dial: r.peerDialer("share", client.Config{Serial: true}),
+	})
+	s.lag = r.broker.NewLagMonitor(broker.LagConfig{
+		Interval: cfg.Telemetry.LagInterval, MaxSeries: cfg.Telemetry.MaxLagSeries,
+		Replicas: s.replicas, Groups: s.groups, Shares: s.shares, Dial: r.peerDialer("lag", client.Config{Serial: true}),
+	})
+
+	r.services = s
+	if r.Metrics != nil {
+		s.registerMetrics(r.Metrics)
+	}
+	return nil
+}
+
+// run starts the background tasks, which end with ctx. It returns the first error at once, so that
+// a task that hangs on a disk cannot keep a failed broker sending heartbeats. Run waits for the tasks.
+func (s *services) run(ctx context.Context) error {
+	tasks := []func(context.Context) error{
+		func(ctx context.Context) error { return s.store.Run(ctx, s.replicas.HighWatermarks) },
+		s.watchDirs, s.cleaner.Run, s.runRemovals,
+		s.replicas.Run, s.replicas.RunAssignments, s.replicas.RunMoves, s.replicas.RunHealing,
+		s.autoCreate.Run, s.groups.Run, s.transactions.Run, s.shares.Run,
+	}
+	if s.Config.Telemetry.LagInterval > 0 {
+		tasks = append(tasks, s.lag.Run)
+	}
+	failed := make(chan error, len(tasks)) // no task blocks on it
+	for _, task := range tasks {
+		s.tasks.Go(func() {
+			if err := task(ctx); err != nil {
+				failed <- err
+			}
+		})
+	}
+	select {
+	case err := <-failed:
+		return err
+	case <-ctx.Done():
+		return nil
+	}
+}
+
+// apply passes a metadata change to each service, after those that it depends on.
+func (s *services) apply(delta *metadata.Delta, img *metadata.Image) {
+	// The first delta holds the whole image, and so does not show a config that was deleted during the load.
+	first := s.broker.Image().Offset() < 0
+	if first || s.configs.changedIn(delta) {
+		s.applyConfigs(s.configs.dynamic(img))
+	}
+	s.replicas.Apply(delta, img)
+	for range delta.ChangedConfigs() {
+		s.fetchers.Recheck() // a config of the broker or of a topic may have lifted a throttle
+		break
+	}
+	s.shares.Apply(delta, img) // before the groups, which may initialize share partitions of new topics
+	s.applyGroups(delta, img, first)
+	s.transactions.Apply(delta, img)
+}

@@ -1,0 +1,243 @@
+package quorum
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/auth"
+	"github.com/klamm/klamm/controller"
+	"github.com/klamm/klamm/controller/decide"
+	"github.com/klamm/klamm/internal/host"
+	"github.com/klamm/klamm/metadata/follower"
+	"github.com/klamm/klamm/metadata/record"
+	"github.com/klamm/klamm/metadata/replay"
+	"github.com/klamm/klamm/metadata/snapshot"
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/client"
+	"github.com/klamm/klamm/protocol/probe"
+	"github.com/klamm/klamm/protocol/server"
+	"github.com/klamm/klamm/raftlog"
+	"github.com/klamm/klamm/storage/vfs"
+)
+
+// controllerRole is the Member of a node with the controller role. It may or may not be a voter.
+type controllerRole struct {
+	*host.Node
+	own          raftlog.Voter // without an endpoint
+	local        string        // where this process reaches its own controller listener
+	registration *kmsg.ControllerRegistrationRequest
+	bootstrap    []record.Record
+	voters       *voterSet
+	connect      host.Connect // for requests about the metadata log and its voters
+	guard        *splitGuard
+
+	engine     *raftlog.Engine
+	controller *controller.Controller
+	follower   *follower.Follower // fetches the log while Raft does not deliver it
+	leaderSeen time.Time          // when Raft last had a leader; belongs to the follower's goroutine
+}
+
+func openController(ctx context.Context, n *host.Node) (Member, error) {
+	meta := n.Metadata
+	snapshots, err := snapshot.OpenStore(vfs.OS(), meta.Dir, n.Log)
+	if err != nil {
+		return nil, fmt.Errorf("open snapshots: %w", err)
+	}
+	header, bootstrap, _, err := snapshot.ReadBootstrap(vfs.OS(), meta.Dir)
+	if err != nil {
+		return nil, err
+	}
+	// An earlier release joins without removing the founding mark, so the log must be empty too.
+	if FormattedToJoin(header.KRaft) && meta.Log.LEO() == 0 {
+		if err := raftlog.DiscardEmptyStore(meta.Dir); err != nil {
+			return nil, err
+		}
+	}
+
+	c := &controllerRole{
+		Node: n, bootstrap: bootstrap, local: n.Config.Listeners.Controller[0].Address(),
+		own: raftlog.Voter{ID: n.Config.Node.ID, DirectoryID: n.Dirs[0].ID()},
+	}
+	if c.voters, err = newVoterSet(n, header.KRaft); err != nil {
+		return nil, err
+	}
+	if err := c.checkPeersAdmitted(); err != nil {
+		return nil, err
+	}
+	if c.registration, err = c.newRegistration(); err != nil {
+		return nil, err
+	}
+	c.connect = c.Connector(clientConfig(n))
+	c.follower = c.newFollower()
+	c.guard = &splitGuard{c}
+	if err := c.guard.check(ctx); err != nil {
+		return nil, err
+	}
+	if c.engine, err = c.openRaft(snapshots); err != nil {
+		return nil, fmt.Errorf("open raft: %w", err)
+	}
+	c.leaderSeen = time.Now()
+
+	cfg := c.controllerConfig()
+	cfg.Bootstrap, cfg.Registration = bootstrap, c.registration
+	cfg.Voters = &controller.Voters{
+		Quorum: meta.Replayer.Quorum, Members: c.engine, Listener: n.Config.Listeners.Controller[0].Name, Supports: c.kraftVersions,
+	}
+	if header.KRaft.Version == 0 {
+		cfg.Voters.Static = c.voters.initial
+	}
+	c.controller = controller.New(cfg, c.engine, meta.Replayer, n.Log)
+	return c, nil
+}
+
+// Start starts Raft, the controller and its listeners.
+func (c *controllerRole) Start(ctx context.Context, stage *host.Stage) error {
+	replayer := c.Metadata.Replayer
+	replayer.Subscribe(c.controller)
+	replayer.Subscribe(catchUpWatcher{c})
+	stage.Run("metadata follower", c.follower.Run)
+	stage.Run("leader of the observer", c.reportFetchedLeader)
+	stage.Run("raft", func(ctx context.Context) error {
+		if err := c.guard.checkRecorded(ctx); err != nil {
+			return err
+		}
+		err := c.engine.Run(ctx)
+		if errors.Is(err, raftlog.ErrMustJoin) {
+			return c.prepareToJoin(err)
+		}
+		return err
+	})
+	stage.Run("controller", c.controller.Run)
+	stage.Run("registration", (&registrar{c, make(chan struct{}, 1)}).run)
+	stage.Run("own vote", c.newVoterRecord().run)
+	stage.Run("voter locator", (&locator{controllerRole: c}).run)
+	stage.Run("split quorum check", c.guard.run)
+	stage.Run("snapshots", func(ctx context.Context) error {
+		return replayer.RunSnapshots(ctx, snapshotPace(c.Node, func(ctx context.Context) error {
+			if member, known := c.engine.IsMember(); known && !member {
+				return replayer.WriteSnapshot(ctx)
+			}
+			return c.engine.TakeSnapshot(ctx)
+		}))
+	})
+	for _, listener := range c.Config.Listeners.Controller {
+		if err := c.serve(ctx, stage, listener); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Leader comes from Raft, or from the follower while this node is not a voter.
+func (c *controllerRole) Leader() (protocol.NodeID, <-chan struct{}) {
+	l, changed := c.engine.Leadership()
+	return l.Leader, changed
+}
+
+func (c *controllerRole) Epoch() protocol.ControllerEpoch {
+	l, _ := c.engine.Leadership()
+	return l.Epoch
+}
+
+// Controllers returns none, because Raft reports a new leader at once.
+func (c *controllerRole) Controllers() []protocol.NodeID { return nil }
+
+func (c *controllerRole) Resign()         { c.engine.Resign() }
+func (c *controllerRole) Obstacle() error { return c.engine.Obstacle() }
+
+func (c *controllerRole) Close() error {
+	if err := c.engine.Close(); err != nil {
+		return fmt.Errorf("close raft: %w", err)
+	}
+	return nil
+}
+
+// FormattedToJoin reports whether a bootstrap checkpoint is that of --no-initial-controllers.
+func FormattedToJoin(q snapshot.Quorum) bool { return q.Version > 0 && q.Voters == nil }
+
+// prepareToJoin turns the empty directory of a static voter into one that joins the quorum at
+// its next start. The configuration can stay as it is, which a StatefulSet needs.
+func (c *controllerRole) prepareToJoin(cause error) error {
+	if err := snapshot.WriteBootstrap(vfs.OS(), c.Metadata.Dir, time.Now().UnixMilli(), snapshot.Quorum{Version: 1}, c.bootstrap); err != nil {
+		return errors.Join(cause, err)
+	}
+	return fmt.Errorf("%w. It joins as an observer at its next start: restart it, and then run klamm quorum replace %d", cause, c.Config.Node.ID)
+}
+
+// checkPeersAdmitted refuses a configuration with which the voters would deny each other. Their
+// ACLs cannot help, because those are loaded only once there is a quorum.
+func (c *controllerRole) checkPeersAdmitted() error {
+	cfg, listener := c.Config.Authorization, c.Config.Listeners.Controller[0]
+	authorizer := auth.Authorizer{SuperUsers: cfg.SuperUsers}
+	if !cfg.Enabled || len(c.voters.all()) < 2 || listener.Protocol != "PLAINTEXT" || authorizer.IsSuperUser(server.Anonymous) {
+		return nil
+	}
+	return fmt.Errorf("%s: authorizer.class.name is set and the controllers connect to listener %s as %[3]s, so they would deny each other. "+
+		"Add %[3]s to super.users on every node, or secure the listener (docs/upgrading.md)", c.Config.File, listener.Name, server.Anonymous)
+}
+
+func (c *controllerRole) openRaft(snapshots raftlog.SnapshotStore) (*raftlog.Engine, error) {
+	return raftlog.Open(raftlog.Config{
+		Dir:             c.Metadata.Dir,
+		NodeID:          c.Config.Node.ID,
+		DirectoryID:     c.Dirs[0].ID(),
+		ClusterID:       c.ClusterID,
+		Voters:          c.voters.initial,
+		LogVoters:       c.voters.logVoters,
+		ElectionTimeout: c.Config.Quorum.ElectionTimeout,
+		FetchTimeout:    c.Config.Quorum.FetchTimeout,
+		Inherited:       c.Metadata.Replayer.Inherit,
+		StateMachine:    c.Metadata.Replayer,
+		Snapshots:       snapshots,
+		FirstEntry: func(epoch protocol.ControllerEpoch) []byte {
+			return controller.FirstEntry(c.Config.Node.ID, c.voters.ids(), c.voters.first)(epoch)
+		},
+		Dial:   c.StreamDialer(client.Config{ClientID: raftClientID(c.Node)}),
+		Probe:  c.NewDialer().Probe,
+		Verify: replay.VerifyEntry,
+		Logger: c.RequestLog,
+
+		FastFailureDetection: c.Config.Controller.FastFailureDetection,
+		SilenceTimeout:       c.silenceTimeout(),
+	})
+}
+
+// silenceTimeout is the time after which the voters replace a silent leader, or 0.
+func (c *controllerRole) silenceTimeout() time.Duration {
+	if !c.DetectsEarly("controller.quorum.fetch.timeout.ms", "controller.quorum.election.timeout.ms") {
+		return 0
+	}
+	return 1500 * time.Millisecond // a pause of a second, and two retransmissions
+}
+
+func (c *controllerRole) controllerConfig() controller.Config {
+	var prober probe.Dial
+	if c.Config.Controller.FastFailureDetection {
+		prober = c.NewDialer().Probe
+	}
+	return controller.Config{
+		Env: decide.Env{
+			ClusterID:         c.ClusterID,
+			NodeID:            c.Config.Node.ID,
+			KRaftVersion:      c.voters.version(),
+			Static:            c.Static,
+			NumPartitions:     c.Config.Topics.NumPartitions,
+			ReplicationFactor: c.Config.Topics.ReplicationFactor,
+			Tokens:            c.Config.Tokens,
+			DeleteTopics:      c.Config.Topics.Delete,
+			Authorizer:        c.Config.Authorization.Enabled,
+		},
+		SessionTimeout:     c.Config.Controller.SessionTimeout,
+		MaxIdle:            c.Config.Metadata.IdleInterval,
+		RebalanceInterval:  c.Config.Controller.RebalanceInterval,
+		UncleanInterval:    c.Config.Controller.UncleanInterval,
+		SlowEventThreshold: max(c.Config.Controller.SlowEventThreshold, time.Nanosecond),
+		Probe:              prober,
+		EarlyFencing:       c.FencesEarly(),
+		InterBroker:        c.Config.Listeners.InterBroker,
+	}
+}

@@ -1,0 +1,91 @@
+package quorum
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/klamm/klamm/metadata/follower"
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/raftlog"
+)
+
+// leaderlessTimeout is for how long a voter waits for Raft to find a leader before it
+// fetches the log instead. It may have been removed while it was away, or it may
+// refuse the leader's login because it lacks the metadata that only the leader can bring.
+const leaderlessTimeout = 3 * time.Second
+
+// startPollInterval is how soon it is looked again whether Raft runs.
+const startPollInterval = 20 * time.Millisecond
+
+// newFollower returns the follower that fetches the log while Raft does not
+// bring it: on a controller that is not a voter, and on a voter without a leader.
+func (c *controllerRole) newFollower() *follower.Follower {
+	cfg := followerConfig(c.Node, c.connect)
+	cfg.Known = func() map[protocol.NodeID]string {
+		known := make(map[protocol.NodeID]string)
+		for _, v := range c.voters.all() {
+			known[v.ID] = v.Endpoint
+		}
+		return known
+	}
+	if len(c.voters.initial) == 0 {
+		// It joins a quorum that its configuration may still describe as static.
+		for _, v := range c.Config.Quorum.Voters {
+			if v.ID != c.own.ID {
+				cfg.Bootstrap = append(slices.Clip(cfg.Bootstrap), v.Address())
+			}
+		}
+	}
+	cfg.Due = c.awaitFetchNeeded
+	return follower.New(cfg, c.Log)
+}
+
+// awaitFetchNeeded waits until Raft does not bring the log, or ctx is done.
+func (c *controllerRole) awaitFetchNeeded(ctx context.Context, idle func()) {
+	for ctx.Err() == nil {
+		_, changed := c.engine.Leadership()
+		member, known := c.engine.IsMember()
+		wait := leaderlessTimeout
+		switch voters := c.voters.logVoters(); {
+		case !known:
+			wait = startPollInterval
+		case c.engine.HasLeader():
+			c.leaderSeen = time.Now()
+		case member && (voters == nil || slices.ContainsFunc(voters, c.isOwn)): // nil in a static quorum
+			if wait -= time.Since(c.leaderSeen); wait <= 0 {
+				return
+			}
+		default:
+			return
+		}
+		if idle != nil {
+			idle()
+			idle = nil
+		}
+		timer := time.NewTimer(wait)
+		select {
+		case <-timer.C:
+		case <-changed:
+		case <-ctx.Done():
+		}
+		timer.Stop()
+	}
+}
+
+func (c *controllerRole) isOwn(v raftlog.Voter) bool {
+	return v.ID == c.own.ID && v.DirectoryID == c.own.DirectoryID
+}
+
+// tell passes on to Raft's side who leads, as this observer has learned.
+func (c *controllerRole) reportFetchedLeader(ctx context.Context) error {
+	for {
+		leader, epoch, changed := c.follower.Leadership()
+		c.engine.Told(leader, epoch)
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}

@@ -1,0 +1,72 @@
+package quorum
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/api"
+	"github.com/klamm/klamm/auth"
+	"github.com/klamm/klamm/config"
+	controllerapi "github.com/klamm/klamm/controller/api"
+	"github.com/klamm/klamm/internal/host"
+	"github.com/klamm/klamm/internal/wire/problem"
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/server"
+	"github.com/klamm/klamm/raftlog"
+	"github.com/klamm/klamm/storage/vfs"
+)
+
+func (c *controllerRole) serve(ctx context.Context, stage *host.Stage, listener config.Listener) error {
+	env := api.Env{
+		Kind:       protocol.ControllerListener,
+		ClusterID:  c.ClusterID,
+		NodeID:     c.Config.Node.ID,
+		Authorizer: c.Config.Authorization.Enabled,
+		Image:      c.Metadata.Replayer.Image,
+		Controller: func() protocol.NodeID {
+			leader, _ := c.Leader()
+			return leader
+		},
+		KRaftVersion: c.Metadata.KRaftVersion,
+		Static:       c.Static,
+		Loggers:      api.Loggers{NodeID: c.Config.Node.ID, Level: c.LogLevel, Log: c.RequestLog},
+	}
+	log := &controllerapi.MetadataLog{
+		ClusterID: c.ClusterID, Log: c.Metadata.Log, FS: vfs.OS(), Dir: c.Metadata.Dir,
+		Leadership: c.engine.Leadership, Grown: c.Metadata.Replayer.Grown, Endpoint: c.endpointOn(listener.Name),
+	}
+	wrap := func(apis []server.API) []server.API { return c.Listeners.WrapAPIs(protocol.ControllerListener, apis) }
+	apis := append(controllerapi.APIs(controllerapi.Config{Controller: c.controller, Metadata: log, Listener: c.Config.Listeners.Controller[0].Name, Loggers: env.Loggers, Quotas: c.Quotas, Wrap: wrap, Log: c.RequestLog}),
+		wrap(append(server.SASLAPIs(), api.ApiVersions(env), c.withVolumeProblems(api.DescribeCluster(env)), api.DescribeACLs(env), api.DescribeConfigs(env)))...)
+	cfg := c.Listeners.ServerConfig(listener, protocol.ControllerListener)
+	cfg.Security = c.Security.ControllerListener(listener)
+	cfg.Preface = []byte(raftlog.Preface)
+	cfg.Handover = c.engine.Accept
+	srv, err := server.New(cfg, apis, c.RequestLog)
+	if err != nil {
+		return fmt.Errorf("listener %s: %w", listener, err)
+	}
+	ln, err := c.Listeners.Listen(ctx, listener)
+	if err != nil {
+		return err
+	}
+	stage.Run("listener "+listener.Name, func(ctx context.Context) error { return srv.Serve(ctx, ln) })
+	return nil
+}
+
+// withVolumeProblems makes a controller's DescribeCluster report its volume to a broker that asks.
+func (c *controllerRole) withVolumeProblems(describeCluster server.API) server.API {
+	describe := describeCluster.Handle
+	describeCluster.Handle = func(ctx context.Context, req *server.Request) server.Answer {
+		_, asked := problem.Asked(&req.Body.(*kmsg.DescribeClusterRequest).UnknownTags)
+		answer := describe(ctx, req)
+		if asked && req.Allows(kmsg.ACLOperationClusterAction, kmsg.ACLResourceTypeCluster, auth.ClusterName) {
+			report := problem.Report{Broker: int32(c.Config.Node.ID), Problems: c.VolumeProblems()}
+			report.Attach(&answer.Response.(*kmsg.DescribeClusterResponse).UnknownTags)
+		}
+		return answer
+	}
+	return describeCluster
+}

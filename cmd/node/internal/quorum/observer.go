@@ -1,0 +1,70 @@
+package quorum
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/klamm/klamm/internal/host"
+	"github.com/klamm/klamm/metadata/follower"
+	"github.com/klamm/klamm/metadata/snapshot"
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/client"
+	"github.com/klamm/klamm/raftlog"
+	"github.com/klamm/klamm/storage/vfs"
+)
+
+// observer is the Member of a broker-only node. It fetches the metadata log and has no vote.
+type observer struct {
+	*follower.Follower
+	node *host.Node
+}
+
+func openObserver(n *host.Node) (Member, error) {
+	dir := n.Metadata.Dir
+	if err := snapshot.RemoveUnfinished(vfs.OS(), dir); err != nil {
+		return nil, err
+	}
+	epoch, err := raftlog.ReadObserverEpoch(dir)
+	if err != nil {
+		// The log knows the epoch of its last record, which is all that is needed.
+		n.Log.Warn().Err(err).Msg("cannot read quorum-state; it will be rewritten")
+		epoch = 0
+	}
+	voters := make(map[protocol.NodeID]string)
+	for _, v := range n.Config.Quorum.Voters {
+		voters[v.ID] = v.Address()
+	}
+	ids := slices.Sorted(maps.Keys(voters))
+
+	o := &observer{node: n}
+	cfg := followerConfig(n, o.Connector(clientConfig(n)))
+	cfg.Voters, cfg.Epoch = voters, epoch
+	cfg.Learned = func(leader protocol.NodeID, epoch protocol.ControllerEpoch) error {
+		return raftlog.WriteObserverState(dir, leader, epoch, ids)
+	}
+	o.Follower = follower.New(cfg, n.Log)
+	return o, nil
+}
+
+func (o *observer) Start(_ context.Context, stage *host.Stage) error {
+	replayer := o.node.Metadata.Replayer
+	stage.Run("metadata follower", o.Run)
+	stage.Run("snapshots", func(ctx context.Context) error {
+		return replayer.RunSnapshots(ctx, snapshotPace(o.node, replayer.WriteSnapshot))
+	})
+	return nil
+}
+
+func (o *observer) Connector(cfg client.Config) host.Connect {
+	return o.node.Connector(o.node.ControllerListener(), cfg, nil)
+}
+
+func (o *observer) Epoch() protocol.ControllerEpoch {
+	_, epoch, _ := o.Leadership()
+	return epoch
+}
+
+func (*observer) Resign()         {}
+func (*observer) Obstacle() error { return nil }
+func (*observer) Close() error    { return nil }

@@ -1,0 +1,149 @@
+package quorum
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/api"
+	"github.com/klamm/klamm/broker/controllerclient"
+	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/base/dial"
+	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/internal/host"
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/raftlog"
+)
+
+// controllerRegistration is what this controller says of itself (KIP-919): its
+// advertised listeners and which feature levels it supports.
+func (c *controllerRole) newRegistration() (*kmsg.ControllerRegistrationRequest, error) {
+	req := kmsg.NewPtrControllerRegistrationRequest()
+	req.ControllerID = int32(c.Config.Node.ID)
+	req.IncarnationID = protocol.NewUUID()
+	endpoints, err := host.Advertised(c.advertisedListeners())
+	if err != nil {
+		return nil, err
+	}
+	for _, l := range endpoints {
+		listener := kmsg.NewControllerRegistrationRequestListener()
+		listener.Name, listener.Host, listener.Port, listener.SecurityProtocol = l.Name, l.Host, l.Port, l.SecurityProtocol
+		req.Listeners = append(req.Listeners, listener)
+	}
+	for _, f := range api.SupportedFeatures() {
+		feature := kmsg.NewControllerRegistrationRequestFeature()
+		feature.Name, feature.MinSupportedVersion, feature.MaxSupportedVersion = f.Name, f.Min, f.Max
+		req.Features = append(req.Features, feature)
+	}
+	return req, nil
+}
+
+// advertisedListeners returns the listeners that this controller publishes. If the first
+// binds an address such as 0.0.0.0 and advertises no host, the address that the operator
+// gave the other voters is a better guess than this machine's name.
+func (c *controllerRole) advertisedListeners() []config.Listener {
+	listeners := slices.Clone(c.Config.Listeners.AdvertisedController)
+	own := slices.IndexFunc(c.voters.initial, func(v raftlog.Voter) bool { return v.ID == c.Config.Node.ID })
+	// The address of a standalone voter was itself a guess, by storage format.
+	given := own >= 0 && (len(c.voters.initial) > 1 || len(c.Config.Quorum.Voters) > 0)
+	if !given || len(listeners) == 0 || listeners[0].Host != "" || c.Config.Listeners.Controller[0].Host == "" {
+		return listeners
+	}
+	if host, port, err := protocol.SplitAddress(c.voters.initial[own].Endpoint); err == nil && !dial.IsWildcard(host) {
+		listeners[0].Host, listeners[0].Port = host, int(port)
+	}
+	return listeners
+}
+
+// registrar registers this controller with the active one, whenever the metadata
+// lacks what it says of itself. The active controller sees to its own.
+type registrar struct {
+	*controllerRole
+	changes chan struct{} // size 1: a token says that the registration may have changed
+}
+
+// Pauses of a registrar: after an answer, until the metadata shows what came of
+// it, and what one attempt may take.
+const (
+	registrationPause   = 5 * time.Second
+	registrationTimeout = 30 * time.Second
+)
+
+// Publish wakes the registrar where it matters.
+func (r *registrar) Publish(delta *metadata.Delta, img *metadata.Image) {
+	if r.due(img) {
+		wait.Signal(r.changes)
+	}
+}
+
+func (r *registrar) due(img *metadata.Image) bool {
+	known, ok := img.Controller(r.Config.Node.ID)
+	return img.Level().HasControllerRegistration() && !(ok && known.IncarnationID == r.registration.IncarnationID)
+}
+
+func (r *registrar) run(ctx context.Context) error {
+	client := r.ControllerClient(r.controllerRole)
+	defer client.Close()
+	r.Metadata.Replayer.Subscribe(r)
+	for {
+		select {
+		case <-r.changes:
+		case <-ctx.Done():
+			return nil
+		}
+		leader, changed := r.Leader()
+		if !r.due(r.Metadata.Replayer.Image()) {
+			continue
+		}
+		if leader >= 0 && leader != r.Config.Node.ID {
+			r.register(ctx, client)
+		}
+		timer := time.NewTimer(registrationPause)
+		select {
+		case <-timer.C:
+		case <-changed:
+		case <-ctx.Done():
+		}
+		timer.Stop()
+		r.Publish(nil, r.Metadata.Replayer.Image())
+	}
+}
+
+func (r *registrar) register(ctx context.Context, client *controllerclient.Client) {
+	ctx, cancel := context.WithTimeout(ctx, registrationTimeout)
+	defer cancel()
+	answer, err := client.Do(ctx, r.registration)
+	if err == nil {
+		resp, ok := answer.(*kmsg.ControllerRegistrationResponse)
+		switch {
+		case !ok:
+			err = fmt.Errorf("unexpected response %T to a registration", answer)
+		case resp.ErrorCode != 0:
+			err = protocol.Error(resp.ErrorCode)
+		default:
+			return
+		}
+	}
+	if ctx.Err() == nil {
+		r.Log.Warn().Err(err).Msg("this controller is not registered yet; retrying")
+	}
+}
+
+// catchUpWatcher reports when a controller's image is up to date. It implements replay.Subscriber.
+type catchUpWatcher struct{ *controllerRole }
+
+// Publish looks for this process's registration, which follows everything that was committed
+// before its start. An older metadata.version has none; there, a record of the current leader does.
+func (w catchUpWatcher) Publish(_ *metadata.Delta, img *metadata.Image) {
+	if own, ok := img.Controller(w.own.ID); ok && own.IncarnationID == w.registration.IncarnationID {
+		w.CaughtUp()
+	} else if img.Offset() >= 0 && !img.Level().HasControllerRegistration() {
+		if leadership, _ := w.engine.Leadership(); leadership.Leader != protocol.NoNode && leadership.Epoch == img.Epoch() {
+			w.CaughtUp()
+		}
+	}
+}

@@ -1,0 +1,142 @@
+package quorum
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/api"
+	"github.com/klamm/klamm/broker/controllerclient"
+	"github.com/klamm/klamm/metadata/feature"
+	"github.com/klamm/klamm/metadata/record"
+	"github.com/klamm/klamm/protocol"
+)
+
+// voterRecordInterval is how often a controller compares what the log says of its vote with
+// what it is.
+const voterRecordInterval = 3 * time.Second
+
+// leaderPollInterval is how soon it is looked again for somebody who leads.
+const leaderPollInterval = 200 * time.Millisecond
+
+// voterRecord sees to this controller's own place among the voters of a dynamic quorum
+// (KIP-853): where it listens, and with controller.quorum.auto.join.enable that it is
+// one of them at all.
+type voterRecord struct {
+	*controllerRole
+	want record.Voter
+}
+
+func (c *controllerRole) newVoterRecord() *voterRecord {
+	v := &voterRecord{controllerRole: c, want: record.Voter{ID: c.own.ID, DirectoryID: c.own.DirectoryID}}
+	for _, l := range c.registration.Listeners {
+		v.want.Endpoints = append(v.want.Endpoints, record.VoterEndpoint{Name: l.Name, Host: l.Host, Port: l.Port})
+	}
+	for _, f := range api.SupportedFeatures() {
+		if f.Name == feature.KRaftVersion {
+			v.want.MinKRaft, v.want.MaxKRaft = f.Min, f.Max
+		}
+	}
+	return v
+}
+
+func (v *voterRecord) run(ctx context.Context) error {
+	client := v.ControllerClient(v.controllerRole)
+	defer client.Close()
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	for {
+		select {
+		case <-timer.C:
+		case <-ctx.Done():
+			return nil
+		}
+		req := v.request()
+		timer.Reset(voterRecordInterval)
+		if req == nil {
+			if leader, _ := v.Leader(); leader == protocol.NoNode {
+				timer.Reset(leaderPollInterval)
+			}
+			continue
+		}
+		if err := v.send(ctx, client, req); err != nil && ctx.Err() == nil {
+			v.RequestLog.Warn().Err(err).Str("request", kmsg.NameForKey(req.Key())).Msg("failed to update this controller's voter record; retrying")
+		}
+	}
+}
+
+// request is what would bring the log and this controller together; nil where they
+// agree.
+func (v *voterRecord) request() kmsg.Request {
+	quorum := v.Metadata.Replayer.Quorum()
+	leadership, _ := v.engine.Leadership()
+	if quorum.Version == 0 || quorum.Voters == nil || leadership.Leader == protocol.NoNode {
+		return nil
+	}
+	at := slices.IndexFunc(quorum.Voters.Voters, func(o record.Voter) bool { return o.ID == v.want.ID })
+	switch {
+	case at < 0 && v.Config.Quorum.AutoJoin:
+		req := kmsg.NewPtrAddRaftVoterRequest()
+		req.ClusterID, req.VoterID, req.VoterDirectoryID = &v.ClusterID, int32(v.want.ID), v.want.DirectoryID
+		req.TimeoutMillis, req.AckWhenCommitted = int32(registrationTimeout.Milliseconds()), false
+		for _, e := range v.want.Endpoints {
+			l := kmsg.NewAddRaftVoterRequestListener()
+			l.Name, l.Host, l.Port = e.Name, e.Host, e.Port
+			req.Listeners = append(req.Listeners, l)
+		}
+		return req
+	case at < 0:
+		return nil
+	}
+	known := quorum.Voters.Voters[at]
+	switch {
+	case known.DirectoryID != v.want.DirectoryID && v.Config.Quorum.AutoJoin:
+		req := kmsg.NewPtrRemoveRaftVoterRequest()
+		req.ClusterID, req.VoterID, req.VoterDirectoryID = &v.ClusterID, int32(known.ID), known.DirectoryID
+		return req
+	case known.DirectoryID != v.want.DirectoryID,
+		slices.Equal(known.Endpoints, v.want.Endpoints) && known.MinKRaft == v.want.MinKRaft && known.MaxKRaft == v.want.MaxKRaft:
+		return nil
+	}
+	req := kmsg.NewPtrUpdateRaftVoterRequest()
+	req.ClusterID, req.CurrentLeaderEpoch = &v.ClusterID, int32(leadership.Epoch)
+	req.VoterID, req.VoterDirectoryID = int32(v.want.ID), v.want.DirectoryID
+	req.KRaftVersionFeature.MinSupportedVersion, req.KRaftVersionFeature.MaxSupportedVersion = v.want.MinKRaft, v.want.MaxKRaft
+	for _, e := range v.want.Endpoints {
+		l := kmsg.NewUpdateRaftVoterRequestListener()
+		l.Name, l.Host, l.Port = e.Name, e.Host, e.Port
+		req.Listeners = append(req.Listeners, l)
+	}
+	return req
+}
+
+func (v *voterRecord) send(ctx context.Context, client *controllerclient.Client, req kmsg.Request) error {
+	ctx, cancel := context.WithTimeout(ctx, registrationTimeout)
+	defer cancel()
+	answer, err := client.Do(ctx, req)
+	if err != nil {
+		return err
+	}
+	var code int16
+	var text *string
+	switch resp := answer.(type) {
+	case *kmsg.AddRaftVoterResponse:
+		code, text = resp.ErrorCode, resp.ErrorMessage
+	case *kmsg.RemoveRaftVoterResponse:
+		code, text = resp.ErrorCode, resp.ErrorMessage
+	case *kmsg.UpdateRaftVoterResponse:
+		code = resp.ErrorCode
+	default:
+		return fmt.Errorf("unexpected response %T", answer)
+	}
+	switch {
+	case code == 0:
+		return nil
+	case text != nil && *text != "":
+		return fmt.Errorf("%w: %s", protocol.Error(code), *text)
+	}
+	return protocol.Error(code)
+}

@@ -1,0 +1,9 @@
+// Package host is what a node provides to its roles: the configuration, directories, budget and
+// metadata log, secured connections, listeners and the metrics registry.
+//
+// cmd/node fills in a Node and owns everything in it. broker/role and cmd/node/internal/quorum
+// receive it, and read their settings from it. They never import each other: the broker sees
+// the quorum through the interface Quorum.
+//
+// Start reading at Node.
+package host

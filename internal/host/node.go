@@ -1,0 +1,172 @@
+package host
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/rs/zerolog"
+
+	"github.com/klamm/klamm/api"
+	"github.com/klamm/klamm/broker"
+	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/base/resources"
+	"github.com/klamm/klamm/internal/request/clientquota"
+	"github.com/klamm/klamm/internal/security"
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/metadata/record"
+	"github.com/klamm/klamm/metadata/replay"
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/client"
+	"github.com/klamm/klamm/protocol/server"
+	"github.com/klamm/klamm/storage"
+	"github.com/klamm/klamm/storage/vfs"
+	"github.com/klamm/klamm/telemetry"
+)
+
+// Node is what the roles of a node share. No field changes once a role runs.
+type Node struct {
+	Config *config.Config
+	// Static holds the keys of server.properties.
+	Static    config.Lookup
+	ClusterID string
+	// Dirs are all directories of the node. The first holds the metadata log.
+	Dirs   []*storage.Dir
+	Budget resources.Budget
+
+	Log zerolog.Logger
+	// RequestLog limits repeated messages. It is for what clients or peers can cause at any rate.
+	RequestLog zerolog.Logger
+	// LogLevel is what the BROKER_LOGGER config reads and sets; nil is the level of the process.
+	LogLevel api.LogLevel
+	// Metrics is nil without klamm.metrics.listener. A component registers its metrics once it exists.
+	Metrics *telemetry.Metrics
+
+	Security  *security.Security
+	Quotas    *clientquota.Quotas
+	Listeners Listeners
+	Metadata  *Metadata
+	Volume    Volume
+	// CaughtUp reports that the node has the current metadata, so that the authorizer can
+	// admit clients other than super users. It may be called repeatedly.
+	CaughtUp func()
+}
+
+// Listeners applies what all listeners of a node have in common.
+type Listeners interface {
+	// Listen binds a listener's address.
+	Listen(context.Context, config.Listener) (net.Listener, error)
+	// ServerConfig returns a listener's limits and hooks, without its TLS and SASL settings.
+	ServerConfig(config.Listener, protocol.ListenerKind) server.Config
+	// WrapAPIs adds quotas, access rules and auditing to handlers.
+	WrapAPIs(protocol.ListenerKind, []server.API) []server.API
+	// SetConnectionLimits applies changed limits without waiting.
+	SetConnectionLimits(config.Connections)
+}
+
+// Metadata is the node's copy of the metadata log, and the images that are built from it.
+type Metadata struct {
+	Dir      string
+	Log      *storage.Log
+	Replayer *replay.Replayer
+	// History is the replayer as the metadata follower uses it.
+	History *replay.History
+}
+
+// KRaftVersion returns the finalized kraft.version.
+func (m *Metadata) KRaftVersion() int16 { return m.Replayer.Quorum().Version }
+
+// Quorum is how a node reaches the controllers, whether or not it is one of them.
+type Quorum interface {
+	// Leader returns the active controller or NoNode, and a channel that is closed when that changes.
+	Leader() (protocol.NodeID, <-chan struct{})
+	Address(protocol.NodeID) (string, bool)
+	// Controllers returns those that may be active although Leader does not say so.
+	Controllers() []protocol.NodeID
+	// Connector returns the function that connects to controllers.
+	Connector(client.Config) Connect
+	// Resign gives up the leadership of the quorum, if this node has it.
+	Resign()
+}
+
+// BrokerParams are the parameters of the broker role.
+type BrokerParams struct {
+	*Node
+	Quorum Quorum
+	// Lost is closed when the metadata log has failed.
+	Lost <-chan struct{}
+	// Created receives the broker before it registers.
+	Created func(*broker.Broker)
+	// BeforeLoad may refuse to load the logs. Its image includes the broker's registration.
+	BeforeLoad func(*metadata.Image) error
+	// Ready is called once the listeners accept connections.
+	Ready func()
+}
+
+// LogDirs returns the directories that hold partitions (log.dirs).
+func (n *Node) LogDirs() []*storage.Dir {
+	var dirs []*storage.Dir
+	for _, dir := range n.Dirs {
+		if slices.Contains(n.Config.Dirs.Log, dir.Path()) {
+			dirs = append(dirs, dir)
+		}
+	}
+	return dirs
+}
+
+// DetectsEarly reports whether fast failure detection may undercut these timeouts. It does not
+// if the operator has set one of them.
+func (n *Node) DetectsEarly(timeouts ...string) bool {
+	for _, key := range timeouts {
+		if _, set := n.Static(key); set {
+			return false
+		}
+	}
+	return n.Config.Controller.FastFailureDetection
+}
+
+// FencesEarly reports whether a silent broker may be fenced before its session expires.
+func (n *Node) FencesEarly() bool { return n.DetectsEarly("broker.session.timeout.ms") }
+
+// Advertised are the listeners as they are registered; one without a host is
+// reached by this machine's name.
+func Advertised(listeners []config.Listener) ([]record.Endpoint, error) {
+	var out []record.Endpoint
+	for _, l := range listeners {
+		if l.Host == "" {
+			name, err := os.Hostname()
+			if err != nil {
+				return nil, fmt.Errorf("listener %s: advertised.listeners names no host, and this machine's name is unknown: %w", l, err)
+			}
+			l.Host = name
+		}
+		out = append(out, record.Endpoint{
+			Name: l.Name, Host: l.Host, Port: uint16(l.Port), SecurityProtocol: securityProtocols[l.Protocol],
+		})
+	}
+	return out, nil
+}
+
+// securityProtocols are the ids of SecurityProtocol.java.
+var securityProtocols = map[string]int16{"PLAINTEXT": 0, "SSL": 1, "SASL_PLAINTEXT": 2, "SASL_SSL": 3}
+
+// ReplaceFile writes a file atomically and durably.
+func ReplaceFile(dir, name string, data []byte) error {
+	path := filepath.Join(dir, name)
+	f, err := os.Create(path + ".tmp")
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(data)
+	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	if err := os.Rename(path+".tmp", path); err != nil {
+		return err
+	}
+	return vfs.OS().SyncDir(dir)
+}
