@@ -12,7 +12,7 @@ import (
 	"github.com/klamm/klamm/protocol/server"
 )
 
-// APIConfig is what the handlers of the client listener need beside the broker.
+// APIConfig has the dependencies of a broker's handlers, other than the broker itself.
 type APIConfig struct {
 	// Static are the keys of server.properties.
 	Static config.Lookup
@@ -20,29 +20,29 @@ type APIConfig struct {
 	LogLevel api.LogLevel
 	// ValidateSecurity is that of brokerapi.Admin.
 	ValidateSecurity func(configs map[string]string) error
-	// RequestTimeout bounds what is forwarded where the request names no time
-	// itself (request.timeout.ms, default 30 s).
+	// RequestTimeout bounds a forwarded request that has no timeout of its own (request.timeout.ms,
+	// default 30 s).
 	RequestTimeout time.Duration
-	// Forward leads clients' requests to the controller.
+	// Forward sends clients' requests to the controller.
 	Forward brokerapi.Forwarder
-	// AutoCreate creates topics that clients ask Metadata for; nil where
+	// AutoCreate creates the topics that Metadata requests name. It is nil if
 	// auto.create.topics.enable is false. Its Run belongs to Config.Background.
 	AutoCreate *brokerapi.AutoCreate
-	// InternalTopics creates the topics of coordinators; likewise.
+	// InternalTopics creates the topics of coordinators. Its Run also belongs to Config.Background.
 	InternalTopics *brokerapi.AutoCreate
 	// Transactions, if set, adds the APIs of transactions. See also Transactions.Produce.
 	Transactions *Transactions
-	// Shares, if set, has FindCoordinator find share coordinators. See also Shares.Handlers.
+	// Shares, if set, lets FindCoordinator find share coordinators. See also Shares.Handlers.
 	Shares *Shares
 	// TokenSecretKey is delegation.token.secret.key; empty disables tokens.
 	TokenSecretKey string
-	// KRaftVersion returns the finalized kraft.version; nil = 0.
+	// KRaftVersion returns the finalized kraft.version. Nil means 0.
 	KRaftVersion func() int16
 	// MetadataLog, if set, lets clients read the broker's copy of the metadata log.
 	MetadataLog *brokerapi.MetadataLog
 	// Problems, if set, lists what is wrong with this broker, for admin clients.
 	Problems func() []problem.Problem
-	// ControllerProblems, if set, asks controllers for theirs. It returns within seconds.
+	// ControllerProblems, if set, requests the problems of controllers. It returns within seconds.
 	ControllerProblems func(ctx context.Context, ids []int32) []problem.Problem
 	// Data are the APIs about records (Produce, Fetch, ListOffsets), and Groups
 	// those of the coordinators.

@@ -9,20 +9,18 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// Replicas is what acts on the metadata: it leads, follows, stops and deletes.
+// Replicas applies metadata changes: it leads, follows, stops and deletes replicas.
 type Replicas interface {
-	// Apply does what a delta asks for and returns when clients can see it: a
-	// partition that is to be led here can be produced to. It is called in order,
-	// on a goroutine of the broker. A delta may merge many changes, so that states in
-	// between are never seen.
+	// Apply returns once clients can see the change, so that a partition that this broker now leads
+	// accepts writes. It is called in order, on a goroutine of the broker. A delta may merge many
+	// changes, so that intermediate states are never seen.
 	Apply(delta *metadata.Delta, img *metadata.Image)
 }
 
-// Applied is the metadata as far as this broker has acted on it. A broker
-// answers its clients from this image, so that no client hears of a leader that
-// does not lead yet.
+// Applied is the metadata that this broker has applied. The broker responds to clients from this
+// image, so that no client is sent to a leader that does not lead yet.
 type Applied struct {
-	replicas Replicas // nil: nothing to be done
+	replicas Replicas // may be nil
 	notify   func()   // called after every image, may be nil
 	image    atomic.Pointer[metadata.Image]
 
@@ -37,7 +35,7 @@ func newApplied(replicas Replicas, notify func()) *Applied {
 	return a
 }
 
-// Publish has the replicas act on the next image. Calls must not overlap.
+// Publish applies the next image to the replicas. Calls must not overlap.
 func (a *Applied) Publish(delta *metadata.Delta, img *metadata.Image) {
 	if a.replicas != nil {
 		a.replicas.Apply(delta, img)
@@ -56,10 +54,10 @@ func (a *Applied) Publish(delta *metadata.Delta, img *metadata.Image) {
 	}
 }
 
-// Image returns the image that the replicas have acted on.
+// Image returns the newest image that the replicas have applied.
 func (a *Applied) Image() *metadata.Image { return a.image.Load() }
 
-// next returns the image and a channel that is closed when there is another.
+// next returns the current image, and a channel that is closed when it is replaced.
 func (a *Applied) next() (*metadata.Image, <-chan struct{}) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -82,16 +80,15 @@ func (a *Applied) Wait(ctx context.Context, holds func(*metadata.Image) bool) (*
 	}
 }
 
-// WaitApplied waits until the replicas have acted on the record at offset.
+// WaitApplied waits until the replicas have applied the record at offset.
 func (a *Applied) WaitApplied(ctx context.Context, offset int64) error {
 	_, err := a.Wait(ctx, func(img *metadata.Image) bool { return img.Offset() >= offset })
 	return err
 }
 
-// Expectation waits for topics to appear, or to be gone, in the applied image.
-// It looks at every image from its making on: a topic that is created by one
-// image and deleted by the next has appeared, and one whose name has passed to
-// another topic is gone.
+// Expectation waits for topics to appear in the applied image, or to disappear from it. It checks
+// every image after its creation. A topic that one image creates and the next deletes has therefore
+// appeared, and one whose name now belongs to another topic has disappeared.
 type Expectation struct {
 	applied *Applied
 	appear  bool
@@ -101,9 +98,8 @@ type Expectation struct {
 	changed chan struct{}            // closed when a name leaves pending
 }
 
-// ExpectTopics begins to look for the named topics: for their presence where
-// appear is set, else for their absence. Begin before asking the controller;
-// Close when done.
+// ExpectTopics starts watching for the named topics to appear or, if appear is false, to disappear.
+// Call it before sending the request to the controller, and close the result.
 func (a *Applied) ExpectTopics(appear bool, names []string) *Expectation {
 	e := &Expectation{applied: a, appear: appear, pending: make(map[string]protocol.UUID, len(names)), changed: make(chan struct{})}
 	a.mu.Lock()
@@ -120,23 +116,23 @@ func (a *Applied) ExpectTopics(appear bool, names []string) *Expectation {
 	return e
 }
 
-// Close ends the looking.
+// Close stops watching.
 func (e *Expectation) Close() {
 	e.applied.mu.Lock()
 	defer e.applied.mu.Unlock()
 	delete(e.applied.expected, e)
 }
 
-// observe strikes out the names that are as expected. Called under applied.mu.
+// observe removes the names that are as expected from pending. The caller holds applied.mu.
 func (e *Expectation) observe(img *metadata.Image) {
-	struck := false
+	changed := false
 	for name, id := range e.pending {
 		if t, ok := img.Topic(name); ok == e.appear || ok && t.ID != id {
 			delete(e.pending, name)
-			struck = true
+			changed = true
 		}
 	}
-	if struck {
+	if changed {
 		close(e.changed)
 		e.changed = make(chan struct{})
 	}

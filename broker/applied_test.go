@@ -41,7 +41,7 @@ type gate struct{ open chan struct{} }
 
 func (g gate) Apply(*metadata.Delta, *metadata.Image) { <-g.open }
 
-// Nobody sees an image before the replicas have acted on it.
+// An image is visible only after the replicas have applied it.
 func TestImageFollowsTheReplicas(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := gate{make(chan struct{})}
@@ -112,9 +112,8 @@ func TestExpectTopics(t *testing.T) {
 	}
 }
 
-// Only what is asked for is waited for: a topic that the controller refused
-// does not come.
-func TestExpectationOfSome(t *testing.T) {
+// Wait covers only the given names, because a topic that the controller refused never appears.
+func TestExpectationWaitsOnlyForGivenNames(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newApplied(nil, nil)
 		p := &publisher{t: t, img: metadata.Empty(), to: a}

@@ -16,7 +16,7 @@ type replicasFunc func(*metadata.Delta, *metadata.Image)
 
 func (f replicasFunc) Apply(delta *metadata.Delta, img *metadata.Image) { f(delta, img) }
 
-// While the replicas hang, the metadata goes on. Afterwards they learn the sum of the changes.
+// Metadata keeps arriving while the replicas hang. Afterwards they receive the merged changes.
 func TestHangingReplicasDoNotBlockThePublisher(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var (

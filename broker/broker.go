@@ -14,19 +14,19 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// Broker is one life of a broker: it runs once.
+// Broker is one incarnation of a broker. It runs once.
 type Broker struct {
 	cfg         Config
 	log         zerolog.Logger
 	baseLog     zerolog.Logger // without the component
 	incarnation protocol.UUID
-	seen        *Applied // what has arrived, acted on or not
+	received    *Applied // the newest image, applied or not
 	applied     *Applied
 	producerIDs *ProducerIDs
 	catchUp     *catchUp
 	monitor     *monitor
-	heart       atomic.Pointer[heart]    // nil before the registration
-	farewell    atomic.Pointer[farewell] // nil until a controlled shutdown needs one
+	heartbeater atomic.Pointer[heartbeater] // nil before the registration
+	farewell    atomic.Pointer[farewell]    // nil unless a controlled shutdown needs one
 
 	mu         sync.Mutex // a leaf
 	failedDirs []protocol.UUID
@@ -37,7 +37,7 @@ type Broker struct {
 	done    chan struct{} // closed when Run returns
 }
 
-// New returns a broker that does nothing yet.
+// New returns a broker that does nothing until Run is called.
 func New(cfg Config, log zerolog.Logger) *Broker {
 	cfg.setDefaults()
 	b := &Broker{
@@ -45,7 +45,7 @@ func New(cfg Config, log zerolog.Logger) *Broker {
 		log:         log.With().Str("component", "broker").Int32("broker", int32(cfg.NodeID)).Logger(),
 		baseLog:     log,
 		incarnation: protocol.NewUUID(),
-		seen:        newApplied(nil, nil),
+		received:    newApplied(nil, nil),
 		serving:     make(chan struct{}),
 		done:        make(chan struct{}),
 	}
@@ -53,39 +53,39 @@ func New(cfg Config, log zerolog.Logger) *Broker {
 	b.applied = newApplied(cfg.Replicas, b.progressed)
 	b.producerIDs = newProducerIDs(cfg.Requests, cfg.NodeID, b.Epoch, b.log)
 	b.catchUp = newCatchUp(cfg.Requests, b.log)
-	b.monitor = newMonitor(&b.cfg, b.seen.Image, b.log)
+	b.monitor = newMonitor(&b.cfg, b.received.Image, b.log)
 	return b
 }
 
-// State is where the broker is in its life.
+// State returns the broker's lifecycle state.
 func (b *Broker) State() State { return State(b.state.Load()) }
 
-// Epoch is the epoch of the registration, −1 before it. It goes into the
-// clean-shutdown marks, Fetch and AlterPartition.
+// Epoch returns the broker epoch, or −1 before the registration. It goes into the clean-shutdown
+// markers, Fetch and AlterPartition.
 func (b *Broker) Epoch() protocol.BrokerEpoch { return protocol.BrokerEpoch(b.epoch.Load()) }
 
-// Serving is closed when clients may be let in.
+// Serving is closed when the broker can accept clients.
 func (b *Broker) Serving() <-chan struct{} { return b.serving }
 
 // Done is closed when Run has returned.
 func (b *Broker) Done() <-chan struct{} { return b.done }
 
-// Applied is the metadata as far as the broker has acted on it.
+// Applied returns the metadata that the broker has applied.
 func (b *Broker) Applied() *Applied { return b.applied }
 
-// Image is the image that the replicas have acted on.
+// Image returns the newest image that the replicas have applied.
 func (b *Broker) Image() *metadata.Image { return b.applied.Image() }
 
-// DirFailed reports a log directory as out of service: the controller takes the
-// replicas in it out of office. The broker must have been registered.
+// DirFailed reports a log directory as offline, so that the controller removes its replicas from
+// leadership and from the ISRs. The broker must be registered.
 func (b *Broker) DirFailed(dir protocol.UUID) {
 	b.mu.Lock()
 	b.failedDirs = append(b.failedDirs, dir)
 	b.mu.Unlock()
-	b.heart.Load().beatNow()
+	b.heartbeater.Load().sendNow()
 }
 
-// offline are the log directories that have gone out of service.
+// offline returns the log directories that have failed.
 func (b *Broker) offline() []protocol.UUID {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -97,34 +97,34 @@ func (b *Broker) setState(s State) {
 	b.log.Info().Int32("state", int32(s)).Stringer("state_name", s).Msg("broker state")
 }
 
-// Run lives the broker's life: start, serve until ctx ends, controlled
-// shutdown. It returns nil after an orderly stop, or what made the broker stop;
-// a start that ctx cut short is orderly.
+// Run starts the broker, serves until ctx ends, and performs a controlled shutdown. It returns the
+// error that stopped the broker, or nil after a clean shutdown. A start that ctx interrupts counts
+// as clean.
 func (b *Broker) Run(ctx context.Context) error {
 	defer close(b.done)
 	b.setState(Starting)
 	defer b.setState(ShuttingDown)
-	b.cfg.Subscribe(b.seen)
+	b.cfg.Subscribe(b.received)
 
 	epoch, err := b.register(ctx)
 	if err != nil {
-		return orderly(ctx, err)
+		return ignoreCancellation(ctx, err)
 	}
 	b.epoch.Store(int64(epoch))
 	b.log.Info().Int64("broker_epoch", int64(epoch)).Stringer("incarnation", b.incarnation).Msg("registered")
 
-	// What runs in the background outlives ctx: the controlled shutdown needs it.
+	// Background tasks outlive ctx, because the controlled shutdown needs them.
 	background, stop := context.WithCancelCause(context.WithoutCancel(ctx))
 	var group sync.WaitGroup
 	defer group.Wait()
 	defer stop(nil)
-	h := newHeart(&b.cfg, b.log, epoch, b.offset, b.offline)
+	h := newHeartbeater(&b.cfg, b.log, epoch, b.offset, b.offline)
 	h.report = b.report
-	b.heart.Store(h)
+	b.heartbeater.Store(h)
 	group.Go(func() { h.run(background) })
 
 	if err := b.start(ctx, background, h, &group, stop); err != nil {
-		return orderly(ctx, err)
+		return ignoreCancellation(ctx, err)
 	}
 	select {
 	case <-ctx.Done():
@@ -135,8 +135,8 @@ func (b *Broker) Run(ctx context.Context) error {
 	return nil
 }
 
-// orderly returns nil where err is but ctx's end.
-func orderly(ctx context.Context, err error) error {
+// ignoreCancellation returns nil if err only reports the end of ctx.
+func ignoreCancellation(ctx context.Context, err error) error {
 	if ctx.Err() != nil && (errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)) {
 		return nil
 	}
@@ -145,18 +145,18 @@ func orderly(ctx context.Context, err error) error {
 
 // applyReceived waits until the broker has applied the metadata that has reached this node.
 func (b *Broker) applyReceived(ctx context.Context) error {
-	return b.applied.WaitApplied(ctx, b.seen.Image().Offset())
+	return b.applied.WaitApplied(ctx, b.received.Image().Offset())
 }
 
-// progressed lets the controller know that the broker has acted on more.
+// progressed reports newly applied metadata to the controller, if it waits for that.
 func (b *Broker) progressed() {
-	if h := b.heart.Load(); h != nil {
+	if h := b.heartbeater.Load(); h != nil {
 		h.progressed()
 	}
 }
 
-// offset is the end of what the broker has acted on; before it acts on
-// anything, of what has arrived.
+// offset returns the metadata offset for a heartbeat: the applied one, or the received one until
+// the broker applies any.
 func (b *Broker) offset() int64 {
 	if f := b.farewell.Load(); f != nil {
 		return f.offset(b.applied.Image())
@@ -164,12 +164,12 @@ func (b *Broker) offset() int64 {
 	if offset := b.applied.Image().Offset(); offset >= 0 {
 		return offset
 	}
-	return b.seen.Image().Offset()
+	return b.received.Image().Offset()
 }
 
-// start brings the registered broker to serving.
-func (b *Broker) start(ctx, background context.Context, h *heart, group *sync.WaitGroup, fail context.CancelCauseFunc) error {
-	img, err := b.seen.Wait(ctx, b.registeredIn)
+// start takes a registered broker to the state Running.
+func (b *Broker) start(ctx, background context.Context, h *heartbeater, group *sync.WaitGroup, fail context.CancelCauseFunc) error {
+	img, err := b.received.Wait(ctx, b.registeredIn)
 	if err != nil {
 		return fmt.Errorf("catch up with the metadata: %w", err)
 	}
@@ -182,7 +182,7 @@ func (b *Broker) start(ctx, background context.Context, h *heart, group *sync.Wa
 	group.Go(func() { b.producerIDs.run(background) })
 	group.Go(func() { b.catchUp.run(background) })
 	if d := b.cfg.Detection; d.Dial != nil || d.PollWrites != nil {
-		group.Go(func() { b.monitor.run(background, h.beatNow) })
+		group.Go(func() { b.monitor.run(background, h.sendNow) })
 	}
 	if !img.Level().HasDirectories() {
 		group.Go(func() { b.registerDirs(background) })
@@ -208,7 +208,7 @@ func (b *Broker) start(ctx, background context.Context, h *heart, group *sync.Wa
 	case <-background.Done():
 		return context.Cause(background)
 	}
-	// Clients that are let in now find this broker in its own answers.
+	// Clients that connect from now on find this broker in its own Metadata responses.
 	if _, err := b.applied.Wait(ctx, b.unfencedIn); err != nil {
 		return fmt.Errorf("wait to be unfenced: %w", err)
 	}
@@ -217,9 +217,9 @@ func (b *Broker) start(ctx, background context.Context, h *heart, group *sync.Wa
 	return nil
 }
 
-// registeredIn tells whether an image has this registration. Its epoch is the
-// offset of its first record, which after an unclean stop is not the
-// registration's own.
+// registeredIn reports whether an image has this registration. The broker epoch is the offset of
+// the registration's first record, which after an unclean shutdown is not the RegisterBroker
+// record.
 func (b *Broker) registeredIn(img *metadata.Image) bool {
 	self, ok := img.Broker(b.cfg.NodeID)
 	return ok && self.Epoch >= b.Epoch()

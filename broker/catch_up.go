@@ -14,37 +14,35 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// askTimeout bounds a question to the controller. Who asked it may wait shorter.
-const askTimeout = 5 * time.Second
+// queryTimeout bounds one DescribeQuorum request. Callers may give up sooner.
+const queryTimeout = 5 * time.Second
 
-// catchUp finds out how far the controller has committed. Those who ask while it is
-// being asked share the next question: an answer is of use to who came before the
-// question alone.
+// catchUp finds the controller's high watermark. Callers that arrive while a query is in flight
+// share the next one, because a response only covers what was committed before its request.
 type catchUp struct {
 	controller Controller
 	log        zerolog.Logger
 	denials    peer.Denials
-	need       chan struct{} // size 1: somebody has come; more adds nothing
+	need       chan struct{} // size 1: a caller waits
 
 	mu   sync.Mutex // a leaf
-	next *question  // of those who come now
+	next *query     // shared by the callers that arrive now
 }
 
-// question is one to the controller, and its answer once done is closed.
-type question struct {
+// query is one request to the controller. Its result is valid once done is closed.
+type query struct {
 	done      chan struct{}
-	committed int64 // the last offset
+	committed int64 // the last committed offset
 	err       error
 }
 
-func newQuestion() *question { return &question{done: make(chan struct{})} }
+func newQuery() *query { return &query{done: make(chan struct{})} }
 
 func newCatchUp(controller Controller, log zerolog.Logger) *catchUp {
-	return &catchUp{controller: controller, log: log, need: make(chan struct{}, 1), next: newQuestion()}
+	return &catchUp{controller: controller, log: log, need: make(chan struct{}, 1), next: newQuery()}
 }
 
-// committed returns an offset up to which everything had been committed when it was
-// called.
+// committed returns an offset that covers everything committed before the call.
 func (c *catchUp) committed(ctx context.Context) (int64, error) {
 	c.mu.Lock()
 	q := c.next
@@ -61,7 +59,7 @@ func (c *catchUp) committed(ctx context.Context) (int64, error) {
 	}
 }
 
-// run asks, one question at a time, until ctx ends.
+// run sends one query at a time until ctx ends.
 func (c *catchUp) run(ctx context.Context) {
 	for {
 		select {
@@ -71,28 +69,28 @@ func (c *catchUp) run(ctx context.Context) {
 		}
 		c.mu.Lock()
 		q := c.next
-		c.next = newQuestion()
+		c.next = newQuery()
 		c.mu.Unlock()
-		q.committed, q.err = c.ask(ctx)
+		q.committed, q.err = c.send(ctx)
 		close(q.done)
 	}
 }
 
-func (c *catchUp) ask(ctx context.Context) (int64, error) {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+func (c *catchUp) send(ctx context.Context) (int64, error) {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	req := kmsg.NewPtrDescribeQuorumRequest()
 	topic := kmsg.NewDescribeQuorumRequestTopic()
 	topic.Topic = protocol.MetadataTopic
 	topic.Partitions = append(topic.Partitions, kmsg.NewDescribeQuorumRequestTopicPartition())
 	req.Topics = append(req.Topics, topic)
-	answer, err := c.controller.Do(ctx, req)
+	response, err := c.controller.Do(ctx, req)
 	if err != nil {
 		return -1, err
 	}
-	resp, ok := answer.(*kmsg.DescribeQuorumResponse)
+	resp, ok := response.(*kmsg.DescribeQuorumResponse)
 	if !ok {
-		return -1, fmt.Errorf("the controller responded with %T", answer)
+		return -1, fmt.Errorf("the controller responded with %T", response)
 	}
 	if code := protocol.Error(resp.ErrorCode); code != protocol.None {
 		c.denials.Check(c.log, kmsg.DescribeQuorum, code)
@@ -108,8 +106,8 @@ func (c *catchUp) ask(ctx context.Context) (int64, error) {
 	return p.HighWatermark - 1, nil
 }
 
-// CatchUp waits until this broker has acted on all that the controller had committed
-// when it was called: what is not known afterwards did not exist then.
+// CatchUp waits until this broker has applied everything that the controller had committed before
+// the call. An object that is still unknown afterwards did not exist at that time.
 func (b *Broker) CatchUp(ctx context.Context) error {
 	committed, err := b.catchUp.committed(ctx)
 	if err != nil {

@@ -15,21 +15,21 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// quorum is a controller that says how far it is, after a while.
+// quorum is a controller that reports its high watermark after a delay.
 type quorum struct {
 	takes time.Duration
 	fail  error
 
-	mu    sync.Mutex
-	end   int64
-	asked int
+	mu       sync.Mutex
+	end      int64
+	requests int
 }
 
 func (q *quorum) Do(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
 	asked := req.(*kmsg.DescribeQuorumRequest)
 	q.mu.Lock()
-	q.asked++
-	end := q.end // as of the arrival: what is committed later is not in the answer
+	q.requests++
+	end := q.end // as of the request's arrival; the response omits later commits
 	q.mu.Unlock()
 	wait.Sleep(ctx, q.takes)
 	if ctx.Err() != nil {
@@ -67,29 +67,30 @@ func runCatchUp(t *testing.T, q *quorum, test func(t *testing.T, c *catchUp)) {
 	})
 }
 
-// Whoever asks is told at least what was committed before it asked, and all who ask
-// meanwhile cost the controller one question more.
+// Every caller learns at least what was committed before its call. All callers that arrive during a
+// query share one more query.
 func TestCatchUp(t *testing.T) {
 	q := &quorum{takes: time.Second, end: 7}
 	runCatchUp(t, q, func(t *testing.T, c *catchUp) {
 		var asking sync.WaitGroup
 		for i := range 100 {
 			asking.Go(func() {
-				time.Sleep(time.Duration(i) * 5 * time.Millisecond) // all while the first is under way
+				time.Sleep(time.Duration(i) * 5 * time.Millisecond) // all arrive while the first query is in flight
 				least := q.commit()
 				if got, err := c.committed(t.Context()); err != nil || got < least {
-					t.Errorf("%d was committed, the answer is %d, %v", least, got, err)
+					t.Errorf("%d was committed, the result is %d, %v", least, got, err)
 				}
 			})
 		}
 		asking.Wait()
-		if q.asked != 2 {
-			t.Errorf("the controller was asked %d times, want 2", q.asked)
+		if q.requests != 2 {
+			t.Errorf("the controller was asked %d times, want 2", q.requests)
 		}
 	})
 }
 
-// A controller that does not answer, or does not know, is no reason to wait for ever.
+// A controller that does not respond, or responds with an error, does not make a caller wait
+// forever.
 func TestCatchUpFails(t *testing.T) {
 	for _, fail := range []error{errors.New("refused"), protocol.ErrNotLeaderForPartition} {
 		runCatchUp(t, &quorum{fail: fail}, func(t *testing.T, c *catchUp) {

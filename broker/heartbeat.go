@@ -13,96 +13,96 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// How soon the next heartbeat follows where the answer is awaited eagerly.
+// These shorten the time until the next heartbeat.
 const (
-	// retryPause follows a heartbeat that got no answer, and at least one whose
-	// connection ended.
-	retryPause = 100 * time.Millisecond
-	// eagerPause follows one that asked for what the controller has not done
-	// yet: to be unfenced, to be let go. Metadata that arrives cuts it short.
-	eagerPause = 50 * time.Millisecond
+	// retryBackoff follows a heartbeat without a response. It is also the least time between
+	// heartbeats whose connection has ended.
+	retryBackoff = 100 * time.Millisecond
+	// pendingBackoff follows a request to be unfenced or to shut down that the controller has not
+	// granted yet. New metadata ends it early.
+	pendingBackoff = 50 * time.Millisecond
 )
 
-// heart sends the heartbeats of one registration.
-type heart struct {
+// heartbeater sends the heartbeats of one registration.
+type heartbeater struct {
 	cfg   *Config
 	log   zerolog.Logger
 	epoch protocol.BrokerEpoch
-	// offset returns the offset that the broker has got to.
+	// offset returns the broker's metadata offset.
 	offset func() int64
-	// offline returns the log directories that have gone out of service.
+	// offline returns the log directories that have failed.
 	offline func() []protocol.UUID
 	// report is Broker.report.
 	report func() (report *liveness.Report, wantFence bool)
 	// logs is nil until the logs are loaded.
 	logs atomic.Pointer[LogReporter]
 
-	wake     chan struct{} // size 1: a wish for a heartbeat at once; more add nothing
-	unfenced chan struct{} // closed at the first answer that says so
-	released chan struct{} // closed when the controller lets the broker go, or knows it no more
+	wake     chan struct{} // size 1: a heartbeat is due now
+	unfenced chan struct{} // closed at the first response that reports it
+	released chan struct{} // closed when the controller permits the shutdown, or no longer knows the broker
 
 	mu           sync.Mutex
 	wantUnfence  bool
 	wantShutdown bool
-	awaiting     bool // the last answer did not grant what was asked for
-	lastAnswer   time.Time
+	awaiting     bool // the last response did not grant the request
+	lastResponse time.Time
 
-	// Of the sending goroutine.
+	// These belong to the goroutine of run.
 	fenced    bool
 	failures  int // consecutive heartbeats without a response
 	lastError protocol.Error
 }
 
-func newHeart(cfg *Config, log zerolog.Logger, epoch protocol.BrokerEpoch, offset func() int64, offline func() []protocol.UUID) *heart {
-	return &heart{
-		cfg: cfg, log: log, epoch: epoch, offset: offset, offline: offline, fenced: true, lastAnswer: time.Now(),
+func newHeartbeater(cfg *Config, log zerolog.Logger, epoch protocol.BrokerEpoch, offset func() int64, offline func() []protocol.UUID) *heartbeater {
+	return &heartbeater{
+		cfg: cfg, log: log, epoch: epoch, offset: offset, offline: offline, fenced: true, lastResponse: time.Now(),
 		wake: make(chan struct{}, 1), unfenced: make(chan struct{}), released: make(chan struct{}),
 	}
 }
 
-// unfence begins to ask for being unfenced.
-func (h *heart) unfence() {
+// unfence makes further heartbeats request unfencing.
+func (h *heartbeater) unfence() {
 	h.mu.Lock()
 	h.wantUnfence = true
 	h.mu.Unlock()
-	h.beatNow()
+	h.sendNow()
 }
 
-// shutdown begins to ask for a controlled shutdown.
-func (h *heart) shutdown() {
+// shutdown makes further heartbeats request a controlled shutdown.
+func (h *heartbeater) shutdown() {
 	h.mu.Lock()
 	h.wantShutdown = true
 	h.mu.Unlock()
-	h.beatNow()
+	h.sendNow()
 }
 
-func (h *heart) beatNow() {
+func (h *heartbeater) sendNow() {
 	select {
 	case h.wake <- struct{}{}:
 	default:
 	}
 }
 
-// progressed is called when the broker has acted on more of the metadata. The
-// controller waits for that before it unfences a broker or lets it go.
-func (h *heart) progressed() {
+// progressed is called when the broker has applied more metadata. The controller waits for that
+// before it unfences a broker or permits its shutdown.
+func (h *heartbeater) progressed() {
 	h.mu.Lock()
 	awaiting := h.awaiting
 	h.mu.Unlock()
 	if awaiting || h.logReportDue() {
-		h.beatNow()
+		h.sendNow()
 	}
 }
 
-// silence is how long no controller has answered.
-func (h *heart) silence() time.Duration {
+// silence returns the time since a controller last responded.
+func (h *heartbeater) silence() time.Duration {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return time.Since(h.lastAnswer)
+	return time.Since(h.lastResponse)
 }
 
 // run sends heartbeats until ctx ends. The registration counts as the first.
-func (h *heart) run(ctx context.Context) {
+func (h *heartbeater) run(ctx context.Context) {
 	timer := time.NewTimer(h.cfg.HeartbeatInterval)
 	defer timer.Stop()
 	moved, ended := closedAt(h.cfg.Moved), closedAt(h.cfg.Ended)
@@ -113,7 +113,7 @@ func (h *heart) run(ctx context.Context) {
 		case <-h.wake:
 		case <-moved:
 		case <-ended:
-			if early := retryPause - time.Since(last); early > 0 {
+			if early := retryBackoff - time.Since(last); early > 0 {
 				ended = nil
 				timer.Reset(early)
 				continue
@@ -122,12 +122,12 @@ func (h *heart) run(ctx context.Context) {
 			return
 		}
 		select {
-		case <-h.wake: // this heartbeat serves that wish too
+		case <-h.wake: // this heartbeat also serves that request
 		default:
 		}
 		last = time.Now()
-		moved = closedAt(h.cfg.Moved) // before the heartbeat, which may come to the one before
-		next := h.beat(ctx)
+		moved = closedAt(h.cfg.Moved) // before the heartbeat, which may still reach the previous controller
+		next := h.send(ctx)
 		if ctx.Err() != nil {
 			return
 		}
@@ -136,7 +136,7 @@ func (h *heart) run(ctx context.Context) {
 	}
 }
 
-// closedAt is a channel that is closed at an event, if that is known.
+// closedAt returns the channel of an optional event.
 func closedAt(event func() <-chan struct{}) <-chan struct{} {
 	if event == nil {
 		return nil
@@ -144,8 +144,8 @@ func closedAt(event func() <-chan struct{}) <-chan struct{} {
 	return event()
 }
 
-// beat sends one heartbeat and returns when the next is due.
-func (h *heart) beat(ctx context.Context) time.Duration {
+// send sends one heartbeat and returns the time until the next.
+func (h *heartbeater) send(ctx context.Context) time.Duration {
 	h.mu.Lock()
 	unfence, shutdown := h.wantUnfence, h.wantShutdown
 	h.awaiting = false
@@ -163,7 +163,7 @@ func (h *heart) beat(ctx context.Context) time.Duration {
 		req.OfflineLogDirs = append(req.OfflineLogDirs, dir)
 	}
 	req.CordonedLogDirs = h.cordoned(unfence)
-	logsAnswered, logsPending := h.addLogReport(req)
+	onResponse, logsPending := h.addLogReport(req)
 	if logsPending {
 		interval = min(interval, liveness.HeartbeatInterval)
 	}
@@ -177,7 +177,7 @@ func (h *heart) beat(ctx context.Context) time.Duration {
 			h.log.Warn().Err(err).Msg("no response to a heartbeat; retrying")
 		}
 		h.failures++
-		return retryPause
+		return retryBackoff
 	}
 	if h.failures > 0 {
 		h.log.Info().Int("failures", h.failures).Msg("the controller responds to heartbeats again")
@@ -186,14 +186,14 @@ func (h *heart) beat(ctx context.Context) time.Duration {
 	code := protocol.Error(r.ErrorCode)
 	granted := r.ShouldShutdown || !shutdown && (!r.IsFenced || !unfence)
 	h.mu.Lock()
-	h.lastAnswer = time.Now()
+	h.lastResponse = time.Now()
 	h.awaiting = code == protocol.None && !granted
 	h.mu.Unlock()
 	if code != protocol.None {
 		return h.refused(code, shutdown)
 	}
 	h.lastError = protocol.None
-	logsAnswered(r)
+	onResponse(r)
 	h.noteFenced(r.IsFenced, shutdown)
 	if shutdown && granted {
 		closeOnce(h.released)
@@ -203,9 +203,9 @@ func (h *heart) beat(ctx context.Context) time.Duration {
 	}
 	if !granted {
 		if h.offset() > req.CurrentMetadataOffset {
-			return 0 // what the controller waits for has happened meanwhile
+			return 0 // the broker has meanwhile applied what the controller waits for
 		}
-		return min(eagerPause, interval)
+		return min(pendingBackoff, interval)
 	}
 	return interval
 }
@@ -213,7 +213,7 @@ func (h *heart) beat(ctx context.Context) time.Duration {
 // timeout bounds one heartbeat. A proxy or NAT can drop a connection without a reset,
 // so the first two attempts leave time within the session for a retry on a new
 // connection. Later ones wait longer, in case the controller is only slow.
-func (h *heart) timeout() time.Duration {
+func (h *heartbeater) timeout() time.Duration {
 	if h.failures < 2 {
 		return h.cfg.SessionTimeout / 4
 	}
@@ -222,7 +222,7 @@ func (h *heart) timeout() time.Duration {
 
 // cordoned returns the ids of the cordoned log directories. It returns nil, which leaves
 // the registration unchanged, until the broker has caught up with the dynamic configs.
-func (h *heart) cordoned(caughtUp bool) [][16]byte {
+func (h *heartbeater) cordoned(caughtUp bool) [][16]byte {
 	ids := [][16]byte{}
 	if h.cfg.Cordoned == nil {
 		return ids
@@ -236,10 +236,10 @@ func (h *heart) cordoned(caughtUp bool) [][16]byte {
 	return ids
 }
 
-// refused notes that the controller does not know this registration. The
-// broker goes on asking: it leads nothing any more by its own image, and whoever
-// unregistered it, or registered its id, decides what comes next.
-func (h *heart) refused(code protocol.Error, shutdown bool) time.Duration {
+// refused handles an error, such as that the controller does not know this registration. The broker
+// keeps sending heartbeats. Its own image shows that it leads nothing, and the operator who
+// unregistered it or reused its ID decides what happens next.
+func (h *heartbeater) refused(code protocol.Error, shutdown bool) time.Duration {
 	if h.lastError != code {
 		h.lastError = code
 		level := zerolog.ErrorLevel
@@ -254,7 +254,7 @@ func (h *heart) refused(code protocol.Error, shutdown bool) time.Duration {
 	return h.cfg.HeartbeatInterval
 }
 
-func (h *heart) noteFenced(fenced, shutdown bool) {
+func (h *heartbeater) noteFenced(fenced, shutdown bool) {
 	if fenced == h.fenced {
 		return
 	}

@@ -20,8 +20,8 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// cluster is a controller with its metadata log, in memory: it answers
-// registrations and heartbeats and publishes the records that they lead to.
+// cluster is an in-memory controller with its metadata log. It handles registrations and
+// heartbeats, and publishes the resulting records.
 type cluster struct {
 	t     *testing.T
 	began time.Time
@@ -31,16 +31,16 @@ type cluster struct {
 	subscribers []Subscriber
 	events      []string
 
-	duplicates int            // refuse so many registrations as duplicates
+	duplicates int            // the number of registrations to refuse as duplicates
 	refuse     protocol.Error // refuse all registrations
-	silent     bool           // answer nothing
-	same       bool           // registrations are of the life that is registered
-	stale      bool           // do not know the broker any more
-	lag        time.Duration  // until a record is published
-	moves      time.Duration  // what a controlled shutdown takes
-	follow     bool           // let a broker go once it has seen its shutdown in the log
+	silent     bool           // never respond
+	same       bool           // registrations come from the incarnation that is already registered
+	stale      bool           // the broker is no longer registered
+	lag        time.Duration  // the delay until a record is published
+	moves      time.Duration  // the duration of a controlled shutdown
+	follow     bool           // permit a shutdown once the broker has applied it
 	stopAt     time.Time
-	lost       chan struct{} // Config.Lost, where a test sets it
+	lost       chan struct{} // Config.Lost, if a test sets it
 }
 
 func newCluster(t *testing.T) *cluster {
@@ -59,7 +59,7 @@ func (c *cluster) note(format string, args ...any) {
 	c.event(format, args...)
 }
 
-// publish appends records as one batch. Called with mu held but at the start.
+// publish appends records as one batch. The caller holds mu, except during set-up.
 func (c *cluster) publish(records ...record.Record) {
 	d := metadata.NewDelta(c.img)
 	for _, r := range records {
@@ -99,7 +99,7 @@ func (c *cluster) Subscribe(s Subscriber) {
 }
 
 func (c *cluster) Do(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
-	wait.Sleep(ctx, time.Millisecond) // the way there and back
+	wait.Sleep(ctx, time.Millisecond) // the round trip
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
@@ -117,7 +117,7 @@ func (c *cluster) Do(ctx context.Context, req kmsg.Request) (kmsg.Response, erro
 	case *kmsg.BrokerHeartbeatRequest:
 		return c.heartbeat(r), nil
 	}
-	return nil, fmt.Errorf("no answer to %T", req)
+	return nil, fmt.Errorf("no response to %T", req)
 }
 
 func (c *cluster) register(r *kmsg.BrokerRegistrationRequest) *kmsg.BrokerRegistrationResponse {
@@ -181,7 +181,7 @@ func (c *cluster) printed() string {
 	return strings.Join(c.events, "\n")
 }
 
-// replicas notes what it is told.
+// replicas records the calls of Apply.
 type replicas struct {
 	cluster *cluster
 	takes   time.Duration
@@ -203,8 +203,8 @@ func (c *cluster) config() Config {
 	}
 }
 
-// life runs a broker until stop is called, which returns Run's error.
-func life(t *testing.T, cfg Config) (b *Broker, stop func() error) {
+// startBroker runs a broker until stop is called, which returns Run's error.
+func startBroker(t *testing.T, cfg Config) (b *Broker, stop func() error) {
 	b = New(cfg, zerolog.Nop())
 	ctx, cancel := context.WithCancel(t.Context())
 	t.Cleanup(cancel)
@@ -223,11 +223,11 @@ func compare(t *testing.T, got, want string) {
 	}
 }
 
-// Nothing but the steps themselves takes time: two requests of a millisecond.
+// The start waits for no timer. It takes only two requests of a millisecond each.
 func TestStartAndStop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
-		b, stop := life(t, c.config())
+		b, stop := startBroker(t, c.config())
 		<-b.Serving()
 		if b.State() != Running || b.Epoch() != 1 {
 			t.Errorf("state %v, epoch %d", b.State(), b.Epoch())
@@ -252,15 +252,15 @@ func TestStartAndStop(t *testing.T) {
 	})
 }
 
-// The replay is behind the answers: the broker waits for the metadata, not for
-// its next heartbeat, and serves when it sees itself unfenced.
+// When the metadata lags behind the responses, the broker waits for the metadata rather than for
+// its next heartbeat. It serves once its image shows it as unfenced.
 func TestStartFollowsTheMetadata(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		c.lag = 20 * time.Millisecond
 		cfg := c.config()
 		cfg.Replicas = &replicas{cluster: c, takes: 5 * time.Millisecond}
-		b, stop := life(t, cfg)
+		b, stop := startBroker(t, cfg)
 		<-b.Serving()
 		c.note("serving")
 		_ = stop()
@@ -275,7 +275,7 @@ func TestStartFollowsTheMetadata(t *testing.T) {
 	})
 }
 
-// Recovery of logs may take long; the session must not end over it.
+// The session must not expire during a long log recovery.
 func TestHeartbeatsDuringRecovery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
@@ -284,7 +284,7 @@ func TestHeartbeatsDuringRecovery(t *testing.T) {
 			time.Sleep(5 * time.Second)
 			return nil
 		}
-		b, stop := life(t, cfg)
+		b, stop := startBroker(t, cfg)
 		<-b.Serving()
 		_ = stop()
 		compare(t, c.printed(), `
@@ -301,7 +301,7 @@ func TestHeartbeatsDuringRecovery(t *testing.T) {
 func TestHeartbeatsWhileRunning(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
-		b, stop := life(t, c.config())
+		b, stop := startBroker(t, c.config())
 		<-b.Serving()
 		time.Sleep(7 * time.Second)
 		synctest.Wait()
@@ -312,8 +312,8 @@ func TestHeartbeatsWhileRunning(t *testing.T) {
 	})
 }
 
-// A broker that lives says so when the connection ends, but not in a circle where each
-// one ends at once.
+// A broker sends a heartbeat when its connection ends, but does not spin if every connection ends
+// at once.
 func TestHeartbeatWhenTheConnectionEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
@@ -325,7 +325,7 @@ func TestHeartbeatWhenTheConnectionEnds(t *testing.T) {
 			defer mu.Unlock()
 			return ended
 		}
-		b, stop := life(t, cfg)
+		b, stop := startBroker(t, cfg)
 		<-b.Serving()
 		time.Sleep(500 * time.Millisecond)
 		heard := func() int {
@@ -350,8 +350,8 @@ func TestHeartbeatWhenTheConnectionEnds(t *testing.T) {
 	})
 }
 
-// Another controller hears of the broker at once: by the end of the connection it will
-// know when this process is gone.
+// A new controller gets a heartbeat at once, because it detects this process's exit through that
+// connection.
 func TestHeartbeatToAnotherController(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
@@ -363,7 +363,7 @@ func TestHeartbeatToAnotherController(t *testing.T) {
 			defer mu.Unlock()
 			return moved
 		}
-		b, stop := life(t, cfg)
+		b, stop := startBroker(t, cfg)
 		<-b.Serving()
 		time.Sleep(500 * time.Millisecond)
 		heard := func() int {
@@ -385,13 +385,13 @@ func TestHeartbeatToAnotherController(t *testing.T) {
 	})
 }
 
-// A directory that fails is reported at once, and with every heartbeat from then on.
+// A failed directory is reported at once, and in every later heartbeat.
 func TestFailedDirectoryIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		cfg := c.config()
 		cfg.LogDirs = []protocol.UUID{{8}, {9}}
-		b, stop := life(t, cfg)
+		b, stop := startBroker(t, cfg)
 		<-b.Serving()
 		b.DirFailed(protocol.UUID{8})
 		time.Sleep(5 * time.Second)
@@ -406,19 +406,18 @@ func TestFailedDirectoryIsReported(t *testing.T) {
 	})
 }
 
-// A broker that was registered when metadata knew no directories registers once more
-// when it does.
+// A broker registers again when metadata.version is raised to a level that has directories.
 func TestDirectoriesAreRegisteredWhenTheyAreKnown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		c.publish(&record.FeatureLevel{Name: "metadata.version", Level: 16})
 		cfg := c.config()
-		// Until it has subscribed it has the empty image, whose level is the latest.
+		// Until it has subscribed, the broker has the empty image, whose level is the latest.
 		cfg.Subscribe = func(s Subscriber) {
 			time.Sleep(time.Second)
 			c.Subscribe(s)
 		}
-		b, stop := life(t, cfg)
+		b, stop := startBroker(t, cfg)
 		time.Sleep(time.Minute)
 		if !isClosed(b.Serving()) {
 			t.Error("the broker does not serve")
@@ -443,7 +442,7 @@ func TestDuplicateRegistrationIsTriedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		c.duplicates = 5
-		b, stop := life(t, c.config())
+		b, stop := startBroker(t, c.config())
 		<-b.Serving()
 		if took := time.Since(c.began); took > 2*time.Second {
 			t.Errorf("registered after %v", took)
@@ -505,13 +504,12 @@ func TestRegistrationRequest(t *testing.T) {
 	}
 }
 
-// The controller needs a while to move leaderships; it is asked often enough
-// that the stop ends soon after it is done.
+// Moving leaderships takes time. The broker sends heartbeats often enough to stop soon afterwards.
 func TestControlledShutdownWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		c.moves = 700 * time.Millisecond
-		b, stop := life(t, c.config())
+		b, stop := startBroker(t, c.config())
 		<-b.Serving()
 		begin := time.Now()
 		if err := stop(); err != nil {
@@ -523,14 +521,14 @@ func TestControlledShutdownWaits(t *testing.T) {
 	})
 }
 
-// The controller lets a broker go when that has seen its leaderships move. The
-// broker tells as soon as it has, be that before the first answer or after.
+// The controller permits the shutdown once the broker has applied the move of its leaderships. The
+// broker reports that at once, whether it happens before or after the first response.
 func TestControlledShutdownFollowsTheMetadata(t *testing.T) {
 	for _, lag := range []time.Duration{0, 7 * time.Millisecond} {
 		synctest.Test(t, func(t *testing.T) {
 			c := newCluster(t)
 			c.follow, c.lag = true, lag
-			b, stop := life(t, c.config())
+			b, stop := startBroker(t, c.config())
 			<-b.Serving()
 			begin := time.Now()
 			if err := stop(); err != nil {
@@ -543,10 +541,9 @@ func TestControlledShutdownFollowsTheMetadata(t *testing.T) {
 	}
 }
 
-// What clients will look for elsewhere is prepared before the controller is asked to
-// move anything. Where they will, they are answered for a while longer; a broker that
-// is alone has nowhere to send them.
-func TestClientsHearWhereToGo(t *testing.T) {
+// The coordinators prepare their move before the controller moves anything. If they have clients,
+// the broker keeps responding for a while, unless it is the only broker.
+func TestCoordinatorsRetireBeforeTheHandover(t *testing.T) {
 	for _, test := range []struct {
 		name          string
 		alone, sought bool
@@ -566,7 +563,7 @@ func TestClientsHearWhereToGo(t *testing.T) {
 				wait.Sleep(ctx, test.takes)
 				return test.sought
 			}
-			b, stop := life(t, cfg)
+			b, stop := startBroker(t, cfg)
 			<-b.Serving()
 			c.mu.Lock()
 			c.publish(&record.RegisterBroker{BrokerID: 2, BrokerEpoch: 3, Fenced: test.alone})
@@ -610,7 +607,7 @@ func TestStopWithoutAController(t *testing.T) {
 			c.lost = make(chan struct{})
 			cfg := c.config()
 			cfg.Lost = c.lost
-			b, stop := life(t, cfg)
+			b, stop := startBroker(t, cfg)
 			<-b.Serving()
 			c.mu.Lock()
 			test.set(c)
@@ -626,7 +623,7 @@ func TestStopWithoutAController(t *testing.T) {
 	}
 }
 
-// Wherever a start is when the node is told to stop, it stops at once.
+// A broker stops at once at any point of its start.
 func TestStopDuringStart(t *testing.T) {
 	for _, after := range []time.Duration{0, 500 * time.Microsecond, time.Millisecond, 1500 * time.Microsecond, 25 * time.Millisecond, 60 * time.Millisecond} {
 		synctest.Test(t, func(t *testing.T) {
@@ -637,7 +634,7 @@ func TestStopDuringStart(t *testing.T) {
 				wait.Sleep(ctx, 30*time.Millisecond)
 				return ctx.Err()
 			}
-			_, stop := life(t, cfg)
+			_, stop := startBroker(t, cfg)
 			time.Sleep(after)
 			begin := time.Now()
 			if err := stop(); err != nil {
@@ -646,7 +643,7 @@ func TestStopDuringStart(t *testing.T) {
 			if took := time.Since(begin); took > 30*time.Millisecond {
 				t.Errorf("after %v: stop took %v", after, took)
 			}
-			time.Sleep(time.Second) // records still under way
+			time.Sleep(time.Second) // for records that are still in flight
 		})
 	}
 }
@@ -675,8 +672,8 @@ func TestFailureStopsTheBroker(t *testing.T) {
 	}
 }
 
-// What runs in the background runs until the controlled shutdown is over: the
-// leaderships that move need it.
+// Background tasks run until the controlled shutdown ends, because the moving leaderships need
+// them.
 func TestBackgroundOutlivesTheControlledShutdown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
@@ -688,7 +685,7 @@ func TestBackgroundOutlivesTheControlledShutdown(t *testing.T) {
 			ended = time.Now()
 			return ctx.Err()
 		}}
-		b, stop := life(t, cfg)
+		b, stop := startBroker(t, cfg)
 		<-b.Serving()
 		begin := time.Now()
 		if err := stop(); err != nil {

@@ -11,18 +11,18 @@ import (
 type LogReporter interface {
 	// LogReport returns the report for the next heartbeat.
 	LogReport() logreport.Report
-	// LogReportDue reports whether there is news that should not wait for it.
+	// LogReportDue reports whether a change needs a heartbeat now.
 	LogReportDue() bool
 	// LogReportAnswered takes the response. compares is false if the controller ignores reports.
 	LogReportAnswered(ack logreport.Ack, compares bool)
 }
 
 // ReportLogs adds r's reports to all further heartbeats. Config.Load calls it.
-func (b *Broker) ReportLogs(r LogReporter) { b.heart.Load().logs.Store(&r) }
+func (b *Broker) ReportLogs(r LogReporter) { b.heartbeater.Load().logs.Store(&r) }
 
 // addLogReport adds a report to req. It returns the function that takes the response, and
 // whether the controller has something to decide.
-func (h *heart) addLogReport(req *kmsg.BrokerHeartbeatRequest) (answered func(*kmsg.BrokerHeartbeatResponse), pending bool) {
+func (h *heartbeater) addLogReport(req *kmsg.BrokerHeartbeatRequest) (onResponse func(*kmsg.BrokerHeartbeatResponse), pending bool) {
 	logs := h.logs.Load()
 	if logs == nil {
 		return func(*kmsg.BrokerHeartbeatResponse) {}, false
@@ -34,7 +34,7 @@ func (h *heart) addLogReport(req *kmsg.BrokerHeartbeatRequest) (answered func(*k
 	}, len(report.Logs) > 0
 }
 
-func (h *heart) logReportDue() bool {
+func (h *heartbeater) logReportDue() bool {
 	logs := h.logs.Load()
 	return logs != nil && (*logs).LogReportDue()
 }

@@ -48,7 +48,7 @@ type monitor struct {
 	image  func() *metadata.Image
 	latest atomic.Pointer[liveness.Report]
 
-	// Of run's goroutine.
+	// These belong to the goroutine of run.
 	peers   []*pinger
 	pingers sync.WaitGroup
 }

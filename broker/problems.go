@@ -19,7 +19,7 @@ func (b *Broker) DiskHang() time.Duration { return b.monitor.latest.Load().DiskH
 
 // ControllerSilence returns for how long no controller has responded to a heartbeat.
 func (b *Broker) ControllerSilence() time.Duration {
-	if h := b.heart.Load(); h != nil {
+	if h := b.heartbeater.Load(); h != nil {
 		return h.silence()
 	}
 	return 0
@@ -33,18 +33,18 @@ func (t *Transactions) Memory() problem.Usage { return t.service.Memory() }
 func (b *Broker) withProblems(describeCluster server.API, cfg APIConfig) server.API {
 	describe := describeCluster.Handle
 	describeCluster.Handle = func(ctx context.Context, req *server.Request) server.Answer {
-		question, asked := problem.Asked(&req.Body.(*kmsg.DescribeClusterRequest).UnknownTags)
-		answer := describe(ctx, req)
-		resp := answer.Response.(*kmsg.DescribeClusterResponse)
-		if !asked || resp.ErrorCode != 0 || !req.Allows(kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeCluster, auth.ClusterName) {
-			return answer
+		question, requested := problem.Asked(&req.Body.(*kmsg.DescribeClusterRequest).UnknownTags)
+		described := describe(ctx, req)
+		resp := described.Response.(*kmsg.DescribeClusterResponse)
+		if !requested || resp.ErrorCode != 0 || !req.Allows(kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeCluster, auth.ClusterName) {
+			return described
 		}
 		id := int32(b.cfg.NodeID)
 		if len(question.Controllers) > 0 && cfg.ControllerProblems != nil {
 			return server.Answer{Wait: func(ctx context.Context) server.Answer {
 				report := problem.Report{Broker: id, Problems: cfg.ControllerProblems(ctx, question.Controllers)}
 				report.Attach(&resp.UnknownTags)
-				return answer
+				return described
 			}}
 		}
 		mayDescribe := func(topic string) bool {
@@ -58,7 +58,7 @@ func (b *Broker) withProblems(describeCluster server.API, cfg APIConfig) server.
 			}
 		}
 		report.Attach(&resp.UnknownTags)
-		return answer
+		return described
 	}
 	return describeCluster
 }

@@ -12,19 +12,19 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// prefetchBelow is how many ids of a block are left when the next one is asked
-// for: a tenth of a block of 1000, as in Kafka.
+// prefetchBelow is the number of remaining IDs at which the next block is requested: a tenth of a
+// block of 1000, as in Kafka.
 const prefetchBelow = 100
 
-// ProducerIDs hands out producer ids from blocks that the controller allocates.
-// An id is unique for the life of the cluster: a block belongs to one life of
-// one broker, and what is left of it when that ends is lost.
+// ProducerIDs hands out producer IDs from blocks that the controller allocates. IDs are never
+// reused: a block belongs to one incarnation of one broker, and its unused IDs are lost when that
+// broker stops.
 type ProducerIDs struct {
 	controller Controller
 	node       protocol.NodeID
 	epoch      func() protocol.BrokerEpoch
 	log        zerolog.Logger
-	need       chan struct{} // size 1: a wish for a block; more wishes add nothing
+	need       chan struct{} // size 1: a block is needed
 
 	mu      sync.Mutex
 	current block
@@ -33,7 +33,7 @@ type ProducerIDs struct {
 	failed  error         // of the last request, nil once one succeeded
 }
 
-// block is a span of ids, end exclusive.
+// block is a range of IDs; end is exclusive.
 type block struct{ start, end int64 }
 
 func (b block) empty() bool { return b.start >= b.end }
@@ -45,8 +45,8 @@ func newProducerIDs(controller Controller, node protocol.NodeID, epoch func() pr
 	}
 }
 
-// Next returns an ID that nobody else gets. If it needs a block from the controller, it waits
-// until ctx ends or the controller refuses.
+// Next returns an unused ID. If it needs a block from the controller, it waits until ctx ends or
+// the controller refuses.
 func (p *ProducerIDs) Next(ctx context.Context) (int64, error) {
 	for {
 		if id, ok := p.TryNext(); ok {
@@ -70,7 +70,7 @@ func (p *ProducerIDs) TryNext() (int64, bool) {
 		p.current.start++
 	}
 	if p.current.end-p.current.start < prefetchBelow && p.next.empty() {
-		p.ask()
+		p.requestBlock()
 	}
 	return id, ok
 }
@@ -83,7 +83,7 @@ func (p *ProducerIDs) Wait(ctx context.Context) error {
 	if available {
 		return nil
 	}
-	p.ask()
+	p.requestBlock()
 	select {
 	case <-changed:
 	case <-ctx.Done():
@@ -94,7 +94,7 @@ func (p *ProducerIDs) Wait(ctx context.Context) error {
 	return p.failed
 }
 
-func (p *ProducerIDs) ask() {
+func (p *ProducerIDs) requestBlock() {
 	select {
 	case p.need <- struct{}{}:
 	default:
@@ -113,7 +113,7 @@ func (p *ProducerIDs) run(ctx context.Context) {
 		enough := !p.next.empty() || p.current.end-p.current.start >= prefetchBelow
 		p.mu.Unlock()
 		if enough {
-			continue // the wish was fulfilled while it waited
+			continue // a block has arrived since the signal
 		}
 		got, err := p.allocate(ctx)
 		if err != nil && ctx.Err() == nil {
@@ -144,8 +144,7 @@ func (p *ProducerIDs) allocate(ctx context.Context) (block, error) {
 		return block{}, fmt.Errorf("the controller responded with %T", resp)
 	}
 	if code := protocol.Error(r.ErrorCode); code != protocol.None {
-		// A stale epoch and the like pass with a new registration; producers try
-		// again on this code.
+		// Errors such as a stale epoch end with a new registration, and producers retry this code.
 		return block{}, fmt.Errorf("%w: allocate producer ids: %w", protocol.ErrCoordinatorLoadInProgress, code)
 	}
 	got := block{start: r.ProducerIDStart, end: r.ProducerIDStart + int64(r.ProducerIDLen)}

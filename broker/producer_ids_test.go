@@ -17,11 +17,11 @@ import (
 
 // allocator is a controller that hands out blocks.
 type allocator struct {
-	mu     sync.Mutex
-	next   int64
-	asked  int
-	takes  time.Duration
-	errors []protocol.Error // for the requests to come, None where it works
+	mu       sync.Mutex
+	next     int64
+	requests int
+	takes    time.Duration
+	errors   []protocol.Error // the results of the next requests; None succeeds
 }
 
 func (a *allocator) Do(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
@@ -31,7 +31,7 @@ func (a *allocator) Do(ctx context.Context, req kmsg.Request) (kmsg.Response, er
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.asked++
+	a.requests++
 	r := req.(*kmsg.AllocateProducerIDsRequest)
 	if r.BrokerID != 1 || r.BrokerEpoch != 5 {
 		return nil, fmt.Errorf("broker %d, epoch %d", r.BrokerID, r.BrokerEpoch)
@@ -85,20 +85,20 @@ func TestProducerIDsAreUnique(t *testing.T) {
 			})
 		}
 		group.Wait()
-		if len(seen) != 4000 || a.asked > 5 {
-			t.Errorf("%d ids from %d blocks", len(seen), a.asked)
+		if len(seen) != 4000 || a.requests > 5 {
+			t.Errorf("%d ids from %d blocks", len(seen), a.requests)
 		}
 	})
 }
 
-// Nothing is allocated before somebody needs an id; the second block is there
-// before the first is used up.
+// No block is allocated before an ID is needed. The second block arrives before the first is used
+// up.
 func TestProducerIDsArePrefetched(t *testing.T) {
 	a := &allocator{takes: 10 * time.Millisecond}
 	runProducerIDs(t, a, func(t *testing.T, p *ProducerIDs) {
 		synctest.Wait()
-		if a.asked != 0 {
-			t.Errorf("%d blocks although nobody asked for an id", a.asked)
+		if a.requests != 0 {
+			t.Errorf("%d blocks before the first request for an ID", a.requests)
 		}
 		for i := range int64(2000) {
 			begin := time.Now()

@@ -14,34 +14,33 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// Pauses before another registration after the controller refused one that may
-// succeed later. The usual case is a broker that was killed: its old session
-// lives on until the controller sees evidence or the session times out.
+// The backoff after a retriable refusal of the registration. It usually follows a kill, because the
+// previous session lasts until the controller detects the exit or the session times out.
 const (
-	firstRegistrationPause = 50 * time.Millisecond
-	maxRegistrationPause   = time.Second
+	firstRegistrationBackoff = 50 * time.Millisecond
+	maxRegistrationBackoff   = time.Second
 )
 
-// register makes the broker known to the controller and returns the epoch of
-// the registration, which is the offset of its first record.
+// register registers the broker and returns its broker epoch, which is the offset of the
+// registration's first record.
 func (b *Broker) register(ctx context.Context) (protocol.BrokerEpoch, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, b.cfg.RegistrationTimeout,
 		fmt.Errorf("timed out after %v", b.cfg.RegistrationTimeout))
 	defer cancel()
 	var last error
-	for pause := firstRegistrationPause; ; pause = min(2*pause, maxRegistrationPause) {
+	for backoff := firstRegistrationBackoff; ; backoff = min(2*backoff, maxRegistrationBackoff) {
 		epoch, err := b.tryToRegister(ctx)
 		if err == nil {
 			return epoch, nil
 		}
-		if refusedForGood(err) {
+		if isFatalRefusal(err) {
 			return -1, fmt.Errorf("register broker %d of cluster %s: %w", b.cfg.NodeID, b.cfg.ClusterID, err)
 		}
 		if last == nil || ctx.Err() == nil && last.Error() != err.Error() {
 			last = err
 			b.log.Warn().Err(err).Msg("not registered yet; retrying")
 		}
-		wait.Sleep(ctx, pause)
+		wait.Sleep(ctx, backoff)
 		if ctx.Err() != nil {
 			return -1, fmt.Errorf("register broker %d: %w: %w", b.cfg.NodeID, context.Cause(ctx), last)
 		}
@@ -63,13 +62,12 @@ func (b *Broker) tryToRegister(ctx context.Context) (protocol.BrokerEpoch, error
 	return protocol.BrokerEpoch(r.BrokerEpoch), nil
 }
 
-// registerDirs registers once more when the metadata begins to know log
-// directories: its metadata.version is raised while the broker runs.
+// registerDirs registers again once metadata.version is raised to a level that has log directories.
 func (b *Broker) registerDirs(ctx context.Context) {
-	// The empty image, which is there before the first, has the latest level.
+	// The initial empty image has the latest level.
 	raised := func(img *metadata.Image) bool { return b.registeredIn(img) && img.Level().HasDirectories() }
 	if _, err := b.applied.Wait(ctx, raised); err != nil {
-		return // the broker stops
+		return // the broker is stopping
 	}
 	for ctx.Err() == nil {
 		attempt, cancel := context.WithTimeout(ctx, b.cfg.RegistrationTimeout)
@@ -80,7 +78,7 @@ func (b *Broker) registerDirs(ctx context.Context) {
 			return
 		}
 		b.log.Warn().Err(err).Msg("log directories are not registered yet")
-		wait.Sleep(ctx, maxRegistrationPause)
+		wait.Sleep(ctx, maxRegistrationBackoff)
 	}
 }
 
@@ -112,7 +110,7 @@ func (b *Broker) registration() *kmsg.BrokerRegistrationRequest {
 	return req
 }
 
-// registrationReasons say what a refusal means: the answer holds a code only.
+// registrationReasons explain the errors, because the response has no message.
 var registrationReasons = map[protocol.Error]string{
 	protocol.ErrDuplicateBrokerRegistration: "a broker with this node.id still has a session. This is normal just after a restart; otherwise stop that broker or change node.id",
 	protocol.ErrInconsistentClusterID:       "cluster ID mismatch: the controllers belong to another cluster. Check cluster.id in meta.properties, log.dirs and the controller addresses",
@@ -130,8 +128,8 @@ func registrationError(code protocol.Error) error {
 	return code
 }
 
-// refusedForGood tells whether trying again is of no use.
-func refusedForGood(err error) bool {
+// isFatalRefusal reports whether a retry cannot succeed.
+func isFatalRefusal(err error) bool {
 	switch protocol.CodeOf(err) {
 	case protocol.ErrInconsistentClusterID, protocol.ErrUnsupportedVersion, protocol.ErrInvalidRegistration,
 		protocol.ErrInvalidRequest, protocol.ErrClusterAuthorizationFailed:

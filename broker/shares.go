@@ -41,7 +41,7 @@ type Shares struct {
 	service *share.Service
 }
 
-// ShareStats is what an operator watches of share groups.
+// ShareStats are the metrics of share groups.
 type ShareStats share.Stats
 
 // NewShares returns what APIConfig.Shares needs. Its Run belongs to Config.Background, and its
@@ -70,10 +70,10 @@ func (b *Broker) NewShares(cfg SharesConfig) *Shares {
 // Run does the background work until ctx ends.
 func (s *Shares) Run(ctx context.Context) error { return s.service.Run(ctx) }
 
-// Apply follows the metadata, after the replicas have.
+// Apply applies a metadata change, after the replicas have.
 func (s *Shares) Apply(delta *metadata.Delta, img *metadata.Image) { s.service.Apply(delta, img) }
 
-// Stats returns the current numbers.
+// Stats returns the current metrics.
 func (s *Shares) Stats() ShareStats { return ShareStats(s.service.Stats()) }
 
 // Handlers returns the handlers of the APIs that groups does not serve, which are also its

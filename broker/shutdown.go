@@ -10,9 +10,9 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// controlledShutdown asks the controller to take everything from this broker
-// and waits until it has, within bounds.
-func (b *Broker) controlledShutdown(ctx context.Context, h *heart) {
+// controlledShutdown asks the controller to move this broker's leaderships, and waits for that for
+// a limited time.
+func (b *Broker) controlledShutdown(ctx context.Context, h *heartbeater) {
 	if !b.cfg.ControlledShutdown {
 		return
 	}
@@ -66,7 +66,7 @@ func (b *Broker) retire(ctx context.Context) (length time.Duration) {
 	return length
 }
 
-// hasPeers tells whether another broker can take over.
+// hasPeers reports whether another broker can take over.
 func hasPeers(img *metadata.Image, node protocol.NodeID) bool {
 	for other := range img.Brokers() {
 		if other.ID != node && !other.Fenced && !other.InControlledShutdown {

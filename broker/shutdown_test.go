@@ -26,7 +26,7 @@ func TestBrokerStaysListedWhileItRedirectsClients(t *testing.T) {
 			cfg := c.config()
 			cfg.Retire = func(context.Context) bool { return test.members }
 			cfg.NeedsLongFarewell = func() bool { return test.transactional }
-			b, stop := life(t, cfg)
+			b, stop := startBroker(t, cfg)
 			<-b.Serving()
 			c.mu.Lock()
 			c.publish(&record.RegisterBroker{BrokerID: 2, BrokerEpoch: 3})
@@ -34,13 +34,13 @@ func TestBrokerStaysListedWhileItRedirectsClients(t *testing.T) {
 			synctest.Wait()
 			begin, released := time.Now(), make(chan time.Duration, 1)
 			go func() {
-				<-b.heart.Load().released
+				<-b.heartbeater.Load().released
 				released <- time.Since(begin)
 			}()
 			if err := stop(); err != nil {
 				t.Error(name, err)
 			}
-			if got, took := <-released, time.Since(begin); got < test.want || took > test.want+2*eagerPause {
+			if got, took := <-released, time.Since(begin); got < test.want || took > test.want+2*pendingBackoff {
 				t.Errorf("%s: fenced after %v and stopped after %v, want both after %v", name, got, took, test.want)
 			}
 		})

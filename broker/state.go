@@ -1,10 +1,10 @@
 package broker
 
-// State is where a broker is in its life. The numbers are Kafka's, as its
-// broker-state metric and its logs show them; 4 and 5 have no meaning any more.
+// State is a broker's lifecycle state. The numbers are those of Kafka's BrokerState, which no
+// longer uses 4 and 5.
 type State int32
 
-// The states in the order they are gone through.
+// The states, in the order in which a broker passes through them.
 const (
 	// NotRunning is before Run.
 	NotRunning State = 0
@@ -16,7 +16,7 @@ const (
 	Running State = 3
 	// PendingControlledShutdown: the controller moves leaderships away.
 	PendingControlledShutdown State = 6
-	// ShuttingDown is the end.
+	// ShuttingDown is the final state.
 	ShuttingDown State = 7
 )
 

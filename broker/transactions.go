@@ -37,7 +37,7 @@ type PeerConn = peer.Conn
 // Transactions is a broker's part in transactions, as coordinator and as partition leader.
 type Transactions struct{ service *txn.Service }
 
-// TransactionStats is what an operator watches of transactions.
+// TransactionStats are the metrics of transactions.
 type TransactionStats txn.Stats
 
 // NewTransactions returns what APIConfig.Transactions needs. Its Run belongs to
@@ -62,7 +62,7 @@ func (b *Broker) NewTransactions(cfg TransactionsConfig) *Transactions {
 // Run does the background work until ctx ends.
 func (t *Transactions) Run(ctx context.Context) error { return t.service.Run(ctx) }
 
-// Apply follows the metadata, after the replicas and the group coordinator have.
+// Apply applies a metadata change, after the replicas and the group coordinator have.
 func (t *Transactions) Apply(delta *metadata.Delta, img *metadata.Image) { t.service.Apply(delta, img) }
 
 // SetVerification sets transaction.partition.verification.enable, which is true at first.
@@ -72,7 +72,7 @@ func (t *Transactions) SetVerification(enabled bool) { t.service.SetVerification
 // coordinator of a group, and so may have it cached.
 func (t *Transactions) HasCommittedOffsets() bool { return t.service.HasCommittedOffsets() }
 
-// Stats returns the current numbers.
+// Stats returns the current metrics.
 func (t *Transactions) Stats(ctx context.Context) TransactionStats {
 	return TransactionStats(t.service.Stats(ctx))
 }

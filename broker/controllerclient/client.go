@@ -19,46 +19,44 @@ import (
 
 // Conn is one connection to a node.
 type Conn interface {
-	// Request sends a request, in the highest version that both sides know, and
-	// returns its answer. After an error the connection is of no further use.
+	// Request sends a request in the highest common version, and returns the response. After an
+	// error the connection is unusable.
 	Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error)
 	// Done is closed when the connection has ended.
 	Done() <-chan struct{}
 	Close() error
 }
 
-// Config is what a Client is made from.
+// Config configures a Client.
 type Config struct {
-	// Voters are the controllers that are asked in turn where Leader is nil, and
-	// where they listen, HOST:PORT.
+	// Voters are the controllers and their addresses (HOST:PORT). They are tried in turn if Leader
+	// is nil.
 	Voters map[protocol.NodeID]string
-	// Address returns where the leader listens, HOST:PORT. Default: as Voters says.
+	// Address returns a controller's HOST:PORT. The default looks it up in Voters.
 	Address func(protocol.NodeID) (string, bool)
-	// Leader returns the active controller as this node knows it, NoNode where
-	// it does not, and a channel that is closed at the next change of that or of
-	// the leader's readiness. Nil where this node can not know: the voters are
-	// then asked in turn.
+	// Leader returns the active controller as this node knows it, or NoNode, and a channel that is
+	// closed when that or the leader's readiness changes. If it is nil, the voters are tried in
+	// turn.
 	Leader func() (protocol.NodeID, <-chan struct{})
-	// Known returns the controllers that may lead. One after the other they are
-	// asked too where the leader that this node knows does not answer as one: a
-	// node that is busy with the metadata hears late of another. Nil: the leader
-	// alone is asked.
+	// Known returns the controllers that may be active. They are tried in turn if the known leader
+	// fails, because a node that is busy with metadata learns late of a new leader. If it is nil,
+	// only the known leader is tried.
 	Known func() []protocol.NodeID
-	// Dial opens a connection: see Dialer.
+	// Dial opens a connection; see Dialer.
 	Dial func(ctx context.Context, addr string) (Conn, error)
 	// DialNode, if set, replaces Dial. It fails with client.ErrWrongPeer unless addr leads
 	// to the given node; NoNode accepts any.
 	DialNode func(ctx context.Context, node protocol.NodeID, addr string) (Conn, error)
-	// MaxConns bounds the connections, and so the requests under way; more wait.
-	// Default 4: enough for the controller to put several requests into one round.
+	// MaxConns bounds the connections, and so the requests in flight; further requests wait. The
+	// default of 4 lets the controller put several requests into one round.
 	MaxConns int
-	// AttemptTimeout bounds one attempt, so that a host that vanished without a
-	// word does not hold a request to its deadline. Shorter than what the
-	// controller may take for a request it makes a second one of it, which finds
-	// the topic that the first one created. Default 30 s (request.timeout.ms).
+	// AttemptTimeout bounds one attempt, so that a host that has vanished does not hold a request
+	// until its deadline. If it is shorter than the controller's processing time, the request is
+	// sent twice, and the retry finds the topic that the first attempt created. Default 30 s
+	// (request.timeout.ms).
 	AttemptTimeout time.Duration
-	// Jitter lengthens a pause, so that requests that lost the controller at one
-	// moment do not all come back at one. Default: by up to a tenth, at random.
+	// Jitter lengthens a backoff, so that requests that lost the controller together do not retry
+	// together. The default adds up to a tenth at random.
 	Jitter func(pause time.Duration) time.Duration
 }
 
@@ -73,27 +71,26 @@ func Dialer(cfg client.Config) func(ctx context.Context, addr string) (Conn, err
 	}
 }
 
-// Pauses between attempts where nothing tells when to try again. The first ones
-// are short since an election is over within 0.1 s.
+// The backoff between attempts. It starts short, because an election takes less than 0.1 s.
 const (
-	firstPause = 10 * time.Millisecond
-	maxPause   = 500 * time.Millisecond
+	firstBackoff = 10 * time.Millisecond
+	maxBackoff   = 500 * time.Millisecond
 )
 
 // Client sends requests to the active controller.
 type Client struct {
 	cfg    Config
 	log    zerolog.Logger
-	voters []protocol.NodeID // sorted, to be asked in turn
-	slots  chan struct{}     // one per connection that may be open; full: callers wait
+	voters []protocol.NodeID // sorted
+	slots  chan struct{}     // one per connection that may be open; callers wait while it is full
 
 	mu     sync.Mutex
 	closed bool
 	idle   []idleConn
-	turn   int // index into the controllers of the one to ask where nobody knows the leader
-	// believed is the leader as Leader said last, asked who is asked in its place,
-	// the same until it has failed.
-	believed, asked protocol.NodeID
+	turn   int // selects the controller to try while the leader is unknown
+	// believed is the last result of Config.Leader. target is the controller to try, which differs
+	// from it only after a failure.
+	believed, target protocol.NodeID
 }
 
 type idleConn struct {
@@ -136,7 +133,7 @@ func New(cfg Config, log zerolog.Logger) *Client {
 		voters: slices.Sorted(maps.Keys(cfg.Voters)),
 		slots:  make(chan struct{}, cfg.MaxConns),
 
-		believed: protocol.NoNode, asked: protocol.NoNode,
+		believed: protocol.NoNode, target: protocol.NoNode,
 	}
 }
 
@@ -164,50 +161,49 @@ var (
 	errUnknownLeader = errors.New("no active controller is known")
 )
 
-// Do sends req to the active controller until that answers, and returns the
-// answer. It gives up with ctx: the error then wraps ErrRequestTimedOut and says
-// what stood in the way. No attempt begins once ctx has ended.
+// Do sends req to the active controller, retrying until it responds or ctx ends. At a deadline the
+// error wraps ErrRequestTimedOut and the last failure. No attempt begins after ctx has ended.
 func (c *Client) Do(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
 	if ctx.Err() != nil {
-		return nil, c.gaveUp(req, ctx, errors.New("it was not sent"))
+		return nil, c.giveUp(req, ctx, errors.New("it was not sent"))
 	}
 	select {
 	case c.slots <- struct{}{}:
 		defer func() { <-c.slots }()
 	case <-ctx.Done():
-		return nil, c.gaveUp(req, ctx, errors.New("all connections to the controller are in use"))
+		return nil, c.giveUp(req, ctx, errors.New("all connections to the controller are in use"))
 	}
-	pause := firstPause
+	backoff := firstBackoff
 	for {
-		asked, believed, changed := c.leader()
-		resp, err := c.attempt(ctx, asked, believed, req)
+		target, believed, changed := c.leader()
+		resp, err := c.attempt(ctx, target, believed, req)
 		if err == nil {
 			return resp, nil
 		}
 		if !errors.Is(err, errLeaderMoved) && !errors.Is(ctx.Err(), context.Canceled) {
-			c.nextTurn(asked)
+			c.nextTurn(target)
 		}
 		if ctx.Err() != nil {
-			return nil, c.gaveUp(req, ctx, err)
+			return nil, c.giveUp(req, ctx, err)
 		}
 		if e := c.log.Debug(); e.Enabled() {
-			e.Err(err).Int32("node", int32(asked)).Str("request", kmsg.NameForKey(req.Key())).Msg("the controller did not respond; retrying")
+			e.Err(err).Int32("node", int32(target)).Str("request", kmsg.NameForKey(req.Key())).Msg("the controller did not respond; retrying")
 		}
 		if errors.Is(err, errLeaderMoved) {
 			continue
 		}
-		if waitFor(ctx, changed, c.cfg.Jitter(pause)) {
-			pause = firstPause // a new leader is not in office at once, but soon
+		if waitFor(ctx, changed, c.cfg.Jitter(backoff)) {
+			backoff = firstBackoff // a new leader becomes active soon
 		} else {
-			pause = min(2*pause, maxPause)
+			backoff = min(2*backoff, maxBackoff)
 		}
 		if ctx.Err() != nil {
-			return nil, c.gaveUp(req, ctx, err)
+			return nil, c.giveUp(req, ctx, err)
 		}
 	}
 }
 
-func (c *Client) gaveUp(req kmsg.Request, ctx context.Context, err error) error {
+func (c *Client) giveUp(req kmsg.Request, ctx context.Context, err error) error {
 	name := kmsg.NameForKey(req.Key())
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return fmt.Errorf("%s to the controller: %w: %w", name, protocol.ErrRequestTimedOut, err)
@@ -215,8 +211,8 @@ func (c *Client) gaveUp(req kmsg.Request, ctx context.Context, err error) error 
 	return fmt.Errorf("%s to the controller: %w: %w", name, ctx.Err(), err)
 }
 
-// waitFor returns after d, at the closing of changed, or when ctx ends; true for
-// the second.
+// waitFor returns after d, when changed is closed, or when ctx ends. It reports whether changed was
+// closed.
 func waitFor(ctx context.Context, changed <-chan struct{}, d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
@@ -229,17 +225,17 @@ func waitFor(ctx context.Context, changed <-chan struct{}, d time.Duration) bool
 	return false
 }
 
-// leader returns whom to ask, who is believed to lead, and a channel that is closed
-// when another should be asked; the channel may be nil.
-func (c *Client) leader() (asked, believed protocol.NodeID, changed <-chan struct{}) {
+// leader returns the controller to try, the believed leader, and a channel that is closed when the
+// leader changes. The channel may be nil.
+func (c *Client) leader() (target, believed protocol.NodeID, changed <-chan struct{}) {
 	if c.cfg.Leader != nil {
 		believed, changed = c.cfg.Leader()
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		if believed != c.believed {
-			c.believed, c.asked = believed, believed
+			c.believed, c.target = believed, believed
 		}
-		return c.asked, believed, changed
+		return c.target, believed, changed
 	}
 	if len(c.voters) == 0 {
 		return protocol.NoNode, protocol.NoNode, nil
@@ -250,8 +246,8 @@ func (c *Client) leader() (asked, believed protocol.NodeID, changed <-chan struc
 	return node, node, nil
 }
 
-// nextTurn moves on to another controller after node did not help. Every other time
-// that is the one believed to lead, which may only have to take office.
+// nextTurn selects another controller after an attempt at node has failed. Every second choice is
+// the believed leader, which may only need time to become active.
 func (c *Client) nextTurn(node protocol.NodeID) {
 	voters := c.voters
 	if c.cfg.Leader != nil {
@@ -267,19 +263,19 @@ func (c *Client) nextTurn(node protocol.NodeID) {
 		if len(voters) > 0 && voters[c.turn%len(voters)] == node {
 			c.turn++
 		}
-	case node != c.asked: // another request has moved on
+	case node != c.target: // another request has already selected one
 	case node != c.believed && c.believed != protocol.NoNode:
-		c.asked = c.believed
+		c.target = c.believed
 	default:
 		others := slices.DeleteFunc(voters, func(id protocol.NodeID) bool { return id == c.believed })
 		if len(others) > 0 {
-			c.asked = others[c.turn%len(others)]
+			c.target = others[c.turn%len(others)]
 			c.turn++
 		}
 	}
 }
 
-// attempt asks one node once.
+// attempt sends the request to one node once.
 func (c *Client) attempt(ctx context.Context, node, believed protocol.NodeID, req kmsg.Request) (kmsg.Response, error) {
 	addr, ok := c.cfg.Address(node)
 	if !ok {
@@ -304,7 +300,7 @@ func (c *Client) attempt(ctx context.Context, node, believed protocol.NodeID, re
 	resp, err := conn.Request(ctx, req)
 	if err != nil {
 		_ = conn.Close()
-		c.dropIdle() // they lead to the same node, and may be as dead
+		c.dropIdle() // they lead to the same node, and may be broken too
 		return nil, attemptError(ctx, "send to", node, addr, err)
 	}
 	if notController(resp) {
@@ -313,7 +309,7 @@ func (c *Client) attempt(ctx context.Context, node, believed protocol.NodeID, re
 		c.dropIdle()
 		return nil, fmt.Errorf("controller %d: %w", node, protocol.ErrNotController)
 	}
-	c.give(conn)
+	c.release(conn)
 	return resp, nil
 }
 
@@ -324,10 +320,9 @@ func attemptError(ctx context.Context, op string, node protocol.NodeID, addr str
 	return fmt.Errorf("%s controller %d at %s: %w", op, node, addr, err)
 }
 
-// watch returns a context that also ends when another node leads than the one
-// that is asked, and than was believed to when it was asked. The function ends the
-// watch and must be called.
-func (c *Client) watch(ctx context.Context, asked, believed protocol.NodeID) (context.Context, func()) {
+// watch returns a context that also ends when a node other than target and believed becomes the
+// leader. The caller must call the returned function.
+func (c *Client) watch(ctx context.Context, target, believed protocol.NodeID) (context.Context, func()) {
 	if c.cfg.Leader == nil {
 		return ctx, func() {}
 	}
@@ -337,7 +332,7 @@ func (c *Client) watch(ctx context.Context, asked, believed protocol.NodeID) (co
 		defer close(done)
 		for {
 			leader, changed := c.cfg.Leader()
-			if leader != asked && leader != believed && leader != protocol.NoNode {
+			if leader != target && leader != believed && leader != protocol.NoNode {
 				cancel(errLeaderMoved)
 				return
 			}
@@ -351,8 +346,8 @@ func (c *Client) watch(ctx context.Context, asked, believed protocol.NodeID) (co
 	return ctx, func() { cancel(context.Canceled); <-done }
 }
 
-// take returns an idle connection to node, or a new one. Idle ones to other
-// nodes are closed: they did not lead any more. So are those that have ended.
+// take returns an idle connection to node, or a new one. It closes idle connections that have ended
+// or that lead to a former leader.
 func (c *Client) take(ctx context.Context, node protocol.NodeID, addr string) (idleConn, error) {
 	var found idleConn
 	c.mu.Lock()
@@ -377,8 +372,8 @@ func (c *Client) take(ctx context.Context, node protocol.NodeID, addr string) (i
 	return idleConn{Conn: conn, node: node}, err
 }
 
-// Ended returns a channel that is closed when the connection has ended that was used
-// last; nil where there is none.
+// Ended returns a channel that is closed when the most recently used connection ends, or nil if
+// there is none.
 func (c *Client) Ended() <-chan struct{} {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -388,8 +383,8 @@ func (c *Client) Ended() <-chan struct{} {
 	return c.idle[len(c.idle)-1].Done()
 }
 
-// give returns a connection after use.
-func (c *Client) give(conn idleConn) {
+// release returns a connection to the pool.
+func (c *Client) release(conn idleConn) {
 	c.mu.Lock()
 	if !c.closed {
 		c.idle = append(c.idle, conn)
@@ -400,7 +395,7 @@ func (c *Client) give(conn idleConn) {
 	_ = conn.Close()
 }
 
-// notController tells whether a node answered that it does not lead.
+// notController reports whether a response says that its node is not the active controller.
 func notController(resp kmsg.Response) bool {
 	var code int16
 	switch r := resp.(type) {

@@ -16,18 +16,18 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// quorum is a set of controllers that answer from memory.
+// quorum is a set of in-memory controllers.
 type quorum struct {
 	mu      sync.Mutex
-	leader  protocol.NodeID // as everybody knows
+	leader  protocol.NodeID // the leader that all nodes know
 	changed chan struct{}
-	active  protocol.NodeID          // who really answers
+	active  protocol.NodeID          // the controller that is really active
 	down    map[protocol.NodeID]bool // refuses connections
-	hangs   map[protocol.NodeID]bool // never answers
+	hangs   map[protocol.NodeID]bool // never responds
 	dials   []string
 	closed  int
-	asked   []protocol.NodeID
-	last    *fakeConn // that was dialled
+	tried   []protocol.NodeID
+	last    *fakeConn // the last connection that was opened
 }
 
 func newQuorum(leader protocol.NodeID) *quorum {
@@ -78,7 +78,7 @@ func (c *fakeConn) Done() <-chan struct{} { return c.ended }
 func (c *fakeConn) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
 	q := c.quorum
 	q.mu.Lock()
-	q.asked = append(q.asked, c.node)
+	q.tried = append(q.tried, c.node)
 	active, hangs, down := q.active, q.hangs[c.node], q.down[c.node]
 	q.mu.Unlock()
 	if down {
@@ -94,11 +94,11 @@ func (c *fakeConn) Request(ctx context.Context, req kmsg.Request) (kmsg.Response
 	}
 	switch r := req.(type) {
 	case *kmsg.EnvelopeRequest:
-		return &kmsg.EnvelopeResponse{ErrorCode: code, ResponseData: answerInside(r.RequestData)}, nil
+		return &kmsg.EnvelopeResponse{ErrorCode: code, ResponseData: innerResponse(r.RequestData)}, nil
 	case *kmsg.BrokerHeartbeatRequest:
 		return &kmsg.BrokerHeartbeatResponse{ErrorCode: code}, nil
 	}
-	return nil, fmt.Errorf("no answer to %T", req)
+	return nil, fmt.Errorf("no response to %T", req)
 }
 
 func (c *fakeConn) Close() error {
@@ -119,31 +119,31 @@ func beat(ctx context.Context, c *Client) error {
 	return err
 }
 
-// What its caller has given up is not sent, neither at first nor after a pause.
+// A request whose context has ended is not sent, neither at first nor after a backoff.
 func TestNothingIsSentAfterTheEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := newQuorum(2)
 		q.active = protocol.NoNode
 		c := q.client(Config{Leader: q.known})
 		defer c.Close()
-		ctx, cancel := context.WithTimeout(t.Context(), firstPause/2)
+		ctx, cancel := context.WithTimeout(t.Context(), firstBackoff/2)
 		defer cancel()
-		for i := range 50 { // a select with two cases ready takes either
-			if err := beat(ctx, c); !errors.Is(err, protocol.ErrRequestTimedOut) || len(q.asked) != 1 {
-				t.Fatalf("call %d: %v after asking %v, want a timeout and one request in all", i, err, q.asked)
+		for i := range 50 { // a select with two ready cases picks either
+			if err := beat(ctx, c); !errors.Is(err, protocol.ErrRequestTimedOut) || len(q.tried) != 1 {
+				t.Fatalf("call %d: %v after asking %v, want a timeout and one request in all", i, err, q.tried)
 			}
 		}
 	})
 }
 
-// A connection that ended while it was idle is told of, and another one used.
+// The end of an idle connection is reported, and the next request uses a new one.
 func TestConnectionThatEnded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := newQuorum(2)
 		c := q.client(Config{Leader: q.known})
 		defer c.Close()
 		if c.Ended() != nil {
-			t.Error("tells of a connection that there is not")
+			t.Error("Ended reports a connection before there is one")
 		}
 		if err := beat(t.Context(), c); err != nil {
 			t.Fatal(err)
@@ -160,8 +160,8 @@ func TestConnectionThatEnded(t *testing.T) {
 		if err := beat(t.Context(), c); err != nil {
 			t.Fatal(err)
 		}
-		if took := time.Since(start); took != 0 || len(q.dials) != 2 || len(q.asked) != 2 || q.closed != 1 {
-			t.Errorf("%v for another connection, dials %v, asked %v, closed %d", took, q.dials, q.asked, q.closed)
+		if took := time.Since(start); took != 0 || len(q.dials) != 2 || len(q.tried) != 2 || q.closed != 1 {
+			t.Errorf("%v for another connection, dials %v, asked %v, closed %d", took, q.dials, q.tried, q.closed)
 		}
 	})
 }
@@ -182,8 +182,8 @@ func TestKeepsOneConnection(t *testing.T) {
 	})
 }
 
-// A start in one process: nobody leads yet, then this node does, and only a
-// moment later is it ready. No pause may stand between that and the answer.
+// In a combined node's start there is no leader at first. Then this node leads, and becomes active
+// a moment later. No backoff may delay the response after that.
 func TestWaitsForTheElectionNotForATimer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := newQuorum(protocol.NoNode)
@@ -227,26 +227,26 @@ func TestLeavesAHangingLeaderWhenAnotherLeads(t *testing.T) {
 	})
 }
 
-func TestAsksTheVotersInTurn(t *testing.T) {
+func TestTriesTheVotersInTurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := newQuorum(3)
 		q.down[1] = true
-		c := q.client(Config{}) // no Leader: a broker alone
+		c := q.client(Config{}) // no Config.Leader, as on a broker-only node
 		defer c.Close()
 		for range 2 {
 			if err := beat(t.Context(), c); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if got := fmt.Sprint(q.asked); got != "[2 3 3]" {
+		if got := fmt.Sprint(q.tried); got != "[2 3 3]" {
 			t.Errorf("asked %v, want 2, then 3, and 3 again at once", got)
 		}
 	})
 }
 
-// The leader that this node knows is gone, and it does not hear of another: the
-// controllers are asked in turn, and then the one that answered, at once.
-func TestAsksOthersThanTheKnownLeader(t *testing.T) {
+// The known leader is gone, and this node does not learn of a new one. The client tries the
+// controllers in turn, and sends later requests directly to the one that responded.
+func TestTriesOthersThanTheKnownLeader(t *testing.T) {
 	for _, gone := range []string{"refuses", "does not lead", "is not known"} {
 		t.Run(gone, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -269,13 +269,13 @@ func TestAsksOthersThanTheKnownLeader(t *testing.T) {
 						t.Errorf("took %v, want at most %v", took, bound)
 					}
 				}
-				// It is told of another.
+				// The node learns of a new leader.
 				q.set(func() { q.leader, q.active = 2, 2 })
-				asked := len(q.asked)
+				asked := len(q.tried)
 				if err := beat(t.Context(), c); err != nil {
 					t.Fatal(err)
 				}
-				if got := fmt.Sprint(q.asked[asked:]); got != "[2]" {
+				if got := fmt.Sprint(q.tried[asked:]); got != "[2]" {
 					t.Errorf("asked %v, want the new leader", got)
 				}
 			})
@@ -283,9 +283,9 @@ func TestAsksOthersThanTheKnownLeader(t *testing.T) {
 	}
 }
 
-// The leader's host has vanished: a request that waited for it until its deadline is
-// not the fate of the next.
-func TestAsksAnotherAfterADeadline(t *testing.T) {
+// The leader's host has vanished. After one request has waited for it until its deadline, the next
+// tries another controller.
+func TestTriesAnotherAfterADeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := newQuorum(1)
 		q.hangs[1], q.active = true, 2
@@ -294,7 +294,7 @@ func TestAsksAnotherAfterADeadline(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if err := beat(ctx, c); err == nil {
-			t.Fatal("a controller that hangs has answered")
+			t.Fatal("a hanging controller has responded")
 		}
 		begin := time.Now()
 		if err := beat(t.Context(), c); err != nil {
@@ -306,7 +306,7 @@ func TestAsksAnotherAfterADeadline(t *testing.T) {
 	})
 }
 
-func TestOpensAnewAfterABreak(t *testing.T) {
+func TestReconnectsAfterAnError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := newQuorum(1)
 		c := q.client(Config{Leader: q.known})
@@ -344,18 +344,18 @@ func TestGivesUpAtTheDeadline(t *testing.T) {
 		begin := time.Now()
 		err := beat(ctx, c)
 		if protocol.CodeOf(err) != protocol.ErrRequestTimedOut || !strings.Contains(err.Error(), "NOT_CONTROLLER") {
-			t.Errorf("got %v, want REQUEST_TIMED_OUT that tells of NOT_CONTROLLER", err)
+			t.Errorf("got %v, want REQUEST_TIMED_OUT that wraps NOT_CONTROLLER", err)
 		}
 		if took := time.Since(begin); took != 5*time.Second {
 			t.Errorf("took %v, want 5s", took)
 		}
-		if len(q.asked) > 20 {
-			t.Errorf("asked %d times in 5s", len(q.asked))
+		if len(q.tried) > 20 {
+			t.Errorf("asked %d times in 5s", len(q.tried))
 		}
 	})
 }
 
-func TestBoundsWhatIsUnderWay(t *testing.T) {
+func TestBoundsRequestsInFlight(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := newQuorum(1)
 		q.hangs[1] = true
@@ -376,9 +376,9 @@ func TestBoundsWhatIsUnderWay(t *testing.T) {
 	})
 }
 
-// The pauses have grown while nobody led; the new leader, which is not in office at
-// once, is asked soon again all the same.
-func TestNewLeaderIsAskedSoonAgain(t *testing.T) {
+// The backoff has grown while there was no leader. A new leader that is not yet active is still
+// retried soon.
+func TestNewLeaderIsRetriedSoon(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := newQuorum(1)
 		q.down[1] = true
@@ -394,18 +394,18 @@ func TestNewLeaderIsAskedSoonAgain(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		q.set(func() { q.leader = 2 })
 		led := time.Now()
-		time.Sleep(firstPause / 2)
+		time.Sleep(firstBackoff / 2)
 		q.mu.Lock()
-		q.active = 2 // in office
+		q.active = 2 // it becomes active
 		q.mu.Unlock()
-		if took := (<-done).Sub(led); took != firstPause {
-			t.Errorf("answered %v after the election", took)
+		if took := (<-done).Sub(led); took != firstBackoff {
+			t.Errorf("responded %v after the election", took)
 		}
 	})
 }
 
-// TestNotController: whatever a broker asks the controller for, the answer of a
-// node that does not lead is known as such, and asked for again elsewhere.
+// The client recognizes NOT_CONTROLLER in the response to every request that a broker sends, and
+// retries elsewhere.
 func TestNotController(t *testing.T) {
 	code := int16(protocol.ErrNotController)
 	for _, resp := range []kmsg.Response{
@@ -421,6 +421,6 @@ func TestNotController(t *testing.T) {
 		}
 	}
 	if notController(&kmsg.AlterPartitionResponse{}) {
-		t.Error("an answer without an error is not taken for the controller's")
+		t.Error("a response without an error counts as NOT_CONTROLLER")
 	}
 }

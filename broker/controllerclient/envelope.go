@@ -11,33 +11,32 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// Origin is who sent a request that is forwarded.
+// Origin identifies the sender of a forwarded request.
 type Origin struct {
 	ClientID      string
 	CorrelationID int32
-	// PrincipalType and PrincipalName are who the client proved to be: User and
-	// ANONYMOUS where the listener does not ask.
+	// PrincipalType and PrincipalName are the authenticated principal, which is User:ANONYMOUS on a
+	// listener without authentication.
 	PrincipalType, PrincipalName string
-	// TokenAuthenticated says that a delegation token was the proof.
+	// TokenAuthenticated is set if the client logged in with a delegation token.
 	TokenAuthenticated bool
 	// Host is the client's address, 4 or 16 bytes.
 	Host []byte
-	// Self means that the broker asks as itself. The other fields are then unused.
+	// Self marks a request of the broker itself. The other fields are then unused.
 	Self bool
 }
 
-// Forwarded is a request in an envelope, encoded: it does not hold on to the
-// bytes of the request it was made from.
+// Forwarded is an encoded request in an envelope. It does not alias the original request.
 type Forwarded struct {
 	own      kmsg.Request // set in place of the other fields for a request of this broker
 	envelope *kmsg.EnvelopeRequest
-	response kmsg.Response // of the request's version, to read the answer into
+	response kmsg.Response // in the request's version; Forward decodes into it
 	flexible bool
 }
 
-// Wrap puts a client's request into an envelope (KIP-590). Inside are the
-// request with its header, as the client sent it, and DefaultPrincipalData v0
-// behind its version. The broker's own request is sent as it is.
+// Wrap puts a client's request into an envelope (KIP-590). The envelope holds the request with its
+// header, as the client sent it, and DefaultPrincipalData v0 after its version. The broker's own
+// request is sent as it is.
 func Wrap(req kmsg.Request, from Origin) *Forwarded {
 	if from.Self {
 		return &Forwarded{own: req}
@@ -49,7 +48,7 @@ func Wrap(req kmsg.Request, from Origin) *Forwarded {
 	principal.Type, principal.Name, principal.TokenAuthenticated = from.PrincipalType, from.PrincipalName, from.TokenAuthenticated
 
 	env := kmsg.NewPtrEnvelopeRequest()
-	env.RequestData = data[4:] // behind the frame's size
+	env.RequestData = data[4:] // without the frame's size
 	env.RequestPrincipal = principal.AppendTo(nil)
 	env.ClientHostAddress = from.Host
 	resp := req.ResponseKind()
@@ -57,7 +56,7 @@ func Wrap(req kmsg.Request, from Origin) *Forwarded {
 	return &Forwarded{envelope: env, response: resp, flexible: req.IsFlexible()}
 }
 
-// Forward sends a wrapped request and returns the answer to what is inside.
+// Forward sends a wrapped request and returns the response to the inner request.
 func (c *Client) Forward(ctx context.Context, f *Forwarded) (kmsg.Response, error) {
 	if f.own != nil {
 		return c.Do(ctx, f.own)
@@ -73,10 +72,10 @@ func (c *Client) Forward(ctx context.Context, f *Forwarded) (kmsg.Response, erro
 	switch code := protocol.Error(env.ErrorCode); code {
 	case protocol.None:
 	case protocol.ErrUnsupportedVersion:
-		// The controller is older than we are and does not know the request.
+		// The controller is older than this broker and does not know the request.
 		return nil, fmt.Errorf("forward %s: %w", kmsg.NameForKey(f.response.Key()), code)
 	default:
-		// What is wrong with the envelope is no business of the client.
+		// An error of the envelope does not apply to the client's request.
 		return nil, fmt.Errorf("forward %s: %w: envelope refused with %v",
 			kmsg.NameForKey(f.response.Key()), protocol.ErrUnknownServerError, code)
 	}
@@ -88,8 +87,8 @@ func (c *Client) Forward(ctx context.Context, f *Forwarded) (kmsg.Response, erro
 
 var errShortEnvelope = errors.New("the response in the envelope has a truncated header")
 
-// read takes the answer apart: correlation id, tags where the header is
-// flexible, body.
+// read decodes a response: the correlation ID, tagged fields if the header is flexible, and the
+// body.
 func (f *Forwarded) read(data []byte) error {
 	if len(data) < 4 {
 		return errShortEnvelope

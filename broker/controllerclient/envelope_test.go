@@ -12,9 +12,9 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// answerInside answers a CreateTopics request as the controller would: with the
-// header that its version has.
-func answerInside(request []byte) []byte {
+// innerResponse responds to a CreateTopics request as the controller would, with the header of its
+// version.
+func innerResponse(request []byte) []byte {
 	version := int16(binary.BigEndian.Uint16(request[2:]))
 	resp := kmsg.NewPtrCreateTopicsResponse()
 	resp.Version = version
@@ -48,8 +48,8 @@ func TestForward(t *testing.T) {
 	}
 }
 
-// The bytes are what Kafka's EnvelopeRequest carries: the principal behind its
-// version, the request behind its header without a frame size.
+// The bytes are those of Kafka's EnvelopeRequest: the principal after its version, and the request
+// after its header, without a frame size.
 func TestWrapGolden(t *testing.T) {
 	req := kmsg.NewPtrDeleteTopicsRequest()
 	req.Version = 4
@@ -71,7 +71,7 @@ func TestWrapGolden(t *testing.T) {
 	}
 }
 
-// What is forwarded must not change with the bytes of the frame it came in.
+// A forwarded request must not alias the frame in which it arrived.
 func TestWrapCopies(t *testing.T) {
 	frame := []byte("\x00\x00\x00\x02aa")
 	req := kmsg.NewPtrDeleteTopicsRequest()
@@ -85,7 +85,7 @@ func TestWrapCopies(t *testing.T) {
 	}
 }
 
-func TestBrokenAnswers(t *testing.T) {
+func TestMalformedResponses(t *testing.T) {
 	req := kmsg.NewPtrDeleteTopicsRequest()
 	req.Version = 6
 	whole := func() []byte {
@@ -94,16 +94,16 @@ func TestBrokenAnswers(t *testing.T) {
 		return resp.AppendTo([]byte{0, 0, 0, 7, 2, 1, 1, 'x', 2, 3, 'a', 'b', 'c'})
 	}()
 	if err := Wrap(req, Origin{}).read(whole); err != nil {
-		t.Fatalf("whole answer: %v", err)
+		t.Fatalf("whole response: %v", err)
 	}
 	for n := range len(whole) {
 		if err := Wrap(req, Origin{}).read(whole[:n]); err == nil {
-			t.Errorf("%d of %d bytes were taken for an answer", n, len(whole))
+			t.Errorf("%d of %d bytes were accepted as a response", n, len(whole))
 		}
 	}
 }
 
-func FuzzReadAnswer(f *testing.F) {
+func FuzzReadResponse(f *testing.F) {
 	f.Add([]byte{0, 0, 0, 7, 0, 0, 0, 0, 0, 1, 0})
 	f.Add([]byte{0, 0, 0, 7, 1, 5, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 1})
 	f.Fuzz(func(_ *testing.T, data []byte) {

@@ -9,15 +9,15 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// configs resolves this broker's configs as an image has them: what records set
-// for it, what they set for all brokers, server.properties, Kafka's defaults.
+// configs resolves this broker's configs in an image. In order of precedence they come from records
+// for this broker, records for all brokers, server.properties and Kafka's defaults.
 type configs struct {
 	node      protocol.NodeID
 	static    config.Lookup
 	listeners []string
 }
 
-// dynamic returns what can change at run time and is no default of topics.
+// dynamic returns the configs that can change at run time, except for the defaults of topics.
 func (c configs) dynamic(img *metadata.Image) config.Dynamic {
 	names := slices.Clone(c.listeners)
 	current, _ := c.brokerListeners(img) // an invalid list adds no listener
@@ -32,8 +32,7 @@ func (c configs) brokerListeners(img *metadata.Image) ([]config.Listener, error)
 	return config.BrokerListeners(img.Layers(c.node, c.static))
 }
 
-// changedIn tells whether configs of this broker, or of all brokers, are among the
-// changes.
+// changedIn reports whether a delta changes configs of this broker or of all brokers.
 func (c configs) changedIn(delta *metadata.Delta) bool {
 	for res := range delta.ChangedConfigs() {
 		if res.Type == metadata.ResourceBroker && (res.Name == "" || res.Name == strconv.Itoa(int(c.node))) {

@@ -13,9 +13,9 @@ import (
 	"github.com/klamm/klamm/storage"
 )
 
-// watchDirs sees to log directories that go out of service, until ctx ends: their
-// partitions are offline here, and the controller hears of it. It fails, and the
-// node stops, with the last one, and with that which holds the metadata log.
+// watchDirs takes the replicas of a failed log directory offline and reports it to the controller,
+// until ctx ends. It stops the node if that was the last directory or the one with the metadata
+// log.
 func (s *services) watchDirs(ctx context.Context) error {
 	dirs := s.LogDirs()
 	failed := make(chan *storage.Dir)
@@ -83,8 +83,8 @@ func isAmong(dir *storage.Dir, paths []string) bool {
 	return slices.ContainsFunc(paths, func(path string) bool { return filepath.Clean(path) == filepath.Clean(dir.Path()) })
 }
 
-// previousEpoch is the broker epoch that all clean-shutdown marks agree on, −1
-// where one is missing or says otherwise.
+// previousEpoch returns the broker epoch in the clean-shutdown markers, or −1 if one is missing or
+// they disagree.
 func previousEpoch(dirs []*storage.Dir) protocol.BrokerEpoch {
 	var previous protocol.BrokerEpoch = -1
 	for i, dir := range dirs {

@@ -12,8 +12,7 @@ import (
 	"github.com/klamm/klamm/protocol/batch"
 )
 
-// newGroups makes the coordinator of groups; its Run belongs to the broker's
-// background.
+// newGroups returns the group coordinator, and describes its topic to autoCreate.
 func (s *services) newGroups() *coordinator.Coordinator {
 	cfg := s.Config.Groups
 	s.autoCreate.Internal(protocol.OffsetsTopic, brokerapi.InternalTopic{
@@ -60,7 +59,8 @@ func (s *services) newGroups() *coordinator.Coordinator {
 	}, s.RequestLog)
 }
 
-// applyGroups lets the coordinators follow the metadata, once the replicas have.
+// applyGroups passes a metadata change to the group coordinator, after the replicas have applied
+// it.
 func (s *services) applyGroups(delta *metadata.Delta, img *metadata.Image, first bool) {
 	s.groupImage.Store(img)
 	s.groups.Apply(delta, img)
@@ -82,14 +82,14 @@ func (s *services) applyGroups(delta *metadata.Delta, img *metadata.Image, first
 	}
 }
 
-// retireGroups lets the rebalances end that are about to, and tells whether groups
-// have members who will look for another coordinator. One that does not answer in
-// time has a group with members.
+// retireGroups completes the rebalances that are about to end, and reports whether any group has
+// members that will look for a new coordinator. A shard that does not respond in time counts as
+// having members.
 func (s *services) retireGroups(ctx context.Context) bool {
 	moving := false
 	for _, call := range s.groups.SubmitAll(group.Retire{}) {
-		answer, err := call.Wait(ctx)
-		members, _ := answer.(int)
+		result, err := call.Wait(ctx)
+		members, _ := result.(int)
 		moving = moving || members > 0 || err != nil && ctx.Err() != nil
 	}
 	return moving

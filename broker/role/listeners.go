@@ -18,8 +18,8 @@ import (
 // listenerRetryInterval is the pause before a listener that did not open is tried again.
 const listenerRetryInterval = time.Second
 
-// listenerSet opens and closes a broker's listeners as the config listeners says. Its
-// state belongs to the goroutine of start, and then to that of run.
+// listenerSet opens and closes a broker's listeners as the config listeners says. Its state belongs
+// to the goroutine of openListeners, and then to that of run.
 type listenerSet struct {
 	*role
 	apis    []server.API

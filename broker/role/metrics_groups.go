@@ -11,7 +11,7 @@ import (
 	"github.com/klamm/klamm/telemetry"
 )
 
-// What GroupMetadataManager has in Kafka, and members, which it does not tell.
+// The metrics of Kafka's GroupMetadataManager, and the member count, which Kafka lacks.
 var (
 	groupCount   = host.Gauge(groupsMetric, "Classic groups that this broker coordinates.")
 	offsetCount  = host.Gauge("kafka_coordinator_group_groupmetadatamanager_numoffsets", "Committed offsets of the groups of all types.")
@@ -80,10 +80,10 @@ func (s *services) emitGroups(emit telemetry.Emit) {
 	type kind struct{ protocol, state string }
 	offsets, totals, counts := 0, make(map[string]int), make(map[kind]int)
 	for _, call := range s.groups.SubmitAll(group.Count{}) {
-		answer, err := call.Wait(ctx)
-		c, ok := answer.(group.Census)
+		result, err := call.Wait(ctx)
+		c, ok := result.(group.Census)
 		if err != nil || !ok {
-			continue // it is loading, or another's by now
+			continue // the shard is loading, or has moved
 		}
 		offsets += c.Offsets
 		for protocol, states := range c.Types {

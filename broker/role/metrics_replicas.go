@@ -8,7 +8,7 @@ import (
 	"github.com/klamm/klamm/telemetry"
 )
 
-// What ReplicaManager, its fetchers and partitions have in Kafka.
+// The metrics of Kafka's ReplicaManager, its fetchers and its partitions.
 var (
 	partitionCount  = host.Gauge("kafka_server_replicamanager_partitioncount", "Replicas on this broker.")
 	leaderCount     = host.Gauge("kafka_server_replicamanager_leadercount", "Partitions that this broker leads.")
@@ -28,13 +28,13 @@ var (
 	replicasCount   = host.Gauge("kafka_cluster_partition_replicascount", "Replicas of a partition led by this broker.")
 )
 
-// What the throttles of replication count, as attributes of beans without a name.
+// The rates of the replication throttles. In Kafka they are attributes of beans without a name.
 var (
 	throttledOut = host.Gauge("kafka_server_leaderreplication_byte_rate", "Bytes per second sent to throttled replicas.")
 	throttledIn  = host.Gauge("kafka_server_followerreplication_byte_rate", "Bytes per second fetched by throttled replicas.")
 )
 
-// trafficOf are the counts of BrokerTopicMetrics: without a label those of all topics.
+// trafficOf lists the counters of BrokerTopicMetrics. The series without a label covers all topics.
 var trafficOf = []struct {
 	count  replica.Count
 	family *telemetry.Family
@@ -59,7 +59,7 @@ func brokerTopic(name, help string) *telemetry.Family {
 	return host.Counter("kafka_server_brokertopicmetrics_"+name+"_total", help)
 }
 
-// What kafka.log has of each log and directory.
+// The metrics of kafka.log, for each log and directory.
 var (
 	logEnd      = host.Gauge("kafka_log_log_logendoffset", "The offset that the next record gets.")
 	logStart    = host.Gauge("kafka_log_log_logstartoffset", "The first readable offset.")

@@ -14,11 +14,11 @@ import (
 	"github.com/klamm/klamm/quota"
 )
 
-// leaderSilence is for how long a leader's host may not be heard of. A follower that
-// waits longer than a cut lasts leaves the ISR, or holds up all acks=all writes.
+// leaderSilence is how long a fetcher tolerates silence from a leader's host. A follower that keeps
+// waiting after a network partition has ended leaves the ISR, or delays all acks=all writes.
 const leaderSilence = 4 * time.Second
 
-// newFetchers pulls from the other brokers what is followed here.
+// newFetchers returns the replica fetchers of this broker.
 func (s *services) newFetchers() *fetcher.Pool {
 	cfg := s.Config
 	connect := s.Connector(cfg.Listeners.InterBroker, client.Config{
@@ -46,8 +46,8 @@ func (s *services) newFetchers() *fetcher.Pool {
 	}, s.Log)
 }
 
-// throttles are the rates that replication is held to (KIP-73): what is sent from
-// here, what is fetched, and what moves between log directories.
+// throttles limit replication (KIP-73): what leaders send, what followers fetch, and what moves
+// between log directories.
 type throttles struct{ leader, follower, moves *quota.Rate }
 
 func newThrottles(cfg config.Replicas) throttles {
@@ -64,8 +64,8 @@ func (t throttles) set(d config.Dynamic) {
 	t.moves.Set(d.MoveRate)
 }
 
-// peerAddress is where a broker listens for brokers. It is looked for in the newest
-// image: who is to be fetched from is asked for while that is being acted on.
+// peerAddress returns a broker's inter-broker address. It uses the newest image, because fetchers
+// need the address while the broker is still applying that image.
 func (r *role) peerAddress(id protocol.NodeID) (string, bool) {
 	b, ok := r.Metadata.Replayer.Image().Broker(id)
 	if !ok {

@@ -10,8 +10,8 @@ import (
 	"github.com/klamm/klamm/storage"
 )
 
-// topic returns what a topic's logs and producers are subject to, from the
-// records of the topic down to server.properties and Kafka's defaults.
+// topic returns the settings of a topic's logs and producers, from the topic's own configs down to
+// server.properties and Kafka's defaults.
 func (c configs) topic(img *metadata.Image, topic string) replica.TopicConfig {
 	layers := img.Layers(c.node, c.static)
 	layers.Topic = img.ConfigsOf(metadata.Resource{Type: metadata.ResourceTopic, Name: topic})
@@ -67,8 +67,8 @@ func (c configs) topic(img *metadata.Image, topic string) replica.TopicConfig {
 	return cfg
 }
 
-// codecs are the values of compression.type that ask for a codec; "producer"
-// leaves batches as they come.
+// codecs are the values of compression.type that require a codec. "producer" keeps batches as they
+// arrive.
 var codecs = map[string]batch.Codec{
 	"uncompressed": batch.CodecNone,
 	"gzip":         batch.CodecGzip,

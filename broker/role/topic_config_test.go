@@ -7,8 +7,7 @@ import (
 	"github.com/klamm/klamm/metadata"
 )
 
-// TestTopicConfigsReachTheLog: what server.properties says for all topics is what
-// their logs go by.
+// The topic defaults in server.properties apply to the logs.
 func TestTopicConfigsReachTheLog(t *testing.T) {
 	configs := configs{static: config.FromMap(map[string]string{
 		"producer.id.expiration.ms": "7",

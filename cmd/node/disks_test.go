@@ -15,8 +15,8 @@ import (
 	"github.com/klamm/klamm/storage/vfs"
 )
 
-// startDirs is startWorld with two log directories, a and b in the returned one.
-// The metadata log lies where it is said, or in a.
+// startDirs is startWorld with two log directories, a and b, inside the returned directory.
+// metadata names the directory of the metadata log.
 func startDirs(t *testing.T, metadata string) (w *world, dirs string) {
 	t.Helper()
 	ports := freePorts(t, 2)
@@ -42,14 +42,14 @@ func startDirs(t *testing.T, metadata string) (w *world, dirs string) {
 	return w, dirs
 }
 
-// lose has a directory's volume go away.
+// lose simulates the loss of a directory's volume.
 func lose(t *testing.T, dir string) {
 	t.Helper()
 	check(t, os.Rename(dir, dir+".away"))
 }
 
-// touch asks for a topic, which is written into some directory. The node may end
-// before it answers.
+// touch creates a topic, so that the node writes to its directories. The node may stop before it
+// responds.
 func (w *world) touch(t *testing.T, topic string) {
 	t.Helper()
 	nc, err := net.Dial("tcp", w.broker)
@@ -66,12 +66,12 @@ func (w *world) touch(t *testing.T, topic string) {
 	}
 }
 
-// offline is how many log directories the broker says are out of service.
+// offline returns how many log directories the broker reports as offline.
 func (w *world) offline(t *testing.T) (n int) {
 	t.Helper()
 	req := kmsg.NewPtrDescribeLogDirsRequest()
 	req.Version = 4
-	for _, dir := range w.ask(t, protocol.BrokerListener, req).(*kmsg.DescribeLogDirsResponse).Dirs {
+	for _, dir := range w.request(t, protocol.BrokerListener, req).(*kmsg.DescribeLogDirsResponse).Dirs {
 		if protocol.Error(dir.ErrorCode) == protocol.ErrKafkaStorageError {
 			n++
 		}
@@ -79,12 +79,12 @@ func (w *world) offline(t *testing.T) (n int) {
 	return n
 }
 
-// wantEnd waits for the node's end, with an error that says why.
+// wantEnd waits until the node stops with an error that contains why.
 func (w *world) wantEnd(t *testing.T, why string) {
 	t.Helper()
 	select {
 	case err := <-w.ended:
-		w.ended <- nil // for the end of the test
+		w.ended <- nil // for the test's cleanup
 		if err == nil || !strings.Contains(err.Error(), why) {
 			t.Errorf("the node ended with %v, want %q", err, why)
 		}
@@ -93,7 +93,7 @@ func (w *world) wantEnd(t *testing.T, why string) {
 	}
 }
 
-// A node goes on without one of two log directories, and stops without the last.
+// A node keeps running when one of two log directories fails, and stops when the last one does.
 func TestLastLogDirectoryFails(t *testing.T) {
 	w, dirs := startDirs(t, "metadata")
 	w.topic(t, "before")
@@ -101,16 +101,16 @@ func TestLastLogDirectoryFails(t *testing.T) {
 	for deadline := time.Now().Add(time.Minute); w.offline(t) == 0; {
 		w.touch(t, "during"+time.Now().Format("150405.000000"))
 		if time.Now().After(deadline) {
-			t.Fatal("nobody finds that the directory is gone")
+			t.Fatal("the node does not notice that the directory is gone")
 		}
 	}
-	w.topic(t, "without") // it works
+	w.topic(t, "without") // the node still works
 	lose(t, filepath.Join(dirs, "b"))
 	w.touch(t, "after")
 	w.wantEnd(t, "no log directory is left")
 }
 
-// It stops without the one that holds the metadata log, whatever else is left.
+// A node stops when the directory of the metadata log fails, even if others are left.
 func TestMetadataDirectoryFails(t *testing.T) {
 	w, dirs := startDirs(t, "a")
 	lose(t, filepath.Join(dirs, "a"))

@@ -239,7 +239,8 @@ func replicasIn(dir string) []string {
 	return names
 }
 
-// filesIn lists a directory as far as it is readable. Whoever opens it reports the error.
+// filesIn lists a directory as far as it is readable. The code that opens it later reports the
+// error.
 func filesIn(dir string) []os.DirEntry {
 	entries, _ := os.ReadDir(dir)
 	return entries

@@ -19,12 +19,11 @@ import (
 
 const keyDeleteTopics = 20
 
-// aTopicID stands in requests for the id of the topic "t".
+// aTopicID is a placeholder in requests for the ID of the topic "t".
 var aTopicID = protocol.UUID{0xf0, 0x0d, 0xf0, 0x0d, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12}
 
-// FuzzRequests gives a whole node the bodies of requests, of every API in every
-// version, on both listeners: they are decoded, handled and answered as any
-// client's. The node goes on, logs no error, and what it answers can be decoded.
+// FuzzRequests sends request bodies of every API and version to both listeners of a whole node. The
+// node must keep running and log no error, and its responses must decode.
 func FuzzRequests(f *testing.F) {
 	for _, kind := range []protocol.ListenerKind{protocol.BrokerListener, protocol.ControllerListener} {
 		for _, info := range protocol.APIs() {
@@ -39,7 +38,7 @@ func FuzzRequests(f *testing.F) {
 		}
 	}
 	w := startWorld(f)
-	w.ask(f, protocol.BrokerListener, findCoordinator("g"))
+	w.request(f, protocol.BrokerListener, findCoordinator("g"))
 	id := w.topic(f, "t")
 	count := 0
 	f.Fuzz(func(t *testing.T, controller bool, key, version int16, body []byte) {
@@ -65,8 +64,8 @@ func FuzzRequests(f *testing.F) {
 	})
 }
 
-// try sends a request, and an ApiVersions behind it that tells when it has been
-// dealt with, and looks at what comes back.
+// try sends a request and checks the response. An ApiVersions request follows it, whose response
+// shows that the first has been handled.
 func (w *world) try(t *testing.T, kind protocol.ListenerKind, key, version int16, request []byte) {
 	nc, err := net.Dial("tcp", w.address(kind))
 	if err != nil {
@@ -75,10 +74,10 @@ func (w *world) try(t *testing.T, kind protocol.ListenerKind, key, version int16
 	defer nc.Close()
 	_, err = nc.Write(append(frame(key, version, 1, request), frame(protocol.KeyAPIVersions, 0, 2, nil)...))
 	check(t, err)
-	// What waits for longer, until its time is over or somebody else comes, is
-	// left alone: half-closing ends it.
+	// A request may wait for its timeout or for another client. Half-closing the connection ends
+	// it.
 	check(t, nc.SetReadDeadline(time.Now().Add(100*time.Millisecond)))
-	answer, err := readFrame(nc)
+	response, err := readFrame(nc)
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		check(t, nc.(*net.TCPConn).CloseWrite())
 		check(t, nc.SetReadDeadline(time.Now().Add(time.Minute)))
@@ -87,21 +86,21 @@ func (w *world) try(t *testing.T, kind protocol.ListenerKind, key, version int16
 		}
 		return
 	}
-	if err != nil || bytes.HasPrefix(answer, []byte{0, 0, 0, 2}) {
-		return // closed, or there is no answer
+	if err != nil || bytes.HasPrefix(response, []byte{0, 0, 0, 2}) {
+		return // the node closed the connection, or the request has no response
 	}
 	resp := kmsg.ResponseForKey(key)
 	resp.SetVersion(version)
-	rest, err := body(key, version, answer)
+	rest, err := body(key, version, response)
 	if err == nil {
 		err = resp.ReadFrom(rest)
 	}
 	if info, _ := protocol.API(key); err != nil && version >= info.Min && version <= info.Max {
-		t.Fatalf("key %d version %d: answer % x: %v", key, version, answer, err)
+		t.Fatalf("key %d version %d: response % x: %v", key, version, response, err)
 	}
 }
 
-// isCostly tells of requests that do much work, as they ask to.
+// isCostly reports whether a request legitimately causes much work.
 func isCostly(key, version int16, body []byte) bool {
 	info, ok := protocol.API(key)
 	if !ok || version < info.Min || version > info.Max {
@@ -129,15 +128,15 @@ func isCostly(key, version int16, body []byte) bool {
 	case *kmsg.MetadataRequest:
 		return len(r.Topics) > most && r.AllowAutoTopicCreation
 	case *kmsg.BrokerRegistrationRequest, *kmsg.BrokerHeartbeatRequest, *kmsg.UnregisterBrokerRequest, *kmsg.UpdateFeaturesRequest:
-		// Of the one broker there is: it would be fenced, or stop.
+		// These would fence or stop the only broker.
 		return true
 	case *kmsg.EnvelopeRequest:
-		return true // FuzzEnvelope of controller/api
+		return true // FuzzEnvelope in controller/api covers it
 	}
 	return false
 }
 
-// sweep deletes all topics but the coordinator's, and the configs of the node.
+// sweep deletes all topics except internal ones, and the node's dynamic configs.
 func (w *world) sweep(t *testing.T) {
 	del := kmsg.NewPtrDeleteTopicsRequest()
 	del.Version, del.TimeoutMillis = 6, 10_000
@@ -148,14 +147,14 @@ func (w *world) sweep(t *testing.T) {
 			del.Topics = append(del.Topics, d)
 		}
 	}
-	w.ask(t, protocol.BrokerListener, del)
+	w.request(t, protocol.BrokerListener, del)
 	for _, name := range []string{"", "1"} {
 		alter := kmsg.NewPtrAlterConfigsRequest()
 		alter.Version = 2
 		r := kmsg.NewAlterConfigsRequestResource()
 		r.ResourceType, r.ResourceName = kmsg.ConfigResourceTypeBroker, name
 		alter.Resources = append(alter.Resources, r)
-		w.ask(t, protocol.BrokerListener, alter)
+		w.request(t, protocol.BrokerListener, alter)
 	}
 	w.takeErrors()
 }
@@ -166,8 +165,8 @@ func findCoordinator(group string) kmsg.Request {
 	return req
 }
 
-// samples are requests of a version: one that says nothing, and some that have
-// something in every field, with few and many items.
+// samples returns requests of a version: an empty one, and some with every field set and one or two
+// items in each list.
 func samples(key, version int16) []kmsg.Request {
 	var all []kmsg.Request
 	for variant := range 5 {
@@ -183,10 +182,10 @@ func samples(key, version int16) []kmsg.Request {
 	return all
 }
 
-// resourceTypes are those of a config by variant: topic, broker, its logger, group.
+// resourceTypes are the config resource types by variant: topic, broker, broker logger and group.
 var resourceTypes = []int64{0, 2, 4, 8, 32}
 
-// fill gives every field a value that could be meant.
+// fill gives every field a plausible value.
 func fill(v reflect.Value, name string, variant int) {
 	items := 1 + variant%2
 	has := func(parts ...string) bool {

@@ -48,7 +48,7 @@ func (n *node) maxFrame() int32 {
 	return int32(min(int64(n.Config.Network.MaxRequestBytes), n.Budget.FrameBytes))
 }
 
-// ServerConfig is what all listeners of the node have in common.
+// ServerConfig returns the settings that all listeners of the node have in common.
 func (n *node) ServerConfig(listener config.Listener, kind protocol.ListenerKind) server.Config {
 	memory := n.memory
 	if kind == protocol.ControllerListener && n.Config.Node.IsBroker {

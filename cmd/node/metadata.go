@@ -25,14 +25,15 @@ func (n *node) openMetadata() error {
 	logConfig := storage.DefaultLogConfig()
 	logConfig.SegmentBytes = n.Config.Metadata.SegmentBytes
 	logConfig.SegmentMs = n.Config.Metadata.SegmentAge.Milliseconds()
-	// What lies below the snapshots goes by these (replay.RunSnapshots).
+	// Retention applies only to records that a snapshot covers (replay.RunSnapshots).
 	logConfig.RetentionBytes = n.Config.Metadata.RetentionBytes
 	logConfig.RetentionMs = -1
 	if n.Config.Metadata.RetentionAge >= 0 {
 		logConfig.RetentionMs = n.Config.Metadata.RetentionAge.Milliseconds()
 	}
-	// A clean-shutdown mark speaks for the partitions' logs: this one is closed
-	// after they are. What a snapshot holds was synced before it counted.
+	// The clean-shutdown marker covers only partition logs, because this log closes after them.
+	// Records that a snapshot covers were synced before it completed, so recovery starts after
+	// them.
 	checkpoints, err := snapshot.Checkpoints(vfs.OS(), dir)
 	if err != nil {
 		return fmt.Errorf("find snapshots: %w", err)

@@ -10,9 +10,8 @@ import (
 	"github.com/klamm/klamm/internal/host"
 )
 
-// serveMetrics serves the metrics and health checks where the configuration names a listener
-// (klamm.metrics.listener). A listener that fails later costs the metrics, not
-// the node.
+// serveMetrics serves the metrics and health checks if klamm.metrics.listener is set. A later
+// failure of that listener does not stop the node.
 func (n *node) serveMetrics(ctx context.Context) (*host.Stage, error) {
 	s, m, address := host.NewStage(ctx), n.Metrics, n.Config.Telemetry.MetricsListener
 	if m == nil {

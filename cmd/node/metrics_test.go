@@ -34,7 +34,7 @@ func TestMetricsAreDocumented(t *testing.T) {
 	}
 	for i, name := range documented {
 		if !slices.Contains(names, name) {
-			t.Errorf("docs/metrics.md has %s, which nobody serves", name)
+			t.Errorf("docs/metrics.md has %s, which the node does not serve", name)
 		}
 		if i > 0 && documented[i-1] == name {
 			t.Errorf("docs/metrics.md has %s twice", name)
@@ -42,9 +42,9 @@ func TestMetricsAreDocumented(t *testing.T) {
 	}
 }
 
-// What begins with kafka_ is a bean of Apache Kafka 4.4 as the JMX exporter's usual rules
-// name it (testdata/beans.txt, of a broker and controller with a topic and a group); but
-// for those that such a node does not have.
+// Every name that starts with kafka_ is that of a Kafka 4.4 bean under the JMX exporter's usual
+// rules. testdata/beans.txt comes from a combined node with a topic and a group, so the test lists
+// the beans that such a node lacks.
 func TestMetricsAreKafkas(t *testing.T) {
 	text, err := os.ReadFile("testdata/beans.txt")
 	if err != nil {
@@ -55,7 +55,7 @@ func TestMetricsAreKafkas(t *testing.T) {
 		beans[exported(strings.TrimSpace(bean))] = true
 	}
 	elsewhere := []string{
-		// Of brokers that follow, and have replicas that are throttled.
+		// Beans of brokers with follower replicas and replication throttles.
 		"kafka_server_fetcherlagmetrics_consumerlag",
 		"kafka_server_leaderreplication_byte_rate", "kafka_server_followerreplication_byte_rate",
 		// Attributes of kafka.server:type=Produce, Fetch, Request and ControllerMutation, which
@@ -69,10 +69,9 @@ func TestMetricsAreKafkas(t *testing.T) {
 		"kafka_server_sharegroupmetrics_deadletterqueuerecordcount_count",
 		// An attribute of kafka.server:type=share-coordinator-metrics.
 		"kafka_server_share_coordinator_metrics_write_total",
-		// Of Kafka's older brokers.
+		// A bean of older Kafka versions.
 		"kafka_controller_controllerstats_leaderelectionrateandtimems_count",
-		// No beans of name and value: kafka.server:type=raft-metrics and
-		// type=broker-metadata-metrics have them as attributes.
+		// Attributes of kafka.server:type=raft-metrics and type=broker-metadata-metrics.
 		"kafka_server_raft_metrics_current_leader", "kafka_server_raft_metrics_current_epoch",
 		"kafka_server_broker_metadata_metrics_last_applied_record_offset",
 		// Attributes of kafka.server:type=transaction-coordinator-metrics.
@@ -112,7 +111,7 @@ func TestMetricsAreKafkas(t *testing.T) {
 	}
 }
 
-// exported is the name that a bean, as DOMAIN:type=TYPE,name=NAME ATTRIBUTE, has behind the exporter.
+// exported returns the exporter's name for a bean, given as DOMAIN:type=TYPE,name=NAME ATTRIBUTE.
 func exported(bean string) string {
 	name, attribute, _ := strings.Cut(bean, " ")
 	domain, keys, _ := strings.Cut(name, ":")

@@ -12,9 +12,8 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// TestSplitRoles: a controller and a broker in nodes of their own make a cluster.
-// The broker follows the metadata by Fetch, and the controller lists it as an
-// observer. The broker's metrics say who leads.
+// A controller and a broker on separate nodes form a cluster. The broker fetches the metadata log,
+// and the controller lists it as an observer. The broker's metrics name the active controller.
 func TestSplitRoles(t *testing.T) {
 	ports := freePorts(t, 3)
 	w := &world{broker: "127.0.0.1:" + ports[0], controller: "127.0.0.1:" + ports[1], ended: make(chan error, 1)}
@@ -44,7 +43,7 @@ func TestSplitRoles(t *testing.T) {
 	req.Topics = []kmsg.DescribeQuorumRequestTopic{{
 		Topic: protocol.MetadataTopic, Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{}},
 	}}
-	p := w.ask(t, protocol.BrokerListener, req).(*kmsg.DescribeQuorumResponse).Topics[0].Partitions[0]
+	p := w.request(t, protocol.BrokerListener, req).(*kmsg.DescribeQuorumResponse).Topics[0].Partitions[0]
 	if len(p.CurrentVoters) != 1 || p.CurrentVoters[0].ReplicaID != 1 || len(p.Observers) != 1 || p.Observers[0].ReplicaID != 2 {
 		t.Errorf("voters %+v, observers %+v", p.CurrentVoters, p.Observers)
 	}

@@ -13,9 +13,9 @@ import (
 	"github.com/klamm/klamm/metadata"
 )
 
-// checkAndLoad reports the unsupported features in use and then loads the logs.
-// The image is up to date here, so a guard that was deleted while the broker was
-// down does not stop it.
+// checkBeforeLoad runs before a broker loads its logs, and reports the unsupported features in use.
+// The image is up to date here, so a guard that was deleted while the broker was down does not stop
+// it.
 func (n *node) checkBeforeLoad(img *metadata.Image) error {
 	for _, use := range unsupported.InMetadata(img, n.Config) {
 		if use.Guard {

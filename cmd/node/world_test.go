@@ -33,7 +33,7 @@ type world struct {
 	ended              chan error
 
 	mu     sync.Mutex
-	errors []string // lines of its log at error and above
+	errors []string // log lines at level error and above
 }
 
 // startWorld runs a node on a fresh directory until the test ends.
@@ -113,7 +113,7 @@ func freePorts(t testing.TB, n int) (ports []string) {
 	return ports
 }
 
-// Write takes the node's log.
+// Write receives the node's log.
 func (w *world) Write(line []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -154,13 +154,13 @@ func (w *world) address(kind protocol.ListenerKind) string {
 	return w.broker
 }
 
-// frame puts size and header before a body.
+// frame adds the size and header to a request body.
 func frame(key, version int16, id int32, body []byte) []byte {
 	out := []byte{0, 0, 0, 0}
 	out = binary.BigEndian.AppendUint16(out, uint16(key))
 	out = binary.BigEndian.AppendUint16(out, uint16(version))
 	out = binary.BigEndian.AppendUint32(out, uint32(id))
-	out = append(out, 0, 4, 't', 'e', 's', 't') // the client's id
+	out = append(out, 0, 4, 't', 'e', 's', 't') // client ID
 	if info, ok := protocol.API(key); ok && info.IsFlexible(version) {
 		out = append(out, 0) // no tags
 	}
@@ -169,32 +169,32 @@ func frame(key, version int16, id int32, body []byte) []byte {
 	return out
 }
 
-// readFrame reads one answer with its header.
+// readFrame reads one response with its header.
 func readFrame(r io.Reader) ([]byte, error) {
 	var size [4]byte
 	if _, err := io.ReadFull(r, size[:]); err != nil {
 		return nil, err
 	}
-	answer := make([]byte, binary.BigEndian.Uint32(size[:]))
-	_, err := io.ReadFull(r, answer)
-	return answer, err
+	response := make([]byte, binary.BigEndian.Uint32(size[:]))
+	_, err := io.ReadFull(r, response)
+	return response, err
 }
 
-// body is what stands behind the header of an answer.
-func body(key, version int16, answer []byte) ([]byte, error) {
+// body returns a response without its header.
+func body(key, version int16, response []byte) ([]byte, error) {
 	info, _ := protocol.API(key)
 	head := 4
 	if info.IsFlexible(version) && key != protocol.KeyAPIVersions {
 		head++ // no tags
 	}
-	if len(answer) < head || head == 5 && answer[4] != 0 {
-		return nil, fmt.Errorf("no header in an answer of %d bytes", len(answer))
+	if len(response) < head || head == 5 && response[4] != 0 {
+		return nil, fmt.Errorf("no header in a response of %d bytes", len(response))
 	}
-	return answer[head:], nil
+	return response[head:], nil
 }
 
-// ask sends a request on a connection of its own and returns the answer.
-func (w *world) ask(t testing.TB, kind protocol.ListenerKind, req kmsg.Request) kmsg.Response {
+// request sends req on a new connection and returns the response.
+func (w *world) request(t testing.TB, kind protocol.ListenerKind, req kmsg.Request) kmsg.Response {
 	t.Helper()
 	nc, err := net.Dial("tcp", w.address(kind))
 	check(t, err)
@@ -202,9 +202,9 @@ func (w *world) ask(t testing.TB, kind protocol.ListenerKind, req kmsg.Request) 
 	check(t, nc.SetDeadline(time.Now().Add(time.Minute)))
 	_, err = nc.Write(frame(req.Key(), req.GetVersion(), 1, req.AppendTo(nil)))
 	check(t, err)
-	answer, err := readFrame(nc)
+	response, err := readFrame(nc)
 	check(t, err)
-	rest, err := body(req.Key(), req.GetVersion(), answer)
+	rest, err := body(req.Key(), req.GetVersion(), response)
 	check(t, err)
 	resp := req.ResponseKind()
 	resp.SetVersion(req.GetVersion())
@@ -212,7 +212,7 @@ func (w *world) ask(t testing.TB, kind protocol.ListenerKind, req kmsg.Request) 
 	return resp
 }
 
-// topic returns the id of a topic of one partition, created if it is not there.
+// topic returns the ID of a topic, which it creates with one partition if necessary.
 func (w *world) topic(t testing.TB, name string, configs ...string) protocol.UUID {
 	t.Helper()
 	req := kmsg.NewPtrCreateTopicsRequest()
@@ -227,7 +227,7 @@ func (w *world) topic(t testing.TB, name string, configs ...string) protocol.UUI
 	req.Topics = append(req.Topics, topic)
 	// A deletion whose response the test did not await can overtake one attempt.
 	for range 2 {
-		created := w.ask(t, protocol.BrokerListener, req).(*kmsg.CreateTopicsResponse).Topics[0]
+		created := w.request(t, protocol.BrokerListener, req).(*kmsg.CreateTopicsResponse).Topics[0]
 		if code := protocol.Error(created.ErrorCode); code == protocol.None {
 			return created.TopicID
 		} else if code != protocol.ErrTopicAlreadyExists {
@@ -247,5 +247,5 @@ func (w *world) topics(t testing.TB) []kmsg.MetadataResponseTopic {
 	t.Helper()
 	req := kmsg.NewPtrMetadataRequest()
 	req.Version = 12
-	return w.ask(t, protocol.BrokerListener, req).(*kmsg.MetadataResponse).Topics
+	return w.request(t, protocol.BrokerListener, req).(*kmsg.MetadataResponse).Topics
 }

@@ -132,8 +132,8 @@ func (n *Node) DetectsEarly(timeouts ...string) bool {
 // FencesEarly reports whether a silent broker may be fenced before its session expires.
 func (n *Node) FencesEarly() bool { return n.DetectsEarly("broker.session.timeout.ms") }
 
-// Advertised are the listeners as they are registered; one without a host is
-// reached by this machine's name.
+// Advertised returns listeners as endpoints for a registration. One without a host gets this
+// machine's name.
 func Advertised(listeners []config.Listener) ([]record.Endpoint, error) {
 	var out []record.Endpoint
 	for _, l := range listeners {

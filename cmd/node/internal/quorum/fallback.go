@@ -10,16 +10,16 @@ import (
 	"github.com/klamm/klamm/raftlog"
 )
 
-// leaderlessTimeout is for how long a voter waits for Raft to find a leader before it
-// fetches the log instead. It may have been removed while it was away, or it may
-// refuse the leader's login because it lacks the metadata that only the leader can bring.
+// leaderlessTimeout is how long a voter waits for Raft to find a leader before it fetches the log
+// instead. It may have been removed while it was down, or it may refuse the leader's login because
+// it lacks the metadata that only the leader can send.
 const leaderlessTimeout = 3 * time.Second
 
-// startPollInterval is how soon it is looked again whether Raft runs.
+// startPollInterval is how often the follower checks whether Raft has started.
 const startPollInterval = 20 * time.Millisecond
 
-// newFollower returns the follower that fetches the log while Raft does not
-// bring it: on a controller that is not a voter, and on a voter without a leader.
+// newFollower returns the follower that fetches the log while Raft does not deliver it: on a
+// controller that is not a voter, and on a voter without a leader.
 func (c *controllerRole) newFollower() *follower.Follower {
 	cfg := followerConfig(c.Node, c.connect)
 	cfg.Known = func() map[protocol.NodeID]string {
@@ -30,7 +30,7 @@ func (c *controllerRole) newFollower() *follower.Follower {
 		return known
 	}
 	if len(c.voters.initial) == 0 {
-		// It joins a quorum that its configuration may still describe as static.
+		// The node joins a quorum that its configuration may still describe as static.
 		for _, v := range c.Config.Quorum.Voters {
 			if v.ID != c.own.ID {
 				cfg.Bootstrap = append(slices.Clip(cfg.Bootstrap), v.Address())
@@ -41,7 +41,7 @@ func (c *controllerRole) newFollower() *follower.Follower {
 	return follower.New(cfg, c.Log)
 }
 
-// awaitFetchNeeded waits until Raft does not bring the log, or ctx is done.
+// awaitFetchNeeded returns once Raft does not deliver the log, or ctx ends.
 func (c *controllerRole) awaitFetchNeeded(ctx context.Context, idle func()) {
 	for ctx.Err() == nil {
 		_, changed := c.engine.Leadership()
@@ -77,7 +77,7 @@ func (c *controllerRole) isOwn(v raftlog.Voter) bool {
 	return v.ID == c.own.ID && v.DirectoryID == c.own.DirectoryID
 }
 
-// tell passes on to Raft's side who leads, as this observer has learned.
+// reportFetchedLeader passes the leader that the follower has discovered to the Raft engine.
 func (c *controllerRole) reportFetchedLeader(ctx context.Context) error {
 	for {
 		leader, epoch, changed := c.follower.Leadership()

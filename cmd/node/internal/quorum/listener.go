@@ -60,13 +60,13 @@ func (c *controllerRole) serve(ctx context.Context, stage *host.Stage, listener 
 func (c *controllerRole) withVolumeProblems(describeCluster server.API) server.API {
 	describe := describeCluster.Handle
 	describeCluster.Handle = func(ctx context.Context, req *server.Request) server.Answer {
-		_, asked := problem.Asked(&req.Body.(*kmsg.DescribeClusterRequest).UnknownTags)
-		answer := describe(ctx, req)
-		if asked && req.Allows(kmsg.ACLOperationClusterAction, kmsg.ACLResourceTypeCluster, auth.ClusterName) {
+		_, requested := problem.Asked(&req.Body.(*kmsg.DescribeClusterRequest).UnknownTags)
+		described := describe(ctx, req)
+		if requested && req.Allows(kmsg.ACLOperationClusterAction, kmsg.ACLResourceTypeCluster, auth.ClusterName) {
 			report := problem.Report{Broker: int32(c.Config.Node.ID), Problems: c.VolumeProblems()}
-			report.Attach(&answer.Response.(*kmsg.DescribeClusterResponse).UnknownTags)
+			report.Attach(&described.Response.(*kmsg.DescribeClusterResponse).UnknownTags)
 		}
-		return answer
+		return described
 	}
 	return describeCluster
 }

@@ -92,7 +92,7 @@ func (g *Metrics) Register(m *telemetry.Metrics) {
 	}
 }
 
-// cachedCounts is what was counted last, for all who ask within one scrape.
+// cachedCounts keeps the counts of one image, so that a scrape walks it only once.
 type cachedCounts struct {
 	mu     sync.Mutex
 	offset int64 // of the image that was counted; images of one offset are the same

@@ -19,8 +19,8 @@ import (
 	"github.com/klamm/klamm/raftlog"
 )
 
-// controllerRegistration is what this controller says of itself (KIP-919): its
-// advertised listeners and which feature levels it supports.
+// newRegistration returns this controller's registration (KIP-919): its advertised listeners and
+// the feature levels that it supports.
 func (c *controllerRole) newRegistration() (*kmsg.ControllerRegistrationRequest, error) {
 	req := kmsg.NewPtrControllerRegistrationRequest()
 	req.ControllerID = int32(c.Config.Node.ID)
@@ -59,21 +59,21 @@ func (c *controllerRole) advertisedListeners() []config.Listener {
 	return listeners
 }
 
-// registrar registers this controller with the active one, whenever the metadata
-// lacks what it says of itself. The active controller sees to its own.
+// registrar registers this controller with the active one whenever the metadata lacks this
+// incarnation. The active controller registers itself.
 type registrar struct {
 	*controllerRole
-	changes chan struct{} // size 1: a token says that the registration may have changed
+	changes chan struct{} // size 1: the registration may be outdated
 }
 
-// Pauses of a registrar: after an answer, until the metadata shows what came of
-// it, and what one attempt may take.
+// registrationPause lets the metadata show the result of an attempt, and registrationTimeout bounds
+// one attempt.
 const (
 	registrationPause   = 5 * time.Second
 	registrationTimeout = 30 * time.Second
 )
 
-// Publish wakes the registrar where it matters.
+// Publish wakes the registrar if a registration is due.
 func (r *registrar) Publish(delta *metadata.Delta, img *metadata.Image) {
 	if r.due(img) {
 		wait.Signal(r.changes)
@@ -116,12 +116,12 @@ func (r *registrar) run(ctx context.Context) error {
 func (r *registrar) register(ctx context.Context, client *controllerclient.Client) {
 	ctx, cancel := context.WithTimeout(ctx, registrationTimeout)
 	defer cancel()
-	answer, err := client.Do(ctx, r.registration)
+	response, err := client.Do(ctx, r.registration)
 	if err == nil {
-		resp, ok := answer.(*kmsg.ControllerRegistrationResponse)
+		resp, ok := response.(*kmsg.ControllerRegistrationResponse)
 		switch {
 		case !ok:
-			err = fmt.Errorf("unexpected response %T to a registration", answer)
+			err = fmt.Errorf("unexpected response %T to a registration", response)
 		case resp.ErrorCode != 0:
 			err = protocol.Error(resp.ErrorCode)
 		default:

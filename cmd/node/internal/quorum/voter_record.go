@@ -15,16 +15,14 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// voterRecordInterval is how often a controller compares what the log says of its vote with
-// what it is.
+// voterRecordInterval is how often a controller checks its entry in the Voters record.
 const voterRecordInterval = 3 * time.Second
 
-// leaderPollInterval is how soon it is looked again for somebody who leads.
+// leaderPollInterval replaces it while the quorum has no leader.
 const leaderPollInterval = 200 * time.Millisecond
 
-// voterRecord sees to this controller's own place among the voters of a dynamic quorum
-// (KIP-853): where it listens, and with controller.quorum.auto.join.enable that it is
-// one of them at all.
+// voterRecord keeps this controller's entry among the voters of a dynamic quorum (KIP-853) up to
+// date. With controller.quorum.auto.join.enable, it also adds a missing entry.
 type voterRecord struct {
 	*controllerRole
 	want record.Voter
@@ -68,8 +66,7 @@ func (v *voterRecord) run(ctx context.Context) error {
 	}
 }
 
-// request is what would bring the log and this controller together; nil where they
-// agree.
+// request returns the next request that corrects the entry, or nil if there is nothing to do.
 func (v *voterRecord) request() kmsg.Request {
 	quorum := v.Metadata.Replayer.Quorum()
 	leadership, _ := v.engine.Leadership()
@@ -116,13 +113,13 @@ func (v *voterRecord) request() kmsg.Request {
 func (v *voterRecord) send(ctx context.Context, client *controllerclient.Client, req kmsg.Request) error {
 	ctx, cancel := context.WithTimeout(ctx, registrationTimeout)
 	defer cancel()
-	answer, err := client.Do(ctx, req)
+	response, err := client.Do(ctx, req)
 	if err != nil {
 		return err
 	}
 	var code int16
 	var text *string
-	switch resp := answer.(type) {
+	switch resp := response.(type) {
 	case *kmsg.AddRaftVoterResponse:
 		code, text = resp.ErrorCode, resp.ErrorMessage
 	case *kmsg.RemoveRaftVoterResponse:
@@ -130,7 +127,7 @@ func (v *voterRecord) send(ctx context.Context, client *controllerclient.Client,
 	case *kmsg.UpdateRaftVoterResponse:
 		code = resp.ErrorCode
 	default:
-		return fmt.Errorf("unexpected response %T", answer)
+		return fmt.Errorf("unexpected response %T", response)
 	}
 	switch {
 	case code == 0:

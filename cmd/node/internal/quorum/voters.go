@@ -18,12 +18,12 @@ import (
 	"github.com/klamm/klamm/raftlog"
 )
 
-// voterSet is who votes over the metadata log: those of the configuration, or of a
-// dynamic quorum (KIP-853) those that the log has.
+// voterSet knows the voters of the metadata log. They come from the configuration, or in a dynamic
+// quorum (KIP-853) from the log.
 type voterSet struct {
-	log       func() snapshot.Quorum // what the log says, as of now
-	formatted snapshot.Quorum        // what the directory was formatted with
-	names     []string               // of controller listeners, in the order of the configuration
+	log       func() snapshot.Quorum // the quorum as the log currently records it
+	formatted snapshot.Quorum        // the quorum in the bootstrap checkpoint
+	names     []string               // of the controller listeners, in the order of the configuration
 	initial   []raftlog.Voter
 	known     atomic.Pointer[knownVoters] // what logVoters returned last
 	located   atomic.Pointer[locations]   // set by the locator
@@ -47,19 +47,21 @@ func newVoterSet(n *host.Node, formatted snapshot.Quorum) (*voterSet, error) {
 	return s, nil
 }
 
-// begin finds those whom a Raft log begins with, where there is none here; it is not
-// ok if nothing says who they are.
+// begin chooses the voters with which a new Raft store starts. It reports false if nothing names
+// them.
 func (s *voterSet) begin(configured []config.Voter) (ok bool) {
 	quorum := s.log()
 	switch {
 	case quorum.Version > 0 && len(configured) == 0 && quorum.Voters != nil && len(quorum.Voters.Voters) == 1:
-		// A lone voter of Kafka's, or one that was made so, whoever voted once.
+		// The log names a single voter, from Kafka or from a recovery. Earlier voters no longer
+		// count.
 		s.initial = s.list(quorum.Voters)
 	case s.formatted.Version > 0 && s.formatted.Voters != nil:
 		s.initial = s.list(s.formatted.Voters)
 	case s.formatted.Version > 0:
 	case len(configured) > 0:
-		// Also where the quorum has become dynamic since: Raft knows.
+		// This also holds if the quorum has since become dynamic, because Raft has stored its
+		// members.
 		for _, v := range configured {
 			s.initial = append(s.initial, raftlog.Voter{ID: v.ID, Endpoint: v.Address()})
 		}
@@ -88,8 +90,8 @@ func (s *voterSet) list(r *record.Voters) []raftlog.Voter {
 	return voters
 }
 
-// logVoters are the voters that the log has, at the addresses where they were found;
-// none while the quorum is static.
+// logVoters returns the voters in the log, at the addresses where they were found, or nil in a
+// static quorum.
 func (s *voterSet) logVoters() []raftlog.Voter {
 	quorum := s.log()
 	if quorum.Version == 0 || quorum.Voters == nil {
@@ -104,7 +106,7 @@ func (s *voterSet) logVoters() []raftlog.Voter {
 	return known.voters
 }
 
-// all are the voters as of now.
+// all returns the current voters.
 func (s *voterSet) all() []raftlog.Voter {
 	if voters := s.logVoters(); voters != nil {
 		return voters
@@ -120,8 +122,8 @@ func (s *voterSet) ids() []protocol.NodeID {
 	return ids
 }
 
-// first is what the first epoch of a dynamic quorum says of it, as long as its log
-// has said nothing.
+// first returns the control records with which the first epoch of a dynamic quorum starts, or nil
+// if the log has them.
 func (s *voterSet) first() []record.Control {
 	if s.formatted.Version == 0 || s.formatted.Voters == nil || s.log().Version > 0 {
 		return nil
@@ -129,7 +131,8 @@ func (s *voterSet) first() []record.Control {
 	return []record.Control{&record.KRaftVersion{Version: s.formatted.Version}, s.formatted.Voters}
 }
 
-// version is kraft.version: what the log says, or the format until it does.
+// version returns kraft.version from the log, or from the bootstrap checkpoint until the log has
+// it.
 func (s *voterSet) version() int16 { return max(s.log().Version, s.formatted.Version) }
 
 // kraftVersions asks the controller at an address which levels of kraft.version it
@@ -137,20 +140,20 @@ func (s *voterSet) version() int16 { return max(s.log().Version, s.formatted.Ver
 func (c *controllerRole) kraftVersions(ctx context.Context, addr string) (low, high int16, err error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout(c.Node))
 	defer cancel()
-	conn, err := c.connect(ctx, protocol.NoNode, addr) // Raft has just verified who is there
+	conn, err := c.connect(ctx, protocol.NoNode, addr) // Raft has just verified the peer
 	if err != nil {
 		return 0, 0, err
 	}
 	defer conn.Close()
 	req := kmsg.NewPtrApiVersionsRequest()
 	req.ClientSoftwareName, req.ClientSoftwareVersion = "klamm", "1"
-	answer, err := conn.Request(ctx, req)
+	response, err := conn.Request(ctx, req)
 	if err != nil {
 		return 0, 0, err
 	}
-	resp, ok := answer.(*kmsg.ApiVersionsResponse)
+	resp, ok := response.(*kmsg.ApiVersionsResponse)
 	if !ok {
-		return 0, 0, fmt.Errorf("controller %s responded to ApiVersions with %T", addr, answer)
+		return 0, 0, fmt.Errorf("controller %s responded to ApiVersions with %T", addr, response)
 	}
 	if resp.ErrorCode != 0 {
 		return 0, 0, fmt.Errorf("controller %s responded to ApiVersions with %w", addr, protocol.Error(resp.ErrorCode))

@@ -10,8 +10,8 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// Whom a Raft log begins with: by the configuration, by the directory's format, or by
-// a metadata log that says there is one voter now, whoever were there at first.
+// A new Raft store takes its voters from the configuration, from the bootstrap checkpoint, or from
+// a metadata log that now names a single voter.
 func TestVotersBegin(t *testing.T) {
 	dynamic := func(ids ...protocol.NodeID) snapshot.Quorum {
 		q := snapshot.Quorum{Version: 1, Voters: &record.Voters{}}
