@@ -7,23 +7,23 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// acks is what the peers have answered this leader.
+// acks records what the peers have acknowledged to this leader.
 type acks struct {
 	mu    sync.Mutex
 	peers map[raft.ServerID]ack
 }
 
-// ack is one peer's progress in one term: what it acknowledged to an earlier
-// leadership says nothing about the log of this one.
+// ack is one peer's progress in one term. An acknowledgement from an earlier term says nothing
+// about the current leader's log.
 type ack struct {
 	term     uint64
 	index    uint64
-	contact  time.Time // of the last answer
-	caughtUp time.Time // when the last request was sent that left nothing behind
+	contact  time.Time // time of the last response
+	caughtUp time.Time // send time of the last request that brought the peer up to date
 }
 
-// note records an answer. index is what it acknowledged, 0 for nothing; last is
-// this node's last index when the request was sent.
+// note records a response. index is the acknowledged index, or 0 for none. last is this node's last
+// index when the request was sent.
 func (a *acks) note(id raft.ServerID, term, index uint64, sent time.Time, last uint64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -21,18 +21,18 @@ import (
 const boltFile = "raft.db"
 
 const (
-	// compactAbove is the size from which a look at the free pages pays.
+	// compactAbove is the file size from which openBolt considers compaction.
 	compactAbove = 32 << 20
-	// lockTimeout is how long to wait for another process to let go of the file.
+	// lockTimeout is how long to wait for another process to unlock the file.
 	lockTimeout = time.Second
 )
 
 func boltOptions() *bbolt.Options {
 	o := *bbolt.DefaultOptions
 	o.Timeout = lockTimeout
-	// Else each commit rewrites the list of all free pages, 8 bytes each: after
-	// a burst has been trimmed that is most of the cost of a commit. The price
-	// is a scan of the file when it is opened.
+	// Otherwise each commit rewrites the list of free pages, at 8 bytes per page. After a burst of
+	// entries has been trimmed, that is most of the cost of a commit. The price is a scan of the
+	// file when it is opened.
 	o.NoFreelistSync = true
 	o.FreelistType = bbolt.FreelistMapType
 	return &o
@@ -63,7 +63,7 @@ func (s *boltStore) SetUint64(key []byte, value uint64) error {
 	return ballast.Retry(s.dir, func() error { return s.BoltStore.SetUint64(key, value) })
 }
 
-// openBolt opens or makes the store, and makes it smaller where most of it is free.
+// openBolt opens or creates the store, and compacts it if most of its pages are free.
 func openBolt(dir string) (*raftboltdb.BoltStore, error) {
 	path := filepath.Join(dir, boltFile)
 	info, err := os.Stat(path)
@@ -77,7 +77,7 @@ func openBolt(dir string) (*raftboltdb.BoltStore, error) {
 		}
 	}
 	if !made && info.Size() >= compactAbove {
-		// Larger than it has to be is better than not at all.
+		// On a full disk, go on with the uncompacted file.
 		if err := compactBolt(path); err != nil && !errors.Is(err, syscall.ENOSPC) && !errors.Is(err, syscall.EDQUOT) {
 			return nil, fmt.Errorf("compact %s: %w", path, err)
 		}
@@ -93,7 +93,7 @@ func openBolt(dir string) (*raftboltdb.BoltStore, error) {
 		return nil, fmt.Errorf("open %s: %w", path, err)
 	}
 	if made {
-		// Bolt syncs the file, not its name.
+		// Bolt syncs the file, but not its directory entry.
 		if err := syncDir(dir); err != nil {
 			_ = db.Close()
 			return nil, err
@@ -102,15 +102,14 @@ func openBolt(dir string) (*raftboltdb.BoltStore, error) {
 	return db, nil
 }
 
-// damagedBolt says what to do about a store that cannot be used.
+// damagedBolt returns the error for an unusable store, with advice for the operator.
 func damagedBolt(path string, err error) error {
 	return fmt.Errorf("%s is damaged: %w: restore its directory from a copy, or, if other controllers "+
 		"hold the metadata, format it again", path, err)
 }
 
-// compactBolt copies what is alive into a new file where half of the old one
-// or more is free: Bolt never gives a page back by itself. A crash on the way
-// leaves the old file in place.
+// compactBolt copies the live pages into a new file if at least half of the pages are free, because
+// Bolt never shrinks its file. A crash during compaction leaves the old file in place.
 func compactBolt(path string) error {
 	src, err := bbolt.Open(path, 0o600, boltOptions())
 	if err != nil {
@@ -150,7 +149,7 @@ func compactBolt(path string) error {
 	return syncDir(filepath.Dir(path))
 }
 
-// syncDir makes names in a directory durable.
+// syncDir makes a directory's entries durable.
 func syncDir(dir string) error {
 	d, err := os.Open(dir)
 	if err != nil {

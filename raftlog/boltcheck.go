@@ -10,22 +10,21 @@ import (
 	"os"
 )
 
-// Bolt trusts its pages. Only its two meta pages have a checksum, and where
-// another is not what it should be Bolt panics, sometimes on a goroutine of its
-// own, where nobody can recover. So the structure is read before Bolt does.
+// Bolt checksums only its two meta pages. If another page is damaged, Bolt panics, sometimes on its
+// own goroutine, where the panic cannot be recovered. So checkBolt validates the structure first.
 //
 // A page, in the machine's byte order:
 //
 //	 0  8  id
 //	 8  2  kind: 1 branch, 2 leaf, 4 meta, 16 list of free pages
 //	10  2  number of elements
-//	12  4  number of pages that it goes on over
+//	12  4  number of overflow pages
 //	16     branch: position 4, key size 4, page 8, per element
 //	       leaf: flags 4, position 4, key size 4, value size 4, per element
 //	       meta: magic 4, version 4, page size 4, flags 4, root bucket 16,
 //	       free list 8, end of the pages 8, transaction 8, FNV-64a 8
 //
-// Positions count from the element. The value of a leaf element with flag 1 is a
+// Positions are relative to the element. The value of a leaf element with flag 1 is a
 // bucket: root page 8, sequence 8; root page 0 means that its only page follows.
 const (
 	boltHeader  = 16
@@ -42,19 +41,18 @@ const (
 
 var native = binary.NativeEndian
 
-// boltChecker walks the pages that the newest transaction reaches.
+// boltChecker walks the pages that are reachable from the newest transaction.
 type boltChecker struct {
 	file     io.ReaderAt
 	pageSize int64
-	end      uint64 // of the page ids
+	end      uint64 // first unused page ID
 	root     uint64
 	txn      uint64
 	seen     map[uint64]bool
 }
 
-// checkBolt returns an error that says which page of the file is damaged. What
-// is no Bolt file at all, or has no whole meta page, is left to Bolt, which
-// says so itself.
+// checkBolt returns an error that names the first damaged page. It accepts a file without a valid
+// meta page, because Bolt reports that case itself.
 func checkBolt(path string) error {
 	file, err := os.Open(path)
 	if err != nil {
@@ -75,7 +73,7 @@ func checkBolt(path string) error {
 	return c.tree(c.root, nil, nil)
 }
 
-// findMeta takes the newer one of the meta pages that are whole.
+// findMeta selects the newest valid meta page.
 func (c *boltChecker) findMeta() bool {
 	c.takeMeta(0)
 	if c.pageSize > 0 {
@@ -104,8 +102,8 @@ func (c *boltChecker) takeMeta(at int64) {
 	}
 }
 
-// tree checks the pages below id. Their keys are from low on and, unless it is
-// nil, below high.
+// tree checks the subtree at id. Its keys must be at least low and, unless high is nil, less than
+// high.
 func (c *boltChecker) tree(id uint64, low, high []byte) error {
 	page, err := c.page(id)
 	if err != nil {
@@ -142,7 +140,7 @@ func (c *boltChecker) tree(id uint64, low, high []byte) error {
 	return nil
 }
 
-// page reads a page and those that it goes on over, and checks its header.
+// page reads a page with its overflow pages, and checks its header.
 func (c *boltChecker) page(id uint64) ([]byte, error) {
 	if id < 2 || id >= c.end {
 		return nil, fmt.Errorf("it is not one of the %d pages", c.end)
@@ -218,7 +216,7 @@ func (c *boltChecker) bucket(value []byte) error {
 	return c.leaf(page, nil, nil)
 }
 
-// piece returns size bytes at a position behind at.
+// piece returns the size bytes at offset at+position.
 func piece(page []byte, at int, position, size uint32) ([]byte, error) {
 	from := int64(at) + int64(position)
 	if to := from + int64(size); to <= int64(len(page)) {
@@ -227,7 +225,7 @@ func piece(page []byte, at int, position, size uint32) ([]byte, error) {
 	return nil, fmt.Errorf("%d bytes at %d are beyond the page", size, from)
 }
 
-// inOrder tells whether low ≤ key < high, or low < key for a later key.
+// inOrder reports whether low ≤ key < high. If later is set, key must be greater than low.
 func inOrder(low, key, high []byte, later bool) bool {
 	c := bytes.Compare(low, key)
 	return (c < 0 || c == 0 && !later) && (high == nil || bytes.Compare(key, high) < 0)

@@ -41,7 +41,7 @@ func boltImage(t testing.TB) []byte {
 	return image
 }
 
-// openImage opens damaged bytes as a node's start does, and reads all of it.
+// openImage opens a damaged file as a starting node does, and reads all of it.
 func openImage(t testing.TB, image []byte) error {
 	t.Helper()
 	dir := t.TempDir()
@@ -54,15 +54,15 @@ func openImage(t testing.TB, image []byte) error {
 	}
 	defer func() { _ = db.Close() }()
 	for i := range uint64(301) {
-		// What an entry says is not Bolt's to check.
+		// Bolt does not check the content of an entry.
 		_ = db.GetLog(i, &raft.Log{})
 	}
 	_, _ = db.GetUint64([]byte("CurrentTerm"))
 	return db.StoreLog(&raft.Log{Index: 301, Term: 1})
 }
 
-// TestCheckBolt: a damaged page is an error that names the file, and what to do;
-// Bolt would end the process.
+// A damaged page, on which Bolt would end the process, causes an error that names the file and says
+// what to do.
 func TestCheckBolt(t *testing.T) {
 	image := boltImage(t)
 	if err := openImage(t, image); err != nil {
@@ -94,7 +94,7 @@ func TestCheckBolt(t *testing.T) {
 	for name, damage := range damaged {
 		err := openImage(t, damage([]byte(string(image))))
 		if err == nil {
-			continue // a page that others go on over has only bytes of values
+			continue // an overflow page holds only values
 		}
 		found++
 		if text := err.Error(); !strings.Contains(text, boltFile+" is damaged") || !strings.Contains(text, "restore") {
@@ -106,15 +106,14 @@ func TestCheckBolt(t *testing.T) {
 	}
 }
 
-// TestCheckBoltNoise damages bytes everywhere: none of it may reach Bolt in a
-// way that it panics about.
+// TestCheckBoltNoise damages random bytes. No damage may make Bolt panic.
 func TestCheckBoltNoise(t *testing.T) {
 	image := boltImage(t)
 	random := rand.New(rand.NewPCG(1, 2))
 	for range 150 {
 		p := []byte(string(image))
 		for range 1 + random.IntN(3) {
-			// Headers and elements are at the beginnings of pages.
+			// Headers and elements are at the start of a page.
 			at := random.IntN(len(p)/4096) * 4096
 			at += random.IntN(4096) >> random.IntN(8)
 			p[at] = byte(random.Uint32())

@@ -12,21 +12,19 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// keyIdentity holds whose store this is, so that a copied file does not vote
-// in another node's name.
+// keyIdentity holds the store's owner, so that a copied file cannot vote in another node's name.
 const keyIdentity = "Identity"
 
 func (c *Config) identity() string {
 	return fmt.Sprintf("node %d, directory %s, cluster %s", c.NodeID, c.DirectoryID, c.ClusterID)
 }
 
-// bootstrap makes the first entry of a new log, the membership, on every voter
-// alike. A crash anywhere in between leaves a store that is bootstrapped again:
-// what counts is the entry, which is written last. The library's own order
-// would leave one that neither starts nor can be bootstrapped.
+// bootstrap writes the first entry of a new log, the membership, on every voter. The entry is
+// written last, so a store is bootstrapped again after a crash at any point. The library's own
+// order could leave a store that can be neither started nor bootstrapped.
 //
-// A log that is there is checked to be this node's, and not to be older than
-// what quorum-state tells: a voter that has lost its votes must not vote.
+// If a log exists, bootstrap checks that it belongs to this node and is not older than
+// quorum-state. A voter that has lost its votes must not vote.
 func bootstrap(cfg *Config, logs *logStore, stable *stableStore, snaps *snapshotStore) error {
 	if err := begin(cfg, logs, stable, snaps); err != nil {
 		return err
@@ -98,7 +96,7 @@ func dropFirstEntry(logs *logStore) error {
 
 const movedAdvice = "To move a controller's metadata log, move its meta.properties with it (docs/quorum.md)"
 
-// isOwn tells whether a store has an owner, and refuses one that is not this node.
+// isOwn reports whether the store has an owner. It fails if the owner is another node.
 func isOwn(cfg *Config, logs *logStore) (bool, error) {
 	owner, err := logs.db.Get([]byte(keyIdentity))
 	switch {
@@ -112,8 +110,8 @@ func isOwn(cfg *Config, logs *logStore) (bool, error) {
 	return true, nil
 }
 
-// wait prepares the store of a node that is no voter yet: it has no log before a
-// leader sends one.
+// prepareNonVoter prepares the store of a node that is not yet a voter. Its log stays empty until a
+// leader sends entries.
 func wait(cfg *Config, logs *logStore, stable *stableStore, qs quorumState) error {
 	owned, err := isOwn(cfg, logs)
 	if err != nil {
@@ -135,8 +133,8 @@ func own(cfg *Config, logs *logStore) error {
 	})
 }
 
-// refuseStrange refuses to begin a log of several voters where there was one:
-// of this node, or of Kafka's Raft, whose votes are not known here.
+// refuseLostLog refuses to create a log for several voters in a directory that already had one.
+// That log was either this node's or Kafka's, and its votes are unknown here.
 func refuseStrange(cfg *Config, logs *logStore) error {
 	if cfg.static() {
 		return nil
@@ -167,17 +165,16 @@ func isMarked(dir string) (bool, error) {
 	return err == nil, err
 }
 
-// membershipIndex is that of a log's first entry.
+// membershipIndex is the index of a log's first entry.
 const membershipIndex = 1
 
-// inheritedIndex is that of the first entry of a log that begins with inherited state. Entry 1
-// is missing from it, so a leader must send a new member the snapshot. Otherwise the member
-// would apply the entries to an empty state.
+// inheritedIndex is the index of the first entry of a log that begins with inherited state. Entry 1
+// is missing, so a leader must send a new member the snapshot. Otherwise the member would apply the
+// entries to an empty state.
 const inheritedIndex = 2
 
-// inherit makes the state that a log begins with its first snapshot, which
-// stands for the membership and what was before it. The log follows, so that it
-// is never without.
+// inherit writes the inherited state as the first snapshot, which also covers the membership entry.
+// The log is created afterwards, so it never exists without that snapshot.
 func inherit(cfg *Config, snaps *snapshotStore) (ok bool, err error) {
 	if cfg.Inherited == nil || len(cfg.Voters) != 1 && !cfg.Agreed {
 		return false, nil
@@ -210,14 +207,14 @@ func inherit(cfg *Config, snaps *snapshotStore) (ok bool, err error) {
 	return true, nil
 }
 
-// markFile tells a directory whose raft.db was lost from one that never had one.
+// markFile distinguishes a directory that lost its raft.db from one that never had one.
 const markFile = "raft.mark"
 
-// mark is made once there is a log, so that a takeover that a crash cut short is
-// done again.
+// mark creates markFile. It runs after the log exists, so that a takeover that a crash interrupted
+// is repeated.
 func mark(dir string) error { return createMark(dir, markFile) }
 
-// createMark makes an empty file durably, unless it exists.
+// createMark durably creates an empty file, unless it exists.
 func createMark(dir, name string) error {
 	f, err := os.OpenFile(filepath.Join(dir, name), os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o644)
 	if errors.Is(err, fs.ErrExist) {
@@ -232,8 +229,8 @@ func createMark(dir, name string) error {
 	return syncDir(dir)
 }
 
-// notBehind refuses a store whose term is below one that quorum-state knows.
-// The file is written after Bolt, so this store is older, or it is new.
+// notBehind refuses a store whose term is below the epoch in quorum-state. That file is written
+// after Bolt, so such a store is an old copy or was recreated.
 func notBehind(qs quorumState, term uint64) error {
 	if uint64(max(qs.LeaderEpoch, 0)) <= term {
 		return nil
@@ -259,8 +256,8 @@ func makeLog(cfg *Config, logs *logStore, stable *stableStore, first, term uint6
 	})
 }
 
-// sameVoters refuses a configuration whose voters are not the log's: in a
-// static quorum only all nodes together, stopped, could change them.
+// sameVoters refuses a configuration whose voters differ from those in the log. The voters of a
+// static quorum could only be changed on all nodes together, while they are stopped.
 func sameVoters(cfg *Config, log raft.Configuration) error {
 	have := make(map[protocol.NodeID]bool)
 	for _, s := range log.Servers {

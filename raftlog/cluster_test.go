@@ -38,7 +38,7 @@ type member struct {
 	run    *running
 }
 
-// newCluster makes the voters; start starts them.
+// newCluster creates the voters without starting them.
 func newCluster(t *testing.T, change func(*raftlog.Config)) *cluster {
 	c := &cluster{t: t}
 	var voters []raftlog.Voter
@@ -74,8 +74,8 @@ func newCluster(t *testing.T, change func(*raftlog.Config)) *cluster {
 	return c
 }
 
-// listen is the listener that serves Kafka too: it takes the preface's magic
-// in and hands the connection over.
+// listen does what the controller's listener does: it reads the preface's magic and passes the
+// connection to Raft.
 func (n *member) listen(ln net.Listener) {
 	for {
 		conn, err := ln.Accept()
@@ -106,8 +106,8 @@ func (c *cluster) start(i int) {
 	c.serve(i, e)
 }
 
-// serve returns once Raft runs: before that a node can neither stand for election nor
-// vote, and where timers are long nobody tries again.
+// serve returns once Raft is running. Before that a node can neither start an election nor vote,
+// and with long timeouts no election would be retried.
 func (c *cluster) serve(i int, e *raftlog.Engine) {
 	c.t.Helper()
 	c.nodes[i].engine.Store(e)
@@ -115,7 +115,7 @@ func (c *cluster) serve(i int, e *raftlog.Engine) {
 	e.AwaitRunning(c.t)
 }
 
-// crash ends a node without a word to anybody.
+// crash stops a node without notifying its peers.
 func (c *cluster) crash(i int) {
 	c.t.Helper()
 	killed := errors.New("killed")
@@ -155,7 +155,7 @@ func (c *cluster) leader(among ...int) (int, raftlog.Leadership) {
 	}
 }
 
-// propose proposes until an entry is in, as a controller that retries.
+// propose retries a proposal until it is committed, as a controller does.
 func (c *cluster) propose(text string, among ...int) int {
 	c.t.Helper()
 	for {
@@ -170,8 +170,8 @@ func (c *cluster) propose(text string, among ...int) int {
 	}
 }
 
-// elect makes node i the leader. A forced election deposes the current leader even if the
-// candidate loses, so node i stands only when it has caught up, and awaits each result.
+// elect makes node i the leader. A forced election deposes the current leader even if the candidate
+// loses, so node i starts one only when it has caught up, and awaits each result.
 func (c *cluster) elect(i int, among ...int) {
 	c.t.Helper()
 	const attempts = 10
@@ -191,8 +191,8 @@ func (c *cluster) elect(i int, among ...int) {
 	c.t.Fatalf("node %d lost %d elections", i+1, attempts)
 }
 
-// agree waits until these nodes have applied as much as the first of them, and
-// compares the hashes over all that each applied.
+// agree waits until these nodes have applied as much as the first of them, and compares the hashes
+// of their entries.
 func (c *cluster) agree(among ...int) {
 	c.t.Helper()
 	want, _ := c.nodes[among[0]].m.get()
@@ -235,7 +235,7 @@ func TestThreeVoters(t *testing.T) {
 		}
 	}
 
-	// The leader knows what the others have, once their next answers are in.
+	// The leader learns the followers' progress from their next responses.
 	deadline := time.Now().Add(20 * time.Second)
 	for {
 		st := c.nodes[lead].engine.Load().Status()
@@ -248,7 +248,7 @@ func TestThreeVoters(t *testing.T) {
 		if time.Now().After(deadline) {
 			t.Fatalf("status %+v", st)
 		}
-		time.Sleep(time.Millisecond) // paces a poll, decides nothing
+		time.Sleep(time.Millisecond) // only paces the poll
 	}
 	for _, n := range c.nodes {
 		if err := n.run.end(); err != nil {
@@ -268,8 +268,7 @@ func TestThreeVoters(t *testing.T) {
 	}
 }
 
-// TestCleanStopHandsOver has timers so long that only a hand-over can explain
-// a new leader.
+// The timeouts are so long that only a leadership transfer can explain a new leader.
 func TestCleanStopHandsOver(t *testing.T) {
 	c := newCluster(t, func(cfg *raftlog.Config) {
 		cfg.ElectionTimeout, cfg.FetchTimeout = 30*time.Second, time.Minute
@@ -293,7 +292,7 @@ func TestCleanStopHandsOver(t *testing.T) {
 	c.agree(1, 2)
 }
 
-// TestFollowersAreToldOfCommits: the library would tell them with the next entry.
+// The library would notify them only with the next entry.
 func TestFollowersAreToldOfCommits(t *testing.T) {
 	c := newCluster(t, raftlog.Untold)
 	for i := range 3 {
@@ -305,7 +304,7 @@ func TestFollowersAreToldOfCommits(t *testing.T) {
 	}
 }
 
-// They need not wait for what the leader's node does about it.
+// Followers do not wait for the leader's state machine.
 func TestFollowersAreToldBeforeTheLeaderApplies(t *testing.T) {
 	c := newCluster(t, func(cfg *raftlog.Config) {
 		cfg.ElectionTimeout, cfg.FetchTimeout = 30*time.Second, time.Minute
@@ -346,9 +345,9 @@ func TestFollowersAreToldBeforeTheLeaderApplies(t *testing.T) {
 	c.agree(lead, 0, 1, 2)
 }
 
-// TestDeadLeaderIsReplacedAtOnce has timers so long that only the evidence can
-// explain a new leader: the connections ended, and the port refuses. That two stand at
-// the same time, on a busy machine, only those would mend.
+// The timeouts are so long that only fast failure detection can explain a new leader: the
+// connections closed, and the port refuses. On a busy machine two voters could start elections at
+// once, which only a timeout would resolve, so the delay per rank is long too.
 func TestDeadLeaderIsReplacedAtOnce(t *testing.T) {
 	c := newCluster(t, func(cfg *raftlog.Config) {
 		cfg.ElectionTimeout, cfg.FetchTimeout = 30*time.Second, time.Minute
@@ -378,7 +377,7 @@ func TestDeadLeaderIsReplacedAtOnce(t *testing.T) {
 	c.agree(1, 2)
 }
 
-// TestCrashes kills the leader again and again. What was acknowledged stays.
+// TestCrashes kills the leader repeatedly. Acknowledged entries survive.
 func TestCrashes(t *testing.T) {
 	c := newCluster(t, nil)
 	for i := range 3 {
@@ -414,7 +413,7 @@ func TestCrashes(t *testing.T) {
 	}
 }
 
-// badDisk fails or hangs in appends once it is told to.
+// badDisk fails or hangs in appends on demand.
 type badDisk struct {
 	raftlog.Database
 	mode atomic.Int32 // 0 = healthy
@@ -438,7 +437,7 @@ func (d *badDisk) StoreLogs(logs []*raftlog.RaftLog) error {
 	return d.Database.StoreLogs(logs)
 }
 
-// startOnBadDisks starts all nodes, on disks that are healthy so far.
+// startOnBadDisks starts all nodes on disks that are still healthy.
 func startOnBadDisks(t *testing.T, c *cluster) []*badDisk {
 	t.Helper()
 	disks := make([]*badDisk, 3)
@@ -458,8 +457,8 @@ func startOnBadDisks(t *testing.T, c *cluster) []*badDisk {
 	return disks
 }
 
-// TestBadDisk has the disk of the leader, or of a follower, fail or hang: the
-// node ends with the reason in time, the others go on, and it comes back.
+// TestBadDisk makes the disk of the leader or of a follower fail or hang. The node stops in time
+// with the cause, the others continue, and the node can be restarted.
 func TestBadDisk(t *testing.T) {
 	for _, tt := range []struct {
 		name   string
@@ -503,7 +502,7 @@ func TestBadDisk(t *testing.T) {
 			}
 			c.propose("after", rest...)
 			close(disks[bad].free)
-			_ = disks[bad].Database.Close() // what the end of the process does
+			_ = disks[bad].Database.Close() // as the exit of the process would
 			c.start(bad)
 			lead := c.propose("again", 0, 1, 2)
 			c.agree(lead, 0, 1, 2)
@@ -511,7 +510,7 @@ func TestBadDisk(t *testing.T) {
 	}
 }
 
-// A leader whose disk stalls makes way for another, and follows it once the write returns.
+// A leader whose disk stalls resigns, and follows the new leader once the write returns.
 func TestLeaderWithAStalledDiskResignsAndLives(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, func(cfg *raftlog.Config) { cfg.StoreTimeout, cfg.FastFailureDetection = time.Hour, true })
@@ -542,8 +541,8 @@ func TestLeaderWithAStalledDiskResignsAndLives(t *testing.T) {
 	c.agree(c.propose("after", 0, 1, 2), 0, 1, 2)
 }
 
-// TestBusyDisk has a write take longer than a leader is given, on a node whose end
-// would help nobody: it lives, and has everything afterwards.
+// TestBusyDisk makes a write exceed leaderDeadline on a node whose exit would not help the quorum.
+// The node keeps running, and has the whole log afterwards.
 func TestBusyDisk(t *testing.T) {
 	outlast := func(t *testing.T, c *cluster, node int, disk *badDisk) {
 		select {
@@ -583,7 +582,7 @@ func TestBusyDisk(t *testing.T) {
 	})
 }
 
-// TestCatchesUpBySnapshot restarts a follower for which the entries are gone.
+// TestCatchesUpBySnapshot restarts a follower after the entries that it lacks were trimmed.
 func TestCatchesUpBySnapshot(t *testing.T) {
 	c := newCluster(t, func(cfg *raftlog.Config) { *cfg = raftlog.Trailing(*cfg, 1) })
 	for i := range 3 {
@@ -617,9 +616,8 @@ func TestCatchesUpBySnapshot(t *testing.T) {
 	}
 }
 
-// TestSnapshotLoop is #697: node 3 has an uncommitted tail of its own over the
-// index at which the others have a snapshot. Without the repair it gets the
-// same snapshot hundreds of times a second, for ever.
+// TestSnapshotLoop reproduces #697: node 3 has uncommitted entries at the index of the others'
+// snapshot. Without the repair, it receives the same snapshot hundreds of times a second, forever.
 func TestSnapshotLoop(t *testing.T) {
 	c := newCluster(t, func(cfg *raftlog.Config) { cfg.Logger = cfg.Logger.Level(zerolog.WarnLevel) })
 	entries := func(first, last, term uint64, with ...*raftlog.RaftLog) []*raftlog.RaftLog {
@@ -682,7 +680,7 @@ func TestVotersMustMatch(t *testing.T) {
 	}
 }
 
-// TestEntryThatTheDiskLost is what the library panics on.
+// The library would panic on an entry that is missing from the log.
 func TestEntryThatTheDiskLost(t *testing.T) {
 	cfg := loneConfig(t)
 	cfg.StateMachine, cfg.Snapshots = newMachine(), &snapshots{}
@@ -702,7 +700,7 @@ func TestEntryThatTheDiskLost(t *testing.T) {
 	}
 }
 
-// BenchmarkStart is from Open to leadership on a lone voter, with a log of its own.
+// BenchmarkStart measures the time from Open to leadership on a lone voter with an existing log.
 func BenchmarkStart(b *testing.B) {
 	for _, n := range []int{0, 4000} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
@@ -745,8 +743,8 @@ func BenchmarkStart(b *testing.B) {
 	}
 }
 
-// TestRunLeavesNothing counts goroutines around the life of an engine. It runs
-// beside no other test.
+// TestRunLeavesNothing counts goroutines before and after an engine runs. It must not run in
+// parallel with other tests.
 func TestRunLeavesNothing(t *testing.T) {
 	before := runtime.NumGoroutine()
 	for range 3 {

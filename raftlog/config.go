@@ -22,23 +22,21 @@ type Voter struct {
 	Endpoint    string        // host:port of its controller listener
 }
 
-// Config is what an engine is made from. Zero durations and counts take their
-// defaults.
+// Config configures an Engine. Zero durations and counts take their defaults.
 type Config struct {
-	// Dir is the metadata log's directory, …/__cluster_metadata-0. It exists.
+	// Dir is the metadata log's directory, …/__cluster_metadata-0. It must exist.
 	Dir string
 	// NodeID, DirectoryID and ClusterID are this node's identity, from meta.properties.
 	NodeID      protocol.NodeID
 	DirectoryID protocol.UUID
 	ClusterID   string
-	// Voters are the controllers: those of a static quorum, this node among them
-	// (controller.quorum.voters), or those that a dynamic one begins with (the
-	// directory was formatted with them). Without this node among them it waits, as
-	// an observer, for a leader that takes it in.
+	// Voters are the voters of a static quorum, including this node (controller.quorum.voters), or
+	// the initial voters of a dynamic quorum, with which the directory was formatted. A node that
+	// is not listed waits as an observer until a leader adds it.
 	Voters []Voter
-	// LogVoters gives the voters that the metadata log has as of now, none as long as
-	// the quorum is static. Raft's membership is led to follow them. It is called
-	// often, by many; nil is a static quorum for good.
+	// LogVoters returns the current voters in the metadata log, or none while the quorum is static.
+	// The leader makes Raft's membership follow them. It is called often and concurrently. If nil,
+	// the quorum stays static.
 	LogVoters func() []Voter
 
 	// ElectionTimeout is how long a candidate waits for votes
@@ -49,28 +47,26 @@ type Config struct {
 	// ElectionTimeout, whichever is less. A follower's fsync and the restore of a snapshot
 	// must take less, or a healthy leader is deposed.
 	FetchTimeout time.Duration
-	// StoreTimeout is how long a write to Raft's store may take before the
-	// process is better off dead (20 s). A leader that the others can do without
-	// has no more than 4 s (store.go).
+	// StoreTimeout is how long a write to Raft's store may take before the engine fails (20 s). A
+	// leader that the other voters can replace resigns after 4 s (store.go).
 	StoreTimeout time.Duration
-	// FastFailureDetection has a leader replaced at once whose process is seen
-	// to be gone (evidence.go), where it takes a timeout otherwise.
+	// FastFailureDetection replaces a leader as soon as its process is found to be gone
+	// (evidence.go), instead of after a timeout.
 	FastFailureDetection bool
-	// SilenceTimeout, if positive, is how long a majority must have heard from no leader
-	// before it elects one (silence.go). It should be below FetchTimeout, which is then
-	// the only other timeout: of followers, candidates, and a leader without a majority.
+	// SilenceTimeout, if positive, is how long a majority must have heard from no leader before it
+	// elects one (silence.go). It should be below FetchTimeout, which is then the only other
+	// timeout: for followers, for candidates, and for a leader without a majority.
 	SilenceTimeout time.Duration
-	// SnapshotEntries is after how many entries a snapshot is taken even if
-	// nobody asks for one (4096, which is half an hour of an idle cluster's
-	// NoOps). A start replays up to so many; fewer start faster and write more.
+	// SnapshotEntries is the number of entries after which a snapshot is taken without a request
+	// (4096, or half an hour of an idle cluster's NoOpRecords). A restart replays up to this many.
+	// A lower value starts faster and writes more.
 	SnapshotEntries uint64
-	// SeedEpoch is the controller epoch below which no leader of a new log may
-	// begin: that of the Kafka quorum whose metadata is taken over.
+	// SeedEpoch is the lowest controller epoch of a new log. It is the epoch of the Kafka quorum
+	// whose metadata is taken over.
 	SeedEpoch protocol.ControllerEpoch
 
-	// Inherited gives the state that a new log of a lone voter begins with, where
-	// there is one: what a Kafka controller has left. Nil, or a nil Snapshot, for
-	// none.
+	// Inherited returns the state that a Kafka controller left behind, with which a lone voter's
+	// new log begins. The function or its Snapshot is nil if there is no such state.
 	Inherited func() (Snapshot, error)
 	// Agreed lets several voters begin with Inherited. The caller guarantees that all of them
 	// have the same state, Voters and SeedEpoch, and that none votes in the old quorum again.
@@ -78,8 +74,8 @@ type Config struct {
 
 	StateMachine StateMachine
 	Snapshots    SnapshotStore
-	// FirstEntry makes the first entry of a leadership of this node: the state
-	// machine must give it an offset, not skip it.
+	// FirstEntry returns the first entry of a term that this node leads. The state machine must
+	// give it an offset, and not skip it.
 	FirstEntry func(protocol.ControllerEpoch) []byte
 	// Verify checks the data of a proposed entry that was stored without a checksum, when
 	// it is read and when it is received. Nil accepts all.
@@ -91,22 +87,21 @@ type Config struct {
 	Probe  func(ctx context.Context, endpoint string) error
 	Logger zerolog.Logger
 
-	trailing uint64        // trailingEntries, fewer in tests
-	untold   time.Duration // for how long the library may leave followers in the dark; its own default, longer in tests
-	ranked   time.Duration // rankPause, longer in tests
+	trailing uint64        // trailingEntries; lower in tests
+	untold   time.Duration // the library's CommitTimeout; zero for its default, longer in tests
+	ranked   time.Duration // the constant rankPause; longer in tests
 }
 
-// trailingEntries stay in the log behind a snapshot: what a restarted follower
-// needs to catch up by entries, and repairLog to compare.
+// trailingEntries is the number of entries that stay in the log after a snapshot covers them. A
+// restarted follower catches up from them, and repairLog compares them.
 const trailingEntries = 10240
 
-// rpcTimeout bounds a small RPC; progress.go extends it for large ones.
-// A stopped peer holds its replication goroutine
-// that long after it goes on.
+// rpcTimeout bounds a small RPC; progress.go extends it for large ones. After a paused peer
+// resumes, its replication goroutine can stay blocked for this long.
 const rpcTimeout = 2 * time.Second
 
-// appendEntriesMax bounds the entries in one RPC: entries of 1 MiB are held in
-// memory on both sides.
+// appendEntriesMax bounds the entries in one RPC, because both sides hold them in memory and each
+// can be 1 MiB.
 const appendEntriesMax = 16
 
 // appendBytesMax bounds the data in one RPC of several entries, and so what is sent
@@ -176,17 +171,17 @@ func (c *Config) validate() error {
 	return nil
 }
 
-// static tells whether the quorum begins as a static one.
+// static reports whether the quorum starts as a static one.
 func (c *Config) static() bool {
 	return len(c.Voters) > 0 && c.Voters[0].DirectoryID == protocol.ZeroUUID
 }
 
-// initial tells whether this node is a voter from the beginning.
+// initial reports whether this node is one of the initial voters.
 func (c *Config) initial() bool {
 	return slices.ContainsFunc(c.Voters, func(v Voter) bool { return v.ID == c.NodeID })
 }
 
-// membership is the quorum as Raft's configuration.
+// membership returns the voters as a Raft configuration.
 func (c *Config) membership() raft.Configuration {
 	var out raft.Configuration
 	for _, v := range c.Voters {
@@ -196,7 +191,7 @@ func (c *Config) membership() raft.Configuration {
 	return out
 }
 
-// library is the configuration of hashicorp/raft.
+// library returns the configuration for hashicorp/raft.
 func (c *Config) library(own raft.ServerID, notify chan<- bool) *raft.Config {
 	out := raft.DefaultConfig()
 	out.LocalID = own
@@ -209,10 +204,10 @@ func (c *Config) library(own raft.ServerID, notify chan<- bool) *raft.Config {
 	out.MaxAppendEntries = appendEntriesMax
 	out.TrailingLogs = c.trailing
 	out.SnapshotThreshold = c.SnapshotEntries
-	// One entry is in flight at a time, so there is nothing to buffer, and an
-	// entry that was not taken in time is surely not appended.
+	// Only one entry is in flight, so there is nothing to buffer. Without a buffer, an entry whose
+	// enqueue timed out is certainly not appended.
 	out.BatchApplyCh = false
-	// A removed leader steps down; when the process ends is the node's business.
+	// A removed leader only steps down. The node decides when its process ends.
 	out.ShutdownOnRemove = false
 	out.NoLegacyTelemetry = true
 	if c.untold > 0 {

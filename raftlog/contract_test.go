@@ -14,8 +14,8 @@ import (
 	"github.com/klamm/klamm/raftlog/memlog"
 )
 
-// implementation is a Log under the contract's tests. All logs that one of them
-// opens share what survives a restart.
+// implementation is a Log under test. All logs that it opens share the state that survives a
+// restart.
 type implementation interface {
 	open(t *testing.T, m *machine, s *snapshots) raftlog.Log
 	depose(l raftlog.Log, leader protocol.NodeID)
@@ -69,7 +69,7 @@ func (e *memlogs) open(_ *testing.T, m *machine, s *snapshots) raftlog.Log {
 func (e *memlogs) depose(l raftlog.Log, leader protocol.NodeID) { l.(*memlog.Log).Depose(leader) }
 func (e *memlogs) lead(l raftlog.Log)                           { l.(*memlog.Log).Lead() }
 
-// TestContract is what every Log keeps.
+// TestContract checks the behavior that every Log must have.
 func TestContract(t *testing.T) {
 	tests := map[string]func(*testing.T, implementation){
 		"does nothing before Run":                      doesNothingBeforeRun,
@@ -242,7 +242,7 @@ func unknownAfterDeadline(t *testing.T, impl implementation) {
 	}
 	m.mu.Unlock()
 	if mem, ok := l.(*memlog.Log); ok {
-		// Committed on the proposer's goroutine, it could not return.
+		// memlog would otherwise commit on the proposer's goroutine, and Propose could not return.
 		mem.Hold()
 		go func() {
 			for mem.Pending() == nil {
@@ -265,7 +265,7 @@ func unknownAfterDeadline(t *testing.T, impl implementation) {
 	if protocol.CodeOf(err) != protocol.ErrRequestTimedOut {
 		t.Errorf("its code is %v", protocol.CodeOf(err))
 	}
-	// The next one waits until the fate of this one is known.
+	// The next proposal waits until the outcome of this one is known.
 	short, cancel := context.WithTimeout(context.Background(), 10*time.Millisecond)
 	defer cancel()
 	if _, err := l.Propose(short, cur.Epoch, entry(cur.Epoch, "never")); !errors.Is(err, protocol.ErrNotController) {
@@ -293,7 +293,7 @@ func notAppendedAfterDeadline(t *testing.T, impl implementation) {
 	cur := leading(t, l, "leadership", inOffice)
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
-	for range 10 { // either of two ready channels may be taken
+	for range 10 { // select may pick either of two ready channels
 		if _, err := l.Propose(ctx, cur.Epoch, entry(cur.Epoch, "x")); !errors.Is(err, protocol.ErrNotController) {
 			t.Fatalf("Propose: %v", err)
 		}

@@ -52,7 +52,7 @@ func (d *fakeDB) DeleteRange(lo, hi uint64) error {
 	if err := d.write(fmt.Sprintf("delete %d-%d", lo, hi)); err != nil {
 		return err
 	}
-	// The library's in-memory store takes any deletion for one of the front.
+	// The library's in-memory store treats every deletion as that of a prefix.
 	for i := lo; i <= hi; i++ {
 		if err := d.InmemStore.DeleteRange(i, i); err != nil {
 			return err
@@ -161,7 +161,7 @@ func TestTerm(t *testing.T) {
 	}
 }
 
-// unguarded runs f as a goroutine of the library's, and tells whether it came back.
+// unguarded runs f as one of the library's goroutines, and reports whether it returned.
 func unguarded(f func()) (returned bool) {
 	done := make(chan struct{})
 	go func() {
@@ -224,7 +224,7 @@ func TestHangingWriteStops(t *testing.T) {
 	}
 }
 
-// A process that stood still finds time over that the disk has not had.
+// Time during which the process was paused does not count against the disk.
 func TestWriteOutlivesStandstill(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		done, parts := make(chan error), make(chan time.Time, 1)
@@ -262,7 +262,7 @@ func TestDeleteRanges(t *testing.T) {
 	}
 }
 
-// TestDeleteLeavesNoHole deletes over Bolt, which is what the pieces are for.
+// TestDeleteLeavesNoHole uses a real Bolt store, for which the chunks exist.
 func TestDeleteLeavesNoHole(t *testing.T) {
 	const n = 3*deleteChunk + 7
 	for _, tt := range []struct{ lo, hi, first, last uint64 }{
@@ -303,7 +303,7 @@ func TestCompactBolt(t *testing.T) {
 		t.Fatal(err)
 	}
 	db.Close()
-	// Without syncs, for the test's sake only.
+	// Skip syncs to make the test faster.
 	opts := boltOptions()
 	fill, err := raftboltdb.New(raftboltdb.Options{Path: filepath.Join(dir, boltFile), BoltOptions: opts, NoSync: true})
 	if err != nil {
@@ -353,9 +353,8 @@ func TestCompactBolt(t *testing.T) {
 	}
 }
 
-// TestPowerCut cuts the power at each point of Bolt's commits: between its two
-// syncs any of the pages written may be on the disk, and the page that makes
-// them count may be torn. What was committed before is there each time.
+// TestPowerCut cuts the power at each point of Bolt's commits. Between its two syncs, any of the
+// written pages may be on disk, and the meta page may be torn. Earlier commits always survive.
 func TestPowerCut(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, boltFile)
@@ -520,8 +519,8 @@ func TestPins(t *testing.T) {
 	}
 }
 
-// TestEarly reads entries twice, as the library's start does, and each copy of
-// an entry's bytes is given away once only.
+// The library reads entries twice at startup. The cache returns each copy of an entry's bytes only
+// once.
 func TestEarly(t *testing.T) {
 	db := newFakeDB()
 	for i := range uint64(3) {
@@ -546,7 +545,7 @@ func TestEarly(t *testing.T) {
 	if logs.early.logs != nil || logs.early.size != 0 {
 		t.Errorf("left: %+v", &logs.early.logs)
 	}
-	// What is deleted is forgotten.
+	// Deleted entries leave the cache.
 	logs.start()
 	get(2)
 	logs.guarded.Store(true)

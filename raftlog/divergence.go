@@ -7,10 +7,11 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Raft takes two entries with the same index and term for equal, and lets a leader replace any
-// others. Both rules fail if a majority of the voters was restored from old copies: it uses the
-// terms again, and lacks committed entries. A voter that has them would drop them, or apply the
-// leader's entries on top of them. It stops instead, before it has changed anything.
+// Raft assumes that two entries with the same index and term are equal, and lets a leader replace
+// any others. Both rules fail if a majority of the voters was restored from old copies, because
+// that majority reuses terms and lacks committed entries. A voter that has those entries would drop
+// them, or apply the leader's entries on top of them. It stops instead, before it has changed
+// anything.
 
 // lastApplier is a StateMachine that remembers across restarts which entry it applied last.
 type lastApplier interface {
@@ -27,7 +28,7 @@ type divergenceGuard struct {
 	compared bool
 }
 
-// check ends the node if the append shows that the leader has another history.
+// check fails the engine if the append shows that the leader has a different history.
 func (g *divergenceGuard) check(r *raft.Raft, req *raft.AppendEntriesRequest) error {
 	index, diverges := g.divergence(req.Entries, r.LastIndex())
 	// The term is read last: a deposed leader may lack what its successor has just committed.

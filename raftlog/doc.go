@@ -19,7 +19,7 @@
 // nodes and their directories, and either side refuses a mismatch (preface.go). The ID
 // of each voter's raft.db is pinned too, because formatting again can reproduce a
 // directory ID (pins.go). A voter with an empty log first asks the others whether they
-// knew it with another disk, and starts no Raft if one did (founding.go). A voter stops if a
+// knew it with another disk, and does not start Raft if one did (founding.go). A voter stops if a
 // leader contradicts what it has applied, as after a restore of the others (divergence.go).
 //
 // In a dynamic quorum, the leader makes Raft's membership follow the Voters records
@@ -28,14 +28,14 @@
 //
 // # Workarounds for the library
 //
-//	transport.go  heartbeats pass the main loop (#695); no pipelining (#612)
+//	transport.go  heartbeats go through the main loop (#695); no pipelining (#612)
 //	store.go      a write that fails or hangs is fatal; a leader resigns first (#503, #614, #666)
 //	vote.go       the term and candidate of a vote are one write (#661)
 //	snapshots.go  only the newest snapshot is offered (#522)
 //	repair.go     entries that do not connect to a snapshot are deleted (#697)
 //	checksum.go   every entry has a checksum
 //	progress.go   RPCs time out on lack of progress
-//	tell.go       followers learn of a commit at once
+//	notify.go     followers learn of a commit at once
 //	evidence.go   a crashed leader is replaced without a timeout
 //	silence.go    a silent leader is replaced as soon as a majority agrees
 //

@@ -6,19 +6,17 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// earlyBytes bounds what is kept between the two readings of a start.
+// startupCacheBytes bounds the size of a startupCache.
 const earlyBytes = 16 << 20
 
-// early keeps the entries that the library reads when it starts, in search of
-// memberships, for its second reading, when it applies them. Decoding them is
-// most of a start's time.
+// startupCache keeps the entries that the library reads at startup to find membership changes. The
+// library reads them again to apply them, and decoding them takes most of the startup time.
 type early struct {
 	mu   sync.Mutex
 	logs map[uint64]raft.Log
 	size int
 }
 
-// begin forgets everything.
 func (e *early) begin() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -39,7 +37,8 @@ func (e *early) keep(log raft.Log) {
 	e.size += size
 }
 
-// take gives an entry away, since who applies it may change its bytes.
+// take removes an entry from the cache and returns it. The state machine may modify its bytes, so
+// it is returned only once.
 func (e *early) take(index uint64) (raft.Log, bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

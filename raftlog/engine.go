@@ -25,26 +25,26 @@ type Engine struct {
 	snaps   *snapshotStore
 	pins    *pins
 	voters  *voters
-	own     raft.ServerID // under which this node is a member, if it is one
-	store   protocol.UUID // of raft.db
+	own     raft.ServerID // this node's server ID in Raft
+	store   protocol.UUID // the ID of raft.db
 	office  *office
 	acks    acks
 	offsets offsetIndex
 	counts  counts
 
 	resigning atomic.Bool   // Resign was called
-	resigned  atomic.Uint64 // the term of the first handover since this node was removed from the voters
+	resigned  atomic.Uint64 // the term of the first leadership transfer since this node was removed from the voters
 
-	applied uint64 // last entry that the state machine has; between sessions
+	applied uint64 // the state machine's last entry; carried from one session to the next
 
-	turn    chan struct{} // size 1: whoever put something in has the one entry in flight
+	turn    chan struct{} // size 1: a semaphore for the one entry in flight
 	session atomic.Pointer[session]
 	// obstacle is why Raft has not started, while the node waits for admission.
 	obstacle atomic.Pointer[error]
-	hurried  atomic.Int64 // elections that evidence started
+	hurried  atomic.Int64 // elections started because the leader's process was gone
 
 	membersMu     sync.Mutex
-	membersChange chan struct{} // closed and replaced when Raft's membership was changed here
+	membersChange chan struct{} // closed and replaced when this node changes Raft's membership
 
 	mu    sync.Mutex
 	state int // engineOpen, engineRunning or engineClosed
@@ -58,8 +58,8 @@ const (
 
 var _ Log = (*Engine)(nil)
 
-// Open opens Raft's store in the metadata log's directory, makes it where
-// there is none, and checks and repairs it. It starts nothing; Run does.
+// Open opens or creates Raft's store in the metadata log's directory, and checks and repairs it. It
+// starts no goroutines; Run does.
 func Open(cfg Config) (*Engine, error) {
 	cfg.setDefaults()
 	if err := cfg.validate(); err != nil {
@@ -130,10 +130,9 @@ func (e *Engine) repair() error {
 	return checkConnected(e.logs, e.snaps)
 }
 
-// Run starts Raft and returns nil once ctx is done and everything has ended,
-// the store closed. It returns an error where the node can not go on; then it
-// may leave a goroutine behind that hangs in a write to the disk, and the
-// process must end. Run can be called once.
+// Run starts Raft. It returns nil after ctx is done, all goroutines have ended and the store is
+// closed. It returns an error if the node cannot continue. It may then leave behind a goroutine
+// that is blocked in a disk write, and the process must exit. Run may be called only once.
 func (e *Engine) Run(ctx context.Context) error {
 	e.mu.Lock()
 	if e.state != engineOpen {
@@ -155,7 +154,7 @@ func (e *Engine) Run(ctx context.Context) error {
 	return err
 }
 
-// sessions runs Raft again where a snapshot loop had to be repaired.
+// sessions runs Raft, and restarts it after a snapshot loop or a failed leadership transfer.
 func (e *Engine) sessions(ctx context.Context) error {
 	for {
 		err := e.runSession(ctx)
@@ -174,7 +173,7 @@ func (e *Engine) sessions(ctx context.Context) error {
 	}
 }
 
-// Close closes an engine that is not to run.
+// Close closes an engine that will not be run.
 func (e *Engine) Close() error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -185,9 +184,9 @@ func (e *Engine) Close() error {
 	return e.logs.close()
 }
 
-// Accept takes a connection of which Preface has been read and nothing else. It
-// returns once the connection is Raft's, or refused and closed, after
-// prefaceTimeout at the latest: call it on the connection's own goroutine.
+// Accept takes over a connection from which exactly Preface has been read. It returns when Raft has
+// the connection or it has been refused and closed, after at most prefaceTimeout. Call it on the
+// connection's own goroutine.
 func (e *Engine) Accept(conn net.Conn) {
 	if s := e.session.Load(); s != nil {
 		s.streams.take(conn)
@@ -199,8 +198,8 @@ func (e *Engine) Accept(conn net.Conn) {
 // Leadership returns the latest state and a channel closed at the next change.
 func (e *Engine) Leadership() (Leadership, <-chan struct{}) { return e.office.current() }
 
-// Told takes what a node that is no member, and follows the log as observers do, has
-// learned of the leader; NoNode where it knows none. Of itself it knows better.
+// Told reports the leader that a non-member has discovered by fetching as an observer, or NoNode if
+// it knows none. A report that this node itself leads counts as NoNode.
 func (e *Engine) Told(leader protocol.NodeID, epoch protocol.ControllerEpoch) {
 	if leader == e.cfg.NodeID {
 		leader = protocol.NoNode
@@ -208,9 +207,10 @@ func (e *Engine) Told(leader protocol.NodeID, epoch protocol.ControllerEpoch) {
 	e.office.tell(leader, epoch)
 }
 
-// ElectionsByEvidence is how many elections this node has started because the
+// ElectionsByEvidence returns the number of elections that this node has started because the
 // leader's process was gone.
 func (e *Engine) ElectionsByEvidence() int64 { return e.hurried.Load() }
 
-// HasLeader tells whether Raft itself knows a leader: then its log comes from there.
+// HasLeader reports whether Raft itself knows a leader, in which case this node receives its log
+// through Raft.
 func (e *Engine) HasLeader() bool { return e.office.elected().Leader != protocol.NoNode }

@@ -12,51 +12,51 @@ import (
 	"github.com/klamm/klamm/protocol/probe"
 )
 
-// Failure by evidence: a leader whose process died is replaced at once, not
-// when a timeout has passed. Its connections end and its port refuses, twice.
-// Then this node hands itself a TimeoutNow, as a leader that resigns would, and
-// so overrides the others' memory of the dead one. An election is safe at any
-// time; what must not be is one after the other, so evidence counts once per
-// term, only against the leader of the current term, only from a listener that
-// has been reached before, and not if the leader is heard of meanwhile.
+// Fast failure detection replaces a crashed leader without waiting for a timeout. The evidence of a
+// crash is that the leader's connections close and its port refuses two connections. This node then
+// sends itself a TimeoutNow, as a resigning leader would, which makes the other voters vote
+// although they still know a leader.
+//
+// An election is always safe, but repeated elections cost availability. So evidence counts once per
+// term, only against the current term's leader, only if its listener was reachable before, and only
+// if the leader stays silent meanwhile.
 const (
-	// refusalPause lies between the two refusals.
+	// refusalPause is the time between the two refused connections.
 	refusalPause = 50 * time.Millisecond
-	// rankPause is what each voter leaves to those before it: an election with
-	// its fsyncs.
+	// rankPause is how long a voter waits for each voter ranked before it: enough for an election
+	// with its fsyncs.
 	rankPause = 150 * time.Millisecond
-	// reachAttempts bounds the dials to a new leader, which may lead before it
-	// listens.
+	// reachAttempts bounds the dials to a new leader, which may be elected before it listens.
 	reachAttempts = 8
 )
 
-// sight is what Raft says of the leadership.
+// leaderView is Raft's current view of the leader.
 type sight struct {
-	leader  protocol.NodeID // NoNode while there is none
+	leader  protocol.NodeID // NoNode if there is none
 	term    uint64
-	contact time.Time // when the leader was last heard of
+	contact time.Time // time of the last contact with the leader
 }
 
-// suspicion is that the leader of a term is dead.
+// suspicion records that the leader of a term may have crashed.
 type suspicion struct {
 	leader protocol.NodeID
 	term   uint64
 	since  time.Time
 }
 
-// holds tells whether a suspicion still stands: its leader has not been heard
-// of, and there is no other.
+// holds reports whether the suspected leader has stayed silent and has not been replaced.
 func (s suspicion) holds(now sight) bool {
 	switch now.leader {
 	case protocol.NoNode:
-		return true // an election is under way: ours is the next if it fails
+		return true // an election is in progress; if it fails, this node starts the next
 	case s.leader:
 		return now.term == s.term && !now.contact.After(s.since)
 	}
 	return false
 }
 
-// rank is how many voters go before this one when a leader is dead.
+// rank returns the number of voters that may start an election before this one when a leader has
+// crashed.
 func rank(voters []Voter, own, dead protocol.NodeID) int {
 	n := 0
 	for _, v := range voters {
@@ -67,22 +67,22 @@ func rank(voters []Voter, own, dead protocol.NodeID) int {
 	return n
 }
 
-// detector follows up the evidence. Its goroutine is that of run.
+// detector checks evidence of a leader's crash, on the goroutine that calls run.
 type detector struct {
 	own    protocol.NodeID
 	voters *voters
-	ranked time.Duration // rankPause
+	ranked time.Duration // the delay per rank
 	sight  func() sight
 	dial   probe.Dial
 	elect  func()
 	log    zerolog.Logger
 
 	mu      sync.Mutex
-	pending suspicion // zero term for none; the newest
+	pending suspicion // the newest suspicion; its term is zero if there is none
 	met     protocol.NodeID
 	reached []protocol.NodeID
-	acted   suspicion     // the last one that was acted upon
-	wake    chan struct{} // size 1: there is something to look at
+	acted   suspicion     // the last suspicion that led to an election
+	wake    chan struct{} // size 1: pending or newLeader has changed
 }
 
 func newDetector(cfg *Config, voters *voters, log zerolog.Logger) *detector {
@@ -102,8 +102,7 @@ func newDetector(cfg *Config, voters *voters, log zerolog.Logger) *detector {
 	}
 }
 
-// lost takes note of the end of a connection on which a node spoke to us. It
-// does not block.
+// lost reports that an inbound connection from node has closed. It does not block.
 func (d *detector) lost(node protocol.NodeID) {
 	now := d.sight()
 	if now.leader != node {
@@ -115,7 +114,7 @@ func (d *detector) lost(node protocol.NodeID) {
 	poke(d.wake)
 }
 
-// follow takes note of a leader, whose listener is to be reached while it lives.
+// follow reports a new leader, whose listener the detector must reach while that leader is alive.
 func (d *detector) follow(leader protocol.NodeID) {
 	d.mu.Lock()
 	d.met = leader
@@ -123,7 +122,6 @@ func (d *detector) follow(leader protocol.NodeID) {
 	poke(d.wake)
 }
 
-// run follows up until ctx ends.
 func (d *detector) run(ctx context.Context) {
 	for {
 		select {
@@ -155,7 +153,7 @@ func (d *detector) endpoint(node protocol.NodeID) string {
 	return addr
 }
 
-// reach dials a leader until it has been reached once, some times.
+// reach dials a leader until it succeeds, at most reachAttempts times.
 func (d *detector) reach(ctx context.Context, node protocol.NodeID) {
 	addr := d.endpoint(node)
 	if addr == "" || d.hasReached(node) {
@@ -178,7 +176,7 @@ func (d *detector) reach(ctx context.Context, node protocol.NodeID) {
 		Msg("cannot reach the active controller's listener; a crash will be detected only by timeout")
 }
 
-// pursue starts an election if the leader's process is gone.
+// investigate starts an election if the suspected leader's process is gone.
 func (d *detector) pursue(ctx context.Context, s suspicion) {
 	d.mu.Lock()
 	acted := d.acted.term
@@ -197,7 +195,8 @@ func (d *detector) pursue(ctx context.Context, s suspicion) {
 		if !probe.Pause(ctx, wait) || !s.holds(d.sight()) {
 			return
 		}
-		// One of those before has begun, and may be slow: two at a time come to nothing.
+		// A voter of lower rank has started an election, and may be slow. A second one would split
+		// the vote.
 		if d.sight().term > s.term && (!probe.Pause(ctx, d.ranked) || !s.holds(d.sight())) {
 			return
 		}
@@ -210,8 +209,7 @@ func (d *detector) pursue(ctx context.Context, s suspicion) {
 	d.elect()
 }
 
-// replaced is the leader that this node took the place of in a term because its
-// process was gone; NoNode where there is none.
+// replaced returns the crashed leader that this node replaced in term, or NoNode.
 func (d *detector) replaced(term uint64) protocol.NodeID {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -14,7 +14,7 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// suspect is a detector of one of five voters over a quorum that the test makes up.
+// suspect is the detector of one of five voters, in a simulated quorum.
 type suspect struct {
 	*detector
 	mu        sync.Mutex
@@ -29,8 +29,8 @@ func (w *suspect) set(change func()) {
 	change()
 }
 
-// detecting runs a detector of node own in a bubble; its leader 2 of term 7 has
-// been reached.
+// detecting runs node own's detector in a synctest bubble. It has reached node 2, the leader of
+// term 7.
 func detecting(t *testing.T, own protocol.NodeID, do func(w *suspect)) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := &Config{NodeID: own, ranked: rankPause}
@@ -94,8 +94,8 @@ func TestDeadLeader(t *testing.T) {
 	}
 }
 
-// The election of the voter before gets some more time, once. If it fails the next one
-// goes on, since nobody leads.
+// The election of a voter of lower rank gets one extension. If it fails, the next voter starts one,
+// because there is no leader.
 func TestNextInRank(t *testing.T) {
 	for name, wins := range map[string]bool{"it comes to nothing": false, "it is won": true} {
 		t.Run(name, func(t *testing.T) {
@@ -116,7 +116,7 @@ func TestNextInRank(t *testing.T) {
 	}
 }
 
-// Once per term: what fails is left to the timeouts.
+// Evidence counts once per term. If that election fails, the timeouts take over.
 func TestOneElectionPerTerm(t *testing.T) {
 	detecting(t, 1, func(w *suspect) {
 		w.set(func() { w.refuses = true })
@@ -169,7 +169,7 @@ func TestNoEvidence(t *testing.T) {
 	}
 }
 
-// A new leader may lead before it listens.
+// A new leader may be elected before it listens.
 func TestReachedLater(t *testing.T) {
 	detecting(t, 1, func(w *suspect) {
 		w.set(func() { w.now = sight{leader: 4, term: 8}; w.refuses = true })

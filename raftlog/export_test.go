@@ -24,7 +24,7 @@ func (e *Engine) AwaitRunning(t *testing.T) {
 	t.Fatal("Raft does not run")
 }
 
-// Depose has another node be the leader of the next term, as a peer's append does.
+// Depose makes another node the leader of the next term, as a peer's append does.
 func (e *Engine) Depose(leader raft.ServerID) {
 	s := e.session.Load()
 	s.trans.inject(&raft.AppendEntriesRequest{
@@ -33,12 +33,12 @@ func (e *Engine) Depose(leader raft.ServerID) {
 	})
 }
 
-// Lead has this node stand for election at once.
+// Lead makes this node start an election at once.
 func (e *Engine) Lead() {
 	e.session.Load().trans.inject(&raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}})
 }
 
-// HandTo has a leader hand over to a voter, whether it lives or not.
+// TransferTo makes a leader transfer its leadership to a voter, even one that is down.
 func (e *Engine) HandTo(id protocol.NodeID) {
 	s := e.session.Load()
 	i := slices.IndexFunc(s.servers(), func(m raft.Server) bool { return peerOf(m.ID).Node == id })
@@ -60,7 +60,7 @@ func (e *Engine) AwaitReached(t *testing.T, leader protocol.NodeID) {
 	t.Fatalf("leader %d is not reached", leader)
 }
 
-// WrapDatabase has f stand before Bolt in engines opened by OpenWith.
+// OpenWith is like Open, but wraps the Bolt store with f.
 func OpenWith(cfg Config, f func(Database) Database) (*Engine, error) {
 	cfg.setDefaults()
 	db, err := openBolt(cfg.Dir)
@@ -74,7 +74,7 @@ func OpenWith(cfg Config, f func(Database) Database) (*Engine, error) {
 	return e, err
 }
 
-// Database is what stands under the engine.
+// Database is the engine's store.
 type Database = database
 
 // RaftLog is an entry of the library's log.
@@ -83,23 +83,23 @@ type RaftLog = raft.Log
 // ServerIDForTest is a node's id in Raft.
 func ServerIDForTest(id protocol.NodeID) raft.ServerID { return serverID(id) }
 
-// Abort ends an engine as a crash does: no hand-over, nothing settled.
+// Abort stops an engine as a crash does, without a leadership transfer or a wait for the entry in
+// flight.
 func (e *Engine) Abort(err error) { e.fail.set(err) }
 
-// Trailing has few entries stay behind a snapshot.
+// Trailing sets how many entries stay in the log after a snapshot.
 func Trailing(cfg Config, entries uint64) Config {
 	cfg.trailing = entries
 	return cfg
 }
 
-// Untold has the library tell followers nothing of commits unless there is
-// another entry.
+// NoCommitTimeout makes the library send the commit index only with the next entry.
 func Untold(cfg *Config) { cfg.untold = time.Hour }
 
-// InTurn has a voter that hurries leave those before it all the time that they need.
+// LongRankPause gives voters of lower rank ample time for their elections.
 func InTurn(cfg *Config) { cfg.ranked = 5 * time.Second }
 
-// Prefill makes a store that has lived: a term, and these entries.
+// Prefill creates a store with the given term and entries.
 func Prefill(cfg Config, term uint64, entries []*RaftLog) error {
 	cfg.setDefaults()
 	db, err := openBolt(cfg.Dir)
@@ -116,10 +116,10 @@ func Prefill(cfg Config, term uint64, entries []*RaftLog) error {
 	return db.StoreLogs(entries)
 }
 
-// Members is the quorum as it is in a snapshot and in a log's first entry.
+// Members returns the encoded membership, as in a snapshot or a log's first entry.
 func Members(cfg Config) []byte { return raft.EncodeConfiguration(cfg.membership()) }
 
-// LogMembership is the type of the entry that holds it.
+// LogMembership is the type of a membership entry.
 const LogMembership = raft.LogConfiguration
 
 // Holds reports whether the store has an entry at index.

@@ -2,7 +2,7 @@ package raftlog
 
 import "sync"
 
-// failure is the error that ends the engine: the first one reported.
+// failure holds the first fatal error, which ends the engine.
 type failure struct {
 	once sync.Once
 	err  error
@@ -18,7 +18,7 @@ func (f *failure) set(err error) {
 	})
 }
 
-// get returns nil as long as all is well.
+// get returns the fatal error, or nil.
 func (f *failure) get() error {
 	select {
 	case <-f.dead:

@@ -17,17 +17,17 @@ import (
 )
 
 // An empty log does not show whether the quorum is new or the disk was lost, so a voter with an
-// empty log asks the other voters before it starts Raft.
+// empty log queries the other voters before it starts Raft.
 //
-// A voter that the operator formatted starts unless one of them knew it with another disk.
-// A voter with a foundingFile needs positive evidence, and waits until it has it:
+// A voter that the operator formatted starts unless one of them knew it with another disk. A voter
+// with a foundingFile needs positive evidence, and waits until one of these holds:
 //
-//   - all voters respond, and none has entries: they found the quorum; or
-//   - a voter with entries knows this disk: the founding was interrupted here; or
+//   - all voters respond, and none has entries: they found the quorum together;
+//   - a voter with entries knows this disk: the founding was interrupted on this node;
 //   - all voters respond, and a majority has entries: they founded the quorum without this one.
 //
-// A founder pins the disks of all others before it starts. Any one that survives therefore tells
-// a late founder from a lost disk.
+// A founder pins the disks of all others before it starts. Any surviving founder can therefore
+// distinguish a late founder from a lost disk.
 
 // foundingFile marks a voter that must not start Raft without the other voters' consent.
 const foundingFile = "raft.founding"
@@ -167,15 +167,15 @@ func (e *Engine) admit(c census) error {
 	return removeMark(e.cfg.Dir, foundingFile)
 }
 
-// census is what the other voters said in one round.
+// census holds the other voters' responses to one round of inquiries.
 type census struct {
 	voters   int
 	silent   []protocol.NodeID // did not respond
 	holding  []protocol.NodeID // have entries
 	refusing []protocol.NodeID // have entries, and knew this voter with another disk
 	founders []answer          // have no entries
-	known    bool              // one that has entries knows this disk
-	dynamic  bool              // one that refuses has its voters in the log
+	known    bool              // a voter with entries knows this disk
+	dynamic  bool              // a refusing voter belongs to a dynamic quorum
 }
 
 func (e *Engine) takeCensus(ctx context.Context, strict bool) census {
@@ -239,7 +239,8 @@ func (c census) refusalError(cfg *Config) error {
 		c.refusing, cfg.NodeID, ErrDiskReplaced, steps)
 }
 
-// inquire asks one voter how this node stands with it. It returns nil without a usable response.
+// inquire asks one voter whether it knows this node's disk. It returns nil if there is no usable
+// response.
 func (e *Engine) inquire(ctx context.Context, v Voter) *answer {
 	h := hello{
 		Cluster: e.cfg.ClusterID, Caller: peerID{Node: e.cfg.NodeID, Directory: e.cfg.DirectoryID}, Want: peerID{Node: v.ID},
@@ -247,7 +248,8 @@ func (e *Engine) inquire(ctx context.Context, v Voter) *answer {
 	}
 	w, err := e.exchange(ctx, v.Endpoint, h)
 	if err == nil && w.Refused && w.Reason == errPreface.Error() {
-		// Earlier releases know no inquiry, but refuse a lost disk's Raft connection.
+		// Earlier releases do not support inquiries, but refuse a Raft connection from a replaced
+		// disk.
 		h.Inquiry = false
 		if w, err = e.exchange(ctx, v.Endpoint, h); err == nil && !w.Refused {
 			w.Reason = string(standingUnknown)
@@ -278,13 +280,13 @@ func (e *Engine) exchange(ctx context.Context, endpoint string, h hello) (welcom
 	return readWelcome(conn)
 }
 
-// acceptInquiry serves a connection while Raft does not run. It closes any but an inquiry.
+// acceptInquiry serves a connection while Raft is not running. It responds only to an inquiry.
 func (e *Engine) acceptInquiry(conn net.Conn) {
 	defer conn.Close()
 	if conn.SetDeadline(time.Now().Add(prefaceTimeout)) != nil {
 		return
 	}
 	if h, err := readHello(conn); err == nil && h.Inquiry {
-		_, _ = conn.Write(e.answerInquiry(h).encode()) // the caller asks again
+		_, _ = conn.Write(e.answerInquiry(h).encode()) // after an error, the caller retries
 	}
 }

@@ -9,52 +9,52 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// maxRepeats is how often one snapshot may be installed with nothing applied
-// in between before it counts as the loop of #697.
+// maxRepeats is how often the same snapshot may be installed, with nothing applied in between,
+// before that counts as the snapshot loop of #697.
 const maxRepeats = 3
 
-// result is what Propose learns of its entry.
+// result is the outcome of an applied entry, for Propose.
 type result struct {
 	offset int64
 	term   uint64
 }
 
-// fsm drives the state machine for Raft. It implements raft.BatchingFSM: with
-// it the library's own index moves over membership entries too, without which
-// a snapshot right after one would fail.
+// fsm drives the state machine for Raft. It implements raft.BatchingFSM, because only then does the
+// library's applied index advance over membership entries. Otherwise a snapshot right after such an
+// entry would fail.
 //
-// All methods run on the library's FSM goroutine, and during the start on that
-// of Run, before there is any other.
+// All methods run on the library's FSM goroutine, except during startup, when they run on Run's
+// goroutine and no other exists.
 type fsm struct {
 	sm      StateMachine
 	fail    *failure
-	started atomic.Bool // an error must not get back into the library any more
+	started atomic.Bool // Raft is running, so errors must not be returned to the library
 
-	committed func(index, term uint64) // called before each batch, with its last entry; nil for nobody
-	applying  func()                   // called after each batch; nil for nobody
+	committed func(index, term uint64) // called before each batch, with its last entry; may be nil
+	applying  func()                   // called after each batch; may be nil
 
 	installed func(SnapshotMeta) (restart bool, err error) // called before a received snapshot is restored
 	offsets   *offsetIndex
 
-	applied atomic.Uint64 // last entry that the state machine has
+	applied atomic.Uint64 // the state machine's last entry
 	looping chan struct{} // closed when Raft must restart to get past a snapshot
 
-	// floor is what the state machine has from an earlier session: a library that
-	// starts without a snapshot begins with the first entry again.
+	// floor is the last entry applied in an earlier session. Without a snapshot, the library
+	// restarts from the first entry.
 	floor uint64
 
-	restored uint64 // index of the last snapshot, if nothing came after it
+	restored uint64 // index of the last restored snapshot, if nothing was applied after it
 	repeats  int
 }
 
-// newFSM returns what drives a state machine that has the entries up to floor.
+// newFSM returns an fsm for a state machine that has applied the entries up to floor.
 func newFSM(sm StateMachine, fail *failure, floor uint64) *fsm {
 	f := &fsm{sm: sm, fail: fail, floor: floor, looping: make(chan struct{})}
 	f.applied.Store(floor)
 	return f
 }
 
-// ApplyBatch applies what is ours among the entries, and answers all.
+// ApplyBatch applies the new commands among logs, and returns one response per entry.
 func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	if n := len(logs); n > 0 && f.committed != nil {
 		f.committed(logs[n-1].Index, logs[n-1].Term)
@@ -75,8 +75,8 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 		err = fmt.Errorf("%d results for %d entries", len(offsets), len(entries))
 	}
 	if err != nil {
-		// The library knows no failure of an FSM. Its goroutine ends here, with
-		// the batch unanswered, and Run ends the rest.
+		// The library has no way to handle a failed FSM. Its goroutine exits here without
+		// responding to the batch, and Run stops the rest.
 		f.fail.set(fmt.Errorf("apply entries %d to %d of the metadata log: %w", first, last, err))
 		runtime.Goexit()
 	}
@@ -96,13 +96,13 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	return answers
 }
 
-// isNew tells an entry of ours that the state machine lacks.
+// isNew reports whether l is a command that the state machine has not applied.
 func (f *fsm) isNew(l *raft.Log) bool { return l.Type == raft.LogCommand && l.Index > f.floor }
 
-// Apply is never called, since there is ApplyBatch.
+// Apply is never called, because the library prefers ApplyBatch.
 func (f *fsm) Apply(l *raft.Log) any { return f.ApplyBatch([]*raft.Log{l})[0] }
 
-// Snapshot captures the state. Persist runs later, beside ApplyBatch.
+// Snapshot captures the state. Persist runs later, concurrently with ApplyBatch.
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	s, err := f.sm.Snapshot()
 	if err != nil {
@@ -121,8 +121,8 @@ func (c capture) Persist(sink raft.SnapshotSink) error {
 
 func (c capture) Release() { c.snap.Release() }
 
-// Restore replaces the state by a snapshot's. A failure would leave the
-// library at work on half a state, so it ends the node.
+// Restore replaces the state with a snapshot. A failure is fatal, because the library would
+// continue with a partly restored state.
 func (f *fsm) Restore(source io.ReadCloser) error {
 	err := f.restore(source)
 	if err != nil {
@@ -161,11 +161,12 @@ func (f *fsm) restore(source io.ReadCloser) error {
 	}
 	f.offsets.reset(s.meta.Index)
 	f.applied.Store(s.meta.Index)
-	f.floor = 0 // what follows it comes again, and the state machine knows
+	f.floor = 0 // the state machine expects the entries after the snapshot again
 	return nil
 }
 
-// again counts installs of the same snapshot in a row.
+// again counts consecutive installs of one snapshot, and reports whether they have reached
+// maxRepeats.
 func (f *fsm) again(index uint64) bool {
 	if index != f.restored {
 		f.restored, f.repeats = index, 0

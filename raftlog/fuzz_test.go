@@ -7,8 +7,7 @@ import (
 	"testing"
 )
 
-// FuzzQuorumState reads quorum-state as anybody may have left it: what is read is
-// written and read the same.
+// FuzzQuorumState reads arbitrary quorum-state files. An accepted file survives a round trip.
 func FuzzQuorumState(f *testing.F) {
 	f.Add([]byte(`{"leaderId":1,"leaderEpoch":2,"votedId":-1,"appliedOffset":0,"currentVoters":[{"voterId":1}],"data_version":0}`))
 	f.Add([]byte(`{"leaderId":-1,"leaderEpoch":0,"votedId":3,"votedDirectoryId":"AAAAAAAAAAAAAAAAAAAAAA","data_version":1}`))
@@ -38,8 +37,8 @@ func (qs quorumState) equal(other quorumState) bool {
 	return errA == nil && errB == nil && slices.Equal(a, b)
 }
 
-// FuzzBolt opens a store with bytes of it changed, as a disk may do: it is refused
-// or read, and never ends the process.
+// FuzzBolt opens a store with corrupted bytes. The store is refused or read, and never ends the
+// process.
 func FuzzBolt(f *testing.F) {
 	image := boltImage(f)
 	f.Add(uint32(4096*4+10), []byte{0xff, 0xff})

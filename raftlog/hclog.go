@@ -15,10 +15,9 @@ import (
 	"github.com/rs/zerolog"
 )
 
-// raftLogger writes the library's log into ours, one level lower: what it
-// calls an error is mostly a peer that does not answer, which is nothing that
-// anybody must act on at once, and its Info is our debug. What belongs on an
-// operator's timeline is logged by this package itself.
+// raftLogger writes the library's log to ours, one level lower. The library's errors are mostly
+// unresponsive peers, which need no immediate action. This package logs the events that matter to
+// an operator itself.
 type raftLogger struct {
 	out     zerolog.Logger
 	name    string
@@ -27,7 +26,7 @@ type raftLogger struct {
 
 func newRaftLogger(out zerolog.Logger) *raftLogger { return &raftLogger{out: out} }
 
-// lowered maps the library's levels to ours.
+// lowered maps the library's levels to zerolog's.
 func lowered(l hclog.Level) zerolog.Level {
 	switch l {
 	case hclog.Error:
@@ -59,8 +58,8 @@ func (l *raftLogger) Log(level hclog.Level, msg string, args ...any) {
 	ev.Msg(cmp.Or(sentences[msg], msg))
 }
 
-// routine reports whether a message only repeats that a peer is away, which peerLog says
-// once, or that a connection or a term has ended.
+// routine reports whether a message only says that a peer is unreachable, which peerLog logs once,
+// or that a connection or a term has ended.
 func routine(msg string, args []any) bool {
 	switch msg {
 	case "failed to appendEntries to", "failed to contact", "failed to heartbeat to", "failed to make requestVote RPC",
@@ -100,7 +99,8 @@ func fields(ev *zerolog.Event, args []any) {
 			key = fmt.Sprint(args[i])
 		}
 		if key == zerolog.TimestampFieldName {
-			// The library means a duration, which readers of JSON would take for the line's time.
+			// The library logs a duration under this key, which JSON readers would take for the
+			// line's timestamp.
 			key = "duration"
 		}
 		switch v := args[i+1].(type) {
@@ -161,7 +161,7 @@ func (l *raftLogger) ResetNamed(name string) hclog.Logger {
 	return &c
 }
 
-// SetLevel does nothing: the level is our logger's.
+// SetLevel does nothing, because the underlying logger sets the level.
 func (l *raftLogger) SetLevel(hclog.Level) {}
 
 func (l *raftLogger) GetLevel() hclog.Level {

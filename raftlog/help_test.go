@@ -12,7 +12,7 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// lockedBuffer takes a log from several goroutines.
+// lockedBuffer collects log output from several goroutines.
 type lockedBuffer struct {
 	mu  sync.Mutex
 	buf bytes.Buffer

@@ -11,21 +11,19 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// A server's id is its node id in a static quorum, and NODE:DIRECTORY in a dynamic
-// one: there a disk that was wiped is another server, of which nobody expects the
-// votes and entries of the one that was. A voter keeps the id that it began with,
-// also where a static quorum becomes a dynamic one; which directory it means then
-// the pins tell.
+// A server ID is the node ID in a static quorum, and NODE:DIRECTORY in a dynamic one. In a dynamic
+// quorum a wiped disk is therefore a different server, which is not expected to have the old
+// server's votes and entries. A voter keeps its original server ID when a static quorum becomes
+// dynamic. The pins then identify its directory.
 
-// serverID is a node's id in a static quorum's Raft configuration. Its server
-// address is the same text: where the node is reached is not Raft's business,
-// so that a moved voter is the same voter, and a connection is checked against
-// whom it was meant for (the library itself checks no target).
+// serverID returns a node's server ID in a static quorum. The server address is the same string, so
+// a voter that moves to another endpoint stays the same voter. It also lets the preface check that
+// a connection reached the intended server, which the library does not check.
 func serverID(id protocol.NodeID) raft.ServerID {
 	return raft.ServerID(strconv.FormatInt(int64(id), 10))
 }
 
-// server is a peer's id in Raft's configuration.
+// server returns a peer's server ID.
 func (p peerID) server() raft.ServerID {
 	if p.Directory == protocol.ZeroUUID {
 		return serverID(p.Node)
@@ -33,7 +31,7 @@ func (p peerID) server() raft.ServerID {
 	return serverID(p.Node) + ":" + raft.ServerID(p.Directory.String())
 }
 
-// peerOf is the reverse of server; NoNode for anything else.
+// peerOf is the inverse of server. It returns NoNode for a malformed ID.
 func peerOf(id raft.ServerID) peerID {
 	none := peerID{Node: protocol.NoNode}
 	node, directory, dynamic := strings.Cut(string(id), ":")
@@ -50,17 +48,15 @@ func peerOf(id raft.ServerID) peerID {
 	return p
 }
 
-// nodeOf is the node of a server.
 func nodeOf(id raft.ServerID) protocol.NodeID { return peerOf(id).Node }
 
 func (v Voter) peer() peerID { return peerID{Node: v.ID, Directory: v.DirectoryID} }
 
-// keyServer holds the id under which this store is a server. A store that lacks
-// it is of a time when there were node ids only.
+// keyServer holds this store's server ID. A store without it was created when server IDs were
+// always node IDs.
 const keyServer = "Server"
 
-// openServer returns the id under which this node votes, and notes it in a new
-// store.
+// openServer returns this node's server ID, and records it in a new store.
 func openServer(cfg *Config, logs *logStore) (raft.ServerID, error) {
 	raw, err := logs.db.Get([]byte(keyServer))
 	switch {
@@ -84,12 +80,12 @@ func openServer(cfg *Config, logs *logStore) (raft.ServerID, error) {
 	return id, logs.write("set the server id", func() error { return logs.db.Set([]byte(keyServer), []byte(id)) })
 }
 
-// keyStore holds the id of this store: raft.db made anew in the same directory, as by
-// the same format command on an empty disk, is another, without the votes and entries
-// of the first.
+// keyStore holds the ID of this store. Running the same format command on an empty disk reproduces
+// the directory ID, but the new raft.db lacks the old votes and entries, and gets a different store
+// ID.
 const keyStore = "Store"
 
-// openStoreID returns the store's id, which is made with it.
+// openStoreID returns the store's ID, and generates one for a new store.
 func openStoreID(logs *logStore) (id protocol.UUID, err error) {
 	raw, err := logs.db.Get([]byte(keyStore))
 	switch {

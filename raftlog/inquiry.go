@@ -10,20 +10,20 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// standing is a voter's response to an inquiry, in the reason of its welcome.
+// standing is a voter's response to an inquiry. It is sent in the Reason of the welcome.
 type standing string
 
 const (
 	standingEmpty    standing = "empty"    // the responder has no entries
 	standingKnown    standing = "known"    // it has entries, and knows the caller's disk
-	standingUnknown  standing = "unknown"  // it has entries, and has never met the caller
+	standingUnknown  standing = "unknown"  // it has entries, and has never seen the caller
 	standingReplaced standing = "replaced" // it has entries, and knew the caller with another disk
 )
 
 // dynamicSuffix follows the standing if the responder's voters are in the log.
 const dynamicSuffix = ",dynamic"
 
-// answer is a decoded response to an inquiry.
+// inquiryResponse is a decoded response to an inquiry.
 type answer struct {
 	standing standing
 	dynamic  bool
@@ -32,7 +32,7 @@ type answer struct {
 	store    protocol.UUID
 }
 
-// parseAnswer returns nil for a standing that this release does not know.
+// parseInquiryResponse returns nil for a standing that this release does not know.
 func parseAnswer(w welcome, from Voter) *answer {
 	text, dynamic := strings.CutSuffix(w.Reason, dynamicSuffix)
 	switch s := standing(text); {
@@ -75,7 +75,7 @@ func (e *Engine) standingOf(h hello) (standing, error) {
 	case err != nil:
 		return "", err
 	case !has && isVoter:
-		// Without entries, this node has no reason to hold on to an earlier disk of the caller.
+		// Without entries, this node has no reason to keep the caller's earlier disk pinned.
 		return standingEmpty, e.pins.replace(h.Caller, h.server(), h.Store)
 	case !has:
 		return standingEmpty, nil

@@ -9,26 +9,25 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// Lone is what MakeLone needs.
+// Lone holds the parameters of MakeLone.
 type Lone struct {
-	Dir         string // the metadata log's
+	Dir         string // the metadata log's directory
 	NodeID      protocol.NodeID
 	DirectoryID protocol.UUID
 	ClusterID   string
 	Snapshots   SnapshotStore
-	// Epoch is the term of what is added: above all that was, here and on the nodes
-	// that are lost, lest one entry has two contents.
+	// Epoch is the term of the appended entries. It must be higher than every term on this node and
+	// on the lost nodes, or two different entries could share an index and term.
 	Epoch protocol.ControllerEpoch
-	// Voters makes the entry that says of a dynamic quorum who votes now; nil in a
-	// static one, whose voters the configuration names.
+	// Voters returns the entry that records a dynamic quorum's new voters. It is nil for a static
+	// quorum, whose voters are configured.
 	Voters func(protocol.ControllerEpoch) []byte
 }
 
-// MakeLone makes a stopped node the only voter of its log, for a quorum of which
-// too many are lost for good. Nothing is taken away: a membership is appended, by
-// which all entries are committed that are here, whether they once were or not.
-// What was committed on the lost nodes and is not here stays lost. It must never be
-// done on two nodes of one cluster: they would be two clusters.
+// MakeLone makes a stopped node the only voter, to recover a quorum that has permanently lost its
+// majority. It removes nothing. It appends a membership entry, which commits every entry in this
+// log, whether or not it was committed before. Entries that only the lost nodes had stay lost.
+// Never call it on two nodes of one cluster, because they would become two clusters.
 func MakeLone(l Lone) error {
 	if l.Epoch <= 0 {
 		return fmt.Errorf("raftlog: epoch %d", l.Epoch)
@@ -73,7 +72,7 @@ func makeLone(l Lone, db database) error {
 	if l.Voters != nil {
 		entries = append(entries, &raft.Log{Index: last + 2, Term: uint64(l.Epoch), Type: raft.LogCommand, Data: l.Voters(l.Epoch)})
 	}
-	// The term goes first: without the entries it changes nothing.
+	// The term is written first, because it has no effect without the entries.
 	if err := stable.setTerm(uint64(l.Epoch)); err != nil {
 		return err
 	}

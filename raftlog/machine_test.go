@@ -18,18 +18,18 @@ import (
 	"github.com/klamm/klamm/raftlog"
 )
 
-// machine is a state machine as metadata/replay is one: it skips what is
-// stamped with another epoch than its entry's term, and gives offsets.
+// machine is a state machine that behaves like metadata/replay. It assigns offsets, and skips an
+// entry whose epoch differs from its term.
 type machine struct {
 	mu       sync.Mutex
 	state    machineState
-	seen     []raftlog.Entry // applied by this process, skipped ones too
+	seen     []raftlog.Entry // applied by this process, including skipped entries
 	restored []uint64        // indexes of the snapshots restored
 	changed  chan struct{}
 	onApply  func(raftlog.Entry) error
 }
 
-// machineState is what a snapshot holds. Chain is a hash over all that was applied.
+// machineState is the content of a snapshot. Chain is a hash of all applied entries.
 type machineState struct {
 	Next  int64
 	Chain [32]byte
@@ -37,7 +37,7 @@ type machineState struct {
 
 func newMachine() *machine { return &machine{changed: make(chan struct{})} }
 
-// entry makes the data of an entry: the epoch as its stamp, then the text.
+// entry returns an entry's data: the epoch, then the text.
 func entry(epoch protocol.ControllerEpoch, text string) []byte {
 	return append(binary.BigEndian.AppendUint64(nil, uint64(epoch)), text...)
 }
@@ -64,7 +64,7 @@ func (m *machine) Apply(entries []raftlog.Entry) ([]int64, error) {
 		}
 		out = append(out, offset)
 		m.seen = append(m.seen, raftlog.Entry{Index: e.Index, Term: e.Term, Data: bytes.Clone(e.Data)})
-		// The contract allows this, and nothing may notice.
+		// The contract allows this, so it must have no effect.
 		clear(e.Data)
 		close(m.changed)
 		m.changed = make(chan struct{})
@@ -93,7 +93,7 @@ func (m *machine) get() (machineState, []raftlog.Entry) {
 	return m.state, slices.Clone(m.seen)
 }
 
-// texts are what was applied, without stamps.
+// texts returns the applied entries without their epochs.
 func (m *machine) texts() []string {
 	_, seen := m.get()
 	var out []string
@@ -103,7 +103,7 @@ func (m *machine) texts() []string {
 	return out
 }
 
-// await waits until ok holds of the state.
+// await waits until the state satisfies ok.
 func (m *machine) await(t *testing.T, what string, ok func(machineState) bool) {
 	t.Helper()
 	limit := time.After(20 * time.Second)
@@ -139,7 +139,7 @@ func (c capture) Release() {}
 type snapshots struct {
 	mu     sync.Mutex
 	all    []snapshot
-	broken error // of Open
+	broken error // returned by Open
 }
 
 type snapshot struct {
@@ -194,7 +194,7 @@ func (s *sink) Close() error {
 	return nil
 }
 
-// running is a log with its Run.
+// running is a log whose Run has been started.
 type running struct {
 	log  raftlog.Log
 	stop context.CancelFunc
@@ -241,7 +241,7 @@ func leading(t *testing.T, l raftlog.Log, what string, ok func(raftlog.Leadershi
 
 func inOffice(l raftlog.Leadership) bool { return l.Leading }
 
-// within is a context for what must not take long.
+// within returns a context for an operation that must finish soon.
 func within(t *testing.T) context.Context {
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	t.Cleanup(cancel)

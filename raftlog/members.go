@@ -12,29 +12,27 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// The voters of a dynamic quorum are what the metadata log says; Raft's membership
-// follows. The leader sees to it, one change at a time: a voter that Raft does not
-// have becomes a nonvoter, and a voter once it has everything; who votes in Raft
-// and not in the log is removed, and a leader that is removed hands its office to
-// another, who removes it. A guest is a nonvoter that is to become a voter: it is
-// fed before the log says so. A crash anywhere in between leaves a difference that
-// the next leader finds.
+// The metadata log defines the voters of a dynamic quorum, and the leader makes Raft's membership
+// follow it, one change at a time. A new voter is added as a non-voter, and promoted once it has
+// caught up. A Raft member that the log does not list is removed. A removed leader transfers its
+// leadership, and the new leader removes it. An invited node is a non-voter that catches up before
+// the log lists it as a voter. After a crash at any point, the next leader finds the remaining
+// difference.
 
-// shapePause is how soon a change that must wait, or failed, is looked at again.
+// reconcileBackoff is the delay before a change that failed or had to wait is retried.
 const shapePause = 50 * time.Millisecond
 
-// caughtUpAge is how long ago a server may have had everything to count as one
-// that has.
+// caughtUpAge is how recently a server must have had the whole log to count as caught up.
 const caughtUpAge = time.Second
 
-// errTransfer ends a session whose library may refuse to lead for good: a transfer
-// of the leadership that was cut short leaves it so (#696).
+// errTransfer ends a session after a failed leadership transfer, which can leave the library
+// permanently unable to lead (#696).
 var errTransfer = errors.New("handing over the leadership failed")
 
-// pokeShape says that voters or members may have changed. It does not block.
+// pokeReconcile signals that the voters or members may have changed. It does not block.
 func (s *session) pokeShape() { poke(s.reshape) }
 
-// shape leads the membership to the voters of the log, as long as ctx lasts.
+// reconcileMembers makes Raft's membership follow the voters in the log until ctx is done.
 func (s *session) shape(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -57,7 +55,7 @@ func (s *session) shape(ctx context.Context) {
 	}
 }
 
-// shapeOnce makes one change, and reports whether there is more to do.
+// reconcileOnce makes one change, and reports whether there is more to do.
 func (s *session) shapeOnce(ctx context.Context) bool {
 	if l, _ := s.e.office.current(); !l.Leading {
 		return false
@@ -83,7 +81,8 @@ func (s *session) shapeOnce(ctx context.Context) bool {
 			s.handOver(ctx)
 			return true
 		}
-		// This node was elected again. The heir may need its vote, and no longer know its address.
+		// This node was elected again. The successor may need its vote, but no longer know its
+		// address.
 		future = s.raft.RemoveServer(next.id, 0, enqueueStep)
 	}
 	err := future.Error()
@@ -110,13 +109,13 @@ type memberChange struct {
 	id raft.ServerID
 }
 
-// nextChange is what leads the members closer to the voters. Who is new comes
-// before who goes.
+// nextChange returns the next change that brings the members closer to the voters. Additions come
+// before removals.
 func nextChange(serverOf func(Voter) raft.ServerID, members []raft.Server, voters, guests []Voter, own raft.ServerID) (memberChange, bool) {
 	if len(voters) == 0 || voters[0].DirectoryID == protocol.ZeroUUID {
 		return memberChange{}, false
 	}
-	wanted := make(map[raft.ServerID]bool) // and whether it votes
+	wanted := make(map[raft.ServerID]bool) // true for a voter, false for an invited node
 	for _, v := range guests {
 		wanted[serverOf(v)] = false
 	}
@@ -148,8 +147,8 @@ func nextChange(serverOf func(Voter) raft.ServerID, members []raft.Server, voter
 	return memberChange{}, false
 }
 
-// serverOf is the id under which a voter is a member, or would become one. One
-// that began with its node id keeps it, as long as its directory is the pinned one.
+// serverOf returns the server ID that a voter has, or would have, in Raft. A voter that started
+// with its node ID keeps that ID as long as its directory is the pinned one.
 func (s *session) serverOf(v Voter) raft.ServerID {
 	plain := serverID(v.ID)
 	if v.DirectoryID == protocol.ZeroUUID {
@@ -165,12 +164,12 @@ func (s *session) serverOf(v Voter) raft.ServerID {
 	return v.peer().server()
 }
 
-// caughtUp tells whether a server has all of the log, or had a moment ago.
+// caughtUp reports whether a server had the whole log within the last caughtUpAge.
 func (s *session) caughtUp(id raft.ServerID) bool {
 	return time.Since(s.e.acks.in(id, s.raft.CurrentTerm()).caughtUp) < caughtUpAge
 }
 
-// handOver hands the leadership to another voter, with nothing in flight.
+// transferAfterRemoval transfers the leadership to another voter, once no entry is in flight.
 func (s *session) handOver(ctx context.Context) {
 	select {
 	case s.e.turn <- struct{}{}:
@@ -186,7 +185,7 @@ func (s *session) handOver(ctx context.Context) {
 	s.handTo(heir)
 }
 
-// handTo hands the leadership to a server; where that fails the session ends.
+// transferTo transfers the leadership to a server. If that fails, the session ends.
 func (s *session) handTo(heir raft.Server) {
 	if err := s.raft.LeadershipTransferToServer(heir.ID, heir.Address).Error(); err != nil {
 		select {
@@ -196,13 +195,13 @@ func (s *session) handTo(heir raft.Server) {
 	}
 }
 
-// Invite has a leader feed a node that is to become a voter.
+// Invite makes the leader replicate to a node that is about to become a voter.
 func (e *Engine) Invite(v Voter) {
 	e.voters.invite(v)
 	e.reshape()
 }
 
-// Uninvite ends that. A node that votes by then stays a member.
+// Uninvite undoes Invite. A node that has become a voter by then stays a member.
 func (e *Engine) Uninvite(v Voter) {
 	e.voters.uninvite(v)
 	e.reshape()
@@ -214,13 +213,13 @@ func (e *Engine) reshape() {
 	}
 }
 
-// Membership is what a server is in Raft.
+// Membership is a server's status in Raft.
 type Membership struct {
 	Member, Votes, CaughtUp bool
 }
 
-// Member tells what a voter, or one that is to become one, is in Raft now. The
-// channel is closed at the next change of the membership that this leader makes.
+// Member returns the Raft status of a voter or an invited node. The channel is closed at the next
+// membership change that this leader makes.
 func (e *Engine) Member(v Voter) (Membership, <-chan struct{}) {
 	e.membersMu.Lock()
 	changed := e.membersChange
@@ -234,8 +233,8 @@ func (e *Engine) Member(v Voter) (Membership, <-chan struct{}) {
 	return Membership{Member: ok, Votes: ok && m.Suffrage == raft.Voter, CaughtUp: s.caughtUp(id)}, changed
 }
 
-// Settled tells whether Raft's members are the voters, and nobody else, or whoever
-// is left out is this node.
+// Settled reports whether Raft's membership matches the voters, apart from the removal of this
+// node.
 func (e *Engine) Settled() bool {
 	s := e.session.Load()
 	if s == nil {
@@ -245,8 +244,8 @@ func (e *Engine) Settled() bool {
 	return !more || next.do == changeResign
 }
 
-// IsMember tells whether this node is a member of the quorum, as far as it knows;
-// known is false while it does not run.
+// IsMember reports whether this node is a member of the quorum, according to its own log. known is
+// false while Raft is not running.
 func (e *Engine) IsMember() (member, known bool) {
 	s := e.session.Load()
 	if s == nil {
@@ -256,7 +255,7 @@ func (e *Engine) IsMember() (member, known bool) {
 	return member, true
 }
 
-// Directory is the directory that a voter of a static quorum has been seen with.
+// Directory returns the directory ID with which a voter of a static quorum has been seen.
 func (e *Engine) Directory(id protocol.NodeID) (protocol.UUID, bool) {
 	if id == e.cfg.NodeID {
 		return e.cfg.DirectoryID, true
@@ -272,8 +271,8 @@ func (e *Engine) membersChanged() {
 	e.membersChange = make(chan struct{})
 }
 
-// Resign hands the leadership to a voter that has the whole log, if this node leads and
-// there is one. It does not wait, and works even if the state machine is blocked.
+// Resign transfers the leadership to a voter that has the whole log, if this node leads and there
+// is one. It does not wait, and works even if the state machine is blocked.
 func (e *Engine) Resign() {
 	if s := e.session.Load(); s != nil && s.raft.State() == raft.Leader {
 		e.resigning.Store(true)

@@ -9,8 +9,8 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// The members are led to the voters one change at a time: who is new comes first, a
-// leader that is left out resigns last, and a static quorum stays as it is.
+// The membership follows the voters one change at a time. Additions come first, a removed leader
+// resigns last, and a static quorum does not change.
 func TestNextChange(t *testing.T) {
 	dir := func(n byte) protocol.UUID { return protocol.UUID{n} }
 	voter := func(id protocol.NodeID, d byte) Voter { return Voter{ID: id, DirectoryID: dir(d)} }

@@ -6,14 +6,14 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// office is the latest state of leadership: what the library says, which may
-// change many times before anybody looks, and what is published.
+// leadershipState combines the library's latest leadership notification, which may change many
+// times between reads, with the leadership that the engine publishes.
 type office struct {
 	mu      sync.Mutex
-	leading bool       // the library's last word
-	word    uint64     // counts its words, so that a fast loss and return is seen
-	raft    Leadership // as Raft has it
-	told    Leadership // as others told a node that is no member; no leader for nothing
+	leading bool       // the library's last notification
+	word    uint64     // counts notifications, so that a quick loss and re-election is noticed
+	raft    Leadership // according to Raft
+	told    Leadership // according to Engine.Told; NoNode if there was no report
 	cur     Leadership
 	changed chan struct{} // closed and replaced when cur changes
 }
@@ -23,8 +23,9 @@ func newOffice() *office {
 	return &office{cur: unknown, raft: unknown, told: unknown, changed: make(chan struct{})}
 }
 
-// heard takes the library's word. It must not block, since the library waits.
-// A loss is published at once; taking office has to wait for the first entry.
+// notify records a notification from the library, which waits for it, so it must not block. A loss
+// of leadership is published at once. A gain is published only after the term's first entry is
+// applied.
 func (o *office) heard(leading bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -46,14 +47,14 @@ func (o *office) resign(epoch protocol.ControllerEpoch) {
 	}
 }
 
-// listen returns the library's last word and its number.
+// lastNotification returns the library's last notification and its sequence number.
 func (o *office) listen() (leading bool, word uint64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.leading, o.word
 }
 
-// take publishes this node's leadership, unless there has been another word since.
+// acquire publishes this node's leadership, unless another notification has arrived since seq.
 func (o *office) take(word uint64, l Leadership) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -65,7 +66,7 @@ func (o *office) take(word uint64, l Leadership) bool {
 	return true
 }
 
-// follow publishes who else leads, unless this node has come to lead meanwhile.
+// follow publishes another node as the leader, unless this node has been elected meanwhile.
 func (o *office) follow(leader protocol.NodeID, epoch protocol.ControllerEpoch) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -75,7 +76,7 @@ func (o *office) follow(leader protocol.NodeID, epoch protocol.ControllerEpoch) 
 	}
 }
 
-// tell takes what a node that is no member has been told of the leader.
+// observe records the leader that a non-member has discovered.
 func (o *office) tell(leader protocol.NodeID, epoch protocol.ControllerEpoch) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -83,8 +84,8 @@ func (o *office) tell(leader protocol.NodeID, epoch protocol.ControllerEpoch) {
 	o.publishLocked()
 }
 
-// publishLocked publishes what Raft says, or what was told where that is of a later
-// epoch, or where Raft knows no leader.
+// publishLocked publishes Raft's leader. It publishes the observed leader instead if that has a
+// later epoch, or if Raft knows no leader in the same epoch.
 func (o *office) publishLocked() {
 	l := o.raft
 	if t := o.told; !l.Leading && (t.Epoch > l.Epoch || t.Epoch == l.Epoch && l.Leader == protocol.NoNode) {
@@ -98,7 +99,7 @@ func (o *office) publishLocked() {
 	o.changed = make(chan struct{})
 }
 
-// elected is what Raft says alone.
+// elected returns the leadership according to Raft alone.
 func (o *office) elected() Leadership {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -111,7 +112,7 @@ func (o *office) current() (Leadership, <-chan struct{}) {
 	return o.cur, o.changed
 }
 
-// holds reports whether this node is in office in an epoch.
+// leadsIn reports whether this node's leadership of epoch is published.
 func (o *office) holds(epoch protocol.ControllerEpoch) bool {
 	l, _ := o.current()
 	return l.Leading && l.Epoch == epoch

@@ -12,7 +12,7 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// TestOutcome has all that the library says of an entry.
+// TestOutcome covers every result that the library can return for an entry.
 func TestOutcome(t *testing.T) {
 	for _, tt := range []struct {
 		said error
@@ -23,7 +23,7 @@ func TestOutcome(t *testing.T) {
 		{raft.ErrLeadershipLost, ErrUnknownOutcome},
 		{raft.ErrAbortedByRestore, ErrUnknownOutcome},
 		{raft.ErrRaftShutdown, ErrUnknownOutcome},
-		{io.ErrUnexpectedEOF, ErrUnknownOutcome}, // of the store
+		{io.ErrUnexpectedEOF, ErrUnknownOutcome}, // an error of the store
 	} {
 		_, err := outcome(nil, tt.said)
 		if !errors.Is(err, tt.want) || !errors.Is(err, tt.said) {
@@ -35,7 +35,7 @@ func TestOutcome(t *testing.T) {
 	}
 }
 
-// opening is a SnapshotStore whose Open fails, and changes what is listed.
+// opening is a SnapshotStore whose Open fails and changes the list of snapshots.
 type opening struct {
 	listed
 	after listed
@@ -46,8 +46,7 @@ func (o *opening) Open(string) (SnapshotMeta, io.ReadCloser, error) {
 	return SnapshotMeta{}, nil, io.ErrUnexpectedEOF
 }
 
-// TestNewestSnapshotOrNone shows that the library never gets an older snapshot
-// than the newest, and when one that can not be opened ends the node.
+// The library only ever gets the newest snapshot. Failing to open that one is fatal.
 func TestNewestSnapshotOrNone(t *testing.T) {
 	cfg := bootConfig("")
 	members := raft.EncodeConfiguration(cfg.membership())
@@ -77,8 +76,7 @@ func TestNewestSnapshotOrNone(t *testing.T) {
 	}
 }
 
-// TestDeleteOrder shows that a crash between two pieces of a deletion leaves
-// one run of entries.
+// A crash between two chunks of a deletion leaves contiguous entries.
 func TestDeleteOrder(t *testing.T) {
 	const n = deleteChunk + 10
 	for _, tt := range []struct {

@@ -10,12 +10,11 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// pins remembers, per voter whose server id has no directory, the first one that
-// was seen for it, and refuses another one: that is a disk which has lost the
-// votes and entries of the voter whose place it takes.
+// pins remembers the first directory ID seen for each voter whose server ID has none, and refuses
+// any other. Another directory ID means a disk that lacks the voter's votes and entries.
 type pins struct {
 	logs *logStore
-	// answerInquiry tells a voter with an empty log how it stands with these pins.
+	// respondToInquiry responds to a voter with an empty log, based on these pins.
 	answerInquiry func(hello) welcome
 
 	mu   sync.Mutex
@@ -49,8 +48,7 @@ func (p *pins) of(id protocol.NodeID) protocol.UUID {
 	return p.seen[id]
 }
 
-// check pins the directory id of a peer that shows up for the first time, and
-// refuses one that is not the pinned one.
+// check pins a peer's directory ID on first contact, and later refuses any other.
 func (p *pins) check(who peerID) error {
 	if who.Directory == protocol.ZeroUUID {
 		return fmt.Errorf("node %d has no directory id", who.Node)
@@ -78,10 +76,9 @@ func (p *pins) check(who peerID) error {
 
 func storeKey(id raft.ServerID) []byte { return []byte("Store/" + string(id)) }
 
-// checkStore pins the store of a member that shows up for the first time, and refuses
-// another one of a voter: its disk is empty, whatever directory id it was given. One
-// that does not vote has nothing to have lost, so its pin is made anew. Of strangers
-// nothing is kept: there is no end of ids that somebody can make up.
+// checkStore pins a member's store ID on first contact. It refuses a voter with another store ID,
+// because that voter's disk was wiped, whatever its directory ID. A non-voter has no votes to lose,
+// so its pin is replaced. Non-members are not pinned, because callers can invent any number of IDs.
 func (p *pins) checkStore(id raft.ServerID, store protocol.UUID, member, votes bool) error {
 	if !member {
 		return nil
@@ -115,7 +112,7 @@ func (p *pins) replace(who peerID, id raft.ServerID, store protocol.UUID) error 
 	return p.checkStore(id, store, true, false)
 }
 
-// standingOf compares the caller of an inquiry with the pins, and changes none.
+// standingOf compares the caller of an inquiry with the pins, without changing them.
 func (p *pins) standingOf(h hello) (standing, error) {
 	if pinned := p.of(h.Caller.Node); !h.ByDirectory && pinned != protocol.ZeroUUID && pinned != h.Caller.Directory {
 		return standingReplaced, nil

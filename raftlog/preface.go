@@ -11,23 +11,22 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// Preface is how a Raft peer's connection starts, so that one listener can
-// serve Kafka's protocol and Raft: as a frame's size it is negative.
+// Preface starts every connection from a Raft peer, so that one listener can serve both Kafka's
+// protocol and Raft. Read as the size of a Kafka frame, it is negative.
 const Preface = "\xcbKLM"
 
-// prefaceVersion is the version of what follows, the hashicorp/raft RPCs included.
+// prefaceVersion is the version of the rest of the stream, including the hashicorp/raft RPCs.
 const prefaceVersion = 2
 
-// maxPrefaceBytes bounds what a stranger can make us read: the fields below
-// with the longest texts.
+// maxPrefaceBytes bounds what an unknown peer can make this node read. It fits the fields below
+// with the longest strings.
 const maxPrefaceBytes = 1024
 
-// peerID is who a Raft server is: a disk that was wiped comes back with
-// another directory id, and must not be taken for the voter it was, whose
-// votes and entries it has lost.
+// peerID identifies a Raft server. A wiped disk comes back with another directory ID, and must not
+// be mistaken for the voter whose votes and entries it has lost.
 type peerID struct {
 	Node      protocol.NodeID
-	Directory protocol.UUID // zero in hello.Want: any
+	Directory protocol.UUID // in hello.Want, zero matches any directory
 }
 
 func (p peerID) String() string {
@@ -37,17 +36,17 @@ func (p peerID) String() string {
 	return fmt.Sprintf("node %d (directory %s)", p.Node, p.Directory)
 }
 
-// hello is what the dialling side says.
+// hello is the preface that the dialing side sends.
 //
 //	magic            4  Preface
 //	version          1
 //	length           2  of all that follows
 //	cluster id       1 + n
 //	caller           4 + 16  node id, directory id
-//	wanted           4 + 16  whom the caller means to talk to
+//	wanted           4 + 16  the server that the caller expects
 //	by directory     1  the caller's server id: 0 = its node id, 1 = that and its directory id
 //	store            16  the caller's raft.db
-//	inquiry          1  optional, 1 = the caller only asks how it stands (founding.go)
+//	inquiry          1  optional, 1 = the caller only asks for its standing (founding.go)
 type hello struct {
 	Cluster     string
 	Caller      peerID
@@ -57,7 +56,7 @@ type hello struct {
 	Inquiry     bool
 }
 
-// server is the caller's id in Raft.
+// server returns the caller's server ID.
 func (h hello) server() raft.ServerID {
 	if h.ByDirectory {
 		return h.Caller.server()
@@ -65,13 +64,13 @@ func (h hello) server() raft.ServerID {
 	return serverID(h.Caller.Node)
 }
 
-// welcome is what the accepting side answers.
+// welcome is the accepting side's response to a hello.
 //
 //	magic            4
 //	version          1
 //	length           2
 //	code             1  0 = welcome, else refused
-//	answerer         4 + 16
+//	responder        4 + 16
 //	store            16  its raft.db
 //	reason           2 + n  for the caller's log, or the standing that an inquiry asked for
 type welcome struct {
@@ -83,7 +82,7 @@ type welcome struct {
 
 var errPreface = errors.New("malformed Raft preface")
 
-// versionError tells a preface of another version, whose body is not read.
+// versionError is the error for a preface of another version, whose body is not parsed.
 type versionError uint8
 
 func (v versionError) Error() string {
@@ -95,7 +94,7 @@ func appendPeer(b []byte, p peerID) []byte {
 	return append(b, p.Directory[:]...)
 }
 
-// framed puts magic, version and length before body.
+// framed prefixes body with the magic, version and length.
 func framed(body []byte) []byte {
 	b := append([]byte(Preface), prefaceVersion)
 	b = binary.BigEndian.AppendUint16(b, uint16(len(body)))
@@ -142,8 +141,8 @@ func readMagic(r io.Reader) error {
 	return nil
 }
 
-// readBody reads what follows the magic and no byte more, since Raft's RPCs
-// come next.
+// readBody reads the rest of the preface after the magic. It reads no further, because Raft's RPCs
+// follow.
 func readBody(r io.Reader) ([]byte, error) {
 	var head [3]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {
@@ -163,7 +162,7 @@ func readBody(r io.Reader) ([]byte, error) {
 	return body, nil
 }
 
-// cut is a cursor over a preface's body; bad is set at the first short read.
+// cursor reads a preface's body. The first short read sets bad.
 type cut struct {
 	b   []byte
 	bad bool

@@ -20,7 +20,7 @@ func TestPrefaceIsNoFrame(t *testing.T) {
 	}
 }
 
-// Golden bytes, kept for good: version 2. Version 1 lacked the last field.
+// Golden bytes of version 2, which must never change. Version 1 lacked the last field.
 func TestPrefaceGolden(t *testing.T) {
 	h := hello{
 		Cluster: "abc",
@@ -92,7 +92,7 @@ func FuzzPreface(f *testing.F) {
 	})
 }
 
-// side is one node's streams, which others dial under its listener's address.
+// side is one node's streams, which others dial at its listener's address.
 type side struct {
 	*streams
 	ln     net.Listener
@@ -139,7 +139,7 @@ func newSide(t *testing.T, node protocol.NodeID, dir protocol.UUID, cluster stri
 	return s
 }
 
-// listensAt has a node be found where another side listens.
+// listensAt maps a node ID to the address of another side.
 func (s *side) listensAt(id protocol.NodeID, where *side) {
 	s.voters.configured = append([]Voter{{ID: id, Endpoint: where.ln.Addr().String()}}, s.voters.configured...)
 }
@@ -149,11 +149,11 @@ func TestGreeting(t *testing.T) {
 	for _, tt := range []struct {
 		name    string
 		cluster string
-		target  protocol.NodeID // whom the caller means to find where node 2 is
+		target  protocol.NodeID // the node that the caller expects at node 2's address
 		caller  peerID
-		pinned  protocol.UUID // what the caller knows of the target
-		known   protocol.UUID // what node 2 knows of the caller
-		want    string        // in the error of one and the log of the other
+		pinned  protocol.UUID // the caller's pin for the target
+		known   protocol.UUID // node 2's pin for the caller
+		want    string        // in the caller's error and the server's log
 	}{
 		{name: "welcome", cluster: "c", target: 2, caller: peerID{1, a}},
 		{name: "welcome again", cluster: "c", target: 2, caller: peerID{1, a}, pinned: b, known: a},
@@ -188,7 +188,7 @@ func TestGreeting(t *testing.T) {
 					t.Fatal(err)
 				}
 				other := <-accepted
-				// Nothing of what follows the preface was swallowed.
+				// No bytes after the preface were consumed.
 				if _, err := conn.Write([]byte("x")); err != nil {
 					t.Fatal(err)
 				}
@@ -219,8 +219,8 @@ func TestGreeting(t *testing.T) {
 	}
 }
 
-// TestImpostor answers for another node than the caller looks for, and says so
-// too late to be refused.
+// In TestImpostor, a peer accepts the preface but responds as a different node than the caller
+// expects.
 func TestImpostor(t *testing.T) {
 	for _, tt := range []struct {
 		name string
@@ -247,8 +247,8 @@ func TestImpostor(t *testing.T) {
 	}
 }
 
-// TestGreetingByDirectory has servers meet whose ids name their directories: a disk
-// that was wiped is another server, and one that nobody has heard of is let in.
+// TestGreetingByDirectory connects servers whose IDs include their directories. A wiped disk is a
+// different server, and an unknown server is accepted.
 func TestGreetingByDirectory(t *testing.T) {
 	a, b, wiped := protocol.UUID{0xa}, protocol.UUID{0xb}, protocol.UUID{0xc}
 	for _, tt := range []struct {
@@ -307,9 +307,8 @@ func TestServerIDs(t *testing.T) {
 	}
 }
 
-// TestStore has a voter come with a raft.db made anew in a directory of the same id: by
-// the very format command of the first. It is refused on either side, until it votes no
-// more.
+// TestStore connects a voter with a new raft.db but the same directory ID, as after repeating the
+// format command. It is refused in both directions until it is no longer a voter.
 func TestStore(t *testing.T) {
 	a, b := protocol.UUID{0xa}, protocol.UUID{0xb}
 	server := newSide(t, 2, b, "c", nil)
@@ -358,8 +357,8 @@ func TestStore(t *testing.T) {
 	}
 }
 
-// TestStrangersLeaveNothing has servers call that are no members, as anybody can who
-// knows the cluster id: they are let in, to be heard of, and nothing is written.
+// Any caller that knows the cluster ID can connect as a non-member. It is accepted, because it may
+// be the leader, but nothing is written.
 func TestStrangersLeaveNothing(t *testing.T) {
 	b, db := protocol.UUID{0xb}, newFakeDB()
 	server := newSide(t, 2, b, "c", db)

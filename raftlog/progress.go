@@ -14,7 +14,7 @@ import (
 // loop. The connections below time out on lack of progress instead. Both rely on there
 // being one RPC at a time on a connection.
 const (
-	// receiveStall is how long a request that has begun may deliver nothing.
+	// receiveStall is how long a partly received request may make no progress.
 	receiveStall = 4 * time.Second
 	// writeChunk is the unit of progress when sending.
 	writeChunk = 64 << 10
@@ -42,7 +42,7 @@ func (c *inboundConn) Read(p []byte) (int, error) {
 	c.receiving = true
 	c.used.Store(time.Now().UnixNano())
 	if errors.Is(err, os.ErrDeadlineExceeded) {
-		_ = c.Conn.Close() // or the library would wait again, to drain the snapshot
+		_ = c.Conn.Close() // otherwise the library would wait again, to drain the snapshot
 	}
 	return n, err
 }
@@ -59,7 +59,7 @@ type outboundConn struct {
 	timeout  time.Duration // for an RPC without data
 	slowdown *atomic.Int32 // halvings of assumedRate, shared by all connections to the peer
 	pending  int           // bytes written since the last response
-	began    time.Time     // of the first of them
+	began    time.Time     // when the first of them was written
 }
 
 // Write also replaces the library's deadline, as Read does.

@@ -12,9 +12,8 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// enqueueStep is how long one attempt to hand the library an entry takes, which
-// it can not take back on a cancelled context. Its main loop does not take
-// entries while it writes.
+// enqueueStep bounds one attempt to enqueue an entry in the library, which takes no context. Its
+// main loop accepts no entries while it writes.
 const enqueueStep = 50 * time.Millisecond
 
 // Propose appends one entry and waits until it is applied here; see Log.
@@ -27,8 +26,7 @@ func (e *Engine) Propose(ctx context.Context, epoch protocol.ControllerEpoch, da
 		return Skipped, fmt.Errorf("propose in epoch %d: %w", epoch, protocol.ErrNotController)
 	}
 	begin := time.Now()
-	// The caller may use its buffer again before an entry of unknown outcome
-	// has been applied.
+	// The caller may reuse its buffer before an entry of unknown outcome has been applied.
 	res, err := s.append(ctx, bytes.Clone(data))
 	if err == nil && res.term != uint64(epoch) && res.offset == Skipped {
 		err = fmt.Errorf("appended in epoch %d: %w", res.term, protocol.ErrNotController)
@@ -41,9 +39,9 @@ func (e *Engine) Propose(ctx context.Context, epoch protocol.ControllerEpoch, da
 	return res.offset, nil
 }
 
-// append hands the library one entry when its turn has come, and waits for its
-// fate. The turn ends with the fate, not with the waiting: one entry is in
-// flight at a time, whatever the callers' deadlines.
+// append waits for its turn, passes one entry to the library, and waits for the outcome. The turn
+// ends when the outcome is known, even if the caller stops waiting earlier, so only one entry is
+// ever in flight.
 func (s *session) append(ctx context.Context, data []byte) (result, error) {
 	dead := s.e.fail.dead
 	select {
@@ -80,9 +78,9 @@ func (s *session) append(ctx context.Context, data []byte) (result, error) {
 	}
 }
 
-// outcome maps what the library says of an entry. Only an entry that it did not
-// accept is surely not in the log: after a lost leadership, a shutdown or an
-// error of the disk it may be there, and another leader may commit it.
+// outcome translates the library's result for an entry. Only an entry that the library did not
+// accept is certainly absent from the log. After a lost leadership, a shutdown or a disk error it
+// may be present, and another leader may commit it.
 func outcome(future raft.ApplyFuture, err error) (result, error) {
 	switch {
 	case err == nil:

@@ -12,16 +12,15 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// quorumStateFile is Kafka's record of the election. Raft's own truth is in
-// Bolt; this file is written for Kafka's readers, once a leader is known, so
-// that a Kafka controller can be started on a copy of the directory.
+// quorumStateFile is Kafka's record of the last election. Raft's own state is in Bolt. This file is
+// written once a leader is known, so that Kafka's tools can read it and a Kafka controller can
+// start on a copy of the directory.
 const quorumStateFile = "quorum-state"
 
-// quorumState is the file's JSON object, one line without an end, in the order
-// in which Kafka writes it. Version 0 is that of a static quorum; version 1 has
-// no cluster id, applied offset and voters.
+// quorumState is the file's JSON object: one line without a newline, with the fields in Kafka's
+// order. Version 0 is for a static quorum. Version 1 has no cluster ID, applied offset or voters.
 type quorumState struct {
-	ClusterID     string                   `json:"clusterId"` // always empty in Kafka's too
+	ClusterID     string                   `json:"clusterId"` // always empty, as in Kafka
 	LeaderID      protocol.NodeID          `json:"leaderId"`
 	LeaderEpoch   protocol.ControllerEpoch `json:"leaderEpoch"`
 	VotedID       protocol.NodeID          `json:"votedId"`
@@ -34,7 +33,7 @@ type quorumVoter struct {
 	ID protocol.NodeID `json:"voterId"`
 }
 
-// dynamicQuorumState is version 1, of a dynamic quorum: its voters are in the log.
+// dynamicQuorumState is version 1, for a dynamic quorum, whose voters are in the log.
 type dynamicQuorumState struct {
 	LeaderID         protocol.NodeID          `json:"leaderId"`
 	LeaderEpoch      protocol.ControllerEpoch `json:"leaderEpoch"`
@@ -43,7 +42,6 @@ type dynamicQuorumState struct {
 	DataVersion      int16                    `json:"data_version"`
 }
 
-// newQuorumState is what to write while leader leads in epoch.
 func newQuorumState(leader protocol.NodeID, epoch protocol.ControllerEpoch, voters []Voter) quorumState {
 	qs := quorumState{LeaderID: leader, LeaderEpoch: epoch, VotedID: protocol.NoNode}
 	for _, v := range voters {
@@ -55,7 +53,6 @@ func newQuorumState(leader protocol.NodeID, epoch protocol.ControllerEpoch, vote
 	return qs
 }
 
-// encode is the file's content.
 func (qs quorumState) encode() ([]byte, error) {
 	if qs.DataVersion == 0 {
 		return json.Marshal(qs)
@@ -66,7 +63,7 @@ func (qs quorumState) encode() ([]byte, error) {
 	})
 }
 
-// readQuorumState reads the file; ok is false where there is none.
+// readQuorumState reads the file. ok is false if it does not exist.
 func readQuorumState(dir string) (qs quorumState, ok bool, err error) {
 	path := filepath.Join(dir, quorumStateFile)
 	raw, err := os.ReadFile(path)
@@ -85,7 +82,7 @@ func readQuorumState(dir string) (qs quorumState, ok bool, err error) {
 	return qs, true, nil
 }
 
-// write replaces the file, or leaves the old one.
+// write replaces the file atomically.
 func (qs quorumState) write(dir string) error {
 	return ballast.Retry(dir, func() error { return qs.writeOnce(dir) })
 }
@@ -119,9 +116,8 @@ func (qs quorumState) writeOnce(dir string) error {
 	return nil
 }
 
-// WriteObserverState writes quorum-state for a node that is no Raft member and
-// follows the metadata log as an observer does: who leads, and in which epoch.
-// voters are those of a static quorum, nil where they are in the log.
+// WriteObserverState writes the leader and epoch to the quorum-state of an observer that is not a
+// Raft member. voters are those of a static quorum, or nil if the voters are in the log.
 func WriteObserverState(dir string, leader protocol.NodeID, epoch protocol.ControllerEpoch, voters []protocol.NodeID) error {
 	qs := quorumState{LeaderID: leader, LeaderEpoch: epoch, VotedID: protocol.NoNode}
 	for _, id := range voters {
@@ -133,22 +129,21 @@ func WriteObserverState(dir string, leader protocol.NodeID, epoch protocol.Contr
 	return qs.write(dir)
 }
 
-// ReadObserverEpoch returns the newest epoch that WriteObserverState wrote, 0
-// where there is none.
+// ReadObserverEpoch returns the last epoch that WriteObserverState wrote, or 0.
 func ReadObserverEpoch(dir string) (protocol.ControllerEpoch, error) {
 	qs, _, err := readQuorumState(dir)
 	return qs.LeaderEpoch, err
 }
 
-// Election is what quorum-state tells, klamm's or Apache Kafka's.
+// Election is the content of a quorum-state file that klamm or Apache Kafka wrote.
 type Election struct {
-	Leader protocol.NodeID // NoNode where unknown
+	Leader protocol.NodeID // NoNode if unknown
 	Epoch  protocol.ControllerEpoch
 	Voted  protocol.NodeID   // in Epoch; klamm keeps its votes in its own store
 	Voters []protocol.NodeID // nil in a dynamic quorum, whose voters are in the log
 }
 
-// ReadElection reads quorum-state; ok is false where there is none.
+// ReadElection reads quorum-state. ok is false if the file does not exist.
 func ReadElection(dir string) (e Election, ok bool, err error) {
 	qs, ok, err := readQuorumState(dir)
 	if err != nil || !ok {

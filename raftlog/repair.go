@@ -7,17 +7,17 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// repairLog deletes the entries that the newest snapshot does not vouch for. It runs
-// before Raft starts and whenever a snapshot is installed. The term and the vote stay.
+// repairLog deletes the entries that the newest snapshot does not prove to be committed. It runs
+// before Raft starts and whenever a snapshot is installed. The term and the vote are kept.
 //
-// An entry at or below the snapshot's index is known to be committed only if the log
-// runs from it, without a gap, to an entry with the snapshot's index and term. The
-// library keeps the others too. As a leader it would send them with its commit index,
-// and a follower would apply an entry that was never committed. A conflicting entry at
-// the snapshot's index also makes the leader resend the snapshot forever (#697).
+// An entry at or below the snapshot's index is known to be committed only if the log runs from it,
+// without a gap, to an entry with the snapshot's index and term. The library keeps the others too.
+// As a leader it would send them with its commit index, and a follower would apply an entry that
+// was never committed. A conflicting entry at the snapshot's index also makes the leader resend the
+// snapshot forever (#697).
 //
-// The library's MonotonicLogStore is no substitute: it also deletes acknowledged entries
-// after a snapshot that does match, and it does not cover a crash.
+// The library's MonotonicLogStore is no substitute: it also deletes acknowledged entries after a
+// snapshot that does match, and it does not cover a crash.
 func repairLog(logs *logStore, snaps *snapshotStore) (repaired bool, err error) {
 	metas, err := snaps.store.List()
 	if err != nil {

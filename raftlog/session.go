@@ -12,14 +12,14 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// settleTimeout is how long a stop waits for the entry in flight.
+// drainTimeout is how long a shutdown waits for the entry in flight.
 const settleTimeout = 2 * time.Second
 
-// stopTimeout is how long a stop waits for the library. It is passed only
-// where the state machine or the disk hangs.
+// stopTimeout is how long a shutdown waits for the library. It expires only if the state machine or
+// the disk hangs.
 const stopTimeout = 10 * time.Second
 
-// session is one life of the library: from NewRaft to its shutdown.
+// session is one run of the library, from NewRaft to its shutdown.
 type session struct {
 	e       *Engine
 	raft    *raft.Raft
@@ -27,14 +27,13 @@ type session struct {
 	streams *streams
 	trans   *transport
 	herald  *herald
-	detect  *detector     // nil where failures are found by timeout only
-	wake    chan struct{} // size 1: something about leadership may have changed
+	detect  *detector     // nil without Config.FastFailureDetection
+	wake    chan struct{} // size 1: the leadership may have changed
 	reshape chan struct{} // size 1: voters or members may have changed
-	unfit   chan error    // size 1: the library can not go on in this session
+	unfit   chan error    // size 1: the library must be restarted
 }
 
-// elect starts an election at once, where this node has a vote; it reports whether
-// it has.
+// elect starts an election at once if this node is a voter, and reports whether it is.
 func (s *session) elect() bool {
 	if _, votes := s.membership(s.e.own); !votes {
 		return false
@@ -43,7 +42,6 @@ func (s *session) elect() bool {
 	return true
 }
 
-// sight is what Raft says of the leadership now.
 func (s *session) sight() sight {
 	r := s.trans.raft.Load()
 	if r == nil {
@@ -56,7 +54,7 @@ func (s *session) sight() sight {
 // poke wakes watch. It never blocks: Raft's main loop calls it.
 func (s *session) poke() { poke(s.wake) }
 
-// newSession puts together what a life of the library has around it; nothing runs yet.
+// newSession assembles a session without starting it.
 func (e *Engine) newSession() *session {
 	s := &session{
 		e: e, fsm: newFSM(e.cfg.StateMachine, e.fail, e.applied),
@@ -83,11 +81,11 @@ func (e *Engine) newSession() *session {
 	return s
 }
 
-// runSession starts the library and returns after it has ended: with nil when
-// ctx is done, errSnapshotLoop, errTransfer, or the fatal error.
+// runSession starts the library and returns after it has stopped. The result is nil if ctx is done,
+// errSnapshotLoop, errTransfer, or the fatal error.
 func (e *Engine) runSession(ctx context.Context) error {
 	s := e.newSession()
-	// Size 0: the library waits until the word is heard.
+	// Unbuffered, so that the library waits until its notification is received.
 	notify := make(chan bool)
 	if err := s.start(notify); err != nil {
 		_ = s.trans.Close()
@@ -114,7 +112,7 @@ func (e *Engine) runSession(ctx context.Context) error {
 		watcher.Go(func() { s.resignWhenStalled(watchCtx) })
 	}
 	if s.alone() {
-		// Nobody else can have been elected, so there is nobody to wait for.
+		// No other node can have been elected, so there is no need to wait for a timeout.
 		background.Go(func() { s.elect() })
 	}
 	e.session.Store(s)
@@ -155,8 +153,8 @@ func (e *Engine) runSession(ctx context.Context) error {
 }
 
 // resignWhenStalled gives up the leadership when a write to the Raft store hangs. The library
-// cannot hand it over, because its main loop waits for that write while its heartbeats go on.
-// So the transport falls silent for the rest of the term, and the other voters hold an election.
+// cannot transfer it, because its main loop waits for that write while its heartbeats continue. So
+// the transport stops sending for the rest of the term, and the other voters hold an election.
 func (s *session) resignWhenStalled(ctx context.Context) {
 	for {
 		select {
@@ -171,11 +169,11 @@ func (s *session) resignWhenStalled(ctx context.Context) {
 	}
 }
 
-// start makes the library. It restores the newest snapshot on this goroutine.
+// start starts the library, which restores the newest snapshot on this goroutine.
 func (s *session) start(notify chan<- bool) (err error) {
 	e := s.e
 	defer func() {
-		// The library panics on some of what it reads at the start.
+		// The library panics on some invalid data that it reads at startup.
 		if r := recover(); r != nil {
 			err = fmt.Errorf("start raft: %v", r)
 		}
@@ -192,8 +190,8 @@ func (s *session) start(notify chan<- bool) (err error) {
 	e.logs.guarded.Store(true)
 	s.fsm.started.Store(true)
 	s.trans.raft.Store(s.raft)
-	// An observer without a channel can neither block nor miss anything: its
-	// filter is called for each event.
+	// An observer without a channel never blocks or drops an event, because its filter is called
+	// for each one.
 	s.raft.RegisterObserver(raft.NewObserver(nil, false, func(*raft.Observation) bool {
 		s.poke()
 		return false
@@ -207,7 +205,7 @@ func (s *session) start(notify chan<- bool) (err error) {
 	return nil
 }
 
-// hear drains the library's leadership channel, on which it blocks. This
+// receiveNotifications drains the library's leadership channel, on which the library blocks. This
 // goroutine never calls the library.
 func (s *session) hear(notify <-chan bool, ended <-chan struct{}) {
 	for {
@@ -221,9 +219,9 @@ func (s *session) hear(notify <-chan bool, ended <-chan struct{}) {
 	}
 }
 
-// leader is who leads, and in which term. The library forgets a leader before it
-// takes another term, so both are of one moment where the term has not moved:
-// observers are told both, and two leaders of one epoch would stop a Kafka broker.
+// leader returns the leader and its term. The library forgets the leader before it changes the
+// term, so the two are consistent if the term has not changed between the reads. Observers receive
+// both, and a Kafka broker would stop if it saw two leaders in one epoch.
 func (s *session) leader() (protocol.NodeID, uint64) {
 	for {
 		term := s.raft.CurrentTerm()
@@ -234,8 +232,8 @@ func (s *session) leader() (protocol.NodeID, uint64) {
 	}
 }
 
-// watch follows what has been heard: takes office, or tells who else leads,
-// and keeps quorum-state.
+// watch reacts to leadership changes. It assumes the leadership or publishes the other leader, and
+// updates quorum-state.
 func (s *session) watch(ctx context.Context) {
 	e := s.e
 	var taken uint64
@@ -278,20 +276,20 @@ func (s *session) watch(ctx context.Context) {
 	}
 }
 
-// takeOffice proposes the first entry of a leadership, and publishes the
-// leadership once it is applied here: then so is everything before it.
+// assumeLeadership proposes the first entry of a term, and publishes the leadership once that
+// entry, and so every earlier one, is applied here.
 func (s *session) takeOffice(ctx context.Context, word uint64) bool {
 	e := s.e
 	if !e.cfg.static() && (e.cfg.LogVoters == nil || len(e.cfg.LogVoters()) == 0) {
-		// The first entry says who the voters are unless the log has said so, which
-		// it may have in entries that are not applied yet.
+		// The first entry lists the voters unless the log already does. Apply all earlier entries
+		// to find out.
 		if err := s.raft.Barrier(0).Error(); err != nil {
 			return false
 		}
 	}
 	for ctx.Err() == nil {
-		// The term may be newer than the leadership that was heard of, or gone
-		// when the entry is appended. The term in which it was tells.
+		// The term may be newer than the notification, and may end before the entry is appended.
+		// The term of the appended entry decides.
 		epoch := protocol.ControllerEpoch(s.raft.CurrentTerm())
 		res, err := s.append(ctx, e.cfg.FirstEntry(epoch))
 		if err != nil {
@@ -324,10 +322,10 @@ func (s *session) alone() bool {
 	return len(voters) == 1 && voters[0].ID == s.e.own
 }
 
-// servers are the members of the quorum as this node's log has them last.
+// servers returns the latest membership in this node's log.
 func (s *session) servers() []raft.Server { return s.raft.GetConfiguration().Configuration().Servers }
 
-// membership tells what a server is, as this node's log has it last.
+// membership returns a server's status in the latest membership in this node's log.
 func (s *session) membership(id raft.ServerID) (member, votes bool) {
 	if s.trans.raft.Load() == nil {
 		return false, false
@@ -345,8 +343,8 @@ func (s *session) member(id raft.ServerID) (raft.Server, bool) {
 	return servers[i], true
 }
 
-// settle waits for the entry in flight, so that its proposer learns its fate,
-// and keeps its place, so that none follows.
+// drain waits for the entry in flight, so that its proposer learns the outcome. It keeps the turn,
+// so that no other entry follows.
 func (s *session) settle() {
 	timer := time.NewTimer(settleTimeout)
 	defer timer.Stop()
@@ -357,10 +355,9 @@ func (s *session) settle() {
 	}
 }
 
-// resign hands leadership to a voter that has everything, so that a clean stop
-// of the leader costs a few milliseconds instead of an election timeout. A
-// transfer can leave the library unfit to lead (#696), which does not matter to
-// one that is about to end.
+// resign transfers the leadership to a voter that has the whole log, so that a clean shutdown of
+// the leader costs a few milliseconds instead of an election timeout. A transfer can leave the
+// library unable to lead (#696), which does not matter during shutdown.
 func (s *session) resign() {
 	if s.raft.State() != raft.Leader {
 		return
@@ -372,7 +369,7 @@ func (s *session) resign() {
 	}
 }
 
-// heir is a voter that has all of the log.
+// successor returns another voter that has the whole log.
 func (s *session) heir() (raft.Server, bool) {
 	last, term := s.raft.LastIndex(), s.raft.CurrentTerm()
 	for _, srv := range s.servers() {
@@ -383,8 +380,8 @@ func (s *session) heir() (raft.Server, bool) {
 	return raft.Server{}, false
 }
 
-// replaceable reports whether this node leads voters of whom so many answer that they
-// could elect another one. It asks nothing of the main loop, which may be stuck in a write.
+// replaceable reports whether this node leads and enough other voters respond to elect a new
+// leader. It does not call the main loop, which may be blocked in a write.
 func (s *session) replaceable() bool {
 	if s.raft.State() != raft.Leader {
 		return false
@@ -403,7 +400,7 @@ func (s *session) replaceable() bool {
 	return answering > voters/2
 }
 
-// shutdown ends the library and its connections; false if it does not end.
+// shutdown stops the library and closes its connections. It returns false if that times out.
 func (s *session) shutdown() bool {
 	future := s.raft.Shutdown()
 	_ = s.trans.Close()

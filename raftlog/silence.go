@@ -10,13 +10,13 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// The library notices a silent leader after one to three heartbeat timeouts, and its leader
-// resigns after one. No timeout both replaces a frozen leader quickly and survives a short
-// pause. So the library gets a long timeout, and followers that have heard nothing for
-// Config.SilenceTimeout poll the other voters. If a majority agrees, one starts an election.
+// The library notices a silent leader after one to three heartbeat timeouts, and its leader resigns
+// after one. No single timeout both replaces a frozen leader quickly and survives a short pause. So
+// the library gets a long timeout, and followers that have heard nothing for Config.SilenceTimeout
+// poll the other voters. If a majority agrees, one starts an election.
 //
-// A poll is a pre-vote request of term 0, which older releases refuse. Silence is counted in
-// ticks, so a follower that is paused, starved or stuck in a write does not blame the leader.
+// A poll is a pre-vote request of term 0, which older releases refuse. Silence is counted in ticks,
+// so a follower that is paused, starved or blocked in a write does not blame the leader.
 const (
 	// silenceTicks is the number of ticks in a SilenceTimeout.
 	silenceTicks = 15
@@ -101,7 +101,7 @@ func (w *silence) poll(ctx context.Context) bool {
 	return missing == 0
 }
 
-// grant answers another voter's poll.
+// grant reports whether this node agrees to another voter's poll.
 func (w *silence) grant(req *raft.RequestPreVoteRequest) bool {
 	if w.ticks.Load() < silenceTicks-rankTicks || w.raft.State() == raft.Leader || time.Since(w.raft.LastContact()) < w.e.cfg.SilenceTimeout/2 {
 		return false
@@ -109,11 +109,11 @@ func (w *silence) grant(req *raft.RequestPreVoteRequest) bool {
 	if index, term := w.lastEntry(); term > req.LastLogTerm || term == req.LastLogTerm && index > req.LastLogIndex {
 		return false
 	}
-	w.ticks.Store(silenceTicks - rankTicks) // a poll of this node would split the vote
+	w.ticks.Store(silenceTicks - rankTicks) // a poll by this node would split the vote
 	return true
 }
 
-// lastEntry returns the end of the log or of the snapshot, which the library has only as text.
+// lastEntry returns the end of the log or of the snapshot, which the library exposes only as text.
 func (w *silence) lastEntry() (index, term uint64) {
 	stats := w.raft.Stats()
 	for _, of := range []string{"last_log", "last_snapshot"} {

@@ -18,8 +18,8 @@ type snapshotStore struct {
 	fail  *failure
 }
 
-// snapshotReader carries a snapshot's description to fsm.Restore, to which the
-// library gives bytes only.
+// snapshotReader carries a snapshot's metadata to fsm.Restore, to which the library passes only a
+// reader.
 type snapshotReader struct {
 	io.ReadCloser
 	meta SnapshotMeta
@@ -34,9 +34,9 @@ func (s *snapshotStore) Create(_ raft.SnapshotVersion, index, term uint64, c raf
 	})
 }
 
-// List returns the newest snapshot only. Given several, the library would fall
-// back to an older one when the newest is damaged, and then miss the entries
-// that were trimmed behind the newest. The node stops instead.
+// List returns only the newest snapshot. Given several, the library would fall back to an older one
+// if the newest is damaged, and would then lack the entries that were trimmed after the newest was
+// taken. The node stops instead.
 func (s *snapshotStore) List() ([]*raft.SnapshotMeta, error) {
 	metas, err := s.store.List()
 	if err != nil || len(metas) == 0 {
@@ -49,8 +49,8 @@ func (s *snapshotStore) List() ([]*raft.SnapshotMeta, error) {
 	return []*raft.SnapshotMeta{m}, nil
 }
 
-// Open opens a snapshot. A leader that can not read its newest one would stay
-// in office and starve every follower that needs it (#522), so that is fatal.
+// Open opens a snapshot. Failing to open the newest one is fatal, because the node would stay
+// leader and starve every follower that needs it (#522).
 func (s *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	meta, r, err := s.store.Open(id)
 	if err != nil {
@@ -87,9 +87,8 @@ func libraryMeta(m SnapshotMeta) (*raft.SnapshotMeta, error) {
 	}, nil
 }
 
-// checkConnected refuses a log that does not begin where the newest snapshot
-// ends, as after a snapshot was removed by hand. The library would find out by
-// a panic, or not at all.
+// checkConnected refuses a log that does not continue the newest snapshot, as after a snapshot was
+// removed by hand. The library would panic, or not notice.
 func checkConnected(logs *logStore, snaps *snapshotStore) error {
 	metas, err := snaps.store.List()
 	if err != nil {

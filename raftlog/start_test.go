@@ -16,7 +16,7 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// listed is a SnapshotStore that has descriptions only.
+// listed is a SnapshotStore that holds only metadata.
 type listed []SnapshotMeta
 
 func (l listed) Create(SnapshotMeta) (SnapshotSink, error) { return nowhere{}, nil }
@@ -25,20 +25,20 @@ func (l listed) Open(string) (SnapshotMeta, io.ReadCloser, error) {
 	return SnapshotMeta{}, nil, os.ErrNotExist
 }
 
-// nowhere is a sink, and a state of no bytes.
+// nowhere is a sink that discards, and an empty snapshot.
 type nowhere struct{ SnapshotSink }
 
 func (nowhere) Close() error                     { return nil }
 func (nowhere) WriteTo(io.Writer) (int64, error) { return 0, nil }
 func (nowhere) Release()                         {}
 
-// inheriting gives a lone voter a state to begin with.
+// inheriting gives a lone voter an inherited state.
 func inheriting(c *Config) {
 	c.Voters = c.Voters[:1]
 	c.Inherited = func() (Snapshot, error) { return nowhere{}, nil }
 }
 
-// TestQuorumState has the bytes that a Kafka 4.4 controller wrote.
+// TestQuorumState uses the bytes that a Kafka 4.4 controller wrote.
 func TestQuorumState(t *testing.T) {
 	const kafka = `{"clusterId":"","leaderId":1,"leaderEpoch":1,"votedId":-1,"appliedOffset":0,"currentVoters":[{"voterId":1}],"data_version":0}`
 	dir := t.TempDir()
@@ -123,7 +123,7 @@ func TestBootstrap(t *testing.T) {
 	}
 }
 
-// TestBootstrapAfterCrash dies after each write of a bootstrap.
+// TestBootstrapAfterCrash crashes after each write of a bootstrap.
 func TestBootstrapAfterCrash(t *testing.T) {
 	for n := range 3 {
 		db, cfg := newFakeDB(), bootConfig(t.TempDir())
@@ -184,7 +184,7 @@ func TestBootstrapRefuses(t *testing.T) {
 		epoch  protocol.ControllerEpoch // in quorum-state; 0 = no file
 		fresh  bool
 		snaps  listed
-		want   string // "" = goes on
+		want   string // "" if bootstrap succeeds
 		term   uint64
 	}{
 		{name: "as it was", epoch: 1, term: 1},
@@ -334,7 +334,7 @@ func TestLogLevels(t *testing.T) {
 	l.Info("entering follower state")
 	l.Warn("heartbeat timeout reached", "last-leader-addr", raft.ServerAddress("1"), "took", hclog.Fmt("%d ms", 7))
 	l.Error("failed to get log", "error", io.EOF, "odd")
-	// Messages about a peer that is away appear only at the debug level.
+	// Messages about an unreachable peer appear only at the debug level.
 	for _, l := range []hclog.Logger{l, newRaftLogger(zerolog.New(&out).Level(zerolog.DebugLevel))} {
 		l.Error("failed to heartbeat to", "error", io.EOF)
 		l.Warn("failed to contact", "time", time.Second)
@@ -371,12 +371,12 @@ func TestOffice(t *testing.T) {
 	if o.holds(3) {
 		t.Error("the loss was not published at once")
 	}
-	// Lost and won again before anybody looked.
+	// The leadership is lost and regained between two reads.
 	o.heard(true)
 	if o.take(word, Leadership{Leading: true, Epoch: 3, Leader: 1}) {
 		t.Error("office was taken on an old word")
 	}
-	// The library waits until its word is heard, whoever looks and when.
+	// The library blocks on each notification, so notify must not depend on readers.
 	for i := range 1000 {
 		o.heard(i%2 == 0)
 	}
@@ -385,8 +385,8 @@ func TestOffice(t *testing.T) {
 	}
 }
 
-// A dynamic quorum's quorum-state is Kafka's version 1, and its voter is this
-// directory or nobody.
+// A dynamic quorum writes version 1 of quorum-state. A voter with this node's ID must have this
+// node's directory.
 func TestDynamicQuorum(t *testing.T) {
 	dir := t.TempDir()
 	own := Voter{ID: 1, DirectoryID: protocol.NewUUID()}

@@ -11,8 +11,7 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// Status reports the progress of the voters: all of them on the leader, this
-// node's own elsewhere.
+// Status reports the progress of all voters on the leader, and only of this node elsewhere.
 func (e *Engine) Status() Status {
 	l, _ := e.office.current()
 	out := Status{Leadership: l}
@@ -45,9 +44,8 @@ func millis(t time.Time) int64 {
 	return t.UnixMilli()
 }
 
-// TakeSnapshot writes a snapshot of what is applied and trims the log, keeping
-// trailingEntries. A snapshot goes on after ctx is done: the library can not
-// stop it.
+// TakeSnapshot writes a snapshot of the applied state and trims the log, keeping trailingEntries.
+// The snapshot continues after ctx is done, because the library cannot cancel it.
 func (e *Engine) TakeSnapshot(ctx context.Context) error {
 	s := e.session.Load()
 	if s == nil {

@@ -18,33 +18,32 @@ type database interface {
 	io.Closer
 }
 
-// deleteChunk bounds the entries that one transaction deletes. Bolt has one
-// writer: a long deletion behind a snapshot would hold up the leader's append.
+// deleteChunk bounds the entries that one transaction deletes. Bolt has one writer, so a long
+// deletion after a snapshot would delay the leader's appends.
 const deleteChunk = 1024
 
-// logStore stands between Raft and Bolt. A write that fails or takes longer
-// than the deadline ends the engine: after a failed fsync the kernel may have
-// dropped the pages, so a second try that succeeds proves nothing, and a
-// leader whose disk hangs keeps its office by its heartbeats for as long as
-// the process lives (hashicorp/raft #503, #614, #666).
+// logStore wraps Bolt for Raft. A write that fails or exceeds the deadline ends the engine. After a
+// failed fsync the kernel may have dropped the pages, so a successful retry proves nothing. A
+// leader whose disk hangs would keep its leadership through its heartbeats for as long as the
+// process runs (hashicorp/raft #503, #614, #666).
 //
-// The library would panic on some of these errors, retry on others. It sees
-// none of them: the goroutine that asked ends, by Goexit, which runs the
-// library's deferred clean-up (waiters are answered, replication stops).
+// The library would panic on some of these errors and retry others, so it sees none of them. The
+// calling goroutine exits with Goexit, which runs the library's deferred cleanup: waiters get a
+// response, and replication stops.
 type logStore struct {
 	db       database
 	deadline time.Duration
-	inTheWay func() bool   // this node leads, and the others could go on without it
-	stalled  chan struct{} // size 1: a leader that is in the way has passed leaderDeadline
+	inTheWay func() bool   // this node leads, and the other voters could replace it
+	stalled  chan struct{} // size 1: a write of a replaceable leader has exceeded leaderDeadline
 	fail     *failure
-	hung     atomic.Bool // a write never came back: Close would wait for it
-	guarded  atomic.Bool // Raft's goroutines run, so their errors must not reach them
-	early    early       // what was read before that
+	hung     atomic.Bool // a write never returned, so Close would block
+	guarded  atomic.Bool // Raft's goroutines are running, and errors must not reach them
+	early    early       // entries read before guarded was set
 	verify   verifier
 	base     atomic.Pointer[raft.Log] // see baseEntry
 }
 
-// start says that the library is about to start, on the caller's goroutine.
+// start prepares the store for the library to start on the caller's goroutine.
 func (s *logStore) start() {
 	s.early.begin()
 	s.guarded.Store(false)
@@ -54,18 +53,17 @@ func newLogStore(db database, deadline time.Duration, fail *failure) *logStore {
 	return &logStore{db: db, deadline: deadline, inTheWay: func() bool { return false }, stalled: make(chan struct{}, 1), fail: fail}
 }
 
-// leaderDeadline is how long a leader that the others can do without may wait for a write.
-// It then resigns. It exits only at the general deadline, because a busy disk takes seconds
-// too, and often on all voters at once.
+// leaderDeadline is how long a replaceable leader may wait for a write before it resigns. It exits
+// only at the general deadline, because a busy disk takes seconds too, and often on all voters at
+// once.
 const leaderDeadline = 4 * time.Second
 
-// deadlinePart is the step in which a deadline is waited for. A process that
-// stood still, or its machine, finds one or two of them over when it goes on,
-// however long that was; the disk has the others.
+// deadlineTick is the unit in which deadlines are counted. A pause of the process or the machine,
+// however long, counts as only one or two ticks, and the disk gets the rest.
 const deadlinePart = 500 * time.Millisecond
 
-// write runs one mutation with the deadline and reports its failure. What has
-// timed out goes on in its goroutine, which nothing can end but the process.
+// write runs one mutation with the deadline, and fails the engine on an error. A mutation that
+// times out continues in its goroutine until the process exits.
 func (s *logStore) write(op string, f func() error) error {
 	if err := s.fail.get(); err != nil {
 		return err
@@ -83,7 +81,7 @@ func (s *logStore) write(op string, f func() error) error {
 	return err
 }
 
-// await waits until a mutation is done, or so many parts are over that it is given up.
+// await waits until a mutation is done, or until the ticks add up to the deadline.
 func (s *logStore) await(done <-chan error, parts <-chan time.Time) error {
 	for waited := deadlinePart; ; waited += deadlinePart {
 		select {
@@ -101,7 +99,7 @@ func (s *logStore) await(done <-chan error, parts <-chan time.Time) error {
 	}
 }
 
-// stop ends the calling goroutine, which is one of Raft's, where err is set.
+// stop exits the calling goroutine if err is set and Raft is running.
 func (s *logStore) stop(err error) error {
 	if err != nil && s.guarded.Load() {
 		runtime.Goexit()
@@ -112,9 +110,8 @@ func (s *logStore) stop(err error) error {
 func (s *logStore) FirstIndex() (uint64, error) { return s.db.FirstIndex() }
 func (s *logStore) LastIndex() (uint64, error)  { return s.db.LastIndex() }
 
-// GetLog passes on that an entry is not there, which is ordinary but when the library
-// starts: then it asks only for those that the log goes on to. Any other error is the
-// disk's.
+// GetLog reads an entry. A missing entry is normal, except during startup, when the library reads
+// only entries that must exist. Any other error is a disk error.
 func (s *logStore) GetLog(index uint64, log *raft.Log) error {
 	guarded := s.guarded.Load()
 	if guarded {
@@ -162,8 +159,8 @@ func (s *logStore) StoreLogs(logs []*raft.Log) error {
 	return s.stop(s.write("append", func() error { return s.db.StoreLogs(withChecksums(logs)) }))
 }
 
-// DeleteRange deletes in pieces. A crash between two leaves no hole: the front
-// of the log goes from its first entry on, its tail from the last one back.
+// DeleteRange deletes in chunks. A prefix of the log is deleted from the front and a suffix from
+// the back, so a crash between chunks leaves no hole.
 func (s *logStore) DeleteRange(lo, hi uint64) error {
 	s.early.begin()
 	first, err := s.db.FirstIndex()
@@ -184,7 +181,7 @@ func (s *logStore) DeleteRange(lo, hi uint64) error {
 	return nil
 }
 
-// deleteRanges cuts [lo, hi] into pieces, from the end where backwards is set.
+// deleteRanges splits [lo, hi] into chunks, starting at hi if backwards is set.
 func deleteRanges(lo, hi uint64, backwards bool) [][2]uint64 {
 	var out [][2]uint64
 	for lo <= hi && hi > 0 {
@@ -204,7 +201,7 @@ func deleteRanges(lo, hi uint64, backwards bool) [][2]uint64 {
 	return out
 }
 
-// close closes the database, unless a write hangs in it.
+// close closes the database, unless a write is blocked in it.
 func (s *logStore) close() error {
 	if s.hung.Load() {
 		return nil

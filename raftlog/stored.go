@@ -17,27 +17,26 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// Stored is what the Raft store of a node says that does not run.
+// Stored is the state in the Raft store of a stopped node.
 type Stored struct {
 	Term  uint64
-	Voted protocol.NodeID // in Term; NoNode for nobody
-	// LastIndex and LastTerm are those of the last entry, or of the newest
-	// snapshot where there is none behind it; they may be committed or not.
+	Voted protocol.NodeID // the vote in Term, or NoNode
+	// LastIndex and LastTerm describe the last entry, or the newest snapshot if no entry follows
+	// it. The entry may be uncommitted.
 	LastIndex, LastTerm uint64
-	Voters              []protocol.NodeID // by the newest membership
+	Voters              []protocol.NodeID // from the newest membership
 }
 
-// ErrInUse is what a store of a running node is.
+// ErrInUse is returned for the store of a running node.
 var ErrInUse = errors.New("a node is running on it")
 
-// IsStoreFile tells the files that a Raft store is, beside its snapshots: where they are
-// gone a node begins another one on what the metadata log holds.
+// IsStoreFile reports whether a file belongs to the Raft store, not counting snapshots. Without
+// these files, a node creates a new store from the metadata log.
 func IsStoreFile(name string) bool { return name == boltFile || name == markFile }
 
-// ReadStored reads a store and changes nothing. newest is the newest snapshot
-// beside it, zero for none; each gets the proposals behind it. It is
-// fs.ErrNotExist where there is no store, as in a directory of Apache Kafka or of
-// a node that is no controller.
+// ReadStored reads a store without changing it. newest is the directory's newest snapshot, or zero.
+// each is called with the proposals after that snapshot. The error is fs.ErrNotExist if there is no
+// store, as in a directory of Apache Kafka or of a node that is not a controller.
 func ReadStored(dir string, newest SnapshotMeta, each func(Entry) error) (*Stored, error) {
 	path := filepath.Join(dir, boltFile)
 	if err := checkStored(path); err != nil {
@@ -61,8 +60,8 @@ func storedOptions() *bbolt.Options {
 	return o
 }
 
-// checkStored finds out, without a change, whether a store can be read. It looks at
-// the pages below Bolt's lock: those that a node is writing may seem to be damaged.
+// checkStored checks that a store can be read, without changing it. It holds Bolt's lock while it
+// checks the pages, because pages that a node is writing can look damaged.
 func checkStored(path string) error {
 	if _, err := os.Stat(path); err != nil {
 		return err

@@ -10,8 +10,8 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// TestReadStored reads a store that is whole, one that is damaged, and one that a node
-// holds, whose pages may be anything meanwhile.
+// TestReadStored reads an intact store, a damaged one, and one that a running node has locked,
+// whose pages may be inconsistent.
 func TestReadStored(t *testing.T) {
 	path := filepath.Join(t.TempDir(), boltFile)
 	image := boltImage(t)
@@ -31,7 +31,7 @@ func TestReadStored(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer db.Close()
-	if err := os.Truncate(path, int64(len(image)/2)); err != nil { // below the node that holds it
+	if err := os.Truncate(path, int64(len(image)/2)); err != nil { // while the node has it open
 		t.Fatal(err)
 	}
 	if _, _, err := read(); !errors.Is(err, ErrInUse) {

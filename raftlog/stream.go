@@ -25,8 +25,8 @@ const prefaceTimeout = 5 * time.Second
 // peer uses about maxPool of them, so there is room for ten voters.
 const maxInbound = 32
 
-// streams is Raft's StreamLayer: connections that a listener hands over, and
-// ones that it dials, each with the preface exchanged.
+// streams is Raft's StreamLayer. It exchanges the preface on connections that a listener passes in,
+// and on those that it dials.
 type streams struct {
 	counts  *counts
 	self    peerID
@@ -34,38 +34,38 @@ type streams struct {
 	cluster string
 	voters  *voters
 	store   protocol.UUID
-	member  func(raft.ServerID) (member, votes bool) // what a server is
+	member  func(raft.ServerID) (member, votes bool) // a server's status in Raft
 	dial    func(ctx context.Context, endpoint string) (net.Conn, error)
 	pins    *pins
 	log     zerolog.Logger
 
-	accepted chan net.Conn // size 0: Accept's caller waits for the library to take it
+	accepted chan net.Conn // unbuffered: Engine.Accept waits until the library takes the connection
 	closed   chan struct{}
 
-	// ended is told, outside of mu, whose connection to us has ended while we
-	// go on; nil for nobody. It must not block.
+	// ended is called, without mu, when a peer's inbound connection closes before Close. It may be
+	// nil, and must not block.
 	ended func(protocol.NodeID)
 
 	mu        sync.Mutex
 	over      bool
 	slowdowns map[protocol.NodeID]*atomic.Int32      // see outboundConn
-	conns     map[*stream]struct{}                   // open ones, either direction
-	dials     map[context.Context]context.CancelFunc // those in progress
+	conns     map[*stream]struct{}                   // open connections in both directions
+	dials     map[context.Context]context.CancelFunc // dials in progress
 	wg        sync.WaitGroup                         // accepted connections whose handler has not closed them
 }
 
-// stream is a connection that its streams knows of as long as it is open.
+// stream is a connection that its streams tracks while it is open.
 type stream struct {
 	net.Conn
 	owner   *streams
 	inbound bool
-	peer    protocol.NodeID // who speaks, once greeted, of an inbound one
+	peer    protocol.NodeID // the caller of an inbound connection, once its preface is accepted
 	once    sync.Once
-	used    atomic.Int64 // when an inbound one was last read, in Unix nanoseconds; 0 before its preface
+	used    atomic.Int64 // Unix nanoseconds of an inbound connection's last read; 0 before its preface
 	opened  time.Time
 }
 
-// Close is called by whoever handles the connection, once done with it.
+// Close is called by the connection's handler when it is done.
 func (c *stream) Close() error {
 	err := c.Conn.Close()
 	c.once.Do(func() {
@@ -102,7 +102,7 @@ func newStreams(cfg *Config, own raft.ServerID, voters *voters, pins *pins) *str
 	}
 }
 
-// track registers a connection; false where the streams are closed already.
+// track registers a connection. It returns false if the streams are already closed.
 func (s *streams) track(conn net.Conn, inbound bool) (*stream, bool) {
 	c := &stream{Conn: conn, owner: s, inbound: inbound, peer: protocol.NoNode, opened: time.Now()}
 	s.mu.Lock()
@@ -142,9 +142,8 @@ func (s *streams) slowdown(peer protocol.NodeID) *atomic.Int32 {
 	return s.slowdowns[peer]
 }
 
-// take checks the preface of a connection and gives it to Raft. It runs on the
-// goroutine of whoever accepted the connection, and returns once it is Raft's
-// or closed.
+// take checks the preface of a connection and passes it to Raft. It runs on the accepting
+// goroutine, and returns once Raft has the connection or it is closed.
 func (s *streams) take(conn net.Conn) {
 	c, ok := s.track(conn, true)
 	if !ok {
@@ -171,17 +170,17 @@ func (s *streams) take(conn net.Conn) {
 	}
 }
 
-// errInquiry ends a connection whose inquiry has been answered.
+// errInquiry ends a connection after the response to its inquiry.
 var errInquiry = errors.New("the caller only inquired")
 
-// greet reads the caller's hello and answers it.
+// greet reads the caller's hello and responds to it.
 func (s *streams) greet(conn net.Conn) (peerID, error) {
 	if err := conn.SetDeadline(time.Now().Add(prefaceTimeout)); err != nil {
 		return peerID{}, err
 	}
 	h, err := readHello(conn)
 	if err == nil && h.Inquiry && s.pins.answerInquiry != nil {
-		_, _ = conn.Write(s.pins.answerInquiry(h).encode()) // the caller asks again
+		_, _ = conn.Write(s.pins.answerInquiry(h).encode()) // after an error, the caller retries
 		return h.Caller, errInquiry
 	}
 	if err == nil {
@@ -200,7 +199,7 @@ func (s *streams) greet(conn net.Conn) (peerID, error) {
 	return h.Caller, conn.SetDeadline(time.Time{})
 }
 
-// judge decides whether a caller may speak Raft with this node.
+// checkHello decides whether a caller may speak Raft with this node.
 func (s *streams) judge(h hello) error {
 	switch {
 	case h.Cluster != s.cluster:
@@ -217,8 +216,8 @@ func (s *streams) judge(h hello) error {
 	case h.Caller.Directory == protocol.ZeroUUID:
 		return fmt.Errorf("%s has no directory id", h.Caller)
 	case h.ByDirectory && s.voters.dynamic():
-		// It is known by its directory, so it can take nobody's place. One that this
-		// node has not heard of must be let in, to be heard of: it may lead.
+		// Its server ID includes its directory, so it cannot impersonate a voter. Accept it even if
+		// this node does not know it yet, because it may be the leader.
 	case h.ByDirectory || !known:
 		return fmt.Errorf("%s is not among the voters that %s knows", h.Caller, s.self)
 	default:
@@ -234,7 +233,7 @@ func (s *streams) checkStore(id raft.ServerID, store protocol.UUID) error {
 	return s.pins.checkStore(id, store, member, votes)
 }
 
-// Accept gives the library the next connection.
+// Accept returns the next inbound connection to the library.
 func (s *streams) Accept() (net.Conn, error) {
 	select {
 	case c := <-s.accepted:
@@ -244,8 +243,8 @@ func (s *streams) Accept() (net.Conn, error) {
 	}
 }
 
-// Dial connects to the node whose server address this is. It tells a process
-// that refuses connections (ECONNREFUSED, wrapped) from one that refuses us.
+// Dial connects to the node with the given server address. The error wraps ECONNREFUSED if the port
+// refused the connection, but not if the peer refused the preface.
 func (s *streams) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	peer := peerOf(raft.ServerID(address))
 	endpoint, ok := s.voters.endpoint(peer)
@@ -283,7 +282,7 @@ func (s *streams) Dial(address raft.ServerAddress, timeout time.Duration) (net.C
 	return &outboundConn{Conn: c, timeout: timeout, slowdown: s.slowdown(peer.Node)}, nil
 }
 
-// introduce says hello and reads the answer.
+// introduce sends the hello and reads the response.
 func (s *streams) introduce(ctx context.Context, conn net.Conn, peer peerID) error {
 	deadline, _ := ctx.Deadline()
 	if err := conn.SetDeadline(deadline); err != nil {
@@ -335,7 +334,7 @@ func (s *streams) Close() error {
 	}
 	s.mu.Unlock()
 	for _, c := range open {
-		// Their handlers, which this wakes, close them once more.
+		// This wakes their handlers, which close them again.
 		_ = c.Conn.Close()
 	}
 	return nil

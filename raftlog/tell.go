@@ -6,21 +6,22 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// herald tells the followers at once what has been committed. The library leaves
-// that to its next entry, or to a message every 50 to 100 ms: so long an image on
-// another node would lag, and whoever waits there for a change to arrive. They are
-// told before this node applies it: its replicas may take a while. What is
-// sent is a message that the library could have sent: without entries, behind the
-// last committed one, in the term in which this leader appended it. Only a peer
-// that has acknowledged that entry gets it.
+// commitNotifier notifies the followers of a commit at once. The library would wait for its next
+// entry or for a message every 50 to 100 ms, which would delay the images on other nodes and every
+// request that waits for them. Followers are notified before this node applies the entry, because
+// applying it can be slow.
+//
+// The notification is an AppendEntries request that the library could have sent itself: it has no
+// entries, follows the last committed entry, and has the term in which this leader appended that
+// entry. It is sent only to a peer that has acknowledged the entry.
 type herald struct {
 	own   raft.ServerID
 	acks  *acks
 	send  func(peer raft.ServerID, req *raft.AppendEntriesRequest) error
-	start func(peer raft.ServerID, wake <-chan struct{}) // has run be run
+	start func(peer raft.ServerID, wake <-chan struct{}) // starts run in a goroutine
 
 	mu          sync.Mutex
-	wake        map[raft.ServerID]chan struct{} // size 1: there is something to tell
+	wake        map[raft.ServerID]chan struct{} // size 1: there may be a commit to send
 	index, term uint64                          // of the last committed entry
 }
 
@@ -31,8 +32,8 @@ func newHerald(own raft.ServerID, trans *transport, acks *acks) *herald {
 	return &herald{own: own, acks: acks, send: send, wake: make(map[raft.ServerID]chan struct{})}
 }
 
-// follow takes note of who is to be told. Who was once stays: it is told nothing
-// as long as it acknowledges nothing.
+// follow starts a goroutine for each new peer. The goroutine of a removed peer stays, but sends
+// nothing while the peer acknowledges nothing.
 func (h *herald) follow(servers []raft.Server) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -46,8 +47,8 @@ func (h *herald) follow(servers []raft.Server) {
 	}
 }
 
-// committed takes note of an entry that is committed. Where this node has not
-// appended it as the leader, nobody has acknowledged it to us in its term.
+// committed records a committed entry. If this node did not append it as the leader, no peer has
+// acknowledged it in its term, and nothing is sent.
 func (h *herald) committed(index, term uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -59,14 +60,14 @@ func (h *herald) committed(index, term uint64) {
 	}
 }
 
-// acked says that a peer may have acknowledged more.
+// acked signals that a peer may have acknowledged more entries.
 func (h *herald) acked(id raft.ServerID) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	poke(h.wake[id]) // nil for a stranger
+	poke(h.wake[id]) // nil for an unknown peer
 }
 
-// poke puts a token into a channel of size 1 that lacks one.
+// poke signals a channel of size 1 without blocking.
 func poke(wake chan<- struct{}) {
 	select {
 	case wake <- struct{}{}:
@@ -74,7 +75,7 @@ func poke(wake chan<- struct{}) {
 	}
 }
 
-// run tells one peer until ended is closed.
+// run notifies one peer until ended is closed.
 func (h *herald) run(id raft.ServerID, wake, ended <-chan struct{}) {
 	var told uint64
 	for {
@@ -93,7 +94,7 @@ func (h *herald) run(id raft.ServerID, wake, ended <-chan struct{}) {
 			RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(h.own), Addr: []byte(h.own)},
 			Term:      term, PrevLogEntry: index, PrevLogTerm: term, LeaderCommitIndex: index,
 		}
-		// One that is lost is made up for by the library's own.
+		// If this request is lost, the library's next one carries the commit index.
 		if err := h.send(id, req); err == nil {
 			told = index
 		}

@@ -9,8 +9,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A peer is told of a commit once it has acknowledged that entry to the leader of the
-// entry's term, and of nothing else.
+// A peer is notified of a commit only after it has acknowledged that entry to the leader of the
+// entry's term.
 func TestHerald(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var a acks
@@ -37,7 +37,7 @@ func TestHerald(t *testing.T) {
 		for _, step := range []struct {
 			what string
 			do   func()
-			told uint64 // up to where, 0 for nothing
+			told uint64 // the notified index, or 0
 		}{
 			{"committed, not acknowledged", func() { h.committed(5, 3) }, 0},
 			{"acknowledged in part", func() { ack("2", 3, 4) }, 0},

@@ -14,34 +14,33 @@ import (
 	"github.com/rs/zerolog"
 )
 
-// transport stands between Raft and its network transport.
+// transport wraps the library's network transport.
 //
-//   - Heartbeats go through the main loop like every other RPC. The library's
-//     fast path handles them on the connection's goroutine, where one with a
-//     newer term changes term and state under a main loop that is just about to
-//     stamp entries: two leaders in one term (#695). The Transport interface
-//     allows to ignore the handler. The price: a heartbeat waits behind a
-//     follower's fsync, so the leader's lease must outlast that.
-//   - Raft's RPCs come out of a channel of our own, in which we can put some
-//     ourselves: a lone voter hands itself a TimeoutNow and leads at once.
-//   - A vote is asked for again over a fresh connection where the kept one had ended.
-//   - A call that carries the log fails as late as the peer is back, so that the
-//     library does not go on to pause for up to 10 s then.
-//   - What a peer sends is screened for what the library would panic on.
-//   - What a peer has acknowledged, and when, is noted: the library tells nobody.
+//   - Heartbeats go through the main loop like every other RPC. The library's fast path handles
+//     them on the connection's goroutine. A heartbeat with a newer term can then change the term
+//     just before the main loop stamps entries with it, which gives one term two leaders (#695).
+//     The Transport interface allows ignoring that handler. The price is that a heartbeat waits
+//     for a follower's fsync, so the leader's lease must be longer than an fsync.
+//   - Raft receives its RPCs from the transport's own channel, so the engine can inject some. A
+//     lone voter sends itself a TimeoutNow and leads at once.
+//   - A vote request is retried on a new connection if the pooled one was closed.
+//   - A failed call that carries entries returns only when the peer is back. Otherwise the library
+//     could still be in a backoff of up to 10 s at that time.
+//   - Incoming requests are screened for data that would make the library panic.
+//   - Each peer's acknowledgements are recorded, because the library does not expose them.
 type transport struct {
 	*raft.NetworkTransport
 	streams *streams
-	rpcs    chan raft.RPC // size 0: the main loop takes each itself
+	rpcs    chan raft.RPC // unbuffered: the main loop receives each RPC itself
 	closed  chan struct{}
 	once    sync.Once
 	acks    *acks
 	verify  verifier
 	guard   *divergenceGuard          // may be nil
-	acked   func(raft.ServerID)       // told after each note of an ack; nil for nobody
-	raft    atomic.Pointer[raft.Raft] // set once there is one
+	acked   func(raft.ServerID)       // called after each acknowledgement; may be nil
+	raft    atomic.Pointer[raft.Raft] // set once the library has started
 
-	polled  func(*raft.RequestPreVoteRequest) bool // answers the polls of silence.go; may be nil
+	polled  func(*raft.RequestPreVoteRequest) bool // responds to the polls of silence.go; may be nil
 	blocked atomic.Bool                            // an RPC of a leader waits for the main loop
 
 	silenced atomic.Uint64 // a term in which this node sends no more appends; see resignWhenStalled
@@ -58,8 +57,8 @@ func newTransport(s *streams, timeout time.Duration, log zerolog.Logger, acks *a
 		NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 			Stream:  s,
 			MaxPool: maxPool,
-			// The pipeline can deadlock with one follower, for good (#612), and
-			// gains nothing where round trips are short (#541).
+			// Pipelining can deadlock permanently with one follower (#612), and gains nothing when
+			// round trips are short (#541).
 			MaxRPCsInFlight: 1,
 			Timeout:         timeout,
 			Logger:          newRaftLogger(log),
@@ -163,8 +162,8 @@ func limitBytes(req *raft.AppendEntriesRequest) {
 	}
 }
 
-// entitled refuses to vote where this node knows of no members: it is none yet, and
-// the library would vote for anybody.
+// requireMembership refuses to vote while this node knows no members. It is not yet a member, and
+// the library would vote for any candidate.
 func (t *transport) entitled(cmd any) error {
 	switch cmd.(type) {
 	case *raft.RequestVoteRequest, *raft.RequestPreVoteRequest, *raft.TimeoutNowRequest:
@@ -175,7 +174,7 @@ func (t *transport) entitled(cmd any) error {
 	return nil
 }
 
-// inject hands Raft an RPC of our own making. Its answer goes nowhere.
+// inject passes a locally created RPC to Raft, and discards the response.
 func (t *transport) inject(cmd any) {
 	select {
 	case t.rpcs <- raft.RPC{Command: cmd, RespChan: make(chan raft.RPCResponse, 1)}:
@@ -183,7 +182,6 @@ func (t *transport) inject(cmd any) {
 	}
 }
 
-// lastIndex is that of this node's log.
 func (t *transport) lastIndex() uint64 {
 	if r := t.raft.Load(); r != nil {
 		return r.LastIndex()
@@ -191,13 +189,13 @@ func (t *transport) lastIndex() uint64 {
 	return 0
 }
 
-// Consumer is where Raft takes its RPCs from.
+// Consumer returns the channel from which Raft receives RPCs.
 func (t *transport) Consumer() <-chan raft.RPC { return t.rpcs }
 
-// SetHeartbeatHandler ignores the fast path; see above.
+// SetHeartbeatHandler ignores the fast path; see transport.
 func (t *transport) SetHeartbeatHandler(func(raft.RPC)) {}
 
-// AppendEntries also carries heartbeats, which acknowledge nothing but life.
+// AppendEntries sends entries or a heartbeat. A heartbeat's response acknowledges no entries.
 func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if req.Term != 0 && req.Term == t.silenced.Load() {
 		return errResigned
@@ -227,26 +225,25 @@ func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, r
 // noted passes on the result of a call, and logs if it shows that the peer is lost or back.
 func (t *transport) noted(id raft.ServerID, err error) error {
 	select {
-	case <-t.closed: // this node has ended the call
+	case <-t.closed: // this node closed the connection
 	default:
 		t.peers.note(id, err)
 	}
 	return err
 }
 
-// heartbeat tells the library's heartbeats, which have neither entries nor a place
-// in the log.
+// heartbeat reports whether req is one of the library's heartbeats, which have no entries and no
+// log position.
 func heartbeat(req *raft.AppendEntriesRequest) bool {
 	return len(req.Entries) == 0 && req.PrevLogEntry == 0 && req.PrevLogTerm == 0 && req.LeaderCommitIndex == 0
 }
 
-// awaitPause is how often awaitAnswer looks.
+// awaitPause is the polling interval of awaitResponse.
 const awaitPause = 50 * time.Millisecond
 
-// awaitAnswer holds a call back that has failed, until the peer answers another,
-// or is not owed the log of this term any more. The library pauses before it calls
-// again, for longer with each failure, up to 10 s; its heartbeats, which count
-// their own failures, go out twice a second at least.
+// awaitResponse delays the return of a failed call until the peer responds to another call, or this
+// node no longer leads it in this term. The library backs off for longer after each failure, up to
+// 10 s. Its heartbeats count their failures separately, and are sent at least twice a second.
 func (t *transport) awaitAnswer(id raft.ServerID, term uint64, leads func(raft.ServerID, uint64) bool) {
 	failed := time.Now()
 	ticker := time.NewTicker(awaitPause)
@@ -260,26 +257,26 @@ func (t *transport) awaitAnswer(id raft.ServerID, term uint64, leads func(raft.S
 	}
 }
 
-// leads tells whether this node leads a term and a peer belongs to it.
+// leads reports whether this node leads term and the peer is a member.
 func (t *transport) leads(id raft.ServerID, term uint64) bool {
 	r := t.raft.Load()
 	return r != nil && r.State() == raft.Leader && r.CurrentTerm() == term &&
 		slices.ContainsFunc(r.GetConfiguration().Configuration().Servers, func(s raft.Server) bool { return s.ID == id })
 }
 
-// RequestVote asks again where a kept connection turns out to be of an earlier life
-// of the peer: the library would do so after an election timeout.
+// RequestVote retries if a pooled connection was closed by a restart of the peer. The library would
+// retry only after an election timeout.
 func (t *transport) RequestVote(id raft.ServerID, target raft.ServerAddress, req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
 	return t.noted(id, overFresh(func() error { return t.counted(t.NetworkTransport.RequestVote(id, target, req, resp)) }))
 }
 
-// RequestPreVote does likewise.
+// RequestPreVote retries as RequestVote does.
 func (t *transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
 	return t.noted(id, overFresh(func() error { return t.counted(t.NetworkTransport.RequestPreVote(id, target, req, resp)) }))
 }
 
-// overFresh makes a call, once more for each kept connection that may have ended.
-// The call must do no harm if it is made twice.
+// retryStaleConns makes a call, and retries it once for each pooled connection that may have been
+// closed. The call must be idempotent.
 func overFresh(call func() error) error {
 	for range maxPool {
 		err := call()
@@ -290,7 +287,7 @@ func overFresh(call func() error) error {
 	return call()
 }
 
-// InstallSnapshot acknowledges everything that is in the snapshot.
+// InstallSnapshot sends a snapshot. A successful response acknowledges all entries in it.
 func (t *transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
 	sent, last := time.Now(), t.lastIndex()
 	if err := t.counted(t.NetworkTransport.InstallSnapshot(id, target, req, resp, data)); err != nil {
@@ -305,7 +302,7 @@ func (t *transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress,
 	return nil
 }
 
-// Close ends all connections, the RPCs on them, and forward.
+// Close closes all connections, fails their RPCs, and stops forward.
 func (t *transport) Close() error {
 	t.once.Do(func() { close(t.closed) })
 	err := t.NetworkTransport.Close() // closes the streams
@@ -313,8 +310,8 @@ func (t *transport) Close() error {
 	return err
 }
 
-// screen refuses what a peer of ours never sends, and what makes the library
-// panic: entries of unknown types, memberships that do not decode.
+// screen refuses requests that klamm never sends and that would make the library panic: entries of
+// unknown types, and memberships that cannot be decoded.
 func screen(cmd any) error {
 	switch req := cmd.(type) {
 	case *raft.AppendEntriesRequest:
@@ -343,7 +340,7 @@ func screen(cmd any) error {
 	return nil
 }
 
-// decodeConfiguration is the library's, without its panic.
+// decodeConfiguration is like raft.DecodeConfiguration, but returns an error instead of panicking.
 func decodeConfiguration(b []byte) (c raft.Configuration, err error) {
 	defer func() {
 		if r := recover(); r != nil {

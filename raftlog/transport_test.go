@@ -106,8 +106,7 @@ func TestScreen(t *testing.T) {
 	}
 }
 
-// TestScreenedIsAnswered shows that what is refused does not reach Raft, and
-// that the connection goes on.
+// A screened request does not reach Raft, and the connection stays usable.
 func TestScreenedIsAnswered(t *testing.T) {
 	caller, server := pair(t)
 	bad := &raft.AppendEntriesRequest{RPCHeader: header("1"), Term: 1, Entries: []*raft.Log{{Type: 77}}}
@@ -146,7 +145,7 @@ func TestAcks(t *testing.T) {
 	step(1, 0, 5, 10, 10, 3)  // a heartbeat proves nothing
 	step(2, 0, 6, 12, 0, 3)   // a new term: its log may differ
 	step(2, 12, 7, 12, 12, 7)
-	a.note("2", 1, 99, t0, 0) // of an earlier leadership
+	a.note("2", 1, 99, t0, 0) // from an earlier term
 	if got := a.in("2", 2).index; got != 12 {
 		t.Errorf("an old answer changed it to %d", got)
 	}
@@ -155,8 +154,7 @@ func TestAcks(t *testing.T) {
 	}
 }
 
-// TestCloseEndsHandlers shows that no goroutine of an accepted connection is
-// left when the streams have ended.
+// No handler of an accepted connection is left after the streams are closed.
 func TestCloseEndsHandlers(t *testing.T) {
 	caller, server := pair(t)
 	conn, err := caller.streams.Dial("2", time.Second)
@@ -177,8 +175,7 @@ func TestCloseEndsHandlers(t *testing.T) {
 	}
 }
 
-// TestVoteOverFreshConnection: the peer has been restarted, and what was kept of its
-// earlier life has ended.
+// The peer has restarted, so the pooled connections to it are closed.
 func TestVoteOverFreshConnection(t *testing.T) {
 	caller, server := pair(t)
 	ask := func() error {
@@ -209,7 +206,7 @@ func TestVoteOverFreshConnection(t *testing.T) {
 	}
 }
 
-// A peer that was away for long has its log as soon as it is back.
+// A peer that was down for long receives the log as soon as it is back.
 func TestFailureWaitsForThePeer(t *testing.T) {
 	for _, test := range []struct {
 		name string

@@ -13,36 +13,32 @@ const (
 	keyCurrentTerm   = "CurrentTerm"
 	keyVoteTerm      = "LastVoteTerm"
 	keyVoteCandidate = "LastVoteCand"
-	// keyVote holds both of the vote's parts: term (8 bytes, big-endian), then
-	// the candidate's server id.
+	// keyVote holds the whole vote: the term (8 bytes, big-endian), then the candidate's server ID.
 	keyVote = "Vote"
 )
 
-// errNotFound has the text by which the library knows it, which is also that
-// of raft-boltdb.
+// errNotFound has the text that the library compares, which raft-boltdb uses too.
 var errNotFound = errors.New("not found")
 
-// isNotFound tells that a key is not in the store.
 func isNotFound(err error) bool { return err != nil && err.Error() == errNotFound.Error() }
 
-// stableStore stands between Raft and Bolt for the term and the vote.
+// stableStore wraps Bolt for the term and the vote.
 //
-// The library persists a vote in two writes, term first. A crash between them
-// leaves the new term with the candidate of the old one, to whom a repeated
-// request is then granted without a look at its log (#661). Here the term
-// waits in memory and both are one value in one write. The library acts on a
-// vote only after the second call has returned.
+// The library persists a vote in two writes, term first. A crash between them pairs the new term
+// with the old term's candidate, whose repeated request is then granted without a check of its log
+// (#661). stableStore stages the term in memory, and writes both as one value. The library acts on
+// a vote only after the second call has returned.
 //
-// It also keeps what is stored in memory, does not write a term that is
-// stored already (as each start would), and refuses one that is lower.
+// It also caches the stored values, skips writing an unchanged term (as each startup would), and
+// refuses a lower term.
 type stableStore struct {
 	logs *logStore
 
 	mu        sync.Mutex
-	changed   func() // called after each change by Raft's main loop: must not block
+	changed   func() // called by Raft's main loop after each change; must not block
 	term      uint64 // as stored
-	vote      []byte // as stored: term and candidate; nil = never voted
-	stagedFor uint64 // term of a vote whose candidate has not come yet
+	vote      []byte // as stored: term and candidate; nil if this node never voted
+	stagedFor uint64 // term of a vote whose candidate has not been set yet
 }
 
 func openStableStore(logs *logStore) (*stableStore, error) {
@@ -65,7 +61,7 @@ func openStableStore(logs *logStore) (*stableStore, error) {
 	return s, nil
 }
 
-// current returns the stored term, and for whom this node voted in it ("" = nobody).
+// current returns the stored term, and this node's vote in it, or "".
 func (s *stableStore) current() (term uint64, candidate string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -112,7 +108,6 @@ func (s *stableStore) setTerm(term uint64) error {
 	return nil
 }
 
-// onChange sets what is called after each change.
 func (s *stableStore) onChange(f func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

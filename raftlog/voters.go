@@ -7,23 +7,23 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// voters is who votes and where they listen: what the configuration says, or the
-// metadata log once it says it, and guests besides.
+// voters tracks the voters and their endpoints, as well as invited nodes. The voters come from the
+// metadata log once it lists them, and from the configuration before that.
 type voters struct {
 	configured []Voter
 	log        func() []Voter // nil or empty in a static quorum
 
 	mu     sync.Mutex
-	guests []Voter // whom this leader feeds, so that they can become voters
+	guests []Voter // nodes that this leader replicates to, so that they can become voters
 }
 
-// dynamic tells whether the voters are in the log.
+// dynamic reports whether the voters are in the log.
 func (v *voters) dynamic() bool {
 	list := v.list()
 	return len(list) > 0 && list[0].DirectoryID != protocol.ZeroUUID
 }
 
-// list is the voters, without guests. It is not to be modified.
+// list returns the voters, without invited nodes. The caller must not modify the result.
 func (v *voters) list() []Voter {
 	if v.log != nil {
 		if known := v.log(); len(known) > 0 {
@@ -33,7 +33,8 @@ func (v *voters) list() []Voter {
 	return v.configured
 }
 
-// endpoint is where a server listens. One without a directory is any of the node.
+// endpoint returns a server's endpoint. A peerID without a directory matches any directory of the
+// node.
 func (v *voters) endpoint(who peerID) (string, bool) {
 	is := func(o Voter) bool {
 		return o.ID == who.Node && (who.Directory == protocol.ZeroUUID || o.DirectoryID == who.Directory)

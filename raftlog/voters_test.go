@@ -14,11 +14,11 @@ import (
 	"github.com/klamm/klamm/raftlog"
 )
 
-// dynamic is three voters and a fourth node that waits, and the voters of the log,
-// which all of them see at once.
+// dynamic is a quorum of three voters and a fourth node that waits to join. All nodes see a change
+// of the log's voters at once.
 type dynamic struct {
 	*cluster
-	voters []raftlog.Voter // of all nodes
+	voters []raftlog.Voter // all four nodes
 	named  atomic.Pointer[[]raftlog.Voter]
 }
 
@@ -56,7 +56,7 @@ func newDynamic(t *testing.T, change func(*raftlog.Config)) *dynamic {
 	return d
 }
 
-// name says who votes.
+// name sets the voters in the log.
 func (d *dynamic) name(nodes ...int) {
 	var voters []raftlog.Voter
 	for _, i := range nodes {
@@ -76,8 +76,8 @@ func (d *dynamic) await(what string, ok func() bool) {
 	}
 }
 
-// A node that waits votes for nobody and knows nothing; it is fed, then it votes, and
-// its vote counts.
+// A node that waits to join does not vote and has no log. It catches up, is promoted, and then its
+// vote counts.
 func TestVoterIsAdded(t *testing.T) {
 	d := newDynamic(t, nil)
 	lead := d.propose("a", 0, 1, 2)
@@ -106,14 +106,14 @@ func TestVoterIsAdded(t *testing.T) {
 	left := slices.DeleteFunc([]int{0, 1, 2, 3}, func(i int) bool { return i == lead })
 	d.propose("c", left...)
 	d.agree(left...)
-	// Three of four are needed: without one more nothing goes.
+	// Three of four voters are needed, so nothing commits if one more stops.
 	next, cur := d.leader(left...)
 	other := slices.DeleteFunc(slices.Clone(left), func(i int) bool { return i == next })[0]
 	d.crash(other)
 	leading(t, d.engine(next), "the end of the leadership", func(l raftlog.Leadership) bool { return !l.Leading || l.Epoch != cur.Epoch })
 }
 
-// A guest that is given up is no member any more, and can be invited again.
+// An uninvited node is removed from the membership, and can be invited again.
 func TestGuestIsGivenUp(t *testing.T) {
 	d := newDynamic(t, nil)
 	lead := d.propose("a", 0, 1, 2)
@@ -127,8 +127,8 @@ func TestGuestIsGivenUp(t *testing.T) {
 	d.agree(lead, 0, 1, 2)
 }
 
-// A leader that is named no more hands over, with timers so long that nothing else
-// explains another leader; it stays out after a restart.
+// A leader that is removed from the voters transfers its leadership, and stays out after a restart.
+// The timeouts are so long that nothing else explains a new leader.
 func TestLeaderIsRemoved(t *testing.T) {
 	d := newDynamic(t, func(cfg *raftlog.Config) {
 		cfg.ElectionTimeout, cfg.FetchTimeout = 30*time.Second, time.Minute
@@ -140,7 +140,7 @@ func TestLeaderIsRemoved(t *testing.T) {
 	d.agree(0, 1, 2)
 	_, before := d.leader(0)
 	d.name(1, 2)
-	d.propose("b", 0) // wakes whoever looks at the voters
+	d.propose("b", 0) // triggers a check of the voters
 	next, cur := d.leader(1, 2)
 	if cur.Epoch != before.Epoch+1 {
 		t.Errorf("epoch %d after %d", cur.Epoch, before.Epoch)
@@ -154,8 +154,8 @@ func TestLeaderIsRemoved(t *testing.T) {
 		t.Error(err)
 	}
 	d.start(0)
-	// It stands for election, as far as it knows of its removal or not: nobody votes
-	// for it, and nobody is disturbed.
+	// It may start elections, depending on whether it knows of its removal. No voter votes for it,
+	// and the leader is not disturbed.
 	d.await("it to run", func() bool { _, known := d.engine(0).IsMember(); return known })
 	d.engine(0).Lead()
 	d.propose("d", 1, 2)
@@ -167,9 +167,9 @@ func TestLeaderIsRemoved(t *testing.T) {
 	}
 }
 
-// A hand-over that fails leaves nothing behind, whether the leadership stays (B063 of
-// package integration/regressions) or is lost in the middle (B062): the same node leads
-// again and takes entries. The library has refused them for ever after one.
+// After a failed leadership transfer the same node can lead again and accept entries, whether it
+// kept the leadership (regression B063) or lost it during the transfer (B062). The library would
+// refuse entries forever.
 func TestFailedHandOver(t *testing.T) {
 	const (
 		stays = "the leadership stays"

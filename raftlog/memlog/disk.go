@@ -7,17 +7,17 @@ import (
 	"github.com/klamm/klamm/raftlog"
 )
 
-// Disk is what a Log leaves to the next one: the node's term and entries.
+// Disk holds the node's term and entries, which survive a restart.
 type Disk struct {
 	mu      sync.Mutex
 	term    uint64
 	last    uint64 // index of the last entry
 	entries []raftlog.Entry
-	// base is the index of the last entry that a snapshot stands for.
+	// base is the index of the last entry that a snapshot covers.
 	base, baseTerm uint64
 }
 
-// Has tells whether the log on disk holds an entry, be it in a snapshot.
+// Has reports whether the log or its snapshot holds an entry.
 func (d *Disk) Has(index, term uint64) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -35,7 +35,7 @@ func (d *Disk) atLocked(index uint64) (raftlog.Entry, bool) {
 	return d.entries[index-d.base-1], true
 }
 
-// end is the index and term of the last entry.
+// end returns the index and term of the last entry.
 func (d *Disk) end() (index, term uint64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -55,8 +55,7 @@ func (d *Disk) append(data []byte) raftlog.Entry {
 	return e
 }
 
-// begin makes sure that the log goes on behind a snapshot. Entries behind it
-// stay.
+// begin makes the log continue after a snapshot. Later entries are kept.
 func (d *Disk) begin(index, term uint64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

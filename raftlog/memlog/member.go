@@ -11,24 +11,26 @@ import (
 	"github.com/klamm/klamm/raftlog"
 )
 
-// Member is one of several logs that are one. It is Raft without a clock and
-// without a network: when somebody stands for election, whom it reaches, and
-// what gets through to whom are steps that a test takes.
+// Member is one member of a quorum. It is Raft without a clock or a network: the test decides who
+// starts an election, which voters it reaches, and which messages arrive.
 //
-//	leader.Elect(b, c)              // a new term, if b and c make a majority with it
-//	leader.Append()                 // takes the proposal that waits into its log
-//	leader.Replicate(b, all, true)  // b has it, and the leader hears so: committed
-//	leader.Replicate(c, 0, true)    // c hears who leads and what is committed
-//	leader.StepDown()               // it lost touch with the majority
+//	leader.Elect(b, c)             // starts a term, and wins it if b and c complete a
 //
-// What is committed is applied at once, by whoever takes the step. Steps are
-// taken by one goroutine; Propose, Leadership and Status are anybody's.
+// majority
 //
-// A proposal waits between two steps before it is appended, as it waits in a
-// queue of the library: the term may be another one by then, and its stamp old.
+//	leader.Append()                // appends the waiting proposal
+//	leader.Replicate(b, all, true) // b stores and acknowledges it, so it is committed
+//	leader.Replicate(c, 0, true)   // c learns the leader and the commit index
+//	leader.StepDown()              // the leader has lost contact with the majority
+//
+// A step applies committed entries at once, on the caller's goroutine. One goroutine must take all
+// steps. Propose, Leadership and Status may be called from any goroutine.
+//
+// A proposal waits until the next Append, as it would wait in the library's queue. The term may
+// have changed by then, so the proposal's epoch may be stale.
 type Member struct {
 	cfg    Config
-	voters int // their number, this one included
+	voters int // the number of voters, including this one
 	disk   *Disk
 	step   sync.Mutex // held while the state machine is called; before mu
 
@@ -37,16 +39,16 @@ type Member struct {
 	waiting  *proposal // not appended yet
 	inFlight *proposal // appended, not known to be committed
 
-	// Of whoever takes the steps.
-	leads           bool   // in the disk's term, in office or not yet
-	first           uint64 // index of its first entry there
+	// Owned by the goroutine that takes the steps.
+	leads           bool   // elected in the disk's term, even if its first entry is not yet committed
+	first           uint64 // index of its first entry in that term
 	commit, applied uint64
-	match           map[protocol.NodeID]uint64 // what others are known to have
+	match           map[protocol.NodeID]uint64 // Raft's matchIndex
 }
 
 var _ raftlog.Log = (*Member)(nil)
 
-// NewMember returns one log of a quorum. It does nothing before Run.
+// NewMember returns one member of a quorum. It does nothing before Run.
 func NewMember(cfg Config, voters int) *Member {
 	if cfg.Disk == nil {
 		cfg.Disk = &Disk{}
@@ -54,7 +56,7 @@ func NewMember(cfg Config, voters int) *Member {
 	return &Member{cfg: cfg, voters: voters, disk: cfg.Disk, seat: newSeat()}
 }
 
-// Run restores the newest snapshot and waits for the end.
+// Run restores the newest snapshot and blocks until ctx is done or the member fails.
 func (m *Member) Run(ctx context.Context) error {
 	if err := m.begin(); err != nil {
 		return err
@@ -91,7 +93,7 @@ func (m *Member) begin() error {
 	return nil
 }
 
-// Propose has one entry appended at the next Append; see raftlog.Log.
+// Propose queues one entry for the next Append; see raftlog.Log.
 func (m *Member) Propose(ctx context.Context, epoch protocol.ControllerEpoch, data []byte) (int64, error) {
 	if err := m.claim(ctx, data); err != nil {
 		return raftlog.Skipped, err
@@ -107,14 +109,14 @@ func (m *Member) Propose(ctx context.Context, epoch protocol.ControllerEpoch, da
 	return p.await(ctx)
 }
 
-// Waiting tells whether a proposal waits for Append.
+// Waiting reports whether a proposal is waiting for Append.
 func (m *Member) Waiting() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.waiting != nil
 }
 
-// settleLocked settles a proposal, if there is one, and forgets it.
+// settleLocked completes and clears a proposal, if there is one.
 func (m *Member) settleLocked(p **proposal, a answer) {
 	if *p == nil {
 		return
@@ -129,7 +131,7 @@ func (m *Member) fail(err error) {
 	m.failLocked(err)
 }
 
-// Status reports this member alone.
+// Status reports only this member.
 func (m *Member) Status() raftlog.Status {
 	cur, _ := m.Leadership()
 	last, _ := m.disk.end()

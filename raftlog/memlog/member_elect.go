@@ -5,20 +5,19 @@ import (
 	"github.com/klamm/klamm/raftlog"
 )
 
-// Leads tells whether this member was elected in the term that it knows, be it
-// in office already or not.
+// Leads reports whether this member was elected in its current term, even if its first entry is not
+// yet committed.
 func (m *Member) Leads() bool { return m.leads }
 
-// Term is the term that this member knows.
+// Term returns this member's current term.
 func (m *Member) Term() uint64 {
 	m.disk.mu.Lock()
 	defer m.disk.mu.Unlock()
 	return m.disk.term
 }
 
-// Elect stands for election in a new term and returns whether this member leads
-// then: voters that it reaches give their vote once per term, and to nobody
-// whose log ends before their own.
+// Elect starts an election in a new term, and reports whether this member won. Each reached voter
+// votes once per term, and only for a candidate whose log is at least as up to date as its own.
 func (m *Member) Elect(reached ...*Member) bool {
 	m.disk.mu.Lock()
 	m.disk.term++
@@ -45,8 +44,7 @@ func (m *Member) Elect(reached ...*Member) bool {
 	return true
 }
 
-// observe takes note of a term that somebody else has begun, and returns whether
-// it is news.
+// observe records another member's term, and reports whether it is newer than this member's.
 func (m *Member) observe(term uint64) bool {
 	m.disk.mu.Lock()
 	news := term > m.disk.term
@@ -58,8 +56,8 @@ func (m *Member) observe(term uint64) bool {
 	return news
 }
 
-// follow ends a leadership, if there is one, and publishes who leads now. Of a
-// proposal in flight nobody knows what becomes of it.
+// follow ends this member's leadership, if any, and publishes the new leader. The outcome of a
+// proposal in flight is unknown.
 func (m *Member) follow(leader protocol.NodeID) {
 	m.leads = false
 	term := m.Term()
@@ -69,6 +67,5 @@ func (m *Member) follow(leader protocol.NodeID) {
 	m.settleLocked(&m.inFlight, answer{offset: raftlog.Skipped, err: raftlog.ErrUnknownOutcome})
 }
 
-// StepDown has a leader give up, or a follower forget its leader: it has lost
-// touch.
+// StepDown simulates lost contact: a leader steps down, and a follower forgets its leader.
 func (m *Member) StepDown() { m.follow(protocol.NoNode) }

@@ -10,8 +10,7 @@ import (
 	"github.com/klamm/klamm/raftlog"
 )
 
-// Append takes the proposal that waits into the log, or refuses it where this
-// member does not lead.
+// Append appends the waiting proposal, or refuses it if this member does not lead.
 func (m *Member) Append() {
 	m.mu.Lock()
 	p := m.waiting
@@ -30,8 +29,8 @@ func (m *Member) Append() {
 	m.advanceCommit()
 }
 
-// Replicate has another member hear from this leader, and get at most so many
-// entries. Heard says that the leader gets the answer.
+// Replicate sends an AppendEntries request with at most the given number of entries from this
+// leader to another member. If heard is set, the leader receives the response.
 func (m *Member) Replicate(to *Member, most int, heard bool) {
 	term := m.Term()
 	if !m.leads {
@@ -57,8 +56,8 @@ func (m *Member) Replicate(to *Member, most int, heard bool) {
 	}
 }
 
-// copyTo copies entries that the other one lacks, after a snapshot where they
-// are gone here, and returns up to where the two logs are the same.
+// copyTo copies the entries that to lacks, after a snapshot if they have been trimmed here. It
+// returns the last index at which the two logs match.
 func (m *Member) copyTo(to *Member, most int) (uint64, error) {
 	if !to.disk.Has(m.disk.base, m.disk.baseTerm) {
 		if err := m.install(to); err != nil {
@@ -70,7 +69,7 @@ func (m *Member) copyTo(to *Member, most int) (uint64, error) {
 	defer from.mu.Unlock()
 	dst.mu.Lock()
 	defer dst.mu.Unlock()
-	at := max(from.base, dst.base, m.match[to.cfg.NodeID]) // up to there they are the same
+	at := max(from.base, dst.base, m.match[to.cfg.NodeID]) // the logs match up to here
 	for {
 		ours, ok := from.atLocked(at + 1)
 		theirs, has := dst.atLocked(at + 1)
@@ -95,7 +94,7 @@ func (m *Member) copyTo(to *Member, most int) (uint64, error) {
 	return at, nil
 }
 
-// install brings the newest snapshot to the other one.
+// install sends the newest snapshot to another member.
 func (m *Member) install(to *Member) (err error) {
 	metas, err := m.cfg.Snapshots.List()
 	if err != nil {
@@ -134,7 +133,8 @@ func (m *Member) install(to *Member) (err error) {
 	return nil
 }
 
-// advanceCommit commits what a majority has, from the leader's own term on.
+// advanceCommit commits the entries that a majority has, once they include one of the leader's own
+// term.
 func (m *Member) advanceCommit() {
 	if !m.leads {
 		return

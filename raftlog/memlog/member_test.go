@@ -14,7 +14,7 @@ import (
 	"github.com/klamm/klamm/raftlog/memlog"
 )
 
-// quorum is members that are taken through steps.
+// quorum is a set of members that the test takes through steps.
 type quorum struct {
 	ctx     context.Context
 	members []*memlog.Member
@@ -22,11 +22,10 @@ type quorum struct {
 	disks   []*memlog.Disk
 	stop    []context.CancelFunc
 	next    int
-	sure    []string // proposals that were answered as committed
+	sure    []string // proposals that were reported as committed
 }
 
-// step is one step of member a, or of one that leads, with those whose bit is set
-// in reached.
+// step is one step of member a, or of a leader, with the members whose bits are set in reached.
 type step struct {
 	do      string
 	a       int
@@ -105,8 +104,8 @@ func (q *quorum) propose(m *memlog.Member) {
 	}()
 }
 
-// wrong says what of Raft's promise does not hold: all apply the same, one leads
-// an epoch, and what was answered as committed is there.
+// wrong returns a violation of Raft's guarantees: all members apply the same entries, each epoch
+// has one leader, and entries reported as committed are present.
 func (q *quorum) wrong() string {
 	var longest []string
 	for _, l := range q.lists {
@@ -142,7 +141,7 @@ func (q *quorum) wrong() string {
 	return ""
 }
 
-// newest tells whether nobody knows a later epoch than this one.
+// newest reports whether no member knows a later epoch.
 func (q *quorum) newest(epoch protocol.ControllerEpoch) bool {
 	return !slices.ContainsFunc(q.members, func(m *memlog.Member) bool { return m.Term() > uint64(epoch) })
 }
@@ -152,7 +151,7 @@ func TestMembers(t *testing.T) {
 		n := rapid.SampledFrom([]int{1, 3, 5}).Draw(rt, "members")
 		steps := rapid.SliceOfN(rapid.Custom(func(rt *rapid.T) step {
 			return step{
-				// The likelier ones come more than once.
+				// Common steps are listed more than once.
 				do: rapid.SampledFrom([]string{
 					"elect", "replicate", "replicate", "replicate", "replicate", "propose", "propose", "append", "append", "step down", "restart",
 				}).Draw(rt, "do"),

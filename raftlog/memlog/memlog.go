@@ -12,19 +12,19 @@ import (
 	"github.com/klamm/klamm/raftlog"
 )
 
-// Config is what a Log is made from.
+// Config configures a Log or a Member.
 type Config struct {
 	NodeID       protocol.NodeID
 	StateMachine raftlog.StateMachine
 	Snapshots    raftlog.SnapshotStore // nil: TakeSnapshot does nothing
 	FirstEntry   func(protocol.ControllerEpoch) []byte
-	// Disk is what survives the log; a new one if nil.
+	// Disk is the state that survives a restart. If nil, a new one is used.
 	Disk *Disk
-	// Follow has Run leave the leadership to somebody else, until Lead.
+	// Follow makes the log start as a follower, until Lead is called.
 	Follow bool
 }
 
-// Log is a raftlog.Log in memory. Until Hold each proposal is committed at once.
+// Log is a raftlog.Log in memory. It commits each proposal at once, unless Hold was called.
 type Log struct {
 	cfg  Config
 	disk *Disk
@@ -47,7 +47,7 @@ func New(cfg Config) *Log {
 	return &Log{cfg: cfg, disk: cfg.Disk, seat: newSeat()}
 }
 
-// Run restores the newest snapshot, leads, and waits for the end.
+// Run restores the newest snapshot, becomes leader, and blocks until ctx is done or the log fails.
 func (l *Log) Run(ctx context.Context) error {
 	l.mu.Lock()
 	if l.running || l.err != nil {
@@ -115,8 +115,8 @@ func (l *Log) Propose(ctx context.Context, epoch protocol.ControllerEpoch, data 
 	return p.await(ctx)
 }
 
-// commitLocked applies all entries that are not applied, answers the proposer
-// of the one in flight, and returns the last one's offset. l.step is held.
+// commitLocked applies all unapplied entries, responds to the proposer of the one in flight, and
+// returns the last entry's offset. l.step must be held.
 func (l *Log) commitLocked() (offset int64, ok bool) {
 	l.mu.Lock()
 	applied, failed := l.applied, l.err != nil
@@ -173,7 +173,7 @@ func (l *Log) answerUnknownLocked() {
 	}
 }
 
-// Status reports this node, which has everything.
+// Status reports only this node, which has the whole log.
 func (l *Log) Status() raftlog.Status {
 	cur, _ := l.Leadership()
 	l.disk.mu.Lock()

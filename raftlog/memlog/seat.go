@@ -9,11 +9,11 @@ import (
 	"github.com/klamm/klamm/raftlog"
 )
 
-// seat is what both kinds of log have in front: who leads, and whose turn it is to
+// frontend is the part that Log and Member share: the published leadership, and the turn to
 // propose.
 type seat struct {
-	turn chan struct{} // size 1: the one proposal on its way
-	dead chan struct{} // closed with err
+	turn chan struct{} // size 1: a semaphore for the one proposal in flight
+	dead chan struct{} // closed when err is set
 
 	mu      sync.Mutex
 	running bool
@@ -30,10 +30,10 @@ func newSeat() seat {
 	}
 }
 
-// proposal is an entry on its way that is not committed.
+// proposal is an entry that is not yet committed.
 type proposal struct {
 	entry  raftlog.Entry
-	answer chan answer // size 1: the proposer may have gone
+	answer chan answer // size 1: the proposer may have stopped waiting
 }
 
 type answer struct {
@@ -41,7 +41,7 @@ type answer struct {
 	err    error
 }
 
-// claim waits for a turn to propose data; settle ends it.
+// claim waits for the turn to propose data. settle or refuse ends the turn.
 func (s *seat) claim(ctx context.Context, data []byte) error {
 	if len(data) > raftlog.MaxEntryBytes {
 		return protocol.ErrRecordListTooLarge
@@ -56,30 +56,29 @@ func (s *seat) claim(ctx context.Context, data []byte) error {
 	}
 }
 
-// refuse ends the turn of who may not propose in an epoch.
+// refuse ends the turn of a caller that may not propose in epoch.
 func (s *seat) refuse(epoch protocol.ControllerEpoch) error {
 	<-s.turn
 	return fmt.Errorf("propose in epoch %d: %w", epoch, protocol.ErrNotController)
 }
 
-// leadsLocked tells whether this node leads in an epoch.
+// leadsLocked reports whether this node leads in epoch.
 func (s *seat) leadsLocked(epoch protocol.ControllerEpoch) bool {
 	return s.running && s.cur.Leading && s.cur.Epoch == epoch
 }
 
-// await waits for a proposal's fate.
+// await waits for a proposal's outcome.
 func (p *proposal) await(ctx context.Context) (int64, error) {
 	select {
 	case a := <-p.answer:
 		return a.offset, a.err
 	case <-ctx.Done():
-		// Its turn ends when its fate is known.
+		// The turn ends only when the outcome is known.
 		return raftlog.Skipped, fmt.Errorf("%w: %w", raftlog.ErrUnknownOutcome, ctx.Err())
 	}
 }
 
-// tell tells a proposer its entry's fate, unless it has been told already that nobody
-// knows.
+// respond sends the outcome to the proposer, unless it has already been sent ErrUnknownOutcome.
 func (p *proposal) tell(a answer) {
 	select {
 	case p.answer <- a:
@@ -87,13 +86,13 @@ func (p *proposal) tell(a answer) {
 	}
 }
 
-// settle tells a proposer its entry's fate, and lets the next one have a turn.
+// settle sends the outcome to the proposer, and ends its turn.
 func (s *seat) settle(p *proposal, a answer) {
 	p.tell(a)
 	<-s.turn
 }
 
-// failLocked ends the log; false where it has ended.
+// failLocked fails the log. It returns false if the log had already failed.
 func (s *seat) failLocked(err error) bool {
 	if s.err != nil {
 		return false

@@ -8,8 +8,7 @@ import (
 	"github.com/klamm/klamm/raftlog"
 )
 
-// restore gives the state machine the newest snapshot, and returns its index, 0
-// where there is none.
+// restore restores the newest snapshot, and returns its index, or 0 if there is none.
 func restore(cfg *Config) (uint64, error) {
 	if cfg.Snapshots == nil {
 		return 0, nil

@@ -7,15 +7,14 @@ import (
 	"github.com/klamm/klamm/raftlog"
 )
 
-// Hold has proposals wait from now on, appended but not committed, for Commit,
-// Lose, Forget or Depose.
+// Hold makes later proposals wait, appended but not committed, for Commit, Lose, Forget or Depose.
 func (l *Log) Hold() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.held = true
 }
 
-// Release commits what waits, and each proposal from now on at once.
+// Release commits the pending entry, and undoes Hold.
 func (l *Log) Release() {
 	l.mu.Lock()
 	l.held = false
@@ -23,8 +22,8 @@ func (l *Log) Release() {
 	l.Commit()
 }
 
-// Pending returns the data of the entry that is appended and not committed, or
-// nil, whether its proposer still waits or not.
+// Pending returns the data of the entry that is appended but not committed, or nil. Its proposer
+// may have stopped waiting.
 func (l *Log) Pending() []byte {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -34,24 +33,24 @@ func (l *Log) Pending() []byte {
 	return l.inFlight.entry.Data
 }
 
-// Commit commits and applies the pending entry, if there is one. After Depose
-// it is the new leader that does so.
+// Commit commits and applies the pending entry, if there is one. After Depose, it simulates a
+// commit by the new leader.
 func (l *Log) Commit() {
 	l.step.Lock()
 	defer l.step.Unlock()
 	l.commitLocked()
 }
 
-// Lose has the proposer of the pending entry learn that nobody knows what
-// becomes of it. The entry stays for Commit or Forget.
+// Lose returns ErrUnknownOutcome to the proposer of the pending entry. The entry stays for Commit
+// or Forget.
 func (l *Log) Lose() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.answerUnknownLocked()
 }
 
-// Forget drops the pending entry: another leader's took its place. Its
-// proposer, if still there, learns that nobody knows.
+// Forget drops the pending entry, as if another leader had overwritten it. Its proposer, if still
+// waiting, gets ErrUnknownOutcome.
 func (l *Log) Forget() {
 	l.step.Lock()
 	defer l.step.Unlock()
@@ -66,8 +65,8 @@ func (l *Log) Forget() {
 	l.settle(p, answer{offset: raftlog.Skipped, err: raftlog.ErrUnknownOutcome})
 }
 
-// Depose has another node lead in a new term; NoNode if nobody knows who. The
-// proposer of a pending entry learns that nobody knows.
+// Depose starts a new term with another leader, or with an unknown one for NoNode. The proposer of
+// a pending entry gets ErrUnknownOutcome.
 func (l *Log) Depose(leader protocol.NodeID) {
 	l.disk.mu.Lock()
 	l.disk.term++
@@ -85,11 +84,11 @@ func (l *Log) drop(leader protocol.NodeID) {
 	l.answerUnknownLocked()
 }
 
-// Lead has this node lead in a new term. A pending entry is committed first:
-// it is in this node's log.
+// Lead makes this node the leader of a new term. A pending entry is committed first, because it is
+// in this node's log.
 func (l *Log) Lead() { l.LeadAfter(protocol.NoNode) }
 
-// LeadAfter is Lead after a leader whose process was found gone.
+// LeadAfter is like Lead, but reports that the previous leader's process was found to be gone.
 func (l *Log) LeadAfter(gone protocol.NodeID) {
 	l.step.Lock()
 	defer l.step.Unlock()
@@ -112,8 +111,8 @@ func (l *Log) LeadAfter(gone protocol.NodeID) {
 	l.publish(raftlog.Leadership{Leading: true, Epoch: epoch, Leader: l.cfg.NodeID, Offset: offset, Gone: gone})
 }
 
-// Append has the current leader elsewhere commit an entry, and a pending one
-// that has not been forgotten before it.
+// Append simulates a commit by another leader. A pending entry that has not been forgotten is
+// committed first.
 func (l *Log) Append(data []byte) {
 	l.step.Lock()
 	defer l.step.Unlock()

@@ -36,7 +36,7 @@ func (l *list) check(t *testing.T, what string, want ...string) {
 	}
 }
 
-// steps runs f over a log that leads and holds, inside a synctest bubble.
+// steps runs f in a synctest bubble, on a log that leads and holds its proposals.
 func steps(t *testing.T, f func(t *testing.T, l *memlog.Log, m *list, propose func(string) *error)) {
 	synctest.Test(t, func(t *testing.T) {
 		m := &list{}
@@ -100,7 +100,7 @@ func TestUnknownOutcome(t *testing.T) {
 				if !errors.Is(*a, raftlog.ErrUnknownOutcome) {
 					t.Errorf("a: %v", *a)
 				}
-				b := propose("b") // its turn comes when the fate of a is known
+				b := propose("b") // its turn comes when the outcome of a is known
 				if string(l.Pending()) != "a" {
 					t.Errorf("pending %s", l.Pending())
 				}
