@@ -47,7 +47,7 @@ func begin(cfg *Config, logs *logStore, stable *stableStore, snaps *snapshotStor
 	}
 	if last == 0 && (len(metas) == 0 || metas[0].Index <= inheritedIndex) {
 		if !cfg.initial() {
-			return wait(cfg, logs, stable, qs)
+			return prepareNonVoter(cfg, logs, stable, qs)
 		}
 		term, _ := stable.current()
 		term = max(term, 1, uint64(cfg.SeedEpoch))
@@ -56,7 +56,7 @@ func begin(cfg *Config, logs *logStore, stable *stableStore, snaps *snapshotStor
 			return err
 		}
 		if !inherited {
-			if err := refuseStrange(cfg, logs); err != nil {
+			if err := refuseLostLog(cfg, logs); err != nil {
 				return err
 			}
 		}
@@ -112,7 +112,7 @@ func isOwn(cfg *Config, logs *logStore) (bool, error) {
 
 // prepareNonVoter prepares the store of a node that is not yet a voter. Its log stays empty until a
 // leader sends entries.
-func wait(cfg *Config, logs *logStore, stable *stableStore, qs quorumState) error {
+func prepareNonVoter(cfg *Config, logs *logStore, stable *stableStore, qs quorumState) error {
 	owned, err := isOwn(cfg, logs)
 	if err != nil {
 		return err
@@ -135,7 +135,7 @@ func own(cfg *Config, logs *logStore) error {
 
 // refuseLostLog refuses to create a log for several voters in a directory that already had one.
 // That log was either this node's or Kafka's, and its votes are unknown here.
-func refuseStrange(cfg *Config, logs *logStore) error {
+func refuseLostLog(cfg *Config, logs *logStore) error {
 	if cfg.static() {
 		return nil
 	}

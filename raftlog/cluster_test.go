@@ -269,7 +269,7 @@ func TestThreeVoters(t *testing.T) {
 }
 
 // The timeouts are so long that only a leadership transfer can explain a new leader.
-func TestCleanStopHandsOver(t *testing.T) {
+func TestCleanShutdownTransfersLeadership(t *testing.T) {
 	c := newCluster(t, func(cfg *raftlog.Config) {
 		cfg.ElectionTimeout, cfg.FetchTimeout = 30*time.Second, time.Minute
 	})
@@ -293,8 +293,8 @@ func TestCleanStopHandsOver(t *testing.T) {
 }
 
 // The library would notify them only with the next entry.
-func TestFollowersAreToldOfCommits(t *testing.T) {
-	c := newCluster(t, raftlog.Untold)
+func TestFollowersAreNotifiedOfCommits(t *testing.T) {
+	c := newCluster(t, raftlog.NoCommitTimeout)
 	for i := range 3 {
 		c.start(i)
 	}
@@ -305,10 +305,10 @@ func TestFollowersAreToldOfCommits(t *testing.T) {
 }
 
 // Followers do not wait for the leader's state machine.
-func TestFollowersAreToldBeforeTheLeaderApplies(t *testing.T) {
+func TestFollowersAreNotifiedBeforeTheLeaderApplies(t *testing.T) {
 	c := newCluster(t, func(cfg *raftlog.Config) {
 		cfg.ElectionTimeout, cfg.FetchTimeout = 30*time.Second, time.Minute
-		raftlog.Untold(cfg)
+		raftlog.NoCommitTimeout(cfg)
 	})
 	for i := range 3 {
 		c.start(i)
@@ -352,7 +352,7 @@ func TestDeadLeaderIsReplacedAtOnce(t *testing.T) {
 	c := newCluster(t, func(cfg *raftlog.Config) {
 		cfg.ElectionTimeout, cfg.FetchTimeout = 30*time.Second, time.Minute
 		cfg.FastFailureDetection = true
-		raftlog.InTurn(cfg)
+		raftlog.LongRankPause(cfg)
 	})
 	for i := range 3 {
 		c.start(i)
@@ -511,7 +511,7 @@ func TestBadDisk(t *testing.T) {
 }
 
 // A leader whose disk stalls resigns, and follows the new leader once the write returns.
-func TestLeaderWithAStalledDiskResignsAndLives(t *testing.T) {
+func TestLeaderWithAStalledDiskResignsAndKeepsRunning(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, func(cfg *raftlog.Config) { cfg.StoreTimeout, cfg.FastFailureDetection = time.Hour, true })
 	disks := startOnBadDisks(t, c)
@@ -668,7 +668,7 @@ func TestVotersMustMatch(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := run(t, l)
-	leading(t, l, "leadership", inOffice)
+	leading(t, l, "leadership", isLeading)
 	_ = r.end()
 	cfg.Voters = append(cfg.Voters, raftlog.Voter{ID: 2, Endpoint: "localhost:1"})
 	l, err = raftlog.Open(cfg)
@@ -752,7 +752,7 @@ func TestRunLeavesNothing(t *testing.T) {
 		ctx, cancel := context.WithCancel(context.Background())
 		done := make(chan error, 1)
 		go func() { done <- l.Run(ctx) }()
-		cur := leading(t, l, "leadership", inOffice)
+		cur := leading(t, l, "leadership", isLeading)
 		if _, err := l.Propose(ctx, cur.Epoch, entry(cur.Epoch, "x")); err != nil {
 			t.Error(err)
 		}

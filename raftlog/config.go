@@ -87,9 +87,9 @@ type Config struct {
 	Probe  func(ctx context.Context, endpoint string) error
 	Logger zerolog.Logger
 
-	trailing uint64        // trailingEntries; lower in tests
-	untold   time.Duration // the library's CommitTimeout; zero for its default, longer in tests
-	ranked   time.Duration // the constant rankPause; longer in tests
+	trailing      uint64        // trailingEntries; lower in tests
+	commitTimeout time.Duration // the library's CommitTimeout; zero for its default, longer in tests
+	rankPause     time.Duration // the constant rankPause; longer in tests
 }
 
 // trailingEntries is the number of entries that stay in the log after a snapshot covers them. A
@@ -123,8 +123,8 @@ func (c *Config) setDefaults() {
 	if c.trailing == 0 {
 		c.trailing = trailingEntries
 	}
-	if c.ranked == 0 {
-		c.ranked = rankPause
+	if c.rankPause == 0 {
+		c.rankPause = rankPause
 	}
 	if c.Dial == nil {
 		c.Dial = func(ctx context.Context, endpoint string) (net.Conn, error) {
@@ -210,8 +210,8 @@ func (c *Config) library(own raft.ServerID, notify chan<- bool) *raft.Config {
 	// A removed leader only steps down. The node decides when its process ends.
 	out.ShutdownOnRemove = false
 	out.NoLegacyTelemetry = true
-	if c.untold > 0 {
-		out.CommitTimeout = c.untold
+	if c.commitTimeout > 0 {
+		out.CommitTimeout = c.commitTimeout
 	}
 	out.NotifyCh = notify
 	out.Logger = newRaftLogger(c.Logger)

@@ -130,7 +130,7 @@ func reportsLeadershipAfterFirstEntry(t *testing.T, impl implementation) {
 		return nil
 	}
 	r := run(t, l)
-	cur := leading(t, l, "leadership", inOffice)
+	cur := leading(t, l, "leadership", isLeading)
 	if before := <-early; before.Leading {
 		t.Errorf("leadership was reported before the first entry was applied: %+v", before)
 	}
@@ -156,7 +156,7 @@ func appliesInOrder(t *testing.T, impl implementation) {
 	m := newMachine()
 	l := impl.open(t, m, &snapshots{})
 	run(t, l)
-	cur := leading(t, l, "leadership", inOffice)
+	cur := leading(t, l, "leadership", isLeading)
 	buf := entry(cur.Epoch, "?")
 	for i, text := range []string{"a", "b", "c"} {
 		copy(buf[8:], text)
@@ -184,7 +184,7 @@ func refusesWrongEpoch(t *testing.T, impl implementation) {
 	m := newMachine()
 	l := impl.open(t, m, &snapshots{})
 	run(t, l)
-	cur := leading(t, l, "leadership", inOffice)
+	cur := leading(t, l, "leadership", isLeading)
 	for _, epoch := range []protocol.ControllerEpoch{cur.Epoch - 1, cur.Epoch + 1} {
 		if _, err := l.Propose(within(t), epoch, entry(epoch, "x")); !errors.Is(err, protocol.ErrNotController) {
 			t.Errorf("Propose in epoch %d, while it is %d: %v", epoch, cur.Epoch, err)
@@ -199,7 +199,7 @@ func refusesAfterLoss(t *testing.T, impl implementation) {
 	m := newMachine()
 	l := impl.open(t, m, &snapshots{})
 	run(t, l)
-	old := leading(t, l, "leadership", inOffice)
+	old := leading(t, l, "leadership", isLeading)
 	_, changed := l.Leadership()
 	impl.depose(l, 7)
 	<-changed
@@ -213,7 +213,7 @@ func refusesAfterLoss(t *testing.T, impl implementation) {
 		}
 	}
 	impl.lead(l)
-	again := leading(t, l, "leadership", inOffice)
+	again := leading(t, l, "leadership", isLeading)
 	if again.Epoch <= cur.Epoch || again.Offset != 1 {
 		t.Errorf("leadership again: %+v", again)
 	}
@@ -232,7 +232,7 @@ func unknownAfterDeadline(t *testing.T, impl implementation) {
 	m := newMachine()
 	l := impl.open(t, m, &snapshots{})
 	run(t, l)
-	cur := leading(t, l, "leadership", inOffice)
+	cur := leading(t, l, "leadership", isLeading)
 	applying, goOn := make(chan struct{}), make(chan struct{})
 	m.mu.Lock()
 	m.onApply = func(raftlog.Entry) error {
@@ -290,7 +290,7 @@ func notAppendedAfterDeadline(t *testing.T, impl implementation) {
 	m := newMachine()
 	l := impl.open(t, m, &snapshots{})
 	run(t, l)
-	cur := leading(t, l, "leadership", inOffice)
+	cur := leading(t, l, "leadership", isLeading)
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	for range 10 { // select may pick either of two ready channels
@@ -307,7 +307,7 @@ func endsWithApplyError(t *testing.T, impl implementation) {
 	m := newMachine()
 	l := impl.open(t, m, &snapshots{})
 	r := run(t, l)
-	cur := leading(t, l, "leadership", inOffice)
+	cur := leading(t, l, "leadership", isLeading)
 	boom := errors.New("can not be applied")
 	m.mu.Lock()
 	m.onApply = func(raftlog.Entry) error { return boom }
@@ -359,7 +359,7 @@ func restoresSnapshot(t *testing.T, impl implementation) {
 	m, snaps := newMachine(), &snapshots{}
 	l := impl.open(t, m, snaps)
 	r := run(t, l)
-	cur := leading(t, l, "leadership", inOffice)
+	cur := leading(t, l, "leadership", isLeading)
 	for _, text := range []string{"a", "b"} {
 		if _, err := l.Propose(within(t), cur.Epoch, entry(cur.Epoch, text)); err != nil {
 			t.Fatal(err)
@@ -388,7 +388,7 @@ func restoresSnapshot(t *testing.T, impl implementation) {
 	again := newMachine()
 	l = impl.open(t, again, snaps)
 	r = run(t, l)
-	next := leading(t, l, "leadership", inOffice)
+	next := leading(t, l, "leadership", isLeading)
 	if next.Epoch <= cur.Epoch {
 		t.Errorf("epoch %d after epoch %d", next.Epoch, cur.Epoch)
 	}
@@ -408,7 +408,7 @@ func appliesAgain(t *testing.T, impl implementation) {
 	m := newMachine()
 	l := impl.open(t, m, &snapshots{})
 	r := run(t, l)
-	cur := leading(t, l, "leadership", inOffice)
+	cur := leading(t, l, "leadership", isLeading)
 	if _, err := l.Propose(within(t), cur.Epoch, entry(cur.Epoch, "a")); err != nil {
 		t.Fatal(err)
 	}
@@ -418,7 +418,7 @@ func appliesAgain(t *testing.T, impl implementation) {
 	again := newMachine()
 	l = impl.open(t, again, &snapshots{})
 	run(t, l)
-	leading(t, l, "leadership", inOffice)
+	leading(t, l, "leadership", isLeading)
 	_, after := again.get()
 	for i, e := range before {
 		if a := after[i]; a.Index != e.Index || a.Term != e.Term || string(a.Data) != string(e.Data) {
@@ -431,7 +431,7 @@ func endsWithBrokenSnapshot(t *testing.T, impl implementation) {
 	m, snaps := newMachine(), &snapshots{}
 	l := impl.open(t, m, snaps)
 	r := run(t, l)
-	leading(t, l, "leadership", inOffice)
+	leading(t, l, "leadership", isLeading)
 	if err := l.TakeSnapshot(within(t)); err != nil {
 		t.Fatal(err)
 	}
@@ -446,7 +446,7 @@ func endsWithBrokenSnapshot(t *testing.T, impl implementation) {
 func knowsProgress(t *testing.T, impl implementation) {
 	l := impl.open(t, newMachine(), &snapshots{})
 	run(t, l)
-	cur := leading(t, l, "leadership", inOffice)
+	cur := leading(t, l, "leadership", isLeading)
 	st := l.Status()
 	if st.Leadership != cur || st.LastIndex == 0 || len(st.Voters) != 1 {
 		t.Fatalf("status %+v", st)
@@ -459,7 +459,7 @@ func knowsProgress(t *testing.T, impl implementation) {
 func refusesTooLarge(t *testing.T, impl implementation) {
 	l := impl.open(t, newMachine(), &snapshots{})
 	run(t, l)
-	cur := leading(t, l, "leadership", inOffice)
+	cur := leading(t, l, "leadership", isLeading)
 	_, err := l.Propose(within(t), cur.Epoch, make([]byte, raftlog.MaxEntryBytes+1))
 	if protocol.CodeOf(err) != protocol.ErrRecordListTooLarge {
 		t.Errorf("Propose: %v", err)

@@ -201,7 +201,7 @@ func TestHangingWriteStops(t *testing.T) {
 			db := newFakeDB()
 			db.hang = make(chan struct{})
 			logs := newLogStore(db, 20*time.Second, newFailure())
-			logs.inTheWay = func() bool { return inTheWay }
+			logs.replaceable = func() bool { return inTheWay }
 			logs.guarded.Store(true)
 			start := time.Now()
 			if unguarded(func() { _ = logs.StoreLog(&raft.Log{Index: 1}) }) {
@@ -225,7 +225,7 @@ func TestHangingWriteStops(t *testing.T) {
 }
 
 // Time during which the process was paused does not count against the disk.
-func TestWriteOutlivesStandstill(t *testing.T) {
+func TestProcessPauseDoesNotFailAWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		done, parts := make(chan error), make(chan time.Time, 1)
 		parts <- time.Now()
@@ -521,7 +521,7 @@ func TestPins(t *testing.T) {
 
 // The library reads entries twice at startup. The cache returns each copy of an entry's bytes only
 // once.
-func TestEarly(t *testing.T) {
+func TestStartupCache(t *testing.T) {
 	db := newFakeDB()
 	for i := range uint64(3) {
 		_ = db.InmemStore.StoreLog(&raft.Log{Index: i + 1, Term: 1, Data: []byte{byte(i)}})
@@ -542,8 +542,8 @@ func TestEarly(t *testing.T) {
 			t.Errorf("entry %d was decoded twice", i+1)
 		}
 	}
-	if logs.early.logs != nil || logs.early.size != 0 {
-		t.Errorf("left: %+v", &logs.early.logs)
+	if logs.cache.logs != nil || logs.cache.size != 0 {
+		t.Errorf("left: %+v", &logs.cache.logs)
 	}
 	// Deleted entries leave the cache.
 	logs.start()
@@ -557,9 +557,9 @@ func TestEarly(t *testing.T) {
 	}
 	logs.start()
 	for i := range uint64(4) {
-		logs.early.keep(raft.Log{Index: i, Data: make([]byte, earlyBytes/3)})
+		logs.cache.keep(raft.Log{Index: i, Data: make([]byte, startupCacheBytes/3)})
 	}
-	if n := len(logs.early.logs); n != 2 {
+	if n := len(logs.cache.logs); n != 2 {
 		t.Errorf("%d entries kept", n)
 	}
 }

@@ -17,20 +17,20 @@ import (
 
 // Engine is a Log over hashicorp/raft.
 type Engine struct {
-	cfg     Config
-	log     zerolog.Logger
-	fail    *failure
-	logs    *logStore
-	stable  *stableStore
-	snaps   *snapshotStore
-	pins    *pins
-	voters  *voters
-	own     raft.ServerID // this node's server ID in Raft
-	store   protocol.UUID // the ID of raft.db
-	office  *office
-	acks    acks
-	offsets offsetIndex
-	counts  counts
+	cfg        Config
+	log        zerolog.Logger
+	fail       *failure
+	logs       *logStore
+	stable     *stableStore
+	snaps      *snapshotStore
+	pins       *pins
+	voters     *voters
+	own        raft.ServerID // this node's server ID in Raft
+	store      protocol.UUID // the ID of raft.db
+	leadership *leadershipState
+	acks       acks
+	offsets    offsetIndex
+	counts     counts
 
 	resigning atomic.Bool   // Resign was called
 	resigned  atomic.Uint64 // the term of the first leadership transfer since this node was removed from the voters
@@ -40,8 +40,8 @@ type Engine struct {
 	turn    chan struct{} // size 1: a semaphore for the one entry in flight
 	session atomic.Pointer[session]
 	// obstacle is why Raft has not started, while the node waits for admission.
-	obstacle atomic.Pointer[error]
-	hurried  atomic.Int64 // elections started because the leader's process was gone
+	obstacle      atomic.Pointer[error]
+	fastElections atomic.Int64 // elections started because the leader's process was gone
 
 	membersMu     sync.Mutex
 	membersChange chan struct{} // closed and replaced when this node changes Raft's membership
@@ -80,18 +80,18 @@ func Open(cfg Config) (*Engine, error) {
 func openOver(cfg Config, db database) (*Engine, error) {
 	cfg.Logger = cfg.Logger.With().Str("component", "raftlog").Logger()
 	e := &Engine{
-		cfg:    cfg,
-		log:    cfg.Logger,
-		fail:   newFailure(),
-		office: newOffice(),
-		voters: &voters{configured: cfg.Voters, log: cfg.LogVoters},
-		turn:   make(chan struct{}, 1),
+		cfg:        cfg,
+		log:        cfg.Logger,
+		fail:       newFailure(),
+		leadership: newLeadershipState(),
+		voters:     &voters{configured: cfg.Voters, log: cfg.LogVoters},
+		turn:       make(chan struct{}, 1),
 
 		membersChange: make(chan struct{}),
 	}
 	e.logs = newLogStore(db, cfg.StoreTimeout, e.fail)
 	e.logs.verify = cfg.Verify
-	e.logs.inTheWay = func() bool {
+	e.logs.replaceable = func() bool {
 		s := e.session.Load()
 		return s != nil && s.replaceable()
 	}
@@ -115,7 +115,7 @@ func openOver(cfg Config, db database) (*Engine, error) {
 	if e.pins, err = openPins(e.logs, slices.Concat(cfg.Voters, e.voters.list())); err != nil {
 		return nil, err
 	}
-	e.pins.answerInquiry = e.answerInquiry
+	e.pins.respondToInquiry = e.respondToInquiry
 	return e, nil
 }
 
@@ -196,7 +196,7 @@ func (e *Engine) Accept(conn net.Conn) {
 }
 
 // Leadership returns the latest state and a channel closed at the next change.
-func (e *Engine) Leadership() (Leadership, <-chan struct{}) { return e.office.current() }
+func (e *Engine) Leadership() (Leadership, <-chan struct{}) { return e.leadership.current() }
 
 // Told reports the leader that a non-member has discovered by fetching as an observer, or NoNode if
 // it knows none. A report that this node itself leads counts as NoNode.
@@ -204,13 +204,13 @@ func (e *Engine) Told(leader protocol.NodeID, epoch protocol.ControllerEpoch) {
 	if leader == e.cfg.NodeID {
 		leader = protocol.NoNode
 	}
-	e.office.tell(leader, epoch)
+	e.leadership.observe(leader, epoch)
 }
 
 // ElectionsByEvidence returns the number of elections that this node has started because the
 // leader's process was gone.
-func (e *Engine) ElectionsByEvidence() int64 { return e.hurried.Load() }
+func (e *Engine) ElectionsByEvidence() int64 { return e.fastElections.Load() }
 
 // HasLeader reports whether Raft itself knows a leader, in which case this node receives its log
 // through Raft.
-func (e *Engine) HasLeader() bool { return e.office.elected().Leader != protocol.NoNode }
+func (e *Engine) HasLeader() bool { return e.leadership.elected().Leader != protocol.NoNode }

@@ -31,7 +31,7 @@ const (
 )
 
 // leaderView is Raft's current view of the leader.
-type sight struct {
+type leaderView struct {
 	leader  protocol.NodeID // NoNode if there is none
 	term    uint64
 	contact time.Time // time of the last contact with the leader
@@ -45,7 +45,7 @@ type suspicion struct {
 }
 
 // holds reports whether the suspected leader has stayed silent and has not been replaced.
-func (s suspicion) holds(now sight) bool {
+func (s suspicion) holds(now leaderView) bool {
 	switch now.leader {
 	case protocol.NoNode:
 		return true // an election is in progress; if it fails, this node starts the next
@@ -69,25 +69,25 @@ func rank(voters []Voter, own, dead protocol.NodeID) int {
 
 // detector checks evidence of a leader's crash, on the goroutine that calls run.
 type detector struct {
-	own    protocol.NodeID
-	voters *voters
-	ranked time.Duration // the delay per rank
-	sight  func() sight
-	dial   probe.Dial
-	elect  func()
-	log    zerolog.Logger
+	own       protocol.NodeID
+	voters    *voters
+	rankPause time.Duration // the delay per rank
+	view      func() leaderView
+	dial      probe.Dial
+	elect     func()
+	log       zerolog.Logger
 
-	mu      sync.Mutex
-	pending suspicion // the newest suspicion; its term is zero if there is none
-	met     protocol.NodeID
-	reached []protocol.NodeID
-	acted   suspicion     // the last suspicion that led to an election
-	wake    chan struct{} // size 1: pending or newLeader has changed
+	mu        sync.Mutex
+	pending   suspicion // the newest suspicion; its term is zero if there is none
+	newLeader protocol.NodeID
+	reached   []protocol.NodeID
+	acted     suspicion     // the last suspicion that led to an election
+	wake      chan struct{} // size 1: pending or newLeader has changed
 }
 
 func newDetector(cfg *Config, voters *voters, log zerolog.Logger) *detector {
 	return &detector{
-		own: cfg.NodeID, voters: voters, ranked: cfg.ranked, log: log, met: protocol.NoNode, wake: make(chan struct{}, 1),
+		own: cfg.NodeID, voters: voters, rankPause: cfg.rankPause, log: log, newLeader: protocol.NoNode, wake: make(chan struct{}, 1),
 		dial: func(ctx context.Context, addr string) error {
 			if cfg.Probe != nil {
 				return cfg.Probe(ctx, addr)
@@ -104,7 +104,7 @@ func newDetector(cfg *Config, voters *voters, log zerolog.Logger) *detector {
 
 // lost reports that an inbound connection from node has closed. It does not block.
 func (d *detector) lost(node protocol.NodeID) {
-	now := d.sight()
+	now := d.view()
 	if now.leader != node {
 		return
 	}
@@ -117,7 +117,7 @@ func (d *detector) lost(node protocol.NodeID) {
 // follow reports a new leader, whose listener the detector must reach while that leader is alive.
 func (d *detector) follow(leader protocol.NodeID) {
 	d.mu.Lock()
-	d.met = leader
+	d.newLeader = leader
 	d.mu.Unlock()
 	poke(d.wake)
 }
@@ -130,14 +130,14 @@ func (d *detector) run(ctx context.Context) {
 			return
 		}
 		d.mu.Lock()
-		met, s := d.met, d.pending
-		d.met, d.pending = protocol.NoNode, suspicion{}
+		newLeader, s := d.newLeader, d.pending
+		d.newLeader, d.pending = protocol.NoNode, suspicion{}
 		d.mu.Unlock()
-		if met != protocol.NoNode && met != d.own {
-			d.reach(ctx, met)
+		if newLeader != protocol.NoNode && newLeader != d.own {
+			d.reach(ctx, newLeader)
 		}
 		if s.term != 0 {
-			d.pursue(ctx, s)
+			d.investigate(ctx, s)
 		}
 	}
 }
@@ -167,7 +167,7 @@ func (d *detector) reach(ctx context.Context, node protocol.NodeID) {
 			d.mu.Unlock()
 			return
 		}
-		if d.sight().leader != node || !probe.Pause(ctx, pause) {
+		if d.view().leader != node || !probe.Pause(ctx, pause) {
 			return
 		}
 		pause *= 2
@@ -177,7 +177,7 @@ func (d *detector) reach(ctx context.Context, node protocol.NodeID) {
 }
 
 // investigate starts an election if the suspected leader's process is gone.
-func (d *detector) pursue(ctx context.Context, s suspicion) {
+func (d *detector) investigate(ctx context.Context, s suspicion) {
 	d.mu.Lock()
 	acted := d.acted.term
 	d.mu.Unlock()
@@ -185,19 +185,19 @@ func (d *detector) pursue(ctx context.Context, s suspicion) {
 		return
 	}
 	gone := probe.Gone(ctx, d.dial, d.endpoint(s.leader), refusalPause)
-	holds := s.holds(d.sight())
+	holds := s.holds(d.view())
 	d.log.Debug().Int32("leader", int32(s.leader)).Int32("epoch", int32(s.term)).Bool("gone", gone).Bool("unheard", holds).
 		Msg("probed the active controller's listener")
 	if !gone || !holds {
 		return
 	}
-	if wait := time.Duration(rank(d.voters.list(), d.own, s.leader)) * d.ranked; wait > 0 {
-		if !probe.Pause(ctx, wait) || !s.holds(d.sight()) {
+	if wait := time.Duration(rank(d.voters.list(), d.own, s.leader)) * d.rankPause; wait > 0 {
+		if !probe.Pause(ctx, wait) || !s.holds(d.view()) {
 			return
 		}
 		// A voter of lower rank has started an election, and may be slow. A second one would split
 		// the vote.
-		if d.sight().term > s.term && (!probe.Pause(ctx, d.ranked) || !s.holds(d.sight())) {
+		if d.view().term > s.term && (!probe.Pause(ctx, d.rankPause) || !s.holds(d.view())) {
 			return
 		}
 	}

@@ -18,7 +18,7 @@ import (
 type suspect struct {
 	*detector
 	mu        sync.Mutex
-	now       sight
+	now       leaderView
 	refuses   bool
 	elections []time.Duration
 }
@@ -33,13 +33,13 @@ func (w *suspect) set(change func()) {
 // term 7.
 func detecting(t *testing.T, own protocol.NodeID, do func(w *suspect)) {
 	synctest.Test(t, func(t *testing.T) {
-		cfg := &Config{NodeID: own, ranked: rankPause}
+		cfg := &Config{NodeID: own, rankPause: rankPause}
 		for id := range protocol.NodeID(5) {
 			cfg.Voters = append(cfg.Voters, Voter{ID: id + 1, Endpoint: fmt.Sprintf("c%d:9093", id+1)})
 		}
-		w := &suspect{detector: newDetector(cfg, &voters{configured: cfg.Voters}, zerolog.Nop()), now: sight{leader: 2, term: 7, contact: time.Now()}}
+		w := &suspect{detector: newDetector(cfg, &voters{configured: cfg.Voters}, zerolog.Nop()), now: leaderView{leader: 2, term: 7, contact: time.Now()}}
 		start := time.Now()
-		w.detector.sight = func() sight {
+		w.detector.view = func() leaderView {
 			w.mu.Lock()
 			defer w.mu.Unlock()
 			return w.now
@@ -103,10 +103,10 @@ func TestNextInRank(t *testing.T) {
 				w.set(func() { w.refuses = true })
 				w.lost(2)
 				time.Sleep(refusalPause + rankPause/2)
-				w.set(func() { w.now = sight{leader: protocol.NoNode, term: 8} })
+				w.set(func() { w.now = leaderView{leader: protocol.NoNode, term: 8} })
 				time.Sleep(rankPause)
 				if wins {
-					w.set(func() { w.now = sight{leader: 1, term: 8, contact: time.Now()} })
+					w.set(func() { w.now = leaderView{leader: 1, term: 8, contact: time.Now()} })
 					w.elected(t)
 				} else {
 					w.elected(t, refusalPause+2*rankPause)
@@ -172,7 +172,7 @@ func TestNoEvidence(t *testing.T) {
 // A new leader may be elected before it listens.
 func TestReachedLater(t *testing.T) {
 	detecting(t, 1, func(w *suspect) {
-		w.set(func() { w.now = sight{leader: 4, term: 8}; w.refuses = true })
+		w.set(func() { w.now = leaderView{leader: 4, term: 8}; w.refuses = true })
 		w.follow(4)
 		time.Sleep(3 * refusalPause / 2)
 		w.set(func() { w.refuses = false })
@@ -187,7 +187,7 @@ func TestReachedLater(t *testing.T) {
 func TestNoElectionWithoutAVote(t *testing.T) {
 	cfg := Config{NodeID: 1, FastFailureDetection: true}
 	cfg.setDefaults()
-	e := &Engine{cfg: cfg, fail: newFailure(), office: newOffice(), voters: &voters{}}
+	e := &Engine{cfg: cfg, fail: newFailure(), leadership: newLeadershipState(), voters: &voters{}}
 	s := e.newSession()
 	defer s.trans.Close()
 	s.detect.elect()

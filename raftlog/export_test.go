@@ -39,10 +39,10 @@ func (e *Engine) Lead() {
 }
 
 // TransferTo makes a leader transfer its leadership to a voter, even one that is down.
-func (e *Engine) HandTo(id protocol.NodeID) {
+func (e *Engine) TransferTo(id protocol.NodeID) {
 	s := e.session.Load()
 	i := slices.IndexFunc(s.servers(), func(m raft.Server) bool { return peerOf(m.ID).Node == id })
-	s.handTo(s.servers()[i])
+	s.transferTo(s.servers()[i])
 }
 
 // AwaitReached waits until the detector has reached a leader's listener.
@@ -94,10 +94,10 @@ func Trailing(cfg Config, entries uint64) Config {
 }
 
 // NoCommitTimeout makes the library send the commit index only with the next entry.
-func Untold(cfg *Config) { cfg.untold = time.Hour }
+func NoCommitTimeout(cfg *Config) { cfg.commitTimeout = time.Hour }
 
 // LongRankPause gives voters of lower rank ample time for their elections.
-func InTurn(cfg *Config) { cfg.ranked = 5 * time.Second }
+func LongRankPause(cfg *Config) { cfg.rankPause = 5 * time.Second }
 
 // Prefill creates a store with the given term and entries.
 func Prefill(cfg Config, term uint64, entries []*RaftLog) error {

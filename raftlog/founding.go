@@ -173,7 +173,7 @@ type census struct {
 	silent   []protocol.NodeID // did not respond
 	holding  []protocol.NodeID // have entries
 	refusing []protocol.NodeID // have entries, and knew this voter with another disk
-	founders []answer          // have no entries
+	founders []inquiryResponse // have no entries
 	known    bool              // a voter with entries knows this disk
 	dynamic  bool              // a refusing voter belongs to a dynamic quorum
 }
@@ -185,17 +185,17 @@ func (e *Engine) takeCensus(ctx context.Context, strict bool) census {
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	answers := make([]*answer, len(e.cfg.Voters))
+	responses := make([]*inquiryResponse, len(e.cfg.Voters))
 	var group sync.WaitGroup
 	for i, v := range e.cfg.Voters {
 		if v.ID != e.cfg.NodeID {
-			group.Go(func() { answers[i] = e.inquire(ctx, v) })
+			group.Go(func() { responses[i] = e.inquire(ctx, v) })
 		}
 	}
 	group.Wait()
 	c := census{voters: len(e.cfg.Voters)}
 	for i, v := range e.cfg.Voters {
-		switch a := answers[i]; {
+		switch a := responses[i]; {
 		case v.ID == e.cfg.NodeID:
 		case a == nil:
 			c.silent = append(c.silent, v.ID)
@@ -241,7 +241,7 @@ func (c census) refusalError(cfg *Config) error {
 
 // inquire asks one voter whether it knows this node's disk. It returns nil if there is no usable
 // response.
-func (e *Engine) inquire(ctx context.Context, v Voter) *answer {
+func (e *Engine) inquire(ctx context.Context, v Voter) *inquiryResponse {
 	h := hello{
 		Cluster: e.cfg.ClusterID, Caller: peerID{Node: e.cfg.NodeID, Directory: e.cfg.DirectoryID}, Want: peerID{Node: v.ID},
 		ByDirectory: peerOf(e.own).Directory != protocol.ZeroUUID, Store: e.store, Inquiry: true,
@@ -264,7 +264,7 @@ func (e *Engine) inquire(ctx context.Context, v Voter) *answer {
 	if err != nil || w.Who.Node != v.ID {
 		return nil
 	}
-	return parseAnswer(w, v)
+	return parseInquiryResponse(w, v)
 }
 
 func (e *Engine) exchange(ctx context.Context, endpoint string, h hello) (welcome, error) {
@@ -287,6 +287,6 @@ func (e *Engine) acceptInquiry(conn net.Conn) {
 		return
 	}
 	if h, err := readHello(conn); err == nil && h.Inquiry {
-		_, _ = conn.Write(e.answerInquiry(h).encode()) // after an error, the caller retries
+		_, _ = conn.Write(e.respondToInquiry(h).encode()) // after an error, the caller retries
 	}
 }

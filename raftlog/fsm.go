@@ -65,9 +65,9 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 			entries = append(entries, Entry{Index: l.Index, Term: l.Term, Data: l.Data})
 		}
 	}
-	answers := make([]any, len(logs))
+	responses := make([]any, len(logs))
 	if len(entries) == 0 {
-		return answers
+		return responses
 	}
 	first, last := entries[0].Index, entries[len(entries)-1].Index
 	offsets, err := f.sm.Apply(entries)
@@ -83,7 +83,7 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	i := 0
 	for j, l := range logs {
 		if f.isNew(l) {
-			answers[j] = result{offset: offsets[i], term: l.Term}
+			responses[j] = result{offset: offsets[i], term: l.Term}
 			i++
 		}
 	}
@@ -93,7 +93,7 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	if f.applying != nil {
 		f.applying()
 	}
-	return answers
+	return responses
 }
 
 // isNew reports whether l is a command that the state machine has not applied.

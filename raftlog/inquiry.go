@@ -24,7 +24,7 @@ const (
 const dynamicSuffix = ",dynamic"
 
 // inquiryResponse is a decoded response to an inquiry.
-type answer struct {
+type inquiryResponse struct {
 	standing standing
 	dynamic  bool
 	who      peerID
@@ -33,18 +33,18 @@ type answer struct {
 }
 
 // parseInquiryResponse returns nil for a standing that this release does not know.
-func parseAnswer(w welcome, from Voter) *answer {
+func parseInquiryResponse(w welcome, from Voter) *inquiryResponse {
 	text, dynamic := strings.CutSuffix(w.Reason, dynamicSuffix)
 	switch s := standing(text); {
 	case s == standingEmpty && from.DirectoryID != protocol.ZeroUUID && from.DirectoryID != w.Who.Directory:
 		return nil // it has the voter's node ID, but is not that voter
 	case s == standingEmpty, s == standingKnown, s == standingUnknown, s == standingReplaced:
-		return &answer{standing: s, dynamic: dynamic, who: w.Who, server: from.peer().server(), store: w.Store}
+		return &inquiryResponse{standing: s, dynamic: dynamic, who: w.Who, server: from.peer().server(), store: w.Store}
 	}
 	return nil
 }
 
-func (e *Engine) answerInquiry(h hello) welcome {
+func (e *Engine) respondToInquiry(h hello) welcome {
 	w := welcome{Who: peerID{Node: e.cfg.NodeID, Directory: e.cfg.DirectoryID}, Store: e.store}
 	s, err := e.standingOf(h)
 	if s == standingReplaced {

@@ -239,7 +239,7 @@ func leading(t *testing.T, l raftlog.Log, what string, ok func(raftlog.Leadershi
 	}
 }
 
-func inOffice(l raftlog.Leadership) bool { return l.Leading }
+func isLeading(l raftlog.Leadership) bool { return l.Leading }
 
 // within returns a context for an operation that must finish soon.
 func within(t *testing.T) context.Context {

@@ -20,7 +20,7 @@ import (
 // difference.
 
 // reconcileBackoff is the delay before a change that failed or had to wait is retried.
-const shapePause = 50 * time.Millisecond
+const reconcileBackoff = 50 * time.Millisecond
 
 // caughtUpAge is how recently a server must have had the whole log to count as caught up.
 const caughtUpAge = time.Second
@@ -30,44 +30,44 @@ const caughtUpAge = time.Second
 var errTransfer = errors.New("handing over the leadership failed")
 
 // pokeReconcile signals that the voters or members may have changed. It does not block.
-func (s *session) pokeShape() { poke(s.reshape) }
+func (s *session) pokeReconcile() { poke(s.reconcile) }
 
 // reconcileMembers makes Raft's membership follow the voters in the log until ctx is done.
-func (s *session) shape(ctx context.Context) {
+func (s *session) reconcileMembers(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
 		select {
-		case <-s.reshape:
+		case <-s.reconcile:
 		case <-timer.C:
 		case <-ctx.Done():
 			return
 		}
 		if s.e.resigning.Swap(false) && s.raft.State() == raft.Leader {
-			if heir, ok := s.heir(); ok {
-				s.e.log.Warn().Str("to", string(heir.ID)).Msg("resigning as the active controller")
-				s.handTo(heir)
+			if successor, ok := s.successor(); ok {
+				s.e.log.Warn().Str("to", string(successor.ID)).Msg("resigning as the active controller")
+				s.transferTo(successor)
 			}
 		}
-		if again := s.shapeOnce(ctx); again {
-			timer.Reset(shapePause)
+		if again := s.reconcileOnce(ctx); again {
+			timer.Reset(reconcileBackoff)
 		}
 	}
 }
 
 // reconcileOnce makes one change, and reports whether there is more to do.
-func (s *session) shapeOnce(ctx context.Context) bool {
-	if l, _ := s.e.office.current(); !l.Leading {
+func (s *session) reconcileOnce(ctx context.Context) bool {
+	if l, _ := s.e.leadership.current(); !l.Leading {
 		return false
 	}
-	next, ok := nextChange(s.serverOf, s.servers(), s.e.voters.list(), s.e.voters.guestList(), s.e.own)
+	next, ok := nextChange(s.serverOf, s.servers(), s.e.voters.list(), s.e.voters.invitedList(), s.e.own)
 	if !ok {
 		s.e.resigned.Store(0)
 		return false
 	}
 	var future raft.Future
 	switch next.do {
-	case changeLearn:
+	case changeAddNonVoter:
 		future = s.raft.AddNonvoter(next.id, raft.ServerAddress(next.id), 0, enqueueStep)
 	case changePromote:
 		if !s.caughtUp(next.id) {
@@ -78,7 +78,7 @@ func (s *session) shapeOnce(ctx context.Context) bool {
 		future = s.raft.RemoveServer(next.id, 0, enqueueStep)
 	case changeResign:
 		if term := s.raft.CurrentTerm(); s.e.resigned.CompareAndSwap(0, term) || s.e.resigned.Load() == term {
-			s.handOver(ctx)
+			s.transferAfterRemoval(ctx)
 			return true
 		}
 		// This node was elected again. The successor may need its vote, but no longer know its
@@ -94,7 +94,7 @@ func (s *session) shapeOnce(ctx context.Context) bool {
 type change int
 
 const (
-	changeLearn change = iota
+	changeAddNonVoter change = iota
 	changePromote
 	changeRemove
 	changeResign
@@ -111,12 +111,12 @@ type memberChange struct {
 
 // nextChange returns the next change that brings the members closer to the voters. Additions come
 // before removals.
-func nextChange(serverOf func(Voter) raft.ServerID, members []raft.Server, voters, guests []Voter, own raft.ServerID) (memberChange, bool) {
+func nextChange(serverOf func(Voter) raft.ServerID, members []raft.Server, voters, invited []Voter, own raft.ServerID) (memberChange, bool) {
 	if len(voters) == 0 || voters[0].DirectoryID == protocol.ZeroUUID {
 		return memberChange{}, false
 	}
 	wanted := make(map[raft.ServerID]bool) // true for a voter, false for an invited node
-	for _, v := range guests {
+	for _, v := range invited {
 		wanted[serverOf(v)] = false
 	}
 	for _, v := range voters {
@@ -126,12 +126,12 @@ func nextChange(serverOf func(Voter) raft.ServerID, members []raft.Server, voter
 	for _, m := range members {
 		have[m.ID] = m.Suffrage
 	}
-	for _, v := range slices.Concat(voters, guests) {
+	for _, v := range slices.Concat(voters, invited) {
 		id := serverOf(v)
 		suffrage, ok := have[id]
 		switch {
 		case !ok:
-			return memberChange{changeLearn, id}, true
+			return memberChange{changeAddNonVoter, id}, true
 		case suffrage != raft.Voter && wanted[id]:
 			return memberChange{changePromote, id}, true
 		}
@@ -170,26 +170,26 @@ func (s *session) caughtUp(id raft.ServerID) bool {
 }
 
 // transferAfterRemoval transfers the leadership to another voter, once no entry is in flight.
-func (s *session) handOver(ctx context.Context) {
+func (s *session) transferAfterRemoval(ctx context.Context) {
 	select {
 	case s.e.turn <- struct{}{}:
 		defer func() { <-s.e.turn }()
 	case <-ctx.Done():
 		return
 	}
-	heir, ok := s.heir()
+	successor, ok := s.successor()
 	if !ok || s.raft.State() != raft.Leader {
 		return
 	}
-	s.e.log.Info().Str("to", string(heir.ID)).Msg("this node is no longer a voter; transferring leadership")
-	s.handTo(heir)
+	s.e.log.Info().Str("to", string(successor.ID)).Msg("this node is no longer a voter; transferring leadership")
+	s.transferTo(successor)
 }
 
 // transferTo transfers the leadership to a server. If that fails, the session ends.
-func (s *session) handTo(heir raft.Server) {
-	if err := s.raft.LeadershipTransferToServer(heir.ID, heir.Address).Error(); err != nil {
+func (s *session) transferTo(successor raft.Server) {
+	if err := s.raft.LeadershipTransferToServer(successor.ID, successor.Address).Error(); err != nil {
 		select {
-		case s.unfit <- fmt.Errorf("%w: %w", errTransfer, err):
+		case s.restart <- fmt.Errorf("%w: %w", errTransfer, err):
 		default:
 		}
 	}
@@ -198,18 +198,18 @@ func (s *session) handTo(heir raft.Server) {
 // Invite makes the leader replicate to a node that is about to become a voter.
 func (e *Engine) Invite(v Voter) {
 	e.voters.invite(v)
-	e.reshape()
+	e.pokeReconcile()
 }
 
 // Uninvite undoes Invite. A node that has become a voter by then stays a member.
 func (e *Engine) Uninvite(v Voter) {
 	e.voters.uninvite(v)
-	e.reshape()
+	e.pokeReconcile()
 }
 
-func (e *Engine) reshape() {
+func (e *Engine) pokeReconcile() {
 	if s := e.session.Load(); s != nil {
-		s.pokeShape()
+		s.pokeReconcile()
 	}
 }
 
@@ -240,7 +240,7 @@ func (e *Engine) Settled() bool {
 	if s == nil {
 		return false
 	}
-	next, more := nextChange(s.serverOf, s.servers(), e.voters.list(), e.voters.guestList(), e.own)
+	next, more := nextChange(s.serverOf, s.servers(), e.voters.list(), e.voters.invitedList(), e.own)
 	return !more || next.do == changeResign
 }
 
@@ -276,6 +276,6 @@ func (e *Engine) membersChanged() {
 func (e *Engine) Resign() {
 	if s := e.session.Load(); s != nil && s.raft.State() == raft.Leader {
 		e.resigning.Store(true)
-		s.pokeShape()
+		s.pokeReconcile()
 	}
 }

@@ -22,7 +22,7 @@ func TestNextChange(t *testing.T) {
 		name    string
 		members []raft.Server
 		voters  []Voter
-		guests  []Voter
+		invited []Voter
 		want    string
 	}{
 		{"as it is", []raft.Server{member(one, raft.Voter)}, []Voter{one}, nil, ""},
@@ -40,7 +40,7 @@ func TestNextChange(t *testing.T) {
 		{"nobody is named", []raft.Server{member(one, raft.Voter)}, nil, nil, ""},
 	} {
 		got := ""
-		if next, ok := nextChange(func(v Voter) raft.ServerID { return v.peer().server() }, tt.members, tt.voters, tt.guests, one.peer().server()); ok {
+		if next, ok := nextChange(func(v Voter) raft.ServerID { return v.peer().server() }, tt.members, tt.voters, tt.invited, one.peer().server()); ok {
 			got = fmt.Sprintf("%d of %d", next.do, nodeOf(next.id))
 		}
 		if got != tt.want {

@@ -15,7 +15,7 @@ import (
 type pins struct {
 	logs *logStore
 	// respondToInquiry responds to a voter with an empty log, based on these pins.
-	answerInquiry func(hello) welcome
+	respondToInquiry func(hello) welcome
 
 	mu   sync.Mutex
 	seen map[protocol.NodeID]protocol.UUID

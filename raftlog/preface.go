@@ -163,12 +163,12 @@ func readBody(r io.Reader) ([]byte, error) {
 }
 
 // cursor reads a preface's body. The first short read sets bad.
-type cut struct {
+type cursor struct {
 	b   []byte
 	bad bool
 }
 
-func (c *cut) next(n int) []byte {
+func (c *cursor) next(n int) []byte {
 	if len(c.b) < n {
 		c.bad = true
 		return make([]byte, n)
@@ -178,7 +178,7 @@ func (c *cut) next(n int) []byte {
 	return out
 }
 
-func (c *cut) peer() peerID {
+func (c *cursor) peer() peerID {
 	p := peerID{Node: protocol.NodeID(binary.BigEndian.Uint32(c.next(4)))}
 	copy(p.Directory[:], c.next(16))
 	return p
@@ -190,7 +190,7 @@ func readHello(r io.Reader) (hello, error) {
 	if err != nil {
 		return hello{}, err
 	}
-	c := cut{b: body}
+	c := cursor{b: body}
 	var h hello
 	h.Cluster = string(c.next(int(c.next(1)[0])))
 	h.Caller = c.peer()
@@ -215,7 +215,7 @@ func readWelcome(r io.Reader) (welcome, error) {
 	if err != nil {
 		return welcome{}, err
 	}
-	c := cut{b: body}
+	c := cursor{b: body}
 	var w welcome
 	w.Refused = c.next(1)[0] != 0
 	w.Who = c.peer()

@@ -359,7 +359,7 @@ func TestStore(t *testing.T) {
 
 // Any caller that knows the cluster ID can connect as a non-member. It is accepted, because it may
 // be the leader, but nothing is written.
-func TestStrangersLeaveNothing(t *testing.T) {
+func TestNonMembersAreNotPinned(t *testing.T) {
 	b, db := protocol.UUID{0xb}, newFakeDB()
 	server := newSide(t, 2, b, "c", db)
 	server.own = peerID{2, b}.server()
@@ -370,7 +370,7 @@ func TestStrangersLeaveNothing(t *testing.T) {
 			Cluster: "c", Caller: peerID{7, protocol.UUID{1, byte(i)}}, Want: peerID{2, b},
 			ByDirectory: true, Store: protocol.UUID{byte(i), 'd', 'b'},
 		}
-		if err := server.judge(h); err != nil {
+		if err := server.checkHello(h); err != nil {
 			t.Error(err)
 		}
 	}

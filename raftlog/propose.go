@@ -22,7 +22,7 @@ func (e *Engine) Propose(ctx context.Context, epoch protocol.ControllerEpoch, da
 		return Skipped, protocol.Errorf(protocol.ErrRecordListTooLarge, "an entry of %d bytes, at most %d are possible", len(data), MaxEntryBytes)
 	}
 	s := e.session.Load()
-	if s == nil || !e.office.holds(epoch) {
+	if s == nil || !e.leadership.leadsIn(epoch) {
 		return Skipped, fmt.Errorf("propose in epoch %d: %w", epoch, protocol.ErrNotController)
 	}
 	begin := time.Now()

@@ -36,7 +36,7 @@ func (s *logStore) alignWith(snap SnapshotMeta) (repaired bool, err error) {
 		return false, fmt.Errorf("raft store: compare the log with snapshot %s: %w", snap.ID, err)
 	}
 	for _, r := range stale {
-		s.early.begin()
+		s.cache.reset()
 		if err := s.write("repair the log", func() error { return s.db.DeleteRange(r[0], r[1]) }); err != nil {
 			return false, err
 		}

@@ -13,7 +13,7 @@ import (
 )
 
 // drainTimeout is how long a shutdown waits for the entry in flight.
-const settleTimeout = 2 * time.Second
+const drainTimeout = 2 * time.Second
 
 // stopTimeout is how long a shutdown waits for the library. It expires only if the state machine or
 // the disk hangs.
@@ -21,16 +21,16 @@ const stopTimeout = 10 * time.Second
 
 // session is one run of the library, from NewRaft to its shutdown.
 type session struct {
-	e       *Engine
-	raft    *raft.Raft
-	fsm     *fsm
-	streams *streams
-	trans   *transport
-	herald  *herald
-	detect  *detector     // nil without Config.FastFailureDetection
-	wake    chan struct{} // size 1: the leadership may have changed
-	reshape chan struct{} // size 1: voters or members may have changed
-	unfit   chan error    // size 1: the library must be restarted
+	e         *Engine
+	raft      *raft.Raft
+	fsm       *fsm
+	streams   *streams
+	trans     *transport
+	notifier  *commitNotifier
+	detect    *detector     // nil without Config.FastFailureDetection
+	wake      chan struct{} // size 1: the leadership may have changed
+	reconcile chan struct{} // size 1: voters or members may have changed
+	restart   chan error    // size 1: the library must be restarted
 }
 
 // elect starts an election at once if this node is a voter, and reports whether it is.
@@ -42,13 +42,13 @@ func (s *session) elect() bool {
 	return true
 }
 
-func (s *session) sight() sight {
+func (s *session) view() leaderView {
 	r := s.trans.raft.Load()
 	if r == nil {
-		return sight{leader: protocol.NoNode}
+		return leaderView{leader: protocol.NoNode}
 	}
 	_, leader := r.LeaderWithID()
-	return sight{leader: nodeOf(leader), term: r.CurrentTerm(), contact: r.LastContact()}
+	return leaderView{leader: nodeOf(leader), term: r.CurrentTerm(), contact: r.LastContact()}
 }
 
 // poke wakes watch. It never blocks: Raft's main loop calls it.
@@ -58,22 +58,22 @@ func (s *session) poke() { poke(s.wake) }
 func (e *Engine) newSession() *session {
 	s := &session{
 		e: e, fsm: newFSM(e.cfg.StateMachine, e.fail, e.applied),
-		wake: make(chan struct{}, 1), reshape: make(chan struct{}, 1), unfit: make(chan error, 1),
+		wake: make(chan struct{}, 1), reconcile: make(chan struct{}, 1), restart: make(chan error, 1),
 	}
-	s.fsm.applying, s.fsm.installed, s.fsm.offsets = s.pokeShape, e.logs.installed, &e.offsets
+	s.fsm.applying, s.fsm.installed, s.fsm.offsets = s.pokeReconcile, e.logs.installed, &e.offsets
 	s.streams = newStreams(&e.cfg, e.own, e.voters, e.pins)
 	s.streams.store, s.streams.member, s.streams.counts = e.store, s.membership, &e.counts
 	s.trans = newTransport(s.streams, rpcTimeout, e.log, &e.acks)
 	s.trans.verify = e.cfg.Verify
 	s.trans.guard = &divergenceGuard{logs: e.logs, sm: e.cfg.StateMachine, fail: e.fail}
-	s.herald = newHerald(e.own, s.trans, &e.acks)
-	s.trans.acked, s.fsm.committed = s.herald.acked, s.herald.committed
+	s.notifier = newCommitNotifier(e.own, s.trans, &e.acks)
+	s.trans.acked, s.fsm.committed = s.notifier.acked, s.notifier.committed
 	if e.cfg.FastFailureDetection {
 		s.detect = newDetector(&e.cfg, e.voters, e.log)
-		s.detect.sight = s.sight
+		s.detect.view = s.view
 		s.detect.elect = func() {
 			if s.elect() {
-				e.hurried.Add(1)
+				e.fastElections.Add(1)
 			}
 		}
 		s.streams.ended = s.detect.lost
@@ -101,12 +101,12 @@ func (e *Engine) runSession(ctx context.Context) error {
 		watcher.Go(func() { silent.run(watchCtx) })
 	}
 	background.Go(s.trans.forward)
-	background.Go(func() { s.hear(notify, ended) })
-	s.herald.start = func(peer raft.ServerID, wake <-chan struct{}) {
-		background.Go(func() { s.herald.run(peer, wake, ended) })
+	background.Go(func() { s.receiveNotifications(notify, ended) })
+	s.notifier.start = func(peer raft.ServerID, wake <-chan struct{}) {
+		background.Go(func() { s.notifier.run(peer, wake, ended) })
 	}
 	watcher.Go(func() { s.watch(watchCtx) })
-	watcher.Go(func() { s.shape(watchCtx) })
+	watcher.Go(func() { s.reconcileMembers(watchCtx) })
 	if s.detect != nil {
 		watcher.Go(func() { s.detect.run(watchCtx) })
 		watcher.Go(func() { s.resignWhenStalled(watchCtx) })
@@ -124,14 +124,14 @@ func (e *Engine) runSession(ctx context.Context) error {
 		err = e.fail.get()
 	case <-s.fsm.looping:
 		err = errSnapshotLoop
-	case err = <-s.unfit:
+	case err = <-s.restart:
 	}
 
 	stopWatch()
 	watcher.Wait()
-	e.office.heard(false)
+	e.leadership.notify(false)
 	if err == nil {
-		s.settle()
+		s.drain()
 		s.resign()
 	}
 	stopped := s.shutdown()
@@ -164,7 +164,7 @@ func (s *session) resignWhenStalled(ctx context.Context) {
 		}
 		if term := s.raft.CurrentTerm(); s.raft.State() == raft.Leader && s.trans.silenced.Swap(term) != term {
 			s.e.log.Error().Dur("waited", leaderDeadline).Msg("a write to the Raft store hangs; resigning as the active controller. Check the disk of metadata.log.dir")
-			s.e.office.resign(protocol.ControllerEpoch(term))
+			s.e.leadership.resign(protocol.ControllerEpoch(term))
 		}
 	}
 }
@@ -207,11 +207,11 @@ func (s *session) start(notify chan<- bool) (err error) {
 
 // receiveNotifications drains the library's leadership channel, on which the library blocks. This
 // goroutine never calls the library.
-func (s *session) hear(notify <-chan bool, ended <-chan struct{}) {
+func (s *session) receiveNotifications(notify <-chan bool, ended <-chan struct{}) {
 	for {
 		select {
 		case leading := <-notify:
-			s.e.office.heard(leading)
+			s.e.leadership.notify(leading)
 			s.poke()
 		case <-ended:
 			return
@@ -244,9 +244,9 @@ func (s *session) watch(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		s.herald.follow(s.servers())
-		s.pokeShape()
-		leading, word := e.office.listen()
+		s.notifier.follow(s.servers())
+		s.pokeReconcile()
+		leading, seq := e.leadership.lastNotification()
 		switch {
 		case !leading:
 			if taken != 0 {
@@ -254,14 +254,14 @@ func (s *session) watch(ctx context.Context) {
 				taken = 0
 			}
 			leader, term := s.leader()
-			e.office.follow(leader, protocol.ControllerEpoch(term))
+			e.leadership.follow(leader, protocol.ControllerEpoch(term))
 			if s.detect != nil {
 				s.detect.follow(leader)
 			}
-		case word != taken && s.takeOffice(ctx, word):
-			taken = word
+		case seq != taken && s.assumeLeadership(ctx, seq):
+			taken = seq
 		}
-		l := e.office.elected()
+		l := e.leadership.elected()
 		if l.Leader == protocol.NoNode || (l.Leader == written.LeaderID && l.Epoch == written.LeaderEpoch && written.CurrentVoters != nil) {
 			continue
 		}
@@ -278,7 +278,7 @@ func (s *session) watch(ctx context.Context) {
 
 // assumeLeadership proposes the first entry of a term, and publishes the leadership once that
 // entry, and so every earlier one, is applied here.
-func (s *session) takeOffice(ctx context.Context, word uint64) bool {
+func (s *session) assumeLeadership(ctx context.Context, seq uint64) bool {
 	e := s.e
 	if !e.cfg.static() && (e.cfg.LogVoters == nil || len(e.cfg.LogVoters()) == 0) {
 		// The first entry lists the voters unless the log already does. Apply all earlier entries
@@ -307,7 +307,7 @@ func (s *session) takeOffice(ctx context.Context, word uint64) bool {
 		if s.detect != nil {
 			gone = s.detect.replaced(uint64(epoch))
 		}
-		if !e.office.take(word, Leadership{Leading: true, Epoch: epoch, Leader: e.cfg.NodeID, Offset: res.offset, Gone: gone}) {
+		if !e.leadership.acquire(seq, Leadership{Leading: true, Epoch: epoch, Leader: e.cfg.NodeID, Offset: res.offset, Gone: gone}) {
 			return false
 		}
 		e.log.Info().Int32("epoch", int32(epoch)).Int64("offset", res.offset).Msg("elected controller")
@@ -345,8 +345,8 @@ func (s *session) member(id raft.ServerID) (raft.Server, bool) {
 
 // drain waits for the entry in flight, so that its proposer learns the outcome. It keeps the turn,
 // so that no other entry follows.
-func (s *session) settle() {
-	timer := time.NewTimer(settleTimeout)
+func (s *session) drain() {
+	timer := time.NewTimer(drainTimeout)
 	defer timer.Stop()
 	select {
 	case s.e.turn <- struct{}{}:
@@ -362,7 +362,7 @@ func (s *session) resign() {
 	if s.raft.State() != raft.Leader {
 		return
 	}
-	if srv, ok := s.heir(); ok {
+	if srv, ok := s.successor(); ok {
 		if err := s.raft.LeadershipTransferToServer(srv.ID, srv.Address).Error(); err != nil {
 			s.e.log.Info().Err(err).Str("to", string(srv.ID)).Msg("could not hand over the leadership")
 		}
@@ -370,7 +370,7 @@ func (s *session) resign() {
 }
 
 // successor returns another voter that has the whole log.
-func (s *session) heir() (raft.Server, bool) {
+func (s *session) successor() (raft.Server, bool) {
 	last, term := s.raft.LastIndex(), s.raft.CurrentTerm()
 	for _, srv := range s.servers() {
 		if srv.ID != s.e.own && srv.Suffrage == raft.Voter && s.e.acks.in(srv.ID, term).index >= last {
@@ -387,17 +387,17 @@ func (s *session) replaceable() bool {
 		return false
 	}
 	term := s.raft.CurrentTerm()
-	var voters, answering int
+	var voters, responding int
 	for _, srv := range s.servers() {
 		if srv.Suffrage != raft.Voter {
 			continue
 		}
 		voters++
 		if srv.ID != s.e.own && time.Since(s.e.acks.in(srv.ID, term).contact) < s.e.cfg.FetchTimeout {
-			answering++
+			responding++
 		}
 	}
-	return answering > voters/2
+	return responding > voters/2
 }
 
 // shutdown stops the library and closes its connections. It returns false if that times out.

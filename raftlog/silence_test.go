@@ -40,7 +40,7 @@ func TestVoterWithoutAMajorityStartsNoElection(t *testing.T) {
 	}
 }
 
-func TestResignHandsTheLeadershipOver(t *testing.T) {
+func TestResignTransfersLeadership(t *testing.T) {
 	c := startPolling(t)
 	old := c.propose("a", 0, 1, 2)
 	c.agree(old, 0, 1, 2)

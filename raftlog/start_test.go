@@ -349,38 +349,38 @@ func TestLogLevels(t *testing.T) {
 	}
 }
 
-func TestOffice(t *testing.T) {
-	o := newOffice()
+func TestLeadershipState(t *testing.T) {
+	o := newLeadershipState()
 	_, changed := o.current()
-	o.heard(true)
-	_, word := o.listen()
+	o.notify(true)
+	_, seq := o.lastNotification()
 	select {
 	case <-changed:
 		t.Error("leadership was published before office was taken")
 	default:
 	}
-	if !o.take(word, Leadership{Leading: true, Epoch: 3, Leader: 1}) || !o.holds(3) || o.holds(4) {
+	if !o.acquire(seq, Leadership{Leading: true, Epoch: 3, Leader: 1}) || !o.leadsIn(3) || o.leadsIn(4) {
 		t.Error("office was not taken")
 	}
 	<-changed
 	o.follow(2, 3)
-	if !o.holds(3) {
+	if !o.leadsIn(3) {
 		t.Error("a leader came to follow")
 	}
-	o.heard(false)
-	if o.holds(3) {
+	o.notify(false)
+	if o.leadsIn(3) {
 		t.Error("the loss was not published at once")
 	}
 	// The leadership is lost and regained between two reads.
-	o.heard(true)
-	if o.take(word, Leadership{Leading: true, Epoch: 3, Leader: 1}) {
+	o.notify(true)
+	if o.acquire(seq, Leadership{Leading: true, Epoch: 3, Leader: 1}) {
 		t.Error("office was taken on an old word")
 	}
 	// The library blocks on each notification, so notify must not depend on readers.
 	for i := range 1000 {
-		o.heard(i%2 == 0)
+		o.notify(i%2 == 0)
 	}
-	if leading, n := o.listen(); leading || n != word+1002 {
+	if leading, n := o.lastNotification(); leading || n != seq+1002 {
 		t.Errorf("leading %t, word %d", leading, n)
 	}
 }

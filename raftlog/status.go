@@ -13,7 +13,7 @@ import (
 
 // Status reports the progress of all voters on the leader, and only of this node elsewhere.
 func (e *Engine) Status() Status {
-	l, _ := e.office.current()
+	l, _ := e.leadership.current()
 	out := Status{Leadership: l}
 	s := e.session.Load()
 	var term uint64

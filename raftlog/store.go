@@ -31,26 +31,26 @@ const deleteChunk = 1024
 // calling goroutine exits with Goexit, which runs the library's deferred cleanup: waiters get a
 // response, and replication stops.
 type logStore struct {
-	db       database
-	deadline time.Duration
-	inTheWay func() bool   // this node leads, and the other voters could replace it
-	stalled  chan struct{} // size 1: a write of a replaceable leader has exceeded leaderDeadline
-	fail     *failure
-	hung     atomic.Bool // a write never returned, so Close would block
-	guarded  atomic.Bool // Raft's goroutines are running, and errors must not reach them
-	early    early       // entries read before guarded was set
-	verify   verifier
-	base     atomic.Pointer[raft.Log] // see baseEntry
+	db          database
+	deadline    time.Duration
+	replaceable func() bool   // this node leads, and the other voters could replace it
+	stalled     chan struct{} // size 1: a write of a replaceable leader has exceeded leaderDeadline
+	fail        *failure
+	hung        atomic.Bool  // a write never returned, so Close would block
+	guarded     atomic.Bool  // Raft's goroutines are running, and errors must not reach them
+	cache       startupCache // entries read before guarded was set
+	verify      verifier
+	base        atomic.Pointer[raft.Log] // see baseEntry
 }
 
 // start prepares the store for the library to start on the caller's goroutine.
 func (s *logStore) start() {
-	s.early.begin()
+	s.cache.reset()
 	s.guarded.Store(false)
 }
 
 func newLogStore(db database, deadline time.Duration, fail *failure) *logStore {
-	return &logStore{db: db, deadline: deadline, inTheWay: func() bool { return false }, stalled: make(chan struct{}, 1), fail: fail}
+	return &logStore{db: db, deadline: deadline, replaceable: func() bool { return false }, stalled: make(chan struct{}, 1), fail: fail}
 }
 
 // leaderDeadline is how long a replaceable leader may wait for a write before it resigns. It exits
@@ -60,7 +60,7 @@ const leaderDeadline = 4 * time.Second
 
 // deadlineTick is the unit in which deadlines are counted. A pause of the process or the machine,
 // however long, counts as only one or two ticks, and the disk gets the rest.
-const deadlinePart = 500 * time.Millisecond
+const deadlineTick = 500 * time.Millisecond
 
 // write runs one mutation with the deadline, and fails the engine on an error. A mutation that
 // times out continues in its goroutine until the process exits.
@@ -70,7 +70,7 @@ func (s *logStore) write(op string, f func() error) error {
 	}
 	done := make(chan error, 1)
 	go func() { done <- f() }()
-	ticker := time.NewTicker(deadlinePart)
+	ticker := time.NewTicker(deadlineTick)
 	defer ticker.Stop()
 	err := s.await(done, ticker.C)
 	if err == nil {
@@ -82,14 +82,14 @@ func (s *logStore) write(op string, f func() error) error {
 }
 
 // await waits until a mutation is done, or until the ticks add up to the deadline.
-func (s *logStore) await(done <-chan error, parts <-chan time.Time) error {
-	for waited := deadlinePart; ; waited += deadlinePart {
+func (s *logStore) await(done <-chan error, ticks <-chan time.Time) error {
+	for waited := deadlineTick; ; waited += deadlineTick {
 		select {
 		case err := <-done:
 			return err
-		case <-parts:
+		case <-ticks:
 		}
-		if waited >= leaderDeadline && s.inTheWay() {
+		if waited >= leaderDeadline && s.replaceable() {
 			poke(s.stalled)
 		}
 		if waited >= s.deadline {
@@ -115,14 +115,14 @@ func (s *logStore) LastIndex() (uint64, error)  { return s.db.LastIndex() }
 func (s *logStore) GetLog(index uint64, log *raft.Log) error {
 	guarded := s.guarded.Load()
 	if guarded {
-		if l, ok := s.early.take(index); ok {
+		if l, ok := s.cache.take(index); ok {
 			*log = l
 			return nil
 		}
 	}
 	err := s.read(index, log)
 	if err == nil && !guarded {
-		s.early.keep(*log)
+		s.cache.keep(*log)
 	}
 	notFound := errors.Is(err, raft.ErrLogNotFound)
 	if notFound && !guarded {
@@ -162,7 +162,7 @@ func (s *logStore) StoreLogs(logs []*raft.Log) error {
 // DeleteRange deletes in chunks. A prefix of the log is deleted from the front and a suffix from
 // the back, so a crash between chunks leaves no hole.
 func (s *logStore) DeleteRange(lo, hi uint64) error {
-	s.early.begin()
+	s.cache.reset()
 	first, err := s.db.FirstIndex()
 	if err != nil {
 		return s.stop(err)

@@ -47,7 +47,7 @@ type streams struct {
 	ended func(protocol.NodeID)
 
 	mu        sync.Mutex
-	over      bool
+	isClosed  bool
 	slowdowns map[protocol.NodeID]*atomic.Int32      // see outboundConn
 	conns     map[*stream]struct{}                   // open connections in both directions
 	dials     map[context.Context]context.CancelFunc // dials in progress
@@ -71,12 +71,12 @@ func (c *stream) Close() error {
 	c.once.Do(func() {
 		c.owner.mu.Lock()
 		delete(c.owner.conns, c)
-		over := c.owner.over
+		closed := c.owner.isClosed
 		c.owner.mu.Unlock()
 		if !c.inbound {
 			return
 		}
-		if c.peer != protocol.NoNode && !over && c.owner.ended != nil {
+		if c.peer != protocol.NoNode && !closed && c.owner.ended != nil {
 			c.owner.ended(c.peer)
 		}
 		c.owner.wg.Done()
@@ -107,7 +107,7 @@ func (s *streams) track(conn net.Conn, inbound bool) (*stream, bool) {
 	c := &stream{Conn: conn, owner: s, inbound: inbound, peer: protocol.NoNode, opened: time.Now()}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.over {
+	if s.isClosed {
 		return nil, false
 	}
 	if inbound {
@@ -179,18 +179,18 @@ func (s *streams) greet(conn net.Conn) (peerID, error) {
 		return peerID{}, err
 	}
 	h, err := readHello(conn)
-	if err == nil && h.Inquiry && s.pins.answerInquiry != nil {
-		_, _ = conn.Write(s.pins.answerInquiry(h).encode()) // after an error, the caller retries
+	if err == nil && h.Inquiry && s.pins.respondToInquiry != nil {
+		_, _ = conn.Write(s.pins.respondToInquiry(h).encode()) // after an error, the caller retries
 		return h.Caller, errInquiry
 	}
 	if err == nil {
-		err = s.judge(h)
+		err = s.checkHello(h)
 	}
-	answer := welcome{Who: s.self, Store: s.store}
+	resp := welcome{Who: s.self, Store: s.store}
 	if err != nil {
-		answer.Refused, answer.Reason = true, err.Error()
+		resp.Refused, resp.Reason = true, err.Error()
 	}
-	if _, werr := conn.Write(answer.encode()); werr != nil && err == nil {
+	if _, werr := conn.Write(resp.encode()); werr != nil && err == nil {
 		err = fmt.Errorf("respond to the Raft preface: %w", werr)
 	}
 	if err != nil {
@@ -200,7 +200,7 @@ func (s *streams) greet(conn net.Conn) (peerID, error) {
 }
 
 // checkHello decides whether a caller may speak Raft with this node.
-func (s *streams) judge(h hello) error {
+func (s *streams) checkHello(h hello) error {
 	switch {
 	case h.Cluster != s.cluster:
 		return fmt.Errorf("%s belongs to cluster %q, but %s to cluster %q", h.Caller, h.Cluster, s.self, s.cluster)
@@ -254,7 +254,7 @@ func (s *streams) Dial(address raft.ServerAddress, timeout time.Duration) (net.C
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	s.mu.Lock()
-	if s.over {
+	if s.isClosed {
 		s.mu.Unlock()
 		return nil, net.ErrClosed
 	}
@@ -319,11 +319,11 @@ func (s *streams) introduce(ctx context.Context, conn net.Conn, peer peerID) err
 // Close ends all connections and dials.
 func (s *streams) Close() error {
 	s.mu.Lock()
-	if s.over {
+	if s.isClosed {
 		s.mu.Unlock()
 		return nil
 	}
-	s.over = true
+	s.isClosed = true
 	close(s.closed)
 	for _, cancel := range s.dials {
 		cancel()

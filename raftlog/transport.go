@@ -78,7 +78,7 @@ func (t *transport) forward() {
 		case rpc := <-t.NetworkTransport.Consumer():
 			err := screen(rpc.Command)
 			if err == nil {
-				err = t.entitled(rpc.Command)
+				err = t.requireMembership(rpc.Command)
 			}
 			if req, ok := rpc.Command.(*raft.AppendEntriesRequest); ok && err == nil {
 				err = t.admit(req)
@@ -164,7 +164,7 @@ func limitBytes(req *raft.AppendEntriesRequest) {
 
 // requireMembership refuses to vote while this node knows no members. It is not yet a member, and
 // the library would vote for any candidate.
-func (t *transport) entitled(cmd any) error {
+func (t *transport) requireMembership(cmd any) error {
 	switch cmd.(type) {
 	case *raft.RequestVoteRequest, *raft.RequestPreVoteRequest, *raft.TimeoutNowRequest:
 		if r := t.raft.Load(); r != nil && len(r.GetConfiguration().Configuration().Servers) == 0 {
@@ -204,7 +204,7 @@ func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, r
 	limitBytes(req)
 	if err := t.noted(id, t.counted(t.NetworkTransport.AppendEntries(id, target, req, resp))); err != nil {
 		if !heartbeat(req) {
-			t.awaitAnswer(id, req.Term, t.leads)
+			t.awaitResponse(id, req.Term, t.leads)
 		}
 		return err
 	}
@@ -244,7 +244,7 @@ const awaitPause = 50 * time.Millisecond
 // awaitResponse delays the return of a failed call until the peer responds to another call, or this
 // node no longer leads it in this term. The library backs off for longer after each failure, up to
 // 10 s. Its heartbeats count their failures separately, and are sent at least twice a second.
-func (t *transport) awaitAnswer(id raft.ServerID, term uint64, leads func(raft.ServerID, uint64) bool) {
+func (t *transport) awaitResponse(id raft.ServerID, term uint64, leads func(raft.ServerID, uint64) bool) {
 	failed := time.Now()
 	ticker := time.NewTicker(awaitPause)
 	defer ticker.Stop()
@@ -267,17 +267,17 @@ func (t *transport) leads(id raft.ServerID, term uint64) bool {
 // RequestVote retries if a pooled connection was closed by a restart of the peer. The library would
 // retry only after an election timeout.
 func (t *transport) RequestVote(id raft.ServerID, target raft.ServerAddress, req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	return t.noted(id, overFresh(func() error { return t.counted(t.NetworkTransport.RequestVote(id, target, req, resp)) }))
+	return t.noted(id, retryStaleConns(func() error { return t.counted(t.NetworkTransport.RequestVote(id, target, req, resp)) }))
 }
 
 // RequestPreVote retries as RequestVote does.
 func (t *transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	return t.noted(id, overFresh(func() error { return t.counted(t.NetworkTransport.RequestPreVote(id, target, req, resp)) }))
+	return t.noted(id, retryStaleConns(func() error { return t.counted(t.NetworkTransport.RequestPreVote(id, target, req, resp)) }))
 }
 
 // retryStaleConns makes a call, and retries it once for each pooled connection that may have been
 // closed. The call must be idempotent.
-func overFresh(call func() error) error {
+func retryStaleConns(call func() error) error {
 	for range maxPool {
 		err := call()
 		if !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) && !errors.Is(err, syscall.EPIPE) {
@@ -291,7 +291,7 @@ func overFresh(call func() error) error {
 func (t *transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
 	sent, last := time.Now(), t.lastIndex()
 	if err := t.counted(t.NetworkTransport.InstallSnapshot(id, target, req, resp, data)); err != nil {
-		t.awaitAnswer(id, req.Term, t.leads)
+		t.awaitResponse(id, req.Term, t.leads)
 		return err
 	}
 	var index uint64

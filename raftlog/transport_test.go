@@ -40,18 +40,18 @@ func TestHeartbeatGoesThroughMainLoop(t *testing.T) {
 	server.SetHeartbeatHandler(func(raft.RPC) {
 		t.Error("a heartbeat was handled on a connection's goroutine")
 	})
-	answered := make(chan error, 1)
+	done := make(chan error, 1)
 	go func() {
 		var resp raft.AppendEntriesResponse
 		req := &raft.AppendEntriesRequest{RPCHeader: header("1"), Term: 9}
-		answered <- caller.AppendEntries("2", "2", req, &resp)
+		done <- caller.AppendEntries("2", "2", req, &resp)
 	}()
 	rpc := <-server.Consumer()
 	if req, ok := rpc.Command.(*raft.AppendEntriesRequest); !ok || req.Term != 9 {
 		t.Errorf("got %+v", rpc.Command)
 	}
 	rpc.Respond(&raft.AppendEntriesResponse{Term: 9, Success: true}, nil)
-	if err := <-answered; err != nil {
+	if err := <-done; err != nil {
 		t.Error(err)
 	}
 	if got := caller.acks.in("2", 9); got.index != 0 || got.contact.IsZero() || !got.caughtUp.IsZero() {
@@ -107,7 +107,7 @@ func TestScreen(t *testing.T) {
 }
 
 // A screened request does not reach Raft, and the connection stays usable.
-func TestScreenedIsAnswered(t *testing.T) {
+func TestScreenedRequestGetsAnError(t *testing.T) {
 	caller, server := pair(t)
 	bad := &raft.AppendEntriesRequest{RPCHeader: header("1"), Term: 1, Entries: []*raft.Log{{Type: 77}}}
 	if err := caller.AppendEntries("2", "2", bad, &raft.AppendEntriesResponse{}); err == nil {
@@ -178,22 +178,22 @@ func TestCloseEndsHandlers(t *testing.T) {
 // The peer has restarted, so the pooled connections to it are closed.
 func TestVoteOverFreshConnection(t *testing.T) {
 	caller, server := pair(t)
-	ask := func() error {
-		answered := make(chan error, 1)
+	requestVote := func() error {
+		done := make(chan error, 1)
 		go func() {
 			var resp raft.RequestVoteResponse
-			answered <- caller.RequestVote("2", "2", &raft.RequestVoteRequest{RPCHeader: header("1"), Term: 9}, &resp)
+			done <- caller.RequestVote("2", "2", &raft.RequestVoteRequest{RPCHeader: header("1"), Term: 9}, &resp)
 		}()
 		for {
 			select {
 			case rpc := <-server.Consumer():
 				rpc.Respond(&raft.RequestVoteResponse{Term: 9, Granted: true}, nil)
-			case err := <-answered:
+			case err := <-done:
 				return err
 			}
 		}
 	}
-	if err := ask(); err != nil {
+	if err := requestVote(); err != nil {
 		t.Fatal(err)
 	}
 	server.streams.mu.Lock()
@@ -201,7 +201,7 @@ func TestVoteOverFreshConnection(t *testing.T) {
 		_ = c.Conn.Close()
 	}
 	server.streams.mu.Unlock()
-	if err := ask(); err != nil {
+	if err := requestVote(); err != nil {
 		t.Error(err)
 	}
 }
@@ -224,7 +224,7 @@ func TestFailureWaitsForThePeer(t *testing.T) {
 				trans.acks.note("2", 5, 0, time.Now(), 0)
 				time.Sleep(time.Second)
 				go func() {
-					trans.awaitAnswer("2", 5, func(raft.ServerID, uint64) bool { return leads.Load() })
+					trans.awaitResponse("2", 5, func(raft.ServerID, uint64) bool { return leads.Load() })
 					done.Store(true)
 				}()
 				time.Sleep(time.Minute)
@@ -241,7 +241,7 @@ func TestFailureWaitsForThePeer(t *testing.T) {
 	}
 }
 
-func TestHeartbeatIsTold(t *testing.T) {
+func TestHeartbeatIsRecognized(t *testing.T) {
 	for _, test := range []struct {
 		req  raft.AppendEntriesRequest
 		want bool

@@ -13,8 +13,8 @@ type voters struct {
 	configured []Voter
 	log        func() []Voter // nil or empty in a static quorum
 
-	mu     sync.Mutex
-	guests []Voter // nodes that this leader replicates to, so that they can become voters
+	mu      sync.Mutex
+	invited []Voter // nodes that this leader replicates to, so that they can become voters
 }
 
 // dynamic reports whether the voters are in the log.
@@ -41,7 +41,7 @@ func (v *voters) endpoint(who peerID) (string, bool) {
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	for _, known := range [][]Voter{v.list(), v.guests} {
+	for _, known := range [][]Voter{v.list(), v.invited} {
 		if i := slices.IndexFunc(known, is); i >= 0 {
 			return known[i].Endpoint, true
 		}
@@ -49,20 +49,20 @@ func (v *voters) endpoint(who peerID) (string, bool) {
 	return "", false
 }
 
-func (v *voters) invite(guest Voter) {
+func (v *voters) invite(node Voter) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.guests = append(v.guests, guest)
+	v.invited = append(v.invited, node)
 }
 
-func (v *voters) uninvite(guest Voter) {
+func (v *voters) uninvite(node Voter) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.guests = slices.DeleteFunc(v.guests, func(o Voter) bool { return o.peer() == guest.peer() })
+	v.invited = slices.DeleteFunc(v.invited, func(o Voter) bool { return o.peer() == node.peer() })
 }
 
-func (v *voters) guestList() []Voter {
+func (v *voters) invitedList() []Voter {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return slices.Clone(v.guests)
+	return slices.Clone(v.invited)
 }

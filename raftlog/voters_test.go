@@ -114,7 +114,7 @@ func TestVoterIsAdded(t *testing.T) {
 }
 
 // An uninvited node is removed from the membership, and can be invited again.
-func TestGuestIsGivenUp(t *testing.T) {
+func TestUninvitedNodeIsRemoved(t *testing.T) {
 	d := newDynamic(t, nil)
 	lead := d.propose("a", 0, 1, 2)
 	for range 2 {
@@ -170,7 +170,7 @@ func TestLeaderIsRemoved(t *testing.T) {
 // After a failed leadership transfer the same node can lead again and accept entries, whether it
 // kept the leadership (regression B063) or lost it during the transfer (B062). The library would
 // refuse entries forever.
-func TestFailedHandOver(t *testing.T) {
+func TestFailedLeadershipTransfer(t *testing.T) {
 	const (
 		stays = "the leadership stays"
 		alone = "no majority is left"
@@ -188,7 +188,7 @@ func TestFailedHandOver(t *testing.T) {
 			handed := make(chan struct{})
 			go func() {
 				defer close(handed)
-				d.engine(lead).HandTo(d.voters[rest[0]].ID)
+				d.engine(lead).TransferTo(d.voters[rest[0]].ID)
 			}()
 			if name == other {
 				d.engine(rest[1]).Lead()

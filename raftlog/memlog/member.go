@@ -34,7 +34,7 @@ type Member struct {
 	disk   *Disk
 	step   sync.Mutex // held while the state machine is called; before mu
 
-	seat
+	frontend
 	// Guarded by mu, too.
 	waiting  *proposal // not appended yet
 	inFlight *proposal // appended, not known to be committed
@@ -53,7 +53,7 @@ func NewMember(cfg Config, voters int) *Member {
 	if cfg.Disk == nil {
 		cfg.Disk = &Disk{}
 	}
-	return &Member{cfg: cfg, voters: voters, disk: cfg.Disk, seat: newSeat()}
+	return &Member{cfg: cfg, voters: voters, disk: cfg.Disk, frontend: newFrontend()}
 }
 
 // Run restores the newest snapshot and blocks until ctx is done or the member fails.
@@ -69,8 +69,8 @@ func (m *Member) Run(ctx context.Context) error {
 	defer m.mu.Unlock()
 	m.running = false
 	m.publishLocked(raftlog.Leadership{Epoch: m.cur.Epoch, Leader: protocol.NoNode, Offset: raftlog.Skipped})
-	m.settleLocked(&m.inFlight, answer{offset: raftlog.Skipped, err: raftlog.ErrUnknownOutcome})
-	m.settleLocked(&m.waiting, answer{offset: raftlog.Skipped, err: protocol.ErrNotController})
+	m.settleLocked(&m.inFlight, result{offset: raftlog.Skipped, err: raftlog.ErrUnknownOutcome})
+	m.settleLocked(&m.waiting, result{offset: raftlog.Skipped, err: protocol.ErrNotController})
 	return m.err
 }
 
@@ -98,7 +98,7 @@ func (m *Member) Propose(ctx context.Context, epoch protocol.ControllerEpoch, da
 	if err := m.claim(ctx, data); err != nil {
 		return raftlog.Skipped, err
 	}
-	p := &proposal{entry: raftlog.Entry{Data: bytes.Clone(data)}, answer: make(chan answer, 1)}
+	p := &proposal{entry: raftlog.Entry{Data: bytes.Clone(data)}, done: make(chan result, 1)}
 	m.mu.Lock()
 	if !m.leadsLocked(epoch) || ctx.Err() != nil {
 		m.mu.Unlock()
@@ -117,7 +117,7 @@ func (m *Member) Waiting() bool {
 }
 
 // settleLocked completes and clears a proposal, if there is one.
-func (m *Member) settleLocked(p **proposal, a answer) {
+func (m *Member) settleLocked(p **proposal, a result) {
 	if *p == nil {
 		return
 	}

@@ -47,13 +47,13 @@ func (m *Member) Elect(reached ...*Member) bool {
 // observe records another member's term, and reports whether it is newer than this member's.
 func (m *Member) observe(term uint64) bool {
 	m.disk.mu.Lock()
-	news := term > m.disk.term
+	newer := term > m.disk.term
 	m.disk.term = max(m.disk.term, term)
 	m.disk.mu.Unlock()
-	if news {
+	if newer {
 		m.follow(protocol.NoNode)
 	}
-	return news
+	return newer
 }
 
 // follow ends this member's leadership, if any, and publishes the new leader. The outcome of a
@@ -64,7 +64,7 @@ func (m *Member) follow(leader protocol.NodeID) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.publishLocked(raftlog.Leadership{Epoch: protocol.ControllerEpoch(term), Leader: leader, Offset: raftlog.Skipped})
-	m.settleLocked(&m.inFlight, answer{offset: raftlog.Skipped, err: raftlog.ErrUnknownOutcome})
+	m.settleLocked(&m.inFlight, result{offset: raftlog.Skipped, err: raftlog.ErrUnknownOutcome})
 }
 
 // StepDown simulates lost contact: a leader steps down, and a follower forgets its leader.

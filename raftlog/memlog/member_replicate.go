@@ -19,7 +19,7 @@ func (m *Member) Append() {
 		return
 	}
 	if !m.leads {
-		m.settleLocked(&m.waiting, answer{offset: raftlog.Skipped, err: protocol.ErrNotController})
+		m.settleLocked(&m.waiting, result{offset: raftlog.Skipped, err: protocol.ErrNotController})
 		m.mu.Unlock()
 		return
 	}
@@ -184,7 +184,7 @@ func (m *Member) advance(commit uint64) {
 		m.applied = e.Index
 		m.mu.Lock()
 		if p := m.inFlight; p != nil && p.entry.Index == e.Index {
-			m.settleLocked(&m.inFlight, answer{offset: offsets[0]})
+			m.settleLocked(&m.inFlight, result{offset: offsets[0]})
 		}
 		if m.leads && e.Index == m.first {
 			m.publishLocked(raftlog.Leadership{

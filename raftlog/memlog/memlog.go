@@ -30,7 +30,7 @@ type Log struct {
 	disk *Disk
 	step sync.Mutex // held while the state machine is called; before mu
 
-	seat
+	frontend
 	// Guarded by mu, too.
 	held     bool
 	applied  uint64
@@ -44,7 +44,7 @@ func New(cfg Config) *Log {
 	if cfg.Disk == nil {
 		cfg.Disk = &Disk{}
 	}
-	return &Log{cfg: cfg, disk: cfg.Disk, seat: newSeat()}
+	return &Log{cfg: cfg, disk: cfg.Disk, frontend: newFrontend()}
 }
 
 // Run restores the newest snapshot, becomes leader, and blocks until ctx is done or the log fails.
@@ -104,7 +104,7 @@ func (l *Log) Propose(ctx context.Context, epoch protocol.ControllerEpoch, data 
 		l.step.Unlock()
 		return raftlog.Skipped, l.refuse(epoch)
 	}
-	p := &proposal{entry: l.disk.append(bytes.Clone(data)), answer: make(chan answer, 1)}
+	p := &proposal{entry: l.disk.append(bytes.Clone(data)), done: make(chan result, 1)}
 	l.mu.Lock()
 	l.inFlight = p
 	l.mu.Unlock()
@@ -153,7 +153,7 @@ func (l *Log) commitLocked() (offset int64, ok bool) {
 		}
 		l.mu.Unlock()
 		if p != nil {
-			l.settle(p, answer{offset: offset})
+			l.settle(p, result{offset: offset})
 		}
 	}
 	return offset, true
@@ -163,13 +163,13 @@ func (l *Log) fail(err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.failLocked(err) {
-		l.answerUnknownLocked()
+		l.respondUnknownLocked()
 	}
 }
 
-func (l *Log) answerUnknownLocked() {
+func (l *Log) respondUnknownLocked() {
 	if l.inFlight != nil {
-		l.inFlight.tell(answer{offset: raftlog.Skipped, err: raftlog.ErrUnknownOutcome})
+		l.inFlight.respond(result{offset: raftlog.Skipped, err: raftlog.ErrUnknownOutcome})
 	}
 }
 

@@ -46,7 +46,7 @@ func (l *Log) Commit() {
 func (l *Log) Lose() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.answerUnknownLocked()
+	l.respondUnknownLocked()
 }
 
 // Forget drops the pending entry, as if another leader had overwritten it. Its proposer, if still
@@ -62,7 +62,7 @@ func (l *Log) Forget() {
 		return
 	}
 	l.disk.drop(p.entry.Index)
-	l.settle(p, answer{offset: raftlog.Skipped, err: raftlog.ErrUnknownOutcome})
+	l.settle(p, result{offset: raftlog.Skipped, err: raftlog.ErrUnknownOutcome})
 }
 
 // Depose starts a new term with another leader, or with an unknown one for NoNode. The proposer of
@@ -81,7 +81,7 @@ func (l *Log) drop(leader protocol.NodeID) {
 	l.publish(raftlog.Leadership{Epoch: protocol.ControllerEpoch(term), Leader: leader, Offset: raftlog.Skipped})
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.answerUnknownLocked()
+	l.respondUnknownLocked()
 }
 
 // Lead makes this node the leader of a new term. A pending entry is committed first, because it is

@@ -11,7 +11,7 @@ import (
 
 // frontend is the part that Log and Member share: the published leadership, and the turn to
 // propose.
-type seat struct {
+type frontend struct {
 	turn chan struct{} // size 1: a semaphore for the one proposal in flight
 	dead chan struct{} // closed when err is set
 
@@ -22,8 +22,8 @@ type seat struct {
 	changed chan struct{}
 }
 
-func newSeat() seat {
-	return seat{
+func newFrontend() frontend {
+	return frontend{
 		turn: make(chan struct{}, 1), dead: make(chan struct{}),
 		cur:     raftlog.Leadership{Leader: protocol.NoNode, Offset: raftlog.Skipped},
 		changed: make(chan struct{}),
@@ -32,17 +32,17 @@ func newSeat() seat {
 
 // proposal is an entry that is not yet committed.
 type proposal struct {
-	entry  raftlog.Entry
-	answer chan answer // size 1: the proposer may have stopped waiting
+	entry raftlog.Entry
+	done  chan result // size 1: the proposer may have stopped waiting
 }
 
-type answer struct {
+type result struct {
 	offset int64
 	err    error
 }
 
 // claim waits for the turn to propose data. settle or refuse ends the turn.
-func (s *seat) claim(ctx context.Context, data []byte) error {
+func (s *frontend) claim(ctx context.Context, data []byte) error {
 	if len(data) > raftlog.MaxEntryBytes {
 		return protocol.ErrRecordListTooLarge
 	}
@@ -57,20 +57,20 @@ func (s *seat) claim(ctx context.Context, data []byte) error {
 }
 
 // refuse ends the turn of a caller that may not propose in epoch.
-func (s *seat) refuse(epoch protocol.ControllerEpoch) error {
+func (s *frontend) refuse(epoch protocol.ControllerEpoch) error {
 	<-s.turn
 	return fmt.Errorf("propose in epoch %d: %w", epoch, protocol.ErrNotController)
 }
 
 // leadsLocked reports whether this node leads in epoch.
-func (s *seat) leadsLocked(epoch protocol.ControllerEpoch) bool {
+func (s *frontend) leadsLocked(epoch protocol.ControllerEpoch) bool {
 	return s.running && s.cur.Leading && s.cur.Epoch == epoch
 }
 
 // await waits for a proposal's outcome.
 func (p *proposal) await(ctx context.Context) (int64, error) {
 	select {
-	case a := <-p.answer:
+	case a := <-p.done:
 		return a.offset, a.err
 	case <-ctx.Done():
 		// The turn ends only when the outcome is known.
@@ -79,21 +79,21 @@ func (p *proposal) await(ctx context.Context) (int64, error) {
 }
 
 // respond sends the outcome to the proposer, unless it has already been sent ErrUnknownOutcome.
-func (p *proposal) tell(a answer) {
+func (p *proposal) respond(a result) {
 	select {
-	case p.answer <- a:
+	case p.done <- a:
 	default:
 	}
 }
 
 // settle sends the outcome to the proposer, and ends its turn.
-func (s *seat) settle(p *proposal, a answer) {
-	p.tell(a)
+func (s *frontend) settle(p *proposal, a result) {
+	p.respond(a)
 	<-s.turn
 }
 
 // failLocked fails the log. It returns false if the log had already failed.
-func (s *seat) failLocked(err error) bool {
+func (s *frontend) failLocked(err error) bool {
 	if s.err != nil {
 		return false
 	}
@@ -103,19 +103,19 @@ func (s *seat) failLocked(err error) bool {
 }
 
 // Leadership returns the latest state and a channel closed at the next change.
-func (s *seat) Leadership() (raftlog.Leadership, <-chan struct{}) {
+func (s *frontend) Leadership() (raftlog.Leadership, <-chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.cur, s.changed
 }
 
-func (s *seat) publish(to raftlog.Leadership) {
+func (s *frontend) publish(to raftlog.Leadership) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.publishLocked(to)
 }
 
-func (s *seat) publishLocked(to raftlog.Leadership) {
+func (s *frontend) publishLocked(to raftlog.Leadership) {
 	if to == s.cur {
 		return
 	}

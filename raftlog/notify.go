@@ -14,7 +14,7 @@ import (
 // The notification is an AppendEntries request that the library could have sent itself: it has no
 // entries, follows the last committed entry, and has the term in which this leader appended that
 // entry. It is sent only to a peer that has acknowledged the entry.
-type herald struct {
+type commitNotifier struct {
 	own   raft.ServerID
 	acks  *acks
 	send  func(peer raft.ServerID, req *raft.AppendEntriesRequest) error
@@ -25,16 +25,16 @@ type herald struct {
 	index, term uint64                          // of the last committed entry
 }
 
-func newHerald(own raft.ServerID, trans *transport, acks *acks) *herald {
+func newCommitNotifier(own raft.ServerID, trans *transport, acks *acks) *commitNotifier {
 	send := func(peer raft.ServerID, req *raft.AppendEntriesRequest) error {
 		return trans.NetworkTransport.AppendEntries(peer, raft.ServerAddress(peer), req, new(raft.AppendEntriesResponse))
 	}
-	return &herald{own: own, acks: acks, send: send, wake: make(map[raft.ServerID]chan struct{})}
+	return &commitNotifier{own: own, acks: acks, send: send, wake: make(map[raft.ServerID]chan struct{})}
 }
 
 // follow starts a goroutine for each new peer. The goroutine of a removed peer stays, but sends
 // nothing while the peer acknowledges nothing.
-func (h *herald) follow(servers []raft.Server) {
+func (h *commitNotifier) follow(servers []raft.Server) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, s := range servers {
@@ -49,7 +49,7 @@ func (h *herald) follow(servers []raft.Server) {
 
 // committed records a committed entry. If this node did not append it as the leader, no peer has
 // acknowledged it in its term, and nothing is sent.
-func (h *herald) committed(index, term uint64) {
+func (h *commitNotifier) committed(index, term uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if index > h.index {
@@ -61,7 +61,7 @@ func (h *herald) committed(index, term uint64) {
 }
 
 // acked signals that a peer may have acknowledged more entries.
-func (h *herald) acked(id raft.ServerID) {
+func (h *commitNotifier) acked(id raft.ServerID) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	poke(h.wake[id]) // nil for an unknown peer
@@ -76,8 +76,8 @@ func poke(wake chan<- struct{}) {
 }
 
 // run notifies one peer until ended is closed.
-func (h *herald) run(id raft.ServerID, wake, ended <-chan struct{}) {
-	var told uint64
+func (h *commitNotifier) run(id raft.ServerID, wake, ended <-chan struct{}) {
+	var notified uint64
 	for {
 		select {
 		case <-wake:
@@ -87,7 +87,7 @@ func (h *herald) run(id raft.ServerID, wake, ended <-chan struct{}) {
 		h.mu.Lock()
 		index, term := h.index, h.term
 		h.mu.Unlock()
-		if index <= told || h.acks.in(id, term).index < index {
+		if index <= notified || h.acks.in(id, term).index < index {
 			continue
 		}
 		req := &raft.AppendEntriesRequest{
@@ -96,7 +96,7 @@ func (h *herald) run(id raft.ServerID, wake, ended <-chan struct{}) {
 		}
 		// If this request is lost, the library's next one carries the commit index.
 		if err := h.send(id, req); err == nil {
-			told = index
+			notified = index
 		}
 	}
 }

@@ -7,27 +7,27 @@ import (
 )
 
 // startupCacheBytes bounds the size of a startupCache.
-const earlyBytes = 16 << 20
+const startupCacheBytes = 16 << 20
 
 // startupCache keeps the entries that the library reads at startup to find membership changes. The
 // library reads them again to apply them, and decoding them takes most of the startup time.
-type early struct {
+type startupCache struct {
 	mu   sync.Mutex
 	logs map[uint64]raft.Log
 	size int
 }
 
-func (e *early) begin() {
+func (e *startupCache) reset() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.logs, e.size = nil, 0
 }
 
-func (e *early) keep(log raft.Log) {
+func (e *startupCache) keep(log raft.Log) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	size := len(log.Data) + 100
-	if e.size+size > earlyBytes {
+	if e.size+size > startupCacheBytes {
 		return
 	}
 	if e.logs == nil {
@@ -39,7 +39,7 @@ func (e *early) keep(log raft.Log) {
 
 // take removes an entry from the cache and returns it. The state machine may modify its bytes, so
 // it is returned only once.
-func (e *early) take(index uint64) (raft.Log, bool) {
+func (e *startupCache) take(index uint64) (raft.Log, bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	log, ok := e.logs[index]

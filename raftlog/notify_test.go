@@ -11,17 +11,17 @@ import (
 
 // A peer is notified of a commit only after it has acknowledged that entry to the leader of the
 // entry's term.
-func TestHerald(t *testing.T) {
+func TestCommitNotifier(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var a acks
 		var mu sync.Mutex
 		var sent []*raft.AppendEntriesRequest
-		h := newHerald("1", nil, &a)
+		h := newCommitNotifier("1", nil, &a)
 		h.send = func(peer raft.ServerID, req *raft.AppendEntriesRequest) error {
 			mu.Lock()
 			defer mu.Unlock()
 			if peer != "2" {
-				t.Errorf("told %s", peer)
+				t.Errorf("notified %s", peer)
 			}
 			sent = append(sent, req)
 			return nil
@@ -35,9 +35,9 @@ func TestHerald(t *testing.T) {
 			h.acked(peer)
 		}
 		for _, step := range []struct {
-			what string
-			do   func()
-			told uint64 // the notified index, or 0
+			what     string
+			do       func()
+			notified uint64 // the notified index, or 0
 		}{
 			{"committed, not acknowledged", func() { h.committed(5, 3) }, 0},
 			{"acknowledged in part", func() { ack("2", 3, 4) }, 0},
@@ -54,15 +54,15 @@ func TestHerald(t *testing.T) {
 			step.do()
 			synctest.Wait()
 			mu.Lock()
-			var told uint64
+			var notified uint64
 			for _, req := range sent {
-				told = req.LeaderCommitIndex
-				if req.PrevLogEntry != told || req.PrevLogTerm != req.Term || len(req.Entries) != 0 {
+				notified = req.LeaderCommitIndex
+				if req.PrevLogEntry != notified || req.PrevLogTerm != req.Term || len(req.Entries) != 0 {
 					t.Errorf("%s: sent %+v", step.what, req)
 				}
 			}
-			if told != step.told || len(sent) > 1 {
-				t.Errorf("%s: told %d in %d messages, want %d", step.what, told, len(sent), step.told)
+			if notified != step.notified || len(sent) > 1 {
+				t.Errorf("%s: notified %d in %d messages, want %d", step.what, notified, len(sent), step.notified)
 			}
 			sent = nil
 			mu.Unlock()

@@ -8,29 +8,29 @@ import (
 
 // leadershipState combines the library's latest leadership notification, which may change many
 // times between reads, with the leadership that the engine publishes.
-type office struct {
-	mu      sync.Mutex
-	leading bool       // the library's last notification
-	word    uint64     // counts notifications, so that a quick loss and re-election is noticed
-	raft    Leadership // according to Raft
-	told    Leadership // according to Engine.Told; NoNode if there was no report
-	cur     Leadership
-	changed chan struct{} // closed and replaced when cur changes
+type leadershipState struct {
+	mu       sync.Mutex
+	leading  bool       // the library's last notification
+	seq      uint64     // counts notifications, so that a quick loss and re-election is noticed
+	raft     Leadership // according to Raft
+	observed Leadership // according to Engine.Told; NoNode if there was no report
+	cur      Leadership
+	changed  chan struct{} // closed and replaced when cur changes
 }
 
-func newOffice() *office {
+func newLeadershipState() *leadershipState {
 	unknown := Leadership{Leader: protocol.NoNode, Offset: Skipped}
-	return &office{cur: unknown, raft: unknown, told: unknown, changed: make(chan struct{})}
+	return &leadershipState{cur: unknown, raft: unknown, observed: unknown, changed: make(chan struct{})}
 }
 
 // notify records a notification from the library, which waits for it, so it must not block. A loss
 // of leadership is published at once. A gain is published only after the term's first entry is
 // applied.
-func (o *office) heard(leading bool) {
+func (o *leadershipState) notify(leading bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.leading = leading
-	o.word++
+	o.seq++
 	if !leading && o.cur.Leading {
 		o.raft = Leadership{Epoch: o.cur.Epoch, Leader: protocol.NoNode, Offset: Skipped}
 		o.publishLocked()
@@ -38,7 +38,7 @@ func (o *office) heard(leading bool) {
 }
 
 // resign publishes the loss of an epoch's leadership before the library has noticed it.
-func (o *office) resign(epoch protocol.ControllerEpoch) {
+func (o *leadershipState) resign(epoch protocol.ControllerEpoch) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.raft.Leading && o.raft.Epoch == epoch {
@@ -48,17 +48,17 @@ func (o *office) resign(epoch protocol.ControllerEpoch) {
 }
 
 // lastNotification returns the library's last notification and its sequence number.
-func (o *office) listen() (leading bool, word uint64) {
+func (o *leadershipState) lastNotification() (leading bool, seq uint64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.leading, o.word
+	return o.leading, o.seq
 }
 
 // acquire publishes this node's leadership, unless another notification has arrived since seq.
-func (o *office) take(word uint64, l Leadership) bool {
+func (o *leadershipState) acquire(seq uint64, l Leadership) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.word != word {
+	if o.seq != seq {
 		return false
 	}
 	o.raft = l
@@ -67,7 +67,7 @@ func (o *office) take(word uint64, l Leadership) bool {
 }
 
 // follow publishes another node as the leader, unless this node has been elected meanwhile.
-func (o *office) follow(leader protocol.NodeID, epoch protocol.ControllerEpoch) {
+func (o *leadershipState) follow(leader protocol.NodeID, epoch protocol.ControllerEpoch) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if !o.leading {
@@ -77,18 +77,18 @@ func (o *office) follow(leader protocol.NodeID, epoch protocol.ControllerEpoch) 
 }
 
 // observe records the leader that a non-member has discovered.
-func (o *office) tell(leader protocol.NodeID, epoch protocol.ControllerEpoch) {
+func (o *leadershipState) observe(leader protocol.NodeID, epoch protocol.ControllerEpoch) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.told = Leadership{Epoch: epoch, Leader: leader, Offset: Skipped}
+	o.observed = Leadership{Epoch: epoch, Leader: leader, Offset: Skipped}
 	o.publishLocked()
 }
 
 // publishLocked publishes Raft's leader. It publishes the observed leader instead if that has a
 // later epoch, or if Raft knows no leader in the same epoch.
-func (o *office) publishLocked() {
+func (o *leadershipState) publishLocked() {
 	l := o.raft
-	if t := o.told; !l.Leading && (t.Epoch > l.Epoch || t.Epoch == l.Epoch && l.Leader == protocol.NoNode) {
+	if t := o.observed; !l.Leading && (t.Epoch > l.Epoch || t.Epoch == l.Epoch && l.Leader == protocol.NoNode) {
 		l = t
 	}
 	if l == o.cur {
@@ -100,20 +100,20 @@ func (o *office) publishLocked() {
 }
 
 // elected returns the leadership according to Raft alone.
-func (o *office) elected() Leadership {
+func (o *leadershipState) elected() Leadership {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.raft
 }
 
-func (o *office) current() (Leadership, <-chan struct{}) {
+func (o *leadershipState) current() (Leadership, <-chan struct{}) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.cur, o.changed
 }
 
 // leadsIn reports whether this node's leadership of epoch is published.
-func (o *office) holds(epoch protocol.ControllerEpoch) bool {
+func (o *leadershipState) leadsIn(epoch protocol.ControllerEpoch) bool {
 	l, _ := o.current()
 	return l.Leading && l.Epoch == epoch
 }
