@@ -10,7 +10,7 @@ import (
 	"github.com/klamm/klamm/metadata/record"
 )
 
-// ACLPattern is the set of resources that an ACL is about.
+// ACLPattern is the set of resources that an ACL applies to.
 type ACLPattern struct {
 	Kind     kmsg.ACLResourceType
 	Prefixed bool
@@ -20,7 +20,7 @@ type ACLPattern struct {
 // aclEntry orders the ACLs by pattern, principal and id. acl is nil in a search key.
 type aclEntry struct {
 	ACLPattern
-	last      bool // in a search key: behind all ACLs of the pattern
+	last      bool // in a search key: sorts after all ACLs of the pattern
 	principal string
 	acl       *record.AccessControlEntry
 }
@@ -57,7 +57,8 @@ func (img *Image) ACLPatternsOf(kind kmsg.ACLResourceType, name string) iter.Seq
 				return
 			}
 		}
-		// The pattern before a name shares at least as much with it as any of its prefixes do.
+		// The last pattern that sorts before a name shares at least as long a prefix with it as any
+		// prefix pattern of that name.
 		for name != "" {
 			found := img.lastACLPattern(ACLPattern{kind, true, name})
 			if found.Kind != kind || !found.Prefixed || found.Name == "" {

@@ -1,14 +1,14 @@
 package metadata
 
-// Counts is how much there is of what operators watch.
+// Counts holds the cluster's sizes, for metrics.
 type Counts struct {
 	Active, Fenced     int // brokers
 	Topics, Partitions int
-	Offline            int // partitions that nobody leads
-	Imbalanced         int // partitions that another than their first replica leads, or nobody
+	Offline            int // partitions without a leader
+	Imbalanced         int // partitions whose preferred replica is not the leader, including offline ones
 }
 
-// Count looks at every broker and partition.
+// Count visits every broker and partition.
 func (img *Image) Count() Counts {
 	c := Counts{Topics: img.NumTopics()}
 	for b := range img.Brokers() {

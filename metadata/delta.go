@@ -11,10 +11,10 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// Delta is an image in the making. It belongs to one goroutine.
+// Delta builds the next image from records. It is not safe for concurrent use.
 type Delta struct {
 	base *Image
-	next Image // its tables are stale until Apply; see the trees
+	next Image // its tables are stale until Apply; the trees below are current
 
 	features    *btree.BTreeG[featureEntry]
 	brokers     *btree.BTreeG[*Broker]
@@ -29,17 +29,16 @@ type Delta struct {
 	scram       *btree.BTreeG[*record.UserScramCredential]
 	tokens      *btree.BTreeG[*record.DelegationToken]
 
-	edits map[protocol.UUID]*topicEdit // topics that may still be written in place
+	edits map[protocol.UUID]*topicEdit // topics that may still be modified in place
 
-	// What differs from base, in the order of the first change, with no entry
-	// twice.
+	// The differences from base, in the order of their first change, without duplicates.
 	changedTopics   changes[protocol.UUID]
 	changedBrokers  changes[protocol.NodeID]
 	changedConfigs  changes[Resource]
 	changedFeatures bool
 }
 
-// changes is a set that keeps the order of arrival.
+// changes is a set that keeps insertion order.
 type changes[K comparable] struct {
 	keys []K
 	seen map[K]struct{}
@@ -62,7 +61,7 @@ func (c *changes[K]) addAll(other changes[K]) {
 	}
 }
 
-// NewDelta returns a delta of nothing over img.
+// NewDelta returns an empty delta on top of img.
 func NewDelta(img *Image) *Delta {
 	return &Delta{
 		base:        img,
@@ -119,11 +118,11 @@ func (d *Delta) Merged(earlier []*Delta) *Delta {
 	return &merged
 }
 
-// Base is the image that the delta started from.
+// Base returns the image that the delta started from.
 func (d *Delta) Base() *Image { return d.base }
 
-// Replay takes one record in. An error names the object that the record does
-// not fit; the delta is then of no further use.
+// Replay applies one record. An error names the object that the record does not fit, and leaves the
+// delta unusable.
 func (d *Delta) Replay(rec record.Record) error {
 	switch r := rec.(type) {
 	case *record.RegisterBroker:
@@ -182,15 +181,15 @@ func (d *Delta) Replay(rec record.Record) error {
 		d.removeToken(r)
 		return nil
 	case *record.ZKMigrationState:
-		return nil // logs that began under ZooKeeper hold some; that is over
+		return nil // found in logs that were migrated from ZooKeeper; no longer relevant
 	case *record.NoOp, *record.BeginTransaction, *record.EndTransaction, *record.AbortTransaction:
-		return nil // they move the log, not the image
+		return nil // they do not change the image
 	}
 	return fmt.Errorf("record %T (id %d) cannot be applied to an image", rec, rec.ID())
 }
 
-// Apply returns the image with everything replayed so far, as of the given last
-// record. The delta may be replayed into further.
+// Apply returns the image with everything replayed so far, as of the given last record. More
+// records may be replayed afterwards.
 func (d *Delta) Apply(offset int64, epoch protocol.ControllerEpoch, timestampMs int64) *Image {
 	img := d.next
 	img.offset, img.epoch, img.timestampMs = offset, epoch, timestampMs
@@ -209,7 +208,7 @@ func (d *Delta) Apply(offset int64, epoch protocol.ControllerEpoch, timestampMs 
 	img.aclIndex = freeze(d.aclIndex)
 	img.scram = freeze(d.scram)
 	img.tokens = freeze(d.tokens)
-	clear(d.edits) // the image holds those topics now
+	clear(d.edits) // the image now shares those topics, so they must not be modified
 	return &img
 }
 
@@ -217,18 +216,17 @@ func (d *Delta) Apply(offset int64, epoch protocol.ControllerEpoch, timestampMs 
 type TopicChange struct {
 	ID   protocol.UUID
 	Name string
-	Old  *Topic // nil where the topic was created
-	New  *Topic // nil where it was deleted
+	Old  *Topic // nil if the topic was created
+	New  *Topic // nil if the topic was deleted
 }
 
-// Partitions yields (before, after) of each partition that differs; nil stands
-// for absent.
+// Partitions yields the old and new state of each changed partition. nil means absent.
 func (c TopicChange) Partitions() iter.Seq2[*Partition, *Partition] {
 	return changedPartitions(c.Old, c.New)
 }
 
-// ChangedTopics yields the topics that were created, deleted or changed, in the
-// order of their first change. A topic that came and went again is left out.
+// ChangedTopics yields the topics that were created, deleted or changed, in the order of their
+// first change. A topic that was created and deleted again is omitted.
 func (d *Delta) ChangedTopics() iter.Seq[TopicChange] {
 	return func(yield func(TopicChange) bool) {
 		for _, id := range d.changedTopics.keys {
@@ -250,8 +248,7 @@ func (d *Delta) ChangedTopics() iter.Seq[TopicChange] {
 	}
 }
 
-// ChangedBrokers yields (before, after) of each registration that differs; nil
-// stands for absent.
+// ChangedBrokers yields the old and new state of each changed registration. nil means absent.
 func (d *Delta) ChangedBrokers() iter.Seq2[*Broker, *Broker] {
 	return func(yield func(before, after *Broker) bool) {
 		for _, id := range d.changedBrokers.keys {
@@ -275,5 +272,5 @@ func (d *Delta) ChangedConfigs() iter.Seq[Resource] {
 	}
 }
 
-// FeaturesChanged tells whether a feature's level was recorded.
+// FeaturesChanged reports whether a feature level was recorded.
 func (d *Delta) FeaturesChanged() bool { return d.changedFeatures }

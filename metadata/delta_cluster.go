@@ -27,8 +27,8 @@ func (d *Delta) registerBroker(r *record.RegisterBroker) {
 	})
 }
 
-// registration returns a copy of a broker's registration for a change, or an
-// error where the change is for another life of the broker.
+// registration returns a copy of a broker's registration to modify. It fails if the broker is not
+// registered with this epoch.
 func (d *Delta) registration(id protocol.NodeID, epoch protocol.BrokerEpoch) (*Broker, error) {
 	b, ok := d.brokers.Get(&Broker{ID: id})
 	if !ok {
@@ -109,7 +109,7 @@ func (d *Delta) setFeature(r *record.FeatureLevel) {
 	d.features.Set(featureEntry{name: r.Name, level: r.Level})
 }
 
-// setConfig writes the resource's values anew; published ones stay as they are.
+// setConfig copies the resource's values, because published ones must not change.
 func (d *Delta) setConfig(r *record.Config) {
 	res := Resource{Type: r.ResourceType, Name: r.ResourceName}
 	d.changedConfigs.add(res)

@@ -13,7 +13,7 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// Why something was written is no part of what it made.
+// A record's cause is not part of the state.
 func TestCauseIsNoState(t *testing.T) {
 	digests := map[string]bool{}
 	for _, cause := range []string{"", "CreateAcls by User:a", "AlterUserScramCredentials by User:b"} {
@@ -86,8 +86,8 @@ func TestEpochsFollowTheRecords(t *testing.T) {
 	}
 }
 
-// A broker under Apache Kafka's controllers names the partition epoch when it asks
-// for another ISR, so what a record does to it must be what Kafka does.
+// A broker under Apache Kafka's controllers sends the partition epoch in AlterPartition, so a
+// record must change that epoch exactly as in Kafka.
 func TestClearedELRIsAChange(t *testing.T) {
 	eligible, known := record.NewPartitionChange(uuid(1), 0), record.NewPartitionChange(uuid(1), 1)
 	eligible.ISR, eligible.ELR = []protocol.NodeID{1}, []protocol.NodeID{2}
@@ -221,9 +221,9 @@ func TestChangedPartitionsAcrossChunks(t *testing.T) {
 	}
 }
 
-// TestRebuiltImageIsEqual replays random records and checks at every step that
-// the image before is what it was, that Records rebuilds the image after
-// (invariant 8), and that the table of placements agrees with the topics.
+// TestRebuiltImageIsEqual replays random records. At every step it checks that the previous image
+// is unchanged, that Records rebuilds the new image (invariant 8), and that the table of placements
+// agrees with the topics.
 func TestRebuiltImageIsEqual(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		img := Empty()
@@ -399,7 +399,7 @@ func TestDeltasOfOneImageRunSideBySide(t *testing.T) {
 	}
 }
 
-// Whole says what a replay of the image's records says.
+// Whole reports the same changes as a replay of the image's records.
 func TestWhole(t *testing.T) {
 	img := replayAll(t, Empty(),
 		&record.FeatureLevel{Name: "metadata.version", Level: 20},
@@ -440,8 +440,8 @@ func describeDelta(d *Delta) string {
 	return out.String()
 }
 
-// A change costs a path of each table, not the tables: fifty times the partitions
-// are a level more at most.
+// A change copies one path of each table, so fifty times the partitions cost at most one more
+// level.
 func TestChangesDoNotGrow(t *testing.T) {
 	cost := func(topics int) float64 {
 		var recs []record.Record

@@ -26,7 +26,7 @@ func (d *Delta) putTopic(e *topicEdit) {
 	d.changedTopics.add(t.ID)
 }
 
-// topic returns the topic for a change.
+// topic returns a topic that the delta may modify.
 func (d *Delta) topic(id protocol.UUID) (*topicEdit, error) {
 	if e, ok := d.edits[id]; ok {
 		return e, nil
@@ -84,7 +84,7 @@ func (d *Delta) putPartition(r *record.Partition) error {
 	}
 	dirs := r.Directories
 	if len(dirs) == 0 {
-		dirs = make([]protocol.UUID, len(r.Replicas)) // of before KIP-858: migrating
+		dirs = make([]protocol.UUID, len(r.Replicas)) // written before KIP-858: the zero ID means migrating
 	}
 	e.put(&Partition{
 		ID:               r.PartitionID,
@@ -106,7 +106,6 @@ func (d *Delta) putPartition(r *record.Partition) error {
 	return nil
 }
 
-// changePartition replays a change.
 func (d *Delta) changePartition(r *record.PartitionChange) error {
 	e, err := d.topic(r.TopicID)
 	if err != nil {
@@ -123,8 +122,8 @@ func (d *Delta) changePartition(r *record.PartitionChange) error {
 	return nil
 }
 
-// clearELR empties the eligible replicas: to each partition that has some this is
-// a change like any other, so its epoch goes up (as in Kafka's TopicDelta).
+// clearELR clears the eligible leader replicas. That is an ordinary change for each partition that
+// has some, so its partition epoch increases, as in Kafka's TopicDelta.
 func (d *Delta) clearELR(r *record.ClearELR) error {
 	if r.TopicName != "" {
 		entry, ok := d.byName.Get(nameEntry{name: r.TopicName})
@@ -133,7 +132,7 @@ func (d *Delta) clearELR(r *record.ClearELR) error {
 		}
 		return d.clearTopicELR(entry.topic)
 	}
-	// The scan must not see the trees change under it: collect first.
+	// Collect the topics first, because the trees must not change during a scan.
 	var topics []*Topic
 	d.byName.Scan(func(e nameEntry) bool { topics = append(topics, e.topic); return true })
 	for _, t := range topics {

@@ -21,8 +21,7 @@ const (
 	ResourceGroup         int8 = 32
 )
 
-// Broker is one registration, as records made it. It is never modified once an
-// image holds it.
+// Broker is a broker's registration. It is never modified once an image holds it.
 type Broker struct {
 	ID                   protocol.NodeID
 	IncarnationID        protocol.UUID
@@ -49,13 +48,13 @@ type Controller struct {
 type Partition struct {
 	ID               int32
 	Replicas         []protocol.NodeID
-	Directories      []protocol.UUID // as long as Replicas
+	Directories      []protocol.UUID // one per replica
 	ISR              []protocol.NodeID
 	ELR              []protocol.NodeID
 	LastKnownELR     []protocol.NodeID
 	RemovingReplicas []protocol.NodeID
 	AddingReplicas   []protocol.NodeID
-	Leader           protocol.NodeID // NoNode where none can lead
+	Leader           protocol.NodeID // NoNode if the partition is offline
 	LeaderRecovery   int8            // 0 recovered, 1 recovering (KIP-704)
 	LeaderEpoch      protocol.LeaderEpoch
 	PartitionEpoch   protocol.PartitionEpoch
@@ -64,12 +63,11 @@ type Partition struct {
 	// so it is not part of the Digest.
 	UncleanEpoch protocol.LeaderEpoch
 	// FormerISR are the replicas that have left the ISR, the latest first. It is derived like
-	// UncleanEpoch, and starts anew after an unclean election or a change of min.insync.replicas.
+	// UncleanEpoch, and is reset by an unclean election or a change of min.insync.replicas.
 	FormerISR []protocol.NodeID
 }
 
-// Resource names what a config belongs to; the name "" of a broker is the
-// cluster-wide default.
+// Resource identifies the owner of a config. The broker named "" is the cluster-wide default.
 type Resource struct {
 	Type int8
 	Name string
@@ -79,8 +77,8 @@ func (r Resource) compare(o Resource) int {
 	return cmp.Or(cmp.Compare(r.Type, o.Type), strings.Compare(r.Name, o.Name))
 }
 
-// Image is the cluster as the metadata log says it is up to Offset. It is never
-// modified once it is published; all of its methods may be called by anybody.
+// Image is the state of the cluster at one offset of the metadata log. It is never modified once it
+// is published, and is safe for concurrent use.
 type Image struct {
 	offset         int64
 	epoch          protocol.ControllerEpoch
@@ -117,7 +115,7 @@ type idEntry struct {
 	topic *Topic
 }
 
-// configEntry holds the configs of one resource, never empty, never modified.
+// configEntry holds the configs of one resource. It is never empty and never modified.
 type configEntry struct {
 	resource Resource
 	values   []configValue // sorted by key
@@ -125,7 +123,7 @@ type configEntry struct {
 
 type configValue struct{ key, value string }
 
-// placement says that a broker holds a replica of a partition.
+// placement records that a broker holds a replica of a partition.
 type placement struct {
 	broker    protocol.NodeID
 	topic     protocol.UUID
@@ -140,7 +138,7 @@ func (p placement) less(o placement) bool {
 	) < 0
 }
 
-// Empty returns the image of an empty log: its offset is −1.
+// Empty returns the image of an empty log. Its offset is −1.
 func Empty() *Image {
 	return &Image{
 		offset:         -1,
@@ -161,15 +159,13 @@ func Empty() *Image {
 	}
 }
 
-// Offset is the offset of the last record that the image contains; −1 where it
-// contains none.
+// Offset returns the offset of the last record in the image, or −1.
 func (img *Image) Offset() int64 { return img.offset }
 
-// Epoch is the controller epoch of the last record.
+// Epoch returns the controller epoch of the last record.
 func (img *Image) Epoch() protocol.ControllerEpoch { return img.epoch }
 
-// TimestampMs is the timestamp of the last record's batch, in ms since 1970; −1
-// where there is none.
+// TimestampMs returns the timestamp of the last record's batch in Unix milliseconds, or −1.
 func (img *Image) TimestampMs() int64 { return img.timestampMs }
 
 // Topic returns the topic of that name.
@@ -193,7 +189,7 @@ func (img *Image) Partition(tp protocol.TopicPartition) (*Partition, bool) {
 	return t.Partition(tp.Partition)
 }
 
-// NumTopics is the number of topics.
+// NumTopics returns the number of topics.
 func (img *Image) NumTopics() int { return img.byName.tree.Len() }
 
 // Topics yields all topics by name.
@@ -248,7 +244,7 @@ func (img *Image) PartitionsOn(broker protocol.NodeID) iter.Seq2[*Topic, *Partit
 	}
 }
 
-// Config returns the value that records set for a key of a resource.
+// Config returns the value of a resource's dynamic config.
 func (img *Image) Config(res Resource, key string) (string, bool) {
 	e, _ := img.configs.get(configEntry{resource: res})
 	i, ok := findConfig(e.values, key)
@@ -258,7 +254,7 @@ func (img *Image) Config(res Resource, key string) (string, bool) {
 	return e.values[i].value, true
 }
 
-// Configs yields the keys and values that records set for a resource, by key.
+// Configs yields a resource's dynamic configs, sorted by key.
 func (img *Image) Configs(res Resource) iter.Seq2[string, string] {
 	return func(yield func(key, value string) bool) {
 		e, _ := img.configs.get(configEntry{resource: res})
@@ -283,8 +279,8 @@ func (img *Image) Feature(name string) (int16, bool) {
 	return e.level, ok
 }
 
-// Level is the finalized level of metadata.version: what may be written. A log
-// that does not begin with it yet may begin with the latest.
+// Level returns the finalized metadata.version, which limits the records that may be written. It
+// returns the latest level if the log has not set one yet.
 func (img *Image) Level() feature.Level {
 	level, ok := img.Feature(feature.MetadataVersion)
 	if !ok {
@@ -300,14 +296,13 @@ func (img *Image) Features() iter.Seq2[string, int16] {
 	}
 }
 
-// FinalizedFeaturesEpoch is the offset of the last change of a feature, −1
-// where there was none.
+// FinalizedFeaturesEpoch returns the offset of the last feature change, or −1.
 func (img *Image) FinalizedFeaturesEpoch() int64 { return img.featuresOffset }
 
-// NextProducerID is the first producer id that no broker has been given.
+// NextProducerID returns the first producer ID that has not been allocated to a broker.
 func (img *Image) NextProducerID() int64 { return img.nextProducerID }
 
-// findConfig returns the place of key in values, or where it would stand.
+// findConfig returns the index of key in values, or where to insert it.
 func findConfig(values []configValue, key string) (int, bool) {
 	return slices.BinarySearchFunc(values, key, func(c configValue, key string) int {
 		return strings.Compare(c.key, key)

@@ -7,9 +7,9 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// Layers are where the configs of a broker come from, and the defaults of what
-// lives on it: what records set for it, what they set for all brokers, and its
-// server.properties. Layers.Topic is left to the caller.
+// Layers returns the sources of a broker's configs, which also supply the defaults of its topics:
+// its own dynamic configs, the cluster-wide ones, and its server.properties. The caller sets
+// Layers.Topic.
 func (img *Image) Layers(node protocol.NodeID, static config.Lookup) config.Layers {
 	return config.Layers{
 		Broker:        img.ConfigsOf(Resource{Type: ResourceBroker, Name: strconv.Itoa(int(node))}),
@@ -18,7 +18,7 @@ func (img *Image) Layers(node protocol.NodeID, static config.Lookup) config.Laye
 	}
 }
 
-// ConfigsOf is the layer of what records set for a resource.
+// ConfigsOf returns the layer of a resource's dynamic configs.
 func (img *Image) ConfigsOf(res Resource) config.Lookup {
 	return func(key string) (string, bool) { return img.Config(res, key) }
 }

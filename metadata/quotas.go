@@ -9,12 +9,12 @@ import (
 	"github.com/klamm/klamm/metadata/record"
 )
 
-// QuotaEntity is what client quotas apply to: its parts sorted by type, each
-// type once. NewQuotaEntity makes one.
+// QuotaEntity is the subject of client quotas. Its parts are sorted by type, and each type occurs
+// once. Use NewQuotaEntity to create one.
 type QuotaEntity []record.QuotaEntity
 
-// NewQuotaEntity puts parts in order. Of two parts of one type the later counts,
-// as in Kafka, which keeps them in a map.
+// NewQuotaEntity sorts parts. Of two parts with the same type the later one counts, as in Kafka,
+// which keeps them in a map.
 func NewQuotaEntity(parts []record.QuotaEntity) QuotaEntity {
 	entity := make(QuotaEntity, 0, len(parts))
 	for _, part := range parts {
@@ -30,7 +30,7 @@ func NewQuotaEntity(parts []record.QuotaEntity) QuotaEntity {
 	return entity
 }
 
-// Part returns the name of the part of that type, nil for its default.
+// Part returns the name of the part with the given type. A nil name is the type's default.
 func (e QuotaEntity) Part(kind string) (name *string, ok bool) {
 	for _, part := range e {
 		if part.Type == kind {
@@ -65,7 +65,7 @@ type Quota struct {
 	Value float64
 }
 
-// quotaEntry holds the quotas of one entity, never empty, never modified.
+// quotaEntry holds the quotas of one entity. It is never empty and never modified.
 type quotaEntry struct {
 	entity QuotaEntity
 	values []Quota // sorted by key
@@ -81,8 +81,8 @@ func (img *Image) Quota(entity QuotaEntity, key string) (float64, bool) {
 	return e.values[i].Value, true
 }
 
-// Quotas yields the entities that have quotas, in order, with their quotas by
-// key. Neither is the caller's to modify.
+// Quotas yields the entities that have quotas, in order, with their quotas sorted by key. The
+// caller must not modify either.
 func (img *Image) Quotas() iter.Seq2[QuotaEntity, []Quota] {
 	return func(yield func(QuotaEntity, []Quota) bool) {
 		img.quotas.tree.Scan(func(e quotaEntry) bool { return yield(e.entity, e.values) })
@@ -95,7 +95,7 @@ func findQuota(values []Quota, key string) (int, bool) {
 	})
 }
 
-// setQuota writes the entity's quotas anew; published ones stay as they are.
+// setQuota copies the entity's quotas, because published ones must not change.
 func (d *Delta) setQuota(r *record.ClientQuota) {
 	entity := NewQuotaEntity(r.Entity)
 	old, _ := d.quotas.Get(quotaEntry{entity: entity})

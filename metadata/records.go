@@ -53,7 +53,7 @@ func (img *Image) nodeRecords(yield func(record.Record) bool) bool {
 	return true
 }
 
-// Record returns the record that holds the whole of b.
+// Record returns the record that holds the full state of b.
 func (b *Broker) Record() *record.RegisterBroker {
 	return &record.RegisterBroker{
 		BrokerID:             b.ID,
@@ -83,8 +83,8 @@ func (img *Image) topicRecords(yield func(record.Record) bool) bool {
 	return true
 }
 
-// Record returns the record that holds the whole of p. Of eligible replicas that
-// are none it says nothing, as Kafka's.
+// Record returns the record that holds the full state of p. Empty ELR lists are omitted, as in
+// Kafka.
 func (p *Partition) Record(topic protocol.UUID) *record.Partition {
 	return &record.Partition{
 		PartitionID:      p.ID,
@@ -127,6 +127,6 @@ func (img *Image) producerIDRecord(yield func(record.Record) bool) bool {
 	if img.nextProducerID == 0 {
 		return true
 	}
-	// Whom the last block went to is no part of the state (ProducerIdsImage.java).
+	// The state does not include the broker that got the last block (ProducerIdsImage.java).
 	return yield(&record.ProducerIDs{BrokerID: protocol.NoNode, BrokerEpoch: -1, NextProducerID: img.nextProducerID})
 }

@@ -5,10 +5,10 @@ import (
 	"github.com/klamm/klamm/metadata/record"
 )
 
-// redacted stands for what nobody should see, in Kafka's word.
+// redacted is Kafka's placeholder for a secret.
 const redacted = "(redacted)"
 
-// redactedBytes read REDACTED in base64, in which records print their bytes.
+// redactedBytes prints as REDACTED, because records print their bytes in base64.
 const redactedBytes = "\x44\x40\xc0\x09\x31\x03"
 
 // Redacted returns a record without its secrets, or rec itself if it has none. They

@@ -6,7 +6,7 @@ import (
 	"github.com/klamm/klamm/metadata/record"
 )
 
-// What is secret in a record is not in what people see of it (known fault B179).
+// A printed record does not contain its secrets (regression B179).
 func TestRedacted(t *testing.T) {
 	value := "s3cret"
 	for _, tc := range []struct {

@@ -11,9 +11,8 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// The image holds ACLs, SCRAM credentials and delegation tokens as the records
-// that made them: there is nothing to derive. They are never modified once an
-// image holds them.
+// The image stores ACLs, SCRAM credentials and delegation tokens as their records, because there is
+// nothing to derive. They are never modified once an image holds them.
 
 func aclLess(a, b *record.AccessControlEntry) bool {
 	return bytes.Compare(a.ACLID[:], b.ACLID[:]) < 0
@@ -57,7 +56,7 @@ func (img *Image) DelegationTokens() iter.Seq[*record.DelegationToken] {
 	return func(yield func(*record.DelegationToken) bool) { img.tokens.tree.Scan(yield) }
 }
 
-// withoutCause returns what of a record is state.
+// withoutCause returns the record without its cause, which is not part of the state.
 func withoutCause[R any, P interface {
 	*R
 	record.Record
@@ -86,8 +85,7 @@ func (d *Delta) removeACL(r *record.RemoveAccessControlEntry) error {
 	return nil
 }
 
-// removeScram and removeToken take back what may not be there: Kafka's own
-// images forgive that too.
+// removeScram and removeToken ignore a missing entry, as Kafka's images do.
 func (d *Delta) removeScram(r *record.RemoveUserScramCredential) {
 	d.scram.Delete(&record.UserScramCredential{Name: r.Name, Mechanism: r.Mechanism})
 }

@@ -2,18 +2,18 @@ package metadata
 
 import "github.com/tidwall/btree"
 
-// table is one sorted table of an image. The zero value is not usable;
-// newTable gives an empty one.
+// table is one sorted table of an image. The zero value is not usable; newTable returns an empty
+// one.
 //
-// The library's Copy marks the tree that it copies, which would be a write to
-// a published image. A copy of the handle takes that mark instead: the
-// published handle itself never writes, so its nodes stay as they are.
+// The library's Copy writes a mark to the tree that it copies, which would modify a published
+// image. So edit copies the handle first, and that copy takes the mark. The published handle is
+// never written to, so its nodes do not change.
 type table[T any] struct {
 	tree btree.BTreeG[T]
 }
 
-// degree is half of what a node holds at most. A change copies a node of each level:
-// with the library's 32 it copied a fifth more than with this.
+// degree is half the capacity of a node. A change copies one node per level, and with the library's
+// default of 32 it copies a fifth more.
 const degree = 16
 
 func newTable[T any](less func(a, b T) bool) table[T] {
@@ -26,8 +26,7 @@ func (t *table[T]) edit() *btree.BTreeG[T] {
 	return handle.Copy()
 }
 
-// freeze returns the tree's present content as a table; the tree may be
-// written on.
+// freeze returns the tree's current content as a table. The tree may be modified afterwards.
 func freeze[T any](tree *btree.BTreeG[T]) table[T] {
 	return table[T]{tree: *tree.Copy()}
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// chunkSize is the number of partitions that a change of one of them copies.
+// chunkSize is the number of partitions that are copied when one of them changes.
 const chunkSize = 64
 
 // Topic is one topic with its partitions. It is never modified once an image
@@ -23,7 +23,7 @@ type Topic struct {
 	count  int
 }
 
-// NumPartitions is the number of partitions; their ids are 0 to that, exclusive.
+// NumPartitions returns the number of partitions. Their IDs are consecutive from 0.
 func (t *Topic) NumPartitions() int { return t.count }
 
 // Partition returns partition id.
@@ -47,10 +47,9 @@ func (t *Topic) Partitions() iter.Seq[*Partition] {
 	}
 }
 
-// Changed returns the partition with a change merged as Kafka's
-// PartitionRegistration does: what the record leaves out stays, the partition
-// epoch goes up, and the leader epoch where a leader is recorded, be it the same
-// one.
+// Changed returns the partition with a change merged in, as Kafka's PartitionRegistration does.
+// Fields that the record omits are kept, and the partition epoch increases. The leader epoch
+// increases if the record names a leader, even the same one.
 func (p *Partition) Changed(r *record.PartitionChange) *Partition {
 	next := *p
 	next.PartitionEpoch++
@@ -127,8 +126,8 @@ func (p *Partition) completeFormerISR() (complete []protocol.NodeID) {
 	return complete
 }
 
-// topicEdit is a topic that a delta is writing: it owns the topic and those
-// chunks that it has copied.
+// topicEdit is a topic that a delta is modifying. It owns the topic and the chunks that it has
+// copied.
 type topicEdit struct {
 	topic *Topic
 	owned []bool // by chunk
@@ -159,8 +158,8 @@ func (e *topicEdit) put(p *Partition) {
 	t.chunks[c][int(p.ID)%chunkSize] = p
 }
 
-// changedPartitions yields (before, after) for every partition that differs
-// between two versions of a topic; nil stands for absent on either side.
+// changedPartitions yields the old and new state of each partition that differs between two
+// versions of a topic. nil means absent.
 func changedPartitions(before, after *Topic) iter.Seq2[*Partition, *Partition] {
 	return func(yield func(before, after *Partition) bool) {
 		var olds, news [][]*Partition

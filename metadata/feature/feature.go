@@ -1,6 +1,6 @@
 package feature
 
-// Names of features that code asks for.
+// Feature names.
 const (
 	MetadataVersion = "metadata.version"
 	KRaftVersion    = "kraft.version"
@@ -11,19 +11,18 @@ const (
 	Transaction     = "transaction.version"
 )
 
-// Feature is one feature with the levels that this build works with.
+// Feature is one feature with the levels that this build supports.
 type Feature struct {
 	Name     string
 	Min, Max int16
-	// since[n] is the release that finalizes level n+1 on its own, where that is
-	// the highest that it does.
+	// since[n] is the first metadata.version at which level n+1 is a default. The highest such
+	// level is the default.
 	since []Level
-	// needs[n] is the level of metadata.version without which level n+1 cannot
-	// be; 0 = none.
+	// needs[n] is the metadata.version that level n+1 requires, or 0.
 	needs []Level
 }
 
-// all by name.
+// all is sorted by name.
 var all = []Feature{
 	{Name: ELR, Max: 1, since: []Level{26}, needs: []Level{23}},
 	{Name: Group, Max: 1, since: []Level{22}},
@@ -34,7 +33,7 @@ var all = []Feature{
 	{Name: Transaction, Max: 2, since: []Level{24, 24}},
 }
 
-// All returns the features by name. It must not be modified.
+// All returns the features, sorted by name. The caller must not modify the result.
 func All() []Feature { return all }
 
 // Find returns a feature.
@@ -47,7 +46,7 @@ func Find(name string) (Feature, bool) {
 	return Feature{}, false
 }
 
-// Default is the level that a cluster has that begins at a release.
+// Default returns the feature's level in a cluster that is formatted with a release.
 func (f Feature) Default(at Level) int16 {
 	if f.Name == MetadataVersion {
 		return int16(at)
@@ -61,8 +60,8 @@ func (f Feature) Default(at Level) int16 {
 	return level
 }
 
-// Needs is the level of metadata.version without which a level of the feature
-// cannot be, since older nodes would not know its records; 0 = none.
+// Needs returns the metadata.version that a level of the feature requires, because older nodes
+// would not know its records. It returns 0 if there is no requirement.
 func (f Feature) Needs(level int16) Level {
 	if level < 1 || int(level) > len(f.needs) {
 		return 0

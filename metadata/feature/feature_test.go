@@ -26,7 +26,7 @@ func TestParseRelease(t *testing.T) {
 	}
 }
 
-// What Kafka 4.4's storage tool maps releases to (version-mapping).
+// The expected defaults come from the version-mapping command of Kafka 4.4's storage tool.
 func TestDefaults(t *testing.T) {
 	for level, want := range map[Level]string{
 		7:  "eligible.leader.replicas.version=0 group.version=0 kraft.version=0 metadata.version=7 share.version=0 streams.version=0 transaction.version=0",
@@ -49,7 +49,7 @@ func TestDefaults(t *testing.T) {
 	}
 }
 
-// The way down is lossless only between levels with the same records.
+// A downgrade is lossless only between levels with the same records.
 func TestLosesOnWayTo(t *testing.T) {
 	for _, c := range []struct {
 		from, to Level

@@ -8,17 +8,16 @@ import (
 // Level is a level of metadata.version.
 type Level int16
 
-// The levels that this build works with. Kafka 4 knows none below.
+// The levels that this build supports. Kafka 4 supports none below Oldest.
 const (
 	Oldest Level = 7  // 3.3-IV3
 	Latest Level = 33 // 4.4-IV2
 )
 
-// release is what one level of metadata.version brought.
+// release describes one level of metadata.version.
 type release struct {
 	name string
-	// changed: records changed with it, so the way down to a lower level may
-	// lose some of what they say.
+	// changed is set if the level changed records, so that a downgrade below it may lose metadata.
 	changed bool
 }
 
@@ -53,10 +52,10 @@ var releases = [...]release{
 	{"4.4-IV2", true},
 }
 
-// Valid tells whether this build works with the level.
+// Valid reports whether this build supports the level.
 func (l Level) Valid() bool { return l >= Oldest && l <= Latest }
 
-// String is the release that the level stands for, 4.4-IV2 for one.
+// String returns the level's release, such as 4.4-IV2.
 func (l Level) String() string {
 	if !l.Valid() {
 		return fmt.Sprintf("level %d", int16(l))
@@ -64,8 +63,8 @@ func (l Level) String() string {
 	return releases[l-Oldest].name
 }
 
-// ParseRelease finds the level of a release: 4.3-IV0, or 4.3 or 4.3.1 for the
-// last level of a release.
+// ParseRelease returns the level of a release such as 4.3-IV0. The names 4.3 and 4.3.1 mean the
+// last level of that release.
 func ParseRelease(name string) (Level, bool) {
 	if parts := strings.Split(name, "."); len(parts) > 2 {
 		name = parts[0] + "." + parts[1]
@@ -79,7 +78,7 @@ func ParseRelease(name string) (Level, bool) {
 	return 0, false
 }
 
-// Releases are the names that ParseRelease knows, the oldest first.
+// Releases returns the names that ParseRelease accepts, oldest first.
 func Releases() []string {
 	var names []string
 	for _, r := range releases {
@@ -88,7 +87,8 @@ func Releases() []string {
 	return names
 }
 
-// LosesOnWayTo tells whether records changed between the level and a lower one.
+// LosesOnWayTo reports whether a downgrade to a lower level may lose metadata, because records
+// changed in between.
 func (l Level) LosesOnWayTo(lower Level) bool {
 	for ; l > lower; l-- {
 		if releases[l-Oldest].changed {
@@ -98,35 +98,36 @@ func (l Level) LosesOnWayTo(lower Level) bool {
 	return false
 }
 
-// HasMigratingBrokers: a broker says whether it comes from ZooKeeper (3.4).
+// HasMigratingBrokers reports whether a broker's registration says if it is migrating from
+// ZooKeeper (3.4).
 func (l Level) HasMigratingBrokers() bool { return l >= 8 }
 
-// HasFetchByLife: a replica that fetches tells the epoch of its broker (3.5, KIP-903).
+// HasFetchByLife reports whether a follower's fetch carries its broker epoch (3.5, KIP-903).
 func (l Level) HasFetchByLife() bool { return l >= 10 }
 
-// HasScram: SCRAM credentials (3.5).
+// HasScram reports whether SCRAM credentials can be stored (3.5).
 func (l Level) HasScram() bool { return l >= 11 }
 
-// HasTransactions: many batches that count as one (3.6, KIP-868).
+// HasTransactions reports whether several batches can form a metadata transaction (3.6, KIP-868).
 func (l Level) HasTransactions() bool { return l >= 13 }
 
 // HasDelegationTokens reports whether delegation tokens can be stored (3.6).
 func (l Level) HasDelegationTokens() bool { return l >= 14 }
 
-// HasControllerRegistration: controllers register (3.7, KIP-919).
+// HasControllerRegistration reports whether controllers register (3.7, KIP-919).
 func (l Level) HasControllerRegistration() bool { return l >= 15 }
 
-// HasDirectories: replicas and brokers name log directories (3.7, KIP-858).
+// HasDirectories reports whether replicas and brokers list their log directories (3.7, KIP-858).
 func (l Level) HasDirectories() bool { return l >= 17 }
 
-// HasELR: partitions keep eligible leader replicas (4.0, KIP-966).
+// HasELR reports whether partitions can have eligible leader replicas (4.0, KIP-966).
 func (l Level) HasELR() bool { return l >= 23 }
 
-// HasCordonedDirs: brokers name directories that take no new replicas (4.3).
+// HasCordonedDirs reports whether brokers list the directories that take no new replicas (4.3).
 func (l Level) HasCordonedDirs() bool { return l >= 30 }
 
 // HasSubnetACLs reports whether the host of an ACL may be a subnet (4.4).
 func (l Level) HasSubnetACLs() bool { return l >= 32 }
 
-// HasControllerUnregistration: registrations of controllers go away (4.4).
+// HasControllerUnregistration reports whether controllers can be unregistered (4.4).
 func (l Level) HasControllerUnregistration() bool { return l >= 33 }

@@ -21,18 +21,18 @@ import (
 
 // Conn is one connection to a controller.
 type Conn interface {
-	// Request sends a request, in the highest version that both sides know, and
-	// returns its answer. After an error the connection is of no further use.
+	// Request sends a request in the highest version that both sides support, and returns the
+	// response. After an error the connection is unusable.
 	Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error)
 	Close() error
 }
 
-// Replica is this node's copy of the log and what is replayed from it: a
-// *replay.Replayer. Its errors are fatal.
+// Replica is this node's copy of the log and the state replayed from it: a *replay.Replayer. Its
+// errors are fatal.
 type Replica interface {
-	// End is the offset to fetch next and the epoch of the record before it.
+	// End returns the next offset to fetch and the epoch of the record before it.
 	End() (int64, protocol.LeaderEpoch)
-	// Replayed is the offset behind what is known to be committed.
+	// Replayed returns the end offset of the records that are known to be committed.
 	Replayed() int64
 	Append(batches []byte) error
 	Advance(highWatermark int64) error
@@ -40,13 +40,13 @@ type Replica interface {
 	Install(id snapshot.ID) error
 }
 
-// Config is what a Follower is made from.
+// Config configures a Follower.
 type Config struct {
 	NodeID      protocol.NodeID
 	DirectoryID protocol.UUID
 	ClusterID   string
-	// Voters are the controllers of a static quorum and where they listen,
-	// HOST:PORT. Bootstrap are addresses to ask where the voters are in the log.
+	// Voters maps the voters of a static quorum to their HOST:PORT. Bootstrap lists the addresses
+	// at which to look for the leader of a dynamic quorum.
 	Voters    map[protocol.NodeID]string
 	Bootstrap []string
 	Dial      func(ctx context.Context, addr string) (Conn, error)
@@ -58,24 +58,24 @@ type Config struct {
 	Replica  Replica
 	// History, if set, makes the follower verify each leader before it takes records from it.
 	History History
-	// FS and Dir are where checkpoints go: the log's own directory.
+	// FS and Dir locate the log's directory, which holds the checkpoints.
 	FS  vfs.FS
 	Dir string
-	// Known gives the controllers that the log names, and where they listen, to be
-	// asked where Voters and Bootstrap lead nowhere; nil for none.
+	// Known returns the addresses of the controllers that the log lists. They are tried in addition
+	// to Voters and Bootstrap. It may be nil.
 	Known func() map[protocol.NodeID]string
-	// Due waits until this node is to fetch, or ctx is done: a controller does so only
-	// while it gets the log in no other way. It calls idle first where it has to
-	// wait. Nil: always.
+	// Due blocks until this node should fetch, or ctx is done. A controller fetches only while it
+	// does not receive the log through Raft. Due calls idle before it blocks. If Due is nil, the
+	// node always fetches.
 	Due func(ctx context.Context, idle func())
-	// Epoch is the newest that this node knew in an earlier life. Learned makes
-	// durable what is learned of the leader, NoNode for none.
+	// Epoch is the newest epoch that this node knew before it restarted. Learned durably stores the
+	// leader, which may be NoNode, and its epoch.
 	Epoch   protocol.ControllerEpoch
 	Learned func(leader protocol.NodeID, epoch protocol.ControllerEpoch) error
 	// MaxWait is how long a leader may hold a fetch. Default 500 ms, Kafka's.
 	MaxWait time.Duration
-	// RequestTimeout bounds everything else of a request: a leader that is silent
-	// for longer is given up. Default 2 s (controller.quorum.request.timeout.ms).
+	// RequestTimeout bounds a request, not counting MaxWait. The follower gives up on a leader that
+	// is silent for longer. Default 2 s (controller.quorum.request.timeout.ms).
 	RequestTimeout time.Duration
 	// RetryBackoff is the delay after a failed request. It doubles with further failures,
 	// up to 500 ms. Default 20 ms (controller.quorum.retry.backoff.ms).
@@ -89,8 +89,7 @@ type Config struct {
 // maxFetchBytes is the default of FetchMaxBytes and SnapshotMaxBytes.
 const maxFetchBytes = 8 << 20
 
-// Pauses after a round that brought nothing: the first is Kafka's
-// controller.quorum.retry.backoff.ms.
+// Backoff after a failed round. defaultBackoff is Kafka's controller.quorum.retry.backoff.ms.
 const (
 	firstPause = 20 * time.Millisecond
 	maxPause   = 500 * time.Millisecond
@@ -103,15 +102,15 @@ const warnAfter = 2 * time.Second
 type Follower struct {
 	cfg  Config
 	log  zerolog.Logger
-	seek []string // addresses to ask for the leader
+	seek []string // addresses at which to look for the leader
 	turn int      // index into seek
 
-	// Of Run's goroutine.
+	// Owned by Run's goroutine.
 	conn       Conn
 	connAddr   string
-	failedAddr string     // of the connection that was given up last
+	failedAddr string     // address of the last connection that failed
 	failing    bool       // the last round failed, and was logged
-	saved      leadership // that Learned has been told
+	saved      leadership // last passed to Config.Learned
 	// checked is the epoch in which the leader on conn was compared with History, or noEpoch.
 	checked                   protocol.ControllerEpoch
 	deposedSince, deposedLast time.Time // see checkEpoch
@@ -121,7 +120,7 @@ type Follower struct {
 	mu      sync.Mutex
 	epoch   protocol.ControllerEpoch
 	leader  protocol.NodeID
-	addrs   map[protocol.NodeID]string // Voters, and what answers said
+	addrs   map[protocol.NodeID]string // Config.Voters, and the addresses from responses
 	changed chan struct{}              // closed when leader changes
 }
 
@@ -132,7 +131,7 @@ type leadership struct {
 	epoch  protocol.ControllerEpoch
 }
 
-// New returns a follower, which works once it is run.
+// New returns a follower. It does nothing before Run.
 func New(cfg Config, log zerolog.Logger) *Follower {
 	if cfg.MaxWait == 0 {
 		cfg.MaxWait = 500 * time.Millisecond
@@ -152,7 +151,7 @@ func New(cfg Config, log zerolog.Logger) *Follower {
 		f.seek = append(f.seek, cfg.Voters[id])
 	}
 	f.seek = append(f.seek, cfg.Bootstrap...)
-	// Nodes begin with different controllers, not all with the first.
+	// Spread the nodes' first requests over the controllers.
 	if len(f.seek) > 0 {
 		f.turn = int(cfg.NodeID) % len(f.seek)
 	}
@@ -161,15 +160,15 @@ func New(cfg Config, log zerolog.Logger) *Follower {
 	return f
 }
 
-// Leadership is Leader with the newest epoch.
+// Leadership is like Leader, but also returns the newest epoch.
 func (f *Follower) Leadership() (protocol.NodeID, protocol.ControllerEpoch, <-chan struct{}) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.leader, f.epoch, f.changed
 }
 
-// Leader is the active controller as far as this node knows, NoNode where it
-// does not, and a channel that is closed at the next change.
+// Leader returns the active controller, or NoNode if it is unknown, and a channel that is closed at
+// the next change.
 func (f *Follower) Leader() (protocol.NodeID, <-chan struct{}) {
 	if f.unverified() {
 		return protocol.NoNode, f.verified
@@ -179,7 +178,7 @@ func (f *Follower) Leader() (protocol.NodeID, <-chan struct{}) {
 	return f.leader, f.changed
 }
 
-// Address is where a controller listens, HOST:PORT.
+// Address returns a controller's HOST:PORT.
 func (f *Follower) Address(id protocol.NodeID) (string, bool) {
 	f.mu.Lock()
 	addr, ok := f.addrs[id]
@@ -190,8 +189,8 @@ func (f *Follower) Address(id protocol.NodeID) (string, bool) {
 	return addr, ok
 }
 
-// Controllers are those whose address is known. One of them may lead already while
-// Run is busy with what the last answer brought, and does not know.
+// Controllers returns the controllers whose address is known. One of them may already be the leader
+// while Run is still processing the last response.
 func (f *Follower) Controllers() []protocol.NodeID {
 	if f.unverified() {
 		return nil
@@ -209,24 +208,25 @@ func (f *Follower) Controllers() []protocol.NodeID {
 	return ids
 }
 
-// errTryAgain is a round that brought nothing and says why in its text.
+// errTryAgain is the error of a round that should be retried.
 type errTryAgain struct{ error }
 
 func tryAgain(format string, args ...any) error { return errTryAgain{fmt.Errorf(format, args...)} }
 
 func (e errTryAgain) Unwrap() error { return e.error }
 
-// errNews is a round that has told of a leader who is to be asked next.
+// errNewLeader is the result of a round that discovered another leader, which the next round
+// fetches from.
 var errNews error = errTryAgain{errors.New("the leader has changed")}
 
-// Run follows until ctx ends.
+// Run follows the log until ctx is done.
 func (f *Follower) Run(ctx context.Context) error {
 	defer f.disconnect()
 	pause := f.cfg.RetryBackoff
 	var failingSince time.Time
 	for {
 		if f.cfg.Due != nil {
-			f.cfg.Due(ctx, func() { // who leads meanwhile is not this follower's to say
+			f.cfg.Due(ctx, func() { // an idle follower must not report a leader
 				f.lost()
 				pause, f.failing, failingSince = f.cfg.RetryBackoff, false, time.Time{}
 			})
@@ -243,7 +243,7 @@ func (f *Follower) Run(ctx context.Context) error {
 			pause, f.failing, failingSince = f.cfg.RetryBackoff, false, time.Time{}
 			continue
 		case errors.Is(err, errNews):
-			continue // no success yet: they may all name one that leads no more
+			continue // keep the backoff: all controllers may name a deposed leader
 		case !errors.As(err, &again):
 			return err
 		}
@@ -261,7 +261,7 @@ func (f *Follower) Run(ctx context.Context) error {
 	}
 }
 
-// round sends one fetch and does what the answer asks for.
+// round sends one fetch and handles the response.
 func (f *Follower) round(ctx context.Context) error {
 	node, addr := f.target()
 	if err := f.connect(ctx, node, addr); err != nil {
@@ -315,10 +315,10 @@ func (f *Follower) round(ctx context.Context) error {
 	return f.trust(asked.epoch)
 }
 
-// position is where this node stood when it asked.
+// position is this node's state when it sent a fetch.
 type position struct {
 	offset int64
-	epoch  protocol.ControllerEpoch // of the leader
+	epoch  protocol.ControllerEpoch // the leader epoch
 }
 
 func (f *Follower) request() (*kmsg.FetchRequest, position) {
@@ -335,7 +335,7 @@ func (f *Follower) request() (*kmsg.FetchRequest, position) {
 	p := kmsg.NewFetchRequestTopicPartition()
 	var lastEpoch protocol.LeaderEpoch
 	asked.offset, lastEpoch = f.cfg.Replica.End()
-	asked.epoch = max(asked.epoch, protocol.ControllerEpoch(lastEpoch)) // Raft may have brought it
+	asked.epoch = max(asked.epoch, protocol.ControllerEpoch(lastEpoch)) // Raft may have appended a later epoch
 	p.CurrentLeaderEpoch, p.FetchOffset, p.LastFetchedEpoch = int32(asked.epoch), asked.offset, int32(lastEpoch)
 	p.PartitionMaxBytes = f.cfg.FetchMaxBytes
 	p.ReplicaDirectoryID = f.cfg.DirectoryID
@@ -345,7 +345,7 @@ func (f *Follower) request() (*kmsg.FetchRequest, position) {
 	return req, asked
 }
 
-// take does what the leader's answer asks for.
+// handleResponse truncates, fetches a snapshot or appends, as the leader's response requires.
 func (f *Follower) take(ctx context.Context, asked position, p *kmsg.FetchResponseTopicPartition) error {
 	switch {
 	case p.DivergingEpoch.Epoch >= 0:

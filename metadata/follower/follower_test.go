@@ -26,7 +26,7 @@ import (
 
 const dir = "/data/__cluster_metadata-0"
 
-// world is an observer on its disk, and controllers that answer by a script.
+// world is an observer with its disk, and controllers with scripted responses.
 type world struct {
 	t       *testing.T
 	fs      *vfs.Mem
@@ -34,8 +34,8 @@ type world struct {
 	replica *replay.Replayer
 	*Follower
 
-	answers  map[string][]any // by address: what is answered in turn, a kmsg.Response or an error
-	requests []string         // what was asked
+	answers  map[string][]any // by address: the responses in order, each a kmsg.Response or an error
+	requests []string         // the requests received
 	learned  []string
 }
 
@@ -50,7 +50,7 @@ func newWorld(t *testing.T) *world {
 	return w
 }
 
-// start starts the node, or starts it again on its disk.
+// start starts or restarts the node on its disk.
 func (w *world) start(epoch protocol.ControllerEpoch) {
 	w.t.Helper()
 	cfg := storage.DefaultLogConfig()
@@ -76,7 +76,7 @@ func (w *world) start(epoch protocol.ControllerEpoch) {
 	w.turn = 0
 }
 
-// conn is a connection to a controller of the script.
+// conn is a connection to a scripted controller.
 type conn struct {
 	w    *world
 	addr string
@@ -106,7 +106,7 @@ func (c *conn) Request(_ context.Context, req kmsg.Request) (kmsg.Response, erro
 	return script[0].(kmsg.Response), nil
 }
 
-// says adds an answer to a controller's script.
+// script adds a response to a controller's script.
 func (w *world) says(addr string, answer any) { w.answers[addr] = append(w.answers[addr], answer) }
 
 func (w *world) fetched(leader, epoch int32, set func(*kmsg.FetchResponseTopicPartition)) *kmsg.FetchResponse {
@@ -118,7 +118,7 @@ func (w *world) fetched(leader, epoch int32, set func(*kmsg.FetchResponseTopicPa
 	return resp
 }
 
-// records is an answer with a batch of topics, one record each.
+// records returns a response with a batch of topics, one record each.
 func (w *world) records(leader, epoch int32, base, highWatermark int64, topics ...string) *kmsg.FetchResponse {
 	return w.fetched(leader, epoch, func(p *kmsg.FetchResponseTopicPartition) {
 		p.HighWatermark = highWatermark
@@ -136,7 +136,7 @@ func topicRecords(names []string) []record.Record {
 	return recs
 }
 
-// refused is an answer with an error and who leads.
+// refused returns a response with an error and the leader.
 func (w *world) refused(code protocol.Error, leader, epoch int32, host string) *kmsg.FetchResponse {
 	resp := w.fetched(leader, epoch, func(p *kmsg.FetchResponseTopicPartition) { p.ErrorCode = int16(code) })
 	if host != "" {
@@ -145,7 +145,7 @@ func (w *world) refused(code protocol.Error, leader, epoch int32, host string) *
 	return resp
 }
 
-// rounds does n rounds; those that are to be tried again are no failure.
+// rounds runs n rounds. A retriable error is not a failure.
 func (w *world) rounds(n int) {
 	w.t.Helper()
 	for range n {
@@ -178,8 +178,8 @@ func (w *world) expect(topics string, requests ...string) {
 	w.requests = nil
 }
 
-// The leader is found by asking, at the address that the answer names; what lies
-// above its high watermark is kept and not shown.
+// The follower finds the leader at the address that another controller's response names. Records
+// above the high watermark are stored but not published.
 func TestFollowsTheLeader(t *testing.T) {
 	w := newWorld(t)
 	w.says("c1:9093", w.refused(protocol.ErrFencedLeaderEpoch, 3, 5, "c3"))
@@ -202,8 +202,8 @@ func TestFollowsTheLeader(t *testing.T) {
 	}
 }
 
-// A new leader that lacks what was not committed has it cut off here; a restart
-// in between shows nothing of it either.
+// Uncommitted records that a new leader lacks are truncated. A restart in between does not publish
+// them either.
 func TestDivergence(t *testing.T) {
 	w := newWorld(t)
 	w.says("c1:9093", w.refused(protocol.ErrNotLeaderForPartition, 1, 5, ""))
@@ -223,7 +223,7 @@ func TestDivergence(t *testing.T) {
 		"c2:9093 fetch 4 after epoch 5 in 6, replayed 0", "c2:9093 fetch 2 after epoch 5 in 6, replayed 0")
 }
 
-// What was committed is never cut: a leader that asks for it stops the node.
+// Committed records are never truncated. A leader that requires it stops the node.
 func TestCommittedIsNotCut(t *testing.T) {
 	w := newWorld(t)
 	w.says("c1:9093", w.refused(protocol.ErrNotLeaderForPartition, 1, 5, ""))
@@ -242,8 +242,8 @@ func TestCommittedIsNotCut(t *testing.T) {
 	}
 }
 
-// An old leader that lives on, and answers in its epoch, is not listened to; nor
-// is a second one of the same epoch.
+// The follower ignores a deposed leader that still responds in its old epoch, and a second leader
+// of the same epoch.
 func TestEpochsDoNotGoBack(t *testing.T) {
 	w := newWorld(t)
 	w.start(6)
@@ -255,8 +255,8 @@ func TestEpochsDoNotGoBack(t *testing.T) {
 		"c2:9093 fetch 0 after epoch 0 in 6, replayed 0", "c2:9093 fetch 0 after epoch 0 in 6, replayed 0")
 }
 
-// A checkpoint takes the place of everything; a damaged one, a short one and one
-// that is gone change nothing and are fetched again.
+// A checkpoint replaces the log and the image. A damaged, short or missing one changes nothing, and
+// is fetched again.
 func TestSnapshot(t *testing.T) {
 	w := newWorld(t)
 	id := snapshot.ID{Offset: 100, Epoch: 4}
@@ -324,7 +324,7 @@ func TestSnapshot(t *testing.T) {
 	}
 }
 
-// Bytes that are no batches, or not those that come next, are not appended.
+// Bytes that are not batches, or do not continue the log, are not appended.
 func TestForeignBytes(t *testing.T) {
 	for name, spoil := range map[string]func([]byte) []byte{
 		"damaged": func(b []byte) []byte { b[len(b)-1] ^= 1; return b },
@@ -365,11 +365,11 @@ func TestOwnSnapshot(t *testing.T) {
 	}
 }
 
-// rumour is a controller that does not lead, and names one that leads no more.
+// staleController is a controller that does not lead, and names a deposed leader.
 type rumour struct {
 	w     *world
 	asked *int
-	self  bool // it is the one that is named
+	self  bool // it names itself
 }
 
 func (r *rumour) Close() error { return nil }
@@ -382,8 +382,8 @@ func (r *rumour) Request(context.Context, kmsg.Request) (kmsg.Response, error) {
 	return r.w.refused(protocol.ErrNotLeaderForPartition, 1, 5, ""), nil
 }
 
-// While nobody leads, the others may name who led last, to each other and again and
-// again: they are asked at a pace all the same.
+// While there is no leader, the controllers may keep naming the previous one. The follower still
+// backs off between its requests.
 func TestRumours(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)

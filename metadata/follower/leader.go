@@ -39,9 +39,9 @@ func (f *Follower) target() (protocol.NodeID, string) {
 	return protocol.NoNode, seek[f.turn%len(seek)]
 }
 
-// hear takes what an answer says of the leader. It reports whether the answer is
-// the leader's own, in the epoch that this node asked in. The error is one of
-// learning: the disk's, or that there is nothing to do but to ask another.
+// handleLeader processes the leader information in a response. It reports whether the response came
+// from the known leader, in the epoch of the request. The error is a disk error, or an errTryAgain
+// if another controller must be tried.
 func (f *Follower) hear(code protocol.Error, leader, epoch int32, endpoints map[protocol.NodeID]string) (follow bool, err error) {
 	news, err := f.learn(protocol.NodeID(leader), protocol.ControllerEpoch(epoch), endpoints)
 	switch {
@@ -50,7 +50,7 @@ func (f *Follower) hear(code protocol.Error, leader, epoch int32, endpoints map[
 	case code == protocol.None && !news && f.follows(protocol.NodeID(leader), protocol.ControllerEpoch(epoch)):
 		return true, nil
 	case news:
-		return false, nil // ask that one
+		return false, nil // fetch from the new leader
 	}
 	from := f.connAddr
 	f.lost()
@@ -60,15 +60,15 @@ func (f *Follower) hear(code protocol.Error, leader, epoch int32, endpoints map[
 	return false, tryAgain("controller %s does not lead: %w", from, code)
 }
 
-// follows tells whether this is the leader that is known, in its epoch.
+// follows reports whether leader and epoch are the known ones.
 func (f *Follower) follows(leader protocol.NodeID, epoch protocol.ControllerEpoch) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return leader == f.leader && epoch == f.epoch
 }
 
-// learn takes a leader and its epoch, and reports whether there is now another
-// leader to be asked. What is older than what is known changes nothing.
+// learn records a leader and its epoch, and reports whether there is a new leader to fetch from. It
+// ignores stale information.
 func (f *Follower) learn(leader protocol.NodeID, epoch protocol.ControllerEpoch, endpoints map[protocol.NodeID]string) (bool, error) {
 	f.mu.Lock()
 	switch {
@@ -88,8 +88,8 @@ func (f *Follower) learn(leader protocol.NodeID, epoch protocol.ControllerEpoch,
 	}
 	f.mu.Unlock()
 	leader = max(leader, protocol.NoNode)
-	// Durable before it is acted on: what this node has once known of an epoch
-	// must hold after a restart. With a History, trust saves it.
+	// Store the epoch before acting on it, because it must still hold after a restart. With a
+	// History, trust stores it.
 	if f.cfg.History == nil {
 		if err := f.save(leadership{leader, epoch}); err != nil {
 			return false, err
@@ -128,7 +128,7 @@ func (f *Follower) setLeaderLocked(leader protocol.NodeID) {
 	f.changed = make(chan struct{})
 }
 
-// lost gives up the connection, and the leader if it was the leader's.
+// lost closes the connection and forgets the leader.
 func (f *Follower) lost() {
 	f.failedAddr = f.connAddr
 	f.disconnect()
@@ -162,7 +162,7 @@ func (f *Follower) dial(ctx context.Context, node protocol.NodeID, addr string) 
 
 func (f *Follower) disconnect() {
 	if f.conn != nil {
-		_ = f.conn.Close() // of no further use, whatever it says
+		_ = f.conn.Close() // the connection is discarded either way
 		f.conn, f.connAddr, f.checked = nil, "", noEpoch
 	}
 }

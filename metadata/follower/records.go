@@ -6,8 +6,8 @@ import (
 	"github.com/klamm/klamm/protocol/batch"
 )
 
-// whole cuts off a batch that the answer had no room for, and checks that the
-// others are whole and continue at offset.
+// whole drops a last batch that the response cut short. It checks that the others are intact and
+// continue at offset.
 func whole(records []byte, offset int64) ([]byte, error) {
 	return batch.Whole(records, func(b batch.Batch) error {
 		if b.BaseOffset() != offset || b.NextOffset() <= offset {

@@ -10,9 +10,9 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// fetchSnapshot fetches a checkpoint and puts it in the place of log and image.
-// It does not go on with a part of an earlier try: the leader may have another by
-// now, and a part may be what was damaged.
+// fetchSnapshot fetches a checkpoint and replaces the log and the image with it. It never resumes a
+// partial download, because the leader may have another checkpoint by now, and the downloaded part
+// may be the damaged one.
 func (f *Follower) fetchSnapshot(ctx context.Context, epoch protocol.ControllerEpoch, id snapshot.ID) error {
 	if f.cfg.History != nil {
 		if err := f.cfg.History.CheckSnapshot(id); err != nil {
@@ -40,7 +40,7 @@ func (f *Follower) fetchSnapshot(ctx context.Context, epoch protocol.ControllerE
 	return snapshot.Reap(f.cfg.FS, f.cfg.Dir)
 }
 
-// fetchPiece fetches what comes next and reports whether it was the last.
+// fetchChunk fetches the next chunk and reports whether it was the last.
 func (f *Follower) fetchPiece(ctx context.Context, epoch protocol.ControllerEpoch, id snapshot.ID, w *snapshot.Writer) (bool, error) {
 	answer, err := f.ask(ctx, f.pieceRequest(epoch, id, w.Size()), f.cfg.RequestTimeout)
 	if err != nil {
@@ -55,7 +55,7 @@ func (f *Follower) fetchPiece(ctx context.Context, epoch protocol.ControllerEpoc
 	p := &resp.Topics[0].Partitions[0]
 	code := protocol.Error(p.ErrorCode)
 	if code == protocol.ErrSnapshotNotFound || code == protocol.ErrPositionOutOfRange {
-		// The leader has another by now: it says so at the next fetch.
+		// The leader has a newer snapshot, which the next fetch will name.
 		return false, tryAgain("fetch snapshot %s at %d: %w", id.FileName(), w.Size(), code)
 	}
 	endpoints := make(map[protocol.NodeID]string)

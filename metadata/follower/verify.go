@@ -22,12 +22,14 @@ type History interface {
 	Diverged(evidence string) error
 }
 
-// deposedPatience is how long a node hears only of a leader in an epoch below that of its
-// committed records. A deposed leader resigns within seconds, so this one leads another quorum.
+// deposedTimeout is how long the controllers may name only a leader whose epoch is below that of
+// this node's committed records. A deposed leader resigns within seconds, so after this time the
+// leader must belong to another quorum.
 const deposedPatience = 10 * time.Second
 
 // unverified reports whether no leader has yet shown that it continues this node's log. Until then
-// Leader and Controllers name nobody, so a broker does not register with a quorum founded anew.
+// Leader and Controllers return no node, so a broker does not register with a quorum that was
+// founded anew.
 func (f *Follower) unverified() bool { return f.cfg.History != nil && !f.isVerified() }
 
 // witness returns the committed batch that the next fetch must read again from the leader, and
@@ -64,8 +66,8 @@ func (f *Follower) compare(own batch.Batch, epoch protocol.ControllerEpoch, p *k
 	return f.trust(epoch)
 }
 
-// trust notes that the leader continues this node's log. Only then is its epoch made durable: that
-// of another quorum could keep this node from following its own again.
+// trust records that the leader continues this node's log. Only then is its epoch stored, because
+// the epoch of another quorum could keep this node from following its own again.
 func (f *Follower) trust(epoch protocol.ControllerEpoch) error {
 	f.checked, f.deposedSince = epoch, time.Time{}
 	if !f.isVerified() {
@@ -84,8 +86,8 @@ func (f *Follower) isVerified() bool {
 	}
 }
 
-// checkEpoch stops the node if the controllers keep naming a leader in an epoch that its
-// committed records have passed.
+// checkEpoch stops the node if the controllers keep naming a leader whose epoch is below that of
+// its committed records.
 func (f *Follower) checkEpoch(own batch.Batch, leader, epoch int32) error {
 	switch {
 	case own == nil || epoch >= own.LeaderEpoch():

@@ -21,18 +21,18 @@ import (
 	"github.com/klamm/klamm/protocol/batch"
 )
 
-// Options say how to print.
+// Options control the output.
 type Options struct {
 	// JSON prints one object per record and nothing else.
 	JSON bool
 	// Secrets makes Dump and Show print passwords and SCRAM keys.
 	Secrets bool
-	// NoDigest makes Show omit the digest. That of an image without its secrets differs
-	// from the digest on the nodes.
+	// NoDigest makes Show omit the digest. The digest of an image without its secrets differs from
+	// that on the nodes.
 	NoDigest bool
 }
 
-// visible returns what may be printed of a record.
+// visible returns the record as it may be printed.
 func (o Options) visible(rec record.Record) record.Record {
 	if o.Secrets {
 		return rec
@@ -40,10 +40,10 @@ func (o Options) visible(rec record.Record) record.Record {
 	return metadata.Redacted(rec)
 }
 
-// Dump prints a segment, a checkpoint, or all of both in a directory: the
-// metadata directory, or a log directory that holds it. A record that can not
-// be decoded is printed as such; Dump then goes on with the next batch and
-// returns the first such error, with file and position, at the end.
+// Dump prints a segment, a checkpoint, or all segments and checkpoints in a directory. The
+// directory is the metadata log's, or the log directory that holds it. If a record cannot be
+// decoded, Dump says so and continues with the next batch. It returns the first such error at the
+// end, with its file and position.
 func Dump(w io.Writer, path string, opts Options) error {
 	return DumpMatching(w, path, opts, Filter{})
 }
@@ -76,7 +76,7 @@ func DumpMatching(w io.Writer, path string, opts Options, filter Filter) error {
 
 var segmentName = regexp.MustCompile(`^(\d{20})\.log$`)
 
-// filesOf returns what there is to dump, checkpoints first.
+// filesOf returns the files to dump, checkpoints first.
 func filesOf(path string) ([]string, error) {
 	info, err := os.Stat(path)
 	if err != nil {
@@ -163,7 +163,7 @@ func (d *dumper) scan(f io.Reader, isCheckpoint bool) error {
 			err = fmt.Errorf("position %d: %w", s.Position(), err)
 			d.printer.trouble(s.Position(), err)
 			if errors.Is(err, batch.ErrIncomplete) && !isCheckpoint {
-				return first // a node writes here, or was killed while it did
+				return first // a node is writing here, or was killed during a write
 			}
 			return errors.Join(first, err)
 		}

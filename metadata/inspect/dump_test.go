@@ -21,7 +21,7 @@ var kafkaFiles = []string{
 	"00000000000000000000.log",
 }
 
-// A dump of Kafka's files is what Kafka's tool prints of them, to the byte.
+// A dump of Kafka's files equals the output of Kafka's tool, byte for byte.
 func TestTextIsKafkas(t *testing.T) {
 	for _, name := range kafkaFiles {
 		t.Run(name, func(t *testing.T) {

@@ -70,7 +70,7 @@ func (e *explanation) state() string {
 	return strings.Join(words, ", ")
 }
 
-// outside are the replicas that are not in sync, but for those that only come.
+// outside returns the replicas that are not in the ISR, except those that a reassignment is adding.
 func (e *explanation) outside() []protocol.NodeID {
 	return slices.DeleteFunc(slices.Clone(e.p.Replicas), func(id protocol.NodeID) bool {
 		return slices.Contains(e.p.ISR, id) || slices.Contains(e.p.AddingReplicas, id)
@@ -103,8 +103,7 @@ func (e *explanation) members() {
 	}
 }
 
-// missing says of each replica out of sync when and why it left, and what it takes
-// to come back.
+// missing says when and why each out-of-sync replica left the ISR, and what it needs to rejoin.
 func (e *explanation) missing() {
 	for _, id := range e.outside() {
 		e.say("  replica %d left%s", id, e.left(id))
@@ -132,7 +131,7 @@ func (e *explanation) left(id protocol.NodeID) string {
 	return e.unknown()
 }
 
-// since says when a value of an object became what it is.
+// since says when a value of an object last changed.
 func (e *explanation) since(events []Event, path string) string {
 	for _, event := range slices.Backward(events) {
 		if event.Record != "" && slices.ContainsFunc(event.Changes, func(c Change) bool { return c.Path == path }) {
@@ -157,7 +156,7 @@ func (e *explanation) unknown() string {
 	return fmt.Sprintf(", since before offset %d, where the log begins", e.h.From)
 }
 
-// status says what keeps a broker from serving its replica; ok where nothing does.
+// status says what keeps a broker from serving its replica. ok is set if nothing does.
 func (e *explanation) status(id protocol.NodeID) (text string, ok bool) {
 	events := e.brokers[id]
 	b, known := e.img.Broker(id)
@@ -236,7 +235,7 @@ func (e *explanation) writes() {
 	e.say("writes with acks=all: %s; %d in sync, min.insync.replicas is %d (%s)", verb, len(e.p.ISR), least, from)
 }
 
-// saviours says what gives the partition a leader again.
+// remedies says what would give the partition a leader again.
 func (e *explanation) saviours() string {
 	level, _ := e.img.Feature(feature.ELR)
 	otherwise := fmt.Sprintf("; otherwise run klamm partition recover %s/%d", e.t.Name, e.p.ID)

@@ -12,7 +12,7 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// Explanation says what state the partitions of a topic, or one of them, are in, and why.
+// Explanation describes the state of a topic's partitions, or of one of them, and its causes.
 type Explanation struct {
 	Topic       string                 `json:"topic"`
 	Offset      int64                  `json:"offset"`
@@ -28,7 +28,7 @@ type PartitionExplanation struct {
 	LeaderEpoch protocol.LeaderEpoch `json:"leaderEpoch"`
 	Replicas    []protocol.NodeID    `json:"replicas"`
 	ISR         []protocol.NodeID    `json:"isr"`
-	// Lines are indented below the line that they give details of.
+	// Lines are the sentences. Details are indented below the line that they belong to.
 	Lines []string `json:"explanation"`
 }
 
@@ -77,7 +77,7 @@ func explainFirst(img *metadata.Image, candidates []Object, historyOf func([]Obj
 	return nil, fmt.Errorf("there is no %s at offset %d", strings.Join(missing, " and no "), img.Offset())
 }
 
-// partitions returns those that the object consists of.
+// partitions returns the partitions of the object.
 func (o Object) partitions(img *metadata.Image) []*metadata.Partition {
 	if t, ok := img.Topic(o.tp.Topic); ok && o.kind == "topic" {
 		return slices.Collect(t.Partitions())

@@ -31,7 +31,7 @@ func (f *Filter) selectsAll() bool {
 type matcher struct {
 	Filter
 	names     topicNames
-	types     map[string]bool // that have occurred
+	types     map[string]bool // the record types seen so far
 	topicSeen bool
 }
 
@@ -46,7 +46,7 @@ func newMatcher(f Filter) *matcher {
 
 var typeSeparators = strings.NewReplacer("_", "", "-", "")
 
-// shortType makes the spellings of a record type equal.
+// shortType normalizes the spelling of a record type.
 func shortType(name string) string {
 	return strings.TrimSuffix(strings.ToLower(typeSeparators.Replace(name)), "record")
 }

@@ -17,13 +17,13 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// Event is one record that says something about an object.
+// Event is one record that concerns an object.
 type Event struct {
 	Offset      int64
 	TimestampMs int64
 	Epoch       protocol.ControllerEpoch
 	Record      string // its type; "" for the state in a snapshot
-	Cause       string // "" where the record has none
+	Cause       string // "" if the record has none
 	Changes     []Change
 
 	object Object
@@ -32,9 +32,9 @@ type Event struct {
 // History is what happened to objects, as far back as the source reaches.
 type History struct {
 	Events []Event
-	Image  *metadata.Image // as of the end
-	// From is the first offset that the history knows. Where it is not 0, the
-	// history begins with the state in a snapshot.
+	Image  *metadata.Image // the state at the end
+	// From is the first offset that the history covers. If it is not 0, the history begins with the
+	// state in a snapshot.
 	From int64
 
 	newestOnly bool // as in Extent
@@ -57,7 +57,7 @@ func ReadHistory(src Source, at At, objects ...Object) (*History, error) {
 	})
 }
 
-// of are the events of one of the objects.
+// of returns the events of one object.
 func (h *History) of(o Object) []Event {
 	var events []Event
 	for _, e := range h.Events {
@@ -68,7 +68,7 @@ func (h *History) of(o Object) []Event {
 	return events
 }
 
-// history is a History in the making.
+// history builds a History.
 type history struct {
 	History
 	objects []Object
@@ -147,8 +147,8 @@ func (h *history) replay(delta *metadata.Delta, e record.Entry, epoch protocol.C
 	return nil
 }
 
-// incidental tells of a record that names no object, and so has nothing to do with
-// one that it does not change.
+// incidental reports whether a record names no object. Such a record concerns only the objects that
+// it changes.
 func (h *history) incidental(rec record.Record) bool {
 	switch rec.(type) {
 	case *record.ClearELR, *record.RemoveAccessControlEntry, *record.RemoveTopic:
@@ -157,8 +157,8 @@ func (h *history) incidental(rec record.Record) bool {
 	return false
 }
 
-// ShowHistory prints what happened to an object: a line for each record, then what
-// it changed; or one JSON object per record.
+// ShowHistory prints the history of an object: a line for each record followed by its changes, or
+// one JSON object per record.
 func ShowHistory(w io.Writer, h *History, o Object, opts Options) error {
 	out := bufio.NewWriter(w)
 	if !opts.JSON {
@@ -209,7 +209,7 @@ func (e *Event) title() string {
 	return e.Record + "  " + printable(e.Cause)
 }
 
-// gone tells whether the record is the end of the object.
+// gone reports whether the record removes the object.
 func (e *Event) gone() bool {
 	return e.Record == record.Name(&record.RemoveTopic{}) || e.Record == record.Name(&record.UnregisterBroker{})
 }
@@ -261,7 +261,7 @@ func jsonChanges(changes []Change) []jsonChange {
 	return list
 }
 
-// raw is a value of a Change, nil for none.
+// raw returns a value of a Change as JSON, or nil if it is absent.
 func raw(value string) json.RawMessage {
 	if value == "" {
 		return nil
@@ -276,7 +276,7 @@ func timeText(ms int64) string {
 	return time.UnixMilli(ms).UTC().Format("2006-01-02T15:04:05.000Z")
 }
 
-// printable is a cause as a terminal may get it: a client chooses its name.
+// printable escapes a cause for a terminal, because it can contain a name that a client chose.
 func printable(cause string) string {
 	if strings.ContainsFunc(cause, func(c rune) bool { return !unicode.IsPrint(c) }) {
 		return strconv.Quote(cause)

@@ -17,8 +17,8 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// TestHistory and TestExplain run scripts over a log that they write, one batch a
-// line, and over Kafka's.
+// TestHistory and TestExplain run scripts on a log that they write, one batch per line, and on
+// Kafka's files.
 func TestHistory(t *testing.T) { runScript(t, "testdata/history.txt") }
 
 func TestExplain(t *testing.T) { runScript(t, "testdata/explain.txt") }
@@ -48,7 +48,7 @@ func runScript(t *testing.T, path string) {
 			for line := range strings.Lines(d.Input) {
 				s.write(t, strings.TrimSpace(line))
 			}
-		case "snapshot": // and forget what is before
+		case "snapshot": // and delete the log before it
 			s.snapshot(t)
 		case "history":
 			kind, name := d.CmdArgs[0].Key, ""
@@ -79,7 +79,7 @@ func runScript(t *testing.T, path string) {
 	})
 }
 
-// script is a log in the making.
+// script builds a log.
 type script struct {
 	dir   string
 	data  []byte // of the segment
@@ -242,7 +242,7 @@ func parseRecord(t *testing.T, words []string) record.Record {
 	return nil
 }
 
-// What a client calls itself does not reach the terminal raw.
+// A client's name is escaped before it reaches the terminal.
 func TestPrintableCause(t *testing.T) {
 	for cause, want := range map[string]string{
 		"CreateTopics by User:ä": "CreateTopics by User:ä",
@@ -254,7 +254,7 @@ func TestPrintableCause(t *testing.T) {
 	}
 }
 
-// A dump as JSON says the cause, one as text is what Kafka's tool prints.
+// A JSON dump includes the cause. A text dump matches Kafka's tool.
 func TestDumpOfCauses(t *testing.T) {
 	s := &script{dir: t.TempDir(), epoch: 1}
 	s.write(t, "topic a // CreateTopics by User:\"x\"")

@@ -10,9 +10,9 @@ import (
 	"github.com/klamm/klamm/protocol/batch"
 )
 
-// jsonPrinter prints one object per record: file, offset, epoch, time in ms,
-// and the record's type, version and data as Kafka's dump tool names them, then
-// its cause where it has one.
+// jsonPrinter prints one object per record. It has the file, offset, epoch and time in ms, the
+// record's type, version and data with the names of Kafka's dump tool, and the cause if there is
+// one.
 type jsonPrinter struct {
 	out  *bufio.Writer
 	path string
@@ -32,7 +32,7 @@ func (p *jsonPrinter) record(b batch.Batch, e record.Entry) {
 	} else {
 		at := len(p.buf)
 		p.buf = record.AppendJSON(p.buf, e.Record, e.Version)
-		p.buf = append(p.buf[:at], p.buf[at+1:]...) // one object of the two
+		p.buf = append(p.buf[:at], p.buf[at+1:]...) // merge the two objects
 		if cause := record.CauseOf(e.Record); cause != "" {
 			p.buf = fmt.Appendf(p.buf[:len(p.buf)-1], `,"cause":%s}`, quote(cause))
 		}

@@ -13,23 +13,23 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// Object is something that has a history: a topic, a partition, a broker, the
-// configs of a resource, ACLs, a user. ParseObject makes one.
+// Object is something that has a history: a topic, a partition, a broker, the configs of a
+// resource, ACLs or a user. Use ParseObject to create one.
 type Object struct {
 	kind      string
-	name      string                  // as the user wrote it; of a broker its id
-	tp        protocol.TopicPartition // of a topic without the partition
+	name      string                  // as the user wrote it; for a broker, its ID
+	tp        protocol.TopicPartition // for a topic, only the name is set
 	broker    protocol.NodeID
 	resource  metadata.Resource
-	directory string // in Tree, of what it consists of
+	directory string // the object's path in Tree
 }
 
 // Kinds are the main kinds of objects, for messages. history_kinds.go has the others.
 const Kinds = "topic, partition, broker, config, acl or user"
 
-// ParseObject reads the name of an object of a kind. A partition is TOPIC/N or
-// TOPIC-N; a config is that of a resource as Tree names it, such as topics/orders
-// or brokers/1, or brokers for the default; ACLs are one by its id, or all.
+// ParseObject parses the name of an object of the given kind. A partition is TOPIC/N or TOPIC-N. A
+// config is named by its resource as in Tree, such as topics/orders or brokers/1, or brokers for
+// the cluster-wide default. An ACL's ID selects one ACL, and an empty name selects all.
 func ParseObject(kind, name string) (Object, error) {
 	o := Object{kind: kind, name: name}
 	if name == "" && slices.Contains([]string{"topic", "partition", "broker", "config", "user"}, kind) {
@@ -139,8 +139,8 @@ func (o Object) hasQuota(entity metadata.QuotaEntity) bool {
 	return o.kind == "user" && ok && user != nil && *user == o.name
 }
 
-// tree is the object as an image has it, as far as a record can have changed it;
-// the whole of it for a nil record.
+// tree returns the part of the object in an image that rec can have changed, or the whole object if
+// rec is nil.
 func (o Object) tree(img *metadata.Image, rec record.Record) *Node {
 	root := &Node{}
 	switch o.kind {
@@ -203,7 +203,7 @@ func placeConfigs(root *Node, img *metadata.Image, res metadata.Resource) {
 	}
 }
 
-// placeSecurity takes all ACLs, credentials and quotas of the object: they are few.
+// placeSecurity adds all ACLs, credentials and quotas of the object, because there are few.
 func (o Object) placeSecurity(root *Node, img *metadata.Image, rec record.Record) {
 	acl := func(a *record.AccessControlEntry) {
 		if o.touchedBy(a, nil) {
@@ -243,7 +243,7 @@ func (o Object) placeSecurity(root *Node, img *metadata.Image, rec record.Record
 	}
 }
 
-// relative is a path within the object.
+// relative returns a path relative to the object.
 func (o Object) relative(path string) string {
 	if rest, ok := strings.CutPrefix(path, o.directory+"/"); ok {
 		return rest
@@ -251,7 +251,7 @@ func (o Object) relative(path string) string {
 	return strings.TrimPrefix(path, "/")
 }
 
-// changes are what differs of the object between two images, by paths within it.
+// changes returns the object's differences between two images, with relative paths.
 func (o Object) changes(before, after *metadata.Image, rec record.Record) []Change {
 	changes := diff(o.tree(before, rec), o.tree(after, rec))
 	for i := range changes {
@@ -270,7 +270,7 @@ func splitPath(path string) (dir, name string) {
 	return path[:at], path[at:]
 }
 
-// rank puts first what people look for first.
+// rank orders fields so that the most relevant come first.
 func rank(name string) int {
 	first := []string{"leader", "isr", "fenced", "inControlledShutdown"}
 	if at := slices.Index(first, name); at >= 0 {

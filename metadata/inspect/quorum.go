@@ -16,39 +16,39 @@ import (
 	"github.com/klamm/klamm/storage/vfs"
 )
 
-// Quorum is what the files of one node say of its quorum.
+// Quorum is the quorum state in the files of one node.
 type Quorum struct {
-	Dir string // of the metadata log, or the one file that was read
-	// Meta is whose directory it is, and Running whether a process holds it. Both
-	// are of the log directory, nil and false where there is the metadata log alone.
+	Dir string // the metadata log's directory, or the one file that was read
+	// Meta identifies the log directory's owner, and Running reports whether a process has locked
+	// it. They are nil and false if there is only the metadata log.
 	Meta    *storage.MetaProperties
 	Running bool
 
-	raftlog.Election // by quorum-state
-	// Dynamic: the voters are in the log (kraft.version 1), as Members.
+	raftlog.Election // from quorum-state
+	// Dynamic reports whether the voters are in the log (kraft.version 1). Members then lists them.
 	Dynamic bool
 	Members []record.Voter
 
-	// StartOffset and EndOffset are where the log begins and ends, LastEpoch the
-	// epoch of the record before its end. What Raft holds and has not applied counts
-	// too: Unapplied records.
+	// StartOffset and EndOffset are the bounds of the log, and LastEpoch is the epoch of its last
+	// record. They include the records that Raft has stored but not applied, which Unapplied
+	// counts.
 	StartOffset, EndOffset int64
 	LastEpoch              protocol.ControllerEpoch
-	LastMs                 int64 // when that record was written; −1 where there is none
+	LastMs                 int64 // when the last record was written, or −1
 	Unapplied              int64
 
-	// Snapshot is the newest checkpoint, HasSnapshot false where there is none.
+	// Snapshot is the newest checkpoint. HasSnapshot is false if there is none.
 	Snapshot     snapshot.ID
 	SnapshotSize int64
 	HasSnapshot  bool
 
-	// Store is Raft's, nil where StoreErr says why there is none to read:
-	// fs.ErrNotExist on a node without one, raftlog.ErrInUse below a running one.
+	// Store is Raft's store. If it is nil, StoreErr says why: fs.ErrNotExist if the node has none,
+	// or raftlog.ErrInUse if the node is running.
 	Store    *raftlog.Stored
 	StoreErr error
 }
 
-// NewestEpoch is the newest epoch that the node has known.
+// NewestEpoch returns the newest epoch that the node has seen.
 func (q *Quorum) NewestEpoch() protocol.ControllerEpoch {
 	epoch := max(q.Election.Epoch, q.LastEpoch)
 	if q.Store != nil {
@@ -57,13 +57,13 @@ func (q *Quorum) NewestEpoch() protocol.ControllerEpoch {
 	return epoch
 }
 
-// LoadQuorum reads what a log directory, or the metadata log's own, says. Of a
-// file that is what it holds.
+// LoadQuorum reads the quorum state from a log directory, the metadata log's directory, or a single
+// file.
 func LoadQuorum(path string) (*Quorum, error) {
 	return again(func() (*Quorum, error) { return loadQuorum(path, false) })
 }
 
-// LoadHeldQuorum is LoadQuorum for a caller who holds the directory himself.
+// LoadHeldQuorum is like LoadQuorum, for a caller that has locked the directory itself.
 func LoadHeldQuorum(path string) (*Quorum, error) { return loadQuorum(path, true) }
 
 func loadQuorum(path string, held bool) (*Quorum, error) {
@@ -91,7 +91,7 @@ func loadQuorum(path string, held bool) (*Quorum, error) {
 	return q, nil
 }
 
-// readOwner reads what lies above the metadata log.
+// readOwner reads the log directory that contains the metadata log.
 func (q *Quorum) readOwner() error {
 	above := filepath.Dir(q.Dir)
 	meta, err := storage.ReadMetaProperties(vfs.OS(), above)
@@ -106,7 +106,7 @@ func (q *Quorum) readOwner() error {
 	return err
 }
 
-// readLog finds the ends of the log and who is in the quorum.
+// readLog finds the bounds of the log and the voters.
 func (q *Quorum) readLog(files []string) error {
 	var segments []string
 	var kraft snapshot.Quorum
@@ -116,7 +116,7 @@ func (q *Quorum) readLog(files []string) error {
 			segments = append(segments, file)
 			continue
 		}
-		// The last one, or the one that an empty log begins with.
+		// This is the newest checkpoint, or the bootstrap checkpoint of an empty log.
 		header, err := snapshot.Read(vfs.OS(), filepath.Dir(file), id, func(record.Record) error { return nil })
 		if err != nil {
 			return err
@@ -176,7 +176,7 @@ func (q *Quorum) readSegment(path string, kraft *snapshot.Quorum) error {
 	return nil
 }
 
-// readStore reads Raft's store, and counts what the log will get from it.
+// readStore reads Raft's store, and counts the records that are yet to be applied.
 func (q *Quorum) readStore() {
 	if q.Running {
 		q.StoreErr = raftlog.ErrInUse
@@ -193,7 +193,7 @@ func (q *Quorum) readStore() {
 		if err != nil {
 			return err
 		}
-		if uint64(b.LeaderEpoch()) == e.Term { // the others are skipped
+		if uint64(b.LeaderEpoch()) == e.Term { // replay skips the other batches
 			end, epoch, ms = end+b.NextOffset()-b.BaseOffset(), protocol.ControllerEpoch(e.Term), b.MaxTimestamp()
 		}
 		return nil

@@ -50,7 +50,7 @@ func writeTree(out *bufio.Writer, n *Node, indent string) {
 	}
 }
 
-// plain prints a text without quotes where that loses nothing.
+// plain removes the quotes from a string if that is unambiguous.
 func plain(value string) string {
 	var text string
 	if json.Unmarshal([]byte(value), &text) == nil && text != "" && strings.Trim(value, `"`) == text {
@@ -75,15 +75,14 @@ func writeJSON(out *bufio.Writer, n *Node, indent string) {
 	fmt.Fprintf(out, "\n%s}", indent)
 }
 
-// Change is a value that two images do not share; one is empty where it is not
-// there at all.
+// Change is a value that differs between two images. An absent value is empty.
 type Change struct {
 	Path     string
 	From, To string
 }
 
-// Diff returns what differs between two images, by path. Where they stand, and
-// the epochs of brokers, count like everything else that records say.
+// Diff returns the differences between two images, sorted by path. Broker epochs are compared like
+// all other fields of the records.
 func Diff(from, to *metadata.Image) []Change {
 	return diff(stateTree(from, sharedWith(to)), stateTree(to, sharedWith(from)))
 }
@@ -126,7 +125,7 @@ func diff(from, to *Node) []Change {
 	return changes
 }
 
-// comparePaths orders by name, numbers by value.
+// comparePaths orders paths by name, and numbers by value.
 func comparePaths(a, b string) int {
 	for a != b {
 		nameA, restA, _ := strings.Cut(a, "/")
@@ -144,7 +143,7 @@ func comparePaths(a, b string) int {
 
 func isNumber(s string) bool { return s != "" && strings.Trim(s, "0123456789") == "" }
 
-// ShowDiff prints what differs, a line per value: "-" was, "+" is.
+// ShowDiff prints the differences, one line per value: "-" for the old value and "+" for the new.
 func ShowDiff(w io.Writer, from, to *metadata.Image) error {
 	out := bufio.NewWriter(w)
 	fmt.Fprintf(out, "--- offset %d epoch %d\n+++ offset %d epoch %d\n", from.Offset(), from.Epoch(), to.Offset(), to.Epoch())
@@ -159,7 +158,7 @@ func ShowDiff(w io.Writer, from, to *metadata.Image) error {
 	return out.Flush()
 }
 
-// ShowDiffJSON prints what differs as one JSON object. An absent value is null.
+// ShowDiffJSON prints the differences as one JSON object. An absent value is null.
 func ShowDiffJSON(w io.Writer, from, to *metadata.Image) error {
 	type position struct {
 		Offset    int64 `json:"offset"`

@@ -19,9 +19,9 @@ import (
 
 // At is a moment in the log. The zero value is the log's end.
 type At struct {
-	// Offset is the last record that counts.
+	// Offset is the last record to include.
 	Offset *int64
-	// Time: batches that were written later do not count.
+	// Time excludes the batches that were written later.
 	Time time.Time
 }
 
@@ -58,7 +58,7 @@ func ReadImage(src Source, at At) (*metadata.Image, error) {
 	return again(func() (*metadata.Image, error) { return load(src, at, nil) })
 }
 
-// again repeats a read during which a running node removed a file after a new snapshot.
+// again retries a read during which a running node removed a file after a new snapshot.
 func again[T any](read func() (T, error)) (T, error) {
 	for range 4 {
 		if v, err := read(); !errors.Is(err, fs.ErrNotExist) {

@@ -91,7 +91,7 @@ func copyOf(t *testing.T, without string) string {
 	return dir
 }
 
-// The image from a checkpoint is that from the log (invariant 8).
+// A checkpoint and the log give the same image (invariant 8).
 func TestCheckpointAndLogAgree(t *testing.T) {
 	fromLog := copyOf(t, "00000000000000000163-0000000001.checkpoint")
 	checkpoint := mustLoad(t, filepath.Join(kafkaDir, "00000000000000000163-0000000001.checkpoint"), At{})
@@ -105,8 +105,8 @@ func TestCheckpointAndLogAgree(t *testing.T) {
 	}
 }
 
-// A node that writes, or was killed while it did, leaves a batch that is not
-// whole at the end; anywhere else that is an error.
+// A running or killed node can leave a partial batch at the end of the log. Anywhere else, a
+// partial batch is an error.
 func TestTornTail(t *testing.T) {
 	dir := copyOf(t, "")
 	path := filepath.Join(dir, "00000000000000000000.log")
@@ -132,7 +132,7 @@ func TestTornTail(t *testing.T) {
 	}
 }
 
-// written is a directory with segments of records, a batch each.
+// written returns a directory of segments, with one batch per record.
 func written(t *testing.T, segments map[string][]record.Record) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -153,7 +153,7 @@ func topic(name string, id byte) *record.Topic {
 	return &record.Topic{Name: name, TopicID: protocol.UUID{id}}
 }
 
-// What is in a transaction counts from its end on, and not at all if aborted.
+// A transaction's records take effect at its end, and not at all if it aborts.
 func TestLoadTransactions(t *testing.T) {
 	dir := written(t, map[string][]record.Record{
 		"00000000000000000000.log": {
@@ -184,7 +184,7 @@ func TestMissingRecords(t *testing.T) {
 	}
 }
 
-// Nobody sees keys and salts in a state.
+// The printed state contains no keys or salts.
 func TestSecretsAreNotShown(t *testing.T) {
 	dir := written(t, map[string][]record.Record{"00000000000000000000.log": {&record.UserScramCredential{
 		Name: "alice/x", Mechanism: 1, Salt: []byte("salt"), StoredKey: []byte("stored"), ServerKey: []byte("server"), Iterations: 4096,
@@ -198,8 +198,8 @@ func TestSecretsAreNotShown(t *testing.T) {
 	}
 }
 
-// FuzzLoad gives a segment's bytes: whatever they are, there is a state or an
-// error, and every state can be shown.
+// FuzzLoad loads arbitrary bytes as a segment. The result is an error, or a state that can be
+// shown.
 func FuzzLoad(f *testing.F) {
 	for _, name := range kafkaFiles {
 		data, err := os.ReadFile(filepath.Join(kafkaDir, name))
@@ -209,7 +209,7 @@ func FuzzLoad(f *testing.F) {
 		f.Add(data[:min(len(data), 20000)])
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
-		// Checksums would let nothing through.
+		// Fix the checksums, or no input would reach the records.
 		for rest := data; len(rest) > batch.HeaderSize; {
 			b, next, err := batch.Next(rest)
 			if err != nil {
@@ -251,7 +251,7 @@ func FuzzLoad(f *testing.F) {
 	})
 }
 
-// A file that a running node removes while it is read is not the end of it.
+// A read is retried if a running node removes a file meanwhile.
 func TestReadAgain(t *testing.T) {
 	for _, test := range []struct {
 		errs  []error

@@ -46,8 +46,8 @@ const keptOverhead = 400
 // NewFollower returns a follower that drops its oldest steps beyond about maxBytes of memory.
 func NewFollower(maxBytes int) *Follower { return &Follower{maxBytes: maxBytes} }
 
-// Update reads what the source has gained, and returns the timeline up to there. After an
-// error, the next update continues where this one stopped.
+// Update reads the source's new records, and returns the timeline up to its end. After an error,
+// the next update continues where this one stopped.
 func (f *Follower) Update(src Source) (*Timeline, error) {
 	return again(func() (*Timeline, error) {
 		extent, err := src.Extent()
@@ -75,8 +75,8 @@ func (f *Follower) Update(src Source) (*Timeline, error) {
 
 var errOtherLog = errors.New("the log does not continue the records that were read")
 
-// resume reads on, if the source still has the last batch that was read. It does not if
-// the cluster was replaced or recovered, or if its log has been trimmed.
+// resume continues reading if the source still has the last batch that was read. It does not if the
+// cluster was replaced or recovered, or if its log has been trimmed.
 func (f *Follower) resume(src Source, extent Extent) error {
 	l, continues := f.loader, false
 	if l == nil || l.next-1 <= extent.Start {

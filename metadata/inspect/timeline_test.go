@@ -160,7 +160,8 @@ func TestRelativeMoments(t *testing.T) {
 	}
 }
 
-// FuzzNames gives what a user or a URL calls an object. Whatever parses has a history.
+// FuzzNames parses arbitrary object names, as from a user or a URL. Every name that parses has a
+// history.
 func FuzzNames(f *testing.F) {
 	for _, name := range []string{"topics/orders/partitions/0", "orders-0", "configs/brokers/<default>", "scram/SCRAM-SHA-256/a%2Fb", "topics/0", "/", "-", "voters"} {
 		f.Add(name)

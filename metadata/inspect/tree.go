@@ -14,15 +14,15 @@ import (
 	"github.com/klamm/klamm/metadata/record"
 )
 
-// Node is a part of a cluster's state: a value, or named parts of its own.
+// Node is a part of a cluster's state: a value, or named children.
 type Node struct {
 	Name  string
-	Value string  // JSON, where there are no children
+	Value string  // JSON, if there are no children
 	Nodes []*Node // in the order of the state
 	index map[string]*Node
 }
 
-// child returns the part of that name, which it makes.
+// child returns the child with that name, and creates it if needed.
 func (n *Node) child(name string) *Node {
 	if c, ok := n.index[name]; ok {
 		return c
@@ -36,7 +36,7 @@ func (n *Node) child(name string) *Node {
 	return c
 }
 
-// Find returns the part at a path of names between slashes.
+// Find returns the node at a slash-separated path.
 func (n *Node) Find(path string) (*Node, bool) {
 	for name := range strings.SplitSeq(strings.Trim(path, "/"), "/") {
 		if name == "" {
@@ -51,7 +51,7 @@ func (n *Node) Find(path string) (*Node, bool) {
 	return n, true
 }
 
-// values are all values by their path.
+// values returns all values by path.
 func (n *Node) values() map[string]string {
 	values := map[string]string{}
 	n.leaves("", func(path, value string) { values[path] = value })
@@ -115,7 +115,7 @@ func (n *Node) placeAll(img *metadata.Image, opts Options, omit func(*record.Par
 	}
 }
 
-// place puts what a record says where it belongs, without its secrets.
+// place adds a record's data at its path, without its secrets.
 func (n *Node) place(rec record.Record, topics map[string]string) {
 	n.placeWith(Options{}, rec, topics)
 }
@@ -163,7 +163,7 @@ func (n *Node) placeWith(opts Options, rec record.Record, topics map[string]stri
 	}
 }
 
-// nodeName makes a name that a client chose fit into a path and a line.
+// nodeName escapes a name that a client chose, so that it fits in a path and on one line.
 func nodeName(name string) string { return termsafe.Line(strings.ReplaceAll(name, "/", "%2F")) }
 
 func orDefault(name string) string {
@@ -211,8 +211,7 @@ func quotaEntity(entity []record.QuotaEntity) string {
 	return strings.Join(parts, ",")
 }
 
-// fill takes over a record's data, but for the fields that the path says or
-// nobody should see.
+// fill copies a record's data, except the given fields, which are in the path or are secret.
 func (n *Node) fill(rec record.Record, without ...string) {
 	var text struct{ Data json.RawMessage }
 	if err := json.Unmarshal(record.AppendJSON(nil, rec, record.Version(rec, feature.Latest)), &text); err != nil {
@@ -234,9 +233,8 @@ func (n *Node) remove(name string) {
 	}
 }
 
-// fillObject takes over the fields of an object in their order. Objects within
-// become parts, and so do lists of objects with names, whose order says nothing;
-// everything else is a value.
+// fillObject copies the fields of an object in order. Nested objects become children, as do lists
+// of named objects, whose order is irrelevant. Everything else becomes a value.
 func (n *Node) fillObject(object json.RawMessage) {
 	if n.fillNamed(object) {
 		return
@@ -259,7 +257,7 @@ func (n *Node) fillObject(object json.RawMessage) {
 	}
 }
 
-// fillNamed takes over a list of objects that have names.
+// fillNamed copies a list of named objects.
 func (n *Node) fillNamed(list json.RawMessage) bool {
 	var items []json.RawMessage
 	if json.Unmarshal(list, &items) != nil || len(items) == 0 {

@@ -8,9 +8,9 @@ import (
 	"github.com/klamm/klamm/protocol/batch"
 )
 
-// EncodeBatch returns one batch of the metadata log: the records at baseOffset
-// and after it, in their versions at a level of metadata.version, all with the
-// same time, stamped with the controller's epoch.
+// EncodeBatch returns one batch of the metadata log that starts at baseOffset and has the
+// controller's epoch. The records have the versions that level selects, and all have the same
+// timestamp.
 func EncodeBatch(recs []Record, level feature.Level, baseOffset int64, epoch protocol.ControllerEpoch, timestampMs int64) batch.Batch {
 	b := batch.NewBuilder(batch.Options{BaseOffset: baseOffset, LeaderEpoch: int32(epoch)})
 	var frame []byte
@@ -21,9 +21,9 @@ func EncodeBatch(recs []Record, level feature.Level, baseOffset int64, epoch pro
 	return build(b)
 }
 
-// EncodeControlBatch returns one batch of control records. Kafka writes all
-// that belong to one event into one batch: LeaderChange, KRaftVersion and
-// Voters of a first epoch; header, KRaftVersion and Voters of a checkpoint.
+// EncodeControlBatch returns one batch of control records. Kafka writes the records of one event in
+// one batch: LeaderChange, KRaftVersion and Voters for a first epoch; SnapshotHeader, KRaftVersion
+// and Voters for a checkpoint.
 func EncodeControlBatch(recs []Control, baseOffset int64, epoch protocol.ControllerEpoch, timestampMs int64) batch.Batch {
 	b := batch.NewBuilder(batch.Options{BaseOffset: baseOffset, LeaderEpoch: int32(epoch), Control: true})
 	var key, value []byte

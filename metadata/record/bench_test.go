@@ -7,7 +7,7 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// What a checkpoint of a large cluster is made of.
+// benchmarkPartition returns the record that dominates the checkpoint of a large cluster.
 func benchmarkPartition() *Partition {
 	replicas := []protocol.NodeID{1, 2, 3}
 	return &Partition{

@@ -9,9 +9,9 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// Control is a control record of the metadata log or of a checkpoint: a pointer
-// to one of the structs below. Its record's key is int16 version (0) and int16
-// type, its value the fields in the same encoding as a Record's, without frame.
+// Control is a control record of the metadata log or of a checkpoint: a pointer to one of the
+// structs below. Its key is an int16 version (0) and an int16 type. Its value holds the fields,
+// encoded like a Record's but without the frame.
 type Control interface {
 	// Type is the type in the key (ControlRecordType.java).
 	Type() int16
@@ -39,7 +39,7 @@ type SnapshotHeader struct {
 	LastContainedLogTimestampMs int64
 }
 
-// SnapshotFooter ends a checkpoint. A checkpoint without it is not whole.
+// SnapshotFooter ends a checkpoint. A checkpoint without it is incomplete.
 type SnapshotFooter struct{}
 
 // KRaftVersion finalizes kraft.version: 0 static quorum, 1 dynamic (KIP-853).
@@ -69,7 +69,7 @@ type VoterEndpoint struct {
 	Port uint16
 }
 
-// Address is the endpoint's HOST:PORT.
+// Address returns the endpoint's HOST:PORT.
 func (e VoterEndpoint) Address() string { return net.JoinHostPort(e.Host, strconv.Itoa(int(e.Port))) }
 
 // Type of LeaderChangeMessage.
@@ -141,7 +141,7 @@ func (r *Voters) walk(v visitor, version int16) {
 	r.end(v)
 }
 
-// ControlName is the record's type as Kafka's tools print it.
+// ControlName returns the record's type as Kafka's tools print it.
 func ControlName(c Control) string {
 	switch c.Type() {
 	case typeLeaderChange:
@@ -181,7 +181,7 @@ func AppendControl(key, value []byte, c Control) (k, v []byte) {
 	return key, w.buf
 }
 
-// ReadControl reads what AppendControl wrote, here or in Kafka.
+// ReadControl reads a control record that AppendControl or Kafka wrote.
 func ReadControl(key, value []byte) (Control, error) {
 	if len(key) != 4 {
 		return nil, fmt.Errorf("control record: the key has %d bytes, not 4", len(key))

@@ -13,13 +13,12 @@ type Entry struct {
 	TimestampMs int64
 	Size        int // of the value, in bytes
 	Record      Record
-	Version     int16 // that Record was written with
+	Version     int16 // the version that Record was written in
 	Control     Control
 }
 
-// Each decodes a batch of the metadata log or of a checkpoint, record by
-// record. It returns the first error of each as it is; its own name the
-// offset. The CRC is the caller's business.
+// Each decodes a batch of the metadata log or of a checkpoint, record by record. It returns the
+// first error of each unchanged, and its own errors name the offset. The caller must check the CRC.
 func Each(b batch.Batch, each func(Entry) error) error {
 	control := b.IsControl()
 	base := b.BaseOffset()

@@ -9,10 +9,10 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// frameVersion is the version of the frame itself; 0 was of Kafka 2.8's preview.
+// frameVersion is the version of the frame itself. Version 0 was used by Kafka 2.8's preview.
 const frameVersion = 1
 
-// kind is what is known of a record id.
+// kind describes a record type.
 type kind struct {
 	name string // as Kafka's tools print it
 	last int16  // highest version
@@ -70,10 +70,9 @@ func appendVersion(dst []byte, rec Record, version int16) []byte {
 	return w.buf
 }
 
-// ReadFrame reads what AppendFrame wrote, here or in Kafka, in any version up
-// to the newest known. A record that is unknown or not wholly understood is an
-// error: whoever left it out would hold another state than everybody else. The
-// record does not alias frame.
+// ReadFrame reads a frame that AppendFrame or Kafka wrote, in any version up to the newest known. A
+// record that is unknown or only partly understood is an error, because a node that skipped it
+// would diverge from the others. The record does not alias frame.
 func ReadFrame(frame []byte) (Record, error) {
 	rec, _, err := readVersioned(frame)
 	return rec, err
@@ -109,11 +108,11 @@ func readVersioned(frame []byte) (Record, int16, error) {
 	return rec, int16(recVersion), nil
 }
 
-// Version is the version in which a record is written at a level.
+// Version returns the version in which a record is written at a level.
 func Version(rec Record, level feature.Level) int16 { return rec.version(level) }
 
-// Fit returns rec as its readers get it from a log at a level: without what its
-// version there cannot say.
+// Fit returns rec as it would be read back from a log at the given level, without the fields that
+// its version there lacks.
 func Fit(rec Record, level feature.Level) Record {
 	if rec.version(level) == rec.version(feature.Latest) {
 		return rec
@@ -125,7 +124,7 @@ func Fit(rec Record, level feature.Level) Record {
 	return fit
 }
 
-// Name is the record's type as Kafka's tools print it, PARTITION_RECORD for one.
+// Name returns the record's type as Kafka's tools print it, such as PARTITION_RECORD.
 func Name(rec Record) string { return kinds[rec.ID()].name }
 
 // MaxStringBytes is the longest string that Kafka can read from a record. A Kafka broker

@@ -8,8 +8,7 @@ import (
 	"github.com/klamm/klamm/metadata/feature"
 )
 
-// Whatever the bytes are: no panic, and what was read is written so that it
-// reads the same.
+// No input causes a panic, and every decoded record survives a round trip.
 func FuzzReadFrame(f *testing.F) {
 	for _, g := range goldens(f) {
 		if g.id >= 0 {

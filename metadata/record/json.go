@@ -11,9 +11,8 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// AppendJSON appends a record as Kafka's dump tool prints it: the type, the
-// version and the fields under their names in Kafka's schemas, tagged fields
-// only where they differ from their default.
+// AppendJSON appends a record as Kafka's dump tool prints it: the type, the version, and the fields
+// with their names in Kafka's schemas. Tagged fields appear only if they differ from their default.
 func AppendJSON(dst []byte, rec Record, version int16) []byte {
 	dst = append(dst, `{"type":"`...)
 	dst = append(dst, Name(rec)...)
@@ -37,7 +36,7 @@ type printer struct {
 	buf []byte
 }
 
-// key begins a field: the last byte tells whether it is the first of its object.
+// key starts a field. The last byte of the buffer shows whether it is the first in its object.
 func (p *printer) key(name string) {
 	if p.buf[len(p.buf)-1] != '{' {
 		p.buf = append(p.buf, ',')
@@ -164,12 +163,12 @@ func (p *printer) tag(number uint32, set bool, field func()) {
 	}
 }
 
-// because prints nothing: Kafka's tools do not know of it.
+// cause prints nothing, because Kafka's tools do not know the cause.
 func (p *printer) because(*string) {}
 
 func (p *printer) end() { p.buf = append(p.buf, '}') }
 
-// appendString appends s as a JSON string, with nothing escaped that need not be.
+// appendString appends s as a JSON string, with minimal escaping.
 func appendString(dst []byte, s string) []byte {
 	const hex = "0123456789ABCDEF"
 	dst = append(dst, '"')

@@ -95,8 +95,8 @@ func (r *Partition) ID() int16 { return 3 }
 
 func (r *Partition) version(level feature.Level) int16 { return partitionVersion(level) }
 
-// partitionVersion is that of both records of partitions: the newest, as for
-// RegisterBroker.
+// partitionVersion is the version of Partition and PartitionChange: the newest that the level
+// allows, as for RegisterBroker.
 func partitionVersion(level feature.Level) int16 {
 	switch {
 	case level.HasELR():
@@ -202,7 +202,7 @@ func (r *RemoveTopic) walk(v visitor, _ int16) {
 // ID of FeatureLevelRecord.
 func (r *FeatureLevel) ID() int16 { return 12 }
 
-// version stays 0 for good: it is the first record of every log and snapshot.
+// version is always 0, because this is the first record of every log and snapshot.
 func (r *FeatureLevel) version(feature.Level) int16 { return 0 }
 
 func (r *FeatureLevel) walk(v visitor, _ int16) {

@@ -22,7 +22,7 @@ type golden struct {
 	json    string
 }
 
-// goldens are what Kafka's own classes wrote of every record in every version.
+// goldens returns every record in every version, as written by Kafka's own classes.
 func goldens(t testing.TB) []golden {
 	t.Helper()
 	text, err := os.ReadFile("testdata/golden.tsv")
@@ -92,7 +92,7 @@ func TestGoldenRecords(t *testing.T) {
 func TestGoldenControls(t *testing.T) {
 	for _, g := range goldens(t) {
 		if g.id >= 0 || g.name == "LeaderChangeMessage/1/full" || g.name == "LeaderChangeMessage/1/default" {
-			continue // version 1 is nowhere written
+			continue // version 1 is never written
 		}
 		t.Run(g.name, func(t *testing.T) {
 			c, err := ReadControl([]byte{0, 0, 0, byte(-g.id)}, g.fields)
@@ -117,8 +117,7 @@ var realFiles = []string{
 	"00000000000000000163-0000000001.checkpoint",
 }
 
-// What Kafka wrote must come out byte for byte when it is read and written
-// again, whole batches included.
+// Kafka's files survive decoding and encoding byte for byte, including whole batches.
 func TestRealFiles(t *testing.T) {
 	for _, name := range realFiles {
 		t.Run(name, func(t *testing.T) {
@@ -195,7 +194,7 @@ func TestVersionRule(t *testing.T) {
 	}
 }
 
-// What a level cannot say is gone for the writer too.
+// Fit removes the fields that a level cannot encode.
 func TestFit(t *testing.T) {
 	dir := []protocol.UUID{{15: 200}}
 	full := &Partition{Directories: dir, ELR: []protocol.NodeID{1}, Replicas: []protocol.NodeID{1}, ISR: []protocol.NodeID{}, RemovingReplicas: []protocol.NodeID{}, AddingReplicas: []protocol.NodeID{}}
@@ -212,7 +211,7 @@ func TestFit(t *testing.T) {
 	}
 }
 
-// A nil list is null or unchanged, an empty one is empty: both survive.
+// A nil list means null or unchanged, and stays distinct from an empty list.
 func TestNilAndEmptyLists(t *testing.T) {
 	topic := protocol.UUID{15: 7}
 	unchanged := NewPartitionChange(topic, 3)
@@ -233,7 +232,7 @@ func TestNilAndEmptyLists(t *testing.T) {
 	}
 }
 
-// A tag that this version does not know is skipped, as KIP-482 promises it may be.
+// An unknown tag is skipped, as KIP-482 allows.
 func TestUnknownTagIsSkipped(t *testing.T) {
 	frame := AppendFrame(nil, &BeginTransaction{}, feature.Latest)
 	frame = append(frame[:len(frame)-1], 2, 0, 3, 3, 'o', 'k', 9, 2, 0xff, 0xff)
@@ -246,8 +245,8 @@ func TestUnknownTagIsSkipped(t *testing.T) {
 	}
 }
 
-// A cause is one more tagged field, behind Kafka's, and nothing of it is seen in
-// what Kafka's tools print.
+// A cause is one more tagged field after Kafka's, and does not appear in the output of Kafka's
+// tools.
 func TestCause(t *testing.T) {
 	for id, k := range kinds {
 		bare := AppendFrame(nil, k.make(), feature.Latest)

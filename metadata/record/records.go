@@ -12,9 +12,9 @@ import (
 type Record interface {
 	// ID is the record's id in the frame.
 	ID() int16
-	// version is the one that is written at a level of metadata.version: the
-	// lowest that holds the fields that are set, with the exceptions that Kafka
-	// makes. Fields that the level does not know are left out.
+	// version returns the version to write at a level of metadata.version. It is the lowest that
+	// holds the fields that are set, with the exceptions that Kafka makes. Fields that the level
+	// does not support are omitted.
 	version(level feature.Level) int16
 	// walk visits the record's fields in the order of Kafka's schema.
 	walk(v visitor, version int16)
@@ -28,7 +28,7 @@ type Endpoint struct {
 	SecurityProtocol int16
 }
 
-// Address is the endpoint's HOST:PORT.
+// Address returns the endpoint's HOST:PORT.
 func (e Endpoint) Address() string { return net.JoinHostPort(e.Host, strconv.Itoa(int(e.Port))) }
 
 // FeatureRange is the span of levels of a feature that a node supports.
@@ -37,7 +37,7 @@ type FeatureRange struct {
 	Min, Max int16
 }
 
-// RegisterBroker says that a broker (re)registered. It is written fenced.
+// RegisterBroker registers a broker, or registers it again. A new registration is fenced.
 type RegisterBroker struct {
 	Caused
 	BrokerID             protocol.NodeID
@@ -97,15 +97,15 @@ type Config struct {
 	Value        *string
 }
 
-// LeaderUnchanged is PartitionChange.Leader where the leader stays as it is.
+// LeaderUnchanged is the PartitionChange.Leader that keeps the current leader.
 const LeaderUnchanged protocol.NodeID = -2
 
-// RecoveryUnchanged is PartitionChange.LeaderRecovery where it stays as it is.
+// RecoveryUnchanged is the PartitionChange.LeaderRecovery that keeps the current state.
 const RecoveryUnchanged int8 = -1
 
-// PartitionChange is a delta of one partition; nil fields stay as they are.
-// Replaying one adds 1 to the partition epoch, and 1 to the leader epoch where
-// Leader is not LeaderUnchanged. NewPartitionChange sets the neutral values.
+// PartitionChange changes one partition. Nil fields are unchanged. Replaying it increments the
+// partition epoch, and also the leader epoch unless Leader is LeaderUnchanged. NewPartitionChange
+// sets the neutral values.
 type PartitionChange struct {
 	Caused
 	PartitionID      int32
@@ -121,7 +121,7 @@ type PartitionChange struct {
 	Directories      []protocol.UUID
 }
 
-// NewPartitionChange returns a change of nothing.
+// NewPartitionChange returns a change that leaves all fields unchanged.
 func NewPartitionChange(topic protocol.UUID, partition int32) *PartitionChange {
 	return &PartitionChange{
 		TopicID: topic, PartitionID: partition,
@@ -129,13 +129,13 @@ func NewPartitionChange(topic protocol.UUID, partition int32) *PartitionChange {
 	}
 }
 
-// FenceBroker is the fence of old metadata versions.
+// FenceBroker fences a broker in old metadata versions.
 type FenceBroker struct {
 	BrokerID protocol.NodeID
 	Epoch    protocol.BrokerEpoch
 }
 
-// UnfenceBroker is the unfence of old metadata versions.
+// UnfenceBroker unfences a broker in old metadata versions.
 type UnfenceBroker struct {
 	BrokerID protocol.NodeID
 	Epoch    protocol.BrokerEpoch
@@ -154,7 +154,7 @@ type FeatureLevel struct {
 	Level int16
 }
 
-// ProducerIDs says that a block of producer ids was handed to a broker.
+// ProducerIDs allocates a block of producer IDs to a broker.
 type ProducerIDs struct {
 	BrokerID       protocol.NodeID
 	BrokerEpoch    protocol.BrokerEpoch
@@ -166,13 +166,13 @@ type BrokerRegistrationChange struct {
 	Caused
 	BrokerID             protocol.NodeID
 	BrokerEpoch          protocol.BrokerEpoch
-	Fenced               int8 // 1 fence, −1 unfence, 0 as it is
-	InControlledShutdown int8 // 1 in shutdown, 0 as it is
+	Fenced               int8 // 1 fence, −1 unfence, 0 unchanged
+	InControlledShutdown int8 // 1 in controlled shutdown, 0 unchanged
 	LogDirs              []protocol.UUID
-	CordonedLogDirs      []protocol.UUID // nil = null = as it is
+	CordonedLogDirs      []protocol.UUID // nil (null) means unchanged
 }
 
-// NoOp keeps an idle log moving.
+// NoOp advances an idle log.
 type NoOp struct{}
 
 // BeginTransaction starts a metadata transaction: many batches, applied at its end.
@@ -188,7 +188,7 @@ type AbortTransaction struct {
 	Reason *string
 }
 
-// RegisterController says that a controller registered.
+// RegisterController registers a controller.
 type RegisterController struct {
 	Caused
 	ControllerID     protocol.NodeID
@@ -198,8 +198,8 @@ type RegisterController struct {
 	Features         []FeatureRange
 }
 
-// ClearELR clears the eligible leader replicas of one topic, or of all where
-// TopicName is empty.
+// ClearELR clears the eligible leader replicas of one topic, or of all topics if TopicName is
+// empty.
 type ClearELR struct {
 	Caused
 	TopicName string
@@ -211,8 +211,8 @@ type UnregisterController struct {
 	ControllerID protocol.NodeID
 }
 
-// ZKMigrationState is the phase of a migration from ZooKeeper. Kafka 4 writes
-// none but logs that began before it hold some.
+// ZKMigrationState is the phase of a migration from ZooKeeper. Kafka 4 does not write it, but older
+// logs contain it.
 type ZKMigrationState struct {
 	State int8
 }

@@ -12,25 +12,25 @@ import (
 // most 8 MiB, klamm 1 MiB; the rest is room for headers.
 const maxBatchSize = 9 << 20
 
-// Scanner cuts a file of the metadata log, or a checkpoint, into its batches
-// and checks their CRCs.
+// Scanner splits a segment of the metadata log, or a checkpoint, into batches and checks their
+// CRCs.
 type Scanner struct {
 	src  io.Reader
 	buf  []byte
-	pos  int64 // of what is read next
+	pos  int64 // position of the next read
 	last int64 // position of the batch that Next returned
 }
 
 // NewScanner returns a Scanner that reads src from its beginning.
 func NewScanner(src io.Reader) *Scanner { return &Scanner{src: src} }
 
-// Position is the byte position of the batch that Next returned last, or of the
-// place where it failed.
+// Position returns the byte position of the batch that Next returned last, or of the place where it
+// failed.
 func (s *Scanner) Position() int64 { return s.last }
 
-// Next returns the next batch, which is valid until the next call. The error is
-// io.EOF behind the last one, and one of protocol/batch (ErrIncomplete where
-// src ends within a batch) or of src itself otherwise.
+// Next returns the next batch, which is valid until the next call. It returns io.EOF after the last
+// batch. Other errors come from src or from protocol/batch, such as ErrIncomplete if src ends
+// within a batch.
 func (s *Scanner) Next() (batch.Batch, error) {
 	s.last = s.pos
 	s.buf = s.buf[:0]
@@ -61,8 +61,8 @@ func (s *Scanner) Next() (batch.Batch, error) {
 	return b, nil
 }
 
-// fill reads until buf holds size bytes. It takes memory as bytes arrive, not
-// as a length claims them.
+// fill reads until buf holds size bytes. It allocates as bytes arrive, because size comes from the
+// file and may be wrong.
 func (s *Scanner) fill(size int) error {
 	const step = 64 << 10
 	for len(s.buf) < size {

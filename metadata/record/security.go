@@ -2,8 +2,8 @@ package record
 
 import "github.com/klamm/klamm/protocol"
 
-// DelegationToken is the state of a delegation token. Its HMAC is not in it: it
-// derives from the secret key.
+// DelegationToken is the state of a delegation token. It omits the HMAC, which is derived from the
+// secret key.
 type DelegationToken struct {
 	Caused
 	Owner                 string
@@ -52,7 +52,7 @@ type ClientQuota struct {
 	Caused
 	Entity []QuotaEntity
 	Key    string
-	Value  float64 // 0 where Remove is set
+	Value  float64 // 0 if Remove is set
 	Remove bool
 }
 

@@ -2,9 +2,8 @@ package record
 
 import "github.com/klamm/klamm/protocol"
 
-// visitor is one pass over a record's fields: writing, reading, or printing. A
-// record describes its layout once, in walk, and the three passes can not
-// disagree. A pass that writes or prints leaves the fields as they are.
+// visitor is one pass over a record's fields: writing, reading or printing. A record describes its
+// layout once, in walk, so the three passes cannot disagree. Only reading modifies the fields.
 //
 // The names are those of Kafka's schemas, for the printing pass.
 type visitor interface {
@@ -22,20 +21,17 @@ type visitor interface {
 	strings(name string, p *[]string)
 	nodes(name string, p *[]protocol.NodeID)
 	uuids(name string, p *[]protocol.UUID)
-	// array visits a list of structs: it calls resize with the number of
-	// elements, which must add one element per call when reading, and each with
-	// every index. It is used through list.
+	// array visits a list of n structs, and calls each with every index. When reading, it first
+	// calls grow to add each element. It is used through list.
 	array(name string, n int, grow func(), each func(i int))
 	// structure visits a struct inside a struct.
 	structure(name string, walk func())
-	// tag visits a tagged field (KIP-482). set says that it differs from its
-	// default: otherwise it is not written. Reading calls field once the fixed
-	// fields are done, and only where the tag is there.
+	// tag visits a tagged field (KIP-482). It is written only if set reports that it differs from
+	// its default. Reading calls field after the fixed fields, and only if the tag is present.
 	tag(number uint32, set bool, field func())
-	// because visits the cause, right before end; it needs no closure, as every
-	// record has one.
+	// cause visits the cause, right before end. It needs no closure, because every record has one.
 	because(p *string)
-	// end closes a struct: here the tagged fields lie.
+	// end closes a struct, and writes or reads its tagged fields.
 	end()
 }
 

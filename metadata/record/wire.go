@@ -135,7 +135,7 @@ func (w *writer) end() {
 	if w.why == "" {
 		return
 	}
-	// Its number is the highest.
+	// The cause has the highest tag number, so it comes last.
 	var length [binary.MaxVarintLen64]byte
 	size := binary.PutUvarint(length[:], uint64(len(w.why))+1) + len(w.why)
 	w.uvarint(wire.Cause)
@@ -146,15 +146,15 @@ func (w *writer) end() {
 
 func (w *writer) because(p *string) { w.why = *p }
 
-// reader cuts fields from buf. After the first one that is wrong, err is set
-// and everything reads as zero. What it returns does not alias buf.
+// reader reads fields from buf. After the first invalid field, err is set and all fields read as
+// zero. The results do not alias buf.
 type reader struct {
 	buf  []byte
 	at   int
 	err  error
 	tags []taggedField // of the struct that is being read
-	why  *string       // where the cause goes of the record that is about to end
-	// space saves the allocations of a growing tags: most structs have few.
+	why  *string       // the destination for the cause of the record that is about to end
+	// space is the initial storage for tags. Most structs have few, so this avoids allocations.
 	space [4]taggedField
 }
 
@@ -175,7 +175,7 @@ func (r *reader) fail(format string, args ...any) {
 	}
 }
 
-// take returns the next n bytes in place, nil if they are not there.
+// take returns the next n bytes without copying, or nil if fewer are left.
 func (r *reader) take(name string, n int) []byte {
 	if r.err != nil {
 		return nil
@@ -203,9 +203,9 @@ func (r *reader) uvarint(name string) int {
 	return int(v)
 }
 
-// length reads the length of a string or array whose elements take at least
-// size bytes each; −1 for null. It is never more than what is left can hold, so
-// nothing is allocated for a length that is only claimed.
+// length reads the length of a string or array whose elements take at least size bytes each, or −1
+// for null. It rejects a length that the remaining bytes cannot hold, so a false length causes no
+// allocation.
 func (r *reader) length(name string, size int) int {
 	n := r.uvarint(name) - 1
 	if n > (len(r.buf)-r.at)/size {
@@ -305,8 +305,7 @@ func (r *reader) strings(name string, p *[]string) {
 	}
 }
 
-// nodes leaves nil for null: where a record may not hold null, nil and empty
-// mean the same.
+// nodes reads null as nil. In fields that may not be null, nil and empty are equivalent.
 func (r *reader) nodes(name string, p *[]protocol.NodeID) {
 	*p = nil
 	n := r.length(name, 4)
@@ -321,7 +320,7 @@ func (r *reader) nodes(name string, p *[]protocol.NodeID) {
 	*p = ids
 }
 
-// uuids leaves nil for null, as nodes does.
+// uuids reads null as nil, as nodes does.
 func (r *reader) uuids(name string, p *[]protocol.UUID) {
 	*p = nil
 	n := r.length(name, len(protocol.UUID{}))
@@ -359,8 +358,8 @@ func (r *reader) tag(number uint32, _ bool, field func()) {
 
 func (r *reader) because(p *string) { r.why = p }
 
-// end reads the tagged fields. Unknown ones are skipped: whoever wrote them
-// promised that they do not matter to older readers.
+// end reads the tagged fields. It skips unknown ones, which by definition do not matter to older
+// readers.
 func (r *reader) end() {
 	for range r.uvarint("the number of tagged fields") {
 		number := r.uvarint("the number of a tagged field")
@@ -376,7 +375,7 @@ func (r *reader) end() {
 	}
 }
 
-// readTag reads one tagged field and sees nothing behind its end.
+// readTag reads one tagged field, and does not read past its end.
 func (r *reader) readTag(number uint32, size int) {
 	whole, end := r.buf, r.at+size
 	known := slices.IndexFunc(r.tags, func(t taggedField) bool { return t.number == number })

@@ -2,13 +2,13 @@ package replay
 
 import "sync"
 
-// bell wakes all who wait for the next of something.
+// broadcast wakes all waiters at the next event.
 type bell struct {
 	mu   sync.Mutex
-	next chan struct{} // nil while nobody waits
+	next chan struct{} // nil while there are no waiters
 }
 
-// wait returns a channel that is closed at the next ring.
+// wait returns a channel that is closed at the next notify.
 func (b *bell) wait() <-chan struct{} {
 	b.mu.Lock()
 	defer b.mu.Unlock()

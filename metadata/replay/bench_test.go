@@ -16,8 +16,8 @@ import (
 	"github.com/klamm/klamm/storage/vfs"
 )
 
-// topicEntries are the entries that create that many topics of three partitions,
-// a hundred topics a batch.
+// topicEntries returns entries that create the given number of topics, with three partitions each
+// and a hundred topics per batch.
 func topicEntries(topics int) []raftlog.Entry {
 	var entries []raftlog.Entry
 	var records []record.Record
@@ -43,9 +43,8 @@ type nobody struct{}
 
 func (nobody) Publish(*metadata.Delta, *metadata.Image) {}
 
-// BenchmarkReplay is 3,000 partitions from Raft's entries to an image: on a node
-// that has none of them, which appends them to the metadata log on a real disk,
-// and at a start, which reads that log.
+// BenchmarkReplay builds an image of 3,000 partitions in two ways: from Raft's entries, which are
+// appended to the metadata log on a real disk, and at startup, from that log.
 func BenchmarkReplay(b *testing.B) {
 	const topics = 1000
 	entries := topicEntries(topics)
@@ -107,8 +106,8 @@ func BenchmarkReplay(b *testing.B) {
 	})
 }
 
-// BenchmarkSnapshot is a checkpoint of 100,000 partitions: written with all that
-// is checked in it, read at a start, and handed to a new subscriber.
+// BenchmarkSnapshot measures a checkpoint of 100,000 partitions: writing it with all its checks,
+// reading it at startup, and publishing it to a new subscriber.
 func BenchmarkSnapshot(b *testing.B) {
 	const topics = 100_000 / 3
 	dir := filepath.Join(b.TempDir(), "log")

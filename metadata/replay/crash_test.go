@@ -8,9 +8,8 @@ import (
 	"github.com/klamm/klamm/storage/vfs"
 )
 
-// life applies entries and takes two snapshots. Raft's own store is not part
-// of it: what was committed stays committed. It returns the index of the last
-// snapshot that counts.
+// runWorkload applies entries and takes two snapshots. Raft's own store is not simulated, so
+// committed entries stay committed. It returns the index of the last completed snapshot.
 func (w *world) life() (snapshotIndex uint64, err error) {
 	for _, line := range [][]string{
 		{"leader 1"},
@@ -40,9 +39,9 @@ func (w *world) life() (snapshotIndex uint64, err error) {
 	return snapshotIndex, nil
 }
 
-// The power goes at every change that a life makes. Whatever the disk has
-// then, the node starts by itself, gets from Raft what it lacks, and ends with
-// the same log and image as one that never died.
+// The power is cut at every disk operation of the workload. The node then restarts without help,
+// gets the missing entries from Raft, and ends with the same log and image as a node that never
+// crashed.
 func TestPowerCut(t *testing.T) {
 	whole := newWorld(t)
 	before := whole.fs.Ops()
@@ -78,7 +77,7 @@ func TestPowerCut(t *testing.T) {
 	}
 }
 
-// recover starts on what is left, and repeats Raft's entries since its snapshot.
+// recover restarts on the crashed disk, and repeats Raft's entries since its snapshot.
 func (w *world) recover(counted uint64) error {
 	if err := w.open(); err != nil {
 		return err

@@ -11,9 +11,9 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// difference returns a delta that leads from one image to what another holds,
-// so that subscribers learn from a snapshot what they would have learnt from
-// the log. It compares the records that rebuild the two.
+// difference returns a delta that turns one image into another, so that subscribers see the same
+// changes after a snapshot as they would from the log. It compares the records that rebuild the two
+// images.
 func difference(from, to *metadata.Image) (*metadata.Delta, error) {
 	seed := maphash.MakeSeed()
 	var frame []byte
@@ -30,7 +30,7 @@ func difference(from, to *metadata.Image) (*metadata.Delta, error) {
 		kept[identify(rec)] = true
 	}
 
-	// What is gone goes first: its name may be taken again.
+	// Removals come first, because a name may be reused.
 	delta := metadata.NewDelta(from)
 	for rec := range from.Records() {
 		if kept[identify(rec)] {
@@ -63,7 +63,7 @@ func difference(from, to *metadata.Image) (*metadata.Delta, error) {
 // configKind is the id of config records.
 var configKind = (&record.Config{}).ID()
 
-// identity is what a record of an image is about.
+// identity identifies the object that an image's record describes.
 type identity struct {
 	kind   int16
 	id     protocol.UUID
@@ -108,8 +108,8 @@ func identify(rec record.Record) identity {
 	return key
 }
 
-// removal is the record that takes back what rec says; nil where another
-// removal does, or nothing can.
+// removal returns the record that removes rec's object. It returns nil if another removal covers
+// the object, or if it cannot be removed.
 func removal(rec record.Record) record.Record {
 	switch rec := rec.(type) {
 	case *record.FeatureLevel:
@@ -131,5 +131,5 @@ func removal(rec record.Record) record.Record {
 	case *record.DelegationToken:
 		return &record.RemoveDelegationToken{TokenID: rec.TokenID}
 	}
-	return nil // partitions go with their topic
+	return nil // partitions are removed with their topic
 }

@@ -85,8 +85,8 @@ func walk(t *testing.T, rng *rand.Rand, img *metadata.Image, steps int) *metadat
 	return img
 }
 
-// The difference between an image and a later one, or one of another history,
-// leads from the one to what the other holds.
+// Applying the difference to an image yields the target, whether that is a later image or one of
+// another history.
 func TestDifferenceLeadsToTheTarget(t *testing.T) {
 	for seed := range uint64(300) {
 		rng := rand.New(rand.NewPCG(seed, 1))
@@ -97,7 +97,7 @@ func TestDifferenceLeadsToTheTarget(t *testing.T) {
 		}
 		delta, err := difference(from, to)
 		if err != nil {
-			// Partitions never go but with their topic, producer ids never at all.
+			// Partitions are only removed with their topic, and producer IDs never.
 			if seed%5 == 0 {
 				continue
 			}
@@ -120,8 +120,7 @@ func TestDifferenceLeadsToTheTarget(t *testing.T) {
 	}
 }
 
-// Snapshots are written, and subscribers come, while entries are applied. For
-// the race detector.
+// Snapshots are written and subscribers are added while entries are applied, for the race detector.
 func TestSnapshotWhileApplying(t *testing.T) {
 	w := newWorld(t)
 	w.apply([]raftlog.Entry{w.entry([]string{"topic orders 1", "partition 1 0 replicas=1,2 leader=1"}, 1)})
@@ -156,7 +155,7 @@ func TestSnapshotWhileApplying(t *testing.T) {
 	}
 }
 
-// counter checks the order of what it is told.
+// counter checks the order of the published images.
 type counter struct{ last *metadata.Image }
 
 func (c *counter) Publish(delta *metadata.Delta, img *metadata.Image) {

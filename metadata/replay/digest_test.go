@@ -13,7 +13,7 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// A snapshot that does not read back as the state it is of is none.
+// A snapshot that decodes to a different state is rejected.
 func TestSnapshotReadsBack(t *testing.T) {
 	image := func(level feature.Level) *metadata.Image {
 		delta := metadata.NewDelta(metadata.Empty())
@@ -44,7 +44,7 @@ func TestSnapshotReadsBack(t *testing.T) {
 	if d, ok := r.Digest(); !ok || d != want {
 		t.Errorf("digest %v, want %v", d, want)
 	}
-	// That level has no eligible replicas: they would be lost.
+	// That level has no eligible leader replicas, so they would be lost.
 	if _, err := (&capture{r: r, img: image(22)}).encode(io.Discard); err == nil || !strings.Contains(err.Error(), "reads back with digest") {
 		t.Errorf("a snapshot that loses something: %v", err)
 	}

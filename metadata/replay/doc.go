@@ -30,7 +30,7 @@
 // restarts, and refuses a leader that would discard committed records (history.go).
 //
 // Subscribers run on the goroutine of Raft, of the follower or of Subscribe. Lock
-// order: feeding, which serializes the sources of records, then mu, which is held
+// order: applyMu, which serializes the sources of records, then mu, which is held
 // during Publish. A subscriber must not wait for a disk or the network, call Subscribe or
 // take feeding. One delta can merge many changes, so a subscriber does not see every state.
 //

@@ -11,9 +11,8 @@ import (
 	"github.com/klamm/klamm/raftlog"
 )
 
-// A controller that becomes a voter, or is one no more, is fed by fetching and by Raft
-// in any order, gets snapshots from either, and starts anew in between: it ends with
-// the leader's log and state.
+// A controller that joins or leaves the voters receives records and snapshots from both Fetch and
+// Raft, in any order, and restarts in between. It ends with the leader's log and state.
 func TestTwoFeeders(t *testing.T) {
 	for seed := range uint64(60) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { feedTwice(t, rand.New(rand.NewPCG(seed, 1))) })
@@ -22,7 +21,7 @@ func TestTwoFeeders(t *testing.T) {
 
 func feedTwice(t *testing.T, rng *rand.Rand) {
 	leader, w := newWorld(t), newWorld(t)
-	applied, snapshotAt := 0, 0 // entries of the leader's that Raft has brought, and that its newest snapshot covers
+	applied, snapshotAt := 0, 0 // the number of the leader's entries that Raft has delivered, and that its newest snapshot covers
 	topics := 0
 	leader.apply([]raftlog.Entry{leader.entry([]string{"kraft 1", "voters 1"}, leader.term)})
 	grow := func() {
@@ -37,7 +36,7 @@ func feedTwice(t *testing.T, rng *rand.Rand) {
 		}
 		leader.apply(entries)
 	}
-	// Raft's leader may have kept what its snapshot covers.
+	// Raft's leader may still have the entries that its snapshot covers.
 	brings := func(count int) int { return raftBrings(t, leader, w, applied, snapshotAt*rng.IntN(2), count) }
 	fetch := func() {
 		from, _ := w.r.End()
@@ -53,7 +52,7 @@ func feedTwice(t *testing.T, rng *rand.Rand) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if rng.IntN(3) == 0 { // Raft is faster than the answer
+		if rng.IntN(3) == 0 { // Raft is faster than the fetch response
 			applied = brings(1)
 		}
 		if batches, err = batch.Whole(batches, nil); err != nil {
@@ -82,7 +81,7 @@ func feedTwice(t *testing.T, rng *rand.Rand) {
 					t.Fatal(err)
 				}
 				snapshotAt = len(leader.entries)
-				if rng.IntN(2) == 0 { // fetched by the one
+				if rng.IntN(2) == 0 { // fetched by the follower
 					id := snapshot.ID{Offset: leader.r.Image().Offset() + 1, Epoch: leader.r.Image().Epoch()}
 					copyCheckpoint(t, leader, w, id)
 					if rng.IntN(3) == 0 { // Raft is faster
@@ -92,7 +91,7 @@ func feedTwice(t *testing.T, rng *rand.Rand) {
 					if err := w.r.Install(id); err != nil {
 						t.Fatal(err)
 					}
-				} else { // sent by the other
+				} else { // sent by Raft
 					if err := w.installFrom(leader, true); err != nil {
 						t.Fatal(err)
 					}
@@ -125,8 +124,8 @@ func feedTwice(t *testing.T, rng *rand.Rand) {
 	}
 }
 
-// raftBrings applies the next entries, behind a snapshot where those before it are gone
-// from the leader's log.
+// deliverByRaft applies the next entries, after a snapshot if the earlier ones were trimmed from
+// the leader's log.
 func raftBrings(t *testing.T, leader, w *world, applied, snapshotAt, count int) int {
 	t.Helper()
 	if applied < snapshotAt {

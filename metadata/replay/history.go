@@ -23,16 +23,16 @@ import (
 //	CRC-32  4  of the offset
 const committedFile = "klamm.committed"
 
-// History is a Replayer for a follower that defends what is committed, also across restarts.
+// History wraps a Replayer for a follower, and protects committed records, also across restarts.
 //
 // Offsets and epochs do not identify a log: a quorum that is founded anew or restored from a copy
-// uses them again. History therefore compares a committed batch with the leader's, and refuses a
-// truncation or a snapshot that would discard committed records. A refusal changes nothing, so the
-// next start reaches it again. Only the follower's goroutine may call the methods that History adds.
+// reuses them. History therefore compares a committed batch with the leader's, and refuses a
+// truncation or a snapshot that would discard committed records. A refusal changes nothing, so it
+// recurs after a restart. Only the follower's goroutine may call the methods that History adds.
 type History struct {
 	*Replayer
-	committed int64    // from committedFile; the replay may be behind it after a start
-	inherited int64    // the log's end at the start; what lies below may be committed too
+	committed int64    // from committedFile; after a restart, the replay may not have reached it yet
+	inherited int64    // the log end offset at startup; records below it may be committed too
 	file      vfs.File // committedFile, once it has been written
 }
 
@@ -78,8 +78,8 @@ func (h *History) Close() error {
 
 func (h *History) committedEnd() int64 { return max(h.committed, h.Replayed()) }
 
-// record writes committedFile. It always does so once, before the log first grows. A full disk
-// is no reason to stop: without the file, the next start falls back on the log's first batches.
+// record writes committedFile, at least once before the log first grows. It ignores a full disk,
+// because without the file the next startup falls back on the log's first batches.
 func (h *History) record() error {
 	if err := h.writeCommitted(); !errors.Is(err, syscall.ENOSPC) {
 		return err

@@ -8,8 +8,8 @@ import (
 	"github.com/klamm/klamm/raftlog"
 )
 
-// A log that another Raft has filled is the state that a new one begins with:
-// what comes next is behind it, after a restart as well.
+// A new Raft log begins with the state of an existing metadata log. New entries follow that state,
+// also after a restart.
 func TestInherit(t *testing.T) {
 	w := newWorld(t)
 	if state, err := w.r.Inherit(); state != nil || err != nil {

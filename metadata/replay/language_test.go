@@ -100,7 +100,7 @@ func parseRecord(t testing.TB, line string) (record.Record, record.Control) {
 		return &record.EndTransaction{}, nil
 	case "abort":
 		return &record.AbortTransaction{}, nil
-	case "remove-acl": // of one that is not there
+	case "remove-acl": // of an ACL that does not exist
 		return &record.RemoveAccessControlEntry{ACLID: id(t, args[0])}, nil
 	case "leader":
 		return nil, &record.LeaderChange{LeaderID: protocol.NodeID(number(t, args[0]))}
@@ -117,7 +117,7 @@ func parseRecord(t testing.TB, line string) (record.Record, record.Control) {
 	return nil, nil
 }
 
-// printImage prints what an image holds, without what it shares with every other.
+// printImage prints an image, without the fields that all images share.
 func printImage(img *metadata.Image) string {
 	var out strings.Builder
 	fmt.Fprintf(&out, "offset %d epoch %d time %d", img.Offset(), img.Epoch(), img.TimestampMs())
@@ -148,7 +148,7 @@ func printImage(img *metadata.Image) string {
 	return out.String()
 }
 
-// printDelta prints what a subscriber learns.
+// printDelta prints the changes that a subscriber sees.
 func printDelta(d *metadata.Delta, img *metadata.Image) string {
 	parts := []string{fmt.Sprintf("published offset %d epoch %d:", img.Offset(), img.Epoch())}
 	for c := range d.ChangedTopics() {

@@ -14,7 +14,7 @@ import (
 // loadBytes is how much of the log is read at once.
 const loadBytes = 1 << 20
 
-// load builds the image from the newest checkpoint and the log behind it.
+// load builds the image from the newest checkpoint and the log after it.
 func (r *Replayer) load() error {
 	base, err := r.loadCheckpoint()
 	if err != nil {
@@ -22,8 +22,8 @@ func (r *Replayer) load() error {
 	}
 	log := r.cfg.Log
 	if base > log.LEO() {
-		// The checkpoint was received from the leader, and the power went before
-		// the log was emptied for it. All that the log has is in the checkpoint.
+		// The checkpoint came from the leader, and the node crashed before it emptied the log. The
+		// checkpoint covers the whole log.
 		r.log.Info().Int64("offset", base).Int64("log_end", log.LEO()).Msg("metadata log reset to the end of its snapshot")
 		if err := r.keep("a snapshot replaced the log"); err != nil {
 			return err
@@ -33,7 +33,7 @@ func (r *Replayer) load() error {
 		}
 	}
 	if r.cfg.Observer {
-		r.end = base // what follows waits for the leader's high watermark
+		r.end = base // later records wait for the leader's high watermark
 	} else if err := r.loadLog(base); err != nil {
 		return err
 	}
@@ -52,8 +52,8 @@ func (r *Replayer) keep(reason string) error {
 	return (*r.cfg.Keep)(reason)
 }
 
-// loadCheckpoint replays the newest checkpoint that is whole and that the log
-// continues, and returns its end. Without any it is 0, and the log must start there.
+// loadCheckpoint replays the newest intact checkpoint that the log continues, and returns its end
+// offset. Without one it returns 0, and the log must start there.
 func (r *Replayer) loadCheckpoint() (int64, error) {
 	ids, err := snapshot.Checkpoints(r.cfg.FS, r.cfg.Dir)
 	if err != nil {
@@ -91,7 +91,7 @@ func (r *Replayer) loadCheckpoint() (int64, error) {
 	return 0, nil
 }
 
-// adopt takes a checkpoint's content as what was replayed last.
+// adopt makes a checkpoint's content the last replayed state.
 func (r *Replayer) adopt(delta *metadata.Delta, id snapshot.ID, header snapshot.Header) {
 	r.openTxn.Store(-1)
 	r.covered.Store(r.size.Load())
@@ -115,7 +115,7 @@ func (r *Replayer) loadLog(offset int64) error {
 	return nil
 }
 
-// loadUpTo replays whole batches from where the replay is to end.
+// loadUpTo replays whole batches from r.end up to end.
 func (r *Replayer) loadUpTo(end int64) error {
 	var buf []byte
 	for r.end < end {
@@ -126,7 +126,7 @@ func (r *Replayer) loadUpTo(end int64) error {
 		buf = slices.Grow(buf[:0], slice.Size())[:slice.Size()]
 		if len(buf) == 0 {
 			slice.Release()
-			return nil // end lies in a batch
+			return nil // end is inside a batch
 		}
 		_, err = slice.ReadAt(buf, 0)
 		slice.Release()
@@ -140,7 +140,7 @@ func (r *Replayer) loadUpTo(end int64) error {
 	return nil
 }
 
-// loadBatches replays batches that continue at offset, and returns where they end.
+// loadBatches replays batches that start at offset, and returns their end offset.
 func (r *Replayer) loadBatches(buf []byte, offset int64) (int64, error) {
 	for len(buf) > 0 {
 		b, rest, err := batch.Next(buf)

@@ -11,17 +11,14 @@ import (
 	"github.com/klamm/klamm/protocol/batch"
 )
 
-// An observer's log is filled by metadata/follower and not by Raft: with what
-// the leader has, committed or not, and the high watermark says what may be
-// replayed. These are its entries into the log. The first error that is not the
-// leader's to mend makes all further ones fail.
+// An observer's log is filled by metadata/follower instead of Raft, through the methods in this
+// file. It receives the leader's records whether or not they are committed, and the high watermark
+// determines which may be replayed. After the first error, all further calls fail.
 //
-// A controller that is no voter, or not yet, is fed in this way too, and may be fed
-// by Raft at the same time. Both bring the same: what comes second is left out, or
-// compared.
+// A controller that is not a voter fetches in the same way, and may receive entries from Raft at
+// the same time. Both sources deliver the same records, so the second copy is skipped or compared.
 
-// End is where the log ends: the offset to be fetched next, and the epoch of the
-// record before it.
+// End returns the log end offset and the epoch of the record before it.
 func (r *Replayer) End() (int64, protocol.LeaderEpoch) {
 	r.feeding.Lock()
 	defer r.feeding.Unlock()
@@ -36,16 +33,15 @@ func (r *Replayer) End() (int64, protocol.LeaderEpoch) {
 	return leo, epoch
 }
 
-// Replayed is the offset behind the last record that was replayed: all before it
-// is committed.
+// Replayed returns the offset after the last replayed record. All records before it are committed.
 func (r *Replayer) Replayed() int64 {
 	r.feeding.Lock()
 	defer r.feeding.Unlock()
 	return r.end
 }
 
-// Append appends batches of the leader's log that continue this one. Their CRCs
-// have been checked. Those before which Raft has brought others are left out.
+// Append appends batches of the leader's log that continue this one. The caller has checked their
+// CRCs. They are skipped if Raft has appended to the log since they were requested.
 func (r *Replayer) Append(batches []byte) error {
 	return r.observe("append", func() error {
 		if first, _, err := batch.Next(batches); err != nil || !r.cfg.Observer && first.BaseOffset() != r.cfg.Log.LEO() {
@@ -56,7 +52,7 @@ func (r *Replayer) Append(batches []byte) error {
 	})
 }
 
-// Advance replays and publishes what lies below the leader's high watermark.
+// Advance replays and publishes the records below the leader's high watermark.
 func (r *Replayer) Advance(highWatermark int64) error {
 	return r.observe("replay", func() error {
 		log := r.cfg.Log
@@ -72,8 +68,8 @@ func (r *Replayer) Advance(highWatermark int64) error {
 	})
 }
 
-// Truncate cuts the log where it parts from the leader's, in which epoch ends at
-// end (KIP-595). What has been replayed was committed and can not go.
+// Truncate truncates the log where it diverges from the leader's, in which epoch ends at end
+// (KIP-595). Replayed records are committed, and cannot be removed.
 func (r *Replayer) Truncate(epoch protocol.LeaderEpoch, end int64) error {
 	return r.observe("truncate", func() error {
 		log := r.cfg.Log
@@ -84,8 +80,8 @@ func (r *Replayer) Truncate(epoch protocol.LeaderEpoch, end int64) error {
 		case to >= r.end:
 			return log.TruncateTo(to)
 		case r.end == r.base.offset && log.LEO() > r.end:
-			// The checkpoint was fetched and the power went before the log was
-			// emptied for it: what the log has is older.
+			// The node crashed after it fetched the checkpoint and before it emptied the log, so
+			// the log is older than the checkpoint.
 			return log.TruncateFullyAndStartAt(r.end)
 		}
 		return fmt.Errorf("the leader's metadata log ends its epoch %d at %d, and this node has replayed up to %d: the metadata logs have diverged",
@@ -93,7 +89,8 @@ func (r *Replayer) Truncate(epoch protocol.LeaderEpoch, end int64) error {
 	})
 }
 
-// truncationPoint is where this log parts from the leader's, in which epoch ends at end.
+// truncationPoint returns the offset at which this log diverges from the leader's, in which epoch
+// ends at end.
 func (r *Replayer) truncationPoint(epoch protocol.LeaderEpoch, end int64) int64 {
 	if epoch <= 0 {
 		return min(end, r.cfg.Log.LEO())
@@ -105,8 +102,8 @@ func (r *Replayer) truncationPoint(epoch protocol.LeaderEpoch, end int64) int64 
 	return ownEnd
 }
 
-// Install makes a checkpoint that lies in the directory the state, and lets the
-// log begin behind it.
+// Install replaces the state with a checkpoint in the directory, and restarts the log at its end
+// offset.
 func (r *Replayer) Install(id snapshot.ID) error {
 	return r.observe("install "+id.FileName(), func() error {
 		if id.Offset <= r.end && !r.cfg.Observer {
@@ -133,15 +130,15 @@ func (r *Replayer) observe(op string, do func() error) error {
 	return r.failed
 }
 
-// WriteSnapshot writes a checkpoint of what has been published and removes the
-// oldest: what Raft does for a voter (SnapshotPace.Take).
+// WriteSnapshot writes a checkpoint of the published image and removes the oldest ones. It is an
+// observer's SnapshotPace.Take; on a voter, Raft does this.
 func (r *Replayer) WriteSnapshot(context.Context) error {
 	c, err := r.captureObserved()
 	if err != nil {
 		return err
 	}
 	id := snapshot.ID{Offset: c.img.Offset() + 1, Epoch: c.img.Epoch()}
-	// A start does not look for damage below the newest checkpoint.
+	// Startup does not check the log for damage below the newest checkpoint.
 	if err := r.cfg.Log.Flush(id.Offset); err != nil {
 		return fmt.Errorf("snapshot at offset %d: %w", id.Offset, err)
 	}

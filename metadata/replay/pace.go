@@ -10,36 +10,35 @@ import (
 	"github.com/klamm/klamm/metadata/snapshot"
 )
 
-// SnapshotPace says when snapshots are taken.
+// SnapshotPace configures when snapshots are taken.
 type SnapshotPace struct {
-	// Take has a snapshot taken of what is applied; raftlog.Log.TakeSnapshot.
+	// Take takes a snapshot of the applied state, as raftlog.Log.TakeSnapshot does.
 	Take func(ctx context.Context) error
-	// Bytes of records after which a snapshot is taken: more means fewer
-	// snapshots and a longer start. metadata.log.max.record.bytes.between.snapshots.
+	// Bytes is the size of the new records that triggers a snapshot
+	// (metadata.log.max.record.bytes.between.snapshots). A higher value means fewer snapshots and a
+	// slower startup.
 	Bytes int64
-	// Age of the newest snapshot at which the next is taken if there is anything
-	// new; 0 for never. metadata.log.max.snapshot.interval.ms.
+	// Age is the age of the newest snapshot that triggers the next one, if there are new records
+	// (metadata.log.max.snapshot.interval.ms). Zero disables it.
 	Age time.Duration
-	// Trim is the time between two looks at what of the log may go.
+	// Trim is the interval between the log's retention checks.
 	Trim time.Duration
 }
 
-// behind is how many bytes of batches no snapshot holds.
+// behind returns the size of the batches that no snapshot covers.
 func (r *Replayer) behind() int64 { return r.size.Load() - r.covered.Load() }
 
-// snapshotRetry is the pause after a snapshot that could not be taken: while
-// Raft repeats what the log has, a metadata transaction is open, or no office is
-// filled yet.
+// snapshotRetry is the backoff after a failed snapshot. A snapshot fails while Raft repeats entries
+// that the log has, while a metadata transaction is open, and before there is a leader.
 const snapshotRetry = 5 * time.Second
 
-// unnoticedPause is the pause after a snapshot that seemed to have nothing new.
+// unnoticedBackoff is the backoff after Raft found nothing new to snapshot.
 const unnoticedPause = 100 * time.Millisecond
 
-// wakeup is a subscriber that only says that there is something new.
+// wakeup is a subscriber that only signals that the image has changed.
 type wakeup chan struct{}
 
-// Publish leaves a token. One token stands for all news: whoever takes it looks
-// at everything.
+// Publish signals without blocking. One signal can stand for many changes.
 func (w wakeup) Publish(*metadata.Delta, *metadata.Image) {
 	select {
 	case w <- struct{}{}:
@@ -47,9 +46,8 @@ func (w wakeup) Publish(*metadata.Delta, *metadata.Image) {
 	}
 }
 
-// RunSnapshots has snapshots taken at their pace and lets go of the part of the
-// log that they make unnecessary, until ctx ends. A snapshot that fails is tried
-// again: the log is still there.
+// RunSnapshots takes snapshots at the given pace until ctx is done, and trims the part of the log
+// that they cover. A failed snapshot is retried, and loses nothing because the log is still there.
 func (r *Replayer) RunSnapshots(ctx context.Context, pace SnapshotPace) error {
 	news := make(wakeup, 1)
 	r.Subscribe(news)
@@ -61,7 +59,7 @@ func (r *Replayer) RunSnapshots(ctx context.Context, pace SnapshotPace) error {
 	defer trim.Stop()
 	age := time.NewTimer(pace.wait(newest))
 	defer age.Stop()
-	retry := time.NewTimer(0) // after a failed try, the earliest time of the next
+	retry := time.NewTimer(0) // after a failure, the earliest time of the next attempt
 	defer retry.Stop()
 	ready := false
 	for {
@@ -91,7 +89,7 @@ func (r *Replayer) RunSnapshots(ctx context.Context, pace SnapshotPace) error {
 			continue
 		}
 		if r.covered.Load() == covered {
-			// Raft does not yet know what has just been applied to be applied.
+			// Raft has not yet recorded the latest entry as applied.
 			ready = false
 			retry.Reset(unnoticedPause)
 			continue
@@ -103,23 +101,22 @@ func (r *Replayer) RunSnapshots(ctx context.Context, pace SnapshotPace) error {
 	}
 }
 
-// due tells whether a snapshot is to be taken that lacks so many bytes of the
-// log and is so old.
+// due reports whether a snapshot is due, given the uncovered bytes and the age of the newest one.
 func (p SnapshotPace) due(behind int64, age time.Duration) bool {
 	return behind >= p.Bytes || p.Age > 0 && behind > 0 && age >= p.Age
 }
 
-// wait is the time until age alone makes a snapshot due; long where it never does.
+// wait returns the time until age alone makes a snapshot due, or a long time if it never does.
 func (p SnapshotPace) wait(newest time.Time) time.Duration {
 	left := p.Age - time.Since(newest)
 	if p.Age <= 0 || left <= 0 {
-		// Overdue, but with nothing new: the next record says so.
+		// If the snapshot is overdue but there is nothing new, the next record triggers it.
 		return time.Hour
 	}
 	return left
 }
 
-// newestSnapshot is when the newest checkpoint was written; now where there is none.
+// newestSnapshot returns when the newest checkpoint was written, or now if there is none.
 func (r *Replayer) newestSnapshot() (time.Time, error) {
 	ids, err := snapshot.Checkpoints(r.cfg.FS, r.cfg.Dir)
 	if err != nil || len(ids) == 0 {
@@ -133,10 +130,9 @@ func (r *Replayer) newestSnapshot() (time.Time, error) {
 	return info.Modified, nil
 }
 
-// trim lets go of segments that lie below the oldest checkpoint that is kept,
-// as far as the log's retention says. The oldest, so that a start can still fall
-// back to it. Failures have taken the log out of service, which its next append
-// reports.
+// trim deletes the segments below the oldest retained checkpoint, as far as the log's retention
+// allows. It uses the oldest so that a restart can still fall back to it. A failure takes the log
+// offline, which the next append reports.
 func (r *Replayer) trim() {
 	ids, err := snapshot.Checkpoints(r.cfg.FS, r.cfg.Dir)
 	if err != nil || len(ids) == 0 {

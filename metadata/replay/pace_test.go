@@ -13,7 +13,7 @@ import (
 	"github.com/klamm/klamm/raftlog"
 )
 
-// paced runs RunSnapshots on a world, and notes when snapshots were taken.
+// paced runs RunSnapshots on a world, and records when snapshots are taken.
 type paced struct {
 	*world
 	began time.Time
@@ -78,7 +78,7 @@ func (p *paced) record(t *testing.T) {
 
 func (p *paced) want(t *testing.T, taken ...time.Duration) {
 	t.Helper()
-	synctest.Wait() // a timer of this instant may be running
+	synctest.Wait() // a timer that is due now may still be running
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if fmt.Sprint(p.taken) != fmt.Sprint(taken) {
@@ -107,7 +107,7 @@ func TestSnapshotsByBytes(t *testing.T) {
 	})
 }
 
-// By time a snapshot is taken when there is anything new, and not else.
+// Age triggers a snapshot only if there are new records.
 func TestSnapshotsByAge(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := runPaced(t, SnapshotPace{Bytes: 1 << 20, Age: time.Hour})
@@ -131,15 +131,15 @@ func TestSnapshotIsTriedAgain(t *testing.T) {
 		p.mu.Lock()
 		p.fail = nil
 		p.mu.Unlock()
-		p.record(t) // not at once: an open transaction would be asked with each record
+		p.record(t) // no immediate retry, or each record of an open transaction would trigger one
 		p.want(t)
 		time.Sleep(time.Minute)
 		p.want(t, snapshotRetry)
 	})
 }
 
-// A record counts as soon as it is applied, which is before Raft knows that it
-// is; a snapshot that seems to have nothing new is none, and is tried again.
+// A record counts as soon as it is applied, which is before Raft records it as applied. A snapshot
+// for which Raft finds nothing new is retried.
 func TestSnapshotOfWhatRaftHasNotNoticed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := &paced{world: newWorld(t), began: time.Now(), blind: true}
@@ -155,7 +155,7 @@ func TestSnapshotOfWhatRaftHasNotNoticed(t *testing.T) {
 	})
 }
 
-// After a start the bytes behind the newest checkpoint count, and its age.
+// After a restart, the age of the newest checkpoint and the bytes after it still count.
 func TestSnapshotsAfterARestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := &paced{world: newWorld(t), began: time.Now()}
@@ -180,7 +180,7 @@ func TestSnapshotsAfterARestart(t *testing.T) {
 		if got := p.r.behind(); got == 0 || got != size {
 			t.Errorf("%d bytes are behind after the restart, %d before", got, size)
 		}
-		// A follower that gets the snapshot has nothing behind it.
+		// A follower that receives the snapshot has no uncovered bytes.
 		follower := newWorld(t)
 		follower.apply([]raftlog.Entry{follower.entry([]string{"topic t1 1"}, 1)})
 		metas, err := p.store.List()
@@ -193,8 +193,7 @@ func TestSnapshotsAfterARestart(t *testing.T) {
 	})
 }
 
-// What lies below both checkpoints goes by the log's retention, and the node
-// starts from what is left.
+// Retention deletes the segments below both checkpoints, and the node restarts from the rest.
 func TestMetadataLogIsTrimmed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := runPaced(t, SnapshotPace{Bytes: 1 << 30, Trim: time.Second})
@@ -230,7 +229,7 @@ func TestMetadataLogIsTrimmed(t *testing.T) {
 			t.Errorf("the log starts at %d, a segment holds less than 10 records and the oldest checkpoint ends at %d", start, ids[0].Offset)
 		}
 		want := p.r.Image().Digest()
-		// The newest checkpoint is damaged: the older one and the log have all.
+		// The newest checkpoint is lost, but the older one and the log have everything.
 		if err := errors.Join(p.log.Close(), p.fs.Remove(metadataDir+"/"+ids[1].FileName())); err != nil {
 			t.Fatal(err)
 		}

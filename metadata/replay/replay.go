@@ -19,15 +19,15 @@ import (
 	"github.com/klamm/klamm/storage/vfs"
 )
 
-// Config is what a Replayer works on.
+// Config configures a Replayer.
 type Config struct {
-	// Log is __cluster_metadata-0. Nobody else appends to it.
+	// Log is __cluster_metadata-0. Only the Replayer appends to it.
 	Log *storage.Log
-	// FS and Dir are where the checkpoints lie: the log's own directory.
+	// FS and Dir locate the log's directory, which holds the checkpoints.
 	FS  vfs.FS
 	Dir string
-	// Observer says that the log is filled from a leader's (observe.go): what it
-	// holds may not be committed, and is replayed as far as Advance says.
+	// Observer means that the log is fetched from a leader (observe.go). It may then hold
+	// uncommitted records, and is replayed only as far as Advance allows.
 	Observer bool
 	// Keep, if set, is called before records that may be committed leave the log, and must
 	// save a copy of them. If it fails, the log is not changed.
@@ -37,8 +37,8 @@ type Config struct {
 // KeepFunc saves a copy of the log. Config holds a pointer to it, and so stays comparable.
 type KeepFunc func(reason string) error
 
-// Subscriber is told of every change. Both arguments may be kept; nobody
-// modifies them any more. It is called in the order of the log.
+// Subscriber is notified of every change, in log order. It may keep both arguments, which are never
+// modified again.
 type Subscriber interface {
 	Publish(delta *metadata.Delta, img *metadata.Image)
 }
@@ -49,11 +49,10 @@ type Replayer struct {
 	log zerolog.Logger
 
 	image atomic.Pointer[metadata.Image]
-	// openTxn is the offset of the BeginTransaction whose end is not there yet,
-	// or −1.
+	// openTxn is the offset of the open transaction's BeginTransaction, or −1.
 	openTxn atomic.Int64
-	// size is how many bytes of batches were replayed, and covered how many of
-	// them the newest snapshot holds.
+	// size is the number of bytes replayed, and covered is how many of them the newest snapshot
+	// covers.
 	size, covered atomic.Int64
 	digest        atomic.Pointer[Digest] // of the last snapshot written here
 
@@ -61,31 +60,31 @@ type Replayer struct {
 	mu          sync.Mutex
 	subscribers []Subscriber
 
-	grown bell // rings when the log has grown
+	grown bell // notified when the log has grown
 
-	// feeding serializes those who bring something into the log, and snapshots. A
-	// controller has two: Raft, and the fetching while it is no member.
+	// applyMu serializes the log's writers and snapshots. A controller has two writers: Raft, and
+	// the follower while the node is not a member.
 	feeding sync.Mutex
 
-	// quorum is what the control records say. Metadata transactions do not hold
-	// them back: they are about the log, not in it.
+	// quorum is the state from the control records. They describe the log itself, so metadata
+	// transactions do not delay them.
 	quorum atomic.Pointer[snapshot.Quorum]
 
-	// The rest is guarded by feeding.
+	// The remaining fields are guarded by applyMu.
 
-	base position // where the checkpoint ends that was loaded last; offset is exclusive
+	base position // the end of the last loaded checkpoint; its offset is exclusive
 
-	// next is the offset that Raft's next batch gets. It is below end while Raft
-	// repeats what the log has already.
+	// next is the offset for Raft's next batch. It is below end while Raft repeats entries that the
+	// log already has.
 	next int64
-	end  int64 // offset behind the last record that was replayed: the log's end
-	// delta is what was replayed and not yet published; nil where that is nothing.
+	end  int64 // offset after the last replayed record
+	// delta holds the replayed records that are not yet published, or is nil.
 	delta  *metadata.Delta
 	last   position // of the last record in delta
-	failed error    // after it nothing is applied any more
+	failed error    // once set, nothing more is applied
 }
 
-// position is where a record stands, with what the image says of it.
+// position is a record's offset, epoch and timestamp, as an image stores them.
 type position struct {
 	offset      int64
 	epoch       protocol.ControllerEpoch
@@ -94,7 +93,7 @@ type position struct {
 
 var _ raftlog.StateMachine = (*Replayer)(nil)
 
-// New loads what the disk has, and publishes it.
+// New loads the metadata from disk, and publishes it.
 func New(cfg Config, log zerolog.Logger) (*Replayer, error) {
 	r := &Replayer{cfg: cfg, log: log.With().Str("component", "replay").Logger()}
 	r.openTxn.Store(-1)
@@ -106,21 +105,21 @@ func New(cfg Config, log zerolog.Logger) (*Replayer, error) {
 	return r, nil
 }
 
-// Image is the latest published image.
+// Image returns the latest published image.
 func (r *Replayer) Image() *metadata.Image { return r.image.Load() }
 
-// Quorum is what the log says of the voters.
+// Quorum returns the kraft.version and the voters in the log.
 func (r *Replayer) Quorum() snapshot.Quorum { return *r.quorum.Load() }
 
-// OpenTransaction returns the offset of the BeginTransaction record that has
-// seen no end. A new leader ends it, with AbortTransaction, before all else.
+// OpenTransaction returns the offset of the BeginTransaction record of an open transaction. A new
+// leader aborts that transaction before it writes anything else.
 func (r *Replayer) OpenTransaction() (offset int64, ok bool) {
 	offset = r.openTxn.Load()
 	return offset, offset >= 0
 }
 
-// Subscribe adds a subscriber and, before it returns, hands it all there is as
-// one delta from the empty image.
+// Subscribe adds a subscriber. Before it returns, it publishes the current state to it as one delta
+// from the empty image.
 func (r *Replayer) Subscribe(s Subscriber) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -137,8 +136,8 @@ func (r *Replayer) Apply(entries []raftlog.Entry) ([]int64, error) {
 	if r.failed != nil {
 		return nil, r.failed
 	}
-	// What was fetched and not replayed yet is replayed now, so that Raft's batches
-	// find the log's end where the state is.
+	// Replay the fetched records first, so that the state is at the log end when Raft's batches are
+	// applied.
 	if err := r.loadUpTo(r.cfg.Log.LEO()); err != nil {
 		r.failed = err
 		return nil, err
@@ -157,8 +156,8 @@ func (r *Replayer) Apply(entries []raftlog.Entry) ([]int64, error) {
 	return offsets, nil
 }
 
-// IsLastApplied reports whether the data of a Raft entry is the last batch of the log. Raft asks
-// before a leader may replace that entry.
+// IsLastApplied reports whether the data of a Raft entry is the last batch of the log. raftlog
+// checks this before a leader may replace that entry.
 func (r *Replayer) IsLastApplied(data []byte) bool {
 	r.feeding.Lock()
 	defer r.feeding.Unlock()
@@ -216,7 +215,7 @@ func (r *Replayer) applyEntry(e raftlog.Entry) (int64, error) {
 // compare checks a repeated batch against the one in the log.
 func (r *Replayer) compare(b batch.Batch) error {
 	if b.BaseOffset() < r.cfg.Log.LogStartOffset() {
-		return nil // trimmed behind a checkpoint
+		return nil // trimmed after a checkpoint covered it
 	}
 	held, err := r.header(b.BaseOffset())
 	if err != nil {
@@ -249,8 +248,8 @@ func (r *Replayer) header(offset int64) (batch.Batch, error) {
 	return b, nil
 }
 
-// replay takes one batch into the delta, and publishes where a transaction
-// begins, since what came before it must not be lost if it is aborted.
+// replay replays one batch into the delta. It publishes at the start of a transaction, so that an
+// abort does not discard the earlier records.
 func (r *Replayer) replay(b batch.Batch) error {
 	next := b.BaseOffset()
 	err := record.Each(b, func(e record.Entry) error {
@@ -310,7 +309,7 @@ func (r *Replayer) replayRecord(e record.Entry) error {
 	return r.delta.Replay(e.Record)
 }
 
-// begin makes sure that there is a delta to replay into.
+// begin ensures that there is a delta to replay into.
 func (r *Replayer) begin() {
 	if r.delta == nil {
 		r.delta = metadata.NewDelta(r.image.Load())
@@ -344,7 +343,7 @@ func describe(e record.Entry) string {
 	return string(record.AppendJSON(nil, metadata.Redacted(e.Record), e.Version))
 }
 
-// excerpt prints as much of an invalid batch as its header takes. Records may hold secrets.
+// excerpt prints only the header of an invalid batch, because records may hold secrets.
 func excerpt(data []byte) string {
 	const most = batch.HeaderSize
 	if len(data) > most {

@@ -25,7 +25,7 @@ import (
 
 const metadataDir = "/data/__cluster_metadata-0"
 
-// world is one node's metadata: a disk, a replayer on it, and what Raft holds.
+// world is one node's metadata: a disk, a replayer on it, and Raft's entries.
 type world struct {
 	t       testing.TB
 	fs      *vfs.Mem
@@ -34,7 +34,7 @@ type world struct {
 	r       *Replayer
 	entries []raftlog.Entry // committed, by index from 1
 	term    uint64
-	seen    []string // what the subscriber was told
+	seen    []string // what the subscriber has seen
 }
 
 func newWorld(t testing.TB) *world {
@@ -51,12 +51,12 @@ func newWorld(t testing.TB) *world {
 	return w
 }
 
-// open starts the node on its disk; Raft has not spoken yet.
+// open starts the node on its disk, before Raft has delivered anything.
 func (w *world) open() error {
 	var err error
 	cfg := storage.DefaultLogConfig()
-	cfg.RetentionMs = -1         // the entries are of 1970
-	cfg.SegmentIndexBytes = 4096 // which the file system in memory has to copy
+	cfg.RetentionMs = -1         // the entries' timestamps are in 1970
+	cfg.SegmentIndexBytes = 4096 // small, because the in-memory file system copies the index
 	w.log, err = storage.OpenLog(w.fs, metadataDir, storage.LogOptions{
 		Config: cfg, TopicID: protocol.MetadataTopicID, Log: zerolog.Nop(),
 	})
@@ -78,8 +78,7 @@ func (w *world) Publish(delta *metadata.Delta, img *metadata.Image) {
 	w.seen = append(w.seen, printDelta(delta, img))
 }
 
-// restartRaft hands over Raft's newest snapshot, as Raft does at a start, and
-// returns the index that it covers.
+// restartRaft restores Raft's newest snapshot, as Raft does at startup, and returns its index.
 func (w *world) restartRaft() (uint64, error) {
 	metas, err := w.store.List()
 	if err != nil || len(metas) == 0 {
@@ -96,7 +95,7 @@ func (w *world) restore(store *snapshot.Store, id string) error {
 	return errors.Join(w.r.Restore(meta, src), src.Close())
 }
 
-// entry encodes lines as the next entry of Raft's log, stamped as decided in term stamp.
+// entry encodes lines as the next entry of Raft's log, with stamp as the batch's epoch.
 func (w *world) entry(lines []string, stamp uint64) raftlog.Entry {
 	index := uint64(len(w.entries) + 1)
 	var recs []record.Record
@@ -229,7 +228,7 @@ func report(err error, ok string) string {
 	return ok
 }
 
-// Scripts of what Raft commits, of restarts and of snapshots.
+// TestReplay runs scripts of commits, restarts and snapshots.
 func TestReplay(t *testing.T) {
 	datadriven.Walk(t, "testdata/replay", func(t *testing.T, path string) {
 		w := newWorld(t)
@@ -256,7 +255,7 @@ func (w *world) command(t *testing.T, d *datadriven.TestData, leader **world) st
 			entries = append(entries, w.entry(split(lines, "\n"), stamp))
 		}
 		return w.apply(entries)
-	case "apply-bytes": // an entry that no controller of ours wrote
+	case "apply-bytes": // an entry that klamm's controller would not write
 		e := raftlog.Entry{Index: uint64(len(w.entries) + 1), Term: w.term, Data: []byte(d.Input)}
 		return w.apply([]raftlog.Entry{e})
 	case "image":
@@ -282,7 +281,7 @@ func (w *world) command(t *testing.T, d *datadriven.TestData, leader **world) st
 		return w.files()
 	case "remove":
 		return report(w.fs.Remove(filepath.Join(metadataDir, d.CmdArgs[0].Key)), "ok")
-	case "kill", "power-cut": // and start again
+	case "kill", "power-cut": // and restart
 		if d.Cmd == "kill" {
 			w.fs = w.fs.Kill()
 		} else {
@@ -296,16 +295,16 @@ func (w *world) command(t *testing.T, d *datadriven.TestData, leader **world) st
 	case "repeat": // Raft repeats its entries from an index on
 		from := number(t, d.CmdArgs[0].Key)
 		return w.apply(w.entries[from-1:])
-	case "drop-log": // as an installation of an older copy would
+	case "drop-log": // as restoring an older copy would
 		return report(w.log.TruncateTo(number(t, d.CmdArgs[0].Key)), "ok")
-	case "rewrite": // Raft's history becomes another: an entry has other records
+	case "rewrite": // Raft's history diverges: an entry gets other records
 		i := number(t, d.CmdArgs[0].Key) - 1
 		kept := w.entries
 		w.entries = w.entries[:i]
 		e := w.entry(split(d.Input, "\n"), kept[i].Term)
 		w.entries = append(append(w.entries[:i:i], e), kept[i+1:]...)
 		return "ok"
-	case "leader": // a second node, which goes on from the same entries
+	case "leader": // a second node, which continues from the same entries
 		*leader = newWorld(t)
 		(*leader).term, (*leader).entries = w.term, append([]raftlog.Entry(nil), w.entries...)
 		return (*leader).apply((*leader).entries)
@@ -314,7 +313,7 @@ func (w *world) command(t *testing.T, d *datadriven.TestData, leader **world) st
 		return "ok"
 	case "leader-apply":
 		return (*leader).command(t, &datadriven.TestData{Cmd: "apply", Input: d.Input}, nil)
-	case "receive": // the leader's snapshot arrives, and the node dies
+	case "receive": // the leader's snapshot arrives, and the node crashes
 		l := *leader
 		if err := l.takeSnapshot(uint64(len(l.entries))); err != nil {
 			return report(err, "")
@@ -340,8 +339,8 @@ func (w *world) command(t *testing.T, d *datadriven.TestData, leader **world) st
 	return ""
 }
 
-// installFrom copies the leader's snapshot into the own store and restores it,
-// or dies before it does.
+// installFrom copies the leader's snapshot into this node's store, and restores it or crashes
+// first.
 func (w *world) installFrom(l *world, restore bool) error {
 	metas, err := l.store.List()
 	if err != nil {

@@ -12,12 +12,12 @@ import (
 	"github.com/klamm/klamm/raftlog"
 )
 
-// Errors of Snapshot that pass by themselves: Raft tries again later.
+// Temporary errors of Snapshot. Raft retries later.
 var (
-	// ErrBehind: Raft still repeats what the log has. The image is of a later
-	// entry than Raft's last one, and Raft would apply those between twice.
+	// ErrBehind means that Raft is still repeating entries that the log has. The image is ahead of
+	// Raft's last entry, so Raft would apply the entries in between twice.
 	ErrBehind = errors.New("snapshot: Raft has not yet replayed the whole metadata log")
-	// ErrOpenTransaction: the image is of an earlier entry than Raft's last one.
+	// ErrOpenTransaction means that the image is behind Raft's last entry.
 	ErrOpenTransaction = errors.New("snapshot: a metadata transaction is open")
 )
 
@@ -37,8 +37,7 @@ func (r *Replayer) Snapshot() (raftlog.Snapshot, error) {
 	return &capture{r: r, size: r.size.Load(), img: r.Image(), quorum: r.Quorum()}, nil
 }
 
-// Inherit captures what the log holds, for a Raft that has nothing yet; nil where
-// that is nothing.
+// Inherit captures the log's state for a new Raft log. It returns nil if the log is empty.
 func (r *Replayer) Inherit() (raftlog.Snapshot, error) {
 	r.feeding.Lock()
 	defer r.feeding.Unlock()
@@ -51,16 +50,16 @@ func (r *Replayer) Inherit() (raftlog.Snapshot, error) {
 	return &capture{r: r, size: r.size.Load(), img: r.Image(), quorum: r.Quorum()}, nil
 }
 
-// capture is one state, which nobody modifies.
+// capture is an immutable state for a snapshot.
 type capture struct {
 	r      *Replayer
-	size   int64 // of what was replayed by then
+	size   int64 // Replayer.size at that time
 	img    *metadata.Image
 	quorum snapshot.Quorum
 }
 
-// WriteTo writes the stream that snapshot.Store takes. It first syncs the log
-// up to the state: once the snapshot counts, Raft forgets the entries.
+// WriteTo writes the stream that snapshot.Store reads. It first syncs the log up to the captured
+// state, because Raft discards its entries once the snapshot is complete.
 func (c *capture) WriteTo(w io.Writer) (int64, error) {
 	id := snapshot.ID{Offset: c.img.Offset() + 1, Epoch: c.img.Epoch()}
 	if err := c.r.cfg.Log.Flush(id.Offset); err != nil {
@@ -77,8 +76,8 @@ func (c *capture) WriteTo(w io.Writer) (int64, error) {
 	return n + size, err
 }
 
-// encode writes the checkpoint and fails where it reads back as another state:
-// Raft then has no such snapshot and keeps its entries.
+// encode writes the checkpoint, and fails if it decodes to a different state. Raft then discards
+// the snapshot and keeps its entries.
 func (c *capture) encode(w io.Writer) (int64, error) {
 	header := snapshot.Header{LastTimestampMs: c.img.TimestampMs(), KRaft: c.quorum}
 	back, written := io.Pipe()
@@ -87,7 +86,7 @@ func (c *capture) encode(w io.Writer) (int64, error) {
 	go func() {
 		_, err := snapshot.Decode(back, state.Replay)
 		read <- err
-		_ = back.CloseWithError(errors.Join(err, io.ErrClosedPipe)) // nobody waits for a reader that gave up
+		_ = back.CloseWithError(errors.Join(err, io.ErrClosedPipe)) // unblocks the writer if decoding failed
 	}()
 	size, err := snapshot.Encode(io.MultiWriter(w, written), c.img.Epoch(), header, c.img.Records())
 	_ = written.Close() // it never fails
@@ -106,14 +105,14 @@ func (c *capture) encode(w io.Writer) (int64, error) {
 	return size, nil
 }
 
-// Digest says what state was at an offset: it is equal on every node.
+// Digest identifies the state at an offset. It is equal on every node.
 type Digest struct {
 	Offset int64
 	Sum    string // metadata.Image.Digest
 }
 
-// Digest is that of the last snapshot that this process wrote; ok false where it
-// wrote none.
+// Digest returns the digest of the last snapshot that this process wrote. ok is false if it wrote
+// none.
 func (r *Replayer) Digest() (d Digest, ok bool) {
 	if d := r.digest.Load(); d != nil {
 		return *d, true
@@ -121,10 +120,10 @@ func (r *Replayer) Digest() (d Digest, ok bool) {
 	return d, false
 }
 
-// Release ends the capture; an image needs no end.
+// Release does nothing, because an image holds no resources.
 func (c *capture) Release() {}
 
-// Restore goes on from a snapshot: Raft's own at a start, or the leader's.
+// Restore continues from a snapshot: Raft's own at startup, or the leader's.
 func (r *Replayer) Restore(meta raftlog.SnapshotMeta, src io.Reader) error {
 	r.feeding.Lock()
 	defer r.feeding.Unlock()
@@ -155,7 +154,7 @@ func (r *Replayer) restore(src io.Reader) error {
 	return err
 }
 
-// replace makes a checkpoint the state, and lets the log begin behind it.
+// replace replaces the state with a checkpoint, and restarts the log at its end offset.
 func (r *Replayer) replace(id snapshot.ID, read func(each func(record.Record) error) (snapshot.Header, error)) error {
 	delta := metadata.NewDelta(metadata.Empty())
 	header, err := read(delta.Replay)
@@ -169,7 +168,8 @@ func (r *Replayer) replace(id snapshot.ID, read func(each func(record.Record) er
 			return err
 		}
 	}
-	// A snapshot of the epoch in which the log ends continues it. Of a later one, nothing shows that.
+	// A snapshot of the log's last epoch continues the log. For a later epoch, there is no such
+	// evidence.
 	if last, _ := r.cfg.Log.LatestEpoch(); last != protocol.LeaderEpoch(id.Epoch) {
 		if err := r.keep("a snapshot of a later epoch replaced the log"); err != nil {
 			return err
@@ -185,8 +185,8 @@ func (r *Replayer) replace(id snapshot.ID, read func(each func(record.Record) er
 	return nil
 }
 
-// rewind goes back to a snapshot that the log contains: what follows it comes
-// again and is compared. Nothing is cut off and nothing is published.
+// rewind goes back to a snapshot that ends within the log. Raft then repeats the later entries,
+// which are compared with the log. Nothing is truncated or published.
 func (r *Replayer) rewind(id snapshot.ID) error {
 	if id.Offset > r.cfg.Log.LogStartOffset() {
 		held, err := r.header(id.Offset - 1)

@@ -11,8 +11,8 @@ import (
 	"github.com/klamm/klamm/storage/vfs"
 )
 
-// WriteBootstrap writes the 0-0 checkpoint as Kafka's format tool does: recs
-// are what the first leader puts into the empty log. The directory exists.
+// WriteBootstrap writes the 0-0 checkpoint as Kafka's format tool does. recs are the records that
+// the first leader appends to the empty log. The directory must exist.
 func WriteBootstrap(fsys vfs.FS, dir string, nowMs int64, quorum Quorum, recs []record.Record) error {
 	path := filepath.Join(dir, bootstrapID.FileName())
 	part := path + partSuffix
@@ -31,7 +31,7 @@ func WriteBootstrap(fsys vfs.FS, dir string, nowMs int64, quorum Quorum, recs []
 	return publish(fsys, part, path)
 }
 
-// ReadBootstrap reads the 0-0 checkpoint; ok is false where there is none.
+// ReadBootstrap reads the 0-0 checkpoint. ok is false if there is none.
 func ReadBootstrap(fsys vfs.FS, dir string) (h Header, recs []record.Record, ok bool, err error) {
 	h, err = Read(fsys, dir, bootstrapID, func(rec record.Record) error {
 		recs = append(recs, rec)

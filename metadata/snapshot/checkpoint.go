@@ -11,8 +11,7 @@ import (
 	"github.com/klamm/klamm/storage/vfs"
 )
 
-// Writer writes a checkpoint that Raft knows nothing of: an observer's own, or
-// one that it fetches.
+// Writer writes a checkpoint without a Raft sidecar: an observer's own, or one that it fetches.
 type Writer struct {
 	fs   vfs.FS
 	dir  string
@@ -23,7 +22,7 @@ type Writer struct {
 	size int64
 }
 
-// Create begins a checkpoint; nothing of it counts before Close.
+// Create starts a checkpoint, which becomes visible only at Close.
 func Create(fsys vfs.FS, dir string, id ID) (*Writer, error) {
 	if id == bootstrapID {
 		return nil, errors.New("create checkpoint: the log is empty")
@@ -36,10 +35,10 @@ func Create(fsys vfs.FS, dir string, id ID) (*Writer, error) {
 	return &Writer{fs: fsys, dir: dir, id: id, part: part, file: f, out: newFileWriter(f)}, nil
 }
 
-// Size is how many bytes were written.
+// Size returns the number of bytes written.
 func (w *Writer) Size() int64 { return w.size }
 
-// Write takes the next bytes of the file.
+// Write appends to the file.
 func (w *Writer) Write(p []byte) (int, error) {
 	n, err := w.out.Write(p)
 	w.size += int64(n)
@@ -49,8 +48,8 @@ func (w *Writer) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// Close verifies what was written and publishes it. After an error there is no
-// such checkpoint, unless there was one before.
+// Close verifies the checkpoint and publishes it. After an error it does not exist, unless it
+// existed before.
 func (w *Writer) Close() error {
 	err := w.out.flush()
 	if err == nil {
@@ -70,7 +69,7 @@ func (w *Writer) Close() error {
 	return publish(w.fs, w.part, filepath.Join(w.dir, w.id.FileName()))
 }
 
-// Cancel throws away what was written.
+// Cancel discards what was written.
 func (w *Writer) Cancel() error {
 	if w.file == nil {
 		return nil
@@ -80,7 +79,7 @@ func (w *Writer) Cancel() error {
 	return errors.Join(f.Close(), w.fs.Remove(w.part))
 }
 
-// RemoveUnfinished removes what an earlier life left unfinished.
+// RemoveUnfinished removes the temporary files that an earlier process left behind.
 func RemoveUnfinished(fsys vfs.FS, dir string) error {
 	entries, err := fsys.ReadDir(dir)
 	if err != nil {
@@ -97,8 +96,8 @@ func RemoveUnfinished(fsys vfs.FS, dir string) error {
 	return nil
 }
 
-// Reap removes all but the newest checkpoints of a directory whose node is no voter.
-// Where it has been one, Raft may still mean older ones.
+// Reap removes all but the newest checkpoints of a node that is not a voter. It keeps older ones
+// that Raft's sidecars refer to, in case the node was a voter before.
 func Reap(fsys vfs.FS, dir string) error {
 	ids, err := Checkpoints(fsys, dir)
 	if err != nil {

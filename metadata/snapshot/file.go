@@ -31,7 +31,7 @@ func reader(f vfs.File) (*bufio.Reader, error) {
 	return bufio.NewReaderSize(io.NewSectionReader(f, 0, size), 64<<10), nil
 }
 
-// freeze makes a checkpoint read-only, as Kafka does, and its bytes durable.
+// freeze makes a checkpoint read-only, as Kafka does, and syncs it.
 func freeze(f vfs.File) error {
 	if file := f.OS(); file != nil {
 		if err := file.Chmod(0o400); err != nil {
@@ -41,7 +41,7 @@ func freeze(f vfs.File) error {
 	return f.Sync()
 }
 
-// publish gives a synced file its name, durably.
+// publish durably renames a synced file.
 func publish(fsys vfs.FS, from, to string) error {
 	if err := fsys.Rename(from, to); err != nil {
 		return fmt.Errorf("publish %s: %w", to, err)

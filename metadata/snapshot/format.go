@@ -12,21 +12,20 @@ import (
 	"github.com/klamm/klamm/protocol/batch"
 )
 
-// A batch of a checkpoint is closed at either bound, as those of the log are.
+// A checkpoint's batch is closed at either limit, like the log's batches.
 const (
 	maxBatchRecords = 10_000
 	maxBatchBytes   = 1 << 20
 )
 
-// Header is what a checkpoint says beside the image's records.
+// Header is a checkpoint's content apart from the image's records.
 type Header struct {
-	LastTimestampMs int64 // of the last record of the log that is contained
+	LastTimestampMs int64 // of the last log record that the checkpoint covers
 	// KRaft is the state of a dynamic quorum (KIP-853).
 	KRaft Quorum
 }
 
-// Quorum is what the control records of the log say of the quorum. It is never
-// modified once made.
+// Quorum is the state from the log's control records. It is never modified.
 type Quorum struct {
 	Version int16          // kraft.version; 0 = static quorum
 	Voters  *record.Voters // nil in a static quorum
@@ -106,8 +105,8 @@ func (e *encoder) write(b batch.Batch) {
 	e.err = err
 }
 
-// Decode reads a whole checkpoint and hands over the image's records in order.
-// Errors name the byte position. An error of each is returned as it is.
+// Decode reads a whole checkpoint and passes the image's records to each, in order. Errors name the
+// byte position, and wrap any error of each.
 func Decode(src io.Reader, each func(record.Record) error) (Header, error) {
 	var d decoder
 	err := scan(src, func(b batch.Batch) error {
@@ -121,7 +120,7 @@ func Decode(src io.Reader, each func(record.Record) error) (Header, error) {
 	return d.header, err
 }
 
-// decoder follows the control records.
+// decoder collects the control records.
 type decoder struct {
 	header Header
 	begun  bool
@@ -146,8 +145,8 @@ func (d *decoder) control(c record.Control) error {
 	return nil
 }
 
-// scan walks a checkpoint's batches and checks that it is whole: CRCs, offsets
-// without a gap, a control batch first and a footer last.
+// scan walks a checkpoint's batches and checks that it is intact: valid CRCs, contiguous offsets, a
+// control batch first and a footer last.
 func scan(src io.Reader, each func(batch.Batch) error) error {
 	s := record.NewScanner(src)
 	var next int64

@@ -43,8 +43,8 @@ func decode(t testing.TB, data []byte) (Header, []record.Record) {
 	return h, recs
 }
 
-// sameTimes gives every batch of a checkpoint one time: Kafka's writer takes
-// the clock for each.
+// sameTimes gives all batches of a checkpoint the same timestamp. Kafka's writer reads the clock
+// for each.
 func sameTimes(t *testing.T, data []byte, ms int64) []byte {
 	t.Helper()
 	out := bytes.Clone(data)
@@ -61,8 +61,7 @@ func sameTimes(t *testing.T, data []byte, ms int64) []byte {
 	return out
 }
 
-// Kafka's checkpoints come out byte for byte when they are decoded and encoded
-// again, but for the clock's times.
+// Kafka's checkpoints survive decoding and encoding byte for byte, except for the batch timestamps.
 func TestKafkasCheckpoints(t *testing.T) {
 	for _, c := range []struct {
 		path    string
@@ -126,7 +125,7 @@ func TestBootstrapIsWhatFormatWrites(t *testing.T) {
 	}
 }
 
-// As the real file is made read-only, a second format must be able to replace it.
+// The file is read-only, but formatting again must be able to replace it.
 func TestBootstrapOnDisk(t *testing.T) {
 	dir := t.TempDir()
 	for range 2 {
@@ -162,7 +161,8 @@ func TestManyRecordsTakeSeveralBatches(t *testing.T) {
 		}
 		rest = next
 	}
-	// Header, two of 10,000 records, 5 with the first long one, the second, footer.
+	// The header, two batches of 10,000 records, one of 5 records with the first long one, the
+	// second long one, and the footer.
 	if batches != 6 {
 		t.Errorf("%d batches, want 6", batches)
 	}
@@ -257,9 +257,8 @@ func TestFileNames(t *testing.T) {
 	}
 }
 
-// Whatever the bytes are: no panic, and what is read is written so that it
-// reads the same. Most damage ends at a CRC; with the CRCs put right it gets
-// to the records.
+// No input causes a panic, and every decoded checkpoint survives a round trip. Most damage fails a
+// CRC check, so the input is also tried with corrected CRCs.
 func FuzzDecode(f *testing.F) {
 	f.Add(readFile(f, "testdata/static-0-0.checkpoint"))
 	f.Add(readFile(f, kafkaBootstrap))

@@ -15,14 +15,14 @@ import (
 	"github.com/klamm/klamm/storage/vfs"
 )
 
-// ID is what a checkpoint holds: everything below Offset, whose last record was
-// written in Epoch.
+// ID identifies a checkpoint. It covers the records below Offset, the last of which was written in
+// Epoch.
 type ID struct {
 	Offset int64 // exclusive
 	Epoch  protocol.ControllerEpoch
 }
 
-// bootstrapID is the name under which an empty log's first records lie.
+// bootstrapID is the ID of the checkpoint that holds the bootstrap records.
 var bootstrapID = ID{}
 
 const (
@@ -30,7 +30,7 @@ const (
 	partSuffix       = ".part"
 )
 
-// FileName is the checkpoint's name in the metadata directory.
+// FileName returns the checkpoint's name in the metadata directory.
 func (id ID) FileName() string {
 	return fmt.Sprintf("%020d-%010d%s", id.Offset, id.Epoch, checkpointSuffix)
 }

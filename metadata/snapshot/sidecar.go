@@ -20,8 +20,8 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// sidecar is what Raft must know of a snapshot. On disk it is a line of JSON
-// and a line with the CRC-32C of the first, in hexadecimal.
+// sidecar is Raft's metadata for a snapshot. On disk it is a line of JSON, followed by a line with
+// its CRC-32C in hexadecimal.
 type sidecar struct {
 	Version            int    `json:"version"`
 	Index              uint64 `json:"index"`
@@ -32,10 +32,11 @@ type sidecar struct {
 	Size               int64  `json:"size"`       // of the checkpoint
 }
 
-// IsSidecar tells the files that make a checkpoint a snapshot of Raft's.
+// IsSidecar reports whether a file is a sidecar, which makes a checkpoint a Raft snapshot.
 func IsSidecar(name string) bool { return strings.HasSuffix(name, sidecarSuffix) }
 
-// snapshotID is the snapshot's name for Raft, and its sidecar's but for the suffix.
+// snapshotID returns Raft's name for a snapshot, which is the sidecar's file name without the
+// suffix.
 func snapshotID(index, term uint64) string { return fmt.Sprintf("%020d-%010d", index, term) }
 
 func (s *sidecar) meta() raftlog.SnapshotMeta {

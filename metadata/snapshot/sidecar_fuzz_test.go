@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// FuzzSidecar reads a sidecar of any content, its checksum right: what is read is
-// written and read the same.
+// FuzzSidecar reads arbitrary sidecars with a correct checksum. An accepted one survives a round
+// trip.
 func FuzzSidecar(f *testing.F) {
 	for _, s := range []sidecar{
 		{Version: sidecarVersion, Index: 7, Term: 2, Configuration: []byte{0x81, 0xa7}, ConfigurationIndex: 1, Checkpoint: "00000000000000000010-0000000002.checkpoint", Size: 1000},

@@ -10,7 +10,7 @@ import (
 	"github.com/klamm/klamm/storage/vfs"
 )
 
-// sink takes one snapshot. Its methods are called one after the other.
+// sink receives one snapshot. It is not safe for concurrent use.
 type sink struct {
 	store    *Store
 	id       string
@@ -18,15 +18,15 @@ type sink struct {
 	part     string
 	file     vfs.File // nil once closed
 	out      *fileWriter
-	preamble []byte // until it is whole
+	preamble []byte // the part of the preamble received so far
 	size     int64  // of the checkpoint so far
-	err      error  // of an earlier Write: the snapshot is lost
+	err      error  // from an earlier Write; the snapshot cannot be completed
 }
 
-// ID is the snapshot's name for List and Open.
+// ID returns the snapshot's name for List and Open.
 func (s *sink) ID() string { return s.id }
 
-// Write takes the next bytes of the stream.
+// Write appends to the stream.
 func (s *sink) Write(p []byte) (int, error) {
 	if s.err != nil {
 		return 0, s.err
@@ -41,8 +41,8 @@ func (s *sink) Write(p []byte) (int, error) {
 	return taken + n, s.err
 }
 
-// Close verifies what was written and publishes it. After an error, and after
-// a power cut before it returned nil, there is no such snapshot.
+// Close verifies the snapshot and publishes it. The snapshot is guaranteed to exist only after
+// Close has returned nil.
 func (s *sink) Close() error {
 	if s.file == nil {
 		return nil
@@ -89,8 +89,8 @@ func (s *sink) publish() error {
 	return s.publishSidecar(checkpoint)
 }
 
-// publishCheckpoint renames the file, or keeps one of the same name that is
-// whole: another snapshot points at it, or a peer reads it.
+// publishCheckpoint renames the file, unless an intact checkpoint has that name. Another snapshot
+// may refer to that one, or a peer may be reading it.
 func (s *sink) publishCheckpoint(id ID) error {
 	path := filepath.Join(s.store.dir, id.FileName())
 	if f, err := s.store.fs.Open(path); err == nil {
@@ -100,7 +100,7 @@ func (s *sink) publishCheckpoint(id ID) error {
 		}
 		if err = errors.Join(err, f.Close()); err == nil {
 			s.size = size
-			// It may have been renamed in a life that ended before the sync.
+			// An earlier process may have renamed it and crashed before the sync.
 			return errors.Join(s.store.fs.SyncDir(s.store.dir), s.store.fs.Remove(s.part))
 		}
 		s.store.log.Warn().Err(err).Msg("replacing a damaged checkpoint")
@@ -143,7 +143,7 @@ func (s *sink) closeFile() error {
 	return f.Close()
 }
 
-// Cancel throws the snapshot away.
+// Cancel discards the snapshot.
 func (s *sink) Cancel() error {
 	if s.err == nil {
 		s.err = errors.New("snapshot was cancelled")

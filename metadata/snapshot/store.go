@@ -17,8 +17,8 @@ import (
 	"github.com/klamm/klamm/storage/vfs"
 )
 
-// retain is how many snapshots are kept: the newest, and one to fall back to
-// while a peer still reads the older or should the newest be damaged.
+// retain is the number of snapshots to keep: the newest, and the one before, in case a peer is
+// still reading it or the newest is damaged.
 const retain = 2
 
 // Store keeps Raft's snapshots as checkpoints. It implements raftlog.SnapshotStore.
@@ -26,13 +26,13 @@ type Store struct {
 	fs    vfs.FS
 	dir   string // __cluster_metadata-0
 	log   zerolog.Logger
-	parts atomic.Int64 // names of unfinished files
+	parts atomic.Int64 // numbers the temporary files
 }
 
 var _ raftlog.SnapshotStore = (*Store)(nil)
 
-// OpenStore opens the store of a metadata directory and removes what an
-// earlier life left unfinished.
+// OpenStore opens the store of a metadata directory, and removes the temporary files that an
+// earlier process left behind.
 func OpenStore(fsys vfs.FS, dir string, log zerolog.Logger) (*Store, error) {
 	if err := RemoveUnfinished(fsys, dir); err != nil {
 		return nil, fmt.Errorf("open snapshots: %w", err)
@@ -40,9 +40,8 @@ func OpenStore(fsys vfs.FS, dir string, log zerolog.Logger) (*Store, error) {
 	return &Store{fs: fsys, dir: dir, log: log.With().Str("component", "snapshot").Logger()}, nil
 }
 
-// List returns the snapshots, highest index first. A sidecar that can not be
-// read, or whose checkpoint is gone, is an error: Raft's log may have been
-// trimmed behind it, so that leaving it out would leave a gap.
+// List returns the snapshots, highest index first. An unreadable sidecar or a missing checkpoint is
+// an error. Raft's log may have been trimmed up to that snapshot, so omitting it would leave a gap.
 func (s *Store) List() ([]raftlog.SnapshotMeta, error) {
 	sidecars, err := s.sidecars()
 	if err != nil {
@@ -64,7 +63,7 @@ func (s *Store) List() ([]raftlog.SnapshotMeta, error) {
 	return metas, nil
 }
 
-// sidecars returns what is in the sidecars, highest index first.
+// sidecars reads all sidecars, highest index first.
 func (s *Store) sidecars() ([]*sidecar, error) {
 	entries, err := s.fs.ReadDir(s.dir)
 	if err != nil {
@@ -84,8 +83,8 @@ func (s *Store) sidecars() ([]*sidecar, error) {
 	return all, nil
 }
 
-// Newest is the newest snapshot that Raft has in a directory, and the checkpoint
-// that it is; ok is false where there is none. It changes nothing.
+// Newest returns Raft's newest snapshot in a directory, and its checkpoint. ok is false if there is
+// none. It changes nothing.
 func Newest(fsys vfs.FS, dir string) (meta raftlog.SnapshotMeta, id ID, ok bool, err error) {
 	sidecars, err := (&Store{fs: fsys, dir: dir}).sidecars()
 	if err != nil || len(sidecars) == 0 {
@@ -95,9 +94,8 @@ func Newest(fsys vfs.FS, dir string) (meta raftlog.SnapshotMeta, id ID, ok bool,
 	return sidecars[0].meta(), id, true, nil
 }
 
-// Open returns a snapshot as a stream that Restore and a peer's Sink take. The
-// checkpoint has been verified from end to end before the first byte is read:
-// Raft tries an older one where Open fails, but not where reading does.
+// Open returns a snapshot as a stream for Restore or for a peer's sink. It verifies the whole
+// checkpoint first, because Raft tries an older snapshot if Open fails, but not if a read fails.
 func (s *Store) Open(id string) (raftlog.SnapshotMeta, io.ReadCloser, error) {
 	sc, err := readSidecar(s.fs, filepath.Join(s.dir, id+sidecarSuffix))
 	if err != nil {
@@ -127,7 +125,7 @@ type openSnapshot struct {
 
 func (o *openSnapshot) Close() error { return o.file.Close() }
 
-// Create begins a snapshot; nothing of it counts before its sink is closed.
+// Create starts a snapshot, which becomes visible only when its sink is closed.
 func (s *Store) Create(meta raftlog.SnapshotMeta) (raftlog.SnapshotSink, error) {
 	id := snapshotID(meta.Index, meta.Term)
 	part := filepath.Join(s.dir, fmt.Sprintf("%s.%d%s%s", id, s.parts.Add(1), checkpointSuffix, partSuffix))
@@ -138,8 +136,8 @@ func (s *Store) Create(meta raftlog.SnapshotMeta) (raftlog.SnapshotSink, error) 
 	return &sink{store: s, id: id, meta: meta, part: part, file: f, out: newFileWriter(f)}, nil
 }
 
-// reap removes all but the newest snapshots: sidecars first, durably, so that
-// none is ever without its checkpoint.
+// reap removes all but the newest snapshots. It durably removes the sidecars first, so that no
+// sidecar is ever without its checkpoint.
 func (s *Store) reap() error {
 	sidecars, err := s.sidecars()
 	if err != nil || len(sidecars) <= retain {

@@ -117,8 +117,8 @@ func TestSnapshotIsReadBack(t *testing.T) {
 	}
 }
 
-// Raft may snapshot twice at one offset of the metadata log, when only entries
-// of its own lie between. The checkpoint stays as it is.
+// Raft may take two snapshots at one offset of the metadata log, if only its internal entries lie
+// between them. The checkpoint is not rewritten.
 func TestTwoSnapshotsOfOneCheckpoint(t *testing.T) {
 	fsys := vfs.NewMem()
 	s := openStore(t, fsys)
@@ -311,10 +311,9 @@ func checkError(t *testing.T, what string, err error, want string) {
 	}
 }
 
-// The power goes at every change that a snapshot makes, the removal of the
-// oldest one included. Whatever the disk holds then, the store opens, what it
-// lists is whole, nothing that was closed is missing, and a snapshot can be
-// taken again.
+// The power is cut at every disk operation of a snapshot, including the removal of the oldest one.
+// Afterwards the store opens, the listed snapshots are intact, no closed snapshot is missing, and a
+// new one can be taken.
 func TestPowerCut(t *testing.T) {
 	checkpoint := readFile(t, kafkaCheckpoint)
 	rng := rand.New(rand.NewPCG(4, 4))

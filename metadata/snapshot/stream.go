@@ -40,7 +40,7 @@ func parsePreamble(p []byte) (ID, error) {
 	return id, nil
 }
 
-// WritePreamble begins a stream that Store takes; the checkpoint follows.
+// WritePreamble starts a stream for Store. The checkpoint must follow.
 func WritePreamble(w io.Writer, id ID) (int64, error) {
 	n, err := w.Write(appendPreamble(nil, id))
 	return int64(n), err
