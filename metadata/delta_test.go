@@ -14,7 +14,7 @@ import (
 )
 
 // A record's cause is not part of the state.
-func TestCauseIsNoState(t *testing.T) {
+func TestCauseIsNotState(t *testing.T) {
 	digests := map[string]bool{}
 	for _, cause := range []string{"", "CreateAcls by User:a", "AlterUserScramCredentials by User:b"} {
 		delta := NewDelta(Empty())
@@ -100,7 +100,7 @@ func TestClearedELRIsAChange(t *testing.T) {
 			topic, _ := after.Topic("a")
 			p, _ := topic.Partition(int32(id))
 			if p.PartitionEpoch != want || len(p.ELR)+len(p.LastKnownELR) > 0 {
-				t.Errorf("topic %q, partition %d: %+v, want epoch %d and nobody eligible", name, id, p, want)
+				t.Errorf("topic %q, partition %d: %+v, want epoch %d and an empty ELR", name, id, p, want)
 			}
 		}
 	}

@@ -77,13 +77,13 @@ func TestContract(t *testing.T) {
 		"applies in order and returns offsets":         appliesInOrder,
 		"refuses a wrong epoch":                        refusesWrongEpoch,
 		"refuses after the leadership is lost":         refusesAfterLoss,
-		"tells nothing of an entry after the deadline": unknownAfterDeadline,
+		"reports an unknown outcome after the deadline": unknownAfterDeadline,
 		"does not append after the deadline":           notAppendedAfterDeadline,
 		"ends with the state machine's error":          endsWithApplyError,
 		"ends when the first entry is skipped":         endsWhenFirstEntrySkipped,
 		"restores the newest snapshot at a restart":    restoresSnapshot,
 		"applies again after a restart":                appliesAgain,
-		"ends with a snapshot that can not be read":    endsWithBrokenSnapshot,
+		"ends with a snapshot that cannot be read":    endsWithBrokenSnapshot,
 		"knows its own progress":                       knowsProgress,
 		"refuses an entry that is too large":           refusesTooLarge,
 	}
@@ -308,7 +308,7 @@ func endsWithApplyError(t *testing.T, impl implementation) {
 	l := impl.open(t, m, &snapshots{})
 	r := run(t, l)
 	cur := leading(t, l, "leadership", isLeading)
-	boom := errors.New("can not be applied")
+	boom := errors.New("cannot be applied")
 	m.mu.Lock()
 	m.onApply = func(raftlog.Entry) error { return boom }
 	m.mu.Unlock()

@@ -179,7 +179,7 @@ func TestFailedWriteStops(t *testing.T) {
 	logs.guarded.Store(true)
 	db.err = errors.New("input/output error")
 	if unguarded(func() { _ = logs.StoreLog(&raft.Log{Index: 1}) }) {
-		t.Error("the library was told of a failed append")
+		t.Error("the library saw a failed append")
 	}
 	if err := logs.fail.get(); !errors.Is(err, db.err) {
 		t.Errorf("failure: %v", err)
@@ -205,7 +205,7 @@ func TestHangingWriteStops(t *testing.T) {
 			logs.guarded.Store(true)
 			start := time.Now()
 			if unguarded(func() { _ = logs.StoreLog(&raft.Log{Index: 1}) }) {
-				t.Error("the library was told of a hanging append")
+				t.Error("the library saw a hanging append")
 			}
 			if took := time.Since(start); took != want {
 				t.Errorf("in the way %t: it took %s, want %s", inTheWay, took, want)

@@ -26,9 +26,9 @@ func TestNextChange(t *testing.T) {
 		want    string
 	}{
 		{"as it is", []raft.Server{member(one, raft.Voter)}, []Voter{one}, nil, ""},
-		{"a guest is fed", []raft.Server{member(one, raft.Voter)}, []Voter{one}, []Voter{two}, "0 of 2"},
-		{"a guest gets no vote", []raft.Server{member(one, raft.Voter), member(two, raft.Nonvoter)}, []Voter{one}, []Voter{two}, ""},
-		{"a guest that is named gets it", []raft.Server{member(one, raft.Voter), member(two, raft.Nonvoter)}, []Voter{one, two}, []Voter{two}, "1 of 2"},
+		{"an invited node is added as a non-voter", []raft.Server{member(one, raft.Voter)}, []Voter{one}, []Voter{two}, "0 of 2"},
+		{"an invited node is not promoted", []raft.Server{member(one, raft.Voter), member(two, raft.Nonvoter)}, []Voter{one}, []Voter{two}, ""},
+		{"an invited node is promoted once the log lists it", []raft.Server{member(one, raft.Voter), member(two, raft.Nonvoter)}, []Voter{one, two}, []Voter{two}, "1 of 2"},
 		{"named and unknown", []raft.Server{member(one, raft.Voter)}, []Voter{one, two}, nil, "0 of 2"},
 		{"given up", []raft.Server{member(one, raft.Voter), member(two, raft.Nonvoter)}, []Voter{one}, nil, "2 of 2"},
 		{"removed", []raft.Server{member(one, raft.Voter), member(two, raft.Voter)}, []Voter{one}, nil, "2 of 2"},
@@ -37,7 +37,7 @@ func TestNextChange(t *testing.T) {
 		{"the leader itself", []raft.Server{member(one, raft.Voter), member(two, raft.Voter)}, []Voter{two}, nil, "3 of 1"},
 		{"others before the leader", []raft.Server{member(one, raft.Voter), member(two, raft.Voter), member(three, raft.Voter)}, []Voter{two}, nil, "2 of 3"},
 		{"static", []raft.Server{member(one, raft.Voter)}, []Voter{{ID: 1}, {ID: 2}}, nil, ""},
-		{"nobody is named", []raft.Server{member(one, raft.Voter)}, nil, nil, ""},
+		{"the log lists no voters", []raft.Server{member(one, raft.Voter)}, nil, nil, ""},
 	} {
 		got := ""
 		if next, ok := nextChange(func(v Voter) raft.ServerID { return v.peer().server() }, tt.members, tt.voters, tt.invited, one.peer().server()); ok {

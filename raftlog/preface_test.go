@@ -208,7 +208,7 @@ func TestGreeting(t *testing.T) {
 			}
 			plain := strings.ReplaceAll(tt.want, `\`, "")
 			if !strings.Contains(err.Error(), plain) {
-				t.Errorf("the caller is told %q, want %q", err, plain)
+				t.Errorf("the caller gets %q, want %q", err, plain)
 			}
 			_ = server.Close()
 			server.wait() // take has logged

@@ -356,11 +356,11 @@ func TestLeadershipState(t *testing.T) {
 	_, seq := o.lastNotification()
 	select {
 	case <-changed:
-		t.Error("leadership was published before office was taken")
+		t.Error("leadership was published before it was acquired")
 	default:
 	}
 	if !o.acquire(seq, Leadership{Leading: true, Epoch: 3, Leader: 1}) || !o.leadsIn(3) || o.leadsIn(4) {
-		t.Error("office was not taken")
+		t.Error("leadership was not acquired")
 	}
 	<-changed
 	o.follow(2, 3)
@@ -374,7 +374,7 @@ func TestLeadershipState(t *testing.T) {
 	// The leadership is lost and regained between two reads.
 	o.notify(true)
 	if o.acquire(seq, Leadership{Leading: true, Epoch: 3, Leader: 1}) {
-		t.Error("office was taken on an old word")
+		t.Error("leadership was acquired after a stale notification")
 	}
 	// The library blocks on each notification, so notify must not depend on readers.
 	for i := range 1000 {

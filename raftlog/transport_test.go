@@ -147,10 +147,10 @@ func TestAcks(t *testing.T) {
 	step(2, 12, 7, 12, 12, 7)
 	a.note("2", 1, 99, t0, 0) // from an earlier term
 	if got := a.in("2", 2).index; got != 12 {
-		t.Errorf("an old answer changed it to %d", got)
+		t.Errorf("an old response changed it to %d", got)
 	}
 	if got := a.in("2", 3).index; got != 0 {
-		t.Errorf("acked %d in a term without answers", got)
+		t.Errorf("acked %d in a term without responses", got)
 	}
 }
 
@@ -212,7 +212,7 @@ func TestFailureWaitsForThePeer(t *testing.T) {
 		name string
 		end  func(t *transport, leads *atomic.Bool)
 	}{
-		{"the peer answers", func(t *transport, _ *atomic.Bool) { t.acks.note("2", 5, 0, time.Now(), 0) }},
+		{"the peer responds", func(t *transport, _ *atomic.Bool) { t.acks.note("2", 5, 0, time.Now(), 0) }},
 		{"another leads", func(_ *transport, leads *atomic.Bool) { leads.Store(false) }},
 		{"the node stops", func(t *transport, _ *atomic.Bool) { close(t.closed) }},
 	} {
@@ -229,7 +229,7 @@ func TestFailureWaitsForThePeer(t *testing.T) {
 				}()
 				time.Sleep(time.Minute)
 				if done.Load() {
-					t.Error("the call came back without an answer")
+					t.Error("the call returned without a response")
 				}
 				test.end(trans, &leads)
 				time.Sleep(awaitPause + time.Millisecond)

@@ -119,7 +119,7 @@ func TestUninvitedNodeIsRemoved(t *testing.T) {
 	lead := d.propose("a", 0, 1, 2)
 	for range 2 {
 		d.engine(lead).Invite(d.voters[3])
-		d.await("it to be fed", func() bool { m, _ := d.engine(lead).Member(d.voters[3]); return m.Member })
+		d.await("it to become a member", func() bool { m, _ := d.engine(lead).Member(d.voters[3]); return m.Member })
 		d.engine(lead).Uninvite(d.voters[3])
 		d.await("it to be left", func() bool { m, _ := d.engine(lead).Member(d.voters[3]); return !m.Member })
 	}

@@ -91,8 +91,8 @@ const maxFetchBytes = 8 << 20
 
 // Backoff after a failed round. defaultBackoff is Kafka's controller.quorum.retry.backoff.ms.
 const (
-	firstPause = 20 * time.Millisecond
-	maxPause   = 500 * time.Millisecond
+	defaultBackoff = 20 * time.Millisecond
+	maxBackoff     = 500 * time.Millisecond
 )
 
 // warnAfter is how long fetches fail before one warning is logged. An election takes less.
@@ -139,7 +139,7 @@ func New(cfg Config, log zerolog.Logger) *Follower {
 	if cfg.RequestTimeout == 0 {
 		cfg.RequestTimeout = 2 * time.Second
 	}
-	cfg.RetryBackoff = cmp.Or(cfg.RetryBackoff, firstPause)
+	cfg.RetryBackoff = cmp.Or(cfg.RetryBackoff, defaultBackoff)
 	cfg.FetchMaxBytes, cfg.SnapshotMaxBytes = cmp.Or(cfg.FetchMaxBytes, maxFetchBytes), cmp.Or(cfg.SnapshotMaxBytes, maxFetchBytes)
 	f := &Follower{
 		cfg: cfg, log: log.With().Str("component", "follower").Logger(),
@@ -217,18 +217,18 @@ func (e errTryAgain) Unwrap() error { return e.error }
 
 // errNewLeader is the result of a round that discovered another leader, which the next round
 // fetches from.
-var errNews error = errTryAgain{errors.New("the leader has changed")}
+var errNewLeader error = errTryAgain{errors.New("the leader has changed")}
 
 // Run follows the log until ctx is done.
 func (f *Follower) Run(ctx context.Context) error {
 	defer f.disconnect()
-	pause := f.cfg.RetryBackoff
+	backoff := f.cfg.RetryBackoff
 	var failingSince time.Time
 	for {
 		if f.cfg.Due != nil {
 			f.cfg.Due(ctx, func() { // an idle follower must not report a leader
 				f.lost()
-				pause, f.failing, failingSince = f.cfg.RetryBackoff, false, time.Time{}
+				backoff, f.failing, failingSince = f.cfg.RetryBackoff, false, time.Time{}
 			})
 		}
 		err := f.round(ctx)
@@ -240,9 +240,9 @@ func (f *Follower) Run(ctx context.Context) error {
 			if f.failing {
 				f.log.Info().Msg("fetching metadata again")
 			}
-			pause, f.failing, failingSince = f.cfg.RetryBackoff, false, time.Time{}
+			backoff, f.failing, failingSince = f.cfg.RetryBackoff, false, time.Time{}
 			continue
-		case errors.Is(err, errNews):
+		case errors.Is(err, errNewLeader):
 			continue // keep the backoff: all controllers may name a deposed leader
 		case !errors.As(err, &again):
 			return err
@@ -254,10 +254,10 @@ func (f *Follower) Run(ctx context.Context) error {
 			f.failing = true
 			f.log.Warn().Err(err).Msg("failed to fetch metadata; retrying")
 		}
-		if !wait.Sleep(ctx, pause) {
+		if !wait.Sleep(ctx, backoff) {
 			return nil
 		}
-		pause = max(min(2*pause, maxPause), f.cfg.RetryBackoff)
+		backoff = max(min(2*backoff, maxBackoff), f.cfg.RetryBackoff)
 	}
 }
 
@@ -268,20 +268,20 @@ func (f *Follower) round(ctx context.Context) error {
 		f.lost()
 		return tryAgain("connect to controller %s: %w", addr, err)
 	}
-	req, asked := f.request()
-	witness, err := f.witness(req, asked.epoch)
+	req, sent := f.request()
+	witness, err := f.witness(req, sent.epoch)
 	if err != nil {
 		return err
 	}
-	answer, err := f.ask(ctx, req, f.cfg.MaxWait+f.cfg.RequestTimeout)
+	response, err := f.send(ctx, req, f.cfg.MaxWait+f.cfg.RequestTimeout)
 	if err != nil {
 		f.lost()
 		return tryAgain("fetch from controller %s: %w", addr, err)
 	}
-	resp, ok := answer.(*kmsg.FetchResponse)
+	resp, ok := response.(*kmsg.FetchResponse)
 	if !ok {
 		f.lost()
-		return tryAgain("controller %s responded to a fetch with %T", addr, answer)
+		return tryAgain("controller %s responded to a fetch with %T", addr, response)
 	}
 	if code := protocol.Error(resp.ErrorCode); code != protocol.None {
 		f.lost()
@@ -299,20 +299,20 @@ func (f *Follower) round(ctx context.Context) error {
 	for _, b := range resp.Brokers {
 		endpoints[protocol.NodeID(b.NodeID)] = hostPort(b.Host, b.Port)
 	}
-	follow, err := f.hear(protocol.Error(p.ErrorCode), p.CurrentLeader.LeaderID, p.CurrentLeader.LeaderEpoch, endpoints)
+	follow, err := f.handleLeader(protocol.Error(p.ErrorCode), p.CurrentLeader.LeaderID, p.CurrentLeader.LeaderEpoch, endpoints)
 	if err != nil {
 		return err
 	}
 	if !follow {
-		return errNews
+		return errNewLeader
 	}
 	if witness != nil {
-		return f.compare(witness, asked.epoch, p)
+		return f.compare(witness, sent.epoch, p)
 	}
-	if err := f.take(ctx, asked, p); err != nil || p.DivergingEpoch.Epoch >= 0 {
+	if err := f.handleResponse(ctx, sent, p); err != nil || p.DivergingEpoch.Epoch >= 0 {
 		return err
 	}
-	return f.trust(asked.epoch)
+	return f.trust(sent.epoch)
 }
 
 // position is this node's state when it sent a fetch.
@@ -323,7 +323,7 @@ type position struct {
 
 func (f *Follower) request() (*kmsg.FetchRequest, position) {
 	f.mu.Lock()
-	asked := position{epoch: f.epoch}
+	sent := position{epoch: f.epoch}
 	f.mu.Unlock()
 	req := kmsg.NewPtrFetchRequest()
 	req.ClusterID = &f.cfg.ClusterID
@@ -334,30 +334,30 @@ func (f *Follower) request() (*kmsg.FetchRequest, position) {
 	topic.Topic, topic.TopicID = protocol.MetadataTopic, protocol.MetadataTopicID
 	p := kmsg.NewFetchRequestTopicPartition()
 	var lastEpoch protocol.LeaderEpoch
-	asked.offset, lastEpoch = f.cfg.Replica.End()
-	asked.epoch = max(asked.epoch, protocol.ControllerEpoch(lastEpoch)) // Raft may have appended a later epoch
-	p.CurrentLeaderEpoch, p.FetchOffset, p.LastFetchedEpoch = int32(asked.epoch), asked.offset, int32(lastEpoch)
+	sent.offset, lastEpoch = f.cfg.Replica.End()
+	sent.epoch = max(sent.epoch, protocol.ControllerEpoch(lastEpoch)) // Raft may have appended a later epoch
+	p.CurrentLeaderEpoch, p.FetchOffset, p.LastFetchedEpoch = int32(sent.epoch), sent.offset, int32(lastEpoch)
 	p.PartitionMaxBytes = f.cfg.FetchMaxBytes
 	p.ReplicaDirectoryID = f.cfg.DirectoryID
 	p.HighWatermark = f.cfg.Replica.Replayed()
 	topic.Partitions = append(topic.Partitions, p)
 	req.Topics = append(req.Topics, topic)
-	return req, asked
+	return req, sent
 }
 
 // handleResponse truncates, fetches a snapshot or appends, as the leader's response requires.
-func (f *Follower) take(ctx context.Context, asked position, p *kmsg.FetchResponseTopicPartition) error {
+func (f *Follower) handleResponse(ctx context.Context, sent position, p *kmsg.FetchResponseTopicPartition) error {
 	switch {
 	case p.DivergingEpoch.Epoch >= 0:
 		return f.cfg.Replica.Truncate(protocol.LeaderEpoch(p.DivergingEpoch.Epoch), p.DivergingEpoch.EndOffset)
 	case p.SnapshotID.EndOffset >= 0 && p.SnapshotID.Epoch >= 0:
 		id := snapshot.ID{Offset: p.SnapshotID.EndOffset, Epoch: protocol.ControllerEpoch(p.SnapshotID.Epoch)}
-		return f.fetchSnapshot(ctx, asked.epoch, id)
+		return f.fetchSnapshot(ctx, sent.epoch, id)
 	}
-	batches, err := whole(p.RecordBatches, asked.offset)
+	batches, err := whole(p.RecordBatches, sent.offset)
 	if err != nil {
 		f.lost()
-		return tryAgain("the leader's response at offset %d: %w", asked.offset, err)
+		return tryAgain("the leader's response at offset %d: %w", sent.offset, err)
 	}
 	if len(batches) > 0 {
 		if err := f.cfg.Replica.Append(batches); err != nil {

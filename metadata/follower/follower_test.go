@@ -34,13 +34,13 @@ type world struct {
 	replica *replay.Replayer
 	*Follower
 
-	answers  map[string][]any // by address: the responses in order, each a kmsg.Response or an error
-	requests []string         // the requests received
-	learned  []string
+	responses map[string][]any // by address: the responses in order, each a kmsg.Response or an error
+	requests  []string         // the requests received
+	learned   []string
 }
 
 func newWorld(t *testing.T) *world {
-	w := &world{t: t, fs: vfs.NewMem(), answers: make(map[string][]any)}
+	w := &world{t: t, fs: vfs.NewMem(), responses: make(map[string][]any)}
 	for _, d := range []string{"/data", dir} {
 		if err := w.fs.Mkdir(d); err != nil {
 			t.Fatal(err)
@@ -95,11 +95,11 @@ func (c *conn) Request(_ context.Context, req kmsg.Request) (kmsg.Response, erro
 		c.w.requests = append(c.w.requests, fmt.Sprintf("%s snapshot %d-%d at %d in %d",
 			c.addr, p.SnapshotID.EndOffset, p.SnapshotID.Epoch, p.Position, p.CurrentLeaderEpoch))
 	}
-	script := c.w.answers[c.addr]
+	script := c.w.responses[c.addr]
 	if len(script) == 0 {
-		return nil, errors.New("nobody there")
+		return nil, errors.New("connection refused")
 	}
-	c.w.answers[c.addr] = script[1:]
+	c.w.responses[c.addr] = script[1:]
 	if err, ok := script[0].(error); ok {
 		return nil, err
 	}
@@ -107,7 +107,9 @@ func (c *conn) Request(_ context.Context, req kmsg.Request) (kmsg.Response, erro
 }
 
 // script adds a response to a controller's script.
-func (w *world) says(addr string, answer any) { w.answers[addr] = append(w.answers[addr], answer) }
+func (w *world) script(addr string, response any) {
+	w.responses[addr] = append(w.responses[addr], response)
+}
 
 func (w *world) fetched(leader, epoch int32, set func(*kmsg.FetchResponseTopicPartition)) *kmsg.FetchResponse {
 	resp := kmsg.NewPtrFetchResponse()
@@ -173,7 +175,7 @@ func (w *world) expect(topics string, requests ...string) {
 		w.t.Errorf("the image has topics %q, want %q", got, topics)
 	}
 	if got, want := strings.Join(w.requests, "\n"), strings.Join(requests, "\n"); got != want {
-		w.t.Errorf("asked:\n%s\nwant:\n%s", got, want)
+		w.t.Errorf("requests:\n%s\nwant:\n%s", got, want)
 	}
 	w.requests = nil
 }
@@ -182,10 +184,10 @@ func (w *world) expect(topics string, requests ...string) {
 // above the high watermark are stored but not published.
 func TestFollowsTheLeader(t *testing.T) {
 	w := newWorld(t)
-	w.says("c1:9093", w.refused(protocol.ErrFencedLeaderEpoch, 3, 5, "c3"))
-	w.says("c3:9093", w.records(3, 5, 0, 2, "a", "b"))
-	w.says("c3:9093", w.records(3, 5, 2, 2, "c", "d"))
-	w.says("c3:9093", w.records(3, 5, 4, 4))
+	w.script("c1:9093", w.refused(protocol.ErrFencedLeaderEpoch, 3, 5, "c3"))
+	w.script("c3:9093", w.records(3, 5, 0, 2, "a", "b"))
+	w.script("c3:9093", w.records(3, 5, 2, 2, "c", "d"))
+	w.script("c3:9093", w.records(3, 5, 4, 4))
 	w.rounds(3)
 	w.expect("a b", "c1:9093 fetch 0 after epoch 0 in 0, replayed 0",
 		"c3:9093 fetch 0 after epoch 0 in 5, replayed 0", "c3:9093 fetch 2 after epoch 5 in 5, replayed 2")
@@ -206,29 +208,29 @@ func TestFollowsTheLeader(t *testing.T) {
 // them either.
 func TestDivergence(t *testing.T) {
 	w := newWorld(t)
-	w.says("c1:9093", w.refused(protocol.ErrNotLeaderForPartition, 1, 5, ""))
-	w.says("c1:9093", w.records(1, 5, 0, 2, "a", "b"))
-	w.says("c1:9093", w.records(1, 5, 2, 2, "lost", "gone"))
+	w.script("c1:9093", w.refused(protocol.ErrNotLeaderForPartition, 1, 5, ""))
+	w.script("c1:9093", w.records(1, 5, 0, 2, "a", "b"))
+	w.script("c1:9093", w.records(1, 5, 2, 2, "lost", "gone"))
 	w.rounds(3)
 	w.requests = nil
 	w.start(5)
-	w.says("c1:9093", errors.New("connection reset"))
-	w.says("c2:9093", w.refused(protocol.ErrFencedLeaderEpoch, 2, 6, ""))
-	w.says("c2:9093", w.fetched(2, 6, func(p *kmsg.FetchResponseTopicPartition) {
+	w.script("c1:9093", errors.New("connection reset"))
+	w.script("c2:9093", w.refused(protocol.ErrFencedLeaderEpoch, 2, 6, ""))
+	w.script("c2:9093", w.fetched(2, 6, func(p *kmsg.FetchResponseTopicPartition) {
 		p.HighWatermark, p.DivergingEpoch.Epoch, p.DivergingEpoch.EndOffset = 3, 5, 2
 	}))
-	w.says("c2:9093", w.records(2, 6, 2, 3, "c"))
+	w.script("c2:9093", w.records(2, 6, 2, 3, "c"))
 	w.rounds(4)
 	w.expect("a b c", "c1:9093 fetch 4 after epoch 5 in 5, replayed 0", "c2:9093 fetch 4 after epoch 5 in 5, replayed 0",
 		"c2:9093 fetch 4 after epoch 5 in 6, replayed 0", "c2:9093 fetch 2 after epoch 5 in 6, replayed 0")
 }
 
 // Committed records are never truncated. A leader that requires it stops the node.
-func TestCommittedIsNotCut(t *testing.T) {
+func TestCommittedRecordsAreNotTruncated(t *testing.T) {
 	w := newWorld(t)
-	w.says("c1:9093", w.refused(protocol.ErrNotLeaderForPartition, 1, 5, ""))
-	w.says("c1:9093", w.records(1, 5, 0, 2, "a", "b"))
-	w.says("c1:9093", w.fetched(1, 5, func(p *kmsg.FetchResponseTopicPartition) {
+	w.script("c1:9093", w.refused(protocol.ErrNotLeaderForPartition, 1, 5, ""))
+	w.script("c1:9093", w.records(1, 5, 0, 2, "a", "b"))
+	w.script("c1:9093", w.fetched(1, 5, func(p *kmsg.FetchResponseTopicPartition) {
 		p.DivergingEpoch.Epoch, p.DivergingEpoch.EndOffset = 4, 1
 	}))
 	w.rounds(2)
@@ -247,9 +249,9 @@ func TestCommittedIsNotCut(t *testing.T) {
 func TestEpochsDoNotGoBack(t *testing.T) {
 	w := newWorld(t)
 	w.start(6)
-	w.says("c1:9093", w.records(1, 5, 0, 1, "old"))
-	w.says("c2:9093", w.refused(protocol.ErrNotLeaderForPartition, 2, 6, ""))
-	w.says("c2:9093", w.records(1, 6, 0, 1, "other"))
+	w.script("c1:9093", w.records(1, 5, 0, 1, "old"))
+	w.script("c2:9093", w.refused(protocol.ErrNotLeaderForPartition, 2, 6, ""))
+	w.script("c2:9093", w.records(1, 6, 0, 1, "other"))
 	w.rounds(3)
 	w.expect("", "c1:9093 fetch 0 after epoch 0 in 6, replayed 0",
 		"c2:9093 fetch 0 after epoch 0 in 6, replayed 0", "c2:9093 fetch 0 after epoch 0 in 6, replayed 0")
@@ -279,30 +281,30 @@ func TestSnapshot(t *testing.T) {
 	damaged := bytes.Clone(file.Bytes())
 	damaged[len(damaged)/2] ^= 1
 	redirect := w.refused(protocol.ErrNotLeaderForPartition, 1, 5, "")
-	ask := w.fetched(1, 5, func(p *kmsg.FetchResponseTopicPartition) {
+	offer := w.fetched(1, 5, func(p *kmsg.FetchResponseTopicPartition) {
 		p.SnapshotID.EndOffset, p.SnapshotID.Epoch = id.Offset, int32(id.Epoch)
 	})
-	w.says("c1:9093", redirect)
-	w.says("c1:9093", w.records(1, 5, 0, 1, "a", "b"))
+	w.script("c1:9093", redirect)
+	w.script("c1:9093", w.records(1, 5, 0, 1, "a", "b"))
 	w.rounds(2)
-	for _, answers := range [][]any{
-		{ask, piece(0, 40, damaged, 0), piece(40, file.Len(), damaged, 0)},
-		{ask, piece(0, 40, file.Bytes(), 0), errors.New("connection reset")},
-		{ask, piece(0, 0, file.Bytes(), protocol.ErrSnapshotNotFound)},
-		{ask, piece(0, 40, file.Bytes(), 0), piece(40, file.Len(), file.Bytes(), 0)},
+	for _, responses := range [][]any{
+		{offer, piece(0, 40, damaged, 0), piece(40, file.Len(), damaged, 0)},
+		{offer, piece(0, 40, file.Bytes(), 0), errors.New("connection reset")},
+		{offer, piece(0, 0, file.Bytes(), protocol.ErrSnapshotNotFound)},
+		{offer, piece(0, 40, file.Bytes(), 0), piece(40, file.Len(), file.Bytes(), 0)},
 		{w.records(1, 5, 100, 101, "z")},
 	} {
 		if leader, _ := w.Leader(); leader < 0 {
 			w.turn, w.failedAddr = 0, ""
-			w.says("c1:9093", redirect)
+			w.script("c1:9093", redirect)
 			w.rounds(1)
 		}
-		for _, a := range answers {
-			w.says("c1:9093", a)
+		for _, a := range responses {
+			w.script("c1:9093", a)
 		}
 		w.rounds(1)
-		if n := len(w.answers["c1:9093"]); n > 0 {
-			t.Fatalf("%d answers were not asked for", n)
+		if n := len(w.responses["c1:9093"]); n > 0 {
+			t.Fatalf("%d responses were not requested", n)
 		}
 	}
 	if got := w.topics(); got != "x y z" {
@@ -334,10 +336,10 @@ func TestForeignBytes(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t)
-			w.says("c1:9093", w.refused(protocol.ErrNotLeaderForPartition, 1, 5, ""))
+			w.script("c1:9093", w.refused(protocol.ErrNotLeaderForPartition, 1, 5, ""))
 			bad := w.records(1, 5, 0, 2, "a", "b")
 			bad.Topics[0].Partitions[0].RecordBatches = spoil(bad.Topics[0].Partitions[0].RecordBatches)
-			w.says("c1:9093", bad)
+			w.script("c1:9093", bad)
 			w.rounds(2)
 			if w.log.LEO() != 0 {
 				t.Errorf("the log ends at %d", w.log.LEO())
@@ -349,9 +351,9 @@ func TestForeignBytes(t *testing.T) {
 // An observer writes its own checkpoints and starts from the newest.
 func TestOwnSnapshot(t *testing.T) {
 	w := newWorld(t)
-	w.says("c1:9093", w.refused(protocol.ErrNotLeaderForPartition, 1, 5, ""))
-	w.says("c1:9093", w.records(1, 5, 0, 2, "a", "b"))
-	w.says("c1:9093", w.records(1, 5, 2, 2, "c"))
+	w.script("c1:9093", w.refused(protocol.ErrNotLeaderForPartition, 1, 5, ""))
+	w.script("c1:9093", w.records(1, 5, 0, 2, "a", "b"))
+	w.script("c1:9093", w.records(1, 5, 2, 2, "c"))
 	w.rounds(3)
 	if err := w.replica.WriteSnapshot(t.Context()); err != nil {
 		t.Fatal(err)
@@ -366,16 +368,16 @@ func TestOwnSnapshot(t *testing.T) {
 }
 
 // staleController is a controller that does not lead, and names a deposed leader.
-type rumour struct {
-	w     *world
-	asked *int
-	self  bool // it names itself
+type staleController struct {
+	w        *world
+	requests *int
+	self     bool // it names itself
 }
 
-func (r *rumour) Close() error { return nil }
+func (r *staleController) Close() error { return nil }
 
-func (r *rumour) Request(context.Context, kmsg.Request) (kmsg.Response, error) {
-	*r.asked++
+func (r *staleController) Request(context.Context, kmsg.Request) (kmsg.Response, error) {
+	*r.requests++
 	if r.self {
 		return r.w.refused(protocol.ErrNotLeaderForPartition, -1, 5, ""), nil
 	}
@@ -384,20 +386,20 @@ func (r *rumour) Request(context.Context, kmsg.Request) (kmsg.Response, error) {
 
 // While there is no leader, the controllers may keep naming the previous one. The follower still
 // backs off between its requests.
-func TestRumours(t *testing.T) {
+func TestBackoffWhileControllersNameADeposedLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		var asked int
+		var sent int
 		w.cfg.Dial = func(_ context.Context, addr string) (Conn, error) {
-			return &rumour{w: w, asked: &asked, self: addr == "c1:9093"}, nil
+			return &staleController{w: w, requests: &sent, self: addr == "c1:9093"}, nil
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
 		if err := w.Run(ctx); err != nil {
 			t.Error(err)
 		}
-		if asked < 10 || asked > 100 {
-			t.Errorf("asked %d times in 10 seconds", asked)
+		if sent < 10 || sent > 100 {
+			t.Errorf("%d requests in 10 seconds", sent)
 		}
 	})
 }
@@ -408,7 +410,7 @@ func TestFailedLeaderIsNotAskedFirstForItsSuccessor(t *testing.T) {
 		w.turn, w.connAddr = turn, "c1:9093"
 		w.lost()
 		if _, addr := w.target(); addr != "c2:9093" {
-			t.Errorf("at turn %d, the next controller to ask is %s", turn, addr)
+			t.Errorf("at turn %d, the next controller to try is %s", turn, addr)
 		}
 	}
 }

@@ -36,15 +36,15 @@ func TestCommittedRecordsSurviveEveryRestart(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t)
 			w.startWithHistory()
-			w.says("c1:9093", w.refused(protocol.ErrNotLeaderForPartition, 1, 5, ""))
+			w.script("c1:9093", w.refused(protocol.ErrNotLeaderForPartition, 1, 5, ""))
 			for offset, topic := range []string{"a", "b", "c"} {
-				w.says("c1:9093", w.records(1, 5, int64(offset), int64(offset+1), topic))
+				w.script("c1:9093", w.records(1, 5, int64(offset), int64(offset+1), topic))
 			}
 			w.rounds(4)
 			for range 3 {
 				w.startWithHistory()
-				w.says("c1:9093", w.refused(protocol.ErrFencedLeaderEpoch, 1, 6, ""))
-				w.says("c1:9093", response(w))
+				w.script("c1:9093", w.refused(protocol.ErrFencedLeaderEpoch, 1, 6, ""))
+				w.script("c1:9093", response(w))
 				w.rounds(1)
 				if err := w.round(t.Context()); err == nil || !strings.Contains(err.Error(), "have diverged") {
 					t.Fatalf("got %v, want a divergence", err)
@@ -60,13 +60,13 @@ func TestCommittedRecordsSurviveEveryRestart(t *testing.T) {
 func TestSnapshotBelowTheCommittedOffsetIsNotFetched(t *testing.T) {
 	w := newWorld(t)
 	w.startWithHistory()
-	w.says("c1:9093", w.refused(protocol.ErrNotLeaderForPartition, 1, 5, ""))
-	w.says("c1:9093", w.records(1, 5, 0, 3, "a", "b", "c"))
+	w.script("c1:9093", w.refused(protocol.ErrNotLeaderForPartition, 1, 5, ""))
+	w.script("c1:9093", w.records(1, 5, 0, 3, "a", "b", "c"))
 	w.rounds(2)
 	w.startWithHistory()
-	w.says("c1:9093", w.refused(protocol.ErrFencedLeaderEpoch, 1, 6, ""))
+	w.script("c1:9093", w.refused(protocol.ErrFencedLeaderEpoch, 1, 6, ""))
 	for range 2 {
-		w.says("c1:9093", w.fetched(1, 6, func(p *kmsg.FetchResponseTopicPartition) { p.SnapshotID.EndOffset, p.SnapshotID.Epoch = 2, 6 }))
+		w.script("c1:9093", w.fetched(1, 6, func(p *kmsg.FetchResponseTopicPartition) { p.SnapshotID.EndOffset, p.SnapshotID.Epoch = 2, 6 }))
 	}
 	w.rounds(2)
 	if err := w.round(t.Context()); err == nil || !strings.Contains(err.Error(), "have diverged") {
@@ -77,9 +77,9 @@ func TestSnapshotBelowTheCommittedOffsetIsNotFetched(t *testing.T) {
 func TestRunningNodeRefusesAQuorumInALowerEpoch(t *testing.T) {
 	w := newWorld(t)
 	w.startWithHistory()
-	w.says("c1:9093", w.refused(protocol.ErrNotLeaderForPartition, 1, 5, ""))
-	w.says("c1:9093", w.records(1, 5, 0, 1, "a"))
-	w.says("c1:9093", w.records(1, 5, 1, 2, "b"))
+	w.script("c1:9093", w.refused(protocol.ErrNotLeaderForPartition, 1, 5, ""))
+	w.script("c1:9093", w.records(1, 5, 0, 1, "a"))
+	w.script("c1:9093", w.records(1, 5, 1, 2, "b"))
 	w.rounds(3)
 	own, _, err := w.cfg.History.LastCommitted()
 	if err != nil || own == nil || !w.isVerified() {

@@ -42,14 +42,14 @@ func (f *Follower) target() (protocol.NodeID, string) {
 // handleLeader processes the leader information in a response. It reports whether the response came
 // from the known leader, in the epoch of the request. The error is a disk error, or an errTryAgain
 // if another controller must be tried.
-func (f *Follower) hear(code protocol.Error, leader, epoch int32, endpoints map[protocol.NodeID]string) (follow bool, err error) {
-	news, err := f.learn(protocol.NodeID(leader), protocol.ControllerEpoch(epoch), endpoints)
+func (f *Follower) handleLeader(code protocol.Error, leader, epoch int32, endpoints map[protocol.NodeID]string) (follow bool, err error) {
+	changed, err := f.learn(protocol.NodeID(leader), protocol.ControllerEpoch(epoch), endpoints)
 	switch {
 	case err != nil:
 		return false, err
-	case code == protocol.None && !news && f.follows(protocol.NodeID(leader), protocol.ControllerEpoch(epoch)):
+	case code == protocol.None && !changed && f.follows(protocol.NodeID(leader), protocol.ControllerEpoch(epoch)):
 		return true, nil
-	case news:
+	case changed:
 		return false, nil // fetch from the new leader
 	}
 	from := f.connAddr
@@ -167,7 +167,7 @@ func (f *Follower) disconnect() {
 	}
 }
 
-func (f *Follower) ask(ctx context.Context, req kmsg.Request, timeout time.Duration) (kmsg.Response, error) {
+func (f *Follower) send(ctx context.Context, req kmsg.Request, timeout time.Duration) (kmsg.Response, error) {
 	if f.cfg.DialNode != nil {
 		return f.conn.Request(ctx, req)
 	}

@@ -25,7 +25,7 @@ func (f *Follower) fetchSnapshot(ctx context.Context, epoch protocol.ControllerE
 		return err
 	}
 	for done := false; !done; {
-		if done, err = f.fetchPiece(ctx, epoch, id, w); err != nil {
+		if done, err = f.fetchChunk(ctx, epoch, id, w); err != nil {
 			return errors.Join(err, w.Cancel())
 		}
 	}
@@ -41,16 +41,16 @@ func (f *Follower) fetchSnapshot(ctx context.Context, epoch protocol.ControllerE
 }
 
 // fetchChunk fetches the next chunk and reports whether it was the last.
-func (f *Follower) fetchPiece(ctx context.Context, epoch protocol.ControllerEpoch, id snapshot.ID, w *snapshot.Writer) (bool, error) {
-	answer, err := f.ask(ctx, f.pieceRequest(epoch, id, w.Size()), f.cfg.RequestTimeout)
+func (f *Follower) fetchChunk(ctx context.Context, epoch protocol.ControllerEpoch, id snapshot.ID, w *snapshot.Writer) (bool, error) {
+	response, err := f.send(ctx, f.chunkRequest(epoch, id, w.Size()), f.cfg.RequestTimeout)
 	if err != nil {
 		f.lost()
 		return false, tryAgain("fetch snapshot %s at %d: %w", id.FileName(), w.Size(), err)
 	}
-	resp, ok := answer.(*kmsg.FetchSnapshotResponse)
+	resp, ok := response.(*kmsg.FetchSnapshotResponse)
 	if !ok || resp.ErrorCode != 0 || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
 		f.lost()
-		return false, tryAgain("fetch snapshot %s at %d: unexpected response %T with %w", id.FileName(), w.Size(), answer, topError(resp))
+		return false, tryAgain("fetch snapshot %s at %d: unexpected response %T with %w", id.FileName(), w.Size(), response, topError(resp))
 	}
 	p := &resp.Topics[0].Partitions[0]
 	code := protocol.Error(p.ErrorCode)
@@ -62,7 +62,7 @@ func (f *Follower) fetchPiece(ctx context.Context, epoch protocol.ControllerEpoc
 	for _, e := range resp.NodeEndpoints {
 		endpoints[protocol.NodeID(e.NodeID)] = hostPort(e.Host, int32(e.Port))
 	}
-	follow, err := f.hear(code, p.CurrentLeader.LeaderID, p.CurrentLeader.LeaderEpoch, endpoints)
+	follow, err := f.handleLeader(code, p.CurrentLeader.LeaderID, p.CurrentLeader.LeaderEpoch, endpoints)
 	if err != nil {
 		return false, err
 	}
@@ -88,7 +88,7 @@ func topError(resp *kmsg.FetchSnapshotResponse) error {
 	return protocol.Error(resp.ErrorCode)
 }
 
-func (f *Follower) pieceRequest(epoch protocol.ControllerEpoch, id snapshot.ID, position int64) *kmsg.FetchSnapshotRequest {
+func (f *Follower) chunkRequest(epoch protocol.ControllerEpoch, id snapshot.ID, position int64) *kmsg.FetchSnapshotRequest {
 	req := kmsg.NewPtrFetchSnapshotRequest()
 	req.ClusterID, req.ReplicaID, req.MaxBytes = &f.cfg.ClusterID, int32(f.cfg.NodeID), f.cfg.SnapshotMaxBytes
 	topic := kmsg.NewFetchSnapshotRequestTopic()

@@ -25,7 +25,7 @@ type History interface {
 // deposedTimeout is how long the controllers may name only a leader whose epoch is below that of
 // this node's committed records. A deposed leader resigns within seconds, so after this time the
 // leader must belong to another quorum.
-const deposedPatience = 10 * time.Second
+const deposedTimeout = 10 * time.Second
 
 // unverified reports whether no leader has yet shown that it continues this node's log. Until then
 // Leader and Controllers return no node, so a broker does not register with a quorum that was
@@ -93,10 +93,10 @@ func (f *Follower) checkEpoch(own batch.Batch, leader, epoch int32) error {
 	case own == nil || epoch >= own.LeaderEpoch():
 		f.deposedSince = time.Time{}
 	case leader < 0:
-	case f.deposedSince.IsZero() || time.Since(f.deposedLast) > deposedPatience/2:
+	case f.deposedSince.IsZero() || time.Since(f.deposedLast) > deposedTimeout/2:
 		// Two deposed leaders that are far apart in time are no evidence.
 		f.deposedSince, f.deposedLast = time.Now(), time.Now()
-	case time.Since(f.deposedSince) <= deposedPatience:
+	case time.Since(f.deposedSince) <= deposedTimeout:
 		f.deposedLast = time.Now()
 	default:
 		return f.cfg.History.Diverged(fmt.Sprintf("controller %d leads in epoch %d, and this node has committed records of epoch %d", leader, epoch, own.LeaderEpoch()))

@@ -39,7 +39,7 @@ func (e *explanation) explain() PartitionExplanation {
 	e.reassignment()
 	e.writes()
 	if e.p.Leader == protocol.NoNode {
-		e.say("to bring the partition online: %s", e.saviours())
+		e.say("to bring the partition online: %s", e.remedies())
 	}
 	return PartitionExplanation{
 		Partition: e.p.ID, State: e.state(), Leader: e.p.Leader, LeaderEpoch: e.p.LeaderEpoch,
@@ -107,9 +107,9 @@ func (e *explanation) members() {
 func (e *explanation) missing() {
 	for _, id := range e.outside() {
 		e.say("  replica %d left%s", id, e.left(id))
-		status, lives := e.status(id)
+		status, up := e.status(id)
 		switch {
-		case !lives:
+		case !up:
 			e.say("    it is unavailable: %s", status)
 		case e.p.Leader == protocol.NoNode:
 			e.say("    it is running and waiting for a leader")
@@ -236,7 +236,7 @@ func (e *explanation) writes() {
 }
 
 // remedies says what would give the partition a leader again.
-func (e *explanation) saviours() string {
+func (e *explanation) remedies() string {
 	level, _ := e.img.Feature(feature.ELR)
 	otherwise := fmt.Sprintf("; otherwise run klamm partition recover %s/%d", e.t.Name, e.p.ID)
 	switch {

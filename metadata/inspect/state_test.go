@@ -128,7 +128,7 @@ func TestTornTail(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := Load(dir, At{}); err == nil {
-		t.Error("a segment that is not whole is followed by another, and nobody minds")
+		t.Error("no error for a partial batch before the last segment")
 	}
 }
 

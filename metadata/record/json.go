@@ -164,7 +164,7 @@ func (p *printer) tag(number uint32, set bool, field func()) {
 }
 
 // cause prints nothing, because Kafka's tools do not know the cause.
-func (p *printer) because(*string) {}
+func (p *printer) cause(*string) {}
 
 func (p *printer) end() { p.buf = append(p.buf, '}') }
 

@@ -30,7 +30,7 @@ type visitor interface {
 	// its default. Reading calls field after the fixed fields, and only if the tag is present.
 	tag(number uint32, set bool, field func())
 	// cause visits the cause, right before end. It needs no closure, because every record has one.
-	because(p *string)
+	cause(p *string)
 	// end closes a struct, and writes or reads its tagged fields.
 	end()
 }

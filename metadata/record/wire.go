@@ -19,10 +19,10 @@ import (
 
 // writer appends to buf.
 type writer struct {
-	buf     []byte
-	tags    []taggedValue // of the struct that is being written
-	why     string        // the cause of the record that is about to end
-	longest int           // length of the longest string so far
+	buf        []byte
+	tags       []taggedValue // of the struct that is being written
+	causeField string        // the cause of the record that is about to end
+	longest    int           // length of the longest string so far
 }
 
 type taggedValue struct {
@@ -123,7 +123,7 @@ func (w *writer) tag(number uint32, set bool, field func()) {
 func (w *writer) end() {
 	slices.SortFunc(w.tags, func(a, b taggedValue) int { return int(a.number) - int(b.number) })
 	count := len(w.tags)
-	if w.why != "" {
+	if w.causeField != "" {
 		count++
 	}
 	w.uvarint(uint64(count))
@@ -132,28 +132,28 @@ func (w *writer) end() {
 		w.uvarint(uint64(len(t.value)))
 		w.buf = append(w.buf, t.value...)
 	}
-	if w.why == "" {
+	if w.causeField == "" {
 		return
 	}
 	// The cause has the highest tag number, so it comes last.
 	var length [binary.MaxVarintLen64]byte
-	size := binary.PutUvarint(length[:], uint64(len(w.why))+1) + len(w.why)
+	size := binary.PutUvarint(length[:], uint64(len(w.causeField))+1) + len(w.causeField)
 	w.uvarint(wire.Cause)
 	w.uvarint(uint64(size))
-	w.string("cause", &w.why)
-	w.why = ""
+	w.string("cause", &w.causeField)
+	w.causeField = ""
 }
 
-func (w *writer) because(p *string) { w.why = *p }
+func (w *writer) cause(p *string) { w.causeField = *p }
 
 // reader reads fields from buf. After the first invalid field, err is set and all fields read as
 // zero. The results do not alias buf.
 type reader struct {
-	buf  []byte
-	at   int
-	err  error
-	tags []taggedField // of the struct that is being read
-	why  *string       // the destination for the cause of the record that is about to end
+	buf        []byte
+	at         int
+	err        error
+	tags       []taggedField // of the struct that is being read
+	causeField *string       // the destination for the cause of the record that is about to end
 	// space is the initial storage for tags. Most structs have few, so this avoids allocations.
 	space [4]taggedField
 }
@@ -356,7 +356,7 @@ func (r *reader) tag(number uint32, _ bool, field func()) {
 	r.tags = append(r.tags, taggedField{number, field})
 }
 
-func (r *reader) because(p *string) { r.why = p }
+func (r *reader) cause(p *string) { r.causeField = p }
 
 // end reads the tagged fields. It skips unknown ones, which by definition do not matter to older
 // readers.
@@ -379,14 +379,14 @@ func (r *reader) end() {
 func (r *reader) readTag(number uint32, size int) {
 	whole, end := r.buf, r.at+size
 	known := slices.IndexFunc(r.tags, func(t taggedField) bool { return t.number == number })
-	isCause := number == wire.Cause && r.why != nil
+	isCause := number == wire.Cause && r.causeField != nil
 	if known < 0 && !isCause {
 		r.at = end
 		return
 	}
 	r.buf = whole[:end]
 	if isCause {
-		r.string("cause", r.why)
+		r.string("cause", r.causeField)
 	} else {
 		r.tags[known].read()
 	}

@@ -39,9 +39,9 @@ func topicEntries(topics int) []raftlog.Entry {
 	return entries
 }
 
-type nobody struct{}
+type discard struct{}
 
-func (nobody) Publish(*metadata.Delta, *metadata.Image) {}
+func (discard) Publish(*metadata.Delta, *metadata.Image) {}
 
 // BenchmarkReplay builds an image of 3,000 partitions in two ways: from Raft's entries, which are
 // appended to the metadata log on a real disk, and at startup, from that log.
@@ -60,7 +60,7 @@ func BenchmarkReplay(b *testing.B) {
 		if err != nil {
 			b.Fatal(err)
 		}
-		r.Subscribe(nobody{})
+		r.Subscribe(discard{})
 		return log, r
 	}
 	apply := func(r *Replayer) {
@@ -142,7 +142,7 @@ func BenchmarkSnapshot(b *testing.B) {
 	b.Run("subscribe", func(b *testing.B) {
 		b.ReportAllocs()
 		for b.Loop() {
-			r.Subscribe(nobody{})
+			r.Subscribe(discard{})
 		}
 	})
 	if err := r.WriteSnapshot(b.Context()); err != nil {

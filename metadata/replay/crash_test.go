@@ -10,7 +10,7 @@ import (
 
 // runWorkload applies entries and takes two snapshots. Raft's own store is not simulated, so
 // committed entries stay committed. It returns the index of the last completed snapshot.
-func (w *world) life() (snapshotIndex uint64, err error) {
+func (w *world) runWorkload() (snapshotIndex uint64, err error) {
 	for _, line := range [][]string{
 		{"leader 1"},
 		{"feature metadata.version 33", "broker 1 1"},
@@ -45,7 +45,7 @@ func (w *world) life() (snapshotIndex uint64, err error) {
 func TestPowerCut(t *testing.T) {
 	whole := newWorld(t)
 	before := whole.fs.Ops()
-	if _, err := whole.life(); err != nil {
+	if _, err := whole.runWorkload(); err != nil {
 		t.Fatal(err)
 	}
 	changes := whole.fs.Ops() - before
@@ -54,7 +54,7 @@ func TestPowerCut(t *testing.T) {
 	for at := 1; at <= changes+1; at++ {
 		w := newWorld(t)
 		w.fs.CutPowerAt(before + at)
-		counted, err := w.life()
+		counted, err := w.runWorkload()
 		if (err == nil) != (at > changes) {
 			t.Fatalf("change %d of %d: error %v", at, changes, err)
 		}

@@ -160,7 +160,7 @@ type counter struct{ last *metadata.Image }
 
 func (c *counter) Publish(delta *metadata.Delta, img *metadata.Image) {
 	if c.last != nil && (delta.Base() != c.last || img.Offset() <= c.last.Offset()) {
-		panic(fmt.Sprintf("told of offset %d after %d", img.Offset(), c.last.Offset()))
+		panic(fmt.Sprintf("published offset %d after %d", img.Offset(), c.last.Offset()))
 	}
 	c.last = img
 }

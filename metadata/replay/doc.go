@@ -32,7 +32,7 @@
 // Subscribers run on the goroutine of Raft, of the follower or of Subscribe. Lock
 // order: applyMu, which serializes the sources of records, then mu, which is held
 // during Publish. A subscriber must not wait for a disk or the network, call Subscribe or
-// take feeding. One delta can merge many changes, so a subscriber does not see every state.
+// take applyMu. One delta can merge many changes, so a subscriber does not see every state.
 //
 // Start reading at Apply.
 package replay

@@ -128,8 +128,8 @@ func (h *History) Advance(highWatermark int64) error {
 // it. The header is nil if the log has no such pair.
 func (h *History) LastCommitted() (header batch.Batch, previous protocol.LeaderEpoch, err error) {
 	end := h.committedEnd()
-	h.feeding.Lock()
-	defer h.feeding.Unlock()
+	h.applyMu.Lock()
+	defer h.applyMu.Unlock()
 	log := h.cfg.Log
 	if end <= log.LogStartOffset() {
 		return nil, 0, nil
@@ -176,8 +176,8 @@ func (h *History) Truncate(epoch protocol.LeaderEpoch, end int64) error {
 // predatesCheckpoint reports whether the log may be older than a fetched checkpoint, because the
 // node stopped before it had emptied the log.
 func (h *History) predatesCheckpoint() bool {
-	h.feeding.Lock()
-	defer h.feeding.Unlock()
+	h.applyMu.Lock()
+	defer h.applyMu.Unlock()
 	log, base := h.cfg.Log, h.base
 	return h.end == base.offset && log.LEO() > base.offset && log.LogStartOffset() < base.offset &&
 		log.EpochFor(base.offset-1) != protocol.LeaderEpoch(base.epoch)

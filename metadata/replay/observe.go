@@ -20,8 +20,8 @@ import (
 
 // End returns the log end offset and the epoch of the record before it.
 func (r *Replayer) End() (int64, protocol.LeaderEpoch) {
-	r.feeding.Lock()
-	defer r.feeding.Unlock()
+	r.applyMu.Lock()
+	defer r.applyMu.Unlock()
 	leo := r.cfg.Log.LEO()
 	if leo == r.base.offset {
 		return leo, protocol.LeaderEpoch(r.base.epoch)
@@ -35,8 +35,8 @@ func (r *Replayer) End() (int64, protocol.LeaderEpoch) {
 
 // Replayed returns the offset after the last replayed record. All records before it are committed.
 func (r *Replayer) Replayed() int64 {
-	r.feeding.Lock()
-	defer r.feeding.Unlock()
+	r.applyMu.Lock()
+	defer r.applyMu.Unlock()
 	return r.end
 }
 
@@ -119,8 +119,8 @@ func (r *Replayer) Install(id snapshot.ID) error {
 }
 
 func (r *Replayer) observe(op string, do func() error) error {
-	r.feeding.Lock()
-	defer r.feeding.Unlock()
+	r.applyMu.Lock()
+	defer r.applyMu.Unlock()
 	if r.failed != nil {
 		return r.failed
 	}
@@ -157,8 +157,8 @@ func (r *Replayer) WriteSnapshot(context.Context) error {
 }
 
 func (r *Replayer) captureObserved() (*capture, error) {
-	r.feeding.Lock()
-	defer r.feeding.Unlock()
+	r.applyMu.Lock()
+	defer r.applyMu.Unlock()
 	if r.failed != nil {
 		return nil, r.failed
 	}

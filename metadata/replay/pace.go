@@ -33,7 +33,7 @@ func (r *Replayer) behind() int64 { return r.size.Load() - r.covered.Load() }
 const snapshotRetry = 5 * time.Second
 
 // unnoticedBackoff is the backoff after Raft found nothing new to snapshot.
-const unnoticedPause = 100 * time.Millisecond
+const unnoticedBackoff = 100 * time.Millisecond
 
 // wakeup is a subscriber that only signals that the image has changed.
 type wakeup chan struct{}
@@ -49,8 +49,8 @@ func (w wakeup) Publish(*metadata.Delta, *metadata.Image) {
 // RunSnapshots takes snapshots at the given pace until ctx is done, and trims the part of the log
 // that they cover. A failed snapshot is retried, and loses nothing because the log is still there.
 func (r *Replayer) RunSnapshots(ctx context.Context, pace SnapshotPace) error {
-	news := make(wakeup, 1)
-	r.Subscribe(news)
+	changed := make(wakeup, 1)
+	r.Subscribe(changed)
 	newest, err := r.newestSnapshot()
 	if err != nil {
 		return err
@@ -68,7 +68,7 @@ func (r *Replayer) RunSnapshots(ctx context.Context, pace SnapshotPace) error {
 			return nil
 		case <-retry.C:
 			ready = true
-		case <-news:
+		case <-changed:
 		case <-age.C:
 		case <-trim.C:
 			r.trim()
@@ -91,7 +91,7 @@ func (r *Replayer) RunSnapshots(ctx context.Context, pace SnapshotPace) error {
 		if r.covered.Load() == covered {
 			// Raft has not yet recorded the latest entry as applied.
 			ready = false
-			retry.Reset(unnoticedPause)
+			retry.Reset(unnoticedBackoff)
 			continue
 		}
 		newest = time.Now()

@@ -145,13 +145,13 @@ func TestSnapshotOfWhatRaftHasNotNoticed(t *testing.T) {
 		p := &paced{world: newWorld(t), began: time.Now(), blind: true}
 		p.run(t, SnapshotPace{Bytes: 1})
 		p.record(t)
-		time.Sleep(unnoticedPause / 2)
+		time.Sleep(unnoticedBackoff / 2)
 		p.mu.Lock()
 		p.blind = false
 		p.mu.Unlock()
 		p.want(t)
 		time.Sleep(time.Second)
-		p.want(t, unnoticedPause)
+		p.want(t, unnoticedBackoff)
 	})
 }
 

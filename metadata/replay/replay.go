@@ -60,11 +60,11 @@ type Replayer struct {
 	mu          sync.Mutex
 	subscribers []Subscriber
 
-	grown bell // notified when the log has grown
+	grown broadcast // notified when the log has grown
 
 	// applyMu serializes the log's writers and snapshots. A controller has two writers: Raft, and
 	// the follower while the node is not a member.
-	feeding sync.Mutex
+	applyMu sync.Mutex
 
 	// quorum is the state from the control records. They describe the log itself, so metadata
 	// transactions do not delay them.
@@ -131,8 +131,8 @@ func (r *Replayer) Subscribe(s Subscriber) {
 // Apply applies committed entries. Its results are the offsets of the entries'
 // first records, or raftlog.Skipped.
 func (r *Replayer) Apply(entries []raftlog.Entry) ([]int64, error) {
-	r.feeding.Lock()
-	defer r.feeding.Unlock()
+	r.applyMu.Lock()
+	defer r.applyMu.Unlock()
 	if r.failed != nil {
 		return nil, r.failed
 	}
@@ -152,15 +152,15 @@ func (r *Replayer) Apply(entries []raftlog.Entry) ([]int64, error) {
 		offsets[i] = offset
 	}
 	r.publish()
-	r.grown.ring()
+	r.grown.notify()
 	return offsets, nil
 }
 
 // IsLastApplied reports whether the data of a Raft entry is the last batch of the log. raftlog
 // checks this before a leader may replace that entry.
 func (r *Replayer) IsLastApplied(data []byte) bool {
-	r.feeding.Lock()
-	defer r.feeding.Unlock()
+	r.applyMu.Lock()
+	defer r.applyMu.Unlock()
 	b, _, err := batch.Next(data)
 	if err != nil || r.end <= r.cfg.Log.LogStartOffset() {
 		return false

@@ -23,8 +23,8 @@ var (
 
 // Snapshot captures the state at the last applied entry.
 func (r *Replayer) Snapshot() (raftlog.Snapshot, error) {
-	r.feeding.Lock()
-	defer r.feeding.Unlock()
+	r.applyMu.Lock()
+	defer r.applyMu.Unlock()
 	if r.failed != nil {
 		return nil, r.failed
 	}
@@ -39,8 +39,8 @@ func (r *Replayer) Snapshot() (raftlog.Snapshot, error) {
 
 // Inherit captures the log's state for a new Raft log. It returns nil if the log is empty.
 func (r *Replayer) Inherit() (raftlog.Snapshot, error) {
-	r.feeding.Lock()
-	defer r.feeding.Unlock()
+	r.applyMu.Lock()
+	defer r.applyMu.Unlock()
 	if r.end == 0 {
 		return nil, nil
 	}
@@ -125,8 +125,8 @@ func (c *capture) Release() {}
 
 // Restore continues from a snapshot: Raft's own at startup, or the leader's.
 func (r *Replayer) Restore(meta raftlog.SnapshotMeta, src io.Reader) error {
-	r.feeding.Lock()
-	defer r.feeding.Unlock()
+	r.applyMu.Lock()
+	defer r.applyMu.Unlock()
 	if r.failed != nil {
 		return r.failed
 	}
@@ -180,7 +180,7 @@ func (r *Replayer) replace(id snapshot.ID, read func(each func(record.Record) er
 	}
 	r.adopt(delta, id, header)
 	r.publish()
-	r.grown.ring()
+	r.grown.notify()
 	r.log.Info().Int64("from", before.Offset()+1).Int64("offset", id.Offset).Msg("metadata replaced by a snapshot")
 	return nil
 }

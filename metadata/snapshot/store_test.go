@@ -140,7 +140,7 @@ func TestTwoSnapshotsOfOneCheckpoint(t *testing.T) {
 	}
 }
 
-func TestOldSnapshotsGo(t *testing.T) {
+func TestOldSnapshotsAreRemoved(t *testing.T) {
 	fsys := vfs.NewMem()
 	s := openStore(t, fsys)
 	checkpoint := readFile(t, kafkaCheckpoint)
@@ -165,7 +165,7 @@ func TestOldSnapshotsGo(t *testing.T) {
 	}
 }
 
-func TestWhatIsNoSnapshot(t *testing.T) {
+func TestInvalidSnapshotIsRejected(t *testing.T) {
 	checkpoint := readFile(t, kafkaCheckpoint)
 	id := ID{Offset: 163, Epoch: 1}
 	t.Run("a checkpoint without sidecar", func(t *testing.T) {

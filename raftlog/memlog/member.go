@@ -14,10 +14,7 @@ import (
 // Member is one member of a quorum. It is Raft without a clock or a network: the test decides who
 // starts an election, which voters it reaches, and which messages arrive.
 //
-//	leader.Elect(b, c)             // starts a term, and wins it if b and c complete a
-//
-// majority
-//
+//	leader.Elect(b, c)             // wins a new term if b and c complete a majority
 //	leader.Append()                // appends the waiting proposal
 //	leader.Replicate(b, all, true) // b stores and acknowledges it, so it is committed
 //	leader.Replicate(c, 0, true)   // c learns the leader and the commit index

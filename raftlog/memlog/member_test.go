@@ -123,10 +123,10 @@ func (q *quorum) wrong() string {
 			continue
 		}
 		if first := fmt.Sprintf("first %d@%d", cur.Epoch, cur.Epoch); !slices.Contains(l.got, first) {
-			return fmt.Sprintf("member %d is in office in epoch %d and has not applied its first entry", i, cur.Epoch)
+			return fmt.Sprintf("member %d leads in epoch %d and has not applied its first entry", i, cur.Epoch)
 		}
 		if other, ok := offices[cur.Epoch]; ok {
-			return fmt.Sprintf("members %d and %d are in office in epoch %d", other, i, cur.Epoch)
+			return fmt.Sprintf("members %d and %d lead in epoch %d", other, i, cur.Epoch)
 		}
 		offices[cur.Epoch] = i
 	}
@@ -134,7 +134,7 @@ func (q *quorum) wrong() string {
 		for i, m := range q.members {
 			got := slices.ContainsFunc(q.lists[i].got, func(got string) bool { return strings.HasPrefix(got, text+"@") })
 			if cur, _ := m.Leadership(); cur.Leading && !got && q.newest(cur.Epoch) {
-				return fmt.Sprintf("%q was answered as committed, and the leader %d has not applied it: %v", text, i, q.lists[i].got)
+				return fmt.Sprintf("%q was reported as committed, and the leader %d has not applied it: %v", text, i, q.lists[i].got)
 			}
 		}
 	}

@@ -13,13 +13,13 @@ import (
 
 // A controller that joins or leaves the voters receives records and snapshots from both Fetch and
 // Raft, in any order, and restarts in between. It ends with the leader's log and state.
-func TestTwoFeeders(t *testing.T) {
+func TestRecordsFromFetchAndRaftAgree(t *testing.T) {
 	for seed := range uint64(60) {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) { feedTwice(t, rand.New(rand.NewPCG(seed, 1))) })
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { runTwoSources(t, rand.New(rand.NewPCG(seed, 1))) })
 	}
 }
 
-func feedTwice(t *testing.T, rng *rand.Rand) {
+func runTwoSources(t *testing.T, rng *rand.Rand) {
 	leader, w := newWorld(t), newWorld(t)
 	applied, snapshotAt := 0, 0 // the number of the leader's entries that Raft has delivered, and that its newest snapshot covers
 	topics := 0
@@ -37,7 +37,7 @@ func feedTwice(t *testing.T, rng *rand.Rand) {
 		leader.apply(entries)
 	}
 	// Raft's leader may still have the entries that its snapshot covers.
-	brings := func(count int) int { return raftBrings(t, leader, w, applied, snapshotAt*rng.IntN(2), count) }
+	brings := func(count int) int { return deliverByRaft(t, leader, w, applied, snapshotAt*rng.IntN(2), count) }
 	fetch := func() {
 		from, _ := w.r.End()
 		if from < leader.log.LogStartOffset() || from >= leader.log.LEO() {
@@ -126,7 +126,7 @@ func feedTwice(t *testing.T, rng *rand.Rand) {
 
 // deliverByRaft applies the next entries, after a snapshot if the earlier ones were trimmed from
 // the leader's log.
-func raftBrings(t *testing.T, leader, w *world, applied, snapshotAt, count int) int {
+func deliverByRaft(t *testing.T, leader, w *world, applied, snapshotAt, count int) int {
 	t.Helper()
 	if applied < snapshotAt {
 		if err := w.installFrom(leader, true); err != nil {

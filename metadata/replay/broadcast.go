@@ -3,13 +3,13 @@ package replay
 import "sync"
 
 // broadcast wakes all waiters at the next event.
-type bell struct {
+type broadcast struct {
 	mu   sync.Mutex
 	next chan struct{} // nil while there are no waiters
 }
 
 // wait returns a channel that is closed at the next notify.
-func (b *bell) wait() <-chan struct{} {
+func (b *broadcast) wait() <-chan struct{} {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.next == nil {
@@ -18,7 +18,7 @@ func (b *bell) wait() <-chan struct{} {
 	return b.next
 }
 
-func (b *bell) ring() {
+func (b *broadcast) notify() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.next != nil {
