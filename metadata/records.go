@@ -16,8 +16,17 @@ func (img *Image) Records() iter.Seq[record.Record] {
 	return func(yield func(record.Record) bool) {
 		_ = img.featureRecords(yield) && img.nodeRecords(yield) && img.topicRecords(yield) &&
 			img.configRecords(yield) && img.quotaRecords(yield) && img.producerIDRecord(yield) &&
-			img.aclRecords(yield) && img.scramRecords(yield) && img.tokenRecords(yield)
+			yieldAll(img.ACLs(), yield) && yieldAll(img.ScramCredentials(), yield) && yieldAll(img.DelegationTokens(), yield)
 	}
+}
+
+func yieldAll[R record.Record](records iter.Seq[R], yield func(record.Record) bool) bool {
+	for rec := range records {
+		if !yield(rec) {
+			return false
+		}
+	}
+	return true
 }
 
 func (img *Image) featureRecords(yield func(record.Record) bool) bool {

@@ -93,30 +93,3 @@ func (d *Delta) removeScram(r *record.RemoveUserScramCredential) {
 func (d *Delta) removeToken(r *record.RemoveDelegationToken) {
 	d.tokens.Delete(&record.DelegationToken{TokenID: r.TokenID})
 }
-
-func (img *Image) aclRecords(yield func(record.Record) bool) bool {
-	for acl := range img.ACLs() {
-		if !yield(acl) {
-			return false
-		}
-	}
-	return true
-}
-
-func (img *Image) scramRecords(yield func(record.Record) bool) bool {
-	for credential := range img.ScramCredentials() {
-		if !yield(credential) {
-			return false
-		}
-	}
-	return true
-}
-
-func (img *Image) tokenRecords(yield func(record.Record) bool) bool {
-	for token := range img.DelegationTokens() {
-		if !yield(token) {
-			return false
-		}
-	}
-	return true
-}

@@ -86,11 +86,8 @@ func openBolt(dir string) (*raftboltdb.BoltStore, error) {
 	if errors.Is(err, berrors.ErrTimeout) {
 		return nil, fmt.Errorf("%s is locked by another process", path)
 	}
-	if errors.Is(err, berrors.ErrInvalid) || errors.Is(err, berrors.ErrChecksum) || errors.Is(err, berrors.ErrVersionMismatch) {
-		return nil, damagedBolt(path, err)
-	}
 	if err != nil {
-		return nil, fmt.Errorf("open %s: %w", path, err)
+		return nil, storedError(path, err)
 	}
 	if made {
 		// Bolt syncs the file, but not its directory entry.

@@ -29,7 +29,8 @@ func bootstrap(cfg *Config, logs *logStore, stable *stableStore, snaps *snapshot
 	if err := begin(cfg, logs, stable, snaps); err != nil {
 		return err
 	}
-	return mark(cfg.Dir)
+	// Mark the directory last, so that a takeover that a crash interrupted is repeated.
+	return createMark(cfg.Dir, markFile)
 }
 
 func begin(cfg *Config, logs *logStore, stable *stableStore, snaps *snapshotStore) error {
@@ -121,7 +122,7 @@ func prepareNonVoter(cfg *Config, logs *logStore, stable *stableStore, qs quorum
 	if err := notBehind(qs, term); err != nil || owned {
 		return err
 	}
-	if marked, err := isMarked(cfg.Dir); err != nil || marked {
+	if marked, err := hasMark(cfg.Dir, markFile); err != nil || marked {
 		return errors.Join(err, errLostStore)
 	}
 	return own(cfg, logs)
@@ -143,7 +144,7 @@ func refuseLostLog(cfg *Config, logs *logStore) error {
 	if err != nil || owned {
 		return err
 	}
-	if marked, err := isMarked(cfg.Dir); err != nil || marked {
+	if marked, err := hasMark(cfg.Dir, markFile); err != nil || marked {
 		return errors.Join(err, errLostStore)
 	}
 	if cfg.Inherited == nil || len(cfg.Voters) == 1 {
@@ -157,8 +158,8 @@ func refuseLostLog(cfg *Config, logs *logStore) error {
 	return errors.New("there is a metadata log of several voters, but no " + boltFile + ": if Apache Kafka wrote it, run klamm migrate node")
 }
 
-func isMarked(dir string) (bool, error) {
-	_, err := os.Stat(filepath.Join(dir, markFile))
+func hasMark(dir, name string) (bool, error) {
+	_, err := os.Stat(filepath.Join(dir, name))
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
@@ -184,7 +185,7 @@ func inherit(cfg *Config, snaps *snapshotStore) (ok bool, err error) {
 		return false, err
 	}
 	defer state.Release()
-	if marked, err := isMarked(cfg.Dir); err != nil || marked {
+	if marked, err := hasMark(cfg.Dir, markFile); err != nil || marked {
 		return false, errors.Join(err, fmt.Errorf("%s is gone; it held the votes and possibly records that the metadata log lacks: "+
 			"restore both from a copy, or remove %s too, to continue from the metadata log", boltFile, markFile))
 	}
@@ -209,10 +210,6 @@ func inherit(cfg *Config, snaps *snapshotStore) (ok bool, err error) {
 
 // markFile distinguishes a directory that lost its raft.db from one that never had one.
 const markFile = "raft.mark"
-
-// mark creates markFile. It runs after the log exists, so that a takeover that a crash interrupted
-// is repeated.
-func mark(dir string) error { return createMark(dir, markFile) }
 
 // createMark durably creates an empty file, unless it exists.
 func createMark(dir, name string) error {

@@ -72,20 +72,20 @@ func (e *memlogs) lead(l raftlog.Log)                           { l.(*memlog.Log
 // TestContract checks the behavior that every Log must have.
 func TestContract(t *testing.T) {
 	tests := map[string]func(*testing.T, implementation){
-		"does nothing before Run":                      doesNothingBeforeRun,
-		"reports leadership after its first entry":     reportsLeadershipAfterFirstEntry,
-		"applies in order and returns offsets":         appliesInOrder,
-		"refuses a wrong epoch":                        refusesWrongEpoch,
-		"refuses after the leadership is lost":         refusesAfterLoss,
+		"does nothing before Run":                       doesNothingBeforeRun,
+		"reports leadership after its first entry":      reportsLeadershipAfterFirstEntry,
+		"applies in order and returns offsets":          appliesInOrder,
+		"refuses a wrong epoch":                         refusesWrongEpoch,
+		"refuses after the leadership is lost":          refusesAfterLoss,
 		"reports an unknown outcome after the deadline": unknownAfterDeadline,
-		"does not append after the deadline":           notAppendedAfterDeadline,
-		"ends with the state machine's error":          endsWithApplyError,
-		"ends when the first entry is skipped":         endsWhenFirstEntrySkipped,
-		"restores the newest snapshot at a restart":    restoresSnapshot,
-		"applies again after a restart":                appliesAgain,
-		"ends with a snapshot that cannot be read":    endsWithBrokenSnapshot,
-		"knows its own progress":                       knowsProgress,
-		"refuses an entry that is too large":           refusesTooLarge,
+		"does not append after the deadline":            notAppendedAfterDeadline,
+		"ends with the state machine's error":           endsWithApplyError,
+		"ends when the first entry is skipped":          endsWhenFirstEntrySkipped,
+		"restores the newest snapshot at a restart":     restoresSnapshot,
+		"applies again after a restart":                 appliesAgain,
+		"ends with a snapshot that cannot be read":      endsWithBrokenSnapshot,
+		"knows its own progress":                        knowsProgress,
+		"refuses an entry that is too large":            refusesTooLarge,
 	}
 	for _, impl := range []struct {
 		name string

@@ -53,13 +53,7 @@ var ErrMustJoin = errors.New("this voter has lost its disk, and the quorum is dy
 func RequireAllVoters(dir string) error { return createMark(dir, foundingFile) }
 
 // RequiresAllVoters reports whether a directory has that mark, which is removed when Raft starts.
-func RequiresAllVoters(dir string) (bool, error) {
-	_, err := os.Stat(filepath.Join(dir, foundingFile))
-	if errors.Is(err, fs.ErrNotExist) {
-		return false, nil
-	}
-	return err == nil, err
-}
+func RequiresAllVoters(dir string) (bool, error) { return hasMark(dir, foundingFile) }
 
 // DiscardEmptyStore removes the Raft store of a voter that has never started Raft, and so has
 // neither votes nor entries. It leaves any other store alone.

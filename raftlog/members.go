@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/klamm/klamm/protocol"
+	"github.com/rs/zerolog"
 )
 
 // The metadata log defines the voters of a dynamic quorum, and the leader makes Raft's membership
@@ -43,11 +44,8 @@ func (s *session) reconcileMembers(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		if s.e.resigning.Swap(false) && s.raft.State() == raft.Leader {
-			if successor, ok := s.successor(); ok {
-				s.e.log.Warn().Str("to", string(successor.ID)).Msg("resigning as the active controller")
-				s.transferTo(successor)
-			}
+		if s.e.resigning.Swap(false) {
+			s.transferLeadership(zerolog.WarnLevel, "resigning as the active controller")
 		}
 		if again := s.reconcileOnce(ctx); again {
 			timer.Reset(reconcileBackoff)
@@ -177,12 +175,15 @@ func (s *session) transferAfterRemoval(ctx context.Context) {
 	case <-ctx.Done():
 		return
 	}
-	successor, ok := s.successor()
-	if !ok || s.raft.State() != raft.Leader {
-		return
+	s.transferLeadership(zerolog.InfoLevel, "this node is no longer a voter; transferring leadership")
+}
+
+// transferLeadership logs msg and transfers the leadership, if this node leads and has a successor.
+func (s *session) transferLeadership(level zerolog.Level, msg string) {
+	if to, ok := s.successor(); ok && s.raft.State() == raft.Leader {
+		s.e.log.WithLevel(level).Str("to", string(to.ID)).Msg(msg)
+		s.transferTo(to)
 	}
-	s.e.log.Info().Str("to", string(successor.ID)).Msg("this node is no longer a voter; transferring leadership")
-	s.transferTo(successor)
 }
 
 // transferTo transfers the leadership to a server. If that fails, the session ends.

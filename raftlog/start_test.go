@@ -199,7 +199,7 @@ func TestBootstrapRefuses(t *testing.T) {
 		{name: "a directory that Kafka has left", fresh: true, epoch: 5, change: inheriting, term: 5},
 		{name: "a lost store of a lone voter", fresh: true, epoch: 5, change: func(c *Config) {
 			inheriting(c)
-			if err := mark(c.Dir); err != nil {
+			if err := createMark(c.Dir, markFile); err != nil {
 				t.Fatal(err)
 			}
 		}, want: "raft.db is gone"},

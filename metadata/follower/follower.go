@@ -173,9 +173,8 @@ func (f *Follower) Leader() (protocol.NodeID, <-chan struct{}) {
 	if f.unverified() {
 		return protocol.NoNode, f.verified
 	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.leader, f.changed
+	leader, _, changed := f.Leadership()
+	return leader, changed
 }
 
 // Address returns a controller's HOST:PORT.
