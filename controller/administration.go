@@ -10,10 +10,10 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// What administrators change apart from topics. As with topics, the records of a
-// request are kept all or none.
+// This file has the administrative changes other than those of topics. As with topics, the records
+// of a request are committed atomically.
 
-// IncrementalAlterConfigs changes single configs of resources.
+// IncrementalAlterConfigs changes individual configs of resources.
 func (c *Controller) IncrementalAlterConfigs(req *kmsg.IncrementalAlterConfigsRequest, by string, deadline time.Time) *Pending[Change[*kmsg.IncrementalAlterConfigsResponse]] {
 	return change(c, req, "IncrementalAlterConfigs", by, deadline, func(o *office) ([]record.Record, *kmsg.IncrementalAlterConfigsResponse) {
 		return decide.IncrementalAlterConfigs(o.pending, req, c.cfg.Env)
@@ -27,7 +27,7 @@ func (c *Controller) AlterConfigs(req *kmsg.AlterConfigsRequest, by string, dead
 	})
 }
 
-// UpdateFeatures finalizes levels of features.
+// UpdateFeatures finalizes feature levels.
 func (c *Controller) UpdateFeatures(req *kmsg.UpdateFeaturesRequest, by string, deadline time.Time) *Pending[Change[*kmsg.UpdateFeaturesResponse]] {
 	p := newPending(req, "UpdateFeatures", by, deadline, func(o *office, answer *Change[*kmsg.UpdateFeaturesResponse]) (decision, error) {
 		env := c.cfg.Env
@@ -71,7 +71,7 @@ func (c *Controller) CreateACLs(req *kmsg.CreateACLsRequest, by string, deadline
 	})
 }
 
-// DeleteACLs deletes the ACLs that filters mean.
+// DeleteACLs deletes the ACLs that match the filters.
 func (c *Controller) DeleteACLs(req *kmsg.DeleteACLsRequest, by string, deadline time.Time) *Pending[Change[*kmsg.DeleteACLsResponse]] {
 	return change(c, req, "DeleteAcls", by, deadline, func(o *office) ([]record.Record, *kmsg.DeleteACLsResponse) {
 		return decide.DeleteACLs(o.pending, req, c.cfg.Env)

@@ -13,8 +13,8 @@ import (
 	"github.com/klamm/klamm/raftlog/memlog"
 )
 
-// newBenchWorld is a controller in office with one broker, in real time, over a
-// log that commits at once: what is measured is the controller and the replay.
+// newBenchWorld returns an active controller with one broker, in real time. Its log commits at
+// once, so only the controller and the replay are measured.
 func newBenchWorld(b *testing.B) (*Controller, *machine) {
 	m := newMachine()
 	log := memlog.New(memlog.Config{NodeID: 1, StateMachine: m, FirstEntry: FirstEntry(1, []protocol.NodeID{1}, nil)})
@@ -41,7 +41,7 @@ func newBenchWorld(b *testing.B) (*Controller, *machine) {
 			break
 		}
 		if time.Now().After(deadline) {
-			b.Fatal(err) // it does not take office
+			b.Fatal(err) // the controller did not become active
 		}
 	}
 	if resp, err := c.Heartbeat(beat(1, epoch, m.Image().Offset()), soon()).Wait(ctx); err != nil || resp.IsFenced {
@@ -50,8 +50,8 @@ func newBenchWorld(b *testing.B) (*Controller, *machine) {
 	return c, m
 }
 
-// BenchmarkCreateTopics is the creation of topics of three partitions: one in a
-// round, 64 clients at once, which rounds gather, and a thousand in one request.
+// BenchmarkCreateTopics creates topics of three partitions: one per round, from 64 concurrent
+// clients that share rounds, and a thousand in one request.
 func BenchmarkCreateTopics(b *testing.B) {
 	wait := func(p *Pending[Change[*kmsg.CreateTopicsResponse]]) {
 		b.Helper()
@@ -100,7 +100,7 @@ func BenchmarkCreateTopics(b *testing.B) {
 	})
 }
 
-// BenchmarkHeartbeat is what every broker asks every two seconds.
+// BenchmarkHeartbeat measures the request that every broker sends every two seconds.
 func BenchmarkHeartbeat(b *testing.B) {
 	c, m := newBenchWorld(b)
 	img := m.Image()

@@ -8,22 +8,21 @@ import (
 	"github.com/klamm/klamm/metadata/record"
 )
 
-// chore is a look at all partitions that comes again while the controller is in
-// office.
+// periodicTask is a scan of the image that the active controller repeats.
 type chore struct {
 	name, done string // done is the log message for changed partitions, if any
 	every      time.Duration
-	next       time.Time // of the next look
-	queued     bool      // an op for it is
-	// decide changes up to most partitions, and tells whether there may be others.
+	next       time.Time // when it is due
+	queued     bool      // an op for it is in the queue
+	// decide changes up to most partitions, and reports whether there may be more.
 	decide func(img *metadata.Image, most int, env decide.Env) (records []record.Record, more bool)
 }
 
-// electLeaderless is the chore of an office that begins, and where a broker has come
-// back.
+// electLeaderless names the task that runs when the controller becomes active, and when a broker
+// returns.
 const electLeaderless = "ElectLeaders"
 
-// chores are those of an office that begins.
+// periodicTasks returns the tasks of a controller that became active at began.
 func (c *Controller) chores(began time.Time) []*chore {
 	var out []*chore
 	for _, one := range []chore{
@@ -43,11 +42,11 @@ func (c *Controller) chores(began time.Time) []*chore {
 	return out
 }
 
-// maxChore bounds the partitions that a chore changes at a time, so that it does
-// not hold up other changes.
+// maxTaskChanges bounds the partitions that a task changes in one round, so that it does not delay
+// other changes.
 const maxChore = 1000
 
-// do does a chore. Where there is more it goes on in the next round.
+// runTask runs a task. If there is more to do, the task continues in the next round.
 func (o *office) do(of *chore) []record.Record {
 	records, more := of.decide(o.pending, maxChore, o.c.cfg.Env)
 	of.queued, of.next = false, time.Now()
@@ -60,7 +59,7 @@ func (o *office) do(of *chore) []record.Record {
 	return records
 }
 
-// soon has a chore done in the next round.
+// schedule makes a task due now.
 func (o *office) soon(name string) {
 	for _, chore := range o.chores {
 		if chore.name == name {

@@ -28,60 +28,60 @@ type Log interface {
 	Status() raftlog.Status
 }
 
-// Images gives the image that the log has been replayed to: a *replay.Replay.
+// Images provides the latest replayed image: a *replay.Replayer.
 type Images interface {
 	Image() *metadata.Image
 }
 
-// Config is what a controller is made from.
+// Config configures a Controller.
 type Config struct {
-	// Env is what decisions depend on. NewID and Rand may be nil.
+	// Env holds the inputs of decisions. NewID and Rand may be nil.
 	Env decide.Env
-	// SessionTimeout is how long a broker may be silent before it is fenced.
-	// Shorter finds a dead host sooner, longer forgives a longer pause.
-	// 0 = Kafka's 9 s (broker.session.timeout.ms).
+	// SessionTimeout is how long a broker may be silent before it is fenced
+	// (broker.session.timeout.ms). A shorter one detects a failed host sooner, and a longer one
+	// tolerates longer pauses. Zero means Kafka's 9 s.
 	SessionTimeout time.Duration
-	// MaxIdle is how long the log may stand still: then a NoOp record is
-	// written, so that whoever follows can tell an idle log from a cut one. Each
-	// costs an fsync. 0 = never (metadata.max.idle.interval.ms, 500 ms in Kafka).
+	// MaxIdle is how long the log may be idle before a NoOpRecord is written, which lets followers
+	// distinguish an idle log from a lost connection (metadata.max.idle.interval.ms, 500 ms in
+	// Kafka). Each record costs an fsync. Zero disables it.
 	MaxIdle time.Duration
-	// Bootstrap are the records that the directory was formatted with, from its
-	// 0-0 checkpoint. They are written when the log holds no features yet.
+	// Bootstrap holds the records from the directory's 0-0 checkpoint. They are written if the log
+	// has no features yet.
 	Bootstrap []record.Record
-	// RebalanceInterval is how often leaderships are given back to the preferred
-	// replicas; 0 = never.
+	// RebalanceInterval is how often preferred leaders are elected. Zero disables it.
 	RebalanceInterval time.Duration
-	// UncleanInterval is how often leaders are looked for that may have lost
-	// records, for partitions without one whose topics allow it; 0 = never.
+	// UncleanInterval is how often unclean elections are attempted for offline partitions whose
+	// topics allow them. Zero disables it.
 	UncleanInterval time.Duration
-	// SlowEventThreshold is how long a decision may take before it is logged; 0 = never
-	// (controller.performance.always.log.threshold.ms).
+	// SlowEventThreshold is how long a decision may take before it is logged
+	// (controller.performance.always.log.threshold.ms). Zero disables it.
 	SlowEventThreshold time.Duration
-	// Probe dials brokers, to find out who is gone (evidence.go); nil leaves that
-	// to the session timeout.
+	// Probe dials brokers to detect crashes (evidence.go). If it is nil, only the session timeout
+	// detects them.
 	Probe probe.Dial
 	// EarlyFencing acts on the brokers' reports of silent peers and hanging disks
 	// (silence.go), instead of waiting for the session timeout.
 	EarlyFencing bool
-	// InterBroker is the listener on which brokers serve each other, to be probed.
+	// InterBroker is the name of the inter-broker listener, which Probe dials.
 	InterBroker string
-	// Registration is what this controller registers itself as when it takes
-	// office; nil = it does not. Other controllers send theirs as requests.
+	// Registration, if set, is this controller's registration, which it writes when it becomes
+	// active. Other controllers send theirs as requests.
 	Registration *kmsg.ControllerRegistrationRequest
-	// Voters is what it takes to change the voters; nil: they are static for good.
+	// Voters is needed to change the voters. If it is nil, the quorum stays static.
 	Voters *Voters
 }
 
-// maxQueued bounds the ops that wait for a decision. An op holds its decoded
-// request; beyond this many the controller is hours behind, or attacked, and
-// asking again later is the better answer. maxQueuedBytes bounds what their
-// requests were on the wire; one that is larger is taken by itself.
+// maxQueued bounds the ops that wait for a decision, each of which holds its decoded request. With
+// this many the controller is far behind or under attack, and clients should retry later.
+// maxQueuedBytes bounds the wire size of their requests. A larger request is accepted if the queue
+// is empty.
 const (
 	maxQueued      = 10_000
 	maxQueuedBytes = 64 << 20
 )
 
-// Controller decides while it is in office and refuses while it is not.
+// Controller decides metadata changes while it is the active controller, and otherwise refuses
+// them.
 type Controller struct {
 	cfg    Config
 	log    Log
@@ -93,19 +93,19 @@ type Controller struct {
 	fencedBy  struct{ evidence, silence, timeout atomic.Int64 }
 	elections elections
 
-	wake chan struct{} // size 1: a queue that is not empty needs no second ring
+	wake chan struct{} // size 1: the queue may have new ops
 
-	// Run's alone: the epoch of the last stay in office, and who led before.
+	// Owned by Run: the last epoch in which this controller was active, and the previous leader.
 	lastEpoch   protocol.ControllerEpoch
 	predecessor protocol.NodeID
 
-	mu     sync.Mutex // guards what follows; nothing is locked under it
-	queue  []*op      // first in, first decided
-	bytes  int        // of their requests
-	inside bool       // in office: the queue takes ops
+	mu     sync.Mutex // guards the fields below; no other lock is taken under it
+	queue  []*op      // in the order of arrival
+	bytes  int        // wire size of the queued requests
+	inside bool       // the queue accepts ops
 }
 
-// New returns a controller that is not in office. Run makes it work.
+// New returns an inactive controller. It does nothing before Run.
 func New(cfg Config, log Log, images Images, logger zerolog.Logger) *Controller {
 	if cfg.SessionTimeout == 0 {
 		cfg.SessionTimeout = 9 * time.Second
@@ -137,27 +137,25 @@ func (c *Controller) Publish(delta *metadata.Delta, _ *metadata.Image) {
 	}
 }
 
-// FencedByEvidence is how many brokers this controller has fenced because their
+// FencedByEvidence returns the number of brokers that this controller has fenced because their
 // process was gone.
 func (c *Controller) FencedByEvidence() int64 { return c.fencedBy.evidence.Load() }
 
-// FencedBySilence is how many it has fenced because several nodes found them silent.
+// FencedBySilence returns the number of brokers fenced because several nodes found them silent.
 func (c *Controller) FencedBySilence() int64 { return c.fencedBy.silence.Load() }
 
-// FencedByTimeout is how many it has fenced because they were silent for the
-// session's timeout.
+// FencedByTimeout returns the number of brokers fenced because their session expired.
 func (c *Controller) FencedByTimeout() int64 { return c.fencedBy.timeout.Load() }
 
-// Disconnected says that a connection has ended that carried heartbeats of a
-// broker.
+// Disconnected reports that a connection that carried a broker's heartbeats has closed.
 func (c *Controller) Disconnected(id protocol.NodeID, epoch protocol.BrokerEpoch) {
 	if c.detector != nil {
 		c.detector.suspect(suspicion{life: life{id, epoch}, since: time.Now(), disconnected: true})
 	}
 }
 
-// Run takes office whenever the log reports that this node leads, until ctx
-// ends. It returns when all that it started has ended.
+// Run makes this the active controller whenever this node leads the log, until ctx is done. It
+// returns after all goroutines that it started.
 func (c *Controller) Run(ctx context.Context) error {
 	if c.detector != nil {
 		var detecting sync.WaitGroup
@@ -182,15 +180,15 @@ func (c *Controller) Run(ctx context.Context) error {
 		}
 		c.logger.Warn().Err(err).Int32("controller_epoch", int32(leadership.Epoch)).Msg("no longer the active controller")
 		if now, _ := c.log.Leadership(); now.Leading && now.Epoch == leadership.Epoch {
-			// The log did not let go of us: it failed a batch. A pause, so that
-			// a log that fails everything is not asked in a circle.
+			// This node still leads, so the log failed a batch. Back off, to avoid a busy loop on a
+			// log that fails every batch.
 			wait.Sleep(ctx, 100*time.Millisecond)
 		}
 	}
 	return nil
 }
 
-// lead is one stay in office. The error says why it ended.
+// lead runs the active controller's loop. The error says why the controller resigned.
 func (c *Controller) lead(ctx context.Context, leadership raftlog.Leadership, changed <-chan struct{}) error {
 	o, err := newOffice(ctx, c, leadership)
 	if err != nil {
@@ -231,14 +229,14 @@ func (c *Controller) lead(ctx context.Context, leadership raftlog.Leadership, ch
 	}
 }
 
-// open lets ops in, those of the office itself first.
+// open starts accepting ops, behind the controller's own first ops.
 func (c *Controller) open(first []*op) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.inside, c.queue, c.bytes = true, first, 0
 }
 
-// close refuses what has not been decided and all that comes.
+// close fails the queued ops, and stops accepting new ones.
 func (c *Controller) close() {
 	c.mu.Lock()
 	waiting := c.queue
@@ -249,7 +247,7 @@ func (c *Controller) close() {
 	}
 }
 
-// notActive is what a controller that is not in office answers, in Kafka's words.
+// notActive returns the error of an inactive controller, with Kafka's message.
 func (c *Controller) notActive() error {
 	if leadership, _ := c.log.Leadership(); leadership.Leader != protocol.NoNode {
 		return protocol.Errorf(protocol.ErrNotController, "The active controller appears to be node %d.", leadership.Leader)
@@ -257,7 +255,7 @@ func (c *Controller) notActive() error {
 	return protocol.Errorf(protocol.ErrNotController, "No controller appears to be active.")
 }
 
-// submit queues an op, or answers it at once where that is impossible.
+// submit queues an op, or fails it at once if the controller is inactive or the queue is full.
 func (c *Controller) submit(o *op) {
 	c.mu.Lock()
 	switch {
@@ -279,7 +277,7 @@ func (c *Controller) submit(o *op) {
 	}
 }
 
-// submitOwn queues ops of the office, which need no ringing: they come from the
+// submitOwn queues the controller's own ops. The loop calls it, so it does not need to wake the
 // loop.
 func (c *Controller) submitOwn(ops []*op) {
 	c.mu.Lock()
@@ -290,7 +288,7 @@ func (c *Controller) submitOwn(ops []*op) {
 	}
 }
 
-// again queues an op whose records are not all yet, behind those that wait.
+// requeue queues an op that has more records to decide, behind the waiting ops.
 func (c *Controller) again(o *op) { c.submitOwn([]*op{o}) }
 
 // next takes the first op from the queue.
@@ -307,8 +305,8 @@ func (c *Controller) next() *op {
 	return o
 }
 
-// heardInQueue returns when the last heartbeat of a broker's life came that
-// waits in the queue; the zero time where none does.
+// queuedHeartbeat returns the arrival time of the last queued heartbeat of a broker incarnation, or
+// the zero time.
 func (c *Controller) heardInQueue(of life) time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()

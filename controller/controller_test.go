@@ -18,8 +18,8 @@ import (
 
 const bootstrapBatch = "BEGIN_TRANSACTION FEATURE_LEVEL×6 CONFIG END_TRANSACTION"
 
-// A new cluster: LeaderChange, then the bootstrap records as one transaction,
-// with what the office has to say itself behind them.
+// A new cluster starts with LeaderChange, then the bootstrap records as one transaction, then the
+// controller's own records.
 func TestFirstStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := testConfig()
@@ -36,7 +36,7 @@ func TestFirstStart(t *testing.T) {
 		}
 		w.check("REGISTER_BROKER", "BROKER_REGISTRATION_CHANGE")
 
-		// The same node leads again: nothing of it is written twice.
+		// The same node leads again, and writes none of it twice.
 		w.log.Depose(2)
 		w.log.Lead()
 		synctest.Wait()
@@ -44,8 +44,8 @@ func TestFirstStart(t *testing.T) {
 	})
 }
 
-// What arrives while a batch is in flight is decided together, each op on what
-// the ones before it decided, and answered after the commit.
+// Ops that arrive while a batch is in flight are decided together, each on top of the earlier ones,
+// and complete after the commit.
 func TestRounds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, testConfig())
@@ -82,7 +82,7 @@ func TestRounds(t *testing.T) {
 	})
 }
 
-// An answer without records waits for the records that it saw: they may not get
+// A response without records waits for the records that its decision saw, because they may not be
 // committed.
 func TestRefusalWaitsForWhatItSaw(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -106,7 +106,7 @@ func TestRefusalWaitsForWhatItSaw(t *testing.T) {
 			}
 		}
 		w.log.Release()
-		// Where nothing is under way, a refusal is answered at once.
+		// With nothing in flight, a refusal is returned at once.
 		w.log.Lead()
 		synctest.Wait()
 		w.log.Hold()
@@ -117,8 +117,8 @@ func TestRefusalWaitsForWhatItSaw(t *testing.T) {
 	})
 }
 
-// Leadership is lost with a batch in flight and ops queued: all are told, and
-// the next office starts from what was committed in the meantime.
+// Leadership is lost with a batch in flight and ops queued. All ops fail, and the next active
+// controller starts from what was committed meanwhile.
 func TestLostLeadership(t *testing.T) {
 	for _, committed := range []bool{true, false} {
 		t.Run(fmt.Sprint("committed=", committed), func(t *testing.T) {
@@ -158,8 +158,8 @@ func TestLostLeadership(t *testing.T) {
 	}
 }
 
-// Nobody knows what became of a batch, and leadership stays: the office begins
-// anew behind it.
+// The outcome of a batch is unknown, but the node still leads. The controller becomes active again
+// behind that batch.
 func TestUnknownOutcome(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, testConfig())
@@ -184,8 +184,8 @@ func TestUnknownOutcome(t *testing.T) {
 	})
 }
 
-// A decision of an earlier epoch that gets committed late is skipped by all
-// (invariant 11). The one of the machine here is tested with it.
+// Every node skips a batch of an earlier epoch that is committed late (invariant 11). This also
+// checks that the test's state machine does so.
 func TestStaleBatchIsSkipped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, testConfig())
@@ -201,8 +201,8 @@ func TestStaleBatchIsSkipped(t *testing.T) {
 	})
 }
 
-// What must be atomic and does not fit a batch is a transaction; what stands
-// before and behind it is outside.
+// An atomic change that does not fit in a batch becomes a transaction. Earlier and later ops stay
+// outside it.
 func TestLargeCreationIsATransaction(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, testConfig())
@@ -241,7 +241,7 @@ func TestLargeCreationIsATransaction(t *testing.T) {
 	})
 }
 
-// A transaction whose controller lost office half way is aborted by the next.
+// The next controller aborts a transaction that its predecessor left open.
 func TestUnfinishedTransactionIsAborted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, testConfig())
@@ -276,7 +276,7 @@ func TestUnfinishedTransactionIsAborted(t *testing.T) {
 	})
 }
 
-// A record that no batch can hold is its sender's error, not the end of office.
+// A record that fits in no batch fails its request, and does not make the controller resign.
 func TestOversizedRecord(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, testConfig())
@@ -304,7 +304,7 @@ func TestNoOps(t *testing.T) {
 		time.Sleep(1600 * time.Millisecond)
 		synctest.Wait()
 		w.check("NO_OP", "NO_OP", "NO_OP")
-		// What is written anyway makes the next one later.
+		// Any other record postpones the next NoOpRecord.
 		time.Sleep(300 * time.Millisecond)
 		w.join(1, 'a')
 		time.Sleep(300 * time.Millisecond)
@@ -379,7 +379,7 @@ func TestQueueIsBoundedByBytes(t *testing.T) {
 			req.ValidateOnly = true
 			return req
 		}
-		for range 2 { // what has left the queue counts no more
+		for range 2 { // ops that have left the queue no longer count
 			w.log.Hold()
 			w.create(0, "refused")
 			w.create(1, fmt.Sprint("a-", w.machine.next))
@@ -397,14 +397,14 @@ func TestQueueIsBoundedByBytes(t *testing.T) {
 			}
 			synctest.Wait()
 		}
-		// One that is too large for any queue is decided.
+		// A request that exceeds the limit by itself is still decided.
 		if _, err := w.c.CreateTopics(large(maxQueuedBytes+1), "", soon()).Wait(t.Context()); err != nil {
 			t.Error(err)
 		}
 	})
 }
 
-// Every request that can be large counts in the queue.
+// Every request that can be large counts toward maxQueuedBytes.
 func TestRequestsAreWeighed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, testConfig())

@@ -9,8 +9,7 @@ import (
 	"github.com/klamm/klamm/metadata/record"
 )
 
-// BenchmarkFence is a broker's end that holds a replica of every partition and
-// leads a third of them.
+// BenchmarkFence fences a broker that has a replica of every partition and leads a third of them.
 func BenchmarkFence(b *testing.B) {
 	for _, partitions := range []int{10_000, 100_000} {
 		b.Run(fmt.Sprint("partitions=", partitions), func(b *testing.B) {

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// TestLateCommit: the deadline is that of the decision. What was decided in time
-// and is committed later is answered as what it is.
+// The deadline applies to the decision. A change that was decided in time succeeds even if it is
+// committed late.
 func TestLateCommit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, testConfig())

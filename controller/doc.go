@@ -35,5 +35,5 @@
 // Kafka pipelines batches and keeps a timeline of uncommitted states. Rounds are simpler,
 // and reach the same rate by growing under load.
 //
-// Start reading at controller.go, then office.go.
+// Start reading at controller.go, then active.go.
 package controller

@@ -8,13 +8,13 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// elections count the leaders who were elected, and those among them who were not in
-// sync then. Every controller counts what is in the log, active or not, as Kafka's do;
-// what was there when it started is not news.
+// elections counts leader elections, and those that elected a replica from outside the ISR. As in
+// Kafka, every controller counts the elections in the log, whether or not it is active. Those from
+// before its startup are not counted.
 type elections struct {
 	all      atomic.Int64
-	eligible atomic.Int64 // out of the ELR: nothing committed can be missing (KIP-966)
-	unclean  atomic.Int64 // those that may have lost committed records
+	eligible atomic.Int64 // from the ELR, so no committed record can be missing (KIP-966)
+	unclean  atomic.Int64 // elections that may have lost committed records
 }
 
 func (e *elections) publish(delta *metadata.Delta) {
@@ -36,14 +36,11 @@ func (e *elections) publish(delta *metadata.Delta) {
 	}
 }
 
-// Elections is how many leaders of partitions this controller has seen elected, these
-// and those who were in sync.
+// Elections returns the number of partition leader elections that this controller has seen.
 func (c *Controller) Elections() int64 { return c.elections.all.Load() }
 
-// EligibleElections is how many leaders of the eligible leader replicas this
-// controller has seen elected.
+// EligibleElections returns the number of those elections that chose an eligible leader replica.
 func (c *Controller) EligibleElections() int64 { return c.elections.eligible.Load() }
 
-// UncleanElections is how many leaders it has seen elected who may have lost
-// records.
+// UncleanElections returns the number of those elections that may have lost records.
 func (c *Controller) UncleanElections() int64 { return c.elections.unclean.Load() }

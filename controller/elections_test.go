@@ -8,7 +8,7 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// B053: leaders out of the ELR were counted as unclean.
+// An election from the ELR does not count as unclean (regression B053).
 func TestElectionsAreCounted(t *testing.T) {
 	topic := protocol.UUID{1}
 	img := metadata.Empty()

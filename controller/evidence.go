@@ -14,59 +14,58 @@ import (
 	"github.com/klamm/klamm/protocol/probe"
 )
 
-// Failure by evidence: a broker whose process died is fenced at once, not when
-// its session has timed out. The suspicion begins with the end of a connection
-// that carried its heartbeats, or with a new office, which does not know who
-// lives; two refusals of its listener prove it; any heartbeat or registration
-// meanwhile clears it. A refusal counts only from a listener that this node has
-// reached in the same life of the broker: it may advertise an address that is
-// good for others only. A broker opens its listener once it knows that it is
-// unfenced; until then the end of its connection counts where the life before was
-// reached at the same address.
+// Fast failure detection fences a crashed broker without waiting for its session to expire. A
+// broker is suspected when a connection that carried its heartbeats closes, or when a new active
+// controller does not yet know which brokers are alive. Two refused connections to its listener
+// confirm the crash. Any heartbeat or registration in between clears the suspicion.
+//
+// A refusal counts only if this node has reached the listener in the same incarnation of the
+// broker, because the advertised address may work only for others. A broker opens its listener once
+// it knows that it is unfenced. Until then, a closed connection counts if the previous incarnation
+// was reached at the same address.
 const (
-	// refusalPause lies between the two refusals. A false fencing costs more than
-	// a false election, so it is longer than raftlog's: a broker that lives sends a
-	// heartbeat over another connection when one has ended, at once or, where the last
-	// one was just then, 100 ms after that, and it is to come before the second.
+	// refusalPause is the time between the two refused connections. It is longer than raftlog's,
+	// because a wrong fencing costs more than a needless election. A running broker replaces a
+	// closed connection and sends a heartbeat at once, or 100 ms after its previous one. That
+	// heartbeat must arrive before the second refusal.
 	refusalPause = 150 * time.Millisecond
-	// reachTime is how long a broker is dialled that has been unfenced, and listens
-	// soon, or later on a busy machine. Each pause is a reachPart of the time that
-	// has passed, and reachPause at least.
+	// reachTime is how long a newly unfenced broker is dialed. It listens soon after, or later on a
+	// busy machine. Each backoff is the elapsed time divided by reachPart, and at least reachPause.
 	reachTime  = 12 * time.Second
 	reachPause = 10 * time.Millisecond
 	reachPart  = 20
-	// maxPursuits bounds the suspicions that are looked into at a time. Of a new
-	// office there is one per broker, and those whose host vanished take a second.
+	// maxProbes bounds the suspicions that are investigated concurrently. A new active controller
+	// has one per broker, and each takes a second if the host has vanished.
 	maxPursuits = 64
 )
 
-// suspicion is that a life of a broker has ended.
+// suspicion records that an incarnation of a broker may have crashed.
 type suspicion struct {
 	life
 	since        time.Time
-	disconnected bool // its heartbeats' connection ended
+	disconnected bool // its heartbeat connection closed
 	gone         bool // the controller in the same process has been found gone
 }
 
-// detector follows up the evidence, on every controller: a standby reaches the
-// listeners while their brokers live.
+// detector checks evidence of broker crashes. It runs on every controller, so that a standby has
+// reached the listeners while their brokers are alive.
 type detector struct {
 	own      protocol.NodeID
-	listener string // of brokers for brokers
+	listener string // the inter-broker listener
 	images   Images
 	dial     probe.Dial
-	gone     func(suspicion) // a process is gone
+	gone     func(suspicion) // called when a crash is confirmed
 	log      zerolog.Logger
 
-	wake chan struct{} // size 1: there is something in a queue
+	wake chan struct{} // size 1: unfenced or suspects has entries
 
-	mu       sync.Mutex // guards what follows; nothing is locked under it
-	unfenced []life     // to be reached
+	mu       sync.Mutex // guards the fields below; no other lock is taken under it
+	unfenced []life     // not yet reached
 	suspects []suspicion
-	reached  map[life]bool              // of registered lives; false while it is tried
-	known    map[protocol.NodeID]string // where a broker was reached, this life or the one before
-	pursued  map[life]suspicion         // and what has come up meanwhile, zero for nothing
-	early    map[life]suspicion         // of lives that are not unfenced yet
+	reached  map[life]bool              // by registered incarnation; false while it is being dialed
+	known    map[protocol.NodeID]string // where a broker was reached, in this incarnation or the previous one
+	pursued  map[life]suspicion         // under investigation; the value is a newer suspicion, or zero
+	early    map[life]suspicion         // suspicions of incarnations that are not yet unfenced
 }
 
 func newDetector(cfg *Config, images Images, gone func(suspicion), log zerolog.Logger) *detector {
@@ -77,7 +76,7 @@ func newDetector(cfg *Config, images Images, gone func(suspicion), log zerolog.L
 	}
 }
 
-// publish takes note of who has come, may be reached, or has gone.
+// publish tracks the brokers that were unfenced, or whose registration has ended.
 func (d *detector) publish(delta *metadata.Delta) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -103,7 +102,7 @@ func (d *detector) publish(delta *metadata.Delta) {
 	}
 }
 
-// suspect takes note of lives that may have ended, the likeliest first.
+// suspect queues suspicions, the most likely first.
 func (d *detector) suspect(suspects ...suspicion) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -131,7 +130,7 @@ func (d *detector) ring() {
 	}
 }
 
-// run follows up until ctx ends, and returns when all that it started has ended.
+// run dials brokers until ctx is done, and returns after all goroutines that it started.
 func (d *detector) run(ctx context.Context) {
 	var group sync.WaitGroup
 	defer group.Wait()
@@ -163,8 +162,8 @@ func (d *detector) run(ctx context.Context) {
 	}
 }
 
-// address is where a life of a broker serves brokers; "" where it is over, or on
-// its way out.
+// address returns an incarnation's inter-broker address, or "" if it has ended, is fenced or is
+// shutting down.
 func (d *detector) address(of life) string {
 	b, ok := d.images.Image().Broker(of.broker)
 	if !ok || b.Epoch != of.epoch || b.Fenced || b.InControlledShutdown {
@@ -173,12 +172,12 @@ func (d *detector) address(of life) string {
 	if len(b.Endpoints) == 0 {
 		return ""
 	}
-	// A node that is no broker does not know the name; then any listener will do.
+	// A node without the broker role does not know the listener's name, and uses the first one.
 	at := slices.IndexFunc(b.Endpoints, func(e record.Endpoint) bool { return e.Name == d.listener })
 	return b.Endpoints[max(at, 0)].Address()
 }
 
-// reach dials a broker until it has been reached once, for some time.
+// reach dials a broker until it succeeds, for at most reachTime.
 func (d *detector) reach(ctx context.Context, of life) {
 	var addr string
 	for began := time.Now(); ; {
@@ -209,7 +208,7 @@ func (d *detector) reach(ctx context.Context, of life) {
 		d.ring()
 		return
 	}
-	// It is tried again when the broker is unfenced the next time.
+	// It is dialed again when the broker is next unfenced.
 	delete(d.reached, of)
 	if addr != "" {
 		delete(d.known, of.broker)
@@ -218,15 +217,15 @@ func (d *detector) reach(ctx context.Context, of life) {
 	}
 }
 
-// counts tells whether a refusal of an address says something of a life.
+// counts reports whether a refusal at addr is evidence about an incarnation.
 func (d *detector) counts(s suspicion, addr string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.reached[s.life] || s.disconnected && d.known[s.broker] == addr
 }
 
-// postpone keeps a suspicion of a broker that is about to be unfenced; false where
-// it is not.
+// postpone keeps the suspicion of a fenced broker until it is unfenced. It returns false if the
+// broker is not fenced.
 func (d *detector) postpone(s suspicion) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -242,7 +241,7 @@ func (d *detector) postpone(s suspicion) bool {
 	return true
 }
 
-// pursue reports a life whose listener refuses.
+// investigate reports a crash if the suspect's listener refuses connections.
 func (d *detector) pursue(ctx context.Context, s suspicion) {
 	if d.postpone(s) {
 		return
@@ -251,7 +250,7 @@ func (d *detector) pursue(ctx context.Context, s suspicion) {
 	counts := addr != "" && d.counts(s, addr)
 	pause := refusalPause
 	if s.gone {
-		pause = 0 // two refusals of another listener of the process lie behind
+		pause = 0 // another listener of the same process has already refused twice
 	}
 	gone := counts && probe.Gone(ctx, d.dial, addr, pause)
 	d.log.Debug().Int32("broker", int32(s.broker)).Int64("broker_epoch", int64(s.epoch)).Str("endpoint", addr).
@@ -268,8 +267,8 @@ func (d *detector) pursue(ctx context.Context, s suspicion) {
 	}
 }
 
-// suspectAll has a new office look for who died with the office before, on its
-// leader's node first; gone is that leader where its process was found gone.
+// suspectAll makes a new active controller check all unfenced brokers, starting with the one on its
+// predecessor's node. gone is that predecessor, if its process was found gone.
 func (d *detector) suspectAll(img *metadata.Image, predecessor, gone protocol.NodeID, since time.Time) {
 	var suspects []suspicion
 	for b := range img.Brokers() {

@@ -41,7 +41,7 @@ func (p *ports) shut(addr string, refuses bool) {
 	p.refuses[addr] = refuses
 }
 
-// evident is a world with a detector, whose brokers 2 and 3 have joined.
+// probedWorld is a world with a detector, in which brokers 2 and 3 have joined.
 type evident struct {
 	*world
 	*ports
@@ -62,7 +62,7 @@ func evidence(t *testing.T, do func(t *testing.T, w *evident)) {
 	})
 }
 
-// joinAt is join for a broker that listens, and is published as replay does.
+// joinAt is like join, for a broker that listens. It publishes the change as replay does.
 func (w *evident) joinAt(id int32, incarnation byte) protocol.BrokerEpoch {
 	w.t.Helper()
 	epoch := w.registerAt(id, incarnation, 9092)
@@ -94,7 +94,7 @@ func (w *evident) unfence(id int32, epoch protocol.BrokerEpoch) {
 	w.publish(before)
 }
 
-// die ends a broker whose listener refuses from now on.
+// die crashes a broker, so that its listener refuses connections.
 func (w *evident) die(id int32, epoch protocol.BrokerEpoch) {
 	w.t.Helper()
 	w.shut(fmt.Sprintf("b%d-BROKER:9092", id), true)
@@ -113,7 +113,7 @@ func (w *evident) beat(id int32, epoch protocol.BrokerEpoch) {
 	}
 }
 
-// publish hands the controller what has changed since an image.
+// publish publishes the changes since an image to the controller.
 func (w *evident) publish(before *metadata.Image) {
 	w.t.Helper()
 	delta := metadata.NewDelta(before)
@@ -159,7 +159,7 @@ func TestDeadBrokerIsFencedAtOnce(t *testing.T) {
 				t.Errorf("partition %d is led by a fenced broker", p.ID)
 			}
 		}
-		// The next life need not wait for the end of the session.
+		// The next incarnation need not wait for the session to expire.
 		w.shut("b2-BROKER:9092", false)
 		w.joinAt(2, 'c')
 	})
@@ -205,7 +205,7 @@ func TestSuspicionIsCleared(t *testing.T) {
 	}
 }
 
-// A refusal counts only from a listener that was reached: this one never was.
+// A refusal counts only from a listener that was reached before, and this one never was.
 func TestUnreachableListenerIsNoEvidence(t *testing.T) {
 	evidence(t, func(t *testing.T, w *evident) {
 		w.shut("b4-BROKER:9092", true)
@@ -216,7 +216,7 @@ func TestUnreachableListenerIsNoEvidence(t *testing.T) {
 		if w.fenced(4) {
 			t.Error("fenced")
 		}
-		// It opens a little later than it is unfenced: then it counts.
+		// The listener opens shortly after the broker is unfenced, and counts from then on.
 		w.shut("b4-BROKER:9092", false)
 		time.Sleep(4 * time.Second)
 		w.shut("b4-BROKER:9092", true)
@@ -229,7 +229,7 @@ func TestUnreachableListenerIsNoEvidence(t *testing.T) {
 	})
 }
 
-// A broker dies as soon as it serves.
+// A broker crashes as soon as it serves.
 func TestDeathRightAfterUnfencing(t *testing.T) {
 	evidence(t, func(t *testing.T, w *evident) {
 		w.shut("b4-BROKER:9092", true)
@@ -241,8 +241,8 @@ func TestDeathRightAfterUnfencing(t *testing.T) {
 	})
 }
 
-// One that has not opened its listener is known by the life before, at the same
-// address: it need not have seen yet that it is unfenced, nor the controller.
+// A broker that has not opened its listener counts as reached if its previous incarnation was, at
+// the same address. Neither the broker nor the controller needs to have seen it unfenced yet.
 func TestDeathBeforeTheListenerOpens(t *testing.T) {
 	for name, die := range map[string]func(w *evident, epoch protocol.BrokerEpoch){
 		"unfenced": func(w *evident, epoch protocol.BrokerEpoch) {
@@ -313,10 +313,10 @@ func TestListenerThatIsNotOpenYetIsNoEvidence(t *testing.T) {
 	}
 }
 
-// What comes up while a suspicion is looked into is looked into afterwards.
+// A suspicion that arises during an investigation is investigated afterwards.
 func TestDeathWhileItIsSuspected(t *testing.T) {
 	evidence(t, func(t *testing.T, w *evident) {
-		w.c.Disconnected(2, w.two) // it lives, and comes back
+		w.c.Disconnected(2, w.two) // it is alive, and reconnects
 		time.Sleep(15 * time.Millisecond)
 		w.beat(2, w.two)
 		time.Sleep(time.Millisecond)
@@ -329,7 +329,7 @@ func TestDeathWhileItIsSuspected(t *testing.T) {
 	})
 }
 
-// A broker that shuts down closes its listener in peace.
+// A broker in controlled shutdown closes its listener without being fenced early.
 func TestShutdownIsNoEvidence(t *testing.T) {
 	evidence(t, func(t *testing.T, w *evident) {
 		if _, err := w.create(4, "t").Wait(t.Context()); err != nil {
@@ -349,8 +349,8 @@ func TestShutdownIsNoEvidence(t *testing.T) {
 	})
 }
 
-// Who takes office looks for those who died with the office before, on its node
-// first.
+// A new active controller probes for brokers that crashed with its predecessor, starting on that
+// node.
 func TestNewOfficeFindsTheDead(t *testing.T) {
 	evidence(t, func(t *testing.T, w *evident) {
 		w.shut("b3-BROKER:9092", true)
@@ -367,7 +367,7 @@ func TestNewOfficeFindsTheDead(t *testing.T) {
 	})
 }
 
-// The broker of a node whose controller was found gone need not be looked at twice.
+// The broker on a node whose controller was found gone needs no pause between its probes.
 func TestNewOfficeAfterADeath(t *testing.T) {
 	for name, refuses := range map[string]bool{"its broker is gone": true, "its broker lives": false} {
 		t.Run(name, func(t *testing.T) {

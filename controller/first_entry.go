@@ -7,11 +7,12 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// FirstEntry returns what makes the first batch of an epoch that this node leads,
-// for raftlog.Config: the LeaderChange record that opens each epoch of a KRaft
-// log. Who voted is Raft's secret; the leader surely did. In the first epoch of a
-// dynamic quorum dynamic returns what its log has to say of it, and later nothing;
-// it is nil for a static quorum.
+// FirstEntry returns the function for raftlog.Config.FirstEntry. It builds the LeaderChange record
+// that opens each epoch of a KRaft log. Raft does not expose who voted, so only the leader is
+// listed as granting.
+//
+// dynamic is nil for a static quorum. Otherwise it returns the control records for the quorum's
+// first epoch, and none in later epochs.
 func FirstEntry(own protocol.NodeID, voters []protocol.NodeID, dynamic func() []record.Control) func(epoch protocol.ControllerEpoch) []byte {
 	return func(epoch protocol.ControllerEpoch) []byte {
 		records := []record.Control{&record.LeaderChange{

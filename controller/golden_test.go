@@ -12,9 +12,8 @@ import (
 	"github.com/klamm/klamm/protocol/batch"
 )
 
-// testdata/first_start.bin is the beginning of the metadata log of a fresh
-// Kafka 4.4.0: LeaderChange and the bootstrap records. Ours are the same bytes,
-// but for the time and what it does to the CRC.
+// testdata/first_start.bin is the start of the metadata log of a fresh Kafka 4.4.0: LeaderChange
+// and the bootstrap records. klamm writes the same bytes, except for the timestamps and the CRC.
 func TestFirstBatchesAreKafkas(t *testing.T) {
 	kafkas, err := os.ReadFile("testdata/first_start.bin")
 	if err != nil {

@@ -44,7 +44,7 @@ func (s *sessions) historyAfter(old *metadata.Broker, epoch protocol.BrokerEpoch
 	return &logreport.Ack{PreviousEpoch: old.Epoch, Served: b.served}, false
 }
 
-// ack returns what the response to a broker's log report says.
+// ack returns the response to a broker's log report.
 func (s *sessions) ack(id protocol.NodeID) logreport.Ack {
 	if b, ok := s.of[id]; ok && b.previous != nil {
 		return *b.previous

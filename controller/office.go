@@ -17,36 +17,36 @@ import (
 	"github.com/klamm/klamm/raftlog"
 )
 
-// office is one stay in office. It belongs to the goroutine of Run.
+// activeState is the controller's state while it is active. It belongs to Run's goroutine.
 type office struct {
 	c     *Controller
 	epoch protocol.ControllerEpoch
 
-	// base is the committed image; pending is base and what the round decided.
+	// base is the committed image. pending is base plus the decisions of the current round.
 	base, pending *metadata.Image
 	sessions      *sessions
-	began         time.Time // all sessions are granted as of then
+	began         time.Time // when the controller became active and granted all sessions
 	lastAppend    time.Time
 	chores        []*chore
 
 	round    *round
-	inFlight *proposal // the first of round, or nil
+	inFlight *proposal // the first batch of round, or nil
 	results  chan outcome
-	ctx      context.Context // ends with the office: proposals do not outlive it
+	ctx      context.Context // cancelled when the controller resigns, which ends its proposals
 	cancel   context.CancelFunc
 
 	background sync.WaitGroup
 }
 
-// outcome is what the log said of the batch in flight.
+// outcome is the result of proposing the batch in flight.
 type outcome struct {
 	offset int64
 	err    error
 }
 
-// newOffice establishes what is committed. Fresh leadership has replayed its own
-// first entry, so nothing of earlier epochs can come any more. Who comes back into
-// an epoch that it left may have a batch under way: a batch behind it tells.
+// newActiveState waits until the committed state is known. A new leader has replayed its own first
+// entry, so no entry of an earlier epoch can follow. A controller that becomes active again in the
+// same epoch may still have a batch in flight, so it first commits a NoOpRecord behind it.
 func newOffice(ctx context.Context, c *Controller, leadership raftlog.Leadership) (*office, error) {
 	o := &office{c: c, epoch: leadership.Epoch, results: make(chan outcome, 1)}
 	o.ctx, o.cancel = context.WithCancel(ctx)
@@ -59,8 +59,8 @@ func newOffice(ctx context.Context, c *Controller, leadership raftlog.Leadership
 		}
 	}
 	c.lastEpoch = leadership.Epoch
-	// An image that has not got that far is held back by a transaction of an
-	// earlier office, which will never end.
+	// If the image has not reached that offset, an earlier controller left a transaction open that
+	// will never end.
 	if c.images.Image().Offset() < settled {
 		reason := "Controller failover"
 		if _, err := o.write(&record.AbortTransaction{Reason: &reason}); err != nil {
@@ -87,8 +87,8 @@ func (o *office) write(rec record.Record) (int64, error) {
 	return offset, err
 }
 
-// end answers what is in flight or was to follow it, and waits for the proposal.
-// Whether it was committed, the next controller's image will show.
+// end waits for the proposal in flight, and fails the ops of the round. The next controller's image
+// shows whether the batch was committed.
 func (o *office) end() {
 	o.cancel()
 	o.background.Wait()
@@ -104,7 +104,7 @@ func (o *office) end() {
 	}
 }
 
-// activation are the office's own first ops.
+// activation returns the first ops of a newly active controller.
 func (o *office) activation() []*op {
 	var ops []*op
 	if _, ok := o.base.Feature(feature.MetadataVersion); !ok {
@@ -115,7 +115,7 @@ func (o *office) activation() []*op {
 	return append(ops, o.registration()...)
 }
 
-// registration is the op that registers this controller, where it has to.
+// registration returns the op that registers this controller, if needed.
 func (o *office) registration() []*op {
 	reg := o.c.cfg.Registration
 	if reg == nil {
@@ -134,7 +134,7 @@ func (o *office) registration() []*op {
 	})}
 }
 
-// ownOp is an op that nobody waits for.
+// ownOp returns an op that has no waiter.
 func (o *office) ownOp(name string, records func() []record.Record) *op {
 	return &op{
 		name: name, received: time.Now(), done: make(chan error, 1),
@@ -142,7 +142,7 @@ func (o *office) ownOp(name string, records func() []record.Record) *op {
 	}
 }
 
-// advance decides a round where none is under way, and proposes its next batch.
+// advance decides a round if none is in progress, and proposes its next batch.
 func (o *office) advance() {
 	if o.inFlight != nil {
 		return
@@ -163,8 +163,8 @@ func (o *office) advance() {
 	}()
 }
 
-// decideRound decides queued ops until the queue is empty or a batch is full.
-// It leaves no round where nothing has to be written.
+// decideRound decides queued ops until the queue is empty or a batch is full. It leaves no round if
+// there is nothing to write.
 func (o *office) decideRound() {
 	r := &round{next: o.base.Offset() + 1}
 	delta := metadata.NewDelta(o.base)
@@ -219,7 +219,7 @@ func (o *office) decideOp(r *round, delta *metadata.Delta, op *op) {
 	}
 	for _, rec := range d.records {
 		if err := delta.Replay(rec); err != nil {
-			// The log must not get what no node could replay.
+			// Never append a record that no node could replay.
 			panic(fmt.Sprintf("controller: %s decided a record that does not fit the image at %d: %v", op.name, o.pending.Offset(), err))
 		}
 	}
@@ -232,7 +232,7 @@ func (o *office) decideOp(r *round, delta *metadata.Delta, op *op) {
 	}
 }
 
-// ask runs the op's decision, unless it is too late to begin with it.
+// runDecision runs the op's decision, unless its deadline passed before the decision began.
 func (o *office) ask(op *op, now time.Time) (decision, error) {
 	if op.deadline.IsZero() || now.Before(op.deadline) || op.begun.Load() {
 		op.begun.Store(true)
@@ -244,7 +244,7 @@ func (o *office) ask(op *op, now time.Time) (decision, error) {
 	return decision{}, protocol.ErrRequestTimedOut
 }
 
-// settle takes the outcome of the batch in flight.
+// settle handles the outcome of the batch in flight.
 func (o *office) settle(result outcome) error {
 	p := o.inFlight
 	o.inFlight = nil
@@ -267,7 +267,7 @@ func (o *office) settle(result outcome) error {
 		}
 		o.pending = o.base
 		if o.base.Level() > before {
-			// The higher level may have registrations of controllers.
+			// The new metadata.version may support controller registrations.
 			o.c.submitOwn(o.registration())
 		}
 	}
@@ -277,7 +277,7 @@ func (o *office) settle(result outcome) error {
 	return nil
 }
 
-// nextDue is when due has something to do at the latest.
+// nextDue returns the time at which due must be called next.
 func (o *office) nextDue() time.Time {
 	next := o.sessions.nextExpiry(o.pending)
 	if idle := o.c.cfg.MaxIdle; idle > 0 && o.round == nil {
@@ -293,8 +293,8 @@ func (o *office) nextDue() time.Time {
 	return next
 }
 
-// due returns what the time asks for: silent brokers to fence, chores, a NoOp in
-// an idle log.
+// due returns the ops that are due: fencing brokers whose sessions expired, periodic tasks, and a
+// NoOpRecord for an idle log.
 func (o *office) due(now time.Time) []*op {
 	var ops []*op
 	for _, id := range o.sessions.expired(o.pending, now) {
@@ -315,8 +315,8 @@ func (o *office) due(now time.Time) []*op {
 	return ops
 }
 
-// fence fences a broker unless it has been heard of since: while a commit is slow
-// its heartbeats wait in the queue, maybe behind this op.
+// fence fences a broker unless a heartbeat has arrived meanwhile. During a slow commit, its
+// heartbeats wait in the queue, possibly behind this op.
 func (o *office) fence(id protocol.NodeID, leaving *decide.Leaving) decision {
 	b, ok := o.pending.Broker(id)
 	if !ok || !o.sessions.confirmExpiry(id, o.c.heardInQueue(life{id, b.Epoch}), time.Now()) {
@@ -328,8 +328,8 @@ func (o *office) fence(id protocol.NodeID, leaving *decide.Leaving) decision {
 	return decision{records: records, more: more}
 }
 
-// fenced counts what fences a broker, the last piece of it, and begins to log it;
-// nil, which logs nothing, where that is nothing.
+// fenced counts the last decision of a fencing, and starts a log event for each decision. Without
+// records it returns nil, which logs nothing.
 func (c *Controller) fenced(count *atomic.Int64, id protocol.NodeID, records []record.Record, more bool) *zerolog.Event {
 	if len(records) == 0 {
 		return nil

@@ -17,49 +17,47 @@ import (
 // op is one request to decide, on its way through the queue and a round.
 type op struct {
 	name     string
-	by       string // whose request it is; "" where it is none of an administrator
+	by       string // the administrator who sent the request, or ""
 	received time.Time
-	deadline time.Time // zero = none
-	atomic   bool      // all records or none, however many
-	bytes    int       // of the request, where that can be large and may wait
+	deadline time.Time // zero for none
+	atomic   bool      // all records are committed or none, however many there are
+	bytes    int       // wire size of the request, if it can be large and may wait
 	// decide runs once, on the loop's goroutine.
 	decide func(o *office) (decision, error)
-	// tooLate runs instead of decide where the deadline has passed; may be nil.
+	// tooLate runs instead of decide if the deadline has passed. It may be nil.
 	tooLate func(o *office)
 	// done gets the outcome, once. Size 1: the loop never waits for a waiter.
 	done chan error
-	// begun: decide has been called, the outcome is in the making.
+	// begun is set once decide has been called.
 	begun atomic.Bool
-	// heartbeatOf is the broker that lives if this is its heartbeat; zero for any
-	// other op.
+	// heartbeatOf is the sender if this op is a heartbeat, and otherwise zero.
 	heartbeatOf life
-	// failed is the outcome of an op whose answer waits for records before it.
+	// failed is the outcome of an op whose response waits for earlier records to be committed.
 	failed error
 }
 
-// life is one registration of a broker.
+// incarnation is one registration of a broker.
 type life struct {
 	broker protocol.NodeID
 	epoch  protocol.BrokerEpoch
 }
 
-// decision is what came out of an op.
+// decision is the result of an op.
 type decision struct {
 	records []record.Record
-	control []record.Control // about the log itself; they make a batch of their own
-	// more says that the op is to be decided again, in another round: its records
-	// are not all yet, and its answer waits.
+	control []record.Control // control records, which get their own batch
+	// more means that the op has further records, and is decided again in a later round. Its
+	// response waits until then.
 	more bool
-	// then runs right after the records have been taken into the pending image,
-	// with the offsets that they get; may be nil.
+	// then runs with the records' offsets, right after they are applied to the pending image. It
+	// may be nil.
 	then func(first, last int64)
 }
 
-// maxPrincipal bounds what a principal, which a client may make up, costs in each
-// record.
+// maxPrincipal bounds the length of a principal in each record, because a client can choose it.
 const maxPrincipal = 256
 
-// weigh is how large a request is on the wire. In memory it is a few times that.
+// wireSize returns the encoded size of a request. It takes a few times as much in memory.
 func weigh(req kmsg.Request) int {
 	buf, _ := scratch.Get().(*[]byte)
 	if buf == nil {
@@ -75,13 +73,13 @@ func weigh(req kmsg.Request) int {
 
 var scratch sync.Pool // of *[]byte
 
-// explain completes the causes of the records that came out of the op.
+// explain completes the causes of the op's records.
 func (o *op) explain(d decision) {
 	by := ""
 	if o.by != "" {
 		by = " by " + strings.ToValidUTF8(o.by[:min(len(o.by), maxPrincipal)], "")
 	}
-	var what, whole string // of the record before: most say the same
+	var what, whole string // the previous record's cause, which most records repeat
 	for _, rec := range d.records {
 		cause := cmp.Or(record.CauseOf(rec), o.name)
 		if cause != what {
@@ -98,14 +96,14 @@ func (o *op) explain(d decision) {
 
 func (o *op) finish(err error) { o.done <- err }
 
-// Pending is an answer in the making.
+// Pending is the future response to a queued request.
 type Pending[T any] struct {
 	op    *op
 	value T
 }
 
-// newPending makes an op whose decide sets the value. req is what it weighs in the
-// queue, nil for nothing.
+// newPending returns an op whose decide sets the value. req counts toward maxQueuedBytes, unless it
+// is nil.
 func newPending[T any](req kmsg.Request, name, by string, deadline time.Time, decide func(o *office, value *T) (decision, error)) *Pending[T] {
 	p := &Pending[T]{op: &op{
 		name: name, by: by, received: time.Now(), deadline: deadline, done: make(chan error, 1),
@@ -117,13 +115,13 @@ func newPending[T any](req kmsg.Request, name, by string, deadline time.Time, de
 	return p
 }
 
-// commitTime is what the commit of a change may take beyond the client's deadline: what has been
-// decided in time is rather answered late than as if it had not been.
+// commitTime is how long a commit may take beyond the client's deadline. For a change that was
+// decided in time, a late response is better than a timeout.
 const commitTime = 30 * time.Second
 
-// Wait returns the answer once it holds: after the commit of what was decided.
-// The deadline is that of the decision, as in Kafka. REQUEST_TIMED_OUT and
-// NOT_CONTROLLER leave open whether there was one. It is called once.
+// Wait returns the response after the decision is committed. As in Kafka, the deadline applies to
+// the decision. After REQUEST_TIMED_OUT or NOT_CONTROLLER, the change may or may not have been
+// made. Wait may be called only once.
 func (p *Pending[T]) Wait(ctx context.Context) (T, error) {
 	var none T
 	var late <-chan time.Time

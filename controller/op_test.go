@@ -8,8 +8,8 @@ import (
 	"github.com/klamm/klamm/metadata/record"
 )
 
-// A record says what the decision says, or else which request it was; of an
-// administrator's also whose.
+// A record's cause comes from the decision, or else is the request's name. For an administrator's
+// request it also names the principal.
 func TestExplain(t *testing.T) {
 	for _, c := range []struct{ name, by, cause, want string }{
 		{"CreateTopics", "User:alice", "", "CreateTopics by User:alice"},
@@ -26,5 +26,5 @@ func TestExplain(t *testing.T) {
 			t.Errorf("%s by %.20q: %q, want %q", c.name, c.by, rec.Cause, c.want)
 		}
 	}
-	(&op{name: "NoOp"}).explain(decision{records: []record.Record{&record.NoOp{}}}) // which has no room for it
+	(&op{name: "NoOp"}).explain(decision{records: []record.Record{&record.NoOp{}}}) // a NoOpRecord has no field for a cause
 }

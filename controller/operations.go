@@ -13,11 +13,11 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// Each operation queues a request at once and returns its Pending answer. A
-// request is not modified and must not be afterwards. Of an administrator's, by is
-// the principal, for the records to name.
+// Each operation queues a request at once and returns its Pending response. It does not modify the
+// request, and the caller must not modify it afterwards. For an administrator's request, by is the
+// principal that the records name as their cause.
 
-// RegisterBroker registers a broker; the answer is its epoch.
+// RegisterBroker registers a broker. The result is its broker epoch.
 func (c *Controller) RegisterBroker(req *kmsg.BrokerRegistrationRequest, deadline time.Time) *Pending[protocol.BrokerEpoch] {
 	id := protocol.NodeID(req.BrokerID)
 	var leaving decide.Leaving
@@ -41,7 +41,7 @@ func (c *Controller) RegisterBroker(req *kmsg.BrokerRegistrationRequest, deadlin
 	return p
 }
 
-// Heartbeat renews a broker's session and changes its state as it asks for.
+// Heartbeat renews a broker's session and changes its state as requested.
 func (c *Controller) Heartbeat(req *kmsg.BrokerHeartbeatRequest, deadline time.Time) *Pending[*kmsg.BrokerHeartbeatResponse] {
 	id := protocol.NodeID(req.BrokerID)
 	var p *Pending[*kmsg.BrokerHeartbeatResponse]
@@ -53,7 +53,8 @@ func (c *Controller) Heartbeat(req *kmsg.BrokerHeartbeatRequest, deadline time.T
 	if r, ok := logreport.ReportOf(&req.UnknownTags); ok {
 		logs = &r
 	}
-	// It weighs nothing: large requests that wait must not make a broker silent.
+	// A heartbeat does not count toward maxQueuedBytes, so that large queued requests cannot expire
+	// a session.
 	p = newPending(nil, "BrokerHeartbeat", "", deadline, func(o *office, resp **kmsg.BrokerHeartbeatResponse) (decision, error) {
 		if b, ok := o.pending.Broker(id); ok && int64(b.Epoch) == req.BrokerEpoch {
 			o.noteLogs(b, logs, p.op.received)
@@ -65,7 +66,7 @@ func (c *Controller) Heartbeat(req *kmsg.BrokerHeartbeatRequest, deadline time.T
 		return d, err
 	})
 	p.op.heartbeatOf = life{id, protocol.BrokerEpoch(req.BrokerEpoch)}
-	// A heartbeat that is too late for a decision still says that the broker lives.
+	// A heartbeat that is too late for a decision still shows that the broker is alive.
 	p.op.tooLate = func(o *office) {
 		if b, ok := o.pending.Broker(id); ok && int64(b.Epoch) == req.BrokerEpoch {
 			o.sessions.touch(id, p.op.received)
@@ -101,7 +102,7 @@ func (c *Controller) heartbeat(o *office, req *kmsg.BrokerHeartbeatRequest, repo
 		}
 		if before.Fenced && !after.Fenced {
 			session.served = true
-			o.soon(electLeaderless) // they may be too many for this op
+			o.soon(electLeaderless) // the elections may be too many for this op
 		}
 		if before.Fenced != after.Fenced || before.InControlledShutdown != after.InControlledShutdown {
 			c.logger.Info().Int32("broker", int32(id)).Bool("fenced", after.Fenced).
@@ -113,7 +114,7 @@ func (c *Controller) heartbeat(o *office, req *kmsg.BrokerHeartbeatRequest, repo
 	}}, nil
 }
 
-// AssignReplicasToDirs takes a broker's word for the directories of its replicas.
+// AssignReplicasToDirs records the directories that a broker reports for its replicas.
 func (c *Controller) AssignReplicasToDirs(req *kmsg.AssignReplicasToDirsRequest, deadline time.Time) *Pending[*kmsg.AssignReplicasToDirsResponse] {
 	p := newPending(req, "AssignReplicasToDirs", "", deadline, func(o *office, resp **kmsg.AssignReplicasToDirsResponse) (decision, error) {
 		records, r, err := decide.AssignReplicasToDirs(o.pending, req, c.cfg.Env)
@@ -156,7 +157,7 @@ func (c *Controller) RegisterController(req *kmsg.ControllerRegistrationRequest,
 	return p
 }
 
-// AllocateProducerIDs hands out a block of producer ids.
+// AllocateProducerIDs allocates a block of producer IDs.
 func (c *Controller) AllocateProducerIDs(req *kmsg.AllocateProducerIDsRequest, deadline time.Time) *Pending[*kmsg.AllocateProducerIDsResponse] {
 	p := newPending(nil, "AllocateProducerIds", "", deadline, func(o *office, resp **kmsg.AllocateProducerIDsResponse) (decision, error) {
 		records, r, err := decide.AllocateProducerIDs(o.pending, req)
@@ -167,15 +168,15 @@ func (c *Controller) AllocateProducerIDs(req *kmsg.AllocateProducerIDsRequest, d
 	return p
 }
 
-// Change is the answer to a change that a client asked for.
+// Change is the result of a change that a client requested.
 type Change[R any] struct {
 	Response R
-	// Offset is the last record of the change, −1 where there is none: who has
-	// replayed it knows the change.
+	// Offset is the offset of the change's last record, or −1 if it has none. A node that has
+	// replayed it has the whole change.
 	Offset int64
 }
 
-// CreateTopics creates topics, all of the request or none.
+// CreateTopics creates topics. The records of the request are committed atomically.
 func (c *Controller) CreateTopics(req *kmsg.CreateTopicsRequest, by string, deadline time.Time) *Pending[Change[*kmsg.CreateTopicsResponse]] {
 	return c.CreateTopicsWithin(nil, req, by, deadline)
 }
@@ -187,7 +188,7 @@ func (c *Controller) CreateTopicsWithin(admit decide.Admit, req *kmsg.CreateTopi
 	})
 }
 
-// DeleteTopics deletes topics, all of the request or none.
+// DeleteTopics deletes topics. The records of the request are committed atomically.
 func (c *Controller) DeleteTopics(req *kmsg.DeleteTopicsRequest, by string, deadline time.Time) *Pending[Change[*kmsg.DeleteTopicsResponse]] {
 	return c.DeleteTopicsWithin(nil, req, by, deadline)
 }
@@ -199,7 +200,7 @@ func (c *Controller) DeleteTopicsWithin(admit decide.Admit, req *kmsg.DeleteTopi
 	})
 }
 
-// CreatePartitions adds partitions to topics, all of the request or none.
+// CreatePartitions adds partitions to topics. The records of the request are committed atomically.
 func (c *Controller) CreatePartitions(req *kmsg.CreatePartitionsRequest, by string, deadline time.Time) *Pending[Change[*kmsg.CreatePartitionsResponse]] {
 	return c.CreatePartitionsWithin(nil, req, by, deadline)
 }

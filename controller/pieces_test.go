@@ -14,12 +14,11 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// pieces is a world of three brokers with 250 partitions, of which a decision
-// changes 100 at most.
+// pieces is a world of three brokers and 250 partitions, of which one decision changes at most 100.
 type pieces struct {
 	*world
 	epochs map[int32]protocol.BrokerEpoch
-	silent []int32 // who sends no heartbeats
+	silent []int32 // brokers that send no heartbeats
 }
 
 func inPieces(t *testing.T, do func(w *pieces)) {
@@ -37,7 +36,7 @@ func inPieces(t *testing.T, do func(w *pieces)) {
 	})
 }
 
-// live lets a second pass, with a heartbeat of each broker that lives.
+// live lets a second pass, with a heartbeat from each running broker.
 func (w *pieces) live() {
 	for id, epoch := range w.epochs {
 		if !slices.Contains(w.silent, id) {
@@ -48,7 +47,7 @@ func (w *pieces) live() {
 	synctest.Wait()
 }
 
-// with counts the partitions that are led by a broker, or have it in their ISR.
+// with counts the partitions that a broker leads, and those that have it in their ISR.
 func with(img *metadata.Image, id protocol.NodeID) (led, inSync int) {
 	for topic := range img.Topics() {
 		for p := range topic.Partitions() {
@@ -68,12 +67,12 @@ func (w *pieces) broker(id protocol.NodeID) *metadata.Broker {
 	return b
 }
 
-// operation is one that is about all partitions of a broker.
+// operation is an operation on all partitions of a broker.
 type operation struct {
 	name    string
 	victim  protocol.NodeID // it has left all ISRs when the operation is done
 	prepare func(w *pieces)
-	// ask asks for it, as whoever wants it does again and again until it is done.
+	// request requests the operation. Its sender repeats that until it is done.
 	ask  func(w *pieces)
 	done func(w *pieces) bool
 }
@@ -114,7 +113,8 @@ var operations = []operation{
 		done: func(w *pieces) bool { return w.broker(2) == nil },
 	},
 	{
-		// Of the broker in its own process the controller knows that it is no more.
+		// The controller knows that the earlier incarnation of the broker in its own process has
+		// ended.
 		name: "registration after an unclean stop", victim: 1,
 		prepare: func(w *pieces) {
 			w.silent = []int32{1}
@@ -141,7 +141,7 @@ var operations = []operation{
 			}
 		},
 		ask: func(w *pieces) { w.silent = []int32{1, 2}; w.live() },
-		// The last that was in sync is eligible; it may have been another one.
+		// The last in-sync replica is eligible, which may have been another broker.
 		done: func(w *pieces) bool {
 			if w.broker(3).Fenced {
 				return false
@@ -156,8 +156,7 @@ var operations = []operation{
 	},
 }
 
-// What is about many partitions is several batches, and whoever is asked in
-// between is answered.
+// An operation on many partitions takes several batches, and other requests are served in between.
 func TestOperationsComeInPieces(t *testing.T) {
 	for _, of := range operations {
 		t.Run(of.name, func(t *testing.T) {
@@ -200,8 +199,8 @@ func (of *operation) check(w *pieces) {
 	}
 }
 
-// An office ends after each of the batches in turn: the next one comes to the same
-// end.
+// The controller fails over after each of the batches in turn, and the next one reaches the same
+// result.
 func TestNextOfficeFinishesOperations(t *testing.T) {
 	for _, of := range operations {
 		for committed := range 4 {
@@ -239,7 +238,7 @@ func TestNextOfficeFinishesOperations(t *testing.T) {
 	}
 }
 
-// untilHeld asks until a batch waits for its commit.
+// untilHeld repeats the request until a batch waits for its commit.
 func (w *pieces) untilHeld(of *operation) {
 	for i := 0; w.log.Pending() == nil && !of.done(w); i++ {
 		if i > 60 {
@@ -249,8 +248,7 @@ func (w *pieces) untilHeld(of *operation) {
 	}
 }
 
-// What a request asks for is all or nothing, however much: an office that ends in the
-// midst of it has changed nothing.
+// A client's request is atomic however large it is. A failover in the middle of it changes nothing.
 func TestLargeRequestsAreAllOrNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &pieces{world: newWorld(t, testConfig()), epochs: map[int32]protocol.BrokerEpoch{}}
@@ -308,7 +306,7 @@ func TestLargeRequestsAreAllOrNothing(t *testing.T) {
 	})
 }
 
-// number is that of a topic of crowd.
+// number returns the index of a topic from crowd.
 func number(topic *metadata.Topic) (n int32) {
 	_, _ = fmt.Sscanf(topic.Name, "crowd-%d", &n)
 	return n

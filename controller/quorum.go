@@ -7,7 +7,7 @@ import (
 	"github.com/klamm/klamm/raftlog"
 )
 
-// Quorum is the state of the metadata log's voters, as the leader sees it.
+// Quorum returns the leader's view of the metadata log's voters.
 func (c *Controller) Quorum() (raftlog.Status, *metadata.Image, error) {
 	status := c.log.Status()
 	if !status.Leadership.Leading {
@@ -16,8 +16,8 @@ func (c *Controller) Quorum() (raftlog.Status, *metadata.Image, error) {
 	return status, c.images.Image(), nil
 }
 
-// VoterEndpoints are where a voter of a dynamic quorum listens, as the log has it;
-// nil in a static one.
+// VoterEndpoints returns a voter's endpoints from the log of a dynamic quorum, or nil in a static
+// one.
 func (c *Controller) VoterEndpoints(id protocol.NodeID) []record.VoterEndpoint {
 	if c.cfg.Voters == nil {
 		return nil

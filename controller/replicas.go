@@ -9,10 +9,9 @@ import (
 	"github.com/klamm/klamm/metadata/record"
 )
 
-// Who holds the replicas of partitions, who of them is in sync, and who leads.
+// This file has the operations on partitions' replicas, ISRs and leaders.
 
-// AlterPartition takes a broker's word for the ISRs of the partitions that it
-// leads.
+// AlterPartition decides the ISRs that a broker proposes for the partitions that it leads.
 func (c *Controller) AlterPartition(req *kmsg.AlterPartitionRequest, deadline time.Time) *Pending[*kmsg.AlterPartitionResponse] {
 	p := newPending(req, "AlterPartition", "", deadline, func(o *office, resp **kmsg.AlterPartitionResponse) (decision, error) {
 		records, r, err := decide.AlterPartition(o.pending, req, c.cfg.Env)
@@ -23,8 +22,8 @@ func (c *Controller) AlterPartition(req *kmsg.AlterPartitionRequest, deadline ti
 	return p
 }
 
-// ElectLeaders elects leaders that an administrator asks for. The records of the
-// request need not be atomic.
+// ElectLeaders runs the elections that an administrator requests. The records of the request need
+// not be atomic.
 func (c *Controller) ElectLeaders(req *kmsg.ElectLeadersRequest, by string, deadline time.Time) *Pending[Change[*kmsg.ElectLeadersResponse]] {
 	p := newPending(req, "ElectLeaders", by, deadline, func(o *office, answer *Change[*kmsg.ElectLeadersResponse]) (decision, error) {
 		records, resp, err := decide.ElectLeaders(o.pending, req, c.cfg.Env)
@@ -35,15 +34,14 @@ func (c *Controller) ElectLeaders(req *kmsg.ElectLeadersRequest, by string, dead
 	return p
 }
 
-// AlterPartitionReassignments moves partitions to other brokers, or cancels their
-// moves.
+// AlterPartitionReassignments starts or cancels reassignments.
 func (c *Controller) AlterPartitionReassignments(req *kmsg.AlterPartitionAssignmentsRequest, by string, deadline time.Time) *Pending[Change[*kmsg.AlterPartitionAssignmentsResponse]] {
 	return change(c, req, "AlterPartitionReassignments", by, deadline, func(o *office) ([]record.Record, *kmsg.AlterPartitionAssignmentsResponse) {
 		return decide.AlterPartitionReassignments(o.pending, req, c.cfg.Env)
 	})
 }
 
-// ListPartitionReassignments tells which partitions are on their way.
+// ListPartitionReassignments lists the reassignments in progress.
 func (c *Controller) ListPartitionReassignments(req *kmsg.ListPartitionReassignmentsRequest, deadline time.Time) *Pending[*kmsg.ListPartitionReassignmentsResponse] {
 	p := newPending(req, "ListPartitionReassignments", "", deadline, func(o *office, resp **kmsg.ListPartitionReassignmentsResponse) (decision, error) {
 		*resp = decide.ListPartitionReassignments(o.pending, req)

@@ -8,9 +8,9 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// A batch ends at this many records or bytes. Followers take a batch at once:
-// it must not hold up the next, and a broker with 100,000 partitions must not
-// become one giant entry.
+// A batch is closed at this many records or bytes. Followers apply a batch at once, so it must not
+// delay the next one, and a change to a broker with 100,000 partitions must not become one huge
+// entry.
 const (
 	maxBatchRecords = 10_000
 	maxBatchBytes   = 1 << 20
@@ -20,34 +20,34 @@ const (
 // name in each of them.
 const maxDecisionBytes = 32 << 20
 
-// recordOverhead is what a record costs in a batch besides its frame, at most:
-// length, attributes, two deltas, key and header count.
+// recordOverhead is the most that a record adds to a batch besides its frame: length, attributes,
+// two deltas, key and header count.
 const recordOverhead = 24
 
-// round is the batches that were decided together, proposed one after another.
+// round holds the batches that were decided together. They are proposed one after another.
 type round struct {
 	batches []*proposal
-	next    int64 // offset that the next record gets
-	sealed  bool  // the next record begins a batch
-	over    bool  // an op of it goes on in the next round
+	next    int64 // offset of the next record
+	sealed  bool  // the next record starts a new batch
+	over    bool  // one of its ops continues in the next round
 	scratch []byte
 }
 
-// proposal is one batch and who waits for it.
+// proposal is one batch and the ops that wait for it.
 type proposal struct {
-	first   int64         // offset that its first record gets
-	level   feature.Level // of metadata.version, for all of its records
+	first   int64         // offset of its first record
+	level   feature.Level // the metadata.version of all its records
 	records []record.Record
 	control []record.Control // instead of records
 	bytes   int
-	ops     []*op // answered when it is committed
+	ops     []*op // completed when it is committed
 }
 
 func (p *proposal) takes(level feature.Level, records, bytes int) bool {
 	return p.level == level && len(p.records)+records <= maxBatchRecords && p.bytes+bytes <= maxBatchBytes
 }
 
-// full tells that no further op should be decided in this round.
+// full reports whether the round should take no further op.
 func (r *round) full() bool {
 	return r.over || len(r.batches) > 1 || r.sealed || len(r.batches) == 1 && !r.last().takes(r.last().level, 1, recordOverhead)
 }
@@ -58,9 +58,9 @@ func (r *round) last() *proposal { return r.batches[len(r.batches)-1] }
 
 var errTooLarge = protocol.Errorf(protocol.ErrPolicyViolation, "Unable to perform excessively large batch operation.")
 
-// measure returns the sizes of records in a batch and their sum, or an error for
-// the client where one of them does not even fit alone, or all of them are too
-// many for a batch and need to be atomic at a level without transactions.
+// measure returns the sizes of records in a batch, and their sum. It returns an error for the
+// client if one record does not fit in a batch, or if the records must be atomic, need several
+// batches, and metadata.version has no transactions.
 func (r *round) measure(o *op, level feature.Level, records []record.Record) (sizes []int, total int, err error) {
 	sizes = make([]int, len(records))
 	for i, rec := range records {
@@ -79,8 +79,8 @@ func (r *round) measure(o *op, level feature.Level, records []record.Record) (si
 	return sizes, total, nil
 }
 
-// measureControl returns an error where control records, which all go in one batch, are
-// too large for it: voters with the endpoints that they name themselves.
+// measureControl fails if control records do not fit in one batch. Voters can be that large,
+// because they choose their own endpoints.
 func measureControl(records []record.Control) error {
 	if len(records) > 0 && len(record.EncodeControlBatch(records, 0, 0, 0)) > maxBatchBytes {
 		return errTooLarge
@@ -88,16 +88,15 @@ func measureControl(records []record.Control) error {
 	return nil
 }
 
-// add takes an op's records in, at least one, with what measure said of them;
-// the op is answered with the last.
+// add appends an op's records, of which there must be at least one, with the sizes from measure.
+// The op completes with the last of them.
 func (r *round) add(o *op, level feature.Level, records []record.Record, sizes []int, total int) {
 	switch {
 	case !o.atomic || !r.empty() && r.last().takes(level, len(records), total):
 	case len(records) <= maxBatchRecords && total <= maxBatchBytes:
 		r.sealed = true
 	default:
-		// A transaction shares its batches with nobody: who is decided before it
-		// is committed before it.
+		// A transaction gets its own batches, so earlier ops are committed before it begins.
 		name := o.name
 		records = append(append([]record.Record{&record.BeginTransaction{Name: &name}}, records...), &record.EndTransaction{})
 		sizes = append(append([]int{recordOverhead + len(name)}, sizes...), recordOverhead)
@@ -121,8 +120,8 @@ func (r *round) push(level feature.Level, rec record.Record, bytes int) {
 	_, r.sealed = rec.(*record.EndTransaction)
 }
 
-// addControl takes an op's control records in; the op is answered with them, and not
-// with the records that it has besides.
+// addControl appends an op's control records. The op completes with them, instead of with its other
+// records.
 func (r *round) addControl(o *op, records []record.Control, besides bool) {
 	if besides {
 		r.unanswered()
@@ -132,17 +131,17 @@ func (r *round) addControl(o *op, records []record.Control, besides bool) {
 	r.sealed = true
 }
 
-// unanswered leaves the op that was added last without its answer.
+// detachLast removes the last added op from its batch, so that the batch's commit does not complete
+// it.
 func (r *round) unanswered() {
 	last := r.last()
 	last.ops = last.ops[:len(last.ops)-1]
 }
 
-// follow answers an op that has no records with those decided before it.
+// follow makes an op without records complete with the records decided before it.
 func (r *round) follow(o *op) { r.last().ops = append(r.last().ops, o) }
 
-// encode is the batch as it goes to the log. The state machine gives it its
-// base offset.
+// encode returns the batch for the log. The state machine sets its base offset.
 func (p *proposal) encode(epoch protocol.ControllerEpoch, now time.Time) []byte {
 	if p.control != nil {
 		return record.EncodeControlBatch(p.control, 0, epoch, now.UnixMilli())

@@ -11,9 +11,8 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// sessions are the leases that unfenced brokers hold by their heartbeats. Times
-// are monotonic: only differences count. It is of one office, and only the loop
-// touches it.
+// sessions holds the leases that unfenced brokers renew with their heartbeats. Times are monotonic,
+// and only their differences matter. It belongs to one activeState, and only the loop uses it.
 type sessions struct {
 	timeout time.Duration
 	own     protocol.NodeID
@@ -25,16 +24,16 @@ type sessions struct {
 }
 
 type session struct {
-	heard     time.Time     // last heartbeat or registration, or the grant of a new office
+	heard     time.Time     // the last heartbeat or registration, or the grant by a new active controller
 	excused   time.Duration // this process's pauses since then, which extend the lease
-	granted   bool          // never heard of in this office
+	granted   bool          // this controller has not heard from the broker since it became active
 	restarted bool          // the broker is back after a clean shutdown; see holdsRestart
 	expiring  bool          // an op to fence the broker is queued
 	progress  decide.Progress
 
-	// previous describes the broker's earlier registrations, if this controller has registered
-	// it. served is set once it has seen the present one unfenced, and unfencedSince is when it
-	// first had a heartbeat of the unfenced broker.
+	// previous describes the broker's earlier registrations, if this controller has registered it.
+	// served is set once the controller has seen the current one unfenced, and unfencedSince is the
+	// time of the unfenced broker's first heartbeat.
 	previous      *logreport.Ack
 	served        bool
 	unfencedSince time.Time
@@ -44,15 +43,15 @@ type session struct {
 	evicted  time.Time // see queueEviction
 }
 
-// renew begins a new lease if at is later than the current one's beginning.
+// renew starts a new lease if at is later than the start of the current one.
 func (b *session) renew(at time.Time) {
 	if at.After(b.heard) {
 		b.heard, b.excused = at, 0
 	}
 }
 
-// excusePauses extends all leases by the time for which this process has stood still, with
-// heartbeats unread in its sockets. It must precede each renewal and each check of a lease.
+// excusePauses extends all leases by the time for which this process was paused, with heartbeats
+// unread in its sockets. It must precede each renewal and each check of a lease.
 func (s *sessions) excusePauses() {
 	paused := s.clock.Paused()
 	if paused == s.paused {
@@ -64,15 +63,16 @@ func (s *sessions) excusePauses() {
 	s.paused = paused
 }
 
-// end is when a lease ends.
+// end returns when a lease expires.
 func (s *sessions) end(b *session) time.Time { return b.heard.Add(s.timeout + b.excused) }
 
-// noLease is far enough for a timer.
+// noLease is a timer duration that stands for never.
 const noLease = 24 * time.Hour
 
-// newSessions grants every broker a full lease: the office before may have heard
-// of it just now. What a broker has to have replayed is not in the image: its
-// registration's offset is at most what it is now, its epoch at least.
+// newSessions grants every broker a full lease, because the previous controller may have just heard
+// from it. The image does not hold the offsets that a broker must replay, so they are estimated:
+// the broker epoch is a lower bound for its registration, and the image's offset an upper bound for
+// its controlled shutdown.
 func newSessions(timeout time.Duration, own protocol.NodeID, img *metadata.Image, now time.Time) *sessions {
 	s := &sessions{timeout: timeout, own: own, of: map[protocol.NodeID]*session{}}
 	for b := range img.Brokers() {
@@ -85,18 +85,17 @@ func newSessions(timeout time.Duration, own protocol.NodeID, img *metadata.Image
 	return s
 }
 
-// alive tells whether a broker is known to live, so that nobody else may take its
-// id. A lease that was only granted counts as well, but not that of this very
-// node's broker: it lives in this process, and if another incarnation of it
-// registers, the earlier one died with the process before.
+// alive reports whether a broker is known to be alive, so that no other process may take its ID. A
+// lease that was only granted counts too, except for this node's own broker. That broker runs in
+// this process, so if a new incarnation registers, the old one died with the previous process.
 func (s *sessions) alive(id protocol.NodeID, now time.Time) bool {
 	s.excusePauses()
 	b, ok := s.of[id]
 	return ok && now.Before(s.end(b)) && !(b.granted && id == s.own)
 }
 
-// registered begins a broker's session with its registration record at offset,
-// or goes on with it where the same life of the broker registered again.
+// registered starts a broker's session with its registration record at offset. If the same
+// incarnation registered again, the session continues.
 func (s *sessions) registered(id protocol.NodeID, offset int64, newLife bool, now time.Time) {
 	s.excusePauses()
 	shutDown := int64(-1)
@@ -106,7 +105,7 @@ func (s *sessions) registered(id protocol.NodeID, offset int64, newLife bool, no
 	s.of[id] = &session{heard: now, progress: decide.Progress{Registered: offset, ShutDown: shutDown, Leaving: new(decide.Leaving)}}
 }
 
-// touch renews a lease as of the time when the heartbeat came.
+// touch renews a lease as of the heartbeat's arrival time.
 func (s *sessions) touch(id protocol.NodeID, at time.Time) *session {
 	s.excusePauses()
 	b, ok := s.of[id]
@@ -119,7 +118,7 @@ func (s *sessions) touch(id protocol.NodeID, at time.Time) *session {
 	return b
 }
 
-// nextExpiry is when the first lease of an unfenced broker ends.
+// nextExpiry returns when the first lease of an unfenced broker expires.
 func (s *sessions) nextExpiry(img *metadata.Image) time.Time {
 	var next time.Time
 	for b := range img.Brokers() {
@@ -137,8 +136,8 @@ func (s *sessions) nextExpiry(img *metadata.Image) time.Time {
 	return next
 }
 
-// expired returns the unfenced brokers whose lease has ended, once each. Those that
-// have restarted come last.
+// expired returns the unfenced brokers whose lease has expired, each only once. Those that have
+// restarted come last.
 func (s *sessions) expired(img *metadata.Image, now time.Time) []protocol.NodeID {
 	s.excusePauses()
 	var ids, restarted []protocol.NodeID
@@ -157,8 +156,8 @@ func (s *sessions) expired(img *metadata.Image, now time.Time) []protocol.NodeID
 	return append(ids, restarted...)
 }
 
-// confirmExpiry tells whether a lease that was found expired still is, given when
-// the broker was heard of but not touched yet.
+// confirmExpiry reports whether an expired lease is still expired. heard is the arrival time of a
+// heartbeat that is still queued.
 func (s *sessions) confirmExpiry(id protocol.NodeID, heard, now time.Time) bool {
 	lease, ok := s.of[id]
 	if !ok {
@@ -170,8 +169,8 @@ func (s *sessions) confirmExpiry(id protocol.NodeID, heard, now time.Time) bool 
 	return !now.Before(s.end(lease))
 }
 
-// confirmEnd tells whether a life whose process was found gone has not been heard
-// of since it was suspected. heard is when it was heard of but not touched yet.
+// confirmCrash reports whether there has been no heartbeat from a suspect since it was suspected.
+// heard is the arrival time of a heartbeat that is still queued.
 func (s *sessions) confirmEnd(of suspicion, heard time.Time) bool {
 	lease, ok := s.of[of.broker]
 	return ok && !lease.heard.After(of.since) && !heard.After(of.since)

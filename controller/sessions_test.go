@@ -36,13 +36,13 @@ func TestSessionTimeout(t *testing.T) {
 		if seen, silent := w.c.FencedByEvidence(), w.c.FencedByTimeout(); seen != 0 || silent != 1 {
 			t.Errorf("%d fenced by evidence and %d by timeout, want 0 and 1", seen, silent)
 		}
-		// It was only slow: its next heartbeat brings it back.
+		// The broker was only slow, and its next heartbeat unfences it.
 		resp, err := w.c.Heartbeat(beat(2, two, w.machine.Image().Offset()), soon()).Wait(t.Context())
 		if err != nil || resp.IsFenced {
 			t.Errorf("%+v, %v", resp, err)
 		}
-		// Both at once: the second decision sees the first one's result (B057 of package
-		// integration/regressions).
+		// Both expire at once, and the second decision sees the result of the first (regression
+		// B057).
 		w.machine.take()
 		time.Sleep(9 * time.Second)
 		synctest.Wait()
@@ -74,7 +74,7 @@ func TestSlowCommitFencesNobody(t *testing.T) {
 	})
 }
 
-// A new office grants each broker a full session.
+// A new active controller grants each broker a full session.
 func TestTakeoverGrantsSessions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, testConfig())
@@ -89,7 +89,7 @@ func TestTakeoverGrantsSessions(t *testing.T) {
 		if b, _ := w.machine.Image().Broker(2); b.Fenced {
 			t.Error("fenced before its session was over")
 		}
-		// Another process with its id has to wait for the end of the session.
+		// Another process with its ID must wait for the session to expire.
 		w.refuse(2, 'z')
 		time.Sleep(time.Second)
 		synctest.Wait()
@@ -102,7 +102,7 @@ func TestTakeoverGrantsSessions(t *testing.T) {
 	})
 }
 
-// refuse expects that another process may not have a broker's id.
+// refuse checks that another process cannot register with a broker's ID.
 func (w *world) refuse(id int32, incarnation byte) {
 	w.t.Helper()
 	_, err := w.c.RegisterBroker(registration(id, incarnation), soon()).Wait(w.t.Context())
@@ -111,8 +111,8 @@ func (w *world) refuse(id int32, incarnation byte) {
 	}
 }
 
-// A combined node comes back after kill -9: its own broker need not wait for
-// the session of the one that died with the process.
+// A combined node restarts after kill -9. Its own broker need not wait for the session of the
+// incarnation that died with the process.
 func TestOwnBrokerReturnsAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, testConfig())
@@ -122,9 +122,9 @@ func TestOwnBrokerReturnsAtOnce(t *testing.T) {
 		w.log.Lead()
 		synctest.Wait()
 		w.join(1, 'b')
-		// Alive in this office: now somebody else may not.
+		// It has registered with this controller, so no other process may take its ID.
 		w.refuse(1, 'c')
-		// Nor where a heartbeat showed it, of a broker that outlived an election.
+		// The same holds for a broker that has sent a heartbeat since a controller failover.
 		w.log.Depose(2)
 		w.log.Lead()
 		synctest.Wait()
@@ -158,14 +158,14 @@ func TestControlledShutdown(t *testing.T) {
 		if stop(before).ShouldShutdown || stop(before+1).ShouldShutdown {
 			t.Error("may stop before it has replayed the hand-over")
 		}
-		// A registration of the same life changes nothing of it.
+		// Registering the same incarnation again does not change that.
 		if _, err := w.c.RegisterBroker(registration(1, 'a'), soon()).Wait(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		if stop(before + 1).ShouldShutdown {
 			t.Error("may stop before it has replayed the hand-over")
 		}
-		// The next controller asks for no more than that.
+		// The next controller requires no higher offset.
 		w.log.Depose(2)
 		w.log.Lead()
 		synctest.Wait()
@@ -179,8 +179,8 @@ func TestControlledShutdown(t *testing.T) {
 	})
 }
 
-// A broker that has what was there when it registered is unfenced, however far the
-// log has gone on (B087 of package integration/regressions).
+// A broker that has replayed its own registration is unfenced, however far the log has grown since
+// (regression B087).
 func TestUnfencedOnABusyLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, testConfig())
@@ -202,8 +202,8 @@ func TestUnfencedOnABusyLog(t *testing.T) {
 	})
 }
 
-// What others do while a broker shuts down, and its own heartbeats, do not raise what
-// it must have replayed (B203 of package integration/regressions).
+// Other changes during a controlled shutdown, and the broker's own heartbeats, do not raise the
+// offset that it must replay (regression B203).
 func TestShutdownIsNotPutOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, testConfig())
@@ -241,7 +241,7 @@ func TestShutdownIsNotPutOff(t *testing.T) {
 	})
 }
 
-// Leaderships go back to preferred replicas at the interval, and not before.
+// Preferred leaders are elected at the interval, and not before.
 func TestRebalance(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := testConfig()
@@ -303,7 +303,7 @@ func TestRebalance(t *testing.T) {
 		w.machine.take()
 		time.Sleep(2 * cfg.RebalanceInterval)
 		synctest.Wait()
-		w.check() // there is nothing to give back
+		w.check() // all preferred replicas already lead
 	})
 }
 

@@ -12,8 +12,7 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// crowd is the records of that many partitions in topics of ten, each on the
-// brokers 1, 2 and 3.
+// crowd returns the records of that many partitions in topics of ten, each on brokers 1, 2 and 3.
 func crowd(partitions int) []record.Record {
 	var records []record.Record
 	for i := range int32(partitions) {
@@ -30,16 +29,16 @@ func crowd(partitions int) []record.Record {
 	return records
 }
 
-// crowdID scatters topics, as random ids do.
+// crowdID scatters topics, as random IDs do.
 func crowdID(topic int32) protocol.UUID {
 	n := uint32(topic) * 2654435761
 	return protocol.UUID{1, byte(n >> 24), byte(n >> 16), byte(n >> 8), byte(n)}
 }
 
-// brokerDir is the directory of registration's broker.
+// brokerDir returns the directory that registration gives a broker.
 func brokerDir(id protocol.NodeID) protocol.UUID { return protocol.UUID{'D', byte(id), 15: 1} }
 
-// fill has records written as they are.
+// fill commits records without a decision.
 func fill(tb testing.TB, c *Controller, records []record.Record) {
 	tb.Helper()
 	p := newPending(nil, "fill", "", time.Time{}, func(*office, *struct{}) (decision, error) {
@@ -51,8 +50,8 @@ func fill(tb testing.TB, c *Controller, records []record.Record) {
 	}
 }
 
-// BenchmarkSmallChange is what a change costs the controller, decision, round and
-// replay, in clusters of three sizes: it must not depend on them.
+// BenchmarkSmallChange measures the decision, round and replay of one change in clusters of three
+// sizes. The cost must not depend on the size.
 func BenchmarkSmallChange(b *testing.B) {
 	for _, partitions := range []int{1000, 10_000, 100_000} {
 		b.Run(fmt.Sprint("partitions=", partitions), func(b *testing.B) {
@@ -108,7 +107,7 @@ type smallChange struct {
 	n          int32
 }
 
-// target is another partition every time, all over the cluster.
+// target returns a different partition each time, from all over the cluster.
 func (s *smallChange) target() (*metadata.Topic, *metadata.Partition) {
 	i := s.n * 7919 % s.partitions
 	t, _ := s.m.Image().TopicByID(crowdID(i / 10))
@@ -134,7 +133,7 @@ func (s *smallChange) heartbeat(b *testing.B) {
 	}
 }
 
-// alterPartition takes a follower out of the ISR, or lets it in again.
+// alterPartition removes a follower from the ISR, or adds it back.
 func (s *smallChange) alterPartition(b *testing.B) {
 	t, p := s.target()
 	isr := p.Replicas
@@ -170,7 +169,7 @@ func contains(ids []protocol.NodeID, id protocol.NodeID) bool {
 	return false
 }
 
-// electLeaders asks for an election that is not needed.
+// electLeaders requests an election that is not needed.
 func (s *smallChange) electLeaders(b *testing.B) {
 	t, p := s.target()
 	req := kmsg.NewPtrElectLeadersRequest()

@@ -20,20 +20,20 @@ import (
 // Members is Raft's membership, which follows the voters of the log: a
 // raftlog.Engine.
 type Members interface {
-	// Invite has a node be fed that is to become a voter, until Uninvite.
+	// Invite replicates to a node that is about to become a voter, until Uninvite.
 	Invite(raftlog.Voter)
 	Uninvite(raftlog.Voter)
-	// Member tells what a node is in Raft; the channel is closed at the next change.
+	// Member returns a node's status in Raft. The channel is closed at the next change.
 	Member(raftlog.Voter) (raftlog.Membership, <-chan struct{})
-	// Settled tells whether the members are the voters of the log.
+	// Settled reports whether Raft's members match the voters in the log.
 	Settled() bool
-	// Directory is the directory that a voter of a static quorum has been seen with.
+	// Directory returns the directory ID with which a voter of a static quorum has been seen.
 	Directory(protocol.NodeID) (protocol.UUID, bool)
 }
 
-// Voters is what it takes to change the voters while they vote (KIP-853).
+// Voters holds what the controller needs to change the voters of a running quorum (KIP-853).
 type Voters struct {
-	// Quorum is what the log says of the voters, as of now.
+	// Quorum returns the current voters in the log.
 	Quorum  func() snapshot.Quorum
 	Members Members
 	// Listener is the name of the listener on which controllers reach each other.
@@ -46,12 +46,12 @@ type Voters struct {
 	changing sync.Mutex // one change at a time
 }
 
-// membersPause is how soon it is looked again whether a node has caught up.
+// membersPause is the interval at which awaitMembers polls.
 const membersPause = 20 * time.Millisecond
 
 var errChanging = protocol.Errorf(protocol.ErrRequestTimedOut, "Request timed out waiting for leader to handle previous voter change request")
 
-// begin lets one change in, once what came before it has reached Raft.
+// begin admits one change, once the previous one has reached Raft.
 func (v *Voters) begin(ctx context.Context) error {
 	if !v.changing.TryLock() {
 		return errChanging
@@ -63,7 +63,7 @@ func (v *Voters) begin(ctx context.Context) error {
 	return errChanging
 }
 
-// awaitMembers waits until ok says so. It reports false where ctx ends before.
+// awaitMembers waits until ok returns true. It returns false if ctx is done first.
 func awaitMembers(ctx context.Context, ok func() (bool, <-chan struct{})) bool {
 	for {
 		done, changed := ok()
@@ -82,8 +82,8 @@ func awaitMembers(ctx context.Context, ok func() (bool, <-chan struct{})) bool {
 	}
 }
 
-// RaftVoter is a voter as Raft knows it: at the first of its listeners that has one of
-// some names, or the first of all. ok is false where it has none.
+// RaftVoter converts a voter for Raft. It uses the voter's first endpoint with one of the given
+// listener names, or else its first endpoint. ok is false if it has none.
 func RaftVoter(v record.Voter, listeners ...string) (_ raftlog.Voter, ok bool) {
 	if len(v.Endpoints) == 0 {
 		return raftlog.Voter{}, false
@@ -92,9 +92,9 @@ func RaftVoter(v record.Voter, listeners ...string) (_ raftlog.Voter, ok bool) {
 	return raftlog.Voter{ID: v.ID, DirectoryID: v.DirectoryID, Endpoint: v.Endpoints[max(at, 0)].Address()}, true
 }
 
-// AddVoter makes a controller that follows the log a voter: Raft feeds it without a
-// vote until it has everything, then the log names it, then it votes. caughtUp tells
-// whether it follows at all. The answer waits for the vote, as long as ctx lasts.
+// AddVoter promotes an observer to voter. Raft replicates to it as a non-voter until it has caught
+// up, then the log lists it, and then it votes. caughtUp reports whether the observer is following
+// the log. AddVoter waits for the promotion in Raft until ctx is done.
 func (c *Controller) AddVoter(ctx context.Context, added record.Voter, by string, caughtUp func() bool) error {
 	v := c.cfg.Voters
 	if v == nil {
@@ -151,7 +151,7 @@ func (c *Controller) AddVoter(ctx context.Context, added record.Voter, by string
 		return err
 	}
 	c.logger.Info().Str("voter", key).Msg("added a voter")
-	// It is one by now, whenever Raft has it vote.
+	// The change is committed, so it succeeds even if Raft has not promoted the node yet.
 	awaitMembers(ctx, func() (bool, <-chan struct{}) {
 		m, changed := v.Members.Member(guest)
 		return m.Votes, changed
@@ -159,14 +159,14 @@ func (c *Controller) AddVoter(ctx context.Context, added record.Voter, by string
 	return nil
 }
 
-// leads tells whether this controller is in office.
+// leads reports whether this node leads the log.
 func (c *Controller) leads() bool { return c.log.Status().Leadership.Leading }
 
-// followTimeout is how long a controller that is to become a voter may take to be
-// seen following: after an election the leader has to hear of everybody anew.
+// followTimeout is how long to wait for a fetch from a controller that is to become a voter. After
+// an election, the new leader has not yet seen any observers.
 const followTimeout = 3 * time.Second
 
-// RemoveVoter takes a voter's vote. Where that is this node, another will lead.
+// RemoveVoter removes a voter. If that is this node, another node becomes the leader.
 func (c *Controller) RemoveVoter(ctx context.Context, id protocol.NodeID, directory protocol.UUID, by string) error {
 	v := c.cfg.Voters
 	if v == nil {
@@ -192,7 +192,7 @@ func (c *Controller) RemoveVoter(ctx context.Context, id protocol.NodeID, direct
 	}
 	c.logger.Info().Str("voter", decide.ReplicaKey(id, directory)).Msg("removed a voter")
 	if id == c.cfg.Env.NodeID {
-		return nil // others have to see to it
+		return nil // the next leader removes this node from Raft
 	}
 	awaitMembers(ctx, func() (bool, <-chan struct{}) {
 		m, changed := v.Members.Member(raftlog.Voter{ID: id, DirectoryID: directory})
@@ -201,12 +201,12 @@ func (c *Controller) RemoveVoter(ctx context.Context, id protocol.NodeID, direct
 	return nil
 }
 
-// answerTime is how long voters may take to show that they live.
+// majorityTimeout is how long the voters have to show that they are alive.
 const answerTime = 2 * time.Second
 
-// awaitMajority waits until a majority of voters has answered this leader from now
-// on. Without one they would agree on nothing any more; Kafka writes such voters, and
-// hangs, since they are never committed.
+// awaitMajority waits for new responses from a majority of the given voters. Without one, the
+// quorum could commit nothing more. Kafka writes such a voter set and then hangs, because it is
+// never committed.
 func (c *Controller) awaitMajority(ctx context.Context, voters *record.Voters, gone string) error {
 	ctx, cancel := context.WithTimeout(ctx, answerTime)
 	defer cancel()
@@ -230,7 +230,7 @@ func (c *Controller) awaitMajority(ctx context.Context, voters *record.Voters, g
 		gone, live, len(voters.Voters))
 }
 
-// UpdateVoter takes what a voter says of itself.
+// UpdateVoter records a voter's update of its own entry.
 func (c *Controller) UpdateVoter(ctx context.Context, updated record.Voter) error {
 	v := c.cfg.Voters
 	if v == nil {
@@ -248,7 +248,7 @@ func (c *Controller) UpdateVoter(ctx context.Context, updated record.Voter) erro
 	})
 }
 
-// writeVoters commits the voters that change decides on those of the log.
+// writeVoters commits the voters that change derives from those in the log.
 func (c *Controller) writeVoters(ctx context.Context, name, by string, change func(snapshot.Quorum) (*record.Voters, error)) error {
 	deadline, _ := ctx.Deadline()
 	p := newPending(nil, name, by, deadline, func(*office, *struct{}) (decision, error) {
@@ -258,14 +258,14 @@ func (c *Controller) writeVoters(ctx context.Context, name, by string, change fu
 		}
 		return decision{control: []record.Control{voters}}, nil
 	})
-	p.op.atomic = true // has whoever waits for the decision wait for the commit
+	p.op.atomic = true // makes Wait allow extra time for the commit
 	c.submit(p.op)
 	_, err := p.Wait(ctx)
 	return err
 }
 
-// dynamic is what makes a static quorum a dynamic one: kraft.version, and the voters
-// with the directories that they have been seen with.
+// dynamic returns the records that make a static quorum dynamic: kraft.version, and the voters with
+// the directory IDs that they have been seen with.
 func (v *Voters) dynamic(img *metadata.Image) ([]record.Control, error) {
 	if v == nil || len(v.Static) == 0 {
 		return nil, errors.New("this controller cannot change its voters")

@@ -20,14 +20,14 @@ import (
 	"github.com/klamm/klamm/raftlog"
 )
 
-// members is Raft's membership: whoever is invited has everything after a second, and
-// who is named in the log votes at once.
+// members fakes Raft's membership. An invited node catches up after a second, and a node that the
+// log lists votes at once.
 type members struct {
 	w *world
 
 	mu      sync.Mutex
 	invited map[protocol.NodeID]time.Time
-	slow    bool // nobody ever has everything
+	slow    bool // no node ever catches up
 	story   []string
 }
 
@@ -69,7 +69,7 @@ func (m *members) told() string {
 	return story
 }
 
-// voters are those that the log names.
+// voters returns the voters in the log.
 func (w *world) voters() string {
 	quorum := w.machine.quorum.Load()
 	if quorum == nil || quorum.Voters == nil {
@@ -118,8 +118,8 @@ func voter(id protocol.NodeID, host string) record.Voter {
 	}
 }
 
-// A static quorum becomes a dynamic one; a voter is fed, named and only then votes; what
-// does not get that far leaves no trace; one change at a time.
+// A static quorum becomes dynamic. A new voter catches up, is recorded, and only then votes. An
+// abandoned change leaves no trace, and only one change runs at a time.
 func TestChangeVoters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, m := votingWorld(t)
@@ -173,7 +173,7 @@ func TestChangeVoters(t *testing.T) {
 		synctest.Wait()
 		says(w.c.RemoveVoter(within(time.Minute), 1, protocol.UUID{1}, ""),
 			"REQUEST_TIMED_OUT: Request timed out waiting for leader to handle previous voter change request")
-		w.check() // nothing is written before it has everything
+		w.check() // nothing is written before it has caught up
 		if err := <-adding; err != nil {
 			t.Fatal(err)
 		}
@@ -181,7 +181,7 @@ func TestChangeVoters(t *testing.T) {
 		if got := w.voters(); got != "1 2" {
 			t.Errorf("voters %s", got)
 		}
-		// Records of others go on behind those of the quorum.
+		// Other records follow the quorum's control records.
 		if _, err := w.create(1, "t").Wait(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -191,7 +191,7 @@ func TestChangeVoters(t *testing.T) {
 		if err := w.c.RemoveVoter(within(time.Minute), 2, protocol.UUID{2}, ""); err != nil {
 			t.Error(err)
 		}
-		// One that names endpoints beyond measure does not cost the leader its office.
+		// A voter with oversized endpoints does not make the controller resign.
 		talkative := voter(1, "moved")
 		talkative.MaxKRaft = 1
 		for i := range 40 {

@@ -26,11 +26,11 @@ import (
 	"github.com/klamm/klamm/raftlog/memlog"
 )
 
-// machine is what metadata/replay is, without files: it replays entries into an
-// image, transactions at their end, and skips batches with another term's stamp.
+// machine is metadata/replay without files. It replays entries into an image, applies transactions
+// at their end, and skips batches of another term.
 type machine struct {
 	image  atomic.Pointer[metadata.Image]
-	quorum atomic.Pointer[snapshot.Quorum] // what control records say
+	quorum atomic.Pointer[snapshot.Quorum] // from the control records
 	next   int64
 	open   bool
 	delta  *metadata.Delta
@@ -137,7 +137,7 @@ func summary(names []string) string {
 func (m *machine) Snapshot() (raftlog.Snapshot, error)           { return nil, errors.New("no snapshots here") }
 func (m *machine) Restore(raftlog.SnapshotMeta, io.Reader) error { return errors.New("nor there") }
 
-// world is a controller in office over a memlog, in a synctest bubble.
+// world is an active controller on a memlog, in a synctest bubble.
 type world struct {
 	t       *testing.T
 	log     *memlog.Log

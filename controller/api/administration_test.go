@@ -14,7 +14,7 @@ import (
 	"github.com/klamm/klamm/protocol/server"
 )
 
-// forwarded has a request answered inside of an envelope.
+// forwarded sends a request inside an Envelope, and returns the response.
 func forwarded[R kmsg.Response](n *node, req kmsg.Request) R {
 	n.t.Helper()
 	env := do[*kmsg.EnvelopeResponse](n, envelope(req))
@@ -26,7 +26,7 @@ func forwarded[R kmsg.Response](n *node, req kmsg.Request) R {
 		n.t.Fatalf("%s is answered by %T", kmsg.NameForKey(req.Key()), req.ResponseKind())
 	}
 	resp.SetVersion(req.GetVersion())
-	body := env.ResponseData[4:] // behind the correlation id
+	body := env.ResponseData[4:] // after the correlation ID
 	if resp.IsFlexible() {
 		body = body[1:] // and no tags
 	}
@@ -36,8 +36,8 @@ func forwarded[R kmsg.Response](n *node, req kmsg.Request) R {
 	return resp
 }
 
-// What administrators change, as brokers forward it, is in the image when it is
-// answered, and those who serve clients have acted on it.
+// A forwarded change is in the image when its response is sent, and Config.Applied has been called
+// for it.
 func TestForwardedChanges(t *testing.T) {
 	n := newNode(t)
 	n.join()
@@ -109,8 +109,7 @@ func TestForwardedChanges(t *testing.T) {
 	}
 }
 
-// A credential's bytes come in the frame, which is used again as soon as the
-// handler has returned.
+// A credential's bytes arrive in the frame, which is reused as soon as the handler returns.
 func TestCredentialsLeaveTheFrame(t *testing.T) {
 	n := newNode(t)
 	n.join()
@@ -121,7 +120,7 @@ func TestCredentialsLeaveTheFrame(t *testing.T) {
 	answer := n.apis[req.Key()].Handle(t.Context(), &server.Request{
 		Key: req.Key(), Body: req, Received: time.Now(), Conn: &server.Conn{Principal: server.Anonymous},
 	})
-	copy(salt, "XXXX") // for the race detector too: the decision may be under way
+	copy(salt, "XXXX") // also for the race detector: the decision may be in progress
 	if r := answer.Wait(t.Context()).Response.(*kmsg.AlterUserSCRAMCredentialsResponse); r.Results[0].ErrorCode != 0 {
 		t.Fatalf("%+v", r)
 	}
@@ -133,13 +132,13 @@ func TestCredentialsLeaveTheFrame(t *testing.T) {
 	}
 }
 
-// Without office every entry says so, in its own place.
+// An inactive controller returns NOT_CONTROLLER in every entry of the response.
 func TestNoChangeWithoutOffice(t *testing.T) {
 	n := newNode(t)
 	n.join()
 	n.log.Depose(2)
 	want := int16(protocol.ErrNotController)
-	if r := do[*kmsg.CreateTopicsResponse](n, creation(7, "a")); r.Topics[0].ErrorCode != want { // sees the office end
+	if r := do[*kmsg.CreateTopicsResponse](n, creation(7, "a")); r.Topics[0].ErrorCode != want { // waits until the controller has resigned
 		t.Fatalf("%+v", r)
 	}
 	if r := do[*kmsg.CreatePartitionsResponse](n, &kmsg.CreatePartitionsRequest{TimeoutMillis: 5000, Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: "a"}}}); r.Topics[0].ErrorCode != want {
@@ -171,8 +170,8 @@ func TestNoChangeWithoutOffice(t *testing.T) {
 	}
 }
 
-// The loggers of a controller are set by whoever asks it, leader or not, and
-// answered behind the rest.
+// Any controller sets its own log levels, whether or not it is active. Their results come last in
+// the response.
 func TestControllerLoggers(t *testing.T) {
 	n := newNode(t)
 	n.join()
@@ -220,7 +219,7 @@ BROKER_LOGGER 2: INVALID_REQUEST, Unexpected node id. Expected 1, but received 2
 	}
 }
 
-// Where no topics are named, there is nothing that a timeout could stop.
+// A request without topics cannot time out.
 func TestNothingToMove(t *testing.T) {
 	n := newNode(t)
 	n.join()

@@ -9,8 +9,9 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// incrementalAlterConfigs sets the levels of this node's loggers itself, leading
-// or not: they are in no log. The rest is the controller's, and is answered first.
+// incrementalAlterConfigs sets this node's log levels directly, whether or not it is the active
+// controller, because they are not in the metadata log. The other resources go to the controller,
+// and come first in the response.
 func (h *handlers) incrementalAlterConfigs(c call) answer {
 	req := *c.body.(*kmsg.IncrementalAlterConfigsRequest)
 	var loggers []kmsg.IncrementalAlterConfigsResponseResource
@@ -38,8 +39,8 @@ func alteredConfigs(r kmsg.IncrementalAlterConfigsRequestResource, code int16, m
 	return answer
 }
 
-// alterLoggers does what a request asks of loggers. It returns the answers, and
-// the resources of other kinds.
+// alterLoggers applies a request's logger changes. It returns their results, and the resources of
+// other types.
 func (h *handlers) alterLoggers(req *kmsg.IncrementalAlterConfigsRequest) (done []kmsg.IncrementalAlterConfigsResponseResource, rest []kmsg.IncrementalAlterConfigsRequestResource) {
 	for _, r := range req.Resources {
 		if int8(r.ResourceType) != metadata.ResourceBrokerLogger {

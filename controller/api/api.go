@@ -16,29 +16,29 @@ import (
 	"github.com/klamm/klamm/protocol/server"
 )
 
-// Deadlines of APIs whose requests carry none.
+// Timeouts of the APIs whose requests have none.
 const (
 	// heartbeatTimeout leaves a broker time for another heartbeat within its
 	// session of 9 s.
 	heartbeatTimeout = 4 * time.Second
-	// requestTimeout is what Kafka's brokers wait for the controller
-	// (request.timeout.ms).
+	// requestTimeout is how long Kafka's brokers wait for the controller (request.timeout.ms).
 	requestTimeout = 30 * time.Second
 )
 
-// Config is what the handlers are made from.
+// Config configures the handlers.
 type Config struct {
 	Controller *controller.Controller
-	// Applied waits until those who serve clients in this process have acted on
-	// the record at offset; nil where nobody does. A topic's creation is answered
-	// after that, so that its leaders here can be asked at once. Brokers that
-	// forward a creation wait for their own part.
+	// Applied, if set, delays the response to a change until a broker in this process has applied
+	// the record at offset.
+	//
+	// Deprecated: klamm does not set it. A broker that forwards a change waits for its own
+	// metadata.
 	Applied func(ctx context.Context, offset int64) error
 	// Listener is the name of the listener on which controllers reach each other.
 	Listener string
-	// Metadata is what observers fetch; nil: they are not served.
+	// Metadata is the log that observers fetch. If it is nil, they are not served.
 	Metadata *MetadataLog
-	// Loggers are those of this node.
+	// Loggers are this node's loggers.
 	Loggers shared.Loggers
 	// Quotas, if set, limit the rate of creations and deletions.
 	Quotas *clientquota.Quotas
@@ -48,8 +48,8 @@ type Config struct {
 	Log  zerolog.Logger
 }
 
-// caller is who asks: the client itself, or the one that a broker forwards for.
-// What it changes is logged under its name.
+// caller is the client that sent a request, directly or through a broker. Its changes are logged
+// under its name.
 type caller struct {
 	principal string
 	address   netip.Addr
@@ -68,7 +68,7 @@ func (c caller) String() string {
 	return name + " from " + c.address.String()
 }
 
-// call is one request, however it came.
+// call is one request, direct or forwarded.
 type call struct {
 	request  *server.Request
 	body     kmsg.Request
@@ -76,16 +76,16 @@ type call struct {
 	caller   caller
 }
 
-// answer completes a call. It is called once; err is set beside the response
-// where the broker that forwarded has to act on it.
+// completion waits for the result of a call. It is called once. err is set in addition to the
+// response if a forwarding broker must act on it.
 type answer func(ctx context.Context) (resp kmsg.Response, err error)
 
-// handler does the ordered part of a call.
+// handler does the part of a call that must run in request order.
 type handler func(c call) answer
 
 type handlers struct {
 	Config
-	forwarded map[int16]*server.API // those that an Envelope may carry
+	forwarded map[int16]*server.API // the APIs that an Envelope may carry
 	lines     heartbeatLines
 	observers observers
 }
@@ -164,15 +164,16 @@ func direct(h handler) server.Handler {
 	}
 }
 
-// deadline is when a client's timeout has passed. One of 0 or less has passed
-// already: nothing is done and REQUEST_TIMED_OUT answered, as Kafka does.
+// deadline returns when a client's timeout expires. A timeout of 0 or less has already expired, so
+// the request has no effect and gets REQUEST_TIMED_OUT, as in Kafka.
 func (c call) deadline(timeoutMs int32) time.Time {
 	return c.received.Add(time.Duration(timeoutMs) * time.Millisecond)
 }
 
-// code is the code of an error for a response. What has none is a bug.
+// code returns the error code for a response. An error without a code is logged as a bug.
 func (h *handlers) code(err error, api kmsg.Key) int16 {
-	// The node stops or the client is gone; who reads this asks elsewhere.
+	// The node is stopping or the client has disconnected. A client that still reads the response
+	// tries another controller.
 	if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
 		return int16(protocol.ErrNotController)
 	}

@@ -56,13 +56,13 @@ func (m *machine) Apply(entries []raftlog.Entry) ([]int64, error) {
 func (m *machine) Snapshot() (raftlog.Snapshot, error)           { return nil, errors.New("none") }
 func (m *machine) Restore(raftlog.SnapshotMeta, io.Reader) error { return errors.New("none") }
 
-// node is the handlers in front of a controller over a memlog.
+// node is the handlers and a controller on a memlog.
 type node struct {
 	t       *testing.T
 	log     *memlog.Log
 	machine *machine
 	apis    map[int16]server.API
-	applied []int64 // what Applied was asked to wait for
+	applied []int64 // the offsets passed to Applied
 	level   logLevel
 }
 
@@ -106,7 +106,7 @@ func newNode(t *testing.T) *node {
 	return n
 }
 
-// do has a request answered as the server would, at once and until done.
+// do handles a request as the server would, and waits for the response.
 func do[R kmsg.Response](n *node, req kmsg.Request) R {
 	n.t.Helper()
 	api, ok := n.apis[req.Key()]
@@ -129,7 +129,7 @@ func do[R kmsg.Response](n *node, req kmsg.Request) R {
 	return resp
 }
 
-// join registers broker 1, as soon as there is a controller, and unfences it.
+// join registers broker 1 as soon as the controller is active, and unfences it.
 func (n *node) join() int64 {
 	n.t.Helper()
 	req := kmsg.NewPtrBrokerRegistrationRequest()
@@ -235,8 +235,8 @@ func TestTopics(t *testing.T) {
 	}
 }
 
-// TestNoTimeIsTooLate: a timeout of 0 or less has passed already. Nothing is done
-// and every topic is answered REQUEST_TIMED_OUT, whatever else is wrong with it.
+// A timeout of 0 or less has already expired. Nothing is changed, and every topic gets
+// REQUEST_TIMED_OUT, even if it has other errors.
 func TestNoTimeIsTooLate(t *testing.T) {
 	n := newNode(t)
 	n.join()
@@ -271,7 +271,7 @@ func TestNoTimeIsTooLate(t *testing.T) {
 		if r := do[*kmsg.ListPartitionReassignmentsResponse](n, list); r.ErrorCode != 0 {
 			t.Errorf("list reassignments within %d: %+v", timeout, r)
 		}
-		// UpdateFeatures carries a timeout that nobody looks at.
+		// The timeout of UpdateFeatures is ignored.
 		update := kmsg.NewPtrUpdateFeaturesRequest()
 		update.Version, update.TimeoutMillis, update.ValidateOnly = 2, timeout, true
 		if r := do[*kmsg.UpdateFeaturesResponse](n, update); r.ErrorCode == late {
@@ -283,13 +283,13 @@ func TestNoTimeIsTooLate(t *testing.T) {
 	}
 }
 
-// A node that does not lead says so in every answer.
+// A node that does not lead returns NOT_CONTROLLER in every response.
 func TestNotController(t *testing.T) {
 	n := newNode(t)
 	epoch := n.join()
 	n.log.Depose(2)
 	want := int16(protocol.ErrNotController)
-	for range 2 { // the first may be in time to see the office end
+	for range 2 { // the first may arrive while the controller resigns
 		created := do[*kmsg.CreateTopicsResponse](n, creation(7, "a"))
 		if len(created.Topics) != 1 || created.Topics[0].ErrorCode != want || created.Topics[0].Topic != "a" {
 			t.Errorf("%+v", created)
@@ -348,8 +348,7 @@ func TestEnvelope(t *testing.T) {
 	}
 }
 
-// What is wrong with an envelope is answered outside, with Kafka's codes, and
-// spoils nothing.
+// An invalid Envelope gets Kafka's error code in the outer response, and has no other effect.
 func TestBadEnvelopes(t *testing.T) {
 	n := newNode(t)
 	n.join()

@@ -22,7 +22,7 @@ func (h *handlers) changed(c call, what string, resp kmsg.Response) {
 		Strs("resources", changed.names).Int("resource_count", changed.count).Msg(what)
 }
 
-// objects collects the names of what a request changed successfully.
+// objects collects the names of the objects that a request changed.
 type objects struct {
 	names []string
 	count int

@@ -10,8 +10,8 @@ import (
 	"github.com/klamm/klamm/protocol/server"
 )
 
-// heartbeatLines are the connections that carry heartbeats, by id, and of whom:
-// their end is what the controller hears first of a broker that died.
+// heartbeatConns maps the IDs of connections that carry heartbeats to their brokers. A closed
+// connection is the controller's first sign that a broker has crashed.
 type heartbeatLines struct {
 	mu sync.Mutex
 	of map[uint64]heartbeatLine
@@ -22,7 +22,7 @@ type heartbeatLine struct {
 	epoch  protocol.BrokerEpoch
 }
 
-// note takes note of a heartbeat on a connection, which is served until ctx ends.
+// note records a heartbeat on a connection, and calls ended when the connection's ctx is done.
 func (l *heartbeatLines) note(ctx context.Context, conn uint64, line heartbeatLine, ended func(heartbeatLine)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -40,7 +40,7 @@ func (l *heartbeatLines) note(ctx context.Context, conn uint64, line heartbeatLi
 	})
 }
 
-// heartbeatOnConn is heartbeat with an eye on the connection.
+// heartbeatOnConn handles a heartbeat, and reports to the controller when its connection closes.
 func (h *handlers) heartbeatOnConn(ctx context.Context, req *server.Request) server.Answer {
 	beat := req.Body.(*kmsg.BrokerHeartbeatRequest)
 	h.lines.note(ctx, req.Conn.ID, heartbeatLine{protocol.NodeID(beat.BrokerID), protocol.BrokerEpoch(beat.BrokerEpoch)},

@@ -11,8 +11,8 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// change completes a client's change of metadata. It responds once the broker in this process,
-// if any, has applied the change, so that the client finds it there.
+// change completes a client's metadata change, and logs it. It waits for Config.Applied, if that is
+// set.
 func change[R kmsg.Response](h *handlers, c call, what string, deadline time.Time, pending *controller.Pending[controller.Change[R]]) answer {
 	return func(ctx context.Context) (kmsg.Response, error) {
 		done, err := pending.Wait(ctx)
@@ -24,7 +24,7 @@ func change[R kmsg.Response](h *handlers, c call, what string, deadline time.Tim
 		}
 		h.changed(c, what, done.Response)
 		if h.Applied != nil {
-			// The change is made: who is not served in time finds it soon.
+			// The change is committed, so respond even if the broker does not apply it in time.
 			ctx, cancel := context.WithDeadline(ctx, deadline)
 			defer cancel()
 			_ = h.Applied(ctx, done.Offset)
@@ -38,12 +38,12 @@ func (h *handlers) failed(c call, err error) kmsg.Response {
 	api := kmsg.Key(c.body.Key())
 	code, message := h.code(err, api), protocol.MessageOf(err)
 	if api == kmsg.AlterClientQuotas && code == int16(protocol.ErrNotController) {
-		message = new("This is not the correct controller for this cluster.") // Kafka words only this API so
+		message = new("This is not the correct controller for this cluster.") // Kafka uses this message only for this API
 	}
 	return refusal.Response(c.body, code, message)
 }
 
-// answered is the answer of a call that waits for nobody.
+// completed returns the completion of a call whose response is ready.
 func answered(resp kmsg.Response) answer {
 	return func(context.Context) (kmsg.Response, error) { return resp, nil }
 }

@@ -12,9 +12,9 @@ import (
 	"github.com/klamm/klamm/raftlog"
 )
 
-// describeQuorum answers for __cluster_metadata-0 alone, on the leader alone, as
-// Kafka does: anything else fails partition by partition. Errors of v2 have
-// their text and no error the empty one.
+// describeQuorum describes only __cluster_metadata-0, and only on the leader, as Kafka does.
+// Anything else fails for each partition. In v2, errors have a message and success has an empty
+// one.
 func (h *handlers) describeQuorum(c call) answer {
 	req := c.body.(*kmsg.DescribeQuorumRequest)
 	return func(context.Context) (kmsg.Response, error) {
@@ -86,8 +86,7 @@ func replicaState(peer raftlog.Peer, end int64) kmsg.DescribeQuorumResponseTopic
 	return s
 }
 
-// observerStates are those who fetch the metadata log. A voter that does is no
-// observer.
+// observerStates returns the nodes that fetch the metadata log, except voters.
 func (h *handlers) observerStates(status raftlog.Status) (states []kmsg.DescribeQuorumResponseTopicPartitionReplicaState) {
 	for _, o := range h.observers.list(status.Leadership.Epoch, time.Now()) {
 		if slices.ContainsFunc(status.Voters, func(v raftlog.Peer) bool {
@@ -106,8 +105,8 @@ func (h *handlers) observerStates(status raftlog.Status) (states []kmsg.Describe
 	return states
 }
 
-// nodes are where the voters listen: in a dynamic quorum as the log has it, else as
-// they registered.
+// nodes returns the voters' endpoints: from the Voters record in a dynamic quorum, or else from
+// their registrations.
 func (h *handlers) nodes(status raftlog.Status, img *metadata.Image) []kmsg.DescribeQuorumResponseNode {
 	var nodes []kmsg.DescribeQuorumResponseNode
 	for _, peer := range status.Voters {

@@ -6,7 +6,7 @@ import (
 
 func (h *handlers) electLeaders(c call) answer {
 	req := c.body.(*kmsg.ElectLeadersRequest)
-	// No topics are nobody's; null is everybody's.
+	// An empty list means no topics, and null means all.
 	if req.Topics != nil && len(req.Topics) == 0 {
 		return answered(kmsg.NewPtrElectLeadersResponse())
 	}

@@ -11,17 +11,16 @@ import (
 	"github.com/klamm/klamm/protocol/server"
 )
 
-// maxForwarded bounds what is inside an envelope: a request without records.
+// maxForwarded bounds the request inside an Envelope, which never carries records.
 const maxForwarded = 16 << 20
 
-// envelope answers a request that a broker forwards for a client (KIP-590).
+// envelope handles a request that a broker forwards for a client (KIP-590).
 //
 //	request data         request header and body, without a frame's size
 //	principal            DefaultPrincipalData behind its version
 //	client host address  4 or 16 bytes
 //
-// What is wrong with the envelope itself is answered in its error code, what is
-// wrong with the request inside.
+// An invalid Envelope gets an error in the outer response, and an invalid request in the inner one.
 func (h *handlers) envelope(ctx context.Context, outer *server.Request) server.Answer {
 	req, err := h.open(outer)
 	if err != nil {

@@ -15,15 +15,13 @@ import (
 	"github.com/klamm/klamm/raftlog"
 )
 
-// maxFetchBytes bounds what one answer brings of the log or of a checkpoint,
-// whatever is asked for: Kafka's brokers ask for as much. The first batch comes
-// whole even so.
+// maxFetchBytes bounds the log or checkpoint bytes in one response, whatever the request allows.
+// Kafka's brokers request the same amount. The first batch is always returned whole.
 const maxFetchBytes = 8 << 20
 
-// fetch serves the metadata log to those who are no voters: brokers, and
-// controllers that only watch. It is Kafka's own Fetch of __cluster_metadata-0
-// (KIP-595). A fetch that has all there is waits for more, for another leader, or
-// for its time to pass.
+// fetch serves Kafka's Fetch of __cluster_metadata-0 (KIP-595) to observers: brokers, and
+// controllers that are not voters. A fetch at the log end waits for new records, a leadership
+// change, or its timeout.
 func (h *handlers) fetch(_ context.Context, req *server.Request) server.Answer {
 	body := req.Body.(*kmsg.FetchRequest)
 	f := &logFetch{h: h, version: body.Version, maxBytes: min(int(body.MaxBytes), maxFetchBytes)}
@@ -69,7 +67,8 @@ type logFetch struct {
 	at       kmsg.FetchRequestTopicPartition
 	replica  replicaKey
 
-	// What wakes it: taken before it looks, so that nothing is missed.
+	// The channels that wake the fetch. They are obtained before each read, so that no change is
+	// missed.
 	grown, moved <-chan struct{}
 }
 
@@ -98,7 +97,7 @@ func (f *logFetch) wait(ctx context.Context, resp *kmsg.FetchResponse, deadline 
 	}
 }
 
-// try returns the answer as things are, and whether it is worth sending.
+// try returns the current response, and whether it should be sent without waiting.
 func (f *logFetch) try() (*kmsg.FetchResponse, bool) {
 	m := f.h.Metadata
 	leadership, _ := m.Leadership()
@@ -144,7 +143,7 @@ func (f *logFetch) empty(code protocol.Error) kmsg.FetchResponseTopicPartition {
 	p := kmsg.NewFetchResponseTopicPartition()
 	p.ErrorCode, p.HighWatermark, p.LogStartOffset = int16(code), -1, f.h.Metadata.Log.LogStartOffset()
 	p.RecordBatches = []byte{}
-	p.AbortedTransactions = []kmsg.FetchResponseTopicPartitionAbortedTransaction{} // as Kafka has it, and not null
+	p.AbortedTransactions = []kmsg.FetchResponseTopicPartitionAbortedTransaction{} // empty instead of null, as in Kafka
 	return p
 }
 
@@ -163,7 +162,7 @@ func (f *logFetch) answer(leadership raftlog.Leadership, p kmsg.FetchResponseTop
 	return resp
 }
 
-// leaderOnly tells whether this node may answer for the leader of an epoch.
+// leaderOnly returns an error code unless this node is the leader of epoch.
 func leaderOnly(l raftlog.Leadership, epoch int32) protocol.Error {
 	switch {
 	case epoch < int32(l.Epoch):
@@ -176,23 +175,23 @@ func leaderOnly(l raftlog.Leadership, epoch int32) protocol.Error {
 	return protocol.None
 }
 
-// location is where a follower stands: in the log, or where it has to go, back to
-// an offset or to a checkpoint.
+// location tells a follower where to continue: at its fetch offset, at a diverging epoch, or from a
+// checkpoint.
 type location struct {
-	epoch    protocol.LeaderEpoch // −1 where the logs do not part
+	epoch    protocol.LeaderEpoch // −1 if the logs do not diverge
 	end      int64
-	snapshot snapshot.ID // −1 where none is needed
+	snapshot snapshot.ID // −1 if none is needed
 }
 
-// located is the location of a follower that can read on.
+// located is the location of a follower that can continue at its fetch offset.
 var located = location{epoch: -1, end: -1, snapshot: snapshot.ID{Offset: -1, Epoch: -1}}
 
-// locate finds out whether the log goes on where a follower's ends: at offset,
-// behind a record of epoch.
+// locate checks whether this log continues a follower's, which ends at offset with a record of
+// epoch.
 func (m *MetadataLog) locate(offset int64, epoch protocol.LeaderEpoch) (location, error) {
 	start := m.Log.LogStartOffset()
 	own, end := m.Log.EndOffsetFor(epoch)
-	if own < 0 { // newer than all that is here
+	if own < 0 { // the follower's epoch is newer than all of this log's
 		own, _ = m.Log.LatestEpoch()
 		end = m.Log.LEO()
 	}
@@ -206,9 +205,9 @@ func (m *MetadataLog) locate(offset int64, epoch protocol.LeaderEpoch) (location
 	}
 	switch {
 	case offset >= start && slices.Contains(ids, snapshot.ID{Offset: offset, Epoch: protocol.ControllerEpoch(epoch)}):
-		return located, nil // it has just loaded this one
+		return located, nil // the follower has just loaded this checkpoint
 	case len(ids) > 0 && (offset == 0 || offset <= start || !known):
-		// Also where the follower has nothing: a checkpoint is less than the log.
+		// An empty follower also gets the checkpoint, which is smaller than the log.
 		parted := located
 		parted.snapshot = ids[len(ids)-1]
 		return parted, nil

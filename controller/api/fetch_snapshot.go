@@ -14,14 +14,13 @@ import (
 	"github.com/klamm/klamm/raftlog"
 )
 
-// fetchSnapshot serves a checkpoint's file piece by piece (KIP-630), so that the
-// follower's copy is the same to the byte. Nothing is kept between two pieces:
-// a checkpoint that is removed meanwhile is not found, and the follower begins
-// with another.
+// fetchSnapshot serves a checkpoint file in chunks (KIP-630), so the follower's copy is identical.
+// It keeps no state between chunks. If the checkpoint is removed meanwhile, the follower gets
+// SNAPSHOT_NOT_FOUND and starts over with another.
 //
-// Kafka 4.4 means to answer the same codes, trips over the bytes that such an
-// answer does not have, and says UNKNOWN_SERVER_ERROR for the whole request;
-// followers of both kinds take either.
+// Kafka 4.4 intends to return the same error codes, but fails on the missing bytes of such a
+// response, and returns UNKNOWN_SERVER_ERROR for the whole request. Kafka's followers and klamm's
+// accept both.
 func (h *handlers) fetchSnapshot(c call) answer {
 	req := c.body.(*kmsg.FetchSnapshotRequest)
 	return func(context.Context) (kmsg.Response, error) { return h.snapshotPiece(req), nil }
@@ -67,10 +66,10 @@ func (h *handlers) addSnapshotLeader(l raftlog.Leadership, resp *kmsg.FetchSnaps
 	}
 }
 
-// readSnapshot reads a piece of a checkpoint into an answer.
+// readSnapshot reads a chunk of a checkpoint into p.
 func (m *MetadataLog) readSnapshot(asked *kmsg.FetchSnapshotRequestTopicPartition, maxBytes int32, p *kmsg.FetchSnapshotResponseTopicPartition) error {
 	id := snapshot.ID{Offset: asked.SnapshotID.EndOffset, Epoch: protocol.ControllerEpoch(asked.SnapshotID.Epoch)}
-	if id.Offset <= 0 || id.Epoch < 0 { // 0-0 is no state: the first leader writes it into the log
+	if id.Offset <= 0 || id.Epoch < 0 { // 0-0 is not a snapshot: the first leader appends its records to the log
 		return protocol.ErrSnapshotNotFound
 	}
 	f, err := m.FS.Open(filepath.Join(m.Dir, id.FileName()))

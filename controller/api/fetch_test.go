@@ -23,7 +23,7 @@ import (
 	"github.com/klamm/klamm/storage/vfs"
 )
 
-// source is a controller's metadata log with a leadership that a test sets.
+// source is a controller's metadata log, with a leadership that the test sets.
 type source struct {
 	t *testing.T
 	*handlers
@@ -75,7 +75,7 @@ func (s *source) append(base int64, epoch protocol.ControllerEpoch, n int) {
 	}
 }
 
-// checkpoint writes one and returns its bytes.
+// checkpoint writes a checkpoint and returns its bytes.
 func (s *source) checkpoint(id snapshot.ID) []byte {
 	var file bytes.Buffer
 	w, err := snapshot.Create(s.fs, "/data/log", id)
@@ -195,7 +195,7 @@ func TestFetchMetadataLog(t *testing.T) {
 	}
 }
 
-// startAt lets the log begin behind a checkpoint, with two records of epoch 4.
+// startAt makes the log start after a checkpoint, with two records of epoch 4.
 func (s *source) startAt(offset int64, epoch protocol.ControllerEpoch) {
 	s.checkpoint(snapshot.ID{Offset: offset, Epoch: epoch})
 	if err := s.log.TruncateFullyAndStartAt(offset); err != nil {
@@ -204,8 +204,7 @@ func (s *source) startAt(offset int64, epoch protocol.ControllerEpoch) {
 	s.append(offset, 4, 2)
 }
 
-// A fetch that has everything waits for records, for the end of this leadership,
-// or for its time.
+// A fetch at the log end waits for records, a leadership change, or its timeout.
 func TestFetchWaits(t *testing.T) {
 	for name, c := range map[string]struct {
 		event func(*source)
@@ -242,7 +241,7 @@ func TestFetchWaits(t *testing.T) {
 	}
 }
 
-// A high watermark that the follower does not know is news.
+// A new high watermark completes a fetch at once.
 func TestFetchTellsTheHighWatermark(t *testing.T) {
 	s := newSource(t)
 	req := metadataFetch(5, 3, 5)
@@ -280,7 +279,7 @@ func TestObservers(t *testing.T) {
 		check("7 at 0, fetched 0s, caught up never")
 		time.Sleep(time.Second)
 		s.append(5, 5, 1)
-		s.handle(metadataFetch(5, 3, 5)) // all that there was at the first fetch
+		s.handle(metadataFetch(5, 3, 5)) // the log end at the first fetch
 		check("7 at 5, fetched 1s, caught up 0s")
 		time.Sleep(time.Second)
 		s.handle(metadataFetch(6, 5, 5))

@@ -7,18 +7,18 @@ import (
 	"github.com/klamm/klamm/storage/vfs"
 )
 
-// MetadataLog is what observers are served from. All that the log holds is
-// committed: its end is the high watermark.
+// MetadataLog is the log that observers fetch. It holds only committed records, so its end is the
+// high watermark.
 type MetadataLog struct {
 	ClusterID string
 	Log       *storage.Log
-	// FS and Dir are where its checkpoints lie.
+	// FS and Dir locate its checkpoints.
 	FS  vfs.FS
 	Dir string
-	// Leadership returns who leads, and a channel that is closed at its next change.
+	// Leadership returns the leader, and a channel that is closed at the next change.
 	Leadership func() (raftlog.Leadership, <-chan struct{})
 	// Grown returns a channel that is closed when the log has grown since the call.
 	Grown func() <-chan struct{}
-	// Endpoint is where a controller listens.
+	// Endpoint returns a controller's address.
 	Endpoint func(protocol.NodeID) (host string, port uint16, ok bool)
 }

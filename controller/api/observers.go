@@ -10,39 +10,39 @@ import (
 )
 
 const (
-	// observerSession is how long an observer that fetches no more is listed
-	// (Kafka's OBSERVER_SESSION_TIMEOUT_MS).
+	// observerSession is how long an observer stays listed after its last fetch (Kafka's
+	// OBSERVER_SESSION_TIMEOUT_MS).
 	observerSession = 5 * time.Minute
-	// maxObservers bounds those that are remembered: ids and directory ids are
-	// what requests say. Beyond it new ones are served and not listed.
+	// maxObservers bounds the tracked observers, because requests can claim any IDs. Further
+	// observers are served but not listed.
 	maxObservers = 10_000
 )
 
-// replicaKey names a follower of the metadata log; an empty disk makes another
-// one of a node.
+// replicaKey identifies a follower of the metadata log. A node with a wiped disk is a different
+// replica.
 type replicaKey struct {
 	id        protocol.NodeID
 	directory protocol.UUID
 }
 
-// observer is how far one follower is, as its fetches tell.
+// observer is one follower's progress, according to its fetches.
 type observer struct {
 	replicaKey
 	leo      int64 // exclusive
 	fetched  time.Time
-	caughtUp time.Time // when it last had all that the leader had
+	caughtUp time.Time // when it last had the leader's whole log
 	fetchEnd int64     // the leader's log end at its last fetch
 }
 
-// observers are those who fetch from this leader in one epoch: another leader
-// knows nothing of them.
+// observers tracks the nodes that fetch from this leader in one epoch. A new leader starts without
+// any.
 type observers struct {
 	mu    sync.Mutex
 	epoch protocol.ControllerEpoch
 	known map[replicaKey]*observer
 }
 
-// note takes what a fetch at offset tells, when the log's end was at end.
+// note records a fetch at offset, made when the log ended at end.
 func (o *observers) note(key replicaKey, epoch protocol.ControllerEpoch, offset, end int64, now time.Time) {
 	if key.id < 0 {
 		return // a reader without a log of its own
@@ -68,14 +68,14 @@ func (o *observers) note(key replicaKey, epoch protocol.ControllerEpoch, offset,
 	switch {
 	case offset >= end:
 		r.caughtUp = now
-	case ok && offset >= r.fetchEnd: // it has all that there was when it last asked
+	case ok && offset >= r.fetchEnd: // it has caught up to the log end at its previous fetch
 		r.caughtUp = r.fetched
 	}
 	r.leo, r.fetched, r.fetchEnd = offset, now, end
 }
 
-// follows tells whether a replica fetches from the leader of an epoch, and has had
-// everything (Kafka's isReplicaCaughtUp asks for as much).
+// follows reports whether a replica fetches from the leader of epoch and has been caught up, as
+// Kafka's isReplicaCaughtUp requires.
 func (o *observers) follows(key replicaKey, epoch protocol.ControllerEpoch, now time.Time) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -91,7 +91,7 @@ func (o *observers) expireLocked(now time.Time) {
 	}
 }
 
-// list returns the observers of an epoch by id.
+// list returns the observers of an epoch, sorted by ID.
 func (o *observers) list(epoch protocol.ControllerEpoch, now time.Time) []observer {
 	o.mu.Lock()
 	defer o.mu.Unlock()

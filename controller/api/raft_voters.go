@@ -14,18 +14,17 @@ import (
 	"github.com/klamm/klamm/raftlog"
 )
 
-// The APIs that change the voters of a dynamic quorum (KIP-853). Texts, and the order
-// of what is checked, are Kafka's.
+// This file has the APIs that change the voters of a dynamic quorum (KIP-853). The messages and the
+// order of the checks are Kafka's.
 
-// voterChange says why a request to change voters goes no further; zero where it does.
+// voterRefusal says why a request to change the voters is refused. It is zero for a valid request.
 type voterChange struct {
 	code protocol.Error
 	text string
-	err  error // for who forwarded
+	err  error // for the forwarding broker
 }
 
-// checkVoterChange looks at what all of these requests have in common. what is "Add"
-// or "Remove".
+// checkVoterChange runs the checks that these requests share. what is "Add" or "Remove".
 func (h *handlers) checkVoterChange(what string, cluster *string, id int32, directory protocol.UUID) voterChange {
 	if cluster != nil && *cluster != h.Metadata.ClusterID {
 		return voterChange{code: protocol.ErrInconsistentClusterID, text: fmt.Sprintf("The given id %q doesn't match the cluster id %q", *cluster, h.Metadata.ClusterID)}
@@ -83,7 +82,8 @@ func (h *handlers) removeRaftVoter(c call) answer {
 	}
 }
 
-// updateRaftVoter is what a voter says of itself. Its answer has codes and no texts.
+// updateRaftVoter handles a voter's update of its own entry. The response has an error code but no
+// message.
 func (h *handlers) updateRaftVoter(c call) answer {
 	req := c.body.(*kmsg.UpdateRaftVoterRequest)
 	voter := record.Voter{
@@ -124,8 +124,8 @@ func (h *handlers) updatedVoter(code protocol.Error, l raftlog.Leadership) *kmsg
 	return resp
 }
 
-// voterCode is the code of a change of voters: what takes too long is
-// REQUEST_TIMED_OUT, and what only the leader can do, of another kind than elsewhere.
+// voterCode returns the error code of a voter change. A timeout is REQUEST_TIMED_OUT, and a node
+// that does not lead returns NOT_LEADER_OR_FOLLOWER instead of NOT_CONTROLLER.
 func (h *handlers) voterCode(ctx context.Context, err error, api kmsg.Key) int16 {
 	switch code := protocol.CodeOf(err); {
 	case code == protocol.ErrNotController:
@@ -140,7 +140,7 @@ func listensAt(v record.Voter, name string) bool {
 	return slices.ContainsFunc(v.Endpoints, func(e record.VoterEndpoint) bool { return e.Name == name })
 }
 
-// endpointsText is a voter's endpoints in Kafka's words.
+// endpointsText formats a voter's endpoints as Kafka does.
 func endpointsText(v record.Voter) string {
 	var all []string
 	for _, e := range v.Endpoints {

@@ -10,8 +10,8 @@ import (
 
 func (h *handlers) alterPartitionReassignments(c call) answer {
 	req := c.body.(*kmsg.AlterPartitionAssignmentsRequest)
-	// Where nothing is asked, Kafka looks neither at the timeout nor at who leads,
-	// and answers with an empty message instead of none.
+	// For an empty request, Kafka checks neither the timeout nor the leadership, and responds with
+	// an empty message instead of null.
 	if len(req.Topics) == 0 {
 		resp := kmsg.NewPtrAlterPartitionAssignmentsResponse()
 		resp.ErrorMessage = new(string)
@@ -23,7 +23,7 @@ func (h *handlers) alterPartitionReassignments(c call) answer {
 
 func (h *handlers) listPartitionReassignments(c call) answer {
 	req := c.body.(*kmsg.ListPartitionReassignmentsRequest)
-	// Kafka does not look at the request's timeout.
+	// Kafka ignores the request's timeout.
 	pending := h.Controller.ListPartitionReassignments(req, c.received.Add(requestTimeout))
 	return func(ctx context.Context) (kmsg.Response, error) {
 		resp, err := pending.Wait(ctx)

@@ -8,7 +8,7 @@ import (
 
 func (h *handlers) alterUserScramCredentials(c call) answer {
 	req := c.body.(*kmsg.AlterUserSCRAMCredentialsRequest)
-	for i := range req.Upsertions { // out of the frame, which is gone by the decision
+	for i := range req.Upsertions { // copy them, because the frame is reused before the decision
 		u := &req.Upsertions[i]
 		u.Salt, u.SaltedPassword = bytes.Clone(u.Salt), bytes.Clone(u.SaltedPassword)
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/klamm/klamm/controller"
 )
 
-// tokenAPI is the handler of an API that only some clients may use.
+// tokenAPI wraps a handler to refuse the clients that may not use delegation token APIs.
 func tokenAPI(h handler) handler {
 	return func(c call) answer {
 		if resp := shared.RefuseTokenRequest(c.request); resp != nil {

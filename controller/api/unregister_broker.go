@@ -17,7 +17,7 @@ func (h *handlers) unregisterBroker(c call) answer {
 		if err != nil {
 			resp.ErrorCode, resp.ErrorMessage = h.code(err, kmsg.UnregisterBroker), protocol.MessageOf(err)
 		} else {
-			resp.ErrorMessage = new(string) // as Kafka has it
+			resp.ErrorMessage = new(string) // empty instead of null, as in Kafka
 		}
 		return resp, err
 	}

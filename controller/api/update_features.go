@@ -6,6 +6,6 @@ import (
 
 func (h *handlers) updateFeatures(c call) answer {
 	req := c.body.(*kmsg.UpdateFeaturesRequest)
-	deadline := c.received.Add(requestTimeout) // Kafka does not look at the request's
+	deadline := c.received.Add(requestTimeout) // Kafka ignores the request's timeout
 	return change(h, c, "features updated", deadline, h.Controller.UpdateFeatures(req, c.caller.String(), deadline))
 }

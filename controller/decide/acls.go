@@ -16,11 +16,10 @@ import (
 // twoPhaseCommit is the last operation that Kafka has (KIP-939). kmsg does not name it.
 const twoPhaseCommit kmsg.ACLOperation = 15
 
-// errNoAuthorizer is the answer where nobody would look at ACLs.
+// errNoAuthorizer is the error if no authorizer would enforce ACLs.
 var errNoAuthorizer = protocol.Errorf(protocol.ErrSecurityDisabled, "No Authorizer is configured.")
 
-// CreateACLs decides new ACLs, each for itself. One that is there already is
-// created again in the answer only.
+// CreateACLs decides each new ACL independently. An existing one succeeds without a record.
 func CreateACLs(img *metadata.Image, req *kmsg.CreateACLsRequest, env Env) ([]record.Record, *kmsg.CreateACLsResponse) {
 	resp := kmsg.NewPtrCreateACLsResponse()
 	have := make(map[record.AccessControlEntry]bool)
@@ -47,7 +46,7 @@ func CreateACLs(img *metadata.Image, req *kmsg.CreateACLsRequest, env Env) ([]re
 		result := kmsg.NewCreateACLsResponseResult()
 		result.ErrorCode, result.ErrorMessage = int16(protocol.CodeOf(err)), protocol.MessageOf(err)
 		if err == nil {
-			result.ErrorMessage = new(string) // as Kafka has it
+			result.ErrorMessage = new(string) // empty instead of null, as in Kafka
 		}
 		resp.Results = append(resp.Results, result)
 	}
@@ -59,7 +58,7 @@ func withoutID(acl record.AccessControlEntry) record.AccessControlEntry {
 	return acl
 }
 
-// checkACL refuses what no ACL can say: Any and Match are for filters.
+// checkACL refuses an invalid ACL. Any and Match are valid only in filters.
 func checkACL(c kmsg.CreateACLsRequestCreation) error {
 	switch {
 	case c.ResourceType == kmsg.ACLResourceTypeCluster && c.ResourceName != auth.ClusterName:
@@ -96,8 +95,8 @@ func checkACLHost(host string, level feature.Level) error {
 	return nil
 }
 
-// DeleteACLs decides the deletion of all ACLs that the filters mean. An ACL that
-// two filters mean is deleted once and is in both answers.
+// DeleteACLs decides the deletion of all ACLs that match the filters. An ACL that matches two
+// filters is deleted once, and appears in both results.
 func DeleteACLs(img *metadata.Image, req *kmsg.DeleteACLsRequest, env Env) ([]record.Record, *kmsg.DeleteACLsResponse) {
 	if !env.Authorizer {
 		return nil, refusedFilters(req, errNoAuthorizer)

@@ -45,7 +45,7 @@ func (c *cluster) admin(t *testing.T, d *datadriven.TestData) {
 	}
 }
 
-// answer prints one line of an answer.
+// result prints one line of a response.
 func (c *cluster) answer(what string, code int16, message *string) {
 	fmt.Fprintf(&c.out, "%s: ", what)
 	switch {
@@ -58,8 +58,7 @@ func (c *cluster) answer(what string, code int16, message *string) {
 	}
 }
 
-// grow takes a topic a line: NAME COUNT [1,2/2,1]; "none" stands for a list
-// without any assignment.
+// grow takes one topic per line: NAME COUNT [1,2/2,1]. "none" is an empty list of assignments.
 func (c *cluster) grow(d *datadriven.TestData) {
 	req := kmsg.NewPtrCreatePartitionsRequest()
 	req.Version, req.ValidateOnly = 3, d.HasArg("validate-only")
@@ -90,7 +89,7 @@ func (c *cluster) grow(d *datadriven.TestData) {
 
 var resourceTypes = map[string]int8{"topic": 2, "broker": 4, "logger": 8, "metrics": 16, "group": 32}
 
-// resource reads topic:a, or a number in place of a type that has a name.
+// resource parses topic:a. The type may also be a number.
 func resource(word string) (int8, string) {
 	kind, name, _ := strings.Cut(word, ":")
 	if t, ok := resourceTypes[kind]; ok {
@@ -100,9 +99,8 @@ func resource(word string) (int8, string) {
 	return int8(n), name
 }
 
-// alter takes a resource a line, TYPE:NAME [+=key=value] [-=key=value] [-key]
-// [key=value] [?key]: append, subtract, delete, set, and an operation that does
-// not exist.
+// alter takes one resource per line: TYPE:NAME [+=key=value] [-=key=value] [-key] [key=value]
+// [?key]. These append, subtract, delete, set, and use an unknown operation.
 func (c *cluster) alter(d *datadriven.TestData) {
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	req.ValidateOnly = d.HasArg("validate-only")
@@ -136,7 +134,7 @@ func (c *cluster) alter(d *datadriven.TestData) {
 	}
 }
 
-// replace takes a resource a line: TYPE:NAME [key=value...]
+// replace takes one resource per line: TYPE:NAME [key=value...]
 func (c *cluster) replace(d *datadriven.TestData) {
 	req := kmsg.NewPtrAlterConfigsRequest()
 	req.ValidateOnly = d.HasArg("validate-only")
@@ -158,7 +156,7 @@ func (c *cluster) replace(d *datadriven.TestData) {
 	}
 }
 
-// update takes a feature a line: NAME LEVEL [upgrade type, 1 where left out].
+// update takes one feature per line: NAME LEVEL [upgrade type, default 1].
 func (c *cluster) update(t *testing.T, d *datadriven.TestData) {
 	req := kmsg.NewPtrUpdateFeaturesRequest()
 	version := 2
@@ -180,8 +178,8 @@ func (c *cluster) update(t *testing.T, d *datadriven.TestData) {
 	c.answer(fmt.Sprintf("%d results", len(resp.Results)), resp.ErrorCode, resp.ErrorMessage)
 }
 
-// quota takes an entity a line: type=name[,type=name] [key=value...] [-key...];
-// a type without a name means its default.
+// quota takes one entity per line: type=name[,type=name] [key=value...] [-key...]. A type without a
+// name is its default.
 func (c *cluster) quota(d *datadriven.TestData) {
 	req := kmsg.NewPtrAlterClientQuotasRequest()
 	req.ValidateOnly = d.HasArg("validate-only")
@@ -222,7 +220,7 @@ func (c *cluster) quota(d *datadriven.TestData) {
 	}
 }
 
-// replay takes records in without printing them.
+// replay applies records without printing them.
 func (c *cluster) replay(records []record.Record) {
 	printed := c.out.String()
 	c.apply(records)
@@ -230,9 +228,8 @@ func (c *cluster) replay(records []record.Record) {
 	c.out.WriteString(printed)
 }
 
-// scram takes a change a line: set USER MECHANISM ITERATIONS PASSWORD, or delete
-// USER MECHANISM; deletions come first in a request. Salted passwords are given
-// as they are.
+// scram takes one change per line: set USER MECHANISM ITERATIONS PASSWORD, or delete USER
+// MECHANISM. Deletions come first in a request. PASSWORD is used as the salted password.
 func (c *cluster) scram(d *datadriven.TestData) {
 	req := kmsg.NewPtrAlterUserSCRAMCredentialsRequest()
 	for line := range strings.Lines(d.Input) {
@@ -262,8 +259,7 @@ func (c *cluster) scram(d *datadriven.TestData) {
 	}
 }
 
-// createACLs takes an ACL a line: TYPE NAME PATTERN PRINCIPAL OPERATION, with
-// Kafka's numbers.
+// createACLs takes one ACL per line: TYPE NAME PATTERN PRINCIPAL OPERATION, with Kafka's numbers.
 func (c *cluster) createACLs(d *datadriven.TestData) {
 	req := kmsg.NewPtrCreateACLsRequest()
 	for line := range strings.Lines(d.Input) {
@@ -281,7 +277,7 @@ func (c *cluster) createACLs(d *datadriven.TestData) {
 	}
 }
 
-// deleteACLs takes a filter a line: the name of a resource of any type.
+// deleteACLs takes one filter per line: the name of a resource of any type.
 func (c *cluster) deleteACLs(d *datadriven.TestData) {
 	req := kmsg.NewPtrDeleteACLsRequest()
 	for line := range strings.Lines(d.Input) {

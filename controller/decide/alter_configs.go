@@ -13,9 +13,9 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// IncrementalAlterConfigs decides changes of single configs. Each resource stands
-// for itself: what is wrong with one of its keys leaves all of them as they are.
-// The records of the request are atomic.
+// IncrementalAlterConfigs decides changes of individual configs. Each resource is decided
+// independently, and an error in one of its keys leaves all of them unchanged. The records of the
+// request are atomic.
 func IncrementalAlterConfigs(img *metadata.Image, req *kmsg.IncrementalAlterConfigsRequest, env Env) ([]record.Record, *kmsg.IncrementalAlterConfigsResponse) {
 	resp := kmsg.NewPtrIncrementalAlterConfigsResponse()
 	records := eachResource(len(req.Resources), func(i int) metadata.Resource {
@@ -38,8 +38,8 @@ func IncrementalAlterConfigs(img *metadata.Image, req *kmsg.IncrementalAlterConf
 	return append(records, clearELR(img, records)...), resp
 }
 
-// AlterConfigs decides new sets of configs: what a resource has and the request
-// leaves out is deleted.
+// AlterConfigs decides the replacement of resources' configs. Keys that the request omits are
+// deleted.
 func AlterConfigs(img *metadata.Image, req *kmsg.AlterConfigsRequest, env Env) ([]record.Record, *kmsg.AlterConfigsResponse) {
 	resp := kmsg.NewPtrAlterConfigsResponse()
 	records := eachResource(len(req.Resources), func(i int) metadata.Resource {
@@ -59,9 +59,8 @@ func AlterConfigs(img *metadata.Image, req *kmsg.AlterConfigsRequest, env Env) (
 	return append(records, clearELR(img, records)...), resp
 }
 
-// eachResource runs a decision for each resource that a request names, and answers
-// once for all places that name it: with a refusal where those are several. Records of
-// a refused one are dropped.
+// eachResource calls decide for each resource in a request, and respond once per distinct resource.
+// A resource that is named twice is refused. The records of a refused resource are dropped.
 func eachResource(
 	n int, at func(i int) metadata.Resource,
 	decide func(i int, res metadata.Resource) ([]record.Record, error), answer func(i int, err error),
@@ -74,7 +73,7 @@ func eachResource(
 		res := at(i)
 		times := named[res]
 		if times == 0 {
-			continue // answered before
+			continue // already refused as a duplicate
 		}
 		named[res] = 0
 		err := checkResource(res, times)
@@ -89,12 +88,11 @@ func eachResource(
 	return records
 }
 
-// checkResource refuses what is named more than once, or is of a kind whose configs
-// are not kept here.
+// checkResource refuses a duplicate resource, and one whose configs are not stored in the metadata.
 func checkResource(res metadata.Resource, times int) error {
 	switch res.Type {
 	case metadata.ResourceTopic, metadata.ResourceBroker, metadata.ResourceClientMetrics, metadata.ResourceGroup:
-	case metadata.ResourceBrokerLogger: // lives in the broker, not in the log
+	case metadata.ResourceBrokerLogger: // stored in the broker, not in the log
 		return protocol.Errorf(protocol.ErrInvalidRequest, "Unknown resource type BROKER_LOGGER")
 	default:
 		return protocol.Errorf(protocol.ErrUnsupportedVersion, "Unknown resource type %d.", res.Type)
@@ -105,9 +103,9 @@ func checkResource(res metadata.Resource, times int) error {
 	return nil
 }
 
-// incrementalRecords are the records that a resource's operations come to. Of
-// two operations on one key the later counts. A value that stays is written for
-// brokers only: it makes them read files again that it names.
+// incrementalRecords returns the records for a resource's operations. Of two operations on one key,
+// the later one counts. An unchanged value is written only for brokers, which then reload the files
+// that it names.
 func incrementalRecords(img *metadata.Image, res metadata.Resource, ops []kmsg.IncrementalAlterConfigsRequestResourceConfig) ([]record.Record, error) {
 	var records []record.Record
 	last := make(map[string]int, len(ops))
@@ -131,7 +129,7 @@ func incrementalRecords(img *metadata.Image, res metadata.Resource, ops []kmsg.I
 			}
 			next = &list
 		default:
-			return nil, protocol.ErrUnknownServerError // as Kafka, which does not expect it
+			return nil, protocol.ErrUnknownServerError // as in Kafka, which does not expect this case
 		}
 		records = appendConfig(records, res, op.Name, current, isSet, next)
 	}
@@ -146,8 +144,7 @@ func appendConfig(records []record.Record, res metadata.Resource, name, current 
 	return append(records, &record.Config{ResourceType: res.Type, ResourceName: res.Name, Name: name, Value: next})
 }
 
-// alterList appends to a list, or takes from it. A list that is not set begins
-// as the key's default.
+// alterList appends to or subtracts from a list. An unset list starts as the key's default.
 func alterList(res metadata.Resource, op kmsg.IncrementalAlterConfigsRequestResourceConfig, current string, isSet bool) (string, error) {
 	var key *config.Key
 	var ok bool
@@ -157,7 +154,7 @@ func alterList(res metadata.Resource, op kmsg.IncrementalAlterConfigsRequestReso
 	case metadata.ResourceBroker:
 		key, ok = config.BrokerKey(op.Name)
 	}
-	if !ok || key.Type != config.List { // lists of groups and subscriptions are only set as a whole
+	if !ok || key.Type != config.List { // the lists of groups and subscriptions can only be set as a whole
 		verb := "APPEND"
 		if op.Op == kmsg.IncrementalAlterConfigOpSubtract {
 			verb = "SUBTRACT"
@@ -216,8 +213,8 @@ func splitItems(list string) []string {
 	return items
 }
 
-// fullRecords are the records that lead to a new set of configs, and those that
-// delete what is left out of it.
+// fullRecords returns the records that set the given configs, and those that delete the omitted
+// ones.
 func fullRecords(img *metadata.Image, res metadata.Resource, configs []kmsg.AlterConfigsRequestResourceConfig) (altered, deleted []record.Record) {
 	last := make(map[string]int, len(configs))
 	for i, c := range configs {
@@ -238,8 +235,8 @@ func fullRecords(img *metadata.Image, res metadata.Resource, configs []kmsg.Alte
 	return altered, deleted
 }
 
-// validateConfigs checks what a resource would have after the records: names and
-// values first, then whether the resource is there.
+// validateConfigs checks a resource's configs as they would be after the records. It checks names
+// and values first, and then that the resource exists.
 func validateConfigs(img *metadata.Image, res metadata.Resource, altered, deleted []record.Record, env Env) error {
 	all := make(map[string]string)
 	for key, value := range img.Configs(res) {
@@ -290,8 +287,8 @@ func checkValue(img *metadata.Image, c *record.Config) error {
 	return nil
 }
 
-// checkMinISR keeps the brokers' min.insync.replicas what elections with eligible
-// leaders need: one value for all, which is there (KIP-966).
+// checkMinISR enforces what ELR needs of the brokers' min.insync.replicas: there is one
+// cluster-wide value, and it cannot be removed (KIP-966).
 func checkMinISR(img *metadata.Image, res metadata.Resource, c *record.Config) error {
 	if c.Name != minISRKey || res.Type != metadata.ResourceBroker || !elrEnabled(img) {
 		return nil
@@ -321,8 +318,8 @@ func validateTopicConfigs(img *metadata.Image, name string, all map[string]strin
 	return nil
 }
 
-// validateBrokerName checks the name only: values were checked by the broker
-// that was asked, which knows its file.
+// validateBrokerName checks only the name. The broker that received the request has checked the
+// values, because it knows its own configuration file.
 func validateBrokerName(img *metadata.Image, name string) error {
 	if name == "" {
 		return nil

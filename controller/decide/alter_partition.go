@@ -10,9 +10,9 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// AlterPartition decides what the leaders on a broker propose as the ISRs of
-// their partitions (KIP-497, KIP-841, KIP-903), each for itself. Whoever is
-// outdated, by broker, leader or partition epoch, changes nothing.
+// AlterPartition decides the ISRs that a broker proposes for the partitions that it leads (KIP-497,
+// KIP-841, KIP-903). Each partition is decided independently. A proposal with a stale broker,
+// leader or partition epoch changes nothing.
 func AlterPartition(img *metadata.Image, req *kmsg.AlterPartitionRequest, env Env) ([]record.Record, *kmsg.AlterPartitionResponse, error) {
 	broker := protocol.NodeID(req.BrokerID)
 	if _, err := checkBrokerEpoch(img, broker, protocol.BrokerEpoch(req.BrokerEpoch)); err != nil {
@@ -42,9 +42,9 @@ func AlterPartition(img *metadata.Image, req *kmsg.AlterPartitionRequest, env En
 	return records, resp, nil
 }
 
-// alterISR decides about one partition: it returns the partition as it is then,
-// and what made it so. A proposal that completes a reassignment may move the
-// leadership: that is both a record and an error, for the leader to look again.
+// alterISR decides one partition, and returns its new state and the record. A proposal that
+// completes a reassignment may move the leadership. It then returns both a record and an error,
+// which makes the old leader wait for new metadata.
 func alterISR(img *metadata.Image, broker protocol.NodeID, t *metadata.Topic, req *kmsg.AlterPartitionRequestTopicPartition, version int16,
 	rulesOf func(*metadata.Topic) rules,
 ) (*metadata.Partition, *record.PartitionChange, error) {
@@ -73,10 +73,10 @@ func alterISR(img *metadata.Image, broker protocol.NodeID, t *metadata.Topic, re
 	return p.Changed(rec), rec, nil
 }
 
-// member is one of a proposed ISR.
+// member is a member of a proposed ISR.
 type member struct {
 	broker protocol.NodeID
-	epoch  protocol.BrokerEpoch // −1: of before KIP-903, not checked
+	epoch  protocol.BrokerEpoch // −1 before KIP-903, and then not checked
 }
 
 func proposedISR(req *kmsg.AlterPartitionRequestTopicPartition, version int16) []member {
@@ -93,13 +93,12 @@ func proposedISR(req *kmsg.AlterPartitionRequestTopicPartition, version int16) [
 	return isr
 }
 
-// checkProposal refuses what an outdated leader proposes, and what is no ISR.
+// checkProposal refuses a proposal from a stale leader, and an invalid ISR.
 func checkProposal(img *metadata.Image, broker protocol.NodeID, p *metadata.Partition, req *kmsg.AlterPartitionRequestTopicPartition, isr []member) error {
 	leaderEpoch, partitionEpoch := protocol.LeaderEpoch(req.LeaderEpoch), protocol.PartitionEpoch(req.PartitionEpoch)
 	switch {
 	case leaderEpoch > p.LeaderEpoch || partitionEpoch > p.PartitionEpoch:
-		// The leader knows more than this controller, which is likely not the
-		// active one any more.
+		// The leader has newer metadata, so this controller is probably no longer the active one.
 		return protocol.ErrNotController
 	case leaderEpoch < p.LeaderEpoch:
 		return protocol.ErrFencedLeaderEpoch

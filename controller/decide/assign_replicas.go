@@ -10,8 +10,8 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// assignReplicas returns the replicas of each partition: those that the request
-// names, or placed ones.
+// assignReplicas returns the replicas of each partition, from the request's assignment or from
+// placement.
 func assignReplicas(img *metadata.Image, topic *kmsg.CreateTopicsRequestTopic, env Env) ([][]protocol.NodeID, error) {
 	if len(topic.ReplicaAssignment) > 0 {
 		return manualAssignment(img, topic)
@@ -45,8 +45,7 @@ func assignReplicas(img *metadata.Image, topic *kmsg.CreateTopicsRequestTopic, e
 	return placed, nil
 }
 
-// placeable are the brokers that may get replicas: all that have a directory
-// which is not cordoned.
+// placeable returns the brokers that may get replicas: those with a directory that is not cordoned.
 func placeable(img *metadata.Image) []placement.Broker {
 	var brokers []placement.Broker
 	for b := range img.Brokers() {
@@ -111,8 +110,8 @@ func manualAssignment(img *metadata.Image, topic *kmsg.CreateTopicsRequestTopic)
 	return ordered, nil
 }
 
-// checkAssignment checks one partition's replicas; factor is how many the
-// partitions before it have, 0 for the first.
+// checkAssignment checks one partition's replicas. factor is the replication factor of the earlier
+// partitions, or 0 for the first.
 func checkAssignment(img *metadata.Image, replicas []protocol.NodeID, factor int) error {
 	if len(replicas) == 0 {
 		return protocol.Errorf(protocol.ErrInvalidReplicaAssignment,

@@ -9,8 +9,8 @@ import (
 	"github.com/klamm/klamm/metadata/record"
 )
 
-// DefaultFeatures are the levels that a freshly formatted Kafka 4.4 finalizes,
-// metadata.version first, then by name.
+// DefaultFeatures returns the levels that a freshly formatted Kafka 4.4 finalizes: metadata.version
+// first, then the others by name.
 func DefaultFeatures() []record.Record {
 	records := []record.Record{&record.FeatureLevel{Name: feature.MetadataVersion, Level: int16(feature.Latest)}}
 	for _, f := range feature.All() {
@@ -21,11 +21,10 @@ func DefaultFeatures() []record.Record {
 	return records
 }
 
-// Bootstrap returns the records of a new cluster, as the transaction "Bootstrap
-// records" where metadata.version has those: what the directory was formatted
-// with, or the default levels where it says nothing of metadata.version, then,
-// with ELR on, the cluster-wide min.insync.replicas, which elections need a
-// record of (KIP-966).
+// Bootstrap returns the first records of a new cluster. They are the records from formatting, plus
+// the default feature levels if those lack metadata.version. With ELR, the cluster-wide
+// min.insync.replicas follows, because elections need a record of it (KIP-966). If metadata.version
+// supports transactions, they form the transaction "Bootstrap records".
 func Bootstrap(formatted []record.Record, env Env) []record.Record {
 	records := slices.Clone(formatted)
 	versioned := slices.IndexFunc(records, func(r record.Record) bool {
@@ -61,7 +60,7 @@ func Bootstrap(formatted []record.Record, env Env) []record.Record {
 	return append(records, &record.EndTransaction{})
 }
 
-// bootstrapRank puts metadata.version first: it says how to read the rest.
+// bootstrapRank puts metadata.version first, because it determines how the other records are read.
 func bootstrapRank(r record.Record) int {
 	if f, ok := r.(*record.FeatureLevel); ok {
 		if f.Name == feature.MetadataVersion {

@@ -9,11 +9,11 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// Every record about a broker's or a partition's fate says why it is written
-// (record.Caused): what happened to whom, then what came of it. The records of an
-// administrator's request are named after the request where nothing is to be added.
+// Every record that changes a broker or a partition says why it was written (record.Caused): first
+// the event, then its consequence. The records of an administrator's request are named after the
+// request, unless there is a more specific cause.
 
-// What comes of a change, for the record of the partition.
+// Consequences, for the cause of a partition's record.
 const (
 	preferredElection   = "preferred election"
 	uncleanElection     = "unclean election"
@@ -24,13 +24,13 @@ const (
 	reassigned          = "reassignment completed"
 )
 
-// Why a broker is fenced that does not ask for it.
+// Causes of fencing a broker that did not request it.
 const (
 	SessionExpired = "session expired"
 	ProcessGone    = "process gone"
 )
 
-// because says why records are written, before what they say themselves.
+// because prefixes the causes of records with cause.
 func because(records []record.Record, cause string) []record.Record {
 	for _, rec := range records {
 		explain(rec, cause)
@@ -49,8 +49,8 @@ func explain(rec record.Record, cause string) {
 
 func ofBroker(id protocol.NodeID, what string) string { return fmt.Sprintf("broker %d: %s", id, what) }
 
-// proposed is why a leader proposes another ISR, and what those had to cut off who
-// come into it.
+// proposed describes why a leader proposes another ISR, and which records the joining replicas had
+// to truncate.
 func proposed(leader protocol.NodeID, before, after []protocol.NodeID, loss protocol.Loss) string {
 	var parts []string
 	if late := without(before, after...); len(late) > 0 {

@@ -6,9 +6,9 @@ import (
 	"github.com/klamm/klamm/metadata/record"
 )
 
-// clearELR follows records of configs: what counts as eligible depends on
-// min.insync.replicas, so it starts afresh whenever that is written, for its
-// topic, or for all where it is a broker's. Kafka does so on creation too.
+// clearELR returns the ClearELR records that must follow config records. Eligibility depends on
+// min.insync.replicas, so writing that key clears the ELRs of its topic, or of all topics for a
+// broker config. Kafka also does so when it creates a topic.
 func clearELR(img *metadata.Image, configs []record.Record) []record.Record {
 	if !elrEnabled(img) {
 		return nil
@@ -29,9 +29,8 @@ func clearELR(img *metadata.Image, configs []record.Record) []record.Record {
 	return cleared
 }
 
-// elrConfigs come before the level that enables eligible leaders: from then on
-// min.insync.replicas has one value for all brokers, which is written down, and
-// no broker has its own (KIP-966).
+// elrConfigs returns the records that must precede the feature level that enables ELR. From then
+// on, min.insync.replicas has one recorded cluster-wide value, and no broker has its own (KIP-966).
 func elrConfigs(img *metadata.Image, env Env) []record.Record {
 	var records []record.Record
 	if _, ok := img.Config(metadata.Resource{Type: metadata.ResourceBroker}, minISRKey); !ok {
@@ -45,7 +44,8 @@ func elrConfigs(img *metadata.Image, env Env) []record.Record {
 	return records
 }
 
-// clusterMinISR writes down what server.properties says of it.
+// clusterMinISR returns the record that makes the value from server.properties the cluster-wide
+// min.insync.replicas.
 func clusterMinISR(env Env) record.Record {
 	key, _ := config.TopicKey(minISRKey)
 	value := key.Resolve(config.Layers{Static: env.Static}).Value

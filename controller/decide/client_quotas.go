@@ -19,10 +19,10 @@ const (
 	quotaIP       = "ip"
 )
 
-// quotaKey says what a quota's value may be.
+// quotaKey describes the valid values of a quota.
 type quotaKey struct {
-	kind string  // for the text of an error
-	max  float64 // of a whole number; 0: fractions too, without bound
+	kind string  // the type's name in error messages
+	max  float64 // the largest integer; 0 allows any number, including fractions
 }
 
 var (
@@ -35,12 +35,12 @@ var (
 	ipQuotaKeys = map[string]quotaKey{"connection_creation_rate": {"INT", math.MaxInt32}}
 )
 
-// AlterClientQuotas decides changes of quotas. Each entity stands for itself; one
-// that is named twice is changed as it is named first, and answered with an error.
+// AlterClientQuotas decides each entity's quota changes independently. If an entity is named twice,
+// its first entry is applied, and the response has an error.
 func AlterClientQuotas(img *metadata.Image, req *kmsg.AlterClientQuotasRequest) ([]record.Record, *kmsg.AlterClientQuotasResponse) {
 	resp := kmsg.NewPtrAlterClientQuotasResponse()
 	var records []record.Record
-	answers := make(map[string]int) // by the entity's text, into resp.Entries
+	answers := make(map[string]int) // index into resp.Entries, by the entity's text
 	for _, entry := range req.Entries {
 		parts := make([]record.QuotaEntity, len(entry.Entity))
 		for i, part := range entry.Entity {
@@ -83,7 +83,7 @@ func repeatsKey(ops []kmsg.AlterClientQuotasRequestEntryOp) bool {
 	return false
 }
 
-// entityText names an entity as Kafka's answers do.
+// entityText formats an entity as Kafka's error messages do.
 func entityText(entity metadata.QuotaEntity) string {
 	parts := make([]string, len(entity))
 	for i, part := range entity {
@@ -120,7 +120,7 @@ func alterQuotas(img *metadata.Image, entity metadata.QuotaEntity, ops []kmsg.Al
 	return records, nil
 }
 
-// quotaKeysOf checks an entity and returns what can be limited for it.
+// quotaKeysOf checks an entity and returns its valid quota keys.
 func quotaKeysOf(entity metadata.QuotaEntity) (map[string]quotaKey, error) {
 	if len(entity) == 0 {
 		return nil, protocol.Errorf(protocol.ErrInvalidRequest, "Invalid empty client quota entity")
@@ -139,7 +139,7 @@ func quotaKeysOf(entity metadata.QuotaEntity) (map[string]quotaKey, error) {
 	switch {
 	case !ok:
 		return userQuotaKeys, nil
-	case len(entity) > 1: // the blank is missing in Kafka's text too
+	case len(entity) > 1: // Kafka's message also lacks the space
 		return nil, protocol.Errorf(protocol.ErrInvalidRequest, "Invalid quota entity combination, IP entity shouldnot be combined with User or ClientId")
 	case ip != nil && (!hostPattern.MatchString(*ip) || numberPattern.MatchString(*ip) && !addressPattern.MatchString(*ip)):
 		return nil, protocol.Errorf(protocol.ErrInvalidRequest, "%s is not a valid IP or resolvable host.", *ip)
@@ -147,11 +147,11 @@ func quotaKeysOf(entity metadata.QuotaEntity) (map[string]quotaKey, error) {
 	return ipQuotaKeys, nil
 }
 
-// hostPattern is what can be an address or the name of a host. Kafka looks the
-// name up, which a decision cannot do.
+// hostPattern matches a possible address or host name. Kafka resolves the name, which a decision
+// cannot do.
 var hostPattern = regexp.MustCompile(`^([0-9A-Za-z_.-]+|[0-9A-Fa-f:.]+(%[0-9A-Za-z_.-]+)?)$`)
 
-// What is numbers and dots alone is an address or nothing.
+// A name of only digits and dots must be a valid IPv4 address.
 var (
 	numberPattern  = regexp.MustCompile(`^[0-9.]+$`)
 	addressPattern = regexp.MustCompile(`^((25[0-5]|2[0-4][0-9]|1?[0-9]?[0-9])(\.|$)){1,4}$`)

@@ -9,8 +9,8 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// CreatePartitions decides the growth of topics, each for itself. A topic that
-// is named twice does not grow at all. The records of the request are atomic.
+// CreatePartitions decides each topic's new partitions independently. A topic that is named twice
+// gets none. The records of the request are atomic.
 func CreatePartitions(img *metadata.Image, req *kmsg.CreatePartitionsRequest, env Env) ([]record.Record, *kmsg.CreatePartitionsResponse) {
 	resp := kmsg.NewPtrCreatePartitionsResponse()
 	count := make(map[string]int, len(req.Topics))
@@ -23,7 +23,7 @@ func CreatePartitions(img *metadata.Image, req *kmsg.CreatePartitionsRequest, en
 		topic := &req.Topics[i]
 		var err error
 		switch n := count[topic.Topic]; {
-		case n == 0: // answered above
+		case n == 0: // already refused as a duplicate
 			continue
 		case n > 1:
 			err = protocol.Errorf(protocol.ErrInvalidRequest, "Duplicate topic name.")
@@ -45,7 +45,7 @@ func CreatePartitions(img *metadata.Image, req *kmsg.CreatePartitionsRequest, en
 	return records, resp
 }
 
-// tooManyAdditions bounds what a request may cost, as for creations.
+// tooManyAdditions applies the same limit as for the creation of topics.
 func tooManyAdditions(img *metadata.Image, topics []kmsg.CreatePartitionsRequestTopic, count map[string]int) bool {
 	total := 0
 	for i := range topics {
@@ -57,7 +57,7 @@ func tooManyAdditions(img *metadata.Image, topics []kmsg.CreatePartitionsRequest
 	return total > maxPartitionsPerRequest
 }
 
-// grow decides the partitions that one topic gets in addition.
+// grow decides the new partitions of one topic.
 func grow(img *metadata.Image, req *kmsg.CreatePartitionsRequestTopic, env Env) ([]record.Record, error) {
 	t, ok := img.Topic(req.Topic)
 	if !ok {
@@ -86,9 +86,8 @@ func grow(img *metadata.Image, req *kmsg.CreatePartitionsRequestTopic, env Env) 
 	return records, nil
 }
 
-// additionalReplicas are the replicas of the partitions to come, as many for
-// each as the topic's first partition has. Null assignments ask for placement;
-// an empty list is one that is too short.
+// additionalReplicas returns the replicas of the new partitions, with the replication factor of the
+// topic's first partition. A null assignment requests placement, but an empty one is too short.
 func additionalReplicas(img *metadata.Image, t *metadata.Topic, assigned []kmsg.CreatePartitionsRequestTopicAssignment, additional int, env Env) ([][]protocol.NodeID, error) {
 	first, ok := t.Partition(0)
 	if !ok {

@@ -12,12 +12,12 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// maxPartitionsPerRequest bounds what one creation may cost all brokers.
+// maxPartitionsPerRequest bounds the work that one request can cause on all brokers.
 const maxPartitionsPerRequest = 10_000
 
-// CreateTopics decides a creation. Each topic stands for itself: one that is
-// refused does not fail the others. The records of the request are atomic.
-// With ValidateOnly the answer is the same and there are no records.
+// CreateTopics decides each topic independently, so a refused one does not fail the others. The
+// records of the request are atomic. With ValidateOnly, the response is the same and there are no
+// records.
 func CreateTopics(img *metadata.Image, req *kmsg.CreateTopicsRequest, env Env) ([]record.Record, *kmsg.CreateTopicsResponse) {
 	resp := kmsg.NewPtrCreateTopicsResponse()
 	once, twice := topicsByCount(req.Topics)
@@ -55,8 +55,8 @@ func CreateTopics(img *metadata.Image, req *kmsg.CreateTopicsRequest, env Env) (
 	return records, resp
 }
 
-// topicsByCount separates the topics that are named once from the names that
-// come more often; both in the request's order.
+// topicsByCount separates the topics that are named once from the duplicate names. Both keep the
+// request's order.
 func topicsByCount(topics []kmsg.CreateTopicsRequestTopic) (once []*kmsg.CreateTopicsRequestTopic, twice []string) {
 	count := make(map[string]int, len(topics))
 	for i := range topics {
@@ -95,12 +95,11 @@ func refusedTopic(name string, err error) kmsg.CreateTopicsResponseTopic {
 	t.ErrorCode = int16(protocol.CodeOf(err))
 	t.ErrorMessage = messageOf(err)
 	t.NumPartitions, t.ReplicationFactor = -1, -1
-	t.Configs = []kmsg.CreateTopicsResponseTopicConfig{} // empty; null would mean "not for you"
+	t.Configs = []kmsg.CreateTopicsResponseTopicConfig{} // empty; null would mean that the client may not see them
 	return t
 }
 
-// messageOf is the text of an error for the client: its own, or that of the
-// config package, or none.
+// messageOf returns an error's message for the client, including those of package config, or nil.
 func messageOf(err error) *string {
 	var invalid *config.Error
 	if errors.As(err, &invalid) {
@@ -109,8 +108,8 @@ func messageOf(err error) *string {
 	return protocol.MessageOf(err)
 }
 
-// createTopic decides one topic. Checks come in Kafka's order, since it shows
-// where several things are wrong: name, existence, configs, counts, placement.
+// createTopic decides one topic. The checks run in Kafka's order, which clients can observe if
+// several fail: name, existence, configs, counts, placement.
 func createTopic(img *metadata.Image, topic *kmsg.CreateTopicsRequestTopic, inherited []kmsg.CreateTopicsResponseTopicConfig, env Env) ([]record.Record, kmsg.CreateTopicsResponseTopic, error) {
 	var none kmsg.CreateTopicsResponseTopic
 	if _, ok := img.Topic(topic.Topic); ok {
@@ -185,8 +184,8 @@ func configRecords(img *metadata.Image, topic string, settings []setting) []reco
 	return append(records, clearELR(img, records)...)
 }
 
-// newPartition is a partition's first state: led by its first replica that
-// lives, with every replica that lives in the ISR. There is at least one.
+// newPartition returns a partition's initial state. Its ISR has all active replicas, and the first
+// of them leads. There must be at least one.
 func newPartition(img *metadata.Image, topic protocol.UUID, id int32, replicas []protocol.NodeID) record.Record {
 	isr := living(img, replicas)
 	dirs := make([]protocol.UUID, len(replicas))
@@ -213,8 +212,8 @@ func living(img *metadata.Image, replicas []protocol.NodeID) []protocol.NodeID {
 	return ids
 }
 
-// defaultDir is the directory of a new replica: a broker with one directory gets
-// that one, any other broker chooses itself and tells the controller (KIP-858).
+// defaultDir returns the directory of a new replica. A broker with one directory uses that one. Any
+// other broker chooses one and reports it to the controller (KIP-858).
 func defaultDir(img *metadata.Image, id protocol.NodeID) protocol.UUID {
 	b, ok := img.Broker(id)
 	switch {
@@ -227,8 +226,8 @@ func defaultDir(img *metadata.Image, id protocol.NodeID) protocol.UUID {
 	}
 }
 
-// createdTopic is the answer for a topic that gets created: what it has, with
-// every effective config and its source (KIP-525).
+// createdTopic returns the response for a created topic, with every effective config and its source
+// (KIP-525).
 func createdTopic(name string, id protocol.UUID, replicas [][]protocol.NodeID, settings []setting, inherited []kmsg.CreateTopicsResponseTopicConfig) kmsg.CreateTopicsResponseTopic {
 	t := kmsg.NewCreateTopicsResponseTopic()
 	t.Topic, t.TopicID = name, id
@@ -245,8 +244,8 @@ func createdTopic(name string, id protocol.UUID, replicas [][]protocol.NodeID, s
 	return t
 }
 
-// inheritedConfigs are the configs of a topic that sets none, by name. Topics of
-// one answer share them.
+// inheritedConfigs returns the configs of a topic without overrides, sorted by name. The topics of
+// one response share them.
 func inheritedConfigs(img *metadata.Image, env Env) []kmsg.CreateTopicsResponseTopicConfig {
 	layers := topicLayers(img, env, nil)
 	keys := config.TopicKeys()

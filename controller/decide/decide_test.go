@@ -18,9 +18,9 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// TestDecisions runs the scripts of testdata: a command decides upon the image
-// that the commands before it made, and its records and answer are printed.
-// Rewrite them with -rewrite and read the diff.
+// TestDecisions runs the scripts in testdata. Each command is decided on the image from the earlier
+// commands, and prints its records and response. Rewrite the scripts with -rewrite and read the
+// diff.
 func TestDecisions(t *testing.T) {
 	datadriven.Walk(t, "testdata/decisions", func(t *testing.T, path string) {
 		c := newCluster()
@@ -37,7 +37,7 @@ type cluster struct {
 	ids      byte
 	progress map[int32]Progress
 	sessions map[int32]bool
-	leaving  Leaving // of fences and the like
+	leaving  Leaving // for fencing and similar decisions
 	out      strings.Builder
 }
 
@@ -74,7 +74,7 @@ func (c *cluster) run(t *testing.T, d *datadriven.TestData) string {
 		d.MaybeScanArgs(t, "at-a-time", &c.env.MaxPartitions)
 	case "bootstrap":
 		c.bootstrap(t, d)
-	case "start": // a new cluster with so many living brokers
+	case "start": // a new cluster with that many unfenced brokers
 		c.bootstrap(t, d)
 		brokers := 0
 		d.MaybeScanArgs(t, "brokers", &brokers)
@@ -132,8 +132,8 @@ func (c *cluster) more(more bool) {
 	}
 }
 
-// bootstrap begins a cluster, of the latest release or of level=N, without the
-// transaction around it.
+// bootstrap starts a cluster at the latest release or at level=N, without the enclosing
+// transaction.
 func (c *cluster) bootstrap(t *testing.T, d *datadriven.TestData) {
 	var formatted []record.Record
 	if d.HasArg("level") {
@@ -344,7 +344,7 @@ func (c *cluster) producerIDs(t *testing.T, d *datadriven.TestData) {
 	}
 }
 
-// create takes a topic a line: NAME [partitions=N] [replicas=N] [assign=1,2/2,1] [key=value...]
+// create takes one topic per line: NAME [partitions=N] [replicas=N] [assign=1,2/2,1] [key=value...]
 func (c *cluster) create(t *testing.T, d *datadriven.TestData) {
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.Version = 7
@@ -410,8 +410,7 @@ func assignment(i int, text string) kmsg.CreateTopicsRequestTopicReplicaAssignme
 	return a
 }
 
-// remove takes a topic a line: a name, id:NAME for the id that NAME has, or
-// NAME+id for both.
+// remove takes one topic per line: a name, id:NAME for the ID of NAME, or NAME+id for both.
 func (c *cluster) remove(t *testing.T, d *datadriven.TestData) {
 	req := kmsg.NewPtrDeleteTopicsRequest()
 	req.Version = 6
@@ -496,7 +495,7 @@ func (c *cluster) topicName(id protocol.UUID) string {
 	return "?"
 }
 
-// format prints a record in one line, what stays as it is left out.
+// format prints a record on one line, without its unchanged fields.
 func (c *cluster) format(rec record.Record) string {
 	switch r := rec.(type) {
 	case *record.PartitionChange:
@@ -558,7 +557,7 @@ func (c *cluster) format(rec record.Record) string {
 	}
 }
 
-// dirNames are directories as BROKER.NUMBER.
+// dirNames formats directories as BROKER.NUMBER.
 func dirNames(dirs []protocol.UUID) []string {
 	names := make([]string, len(dirs))
 	for i, dir := range dirs {

@@ -8,9 +8,9 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// DeleteTopics decides a deletion, by names (up to v5) or by names or ids. A
-// topic that is named twice is not deleted at all. Kafka shuffles the answers; ours
-// have the order of the request, the refused ones first.
+// DeleteTopics decides a deletion by name, or from v6 by name or ID. A topic that is named twice is
+// not deleted. Kafka shuffles the results. klamm keeps the order of the request, with the refused
+// topics first.
 func DeleteTopics(img *metadata.Image, req *kmsg.DeleteTopicsRequest, env Env) ([]record.Record, *kmsg.DeleteTopicsResponse) {
 	d := deletion{img: img, resp: kmsg.NewPtrDeleteTopicsResponse()}
 	wanted := req.Topics
@@ -22,7 +22,7 @@ func DeleteTopics(img *metadata.Image, req *kmsg.DeleteTopicsRequest, env Env) (
 	}
 	if !env.DeleteTopics {
 		err := protocol.Errorf(protocol.ErrTopicDeletionDisabled, "Topic deletion is disabled.")
-		if req.Version < 3 { // which has no such code
+		if req.Version < 3 { // these versions lack TOPIC_DELETION_DISABLED
 			err = protocol.Errorf(protocol.ErrInvalidRequest, "Topic deletion is disabled.")
 		}
 		for _, w := range wanted {
@@ -46,8 +46,8 @@ type deletion struct {
 	resp *kmsg.DeleteTopicsResponse
 }
 
-// readable returns the names and ids that come once, and how often each id was
-// given, and answers the entries that make no sense.
+// validate returns the names and IDs that occur once, and how often each ID was given. It refuses
+// the invalid entries.
 func (d *deletion) readable(wanted []kmsg.DeleteTopicsRequestTopic) (names []string, ids []protocol.UUID, given map[protocol.UUID]int) {
 	nameCount, idCount := map[string]int{}, map[protocol.UUID]int{}
 	for _, w := range wanted {
@@ -85,8 +85,8 @@ func (d *deletion) readable(wanted []kmsg.DeleteTopicsRequestTopic) (names []str
 	return names, ids, idCount
 }
 
-// resolve returns the topics to delete, and answers what is unknown or is named
-// both ways.
+// resolve returns the topics to delete. It refuses unknown topics, and those given by both name and
+// ID.
 func (d *deletion) resolve(names []string, ids []protocol.UUID, given map[protocol.UUID]int) []*metadata.Topic {
 	var topics []*metadata.Topic
 	for _, id := range ids {

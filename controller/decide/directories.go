@@ -11,11 +11,10 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// The log directories of brokers, and which of them replicas are in (KIP-858).
+// This file tracks the brokers' log directories, and the directory of each replica (KIP-858).
 
-// AssignReplicasToDirs takes a broker's word for the directories that its replicas
-// are in, each for itself. It leaves the in-sync sets of those that it puts into a
-// directory which is not in service.
+// AssignReplicasToDirs records the directories that a broker reports for its replicas, each
+// independently. A replica in an offline directory leaves the ISR.
 func AssignReplicasToDirs(img *metadata.Image, req *kmsg.AssignReplicasToDirsRequest, env Env) ([]record.Record, *kmsg.AssignReplicasToDirsResponse, error) {
 	if !img.Level().HasDirectories() {
 		return nil, nil, protocol.Errorf(protocol.ErrUnsupportedVersion, "Directory assignment is not supported yet.")
@@ -56,10 +55,10 @@ func AssignReplicasToDirs(img *metadata.Image, req *kmsg.AssignReplicasToDirsReq
 	return append(records, because(leaveISRsOf(img, env, broker, offline), ofBroker(broker, diskFailed))...), resp, nil
 }
 
-// diskFailed is why replicas leave that are in a directory which is not in service.
+// diskFailed is the cause when replicas in an offline directory leave their ISRs.
 const diskFailed = "disk failed"
 
-// replicaOn is a partition that a broker has a replica of.
+// replicaOn returns a partition, if the broker has a replica of it.
 func replicaOn(img *metadata.Image, broker protocol.NodeID, topic protocol.UUID, partition int32) (hosted, error) {
 	t, ok := img.TopicByID(topic)
 	if !ok {
@@ -101,9 +100,9 @@ func moveTo(img *metadata.Image, at hosted, broker protocol.NodeID, dir protocol
 	return rec
 }
 
-// loseDirs is what a heartbeat that names directories as out of service changes:
-// the replicas in them leave, then the broker is known without them. Where there
-// are many replicas the rest is for the next heartbeat, which names them again.
+// loseDirs handles the offline directories in a heartbeat. Their replicas leave the ISRs, and then
+// the directories are removed from the registration. If there are too many replicas, the next
+// heartbeat, which lists the directories again, handles the rest.
 func loseDirs(img *metadata.Image, b *metadata.Broker, req *kmsg.BrokerHeartbeatRequest, env Env) []record.Record {
 	if !img.Level().HasDirectories() || len(req.OfflineLogDirs) == 0 {
 		return nil
@@ -126,14 +125,13 @@ func loseDirs(img *metadata.Image, b *metadata.Broker, req *kmsg.BrokerHeartbeat
 		leaving = leaving[:env.maxPartitions()]
 	}
 	records := leaveISRsOf(img, env, b.ID, leaving)
-	if !more && len(left) > 0 { // with the last one the broker goes
+	if !more && len(left) > 0 { // a broker that loses its last directory shuts down instead
 		records = append(records, &record.BrokerRegistrationChange{BrokerID: b.ID, BrokerEpoch: b.Epoch, LogDirs: left})
 	}
 	return because(records, ofBroker(b.ID, fmt.Sprintf("%s, %d of %d log directories left", diskFailed, len(left), len(b.LogDirs))))
 }
 
-// leaveISRsOf returns a change for each of some partitions that a broker has to
-// leave though it lives.
+// leaveISRsOf returns the changes that remove a running broker from the given partitions' ISRs.
 func leaveISRsOf(img *metadata.Image, env Env, broker protocol.NodeID, leaving []hosted) []record.Record {
 	cache := rulesCache{img: img, env: env, mayLead: func(id protocol.NodeID) bool {
 		return id != broker && active(img, id)

@@ -15,9 +15,9 @@ const (
 	electUnclean   int8 = 1
 )
 
-// ElectLeaders decides elections that an administrator asks for, each for itself:
-// back to the preferred leader, or, for a partition without one, a leader that may
-// have lost records. Asked for all partitions, those that need none are left out.
+// ElectLeaders decides each election that an administrator requests independently: a preferred
+// election, or an unclean one for an offline partition. A request for all partitions omits from its
+// response those that need no election.
 func ElectLeaders(img *metadata.Image, req *kmsg.ElectLeadersRequest, env Env) ([]record.Record, *kmsg.ElectLeadersResponse, error) {
 	kind := req.ElectionType
 	if req.Version < 1 {
@@ -99,30 +99,30 @@ func electLeader(img *metadata.Image, topic string, id int32, kind int8, chosen 
 	}
 }
 
-// Rebalance gives up to most partitions back to their preferred leaders, as
-// auto.leader.rebalance.enable asks for. more tells that there may be others.
+// Rebalance elects the preferred leaders of up to most partitions, for
+// auto.leader.rebalance.enable. more reports that there may be others.
 func Rebalance(img *metadata.Image, most int, env Env) (records []record.Record, more bool) {
 	return electSome(img, most, env, func(p *metadata.Partition) bool { return p.Leader != p.Replicas[0] },
 		func(r *rules, want *target) bool { want.preferred, r.unclean = true, false; return true }, preferredElection)
 }
 
-// ElectUnclean gives up to most partitions that have no leader one that may have
-// lost records, where unclean.leader.election.enable allows it.
+// ElectUnclean runs unclean elections for up to most offline partitions whose topics set
+// unclean.leader.election.enable.
 func ElectUnclean(img *metadata.Image, most int, env Env) (records []record.Record, more bool) {
 	return electSome(img, most, env, leaderless, func(r *rules, _ *target) bool { return r.unclean }, uncleanElection)
 }
 
-// ElectLeaderless gives up to most partitions that have no leader one, where there
-// can be one: after a broker's return there may be too many for one decision, or
-// the office may end in between.
+// ElectLeaderless elects leaders for up to most offline partitions that can have one. It finishes
+// the elections after a broker's return, which may be too many for one decision or be interrupted
+// by a controller failover.
 func ElectLeaderless(img *metadata.Image, most int, env Env) (records []record.Record, more bool) {
 	return electSome(img, most, env, leaderless, func(*rules, *target) bool { return true }, "a broker came back")
 }
 
 func leaderless(p *metadata.Partition) bool { return p.Leader == protocol.NoNode }
 
-// electSome elects leaders for up to most of the partitions that need one and
-// whose topics' rules, once set, allow it.
+// electSome elects leaders for up to most partitions that satisfy needs. set adjusts each election,
+// and returns false to skip it.
 func electSome(img *metadata.Image, most int, env Env, needs func(*metadata.Partition) bool, set func(*rules, *target) bool, cause string) (records []record.Record, more bool) {
 	cache := rulesCache{img: img, env: env, mayLead: func(id protocol.NodeID) bool { return active(img, id) }}
 	for t := range img.Topics() {

@@ -9,42 +9,41 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// rules are what an election of one partition depends on besides its state.
+// rules are the inputs of a partition's election, apart from its state.
 type rules struct {
-	// mayLead tells whether a replica lives: only such a one is elected.
+	// mayLead reports whether a replica is online. Only online replicas are elected.
 	mayLead func(id protocol.NodeID, dir protocol.UUID) bool
-	// minISR is min.insync.replicas. It may exceed the number of replicas: with
-	// all of them in the ISR nobody is left to be eligible.
+	// minISR is min.insync.replicas. It may exceed the number of replicas; when all of them are in
+	// the ISR, none is left for the ELR.
 	minISR int
 	// elr is eligible.leader.replicas.version ≥ 1.
 	elr bool
 	// unclean is unclean.leader.election.enable.
 	unclean bool
-	// immediately is set if an operator asks for an unclean election, which waits for no report.
+	// immediately is set if an operator requests an unclean election, which waits for no log
+	// report.
 	immediately bool
 	// chosen is the replica that an operator has named, if any.
 	chosen *protocol.NodeID
-	// logsOf returns what a broker has reported of its logs.
+	// logsOf returns a broker's log reports.
 	logsOf func(protocol.NodeID) *brokerLogs
 }
 
-// recovering is a leader recovery state: the leader may miss committed records
-// (KIP-704).
+// recovering is the leader recovery state of a leader that may lack committed records (KIP-704).
 const recovering int8 = 1
 
-// target is what a partition is to become. It starts as what the partition is,
-// see as; slices are replaced, not written to.
+// target is the intended state of a partition. targetOf initializes it from the current state. Its
+// slices are replaced, never modified.
 type target struct {
 	isr                        []protocol.NodeID
 	replicas, adding, removing []protocol.NodeID
-	// dirs are the directories of replicas that the partition does not have yet,
-	// or that move; the others keep theirs.
+	// dirs holds the directories of new or moving replicas. The others keep theirs.
 	dirs     map[protocol.NodeID]protocol.UUID
 	recovery int8
-	// lost may have lost committed records in an unclean stop; NoNode for none.
+	// lost is a replica that may have lost committed records in an unclean shutdown, or NoNode.
 	lost protocol.NodeID
-	// preferred gives the partition back to its first replica (KIP-460); without
-	// it a leader that may lead stays.
+	// preferred requests the first replica as the leader (KIP-460). Otherwise a leader that may
+	// lead stays.
 	preferred bool
 }
 
@@ -55,7 +54,7 @@ func as(p *metadata.Partition) target {
 	}
 }
 
-// directory is where a replica of the target lies.
+// directory returns the directory of a replica in the target.
 func (t *target) directory(p *metadata.Partition, id protocol.NodeID) protocol.UUID {
 	if dir, ok := t.dirs[id]; ok {
 		return dir
@@ -72,14 +71,13 @@ func (t *target) setDirectory(id protocol.NodeID, dir protocol.UUID) {
 	dirs[id], t.dirs = dir, dirs
 }
 
-// partitionChange returns the record that makes the target of a partition and,
-// where its leader may not lead any longer, gives it another one. It returns nil
-// where nothing changes. A reassignment whose added replicas are in the target's
-// ISR is completed.
+// partitionChange returns the record that changes a partition to the target, and elects a new
+// leader if the current one may no longer lead. It returns nil if nothing changes. It completes a
+// reassignment whose added replicas are in the target's ISR.
 //
-// The order of preference is: the present leader; an ISR member in assignment order;
-// if the ISR is empty, an eligible leader replica; the result of recoverLeader. A leader from
-// outside the ISR starts an ISR of one, marked as recovering if it may lack committed records.
+// The order of preference is: the current leader; an ISR member in assignment order; if the ISR is
+// empty, an eligible leader replica; the result of recoverLeader. A leader from outside the ISR
+// starts an ISR of one, marked as recovering if it may lack committed records.
 func partitionChange(topic protocol.UUID, p *metadata.Partition, want target, r rules) *record.PartitionChange {
 	rec := record.NewPartitionChange(topic, p.ID)
 	if want.completeReassignment() {
@@ -94,8 +92,8 @@ func partitionChange(topic protocol.UUID, p *metadata.Partition, want target, r 
 	leader := elected.leader
 
 	if leader != p.Leader || !containsAll(want.replicas, p.Replicas) {
-		// A replica that leaves stops by the leader epoch, so it is raised also
-		// where the leader stays.
+		// A removed replica stops when it sees a new leader epoch, so bump the epoch even if the
+		// leader stays.
 		rec.Leader = leader
 	}
 	switch {
@@ -105,13 +103,13 @@ func partitionChange(topic protocol.UUID, p *metadata.Partition, want target, r 
 			want.recovery = recovering
 		}
 		if !r.mayLead(leader, want.directory(p, leader)) {
-			want.setDirectory(leader, elected.directory) // it had withdrawn, or its disk is new
+			want.setDirectory(leader, elected.directory) // the replica had withdrawn, or its disk is new
 		}
 	case leader != protocol.NoNode && !slices.Contains(isr, leader):
 		isr, elr = []protocol.NodeID{leader}, without(elr, leader)
 	}
-	// Without ELR the last member stays in the ISR: it alone remembers who has
-	// all committed records.
+	// Without ELR the last member stays in the ISR, which is the only record of who has all
+	// committed records.
 	if len(isr) == 0 && !r.elr {
 		isr = p.ISR
 	}
@@ -132,7 +130,7 @@ func partitionChange(topic protocol.UUID, p *metadata.Partition, want target, r 
 	return rec
 }
 
-// setAssignment records what changes about who has a replica, and where.
+// setAssignment records the changes of the replicas and their directories.
 func setAssignment(rec *record.PartitionChange, p *metadata.Partition, want target) {
 	dirs := make([]protocol.UUID, len(want.replicas))
 	for i, id := range want.replicas {
@@ -152,9 +150,8 @@ func setAssignment(rec *record.PartitionChange, p *metadata.Partition, want targ
 	}
 }
 
-// eligible is the ELR that goes with the target's ISR: those who were in the ISR
-// when it fell below the minimum have all committed records, as nothing is
-// committed there.
+// eligible returns the ELR for the target's ISR. The replicas that were in the ISR when it fell
+// below the minimum have all committed records, because nothing is committed below the minimum.
 func eligible(p *metadata.Partition, want target, r rules) []protocol.NodeID {
 	if !r.elr || len(want.isr) >= r.minISR {
 		return nil
@@ -189,8 +186,8 @@ func electClean(p *metadata.Partition, want target, elr []protocol.NodeID, r rul
 	return protocol.NoNode
 }
 
-// setLastKnownLeader records who led when the ISR became empty, and forgets it
-// once there is a leader again, or it is no replica any more: it will not come.
+// setLastKnownLeader records the leader at the time that the ISR became empty. It clears that once
+// there is a leader again, or once that broker is no longer a replica and so cannot return.
 func setLastKnownLeader(rec *record.PartitionChange, p *metadata.Partition, isr []protocol.NodeID, leader protocol.NodeID, replicas []protocol.NodeID, r rules) {
 	switch {
 	case !r.elr:
@@ -212,8 +209,8 @@ func isNeutral(r *record.PartitionChange) bool {
 		r.RemovingReplicas == nil && r.AddingReplicas == nil && r.Directories == nil
 }
 
-// rulesFor collects what the image says for one topic. mayLead may see brokers
-// otherwise than the image does: one of them is about to change.
+// rulesFor collects a topic's rules from the image. mayLead may differ from the image, because a
+// broker's state is about to change.
 func rulesFor(img *metadata.Image, env Env, t *metadata.Topic, mayLead func(protocol.NodeID) bool) rules {
 	return rules{
 		minISR:  int(topicValue(img, env, t.Name, minISRKey).Int),
@@ -226,7 +223,7 @@ func rulesFor(img *metadata.Image, env Env, t *metadata.Topic, mayLead func(prot
 	}
 }
 
-// dirOnline tells whether a replica's directory is not known to be gone.
+// dirOnline reports whether a replica's directory is not known to be offline.
 func dirOnline(img *metadata.Image, id protocol.NodeID, dir protocol.UUID) bool {
 	switch dir {
 	case protocol.UnassignedDir, protocol.MigratingDir:
@@ -238,8 +235,7 @@ func dirOnline(img *metadata.Image, id protocol.NodeID, dir protocol.UUID) bool 
 	return ok && (len(b.LogDirs) == 0 || slices.Contains(b.LogDirs, dir))
 }
 
-// rulesCache computes the rules of each topic once: partitions come grouped by
-// topic.
+// rulesCache computes each topic's rules once, given partitions that are grouped by topic.
 type rulesCache struct {
 	img     *metadata.Image
 	env     Env
@@ -261,9 +257,8 @@ type hosted struct {
 	partition *metadata.Partition
 }
 
-// Leaving is which partitions a broker still has to leave, where they are too many
-// for one decision. Decisions use it up; nil and its zero value say that nobody has
-// looked yet.
+// Leaving lists the partitions that a broker still has to leave, if they are too many for one
+// decision. Decisions consume it. nil and the zero value mean that the list has not been built yet.
 type Leaving struct {
 	rest []partitionID
 }
@@ -273,8 +268,8 @@ type partitionID struct {
 	partition int32
 }
 
-// list lists all, those first that nobody can use meanwhile where they are more than
-// a decision's.
+// list builds the list. If it is too long for one decision, the partitions that the broker leads
+// come first, because they are unavailable until then.
 func (l *Leaving) list(img *metadata.Image, broker protocol.NodeID, lostRecords bool, most int) {
 	var led, others []partitionID
 	for t, p := range img.PartitionsOn(broker) {
@@ -297,9 +292,9 @@ func hasToLeave(p *metadata.Partition, broker protocol.NodeID, lostRecords bool)
 	return p.Leader == broker || slices.Contains(p.ISR, broker) || lostRecords && slices.Contains(p.ELR, broker)
 }
 
-// leaveISRs returns a change for the partitions that a broker has to leave: as
-// leader, as a member of the ISR and, where it may have lost records, of the ELR.
-// Where more is true it has to be asked again when these are made.
+// leaveISRs returns the changes that remove a broker from its partitions: as the leader, from the
+// ISR and, if it may have lost records, from the ELR. If more is true, the caller must call it
+// again after these changes are applied.
 func leaveISRs(img *metadata.Image, env Env, broker protocol.NodeID, lostRecords bool, l *Leaving) (records []record.Record, more bool) {
 	if l == nil {
 		l = new(Leaving)
@@ -337,15 +332,15 @@ func leaveISRs(img *metadata.Image, env Env, broker protocol.NodeID, lostRecords
 				records = append(records, rec)
 			}
 		}
-		// What came while the list was worked through is on the next one.
+		// Partitions that the broker joined while the list was processed go on the next list.
 		if complete || len(records) > 0 {
 			return records, !complete
 		}
 	}
 }
 
-// electLeaderless returns a change for partitions without a leader that can have
-// one now that broker lives.
+// electLeaderless returns the elections of the offline partitions that can have a leader now that
+// broker is back.
 func electLeaderless(img *metadata.Image, env Env, broker protocol.NodeID) []record.Record {
 	cache := rulesCache{img: img, env: env, mayLead: func(id protocol.NodeID) bool {
 		return id == broker || active(img, id)
@@ -365,7 +360,7 @@ func electLeaderless(img *metadata.Image, env Env, broker protocol.NodeID) []rec
 	return records
 }
 
-// without are the ids that are not in out, in their order.
+// without returns the IDs that are not in out, in their order.
 func without(ids []protocol.NodeID, out ...protocol.NodeID) []protocol.NodeID {
 	var rest []protocol.NodeID
 	for _, id := range ids {
@@ -376,7 +371,7 @@ func without(ids []protocol.NodeID, out ...protocol.NodeID) []protocol.NodeID {
 	return rest
 }
 
-// notNil makes "becomes empty" out of "stays as it is".
+// notNil turns nil, which means unchanged in a record, into an empty list.
 func notNil(ids []protocol.NodeID) []protocol.NodeID {
 	if ids == nil {
 		return []protocol.NodeID{}

@@ -8,13 +8,13 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// Only a replica in a directory that is not known to be gone may lead.
+// A replica may lead only if its directory is not known to be offline.
 func TestDirOnline(t *testing.T) {
 	here, gone := protocol.UUID{1}, protocol.UUID{2}
 	delta := metadata.NewDelta(metadata.Empty())
 	for _, rec := range []record.Record{
 		&record.RegisterBroker{BrokerID: 1, LogDirs: []protocol.UUID{here}},
-		&record.RegisterBroker{BrokerID: 2}, // of before KIP-858
+		&record.RegisterBroker{BrokerID: 2}, // registered before KIP-858
 	} {
 		if err := delta.Replay(rec); err != nil {
 			t.Fatal(err)

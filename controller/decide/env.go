@@ -11,36 +11,37 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// minISRKey is a topic's and, for its default, a broker's config key.
+// minISRKey is a topic config, and the broker config for its default.
 const minISRKey = "min.insync.replicas"
 
-// Env is what decisions need besides image and request.
+// Env holds the inputs of a decision, apart from the image and the request.
 type Env struct {
-	// ClusterID is the cluster that brokers must say they belong to.
+	// ClusterID is the cluster ID that brokers must register with.
 	ClusterID string
-	// NodeID is the active controller's own id. Kafka takes what a new topic
-	// inherits from the controller's broker configs; so do we.
+	// NodeID is the active controller's own ID. As in Kafka, a new topic inherits its defaults from
+	// the controller's broker configs.
 	NodeID protocol.NodeID
 	// KRaftVersion is the finalized kraft.version, which no image holds.
 	KRaftVersion int16
-	// KRaftUpgrade says why the voters of a static quorum can not move into the log;
-	// nil: they can.
+	// KRaftUpgrade says why the voters of a static quorum cannot move into the log, or is nil if
+	// they can.
 	KRaftUpgrade error
-	// Static are the keys of this node's server.properties.
+	// Static looks up this node's server.properties.
 	Static config.Lookup
-	// NumPartitions and ReplicationFactor are what −1 stands for in
-	// CreateTopics: num.partitions, default.replication.factor.
+	// NumPartitions and ReplicationFactor are the defaults for −1 in CreateTopics: num.partitions
+	// and default.replication.factor.
 	NumPartitions     int32
 	ReplicationFactor int16
 	// DeleteTopics is delete.topic.enable.
 	DeleteTopics bool
-	// Authorizer says that an authorizer is configured (authorizer.class.name): ACLs
-	// are refused where nobody would look at them.
+	// Authorizer reports whether authorizer.class.name is set. Without an authorizer, ACL changes
+	// are refused.
 	Authorizer bool
 	// Tokens are the settings of delegation tokens.
 	Tokens config.Tokens
-	// MaxPartitions bounds the partitions that a decision changes which no request
-	// names, a broker's say: others are heard before it goes on. 0 = 10,000.
+	// MaxPartitions bounds the partitions that one decision changes when the request does not list
+	// them, as when a broker is fenced. Other requests are served before it continues. Zero means
+	// 10,000.
 	MaxPartitions int
 	// Admit is the mutation quota of the client whose request is decided.
 	Admit Admit
@@ -54,7 +55,7 @@ type Env struct {
 
 func (e *Env) maxPartitions() int { return cmp.Or(e.MaxPartitions, 10_000) }
 
-// topicLayers says where a topic's configs come from.
+// topicLayers returns the sources of a topic's configs.
 func topicLayers(img *metadata.Image, env Env, topic config.Lookup) config.Layers {
 	return config.Layers{
 		Topic: topic,
@@ -70,7 +71,7 @@ func configsOf(img *metadata.Image, res metadata.Resource) config.Lookup {
 	return func(key string) (string, bool) { return img.Config(res, key) }
 }
 
-// topicValue is a topic's effective value of a key that has always one.
+// topicValue returns a topic's effective value of a key that always has one.
 func topicValue(img *metadata.Image, env Env, topic, name string) config.Value {
 	key, ok := config.TopicKey(name)
 	if !ok {
@@ -81,28 +82,28 @@ func topicValue(img *metadata.Image, env Env, topic, name string) config.Value {
 	})))
 	value, err := key.Parse(set.Value)
 	if err != nil {
-		// A value that was valid when it was written, or a broker's static one
-		// that another version of the broker took: the default is what is left.
+		// The value was valid when it was written, or is a static value that another release
+		// accepted. Fall back to the default.
 		value, _ = key.Parse(key.Default)
 	}
 	return value
 }
 
-// elrEnabled tells whether members that leave the ISR below its minimum are
-// kept as eligible leaders (KIP-966).
+// elrEnabled reports whether replicas that leave an ISR below its minimum stay eligible to lead
+// (KIP-966).
 func elrEnabled(img *metadata.Image) bool {
 	level, _ := img.Feature(feature.ELR)
 	return level >= 1
 }
 
-// active tells whether a broker may lead: registered, unfenced, not shutting
-// down.
+// active reports whether a broker may lead: it is registered, unfenced, and not in controlled
+// shutdown.
 func active(img *metadata.Image, id protocol.NodeID) bool {
 	b, ok := img.Broker(id)
 	return ok && !b.Fenced && !b.InControlledShutdown
 }
 
-// checkBrokerEpoch refuses requests of an earlier life of a broker.
+// checkBrokerEpoch refuses a request from an earlier incarnation of a broker.
 func checkBrokerEpoch(img *metadata.Image, id protocol.NodeID, epoch protocol.BrokerEpoch) (*metadata.Broker, error) {
 	b, ok := img.Broker(id)
 	if !ok {

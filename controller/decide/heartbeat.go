@@ -11,30 +11,30 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// Progress is what the active controller knows of a broker's session: offsets
-// that the broker must have replayed before it may go on.
+// Progress is the active controller's state of a broker's session, including the offsets that the
+// broker must replay before it may proceed.
 type Progress struct {
-	// Registered is the offset of the broker's registration record: a broker
-	// that has it has everything that was so when it came.
+	// Registered is the offset of the broker's registration record. A broker that has replayed it
+	// has all metadata from before it registered.
 	Registered int64
-	// ShutDown is the offset of the last record of its controlled shutdown so far; it
-	// means nothing while there is none.
+	// ShutDown is the offset of the latest record of its controlled shutdown. It is meaningless
+	// outside of one.
 	ShutDown int64
-	// Leaving is what it has still to hand over; nil: it is looked for anew.
+	// Leaving lists the partitions that it still has to leave. If nil, they are listed again.
 	Leaving *Leaving
 	// FenceReason is the recorded cause if the broker asks to be fenced. It may be empty.
 	FenceReason string
 }
 
-// Heartbeat decides what a heartbeat changes. Directories that have gone out of
-// service come before the broker's state:
+// Heartbeat decides the changes that a heartbeat causes. Offline directories are handled before the
+// broker's state:
 //
 //	state          wants               becomes
-//	fenced         shut down           fenced, may go
+//	fenced         shut down           fenced, may exit
 //	fenced         unfence, caught up  unfenced
 //	unfenced       fence               fenced
-//	unfenced       shut down           shutting down; with nothing to hand over fenced, may go
-//	shutting down  shut down           fenced, may go, once it has replayed the hand-over of all
+//	unfenced       shut down           shutting down; with no partitions to leave, fenced, may exit
+//	shutting down  shut down           fenced, may exit, once it has replayed all leadership changes
 func Heartbeat(img *metadata.Image, req *kmsg.BrokerHeartbeatRequest, progress Progress, env Env) ([]record.Record, *kmsg.BrokerHeartbeatResponse, error) {
 	id := protocol.NodeID(req.BrokerID)
 	b, err := checkBrokerEpoch(img, id, protocol.BrokerEpoch(req.BrokerEpoch))
@@ -44,7 +44,8 @@ func Heartbeat(img *metadata.Image, req *kmsg.BrokerHeartbeatRequest, progress P
 	resp := kmsg.NewPtrBrokerHeartbeatResponse()
 	resp.IsCaughtUp = req.CurrentMetadataOffset >= progress.Registered
 	resp.IsFenced = b.Fenced
-	// What it asks for is decided by what is left of it: at its next heartbeat.
+	// Its requested state is decided at its next heartbeat, after the lost directories are
+	// recorded.
 	if records := loseDirs(img, b, req, env); len(records) > 0 {
 		return records, resp, nil
 	}
@@ -71,8 +72,8 @@ func Heartbeat(img *metadata.Image, req *kmsg.BrokerHeartbeatRequest, progress P
 		if req.CurrentMetadataOffset < progress.ShutDown {
 			break
 		}
-		// What was too much to be handed over at once comes first, and what an office
-		// has left that ended in the midst of it.
+		// First move the leaderships that did not fit in one decision, or that a controller
+		// failover left behind.
 		if records, _ = leaveISRs(img, env, id, false, progress.Leaving); len(records) == 0 {
 			records = append(records, fencing(b, 1))
 			resp.IsFenced, resp.ShouldShutdown = true, true
@@ -80,7 +81,7 @@ func Heartbeat(img *metadata.Image, req *kmsg.BrokerHeartbeatRequest, progress P
 		records = because(records, ofBroker(id, shutdown))
 
 	case req.WantFence:
-		var more bool // for the next heartbeat
+		var more bool // the next heartbeat continues
 		records, more = Fence(img, id, cmp.Or(progress.FenceReason, "asked to be fenced"), env, progress.Leaving)
 		resp.IsFenced, resp.ShouldShutdown = !more, req.WantShutdown && !more
 
@@ -102,7 +103,7 @@ func Heartbeat(img *metadata.Image, req *kmsg.BrokerHeartbeatRequest, progress P
 	return append(records, cordon(img, b, req)...), resp, nil
 }
 
-// cordon takes note of directories that get no new replicas (Kafka 4.3).
+// cordon records the directories that get no new replicas (Kafka 4.3).
 func cordon(img *metadata.Image, b *metadata.Broker, req *kmsg.BrokerHeartbeatRequest) []record.Record {
 	if req.Version < 2 || req.CordonedLogDirs == nil || !img.Level().HasCordonedDirs() {
 		return nil
@@ -116,13 +117,12 @@ func cordon(img *metadata.Image, b *metadata.Broker, req *kmsg.BrokerHeartbeatRe
 	}}, ofBroker(b.ID, "names its cordoned directories"))
 }
 
-// shutdown is why a broker that leaves hands over.
+// shutdown is the cause of the records of a controlled shutdown.
 const shutdown = "controlled shutdown"
 
-// Fence takes a broker out of office: its partitions first, then the broker, so
-// that at no offset a fenced broker leads (invariant 10). Where more is true there
-// were too many of them for one decision: it has to be asked again, with the same
-// leaving.
+// Fence removes a broker from its partitions and then fences it, so that a fenced broker never
+// leads at any offset (invariant 10). If more is true, there were too many partitions for one
+// decision, and the caller must call it again with the same leaving.
 func Fence(img *metadata.Image, id protocol.NodeID, why string, env Env, leaving *Leaving) (records []record.Record, more bool) {
 	b, ok := img.Broker(id)
 	if !ok || b.Fenced {
@@ -138,9 +138,9 @@ func fencing(b *metadata.Broker, change int8) record.Record {
 	return &record.BrokerRegistrationChange{BrokerID: b.ID, BrokerEpoch: b.Epoch, Fenced: change}
 }
 
-// UnregisterBroker removes a registration for good. In the ELRs it stays: should it
-// register again, it has to say that it did not stop cleanly, and leaves them.
-// Where more is true it has to be asked again, as with Fence.
+// UnregisterBroker permanently removes a registration. The broker stays in the ELRs. If it
+// registers again, that counts as an unclean shutdown and removes it from them. If more is true,
+// the caller must call it again, as with Fence.
 func UnregisterBroker(img *metadata.Image, id protocol.NodeID, env Env, leaving *Leaving) (records []record.Record, more bool, err error) {
 	b, ok := img.Broker(id)
 	if !ok {

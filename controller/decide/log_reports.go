@@ -10,8 +10,8 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// LogReports is what the brokers' heartbeats have told the active controller about their
-// logs. Decisions only read it. A nil *LogReports means that no broker can report.
+// LogReports holds the log reports from the brokers' heartbeats. Decisions only read it. A nil
+// *LogReports means that no broker can report.
 type LogReports struct {
 	brokers map[protocol.NodeID]*brokerLogs
 }
@@ -58,8 +58,8 @@ func (r *LogReports) Note(id protocol.NodeID, epoch protocol.BrokerEpoch, report
 // maxReportedLogs limits what the partial reports of one broker can accumulate.
 const maxReportedLogs = 1_000_000
 
-// of returns the reports of a broker's present registration, or nil if it has sent no
-// heartbeat to this controller.
+// of returns the reports of a broker's current registration, or nil if it has sent no heartbeat to
+// this controller.
 func (r *LogReports) of(img *metadata.Image, id protocol.NodeID) *brokerLogs {
 	if r == nil {
 		return &brokerLogs{}
@@ -137,7 +137,7 @@ func electReported(img *metadata.Image, env Env, id protocol.NodeID) []record.Re
 	})
 }
 
-// describeLog words a report for the cause of a record.
+// describeLog formats a report for the cause of a record.
 func describeLog(l logreport.Log) string {
 	switch {
 	case l.State.Has(logreport.Offline):

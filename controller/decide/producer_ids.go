@@ -13,8 +13,8 @@ import (
 // producerIDBlock is how many producer ids a broker gets at once (KIP-730).
 const producerIDBlock = 1000
 
-// AllocateProducerIDs hands a broker a block of producer ids, which nobody else
-// gets for the life of the cluster.
+// AllocateProducerIDs allocates a block of producer IDs to a broker. No ID is ever allocated twice
+// in a cluster.
 func AllocateProducerIDs(img *metadata.Image, req *kmsg.AllocateProducerIDsRequest) ([]record.Record, *kmsg.AllocateProducerIDsResponse, error) {
 	id, epoch := protocol.NodeID(req.BrokerID), protocol.BrokerEpoch(req.BrokerEpoch)
 	if _, err := checkBrokerEpoch(img, id, epoch); err != nil {

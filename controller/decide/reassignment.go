@@ -11,10 +11,9 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// A reassignment is nowhere but in its partition: it is under way while there
-// are replicas to add or to remove, and the partition's replicas are both the
-// old and the new ones. It ends in the very record that brings the last of the
-// new ones into the ISR.
+// reassigning reports whether a reassignment is in progress. Its only state is in the partition:
+// there are replicas to add or remove, and Replicas holds both the old and the new ones. It ends in
+// the same record that adds the last new replica to the ISR.
 
 func reassigning(p *metadata.Partition) bool {
 	return len(p.AddingReplicas) > 0 || len(p.RemovingReplicas) > 0
@@ -39,9 +38,8 @@ func (t *target) completeReassignment() bool {
 	return true
 }
 
-// AlterPartitionReassignments decides to move partitions, each for itself, and
-// to cancel their moves, where no replicas are named. The records of the request
-// are atomic.
+// AlterPartitionReassignments decides each partition's reassignment independently. Null replicas
+// cancel a reassignment. The records of the request are atomic.
 func AlterPartitionReassignments(img *metadata.Image, req *kmsg.AlterPartitionAssignmentsRequest, env Env) ([]record.Record, *kmsg.AlterPartitionAssignmentsResponse) {
 	resp := kmsg.NewPtrAlterPartitionAssignmentsResponse()
 	resp.AllowReplicationFactorChange = req.AllowReplicationFactorChange
@@ -65,8 +63,7 @@ func AlterPartitionReassignments(img *metadata.Image, req *kmsg.AlterPartitionAs
 	return records, resp
 }
 
-// reassign decides about one partition. It returns a nil record where nothing
-// is to change.
+// reassign decides one partition. It returns a nil record if nothing changes.
 func reassign(img *metadata.Image, topic string, req *kmsg.AlterPartitionAssignmentsRequestTopicPartition, mayResize bool, env Env) (record.Record, error) {
 	t, ok := img.Topic(topic)
 	if !ok {
@@ -84,7 +81,7 @@ func reassign(img *metadata.Image, topic string, req *kmsg.AlterPartitionAssignm
 		cause = "reassignment cancelled"
 		want, err = cancelled(t, p, r)
 	} else {
-		// On its own, a move has no business with unclean elections.
+		// Starting a reassignment never causes an unclean election.
 		r.unclean = false
 		want, err = moved(img, t, p, nodes(req.Replicas), mayResize)
 	}
@@ -98,16 +95,15 @@ func reassign(img *metadata.Image, topic string, req *kmsg.AlterPartitionAssignm
 	return nil, nil
 }
 
-// moved is a partition on its way to other replicas: the new ones, then those
-// that leave once the new ones are in sync. Who came with an earlier target and
-// is not of this one is among both, those who came and those who leave, so that
-// the move can still be cancelled. (Kafka forgets the former where the new target
-// brings others, and then can not.)
+// moved returns the target of a reassignment: the new replicas, followed by those that leave once
+// the new ones are in sync. A replica that an earlier target added and this one omits is both
+// adding and removing, so the reassignment can still be cancelled. Kafka forgets that it was added
+// if the new target adds others, and then cannot cancel.
 func moved(img *metadata.Image, t *metadata.Topic, p *metadata.Partition, replicas []protocol.NodeID, mayResize bool) (target, error) {
 	if err := checkAssignment(img, replicas, 0); err != nil {
 		return target{}, err
 	}
-	// As many as it is to have, where it is on its way.
+	// During a reassignment, compare with the target's replication factor.
 	if size := len(without(p.Replicas, p.RemovingReplicas...)); !mayResize && len(replicas) != size {
 		return target{}, protocol.Errorf(protocol.ErrInvalidReplicationFactor,
 			"The replication factor is changed from %d to %d", size, len(replicas))
@@ -124,8 +120,8 @@ func moved(img *metadata.Image, t *metadata.Topic, p *metadata.Partition, replic
 	return want, nil
 }
 
-// cancelled is a partition back on the replicas that it had before its move. (Kafka
-// refuses that wherever nobody is in sync, unless elections may be unclean.)
+// cancelled returns the partition with the replicas that it had before its reassignment. Kafka
+// refuses that whenever none of them is in sync, unless unclean elections are enabled.
 func cancelled(t *metadata.Topic, p *metadata.Partition, r rules) (target, error) {
 	if !reassigning(p) {
 		return target{}, protocol.ErrNoReassignmentInProgress
@@ -140,9 +136,9 @@ func cancelled(t *metadata.Topic, p *metadata.Partition, r rules) (target, error
 	return want, nil
 }
 
-// keepsHeir tells whether somebody can lead still, now or one day, without those who
-// leave: a member of the ISR or, where it is empty, somebody eligible and also the last
-// known leader, since who is eligible may come back without a place.
+// keepsCandidate reports whether a replica can still lead, now or later, after the given ones
+// leave. That needs a member of the ISR. If the ISR is empty, it needs both an ELR member and the
+// last known leader, because an ELR member may lose its eligibility when it returns.
 func keepsHeir(p *metadata.Partition, leave []protocol.NodeID) bool {
 	if len(p.ISR) > 0 {
 		return len(without(p.ISR, leave...)) > 0
@@ -151,8 +147,8 @@ func keepsHeir(p *metadata.Partition, leave []protocol.NodeID) bool {
 		(len(p.LastKnownELR) == 0 || len(without(p.LastKnownELR, leave...)) > 0)
 }
 
-// ListPartitionReassignments tells which partitions are on their way, of all
-// topics or of those that are asked for. What does not exist is left out.
+// ListPartitionReassignments lists the reassignments in progress, of all topics or of the requested
+// ones. Unknown topics and partitions are omitted.
 func ListPartitionReassignments(img *metadata.Image, req *kmsg.ListPartitionReassignmentsRequest) *kmsg.ListPartitionReassignmentsResponse {
 	resp := kmsg.NewPtrListPartitionReassignmentsResponse()
 	list := func(t *metadata.Topic, partitions iter.Seq[*metadata.Partition]) {

@@ -16,7 +16,7 @@ import (
 
 // election is the result of an election.
 type election struct {
-	leader protocol.NodeID // NoNode if there can be none
+	leader protocol.NodeID // NoNode if no replica can be elected
 	// lossy is set if the leader may lack committed records.
 	lossy bool
 	// cause is empty for an election from the ISR or ELR.
@@ -37,8 +37,8 @@ type candidate struct {
 // candidates sorts the replicas of a partition by what is known of their logs.
 type candidates struct {
 	reported []candidate
-	// pending replicas run and will report soon. unable replicas run, but cannot report.
-	// away replicas do not run, or their logs are offline.
+	// pending replicas are running and will report soon. unable replicas are running but cannot
+	// report. away replicas are down, or their logs are offline.
 	pending, unable, away []protocol.NodeID
 }
 
@@ -109,7 +109,7 @@ func (c candidates) contested(best candidate) bool {
 	})
 }
 
-// elect makes the election of a reported replica.
+// elect returns the election of a reported replica.
 func (c candidate) elect(rule string, lossy bool) election {
 	return election{c.id, lossy, fmt.Sprintf("%s: broker %d: %s", rule, c.id, describeLog(c.Log)), c.Directory}
 }
@@ -135,7 +135,7 @@ func recoverLeader(topic protocol.UUID, p *metadata.Partition, want target, elr 
 	return noElection
 }
 
-// electComplete elects a replica if no other can have more, as far as brokers can tell.
+// electComplete elects a replica if, according to the reports, no other can have more records.
 func (c candidates) electComplete(lastLeader protocol.NodeID, elr []protocol.NodeID, r rules) election {
 	if len(elr) == 0 && slices.Contains(c.unable, lastLeader) {
 		// Kafka elects the last known leader even if it is fenced; klamm waits for it.
@@ -169,7 +169,8 @@ func (c candidates) electComplete(lastLeader protocol.NodeID, elr []protocol.Nod
 	return noElection
 }
 
-// electUnclean elects the best of the running replicas, although one that is away may have more.
+// electUnclean elects the best of the running replicas, although one that is down may have more
+// records.
 func (c candidates) electUnclean(p *metadata.Partition, want target, lastLeader protocol.NodeID, r rules) election {
 	onlySuccessor := !leaderless(p) && len(c.pending) == 1
 	if r.immediately || len(c.unable) > 0 || onlySuccessor {
@@ -187,7 +188,7 @@ func (c candidates) electUnclean(p *metadata.Partition, want target, lastLeader 
 	if len(c.reported) == 0 {
 		return noElection
 	}
-	// After a restart of several brokers, the first to return gives the others a moment.
+	// After a restart of several brokers, the first to return waits briefly for the others.
 	waited := len(c.away) == 0 || slices.ContainsFunc(c.reported, func(one candidate) bool { return one.waited })
 	if r.immediately || len(c.pending) == 0 && waited {
 		return c.best(lastLeader).elect(uncleanElection, true)
@@ -195,7 +196,7 @@ func (c candidates) electUnclean(p *metadata.Partition, want target, lastLeader 
 	return noElection
 }
 
-// electChosen elects the replica that an operator has named, if it runs.
+// electChosen elects the replica that an operator has named, if it is running.
 func (c candidates) electChosen(id protocol.NodeID) election {
 	if one, ok := c.find(id); ok {
 		return one.elect(chosenElection, true)

@@ -11,14 +11,13 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// RegisterBroker decides a broker's registration. hasSession tells whether the
-// present registration of that id belongs to a broker that is known to live.
+// RegisterBroker decides a broker's registration. hasSession reports whether the current
+// registration of that ID belongs to a broker that is known to be alive.
 //
-// A new incarnation's epoch is the offset that the first of the records gets:
-// the next one of the log. The broker starts fenced. If it did not stop cleanly
-// under its last epoch, what it acknowledged may be lost, and it leaves every
-// ISR and ELR first (KIP-966). The same incarnation again (its answer got lost,
-// or its listeners changed) keeps epoch and state.
+// A new incarnation's epoch is the offset of the first record, which is the log's next offset. The
+// broker starts fenced. If it did not shut down cleanly in its last epoch, it may have lost
+// acknowledged records, so it first leaves every ISR and ELR (KIP-966). An incarnation that
+// registers again, after a lost response or a change of its listeners, keeps its epoch and state.
 func RegisterBroker(img *metadata.Image, req *kmsg.BrokerRegistrationRequest, hasSession bool, env Env, leaving *Leaving) ([]record.Record, protocol.BrokerEpoch, error) {
 	if req.ClusterID != env.ClusterID {
 		return nil, -1, protocol.Errorf(protocol.ErrInconsistentClusterID,
@@ -60,7 +59,7 @@ func RegisterBroker(img *metadata.Image, req *kmsg.BrokerRegistrationRequest, ha
 		return []record.Record{reg}, reg.BrokerEpoch, nil
 	}
 	reg.BrokerEpoch, reg.Fenced = protocol.BrokerEpoch(img.Offset()+1), true
-	// Before v3 a broker does not say how it stopped; Kafka assumes the best.
+	// Before v3 a broker does not report how it shut down, and Kafka assumes a clean shutdown.
 	clean := known && (req.Version < 3 || protocol.BrokerEpoch(req.PreviousBrokerEpoch) == old.Epoch)
 	cause := ofBroker(id, "registered")
 	if known && !clean {
@@ -73,7 +72,7 @@ func RegisterBroker(img *metadata.Image, req *kmsg.BrokerRegistrationRequest, ha
 	return because(append(records, reg), cause), reg.BrokerEpoch, nil
 }
 
-// checkLogDirs refuses directory ids that would make two replicas one (KIP-858).
+// checkLogDirs refuses directory IDs that would make two replicas indistinguishable (KIP-858).
 func checkLogDirs(img *metadata.Image, id protocol.NodeID, dirs [][16]byte) error {
 	if len(dirs) == 0 {
 		return protocol.Errorf(protocol.ErrInvalidRegistration, "No directories specified in request")
@@ -104,7 +103,8 @@ func checkLogDirs(img *metadata.Image, id protocol.NodeID, dirs [][16]byte) erro
 	return nil
 }
 
-// reservedDir: Kafka keeps the first hundred ids for itself (DirectoryId.java).
+// reservedDir reports whether dir is one of the first hundred IDs, which Kafka reserves
+// (DirectoryId.java).
 func reservedDir(dir protocol.UUID) bool {
 	for _, b := range dir[:15] {
 		if b != 0 {
@@ -114,8 +114,8 @@ func reservedDir(dir protocol.UUID) bool {
 	return dir[15] < 100
 }
 
-// checkFeatures refuses a broker that can not work at a finalized level: it
-// would read records that it does not understand.
+// checkFeatures refuses a broker that does not support a finalized level, because it could not read
+// the records.
 func checkFeatures(img *metadata.Image, features []record.FeatureRange) error {
 	check := func(name string, least, most int16) error {
 		level, ok := img.Feature(name)
@@ -140,7 +140,7 @@ func checkFeatures(img *metadata.Image, features []record.FeatureRange) error {
 		return protocol.Errorf(protocol.ErrInvalidRegistration,
 			"Request features do not contain '%s'", feature.MetadataVersion)
 	}
-	// Of a feature that it does not name a broker knows nothing at all.
+	// A broker supports only level 0 of a feature that it does not list.
 	for name := range img.Features() {
 		if !named[name] {
 			if err := check(name, 0, 0); err != nil {

@@ -8,8 +8,8 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// RegisterController decides a controller's registration (KIP-919): where it
-// listens and which feature levels it supports.
+// RegisterController decides a controller's registration (KIP-919), with its endpoints and
+// supported feature levels.
 func RegisterController(img *metadata.Image, req *kmsg.ControllerRegistrationRequest) ([]record.Record, error) {
 	if req.ControllerID < 0 {
 		return nil, protocol.Errorf(protocol.ErrInvalidRequest, "Controller id %d is negative", req.ControllerID)

@@ -12,7 +12,7 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// replicas are the commands about who holds a partition, and who leads it.
+// replicas runs the commands that change replicas, ISRs and leaders.
 func (c *cluster) replicas(t *testing.T, d *datadriven.TestData) {
 	switch d.Cmd {
 	case "isr":
@@ -52,9 +52,9 @@ func partition(t *testing.T, d *datadriven.TestData, name string) (string, int32
 	return name[:i], int32(n)
 }
 
-// proposeISR takes a partition a line, with the ISR that its leader proposes:
-// a-0 1,2 [leader-epoch=N] [partition-epoch=N] [recovery=N] [lost=FROM-TO] [epoch-of-2=N].
-// Epochs are the present ones unless they are given.
+// proposeISR takes one partition per line, with the ISR that its leader proposes: a-0 1,2
+// [leader-epoch=N] [partition-epoch=N] [recovery=N] [lost=FROM-TO] [epoch-of-2=N]. The epochs
+// default to the current ones.
 func (c *cluster) proposeISR(t *testing.T, d *datadriven.TestData) {
 	req := kmsg.NewPtrAlterPartitionRequest()
 	version := 3
@@ -137,7 +137,7 @@ func (c *cluster) proposeISR(t *testing.T, d *datadriven.TestData) {
 	}
 }
 
-// elect takes a partition a line; without any, all are meant.
+// elect takes one partition per line. No input means all partitions.
 func (c *cluster) elect(t *testing.T, d *datadriven.TestData) {
 	req := kmsg.NewPtrElectLeadersRequest()
 	req.Version = 2
@@ -163,7 +163,7 @@ func (c *cluster) elect(t *testing.T, d *datadriven.TestData) {
 	}
 }
 
-// reassign takes a partition a line: a-0 1,2 to move it, a-0 cancel.
+// reassign takes one partition per line: "a-0 1,2" or "a-0 cancel".
 func (c *cluster) reassign(d *datadriven.TestData) {
 	req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
 	req.Version, req.AllowReplicationFactorChange = 1, !d.HasArg("same-factor")
@@ -193,7 +193,7 @@ func (c *cluster) reassign(d *datadriven.TestData) {
 	}
 }
 
-// reassignments takes a partition a line; without any, all are meant.
+// reassignments takes one partition per line. No input means all partitions.
 func (c *cluster) reassignments(d *datadriven.TestData) {
 	req := kmsg.NewPtrListPartitionReassignmentsRequest()
 	for line := range strings.Lines(d.Input) {
@@ -210,8 +210,8 @@ func (c *cluster) reassignments(d *datadriven.TestData) {
 	}
 }
 
-// assignDirs is what a broker says of its replicas: on a line a directory, as
-// BROKER.NUMBER or by the name of a reserved one, and partitions.
+// assignDirs takes one directory per line, as BROKER.NUMBER or the name of a reserved one, followed
+// by its partitions.
 func (c *cluster) assignDirs(t *testing.T, d *datadriven.TestData) {
 	req := kmsg.NewPtrAssignReplicasToDirsRequest()
 	d.ScanArgs(t, "id", &req.BrokerID)

@@ -9,9 +9,9 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// AlterUserScramCredentials decides changes of credentials. Each user stands for
-// itself and may be named once. The request's salts are kept: the caller has
-// copied them out of the frame.
+// AlterUserScramCredentials decides each user's credential change independently. A user may be
+// named only once. The records keep the request's salts, so the caller must have copied them out of
+// the frame.
 func AlterUserScramCredentials(img *metadata.Image, req *kmsg.AlterUserSCRAMCredentialsRequest) ([]record.Record, *kmsg.AlterUserSCRAMCredentialsResponse) {
 	s := scramChanges{supported: img.Level().HasScram(), errs: make(map[string]error), records: make(map[string]record.Record)}
 	for _, d := range req.Deletions {
@@ -50,8 +50,8 @@ type scramChanges struct {
 	errs      map[string]error
 }
 
-// take decides for a user. A second change of a user spoils the first, an error
-// stays.
+// take decides a user's change. A second change of the same user fails both, and an earlier error
+// is kept.
 func (s *scramChanges) take(user string, decide func() (record.Record, error)) {
 	switch {
 	case s.errs[user] != nil:
@@ -78,7 +78,7 @@ func checkScram(user string, mechanism int8) error {
 	return nil
 }
 
-// scramCredential derives from a salted password what is kept of it (RFC 5802).
+// scramCredential derives the stored keys from a salted password (RFC 5802).
 func scramCredential(u kmsg.AlterUserSCRAMCredentialsRequestUpsertion) (record.Record, error) {
 	if err := checkScram(u.Name, u.Mechanism); err != nil {
 		return nil, err
@@ -89,7 +89,7 @@ func scramCredential(u kmsg.AlterUserSCRAMCredentialsRequestUpsertion) (record.R
 	case u.Iterations > scram.MaxIterations:
 		return nil, protocol.Errorf(protocol.ErrUnacceptableCredential, "Too many iterations")
 	case len(u.SaltedPassword) == 0:
-		return nil, protocol.ErrUnknownServerError // as Kafka, whose library takes no empty key
+		return nil, protocol.ErrUnknownServerError // as in Kafka, whose library rejects an empty key
 	}
 	stored, server := scram.Mechanism(u.Mechanism).Keys(u.SaltedPassword)
 	return &record.UserScramCredential{

@@ -21,7 +21,7 @@ const (
 	maxTokenRenewerBytes  = 8 << 10
 )
 
-// TokenRequest says who asks about a delegation token, and when.
+// TokenRequest is the principal and the time of a delegation token request.
 type TokenRequest struct {
 	Principal string
 	NowMs     int64
@@ -144,7 +144,7 @@ func mayRenew(token *record.DelegationToken, principal string) bool {
 	return principal == token.Owner || slices.Contains(token.Renewers, principal)
 }
 
-// shorter returns the period that a client asks for, if it is positive and within the limit.
+// shorter returns the requested period if it is positive and within the limit, or else the limit.
 func shorter(limitMs, askedMs int64) int64 {
 	if askedMs > 0 {
 		return min(limitMs, askedMs)

@@ -6,12 +6,11 @@ import (
 	"github.com/klamm/klamm/metadata"
 )
 
-// collision returns a topic whose name makes the same metric name as name: in
-// those, dots become underscores. The first one by name is returned.
+// collision returns the first topic whose name collides with name in metric names, where dots
+// become underscores.
 //
-// The image knows topics by name only, so the names are searched like a tree: at
-// each dot or underscore both are tried, and a branch that no topic's name
-// begins with is left at once.
+// The image indexes topics only by name, so the names are searched like a tree. At each dot or
+// underscore both characters are tried, and a prefix that no topic has is abandoned at once.
 func collision(img *metadata.Image, name string) (string, bool) {
 	if !strings.ContainsAny(name, "._") {
 		return "", false

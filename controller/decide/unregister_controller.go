@@ -6,8 +6,8 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// UnregisterController removes a controller's registration (KIP-1312). The active
-// controller keeps its own: it registers when it takes office, and not again.
+// UnregisterController removes a controller's registration (KIP-1312). The active controller's own
+// cannot be removed, because it registers only when it becomes active.
 func UnregisterController(img *metadata.Image, id protocol.NodeID, env Env) ([]record.Record, error) {
 	if !img.Level().HasControllerUnregistration() {
 		return nil, protocol.Errorf(protocol.ErrUnsupportedVersion, "The current MetadataVersion is too old to support controller unregistration.")

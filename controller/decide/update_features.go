@@ -19,7 +19,7 @@ const (
 	unsafeDowngrade = 3
 )
 
-// UpdateFeatures decides new levels of features, all of the request or none.
+// UpdateFeatures decides new feature levels. Either all updates of the request succeed, or none.
 func UpdateFeatures(img *metadata.Image, req *kmsg.UpdateFeaturesRequest, env Env) ([]record.Record, *kmsg.UpdateFeaturesResponse) {
 	resp := kmsg.NewPtrUpdateFeaturesResponse()
 	proposed := make(map[string]int16)
@@ -37,7 +37,7 @@ func UpdateFeatures(img *metadata.Image, req *kmsg.UpdateFeaturesRequest, env En
 	for _, u := range req.FeatureUpdates {
 		kind := u.UpgradeType
 		if req.Version == 0 {
-			kind = upgrade // Kafka has no eye for AllowDowngrade any more
+			kind = upgrade // Kafka now ignores AllowDowngrade
 		}
 		rec, err := updateFeature(img, u.Feature, u.MaxVersionLevel, kind, validateOnly, proposed, env)
 		if err != nil {
@@ -52,7 +52,7 @@ func UpdateFeatures(img *metadata.Image, req *kmsg.UpdateFeaturesRequest, env En
 		if req.Version < 2 {
 			result := kmsg.NewUpdateFeaturesResponseResult()
 			result.Feature = u.Feature
-			none := "NONE" // as Kafka words it here
+			none := "NONE" // Kafka's message for success
 			result.ErrorMessage = &none
 			resp.Results = append(resp.Results, result)
 		}
@@ -63,8 +63,7 @@ func UpdateFeatures(img *metadata.Image, req *kmsg.UpdateFeaturesRequest, env En
 	return records, resp
 }
 
-// RaisesKRaft tells whether a request that UpdateFeatures accepts makes a static quorum
-// a dynamic one.
+// RaisesKRaft reports whether a request that UpdateFeatures accepts makes a static quorum dynamic.
 func RaisesKRaft(req *kmsg.UpdateFeaturesRequest, env Env) bool {
 	if req.Version >= 1 && req.ValidateOnly {
 		return false
@@ -74,8 +73,8 @@ func RaisesKRaft(req *kmsg.UpdateFeaturesRequest, env Env) bool {
 	})
 }
 
-// updateFeature returns the record of one change, which Kafka writes even where
-// the level stays.
+// updateFeature returns the record of one update. As in Kafka, there is one even if the level is
+// unchanged.
 func updateFeature(img *metadata.Image, name string, level int16, kind int8, validateOnly bool, proposed map[string]int16, env Env) (record.Record, error) {
 	refuse := func(why string) error {
 		return protocol.Errorf(protocol.ErrInvalidUpdateVersion, "Invalid update version %d for feature %s. %s", level, name, why)
@@ -114,7 +113,7 @@ func updateFeature(img *metadata.Image, name string, level int16, kind int8, val
 		if !validateOnly && env.KRaftUpgrade != nil {
 			return nil, refuse(env.KRaftUpgrade.Error())
 		}
-		return nil, nil // control records say it: RaisesKRaft
+		return nil, nil // stored in control records; see RaisesKRaft
 	}
 	known, ok := feature.Find(name)
 	if !ok {
@@ -126,7 +125,7 @@ func updateFeature(img *metadata.Image, name string, level int16, kind int8, val
 	return &record.FeatureLevel{Name: name, Level: level}, nil
 }
 
-// notSupported says which node does not know a level; empty where all do.
+// notSupported describes the first node that does not support a level, or returns "".
 func notSupported(img *metadata.Image, name string, level int16, env Env) string {
 	var local []record.FeatureRange
 	for _, f := range feature.All() {
@@ -148,8 +147,8 @@ func notSupported(img *metadata.Image, name string, level int16, env Env) string
 	return ""
 }
 
-// outside says that a node does not support a level. A feature that it does not
-// name it supports at level 0 only: not at all.
+// outside describes why a node does not support a level, or returns "". A node supports only level
+// 0 of a feature that it does not list.
 func outside(features []record.FeatureRange, name string, level int16, node string) string {
 	low, high := int16(0), int16(0)
 	for _, f := range features {

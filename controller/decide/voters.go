@@ -22,7 +22,7 @@ func replicaKeys(voters []record.Voter) string {
 	return "[" + strings.Join(keys, ", ") + "]"
 }
 
-// AddVoter decides the voters with one more (KIP-853). kraft is kraft.version.
+// AddVoter returns the voters with one added (KIP-853). kraft is kraft.version.
 func AddVoter(voters *record.Voters, kraft int16, added record.Voter) (*record.Voters, error) {
 	if kraft == 0 || voters == nil {
 		return nil, protocol.Errorf(protocol.ErrUnsupportedVersion, "Cluster doesn't support adding voter because the kraft.version feature is %d", kraft)
@@ -36,7 +36,7 @@ func AddVoter(voters *record.Voters, kraft int16, added record.Voter) (*record.V
 	return &record.Voters{Voters: append(slices.Clone(voters.Voters), added)}, nil
 }
 
-// RemoveVoter decides the voters without one of them, who is not the last.
+// RemoveVoter returns the voters with one removed. The last voter cannot be removed.
 func RemoveVoter(voters *record.Voters, kraft int16, id protocol.NodeID, directory protocol.UUID) (*record.Voters, error) {
 	if kraft == 0 || voters == nil {
 		return nil, protocol.Errorf(protocol.ErrUnsupportedVersion, "Cluster doesn't support removing voter because the kraft.version feature is %d", kraft)
@@ -49,8 +49,8 @@ func RemoveVoter(voters *record.Voters, kraft int16, id protocol.NodeID, directo
 	return &record.Voters{Voters: left}, nil
 }
 
-// UpdateVoter decides the voters with what one of them says of itself anew. The
-// error has no text: its answer has none.
+// UpdateVoter returns the voters with one voter's entry replaced. Its errors have no message,
+// because the response has no field for one.
 func UpdateVoter(voters *record.Voters, kraft int16, updated record.Voter) (*record.Voters, error) {
 	if kraft == 0 || voters == nil {
 		return nil, protocol.ErrUnsupportedVersion

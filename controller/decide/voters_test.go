@@ -9,7 +9,7 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// Texts and codes as Apache Kafka 4.4 answered them.
+// The messages and error codes are those that Apache Kafka 4.4 returned.
 func TestVoters(t *testing.T) {
 	one, two := protocol.UUID{1}, protocol.UUID{2}
 	at := func(port uint16) []record.VoterEndpoint {

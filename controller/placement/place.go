@@ -11,7 +11,7 @@ import (
 // Broker is a broker that may get replicas.
 type Broker struct {
 	ID     protocol.NodeID
-	Rack   string // "" where it has none; those form a rack of their own
+	Rack   string // "" if it has none; such brokers form one rack
 	Fenced bool
 }
 
@@ -21,10 +21,10 @@ type Rand interface {
 	IntN(n int) int
 }
 
-// Refusal says why there is no placement, in Kafka's words: it goes to clients.
+// Refusal says why placement failed. It is sent to clients, so it uses Kafka's messages.
 type Refusal string
 
-// Error returns the sentence.
+// Error returns the message.
 func (r Refusal) Error() string { return string(r) }
 
 // Place returns the replicas of each partition, the preferred leader first. The
@@ -53,7 +53,7 @@ func Place(brokers []Broker, partitions, replicas int, rng Rand) ([][]protocol.N
 	return placed, nil
 }
 
-// stripes deals brokers out, partition after partition.
+// stripes assigns brokers to one partition after another.
 type stripes struct {
 	rng    Rand
 	racks  []*rack
@@ -62,13 +62,13 @@ type stripes struct {
 	dealt  int // partitions since the last shuffle
 }
 
-// rack is the brokers of one rack: the living ones are used up first.
+// rack holds the brokers of one rack. Unfenced ones are used first.
 type rack struct {
 	living, fenced ring
-	taken          int // of the partition that is being placed
+	taken          int // brokers used for the current partition
 }
 
-// ring is a list of brokers that is read from any place, round and round.
+// ring is a circular list of brokers with a starting point.
 type ring struct {
 	ids   []protocol.NodeID
 	start int
@@ -76,8 +76,8 @@ type ring struct {
 
 func (r *ring) at(i int) protocol.NodeID { return r.ids[(r.start+i)%len(r.ids)] }
 
-// take returns the rack's next broker for a partition, whose turn with this
-// rack it is, or false where all have been taken.
+// take returns the rack's next broker for the current partition, starting at turn. It returns false
+// if all have been used.
 func (r *rack) take(turn int) (protocol.NodeID, bool) {
 	n := r.taken
 	r.taken++
@@ -120,10 +120,10 @@ func newStripes(brokers []Broker, living int, rng Rand) *stripes {
 	return s
 }
 
-// next places one partition. There are enough brokers and one of them lives.
+// next places one partition. There must be enough brokers, and at least one must be unfenced.
 func (s *stripes) next(replicas int) []protocol.NodeID {
-	// Once every living broker has led, the same sequence would come again and
-	// two brokers would share all their partitions: deal in another order.
+	// Once every unfenced broker has led, the sequence would repeat, and two brokers would share
+	// all their partitions. Shuffle to avoid that.
 	if s.dealt == s.living && s.living > 1 {
 		s.shuffle()
 		s.dealt = 0
@@ -133,7 +133,7 @@ func (s *stripes) next(replicas int) []protocol.NodeID {
 	for _, r := range s.racks {
 		r.taken = 0
 	}
-	// The leader comes from the first rack that has a living broker.
+	// The leader comes from the first rack that has an unfenced broker.
 	led := s.first
 	for len(s.racks[led].living.ids) == 0 {
 		led = (led + 1) % len(s.racks)
@@ -141,7 +141,7 @@ func (s *stripes) next(replicas int) []protocol.NodeID {
 	id, _ := s.racks[led].take(s.turn(led))
 	placed = append(placed, id)
 
-	// The others go round all racks, but the leader's rack sits out its next turn.
+	// The followers cycle through all racks, but the leader's rack skips its next turn.
 	at, sitsOut := s.first, led
 	for len(placed) < replicas {
 		if at == sitsOut {
@@ -156,9 +156,9 @@ func (s *stripes) next(replicas int) []protocol.NodeID {
 	return placed
 }
 
-// turn is where a rack's brokers start for the partition that is being placed.
-// For each distance from the first rack, the leader's included, a rack goes
-// through all its brokers before one of them comes again.
+// turn returns the position at which a rack's brokers start for the current partition. For each
+// distance from the first rack, including the leader's, a rack uses all its brokers before it
+// repeats one.
 func (s *stripes) turn(rack int) int {
 	distance := (rack - s.first + len(s.racks)) % len(s.racks)
 	return s.dealt/len(s.racks) + distance

@@ -68,7 +68,7 @@ func TestPlaceRefusals(t *testing.T) {
 	}
 }
 
-// TestPlaceIsEven checks what the stripes promise on clusters of any shape.
+// TestPlaceIsEven checks the guarantees of striping on clusters of any shape.
 func TestPlaceIsEven(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		racks := rapid.IntRange(1, 4).Draw(t, "racks")
