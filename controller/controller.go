@@ -102,7 +102,7 @@ type Controller struct {
 	mu     sync.Mutex // guards the fields below; no other lock is taken under it
 	queue  []*op      // in the order of arrival
 	bytes  int        // wire size of the queued requests
-	inside bool       // the queue accepts ops
+	active bool       // the queue accepts ops
 }
 
 // New returns an inactive controller. It does nothing before Run.
@@ -150,7 +150,7 @@ func (c *Controller) FencedByTimeout() int64 { return c.fencedBy.timeout.Load() 
 // Disconnected reports that a connection that carried a broker's heartbeats has closed.
 func (c *Controller) Disconnected(id protocol.NodeID, epoch protocol.BrokerEpoch) {
 	if c.detector != nil {
-		c.detector.suspect(suspicion{life: life{id, epoch}, since: time.Now(), disconnected: true})
+		c.detector.suspect(suspicion{incarnation: incarnation{id, epoch}, since: time.Now(), disconnected: true})
 	}
 }
 
@@ -190,33 +190,33 @@ func (c *Controller) Run(ctx context.Context) error {
 
 // lead runs the active controller's loop. The error says why the controller resigned.
 func (c *Controller) lead(ctx context.Context, leadership raftlog.Leadership, changed <-chan struct{}) error {
-	o, err := newOffice(ctx, c, leadership)
+	a, err := newActiveState(ctx, c, leadership)
 	if err != nil {
 		return err
 	}
-	c.logger.Info().Int32("controller_epoch", int32(leadership.Epoch)).Int64("offset", o.base.Offset()).Msg("became the active controller")
+	c.logger.Info().Int32("controller_epoch", int32(leadership.Epoch)).Int64("offset", a.base.Offset()).Msg("became the active controller")
 	c.cfg.Env.Logs.Reset()
-	c.open(o.activation())
+	c.open(a.activation())
 	if c.detector != nil {
-		c.detector.suspectAll(o.base, c.predecessor, leadership.Gone, o.began)
+		c.detector.suspectAll(a.base, c.predecessor, leadership.Gone, a.began)
 	}
 	defer func() {
 		c.close()
-		o.end()
+		a.end()
 	}()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
-		o.advance()
-		timer.Reset(time.Until(o.nextDue()))
+		a.advance()
+		timer.Reset(time.Until(a.nextDue()))
 		select {
 		case <-c.wake:
-		case result := <-o.results:
-			if err := o.settle(result); err != nil {
+		case result := <-a.results:
+			if err := a.settle(result); err != nil {
 				return err
 			}
 		case <-timer.C:
-			c.submitOwn(o.due(time.Now()))
+			c.submitOwn(a.due(time.Now()))
 		case <-changed:
 			var now raftlog.Leadership
 			now, changed = c.log.Leadership()
@@ -233,14 +233,14 @@ func (c *Controller) lead(ctx context.Context, leadership raftlog.Leadership, ch
 func (c *Controller) open(first []*op) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.inside, c.queue, c.bytes = true, first, 0
+	c.active, c.queue, c.bytes = true, first, 0
 }
 
 // close fails the queued ops, and stops accepting new ones.
 func (c *Controller) close() {
 	c.mu.Lock()
 	waiting := c.queue
-	c.inside, c.queue = false, nil
+	c.active, c.queue = false, nil
 	c.mu.Unlock()
 	for _, op := range waiting {
 		op.finish(c.notActive())
@@ -259,7 +259,7 @@ func (c *Controller) notActive() error {
 func (c *Controller) submit(o *op) {
 	c.mu.Lock()
 	switch {
-	case !c.inside:
+	case !c.active:
 		c.mu.Unlock()
 		o.finish(c.notActive())
 		return
@@ -289,7 +289,7 @@ func (c *Controller) submitOwn(ops []*op) {
 }
 
 // requeue queues an op that has more records to decide, behind the waiting ops.
-func (c *Controller) again(o *op) { c.submitOwn([]*op{o}) }
+func (c *Controller) requeue(o *op) { c.submitOwn([]*op{o}) }
 
 // next takes the first op from the queue.
 func (c *Controller) next() *op {
@@ -307,7 +307,7 @@ func (c *Controller) next() *op {
 
 // queuedHeartbeat returns the arrival time of the last queued heartbeat of a broker incarnation, or
 // the zero time.
-func (c *Controller) heardInQueue(of life) time.Time {
+func (c *Controller) queuedHeartbeat(of incarnation) time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, o := range slices.Backward(c.queue) {

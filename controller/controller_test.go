@@ -60,13 +60,13 @@ func TestRounds(t *testing.T) {
 		synctest.Wait()
 		for _, p := range []*Pending[Change[*kmsg.CreateTopicsResponse]]{first, second, third} {
 			if len(p.op.done) != 0 {
-				t.Fatal("answered before the commit")
+				t.Fatal("responded before the commit")
 			}
 		}
 		w.log.Commit()
 		synctest.Wait()
 		if len(first.op.done) != 1 || len(second.op.done) != 0 {
-			t.Fatal("the commit of the first batch answers the first op alone")
+			t.Fatal("the commit of the first batch must complete only the first op")
 		}
 		w.log.Release()
 		synctest.Wait()
@@ -96,7 +96,7 @@ func TestRefusalWaitsForWhatItSaw(t *testing.T) {
 		w.log.Commit()
 		synctest.Wait()
 		if len(blocker.op.done) != 1 || len(made.op.done)+len(refused.op.done) != 0 {
-			t.Fatal("answered before the commit")
+			t.Fatal("responded before the commit")
 		}
 		w.log.Depose(2)
 		synctest.Wait()
@@ -405,7 +405,7 @@ func TestQueueIsBoundedByBytes(t *testing.T) {
 }
 
 // Every request that can be large counts toward maxQueuedBytes.
-func TestRequestsAreWeighed(t *testing.T) {
+func TestLargeRequestsCountInTheQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, testConfig())
 		defer w.stop()
@@ -445,7 +445,7 @@ func TestRequestsAreWeighed(t *testing.T) {
 	})
 }
 
-func TestStopAnswersEverybody(t *testing.T) {
+func TestStopCompletesAllOps(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, testConfig())
 		w.join(1, 'a')

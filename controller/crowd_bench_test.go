@@ -27,8 +27,8 @@ func BenchmarkFence(b *testing.B) {
 				b.ReportAllocs()
 				for b.Loop() {
 					var leaving decide.Leaving
-					p := newPending(nil, "fence", "", time.Time{}, func(o *office, _ *struct{}) (decision, error) {
-						records, more := decide.Fence(o.pending, 2, "test", o.c.cfg.Env, &leaving)
+					p := newPending(nil, "fence", "", time.Time{}, func(a *activeState, _ *struct{}) (decision, error) {
+						records, more := decide.Fence(a.pending, 2, "test", a.c.cfg.Env, &leaving)
 						return decision{records: records, more: more}, nil
 					})
 					c.submit(p.op)

@@ -35,12 +35,12 @@ func TestElectionsAreCounted(t *testing.T) {
 		eligible, unclean int64
 	}{
 		{"in sync", 2, []protocol.NodeID{2, 3}, []protocol.NodeID{}, 0, 0},
-		{"nobody", protocol.NoNode, []protocol.NodeID{}, []protocol.NodeID{2, 3}, 0, 0},
+		{"offline", protocol.NoNode, []protocol.NodeID{}, []protocol.NodeID{2, 3}, 0, 0},
 		{"eligible", 3, []protocol.NodeID{3}, []protocol.NodeID{2}, 1, 0},
-		{"nobody again", protocol.NoNode, []protocol.NodeID{}, []protocol.NodeID{2, 3}, 1, 0},
+		{"offline again", protocol.NoNode, []protocol.NodeID{}, []protocol.NodeID{2, 3}, 1, 0},
 		{"neither", 1, []protocol.NodeID{1}, []protocol.NodeID{}, 1, 1},
 		{"the same", record.LeaderUnchanged, []protocol.NodeID{1, 2}, nil, 1, 1},
-		{"nobody at last", protocol.NoNode, []protocol.NodeID{}, nil, 1, 1},
+		{"offline at last", protocol.NoNode, []protocol.NodeID{}, nil, 1, 1},
 		{"shown to be complete", 2, []protocol.NodeID{2}, nil, 1, 1},
 	} {
 		change := record.NewPartitionChange(topic, 0)

@@ -36,12 +36,12 @@ const (
 	reachPart  = 20
 	// maxProbes bounds the suspicions that are investigated concurrently. A new active controller
 	// has one per broker, and each takes a second if the host has vanished.
-	maxPursuits = 64
+	maxProbes = 64
 )
 
 // suspicion records that an incarnation of a broker may have crashed.
 type suspicion struct {
-	life
+	incarnation
 	since        time.Time
 	disconnected bool // its heartbeat connection closed
 	gone         bool // the controller in the same process has been found gone
@@ -59,20 +59,20 @@ type detector struct {
 
 	wake chan struct{} // size 1: unfenced or suspects has entries
 
-	mu       sync.Mutex // guards the fields below; no other lock is taken under it
-	unfenced []life     // not yet reached
-	suspects []suspicion
-	reached  map[life]bool              // by registered incarnation; false while it is being dialed
-	known    map[protocol.NodeID]string // where a broker was reached, in this incarnation or the previous one
-	pursued  map[life]suspicion         // under investigation; the value is a newer suspicion, or zero
-	early    map[life]suspicion         // suspicions of incarnations that are not yet unfenced
+	mu        sync.Mutex    // guards the fields below; no other lock is taken under it
+	unfenced  []incarnation // not yet reached
+	suspects  []suspicion
+	reached   map[incarnation]bool       // by registered incarnation; false while it is being dialed
+	known     map[protocol.NodeID]string // where a broker was reached, in this incarnation or the previous one
+	probing   map[incarnation]suspicion  // under investigation; the value is a newer suspicion, or zero
+	postponed map[incarnation]suspicion  // suspicions of incarnations that are not yet unfenced
 }
 
 func newDetector(cfg *Config, images Images, gone func(suspicion), log zerolog.Logger) *detector {
 	return &detector{
 		own: cfg.Env.NodeID, listener: cfg.InterBroker, images: images, dial: cfg.Probe, gone: gone, log: log,
-		wake: make(chan struct{}, 1), reached: make(map[life]bool), known: make(map[protocol.NodeID]string),
-		pursued: make(map[life]suspicion), early: make(map[life]suspicion),
+		wake: make(chan struct{}, 1), reached: make(map[incarnation]bool), known: make(map[protocol.NodeID]string),
+		probing: make(map[incarnation]suspicion), postponed: make(map[incarnation]suspicion),
 	}
 }
 
@@ -82,21 +82,21 @@ func (d *detector) publish(delta *metadata.Delta) {
 	defer d.mu.Unlock()
 	for before, after := range delta.ChangedBrokers() {
 		if before != nil && (after == nil || after.Epoch != before.Epoch) {
-			ended := life{before.ID, before.Epoch}
+			ended := incarnation{before.ID, before.Epoch}
 			delete(d.reached, ended)
-			delete(d.early, ended)
+			delete(d.postponed, ended)
 		}
 		if after == nil || after.Fenced || after.ID == d.own {
 			continue
 		}
-		of := life{after.ID, after.Epoch}
+		of := incarnation{after.ID, after.Epoch}
 		if _, known := d.reached[of]; !known {
 			d.reached[of] = false
 			d.unfenced = append(d.unfenced, of)
-			d.ring()
+			d.signal()
 		}
-		if s, ok := d.early[of]; ok {
-			delete(d.early, of)
+		if s, ok := d.postponed[of]; ok {
+			delete(d.postponed, of)
 			d.suspectLocked(s)
 		}
 	}
@@ -114,16 +114,16 @@ func (d *detector) suspect(suspects ...suspicion) {
 }
 
 func (d *detector) suspectLocked(s suspicion) {
-	if _, ok := d.pursued[s.life]; ok {
-		d.pursued[s.life] = s
+	if _, ok := d.probing[s.incarnation]; ok {
+		d.probing[s.incarnation] = s
 		return
 	}
-	d.pursued[s.life] = suspicion{}
+	d.probing[s.incarnation] = suspicion{}
 	d.suspects = append(d.suspects, s)
-	d.ring()
+	d.signal()
 }
 
-func (d *detector) ring() {
+func (d *detector) signal() {
 	select {
 	case d.wake <- struct{}{}:
 	default:
@@ -134,7 +134,7 @@ func (d *detector) ring() {
 func (d *detector) run(ctx context.Context) {
 	var group sync.WaitGroup
 	defer group.Wait()
-	slots := make(chan struct{}, maxPursuits)
+	slots := make(chan struct{}, maxProbes)
 	for {
 		select {
 		case <-d.wake:
@@ -155,7 +155,7 @@ func (d *detector) run(ctx context.Context) {
 				return
 			}
 			group.Go(func() {
-				d.pursue(ctx, s)
+				d.investigate(ctx, s)
 				<-slots
 			})
 		}
@@ -164,7 +164,7 @@ func (d *detector) run(ctx context.Context) {
 
 // address returns an incarnation's inter-broker address, or "" if it has ended, is fenced or is
 // shutting down.
-func (d *detector) address(of life) string {
+func (d *detector) address(of incarnation) string {
 	b, ok := d.images.Image().Broker(of.broker)
 	if !ok || b.Epoch != of.epoch || b.Fenced || b.InControlledShutdown {
 		return ""
@@ -178,7 +178,7 @@ func (d *detector) address(of life) string {
 }
 
 // reach dials a broker until it succeeds, for at most reachTime.
-func (d *detector) reach(ctx context.Context, of life) {
+func (d *detector) reach(ctx context.Context, of incarnation) {
 	var addr string
 	for began := time.Now(); ; {
 		if addr = d.address(of); addr == "" {
@@ -205,7 +205,7 @@ func (d *detector) reach(ctx context.Context, of life) {
 	defer d.mu.Unlock()
 	if addr == "" && d.address(of) != "" { // unfenced again by now
 		d.unfenced = append(d.unfenced, of)
-		d.ring()
+		d.signal()
 		return
 	}
 	// It is dialed again when the broker is next unfenced.
@@ -221,7 +221,7 @@ func (d *detector) reach(ctx context.Context, of life) {
 func (d *detector) counts(s suspicion, addr string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.reached[s.life] || s.disconnected && d.known[s.broker] == addr
+	return d.reached[s.incarnation] || s.disconnected && d.known[s.broker] == addr
 }
 
 // postpone keeps the suspicion of a fenced broker until it is unfenced. It returns false if the
@@ -233,20 +233,20 @@ func (d *detector) postpone(s suspicion) bool {
 	if !ok || b.Epoch != s.epoch || !b.Fenced {
 		return false
 	}
-	if next := d.pursued[s.life]; !next.since.IsZero() {
+	if next := d.probing[s.incarnation]; !next.since.IsZero() {
 		s = next
 	}
-	d.early[s.life] = s
-	delete(d.pursued, s.life)
+	d.postponed[s.incarnation] = s
+	delete(d.probing, s.incarnation)
 	return true
 }
 
 // investigate reports a crash if the suspect's listener refuses connections.
-func (d *detector) pursue(ctx context.Context, s suspicion) {
+func (d *detector) investigate(ctx context.Context, s suspicion) {
 	if d.postpone(s) {
 		return
 	}
-	addr := d.address(s.life)
+	addr := d.address(s.incarnation)
 	counts := addr != "" && d.counts(s, addr)
 	pause := refusalPause
 	if s.gone {
@@ -256,8 +256,8 @@ func (d *detector) pursue(ctx context.Context, s suspicion) {
 	d.log.Debug().Int32("broker", int32(s.broker)).Int64("broker_epoch", int64(s.epoch)).Str("endpoint", addr).
 		Bool("reached", counts).Bool("gone", gone).Msg("probed a broker's listener")
 	d.mu.Lock()
-	next := d.pursued[s.life]
-	delete(d.pursued, s.life)
+	next := d.probing[s.incarnation]
+	delete(d.probing, s.incarnation)
 	if !next.since.IsZero() {
 		d.suspectLocked(next)
 	}
@@ -272,7 +272,7 @@ func (d *detector) pursue(ctx context.Context, s suspicion) {
 func (d *detector) suspectAll(img *metadata.Image, predecessor, gone protocol.NodeID, since time.Time) {
 	var suspects []suspicion
 	for b := range img.Brokers() {
-		switch s := (suspicion{life: life{b.ID, b.Epoch}, since: since, gone: b.ID == gone}); {
+		switch s := (suspicion{incarnation: incarnation{b.ID, b.Epoch}, since: since, gone: b.ID == gone}); {
 		case b.Fenced:
 		case b.ID == predecessor:
 			suspects = slices.Insert(suspects, 0, s)

@@ -42,15 +42,15 @@ func (p *ports) shut(addr string, refuses bool) {
 }
 
 // probedWorld is a world with a detector, in which brokers 2 and 3 have joined.
-type evident struct {
+type probedWorld struct {
 	*world
 	*ports
 	two, three protocol.BrokerEpoch
 }
 
-func evidence(t *testing.T, do func(t *testing.T, w *evident)) {
+func evidence(t *testing.T, do func(t *testing.T, w *probedWorld)) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &evident{ports: &ports{refuses: map[string]bool{}}}
+		w := &probedWorld{ports: &ports{refuses: map[string]bool{}}}
 		cfg := testConfig()
 		cfg.Probe, cfg.InterBroker = w.dial, "BROKER"
 		w.world = newWorld(t, cfg)
@@ -63,14 +63,14 @@ func evidence(t *testing.T, do func(t *testing.T, w *evident)) {
 }
 
 // joinAt is like join, for a broker that listens. It publishes the change as replay does.
-func (w *evident) joinAt(id int32, incarnation byte) protocol.BrokerEpoch {
+func (w *probedWorld) joinAt(id int32, incarnation byte) protocol.BrokerEpoch {
 	w.t.Helper()
 	epoch := w.registerAt(id, incarnation, 9092)
 	w.unfence(id, epoch)
 	return epoch
 }
 
-func (w *evident) registerAt(id int32, incarnation byte, port uint16) protocol.BrokerEpoch {
+func (w *probedWorld) registerAt(id int32, incarnation byte, port uint16) protocol.BrokerEpoch {
 	w.t.Helper()
 	before := w.machine.Image()
 	req := registration(id, incarnation)
@@ -87,7 +87,7 @@ func (w *evident) registerAt(id int32, incarnation byte, port uint16) protocol.B
 	return epoch
 }
 
-func (w *evident) unfence(id int32, epoch protocol.BrokerEpoch) {
+func (w *probedWorld) unfence(id int32, epoch protocol.BrokerEpoch) {
 	w.t.Helper()
 	before := w.machine.Image()
 	w.beat(id, epoch)
@@ -95,7 +95,7 @@ func (w *evident) unfence(id int32, epoch protocol.BrokerEpoch) {
 }
 
 // die crashes a broker, so that its listener refuses connections.
-func (w *evident) die(id int32, epoch protocol.BrokerEpoch) {
+func (w *probedWorld) die(id int32, epoch protocol.BrokerEpoch) {
 	w.t.Helper()
 	w.shut(fmt.Sprintf("b%d-BROKER:9092", id), true)
 	w.c.Disconnected(protocol.NodeID(id), epoch)
@@ -105,7 +105,7 @@ func (w *evident) die(id int32, epoch protocol.BrokerEpoch) {
 	}
 }
 
-func (w *evident) beat(id int32, epoch protocol.BrokerEpoch) {
+func (w *probedWorld) beat(id int32, epoch protocol.BrokerEpoch) {
 	w.t.Helper()
 	resp, err := w.c.Heartbeat(beat(id, epoch, w.machine.Image().Offset()), soon()).Wait(w.t.Context())
 	if err != nil || resp.IsFenced {
@@ -114,7 +114,7 @@ func (w *evident) beat(id int32, epoch protocol.BrokerEpoch) {
 }
 
 // publish publishes the changes since an image to the controller.
-func (w *evident) publish(before *metadata.Image) {
+func (w *probedWorld) publish(before *metadata.Image) {
 	w.t.Helper()
 	delta := metadata.NewDelta(before)
 	for b := range w.machine.Image().Brokers() {
@@ -130,14 +130,14 @@ func (w *evident) publish(before *metadata.Image) {
 	w.c.Publish(delta, img)
 }
 
-func (w *evident) fenced(id protocol.NodeID) bool {
+func (w *probedWorld) fenced(id protocol.NodeID) bool {
 	synctest.Wait()
 	b, ok := w.machine.Image().Broker(id)
 	return !ok || b.Fenced
 }
 
 func TestDeadBrokerIsFencedAtOnce(t *testing.T) {
-	evidence(t, func(t *testing.T, w *evident) {
+	evidence(t, func(t *testing.T, w *probedWorld) {
 		if _, err := w.create(4, "t").Wait(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -175,21 +175,21 @@ func mustTopic(t *testing.T, img *metadata.Image, name string) *metadata.Topic {
 }
 
 func TestSuspicionIsCleared(t *testing.T) {
-	for name, meanwhile := range map[string]func(w *evident){
-		"by a heartbeat": func(w *evident) {
+	for name, meanwhile := range map[string]func(w *probedWorld){
+		"by a heartbeat": func(w *probedWorld) {
 			time.Sleep(time.Millisecond)
 			w.beat(2, w.two)
 		},
-		"by its listener": func(w *evident) { w.shut("b2-BROKER:9092", false) },
-		"by its being of an earlier life": func(w *evident) {
+		"by its listener": func(w *probedWorld) { w.shut("b2-BROKER:9092", false) },
+		"because it is of an earlier incarnation": func(w *probedWorld) {
 			w.c.Disconnected(2, w.two-1)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			evidence(t, func(t *testing.T, w *evident) {
+			evidence(t, func(t *testing.T, w *probedWorld) {
 				w.shut("b2-BROKER:9092", true)
 				epoch := w.two
-				if name == "by its being of an earlier life" {
+				if name == "because it is of an earlier incarnation" {
 					epoch--
 				}
 				w.c.Disconnected(2, epoch)
@@ -207,7 +207,7 @@ func TestSuspicionIsCleared(t *testing.T) {
 
 // A refusal counts only from a listener that was reached before, and this one never was.
 func TestUnreachableListenerIsNoEvidence(t *testing.T) {
-	evidence(t, func(t *testing.T, w *evident) {
+	evidence(t, func(t *testing.T, w *probedWorld) {
 		w.shut("b4-BROKER:9092", true)
 		four := w.joinAt(4, 'd')
 		time.Sleep(3 * time.Second)
@@ -231,7 +231,7 @@ func TestUnreachableListenerIsNoEvidence(t *testing.T) {
 
 // A broker crashes as soon as it serves.
 func TestDeathRightAfterUnfencing(t *testing.T) {
-	evidence(t, func(t *testing.T, w *evident) {
+	evidence(t, func(t *testing.T, w *probedWorld) {
 		w.shut("b4-BROKER:9092", true)
 		four := w.joinAt(4, 'd')
 		time.Sleep(100 * time.Millisecond)
@@ -244,12 +244,12 @@ func TestDeathRightAfterUnfencing(t *testing.T) {
 // A broker that has not opened its listener counts as reached if its previous incarnation was, at
 // the same address. Neither the broker nor the controller needs to have seen it unfenced yet.
 func TestDeathBeforeTheListenerOpens(t *testing.T) {
-	for name, die := range map[string]func(w *evident, epoch protocol.BrokerEpoch){
-		"unfenced": func(w *evident, epoch protocol.BrokerEpoch) {
+	for name, die := range map[string]func(w *probedWorld, epoch protocol.BrokerEpoch){
+		"unfenced": func(w *probedWorld, epoch protocol.BrokerEpoch) {
 			w.unfence(2, epoch)
 			w.c.Disconnected(2, epoch)
 		},
-		"while that is committed": func(w *evident, epoch protocol.BrokerEpoch) {
+		"while that is committed": func(w *probedWorld, epoch protocol.BrokerEpoch) {
 			before := w.machine.Image()
 			w.log.Hold()
 			w.c.Heartbeat(beat(2, epoch, before.Offset()), soon())
@@ -263,7 +263,7 @@ func TestDeathBeforeTheListenerOpens(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			evidence(t, func(t *testing.T, w *evident) {
+			evidence(t, func(t *testing.T, w *probedWorld) {
 				w.die(2, w.two)
 				die(w, w.registerAt(2, 'c', 9092))
 				if w.fenced(2) {
@@ -279,21 +279,21 @@ func TestDeathBeforeTheListenerOpens(t *testing.T) {
 }
 
 func TestListenerThatIsNotOpenYetIsNoEvidence(t *testing.T) {
-	for name, suspect := range map[string]func(w *evident, epoch protocol.BrokerEpoch){
-		"at another address": func(w *evident, epoch protocol.BrokerEpoch) { w.c.Disconnected(2, epoch) },
-		"for a new office": func(w *evident, _ protocol.BrokerEpoch) {
+	for name, suspect := range map[string]func(w *probedWorld, epoch protocol.BrokerEpoch){
+		"at another address": func(w *probedWorld, epoch protocol.BrokerEpoch) { w.c.Disconnected(2, epoch) },
+		"for a new active controller": func(w *probedWorld, _ protocol.BrokerEpoch) {
 			w.log.Depose(3)
 			synctest.Wait()
 			w.log.Lead()
 		},
-		"of a broker that has come back": func(w *evident, epoch protocol.BrokerEpoch) {
+		"of a broker that has come back": func(w *probedWorld, epoch protocol.BrokerEpoch) {
 			w.c.Disconnected(2, epoch)
 			time.Sleep(refusalPause / 2)
 			w.beat(2, epoch)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			evidence(t, func(t *testing.T, w *evident) {
+			evidence(t, func(t *testing.T, w *probedWorld) {
 				w.die(2, w.two)
 				port := uint16(9092)
 				if name == "at another address" {
@@ -315,7 +315,7 @@ func TestListenerThatIsNotOpenYetIsNoEvidence(t *testing.T) {
 
 // A suspicion that arises during an investigation is investigated afterwards.
 func TestDeathWhileItIsSuspected(t *testing.T) {
-	evidence(t, func(t *testing.T, w *evident) {
+	evidence(t, func(t *testing.T, w *probedWorld) {
 		w.c.Disconnected(2, w.two) // it is alive, and reconnects
 		time.Sleep(15 * time.Millisecond)
 		w.beat(2, w.two)
@@ -331,7 +331,7 @@ func TestDeathWhileItIsSuspected(t *testing.T) {
 
 // A broker in controlled shutdown closes its listener without being fenced early.
 func TestShutdownIsNoEvidence(t *testing.T) {
-	evidence(t, func(t *testing.T, w *evident) {
+	evidence(t, func(t *testing.T, w *probedWorld) {
 		if _, err := w.create(4, "t").Wait(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -351,8 +351,8 @@ func TestShutdownIsNoEvidence(t *testing.T) {
 
 // A new active controller probes for brokers that crashed with its predecessor, starting on that
 // node.
-func TestNewOfficeFindsTheDead(t *testing.T) {
-	evidence(t, func(t *testing.T, w *evident) {
+func TestNewControllerFindsCrashedBrokers(t *testing.T) {
+	evidence(t, func(t *testing.T, w *probedWorld) {
 		w.shut("b3-BROKER:9092", true)
 		w.ports.mu.Lock()
 		w.dialled = nil
@@ -368,10 +368,10 @@ func TestNewOfficeFindsTheDead(t *testing.T) {
 }
 
 // The broker on a node whose controller was found gone needs no pause between its probes.
-func TestNewOfficeAfterADeath(t *testing.T) {
-	for name, refuses := range map[string]bool{"its broker is gone": true, "its broker lives": false} {
+func TestNewControllerAfterItsPredecessorCrashed(t *testing.T) {
+	for name, refuses := range map[string]bool{"its broker is gone": true, "its broker is alive": false} {
 		t.Run(name, func(t *testing.T) {
-			evidence(t, func(t *testing.T, w *evident) {
+			evidence(t, func(t *testing.T, w *probedWorld) {
 				w.shut("b3-BROKER:9092", refuses)
 				w.log.Depose(3)
 				synctest.Wait()
@@ -389,7 +389,7 @@ func TestNewOfficeAfterADeath(t *testing.T) {
 }
 
 func TestPredecessorIsSuspectedFirst(t *testing.T) {
-	evidence(t, func(t *testing.T, w *evident) {
+	evidence(t, func(t *testing.T, w *probedWorld) {
 		d := newDetector(&w.c.cfg, w.machine, nil, zerolog.Nop())
 		d.suspectAll(w.machine.Image(), 3, protocol.NoNode, time.Now())
 		var order []protocol.NodeID

@@ -14,14 +14,14 @@ import (
 const recoveryWait = 3 * time.Second
 
 // noteLogs records the log report of a heartbeat, or that it has none.
-func (o *office) noteLogs(b *metadata.Broker, report *logreport.Report, received time.Time) {
-	s := o.sessions.touch(b.ID, received)
+func (a *activeState) noteLogs(b *metadata.Broker, report *logreport.Report, received time.Time) {
+	s := a.sessions.touch(b.ID, received)
 	if b.Fenced || s.unfencedSince.IsZero() {
 		s.unfencedSince = received
 	}
-	first := o.c.cfg.Env.Logs.Note(b.ID, b.Epoch, report, received.Sub(s.unfencedSince) >= recoveryWait)
+	first := a.c.cfg.Env.Logs.Note(b.ID, b.Epoch, report, received.Sub(s.unfencedSince) >= recoveryWait)
 	if first && report == nil && !b.Fenced {
-		o.soon(electLeaderless) // elections may have waited for a report from it
+		a.schedule(electLeaderless) // elections may have waited for a report from it
 	}
 }
 

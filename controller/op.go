@@ -23,21 +23,21 @@ type op struct {
 	atomic   bool      // all records are committed or none, however many there are
 	bytes    int       // wire size of the request, if it can be large and may wait
 	// decide runs once, on the loop's goroutine.
-	decide func(o *office) (decision, error)
+	decide func(a *activeState) (decision, error)
 	// tooLate runs instead of decide if the deadline has passed. It may be nil.
-	tooLate func(o *office)
+	tooLate func(a *activeState)
 	// done gets the outcome, once. Size 1: the loop never waits for a waiter.
 	done chan error
 	// begun is set once decide has been called.
 	begun atomic.Bool
 	// heartbeatOf is the sender if this op is a heartbeat, and otherwise zero.
-	heartbeatOf life
+	heartbeatOf incarnation
 	// failed is the outcome of an op whose response waits for earlier records to be committed.
 	failed error
 }
 
 // incarnation is one registration of a broker.
-type life struct {
+type incarnation struct {
 	broker protocol.NodeID
 	epoch  protocol.BrokerEpoch
 }
@@ -58,7 +58,7 @@ type decision struct {
 const maxPrincipal = 256
 
 // wireSize returns the encoded size of a request. It takes a few times as much in memory.
-func weigh(req kmsg.Request) int {
+func wireSize(req kmsg.Request) int {
 	buf, _ := scratch.Get().(*[]byte)
 	if buf == nil {
 		buf = new([]byte)
@@ -104,14 +104,14 @@ type Pending[T any] struct {
 
 // newPending returns an op whose decide sets the value. req counts toward maxQueuedBytes, unless it
 // is nil.
-func newPending[T any](req kmsg.Request, name, by string, deadline time.Time, decide func(o *office, value *T) (decision, error)) *Pending[T] {
+func newPending[T any](req kmsg.Request, name, by string, deadline time.Time, decide func(a *activeState, value *T) (decision, error)) *Pending[T] {
 	p := &Pending[T]{op: &op{
 		name: name, by: by, received: time.Now(), deadline: deadline, done: make(chan error, 1),
 	}}
 	if req != nil {
-		p.op.bytes = weigh(req)
+		p.op.bytes = wireSize(req)
 	}
-	p.op.decide = func(o *office) (decision, error) { return decide(o, &p.value) }
+	p.op.decide = func(a *activeState) (decision, error) { return decide(a, &p.value) }
 	return p
 }
 

@@ -21,19 +21,19 @@ import (
 func (c *Controller) RegisterBroker(req *kmsg.BrokerRegistrationRequest, deadline time.Time) *Pending[protocol.BrokerEpoch] {
 	id := protocol.NodeID(req.BrokerID)
 	var leaving decide.Leaving
-	p := newPending(req, "BrokerRegistration", "", deadline, func(o *office, epoch *protocol.BrokerEpoch) (decision, error) {
+	p := newPending(req, "BrokerRegistration", "", deadline, func(a *activeState, epoch *protocol.BrokerEpoch) (decision, error) {
 		now := time.Now()
-		held := o.holdsRestart(req)
-		records, e, err := decide.RegisterBroker(o.pending, req, held || o.sessions.alive(id, now), c.cfg.Env, &leaving)
+		held := a.holdsRestart(req)
+		records, e, err := decide.RegisterBroker(a.pending, req, held || a.sessions.alive(id, now), c.cfg.Env, &leaving)
 		if err != nil || e < 0 {
 			return decision{records: records, more: err == nil}, err
 		}
 		*epoch = e
-		old, _ := o.pending.Broker(id)
-		previous, served := o.sessions.historyAfter(old, e)
+		old, _ := a.pending.Broker(id)
+		previous, served := a.sessions.historyAfter(old, e)
 		return decision{records: records, then: func(first, last int64) {
-			o.sessions.registered(id, last, int64(e) == first, now)
-			o.sessions.of[id].previous, o.sessions.of[id].served = previous, served
+			a.sessions.registered(id, last, int64(e) == first, now)
+			a.sessions.of[id].previous, a.sessions.of[id].served = previous, served
 			c.logger.Info().Int32("broker", int32(id)).Int64("broker_epoch", int64(e)).Msg("registered broker")
 		}}, nil
 	})
@@ -55,54 +55,54 @@ func (c *Controller) Heartbeat(req *kmsg.BrokerHeartbeatRequest, deadline time.T
 	}
 	// A heartbeat does not count toward maxQueuedBytes, so that large queued requests cannot expire
 	// a session.
-	p = newPending(nil, "BrokerHeartbeat", "", deadline, func(o *office, resp **kmsg.BrokerHeartbeatResponse) (decision, error) {
-		if b, ok := o.pending.Broker(id); ok && int64(b.Epoch) == req.BrokerEpoch {
-			o.noteLogs(b, logs, p.op.received)
+	p = newPending(nil, "BrokerHeartbeat", "", deadline, func(a *activeState, resp **kmsg.BrokerHeartbeatResponse) (decision, error) {
+		if b, ok := a.pending.Broker(id); ok && int64(b.Epoch) == req.BrokerEpoch {
+			a.noteLogs(b, logs, p.op.received)
 		}
-		d, err := c.heartbeat(o, req, report, p.op.received, resp)
+		d, err := c.heartbeat(a, req, report, p.op.received, resp)
 		if err == nil && logs != nil {
-			o.sessions.ack(id).Tag(&(*resp).UnknownTags)
+			a.sessions.ack(id).Tag(&(*resp).UnknownTags)
 		}
 		return d, err
 	})
-	p.op.heartbeatOf = life{id, protocol.BrokerEpoch(req.BrokerEpoch)}
+	p.op.heartbeatOf = incarnation{id, protocol.BrokerEpoch(req.BrokerEpoch)}
 	// A heartbeat that is too late for a decision still shows that the broker is alive.
-	p.op.tooLate = func(o *office) {
-		if b, ok := o.pending.Broker(id); ok && int64(b.Epoch) == req.BrokerEpoch {
-			o.sessions.touch(id, p.op.received)
+	p.op.tooLate = func(a *activeState) {
+		if b, ok := a.pending.Broker(id); ok && int64(b.Epoch) == req.BrokerEpoch {
+			a.sessions.touch(id, p.op.received)
 		}
 	}
 	c.submit(p.op)
 	return p
 }
 
-func (c *Controller) heartbeat(o *office, req *kmsg.BrokerHeartbeatRequest, report *liveness.Report, received time.Time, resp **kmsg.BrokerHeartbeatResponse) (decision, error) {
+func (c *Controller) heartbeat(a *activeState, req *kmsg.BrokerHeartbeatRequest, report *liveness.Report, received time.Time, resp **kmsg.BrokerHeartbeatResponse) (decision, error) {
 	id := protocol.NodeID(req.BrokerID)
 	var progress decide.Progress
-	if known, ok := o.sessions.of[id]; ok {
+	if known, ok := a.sessions.of[id]; ok {
 		progress = known.progress
 	}
 	if report != nil && report.DiskHang > 0 {
 		progress.FenceReason = diskHangs(*report)
 	}
-	records, r, err := decide.Heartbeat(o.pending, req, progress, c.cfg.Env)
+	records, r, err := decide.Heartbeat(a.pending, req, progress, c.cfg.Env)
 	if err != nil {
 		return decision{}, err
 	}
 	*resp = r
-	session := o.sessions.touch(id, received)
+	session := a.sessions.touch(id, received)
 	if report != nil {
-		o.noteReport(life{id, protocol.BrokerEpoch(req.BrokerEpoch)}, *report, received)
+		a.noteReport(incarnation{id, protocol.BrokerEpoch(req.BrokerEpoch)}, *report, received)
 	}
-	before, _ := o.pending.Broker(id)
+	before, _ := a.pending.Broker(id)
 	return decision{records: records, then: func(_, last int64) {
-		after, _ := o.pending.Broker(id)
+		after, _ := a.pending.Broker(id)
 		if after.InControlledShutdown && !after.Fenced {
 			session.progress.ShutDown = last
 		}
 		if before.Fenced && !after.Fenced {
 			session.served = true
-			o.soon(electLeaderless) // the elections may be too many for this op
+			a.schedule(electLeaderless) // the elections may be too many for this op
 		}
 		if before.Fenced != after.Fenced || before.InControlledShutdown != after.InControlledShutdown {
 			c.logger.Info().Int32("broker", int32(id)).Bool("fenced", after.Fenced).
@@ -116,14 +116,14 @@ func (c *Controller) heartbeat(o *office, req *kmsg.BrokerHeartbeatRequest, repo
 
 // AssignReplicasToDirs records the directories that a broker reports for its replicas.
 func (c *Controller) AssignReplicasToDirs(req *kmsg.AssignReplicasToDirsRequest, deadline time.Time) *Pending[*kmsg.AssignReplicasToDirsResponse] {
-	p := newPending(req, "AssignReplicasToDirs", "", deadline, func(o *office, resp **kmsg.AssignReplicasToDirsResponse) (decision, error) {
-		records, r, err := decide.AssignReplicasToDirs(o.pending, req, c.cfg.Env)
+	p := newPending(req, "AssignReplicasToDirs", "", deadline, func(a *activeState, resp **kmsg.AssignReplicasToDirsResponse) (decision, error) {
+		records, r, err := decide.AssignReplicasToDirs(a.pending, req, c.cfg.Env)
 		// A broker that cannot report its logs requests no election for a replica on a new disk.
 		if slices.ContainsFunc(records, func(rec record.Record) bool {
 			change, ok := rec.(*record.PartitionChange)
 			return ok && change.Directories != nil && change.LastKnownELR != nil
 		}) {
-			o.soon(electLeaderless)
+			a.schedule(electLeaderless)
 		}
 		*resp = r
 		return decision{records: records}, err
@@ -135,11 +135,11 @@ func (c *Controller) AssignReplicasToDirs(req *kmsg.AssignReplicasToDirsRequest,
 // UnregisterBroker removes a broker's registration.
 func (c *Controller) UnregisterBroker(id protocol.NodeID, by string, deadline time.Time) *Pending[struct{}] {
 	var leaving decide.Leaving
-	p := newPending(nil, "UnregisterBroker", by, deadline, func(o *office, _ *struct{}) (decision, error) {
-		records, more, err := decide.UnregisterBroker(o.pending, id, c.cfg.Env, &leaving)
+	p := newPending(nil, "UnregisterBroker", by, deadline, func(a *activeState, _ *struct{}) (decision, error) {
+		records, more, err := decide.UnregisterBroker(a.pending, id, c.cfg.Env, &leaving)
 		return decision{records: records, more: more, then: func(_, _ int64) {
 			if !more {
-				delete(o.sessions.of, id)
+				delete(a.sessions.of, id)
 			}
 		}}, err
 	})
@@ -149,8 +149,8 @@ func (c *Controller) UnregisterBroker(id protocol.NodeID, by string, deadline ti
 
 // RegisterController registers a controller.
 func (c *Controller) RegisterController(req *kmsg.ControllerRegistrationRequest, deadline time.Time) *Pending[struct{}] {
-	p := newPending(req, "ControllerRegistration", "", deadline, func(o *office, _ *struct{}) (decision, error) {
-		records, err := decide.RegisterController(o.pending, req)
+	p := newPending(req, "ControllerRegistration", "", deadline, func(a *activeState, _ *struct{}) (decision, error) {
+		records, err := decide.RegisterController(a.pending, req)
 		return decision{records: records}, err
 	})
 	c.submit(p.op)
@@ -159,8 +159,8 @@ func (c *Controller) RegisterController(req *kmsg.ControllerRegistrationRequest,
 
 // AllocateProducerIDs allocates a block of producer IDs.
 func (c *Controller) AllocateProducerIDs(req *kmsg.AllocateProducerIDsRequest, deadline time.Time) *Pending[*kmsg.AllocateProducerIDsResponse] {
-	p := newPending(nil, "AllocateProducerIds", "", deadline, func(o *office, resp **kmsg.AllocateProducerIDsResponse) (decision, error) {
-		records, r, err := decide.AllocateProducerIDs(o.pending, req)
+	p := newPending(nil, "AllocateProducerIds", "", deadline, func(a *activeState, resp **kmsg.AllocateProducerIDsResponse) (decision, error) {
+		records, r, err := decide.AllocateProducerIDs(a.pending, req)
 		*resp = r
 		return decision{records: records}, err
 	})
@@ -183,8 +183,8 @@ func (c *Controller) CreateTopics(req *kmsg.CreateTopicsRequest, by string, dead
 
 // CreateTopicsWithin is CreateTopics under a client's mutation quota.
 func (c *Controller) CreateTopicsWithin(admit decide.Admit, req *kmsg.CreateTopicsRequest, by string, deadline time.Time) *Pending[Change[*kmsg.CreateTopicsResponse]] {
-	return change(c, req, "CreateTopics", by, deadline, func(o *office) ([]record.Record, *kmsg.CreateTopicsResponse) {
-		return decide.CreateTopics(o.pending, req, c.envWith(admit))
+	return change(c, req, "CreateTopics", by, deadline, func(a *activeState) ([]record.Record, *kmsg.CreateTopicsResponse) {
+		return decide.CreateTopics(a.pending, req, c.envWith(admit))
 	})
 }
 
@@ -195,8 +195,8 @@ func (c *Controller) DeleteTopics(req *kmsg.DeleteTopicsRequest, by string, dead
 
 // DeleteTopicsWithin is DeleteTopics under a client's mutation quota.
 func (c *Controller) DeleteTopicsWithin(admit decide.Admit, req *kmsg.DeleteTopicsRequest, by string, deadline time.Time) *Pending[Change[*kmsg.DeleteTopicsResponse]] {
-	return change(c, req, "DeleteTopics", by, deadline, func(o *office) ([]record.Record, *kmsg.DeleteTopicsResponse) {
-		return decide.DeleteTopics(o.pending, req, c.envWith(admit))
+	return change(c, req, "DeleteTopics", by, deadline, func(a *activeState) ([]record.Record, *kmsg.DeleteTopicsResponse) {
+		return decide.DeleteTopics(a.pending, req, c.envWith(admit))
 	})
 }
 
@@ -207,8 +207,8 @@ func (c *Controller) CreatePartitions(req *kmsg.CreatePartitionsRequest, by stri
 
 // CreatePartitionsWithin is CreatePartitions under a client's mutation quota.
 func (c *Controller) CreatePartitionsWithin(admit decide.Admit, req *kmsg.CreatePartitionsRequest, by string, deadline time.Time) *Pending[Change[*kmsg.CreatePartitionsResponse]] {
-	return change(c, req, "CreatePartitions", by, deadline, func(o *office) ([]record.Record, *kmsg.CreatePartitionsResponse) {
-		return decide.CreatePartitions(o.pending, req, c.envWith(admit))
+	return change(c, req, "CreatePartitions", by, deadline, func(a *activeState) ([]record.Record, *kmsg.CreatePartitionsResponse) {
+		return decide.CreatePartitions(a.pending, req, c.envWith(admit))
 	})
 }
 
@@ -218,11 +218,11 @@ func (c *Controller) envWith(admit decide.Admit) decide.Env {
 	return env
 }
 
-func change[R any](c *Controller, req kmsg.Request, name, by string, deadline time.Time, run func(o *office) ([]record.Record, R)) *Pending[Change[R]] {
-	p := newPending(req, name, by, deadline, func(o *office, answer *Change[R]) (decision, error) {
-		records, resp := run(o)
-		answer.Response, answer.Offset = resp, -1
-		return decision{records: records, then: func(_, last int64) { answer.Offset = last }}, nil
+func change[R any](c *Controller, req kmsg.Request, name, by string, deadline time.Time, run func(a *activeState) ([]record.Record, R)) *Pending[Change[R]] {
+	p := newPending(req, name, by, deadline, func(a *activeState, result *Change[R]) (decision, error) {
+		records, resp := run(a)
+		result.Response, result.Offset = resp, -1
+		return decision{records: records, then: func(_, last int64) { result.Offset = last }}, nil
 	})
 	p.op.atomic = true
 	c.submit(p.op)

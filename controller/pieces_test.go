@@ -73,21 +73,21 @@ type operation struct {
 	victim  protocol.NodeID // it has left all ISRs when the operation is done
 	prepare func(w *pieces)
 	// request requests the operation. Its sender repeats that until it is done.
-	ask  func(w *pieces)
-	done func(w *pieces) bool
+	request func(w *pieces)
+	done    func(w *pieces) bool
 }
 
 var operations = []operation{
 	{
 		name: "fence", victim: 2,
 		prepare: func(w *pieces) { w.silent = []int32{2} },
-		ask:     func(w *pieces) { w.live() },
+		request: func(w *pieces) { w.live() },
 		done:    func(w *pieces) bool { return w.broker(2).Fenced },
 	},
 	{
 		name: "controlled shutdown", victim: 2,
 		prepare: func(w *pieces) { w.silent = []int32{2} },
-		ask: func(w *pieces) {
+		request: func(w *pieces) {
 			leave := beat(2, w.epochs[2], w.machine.Image().Offset())
 			leave.WantShutdown = true
 			p := w.c.Heartbeat(leave, soon())
@@ -105,7 +105,7 @@ var operations = []operation{
 	},
 	{
 		name: "unregistration", victim: 2,
-		ask: func(w *pieces) {
+		request: func(w *pieces) {
 			w.c.UnregisterBroker(2, "", soon())
 			w.silent = []int32{2}
 			w.live()
@@ -123,7 +123,7 @@ var operations = []operation{
 			w.log.Lead()
 			synctest.Wait()
 		},
-		ask: func(w *pieces) {
+		request: func(w *pieces) {
 			w.c.RegisterBroker(registration(1, 'z'), soon())
 			w.live()
 		},
@@ -140,7 +140,7 @@ var operations = []operation{
 				w.t.Fatalf("%d partitions without a leader", led)
 			}
 		},
-		ask: func(w *pieces) { w.silent = []int32{1, 2}; w.live() },
+		request: func(w *pieces) { w.silent = []int32{1, 2}; w.live() },
 		// The last in-sync replica is eligible, which may have been another broker.
 		done: func(w *pieces) bool {
 			if w.broker(3).Fenced {
@@ -169,7 +169,7 @@ func TestOperationsComeInPieces(t *testing.T) {
 					if i > 60 {
 						t.Fatal("it does not come to an end")
 					}
-					of.ask(w)
+					of.request(w)
 				}
 				of.check(w)
 				batches := w.machine.take()
@@ -201,7 +201,7 @@ func (of *operation) check(w *pieces) {
 
 // The controller fails over after each of the batches in turn, and the next one reaches the same
 // result.
-func TestNextOfficeFinishesOperations(t *testing.T) {
+func TestNextControllerFinishesOperations(t *testing.T) {
 	for _, of := range operations {
 		for committed := range 4 {
 			t.Run(fmt.Sprintf("%s, %d batches", of.name, committed), func(t *testing.T) {
@@ -229,7 +229,7 @@ func TestNextOfficeFinishesOperations(t *testing.T) {
 						if i > 60 {
 							t.Fatal("it does not come to an end")
 						}
-						of.ask(w)
+						of.request(w)
 					}
 					of.check(w)
 				})
@@ -244,7 +244,7 @@ func (w *pieces) untilHeld(of *operation) {
 		if i > 60 {
 			w.t.Fatal("nothing is proposed")
 		}
-		of.ask(w)
+		of.request(w)
 	}
 }
 
@@ -260,14 +260,14 @@ func TestLargeRequestsAreAllOrNothing(t *testing.T) {
 		fill(t, w.c, crowd(partitions))
 		move := kmsg.NewPtrAlterPartitionAssignmentsRequest()
 		for topic := range w.machine.Image().Topics() {
-			asked := kmsg.NewAlterPartitionAssignmentsRequestTopic()
-			asked.Topic = topic.Name
+			requested := kmsg.NewAlterPartitionAssignmentsRequestTopic()
+			requested.Topic = topic.Name
 			for p := range topic.Partitions() {
 				part := kmsg.NewAlterPartitionAssignmentsRequestTopicPartition()
 				part.Partition, part.Replicas = p.ID, protocol.Int32s([]protocol.NodeID{p.Replicas[2], p.Replicas[1], p.Replicas[0]})
-				asked.Partitions = append(asked.Partitions, part)
+				requested.Partitions = append(requested.Partitions, part)
 			}
-			move.Topics = append(move.Topics, asked)
+			move.Topics = append(move.Topics, requested)
 		}
 		moved := func() (n int) {
 			for topic := range w.machine.Image().Topics() {

@@ -13,8 +13,8 @@ import (
 
 // AlterPartition decides the ISRs that a broker proposes for the partitions that it leads.
 func (c *Controller) AlterPartition(req *kmsg.AlterPartitionRequest, deadline time.Time) *Pending[*kmsg.AlterPartitionResponse] {
-	p := newPending(req, "AlterPartition", "", deadline, func(o *office, resp **kmsg.AlterPartitionResponse) (decision, error) {
-		records, r, err := decide.AlterPartition(o.pending, req, c.cfg.Env)
+	p := newPending(req, "AlterPartition", "", deadline, func(a *activeState, resp **kmsg.AlterPartitionResponse) (decision, error) {
+		records, r, err := decide.AlterPartition(a.pending, req, c.cfg.Env)
 		*resp = r
 		return decision{records: records}, err
 	})
@@ -25,10 +25,10 @@ func (c *Controller) AlterPartition(req *kmsg.AlterPartitionRequest, deadline ti
 // ElectLeaders runs the elections that an administrator requests. The records of the request need
 // not be atomic.
 func (c *Controller) ElectLeaders(req *kmsg.ElectLeadersRequest, by string, deadline time.Time) *Pending[Change[*kmsg.ElectLeadersResponse]] {
-	p := newPending(req, "ElectLeaders", by, deadline, func(o *office, answer *Change[*kmsg.ElectLeadersResponse]) (decision, error) {
-		records, resp, err := decide.ElectLeaders(o.pending, req, c.cfg.Env)
-		answer.Response, answer.Offset = resp, -1
-		return decision{records: records, then: func(_, last int64) { answer.Offset = last }}, err
+	p := newPending(req, "ElectLeaders", by, deadline, func(a *activeState, result *Change[*kmsg.ElectLeadersResponse]) (decision, error) {
+		records, resp, err := decide.ElectLeaders(a.pending, req, c.cfg.Env)
+		result.Response, result.Offset = resp, -1
+		return decision{records: records, then: func(_, last int64) { result.Offset = last }}, err
 	})
 	c.submit(p.op)
 	return p
@@ -36,15 +36,15 @@ func (c *Controller) ElectLeaders(req *kmsg.ElectLeadersRequest, by string, dead
 
 // AlterPartitionReassignments starts or cancels reassignments.
 func (c *Controller) AlterPartitionReassignments(req *kmsg.AlterPartitionAssignmentsRequest, by string, deadline time.Time) *Pending[Change[*kmsg.AlterPartitionAssignmentsResponse]] {
-	return change(c, req, "AlterPartitionReassignments", by, deadline, func(o *office) ([]record.Record, *kmsg.AlterPartitionAssignmentsResponse) {
-		return decide.AlterPartitionReassignments(o.pending, req, c.cfg.Env)
+	return change(c, req, "AlterPartitionReassignments", by, deadline, func(a *activeState) ([]record.Record, *kmsg.AlterPartitionAssignmentsResponse) {
+		return decide.AlterPartitionReassignments(a.pending, req, c.cfg.Env)
 	})
 }
 
 // ListPartitionReassignments lists the reassignments in progress.
 func (c *Controller) ListPartitionReassignments(req *kmsg.ListPartitionReassignmentsRequest, deadline time.Time) *Pending[*kmsg.ListPartitionReassignmentsResponse] {
-	p := newPending(req, "ListPartitionReassignments", "", deadline, func(o *office, resp **kmsg.ListPartitionReassignmentsResponse) (decision, error) {
-		*resp = decide.ListPartitionReassignments(o.pending, req)
+	p := newPending(req, "ListPartitionReassignments", "", deadline, func(a *activeState, resp **kmsg.ListPartitionReassignmentsResponse) (decision, error) {
+		*resp = decide.ListPartitionReassignments(a.pending, req)
 		return decision{}, nil
 	})
 	c.submit(p.op)

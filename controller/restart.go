@@ -14,19 +14,19 @@ import (
 // controller granted expire, and stays eligible to lead. This node's own broker normally
 // registers without waiting for that. On a lone voter, which is what a recovery leaves,
 // holdsRestart reports that it must wait while another broker is unaccounted for.
-func (o *office) holdsRestart(req *kmsg.BrokerRegistrationRequest) bool {
+func (a *activeState) holdsRestart(req *kmsg.BrokerRegistrationRequest) bool {
 	id := protocol.NodeID(req.BrokerID)
-	b, known := o.pending.Broker(id)
-	lease := o.sessions.of[id]
+	b, known := a.pending.Broker(id)
+	lease := a.sessions.of[id]
 	if !known || b.Fenced || lease == nil || !lease.granted || int64(b.Epoch) != req.PreviousBrokerEpoch {
 		return false
 	}
 	lease.restarted = true
-	if len(o.c.log.Status().Voters) != 1 {
+	if len(a.c.log.Status().Voters) != 1 {
 		return false
 	}
-	for other := range o.pending.Brokers() {
-		if s := o.sessions.of[other.ID]; s != nil && s.granted && !s.restarted && !other.Fenced {
+	for other := range a.pending.Brokers() {
+		if s := a.sessions.of[other.ID]; s != nil && s.granted && !s.restarted && !other.Fenced {
 			return true
 		}
 	}

@@ -26,11 +26,11 @@ const recordOverhead = 24
 
 // round holds the batches that were decided together. They are proposed one after another.
 type round struct {
-	batches []*proposal
-	next    int64 // offset of the next record
-	sealed  bool  // the next record starts a new batch
-	over    bool  // one of its ops continues in the next round
-	scratch []byte
+	batches   []*proposal
+	next      int64 // offset of the next record
+	sealed    bool  // the next record starts a new batch
+	continues bool  // one of its ops continues in the next round
+	scratch   []byte
 }
 
 // proposal is one batch and the ops that wait for it.
@@ -49,7 +49,7 @@ func (p *proposal) takes(level feature.Level, records, bytes int) bool {
 
 // full reports whether the round should take no further op.
 func (r *round) full() bool {
-	return r.over || len(r.batches) > 1 || r.sealed || len(r.batches) == 1 && !r.last().takes(r.last().level, 1, recordOverhead)
+	return r.continues || len(r.batches) > 1 || r.sealed || len(r.batches) == 1 && !r.last().takes(r.last().level, 1, recordOverhead)
 }
 
 func (r *round) empty() bool { return len(r.batches) == 0 }
@@ -124,7 +124,7 @@ func (r *round) push(level feature.Level, rec record.Record, bytes int) {
 // records.
 func (r *round) addControl(o *op, records []record.Control, besides bool) {
 	if besides {
-		r.unanswered()
+		r.detachLast()
 	}
 	r.batches = append(r.batches, &proposal{first: r.next, control: records, ops: []*op{o}})
 	r.next += int64(len(records))
@@ -133,7 +133,7 @@ func (r *round) addControl(o *op, records []record.Control, besides bool) {
 
 // detachLast removes the last added op from its batch, so that the batch's commit does not complete
 // it.
-func (r *round) unanswered() {
+func (r *round) detachLast() {
 	last := r.last()
 	last.ops = last.ops[:len(last.ops)-1]
 }

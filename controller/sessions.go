@@ -96,10 +96,10 @@ func (s *sessions) alive(id protocol.NodeID, now time.Time) bool {
 
 // registered starts a broker's session with its registration record at offset. If the same
 // incarnation registered again, the session continues.
-func (s *sessions) registered(id protocol.NodeID, offset int64, newLife bool, now time.Time) {
+func (s *sessions) registered(id protocol.NodeID, offset int64, newIncarnation bool, now time.Time) {
 	s.excusePauses()
 	shutDown := int64(-1)
-	if b, ok := s.of[id]; ok && !newLife {
+	if b, ok := s.of[id]; ok && !newIncarnation {
 		shutDown = b.progress.ShutDown
 	}
 	s.of[id] = &session{heard: now, progress: decide.Progress{Registered: offset, ShutDown: shutDown, Leaving: new(decide.Leaving)}}
@@ -171,7 +171,7 @@ func (s *sessions) confirmExpiry(id protocol.NodeID, heard, now time.Time) bool 
 
 // confirmCrash reports whether there has been no heartbeat from a suspect since it was suspected.
 // heard is the arrival time of a heartbeat that is still queued.
-func (s *sessions) confirmEnd(of suspicion, heard time.Time) bool {
+func (s *sessions) confirmCrash(of suspicion, heard time.Time) bool {
 	lease, ok := s.of[of.broker]
 	return ok && !lease.heard.After(of.since) && !heard.After(of.since)
 }

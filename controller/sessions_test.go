@@ -52,7 +52,7 @@ func TestSessionTimeout(t *testing.T) {
 
 // A commit that takes longer than a session does not fence the brokers whose
 // heartbeats wait behind it.
-func TestSlowCommitFencesNobody(t *testing.T) {
+func TestSlowCommitFencesNoBroker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, testConfig())
 		defer w.stop()
@@ -204,7 +204,7 @@ func TestUnfencedOnABusyLog(t *testing.T) {
 
 // Other changes during a controlled shutdown, and the broker's own heartbeats, do not raise the
 // offset that it must replay (regression B203).
-func TestShutdownIsNotPutOff(t *testing.T) {
+func TestShutdownIsNotPostponed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, testConfig())
 		defer w.stop()

@@ -27,8 +27,8 @@ const (
 )
 
 // noteReport records the report of a heartbeat, and queues the evictions that it justifies.
-func (o *office) noteReport(from life, report liveness.Report, received time.Time) {
-	s := o.sessions
+func (a *activeState) noteReport(from incarnation, report liveness.Report, received time.Time) {
+	s := a.sessions
 	if received.Sub(s.lastReport) > reportLifetime {
 		s.listeningSince = received
 	}
@@ -36,11 +36,11 @@ func (o *office) noteReport(from life, report liveness.Report, received time.Tim
 	sender := s.of[from.broker]
 	sender.report, sender.reported = report, received
 	if report.DiskHang > 0 {
-		o.queueEviction(from, false, func() (string, bool) { return diskHangs(sender.report), sender.report.DiskHang > 0 })
+		a.queueEviction(from, false, func() (string, bool) { return diskHangs(sender.report), sender.report.DiskHang > 0 })
 	}
 	for _, peer := range report.Silent {
-		of := life{peer.ID, peer.Epoch}
-		o.queueEviction(of, true, func() (string, bool) { return o.silence(of, time.Now()) })
+		of := incarnation{peer.ID, peer.Epoch}
+		a.queueEviction(of, true, func() (string, bool) { return a.silence(of, time.Now()) })
 	}
 }
 
@@ -49,15 +49,15 @@ func diskHangs(r liveness.Report) string {
 }
 
 // silence reports whether enough nodes agree that a broker is silent, and describes the evidence.
-func (o *office) silence(of life, now time.Time) (string, bool) {
-	s := o.sessions
+func (a *activeState) silence(of incarnation, now time.Time) (string, bool) {
+	s := a.sessions
 	heard := s.of[of.broker].heard
-	if now.Sub(heard) < missedHeartbeats || now.Sub(s.listeningSince) < missedHeartbeats || !o.c.heardInQueue(of).IsZero() {
+	if now.Sub(heard) < missedHeartbeats || now.Sub(s.listeningSince) < missedHeartbeats || !a.c.queuedHeartbeat(of).IsZero() {
 		return "", false
 	}
 	var witnesses []protocol.NodeID
 	reporting := 0
-	for b := range o.pending.Brokers() {
+	for b := range a.pending.Brokers() {
 		other := s.of[b.ID]
 		if other == nil || b.Fenced || b.ID == of.broker || now.Sub(other.reported) > reportLifetime {
 			continue
@@ -77,41 +77,41 @@ func (o *office) silence(of life, now time.Time) (string, bool) {
 
 // queueEviction queues the eviction of a broker if there is evidence. The evidence must
 // still hold at each of its decisions.
-func (o *office) queueEviction(of life, fence bool, evidence func() (why string, ok bool)) {
-	session := o.sessions.of[of.broker]
+func (a *activeState) queueEviction(of incarnation, fence bool, evidence func() (why string, ok bool)) {
+	session := a.sessions.of[of.broker]
 	holds := func() (string, bool) {
-		if b, ok := o.pending.Broker(of.broker); !ok || b.Epoch != of.epoch || b.Fenced {
+		if b, ok := a.pending.Broker(of.broker); !ok || b.Epoch != of.epoch || b.Fenced {
 			return "", false
 		}
 		return evidence()
 	}
-	if session == nil || !o.c.cfg.EarlyFencing || time.Since(session.evicted) < evictionInterval {
+	if session == nil || !a.c.cfg.EarlyFencing || time.Since(session.evicted) < evictionInterval {
 		return
 	}
 	if _, ok := holds(); !ok {
 		return
 	}
 	session.evicted = time.Now()
-	evict := o.ownOp("Evict", nil)
-	evict.decide = func(*office) (decision, error) {
+	evict := a.ownOp("Evict", nil)
+	evict.decide = func(*activeState) (decision, error) {
 		why, ok := holds()
 		if !ok {
 			return decision{}, nil
 		}
-		e := decide.Evict(o.pending, of.broker, why, fence, o.c.cfg.Env)
+		e := decide.Evict(a.pending, of.broker, why, fence, a.c.cfg.Env)
 		session.evicted = time.Now()
 		if e.Fenced {
-			o.c.fencedBy.silence.Add(1)
+			a.c.fencedBy.silence.Add(1)
 		}
 		if len(e.Records) > 0 {
 			level := zerolog.WarnLevel
-			if _, ok := o.pending.Controller(of.broker); ok {
+			if _, ok := a.pending.Controller(of.broker); ok {
 				level = zerolog.InfoLevel // Raft logs the one warning about a combined node
 			}
-			o.c.logger.WithLevel(level).Int32("broker", int32(of.broker)).Str("evidence", why).Int("kept", e.Kept).Bool("fenced", e.Fenced).
+			a.c.logger.WithLevel(level).Int32("broker", int32(of.broker)).Str("evidence", why).Int("kept", e.Kept).Bool("fenced", e.Fenced).
 				Bool("more", e.More).Msg("evicted a broker from its partitions before its session expired")
 		}
 		return decision{records: e.Records, more: e.More}, nil
 	}
-	o.c.submit(evict)
+	a.c.submit(evict)
 }

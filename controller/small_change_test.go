@@ -41,7 +41,7 @@ func brokerDir(id protocol.NodeID) protocol.UUID { return protocol.UUID{'D', byt
 // fill commits records without a decision.
 func fill(tb testing.TB, c *Controller, records []record.Record) {
 	tb.Helper()
-	p := newPending(nil, "fill", "", time.Time{}, func(*office, *struct{}) (decision, error) {
+	p := newPending(nil, "fill", "", time.Time{}, func(*activeState, *struct{}) (decision, error) {
 		return decision{records: records}, nil
 	})
 	c.submit(p.op)

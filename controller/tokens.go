@@ -46,8 +46,8 @@ func changeToken[R any](
 	c *Controller, req kmsg.Request, principal, by string, deadline time.Time,
 	run func(*metadata.Image, decide.TokenRequest) ([]record.Record, R, error),
 ) *Pending[R] {
-	p := newPending(req, kmsg.NameForKey(req.Key()), by, deadline, func(o *office, result *R) (d decision, err error) {
-		d.records, *result, err = run(o.pending, decide.TokenRequest{Principal: principal, NowMs: time.Now().UnixMilli()})
+	p := newPending(req, kmsg.NameForKey(req.Key()), by, deadline, func(a *activeState, result *R) (d decision, err error) {
+		d.records, *result, err = run(a.pending, decide.TokenRequest{Principal: principal, NowMs: time.Now().UnixMilli()})
 		return d, err
 	})
 	c.submit(p.op)

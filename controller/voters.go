@@ -119,15 +119,15 @@ func (c *Controller) AddVoter(ctx context.Context, added record.Voter, by string
 	if !awaitMembers(follows, func() (bool, <-chan struct{}) { return caughtUp(), nil }) {
 		return lagging
 	}
-	guest, ok := RaftVoter(added, v.Listener)
+	invited, ok := RaftVoter(added, v.Listener)
 	if !ok {
 		return protocol.Errorf(protocol.ErrInvalidRequest, "%s has no listeners", key)
 	}
-	c.logger.Info().Str("voter", key).Str("endpoint", guest.Endpoint).Msg("adding a voter: replicating as a non-voter until caught up")
-	v.Members.Invite(guest)
-	defer v.Members.Uninvite(guest)
+	c.logger.Info().Str("voter", key).Str("endpoint", invited.Endpoint).Msg("adding a voter: replicating as a non-voter until caught up")
+	v.Members.Invite(invited)
+	defer v.Members.Uninvite(invited)
 	if !awaitMembers(ctx, func() (bool, <-chan struct{}) {
-		m, changed := v.Members.Member(guest)
+		m, changed := v.Members.Member(invited)
 		return m.Member && m.CaughtUp || !c.leads(), changed
 	}) {
 		return lagging
@@ -135,10 +135,10 @@ func (c *Controller) AddVoter(ctx context.Context, added record.Voter, by string
 	if !c.leads() {
 		return protocol.ErrNotController
 	}
-	low, high, err := v.Supports(ctx, guest.Endpoint)
+	low, high, err := v.Supports(ctx, invited.Endpoint)
 	switch {
 	case err != nil:
-		c.logger.Warn().Err(err).Str("voter", key).Str("endpoint", guest.Endpoint).Msg("the controller being added as a voter is not responding")
+		c.logger.Warn().Err(err).Str("voter", key).Str("endpoint", invited.Endpoint).Msg("the controller being added as a voter is not responding")
 		return protocol.Errorf(protocol.ErrRequestTimedOut, "New voter %s is not ready to receive requests", key)
 	case quorum.Version < low || quorum.Version > high:
 		return protocol.Errorf(protocol.ErrInvalidRequest,
@@ -153,7 +153,7 @@ func (c *Controller) AddVoter(ctx context.Context, added record.Voter, by string
 	c.logger.Info().Str("voter", key).Msg("added a voter")
 	// The change is committed, so it succeeds even if Raft has not promoted the node yet.
 	awaitMembers(ctx, func() (bool, <-chan struct{}) {
-		m, changed := v.Members.Member(guest)
+		m, changed := v.Members.Member(invited)
 		return m.Votes, changed
 	})
 	return nil
@@ -202,13 +202,13 @@ func (c *Controller) RemoveVoter(ctx context.Context, id protocol.NodeID, direct
 }
 
 // majorityTimeout is how long the voters have to show that they are alive.
-const answerTime = 2 * time.Second
+const majorityTimeout = 2 * time.Second
 
 // awaitMajority waits for new responses from a majority of the given voters. Without one, the
 // quorum could commit nothing more. Kafka writes such a voter set and then hangs, because it is
 // never committed.
 func (c *Controller) awaitMajority(ctx context.Context, voters *record.Voters, gone string) error {
-	ctx, cancel := context.WithTimeout(ctx, answerTime)
+	ctx, cancel := context.WithTimeout(ctx, majorityTimeout)
 	defer cancel()
 	since := time.Now().UnixMilli()
 	var live int
@@ -251,7 +251,7 @@ func (c *Controller) UpdateVoter(ctx context.Context, updated record.Voter) erro
 // writeVoters commits the voters that change derives from those in the log.
 func (c *Controller) writeVoters(ctx context.Context, name, by string, change func(snapshot.Quorum) (*record.Voters, error)) error {
 	deadline, _ := ctx.Deadline()
-	p := newPending(nil, name, by, deadline, func(*office, *struct{}) (decision, error) {
+	p := newPending(nil, name, by, deadline, func(*activeState, *struct{}) (decision, error) {
 		voters, err := change(c.cfg.Voters.Quorum())
 		if err != nil {
 			return decision{}, err

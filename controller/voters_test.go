@@ -61,7 +61,7 @@ func (m *members) Directory(id protocol.NodeID) (protocol.UUID, bool) {
 	return protocol.UUID{byte(id)}, id != 3
 }
 
-func (m *members) told() string {
+func (m *members) events() string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	story := strings.Join(m.story, ", ")
@@ -145,16 +145,16 @@ func TestChangeVoters(t *testing.T) {
 		req.FeatureUpdates = []kmsg.UpdateFeaturesRequestFeatureUpdate{{Feature: feature.KRaftVersion, MaxVersionLevel: 1, UpgradeType: 1}}
 		req.ValidateOnly = true
 		for range 2 {
-			answer, err := w.c.UpdateFeatures(req, "", soon()).Wait(t.Context())
-			if err != nil || answer.Response.ErrorCode != 0 {
-				t.Fatalf("%+v, %v", answer.Response, err)
+			result, err := w.c.UpdateFeatures(req, "", soon()).Wait(t.Context())
+			if err != nil || result.Response.ErrorCode != 0 {
+				t.Fatalf("%+v, %v", result.Response, err)
 			}
 			req.ValidateOnly = false
 		}
 		w.check("KRaftVersion KRaftVoters")
 
 		says(w.c.AddVoter(within(time.Minute), voter(2, "c2"), "", silent), "REQUEST_TIMED_OUT: Aborted add voter operation for "+key+" since it is lagging behind")
-		if story := m.told(); story != "" {
+		if story := m.events(); story != "" {
 			t.Errorf("one that does not follow: %s", story)
 		}
 		m.slow = true
@@ -163,7 +163,7 @@ func TestChangeVoters(t *testing.T) {
 		says(w.c.AddVoter(within(time.Minute), voter(2, "mute"), "", follows), "REQUEST_TIMED_OUT: New voter "+key+" is not ready to receive requests")
 		says(w.c.AddVoter(within(time.Minute), voter(2, "old"), "", follows),
 			"INVALID_REQUEST: Aborted add voter operation for "+key+" since the kraft.version range (min: 0, max: 0) doesn't support the finalized version 1")
-		if got := m.told(); got != "feed 2 at c2:1, leave 2, feed 2 at mute:1, leave 2, feed 2 at old:1, leave 2" {
+		if got := m.events(); got != "feed 2 at c2:1, leave 2, feed 2 at mute:1, leave 2, feed 2 at old:1, leave 2" {
 			t.Errorf("the members: %s", got)
 		}
 		w.check()

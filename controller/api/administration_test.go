@@ -23,7 +23,7 @@ func forwarded[R kmsg.Response](n *node, req kmsg.Request) R {
 	}
 	resp, ok := req.ResponseKind().(R)
 	if !ok {
-		n.t.Fatalf("%s is answered by %T", kmsg.NameForKey(req.Key()), req.ResponseKind())
+		n.t.Fatalf("%s got %T", kmsg.NameForKey(req.Key()), req.ResponseKind())
 	}
 	resp.SetVersion(req.GetVersion())
 	body := env.ResponseData[4:] // after the correlation ID
@@ -47,7 +47,7 @@ func TestForwardedChanges(t *testing.T) {
 	acted := func(what string) {
 		t.Helper()
 		if last, want := n.applied[len(n.applied)-1], n.machine.Image().Offset(); last != want {
-			t.Errorf("%s: answered when %d was acted on, want %d", what, last, want)
+			t.Errorf("%s: responded after offset %d was applied, want %d", what, last, want)
 		}
 	}
 
@@ -117,11 +117,11 @@ func TestCredentialsLeaveTheFrame(t *testing.T) {
 	req := &kmsg.AlterUserSCRAMCredentialsRequest{Upsertions: []kmsg.AlterUserSCRAMCredentialsRequestUpsertion{
 		{Name: "u", Mechanism: 1, Iterations: 4096, Salt: salt, SaltedPassword: []byte("password")},
 	}}
-	answer := n.apis[req.Key()].Handle(t.Context(), &server.Request{
+	result := n.apis[req.Key()].Handle(t.Context(), &server.Request{
 		Key: req.Key(), Body: req, Received: time.Now(), Conn: &server.Conn{Principal: server.Anonymous},
 	})
 	copy(salt, "XXXX") // also for the race detector: the decision may be in progress
-	if r := answer.Wait(t.Context()).Response.(*kmsg.AlterUserSCRAMCredentialsResponse); r.Results[0].ErrorCode != 0 {
+	if r := result.Wait(t.Context()).Response.(*kmsg.AlterUserSCRAMCredentialsResponse); r.Results[0].ErrorCode != 0 {
 		t.Fatalf("%+v", r)
 	}
 	if c, ok := n.machine.Image().ScramCredential("u", 1); !ok || string(c.Salt) != "salt" {
@@ -133,7 +133,7 @@ func TestCredentialsLeaveTheFrame(t *testing.T) {
 }
 
 // An inactive controller returns NOT_CONTROLLER in every entry of the response.
-func TestNoChangeWithoutOffice(t *testing.T) {
+func TestInactiveControllerChangesNothing(t *testing.T) {
 	n := newNode(t)
 	n.join()
 	n.log.Depose(2)
@@ -184,7 +184,7 @@ func TestControllerLoggers(t *testing.T) {
 	}
 	const topic, logger = kmsg.ConfigResourceTypeTopic, kmsg.ConfigResourceTypeBrokerLogger
 	warn, loud, day := "WARN", "LOUD", "86400000"
-	ask := func(resources ...kmsg.IncrementalAlterConfigsRequestResource) string {
+	request := func(resources ...kmsg.IncrementalAlterConfigsRequestResource) string {
 		var got strings.Builder
 		req := &kmsg.IncrementalAlterConfigsRequest{Version: 1, Resources: resources}
 		for _, r := range do[*kmsg.IncrementalAlterConfigsResponse](n, req).Resources {
@@ -196,7 +196,7 @@ func TestControllerLoggers(t *testing.T) {
 		}
 		return got.String()
 	}
-	got := ask(alter(logger, "1", "root", &warn), alter(topic, "a", "retention.ms", &day), alter(logger, "2", "root", &warn))
+	got := request(alter(logger, "1", "root", &warn), alter(topic, "a", "retention.ms", &day), alter(logger, "2", "root", &warn))
 	const want = `TOPIC a: NONE
 BROKER_LOGGER 1: NONE
 BROKER_LOGGER 2: INVALID_REQUEST, Unexpected node id. Expected 1, but received 2
@@ -213,7 +213,7 @@ BROKER_LOGGER 2: INVALID_REQUEST, Unexpected node id. Expected 1, but received 2
 		&loud: "BROKER_LOGGER 1: INVALID_CONFIG, Cannot set the log level of root to LOUD as it is not a supported log level. Valid log levels are DEBUG, ERROR, FATAL, INFO, TRACE, WARN\n",
 		nil:   "BROKER_LOGGER 1: UNKNOWN_SERVER_ERROR, The server experienced an unexpected error when processing the request.\n",
 	} {
-		if got := ask(alter(logger, "1", "root", value)); got != want {
+		if got := request(alter(logger, "1", "root", value)); got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	}

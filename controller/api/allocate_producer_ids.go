@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-func (h *handlers) allocateProducerIDs(c call) answer {
+func (h *handlers) allocateProducerIDs(c call) completion {
 	pending := h.Controller.AllocateProducerIDs(c.body.(*kmsg.AllocateProducerIDsRequest), c.received.Add(requestTimeout))
 	return func(ctx context.Context) (kmsg.Response, error) {
 		resp, err := pending.Wait(ctx)

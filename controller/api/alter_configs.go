@@ -12,14 +12,14 @@ import (
 // incrementalAlterConfigs sets this node's log levels directly, whether or not it is the active
 // controller, because they are not in the metadata log. The other resources go to the controller,
 // and come first in the response.
-func (h *handlers) incrementalAlterConfigs(c call) answer {
+func (h *handlers) incrementalAlterConfigs(c call) completion {
 	req := *c.body.(*kmsg.IncrementalAlterConfigsRequest)
 	var loggers []kmsg.IncrementalAlterConfigsResponseResource
 	loggers, req.Resources = h.alterLoggers(&req)
 	if len(loggers) > 0 && len(req.Resources) == 0 {
 		resp := kmsg.NewPtrIncrementalAlterConfigsResponse()
 		resp.Resources = loggers
-		return answered(resp)
+		return completed(resp)
 	}
 	deadline := c.received.Add(requestTimeout)
 	c.body = &req
@@ -33,10 +33,10 @@ func (h *handlers) incrementalAlterConfigs(c call) answer {
 }
 
 func alteredConfigs(r kmsg.IncrementalAlterConfigsRequestResource, code int16, message *string) kmsg.IncrementalAlterConfigsResponseResource {
-	answer := kmsg.NewIncrementalAlterConfigsResponseResource()
-	answer.ResourceType, answer.ResourceName = r.ResourceType, r.ResourceName
-	answer.ErrorCode, answer.ErrorMessage = code, message
-	return answer
+	result := kmsg.NewIncrementalAlterConfigsResponseResource()
+	result.ResourceType, result.ResourceName = r.ResourceType, r.ResourceName
+	result.ErrorCode, result.ErrorMessage = code, message
+	return result
 }
 
 // alterLoggers applies a request's logger changes. It returns their results, and the resources of
@@ -53,7 +53,7 @@ func (h *handlers) alterLoggers(req *kmsg.IncrementalAlterConfigsRequest) (done 
 	return done, rest
 }
 
-func (h *handlers) alterConfigs(c call) answer {
+func (h *handlers) alterConfigs(c call) completion {
 	req := c.body.(*kmsg.AlterConfigsRequest)
 	deadline := c.received.Add(requestTimeout)
 	return change(h, c, "configs altered", deadline, h.Controller.AlterConfigs(req, c.caller.String(), deadline))

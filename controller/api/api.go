@@ -78,21 +78,21 @@ type call struct {
 
 // completion waits for the result of a call. It is called once. err is set in addition to the
 // response if a forwarding broker must act on it.
-type answer func(ctx context.Context) (resp kmsg.Response, err error)
+type completion func(ctx context.Context) (resp kmsg.Response, err error)
 
 // handler does the part of a call that must run in request order.
-type handler func(c call) answer
+type handler func(c call) completion
 
 type handlers struct {
 	Config
-	forwarded map[int16]*server.API // the APIs that an Envelope may carry
-	lines     heartbeatLines
-	observers observers
+	forwarded  map[int16]*server.API // the APIs that an Envelope may carry
+	heartbeats heartbeatConns
+	observers  observers
 }
 
 // APIs returns the APIs of the controller listener that are served here.
 func APIs(cfg Config) []server.API {
-	h := &handlers{Config: cfg, lines: heartbeatLines{of: make(map[uint64]heartbeatLine)}}
+	h := &handlers{Config: cfg, heartbeats: heartbeatConns{of: make(map[uint64]heartbeatSender)}}
 	forwarded := map[int16]handler{
 		int16(kmsg.CreateTopics):               h.createTopics,
 		int16(kmsg.DeleteTopics):               h.deleteTopics,

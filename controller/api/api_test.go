@@ -124,7 +124,7 @@ func do[R kmsg.Response](n *node, req kmsg.Request) R {
 	}
 	resp, ok := a.Response.(R)
 	if !ok {
-		n.t.Fatalf("answer %+v", a)
+		n.t.Fatalf("unexpected result %+v", a)
 	}
 	return resp
 }
@@ -185,7 +185,7 @@ func TestServedAPIs(t *testing.T) {
 	}
 }
 
-func TestBrokerLife(t *testing.T) {
+func TestBrokerLifecycle(t *testing.T) {
 	n := newNode(t)
 	epoch := n.join()
 	ids := do[*kmsg.AllocateProducerIDsResponse](n, &kmsg.AllocateProducerIDsRequest{BrokerID: 1, BrokerEpoch: epoch})
@@ -237,7 +237,7 @@ func TestTopics(t *testing.T) {
 
 // A timeout of 0 or less has already expired. Nothing is changed, and every topic gets
 // REQUEST_TIMED_OUT, even if it has other errors.
-func TestNoTimeIsTooLate(t *testing.T) {
+func TestZeroTimeoutHasExpired(t *testing.T) {
 	n := newNode(t)
 	n.join()
 	do[*kmsg.CreateTopicsResponse](n, creation(7, "there"))
@@ -400,13 +400,13 @@ func FuzzEnvelope(f *testing.F) {
 func TestDescribeQuorum(t *testing.T) {
 	n := newNode(t)
 	n.join()
-	ask := func(topic string, partition int32) *kmsg.DescribeQuorumResponse {
+	request := func(topic string, partition int32) *kmsg.DescribeQuorumResponse {
 		req := kmsg.NewPtrDescribeQuorumRequest()
 		req.Version = 2
 		req.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: topic, Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{Partition: partition}}}}
 		return do[*kmsg.DescribeQuorumResponse](n, req)
 	}
-	resp := ask(protocol.MetadataTopic, 0)
+	resp := request(protocol.MetadataTopic, 0)
 	p := resp.Topics[0].Partitions[0]
 	end := n.machine.Image().Offset() + 1
 	if p.LeaderID != 1 || p.LeaderEpoch != 1 || p.HighWatermark != end || len(p.CurrentVoters) != 1 || len(p.Observers) != 0 {
@@ -421,7 +421,7 @@ func TestDescribeQuorum(t *testing.T) {
 	if len(resp.Nodes) != 1 || resp.Nodes[0].Listeners[0].Port != 9093 {
 		t.Errorf("%+v", resp.Nodes)
 	}
-	for _, resp := range []*kmsg.DescribeQuorumResponse{ask(protocol.MetadataTopic, 1), ask("other", 0)} {
+	for _, resp := range []*kmsg.DescribeQuorumResponse{request(protocol.MetadataTopic, 1), request("other", 0)} {
 		if p := resp.Topics[0].Partitions[0]; p.ErrorCode != int16(protocol.ErrUnknownTopicOrPartition) || len(resp.Nodes) != 0 {
 			t.Errorf("%+v", resp)
 		}

@@ -12,22 +12,22 @@ import (
 
 // heartbeatConns maps the IDs of connections that carry heartbeats to their brokers. A closed
 // connection is the controller's first sign that a broker has crashed.
-type heartbeatLines struct {
+type heartbeatConns struct {
 	mu sync.Mutex
-	of map[uint64]heartbeatLine
+	of map[uint64]heartbeatSender
 }
 
-type heartbeatLine struct {
+type heartbeatSender struct {
 	broker protocol.NodeID
 	epoch  protocol.BrokerEpoch
 }
 
 // note records a heartbeat on a connection, and calls ended when the connection's ctx is done.
-func (l *heartbeatLines) note(ctx context.Context, conn uint64, line heartbeatLine, ended func(heartbeatLine)) {
+func (l *heartbeatConns) note(ctx context.Context, conn uint64, sender heartbeatSender, ended func(heartbeatSender)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	_, known := l.of[conn]
-	l.of[conn] = line
+	l.of[conn] = sender
 	if known {
 		return
 	}
@@ -43,12 +43,12 @@ func (l *heartbeatLines) note(ctx context.Context, conn uint64, line heartbeatLi
 // heartbeatOnConn handles a heartbeat, and reports to the controller when its connection closes.
 func (h *handlers) heartbeatOnConn(ctx context.Context, req *server.Request) server.Answer {
 	beat := req.Body.(*kmsg.BrokerHeartbeatRequest)
-	h.lines.note(ctx, req.Conn.ID, heartbeatLine{protocol.NodeID(beat.BrokerID), protocol.BrokerEpoch(beat.BrokerEpoch)},
-		func(l heartbeatLine) { h.Controller.Disconnected(l.broker, l.epoch) })
+	h.heartbeats.note(ctx, req.Conn.ID, heartbeatSender{protocol.NodeID(beat.BrokerID), protocol.BrokerEpoch(beat.BrokerEpoch)},
+		func(l heartbeatSender) { h.Controller.Disconnected(l.broker, l.epoch) })
 	return direct(h.heartbeat)(ctx, req)
 }
 
-func (h *handlers) heartbeat(c call) answer {
+func (h *handlers) heartbeat(c call) completion {
 	pending := h.Controller.Heartbeat(c.body.(*kmsg.BrokerHeartbeatRequest), c.received.Add(heartbeatTimeout))
 	return func(ctx context.Context) (kmsg.Response, error) {
 		resp, err := pending.Wait(ctx)

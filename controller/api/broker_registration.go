@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-func (h *handlers) registerBroker(c call) answer {
+func (h *handlers) registerBroker(c call) completion {
 	pending := h.Controller.RegisterBroker(c.body.(*kmsg.BrokerRegistrationRequest), c.received.Add(requestTimeout))
 	return func(ctx context.Context) (kmsg.Response, error) {
 		resp := kmsg.NewPtrBrokerRegistrationResponse()

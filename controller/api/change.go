@@ -13,7 +13,7 @@ import (
 
 // change completes a client's metadata change, and logs it. It waits for Config.Applied, if that is
 // set.
-func change[R kmsg.Response](h *handlers, c call, what string, deadline time.Time, pending *controller.Pending[controller.Change[R]]) answer {
+func change[R kmsg.Response](h *handlers, c call, what string, deadline time.Time, pending *controller.Pending[controller.Change[R]]) completion {
 	return func(ctx context.Context) (kmsg.Response, error) {
 		done, err := pending.Wait(ctx)
 		if err != nil {
@@ -44,6 +44,6 @@ func (h *handlers) failed(c call, err error) kmsg.Response {
 }
 
 // completed returns the completion of a call whose response is ready.
-func answered(resp kmsg.Response) answer {
+func completed(resp kmsg.Response) completion {
 	return func(context.Context) (kmsg.Response, error) { return resp, nil }
 }

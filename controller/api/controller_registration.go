@@ -8,7 +8,7 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-func (h *handlers) registerController(c call) answer {
+func (h *handlers) registerController(c call) completion {
 	pending := h.Controller.RegisterController(c.body.(*kmsg.ControllerRegistrationRequest), c.received.Add(requestTimeout))
 	return func(ctx context.Context) (kmsg.Response, error) {
 		resp := kmsg.NewPtrControllerRegistrationResponse()

@@ -6,10 +6,10 @@ import (
 	"github.com/klamm/klamm/controller/decide"
 )
 
-func (h *handlers) createTopics(c call) answer {
+func (h *handlers) createTopics(c call) completion {
 	req := c.body.(*kmsg.CreateTopicsRequest)
 	deadline := c.deadline(req.TimeoutMillis)
-	return h.withinQuota(c, func(admit decide.Admit) answer {
+	return h.withinQuota(c, func(admit decide.Admit) completion {
 		return change(h, c, "topics created", deadline, h.Controller.CreateTopicsWithin(admit, req, c.caller.String(), deadline))
 	})
 }

@@ -8,11 +8,11 @@ import (
 	"github.com/klamm/klamm/controller/decide"
 )
 
-func (h *handlers) deleteTopics(c call) answer {
-	return h.withinQuota(c, func(admit decide.Admit) answer { return h.deleteTopicsWithin(admit, c) })
+func (h *handlers) deleteTopics(c call) completion {
+	return h.withinQuota(c, func(admit decide.Admit) completion { return h.deleteTopicsWithin(admit, c) })
 }
 
-func (h *handlers) deleteTopicsWithin(admit decide.Admit, c call) answer {
+func (h *handlers) deleteTopicsWithin(admit decide.Admit, c call) completion {
 	req := c.body.(*kmsg.DeleteTopicsRequest)
 	pending := h.Controller.DeleteTopicsWithin(admit, req, c.caller.String(), c.deadline(req.TimeoutMillis))
 	return func(ctx context.Context) (kmsg.Response, error) {

@@ -15,12 +15,12 @@ import (
 // describeQuorum describes only __cluster_metadata-0, and only on the leader, as Kafka does.
 // Anything else fails for each partition. In v2, errors have a message and success has an empty
 // one.
-func (h *handlers) describeQuorum(c call) answer {
+func (h *handlers) describeQuorum(c call) completion {
 	req := c.body.(*kmsg.DescribeQuorumRequest)
 	return func(context.Context) (kmsg.Response, error) {
 		resp := kmsg.NewPtrDescribeQuorumResponse()
 		resp.ErrorMessage = new(string)
-		if !asksForMetadataLog(req) {
+		if !isForMetadataLog(req) {
 			refuseQuorum(req, resp, protocol.ErrUnknownTopicOrPartition, "This server does not host this topic-partition.")
 			return resp, nil
 		}
@@ -42,16 +42,16 @@ func (h *handlers) describeQuorum(c call) answer {
 	}
 }
 
-func asksForMetadataLog(req *kmsg.DescribeQuorumRequest) bool {
+func isForMetadataLog(req *kmsg.DescribeQuorumRequest) bool {
 	return len(req.Topics) == 1 && req.Topics[0].Topic == protocol.MetadataTopic &&
 		len(req.Topics[0].Partitions) == 1 && req.Topics[0].Partitions[0].Partition == 0
 }
 
 func refuseQuorum(req *kmsg.DescribeQuorumRequest, resp *kmsg.DescribeQuorumResponse, code protocol.Error, text string) {
-	for _, asked := range req.Topics {
+	for _, wanted := range req.Topics {
 		topic := kmsg.NewDescribeQuorumResponseTopic()
-		topic.Topic = asked.Topic
-		for _, p := range asked.Partitions {
+		topic.Topic = wanted.Topic
+		for _, p := range wanted.Partitions {
 			refused := kmsg.NewDescribeQuorumResponseTopicPartition()
 			refused.Partition, refused.ErrorCode, refused.ErrorMessage = p.Partition, int16(code), &text
 			topic.Partitions = append(topic.Partitions, refused)

@@ -4,11 +4,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-func (h *handlers) electLeaders(c call) answer {
+func (h *handlers) electLeaders(c call) completion {
 	req := c.body.(*kmsg.ElectLeadersRequest)
 	// An empty list means no topics, and null means all.
 	if req.Topics != nil && len(req.Topics) == 0 {
-		return answered(kmsg.NewPtrElectLeadersResponse())
+		return completed(kmsg.NewPtrElectLeadersResponse())
 	}
 	deadline := c.deadline(req.TimeoutMillis)
 	return change(h, c, "leaders elected", deadline, h.Controller.ElectLeaders(req, c.caller.String(), deadline))

@@ -38,7 +38,7 @@ func (h *handlers) fetch(_ context.Context, req *server.Request) server.Answer {
 	}
 	if body.MaxWaitMillis < 0 || f.at.FetchOffset < 0 || f.at.LastFetchedEpoch < 0 || f.at.LastFetchedEpoch > f.at.CurrentLeaderEpoch {
 		leadership, _ := h.Metadata.Leadership()
-		return server.Answer{Response: f.answer(leadership, f.empty(protocol.ErrInvalidRequest))}
+		return server.Answer{Response: f.response(leadership, f.empty(protocol.ErrInvalidRequest))}
 	}
 	f.watch()
 	resp, ready := f.try()
@@ -102,7 +102,7 @@ func (f *logFetch) try() (*kmsg.FetchResponse, bool) {
 	m := f.h.Metadata
 	leadership, _ := m.Leadership()
 	if code := leaderOnly(leadership, f.at.CurrentLeaderEpoch); code != protocol.None {
-		return f.answer(leadership, f.empty(code)), true
+		return f.response(leadership, f.empty(code)), true
 	}
 	p := f.empty(protocol.None)
 	end := m.Log.LEO()
@@ -114,11 +114,11 @@ func (f *logFetch) try() (*kmsg.FetchResponse, bool) {
 	}
 	if err != nil {
 		f.h.Log.Error().Err(err).Int64("offset", f.at.FetchOffset).Int32("replica", int32(f.replica.id)).Msg("metadata log cannot be read")
-		return f.answer(leadership, f.empty(protocol.ErrUnknownServerError)), true
+		return f.response(leadership, f.empty(protocol.ErrUnknownServerError)), true
 	}
 	p.DivergingEpoch.Epoch, p.DivergingEpoch.EndOffset = int32(at.epoch), at.end
 	p.SnapshotID.Epoch, p.SnapshotID.EndOffset = int32(at.snapshot.Epoch), at.snapshot.Offset
-	return f.answer(leadership, p), at != located || len(p.RecordBatches) > 0 || end > f.at.HighWatermark
+	return f.response(leadership, p), at != located || len(p.RecordBatches) > 0 || end > f.at.HighWatermark
 }
 
 func (f *logFetch) read(end int64) ([]byte, error) {
@@ -147,7 +147,7 @@ func (f *logFetch) empty(code protocol.Error) kmsg.FetchResponseTopicPartition {
 	return p
 }
 
-func (f *logFetch) answer(leadership raftlog.Leadership, p kmsg.FetchResponseTopicPartition) *kmsg.FetchResponse {
+func (f *logFetch) response(leadership raftlog.Leadership, p kmsg.FetchResponseTopicPartition) *kmsg.FetchResponse {
 	resp := f.refuse(protocol.None)
 	p.CurrentLeader.LeaderID, p.CurrentLeader.LeaderEpoch = int32(leadership.Leader), int32(leadership.Epoch)
 	topic := kmsg.NewFetchResponseTopic()
@@ -208,15 +208,15 @@ func (m *MetadataLog) locate(offset int64, epoch protocol.LeaderEpoch) (location
 		return located, nil // the follower has just loaded this checkpoint
 	case len(ids) > 0 && (offset == 0 || offset <= start || !known):
 		// An empty follower also gets the checkpoint, which is smaller than the log.
-		parted := located
-		parted.snapshot = ids[len(ids)-1]
-		return parted, nil
+		loc := located
+		loc.snapshot = ids[len(ids)-1]
+		return loc, nil
 	case offset < start:
 		return located, errors.New("the log starts later, and no snapshot covers the earlier records")
 	case offset == 0:
 		return located, nil
 	}
-	parted := located
-	parted.epoch, parted.end = max(own, 0), max(end, 0)
-	return parted, nil
+	loc := located
+	loc.epoch, loc.end = max(own, 0), max(end, 0)
+	return loc, nil
 }

@@ -21,12 +21,12 @@ import (
 // Kafka 4.4 intends to return the same error codes, but fails on the missing bytes of such a
 // response, and returns UNKNOWN_SERVER_ERROR for the whole request. Kafka's followers and klamm's
 // accept both.
-func (h *handlers) fetchSnapshot(c call) answer {
+func (h *handlers) fetchSnapshot(c call) completion {
 	req := c.body.(*kmsg.FetchSnapshotRequest)
-	return func(context.Context) (kmsg.Response, error) { return h.snapshotPiece(req), nil }
+	return func(context.Context) (kmsg.Response, error) { return h.snapshotChunk(req), nil }
 }
 
-func (h *handlers) snapshotPiece(req *kmsg.FetchSnapshotRequest) *kmsg.FetchSnapshotResponse {
+func (h *handlers) snapshotChunk(req *kmsg.FetchSnapshotRequest) *kmsg.FetchSnapshotResponse {
 	resp := kmsg.NewPtrFetchSnapshotResponse()
 	if req.ClusterID != nil && *req.ClusterID != h.Metadata.ClusterID {
 		resp.ErrorCode = int16(protocol.ErrInconsistentClusterID)
@@ -37,16 +37,16 @@ func (h *handlers) snapshotPiece(req *kmsg.FetchSnapshotRequest) *kmsg.FetchSnap
 		return resp
 	}
 	leadership, _ := h.Metadata.Leadership()
-	asked := &req.Topics[0].Partitions[0]
+	wanted := &req.Topics[0].Partitions[0]
 	p := kmsg.NewFetchSnapshotResponseTopicPartition()
-	p.Partition = asked.Partition
-	switch code := leaderOnly(leadership, asked.CurrentLeaderEpoch); {
-	case req.Topics[0].Topic != protocol.MetadataTopic || asked.Partition != 0:
+	p.Partition = wanted.Partition
+	switch code := leaderOnly(leadership, wanted.CurrentLeaderEpoch); {
+	case req.Topics[0].Topic != protocol.MetadataTopic || wanted.Partition != 0:
 		p.ErrorCode = int16(protocol.ErrUnknownTopicOrPartition)
 	case code != protocol.None:
 		p.ErrorCode = int16(code)
 	default:
-		err := h.Metadata.readSnapshot(asked, min(req.MaxBytes, maxFetchBytes), &p)
+		err := h.Metadata.readSnapshot(wanted, min(req.MaxBytes, maxFetchBytes), &p)
 		p.ErrorCode = h.code(err, kmsg.FetchSnapshot)
 	}
 	h.addSnapshotLeader(leadership, resp, &p)
@@ -67,8 +67,8 @@ func (h *handlers) addSnapshotLeader(l raftlog.Leadership, resp *kmsg.FetchSnaps
 }
 
 // readSnapshot reads a chunk of a checkpoint into p.
-func (m *MetadataLog) readSnapshot(asked *kmsg.FetchSnapshotRequestTopicPartition, maxBytes int32, p *kmsg.FetchSnapshotResponseTopicPartition) error {
-	id := snapshot.ID{Offset: asked.SnapshotID.EndOffset, Epoch: protocol.ControllerEpoch(asked.SnapshotID.Epoch)}
+func (m *MetadataLog) readSnapshot(wanted *kmsg.FetchSnapshotRequestTopicPartition, maxBytes int32, p *kmsg.FetchSnapshotResponseTopicPartition) error {
+	id := snapshot.ID{Offset: wanted.SnapshotID.EndOffset, Epoch: protocol.ControllerEpoch(wanted.SnapshotID.Epoch)}
 	if id.Offset <= 0 || id.Epoch < 0 { // 0-0 is not a snapshot: the first leader appends its records to the log
 		return protocol.ErrSnapshotNotFound
 	}
@@ -84,14 +84,14 @@ func (m *MetadataLog) readSnapshot(asked *kmsg.FetchSnapshotRequestTopicPartitio
 	if err != nil {
 		return err
 	}
-	if asked.Position < 0 || asked.Position >= size {
+	if wanted.Position < 0 || wanted.Position >= size {
 		return protocol.ErrPositionOutOfRange
 	}
-	piece := make([]byte, min(int64(max(maxBytes, 0)), size-asked.Position))
-	if n, err := f.ReadAt(piece, asked.Position); n < len(piece) {
+	piece := make([]byte, min(int64(max(maxBytes, 0)), size-wanted.Position))
+	if n, err := f.ReadAt(piece, wanted.Position); n < len(piece) {
 		return errors.Join(err, io.ErrUnexpectedEOF)
 	}
 	p.SnapshotID.EndOffset, p.SnapshotID.Epoch = id.Offset, int32(id.Epoch)
-	p.Size, p.Position, p.Bytes = size, asked.Position, piece
+	p.Size, p.Position, p.Bytes = size, wanted.Position, piece
 	return nil
 }

@@ -107,11 +107,11 @@ func (s *source) handle(req *kmsg.FetchRequest) server.Answer {
 	return s.fetch(s.t.Context(), &server.Request{Key: 1, Version: req.Version, Body: req, Received: time.Now()})
 }
 
-func (s *source) answered(a server.Answer) string {
+func (s *source) describe(a server.Answer) string {
 	s.t.Helper()
 	resp, ok := a.Response.(*kmsg.FetchResponse)
 	if !ok {
-		s.t.Fatalf("answer %+v", a)
+		s.t.Fatalf("unexpected result %+v", a)
 	}
 	if resp.ErrorCode != 0 {
 		return protocol.Error(resp.ErrorCode).Error()
@@ -188,7 +188,7 @@ func TestFetchMetadataLog(t *testing.T) {
 			if c.set != nil {
 				c.set(s, c.req)
 			}
-			if got := s.answered(s.handle(c.req)); got != c.want {
+			if got := s.describe(s.handle(c.req)); got != c.want {
 				t.Errorf("%s\nwant %s", got, c.want)
 			}
 		})
@@ -224,13 +224,13 @@ func TestFetchWaits(t *testing.T) {
 				req.MaxWaitMillis = 500
 				a := s.handle(req)
 				if a.Wait == nil {
-					t.Fatalf("answered at once: %s", s.answered(a))
+					t.Fatalf("responded at once: %s", s.describe(a))
 				}
 				began, done := time.Now(), make(chan server.Answer)
 				go func() { done <- a.Wait(t.Context()) }()
 				time.Sleep(100 * time.Millisecond)
 				c.event(s)
-				if got := s.answered(<-done); got != c.want {
+				if got := s.describe(<-done); got != c.want {
 					t.Errorf("%s\nwant %s", got, c.want)
 				}
 				if took := time.Since(began); (took < 500*time.Millisecond) != (name != "nothing") {
@@ -242,7 +242,7 @@ func TestFetchWaits(t *testing.T) {
 }
 
 // A new high watermark completes a fetch at once.
-func TestFetchTellsTheHighWatermark(t *testing.T) {
+func TestFetchReturnsANewHighWatermark(t *testing.T) {
 	s := newSource(t)
 	req := metadataFetch(5, 3, 5)
 	req.MaxWaitMillis, req.Topics[0].Partitions[0].HighWatermark = 500, 4
@@ -297,7 +297,7 @@ func TestFetchSnapshotPieces(t *testing.T) {
 	s := newSource(t)
 	id := snapshot.ID{Offset: 2, Epoch: 2}
 	file := s.checkpoint(id)
-	ask := func(id snapshot.ID, position int64, epoch, maxBytes int32) *kmsg.FetchSnapshotResponse {
+	request := func(id snapshot.ID, position int64, epoch, maxBytes int32) *kmsg.FetchSnapshotResponse {
 		req := kmsg.NewPtrFetchSnapshotRequest()
 		req.MaxBytes = maxBytes
 		p := kmsg.NewFetchSnapshotRequestTopicPartition()
@@ -312,7 +312,7 @@ func TestFetchSnapshotPieces(t *testing.T) {
 	}
 	var got []byte
 	for len(got) < len(file) {
-		p := ask(id, int64(len(got)), 5, 30).Topics[0].Partitions[0]
+		p := request(id, int64(len(got)), 5, 30).Topics[0].Partitions[0]
 		if p.ErrorCode != 0 || p.Size != int64(len(file)) || p.Position != int64(len(got)) || len(p.Bytes) == 0 {
 			t.Fatalf("at %d: %+v", len(got), p)
 		}
@@ -326,11 +326,11 @@ func TestFetchSnapshotPieces(t *testing.T) {
 		resp *kmsg.FetchSnapshotResponse
 		want protocol.Error
 	}{
-		{"behind the end", ask(id, int64(len(file)), 5, 30), protocol.ErrPositionOutOfRange},
-		{"before the start", ask(id, -1, 5, 30), protocol.ErrPositionOutOfRange},
-		{"one that is not there", ask(snapshot.ID{Offset: 3, Epoch: 2}, 0, 5, 30), protocol.ErrSnapshotNotFound},
-		{"the first records", ask(snapshot.ID{}, 0, 5, 30), protocol.ErrSnapshotNotFound},
-		{"an old epoch", ask(id, 0, 4, 30), protocol.ErrFencedLeaderEpoch},
+		{"behind the end", request(id, int64(len(file)), 5, 30), protocol.ErrPositionOutOfRange},
+		{"before the start", request(id, -1, 5, 30), protocol.ErrPositionOutOfRange},
+		{"one that is not there", request(snapshot.ID{Offset: 3, Epoch: 2}, 0, 5, 30), protocol.ErrSnapshotNotFound},
+		{"the first records", request(snapshot.ID{}, 0, 5, 30), protocol.ErrSnapshotNotFound},
+		{"an old epoch", request(id, 0, 4, 30), protocol.ErrFencedLeaderEpoch},
 	} {
 		if code := c.resp.Topics[0].Partitions[0].ErrorCode; code != int16(c.want) {
 			t.Errorf("%s: %v, want %v", c.name, protocol.Error(code), c.want)

@@ -18,27 +18,27 @@ import (
 // order of the checks are Kafka's.
 
 // voterRefusal says why a request to change the voters is refused. It is zero for a valid request.
-type voterChange struct {
+type voterRefusal struct {
 	code protocol.Error
 	text string
 	err  error // for the forwarding broker
 }
 
 // checkVoterChange runs the checks that these requests share. what is "Add" or "Remove".
-func (h *handlers) checkVoterChange(what string, cluster *string, id int32, directory protocol.UUID) voterChange {
+func (h *handlers) checkVoterChange(what string, cluster *string, id int32, directory protocol.UUID) voterRefusal {
 	if cluster != nil && *cluster != h.Metadata.ClusterID {
-		return voterChange{code: protocol.ErrInconsistentClusterID, text: fmt.Sprintf("The given id %q doesn't match the cluster id %q", *cluster, h.Metadata.ClusterID)}
+		return voterRefusal{code: protocol.ErrInconsistentClusterID, text: fmt.Sprintf("The given id %q doesn't match the cluster id %q", *cluster, h.Metadata.ClusterID)}
 	}
 	if _, _, err := h.Controller.Quorum(); err != nil {
-		return voterChange{code: protocol.ErrNotLeaderForPartition, err: protocol.ErrNotController}
+		return voterRefusal{code: protocol.ErrNotLeaderForPartition, err: protocol.ErrNotController}
 	}
 	if id < 0 || directory == protocol.ZeroUUID {
-		return voterChange{code: protocol.ErrInvalidRequest, text: what + " voter request didn't include a valid voter"}
+		return voterRefusal{code: protocol.ErrInvalidRequest, text: what + " voter request didn't include a valid voter"}
 	}
-	return voterChange{}
+	return voterRefusal{}
 }
 
-func (h *handlers) addRaftVoter(c call) answer {
+func (h *handlers) addRaftVoter(c call) completion {
 	req := c.body.(*kmsg.AddRaftVoterRequest)
 	resp := kmsg.NewPtrAddRaftVoterResponse()
 	refused := h.checkVoterChange("Add", req.ClusterID, req.VoterID, req.VoterDirectoryID)
@@ -47,7 +47,7 @@ func (h *handlers) addRaftVoter(c call) answer {
 		voter.Endpoints = append(voter.Endpoints, record.VoterEndpoint{Name: l.Name, Host: l.Host, Port: l.Port})
 	}
 	if refused.code == protocol.None && !listensAt(voter, h.Listener) {
-		refused = voterChange{code: protocol.ErrInvalidRequest, text: fmt.Sprintf(
+		refused = voterRefusal{code: protocol.ErrInvalidRequest, text: fmt.Sprintf(
 			"Add voter request didn't include the endpoint (%s) for the default listener ListenerName(%s)", endpointsText(voter), h.Listener)}
 	}
 	if refused.code != protocol.None {
@@ -66,7 +66,7 @@ func (h *handlers) addRaftVoter(c call) answer {
 	}
 }
 
-func (h *handlers) removeRaftVoter(c call) answer {
+func (h *handlers) removeRaftVoter(c call) completion {
 	req := c.body.(*kmsg.RemoveRaftVoterRequest)
 	resp := kmsg.NewPtrRemoveRaftVoterResponse()
 	if refused := h.checkVoterChange("Remove", req.ClusterID, req.VoterID, req.VoterDirectoryID); refused.code != protocol.None {
@@ -84,7 +84,7 @@ func (h *handlers) removeRaftVoter(c call) answer {
 
 // updateRaftVoter handles a voter's update of its own entry. The response has an error code but no
 // message.
-func (h *handlers) updateRaftVoter(c call) answer {
+func (h *handlers) updateRaftVoter(c call) completion {
 	req := c.body.(*kmsg.UpdateRaftVoterRequest)
 	voter := record.Voter{
 		ID: protocol.NodeID(req.VoterID), DirectoryID: req.VoterDirectoryID,

@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-func (h *handlers) alterUserScramCredentials(c call) answer {
+func (h *handlers) alterUserScramCredentials(c call) completion {
 	req := c.body.(*kmsg.AlterUserSCRAMCredentialsRequest)
 	for i := range req.Upsertions { // copy them, because the frame is reused before the decision
 		u := &req.Upsertions[i]

@@ -12,15 +12,15 @@ import (
 
 // tokenAPI wraps a handler to refuse the clients that may not use delegation token APIs.
 func tokenAPI(h handler) handler {
-	return func(c call) answer {
+	return func(c call) completion {
 		if resp := shared.RefuseTokenRequest(c.request); resp != nil {
-			return answered(resp)
+			return completed(resp)
 		}
 		return h(c)
 	}
 }
 
-func (h *handlers) createDelegationToken(c call) answer {
+func (h *handlers) createDelegationToken(c call) completion {
 	req := c.body.(*kmsg.CreateDelegationTokenRequest)
 	owner := shared.TokenOwner(req, c.caller.principal)
 	pending := h.Controller.CreateDelegationToken(req, owner, c.caller.principal, c.caller.String(), c.received.Add(requestTimeout))
@@ -38,14 +38,14 @@ func (h *handlers) createDelegationToken(c call) answer {
 	}
 }
 
-func (h *handlers) renewDelegationToken(c call) answer {
+func (h *handlers) renewDelegationToken(c call) completion {
 	req, resp := c.body.(*kmsg.RenewDelegationTokenRequest), kmsg.NewPtrRenewDelegationTokenResponse()
 	req.HMAC = bytes.Clone(req.HMAC) // it aliases the frame
 	pending := h.Controller.RenewDelegationToken(req, c.caller.principal, c.caller.String(), c.received.Add(requestTimeout))
 	return h.newExpiry(pending, resp, &resp.ExpiryTimestamp, &resp.ErrorCode)
 }
 
-func (h *handlers) expireDelegationToken(c call) answer {
+func (h *handlers) expireDelegationToken(c call) completion {
 	req, resp := c.body.(*kmsg.ExpireDelegationTokenRequest), kmsg.NewPtrExpireDelegationTokenResponse()
 	req.HMAC = bytes.Clone(req.HMAC) // it aliases the frame
 	pending := h.Controller.ExpireDelegationToken(req, c.caller.principal, c.caller.String(), c.received.Add(requestTimeout))
@@ -53,7 +53,7 @@ func (h *handlers) expireDelegationToken(c call) answer {
 }
 
 // newExpiry fills two fields of resp with the result of a change to a token's expiry time.
-func (h *handlers) newExpiry(pending *controller.Pending[int64], resp kmsg.Response, expiryMs *int64, code *int16) answer {
+func (h *handlers) newExpiry(pending *controller.Pending[int64], resp kmsg.Response, expiryMs *int64, code *int16) completion {
 	return func(ctx context.Context) (_ kmsg.Response, err error) {
 		if *expiryMs, err = pending.Wait(ctx); err != nil {
 			*code = h.code(err, kmsg.Key(resp.Key()))

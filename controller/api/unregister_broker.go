@@ -8,7 +8,7 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-func (h *handlers) unregisterBroker(c call) answer {
+func (h *handlers) unregisterBroker(c call) completion {
 	req := c.body.(*kmsg.UnregisterBrokerRequest)
 	pending := h.Controller.UnregisterBroker(protocol.NodeID(req.BrokerID), c.caller.String(), c.received.Add(requestTimeout))
 	return func(ctx context.Context) (kmsg.Response, error) {

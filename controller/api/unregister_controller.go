@@ -8,7 +8,7 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-func (h *handlers) unregisterController(c call) answer {
+func (h *handlers) unregisterController(c call) completion {
 	req := c.body.(*kmsg.UnregisterControllerRequest)
 	pending := h.Controller.UnregisterController(protocol.NodeID(req.ControllerID), c.caller.String(), c.received.Add(requestTimeout))
 	return func(ctx context.Context) (kmsg.Response, error) {

@@ -46,7 +46,7 @@ func (c *cluster) admin(t *testing.T, d *datadriven.TestData) {
 }
 
 // result prints one line of a response.
-func (c *cluster) answer(what string, code int16, message *string) {
+func (c *cluster) result(what string, code int16, message *string) {
 	fmt.Fprintf(&c.out, "%s: ", what)
 	switch {
 	case code == 0:
@@ -83,7 +83,7 @@ func (c *cluster) grow(d *datadriven.TestData) {
 	records, resp := CreatePartitions(c.img, req, c.env)
 	c.apply(records)
 	for _, topic := range resp.Topics {
-		c.answer(strconv.Quote(topic.Topic), topic.ErrorCode, topic.ErrorMessage)
+		c.result(strconv.Quote(topic.Topic), topic.ErrorCode, topic.ErrorMessage)
 	}
 }
 
@@ -130,7 +130,7 @@ func (c *cluster) alter(d *datadriven.TestData) {
 	records, resp := IncrementalAlterConfigs(c.img, req, c.env)
 	c.apply(records)
 	for _, r := range resp.Resources {
-		c.answer(fmt.Sprintf("%d:%q", r.ResourceType, r.ResourceName), r.ErrorCode, r.ErrorMessage)
+		c.result(fmt.Sprintf("%d:%q", r.ResourceType, r.ResourceName), r.ErrorCode, r.ErrorMessage)
 	}
 }
 
@@ -152,7 +152,7 @@ func (c *cluster) replace(d *datadriven.TestData) {
 	records, resp := AlterConfigs(c.img, req, c.env)
 	c.apply(records)
 	for _, r := range resp.Resources {
-		c.answer(fmt.Sprintf("%d:%q", r.ResourceType, r.ResourceName), r.ErrorCode, r.ErrorMessage)
+		c.result(fmt.Sprintf("%d:%q", r.ResourceType, r.ResourceName), r.ErrorCode, r.ErrorMessage)
 	}
 }
 
@@ -175,7 +175,7 @@ func (c *cluster) update(t *testing.T, d *datadriven.TestData) {
 	}
 	records, resp := UpdateFeatures(c.img, req, c.env)
 	c.apply(records)
-	c.answer(fmt.Sprintf("%d results", len(resp.Results)), resp.ErrorCode, resp.ErrorMessage)
+	c.result(fmt.Sprintf("%d results", len(resp.Results)), resp.ErrorCode, resp.ErrorMessage)
 }
 
 // quota takes one entity per line: type=name[,type=name] [key=value...] [-key...]. A type without a
@@ -216,7 +216,7 @@ func (c *cluster) quota(d *datadriven.TestData) {
 		for _, p := range entry.Entity {
 			parts = append(parts, record.QuotaEntity{Type: p.Type, Name: p.Name})
 		}
-		c.answer(entityText(parts), entry.ErrorCode, entry.ErrorMessage)
+		c.result(entityText(parts), entry.ErrorCode, entry.ErrorMessage)
 	}
 }
 
@@ -255,7 +255,7 @@ func (c *cluster) scram(d *datadriven.TestData) {
 	}
 	c.replay(records)
 	for _, r := range resp.Results {
-		c.answer(strconv.Quote(r.User), r.ErrorCode, r.ErrorMessage)
+		c.result(strconv.Quote(r.User), r.ErrorCode, r.ErrorMessage)
 	}
 }
 
@@ -273,7 +273,7 @@ func (c *cluster) createACLs(d *datadriven.TestData) {
 	records, resp := CreateACLs(c.img, req, c.env)
 	c.apply(records)
 	for i, r := range resp.Results {
-		c.answer(fmt.Sprint(i), r.ErrorCode, r.ErrorMessage)
+		c.result(fmt.Sprint(i), r.ErrorCode, r.ErrorMessage)
 	}
 }
 
@@ -289,7 +289,7 @@ func (c *cluster) deleteACLs(d *datadriven.TestData) {
 	records, resp := DeleteACLs(c.img, req, c.env)
 	c.apply(records)
 	for i, r := range resp.Results {
-		c.answer(fmt.Sprint(i), r.ErrorCode, r.ErrorMessage)
+		c.result(fmt.Sprint(i), r.ErrorCode, r.ErrorMessage)
 		for _, m := range r.MatchingACLs {
 			fmt.Fprintf(&c.out, "  %s %s %s %s %s\n", m.ResourceType, m.ResourceName, m.ResourcePatternType, m.Principal, m.Operation)
 		}

@@ -27,10 +27,10 @@ func IncrementalAlterConfigs(img *metadata.Image, req *kmsg.IncrementalAlterConf
 		}
 		return altered, validateConfigs(img, res, altered, nil, env)
 	}, func(i int, err error) {
-		answer := kmsg.NewIncrementalAlterConfigsResponseResource()
-		answer.ResourceType, answer.ResourceName = req.Resources[i].ResourceType, req.Resources[i].ResourceName
-		answer.ErrorCode, answer.ErrorMessage = int16(protocol.CodeOf(err)), messageOf(err)
-		resp.Resources = append(resp.Resources, answer)
+		result := kmsg.NewIncrementalAlterConfigsResponseResource()
+		result.ResourceType, result.ResourceName = req.Resources[i].ResourceType, req.Resources[i].ResourceName
+		result.ErrorCode, result.ErrorMessage = int16(protocol.CodeOf(err)), messageOf(err)
+		resp.Resources = append(resp.Resources, result)
 	})
 	if req.ValidateOnly {
 		return nil, resp
@@ -48,10 +48,10 @@ func AlterConfigs(img *metadata.Image, req *kmsg.AlterConfigsRequest, env Env) (
 		altered, deleted := fullRecords(img, res, req.Resources[i].Configs)
 		return slices.Concat(altered, deleted), validateConfigs(img, res, altered, deleted, env)
 	}, func(i int, err error) {
-		answer := kmsg.NewAlterConfigsResponseResource()
-		answer.ResourceType, answer.ResourceName = req.Resources[i].ResourceType, req.Resources[i].ResourceName
-		answer.ErrorCode, answer.ErrorMessage = int16(protocol.CodeOf(err)), messageOf(err)
-		resp.Resources = append(resp.Resources, answer)
+		result := kmsg.NewAlterConfigsResponseResource()
+		result.ResourceType, result.ResourceName = req.Resources[i].ResourceType, req.Resources[i].ResourceName
+		result.ErrorCode, result.ErrorMessage = int16(protocol.CodeOf(err)), messageOf(err)
+		resp.Resources = append(resp.Resources, result)
 	})
 	if req.ValidateOnly {
 		return nil, resp
@@ -63,7 +63,7 @@ func AlterConfigs(img *metadata.Image, req *kmsg.AlterConfigsRequest, env Env) (
 // A resource that is named twice is refused. The records of a refused resource are dropped.
 func eachResource(
 	n int, at func(i int) metadata.Resource,
-	decide func(i int, res metadata.Resource) ([]record.Record, error), answer func(i int, err error),
+	decide func(i int, res metadata.Resource) ([]record.Record, error), result func(i int, err error),
 ) (records []record.Record) {
 	named := make(map[metadata.Resource]int, n)
 	for i := range n {
@@ -83,7 +83,7 @@ func eachResource(
 				records = append(records, altered...)
 			}
 		}
-		answer(i, err)
+		result(i, err)
 	}
 	return records
 }

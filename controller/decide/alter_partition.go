@@ -22,22 +22,22 @@ func AlterPartition(img *metadata.Image, req *kmsg.AlterPartitionRequest, env En
 	resp := kmsg.NewPtrAlterPartitionResponse()
 	var records []record.Record
 	for i := range req.Topics {
-		asked := &req.Topics[i]
-		answer := kmsg.NewAlterPartitionResponseTopic()
-		answer.TopidID = asked.TopicID
-		t, known := img.TopicByID(asked.TopicID)
-		for j := range asked.Partitions {
+		requested := &req.Topics[i]
+		result := kmsg.NewAlterPartitionResponseTopic()
+		result.TopidID = requested.TopicID
+		t, known := img.TopicByID(requested.TopicID)
+		for j := range requested.Partitions {
 			p, err := (*metadata.Partition)(nil), error(protocol.ErrUnknownTopicID)
 			var rec *record.PartitionChange
 			if known {
-				p, rec, err = alterISR(img, broker, t, &asked.Partitions[j], req.Version, cache.of)
+				p, rec, err = alterISR(img, broker, t, &requested.Partitions[j], req.Version, cache.of)
 			}
 			if rec != nil {
 				records = append(records, rec)
 			}
-			answer.Partitions = append(answer.Partitions, alteredPartition(asked.Partitions[j].Partition, p, err))
+			result.Partitions = append(result.Partitions, alteredPartition(requested.Partitions[j].Partition, p, err))
 		}
-		resp.Topics = append(resp.Topics, answer)
+		resp.Topics = append(resp.Topics, result)
 	}
 	return records, resp, nil
 }
@@ -56,7 +56,7 @@ func alterISR(img *metadata.Image, broker protocol.NodeID, t *metadata.Topic, re
 	if err := checkProposal(img, broker, p, req, isr); err != nil {
 		return nil, nil, err
 	}
-	want := as(p)
+	want := targetOf(p)
 	want.recovery = req.LeaderRecoveryState
 	want.isr = make([]protocol.NodeID, len(isr))
 	for i, member := range isr {

@@ -37,7 +37,7 @@ func assignReplicas(img *metadata.Image, topic *kmsg.CreateTopicsRequestTopic, e
 			"Unable to replicate the partition %d time(s): %s", factor, err)
 	}
 	for _, replicas := range placed {
-		if len(living(img, replicas)) == 0 {
+		if len(activeReplicas(img, replicas)) == 0 {
 			return nil, protocol.Errorf(protocol.ErrInvalidReplicationFactor,
 				"Unable to replicate the partition %d time(s): All brokers are currently fenced or in controlled shutdown.", factor)
 		}
@@ -91,7 +91,7 @@ func manualAssignment(img *metadata.Image, topic *kmsg.CreateTopicsRequestTopic)
 		if err := checkAssignment(img, replicas, factor); err != nil {
 			return nil, err
 		}
-		if len(living(img, replicas)) == 0 {
+		if len(activeReplicas(img, replicas)) == 0 {
 			return nil, protocol.Errorf(protocol.ErrInvalidReplicaAssignment,
 				"All brokers specified in the manual partition assignment for partition %d are fenced or in controlled shutdown.", a.Partition)
 		}

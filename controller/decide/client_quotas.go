@@ -40,7 +40,7 @@ var (
 func AlterClientQuotas(img *metadata.Image, req *kmsg.AlterClientQuotasRequest) ([]record.Record, *kmsg.AlterClientQuotasResponse) {
 	resp := kmsg.NewPtrAlterClientQuotasResponse()
 	var records []record.Record
-	answers := make(map[string]int) // index into resp.Entries, by the entity's text
+	results := make(map[string]int) // index into resp.Entries, by the entity's text
 	for _, entry := range req.Entries {
 		parts := make([]record.QuotaEntity, len(entry.Entity))
 		for i, part := range entry.Entity {
@@ -49,22 +49,22 @@ func AlterClientQuotas(img *metadata.Image, req *kmsg.AlterClientQuotasRequest) 
 		entity := metadata.NewQuotaEntity(parts)
 		altered, err := alterQuotas(img, entity, entry.Ops)
 		text := entityText(entity)
-		at, again := answers[text]
+		at, again := results[text]
 		if again || repeatsKey(entry.Ops) {
 			altered, err = nil, protocol.Errorf(protocol.ErrInvalidRequest, "Ignoring duplicate entity %s", text)
 		}
 		records = append(records, altered...)
-		answer := kmsg.NewAlterClientQuotasResponseEntry()
-		answer.ErrorCode, answer.ErrorMessage = int16(protocol.CodeOf(err)), protocol.MessageOf(err)
+		result := kmsg.NewAlterClientQuotasResponseEntry()
+		result.ErrorCode, result.ErrorMessage = int16(protocol.CodeOf(err)), protocol.MessageOf(err)
 		for _, part := range entity {
-			answer.Entity = append(answer.Entity, kmsg.AlterClientQuotasResponseEntryEntity{Type: part.Type, Name: part.Name})
+			result.Entity = append(result.Entity, kmsg.AlterClientQuotasResponseEntryEntity{Type: part.Type, Name: part.Name})
 		}
 		if again {
-			resp.Entries[at] = answer
+			resp.Entries[at] = result
 			continue
 		}
-		answers[text] = len(resp.Entries)
-		resp.Entries = append(resp.Entries, answer)
+		results[text] = len(resp.Entries)
+		resp.Entries = append(resp.Entries, result)
 	}
 	if req.ValidateOnly {
 		records = nil

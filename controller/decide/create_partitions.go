@@ -100,7 +100,7 @@ func additionalReplicas(img *metadata.Image, t *metadata.Topic, assigned []kmsg.
 			return nil, protocol.Errorf(protocol.ErrInvalidReplicationFactor, "%s", err)
 		}
 		for _, replicas := range placed {
-			if len(living(img, replicas)) == 0 {
+			if len(activeReplicas(img, replicas)) == 0 {
 				return nil, protocol.Errorf(protocol.ErrInvalidReplicationFactor,
 					"Unable to replicate the partition %d time(s): All brokers are currently fenced or in controlled shutdown.", factor)
 			}
@@ -119,7 +119,7 @@ func additionalReplicas(img *metadata.Image, t *metadata.Topic, assigned []kmsg.
 		if err := checkAssignment(img, lists[i], factor); err != nil {
 			return nil, err
 		}
-		if len(living(img, lists[i])) == 0 {
+		if len(activeReplicas(img, lists[i])) == 0 {
 			return nil, protocol.Errorf(protocol.ErrInvalidReplicaAssignment,
 				"All brokers specified in the manual partition assignment for partition %d are fenced or in controlled shutdown.", t.NumPartitions()+i)
 		}

@@ -37,12 +37,12 @@ func CreateTopics(img *metadata.Image, req *kmsg.CreateTopicsRequest, env Env) (
 				"Creation of internal topic %s is prohibited.", protocol.MetadataTopic)))
 			continue
 		}
-		created, answer, err := createTopic(img, topic, inherited, env)
+		created, result, err := createTopic(img, topic, inherited, env)
 		if err != nil {
-			answer = refusedTopic(topic.Topic, err)
+			result = refusedTopic(topic.Topic, err)
 		}
 		records = append(records, created...)
-		resp.Topics = append(resp.Topics, answer)
+		resp.Topics = append(resp.Topics, result)
 	}
 	for _, name := range twice {
 		resp.Topics = append(resp.Topics, refusedTopic(name,
@@ -187,7 +187,7 @@ func configRecords(img *metadata.Image, topic string, settings []setting) []reco
 // newPartition returns a partition's initial state. Its ISR has all active replicas, and the first
 // of them leads. There must be at least one.
 func newPartition(img *metadata.Image, topic protocol.UUID, id int32, replicas []protocol.NodeID) record.Record {
-	isr := living(img, replicas)
+	isr := activeReplicas(img, replicas)
 	dirs := make([]protocol.UUID, len(replicas))
 	for i, replica := range replicas {
 		dirs[i] = defaultDir(img, replica)
@@ -202,7 +202,7 @@ func newPartition(img *metadata.Image, topic protocol.UUID, id int32, replicas [
 	}
 }
 
-func living(img *metadata.Image, replicas []protocol.NodeID) []protocol.NodeID {
+func activeReplicas(img *metadata.Image, replicas []protocol.NodeID) []protocol.NodeID {
 	var ids []protocol.NodeID
 	for _, id := range replicas {
 		if active(img, id) {

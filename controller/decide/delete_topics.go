@@ -26,15 +26,15 @@ func DeleteTopics(img *metadata.Image, req *kmsg.DeleteTopicsRequest, env Env) (
 			err = protocol.Errorf(protocol.ErrInvalidRequest, "Topic deletion is disabled.")
 		}
 		for _, w := range wanted {
-			d.answer(w.Topic, w.TopicID, err)
+			d.respond(w.Topic, w.TopicID, err)
 		}
 		return nil, d.resp
 	}
-	topics := d.resolve(d.readable(wanted))
+	topics := d.resolve(d.validate(wanted))
 	var records []record.Record
 	for _, t := range topics {
 		err := env.Admit.charge(t.NumPartitions())
-		if d.answer(&t.Name, t.ID, err); err == nil {
+		if d.respond(&t.Name, t.ID, err); err == nil {
 			records = append(records, &record.RemoveTopic{TopicID: t.ID})
 		}
 	}
@@ -48,19 +48,19 @@ type deletion struct {
 
 // validate returns the names and IDs that occur once, and how often each ID was given. It refuses
 // the invalid entries.
-func (d *deletion) readable(wanted []kmsg.DeleteTopicsRequestTopic) (names []string, ids []protocol.UUID, given map[protocol.UUID]int) {
+func (d *deletion) validate(wanted []kmsg.DeleteTopicsRequestTopic) (names []string, ids []protocol.UUID, given map[protocol.UUID]int) {
 	nameCount, idCount := map[string]int{}, map[protocol.UUID]int{}
 	for _, w := range wanted {
 		switch {
 		case w.Topic != nil && w.TopicID != protocol.ZeroUUID:
-			d.answer(w.Topic, w.TopicID, protocol.Errorf(protocol.ErrInvalidRequest,
+			d.respond(w.Topic, w.TopicID, protocol.Errorf(protocol.ErrInvalidRequest,
 				"You may not specify both topic name and topic id."))
 		case w.Topic != nil:
 			nameCount[*w.Topic]++
 		case w.TopicID != protocol.ZeroUUID:
 			idCount[w.TopicID]++
 		default:
-			d.answer(nil, protocol.ZeroUUID, protocol.Errorf(protocol.ErrInvalidRequest,
+			d.respond(nil, protocol.ZeroUUID, protocol.Errorf(protocol.ErrInvalidRequest,
 				"Neither topic name nor id were specified."))
 		}
 	}
@@ -70,14 +70,14 @@ func (d *deletion) readable(wanted []kmsg.DeleteTopicsRequestTopic) (names []str
 			if n := nameCount[*w.Topic]; n == 1 {
 				names = append(names, *w.Topic)
 			} else if n > 1 {
-				d.answer(w.Topic, protocol.ZeroUUID, protocol.Errorf(protocol.ErrInvalidRequest, "Duplicate topic name."))
+				d.respond(w.Topic, protocol.ZeroUUID, protocol.Errorf(protocol.ErrInvalidRequest, "Duplicate topic name."))
 				nameCount[*w.Topic] = 0
 			}
 		case w.Topic == nil && w.TopicID != protocol.ZeroUUID:
 			if n := idCount[w.TopicID]; n == 1 {
 				ids = append(ids, w.TopicID)
 			} else if n > 1 {
-				d.answer(nil, w.TopicID, protocol.Errorf(protocol.ErrInvalidRequest, "Duplicate topic id."))
+				d.respond(nil, w.TopicID, protocol.Errorf(protocol.ErrInvalidRequest, "Duplicate topic id."))
 				idCount[w.TopicID] = -n
 			}
 		}
@@ -92,7 +92,7 @@ func (d *deletion) resolve(names []string, ids []protocol.UUID, given map[protoc
 	for _, id := range ids {
 		t, ok := d.img.TopicByID(id)
 		if !ok {
-			d.answer(nil, id, protocol.Errorf(protocol.ErrUnknownTopicID, "This server does not host this topic ID."))
+			d.respond(nil, id, protocol.Errorf(protocol.ErrUnknownTopicID, "This server does not host this topic ID."))
 			continue
 		}
 		topics = append(topics, t)
@@ -102,10 +102,10 @@ func (d *deletion) resolve(names []string, ids []protocol.UUID, given map[protoc
 		t, ok := d.img.Topic(name)
 		switch {
 		case !ok:
-			d.answer(&name, protocol.ZeroUUID, protocol.Errorf(protocol.ErrUnknownTopicOrPartition,
+			d.respond(&name, protocol.ZeroUUID, protocol.Errorf(protocol.ErrUnknownTopicOrPartition,
 				"This server does not host this topic-partition."))
 		case given[t.ID] != 0:
-			d.answer(&name, t.ID, protocol.Errorf(protocol.ErrInvalidRequest,
+			d.respond(&name, t.ID, protocol.Errorf(protocol.ErrInvalidRequest,
 				"The provided topic name maps to an ID that was already supplied."))
 			twice[t.ID] = true
 		default:
@@ -121,7 +121,7 @@ func (d *deletion) resolve(names []string, ids []protocol.UUID, given map[protoc
 	return kept
 }
 
-func (d *deletion) answer(name *string, id protocol.UUID, err error) {
+func (d *deletion) respond(name *string, id protocol.UUID, err error) {
 	t := kmsg.NewDeleteTopicsResponseTopic()
 	t.Topic, t.TopicID = name, id
 	t.ErrorCode, t.ErrorMessage = int16(protocol.CodeOf(err)), messageOf(err)

@@ -28,13 +28,13 @@ func AssignReplicasToDirs(img *metadata.Image, req *kmsg.AssignReplicasToDirsReq
 	var offline []hosted
 	for i := range req.Directories {
 		dir := &req.Directories[i]
-		answer := kmsg.NewAssignReplicasToDirsResponseDirectory()
-		answer.ID = dir.ID
+		result := kmsg.NewAssignReplicasToDirsResponseDirectory()
+		result.ID = dir.ID
 		for j := range dir.Topics {
 			topic := kmsg.NewAssignReplicasToDirsResponseDirectoryTopic()
 			topic.TopicID = dir.Topics[j].TopicID
-			for _, asked := range dir.Topics[j].Partitions {
-				at, err := replicaOn(img, broker, topic.TopicID, asked.Partition)
+			for _, requested := range dir.Topics[j].Partitions {
+				at, err := replicaOn(img, broker, topic.TopicID, requested.Partition)
 				if err == nil {
 					if rec := moveTo(img, at, broker, dir.ID); rec != nil {
 						records = append(records, rec)
@@ -44,12 +44,12 @@ func AssignReplicasToDirs(img *metadata.Image, req *kmsg.AssignReplicasToDirsReq
 					}
 				}
 				p := kmsg.NewAssignReplicasToDirsResponseDirectoryTopicPartition()
-				p.Partition, p.ErrorCode = asked.Partition, int16(protocol.CodeOf(err))
+				p.Partition, p.ErrorCode = requested.Partition, int16(protocol.CodeOf(err))
 				topic.Partitions = append(topic.Partitions, p)
 			}
-			answer.Topics = append(answer.Topics, topic)
+			result.Topics = append(result.Topics, topic)
 		}
-		resp.Directories = append(resp.Directories, answer)
+		resp.Directories = append(resp.Directories, result)
 	}
 	because(records, ofBroker(broker, "names the directory"))
 	return append(records, because(leaveISRsOf(img, env, broker, offline), ofBroker(broker, diskFailed))...), resp, nil
@@ -92,7 +92,7 @@ func moveTo(img *metadata.Image, at hosted, broker protocol.NodeID, dir protocol
 	}
 	rec := record.NewPartitionChange(at.topic.ID, p.ID)
 	rec.Directories = dirs
-	want := as(p)
+	want := targetOf(p)
 	previous := want.directory(p, broker)
 	if !reservedDir(previous) && !reservedDir(dir) && !dirOnline(img, broker, previous) && disqualify(rec, p, broker) {
 		rec.Cause = fmt.Sprintf("the new directory %s replaces %s", dir, previous)
@@ -138,7 +138,7 @@ func leaveISRsOf(img *metadata.Image, env Env, broker protocol.NodeID, leaving [
 	}}
 	var records []record.Record
 	for _, h := range leaving {
-		want := as(h.partition)
+		want := targetOf(h.partition)
 		want.isr = without(h.partition.ISR, broker)
 		if rec := partitionChange(h.topic.ID, h.partition, want, cache.of(h.topic)); rec != nil {
 			records = append(records, rec)

@@ -32,7 +32,7 @@ func ElectLeaders(img *metadata.Image, req *kmsg.ElectLeadersRequest, env Env) (
 	}
 	resp := kmsg.NewPtrElectLeadersResponse()
 	var records []record.Record
-	answer := func(topic string) *kmsg.ElectLeadersResponseTopic {
+	result := func(topic string) *kmsg.ElectLeadersResponseTopic {
 		t := kmsg.NewElectLeadersResponseTopic()
 		t.Topic = topic
 		resp.Topics = append(resp.Topics, t)
@@ -52,7 +52,7 @@ func ElectLeaders(img *metadata.Image, req *kmsg.ElectLeadersRequest, env Env) (
 	}
 	if req.Topics == nil {
 		for t := range img.Topics() {
-			to := answer(t.Name)
+			to := result(t.Name)
 			for p := range t.Partitions() {
 				elect(to, p.ID, true)
 			}
@@ -60,7 +60,7 @@ func ElectLeaders(img *metadata.Image, req *kmsg.ElectLeadersRequest, env Env) (
 		return records, resp, nil
 	}
 	for i := range req.Topics {
-		to := answer(req.Topics[i].Topic)
+		to := result(req.Topics[i].Topic)
 		for _, id := range req.Topics[i].Partitions {
 			elect(to, id, false)
 		}
@@ -80,7 +80,7 @@ func electLeader(img *metadata.Image, topic string, id int32, kind int8, chosen 
 	if kind == electPreferred && p.Leader == p.Replicas[0] || kind == electUnclean && p.Leader != protocol.NoNode {
 		return nil, protocol.Errorf(protocol.ErrElectionNotNeeded, "Leader election not needed for topic partition.")
 	}
-	want := as(p)
+	want := targetOf(p)
 	r := rulesFor(img, env, t, func(id protocol.NodeID) bool { return active(img, id) })
 	r.unclean, r.immediately, r.chosen = kind == electUnclean, true, chosen
 	want.preferred = kind == electPreferred
@@ -133,7 +133,7 @@ func electSome(img *metadata.Image, most int, env Env, needs func(*metadata.Part
 			if len(records) == most {
 				return records, true
 			}
-			want, r := as(p), cache.of(t)
+			want, r := targetOf(p), cache.of(t)
 			if !set(&r, &want) {
 				continue
 			}

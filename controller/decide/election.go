@@ -47,7 +47,7 @@ type target struct {
 	preferred bool
 }
 
-func as(p *metadata.Partition) target {
+func targetOf(p *metadata.Partition) target {
 	return target{
 		isr: p.ISR, replicas: p.Replicas, adding: p.AddingReplicas, removing: p.RemovingReplicas,
 		recovery: p.LeaderRecovery, lost: protocol.NoNode,
@@ -168,11 +168,11 @@ func eligible(p *metadata.Partition, want target, r rules) []protocol.NodeID {
 
 // electClean returns a leader that has all committed records, or NoNode.
 func electClean(p *metadata.Partition, want target, elr []protocol.NodeID, r rules) protocol.NodeID {
-	lives := func(id protocol.NodeID) bool {
+	online := func(id protocol.NodeID) bool {
 		return slices.Contains(want.replicas, id) && r.mayLead(id, want.directory(p, id))
 	}
 	clean := func(id protocol.NodeID) bool {
-		return (slices.Contains(want.isr, id) || len(want.isr) == 0 && slices.Contains(elr, id)) && lives(id)
+		return (slices.Contains(want.isr, id) || len(want.isr) == 0 && slices.Contains(elr, id)) && online(id)
 	}
 	if want.preferred && clean(want.replicas[0]) {
 		return want.replicas[0]
@@ -315,7 +315,7 @@ func leaveISRs(img *metadata.Image, env Env, broker protocol.NodeID, lostRecords
 		if !ok || !hasToLeave(p, broker, lostRecords) {
 			return nil
 		}
-		want := as(p)
+		want := targetOf(p)
 		want.isr, want.lost = without(p.ISR, broker), lost
 		return partitionChange(t.ID, p, want, cache.of(t))
 	}
@@ -353,7 +353,7 @@ func electLeaderless(img *metadata.Image, env Env, broker protocol.NodeID) []rec
 		if len(records) == env.maxPartitions() {
 			break // ElectLeaderless does the rest
 		}
-		if rec := partitionChange(t.ID, p, as(p), cache.of(t)); rec != nil {
+		if rec := partitionChange(t.ID, p, targetOf(p), cache.of(t)); rec != nil {
 			records = append(records, rec)
 		}
 	}

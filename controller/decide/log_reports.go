@@ -133,7 +133,7 @@ func electReported(img *metadata.Image, env Env, id protocol.NodeID) []record.Re
 		if !leaderless(at.partition) {
 			return nil
 		}
-		return partitionChange(at.topic.ID, at.partition, as(at.partition), cache.of(at.topic))
+		return partitionChange(at.topic.ID, at.partition, targetOf(at.partition), cache.of(at.topic))
 	})
 }
 

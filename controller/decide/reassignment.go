@@ -45,20 +45,20 @@ func AlterPartitionReassignments(img *metadata.Image, req *kmsg.AlterPartitionAs
 	resp.AllowReplicationFactorChange = req.AllowReplicationFactorChange
 	var records []record.Record
 	for i := range req.Topics {
-		asked := &req.Topics[i]
-		answer := kmsg.NewAlterPartitionAssignmentsResponseTopic()
-		answer.Topic = asked.Topic
-		for j := range asked.Partitions {
-			partition := &asked.Partitions[j]
-			rec, err := reassign(img, asked.Topic, partition, req.AllowReplicationFactorChange, env)
+		requested := &req.Topics[i]
+		result := kmsg.NewAlterPartitionAssignmentsResponseTopic()
+		result.Topic = requested.Topic
+		for j := range requested.Partitions {
+			partition := &requested.Partitions[j]
+			rec, err := reassign(img, requested.Topic, partition, req.AllowReplicationFactorChange, env)
 			if rec != nil {
 				records = append(records, rec)
 			}
 			p := kmsg.NewAlterPartitionAssignmentsResponseTopicPartition()
 			p.Partition, p.ErrorCode, p.ErrorMessage = partition.Partition, int16(protocol.CodeOf(err)), messageOf(err)
-			answer.Partitions = append(answer.Partitions, p)
+			result.Partitions = append(result.Partitions, p)
 		}
-		resp.Topics = append(resp.Topics, answer)
+		resp.Topics = append(resp.Topics, result)
 	}
 	return records, resp
 }
@@ -108,7 +108,7 @@ func moved(img *metadata.Image, t *metadata.Topic, p *metadata.Partition, replic
 		return target{}, protocol.Errorf(protocol.ErrInvalidReplicationFactor,
 			"The replication factor is changed from %d to %d", size, len(replicas))
 	}
-	want := as(p)
+	want := targetOf(p)
 	come := without(replicas, p.Replicas...)
 	want.removing = slices.Sorted(slices.Values(without(p.Replicas, replicas...)))
 	want.adding = slices.Sorted(slices.Values(slices.Concat(p.AddingReplicas, come)))
@@ -126,10 +126,10 @@ func cancelled(t *metadata.Topic, p *metadata.Partition, r rules) (target, error
 	if !reassigning(p) {
 		return target{}, protocol.ErrNoReassignmentInProgress
 	}
-	want := as(p)
+	want := targetOf(p)
 	want.replicas, want.isr = without(p.Replicas, p.AddingReplicas...), without(p.ISR, p.AddingReplicas...)
 	want.adding, want.removing = nil, nil
-	if !keepsHeir(p, p.AddingReplicas) && !r.unclean {
+	if !keepsCandidate(p, p.AddingReplicas) && !r.unclean {
 		return target{}, protocol.Errorf(protocol.ErrInvalidReplicaAssignment,
 			"Unable to revert partition assignment for %s:%d because it would require an unclean leader election.", t.Name, p.ID)
 	}
@@ -139,7 +139,7 @@ func cancelled(t *metadata.Topic, p *metadata.Partition, r rules) (target, error
 // keepsCandidate reports whether a replica can still lead, now or later, after the given ones
 // leave. That needs a member of the ISR. If the ISR is empty, it needs both an ELR member and the
 // last known leader, because an ELR member may lose its eligibility when it returns.
-func keepsHeir(p *metadata.Partition, leave []protocol.NodeID) bool {
+func keepsCandidate(p *metadata.Partition, leave []protocol.NodeID) bool {
 	if len(p.ISR) > 0 {
 		return len(without(p.ISR, leave...)) > 0
 	}
@@ -152,8 +152,8 @@ func keepsHeir(p *metadata.Partition, leave []protocol.NodeID) bool {
 func ListPartitionReassignments(img *metadata.Image, req *kmsg.ListPartitionReassignmentsRequest) *kmsg.ListPartitionReassignmentsResponse {
 	resp := kmsg.NewPtrListPartitionReassignmentsResponse()
 	list := func(t *metadata.Topic, partitions iter.Seq[*metadata.Partition]) {
-		answer := kmsg.NewListPartitionReassignmentsResponseTopic()
-		answer.Topic = t.Name
+		result := kmsg.NewListPartitionReassignmentsResponseTopic()
+		result.Topic = t.Name
 		for p := range partitions {
 			if !reassigning(p) {
 				continue
@@ -161,10 +161,10 @@ func ListPartitionReassignments(img *metadata.Image, req *kmsg.ListPartitionReas
 			entry := kmsg.NewListPartitionReassignmentsResponseTopicPartition()
 			entry.Partition = p.ID
 			entry.Replicas, entry.AddingReplicas, entry.RemovingReplicas = protocol.Int32s(p.Replicas), protocol.Int32s(p.AddingReplicas), protocol.Int32s(p.RemovingReplicas)
-			answer.Partitions = append(answer.Partitions, entry)
+			result.Partitions = append(result.Partitions, entry)
 		}
-		if len(answer.Partitions) > 0 {
-			resp.Topics = append(resp.Topics, answer)
+		if len(result.Partitions) > 0 {
+			resp.Topics = append(resp.Topics, result)
 		}
 	}
 	if req.Topics == nil {
@@ -173,13 +173,13 @@ func ListPartitionReassignments(img *metadata.Image, req *kmsg.ListPartitionReas
 		}
 		return resp
 	}
-	for _, asked := range req.Topics {
-		t, ok := img.Topic(asked.Topic)
+	for _, requested := range req.Topics {
+		t, ok := img.Topic(requested.Topic)
 		if !ok {
 			continue
 		}
 		var partitions []*metadata.Partition
-		for _, id := range slices.Compact(slices.Sorted(slices.Values(asked.Partitions))) {
+		for _, id := range slices.Compact(slices.Sorted(slices.Values(requested.Partitions))) {
 			if p, ok := t.Partition(id); ok {
 				partitions = append(partitions, p)
 			}

@@ -117,7 +117,7 @@ func TestRecoverLeader(t *testing.T) {
 				c.change(&r)
 			}
 			got := "none"
-			if rec := partitionChange(protocol.UUID{}, p, as(p), r); rec != nil && rec.Leader >= 0 {
+			if rec := partitionChange(protocol.UUID{}, p, targetOf(p), r); rec != nil && rec.Leader >= 0 {
 				if got = fmt.Sprint(rec.Leader); p.Changed(rec).UncleanEpoch > 0 {
 					got += " lossy"
 				}
@@ -132,7 +132,7 @@ func TestRecoverLeader(t *testing.T) {
 func TestEmptyAddedReplicaDoesNotMakeAnElectionLossless(t *testing.T) {
 	p := &metadata.Partition{Leader: protocol.NoNode, LeaderEpoch: 5, AddingReplicas: []protocol.NodeID{1}, RemovingReplicas: []protocol.NodeID{2}, FormerISR: []protocol.NodeID{2}}
 	r := replicaRules(t, p, []string{"-1/0 whole", "-1/0 incomplete"})
-	if rec := partitionChange(protocol.UUID{}, p, as(p), r); rec == nil || p.Changed(rec).UncleanEpoch == 0 {
+	if rec := partitionChange(protocol.UUID{}, p, targetOf(p), r); rec == nil || p.Changed(rec).UncleanEpoch == 0 {
 		t.Errorf("got %+v, want an unclean election", rec)
 	}
 }
@@ -140,7 +140,7 @@ func TestEmptyAddedReplicaDoesNotMakeAnElectionLossless(t *testing.T) {
 func TestRaisedMinISRDoesNotMakeAnElectionLossless(t *testing.T) {
 	p := &metadata.Partition{Leader: protocol.NoNode, LeaderEpoch: 5, FormerISR: []protocol.NodeID{1}}
 	r := replicaRules(t, p, []string{"-1/0 incomplete", "4/9 whole", "4/9 whole"})
-	if rec := partitionChange(protocol.UUID{}, p, as(p), r); rec == nil || p.Changed(rec).UncleanEpoch == 0 {
+	if rec := partitionChange(protocol.UUID{}, p, targetOf(p), r); rec == nil || p.Changed(rec).UncleanEpoch == 0 {
 		t.Errorf("got %+v, want an unclean election", rec)
 	}
 }
@@ -148,7 +148,7 @@ func TestRaisedMinISRDoesNotMakeAnElectionLossless(t *testing.T) {
 func TestWholeLastLeaderIsNotOverwrittenAfterASnapshotWithoutFormerISR(t *testing.T) {
 	p := &metadata.Partition{Leader: protocol.NoNode, LeaderEpoch: 5, LastKnownELR: []protocol.NodeID{1}}
 	r := replicaRules(t, p, []string{"3/12 whole", "3/12 whole", "4/12 whole from=7"})
-	if rec := partitionChange(protocol.UUID{}, p, as(p), r); rec == nil || rec.Leader != 1 || p.Changed(rec).UncleanEpoch != 0 {
+	if rec := partitionChange(protocol.UUID{}, p, targetOf(p), r); rec == nil || rec.Leader != 1 || p.Changed(rec).UncleanEpoch != 0 {
 		t.Errorf("got %+v, want a clean election of broker 1", rec)
 	}
 }
@@ -159,7 +159,7 @@ func TestRaisedMinISRDoesNotMakeAnElectionLosslessWithoutELR(t *testing.T) {
 	p := &metadata.Partition{Leader: protocol.NoNode, LeaderEpoch: 5, FormerISR: []protocol.NodeID{1, 2, 3}}
 	r := replicaRules(t, p, []string{"-1/0 incomplete", "4/9 whole", "4/9 whole"})
 	r.elr = false
-	if rec := partitionChange(protocol.UUID{}, p, as(p), r); rec == nil || rec.Leader != 2 || p.Changed(rec).UncleanEpoch == 0 {
+	if rec := partitionChange(protocol.UUID{}, p, targetOf(p), r); rec == nil || rec.Leader != 2 || p.Changed(rec).UncleanEpoch == 0 {
 		t.Errorf("got %+v, want an unclean election of broker 2", rec)
 	}
 }

@@ -25,8 +25,8 @@ func RegisterBroker(img *metadata.Image, req *kmsg.BrokerRegistrationRequest, ha
 	}
 	id := protocol.NodeID(req.BrokerID)
 	old, known := img.Broker(id)
-	sameLife := known && old.IncarnationID == req.IncarnationID
-	if known && hasSession && !old.Fenced && !sameLife {
+	sameIncarnation := known && old.IncarnationID == req.IncarnationID
+	if known && hasSession && !old.Fenced && !sameIncarnation {
 		return nil, -1, protocol.Errorf(protocol.ErrDuplicateBrokerRegistration,
 			"Another broker is registered with that broker id.")
 	}
@@ -52,7 +52,7 @@ func RegisterBroker(img *metadata.Image, req *kmsg.BrokerRegistrationRequest, ha
 		Rack:          req.Rack,
 		LogDirs:       uuids(req.LogDirs),
 	}
-	if sameLife {
+	if sameIncarnation {
 		reg.BrokerEpoch, reg.Fenced, reg.InControlledShutdown = old.Epoch, old.Fenced, old.InControlledShutdown
 		reg.CordonedLogDirs = old.CordonedLogDirs
 		reg.Cause = ofBroker(id, "registered again")

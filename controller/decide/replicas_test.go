@@ -26,12 +26,12 @@ func (c *cluster) replicas(t *testing.T, d *datadriven.TestData) {
 	case "reassignments":
 		c.reassignments(d)
 	case "rebalance", "elect-unclean":
-		most, chore := 1000, Rebalance
+		most, task := 1000, Rebalance
 		d.MaybeScanArgs(t, "most", &most)
 		if d.Cmd == "elect-unclean" {
-			chore = ElectUnclean
+			task = ElectUnclean
 		}
-		records, more := chore(c.img, most, c.env)
+		records, more := task(c.img, most, c.env)
 		c.apply(records)
 		fmt.Fprintln(&c.out, "more", more)
 	default:
@@ -158,7 +158,7 @@ func (c *cluster) elect(t *testing.T, d *datadriven.TestData) {
 	}
 	for _, topic := range resp.Topics {
 		for _, p := range topic.Partitions {
-			c.answer(fmt.Sprintf("%s-%d", topic.Topic, p.Partition), p.ErrorCode, p.ErrorMessage)
+			c.result(fmt.Sprintf("%s-%d", topic.Topic, p.Partition), p.ErrorCode, p.ErrorMessage)
 		}
 	}
 }
@@ -188,7 +188,7 @@ func (c *cluster) reassign(d *datadriven.TestData) {
 	c.apply(records)
 	for _, topic := range resp.Topics {
 		for _, p := range topic.Partitions {
-			c.answer(fmt.Sprintf("%s-%d", topic.Topic, p.Partition), p.ErrorCode, p.ErrorMessage)
+			c.result(fmt.Sprintf("%s-%d", topic.Topic, p.Partition), p.ErrorCode, p.ErrorMessage)
 		}
 	}
 }

@@ -145,9 +145,9 @@ func mayRenew(token *record.DelegationToken, principal string) bool {
 }
 
 // shorter returns the requested period if it is positive and within the limit, or else the limit.
-func shorter(limitMs, askedMs int64) int64 {
-	if askedMs > 0 {
-		return min(limitMs, askedMs)
+func shorter(limitMs, requestedMs int64) int64 {
+	if requestedMs > 0 {
+		return min(limitMs, requestedMs)
 	}
 	return limitMs
 }

@@ -30,22 +30,22 @@ func (r Refusal) Error() string { return string(r) }
 // Place returns the replicas of each partition, the preferred leader first. The
 // only errors are Refusals.
 func Place(brokers []Broker, partitions, replicas int, rng Rand) ([][]protocol.NodeID, error) {
-	living := 0
+	unfenced := 0
 	for _, b := range brokers {
 		if !b.Fenced {
-			living++
+			unfenced++
 		}
 	}
 	switch {
 	case replicas <= 0:
 		return nil, Refusal(fmt.Sprintf("Invalid replication factor %d: the replication factor must be positive.", replicas))
-	case living == 0:
+	case unfenced == 0:
 		return nil, Refusal("All brokers are currently fenced.")
 	case replicas > len(brokers):
 		return nil, Refusal(fmt.Sprintf("The target replication factor of %d cannot be reached because only %d broker(s) "+
 			"are registered or some brokers have all their log directories cordoned.", replicas, len(brokers)))
 	}
-	s := newStripes(brokers, living, rng)
+	s := newStripes(brokers, unfenced, rng)
 	placed := make([][]protocol.NodeID, partitions)
 	for i := range placed {
 		placed[i] = s.next(replicas)
@@ -55,17 +55,17 @@ func Place(brokers []Broker, partitions, replicas int, rng Rand) ([][]protocol.N
 
 // stripes assigns brokers to one partition after another.
 type stripes struct {
-	rng    Rand
-	racks  []*rack
-	living int
-	first  int // rack where the next partition starts
-	dealt  int // partitions since the last shuffle
+	rng      Rand
+	racks    []*rack
+	unfenced int
+	first    int // rack where the next partition starts
+	placed   int // partitions since the last shuffle
 }
 
 // rack holds the brokers of one rack. Unfenced ones are used first.
 type rack struct {
-	living, fenced ring
-	taken          int // brokers used for the current partition
+	unfenced, fenced ring
+	taken            int // brokers used for the current partition
 }
 
 // ring is a circular list of brokers with a starting point.
@@ -81,17 +81,17 @@ func (r *ring) at(i int) protocol.NodeID { return r.ids[(r.start+i)%len(r.ids)] 
 func (r *rack) take(turn int) (protocol.NodeID, bool) {
 	n := r.taken
 	r.taken++
-	if n < len(r.living.ids) {
-		return r.living.at(turn + n), true
+	if n < len(r.unfenced.ids) {
+		return r.unfenced.at(turn + n), true
 	}
-	if n -= len(r.living.ids); n < len(r.fenced.ids) {
+	if n -= len(r.unfenced.ids); n < len(r.fenced.ids) {
 		return r.fenced.at(turn + n), true
 	}
 	return 0, false
 }
 
-func newStripes(brokers []Broker, living int, rng Rand) *stripes {
-	s := &stripes{rng: rng, living: living}
+func newStripes(brokers []Broker, unfenced int, rng Rand) *stripes {
+	s := &stripes{rng: rng, unfenced: unfenced}
 	byName := map[string]*rack{}
 	sorted := slices.SortedFunc(slices.Values(brokers), func(a, b Broker) int {
 		return cmp.Or(cmp.Compare(a.Rack, b.Rack), cmp.Compare(a.ID, b.ID))
@@ -106,11 +106,11 @@ func newStripes(brokers []Broker, living int, rng Rand) *stripes {
 		if b.Fenced {
 			r.fenced.ids = append(r.fenced.ids, b.ID)
 		} else {
-			r.living.ids = append(r.living.ids, b.ID)
+			r.unfenced.ids = append(r.unfenced.ids, b.ID)
 		}
 	}
 	for _, r := range s.racks {
-		for _, list := range []*ring{&r.living, &r.fenced} {
+		for _, list := range []*ring{&r.unfenced, &r.fenced} {
 			if len(list.ids) > 0 {
 				list.start = rng.IntN(len(list.ids))
 			}
@@ -124,9 +124,9 @@ func newStripes(brokers []Broker, living int, rng Rand) *stripes {
 func (s *stripes) next(replicas int) []protocol.NodeID {
 	// Once every unfenced broker has led, the sequence would repeat, and two brokers would share
 	// all their partitions. Shuffle to avoid that.
-	if s.dealt == s.living && s.living > 1 {
+	if s.placed == s.unfenced && s.unfenced > 1 {
 		s.shuffle()
-		s.dealt = 0
+		s.placed = 0
 	}
 	placed := make([]protocol.NodeID, 0, replicas)
 
@@ -135,7 +135,7 @@ func (s *stripes) next(replicas int) []protocol.NodeID {
 	}
 	// The leader comes from the first rack that has an unfenced broker.
 	led := s.first
-	for len(s.racks[led].living.ids) == 0 {
+	for len(s.racks[led].unfenced.ids) == 0 {
 		led = (led + 1) % len(s.racks)
 	}
 	id, _ := s.racks[led].take(s.turn(led))
@@ -151,7 +151,7 @@ func (s *stripes) next(replicas int) []protocol.NodeID {
 		}
 		at = (at + 1) % len(s.racks)
 	}
-	s.dealt++
+	s.placed++
 	s.first = (s.first + 1) % len(s.racks)
 	return placed
 }
@@ -161,13 +161,13 @@ func (s *stripes) next(replicas int) []protocol.NodeID {
 // repeats one.
 func (s *stripes) turn(rack int) int {
 	distance := (rack - s.first + len(s.racks)) % len(s.racks)
-	return s.dealt/len(s.racks) + distance
+	return s.placed/len(s.racks) + distance
 }
 
 func (s *stripes) shuffle() {
 	shuffle(s.racks, s.rng)
 	for _, r := range s.racks {
-		shuffle(r.living.ids, s.rng)
+		shuffle(r.unfenced.ids, s.rng)
 		shuffle(r.fenced.ids, s.rng)
 	}
 }

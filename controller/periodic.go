@@ -9,7 +9,7 @@ import (
 )
 
 // periodicTask is a scan of the image that the active controller repeats.
-type chore struct {
+type periodicTask struct {
 	name, done string // done is the log message for changed partitions, if any
 	every      time.Duration
 	next       time.Time // when it is due
@@ -23,9 +23,9 @@ type chore struct {
 const electLeaderless = "ElectLeaders"
 
 // periodicTasks returns the tasks of a controller that became active at began.
-func (c *Controller) chores(began time.Time) []*chore {
-	var out []*chore
-	for _, one := range []chore{
+func (c *Controller) periodicTasks(began time.Time) []*periodicTask {
+	var out []*periodicTask
+	for _, one := range []periodicTask{
 		{name: electLeaderless, every: noLease, decide: decide.ElectLeaderless, done: "elected leaders for offline partitions"},
 		{name: "Rebalance", every: c.cfg.RebalanceInterval, decide: decide.Rebalance, done: "elected preferred leaders"},
 		{name: "ElectUnclean", every: c.cfg.UncleanInterval, decide: decide.ElectUnclean, done: "elected leaders that may have lost records"},
@@ -44,26 +44,26 @@ func (c *Controller) chores(began time.Time) []*chore {
 
 // maxTaskChanges bounds the partitions that a task changes in one round, so that it does not delay
 // other changes.
-const maxChore = 1000
+const maxTaskChanges = 1000
 
 // runTask runs a task. If there is more to do, the task continues in the next round.
-func (o *office) do(of *chore) []record.Record {
-	records, more := of.decide(o.pending, maxChore, o.c.cfg.Env)
-	of.queued, of.next = false, time.Now()
+func (a *activeState) runTask(task *periodicTask) []record.Record {
+	records, more := task.decide(a.pending, maxTaskChanges, a.c.cfg.Env)
+	task.queued, task.next = false, time.Now()
 	if !more {
-		of.next = of.next.Add(of.every)
+		task.next = task.next.Add(task.every)
 	}
-	if len(records) > 0 && of.done != "" {
-		o.c.logger.Info().Int("partitions", len(records)).Msg(of.done)
+	if len(records) > 0 && task.done != "" {
+		a.c.logger.Info().Int("partitions", len(records)).Msg(task.done)
 	}
 	return records
 }
 
 // schedule makes a task due now.
-func (o *office) soon(name string) {
-	for _, chore := range o.chores {
-		if chore.name == name {
-			chore.next = time.Now()
+func (a *activeState) schedule(name string) {
+	for _, task := range a.tasks {
+		if task.name == name {
+			task.next = time.Now()
 		}
 	}
 }

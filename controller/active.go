@@ -18,7 +18,7 @@ import (
 )
 
 // activeState is the controller's state while it is active. It belongs to Run's goroutine.
-type office struct {
+type activeState struct {
 	c     *Controller
 	epoch protocol.ControllerEpoch
 
@@ -27,7 +27,7 @@ type office struct {
 	sessions      *sessions
 	began         time.Time // when the controller became active and granted all sessions
 	lastAppend    time.Time
-	chores        []*chore
+	tasks         []*periodicTask
 
 	round    *round
 	inFlight *proposal // the first batch of round, or nil
@@ -47,14 +47,14 @@ type outcome struct {
 // newActiveState waits until the committed state is known. A new leader has replayed its own first
 // entry, so no entry of an earlier epoch can follow. A controller that becomes active again in the
 // same epoch may still have a batch in flight, so it first commits a NoOpRecord behind it.
-func newOffice(ctx context.Context, c *Controller, leadership raftlog.Leadership) (*office, error) {
-	o := &office{c: c, epoch: leadership.Epoch, results: make(chan outcome, 1)}
-	o.ctx, o.cancel = context.WithCancel(ctx)
+func newActiveState(ctx context.Context, c *Controller, leadership raftlog.Leadership) (*activeState, error) {
+	a := &activeState{c: c, epoch: leadership.Epoch, results: make(chan outcome, 1)}
+	a.ctx, a.cancel = context.WithCancel(ctx)
 	settled := leadership.Offset
 	if c.lastEpoch == leadership.Epoch {
 		var err error
-		if settled, err = o.write(&record.NoOp{}); err != nil {
-			o.cancel()
+		if settled, err = a.write(&record.NoOp{}); err != nil {
+			a.cancel()
 			return nil, err
 		}
 	}
@@ -63,24 +63,24 @@ func newOffice(ctx context.Context, c *Controller, leadership raftlog.Leadership
 	// will never end.
 	if c.images.Image().Offset() < settled {
 		reason := "Controller failover"
-		if _, err := o.write(&record.AbortTransaction{Reason: &reason}); err != nil {
-			o.cancel()
+		if _, err := a.write(&record.AbortTransaction{Reason: &reason}); err != nil {
+			a.cancel()
 			return nil, err
 		}
 	}
-	o.base = c.images.Image()
-	o.pending = o.base
-	o.began = time.Now()
-	o.lastAppend, o.chores = o.began, c.chores(o.began)
-	o.sessions = newSessions(c.cfg.SessionTimeout, c.cfg.Env.NodeID, o.base, o.began)
-	o.background.Go(func() { o.sessions.clock.Run(o.ctx) })
-	return o, nil
+	a.base = c.images.Image()
+	a.pending = a.base
+	a.began = time.Now()
+	a.lastAppend, a.tasks = a.began, c.periodicTasks(a.began)
+	a.sessions = newSessions(c.cfg.SessionTimeout, c.cfg.Env.NodeID, a.base, a.began)
+	a.background.Go(func() { a.sessions.clock.Run(a.ctx) })
+	return a, nil
 }
 
 // write appends one record outside of any round and waits for it.
-func (o *office) write(rec record.Record) (int64, error) {
-	p := proposal{level: o.c.images.Image().Level(), records: []record.Record{rec}}
-	offset, err := o.c.log.Propose(o.ctx, o.epoch, p.encode(o.epoch, time.Now()))
+func (a *activeState) write(rec record.Record) (int64, error) {
+	p := proposal{level: a.c.images.Image().Level(), records: []record.Record{rec}}
+	offset, err := a.c.log.Propose(a.ctx, a.epoch, p.encode(a.epoch, time.Now()))
 	if err == nil && offset == raftlog.Skipped {
 		err = protocol.ErrNotController
 	}
@@ -89,14 +89,14 @@ func (o *office) write(rec record.Record) (int64, error) {
 
 // end waits for the proposal in flight, and fails the ops of the round. The next controller's image
 // shows whether the batch was committed.
-func (o *office) end() {
-	o.cancel()
-	o.background.Wait()
-	if o.inFlight != nil {
-		<-o.results
+func (a *activeState) end() {
+	a.cancel()
+	a.background.Wait()
+	if a.inFlight != nil {
+		<-a.results
 	}
-	if o.round != nil {
-		for _, p := range o.round.batches {
+	if a.round != nil {
+		for _, p := range a.round.batches {
 			for _, op := range p.ops {
 				op.finish(protocol.ErrNotController)
 			}
@@ -105,28 +105,28 @@ func (o *office) end() {
 }
 
 // activation returns the first ops of a newly active controller.
-func (o *office) activation() []*op {
+func (a *activeState) activation() []*op {
 	var ops []*op
-	if _, ok := o.base.Feature(feature.MetadataVersion); !ok {
-		ops = append(ops, o.ownOp("Bootstrap records", func() []record.Record {
-			return decide.Bootstrap(o.c.cfg.Bootstrap, o.c.cfg.Env)
+	if _, ok := a.base.Feature(feature.MetadataVersion); !ok {
+		ops = append(ops, a.ownOp("Bootstrap records", func() []record.Record {
+			return decide.Bootstrap(a.c.cfg.Bootstrap, a.c.cfg.Env)
 		}))
 	}
-	return append(ops, o.registration()...)
+	return append(ops, a.registration()...)
 }
 
 // registration returns the op that registers this controller, if needed.
-func (o *office) registration() []*op {
-	reg := o.c.cfg.Registration
+func (a *activeState) registration() []*op {
+	reg := a.c.cfg.Registration
 	if reg == nil {
 		return nil
 	}
-	return []*op{o.ownOp("ControllerRegistration", func() []record.Record {
-		known, ok := o.pending.Controller(protocol.NodeID(reg.ControllerID))
-		if ok && known.IncarnationID == reg.IncarnationID || !o.pending.Level().HasControllerRegistration() {
+	return []*op{a.ownOp("ControllerRegistration", func() []record.Record {
+		known, ok := a.pending.Controller(protocol.NodeID(reg.ControllerID))
+		if ok && known.IncarnationID == reg.IncarnationID || !a.pending.Level().HasControllerRegistration() {
 			return nil
 		}
-		records, err := decide.RegisterController(o.pending, reg)
+		records, err := decide.RegisterController(a.pending, reg)
 		if err != nil {
 			panic(fmt.Sprintf("controller: own registration is refused: %v", err))
 		}
@@ -135,61 +135,61 @@ func (o *office) registration() []*op {
 }
 
 // ownOp returns an op that has no waiter.
-func (o *office) ownOp(name string, records func() []record.Record) *op {
+func (a *activeState) ownOp(name string, records func() []record.Record) *op {
 	return &op{
 		name: name, received: time.Now(), done: make(chan error, 1),
-		decide: func(*office) (decision, error) { return decision{records: records()}, nil },
+		decide: func(*activeState) (decision, error) { return decision{records: records()}, nil },
 	}
 }
 
 // advance decides a round if none is in progress, and proposes its next batch.
-func (o *office) advance() {
-	if o.inFlight != nil {
+func (a *activeState) advance() {
+	if a.inFlight != nil {
 		return
 	}
-	if o.round == nil {
-		o.decideRound()
+	if a.round == nil {
+		a.decideRound()
 	}
-	if o.round == nil {
+	if a.round == nil {
 		return
 	}
-	o.inFlight = o.round.batches[0]
+	a.inFlight = a.round.batches[0]
 	now := time.Now()
-	o.lastAppend = now
-	data := o.inFlight.encode(o.epoch, now)
+	a.lastAppend = now
+	data := a.inFlight.encode(a.epoch, now)
 	go func() {
-		offset, err := o.c.log.Propose(o.ctx, o.epoch, data)
-		o.results <- outcome{offset, err}
+		offset, err := a.c.log.Propose(a.ctx, a.epoch, data)
+		a.results <- outcome{offset, err}
 	}()
 }
 
 // decideRound decides queued ops until the queue is empty or a batch is full. It leaves no round if
 // there is nothing to write.
-func (o *office) decideRound() {
-	r := &round{next: o.base.Offset() + 1}
-	delta := metadata.NewDelta(o.base)
+func (a *activeState) decideRound() {
+	r := &round{next: a.base.Offset() + 1}
+	delta := metadata.NewDelta(a.base)
 	for !r.full() {
-		op := o.c.next()
+		op := a.c.next()
 		if op == nil {
 			break
 		}
 		began := time.Now()
-		o.decideOp(r, delta, op)
-		if took, limit := time.Since(began), o.c.cfg.SlowEventThreshold; limit > 0 && took >= limit {
-			o.c.logger.Warn().Str("event", op.name).Int64("took_ms", took.Milliseconds()).Msg("slow controller event")
+		a.decideOp(r, delta, op)
+		if took, limit := time.Since(began), a.c.cfg.SlowEventThreshold; limit > 0 && took >= limit {
+			a.c.logger.Warn().Str("event", op.name).Int64("took_ms", took.Milliseconds()).Msg("slow controller event")
 		}
 	}
 	if !r.empty() {
-		o.round = r
+		a.round = r
 	}
 }
 
-func (o *office) decideOp(r *round, delta *metadata.Delta, op *op) {
+func (a *activeState) decideOp(r *round, delta *metadata.Delta, op *op) {
 	now := time.Now()
-	d, err := o.ask(op, now)
+	d, err := a.runDecision(op, now)
 	var sizes []int
 	var total int
-	level := o.pending.Level()
+	level := a.pending.Level()
 	if err == nil {
 		op.explain(d)
 		for i, rec := range d.records {
@@ -213,41 +213,41 @@ func (o *office) decideOp(r *round, delta *metadata.Delta, op *op) {
 		r.add(op, level, d.records, sizes, total)
 	}
 	if d.more {
-		r.unanswered()
-		r.over = true
-		o.c.again(op)
+		r.detachLast()
+		r.continues = true
+		a.c.requeue(op)
 	}
 	for _, rec := range d.records {
 		if err := delta.Replay(rec); err != nil {
 			// Never append a record that no node could replay.
-			panic(fmt.Sprintf("controller: %s decided a record that does not fit the image at %d: %v", op.name, o.pending.Offset(), err))
+			panic(fmt.Sprintf("controller: %s decided a record that does not fit the image at %d: %v", op.name, a.pending.Offset(), err))
 		}
 	}
 	if len(d.control) > 0 {
 		r.addControl(op, d.control, len(d.records) > 0)
 	}
-	o.pending = delta.Apply(r.next-1, o.epoch, now.UnixMilli())
+	a.pending = delta.Apply(r.next-1, a.epoch, now.UnixMilli())
 	if d.then != nil {
 		d.then(first, r.next-1)
 	}
 }
 
 // runDecision runs the op's decision, unless its deadline passed before the decision began.
-func (o *office) ask(op *op, now time.Time) (decision, error) {
+func (a *activeState) runDecision(op *op, now time.Time) (decision, error) {
 	if op.deadline.IsZero() || now.Before(op.deadline) || op.begun.Load() {
 		op.begun.Store(true)
-		return op.decide(o)
+		return op.decide(a)
 	}
 	if op.tooLate != nil {
-		op.tooLate(o)
+		op.tooLate(a)
 	}
 	return decision{}, protocol.ErrRequestTimedOut
 }
 
 // settle handles the outcome of the batch in flight.
-func (o *office) settle(result outcome) error {
-	p := o.inFlight
-	o.inFlight = nil
+func (a *activeState) settle(result outcome) error {
+	p := a.inFlight
+	a.inFlight = nil
 	switch {
 	case result.err != nil:
 		return fmt.Errorf("propose %d records at %d: %w", len(p.records), p.first, result.err)
@@ -256,19 +256,19 @@ func (o *office) settle(result outcome) error {
 	case result.offset != p.first:
 		panic(fmt.Sprintf("controller: a batch decided for offset %d is at %d", p.first, result.offset))
 	}
-	o.round.batches = o.round.batches[1:]
-	done := o.round.empty()
+	a.round.batches = a.round.batches[1:]
+	done := a.round.empty()
 	if done {
-		o.round = nil
-		before := o.base.Level()
-		o.base = o.c.images.Image()
-		if o.base.Offset() != o.pending.Offset() {
-			panic(fmt.Sprintf("controller: the image is at %d after the batch up to %d", o.base.Offset(), o.pending.Offset()))
+		a.round = nil
+		before := a.base.Level()
+		a.base = a.c.images.Image()
+		if a.base.Offset() != a.pending.Offset() {
+			panic(fmt.Sprintf("controller: the image is at %d after the batch up to %d", a.base.Offset(), a.pending.Offset()))
 		}
-		o.pending = o.base
-		if o.base.Level() > before {
+		a.pending = a.base
+		if a.base.Level() > before {
 			// The new metadata.version may support controller registrations.
-			o.c.submitOwn(o.registration())
+			a.c.submitOwn(a.registration())
 		}
 	}
 	for _, op := range p.ops {
@@ -278,16 +278,16 @@ func (o *office) settle(result outcome) error {
 }
 
 // nextDue returns the time at which due must be called next.
-func (o *office) nextDue() time.Time {
-	next := o.sessions.nextExpiry(o.pending)
-	if idle := o.c.cfg.MaxIdle; idle > 0 && o.round == nil {
-		if at := o.lastAppend.Add(idle); at.Before(next) {
+func (a *activeState) nextDue() time.Time {
+	next := a.sessions.nextExpiry(a.pending)
+	if idle := a.c.cfg.MaxIdle; idle > 0 && a.round == nil {
+		if at := a.lastAppend.Add(idle); at.Before(next) {
 			next = at
 		}
 	}
-	for _, chore := range o.chores {
-		if !chore.queued && chore.next.Before(next) {
-			next = chore.next
+	for _, task := range a.tasks {
+		if !task.queued && task.next.Before(next) {
+			next = task.next
 		}
 	}
 	return next
@@ -295,36 +295,36 @@ func (o *office) nextDue() time.Time {
 
 // due returns the ops that are due: fencing brokers whose sessions expired, periodic tasks, and a
 // NoOpRecord for an idle log.
-func (o *office) due(now time.Time) []*op {
+func (a *activeState) due(now time.Time) []*op {
 	var ops []*op
-	for _, id := range o.sessions.expired(o.pending, now) {
-		fence := o.ownOp("Fence", nil)
+	for _, id := range a.sessions.expired(a.pending, now) {
+		fence := a.ownOp("Fence", nil)
 		var leaving decide.Leaving
-		fence.decide = func(*office) (decision, error) { return o.fence(id, &leaving), nil }
+		fence.decide = func(*activeState) (decision, error) { return a.fence(id, &leaving), nil }
 		ops = append(ops, fence)
 	}
-	for _, chore := range o.chores {
-		if !chore.queued && !now.Before(chore.next) {
-			chore.queued = true
-			ops = append(ops, o.ownOp(chore.name, func() []record.Record { return o.do(chore) }))
+	for _, task := range a.tasks {
+		if !task.queued && !now.Before(task.next) {
+			task.queued = true
+			ops = append(ops, a.ownOp(task.name, func() []record.Record { return a.runTask(task) }))
 		}
 	}
-	if idle := o.c.cfg.MaxIdle; idle > 0 && o.round == nil && now.Sub(o.lastAppend) >= idle && len(ops) == 0 {
-		ops = append(ops, o.ownOp("NoOp", func() []record.Record { return []record.Record{&record.NoOp{}} }))
+	if idle := a.c.cfg.MaxIdle; idle > 0 && a.round == nil && now.Sub(a.lastAppend) >= idle && len(ops) == 0 {
+		ops = append(ops, a.ownOp("NoOp", func() []record.Record { return []record.Record{&record.NoOp{}} }))
 	}
 	return ops
 }
 
 // fence fences a broker unless a heartbeat has arrived meanwhile. During a slow commit, its
 // heartbeats wait in the queue, possibly behind this op.
-func (o *office) fence(id protocol.NodeID, leaving *decide.Leaving) decision {
-	b, ok := o.pending.Broker(id)
-	if !ok || !o.sessions.confirmExpiry(id, o.c.heardInQueue(life{id, b.Epoch}), time.Now()) {
+func (a *activeState) fence(id protocol.NodeID, leaving *decide.Leaving) decision {
+	b, ok := a.pending.Broker(id)
+	if !ok || !a.sessions.confirmExpiry(id, a.c.queuedHeartbeat(incarnation{id, b.Epoch}), time.Now()) {
 		return decision{}
 	}
-	records, more := decide.Fence(o.pending, id, decide.SessionExpired, o.c.cfg.Env, leaving)
-	o.sessions.of[id].expiring = more
-	o.c.fenced(&o.c.fencedBy.timeout, id, records, more).Msg("fenced: session timed out")
+	records, more := decide.Fence(a.pending, id, decide.SessionExpired, a.c.cfg.Env, leaving)
+	a.sessions.of[id].expiring = more
+	a.c.fenced(&a.c.fencedBy.timeout, id, records, more).Msg("fenced: session timed out")
 	return decision{records: records, more: more}
 }
 
@@ -350,12 +350,12 @@ func (c *Controller) fenced(count *atomic.Int64, id protocol.NodeID, records []r
 func (c *Controller) fenceGone(s suspicion) {
 	var leaving decide.Leaving
 	o := &op{name: "Fence", received: time.Now(), done: make(chan error, 1)}
-	o.decide = func(o *office) (decision, error) {
-		b, ok := o.pending.Broker(s.broker)
-		if !ok || b.Epoch != s.epoch || b.InControlledShutdown || !o.sessions.confirmEnd(s, c.heardInQueue(s.life)) {
+	o.decide = func(a *activeState) (decision, error) {
+		b, ok := a.pending.Broker(s.broker)
+		if !ok || b.Epoch != s.epoch || b.InControlledShutdown || !a.sessions.confirmCrash(s, c.queuedHeartbeat(s.incarnation)) {
 			return decision{}, nil
 		}
-		records, more := decide.Fence(o.pending, s.broker, decide.ProcessGone, c.cfg.Env, &leaving)
+		records, more := decide.Fence(a.pending, s.broker, decide.ProcessGone, c.cfg.Env, &leaving)
 		c.fenced(&c.fencedBy.evidence, s.broker, records, more).Dur("after", time.Since(s.since)).Msg("fenced: its process is gone")
 		return decision{records: records, more: more}, nil
 	}
