@@ -18,7 +18,7 @@ func AlterPartition(img *metadata.Image, req *kmsg.AlterPartitionRequest, env En
 	if _, err := checkBrokerEpoch(img, broker, protocol.BrokerEpoch(req.BrokerEpoch)); err != nil {
 		return nil, nil, err
 	}
-	cache := rulesCache{img: img, env: env, mayLead: func(id protocol.NodeID) bool { return active(img, id) }}
+	cache := activeRules(img, env, protocol.NoNode)
 	resp := kmsg.NewPtrAlterPartitionResponse()
 	var records []record.Record
 	for i := range req.Topics {

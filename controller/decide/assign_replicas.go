@@ -84,10 +84,7 @@ func manualAssignment(img *metadata.Image, topic *kmsg.CreateTopicsRequestTopic)
 			return nil, protocol.Errorf(protocol.ErrInvalidReplicaAssignment,
 				"Found multiple manual partition assignments for partition %d", a.Partition)
 		}
-		replicas := make([]protocol.NodeID, len(a.Replicas))
-		for i, id := range a.Replicas {
-			replicas[i] = protocol.NodeID(id)
-		}
+		replicas := nodes(a.Replicas)
 		if err := checkAssignment(img, replicas, factor); err != nil {
 			return nil, err
 		}

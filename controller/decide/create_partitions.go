@@ -113,9 +113,7 @@ func additionalReplicas(img *metadata.Image, t *metadata.Topic, assigned []kmsg.
 	}
 	lists := make([][]protocol.NodeID, len(assigned))
 	for i, a := range assigned {
-		for _, id := range a.Replicas {
-			lists[i] = append(lists[i], protocol.NodeID(id))
-		}
+		lists[i] = nodes(a.Replicas)
 		if err := checkAssignment(img, lists[i], factor); err != nil {
 			return nil, err
 		}

@@ -133,9 +133,7 @@ func loseDirs(img *metadata.Image, b *metadata.Broker, req *kmsg.BrokerHeartbeat
 
 // leaveISRsOf returns the changes that remove a running broker from the given partitions' ISRs.
 func leaveISRsOf(img *metadata.Image, env Env, broker protocol.NodeID, leaving []hosted) []record.Record {
-	cache := rulesCache{img: img, env: env, mayLead: func(id protocol.NodeID) bool {
-		return id != broker && active(img, id)
-	}}
+	cache := activeRules(img, env, broker)
 	var records []record.Record
 	for _, h := range leaving {
 		want := targetOf(h.partition)

@@ -124,7 +124,7 @@ func leaderless(p *metadata.Partition) bool { return p.Leader == protocol.NoNode
 // electSome elects leaders for up to most partitions that satisfy needs. set adjusts each election,
 // and returns false to skip it.
 func electSome(img *metadata.Image, most int, env Env, needs func(*metadata.Partition) bool, set func(*rules, *target) bool, cause string) (records []record.Record, more bool) {
-	cache := rulesCache{img: img, env: env, mayLead: func(id protocol.NodeID) bool { return active(img, id) }}
+	cache := activeRules(img, env, protocol.NoNode)
 	for t := range img.Topics() {
 		for p := range t.Partitions() {
 			if !needs(p) {

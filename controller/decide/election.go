@@ -190,11 +190,7 @@ func electClean(p *metadata.Partition, want target, elr []protocol.NodeID, r rul
 // there is a leader again, or once that broker is no longer a replica and so cannot return.
 func setLastKnownLeader(rec *record.PartitionChange, p *metadata.Partition, isr []protocol.NodeID, leader protocol.NodeID, replicas []protocol.NodeID, r rules) {
 	switch {
-	case !r.elr:
-		if len(p.LastKnownELR) > 0 {
-			rec.LastKnownELR = []protocol.NodeID{}
-		}
-	case leader != protocol.NoNode, !containsAll(replicas, p.LastKnownELR):
+	case !r.elr, leader != protocol.NoNode, !containsAll(replicas, p.LastKnownELR):
 		if len(p.LastKnownELR) > 0 {
 			rec.LastKnownELR = []protocol.NodeID{}
 		}
@@ -242,6 +238,11 @@ type rulesCache struct {
 	mayLead func(protocol.NodeID) bool
 	topic   *metadata.Topic
 	rules   rules
+}
+
+// activeRules returns the rules under which every active broker may lead, except the given one.
+func activeRules(img *metadata.Image, env Env, except protocol.NodeID) rulesCache {
+	return rulesCache{img: img, env: env, mayLead: func(id protocol.NodeID) bool { return id != except && active(img, id) }}
 }
 
 func (c *rulesCache) of(t *metadata.Topic) rules {
@@ -299,9 +300,7 @@ func leaveISRs(img *metadata.Image, env Env, broker protocol.NodeID, lostRecords
 	if l == nil {
 		l = new(Leaving)
 	}
-	cache := rulesCache{img: img, env: env, mayLead: func(id protocol.NodeID) bool {
-		return id != broker && active(img, id)
-	}}
+	cache := activeRules(img, env, broker)
 	lost := protocol.NoNode
 	if lostRecords {
 		lost = broker

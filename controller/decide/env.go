@@ -2,7 +2,6 @@ package decide
 
 import (
 	"cmp"
-	"strconv"
 
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/controller/placement"
@@ -57,18 +56,9 @@ func (e *Env) maxPartitions() int { return cmp.Or(e.MaxPartitions, 10_000) }
 
 // topicLayers returns the sources of a topic's configs.
 func topicLayers(img *metadata.Image, env Env, topic config.Lookup) config.Layers {
-	return config.Layers{
-		Topic: topic,
-		Broker: configsOf(img, metadata.Resource{
-			Type: metadata.ResourceBroker, Name: strconv.Itoa(int(env.NodeID)),
-		}),
-		BrokerDefault: configsOf(img, metadata.Resource{Type: metadata.ResourceBroker}),
-		Static:        env.Static,
-	}
-}
-
-func configsOf(img *metadata.Image, res metadata.Resource) config.Lookup {
-	return func(key string) (string, bool) { return img.Config(res, key) }
+	layers := img.Layers(env.NodeID, env.Static)
+	layers.Topic = topic
+	return layers
 }
 
 // topicValue returns a topic's effective value of a key that always has one.
@@ -77,9 +67,7 @@ func topicValue(img *metadata.Image, env Env, topic, name string) config.Value {
 	if !ok {
 		panic("decide: no topic key " + name)
 	}
-	set := key.Resolve(topicLayers(img, env, configsOf(img, metadata.Resource{
-		Type: metadata.ResourceTopic, Name: topic,
-	})))
+	set := key.Resolve(topicLayers(img, env, img.ConfigsOf(metadata.Resource{Type: metadata.ResourceTopic, Name: topic})))
 	value, err := key.Parse(set.Value)
 	if err != nil {
 		// The value was valid when it was written, or is a static value that another release

@@ -27,7 +27,7 @@ func Evict(img *metadata.Image, id protocol.NodeID, why string, fence bool, env 
 	if !ok || b.Fenced {
 		return Eviction{}
 	}
-	cache := rulesCache{img: img, env: env, mayLead: func(other protocol.NodeID) bool { return other != id && active(img, other) }}
+	cache := activeRules(img, env, id)
 	var e Eviction
 	var led, followed []hosted
 	for t, p := range img.PartitionsOn(id) {

@@ -128,7 +128,7 @@ func disqualify(rec *record.PartitionChange, p *metadata.Partition, id protocol.
 
 // electReported elects leaders for the partitions in a broker's latest report.
 func electReported(img *metadata.Image, env Env, id protocol.NodeID) []record.Record {
-	cache := rulesCache{img: img, env: env, mayLead: func(id protocol.NodeID) bool { return active(img, id) }}
+	cache := activeRules(img, env, protocol.NoNode)
 	return eachReported(img, env, id, func(at hosted, _ logreport.Log) *record.PartitionChange {
 		if !leaderless(at.partition) {
 			return nil
