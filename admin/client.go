@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net"
 	"slices"
-	"strconv"
 	"sync/atomic"
 	"time"
 
@@ -134,7 +133,7 @@ func (c *Client) connect(ctx context.Context) error {
 		}
 		var addresses []string
 		for _, b := range resp.Brokers {
-			addresses = append(addresses, net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port))))
+			addresses = append(addresses, hostPort(b.Host, b.Port))
 		}
 		c.advertised.Store(&addresses)
 		return nil

@@ -175,8 +175,12 @@ func activeController(ctx context.Context, conn *client.Conn, address string) (s
 	}
 	for _, b := range resp.Brokers {
 		if b.NodeID == resp.ControllerID {
-			return net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port))), nil
+			return hostPort(b.Host, b.Port), nil
 		}
 	}
 	return "", errors.New("there is no active controller; check that a majority of the voters is running")
+}
+
+func hostPort[Port int32 | uint16](host string, port Port) string {
+	return net.JoinHostPort(host, strconv.Itoa(int(port)))
 }

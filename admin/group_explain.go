@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"slices"
-	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -81,7 +79,7 @@ func (r *GroupHistory) findCoordinator(ctx context.Context, bootstrap *client.Co
 		return "", r.refused(protocol.Error(found.ErrorCode), found.ErrorMessage)
 	}
 	r.Coordinator = found.NodeID
-	return net.JoinHostPort(found.Host, strconv.Itoa(int(found.Port))), nil
+	return hostPort(found.Host, found.Port), nil
 }
 
 // whyNoReport asks ListGroups whether the group exists. Kafka's DescribeGroups also says

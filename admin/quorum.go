@@ -5,9 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -114,7 +112,7 @@ func readQuorum(resp *kmsg.DescribeQuorumResponse) (_ *Quorum, leader string, er
 	endpoints := map[int32][]string{}
 	for _, n := range resp.Nodes {
 		for _, l := range n.Listeners {
-			address := net.JoinHostPort(l.Host, strconv.Itoa(int(l.Port)))
+			address := hostPort(l.Host, l.Port)
 			if n.NodeID == p.LeaderID && leader == "" {
 				leader = address
 			}

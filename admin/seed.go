@@ -5,7 +5,6 @@ import (
 	"errors"
 	"net"
 	"slices"
-	"strconv"
 	"sync/atomic"
 	"time"
 
@@ -32,7 +31,7 @@ func (r *seedRotation) OnBrokerConnect(b kgo.BrokerMetadata, _ time.Duration, _ 
 	if advertised := r.c.advertised.Load(); advertised != nil {
 		addresses = slices.Concat(addresses, *advertised)
 	}
-	failed := net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
+	failed := hostPort(b.Host, b.Port)
 	for range addresses {
 		if next := addresses[r.turn.Add(1)%uint32(len(addresses))]; next != failed {
 			_ = r.kgo.UpdateSeedBrokers(next) // an invalid address leaves the seed as it is

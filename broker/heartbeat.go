@@ -9,6 +9,7 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/wire/liveness"
 	"github.com/klamm/klamm/protocol"
 )
@@ -272,16 +273,7 @@ func (h *heartbeater) noteFenced(fenced, shutdown bool) {
 
 // closeOnce closes a channel that one goroutine closes, at most once.
 func closeOnce(ch chan struct{}) {
-	if !isClosed(ch) {
+	if !wait.IsClosed(ch) {
 		close(ch)
-	}
-}
-
-func isClosed(ch <-chan struct{}) bool {
-	select {
-	case <-ch:
-		return true
-	default:
-		return false
 	}
 }

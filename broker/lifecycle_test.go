@@ -419,7 +419,7 @@ func TestDirectoriesAreRegisteredWhenTheyAreKnown(t *testing.T) {
 		}
 		b, stop := startBroker(t, cfg)
 		time.Sleep(time.Minute)
-		if !isClosed(b.Serving()) {
+		if !wait.IsClosed(b.Serving()) {
 			t.Error("the broker does not serve")
 		}
 		if n := strings.Count(c.printed(), "register "); n != 1 {
@@ -474,7 +474,7 @@ func TestFailedRegistrationNamesTheReason(t *testing.T) {
 			if took := time.Since(c.began); took > test.within {
 				t.Errorf("%s: took %v", test.name, took)
 			}
-			if isClosed(b.Serving()) {
+			if wait.IsClosed(b.Serving()) {
 				t.Errorf("%s: serves", test.name)
 			}
 		})

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 )
@@ -52,7 +53,7 @@ func (b *Broker) controlledShutdown(ctx context.Context, h *heartbeater) {
 // retire prepares the coordinators for their move, and returns how long their clients need to
 // learn of it.
 func (b *Broker) retire(ctx context.Context) (length time.Duration) {
-	if isClosed(b.cfg.Lost) || !hasPeers(b.Image(), b.cfg.NodeID) {
+	if wait.IsClosed(b.cfg.Lost) || !hasPeers(b.Image(), b.cfg.NodeID) {
 		return 0
 	}
 	ctx, cancel := context.WithTimeout(ctx, b.cfg.RetireTimeout)

@@ -2,9 +2,7 @@ package role
 
 import (
 	"context"
-	"net"
 	"slices"
-	"strconv"
 	"sync"
 	"time"
 
@@ -125,7 +123,7 @@ func (s *services) controllerProblems(ctx context.Context, ids []int32) []proble
 		endpoint, _ := api.Endpoint(c.Endpoints, s.ControllerListener())
 		addr, ok := s.Quorum.Address(c.ID)
 		if !ok {
-			addr = net.JoinHostPort(endpoint.Host, strconv.Itoa(int(endpoint.Port)))
+			addr = endpoint.Address()
 		}
 		if slices.Contains(ids, int32(c.ID)) {
 			group.Go(func() {
