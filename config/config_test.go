@@ -132,6 +132,16 @@ func TestMinimal(t *testing.T) {
 	}
 }
 
+func TestValueIsFromTheFileOrTheDefault(t *testing.T) {
+	c := parseText(t, minimal+"quota.window.num=3\nklamm.follower.cache.eviction=FALSE\n")
+	if set, unset := c.Value("quota.window.num").Int, c.Value("controller.quota.window.num").Int; set != 3 || unset != 11 {
+		t.Errorf("got %d windows from the file and %d by default, want 3 and 11", set, unset)
+	}
+	if c.Value("klamm.follower.cache.eviction").Bool || !c.Value("klamm.fast.failure.detection").Bool {
+		t.Error("klamm's own keys have the wrong values")
+	}
+}
+
 func TestLoad(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "server.properties")
 	if err := os.WriteFile(path, []byte(minimal+"num.partitions=3\n"), 0o644); err != nil {

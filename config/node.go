@@ -47,6 +47,18 @@ type Config struct {
 	Warnings []Warning
 }
 
+// Value returns the value that the file gives a key, or the key's default. It lets a component
+// read a setting that has no field here. It panics if no table has the key.
+func (c *Config) Value(name string) Value {
+	key := staticIndex[name]
+	text, set := c.Static[name]
+	if !set {
+		text = key.Default
+	}
+	value, _ := key.parse(text) // Load has checked it
+	return value
+}
+
 // Warning is a problem with one key that does not stop the start.
 type Warning struct {
 	Key string

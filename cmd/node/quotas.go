@@ -3,7 +3,6 @@ package node
 import (
 	"time"
 
-	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/host"
 	"github.com/klamm/klamm/internal/request/clientquota"
 	"github.com/klamm/klamm/protocol"
@@ -12,11 +11,10 @@ import (
 
 // startQuotas makes the node enforce the client quotas of its metadata.
 func (n *node) startQuotas(s *host.Stage) {
-	static := config.Layers{Static: n.Static}
 	window := func(prefix string) clientquota.Window {
 		return clientquota.Window{
-			Num:  int(static.BrokerInt(prefix + "quota.window.num")),
-			Size: time.Duration(static.BrokerInt(prefix+"quota.window.size.seconds")) * time.Second,
+			Num:  int(n.Config.Value(prefix + "quota.window.num").Int),
+			Size: time.Duration(n.Config.Value(prefix+"quota.window.size.seconds").Int) * time.Second,
 		}
 	}
 	n.Quotas = clientquota.New(clientquota.Config{Clients: window(""), Mutations: window("controller.")}, n.RequestLog)
