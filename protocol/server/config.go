@@ -73,13 +73,14 @@ type Config struct {
 	// mechanism or "SSL". user is the name that the client claimed, if it got that far.
 	OnLogin func(c *Conn, mechanism, user string, err error)
 
-	// Authorize may refuse a request before it is handled; the error closes
-	// the connection. It stands for checks that need no look into the body;
-	// nil allows all.
+	// Authorize, if set, may refuse a request before it is handled. The error closes the connection.
+	//
+	// Deprecated: klamm does not set it. Wrap the handlers instead.
 	Authorize func(ctx context.Context, req *Request) error
-	// Throttle returns how long the connection is left unread after the
-	// request's answer, because its client exceeded a quota (KIP-219); nil
-	// means never.
+	// Throttle, if set, returns how long the connection is left unread after the response,
+	// because its client exceeded a quota (KIP-219).
+	//
+	// Deprecated: klamm does not set it. Wrap the handlers instead.
 	Throttle func(req *Request) time.Duration
 }
 

@@ -1,0 +1,114 @@
+package klamm
+
+import (
+	"flag"
+	"go/ast"
+	"go/types"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+)
+
+var rewriteExported = flag.Bool("rewrite", false, "rewrite "+exportedList)
+
+// exportedList has a line for each package and for each type with members, followed by their names.
+const exportedList = "docs/exported-names.txt"
+
+// TestExportedNamesAreListed keeps the public API from growing unnoticed, because a released name
+// can never be removed.
+func TestExportedNamesAreListed(t *testing.T) {
+	found := exportedNames(sources(t))
+	if *rewriteExported {
+		var text strings.Builder
+		for _, owner := range slices.Sorted(maps.Keys(found)) {
+			text.WriteString(owner + " " + strings.Join(slices.Sorted(maps.Keys(found[owner])), " ") + "\n")
+		}
+		if err := os.WriteFile(exportedList, []byte(text.String()), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	text, err := os.ReadFile(exportedList)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for line := range strings.Lines(string(text)) {
+		owner, names, _ := strings.Cut(line, " ")
+		for name := range strings.FieldsSeq(names) {
+			if !found[owner][name] {
+				t.Errorf("%s.%s is in %s, but is not exported; a released name must stay", owner, name, exportedList)
+			}
+			delete(found[owner], name)
+		}
+	}
+	for owner, names := range found {
+		for name := range names {
+			t.Errorf("%s.%s is newly exported; move it to an internal package, or run go test . -run %s -rewrite", owner, name, t.Name())
+		}
+	}
+}
+
+// exportedNames returns what other modules can refer to, by package or by package.Type.
+func exportedNames(files []file) map[string]map[string]bool {
+	found := make(map[string]map[string]bool)
+	for _, f := range files {
+		if f.syntax.Name.Name == "main" || slices.Contains(strings.Split(f.pkg, "/"), "internal") {
+			continue
+		}
+		add := func(typeName, name string) {
+			if !ast.IsExported(name) || typeName != "" && !ast.IsExported(typeName) {
+				return
+			}
+			owner := strings.TrimSuffix(strings.Replace(f.pkg, ".", "klamm", 1)+"."+typeName, ".")
+			if found[owner] == nil {
+				found[owner] = make(map[string]bool)
+			}
+			found[owner][name] = true
+		}
+		ast.Inspect(f.syntax, func(node ast.Node) bool {
+			switch n := node.(type) {
+			case *ast.File, *ast.GenDecl:
+				return true
+			case *ast.FuncDecl:
+				if n.Recv == nil {
+					add("", n.Name.Name)
+				} else {
+					add(baseName(n.Recv.List[0].Type), n.Name.Name)
+				}
+			case *ast.ValueSpec:
+				for _, name := range n.Names {
+					add("", name.Name)
+				}
+			case *ast.TypeSpec:
+				add("", n.Name.Name)
+				for _, member := range members(n.Type) {
+					if member.Names == nil {
+						add(n.Name.Name, baseName(member.Type))
+					}
+					for _, name := range member.Names {
+						add(n.Name.Name, name.Name)
+					}
+				}
+			}
+			return false
+		})
+	}
+	return found
+}
+
+func members(typ ast.Expr) []*ast.Field {
+	switch t := typ.(type) {
+	case *ast.StructType:
+		return t.Fields.List
+	case *ast.InterfaceType:
+		return t.Methods.List
+	}
+	return nil
+}
+
+// baseName returns T for *pkg.T[P].
+func baseName(typ ast.Expr) string {
+	name, _, _ := strings.Cut(types.ExprString(typ), "[")
+	return name[strings.LastIndexAny(name, "*.")+1:]
+}
