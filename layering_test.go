@@ -21,7 +21,8 @@ const module = "github.com/klamm/klamm/"
 // and broker meet in the metadata log only.
 var layers = [][]string{
 	{"internal/base", "internal/wire"},
-	{"protocol", "config/properties"},
+	{"protocol", "config/properties", "storage/vfs"},
+	{"internal/logfile"},
 	{"config", "raftlog", "storage", "internal/wire/liveness", "internal/wire/logreport"},
 	{"metadata/feature"},
 	{"metadata/record"},

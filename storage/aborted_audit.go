@@ -7,10 +7,10 @@ import (
 	"io"
 	"slices"
 
+	"github.com/klamm/klamm/internal/logfile/producer"
+	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
-	"github.com/klamm/klamm/storage/internal/producer"
-	"github.com/klamm/klamm/storage/internal/segment"
 )
 
 // A transaction index has no checksum, and a missing one looks like a segment without aborts.

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"path/filepath"
 
+	"github.com/klamm/klamm/internal/logfile/durable"
 	"github.com/klamm/klamm/protocol"
-	"github.com/klamm/klamm/storage/internal/durable"
 	"github.com/klamm/klamm/storage/vfs"
 )
 

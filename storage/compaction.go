@@ -5,9 +5,9 @@ import (
 	"math"
 	"time"
 
+	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/protocol/batch"
 	"github.com/klamm/klamm/storage/internal/cleaner"
-	"github.com/klamm/klamm/storage/internal/segment"
 )
 
 // CompactionConfig are a log's settings for compaction.

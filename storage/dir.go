@@ -11,8 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/klamm/klamm/internal/logfile/durable"
 	"github.com/klamm/klamm/protocol"
-	"github.com/klamm/klamm/storage/internal/durable"
 	"github.com/klamm/klamm/storage/vfs"
 )
 

@@ -7,9 +7,9 @@ import (
 	"maps"
 	"path/filepath"
 
+	"github.com/klamm/klamm/internal/logfile/durable"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage/internal/checkpoint"
-	"github.com/klamm/klamm/storage/internal/durable"
 	"github.com/klamm/klamm/storage/vfs"
 )
 

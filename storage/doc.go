@@ -4,8 +4,8 @@
 //
 // Log is one replica's log: segments, indexes, leader epochs and producer state. Dir
 // is a log directory with its lock, identity and checkpoints. Store is all logs of a
-// node. Cleaner compacts them. Package vfs is the file system; the file formats, the
-// producer state and the compaction rules are in the packages under internal.
+// node. Cleaner compacts them. Package vfs is the file system. Segments and the producer
+// state are in internal/logfile; checkpoints, checks and the compaction rules in storage/internal.
 //
 //	dir, err := storage.OpenDir(vfs.OS(), path, time.Now())
 //	store, err := storage.OpenStore(ctx, vfs.OS(), []*storage.Dir{dir}, storage.DefaultStoreConfig(), log)

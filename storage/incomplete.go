@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/klamm/klamm/internal/logfile/durable"
+	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/protocol"
-	"github.com/klamm/klamm/storage/internal/durable"
-	"github.com/klamm/klamm/storage/internal/segment"
 	"github.com/klamm/klamm/storage/vfs"
 )
 

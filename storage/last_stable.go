@@ -3,8 +3,8 @@ package storage
 import (
 	"io"
 
+	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/protocol/batch"
-	"github.com/klamm/klamm/storage/internal/segment"
 )
 
 // LastStableOffset returns the high watermark, held back by the first

@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/klamm/klamm/storage/internal/durable"
-	"github.com/klamm/klamm/storage/internal/producer"
-	"github.com/klamm/klamm/storage/internal/segment"
+	"github.com/klamm/klamm/internal/logfile/durable"
+	"github.com/klamm/klamm/internal/logfile/producer"
+	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/storage/vfs"
 )
 

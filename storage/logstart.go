@@ -3,9 +3,9 @@ package storage
 import (
 	"fmt"
 
+	"github.com/klamm/klamm/internal/logfile/durable"
+	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/protocol"
-	"github.com/klamm/klamm/storage/internal/durable"
-	"github.com/klamm/klamm/storage/internal/segment"
 )
 
 // AdvanceLogStart raises the first offset that can be read (DeleteRecords,

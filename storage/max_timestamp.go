@@ -6,7 +6,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/klamm/klamm/storage/internal/segment"
+	"github.com/klamm/klamm/internal/logfile/segment"
 )
 
 // A segment's largest timestamp decides time lookups, retention and the compaction lag. For a

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/klamm/klamm/storage/internal/producer"
+	"github.com/klamm/klamm/internal/logfile/producer"
 )
 
 // crowdedCheck is the time between two checks of the limit while there is room.

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/protocol"
-	"github.com/klamm/klamm/storage/internal/segment"
 )
 
 // Read returns whole batches from the one that holds offset on, of one

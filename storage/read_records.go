@@ -4,8 +4,8 @@ import (
 	"errors"
 	"io"
 
+	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/protocol/batch"
-	"github.com/klamm/klamm/storage/internal/segment"
 )
 
 // span is a range of bytes in a segment file.

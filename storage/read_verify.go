@@ -1,8 +1,8 @@
 package storage
 
 import (
+	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/storage/internal/damage"
-	"github.com/klamm/klamm/storage/internal/segment"
 )
 
 // Verification says which batches Log.Read checks before it returns them. A check copies

@@ -5,9 +5,9 @@ import (
 	"math"
 	"slices"
 
+	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/protocol/batch"
 	"github.com/klamm/klamm/storage/internal/damage"
-	"github.com/klamm/klamm/storage/internal/segment"
 )
 
 // syncedLocked returns the offset below which invalid bytes are not the result of a crash.

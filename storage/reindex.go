@@ -6,9 +6,9 @@ import (
 	"io/fs"
 	"time"
 
+	"github.com/klamm/klamm/internal/logfile/producer"
+	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/protocol"
-	"github.com/klamm/klamm/storage/internal/producer"
-	"github.com/klamm/klamm/storage/internal/segment"
 )
 
 // rebuildIndexes replaces the indexes of the segment that holds an offset, while appends and

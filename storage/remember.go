@@ -3,9 +3,9 @@ package storage
 import (
 	"io"
 
+	"github.com/klamm/klamm/internal/logfile/producer"
+	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/protocol/batch"
-	"github.com/klamm/klamm/storage/internal/producer"
-	"github.com/klamm/klamm/storage/internal/segment"
 )
 
 // rememberWindow bounds how far in front of a producer's known batches its

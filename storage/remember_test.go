@@ -4,9 +4,9 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/klamm/klamm/internal/logfile/producer"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
-	"github.com/klamm/klamm/storage/internal/producer"
 	"github.com/klamm/klamm/storage/vfs"
 )
 

@@ -10,9 +10,9 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/klamm/klamm/internal/logfile/durable"
+	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/storage/internal/damage"
-	"github.com/klamm/klamm/storage/internal/durable"
-	"github.com/klamm/klamm/storage/internal/segment"
 )
 
 // discardFile is created in a log's directory by an operator who gives up the records that

@@ -4,9 +4,9 @@ import (
 	"math"
 	"path/filepath"
 
+	"github.com/klamm/klamm/internal/logfile/durable"
+	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/protocol/batch"
-	"github.com/klamm/klamm/storage/internal/durable"
-	"github.com/klamm/klamm/storage/internal/segment"
 )
 
 // These are the steps by which a repair or a trim replaces a segment with a changed copy.

@@ -7,9 +7,9 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
+	"github.com/klamm/klamm/internal/logfile/producer"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
-	"github.com/klamm/klamm/storage/internal/producer"
 	"github.com/klamm/klamm/storage/vfs"
 )
 

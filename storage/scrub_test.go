@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/klamm/klamm/storage/internal/segment"
+	"github.com/klamm/klamm/internal/logfile/segment"
 )
 
 func TestScrubIsPacedAndResumesAfterRestart(t *testing.T) {

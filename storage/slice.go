@@ -6,7 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/klamm/klamm/storage/internal/segment"
+	"github.com/klamm/klamm/internal/logfile/segment"
 )
 
 // Slice is a run of whole batches in one segment file. Its bytes do not change until

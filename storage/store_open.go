@@ -14,8 +14,8 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/klamm/klamm/internal/logfile/filecache"
 	"github.com/klamm/klamm/protocol"
-	"github.com/klamm/klamm/storage/internal/filecache"
 	"github.com/klamm/klamm/storage/vfs"
 )
 

@@ -4,9 +4,9 @@ import (
 	"errors"
 	"io"
 
+	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
-	"github.com/klamm/klamm/storage/internal/segment"
 )
 
 // TimestampOffset is a record found by time.

@@ -5,9 +5,9 @@ import (
 	"math"
 	"time"
 
+	"github.com/klamm/klamm/internal/logfile/producer"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
-	"github.com/klamm/klamm/storage/internal/producer"
 )
 
 // verificationExpiration is how long a log waits for the retry of a batch whose verification

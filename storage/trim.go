@@ -8,9 +8,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/klamm/klamm/storage/internal/durable"
-	"github.com/klamm/klamm/storage/internal/producer"
-	"github.com/klamm/klamm/storage/internal/segment"
+	"github.com/klamm/klamm/internal/logfile/durable"
+	"github.com/klamm/klamm/internal/logfile/producer"
+	"github.com/klamm/klamm/internal/logfile/segment"
 )
 
 // Retention deletes a segment only when all of it has expired. On a full volume that may never

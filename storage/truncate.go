@@ -6,10 +6,10 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/klamm/klamm/internal/logfile/durable"
+	"github.com/klamm/klamm/internal/logfile/producer"
+	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/storage/internal/checkpoint"
-	"github.com/klamm/klamm/storage/internal/durable"
-	"github.com/klamm/klamm/storage/internal/producer"
-	"github.com/klamm/klamm/storage/internal/segment"
 	"github.com/klamm/klamm/storage/vfs"
 )
 

@@ -1,6 +1,6 @@
 package storage
 
-import "github.com/klamm/klamm/storage/internal/segment"
+import "github.com/klamm/klamm/internal/logfile/segment"
 
 // openSegment is the log's segment.Source.
 func (l *Log) openSegment(offset int64) (*segment.Reader, error) {

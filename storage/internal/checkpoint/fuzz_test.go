@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/klamm/klamm/storage/internal/kafkafiles"
+	"github.com/klamm/klamm/internal/logfile/kafkafiles"
 )
 
 func FuzzOffsetCheckpoint(f *testing.F) {

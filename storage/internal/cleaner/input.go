@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/protocol/batch"
-	"github.com/klamm/klamm/storage/internal/segment"
 )
 
 const (

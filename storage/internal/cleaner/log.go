@@ -4,8 +4,8 @@ import (
 	"errors"
 	"io"
 
-	"github.com/klamm/klamm/storage/internal/producer"
-	"github.com/klamm/klamm/storage/internal/segment"
+	"github.com/klamm/klamm/internal/logfile/producer"
+	"github.com/klamm/klamm/internal/logfile/segment"
 )
 
 // ErrDeleted is returned by Log.Open and Log.Hold for a segment that retention has deleted.

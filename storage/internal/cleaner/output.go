@@ -8,8 +8,8 @@ import (
 	"math"
 	"time"
 
+	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/protocol/batch"
-	"github.com/klamm/klamm/storage/internal/segment"
 )
 
 // maxMergedBytes leaves room below the format's 2 GiB for batches that grow.

@@ -3,8 +3,8 @@ package cleaner
 import (
 	"fmt"
 
+	"github.com/klamm/klamm/internal/logfile/producer"
 	"github.com/klamm/klamm/protocol/batch"
-	"github.com/klamm/klamm/storage/internal/producer"
 )
 
 // transactions follows the transactions of a log through its batches, in order.

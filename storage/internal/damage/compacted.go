@@ -3,8 +3,8 @@ package damage
 import (
 	"io"
 
+	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/protocol/batch"
-	"github.com/klamm/klamm/storage/internal/segment"
 )
 
 // Sparse reports whether a batch has lost records to compaction.

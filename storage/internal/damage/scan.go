@@ -7,8 +7,8 @@ import (
 	"io"
 	"math"
 
+	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/protocol/batch"
-	"github.com/klamm/klamm/storage/internal/segment"
 )
 
 // Range is a damaged part of a segment. It has no bytes if batches are missing, and no

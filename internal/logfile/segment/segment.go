@@ -5,8 +5,8 @@ import (
 	"math"
 	"time"
 
+	"github.com/klamm/klamm/internal/logfile/producer"
 	"github.com/klamm/klamm/protocol/batch"
-	"github.com/klamm/klamm/storage/internal/producer"
 )
 
 // NoTimestamp is the timestamp of a batch that has none.

@@ -5,9 +5,9 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/klamm/klamm/storage/internal/durable"
-	"github.com/klamm/klamm/storage/internal/filecache"
-	"github.com/klamm/klamm/storage/internal/kafkafiles"
+	"github.com/klamm/klamm/internal/logfile/durable"
+	"github.com/klamm/klamm/internal/logfile/filecache"
+	"github.com/klamm/klamm/internal/logfile/kafkafiles"
 	"github.com/klamm/klamm/storage/vfs"
 )
 

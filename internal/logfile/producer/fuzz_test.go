@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"testing"
 
-	"github.com/klamm/klamm/storage/internal/kafkafiles"
+	"github.com/klamm/klamm/internal/logfile/kafkafiles"
 )
 
 // A snapshot that parses survives a round trip.

@@ -3,7 +3,7 @@ package segment
 import (
 	"sync/atomic"
 
-	"github.com/klamm/klamm/storage/internal/filecache"
+	"github.com/klamm/klamm/internal/logfile/filecache"
 	"github.com/klamm/klamm/storage/vfs"
 )
 

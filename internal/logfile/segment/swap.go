@@ -11,8 +11,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/klamm/klamm/storage/internal/durable"
-	"github.com/klamm/klamm/storage/internal/producer"
+	"github.com/klamm/klamm/internal/logfile/durable"
+	"github.com/klamm/klamm/internal/logfile/producer"
 	"github.com/klamm/klamm/storage/vfs"
 )
 

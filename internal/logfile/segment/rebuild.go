@@ -6,8 +6,8 @@ import (
 	"io"
 	"time"
 
+	"github.com/klamm/klamm/internal/logfile/producer"
 	"github.com/klamm/klamm/protocol/batch"
-	"github.com/klamm/klamm/storage/internal/producer"
 )
 
 // Reindex verifies the batches that r has beyond s.Size and adds them to the three indexes on
