@@ -77,7 +77,7 @@ func (c *cleaning) plan(d dirtiness) cleaner.Plan {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	plan := cleaner.Plan{
-		FirstDirty: d.firstDirty, End: d.end, LogStart: l.logStart, LogEnd: l.leo,
+		FirstDirty: d.firstDirty, End: d.end, LogStart: l.localStartLocked(), LogEnd: l.leo,
 		DeleteHorizon: l.cfg.Compaction.deleteHorizon(l.now()), Permit: l.compaction.permit, Producers: l.producers.LastBatches(),
 		SegmentBytes: l.cfg.SegmentBytes, IndexBytes: l.cfg.SegmentIndexBytes, IndexInterval: l.cfg.IndexIntervalBytes,
 	}

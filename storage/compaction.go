@@ -75,11 +75,11 @@ func (l *Log) CompactionState() CompactionState {
 	}
 	if ranges := l.damageLocked(); len(ranges) > 0 {
 		// The repair can bring back records that were compacted away.
-		return CompactionState{FirstDirtyOffset: max(min(c.firstDirty, ranges[0].From), l.logStart)}
+		return CompactionState{FirstDirtyOffset: max(min(c.firstDirty, ranges[0].From), l.localStartLocked())}
 	}
 	return CompactionState{
-		FirstDirtyOffset: max(c.firstDirty, l.logStart),
-		NeedsPermit:      c.firstDirty > l.logStart && c.earliestHorizon <= now.UnixMilli() && c.permit == c.usedPermit,
+		FirstDirtyOffset: max(c.firstDirty, l.localStartLocked()),
+		NeedsPermit:      c.firstDirty > l.localStartLocked() && c.earliestHorizon <= now.UnixMilli() && c.permit == c.usedPermit,
 	}
 }
 
@@ -105,7 +105,7 @@ func (l *Log) PermitRemoval(offset int64, expiredAt time.Time) {
 func (l *Log) truncateCompactionLocked(offset int64) {
 	c := &l.compaction
 	c.wanted = min(c.wanted, offset)
-	if offset < l.activeLocked().Base || offset <= l.logStart {
+	if offset < l.activeLocked().Base || offset <= l.localStartLocked() {
 		*c = compaction{firstDirty: min(c.firstDirty, offset), truncations: c.truncations + 1}
 	}
 }
@@ -140,7 +140,7 @@ func (l *Log) dirtiness(highWatermark int64) (dirtiness, error) {
 		return dirtiness{}, err
 	}
 	active := l.activeLocked()
-	wanted := c.wanted > max(active.Base, l.logStart) && c.wanted <= stable
+	wanted := c.wanted > max(active.Base, l.localStartLocked()) && c.wanted <= stable
 	if active.Size > 0 && (wanted || cfg.hasMaxLag() && now.Sub(active.Created).Milliseconds() > cfg.MaxLagMs) {
 		if err := l.rollLocked(appendSet{first: l.leo, next: l.leo}); err != nil {
 			return dirtiness{}, err
@@ -166,7 +166,7 @@ func (l *Log) dirtiness(highWatermark int64) (dirtiness, error) {
 // dirtySectionLocked measures the dirty section. It ends at the last stable offset, or at
 // the first segment that is active or within min.compaction.lag.ms.
 func (l *Log) dirtySectionLocked(stable int64, now time.Time) (dirtiness, error) {
-	cfg, first := l.cfg.Compaction, max(l.compaction.firstDirty, l.logStart)
+	cfg, first := l.cfg.Compaction, max(l.compaction.firstDirty, l.localStartLocked())
 	d := dirtiness{firstDirty: first, end: first}
 	for i, s := range l.segments[:len(l.segments)-1] {
 		end := l.endLocked(i)

@@ -51,7 +51,7 @@ func findDamage(scan damage.Scan) (f findings, err error) {
 // scanLocked describes the scan of a whole segment that ends at an offset. It can run without mu.
 func (l *Log) scanLocked(file io.ReaderAt, base, size, end int64) damage.Scan {
 	epochs, saved, index := l.epochs.Entries, l.damage.saved, l.file(base, segment.IndexSuffix)
-	orphans, firstDirty, logStart := l.damage.orphans, l.compaction.firstDirty, l.logStart
+	orphans, firstDirty, localStart := l.damage.orphans, l.compaction.firstDirty, l.localStartLocked()
 	return damage.Scan{
 		File: file, Base: base, End: size, From: base, To: end, Limit: end,
 		Epoch: func(offset int64) int32 {
@@ -63,7 +63,7 @@ func (l *Log) scanLocked(file io.ReaderAt, base, size, end int64) damage.Scan {
 		Gap: func(gap damage.Range, last bool) damage.Verdict {
 			listed := slices.ContainsFunc(saved, func(r damage.Range) bool { return gap.From <= r.From && r.From < r.To && r.To <= gap.To })
 			switch {
-			case gap.To <= logStart:
+			case gap.To <= localStart:
 				return damage.Harmless
 			case listed, last && (listsGap(saved, gap) || slices.Contains(orphans, gap.From) || indexesGap(l.fs, index, base, gap)):
 				return damage.Damaged

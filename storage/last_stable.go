@@ -12,7 +12,7 @@ import (
 func (l *Log) LastStableOffset(highWatermark int64) int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if highWatermark > l.logStart && highWatermark < l.endedFrom {
+	if highWatermark > l.localStartLocked() && highWatermark < l.endedFrom {
 		l.mu.Unlock()
 		err := l.restoreEnded(highWatermark)
 		if l.mu.Lock(); err != nil {

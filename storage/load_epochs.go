@@ -41,10 +41,10 @@ func (l *Log) confirmEpochsLocked(checked map[*segment.Segment]bool) error {
 	for i >= 0 && (checked[l.segments[i]] || l.segments[i].Size == 0) {
 		i--
 	}
-	if i < 0 || l.endLocked(i) <= l.logStart {
+	if i < 0 || l.endLocked(i) <= l.localStartLocked() {
 		return nil
 	}
-	r, err := l.readerLocked(i)
+	r, err := l.walkerLocked(i)
 	if err != nil {
 		return err
 	}
@@ -52,7 +52,7 @@ func (l *Log) confirmEpochsLocked(checked map[*segment.Segment]bool) error {
 	stale, previous := false, protocol.LeaderEpoch(0)
 	err = r.Tail(r.End, func(b batch.Batch) error {
 		// An epoch that decreases is damage in the batch, which no CRC covers.
-		if epoch := protocol.LeaderEpoch(b.LeaderEpoch()); epoch >= previous && b.LastOffset() >= l.logStart {
+		if epoch := protocol.LeaderEpoch(b.LeaderEpoch()); epoch >= previous && b.LastOffset() >= l.localStartLocked() {
 			stale, previous = l.epochs.EpochFor(b.LastOffset()) != epoch, epoch
 		}
 		return nil
@@ -75,7 +75,7 @@ func (l *Log) prependEpochsLocked() error {
 	}
 	var seen checkpoint.Epochs
 	first := l.epochs.Entries[0]
-	err := segment.Source(l.openSegmentLocked).Walk(l.logStart, first.Start, func(b batch.Batch) error {
+	err := segment.Source(l.openSegmentLocked).Walk(l.localStartLocked(), first.Start, func(b batch.Batch) error {
 		epoch := min(protocol.LeaderEpoch(b.LeaderEpoch()), first.Epoch)
 		if seen.Observe(epoch, b.BaseOffset()); epoch < 0 || epoch == first.Epoch {
 			return io.EOF

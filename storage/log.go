@@ -178,6 +178,17 @@ func (l *Log) LogStartOffset() int64 {
 	return l.logStart
 }
 
+// localStartLocked returns the first offset that can be read from this disk. Code that reads or
+// removes local files uses it instead of logStart, the first offset of the partition. The two are
+// equal, because a log is stored nowhere else.
+func (l *Log) localStartLocked() int64 { return l.logStart }
+
+func (l *Log) localStart() int64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.localStartLocked()
+}
+
 // FlushedTo returns the recovery point: everything below it is durable.
 func (l *Log) FlushedTo() int64 {
 	l.mu.Lock()

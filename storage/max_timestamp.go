@@ -69,7 +69,7 @@ func (l *Log) openClaim(s *segment.Segment) (_ *segment.Reader, claim segment.Cl
 			return nil, claim, l.failLocked(fmt.Errorf("read time index of segment %d in %s: %w", s.Base, l.path, err))
 		}
 	}
-	r, err := l.readerLocked(i)
+	r, err := l.walkerLocked(i)
 	return r, claim, err
 }
 

@@ -1,7 +1,7 @@
 package storage
 
 import (
-	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/protocol/batch"
 )
 
@@ -24,7 +24,7 @@ type BatchOutline struct {
 	// Hidden is set for a control batch, an empty batch and an aborted one.
 	Hidden bool
 
-	span
+	span        segment.Span
 	transaction int64 // the producer ID of a transactional batch, otherwise −1
 }
 
@@ -36,9 +36,9 @@ type outliner struct {
 
 // add notes the batch at a file position, and reports whether more are wanted.
 func (o *outliner) add(b batch.Batch, position int64) bool {
-	out := BatchOutline{First: b.BaseOffset(), Last: b.LastOffset(), span: span{position, int64(b.Size())}, transaction: -1}
+	out := BatchOutline{First: b.BaseOffset(), Last: b.LastOffset(), span: segment.Span{Position: position, Size: int64(b.Size())}, transaction: -1}
 	if b.IsLegacy() {
-		out.First = o.next // a compressed message tells only its last offset
+		out.First = o.next // a compressed message has only its last offset
 	} else if out.Hidden = b.IsControl() || b.RecordCount() == 0; b.IsTransactional() {
 		out.transaction = b.ProducerID()
 	}
@@ -51,8 +51,7 @@ func (o *outliner) add(b batch.Batch, position int64) bool {
 func (l *Log) ReadOutline(req OutlineRequest, limit int64) (*Slice, []BatchOutline, error) {
 	for {
 		o := outliner{next: req.From, to: req.To}
-		r := reader{log: l, offset: req.From, limit: limit, outline: &o}
-		s, err := r.read(req.MaxBytes, req.MinOneBatch)
+		s, err := l.read(segment.Query{Offset: req.From, Limit: limit, MaxBytes: req.MaxBytes, MinOneBatch: req.MinOneBatch, Visit: o.add})
 		if err != nil || s.size == 0 || !req.ReadCommitted {
 			return s, o.batches, err
 		}
@@ -66,12 +65,9 @@ func (l *Log) ReadOutline(req OutlineRequest, limit int64) (*Slice, []BatchOutli
 }
 
 func (l *Log) hideAborted(from int64, batches []BatchOutline) error {
-	aborted, err := l.abortedBetween(from, batches[len(batches)-1].Last+1)
+	aborted, err := l.abortedInRange(from, batches[len(batches)-1].Last+1)
 	if err != nil {
 		return err
-	}
-	if start := l.LogStartOffset(); from < start {
-		return protocol.Errorf(protocol.ErrOffsetOutOfRange, "offset %d is below the log start offset %d", from, start)
 	}
 	// One producer's transactions do not overlap, and are in the order of their markers.
 	byProducer := make(map[int64][]int)
@@ -92,5 +88,5 @@ func (l *Log) hideAborted(from int64, batches []BatchOutline) error {
 
 // Narrow cuts a slice from ReadOutline down to the batches from first to last.
 func (s *Slice) Narrow(first, last BatchOutline) {
-	s.position, s.size = first.position, int(last.position+last.size-first.position)
+	s.position, s.size = first.span.Position, int(last.span.End()-first.span.Position)
 }

@@ -1,15 +1,6 @@
 package storage
 
-import (
-	"errors"
-	"io"
-
-	"github.com/klamm/klamm/internal/logfile/segment"
-	"github.com/klamm/klamm/protocol/batch"
-)
-
-// span is a range of bytes in a segment file.
-type span struct{ position, size int64 }
+import "github.com/klamm/klamm/internal/logfile/segment"
 
 // ReadRecords is Read for consumers: it leaves out the batches that compaction has emptied.
 // Only replicas need them, and kafka-go panics at two in a row and rewinds after a response
@@ -37,34 +28,20 @@ func (l *Log) ReadRecords(offset int64, maxBytes int, limit int64, minOneBatch b
 
 // skipEmptyBatches narrows the slice to its batches with records, or else to its last batch.
 func (s *Slice) skipEmptyBatches() (hasRecords bool, _ error) {
-	page := segment.PageBuffers.Get().(*[segment.PageSize]byte)
-	defer segment.PageBuffers.Put(page)
-	walk := segment.Scanner{File: s.file, Dir: s.log.Path(), Base: s.segment, Position: s.position, End: s.position + int64(s.size), Buffer: page[:0]}
-	var spans []span
-	var last span
-	for s.size = 0; ; {
-		b, err := walk.Next()
-		if errors.Is(err, io.EOF) {
-			break
-		}
-		if err != nil {
-			return false, err
-		}
-		if last = (span{walk.Position - int64(b.Size()), int64(b.Size())}); b.RecordCount() == 0 && b.Size() == batch.HeaderSize {
-			continue
-		}
-		s.size += b.Size()
-		if n := len(spans) - 1; n >= 0 && spans[n].position+spans[n].size == last.position {
-			spans[n].size += last.size
-		} else {
-			spans = append(spans, last)
-		}
+	r := segment.Reader{File: s.file, Dir: s.log.Path(), Base: s.segment}
+	spans, last, err := r.NonEmpty(s.read)
+	if err != nil {
+		return false, err
+	}
+	s.size = 0
+	for _, span := range spans {
+		s.size += int(span.Size)
 	}
 	switch len(spans) {
 	case 0:
-		s.position, s.size = last.position, int(last.size)
+		s.position, s.size = last.Position, int(last.Size)
 	case 1:
-		s.position = spans[0].position
+		s.position = spans[0].Position
 	default:
 		s.spans = &spans
 	}
@@ -77,13 +54,13 @@ func (s *Slice) readFile(p []byte, off int64) (total int, _ error) {
 		return s.file.ReadAt(p, s.position+off)
 	}
 	for _, part := range *s.spans {
-		if want := min(part.size-off, int64(len(p)-total)); want > 0 {
-			n, err := s.file.ReadAt(p[total:][:want], part.position+off)
+		if want := min(part.Size-off, int64(len(p)-total)); want > 0 {
+			n, err := s.file.ReadAt(p[total:][:want], part.Position+off)
 			if total += n; int64(n) < want {
 				return total, err
 			}
 		}
-		off = max(off-part.size, 0)
+		off = max(off-part.Size, 0)
 	}
 	return total, nil
 }

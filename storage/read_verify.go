@@ -18,34 +18,32 @@ const (
 )
 
 // avoidDamageLocked confines a read to the intact part of a segment around its offset.
-func (r *reader) avoidDamageLocked(s *segment.Segment) error {
-	r.floor, r.verify = 0, r.offset < r.log.damage.verifyBelow
-	for _, bad := range r.log.damage.ranges[s] {
-		if r.offset < bad.From {
-			r.size, r.end = bad.Start, bad.From
+func (l *Log) avoidDamageLocked(s *segment.Segment, r *segment.Reader, q *segment.Query) error {
+	var floor int64 // the position after the damage that precedes the offset
+	for _, bad := range l.damage.ranges[s] {
+		if q.Offset < bad.From {
+			r.Size, r.End = bad.Start, bad.From
 			break
 		}
-		if r.offset < bad.To {
-			return r.log.rangeErrLocked(bad)
+		if q.Offset < bad.To {
+			return l.rangeErrLocked(bad)
 		}
-		r.floor = bad.End
+		floor = bad.End
 	}
-	r.exact = r.exact && r.floor <= r.start && r.start < r.size
+	if !q.Exact || q.Start < floor || q.Start >= r.Size {
+		q.Start, q.Exact = floor, false
+	}
 	return nil
 }
 
-// damaged returns the error for a batch with an impossible offset.
-func (r *reader) damaged(walk *segment.Scanner, position int64) error {
-	return &segment.Damage{Path: walk.Path(), Position: position, Reason: "the offset is out of order or outside of the segment"}
-}
-
 // checkGap returns an error if the segment may have lost its last batches.
-func (r *reader) checkGap() error {
-	if !r.verify || r.last {
+func (r *segmentRead) checkGap() error {
+	if !r.verify || r.active {
 		return nil
 	}
-	gap := Slice{log: r.log, file: r.file, segment: r.base, offset: r.offset, next: r.end, read: span{position: r.size}}
-	return gap.verify(r.end)
+	gap := r.slice
+	gap.next, gap.read = r.End, segment.Span{Position: r.Size}
+	return gap.verify(r.End)
 }
 
 // Verify checks the batches of the slice. If they are damaged it returns an error, and the
@@ -61,12 +59,12 @@ func (s *Slice) Verify() error {
 func (s *Slice) verify(to int64) error {
 	l := s.log
 	l.mu.Lock()
-	scan := l.scanLocked(s.file, s.segment, s.read.position+s.read.size, s.next)
+	scan := l.scanLocked(s.file, s.segment, s.read.End(), s.next)
 	// Only a store that verifies reads is sure to have its suspicions settled.
 	suspicious := l.opts.verifyReads != VerifyNone && !l.damage.inspected[s.segment]
 	l.mu.Unlock()
 	var found *damage.Range
-	scan.Start, scan.From, scan.To = s.read.position, s.offset, to
+	scan.Start, scan.From, scan.To = s.read.Position, s.offset, to
 	scan.Found = func(r damage.Range) bool {
 		if !r.Suspected || suspicious {
 			found = &r

@@ -14,9 +14,9 @@ import (
 // one fetch can cover more partitions than the process has descriptors.
 type Slice struct {
 	log      *Log
-	segment  int64 // base offset
-	offset   int64 // that was asked for
-	read     span  // before empty batches were left out
+	segment  int64        // base offset
+	offset   int64        // the requested one
+	read     segment.Span // before empty batches were left out
 	next     int64
 	file     *segment.Handle // nil for an empty slice
 	held     *os.File        // set by File
@@ -24,8 +24,8 @@ type Slice struct {
 	size     int
 	swaps    int64 // Log.swaps at the read
 
-	compacted bool    // it may have empty batches
-	spans     *[]span // set if it is not contiguous; a pointer keeps Slice comparable
+	compacted bool            // it may have empty batches
+	spans     *[]segment.Span // set if it is not contiguous; a pointer keeps Slice comparable
 }
 
 // Outdated reports whether the cleaner has changed the log since the read. The bytes are
@@ -35,7 +35,7 @@ func (s *Slice) Outdated() bool { return s.log != nil && s.log.swaps.Load() != s
 // NextOffset returns an offset above all records of the slice and not beyond the next batch.
 func (s *Slice) NextOffset() int64 { return s.next }
 
-// emptySlice is every slice of nothing.
+// emptySlice is shared by all reads that return nothing.
 var emptySlice = &Slice{}
 
 // Size is the number of bytes.
@@ -74,7 +74,7 @@ func (s *Slice) File() (*os.File, int64, bool) {
 	return s.held, s.position, s.held != nil
 }
 
-// Release lets the file go. It is called once; the slice is of no use afterwards.
+// Release releases the file. Call it once, and do not use the slice afterwards.
 func (s *Slice) Release() {
 	if s.held != nil {
 		s.file.Unhold()

@@ -20,22 +20,32 @@ func (l *Log) openSegmentLocked(offset int64) (*segment.Reader, error) {
 	if offset >= l.leo {
 		return nil, nil
 	}
-	return l.readerLocked(max(l.segmentIndexLocked(offset), 0))
+	return l.walkerLocked(max(l.segmentIndexLocked(offset), 0))
 }
 
-// readerLocked opens segment i.
-func (l *Log) readerLocked(i int) (*segment.Reader, error) {
+// readerLocked opens segment i. It allocates nothing, because every fetch calls it.
+func (l *Log) readerLocked(i int) (segment.Reader, error) {
 	s := l.segments[i]
 	file, err := l.openLocked(s)
 	if err != nil {
-		return nil, err
+		return segment.Reader{}, err
 	}
 	offsets, err := l.viewLocked(s, &s.Offsets, segment.IndexSuffix)
 	if err != nil {
-		return nil, err
+		return segment.Reader{}, err
 	}
 	file.Retain()
-	return &segment.Reader{File: file, Dir: l.path, Base: s.Base, End: l.endLocked(i), Size: s.Size, Offsets: offsets, Skip: l.skipDamageLocked(s)}, nil
+	return segment.Reader{File: file, Dir: l.path, Base: s.Base, End: l.endLocked(i), Size: s.Size, Offsets: offsets}, nil
+}
+
+// walkerLocked opens segment i for walks that step over its known damage.
+func (l *Log) walkerLocked(i int) (*segment.Reader, error) {
+	r, err := l.readerLocked(i)
+	if err != nil {
+		return nil, err
+	}
+	r.Skip = l.skipDamageLocked(l.segments[i])
+	return &r, nil
 }
 
 // historyLocked returns what is needed to derive the producer state at an offset.

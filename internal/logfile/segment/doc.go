@@ -6,6 +6,9 @@
 // Scanner walks the batches and reports invalid content as a *Damage. swap.go replaces
 // segments with the cleaner's output, in steps that a start can finish.
 //
+// A Reader runs the queries on one segment: by offset (read.go) and by time (time.go).
+// AbortedSearch reads the transaction indexes. Both need only an io.ReaderAt, and know no log.
+//
 // Index files have no checksums, so they are checked against the batches: completely by
 // Verify, or at the point of use by Scanner.Jump and Claim. Reindex rebuilds them. A Source
 // walks a whole log, and History derives the producer state from it.

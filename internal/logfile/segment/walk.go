@@ -6,23 +6,6 @@ import (
 	"github.com/klamm/klamm/protocol/batch"
 )
 
-// Reader is an open segment that can be read without its log's lock.
-type Reader struct {
-	File      *Handle
-	Dir       string
-	Base, End int64 // offsets; End is the next segment's base, or the log end offset
-	Size      int64
-	Offsets   View
-	// Skip returns the end of the known damage at a position, or that position. It may be nil.
-	Skip func(position int64) int64
-}
-
-// Release ends the use of the reader.
-func (r *Reader) Release() {
-	r.File.Release()
-	r.Offsets.Release()
-}
-
 // Visitor gets a batch's header, or a whole control batch. It returns io.EOF to stop.
 type Visitor func(batch.Batch) error
 
@@ -35,7 +18,7 @@ const readAheadAfter = 256
 func (r *Reader) walk(from int64, visit func(b batch.Batch, gap error) error) (gap, err error) {
 	buf := ScanBuffers.Get().(*[ScanSize]byte)
 	defer ScanBuffers.Put(buf)
-	s := Scanner{File: r.File, Dir: r.Dir, Base: r.Base, End: r.Size, Buffer: buf[:0:PageSize]}
+	s := r.scanner(0, buf[:0:PageSize])
 	e, ok, err := r.Offsets.Floor(ByKey, from-r.Base)
 	if ok {
 		_, err = s.Jump(e)
