@@ -8,6 +8,7 @@ import (
 
 	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/protocol/batch"
+	"github.com/klamm/klamm/storage/internal/dump"
 	"github.com/klamm/klamm/storage/vfs"
 )
 
@@ -102,13 +103,13 @@ func TestDumpRecords(t *testing.T) {
 
 // FuzzDump gives each kind of file any bytes.
 func FuzzDump(f *testing.F) {
-	for i, suffix := range dumpSuffixes {
+	for i, suffix := range dump.Suffixes {
 		if data, err := os.ReadFile(filepath.Join(dumpDir, segment.FileName(18, suffix))); err == nil {
 			f.Add(i, data)
 		}
 	}
 	f.Fuzz(func(t *testing.T, kind int, data []byte) {
-		suffix := dumpSuffixes[uint(kind)%uint(len(dumpSuffixes))]
+		suffix := dump.Suffixes[uint(kind)%uint(len(dump.Suffixes))]
 		if suffix == segment.LogSuffix {
 			for rest := data; len(rest) > batch.HeaderSize; {
 				b, next, err := batch.Next(rest)

@@ -23,8 +23,10 @@ type StoreConfig struct {
 	// LogConfig returns the settings of a topic's logs when they are opened or
 	// created. Nil: the defaults.
 	LogConfig func(topic string) LogConfig
-	// IsStray tells whether a log that was found does not belong on this node:
-	// it is set aside under a -stray name for the operator. Nil: none does.
+	// IsStray reports whether a log that was found does not belong on this node. Such a log is
+	// renamed to a -stray directory. If IsStray is nil, no log is.
+	//
+	// Deprecated: A broker knows its replicas only after the store is open. Call Store.SetAside then.
 	IsStray func(tp protocol.TopicPartition, topicID protocol.UUID) bool
 	// RecoveryThreads is how many logs of one directory are opened at a time.
 	// num.recovery.threads.per.data.dir.

@@ -1,4 +1,4 @@
-package storage
+package dump
 
 import (
 	"bufio"
@@ -10,8 +10,8 @@ import (
 	"github.com/klamm/klamm/protocol/batch"
 )
 
-// dumpWriter prints the lines of a dump as text or as JSON. Flush returns its write errors.
-type dumpWriter struct {
+// writer prints the lines of a dump as text or as JSON. Flush returns its write errors.
+type writer struct {
 	*bufio.Writer
 	json bool
 }
@@ -19,7 +19,7 @@ type dumpWriter struct {
 // fields are the members of one line's JSON object.
 type fields map[string]any
 
-func (w *dumpWriter) line(kind string, f fields, format string, args ...any) {
+func (w *writer) line(kind string, f fields, format string, args ...any) {
 	if w.json {
 		w.object(kind, f)
 	} else {
@@ -27,18 +27,18 @@ func (w *dumpWriter) line(kind string, f fields, format string, args ...any) {
 	}
 }
 
-func (w *dumpWriter) object(kind string, f fields) {
+func (w *writer) object(kind string, f fields) {
 	f["type"] = kind
 	e := json.NewEncoder(w)
 	e.SetEscapeHTML(false)
 	_ = e.Encode(f) // all values can be encoded
 }
 
-func (w *dumpWriter) error(err error) {
+func (w *writer) error(err error) {
 	w.line("error", fields{"error": err.Error()}, "| error: %v", err)
 }
 
-func (w *dumpWriter) producer(p producer.Entry) {
+func (w *writer) producer(p producer.Entry) {
 	f := fields{
 		"producerId": p.ID, "producerEpoch": p.Epoch, "coordinatorEpoch": p.CoordinatorEpoch,
 		"currentTxnFirstOffset": p.TxnFirstOffset, "lastTimestamp": p.LastTimestamp,
@@ -51,7 +51,7 @@ func (w *dumpWriter) producer(p producer.Entry) {
 }
 
 // batchFields returns nil for a text dump, which then builds no map for each batch.
-func (w *dumpWriter) batchFields(stored, b batch.Batch, position int64, timeName string, valid bool) fields {
+func (w *writer) batchFields(stored, b batch.Batch, position int64, timeName string, valid bool) fields {
 	if !w.json {
 		return nil
 	}
@@ -69,7 +69,7 @@ func (w *dumpWriter) batchFields(stored, b batch.Batch, position int64, timeName
 }
 
 // record adds a record's offset and contents to f, and prints it.
-func (w *dumpWriter) record(b batch.Batch, r batch.Record, f fields, opts DumpOptions) {
+func (w *writer) record(b batch.Batch, r batch.Record, f fields, opts Options) {
 	headers := []fields{}
 	for h := range r.Headers.All() {
 		headers = append(headers, fields{"key": h.Key, "value": jsonBytes(h.Value)})
