@@ -64,11 +64,10 @@ func (p *Partition) reportCompaction(query compactionReport) compactionReport {
 
 // compactedLogLocked returns the log if it is online and its topic is compacted.
 func (p *Partition) compactedLogLocked() *storage.Log {
-	if !p.config.Log.Compaction.Enabled || p.role != roleLeader && p.role != roleFollower {
+	if !p.config.Log.Compaction.Enabled {
 		return nil
 	}
-	log, _ := p.log.(*storage.Log)
-	return log
+	return p.onlineLogLocked()
 }
 
 // HighWatermark returns the high watermark of a local replica, or 0 if it is not online.
@@ -91,7 +90,7 @@ func (p *Partition) undoesCompactionLocked(offset int64) bool {
 // maybeResetAddingReplica empties the compacted log of a replica that is being added, if the
 // log may be from an earlier assignment: tombstones did not wait for it in between. The broker
 // misses that removal if it was down, or if one delta merges it with the addition.
-func (m *Manager) maybeResetAddingReplica(p *Partition, log Log, after *metadata.Partition) error {
+func (m *Manager) maybeResetAddingReplica(p *Partition, log partitionLog, after *metadata.Partition) error {
 	adding := slices.Contains(after.AddingReplicas, p.local)
 	p.truncation.Lock()
 	defer p.truncation.Unlock()

@@ -141,25 +141,28 @@ func (m *Manager) noteOrigins(plan plan, img *metadata.Image) {
 
 // openLog opens a replica's log. A log that the broker should have had at its start, and has
 // to create or take from a stray directory, is incomplete.
-func (m *Manager) openLog(p *Partition, after *metadata.Partition) (Log, int64, error) {
+func (m *Manager) openLog(p *Partition, after *metadata.Partition) (partitionLog, int64, error) {
 	p.mu.Lock()
 	expected := p.origin.unconfirmed && p.log == nil
 	p.mu.Unlock()
 	missing, unopened := expected && !m.hasLog(p), expected && m.logs.Unopened(p.tp)
 	log, checkpointed, err := p.openLog(m.cfg.Store, after)
-	if disk, ok := log.(*storage.Log); ok && err == nil && (missing || unopened && disk.LEO() == 0 || expected && disk.Incomplete()) {
+	if err != nil {
+		return nil, 0, err
+	}
+	if disk := log.local(); disk != nil && (missing || unopened && disk.LEO() == 0 || expected && disk.Incomplete()) {
 		err = disk.MarkIncomplete()
 	}
 	return log, checkpointed, err
 }
 
 // confirm marks a replica as complete once it is in the ISR of a partition with a leader.
-func (m *Manager) confirm(p *Partition, log Log, after *metadata.Partition) {
+func (m *Manager) confirm(p *Partition, log partitionLog, after *metadata.Partition) {
 	if after.Leader == protocol.NoNode || !slices.Contains(after.ISR, p.local) {
 		return
 	}
 	m.forgetOrigin(p)
-	if disk, ok := log.(*storage.Log); ok && disk.Incomplete() {
+	if disk := log.local(); disk != nil && disk.Incomplete() {
 		m.maintenance.complete.add(p, struct{}{})
 		m.maintenance.notify()
 	}
@@ -178,21 +181,13 @@ func (m *Manager) forgetOrigin(p *Partition) {
 // it to the maintenance goroutine. A loss is recorded first, because the mark is its evidence.
 func (m *Manager) markComplete() {
 	for _, p := range sortedPartitions(m.maintenance.complete.all()) {
-		if log := p.diskLog(); log == nil || !m.losses.unsaved.has(p) && log.MarkComplete() == nil {
+		p.mu.Lock()
+		log := p.onlineLogLocked()
+		p.mu.Unlock()
+		if log == nil || !m.losses.unsaved.has(p) && log.MarkComplete() == nil {
 			m.maintenance.complete.remove(p)
 		}
 	}
-}
-
-// diskLog returns the log of a replica that is online, or nil.
-func (p *Partition) diskLog() *storage.Log {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.role != roleLeader && p.role != roleFollower {
-		return nil
-	}
-	log, _ := p.log.(*storage.Log)
-	return log
 }
 
 // describeLog returns what elections need to know of a replica.
@@ -200,8 +195,8 @@ func (m *Manager) describeLog(p *Partition) logreport.Log {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	out := logreport.Log{TopicID: p.topicID, Partition: p.tp.Partition, LeaderEpoch: p.leaderEpoch, End: logreport.End{LastEpoch: -1}, PreviousEpoch: -1}
-	log, _ := p.log.(*storage.Log)
-	if log == nil || p.role != roleLeader && p.role != roleFollower {
+	log := p.onlineLogLocked()
+	if log == nil {
 		out.State = logreport.Offline
 		if p.origin.unconfirmed && p.config.Refusal == nil {
 			out.State |= logreport.Incomplete // it may yet start empty

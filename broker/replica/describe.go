@@ -9,9 +9,7 @@ import (
 // offset (exclusive). Both are −1 if no such epoch exists (KIP-101). currentEpoch is the leader
 // epoch that the client knows, or −1.
 func (p *Partition) EndOffsetForEpoch(currentEpoch, epoch protocol.LeaderEpoch) (protocol.LeaderEpoch, int64, error) {
-	p.mu.Lock()
-	log, err := p.log, p.checkRoleLocked(currentEpoch)
-	p.mu.Unlock()
+	log, err := p.leaderLog(currentEpoch)
 	if err != nil {
 		return -1, -1, err
 	}
@@ -21,9 +19,7 @@ func (p *Partition) EndOffsetForEpoch(currentEpoch, epoch protocol.LeaderEpoch) 
 
 // ActiveProducers returns the producer states of the leader's log.
 func (p *Partition) ActiveProducers() ([]storage.ActiveProducer, error) {
-	p.mu.Lock()
-	log, err := p.log, p.checkRoleLocked(-1)
-	p.mu.Unlock()
+	log, err := p.leaderLog(-1)
 	if err != nil {
 		return nil, err
 	}

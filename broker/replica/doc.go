@@ -13,6 +13,8 @@
 //		waiter.Wait(ctx, deadline)
 //	}
 //
+// A partition reaches its log only through partitionLog (log.go).
+//
 // Decisions such as transition and nextHighWatermark are functions over small structs.
 // A follower's parked fetch ends when it is assigned another partition of this leader
 // (arrivals.go), and its fetches skip idle partitions (watch.go). A replica moves between

@@ -11,6 +11,8 @@ import (
 
 // fakeLog is a log without bytes. It counts offsets, keeps epochs, and fails on demand.
 type fakeLog struct {
+	foreignLog // empty; only for the methods beyond Log
+
 	start, leo int64
 	epochs     []protocol.LeaderEpoch // ascending, parallel to starts
 	starts     []int64
@@ -84,6 +86,10 @@ func (l *fakeLog) LatestEpoch() (protocol.LeaderEpoch, bool) {
 func (l *fakeLog) Read(int64, int, int64, bool) (*storage.Slice, error) {
 	l.reads++
 	return &storage.Slice{}, nil
+}
+
+func (l *fakeLog) ReadRecords(int64, int, int64, bool) (*storage.Slice, error) {
+	return l.Read(0, 0, 0, false)
 }
 
 func (l *fakeLog) LEO() int64                                 { return l.leo }
@@ -193,7 +199,7 @@ type recordedEvents struct {
 
 func (t *recordedEvents) isrMayChange(*Partition) { t.isrChecks++ }
 
-func (t *recordedEvents) keep(*Partition, Log, storage.Loss) error { return nil }
+func (t *recordedEvents) keep(*Partition, partitionLog, storage.Loss) error { return nil }
 
 func (t *recordedEvents) firstFetch(*Partition, protocol.NodeID, protocol.LeaderEpoch) {}
 

@@ -68,21 +68,13 @@ func (f Fetched) AbortedTransactions() []storage.AbortedTransaction {
 	return *f.aborted
 }
 
-// transactionIndex is implemented by a Log that can hold transactions.
-type transactionIndex interface {
-	AbortedTransactions(from, to int64) ([]storage.AbortedTransaction, error)
-	CheckTransactions() error
-}
-
-var _ transactionIndex = (*storage.Log)(nil)
-
 // read reads the records below limit, and for read_committed their aborted transactions.
-func (f *Fetched) read(log Log, req FetchRequest, limit int64) error {
-	read := log.Read
-	if stored, ok := log.(*storage.Log); ok && req.Replica == protocol.NoNode {
-		read = stored.ReadRecords
+func (f *Fetched) read(log partitionLog, req FetchRequest, limit int64) error {
+	read := partitionLog.Read
+	if req.Replica == protocol.NoNode {
+		read = partitionLog.ReadRecords
 	}
-	records, err := read(req.Offset, req.MaxBytes, limit, req.MinOneBatch)
+	records, err := read(log, req.Offset, req.MaxBytes, limit, req.MinOneBatch)
 	if err != nil {
 		return err
 	}
@@ -90,10 +82,10 @@ func (f *Fetched) read(log Log, req FetchRequest, limit int64) error {
 		records.Release()
 		return nil
 	}
-	if index, ok := log.(transactionIndex); ok && req.ReadCommitted && req.Replica < 0 {
-		aborted, err := index.AbortedTransactions(req.Offset, records.NextOffset())
+	if req.ReadCommitted && req.Replica < 0 {
+		aborted, err := log.AbortedTransactions(req.Offset, records.NextOffset())
 		if err == nil {
-			err = index.CheckTransactions()
+			err = log.CheckTransactions()
 		}
 		if err != nil {
 			records.Release()

@@ -159,13 +159,13 @@ func TestFollowerCaughtUpTime(t *testing.T) {
 
 // observedLog calls a function during a truncation.
 type observedLog struct {
-	Log
+	partitionLog
 	during func()
 }
 
 func (l observedLog) TruncateTo(offset int64) error {
 	l.during()
-	return l.Log.TruncateTo(offset)
+	return l.partitionLog.TruncateTo(offset)
 }
 
 func TestTruncationDoesNotBlockRequests(t *testing.T) {

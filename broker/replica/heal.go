@@ -142,7 +142,7 @@ func (h *healer) maybeRepair(ctx context.Context, img *metadata.Image, r onlineR
 func (p *Partition) AwaitsRepair() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	log, _ := p.log.(*storage.Log)
+	log := p.onlineLogLocked()
 	m, _ := p.events.(*Manager)
 	return log != nil && m != nil && m.cfg.Healing.Logs != nil && !slices.Contains(p.isr.committed, p.local) && log.AwaitsSegments()
 }

@@ -96,10 +96,13 @@ func (m *Manager) saveLosses() {
 	var done []*Partition
 	for _, p := range sortedPartitions(unsaved) {
 		p.mu.Lock()
-		log, _ := p.log.(*storage.Log)
-		gone := p.role == roleDeleted
+		log, gone := p.log, p.role == roleDeleted
 		p.mu.Unlock()
-		if gone || m.logs.NoteLoss(p.tp, log, unsaved[p]) == nil {
+		var disk *storage.Log
+		if log != nil {
+			disk = log.local()
+		}
+		if gone || m.logs.NoteLoss(p.tp, disk, unsaved[p]) == nil {
 			done = append(done, p)
 		}
 	}
@@ -114,9 +117,9 @@ func (m *Manager) saveLosses() {
 
 // noteElection records a loss if an election may have lost records of which no replica will
 // keep a copy. It is called before the replica takes its new role.
-func (m *Manager) noteElection(p *Partition, log Log, after *metadata.Partition) {
-	disk, ok := log.(*storage.Log)
-	if !ok || m.logs == nil || after.Leader == protocol.NoNode {
+func (m *Manager) noteElection(p *Partition, log partitionLog, after *metadata.Partition) {
+	disk := log.local()
+	if disk == nil || m.logs == nil || after.Leader == protocol.NoNode {
 		return
 	}
 	p.mu.Lock()
@@ -208,9 +211,9 @@ type keptRange struct {
 	from, to    int64
 }
 
-func (m *Manager) keep(p *Partition, log Log, loss storage.Loss) error {
-	disk, ok := log.(*storage.Log)
-	if !ok || m.logs == nil {
+func (m *Manager) keep(p *Partition, log partitionLog, loss storage.Loss) error {
+	disk := log.local()
+	if disk == nil || m.logs == nil {
 		return nil
 	}
 	err := m.logs.KeepRecords(p.tp, disk, loss)

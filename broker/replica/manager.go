@@ -452,7 +452,7 @@ type events interface {
 	// truncated reports a truncation to offset. end is the previous LEO.
 	truncated(tp protocol.TopicPartition, offset, end int64)
 	// keep copies records before they are truncated. It is called without Partition.mu.
-	keep(p *Partition, log Log, loss storage.Loss) error
+	keep(p *Partition, log partitionLog, loss storage.Loss) error
 	// lostCommitted reports that a truncation has removed the committed records from offset to end.
 	lostCommitted(tp protocol.TopicPartition, offset, end int64)
 	// electedUncleanly reports that this broker leads from offset on without having been in sync.

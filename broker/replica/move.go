@@ -249,7 +249,7 @@ func (p *Partition) finishMove(mv *move, buf []byte, replace func() error) (copi
 	if err := replace(); err != nil {
 		return copied, err
 	}
-	p.log, p.move = mv.future, nil
+	p.log, p.move = resolveLog(mv.future), nil
 	p.unflushedFrom, p.unflushedTo = Never, 0 // replace has flushed everything
 	if p.role == roleLeader {
 		p.advanceLocked()

@@ -362,13 +362,13 @@ func TestMoveUnderChanges(t *testing.T) {
 
 // hookedLog calls a function before each read.
 type hookedLog struct {
-	Log
+	partitionLog
 	before func()
 }
 
 func (l hookedLog) Read(offset int64, maxBytes int, limit int64, minOneBatch bool) (*storage.Slice, error) {
 	l.before()
-	return l.Log.Read(offset, maxBytes, limit, minOneBatch)
+	return l.partitionLog.Read(offset, maxBytes, limit, minOneBatch)
 }
 
 // Batches that are read after a truncation are not appended to the stale end of the future replica.

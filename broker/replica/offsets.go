@@ -96,7 +96,7 @@ func (p *Partition) ListOffset(req ListOffsetRequest) (FoundOffset, error) {
 }
 
 // lookup finds a record by its timestamp.
-func lookup(log Log, timestamp int64) (FoundOffset, error) {
+func lookup(log partitionLog, timestamp int64) (FoundOffset, error) {
 	var found storage.TimestampOffset
 	var ok bool
 	var err error
@@ -105,7 +105,7 @@ func lookup(log Log, timestamp int64) (FoundOffset, error) {
 	} else {
 		found, ok, err = log.OffsetForTimestamp(timestamp)
 	}
-	if disk, isDisk := log.(*storage.Log); isDisk && err == nil {
+	if disk := log.local(); disk != nil && err == nil {
 		offset := found.Offset
 		if !ok {
 			offset = log.LEO()

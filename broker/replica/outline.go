@@ -1,8 +1,6 @@
 package replica
 
 import (
-	"fmt"
-
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage"
 )
@@ -21,14 +19,11 @@ type Outline struct {
 // no batches and no error.
 func (p *Partition) ReadOutline(epoch protocol.LeaderEpoch, req storage.OutlineRequest) (Outline, error) {
 	p.mu.Lock()
-	log, stored := p.log.(*storage.Log)
+	log := p.log
 	out, err := Outline{HighWatermark: p.highWatermark, Limit: p.highWatermark}, p.checkReaderLocked(epoch, false)
 	p.mu.Unlock()
 	if err != nil {
 		return Outline{}, err
-	}
-	if !stored {
-		return Outline{}, fmt.Errorf("the log of %s cannot be read by share groups", p.tp)
 	}
 	if req.ReadCommitted {
 		out.Limit = log.LastStableOffset(out.HighWatermark)

@@ -9,33 +9,7 @@ import (
 
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
-	"github.com/klamm/klamm/storage"
 )
-
-// Log is a partition's log on disk. *storage.Log implements it.
-type Log interface {
-	AppendAsLeader(batches []byte, epoch protocol.LeaderEpoch, opts storage.AppendOptions) (storage.AppendResult, error)
-	AppendAsFollower(batches []byte) (storage.AppendResult, error)
-	TruncateTo(offset int64) error
-	TruncateFullyAndStartAt(offset int64) error
-	LatestEpoch() (protocol.LeaderEpoch, bool)
-	Read(offset int64, maxBytes int, limit int64, minOneBatch bool) (*storage.Slice, error)
-	LEO() int64
-	LogStartOffset() int64
-	LastStableOffset(highWatermark int64) int64
-	EndOffsetFor(epoch protocol.LeaderEpoch) (protocol.LeaderEpoch, int64)
-	EpochFor(offset int64) protocol.LeaderEpoch
-	AssignEpoch(epoch protocol.LeaderEpoch, start int64)
-	OffsetForTimestamp(timestampMs int64) (storage.TimestampOffset, bool, error)
-	OffsetOfMaxTimestamp() (storage.TimestampOffset, bool, error)
-	Flush(upTo int64) error
-	FlushedTo() int64
-	AdvanceLogStart(offset int64) error
-	SaveLogStart() error
-	ActiveProducers() []storage.ActiveProducer
-	// Dir returns the log directory that holds the log. It is nil in tests.
-	Dir() *storage.Dir
-}
 
 // role is this broker's role for a partition.
 type role int8
@@ -69,7 +43,7 @@ type Partition struct {
 	mu          sync.Mutex
 	role        role
 	err         error // why there is no log, while role is roleNone or roleDeleted
-	log         Log
+	log         partitionLog
 	config      *TopicConfig
 	waiters     waiterList
 	move        *move // nil unless the log is moving to another directory
@@ -186,7 +160,7 @@ func (p *Partition) localState() localState {
 }
 
 // openLog returns the partition's log, opening it the first time.
-func (p *Partition) openLog(store Store, after *metadata.Partition) (Log, int64, error) {
+func (p *Partition) openLog(store Store, after *metadata.Partition) (partitionLog, int64, error) {
 	p.mu.Lock()
 	log, config := p.log, p.config
 	p.mu.Unlock()
@@ -196,12 +170,16 @@ func (p *Partition) openLog(store Store, after *metadata.Partition) (Log, int64,
 	case log != nil:
 		return log, 0, nil
 	}
-	return store.Open(p.tp, p.topicID, assignedDirectory(after, p.local), config)
+	opened, checkpointed, err := store.Open(p.tp, p.topicID, assignedDirectory(after, p.local), config)
+	if err != nil {
+		return nil, 0, err
+	}
+	return resolveLog(opened), checkpointed, nil
 }
 
 // become applies the partition's state in an image, and assumes the role that act names.
 // checkpointed is the high watermark that was known when log was opened.
-func (p *Partition) become(after *metadata.Partition, act action, log Log, checkpointed int64) {
+func (p *Partition) become(after *metadata.Partition, act action, log partitionLog, checkpointed int64) {
 	p.truncation.Lock()
 	defer p.truncation.Unlock()
 	p.mu.Lock()

@@ -12,7 +12,6 @@ import (
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
-	"github.com/klamm/klamm/storage"
 )
 
 // newCompacted returns a node with a compacted partition whose log starts, and so counts
@@ -31,7 +30,7 @@ func newCompacted(t *testing.T) *moving {
 func TestRemovalWaitsForEveryReplica(t *testing.T) {
 	w := newCompacted(t)
 	r := &removal{
-		partition: w.p, log: w.p.log.(*storage.Log),
+		partition: w.p, log: w.p.log.local(),
 		assignment: &metadata.Partition{Replicas: []protocol.NodeID{1, 2, 3}, ISR: []protocol.NodeID{1, 2}, PartitionEpoch: 4},
 	}
 	at := func(offset int64) *compactionReport { return &compactionReport{w.p.topicID, 4, offset} }

@@ -1,38 +1,13 @@
 package replica
 
 import (
-	"fmt"
-
-	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 	"github.com/klamm/klamm/storage"
 )
 
-// transactionLog is implemented by a Log that accepts transactions.
-type transactionLog interface {
-	GuardTransaction(p batch.Producer, epochBump bool) (storage.TxnGuard, error)
-	ReleaseGuard(g storage.TxnGuard)
-	OpenTransactions() []storage.OpenTransaction
-}
-
-var _ transactionLog = (*storage.Log)(nil)
-
-func (p *Partition) transactionLog() (transactionLog, error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if err := p.checkRoleLocked(-1); err != nil {
-		return nil, err
-	}
-	log, ok := p.log.(transactionLog)
-	if !ok {
-		return nil, fmt.Errorf("the log of %s accepts no transactions: %w", p.tp, protocol.ErrInvalidTxnState)
-	}
-	return log, nil
-}
-
 // GuardTransaction returns the guard with which the leader appends a transactional batch.
 func (p *Partition) GuardTransaction(producer batch.Producer, epochBump bool) (storage.TxnGuard, error) {
-	log, err := p.transactionLog()
+	log, err := p.leaderLog(-1)
 	if err != nil {
 		return storage.TxnGuard{}, err
 	}
@@ -41,7 +16,7 @@ func (p *Partition) GuardTransaction(producer batch.Producer, epochBump bool) (s
 
 // ReleaseGuard discards a guard whose transaction the coordinator has refused.
 func (p *Partition) ReleaseGuard(guard storage.TxnGuard) {
-	if log, err := p.transactionLog(); err == nil {
+	if log, err := p.leaderLog(-1); err == nil {
 		log.ReleaseGuard(guard)
 	}
 }
@@ -58,12 +33,11 @@ type OpenTransaction struct {
 func (p *Partition) OpenTransactions() []OpenTransaction {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	log, ok := p.log.(transactionLog)
-	if !ok || p.role != roleLeader {
+	if p.role != roleLeader {
 		return nil
 	}
 	var open []OpenTransaction
-	for _, t := range log.OpenTransactions() {
+	for _, t := range p.log.OpenTransactions() {
 		open = append(open, OpenTransaction{t, t.FirstOffset < p.leadingFrom})
 	}
 	return open

@@ -88,9 +88,9 @@ type onlineReplica struct {
 func (p *Partition) online(img *metadata.Image) (onlineReplica, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	log, _ := p.log.(*storage.Log)
+	log := p.onlineLogLocked()
 	assignment, ok := img.Partition(p.tp)
-	if !ok || log == nil || p.role != roleLeader && p.role != roleFollower {
+	if !ok || log == nil {
 		return onlineReplica{}, false
 	}
 	return onlineReplica{p, condition{
