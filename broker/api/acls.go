@@ -9,7 +9,6 @@ import (
 	"github.com/klamm/klamm/protocol/server"
 )
 
-// createACLs has the controller store ACLs.
 func (a *Admin) createACLs(_ context.Context, req *server.Request) server.Answer {
 	body := req.Body.(*kmsg.CreateACLsRequest)
 	for _, c := range body.Creations {
@@ -21,7 +20,6 @@ func (a *Admin) createACLs(_ context.Context, req *server.Request) server.Answer
 	return a.forward(req, a.RequestTimeout, a.awaitChange)
 }
 
-// deleteACLs has the controller delete what filters mean.
 func (a *Admin) deleteACLs(_ context.Context, req *server.Request) server.Answer {
 	body := req.Body.(*kmsg.DeleteACLsRequest)
 	for _, c := range body.Filters {

@@ -23,53 +23,52 @@ type Forwarder interface {
 	Forward(ctx context.Context, f *controllerclient.Forwarded) (kmsg.Response, error)
 }
 
-// Expectation waits until named topics are there, or gone, on this broker.
+// Expectation waits until topics have appeared or disappeared on this broker.
 type Expectation interface {
 	Wait(ctx context.Context, names []string) error
 	Close()
 }
 
-// ProducerIDs hands out producer ids.
+// ProducerIDs allocates producer IDs.
 type ProducerIDs interface {
 	Next(ctx context.Context) (int64, error)
 }
 
-// Admin answers what is not about records: metadata, configs, topics, ids and
+// Admin handles the requests for metadata, configs, topics, producer IDs, transactions and
 // coordinators.
 type Admin struct {
 	NodeID    protocol.NodeID
 	ClusterID string
-	// Image returns the image that the replicas of this broker have acted on.
+	// Image returns the image that this broker's replicas have applied.
 	Image func() *metadata.Image
-	// Static are the keys of server.properties.
+	// Static holds the keys of server.properties.
 	Static config.Lookup
 	// TokenSecretKey is delegation.token.secret.key; empty disables tokens.
 	TokenSecretKey string
 	// ValidateSecurity, if set, checks that this broker could load the TLS and SASL
 	// settings among all its proposed dynamic configs.
 	ValidateSecurity func(configs map[string]string) error
-	// Loggers are what requests for BROKER_LOGGER are about.
+	// Loggers handles the BROKER_LOGGER resource.
 	Loggers shared.Loggers
-	// RequestTimeout bounds what is forwarded where the request itself names no
-	// time (request.timeout.ms). Default 30 s.
+	// RequestTimeout limits a forwarded request that has no timeout of its own
+	// (request.timeout.ms). Default 30 s.
 	RequestTimeout time.Duration
-	// Forward leads to the controller.
+	// Forward sends requests to the controller.
 	Forward Forwarder
-	// ExpectTopics begins to look for topics that appear or go. Nil: nothing is
-	// waited for.
+	// ExpectTopics begins to watch for topics that appear or disappear. If it is nil, responses do
+	// not wait for that.
 	ExpectTopics func(appear bool, names []string) Expectation
-	// CatchUp waits until this broker has acted on what the controller had committed
-	// when it was called. Nil: what is not known here does not exist.
+	// CatchUp waits until this broker has applied what the controller had committed at the time of
+	// the call. If it is nil, the local metadata counts as current.
 	CatchUp func(ctx context.Context) error
 	// ApplyReceived, if set, waits until this broker has applied the metadata that has reached its node.
 	ApplyReceived func(ctx context.Context) error
-	// ProducerIDs hands out ids to idempotent producers.
+	// ProducerIDs allocates the IDs of idempotent producers.
 	ProducerIDs ProducerIDs
-	// AutoCreate creates the topics that Metadata is asked for and that do not
-	// exist; nil where auto.create.topics.enable is false.
+	// AutoCreate creates the unknown topics of Metadata requests. It is nil if
+	// auto.create.topics.enable is false.
 	AutoCreate *AutoCreate
-	// InternalTopics creates the topics of coordinators when they are first
-	// asked for. Nil: they are not created.
+	// InternalTopics, if set, creates the coordinators' topics on first use.
 	InternalTopics *AutoCreate
 	// Transactions is set by broker.APIs. Without it there is no transaction coordinator.
 	Transactions *txn.Service
@@ -81,7 +80,7 @@ type Admin struct {
 	patterns clientregexp.Queue
 }
 
-// APIs returns what the server serves by this handler.
+// APIs returns the handlers' entries for a server.
 func (a *Admin) APIs() []server.API {
 	if a.RequestTimeout == 0 {
 		a.RequestTimeout = 30 * time.Second

@@ -31,8 +31,8 @@ func imageFunc(img *metadata.Image) func() *metadata.Image {
 	return func() *metadata.Image { return img }
 }
 
-// ask has a handler answer a request that has just come in.
-func ask(ctx context.Context, handle server.Handler, body kmsg.Request) kmsg.Response {
+// call passes a request to a handler, and waits for the response.
+func call(ctx context.Context, handle server.Handler, body kmsg.Request) kmsg.Response {
 	answer := handle(ctx, &server.Request{
 		Key: body.Key(), Version: body.GetVersion(), CorrelationID: 7, ClientID: "client", Body: body, Received: time.Now(),
 		Conn: &server.Conn{
@@ -46,7 +46,7 @@ func ask(ctx context.Context, handle server.Handler, body kmsg.Request) kmsg.Res
 	return answer.Response
 }
 
-// The broker serves exactly what it has handlers for, each once.
+// Each API is served once, with Kafka's versions.
 func TestAdminAPIs(t *testing.T) {
 	seen := make(map[int16]bool)
 	for _, a := range (&Admin{Log: zerolog.Nop()}).APIs() {

@@ -9,7 +9,6 @@ import (
 	"github.com/klamm/klamm/protocol/server"
 )
 
-// addRaftVoter has the controller give a controller a vote.
 func (a *Admin) addRaftVoter(_ context.Context, req *server.Request) server.Answer {
 	timeout := time.Duration(req.Body.(*kmsg.AddRaftVoterRequest).TimeoutMillis) * time.Millisecond
 	return a.forward(req, timeout, nil)

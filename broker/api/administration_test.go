@@ -55,7 +55,7 @@ func TestIncrementalAlterConfigs(t *testing.T) {
 	twice := resource{topic, "a", "k=1"}
 	for name, test := range map[string]struct {
 		resources []resource
-		want      string // what is left for the controller is answered with POLICY_VIOLATION
+		want      string // the controller rejects each forwarded resource with POLICY_VIOLATION
 	}{
 		"nothing":          {nil, ""},
 		"forwarded":        {[]resource{{topic, "a", "k=1"}, {32, "g", "k=1"}, {16, "m", "-k"}}, "POLICY_VIOLATION POLICY_VIOLATION POLICY_VIOLATION"},
@@ -65,14 +65,14 @@ func TestIncrementalAlterConfigs(t *testing.T) {
 		"no value":         {[]resource{{topic, "a", "null:k null:l"}}, "INVALID_REQUEST: Null value not supported for : k, l"},
 		"order":            {[]resource{{broker, "1", "log.dirs=x"}, {topic, "a", "k=1"}, {logger, "1", "root=WARN"}}, "INVALID_REQUEST: Cannot update these configs dynamically: [log.dirs] POLICY_VIOLATION done"},
 		"broker":           {[]resource{{broker, "1", "log.cleaner.threads=2"}, {broker, "", "log.cleaner.threads=2"}}, "POLICY_VIOLATION POLICY_VIOLATION"},
-		"broker, together": {[]resource{{broker, "1", "num.io.threads=40"}}, "POLICY_VIOLATION"}, // the present value is 20
+		"broker, together": {[]resource{{broker, "1", "num.io.threads=40"}}, "POLICY_VIOLATION"}, // the current value is 20
 		"broker, deleted":  {[]resource{{broker, "1", "-num.io.threads"}}, "INVALID_REQUEST: Invalid value org.apache.kafka.common.config.ConfigException: Dynamic thread count update validation failed for num.io.threads=8, value should be at least half the current value 20 for configuration Invalid dynamic configuration"},
 		"another broker":   {[]resource{{broker, "9", "log.cleaner.threads=1"}}, "INVALID_REQUEST: Unexpected broker id, expected 1, but received 9"},
 		"no broker":        {[]resource{{broker, "x", "log.cleaner.threads=1"}}, "INVALID_REQUEST: Node id must be an integer, but it is: x"},
 		"broker's lists":   {[]resource{{broker, "1", "+=log.cleanup.policy=compact"}}, "POLICY_VIOLATION"},
 		"bad item":         {[]resource{{broker, "1", "+=log.cleanup.policy=x"}}, "INVALID_REQUEST: Invalid value x for configuration log.cleanup.policy: String must be one of: compact, delete"},
 		"no list":          {[]resource{{broker, "1", "+=log.cleaner.threads=1"}}, "INVALID_CONFIG: Config value append is not allowed for config key: log.cleaner.threads"},
-		"list of nobody":   {[]resource{{broker, "1", "+=no.such.key=1"}}, "INVALID_CONFIG: Unknown config name: no.such.key"},
+		"unknown list":     {[]resource{{broker, "1", "+=no.such.key=1"}}, "INVALID_CONFIG: Unknown config name: no.such.key"},
 		"broker's ops":     {[]resource{{broker, "1", "?log.cleaner.threads"}}, "INVALID_REQUEST: Unknown operations type 9"},
 		"loggers":          {[]resource{{logger, "1", "root=LOUD"}}, "INVALID_CONFIG: Cannot set the log level of root to LOUD as it is not a supported log level. Valid log levels are DEBUG, ERROR, FATAL, INFO, TRACE, WARN"},
 		"logger of none":   {[]resource{{logger, "", "root=INFO"}}, "INVALID_REQUEST: Node id must be an integer, but it is: "},
@@ -85,21 +85,22 @@ func TestIncrementalAlterConfigs(t *testing.T) {
 		req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 		resp := kmsg.NewPtrIncrementalAlterConfigsResponse()
 		for _, r := range test.resources {
-			asked := kmsg.NewIncrementalAlterConfigsRequestResource()
-			asked.ResourceType, asked.ResourceName = r.kind, r.name
+			requested := kmsg.NewIncrementalAlterConfigsRequestResource()
+			requested.ResourceType, requested.ResourceName = r.kind, r.name
 			for _, word := range strings.Fields(r.ops) {
-				asked.Configs = append(asked.Configs, operation(word))
+				requested.Configs = append(requested.Configs, operation(word))
 			}
-			req.Resources = append(req.Resources, asked)
-			// The controller answers more than it is asked: only what is open counts.
-			answer := kmsg.NewIncrementalAlterConfigsResponseResource()
-			answer.ResourceType, answer.ResourceName, answer.ErrorCode = r.kind, r.name, int16(protocol.ErrPolicyViolation)
-			resp.Resources = append(resp.Resources, answer)
+			req.Resources = append(req.Resources, requested)
+			// The controller's response also lists resources that were not forwarded. They must be
+			// ignored.
+			outcome := kmsg.NewIncrementalAlterConfigsResponseResource()
+			outcome.ResourceType, outcome.ResourceName, outcome.ErrorCode = r.kind, r.name, int16(protocol.ErrPolicyViolation)
+			resp.Resources = append(resp.Resources, outcome)
 		}
 		a := adminOf(t, configRecord(4, "1", "num.io.threads", "20"))
-		a.Forward = &controller{answer: func() kmsg.Response { return resp }}
+		a.Forward = &controller{respond: func() kmsg.Response { return resp }}
 		var got []string
-		for _, r := range ask(t.Context(), a.incrementalAlterConfigs, req).(*kmsg.IncrementalAlterConfigsResponse).Resources {
+		for _, r := range call(t.Context(), a.incrementalAlterConfigs, req).(*kmsg.IncrementalAlterConfigsResponse).Resources {
 			got = append(got, result(r.ErrorCode, r.ErrorMessage))
 		}
 		if all := strings.Join(got, " "); all != test.want {
@@ -146,14 +147,14 @@ func TestAlterConfigs(t *testing.T) {
 		{ResourceType: 8, ResourceName: "1", Configs: []kmsg.AlterConfigsRequestResourceConfig{{Name: "root", Value: text("INFO")}}},
 	} {
 		req.Resources = append(req.Resources, r)
-		answer := kmsg.NewAlterConfigsResponseResource()
-		answer.ResourceType, answer.ResourceName = r.ResourceType, r.ResourceName
-		resp.Resources = append(resp.Resources, answer)
+		outcome := kmsg.NewAlterConfigsResponseResource()
+		outcome.ResourceType, outcome.ResourceName = r.ResourceType, r.ResourceName
+		resp.Resources = append(resp.Resources, outcome)
 	}
 	a := adminOf(t)
-	a.Forward = &controller{answer: func() kmsg.Response { return resp }}
+	a.Forward = &controller{respond: func() kmsg.Response { return resp }}
 	var got []string
-	for _, r := range ask(t.Context(), a.alterConfigs, req).(*kmsg.AlterConfigsResponse).Resources {
+	for _, r := range call(t.Context(), a.alterConfigs, req).(*kmsg.AlterConfigsResponse).Resources {
 		got = append(got, result(r.ErrorCode, r.ErrorMessage))
 	}
 	want := "done INVALID_REQUEST: Null value not supported for : k INVALID_REQUEST: Cannot update these configs dynamically: [log.dirs] done INVALID_REQUEST: Unknown resource type 8"
@@ -162,8 +163,8 @@ func TestAlterConfigs(t *testing.T) {
 	}
 }
 
-// Without a controller all that was to be forwarded has the reason, each in the
-// place and in the version that the client expects.
+// Without a controller, each forwarded request times out, with the error code in the field and the
+// version that the client expects.
 func TestForwardedAdministrationFails(t *testing.T) {
 	resource := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: 2, ResourceName: "a"}
 	entity := kmsg.AlterClientQuotasRequestEntry{Entity: []kmsg.AlterClientQuotasRequestEntryEntity{{Type: "user"}}}
@@ -193,12 +194,12 @@ func TestForwardedAdministrationFails(t *testing.T) {
 				if served.Key != test.req.Key() {
 					continue
 				}
-				resp := ask(t.Context(), served.Handle, test.req)
+				resp := call(t.Context(), served.Handle, test.req)
 				if code := protocol.Error(test.code(resp)); code != protocol.ErrRequestTimedOut {
 					t.Errorf("%s: %v", kmsg.NameForKey(served.Key), code)
 				}
 				if resp.GetVersion() != test.req.GetVersion() {
-					t.Errorf("%s: answer in version %d", kmsg.NameForKey(served.Key), resp.GetVersion())
+					t.Errorf("%s: response in version %d", kmsg.NameForKey(served.Key), resp.GetVersion())
 				}
 			}
 		})
@@ -223,7 +224,7 @@ func TestListConfigResources(t *testing.T) {
 	} {
 		req := kmsg.NewPtrListConfigResourcesRequest()
 		req.Version, req.ResourceTypes = test.version, test.kinds
-		resp := ask(t.Context(), a.listConfigResources, req).(*kmsg.ListConfigResourcesResponse)
+		resp := call(t.Context(), a.listConfigResources, req).(*kmsg.ListConfigResourcesResponse)
 		var got []string
 		for _, r := range resp.ConfigResources {
 			got = append(got, fmt.Sprintf("%d:%s", r.Type, r.Name))
@@ -274,7 +275,7 @@ func TestDescribeClientQuotas(t *testing.T) {
 	} {
 		req := kmsg.NewPtrDescribeClientQuotasRequest()
 		req.Components, req.Strict = test.components, test.strict
-		resp := ask(t.Context(), a.describeClientQuotas, req).(*kmsg.DescribeClientQuotasResponse)
+		resp := call(t.Context(), a.describeClientQuotas, req).(*kmsg.DescribeClientQuotasResponse)
 		var got []string
 		for _, entry := range resp.Entries {
 			var words []string
@@ -318,7 +319,7 @@ func TestDescribeUserScramCredentials(t *testing.T) {
 			req.Users = append(req.Users, kmsg.DescribeUserSCRAMCredentialsRequestUser{Name: user})
 		}
 		var got []string
-		for _, r := range ask(t.Context(), a.describeUserScramCredentials, req).(*kmsg.DescribeUserSCRAMCredentialsResponse).Results {
+		for _, r := range call(t.Context(), a.describeUserScramCredentials, req).(*kmsg.DescribeUserSCRAMCredentialsResponse).Results {
 			line := r.User
 			for _, info := range r.CredentialInfos {
 				line += fmt.Sprintf(" %d:%d", info.Mechanism, info.Iterations)
@@ -380,7 +381,7 @@ func TestDescribeTopicPartitions(t *testing.T) {
 			}
 			req.Cursor = &cursor
 		}
-		resp := ask(t.Context(), a.describeTopicPartitions, req).(*kmsg.DescribeTopicPartitionsResponse)
+		resp := call(t.Context(), a.describeTopicPartitions, req).(*kmsg.DescribeTopicPartitionsResponse)
 		var got []string
 		for _, topic := range resp.Topics {
 			line := *topic.Topic
@@ -404,7 +405,7 @@ func TestDescribeTopicPartitions(t *testing.T) {
 	}
 }
 
-// What only listeners that ask for a proof have is refused on plain ones.
+// Token, SASL and telemetry requests get valid responses on a plaintext listener.
 func TestPlainListeners(t *testing.T) {
 	for _, req := range []kmsg.Request{
 		&kmsg.CreateDelegationTokenRequest{Version: 3}, &kmsg.RenewDelegationTokenRequest{Version: 2}, &kmsg.ExpireDelegationTokenRequest{Version: 2},
@@ -415,7 +416,7 @@ func TestPlainListeners(t *testing.T) {
 			if served.Key != req.Key() {
 				continue
 			}
-			resp := ask(t.Context(), served.Handle, req)
+			resp := call(t.Context(), served.Handle, req)
 			resp.SetVersion(req.GetVersion()) // as the server does
 			again := req.ResponseKind()
 			again.SetVersion(req.GetVersion())
@@ -424,16 +425,16 @@ func TestPlainListeners(t *testing.T) {
 			}
 		}
 	}
-	sub := ask(t.Context(), getTelemetrySubscriptions, &kmsg.GetTelemetrySubscriptionsRequest{}).(*kmsg.GetTelemetrySubscriptionsResponse)
+	sub := call(t.Context(), getTelemetrySubscriptions, &kmsg.GetTelemetrySubscriptionsRequest{}).(*kmsg.GetTelemetrySubscriptionsResponse)
 	if sub.ClientInstanceID == protocol.ZeroUUID || len(sub.RequestedMetrics) != 0 {
 		t.Errorf("%+v", sub)
 	}
 	push := &kmsg.PushTelemetryRequest{ClientInstanceID: sub.ClientInstanceID, SubscriptionID: sub.SubscriptionID}
-	if r := ask(t.Context(), pushTelemetry, push).(*kmsg.PushTelemetryResponse); r.ErrorCode != 0 {
+	if r := call(t.Context(), pushTelemetry, push).(*kmsg.PushTelemetryResponse); r.ErrorCode != 0 {
 		t.Errorf("%+v", r)
 	}
 	push.SubscriptionID++
-	if r := ask(t.Context(), pushTelemetry, push).(*kmsg.PushTelemetryResponse); r.ErrorCode != int16(protocol.ErrUnknownSubscriptionID) {
+	if r := call(t.Context(), pushTelemetry, push).(*kmsg.PushTelemetryResponse); r.ErrorCode != int16(protocol.ErrUnknownSubscriptionID) {
 		t.Errorf("%+v", r)
 	}
 }

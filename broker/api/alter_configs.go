@@ -16,10 +16,9 @@ import (
 	"github.com/klamm/klamm/protocol/server"
 )
 
-// Changes of configs are looked at here first, as in Kafka: the levels of loggers
-// are this broker's alone, and whether a broker's configs are valid depends on
-// its file, which the controller does not know. The rest is forwarded, and the
-// answer put together in the request's order.
+// As in Kafka, the broker checks config changes first. Logger levels are local to this broker, and
+// the validity of a broker's configs depends on its properties file, which the controller does not
+// know. The broker forwards the rest, and assembles the response in the request's order.
 
 // incrementalAlterConfigs changes single configs.
 func (a *Admin) incrementalAlterConfigs(_ context.Context, req *server.Request) server.Answer {
@@ -54,17 +53,17 @@ func (a *Admin) incrementalAlterConfigs(_ context.Context, req *server.Request) 
 	}
 	reassemble := func(resp kmsg.Response, code int16, message *string) kmsg.Response {
 		if r, ok := resp.(*kmsg.IncrementalAlterConfigsResponse); ok {
-			for _, answer := range r.Resources {
-				checks.answered(int8(answer.ResourceType), answer.ResourceName, answer.ErrorCode, answer.ErrorMessage)
+			for _, result := range r.Resources {
+				checks.setResult(int8(result.ResourceType), result.ResourceName, result.ErrorCode, result.ErrorMessage)
 			}
 		}
 		whole := kmsg.NewPtrIncrementalAlterConfigsResponse()
 		whole.Version = req.Version
 		checks.each(code, message, func(res metadata.Resource, code int16, message *string) {
-			answer := kmsg.NewIncrementalAlterConfigsResponseResource()
-			answer.ResourceType, answer.ResourceName = kmsg.ConfigResourceType(res.Type), res.Name
-			answer.ErrorCode, answer.ErrorMessage = code, message
-			whole.Resources = append(whole.Resources, answer)
+			result := kmsg.NewIncrementalAlterConfigsResponseResource()
+			result.ResourceType, result.ResourceName = kmsg.ConfigResourceType(res.Type), res.Name
+			result.ErrorCode, result.ErrorMessage = code, message
+			whole.Resources = append(whole.Resources, result)
 		})
 		return whole
 	}
@@ -83,7 +82,7 @@ func (a *Admin) alterConfigs(_ context.Context, req *server.Request) server.Answ
 			return checkValues(len(configs), func(i int) (string, bool) { return configs[i].Name, configs[i].Value == nil })
 		}, func(res metadata.Resource) (done bool, err error) {
 			switch res.Type {
-			case metadata.ResourceBrokerLogger: // came with the incremental form
+			case metadata.ResourceBrokerLogger: // only IncrementalAlterConfigs supports loggers
 				return true, unknownResourceType(res.Type)
 			case metadata.ResourceBroker:
 				props := make(map[string]string, len(configs))
@@ -102,24 +101,24 @@ func (a *Admin) alterConfigs(_ context.Context, req *server.Request) server.Answ
 	}
 	reassemble := func(resp kmsg.Response, code int16, message *string) kmsg.Response {
 		if r, ok := resp.(*kmsg.AlterConfigsResponse); ok {
-			for _, answer := range r.Resources {
-				checks.answered(int8(answer.ResourceType), answer.ResourceName, answer.ErrorCode, answer.ErrorMessage)
+			for _, result := range r.Resources {
+				checks.setResult(int8(result.ResourceType), result.ResourceName, result.ErrorCode, result.ErrorMessage)
 			}
 		}
 		whole := kmsg.NewPtrAlterConfigsResponse()
 		whole.Version = req.Version
 		checks.each(code, message, func(res metadata.Resource, code int16, message *string) {
-			answer := kmsg.NewAlterConfigsResponseResource()
-			answer.ResourceType, answer.ResourceName = kmsg.ConfigResourceType(res.Type), res.Name
-			answer.ErrorCode, answer.ErrorMessage = code, message
-			whole.Resources = append(whole.Resources, answer)
+			result := kmsg.NewAlterConfigsResponseResource()
+			result.ResourceType, result.ResourceName = kmsg.ConfigResourceType(res.Type), res.Name
+			result.ErrorCode, result.ErrorMessage = code, message
+			whole.Resources = append(whole.Resources, result)
 		})
 		return whole
 	}
 	return a.forwardRest(req, forwarded, len(forwarded.Resources), reassemble)
 }
 
-// forwardRest forwards what is left of a request, if anything is.
+// forwardRest forwards the n remaining resources of a request, if there are any.
 func (a *Admin) forwardRest(req *server.Request, rest kmsg.Request, n int, reassemble func(resp kmsg.Response, code int16, message *string) kmsg.Response) server.Answer {
 	if n == 0 {
 		return server.Answer{Response: reassemble(nil, 0, nil)}
@@ -129,17 +128,17 @@ func (a *Admin) forwardRest(req *server.Request, rest kmsg.Request, n int, reass
 	answer := a.forward(&part, a.RequestTimeout, nil)
 	return server.Answer{Wait: func(ctx context.Context) server.Answer {
 		done := answer.Wait(ctx)
-		if done.Response != nil { // else the connection ends
+		if done.Response != nil { // otherwise the connection is closed
 			done.Response = reassemble(done.Response, 0, nil)
 		}
 		return done
 	}}
 }
 
-// configChecks are the outcomes for a request's resources so far.
+// configChecks holds the results for a request's resources.
 type configChecks struct {
 	resources []metadata.Resource
-	done      []bool // answered, with or without an error
+	done      []bool // the resource has a result, with or without an error
 	codes     []int16
 	messages  []*string
 	index     map[metadata.Resource]int // position in resources
@@ -169,7 +168,7 @@ func (c *configChecks) refuse(i int, err error) {
 	c.done[i], c.codes[i], c.messages[i] = true, int16(protocol.CodeOf(err)), configMessage(err)
 }
 
-// configMessage is the text of an error, also of one of the package config.
+// configMessage returns the message of a protocol error, or of an error from package config.
 func configMessage(err error) *string {
 	if m := protocol.MessageOf(err); m != nil || protocol.CodeOf(err) != protocol.ErrInvalidConfig {
 		return m
@@ -178,7 +177,7 @@ func configMessage(err error) *string {
 	return &text
 }
 
-// check runs the checks of one resource: of names and values, then of its kind.
+// check runs the checks of one resource: first of its keys and values, then those for its type.
 func (c *configChecks) check(i int, values func() error, kind func(metadata.Resource) (done bool, err error)) {
 	if c.done[i] {
 		return
@@ -204,7 +203,7 @@ func unknownResourceType(kind int8) error {
 	return protocol.Errorf(protocol.ErrInvalidRequest, "Unknown resource type %d", kind)
 }
 
-// open are the resources that have no answer yet.
+// open returns the resources that have no result yet.
 func (c *configChecks) open() []int {
 	var open []int
 	for i, done := range c.done {
@@ -215,16 +214,16 @@ func (c *configChecks) open() []int {
 	return open
 }
 
-// answered takes the controller's answer for a resource.
-func (c *configChecks) answered(kind int8, name string, code int16, message *string) {
+// setResult records the controller's result for a resource.
+func (c *configChecks) setResult(kind int8, name string, code int16, message *string) {
 	i, ok := c.index[metadata.Resource{Type: kind, Name: name}]
 	if ok && !c.done[i] {
 		c.done[i], c.codes[i], c.messages[i] = true, code, message
 	}
 }
 
-// each yields all outcomes in order. What has none has the given one, or is what
-// the controller should have answered and did not.
+// each yields all results in order. A resource that the controller has omitted gets
+// UNKNOWN_SERVER_ERROR.
 func (c *configChecks) each(code int16, message *string, yield func(res metadata.Resource, code int16, message *string)) {
 	if code == 0 {
 		code = int16(protocol.ErrUnknownServerError)
@@ -237,7 +236,7 @@ func (c *configChecks) each(code int16, message *string, yield func(res metadata
 	}
 }
 
-// checkValues refuses keys that are named twice, and values that are missing.
+// checkValues rejects duplicate keys and missing values.
 func checkValues(n int, at func(i int) (name string, missing bool)) error {
 	seen := make(map[string]bool, n)
 	var missing []string
@@ -257,7 +256,7 @@ func checkValues(n int, at func(i int) (name string, missing bool)) error {
 	return nil
 }
 
-// validateBroker checks all that a broker, or all brokers, would have set.
+// validateBroker checks the complete new configs of this broker, or of the cluster-wide default.
 func (a *Admin) validateBroker(name string, props map[string]string) error {
 	if name != "" {
 		if err := shared.CheckNodeID(a.NodeID, name, "Unexpected broker id, expected %d, but received %s"); err != nil {
@@ -294,17 +293,17 @@ func validateSharedProviders(img *metadata.Image, next map[string]string) error 
 	return nil
 }
 
-// brokerLayers are where this broker's configs come from.
+// brokerLayers returns the sources of this broker's configs.
 func (a *Admin) brokerLayers() config.Layers {
 	return a.Image().Layers(a.NodeID, a.Static)
 }
 
-// alteredProps are the configs of a broker after the operations. A name that is
-// not this broker's is left for validateBroker.
+// alteredProps returns a broker's configs after the operations. validateBroker checks the broker's
+// name.
 func (a *Admin) alteredProps(res metadata.Resource, ops []kmsg.IncrementalAlterConfigsRequestResourceConfig) (map[string]string, error) {
 	props := make(map[string]string)
 	for key, value := range a.Image().Configs(res) {
-		// What could not be set any more does not stand in the way of the rest.
+		// A stored key that has become read-only must not block other changes.
 		if _, known := config.BrokerKey(key); !known || config.DynamicMode(key) != config.ReadOnly {
 			props[key] = value
 		}

@@ -15,8 +15,8 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// AutoCreate creates topics that clients ask Metadata for. It does so behind
-// their back: the answer says that the topic is unknown, and clients ask again.
+// AutoCreate creates the unknown topics of Metadata requests in the background. The response
+// reports the topic as unknown, and the client retries.
 type AutoCreate struct {
 	partitions int32 // num.partitions
 	replicas   int16 // default.replication.factor
@@ -24,21 +24,20 @@ type AutoCreate struct {
 	forward    Forwarder
 	internal   map[string]InternalTopic
 	log        zerolog.Logger
-	wake       chan struct{} // size 1: there is something to do; more adds nothing
+	wake       chan struct{} // size 1: a token means that batches is not empty
 
 	mu      sync.Mutex
 	known   map[string]struct{} // queued or being created
 	batches []autoCreation
 }
 
-// autoCreation is what one client asked for.
+// autoCreation holds the topics of one client's request.
 type autoCreation struct {
 	names  []string
 	origin controllerclient.Origin
 }
 
-// maxAutoCreations bounds the names that wait to be created. What exceeds it is
-// left out: its client asks again.
+// maxAutoCreations limits the queued topics. Further ones are dropped, and their clients retry.
 const maxAutoCreations = 1000
 
 // NewAutoCreate returns a creator of topics with the broker's defaults. timeout
@@ -50,14 +49,14 @@ func NewAutoCreate(partitions int32, replicas int16, timeout time.Duration, forw
 	}
 }
 
-// InternalTopic is how a topic of coordinators is created.
+// InternalTopic holds the settings of a coordinator's topic.
 type InternalTopic struct {
 	Partitions int32
 	Replicas   int16
 	Configs    map[string]string
 }
 
-// Internal says how an internal topic is created. Call it before Run.
+// Internal sets the settings of an internal topic. Call it before Run.
 func (a *AutoCreate) Internal(name string, topic InternalTopic) {
 	if a.internal == nil {
 		a.internal = make(map[string]InternalTopic)
@@ -73,8 +72,8 @@ func (a *AutoCreate) Add(names []string, origin controllerclient.Origin) {
 	var add []string
 	for _, name := range names {
 		_, known := a.known[name]
-		_, settled := a.internal[name]
-		if known || protocol.IsInternalTopic(name) && !settled || len(a.known) >= maxAutoCreations {
+		_, configured := a.internal[name]
+		if known || protocol.IsInternalTopic(name) && !configured || len(a.known) >= maxAutoCreations {
 			continue
 		}
 		a.known[name] = struct{}{}
@@ -168,7 +167,7 @@ func (a *AutoCreate) logRefusal(t kmsg.CreateTopicsResponseTopic) {
 	}
 }
 
-// request asks for topics with the settings that are theirs.
+// request builds the CreateTopics request, with each topic's settings.
 func (a *AutoCreate) request(names []string) *kmsg.CreateTopicsRequest {
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.Version = req.MaxVersion()

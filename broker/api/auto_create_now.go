@@ -10,8 +10,8 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// CreateNow creates a topic with configs in the broker's own name, and waits for the
-// controller's response. A topic that exists is no error.
+// CreateNow creates a topic with configs as the broker's own principal, and waits for the
+// controller's response. It succeeds if the topic already exists.
 func (a *AutoCreate) CreateNow(ctx context.Context, name string, configs map[string]string) error {
 	req := a.request([]string{name})
 	for key, value := range configs {

@@ -17,7 +17,7 @@ import (
 
 func TestAutoCreate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := &controller{takes: time.Second, answer: func() kmsg.Response { return createdTopics("a", protocol.None) }}
+		c := &controller{takes: time.Second, respond: func() kmsg.Response { return createdTopics("a", protocol.None) }}
 		forwards := 0
 		counting := forwarderFunc(func(ctx context.Context, f *controllerclient.Forwarded) (kmsg.Response, error) {
 			forwards++
@@ -38,13 +38,12 @@ func TestAutoCreate(t *testing.T) {
 				req.Topics = append(req.Topics, topic)
 			}
 			begin := time.Now()
-			ask(ctx, a.metadata, req)
+			call(ctx, a.metadata, req)
 			if time.Since(begin) != 0 {
 				t.Error("the client waited for the creation")
 			}
 		}
-		// One request although three clients ask; none for what is there, is
-		// internal or may not exist.
+		// Three clients cause one request. Existing, internal and invalid topics cause none.
 		metadata("a", "there")
 		metadata("a")
 		metadata("a", protocol.OffsetsTopic, "b d")
@@ -52,7 +51,7 @@ func TestAutoCreate(t *testing.T) {
 		if forwards != 1 {
 			t.Errorf("%d requests to the controller, want 1", forwards)
 		}
-		// Once that is over, whoever still misses the topic may ask again.
+		// After that request has ended, a client can trigger another.
 		time.Sleep(2 * time.Second)
 		synctest.Wait()
 		c.err = errors.New("no controller")

@@ -15,7 +15,7 @@ import (
 	"github.com/klamm/klamm/protocol/server"
 )
 
-// manyTopics is an image of one broker and that many topics of three partitions.
+// manyTopics returns an image with one broker, and topics of three partitions each.
 func manyTopics(t testing.TB, topics int) *metadata.Image {
 	dir := protocol.UUID{7}
 	records := []record.Record{&record.RegisterBroker{
@@ -47,40 +47,38 @@ func metadataOf(img *metadata.Image, topics ...string) func() kmsg.Response {
 	return func() kmsg.Response { return a.metadata(context.Background(), req).Response }
 }
 
-// BenchmarkMetadata is what a client asks for its topic, and what a tool asks
-// for all of 1,000 topics of three partitions, encoded.
+// BenchmarkMetadata builds and encodes the response for one topic, and for all of 1,000 topics with
+// three partitions each.
 func BenchmarkMetadata(b *testing.B) {
 	img := manyTopics(b, 1000)
-	for name, ask := range map[string]func() kmsg.Response{
+	for name, send := range map[string]func() kmsg.Response{
 		"one": metadataOf(img, "topic-500"), "3000 partitions": metadataOf(img),
 	} {
 		b.Run(name, func(b *testing.B) {
 			b.ReportAllocs()
-			buf := ask().AppendTo(nil)
+			buf := send().AppendTo(nil)
 			b.SetBytes(int64(len(buf)))
 			for b.Loop() {
-				buf = ask().AppendTo(buf[:0])
+				buf = send().AppendTo(buf[:0])
 			}
 		})
 	}
 }
 
-// TestMetadataAllocations: an answer about all topics allocates in blocks, not
-// for every partition.
+// A response for all topics allocates in blocks, not for every partition.
 func TestMetadataAllocations(t *testing.T) {
 	for _, topics := range []int{1, 1000} {
-		ask := metadataOf(manyTopics(t, topics))
-		buf := ask().AppendTo(nil)
-		n := testing.AllocsPerRun(20, func() { buf = ask().AppendTo(buf[:0]) })
+		send := metadataOf(manyTopics(t, topics))
+		buf := send().AppendTo(nil)
+		n := testing.AllocsPerRun(20, func() { buf = send().AppendTo(buf[:0]) })
 		if most := 20 + float64(topics)/5; n > most {
 			t.Errorf("%d topics of three partitions: %v allocations, want no more than %v", topics, n, most)
 		}
 	}
 }
 
-// BenchmarkGroups is what members of groups ask all the time, from a decoded
-// request to the response, over the log: one member of one group, and a commit of
-// three partitions.
+// BenchmarkGroups measures a group member's heartbeat and its commit of three partitions, from the
+// decoded request to the response, including the log.
 func BenchmarkGroups(b *testing.B) {
 	w, end := newGroupWorld(b)
 	defer end()

@@ -10,8 +10,7 @@ import (
 	"github.com/klamm/klamm/protocol/server"
 )
 
-// describeClientQuotas answers with the quotas of all entities that a filter
-// means, from the image.
+// describeClientQuotas returns the quotas in the image whose entities match a filter.
 func (a *Admin) describeClientQuotas(_ context.Context, req *server.Request) server.Answer {
 	body := req.Body.(*kmsg.DescribeClientQuotasRequest)
 	resp := kmsg.NewPtrDescribeClientQuotasResponse()
@@ -22,7 +21,7 @@ func (a *Admin) describeClientQuotas(_ context.Context, req *server.Request) ser
 	}
 	none := ""
 	resp.ErrorMessage = &none
-	resp.Entries = []kmsg.DescribeClientQuotasResponseEntry{} // empty; null goes with an error
+	resp.Entries = []kmsg.DescribeClientQuotasResponseEntry{} // null is only for errors
 	for entity, quotas := range a.Image().Quotas() {
 		if !matchesQuota(entity, body) {
 			continue
@@ -39,7 +38,7 @@ func (a *Admin) describeClientQuotas(_ context.Context, req *server.Request) ser
 	return server.Answer{Response: resp}
 }
 
-// checkQuotaFilter refuses filters that make no sense.
+// checkQuotaFilter rejects invalid filters.
 func checkQuotaFilter(components []kmsg.DescribeClientQuotasRequestComponent) error {
 	seen := make(map[string]bool, len(components))
 	for _, c := range components {

@@ -9,7 +9,6 @@ import (
 	"github.com/klamm/klamm/protocol/server"
 )
 
-// createPartitions has the controller add partitions to topics.
 func (a *Admin) createPartitions(_ context.Context, req *server.Request) server.Answer {
 	body := req.Body.(*kmsg.CreatePartitionsRequest)
 	timeout := time.Duration(body.TimeoutMillis) * time.Millisecond

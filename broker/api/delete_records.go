@@ -14,33 +14,33 @@ import (
 	"github.com/klamm/klamm/protocol/server"
 )
 
-// DeleteRecords raises log starts, and answers when all replicas that are alive
-// have followed.
+// DeleteRecords raises log start offsets, and responds when all live or eligible replicas have done
+// so.
 type DeleteRecords struct {
 	images     imageSource
 	partitions partitionSource
 	log        zerolog.Logger
 }
 
-// NewDeleteRecords returns the handler over the partitions of this broker.
+// NewDeleteRecords returns the handler for the partitions of this broker.
 func NewDeleteRecords(images imageSource, partitions partitionSource, log zerolog.Logger) *DeleteRecords {
 	return &DeleteRecords{images: images, partitions: partitions, log: log}
 }
 
-// API returns what the server serves by this handler.
+// API returns the handler's entry for a server.
 func (h *DeleteRecords) API() server.API {
 	return server.Serve(kmsg.DeleteRecords, h.Handle)
 }
 
-// deleteRun is one request on its way, owned by one goroutine at a time.
+// deleteRun is one request in progress. One goroutine owns it at a time.
 type deleteRun struct {
 	h        *DeleteRecords
 	version  int16
 	deadline time.Time
-	entries  []deleteEntry // by topic as the request has them, one per partition
+	entries  []deleteEntry // one per partition, in the request's order
 }
 
-// deleteEntry is what becomes of one partition.
+// deleteEntry is the state of one partition.
 type deleteEntry struct {
 	tp        protocol.TopicPartition
 	offset    int64
@@ -51,7 +51,7 @@ type deleteEntry struct {
 	err       error
 }
 
-// Handle raises the log starts and leaves waiting to the connection's writer.
+// Handle raises the log start offsets. The connection's writer then waits for the followers.
 func (h *DeleteRecords) Handle(_ context.Context, req *server.Request) server.Answer {
 	body := req.Body.(*kmsg.DeleteRecordsRequest)
 	run := &deleteRun{
@@ -70,8 +70,8 @@ func (h *DeleteRecords) Handle(_ context.Context, req *server.Request) server.An
 	return server.Answer{Wait: run.wait}
 }
 
-// list takes the partitions out of the request. Where one is listed twice the
-// last offset counts and there is one answer, as in Kafka.
+// list collects the request's partitions. As in Kafka, a repeated partition gets one result, for
+// its last offset.
 func (run *deleteRun) list(body *kmsg.DeleteRecordsRequest) {
 	at := make(map[protocol.TopicPartition]int)
 	for i := range body.Topics {
@@ -102,8 +102,8 @@ func (run *deleteRun) delete(img *metadata.Image, e *deleteEntry) error {
 	return err
 }
 
-// settle looks at what is pending and returns how many partitions still are.
-func (run *deleteRun) settle() int {
+// countPending updates the pending partitions, and returns how many remain.
+func (run *deleteRun) countPending() int {
 	img := run.h.images.Image()
 	alive := func(id protocol.NodeID) bool {
 		b, ok := img.Broker(id)
@@ -135,12 +135,12 @@ func (run *deleteRun) save() {
 	}
 }
 
-// wait makes the deletions durable and parks the request until the replicas have
-// followed, or its deadline. It runs on the connection's writer goroutine.
+// wait makes the deletions durable, and parks the request until the followers have applied them or
+// the deadline has passed. It runs on the connection's writer goroutine.
 func (run *deleteRun) wait(ctx context.Context) server.Answer {
 	run.save()
-	if run.settle() == 0 {
-		return run.answer()
+	if run.countPending() == 0 {
+		return run.respond()
 	}
 	w := replica.NewWaiter(len(run.entries))
 	for {
@@ -153,13 +153,13 @@ func (run *deleteRun) wait(ctx context.Context) server.Answer {
 		if err := ctx.Err(); err != nil {
 			return server.Answer{Close: fmt.Errorf("wait for replicas to delete records: %w", err)}
 		}
-		if run.settle() == 0 || !woken || !time.Now().Before(run.deadline) {
-			return run.answer()
+		if run.countPending() == 0 || !woken || !time.Now().Before(run.deadline) {
+			return run.respond()
 		}
 	}
 }
 
-func (run *deleteRun) answer() server.Answer {
+func (run *deleteRun) respond() server.Answer {
 	resp := kmsg.NewPtrDeleteRecordsResponse()
 	resp.Version = run.version
 	topics := make(map[string]int)

@@ -33,12 +33,12 @@ func deleteRequest(timeoutMs int32, topic string, partition int32, offset int64)
 	return req
 }
 
-// deleted is what is answered: error and low watermark.
+// deleted sends a request, and prints the error and the low watermark.
 func (w *dataWorld) deleted(req *kmsg.DeleteRecordsRequest) string {
 	w.t.Helper()
-	resp := w.ask(req).(*kmsg.DeleteRecordsResponse)
+	resp := w.call(req).(*kmsg.DeleteRecordsResponse)
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		w.t.Fatalf("answer %+v", resp)
+		w.t.Fatalf("response %+v", resp)
 	}
 	p := &resp.Topics[0].Partitions[0]
 	return fmt.Sprintf("%s %d", protocol.Error(p.ErrorCode), p.LowWatermark)
@@ -70,26 +70,26 @@ func TestDeleteRecords(t *testing.T) {
 			t.Errorf("%s/%d up to %d: %s, want %s", tc.topic, tc.partition, tc.offset, got, tc.want)
 		}
 	}
-	// A log of which nothing is left begins and ends where it ended (known fault B021).
+	// An emptied log starts and ends at its previous LEO (regression B021).
 	for _, timestamp := range []int64{replica.EarliestTimestamp, replica.LatestTimestamp} {
 		if got := w.listed(listRequest(7, "t", timestamp)); got[:7] != "NONE 10" {
 			t.Errorf("ListOffsets %d of an emptied log: %s", timestamp, got)
 		}
 	}
-	// Below the start it is out of range, whatever epoch the fetcher says it
-	// comes from (known fault B014).
+	// An offset below the log start offset is out of range, whatever the last fetched epoch
+	// (regression B014).
 	for _, epoch := range []int32{0, 999} {
 		req := fetchRequest(12, "t", 2)
 		req.Topics[0].Partitions[0].LastFetchedEpoch = epoch
-		resp := w.ask(req).(*kmsg.FetchResponse)
+		resp := w.call(req).(*kmsg.FetchResponse)
 		if code := protocol.Error(resp.Topics[0].Partitions[0].ErrorCode); code != protocol.ErrOffsetOutOfRange {
 			t.Errorf("fetch at 2 with last epoch %d: %v", epoch, code)
 		}
 	}
 }
 
-// A deletion with a replica that does not follow is answered at the deadline, or
-// when its broker is fenced and it can no longer win a clean election.
+// If a replica does not apply a deletion, the request times out. It succeeds once that replica's
+// broker is fenced and cannot win a clean election.
 func TestDeleteRecordsWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newDataWorld(t)

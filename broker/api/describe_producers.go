@@ -10,23 +10,23 @@ import (
 	"github.com/klamm/klamm/protocol/server"
 )
 
-// DescribeProducers answers which producers a partition's leader remembers.
+// DescribeProducers returns the producer states of a partition's leader.
 type DescribeProducers struct {
 	images     imageSource
 	partitions partitionSource
 }
 
-// NewDescribeProducers returns the handler over the partitions of this broker.
+// NewDescribeProducers returns the handler for the partitions of this broker.
 func NewDescribeProducers(images imageSource, partitions partitionSource) *DescribeProducers {
 	return &DescribeProducers{images: images, partitions: partitions}
 }
 
-// API returns what the server serves by this handler.
+// API returns the handler's entry for a server.
 func (h *DescribeProducers) API() server.API {
 	return server.Serve(kmsg.DescribeProducers, h.Handle)
 }
 
-// Handle answers from the state of the logs.
+// Handle responds from the state of the logs.
 func (h *DescribeProducers) Handle(_ context.Context, req *server.Request) server.Answer {
 	body := req.Body.(*kmsg.DescribeProducersRequest)
 	resp := kmsg.NewPtrDescribeProducersResponse()

@@ -12,26 +12,26 @@ import (
 	"github.com/klamm/klamm/protocol/server"
 )
 
-// describeTopicPartitions answers for topics page by page, sorted by name
-// (KIP-966): a cursor says where the next page begins.
+// describeTopicPartitions returns topics in pages, sorted by name (KIP-966). A cursor marks the
+// start of the next page.
 func (a *Admin) describeTopicPartitions(_ context.Context, req *server.Request) server.Answer {
 	body := req.Body.(*kmsg.DescribeTopicPartitionsRequest)
 	listener, version := req.Conn.Listener, req.Version
-	return a.surely(func(bool) (server.Answer, bool) {
+	return a.confirmUnknown(func(bool) (server.Answer, bool) {
 		p := &topicPages{
-			metadataAnswer: metadataAnswer{self: a.NodeID, img: a.Image(), listener: listener, client: server.Request{Permissions: req.Permissions}},
-			left:           int(min(max(int64(body.ResponsePartitionLimit), 1), a.brokerLayers().BrokerInt("max.request.partition.size.limit"))),
-			resp:           kmsg.NewPtrDescribeTopicPartitionsResponse(),
+			metadataBuilder: metadataBuilder{self: a.NodeID, img: a.Image(), listener: listener, client: server.Request{Permissions: req.Permissions}},
+			left:            int(min(max(int64(body.ResponsePartitionLimit), 1), a.brokerLayers().BrokerInt("max.request.partition.size.limit"))),
+			resp:            kmsg.NewPtrDescribeTopicPartitionsResponse(),
 		}
 		p.resp.Version = version
-		if err := p.answer(body); err != nil {
+		if err := p.build(body); err != nil {
 			return server.Answer{Response: refusedTopicPartitions(body, err)}, false
 		}
 		return server.Answer{Response: p.resp}, p.unknown
 	})
 }
 
-// refusedTopicPartitions answers the same error for every topic, and nothing else.
+// refusedTopicPartitions returns the same error for every topic.
 func refusedTopicPartitions(req *kmsg.DescribeTopicPartitionsRequest, err error) kmsg.Response {
 	resp := kmsg.NewPtrDescribeTopicPartitionsResponse()
 	resp.Version = req.Version
@@ -44,14 +44,14 @@ func refusedTopicPartitions(req *kmsg.DescribeTopicPartitionsRequest, err error)
 	return resp
 }
 
-// topicPages is one DescribeTopicPartitions answer in the making.
+// topicPages builds one DescribeTopicPartitions response.
 type topicPages struct {
-	metadataAnswer
+	metadataBuilder
 	left int // partitions that still fit
 	resp *kmsg.DescribeTopicPartitionsResponse
 }
 
-func (p *topicPages) answer(req *kmsg.DescribeTopicPartitionsRequest) error {
+func (p *topicPages) build(req *kmsg.DescribeTopicPartitionsRequest) error {
 	from, first := "", int32(0)
 	if req.Cursor != nil {
 		from, first = req.Cursor.Topic, req.Cursor.Partition
@@ -70,7 +70,7 @@ func (p *topicPages) answer(req *kmsg.DescribeTopicPartitionsRequest) error {
 	var names []string
 	for _, t := range req.Topics {
 		if t.Topic == "" {
-			return protocol.ErrUnknownServerError // as Kafka, which trips over the name later
+			return protocol.ErrUnknownServerError // as in Kafka, which fails on an empty name
 		}
 		if t.Topic >= from {
 			names = append(names, t.Topic)
@@ -95,8 +95,8 @@ func (p *topicPages) answer(req *kmsg.DescribeTopicPartitionsRequest) error {
 	return nil
 }
 
-// topic adds a topic, from partition first on where the cursor stands in it. It
-// returns false when the page is full, with the cursor of the next one set.
+// topic adds a topic, starting at partition first if the cursor points into it. When the page is
+// full, it sets the next cursor and returns false.
 func (p *topicPages) topic(name, from string, first int32) bool {
 	if p.left == 0 {
 		p.next(name, 0)

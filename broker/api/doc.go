@@ -27,5 +27,5 @@
 //   - A Metadata response without any broker closes the connection instead.
 //   - A replica's fetch counts only with its registered broker epoch (fetch_replica.go).
 //
-// Start reading at Admin.APIs, NewProduce, NewFetch and Groups.settle.
+// Start reading at Admin.APIs, NewProduce, NewFetch and Groups.respondAfter.
 package api

@@ -18,24 +18,24 @@ import (
 	"github.com/klamm/klamm/quota"
 )
 
-// FetchConfig are the limits of Fetch. Zero values mean Kafka's defaults.
+// FetchConfig holds the limits of Fetch. Zero values mean Kafka's defaults.
 type FetchConfig struct {
-	// MaxBytes bounds the records of an answer, whatever the client allows
-	// (fetch.max.bytes, default 55 MiB). The first batch comes whole even so.
+	// MaxBytes limits the records of a response, whatever the client allows (fetch.max.bytes,
+	// default 55 MiB). The first batch may exceed it.
 	MaxBytes int32
-	// SessionSlots bounds the sessions (max.incremental.fetch.session.cache.slots,
-	// default 1000). A client that gets none sends all its partitions every time.
-	// A negative value disables sessions.
+	// SessionSlots limits the sessions (max.incremental.fetch.session.cache.slots, default 1000). A
+	// client without a session sends all its partitions every time. A negative value disables
+	// sessions.
 	SessionSlots int
 	// SessionPartitions limits the partitions in all sessions together. Default 4 million.
 	SessionPartitions int
-	// SessionIdle is how long a session is kept from being evicted after its last
-	// use (Kafka's MIN_INCREMENTAL_FETCH_SESSION_EVICTION_MS, 2 minutes).
+	// SessionIdle is how long a session is safe from eviction after its last use (Kafka's
+	// MIN_INCREMENTAL_FETCH_SESSION_EVICTION_MS, 2 minutes).
 	SessionIdle time.Duration
-	// RackAware sends consumers that name their rack to a follower in it
+	// RackAware redirects consumers that name their rack to a follower in it
 	// (replica.selector.class, KIP-392; default false).
 	RackAware bool
-	// Throttle holds what replicas fetch that have to catch up, where topics say so
+	// Throttle limits the fetches of throttled, out-of-sync replicas
 	// (leader.replication.throttled.rate). Default: none.
 	Throttle *quota.Rate
 	// Quota limits the responses of consumers. Default: none.
@@ -64,46 +64,46 @@ func (c *FetchConfig) setDefaults() {
 	}
 }
 
-// caughtUpSource has images, and can wait until they show what the controller had
-// committed when it was asked to.
+// caughtUpSource provides the metadata. CatchUp waits until the image shows what the controller had
+// committed at the time of the call.
 type caughtUpSource interface {
 	imageSource
 	CatchUp(ctx context.Context) error
 }
 
-// followedSource finds partitions, and tells when a follower gets another one.
+// followedSource finds partitions, and reports when a follower gets another one.
 type followedSource interface {
 	partitionSource
 	ParkForArrival(w *replica.Waiter, follower protocol.NodeID, deadline time.Time) (until time.Time, leave func() bool)
 }
 
-// Fetch answers Fetch requests of consumers and of other replicas.
+// Fetch handles the Fetch requests of consumers and followers.
 type Fetch struct {
 	cfg        FetchConfig
 	images     caughtUpSource
 	partitions followedSource
-	sessions   *fetchSessions
+	sessions   *sessionCache
 	// parkedItems counts the partitions of parked incremental fetches.
 	parkedItems atomic.Int64
 	log         zerolog.Logger
 }
 
-// NewFetch returns the handler over the partitions of this broker.
+// NewFetch returns the handler for the partitions of this broker.
 func NewFetch(cfg FetchConfig, images caughtUpSource, partitions followedSource, log zerolog.Logger) *Fetch {
 	cfg.setDefaults()
 	return &Fetch{
 		cfg: cfg, images: images, partitions: partitions,
-		sessions: newFetchSessions(cfg.SessionSlots, cfg.SessionPartitions, cfg.SessionIdle), log: log,
+		sessions: newSessionCache(cfg.SessionSlots, cfg.SessionPartitions, cfg.SessionIdle), log: log,
 	}
 }
 
-// API returns what the server serves by this handler.
+// API returns the handler's entry for a server.
 func (h *Fetch) API() server.API {
 	return server.Serve(kmsg.Fetch, h.Handle)
 }
 
-// fetchRun is one fetch on its way: parked or not, it is owned by one goroutine
-// at a time, first the connection's reader, then its writer.
+// fetchRun is one fetch in progress. One goroutine owns it at a time: first the connection's
+// reader, then its writer.
 type fetchRun struct {
 	h        *Fetch
 	version  int16
@@ -116,13 +116,13 @@ type fetchRun struct {
 	maxBytes    int
 	byID        bool
 	replica     protocol.NodeID // NoNode for a consumer
-	// replicaEpoch is the broker epoch of that replica, −1 where it does not tell.
+	// replicaEpoch is the follower's broker epoch, or −1 if the request has none.
 	replicaEpoch protocol.BrokerEpoch
 	follower     bool
-	// life is whether it is that broker, as of the last read.
-	life life
-	// rack is where a consumer stands, "" where it does not tell; followerToo says
-	// that it may be answered by a follower.
+	// epochStatus is the result of the last broker epoch check.
+	epochStatus epochStatus
+	// rack is the consumer's rack, if it has sent one. followerToo is set if a follower may serve
+	// it.
 	rack        string
 	followerToo bool
 
@@ -130,39 +130,38 @@ type fetchRun struct {
 
 	items []fetchItem
 
-	// behind says that a follower does not know a high watermark yet.
+	// behind is set if the follower does not know some high watermark yet.
 	behind bool
 
 	session      *fetchSession // of an incremental fetch
-	sessionEpoch int32         // that the session has after this request
-	wantsSession bool          // a full fetch that would like one
+	sessionEpoch int32         // the session's epoch after this request
+	wantsSession bool          // a full fetch that requests a session
 }
 
 // fetchItem is one partition of a fetch, in the order of reading.
 type fetchItem struct {
 	key       fetchKey
-	want      fetchWant
-	name      string            // the topic's; "" where its id was never known
+	params    fetchParams
+	name      string            // the topic's name; "" if its ID was never known
 	cached    *sessionPartition // in the session of an incremental fetch
 	partition *replica.Partition
 	fetched   replica.Fetched
 	size      int // of the records read
-	// sent says that nothing was read here, since elsewhere, a follower, is the one
-	// to read from.
-	sent      bool
-	elsewhere protocol.NodeID
-	err       error
-	// unknown says that err came before the partition was asked; Kafka writes
-	// the list of aborted transactions as empty then, else as null.
-	unknown   bool
-	unchanged bool // left out of an incremental answer
-	quiet     bool // watched from here on
-	// group is, at the first of the partitions of one topic that stand together in
-	// the answer, their number; 0 at the others.
+	// redirected is set if nothing was read, because the consumer should read from readReplica.
+	redirected  bool
+	readReplica protocol.NodeID
+	err         error
+	// unresolved is set if err occurred before the partition was read. Kafka then writes an empty
+	// list of aborted transactions instead of null.
+	unresolved bool
+	unchanged  bool // omitted from an incremental response
+	watched    bool // watched from now on
+	// group is set in the first of a topic's consecutive partitions in the response, to their
+	// number.
 	group int
 }
 
-// highWatermark is the one to answer.
+// highWatermark returns the value for the response.
 func (it *fetchItem) highWatermark() int64 {
 	if it.err != nil {
 		return -1
@@ -170,7 +169,7 @@ func (it *fetchItem) highWatermark() int64 {
 	return it.fetched.HighWatermark
 }
 
-// logStartOffset is the one to answer.
+// logStartOffset returns the value for the response.
 func (it *fetchItem) logStartOffset() int64 {
 	if it.err != nil {
 		return -1
@@ -178,8 +177,8 @@ func (it *fetchItem) logStartOffset() int64 {
 	return it.fetched.LogStartOffset
 }
 
-// Handle reads what is there and answers it, or parks the request until there is
-// enough or its time is up.
+// Handle responds with the available records, or parks the request until there are enough or its
+// wait time ends.
 func (h *Fetch) Handle(_ context.Context, req *server.Request) server.Answer {
 	body := req.Body.(*kmsg.FetchRequest)
 	if body.IsolationLevel != 0 && body.IsolationLevel != 1 {
@@ -190,14 +189,14 @@ func (h *Fetch) Handle(_ context.Context, req *server.Request) server.Answer {
 		return server.Answer{Response: fetchError(body.Version, err, noFetchSession)}
 	}
 	if h.cfg.Quota != nil && !run.limit(h.cfg.Quota.FetchAllowance(req)) {
-		return run.answer()
+		return run.respond()
 	}
 	h.resolve(run)
 	if run.read() || body.MaxWaitMillis <= 0 {
-		if run.doubtful() {
-			return server.Answer{Wait: run.ascertain}
+		if run.hasOutOfRange() {
+			return server.Answer{Wait: run.confirmOutOfRange}
 		}
-		return run.answer()
+		return run.respond()
 	}
 	run.deadline = req.Received.Add(time.Duration(body.MaxWaitMillis) * time.Millisecond)
 	return server.Answer{Wait: run.wait}
@@ -223,15 +222,14 @@ func (h *Fetch) newRun(body *kmsg.FetchRequest, req *server.Request) *fetchRun {
 	if body.Version >= 11 {
 		run.rack = body.Rack
 	}
-	// Consumers of before v11 know nothing of followers, and take what they get for
-	// the leader's.
+	// Before v11, consumers cannot read from followers, and assume that the leader responds.
 	run.followerToo = !run.follower && (body.Version >= 11 || run.replica != protocol.NoNode)
 	run.minBytes = min(int(body.MinBytes), run.maxBytes)
 	return run
 }
 
-// limit applies a quota's allowance, and reports whether anything may be read. If not,
-// the response names no partition, so a session still has to report each of them.
+// limit applies a quota's allowance, and reports whether anything may be read. If not, the response
+// lists no partition, so the session's next response still reports each of them.
 func (run *fetchRun) limit(allowance int) bool {
 	if allowance == 0 {
 		run.items, run.wantsSession = nil, false
@@ -241,9 +239,9 @@ func (run *fetchRun) limit(allowance int) bool {
 	return true
 }
 
-// addWanted lists the partitions that a full fetch names. One that is named
-// twice is read once, as it was named last.
-func (run *fetchRun) addWanted(body *kmsg.FetchRequest) {
+// addPartitions lists the partitions of a full fetch. A repeated partition is read once, with its
+// last parameters.
+func (run *fetchRun) addPartitions(body *kmsg.FetchRequest) {
 	n := 0
 	for i := range body.Topics {
 		n += len(body.Topics[i].Partitions)
@@ -256,21 +254,21 @@ func (run *fetchRun) addWanted(body *kmsg.FetchRequest) {
 	for i := range body.Topics {
 		t := &body.Topics[i]
 		for j := range t.Partitions {
-			key, want := fetchKeyOf(t, j), fetchWantOf(&t.Partitions[j])
+			key, params := fetchKeyOf(t, j), fetchParamsOf(&t.Partitions[j])
 			if at := run.find(key, seen); at >= 0 {
-				run.items[at].want = want
+				run.items[at].params = params
 				continue
 			}
 			if seen != nil {
 				seen[key] = len(run.items)
 			}
-			run.items = append(run.items, fetchItem{key: key, want: want, name: key.name})
+			run.items = append(run.items, fetchItem{key: key, params: params, name: key.name})
 		}
 	}
 }
 
-// fewPartitions is up to how many partitions a duplicate is looked for by going
-// through them all, which needs no map.
+// fewPartitions is the number of partitions up to which a linear search finds duplicates, without
+// allocating a map.
 const fewPartitions = 16
 
 func (run *fetchRun) find(key fetchKey, seen map[fetchKey]int) int {
@@ -293,7 +291,7 @@ func (h *Fetch) resolve(run *fetchRun) {
 	h.resolveFrom(run, 0)
 }
 
-// resolveFrom is resolve for the items from one on.
+// resolveFrom finds the partitions of the items from first on.
 func (h *Fetch) resolveFrom(run *fetchRun, first int) {
 	img := h.images.Image()
 	for i := first; i < len(run.items); i++ {
@@ -309,7 +307,7 @@ func (h *Fetch) resolveFrom(run *fetchRun, first int) {
 			}
 		}
 		if err != nil {
-			it.err, it.unknown = err, !errors.Is(err, protocol.ErrInconsistentTopicID)
+			it.err, it.unresolved = err, !errors.Is(err, protocol.ErrInconsistentTopicID)
 			continue
 		}
 		p, ok := h.partitions.Partition(topic.ID, it.key.partition)
@@ -321,8 +319,8 @@ func (h *Fetch) resolveFrom(run *fetchRun, first int) {
 	}
 }
 
-// resolveFetchTopic finds the topic of an item. A topic that was known to the
-// session by its id and is gone is told apart from one that was never known.
+// resolveFetchTopic finds the topic of an item. It distinguishes a deleted topic that the session
+// knew from an ID that was never known.
 func resolveFetchTopic(img *metadata.Image, it *fetchItem, byID bool) (*metadata.Topic, error) {
 	if !byID {
 		if t, ok := img.Topic(it.key.name); ok {
@@ -338,40 +336,39 @@ func resolveFetchTopic(img *metadata.Image, it *fetchItem, byID bool) (*metadata
 		return nil, protocol.ErrUnknownTopicID
 	}
 	if _, ok := img.Topic(it.name); ok {
-		return nil, protocol.ErrInconsistentTopicID // created anew meanwhile
+		return nil, protocol.ErrInconsistentTopicID // the topic was recreated
 	}
 	return nil, protocol.ErrUnknownTopicOrPartition
 }
 
-// read reads all partitions and reports whether the answer should leave at once:
-// it has enough bytes, nothing was asked for, or there is news that does not wait
-// (an error, a nearer replica, a diverging log).
+// read reads all partitions, and reports whether to respond at once. That is the case with enough
+// bytes, without any partition, and after an error, a redirect or a diverging epoch.
 func (run *fetchRun) read() bool {
-	run.life = run.lifeOf(run.h.images.Image())
+	run.epochStatus = run.checkEpoch(run.h.images.Image())
 	available := 0
-	left, ready, news := run.maxBytes, 0, len(run.items) == 0 && run.session == nil
+	left, ready, urgent := run.maxBytes, 0, len(run.items) == 0 && run.session == nil
 	for i := range run.items {
 		it := &run.items[i]
 		if it.partition == nil {
-			news = true
+			urgent = true
 			continue
 		}
-		// Only the first batch of the whole answer may exceed the limits.
+		// Only the first batch of the whole response may exceed the limits.
 		run.readItem(it, left, ready == 0)
 		ready += it.size
 		available += run.available(it, left)
 		left = max(0, left-it.size)
-		if it.err != nil || it.sent || it.fetched.Diverges {
-			news = true
+		if it.err != nil || it.redirected || it.fetched.Diverges {
+			urgent = true
 		}
-		if run.follower && it.fetched.HighWatermark > it.want.highWatermark {
+		if run.follower && it.fetched.HighWatermark > it.params.highWatermark {
 			run.behind = true
 		}
 	}
-	return news || available >= run.minBytes
+	return urgent || available >= run.minBytes
 }
 
-// available is what a partition counts towards the minimum bytes. As in Kafka, one with
+// available returns how much a partition counts toward the minimum bytes. As in Kafka, one with
 // more records than fit counts as its whole limit, since waiting would add nothing.
 func (run *fetchRun) available(it *fetchItem, left int) int {
 	end := it.fetched.HighWatermark
@@ -379,28 +376,28 @@ func (run *fetchRun) available(it *fetchItem, left int) int {
 		end = it.fetched.LastStableOffset
 	}
 	if it.size > 0 && it.fetched.Records.NextOffset() < end {
-		return max(it.size, min(int(it.want.maxBytes), left))
+		return max(it.size, min(int(it.params.maxBytes), left))
 	}
 	return it.size
 }
 
 func (run *fetchRun) readItem(it *fetchItem, left int, minOneBatch bool) {
-	if it.elsewhere, it.sent = run.elsewhere(it); it.sent {
+	if it.readReplica, it.redirected = run.preferredReadReplica(it); it.redirected {
 		left, minOneBatch = 0, false
 	}
 	it.fetched, it.err = it.partition.Fetch(run.request(it, left, minOneBatch))
-	if it.err == nil && run.life == lifeOver {
+	if it.err == nil && run.epochStatus == epochStale {
 		run.release(it)
-		it.err = protocol.ErrNotLeaderForPartition // as Kafka answers
+		it.err = protocol.ErrNotLeaderForPartition // as in Kafka
 	}
 	if protocol.IsBug(it.err) {
 		run.h.log.Error().Err(it.err).Str("topic", it.name).Int32("partition", it.key.partition).
-			Int64("offset", it.want.offset).Msg("failed to read the partition for a fetch")
+			Int64("offset", it.params.offset).Msg("failed to read the partition for a fetch")
 	}
 	if it.err == nil && run.version < 10 && it.partition.Config().FetchNeedsZstd() {
 		// A client this old cannot read zstd (KIP-110).
 		run.release(it)
-		it.err, it.unknown = protocol.ErrUnsupportedCompressionType, true
+		it.err, it.unresolved = protocol.ErrUnsupportedCompressionType, true
 	}
 	it.size = 0
 	if it.fetched.Records != nil {
@@ -410,17 +407,17 @@ func (run *fetchRun) readItem(it *fetchItem, left int, minOneBatch bool) {
 
 func (run *fetchRun) request(it *fetchItem, left int, minOneBatch bool) replica.FetchRequest {
 	return replica.FetchRequest{
-		Offset:             it.want.offset,
-		MaxBytes:           min(int(it.want.maxBytes), left),
+		Offset:             it.params.offset,
+		MaxBytes:           min(int(it.params.maxBytes), left),
 		MinOneBatch:        minOneBatch,
 		ReadCommitted:      run.readCommitted,
 		Replica:            run.replica,
 		ReplicaEpoch:       run.replicaEpoch,
-		Unproven:           run.life != lifeCurrent,
-		CurrentLeaderEpoch: it.want.currentLeaderEpoch,
-		LastFetchedEpoch:   it.want.lastFetchedEpoch,
-		LogStartOffset:     it.want.logStartOffset,
-		HighWatermark:      it.want.highWatermark,
+		Unproven:           run.epochStatus != epochCurrent,
+		CurrentLeaderEpoch: it.params.currentLeaderEpoch,
+		LastFetchedEpoch:   it.params.lastFetchedEpoch,
+		LogStartOffset:     it.params.logStartOffset,
+		HighWatermark:      it.params.highWatermark,
 		FollowerToo:        run.followerToo,
 		Throttle:           run.h.cfg.Throttle,
 	}
@@ -439,80 +436,78 @@ func (run *fetchRun) releaseAll() {
 	}
 }
 
-// wait parks the fetch on its partitions until there is enough, or news, or its
-// deadline. It runs on the connection's writer goroutine.
+// wait parks the fetch on its partitions until read says to respond, or until the deadline. It runs
+// on the connection's writer goroutine.
 func (run *fetchRun) wait(ctx context.Context) server.Answer {
 	if n := int64(len(run.items)); run.session != nil && n > fewPartitions {
 		// An incremental request is small however many partitions it parks on, so the
 		// server cannot charge for it. One fetch per session never exceeds this limit.
 		defer run.h.parkedItems.Add(-n)
 		if run.h.parkedItems.Add(n) > int64(run.h.cfg.SessionPartitions) {
-			return run.answer()
+			return run.respond()
 		}
 	}
 	w := replica.NewWaiter(len(run.items))
 	for {
-		// What was read is read again after the wait: a parked fetch holds no
-		// segment.
+		// A parked fetch holds no segment, so it reads again after the wait.
 		run.releaseAll()
-		run.hasten()
-		run.letQuiet()
+		run.shortenWait()
+		run.watchIdle()
 		for i := range run.items {
 			it := &run.items[i]
 			it.partition.ParkForFetch(w, run.request(it, 0, false), it.fetched)
 		}
-		woken, another := run.parked(ctx, w)
-		if run.awake() {
+		woken, another := run.park(ctx, w)
+		if run.addWoken() {
 			w = replica.NewWaiter(len(run.items))
 		}
 		if err := ctx.Err(); err != nil {
 			return server.Answer{Close: fmt.Errorf("fetch was parked: %w", err)}
 		}
 		if run.read() || !woken || another || !time.Now().Before(run.deadline) {
-			if run.doubtful() {
-				return run.ascertain(ctx)
+			if run.hasOutOfRange() {
+				return run.confirmOutOfRange(ctx)
 			}
-			return run.answer()
+			return run.respond()
 		}
 	}
 }
 
-// watermarkHold is how long a high watermark waits at most for records that take it
-// along to a follower: else each acks=all request makes for two fetches of each
-// follower, one for its records and one for what came of them.
+// watermarkHold is how long a new high watermark waits for records to carry it to a follower.
+// Without that, each acks=all request would cause two fetches per follower: one for its records and
+// one for their commit.
 const watermarkHold = 5 * time.Millisecond
 
-// registrationHold is how long the fetch lasts of a broker whose registration is not
-// known here: a few milliseconds later it may be.
+// registrationHold limits the fetch of a broker whose registration has not arrived here. It may
+// arrive a few milliseconds later.
 const registrationHold = 20 * time.Millisecond
 
-// hasten ends the fetch of a follower soon that does not know a high watermark, or is
-// not known itself.
-func (run *fetchRun) hasten() {
+// shortenWait ends a follower's fetch early if the follower lacks a high watermark, or if its
+// registration is unknown.
+func (run *fetchRun) shortenWait() {
 	switch {
 	case run.behind:
 		run.endBy(time.Now().Add(watermarkHold))
-	case run.life == lifeToCome:
+	case run.epochStatus == epochAhead:
 		run.endBy(time.Now().Add(registrationHold))
 	}
 }
 
-// endBy ends a parked fetch no later than at a time.
+// endBy moves the deadline forward to t.
 func (run *fetchRun) endBy(t time.Time) {
 	if t.Before(run.deadline) {
 		run.deadline = t
 	}
 }
 
-// arrivalCost is how much longer a follower's fetch lasts at least, for each of its
-// partitions, before another partition ends it: where topics are created one after
-// the other it must not do nothing else.
+// arrivalCost is the minimum duration of a follower's fetch, per partition, before a new partition
+// ends it. Otherwise a series of topic creations would keep both brokers busy with fetches.
 const arrivalCost = 10 * time.Microsecond
 
-// parked sleeps until the waiter is woken or it is time. A follower that gets another
-// partition here has to come back for it.
-func (run *fetchRun) parked(ctx context.Context, w *replica.Waiter) (woken, another bool) {
-	if !run.follower || run.life != lifeCurrent {
+// park sleeps until the waiter is woken or the fetch must end. another is set if the follower has a
+// new partition on this leader, which it must add to its fetch.
+func (run *fetchRun) park(ctx context.Context, w *replica.Waiter) (woken, another bool) {
+	if !run.follower || run.epochStatus != epochCurrent {
 		return w.Wait(ctx, run.deadline), false
 	}
 	if run.watching() {
@@ -531,13 +526,13 @@ func (run *fetchRun) parked(ctx context.Context, w *replica.Waiter) (woken, anot
 	woken = w.Wait(ctx, until) || held && ctx.Err() == nil
 	another = leave()
 	if another && time.Now().Before(least) {
-		another = false // not yet
+		another = false // too early
 		run.endBy(least)
 	}
 	return woken, another
 }
 
-// heldUntil is when records may go that a throttle keeps back, if it keeps any.
+// heldUntil returns when the throttle will release the records that it withholds, if any.
 func (run *fetchRun) heldUntil() (free time.Time, held bool) {
 	for i := range run.items {
 		if run.items[i].fetched.Held {
@@ -547,7 +542,7 @@ func (run *fetchRun) heldUntil() (free time.Time, held bool) {
 	return time.Time{}, false
 }
 
-// charge counts what the answer brings of throttled replicas.
+// charge counts the throttled records of the response.
 func (run *fetchRun) charge() {
 	for i := range run.items {
 		if it := &run.items[i]; it.fetched.Throttled {
@@ -556,8 +551,8 @@ func (run *fetchRun) charge() {
 	}
 }
 
-// answer completes the session and writes the answer.
-func (run *fetchRun) answer() server.Answer {
+// respond updates the session and encodes the response.
+func (run *fetchRun) respond() server.Answer {
 	session, err := run.h.sessions.finish(run, run.received)
 	if err != nil {
 		run.releaseAll()
@@ -567,7 +562,7 @@ func (run *fetchRun) answer() server.Answer {
 	return server.Answer{Parts: run.encode(session)}
 }
 
-// fetchError is the answer to a request that is refused as a whole.
+// fetchError returns a response with a top-level error.
 func fetchError(version int16, err error, session int32) *kmsg.FetchResponse {
 	resp := kmsg.NewPtrFetchResponse()
 	resp.Version = version

@@ -9,16 +9,14 @@ import (
 	"github.com/klamm/klamm/protocol/server"
 )
 
-// Sizes of an answer's parts without strings, rounded up: a hint for one
-// allocation that is large enough.
+// The sizes of a response's parts without strings, rounded up, so that one allocation is enough.
 const (
 	fetchHeaderSize    = 32
 	fetchTopicSize     = 24
 	fetchPartitionSize = 72
 )
 
-// encode writes the answer of a run. The records' regions belong to the answer
-// from here on.
+// encode writes the response, which takes ownership of the records.
 func (run *fetchRun) encode(session int32) []server.Part {
 	size, regions, topics := fetchHeaderSize, 0, 0
 	var head *fetchItem // the first of the current topic
@@ -57,7 +55,7 @@ func (run *fetchRun) encode(session int32) []server.Part {
 	return w.finish()
 }
 
-// count counts what the answer has of a partition.
+// count updates a partition's traffic counters.
 func (run *fetchRun) count(it *fetchItem) {
 	if it.partition == nil {
 		return
@@ -80,27 +78,27 @@ func (it *fetchItem) sameTopic(other *fetchItem) bool {
 }
 
 func (run *fetchRun) encodeItem(w *fetchWriter, it *fetchItem, leaders *leaderEndpoints) {
-	a := fetchPartitionAnswer{
+	a := partitionResponse{
 		partition:          it.key.partition,
 		highWatermark:      -1,
 		lastStableOffset:   -1,
 		logStartOffset:     -1,
-		abortedNull:        !run.readCommitted && !it.unknown,
+		abortedNull:        !run.readCommitted && !it.unresolved,
 		currentLeader:      protocol.NoNode,
-		elsewhere:          protocol.NoNode,
+		readReplica:        protocol.NoNode,
 		currentLeaderEpoch: -1,
 	}
 	if it.err != nil {
 		a.code = run.code(it.err)
-		a.abortedNull = !it.unknown
+		a.abortedNull = !it.unresolved
 		if run.version >= 16 && (a.code == protocol.ErrNotLeaderForPartition || a.code == protocol.ErrFencedLeaderEpoch) {
 			a.currentLeader, a.currentLeaderEpoch = leaders.add(run.h.images.Image(), it.name, it.key.partition, run.listener)
 		}
 	} else {
 		f := &it.fetched
 		a.highWatermark, a.lastStableOffset, a.logStartOffset = f.HighWatermark, f.LastStableOffset, f.LogStartOffset
-		if it.sent {
-			a.elsewhere = it.elsewhere
+		if it.redirected {
+			a.readReplica = it.readReplica
 		}
 		a.diverges, a.divergingEpoch, a.divergingEnd = f.Diverges, f.DivergingEpoch, f.DivergingEnd
 		if f.Records != nil {
@@ -114,8 +112,8 @@ func (run *fetchRun) encodeItem(w *fetchWriter, it *fetchItem, leaders *leaderEn
 	w.partition(&a)
 }
 
-// code is the error code for the client: one that its version does not know
-// would not make it look for the leader elsewhere.
+// code returns the error code for the client. An old client would not look for a new leader after a
+// code that it does not know.
 func (run *fetchRun) code(err error) protocol.Error {
 	code := protocol.CodeOf(err)
 	if code == protocol.ErrKafkaStorageError && run.version <= 5 {
@@ -124,14 +122,13 @@ func (run *fetchRun) code(err error) protocol.Error {
 	return code
 }
 
-// leaderEndpoints collects where the leaders are that an answer names, each once
-// (KIP-951: the client need not ask for metadata to go on).
+// leaderEndpoints collects the distinct endpoints of the leaders in a response, which saves the
+// client a Metadata request (KIP-951).
 type leaderEndpoints struct {
 	endpoints []nodeEndpoint
 }
 
-// add returns the leader of a partition and its epoch, −1 and −1 where the image
-// does not know the partition.
+// add returns a partition's leader and leader epoch. Both are −1 if the image lacks the partition.
 func (l *leaderEndpoints) add(img *metadata.Image, topic string, partition int32, listener string) (protocol.NodeID, protocol.LeaderEpoch) {
 	p, ok := img.Partition(protocol.TopicPartition{Topic: topic, Partition: partition})
 	if !ok {

@@ -10,7 +10,7 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// followerFetch is a fetch of replica 2 for partition 0 of topics.
+// followerFetch returns broker 2's fetch of partition 0 of the topics.
 func followerFetch(topics ...string) *kmsg.FetchRequest {
 	req := fetchRequest(15, topics[0], 0)
 	req.ReplicaID, req.ReplicaState.ID, req.ReplicaState.Epoch = -1, 2, 1
@@ -21,11 +21,11 @@ func followerFetch(topics ...string) *kmsg.FetchRequest {
 	return req
 }
 
-// took is how long a fetch was held.
+// took returns how long a fetch takes.
 func (w *dataWorld) took(req *kmsg.FetchRequest) time.Duration {
 	w.t.Helper()
 	begin := time.Now()
-	resp := w.ask(req).(*kmsg.FetchResponse)
+	resp := w.call(req).(*kmsg.FetchResponse)
 	for _, topic := range resp.Topics {
 		for _, p := range topic.Partitions {
 			if p.ErrorCode != 0 {
@@ -36,8 +36,8 @@ func (w *dataWorld) took(req *kmsg.FetchRequest) time.Duration {
 	return time.Since(begin)
 }
 
-// A follower gets another partition of this leader: its long fetch ends, and it is
-// held for short times only until it asks for that too.
+// When a follower gets another partition of this leader, its parked fetch ends. Its next fetches
+// are short until they include that partition.
 func TestFetchEndsForAnotherPartition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newDataWorld(t)
@@ -53,7 +53,7 @@ func TestFetchEndsForAnotherPartition(t *testing.T) {
 		if d := w.took(followerFetch("a")); d != 100*time.Millisecond {
 			t.Errorf("it ended after %v, the other partition came after 100 ms", d)
 		}
-		// Its metadata is behind.
+		// The follower's metadata lags.
 		for _, want := range []time.Duration{5 * time.Millisecond, 10 * time.Millisecond, 20 * time.Millisecond} {
 			if d := w.took(followerFetch("a")); d != want {
 				t.Errorf("the next took %v, want %v", d, want)
@@ -65,13 +65,13 @@ func TestFetchEndsForAnotherPartition(t *testing.T) {
 		if d := w.took(followerFetch("a")); d != ordinary {
 			t.Errorf("a fetch takes %v when all have come", d)
 		}
-		// None is awaited that this broker leads no more.
+		// The broker does not await the follower for a partition that it no longer leads.
 		d := w.topic("d", 1, 1, 1, 2)
 		w.lead(d, 2)
 		if d := w.took(followerFetch("a", "b")); d != ordinary {
 			t.Errorf("a fetch takes %v without the partition that another leads", d)
 		}
-		// One that never comes is given up.
+		// The broker stops awaiting a follower that never adds the partition.
 		w.topic("c", 1, 1, 1, 2)
 		var total time.Duration
 		for range 7 {
@@ -86,8 +86,8 @@ func TestFetchEndsForAnotherPartition(t *testing.T) {
 	})
 }
 
-// Consumers and others' replicas are not woken.
-func TestFetchGoesOnForOthersPartition(t *testing.T) {
+// A new partition does not wake the followers that are not its replicas.
+func TestFetchIgnoresNewPartitionsOfOtherFollowers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newDataWorld(t)
 		w.topic("a", 1, 1, 1, 2)
@@ -102,8 +102,8 @@ func TestFetchGoesOnForOthersPartition(t *testing.T) {
 	})
 }
 
-// With many partitions a fetch lasts for a while even so.
-func TestFetchOfManyLastsForAWhile(t *testing.T) {
+// A fetch of many partitions has a minimum duration, even while partitions are added.
+func TestFetchOfManyPartitionsHasAMinimumDuration(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newDataWorld(t)
 		w.topic("many", 1, 3000, 1, 2)

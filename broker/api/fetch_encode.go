@@ -34,9 +34,9 @@ import (
 type fetchWriter struct {
 	flexible bool
 	version  int16
-	inTopic  bool // a topic is open: its tags are still to come
+	inTopic  bool // a topic's tags have yet to be written
 	buf      []byte
-	start    int // where the piece that is being written begins in buf
+	start    int // where the current part begins in buf
 	parts    []server.Part
 }
 
@@ -48,14 +48,13 @@ func newFetchWriter(version int16, sizeHint, regions int) *fetchWriter {
 	}
 }
 
-// finish returns the pieces.
+// finish returns the parts.
 func (w *fetchWriter) finish() []server.Part {
 	w.cut()
 	return w.parts
 }
 
-// cut ends the piece of bytes. What was written stays where it is: should buf
-// grow later, the piece goes on aliasing the old array.
+// cut ends the current part. If buf grows later, the part keeps the old array.
 func (w *fetchWriter) cut() {
 	if len(w.buf) > w.start {
 		w.parts = append(w.parts, server.Part{Bytes: w.buf[w.start:len(w.buf):len(w.buf)]})
@@ -76,7 +75,7 @@ func (w *fetchWriter) length(n int) {
 	w.int32(int32(n))
 }
 
-// null writes the length of an array that is null.
+// null writes a null array.
 func (w *fetchWriter) null() {
 	if w.flexible {
 		w.buf = append(w.buf, 0)
@@ -121,7 +120,7 @@ func (w *fetchWriter) header(code protocol.Error, session int32, topics int) {
 	w.length(topics)
 }
 
-// topic begins a topic of so many partitions, and ends the one before.
+// topic ends the previous topic and begins the next.
 func (w *fetchWriter) topic(name string, id protocol.UUID, partitions int) {
 	w.endTopic()
 	w.inTopic = true
@@ -140,26 +139,26 @@ func (w *fetchWriter) endTopic() {
 	w.inTopic = false
 }
 
-// fetchPartitionAnswer is the answer for one partition.
-type fetchPartitionAnswer struct {
+// partitionResponse is one partition of a response.
+type partitionResponse struct {
 	partition                                       int32
 	code                                            protocol.Error
 	highWatermark, lastStableOffset, logStartOffset int64
 	aborted                                         []abortedTransaction
 	abortedNull                                     bool
 	records                                         server.Region   // nil for none
-	elsewhere                                       protocol.NodeID // the preferred read replica (KIP-392), NoNode for this one
+	readReplica                                     protocol.NodeID // the preferred read replica (KIP-392), or NoNode
 	diverges                                        bool
 	divergingEpoch                                  protocol.LeaderEpoch
 	divergingEnd                                    int64
-	currentLeader                                   protocol.NodeID // with its epoch; both −1 where nothing is said
+	currentLeader                                   protocol.NodeID // both are −1 if the response names no leader
 	currentLeaderEpoch                              protocol.LeaderEpoch
 }
 
-// abortedTransaction tells a read_committed consumer what to leave out.
+// abortedTransaction names records that a read_committed consumer must skip.
 type abortedTransaction struct{ producerID, firstOffset int64 }
 
-func (w *fetchWriter) partition(a *fetchPartitionAnswer) {
+func (w *fetchWriter) partition(a *partitionResponse) {
 	w.int32(a.partition)
 	w.int16(int16(a.code))
 	w.int64(a.highWatermark)
@@ -178,7 +177,7 @@ func (w *fetchWriter) partition(a *fetchPartitionAnswer) {
 		w.noTags()
 	}
 	if w.version >= 11 {
-		w.int32(int32(a.elsewhere))
+		w.int32(int32(a.readReplica))
 	}
 	w.records(a.records)
 	if w.flexible {
@@ -196,7 +195,7 @@ func (w *fetchWriter) records(r server.Region) {
 	w.parts = append(w.parts, server.Part{Region: r})
 }
 
-func (w *fetchWriter) partitionTags(a *fetchPartitionAnswer) {
+func (w *fetchWriter) partitionTags(a *partitionResponse) {
 	leader := a.currentLeader != protocol.NoNode || a.currentLeaderEpoch != -1
 	count := byte(0)
 	if a.diverges {
@@ -220,7 +219,7 @@ func (w *fetchWriter) partitionTags(a *fetchPartitionAnswer) {
 	}
 }
 
-// nodeEndpoint is where a leader that the answer names can be reached (KIP-951).
+// nodeEndpoint is the address of a leader that the response names (KIP-951).
 type nodeEndpoint struct {
 	id   protocol.NodeID
 	host string
@@ -250,7 +249,7 @@ func (w *fetchWriter) trailer(nodes []nodeEndpoint) {
 		return
 	}
 	w.buf = append(w.buf, 1, 0) // one tag, number 0
-	// The size comes first: write the array behind it and move it into place.
+	// The size precedes the array, so write the array first and then move it.
 	at := len(w.buf)
 	w.endpoints(nodes)
 	body := append([]byte(nil), w.buf[at:]...)

@@ -23,7 +23,7 @@ func (r *memRegion) ReadAt(p []byte, off int64) (int, error) { return copy(p, r.
 func (r *memRegion) File() (*os.File, int64, bool)           { return nil, 0, false }
 func (r *memRegion) Release()                                { r.released++ }
 
-// joinParts is the answer as it goes over the wire. It releases the regions.
+// joinParts returns the bytes of a response, and releases its regions.
 func joinParts(parts []server.Part) []byte {
 	var out []byte
 	for _, p := range parts {
@@ -41,20 +41,20 @@ func joinParts(parts []server.Part) []byte {
 	return out
 }
 
-// fetchTopicAnswer is one topic of a drawn answer.
-type fetchTopicAnswer struct {
+// topicResponse is one topic of a generated response.
+type topicResponse struct {
 	name       string
 	id         protocol.UUID
-	partitions []fetchPartitionAnswer
+	partitions []partitionResponse
 }
 
-func drawFetchTopics(t *rapid.T) []fetchTopicAnswer {
+func drawFetchTopics(t *rapid.T) []topicResponse {
 	draw := func(name string) int64 { return rapid.Int64().Draw(t, name) }
-	partition := rapid.Custom(func(t *rapid.T) fetchPartitionAnswer {
-		a := fetchPartitionAnswer{
+	partition := rapid.Custom(func(t *rapid.T) partitionResponse {
+		a := partitionResponse{
 			partition: rapid.Int32().Draw(t, "partition"), code: protocol.Error(rapid.Int16().Draw(t, "code")),
 			highWatermark: draw("hw"), lastStableOffset: draw("lso"), logStartOffset: draw("start"),
-			abortedNull: rapid.Bool().Draw(t, "null"), elsewhere: protocol.NodeID(rapid.Int32Min(-1).Draw(t, "elsewhere")), currentLeader: -1, currentLeaderEpoch: -1,
+			abortedNull: rapid.Bool().Draw(t, "null"), readReplica: protocol.NodeID(rapid.Int32Min(-1).Draw(t, "elsewhere")), currentLeader: -1, currentLeaderEpoch: -1,
 		}
 		if !a.abortedNull {
 			for range rapid.IntRange(0, 3).Draw(t, "aborted") {
@@ -72,8 +72,8 @@ func drawFetchTopics(t *rapid.T) []fetchTopicAnswer {
 		}
 		return a
 	})
-	topic := rapid.Custom(func(t *rapid.T) fetchTopicAnswer {
-		return fetchTopicAnswer{
+	topic := rapid.Custom(func(t *rapid.T) topicResponse {
+		return topicResponse{
 			name: rapid.StringN(0, 40, 200).Draw(t, "name"), id: protocol.UUID{1, byte(rapid.Uint8().Draw(t, "id"))},
 			partitions: rapid.SliceOfN(partition, 0, 4).Draw(t, "partitions"),
 		}
@@ -81,8 +81,8 @@ func drawFetchTopics(t *rapid.T) []fetchTopicAnswer {
 	return rapid.SliceOfN(topic, 0, 4).Draw(t, "topics")
 }
 
-// kmsgFetchResponse is the same answer for kmsg to write.
-func kmsgFetchResponse(version int16, code protocol.Error, session int32, topics []fetchTopicAnswer, nodes []nodeEndpoint) []byte {
+// kmsgFetchResponse encodes the same response with kmsg.
+func kmsgFetchResponse(version int16, code protocol.Error, session int32, topics []topicResponse, nodes []nodeEndpoint) []byte {
 	resp := kmsg.NewPtrFetchResponse()
 	resp.Version, resp.ErrorCode, resp.SessionID = version, int16(code), session
 	for _, in := range topics {
@@ -100,7 +100,7 @@ func kmsgFetchResponse(version int16, code protocol.Error, session int32, topics
 					p.AbortedTransactions = append(p.AbortedTransactions, out)
 				}
 			}
-			p.PreferredReadReplica = int32(a.elsewhere)
+			p.PreferredReadReplica = int32(a.readReplica)
 			p.RecordBatches = []byte{}
 			if r, ok := a.records.(*memRegion); ok {
 				p.RecordBatches = r.data
@@ -121,9 +121,8 @@ func kmsgFetchResponse(version int16, code protocol.Error, session int32, topics
 	return resp.AppendTo(nil)
 }
 
-// TestFetchWriterEqualsKmsg: what we write ourselves is byte for byte what kmsg
-// writes, in every version.
-func TestFetchWriterEqualsKmsg(t *testing.T) {
+// The encoder writes the same bytes as kmsg, in every version.
+func TestEncoderEqualsKmsg(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		version := rapid.Int16Range(4, 18).Draw(t, "version")
 		code := protocol.Error(rapid.Int16().Draw(t, "code"))
@@ -139,7 +138,7 @@ func TestFetchWriterEqualsKmsg(t *testing.T) {
 			nodes = append(nodes, n)
 		}
 		regions := 0
-		// The size hint is only a hint: growing in the middle spoils nothing.
+		// The buffer may grow beyond the size hint at any point.
 		w := newFetchWriter(version, rapid.IntRange(0, 4096).Draw(t, "hint"), regions)
 		w.header(code, session, len(topics))
 		for i := range topics {

@@ -7,23 +7,23 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// quietParts are the partitions of a follower's session of which it has everything:
-// they are watched, and a fetch is not about them. So it costs what has changed, not
-// what is followed. They are guarded by the session's mu.
-type quietParts struct {
+// watchedParts are the partitions of a follower's session on which it is caught up. Fetches skip
+// them until a watch wakes, so their cost depends on the changed partitions alone. The session's mu
+// guards these fields.
+type watchedParts struct {
 	watcher      *replica.Watcher // nil in a consumer's session
 	replicaEpoch protocol.BrokerEpoch
-	ring         sessionPartition // in the order in which they became quiet
+	ring         sessionPartition // the longest watched first
 	count        int
 	swept        time.Time
-	ended        bool // the session is no more: nothing is watched again
+	ended        bool // the session is closed, and starts no more watches
 }
 
-// sweep is how long a partition is quiet at most. What wakes nobody is noticed by then:
-// a log start that retention has moved.
-const sweep = 30 * time.Second
+// sweepInterval limits how long a partition is skipped. That catches changes which wake no watch,
+// such as retention moving the log start offset.
+const sweepInterval = 30 * time.Second
 
-func (q *quietParts) init(run *fetchRun, now time.Time) {
+func (q *watchedParts) init(run *fetchRun, now time.Time) {
 	q.ring.prev, q.ring.next = &q.ring, &q.ring
 	q.swept, q.replicaEpoch = now, run.replicaEpoch
 	if run.follower {
@@ -31,83 +31,84 @@ func (q *quietParts) init(run *fetchRun, now time.Time) {
 	}
 }
 
-// wakeLocked has the next fetches read a partition again.
-func (s *fetchSession) wakeLocked(p *sessionPartition) {
-	if !p.quiet {
+// unwatchLocked makes the next fetches read a partition again.
+func (s *fetchSession) unwatchLocked(p *sessionPartition) {
+	if !p.watched {
 		return
 	}
 	p.watch.End()
-	p.quiet = false
+	p.watched = false
 	s.count--
 	s.unlinkLocked(p)
 	s.linkLastLocked(p)
 }
 
-// beginQuietLocked begins a fetch: it finds out which partitions are quiet no longer.
-func (s *fetchSession) beginQuietLocked(run *fetchRun) {
+// refreshWatchesLocked begins a fetch. It ends the watches that were woken, and a share of the
+// oldest ones. It ends all of them if the follower's identity has changed.
+func (s *fetchSession) refreshWatchesLocked(run *fetchRun) {
 	if s.watcher == nil {
 		return
 	}
 	s.wokenLocked()
 	n := s.count
 	if s.replicaEpoch == run.replicaEpoch && run.replica == s.watcher.Replica() {
-		n = int(int64(s.count) * int64(min(run.received.Sub(s.swept), sweep)) / int64(sweep))
+		n = int(int64(s.count) * int64(min(run.received.Sub(s.swept), sweepInterval)) / int64(sweepInterval))
 	}
 	if n > 0 || s.count == 0 {
 		s.swept, s.replicaEpoch = run.received, run.replicaEpoch
 		for ; n > 0 && s.count > 0; n-- {
-			s.wakeLocked(s.ring.next)
+			s.unwatchLocked(s.ring.next)
 		}
 	}
 	s.watcher.Seen(run.received)
 }
 
-// wokenLocked takes those back that were woken.
+// wokenLocked ends the watches that were woken, and returns their partitions.
 func (s *fetchSession) wokenLocked() (woken []*sessionPartition) {
 	for _, w := range s.watcher.Woken() {
-		if p := w.Owner.(*sessionPartition); p.quiet {
-			s.wakeLocked(p)
+		if p := w.Owner.(*sessionPartition); p.watched {
+			s.unwatchLocked(p)
 			woken = append(woken, p)
 		}
 	}
 	return woken
 }
 
-// letQuietLocked lets those of a run be quiet about which it has nothing to tell.
-func (s *fetchSession) letQuietLocked(run *fetchRun) {
+// watchIdleLocked starts watching the idle partitions of a fetch.
+func (s *fetchSession) watchIdleLocked(run *fetchRun) {
 	if s.watcher == nil || s.ended || s.watcher.Replica() != run.replica {
 		return
 	}
 	for i := range run.items {
-		if it := &run.items[i]; it.idle() && run.quiet(it) {
-			it.quiet = true
+		if it := &run.items[i]; it.idle() && run.watch(it) {
+			it.watched = true
 		}
 	}
 }
 
-// idle tells whether the follower was told all that there is of a partition.
+// idle reports whether the follower has received everything about a partition.
 func (it *fetchItem) idle() bool {
 	f, p := &it.fetched, it.cached
-	return it.partition != nil && it.err == nil && it.size == 0 && !f.Diverges && !p.quiet && p.next != nil &&
-		f.HighWatermark == p.highWatermark && f.LogStartOffset == p.logStartOffset && !it.missed() && it.want == p.want
+	return it.partition != nil && it.err == nil && it.size == 0 && !f.Diverges && !p.watched && p.next != nil &&
+		f.HighWatermark == p.highWatermark && f.LogStartOffset == p.logStartOffset && !it.followerIsBehind() && it.params == p.params
 }
 
-// missed tells whether the follower says that it does not know what there is to tell.
-// Maybe it was told: an answer comes to nothing where it has moved to another leader
-// epoch meanwhile.
-func (it *fetchItem) missed() bool {
+// followerIsBehind reports whether the request has an older high watermark or log start offset than
+// the leader. They may have been sent before, because a follower discards a response after its
+// leader epoch has changed.
+func (it *fetchItem) followerIsBehind() bool {
 	return it.err == nil &&
-		(it.want.highWatermark < it.fetched.HighWatermark || it.want.logStartOffset < it.fetched.LogStartOffset)
+		(it.params.highWatermark < it.fetched.HighWatermark || it.params.logStartOffset < it.fetched.LogStartOffset)
 }
 
-// quiet has a partition of the run watched, if there is nothing new.
-func (run *fetchRun) quiet(it *fetchItem) bool {
+// watch starts watching a partition, unless it has changed.
+func (run *fetchRun) watch(it *fetchItem) bool {
 	s, p := run.session, it.cached
 	p.watch.Owner = p
 	if !p.watch.Begin(s.watcher, it.partition, run.request(it, 0, false), it.fetched) {
 		return false
 	}
-	p.quiet = true
+	p.watched = true
 	s.count++
 	s.unlinkLocked(p)
 	p.prev, p.next = s.ring.prev, &s.ring
@@ -115,12 +116,11 @@ func (run *fetchRun) quiet(it *fetchItem) bool {
 	return true
 }
 
-// watching tells whether there may be partitions that a run is not about.
+// watching reports whether the fetch may have watched partitions besides its items.
 func (run *fetchRun) watching() bool { return run.session != nil && run.session.watcher != nil }
 
-// letQuiet takes those partitions out of a run that is going to wait of which there is
-// nothing to tell.
-func (run *fetchRun) letQuiet() {
+// watchIdle replaces the idle items of a fetch with watches, before it parks.
+func (run *fetchRun) watchIdle() {
 	if !run.watching() {
 		return
 	}
@@ -128,12 +128,12 @@ func (run *fetchRun) letQuiet() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.epoch != run.sessionEpoch {
-		return // another request goes on with it
+		return // a later request has taken over the session
 	}
-	s.letQuietLocked(run)
+	s.watchIdleLocked(run)
 	left := run.items[:0]
 	for i := range run.items {
-		if !run.items[i].quiet {
+		if !run.items[i].watched {
 			left = append(left, run.items[i])
 		}
 	}
@@ -141,9 +141,9 @@ func (run *fetchRun) letQuiet() {
 	run.items = left
 }
 
-// awake brings those into a run that was parked that are quiet no longer, and tells
-// whether there are any.
-func (run *fetchRun) awake() bool {
+// addWoken adds the partitions whose watches were woken to a parked fetch, and reports whether
+// there were any.
+func (run *fetchRun) addWoken() bool {
 	if !run.watching() {
 		return false
 	}
@@ -152,7 +152,7 @@ func (run *fetchRun) awake() bool {
 	first := len(run.items)
 	if s.epoch == run.sessionEpoch {
 		for _, p := range s.wokenLocked() {
-			run.items = append(run.items, fetchItem{key: p.key, want: p.want, name: p.name, cached: p})
+			run.items = append(run.items, fetchItem{key: p.key, params: p.params, name: p.name, cached: p})
 		}
 	}
 	s.mu.Unlock()
@@ -160,9 +160,9 @@ func (run *fetchRun) awake() bool {
 	return len(run.items) > first
 }
 
-// endQuiet ends the watching of a session that is no more, if s is one. It waits for
-// partitions that append.
-func (s *fetchSession) endQuiet() {
+// stopWatching ends the watches of a closed session, which may be nil. It waits for appends in
+// progress.
+func (s *fetchSession) stopWatching() {
 	if s == nil || s.watcher == nil {
 		return
 	}
@@ -170,6 +170,6 @@ func (s *fetchSession) endQuiet() {
 	defer s.mu.Unlock()
 	s.ended = true
 	for s.count > 0 {
-		s.wakeLocked(s.ring.next)
+		s.unwatchLocked(s.ring.next)
 	}
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/klamm/klamm/storage"
 )
 
-// followerSession is broker 2 as it fetches from broker 1, in a session.
+// followerSession is broker 2's fetch session with broker 1.
 type followerSession struct {
 	w     *dataWorld
 	id    int32
@@ -34,20 +34,20 @@ func (w *dataWorld) follow(req *kmsg.FetchRequest) *followerSession {
 			req.Topics[i].Partitions[j].HighWatermark, req.Topics[i].Partitions[j].LogStartOffset = 0, 0
 		}
 	}
-	resp := w.ask(req).(*kmsg.FetchResponse)
+	resp := w.call(req).(*kmsg.FetchResponse)
 	if resp.ErrorCode != 0 || resp.SessionID == 0 {
 		w.t.Fatalf("no session: %+v", resp)
 	}
 	return &followerSession{w, resp.SessionID, 1}
 }
 
-// fetch asks for what is new, saying of some topics where their partition 0 ends and
-// up to where it is committed.
-func (s *followerSession) fetch(said ...string) string {
+// fetch sends an incremental fetch. Each argument updates partition 0 of a topic: "NAME LEO
+// HIGH_WATERMARK LOG_START".
+func (s *followerSession) fetch(positions ...string) string {
 	s.w.t.Helper()
 	req := followerFetch("-")
 	req.Version, req.SessionID, req.SessionEpoch, req.Topics = 18, s.id, s.epoch, nil
-	for _, of := range said {
+	for _, of := range positions {
 		var name string
 		var end, committed, start int64
 		if _, err := fmt.Sscanf(of, "%s %d %d %d", &name, &end, &committed, &start); err != nil {
@@ -58,7 +58,7 @@ func (s *followerSession) fetch(said ...string) string {
 		req.Topics = append(req.Topics, t)
 	}
 	begin := time.Now()
-	resp := s.w.ask(req).(*kmsg.FetchResponse)
+	resp := s.w.call(req).(*kmsg.FetchResponse)
 	s.epoch++
 	if resp.ErrorCode != 0 {
 		return protocol.Error(resp.ErrorCode).Error()
@@ -79,25 +79,25 @@ func (s *followerSession) fetch(said ...string) string {
 	return fmt.Sprintf("%v after %v", out, time.Since(begin))
 }
 
-func (s *followerSession) quiet() int {
+func (s *followerSession) watched() int {
 	session := s.w.fetch.sessions.byID[s.id]
 	session.mu.Lock()
 	defer session.mu.Unlock()
 	return session.count
 }
 
-func (s *followerSession) want(quiet int, got, want string) {
+func (s *followerSession) want(watched int, got, want string) {
 	s.w.t.Helper()
 	if got != want {
 		s.w.t.Errorf("got  %s\nwant %s", got, want)
 	}
-	if n := s.quiet(); n != quiet {
-		s.w.t.Errorf("%d partitions are quiet, want %d", n, quiet)
+	if n := s.watched(); n != watched {
+		s.w.t.Errorf("%d partitions are watched, want %d", n, watched)
 	}
 }
 
-// A fetch is about the partitions with news, and misses none.
-func TestFetchLeavesQuietPartitionsAlone(t *testing.T) {
+// A fetch reads only the changed partitions, and misses no change.
+func TestFetchSkipsIdlePartitions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newDataWorld(t)
 		w.deletableTopic("a", 1, 2)
@@ -111,20 +111,21 @@ func TestFetchLeavesQuietPartitionsAlone(t *testing.T) {
 		s.want(3, s.fetch(), "[] after 500ms")
 		later(func() { w.mustProduce("b", 1) })
 		s.want(2, s.fetch(), "[b bytes:true hw:0 start:0] after 100ms")
-		// Before the follower has said that it has it, it gets it again.
+		// The batch is sent again until the follower's fetch offset has passed it.
 		s.want(2, s.fetch(), "[b bytes:true hw:0 start:0] after 0s")
 		s.want(2, s.fetch("b 1 0 0"), "[b bytes:false hw:1 start:0] after 5ms")
 		s.want(3, s.fetch("b 1 1 0"), "[] after 500ms")
-		// What came between two fetches.
+		// An append between two fetches.
 		w.mustProduce("a", 2)
 		s.want(2, s.fetch(), "[a bytes:true hw:0 start:0] after 0s")
 		s.want(2, s.fetch("a 2 0 0"), "[a bytes:false hw:2 start:0] after 5ms")
 		s.want(3, s.fetch("a 2 2 0"), "[] after 500ms")
-		// A deletion is told at the end of the fetch, and then the follower's start.
-		w.ask(deleteRequest(0, "a", 0, 1))
+		// A new log start offset is sent at the end of the fetch, and the follower then confirms
+		// it.
+		w.call(deleteRequest(0, "a", 0, 1))
 		s.want(2, s.fetch(), "[a bytes:false hw:2 start:1] after 500ms")
 		s.want(3, s.fetch("a 2 2 1"), "[] after 500ms")
-		// A follower out of the ISR is looked at every time.
+		// Every fetch reads a partition whose ISR lacks the follower.
 		w.apply(&record.PartitionChange{TopicID: b, Leader: 1, ISR: []protocol.NodeID{1}, LeaderRecovery: record.RecoveryUnchanged})
 		s.want(2, s.fetch(), "[] after 500ms")
 		later(func() { w.apply(&record.RemoveTopic{TopicID: worldTopicID("c", 1)}) })
@@ -132,7 +133,7 @@ func TestFetchLeavesQuietPartitionsAlone(t *testing.T) {
 	})
 }
 
-// A high watermark alone waits a little for records, and goes with them.
+// A new high watermark waits briefly for records, and is sent with them.
 func TestFetchHoldsTheWatermark(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newDataWorld(t)
@@ -147,9 +148,9 @@ func TestFetchHoldsTheWatermark(t *testing.T) {
 	})
 }
 
-// A follower that has come under another leader epoch meanwhile makes nothing of an
-// answer, and asks again from where it stands: it is told again.
-func TestFetchTellsFollowerAgain(t *testing.T) {
+// A follower discards a response if its leader epoch has changed, and repeats its position. The
+// leader then sends the offsets again.
+func TestFetchRepeatsOffsetsThatTheFollowerMissed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newDataWorld(t)
 		w.deletableTopic("a", 1, 2)
@@ -160,15 +161,15 @@ func TestFetchTellsFollowerAgain(t *testing.T) {
 			s.want(0, s.fetch("a 2 0 0"), "[a bytes:false hw:2 start:0] after 5ms")
 		}
 		s.want(1, s.fetch("a 2 2 0"), "[] after 500ms")
-		w.ask(deleteRequest(0, "a", 0, 1))
+		w.call(deleteRequest(0, "a", 0, 1))
 		s.want(0, s.fetch(), "[a bytes:false hw:2 start:1] after 500ms")
 		s.want(0, s.fetch("a 2 2 0"), "[a bytes:false hw:2 start:1] after 500ms")
 		s.want(1, s.fetch("a 2 2 1"), "[] after 500ms")
 	})
 }
 
-// Every partition is looked at now and then, whether it has woken anybody or not.
-func TestFetchSweepsQuietPartitions(t *testing.T) {
+// Every partition is read periodically, even if its watch is not woken.
+func TestFetchSweepsIdlePartitions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newDataWorld(t)
 		var log replica.Log
@@ -190,11 +191,11 @@ func TestFetchSweepsQuietPartitions(t *testing.T) {
 				return
 			}
 		}
-		t.Error("the follower is not told of the log start")
+		t.Error("the follower does not get the log start offset")
 	})
 }
 
-// An earlier session watches nothing any more.
+// A replaced session ends its watches.
 func TestSessionsEndWatching(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newDataWorld(t)
@@ -206,13 +207,13 @@ func TestSessionsEndWatching(t *testing.T) {
 		req.SessionID = s.id
 		next := w.follow(req)
 		if first.count != 0 {
-			t.Errorf("%d partitions are watched for a session that was given up", first.count)
+			t.Errorf("%d partitions are watched for a closed session", first.count)
 		}
 		next.want(1, next.fetch(), "[] after 500ms")
 	})
 }
 
-// stuckLog is one on a disk that hangs.
+// stuckLog is a log on a hanging disk.
 type stuckLog struct {
 	replica.Log
 	stuck, free chan struct{}
@@ -224,8 +225,8 @@ func (l stuckLog) AppendAsLeader(b []byte, epoch protocol.LeaderEpoch, opts stor
 	return l.Log.AppendAsLeader(b, epoch, opts)
 }
 
-// A disk that hangs holds up who fetches from it, and nobody else: a session that ends
-// meanwhile, and watches a partition there, does not keep the others.
+// A hanging disk delays only its own partitions. Closing a session that watches one of them does
+// not block other fetches.
 func TestSessionEndsOnStuckDisk(t *testing.T) {
 	w := newDataWorld(t)
 	log := stuckLog{nil, make(chan struct{}), make(chan struct{})}
@@ -236,16 +237,16 @@ func TestSessionEndsOnStuckDisk(t *testing.T) {
 	s := w.follow(followerFetch("a"))
 	next := followerFetch("-")
 	next.Version, next.SessionID, next.SessionEpoch, next.MaxWaitMillis, next.Topics = 18, s.id, s.epoch, 0, nil
-	if w.ask(next); s.quiet() != 1 {
+	if w.call(next); s.watched() != 1 {
 		t.Fatal("nothing is watched")
 	}
 	var held sync.WaitGroup
 	held.Go(func() { w.mustProduce("a", 1) })
 	<-log.stuck
-	held.Go(func() { // this and the next wait for the disk
+	held.Go(func() { // this fetch waits for the disk, like the append
 		again := followerFetch("b")
 		again.Version, again.SessionID, again.SessionEpoch, again.MaxWaitMillis = 18, s.id, 0, 0
-		w.ask(again)
+		w.call(again)
 	})
 	done := make(chan struct{})
 	go func() {
@@ -258,7 +259,7 @@ func TestSessionEndsOnStuckDisk(t *testing.T) {
 		}
 		other := fetchRequest(18, "b", 0)
 		other.SessionID, other.SessionEpoch, other.MaxWaitMillis = 0, 0, 0
-		w.ask(other)
+		w.call(other)
 	}()
 	select {
 	case <-done:
@@ -270,8 +271,8 @@ func TestSessionEndsOnStuckDisk(t *testing.T) {
 	<-done
 }
 
-// Whoever says that it is another follower is not taken for the one that watches.
-func TestWatchingIsOfOneFollower(t *testing.T) {
+// A fetch with another replica ID does not use the session's watches.
+func TestWatchesBelongToOneFollower(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newDataWorld(t)
 		w.topic("a", 1, 1, 1, 2, 3)
@@ -279,18 +280,17 @@ func TestWatchingIsOfOneFollower(t *testing.T) {
 		s.want(1, s.fetch(), "[] after 500ms")
 		req := followerFetch("-")
 		req.Version, req.SessionID, req.SessionEpoch, req.Topics, req.ReplicaState.ID = 18, s.id, s.epoch, nil, 3
-		if resp := w.ask(req).(*kmsg.FetchResponse); resp.ErrorCode != 0 || s.quiet() != 0 {
-			t.Errorf("error %d, %d partitions are quiet", resp.ErrorCode, s.quiet())
+		if resp := w.call(req).(*kmsg.FetchResponse); resp.ErrorCode != 0 || s.watched() != 0 {
+			t.Errorf("error %d, %d partitions are watched", resp.ErrorCode, s.watched())
 		}
 		s.epoch++
 		s.want(1, s.fetch(), "[] after 500ms")
 	})
 }
 
-// TestQuietFetchCosts: what a fetch allocates does not grow with the partitions that
-// have no news.
+// A fetch's allocations do not grow with the number of idle partitions.
 func TestQuietFetchCosts(t *testing.T) {
-	// Time stands still in a bubble: nothing is swept meanwhile.
+	// Time does not pass in a synctest bubble, so no sweep interferes.
 	synctest.Test(t, quietFetchCosts)
 }
 
@@ -312,10 +312,10 @@ func quietFetchCosts(t *testing.T) {
 		costs[n] = testing.AllocsPerRun(100, func() {
 			next.SessionEpoch = s.epoch
 			s.epoch++
-			w.ask(next)
+			w.call(next)
 		})
-		if q := s.quiet(); q != n {
-			t.Errorf("%d of %d partitions are quiet", q, n)
+		if q := s.watched(); q != n {
+			t.Errorf("%d of %d partitions are watched", q, n)
 		}
 	}
 	if costs[1000] > costs[10]+2 {

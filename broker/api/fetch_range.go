@@ -9,13 +9,12 @@ import (
 	"github.com/klamm/klamm/protocol/server"
 )
 
-// doubtful tells whether the answer says to a consumer that an offset is out of
-// range. A leader that stood still, or was cut off, may have been replaced and not
-// know it yet; what others have committed since it takes for out of range, and the
-// consumer would begin anew somewhere else.
-func (run *fetchRun) doubtful() bool {
+// hasOutOfRange reports whether a consumer would get OFFSET_OUT_OF_RANGE. A leader that was frozen
+// or isolated may not know that it has been replaced. It would report its successor's offsets as
+// out of range, and the consumer would reset its position.
+func (run *fetchRun) hasOutOfRange() bool {
 	if run.follower {
-		return false // its epoch tells it
+		return false // a follower's leader epoch exposes a stale leader
 	}
 	for i := range run.items {
 		if errors.Is(run.items[i].err, protocol.ErrOffsetOutOfRange) {
@@ -25,21 +24,21 @@ func (run *fetchRun) doubtful() bool {
 	return false
 }
 
-// ascertain reads again once this broker knows what the controller knows, and answers.
-// Where the controller does not say, nobody knows what is out of range.
-func (run *fetchRun) ascertain(ctx context.Context) server.Answer {
+// confirmOutOfRange reads again after catching up with the controller, and responds. If it cannot
+// catch up, it returns OFFSET_NOT_AVAILABLE instead.
+func (run *fetchRun) confirmOutOfRange(ctx context.Context) server.Answer {
 	run.releaseAll()
 	within, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
-	unsure := run.h.images.CatchUp(within)
+	catchUpErr := run.h.images.CatchUp(within)
 	if err := ctx.Err(); err != nil {
 		return server.Answer{Close: fmt.Errorf("fetch waited for the controller: %w", err)}
 	}
 	run.read()
 	for i := range run.items {
-		if it := &run.items[i]; unsure != nil && errors.Is(it.err, protocol.ErrOffsetOutOfRange) {
-			it.err = fmt.Errorf("%w: out of range, unless there is another leader: %w", protocol.ErrOffsetNotAvailable, unsure)
+		if it := &run.items[i]; catchUpErr != nil && errors.Is(it.err, protocol.ErrOffsetOutOfRange) {
+			it.err = fmt.Errorf("%w: out of range, unless there is another leader: %w", protocol.ErrOffsetNotAvailable, catchUpErr)
 		}
 	}
-	return run.answer()
+	return run.respond()
 }

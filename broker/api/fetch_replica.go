@@ -2,42 +2,42 @@ package api
 
 import "github.com/klamm/klamm/metadata"
 
-// life is whether a fetch as a replica is the broker's that it names. Kafka takes any
-// client's word for it that may do what brokers do (ClusterAction), and where an epoch
-// is not told asks for none. But what a replica fetches next is taken for what it has,
-// records are acknowledged and deleted for it: so another's word costs records.
-type life int8
+// epochStatus says whether a follower's fetch comes from the registered incarnation of its broker.
+// Kafka trusts the replica ID of any client with ClusterAction, and does not require a broker
+// epoch. But the leader acknowledges and deletes records because of a follower's fetch offset, so a
+// false one loses data.
+type epochStatus int8
 
 const (
-	// lifeCurrent: it is the broker that is registered.
-	lifeCurrent life = iota
-	// lifeUnknown: it does not tell the broker's epoch, or one that is not registered.
-	// It gets its answer and counts for nothing.
-	lifeUnknown
-	// lifeToCome is lifeUnknown, but the broker may just have started, and what is known
-	// here be behind: its fetch ends soon, so that the next one counts.
-	lifeToCome
-	// lifeOver: it is from before the broker was last started.
-	lifeOver
+	// epochCurrent means that the fetch comes from the registered broker, or from a consumer.
+	epochCurrent epochStatus = iota
+	// epochUnknown means that the broker epoch is missing or not registered. The fetch is served,
+	// but does not update the follower's state.
+	epochUnknown
+	// epochAhead is like epochUnknown, but the broker may have just registered while this image
+	// lags. The fetch ends early, so that the next one can count.
+	epochAhead
+	// epochStale means that the fetch comes from an earlier incarnation.
+	epochStale
 )
 
-// lifeOf looks for the broker of a fetch in an image.
-func (run *fetchRun) lifeOf(img *metadata.Image) life {
+// checkEpoch compares the fetch's broker epoch with the registration in an image.
+func (run *fetchRun) checkEpoch(img *metadata.Image) epochStatus {
 	if !run.follower {
-		return lifeCurrent
+		return epochCurrent
 	}
 	switch b, ok := img.Broker(run.replica); {
 	case run.replicaEpoch < 0:
 		if img.Level().HasFetchByLife() {
-			return lifeUnknown
+			return epochUnknown
 		}
-		return lifeCurrent
+		return epochCurrent
 	case !ok || b.Epoch < run.replicaEpoch:
-		return lifeToCome
+		return epochAhead
 	case b.Fenced && b.Epoch != run.replicaEpoch:
-		return lifeUnknown
+		return epochUnknown
 	case b.Epoch > run.replicaEpoch:
-		return lifeOver
+		return epochStale
 	}
-	return lifeCurrent
+	return epochCurrent
 }

@@ -9,10 +9,9 @@ import (
 	"github.com/klamm/klamm/metadata/record"
 )
 
-// TestFetchOfWhom: whoever says that it is another replica without being its broker as
-// it is registered gets what Kafka gives it, but nothing counts as replicated, is
-// committed or may be deleted for it.
-func TestFetchOfWhom(t *testing.T) {
+// A fetch without the registered broker epoch gets Kafka's response, but does not count as
+// replication. So it neither commits records nor lets them be deleted.
+func TestFetchCountsOnlyWithTheRegisteredEpoch(t *testing.T) {
 	const (
 		counts  = "NONE [] hw=3 lso=0 start=0"
 		ignored = "NONE [] hw=0 lso=0 start=0"
@@ -29,12 +28,12 @@ func TestFetchOfWhom(t *testing.T) {
 		{"by its broker", "4.4", 18, 5, false, counts, 3},
 		{"by its broker, fenced", "4.4", 18, 5, true, counts, 3},
 		{"without an epoch", "4.4", 18, -1, false, ignored, 0},
-		{"before there were epochs", "4.4", 14, 0, false, ignored, 0},
+		{"in a version without epochs", "4.4", 14, 0, false, ignored, 0},
 		{"in a cluster that has none yet", "3.4", 12, 0, false, counts, 3},
 		{"in the first that has them", "3.5-IV1", 12, 0, false, ignored, 0},
-		{"by what is not registered yet", "4.4", 18, 6, false, ignored, 0},
-		{"from an earlier life", "4.4", 18, 4, false, "NOT_LEADER_FOR_PARTITION [] hw=-1 lso=-1 start=-1", 0},
-		{"from an earlier life, fenced", "4.4", 18, 4, true, ignored, 0},
+		{"with an epoch that is not registered yet", "4.4", 18, 6, false, ignored, 0},
+		{"from an earlier incarnation", "4.4", 18, 4, false, "NOT_LEADER_FOR_PARTITION [] hw=-1 lso=-1 start=-1", 0},
+		{"from an earlier incarnation, fenced", "4.4", 18, 4, true, ignored, 0},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			w := newDataWorld(t)
@@ -50,23 +49,23 @@ func TestFetchOfWhom(t *testing.T) {
 				req.ReplicaState.ID, req.ReplicaState.Epoch = 2, tc.epoch
 			}
 			if got := describeFetched(w.fetchedPartition(req)); got != tc.want {
-				t.Errorf("it is answered with %s, want %s", got, tc.want)
+				t.Errorf("got %s, want %s", got, tc.want)
 			}
 			p := w.partition(worldTopicID("t", 1))
 			if hw, _ := p.HighWatermark(); hw != tc.hw {
 				t.Errorf("the high watermark is %d, want %d", hw, tc.hw)
 			}
-			// Its broker goes on as it did.
-			w.ask(w.replicaFetch("t", 3))
+			// The registered broker's fetches still count.
+			w.call(w.replicaFetch("t", 3))
 			if hw, _ := p.HighWatermark(); hw != 3 {
-				t.Errorf("its broker counts for nothing: the high watermark is %d", hw)
+				t.Errorf("the registered broker's fetch is ignored: the high watermark is %d", hw)
 			}
 		})
 	}
 }
 
-// A fetch of a broker whose registration has not come here yet ends soon.
-func TestFetchOfNewcomerEndsSoon(t *testing.T) {
+// A fetch of a broker whose registration has not arrived here ends early.
+func TestFetchOfUnregisteredBrokerEndsEarly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newDataWorld(t)
 		w.topic("t", 1, 1, 1, 2)

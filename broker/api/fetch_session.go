@@ -12,13 +12,12 @@ import (
 
 // Epochs of a fetch session (KIP-227, FetchMetadata.java).
 const (
-	initialFetchEpoch int32 = 0  // a full fetch that wants a session
-	finalFetchEpoch   int32 = -1 // a full fetch that wants none, or ends one
+	initialFetchEpoch int32 = 0  // a full fetch that requests a session
+	finalFetchEpoch   int32 = -1 // a full fetch that requests none, or closes one
 	noFetchSession    int32 = 0
 )
 
-// nextFetchEpoch follows epoch: after the largest comes 1, since 0 asks for a
-// new session.
+// nextFetchEpoch wraps around to 1, because 0 requests a new session.
 func nextFetchEpoch(epoch int32) int32 {
 	if epoch == 1<<31-1 {
 		return 1
@@ -26,8 +25,8 @@ func nextFetchEpoch(epoch int32) int32 {
 	return epoch + 1
 }
 
-// fetchKey names a partition in a session: by the topic's id from Fetch v13 on,
-// by its name before. The other one is zero.
+// fetchKey identifies a partition in a session: by topic ID from Fetch v13 on, and by name before.
+// The other field is zero.
 type fetchKey struct {
 	id        protocol.UUID
 	name      string
@@ -38,53 +37,52 @@ type fetchKey struct {
 // for a name that is too long to be a topic's.
 func (k fetchKey) weight() int { return 1 + len(k.name)/256 }
 
-// fetchWant is what a client wants of one partition.
-type fetchWant struct {
+// fetchParams are a request's fields for one partition.
+type fetchParams struct {
 	offset             int64
 	maxBytes           int32
 	currentLeaderEpoch protocol.LeaderEpoch
 	lastFetchedEpoch   protocol.LeaderEpoch
-	logStartOffset     int64 // of the fetching replica
-	highWatermark      int64 // that it knows, replica.Never where it does not tell (KIP-1166)
+	logStartOffset     int64 // the follower's
+	highWatermark      int64 // the follower's, or replica.Never if it sends none (KIP-1166)
 }
 
-// fetchSession is what a client does not have to say again with every fetch.
+// fetchSession holds the partitions that a client need not repeat in each fetch.
 type fetchSession struct {
 	id       int32
-	byID     bool // its partitions are named by topic id
-	follower bool // a broker's
-	// lastUsed and charged, its share of fetchSessions.weight, are guarded by
-	// fetchSessions.mu.
+	byID     bool // its partitions are named by topic ID
+	follower bool // it belongs to a broker
+	// sessionCache.mu guards lastUsed and charged, which is the session's share of
+	// sessionCache.weight.
 	lastUsed time.Time
 	charged  int
 
-	// mu guards what follows. Under it partitions are locked, which may be waiting for
-	// a disk: so not under fetchSessions.mu, or all fetches would wait for that.
+	// mu guards the following fields. Its holder locks partitions, which may be waiting for a disk.
+	// So it must not be taken under sessionCache.mu, or all fetches would wait for that disk.
 	mu     sync.Mutex
-	epoch  int32 // that the next request has to carry
+	epoch  int32 // expected in the next request
 	parts  map[fetchKey]*sessionPartition
 	weight int // of parts
-	// order is the ring of the partitions in the order in which they are read:
-	// one that gave records goes to the end, so that a small response limit
-	// starves nobody.
-	order      sessionPartition
-	quietParts // of a follower's
+	// order is a ring of the partitions in the order of reading. One that has returned records
+	// moves to the end, so that a small response limit starves none.
+	order        sessionPartition
+	watchedParts // only in a follower's session
 }
 
 // sessionPartition is one partition of a session.
 type sessionPartition struct {
-	key  fetchKey
-	want fetchWant
-	// name is the topic's name, once an image knew it.
+	key    fetchKey
+	params fetchParams
+	// name is the topic's name, once an image has had it.
 	name string
-	// What the client was told last; −1 makes the next answer name the partition.
+	// The values in the last response. −1 makes the next response include the partition.
 	highWatermark  int64
 	logStartOffset int64
 
 	prev, next *sessionPartition
-	// quiet: it is in the ring of those without news, and watched.
-	quiet bool
-	watch replica.Watch
+	// watched is set while the partition is in watchedParts.ring instead of order.
+	watched bool
+	watch   replica.Watch
 }
 
 func newFetchSession(id int32, run *fetchRun, now time.Time) *fetchSession {
@@ -93,18 +91,18 @@ func newFetchSession(id int32, run *fetchRun, now time.Time) *fetchSession {
 		epoch: nextFetchEpoch(initialFetchEpoch), parts: make(map[fetchKey]*sessionPartition, len(run.items)),
 	}
 	s.order.prev, s.order.next = &s.order, &s.order
-	s.quietParts.init(run, now)
+	s.watchedParts.init(run, now)
 	return s
 }
 
-// setLocked adds a partition at the end, or replaces what is wanted of it.
-func (s *fetchSession) setLocked(key fetchKey, want fetchWant) *sessionPartition {
+// setLocked adds a partition at the end, or replaces its parameters.
+func (s *fetchSession) setLocked(key fetchKey, params fetchParams) *sessionPartition {
 	if p, ok := s.parts[key]; ok {
-		p.want = want
-		s.wakeLocked(p)
+		p.params = params
+		s.unwatchLocked(p)
 		return p
 	}
-	p := &sessionPartition{key: key, want: want, name: key.name, highWatermark: -1, logStartOffset: -1}
+	p := &sessionPartition{key: key, params: params, name: key.name, highWatermark: -1, logStartOffset: -1}
 	s.parts[key] = p
 	s.weight += key.weight()
 	s.linkLastLocked(p)
@@ -125,12 +123,12 @@ func (s *fetchSession) forgetLocked(key fetchKey) {
 	if p, ok := s.parts[key]; ok {
 		delete(s.parts, key)
 		s.weight -= key.weight()
-		s.wakeLocked(p)
+		s.unwatchLocked(p)
 		s.unlinkLocked(p)
 	}
 }
 
-// moveLastLocked lets all others be read before p.
+// moveLastLocked moves p to the end of the reading order.
 func (s *fetchSession) moveLastLocked(p *sessionPartition) {
 	if p.next == &s.order || p.next == nil {
 		return // last already, or forgotten meanwhile
@@ -139,21 +137,21 @@ func (s *fetchSession) moveLastLocked(p *sessionPartition) {
 	s.linkLastLocked(p)
 }
 
-// toldLocked notes what the client is told and reports whether it has to be: an
-// incremental answer leaves out what has not changed.
-func (p *sessionPartition) toldLocked(r *fetchItem) bool {
-	told := r.size > 0 || r.err == nil && r.sent || r.fetched.Diverges ||
+// recordSentLocked records a partition's result, and reports whether an incremental response must
+// include it.
+func (p *sessionPartition) recordSentLocked(r *fetchItem) bool {
+	include := r.size > 0 || r.err == nil && r.redirected || r.fetched.Diverges ||
 		p.highWatermark != r.highWatermark() || p.logStartOffset != r.logStartOffset()
 	p.highWatermark, p.logStartOffset = r.highWatermark(), r.logStartOffset()
 	if r.err != nil {
-		p.highWatermark = -1 // so that the partition is named when the error is gone
-		told = true
+		p.highWatermark = -1 // so that the partition is included when the error ends
+		include = true
 	}
-	return told
+	return include
 }
 
-// update takes over what an incremental fetch adds, changes and forgets, and
-// lists the partitions to read. It returns the session's weight before and after.
+// update applies the additions, changes and removals of an incremental fetch, and lists the
+// partitions to read. It returns the session's weight before and after.
 func (s *fetchSession) update(run *fetchRun, req *kmsg.FetchRequest) (before, after int, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -167,7 +165,7 @@ func (s *fetchSession) update(run *fetchRun, req *kmsg.FetchRequest) (before, af
 	for i := range req.Topics {
 		t := &req.Topics[i]
 		for j := range t.Partitions {
-			s.setLocked(fetchKeyOf(t, j), fetchWantOf(&t.Partitions[j]))
+			s.setLocked(fetchKeyOf(t, j), fetchParamsOf(&t.Partitions[j]))
 		}
 	}
 	for i := range req.ForgottenTopics {
@@ -182,30 +180,30 @@ func (s *fetchSession) update(run *fetchRun, req *kmsg.FetchRequest) (before, af
 	}
 	s.epoch = nextFetchEpoch(s.epoch)
 	run.session, run.sessionEpoch = s, s.epoch
-	s.beginQuietLocked(run)
+	s.refreshWatchesLocked(run)
 	for p := s.order.next; p != &s.order; p = p.next {
-		run.items = append(run.items, fetchItem{key: p.key, want: p.want, name: p.name, cached: p})
+		run.items = append(run.items, fetchItem{key: p.key, params: p.params, name: p.name, cached: p})
 	}
 	return before, s.weight, nil
 }
 
-// finish marks the items that have not changed, which the answer leaves out.
+// finish marks the unchanged items, which the response omits.
 func (s *fetchSession) finish(run *fetchRun) (int32, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.epoch != run.sessionEpoch {
-		// The client gave this request up and sent another one meanwhile.
+		// The client has abandoned this request and sent another one.
 		return s.id, protocol.ErrInvalidFetchSessionEpoch
 	}
 	for i := range run.items {
 		it := &run.items[i]
 		it.cached.name = it.name
-		it.unchanged = !it.cached.toldLocked(it) && !(run.follower && it.missed())
+		it.unchanged = !it.cached.recordSentLocked(it) && !(run.follower && it.followerIsBehind())
 		if it.size > 0 {
 			s.moveLastLocked(it.cached)
 		}
 	}
-	s.letQuietLocked(run)
+	s.watchIdleLocked(run)
 	return s.id, nil
 }
 
@@ -213,8 +211,8 @@ func fetchKeyOf(t *kmsg.FetchRequestTopic, j int) fetchKey {
 	return fetchKey{id: t.TopicID, name: t.Topic, partition: t.Partitions[j].Partition}
 }
 
-func fetchWantOf(p *kmsg.FetchRequestTopicPartition) fetchWant {
-	return fetchWant{
+func fetchParamsOf(p *kmsg.FetchRequestTopicPartition) fetchParams {
+	return fetchParams{
 		offset:             p.FetchOffset,
 		maxBytes:           p.PartitionMaxBytes,
 		currentLeaderEpoch: protocol.LeaderEpoch(p.CurrentLeaderEpoch),

@@ -10,12 +10,12 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// fetchSessions is the session cache of a broker. It limits the number of
-// sessions and the partitions in all of them.
-type fetchSessions struct {
+// sessionCache holds a broker's fetch sessions. It limits their number, and the partitions in all
+// of them.
+type sessionCache struct {
 	slots      int // max.incremental.fetch.session.cache.slots
 	maxWeight  int
-	evictAfter time.Duration // idle for longer, a session makes room for a new one
+	evictAfter time.Duration // a session that is idle for longer can be evicted
 	newID      func() int32  // random, positive
 
 	mu     sync.Mutex // a leaf
@@ -23,22 +23,21 @@ type fetchSessions struct {
 	weight int // of all sessions
 }
 
-func newFetchSessions(slots, maxWeight int, evictAfter time.Duration) *fetchSessions {
-	return &fetchSessions{
+func newSessionCache(slots, maxWeight int, evictAfter time.Duration) *sessionCache {
+	return &sessionCache{
 		slots: slots, maxWeight: maxWeight, evictAfter: evictAfter, byID: make(map[int32]*fetchSession),
 		newID: func() int32 { return rand.Int32N(1<<31-2) + 1 },
 	}
 }
 
-// begin finds out what a Fetch is about and fills run's items with the
-// partitions to read. An error is one of the whole request.
-func (c *fetchSessions) begin(run *fetchRun, req *kmsg.FetchRequest, now time.Time) error {
+// begin fills run.items with the partitions to read. An error applies to the whole request.
+func (c *sessionCache) begin(run *fetchRun, req *kmsg.FetchRequest, now time.Time) error {
 	if req.SessionEpoch == initialFetchEpoch || req.SessionEpoch == finalFetchEpoch {
 		// A full fetch ends the session that it names.
 		if req.SessionID != noFetchSession {
 			c.remove(req.SessionID)
 		}
-		run.addWanted(req)
+		run.addPartitions(req)
 		run.wantsSession = req.SessionEpoch == initialFetchEpoch && req.Version >= 7
 		return nil
 	}
@@ -59,9 +58,8 @@ func (c *fetchSessions) begin(run *fetchRun, req *kmsg.FetchRequest, now time.Ti
 	return nil
 }
 
-// touch returns the session that an incremental fetch names, nil for none, and counts
-// it as used.
-func (c *fetchSessions) touch(id int32, now time.Time) *fetchSession {
+// touch returns a session, or nil, and marks it as used.
+func (c *sessionCache) touch(id int32, now time.Time) *fetchSession {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s := c.byID[id]
@@ -71,17 +69,17 @@ func (c *fetchSessions) touch(id int32, now time.Time) *fetchSession {
 	return s
 }
 
-func (c *fetchSessions) remove(id int32) {
+func (c *sessionCache) remove(id int32) {
 	c.mu.Lock()
 	s := c.byID[id]
 	c.dropLocked(s)
 	c.mu.Unlock()
-	s.endQuiet()
+	s.stopWatching()
 }
 
-// finish completes a fetch: it decides which items are answered, notes what the
-// client is told, and returns the session id to answer, 0 for none.
-func (c *fetchSessions) finish(run *fetchRun, now time.Time) (int32, error) {
+// finish selects the items for the response and records them in the session. It returns the session
+// ID for the response, which is 0 without a session.
+func (c *sessionCache) finish(run *fetchRun, now time.Time) (int32, error) {
 	switch {
 	case run.session != nil:
 		return run.session.finish(run)
@@ -91,8 +89,8 @@ func (c *fetchSessions) finish(run *fetchRun, now time.Time) (int32, error) {
 	return noFetchSession, nil
 }
 
-// create makes a session of what a full fetch asked for, if there is room.
-func (c *fetchSessions) create(run *fetchRun, now time.Time) int32 {
+// create makes a session from a full fetch, if there is room.
+func (c *sessionCache) create(run *fetchRun, now time.Time) int32 {
 	weight := 0
 	for i := range run.items {
 		weight += run.items[i].key.weight()
@@ -103,7 +101,7 @@ func (c *fetchSessions) create(run *fetchRun, now time.Time) int32 {
 	var evicted []*fetchSession
 	defer func() {
 		for _, s := range evicted {
-			s.endQuiet()
+			s.stopWatching()
 		}
 	}()
 	c.mu.Lock()
@@ -111,7 +109,7 @@ func (c *fetchSessions) create(run *fetchRun, now time.Time) int32 {
 	for len(c.byID) >= c.slots || c.weight+weight > c.maxWeight {
 		s := c.evictLocked(run.follower, now)
 		if s == nil {
-			return noFetchSession // the client goes on with full fetches
+			return noFetchSession // the client continues with full fetches
 		}
 		evicted = append(evicted, s)
 	}
@@ -122,24 +120,23 @@ func (c *fetchSessions) create(run *fetchRun, now time.Time) int32 {
 	s := newFetchSession(id, run, now)
 	for i := range run.items {
 		it := &run.items[i]
-		p := s.setLocked(it.key, it.want) // nobody else knows s yet
+		p := s.setLocked(it.key, it.params) // s is not shared yet
 		p.name = it.name
-		p.toldLocked(it)
+		p.recordSentLocked(it)
 	}
 	c.byID[id], s.charged = s, weight
 	c.weight += weight
 	return id
 }
 
-// evictLocked makes room for one session and returns the one that goes, nil where none
-// may: the least recently used one, if it has been idle for long. A follower also
-// displaces a consumer's that is not: sessions matter more to brokers, which fetch
-// many partitions for ever. Unlike Kafka we never take a session in use from a
-// consumer in favour of a larger one.
+// evictLocked evicts and returns the least recently used session that has been idle for evictAfter,
+// or nil. A follower can also evict a consumer's active session, because brokers fetch many
+// partitions permanently. Unlike Kafka, it never evicts an active session for a consumer's larger
+// one.
 //
-// It looks at all sessions: that is as many as there are slots, 1000 by default,
-// and only when they are all taken and another client comes.
-func (c *fetchSessions) evictLocked(forFollower bool, now time.Time) *fetchSession {
+// It scans all sessions, 1000 by default, but only when the cache is full and a client requests
+// another.
+func (c *sessionCache) evictLocked(forFollower bool, now time.Time) *fetchSession {
 	var victim *fetchSession
 	for _, s := range c.byID {
 		idle := now.Sub(s.lastUsed) > c.evictAfter
@@ -155,7 +152,7 @@ func (c *fetchSessions) evictLocked(forFollower bool, now time.Time) *fetchSessi
 }
 
 // dropLocked removes s, which may be nil, from the cache.
-func (c *fetchSessions) dropLocked(s *fetchSession) {
+func (c *sessionCache) dropLocked(s *fetchSession) {
 	if s != nil {
 		delete(c.byID, s.id)
 		c.weight -= s.charged
@@ -163,7 +160,7 @@ func (c *fetchSessions) dropLocked(s *fetchSession) {
 }
 
 // resize charges for a change in a session's weight, and reports whether it fits.
-func (c *fetchSessions) resize(s *fetchSession, by int) bool {
+func (c *sessionCache) resize(s *fetchSession, by int) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.byID[s.id] != s || c.weight+by > c.maxWeight {

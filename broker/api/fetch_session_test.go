@@ -17,18 +17,18 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// sessionWorld runs sessions without a broker: the answer for a partition is a
-// high watermark that the script sets, and records where it lies above the offset.
+// sessionWorld runs sessions without a broker. A script sets each partition's high watermark, and a
+// fetch below it returns records.
 type sessionWorld struct {
-	sessions *fetchSessions
+	sessions *sessionCache
 	now      time.Time
 	end      map[string]int64 // high watermark by "topic-partition"
-	broken   map[string]bool  // partitions that answer an error
+	broken   map[string]bool  // partitions that return an error
 }
 
 func newSessionWorld(slots int) *sessionWorld {
 	w := &sessionWorld{
-		sessions: newFetchSessions(slots, 100, 2*time.Minute), now: time.Unix(0, 0),
+		sessions: newSessionCache(slots, 100, 2*time.Minute), now: time.Unix(0, 0),
 		end: map[string]int64{}, broken: map[string]bool{},
 	}
 	next := int32(0)
@@ -36,8 +36,8 @@ func newSessionWorld(slots int) *sessionWorld {
 	return w
 }
 
-// fetch runs one request through the sessions and returns what is answered, in
-// order, and the session id.
+// fetch passes one request through the cache. It returns the session ID and the partitions of the
+// response.
 func (w *sessionWorld) fetch(req *kmsg.FetchRequest, follower bool) (int32, []string, error) {
 	run := &fetchRun{byID: req.Version >= 13, follower: follower}
 	if err := w.sessions.begin(run, req, w.now); err != nil {
@@ -50,24 +50,24 @@ func (w *sessionWorld) fetch(req *kmsg.FetchRequest, follower bool) (int32, []st
 	if err != nil {
 		return id, nil, err
 	}
-	var told []string
+	var sent []string
 	for i := range run.items {
 		it := &run.items[i]
 		if it.unchanged {
 			continue
 		}
-		said := fmt.Sprintf("%s-%d", it.key.name, it.key.partition)
+		text := fmt.Sprintf("%s-%d", it.key.name, it.key.partition)
 		switch {
 		case it.err != nil:
-			said += ":error"
+			text += ":error"
 		case it.size > 0:
-			said += fmt.Sprintf(":%d..%d", it.want.offset, it.fetched.HighWatermark)
+			text += fmt.Sprintf(":%d..%d", it.params.offset, it.fetched.HighWatermark)
 		default:
-			said += fmt.Sprintf(":hw=%d", it.fetched.HighWatermark)
+			text += fmt.Sprintf(":hw=%d", it.fetched.HighWatermark)
 		}
-		told = append(told, said)
+		sent = append(sent, text)
 	}
-	return id, told, nil
+	return id, sent, nil
 }
 
 func (w *sessionWorld) read(it *fetchItem) {
@@ -77,7 +77,7 @@ func (w *sessionWorld) read(it *fetchItem) {
 		return
 	}
 	it.fetched = replica.Fetched{HighWatermark: w.end[name]}
-	if it.want.offset < w.end[name] {
+	if it.params.offset < w.end[name] {
 		it.size = 1
 	}
 }
@@ -138,11 +138,11 @@ func (w *sessionWorld) runFetch(t *testing.T, d *datadriven.TestData) string {
 		p.Partition, p.FetchOffset = int32(parseInt(t, partition)), parseInt(t, offset)
 		req.Topics = append(req.Topics, kmsg.FetchRequestTopic{Topic: topic, Partitions: []kmsg.FetchRequestTopicPartition{p}})
 	}
-	session, told, err := w.fetch(req, d.HasArg("follower"))
+	session, sent, err := w.fetch(req, d.HasArg("follower"))
 	if err != nil {
 		return fmt.Sprintf("%s, session %d\n", protocol.CodeOf(err), session)
 	}
-	return fmt.Sprintf("session %d: %s\n", session, strings.Join(told, " "))
+	return fmt.Sprintf("session %d: %s\n", session, strings.Join(sent, " "))
 }
 
 func parseInt(t *testing.T, s string) int64 {
@@ -153,15 +153,14 @@ func parseInt(t *testing.T, s string) int64 {
 	return n
 }
 
-// TestSessionAgainstModel compares incremental answers with a model that
-// remembers what the client was told: nothing that changed may be left out, and
-// nothing that did not may be said.
+// TestSessionAgainstModel compares incremental responses with a model of what the client has
+// received. A response must include exactly the changed partitions.
 func TestSessionAgainstModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := newSessionWorld(10)
 		const partitions = 4
 		offsets := map[int32]int64{}
-		told := map[string]string{}
+		sent := map[string]string{}
 		session, epoch := int32(0), int32(0)
 		for range rapid.IntRange(1, 15).Draw(t, "steps") {
 			for p := range int32(partitions) {
@@ -195,15 +194,15 @@ func TestSessionAgainstModel(t *testing.T) {
 				switch {
 				case offset < w.end[name]:
 					want = append(want, fmt.Sprintf("%s:%d..%s", name, offset, hw))
-				case told[name] != hw:
+				case sent[name] != hw:
 					want = append(want, fmt.Sprintf("%s:hw=%s", name, hw))
 				}
-				told[name] = hw
+				sent[name] = hw
 			}
 			slices.Sort(got)
 			slices.Sort(want)
 			if !slices.Equal(got, want) {
-				t.Fatalf("told %v, want %v", got, want)
+				t.Fatalf("sent %v, want %v", got, want)
 			}
 			session, epoch = id, nextFetchEpoch(epoch)
 		}
@@ -221,8 +220,8 @@ func sessionFetch(id, epoch int32, topic string, partitions int32) *kmsg.FetchRe
 func TestPartitionsOfAllSessionsAreLimited(t *testing.T) {
 	w := newSessionWorld(10) // and 100 partitions
 	first, _, _ := w.fetch(sessionFetch(0, 0, "a", 60), false)
-	if id, told, err := w.fetch(sessionFetch(0, 0, "b", 60), false); first == 0 || id != 0 || len(told) != 60 || err != nil {
-		t.Errorf("beyond the limit: session %d, %d partitions, %v; want a full response without a session", id, len(told), err)
+	if id, sent, err := w.fetch(sessionFetch(0, 0, "b", 60), false); first == 0 || id != 0 || len(sent) != 60 || err != nil {
+		t.Errorf("beyond the limit: session %d, %d partitions, %v; want a full response without a session", id, len(sent), err)
 	}
 	if _, _, err := w.fetch(sessionFetch(first, 1, "c", 40), false); err != nil {
 		t.Errorf("growing to the limit: %v", err)

@@ -16,17 +16,17 @@ import (
 	"github.com/klamm/klamm/protocol/server"
 )
 
-// fetchedPartition is the answer for the only partition.
+// fetchedPartition sends a fetch, and returns the only partition of the response.
 func (w *dataWorld) fetchedPartition(req *kmsg.FetchRequest) *kmsg.FetchResponseTopicPartition {
 	w.t.Helper()
-	resp := w.ask(req).(*kmsg.FetchResponse)
+	resp := w.call(req).(*kmsg.FetchResponse)
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		w.t.Fatalf("answer %+v", resp)
+		w.t.Fatalf("response %+v", resp)
 	}
 	return &resp.Topics[0].Partitions[0]
 }
 
-// fetchBatch is the first batch of an answer.
+// fetchBatch sends a fetch, and returns the first batch of the response.
 func (w *dataWorld) fetchBatch(req *kmsg.FetchRequest) batch.Batch {
 	w.t.Helper()
 	b, _, err := batch.Next(w.fetchedPartition(req).RecordBatches)
@@ -36,8 +36,8 @@ func (w *dataWorld) fetchBatch(req *kmsg.FetchRequest) batch.Batch {
 	return b
 }
 
-// describeFetched says what is in an answer: base offsets, and the three offsets
-// of the partition.
+// describeFetched prints a partition's error, the base offsets of its batches, and its three
+// offsets.
 func describeFetched(p *kmsg.FetchResponseTopicPartition) string {
 	bases := []int64{}
 	for rest := p.RecordBatches; len(rest) > 0; {
@@ -70,7 +70,7 @@ func TestFetchVersions(t *testing.T) {
 	}
 }
 
-func TestFetchAnswers(t *testing.T) {
+func TestFetchResponses(t *testing.T) {
 	w := newDataWorld(t)
 	w.topic("t", 1, 1)
 	w.mustProduce("t", 3)
@@ -133,15 +133,14 @@ func TestFetchAnswers(t *testing.T) {
 	}
 }
 
-// TestFetchLimits: the first batch of an answer comes whole, and everything else
-// within the limits.
+// Only the first batch of a response may exceed the limits.
 func TestFetchLimits(t *testing.T) {
 	w := newDataWorld(t)
 	w.topic("t", 1, 2)
 	for _, partition := range []int32{0, 0, 1} {
 		req := produceRequest(13, acksOne, "t", plainBatch(100))
 		req.Topics[0].Partitions[0].Partition = partition
-		w.ask(req)
+		w.call(req)
 	}
 	size := int32(len(plainBatch(100)))
 	for _, tc := range []struct{ max, partition, first, second int32 }{
@@ -160,7 +159,7 @@ func TestFetchLimits(t *testing.T) {
 		second := req.Topics[0].Partitions[0]
 		second.Partition = 1
 		req.Topics[0].Partitions = append(req.Topics[0].Partitions, second)
-		got := w.ask(req).(*kmsg.FetchResponse).Topics[0].Partitions
+		got := w.call(req).(*kmsg.FetchResponse).Topics[0].Partitions
 		if a, b := int32(len(got[0].RecordBatches))/size, int32(len(got[1].RecordBatches))/size; a != tc.first || b != tc.second {
 			t.Errorf("limits %d and %d: %d and %d batches, want %d and %d", tc.max, tc.partition, a, b, tc.first, tc.second)
 		}
@@ -183,34 +182,34 @@ func TestFetchListedTwice(t *testing.T) {
 				req.Topics[0].Partitions = append(req.Topics[0].Partitions, none)
 			}
 		}
-		resp := w.ask(req).(*kmsg.FetchResponse)
+		resp := w.call(req).(*kmsg.FetchResponse)
 		if got := describeFetched(&resp.Topics[0].Partitions[0]); got != "NONE [] hw=1 lso=1 start=0" {
-			t.Errorf("answer %s", got)
+			t.Errorf("response %s", got)
 		}
 	}
 }
 
-// TestFetchWaits: when a fetch is answered (procedure 8).
+// TestFetchWaits checks when a fetch ends.
 func TestFetchWaits(t *testing.T) {
 	for _, tc := range []struct {
 		name             string
 		maxWait          int32 // ms
 		minBytes         int32
 		offset           int64
-		nothing          bool // asked for
+		nothing          bool // the request has no partition
 		want             time.Duration
 		appendAt, lostAt time.Duration
 	}{
 		{name: "no wait allowed", maxWait: 0, minBytes: 100, want: 0},
 		{name: "negative wait", maxWait: -1, minBytes: 1, want: 0},
 		{name: "no bytes wanted", maxWait: 5000, minBytes: 0, want: 0},
-		{name: "nothing asked for", maxWait: 5000, minBytes: 1, nothing: true, want: 0},
+		{name: "no partition", maxWait: 5000, minBytes: 1, nothing: true, want: 0},
 		{name: "an error", maxWait: 5000, minBytes: 1, offset: 9, want: 0},
 		{name: "until the deadline", maxWait: 700, minBytes: 1, want: 700 * time.Millisecond},
 		{name: "until a record comes", maxWait: 5000, minBytes: 1, appendAt: time.Second, want: time.Second},
 		{name: "until enough come", maxWait: 5000, minBytes: 150, appendAt: time.Second, want: 2 * time.Second},
 		{name: "until too few have come", maxWait: 2500, minBytes: 100_000, appendAt: time.Second, want: 2500 * time.Millisecond},
-		{name: "until the leader is another", maxWait: 5000, minBytes: 1, lostAt: time.Second, want: time.Second},
+		{name: "until the leader changes", maxWait: 5000, minBytes: 1, lostAt: time.Second, want: time.Second},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -234,9 +233,9 @@ func TestFetchWaits(t *testing.T) {
 					req.Topics = nil
 				}
 				begin := time.Now()
-				resp := w.ask(req).(*kmsg.FetchResponse)
+				resp := w.call(req).(*kmsg.FetchResponse)
 				if got := time.Since(begin); got != tc.want {
-					t.Errorf("answered after %v, want %v", got, tc.want)
+					t.Errorf("responded after %v, want %v", got, tc.want)
 				}
 				switch {
 				case tc.nothing:
@@ -266,13 +265,12 @@ func TestFetchCancelled(t *testing.T) {
 		begin := time.Now()
 		a := complete(ctx, w.fetch.Handle(ctx, w.request(req)))
 		if !errors.Is(a.Close, context.DeadlineExceeded) || time.Since(begin) != time.Second {
-			t.Errorf("answer %+v after %v", a, time.Since(begin))
+			t.Errorf("response %+v after %v", a, time.Since(begin))
 		}
 	})
 }
 
-// TestFetchFromNewLeader: who takes this broker for the leader is told where it is,
-// from v16 on (KIP-951).
+// From v16 on, the response to a fetch from a former leader names the new one (KIP-951).
 func TestFetchFromNewLeader(t *testing.T) {
 	w := newDataWorld(t)
 	id := w.topic("t", 1, 1, 1, 2)
@@ -280,32 +278,32 @@ func TestFetchFromNewLeader(t *testing.T) {
 	for _, version := range []int16{15, 16} {
 		req := fetchRequest(version, "t", 0)
 		req.Topics[0].Partitions[0].CurrentLeaderEpoch = 0
-		resp := w.ask(req).(*kmsg.FetchResponse)
+		resp := w.call(req).(*kmsg.FetchResponse)
 		p := &resp.Topics[0].Partitions[0]
 		if protocol.Error(p.ErrorCode) != protocol.ErrFencedLeaderEpoch {
 			t.Fatalf("version %d: %+v", version, p)
 		}
-		told := p.CurrentLeader.LeaderID == 2 && p.CurrentLeader.LeaderEpoch == 1 && len(resp.Brokers) == 1 && resp.Brokers[0].Host == "two"
-		if told != (version >= 16) {
+		named := p.CurrentLeader.LeaderID == 2 && p.CurrentLeader.LeaderEpoch == 1 && len(resp.Brokers) == 1 && resp.Brokers[0].Host == "two"
+		if named != (version >= 16) {
 			t.Errorf("version %d: leader %+v at %+v", version, p.CurrentLeader, resp.Brokers)
 		}
 	}
 }
 
-// TestSessionOfRecreatedTopic: a session by id is told what became of its topic.
+// A session that uses topic IDs reports the deletion and the recreation of its topic.
 func TestSessionOfRecreatedTopic(t *testing.T) {
 	w := newDataWorld(t)
 	first := w.topic("t", 1, 1)
 	w.mustProduce("t", 1)
 	req := fetchRequest(13, "t", 1)
 	req.SessionEpoch = 0
-	session := w.ask(req).(*kmsg.FetchResponse).SessionID
+	session := w.call(req).(*kmsg.FetchResponse).SessionID
 	next := func() protocol.Error {
 		t.Helper()
 		req.SessionEpoch++
 		again := kmsg.NewPtrFetchRequest()
 		again.Version, again.SessionID, again.SessionEpoch = 13, session, req.SessionEpoch
-		resp := w.ask(again).(*kmsg.FetchResponse)
+		resp := w.call(again).(*kmsg.FetchResponse)
 		if len(resp.Topics) == 0 {
 			return protocol.None
 		}
@@ -320,18 +318,18 @@ func TestSessionOfRecreatedTopic(t *testing.T) {
 	}
 	w.topic("t", 2, 1)
 	if code := next(); code != protocol.ErrInconsistentTopicID {
-		t.Errorf("created anew: %v", code)
+		t.Errorf("recreated: %v", code)
 	}
 }
 
-// TestFetchReleases: a parked or refused fetch holds no file of a segment.
+// A parked fetch holds no segment file.
 func TestFetchReleases(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newDataWorld(t)
 		w.topic("t", 1, 1)
 		w.mustProduce("t", 1)
 		run := w.fetch.newRun(fetchRequest(12, "t", 0), w.request(fetchRequest(12, "t", 0)))
-		run.addWanted(fetchRequest(12, "t", 0))
+		run.addPartitions(fetchRequest(12, "t", 0))
 		w.fetch.resolve(run)
 		run.read()
 		if run.items[0].fetched.Records == nil {
@@ -344,7 +342,7 @@ func TestFetchReleases(t *testing.T) {
 		if run.items[0].fetched.Records != nil {
 			t.Error("the parked fetch holds what it read")
 		}
-		w.mustProduce("t", 1) // too little: it reads, and parks again
+		w.mustProduce("t", 1) // too little, so the fetch reads and parks again
 		for _, p := range (<-answer).Parts {
 			if p.Region != nil {
 				p.Region.Release() // panics if it was released before
@@ -353,7 +351,7 @@ func TestFetchReleases(t *testing.T) {
 	})
 }
 
-// TestFetchAllocations: what a fetch costs does not depend on its records.
+// A fetch's allocations do not depend on its records.
 func TestFetchAllocations(t *testing.T) {
 	w := newDataWorld(t)
 	w.topic("few", 1, 1)

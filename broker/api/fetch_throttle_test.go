@@ -13,8 +13,7 @@ import (
 	"github.com/klamm/klamm/quota"
 )
 
-// throttledWorld has topics that broker 2 has to catch up with, of which "moving" is
-// held to a rate.
+// throttledWorld has two topics whose ISR lacks broker 2. The topic "moving" is throttled.
 func throttledWorld(t *testing.T, bytesPerSecond int64) *dataWorld {
 	w := newDataWorld(t)
 	rate := quota.NewRate(11, time.Second)
@@ -33,11 +32,11 @@ func throttledWorld(t *testing.T, bytesPerSecond int64) *dataWorld {
 	return w
 }
 
-// fetched is how many bytes of a topic a fetch brings, and how long it was held.
+// fetched returns how many bytes of a topic a fetch gets, and how long it takes.
 func (w *dataWorld) fetched(req *kmsg.FetchRequest, topic string) (size int, took time.Duration) {
 	w.t.Helper()
 	begin := time.Now()
-	resp := w.ask(req).(*kmsg.FetchResponse)
+	resp := w.call(req).(*kmsg.FetchResponse)
 	for _, got := range resp.Topics {
 		if got.TopicID == worldTopicID(topic, 1) {
 			size += len(got.Partitions[0].RecordBatches)
@@ -46,9 +45,8 @@ func (w *dataWorld) fetched(req *kmsg.FetchRequest, topic string) (size int, too
 	return size, time.Since(begin)
 }
 
-// A follower that moves is held to its rate: its fetch ends when the rate has some
-// left, or with nothing, and then it comes again. Others' records and consumers go on
-// (B185 of package integration/regressions).
+// A throttled follower's fetch ends when the rate allows more, or empty at its deadline. Other
+// topics and consumers are not throttled (regression B185).
 func TestFetchThrottled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := throttledWorld(t, 100)
@@ -58,7 +56,7 @@ func TestFetchThrottled(t *testing.T) {
 			t.Fatalf("the first fetch brings %d bytes after %v", size, took)
 		}
 
-		// Its fetch is held as if there was nothing, and brings what there is elsewhere.
+		// The fetch waits as if the topic had no records, but returns those of other topics.
 		if size, took := w.fetched(follower(), "moving"); size != 0 || took != 500*time.Millisecond {
 			t.Errorf("held, a fetch brings %d bytes after %v", size, took)
 		}
@@ -75,7 +73,7 @@ func TestFetchThrottled(t *testing.T) {
 			t.Errorf("a consumer gets %d bytes after %v", size, took)
 		}
 
-		// When the rate has some left the fetch ends at once.
+		// The fetch ends as soon as the rate allows more.
 		time.Sleep(w.fetch.cfg.Throttle.Wait() - 100*time.Millisecond)
 		if size, took := w.fetched(followerFetch("moving"), "moving"); size == 0 || (took-100*time.Millisecond).Abs() > time.Millisecond {
 			t.Errorf("then it brings %d bytes after %v", size, took)
@@ -83,7 +81,7 @@ func TestFetchThrottled(t *testing.T) {
 	})
 }
 
-// Who is in sync is not held, and does not use up the rate.
+// An in-sync follower is not throttled, and does not use up the rate.
 func TestFetchInSyncNotThrottled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := throttledWorld(t, 1)

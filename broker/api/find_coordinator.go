@@ -15,22 +15,21 @@ import (
 	"github.com/klamm/klamm/protocol/server"
 )
 
-// The kinds of coordinator that FindCoordinator is asked for.
+// The coordinator types of FindCoordinator.
 const (
 	groupCoordinator       int8 = 0
 	transactionCoordinator int8 = 1
 	shareCoordinator       int8 = 2 // from v6 on
 )
 
-// Kafka's texts of the codes that FindCoordinator answers.
+// Kafka's messages for the error codes of FindCoordinator.
 const (
 	notAvailableText = "The coordinator is not available."
 	noErrorText      = "NONE"
 )
 
-// internalTopicWait is how long FindCoordinator waits for a topic of coordinators
-// that it has had created. Kafka does not wait: its clients are told that there
-// is no coordinator, and come again after a while.
+// internalTopicWait is how long FindCoordinator waits for the creation of a coordinator's topic.
+// Kafka does not wait, so its clients get COORDINATOR_NOT_AVAILABLE and back off.
 const internalTopicWait = 3 * time.Second
 
 // findCoordinator names the leader of the partition that a key belongs to. It creates the
@@ -38,29 +37,30 @@ const internalTopicWait = 3 * time.Second
 func (a *Admin) findCoordinator(ctx context.Context, req *server.Request) server.Answer {
 	body := req.Body.(*kmsg.FindCoordinatorRequest)
 	listener, topic := req.Conn.Listener, a.coordinatorTopic(ctx, body)
-	answer := func() server.Answer { return server.Answer{Response: a.coordinators(body, topic, listener)} }
+	respond := func() server.Answer { return server.Answer{Response: a.coordinators(body, topic, listener)} }
 	if topic == "" || a.InternalTopics == nil || body.Version >= 4 && len(body.CoordinatorKeys) == 0 {
-		return answer()
+		return respond()
 	}
 	if _, ok := a.Image().Topic(topic); ok {
-		return answer()
+		return respond()
 	}
 	names := []string{topic}
 	expected := a.expect(true, false, names)
 	a.InternalTopics.Add(names, controllerclient.Origin{Self: true}) // the client need not be allowed to create it
 	if expected == nil {
-		return answer()
+		return respond()
 	}
 	deadline := req.Received.Add(internalTopicWait)
 	return closing(expected, server.Answer{Wait: func(ctx context.Context) server.Answer {
 		ctx, cancel := context.WithDeadline(ctx, deadline)
 		defer cancel()
 		_ = expected.Wait(ctx, names) // otherwise the client retries, and the creation has logged why
-		return answer()
+		return respond()
 	}})
 }
 
-// coordinatorTopic returns the topic of the coordinators that are asked for, or "" if there are none.
+// coordinatorTopic returns the topic of the requested coordinator type, or "" if that type is
+// unavailable.
 func (a *Admin) coordinatorTopic(ctx context.Context, req *kmsg.FindCoordinatorRequest) string {
 	switch kind := coordinatorKind(req); {
 	case kind == groupCoordinator:
@@ -73,7 +73,7 @@ func (a *Admin) coordinatorTopic(ctx context.Context, req *kmsg.FindCoordinatorR
 	return ""
 }
 
-// coordinatorKind is the kind that is asked for: v0 knows groups alone.
+// coordinatorKind returns the requested coordinator type. v0 supports only groups.
 func coordinatorKind(req *kmsg.FindCoordinatorRequest) int8 {
 	if req.Version == 0 {
 		return groupCoordinator
@@ -103,7 +103,7 @@ func (a *Admin) coordinators(req *kmsg.FindCoordinatorRequest, topic, listener s
 	for _, key := range req.CoordinatorKeys {
 		c := kmsg.NewFindCoordinatorResponseCoordinator()
 		c.Key, c.NodeID, c.Port = key, -1, -1
-		// Texts are Kafka's: empty, but for a kind that it can not make out.
+		// As in Kafka, the message is empty except for an unknown type.
 		text := ""
 		c.ErrorMessage = &text
 		shareKey, isShareKey := sharestate.ParseKey(key)

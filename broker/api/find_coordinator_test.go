@@ -73,16 +73,16 @@ func TestFindCoordinator(t *testing.T) {
 	}
 }
 
-func TestFindCoordinatorAnswersEveryKey(t *testing.T) {
+func TestFindCoordinatorHasAResultForEveryKey(t *testing.T) {
 	req := kmsg.NewPtrFindCoordinatorRequest()
 	req.Version, req.CoordinatorKeys = 4, []string{"a", "b", "a"}
 	a := &Admin{Image: imageFunc(metadata.Empty())}
 	if n := len(a.coordinators(req, "", "PLAINTEXT").Coordinators); n != 3 {
-		t.Errorf("%d answers to 3 keys", n)
+		t.Errorf("%d results for 3 keys", n)
 	}
 	req.CoordinatorKeys = nil
 	if n := len(a.coordinators(req, "", "PLAINTEXT").Coordinators); n != 0 {
-		t.Errorf("%d answers to no key", n)
+		t.Errorf("%d results for no key", n)
 	}
 }
 
@@ -123,7 +123,7 @@ func TestInitProducerID(t *testing.T) {
 		a := &Admin{ProducerIDs: &ids{err: test.err}, Log: zerolog.Nop()}
 		req := kmsg.NewPtrInitProducerIDRequest()
 		req.Version, req.TransactionalID, req.ProducerID, req.ProducerEpoch = test.version, test.txn, test.id, test.epoch
-		resp := ask(t.Context(), a.initProducerID, req).(*kmsg.InitProducerIDResponse)
+		resp := call(t.Context(), a.initProducerID, req).(*kmsg.InitProducerIDResponse)
 		if got := fmt.Sprint(protocol.Error(resp.ErrorCode), resp.ProducerID, resp.ProducerEpoch); got != test.want || resp.Version != test.version {
 			t.Errorf("v%d: got %s, want %s", test.version, got, test.want)
 		}

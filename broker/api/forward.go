@@ -15,14 +15,14 @@ import (
 	"github.com/klamm/klamm/protocol/server"
 )
 
-// minForward is the least time that the controller is given to answer. A client
-// whose timeout is over when it asks still wants to be told so.
+// minForward is the controller's minimum time to respond. A client with a zero or negative timeout
+// still expects a result.
 const minForward = time.Second
 
 // forward sends a request to the controller, which has the client's timeout to respond. done,
 // which may be nil, sees the response before the client does; its context ends with the timeout.
 func (a *Admin) forward(req *server.Request, timeout time.Duration, done func(ctx context.Context, resp kmsg.Response)) server.Answer {
-	// Wrapped here, as the request's bytes are gone when this returns.
+	// Wrap the request now, because its frame is reused after this function returns.
 	wrapped := controllerclient.Wrap(req.Body, origin(req))
 	deadline := req.Received.Add(max(timeout, minForward))
 	return server.Answer{Wait: func(conn context.Context) server.Answer {
@@ -31,8 +31,8 @@ func (a *Admin) forward(req *server.Request, timeout time.Duration, done func(ct
 		resp, err := a.Forward.Forward(ctx, wrapped)
 		if err != nil {
 			if conn.Err() != nil {
-				// The node stops. What became of the request nobody knows, and no
-				// code says so.
+				// The node is shutting down. The outcome is unknown, and no error code expresses
+				// that.
 				return server.Answer{Close: fmt.Errorf("%s was forwarded: %w", kmsg.NameForKey(req.Key), conn.Err())}
 			}
 			if ctx.Err() == nil || protocol.CodeOf(err) == protocol.ErrUnknownServerError {
@@ -87,7 +87,7 @@ func (a *Admin) catchUp(ctx context.Context) {
 	}
 }
 
-// origin says who sent a request, for the controller to authorize and log.
+// origin identifies a request's sender, so that the controller can authorize and log it.
 func origin(req *server.Request) controllerclient.Origin {
 	kind, name, _ := strings.Cut(req.Conn.Principal, ":")
 	return controllerclient.Origin{
@@ -96,8 +96,7 @@ func origin(req *server.Request) controllerclient.Origin {
 	}
 }
 
-// hostBytes returns an address as InetAddress.getAddress does: 4 bytes where 4
-// are enough.
+// hostBytes encodes an address like InetAddress.getAddress, which uses 4 bytes for IPv4.
 func hostBytes(addr net.Addr) []byte {
 	tcp, ok := addr.(*net.TCPAddr)
 	if !ok {

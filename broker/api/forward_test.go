@@ -18,11 +18,11 @@ import (
 	"github.com/klamm/klamm/protocol/server"
 )
 
-// controller answers what is forwarded to it.
+// controller is a fake that responds to forwarded requests after a delay.
 type controller struct {
-	takes  time.Duration
-	err    error
-	answer func() kmsg.Response
+	takes   time.Duration
+	err     error
+	respond func() kmsg.Response
 }
 
 func (c *controller) Forward(ctx context.Context, _ *controllerclient.Forwarded) (kmsg.Response, error) {
@@ -36,10 +36,10 @@ func (c *controller) Forward(ctx context.Context, _ *controllerclient.Forwarded)
 	if c.err != nil {
 		return nil, c.err
 	}
-	return c.answer(), nil
+	return c.respond(), nil
 }
 
-// expectations notes what is waited for, and lets it come after a while.
+// expectations records the calls to an Expectation, whose Wait returns after a delay.
 type expectations struct {
 	takes time.Duration
 
@@ -107,8 +107,8 @@ func deletedTopics(results ...any) kmsg.Response {
 	return resp
 }
 
-// A creation is answered when this broker serves what was created, a deletion
-// when it does not any more, and both when the client's time is up.
+// CreateTopics and DeleteTopics respond once this broker has applied the change, or at the client's
+// timeout.
 func TestTopicChangesAreAwaited(t *testing.T) {
 	const ok, exists = protocol.None, protocol.ErrTopicAlreadyExists
 	id := [16]byte{4}
@@ -125,7 +125,7 @@ func TestTopicChangesAreAwaited(t *testing.T) {
 		name   string
 		req    kmsg.Request
 		answer kmsg.Response
-		slow   time.Duration // how long this broker needs
+		slow   time.Duration // how long this broker takes to apply the change
 		want   string
 		took   time.Duration
 	}{
@@ -143,15 +143,15 @@ func TestTopicChangesAreAwaited(t *testing.T) {
 			img := parseImage(t, "topic four id=4\ntopic a id=1")
 			a := &Admin{
 				Image: imageFunc(img), Log: zerolog.Nop(), ExpectTopics: e.expect,
-				Forward: &controller{takes: 2 * time.Millisecond, answer: func() kmsg.Response { return test.answer }},
+				Forward: &controller{takes: 2 * time.Millisecond, respond: func() kmsg.Response { return test.answer }},
 			}
 			handle := a.createTopics
 			if test.req.Key() == int16(kmsg.DeleteTopics) {
 				handle = a.deleteTopics
 			}
 			begin := time.Now()
-			if resp := ask(t.Context(), handle, test.req); resp != test.answer {
-				t.Errorf("%s: got %v, want the controller's answer", test.name, resp)
+			if resp := call(t.Context(), handle, test.req); resp != test.answer {
+				t.Errorf("%s: got %v, want the controller's response", test.name, resp)
 			}
 			if took := time.Since(begin); took != test.took {
 				t.Errorf("%s: took %v, want %v", test.name, took, test.took)
@@ -163,8 +163,8 @@ func TestTopicChangesAreAwaited(t *testing.T) {
 	}
 }
 
-// A node that stops closes the connection of who waits for the controller: what
-// becomes of the request is not known, and no code says that.
+// A shutdown closes the connection of a forwarded request, because no error code means "outcome
+// unknown".
 func TestForwardingEndsWithTheConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := &Admin{Image: imageFunc(metadata.Empty()), Log: zerolog.Nop(), Forward: &controller{takes: time.Hour}}
@@ -189,13 +189,13 @@ func TestForwardingEndsWithTheConnection(t *testing.T) {
 				answer = answer.Wait(ctx)
 			}
 			if answer.Close == nil || answer.Response != nil {
-				t.Errorf("%s: answer is %+v, want the end of the connection", kmsg.NameForKey(test.body.Key()), answer)
+				t.Errorf("%s: got %+v, want the end of the connection", kmsg.NameForKey(test.body.Key()), answer)
 			}
 		}
 	})
 }
 
-// Without a controller every topic gets the reason, in time.
+// Without a controller, a request fails at its timeout.
 func TestForwardingFails(t *testing.T) {
 	id := [16]byte{4}
 	deletion := kmsg.NewPtrDeleteTopicsRequest()
@@ -225,7 +225,7 @@ func TestForwardingFails(t *testing.T) {
 					continue
 				}
 				begin := time.Now()
-				resp := ask(t.Context(), served.Handle, test.req)
+				resp := call(t.Context(), served.Handle, test.req)
 				if code := protocol.Error(test.code(resp)); code != test.want {
 					t.Errorf("%s: got %v, want %v", test.name, code, test.want)
 				}
@@ -233,7 +233,7 @@ func TestForwardingFails(t *testing.T) {
 					t.Errorf("%s: took %v, want %v", test.name, took, test.took)
 				}
 				if resp.GetVersion() != test.req.GetVersion() {
-					t.Errorf("%s: answer in version %d", test.name, resp.GetVersion())
+					t.Errorf("%s: response in version %d", test.name, resp.GetVersion())
 				}
 			}
 		})

@@ -31,7 +31,7 @@ func (d description[G]) serve(h *Groups, req *server.Request) server.Answer {
 	names, byName := distinct(d.names), make(map[string]G)
 	return h.each(names,
 		func(i int) any { return group.DescribeModern{Group: names[i], Type: d.kind} },
-		func(i int, answer any, err error) {
+		func(i int, reply any, err error) {
 			if names[i] == "" {
 				err = protocol.ErrInvalidGroupID
 			}
@@ -43,8 +43,8 @@ func (d description[G]) serve(h *Groups, req *server.Request) server.Answer {
 			if d.wantsOperations {
 				operations = shared.AuthorizedOperations(req, shared.GroupOperations, kmsg.ACLResourceTypeGroup, names[i])
 			}
-			d.complete(answer.(*G), operations)
-			byName[names[i]] = *answer.(*G)
+			d.complete(reply.(*G), operations)
+			byName[names[i]] = *reply.(*G)
 		},
 		func() kmsg.Response {
 			for _, name := range d.names {

@@ -41,19 +41,20 @@ func refuseRequest(body kmsg.Request, err error) kmsg.Response {
 	return refusal.Response(body, int16(protocol.CodeOf(err)), protocol.MessageOf(err))
 }
 
-// heartbeatOf submits the event of a heartbeat, unless its protocol is off or its form is invalid.
-func (h *Groups) heartbeatOf(body kmsg.Request, kind, name string, invalid error, event any, respond func(context.Context, any) kmsg.Response) server.Answer {
+// submitHeartbeat submits the event of a heartbeat, unless its protocol is disabled or the request
+// is invalid.
+func (h *Groups) submitHeartbeat(body kmsg.Request, kind, name string, invalid error, event any, respond func(context.Context, any) kmsg.Response) server.Answer {
 	img := h.images.Image()
 	for _, err := range []error{h.checkEnabled(img, kind), invalid} {
 		if err != nil {
 			return server.Answer{Response: refuseRequest(body, err)}
 		}
 	}
-	return h.settleWith(h.submit(img, name, event), func(ctx context.Context, answer any, err error) kmsg.Response {
+	return h.respondAfterContext(h.submit(img, name, event), func(ctx context.Context, reply any, err error) kmsg.Response {
 		if err != nil {
 			return refuseRequest(body, err)
 		}
-		resp := respond(ctx, answer)
+		resp := respond(ctx, reply)
 		resp.SetVersion(body.GetVersion())
 		return resp
 	})
@@ -63,17 +64,17 @@ func clientOf(req *server.Request) group.Client {
 	return group.Client{ID: req.ClientID, Host: javaHost(req.Conn.RemoteAddr)}
 }
 
-// form collects the first violation of a heartbeat's rules.
-type form struct{ err error }
+// validator keeps the first violation of a heartbeat's rules.
+type validator struct{ err error }
 
-func (f *form) require(ok bool, message string) {
+func (f *validator) require(ok bool, message string) {
 	if !ok && f.err == nil {
 		f.err = protocol.Errorf(protocol.ErrInvalidRequest, "%s", message)
 	}
 }
 
-// requireMember has the rules that all three protocols share.
-func (f *form) requireMember(name, member string, epoch int32, instance, rack *string) {
+// requireMember checks the rules that all three protocols share.
+func (f *validator) requireMember(name, member string, epoch int32, instance, rack *string) {
 	blank := func(s *string) bool { return s != nil && strings.TrimSpace(*s) == "" }
 	f.require(!blank(&member), "MemberId must not be empty.")
 	f.require(!blank(&name), "GroupId must not be empty.")
@@ -85,9 +86,9 @@ func (f *form) requireMember(name, member string, epoch int32, instance, rack *s
 func (h *Groups) consumerHeartbeat(_ context.Context, req *server.Request) server.Answer {
 	body := req.Body.(*kmsg.ConsumerGroupHeartbeatRequest)
 	if body.Version == 0 && body.MemberEpoch == 0 && body.MemberID == "" {
-		body.MemberID = protocol.NewUUID().String() // later versions bring their own (KIP-1082)
+		body.MemberID = protocol.NewUUID().String() // in later versions the client generates it (KIP-1082)
 	}
-	var f form
+	var f validator
 	f.requireMember(body.Group, body.MemberID, body.MemberEpoch, body.InstanceID, body.RackID)
 	if body.MemberEpoch == 0 {
 		f.require(body.RebalanceTimeoutMillis != -1, "A joining member must send RebalanceTimeoutMs.")
@@ -103,8 +104,8 @@ func (h *Groups) consumerHeartbeat(_ context.Context, req *server.Request) serve
 			return permissions.Allows(kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeTopic, topic)
 		}
 	}
-	return h.heartbeatOf(body, group.Consumer, body.Group, f.err, event, func(_ context.Context, answer any) kmsg.Response {
-		return answer.(*kmsg.ConsumerGroupHeartbeatResponse)
+	return h.submitHeartbeat(body, group.Consumer, body.Group, f.err, event, func(_ context.Context, reply any) kmsg.Response {
+		return reply.(*kmsg.ConsumerGroupHeartbeatResponse)
 	})
 }
 
@@ -121,12 +122,12 @@ const maxShareMemberID = 36
 
 func (h *Groups) shareHeartbeat(_ context.Context, req *server.Request) server.Answer {
 	body := req.Body.(*kmsg.ShareGroupHeartbeatRequest)
-	var f form
+	var f validator
 	f.requireMember(body.GroupID, body.MemberID, body.MemberEpoch, nil, body.RackID)
 	f.require(len(body.MemberID) <= maxShareMemberID, "MemberId must not be longer than 36 characters.")
 	f.require(body.MemberEpoch != 0 || len(body.SubscribedTopicNames) > 0, "A joining member must send SubscribedTopicNames.")
-	return h.heartbeatOf(body, group.Share, body.GroupID, f.err, group.ShareHeartbeat{Request: body, Client: clientOf(req)}, func(_ context.Context, answer any) kmsg.Response {
-		result := answer.(group.ShareHeartbeatResult)
+	return h.submitHeartbeat(body, group.Share, body.GroupID, f.err, group.ShareHeartbeat{Request: body, Client: clientOf(req)}, func(_ context.Context, reply any) kmsg.Response {
+		result := reply.(group.ShareHeartbeatResult)
 		if result.Initialize != nil {
 			h.Shares.Initialize(result.Initialize)
 		}

@@ -11,13 +11,13 @@ import (
 	"github.com/klamm/klamm/protocol/server"
 )
 
-// Versions that name topics by id in place of their name.
+// The versions from which topics are named by ID.
 const (
 	commitByID = 10
 	fetchByID  = 10
 )
 
-// findTopic finds a topic that a request names one way or the other.
+// findTopic finds a topic by its ID or its name.
 func findTopic(img *metadata.Image, byID bool, name string, id protocol.UUID) (*metadata.Topic, protocol.Error) {
 	if byID {
 		if t, ok := img.TopicByID(id); ok {
@@ -37,7 +37,7 @@ type offsetCommit struct {
 	codes []*int16 // where the response has the result of each offset
 }
 
-// add takes one offset. topic is nil if it does not exist, and then code is already set.
+// add adds one offset. If the topic does not exist, it is nil and code is already set.
 func (c *offsetCommit) add(topic *metadata.Topic, partition int32, offset int64, leaderEpoch int32, text *string, code *int16) {
 	if topic == nil {
 		return
@@ -56,8 +56,8 @@ func (c *offsetCommit) add(topic *metadata.Topic, partition int32, offset int64,
 	c.event.Offsets, c.codes = append(c.event.Offsets, o), append(c.codes, code)
 }
 
-// settle puts the coordinator's results, or its failure, into the response.
-func (c *offsetCommit) settle(committed []group.Committed, failure protocol.Error) {
+// setResults puts the coordinator's results, or its failure, into the response.
+func (c *offsetCommit) setResults(committed []group.Committed, failure protocol.Error) {
 	for i, code := range c.codes {
 		if *code = int16(failure); failure == protocol.None {
 			*code = int16(committed[i].Err)
@@ -65,7 +65,7 @@ func (c *offsetCommit) settle(committed []group.Committed, failure protocol.Erro
 	}
 }
 
-// commit commits the offsets of partitions that exist. Without any, the coordinator is not asked.
+// commit commits the offsets of the partitions that exist. Without any, it skips the coordinator.
 func (h *Groups) commit(_ context.Context, req *server.Request) server.Answer {
 	body := req.Body.(*kmsg.OffsetCommitRequest)
 	img := h.images.Image()
@@ -86,14 +86,14 @@ func (h *Groups) commit(_ context.Context, req *server.Request) server.Answer {
 	if len(commit.codes) == 0 {
 		return server.Answer{Response: resp}
 	}
-	return h.settle(h.submit(img, body.Group, commit.event), func(answer any, err error) kmsg.Response {
-		committed, _ := answer.([]group.Committed)
-		commit.settle(committed, protocol.CodeOf(err))
+	return h.respondAfter(h.submit(img, body.Group, commit.event), func(reply any, err error) kmsg.Response {
+		committed, _ := reply.([]group.Committed)
+		commit.setResults(committed, protocol.CodeOf(err))
 		return resp
 	})
 }
 
-// groupFetch is one group of an OffsetFetch on its way.
+// groupFetch is one group of an OffsetFetch request.
 type groupFetch struct {
 	name   string
 	all    bool
@@ -102,16 +102,16 @@ type groupFetch struct {
 	code   protocol.Error
 }
 
-// fetchedTopic is a topic of the answer, by name and, from v10 on, by id.
+// fetchedTopic is a topic of the response. It has an ID from v10 on.
 type fetchedTopic struct {
 	name       string
 	id         protocol.UUID
-	code       protocol.Error // of a topic that is not known
+	code       protocol.Error // set for an unknown topic ID
 	partitions []int32
-	found      []group.FoundOffset // as many, unless there is a code
+	found      []group.FoundOffset // parallel to partitions, unless code is set
 }
 
-// fetch answers for several groups from v8 on.
+// fetch handles OffsetFetch, which has several groups from v8 on.
 func (h *Groups) fetch(_ context.Context, req *server.Request) server.Answer {
 	body := req.Body.(*kmsg.OffsetFetchRequest)
 	img := h.images.Image()
@@ -123,20 +123,20 @@ func (h *Groups) fetch(_ context.Context, req *server.Request) server.Answer {
 		}
 		groups = append(groups, g)
 	}
-	for _, asked := range body.Groups {
-		g := &groupFetch{name: asked.Group, all: asked.Topics == nil}
-		if asked.MemberID != nil {
-			g.sender = &group.Sender{Member: *asked.MemberID, Epoch: asked.MemberEpoch}
-		} else if asked.MemberEpoch >= 0 {
-			g.sender = &group.Sender{Epoch: asked.MemberEpoch}
+	for _, requested := range body.Groups {
+		g := &groupFetch{name: requested.Group, all: requested.Topics == nil}
+		if requested.MemberID != nil {
+			g.sender = &group.Sender{Member: *requested.MemberID, Epoch: requested.MemberEpoch}
+		} else if requested.MemberEpoch >= 0 {
+			g.sender = &group.Sender{Epoch: requested.MemberEpoch}
 		}
-		for _, t := range asked.Topics {
+		for _, t := range requested.Topics {
 			g.topics = append(g.topics, fetchedTopic{name: t.Topic, id: t.TopicID, partitions: t.Partitions})
 		}
 		groups = append(groups, g)
 	}
 	// A repeated request for all offsets of a group shares the first one's result.
-	var asked []*groupFetch
+	var requested []*groupFetch
 	var names []string
 	whole := make(map[string]*groupFetch)
 	for i, g := range groups {
@@ -147,14 +147,14 @@ func (h *Groups) fetch(_ context.Context, req *server.Request) server.Answer {
 		if g.all {
 			whole[g.name] = g
 		}
-		asked, names = append(asked, g), append(names, g.name)
+		requested, names = append(requested, g), append(names, g.name)
 	}
 	return h.each(names,
-		func(i int) any { return asked[i].event(img, body) },
-		func(i int, answer any, err error) {
-			asked[i].code = protocol.CodeOf(err)
+		func(i int) any { return requested[i].event(img, body) },
+		func(i int, reply any, err error) {
+			requested[i].code = protocol.CodeOf(err)
 			if err == nil {
-				asked[i].take(answer.([]group.FoundOffset), img, body.Version)
+				requested[i].setOffsets(reply.([]group.FoundOffset), img, body.Version)
 			}
 		},
 		func() kmsg.Response { return offsetFetchResponse(body.Version, groups) })
@@ -168,8 +168,8 @@ func (g *groupFetch) event(img *metadata.Image, req *kmsg.OffsetFetchRequest) gr
 	return event
 }
 
-// resolve gives the partitions to ask the coordinator for. A topic that does not
-// exist may have offsets by its name; by an id it has none.
+// resolve returns the partitions to look up. An unknown topic name may still have offsets, but an
+// unknown ID has none.
 func (t *fetchedTopic) resolve(img *metadata.Image, version int16) []group.TopicIDPartition {
 	topic, code := findTopic(img, version >= fetchByID, t.name, t.id)
 	name, id := t.name, protocol.ZeroUUID
@@ -187,9 +187,9 @@ func (t *fetchedTopic) resolve(img *metadata.Image, version int16) []group.Topic
 	return partitions
 }
 
-// take spreads what was found over the topics. Where all was asked for it makes
-// them: of topics that are still the ones that were committed for.
-func (g *groupFetch) take(found []group.FoundOffset, img *metadata.Image, version int16) {
+// setOffsets distributes the coordinator's result over the topics. For a request of all offsets it
+// creates the topics, and omits those that were recreated since the commit.
+func (g *groupFetch) setOffsets(found []group.FoundOffset, img *metadata.Image, version int16) {
 	if !g.all {
 		for i := range g.topics {
 			if t := &g.topics[i]; t.code == protocol.None {
@@ -216,8 +216,8 @@ func (g *groupFetch) take(found []group.FoundOffset, img *metadata.Image, versio
 	}
 }
 
-// offsetFetchResponse writes what became of each group, in the form of the
-// version: up to v7 there is one group, and up to v1 no code for it as a whole.
+// offsetFetchResponse builds the response. Up to v7 it has one group, and up to v1 no top-level
+// error code.
 func offsetFetchResponse(version int16, groups []*groupFetch) *kmsg.OffsetFetchResponse {
 	resp := kmsg.NewPtrOffsetFetchResponse()
 	resp.Version = version
@@ -285,17 +285,17 @@ func (g *groupFetch) response(version int16) []kmsg.OffsetFetchResponseGroupTopi
 	return topics
 }
 
-// deleteOffsets deletes the offsets of partitions that exist; the coordinator is
-// asked in any case, for what it says of the group.
+// deleteOffsets deletes the offsets of the partitions that exist. It always calls the coordinator,
+// which may return an error for the group.
 func (h *Groups) deleteOffsets(_ context.Context, req *server.Request) server.Answer {
 	body := req.Body.(*kmsg.OffsetDeleteRequest)
 	img := h.images.Image()
 	resp := kmsg.NewPtrOffsetDeleteResponse()
 	resp.Version = body.Version
-	var topics []kmsg.OffsetDeleteResponseTopic // each once, however often it is named
+	var topics []kmsg.OffsetDeleteResponseTopic // without repetitions
 	index := make(map[string]int)
 	event := group.DeleteOffsets{Group: body.Group}
-	var asked [][2]int // of the event's partitions, where in topics
+	var requested [][2]int // for each of the event's partitions, its indexes in topics
 	for _, t := range body.Topics {
 		at, ok := index[t.Topic]
 		if !ok {
@@ -311,19 +311,19 @@ func (h *Groups) deleteOffsets(_ context.Context, req *server.Request) server.An
 			if topic != nil {
 				if _, ok := topic.Partition(p.Partition); ok {
 					event.Partitions = append(event.Partitions, protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition})
-					asked = append(asked, [2]int{at, len(r.Partitions)})
+					requested = append(requested, [2]int{at, len(r.Partitions)})
 				}
 			}
 			r.Partitions = append(r.Partitions, out)
 		}
 	}
-	return h.settle(h.submit(img, body.Group, event), func(answer any, err error) kmsg.Response {
+	return h.respondAfter(h.submit(img, body.Group, event), func(reply any, err error) kmsg.Response {
 		if err != nil {
 			resp.ErrorCode = int16(protocol.CodeOf(err))
 			return resp
 		}
-		committed, _ := answer.([]group.Committed)
-		for i, at := range asked {
+		committed, _ := reply.([]group.Committed)
+		for i, at := range requested {
 			topics[at[0]].Partitions[at[1]].ErrorCode = int16(committed[i].Err)
 		}
 		resp.Topics = topics

@@ -19,7 +19,7 @@ import (
 func (h *Groups) streamsHeartbeat(_ context.Context, req *server.Request) server.Answer {
 	body, client := req.Body.(*kmsg.StreamsGroupHeartbeatRequest), origin(req)
 	rights := &server.Request{Permissions: req.Permissions}
-	var f form
+	var f validator
 	if body.Topology != nil {
 		f.err = group.CheckTopology(body.Topology)
 	}
@@ -32,8 +32,8 @@ func (h *Groups) streamsHeartbeat(_ context.Context, req *server.Request) server
 		f.require(reports && len(body.ActiveTasks)+len(body.StandbyTasks)+len(body.WarmupTasks) == 0, "A joining member must send empty lists of tasks.")
 	}
 	event := group.StreamsHeartbeat{Request: body, Client: clientOf(req)}
-	return h.heartbeatOf(body, group.Streams, body.Group, f.err, event, func(ctx context.Context, answer any) kmsg.Response {
-		result := answer.(group.StreamsHeartbeatResult)
+	return h.submitHeartbeat(body, group.Streams, body.Group, f.err, event, func(ctx context.Context, reply any) kmsg.Response {
+		result := reply.(group.StreamsHeartbeatResult)
 		for i, status := range result.Response.Status {
 			if status.StatusCode == int8(topology.MissingInternalTopics) {
 				result.Response.Status[i].StatusDetail += h.createInternalTopics(ctx, result.Create, client, rights)
@@ -46,8 +46,8 @@ func (h *Groups) streamsHeartbeat(_ context.Context, req *server.Request) server
 // internalTopicsWait is how long a heartbeat waits for the controller. The next one tries again.
 const internalTopicsWait = 2 * time.Second
 
-// createInternalTopics creates topics with the client's permissions. It returns what the member
-// should be told about failures, which Streams reports when it gives up.
+// createInternalTopics creates topics with the client's permissions. It returns a description of
+// the failures, which Streams reports when it gives up.
 func (h *Groups) createInternalTopics(ctx context.Context, topics []kmsg.CreateTopicsRequestTopic, client controllerclient.Origin, rights *server.Request) string {
 	const shown = 3
 	// As in Kafka, no topic is created unless the client may create all of them.

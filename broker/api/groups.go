@@ -19,15 +19,15 @@ import (
 	"github.com/klamm/klamm/protocol/server"
 )
 
-// groupShards takes the events of groups, each for its partition of
-// __consumer_offsets; *coordinator.Coordinator does.
+// groupShards routes a group's events to its partition of __consumer_offsets.
+// *coordinator.Coordinator implements it.
 type groupShards interface {
 	Submit(partition int32, event any) *coordinator.Call
 	SubmitAll(event any) []*coordinator.Call
 }
 
-// Groups answers the requests of groups: it hands them to the group's
-// coordinator in the order of arrival, and waits on the writer.
+// Groups handles group requests. It submits them to the group's coordinator in order of arrival,
+// and waits on the connection's writer.
 type Groups struct {
 	// Forward creates the internal topics of streams groups, and Shares keeps the state of share
 	// groups. APIs leaves out the protocol whose field is nil.
@@ -43,12 +43,12 @@ type Groups struct {
 	patterns clientregexp.Queue
 }
 
-// NewGroups returns the handlers over the coordinators on this broker.
+// NewGroups returns the handlers for the coordinators on this broker.
 func NewGroups(images imageSource, shards groupShards, log zerolog.Logger) *Groups {
 	return &Groups{images: images, shards: shards, log: log}
 }
 
-// APIs returns what the server serves by these handlers.
+// APIs returns the handlers' entries for a server.
 func (h *Groups) APIs() []server.API {
 	apis := []server.API{
 		server.Serve(kmsg.JoinGroup, h.join),
@@ -77,7 +77,7 @@ func (h *Groups) APIs() []server.API {
 // noPartition has no coordinator.
 const noPartition int32 = -1
 
-// submit hands an event to a group's coordinator.
+// submit passes an event to a group's coordinator.
 func (h *Groups) submit(img *metadata.Image, name string, event any) *coordinator.Call {
 	partition := noPartition
 	if topic, ok := img.Topic(protocol.OffsetsTopic); ok {
@@ -86,31 +86,30 @@ func (h *Groups) submit(img *metadata.Image, name string, event any) *coordinato
 	return h.shards.Submit(partition, event)
 }
 
-// settle waits for a call and makes the response of what came. It runs on the
-// connection's writer. Joins and syncs wait for as long as the group needs: the
-// machine's timers end them.
-func (h *Groups) settle(call *coordinator.Call, respond func(answer any, err error) kmsg.Response) server.Answer {
-	return h.settleWith(call, func(_ context.Context, answer any, err error) kmsg.Response { return respond(answer, err) })
+// respondAfter waits for a call on the connection's writer, and builds the response from its
+// result. Joins and syncs have no deadline here, because the group's timers end them.
+func (h *Groups) respondAfter(call *coordinator.Call, respond func(reply any, err error) kmsg.Response) server.Answer {
+	return h.respondAfterContext(call, func(_ context.Context, reply any, err error) kmsg.Response { return respond(reply, err) })
 }
 
-// settleWith is settle for a response that needs more waiting.
-func (h *Groups) settleWith(call *coordinator.Call, respond func(ctx context.Context, answer any, err error) kmsg.Response) server.Answer {
+// respondAfterContext is respondAfter for a response that needs another wait.
+func (h *Groups) respondAfterContext(call *coordinator.Call, respond func(ctx context.Context, reply any, err error) kmsg.Response) server.Answer {
 	return server.Answer{Wait: func(ctx context.Context) server.Answer {
-		answer, err := h.await(ctx, call)
+		reply, err := h.await(ctx, call)
 		if ctx.Err() != nil {
 			return server.Answer{Close: fmt.Errorf("group request was parked: %w", ctx.Err())}
 		}
-		return server.Answer{Response: respond(ctx, answer, err)}
+		return server.Answer{Response: respond(ctx, reply, err)}
 	}}
 }
 
-// await waits for one call and logs what is nobody's fault but ours.
+// await waits for one call, and logs unexpected errors.
 func (h *Groups) await(ctx context.Context, call *coordinator.Call) (any, error) {
-	answer, err := call.Wait(ctx)
+	reply, err := call.Wait(ctx)
 	if err != nil && ctx.Err() == nil && protocol.CodeOf(err) == protocol.ErrUnknownServerError {
 		h.log.Error().Err(err).Msg("group request failed")
 	}
-	return answer, err
+	return reply, err
 }
 
 func (h *Groups) join(_ context.Context, req *server.Request) server.Answer {
@@ -122,15 +121,15 @@ func (h *Groups) join(_ context.Context, req *server.Request) server.Answer {
 		Request: body, ClientID: req.ClientID, ClientHost: javaHost(req.Conn.RemoteAddr), Fresh: freshID(),
 	})
 	version, member := body.Version, body.MemberID
-	return h.settle(call, func(answer any, err error) kmsg.Response {
-		resp, ok := answer.(*kmsg.JoinGroupResponse)
+	return h.respondAfter(call, func(reply any, err error) kmsg.Response {
+		resp, ok := reply.(*kmsg.JoinGroupResponse)
 		if err != nil || !ok {
 			resp = kmsg.NewPtrJoinGroupResponse()
 			resp.ErrorCode, resp.Generation, resp.MemberID = int16(protocol.CodeOf(err)), -1, member
 		}
 		resp.Version = version
 		if resp.Protocol == nil && version < 7 {
-			empty := "" // it can not be null before v7
+			empty := "" // not nullable before v7
 			resp.Protocol = &empty
 		}
 		return resp
@@ -140,7 +139,7 @@ func (h *Groups) join(_ context.Context, req *server.Request) server.Answer {
 func (h *Groups) sync(_ context.Context, req *server.Request) server.Answer {
 	body := req.Body.(*kmsg.SyncGroupRequest)
 	if body.Version >= 5 && (body.ProtocolType == nil || body.Protocol == nil) {
-		// Nullable, and yet mandatory (KIP-559).
+		// The fields are nullable, but mandatory (KIP-559).
 		resp := kmsg.NewPtrSyncGroupResponse()
 		resp.Version, resp.ErrorCode, resp.MemberAssignment = body.Version, int16(protocol.ErrInconsistentGroupProtocol), []byte{}
 		return server.Answer{Response: resp}
@@ -149,8 +148,8 @@ func (h *Groups) sync(_ context.Context, req *server.Request) server.Answer {
 		body.GroupAssignment[i].MemberAssignment = bytes.Clone(body.GroupAssignment[i].MemberAssignment)
 	}
 	version := body.Version
-	return h.settle(h.submit(h.images.Image(), body.Group, group.Sync{Request: body}), func(answer any, err error) kmsg.Response {
-		resp, ok := answer.(*kmsg.SyncGroupResponse)
+	return h.respondAfter(h.submit(h.images.Image(), body.Group, group.Sync{Request: body}), func(reply any, err error) kmsg.Response {
+		resp, ok := reply.(*kmsg.SyncGroupResponse)
 		if err != nil || !ok {
 			resp = kmsg.NewPtrSyncGroupResponse()
 			resp.ErrorCode, resp.MemberAssignment = int16(protocol.CodeOf(err)), []byte{}
@@ -163,11 +162,12 @@ func (h *Groups) sync(_ context.Context, req *server.Request) server.Answer {
 func (h *Groups) heartbeat(_ context.Context, req *server.Request) server.Answer {
 	body := req.Body.(*kmsg.HeartbeatRequest)
 	version := body.Version
-	return h.settle(h.submit(h.images.Image(), body.Group, group.Heartbeat{Request: body}), func(answer any, err error) kmsg.Response {
-		resp, ok := answer.(*kmsg.HeartbeatResponse)
+	return h.respondAfter(h.submit(h.images.Image(), body.Group, group.Heartbeat{Request: body}), func(reply any, err error) kmsg.Response {
+		resp, ok := reply.(*kmsg.HeartbeatResponse)
 		if err != nil || !ok {
 			resp = kmsg.NewPtrHeartbeatResponse()
-			// A coordinator that is loading gives everybody a full session.
+			// A heartbeat succeeds while the coordinator loads, because every member then gets a
+			// full session timeout.
 			if code := protocol.CodeOf(err); code != protocol.ErrCoordinatorLoadInProgress {
 				resp.ErrorCode = int16(code)
 			}
@@ -185,8 +185,8 @@ func (h *Groups) leave(_ context.Context, req *server.Request) server.Answer {
 		member.MemberID = body.MemberID
 		body.Members = []kmsg.LeaveGroupRequestMember{member}
 	}
-	return h.settle(h.submit(h.images.Image(), body.Group, group.Leave{Request: body}), func(answer any, err error) kmsg.Response {
-		resp, ok := answer.(*kmsg.LeaveGroupResponse)
+	return h.respondAfter(h.submit(h.images.Image(), body.Group, group.Leave{Request: body}), func(reply any, err error) kmsg.Response {
+		resp, ok := reply.(*kmsg.LeaveGroupResponse)
 		if err != nil || !ok {
 			resp = kmsg.NewPtrLeaveGroupResponse()
 			resp.ErrorCode = int16(protocol.CodeOf(err))
@@ -199,7 +199,7 @@ func (h *Groups) leave(_ context.Context, req *server.Request) server.Answer {
 	})
 }
 
-// freshID makes a member's id unique, in the form of a UUID as Kafka's are.
+// freshID returns the unique part of a member ID, which is a UUID as in Kafka.
 func freshID() string {
 	var id [16]byte
 	_, _ = rand.Read(id[:]) // never fails
@@ -207,8 +207,7 @@ func freshID() string {
 	return fmt.Sprintf("%x-%x-%x-%x-%x", id[:4], id[4:6], id[6:8], id[8:10], id[10:])
 }
 
-// javaHost is an address as InetAddress.toString writes it, which is what tools
-// show as a member's host.
+// javaHost formats an address like InetAddress.toString. Tools show that as a member's host.
 func javaHost(addr net.Addr) string {
 	tcp, ok := addr.(*net.TCPAddr)
 	if !ok {

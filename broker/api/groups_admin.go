@@ -20,7 +20,7 @@ import (
 const groupWindow = 256
 
 // each submits one event per name, passes the results to take in order, and responds.
-func (h *Groups) each(names []string, event func(i int) any, take func(i int, answer any, err error), respond func() kmsg.Response) server.Answer {
+func (h *Groups) each(names []string, event func(i int) any, take func(i int, reply any, err error), respond func() kmsg.Response) server.Answer {
 	img := h.images.Image()
 	return server.Answer{Wait: func(ctx context.Context) server.Answer {
 		var calls []*coordinator.Call // those of names[i:]
@@ -28,12 +28,12 @@ func (h *Groups) each(names []string, event func(i int) any, take func(i int, an
 			for next := i + len(calls); next < min(len(names), i+groupWindow); next++ {
 				calls = append(calls, h.submit(img, names[next], event(next)))
 			}
-			answer, err := h.await(ctx, calls[0])
+			reply, err := h.await(ctx, calls[0])
 			if ctx.Err() != nil {
 				return server.Answer{Close: fmt.Errorf("group request was parked: %w", ctx.Err())}
 			}
 			calls = calls[1:]
-			take(i, answer, err)
+			take(i, reply, err)
 		}
 		return server.Answer{Response: respond()}
 	}}
@@ -63,9 +63,9 @@ func (h *Groups) describe(_ context.Context, req *server.Request) server.Answer 
 			}
 			return group.Describe{Group: names[i]}
 		},
-		func(i int, answer any, err error) {
+		func(i int, reply any, err error) {
 			name := names[i]
-			described, ok := answer.(*kmsg.DescribeGroupsResponseGroup)
+			described, ok := reply.(*kmsg.DescribeGroupsResponseGroup)
 			if err != nil || !ok {
 				described = &kmsg.DescribeGroupsResponseGroup{Group: name, ErrorCode: int16(protocol.CodeOf(err))}
 			}
@@ -88,7 +88,7 @@ func (h *Groups) describe(_ context.Context, req *server.Request) server.Answer 
 		})
 }
 
-// list asks all coordinators of this broker. Clients ask every broker.
+// list queries all coordinators on this broker. Clients send the request to every broker.
 func (h *Groups) list(_ context.Context, req *server.Request) server.Answer {
 	body := req.Body.(*kmsg.ListGroupsRequest)
 	calls := h.shards.SubmitAll(group.List{States: body.StatesFilter, Types: body.TypesFilter})
@@ -96,15 +96,15 @@ func (h *Groups) list(_ context.Context, req *server.Request) server.Answer {
 	resp.Version = body.Version
 	return server.Answer{Wait: func(ctx context.Context) server.Answer {
 		for _, call := range calls {
-			answer, err := h.await(ctx, call)
+			reply, err := h.await(ctx, call)
 			if ctx.Err() != nil {
 				return server.Answer{Close: fmt.Errorf("group request was parked: %w", ctx.Err())}
 			}
 			switch code := protocol.CodeOf(err); code {
 			case protocol.None:
-				listed, _ := answer.([]kmsg.ListGroupsResponseGroup)
+				listed, _ := reply.([]kmsg.ListGroupsResponseGroup)
 				resp.Groups = append(resp.Groups, listed...)
-			case protocol.ErrNotCoordinator: // its groups are another broker's to list
+			case protocol.ErrNotCoordinator: // another broker lists its groups
 			default:
 				resp.ErrorCode = int16(code)
 			}
@@ -120,7 +120,7 @@ func (h *Groups) delete(_ context.Context, req *server.Request) server.Answer {
 	body := req.Body.(*kmsg.DeleteGroupsRequest)
 	resp := kmsg.NewPtrDeleteGroupsResponse()
 	resp.Version = body.Version
-	// A group that is named twice is deleted, and answered for, once.
+	// A repeated group is deleted and listed only once.
 	names := distinct(body.Groups)
 	shareState := make(map[int]*kmsg.DeleteShareGroupStateRequest)
 	deleted := h.each(names,
@@ -150,8 +150,8 @@ func (h *Groups) deleteShareGroup(ctx context.Context, state *kmsg.DeleteShareGr
 	if err := h.Shares.Delete(ctx, state); err != nil {
 		return err
 	}
-	answer, err := h.await(ctx, h.submit(h.images.Image(), state.GroupID, group.FinishDelete{Group: state.GroupID}))
-	if answer != nil {
+	reply, err := h.await(ctx, h.submit(h.images.Image(), state.GroupID, group.FinishDelete{Group: state.GroupID}))
+	if reply != nil {
 		return protocol.ErrNonEmptyGroup // it has been used meanwhile
 	}
 	return err

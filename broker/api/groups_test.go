@@ -21,7 +21,7 @@ import (
 	"github.com/klamm/klamm/protocol/server"
 )
 
-// groupWorld is the groups of broker 1, down to the log.
+// groupWorld runs broker 1's group handlers and coordinators on real logs.
 type groupWorld struct {
 	*dataWorld
 	shards   *coordinator.Coordinator
@@ -54,12 +54,12 @@ func newGroupWorld(t testing.TB) (w *groupWorld, end func()) {
 	return w, func() { cancel(); <-done }
 }
 
-// coordinate creates __consumer_offsets, led here.
+// coordinate creates __consumer_offsets with this broker as its leader.
 func (w *groupWorld) coordinate(partitions int) {
 	w.t.Helper()
 	before := w.Image()
 	w.topic(protocol.OffsetsTopic, 1, partitions)
-	// The world applies to the replicas alone: tell the shards the same.
+	// The world applies metadata only to the replicas, so apply it to the coordinators too.
 	delta := metadata.NewDelta(before)
 	id := worldTopicID(protocol.OffsetsTopic, 1)
 	records := []record.Record{&record.Topic{Name: protocol.OffsetsTopic, TopicID: id}}
@@ -75,8 +75,8 @@ func (w *groupWorld) coordinate(partitions int) {
 	synctest.Wait()
 }
 
-// start handles a request and returns where its answer will be. What the request
-// aliases is overwritten meanwhile, as the server's frame is.
+// start handles a request, and returns a channel for the response. It overwrites the request's
+// frame meanwhile, as the server does.
 func (w *groupWorld) start(body kmsg.Request) <-chan kmsg.Response {
 	w.t.Helper()
 	frame := body.AppendTo(nil)
@@ -90,16 +90,16 @@ func (w *groupWorld) start(body kmsg.Request) <-chan kmsg.Response {
 		Conn: &server.Conn{Listener: "PLAINTEXT", RemoteAddr: &net.TCPAddr{IP: net.IPv4(10, 0, 0, 1)}},
 	})
 	clear(frame)
-	answered := make(chan kmsg.Response, 1)
+	responses := make(chan kmsg.Response, 1)
 	go func() {
-		resp, err := decodeAnswer(body, complete(w.t.Context(), a))
+		resp, err := decodeResponse(body, complete(w.t.Context(), a))
 		if err != nil {
 			w.t.Error(err)
 		}
-		answered <- resp
+		responses <- resp
 	}()
 	synctest.Wait()
-	return answered
+	return responses
 }
 
 func (w *groupWorld) do(body kmsg.Request) kmsg.Response { return <-w.start(body) }
@@ -114,8 +114,7 @@ func (w *groupWorld) joinRequest(version int16, member string) *kmsg.JoinGroupRe
 	return req
 }
 
-// A group's life, from the requests of a client down to the log, in the oldest
-// and the newest versions.
+// TestGroups runs a group's lifecycle in the oldest and the newest versions.
 func TestGroups(t *testing.T) {
 	for _, version := range []int16{0, 9} {
 		t.Run(fmt.Sprint(version), func(t *testing.T) {
@@ -159,7 +158,7 @@ func TestGroups(t *testing.T) {
 					t.Errorf("describe: %+v", got)
 				}
 				if got := d.Groups[1]; got.State != "Dead" || (got.ErrorCode != 0) != newest {
-					t.Errorf("describe nobody: %+v", got)
+					t.Errorf("describe an unknown group: %+v", got)
 				}
 				list := kmsg.NewPtrListGroupsRequest()
 				if l := w.do(list).(*kmsg.ListGroupsResponse); len(l.Groups) != 1 || l.Groups[0].Group != "g" {
@@ -225,7 +224,7 @@ func codes(resp *kmsg.OffsetCommitResponse) (out []protocol.Error) {
 	return out
 }
 
-// Offsets are committed for partitions that exist, and read by name and by id.
+// Offsets are committed for partitions that exist, and fetched by name and by ID.
 func TestGroupOffsets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, end := newGroupWorld(t)
@@ -300,12 +299,12 @@ func TestGroupOffsets(t *testing.T) {
 		}
 		remove.Group = "none"
 		if d := w.do(remove).(*kmsg.OffsetDeleteResponse); d.ErrorCode != int16(protocol.ErrGroupIDNotFound) || len(d.Topics) > 0 {
-			t.Errorf("delete of nobody's: %+v", d)
+			t.Errorf("delete in an unknown group: %+v", d)
 		}
 	})
 }
 
-// Where this broker is not the coordinator, each API says so in its way.
+// Each API reports NOT_COORDINATOR in its own field.
 func TestNotCoordinator(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, end := newGroupWorld(t)
@@ -356,7 +355,7 @@ func TestJavaHost(t *testing.T) {
 	}
 }
 
-// The first to ask for a coordinator has its topic created, and waits for it.
+// The first FindCoordinator creates the coordinator's topic, and waits for it.
 func TestFindCoordinatorCreatesItsTopic(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var img atomic.Pointer[metadata.Image]
@@ -375,12 +374,12 @@ func TestFindCoordinatorCreatesItsTopic(t *testing.T) {
 		defer func() { cancel(); <-done }()
 		a := &Admin{
 			Image: img.Load, InternalTopics: auto, Log: zerolog.Nop(),
-			ExpectTopics: func(bool, []string) Expectation { return waitASecond{} }, // Run has created by then
+			ExpectTopics: func(bool, []string) Expectation { return waitASecond{} }, // Run has created the topic by then
 		}
 		req := kmsg.NewPtrFindCoordinatorRequest()
 		req.Version, req.CoordinatorKeys = 4, []string{"g", "h"}
 		for range 2 {
-			resp := ask(ctx, a.findCoordinator, req).(*kmsg.FindCoordinatorResponse)
+			resp := call(ctx, a.findCoordinator, req).(*kmsg.FindCoordinatorResponse)
 			for _, c := range resp.Coordinators {
 				if c.ErrorCode != 0 || c.NodeID != 1 || c.Host != "one" || c.Port != 9092 {
 					t.Errorf("got %+v", c)
@@ -395,18 +394,18 @@ func TestFindCoordinatorCreatesItsTopic(t *testing.T) {
 			t.Errorf("created %+v", topic)
 		}
 		req.Version, req.CoordinatorKey = 3, "g"
-		if resp := ask(ctx, a.findCoordinator, req).(*kmsg.FindCoordinatorResponse); resp.ErrorCode != 0 || resp.Host != "one" || *resp.ErrorMessage != "NONE" {
+		if resp := call(ctx, a.findCoordinator, req).(*kmsg.FindCoordinatorResponse); resp.ErrorCode != 0 || resp.Host != "one" || *resp.ErrorMessage != "NONE" {
 			t.Errorf("v3: %+v", resp)
 		}
 		req.CoordinatorType = 1
-		if resp := ask(ctx, a.findCoordinator, req).(*kmsg.FindCoordinatorResponse); resp.ErrorCode != int16(protocol.ErrCoordinatorNotAvailable) {
+		if resp := call(ctx, a.findCoordinator, req).(*kmsg.FindCoordinatorResponse); resp.ErrorCode != int16(protocol.ErrCoordinatorNotAvailable) {
 			t.Errorf("transactions: %+v", resp)
 		}
-		// A coordinator that is fenced, or that this listener does not lead to, is none.
+		// A coordinator is unavailable if it is fenced or lacks the client's listener.
 		for _, broker := range []string{"broker 1 PLAINTEXT=one:9092 fenced=", "broker 1 OTHER=one:9092"} {
 			img.Store(parseImage(t, broker+"\ntopic __consumer_offsets id=1\npartition __consumer_offsets/0 replicas=1 isr=1 leader=1 epoch=0"))
 			req.CoordinatorType = 0
-			if resp := ask(ctx, a.findCoordinator, req).(*kmsg.FindCoordinatorResponse); resp.ErrorCode != int16(protocol.ErrCoordinatorNotAvailable) || resp.NodeID != -1 {
+			if resp := call(ctx, a.findCoordinator, req).(*kmsg.FindCoordinatorResponse); resp.ErrorCode != int16(protocol.ErrCoordinatorNotAvailable) || resp.NodeID != -1 {
 				t.Errorf("%s: %+v", broker, resp)
 			}
 		}

@@ -6,9 +6,8 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// hosted returns this broker's replica of a partition that is named.
-// UNKNOWN_TOPIC_OR_PARTITION where the metadata has no such partition,
-// NOT_LEADER_OR_FOLLOWER where it is on other brokers.
+// hosted returns this broker's replica of a partition. It returns UNKNOWN_TOPIC_OR_PARTITION if the
+// metadata lacks the partition, and NOT_LEADER_OR_FOLLOWER if only other brokers have it.
 func hosted(img *metadata.Image, partitions partitionSource, tp protocol.TopicPartition) (*replica.Partition, error) {
 	topic, ok := img.Topic(tp.Topic)
 	if !ok {

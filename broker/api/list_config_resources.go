@@ -13,9 +13,8 @@ import (
 	"github.com/klamm/klamm/protocol/server"
 )
 
-// listConfigResources lists what has configs, or can have some: all topics and
-// brokers, the groups and subscriptions that have. Version 0 knew subscriptions
-// only (KIP-1142).
+// listConfigResources lists all topics and brokers, and the groups and client metrics subscriptions
+// that have configs. Version 0 lists only subscriptions (KIP-1142).
 func (a *Admin) listConfigResources(_ context.Context, req *server.Request) server.Answer {
 	body := req.Body.(*kmsg.ListConfigResourcesRequest)
 	resp := kmsg.NewPtrListConfigResourcesResponse()

@@ -15,8 +15,8 @@ import (
 // consumerReplica is the replica ID of a consumer.
 const consumerReplica int32 = -1
 
-// timestampSince is the first version that knows a special timestamp; the
-// others, all negative, are known to none.
+// timestampSince maps each special timestamp to the first version that supports it. No version
+// supports other negative timestamps.
 var timestampSince = map[int64]int16{
 	replica.LatestTimestamp:       1,
 	replica.EarliestTimestamp:     1,
@@ -26,24 +26,24 @@ var timestampSince = map[int64]int16{
 	replica.EarliestPendingUpload: 11, // KIP-1023
 }
 
-// ListOffsets answers which offset a timestamp, the start or the end has.
+// ListOffsets looks up offsets by timestamp, and the start and end of logs.
 type ListOffsets struct {
 	images     imageSource
 	partitions partitionSource
 	log        zerolog.Logger
 }
 
-// NewListOffsets returns the handler over the partitions of this broker.
+// NewListOffsets returns the handler for the partitions of this broker.
 func NewListOffsets(images imageSource, partitions partitionSource, log zerolog.Logger) *ListOffsets {
 	return &ListOffsets{images: images, partitions: partitions, log: log}
 }
 
-// API returns what the server serves by this handler.
+// API returns the handler's entry for a server.
 func (h *ListOffsets) API() server.API {
 	return server.Serve(kmsg.ListOffsets, h.Handle)
 }
 
-// Handle answers at once: without tiered storage nothing has to be waited for.
+// Handle responds at once, because all records are local.
 func (h *ListOffsets) Handle(_ context.Context, req *server.Request) server.Answer {
 	body := req.Body.(*kmsg.ListOffsetsRequest)
 	resp := kmsg.NewPtrListOffsetsResponse()
@@ -63,7 +63,7 @@ func (h *ListOffsets) Handle(_ context.Context, req *server.Request) server.Answ
 			tp := protocol.TopicPartition{Topic: in.Topic, Partition: in.Partitions[j].Partition}
 			n, first := seen[tp]
 			if !first {
-				continue // answered at its first place
+				continue // a repeated partition has one result
 			}
 			delete(seen, tp)
 			p := kmsg.NewListOffsetsResponseTopicPartition()
@@ -80,7 +80,7 @@ func (h *ListOffsets) Handle(_ context.Context, req *server.Request) server.Answ
 	return server.Answer{Response: resp}
 }
 
-// list fills the answer for one partition.
+// list fills in the result for one partition.
 func (h *ListOffsets) list(img *metadata.Image, body *kmsg.ListOffsetsRequest, tp protocol.TopicPartition,
 	in *kmsg.ListOffsetsRequestTopicPartition, twice bool, out *kmsg.ListOffsetsResponseTopicPartition,
 ) error {
@@ -122,7 +122,7 @@ func (h *ListOffsets) list(img *metadata.Image, body *kmsg.ListOffsetsRequest, t
 	return nil
 }
 
-// code is the error code that the client's version knows.
+// code returns an error code that the client's version knows.
 func (h *ListOffsets) code(version int16, tp protocol.TopicPartition, err error) protocol.Error {
 	code := protocol.CodeOf(err)
 	if code == protocol.ErrOffsetNotAvailable && version < 5 {

@@ -11,7 +11,7 @@ import (
 	"github.com/klamm/klamm/protocol/batch"
 )
 
-// listRequest asks for a timestamp in partition 0 of a topic.
+// listRequest returns a request for a timestamp in partition 0 of a topic.
 func listRequest(version int16, topic string, timestamp int64) *kmsg.ListOffsetsRequest {
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.Version, req.ReplicaID = version, -1
@@ -24,18 +24,18 @@ func listRequest(version int16, topic string, timestamp int64) *kmsg.ListOffsets
 	return req
 }
 
-// listed is what is answered: error, offset, timestamp, leader epoch.
+// listed sends a request, and prints the error, offset, timestamp and leader epoch.
 func (w *dataWorld) listed(req *kmsg.ListOffsetsRequest) string {
 	w.t.Helper()
-	resp := w.ask(req).(*kmsg.ListOffsetsResponse)
+	resp := w.call(req).(*kmsg.ListOffsetsResponse)
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		w.t.Fatalf("answer %+v", resp)
+		w.t.Fatalf("response %+v", resp)
 	}
 	p := &resp.Topics[0].Partitions[0]
 	return fmt.Sprintf("%s %d %d %d", protocol.Error(p.ErrorCode), p.Offset, p.Timestamp, p.LeaderEpoch)
 }
 
-// timedBatch is a batch with records of these timestamps.
+// timedBatch returns a batch with one record for each timestamp.
 func timedBatch(codec batch.Codec, timestamps ...int64) []byte {
 	b := batch.NewBuilder(batch.Options{Codec: codec})
 	for _, ts := range timestamps {
@@ -55,7 +55,7 @@ func TestListOffsets(t *testing.T) {
 	for _, b := range [][]byte{
 		timedBatch(batch.CodecNone, 1000, 1010, 1005), timedBatch(batch.CodecGzip, 2000, 2010), timedBatch(batch.CodecNone, 1500),
 	} {
-		w.ask(produceRequest(9, acksOne, "t", b))
+		w.call(produceRequest(9, acksOne, "t", b))
 	}
 	const nothing, unsupported = "NONE -1 -1 -1", "UNSUPPORTED_VERSION -1 -1 -1"
 	for _, tc := range []struct {
@@ -134,13 +134,12 @@ func TestListOffsetsOfPartition(t *testing.T) {
 	if got := w.listed(twice); got != "INVALID_REQUEST -1 -1 -1" {
 		t.Errorf("listed twice: %s", got)
 	}
-	if resp := w.ask(&kmsg.ListOffsetsRequest{Version: 7}).(*kmsg.ListOffsetsResponse); len(resp.Topics) != 0 {
-		t.Errorf("nothing asked: %+v", resp)
+	if resp := w.call(&kmsg.ListOffsetsRequest{Version: 7}).(*kmsg.ListOffsetsResponse); len(resp.Topics) != 0 {
+		t.Errorf("an empty request: %+v", resp)
 	}
 }
 
-// TestListOffsetsOfNewLeader: a leader that does not know yet what was committed
-// sends nobody backwards (KIP-207).
+// A new leader with a stale high watermark does not send consumers backwards (KIP-207).
 func TestListOffsetsOfNewLeader(t *testing.T) {
 	w := newDataWorld(t)
 	id := w.topic("t", 1, 1, 1, 2)

@@ -13,7 +13,7 @@ import (
 	"github.com/klamm/klamm/storage"
 )
 
-// logStore has the logs of this broker; *storage.Store is one.
+// logStore holds the logs of this broker. *storage.Store implements it.
 type logStore interface {
 	Dirs() []*storage.Dir
 	Get(tp protocol.TopicPartition) (*storage.Log, bool)
@@ -21,13 +21,13 @@ type logStore interface {
 	Futures() map[protocol.TopicPartition]*storage.Log
 }
 
-// logMover moves replicas between directories; *replica.Manager is one. P is nil where
-// the replica is not here.
+// logMover moves replicas between directories. *replica.Manager implements it. p is nil if the
+// replica is not on this broker.
 type logMover interface {
 	MoveTo(tp protocol.TopicPartition, p *replica.Partition, path string) error
 }
 
-// LogDirs answers where the replicas of this broker are, and how large.
+// LogDirs describes the directories and sizes of this broker's replicas, and moves them.
 type LogDirs struct {
 	images     imageSource
 	partitions partitionSource
@@ -36,12 +36,12 @@ type LogDirs struct {
 	log        zerolog.Logger
 }
 
-// NewLogDirs returns the handlers over the logs of this broker.
+// NewLogDirs returns the handlers for the logs of this broker.
 func NewLogDirs(images imageSource, partitions partitionSource, logs logStore, mover logMover, log zerolog.Logger) *LogDirs {
 	return &LogDirs{images: images, partitions: partitions, logs: logs, mover: mover, log: log}
 }
 
-// APIs returns what the server serves by these handlers.
+// APIs returns the handlers' entries for a server.
 func (h *LogDirs) APIs() []server.API {
 	return []server.API{
 		server.Serve(kmsg.DescribeLogDirs, h.Describe),
@@ -49,19 +49,19 @@ func (h *LogDirs) APIs() []server.API {
 	}
 }
 
-// Describe handles DescribeLogDirs. What is asked for and not here is left out.
+// Describe handles DescribeLogDirs. It omits requested partitions that are not on this broker.
 func (h *LogDirs) Describe(_ context.Context, req *server.Request) server.Answer {
 	body := req.Body.(*kmsg.DescribeLogDirsRequest)
 	resp := kmsg.NewPtrDescribeLogDirsResponse()
 	resp.Version = body.Version
 	byDir := make(replicasByDir)
 	futures := h.logs.Futures()
-	for tp, l := range h.asked(body) {
+	for tp, l := range h.requested(body) {
 		p := kmsg.NewDescribeLogDirsResponseDirTopicPartition()
 		p.Partition, p.Size, p.OffsetLag = tp.Partition, l.Size(), -1
 		_, err := hosted(h.images.Image(), h.partitions, tp)
 		if err == nil {
-			p.OffsetLag = 0 // the high watermark of our own replica is never above its end
+			p.OffsetLag = 0 // a replica's high watermark never exceeds its LEO
 		}
 		byDir.add(l.Dir(), tp.Topic, p)
 		if future, ok := futures[tp]; ok {
@@ -107,8 +107,8 @@ func (r replicasByDir) add(dir *storage.Dir, topic string, p kmsg.DescribeLogDir
 	r[dir] = topics
 }
 
-// asked yields the logs that a request is about; all of them for null.
-func (h *LogDirs) asked(body *kmsg.DescribeLogDirsRequest) iter.Seq2[protocol.TopicPartition, *storage.Log] {
+// requested yields the logs that a request names, or all logs for null.
+func (h *LogDirs) requested(body *kmsg.DescribeLogDirsRequest) iter.Seq2[protocol.TopicPartition, *storage.Log] {
 	if body.Topics == nil {
 		return h.logs.Logs()
 	}
@@ -127,8 +127,8 @@ func (h *LogDirs) asked(body *kmsg.DescribeLogDirsRequest) iter.Seq2[protocol.To
 	}
 }
 
-// Alter handles AlterReplicaLogDirs. It begins moves, or says where replicas that
-// come later shall be; DescribeLogDirs shows how far they are.
+// Alter handles AlterReplicaLogDirs. It starts moves, or chooses the directory of replicas that are
+// assigned later. DescribeLogDirs shows the progress.
 func (h *LogDirs) Alter(_ context.Context, req *server.Request) server.Answer {
 	body := req.Body.(*kmsg.AlterReplicaLogDirsRequest)
 	resp := kmsg.NewPtrAlterReplicaLogDirsResponse()
@@ -161,7 +161,7 @@ func (h *LogDirs) alter(path string, tp protocol.TopicPartition) error {
 	p, err := hosted(h.images.Image(), h.partitions, tp)
 	moved := h.mover.MoveTo(tp, p, path)
 	if err != nil && protocol.CodeOf(err) != protocol.ErrNotLeaderForPartition && protocol.CodeOf(moved) == protocol.ErrReplicaNotAvailable {
-		return err // there is no such partition, yet
+		return err // the partition does not exist yet
 	}
 	return moved
 }

@@ -21,20 +21,20 @@ import (
 	"github.com/klamm/klamm/storage/vfs"
 )
 
-// twoDirs has two log directories: one with the logs of a partition that the
-// metadata knows and one that it does not, and one that has a copy of the first.
+// twoDirs has two log directories. The first holds a known partition and one that the metadata
+// lacks. The second holds a future replica of the known one.
 type twoDirs struct {
 	dirs    []*storage.Dir
 	logs    map[protocol.TopicPartition]*storage.Log
 	futures map[protocol.TopicPartition]*storage.Log
-	orders  []string
+	moves   []string
 }
 
 func (d *twoDirs) Futures() map[protocol.TopicPartition]*storage.Log { return d.futures }
 
-// MoveTo takes orders for what is here.
+// MoveTo records the call, and accepts it for a local replica.
 func (d *twoDirs) MoveTo(tp protocol.TopicPartition, p *replica.Partition, path string) error {
-	d.orders = append(d.orders, fmt.Sprintf("%s here %t to %s", tp, p != nil, path))
+	d.moves = append(d.moves, fmt.Sprintf("%s here %t to %s", tp, p != nil, path))
 	if path == "/three" {
 		return protocol.ErrLogDirNotFound
 	}
@@ -99,7 +99,7 @@ func TestLogDirs(t *testing.T) {
 			t.Topic, t.Partitions = topic, []int32{0, 3}
 			req.Topics = append(req.Topics, t)
 		}
-		resp, err := decodeAnswer(req, h.Describe(t.Context(), w.request(req)))
+		resp, err := decodeResponse(req, h.Describe(t.Context(), w.request(req)))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -143,7 +143,7 @@ func TestLogDirs(t *testing.T) {
 		in.Topic, in.Partitions = topic, []int32{0}
 		d.Topics = append(d.Topics, in)
 		req.Dirs = append(req.Dirs, d)
-		resp, err := decodeAnswer(req, h.Alter(t.Context(), w.request(req)))
+		resp, err := decodeResponse(req, h.Alter(t.Context(), w.request(req)))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -163,8 +163,8 @@ func TestLogDirs(t *testing.T) {
 			t.Errorf("move %s to %s: %v, want %v", tc.topic, tc.dir, got, tc.want)
 		}
 	}
-	if got, want := strings.Join(store.orders[:3], "; "), "t-0 here true to /two; none-0 here false to /two; away-0 here false to /two"; got != want {
-		t.Errorf("ordered %s, want %s", got, want)
+	if got, want := strings.Join(store.moves[:3], "; "), "t-0 here true to /two; none-0 here false to /two; away-0 here false to /two"; got != want {
+		t.Errorf("moved %s, want %s", got, want)
 	}
 
 	store.dirs[1].Fail(fmt.Errorf("disk is gone"))
@@ -173,17 +173,17 @@ func TestLogDirs(t *testing.T) {
 	}
 }
 
-// Producers and leader epochs are answered by the leader alone.
+// Only the leader describes producers and leader epochs.
 func TestDescribeLeader(t *testing.T) {
 	w := newDataWorld(t)
 	id := w.topic("t", 1, 1, 1, 2)
-	w.ask(produceRequest(9, acksOne, "t", builtBatch(3, batch.Options{Producer: &batch.Producer{ID: 7, Epoch: 1}})))
+	w.call(produceRequest(9, acksOne, "t", builtBatch(3, batch.Options{Producer: &batch.Producer{ID: 7, Epoch: 1}})))
 	producers := func(topic string) string {
 		req := kmsg.NewPtrDescribeProducersRequest()
 		in := kmsg.NewDescribeProducersRequestTopic()
 		in.Topic, in.Partitions = topic, []int32{0}
 		req.Topics = append(req.Topics, in)
-		resp := w.ask(req).(*kmsg.DescribeProducersResponse)
+		resp := w.call(req).(*kmsg.DescribeProducersResponse)
 		p := resp.Topics[0].Partitions[0]
 		out := protocol.Error(p.ErrorCode).Error()
 		for _, a := range p.ActiveProducers {
@@ -192,16 +192,16 @@ func TestDescribeLeader(t *testing.T) {
 		}
 		return out
 	}
-	epochs := func(topic string, believed, epoch int32) string {
+	epochs := func(topic string, current, epoch int32) string {
 		req := kmsg.NewPtrOffsetForLeaderEpochRequest()
 		req.Version = 4
 		in := kmsg.NewOffsetForLeaderEpochRequestTopic()
 		in.Topic = topic
 		p := kmsg.NewOffsetForLeaderEpochRequestTopicPartition()
-		p.CurrentLeaderEpoch, p.LeaderEpoch = believed, epoch
+		p.CurrentLeaderEpoch, p.LeaderEpoch = current, epoch
 		in.Partitions = append(in.Partitions, p)
 		req.Topics = append(req.Topics, in)
-		out := w.ask(req).(*kmsg.OffsetForLeaderEpochResponse).Topics[0].Partitions[0]
+		out := w.call(req).(*kmsg.OffsetForLeaderEpochResponse).Topics[0].Partitions[0]
 		return fmt.Sprintf("%s epoch %d end %d", protocol.Error(out.ErrorCode), out.LeaderEpoch, out.EndOffset)
 	}
 	check := func(got, want string) {
@@ -218,7 +218,7 @@ func TestDescribeLeader(t *testing.T) {
 	check(epochs("t", 5, 0), "UNKNOWN_LEADER_EPOCH epoch -1 end -1")
 	check(epochs("t", -1, 9), "NONE epoch -1 end -1")
 	w.catchUp = func(context.Context) error { return errors.New("no controller") }
-	check(epochs("t", -1, 9), "UNKNOWN_LEADER_EPOCH epoch -1 end -1") // another broker may lead in it
+	check(epochs("t", -1, 9), "UNKNOWN_LEADER_EPOCH epoch -1 end -1") // another broker may lead in that epoch
 	check(epochs("t", 0, 0), "NONE epoch 0 end 3")
 	check(epochs("none", -1, 0), "UNKNOWN_TOPIC_OR_PARTITION epoch -1 end -1")
 	w.lead(id, 2)

@@ -10,7 +10,7 @@ import (
 	"github.com/klamm/klamm/protocol/server"
 )
 
-// lossSource knows this broker's replicas and losses; *replica.Manager is one.
+// lossSource describes this broker's replicas and losses. *replica.Manager implements it.
 type lossSource interface {
 	DescribeReplica(tp protocol.TopicPartition) *logreport.Replica
 	Losses() []logreport.Loss

@@ -16,10 +16,9 @@ import (
 	"github.com/klamm/klamm/protocol/server"
 )
 
-// errNoBroker ends the connection on which a cluster without brokers would be
-// named, as one whose only broker is being stopped and is fenced already. Kafka
-// answers so, and Java's clients take no notice; librdkafka 2.16 forgets every
-// broker that it knows then and may never ask again, whatever its
+// errNoBroker closes the connection instead of sending a response without brokers, as when the only
+// broker is shutting down and already fenced. Kafka sends that response, and Java clients ignore
+// it. But librdkafka 2.16 then forgets all brokers and may never send another request, whatever its
 // metadata.recovery.strategy.
 var errNoBroker = errors.New("all brokers are fenced")
 
@@ -56,66 +55,65 @@ func (a *Admin) metadata(_ context.Context, req *server.Request) server.Answer {
 		return server.Answer{Response: refusedMetadata(body, err)}
 	}
 	client, listener := origin(req), req.Conn.Listener
-	return a.surely(func(sure bool) (server.Answer, bool) {
-		m := metadataAnswer{
+	return a.confirmUnknown(func(current bool) (server.Answer, bool) {
+		m := metadataBuilder{
 			self: a.NodeID, clusterID: a.ClusterID, img: a.Image(), listener: listener, client: server.Request{Permissions: req.Permissions},
 			autoCreate: a.AutoCreate != nil && (body.Version < 4 || body.AllowAutoTopicCreation),
 		}
-		resp := m.answer(body)
+		resp := m.build(body)
 		if len(resp.Brokers) == 0 {
 			return server.Answer{Close: errNoBroker}, false
 		}
-		if sure && len(m.missing) > 0 {
+		if current && len(m.missing) > 0 {
 			a.AutoCreate.Add(m.missing, client)
 		}
 		return server.Answer{Response: resp}, m.unknown
 	})
 }
 
-// catchUpTimeout bounds the wait for what the controller has committed. Without a
-// controller nobody knows more.
+// catchUpTimeout limits the wait for the controller's committed metadata.
 const catchUpTimeout = time.Second
 
-// surely looks, and where that finds something unknown it looks again once this
-// broker has caught up with the controller: another broker may have told the client
-// that it exists. Kafka answers what the broker knows, and clients ask again.
-func (a *Admin) surely(look func(sure bool) (answer server.Answer, unknown bool)) server.Answer {
-	sure := a.CatchUp == nil
-	answer, unknown := look(sure)
-	if sure || !unknown {
+// confirmUnknown runs a lookup. If that finds an unknown topic, it repeats the lookup after
+// catching up with the controller, because the client may have learned of the topic from another
+// broker. Kafka responds from the broker's metadata, and its clients retry.
+func (a *Admin) confirmUnknown(lookUp func(current bool) (answer server.Answer, unknown bool)) server.Answer {
+	current := a.CatchUp == nil
+	answer, unknown := lookUp(current)
+	if current || !unknown {
 		return answer
 	}
 	return server.Answer{Wait: func(ctx context.Context) server.Answer {
 		a.catchUp(ctx)
-		answer, _ := look(true)
+		answer, _ := lookUp(true)
 		return answer
 	}}
 }
 
-// checkMetadata refuses a request as a whole.
+// checkMetadata returns the error for an invalid request.
 func checkMetadata(req *kmsg.MetadataRequest) error {
 	byID := false
 	for _, t := range req.Topics {
 		named := t.TopicID != [16]byte{}
 		byID = byID || named
-		// Versions 10 and 11 have the field, yet topics by id came with v12.
+		// Versions 10 and 11 have the field, but lookups by ID came with v12.
 		if req.Version < 12 && (t.Topic == nil || named) {
 			return protocol.ErrInvalidRequest
 		}
 	}
 	if byID {
-		return nil // the names do not count
+		return nil // the names are ignored
 	}
 	for _, t := range req.Topics {
 		if t.Topic == nil {
-			// Kafka trips over a topic with neither name nor id.
+			// Kafka fails on a topic with neither name nor ID.
 			return protocol.ErrUnknownServerError
 		}
 	}
 	return nil
 }
 
-// refusedMetadata answers the same error for every topic, and nothing else.
+// refusedMetadata returns the same error for every topic.
 func refusedMetadata(req *kmsg.MetadataRequest, err error) *kmsg.MetadataResponse {
 	resp := kmsg.NewPtrMetadataResponse()
 	resp.Version = req.Version
@@ -134,8 +132,8 @@ func refusedMetadata(req *kmsg.MetadataRequest, err error) *kmsg.MetadataRespons
 	return resp
 }
 
-// metadataAnswer is one Metadata answer in the making.
-type metadataAnswer struct {
+// metadataBuilder builds one Metadata response.
+type metadataBuilder struct {
 	self       protocol.NodeID
 	clusterID  string
 	img        *metadata.Image
@@ -143,27 +141,27 @@ type metadataAnswer struct {
 	autoCreate bool
 	client     server.Request // for its permissions
 
-	missing []string // to be created: set by answer where autoCreate is
-	unknown bool     // a topic was asked for that is not there: set by answer
+	missing []string // the topics to auto-create; set by build
+	unknown bool     // a requested topic is unknown; set by build
 
-	known []knownBroker // by id; filled when the first is looked for
-	// Blocks that the lists of the answer are cut from, and how many more
-	// partitions are expected when one is used up.
+	known []knownBroker // sorted by ID; filled on first use
+	// The response's lists are slices of these blocks. expected is the number of partitions for
+	// which the next block is sized.
 	partitions []kmsg.MetadataResponseTopicPartition
 	ids        []int32
 	expected   int
 }
 
-// knownBroker is what matters about a broker to all partitions.
+// knownBroker caches what each partition needs to know of a broker.
 type knownBroker struct {
 	*metadata.Broker
-	listens bool // where the client can reach it
+	listens bool // on the client's listener
 }
 
-// metadataBlock bounds the blocks, so that little of one is left over.
+// metadataBlock limits the blocks, so that little memory is wasted.
 const metadataBlock = 256
 
-func (m *metadataAnswer) answer(req *kmsg.MetadataRequest) *kmsg.MetadataResponse {
+func (m *metadataBuilder) build(req *kmsg.MetadataRequest) *kmsg.MetadataResponse {
 	resp := kmsg.NewPtrMetadataResponse()
 	resp.Version = req.Version
 	resp.ClusterID = &m.clusterID
@@ -185,9 +183,9 @@ func (m *metadataAnswer) answer(req *kmsg.MetadataRequest) *kmsg.MetadataRespons
 	return resp
 }
 
-// topics answers for the topics that were asked for, each once: by id where
-// there is any id, else by name; all of them for null, and in v0 for none.
-func (m *metadataAnswer) topics(req *kmsg.MetadataRequest) []kmsg.MetadataResponseTopic {
+// topics describes each requested topic once: by ID if the request has any, and otherwise by name.
+// Null means all topics, as does an empty list in v0.
+func (m *metadataBuilder) topics(req *kmsg.MetadataRequest) []kmsg.MetadataResponseTopic {
 	operations := shared.OperationsNotAsked
 	if req.IncludeTopicAuthorizedOperations {
 		operations = shared.TopicOperations
@@ -203,26 +201,26 @@ func (m *metadataAnswer) topics(req *kmsg.MetadataRequest) []kmsg.MetadataRespon
 		return all
 	}
 	byID := slices.ContainsFunc(req.Topics, func(t kmsg.MetadataRequestTopic) bool { return t.TopicID != [16]byte{} })
-	answered := make([]kmsg.MetadataResponseTopic, 0, len(req.Topics))
-	seen := make(map[string]struct{}, len(req.Topics)) // by name, or by the bytes of the id
+	described := make([]kmsg.MetadataResponseTopic, 0, len(req.Topics))
+	seen := make(map[string]struct{}, len(req.Topics)) // by name, or by the bytes of the ID
 	once := func(key string) bool {
 		_, ok := seen[key]
 		seen[key] = struct{}{}
 		return !ok
 	}
-	for _, asked := range req.Topics {
+	for _, requested := range req.Topics {
 		switch {
-		case byID && asked.TopicID == [16]byte{}:
-		case byID && once(string(asked.TopicID[:])):
-			answered = append(answered, m.byID(req.Version, asked.TopicID, operations))
-		case !byID && once(*asked.Topic):
-			answered = append(answered, m.byName(req.Version, *asked.Topic, operations))
+		case byID && requested.TopicID == [16]byte{}:
+		case byID && once(string(requested.TopicID[:])):
+			described = append(described, m.byID(req.Version, requested.TopicID, operations))
+		case !byID && once(*requested.Topic):
+			described = append(described, m.byName(req.Version, *requested.Topic, operations))
 		}
 	}
-	return answered
+	return described
 }
 
-func (m *metadataAnswer) byID(version int16, id protocol.UUID, operations int32) kmsg.MetadataResponseTopic {
+func (m *metadataBuilder) byID(version int16, id protocol.UUID, operations int32) kmsg.MetadataResponseTopic {
 	r := kmsg.NewMetadataResponseTopic()
 	r.TopicID = id
 	switch t, ok := m.img.TopicByID(id); {
@@ -236,24 +234,24 @@ func (m *metadataAnswer) byID(version int16, id protocol.UUID, operations int32)
 	return r
 }
 
-func (m *metadataAnswer) mayDescribe(topic string) bool {
+func (m *metadataBuilder) mayDescribe(topic string) bool {
 	return m.client.Authorize(kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeTopic, topic)
 }
 
-func (m *metadataAnswer) mayCreate(topic string) bool {
+func (m *metadataBuilder) mayCreate(topic string) bool {
 	return m.client.Allows(kmsg.ACLOperationCreate, kmsg.ACLResourceTypeCluster, auth.ClusterName) ||
 		m.client.Authorize(kmsg.ACLOperationCreate, kmsg.ACLResourceTypeTopic, topic)
 }
 
 // authorized returns those of the operations on a topic that the client may perform.
-func (m *metadataAnswer) authorized(operations int32, topic string) int32 {
+func (m *metadataBuilder) authorized(operations int32, topic string) int32 {
 	if operations == shared.OperationsNotAsked {
 		return operations
 	}
 	return shared.AuthorizedOperations(&m.client, operations, kmsg.ACLResourceTypeTopic, topic)
 }
 
-func (m *metadataAnswer) byName(version int16, name string, operations int32) kmsg.MetadataResponseTopic {
+func (m *metadataBuilder) byName(version int16, name string, operations int32) kmsg.MetadataResponseTopic {
 	visible := m.mayDescribe(name)
 	if t, ok := m.img.Topic(name); ok && visible {
 		return m.topic(version, t, operations)
@@ -271,7 +269,7 @@ func (m *metadataAnswer) byName(version int16, name string, operations int32) km
 		r.ErrorCode = int16(protocol.CodeOf(err))
 		return r
 	}
-	// Also where it is being created: the client asks again.
+	// The client retries, also while the topic is being created.
 	r.ErrorCode = int16(protocol.ErrUnknownTopicOrPartition)
 	m.unknown = true
 	if m.autoCreate {
@@ -280,7 +278,7 @@ func (m *metadataAnswer) byName(version int16, name string, operations int32) km
 	return r
 }
 
-func (m *metadataAnswer) topic(version int16, t *metadata.Topic, operations int32) kmsg.MetadataResponseTopic {
+func (m *metadataBuilder) topic(version int16, t *metadata.Topic, operations int32) kmsg.MetadataResponseTopic {
 	r := kmsg.NewMetadataResponseTopic()
 	r.Topic = &t.Name
 	r.TopicID = t.ID
@@ -298,7 +296,7 @@ func (m *metadataAnswer) topic(version int16, t *metadata.Topic, operations int3
 	return r
 }
 
-func (m *metadataAnswer) partition(version int16, p *metadata.Partition) kmsg.MetadataResponseTopicPartition {
+func (m *metadataBuilder) partition(version int16, p *metadata.Partition) kmsg.MetadataResponseTopicPartition {
 	r := kmsg.NewMetadataResponseTopicPartition()
 	r.Partition = p.ID
 	r.LeaderEpoch = int32(p.LeaderEpoch)
@@ -327,11 +325,10 @@ func (m *metadataAnswer) partition(version int16, p *metadata.Partition) kmsg.Me
 	return r
 }
 
-// nodes lists replicas as they are; in v0 only those that are up and that the
-// client can reach.
-func (m *metadataAnswer) nodes(version int16, ids []protocol.NodeID) []int32 {
+// nodes lists replicas. In v0, it omits those that are down or that the client cannot reach.
+func (m *metadataBuilder) nodes(version int16, ids []protocol.NodeID) []int32 {
 	if cap(m.ids)-len(m.ids) < len(ids) || m.ids == nil {
-		// For a few partitions' replicas and ISR.
+		// Enough for the replicas and the ISR of a few partitions.
 		m.ids = make([]int32, 0, max(len(ids), 6*m.expected, 12))
 	}
 	from := len(m.ids)
@@ -346,8 +343,7 @@ func (m *metadataAnswer) nodes(version int16, ids []protocol.NodeID) []int32 {
 	return m.ids[from:len(m.ids):len(m.ids)]
 }
 
-// broker finds a broker.
-func (m *metadataAnswer) broker(id protocol.NodeID) (knownBroker, bool) {
+func (m *metadataBuilder) broker(id protocol.NodeID) (knownBroker, bool) {
 	if m.known == nil {
 		m.known = []knownBroker{}
 		for b := range m.img.Brokers() {
@@ -362,9 +358,9 @@ func (m *metadataAnswer) broker(id protocol.NodeID) (knownBroker, bool) {
 	return m.known[i], true
 }
 
-// offline tells whether the i-th replica can not be read: its broker is away,
-// or out of the client's reach, or its directory is lost.
-func (m *metadataAnswer) offline(p *metadata.Partition, i int) bool {
+// offline reports whether replica i is offline: its broker is down or lacks the client's listener,
+// or its directory is lost.
+func (m *metadataBuilder) offline(p *metadata.Partition, i int) bool {
 	b, ok := m.broker(p.Replicas[i])
 	if !ok || b.Fenced || !b.listens {
 		return true

@@ -41,20 +41,20 @@ type MetadataLog struct {
 	Log zerolog.Logger
 }
 
-// Extend returns DescribeCluster with pages added to the responses that ask for one.
+// Extend returns DescribeCluster with pages added to the responses that request one.
 func (m *MetadataLog) Extend(describeCluster server.API) server.API {
 	describe := describeCluster.Handle
 	describeCluster.Handle = func(ctx context.Context, req *server.Request) server.Answer {
-		asked, err := metadatapage.ReadRequest(&req.Body.(*kmsg.DescribeClusterRequest).UnknownTags)
+		requested, err := metadatapage.ReadRequest(&req.Body.(*kmsg.DescribeClusterRequest).UnknownTags)
 		answer := describe(ctx, req)
 		resp := answer.Response.(*kmsg.DescribeClusterResponse)
-		if asked == nil || resp.ErrorCode != 0 {
+		if requested == nil || resp.ErrorCode != 0 {
 			return answer
 		}
 		var page *metadatapage.Page
 		if err != nil {
 			err = protocol.Errorf(protocol.ErrInvalidRequest, "invalid request for the metadata log")
-		} else if page, err = m.page(req, asked); err == nil {
+		} else if page, err = m.page(req, requested); err == nil {
 			page.Attach(&resp.UnknownTags)
 			return answer
 		}
@@ -76,12 +76,12 @@ func isExpected(err error) bool {
 	return false
 }
 
-func (m *MetadataLog) page(req *server.Request, asked *metadatapage.Request) (*metadatapage.Page, error) {
+func (m *MetadataLog) page(req *server.Request, requested *metadatapage.Request) (*metadatapage.Page, error) {
 	if !mayDescribe(req, kmsg.ACLResourceTypeCluster, auth.ClusterName) ||
 		!mayDescribe(req, kmsg.ACLResourceTypeTopic, "*") || !mayDescribe(req, kmsg.ACLResourceTypeGroup, "*") {
 		return nil, errMetadataLogDenied
 	}
-	if asked.Offset == nil {
+	if requested.Offset == nil {
 		return m.extent()
 	}
 	page := &metadatapage.Page{}
@@ -90,10 +90,10 @@ func (m *MetadataLog) page(req *server.Request, asked *metadatapage.Request) (*m
 		page.Batches = append(page.Batches, b...)
 		return err
 	}
-	if c := asked.Checkpoint; c != nil {
-		return page, m.readCheckpoint(snapshot.ID{Offset: c.Offset, Epoch: protocol.ControllerEpoch(c.Epoch)}, *asked.Offset, add)
+	if c := requested.Checkpoint; c != nil {
+		return page, m.readCheckpoint(snapshot.ID{Offset: c.Offset, Epoch: protocol.ControllerEpoch(c.Epoch)}, *requested.Offset, add)
 	}
-	return page, m.readLog(*asked.Offset, add)
+	return page, m.readLog(*requested.Offset, add)
 }
 
 var errMetadataLogDenied = protocol.Errorf(protocol.ErrClusterAuthorizationFailed, "reading the metadata log needs %s", metadatapage.Permissions)

@@ -34,9 +34,9 @@ func TestCheckpointComesInBoundedPages(t *testing.T) {
 		t.Fatal(err)
 	}
 	var joined []byte
-	asked := &metadatapage.Request{Checkpoint: &metadatapage.Checkpoint{Offset: 9, Epoch: 1}, Offset: new(int64)}
+	requested := &metadatapage.Request{Checkpoint: &metadatapage.Checkpoint{Offset: 9, Epoch: 1}, Offset: new(int64)}
 	for {
-		page, err := m.page(&server.Request{}, asked)
+		page, err := m.page(&server.Request{}, requested)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -45,7 +45,7 @@ func TestCheckpointComesInBoundedPages(t *testing.T) {
 		}
 		count := 0
 		_, err = batch.Whole(page.Batches, func(b batch.Batch) error {
-			count, *asked.Offset = count+1, b.NextOffset()
+			count, *requested.Offset = count+1, b.NextOffset()
 			return nil
 		})
 		if err != nil || count > 1 && len(page.Batches) > maxMetadataPageBytes {
@@ -56,8 +56,8 @@ func TestCheckpointComesInBoundedPages(t *testing.T) {
 	if !bytes.Equal(joined, file.Bytes()) {
 		t.Errorf("the pages have %d bytes that differ from the file's %d", len(joined), file.Len())
 	}
-	asked.Checkpoint.Offset = 8
-	if _, err := m.page(&server.Request{}, asked); !errors.Is(err, protocol.ErrSnapshotNotFound) {
+	requested.Checkpoint.Offset = 8
+	if _, err := m.page(&server.Request{}, requested); !errors.Is(err, protocol.ErrSnapshotNotFound) {
 		t.Errorf("a checkpoint that does not exist: %v", err)
 	}
 }

@@ -26,7 +26,7 @@ import (
 //
 //	metadata v=N listener=L [topics=a,b|all|none] [ids=N,N] [auto] [operations]
 //
-// Ids are small numbers. A topic "null" has no name; with ids, topics are by id.
+// IDs are small numbers. A topic "null" has no name. With ids, topics are named by ID.
 func TestMetadata(t *testing.T) {
 	datadriven.Walk(t, "testdata/metadata", func(t *testing.T, path string) {
 		var img *metadata.Image
@@ -44,7 +44,7 @@ func TestMetadata(t *testing.T) {
 	})
 }
 
-// A broker that is being stopped, the only one, does not say that there is none.
+// While the only broker shuts down, it closes the connection instead of listing no broker.
 func TestMetadataWithoutBrokers(t *testing.T) {
 	for _, test := range []struct {
 		image  string
@@ -59,7 +59,7 @@ func TestMetadataWithoutBrokers(t *testing.T) {
 		body.Version = 9
 		answer := a.metadata(t.Context(), &server.Request{Body: body, Conn: &server.Conn{Listener: "PLAINTEXT"}})
 		if closes := answer.Close != nil; closes != test.closes || closes == (answer.Response != nil) {
-			t.Errorf("%q: answer is %+v", test.image, answer)
+			t.Errorf("%q: got %+v", test.image, answer)
 		}
 	}
 }
@@ -131,8 +131,8 @@ func runMetadata(t *testing.T, d *datadriven.TestData, img *metadata.Image) stri
 	if err := checkMetadata(req); err != nil {
 		return printMetadata(refusedMetadata(req, err), nil)
 	}
-	m := metadataAnswer{self: 1, clusterID: "cluster", img: img, listener: listener, autoCreate: req.Version < 4 || req.AllowAutoTopicCreation}
-	resp := m.answer(req)
+	m := metadataBuilder{self: 1, clusterID: "cluster", img: img, listener: listener, autoCreate: req.Version < 4 || req.AllowAutoTopicCreation}
+	resp := m.build(req)
 	return printMetadata(resp, m.missing)
 }
 

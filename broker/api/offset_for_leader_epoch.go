@@ -10,25 +10,25 @@ import (
 	"github.com/klamm/klamm/protocol/server"
 )
 
-// OffsetForLeaderEpoch answers where leader epochs ended, for replicas and
-// consumers that look whether their past is still the leader's (KIP-101, 320).
+// OffsetForLeaderEpoch returns the end offsets of leader epochs. Replicas and consumers use them to
+// detect a truncation (KIP-101, KIP-320).
 type OffsetForLeaderEpoch struct {
 	images     imageSource
 	partitions partitionSource
 	log        zerolog.Logger
 }
 
-// NewOffsetForLeaderEpoch returns the handler over the partitions of this broker.
+// NewOffsetForLeaderEpoch returns the handler for the partitions of this broker.
 func NewOffsetForLeaderEpoch(images imageSource, partitions partitionSource, log zerolog.Logger) *OffsetForLeaderEpoch {
 	return &OffsetForLeaderEpoch{images: images, partitions: partitions, log: log}
 }
 
-// API returns what the server serves by this handler.
+// API returns the handler's entry for a server.
 func (h *OffsetForLeaderEpoch) API() server.API {
 	return server.Serve(kmsg.OffsetForLeaderEpoch, h.Handle)
 }
 
-// Handle answers from the leaders' histories of epochs.
+// Handle responds from the leader epoch caches.
 func (h *OffsetForLeaderEpoch) Handle(_ context.Context, req *server.Request) server.Answer {
 	body := req.Body.(*kmsg.OffsetForLeaderEpochRequest)
 	resp, undefined := h.lookUp(body)

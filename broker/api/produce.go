@@ -18,24 +18,24 @@ import (
 	"github.com/klamm/klamm/storage"
 )
 
-// imageSource has the newest image.
+// imageSource provides the newest image.
 type imageSource interface {
 	Image() *metadata.Image
 }
 
-// partitionSource has the replicas on this broker; *replica.Manager is one.
+// partitionSource finds the replicas on this broker. *replica.Manager implements it.
 type partitionSource interface {
 	Partition(topicID protocol.UUID, partition int32) (*replica.Partition, bool)
 }
 
-// Acknowledgements that a producer can ask for.
+// The values of acks.
 const (
-	acksAll  int16 = -1 // after the in-sync replicas have it
-	acksNone int16 = 0  // no answer at all
-	acksOne  int16 = 1  // after the leader has it
+	acksAll  int16 = -1 // respond once the ISR has the batch
+	acksNone int16 = 0  // do not respond
+	acksOne  int16 = 1  // respond once the leader has the batch
 )
 
-// adminClient is the client id that may write to internal topics (AdminUtils.java).
+// adminClient is the client ID that may write to internal topics (AdminUtils.java).
 const adminClient = "__admin_client"
 
 // internalTopics are written by the coordinators alone (Topic.java).
@@ -43,9 +43,8 @@ var internalTopics = map[string]bool{
 	"__consumer_offsets": true, "__transaction_state": true, "__share_group_state": true,
 }
 
-// Produce answers Produce requests: it validates and appends on the connection's
-// reader, so batches of one connection are appended in the order in which they
-// were sent, and waits for the high watermark on the writer.
+// Produce handles Produce requests. It validates and appends on the connection's reader, which
+// keeps a connection's batches in order. It waits for the high watermark on the writer.
 type Produce struct {
 	// Transactions is set by broker.Transactions.Produce. Without it transactional batches are refused.
 	Transactions *txn.Service
@@ -55,20 +54,20 @@ type Produce struct {
 	log        zerolog.Logger
 }
 
-// NewProduce returns the handler over the partitions of this broker.
+// NewProduce returns the handler for the partitions of this broker.
 func NewProduce(images imageSource, partitions partitionSource, log zerolog.Logger) *Produce {
 	return &Produce{images: images, partitions: partitions, log: log}
 }
 
-// API returns what the server serves by this handler. Versions 0 to 2 are gone,
-// though ApiVersions goes on listing them for old clients of librdkafka (KIP-896).
+// API returns the handler's entry for a server. Versions 0 to 2 are not served, although
+// ApiVersions still lists them for old librdkafka clients (KIP-896).
 func (h *Produce) API() server.API {
 	produce := server.Serve(kmsg.Produce, h.Handle)
 	produce.RunsAhead = true
 	return produce
 }
 
-// produceRun is one produce request on its way, owned by one goroutine at a time.
+// produceRun is one produce request in progress. One goroutine owns it at a time.
 type produceRun struct {
 	h        *Produce
 	version  int16
@@ -80,20 +79,19 @@ type produceRun struct {
 	writer   *txn.Writer // of the transactional batches, if any
 }
 
-// produceTopic is a topic of the request, by name or, from v13 on, by id; the
-// other one is zero.
+// produceTopic is a topic of the request, by name or, from v13 on, by ID. The other field is zero.
 type produceTopic struct {
 	name    string
 	id      protocol.UUID
-	entries int // how many of its partitions the request is about
+	entries int // the number of its partitions in the request
 }
 
-// produceEntry is what becomes of the records for one partition.
+// produceEntry is the state of one partition's batch.
 type produceEntry struct {
-	topic     int // in the run's topics
+	topic     int // an index into produceRun.topics
 	index     int32
 	records   []byte      // aliases the frame
-	batch     batch.Batch // aliases the frame; nil unless it could be cut
+	batch     batch.Batch // aliases the frame; nil unless records is one batch
 	partition *replica.Partition
 	options   storage.AppendOptions
 
@@ -106,8 +104,8 @@ type produceEntry struct {
 	refused       []batch.RecordError
 }
 
-// Handle appends what can be appended and answers, or leaves the answer to the
-// writer where acks=all has to wait for other replicas.
+// Handle appends the valid batches. It responds at once, or on the writer if it must wait for
+// followers or a sync.
 func (h *Produce) Handle(ctx context.Context, req *server.Request) server.Answer {
 	body := req.Body.(*kmsg.ProduceRequest)
 	run := &produceRun{
@@ -117,7 +115,7 @@ func (h *Produce) Handle(ctx context.Context, req *server.Request) server.Answer
 	run.list(body)
 	if err := run.checkTransactions(body); err != nil {
 		run.failAll(err)
-		return run.answer()
+		return run.respond()
 	}
 	run.resolve(req.ClientID == adminClient)
 	if body.Acks < acksAll || body.Acks > acksOne {
@@ -126,7 +124,7 @@ func (h *Produce) Handle(ctx context.Context, req *server.Request) server.Answer
 				e.err = protocol.ErrInvalidRequiredAcks
 			}
 		}
-		return run.answer()
+		return run.respond()
 	}
 	if run.writer != nil {
 		run.admitTransaction(ctx)
@@ -136,19 +134,18 @@ func (h *Produce) Handle(ctx context.Context, req *server.Request) server.Answer
 			run.append(e, req)
 		}
 		run.entries[i].count()
-		run.entries[i].records, run.entries[i].batch = nil, nil // the frame is not ours any more
+		run.entries[i].records, run.entries[i].batch = nil, nil // the server reuses the frame
 	}
 	if !run.ready() {
 		return server.Answer{Wait: run.wait, Ready: run.ready}
 	}
-	return run.answer()
+	return run.respond()
 }
 
-// produceLists finds topics and partitions again that a request lists more than
-// once. Few are gone through one by one, many are looked up: a request may hold
-// as many as its frame has room for.
+// produceLists finds the repeated topics and partitions of a large request, which may fill its
+// whole frame with them. A small request uses a linear search instead.
 type produceLists struct {
-	topics  map[produceTopic]int // with entries zero
+	topics  map[produceTopic]int // the keys' entries are 0
 	entries map[produceIndex]int
 }
 
@@ -157,8 +154,8 @@ type produceIndex struct {
 	partition int32
 }
 
-// list takes the partitions out of the request. Where one is listed twice there
-// is one answer, for the records that come last, as in Kafka.
+// list collects the request's partitions. As in Kafka, a repeated partition gets one result, for
+// its last records.
 func (run *produceRun) list(body *kmsg.ProduceRequest) {
 	n := 0
 	for i := range body.Topics {
@@ -173,7 +170,7 @@ func (run *produceRun) list(body *kmsg.ProduceRequest) {
 	for i := range body.Topics {
 		t := &body.Topics[i]
 		if len(t.Partitions) == 0 {
-			continue // Kafka leaves it out of the answer
+			continue // Kafka omits it from the response
 		}
 		topic := run.listTopic(&lists, produceTopic{name: t.Topic, id: t.TopicID})
 		for j := range t.Partitions {
@@ -227,7 +224,7 @@ func (run *produceRun) failAll(err error) {
 	}
 }
 
-// resolve finds the partitions on this broker and cuts their batches.
+// resolve finds the partitions on this broker and parses their batches.
 func (run *produceRun) resolve(mayWriteInternal bool) {
 	img := run.h.images.Image()
 	for i := range run.entries {
@@ -245,7 +242,7 @@ func (run *produceRun) resolve(mayWriteInternal bool) {
 		if ok {
 			e.partition = p
 		}
-		if e.batch, e.err = cutBatch(e.records, run.version); e.err == nil && !ok {
+		if e.batch, e.err = parseBatch(e.records, run.version); e.err == nil && !ok {
 			e.err = protocol.ErrNotLeaderForPartition
 		}
 		if e.err == nil && !mayWriteInternal && internalTopics[topic.Name] {
@@ -265,8 +262,7 @@ func resolveProduceTopic(img *metadata.Image, topic *produceTopic, byID bool) (*
 		return t, nil
 	}
 	if internalTopics[topic.name] {
-		// Its coordinator will make it: a client has no business there, before
-		// or after.
+		// Clients may not write to it, whether or not it exists yet.
 		return nil, protocol.ErrInvalidTopicException
 	}
 	return nil, protocol.ErrUnknownTopicOrPartition
@@ -290,12 +286,12 @@ func (run *produceRun) append(e *produceEntry, req *server.Request) {
 	e.appended, e.inLog, e.logStart = appended, true, appended.LogStartOffset
 	e.pending = run.acks == acksAll
 	if appended.Duplicate {
-		// Kafka tells the time of what is already there.
+		// Kafka returns the timestamp of the stored batch.
 		e.logAppendTime = appended.MaxTimestampMs
 	}
 }
 
-// count counts what became of the batch.
+// count updates the partition's traffic counters.
 func (e *produceEntry) count() {
 	if e.partition == nil {
 		return
@@ -325,8 +321,8 @@ func (e *produceEntry) count() {
 	}
 }
 
-// fail notes an error. Kafka tells the log start with all but those that may mean
-// that there is no such log here, or that the bytes could not be looked into.
+// fail records an error. Kafka returns the log start offset with it, unless the log may be missing
+// or the batch could not be read.
 func (run *produceRun) fail(e *produceEntry, err error) {
 	e.err = err
 	switch protocol.CodeOf(err) {
@@ -340,12 +336,11 @@ func (run *produceRun) fail(e *produceEntry, err error) {
 	}
 }
 
-// ready tells whether there is nothing to wait for before the answer.
-func (run *produceRun) ready() bool { return !run.flushDue() && run.settle() == 0 }
+// ready reports whether the response needs no more waiting.
+func (run *produceRun) ready() bool { return !run.flushDue() && run.countPending() == 0 }
 
-// settle asks for every entry that waits whether it still has to, and returns
-// the number of those that do.
-func (run *produceRun) settle() int {
+// countPending updates the entries that wait for their commit, and returns how many remain.
+func (run *produceRun) countPending() int {
 	waiting := 0
 	for i := range run.entries {
 		e := &run.entries[i]
@@ -365,8 +360,8 @@ func (run *produceRun) settle() int {
 	return waiting
 }
 
-// flushDue tells whether something has to be synced before the answer, whatever
-// acknowledgement was asked for (flush.messages).
+// flushDue reports whether a sync must precede the response, whatever the value of acks
+// (flush.messages).
 func (run *produceRun) flushDue() bool {
 	for i := range run.entries {
 		if run.entries[i].inLog && run.entries[i].appended.FlushDue {
@@ -376,7 +371,7 @@ func (run *produceRun) flushDue() bool {
 	return false
 }
 
-// flush syncs what is due, together with what other connections wait for.
+// flush syncs the entries that require it. Concurrent requests share a sync.
 func (run *produceRun) flush() {
 	for i := range run.entries {
 		e := &run.entries[i]
@@ -390,33 +385,31 @@ func (run *produceRun) flush() {
 	}
 }
 
-// wait syncs what has to be synced, and parks the request until the high
-// watermark has passed everything, or its deadline. It runs on the connection's
-// writer goroutine.
+// wait syncs if necessary, and parks the request until all its batches are committed or the
+// deadline has passed. It runs on the connection's writer goroutine.
 func (run *produceRun) wait(ctx context.Context) server.Answer {
 	run.flush()
 	w := replica.NewWaiter(len(run.entries))
-	for run.settle() > 0 {
+	for run.countPending() > 0 {
 		for i := range run.entries {
 			if e := &run.entries[i]; e.pending {
 				e.partition.ParkForCommit(w, e.appended)
 			}
 		}
 		woken := w.Wait(ctx, run.deadline)
-		// At a stop the partitions have moved on just before, and the client wants to
-		// be told of it rather than to find the connection closed.
-		if err := ctx.Err(); err != nil && run.settle() > 0 {
+		// A controlled shutdown has just moved the leaderships. Send those errors instead of
+		// closing the connection.
+		if err := ctx.Err(); err != nil && run.countPending() > 0 {
 			return server.Answer{Close: fmt.Errorf("wait for replicas to acknowledge a produce request: %w", err)}
 		}
-		if (!woken || !time.Now().Before(run.deadline)) && run.settle() > 0 {
+		if (!woken || !time.Now().Before(run.deadline)) && run.countPending() > 0 {
 			run.expire()
 		}
 	}
-	return run.answer()
+	return run.respond()
 }
 
-// expire gives up on what still waits. The batches stay in the log, and may be
-// committed yet.
+// expire times out the pending entries. Their batches stay in the log, and may still be committed.
 func (run *produceRun) expire() {
 	for i := range run.entries {
 		if e := &run.entries[i]; e.pending {

@@ -14,9 +14,8 @@ import (
 	"github.com/klamm/klamm/protocol/server"
 )
 
-// Five acks=all requests that a producer has in flight wait for one round of
-// replication: all are in the log before the first is answered, and one fetch of the
-// follower answers all.
+// Five pipelined acks=all requests wait for one round of replication. All are appended before the
+// first response, and one fetch by the follower commits them all.
 func TestPipelinedProducesWaitForOneRound(t *testing.T) {
 	w := newDataWorld(t)
 	id := w.topic("t", 1, 1, 1, 2)
@@ -30,7 +29,7 @@ func TestPipelinedProducesWaitForOneRound(t *testing.T) {
 	}
 	served := make(chan error)
 	go func() { served <- s.Serve(t.Context(), ln) }()
-	t.Cleanup(func() { <-served }) // its context ends before
+	t.Cleanup(func() { <-served }) // the test's context ends before this runs
 	nc, err := net.Dial("tcp", ln.Addr().String())
 	if err != nil {
 		t.Fatal(err)
@@ -56,20 +55,20 @@ func TestPipelinedProducesWaitForOneRound(t *testing.T) {
 	}
 	for until := time.Now().Add(30 * time.Second); logEnd() < requests; time.Sleep(time.Millisecond) {
 		if time.Now().After(until) {
-			t.Fatalf("%d of %d requests are in the log, and none is answered", logEnd(), requests)
+			t.Fatalf("%d of %d requests are in the log, and none has a response", logEnd(), requests)
 		}
 	}
 	end := followerFetch("t")
 	end.Topics[0].Partitions[0].FetchOffset, end.MaxWaitMillis = requests, 0
-	w.ask(end)
+	w.call(end)
 	_ = nc.SetReadDeadline(time.Now().Add(30 * time.Second))
 	for i := range int32(requests) {
 		var head [8]byte
 		if _, err := io.ReadFull(nc, head[:]); err != nil {
-			t.Fatalf("answer %d: %v", i, err)
+			t.Fatalf("response %d: %v", i, err)
 		}
 		if got := int32(binary.BigEndian.Uint32(head[4:])); got != i {
-			t.Fatalf("answer %d is that to request %d", i, got)
+			t.Fatalf("response %d is for request %d", i, got)
 		}
 		if _, err := io.CopyN(io.Discard, nc, int64(binary.BigEndian.Uint32(head[:]))-4); err != nil {
 			t.Fatal(err)

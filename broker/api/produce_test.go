@@ -17,12 +17,12 @@ import (
 	"github.com/klamm/klamm/storage"
 )
 
-// producedPartition is the answer for the only partition.
+// producedPartition sends a request, and returns the only partition of the response.
 func (w *dataWorld) producedPartition(req *kmsg.ProduceRequest) *kmsg.ProduceResponseTopicPartition {
 	w.t.Helper()
-	resp := w.ask(req).(*kmsg.ProduceResponse)
+	resp := w.call(req).(*kmsg.ProduceResponse)
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		w.t.Fatalf("answer %+v", resp)
+		w.t.Fatalf("response %+v", resp)
 	}
 	return &resp.Topics[0].Partitions[0]
 }
@@ -94,12 +94,12 @@ func TestProduceRefusals(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			if tc.want == protocol.ErrOutOfOrderSequenceNumber {
-				w.ask(produceRequest(9, -1, "t", builtBatch(1, batch.Options{Producer: &batch.Producer{ID: 9}})))
+				w.call(produceRequest(9, -1, "t", builtBatch(1, batch.Options{Producer: &batch.Producer{ID: 9}})))
 				tc.records = builtBatch(1, batch.Options{Producer: &batch.Producer{ID: 9, BaseSequence: 5}})
 			}
 			p := w.producedPartition(produceRequest(tc.version, tc.acks, tc.topic, tc.records))
 			if protocol.Error(p.ErrorCode) != tc.want || p.BaseOffset != -1 || p.LogAppendTime != -1 {
-				t.Errorf("answer %+v, want %v", p, tc.want)
+				t.Errorf("response %+v, want %v", p, tc.want)
 			}
 			if tc.version >= 5 && p.LogStartOffset != tc.start {
 				t.Errorf("log start offset %d, want %d", p.LogStartOffset, tc.start)
@@ -111,7 +111,7 @@ func TestProduceRefusals(t *testing.T) {
 	}
 }
 
-// TestRecordErrors: each refused record is named (KIP-467).
+// The response names each invalid record (KIP-467).
 func TestRecordErrors(t *testing.T) {
 	w := newDataWorld(t)
 	config := worldConfig()
@@ -130,12 +130,12 @@ func TestRecordErrors(t *testing.T) {
 	p := w.producedPartition(produceRequest(9, -1, "t", built))
 	if len(p.ErrorRecords) != 2 || p.ErrorRecords[0].RelativeOffset != 1 || p.ErrorRecords[1].RelativeOffset != 3 ||
 		p.ErrorMessage == nil || p.ErrorRecords[0].ErrorMessage == nil {
-		t.Errorf("answer %+v", p)
+		t.Errorf("response %+v", p)
 	}
 }
 
-// TestTransactionsAreRefused: nobody can have begun a transaction (B129, KIP-890),
-// and one request is of one producer (B008).
+// Without a coordinator, transactional batches are refused (regression B129, KIP-890). So is a
+// request with two producer IDs (regression B008).
 func TestTransactionsAreRefused(t *testing.T) {
 	w := newDataWorld(t)
 	w.topic("t", 1, 2)
@@ -155,7 +155,7 @@ func TestTransactionsAreRefused(t *testing.T) {
 	second := req.Topics[0].Partitions[0]
 	second.Partition, second.Records = 1, transactional(2)
 	req.Topics[0].Partitions = append(req.Topics[0].Partitions, second)
-	for _, p := range w.ask(req).(*kmsg.ProduceResponse).Topics[0].Partitions {
+	for _, p := range w.call(req).(*kmsg.ProduceResponse).Topics[0].Partitions {
 		if protocol.Error(p.ErrorCode) != protocol.ErrInvalidProducerIDMapping {
 			t.Errorf("two producers: %+v", p)
 		}
@@ -167,12 +167,11 @@ func TestTransactionsAreRefused(t *testing.T) {
 	}
 }
 
-// TestProduceListedTwice: one partition listed twice has one answer, one topic
-// listed twice one entry.
+// A repeated partition or topic appears once in the response.
 func TestProduceListedTwice(t *testing.T) {
 	w := newDataWorld(t)
 	w.topic("t", 1, 2)
-	for _, many := range []bool{false, true} { // searched, and looked up
+	for _, many := range []bool{false, true} { // with a linear search, and with maps
 		req := produceRequest(9, -1, "t", plainBatch(1))
 		twice := req.Topics[0].Partitions[0]
 		twice.Records = plainBatch(2)
@@ -188,9 +187,9 @@ func TestProduceListedTwice(t *testing.T) {
 				req.Topics[1].Partitions = append(req.Topics[1].Partitions, none)
 			}
 		}
-		resp := w.ask(req).(*kmsg.ProduceResponse)
+		resp := w.call(req).(*kmsg.ProduceResponse)
 		if len(resp.Topics) != 1 || !many && len(resp.Topics[0].Partitions) != 2 {
-			t.Fatalf("answer %+v", resp)
+			t.Fatalf("response %+v", resp)
 		}
 	}
 	p, _ := w.manager.Partition(worldTopicID("t", 1), 0)
@@ -204,16 +203,16 @@ func TestAcksNone(t *testing.T) {
 	w.topic("t", 1, 1)
 	a := w.produce.Handle(t.Context(), w.request(produceRequest(9, acksNone, "t", plainBatch(1))))
 	if !a.None || a.Close != nil {
-		t.Errorf("answer %+v", a)
+		t.Errorf("response %+v", a)
 	}
 	a = w.produce.Handle(t.Context(), w.request(produceRequest(9, acksNone, "none", plainBatch(1))))
 	if a.None || a.Response != nil || protocol.CodeOf(a.Close) != protocol.ErrUnknownTopicOrPartition {
-		t.Errorf("answer to an error %+v", a)
+		t.Errorf("response to an error %+v", a)
 	}
 	empty := kmsg.NewPtrProduceRequest()
 	empty.Version = 9
 	if a := w.produce.Handle(t.Context(), w.request(empty)); !a.None {
-		t.Errorf("answer to nothing %+v", a)
+		t.Errorf("response to an empty request %+v", a)
 	}
 }
 
@@ -240,7 +239,7 @@ func TestAppendTime(t *testing.T) {
 	w.topic("t", 1, 1)
 	p := w.producedPartition(produceRequest(9, -1, "t", plainBatch(2)))
 	if age := time.Now().UnixMilli() - p.LogAppendTime; p.ErrorCode != 0 || age < 0 || age > 60_000 {
-		t.Errorf("answer %+v", p)
+		t.Errorf("response %+v", p)
 	}
 	b := w.fetchBatch(fetchRequest(12, "t", 0))
 	if !b.IsAppendTime() || b.MaxTimestamp() != p.LogAppendTime || b.CheckCRC() != nil {
@@ -255,14 +254,14 @@ func TestRecompress(t *testing.T) {
 	w.config["t"] = config
 	w.topic("t", 1, 1)
 	if p := w.producedPartition(produceRequest(9, -1, "t", builtBatch(20, batch.Options{Codec: batch.CodecLZ4}))); p.ErrorCode != 0 {
-		t.Fatalf("answer %+v", p)
+		t.Fatalf("response %+v", p)
 	}
 	if b := w.fetchBatch(fetchRequest(12, "t", 0)); b.Codec() != batch.CodecGzip || b.RecordCount() != 20 || b.CheckCRC() != nil {
 		t.Errorf("codec %s, %d records", b.Codec(), b.RecordCount())
 	}
 }
 
-// TestRecompressLevel: batches are packed at the level that the topic says.
+// Batches are compressed at the topic's level.
 func TestRecompressLevel(t *testing.T) {
 	w := newDataWorld(t)
 	sizes := make(map[string]int)
@@ -272,7 +271,7 @@ func TestRecompressLevel(t *testing.T) {
 		w.config[name] = config
 		w.topic(name, 1, 1)
 		if p := w.producedPartition(produceRequest(9, -1, name, builtBatch(2000, batch.Options{}))); p.ErrorCode != 0 {
-			t.Fatalf("answer %+v", p)
+			t.Fatalf("response %+v", p)
 		}
 		sizes[name] = w.fetchBatch(fetchRequest(12, name, 0)).Size()
 	}
@@ -307,8 +306,7 @@ func (l logFault) Flush(upTo int64) error {
 	return *l.flushErr
 }
 
-// TestAckAfterAppend: nothing is answered as done that is not in the log, or not
-// synced where it has to be (invariant 9).
+// A batch is acknowledged only if it is in the log, and synced if that is required (invariant 9).
 func TestAckAfterAppend(t *testing.T) {
 	w := newDataWorld(t)
 	var appendErr, flushErr error
@@ -329,13 +327,12 @@ func TestAckAfterAppend(t *testing.T) {
 		appendErr, flushErr, due = nil, nil, true
 		p := w.producedPartition(produceRequest(9, acks, "t", plainBatch(1)))
 		if hw, _ := w.partition(id).HighWatermark(); p.ErrorCode != 0 || hw != p.BaseOffset+1 || flushed != p.BaseOffset+1 {
-			t.Errorf("acks %d: answer %+v, high watermark %d, flushed to %d", acks, p, hw, flushed)
+			t.Errorf("acks %d: response %+v, high watermark %d, flushed to %d", acks, p, hw, flushed)
 		}
 	}
 }
 
-// TestAcksAllWaits: the answer comes when the followers have the batch, and not
-// before.
+// With acks=all, the response comes exactly when the followers have the batch.
 func TestAcksAllWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newDataWorld(t)
@@ -349,7 +346,7 @@ func TestAcksAllWaits(t *testing.T) {
 		begin := time.Now()
 		p := w.producedPartition(produceRequest(9, acksAll, "t", plainBatch(1)))
 		if p.ErrorCode != 0 || time.Since(begin) != 2*time.Second {
-			t.Errorf("answer %+v after %v", p, time.Since(begin))
+			t.Errorf("response %+v after %v", p, time.Since(begin))
 		}
 	})
 }
@@ -366,7 +363,7 @@ func follow(t *testing.T, p *replica.Partition, offset int64) {
 	}
 }
 
-// Earlier answers are held for one that says that it is ready.
+// Ready must be exact, because the server holds earlier responses for one that is ready.
 func TestProduceIsReadyOnceCommitted(t *testing.T) {
 	w := newDataWorld(t)
 	p, _ := w.manager.Partition(w.topic("t", 1, 1, 1, 2), 0)
@@ -387,14 +384,13 @@ func TestProduceTimesOut(t *testing.T) {
 		begin := time.Now()
 		p := w.producedPartition(produceRequest(9, acksAll, "t", plainBatch(1)))
 		if protocol.Error(p.ErrorCode) != protocol.ErrRequestTimedOut || p.BaseOffset != 0 || time.Since(begin) != 5*time.Second {
-			t.Errorf("answer %+v after %v", p, time.Since(begin))
+			t.Errorf("response %+v after %v", p, time.Since(begin))
 		}
 	})
 }
 
-// TestStopAfterLeadershipLost: a request that waits when the broker stops is answered
-// where all of it is settled, as it is once leaders have moved; otherwise its
-// connection is closed.
+// At a shutdown, a parked request gets a response if all its partitions have a result, as they do
+// once the leaderships have moved. Otherwise its connection is closed.
 func TestStopAfterLeadershipLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newDataWorld(t)
@@ -410,10 +406,10 @@ func TestStopAfterLeadershipLost(t *testing.T) {
 				w.lead(id, 2)
 			}
 			stop()
-			resp, err := decodeAnswer(body, complete(ctx, a))
+			resp, err := decodeResponse(body, complete(ctx, a))
 			if !moved {
 				if err == nil {
-					t.Errorf("what is not settled is answered: %+v", resp)
+					t.Errorf("a pending request got a response: %+v", resp)
 				}
 				continue
 			}
@@ -427,7 +423,7 @@ func TestStopAfterLeadershipLost(t *testing.T) {
 	})
 }
 
-// TestLeadershipLostWhileWaiting: the answer names the new leader (KIP-951).
+// The response names the new leader (KIP-951).
 func TestLeadershipLostWhileWaiting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newDataWorld(t)
@@ -438,10 +434,10 @@ func TestLeadershipLostWhileWaiting(t *testing.T) {
 		}()
 		defer synctest.Wait() // the leader change logs after it has woken the request
 		begin := time.Now()
-		resp := w.ask(produceRequest(10, acksAll, "t", plainBatch(1))).(*kmsg.ProduceResponse)
+		resp := w.call(produceRequest(10, acksAll, "t", plainBatch(1))).(*kmsg.ProduceResponse)
 		p := &resp.Topics[0].Partitions[0]
 		if protocol.Error(p.ErrorCode) != protocol.ErrNotLeaderForPartition || time.Since(begin) != time.Second {
-			t.Errorf("answer %+v after %v", p, time.Since(begin))
+			t.Errorf("response %+v after %v", p, time.Since(begin))
 		}
 		if p.CurrentLeader.LeaderID != 2 || p.CurrentLeader.LeaderEpoch != 1 || len(resp.Brokers) != 1 || resp.Brokers[0].Host != "two" {
 			t.Errorf("leader %+v at %+v", p.CurrentLeader, resp.Brokers)
@@ -457,7 +453,7 @@ func TestProduceCancelled(t *testing.T) {
 		defer cancel()
 		a := complete(ctx, w.produce.Handle(ctx, w.request(produceRequest(9, acksAll, "t", plainBatch(1)))))
 		if !errors.Is(a.Close, context.DeadlineExceeded) {
-			t.Errorf("answer %+v", a)
+			t.Errorf("response %+v", a)
 		}
 	})
 }
@@ -479,7 +475,7 @@ func TestNotEnoughReplicas(t *testing.T) {
 	}
 }
 
-// TestProduceAllocations: what a request costs does not depend on its records.
+// A request's allocations do not depend on its records.
 func TestProduceAllocations(t *testing.T) {
 	w := newDataWorld(t)
 	w.topic("t", 1, 1)

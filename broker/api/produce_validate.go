@@ -10,9 +10,9 @@ import (
 	"github.com/klamm/klamm/protocol/batch"
 )
 
-// cutBatch takes the one batch that a partition's records may be. No records at
-// all are INVALID_RECORD; to null ones Kafka never answers anything.
-func cutBatch(records []byte, version int16) (batch.Batch, error) {
+// parseBatch returns the single batch that a partition's records must be. Empty and null records
+// get INVALID_RECORD; Kafka never responds to null ones.
+func parseBatch(records []byte, version int16) (batch.Batch, error) {
 	b, err := batch.Single(records)
 	if err != nil {
 		return nil, err
@@ -23,9 +23,8 @@ func cutBatch(records []byte, version int16) (batch.Batch, error) {
 	return b, nil
 }
 
-// validate checks the batch of an entry as its topic's configuration says and
-// brings it into the form to append: in place, but where the topic wants another
-// codec.
+// validate checks an entry's batch against its topic's configuration, and prepares it for the
+// append. It works in place, unless the topic requires another codec.
 func (run *produceRun) validate(e *produceEntry, now time.Time) error {
 	config := e.partition.Config()
 	opts := batch.ValidateOptions{

@@ -21,8 +21,8 @@ import (
 	"github.com/klamm/klamm/storage/vfs"
 )
 
-// dataWorld is the data path of broker 1 over a file system in memory: topics
-// come and go by metadata records, requests are handled without a network.
+// dataWorld is broker 1's data path on an in-memory file system. Metadata records create its
+// topics, and it handles requests without a network.
 type dataWorld struct {
 	t       testing.TB
 	fs      vfs.FS
@@ -30,9 +30,9 @@ type dataWorld struct {
 	manager *replica.Manager
 	image   atomic.Pointer[metadata.Image]
 	config  map[string]replica.TopicConfig
-	wrap    func(replica.Log) replica.Log // what the partitions get in place of their logs
+	wrap    func(replica.Log) replica.Log // wraps each log that is opened
 
-	catchUp func(context.Context) error // nil: there is nothing new
+	catchUp func(context.Context) error // nil if the metadata is always current
 
 	produce     *Produce
 	fetch       *Fetch
@@ -73,7 +73,7 @@ func (w *dataWorld) CatchUp(ctx context.Context) error {
 	return w.catchUp(ctx)
 }
 
-// apply replays records and lets the replicas follow.
+// apply replays records and applies them to the replicas.
 func (w *dataWorld) apply(records ...record.Record) {
 	w.t.Helper()
 	delta := metadata.NewDelta(w.Image())
@@ -87,7 +87,7 @@ func (w *dataWorld) apply(records ...record.Record) {
 	w.manager.Apply(delta, img)
 }
 
-// worldTopicID makes an id of a topic's name and generation.
+// worldTopicID derives a topic ID from a name and a generation.
 func worldTopicID(name string, generation byte) protocol.UUID {
 	id := protocol.UUID{15: generation}
 	copy(id[:14], name)
@@ -129,7 +129,7 @@ func (w *dataWorld) partition(id protocol.UUID) *replica.Partition {
 	return p
 }
 
-// worldConfig is Kafka's default.
+// worldConfig returns Kafka's defaults.
 func worldConfig() replica.TopicConfig {
 	return replica.TopicConfig{
 		Log: storage.DefaultLogConfig(), MinInSyncReplicas: 1, MaxMessageBytes: 1048588,
@@ -166,8 +166,8 @@ func (s worldStore) Delete(tps ...protocol.TopicPartition) error {
 
 func (s worldStore) SetAside(func(protocol.TopicPartition, protocol.UUID) bool) error { return nil }
 
-// request wraps a body as the server does, encoded and decoded again, so that
-// what the body aliases is a frame.
+// request wraps a body as the server does. It encodes and decodes the body, so that its fields
+// alias a frame.
 func (w *dataWorld) request(body kmsg.Request) *server.Request {
 	w.t.Helper()
 	frame := body.AppendTo(nil)
@@ -198,7 +198,7 @@ func (w *dataWorld) handler(body kmsg.Request) server.Handler {
 	return w.listOffsets.Handle
 }
 
-// complete waits for an answer that waits.
+// complete waits until a handler has its response.
 func complete(ctx context.Context, a server.Answer) server.Answer {
 	for a.Wait != nil {
 		a = a.Wait(ctx)
@@ -206,18 +206,18 @@ func complete(ctx context.Context, a server.Answer) server.Answer {
 	return a
 }
 
-// ask handles a request and returns the answer as the client decodes it.
-func (w *dataWorld) ask(body kmsg.Request) kmsg.Response {
+// call handles a request, and returns the response as a client decodes it.
+func (w *dataWorld) call(body kmsg.Request) kmsg.Response {
 	w.t.Helper()
 	a := complete(w.t.Context(), w.handler(body)(w.t.Context(), w.request(body)))
-	resp, err := decodeAnswer(body, a)
+	resp, err := decodeResponse(body, a)
 	if err != nil {
 		w.t.Fatal(err)
 	}
 	return resp
 }
 
-func decodeAnswer(body kmsg.Request, a server.Answer) (kmsg.Response, error) {
+func decodeResponse(body kmsg.Request, a server.Answer) (kmsg.Response, error) {
 	var wire []byte
 	switch {
 	case a.Response != nil:
@@ -233,7 +233,7 @@ func decodeAnswer(body kmsg.Request, a server.Answer) (kmsg.Response, error) {
 	return resp, resp.ReadFrom(wire)
 }
 
-// plainBatch is a batch of so many records.
+// plainBatch returns an uncompressed batch without a producer ID.
 func plainBatch(records int) []byte { return builtBatch(records, batch.Options{}) }
 
 func builtBatch(records int, opts batch.Options) []byte {
@@ -249,7 +249,7 @@ func builtBatch(records int, opts batch.Options) []byte {
 	return bytes.Clone(built)
 }
 
-// produceRequest is a request for partition 0 of a topic.
+// produceRequest returns a request for partition 0 of a topic.
 func produceRequest(version, acks int16, topic string, records []byte) *kmsg.ProduceRequest {
 	req := kmsg.NewPtrProduceRequest()
 	req.Version, req.Acks, req.TimeoutMillis = version, acks, 5000
@@ -262,16 +262,16 @@ func produceRequest(version, acks int16, topic string, records []byte) *kmsg.Pro
 	return req
 }
 
-// mustProduce appends so many records to partition 0.
+// mustProduce appends a batch to partition 0.
 func (w *dataWorld) mustProduce(topic string, records int) {
 	w.t.Helper()
-	resp := w.ask(produceRequest(9, acksOne, topic, plainBatch(records))).(*kmsg.ProduceResponse)
+	resp := w.call(produceRequest(9, acksOne, topic, plainBatch(records))).(*kmsg.ProduceResponse)
 	if code := resp.Topics[0].Partitions[0].ErrorCode; code != 0 {
 		w.t.Fatalf("produce: error %d", code)
 	}
 }
 
-// fetchRequest is a fetch of partition 0 of a topic.
+// fetchRequest returns a consumer's fetch of partition 0 of a topic.
 func fetchRequest(version int16, topic string, offset int64) *kmsg.FetchRequest {
 	req := kmsg.NewPtrFetchRequest()
 	req.Version, req.MaxBytes, req.MinBytes = version, 1<<20, 1

@@ -10,19 +10,19 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// elsewhere is the follower that a consumer should read a partition from; false
-// where that is the leader or this broker does not lead.
-func (run *fetchRun) elsewhere(it *fetchItem) (protocol.NodeID, bool) {
+// preferredReadReplica returns the follower from which a consumer should read a partition. It
+// returns false if the leader should serve it, or if this broker is not the leader.
+func (run *fetchRun) preferredReadReplica(it *fetchItem) (protocol.NodeID, bool) {
 	if !run.h.cfg.RackAware || run.rack == "" || run.follower {
 		return protocol.NoNode, false
 	}
-	leader, followers := it.partition.ReadReplicas(it.want.offset)
+	leader, followers := it.partition.ReadReplicas(it.params.offset)
 	return nearest(run.h.images.Image(), run.listener, run.rack, leader, followers)
 }
 
-// nearest chooses as Kafka's RackAwareReplicaSelector: the leader if it stands in
-// the consumer's rack, else whoever does and has most, else the leader; false
-// stands for the leader.
+// nearest chooses like Kafka's RackAwareReplicaSelector: the leader if it is in the consumer's
+// rack, otherwise the most caught-up follower in that rack, otherwise the leader. It returns false
+// for the leader.
 func nearest(img *metadata.Image, listener, rack string, leader protocol.NodeID, followers []replica.ReadReplica) (protocol.NodeID, bool) {
 	inRack := func(id protocol.NodeID) bool {
 		b, ok := img.Broker(id)

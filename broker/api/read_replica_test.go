@@ -11,8 +11,8 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// racks registers broker 1 in rack a, 2 and 3 in b, 4 in c but out of the clients'
-// reach, 5 nowhere.
+// racks registers broker 1 in rack a, brokers 2 and 3 in rack b, and broker 5 in none. Broker 4 is
+// in rack c, but clients cannot reach it.
 func (w *dataWorld) racks() {
 	w.t.Helper()
 	for id, rack := range map[int32]string{1: "a", 2: "b", 3: "b", 4: "c", 5: ""} {
@@ -30,7 +30,7 @@ func (w *dataWorld) racks() {
 	}
 }
 
-// TestNearest: the choice is that of Kafka's RackAwareReplicaSelector.
+// The choice matches Kafka's RackAwareReplicaSelector.
 func TestNearest(t *testing.T) {
 	w := newDataWorld(t)
 	w.racks()
@@ -47,11 +47,11 @@ func TestNearest(t *testing.T) {
 	}{
 		{"the leader is near", "a", 1, []replica.ReadReplica{follower(2, 9, 0)}, -1},
 		{"the leader is as near as others", "b", 3, []replica.ReadReplica{follower(2, 9, 0)}, -1},
-		{"nobody is near", "z", 1, []replica.ReadReplica{follower(2, 9, 0)}, -1},
-		{"who is near is out of reach", "c", 1, []replica.ReadReplica{follower(4, 9, 0), follower(5, 9, 0)}, -1},
+		{"no replica is near", "z", 1, []replica.ReadReplica{follower(2, 9, 0)}, -1},
+		{"the near one is unreachable", "c", 1, []replica.ReadReplica{follower(4, 9, 0), follower(5, 9, 0)}, -1},
 		{"one is near", "b", 1, []replica.ReadReplica{follower(5, 10, 0), follower(2, 9, 0), follower(4, 11, 0)}, 2},
 		{"the one that has more", "b", 1, []replica.ReadReplica{follower(2, 9, time.Hour), follower(3, 8, 0)}, 2},
-		{"the one that was there sooner", "b", 1, []replica.ReadReplica{follower(2, 9, time.Second), follower(3, 9, time.Minute)}, 2},
+		{"the one that was caught up more recently", "b", 1, []replica.ReadReplica{follower(2, 9, time.Second), follower(3, 9, time.Minute)}, 2},
 		{"the one with the larger id", "b", 1, []replica.ReadReplica{follower(2, 9, 0), follower(3, 9, 0)}, 3},
 	} {
 		if got, _ := nearest(w.Image(), "PLAINTEXT", tc.rack, tc.leader, tc.followers); got != tc.want {
@@ -60,14 +60,14 @@ func TestNearest(t *testing.T) {
 	}
 }
 
-// TestPreferredReadReplica: a consumer that tells its rack is sent to a follower at
-// once, without records, where the selector is on and its version knows of followers.
+// A consumer that sends its rack is redirected at once, without records, if the selector is on and
+// its Fetch version supports that.
 func TestPreferredReadReplica(t *testing.T) {
 	w := newDataWorld(t)
 	w.racks()
 	w.topic("t", 1, 1, 1, 2)
 	w.mustProduce("t", 3)
-	w.ask(w.replicaFetch("t", 3)) // 2 has everything
+	w.call(w.replicaFetch("t", 3)) // broker 2 is caught up
 	for _, tc := range []struct {
 		name    string
 		off     bool // the selector
@@ -79,7 +79,7 @@ func TestPreferredReadReplica(t *testing.T) {
 		{name: "in its rack", version: 11, want: "NONE [] hw=3 lso=3 start=0", replica: 2},
 		{name: "in its rack, by id", version: 18, want: "NONE [] hw=3 lso=3 start=0", replica: 2},
 		{name: "without a selector", off: true, version: 18, want: "NONE [0] hw=3 lso=3 start=0", replica: -1},
-		{name: "before followers answered", version: 10, want: "NONE [0] hw=3 lso=3 start=0", replica: -1},
+		{name: "in a version without follower fetching", version: 10, want: "NONE [0] hw=3 lso=3 start=0", replica: -1},
 		{
 			name: "in the leader's rack", version: 18, want: "NONE [0] hw=3 lso=3 start=0", replica: -1,
 			change: func(r *kmsg.FetchRequest, _ *kmsg.FetchRequestTopicPartition) { r.Rack = "a" },
@@ -110,33 +110,32 @@ func TestPreferredReadReplica(t *testing.T) {
 	}
 }
 
-// TestPreferredReadReplicaOfSession: an incremental answer names it too, although
-// nothing else is new.
+// An incremental response includes the preferred read replica, even if nothing else has changed.
 func TestPreferredReadReplicaOfSession(t *testing.T) {
 	w := newDataWorld(t)
 	w.fetch.cfg.RackAware = true
 	w.racks()
 	w.topic("t", 1, 1, 1, 2)
 	w.mustProduce("t", 3)
-	w.ask(w.replicaFetch("t", 3))
+	w.call(w.replicaFetch("t", 3))
 	req := fetchRequest(13, "t", 3)
 	req.SessionEpoch, req.Rack = 0, "b"
-	session := w.ask(req).(*kmsg.FetchResponse).SessionID
+	session := w.call(req).(*kmsg.FetchResponse).SessionID
 	again := kmsg.NewPtrFetchRequest()
 	again.Version, again.SessionID, again.SessionEpoch, again.Rack = 13, session, 1, "b"
 	if p := w.fetchedPartition(again); p.PreferredReadReplica != 2 {
-		t.Errorf("the second answer names %d", p.PreferredReadReplica)
+		t.Errorf("the second response names %d", p.PreferredReadReplica)
 	}
 }
 
-// TestFetchAtFollower: consumers from v11 on are served by a follower, whatever the
-// selector; those before are not (B032 of package integration/regressions).
+// A follower serves consumers from v11 on, with or without the selector, but not older ones
+// (regression B032).
 func TestFetchAtFollower(t *testing.T) {
 	w := newDataWorld(t)
 	w.topic("t", 1, 1, 1, 2)
 	id := worldTopicID("t", 1)
 	w.mustProduce("t", 3)
-	w.ask(w.replicaFetch("t", 3))
+	w.call(w.replicaFetch("t", 3))
 	w.lead(id, 2)
 	for _, selector := range []bool{false, true} {
 		w.fetch.cfg.RackAware = selector
@@ -160,7 +159,7 @@ func TestFetchAtFollower(t *testing.T) {
 	}
 }
 
-// replicaFetch is a fetch of broker 2, which says that it has all below the offset.
+// replicaFetch returns broker 2's fetch at an offset.
 func (w *dataWorld) replicaFetch(topic string, offset int64) *kmsg.FetchRequest {
 	req := fetchRequest(15, topic, offset)
 	b, _ := w.Image().Broker(2)

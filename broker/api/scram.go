@@ -9,8 +9,8 @@ import (
 	"github.com/klamm/klamm/protocol/server"
 )
 
-// describeUserScramCredentials tells which mechanisms users have credentials for,
-// and never the credentials. Without names it tells of all users.
+// describeUserScramCredentials lists the mechanisms for which users have credentials, but never the
+// credentials. Without names it lists all users.
 func (a *Admin) describeUserScramCredentials(_ context.Context, req *server.Request) server.Answer {
 	body := req.Body.(*kmsg.DescribeUserSCRAMCredentialsRequest)
 	resp := kmsg.NewPtrDescribeUserSCRAMCredentialsResponse()
@@ -19,7 +19,7 @@ func (a *Admin) describeUserScramCredentials(_ context.Context, req *server.Requ
 	resp.ErrorMessage = &none
 
 	infos := make(map[string][]kmsg.DescribeUserSCRAMCredentialsResponseResultCredentialInfo)
-	var users []string // in the answer's order, each once
+	var users []string // in the response's order, without repetitions
 	count := make(map[string]int)
 	add := func(user string) {
 		if count[user]++; count[user] == 1 {

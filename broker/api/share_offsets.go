@@ -52,12 +52,12 @@ func (h *Shares) describeOffsets(_ context.Context, req *server.Request) server.
 // describeAllTopics describes the group's topics that the client may see. As in Kafka, an
 // unknown group has none.
 func (h *Shares) describeAllTopics(ctx context.Context, req *server.Request, groupID string) describedShareGroup {
-	answer, err := h.ask(ctx, groupID, group.ListShares{Group: groupID})
+	reply, err := h.call(ctx, groupID, group.ListShares{Group: groupID})
 	if err != nil && !errors.Is(err, protocol.ErrGroupIDNotFound) {
 		return describedShareGroup{GroupID: groupID, ErrorCode: int16(protocol.CodeOf(err)), ErrorMessage: protocol.MessageOf(err)}
 	}
 	var topics []kmsg.DescribeShareGroupOffsetsRequestGroupTopic
-	initialized, _ := answer.(map[protocol.UUID][]int32)
+	initialized, _ := reply.(map[protocol.UUID][]int32)
 	for id, partitions := range initialized {
 		if topic, ok := h.Image().TopicByID(id); ok && req.Allows(kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeTopic, topic.Name) {
 			topics = append(topics, kmsg.DescribeShareGroupOffsetsRequestGroupTopic{Topic: topic.Name, Partitions: partitions})
@@ -72,7 +72,7 @@ func (h *Shares) describeAllTopics(ctx context.Context, req *server.Request, gro
 func (h *Shares) describeTopics(ctx context.Context, req *server.Request, groupID string, topics []kmsg.DescribeShareGroupOffsetsRequestGroupTopic) []describedShareTopic {
 	described, img := make([]describedShareTopic, len(topics)), h.Image()
 	var ids []sharestate.Partition
-	var asked []*describedSharePartition
+	var requested []*describedSharePartition
 	for i, t := range topics {
 		out := &described[i]
 		out.Topic, out.Partitions = t.Topic, make([]describedSharePartition, len(t.Partitions))
@@ -85,12 +85,12 @@ func (h *Shares) describeTopics(ctx context.Context, req *server.Request, groupI
 		for j, index := range t.Partitions {
 			out.Partitions[j] = describedSharePartition{Partition: index, StartOffset: sharestate.Unset, Lag: sharestate.Unset, ErrorCode: int16(code)}
 			if out.TopicID != (protocol.UUID{}) {
-				ids, asked = append(ids, sharestate.Partition{TopicID: out.TopicID, Index: index}), append(asked, &out.Partitions[j])
+				ids, requested = append(ids, sharestate.Partition{TopicID: out.TopicID, Index: index}), append(requested, &out.Partitions[j])
 			}
 		}
 	}
 	for i, progress := range h.Service.Progress(ctx, groupID, ids) {
-		p := asked[i]
+		p := requested[i]
 		p.StartOffset, p.LeaderEpoch, p.Lag = progress.StartOffset, int32(progress.LeaderEpoch), progress.Lag
 		p.ErrorCode, p.ErrorMessage = int16(protocol.CodeOf(progress.Err)), protocol.MessageOf(progress.Err)
 	}
@@ -161,11 +161,11 @@ func (h *Shares) alterOffsets(_ context.Context, req *server.Request) server.Ans
 
 // reset sets start offsets, and adds the share coordinators' errors to resp.
 func (h *Shares) reset(ctx context.Context, reset group.ResetShares, resp *kmsg.AlterShareGroupOffsetsResponse) error {
-	answer, err := h.ask(ctx, reset.Group, reset)
+	reply, err := h.call(ctx, reset.Group, reset)
 	if err != nil {
 		return err
 	}
-	req := answer.(*kmsg.InitializeShareGroupStateRequest)
+	req := reply.(*kmsg.InitializeShareGroupStateRequest)
 	initialized := h.Service.Do(ctx, req).(*kmsg.InitializeShareGroupStateResponse)
 	failed := make(map[sharestate.Partition]kmsg.InitializeShareGroupStateResponseTopicPartition)
 	for _, t := range initialized.Topics {
@@ -183,7 +183,7 @@ func (h *Shares) reset(ctx context.Context, reset group.ResetShares, resp *kmsg.
 		}
 	}
 	// Without this, the next member would have the partitions initialized again.
-	_, err = h.ask(ctx, reset.Group, group.SharesInitialized{Request: req, Response: initialized})
+	_, err = h.call(ctx, reset.Group, group.SharesInitialized{Request: req, Response: initialized})
 	return err
 }
 
@@ -222,17 +222,17 @@ func (h *Shares) deleteOffsets(_ context.Context, req *server.Request) server.An
 
 // deleteTopics deletes a group's state in topics, and returns the results of those that had some.
 func (h *Shares) deleteTopics(ctx context.Context, groupID string, ids []protocol.UUID) (map[protocol.UUID]error, error) {
-	answer, err := h.ask(ctx, groupID, group.DeleteShares{Group: groupID, Topics: ids})
+	reply, err := h.call(ctx, groupID, group.DeleteShares{Group: groupID, Topics: ids})
 	if err != nil {
 		return nil, err
 	}
-	req := answer.(*kmsg.DeleteShareGroupStateRequest)
+	req := reply.(*kmsg.DeleteShareGroupStateRequest)
 	results, deleted := h.Service.Delete(ctx, req), group.SharesDeleted{Group: groupID}
 	for _, t := range req.Topics {
 		if results[t.TopicID] == nil {
 			results[t.TopicID], deleted.Topics = nil, append(deleted.Topics, t.TopicID)
 		}
 	}
-	_, err = h.ask(ctx, groupID, deleted)
+	_, err = h.call(ctx, groupID, deleted)
 	return results, err
 }

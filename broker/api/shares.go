@@ -23,7 +23,7 @@ type Shares struct {
 	Quota    FetchQuota
 }
 
-// APIs returns what the server serves by these handlers.
+// APIs returns the handlers' entries for a server.
 func (h *Shares) APIs() []server.API {
 	return []server.API{
 		server.Serve(kmsg.ShareFetch, h.fetch),
@@ -45,13 +45,13 @@ func (h *Shares) state(_ context.Context, req *server.Request) server.Answer {
 	return server.Answer{Wait: func(ctx context.Context) server.Answer { return server.Answer{Response: respond(ctx)} }}
 }
 
-// ask hands an event to a group's coordinator on this broker, and waits for the reply.
-func (h *Shares) ask(ctx context.Context, groupID string, event any) (any, error) {
-	answer, err := h.Groups.await(ctx, h.Groups.submit(h.Image(), groupID, event))
+// call passes an event to a group's coordinator on this broker, and waits for the result.
+func (h *Shares) call(ctx context.Context, groupID string, event any) (any, error) {
+	reply, err := h.Groups.await(ctx, h.Groups.submit(h.Image(), groupID, event))
 	if err != nil && ctx.Err() != nil {
 		err = protocol.ErrCoordinatorNotAvailable
 	}
-	return answer, err
+	return reply, err
 }
 
 // Initialize implements ShareState.

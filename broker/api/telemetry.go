@@ -9,10 +9,10 @@ import (
 	"github.com/klamm/klamm/protocol/server"
 )
 
-// Clients may ask for telemetry although it is not advertised while nobody
-// receives any (KIP-714). They are told to push nothing.
+// Clients may send telemetry requests although the broker does not advertise them (KIP-714). They
+// get a subscription without metrics.
 const (
-	noSubscription      int32 = 1 // 0 is what a client says that has not asked
+	noSubscription      int32 = 1 // a client without a subscription sends 0
 	telemetryIntervalMs int32 = 300_000
 	telemetryMaxBytes   int32 = 1 << 20 // telemetry.max.bytes
 )

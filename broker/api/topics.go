@@ -10,10 +10,9 @@ import (
 	"github.com/klamm/klamm/protocol/server"
 )
 
-// createTopics has the controller create topics and answers when this broker
-// serves them, or when the client's time is up: a client that was told so
-// produces at once. Kafka answers earlier, and its clients then run into errors
-// that they have to try again.
+// createTopics forwards the request. It responds once this broker serves the topics, or at the
+// client's timeout, because the client may produce at once. Kafka responds earlier, and its clients
+// then have to retry.
 func (a *Admin) createTopics(_ context.Context, req *server.Request) server.Answer {
 	body := req.Body.(*kmsg.CreateTopicsRequest)
 	names := make([]string, len(body.Topics))
@@ -37,24 +36,24 @@ func (a *Admin) createTopics(_ context.Context, req *server.Request) server.Answ
 	}))
 }
 
-// deleteTopics has the controller delete topics and answers when this broker
-// does not serve them any more, or when the client's time is up.
+// deleteTopics forwards the request. It responds once this broker has removed the topics, or at the
+// client's timeout.
 func (a *Admin) deleteTopics(_ context.Context, req *server.Request) server.Answer {
 	body := req.Body.(*kmsg.DeleteTopicsRequest)
 	type topic struct {
 		name *string
 		id   [16]byte
 	}
-	var asked []topic // by name up to v5, by either from v6 on
+	var requested []topic // by name up to v5, and by name or ID from v6 on
 	for i := range body.TopicNames {
-		asked = append(asked, topic{name: &body.TopicNames[i]})
+		requested = append(requested, topic{name: &body.TopicNames[i]})
 	}
 	for _, t := range body.Topics {
-		asked = append(asked, topic{name: t.Topic, id: t.TopicID})
+		requested = append(requested, topic{name: t.Topic, id: t.TopicID})
 	}
 	img := a.Image()
 	var names []string
-	for _, t := range asked {
+	for _, t := range requested {
 		if t.name != nil {
 			names = append(names, *t.name)
 		} else if known, ok := img.TopicByID(t.id); ok {
@@ -77,24 +76,24 @@ func (a *Admin) deleteTopics(_ context.Context, req *server.Request) server.Answ
 	}))
 }
 
-// expect begins to look for topics before the controller is asked, so that
-// nothing that happens in between is missed.
-func (a *Admin) expect(appear, nothing bool, names []string) Expectation {
-	if a.ExpectTopics == nil || nothing || len(names) == 0 {
+// expect begins to watch for topics. Call it before forwarding the request, so that no change is
+// missed.
+func (a *Admin) expect(appear, validateOnly bool, names []string) Expectation {
+	if a.ExpectTopics == nil || validateOnly || len(names) == 0 {
 		return nil
 	}
 	return a.ExpectTopics(appear, names)
 }
 
-// await waits for what was expected. That it does not come in time is no error
-// of the request: the controller has done it.
+// await waits for the expected topics. A timeout does not fail the request, because the controller
+// has committed the change.
 func (a *Admin) await(ctx context.Context, expected Expectation, names []string) {
 	if err := expected.Wait(ctx, names); err != nil {
 		a.Log.Warn().Err(err).Strs("topics", names).Msg("the topic change is committed, but this broker did not apply it within the request timeout")
 	}
 }
 
-// closing ends an expectation when the answer is there.
+// closing closes an expectation once the response is ready.
 func closing(expected Expectation, answer server.Answer) server.Answer {
 	if expected == nil {
 		return answer

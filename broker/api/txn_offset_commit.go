@@ -39,7 +39,7 @@ func (a *Admin) txnOffsetCommit(_ context.Context, req *server.Request) server.A
 		}
 	}
 	if len(commit.codes) == 0 || body.Group == "" {
-		commit.settle(nil, protocol.ErrInvalidGroupID)
+		commit.setResults(nil, protocol.ErrInvalidGroupID)
 		return server.Answer{Response: resp}
 	}
 	writer := txn.Writer{
@@ -55,7 +55,7 @@ func (a *Admin) txnOffsetCommit(_ context.Context, req *server.Request) server.A
 		case code == protocol.ErrCoordinatorLoadInProgress && body.Version < txnCommitLoading:
 			code = protocol.ErrCoordinatorNotAvailable
 		}
-		commit.settle(committed, code)
+		commit.setResults(committed, code)
 		return resp
 	})
 }

@@ -9,9 +9,9 @@ import (
 	"github.com/klamm/klamm/protocol/server"
 )
 
-// answer writes what became of each partition. Under acks=0 the only way to tell
-// an error is to close the connection, so that the client asks for metadata anew.
-func (run *produceRun) answer() server.Answer {
+// respond builds the response. With acks=0, the only way to report an error is to close the
+// connection, which makes the client refresh its metadata.
+func (run *produceRun) respond() server.Answer {
 	if run.acks == acksNone {
 		for i := range run.entries {
 			if e := &run.entries[i]; e.err != nil {
@@ -67,7 +67,7 @@ func (run *produceRun) writeError(p *kmsg.ProduceResponseTopicPartition, e *prod
 	}
 }
 
-// topicName is the name of an entry's topic, also where the request has its id.
+// topicName returns the name of an entry's topic, even if the request has only its ID.
 func (run *produceRun) topicName(e *produceEntry) string {
 	if e.partition != nil {
 		return e.partition.TopicPartition().Topic

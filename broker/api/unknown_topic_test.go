@@ -14,9 +14,9 @@ import (
 	"github.com/klamm/klamm/protocol/server"
 )
 
-// TestUnknownIsMadeSure: a topic is called unknown after this broker has caught up
-// with the controller, or can not; what is known is answered at once.
-func TestUnknownIsMadeSure(t *testing.T) {
+// The broker tries to catch up with the controller before it reports a topic as unknown. It reports
+// an invalid name at once.
+func TestUnknownTopicIsConfirmed(t *testing.T) {
 	before, after := parseImage(t, "broker 1 PLAINTEXT=one:9092"), parseImage(t, "broker 1 PLAINTEXT=one:9092\ntopic new id=7")
 	byName := func(name string) kmsg.Request {
 		req := kmsg.NewPtrMetadataRequest()
@@ -40,19 +40,19 @@ func TestUnknownIsMadeSure(t *testing.T) {
 	}
 	for _, tc := range []struct {
 		name  string
-		ask   func(string) kmsg.Request
+		send  func(string) kmsg.Request
 		topic string
-		fails bool // the controller
+		fails bool // the controller is unreachable
 		waits bool
-		known bool // at last
+		known bool // in the final response
 	}{
-		{name: "by name", ask: byName, topic: "new", waits: true, known: true},
-		{name: "by id", ask: byID, waits: true, known: true},
-		{name: "described", ask: described, topic: "new", waits: true, known: true},
-		{name: "without a controller", ask: byName, topic: "new", fails: true, waits: true},
-		{name: "never created", ask: byName, topic: "other", waits: true},
-		{name: "a name that is none", ask: byName, topic: "a/b"},
-		{name: "described, a name that is none", ask: described, topic: "a/b"},
+		{name: "by name", send: byName, topic: "new", waits: true, known: true},
+		{name: "by id", send: byID, waits: true, known: true},
+		{name: "described", send: described, topic: "new", waits: true, known: true},
+		{name: "without a controller", send: byName, topic: "new", fails: true, waits: true},
+		{name: "never created", send: byName, topic: "other", waits: true},
+		{name: "an invalid name", send: byName, topic: "a/b"},
+		{name: "described, an invalid name", send: described, topic: "a/b"},
 	} {
 		img := before
 		a := &Admin{
@@ -66,7 +66,7 @@ func TestUnknownIsMadeSure(t *testing.T) {
 				return nil
 			},
 		}
-		req := &server.Request{Body: tc.ask(tc.topic), Conn: &server.Conn{Listener: "PLAINTEXT"}}
+		req := &server.Request{Body: tc.send(tc.topic), Conn: &server.Conn{Listener: "PLAINTEXT"}}
 		var answer server.Answer
 		if _, ok := req.Body.(*kmsg.MetadataRequest); ok {
 			answer = a.metadata(t.Context(), req)
@@ -90,7 +90,7 @@ func TestUnknownIsMadeSure(t *testing.T) {
 		if waits != tc.waits || (protocol.Error(code) == protocol.None) != tc.known {
 			t.Errorf("%s: waits: %v, %v", tc.name, waits, protocol.Error(code))
 		}
-		if created := len(a.AutoCreate.batches) > 0; tc.ask(tc.topic).Key() == int16(kmsg.Metadata) && created != (tc.waits && !tc.known) {
+		if created := len(a.AutoCreate.batches) > 0; tc.send(tc.topic).Key() == int16(kmsg.Metadata) && created != (tc.waits && !tc.known) {
 			t.Errorf("%s: is created: %v", tc.name, created)
 		}
 	}
