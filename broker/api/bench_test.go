@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/broker/internal/datatest"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -83,8 +84,8 @@ func BenchmarkGroups(b *testing.B) {
 	w, end := newGroupWorld(b)
 	defer end()
 	before := w.Image()
-	w.topic(protocol.OffsetsTopic, 1, 1)
-	id := worldTopicID(protocol.OffsetsTopic, 1)
+	w.Topic(protocol.OffsetsTopic, 1, 1)
+	id := datatest.TopicID(protocol.OffsetsTopic, 1)
 	delta := metadata.NewDelta(before)
 	for _, r := range []record.Record{
 		&record.Topic{Name: protocol.OffsetsTopic, TopicID: id},
@@ -95,12 +96,12 @@ func BenchmarkGroups(b *testing.B) {
 		}
 	}
 	w.shards.Apply(delta, w.Image())
-	w.topic("t", 1, 3)
+	w.Topic("t", 1, 3)
 
 	conn := &server.Conn{Listener: "PLAINTEXT", RemoteAddr: &net.TCPAddr{IP: net.IPv4(10, 0, 0, 1)}}
 	do := func(body kmsg.Request) kmsg.Response {
 		req := &server.Request{Key: body.Key(), Version: body.GetVersion(), Body: body, Received: time.Now(), ClientID: "c", Conn: conn}
-		return complete(b.Context(), w.handlers[body.Key()](b.Context(), req)).Response
+		return datatest.Complete(b.Context(), w.handlers[body.Key()](b.Context(), req)).Response
 	}
 	var joined *kmsg.JoinGroupResponse
 	for deadline := time.Now().Add(10 * time.Second); joined == nil || joined.ErrorCode != 0; {

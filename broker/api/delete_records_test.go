@@ -8,18 +8,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/broker/internal/datatest"
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
 )
-
-// deletableTopic creates a topic whose records may be deleted.
-func (w *dataWorld) deletableTopic(name string, replicas ...protocol.NodeID) protocol.UUID {
-	cfg := worldConfig()
-	cfg.Deletes = true
-	w.config[name] = cfg
-	return w.topic(name, 1, 1, replicas...)
-}
 
 func deleteRequest(timeoutMs int32, topic string, partition int32, offset int64) *kmsg.DeleteRecordsRequest {
 	req := kmsg.NewPtrDeleteRecordsRequest()
@@ -35,10 +28,10 @@ func deleteRequest(timeoutMs int32, topic string, partition int32, offset int64)
 
 // deleted sends a request, and prints the error and the low watermark.
 func (w *dataWorld) deleted(req *kmsg.DeleteRecordsRequest) string {
-	w.t.Helper()
+	w.T.Helper()
 	resp := w.call(req).(*kmsg.DeleteRecordsResponse)
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		w.t.Fatalf("response %+v", resp)
+		w.T.Fatalf("response %+v", resp)
 	}
 	p := &resp.Topics[0].Partitions[0]
 	return fmt.Sprintf("%s %d", protocol.Error(p.ErrorCode), p.LowWatermark)
@@ -46,10 +39,10 @@ func (w *dataWorld) deleted(req *kmsg.DeleteRecordsRequest) string {
 
 func TestDeleteRecords(t *testing.T) {
 	w := newDataWorld(t)
-	w.deletableTopic("t")
-	w.topic("compacted", 1, 1)
-	w.topic(protocol.OffsetsTopic, 1, 1)
-	w.mustProduce("t", 10)
+	w.DeletableTopic("t")
+	w.Topic("compacted", 1, 1)
+	w.Topic(protocol.OffsetsTopic, 1, 1)
+	w.Append("t", 10)
 	for _, tc := range []struct {
 		topic     string
 		partition int32
@@ -79,7 +72,7 @@ func TestDeleteRecords(t *testing.T) {
 	// An offset below the log start offset is out of range, whatever the last fetched epoch
 	// (regression B014).
 	for _, epoch := range []int32{0, 999} {
-		req := fetchRequest(12, "t", 2)
+		req := datatest.FetchRequest(12, "t", 2)
 		req.Topics[0].Partitions[0].LastFetchedEpoch = epoch
 		resp := w.call(req).(*kmsg.FetchResponse)
 		if code := protocol.Error(resp.Topics[0].Partitions[0].ErrorCode); code != protocol.ErrOffsetOutOfRange {
@@ -93,16 +86,16 @@ func TestDeleteRecords(t *testing.T) {
 func TestDeleteRecordsWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newDataWorld(t)
-		id := w.deletableTopic("t", 1, 2)
-		w.apply(&record.BrokerRegistrationChange{BrokerID: 2, BrokerEpoch: 1, Fenced: -1})
-		w.mustProduce("t", 10)
-		follow(t, w.partition(id), 10)
+		id := w.DeletableTopic("t", 1, 2)
+		w.Apply(&record.BrokerRegistrationChange{BrokerID: 2, BrokerEpoch: 1, Fenced: -1})
+		w.Append("t", 10)
+		follow(t, w.Partition(id), 10)
 		began := time.Now()
 		if got := w.deleted(deleteRequest(700, "t", 0, 4)); got != "REQUEST_TIMED_OUT 0" || time.Since(began) != 700*time.Millisecond {
 			t.Errorf("%s after %v", got, time.Since(began))
 		}
 		time.AfterFunc(100*time.Millisecond, func() {
-			_, err := w.partition(id).Fetch(replica.FetchRequest{
+			_, err := w.Partition(id).Fetch(replica.FetchRequest{
 				Offset: 10, Replica: 2, LogStartOffset: 6, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1,
 			})
 			if err != nil {
@@ -113,17 +106,17 @@ func TestDeleteRecordsWaits(t *testing.T) {
 		if got := w.deleted(deleteRequest(700, "t", 0, 6)); got != "NONE 6" || time.Since(began) != 100*time.Millisecond {
 			t.Errorf("%s after %v", got, time.Since(began))
 		}
-		w.apply(&record.BrokerRegistrationChange{BrokerID: 2, BrokerEpoch: 1, Fenced: 1})
+		w.Apply(&record.BrokerRegistrationChange{BrokerID: 2, BrokerEpoch: 1, Fenced: 1})
 		change := record.PartitionChange{
 			TopicID: id, Leader: record.LeaderUnchanged, LeaderRecovery: record.RecoveryUnchanged,
 			ISR: []protocol.NodeID{1}, ELR: []protocol.NodeID{2},
 		}
-		w.apply(&change)
+		w.Apply(&change)
 		if got := w.deleted(deleteRequest(700, "t", 0, 7)); got != "REQUEST_TIMED_OUT 6" {
 			t.Errorf("with a fenced replica that is eligible to lead: %s", got)
 		}
 		change.ELR = []protocol.NodeID{}
-		w.apply(&change)
+		w.Apply(&change)
 		if got := w.deleted(deleteRequest(700, "t", 0, 7)); got != "NONE 7" {
 			t.Errorf("with a fenced replica: %s", got)
 		}

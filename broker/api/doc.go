@@ -2,9 +2,10 @@
 //
 // A handler validates a decoded request, delegates the work, and builds the response
 // that Kafka 4.4 would send, including its error messages. The only state here is the
-// fetch session cache and the queue of topics to auto-create.
+// queue of topics to auto-create.
 //
-//	broker/replica            Produce, Fetch, ListOffsets
+//	broker/replica            Produce, ListOffsets
+//	broker/internal/fetch     Fetch
 //	broker/coordinator        groups and their offsets
 //	broker/internal/txn       transactions
 //	broker/controllerclient   metadata changes, DescribeQuorum
@@ -22,10 +23,8 @@
 // Differences from Kafka:
 //   - CreateTopics and DeleteTopics respond once this broker has applied the change.
 //   - DeleteRecords responds once a crash cannot bring the records back.
-//   - The broker catches up with the controller before it reports an unknown topic or an
-//     offset out of range. If it cannot, the offset gets OFFSET_NOT_AVAILABLE.
+//   - The broker catches up with the controller before it reports an unknown topic.
 //   - A Metadata response without any broker closes the connection instead.
-//   - A replica's fetch counts only with its registered broker epoch (fetch_replica.go).
 //
-// Start reading at Admin.APIs, NewProduce, NewFetch and Groups.respondAfter.
+// Start reading at Admin.APIs, NewProduce and Groups.respondAfter.
 package api

@@ -15,6 +15,7 @@ import (
 	"github.com/klamm/klamm/broker/controllerclient"
 	"github.com/klamm/klamm/broker/coordinator"
 	"github.com/klamm/klamm/broker/coordinator/group"
+	"github.com/klamm/klamm/broker/internal/datatest"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -39,7 +40,7 @@ func newGroupWorld(t testing.TB) (w *groupWorld, end func()) {
 			}, zerolog.Nop())
 		},
 		Partition: func(id protocol.UUID, partition int32) (coordinator.Partition, bool) {
-			return w.manager.Partition(id, partition)
+			return w.Manager.Partition(id, partition)
 		},
 	}, zerolog.Nop())
 	for _, api := range NewGroups(w, w.shards, zerolog.Nop()).APIs() {
@@ -56,19 +57,19 @@ func newGroupWorld(t testing.TB) (w *groupWorld, end func()) {
 
 // coordinate creates __consumer_offsets with this broker as its leader.
 func (w *groupWorld) coordinate(partitions int) {
-	w.t.Helper()
+	w.T.Helper()
 	before := w.Image()
-	w.topic(protocol.OffsetsTopic, 1, partitions)
+	w.Topic(protocol.OffsetsTopic, 1, partitions)
 	// The world applies metadata only to the replicas, so apply it to the coordinators too.
 	delta := metadata.NewDelta(before)
-	id := worldTopicID(protocol.OffsetsTopic, 1)
+	id := datatest.TopicID(protocol.OffsetsTopic, 1)
 	records := []record.Record{&record.Topic{Name: protocol.OffsetsTopic, TopicID: id}}
 	for i := range partitions {
 		records = append(records, &record.Partition{TopicID: id, PartitionID: int32(i), Replicas: []protocol.NodeID{1}, ISR: []protocol.NodeID{1}, Leader: 1})
 	}
 	for _, r := range records {
 		if err := delta.Replay(r); err != nil {
-			w.t.Fatal(err)
+			w.T.Fatal(err)
 		}
 	}
 	w.shards.Apply(delta, w.Image())
@@ -78,23 +79,23 @@ func (w *groupWorld) coordinate(partitions int) {
 // start handles a request, and returns a channel for the response. It overwrites the request's
 // frame meanwhile, as the server does.
 func (w *groupWorld) start(body kmsg.Request) <-chan kmsg.Response {
-	w.t.Helper()
+	w.T.Helper()
 	frame := body.AppendTo(nil)
 	decoded := kmsg.RequestForKey(body.Key())
 	decoded.SetVersion(body.GetVersion())
 	if err := decoded.ReadFrom(frame); err != nil {
-		w.t.Fatal(err)
+		w.T.Fatal(err)
 	}
-	a := w.handlers[body.Key()](w.t.Context(), &server.Request{
+	a := w.handlers[body.Key()](w.T.Context(), &server.Request{
 		Key: body.Key(), Version: body.GetVersion(), Body: decoded, Received: time.Now(), ClientID: "c",
 		Conn: &server.Conn{Listener: "PLAINTEXT", RemoteAddr: &net.TCPAddr{IP: net.IPv4(10, 0, 0, 1)}},
 	})
 	clear(frame)
 	responses := make(chan kmsg.Response, 1)
 	go func() {
-		resp, err := decodeResponse(body, complete(w.t.Context(), a))
+		resp, err := datatest.DecodeResponse(body, datatest.Complete(w.T.Context(), a))
 		if err != nil {
-			w.t.Error(err)
+			w.T.Error(err)
 		}
 		responses <- resp
 	}()
@@ -205,7 +206,7 @@ func commitRequest(version int16, topic string, partitions ...int32) *kmsg.Offse
 	req := kmsg.NewPtrOffsetCommitRequest()
 	req.Version, req.Group = version, "g"
 	t := kmsg.NewOffsetCommitRequestTopic()
-	t.Topic, t.TopicID = topic, worldTopicID(topic, 1)
+	t.Topic, t.TopicID = topic, datatest.TopicID(topic, 1)
 	for _, p := range partitions {
 		r := kmsg.NewOffsetCommitRequestTopicPartition()
 		r.Partition, r.Offset = p, 100+int64(p)
@@ -229,7 +230,7 @@ func TestGroupOffsets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, end := newGroupWorld(t)
 		defer end()
-		w.topic("a", 1, 2)
+		w.Topic("a", 1, 2)
 		commit := func(req *kmsg.OffsetCommitRequest, want ...protocol.Error) {
 			t.Helper()
 			if got := codes(w.do(req).(*kmsg.OffsetCommitResponse)); fmt.Sprint(got) != fmt.Sprint(want) {
@@ -258,14 +259,14 @@ func TestGroupOffsets(t *testing.T) {
 				g.Group = "g"
 				if !all {
 					req.Topics = []kmsg.OffsetFetchRequestTopic{{Topic: "a", Partitions: []int32{0, 1, 9}}}
-					g.Topics = []kmsg.OffsetFetchRequestGroupTopic{{Topic: "a", TopicID: worldTopicID("a", 1), Partitions: []int32{0, 1, 9}}}
+					g.Topics = []kmsg.OffsetFetchRequestGroupTopic{{Topic: "a", TopicID: datatest.TopicID("a", 1), Partitions: []int32{0, 1, 9}}}
 				}
 				req.Groups = append(req.Groups, g)
 				resp := w.do(req).(*kmsg.OffsetFetchResponse)
 				var got []int64
 				if version >= 8 {
 					for _, topic := range resp.Groups[0].Topics {
-						if (topic.TopicID == worldTopicID("a", 1)) != (version >= 10) || (topic.Topic == "a") != (version < 10) {
+						if (topic.TopicID == datatest.TopicID("a", 1)) != (version >= 10) || (topic.Topic == "a") != (version < 10) {
 							t.Errorf("v%d: topic %q %v", version, topic.Topic, topic.TopicID)
 						}
 						for _, p := range topic.Partitions {

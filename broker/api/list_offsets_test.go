@@ -26,10 +26,10 @@ func listRequest(version int16, topic string, timestamp int64) *kmsg.ListOffsets
 
 // listed sends a request, and prints the error, offset, timestamp and leader epoch.
 func (w *dataWorld) listed(req *kmsg.ListOffsetsRequest) string {
-	w.t.Helper()
+	w.T.Helper()
 	resp := w.call(req).(*kmsg.ListOffsetsResponse)
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		w.t.Fatalf("response %+v", resp)
+		w.T.Fatalf("response %+v", resp)
 	}
 	p := &resp.Topics[0].Partitions[0]
 	return fmt.Sprintf("%s %d %d %d", protocol.Error(p.ErrorCode), p.Offset, p.Timestamp, p.LeaderEpoch)
@@ -50,8 +50,8 @@ func timedBatch(codec batch.Codec, timestamps ...int64) []byte {
 
 func TestListOffsets(t *testing.T) {
 	w := newDataWorld(t)
-	w.topic("empty", 1, 1)
-	w.topic("t", 1, 1)
+	w.Topic("empty", 1, 1)
+	w.Topic("t", 1, 1)
 	for _, b := range [][]byte{
 		timedBatch(batch.CodecNone, 1000, 1010, 1005), timedBatch(batch.CodecGzip, 2000, 2010), timedBatch(batch.CodecNone, 1500),
 	} {
@@ -98,9 +98,9 @@ func TestListOffsets(t *testing.T) {
 
 func TestListOffsetsOfPartition(t *testing.T) {
 	w := newDataWorld(t)
-	id := w.topic("t", 1, 1, 1, 2)
-	w.mustProduce("t", 5)
-	follow(t, w.partition(id), 3)
+	id := w.Topic("t", 1, 1, 1, 2)
+	w.Append("t", 5)
+	follow(t, w.Partition(id), 3)
 	for _, tc := range []struct {
 		name   string
 		change func(*kmsg.ListOffsetsRequest, *kmsg.ListOffsetsRequestTopicPartition)
@@ -142,10 +142,10 @@ func TestListOffsetsOfPartition(t *testing.T) {
 // A new leader with a stale high watermark does not send consumers backwards (KIP-207).
 func TestListOffsetsOfNewLeader(t *testing.T) {
 	w := newDataWorld(t)
-	id := w.topic("t", 1, 1, 1, 2)
-	w.mustProduce("t", 5)
-	follow(t, w.partition(id), 3)
-	w.lead(id, 1) // a new epoch begins at 5, the high watermark is 3
+	id := w.Topic("t", 1, 1, 1, 2)
+	w.Append("t", 5)
+	follow(t, w.Partition(id), 3)
+	w.Lead(id, 1) // a new epoch begins at 5, the high watermark is 3
 	for version, want := range map[int16]string{4: "LEADER_NOT_AVAILABLE -1 -1 -1", 5: "OFFSET_NOT_AVAILABLE -1 -1 -1"} {
 		if got := w.listed(listRequest(version, "t", -1)); got != want {
 			t.Errorf("version %d: %s", version, got)
@@ -154,11 +154,11 @@ func TestListOffsetsOfNewLeader(t *testing.T) {
 	if got := w.listed(listRequest(5, "t", -2)); got != "NONE 0 -1 0" {
 		t.Errorf("earliest: %s", got)
 	}
-	follow(t, w.partition(id), 5)
+	follow(t, w.Partition(id), 5)
 	if got := w.listed(listRequest(5, "t", -1)); got != "NONE 5 -1 1" {
 		t.Errorf("caught up: %s", got)
 	}
-	w.lead(id, 2)
+	w.Lead(id, 2)
 	if got := w.listed(listRequest(5, "t", -1)); got != "NOT_LEADER_FOR_PARTITION -1 -1 -1" {
 		t.Errorf("lost: %s", got)
 	}

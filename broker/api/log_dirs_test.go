@@ -14,6 +14,7 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/broker/internal/datatest"
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
@@ -72,7 +73,7 @@ func newTwoDirs(t *testing.T) *twoDirs {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := l.AppendAsLeader(plainBatch(1), 0, storage.AppendOptions{}); err != nil {
+		if _, err := l.AppendAsLeader(datatest.PlainBatch(1), 0, storage.AppendOptions{}); err != nil {
 			t.Fatal(err)
 		}
 		d.logs[tp] = l
@@ -87,10 +88,10 @@ func newTwoDirs(t *testing.T) *twoDirs {
 
 func TestLogDirs(t *testing.T) {
 	w := newDataWorld(t)
-	w.topic("t", 1, 1)
-	w.topic("away", 2, 2, 2)
+	w.Topic("t", 1, 1)
+	w.Topic("away", 2, 2, 2)
 	store := newTwoDirs(t)
-	h := NewLogDirs(w, w.manager, store, store, zerolog.Nop())
+	h := NewLogDirs(w, w.Manager, store, store, zerolog.Nop())
 	describe := func(topics ...string) string {
 		req := kmsg.NewPtrDescribeLogDirsRequest()
 		req.Version = 5
@@ -99,7 +100,7 @@ func TestLogDirs(t *testing.T) {
 			t.Topic, t.Partitions = topic, []int32{0, 3}
 			req.Topics = append(req.Topics, t)
 		}
-		resp, err := decodeResponse(req, h.Describe(t.Context(), w.request(req)))
+		resp, err := datatest.DecodeResponse(req, h.Describe(t.Context(), w.Request(req)))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -120,7 +121,7 @@ func TestLogDirs(t *testing.T) {
 		}
 		return strings.Join(out, "; ")
 	}
-	size := len(plainBatch(1))
+	size := len(datatest.PlainBatch(1))
 	for _, tc := range []struct {
 		topics []string
 		want   string
@@ -143,7 +144,7 @@ func TestLogDirs(t *testing.T) {
 		in.Topic, in.Partitions = topic, []int32{0}
 		d.Topics = append(d.Topics, in)
 		req.Dirs = append(req.Dirs, d)
-		resp, err := decodeResponse(req, h.Alter(t.Context(), w.request(req)))
+		resp, err := datatest.DecodeResponse(req, h.Alter(t.Context(), w.Request(req)))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -176,8 +177,8 @@ func TestLogDirs(t *testing.T) {
 // Only the leader describes producers and leader epochs.
 func TestDescribeLeader(t *testing.T) {
 	w := newDataWorld(t)
-	id := w.topic("t", 1, 1, 1, 2)
-	w.call(produceRequest(9, acksOne, "t", builtBatch(3, batch.Options{Producer: &batch.Producer{ID: 7, Epoch: 1}})))
+	id := w.Topic("t", 1, 1, 1, 2)
+	w.call(produceRequest(9, acksOne, "t", datatest.BuiltBatch(3, batch.Options{Producer: &batch.Producer{ID: 7, Epoch: 1}})))
 	producers := func(topic string) string {
 		req := kmsg.NewPtrDescribeProducersRequest()
 		in := kmsg.NewDescribeProducersRequestTopic()
@@ -217,11 +218,11 @@ func TestDescribeLeader(t *testing.T) {
 	check(epochs("t", 0, 0), "NONE epoch 0 end 3")
 	check(epochs("t", 5, 0), "UNKNOWN_LEADER_EPOCH epoch -1 end -1")
 	check(epochs("t", -1, 9), "NONE epoch -1 end -1")
-	w.catchUp = func(context.Context) error { return errors.New("no controller") }
+	w.OnCatchUp = func(context.Context) error { return errors.New("no controller") }
 	check(epochs("t", -1, 9), "UNKNOWN_LEADER_EPOCH epoch -1 end -1") // another broker may lead in that epoch
 	check(epochs("t", 0, 0), "NONE epoch 0 end 3")
 	check(epochs("none", -1, 0), "UNKNOWN_TOPIC_OR_PARTITION epoch -1 end -1")
-	w.lead(id, 2)
+	w.Lead(id, 2)
 	check(epochs("t", -1, 0), "NOT_LEADER_FOR_PARTITION epoch -1 end -1")
 	check(epochs("t", 0, 0), "FENCED_LEADER_EPOCH epoch -1 end -1")
 	check(producers("t"), protocol.ErrNotLeaderForPartition.Error())

@@ -5,12 +5,12 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	shared "github.com/klamm/klamm/api"
 	"github.com/klamm/klamm/auth"
+	"github.com/klamm/klamm/broker/internal/fetch"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
@@ -72,7 +72,7 @@ func (a *Admin) metadata(_ context.Context, req *server.Request) server.Answer {
 }
 
 // catchUpTimeout limits the wait for the controller's committed metadata.
-const catchUpTimeout = time.Second
+const catchUpTimeout = fetch.CatchUpTimeout
 
 // confirmUnknown runs a lookup. If that finds an unknown topic, it repeats the lookup after
 // catching up with the controller, because the client may have learned of the topic from another

@@ -6,6 +6,7 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/broker/internal/fetch"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
 )
@@ -32,7 +33,7 @@ func (h *OffsetForLeaderEpoch) API() server.API {
 func (h *OffsetForLeaderEpoch) Handle(_ context.Context, req *server.Request) server.Answer {
 	body := req.Body.(*kmsg.OffsetForLeaderEpochRequest)
 	resp, undefined := h.lookUp(body)
-	source, canCatchUp := h.images.(caughtUpSource)
+	source, canCatchUp := h.images.(fetch.Images)
 	if len(undefined) == 0 || !canCatchUp {
 		return server.Answer{Response: resp}
 	}

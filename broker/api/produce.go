@@ -9,6 +9,7 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/broker/internal/fetch"
 	"github.com/klamm/klamm/broker/internal/txn"
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/metadata"
@@ -164,7 +165,7 @@ func (run *produceRun) list(body *kmsg.ProduceRequest) {
 	run.entries = make([]produceEntry, 0, n)
 	run.topics = make([]produceTopic, 0, len(body.Topics))
 	var lists produceLists
-	if len(body.Topics) > fewPartitions || n > fewPartitions {
+	if len(body.Topics) > fetch.FewPartitions || n > fetch.FewPartitions {
 		lists = produceLists{make(map[produceTopic]int), make(map[produceIndex]int, n)}
 	}
 	for i := range body.Topics {

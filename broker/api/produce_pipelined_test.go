@@ -9,6 +9,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/klamm/klamm/broker/internal/datatest"
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
@@ -18,7 +19,7 @@ import (
 // first response, and one fetch by the follower commits them all.
 func TestPipelinedProducesWaitForOneRound(t *testing.T) {
 	w := newDataWorld(t)
-	id := w.topic("t", 1, 1, 1, 2)
+	id := w.Topic("t", 1, 1, 1, 2)
 	s, err := server.New(server.Config{Listener: "PLAINTEXT"}, []server.API{w.produce.API()}, zerolog.Nop())
 	if err != nil {
 		t.Fatal(err)
@@ -37,7 +38,7 @@ func TestPipelinedProducesWaitForOneRound(t *testing.T) {
 	defer nc.Close()
 	const requests = 5
 	for i := range int32(requests) {
-		req := produceRequest(9, acksAll, "t", plainBatch(1))
+		req := produceRequest(9, acksAll, "t", datatest.PlainBatch(1))
 		req.TimeoutMillis = 60_000
 		frame := protocol.AppendRequestHeader(make([]byte, 4), req.Key(), req.Version, i, "producer")
 		frame = req.AppendTo(frame)
@@ -47,7 +48,7 @@ func TestPipelinedProducesWaitForOneRound(t *testing.T) {
 		}
 	}
 	logEnd := func() int64 {
-		at, err := w.partition(id).ListOffset(replica.ListOffsetRequest{Timestamp: replica.LatestTimestamp, CurrentLeaderEpoch: -1})
+		at, err := w.Partition(id).ListOffset(replica.ListOffsetRequest{Timestamp: replica.LatestTimestamp, CurrentLeaderEpoch: -1})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -58,7 +59,7 @@ func TestPipelinedProducesWaitForOneRound(t *testing.T) {
 			t.Fatalf("%d of %d requests are in the log, and none has a response", logEnd(), requests)
 		}
 	}
-	end := followerFetch("t")
+	end := datatest.FollowerFetch("t")
 	end.Topics[0].Partitions[0].FetchOffset, end.MaxWaitMillis = requests, 0
 	w.call(end)
 	_ = nc.SetReadDeadline(time.Now().Add(30 * time.Second))

@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/broker/internal/fetch"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
 )
@@ -27,7 +28,7 @@ func (run *produceRun) respond() server.Answer {
 		t.Topic, t.TopicID = run.topics[i].name, run.topics[i].id
 		t.Partitions = make([]kmsg.ProduceResponseTopicPartition, 0, run.topics[i].entries)
 	}
-	var leaders leaderEndpoints
+	var leaders fetch.Leaders
 	for i := range run.entries {
 		e := &run.entries[i]
 		p := kmsg.NewProduceResponseTopicPartition()
@@ -42,15 +43,15 @@ func (run *produceRun) respond() server.Answer {
 		t := &resp.Topics[e.topic]
 		t.Partitions = append(t.Partitions, p)
 	}
-	for _, n := range leaders.endpoints {
+	for _, n := range leaders.Endpoints {
 		b := kmsg.NewProduceResponseBroker()
-		b.NodeID, b.Host, b.Port, b.Rack = int32(n.id), n.host, n.port, n.rack
+		b.NodeID, b.Host, b.Port, b.Rack = int32(n.ID), n.Host, n.Port, n.Rack
 		resp.Brokers = append(resp.Brokers, b)
 	}
 	return server.Answer{Response: resp}
 }
 
-func (run *produceRun) writeError(p *kmsg.ProduceResponseTopicPartition, e *produceEntry, leaders *leaderEndpoints) {
+func (run *produceRun) writeError(p *kmsg.ProduceResponseTopicPartition, e *produceEntry, leaders *fetch.Leaders) {
 	code := protocol.CodeOf(e.err)
 	p.ErrorCode = int16(code)
 	p.ErrorMessage = protocol.MessageOf(e.err)
@@ -62,7 +63,7 @@ func (run *produceRun) writeError(p *kmsg.ProduceResponseTopicPartition, e *prod
 		p.ErrorRecords = append(p.ErrorRecords, out)
 	}
 	if run.version >= 10 && code == protocol.ErrNotLeaderForPartition {
-		leader, epoch := leaders.add(run.h.images.Image(), run.topicName(e), e.index, run.listener)
+		leader, epoch := leaders.Add(run.h.images.Image(), run.topicName(e), e.index, run.listener)
 		p.CurrentLeader.LeaderID, p.CurrentLeader.LeaderEpoch = int32(leader), int32(epoch)
 	}
 }

@@ -10,6 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/broker/internal/datatest"
+	"github.com/klamm/klamm/broker/internal/fetch"
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -19,19 +21,19 @@ import (
 
 // producedPartition sends a request, and returns the only partition of the response.
 func (w *dataWorld) producedPartition(req *kmsg.ProduceRequest) *kmsg.ProduceResponseTopicPartition {
-	w.t.Helper()
+	w.T.Helper()
 	resp := w.call(req).(*kmsg.ProduceResponse)
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		w.t.Fatalf("response %+v", resp)
+		w.T.Fatalf("response %+v", resp)
 	}
 	return &resp.Topics[0].Partitions[0]
 }
 
 func TestProduceVersions(t *testing.T) {
 	w := newDataWorld(t)
-	w.topic("t", 1, 1)
+	w.Topic("t", 1, 1)
 	for version := int16(3); version <= 13; version++ {
-		p := w.producedPartition(produceRequest(version, acksAll, "t", plainBatch(2)))
+		p := w.producedPartition(produceRequest(version, acksAll, "t", datatest.PlainBatch(2)))
 		start := int64(0)
 		if version < 5 {
 			start = -1 // the field is not there
@@ -44,22 +46,22 @@ func TestProduceVersions(t *testing.T) {
 
 func TestProduceRefusals(t *testing.T) {
 	w := newDataWorld(t)
-	w.topic("t", 1, 1)
-	compacted := worldConfig()
+	w.Topic("t", 1, 1)
+	compacted := datatest.TopicConfig()
 	compacted.Compacted = true
-	w.config["compacted"] = compacted
-	w.topic("compacted", 1, 1)
-	small := worldConfig()
+	w.Configs["compacted"] = compacted
+	w.Topic("compacted", 1, 1)
+	small := datatest.TopicConfig()
 	small.MaxMessageBytes = 100
-	w.config["small"] = small
-	w.topic("small", 1, 1)
-	w.topic("__consumer_offsets", 1, 1)
-	badCRC := plainBatch(1)
+	w.Configs["small"] = small
+	w.Topic("small", 1, 1)
+	w.Topic("__consumer_offsets", 1, 1)
+	badCRC := datatest.PlainBatch(1)
 	badCRC[len(badCRC)-1] ^= 1
 	keyless := batch.NewBuilder(batch.Options{})
 	keyless.Append(batch.Record{Value: []byte("v"), Timestamp: time.Now().UnixMilli()})
 	withoutKey, _ := keyless.Build()
-	old := bytes.Clone(plainBatch(1))
+	old := bytes.Clone(datatest.PlainBatch(1))
 	old[16] = 1
 	producer := &batch.Producer{ID: 7}
 	for _, tc := range []struct {
@@ -71,31 +73,31 @@ func TestProduceRefusals(t *testing.T) {
 		want    protocol.Error
 		start   int64
 	}{
-		{"acks of two", 9, 2, "t", plainBatch(1), protocol.ErrInvalidRequiredAcks, -1},
-		{"acks of minus two", 9, -2, "t", plainBatch(1), protocol.ErrInvalidRequiredAcks, -1},
-		{"acks of two, no such topic", 9, 2, "none", plainBatch(1), protocol.ErrUnknownTopicOrPartition, -1},
-		{"no such topic", 9, -1, "none", plainBatch(1), protocol.ErrUnknownTopicOrPartition, -1},
-		{"no such topic id", 13, -1, "none", plainBatch(1), protocol.ErrUnknownTopicID, -1},
+		{"acks of two", 9, 2, "t", datatest.PlainBatch(1), protocol.ErrInvalidRequiredAcks, -1},
+		{"acks of minus two", 9, -2, "t", datatest.PlainBatch(1), protocol.ErrInvalidRequiredAcks, -1},
+		{"acks of two, no such topic", 9, 2, "none", datatest.PlainBatch(1), protocol.ErrUnknownTopicOrPartition, -1},
+		{"no such topic", 9, -1, "none", datatest.PlainBatch(1), protocol.ErrUnknownTopicOrPartition, -1},
+		{"no such topic id", 13, -1, "none", datatest.PlainBatch(1), protocol.ErrUnknownTopicID, -1},
 		{"null records", 9, -1, "t", nil, protocol.ErrInvalidRecord, -1},
 		{"no records", 9, -1, "t", []byte{}, protocol.ErrInvalidRecord, -1},
-		{"a batch of nothing", 9, -1, "t", plainBatch(0), protocol.ErrInvalidRecord, 0},
-		{"half a batch", 9, -1, "t", plainBatch(1)[:50], protocol.ErrInvalidRecord, -1},
-		{"two batches", 9, -1, "t", append(plainBatch(1), plainBatch(1)...), protocol.ErrInvalidRecord, -1},
+		{"a batch of nothing", 9, -1, "t", datatest.PlainBatch(0), protocol.ErrInvalidRecord, 0},
+		{"half a batch", 9, -1, "t", datatest.PlainBatch(1)[:50], protocol.ErrInvalidRecord, -1},
+		{"two batches", 9, -1, "t", append(datatest.PlainBatch(1), datatest.PlainBatch(1)...), protocol.ErrInvalidRecord, -1},
 		{"old magic", 9, -1, "t", old, protocol.ErrInvalidRecord, -1},
 		{"wrong CRC", 9, -1, "t", badCRC, protocol.ErrCorruptMessage, -1},
-		{"too large", 9, -1, "small", plainBatch(10), protocol.ErrMessageTooLarge, -1},
-		{"zstd before v7", 6, -1, "t", builtBatch(1, batch.Options{Codec: batch.CodecZstd}), protocol.ErrUnsupportedCompressionType, -1},
+		{"too large", 9, -1, "small", datatest.PlainBatch(10), protocol.ErrMessageTooLarge, -1},
+		{"zstd before v7", 6, -1, "t", datatest.BuiltBatch(1, batch.Options{Codec: batch.CodecZstd}), protocol.ErrUnsupportedCompressionType, -1},
 		{"no key", 9, -1, "compacted", withoutKey, protocol.ErrInvalidRecord, 0},
-		{"internal topic", 9, -1, "__consumer_offsets", plainBatch(1), protocol.ErrInvalidTopicException, -1},
-		{"internal topic to come", 9, -1, "__transaction_state", plainBatch(1), protocol.ErrInvalidTopicException, -1},
-		{"transactional without id", 9, -1, "t", builtBatch(1, batch.Options{Producer: producer, Transactional: true}), protocol.ErrTransactionalIDAuthorizationFailed, -1},
-		{"control batch", 9, -1, "t", builtBatch(1, batch.Options{Control: true}), protocol.ErrInvalidRecord, 0},
+		{"internal topic", 9, -1, "__consumer_offsets", datatest.PlainBatch(1), protocol.ErrInvalidTopicException, -1},
+		{"internal topic to come", 9, -1, "__transaction_state", datatest.PlainBatch(1), protocol.ErrInvalidTopicException, -1},
+		{"transactional without id", 9, -1, "t", datatest.BuiltBatch(1, batch.Options{Producer: producer, Transactional: true}), protocol.ErrTransactionalIDAuthorizationFailed, -1},
+		{"control batch", 9, -1, "t", datatest.BuiltBatch(1, batch.Options{Control: true}), protocol.ErrInvalidRecord, 0},
 		{"sequence without the one before", 9, -1, "t", nil, protocol.ErrOutOfOrderSequenceNumber, 0},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			if tc.want == protocol.ErrOutOfOrderSequenceNumber {
-				w.call(produceRequest(9, -1, "t", builtBatch(1, batch.Options{Producer: &batch.Producer{ID: 9}})))
-				tc.records = builtBatch(1, batch.Options{Producer: &batch.Producer{ID: 9, BaseSequence: 5}})
+				w.call(produceRequest(9, -1, "t", datatest.BuiltBatch(1, batch.Options{Producer: &batch.Producer{ID: 9}})))
+				tc.records = datatest.BuiltBatch(1, batch.Options{Producer: &batch.Producer{ID: 9, BaseSequence: 5}})
 			}
 			p := w.producedPartition(produceRequest(tc.version, tc.acks, tc.topic, tc.records))
 			if protocol.Error(p.ErrorCode) != tc.want || p.BaseOffset != -1 || p.LogAppendTime != -1 {
@@ -106,7 +108,7 @@ func TestProduceRefusals(t *testing.T) {
 			}
 		})
 	}
-	if p := w.producedPartition(produceRequest(9, -1, "t", plainBatch(1))); p.BaseOffset != 1 {
+	if p := w.producedPartition(produceRequest(9, -1, "t", datatest.PlainBatch(1))); p.BaseOffset != 1 {
 		t.Errorf("a refused batch left something behind: offset %d", p.BaseOffset)
 	}
 }
@@ -114,10 +116,10 @@ func TestProduceRefusals(t *testing.T) {
 // The response names each invalid record (KIP-467).
 func TestRecordErrors(t *testing.T) {
 	w := newDataWorld(t)
-	config := worldConfig()
+	config := datatest.TopicConfig()
 	config.Compacted = true
-	w.config["t"] = config
-	w.topic("t", 1, 1)
+	w.Configs["t"] = config
+	w.Topic("t", 1, 1)
 	b := batch.NewBuilder(batch.Options{})
 	for _, key := range []string{"k", "", "j", ""} {
 		r := batch.Record{Value: []byte("v"), Timestamp: time.Now().UnixMilli()}
@@ -138,10 +140,10 @@ func TestRecordErrors(t *testing.T) {
 // request with two producer IDs (regression B008).
 func TestTransactionsAreRefused(t *testing.T) {
 	w := newDataWorld(t)
-	w.topic("t", 1, 2)
+	w.Topic("t", 1, 2)
 	id := "txn"
 	transactional := func(producer int64) []byte {
-		return builtBatch(1, batch.Options{Producer: &batch.Producer{ID: producer}, Transactional: true})
+		return datatest.BuiltBatch(1, batch.Options{Producer: &batch.Producer{ID: producer}, Transactional: true})
 	}
 	for version, want := range map[int16]protocol.Error{10: protocol.ErrInvalidTxnState, 11: protocol.ErrTransactionAbortable} {
 		req := produceRequest(version, -1, "t", transactional(1))
@@ -160,7 +162,7 @@ func TestTransactionsAreRefused(t *testing.T) {
 			t.Errorf("two producers: %+v", p)
 		}
 	}
-	plain := produceRequest(9, -1, "t", plainBatch(1))
+	plain := produceRequest(9, -1, "t", datatest.PlainBatch(1))
 	plain.TransactionID = &id
 	if p := w.producedPartition(plain); p.ErrorCode != 0 {
 		t.Errorf("plain batch: %+v", p)
@@ -170,18 +172,18 @@ func TestTransactionsAreRefused(t *testing.T) {
 // A repeated partition or topic appears once in the response.
 func TestProduceListedTwice(t *testing.T) {
 	w := newDataWorld(t)
-	w.topic("t", 1, 2)
+	w.Topic("t", 1, 2)
 	for _, many := range []bool{false, true} { // with a linear search, and with maps
-		req := produceRequest(9, -1, "t", plainBatch(1))
+		req := produceRequest(9, -1, "t", datatest.PlainBatch(1))
 		twice := req.Topics[0].Partitions[0]
-		twice.Records = plainBatch(2)
+		twice.Records = datatest.PlainBatch(2)
 		req.Topics[0].Partitions = append(req.Topics[0].Partitions, twice)
 		again := req.Topics[0]
 		again.Partitions = []kmsg.ProduceRequestTopicPartition{twice}
 		again.Partitions[0].Partition = 1
 		req.Topics = append(req.Topics, again)
 		if many {
-			for i := range fewPartitions {
+			for i := range fetch.FewPartitions {
 				none := twice
 				none.Partition = int32(100 + i)
 				req.Topics[1].Partitions = append(req.Topics[1].Partitions, none)
@@ -192,7 +194,7 @@ func TestProduceListedTwice(t *testing.T) {
 			t.Fatalf("response %+v", resp)
 		}
 	}
-	p, _ := w.manager.Partition(worldTopicID("t", 1), 0)
+	p, _ := w.Manager.Partition(datatest.TopicID("t", 1), 0)
 	if hw, _ := p.HighWatermark(); hw != 4 {
 		t.Errorf("%d records are there, want twice 2", hw)
 	}
@@ -200,48 +202,48 @@ func TestProduceListedTwice(t *testing.T) {
 
 func TestAcksNone(t *testing.T) {
 	w := newDataWorld(t)
-	w.topic("t", 1, 1)
-	a := w.produce.Handle(t.Context(), w.request(produceRequest(9, acksNone, "t", plainBatch(1))))
+	w.Topic("t", 1, 1)
+	a := w.produce.Handle(t.Context(), w.Request(produceRequest(9, acksNone, "t", datatest.PlainBatch(1))))
 	if !a.None || a.Close != nil {
 		t.Errorf("response %+v", a)
 	}
-	a = w.produce.Handle(t.Context(), w.request(produceRequest(9, acksNone, "none", plainBatch(1))))
+	a = w.produce.Handle(t.Context(), w.Request(produceRequest(9, acksNone, "none", datatest.PlainBatch(1))))
 	if a.None || a.Response != nil || protocol.CodeOf(a.Close) != protocol.ErrUnknownTopicOrPartition {
 		t.Errorf("response to an error %+v", a)
 	}
 	empty := kmsg.NewPtrProduceRequest()
 	empty.Version = 9
-	if a := w.produce.Handle(t.Context(), w.request(empty)); !a.None {
+	if a := w.produce.Handle(t.Context(), w.Request(empty)); !a.None {
 		t.Errorf("response to an empty request %+v", a)
 	}
 }
 
 func TestDuplicateBatch(t *testing.T) {
 	w := newDataWorld(t)
-	w.topic("t", 1, 1)
-	b := builtBatch(3, batch.Options{Producer: &batch.Producer{ID: 7}})
+	w.Topic("t", 1, 1)
+	b := datatest.BuiltBatch(3, batch.Options{Producer: &batch.Producer{ID: 7}})
 	first := w.producedPartition(produceRequest(9, -1, "t", bytes.Clone(b)))
-	w.mustProduce("t", 1)
+	w.Append("t", 1)
 	again := w.producedPartition(produceRequest(9, -1, "t", bytes.Clone(b)))
 	if first.ErrorCode != 0 || again.ErrorCode != 0 || again.BaseOffset != first.BaseOffset || again.LogAppendTime <= 0 {
 		t.Errorf("first %+v, again %+v", first, again)
 	}
-	if hw, _ := w.partition(worldTopicID("t", 1)).HighWatermark(); hw != 4 {
+	if hw, _ := w.Partition(datatest.TopicID("t", 1)).HighWatermark(); hw != 4 {
 		t.Errorf("%d records are there, want 4", hw)
 	}
 }
 
 func TestAppendTime(t *testing.T) {
 	w := newDataWorld(t)
-	config := worldConfig()
+	config := datatest.TopicConfig()
 	config.AppendTime = true
-	w.config["t"] = config
-	w.topic("t", 1, 1)
-	p := w.producedPartition(produceRequest(9, -1, "t", plainBatch(2)))
+	w.Configs["t"] = config
+	w.Topic("t", 1, 1)
+	p := w.producedPartition(produceRequest(9, -1, "t", datatest.PlainBatch(2)))
 	if age := time.Now().UnixMilli() - p.LogAppendTime; p.ErrorCode != 0 || age < 0 || age > 60_000 {
 		t.Errorf("response %+v", p)
 	}
-	b := w.fetchBatch(fetchRequest(12, "t", 0))
+	b := w.fetchBatch(datatest.FetchRequest(12, "t", 0))
 	if !b.IsAppendTime() || b.MaxTimestamp() != p.LogAppendTime || b.CheckCRC() != nil {
 		t.Errorf("append time %v, max timestamp %d", b.IsAppendTime(), b.MaxTimestamp())
 	}
@@ -249,14 +251,14 @@ func TestAppendTime(t *testing.T) {
 
 func TestRecompress(t *testing.T) {
 	w := newDataWorld(t)
-	config := worldConfig()
+	config := datatest.TopicConfig()
 	config.Recompress, config.Codec = true, batch.CodecGzip
-	w.config["t"] = config
-	w.topic("t", 1, 1)
-	if p := w.producedPartition(produceRequest(9, -1, "t", builtBatch(20, batch.Options{Codec: batch.CodecLZ4}))); p.ErrorCode != 0 {
+	w.Configs["t"] = config
+	w.Topic("t", 1, 1)
+	if p := w.producedPartition(produceRequest(9, -1, "t", datatest.BuiltBatch(20, batch.Options{Codec: batch.CodecLZ4}))); p.ErrorCode != 0 {
 		t.Fatalf("response %+v", p)
 	}
-	if b := w.fetchBatch(fetchRequest(12, "t", 0)); b.Codec() != batch.CodecGzip || b.RecordCount() != 20 || b.CheckCRC() != nil {
+	if b := w.fetchBatch(datatest.FetchRequest(12, "t", 0)); b.Codec() != batch.CodecGzip || b.RecordCount() != 20 || b.CheckCRC() != nil {
 		t.Errorf("codec %s, %d records", b.Codec(), b.RecordCount())
 	}
 }
@@ -266,14 +268,14 @@ func TestRecompressLevel(t *testing.T) {
 	w := newDataWorld(t)
 	sizes := make(map[string]int)
 	for name, level := range map[string]int{"fast": 1, "small": 9} {
-		config := worldConfig()
+		config := datatest.TopicConfig()
 		config.Recompress, config.Codec, config.Level = true, batch.CodecGzip, level
-		w.config[name] = config
-		w.topic(name, 1, 1)
-		if p := w.producedPartition(produceRequest(9, -1, name, builtBatch(2000, batch.Options{}))); p.ErrorCode != 0 {
+		w.Configs[name] = config
+		w.Topic(name, 1, 1)
+		if p := w.producedPartition(produceRequest(9, -1, name, datatest.BuiltBatch(2000, batch.Options{}))); p.ErrorCode != 0 {
 			t.Fatalf("response %+v", p)
 		}
-		sizes[name] = w.fetchBatch(fetchRequest(12, name, 0)).Size()
+		sizes[name] = w.fetchBatch(datatest.FetchRequest(12, name, 0)).Size()
 	}
 	if sizes["small"] >= sizes["fast"] {
 		t.Errorf("sizes %v", sizes)
@@ -312,21 +314,21 @@ func TestAckAfterAppend(t *testing.T) {
 	var appendErr, flushErr error
 	var due bool
 	var flushed int64
-	w.wrap = func(l replica.Log) replica.Log { return logFault{l, &appendErr, &flushErr, &due, &flushed} }
-	id := w.topic("t", 1, 1)
-	w.mustProduce("t", 1)
+	w.Wrap = func(l replica.Log) replica.Log { return logFault{l, &appendErr, &flushErr, &due, &flushed} }
+	id := w.Topic("t", 1, 1)
+	w.Append("t", 1)
 	for _, acks := range []int16{acksOne, acksAll} {
 		appendErr, flushErr, due = errors.New("disk is gone"), nil, false
-		if p := w.producedPartition(produceRequest(9, acks, "t", plainBatch(1))); p.ErrorCode == 0 || p.BaseOffset != -1 {
+		if p := w.producedPartition(produceRequest(9, acks, "t", datatest.PlainBatch(1))); p.ErrorCode == 0 || p.BaseOffset != -1 {
 			t.Errorf("acks %d: a failed append was acknowledged: %+v", acks, p)
 		}
 		appendErr, flushErr, due = nil, errors.New("disk is gone"), true
-		if p := w.producedPartition(produceRequest(9, acks, "t", plainBatch(1))); p.ErrorCode == 0 {
+		if p := w.producedPartition(produceRequest(9, acks, "t", datatest.PlainBatch(1))); p.ErrorCode == 0 {
 			t.Errorf("acks %d: a failed flush was acknowledged: %+v", acks, p)
 		}
 		appendErr, flushErr, due = nil, nil, true
-		p := w.producedPartition(produceRequest(9, acks, "t", plainBatch(1)))
-		if hw, _ := w.partition(id).HighWatermark(); p.ErrorCode != 0 || hw != p.BaseOffset+1 || flushed != p.BaseOffset+1 {
+		p := w.producedPartition(produceRequest(9, acks, "t", datatest.PlainBatch(1)))
+		if hw, _ := w.Partition(id).HighWatermark(); p.ErrorCode != 0 || hw != p.BaseOffset+1 || flushed != p.BaseOffset+1 {
 			t.Errorf("acks %d: response %+v, high watermark %d, flushed to %d", acks, p, hw, flushed)
 		}
 	}
@@ -336,15 +338,15 @@ func TestAckAfterAppend(t *testing.T) {
 func TestAcksAllWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newDataWorld(t)
-		id := w.topic("t", 1, 1, 1, 2)
+		id := w.Topic("t", 1, 1, 1, 2)
 		go func() {
 			time.Sleep(time.Second)
-			follow(t, w.partition(id), 0)
+			follow(t, w.Partition(id), 0)
 			time.Sleep(time.Second)
-			follow(t, w.partition(id), 1)
+			follow(t, w.Partition(id), 1)
 		}()
 		begin := time.Now()
-		p := w.producedPartition(produceRequest(9, acksAll, "t", plainBatch(1)))
+		p := w.producedPartition(produceRequest(9, acksAll, "t", datatest.PlainBatch(1)))
 		if p.ErrorCode != 0 || time.Since(begin) != 2*time.Second {
 			t.Errorf("response %+v after %v", p, time.Since(begin))
 		}
@@ -366,9 +368,9 @@ func follow(t *testing.T, p *replica.Partition, offset int64) {
 // Ready must be exact, because the server holds earlier responses for one that is ready.
 func TestProduceIsReadyOnceCommitted(t *testing.T) {
 	w := newDataWorld(t)
-	p, _ := w.manager.Partition(w.topic("t", 1, 1, 1, 2), 0)
-	body := produceRequest(9, acksAll, "t", plainBatch(1))
-	a := w.handler(body)(t.Context(), w.request(body))
+	p, _ := w.Manager.Partition(w.Topic("t", 1, 1, 1, 2), 0)
+	body := produceRequest(9, acksAll, "t", datatest.PlainBatch(1))
+	a := w.handler(body)(t.Context(), w.Request(body))
 	for offset, want := range []bool{false, true} {
 		follow(t, p, int64(offset))
 		if got := a.Ready(); got != want {
@@ -380,9 +382,9 @@ func TestProduceIsReadyOnceCommitted(t *testing.T) {
 func TestProduceTimesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newDataWorld(t)
-		w.topic("t", 1, 1, 1, 2)
+		w.Topic("t", 1, 1, 1, 2)
 		begin := time.Now()
-		p := w.producedPartition(produceRequest(9, acksAll, "t", plainBatch(1)))
+		p := w.producedPartition(produceRequest(9, acksAll, "t", datatest.PlainBatch(1)))
 		if protocol.Error(p.ErrorCode) != protocol.ErrRequestTimedOut || p.BaseOffset != 0 || time.Since(begin) != 5*time.Second {
 			t.Errorf("response %+v after %v", p, time.Since(begin))
 		}
@@ -394,19 +396,19 @@ func TestProduceTimesOut(t *testing.T) {
 func TestStopAfterLeadershipLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newDataWorld(t)
-		id := w.topic("t", 1, 1, 1, 2)
+		id := w.Topic("t", 1, 1, 1, 2)
 		for _, moved := range []bool{false, true} {
-			body := produceRequest(12, -1, "t", plainBatch(1))
+			body := produceRequest(12, -1, "t", datatest.PlainBatch(1))
 			ctx, stop := context.WithCancel(t.Context())
-			a := w.handler(body)(ctx, w.request(body))
+			a := w.handler(body)(ctx, w.Request(body))
 			if a.Wait == nil {
 				t.Fatal("the request does not wait")
 			}
 			if moved {
-				w.lead(id, 2)
+				w.Lead(id, 2)
 			}
 			stop()
-			resp, err := decodeResponse(body, complete(ctx, a))
+			resp, err := datatest.DecodeResponse(body, datatest.Complete(ctx, a))
 			if !moved {
 				if err == nil {
 					t.Errorf("a pending request got a response: %+v", resp)
@@ -427,14 +429,14 @@ func TestStopAfterLeadershipLost(t *testing.T) {
 func TestLeadershipLostWhileWaiting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newDataWorld(t)
-		id := w.topic("t", 1, 1, 1, 2)
+		id := w.Topic("t", 1, 1, 1, 2)
 		go func() {
 			time.Sleep(time.Second)
-			w.lead(id, 2)
+			w.Lead(id, 2)
 		}()
 		defer synctest.Wait() // the leader change logs after it has woken the request
 		begin := time.Now()
-		resp := w.call(produceRequest(10, acksAll, "t", plainBatch(1))).(*kmsg.ProduceResponse)
+		resp := w.call(produceRequest(10, acksAll, "t", datatest.PlainBatch(1))).(*kmsg.ProduceResponse)
 		p := &resp.Topics[0].Partitions[0]
 		if protocol.Error(p.ErrorCode) != protocol.ErrNotLeaderForPartition || time.Since(begin) != time.Second {
 			t.Errorf("response %+v after %v", p, time.Since(begin))
@@ -448,10 +450,10 @@ func TestLeadershipLostWhileWaiting(t *testing.T) {
 func TestProduceCancelled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newDataWorld(t)
-		w.topic("t", 1, 1, 1, 2)
+		w.Topic("t", 1, 1, 1, 2)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		a := complete(ctx, w.produce.Handle(ctx, w.request(produceRequest(9, acksAll, "t", plainBatch(1)))))
+		a := datatest.Complete(ctx, w.produce.Handle(ctx, w.Request(produceRequest(9, acksAll, "t", datatest.PlainBatch(1)))))
 		if !errors.Is(a.Close, context.DeadlineExceeded) {
 			t.Errorf("response %+v", a)
 		}
@@ -460,17 +462,17 @@ func TestProduceCancelled(t *testing.T) {
 
 func TestNotEnoughReplicas(t *testing.T) {
 	w := newDataWorld(t)
-	config := worldConfig()
+	config := datatest.TopicConfig()
 	config.MinInSyncReplicas = 2
-	w.config["t"] = config
-	id := w.topic("t", 1, 1, 1, 2)
-	w.apply(&record.PartitionChange{
+	w.Configs["t"] = config
+	id := w.Topic("t", 1, 1, 1, 2)
+	w.Apply(&record.PartitionChange{
 		TopicID: id, ISR: []protocol.NodeID{1}, Leader: record.LeaderUnchanged, LeaderRecovery: record.RecoveryUnchanged,
 	})
-	if p := w.producedPartition(produceRequest(9, acksAll, "t", plainBatch(1))); protocol.Error(p.ErrorCode) != protocol.ErrNotEnoughReplicas {
+	if p := w.producedPartition(produceRequest(9, acksAll, "t", datatest.PlainBatch(1))); protocol.Error(p.ErrorCode) != protocol.ErrNotEnoughReplicas {
 		t.Errorf("acks=all: %+v", p)
 	}
-	if p := w.producedPartition(produceRequest(9, acksOne, "t", plainBatch(1))); p.ErrorCode != 0 {
+	if p := w.producedPartition(produceRequest(9, acksOne, "t", datatest.PlainBatch(1))); p.ErrorCode != 0 {
 		t.Errorf("acks=1: %+v", p)
 	}
 }
@@ -478,9 +480,9 @@ func TestNotEnoughReplicas(t *testing.T) {
 // A request's allocations do not depend on its records.
 func TestProduceAllocations(t *testing.T) {
 	w := newDataWorld(t)
-	w.topic("t", 1, 1)
+	w.Topic("t", 1, 1)
 	cost := func(records int) float64 {
-		req := w.request(produceRequest(9, acksAll, "t", plainBatch(records)))
+		req := w.Request(produceRequest(9, acksAll, "t", datatest.PlainBatch(records)))
 		b := batch.Batch(req.Body.(*kmsg.ProduceRequest).Topics[0].Partitions[0].Records)
 		return testing.AllocsPerRun(50, func() {
 			b.SetBaseOffset(0) // the append patched it

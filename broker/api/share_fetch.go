@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/broker/internal/fetch"
 	"github.com/klamm/klamm/broker/internal/share"
 	"github.com/klamm/klamm/broker/internal/share/inflight"
 	"github.com/klamm/klamm/broker/internal/share/sharestate"
@@ -163,18 +164,18 @@ func (h *Shares) acknowledge(_ context.Context, req *server.Request) server.Answ
 	resp, listener := &kmsg.ShareAcknowledgeResponse{Version: body.Version}, req.Conn.Listener
 	return server.Answer{Wait: func(ctx context.Context) server.Answer {
 		resp.AcquisitionLockTimeoutMillis = int32(session.LockDuration().Milliseconds())
-		var leaders leaderEndpoints
+		var leaders fetch.Leaders
 		for _, a := range pending {
 			if n := len(resp.Topics); n == 0 || resp.Topics[n-1].TopicID != a.id.TopicID {
 				resp.Topics = append(resp.Topics, kmsg.ShareAcknowledgeResponseTopic{TopicID: a.id.TopicID})
 			}
 			err, t := a.Wait(ctx), &resp.Topics[len(resp.Topics)-1]
 			p := kmsg.ShareAcknowledgeResponseTopicPartition{Partition: a.id.Index, ErrorCode: int16(protocol.CodeOf(err)), ErrorMessage: protocol.MessageOf(err)}
-			p.CurrentLeader.LeaderID, p.CurrentLeader.LeaderEpoch = leaders.redirect(h.Image(), a.id, listener, err)
+			p.CurrentLeader.LeaderID, p.CurrentLeader.LeaderEpoch = redirect(&leaders, h.Image(), a.id, listener, err)
 			t.Partitions = append(t.Partitions, p)
 		}
-		for _, n := range leaders.endpoints {
-			resp.NodeEndpoints = append(resp.NodeEndpoints, kmsg.ShareAcknowledgeResponseNodeEndpoint{NodeID: int32(n.id), Host: n.host, Port: n.port, Rack: n.rack})
+		for _, n := range leaders.Endpoints {
+			resp.NodeEndpoints = append(resp.NodeEndpoints, kmsg.ShareAcknowledgeResponseNodeEndpoint{NodeID: int32(n.ID), Host: n.Host, Port: n.Port, Rack: n.Rack})
 		}
 		return server.Answer{Response: resp}
 	}}

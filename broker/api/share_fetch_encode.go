@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/klamm/klamm/broker/internal/fetch"
 	"github.com/klamm/klamm/broker/internal/share"
 	"github.com/klamm/klamm/broker/internal/share/sharestate"
 	"github.com/klamm/klamm/metadata"
@@ -58,57 +59,51 @@ func (r *shareFetchResponse) encode(lock time.Duration, img *metadata.Image, lis
 		}
 		topics, rest = append(topics, rest[:n]), rest[n:]
 	}
-	w := &fetchWriter{flexible: true, buf: make([]byte, 0, fetchHeaderSize+len(r.partitions)*(fetchTopicSize+fetchPartitionSize))}
-	w.int32(0)
-	w.result(nil)
-	w.int32(int32(lock.Milliseconds()))
-	w.length(len(topics))
-	var leaders leaderEndpoints
+	w := fetch.NewFlexibleEncoder(len(r.partitions))
+	w.Int32(0)
+	w.Result(nil)
+	w.Int32(int32(lock.Milliseconds()))
+	w.Length(len(topics))
+	var leaders fetch.Leaders
 	for _, partitions := range topics {
-		w.buf = append(w.buf, partitions[0].Partition.TopicID[:]...)
-		w.length(len(partitions))
+		w.UUID(partitions[0].Partition.TopicID)
+		w.Length(len(partitions))
 		for _, p := range partitions {
-			leader, epoch := leaders.redirect(img, p.Partition, listener, p.Err)
+			leader, epoch := redirect(&leaders, img, p.Partition, listener, p.Err)
 			p.encode(w, leader, epoch)
 		}
-		w.noTags()
+		w.NoTags()
 	}
-	w.endpoints(leaders.endpoints)
-	w.noTags()
-	return w.finish()
+	w.Endpoints(leaders.Endpoints)
+	w.NoTags()
+	return w.Finish()
 }
 
-func (p *shareFetchPartition) encode(w *fetchWriter, leader, leaderEpoch int32) {
-	w.int32(p.Partition.Index)
-	w.result(p.Err)
-	w.result(p.acknowledgeErr)
-	w.int32(leader)
-	w.int32(leaderEpoch)
-	w.noTags()
+func (p *shareFetchPartition) encode(w *fetch.Encoder, leader, leaderEpoch int32) {
+	w.Int32(p.Partition.Index)
+	w.Result(p.Err)
+	w.Result(p.acknowledgeErr)
+	w.Int32(leader)
+	w.Int32(leaderEpoch)
+	w.NoTags()
 	if p.Records == nil {
-		w.records(nil)
+		w.Records(nil)
 	} else {
-		w.records(p.Records)
+		w.Records(p.Records)
 	}
-	w.length(len(p.Acquired))
+	w.Length(len(p.Acquired))
 	for _, r := range p.Acquired {
-		w.int64(r.First)
-		w.int64(r.Last)
-		w.int16(r.DeliveryCount)
-		w.noTags()
+		w.Int64(r.First)
+		w.Int64(r.Last)
+		w.Int16(r.DeliveryCount)
+		w.NoTags()
 	}
-	w.noTags()
-}
-
-// result writes an error code and its message.
-func (w *fetchWriter) result(err error) {
-	w.int16(int16(protocol.CodeOf(err)))
-	w.nullableString(protocol.MessageOf(err))
+	w.NoTags()
 }
 
 // redirect returns the leader and its epoch if err says that this broker is not the leader.
 // Otherwise it returns zeros, as Kafka does.
-func (l *leaderEndpoints) redirect(img *metadata.Image, id sharestate.Partition, listener string, err error) (leader, epoch int32) {
+func redirect(l *fetch.Leaders, img *metadata.Image, id sharestate.Partition, listener string, err error) (leader, epoch int32) {
 	if protocol.CodeOf(err) != protocol.ErrNotLeaderForPartition {
 		return 0, 0
 	}
@@ -116,6 +111,6 @@ func (l *leaderEndpoints) redirect(img *metadata.Image, id sharestate.Partition,
 	if !ok {
 		return -1, -1
 	}
-	node, leaderEpoch := l.add(img, topic.Name, id.Index, listener)
+	node, leaderEpoch := l.Add(img, topic.Name, id.Index, listener)
 	return int32(node), int32(leaderEpoch)
 }

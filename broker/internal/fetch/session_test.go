@@ -1,4 +1,4 @@
-package api
+package fetch
 
 import (
 	"fmt"
@@ -82,9 +82,9 @@ func (w *sessionWorld) read(it *fetchItem) {
 	}
 }
 
-// TestFetchSessions runs testdata/fetch_session.
+// TestFetchSessions runs testdata/session.
 func TestFetchSessions(t *testing.T) {
-	datadriven.Walk(t, "testdata/fetch_session", func(t *testing.T, path string) {
+	datadriven.Walk(t, "testdata/session", func(t *testing.T, path string) {
 		w := newSessionWorld(2)
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			switch d.Cmd {

@@ -1,4 +1,4 @@
-package api
+package fetch
 
 import (
 	"slices"
@@ -11,14 +11,14 @@ import (
 
 // The sizes of a response's parts without strings, rounded up, so that one allocation is enough.
 const (
-	fetchHeaderSize    = 32
-	fetchTopicSize     = 24
-	fetchPartitionSize = 72
+	headerSize    = 32
+	topicSize     = 24
+	partitionSize = 72
 )
 
 // encode writes the response, which takes ownership of the records.
 func (run *fetchRun) encode(session int32) []server.Part {
-	size, regions, topics := fetchHeaderSize, 0, 0
+	size, regions, topics := headerSize, 0, 0
 	var head *fetchItem // the first of the current topic
 	for i := range run.items {
 		it := &run.items[i]
@@ -29,17 +29,17 @@ func (run *fetchRun) encode(session int32) []server.Part {
 		if head == nil || !head.sameTopic(it) {
 			head = it
 			topics++
-			size += fetchTopicSize + len(it.key.name)
+			size += topicSize + len(it.key.name)
 		}
 		head.group++
-		size += fetchPartitionSize
+		size += partitionSize
 		if it.fetched.Records != nil {
 			regions++
 		}
 	}
-	w := newFetchWriter(run.version, size, regions)
+	w := newEncoder(run.version, size, regions)
 	w.header(protocol.None, session, topics)
-	var leaders leaderEndpoints
+	var leaders Leaders
 	for i := range run.items {
 		it := &run.items[i]
 		if it.unchanged {
@@ -51,8 +51,8 @@ func (run *fetchRun) encode(session int32) []server.Part {
 		run.count(it)
 		run.encodeItem(w, it, &leaders)
 	}
-	w.trailer(leaders.endpoints)
-	return w.finish()
+	w.trailer(leaders.Endpoints)
+	return w.Finish()
 }
 
 // count updates a partition's traffic counters.
@@ -77,7 +77,7 @@ func (it *fetchItem) sameTopic(other *fetchItem) bool {
 	return it.key.id == other.key.id && it.key.name == other.key.name
 }
 
-func (run *fetchRun) encodeItem(w *fetchWriter, it *fetchItem, leaders *leaderEndpoints) {
+func (run *fetchRun) encodeItem(w *Encoder, it *fetchItem, leaders *Leaders) {
 	a := partitionResponse{
 		partition:          it.key.partition,
 		highWatermark:      -1,
@@ -92,7 +92,7 @@ func (run *fetchRun) encodeItem(w *fetchWriter, it *fetchItem, leaders *leaderEn
 		a.code = run.code(it.err)
 		a.abortedNull = !it.unresolved
 		if run.version >= 16 && (a.code == protocol.ErrNotLeaderForPartition || a.code == protocol.ErrFencedLeaderEpoch) {
-			a.currentLeader, a.currentLeaderEpoch = leaders.add(run.h.images.Image(), it.name, it.key.partition, run.listener)
+			a.currentLeader, a.currentLeaderEpoch = leaders.Add(run.h.images.Image(), it.name, it.key.partition, run.listener)
 		}
 	} else {
 		f := &it.fetched
@@ -122,23 +122,23 @@ func (run *fetchRun) code(err error) protocol.Error {
 	return code
 }
 
-// leaderEndpoints collects the distinct endpoints of the leaders in a response, which saves the
+// Leaders collects the distinct endpoints of the leaders in a response, which saves the
 // client a Metadata request (KIP-951).
-type leaderEndpoints struct {
-	endpoints []nodeEndpoint
+type Leaders struct {
+	Endpoints []Endpoint
 }
 
-// add returns a partition's leader and leader epoch. Both are −1 if the image lacks the partition.
-func (l *leaderEndpoints) add(img *metadata.Image, topic string, partition int32, listener string) (protocol.NodeID, protocol.LeaderEpoch) {
+// Add returns a partition's leader and leader epoch. Both are −1 if the image lacks the partition.
+func (l *Leaders) Add(img *metadata.Image, topic string, partition int32, listener string) (protocol.NodeID, protocol.LeaderEpoch) {
 	p, ok := img.Partition(protocol.TopicPartition{Topic: topic, Partition: partition})
 	if !ok {
 		return protocol.NoNode, -1
 	}
-	known := slices.ContainsFunc(l.endpoints, func(n nodeEndpoint) bool { return n.id == p.Leader })
+	known := slices.ContainsFunc(l.Endpoints, func(n Endpoint) bool { return n.ID == p.Leader })
 	if b, ok := img.Broker(p.Leader); ok && !known {
 		for _, e := range b.Endpoints {
 			if e.Name == listener {
-				l.endpoints = append(l.endpoints, nodeEndpoint{id: p.Leader, host: e.Host, port: int32(e.Port), rack: b.Rack})
+				l.Endpoints = append(l.Endpoints, Endpoint{ID: p.Leader, Host: e.Host, Port: int32(e.Port), Rack: b.Rack})
 			}
 		}
 	}

@@ -1,4 +1,4 @@
-package api
+package fetch
 
 import (
 	"testing"
@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/broker/internal/datatest"
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -14,7 +15,7 @@ import (
 // racks registers broker 1 in rack a, brokers 2 and 3 in rack b, and broker 5 in none. Broker 4 is
 // in rack c, but clients cannot reach it.
 func (w *dataWorld) racks() {
-	w.t.Helper()
+	w.T.Helper()
 	for id, rack := range map[int32]string{1: "a", 2: "b", 3: "b", 4: "c", 5: ""} {
 		r := &record.RegisterBroker{
 			BrokerID: protocol.NodeID(id), BrokerEpoch: protocol.BrokerEpoch(10 + id),
@@ -26,7 +27,7 @@ func (w *dataWorld) racks() {
 		if id == 4 {
 			r.Endpoints[0].Name = "INTERNAL"
 		}
-		w.apply(r)
+		w.Apply(r)
 	}
 }
 
@@ -65,8 +66,8 @@ func TestNearest(t *testing.T) {
 func TestPreferredReadReplica(t *testing.T) {
 	w := newDataWorld(t)
 	w.racks()
-	w.topic("t", 1, 1, 1, 2)
-	w.mustProduce("t", 3)
+	w.Topic("t", 1, 1, 1, 2)
+	w.Append("t", 3)
 	w.call(w.replicaFetch("t", 3)) // broker 2 is caught up
 	for _, tc := range []struct {
 		name    string
@@ -98,7 +99,7 @@ func TestPreferredReadReplica(t *testing.T) {
 		},
 	} {
 		w.fetch.cfg.RackAware = !tc.off
-		req := fetchRequest(tc.version, "t", 0)
+		req := datatest.FetchRequest(tc.version, "t", 0)
 		req.Rack, req.MaxWaitMillis, req.MinBytes = "b", 60_000, 1
 		if tc.change != nil {
 			tc.change(req, &req.Topics[0].Partitions[0])
@@ -115,12 +116,12 @@ func TestPreferredReadReplicaOfSession(t *testing.T) {
 	w := newDataWorld(t)
 	w.fetch.cfg.RackAware = true
 	w.racks()
-	w.topic("t", 1, 1, 1, 2)
-	w.mustProduce("t", 3)
+	w.Topic("t", 1, 1, 1, 2)
+	w.Append("t", 3)
 	w.call(w.replicaFetch("t", 3))
-	req := fetchRequest(13, "t", 3)
+	req := datatest.FetchRequest(13, "t", 3)
 	req.SessionEpoch, req.Rack = 0, "b"
-	session := w.call(req).(*kmsg.FetchResponse).SessionID
+	session := w.call(req).SessionID
 	again := kmsg.NewPtrFetchRequest()
 	again.Version, again.SessionID, again.SessionEpoch, again.Rack = 13, session, 1, "b"
 	if p := w.fetchedPartition(again); p.PreferredReadReplica != 2 {
@@ -132,11 +133,11 @@ func TestPreferredReadReplicaOfSession(t *testing.T) {
 // (regression B032).
 func TestFetchAtFollower(t *testing.T) {
 	w := newDataWorld(t)
-	w.topic("t", 1, 1, 1, 2)
-	id := worldTopicID("t", 1)
-	w.mustProduce("t", 3)
+	w.Topic("t", 1, 1, 1, 2)
+	id := datatest.TopicID("t", 1)
+	w.Append("t", 3)
 	w.call(w.replicaFetch("t", 3))
-	w.lead(id, 2)
+	w.Lead(id, 2)
 	for _, selector := range []bool{false, true} {
 		w.fetch.cfg.RackAware = selector
 		for version := int16(5); version <= 18; version++ {
@@ -144,7 +145,7 @@ func TestFetchAtFollower(t *testing.T) {
 			if version < 11 {
 				want = "NOT_LEADER_FOR_PARTITION [] hw=-1 lso=-1 start=-1"
 			}
-			req := fetchRequest(version, "t", 0)
+			req := datatest.FetchRequest(version, "t", 0)
 			req.Rack = "b"
 			p := w.fetchedPartition(req)
 			if got := describeFetched(p); got != want {
@@ -152,7 +153,7 @@ func TestFetchAtFollower(t *testing.T) {
 			}
 		}
 	}
-	old := fetchRequest(10, "t", 0)
+	old := datatest.FetchRequest(10, "t", 0)
 	old.ReplicaID = -2
 	if got := describeFetched(w.fetchedPartition(old)); got != "NONE [0] hw=3 lso=3 start=0" {
 		t.Errorf("a debugger gets %s", got)
@@ -161,7 +162,7 @@ func TestFetchAtFollower(t *testing.T) {
 
 // replicaFetch returns broker 2's fetch at an offset.
 func (w *dataWorld) replicaFetch(topic string, offset int64) *kmsg.FetchRequest {
-	req := fetchRequest(15, topic, offset)
+	req := datatest.FetchRequest(15, topic, offset)
 	b, _ := w.Image().Broker(2)
 	req.ReplicaState.ID, req.ReplicaState.Epoch = 2, int64(b.Epoch)
 	req.Topics[0].Partitions[0].LogStartOffset = 0

@@ -1,4 +1,4 @@
-package api
+package fetch
 
 import (
 	"testing"
@@ -7,29 +7,19 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/broker/internal/datatest"
 	"github.com/klamm/klamm/protocol"
 )
 
-// followerFetch returns broker 2's fetch of partition 0 of the topics.
-func followerFetch(topics ...string) *kmsg.FetchRequest {
-	req := fetchRequest(15, topics[0], 0)
-	req.ReplicaID, req.ReplicaState.ID, req.ReplicaState.Epoch = -1, 2, 1
-	req.MaxWaitMillis, req.MinBytes = 500, 1
-	for _, name := range topics[1:] {
-		req.Topics = append(req.Topics, fetchRequest(15, name, 0).Topics...)
-	}
-	return req
-}
-
 // took returns how long a fetch takes.
 func (w *dataWorld) took(req *kmsg.FetchRequest) time.Duration {
-	w.t.Helper()
+	w.T.Helper()
 	begin := time.Now()
-	resp := w.call(req).(*kmsg.FetchResponse)
+	resp := w.call(req)
 	for _, topic := range resp.Topics {
 		for _, p := range topic.Partitions {
 			if p.ErrorCode != 0 {
-				w.t.Errorf("error %v", protocol.Error(p.ErrorCode))
+				w.T.Errorf("error %v", protocol.Error(p.ErrorCode))
 			}
 		}
 	}
@@ -41,46 +31,46 @@ func (w *dataWorld) took(req *kmsg.FetchRequest) time.Duration {
 func TestFetchEndsForAnotherPartition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newDataWorld(t)
-		w.topic("a", 1, 1, 1, 2)
+		w.Topic("a", 1, 1, 1, 2)
 		const ordinary = 500 * time.Millisecond
-		if d := w.took(followerFetch("a")); d != ordinary {
+		if d := w.took(datatest.FollowerFetch("a")); d != ordinary {
 			t.Fatalf("a fetch of all takes %v", d)
 		}
 		go func() {
 			time.Sleep(100 * time.Millisecond)
-			w.topic("b", 1, 1, 1, 2)
+			w.Topic("b", 1, 1, 1, 2)
 		}()
-		if d := w.took(followerFetch("a")); d != 100*time.Millisecond {
+		if d := w.took(datatest.FollowerFetch("a")); d != 100*time.Millisecond {
 			t.Errorf("it ended after %v, the other partition came after 100 ms", d)
 		}
 		// The follower's metadata lags.
 		for _, want := range []time.Duration{5 * time.Millisecond, 10 * time.Millisecond, 20 * time.Millisecond} {
-			if d := w.took(followerFetch("a")); d != want {
+			if d := w.took(datatest.FollowerFetch("a")); d != want {
 				t.Errorf("the next took %v, want %v", d, want)
 			}
 		}
-		if d := w.took(followerFetch("a", "b")); d != ordinary {
+		if d := w.took(datatest.FollowerFetch("a", "b")); d != ordinary {
 			t.Errorf("a fetch of all takes %v", d)
 		}
-		if d := w.took(followerFetch("a")); d != ordinary {
+		if d := w.took(datatest.FollowerFetch("a")); d != ordinary {
 			t.Errorf("a fetch takes %v when all have come", d)
 		}
 		// The broker does not await the follower for a partition that it no longer leads.
-		d := w.topic("d", 1, 1, 1, 2)
-		w.lead(d, 2)
-		if d := w.took(followerFetch("a", "b")); d != ordinary {
+		d := w.Topic("d", 1, 1, 1, 2)
+		w.Lead(d, 2)
+		if d := w.took(datatest.FollowerFetch("a", "b")); d != ordinary {
 			t.Errorf("a fetch takes %v without the partition that another leads", d)
 		}
 		// The broker stops awaiting a follower that never adds the partition.
-		w.topic("c", 1, 1, 1, 2)
+		w.Topic("c", 1, 1, 1, 2)
 		var total time.Duration
 		for range 7 {
-			total += w.took(followerFetch("a", "b"))
+			total += w.took(datatest.FollowerFetch("a", "b"))
 		}
 		if total != 635*time.Millisecond {
 			t.Errorf("seven fetches took %v", total)
 		}
-		if d := w.took(followerFetch("a", "b")); d != ordinary {
+		if d := w.took(datatest.FollowerFetch("a", "b")); d != ordinary {
 			t.Errorf("then one takes %v", d)
 		}
 	})
@@ -90,13 +80,13 @@ func TestFetchEndsForAnotherPartition(t *testing.T) {
 func TestFetchIgnoresNewPartitionsOfOtherFollowers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newDataWorld(t)
-		w.topic("a", 1, 1, 1, 2)
+		w.Topic("a", 1, 1, 1, 2)
 		go func() {
 			time.Sleep(100 * time.Millisecond)
-			w.topic("b", 1, 1, 1, 3)
-			w.topic("c", 1, 1, 1)
+			w.Topic("b", 1, 1, 1, 3)
+			w.Topic("c", 1, 1, 1)
 		}()
-		if d := w.took(followerFetch("a")); d != 500*time.Millisecond {
+		if d := w.took(datatest.FollowerFetch("a")); d != 500*time.Millisecond {
 			t.Errorf("it took %v", d)
 		}
 	})
@@ -106,8 +96,8 @@ func TestFetchIgnoresNewPartitionsOfOtherFollowers(t *testing.T) {
 func TestFetchOfManyPartitionsHasAMinimumDuration(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newDataWorld(t)
-		w.topic("many", 1, 3000, 1, 2)
-		req := followerFetch("many")
+		w.Topic("many", 1, 3000, 1, 2)
+		req := datatest.FollowerFetch("many")
 		req.Topics[0].Partitions = nil
 		for i := range int32(3000) {
 			p := kmsg.NewFetchRequestTopicPartition()
@@ -116,7 +106,7 @@ func TestFetchOfManyPartitionsHasAMinimumDuration(t *testing.T) {
 		}
 		go func() {
 			for i := range 50 {
-				w.topic(string(rune('a'+i)), 1, 1, 1, 2)
+				w.Topic(string(rune('a'+i)), 1, 1, 1, 2)
 				time.Sleep(time.Millisecond)
 			}
 		}()

@@ -1,4 +1,4 @@
-package api
+package fetch
 
 import (
 	"encoding/binary"
@@ -7,7 +7,7 @@ import (
 	"github.com/klamm/klamm/protocol/server"
 )
 
-// fetchWriter writes the body of a FetchResponse in pieces, so that record bytes
+// Encoder writes the body of a FetchResponse in pieces, so that record bytes
 // go from file to socket without passing through here:
 //
 //	throttle time   int32
@@ -31,7 +31,7 @@ import (
 //	tags            v12+: 0 node endpoints, v16+
 //
 // From v12 on lengths are varints and arrays count from one (KIP-482).
-type fetchWriter struct {
+type Encoder struct {
 	flexible bool
 	version  int16
 	inTopic  bool // a topic's tags have yet to be written
@@ -40,101 +40,121 @@ type fetchWriter struct {
 	parts    []server.Part
 }
 
-func newFetchWriter(version int16, sizeHint, regions int) *fetchWriter {
-	return &fetchWriter{
+func newEncoder(version int16, sizeHint, regions int) *Encoder {
+	return &Encoder{
 		flexible: version >= 12, version: version,
 		buf:   make([]byte, 0, sizeHint),
 		parts: make([]server.Part, 0, 2*regions+1),
 	}
 }
 
-// finish returns the parts.
-func (w *fetchWriter) finish() []server.Part {
+// NewFlexibleEncoder returns an encoder for another flexible response with records, such as that
+// of ShareFetch. The caller writes its fields one by one.
+func NewFlexibleEncoder(partitions int) *Encoder {
+	return &Encoder{flexible: true, buf: make([]byte, 0, headerSize+partitions*(topicSize+partitionSize))}
+}
+
+// Finish returns the parts.
+func (w *Encoder) Finish() []server.Part {
 	w.cut()
 	return w.parts
 }
 
 // cut ends the current part. If buf grows later, the part keeps the old array.
-func (w *fetchWriter) cut() {
+func (w *Encoder) cut() {
 	if len(w.buf) > w.start {
 		w.parts = append(w.parts, server.Part{Bytes: w.buf[w.start:len(w.buf):len(w.buf)]})
 		w.start = len(w.buf)
 	}
 }
 
-func (w *fetchWriter) int16(v int16) { w.buf = binary.BigEndian.AppendUint16(w.buf, uint16(v)) }
-func (w *fetchWriter) int32(v int32) { w.buf = binary.BigEndian.AppendUint32(w.buf, uint32(v)) }
-func (w *fetchWriter) int64(v int64) { w.buf = binary.BigEndian.AppendUint64(w.buf, uint64(v)) }
+// Int16 writes an integer.
+func (w *Encoder) Int16(v int16) { w.buf = binary.BigEndian.AppendUint16(w.buf, uint16(v)) }
 
-// length writes the length of an array or of bytes.
-func (w *fetchWriter) length(n int) {
+// Int32 writes an integer.
+func (w *Encoder) Int32(v int32) { w.buf = binary.BigEndian.AppendUint32(w.buf, uint32(v)) }
+
+// Int64 writes an integer.
+func (w *Encoder) Int64(v int64) { w.buf = binary.BigEndian.AppendUint64(w.buf, uint64(v)) }
+
+// UUID writes a topic ID.
+func (w *Encoder) UUID(id protocol.UUID) { w.buf = append(w.buf, id[:]...) }
+
+// Result writes an error code and its message.
+func (w *Encoder) Result(err error) {
+	w.Int16(int16(protocol.CodeOf(err)))
+	w.nullableString(protocol.MessageOf(err))
+}
+
+// Length writes the length of an array or of bytes.
+func (w *Encoder) Length(n int) {
 	if w.flexible {
 		w.buf = binary.AppendUvarint(w.buf, uint64(n)+1)
 		return
 	}
-	w.int32(int32(n))
+	w.Int32(int32(n))
 }
 
 // null writes a null array.
-func (w *fetchWriter) null() {
+func (w *Encoder) null() {
 	if w.flexible {
 		w.buf = append(w.buf, 0)
 		return
 	}
-	w.int32(-1)
+	w.Int32(-1)
 }
 
-func (w *fetchWriter) string(s string) {
+func (w *Encoder) string(s string) {
 	if w.flexible {
 		w.buf = binary.AppendUvarint(w.buf, uint64(len(s))+1)
 	} else {
-		w.int16(int16(len(s)))
+		w.Int16(int16(len(s)))
 	}
 	w.buf = append(w.buf, s...)
 }
 
-func (w *fetchWriter) nullableString(s *string) {
+func (w *Encoder) nullableString(s *string) {
 	switch {
 	case s != nil:
 		w.string(*s)
 	case w.flexible:
 		w.buf = append(w.buf, 0)
 	default:
-		w.int16(-1)
+		w.Int16(-1)
 	}
 }
 
-// noTags writes an empty section of tagged fields.
-func (w *fetchWriter) noTags() {
+// NoTags writes an empty section of tagged fields.
+func (w *Encoder) NoTags() {
 	if w.flexible {
 		w.buf = append(w.buf, 0)
 	}
 }
 
-func (w *fetchWriter) header(code protocol.Error, session int32, topics int) {
-	w.int32(0) // throttle time
+func (w *Encoder) header(code protocol.Error, session int32, topics int) {
+	w.Int32(0) // throttle time
 	if w.version >= 7 {
-		w.int16(int16(code))
-		w.int32(session)
+		w.Int16(int16(code))
+		w.Int32(session)
 	}
-	w.length(topics)
+	w.Length(topics)
 }
 
 // topic ends the previous topic and begins the next.
-func (w *fetchWriter) topic(name string, id protocol.UUID, partitions int) {
+func (w *Encoder) topic(name string, id protocol.UUID, partitions int) {
 	w.endTopic()
 	w.inTopic = true
 	if w.version >= 13 {
-		w.buf = append(w.buf, id[:]...)
+		w.UUID(id)
 	} else {
 		w.string(name)
 	}
-	w.length(partitions)
+	w.Length(partitions)
 }
 
-func (w *fetchWriter) endTopic() {
+func (w *Encoder) endTopic() {
 	if w.inTopic {
-		w.noTags()
+		w.NoTags()
 	}
 	w.inTopic = false
 }
@@ -158,44 +178,45 @@ type partitionResponse struct {
 // abortedTransaction names records that a read_committed consumer must skip.
 type abortedTransaction struct{ producerID, firstOffset int64 }
 
-func (w *fetchWriter) partition(a *partitionResponse) {
-	w.int32(a.partition)
-	w.int16(int16(a.code))
-	w.int64(a.highWatermark)
-	w.int64(a.lastStableOffset)
+func (w *Encoder) partition(a *partitionResponse) {
+	w.Int32(a.partition)
+	w.Int16(int16(a.code))
+	w.Int64(a.highWatermark)
+	w.Int64(a.lastStableOffset)
 	if w.version >= 5 {
-		w.int64(a.logStartOffset)
+		w.Int64(a.logStartOffset)
 	}
 	if a.abortedNull {
 		w.null()
 	} else {
-		w.length(len(a.aborted))
+		w.Length(len(a.aborted))
 	}
 	for _, t := range a.aborted {
-		w.int64(t.producerID)
-		w.int64(t.firstOffset)
-		w.noTags()
+		w.Int64(t.producerID)
+		w.Int64(t.firstOffset)
+		w.NoTags()
 	}
 	if w.version >= 11 {
-		w.int32(int32(a.readReplica))
+		w.Int32(int32(a.readReplica))
 	}
-	w.records(a.records)
+	w.Records(a.records)
 	if w.flexible {
 		w.partitionTags(a)
 	}
 }
 
-func (w *fetchWriter) records(r server.Region) {
+// Records writes a field of records, which is empty if r is nil.
+func (w *Encoder) Records(r server.Region) {
 	if r == nil {
-		w.length(0)
+		w.Length(0)
 		return
 	}
-	w.length(r.Size())
+	w.Length(r.Size())
 	w.cut()
 	w.parts = append(w.parts, server.Part{Region: r})
 }
 
-func (w *fetchWriter) partitionTags(a *partitionResponse) {
+func (w *Encoder) partitionTags(a *partitionResponse) {
 	leader := a.currentLeader != protocol.NoNode || a.currentLeaderEpoch != -1
 	count := byte(0)
 	if a.diverges {
@@ -207,51 +228,52 @@ func (w *fetchWriter) partitionTags(a *partitionResponse) {
 	w.buf = append(w.buf, count)
 	if a.diverges {
 		w.buf = append(w.buf, 0, 4+8+1) // tag, size
-		w.int32(int32(a.divergingEpoch))
-		w.int64(a.divergingEnd)
-		w.noTags()
+		w.Int32(int32(a.divergingEpoch))
+		w.Int64(a.divergingEnd)
+		w.NoTags()
 	}
 	if leader {
 		w.buf = append(w.buf, 1, 4+4+1)
-		w.int32(int32(a.currentLeader))
-		w.int32(int32(a.currentLeaderEpoch))
-		w.noTags()
+		w.Int32(int32(a.currentLeader))
+		w.Int32(int32(a.currentLeaderEpoch))
+		w.NoTags()
 	}
 }
 
-// nodeEndpoint is the address of a leader that the response names (KIP-951).
-type nodeEndpoint struct {
-	id   protocol.NodeID
-	host string
-	port int32
-	rack *string
+// Endpoint is the address of a leader that the response names (KIP-951).
+type Endpoint struct {
+	ID   protocol.NodeID
+	Host string
+	Port int32
+	Rack *string
 }
 
-func (w *fetchWriter) endpoints(nodes []nodeEndpoint) {
-	w.length(len(nodes))
+// Endpoints writes an array of node endpoints.
+func (w *Encoder) Endpoints(nodes []Endpoint) {
+	w.Length(len(nodes))
 	for _, n := range nodes {
-		w.int32(int32(n.id))
-		w.string(n.host)
-		w.int32(n.port)
-		w.nullableString(n.rack)
-		w.noTags()
+		w.Int32(int32(n.ID))
+		w.string(n.Host)
+		w.Int32(n.Port)
+		w.nullableString(n.Rack)
+		w.NoTags()
 	}
 }
 
 // trailer ends the body.
-func (w *fetchWriter) trailer(nodes []nodeEndpoint) {
+func (w *Encoder) trailer(nodes []Endpoint) {
 	w.endTopic()
 	if !w.flexible {
 		return
 	}
 	if len(nodes) == 0 {
-		w.noTags()
+		w.NoTags()
 		return
 	}
 	w.buf = append(w.buf, 1, 0) // one tag, number 0
 	// The size precedes the array, so write the array first and then move it.
 	at := len(w.buf)
-	w.endpoints(nodes)
+	w.Endpoints(nodes)
 	body := append([]byte(nil), w.buf[at:]...)
 	w.buf = binary.AppendUvarint(w.buf[:at], uint64(len(body)))
 	w.buf = append(w.buf, body...)

@@ -1,10 +1,11 @@
-package api
+package fetch
 
 import (
 	"context"
 	"errors"
 	"testing"
 
+	"github.com/klamm/klamm/broker/internal/datatest"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -20,18 +21,18 @@ func TestOutOfRangeIsConfirmed(t *testing.T) {
 		follow   bool // the fetch is a follower's
 	}{
 		{"it leads", func(*dataWorld) error { return nil }, protocol.ErrOffsetOutOfRange, true, false},
-		{"another leads", func(w *dataWorld) error { w.lead(worldTopicID("t", 1), 2); return nil }, protocol.ErrOffsetNotAvailable, true, false},
+		{"another leads", func(w *dataWorld) error { w.Lead(datatest.TopicID("t", 1), 2); return nil }, protocol.ErrOffsetNotAvailable, true, false},
 		{"the controller is unreachable", func(*dataWorld) error { return errors.New("no controller") }, protocol.ErrOffsetNotAvailable, true, false},
 		{"a follower fetches", nil, protocol.ErrOffsetOutOfRange, false, true},
 	} {
 		w := newDataWorld(t)
-		w.topic("t", 1, 1, 1, 2)
+		w.Topic("t", 1, 1, 1, 2)
 		caughtUp := false
-		w.catchUp = func(context.Context) error {
+		w.OnCatchUp = func(context.Context) error {
 			caughtUp = true
 			return tc.catchUp(w)
 		}
-		req := fetchRequest(12, "t", 9)
+		req := datatest.FetchRequest(12, "t", 9)
 		if tc.follow {
 			req = w.replicaFetch("t", 9)
 		}
@@ -47,9 +48,9 @@ func TestOutOfRangeIsConfirmed(t *testing.T) {
 		}
 	}
 	w := newDataWorld(t)
-	w.topic("t", 1, 1, 1, 2)
-	w.catchUp = func(context.Context) error { w.lead(worldTopicID("t", 1), 2); return nil }
-	if code := protocol.Error(w.fetchedPartition(fetchRequest(10, "t", 9)).ErrorCode); code != protocol.ErrNotLeaderForPartition {
+	w.Topic("t", 1, 1, 1, 2)
+	w.OnCatchUp = func(context.Context) error { w.Lead(datatest.TopicID("t", 1), 2); return nil }
+	if code := protocol.Error(w.fetchedPartition(datatest.FetchRequest(10, "t", 9)).ErrorCode); code != protocol.ErrNotLeaderForPartition {
 		t.Errorf("an old consumer gets %v", code)
 	}
 }

@@ -1,4 +1,4 @@
-package api
+package fetch
 
 import (
 	"math/rand/v2"

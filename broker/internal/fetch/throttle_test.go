@@ -1,4 +1,4 @@
-package api
+package fetch
 
 import (
 	"testing"
@@ -8,6 +8,7 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/broker/internal/datatest"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/quota"
@@ -18,14 +19,14 @@ func throttledWorld(t *testing.T, bytesPerSecond int64) *dataWorld {
 	w := newDataWorld(t)
 	rate := quota.NewRate(11, time.Second)
 	rate.Set(bytesPerSecond)
-	w.fetch = NewFetch(FetchConfig{Throttle: rate}, w, w.manager, zerolog.Nop())
-	config := worldConfig()
+	w.fetch = New(Config{Throttle: rate}, w, w.Manager, zerolog.Nop())
+	config := datatest.TopicConfig()
 	config.LeaderThrottled = quota.ReplicasOf([]string{"0:1"}, 1)
-	w.config["moving"] = config
+	w.Configs["moving"] = config
 	for _, name := range []string{"moving", "other"} {
-		w.topic(name, 1, 1, 1, 2)
-		w.apply(&record.PartitionChange{
-			TopicID: worldTopicID(name, 1), Leader: record.LeaderUnchanged, LeaderRecovery: record.RecoveryUnchanged,
+		w.Topic(name, 1, 1, 1, 2)
+		w.Apply(&record.PartitionChange{
+			TopicID: datatest.TopicID(name, 1), Leader: record.LeaderUnchanged, LeaderRecovery: record.RecoveryUnchanged,
 			ISR: []protocol.NodeID{1},
 		})
 	}
@@ -34,11 +35,11 @@ func throttledWorld(t *testing.T, bytesPerSecond int64) *dataWorld {
 
 // fetched returns how many bytes of a topic a fetch gets, and how long it takes.
 func (w *dataWorld) fetched(req *kmsg.FetchRequest, topic string) (size int, took time.Duration) {
-	w.t.Helper()
+	w.T.Helper()
 	begin := time.Now()
-	resp := w.call(req).(*kmsg.FetchResponse)
+	resp := w.call(req)
 	for _, got := range resp.Topics {
-		if got.TopicID == worldTopicID(topic, 1) {
+		if got.TopicID == datatest.TopicID(topic, 1) {
 			size += len(got.Partitions[0].RecordBatches)
 		}
 	}
@@ -50,8 +51,8 @@ func (w *dataWorld) fetched(req *kmsg.FetchRequest, topic string) (size int, too
 func TestFetchThrottled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := throttledWorld(t, 100)
-		w.mustProduce("moving", 50)
-		follower := func() *kmsg.FetchRequest { return followerFetch("moving", "other") }
+		w.Append("moving", 50)
+		follower := func() *kmsg.FetchRequest { return datatest.FollowerFetch("moving", "other") }
 		if size, took := w.fetched(follower(), "moving"); size < 500 || took != 0 {
 			t.Fatalf("the first fetch brings %d bytes after %v", size, took)
 		}
@@ -62,12 +63,12 @@ func TestFetchThrottled(t *testing.T) {
 		}
 		go func() {
 			time.Sleep(100 * time.Millisecond)
-			w.mustProduce("other", 1)
+			w.Append("other", 1)
 		}()
 		if size, took := w.fetched(follower(), "other"); size == 0 || took != 100*time.Millisecond {
 			t.Errorf("it brings %d bytes of another topic after %v", size, took)
 		}
-		consumer := fetchRequest(15, "moving", 0)
+		consumer := datatest.FetchRequest(15, "moving", 0)
 		consumer.MaxWaitMillis, consumer.ReplicaState.ID = 500, -1
 		if size, took := w.fetched(consumer, "moving"); size == 0 || took != 0 {
 			t.Errorf("a consumer gets %d bytes after %v", size, took)
@@ -75,7 +76,7 @@ func TestFetchThrottled(t *testing.T) {
 
 		// The fetch ends as soon as the rate allows more.
 		time.Sleep(w.fetch.cfg.Throttle.Wait() - 100*time.Millisecond)
-		if size, took := w.fetched(followerFetch("moving"), "moving"); size == 0 || (took-100*time.Millisecond).Abs() > time.Millisecond {
+		if size, took := w.fetched(datatest.FollowerFetch("moving"), "moving"); size == 0 || (took-100*time.Millisecond).Abs() > time.Millisecond {
 			t.Errorf("then it brings %d bytes after %v", size, took)
 		}
 	})
@@ -85,13 +86,13 @@ func TestFetchThrottled(t *testing.T) {
 func TestFetchInSyncNotThrottled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := throttledWorld(t, 1)
-		w.mustProduce("moving", 50)
-		w.apply(&record.PartitionChange{
-			TopicID: worldTopicID("moving", 1), Leader: record.LeaderUnchanged, LeaderRecovery: record.RecoveryUnchanged,
+		w.Append("moving", 50)
+		w.Apply(&record.PartitionChange{
+			TopicID: datatest.TopicID("moving", 1), Leader: record.LeaderUnchanged, LeaderRecovery: record.RecoveryUnchanged,
 			ISR: []protocol.NodeID{1, 2},
 		})
 		for range 3 {
-			if size, took := w.fetched(followerFetch("moving"), "moving"); size == 0 || took != 0 {
+			if size, took := w.fetched(datatest.FollowerFetch("moving"), "moving"); size == 0 || took != 0 {
 				t.Errorf("a fetch brings %d bytes after %v", size, took)
 			}
 		}

@@ -1,4 +1,4 @@
-package api
+package fetch
 
 import (
 	"time"
@@ -156,7 +156,7 @@ func (run *fetchRun) addWoken() bool {
 		}
 	}
 	s.mu.Unlock()
-	run.h.resolveFrom(run, first)
+	run.h.resolve(run, first)
 	return len(run.items) > first
 }
 

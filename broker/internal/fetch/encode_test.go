@@ -1,4 +1,4 @@
-package api
+package fetch
 
 import (
 	"bytes"
@@ -8,8 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"pgregory.net/rapid"
 
+	"github.com/klamm/klamm/broker/internal/datatest"
 	"github.com/klamm/klamm/protocol"
-	"github.com/klamm/klamm/protocol/server"
 )
 
 // memRegion is a region without a file.
@@ -22,24 +22,6 @@ func (r *memRegion) Size() int                               { return len(r.data
 func (r *memRegion) ReadAt(p []byte, off int64) (int, error) { return copy(p, r.data[off:]), nil }
 func (r *memRegion) File() (*os.File, int64, bool)           { return nil, 0, false }
 func (r *memRegion) Release()                                { r.released++ }
-
-// joinParts returns the bytes of a response, and releases its regions.
-func joinParts(parts []server.Part) []byte {
-	var out []byte
-	for _, p := range parts {
-		if p.Region == nil {
-			out = append(out, p.Bytes...)
-			continue
-		}
-		at := len(out)
-		out = append(out, make([]byte, p.Region.Size())...)
-		if _, err := p.Region.ReadAt(out[at:], 0); err != nil {
-			panic(err)
-		}
-		p.Region.Release()
-	}
-	return out
-}
 
 // topicResponse is one topic of a generated response.
 type topicResponse struct {
@@ -82,7 +64,7 @@ func drawFetchTopics(t *rapid.T) []topicResponse {
 }
 
 // kmsgFetchResponse encodes the same response with kmsg.
-func kmsgFetchResponse(version int16, code protocol.Error, session int32, topics []topicResponse, nodes []nodeEndpoint) []byte {
+func kmsgFetchResponse(version int16, code protocol.Error, session int32, topics []topicResponse, nodes []Endpoint) []byte {
 	resp := kmsg.NewPtrFetchResponse()
 	resp.Version, resp.ErrorCode, resp.SessionID = version, int16(code), session
 	for _, in := range topics {
@@ -115,7 +97,7 @@ func kmsgFetchResponse(version int16, code protocol.Error, session int32, topics
 	}
 	for _, n := range nodes {
 		b := kmsg.NewFetchResponseBroker()
-		b.NodeID, b.Host, b.Port, b.Rack = int32(n.id), n.host, n.port, n.rack
+		b.NodeID, b.Host, b.Port, b.Rack = int32(n.ID), n.Host, n.Port, n.Rack
 		resp.Brokers = append(resp.Brokers, b)
 	}
 	return resp.AppendTo(nil)
@@ -128,18 +110,18 @@ func TestEncoderEqualsKmsg(t *testing.T) {
 		code := protocol.Error(rapid.Int16().Draw(t, "code"))
 		session := rapid.Int32().Draw(t, "session")
 		topics := drawFetchTopics(t)
-		var nodes []nodeEndpoint
+		var nodes []Endpoint
 		for range rapid.IntRange(0, 3).Draw(t, "nodes") {
-			n := nodeEndpoint{id: protocol.NodeID(rapid.Int32().Draw(t, "id")), host: rapid.StringN(0, 200, 300).Draw(t, "host"), port: 9092}
+			n := Endpoint{ID: protocol.NodeID(rapid.Int32().Draw(t, "id")), Host: rapid.StringN(0, 200, 300).Draw(t, "host"), Port: 9092}
 			if rapid.Bool().Draw(t, "rack") {
 				rack := rapid.String().Draw(t, "rack name")
-				n.rack = &rack
+				n.Rack = &rack
 			}
 			nodes = append(nodes, n)
 		}
 		regions := 0
 		// The buffer may grow beyond the size hint at any point.
-		w := newFetchWriter(version, rapid.IntRange(0, 4096).Draw(t, "hint"), regions)
+		w := newEncoder(version, rapid.IntRange(0, 4096).Draw(t, "hint"), regions)
 		w.header(code, session, len(topics))
 		for i := range topics {
 			w.topic(topics[i].name, topics[i].id, len(topics[i].partitions))
@@ -148,7 +130,7 @@ func TestEncoderEqualsKmsg(t *testing.T) {
 			}
 		}
 		w.trailer(nodes)
-		got := joinParts(w.finish())
+		got := datatest.JoinParts(w.Finish())
 		want := kmsgFetchResponse(version, code, session, topics, nodes)
 		if !bytes.Equal(got, want) {
 			t.Fatalf("version %d\n got %x\nwant %x", version, got, want)

@@ -1,13 +1,17 @@
-package api
+package fetch
 
 import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
 )
+
+// CatchUpTimeout limits a request's wait for the controller's committed metadata.
+const CatchUpTimeout = time.Second
 
 // hasOutOfRange reports whether a consumer would get OFFSET_OUT_OF_RANGE. A leader that was frozen
 // or isolated may not know that it has been replaced. It would report its successor's offsets as
@@ -28,7 +32,7 @@ func (run *fetchRun) hasOutOfRange() bool {
 // catch up, it returns OFFSET_NOT_AVAILABLE instead.
 func (run *fetchRun) confirmOutOfRange(ctx context.Context) server.Answer {
 	run.releaseAll()
-	within, cancel := context.WithTimeout(ctx, catchUpTimeout)
+	within, cancel := context.WithTimeout(ctx, CatchUpTimeout)
 	defer cancel()
 	catchUpErr := run.h.images.CatchUp(within)
 	if err := ctx.Err(); err != nil {

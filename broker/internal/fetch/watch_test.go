@@ -1,4 +1,4 @@
-package api
+package fetch
 
 import (
 	"fmt"
@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/broker/internal/datatest"
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -27,16 +28,16 @@ type followerSession struct {
 
 // follow begins a session with all partitions.
 func (w *dataWorld) follow(req *kmsg.FetchRequest) *followerSession {
-	w.t.Helper()
+	w.T.Helper()
 	req.Version, req.SessionEpoch, req.MaxWaitMillis = 18, 0, 0
 	for i := range req.Topics {
 		for j := range req.Topics[i].Partitions {
 			req.Topics[i].Partitions[j].HighWatermark, req.Topics[i].Partitions[j].LogStartOffset = 0, 0
 		}
 	}
-	resp := w.call(req).(*kmsg.FetchResponse)
+	resp := w.call(req)
 	if resp.ErrorCode != 0 || resp.SessionID == 0 {
-		w.t.Fatalf("no session: %+v", resp)
+		w.T.Fatalf("no session: %+v", resp)
 	}
 	return &followerSession{w, resp.SessionID, 1}
 }
@@ -44,21 +45,21 @@ func (w *dataWorld) follow(req *kmsg.FetchRequest) *followerSession {
 // fetch sends an incremental fetch. Each argument updates partition 0 of a topic: "NAME LEO
 // HIGH_WATERMARK LOG_START".
 func (s *followerSession) fetch(positions ...string) string {
-	s.w.t.Helper()
-	req := followerFetch("-")
+	s.w.T.Helper()
+	req := datatest.FollowerFetch("-")
 	req.Version, req.SessionID, req.SessionEpoch, req.Topics = 18, s.id, s.epoch, nil
 	for _, of := range positions {
 		var name string
 		var end, committed, start int64
 		if _, err := fmt.Sscanf(of, "%s %d %d %d", &name, &end, &committed, &start); err != nil {
-			s.w.t.Fatal(err)
+			s.w.T.Fatal(err)
 		}
-		t := fetchRequest(18, name, end).Topics[0]
+		t := datatest.FetchRequest(18, name, end).Topics[0]
 		t.Partitions[0].HighWatermark, t.Partitions[0].LogStartOffset = committed, start
 		req.Topics = append(req.Topics, t)
 	}
 	begin := time.Now()
-	resp := s.w.call(req).(*kmsg.FetchResponse)
+	resp := s.w.call(req)
 	s.epoch++
 	if resp.ErrorCode != 0 {
 		return protocol.Error(resp.ErrorCode).Error()
@@ -87,12 +88,19 @@ func (s *followerSession) watched() int {
 }
 
 func (s *followerSession) want(watched int, got, want string) {
-	s.w.t.Helper()
+	s.w.T.Helper()
 	if got != want {
-		s.w.t.Errorf("got  %s\nwant %s", got, want)
+		s.w.T.Errorf("got  %s\nwant %s", got, want)
 	}
 	if n := s.watched(); n != watched {
-		s.w.t.Errorf("%d partitions are watched, want %d", n, watched)
+		s.w.T.Errorf("%d partitions are watched, want %d", n, watched)
+	}
+}
+
+func (w *dataWorld) deleteRecords(topic string, offset int64) {
+	w.T.Helper()
+	if _, err := w.Partition(datatest.TopicID(topic, 1)).DeleteRecords(offset); err != nil {
+		w.T.Fatal(err)
 	}
 }
 
@@ -100,35 +108,35 @@ func (s *followerSession) want(watched int, got, want string) {
 func TestFetchSkipsIdlePartitions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newDataWorld(t)
-		w.deletableTopic("a", 1, 2)
-		b := w.topic("b", 1, 1, 1, 2)
-		w.topic("c", 1, 1, 1, 2)
-		s := w.follow(followerFetch("a", "b", "c"))
+		w.DeletableTopic("a", 1, 2)
+		b := w.Topic("b", 1, 1, 1, 2)
+		w.Topic("c", 1, 1, 1, 2)
+		s := w.follow(datatest.FollowerFetch("a", "b", "c"))
 		later := func(do func()) {
 			go func() { time.Sleep(100 * time.Millisecond); do() }()
 		}
 		s.want(3, s.fetch(), "[] after 500ms")
 		s.want(3, s.fetch(), "[] after 500ms")
-		later(func() { w.mustProduce("b", 1) })
+		later(func() { w.Append("b", 1) })
 		s.want(2, s.fetch(), "[b bytes:true hw:0 start:0] after 100ms")
 		// The batch is sent again until the follower's fetch offset has passed it.
 		s.want(2, s.fetch(), "[b bytes:true hw:0 start:0] after 0s")
 		s.want(2, s.fetch("b 1 0 0"), "[b bytes:false hw:1 start:0] after 5ms")
 		s.want(3, s.fetch("b 1 1 0"), "[] after 500ms")
 		// An append between two fetches.
-		w.mustProduce("a", 2)
+		w.Append("a", 2)
 		s.want(2, s.fetch(), "[a bytes:true hw:0 start:0] after 0s")
 		s.want(2, s.fetch("a 2 0 0"), "[a bytes:false hw:2 start:0] after 5ms")
 		s.want(3, s.fetch("a 2 2 0"), "[] after 500ms")
 		// A new log start offset is sent at the end of the fetch, and the follower then confirms
 		// it.
-		w.call(deleteRequest(0, "a", 0, 1))
+		w.deleteRecords("a", 1)
 		s.want(2, s.fetch(), "[a bytes:false hw:2 start:1] after 500ms")
 		s.want(3, s.fetch("a 2 2 1"), "[] after 500ms")
 		// Every fetch reads a partition whose ISR lacks the follower.
-		w.apply(&record.PartitionChange{TopicID: b, Leader: 1, ISR: []protocol.NodeID{1}, LeaderRecovery: record.RecoveryUnchanged})
+		w.Apply(&record.PartitionChange{TopicID: b, Leader: 1, ISR: []protocol.NodeID{1}, LeaderRecovery: record.RecoveryUnchanged})
 		s.want(2, s.fetch(), "[] after 500ms")
-		later(func() { w.apply(&record.RemoveTopic{TopicID: worldTopicID("c", 1)}) })
+		later(func() { w.Apply(&record.RemoveTopic{TopicID: datatest.TopicID("c", 1)}) })
 		s.want(1, s.fetch(), "[c UNKNOWN_TOPIC_OR_PARTITION] after 100ms")
 	})
 }
@@ -137,12 +145,12 @@ func TestFetchSkipsIdlePartitions(t *testing.T) {
 func TestFetchHoldsTheWatermark(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newDataWorld(t)
-		w.topic("a", 1, 1, 1, 2)
-		w.topic("b", 1, 1, 1, 2)
-		s := w.follow(followerFetch("a", "b"))
-		w.mustProduce("a", 1)
+		w.Topic("a", 1, 1, 1, 2)
+		w.Topic("b", 1, 1, 1, 2)
+		s := w.follow(datatest.FollowerFetch("a", "b"))
+		w.Append("a", 1)
 		s.fetch()
-		go func() { time.Sleep(2 * time.Millisecond); w.mustProduce("b", 1) }()
+		go func() { time.Sleep(2 * time.Millisecond); w.Append("b", 1) }()
 		s.want(0, s.fetch("a 1 0 0"), "[a bytes:false hw:1 start:0 b bytes:true hw:0 start:0] after 2ms")
 		s.want(1, s.fetch("a 1 1 0", "b 1 0 0"), "[b bytes:false hw:1 start:0] after 5ms")
 	})
@@ -153,15 +161,15 @@ func TestFetchHoldsTheWatermark(t *testing.T) {
 func TestFetchRepeatsOffsetsThatTheFollowerMissed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newDataWorld(t)
-		w.deletableTopic("a", 1, 2)
-		s := w.follow(followerFetch("a"))
-		w.mustProduce("a", 2)
+		w.DeletableTopic("a", 1, 2)
+		s := w.follow(datatest.FollowerFetch("a"))
+		w.Append("a", 2)
 		s.fetch()
 		for range 2 {
 			s.want(0, s.fetch("a 2 0 0"), "[a bytes:false hw:2 start:0] after 5ms")
 		}
 		s.want(1, s.fetch("a 2 2 0"), "[] after 500ms")
-		w.call(deleteRequest(0, "a", 0, 1))
+		w.deleteRecords("a", 1)
 		s.want(0, s.fetch(), "[a bytes:false hw:2 start:1] after 500ms")
 		s.want(0, s.fetch("a 2 2 0"), "[a bytes:false hw:2 start:1] after 500ms")
 		s.want(1, s.fetch("a 2 2 1"), "[] after 500ms")
@@ -173,12 +181,12 @@ func TestFetchSweepsIdlePartitions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newDataWorld(t)
 		var log replica.Log
-		w.wrap = func(l replica.Log) replica.Log { log = l; return l }
-		w.topic("a", 1, 1, 1, 2)
-		w.wrap = func(l replica.Log) replica.Log { return l }
-		w.topic("b", 1, 1, 1, 2)
-		s := w.follow(followerFetch("a", "b"))
-		w.mustProduce("a", 3)
+		w.Wrap = func(l replica.Log) replica.Log { log = l; return l }
+		w.Topic("a", 1, 1, 1, 2)
+		w.Wrap = func(l replica.Log) replica.Log { return l }
+		w.Topic("b", 1, 1, 1, 2)
+		s := w.follow(datatest.FollowerFetch("a", "b"))
+		w.Append("a", 3)
 		s.fetch()
 		s.fetch("a 3 0 0")
 		s.want(2, s.fetch("a 3 3 0"), "[] after 500ms")
@@ -199,11 +207,11 @@ func TestFetchSweepsIdlePartitions(t *testing.T) {
 func TestSessionsEndWatching(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newDataWorld(t)
-		w.topic("a", 1, 1, 1, 2)
-		s := w.follow(followerFetch("a"))
+		w.Topic("a", 1, 1, 1, 2)
+		s := w.follow(datatest.FollowerFetch("a"))
 		s.want(1, s.fetch(), "[] after 500ms")
 		first := w.fetch.sessions.byID[s.id]
-		req := followerFetch("a")
+		req := datatest.FollowerFetch("a")
 		req.SessionID = s.id
 		next := w.follow(req)
 		if first.count != 0 {
@@ -230,21 +238,21 @@ func (l stuckLog) AppendAsLeader(b []byte, epoch protocol.LeaderEpoch, opts stor
 func TestSessionEndsOnStuckDisk(t *testing.T) {
 	w := newDataWorld(t)
 	log := stuckLog{nil, make(chan struct{}), make(chan struct{})}
-	w.wrap = func(l replica.Log) replica.Log { log.Log = l; return log }
-	w.topic("a", 1, 1, 1, 2)
-	w.wrap = func(l replica.Log) replica.Log { return l }
-	w.topic("b", 1, 1)
-	s := w.follow(followerFetch("a"))
-	next := followerFetch("-")
+	w.Wrap = func(l replica.Log) replica.Log { log.Log = l; return log }
+	w.Topic("a", 1, 1, 1, 2)
+	w.Wrap = func(l replica.Log) replica.Log { return l }
+	w.Topic("b", 1, 1)
+	s := w.follow(datatest.FollowerFetch("a"))
+	next := datatest.FollowerFetch("-")
 	next.Version, next.SessionID, next.SessionEpoch, next.MaxWaitMillis, next.Topics = 18, s.id, s.epoch, 0, nil
 	if w.call(next); s.watched() != 1 {
 		t.Fatal("nothing is watched")
 	}
 	var held sync.WaitGroup
-	held.Go(func() { w.mustProduce("a", 1) })
+	held.Go(func() { w.Append("a", 1) })
 	<-log.stuck
 	held.Go(func() { // this fetch waits for the disk, like the append
-		again := followerFetch("b")
+		again := datatest.FollowerFetch("b")
 		again.Version, again.SessionID, again.SessionEpoch, again.MaxWaitMillis = 18, s.id, 0, 0
 		w.call(again)
 	})
@@ -257,7 +265,7 @@ func TestSessionEndsOnStuckDisk(t *testing.T) {
 			w.fetch.sessions.mu.Unlock()
 			runtime.Gosched()
 		}
-		other := fetchRequest(18, "b", 0)
+		other := datatest.FetchRequest(18, "b", 0)
 		other.SessionID, other.SessionEpoch, other.MaxWaitMillis = 0, 0, 0
 		w.call(other)
 	}()
@@ -275,12 +283,12 @@ func TestSessionEndsOnStuckDisk(t *testing.T) {
 func TestWatchesBelongToOneFollower(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newDataWorld(t)
-		w.topic("a", 1, 1, 1, 2, 3)
-		s := w.follow(followerFetch("a"))
+		w.Topic("a", 1, 1, 1, 2, 3)
+		s := w.follow(datatest.FollowerFetch("a"))
 		s.want(1, s.fetch(), "[] after 500ms")
-		req := followerFetch("-")
+		req := datatest.FollowerFetch("-")
 		req.Version, req.SessionID, req.SessionEpoch, req.Topics, req.ReplicaState.ID = 18, s.id, s.epoch, nil, 3
-		if resp := w.call(req).(*kmsg.FetchResponse); resp.ErrorCode != 0 || s.watched() != 0 {
+		if resp := w.call(req); resp.ErrorCode != 0 || s.watched() != 0 {
 			t.Errorf("error %d, %d partitions are watched", resp.ErrorCode, s.watched())
 		}
 		s.epoch++
@@ -298,8 +306,8 @@ func quietFetchCosts(t *testing.T) {
 	costs := make(map[int]float64)
 	for _, n := range []int{10, 1000} {
 		w := newDataWorld(t)
-		w.topic("many", 1, n, 1, 2)
-		req := followerFetch("many")
+		w.Topic("many", 1, n, 1, 2)
+		req := datatest.FollowerFetch("many")
 		req.Topics[0].Partitions = nil
 		for i := range int32(n) {
 			p := kmsg.NewFetchRequestTopicPartition()
@@ -307,7 +315,7 @@ func quietFetchCosts(t *testing.T) {
 			req.Topics[0].Partitions = append(req.Topics[0].Partitions, p)
 		}
 		s := w.follow(req)
-		next := followerFetch("-")
+		next := datatest.FollowerFetch("-")
 		next.Version, next.SessionID, next.Topics, next.MaxWaitMillis = 18, s.id, nil, 0
 		costs[n] = testing.AllocsPerRun(100, func() {
 			next.SessionEpoch = s.epoch

@@ -1,4 +1,4 @@
-package api
+package fetch
 
 import (
 	"context"
@@ -10,30 +10,37 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/broker/internal/datatest"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 	"github.com/klamm/klamm/protocol/server"
 )
 
-// fetchedPartition sends a fetch, and returns the only partition of the response.
-func (w *dataWorld) fetchedPartition(req *kmsg.FetchRequest) *kmsg.FetchResponseTopicPartition {
-	w.t.Helper()
-	resp := w.call(req).(*kmsg.FetchResponse)
-	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		w.t.Fatalf("response %+v", resp)
-	}
-	return &resp.Topics[0].Partitions[0]
+// dataWorld has a Handler for the replicas of a datatest.World.
+type dataWorld struct {
+	*datatest.World
+	fetch *Handler
 }
 
-// fetchBatch sends a fetch, and returns the first batch of the response.
-func (w *dataWorld) fetchBatch(req *kmsg.FetchRequest) batch.Batch {
-	w.t.Helper()
-	b, _, err := batch.Next(w.fetchedPartition(req).RecordBatches)
-	if err != nil {
-		w.t.Fatal(err)
+func newDataWorld(t testing.TB) *dataWorld {
+	w := datatest.New(t)
+	return &dataWorld{w, New(Config{}, w, w.Manager, w.Log())}
+}
+
+func (w *dataWorld) call(req *kmsg.FetchRequest) *kmsg.FetchResponse {
+	w.T.Helper()
+	return w.Call(w.fetch.Handle, req).(*kmsg.FetchResponse)
+}
+
+// fetchedPartition sends a fetch, and returns the only partition of the response.
+func (w *dataWorld) fetchedPartition(req *kmsg.FetchRequest) *kmsg.FetchResponseTopicPartition {
+	w.T.Helper()
+	resp := w.call(req)
+	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
+		w.T.Fatalf("response %+v", resp)
 	}
-	return b
+	return &resp.Topics[0].Partitions[0]
 }
 
 // describeFetched prints a partition's error, the base offsets of its batches, and its three
@@ -52,11 +59,11 @@ func describeFetched(p *kmsg.FetchResponseTopicPartition) string {
 
 func TestFetchVersions(t *testing.T) {
 	w := newDataWorld(t)
-	w.topic("t", 1, 1)
-	w.mustProduce("t", 3)
-	w.mustProduce("t", 2)
+	w.Topic("t", 1, 1)
+	w.Append("t", 3)
+	w.Append("t", 2)
 	for version := int16(4); version <= 18; version++ {
-		p := w.fetchedPartition(fetchRequest(version, "t", 0))
+		p := w.fetchedPartition(datatest.FetchRequest(version, "t", 0))
 		want := "NONE [0 3] hw=5 lso=5 start=0"
 		if version < 5 {
 			want = "NONE [0 3] hw=5 lso=5 start=-1"
@@ -72,12 +79,12 @@ func TestFetchVersions(t *testing.T) {
 
 func TestFetchResponses(t *testing.T) {
 	w := newDataWorld(t)
-	w.topic("t", 1, 1)
-	w.mustProduce("t", 3)
-	zstd := worldConfig()
+	w.Topic("t", 1, 1)
+	w.Append("t", 3)
+	zstd := datatest.TopicConfig()
 	zstd.Recompress, zstd.Codec = true, batch.CodecZstd
-	w.config["zstd"] = zstd
-	w.topic("zstd", 1, 1)
+	w.Configs["zstd"] = zstd
+	w.Topic("zstd", 1, 1)
 	const refused = " [] hw=-1 lso=-1 start=-1"
 	for _, tc := range []struct {
 		name    string
@@ -115,7 +122,7 @@ func TestFetchResponses(t *testing.T) {
 		{"zstd for a newer client", 10, "zstd", nil, "NONE [] hw=0 lso=0 start=0", true},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			req := fetchRequest(tc.version, tc.topic, 0)
+			req := datatest.FetchRequest(tc.version, tc.topic, 0)
 			if tc.change != nil {
 				tc.change(req, &req.Topics[0].Partitions[0])
 			}
@@ -136,13 +143,11 @@ func TestFetchResponses(t *testing.T) {
 // Only the first batch of a response may exceed the limits.
 func TestFetchLimits(t *testing.T) {
 	w := newDataWorld(t)
-	w.topic("t", 1, 2)
+	w.Topic("t", 1, 2)
 	for _, partition := range []int32{0, 0, 1} {
-		req := produceRequest(13, acksOne, "t", plainBatch(100))
-		req.Topics[0].Partitions[0].Partition = partition
-		w.call(req)
+		w.AppendTo("t", partition, 100)
 	}
-	size := int32(len(plainBatch(100)))
+	size := int32(len(datatest.PlainBatch(100)))
 	for _, tc := range []struct{ max, partition, first, second int32 }{
 		{1 << 20, 1 << 20, 2, 1},
 		{1, 1, 1, 0},
@@ -153,13 +158,13 @@ func TestFetchLimits(t *testing.T) {
 		{2*size + 10, 1 << 20, 2, 0},
 		{3 * size, 1 << 20, 2, 1},
 	} {
-		req := fetchRequest(13, "t", 0)
+		req := datatest.FetchRequest(13, "t", 0)
 		req.MaxBytes = tc.max
 		req.Topics[0].Partitions[0].PartitionMaxBytes = tc.partition
 		second := req.Topics[0].Partitions[0]
 		second.Partition = 1
 		req.Topics[0].Partitions = append(req.Topics[0].Partitions, second)
-		got := w.call(req).(*kmsg.FetchResponse).Topics[0].Partitions
+		got := w.call(req).Topics[0].Partitions
 		if a, b := int32(len(got[0].RecordBatches))/size, int32(len(got[1].RecordBatches))/size; a != tc.first || b != tc.second {
 			t.Errorf("limits %d and %d: %d and %d batches, want %d and %d", tc.max, tc.partition, a, b, tc.first, tc.second)
 		}
@@ -168,21 +173,21 @@ func TestFetchLimits(t *testing.T) {
 
 func TestFetchListedTwice(t *testing.T) {
 	w := newDataWorld(t)
-	w.topic("t", 1, 1)
-	w.mustProduce("t", 1)
+	w.Topic("t", 1, 1)
+	w.Append("t", 1)
 	for _, many := range []bool{false, true} {
-		req := fetchRequest(12, "t", 0)
+		req := datatest.FetchRequest(12, "t", 0)
 		twice := req.Topics[0].Partitions[0]
 		twice.FetchOffset = 1
 		req.Topics[0].Partitions = append(req.Topics[0].Partitions, twice)
 		if many {
-			for i := range fewPartitions {
+			for i := range FewPartitions {
 				none := twice
 				none.Partition = int32(100 + i)
 				req.Topics[0].Partitions = append(req.Topics[0].Partitions, none)
 			}
 		}
-		resp := w.call(req).(*kmsg.FetchResponse)
+		resp := w.call(req)
 		if got := describeFetched(&resp.Topics[0].Partitions[0]); got != "NONE [] hw=1 lso=1 start=0" {
 			t.Errorf("response %s", got)
 		}
@@ -214,26 +219,26 @@ func TestFetchWaits(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := newDataWorld(t)
-				id := w.topic("t", 1, 1)
+				id := w.Topic("t", 1, 1)
 				if tc.appendAt > 0 {
 					go func() {
 						for range 2 {
 							time.Sleep(tc.appendAt)
-							w.mustProduce("t", 1)
+							w.Append("t", 1)
 						}
 					}()
 				}
 				if tc.lostAt > 0 {
-					go func() { time.Sleep(tc.lostAt); w.lead(id, 2) }()
+					go func() { time.Sleep(tc.lostAt); w.Lead(id, 2) }()
 				}
-				req := fetchRequest(12, "t", tc.offset)
+				req := datatest.FetchRequest(12, "t", tc.offset)
 				req.MaxWaitMillis, req.MinBytes = tc.maxWait, tc.minBytes
 				req.Topics[0].Partitions[0].CurrentLeaderEpoch = 0
 				if tc.nothing {
 					req.Topics = nil
 				}
 				begin := time.Now()
-				resp := w.call(req).(*kmsg.FetchResponse)
+				resp := w.call(req)
 				if got := time.Since(begin); got != tc.want {
 					t.Errorf("responded after %v, want %v", got, tc.want)
 				}
@@ -257,13 +262,13 @@ func TestFetchWaits(t *testing.T) {
 func TestFetchCancelled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newDataWorld(t)
-		w.topic("t", 1, 1)
+		w.Topic("t", 1, 1)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		req := fetchRequest(12, "t", 0)
+		req := datatest.FetchRequest(12, "t", 0)
 		req.MaxWaitMillis = 60_000
 		begin := time.Now()
-		a := complete(ctx, w.fetch.Handle(ctx, w.request(req)))
+		a := datatest.Complete(ctx, w.fetch.Handle(ctx, w.Request(req)))
 		if !errors.Is(a.Close, context.DeadlineExceeded) || time.Since(begin) != time.Second {
 			t.Errorf("response %+v after %v", a, time.Since(begin))
 		}
@@ -273,12 +278,12 @@ func TestFetchCancelled(t *testing.T) {
 // From v16 on, the response to a fetch from a former leader names the new one (KIP-951).
 func TestFetchFromNewLeader(t *testing.T) {
 	w := newDataWorld(t)
-	id := w.topic("t", 1, 1, 1, 2)
-	w.lead(id, 2)
+	id := w.Topic("t", 1, 1, 1, 2)
+	w.Lead(id, 2)
 	for _, version := range []int16{15, 16} {
-		req := fetchRequest(version, "t", 0)
+		req := datatest.FetchRequest(version, "t", 0)
 		req.Topics[0].Partitions[0].CurrentLeaderEpoch = 0
-		resp := w.call(req).(*kmsg.FetchResponse)
+		resp := w.call(req)
 		p := &resp.Topics[0].Partitions[0]
 		if protocol.Error(p.ErrorCode) != protocol.ErrFencedLeaderEpoch {
 			t.Fatalf("version %d: %+v", version, p)
@@ -293,17 +298,17 @@ func TestFetchFromNewLeader(t *testing.T) {
 // A session that uses topic IDs reports the deletion and the recreation of its topic.
 func TestSessionOfRecreatedTopic(t *testing.T) {
 	w := newDataWorld(t)
-	first := w.topic("t", 1, 1)
-	w.mustProduce("t", 1)
-	req := fetchRequest(13, "t", 1)
+	first := w.Topic("t", 1, 1)
+	w.Append("t", 1)
+	req := datatest.FetchRequest(13, "t", 1)
 	req.SessionEpoch = 0
-	session := w.call(req).(*kmsg.FetchResponse).SessionID
+	session := w.call(req).SessionID
 	next := func() protocol.Error {
 		t.Helper()
 		req.SessionEpoch++
 		again := kmsg.NewPtrFetchRequest()
 		again.Version, again.SessionID, again.SessionEpoch = 13, session, req.SessionEpoch
-		resp := w.call(again).(*kmsg.FetchResponse)
+		resp := w.call(again)
 		if len(resp.Topics) == 0 {
 			return protocol.None
 		}
@@ -312,11 +317,11 @@ func TestSessionOfRecreatedTopic(t *testing.T) {
 	if code := next(); code != protocol.None {
 		t.Errorf("unchanged: %v", code)
 	}
-	w.apply(&record.RemoveTopic{TopicID: first})
+	w.Apply(&record.RemoveTopic{TopicID: first})
 	if code := next(); code != protocol.ErrUnknownTopicOrPartition {
 		t.Errorf("deleted: %v", code)
 	}
-	w.topic("t", 2, 1)
+	w.Topic("t", 2, 1)
 	if code := next(); code != protocol.ErrInconsistentTopicID {
 		t.Errorf("recreated: %v", code)
 	}
@@ -326,11 +331,11 @@ func TestSessionOfRecreatedTopic(t *testing.T) {
 func TestFetchReleases(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newDataWorld(t)
-		w.topic("t", 1, 1)
-		w.mustProduce("t", 1)
-		run := w.fetch.newRun(fetchRequest(12, "t", 0), w.request(fetchRequest(12, "t", 0)))
-		run.addPartitions(fetchRequest(12, "t", 0))
-		w.fetch.resolve(run)
+		w.Topic("t", 1, 1)
+		w.Append("t", 1)
+		run := w.fetch.newRun(datatest.FetchRequest(12, "t", 0), w.Request(datatest.FetchRequest(12, "t", 0)))
+		run.addPartitions(datatest.FetchRequest(12, "t", 0))
+		w.fetch.resolve(run, 0)
 		run.read()
 		if run.items[0].fetched.Records == nil {
 			t.Fatal("nothing was read")
@@ -342,7 +347,7 @@ func TestFetchReleases(t *testing.T) {
 		if run.items[0].fetched.Records != nil {
 			t.Error("the parked fetch holds what it read")
 		}
-		w.mustProduce("t", 1) // too little, so the fetch reads and parks again
+		w.Append("t", 1) // too little, so the fetch reads and parks again
 		for _, p := range (<-answer).Parts {
 			if p.Region != nil {
 				p.Region.Release() // panics if it was released before
@@ -354,14 +359,14 @@ func TestFetchReleases(t *testing.T) {
 // A fetch's allocations do not depend on its records.
 func TestFetchAllocations(t *testing.T) {
 	w := newDataWorld(t)
-	w.topic("few", 1, 1)
-	w.topic("many", 1, 1)
-	w.mustProduce("few", 1)
+	w.Topic("few", 1, 1)
+	w.Topic("many", 1, 1)
+	w.Append("few", 1)
 	for range 20 {
-		w.mustProduce("many", 500)
+		w.Append("many", 500)
 	}
 	cost := func(topic string) float64 {
-		req := w.request(fetchRequest(12, topic, 0))
+		req := w.Request(datatest.FetchRequest(12, topic, 0))
 		return testing.AllocsPerRun(50, func() {
 			for _, p := range w.fetch.Handle(t.Context(), req).Parts {
 				if p.Region != nil {

@@ -1,10 +1,11 @@
-package api
+package fetch
 
 import (
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/klamm/klamm/broker/internal/datatest"
 	"github.com/klamm/klamm/metadata/feature"
 	"github.com/klamm/klamm/metadata/record"
 )
@@ -38,11 +39,11 @@ func TestFetchCountsOnlyWithTheRegisteredEpoch(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			w := newDataWorld(t)
 			level, _ := feature.ParseRelease(tc.level)
-			w.apply(&record.FeatureLevel{Name: feature.MetadataVersion, Level: int16(level)},
+			w.Apply(&record.FeatureLevel{Name: feature.MetadataVersion, Level: int16(level)},
 				&record.RegisterBroker{BrokerID: 2, BrokerEpoch: 5, Fenced: tc.fenced})
-			w.topic("t", 1, 1, 1, 2)
-			w.mustProduce("t", 3)
-			req := fetchRequest(tc.version, "t", 3)
+			w.Topic("t", 1, 1, 1, 2)
+			w.Append("t", 3)
+			req := datatest.FetchRequest(tc.version, "t", 3)
 			if req.Topics[0].Partitions[0].LogStartOffset = 0; tc.version < 15 {
 				req.ReplicaID = 2
 			} else {
@@ -51,7 +52,7 @@ func TestFetchCountsOnlyWithTheRegisteredEpoch(t *testing.T) {
 			if got := describeFetched(w.fetchedPartition(req)); got != tc.want {
 				t.Errorf("got %s, want %s", got, tc.want)
 			}
-			p := w.partition(worldTopicID("t", 1))
+			p := w.Partition(datatest.TopicID("t", 1))
 			if hw, _ := p.HighWatermark(); hw != tc.hw {
 				t.Errorf("the high watermark is %d, want %d", hw, tc.hw)
 			}
@@ -68,8 +69,8 @@ func TestFetchCountsOnlyWithTheRegisteredEpoch(t *testing.T) {
 func TestFetchOfUnregisteredBrokerEndsEarly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newDataWorld(t)
-		w.topic("t", 1, 1, 1, 2)
-		req := followerFetch("t")
+		w.Topic("t", 1, 1, 1, 2)
+		req := datatest.FollowerFetch("t")
 		for epoch, want := range map[int64]time.Duration{1: 500 * time.Millisecond, 2: 20 * time.Millisecond, -1: 500 * time.Millisecond} {
 			req.ReplicaState.Epoch = epoch
 			if d := w.took(req); d != want {

@@ -1,0 +1,18 @@
+// Package fetch handles Fetch requests, behind api.Fetch. It owns the fetch sessions (KIP-227) and
+// the response encoder. broker/replica decides what a fetch may read, and wakes parked fetches.
+//
+// Handle lists the partitions from the request or its session, and reads them on the connection's
+// reader. With too few bytes, the fetch parks on the connection's writer and reads again when it
+// is woken. Encoder puts headers around the file regions, so the records are never copied. A
+// follower's fetch skips the partitions on which it is caught up (watch.go).
+//
+// The package has no goroutines. Lock order: fetchSession.mu, then replica.Partition.mu.
+// sessionCache.mu is a leaf.
+//
+// Differences from Kafka:
+//   - The broker catches up with the controller before it returns OFFSET_OUT_OF_RANGE to a
+//     consumer. If it cannot, the consumer gets OFFSET_NOT_AVAILABLE (out_of_range.go).
+//   - A follower's fetch counts only with its registered broker epoch (broker_epoch.go).
+//
+// Start reading at Handler.Handle.
+package fetch
