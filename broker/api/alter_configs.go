@@ -51,7 +51,7 @@ func (a *Admin) incrementalAlterConfigs(_ context.Context, req *server.Request) 
 	for _, i := range checks.open() {
 		forwarded.Resources = append(forwarded.Resources, body.Resources[i])
 	}
-	reassemble := func(resp kmsg.Response, code int16, message *string) kmsg.Response {
+	reassemble := func(resp kmsg.Response) kmsg.Response {
 		if r, ok := resp.(*kmsg.IncrementalAlterConfigsResponse); ok {
 			for _, result := range r.Resources {
 				checks.setResult(int8(result.ResourceType), result.ResourceName, result.ErrorCode, result.ErrorMessage)
@@ -59,7 +59,7 @@ func (a *Admin) incrementalAlterConfigs(_ context.Context, req *server.Request) 
 		}
 		whole := kmsg.NewPtrIncrementalAlterConfigsResponse()
 		whole.Version = req.Version
-		checks.each(code, message, func(res metadata.Resource, code int16, message *string) {
+		checks.each(func(res metadata.Resource, code int16, message *string) {
 			result := kmsg.NewIncrementalAlterConfigsResponseResource()
 			result.ResourceType, result.ResourceName = kmsg.ConfigResourceType(res.Type), res.Name
 			result.ErrorCode, result.ErrorMessage = code, message
@@ -99,7 +99,7 @@ func (a *Admin) alterConfigs(_ context.Context, req *server.Request) server.Answ
 	for _, i := range checks.open() {
 		forwarded.Resources = append(forwarded.Resources, body.Resources[i])
 	}
-	reassemble := func(resp kmsg.Response, code int16, message *string) kmsg.Response {
+	reassemble := func(resp kmsg.Response) kmsg.Response {
 		if r, ok := resp.(*kmsg.AlterConfigsResponse); ok {
 			for _, result := range r.Resources {
 				checks.setResult(int8(result.ResourceType), result.ResourceName, result.ErrorCode, result.ErrorMessage)
@@ -107,7 +107,7 @@ func (a *Admin) alterConfigs(_ context.Context, req *server.Request) server.Answ
 		}
 		whole := kmsg.NewPtrAlterConfigsResponse()
 		whole.Version = req.Version
-		checks.each(code, message, func(res metadata.Resource, code int16, message *string) {
+		checks.each(func(res metadata.Resource, code int16, message *string) {
 			result := kmsg.NewAlterConfigsResponseResource()
 			result.ResourceType, result.ResourceName = kmsg.ConfigResourceType(res.Type), res.Name
 			result.ErrorCode, result.ErrorMessage = code, message
@@ -119,9 +119,9 @@ func (a *Admin) alterConfigs(_ context.Context, req *server.Request) server.Answ
 }
 
 // forwardRest forwards the n remaining resources of a request, if there are any.
-func (a *Admin) forwardRest(req *server.Request, rest kmsg.Request, n int, reassemble func(resp kmsg.Response, code int16, message *string) kmsg.Response) server.Answer {
+func (a *Admin) forwardRest(req *server.Request, rest kmsg.Request, n int, reassemble func(resp kmsg.Response) kmsg.Response) server.Answer {
 	if n == 0 {
-		return server.Answer{Response: reassemble(nil, 0, nil)}
+		return server.Answer{Response: reassemble(nil)}
 	}
 	part := *req
 	part.Body = rest
@@ -129,7 +129,7 @@ func (a *Admin) forwardRest(req *server.Request, rest kmsg.Request, n int, reass
 	return server.Answer{Wait: func(ctx context.Context) server.Answer {
 		done := answer.Wait(ctx)
 		if done.Response != nil { // otherwise the connection is closed
-			done.Response = reassemble(done.Response, 0, nil)
+			done.Response = reassemble(done.Response)
 		}
 		return done
 	}}
@@ -224,13 +224,10 @@ func (c *configChecks) setResult(kind int8, name string, code int16, message *st
 
 // each yields all results in order. A resource that the controller has omitted gets
 // UNKNOWN_SERVER_ERROR.
-func (c *configChecks) each(code int16, message *string, yield func(res metadata.Resource, code int16, message *string)) {
-	if code == 0 {
-		code = int16(protocol.ErrUnknownServerError)
-	}
+func (c *configChecks) each(yield func(res metadata.Resource, code int16, message *string)) {
 	for i, res := range c.resources {
 		if !c.done[i] {
-			c.done[i], c.codes[i], c.messages[i] = true, code, message
+			c.codes[i] = int16(protocol.ErrUnknownServerError)
 		}
 		yield(res, c.codes[i], c.messages[i])
 	}
@@ -263,11 +260,14 @@ func (a *Admin) validateBroker(name string, props map[string]string) error {
 			return err
 		}
 	}
-	if err := config.ValidateDynamic(props, name != "", a.brokerLayers()); err != nil || a.ValidateSecurity == nil {
+	if err := config.ValidateDynamic(props, name != "", a.brokerLayers()); err != nil {
 		return err
 	}
 	if name == "" {
 		return validateSharedProviders(a.Image(), props)
+	}
+	if a.ValidateSecurity == nil {
+		return nil
 	}
 	return a.ValidateSecurity(props)
 }
@@ -279,7 +279,9 @@ func validateSharedProviders(img *metadata.Image, next map[string]string) error 
 		nodes = append(nodes, b.ID)
 	}
 	for c := range img.Controllers() {
-		nodes = append(nodes, c.ID)
+		if _, combined := img.Broker(c.ID); !combined {
+			nodes = append(nodes, c.ID)
+		}
 	}
 	configs := func(name string) map[string]string {
 		return maps.Collect(img.Configs(metadata.Resource{Type: metadata.ResourceBroker, Name: name}))

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/broker/controllerclient"
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -83,10 +84,7 @@ func (a *AutoCreate) Add(names []string, origin controllerclient.Origin) {
 		return
 	}
 	a.batches = append(a.batches, autoCreation{names: add, origin: origin})
-	select {
-	case a.wake <- struct{}{}:
-	default:
-	}
+	wait.Signal(a.wake)
 }
 
 // Run creates topics until ctx ends.

@@ -10,7 +10,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/broker/controllerclient"
-	"github.com/klamm/klamm/internal/request/refusal"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
 )
@@ -38,7 +37,7 @@ func (a *Admin) forward(req *server.Request, timeout time.Duration, done func(ct
 			if ctx.Err() == nil || protocol.CodeOf(err) == protocol.ErrUnknownServerError {
 				a.Log.Error().Err(err).Str("api", kmsg.NameForKey(req.Key)).Msg("failed to forward the request to the controller")
 			}
-			return server.Answer{Response: refusal.Response(req.Body, int16(protocol.CodeOf(err)), protocol.MessageOf(err))}
+			return server.Answer{Response: refuseRequest(req.Body, err)}
 		}
 		if done != nil && timeout > 0 {
 			done(ctx, resp)
@@ -65,6 +64,12 @@ func (a *Admin) applyReceived(ctx context.Context) {
 // forwardAsIs handles an API that the controller alone checks, and that has no timeout.
 func (a *Admin) forwardAsIs(_ context.Context, req *server.Request) server.Answer {
 	return a.forward(req, a.RequestTimeout, nil)
+}
+
+// forwardTimed is forwardAsIs for the APIs whose requests have a timeout.
+func (a *Admin) forwardTimed(_ context.Context, req *server.Request) server.Answer {
+	timeout := time.Duration(req.Body.(kmsg.TimeoutRequest).Timeout()) * time.Millisecond
+	return a.forward(req, timeout, nil)
 }
 
 // forwardAndAwait is forwardAsIs for a change that the client's next request may depend on.

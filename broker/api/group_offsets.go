@@ -17,20 +17,6 @@ const (
 	fetchByID  = 10
 )
 
-// findTopic finds a topic by its ID or its name.
-func findTopic(img *metadata.Image, byID bool, name string, id protocol.UUID) (*metadata.Topic, protocol.Error) {
-	if byID {
-		if t, ok := img.TopicByID(id); ok {
-			return t, protocol.None
-		}
-		return nil, protocol.ErrUnknownTopicID
-	}
-	if t, ok := img.Topic(name); ok {
-		return t, protocol.None
-	}
-	return nil, protocol.ErrUnknownTopicOrPartition
-}
-
 // offsetCommit collects the offsets of a request whose partitions exist.
 type offsetCommit struct {
 	event group.Commit

@@ -6,6 +6,20 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
+// findTopic finds a topic by its ID or its name.
+func findTopic(img *metadata.Image, byID bool, name string, id protocol.UUID) (*metadata.Topic, protocol.Error) {
+	if byID {
+		if t, ok := img.TopicByID(id); ok {
+			return t, protocol.None
+		}
+		return nil, protocol.ErrUnknownTopicID
+	}
+	if t, ok := img.Topic(name); ok {
+		return t, protocol.None
+	}
+	return nil, protocol.ErrUnknownTopicOrPartition
+}
+
 // hosted returns this broker's replica of a partition. It returns UNKNOWN_TOPIC_OR_PARTITION if the
 // metadata lacks the partition, and NOT_LEADER_OR_FOLLOWER if only other brokers have it.
 func hosted(img *metadata.Image, partitions partitionSource, tp protocol.TopicPartition) (*replica.Partition, error) {

@@ -93,16 +93,9 @@ func (h *ListOffsets) list(img *metadata.Image, body *kmsg.ListOffsetsRequest, t
 	if since, ok := timestampSince[in.Timestamp]; in.Timestamp < 0 && (!ok || body.Version < since) {
 		return protocol.ErrUnsupportedVersion
 	}
-	topic, ok := img.Topic(tp.Topic)
-	if !ok {
-		return protocol.ErrUnknownTopicOrPartition
-	}
-	if _, ok := topic.Partition(tp.Partition); !ok {
-		return protocol.ErrUnknownTopicOrPartition
-	}
-	p, ok := h.partitions.Partition(topic.ID, tp.Partition)
-	if !ok {
-		return protocol.ErrNotLeaderForPartition
+	p, err := hosted(img, h.partitions, tp)
+	if err != nil {
+		return err
 	}
 	found, err := p.ListOffset(replica.ListOffsetRequest{
 		Timestamp:          in.Timestamp,

@@ -37,11 +37,12 @@ const listingPartitions = 4096
 func (a *Admin) namesManyPartitions(body kmsg.Request) bool {
 	img, partitions := a.Image(), 0
 	for _, named := range body.(*kmsg.MetadataRequest).Topics {
-		t, ok := img.TopicByID(named.TopicID)
-		if !ok && named.Topic != nil {
-			t, ok = img.Topic(*named.Topic)
+		name := ""
+		if named.Topic != nil {
+			name = *named.Topic
 		}
-		if !ok {
+		t, _ := findTopic(img, named.TopicID != protocol.ZeroUUID, name, named.TopicID)
+		if t == nil {
 			return false
 		}
 		partitions += t.NumPartitions()

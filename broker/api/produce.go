@@ -39,11 +39,6 @@ const (
 // adminClient is the client ID that may write to internal topics (AdminUtils.java).
 const adminClient = "__admin_client"
 
-// internalTopics are written by the coordinators alone (Topic.java).
-var internalTopics = map[string]bool{
-	"__consumer_offsets": true, "__transaction_state": true, "__share_group_state": true,
-}
-
 // Produce handles Produce requests. It validates and appends on the connection's reader, which
 // keeps a connection's batches in order. It waits for the high watermark on the writer.
 type Produce struct {
@@ -246,27 +241,21 @@ func (run *produceRun) resolve(mayWriteInternal bool) {
 		if e.batch, e.err = parseBatch(e.records, run.version); e.err == nil && !ok {
 			e.err = protocol.ErrNotLeaderForPartition
 		}
-		if e.err == nil && !mayWriteInternal && internalTopics[topic.Name] {
+		if e.err == nil && !mayWriteInternal && protocol.IsInternalTopic(topic.Name) {
 			e.err = protocol.ErrInvalidTopicException
 		}
 	}
 }
 
 func resolveProduceTopic(img *metadata.Image, topic *produceTopic, byID bool) (*metadata.Topic, error) {
-	if byID {
-		if t, ok := img.TopicByID(topic.id); ok {
-			return t, nil
-		}
-		return nil, protocol.ErrUnknownTopicID
-	}
-	if t, ok := img.Topic(topic.name); ok {
+	t, code := findTopic(img, byID, topic.name, topic.id)
+	switch {
+	case t != nil:
 		return t, nil
+	case protocol.IsInternalTopic(topic.name):
+		return nil, protocol.ErrInvalidTopicException // clients may not write to it, even before it exists
 	}
-	if internalTopics[topic.name] {
-		// Clients may not write to it, whether or not it exists yet.
-		return nil, protocol.ErrInvalidTopicException
-	}
-	return nil, protocol.ErrUnknownTopicOrPartition
+	return nil, code
 }
 
 // append validates one batch and appends it.

@@ -12,7 +12,6 @@ import (
 	"github.com/klamm/klamm/broker/internal/share/inflight"
 	"github.com/klamm/klamm/broker/internal/share/sharestate"
 	"github.com/klamm/klamm/internal/base/wait"
-	"github.com/klamm/klamm/internal/request/refusal"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
 )
@@ -27,7 +26,7 @@ var errSharesDisabled = protocol.Errorf(protocol.ErrUnsupportedVersion, "Share g
 
 // refuseShare fails a whole request.
 func refuseShare(req kmsg.Request, err error) server.Answer {
-	return server.Answer{Response: refusal.Response(req, int16(protocol.CodeOf(err)), protocol.MessageOf(err))}
+	return server.Answer{Response: refuseRequest(req, err)}
 }
 
 func (h *Shares) checkMember(group, member *string) error {
