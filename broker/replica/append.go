@@ -76,12 +76,15 @@ const followerSilence = time.Second
 // awaitSilentFollowersLocked marks the in-sync followers that have stopped fetching, and reports
 // whether there are any. One of them may have become the leader.
 func (p *Partition) awaitSilentFollowersLocked(now time.Time) (found bool) {
-	p.waiters.wakeWatches() // records the last fetch of idle followers
+	p.waiters.recordWatchedFetches()
 	for i := range p.followers {
 		f := &p.followers[i]
 		if slices.Contains(p.isr.committed, f.id) && min(now.Sub(f.fetched), now.Sub(f.caughtUp)) > followerSilence {
 			f.awaited, found = true, true
 		}
+	}
+	if found {
+		p.waiters.wakeWatches() // an awaited follower's next fetch must read this partition
 	}
 	return found
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 )
@@ -54,12 +55,8 @@ func (a *assignments) requeue(retry map[partitionKey]protocol.UUID) {
 }
 
 func (a *assignments) wakeLocked() {
-	if len(a.pending) == 0 {
-		return
-	}
-	select {
-	case a.wake <- struct{}{}:
-	default: // a token is already there
+	if len(a.pending) > 0 {
+		wait.Signal(a.wake)
 	}
 }
 

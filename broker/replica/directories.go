@@ -24,7 +24,7 @@ func (p *Partition) compareDirectory(named protocol.UUID, reports *assignments) 
 		dir = p.move.future.Dir().ID()
 	}
 	if dir != named {
-		reports.add(map[partitionKey]protocol.UUID{{p.topicID, p.tp.Partition}: dir})
+		reports.add(map[partitionKey]protocol.UUID{p.key(): dir})
 	}
 }
 

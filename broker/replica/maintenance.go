@@ -3,6 +3,8 @@ package replica
 import (
 	"context"
 	"time"
+
+	"github.com/klamm/klamm/internal/base/wait"
 )
 
 const (
@@ -21,10 +23,7 @@ type maintenance struct {
 }
 
 func (m *maintenance) notify() {
-	select {
-	case m.wake <- struct{}{}:
-	default:
-	}
+	wait.Signal(m.wake)
 }
 
 // runMaintenance does the manager's background disk work until ctx ends. It has its own goroutine,

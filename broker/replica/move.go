@@ -82,7 +82,7 @@ func (p *Partition) endMove(reports *assignments) {
 	mv := p.move
 	p.move = nil
 	if mv != nil && mv.reported && p.log != nil && p.log.Dir() != nil {
-		reports.add(map[partitionKey]protocol.UUID{{p.topicID, p.tp.Partition}: p.log.Dir().ID()})
+		reports.add(map[partitionKey]protocol.UUID{p.key(): p.log.Dir().ID()})
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/quota"
 	"github.com/klamm/klamm/storage"
@@ -95,14 +96,7 @@ func (v *mover) add(p *Partition) {
 func (v *mover) pushLocked(p *Partition) {
 	v.busy[p] = false
 	v.queue = append(v.queue, p)
-	v.wakeLocked()
-}
-
-func (v *mover) wakeLocked() {
-	select {
-	case v.wake <- struct{}{}:
-	default: // a token is already there
-	}
+	wait.Signal(v.wake)
 }
 
 // next waits for a partition that is due. It returns nil when ctx ends.
@@ -138,7 +132,7 @@ func (v *mover) due(now time.Time) (p *Partition, delay time.Duration) {
 	}
 	p, v.queue = v.queue[0], v.queue[1:]
 	if len(v.queue) > 0 {
-		v.wakeLocked()
+		wait.Signal(v.wake)
 	}
 	return p, 0
 }
@@ -262,7 +256,7 @@ func (m *Manager) reportDestination(p *Partition, mv *move) (acknowledged bool) 
 	}
 	if !mv.reported {
 		mv.reported = true
-		m.assignments.add(map[partitionKey]protocol.UUID{{p.topicID, p.tp.Partition}: mv.future.Dir().ID()})
+		m.assignments.add(map[partitionKey]protocol.UUID{p.key(): mv.future.Dir().ID()})
 	}
 	return mv.acknowledged
 }

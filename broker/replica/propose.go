@@ -72,14 +72,7 @@ func (p *proposer) add(partition *Partition) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.pending[partition] = struct{}{}
-	p.wakeLocked()
-}
-
-func (p *proposer) wakeLocked() {
-	select {
-	case p.wake <- struct{}{}:
-	default: // a token is already there
-	}
+	wait.Signal(p.wake)
 }
 
 // take removes the partitions for one request, and signals wake if more remain.
@@ -89,7 +82,7 @@ func (p *proposer) take() []*Partition {
 	var out []*Partition
 	for partition := range p.pending {
 		if len(out) == maxProposals {
-			p.wakeLocked()
+			wait.Signal(p.wake)
 			break
 		}
 		out = append(out, partition)
@@ -233,7 +226,7 @@ func (m *Manager) propose(ctx context.Context) (retry []*Partition) {
 	var summary proposalSummary
 	for _, want := range proposals {
 		p := want.partition
-		result, ok := results[partitionKey{p.topicID, p.tp.Partition}]
+		result, ok := results[p.key()]
 		if !ok {
 			retry = append(retry, p)
 			continue

@@ -5,6 +5,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -104,10 +105,7 @@ func (w *Waiter) Wake() { w.signal() }
 // signal leaves a token. A Watcher or an arrival can send one after leave, which makes the next
 // Wait return spuriously.
 func (w *Waiter) signal() {
-	select {
-	case w.wake <- struct{}{}:
-	default: // a token is already there
-	}
+	wait.Signal(w.wake)
 }
 
 // signal wakes the entry's watch or waiter. The caller holds partition.mu.
@@ -142,36 +140,27 @@ func (l *waiterList) remove(at *waitEntry) {
 	at.prev, at.next = nil, nil
 }
 
-// wake signals and removes the entries whose condition is met.
+// wakeIf signals and removes the entries that match.
+func (l *waiterList) wakeIf(match func(*waitEntry) bool) {
+	for at := l.root.next; at != &l.root; {
+		next := at.next
+		if match(at) {
+			l.remove(at)
+			at.signal()
+		}
+		at = next
+	}
+}
+
+// wake wakes the entries whose condition is met.
 func (l *waiterList) wake(highWatermark, leo int64) {
-	for at := l.root.next; at != &l.root; {
-		next := at.next
-		if highWatermark >= at.cond.HighWatermark || leo >= at.cond.LEO {
-			l.remove(at)
-			at.signal()
-		}
-		at = next
-	}
+	l.wakeIf(func(at *waitEntry) bool { return highWatermark >= at.cond.HighWatermark || leo >= at.cond.LEO })
 }
 
-// wakeDeletions signals and removes the entries whose low watermark is reached.
+// wakeDeletions wakes the entries whose low watermark is reached.
 func (l *waiterList) wakeDeletions(lowWatermark int64) {
-	for at := l.root.next; at != &l.root; {
-		next := at.next
-		if at.cond.LowWatermark > 0 && lowWatermark >= at.cond.LowWatermark {
-			l.remove(at)
-			at.signal()
-		}
-		at = next
-	}
+	l.wakeIf(func(at *waitEntry) bool { return at.cond.LowWatermark > 0 && lowWatermark >= at.cond.LowWatermark })
 }
 
-// wakeAll signals and removes all entries, after a role change.
-func (l *waiterList) wakeAll() {
-	for at := l.root.next; at != &l.root; {
-		next := at.next
-		l.remove(at)
-		at.signal()
-		at = next
-	}
-}
+// wakeAll wakes all entries, after a role change.
+func (l *waiterList) wakeAll() { l.wakeIf(func(*waitEntry) bool { return true }) }

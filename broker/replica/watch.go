@@ -136,14 +136,14 @@ func (w *Watch) seenLocked() {
 	}
 }
 
-// wakeWatches signals and removes the watches, after a change that no Condition describes.
-func (l *waiterList) wakeWatches() {
-	for at := l.root.next; at != &l.root; {
-		next := at.next
+// wakeWatches wakes the watches, after a change that no Condition describes.
+func (l *waiterList) wakeWatches() { l.wakeIf(func(at *waitEntry) bool { return at.watch != nil }) }
+
+// recordWatchedFetches updates the caught-up times of the watching followers.
+func (l *waiterList) recordWatchedFetches() {
+	for at := l.root.next; at != &l.root; at = at.next {
 		if at.watch != nil {
-			l.remove(at)
-			at.signal()
+			at.watch.seenLocked()
 		}
-		at = next
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/klamm/klamm/broker/internal/peer"
 	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -97,15 +98,7 @@ func (f *fetcher) add(partitions []*replica.Partition) {
 		f.entries[e.key] = e
 		f.enqueueLocked(e)
 	}
-	f.wake()
-}
-
-// wake ends a pause.
-func (f *fetcher) wake() {
-	select {
-	case f.changed <- struct{}{}:
-	default:
-	}
+	wait.Signal(f.changed)
 }
 
 // remove returns how many partitions remain.

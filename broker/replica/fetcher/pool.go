@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/quota"
 )
@@ -186,7 +187,7 @@ func (p *Pool) Recheck() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, f := range p.fetchers {
-		f.wake()
+		wait.Signal(f.changed)
 	}
 }
 
