@@ -18,7 +18,7 @@ import (
 )
 
 var (
-	which    = flag.String("scenario", "short", "short, stated, all, or comma-separated names or numbers")
+	which    = flag.String("scenario", "short", "short, stated, all, or comma-separated names, numbers and ranges")
 	duration = flag.Duration("duration", 45*time.Second, "how long each cluster is broken for")
 	seed     = flag.Uint64("seed", 0, "of all chance; 0 draws one")
 	rate     = flag.Float64("rate", 100, "records a second of each producer")
@@ -97,8 +97,11 @@ func chosen(t *testing.T) (list []scenario) {
 	t.Helper()
 	for word := range strings.SplitSeq(*which, ",") {
 		before := len(list)
+		from, to, _ := strings.Cut(word, "-")
+		first, _ := strconv.Atoi(from)
+		last, _ := strconv.Atoi(cmp.Or(to, from)) // 0 for a name, which no scenario has as its number
 		for _, s := range scenarios {
-			if word == "all" || word == "stated" && s.stated || word == "short" && s.short > 0 || word == s.name || word == strconv.Itoa(s.number) {
+			if word == "all" || word == "stated" && s.stated || word == "short" && s.short > 0 || word == s.name || first <= s.number && s.number <= last {
 				list = append(list, s)
 			}
 		}
