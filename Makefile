@@ -1,11 +1,12 @@
-# Go and make are all that `make run` needs; `make test` wants a C compiler for
-# the race detector, `make integration` kcat, a JDK, Maven, Python and Node.js.
+# Go and make are all that `make run` and `make test` need. `make race` needs a C compiler,
+# and `make integration` kcat, a JDK, Maven, Python and Node.js.
 GO ?= go
 BIN := bin/klamm
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
 LDFLAGS := -s -w -X main.version=$(VERSION)
-# Without it, the binary shares its compiled packages with the tests and the linters.
+# The binary, the tests and the linters use the same flags, and so share compiled packages.
 TRIMPATH ?= -trimpath
+export GOFLAGS := $(shell $(GO) env GOFLAGS) $(TRIMPATH)
 export CGO_ENABLED := 0
 LISTEN ?= localhost:9092
 CONSOLE ?= localhost:8080
@@ -17,14 +18,17 @@ TARGETS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 FORMATS ?= archive deb image
 DIST ?= dist
 # make lint vets everything, so the tests need not do it again for each kind of build.
-INTEGRATION := KLAMM=$(CURDIR)/$(BIN) $(GO) test -vet=off -tags integration -count 1
+TEST := $(GO) test -vet=off
+INTEGRATION := KLAMM=$(CURDIR)/$(BIN) $(TEST) -tags integration -count 1
+# The slowest packages start first.
+PACKAGES = ./storage ./raftlog $$($(GO) list ./... | grep -v /integration)
 
-.PHONY: all build dist run test sim integration production compat soak nemesis mixed franz stops stress bench compare lint fuzz clean help
+.PHONY: all build dist run test race sim integration production compat soak nemesis mixed franz stops stress bench compare lint fuzz clean help
 
 all: build
 
 build: ## static binary in bin/
-	$(GO) build $(TRIMPATH) -ldflags '$(LDFLAGS)' -o $(BIN) ./cmd/klamm
+	$(GO) build -ldflags '$(LDFLAGS)' -o $(BIN) ./cmd/klamm
 
 dist: ## release files in DIST: each of FORMATS for each of TARGETS
 	@GO='$(GO)' VERSION='$(VERSION)' LDFLAGS='$(LDFLAGS)' TARGETS='$(TARGETS)' FORMATS='$(FORMATS)' DIST='$(DIST)' scripts/dist
@@ -32,51 +36,90 @@ dist: ## release files in DIST: each of FORMATS for each of TARGETS
 run: build ## a development node on localhost:9092 and its console on localhost:8080; LISTEN, CONSOLE and DATA change that
 	./$(BIN) server --dev --listen $(LISTEN) $(if $(CONSOLE),--console $(CONSOLE)) $(if $(DATA),--data $(DATA))
 
-# Without a C compiler the race detector can not be built; the tests still are
-# worth running.
-CC_FOUND := $(shell command -v $${CC:-gcc} 2>/dev/null || command -v cc 2>/dev/null || command -v clang 2>/dev/null)
-RACE := $(if $(CC_FOUND),-race)
+test: ## unit and datadriven tests
+	$(TEST) -timeout 5m $(PACKAGES)
 
 # These tests repeat one goroutine's work thousands of times. The race detector has nothing to
-# find in them, and makes them ten times slower. TestReplay and TestCells compare exact
-# histories of the simulation, which repeat only on a quiet machine.
+# find in them, and makes them ten times slower.
 EXHAUSTIVE := ^Test(NoSpaceAtEveryWrite|PowerCutAtEvery(Change|WriteOfATrim)|CheckAcceptsAKillAtAnyWrite|MissingSegmentsAreRepairedInPieces|OffsetForTimestamp|CheckBolt(Noise)?|Levels|RecompressionStreams|ClaimedLengthsAllocateNothing)$$
 
-# The slowest packages start first.
-test: ## unit and datadriven tests, with the race detector
-	@$(if $(CC_FOUND),:,echo "no C compiler found: testing without the race detector (install gcc to have it)")
-	$(if $(CC_FOUND),CGO_ENABLED=1) $(GO) test -vet=off $(RACE) -timeout 5m -skip '$(EXHAUSTIVE)' ./raftlog ./storage ./...
-	$(GO) test -vet=off -run '$(EXHAUSTIVE)' ./storage ./protocol/server ./raftlog ./protocol/batch
-	$(if $(CC_FOUND),$(GO) test -vet=off ./integration/sim -run 'TestReplay|TestCells')
+race: ## the same tests and a short simulation, with the race detector
+	CGO_ENABLED=1 $(TEST) -race -timeout 5m -skip '$(EXHAUSTIVE)' ./integration/sim $(PACKAGES)
 
-sim: ## 10,000 seeds of the simulated cluster, all pairs of faults, and the mutations that they must catch
-	$(GO) test ./integration/sim -run 'TestSim|TestReplay|TestPairs' -timeout 3h -args -seeds $(SEEDS) -replays 100 -pair-rounds 6
-	$(GO) test ./integration/mutation -count 1 -timeout 1h -args -catch
+# These tests compare exact histories or rates, and so need a quiet machine.
+QUIET := ^Test(Replay|Cells)$$|^TestRatesHold
 
-# The tests mostly wait for timeouts, so more packages run at once than there may be cores.
-# The slowest start first. Other targets run what is left out; the skipped tests need a quiet machine.
+# The tests mostly wait for timeouts, so more of them run at once than there may be cores.
+# The slowest packages start first. make compat runs the tests with earlier releases.
 integration: build ## the real binary with real clients, and 100 simulated clusters, without the long tests
-	$(INTEGRATION) -timeout 1h -p 3 -parallel 3 -skip '^Test(Replay|Cells)$$|^TestRatesHold|^TestRelease' $(addprefix ./integration/,clients replication quorum operations) \
-	  $$($(GO) list -tags integration ./integration/... | grep -Ev '/mutation$$')
+	$(INTEGRATION) -timeout 15m -p 3 -parallel 3 -skip '$(QUIET)|^TestRelease' $(addprefix ./integration/,clients replication quorum operations ...)
+	$(INTEGRATION) ./integration/sim -run '$(QUIET)'
 
-# The gate runs a few tests that cross brokers, and make soak all of these packages.
-PRODUCTION := $(addprefix ./integration/,transactions groups)
+# The gate runs a few tests that cross brokers. KLAMM_SOAK=1 selects all tests of these features.
+PRODUCTION := KLAMM_PROFILE=production $(INTEGRATION) -p 3
 PRODUCTION_SHORT := ^Test(HealingDamagedReplicaLeadsOnlyAsTheLastOne|HealingFullLeaderHandsOver|LagOfShareGroup|HangingTransactions|RejectedAndExhausted|LocksSurviveAKilled)
 production: build ## tests in the production profile: split roles, TLS, SCRAM, ACLs, two log directories, quotas and port mappings
-	KLAMM_PROFILE=production $(INTEGRATION) -timeout 1h -p 3 $(if $(KLAMM_SOAK),$(PRODUCTION),-run '$(PRODUCTION_SHORT)' $(PRODUCTION) ./integration/storage)
-	$(if $(KLAMM_SOAK),KLAMM_PROFILE=production $(INTEGRATION) -timeout 1h -run '^Test(Compaction|Healing|Detection)' ./integration/storage ./integration/failover)
+ifdef KLAMM_SOAK
+	$(PRODUCTION) -timeout 20m ./integration/transactions ./integration/groups
+	$(PRODUCTION) -timeout 20m ./integration/storage ./integration/failover -run '^Test(Compaction|Healing|Detection)'
+else
+	$(PRODUCTION) ./integration/transactions ./integration/groups ./integration/storage -run '$(PRODUCTION_SHORT)'
+endif
 
 compat: build ## the Go API and a rolling upgrade, against each release
 	scripts/apidiff
 	$(INTEGRATION) -parallel 4 ./integration/upgrade -run '^TestRelease'
 
-soak: ## all long tests; three to four hours on two cores
-	$(GO) test ./storage -count 1 -args -all-faults -compaction-seeds 2000
-	$(GO) test ./broker/coordinator/group -count 1 -args -modern-seeds 5000
-	KLAMM_SOAK=1 $(MAKE) integration production sim nemesis mixed franz stops stress SCENARIO=all
-	KLAMM_SOAK=1 $(INTEGRATION) ./integration/security -run TestRatesHold
+# Each part fails if it takes longer than 40 minutes. docs/testing.md says what it guards.
+FEATURES := clients failover groups install limits operations quorum regressions replication security storage transactions upgrade
+SIM_PARTS := sim-1 sim-2 sim-pairs mutations
+PARTS ?= packages $(SIM_PARTS) nemesis-1 nemesis-2 nemesis-controls $(FEATURES) rates production mixed franz stops stress
+SOAK := KLAMM_SOAK=1 $(INTEGRATION) -timeout 40m
 
-nemesis: build ## fault injection under load; SCENARIO=all, or names or numbers
+soak: ## the long tests; PARTS selects some, and a part that fails does not stop the others
+	@failed=; for part in $(PARTS); do \
+	  start=$$(date +%s); result=passed; \
+	  $(MAKE) --no-print-directory soak-$$part || { result=FAILED; failed="$$failed $$part"; }; \
+	  echo "== soak part $$part $$result in $$(($$(date +%s) - start)) s"; \
+	done; test -z "$$failed" || { echo "failed parts:$$failed"; exit 1; }
+
+soak-packages:
+	$(TEST) -count 1 -timeout 30m ./storage -args -all-faults -compaction-seeds 2000
+	$(TEST) -count 1 -timeout 10m ./broker/coordinator/group -args -modern-seeds 5000
+
+# A simulation uses one core, so each half of the seeds runs in two processes.
+soak-sim-1 soak-sim-2: soak-sim-%:
+	each=$$((($(SEEDS) + 3) / 4)); first=$$((($* - 1) * 2 * each + 1)); printf '%s\n' $$first $$((first + each)) | \
+	  xargs -P 2 -I FIRST $(TEST) -count 1 -timeout 40m ./integration/sim -run '^TestSim$$' -args -first FIRST -seeds $$each
+
+soak-sim-pairs:
+	$(TEST) -count 1 -timeout 40m ./integration/sim -run '^Test(Replay|Pairs)$$' -args -replays 100 -pair-rounds 6
+
+soak-mutations:
+	$(TEST) -count 1 -timeout 40m ./integration/mutation -args -catch
+
+soak-nemesis-1: SCENARIO = 1-30
+soak-nemesis-2: SCENARIO = 31-100
+soak-nemesis-controls: SCENARIO = 101-200
+soak-nemesis-1 soak-nemesis-2 soak-nemesis-controls: build
+	$(SOAK) -v ./integration/nemesis -scenario $(SCENARIO)
+
+$(addprefix soak-,$(FEATURES)): soak-%: build
+	$(SOAK) -parallel 3 -skip '$(QUIET)' ./integration/$*
+
+soak-rates: build
+	$(SOAK) ./integration/security -run '$(QUIET)'
+
+soak-production:
+	KLAMM_SOAK=1 $(MAKE) production
+
+soak-mixed soak-franz soak-stops soak-stress: soak-%: %
+	@:
+
+sim: ## 10,000 seeds of the simulated cluster, all pairs of faults, and the mutations that they must catch
+	@$(MAKE) --no-print-directory soak PARTS='$(SIM_PARTS)'
+
+nemesis: build ## fault injection under load; SCENARIO=all, or names, numbers and ranges
 	KLAMM_SOAK=1 $(INTEGRATION) -v -timeout 2h ./integration/nemesis -scenario $(SCENARIO)
 
 mixed: build ## clusters of klamm and Apache Kafka nodes, with three Kafka controllers
@@ -89,7 +132,7 @@ stops: build ## controlled shutdowns with 1,000 partitions under load
 	KLAMM_SOAK=1 $(INTEGRATION) -v -timeout 30m ./integration/replication -run TestStopsOfManyPartitions -partitions 1000
 
 stress: build ## 30 minutes of saturation, pauses and packet loss without a false alarm
-	$(INTEGRATION) -v -timeout 1h ./integration/failover -run TestStress -stress 30m
+	$(INTEGRATION) -v -timeout 40m ./integration/failover -run TestStress -stress 30m
 
 bench: ## benchmarks of the hot paths
 	$(GO) test -run '^$$' -bench . -benchmem ./...
