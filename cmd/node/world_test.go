@@ -1,6 +1,7 @@
 package node
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"fmt"
@@ -30,6 +31,7 @@ import (
 type world struct {
 	broker, controller string // addresses
 	node               *node
+	onLog              func(w *world, line string)
 	ended              chan error
 
 	mu     sync.Mutex
@@ -39,8 +41,14 @@ type world struct {
 // startWorld runs a node on a fresh directory until the test ends.
 func startWorld(t testing.TB, settings ...string) *world {
 	t.Helper()
+	return startWatchedWorld(t, nil, settings...)
+}
+
+// startWatchedWorld also calls onLog with each line that the node logs, on the goroutine that logs it.
+func startWatchedWorld(t testing.TB, onLog func(w *world, line string), settings ...string) *world {
+	t.Helper()
 	ports := freePorts(t, 2)
-	w := &world{broker: "127.0.0.1:" + ports[0], controller: "127.0.0.1:" + ports[1], ended: make(chan error, 1)}
+	w := &world{broker: "127.0.0.1:" + ports[0], controller: "127.0.0.1:" + ports[1], ended: make(chan error, 1), onLog: onLog}
 	dir := filepath.Join(t.TempDir(), "data")
 	lines := append([]string{
 		"process.roles=broker,controller",
@@ -76,7 +84,7 @@ func (w *world) start(t testing.TB, id protocol.NodeID, dir string, lines []stri
 	check(t, storage.Format(vfs.OS(), dir, meta, time.Now()))
 
 	ctx, cancel := context.WithCancel(context.Background())
-	w.node = newNode(cfg, Options{Log: zerolog.New(w).Level(zerolog.ErrorLevel)})
+	w.node = newNode(cfg, Options{Log: zerolog.New(w).Level(zerolog.InfoLevel)})
 	go func() { w.ended <- w.node.run(ctx) }()
 	t.Cleanup(func() {
 		cancel()
@@ -115,6 +123,12 @@ func freePorts(t testing.TB, n int) (ports []string) {
 
 // Write receives the node's log.
 func (w *world) Write(line []byte) (int, error) {
+	if w.onLog != nil {
+		w.onLog(w, string(line))
+	}
+	if bytes.HasPrefix(line, []byte(`{"level":"info"`)) || bytes.HasPrefix(line, []byte(`{"level":"warn"`)) {
+		return len(line), nil
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.errors = append(w.errors, string(line))
