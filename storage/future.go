@@ -219,8 +219,8 @@ func (d *deletion) close() {
 	d.log.abandon()
 }
 
-// openFuture opens a copy that was found. One that can not be opened, or that there is
-// another of, is set aside: the log itself is elsewhere.
+// openFuture opens a future replica that was found at startup. It sets aside one that cannot be
+// opened or is a duplicate, which is safe because the log itself is elsewhere.
 func (s *Store) openFuture(d *Dir, path string, tp protocol.TopicPartition) error {
 	if d.Err() != nil {
 		return nil
@@ -240,25 +240,21 @@ func (s *Store) openFuture(d *Dir, path string, tp protocol.TopicPartition) erro
 	if err != nil {
 		return s.dirFailed(d, err)
 	}
+	stray := s.cfg.IsStray != nil && s.cfg.IsStray(tp, l.TopicID())
 	s.mu.Lock()
-	other := s.futures[tp]
-	if other == nil {
+	keep := !stray && s.futures[tp] == nil
+	if keep {
 		s.futures[tp] = l
 	}
 	s.mu.Unlock()
-	if other != nil || s.cfg.IsStray != nil && s.cfg.IsStray(tp, l.TopicID()) {
-		s.mu.Lock()
-		if s.futures[tp] == l {
-			delete(s.futures, tp)
-		}
-		s.mu.Unlock()
+	if !keep {
 		return s.setAside(d, l, tp)
 	}
 	return nil
 }
 
-// checkFutures sets those copies aside that are in the directory of their log, or of
-// another topic of the name.
+// checkFutures sets aside the future replicas that are in their log's own directory, or that
+// belong to another topic of the same name.
 func (s *Store) checkFutures() error {
 	for tp, future := range s.Futures() {
 		l, ok := s.Get(tp)

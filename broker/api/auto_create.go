@@ -89,12 +89,7 @@ func (a *AutoCreate) Add(names []string, origin controllerclient.Origin) {
 
 // Run creates topics until ctx ends.
 func (a *AutoCreate) Run(ctx context.Context) error {
-	for {
-		select {
-		case <-a.wake:
-		case <-ctx.Done():
-			return nil
-		}
+	for wait.Receive(ctx, a.wake) {
 		for {
 			a.mu.Lock()
 			if len(a.batches) == 0 {
@@ -118,6 +113,7 @@ func (a *AutoCreate) Run(ctx context.Context) error {
 			a.mu.Unlock()
 		}
 	}
+	return nil
 }
 
 // create sends one CreateTopics, which the controller authorizes for the batch's origin.

@@ -83,19 +83,7 @@ func TestMetadataAllocations(t *testing.T) {
 func BenchmarkGroups(b *testing.B) {
 	w, end := newGroupWorld(b)
 	defer end()
-	before := w.Image()
-	w.Topic(protocol.OffsetsTopic, 1, 1)
-	id := datatest.TopicID(protocol.OffsetsTopic, 1)
-	delta := metadata.NewDelta(before)
-	for _, r := range []record.Record{
-		&record.Topic{Name: protocol.OffsetsTopic, TopicID: id},
-		&record.Partition{TopicID: id, Replicas: []protocol.NodeID{1}, ISR: []protocol.NodeID{1}, Leader: 1},
-	} {
-		if err := delta.Replay(r); err != nil {
-			b.Fatal(err)
-		}
-	}
-	w.shards.Apply(delta, w.Image())
+	w.coordinate(1)
 	w.Topic("t", 1, 3)
 
 	conn := &server.Conn{Listener: "PLAINTEXT", RemoteAddr: &net.TCPAddr{IP: net.IPv4(10, 0, 0, 1)}}

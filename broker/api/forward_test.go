@@ -122,12 +122,12 @@ func TestTopicChangesAreAwaited(t *testing.T) {
 	validateOnly.ValidateOnly = true
 
 	for _, test := range []struct {
-		name   string
-		req    kmsg.Request
-		answer kmsg.Response
-		slow   time.Duration // how long this broker takes to apply the change
-		want   string
-		took   time.Duration
+		name string
+		req  kmsg.Request
+		resp kmsg.Response
+		slow time.Duration // how long this broker takes to apply the change
+		want string
+		took time.Duration
 	}{
 		{"created", createTopicsRequest(5000, "a", "b", "c"), createdTopics("a", ok, "b", exists, "c", protocol.ErrInvalidPartitions), 10 * time.Millisecond, "[expect true [a b c] wait [a b] close]", 12 * time.Millisecond},
 		{"slow broker", createTopicsRequest(5000, "a"), createdTopics("a", ok), time.Hour, "[expect true [a] wait [a] close]", 5 * time.Second},
@@ -143,14 +143,14 @@ func TestTopicChangesAreAwaited(t *testing.T) {
 			img := parseImage(t, "topic four id=4\ntopic a id=1")
 			a := &Admin{
 				Image: imageFunc(img), Log: zerolog.Nop(), ExpectTopics: e.expect,
-				Forward: &controller{takes: 2 * time.Millisecond, respond: func() kmsg.Response { return test.answer }},
+				Forward: &controller{takes: 2 * time.Millisecond, respond: func() kmsg.Response { return test.resp }},
 			}
 			handle := a.createTopics
 			if test.req.Key() == int16(kmsg.DeleteTopics) {
 				handle = a.deleteTopics
 			}
 			begin := time.Now()
-			if resp := call(t.Context(), handle, test.req); resp != test.answer {
+			if resp := call(t.Context(), handle, test.req); resp != test.resp {
 				t.Errorf("%s: got %v, want the controller's response", test.name, resp)
 			}
 			if took := time.Since(begin); took != test.took {

@@ -125,8 +125,8 @@ func (h *Groups) delete(_ context.Context, req *server.Request) server.Answer {
 	shareState := make(map[int]*kmsg.DeleteShareGroupStateRequest)
 	deleted := h.each(names,
 		func(i int) any { return group.Delete{Group: names[i]} },
-		func(i int, answer any, err error) {
-			if state, ok := answer.(*kmsg.DeleteShareGroupStateRequest); ok {
+		func(i int, reply any, err error) {
+			if state, ok := reply.(*kmsg.DeleteShareGroupStateRequest); ok {
 				shareState[i] = state
 			}
 			resp.Groups = append(resp.Groups, kmsg.DeleteGroupsResponseGroup{Group: names[i], ErrorCode: int16(protocol.CodeOf(err))})

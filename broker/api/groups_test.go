@@ -73,7 +73,6 @@ func (w *groupWorld) coordinate(partitions int) {
 		}
 	}
 	w.shards.Apply(delta, w.Image())
-	synctest.Wait()
 }
 
 // start handles a request, and returns a channel for the response. It overwrites the request's
@@ -123,6 +122,7 @@ func TestGroups(t *testing.T) {
 				w, end := newGroupWorld(t)
 				defer end()
 				w.coordinate(3)
+				synctest.Wait()
 				newest := version > 0
 				join := w.joinRequest(version, "")
 				joined := w.do(join).(*kmsg.JoinGroupResponse)
@@ -240,6 +240,7 @@ func TestGroupOffsets(t *testing.T) {
 		commit(commitRequest(9, "a", 0), protocol.ErrNotCoordinator)
 		commit(commitRequest(9, "none", 0), protocol.ErrUnknownTopicOrPartition)
 		w.coordinate(3)
+		synctest.Wait()
 		for version := int16(2); version <= 10; version++ {
 			commit(commitRequest(version, "a", 0, 5, 1), protocol.None, protocol.ErrUnknownTopicOrPartition, protocol.None)
 		}

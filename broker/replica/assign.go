@@ -96,23 +96,15 @@ func (m *Manager) compareDirectories(plan plan, img *metadata.Image) {
 
 // RunAssignments reports the replicas' directories to the controller until ctx ends.
 func (m *Manager) RunAssignments(ctx context.Context) error {
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-m.assignments.wake:
+	for wait.Receive(ctx, m.assignments.wake) {
+		if retry := m.assign(ctx, m.assignments.take()); len(retry) > 0 {
+			if !wait.Sleep(ctx, assignmentRetry) {
+				break
+			}
+			m.assignments.requeue(retry)
 		}
-		retry := m.assign(ctx, m.assignments.take())
-		if len(retry) == 0 {
-			continue
-		}
-		select {
-		case <-time.After(assignmentRetry):
-		case <-ctx.Done():
-			return nil
-		}
-		m.assignments.requeue(retry)
 	}
+	return nil
 }
 
 // assign sends one AssignReplicasToDirs request, and returns the assignments to retry.
@@ -164,16 +156,12 @@ func assignReplicas(node protocol.NodeID, epoch protocol.BrokerEpoch, wanted map
 	req := kmsg.NewPtrAssignReplicasToDirsRequest()
 	req.BrokerID, req.BrokerEpoch = int32(node), int64(epoch)
 	for dir, topics := range byTopic {
-		d := kmsg.NewAssignReplicasToDirsRequestDirectory()
-		d.ID = dir
+		d := kmsg.AssignReplicasToDirsRequestDirectory{ID: dir}
 		for id, partitions := range topics {
-			t := kmsg.NewAssignReplicasToDirsRequestDirectoryTopic()
-			t.TopicID = id
+			t := kmsg.AssignReplicasToDirsRequestDirectoryTopic{TopicID: id}
 			slices.Sort(partitions)
 			for _, partition := range partitions {
-				p := kmsg.NewAssignReplicasToDirsRequestDirectoryTopicPartition()
-				p.Partition = partition
-				t.Partitions = append(t.Partitions, p)
+				t.Partitions = append(t.Partitions, kmsg.AssignReplicasToDirsRequestDirectoryTopicPartition{Partition: partition})
 			}
 			d.Topics = append(d.Topics, t)
 		}

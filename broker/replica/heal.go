@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage"
@@ -69,14 +70,10 @@ type repairAttempt struct {
 func (m *Manager) RunHealing(ctx context.Context) error {
 	h := &healer{Manager: m, attempts: map[*storage.Log]*repairAttempt{}}
 	defer h.repairs.Wait()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-time.After(healingInterval):
-			h.round(ctx)
-		}
+	for wait.Sleep(ctx, healingInterval) {
+		h.round(ctx)
 	}
+	return nil
 }
 
 // round visits no partition on a healthy broker.

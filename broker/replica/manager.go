@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/rs/zerolog"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/klamm/klamm/broker/internal/peer"
 	"github.com/klamm/klamm/metadata"
@@ -184,7 +185,7 @@ func (m *Manager) applyPlan(plan plan, img *metadata.Image) {
 	led, left := plan.arriving()
 	m.arrivals.forget(left)
 	m.arrivals.expect(led)
-	m.runSteps(plan.changed, m.change)
+	m.runSteps(plan.changed)
 	m.arrivals.wake(led)
 	m.updateFetchers(plan)
 	m.compareDirectories(plan, img)
@@ -257,28 +258,17 @@ func (m *Manager) plan(delta *metadata.Delta, img *metadata.Image) plan {
 }
 
 // runSteps runs steps concurrently and waits for all of them.
-func (m *Manager) runSteps(steps []step, do func(step)) {
-	workers := min(m.cfg.Parallel, len(steps))
-	if workers <= 1 {
-		for _, s := range steps {
-			do(s)
-		}
-		return
-	}
-	next := make(chan step)
-	var wg sync.WaitGroup
-	for range workers {
-		wg.Go(func() {
-			for s := range next {
-				do(s)
-			}
-		})
-	}
+func (m *Manager) runSteps(steps []step) {
+	var workers errgroup.Group
+	workers.SetLimit(m.cfg.Parallel)
 	for _, s := range steps {
-		next <- s
+		if m.cfg.Parallel == 1 || len(steps) == 1 {
+			m.change(s)
+		} else {
+			workers.Go(func() error { m.change(s); return nil })
+		}
 	}
-	close(next)
-	wg.Wait()
+	_ = workers.Wait() // no step returns an error
 }
 
 // updateFetchers reports the new roles to the Puller. Until then a follower may still fetch from

@@ -106,7 +106,13 @@ func (v *mover) next(ctx context.Context) *Partition {
 		if p != nil {
 			return p
 		}
-		v.pause(ctx, delay)
+		if delay < 0 {
+			wait.Receive(ctx, v.wake)
+			continue
+		}
+		delayed, cancel := context.WithTimeout(ctx, delay)
+		wait.Receive(delayed, v.wake)
+		cancel()
 	}
 	return nil
 }
@@ -135,21 +141,6 @@ func (v *mover) due(now time.Time) (p *Partition, delay time.Duration) {
 		wait.Signal(v.wake)
 	}
 	return p, 0
-}
-
-// pause waits until a partition is queued, or until delay has passed unless it is negative.
-func (v *mover) pause(ctx context.Context, delay time.Duration) {
-	var over <-chan time.Time
-	if delay >= 0 {
-		t := time.NewTimer(delay)
-		defer t.Stop()
-		over = t.C
-	}
-	select {
-	case <-v.wake:
-	case <-over:
-	case <-ctx.Done():
-	}
 }
 
 // finishStep ends a step. With again, it schedules another one after delay.

@@ -94,16 +94,14 @@ func (p *proposer) take() []*Partition {
 // Run detects lagging followers, sends ISR proposals to the controller and retries offline
 // replicas, until ctx ends.
 func (m *Manager) Run(ctx context.Context) error {
-	var maintenance sync.WaitGroup
-	defer maintenance.Wait()
-	maintenance.Go(func() { m.runMaintenance(ctx) })
+	var background sync.WaitGroup
+	defer background.Wait()
+	background.Go(func() { m.runMaintenance(ctx) })
 	if m.proposer.cfg.Controller == nil {
 		<-ctx.Done()
 		return nil
 	}
-	var clock sync.WaitGroup
-	defer clock.Wait()
-	clock.Go(func() { m.proposer.clock.Run(ctx) })
+	background.Go(func() { m.proposer.clock.Run(ctx) })
 	lagging := time.NewTicker(max(m.proposer.cfg.MaxLag/2, time.Millisecond))
 	defer lagging.Stop()
 	for {
@@ -120,9 +118,7 @@ func (m *Manager) Run(ctx context.Context) error {
 			}
 			if retry := m.propose(ctx); len(retry) > 0 {
 				// Retry these first, because later changes depend on their outcome.
-				select {
-				case <-time.After(proposalRetry):
-				case <-ctx.Done():
+				if !wait.Sleep(ctx, proposalRetry) {
 					return nil
 				}
 				for _, p := range retry {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage"
@@ -85,12 +86,7 @@ func (m *Manager) RemovalHolds() []RemovalHold {
 // RunRemovals permits the removal of tombstones and markers as it becomes safe, until ctx ends.
 func (m *Manager) RunRemovals(ctx context.Context, cfg RemovalConfig) error {
 	var pending map[*storage.Log]*removal
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-time.After(cfg.Interval()):
-		}
+	for wait.Sleep(ctx, cfg.Interval()) {
 		pending = m.pendingRemovals(pending)
 		began := time.Now()
 		m.pollReplicas(ctx, cfg, pending)
@@ -103,6 +99,7 @@ func (m *Manager) RunRemovals(ctx context.Context, cfg RemovalConfig) error {
 		}
 		m.removalHolds.Store(&holds)
 	}
+	return nil
 }
 
 // pendingRemovals returns the logs that need a permit, ready for a poll.

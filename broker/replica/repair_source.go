@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -78,10 +79,8 @@ func (s peerSource) Settle(ctx context.Context) (coordinated bool, _ error) {
 			_, coordinated = compactionReportOf(&end.UnknownTags)
 			return coordinated, nil
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, proposalRetry) {
 			return false, fmt.Errorf("wait for offset %d, up to which broker %d may have compacted: %w", end.Offset, s.broker, ctx.Err())
-		case <-time.After(proposalRetry):
 		}
 	}
 }

@@ -23,7 +23,7 @@ import (
 const (
 	// spacePollInterval is the time between two requests for the other brokers' free space.
 	spacePollInterval = 2 * time.Second
-	// withdrawalTimeout limits a request. The next round decides anew instead of retrying.
+	// withdrawalTimeout limits a request. The next round decides again instead of retrying.
 	withdrawalTimeout = 2 * time.Second
 )
 

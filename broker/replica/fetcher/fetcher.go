@@ -10,6 +10,7 @@ import (
 
 	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/klamm/klamm/broker/internal/peer"
 	"github.com/klamm/klamm/broker/replica"
@@ -271,17 +272,13 @@ func (f *fetcher) endSession() {
 
 // pause waits for a signal on changed, or until d has passed unless it is negative.
 func (f *fetcher) pause(d time.Duration) {
-	var over <-chan time.Time
+	ctx := f.ctx
 	if d >= 0 {
-		t := time.NewTimer(d)
-		defer t.Stop()
-		over = t.C
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, d)
+		defer cancel()
 	}
-	select {
-	case <-f.changed:
-	case <-over:
-	case <-f.ctx.Done():
-	}
+	wait.Receive(ctx, f.changed)
 }
 
 // round sends one fetch and applies its response. Unless next is negative, the fetch ends by then,
@@ -354,20 +351,12 @@ func (f *fetcher) flush(targets []target) []target {
 		return targets
 	}
 	errs := make([]error, len(due))
-	next := make(chan int)
-	var workers sync.WaitGroup
-	for range min(maxFlushes, len(due)) {
-		workers.Go(func() {
-			for i := range next {
-				errs[i] = due[i].partition.FlushFollowed(due[i].at)
-			}
-		})
+	var workers errgroup.Group
+	workers.SetLimit(maxFlushes)
+	for i, w := range due {
+		workers.Go(func() error { errs[i] = w.partition.FlushFollowed(w.at); return nil })
 	}
-	for i := range due {
-		next <- i
-	}
-	close(next)
-	workers.Wait()
+	_ = workers.Wait() // the errors are in errs
 	failed := make(map[*entry]bool)
 	for i, err := range errs {
 		if err != nil {
