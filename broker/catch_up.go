@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/broker/internal/peer"
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -47,10 +48,7 @@ func (c *catchUp) committed(ctx context.Context) (int64, error) {
 	c.mu.Lock()
 	q := c.next
 	c.mu.Unlock()
-	select {
-	case c.need <- struct{}{}:
-	default:
-	}
+	wait.Signal(c.need)
 	select {
 	case <-q.done:
 		return q.committed, q.err

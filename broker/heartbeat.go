@@ -78,10 +78,7 @@ func (h *heartbeater) shutdown() {
 }
 
 func (h *heartbeater) sendNow() {
-	select {
-	case h.wake <- struct{}{}:
-	default:
-	}
+	wait.Signal(h.wake)
 }
 
 // progressed is called when the broker has applied more metadata. The controller waits for that

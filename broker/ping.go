@@ -33,10 +33,7 @@ func (p *pinger) tick() int32 {
 	if p.reached.Load() {
 		missed = p.ticks.Add(1) - 1
 	}
-	select {
-	case p.due <- struct{}{}:
-	default:
-	}
+	wait.Signal(p.due)
 	return missed
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -95,10 +96,7 @@ func (p *ProducerIDs) Wait(ctx context.Context) error {
 }
 
 func (p *ProducerIDs) requestBlock() {
-	select {
-	case p.need <- struct{}{}:
-	default:
-	}
+	wait.Signal(p.need)
 }
 
 // run fetches blocks as they are needed, until ctx ends.

@@ -271,10 +271,7 @@ func (c *Controller) submit(o *op) {
 	c.queue = append(c.queue, o)
 	c.bytes += o.bytes
 	c.mu.Unlock()
-	select {
-	case c.wake <- struct{}{}:
-	default:
-	}
+	wait.Signal(c.wake)
 }
 
 // submitOwn queues the controller's own ops. The loop calls it, so it does not need to wake the

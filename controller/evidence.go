@@ -8,6 +8,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -124,10 +125,7 @@ func (d *detector) suspectLocked(s suspicion) {
 }
 
 func (d *detector) signal() {
-	select {
-	case d.wake <- struct{}{}:
-	default:
-	}
+	wait.Signal(d.wake)
 }
 
 // run dials brokers until ctx is done, and returns after all goroutines that it started.
@@ -197,7 +195,7 @@ func (d *detector) reach(ctx context.Context, of incarnation) {
 		if passed > reachTime {
 			break
 		}
-		if !probe.Pause(ctx, max(reachPause, passed/reachPart)) {
+		if !wait.Sleep(ctx, max(reachPause, passed/reachPart)) {
 			return
 		}
 	}

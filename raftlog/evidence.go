@@ -8,6 +8,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/probe"
 )
@@ -167,7 +168,7 @@ func (d *detector) reach(ctx context.Context, node protocol.NodeID) {
 			d.mu.Unlock()
 			return
 		}
-		if d.view().leader != node || !probe.Pause(ctx, pause) {
+		if d.view().leader != node || !wait.Sleep(ctx, pause) {
 			return
 		}
 		pause *= 2
@@ -191,13 +192,13 @@ func (d *detector) investigate(ctx context.Context, s suspicion) {
 	if !gone || !holds {
 		return
 	}
-	if wait := time.Duration(rank(d.voters.list(), d.own, s.leader)) * d.rankPause; wait > 0 {
-		if !probe.Pause(ctx, wait) || !s.holds(d.view()) {
+	if delay := time.Duration(rank(d.voters.list(), d.own, s.leader)) * d.rankPause; delay > 0 {
+		if !wait.Sleep(ctx, delay) || !s.holds(d.view()) {
 			return
 		}
 		// A voter of lower rank has started an election, and may be slow. A second one would split
 		// the vote.
-		if d.view().term > s.term && (!probe.Pause(ctx, d.rankPause) || !s.holds(d.view())) {
+		if d.view().term > s.term && (!wait.Sleep(ctx, d.rankPause) || !s.holds(d.view())) {
 			return
 		}
 	}

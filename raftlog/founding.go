@@ -12,8 +12,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
-	"github.com/klamm/klamm/protocol/probe"
 )
 
 // An empty log does not show whether the quorum is new or the disk was lost, so a voter with an
@@ -135,7 +135,7 @@ func (e *Engine) awaitAdmission(ctx context.Context) error {
 			strict, refusal = true, c.refusalError(&e.cfg)
 			e.reportObstacle(refusal, true)
 		}
-		if !probe.Pause(ctx, pause) {
+		if !wait.Sleep(ctx, pause) {
 			return nil
 		}
 	}

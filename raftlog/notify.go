@@ -4,6 +4,7 @@ import (
 	"sync"
 
 	"github.com/hashicorp/raft"
+	"github.com/klamm/klamm/internal/base/wait"
 )
 
 // commitNotifier notifies the followers of a commit at once. The library would wait for its next
@@ -69,10 +70,7 @@ func (h *commitNotifier) acked(id raft.ServerID) {
 
 // poke signals a channel of size 1 without blocking.
 func poke(wake chan<- struct{}) {
-	select {
-	case wake <- struct{}{}:
-	default:
-	}
+	wait.Signal(wake)
 }
 
 // run notifies one peer until ended is closed.

@@ -5,6 +5,8 @@ import (
 	"math"
 	"sync"
 	"time"
+
+	"github.com/klamm/klamm/internal/base/wait"
 )
 
 // maxFlushMs is the longest time that flush.ms can mean; above it, as by default,
@@ -39,10 +41,7 @@ func (c *flushClock) within(l *Log, d time.Duration) {
 	}
 	c.due[l] = at
 	if c.next.IsZero() || at.Before(c.next) {
-		select {
-		case c.wake <- struct{}{}:
-		default:
-		}
+		wait.Signal(c.wake)
 	}
 }
 

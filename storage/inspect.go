@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/protocol/batch"
 	"github.com/klamm/klamm/storage/internal/damage"
@@ -240,10 +241,7 @@ func (h *health) add(l *Log) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	put(&h.logs, l, true)
-	select {
-	case h.wake <- struct{}{}:
-	default:
-	}
+	wait.Signal(h.wake)
 }
 
 func (h *health) list() []*Log {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/internal/base/ballast"
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage/vfs"
 )
@@ -316,8 +317,5 @@ func (s *Store) watch(d *Dir, said string) string {
 
 // retainSoon has retention make a pass.
 func (s *Store) retainSoon() {
-	select {
-	case s.retainNow <- struct{}{}:
-	default:
-	}
+	wait.Signal(s.retainNow)
 }

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage/internal/checkpoint"
 )
@@ -116,10 +117,7 @@ func (s *Store) flushSoon(l *Log) {
 }
 
 func (s *Store) signal() {
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
+	wait.Signal(s.wake)
 }
 
 // flushRolled syncs the logs that have closed a segment, up to where the new

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/admin/offline"
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
-	"github.com/klamm/klamm/protocol/probe"
 )
 
 // The pause between two exchanges with a voter grows while they fail. A voter that arrives
@@ -49,10 +49,7 @@ func (a *agreement) update(change func()) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	change()
-	select {
-	case a.changed <- struct{}{}:
-	default:
-	}
+	wait.Signal(a.changed)
 }
 
 func (a *agreement) status() status {
@@ -180,7 +177,7 @@ func (w *workspace) obtain(ctx context.Context, n *network, p plan, progress fun
 		if !reported {
 			progress(fmt.Sprintf("waiting for the log of node %d: %v", p.Source, err))
 		}
-		if !probe.Pause(ctx, maxPollInterval) {
+		if !wait.Sleep(ctx, maxPollInterval) {
 			return fmt.Errorf("gave up copying the log of node %d: %w. Run klamm migrate node again on both nodes", p.Source, err)
 		}
 	}

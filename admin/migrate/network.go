@@ -20,11 +20,11 @@ import (
 	"github.com/klamm/klamm/auth"
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/base/dial"
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/request/access"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
-	"github.com/klamm/klamm/protocol/probe"
 	"github.com/klamm/klamm/protocol/server"
 )
 
@@ -97,7 +97,7 @@ func (n *network) start(ctx context.Context, a *agreement) (stop func(), err err
 }
 
 func (n *network) poll(ctx context.Context, id protocol.NodeID, a *agreement) {
-	for pause := time.Duration(0); probe.Pause(ctx, pause); {
+	for pause := time.Duration(0); wait.Sleep(ctx, pause); {
 		sent := a.status()
 		if got, err := n.exchange(ctx, id, sent); err == nil {
 			a.exchanged(sent, got)

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -53,10 +54,7 @@ func (s *shard) afterCommit(ctx context.Context, run func(Shard)) {
 	q.mu.Lock()
 	q.tasks = append(q.tasks, commitTask{s.decide(), run})
 	q.mu.Unlock()
-	select {
-	case q.wake <- struct{}{}:
-	default:
-	}
+	wait.Signal(q.wake)
 }
 
 func (s *shard) runCommitTasks(ctx context.Context) {

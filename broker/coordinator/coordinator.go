@@ -172,10 +172,7 @@ func (c *Coordinator) follow(topicID protocol.UUID, p *metadata.Partition) {
 		s := newShard(c, topicID, p.ID, p.LeaderEpoch)
 		c.shards[p.ID] = s
 		c.start = append(c.start, s)
-		select {
-		case c.wake <- struct{}{}:
-		default:
-		}
+		wait.Signal(c.wake)
 	}
 	c.mu.Unlock()
 	if old != nil {

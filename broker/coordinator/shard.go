@@ -121,10 +121,7 @@ func (s *shard) tell(event any) {
 }
 
 func (s *shard) signal() {
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
+	wait.Signal(s.wake)
 }
 
 // take empties the queue.

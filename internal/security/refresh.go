@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/security/sasl"
 	"github.com/klamm/klamm/metadata"
 )
@@ -23,10 +24,7 @@ func (s *Security) Publish(delta *metadata.Delta, _ *metadata.Image) {
 }
 
 func (s *Security) poke() {
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
+	wait.Signal(s.wake)
 }
 
 // Run follows the dynamic configs and the stores' files, and runs the background work of

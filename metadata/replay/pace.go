@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/snapshot"
 )
@@ -40,10 +41,7 @@ type wakeup chan struct{}
 
 // Publish signals without blocking. One signal can stand for many changes.
 func (w wakeup) Publish(*metadata.Delta, *metadata.Image) {
-	select {
-	case w <- struct{}{}:
-	default:
-	}
+	wait.Signal(w)
 }
 
 // RunSnapshots takes snapshots at the given pace until ctx is done, and trims the part of the log

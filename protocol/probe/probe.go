@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/internal/base/dial"
+	"github.com/klamm/klamm/internal/base/wait"
 )
 
 // Dial connects to an address and hangs up at once.
@@ -56,13 +57,4 @@ func Gone(ctx context.Context, dial Dial, addr string, pause time.Duration) bool
 }
 
 // Pause returns true after d, or false when ctx ends before.
-func Pause(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
+func Pause(ctx context.Context, d time.Duration) bool { return wait.Sleep(ctx, d) }

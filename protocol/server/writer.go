@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -66,10 +67,7 @@ func (c *Conn) runWriter(ctx context.Context, cancel context.CancelFunc) {
 		}
 		c.lastActive.Store(time.Now().UnixNano())
 		if c.unanswered.Add(-1) == 0 {
-			select {
-			case c.written <- struct{}{}:
-			default:
-			}
+			wait.Signal(c.written)
 		}
 	}
 }

@@ -195,7 +195,7 @@ func sendStateCalls(ctx context.Context, link *peer.Link, calls []*stateCall) {
 		var requests []sharestate.Request
 		for _, c := range calls {
 			switch {
-			case isClosed(c.abandoned):
+			case wait.IsClosed(c.abandoned):
 			case c.request.Operation == first.Operation && c.request.Key.Group == first.Key.Group:
 				same, requests = append(same, c), append(requests, c.request)
 			default:
@@ -218,14 +218,5 @@ func sendStateCalls(ctx context.Context, link *peer.Link, calls []*stateCall) {
 			}
 			c.result <- result
 		}
-	}
-}
-
-func isClosed(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
 	}
 }

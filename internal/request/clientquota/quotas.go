@@ -11,6 +11,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/quota"
 )
@@ -89,10 +90,7 @@ func (q *Quotas) Publish(_ *metadata.Delta, img *metadata.Image) {
 	}
 	q.published = current
 	q.rules.Store(newRules(img))
-	select {
-	case q.changed <- struct{}{}:
-	default:
-	}
+	wait.Signal(q.changed)
 }
 
 // Run drops idle buckets and resolves the host names of IP quotas until ctx ends.

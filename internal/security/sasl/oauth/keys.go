@@ -12,6 +12,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/klamm/klamm/internal/base/finding"
+	"github.com/klamm/klamm/internal/base/wait"
 )
 
 const (
@@ -186,10 +187,7 @@ func (s *keySet) verify(ctx context.Context, token *jose.JSONWebSignature) ([]by
 		case known:
 			return nil, fmt.Errorf("the token's signature does not match the key %.64q", header.KeyID)
 		case fetches < 2 && ctx.Err() == nil:
-			select {
-			case s.wake <- struct{}{}:
-			default:
-			}
+			wait.Signal(s.wake)
 			sleep(ctx, maxKeyWait, state.replaced)
 		case skipped != nil:
 			return nil, fmt.Errorf("the token's key %.64q in %s cannot be used: %w", header.KeyID, s.source, skipped)
