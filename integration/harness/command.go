@@ -5,18 +5,19 @@ package harness
 import (
 	"bytes"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/klamm/klamm/integration/internal/check"
 )
 
 // Run runs a command of klamm's and gives what it prints; ok tells how it ended.
 func Run(t *testing.T, args ...string) (stdout, stderr string, ok bool) {
 	t.Helper()
 	var out, errOut bytes.Buffer
-	cmd := exec.Command(Binary(t), args...)
+	cmd := check.Command(t, Binary(t), args...)
 	cmd.Stdout, cmd.Stderr = &out, &errOut
 	err := cmd.Run()
 	return out.String(), errOut.String(), err == nil

@@ -16,9 +16,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/klamm/klamm/integration/internal/checkout"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sys/unix"
+
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/checkout"
+	"github.com/klamm/klamm/integration/internal/watchdog"
 )
 
 // startTimeout bounds a start; a node is up in far less than a second, Kafka's
@@ -50,6 +53,7 @@ type Node struct {
 	cmd     *exec.Cmd
 	done    chan struct{} // closed when the process has ended
 	err     error         // of the process, once done
+	shared  bool          // the process outlives t
 
 	production *production // nil outside the production profile
 	bound      string      // in it, the address of the listener behind Address or Controller
@@ -244,7 +248,7 @@ func (n *Node) TryFormat(options ...string) (string, error) {
 		n.production.formatControllers(options)
 	}
 	args := slices.Concat(n.storage, []string{"format", "-t", ClusterID, "-c", n.Config()}, options, n.profileOptions())
-	out, err := exec.Command(args[0], args[1:]...).CombinedOutput()
+	out, err := check.Command(n.t, args[0], args[1:]...).CombinedOutput()
 	return string(out), err
 }
 
@@ -299,6 +303,9 @@ func (n *Node) Launch() {
 	}
 	done := make(chan struct{})
 	n.cmd, n.done = cmd, done
+	if !n.shared {
+		watchdog.OnExpiry(n.t, func() { _ = cmd.Process.Kill() })
+	}
 	go func() {
 		n.err = cmd.Wait()
 		close(done)

@@ -13,6 +13,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/klamm/klamm/integration/internal/check"
 )
 
 // Process is a client that is a program: it prints what it does, a line each.
@@ -37,7 +39,7 @@ func StartProcess(t *testing.T, name string, words []string, heard func(line str
 		t.Fatal(err)
 	}
 	defer log.Close()
-	cmd := exec.Command(words[0], words[1:]...)
+	cmd := check.Command(t, words[0], words[1:]...)
 	cmd.Stderr = log
 	in, err := cmd.StdinPipe()
 	if err != nil {

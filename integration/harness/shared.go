@@ -7,6 +7,8 @@ import (
 	"os"
 	"sync"
 	"testing"
+
+	"github.com/klamm/klamm/integration/internal/watchdog"
 )
 
 // Shared is a node that the tests of a package share, those that run at once too.
@@ -23,6 +25,7 @@ func (s *Shared) Node(t *testing.T, settings ...string) *Node {
 	if productionFor(t, settings) != nil {
 		return Start(t, settings...) // its port mappings end with the test
 	}
+	watchdog.Context(t) // starts the test's deadline
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.node == nil {
@@ -31,6 +34,7 @@ func (s *Shared) Node(t *testing.T, settings ...string) *Node {
 			t.Fatal(err)
 		}
 		s.node = single(t, "", dir, settings)
+		s.node.shared = true
 		s.node.Format()
 		s.node.Restart()
 	}

@@ -17,6 +17,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/watchdog"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -54,12 +56,13 @@ func (w *World) NewClient(opts ...kgo.Opt) *kgo.Client {
 		w.T.Fatal(err)
 	}
 	w.T.Cleanup(client.Close)
+	watchdog.OnExpiry(w.T, client.Close) // An idempotent producer ignores the context of a record that it has sent.
 	return client
 }
 
 // Within is a context with the patience of the test.
 func (w *World) Within() context.Context {
-	ctx, cancel := context.WithTimeout(context.Background(), w.Patience)
+	ctx, cancel := context.WithTimeout(watchdog.Context(w.T), w.Patience)
 	w.T.Cleanup(cancel)
 	return ctx
 }
@@ -87,10 +90,8 @@ func AskAt[R kmsg.Response](w *World, id int32, req kmsg.Request) R {
 // Await polls until ok.
 func (w *World) Await(what string, ok func() bool) {
 	w.T.Helper()
-	for deadline := time.Now().Add(w.Patience); !ok(); time.Sleep(w.Pause) {
-		if time.Now().After(deadline) {
-			w.T.Fatalf("after %v not yet: %s", w.Patience, what)
-		}
+	if !check.Poll(w.T, w.Patience, w.Pause, ok) {
+		w.T.Fatalf("timed out after %v waiting for: %s", w.Patience, what)
 	}
 }
 
