@@ -14,6 +14,9 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
+	"github.com/klamm/klamm/integration/internal/rawconn"
 )
 
 // allowFiles lets this process open n files, and the test be skipped where the
@@ -21,9 +24,7 @@ import (
 func allowFiles(t *testing.T, n uint64) {
 	t.Helper()
 	var limit syscall.Rlimit
-	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit))
 	if limit.Cur >= n {
 		return
 	}
@@ -55,9 +56,8 @@ func TestManyConnections(t *testing.T) {
 	const conns = 5000
 	allowFiles(t, 2*conns+500)
 	n := harness.Start(t)
-	createTopic(t, n.Address, "beside", 1)
-	w := newWriter(t, n.Address, "beside", 1)
-	w.waitForMore(t, 1000)
+	w := startBeside(n)
+	w.AwaitMore(1000)
 	before := n.Usage().RSS
 
 	all := make([]net.Conn, conns)
@@ -71,7 +71,7 @@ func TestManyConnections(t *testing.T) {
 					return
 				}
 				all[k] = conn
-				if _, err := roundTrip(conn, apiVersions, time.Minute); err != nil {
+				if _, err := rawconn.RoundTrip(conn, rawconn.APIVersions, time.Minute); err != nil {
 					t.Error(err)
 				}
 			}
@@ -81,16 +81,16 @@ func TestManyConnections(t *testing.T) {
 	if t.Failed() {
 		return
 	}
-	w.waitWithin(t, 1000, time.Minute)
+	w.AwaitMore(1000)
 	wantMemory(t, n, before, conns*(24<<10))
 	for _, conn := range all {
-		if _, err := roundTrip(conn, apiVersions, time.Minute); err != nil {
+		if _, err := rawconn.RoundTrip(conn, rawconn.APIVersions, time.Minute); err != nil {
 			t.Fatal(err)
 		}
 		drop(conn)
 	}
-	w.waitForMore(t, 1000)
-	w.stop(t)
+	w.AwaitMore(1000)
+	w.Stop()
 	n.Stop()
 }
 
@@ -99,9 +99,8 @@ func TestConnectionPerRequest(t *testing.T) {
 	harness.Soak(t)
 	const requests = 20_000
 	n := harness.Start(t)
-	createTopic(t, n.Address, "beside", 1)
-	w := newWriter(t, n.Address, "beside", 1)
-	w.waitForMore(t, 1000)
+	w := startBeside(n)
+	w.AwaitMore(1000)
 	before := n.Usage().RSS
 	for i := range requests {
 		conn, err := net.DialTimeout("tcp", n.Address, time.Minute)
@@ -109,9 +108,9 @@ func TestConnectionPerRequest(t *testing.T) {
 			t.Fatalf("connection %d: %v", i, err)
 		}
 		if i%4 > 0 {
-			_, err = roundTrip(conn, apiVersions, time.Minute)
+			_, err = rawconn.RoundTrip(conn, rawconn.APIVersions, time.Minute)
 		} else {
-			_, err = conn.Write(apiVersions[:i%len(apiVersions)]) // and goes away
+			_, err = conn.Write(rawconn.APIVersions[:i%len(rawconn.APIVersions)]) // and goes away
 		}
 		if err != nil {
 			t.Fatalf("connection %d: %v", i, err)
@@ -119,8 +118,8 @@ func TestConnectionPerRequest(t *testing.T) {
 		drop(conn)
 	}
 	wantMemory(t, n, before, 32<<20)
-	w.waitWithin(t, 1000, time.Minute)
-	w.stop(t)
+	w.AwaitMore(1000)
+	w.Stop()
 	n.Stop()
 }
 
@@ -129,12 +128,12 @@ func TestConnectionPerRequest(t *testing.T) {
 func TestClientsThatDoNotRead(t *testing.T) {
 	allowFiles(t, 2000)
 	n := harness.Start(t)
-	createTopic(t, n.Address, "beside", 1)
+	admin := n.World()
 	for i := range 30 { // to be large in Metadata
-		createTopic(t, n.Address, fmt.Sprintf("topic-%s-%d", strings.Repeat("x", 150), i), 1)
+		clustertest.CreateTopic(admin, fmt.Sprintf("topic-%s-%d", strings.Repeat("x", 150), i), 1)
 	}
-	w := newWriter(t, n.Address, "beside", 1)
-	w.waitForMore(t, 10_000)
+	w := startBeside(n)
+	w.AwaitMore(10_000)
 	before := n.Usage().RSS
 
 	metadata := request(3, 1, 0xff, 0xff, 0xff, 0xff)     // of all topics
@@ -181,7 +180,7 @@ func TestClientsThatDoNotRead(t *testing.T) {
 		every(50*time.Millisecond, func() error { _, err := conn.Read(buf); return err })
 	})
 	each(500, func(conn net.Conn) { // slow senders
-		slow := frame(make([]byte, 1<<20))
+		slow := rawconn.Frame(make([]byte, 1<<20))
 		every(50*time.Millisecond, func() error {
 			_, err := conn.Write(slow[:1])
 			slow = slow[1:]
@@ -191,15 +190,15 @@ func TestClientsThatDoNotRead(t *testing.T) {
 	each(100, func(net.Conn) {}) // and those that say nothing
 
 	for range 5 {
-		w.waitWithin(t, 1000, time.Minute)
+		w.AwaitMore(1000)
 		awaitAnswer(t, n.Address)
 		wantMemory(t, n, before, 256<<20) // 64 MiB are for frames that have begun, and garbage
 		time.Sleep(time.Second)
 	}
 	close(stop)
 	clients.Wait()
-	w.waitForMore(t, 1000)
-	w.stop(t)
+	w.AwaitMore(1000)
+	w.Stop()
 	n.Stop()
 }
 
@@ -241,7 +240,7 @@ func TestLogNamesTheClientOfAnUnsupportedVersion(t *testing.T) {
 	n := harness.Start(t)
 	conn := dial(t, n.Address)
 	createTopicsV1 := []byte{0, 19, 0, 1, 0, 0, 0, 9, 0, 5, 'f', 'a', 'u', 's', 't'}
-	if _, err := conn.Write(frame(createTopicsV1)); err != nil {
+	if _, err := conn.Write(rawconn.Frame(createTopicsV1)); err != nil {
 		t.Fatal(err)
 	}
 	w := n.World()
@@ -260,7 +259,7 @@ func TestConnectionLimits(t *testing.T) {
 			for deadline := time.Now().Add(time.Minute); len(conns) < most; {
 				conn := dial(t, n.Address)
 				// Those that waited for the start may not have left yet.
-				if _, err := roundTrip(conn, apiVersions, 10*time.Second); err == nil {
+				if _, err := rawconn.RoundTrip(conn, rawconn.APIVersions, 10*time.Second); err == nil {
 					conns = append(conns, conn)
 				} else if time.Now().After(deadline) {
 					t.Fatalf("%d of %d were let in: %v", len(conns), most, err)
@@ -268,7 +267,7 @@ func TestConnectionLimits(t *testing.T) {
 			}
 			wantClosedAtOnce(t, n.Address)
 			for i, conn := range conns {
-				if _, err := roundTrip(conn, apiVersions, 10*time.Second); err != nil {
+				if _, err := rawconn.RoundTrip(conn, rawconn.APIVersions, 10*time.Second); err != nil {
 					t.Errorf("connection %d: %v", i, err)
 				}
 			}
@@ -282,17 +281,13 @@ func TestConnectionLimits(t *testing.T) {
 // awaitAnswer waits until a new client is answered.
 func awaitAnswer(t *testing.T, address string) {
 	t.Helper()
-	for deadline := time.Now().Add(time.Minute); !answers(address); {
-		if time.Now().After(deadline) {
-			t.Fatal("nobody else is answered")
-		}
-	}
+	check.Eventually(t, time.Minute, "a response to another client", func() bool { return rawconn.Responds(address) })
 }
 
 func wantClosedAtOnce(t *testing.T, address string) {
 	t.Helper()
 	conn := dial(t, address)
-	if _, err := roundTrip(conn, apiVersions, 10*time.Second); err == nil {
+	if _, err := rawconn.RoundTrip(conn, rawconn.APIVersions, 10*time.Second); err == nil {
 		t.Error("one more connection was let in")
 	}
 }

@@ -11,29 +11,28 @@ import (
 	"testing"
 	"time"
 
-	"github.com/klamm/klamm/integration/harness"
-)
+	"github.com/twmb/franz-go/pkg/kgo"
 
-// frame puts the length in front.
-func frame(body []byte) []byte {
-	return append(binary.BigEndian.AppendUint32(nil, uint32(len(body))), body...)
-}
+	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
+	"github.com/klamm/klamm/integration/internal/rawconn"
+)
 
 // request is a frame with a header of version 1 and no client id.
 func request(key, version int16, body ...byte) []byte {
 	head := binary.BigEndian.AppendUint16(nil, uint16(key))
 	head = binary.BigEndian.AppendUint16(head, uint16(version))
 	head = append(head, 0, 0, 0, 9, 0xff, 0xff)
-	return frame(append(head, body...))
+	return rawconn.Frame(append(head, body...))
 }
 
 // TestBadInput: what no client sends costs the sender its connection and
 // nobody else anything: a producer goes on beside it, memory stays bounded.
 func TestBadInput(t *testing.T) {
 	n := harness.Start(t, "socket.request.max.bytes=1048576")
-	createTopic(t, n.Address, "beside", 1)
-	w := newWriter(t, n.Address, "beside", 1)
-	w.waitForMore(t, 1000)
+	w := startBeside(n)
+	w.AwaitMore(1000)
 	before := n.Usage().RSS
 
 	noise := make([]byte, 4096)
@@ -53,14 +52,14 @@ func TestBadInput(t *testing.T) {
 		{"random bytes", noise},
 		{"HTTP", []byte("GET / HTTP/1.1\r\nHost: localhost\r\n\r\n")},
 		{"TLS", []byte{0x16, 0x03, 0x01, 0x02, 0x00, 0x01, 0x00, 0x01, 0xfc, 0x03, 0x03}},
-		{"header too short", frame([]byte{0, 18, 0, 0, 0})},
+		{"header too short", rawconn.Frame([]byte{0, 18, 0, 0, 0})},
 		{"unknown key", request(999, 0)},
 		{"negative key", request(-7, 0)},
 		{"unknown version", request(3, 99, 0, 0, 0, 0)},
 		{"body cut off", request(3, 1, 0, 0, 0, 5, 0, 9)},
 		{"an array of two billion", request(3, 1, 0x7f, 0xff, 0xff, 0xff)},
 		{"produce with a length beyond the frame", request(0, 3, 0xff, 0xff, 0, 1, 0, 0, 0, 1, 0x7f, 0xff, 0xff, 0xff)},
-		{"client id beyond the frame", frame([]byte{0, 18, 0, 0, 0, 0, 0, 1, 0x7f, 0xff})},
+		{"client id beyond the frame", rawconn.Frame([]byte{0, 18, 0, 0, 0, 0, 0, 1, 0x7f, 0xff})},
 	}
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) { wantClosed(t, n.Address, c.bytes) })
@@ -76,21 +75,22 @@ func TestBadInput(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		w.waitWithin(t, 1000, 10*time.Second)
+		want := w.Count() + 1000
+		check.Eventually(t, 10*time.Second, "more acknowledged records", func() bool { return w.Count() >= want })
 	})
 	t.Run("a request that was whole before the bad one is answered", func(t *testing.T) {
 		conn := dial(t, n.Address)
-		reply, err := roundTrip(conn, append(append([]byte{}, apiVersions...), request(999, 0)...), 10*time.Second)
+		reply, err := rawconn.RoundTrip(conn, append(append([]byte{}, rawconn.APIVersions...), request(999, 0)...), 10*time.Second)
 		if err != nil || binary.BigEndian.Uint32(reply) != 7 {
-			t.Errorf("reply % x, %v", clip(string(reply)), err)
+			t.Errorf("reply % x, %v", check.Clip(string(reply)), err)
 		}
 		if _, err := conn.Read(make([]byte, 1)); err != io.EOF {
 			t.Errorf("after it: %v, want the end of the connection", err)
 		}
 	})
 
-	w.waitForMore(t, 1000)
-	w.stop(t)
+	w.AwaitMore(1000)
+	w.Stop()
 	if after := n.Usage().RSS; after > before+64<<20 {
 		t.Errorf("resident memory went from %d to %d MiB", before>>20, after>>20)
 	}
@@ -100,9 +100,7 @@ func TestBadInput(t *testing.T) {
 func dial(t *testing.T, address string) net.Conn {
 	t.Helper()
 	conn, err := net.DialTimeout("tcp", address, 5*time.Second)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	t.Cleanup(func() { conn.Close() })
 	return conn
 }
@@ -112,9 +110,7 @@ func dial(t *testing.T, address string) net.Conn {
 func wantClosed(t *testing.T, address string, bytes []byte) {
 	t.Helper()
 	conn := dial(t, address)
-	if err := conn.SetDeadline(time.Now().Add(10 * time.Second)); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, conn.SetDeadline(time.Now().Add(10*time.Second)))
 	if _, err := conn.Write(bytes); err != nil && !isReset(err) {
 		t.Fatal(err)
 	}
@@ -122,11 +118,21 @@ func wantClosed(t *testing.T, address string, bytes []byte) {
 	if err != nil && !isReset(err) {
 		t.Errorf("after %d bytes: %v, want the end of the connection", got, err)
 	}
-	if !answers(address) {
+	if !rawconn.Responds(address) {
 		t.Error("the node does not answer others any more")
 	}
 }
 
 func isReset(err error) bool {
 	return strings.Contains(err.Error(), "connection reset") || strings.Contains(err.Error(), "broken pipe")
+}
+
+// startBeside starts a well-behaved producer at full speed, on the new topic "beside".
+func startBeside(n *harness.Node) *clustertest.Load {
+	w := n.World()
+	w.Patience = time.Minute
+	clustertest.CreateTopic(w, "beside", 1)
+	return clustertest.StartLoad(w, "beside", clustertest.LoadConfig{Padding: 100, Options: []kgo.Opt{
+		kgo.ProducerLinger(time.Millisecond), kgo.MaxBufferedRecords(2000), kgo.StopProducerOnDataLossDetected(),
+	}})
 }

@@ -9,6 +9,9 @@ import (
 	"path/filepath"
 	"strconv"
 	"testing"
+
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/checkout"
 )
 
 // The node's process ends and is reaped just before the script reads its state.
@@ -16,17 +19,11 @@ func TestClusterScriptStartsANodeThatHasJustEnded(t *testing.T) {
 	t.Parallel()
 	write := func(path, content string) {
 		t.Helper()
-		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(path, []byte(content), 0o755); err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, os.MkdirAll(filepath.Dir(path), 0o755))
+		check.NoError(t, os.WriteFile(path, []byte(content), 0o755))
 	}
-	old := exec.Command("sleep", "60")
-	if err := old.Start(); err != nil {
-		t.Fatal(err)
-	}
+	old := check.Command(t, "sleep", "60")
+	check.NoError(t, old.Start())
 	go old.Wait()
 	defer old.Process.Kill()
 	dir, pid := t.TempDir(), strconv.Itoa(old.Process.Pid)
@@ -34,13 +31,11 @@ func TestClusterScriptStartsANodeThatHasJustEnded(t *testing.T) {
 	write(pidFile, pid)
 	for _, reader := range []string{"cat", "grep"} {
 		path, err := exec.LookPath(reader)
-		if err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, err)
 		write(filepath.Join(dir, "bin", reader),
 			fmt.Sprintf("#!/bin/sh\nkill -9 %[1]s\nwhile [ -e /proc/%[1]s ]; do sleep 0.01; done\nexec %[2]s \"$@\"\n", pid, path))
 	}
-	cmd := exec.Command("../scripts/cluster", "start-node", dir, "1")
+	cmd := check.Command(t, checkout.Path(t, "scripts", "cluster"), "start-node", dir, "1")
 	cmd.Env = append(os.Environ(), "KLAMM=/bin/true", "PATH="+filepath.Join(dir, "bin")+":"+os.Getenv("PATH"))
 	out, err := cmd.CombinedOutput()
 	if now, _ := os.ReadFile(pidFile); err != nil || string(now) == pid {

@@ -3,16 +3,16 @@
 package integration
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"strings"
 	"testing"
 
-	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 )
 
 // formatted is a node that was formatted with options, and not started.
@@ -23,28 +23,12 @@ func formatted(t *testing.T, options ...string) *harness.Node {
 	return n
 }
 
-// askNode sends a request of the newest version that both sides know.
-func askNode(t *testing.T, address string, req kmsg.Request) kmsg.Response {
-	t.Helper()
-	client, err := kgo.NewClient(kgo.SeedBrokers(address))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
-	resp, err := client.Request(context.Background(), req)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return resp
-}
-
 // finalized are a node's finalized features.
-func finalized(t *testing.T, address string) map[string]int16 {
-	t.Helper()
+func finalized(n *harness.Node) map[string]int16 {
 	req := kmsg.NewPtrApiVersionsRequest()
 	req.ClientSoftwareName, req.ClientSoftwareVersion = "test", "1"
 	levels := map[string]int16{}
-	for _, f := range askNode(t, address, req).(*kmsg.ApiVersionsResponse).FinalizedFeatures {
+	for _, f := range harness.Ask[*kmsg.ApiVersionsResponse](n.World(), req).FinalizedFeatures {
 		levels[f.Name] = f.MaxVersionLevel
 	}
 	return levels
@@ -69,26 +53,21 @@ func TestFormatReleaseVersions(t *testing.T) {
 		t.Run(release, func(t *testing.T) {
 			n := formatted(t, "--release-version", release)
 			n.Restart()
-			if levels := finalized(t, n.Address); levels["metadata.version"] != c.level {
+			if levels := finalized(n); levels["metadata.version"] != c.level {
 				t.Errorf("finalized: %v", levels)
 			}
-			createTopic(t, n.Address, "orders", 3)
-			recs := make100k()[:100]
-			produceAll(t, n.Address, "orders", recs)
+			clustertest.CreateTopic(n.World(), "orders", 3)
+			recs := clustertest.Sample(100)
+			clustertest.Write(n.World(), "orders", recs)
 			n.Kill()
 			n.Restart()
-			same(t, fromFranz(readAll(t, n.Address, "orders", 0, len(recs))), recs)
+			clustertest.MustRead(n.World(), "orders", recs)
 			n.Stop()
 			dump := harness.MustRun(t, "metadata", "dump", n.Data())
-			for _, want := range []string{
+			check.Contains(t, dump,
 				fmt.Sprintf(`"name":"metadata.version","featureLevel":%d`, c.level),
-				`"type":"REGISTER_BROKER_RECORD","version":` + c.register + ",",
-				`"type":"PARTITION_RECORD","version":` + c.partition + ",",
-			} {
-				if !strings.Contains(dump, want) {
-					t.Errorf("no %s", want)
-				}
-			}
+				`"type":"REGISTER_BROKER_RECORD","version":`+c.register+",",
+				`"type":"PARTITION_RECORD","version":`+c.partition+",")
 			for _, unwanted := range c.absent {
 				if strings.Contains(dump, unwanted) {
 					t.Errorf("%s is in the log", unwanted)
@@ -106,23 +85,19 @@ func TestFormatReleaseVersions(t *testing.T) {
 func TestUpgradeRelease(t *testing.T) {
 	n := formatted(t, "--release-version", "3.3-IV3")
 	n.Restart()
-	createTopic(t, n.Address, "old", 1)
-	output(t, nil, harness.KafkaTools(t), "features", "--bootstrap-server", n.Address, "upgrade", "--feature", "metadata.version=33", "--feature", "eligible.leader.replicas.version=1")
-	if levels := finalized(t, n.Address); len(levels) != 2 || levels["metadata.version"] != 33 || levels["eligible.leader.replicas.version"] != 1 {
+	clustertest.CreateTopic(n.World(), "old", 1)
+	check.Output(t, "", harness.KafkaTools(t), "features", "--bootstrap-server", n.Address, "upgrade", "--feature", "metadata.version=33", "--feature", "eligible.leader.replicas.version=1")
+	if levels := finalized(n); len(levels) != 2 || levels["metadata.version"] != 33 || levels["eligible.leader.replicas.version"] != 1 {
 		t.Errorf("finalized: %v", levels)
 	}
-	createTopic(t, n.Address, "new", 1)
+	clustertest.CreateTopic(n.World(), "new", 1)
 	n.Stop()
 	n.Restart()
-	createTopic(t, n.Address, "newer", 1)
+	clustertest.CreateTopic(n.World(), "newer", 1)
 	n.Stop()
 	dump := harness.MustRun(t, "metadata", "dump", n.Data())
 	_, after, _ := strings.Cut(dump, `"featureLevel":33`)
-	for _, want := range []string{"REGISTER_CONTROLLER_RECORD", `"type":"PARTITION_RECORD","version":2`, `"type":"REGISTER_BROKER_RECORD","version":4`, "logDirs", "cordonedLogDirs"} {
-		if !strings.Contains(after, want) {
-			t.Errorf("no %s after the upgrade", want)
-		}
-	}
+	check.Contains(t, after, "REGISTER_CONTROLLER_RECORD", `"type":"PARTITION_RECORD","version":2`, `"type":"REGISTER_BROKER_RECORD","version":4`, "logDirs", "cordonedLogDirs")
 }
 
 // B188: a credential that the format was given is there after the first start.
@@ -131,7 +106,7 @@ func TestFormatScram(t *testing.T) {
 	for range 2 {
 		n.Restart()
 		got := map[string]string{}
-		for _, r := range askNode(t, n.Address, kmsg.NewPtrDescribeUserSCRAMCredentialsRequest()).(*kmsg.DescribeUserSCRAMCredentialsResponse).Results {
+		for _, r := range harness.Ask[*kmsg.DescribeUserSCRAMCredentialsResponse](n.World(), kmsg.NewPtrDescribeUserSCRAMCredentialsRequest()).Results {
 			for _, c := range r.CredentialInfos {
 				got[r.User] += fmt.Sprint(c.Mechanism, "/", c.Iterations)
 			}
@@ -148,21 +123,19 @@ func TestStandalone(t *testing.T) {
 	n := harness.New(t)
 	n.Configure("controller.quorum.voters=", "controller.quorum.bootstrap.servers="+n.Controller)
 	refuses(t, 1, []string{"server", n.Config()}, "was not formatted with --standalone")
-	if err := os.RemoveAll(n.Data()); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, os.RemoveAll(n.Data()))
 	if out := n.Format("--standalone"); !strings.Contains(out, "Formatting dynamic metadata voter directory "+n.Data()) {
 		t.Fatal(out)
 	}
 	for range 2 {
 		n.Restart()
-		if levels := finalized(t, n.Address); levels["kraft.version"] != 1 {
+		if levels := finalized(n); levels["kraft.version"] != 1 {
 			t.Errorf("finalized: %v", levels)
 		}
 		n.Kill()
 	}
 	n.Restart()
-	status := string(output(t, nil, harness.KafkaTools(t), "metadata-quorum", "--bootstrap-server", n.Address, "describe", "--status"))
+	status := check.Output(t, "", harness.KafkaTools(t), "metadata-quorum", "--bootstrap-server", n.Address, "describe", "--status")
 	if !strings.Contains(status, `"endpoints": ["CONTROLLER://`+n.Controller+`"]`) || strings.Contains(status, `"directoryId": "AAAAAAAAAAAAAAAAAAAAAA"`) {
 		t.Error(status)
 	}

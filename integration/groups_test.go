@@ -10,12 +10,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
-	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 )
 
 // followers are members of a group that read a topic and commit what they have
@@ -33,7 +32,7 @@ type followers struct {
 
 // member reads until ctx ends.
 func (f *followers) member(ctx context.Context, address, group string, opts ...kgo.Opt) {
-	c := client(f.t, address, append([]kgo.Opt{
+	c := clustertest.NewClient(f.t, address, append([]kgo.Opt{
 		kgo.ConsumerGroup(group), kgo.ConsumeTopics(f.topic), kgo.DisableAutoCommit(), kgo.SessionTimeout(6 * time.Second),
 		kgo.HeartbeatInterval(300 * time.Millisecond), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.BlockRebalanceOnPoll(),
 	}, opts...)...)
@@ -72,20 +71,15 @@ func (f *followers) take(ctx context.Context, c *kgo.Client, recs []*kgo.Record)
 // waitFor waits until so many records were seen and committed.
 func (f *followers) waitFor(n int) {
 	f.t.Helper()
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
+	check.Eventually(f.t, time.Minute, fmt.Sprint(n, " records to be read and committed"), func() bool {
 		f.mu.Lock()
-		seen, committed := len(f.seen), int64(0)
+		defer f.mu.Unlock()
+		var committed int64
 		for _, offset := range f.committed {
 			committed += offset
 		}
-		f.mu.Unlock()
-		if seen >= n && committed >= int64(n) {
-			return
-		}
-		if time.Now().After(deadline) {
-			f.t.Fatalf("%d of %d records came, offsets of %d were committed", seen, n, committed)
-		}
-	}
+		return len(f.seen) >= n && committed >= int64(n)
+	})
 }
 
 // Three members share a topic, one of them comes later and one leaves; the node
@@ -96,14 +90,12 @@ func TestGroupOfThreeOutlivesAKill(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			n := harness.Start(t, "group.initial.rebalance.delay.ms=0")
 			const partitions, round = 6, 600
-			createTopic(t, n.Address, "shared", partitions)
+			clustertest.CreateTopic(n.World(), "shared", partitions)
 			produce := func(from int) {
-				c := client(t, n.Address, kgo.RecordPartitioner(kgo.ManualPartitioner()))
+				c := clustertest.NewClient(t, n.Address, kgo.RecordPartitioner(kgo.ManualPartitioner()))
 				for i := range round {
 					r := &kgo.Record{Topic: "shared", Partition: int32(i % partitions), Value: fmt.Append(nil, from+i)}
-					if err := c.ProduceSync(within(t, 30*time.Second), r).FirstErr(); err != nil {
-						t.Fatal(err)
-					}
+					check.NoError(t, c.ProduceSync(t.Context(), r).FirstErr())
 				}
 			}
 			f := &followers{t: t, topic: "shared", seen: map[string]int{}, committed: map[int32]int64{}, floor: map[int32]int64{}}
@@ -136,49 +128,11 @@ func TestGroupOfThreeOutlivesAKill(t *testing.T) {
 			// All is committed, and read back so.
 			n.Kill()
 			n.Restart()
-			for partition, offset := range committedOffsets(t, n.Address, "g", "shared", partitions) {
+			for partition, offset := range clustertest.CommittedOffsets(n.World(), "g", "shared", partitions) {
 				if want := int64(4 * round / partitions); offset != want {
 					t.Errorf("partition %d is committed up to %d, want %d", partition, offset, want)
 				}
 			}
 		})
-	}
-}
-
-// committedOffsets asks for a group's offsets, as long as it takes for its
-// coordinator to be there.
-func committedOffsets(t *testing.T, address, group, topic string, partitions int32) map[int32]int64 {
-	t.Helper()
-	req := kmsg.NewPtrOffsetFetchRequest()
-	g := kmsg.NewOffsetFetchRequestGroup()
-	g.Group = group
-	asked := kmsg.NewOffsetFetchRequestGroupTopic()
-	asked.Topic = topic
-	for p := range partitions {
-		asked.Partitions = append(asked.Partitions, p)
-	}
-	g.Topics = append(g.Topics, asked)
-	req.Groups = append(req.Groups, g)
-	versions := kversion.Stable()
-	versions.SetMaxKeyVersion(int16(kmsg.OffsetFetch), 9) // later ones name topics by id
-	c := client(t, address, kgo.MaxVersions(versions))
-	ctx := within(t, 30*time.Second)
-	for {
-		resp, err := req.RequestWith(ctx, c)
-		if err == nil {
-			err = kerr.ErrorForCode(resp.Groups[0].ErrorCode)
-		}
-		if err != nil {
-			if ctx.Err() != nil {
-				t.Fatalf("offsets of %s: %v", group, err)
-			}
-			time.Sleep(50 * time.Millisecond)
-			continue
-		}
-		offsets := make(map[int32]int64)
-		for _, p := range resp.Groups[0].Topics[0].Partitions {
-			offsets[p.Partition] = p.Offset
-		}
-		return offsets
 	}
 }

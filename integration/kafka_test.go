@@ -4,14 +4,18 @@ package integration
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
-	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/checkout"
+	"github.com/klamm/klamm/integration/internal/clustertest"
+	"github.com/klamm/klamm/integration/internal/rawconn"
 )
 
 // TestConsoleRoundTrip: 100,000 records with keys and headers in each codec
@@ -21,24 +25,24 @@ func TestConsoleRoundTrip(t *testing.T) {
 	harness.Soak(t)
 	kafka := harness.KafkaTools(t)
 	n := harness.Start(t)
-	recs := make100k()
+	recs := clustertest.Sample(100_000)
 	var in strings.Builder
 	for _, r := range recs {
-		in.WriteString("h:" + r.header + "\t" + r.key + "\t" + r.value + "\n")
+		in.WriteString("h:" + r.Header + "\t" + r.Key + "\t" + r.Value + "\n")
 	}
 	for _, codec := range codecs {
 		t.Run(codec, func(t *testing.T) {
 			topic := "console-" + codec
-			createTopic(t, n.Address, topic, 1)
-			output(t, []byte(in.String()), kafka, "console-producer", "--bootstrap-server", n.Address, "--topic", topic,
+			clustertest.CreateTopic(n.World(), topic, 1)
+			check.Output(t, in.String(), kafka, "console-producer", "--bootstrap-server", n.Address, "--topic", topic,
 				"--compression-codec", codec, "--reader-property", "parse.key=true", "--reader-property", "parse.headers=true")
-			out := output(t, nil, kafka, "console-consumer", "--bootstrap-server", n.Address, "--topic", topic, "--partition", "0",
+			out := check.Output(t, "", kafka, "console-consumer", "--bootstrap-server", n.Address, "--topic", topic, "--partition", "0",
 				"--offset", "earliest", "--max-messages", "100000", "--timeout-ms", "60000", "--formatter-property", "print.key=true", "--formatter-property", "print.headers=true")
-			var got []rec
+			var got []clustertest.Record
 			for _, r := range fromLines(t, out, "") {
-				got = append(got, rec{header: strings.TrimPrefix(r.key, "h:"), key: r.value, value: r.header})
+				got = append(got, clustertest.Record{Header: strings.TrimPrefix(r.Key, "h:"), Key: r.Value, Value: r.Header})
 			}
-			same(t, got, recs)
+			clustertest.MustEqual(t, got, recs)
 		})
 	}
 }
@@ -51,31 +55,25 @@ func TestTopicTools(t *testing.T) {
 	n := harness.Start(t)
 	topics := func(args ...string) string {
 		t.Helper()
-		return output(t, nil, kafka, append([]string{"topics", "--bootstrap-server", n.Address}, args...)...)
+		return check.Output(t, "", append([]string{kafka, "topics", "--bootstrap-server", n.Address}, args...)...)
 	}
 	if out := topics("--create", "--topic", "made", "--partitions", "3", "--config", "retention.ms=1234567"); !strings.Contains(out, "Created topic made.") {
 		t.Errorf("create printed %q", out)
 	}
 	describe := topics("--describe", "--topic", "made")
-	for _, want := range []string{"PartitionCount: 3", "ReplicationFactor: 1", "retention.ms=1234567", "Partition: 2\tLeader: 1\tReplicas: 1\tIsr: 1"} {
-		if !strings.Contains(describe, want) {
-			t.Errorf("describe does not say %q:\n%s", want, describe)
-		}
-	}
+	check.Contains(t, describe, "PartitionCount: 3", "ReplicationFactor: 1", "retention.ms=1234567", "Partition: 2\tLeader: 1\tReplicas: 1\tIsr: 1")
 	if out := topics("--list"); strings.TrimSpace(out) != "made" {
 		t.Errorf("list printed %q", out)
 	}
-	if out, err := tryOutput(nil, kafka, "topics", "--bootstrap-server", n.Address, "--create", "--topic", "made"); err == nil || !strings.Contains(err.Error()+out, "already exists") {
+	if out, err := check.TryOutput(t, "", kafka, "topics", "--bootstrap-server", n.Address, "--create", "--topic", "made"); err == nil || !strings.Contains(err.Error()+out, "already exists") {
 		t.Errorf("a second creation: %v %s", err, out)
 	}
-	configs := output(t, nil, kafka, "configs", "--bootstrap-server", n.Address, "--describe", "--entity-type", "topics", "--entity-name", "made")
-	if !strings.Contains(configs, "retention.ms=1234567 sensitive=false synonyms={DYNAMIC_TOPIC_CONFIG:retention.ms=1234567}") {
-		t.Errorf("configs printed %q", configs)
-	}
-	if out := output(t, nil, kafka, "cluster", "cluster-id", "--bootstrap-server", n.Address); !strings.Contains(out, harness.ClusterID) {
+	configs := check.Output(t, "", kafka, "configs", "--bootstrap-server", n.Address, "--describe", "--entity-type", "topics", "--entity-name", "made")
+	check.Contains(t, configs, "retention.ms=1234567 sensitive=false synonyms={DYNAMIC_TOPIC_CONFIG:retention.ms=1234567}")
+	if out := check.Output(t, "", kafka, "cluster", "cluster-id", "--bootstrap-server", n.Address); !strings.Contains(out, harness.ClusterID) {
 		t.Errorf("cluster-id printed %q", out)
 	}
-	quorum := output(t, nil, kafka, "metadata-quorum", "--bootstrap-server", n.Address, "describe", "--status")
+	quorum := check.Output(t, "", kafka, "metadata-quorum", "--bootstrap-server", n.Address, "describe", "--status")
 	for _, want := range []string{`LeaderId: +1\b`, `LeaderEpoch: +[1-9]`, `CurrentVoters: +\[\{"id": 1\b`} {
 		if !regexp.MustCompile(want).MatchString(quorum) {
 			t.Errorf("the quorum's status lacks %s:\n%s", want, quorum)
@@ -93,15 +91,15 @@ func TestDumpLog(t *testing.T) {
 	kafka := harness.KafkaTools(t)
 	n := harness.Start(t)
 	const topic, segment = "dumped", "00000000000000000000"
-	createTopic(t, n.Address, topic, 1, "index.interval.bytes", "100")
-	produceAll(t, n.Address, topic, make100k()[:10_000])
+	clustertest.CreateTopic(n.World(), topic, 1, "index.interval.bytes=100")
+	clustertest.Write(n.World(), topic, clustertest.Sample(10_000))
 	n.Stop()
 	dump := func(args ...string) string {
 		t.Helper()
-		out := output(t, nil, kafka, append([]string{"dump-log"}, args...)...)
+		out := check.Output(t, "", append([]string{kafka, "dump-log"}, args...)...)
 		for _, bad := range []string{"isvalid: false", "Found timestamp mismatch", "Mismatches in", "Non-secutive offsets", "Non-consecutive offsets", "Index position", "Could not", "Exception"} {
 			if strings.Contains(out, bad) {
-				t.Errorf("dump-log %s says %q:\n%s", strings.Join(args, " "), bad, clip(out))
+				t.Errorf("dump-log %s says %q:\n%s", strings.Join(args, " "), bad, check.Clip(out))
 			}
 		}
 		return out
@@ -112,7 +110,7 @@ func TestDumpLog(t *testing.T) {
 		t.Errorf("the dump has %d records", records)
 	}
 	if !strings.Contains(log, "| offset: 9999 ") || !strings.Contains(log, "headerKeys: [h] ") || !strings.Contains(log, "producerId: ") {
-		t.Errorf("the dump lacks a record, header or producer:\n%s", clip(log))
+		t.Errorf("the dump lacks a record, Header or producer:\n%s", check.Clip(log))
 	}
 	dump("--files", filepath.Join(replica, segment+".index"))
 	dump("--files", filepath.Join(replica, segment+".timeindex"))
@@ -120,45 +118,36 @@ func TestDumpLog(t *testing.T) {
 		t.Errorf("the producer snapshot: %s", out)
 	}
 	metadata := dump("--cluster-metadata-decoder", "--files", n.Data("__cluster_metadata-0", segment+".log"))
-	for _, want := range []string{
+	check.Contains(t, metadata,
 		"LeaderChange", `{"type":"FEATURE_LEVEL_RECORD","version":0,"data":{"name":"metadata.version","featureLevel":33}}`,
 		`"type":"REGISTER_BROKER_RECORD"`, `"type":"TOPIC_RECORD","version":0,"data":{"name":"dumped"`, `"type":"PARTITION_RECORD"`,
 		`{"type":"CONFIG_RECORD","version":0,"data":{"resourceType":2,"resourceName":"dumped","name":"index.interval.bytes","value":"100"}}`,
-		`"type":"PRODUCER_IDS_RECORD"`,
-	} {
-		if !strings.Contains(metadata, want) {
-			t.Errorf("the metadata log lacks %s:\n%s", want, clip(metadata))
-		}
-	}
+		`"type":"PRODUCER_IDS_RECORD"`)
 	checkpoint := dump("--cluster-metadata-decoder", "--files", n.Data("__cluster_metadata-0", segment+"-0000000000.checkpoint"))
-	if !strings.Contains(checkpoint, "SnapshotHeader") || !strings.Contains(checkpoint, `"name":"transaction.version"`) {
-		t.Errorf("the bootstrap checkpoint: %s", checkpoint)
-	}
+	check.Contains(t, checkpoint, "SnapshotHeader", `"name":"transaction.version"`)
 }
 
 // TestKafkaOpensOurDirectory: a real Kafka node, started on a copy of our data
 // directory after a clean stop, serves the same records.
 func TestKafkaOpensOurDirectory(t *testing.T) {
 	n := harness.Start(t)
-	recs := make100k()[:20_000]
+	recs := clustertest.Sample(20_000)
 	for _, codec := range []string{"none", "zstd"} {
-		createTopic(t, n.Address, "moved-"+codec, 1)
-		produceAll(t, n.Address, "moved-"+codec, recs, franzCodec(codec))
+		clustertest.CreateTopic(n.World(), "moved-"+codec, 1)
+		clustertest.Write(n.World(), "moved-"+codec, recs, kgo.ProducerBatchCompression(clustertest.Codecs[codec]))
 	}
 	n.Stop()
 
 	// The copy has other ports, so that nothing of it can reach the original.
 	peer := harness.Configured(t, harness.Kafka)
-	if err := os.CopyFS(peer.Data(), os.DirFS(n.Data())); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, os.CopyFS(peer.Data(), os.DirFS(n.Data())))
 	peer.Restart()
 	for _, codec := range []string{"none", "zstd"} {
-		same(t, fromFranz(readAll(t, peer.Address, "moved-"+codec, 0, len(recs))), recs)
+		clustertest.MustRead(peer.World(), "moved-"+codec, recs)
 	}
 	// It goes on where we stopped: the next record has the next offset.
-	produceAll(t, peer.Address, "moved-none", recs[:1])
-	if end := endOffset(t, peer.Address, "moved-none", 0); end != int64(len(recs))+1 {
+	clustertest.Write(peer.World(), "moved-none", recs[:1])
+	if end := peer.World().Ends("moved-none")[0]; end != int64(len(recs))+1 {
 		t.Errorf("after one more record the log ends at %d", end)
 	}
 	peer.Stop()
@@ -168,12 +157,12 @@ func TestKafkaOpensOurDirectory(t *testing.T) {
 func TestClusterScript(t *testing.T) {
 	dir := t.TempDir()
 	port := harness.FreePort(t)
-	t.Setenv("KLAMM", harness.Binary(t))
+	script := checkout.Path(t, "scripts", "cluster")
 	cluster := func(args ...string) string {
 		t.Helper()
-		return strings.TrimSpace(output(t, nil, "../scripts/cluster", args...))
+		return strings.TrimSpace(check.Output(t, "", append([]string{"env", "KLAMM=" + harness.Binary(t), script}, args...)...))
 	}
-	t.Cleanup(func() { _ = exec.Command("../scripts/cluster", "stop", dir).Run() })
+	t.Cleanup(func() { _ = check.Command(t, script, "stop", dir).Run() })
 	if out := cluster("start", dir, "1", port, "num.partitions=4"); out != "localhost:"+port {
 		t.Fatalf("start printed %q", out)
 	}
@@ -190,13 +179,7 @@ func TestClusterScript(t *testing.T) {
 		t.Errorf("pids printed %q after the kill", out)
 	}
 	cluster("start-node", dir, "1")
-	deadline := time.Now().Add(patience)
-	for !answers("localhost:" + port) {
-		if time.Now().After(deadline) {
-			t.Fatal("no answer after start-node")
-		}
-		time.Sleep(10 * time.Millisecond)
-	}
+	check.Eventually(t, patience, "a response after start-node", func() bool { return rawconn.Responds("localhost:" + port) })
 	if after := cluster("pids", dir); after == before || after == "" {
 		t.Errorf("pids printed %q, before the kill %q", after, before)
 	}

@@ -17,6 +17,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
+	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
+	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -63,22 +67,22 @@ type keepers struct {
 	steps  []*atomic.Int64
 }
 
-func startKeepers(t *testing.T, address string, seed uint64, writers []*writer) *keepers {
+func startKeepers(t *testing.T, n *harness.Node, seed uint64, writers []*writer) *keepers {
 	ctx, cancel := context.WithCancel(context.Background())
 	k := &keepers{cancel: cancel, t: t}
 	t.Cleanup(k.stop)
 	run := func(i uint64, make func(keeping) keeper) {
 		rnd := rand.New(rand.NewPCG(seed, i))
-		k.run(ctx, make(keeping{newAsker(t, address), rnd, i}))
+		k.run(ctx, make(keeping{newAsker(t, n.Address), rnd, i}))
 	}
-	createTopic(t, address, "committed", 3)
+	clustertest.CreateTopic(n.World(), "committed", 3)
 	for i := range uint64(6) {
 		run(i, func(k keeping) keeper { return newOffsetsKeeper(k, "committed") })
 	}
 	for i := range uint64(2) {
 		run(100+i, func(k keeping) keeper { return &topicKeeper{keeping: k, name: fmt.Sprintf("churn-%d", i)} })
 	}
-	createTopic(t, address, "trimmed", 2, "segment.ms", "100")
+	clustertest.CreateTopic(n.World(), "trimmed", 2, "segment.ms=100")
 	for i := range uint64(2) {
 		run(200+i, func(k keeping) keeper { return &trimKeeper{keeping: k, topic: "trimmed", partition: int32(i)} })
 	}
@@ -121,17 +125,12 @@ func (k *keepers) waitForMore(steps int64) {
 	for _, s := range k.steps {
 		before = append(before, s.Load())
 	}
-	for deadline := time.Now().Add(patience); ; time.Sleep(time.Millisecond) {
-		if !slices.ContainsFunc(k.steps, func(s *atomic.Int64) bool { return s.Load() < before[slices.Index(k.steps, s)]+steps }) {
-			return
-		}
+	check.Eventually(k.t, patience, "every keeper to make progress", func() bool {
 		if k.t.Failed() {
 			k.t.FailNow()
 		}
-		if time.Now().After(deadline) {
-			k.t.Fatalf("a keeper does not get on")
-		}
-	}
+		return !slices.ContainsFunc(k.steps, func(s *atomic.Int64) bool { return s.Load() < before[slices.Index(k.steps, s)]+steps })
+	})
 }
 
 func (k *keepers) total() (n int64) {
@@ -154,7 +153,7 @@ func newAsker(t *testing.T, address string) asker {
 	versions.SetMaxKeyVersion(int16(kmsg.OffsetFetch), 9) // later ones name topics by id
 	versions.SetMaxKeyVersion(int16(kmsg.OffsetCommit), 9)
 	versions.SetMaxKeyVersion(int16(kmsg.Produce), 12)
-	return asker{client(t, address, kgo.MaxVersions(versions), kgo.RetryBackoffFn(func(int) time.Duration { return time.Millisecond }))}
+	return asker{clustertest.NewClient(t, address, kgo.MaxVersions(versions), kgo.RetryBackoffFn(func(int) time.Duration { return time.Millisecond }))}
 }
 
 func ask[R kmsg.Response](ctx context.Context, a asker, req kmsg.Request) (R, error) {
@@ -283,14 +282,7 @@ func (k *offsetsKeeper) done(err error) error {
 }
 
 func (k *offsetsKeeper) check(ctx context.Context) error {
-	g := kmsg.NewOffsetFetchRequestGroup()
-	g.Group = k.group
-	topic := kmsg.NewOffsetFetchRequestGroupTopic()
-	topic.Topic, topic.Partitions = k.topic, []int32{0, 1, 2}
-	g.Topics = append(g.Topics, topic)
-	req := kmsg.NewPtrOffsetFetchRequest()
-	req.Groups = append(req.Groups, g)
-	resp, err := ask[*kmsg.OffsetFetchResponse](ctx, k.asker, req)
+	resp, err := ask[*kmsg.OffsetFetchResponse](ctx, k.asker, requests.OffsetFetch(k.group, k.topic, requests.NoID, 0, 1, 2))
 	if err == nil {
 		err = settled("offsets of "+k.group, resp.Groups[0].ErrorCode)
 	}

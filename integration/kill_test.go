@@ -3,7 +3,6 @@
 package integration
 
 import (
-	"context"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -18,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 )
 
 var (
@@ -62,8 +62,8 @@ func TestKillUnderLoad(t *testing.T) {
 		}
 	})
 	partitions := int32(len(codecOf))
-	createTopic(t, n.Address, "killed", partitions, "segment.ms", "1000")
-	createTopic(t, n.Address, "retained", 1, "segment.ms", "100", "retention.bytes", "50000")
+	clustertest.CreateTopic(n.World(), "killed", partitions, "segment.ms=1000")
+	clustertest.CreateTopic(n.World(), "retained", 1, "segment.ms=100", "retention.bytes=50000")
 	var writers []*writer
 	for p, codec := range codecOf {
 		writers = append(writers, newWriterOf(t, n.Address, "killed", []int32{int32(p)}, 500*time.Microsecond,
@@ -71,7 +71,7 @@ func TestKillUnderLoad(t *testing.T) {
 	}
 	retained := newWriterOf(t, n.Address, "retained", []int32{0}, 200*time.Microsecond, kgo.ProducerLinger(0), kgo.MaxBufferedRecords(100))
 	g := newReaders(t, n.Address, "killed", partitions)
-	k := startKeepers(t, n.Address, seed, writers)
+	k := startKeepers(t, n, seed, writers)
 
 	for i := range *kills {
 		// Each life must have taken something before it ends.
@@ -96,8 +96,8 @@ func TestKillUnderLoad(t *testing.T) {
 		w.waitForMore(t, 100)
 		acked := w.stop(t)[int32(p)]
 		checkProducer(t, n.Address, "killed", int32(p), w)
-		ends = append(ends, endOffset(t, n.Address, "killed", int32(p)))
-		checkLog(t, readFrom(t, n.Address, "killed", int32(p), 0, ends[p]), acked)
+		ends = append(ends, n.World().Ends("killed")[p])
+		checkLog(t, clustertest.Read(n.World(), "killed", int32(p), int(ends[p])), acked)
 		total += len(acked)
 	}
 	acked := retained.stop(t)[0]
@@ -106,7 +106,7 @@ func TestKillUnderLoad(t *testing.T) {
 	if start == 0 {
 		t.Error("retention has deleted nothing")
 	}
-	g.finish(ends)
+	g.finish(n.World(), ends)
 	t.Logf("%d kills, %d records acknowledged and %d of them deleted by retention, %d other changes: all there", *kills, total+len(acked), start, k.total())
 }
 
@@ -162,7 +162,7 @@ func checkLog(t *testing.T, recs []*kgo.Record, acked []int64) {
 // advance its start. It returns the records after the last gap that retention explains.
 func readRetained(t *testing.T, address, topic string, end int64) (recs []*kgo.Record) {
 	t.Helper()
-	c := client(t, address, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {0: kgo.NewOffset().AtStart()}}))
+	c := clustertest.NewClient(t, address, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {0: kgo.NewOffset().AtStart()}}))
 	defer c.Close()
 	for next, ctx := int64(0), within(t, patience); next < end; {
 		fetches := c.PollFetches(ctx)
@@ -177,29 +177,6 @@ func readRetained(t *testing.T, address, topic string, end int64) (recs []*kgo.R
 				recs = nil
 			}
 			recs, next = append(recs, r), r.Offset+1
-		}
-	}
-	return recs
-}
-
-// readFrom reads a partition from an offset to an end; there are no gaps.
-func readFrom(t *testing.T, address, topic string, partition int32, from, end int64) []*kgo.Record {
-	t.Helper()
-	c := client(t, address, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {partition: kgo.NewOffset().At(from)}}))
-	defer c.Close()
-	var recs []*kgo.Record
-	for int64(len(recs)) < end-from {
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
-		fetches := c.PollFetches(ctx)
-		cancel()
-		if err := fetches.Err(); err != nil {
-			t.Fatalf("%d of %d records read from %s-%d: %v", len(recs), end-from, topic, partition, err)
-		}
-		recs = append(recs, fetches.Records()...)
-	}
-	for i, r := range recs {
-		if r.Offset != from+int64(i) {
-			t.Fatalf("record %d of %s-%d has offset %d", i, topic, partition, r.Offset)
 		}
 	}
 	return recs

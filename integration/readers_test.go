@@ -11,6 +11,10 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 )
 
 // readers are a group of three that reads a topic through the node's deaths and
@@ -46,7 +50,7 @@ func (g *readers) join(balancer kgo.GroupBalancer) {
 	g.left = append(g.left, leave)
 	g.mu.Unlock()
 	m := &reader{g: g, next: make(map[int32]int64), floor: make(map[int32]int64)}
-	c := client(g.t, g.address,
+	c := clustertest.NewClient(g.t, g.address,
 		kgo.ConsumerGroup(readersGroup), kgo.ConsumeTopics(g.topic), kgo.DisableAutoCommit(), kgo.Balancers(balancer),
 		kgo.SessionTimeout(6*time.Second), kgo.HeartbeatInterval(100*time.Millisecond), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
 		kgo.BlockRebalanceOnPoll(), kgo.AlwaysRetryEOF(), kgo.RetryBackoffFn(func(int) time.Duration { return 20 * time.Millisecond }), kgo.MetadataMinAge(20*time.Millisecond),
@@ -143,21 +147,19 @@ func (g *readers) waitForCommits(n int) {
 
 func (g *readers) await(what string, holds func() bool) {
 	g.t.Helper()
-	for deadline := time.Now().Add(patience); ; time.Sleep(5 * time.Millisecond) {
+	var state string
+	if !check.Poll(g.t, patience, 5*time.Millisecond, func() bool {
 		g.mu.Lock()
-		ok, state := holds(), fmt.Sprint(g.committed)
-		g.mu.Unlock()
-		if ok {
-			return
-		}
-		if time.Now().After(deadline) {
-			g.t.Fatalf("not after %s: %s; committed is %s", patience, what, state)
-		}
+		defer g.mu.Unlock()
+		state = fmt.Sprint(g.committed)
+		return holds()
+	}) {
+		g.t.Fatalf("timed out after %v waiting for: %s; committed is %s", patience, what, state)
 	}
 }
 
 // finish waits until the group has read and committed everything and ends it.
-func (g *readers) finish(ends []int64) {
+func (g *readers) finish(w *harness.World, ends []int64) {
 	g.t.Helper()
 	g.await("all is committed", func() bool {
 		for p, end := range ends {
@@ -179,7 +181,7 @@ func (g *readers) finish(ends []int64) {
 			g.t.Errorf("the group read partition %d up to %d, not %d", p, n, end)
 		}
 	}
-	for p, offset := range committedOffsets(g.t, g.address, readersGroup, g.topic, g.partitions) {
+	for p, offset := range clustertest.CommittedOffsets(w, readersGroup, g.topic, g.partitions) {
 		if offset != ends[p] {
 			g.t.Errorf("partition %d is committed up to %d, want %d", p, offset, ends[p])
 		}

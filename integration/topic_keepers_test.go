@@ -12,6 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 )
@@ -39,11 +41,7 @@ func (k *topicKeeper) step(ctx context.Context) error {
 		return k.create(ctx)
 	case choice == 0:
 		k.state.ask(topicState{})
-		req := kmsg.NewPtrDeleteTopicsRequest()
-		req.TimeoutMillis = 20_000
-		topic := kmsg.NewDeleteTopicsRequestTopic()
-		topic.Topic = &k.name
-		req.Topics, req.TopicNames = append(req.Topics, topic), []string{k.name}
+		req := requests.DeleteTopics(k.name)
 		resp, err := ask[*kmsg.DeleteTopicsResponse](ctx, k.asker, req)
 		if err == nil {
 			err = settled("deletion of "+k.name, resp.Topics[0].ErrorCode)
@@ -83,13 +81,7 @@ func (k *topicKeeper) done(err error) error {
 
 func (k *topicKeeper) create(ctx context.Context) error {
 	wanted := topicState{partitions: 1 + k.rnd.IntN(3), retention: strconv.Itoa(1_000_000 + k.rnd.IntN(1000))}
-	topic := kmsg.NewCreateTopicsRequestTopic()
-	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = k.name, int32(wanted.partitions), 1
-	setting := kmsg.NewCreateTopicsRequestTopicConfig()
-	setting.Name, setting.Value = "retention.ms", &wanted.retention
-	topic.Configs = append(topic.Configs, setting)
-	req := kmsg.NewPtrCreateTopicsRequest()
-	req.TimeoutMillis, req.Topics = 20_000, append(req.Topics, topic)
+	req := requests.CreateTopics(requests.Topic(k.name, int32(wanted.partitions), 1, "retention.ms="+wanted.retention))
 	k.state.ask(wanted)
 	resp, err := ask[*kmsg.CreateTopicsResponse](ctx, k.asker, req)
 	if err == nil {
@@ -103,17 +95,13 @@ func (k *topicKeeper) create(ctx context.Context) error {
 
 func (k *topicKeeper) alter(ctx context.Context) error {
 	wanted := k.state.acked
-	config := kmsg.NewIncrementalAlterConfigsRequestResourceConfig()
-	config.Name, config.Op = "retention.ms", kmsg.IncrementalAlterConfigOpDelete
+	change := "retention.ms"
 	wanted.retention = ""
 	if k.rnd.IntN(4) > 0 {
 		wanted.retention = strconv.Itoa(1_000_000 + k.rnd.IntN(1000))
-		config.Op, config.Value = kmsg.IncrementalAlterConfigOpSet, &wanted.retention
+		change += "=" + wanted.retention
 	}
-	resource := kmsg.NewIncrementalAlterConfigsRequestResource()
-	resource.ResourceType, resource.ResourceName, resource.Configs = kmsg.ConfigResourceTypeTopic, k.name, append(resource.Configs, config)
-	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
-	req.Resources = append(req.Resources, resource)
+	req := requests.AlterConfigs(requests.Changes(kmsg.ConfigResourceTypeTopic, k.name, change))
 	k.state.ask(wanted)
 	resp, err := ask[*kmsg.IncrementalAlterConfigsResponse](ctx, k.asker, req)
 	if err == nil {
@@ -149,10 +137,7 @@ func (k *topicKeeper) look(ctx context.Context) (found topicState, err error) {
 	}
 	found.id, found.partitions = resp.Topics[0].TopicID, len(resp.Topics[0].Partitions)
 
-	resource := kmsg.NewDescribeConfigsRequestResource()
-	resource.ResourceType, resource.ResourceName, resource.ConfigNames = kmsg.ConfigResourceTypeTopic, k.name, []string{"retention.ms"}
-	describe := kmsg.NewPtrDescribeConfigsRequest()
-	describe.Resources = append(describe.Resources, resource)
+	describe := requests.DescribeConfigs(kmsg.ConfigResourceTypeTopic, k.name, "retention.ms")
 	described, err := ask[*kmsg.DescribeConfigsResponse](ctx, k.asker, describe)
 	if err == nil {
 		err = settled("config of "+k.name, described.Resources[0].ErrorCode)
@@ -210,20 +195,8 @@ func (k *trimKeeper) check(ctx context.Context) error {
 
 // produceThree writes one batch of three records with acks=all.
 func produceThree(ctx context.Context, a asker, topic string, partition int32) error {
-	b := batch.NewBuilder(batch.Options{})
-	for range 3 {
-		b.Append(batch.Record{Timestamp: time.Now().UnixMilli(), Value: []byte("three")})
-	}
-	data, err := b.Build()
-	if err != nil {
-		return err
-	}
-	part := kmsg.NewProduceRequestTopicPartition()
-	part.Partition, part.Records = partition, data
-	produced := kmsg.NewProduceRequestTopic()
-	produced.Topic, produced.Partitions = topic, append(produced.Partitions, part)
-	req := kmsg.NewPtrProduceRequest()
-	req.Acks, req.TimeoutMillis, req.Topics = -1, 20_000, append(req.Topics, produced)
+	record := batch.Record{Timestamp: time.Now().UnixMilli(), Value: []byte("three")}
+	req := requests.Produce(topic, requests.NoID, partition, requests.Batch(batch.Options{}, record, record, record))
 	resp, err := ask[*kmsg.ProduceResponse](ctx, a, req)
 	if err != nil {
 		return err
@@ -233,13 +206,7 @@ func produceThree(ctx context.Context, a asker, topic string, partition int32) e
 
 // deleteRecords trims a partition.
 func deleteRecords(ctx context.Context, a asker, topic string, partition int32, to int64) error {
-	trimmed := kmsg.NewDeleteRecordsRequestTopicPartition()
-	trimmed.Partition, trimmed.Offset = partition, to
-	asked := kmsg.NewDeleteRecordsRequestTopic()
-	asked.Topic, asked.Partitions = topic, append(asked.Partitions, trimmed)
-	req := kmsg.NewPtrDeleteRecordsRequest()
-	req.TimeoutMillis, req.Topics = 20_000, append(req.Topics, asked)
-	resp, err := ask[*kmsg.DeleteRecordsResponse](ctx, a, req)
+	resp, err := ask[*kmsg.DeleteRecordsResponse](ctx, a, requests.DeleteRecords(topic, partition, to))
 	if err != nil {
 		return err
 	}
@@ -256,13 +223,7 @@ func deleteRecords(ctx context.Context, a asker, topic string, partition int32, 
 // askBounds asks for the first and the next offset of a partition.
 func askBounds(ctx context.Context, a asker, topic string, partition int32) (start, end int64, err error) {
 	for timestamp, to := range map[int64]*int64{-2: &start, -1: &end} {
-		asked := kmsg.NewListOffsetsRequestTopicPartition()
-		asked.Partition, asked.Timestamp = partition, timestamp
-		listed := kmsg.NewListOffsetsRequestTopic()
-		listed.Topic, listed.Partitions = topic, append(listed.Partitions, asked)
-		req := kmsg.NewPtrListOffsetsRequest()
-		req.ReplicaID, req.Topics = -1, append(req.Topics, listed)
-		resp, err := ask[*kmsg.ListOffsetsResponse](ctx, a, req)
+		resp, err := ask[*kmsg.ListOffsetsResponse](ctx, a, requests.ListOffsets(topic, timestamp, partition))
 		if err == nil {
 			err = settled("ends of "+topic, resp.Topics[0].Partitions[0].ErrorCode)
 		}
@@ -278,8 +239,6 @@ func askBounds(ctx context.Context, a asker, topic string, partition int32) (sta
 func bounds(t *testing.T, address, topic string, partition int32) (start, end int64) {
 	t.Helper()
 	start, end, err := askBounds(within(t, patience), newAsker(t, address), topic, partition)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	return start, end
 }

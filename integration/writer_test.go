@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/klamm/klamm/integration/internal/clustertest"
 )
 
 // writer is an idempotent producer of numbered records with acks=all, until it
@@ -29,16 +31,6 @@ type writer struct {
 	more     chan struct{} // told at every acknowledgement, holds one
 }
 
-// newWriter writes to the first partitions of a topic as fast as it can.
-func newWriter(t *testing.T, address, topic string, partitions int32) *writer {
-	t.Helper()
-	var all []int32
-	for p := range partitions {
-		all = append(all, p)
-	}
-	return newWriterOf(t, address, topic, all, 0, kgo.ProducerLinger(time.Millisecond), kgo.MaxBufferedRecords(2000))
-}
-
 // newWriterOf writes to some partitions of a topic, a record each pause.
 func newWriterOf(t *testing.T, address, topic string, partitions []int32, pause time.Duration, opts ...kgo.Opt) *writer {
 	t.Helper()
@@ -50,7 +42,7 @@ func newWriterOf(t *testing.T, address, topic string, partitions []int32, pause 
 	for _, p := range partitions {
 		w.last[p] = -1
 	}
-	c := client(t, address, append([]kgo.Opt{
+	c := clustertest.NewClient(t, address, append([]kgo.Opt{
 		kgo.DefaultProduceTopic(topic),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.StopProducerOnDataLossDetected(),
@@ -105,15 +97,9 @@ func (w *writer) acknowledged(r *kgo.Record, seq int, err error) {
 
 func isCanceled(err error) bool { return strings.Contains(err.Error(), context.Canceled.Error()) }
 
-// waitForMore waits for n further acknowledgements.
 func (w *writer) waitForMore(t *testing.T, n int) {
 	t.Helper()
-	w.waitWithin(t, n, patience)
-}
-
-func (w *writer) waitWithin(t *testing.T, n int, timeout time.Duration) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	w.mu.Lock()
 	want := w.total + n
@@ -131,7 +117,7 @@ func (w *writer) waitWithin(t *testing.T, n int, timeout time.Duration) {
 		select {
 		case <-w.more:
 		case <-ctx.Done():
-			t.Fatalf("%d of %d records acknowledged after %s", total, want, timeout)
+			t.Fatalf("%d of %d records acknowledged after %s", total, want, patience)
 		}
 	}
 }

@@ -16,6 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 )
 
 const connectPOM = "testdata/applications/connect/pom.xml"
@@ -40,7 +42,7 @@ func TestConnectCopiesFilesExactlyOnce(t *testing.T) {
 	for _, name := range []string{"worker-1", "worker-2"} {
 		url = "http://localhost:" + harness.FreePort(t)
 		config := properties(t, append([]string{
-			"bootstrap.servers=" + bootstrap(w.World),
+			"bootstrap.servers=" + clustertest.Servers(w.World),
 			"listeners=" + url,
 			"group.id=connect",
 			"config.storage.topic=connect-configs",
@@ -81,8 +83,8 @@ func TestMirrorMakerCopiesExactlyOnce(t *testing.T) {
 	for _, name := range []string{"mirror-1", "mirror-2"} {
 		settings := []string{
 			"clusters=source,target",
-			"source.bootstrap.servers=" + bootstrap(source),
-			"target.bootstrap.servers=" + bootstrap(w.World),
+			"source.bootstrap.servers=" + clustertest.Servers(source),
+			"target.bootstrap.servers=" + clustertest.Servers(w.World),
 			"dedicated.mode.enable.internal.rest=true",
 			"listeners=http://localhost:" + harness.FreePort(t),
 			"tasks.max=3",
@@ -110,14 +112,10 @@ func TestMirrorMakerCopiesExactlyOnce(t *testing.T) {
 func (w *pipeline) putConnector(url, name string, config map[string]string) {
 	w.T.Helper()
 	body, err := json.Marshal(config)
-	if err != nil {
-		w.T.Fatal(err)
-	}
+	check.NoError(w.T, err)
 	w.await("a worker to accept connector "+name, func() bool {
 		req, err := http.NewRequestWithContext(w.Within(), http.MethodPut, url+"/connectors/"+name+"/config", bytes.NewReader(body))
-		if err != nil {
-			w.T.Fatal(err)
-		}
+		check.NoError(w.T, err)
 		req.Header.Set("Content-Type", "application/json")
 		if resp, err := http.DefaultClient.Do(req); err == nil {
 			resp.Body.Close()

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 )
 
 // pipelinePartitions is the number of partitions of each topic, and the number of input files.
@@ -74,9 +75,7 @@ func feedFiles(t *testing.T, paths [pipelinePartitions]string) *feed {
 	var files [pipelinePartitions]*os.File
 	for i, path := range paths {
 		file, err := os.Create(path)
-		if err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, err)
 		t.Cleanup(func() { file.Close() })
 		files[i] = file
 	}

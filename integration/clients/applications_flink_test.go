@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 )
 
 // A restored job commits the transactions of its checkpoint, and aborts the later ones. It
@@ -24,7 +26,7 @@ func TestFlinkCountsExactlyOnceFromCheckpoints(t *testing.T) {
 			w.input = feedTopic(w.World)
 			checkpoints, started := t.TempDir(), false
 			w.instances = append(w.instances, startJVM(t, "flink", classPath, func() []string {
-				args := []string{"FlinkCount", bootstrap(w.World), inputTopic, outputTopic, strconv.Itoa(keys), naming, checkpoints}
+				args := []string{"FlinkCount", clustertest.Servers(w.World), inputTopic, outputTopic, strconv.Itoa(keys), naming, checkpoints}
 				if started {
 					number, path := w.latestCheckpoint(checkpoints)
 					if number == 0 {
@@ -73,16 +75,11 @@ func killBeforeCommit(w *pipeline, checkpoints string) {
 // there is none, or if a running job replaces its checkpoint during the search.
 func (w *pipeline) latestCheckpoint(dir string) (highest int, latest string) {
 	w.T.Helper()
-	complete, err := filepath.Glob(filepath.Join(dir, "*", "chk-*", "_metadata"))
-	if err != nil {
-		w.T.Fatal(err)
-	}
+	complete := check.Glob(w.T, filepath.Join(dir, "*", "chk-*", "_metadata"))
 	for _, metadata := range complete {
 		checkpoint := filepath.Dir(metadata)
 		number, err := strconv.Atoi(strings.TrimPrefix(filepath.Base(checkpoint), "chk-"))
-		if err != nil {
-			w.T.Fatal(err)
-		}
+		check.NoError(w.T, err)
 		if number > highest {
 			highest, latest = number, checkpoint
 		}

@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/requests"
 )
 
 var seedFlag = flag.Uint64("seed", 0, "the seed of the faults; 0 picks one")
@@ -102,8 +102,6 @@ func pipelineOn(cluster *harness.World) *pipeline {
 	return w
 }
 
-func bootstrap(w *harness.World) string { return strings.Join(w.Bootstrap(), ",") }
-
 func (w *pipeline) logf(format string, args ...any) {
 	w.T.Helper()
 	w.T.Logf("%5.1fs %s", time.Since(w.start).Seconds(), fmt.Sprintf(format, args...))
@@ -149,16 +147,9 @@ const readUncommitted, readCommitted int8 = 0, 1
 // ends returns the output's high watermarks, or with readCommitted its last stable offsets.
 func (w *pipeline) ends(isolation int8) (ends offsets) {
 	w.T.Helper()
-	topic := kmsg.NewListOffsetsRequestTopic()
-	topic.Topic = outputTopic
-	for i := range int32(pipelinePartitions) {
-		p := kmsg.NewListOffsetsRequestTopicPartition()
-		p.Partition, p.Timestamp = i, -1
-		topic.Partitions = append(topic.Partitions, p)
-	}
 	w.await("the end offsets of the output", func() bool {
-		req := kmsg.NewPtrListOffsetsRequest()
-		req.IsolationLevel, req.Topics = isolation, append(req.Topics, topic)
+		req := requests.ListOffsets(outputTopic, requests.Latest, requests.Partitions(pipelinePartitions)...)
+		req.IsolationLevel = isolation
 		resp, err := req.RequestWith(w.Within(), w.Client)
 		if err != nil {
 			return false

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 )
 
 // jvm is one instance of an application. It can be killed and started again.
@@ -43,9 +44,7 @@ func startJVM(t *testing.T, name, classPath string, args func() []string) *jvm {
 func (j *jvm) start() {
 	j.t.Helper()
 	log, err := os.OpenFile(j.log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
-	if err != nil {
-		j.t.Fatal(err)
-	}
+	check.NoError(j.t, err)
 	defer log.Close()
 	options := []string{
 		"-Xmx384M", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1",
@@ -55,11 +54,9 @@ func (j *jvm) start() {
 		"-Dorg.slf4j.simpleLogger.showShortLogName=true",
 		"-cp", j.classPath,
 	}
-	cmd := exec.Command(harness.Need(j.t, "java", "apt-get install default-jdk-headless"), append(options, j.args()...)...)
+	cmd := check.Command(j.t, harness.Need(j.t, "java", "apt-get install default-jdk-headless"), append(options, j.args()...)...)
 	cmd.Dir, cmd.Stdout, cmd.Stderr = j.dir, log, log
-	if err := cmd.Start(); err != nil {
-		j.t.Fatal(err)
-	}
+	check.NoError(j.t, cmd.Start())
 	done := make(chan struct{})
 	j.cmd, j.done = cmd, done
 	go func() {
@@ -91,8 +88,6 @@ func (j *jvm) mustRun() {
 func properties(t *testing.T, lines ...string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "application.properties")
-	if err := os.WriteFile(path, []byte(strings.Join(lines, "\n")+"\n"), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	check.WriteFile(t, path, strings.Join(lines, "\n")+"\n")
 	return path
 }

@@ -11,6 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 )
 
 // A secured cluster of three combined Kafka nodes becomes klamm by the steps of
@@ -32,17 +34,14 @@ func TestStreamsCountsExactlyOnceAcrossAMigration(t *testing.T) {
 	w := pipelineOn(harness.NewWorld(t, cluster, append(s.Options("admin"), kgo.MetadataMinAge(100*time.Millisecond))...))
 	w.Pause = 50 * time.Millisecond
 	as := func(user string, args ...string) []string {
-		return append(args, "-b", bootstrap(w.World), "--command-config", s.CommandConfig(user, harness.Password(user)))
+		return append(args, "-b", clustertest.Servers(w.World), "--command-config", s.CommandConfig(user, harness.Password(user)))
 	}
 	klamm := func(args ...string) { t.Helper(); w.logf("%s", harness.MustRun(t, as("admin", args...)...)) }
 
 	klamm("acl", "add", "User:alice", "read", "topic:"+inputTopic)
 	klamm("acl", "add", "User:alice", "write", "topic:"+outputTopic)
 	klamm("acl", "add", "User:alice", "all", "topic:"+streamsGroup, "group:"+streamsGroup, "transactional-id:"+streamsGroup, "--prefixed")
-	login, err := os.ReadFile(s.CommandConfig("alice", harness.Password("alice")))
-	if err != nil {
-		t.Fatal(err)
-	}
+	login := check.ReadFile(t, s.CommandConfig("alice", harness.Password("alice")))
 	w.input = feedTopic(w.World)
 	w.startStreams("streams", classPath, string(login), "group.instance.id=streams",
 		"dsl.store.suppliers.class=org.apache.kafka.streams.state.BuiltInDslStoreSuppliers$InMemoryDslStoreSuppliers")

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 )
 
 // Apicurio Registry keeps its schemas in a topic, and rebuilds its state from it at each start.
@@ -24,7 +26,7 @@ func TestSchemaRegistryKeepsItsSchemas(t *testing.T) {
 	w.Patience, w.Pause = 10*time.Minute, 500*time.Millisecond
 	registry := startJVM(t, "registry", filepath.Join(home, "apicurio-registry-app-3.0.9-runner.jar"), func() []string {
 		return []string{
-			"-Dapicurio.storage.kind=kafkasql", "-Dapicurio.kafkasql.bootstrap.servers=" + bootstrap(w),
+			"-Dapicurio.storage.kind=kafkasql", "-Dapicurio.kafkasql.bootstrap.servers=" + clustertest.Servers(w),
 			"-Dquarkus.http.host=localhost", "-Dquarkus.http.port=" + port,
 			"-Dquarkus.otel.sdk.disabled=true", "io.quarkus.runner.GeneratedMain",
 		}
@@ -35,9 +37,7 @@ func TestSchemaRegistryKeepsItsSchemas(t *testing.T) {
 		w.Await(method+" "+path, func() bool {
 			registry.mustRun()
 			req, err := http.NewRequestWithContext(w.Within(), method, "http://localhost:"+port+"/apis/ccompat/v7"+path, strings.NewReader(body))
-			if err != nil {
-				t.Fatal(err)
-			}
+			check.NoError(t, err)
 			req.Header.Set("Content-Type", "application/vnd.schemaregistry.v1+json")
 			resp, err := http.DefaultClient.Do(req)
 			if err != nil {

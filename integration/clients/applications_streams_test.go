@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 	"github.com/klamm/klamm/integration/internal/grouptest"
 )
 
@@ -20,7 +21,7 @@ const streamsGroup = "count"
 func (w *pipeline) startStreams(name, classPath string, settings ...string) {
 	w.T.Helper()
 	config := properties(w.T, append([]string{
-		"bootstrap.servers=" + bootstrap(w.World),
+		"bootstrap.servers=" + clustertest.Servers(w.World),
 		"application.id=" + streamsGroup,
 		"processing.guarantee=exactly_once_v2",
 		"state.dir=" + w.T.TempDir(),

@@ -8,6 +8,8 @@ import (
 	"sync"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/klamm/klamm/integration/internal/clustertest"
 )
 
 type groupType string
@@ -125,7 +127,7 @@ func (m groupReader) probe(topic string) {
 func (r *trial) start(library memberLibrary, kind groupType) (m groupReader, before []string) {
 	m = r.join(library, kind)
 	m.awaitPosition(r.topic)
-	before = r.write(r.topic, 0, numbered("before", 10)...)
+	before = r.write(r.topic, 0, clustertest.Numbered("before", 10)...)
 	m.expect(before)
 	return m, before
 }
@@ -139,7 +141,7 @@ func (r *trial) checkRunningMember(library memberLibrary, kind groupType) {
 		// written before it noticed. That depends on timing, on Kafka too.
 		m.probe(r.topic)
 	}
-	m.expect(r.write(r.topic, partition, numbered("after", 3)...))
+	m.expect(r.write(r.topic, partition, clustertest.Numbered("after", 3)...))
 	m.expect(r.write(r.topic, 0, "last"))
 }
 
@@ -148,8 +150,8 @@ func (r *trial) checkRunningMember(library memberLibrary, kind groupType) {
 func (r *trial) checkStoppedMember(library memberLibrary, kind groupType) {
 	m, before := r.start(library, kind)
 	r.must("close the member", m.close())
-	unread := r.write(r.topic, 0, numbered("unread", 3)...)
-	after := r.write(r.topic, r.apply(), numbered("after", 20)...)
+	unread := r.write(r.topic, 0, clustertest.Numbered("unread", 3)...)
+	after := r.write(r.topic, r.apply(), clustertest.Numbered("after", 20)...)
 	m = r.join(library, kind)
 	if r.change == recreated && kind == share {
 		m.awaitPosition(r.topic)
@@ -170,16 +172,16 @@ func (r *trial) checkSubscription(library memberLibrary, kind groupType) {
 	m, _ := r.start(library, kind)
 	other := r.topic + "-other"
 	r.create(other)
-	old := r.write(other, 0, numbered("old", 3)...)
+	old := r.write(other, 0, clustertest.Numbered("old", 3)...)
 	r.must("subscribe", m.member.subscribe(other))
 	m.awaitPosition(other)
-	m.expect(r.write(other, 0, numbered("other", 3)...))
+	m.expect(r.write(other, 0, clustertest.Numbered("other", 3)...))
 	if kind == share {
 		m.expectNone("which are older than the group's first position in the topic", old)
 	} else {
 		m.expect(old)
 	}
-	missed := r.write(r.topic, 0, numbered("missed", 3)...)
+	missed := r.write(r.topic, 0, clustertest.Numbered("missed", 3)...)
 	r.must("subscribe", m.member.subscribe(r.topic, other))
 	m.expect(append(missed, r.write(other, 0, "last")...))
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/klamm/klamm/integration/internal/clustertest"
 	"github.com/klamm/klamm/internal/base/wait"
 )
 
@@ -67,7 +68,7 @@ func (a application) insist(partition int32) (values []string) {
 	attempt, last := 0, ""
 	a.Await("a record to be acknowledged", func() bool {
 		attempt++
-		values = numbered(fmt.Sprint("attempt", attempt), 3)
+		values = clustertest.Numbered(fmt.Sprint("attempt", attempt), 3)
 		err := a.try(partition, values)
 		if err != nil && err.Error() != last {
 			last = err.Error()
@@ -82,7 +83,7 @@ func (a application) insist(partition int32) (values []string) {
 // and that the partition has exactly what was acknowledged.
 func (r *trial) checkProducer(library producerLibrary, kind producerKind) {
 	a := r.newApplication(library, kind)
-	want := numbered("before", 3)
+	want := clustertest.Numbered("before", 3)
 	r.must("send before the change", a.try(0, want))
 	partition := r.apply()
 	switch r.change {
@@ -91,7 +92,7 @@ func (r *trial) checkProducer(library producerLibrary, kind producerKind) {
 	case recreated, emptied:
 		want = nil
 	}
-	for _, values := range [][]string{numbered("after", 5), {"last"}} {
+	for _, values := range [][]string{clustertest.Numbered("after", 5), {"last"}} {
 		r.must("send after the change", a.try(partition, values))
 		want = append(want, values...)
 	}
@@ -102,13 +103,13 @@ func (r *trial) checkProducer(library producerLibrary, kind producerKind) {
 // get errors, but it must go on, and only the change may delete a record that was acknowledged.
 func (r *trial) checkBusyProducer(library producerLibrary) {
 	a := r.newApplication(library, idempotent)
-	acknowledged := numbered("before", 3)
+	acknowledged := clustertest.Numbered("before", 3)
 	r.must("send before the change", a.try(0, acknowledged))
 	ctx, stop := context.WithCancel(r.T.Context())
 	var sending sync.WaitGroup
 	sending.Go(func() {
 		for round := 0; wait.Sleep(ctx, 10*time.Millisecond); round++ {
-			if values := numbered(fmt.Sprint("round", round), 4); a.producer.send(r.topic, 0, values) == nil {
+			if values := clustertest.Numbered(fmt.Sprint("round", round), 4); a.producer.send(r.topic, 0, values) == nil {
 				acknowledged = append(acknowledged, values...)
 			}
 		}
@@ -134,7 +135,7 @@ func (r *trial) checkBusyProducer(library producerLibrary) {
 // invisible, and a later one must commit.
 func (r *trial) checkOpenTransaction(library producerLibrary) {
 	a := r.newApplication(library, transactional)
-	want, after := numbered("before", 3), numbered("after", 3)
+	want, after := clustertest.Numbered("before", 3), clustertest.Numbered("after", 3)
 	r.must("send before the change", a.producer.send(r.topic, 0, want))
 	partition := r.apply()
 	if r.change == partitionsAdded || r.change == recreated || r.change == emptied {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 )
 
 // TestJavaConsumersSkipRecordsOfARecreatedTopic prints how many running consumers miss the first
@@ -23,12 +24,12 @@ func TestJavaConsumersSkipRecordsOfARecreatedTopic(t *testing.T) {
 			var skipped atomic.Int32
 			for round := range rounds {
 				clients := make(map[string]func(*trial))
-				for _, name := range numbered(fmt.Sprint(kind, "-", pause, "-", round), consumers) {
+				for _, name := range clustertest.Numbered(fmt.Sprint(kind, "-", pause, "-", round), consumers) {
 					clients[name] = func(r *trial) {
 						m, _ := r.start(java.member, kind)
 						r.apply()
 						time.Sleep(pause)
-						first := r.write(r.topic, 0, numbered("first", 3)...)
+						first := r.write(r.topic, 0, clustertest.Numbered("first", 3)...)
 						m.probe(r.topic)
 						if len(m.delivered(first)) < len(first) {
 							skipped.Add(1)

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -49,7 +50,7 @@ func TestLibrdkafkaHangsInRollingRestarts(t *testing.T) {
 
 // groupsAt returns names of groups that a broker coordinates, after electing the preferred leaders.
 func groupsAt(w *harness.World, broker int32, prefix string) (groups []string) {
-	admin, candidates := kadm.NewClient(w.NewClient()), numbered(prefix, 10*exposedProducers)
+	admin, candidates := kadm.NewClient(w.NewClient()), clustertest.Numbered(prefix, 10*exposedProducers)
 	for _, topic := range []string{"t", protocol.OffsetsTopic, protocol.TransactionStateTopic} {
 		if w.Partitions(topic) == nil {
 			continue // no producer has run yet

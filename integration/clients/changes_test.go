@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -153,19 +154,12 @@ func (r *trial) apply() (partition int32) {
 }
 
 func (r *trial) configure(kind kmsg.ConfigResourceType, configs map[string]string) {
-	resource := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kind, ResourceName: r.topic}
+	r.T.Helper()
+	var changes []string
 	for key, value := range configs {
-		resource.Configs = append(resource.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: key, Value: &value})
+		changes = append(changes, key+"="+value)
 	}
-	req := &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{resource}}
-	r.must("alter configs", kerr.ErrorForCode(harness.Ask[*kmsg.IncrementalAlterConfigsResponse](r.World, req).Resources[0].ErrorCode))
-}
-
-func numbered(prefix string, count int) (values []string) {
-	for i := range count {
-		values = append(values, fmt.Sprint(prefix, "-", i))
-	}
-	return values
+	clustertest.Configure(r.World, kind, r.topic, changes...)
 }
 
 // runTogether runs a trial of a change for each client, all at once.

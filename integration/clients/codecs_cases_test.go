@@ -14,6 +14,8 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/protocol/batch"
 )
 
@@ -37,13 +39,7 @@ type sample struct {
 
 // plainBatch returns an uncompressed batch with one record.
 func plainBatch(value []byte) batch.Batch {
-	b := batch.NewBuilder(batch.Options{})
-	b.Append(batch.Record{Value: value})
-	built, err := b.Build()
-	if err != nil {
-		panic(err)
-	}
-	return built
+	return requests.Batch(batch.Options{}, batch.Record{Value: value})
 }
 
 func (s sample) batch() batch.Batch {
@@ -65,9 +61,7 @@ func intactSamples(t *testing.T) []sample {
 	records := []byte(plainBatch([]byte(text))[batchHeader:])
 	compress := func(codec batch.Codec, src []byte) []byte {
 		out, err := batch.Compress(codec, 0, nil, src)
-		if err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, err)
 		return out
 	}
 	xerial := []byte("\x82SNAPPY\x00\x00\x00\x00\x01\x00\x00\x00\x01")

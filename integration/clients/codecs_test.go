@@ -10,12 +10,11 @@ import (
 	"fmt"
 	"math/big"
 	"math/rand/v2"
-	"os"
-	"os/exec"
 	"strings"
 	"testing"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/protocol/batch"
 )
 
@@ -44,13 +43,11 @@ func (s series) cases() []sample {
 }
 
 func recorded(t *testing.T) (all []series) {
-	text, err := os.ReadFile(verdictsFile)
-	if err != nil {
-		t.Fatal(err)
-	}
+	text := check.ReadFile(t, verdictsFile)
 	for line := range strings.Lines(string(text)) {
 		s, payload := series{readable: new(big.Int)}, ""
-		if _, err = fmt.Sscanf(line, "%s %d %q %x", &s.name, &s.codec, &payload, s.readable); err == nil {
+		_, err := fmt.Sscanf(line, "%s %d %q %x", &s.name, &s.codec, &payload, s.readable)
+		if err == nil {
 			s.payload, err = base64.StdEncoding.DecodeString(payload)
 		}
 		if err != nil {
@@ -107,7 +104,7 @@ func askJava(t *testing.T, cases []sample) []byte {
 		in = append(binary.BigEndian.AppendUint32(in, uint32(len(b))), b...)
 	}
 	var stderr bytes.Buffer
-	cmd := exec.Command(harness.KafkaTools(t), "java", "testdata/codecs/Verdicts.java")
+	cmd := check.Command(t, harness.KafkaTools(t), "java", "testdata/codecs/Verdicts.java")
 	cmd.Stdin, cmd.Stderr = bytes.NewReader(append(in, 0, 0, 0, 0)), &stderr
 	out, err := cmd.Output()
 	if err != nil || len(out) != len(cases) {
@@ -143,9 +140,7 @@ func TestRecordedVerdictsAreJavas(t *testing.T) {
 		fmt.Fprintf(&text, "%s %d %q %x\n", s.name, s.codec, base64.StdEncoding.EncodeToString(s.payload), readable)
 	}
 	if *rewrite {
-		if err := os.WriteFile(verdictsFile, text.Bytes(), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		check.WriteFile(t, verdictsFile, text.Bytes())
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 )
 
 // console is Kafka's console tools, and so its Java clients. Members commit by
@@ -17,7 +18,7 @@ type console struct{}
 
 func (console) create(t *testing.T, address, topic string, partitions int) {
 	t.Helper()
-	run(t, nil, harness.KafkaTools(t), "topics", "--bootstrap-server", address, "--create", "--topic", topic, "--partitions", strconv.Itoa(partitions))
+	check.Output(t, "", harness.KafkaTools(t), "topics", "--bootstrap-server", address, "--create", "--topic", topic, "--partitions", strconv.Itoa(partitions))
 }
 
 // null stands for a value that is none, in both directions.
@@ -33,7 +34,7 @@ func (console) produce(t *testing.T, address, topic, codec string, records []rec
 		}
 		in.WriteString("h:" + r.Header + "\t" + r.Key + "\t" + value + "\n")
 	}
-	run(t, strings.NewReader(in.String()), harness.KafkaTools(t), "console-producer", "--bootstrap-server", address, "--topic", topic, "--compression-codec", codec,
+	check.Output(t, in.String(), harness.KafkaTools(t), "console-producer", "--bootstrap-server", address, "--topic", topic, "--compression-codec", codec,
 		"--reader-property", "parse.key=true", "--reader-property", "parse.headers=true", "--reader-property", "null.marker="+null)
 }
 
@@ -50,15 +51,15 @@ func (console) read(t *testing.T, address string, topics []string, count int) []
 	for _, topic := range topics {
 		names = append(names, regexp.QuoteMeta(topic))
 	}
-	out := run(t, nil, harness.KafkaTools(t), append([]string{
-		"console-consumer", "--bootstrap-server", address, "--include", strings.Join(names, "|"), "--from-beginning",
+	out := check.Output(t, "", append([]string{
+		harness.KafkaTools(t), "console-consumer", "--bootstrap-server", address, "--include", strings.Join(names, "|"), "--from-beginning",
 		"--max-messages", strconv.Itoa(count), "--timeout-ms", strconv.FormatInt(patience.Milliseconds(), 10),
 	}, format...)...)
 	var records []record
 	for line := range strings.Lines(out) {
 		r, ok := fromConsole(strings.TrimSuffix(line, "\n"))
 		if !ok {
-			t.Fatalf("the console consumer printed %q", clip(line))
+			t.Fatalf("the console consumer printed %q", check.Clip(line))
 		}
 		records = append(records, r)
 	}

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 )
 
 // TestEachReadsWhatAllWrote: what each client writes, with each codec, each
@@ -49,7 +50,7 @@ func TestEachReadsWhatAllWrote(t *testing.T) {
 				case seen[r.Key]:
 					t.Errorf("%q came twice", r.Key)
 				case show(r.Value) != show(want.Value) || r.Header != want.Header:
-					t.Errorf("%q has the value %s and the header %q, want %s and %q", r.Key, clip(show(r.Value)), r.Header, clip(show(want.Value)), want.Header)
+					t.Errorf("%q has the value %s and the header %q, want %s and %q", r.Key, check.Clip(show(r.Value)), r.Header, check.Clip(show(want.Value)), want.Header)
 				}
 				seen[r.Key] = true
 			}

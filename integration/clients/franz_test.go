@@ -7,49 +7,27 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 )
 
 // franz is twmb/franz-go.
 type franz struct{}
 
-func franzClient(t *testing.T, address string, opts ...kgo.Opt) *kgo.Client {
-	t.Helper()
-	c, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(address)}, opts...)...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return c
-}
-
 func (franz) create(t *testing.T, address, topic string, partitions int) {
 	t.Helper()
-	c := franzClient(t, address)
+	c := clustertest.NewClient(t, address)
 	defer c.Close()
-	asked := kmsg.NewCreateTopicsRequestTopic()
-	asked.Topic, asked.NumPartitions, asked.ReplicationFactor = topic, int32(partitions), 1
-	request := kmsg.NewPtrCreateTopicsRequest()
-	request.TimeoutMillis = int32(patience.Milliseconds())
-	request.Topics = append(request.Topics, asked)
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
-	defer cancel()
-	response, err := request.RequestWith(ctx, c)
-	if err == nil {
-		err = kerr.ErrorForCode(response.Topics[0].ErrorCode)
-	}
-	if err != nil {
-		t.Fatalf("create topic %s: %v", topic, err)
-	}
+	_, err := kadm.NewClient(c).CreateTopic(t.Context(), int32(partitions), 1, nil, topic)
+	check.NoError(t, err)
 }
 
 func (franz) produce(t *testing.T, address, topic, codec string, records []record) {
 	t.Helper()
-	compression := map[string]kgo.CompressionCodec{
-		"none": kgo.NoCompression(), "gzip": kgo.GzipCompression(), "snappy": kgo.SnappyCompression(), "lz4": kgo.Lz4Compression(), "zstd": kgo.ZstdCompression(),
-	}[codec]
-	c := franzClient(t, address, kgo.DefaultProduceTopic(topic), kgo.ProducerBatchCompression(compression))
+	c := clustertest.NewClient(t, address, kgo.DefaultProduceTopic(topic), kgo.ProducerBatchCompression(clustertest.Codecs[codec]))
 	defer c.Close()
 	var sent []*kgo.Record
 	for _, r := range records {
@@ -68,7 +46,7 @@ func (franz) produce(t *testing.T, address, topic, codec string, records []recor
 
 func (franz) read(t *testing.T, address string, topics []string, count int) []record {
 	t.Helper()
-	c := franzClient(t, address, kgo.ConsumeTopics(topics...), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
+	c := clustertest.NewClient(t, address, kgo.ConsumeTopics(topics...), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	defer c.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
@@ -114,7 +92,7 @@ func (franz) join(t *testing.T, m membership) member {
 	if m.instance != "" {
 		opts = append(opts, kgo.InstanceID(m.instance))
 	}
-	c := franzClient(t, m.address, opts...)
+	c := clustertest.NewClient(t, m.address, opts...)
 	return goMember(t, func(ctx context.Context) error {
 		defer c.CloseAllowingRebalance()
 		for ctx.Err() == nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/grouptest"
 )
 
@@ -86,9 +87,7 @@ func (g *consumerGroup) produce() {
 			g.produced++
 		}
 	}
-	if err := g.Client.ProduceSync(g.Within(), records...).FirstErr(); err != nil {
-		g.T.Fatal(err)
-	}
+	check.NoError(g.T, g.Client.ProduceSync(g.Within(), records...).FirstErr())
 }
 
 // settle produces until the members have equal shares, and waits until they have read all.

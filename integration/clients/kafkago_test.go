@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/segmentio/kafka-go"
+
+	"github.com/klamm/klamm/integration/internal/check"
 )
 
 // kafkaGo is segmentio/kafka-go.
@@ -16,9 +18,7 @@ type kafkaGo struct{}
 func (kafkaGo) create(t *testing.T, address, topic string, partitions int) {
 	t.Helper()
 	c, err := kafka.Dial("tcp", address)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	defer c.Close()
 	if err := c.CreateTopics(kafka.TopicConfig{Topic: topic, NumPartitions: partitions, ReplicationFactor: 1}); err != nil {
 		t.Fatalf("create topic %s: %v", topic, err)
@@ -29,9 +29,7 @@ func (kafkaGo) produce(t *testing.T, address, topic, codec string, records []rec
 	t.Helper()
 	var compression kafka.Compression
 	if codec != "none" {
-		if err := compression.UnmarshalText([]byte(codec)); err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, compression.UnmarshalText([]byte(codec)))
 	}
 	// The default one is shared by the process and does not see at once a topic
 	// that is younger than what it knows.

@@ -3,11 +3,13 @@
 package clients
 
 import (
+	"fmt"
 	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 )
 
 // kcat is edenhill/kcat on the librdkafka of the system. It has no command that
@@ -24,12 +26,10 @@ func (kcat) program(t *testing.T) string {
 
 func (k kcat) create(t *testing.T, address, topic string, partitions int) {
 	t.Helper()
-	for until := deadline(t, "topic %s with %d partitions", topic, partitions); ; until.wait() {
-		out := run(t, nil, k.program(t), "-b", address, "-L", "-t", topic, "-X", "allow.auto.create.topics=true")
-		if strings.Contains(out, "topic \""+topic+"\" with "+strconv.Itoa(partitions)+" partitions") {
-			return
-		}
-	}
+	check.Eventually(t, patience, fmt.Sprintf("topic %s with %d partitions", topic, partitions), func() bool {
+		out := check.Output(t, "", k.program(t), "-b", address, "-L", "-t", topic, "-X", "allow.auto.create.topics=true")
+		return strings.Contains(out, fmt.Sprintf("topic %q with %d partitions", topic, partitions))
+	})
 }
 
 // produce: the header of the command line is the same for all records of a run.
@@ -43,7 +43,7 @@ func (k kcat) produce(t *testing.T, address, topic, codec string, records []reco
 		}
 		in.WriteString("\n")
 	}
-	run(t, strings.NewReader(in.String()), k.program(t), "-b", address, "-P", "-t", topic, "-K", "\t", "-Z", "-z", codec, "-H", "h="+records[0].Header,
+	check.Output(t, in.String(), k.program(t), "-b", address, "-P", "-t", topic, "-K", "\t", "-Z", "-z", codec, "-H", "h="+records[0].Header,
 		"-X", "acks=all", "-X", "topic.partitioner=murmur2_random")
 }
 
@@ -53,11 +53,11 @@ func (k kcat) read(t *testing.T, address string, topics []string, count int) []r
 	t.Helper()
 	var records []record
 	for _, topic := range topics {
-		out := run(t, nil, k.program(t), "-q", "-b", address, "-C", "-t", topic, "-o", "beginning", "-e", "-X", "fetch.wait.max.ms=10", "-f", kcatFormat)
+		out := check.Output(t, "", k.program(t), "-q", "-b", address, "-C", "-t", topic, "-o", "beginning", "-e", "-X", "fetch.wait.max.ms=10", "-f", kcatFormat)
 		for line := range strings.Lines(out) {
 			r, ok := fromKcat(strings.TrimSuffix(line, "\n"))
 			if !ok {
-				t.Fatalf("kcat printed %q", clip(line))
+				t.Fatalf("kcat printed %q", check.Clip(line))
 			}
 			records = append(records, r)
 		}

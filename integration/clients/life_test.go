@@ -3,7 +3,7 @@
 package clients
 
 import (
-	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -12,12 +12,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
-	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 )
 
 const (
@@ -42,7 +42,7 @@ func TestLife(t *testing.T) {
 			// The default waits for more members to come, which the test has
 			// them do anyway.
 			n := harness.Start(t, "group.initial.rebalance.delay.ms=0", "offsets.topic.num.partitions=4", fmt.Sprintf("num.partitions=%d", partitions))
-			l := &life{t: t, client: c.client, address: n.Address, topic: "life-of." + c.name, written: map[string]bool{}}
+			l := &life{t: t, node: n, client: c.client, address: n.Address, topic: "life-of." + c.name, written: map[string]bool{}}
 			for i, assignor := range c.assignors {
 				l.groups = append(l.groups, newFollowing(l, fmt.Sprintf("group-%d", i), assignor))
 			}
@@ -105,6 +105,7 @@ func TestLife(t *testing.T) {
 // life is one client's topic and its groups.
 type life struct {
 	t       *testing.T
+	node    *harness.Node
 	client  client
 	address string
 	topic   string
@@ -172,12 +173,9 @@ func (l *life) leave(name string) {
 func (l *life) settle(members int) {
 	l.t.Helper()
 	for _, f := range l.groups {
-		state := ""
-		for until := deadline(l.t, "%s has %d members that share all partitions; it is %s", f.name, members, &state); ; until.wait() {
-			var ok bool
-			if state, ok = f.settled(members); ok {
-				break
-			}
+		var state string
+		if !check.Poll(l.t, patience, 50*time.Millisecond, func() (ok bool) { state, ok = f.settled(members); return ok }) {
+			l.t.Fatalf("%s does not have %d members that share all partitions; it is %s", f.name, members, state)
 		}
 	}
 }
@@ -190,18 +188,18 @@ func (l *life) caughtUp(members ...string) {
 	ends := l.ends()
 	for _, f := range l.groups {
 		state := ""
-		for until := deadline(l.t, "%s has all: %s", f.name, &state); ; until.wait() {
+		if !check.Poll(l.t, patience, 50*time.Millisecond, func() bool {
 			committed := f.committed()
 			f.mu.Lock()
+			defer f.mu.Unlock()
 			state = fmt.Sprintf("%d of %d records seen; committed are %v of %v", len(f.seen), len(l.written), committed, ends)
 			done := len(f.seen) == len(l.written) && maps.Equal(committed, ends)
 			if done {
 				f.floor = committed
 			}
-			f.mu.Unlock()
-			if done {
-				break
-			}
+			return done
+		}) {
+			l.t.Fatalf("%s has not caught up: %s", f.name, state)
 		}
 		f.mu.Lock()
 		for _, name := range members {
@@ -250,31 +248,12 @@ func (l *life) resumed() {
 // ends are the ends of the topic's partitions.
 func (l *life) ends() map[int32]int64 {
 	l.t.Helper()
-	asked := kmsg.NewListOffsetsRequestTopic()
-	asked.Topic = l.topic
-	for p := range int32(partitions) {
-		partition := kmsg.NewListOffsetsRequestTopicPartition()
-		partition.Partition, partition.Timestamp = p, -1
-		asked.Partitions = append(asked.Partitions, partition)
-	}
-	request := kmsg.NewPtrListOffsetsRequest()
-	request.ReplicaID = -1
-	request.Topics = append(request.Topics, asked)
-	c := franzClient(l.t, l.address)
+	c := clustertest.NewClient(l.t, l.address)
 	defer c.Close()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
-	defer cancel()
-	response, err := request.RequestWith(ctx, c)
-	if err != nil {
-		l.t.Fatalf("the ends of %s: %v", l.topic, err)
-	}
+	listed, err := kadm.NewClient(c).ListEndOffsets(l.t.Context(), l.topic)
+	check.NoError(l.t, errors.Join(err, listed.Error()))
 	ends := make(map[int32]int64)
-	for _, p := range response.Topics[0].Partitions {
-		if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
-			l.t.Fatalf("the end of %s-%d: %v", l.topic, p.Partition, err)
-		}
-		ends[p.Partition] = p.Offset
-	}
+	listed.Each(func(o kadm.ListedOffset) { ends[o.Partition] = o.Offset })
 	return ends
 }
 
@@ -283,7 +262,7 @@ type following struct {
 	t              *testing.T
 	address, topic string
 	name, assignor string
-	asking         *kgo.Client
+	admin          *harness.World
 	members        map[string]member
 
 	mu    sync.Mutex
@@ -300,14 +279,12 @@ type position struct {
 }
 
 func newFollowing(l *life, name, assignor string) *following {
-	versions := kversion.Stable()
-	versions.SetMaxKeyVersion(int16(kmsg.OffsetFetch), 9) // later ones name topics by id
 	f := &following{
 		t: l.t, address: l.address, topic: l.topic, name: name, assignor: assignor,
-		asking:  franzClient(l.t, l.address, kgo.MaxVersions(versions)),
+		admin:   l.node.World(),
 		members: map[string]member{}, seen: map[string]position{}, by: map[string]int{}, first: map[int32]int64{}, floor: map[int32]int64{},
 	}
-	l.t.Cleanup(f.asking.Close)
+	f.admin.Patience = patience
 	return f
 }
 
@@ -337,9 +314,7 @@ func (f *following) took(member string, r record) {
 func (f *following) settled(members int) (string, bool) {
 	request := kmsg.NewPtrDescribeGroupsRequest()
 	request.Groups = append(request.Groups, f.name)
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
-	defer cancel()
-	response, err := request.RequestWith(ctx, f.asking)
+	response, err := request.RequestWith(f.admin.Within(), f.admin.Client)
 	if err != nil {
 		return err.Error(), false
 	}
@@ -368,61 +343,5 @@ func (f *following) settled(members int) (string, bool) {
 // coordinator to be there.
 func (f *following) committed() map[int32]int64 {
 	f.t.Helper()
-	group := kmsg.NewOffsetFetchRequestGroup()
-	group.Group = f.name
-	topic := kmsg.NewOffsetFetchRequestGroupTopic()
-	topic.Topic = f.topic
-	for p := range int32(partitions) {
-		topic.Partitions = append(topic.Partitions, p)
-	}
-	group.Topics = append(group.Topics, topic)
-	request := kmsg.NewPtrOffsetFetchRequest()
-	request.Groups = append(request.Groups, group)
-	var failed error
-	for until := deadline(f.t, "the offsets of %s: %v", f.name, &failed); ; until.wait() {
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
-		response, err := request.RequestWith(ctx, f.asking)
-		cancel()
-		if err == nil {
-			err = kerr.ErrorForCode(response.Groups[0].ErrorCode)
-		}
-		if failed = err; err != nil {
-			continue
-		}
-		offsets := make(map[int32]int64)
-		for _, p := range response.Groups[0].Topics[0].Partitions {
-			offsets[p.Partition] = p.Offset
-		}
-		return offsets
-	}
-}
-
-// until is a wait that has an end.
-type until struct {
-	t      *testing.T
-	end    time.Time
-	format string
-	args   []any
-}
-
-// deadline begins a wait for what is described; pointers among the arguments
-// are looked at when it ends in vain.
-func deadline(t *testing.T, format string, args ...any) *until {
-	return &until{t, time.Now().Add(patience), format, args}
-}
-
-func (u *until) wait() {
-	u.t.Helper()
-	if time.Now().After(u.end) {
-		for i, arg := range u.args {
-			switch p := arg.(type) {
-			case *string:
-				u.args[i] = *p
-			case *error:
-				u.args[i] = *p
-			}
-		}
-		u.t.Fatalf("after %s still not: "+u.format, append([]any{patience}, u.args...)...)
-	}
-	time.Sleep(50 * time.Millisecond)
+	return clustertest.CommittedOffsets(f.admin, f.name, f.topic, partitions)
 }

@@ -44,8 +44,7 @@ func startJavaHost(t *testing.T) *host {
 }
 
 func startLibrdkafkaHost(t *testing.T) *host {
-	name, args := python("confluent_members.py").words(t)
-	return startHost(t, "librdkafka", append([]string{name}, args...)...)
+	return startHost(t, "librdkafka", python("confluent_members.py").words(t)...)
 }
 
 func startHost(t *testing.T, library string, command ...string) *host {

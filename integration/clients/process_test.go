@@ -3,39 +3,12 @@
 package clients
 
 import (
-	"bytes"
-	"context"
-	"io"
-	"os/exec"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/klamm/klamm/integration/harness"
 )
-
-// run runs a program to its end and gives what it printed; a failure ends the
-// test.
-func run(t *testing.T, input io.Reader, name string, args ...string) string {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, name, args...)
-	var stdout, stderr bytes.Buffer
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = input, &stdout, &stderr
-	if err := cmd.Run(); err != nil {
-		t.Fatalf("%s: %v\n%s\n%s", clip(strings.Join(cmd.Args, " ")), err, clip(stdout.String()), clip(stderr.String()))
-	}
-	return stdout.String()
-}
-
-func clip(s string) string {
-	if len(s) > 4000 {
-		return s[:2000] + "\n…\n" + s[len(s)-2000:]
-	}
-	return s
-}
 
 // process is a member of a group that is a program.
 type process struct {

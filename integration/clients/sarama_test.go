@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/IBM/sarama"
+
+	"github.com/klamm/klamm/integration/internal/check"
 )
 
 // saramaClient is IBM/sarama.
@@ -24,9 +26,7 @@ func saramaConfig() *sarama.Config {
 func (saramaClient) create(t *testing.T, address, topic string, partitions int) {
 	t.Helper()
 	admin, err := sarama.NewClusterAdmin([]string{address}, saramaConfig())
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	defer admin.Close()
 	if err := admin.CreateTopic(topic, &sarama.TopicDetail{NumPartitions: int32(partitions), ReplicationFactor: 1}, false); err != nil {
 		t.Fatalf("create topic %s: %v", topic, err)
@@ -36,17 +36,13 @@ func (saramaClient) create(t *testing.T, address, topic string, partitions int) 
 func (saramaClient) produce(t *testing.T, address, topic, codec string, records []record) {
 	t.Helper()
 	config := saramaConfig()
-	if err := config.Producer.Compression.UnmarshalText([]byte(codec)); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, config.Producer.Compression.UnmarshalText([]byte(codec)))
 	config.Producer.RequiredAcks = sarama.WaitForAll
 	config.Producer.Idempotent = true
 	config.Net.MaxOpenRequests = 1 // which it demands of an idempotent producer
 	config.Producer.Return.Successes = true
 	producer, err := sarama.NewSyncProducer([]string{address}, config)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	defer producer.Close()
 	var messages []*sarama.ProducerMessage
 	for _, r := range records {
@@ -67,9 +63,7 @@ func (saramaClient) produce(t *testing.T, address, topic, codec string, records 
 func (saramaClient) read(t *testing.T, address string, topics []string, count int) []record {
 	t.Helper()
 	consumer, err := sarama.NewConsumer([]string{address}, saramaConfig())
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	defer consumer.Close()
 	came := make(chan *sarama.ConsumerMessage)
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
@@ -125,9 +119,7 @@ func (saramaClient) join(t *testing.T, m membership) member {
 		config.Consumer.Group.Rebalance.GroupStrategies = []sarama.BalanceStrategy{sarama.NewBalanceStrategyCooperativeSticky()}
 	}
 	group, err := sarama.NewConsumerGroup([]string{m.address}, m.group, config)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	return goMember(t, func(ctx context.Context) error {
 		for ctx.Err() == nil {
 			// It returns at each rebalance, and when the node is away.

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 )
 
 // script is a client of another language: a script in testdata and what runs
@@ -30,16 +31,15 @@ func python(file string) script     { return script{harness.Python, file} }
 func javascript(file string) script { return script{harness.JavaScript, file} }
 
 // words are a program and its arguments that run a command of the script.
-func (s script) words(t *testing.T, args ...string) (string, []string) {
+func (s script) words(t *testing.T, args ...string) []string {
 	t.Helper()
 	dir, words := s.language.Ready(t)
-	return "env", slices.Concat(words, []string{filepath.Join(dir, s.file)}, args)
+	return slices.Concat([]string{"env"}, words, []string{filepath.Join(dir, s.file)}, args)
 }
 
 func (s script) create(t *testing.T, address, topic string, partitions int) {
 	t.Helper()
-	name, args := s.words(t, "create", address, topic, strconv.Itoa(partitions))
-	run(t, nil, name, args...)
+	check.Output(t, "", s.words(t, "create", address, topic, strconv.Itoa(partitions))...)
 }
 
 func (s script) produce(t *testing.T, address, topic, codec string, records []record) {
@@ -47,22 +47,18 @@ func (s script) produce(t *testing.T, address, topic, codec string, records []re
 	var in strings.Builder
 	encoder := json.NewEncoder(&in)
 	for _, r := range records {
-		if err := encoder.Encode(r); err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, encoder.Encode(r))
 	}
-	name, args := s.words(t, "produce", address, topic, codec)
-	run(t, strings.NewReader(in.String()), name, args...)
+	check.Output(t, in.String(), s.words(t, "produce", address, topic, codec)...)
 }
 
 func (s script) read(t *testing.T, address string, topics []string, count int) []record {
 	t.Helper()
-	name, args := s.words(t, append([]string{"read", address, strconv.Itoa(count)}, topics...)...)
 	var records []record
-	for line := range strings.Lines(run(t, nil, name, args...)) {
+	for line := range strings.Lines(check.Output(t, "", s.words(t, append([]string{"read", address, strconv.Itoa(count)}, topics...)...)...)) {
 		r, ok := fromJSON(line)
 		if !ok {
-			t.Fatalf("%s printed %q", s.file, clip(line))
+			t.Fatalf("%s printed %q", s.file, check.Clip(line))
 		}
 		records = append(records, r)
 	}
@@ -77,8 +73,8 @@ func (s script) join(t *testing.T, m membership) member {
 			args = append(args, fmt.Sprintf("%s=%s", key, value))
 		}
 	}
-	name, args := s.words(t, args...)
-	return start(t, m, fromJSON, byInput, name, args...)
+	words := s.words(t, args...)
+	return start(t, m, fromJSON, byInput, words[0], words[1:]...)
 }
 
 func fromJSON(line string) (record, bool) {

@@ -113,8 +113,7 @@ type commands struct {
 func startCommands(t *testing.T, s script, bootstrap string) *commands {
 	t.Helper()
 	c := &commands{t: t, responses: make(chan string, 1)}
-	name, args := s.words(t, bootstrap)
-	c.process = harness.StartProcess(t, s.file, append([]string{name}, args...), func(line string) { c.responses <- line })
+	c.process = harness.StartProcess(t, s.file, s.words(t, bootstrap), func(line string) { c.responses <- line })
 	return c
 }
 

@@ -15,6 +15,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
+	"github.com/klamm/klamm/integration/internal/requests"
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -60,9 +64,7 @@ func TestB041DeposedLeader(t *testing.T) {
 	w.Produce("t", "before")
 	careless := w.only(old, kgo.RequiredAcks(kgo.LeaderAck()))
 	w.net.Isolate(old)
-	if err := careless.ProduceSync(w.Within(), &kgo.Record{Topic: "t", Value: []byte("of the old leader")}).FirstErr(); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, careless.ProduceSync(w.Within(), &kgo.Record{Topic: "t", Value: []byte("of the old leader")}).FirstErr())
 	shown := w.readAt(old, "t")
 	w.AwaitISR("t", rest[1], controller)
 	w.Produce("t", "of the new leader", "and more")
@@ -98,9 +100,7 @@ func TestB054DeposedController(t *testing.T) {
 	req.BrokerID, req.Topics = rest[0], append(req.Topics, topic)
 	asking := w.NewClient(kgo.SeedBrokers(w.Node(old).Controller))
 	resp, err := asking.SeedBrokers()[0].Request(w.Within(), req)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	if code := protocol.Error(resp.(*kmsg.AlterPartitionResponse).ErrorCode); code != protocol.ErrNotController {
 		t.Errorf("the deposed controller answers %v", code)
 	}
@@ -127,15 +127,13 @@ func TestB113IsolatedCoordinator(t *testing.T) {
 	client := w.only(alone)
 	w.net.Isolate(alone)
 	codes := make(map[protocol.Error]int)
-	for began := time.Now(); time.Since(began) < 2*session; pause(t.Context(), 20*time.Millisecond) {
+	for began := time.Now(); time.Since(began) < 2*session; wait.Sleep(t.Context(), 20*time.Millisecond) {
 		group := kmsg.NewOffsetFetchRequestGroup()
 		group.Group = at
 		req := kmsg.NewPtrOffsetFetchRequest()
 		req.RequireStable, req.Groups = true, append(req.Groups, group)
 		resp, err := client.Broker(int(alone)).Request(w.Within(), req)
-		if err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, err)
 		codes[protocol.Error(resp.(*kmsg.OffsetFetchResponse).Groups[0].ErrorCode)]++
 	}
 	t.Logf("OffsetFetch at the isolated coordinator: %v", codes)
@@ -157,9 +155,7 @@ func TestB113IsolatedCoordinator(t *testing.T) {
 		listed = make(map[string][]int32)
 		for id := range int32(3) {
 			resp, err := w.Client.Broker(int(id+1)).Request(w.Within(), kmsg.NewPtrListGroupsRequest())
-			if err != nil {
-				t.Fatal(err)
-			}
+			check.NoError(t, err)
 			for _, group := range resp.(*kmsg.ListGroupsResponse).Groups {
 				listed[group.Group] = append(listed[group.Group], id+1)
 			}
@@ -177,13 +173,7 @@ const offsets = "__consumer_offsets"
 // commit commits an offset of a group, at the coordinator that a broker names.
 func (w *cutCluster) commit(group, topic string, asked int32) (coordinator int32) {
 	w.T.Helper()
-	p := kmsg.NewOffsetCommitRequestTopicPartition()
-	p.Offset = 1
-	t := kmsg.NewOffsetCommitRequestTopic()
-	t.Topic, t.Partitions = topic, append(t.Partitions, p)
-	t.TopicID = harness.Ask[*kmsg.MetadataResponse](w.World, harness.MetadataRequest(topic)).Topics[0].TopicID
-	req := kmsg.NewPtrOffsetCommitRequest()
-	req.Group, req.Generation, req.Topics = group, -1, append(req.Topics, t)
+	req := requests.OffsetCommit(group, topic, clustertest.TopicID(w.World, topic), 0, 1)
 	find := kmsg.NewPtrFindCoordinatorRequest()
 	find.CoordinatorKeys = []string{group}
 	w.Await("a commit of "+group, func() bool {
@@ -203,10 +193,8 @@ func (w *cutCluster) commit(group, topic string, asked int32) (coordinator int32
 // elect has the preferred leader of a topic's partition lead.
 func (w *cutCluster) elect(topic string, want int32) {
 	w.T.Helper()
-	t := kmsg.NewElectLeadersRequestTopic()
-	t.Topic, t.Partitions = topic, []int32{0}
-	req := kmsg.NewPtrElectLeadersRequest()
-	req.TimeoutMillis, req.Topics = 10_000, append(req.Topics, t)
+	req := requests.ElectLeaders(requests.Preferred, topic, 0)
+	req.TimeoutMillis = 10_000
 	w.Await("the preferred leader", func() bool {
 		harness.Ask[*kmsg.ElectLeadersResponse](w.World, req)
 		return w.Leader(topic) == want
@@ -217,13 +205,7 @@ func (w *cutCluster) elect(topic string, want int32) {
 // returns gives all that came so far.
 func (w *cutCluster) readAt(id int32, topic string) (shown func() []byte) {
 	w.T.Helper()
-	p := kmsg.NewFetchRequestTopicPartition()
-	p.PartitionMaxBytes = 1 << 20
-	t := kmsg.NewFetchRequestTopic()
-	t.TopicID = harness.Ask[*kmsg.MetadataResponse](w.World, harness.MetadataRequest(topic)).Topics[0].TopicID
-	t.Partitions = append(t.Partitions, p)
-	req := kmsg.NewPtrFetchRequest()
-	req.MaxBytes, req.Topics = 1<<20, append(req.Topics, t)
+	req := requests.Fetch(topic, clustertest.TopicID(w.World, topic), requests.From(0, 0))
 	ctx, cancel := context.WithCancel(context.Background())
 	var mu sync.Mutex
 	var all []byte
@@ -238,7 +220,7 @@ func (w *cutCluster) readAt(id int32, topic string) (shown func() []byte) {
 					mu.Unlock()
 				}
 			}
-			pause(ctx, 10*time.Millisecond)
+			wait.Sleep(ctx, 10*time.Millisecond)
 		}
 	})
 	w.T.Cleanup(func() {

@@ -18,6 +18,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
+	"github.com/klamm/klamm/integration/internal/requests"
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -61,18 +65,11 @@ func (w *cutCluster) whole(before []int, most int) {
 	w.AwaitISR(loaded, 1, 2, 3)
 	w.T.Logf("all in sync again after %v", time.Since(began).Round(time.Millisecond))
 	w.load.stop()
-	got := w.Consume(loaded, len(w.load.acked))
-	slices.Sort(w.load.acked)
-	if !slices.Equal(got, w.load.acked) {
-		w.T.Errorf("%s has not what was acknowledged, each once: %d records for %d", loaded, len(got), len(w.load.acked))
-	}
-	if n := w.Count(loaded); n != int64(len(got)) {
-		w.T.Errorf("%s has %d records, %d were acknowledged, each once", loaded, n, len(got))
-	}
+	w.load.records.MustHaveEachOnce()
 	for _, topic := range w.load.topics {
 		w.AwaitISR(topic, 1, 2, 3)
 	}
-	w.T.Logf("%d records and %d topics acknowledged", len(got), len(w.load.topics))
+	w.T.Logf("%d topics acknowledged", len(w.load.topics))
 	w.SameMetadata(w.Nodes...)
 	w.mostElections(before, most)
 	w.SameLogs(append([]string{loaded}, w.load.topics...)...)
@@ -88,9 +85,7 @@ func (w *cutCluster) elections() (epochs []int) {
 		last := 0
 		for _, m := range elected.FindAllStringSubmatch(n.Log(), -1) {
 			epoch, err := strconv.Atoi(m[1])
-			if err != nil {
-				w.T.Fatal(err)
-			}
+			check.NoError(w.T, err)
 			if slices.Contains(epochs, epoch) {
 				w.T.Errorf("controller epoch %d had two controllers, node %d was one", epoch, i+1)
 			}
@@ -118,11 +113,8 @@ func (w *cutCluster) mostElections(before []int, most int) {
 // place creates a topic with one partition, whose first replica leads.
 func (w *cutCluster) place(topic string, replicas ...int32) {
 	w.T.Helper()
-	a := kmsg.NewCreateTopicsRequestTopicReplicaAssignment()
-	a.Replicas = replicas
 	req := creation(topic)
-	req.Topics[0].NumPartitions, req.Topics[0].ReplicationFactor = -1, -1
-	req.Topics[0].ReplicaAssignment = append(req.Topics[0].ReplicaAssignment, a)
+	req.Topics[0] = requests.TopicOn(topic, [][]int32{replicas})
 	if code := codeOf(harness.Ask[*kmsg.CreateTopicsResponse](w.World, req)); code != protocol.None {
 		w.T.Fatalf("create %s: %v", topic, code)
 	}
@@ -130,11 +122,8 @@ func (w *cutCluster) place(topic string, replicas ...int32) {
 }
 
 func creation(topic string) *kmsg.CreateTopicsRequest {
-	req := kmsg.NewPtrCreateTopicsRequest()
+	req := requests.CreateTopics(requests.Topic(topic, 1, 3))
 	req.TimeoutMillis = 1_000
-	t := kmsg.NewCreateTopicsRequestTopic()
-	t.Topic, t.NumPartitions, t.ReplicationFactor = topic, 1, 3
-	req.Topics = append(req.Topics, t)
 	return req
 }
 
@@ -167,37 +156,18 @@ const (
 // load is a client that writes with acks=all, and one that creates topics; both
 // go on until they are told to stop, and give nothing up.
 type load struct {
-	stop func()
+	records *clustertest.Load
+	stop    func()
 
 	mu     sync.Mutex
-	acked  []string
 	topics []string
 }
 
 func (w *cutCluster) startLoad() *load {
 	w.T.Helper()
-	l := &load{}
+	l := &load{records: clustertest.StartLoad(w.World, loaded, clustertest.LoadConfig{Pause: 5 * time.Millisecond})}
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
-	writer := w.NewClient(kgo.DefaultProduceTopic(loaded))
-	running.Go(func() {
-		for i := 0; ctx.Err() == nil; i++ {
-			value := fmt.Sprintf("%06d", i)
-			writer.Produce(context.Background(), kgo.StringRecord(value), func(_ *kgo.Record, err error) {
-				if err != nil {
-					w.T.Errorf("record %s: %v", value, err)
-					return
-				}
-				l.mu.Lock()
-				defer l.mu.Unlock()
-				l.acked = append(l.acked, value)
-			})
-			pause(ctx, 5*time.Millisecond)
-		}
-		if err := writer.Flush(w.Within()); err != nil {
-			w.T.Errorf("the last records were not acknowledged: %v", err)
-		}
-	})
 	creator := w.NewClient()
 	running.Go(func() {
 		for i := 0; ctx.Err() == nil; i++ {
@@ -217,12 +187,12 @@ func (w *cutCluster) startLoad() *load {
 					w.T.Errorf("create %s: %v, %v", topic, err, code)
 					return
 				}
-				pause(ctx, 100*time.Millisecond)
+				wait.Sleep(ctx, 100*time.Millisecond)
 			}
 			l.mu.Lock()
 			l.topics = append(l.topics, topic)
 			l.mu.Unlock()
-			pause(ctx, 300*time.Millisecond)
+			wait.Sleep(ctx, 300*time.Millisecond)
 		}
 	})
 	l.stop = sync.OnceFunc(func() {
@@ -237,7 +207,7 @@ func (w *cutCluster) startLoad() *load {
 func (l *load) count() (records, topics int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return len(l.acked), len(l.topics)
+	return l.records.Count(), len(l.topics)
 }
 
 // goesOn waits until records and a topic are acknowledged that were not when it
@@ -251,11 +221,4 @@ func (w *cutCluster) goesOn() {
 		return r > records+100 && t > topics+1
 	})
 	w.T.Logf("the load goes on after %v", time.Since(began).Round(time.Millisecond))
-}
-
-func pause(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
 }

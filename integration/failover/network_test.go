@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -24,9 +25,9 @@ func TestMajorityLost(t *testing.T) {
 	w.net.Isolate(1)
 	w.net.Cut(2, 3)
 	// What had been replicated may still be acknowledged, until the cut.
-	pause(t.Context(), 500*time.Millisecond)
+	wait.Sleep(t.Context(), 500*time.Millisecond)
 	records, topics := w.load.count()
-	pause(t.Context(), 2*session)
+	wait.Sleep(t.Context(), 2*session)
 	if r, n := w.load.count(); r != records || n != topics {
 		t.Errorf("%d records and %d topics were acknowledged without a majority", r-records, n-topics)
 	}
@@ -96,7 +97,7 @@ func oneWay(t *testing.T, drop func(net *harness.Network, controller, other int3
 	}
 	w.AwaitISR(loaded, w.Others(controller)...)
 	w.goesOn()
-	pause(t.Context(), session)
+	wait.Sleep(t.Context(), session)
 	w.whole(before, 1)
 }
 
@@ -110,7 +111,7 @@ func TestLinkOfController(t *testing.T) {
 	w.net.Cut(controller, missing)
 	w.AwaitISR(loaded, w.Others(missing)...)
 	w.goesOn()
-	pause(t.Context(), session)
+	wait.Sleep(t.Context(), session)
 	w.whole(before, 0)
 }
 
@@ -183,7 +184,7 @@ func TestControllerPortRejected(t *testing.T) {
 	controller := w.Controller()
 	before := w.elections()
 	w.net.Reject(harness.ControllerPort, controller)
-	pause(t.Context(), 2*session)
+	wait.Sleep(t.Context(), 2*session)
 	w.mostElections(before, 0)
 	w.net.Heal()
 	w.goesOn()
@@ -199,7 +200,7 @@ func TestControllerHostRejected(t *testing.T) {
 	w.net.Reject(0, controller)
 	w.AwaitISR(loaded, w.Others(controller)...)
 	w.goesOn()
-	pause(t.Context(), 2*session)
+	wait.Sleep(t.Context(), 2*session)
 	w.whole(before, 1)
 }
 

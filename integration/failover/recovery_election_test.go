@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 )
 
 func TestIntactReplicasOutliveTheLastLeadersLoss(t *testing.T) {
@@ -24,7 +25,7 @@ func TestIntactReplicasOutliveTheLastLeadersLoss(t *testing.T) {
 		{"missing directory after a crash", false, kill, removePartition},
 		{"changed first batch", false, kill, func(_ *testing.T, n *harness.Node) { n.FlipBit(n.Segments(topic, 0)[0], 70) }},
 		{"changed last batch", false, kill, func(_ *testing.T, n *harness.Node) { n.FlipBit(n.Segments(topic, 0)[0], -2) }},
-		{"shortened segment", false, kill, func(t *testing.T, n *harness.Node) { must(t, os.Truncate(n.Segments(topic, 0)[0], 100)) }},
+		{"shortened segment", false, kill, func(t *testing.T, n *harness.Node) { check.NoError(t, os.Truncate(n.Segments(topic, 0)[0], 100)) }},
 	} {
 		t.Run(fault.name, func(t *testing.T) {
 			if !fault.inGate {
@@ -112,15 +113,15 @@ func TestOnlyReplicaRestoredFromAnOldCopyIsListedAsALoss(t *testing.T) {
 	c := startWithTopic(t, harness.Klamm, 1)
 	n, backup := c.Node(1), t.TempDir()
 	c.endInTurn((*harness.Node).Stop, 1)
-	must(t, os.CopyFS(backup, os.DirFS(n.Data())))
+	check.NoError(t, os.CopyFS(backup, os.DirFS(n.Data())))
 	n.Restart()
 	c.AwaitISR(topic, 1)
 	c.write(5)
 	c.expect(1, "cluster health", true)
 
 	c.endInTurn((*harness.Node).Stop, 1)
-	must(t, os.RemoveAll(n.Data()))
-	must(t, os.CopyFS(n.Data(), os.DirFS(backup)))
+	check.NoError(t, os.RemoveAll(n.Data()))
+	check.NoError(t, os.CopyFS(n.Data(), os.DirFS(backup)))
 	n.Restart()
 	contains(t, "the loss", c.awaitLoss(1, 0).Reason, "old copy")
 	c.expect(1, "cluster health", false, "t-0 may have lost records from offset 10")

@@ -15,6 +15,7 @@ import (
 
 	"github.com/klamm/klamm/admin"
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 )
 
 const topic = "t"
@@ -119,11 +120,6 @@ func (c *cluster) explain() string {
 	return harness.MustRun(c.T, "metadata", "explain", "--bootstrap-controller", c.Controllers[0].Controller, topic+"/0")
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
+func removePartition(t *testing.T, n *harness.Node) {
+	check.NoError(t, os.RemoveAll(n.Data(topic+"-0")))
 }
-
-func removePartition(t *testing.T, n *harness.Node) { must(t, os.RemoveAll(n.Data(topic+"-0"))) }

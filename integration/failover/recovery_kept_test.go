@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 )
 
 // leaveOnlyCopyOnLeader returns a cluster in which broker 1 is down with the only copy of
@@ -67,7 +68,7 @@ func TestRecoverElectsAndTheReturningReplicaKeepsItsRecords(t *testing.T) {
 	contains(t, "the list of strays", harness.MustRun(t, "log", "strays", "--records", c.Node(1).Data()), "lost offsets 10 to 14", c.values[14])
 	harness.MustRun(t, "log", "strays", "--remove", c.Node(1).Data())
 	_, err := os.Stat(path)
-	must(t, err) // only an operator who names a copy removes it
+	check.NoError(t, err) // only an operator who names a copy removes it
 	c.expect(1, "cluster health", false, "t-0 has lost offsets 10 to 14")
 	c.expect(1, "partition acknowledge --all --yes", true, "acknowledged 2 loss")
 	if _, err := os.Stat(path); !os.IsNotExist(err) {

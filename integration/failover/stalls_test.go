@@ -13,7 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/grouptest"
+	"github.com/klamm/klamm/integration/internal/requests"
 )
 
 func newWorld(t *testing.T, c *harness.Cluster) *harness.World {
@@ -27,14 +29,10 @@ func TestHangingLogDirectoryDoesNotStopTheController(t *testing.T) {
 	id := w.Controller()
 	victim, other := w.Node(id), w.Others(id)[0]
 	fifo := victim.Data("hang-0", "partition.metadata")
-	if err := os.Mkdir(victim.Data("hang-0"), 0o755); err != nil {
-		t.Fatal(err)
-	}
-	if err := syscall.Mkfifo(fifo, 0o644); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, os.Mkdir(victim.Data("hang-0"), 0o755))
+	check.NoError(t, syscall.Mkfifo(fifo, 0o644))
 	defer victim.Kill()
-	for _, topic := range []kmsg.CreateTopicsRequestTopic{topicOn("hang", id), topicOn("after", other)} {
+	for _, topic := range []kmsg.CreateTopicsRequestTopic{requests.TopicOn("hang", [][]int32{{id}}), requests.TopicOn("after", [][]int32{{other}})} {
 		resp := harness.AskAt[*kmsg.CreateTopicsResponse](w, other,
 			&kmsg.CreateTopicsRequest{TimeoutMillis: 20_000, Topics: []kmsg.CreateTopicsRequestTopic{topic}})
 		if code := resp.Topics[0].ErrorCode; code != 0 {
@@ -42,13 +40,6 @@ func TestHangingLogDirectoryDoesNotStopTheController(t *testing.T) {
 		}
 	}
 	w.Logged(victim, "a write to a log directory hangs")
-}
-
-func topicOn(name string, broker int32) kmsg.CreateTopicsRequestTopic {
-	return kmsg.CreateTopicsRequestTopic{
-		Topic: name, NumPartitions: -1, ReplicationFactor: -1,
-		ReplicaAssignment: []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: []int32{broker}}},
-	}
 }
 
 // freeze stops the nodes for as long as the longest timeout of the tests.
@@ -103,9 +94,7 @@ func TestPausedLeaderKeepsItsISR(t *testing.T) {
 	w.Produce("t", "replicated")
 	follower.Signal(syscall.SIGSTOP)
 	client := w.NewClient(kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite(), kgo.SeedBrokers(leader.Address))
-	if err := client.ProduceSync(w.Within(), &kgo.Record{Topic: "t"}).FirstErr(); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, client.ProduceSync(w.Within(), &kgo.Record{Topic: "t"}).FirstErr())
 	freeze(leader)
 	leader.Signal(syscall.SIGCONT)
 	time.Sleep(2600 * time.Millisecond) // the leader checks every 2.5 s

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/grouptest"
 )
 
@@ -64,7 +65,7 @@ func (r report) waitsFirstFor() string {
 // runs of spaces collapsed, contains the texts.
 func (w *observed) explain(args []string, code int, texts ...string) string {
 	w.T.Helper()
-	cmd := exec.Command(harness.Binary(w.T), slices.Concat([]string{"group", "explain"}, args, w.flags)...)
+	cmd := check.Command(w.T, harness.Binary(w.T), slices.Concat([]string{"group", "explain"}, args, w.flags)...)
 	output, err := cmd.CombinedOutput()
 	if _, exited := errors.AsType[*exec.ExitError](err); err != nil && !exited || cmd.ProcessState.ExitCode() != code {
 		w.T.Fatalf("klamm group explain %q: %v, want exit code %d:\n%s", args, err, code, output)
@@ -79,9 +80,7 @@ func (w *observed) explain(args []string, code int, texts ...string) string {
 
 func (w *observed) report(group string) (r report) {
 	w.T.Helper()
-	if err := json.Unmarshal([]byte(w.explain([]string{group, "--json"}, 0)), &r); err != nil {
-		w.T.Fatal(err)
-	}
+	check.NoError(w.T, json.Unmarshal([]byte(w.explain([]string{group, "--json"}, 0)), &r))
 	return r
 }
 

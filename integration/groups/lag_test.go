@@ -13,7 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 	"github.com/klamm/klamm/integration/internal/grouptest"
+	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/integration/internal/txntest"
 	"github.com/klamm/klamm/protocol"
 )
@@ -62,15 +64,13 @@ func (w *observed) checkPlainLag(topic string) {
 	w.awaitLag("at3", topic, 0, 0)
 	w.awaitNoLag("at4", topic, "unknown", 1) // beyond the end
 
-	deleted := harness.Ask[*kmsg.DeleteRecordsResponse](w.World, &kmsg.DeleteRecordsRequest{TimeoutMillis: 30_000, Topics: []kmsg.DeleteRecordsRequestTopic{{
-		Topic: topic, Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: 2}},
-	}}})
+	deleted := harness.Ask[*kmsg.DeleteRecordsResponse](w.World, requests.DeleteRecords(topic, 0, 2))
 	if code := protocol.Error(deleted.Topics[0].Partitions[0].ErrorCode); code != protocol.None {
 		w.T.Fatalf("delete records: %v", code)
 	}
 	w.awaitLag("at0", topic, 1, hour)
 
-	harness.Ask[*kmsg.DeleteTopicsResponse](w.World, &kmsg.DeleteTopicsRequest{TimeoutMillis: 30_000, Topics: []kmsg.DeleteTopicsRequestTopic{{Topic: &topic}}})
+	harness.Ask[*kmsg.DeleteTopicsResponse](w.World, requests.DeleteTopics(topic))
 	w.awaitNoLag("at0", topic, "unknown", 0)
 }
 
@@ -123,13 +123,7 @@ func TestLagNeedsOnlyClusterAction(t *testing.T) {
 
 func (w *observed) allow(user string, resource kmsg.ACLResourceType, name string, operation kmsg.ACLOperation) {
 	w.T.Helper()
-	resp := harness.Ask[*kmsg.CreateACLsResponse](w.World, &kmsg.CreateACLsRequest{Creations: []kmsg.CreateACLsRequestCreation{{
-		ResourceType: resource, ResourceName: name, ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral,
-		Principal: "User:" + user, Host: "*", Operation: operation, PermissionType: kmsg.ACLPermissionTypeAllow,
-	}}})
-	if code := protocol.Error(resp.Results[0].ErrorCode); code != protocol.None {
-		w.T.Fatalf("create an ACL: %v", code)
-	}
+	clustertest.Allow(w.World, requests.Allow(resource, name, "User:"+user, operation))
 }
 
 func TestLagLimitKeepsGroupsWithMembers(t *testing.T) {

@@ -14,7 +14,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/grouptest"
+	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 )
@@ -78,17 +80,11 @@ func (q *queue) put(count int) { q.putAged(count, 0) }
 
 func (q *queue) putAged(count int, age time.Duration) {
 	q.T.Helper()
-	builder := batch.NewBuilder(batch.Options{})
+	var records []batch.Record
 	for i := range count {
-		builder.Append(batch.Record{Key: []byte(strconv.Itoa(i)), Value: fmt.Appendf(nil, "value %d", i), Timestamp: time.Now().Add(-age).UnixMilli()})
+		records = append(records, batch.Record{Key: []byte(strconv.Itoa(i)), Value: fmt.Appendf(nil, "value %d", i), Timestamp: time.Now().Add(-age).UnixMilli()})
 	}
-	records, err := builder.Build()
-	if err != nil {
-		q.T.Fatal(err)
-	}
-	req := &kmsg.ProduceRequest{Acks: -1, TimeoutMillis: 60_000, Topics: []kmsg.ProduceRequestTopic{{
-		Topic: q.name, TopicID: q.topicID, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: records}},
-	}}}
+	req := requests.Produce(q.name, q.topicID, 0, requests.Batch(batch.Options{}, records...))
 	if code := harness.AskAt[*kmsg.ProduceResponse](q.World, q.Leader(q.name), req).Topics[0].Partitions[0].ErrorCode; code != 0 {
 		q.T.Fatalf("produce to %s: %v", q.name, protocol.Error(code))
 	}
@@ -100,9 +96,7 @@ func (q *queue) describe() (start, lag int64) {
 	resp, err := grouptest.Ask(q.World, q.name, &kmsg.DescribeShareGroupOffsetsRequest{Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{
 		GroupID: q.name, Topics: []kmsg.DescribeShareGroupOffsetsRequestGroupTopic{{Topic: q.name, Partitions: []int32{0}}},
 	}}}, func(r *kmsg.DescribeShareGroupOffsetsResponse) int16 { return r.Groups[0].ErrorCode })
-	if err != nil {
-		q.T.Fatal(err)
-	}
+	check.NoError(q.T, err)
 	p := resp.Groups[0].Topics[0].Partitions[0]
 	return p.StartOffset, p.Lag
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -114,14 +115,10 @@ func TestIsolationLevels(t *testing.T) {
 			q := newQueue(t, "share.isolation.level="+level)
 			producer := q.NewClient(kgo.TransactionalID(q.name), kgo.DefaultProduceTopic(q.name), kgo.TransactionTimeout(10*time.Minute))
 			begin := func() {
-				if err := errors.Join(producer.BeginTransaction(), producer.ProduceSync(q.Within(), kgo.StringRecord("v")).FirstErr()); err != nil {
-					t.Fatal(err)
-				}
+				check.NoError(t, errors.Join(producer.BeginTransaction(), producer.ProduceSync(q.Within(), kgo.StringRecord("v")).FirstErr()))
 			}
 			end := func(how kgo.TransactionEndTry) {
-				if err := producer.EndTransaction(q.Within(), how); err != nil {
-					t.Fatal(err)
-				}
+				check.NoError(t, producer.EndTransaction(q.Within(), how))
 			}
 			begin()
 			end(kgo.TryCommit)

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/grouptest"
 	"github.com/klamm/klamm/protocol"
 )
@@ -34,9 +35,7 @@ func TestConfirmedAcknowledgementsSurviveKilledLeaders(t *testing.T) {
 
 	leader := q.Leader(q.name)
 	resp, err := q.consumer("b").send(q.Others(leader)[0])
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	if p := resp.Topics[0].Partitions[0]; p.ErrorCode != int16(protocol.ErrNotLeaderForPartition) || p.CurrentLeader.LeaderID != leader || len(resp.NodeEndpoints) != 1 {
 		t.Errorf("a follower responds %+v, want a redirection to %d", resp, leader)
 	}
@@ -160,9 +159,7 @@ func TestNoRecordIsLostOrRepeatedWhileBrokersAreKilled(t *testing.T) {
 		for range 20_000 {
 			records, total = append(records, &kgo.Record{Topic: "jobs", Value: strconv.AppendInt(nil, int64(total), 10)}), total+1
 		}
-		if err := producer.ProduceSync(w.Within(), records...).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, producer.ProduceSync(w.Within(), records...).FirstErr())
 		w.Await("consumers to be busy", func() bool { return l.count() > total-19_000 })
 		victim := round%3 + 1
 		w.Node(victim).Kill()

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/grouptest"
 )
 
@@ -24,9 +25,7 @@ func TestLagOfShareGroup(t *testing.T) {
 	}
 	accept := func(offset int) {
 		records[offset].Ack(kgo.AckAccept)
-		if err := consumer.FlushAcks(w.Within()); err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, consumer.FlushAcks(w.Within()))
 	}
 	w.awaitLag("workers", "jobs", 3, 3*hour)
 	accept(0)

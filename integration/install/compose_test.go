@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 )
 
 func TestComposeFiles(t *testing.T) {
@@ -32,7 +33,7 @@ func TestComposeFiles(t *testing.T) {
 					}
 				}
 			}
-			must(t, json.Unmarshal([]byte(run(t, compose, "-f", checkout+"/deploy/compose/"+file, "config", "--format", "json")), &project))
+			check.NoError(t, json.Unmarshal([]byte(check.Output(t, "", compose, "-f", checkout+"/deploy/compose/"+file, "config", "--format", "json")), &project))
 			if len(project.Services) != nodes {
 				t.Fatalf("%d services", len(project.Services))
 			}
@@ -60,7 +61,7 @@ func TestComposeFiles(t *testing.T) {
 func publish(t *testing.T, address, target string) {
 	t.Helper()
 	listener, err := net.Listen("tcp", address)
-	must(t, err)
+	check.NoError(t, err)
 	var running sync.WaitGroup
 	forward := func(to, from net.Conn) {
 		_, _ = io.Copy(to, from)

@@ -16,6 +16,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 )
 
 // engine runs containers of the image on one network.
@@ -46,15 +47,15 @@ func newEngine(t *testing.T) *engine {
 	harness.Soak(t)
 	network := harness.NewNetwork(t)
 	manifest, err := tarball.LoadManifest(openImage)
-	must(t, err)
+	check.NoError(t, err)
 	image, err := tarball.Image(openImage, nil)
-	must(t, err)
+	check.NoError(t, err)
 	config, err := image.ConfigFile()
-	must(t, err)
+	check.NoError(t, err)
 	flattened := mutate.Extract(image)
 	defer flattened.Close()
 	files, err := io.ReadAll(flattened)
-	must(t, err)
+	check.NoError(t, err)
 	return &engine{t: t, network: network, config: config.Config, name: manifest[0].RepoTags[0], files: string(files)}
 }
 
@@ -65,11 +66,11 @@ func (e *engine) create(image string, names []string, env ...string) *container 
 		e.t.Fatalf("the image is %s, not %s", e.name, image)
 	}
 	c := &container{engine: e, names: names, root: filepath.Join(e.t.TempDir(), "root")}
-	must(e.t, os.MkdirAll(c.path("/proc"), 0o755))
-	pipe(e.t, e.files, "tar", "-C", c.root, "--numeric-owner", "-xpf", "-")
+	check.NoError(e.t, os.MkdirAll(c.path("/proc"), 0o755))
+	check.Output(e.t, e.files, "tar", "-C", c.root, "--numeric-owner", "-xpf", "-")
 	// Only volumes are writable, as with a read-only root file system.
-	must(e.t, os.Chmod(c.path("/tmp"), 0o555))
-	must(e.t, os.Chmod(c.path(e.config.WorkingDir), 0o555))
+	check.NoError(e.t, os.Chmod(c.path("/tmp"), 0o555))
+	check.NoError(e.t, os.Chmod(c.path(e.config.WorkingDir), 0o555))
 	var enter []string
 	c.address, enter = e.network.AddHost()
 	user, group, _ := strings.Cut(e.config.User, ":")

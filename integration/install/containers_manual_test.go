@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 )
 
 // The test is not parallel, because docs/quorum.md uses the same ports.
@@ -38,10 +39,7 @@ func TestCommandLineManualRunsInOrder(t *testing.T) {
 // commandsOf joins the sh blocks of a page, without the lines to skip.
 func commandsOf(t *testing.T, page string, skip ...string) string {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join("..", "..", page))
-	if err != nil {
-		t.Fatal(err)
-	}
+	text := check.ReadFile(t, filepath.Join("..", "..", page))
 	script := "\n"
 	for _, block := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllSubmatch(text, -1) {
 		script += string(block[1])
@@ -69,12 +67,8 @@ func runCommands(t *testing.T, script string, reads map[string]int) {
 	harness.PrivateLoopback(t)
 	harness.Need(t, "kcat", "apt-get install kcat")
 	dir := t.TempDir()
-	if err := os.Mkdir(filepath.Join(dir, "bin"), 0o755); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Symlink(harness.Binary(t), filepath.Join(dir, "bin", "klamm")); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, os.Mkdir(filepath.Join(dir, "bin"), 0o755))
+	check.NoError(t, os.Symlink(harness.Binary(t), filepath.Join(dir, "bin", "klamm")))
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "bash", "-ec", defineKafkaTools+"set -x\n"+script)

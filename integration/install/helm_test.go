@@ -8,7 +8,6 @@ import (
 	"io"
 	"net/http"
 	"os"
-	"os/exec"
 	"strconv"
 	"strings"
 	"testing"
@@ -16,6 +15,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 )
 
 const (
@@ -84,13 +84,13 @@ type release map[string]map[string]object
 
 func render(t *testing.T, values string) release {
 	t.Helper()
-	text := run(t, harness.Need(t, "helm", helmInstall), "template", "prod", chart, "--namespace", "streams", "--set", values)
+	text := check.Output(t, "", harness.Need(t, "helm", helmInstall), "template", "prod", chart, "--namespace", "streams", "--set", values)
 	r := make(release)
 	for documents := yaml.NewDecoder(strings.NewReader(text)); ; {
 		var o object
 		if err := documents.Decode(&o); errors.Is(err, io.EOF) {
 			return r
-		} else if must(t, err); r[o.Kind] == nil {
+		} else if check.NoError(t, err); r[o.Kind] == nil {
 			r[o.Kind] = make(map[string]object)
 		}
 		r[o.Kind][o.Metadata.Name] = o
@@ -123,7 +123,7 @@ func (r release) createPod(e *engine, set object, index int) pod {
 	for _, mount := range p.spec.VolumeMounts {
 		dir := p.path(mount.MountPath)
 		if mount.Name == "data" { // a new ext4 volume
-			must(e.t, errors.Join(os.Chown(dir, 0, spec.SecurityContext.FSGroup), os.Chmod(dir, 0o775|os.ModeSetgid), os.Mkdir(dir+"/lost+found", 0o700)))
+			check.NoError(e.t, errors.Join(os.Chown(dir, 0, spec.SecurityContext.FSGroup), os.Chmod(dir, 0o775|os.ModeSetgid), os.Mkdir(dir+"/lost+found", 0o700)))
 		}
 		for _, volume := range spec.Volumes {
 			if volume.Name == mount.Name {
@@ -151,7 +151,7 @@ func (p pod) status(probe probe) int {
 	for _, port := range p.spec.Ports {
 		if port.Name == probe.HTTPGet.Port {
 			resp, err := http.Get(fmt.Sprint("http://", p.address, ":", port.ContainerPort, probe.HTTPGet.Path))
-			must(p.t, err)
+			check.NoError(p.t, err)
 			resp.Body.Close()
 			return resp.StatusCode
 		}
@@ -211,7 +211,7 @@ func TestHelmChart(t *testing.T) {
 func TestHelmChartRefusesInvalidValues(t *testing.T) {
 	harness.Soak(t)
 	helm := harness.Need(t, "helm", helmInstall)
-	run(t, helm, "lint", "--strict", chart)
+	check.Output(t, "", helm, "lint", "--strict", chart)
 	for values, want := range map[string]string{
 		"quorum=both":                     "quorum",
 		"qourum=split":                    "qourum",
@@ -219,7 +219,7 @@ func TestHelmChartRefusesInvalidValues(t *testing.T) {
 		"quorum=split,brokers.replicas=0": "needs brokers",
 		`config.node\.id=1`:               "node.id",
 	} {
-		if out, err := exec.Command(helm, "template", chart, "--set", values).CombinedOutput(); err == nil || !strings.Contains(string(out), want) {
+		if out, err := check.Command(t, helm, "template", chart, "--set", values).CombinedOutput(); err == nil || !strings.Contains(string(out), want) {
 			t.Errorf("%s: %v\n%.500s", values, err, out)
 		}
 	}

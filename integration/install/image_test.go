@@ -12,16 +12,17 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/validate"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/internal/security/certs/certstest"
 )
 
 func TestImageIsAValidOCILayout(t *testing.T) {
 	harness.Soak(t)
 	dir := t.TempDir()
-	run(t, "tar", "-C", dir, "-xf", artifact(".oci.tar"))
+	check.Output(t, "", "tar", "-C", dir, "-xf", artifact(".oci.tar"))
 	index, err := layout.ImageIndexFromPath(dir)
-	must(t, err)
-	must(t, validate.Index(index))
+	check.NoError(t, err)
+	check.NoError(t, validate.Index(index))
 }
 
 func TestImageRunsWithoutVariablesAndWithoutRoot(t *testing.T) {
@@ -37,7 +38,7 @@ func TestImageRunsWithoutVariablesAndWithoutRoot(t *testing.T) {
 		t.Errorf("consumed %q", got)
 	}
 	info, err := os.Stat(c.path("/var/lib/kafka/data/meta.properties"))
-	must(t, err)
+	check.NoError(t, err)
 	if owner := info.Sys().(*syscall.Stat_t).Uid; owner != 1000 {
 		t.Errorf("the node ran as user %d", owner)
 	}
@@ -65,8 +66,7 @@ func TestImageTakesTheVariablesOfApachesImage(t *testing.T) {
 	} {
 		path, content, value := "/etc/kafka/secrets/"+s.file, stores[s.key]+"\n", stores[s.key]
 		if strings.HasSuffix(s.key, ".location") {
-			store, err := os.ReadFile(stores[s.key])
-			must(t, err)
+			store := check.ReadFile(t, stores[s.key])
 			content, value = string(store), path
 		}
 		writeFile(t, c.path(path), content)

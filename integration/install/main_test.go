@@ -3,7 +3,6 @@
 package install
 
 import (
-	"bytes"
 	"cmp"
 	"fmt"
 	"os"
@@ -16,6 +15,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 )
 
 const (
@@ -56,36 +56,11 @@ func artifact(suffix string) string {
 	return filepath.Join(os.Getenv(distVariable), "klamm_linux_"+runtime.GOARCH+suffix)
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // writeFile also creates the directories.
 func writeFile(t *testing.T, path, text string) {
 	t.Helper()
-	must(t, os.MkdirAll(filepath.Dir(path), 0o755))
-	must(t, os.WriteFile(path, []byte(text), 0o644))
-}
-
-// pipe runs a command that must succeed, and returns its standard output.
-func pipe(t *testing.T, input string, words ...string) string {
-	t.Helper()
-	var stderr bytes.Buffer
-	cmd := exec.Command(words[0], words[1:]...)
-	cmd.Stdin, cmd.Stderr = strings.NewReader(input), &stderr
-	out, err := cmd.Output()
-	if err != nil {
-		t.Fatalf("%s: %v\n%s%s", strings.Join(words, " "), err, out, &stderr)
-	}
-	return string(out)
-}
-
-func run(t *testing.T, words ...string) string {
-	t.Helper()
-	return pipe(t, "", words...)
+	check.NoError(t, os.MkdirAll(filepath.Dir(path), 0o755))
+	check.WriteFile(t, path, text)
 }
 
 // cli runs an installed klamm. It holds the words that precede the arguments.
@@ -98,7 +73,7 @@ func (c cli) command(args ...string) []string { return slices.Concat(c.words, ar
 
 func (c cli) run(args ...string) string {
 	c.t.Helper()
-	return run(c.t, c.command(args...)...)
+	return check.Output(c.t, "", c.command(args...)...)
 }
 
 // start runs a node in the background.
@@ -132,5 +107,5 @@ func (c cli) produce(bootstrap, topic string, values ...string) {
 	for _, value := range values {
 		lines.WriteString(keyed(value))
 	}
-	pipe(c.t, lines.String(), c.command("topic", "produce", topic, "-K", "=", "-b", bootstrap)...)
+	check.Output(c.t, lines.String(), c.command("topic", "produce", topic, "-K", "=", "-b", bootstrap)...)
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/internal/base/wait"
 )
 
@@ -47,7 +48,7 @@ func operate(klamm cli) {
 		t.Helper()
 		var group struct{ Lag int }
 		text := do("group", "describe", "billing", "--json")
-		if must(t, json.Unmarshal([]byte(text), &group)); group.Lag != want {
+		if check.NoError(t, json.Unmarshal([]byte(text), &group)); group.Lag != want {
 			t.Fatalf("want a lag of %d:\n%s", want, text)
 		}
 	}
@@ -123,7 +124,7 @@ func (c cli) load(bootstrap, topic string) (stop func() []string) {
 func replicasByBroker(klamm cli, bootstrap string) map[int]int {
 	klamm.t.Helper()
 	var topic struct{ Partitions []struct{ Replicas []int } }
-	must(klamm.t, json.Unmarshal([]byte(klamm.run("topic", "describe", "orders", "--json", "-b", bootstrap)), &topic))
+	check.NoError(klamm.t, json.Unmarshal([]byte(klamm.run("topic", "describe", "orders", "--json", "-b", bootstrap)), &topic))
 	held := make(map[int]int)
 	for _, p := range topic.Partitions {
 		for _, id := range p.Replicas {

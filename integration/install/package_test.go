@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 )
 
 // outside returns a binary's command line in an empty directory, with only itself on the PATH.
@@ -23,7 +24,7 @@ func outside(t *testing.T, binary string) cli {
 func (c cli) expectVersion(pattern string) {
 	c.t.Helper()
 	var info struct{ Version string }
-	must(c.t, json.Unmarshal([]byte(c.run("version", "--json")), &info))
+	check.NoError(c.t, json.Unmarshal([]byte(c.run("version", "--json")), &info))
 	text := c.run("version")
 	if !regexp.MustCompile(pattern).MatchString(info.Version) || !strings.HasPrefix(text, "klamm "+info.Version+" (") || c.run("--version") != text {
 		c.t.Errorf("the version is %q, and in JSON %q; want %s", text, info.Version, pattern)
@@ -32,16 +33,16 @@ func (c cli) expectVersion(pattern string) {
 
 func TestArchive(t *testing.T) {
 	harness.Soak(t)
-	run(t, "env", "-C", os.Getenv(distVariable), "sha256sum", "--check", "SHA256SUMS")
+	check.Output(t, "", "env", "-C", os.Getenv(distVariable), "sha256sum", "--check", "SHA256SUMS")
 	dir := t.TempDir()
-	run(t, "tar", "-C", dir, "-xzf", artifact(".tar.gz"))
+	check.Output(t, "", "tar", "-C", dir, "-xzf", artifact(".tar.gz"))
 	outside(t, filepath.Join(dir, "klamm_linux_"+runtime.GOARCH, "klamm")).expectVersion(`^v?[0-9a-f.]{5}`)
 }
 
 func TestOperateFromTheDeb(t *testing.T) {
 	harness.Soak(t)
 	dir := t.TempDir()
-	run(t, harness.Need(t, "dpkg-deb", "apt-get install dpkg"), "--extract", artifact(".deb"), dir)
+	check.Output(t, "", harness.Need(t, "dpkg-deb", "apt-get install dpkg"), "--extract", artifact(".deb"), dir)
 	operate(outside(t, dir+"/usr/bin/klamm"))
 }
 
@@ -49,12 +50,12 @@ func TestOperateFromGoInstall(t *testing.T) {
 	harness.Soak(t)
 	const module = "github.com/klamm/klamm"
 	dir := t.TempDir()
-	run(t, "git", "clone", "--quiet", "--bare", "--no-tags", checkout, dir+"/klamm.git")
-	run(t, "git", "-C", dir+"/klamm.git", "tag", "v0.7.1")
-	run(t, "git", "config", "--file", dir+"/gitconfig", "url.file://"+dir+"/klamm.git.insteadOf", "https://"+module)
+	check.Output(t, "", "git", "clone", "--quiet", "--bare", "--no-tags", checkout, dir+"/klamm.git")
+	check.Output(t, "", "git", "-C", dir+"/klamm.git", "tag", "v0.7.1")
+	check.Output(t, "", "git", "config", "--file", dir+"/gitconfig", "url.file://"+dir+"/klamm.git.insteadOf", "https://"+module)
 	// The dependencies come from this machine's module cache. -trimpath lets the build cache apply.
-	downloads := strings.TrimSpace(run(t, "go", "env", "GOMODCACHE")) + "/cache/download"
-	run(t, "env", "-C", dir, "GIT_CONFIG_GLOBAL="+dir+"/gitconfig", "GOMODCACHE="+dir+"/modules", "GOBIN="+dir+"/bin", "GOPRIVATE="+module,
+	downloads := strings.TrimSpace(check.Output(t, "", "go", "env", "GOMODCACHE")) + "/cache/download"
+	check.Output(t, "", "env", "-C", dir, "GIT_CONFIG_GLOBAL="+dir+"/gitconfig", "GOMODCACHE="+dir+"/modules", "GOBIN="+dir+"/bin", "GOPRIVATE="+module,
 		"GOPROXY=file://"+downloads, "GOSUMDB=off", "GOFLAGS=-modcacherw -trimpath", "CGO_ENABLED=0", "go", "install", module+"/cmd/klamm@latest")
 	klamm := outside(t, dir+"/bin/klamm")
 	klamm.expectVersion(`^v0\.7\.1$`)
@@ -94,10 +95,6 @@ func TestDebInstallsAndKeepsItsData(t *testing.T) {
 	harness.Soak(t)
 	harness.PrivateLoopback(t)
 	harness.Need(t, "systemd-analyze", "apt-get install systemd")
-	out := run(t, "env", "WORK="+t.TempDir(), "DEB="+artifact(".deb"), "unshare", "--mount", "sh", "-exc", `mount -t tmpfs tmpfs "$WORK"`+installDeb)
-	for _, want := range []string{"config: root klamm 640", "data: klamm"} {
-		if !strings.Contains(out, want) {
-			t.Errorf("want %q in:\n%s", want, out)
-		}
-	}
+	out := check.Output(t, "", "env", "WORK="+t.TempDir(), "DEB="+artifact(".deb"), "unshare", "--mount", "sh", "-exc", `mount -t tmpfs tmpfs "$WORK"`+installDeb)
+	check.Contains(t, out, "config: root klamm 640", "data: klamm")
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/protocol/batch"
 )
 
@@ -23,7 +24,7 @@ func TestFirstWrite(t *testing.T) {
 	w.created(harness.AskAt[*kmsg.CreateTopicsResponse](w.World, 1, creation(3, 0, *partitions)))
 	w.awaitAll(*partitions, 1, 2, 3)
 	time.Sleep(time.Second) // the fetches of those are parked
-	record := batchOf(t)
+	record := requests.Batch(batch.Options{}, batch.Record{Value: []byte("v")})
 	var times []time.Duration
 	for i := range topics {
 		name := fmt.Sprint("first-", i)
@@ -33,14 +34,7 @@ func TestFirstWrite(t *testing.T) {
 			of = harness.AskAt[*kmsg.MetadataResponse](w.World, 1, harness.MetadataRequest(name)).Topics[0]
 			return of.ErrorCode == 0 && len(of.Partitions) == 1
 		})
-		req := kmsg.NewPtrProduceRequest()
-		req.Acks, req.TimeoutMillis = -1, 30_000
-		topic := kmsg.NewProduceRequestTopic()
-		topic.Topic, topic.TopicID = name, of.TopicID
-		partition := kmsg.NewProduceRequestTopicPartition()
-		partition.Records = record
-		topic.Partitions = append(topic.Partitions, partition)
-		req.Topics = append(req.Topics, topic)
+		req := requests.Produce(name, of.TopicID, 0, record)
 		began := time.Now()
 		w.Await("an acknowledgement", func() bool {
 			resp := harness.AskAt[*kmsg.ProduceResponse](w.World, of.Partitions[0].Leader, req)
@@ -51,16 +45,4 @@ func TestFirstWrite(t *testing.T) {
 	}
 	slices.Sort(times)
 	t.Logf("first acks=all write of a topic: median %v, 90 %% %v, max %v of %d", times[topics/2], times[topics*9/10], times[topics-1], topics)
-}
-
-// batchOf is a batch of one record.
-func batchOf(t *testing.T) []byte {
-	t.Helper()
-	b := batch.NewBuilder(batch.Options{})
-	b.Append(batch.Record{Value: []byte("v")})
-	built, err := b.Build()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return built
 }

@@ -18,10 +18,7 @@ import (
 func TestManyListingsDoNotExhaustMemory(t *testing.T) {
 	harness.Soak(t)
 	const groups, clients = 20_000, 800
-	n := harness.New(t, grouptest.Settings("offsets.topic.num.partitions=50")...)
-	n.Wrap(harness.Need(t, "prlimit", "apt-get install util-linux"), fmt.Sprint("--data=", cappedMemory))
-	n.Restart()
-	s := &smallNode{node: n, World: n.World()}
+	s := startCapped(t, grouptest.Settings("offsets.topic.num.partitions=50")...)
 	s.CreateOn("wide", []int32{1})
 	s.Commit("first", "wide", 0)
 	c := s.connect()
@@ -46,5 +43,5 @@ func TestManyListingsDoNotExhaustMemory(t *testing.T) {
 			t.Fatalf("another client got %d groups and error %d, want %d groups", len(listed.Groups), listed.ErrorCode, groups)
 		}
 	}
-	t.Logf("peak RSS %d MiB", n.Usage().Peak>>20)
+	t.Logf("peak RSS %d MiB", s.node.Usage().Peak>>20)
 }

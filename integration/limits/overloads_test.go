@@ -12,10 +12,11 @@ import (
 	"time"
 
 	"github.com/klauspost/compress/zstd"
-
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 )
@@ -74,7 +75,7 @@ var overloads = []struct {
 	{"many producer IDs", func(s *smallNode) {
 		s.CreateOn("producers", slices.Repeat([][]int32{{1}}, 100)...)
 		s.untilRefused(32_000, func(i int) bool {
-			records := s.batchOf(batch.Options{Producer: &batch.Producer{ID: 1e6 + int64(i)}}, 1)
+			records := batchOf(batch.Options{Producer: &batch.Producer{ID: 1e6 + int64(i)}}, 1)
 			return s.produceCode(produceOf("producers", 100, records)) != protocol.None
 		})
 	}},
@@ -89,13 +90,13 @@ var overloads = []struct {
 		for _, size := range []uint32{90 << 20, 60 << 20, 60 << 20, 60 << 20} {
 			_, _ = s.dial().Write(append(binary.BigEndian.AppendUint32(nil, size), make([]byte, 1100<<10)...))
 		}
-		if code := s.produceCode(produceOf("producers", 10, s.batchOf(batch.Options{}, 700<<10))); code != protocol.None {
+		if code := s.produceCode(produceOf("producers", 10, batchOf(batch.Options{}, 700<<10))); code != protocol.None {
 			s.T.Errorf("produce of 7 MB: %v", code)
 		}
 	}},
 	{"large requests", func(s *smallNode) {
-		s.mustClose(produceOf("second", 1, s.batchOf(batch.Options{}, 80<<20)))
-		req := produceOf("second", 1, s.batchOf(batch.Options{}, 60<<20))
+		s.mustClose(produceOf("second", 1, batchOf(batch.Options{}, 80<<20)))
+		req := produceOf("second", 1, batchOf(batch.Options{}, 60<<20))
 		concurrently(12, func() {
 			if resp, ok := s.exchange(req).(*kmsg.ProduceResponse); ok && resp.Topics[0].Partitions[0].ErrorCode == 0 {
 				s.T.Error("a batch of 60 MiB was accepted")
@@ -115,7 +116,7 @@ var overloads = []struct {
 			Topic: "snappy", NumPartitions: 1, ReplicationFactor: 1,
 			Configs: []kmsg.CreateTopicsRequestTopicConfig{{Name: "compression.type", Value: new("snappy")}},
 		}}})
-		if code := s.produceCode(produceOf("snappy", 1, s.batchOf(batch.Options{Codec: batch.CodecZstd}, 250<<20))); code != protocol.ErrMessageTooLarge {
+		if code := s.produceCode(produceOf("snappy", 1, batchOf(batch.Options{Codec: batch.CodecZstd}, 250<<20))); code != protocol.ErrMessageTooLarge {
 			s.T.Errorf("250 MiB in zstd: %v", code)
 		}
 	}},
@@ -171,16 +172,8 @@ func (s *smallNode) produceCode(req *kmsg.ProduceRequest) protocol.Error {
 	return protocol.Error(mustServe[*kmsg.ProduceResponse](s, req).Topics[0].Partitions[0].ErrorCode)
 }
 
-// batchOf builds a batch of one record with a value of zeros.
-func (s *smallNode) batchOf(options batch.Options, size int) batch.Batch {
-	s.T.Helper()
-	builder := batch.NewBuilder(options)
-	builder.Append(batch.Record{Timestamp: time.Now().UnixMilli(), Value: make([]byte, size)})
-	b, err := builder.Build()
-	if err != nil {
-		s.T.Fatal(err)
-	}
-	return b
+func batchOf(options batch.Options, size int) batch.Batch {
+	return requests.Batch(options, batch.Record{Timestamp: time.Now().UnixMilli(), Value: make([]byte, size)})
 }
 
 // headerBomb builds a zstd batch of 3,000 records, each with 1 MiB of empty headers.
@@ -188,9 +181,7 @@ func (s *smallNode) headerBomb() batch.Batch {
 	s.T.Helper()
 	const records, headerBytes = 3000, 1 << 20
 	encoder, err := zstd.NewWriter(nil)
-	if err != nil {
-		s.T.Fatal(err)
-	}
+	check.NoError(s.T, err)
 	defer encoder.Close()
 	headers := encoder.EncodeAll(make([]byte, headerBytes), nil)
 	now := time.Now().UnixMilli()

@@ -14,6 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -71,9 +73,7 @@ func creation(replicas int16, from, to int) *kmsg.CreateTopicsRequest {
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.TimeoutMillis = 120_000
 	for i := from; i < to; i += perTopic {
-		t := kmsg.NewCreateTopicsRequestTopic()
-		t.Topic, t.NumPartitions, t.ReplicationFactor = fmt.Sprintf("many-%06d", i), int32(min(perTopic, to-i)), replicas
-		req.Topics = append(req.Topics, t)
+		req.Topics = append(req.Topics, requests.Topic(fmt.Sprintf("many-%06d", i), int32(min(perTopic, to-i)), replicas))
 	}
 	return req
 }
@@ -169,9 +169,7 @@ func (w *measured) writes(n int) []time.Duration {
 	for i := range took {
 		began := time.Now()
 		r := &kgo.Record{Topic: "many-000000", Partition: int32(i % perTopic), Value: make([]byte, 1000)}
-		if err := client.ProduceSync(w.Within(), r).FirstErr(); err != nil {
-			w.T.Fatal(err)
-		}
+		check.NoError(w.T, client.ProduceSync(w.Within(), r).FirstErr())
 		took[i] = time.Since(began)
 	}
 	slices.Sort(took)

@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
 )
@@ -139,15 +140,11 @@ func (q *quorum) register(id int32) *fake {
 	listener.Name, listener.Host, listener.Port = "PLAINTEXT", "localhost", 1
 	req.Listeners = append(req.Listeners, listener)
 	c, err := q.conn(id, q.Controllers[0].Controller)
-	if err != nil {
-		q.T.Fatal(err)
-	}
+	check.NoError(q.T, err)
 	versions := kmsg.NewPtrApiVersionsRequest()
 	versions.ClientSoftwareName, versions.ClientSoftwareVersion = "limits", "1"
 	supported, err := c.Request(q.Within(), versions)
-	if err != nil {
-		q.T.Fatal(err)
-	}
+	check.NoError(q.T, err)
 	for _, s := range supported.(*kmsg.ApiVersionsResponse).SupportedFeatures {
 		f := kmsg.NewBrokerRegistrationRequestFeature()
 		f.Name, f.MinSupportedVersion, f.MaxSupportedVersion = s.Name, s.MinVersion, s.MaxVersion
@@ -198,19 +195,14 @@ func (f *fake) beat() {
 func (q *quorum) create(req *kmsg.CreateTopicsRequest) {
 	q.T.Helper()
 	resp, err := do(q, admin, req, func(r *kmsg.CreateTopicsResponse) int16 { return r.Topics[0].ErrorCode })
-	if err != nil {
-		q.T.Fatal(err)
-	}
+	check.NoError(q.T, err)
 	q.created(resp)
 }
 
 // size is what a node's metadata takes on disk.
 func (q *quorum) size(n *harness.Node) (log, checkpoint int64) {
 	q.T.Helper()
-	files, err := filepath.Glob(filepath.Join(n.Data(), protocol.MetadataTopic+"-0", "*"))
-	if err != nil {
-		q.T.Fatal(err)
-	}
+	files := check.Glob(q.T, filepath.Join(n.Data(), protocol.MetadataTopic+"-0", "*"))
 	for _, file := range files {
 		info, err := os.Stat(file)
 		if err != nil {

@@ -3,10 +3,8 @@
 package limits
 
 import (
-	"cmp"
-	"encoding/binary"
+	"errors"
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"slices"
@@ -18,11 +16,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/rawconn"
 )
 
 const (
 	smallNodeMemory = 512 << 20
 	widePartitions  = 5000
+	// stallTimeout is below the minute after which the node closes a stalled connection in any case.
+	stallTimeout = 50 * time.Second
 )
 
 // smallNode is a node with 1,024 descriptors and 512 MiB, and a well-behaved client.
@@ -48,9 +50,7 @@ func TestSmallNodeSurvivesOverload(t *testing.T) {
 		values = append(values, fmt.Sprint(p))
 		records = append(records, &kgo.Record{Topic: "wide", Partition: p, Value: []byte(values[p])})
 	}
-	if err := s.Client.ProduceSync(s.Within(), records...).FirstErr(); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, s.Client.ProduceSync(s.Within(), records...).FirstErr())
 	s.MustHave("wide", values)
 	s.serveSecondClient()
 
@@ -87,36 +87,27 @@ func (s *smallNode) serveSecondClient() {
 func (s *smallNode) dial() net.Conn {
 	s.T.Helper()
 	conn, err := net.Dial("tcp", s.node.Address)
-	if err != nil {
-		s.T.Fatal(err)
-	}
+	check.NoError(s.T, err)
 	s.T.Cleanup(func() { conn.Close() })
-	// Below the minute after which the node closes a stalled connection in any case.
-	_ = conn.SetDeadline(time.Now().Add(50 * time.Second))
+	_ = conn.SetDeadline(time.Now().Add(stallTimeout))
 	return conn
 }
 
 func frame(req kmsg.Request) []byte { return new(kmsg.RequestFormatter).AppendRequest(nil, req, 1) }
 
-// exchange sends a request of a non-flexible version on a new connection. It returns nil
-// if the node closes the connection.
+// exchange sends a request on a new connection. It returns nil if the node closes the connection.
 func (s *smallNode) exchange(req kmsg.Request) kmsg.Response {
-	conn := s.dial()
+	conn := &rawconn.Conn{Conn: s.dial(), Timeout: stallTimeout}
 	defer conn.Close()
-	_, _ = conn.Write(frame(req)) // a refusal shows in the read
-	var header struct{ Size, CorrelationID int32 }
-	if err := binary.Read(conn, binary.BigEndian, &header); err != nil {
-		if os.IsTimeout(err) {
-			s.T.Errorf("%s got neither a response nor a refusal", kmsg.NameForKey(req.Key()))
-		}
-		return nil
+	_ = conn.Send(req) // a refusal shows in the read
+	resp, err := conn.Receive()
+	if err == nil {
+		return resp
 	}
-	body, resp := make([]byte, header.Size-4), req.ResponseKind()
-	_, err := io.ReadFull(conn, body)
-	if err = cmp.Or(err, resp.ReadFrom(body)); err != nil {
-		s.T.Errorf("response to %s: %v", kmsg.NameForKey(req.Key()), err)
+	if errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, rawconn.ErrMalformed) {
+		s.T.Errorf("got neither a response nor a refusal: %v", err)
 	}
-	return resp
+	return nil
 }
 
 func (s *smallNode) mustClose(req kmsg.Request) {

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 )
@@ -36,7 +37,7 @@ type costs struct {
 func newCosts(n *harness.Node) *costs {
 	c := &costs{smallNode: smallNode{node: n, World: n.World()}}
 	c.Patience, c.Pause = 10*time.Minute, 50*time.Millisecond
-	c.record = c.batchOf(batch.Options{}, 100)
+	c.record = batchOf(batch.Options{}, 100)
 	return c
 }
 
@@ -94,9 +95,7 @@ func (c *costs) perRequest(req kmsg.Request, conns ...net.Conn) time.Duration {
 		if err == nil {
 			_, err = io.ReadFull(conn, response[:binary.BigEndian.Uint32(response)])
 		}
-		if err != nil {
-			c.T.Fatal(err)
-		}
+		check.NoError(c.T, err)
 	}
 	return (c.node.Usage().CPU - before) / costedRequests
 }

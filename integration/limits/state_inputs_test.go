@@ -63,7 +63,7 @@ var stateInputs = []struct {
 	{"producers", 200, 3000, 1, protocol.ErrThrottlingQuotaExceeded, "producer states", func(s *smallNode) stateStep {
 		s.CreateOn("wide", slices.Repeat([][]int32{{1}}, 100)...)
 		return func(c connection, i int) protocol.Error {
-			return c.produce(produceOf("wide", 100, s.batchOf(batch.Options{Producer: &batch.Producer{ID: 1e6 + int64(i)}}, 1)))
+			return c.produce(produceOf("wide", 100, batchOf(batch.Options{Producer: &batch.Producer{ID: 1e6 + int64(i)}}, 1)))
 		}
 	}},
 	{"patterns with Unicode classes", 40, 1000, 40, protocol.ErrInvalidRegularExpression, "", func(*smallNode) stateStep {

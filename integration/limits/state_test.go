@@ -5,10 +5,7 @@ package limits
 import (
 	"cmp"
 	"context"
-	"encoding/binary"
 	"fmt"
-	"io"
-	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -20,12 +17,20 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/grouptest"
+	"github.com/klamm/klamm/integration/internal/rawconn"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 )
 
-const cappedMemory = 1 << 30
+// startCapped starts a node with 1 GiB of memory, which the kernel enforces.
+func startCapped(t *testing.T, settings ...string) *smallNode {
+	t.Helper()
+	n := harness.New(t, settings...)
+	n.Wrap(harness.Need(t, "prlimit", "apt-get install util-linux"), fmt.Sprint("--data=", 1<<30))
+	n.Restart()
+	return &smallNode{node: n, World: n.World()}
+}
 
 // Each input runs on its own node with 1 GiB: the usual load, ten times that, and then enough to
 // pass the limit. A second client works all the time, and does not retry.
@@ -33,11 +38,8 @@ func TestStateStaysWithinItsLimits(t *testing.T) {
 	harness.Soak(t)
 	for _, in := range stateInputs {
 		t.Run(in.name, func(t *testing.T) {
-			n := harness.New(t, grouptest.Settings("offsets.topic.num.partitions=4", "transaction.state.log.num.partitions=4",
+			s := startCapped(t, grouptest.Settings("offsets.topic.num.partitions=4", "transaction.state.log.num.partitions=4",
 				"share.coordinator.state.topic.num.partitions=4")...)
-			n.Wrap(harness.Need(t, "prlimit", "apt-get install util-linux"), fmt.Sprint("--data=", cappedMemory))
-			n.Restart()
-			s := &smallNode{node: n, World: n.World()}
 			step, stop := in.prepare(s), s.startSecondClient()
 			defer stop()
 
@@ -54,47 +56,40 @@ func TestStateStaysWithinItsLimits(t *testing.T) {
 					}
 				})
 				done.Store(to)
-				return n.Usage().RSS >> 20
+				return s.node.Usage().RSS >> 20
 			}
-			idle := n.Usage().RSS >> 20
+			idle := s.node.Usage().RSS >> 20
 			usual, tenfold := grow(in.usual), grow(10*in.usual)
 			// The slack is for the phase of the garbage collector.
 			if tenfold-idle > 10*max(usual-idle, 0)+64 {
 				t.Errorf("RSS is %d MiB when idle, %d MiB at the usual load and %d MiB at ten times that", idle, usual, tenfold)
 			}
 			grow(in.flood)
-			health, _, _ := harness.Run(t, "cluster", "health", "-b", n.Address)
+			health, _, _ := harness.Run(t, "cluster", "health", "-b", s.node.Address)
 			if (refused.Load() > 0) != (in.refusal != protocol.None) || strings.Contains(health, "at its limit for "+in.reported) != (in.reported != "") {
 				t.Errorf("%d steps were refused, and health says:\n%s", refused.Load(), health)
 			}
-			t.Logf("RSS idle %d, usual %d, tenfold %d, peak %d MiB; %d of %d refused", idle, usual, tenfold, n.Usage().Peak>>20, refused.Load(), in.flood)
+			t.Logf("RSS idle %d, usual %d, tenfold %d, peak %d MiB; %d of %d refused", idle, usual, tenfold, s.node.Usage().Peak>>20, refused.Load(), in.flood)
 		})
 	}
 }
 
 // connection sends requests of any version, one at a time. Any goroutine may use it.
 type connection struct {
-	net.Conn
+	*rawconn.Conn
 	t *testing.T
 }
 
-func (s *smallNode) connect() connection { return connection{s.dial(), s.T} }
+func (s *smallNode) connect() connection {
+	return connection{&rawconn.Conn{Conn: s.dial(), Timeout: time.Minute}, s.T}
+}
 
 // ask returns false if the node has not responded.
 func ask[R kmsg.Response](c connection, req kmsg.Request) (R, bool) {
-	_ = c.SetDeadline(time.Now().Add(time.Minute))
-	var header struct{ Size, CorrelationID int32 }
-	resp := req.ResponseKind()
-	_, err := c.Write(frame(req))
-	if err = cmp.Or(err, binary.Read(c, binary.BigEndian, &header)); err == nil {
-		body := make([]byte, header.Size-4)
-		if _, err = io.ReadFull(c, body); req.IsFlexible() {
-			body = body[1:] // the header's tags
-		}
-		err = cmp.Or(err, resp.ReadFrom(body))
-	}
-	if err != nil {
-		c.t.Errorf("%s: %v", kmsg.NameForKey(req.Key()), err)
+	sent := c.Send(req)
+	resp, err := c.Receive()
+	if err = cmp.Or(sent, err); err != nil {
+		c.t.Error(err)
 	}
 	return resp.(R), err == nil
 }
@@ -172,7 +167,7 @@ func (s *smallNode) startSecondClient() (stop func()) {
 	s.CreateOn("second", []int32{1})
 	s.CreateOn("transactional", []int32{1})
 	s.Commit("offsets", "second", 0)
-	c, fetch, records := s.connect(), s.joinShare("queue", "second", 1), s.batchOf(batch.Options{}, 10)
+	c, fetch, records := s.connect(), s.joinShare("queue", "second", 1), batchOf(batch.Options{}, 10)
 	harness.Ask[*kmsg.FindCoordinatorResponse](s.World, &kmsg.FindCoordinatorRequest{CoordinatorType: 1, CoordinatorKeys: []string{"second"}})
 	// These reach all partitions of the coordinators' topics, which must have been loaded.
 	for _, key := range strings.Split("abcd", "") {

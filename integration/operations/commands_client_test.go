@@ -8,6 +8,7 @@ import (
 
 	"github.com/klamm/klamm/admin"
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 )
 
 // The console keeps one client for as long as it runs.
@@ -19,9 +20,7 @@ func TestClientOutlastsTheBrokerThatRespondedFirst(t *testing.T) {
 	first, second := w.Node(2).Address, w.Node(1).Address
 	connect := func(servers ...string) *admin.Client {
 		c, err := admin.New(admin.Config{Servers: servers, Timeout: time.Minute})
-		if err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, err)
 		t.Cleanup(c.Close)
 		if _, err := c.Brokers(w.Within()); err != nil {
 			t.Fatal(err)

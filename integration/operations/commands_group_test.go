@@ -10,10 +10,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/klamm/klamm/admin"
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/grouptest"
-	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 func TestGroupCommitsWhatWasPrintedAndCanBeReset(t *testing.T) {
@@ -48,17 +50,13 @@ func TestInterruptedConsumerCommitsAndLeaves(t *testing.T) {
 	s.typing(numbers(0, 4)).expect(0, "topic produce t")
 	consumer := s.command("topic consume t -g g")
 	out, err := consumer.StdoutPipe()
-	if err := errors.Join(err, consumer.Start()); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, errors.Join(err, consumer.Start()))
 	if _, err := io.ReadFull(out, make([]byte, len(numbers(0, 4)))); err != nil {
 		t.Fatal(err)
 	}
 	s.expect(1, "group reset-offsets g --to start -t t --yes", "stop the group's members first")
 	s.expect(1, "group delete g --yes", "stop the group's members first")
-	if err := errors.Join(consumer.Process.Signal(os.Interrupt), consumer.Wait()); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, errors.Join(consumer.Process.Signal(os.Interrupt), consumer.Wait()))
 	s.expect(0, "group describe g", "state Empty", "t 0 5 5 0 -\n")
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 )
 
 func TestHealthReportsADiskThatFillsUp(t *testing.T) {
@@ -137,14 +138,10 @@ func TestHealthNamesTheCauseOfAnOfflineReplica(t *testing.T) {
 	t.Parallel()
 	n := harness.Start(t)
 	s := newShell(n.World())
-	if err := os.WriteFile(n.Data("t-0"), nil, 0o644); err != nil {
-		t.Fatal(err)
-	}
+	check.WriteFile(t, n.Data("t-0"), "")
 	s.expect(0, "topic create t")
 	s.await(1, "cluster health", "problem: the replica of t-0 on broker 1 is offline", n.Data("t-0"))
-	if err := os.Remove(n.Data("t-0")); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, os.Remove(n.Data("t-0")))
 	s.await(0, "cluster health", "healthy true")
 }
 

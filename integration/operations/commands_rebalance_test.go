@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 )
@@ -64,9 +65,7 @@ func (s shell) load(topic string) (stop func() int) {
 	var stderr strings.Builder
 	producer.Stdin, producer.Stderr = nil, &stderr
 	in, err := producer.StdinPipe()
-	if err := errors.Join(err, producer.Start()); err != nil {
-		s.T.Fatal(err)
-	}
+	check.NoError(s.T, errors.Join(err, producer.Start()))
 	ctx, cancel := context.WithCancel(s.T.Context())
 	sent := make(chan int, 1)
 	go func() {
@@ -131,9 +130,7 @@ func TestKilledDecommissionIsResumed(t *testing.T) {
 	s.typing(strings.Repeat(strings.Repeat("x", 50_000)+"\n", 400)).expect(0, "topic produce t -p 0")
 
 	slow := s.command("broker decommission 1 --throttle 1kB --yes")
-	if err := slow.Start(); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, slow.Start())
 	s.await(0, "reassign status", "\nt 0 ", "broker 3 has a follower throttle of 1000 bytes/s")
 	if err := slow.Process.Kill(); err != nil || slow.Wait() == nil {
 		t.Fatal("the throttled decommission was not killed: ", err)

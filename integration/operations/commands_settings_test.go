@@ -9,6 +9,7 @@ import (
 
 	"github.com/klamm/klamm/admin"
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 )
 
 func TestConfigs(t *testing.T) {
@@ -118,9 +119,7 @@ func TestFrozenBootstrapAddressIsTriedOnce(t *testing.T) {
 	harness.Soak(t)
 	s := startNode(t)
 	frozen, err := net.Listen("tcp", "localhost:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	var accepted []net.Conn
 	var accepting sync.WaitGroup
 	accepting.Go(func() {

@@ -11,9 +11,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/grouptest"
 )
 
@@ -85,12 +85,11 @@ func (s shell) expect(code int, line string, parts ...string) string {
 // await repeats a command until it is as expected. Brokers learn of a change after the controller.
 func (s shell) await(code int, line string, parts ...string) string {
 	s.T.Helper()
-	for deadline := time.Now().Add(s.Patience); time.Now().Before(deadline); time.Sleep(10 * s.Pause) {
-		if r := s.run(line); r.code == code && r.has(parts...) {
-			return r.stdout
-		}
+	var r result
+	if !check.Poll(s.T, s.Patience, 10*s.Pause, func() bool { r = s.run(line); return r.code == code && r.has(parts...) }) {
+		return s.expect(code, line, parts...)
 	}
-	return s.expect(code, line, parts...)
+	return r.stdout
 }
 
 // prints runs a command that must succeed with exactly this output.

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/txntest"
 )
 
@@ -82,9 +83,7 @@ func TestConsumePositions(t *testing.T) {
 	s := startNode(t)
 	s.expect(0, "topic create t")
 	old := &kgo.Record{Topic: "t", Value: []byte("0"), Timestamp: time.Now().Add(-2 * time.Hour)}
-	if err := s.Client.ProduceSync(s.Within(), old).FirstErr(); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, s.Client.ProduceSync(s.Within(), old).FirstErr())
 	s.typing(numbers(1, 9)).expect(0, "topic produce t")
 	for options, want := range map[string]string{
 		"-e": numbers(0, 9), "-n 3": numbers(0, 2), "-e -f 7": numbers(7, 9), "-f -4 -n 2": numbers(6, 7), "-e -f -99 -n 1": "0\n",

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 )
 
 // chromium loads a page, and returns its DOM. The browser can resolve only localhost.
@@ -41,9 +42,7 @@ func (s *site) chromium(path string, flags ...string) string {
 // profile is not a TempDir, whose removal fails the test if a helper process of the browser is still writing.
 func (s *site) profile() string {
 	dir, err := os.MkdirTemp("", "klamm-chromium")
-	if err != nil {
-		s.T.Fatal(err)
-	}
+	check.NoError(s.T, err)
 	s.T.Cleanup(func() { _ = os.RemoveAll(dir) })
 	return dir
 }
@@ -61,9 +60,7 @@ func TestPagesInChromium(t *testing.T) {
 		&kgo.Record{Topic: "orders", Key: []byte{0xff, 0xfe, 0}, Value: []byte("\x1b[2J \u202eright to left")},
 		&kgo.Record{Topic: "orders", Key: []byte{}, Value: bytes.Repeat([]byte("long"), 100_000)},
 	).FirstErr()
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	w.NewClient(kgo.ConsumerGroup(markup), kgo.ClientID(markup), kgo.ConsumeTopics("orders")).PollFetches(w.Within())
 	harness.MustRun(t, "config", "set", "-b", n.Address, "groups/"+markup, "consumer.session.timeout.ms=50000")
 	s := startConsole(w)
@@ -106,10 +103,6 @@ func TestPagesInChromium(t *testing.T) {
 		if regexp.MustCompile(`<script|<img id`).MatchString(regexp.MustCompile(`="[^"]*"`).ReplaceAllString(dom, "")) {
 			t.Errorf("%s has a client's markup: %s", page.path, dom)
 		}
-		for _, text := range page.texts {
-			if !strings.Contains(textOf(dom), text) {
-				t.Errorf("%s lacks %q: %.3000s", page.path, text, textOf(dom))
-			}
-		}
+		check.Contains(t, textOf(dom), page.texts...)
 	}
 }

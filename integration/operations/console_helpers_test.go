@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 )
 
 // site is a running console.
@@ -42,18 +43,12 @@ func startConsole(w *harness.World, flags ...string) *site {
 func (s *site) get(path string) (status int, page string) {
 	s.T.Helper()
 	req, err := http.NewRequestWithContext(s.Within(), http.MethodGet, s.url+path, nil)
-	if err != nil {
-		s.T.Fatal(err)
-	}
+	check.NoError(s.T, err)
 	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		s.T.Fatal(err)
-	}
+	check.NoError(s.T, err)
 	defer resp.Body.Close()
 	body, err := io.ReadAll(resp.Body)
-	if err != nil {
-		s.T.Fatal(err)
-	}
+	check.NoError(s.T, err)
 	return resp.StatusCode, string(body)
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 )
 
 func TestTimelineExplainsAFailure(t *testing.T) {
@@ -120,9 +121,7 @@ func TestConsoleActsAsItsUser(t *testing.T) {
 func TestListenAddressIsChecked(t *testing.T) {
 	t.Parallel()
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	defer taken.Close()
 	for listen, want := range map[string]string{
 		"0.0.0.0:0": "--allow-remote", ":0": "--allow-remote", "8080": "expected HOST:PORT", "": "expected HOST:PORT",

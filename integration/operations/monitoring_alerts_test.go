@@ -5,7 +5,6 @@ package operations
 import (
 	"maps"
 	"os"
-	"os/exec"
 	"strings"
 	"syscall"
 	"testing"
@@ -14,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/txntest"
 	"github.com/klamm/klamm/internal/security/certs/certstest"
 	"github.com/klamm/klamm/protocol/batch"
@@ -60,7 +60,7 @@ const seriesFile = "testdata/monitoring/series.yaml"
 func TestAlertsFireOnSimulatedSeries(t *testing.T) {
 	t.Parallel()
 	promtool := harness.Need(t, "promtool", "apt-get install --no-install-recommends prometheus")
-	if out, err := exec.Command(promtool, "test", "rules", seriesFile).CombinedOutput(); err != nil {
+	if out, err := check.Command(t, promtool, "test", "rules", seriesFile).CombinedOutput(); err != nil {
 		t.Errorf("promtool: %v\n%s", err, out)
 	}
 }
@@ -76,7 +76,7 @@ func TestEveryAlertFires(t *testing.T) {
 	w.SetTopicConfigs("strict", "min.insync.replicas=2")
 	p := w.startPrometheus()
 
-	w.must(w.Client.ProduceSync(w.Within(), &kgo.Record{Topic: "strict", Timestamp: time.Now().Add(-time.Hour)}).FirstErr())
+	check.NoError(w.T, w.Client.ProduceSync(w.Within(), &kgo.Record{Topic: "strict", Timestamp: time.Now().Add(-time.Hour)}).FirstErr())
 	w.Commit("reports", "strict", 0)
 	breakSick()
 	p.awaitAlert("KlammGroupLagging", "Group reports is 1h")
@@ -102,8 +102,7 @@ func TestEveryAlertFires(t *testing.T) {
 	w.Controllers[0].Kill()
 	p.awaitAlert("KlammNoActiveController", "Cluster klamm")
 	p.awaitAlert("KlammNodeNotReady", "klamm probe "+w.listeners[w.Node(2)])
-	series, err := os.ReadFile(seriesFile)
-	w.must(err)
+	series := check.ReadFile(w.T, seriesFile)
 	maps.DeleteFunc(p.unfired, func(alert string, _ bool) bool { return strings.Contains(string(series), "alertname: "+alert+"\n") })
 	if len(p.unfired) > 0 {
 		t.Errorf("neither this test nor %s causes the alerts %v", seriesFile, p.unfired)
@@ -118,7 +117,7 @@ func (w *monitored) produceInParallel(topic string) {
 		w.NewClient(kgo.DisableIdempotentWrite()).Produce(w.Within(), &kgo.Record{Topic: topic}, func(_ *kgo.Record, err error) { results <- err })
 	}
 	for range producers {
-		w.must(<-results)
+		check.NoError(w.T, <-results)
 	}
 }
 
@@ -140,11 +139,11 @@ func (w *monitored) sickNode() (n *harness.Node, fail func()) {
 		producer.Send("hanging", 0, "a")
 		segment := n.Segments("hanging", 0)[0]
 		withoutMarker, err := os.Stat(segment)
-		w.must(err)
+		check.NoError(w.T, err)
 		producer.Commit()
 		producer.AwaitState("CompleteCommit")
 		n.Kill()
-		w.must(os.Truncate(segment, withoutMarker.Size()))
+		check.NoError(w.T, os.Truncate(segment, withoutMarker.Size()))
 		w.addExpiringListener(n)
 		second := n.Data() + "2"
 		n.Configure("log.dirs=" + n.Data() + "," + second)
@@ -152,7 +151,7 @@ func (w *monitored) sickNode() (n *harness.Node, fail func()) {
 		n.Restart()
 		own.CreateOn("lost", []int32{1}) // in the empty directory
 		own.Produce("lost", "a")
-		w.must(os.Rename(second, second+".gone"))
+		check.NoError(w.T, os.Rename(second, second+".gone"))
 		n.FlipBit(n.Segments("damaged", 0)[0], batch.HeaderSize+8)
 	}
 }

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 )
 
 // These tests log measurements, and assert nothing about time. Run them with -v on a quiet machine.
@@ -35,14 +37,14 @@ func TestMeasureScrapeOfManyPartitions(t *testing.T) {
 	w.Patience = 5 * time.Minute
 	w.awaitMetric(n, "kafka_server_replicamanager_leadercount", is(topics*perTopic))
 	url := "http://" + w.listeners[n] + "/metrics"
-	_, text := get(url)
+	_, text := clustertest.Get(url)
 	if sizes := strings.Count(text, "\nkafka_log_log_size{"); sizes != topics*perTopic {
 		t.Fatalf("the scrape has the sizes of %d partitions", sizes)
 	}
 	t.Logf("%d series in %d bytes", strings.Count(text, "\n")-strings.Count(text, "\n#")-1, len(text))
 	for _, encoding := range []string{"gzip", "identity"} {
 		req, err := http.NewRequest(http.MethodGet, url, nil)
-		w.must(err)
+		check.NoError(w.T, err)
 		req.Header.Set("Accept-Encoding", encoding)
 		var times []time.Duration
 		var size int64
@@ -50,10 +52,10 @@ func TestMeasureScrapeOfManyPartitions(t *testing.T) {
 		for range scrapes {
 			begin := time.Now()
 			resp, err := http.DefaultClient.Do(req)
-			w.must(err)
+			check.NoError(w.T, err)
 			size, err = io.Copy(io.Discard, resp.Body)
-			w.must(err)
-			w.must(resp.Body.Close())
+			check.NoError(w.T, err)
+			check.NoError(w.T, resp.Body.Close())
 			times = append(times, time.Since(begin))
 		}
 		slices.Sort(times)
@@ -68,7 +70,7 @@ func TestMeasureIdleNode(t *testing.T) {
 	plain := harness.Start(t)
 	w, scraped := singleMonitored(t)
 	for range scrapes {
-		if status, body := get("http://" + w.listeners[scraped] + "/metrics"); status != http.StatusOK {
+		if status, body := clustertest.Get("http://" + w.listeners[scraped] + "/metrics"); status != http.StatusOK {
 			t.Fatalf("%d %s", status, body)
 		}
 		time.Sleep(scrapeInterval)

@@ -3,7 +3,6 @@
 package operations
 
 import (
-	"io"
 	"net/http"
 	"strings"
 	"testing"
@@ -12,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 )
 
 // monitored is a cluster whose nodes keep their metrics ports across restarts.
@@ -47,20 +47,6 @@ func splitMonitored(t *testing.T, settings ...string) *monitored {
 	return newMonitored(t, c)
 }
 
-// get returns the status and the body of a response, or 0 and the error.
-func get(url string) (status int, body string) {
-	resp, err := http.Get(url)
-	if err != nil {
-		return 0, err.Error()
-	}
-	defer resp.Body.Close()
-	text, err := io.ReadAll(resp.Body)
-	if err != nil {
-		return 0, err.Error()
-	}
-	return resp.StatusCode, string(text)
-}
-
 // awaitReady waits until the nodes are ready.
 func (w *monitored) awaitReady(nodes ...*harness.Node) {
 	w.T.Helper()
@@ -74,7 +60,7 @@ func (w *monitored) awaitUnready(n *harness.Node, reason string) {
 	w.T.Helper()
 	var last string
 	w.Await("not ready: "+reason, func() bool {
-		status, body := get("http://" + w.listeners[n] + "/readyz")
+		status, body := clustertest.Get("http://" + w.listeners[n] + "/readyz")
 		if body != last {
 			last = body
 			w.T.Logf("%s: %d %s", w.listeners[n], status, strings.TrimSpace(body))

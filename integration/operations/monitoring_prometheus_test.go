@@ -8,14 +8,14 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
-	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 )
 
 const (
@@ -30,22 +30,14 @@ type prometheus struct {
 	unfired map[string]bool // alerts that the test has not seen
 }
 
-func (w *monitored) must(err error) {
-	w.T.Helper()
-	if err != nil {
-		w.T.Fatal(err)
-	}
-}
-
 // startPrometheus loads the rules without their "for" clauses, so that they fire at once.
 func (w *monitored) startPrometheus() *prometheus {
 	w.T.Helper()
 	const install = "apt-get install --no-install-recommends prometheus"
-	if out, err := exec.Command(harness.Need(w.T, "promtool", install), "check", "rules", rulesFile).CombinedOutput(); err != nil {
+	if out, err := check.Command(w.T, harness.Need(w.T, "promtool", install), "check", "rules", rulesFile).CombinedOutput(); err != nil {
 		w.T.Fatalf("promtool: %v\n%s", err, out)
 	}
-	rules, err := os.ReadFile(rulesFile)
-	w.must(err)
+	rules := check.ReadFile(w.T, rulesFile)
 	p := &prometheus{w: w, address: "localhost:" + harness.FreePort(w.T), unfired: make(map[string]bool)}
 	for _, match := range regexp.MustCompile(`alert: (\w+)`).FindAllSubmatch(rules, -1) {
 		p.unfired[string(match[1])] = true
@@ -56,14 +48,14 @@ global: {scrape_interval: 250ms, evaluation_interval: 250ms}
 rule_files: [alerts.yaml]
 scrape_configs: [{job_name: klamm, static_configs: [{targets: ["%s"]}]}]
 `, strings.Join(slices.Collect(maps.Values(w.listeners)), `", "`))
-	w.must(os.WriteFile(filepath.Join(dir, "alerts.yaml"), regexp.MustCompile(`(?m)^ +for: .*\n`).ReplaceAll(rules, nil), 0o644))
-	w.must(os.WriteFile(filepath.Join(dir, "prometheus.yaml"), []byte(config), 0o644))
+	check.WriteFile(w.T, filepath.Join(dir, "alerts.yaml"), regexp.MustCompile(`(?m)^ +for: .*\n`).ReplaceAll(rules, nil))
+	check.WriteFile(w.T, filepath.Join(dir, "prometheus.yaml"), config)
 	harness.StartProcess(w.T, "Prometheus", []string{
 		harness.Need(w.T, "prometheus", install), "--config.file", filepath.Join(dir, "prometheus.yaml"), "--storage.tsdb.path", filepath.Join(dir, "data"),
 		"--web.listen-address", p.address, "--scrape.discovery-reload-interval", "100ms",
 	}, func(string) {})
 	w.Await("Prometheus", func() bool {
-		status, _ := get("http://" + p.address + "/-/ready")
+		status, _ := clustertest.Get("http://" + p.address + "/-/ready")
 		return status == http.StatusOK
 	})
 	return p
@@ -72,11 +64,11 @@ scrape_configs: [{job_name: klamm, static_configs: [{targets: ["%s"]}]}]
 // call decodes the data of an API response.
 func (p *prometheus) call(path string, data any) {
 	p.w.T.Helper()
-	status, body := get("http://" + p.address + "/api/v1/" + path)
+	status, body := clustertest.Get("http://" + p.address + "/api/v1/" + path)
 	if status != http.StatusOK {
 		p.w.T.Fatalf("%s: %d %s", path, status, body)
 	}
-	p.w.must(json.Unmarshal([]byte(body), &struct{ Data any }{data}))
+	check.NoError(p.w.T, json.Unmarshal([]byte(body), &struct{ Data any }{data}))
 }
 
 // hasData reports whether a query returns a number.
@@ -111,15 +103,14 @@ func (p *prometheus) awaitAlert(name, want string) {
 // dashboardQueries returns the queries of all panels and variables, as Grafana would send them.
 func (w *monitored) dashboardQueries() (queries []string) {
 	w.T.Helper()
-	text, err := os.ReadFile(dashboardFile)
-	w.must(err)
+	text := check.ReadFile(w.T, dashboardFile)
 	var dashboard struct {
 		Templating struct {
 			List []struct{ Type, Query string }
 		}
 		Panels []struct{ Targets []struct{ Expr string } }
 	}
-	w.must(json.Unmarshal(text, &dashboard))
+	check.NoError(w.T, json.Unmarshal(text, &dashboard))
 	variables := strings.NewReplacer("$job", "klamm", "$instance", ".+", "$topic", ".+", "$__rate_interval", "1m")
 	labelValues := regexp.MustCompile(`^label_values\((.*), (\w+)\)$`)
 	for _, v := range dashboard.Templating.List {

@@ -11,6 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 	"github.com/klamm/klamm/integration/internal/grouptest"
 	"github.com/klamm/klamm/integration/internal/txntest"
 	"github.com/klamm/klamm/protocol"
@@ -59,23 +61,14 @@ func checkNonDefaultGroupValues(t *testing.T, kind harness.Kind) {
 	run("standby", checkStandbyReplicas)
 }
 
-func configureGroup(w *harness.World, group, key, value string) protocol.Error {
-	return protocol.Error(harness.Ask[*kmsg.IncrementalAlterConfigsResponse](w, &kmsg.IncrementalAlterConfigsRequest{
-		Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
-			ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: group,
-			Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: key, Value: &value}},
-		}},
-	}).Resources[0].ErrorCode)
-}
-
 func checkMembers(w *harness.World, groupType grouptest.Type, name string) {
 	interval, session := fmt.Sprint(groupType, ".heartbeat.interval.ms"), fmt.Sprint(groupType, ".session.timeout.ms")
 	a, b := grouptest.Join(w, groupType, name, "a", name), grouptest.Join(w, groupType, name, "b", name)
-	expect(w, "the broker's heartbeat interval", a.Interval, 200*time.Millisecond)
-	expect(w, "a third member", protocol.CodeOf(grouptest.New(w, groupType, name, "c", name).TryHeartbeat()), protocol.ErrGroupMaxSizeReached)
+	check.Equal(w.T, "the broker's heartbeat interval", a.Interval, 200*time.Millisecond)
+	check.Equal(w.T, "a third member", protocol.CodeOf(grouptest.New(w, groupType, name, "c", name).TryHeartbeat()), protocol.ErrGroupMaxSizeReached)
 
-	expect(w, "an interval above the broker's maximum", configureGroup(w, name, interval, "901"), protocol.ErrInvalidConfig)
-	expect(w, "a session below the broker's minimum", configureGroup(w, name, session, "999"), protocol.ErrInvalidConfig)
+	check.Equal(w.T, "an interval above the broker's maximum", configureGroup(w, name, interval, "901"), protocol.ErrInvalidConfig)
+	check.Equal(w.T, "a session below the broker's minimum", configureGroup(w, name, session, "999"), protocol.ErrInvalidConfig)
 	grouptest.Configure(w, name, interval, "300")
 	w.Await("the group's heartbeat interval", func() bool { a.Heartbeat(); return a.Interval == 300*time.Millisecond })
 
@@ -108,16 +101,16 @@ func checkAssignmentInterval(w *harness.World, groupType grouptest.Type, name st
 func checkAssignors(w *harness.World, name string) {
 	m := grouptest.New(w, grouptest.Consumer, name, "a", name)
 	m.Assignor = "uniform"
-	expect(w, "an assignor that is not listed", protocol.CodeOf(m.TryHeartbeat()), protocol.ErrUnsupportedAssignor)
+	check.Equal(w.T, "an assignor that is not listed", protocol.CodeOf(m.TryHeartbeat()), protocol.ErrUnsupportedAssignor)
 	m.Assignor = ""
 	grouptest.Settle(1, m)
 	described := harness.Ask[*kmsg.ConsumerGroupDescribeResponse](w, &kmsg.ConsumerGroupDescribeRequest{Groups: []string{name}})
-	expect(w, "the default assignor", described.Groups[0].AssignorName, "range")
+	check.Equal(w.T, "the default assignor", described.Groups[0].AssignorName, "range")
 }
 
 func checkMigrationPolicy(w *harness.World, name string) {
 	classic, m := grouptest.JoinClassic(w, name, name), grouptest.New(w, grouptest.Consumer, name, "a", name)
-	expect(w, "joining a live classic group", protocol.CodeOf(m.TryHeartbeat()), protocol.ErrGroupIDNotFound)
+	check.Equal(w.T, "joining a live classic group", protocol.CodeOf(m.TryHeartbeat()), protocol.ErrGroupIDNotFound)
 	classic.Leave()
 	grouptest.Settle(1, m)
 }
@@ -137,23 +130,23 @@ func checkDeliveryLimits(w *harness.World, name string) {
 		group := fmt.Sprint(name, "-", limit)
 		m := shareMember(w, group, name)
 		for count := range limit {
-			expect(w, "the delivery count", m.Acquire(name)[0], count+1)
+			check.Equal(w.T, "the delivery count", m.Acquire(name)[0], count+1)
 			m.Acknowledge(name, 0, grouptest.Release)
 		}
 		w.Produce(name, "next")
-		expect(w, "deliveries after the limit", m.Acquire(name)[0], 0)
+		check.Equal(w.T, "deliveries after the limit", m.Acquire(name)[0], 0)
 	}
-	expect(w, "partitions of "+protocol.ShareGroupStateTopic, len(w.Partitions(protocol.ShareGroupStateTopic)), 2)
+	check.Equal(w.T, "partitions of "+protocol.ShareGroupStateTopic, len(w.Partitions(protocol.ShareGroupStateTopic)), 2)
 }
 
 func checkLockDuration(w *harness.World, name string) {
 	w.Produce(name, "slow")
-	expect(w, "a lock below the broker's minimum", configureGroup(w, name, "share.record.lock.duration.ms", "999"), protocol.ErrInvalidConfig)
+	check.Equal(w.T, "a lock below the broker's minimum", configureGroup(w, name, "share.record.lock.duration.ms", "999"), protocol.ErrInvalidConfig)
 	grouptest.Configure(w, name, "share.record.lock.duration.ms", "1000")
 	m := shareMember(w, name, name)
 	m.Acquire(name)
-	expect(w, "the lock duration", m.LockDuration, time.Second)
-	expect(w, "the delivery count after the lock has expired", m.Acquire(name)[0], 2)
+	check.Equal(w.T, "the lock duration", m.LockDuration, time.Second)
+	check.Equal(w.T, "the delivery count after the lock has expired", m.Acquire(name)[0], 2)
 }
 
 func checkShareIsolation(w *harness.World, name string) {
@@ -164,8 +157,8 @@ func checkShareIsolation(w *harness.World, name string) {
 	p.Commit()
 	grouptest.Configure(w, name, "share.isolation.level", "read_committed")
 	acquired := shareMember(w, name, name).Acquire(name)
-	expect(w, "deliveries of the aborted record", acquired[0], 0)
-	expect(w, "deliveries of the committed record", acquired[committed], 1)
+	check.Equal(w.T, "deliveries of the aborted record", acquired[0], 0)
+	check.Equal(w.T, "deliveries of the committed record", acquired[committed], 1)
 }
 
 func checkStandbyReplicas(w *harness.World, name string) {
@@ -178,7 +171,11 @@ func checkStandbyReplicas(w *harness.World, name string) {
 		})
 	}
 	awaitStandby(1)
-	expect(w, "more standby replicas than the broker allows", configureGroup(w, name, key, "2"), protocol.ErrInvalidConfig)
+	check.Equal(w.T, "more standby replicas than the broker allows", configureGroup(w, name, key, "2"), protocol.ErrInvalidConfig)
 	grouptest.Configure(w, name, key, "0")
 	awaitStandby(0)
+}
+
+func configureGroup(w *harness.World, group, key, value string) protocol.Error {
+	return protocol.CodeOf(clustertest.TryConfigure(w, kmsg.ConfigResourceTypeGroupConfig, group, key+"="+value))
 }

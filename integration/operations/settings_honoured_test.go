@@ -19,6 +19,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
+	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 )
@@ -55,17 +58,8 @@ func connect(t *testing.T, n *harness.Node) *harness.World {
 	return harness.NewWorld(t, &harness.Cluster{Nodes: []*harness.Node{n}}, kgo.ProducerBatchCompression(kgo.GzipCompression()))
 }
 
-func expect[T comparable](w *harness.World, what string, got, want T) {
-	w.T.Helper()
-	if got != want {
-		w.T.Errorf("%s: got %v, want %v", what, got, want)
-	}
-}
-
 func create(w *harness.World, topic string, replicas int16) protocol.Error {
-	req := kmsg.NewPtrCreateTopicsRequest()
-	req.Topics = []kmsg.CreateTopicsRequestTopic{{Topic: topic, NumPartitions: -1, ReplicationFactor: replicas}}
-	return protocol.Error(harness.Ask[*kmsg.CreateTopicsResponse](w, req).Topics[0].ErrorCode)
+	return protocol.Error(harness.Ask[*kmsg.CreateTopicsResponse](w, requests.CreateTopics(requests.Topic(topic, -1, replicas))).Topics[0].ErrorCode)
 }
 
 func produce(w *harness.World, topic string, size int) error {
@@ -75,52 +69,46 @@ func produce(w *harness.World, topic string, size int) error {
 func checkDirectories(w *harness.World) {
 	count := func(pattern string) int {
 		names, err := filepath.Glob(w.Nodes[0].Data(pattern))
-		expect(w, pattern, err, nil)
+		check.Equal(w.T, pattern, err, nil)
 		return len(names)
 	}
-	expect(w, "create", create(w, "spread", 1), protocol.None)
+	check.Equal(w.T, "create", create(w, "spread", 1), protocol.None)
 	w.Await("num.partitions replicas", func() bool { return count("*/spread-*") == 4 })
-	expect(w, "log.dirs and cordoned.log.dirs", fmt.Sprint(count("a/spread-*"), count("b/spread-*"), count("c/spread-*")), "2 2 0")
-	expect(w, "metadata.log.dir", count("meta/__cluster_metadata-0"), 1)
+	check.Equal(w.T, "log.dirs and cordoned.log.dirs", fmt.Sprint(count("a/spread-*"), count("b/spread-*"), count("c/spread-*")), "2 2 0")
+	check.Equal(w.T, "metadata.log.dir", count("meta/__cluster_metadata-0"), 1)
 }
 
 func checkTopics(w *harness.World) {
 	resp := harness.Ask[*kmsg.MetadataResponse](w, kmsg.NewPtrMetadataRequest())
-	expect(w, "broker.rack", *resp.Brokers[0].Rack, "zone-a")
-	expect(w, "default.replication.factor", create(w, "t", -1), protocol.ErrInvalidReplicationFactor)
-	expect(w, "create", create(w, "t", 1), protocol.None)
+	check.Equal(w.T, "broker.rack", *resp.Brokers[0].Rack, "zone-a")
+	check.Equal(w.T, "default.replication.factor", create(w, "t", -1), protocol.ErrInvalidReplicationFactor)
+	check.Equal(w.T, "create", create(w, "t", 1), protocol.None)
 	w.AwaitISR("t", 1)
 
 	describe := kmsg.NewPtrDescribeTopicPartitionsRequest()
 	describe.Topics = []kmsg.DescribeTopicPartitionsRequestTopic{{Topic: "t"}}
-	expect(w, "max.request.partition.size.limit", len(harness.AskAt[*kmsg.DescribeTopicPartitionsResponse](w, 1, describe).Topics[0].Partitions), 3)
+	check.Equal(w.T, "max.request.partition.size.limit", len(harness.AskAt[*kmsg.DescribeTopicPartitionsResponse](w, 1, describe).Topics[0].Partitions), 3)
 
-	remove := kmsg.NewPtrDeleteTopicsRequest()
-	remove.Topics = []kmsg.DeleteTopicsRequestTopic{{Topic: new("t")}}
-	expect(w, "delete.topic.enable", protocol.Error(harness.Ask[*kmsg.DeleteTopicsResponse](w, remove).Topics[0].ErrorCode), protocol.ErrTopicDeletionDisabled)
+	check.Equal(w.T, "delete.topic.enable", protocol.Error(harness.Ask[*kmsg.DeleteTopicsResponse](w, requests.DeleteTopics("t")).Topics[0].ErrorCode), protocol.ErrTopicDeletionDisabled)
 }
 
 func checkProduce(w *harness.World) {
 	w.CreateOn("big", []int32{1})
 	for range 4 { // the fourth starts a new segment
-		expect(w, "produce", produce(w, "big", 300_000), nil)
+		check.Equal(w.T, "produce", produce(w, "big", 300_000), nil)
 	}
-	offsets, partition := kmsg.NewPtrListOffsetsRequest(), kmsg.NewListOffsetsRequestTopicPartition()
-	partition.Timestamp = -2
-	offsets.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: "big", Partitions: []kmsg.ListOffsetsRequestTopicPartition{partition}}}
+	offsets := requests.ListOffsets("big", requests.Earliest, 0)
 	w.Await("log.retention.bytes to delete the first segment", func() bool {
 		return harness.Ask[*kmsg.ListOffsetsResponse](w, offsets).Topics[0].Partitions[0].Offset == 3
 	})
-	expect(w, "message.max.bytes after decompression", errors.Is(produce(w, "big", 400_000), kerr.MessageTooLarge), true)
+	check.Equal(w.T, "message.max.bytes after decompression", errors.Is(produce(w, "big", 400_000), kerr.MessageTooLarge), true)
 
 	conn, err := net.Dial("tcp", w.Nodes[0].Address)
-	if err != nil {
-		w.T.Fatal(err)
-	}
+	check.NoError(w.T, err)
 	defer conn.Close()
-	expect(w, "send a length", errors.Join(conn.SetDeadline(time.Now().Add(w.Patience)), binary.Write(conn, binary.BigEndian, int32(2_000_001))), nil)
+	check.Equal(w.T, "send a length", errors.Join(conn.SetDeadline(time.Now().Add(w.Patience)), binary.Write(conn, binary.BigEndian, int32(2_000_001))), nil)
 	_, err = conn.Read(make([]byte, 1))
-	expect(w, "socket.request.max.bytes", err, io.EOF)
+	check.Equal(w.T, "socket.request.max.bytes", err, io.EOF)
 }
 
 // fetchLimits are a consumer's fetch.max.bytes, max.partition.fetch.bytes,
@@ -135,8 +123,8 @@ func fetch(w *harness.World, topic string, offset int64, limits fetchLimits) (ba
 	req.MaxBytes, req.MinBytes, req.MaxWaitMillis, req.SessionEpoch = limits.total, limits.least, limits.waitMs, 0
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: topic, TopicID: id, Partitions: []kmsg.FetchRequestTopicPartition{partition}}}
 	resp := harness.AskAt[*kmsg.FetchResponse](w, 1, req)
-	expect(w, "session ID without cache slots", resp.SessionID, 0)
-	expect(w, "fetch error", resp.Topics[0].Partitions[0].ErrorCode, 0)
+	check.Equal(w.T, "session ID without cache slots", resp.SessionID, 0)
+	check.Equal(w.T, "fetch error", resp.Topics[0].Partitions[0].ErrorCode, 0)
 	for data := resp.Topics[0].Partitions[0].RecordBatches; ; {
 		b, rest, err := batch.Next(data)
 		if err != nil {
@@ -150,7 +138,7 @@ func checkFetch(w *harness.World) {
 	const much, hour = 1 << 20, 3_600_000 // a fetch that waits wrongly fails the test
 	w.CreateOn("read", []int32{1})
 	for range 8 { // batches of 1,070 bytes
-		expect(w, "produce", produce(w, "read", 1000), nil)
+		check.Equal(w.T, "produce", produce(w, "read", 1000), nil)
 	}
 	for _, test := range []struct {
 		name   string
@@ -167,38 +155,35 @@ func checkFetch(w *harness.World) {
 	} {
 		w.T.Run(test.name, func(t *testing.T) {
 			w := connect(t, w.Nodes[0])
-			expect(w, "batches", len(fetch(w, "read", 0, test.limits)), test.want)
+			check.Equal(w.T, "batches", len(fetch(w, "read", 0, test.limits)), test.want)
 		})
 	}
 	var producer sync.WaitGroup
 	defer producer.Wait()
 	producer.Go(func() {
 		for range 3 {
-			expect(w, "produce", produce(w, "read", 1000), nil)
+			check.Equal(w.T, "produce", produce(w, "read", 1000), nil)
 		}
 	})
 	batches := fetch(w, "read", 8, fetchLimits{much, much, 3000, hour})
-	expect(w, "fetch.min.bytes", len(batches), 3)
+	check.Equal(w.T, "fetch.min.bytes", len(batches), 3)
 	for _, b := range batches {
-		expect(w, "compression.type", b.Codec(), batch.CodecNone)
-		expect(w, "log.message.timestamp.type", b.IsAppendTime(), true)
+		check.Equal(w.T, "compression.type", b.Codec(), batch.CodecNone)
+		check.Equal(w.T, "log.message.timestamp.type", b.IsAppendTime(), true)
 	}
 }
 
 func checkGroups(w *harness.World) {
 	w.CreateOn("in", []int32{1})
 	commit := func(size int) protocol.Error {
-		req := kmsg.NewPtrOffsetCommitRequest()
-		id := harness.Ask[*kmsg.MetadataResponse](w, harness.MetadataRequest("in")).Topics[0].TopicID
-		req.Group, req.Topics = "simple", []kmsg.OffsetCommitRequestTopic{{
-			Topic: "in", TopicID: id, Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Metadata: new(strings.Repeat("m", size))}},
-		}}
+		req := requests.OffsetCommit("simple", "in", clustertest.TopicID(w, "in"), 0, 0)
+		req.Topics[0].Partitions[0].Metadata = new(strings.Repeat("m", size))
 		return protocol.Error(harness.Ask[*kmsg.OffsetCommitResponse](w, req).Topics[0].Partitions[0].ErrorCode)
 	}
 	w.Await("a commit", func() bool { return commit(10) == protocol.None })
-	expect(w, "offset.metadata.max.bytes", commit(11), protocol.ErrOffsetMetadataTooLarge)
-	expect(w, "offsets.topic.num.partitions", len(w.Partitions("__consumer_offsets")), 1)
-	expect(w, "offsets.topic.compression.codec", fetch(w, "__consumer_offsets", 0, fetchLimits{1, 1, 1, 60_000})[0].Codec(), batch.CodecGzip)
+	check.Equal(w.T, "offset.metadata.max.bytes", commit(11), protocol.ErrOffsetMetadataTooLarge)
+	check.Equal(w.T, "offsets.topic.num.partitions", len(w.Partitions("__consumer_offsets")), 1)
+	check.Equal(w.T, "offsets.topic.compression.codec", fetch(w, "__consumer_offsets", 0, fetchLimits{1, 1, 1, 60_000})[0].Codec(), batch.CodecGzip)
 
 	join := func(instance string, sessionMs int32) protocol.Error {
 		req := kmsg.NewPtrJoinGroupRequest()
@@ -206,8 +191,8 @@ func checkGroups(w *harness.World) {
 		req.ProtocolType, req.Protocols = "test", []kmsg.JoinGroupRequestProtocol{{Name: "p"}}
 		return protocol.Error(harness.Ask[*kmsg.JoinGroupResponse](w, req).ErrorCode)
 	}
-	expect(w, "group.min.session.timeout.ms", join("a", 49_999), protocol.ErrInvalidSessionTimeout)
-	expect(w, "group.max.session.timeout.ms", join("a", 60_001), protocol.ErrInvalidSessionTimeout)
-	expect(w, "join", join("a", 60_000), protocol.None)
-	expect(w, "group.max.size", join("b", 60_000), protocol.ErrGroupMaxSizeReached)
+	check.Equal(w.T, "group.min.session.timeout.ms", join("a", 49_999), protocol.ErrInvalidSessionTimeout)
+	check.Equal(w.T, "group.max.session.timeout.ms", join("a", 60_001), protocol.ErrInvalidSessionTimeout)
+	check.Equal(w.T, "join", join("a", 60_000), protocol.None)
+	check.Equal(w.T, "group.max.size", join("b", 60_000), protocol.ErrGroupMaxSizeReached)
 }

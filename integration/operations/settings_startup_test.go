@@ -11,17 +11,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 	"github.com/klamm/klamm/protocol"
 )
-
-func contains(t *testing.T, text string, parts ...string) {
-	t.Helper()
-	for _, part := range parts {
-		if !strings.Contains(text, part) {
-			t.Errorf("no %q in:\n%s", part, text)
-		}
-	}
-}
 
 func startKlamm(t *testing.T, settings ...string) (*harness.Node, *harness.World) {
 	n := harness.Configured(t, harness.Klamm, settings...)
@@ -30,37 +23,26 @@ func startKlamm(t *testing.T, settings ...string) (*harness.Node, *harness.World
 	return n, connect(t, n)
 }
 
-// alter sets a dynamic config, or deletes it if value is nil.
-func alter(w *harness.World, kind kmsg.ConfigResourceType, name, key string, value *string) protocol.Error {
-	op := kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: key, Value: value}
-	if value == nil {
-		op.Op = kmsg.IncrementalAlterConfigOpDelete
-	}
-	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
-	req.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: kind, ResourceName: name, Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{op}}}
-	return protocol.Error(harness.Ask[*kmsg.IncrementalAlterConfigsResponse](w, req).Resources[0].ErrorCode)
-}
-
 func TestUnsupportedFeaturesAreNamed(t *testing.T) {
 	n, w := startKlamm(t, "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:ANONYMOUS")
 	harness.Ask[*kmsg.CreateACLsResponse](w, &kmsg.CreateACLsRequest{Creations: []kmsg.CreateACLsRequestCreation{{
 		ResourceType: kmsg.ACLResourceTypeTopic, ResourceName: "secret", ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral,
 		Principal: "User:*", Host: "*", Operation: kmsg.ACLOperationAll, PermissionType: kmsg.ACLPermissionTypeDeny,
 	}}})
-	expect(w, "alter", alter(w, kmsg.ConfigResourceTypeBroker, "1", "remote.fetch.max.wait.ms", new("1000")), protocol.None)
+	check.Equal(w.T, "alter", protocol.CodeOf(clustertest.TryConfigure(w, kmsg.ConfigResourceTypeBroker, "1", "remote.fetch.max.wait.ms=1000")), protocol.None)
 	w.Logged(n, "dynamic broker configs (remote.fetch.max.wait.ms)") // without a restart
 	n.Kill()
 	n.Configure("authorizer.class.name=com.example.Authorizer", "klamm.allow.unsupported=authorizer.class.name")
 
 	uses := []string{"ACLs (secret)"}
-	contains(t, harness.MustRun(t, "storage", "info", "-c", n.Config()), uses...)
+	check.Contains(t, harness.MustRun(t, "storage", "info", "-c", n.Config()), uses...)
 	before := len(n.Log())
 	n.Restart()
-	contains(t, n.Log()[before:], uses...)
+	check.Contains(t, n.Log()[before:], uses...)
 	n.Stop()
 
 	n.Configure("klamm.allow.unsupported=")
-	contains(t, n.Refuses("an authorizer"), "add authorizer.class.name to klamm.allow.unsupported")
+	check.Contains(t, n.Refuses("an authorizer"), "add authorizer.class.name to klamm.allow.unsupported")
 }
 
 // This is the procedure of docs/upgrading.md.
@@ -68,53 +50,51 @@ func TestStoredGuardCanBeDeleted(t *testing.T) {
 	const key, broker = "listener.security.protocol.map", kmsg.ConfigResourceTypeBroker
 	secured := new("PLAINTEXT:SSL,CONTROLLER:PLAINTEXT")
 	n, w := startKlamm(t, "klamm.allow.unsupported="+key)
-	expect(w, "set while allowed", alter(w, broker, "1", key, secured), protocol.None)
+	check.Equal(w.T, "set while allowed", protocol.CodeOf(clustertest.TryConfigure(w, broker, "1", key+"="+*secured)), protocol.None)
 	n.Stop()
 	n.Configure("klamm.allow.unsupported=")
-	contains(t, n.Refuses("a stored guard"), "klamm.allow.unsupported lists "+key)
+	check.Contains(t, n.Refuses("a stored guard"), "klamm.allow.unsupported lists "+key)
 
 	n.Configure("klamm.allow.unsupported=" + key)
 	n.Restart()
-	expect(w, "delete", alter(connect(t, n), broker, "1", key, nil), protocol.None)
+	check.Equal(w.T, "delete", protocol.CodeOf(clustertest.TryConfigure(connect(t, n), broker, "1", key)), protocol.None)
 	n.Stop()
 	n.Configure("klamm.allow.unsupported=")
 	n.Restart()
-	expect(w, "set", alter(connect(t, n), broker, "1", key, secured), protocol.ErrInvalidRequest)
+	check.Equal(w.T, "set", protocol.CodeOf(clustertest.TryConfigure(connect(t, n), broker, "1", key+"="+*secured)), protocol.ErrInvalidRequest)
 }
 
 func TestContainerFormatsFromClusterID(t *testing.T) {
 	const id = "MkU3OEVBNTcwNTJENDM2Qg=="
 	t.Setenv("CLUSTER_ID", id)
 	n := harness.Configured(t, harness.Klamm)
-	if err := os.CopyFS(n.Data(), fstest.MapFS{".gitkeep": {}}); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, os.CopyFS(n.Data(), fstest.MapFS{".gitkeep": {}}))
 	n.Restart()
 	w := connect(t, n)
 	w.Logged(n, "Transitioning from RECOVERY to RUNNING")
-	expect(w, "cluster ID", *harness.Ask[*kmsg.MetadataResponse](w, kmsg.NewPtrMetadataRequest()).ClusterID, id)
+	check.Equal(w.T, "cluster ID", *harness.Ask[*kmsg.MetadataResponse](w, kmsg.NewPtrMetadataRequest()).ClusterID, id)
 	n.Stop()
 	n.Configure("log.dirs=" + n.Data() + "," + t.TempDir())
-	contains(t, n.Refuses("one empty directory of two"), "is not formatted")
+	check.Contains(t, n.Refuses("one empty directory of two"), "is not formatted")
 }
 
 func TestLog4jVariableSetsTheLevel(t *testing.T) {
 	t.Setenv("KAFKA_LOG4J_ROOT_LOGLEVEL", "WARN")
 	n, w := startKlamm(t, "transaction.two.phase.commit.enable=true")
-	contains(t, n.Log(), "transaction.two.phase.commit.enable")
-	expect(w, "lines at level info", strings.Count(n.Log(), `"level":"info"`), 0)
+	check.Contains(t, n.Log(), "transaction.two.phase.commit.enable")
+	check.Equal(w.T, "lines at level info", strings.Count(n.Log(), `"level":"info"`), 0)
 }
 
 func TestStartupTimeIsLimited(t *testing.T) {
 	n := harness.Configured(t, harness.Klamm, "server.max.startup.time.ms=200", "initial.broker.registration.timeout.ms=20000")
 	n.Configure("controller.quorum.voters=1@" + n.Controller + ",2@localhost:" + harness.FreePort(t))
 	n.Format()
-	contains(t, n.Refuses("a broker without a quorum"), "did not start within server.max.startup.time.ms")
+	check.Contains(t, n.Refuses("a broker without a quorum"), "did not start within server.max.startup.time.ms")
 	n.Configure("process.roles=controller", "listeners=CONTROLLER://"+n.Controller)
-	contains(t, n.Refuses("a controller without a quorum"), "did not start within server.max.startup.time.ms")
+	check.Contains(t, n.Refuses("a controller without a quorum"), "did not start within server.max.startup.time.ms")
 }
 
 func TestBootstrapServerMayNameItsListener(t *testing.T) {
 	n, _ := startKlamm(t)
-	contains(t, harness.MustRun(t, "reassign", "status", "--json", "--bootstrap-server", "PLAINTEXT://"+n.Address), `"partitions"`)
+	check.Contains(t, harness.MustRun(t, "reassign", "status", "--json", "--bootstrap-server", "PLAINTEXT://"+n.Address), `"partitions"`)
 }

@@ -5,11 +5,11 @@ package quorum
 import (
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 )
 
 // differences are the parts in which klamm is not as Kafka is, and why; what it
@@ -44,9 +44,7 @@ func compare(t *testing.T, name, got string) {
 		if os.Getenv("KLAMM_NODE") != string(harness.Kafka) {
 			t.Fatal("-record records Kafka's responses: set KLAMM_NODE=kafka")
 		}
-		if err := os.WriteFile(path, []byte(got), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		check.WriteFile(t, path, got)
 		return
 	}
 	want, ours, have := parts(t, path), parts(t, filepath.Join("testdata", "decisions", "differences.txt")), split(got)
@@ -63,9 +61,9 @@ func compare(t *testing.T, name, got string) {
 		case differs && text == kafkas:
 			t.Errorf("%s: no difference any more (%s)", title, reason)
 		case differs && text != ours[title]:
-			t.Errorf("%s: not as testdata/decisions/differences.txt has it: -%s", title, diff(ours[title], text))
+			t.Errorf("%s: not as testdata/decisions/differences.txt has it: -%s", title, difference("\n"+ours[title], "\n"+text))
 		case !differs && text != kafkas:
-			t.Errorf("%s: - has Kafka only, + klamm only\n%s", title, diff(kafkas, text))
+			t.Errorf("%s: - has Kafka only, + klamm only%s", title, difference("\n"+kafkas, "\n"+text))
 		}
 	}
 	for title := range want {
@@ -81,10 +79,7 @@ func compare(t *testing.T, name, got string) {
 
 func parts(t *testing.T, path string) map[string]string {
 	t.Helper()
-	text, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	text := check.ReadFile(t, path)
 	m := map[string]string{}
 	for _, part := range split(string(text)) {
 		title, rest, _ := strings.Cut(part, "\n")
@@ -100,25 +95,4 @@ func split(text string) []string {
 		out = append(out, strings.TrimRight(part, "\n"))
 	}
 	return out
-}
-
-// diff is the lines that two texts do not share, in their order, or both where it
-// is only that.
-func diff(a, b string) string {
-	left, right := strings.Split(a, "\n"), strings.Split(b, "\n")
-	var out strings.Builder
-	for _, line := range left {
-		if !slices.Contains(right, line) {
-			out.WriteString("-" + line + "\n")
-		}
-	}
-	for _, line := range right {
-		if !slices.Contains(left, line) {
-			out.WriteString("+" + line + "\n")
-		}
-	}
-	if out.Len() == 0 {
-		return "in another order or number: Kafka has\n" + a + "\nklamm\n" + b
-	}
-	return out.String()
 }

@@ -12,6 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 )
@@ -30,9 +32,9 @@ func TestDirectories(t *testing.T) {
 	w.until("a cluster", all(fenced(1, false), fenced(2, false), fenced(3, false)))
 	w.part("replicas are put into directories", func() {
 		w.silent = true
-		w.ask(w.broker(2), "create", create(topic("c", "2,3")))
+		w.ask(w.broker(2), "create", requests.CreateTopics(topic("c", "2,3")))
 		w.assigned("c")
-		w.ask(w.broker(2), "create", create(topic("solo", "2")))
+		w.ask(w.broker(2), "create", requests.CreateTopics(topic("solo", "2")))
 		w.assigned("solo")
 		w.inSync()
 		w.state("c", "solo")
@@ -45,9 +47,7 @@ func TestDirectories(t *testing.T) {
 		}
 	}
 	w.part("a directory fails", func() {
-		if err := os.Rename(dir, dir+".away"); err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, os.Rename(dir, dir+".away"))
 		w.until("without it", func(img *metadata.Image) bool {
 			b, _ := img.Broker(2)
 			return len(b.LogDirs) == 1
@@ -59,7 +59,7 @@ func TestDirectories(t *testing.T) {
 		w.logDirs(2)
 	})
 	w.part("what comes meanwhile goes elsewhere", func() {
-		w.ask(w.broker(1), "create", create(topic("later", "2")))
+		w.ask(w.broker(1), "create", requests.CreateTopics(topic("later", "2")))
 		w.ask(w.broker(1), "elect", elect(preferred, "c 0"))
 		w.state("later", "c")
 	})
@@ -68,9 +68,7 @@ func TestDirectories(t *testing.T) {
 		if err := os.RemoveAll(dir); err != nil { // where the stop wrote to it
 			t.Fatal(err)
 		}
-		if err := os.Rename(dir+".away", dir); err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, os.Rename(dir+".away", dir))
 		w.Node(2).Restart()
 		w.until("not fenced", fenced(2, false))
 		w.inSync()
@@ -106,9 +104,7 @@ func (w *recorder) state(topics ...string) {
 func (w *recorder) logDirs(id int32) {
 	w.t.Helper()
 	resp, err := w.send(w.broker(id), newest, kmsg.NewPtrDescribeLogDirsRequest())
-	if err != nil {
-		w.t.Fatal(err)
-	}
+	check.NoError(w.t, err)
 	var lines []string
 	for _, dir := range resp.(*kmsg.DescribeLogDirsResponse).Dirs {
 		var names []string

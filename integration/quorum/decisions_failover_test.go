@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -24,7 +25,7 @@ func TestB089PlacementAfterFailover(t *testing.T) {
 	w.until("fenced", fenced(3, true))
 	check := func(when, name string) {
 		t.Helper()
-		resp, err := w.send(w.broker(1), newest, create(placed(name, 1, 3), placed(name+"4", 1, 4)))
+		resp, err := w.send(w.broker(1), newest, requests.CreateTopics(requests.Topic(name, 1, 3), requests.Topic(name+"4", 1, 4)))
 		if err != nil {
 			t.Fatalf("%s: %v", when, err)
 		}

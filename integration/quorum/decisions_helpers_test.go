@@ -18,6 +18,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -178,13 +180,8 @@ func (w *recorder) part(name string, do func()) {
 // until waits until the metadata log says that something is so.
 func (w *recorder) until(what string, so func(img *metadata.Image) bool) {
 	w.t.Helper()
-	for deadline := time.Now().Add(decisionPatience); ; time.Sleep(5 * time.Millisecond) {
-		if w.follow(); so(w.image) {
-			return
-		}
-		if time.Now().After(deadline) {
-			w.t.Fatalf("after %v not yet: %s, but\n%s%s", decisionPatience, what, w.out.String(), w.recordText(w.fresh))
-		}
+	if !check.Poll(w.t, decisionPatience, 5*time.Millisecond, func() bool { w.follow(); return so(w.image) }) {
+		w.t.Fatalf("timed out after %v waiting for: %s\n%s%s", decisionPatience, what, w.out.String(), w.recordText(w.fresh))
 	}
 }
 
@@ -192,9 +189,7 @@ func (w *recorder) until(what string, so func(img *metadata.Image) bool) {
 func (w *recorder) follow() {
 	w.t.Helper()
 	f, err := os.Open(filepath.Join(w.metadata, protocol.MetadataTopic+"-0", "00000000000000000000.log"))
-	if err != nil {
-		w.t.Fatal(err)
-	}
+	check.NoError(w.t, err)
 	defer f.Close()
 	if _, err := f.Seek(w.read, io.SeekStart); err != nil {
 		w.t.Fatal(err)
@@ -236,16 +231,11 @@ func isr(topic string, partition int32, want ...protocol.NodeID) func(*metadata.
 // append has a partition's leader append a record.
 func (w *recorder) append(leader int32, topic string) {
 	w.t.Helper()
-	client, err := kgo.NewClient(kgo.SeedBrokers(w.broker(leader)), kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite())
-	if err != nil {
-		w.t.Fatal(err)
-	}
+	client := clustertest.NewClient(w.t, w.broker(leader), kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite())
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), decisionPatience)
 	defer cancel()
-	if err := client.ProduceSync(ctx, &kgo.Record{Topic: topic, Value: []byte("record")}).FirstErr(); err != nil {
-		w.t.Fatal(err)
-	}
+	check.NoError(w.t, client.ProduceSync(ctx, &kgo.Record{Topic: topic, Value: []byte("record")}).FirstErr())
 }
 
 // fenced tells whether a broker is registered and fenced, or not fenced.

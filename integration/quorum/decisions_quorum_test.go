@@ -12,6 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 )
@@ -46,18 +48,18 @@ func TestQuorum(t *testing.T) {
 	})
 	w.part("requests to a controller that does not lead", func() {
 		to := w.controller(other)
-		w.ask(to, "create", create(topic("n", "1")))
-		w.ask(to, "delete", remove("n"))
+		w.ask(to, "create", requests.CreateTopics(topic("n", "1")))
+		w.ask(to, "delete", requests.DeleteTopics("n"))
 		w.ask(to, "grow", grow("n 2"))
 		w.ask(to, "move", move("n 0 1"))
 		w.ask(to, "moves", moves())
 		w.ask(to, "elect", elect(preferred, "n 0"))
-		w.ask(to, "configs", alter(change(ofTopic, "n", "retention.ms=1")))
+		w.ask(to, "configs", requests.AlterConfigs(requests.Changes(ofTopic, "n", "retention.ms=1")))
 		w.ask(to, "configs", replace(ofTopic, "n", "retention.ms=1"))
 		w.ask(to, "features", features(up, "transaction.version=1"))
 		w.ask(to, "quotas", quotas(harness.Quota("user=ann", "producer_byte_rate=1")))
 		w.ask(to, "credentials", scram("ann 1 4096"))
-		w.ask(to, "access", permit(acl(kmsg.ACLResourceTypeTopic, "t", "User:ann", kmsg.ACLOperationRead)))
+		w.ask(to, "access", permit(requests.Allow(kmsg.ACLResourceTypeTopic, "t", "User:ann", kmsg.ACLOperationRead)))
 		w.ask(to, "no access", forbid("User:ann"))
 		w.ask(to, "unregister a broker", unregister(9))
 		ids := kmsg.NewPtrAllocateProducerIDsRequest()
@@ -104,9 +106,7 @@ func (w *recorder) served(by string) {
 	req := kmsg.NewPtrApiVersionsRequest()
 	req.ClientSoftwareName, req.ClientSoftwareVersion = "decisions", "1"
 	resp, err := w.send(by, 4, req)
-	if err != nil {
-		w.t.Fatal(err)
-	}
+	check.NoError(w.t, err)
 	versions := resp.(*kmsg.ApiVersionsResponse)
 	slices.SortFunc(versions.ApiKeys, func(a, b kmsg.ApiVersionsResponseApiKey) int { return int(a.ApiKey) - int(b.ApiKey) })
 	var lines []string

@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/integration/internal/requests"
 )
 
 const timeoutMs = 30_000
@@ -14,37 +16,15 @@ const timeoutMs = 30_000
 // topic is a topic to create with the given replicas of each partition ("1,2,3"),
 // and configs "KEY=VALUE".
 func topic(name, assignment string, configs ...string) kmsg.CreateTopicsRequestTopic {
-	t := kmsg.NewCreateTopicsRequestTopic()
-	t.Topic, t.NumPartitions, t.ReplicationFactor = name, -1, -1
-	for i, replicas := range strings.Fields(assignment) {
-		a := kmsg.NewCreateTopicsRequestTopicReplicaAssignment()
-		a.Partition, a.Replicas = int32(i), ids(replicas)
-		t.ReplicaAssignment = append(t.ReplicaAssignment, a)
+	var replicas [][]int32
+	for _, list := range strings.Fields(assignment) {
+		replicas = append(replicas, ids(list))
 	}
-	for _, config := range configs {
-		key, value, _ := strings.Cut(config, "=")
-		c := kmsg.NewCreateTopicsRequestTopicConfig()
-		c.Name, c.Value = key, &value
-		t.Configs = append(t.Configs, c)
-	}
-	return t
-}
-
-// placed is a topic whose replicas the controller places.
-func placed(name string, partitions int32, factor int16) kmsg.CreateTopicsRequestTopic {
-	t := topic(name, "")
-	t.NumPartitions, t.ReplicationFactor = partitions, factor
-	return t
-}
-
-func create(topics ...kmsg.CreateTopicsRequestTopic) *kmsg.CreateTopicsRequest {
-	req := kmsg.NewPtrCreateTopicsRequest()
-	req.TimeoutMillis, req.Topics = timeoutMs, topics
-	return req
+	return requests.TopicOn(name, replicas, configs...)
 }
 
 func validate(topics ...kmsg.CreateTopicsRequestTopic) *kmsg.CreateTopicsRequest {
-	req := create(topics...)
+	req := requests.CreateTopics(topics...)
 	req.ValidateOnly = true
 	return req
 }
@@ -63,17 +43,6 @@ func ids(text string) []int32 {
 		out = append(out, int32(n))
 	}
 	return out
-}
-
-func remove(topics ...string) *kmsg.DeleteTopicsRequest {
-	req := kmsg.NewPtrDeleteTopicsRequest()
-	req.TimeoutMillis = timeoutMs
-	for _, name := range topics {
-		t := kmsg.NewDeleteTopicsRequestTopic()
-		t.Topic = &name
-		req.Topics = append(req.Topics, t)
-	}
-	return req
 }
 
 // grow is "TOPIC COUNT REPLICAS..." a topic.
@@ -171,35 +140,6 @@ const (
 	ofLogger = kmsg.ConfigResourceTypeBrokerLogger
 )
 
-// change is "KEY=VALUE", "KEY" (deletes it), "KEY+=VALUE" or "KEY-=VALUE" of a
-// resource.
-func change(kind kmsg.ConfigResourceType, name string, changes ...string) kmsg.IncrementalAlterConfigsRequestResource {
-	r := kmsg.NewIncrementalAlterConfigsRequestResource()
-	r.ResourceType, r.ResourceName = kind, name
-	for _, text := range changes {
-		c := kmsg.NewIncrementalAlterConfigsRequestResourceConfig()
-		key, value, set := strings.Cut(text, "=")
-		c.Value = &value
-		switch {
-		case !set:
-			c.Op, c.Value = kmsg.IncrementalAlterConfigOpDelete, nil
-		case strings.HasSuffix(key, "+"):
-			c.Op = kmsg.IncrementalAlterConfigOpAppend
-		case strings.HasSuffix(key, "-"):
-			c.Op = kmsg.IncrementalAlterConfigOpSubtract
-		}
-		c.Name = strings.TrimRight(key, "+-")
-		r.Configs = append(r.Configs, c)
-	}
-	return r
-}
-
-func alter(resources ...kmsg.IncrementalAlterConfigsRequestResource) *kmsg.IncrementalAlterConfigsRequest {
-	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
-	req.Resources = resources
-	return req
-}
-
 // replace sets all configs of a resource.
 func replace(kind kmsg.ConfigResourceType, name string, configs ...string) *kmsg.AlterConfigsRequest {
 	req := kmsg.NewPtrAlterConfigsRequest()
@@ -216,11 +156,8 @@ func replace(kind kmsg.ConfigResourceType, name string, configs ...string) *kmsg
 }
 
 func configs(kind kmsg.ConfigResourceType, name string, keys ...string) *kmsg.DescribeConfigsRequest {
-	req := kmsg.NewPtrDescribeConfigsRequest()
+	req := requests.DescribeConfigs(kind, name, keys...)
 	req.IncludeSynonyms = true
-	r := kmsg.NewDescribeConfigsRequestResource()
-	r.ResourceType, r.ResourceName, r.ConfigNames = kind, name, keys
-	req.Resources = append(req.Resources, r)
 	return req
 }
 
@@ -254,15 +191,11 @@ func tried(req *kmsg.UpdateFeaturesRequest) *kmsg.UpdateFeaturesRequest {
 }
 
 func unregister(id int32) *kmsg.UnregisterBrokerRequest {
-	req := kmsg.NewPtrUnregisterBrokerRequest()
-	req.BrokerID = id
-	return req
+	return &kmsg.UnregisterBrokerRequest{BrokerID: id}
 }
 
 func quotas(entries ...kmsg.AlterClientQuotasRequestEntry) *kmsg.AlterClientQuotasRequest {
-	req := kmsg.NewPtrAlterClientQuotasRequest()
-	req.Entries = entries
-	return req
+	return &kmsg.AlterClientQuotasRequest{Entries: entries}
 }
 
 // scram sets credentials "USER MECHANISM ITERATIONS" and removes "USER MECHANISM".
@@ -294,17 +227,8 @@ func credentials(users ...string) *kmsg.DescribeUserSCRAMCredentialsRequest {
 	return req
 }
 
-func acl(kind kmsg.ACLResourceType, name, principal string, operation kmsg.ACLOperation) kmsg.CreateACLsRequestCreation {
-	a := kmsg.NewCreateACLsRequestCreation()
-	a.ResourceType, a.ResourceName, a.ResourcePatternType = kind, name, kmsg.ACLResourcePatternTypeLiteral
-	a.Principal, a.Host, a.Operation, a.PermissionType = principal, "*", operation, kmsg.ACLPermissionTypeAllow
-	return a
-}
-
 func permit(acls ...kmsg.CreateACLsRequestCreation) *kmsg.CreateACLsRequest {
-	req := kmsg.NewPtrCreateACLsRequest()
-	req.Creations = acls
-	return req
+	return &kmsg.CreateACLsRequest{Creations: acls}
 }
 
 // acls are those of a principal.

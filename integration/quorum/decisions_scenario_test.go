@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 )
@@ -55,19 +56,19 @@ func TestDecisions(t *testing.T) {
 
 func (w *recorder) topics() {
 	w.part("create topics", func() {
-		w.ask(w.broker(2), "every kind of assignment", create(
+		w.ask(w.broker(2), "every kind of assignment", requests.CreateTopics(
 			topic("t", "1,2,3 2,3,1 3,1,2", "min.insync.replicas=2"),
 			topic("r", "1,2"), topic("d", "1,2"), topic("e", "2,3", "min.insync.replicas=2"),
 			topic("f", "1,2"), topic("only3", "3"), topic("z", "3,2"), topic("y", "3,2"),
 			topic("unknown-broker", "1,9"), topic("twice", "1,1"), topic("empty", "-"), topic("uneven", "1,2 3"),
 			topic("bad.config", "1", "min.insync.replicas=0"), topic("no-config", "1", "nonsense=1"), topic("bad name", "1"),
-			placed("four", 1, 4), placed("none", 1, 0), placed("no-partitions", 0, 1),
+			requests.Topic("four", 1, 4), requests.Topic("none", 1, 0), requests.Topic("no-partitions", 0, 1),
 			kmsg.CreateTopicsRequestTopic{Topic: "both", NumPartitions: 2, ReplicationFactor: -1, ReplicaAssignment: topic("", "1").ReplicaAssignment},
 			kmsg.CreateTopicsRequestTopic{Topic: "both2", NumPartitions: -1, ReplicationFactor: 2, ReplicaAssignment: topic("", "1").ReplicaAssignment},
 		))
-		w.ask(w.broker(2), "exists, collides", create(topic("t", "1"), topic("t_", "1"), topic("bad.config", "1"), topic("bad_config", "1")))
-		w.ask(w.broker(2), "only validated", validate(topic("v", "1,2,3"), topic("t", "1"), placed("v4", 1, 4)))
-		w.ask(w.controller(1), "one more, and one that exists", create(topic("k", "2,1 1,2"), topic("t", "1")))
+		w.ask(w.broker(2), "exists, collides", requests.CreateTopics(topic("t", "1"), topic("t_", "1"), topic("bad.config", "1"), topic("bad_config", "1")))
+		w.ask(w.broker(2), "only validated", validate(topic("v", "1,2,3"), topic("t", "1"), requests.Topic("v4", 1, 4)))
+		w.ask(w.controller(1), "one more, and one that exists", requests.CreateTopics(topic("k", "2,1 1,2"), topic("t", "1")))
 		w.inSync()
 	})
 	w.part("grow topics", func() {
@@ -77,9 +78,9 @@ func (w *recorder) topics() {
 		w.inSync()
 	})
 	w.part("delete topics", func() {
-		w.ask(w.broker(2), "one, one that is not, one twice", remove("bad.config", "nobody", "k", "k"))
-		w.ask(w.controller(1), "at the controller", remove("k"))
-		w.ask(w.controller(1), "again", remove("k"))
+		w.ask(w.broker(2), "one, one that is not, one twice", requests.DeleteTopics("bad.config", "nobody", "k", "k"))
+		w.ask(w.controller(1), "at the controller", requests.DeleteTopics("k"))
+		w.ask(w.controller(1), "again", requests.DeleteTopics("k"))
 	})
 }
 
@@ -121,7 +122,7 @@ func (w *recorder) brokerAway() {
 		w.ask(w.broker(2), "unclean, all", elect(unclean))
 	})
 	w.part("topics while it is away", func() {
-		w.ask(w.broker(2), "create", create(topic("late", "3,1"), topic("later", "3")))
+		w.ask(w.broker(2), "create", requests.CreateTopics(topic("late", "3,1"), topic("later", "3")))
 		w.ask(w.broker(2), "grow", grow("r 2 3,1", "d 2 3"))
 	})
 	w.part("reassignments that wait for it", func() {
@@ -132,7 +133,7 @@ func (w *recorder) brokerAway() {
 		w.ask(w.broker(2), "the same again", move("r 0 1,3"))
 		w.ask(w.broker(2), "retarget", move("r 0 3,2"))
 		w.ask(w.broker(2), "list", moves("r 0"))
-		w.ask(w.broker(2), "delete a topic on its way", remove("d"))
+		w.ask(w.broker(2), "delete a topic on its way", requests.DeleteTopics("d"))
 		w.ask(w.broker(2), "list", moves())
 		w.ask(w.broker(2), "cancel", move("r 0", "r 1", "d 0"))
 		w.ask(w.broker(2), "cancel again", move("r 0"))
@@ -145,7 +146,7 @@ func (w *recorder) brokerAway() {
 	w.part("a reassignment without the replicas that an earlier one has brought", func() {
 		w.ask(w.broker(2), "fewer", move("f 0 2"))
 		w.ask(w.broker(2), "list", moves())
-		w.ask(w.broker(2), "delete", remove("f"))
+		w.ask(w.broker(2), "delete", requests.DeleteTopics("f"))
 	})
 	w.part("it comes back", func() {
 		w.Node(3).Restart()
@@ -246,12 +247,12 @@ func (w *recorder) eligibleLeaders() {
 		w.Node(3).Stop()
 		w.until("fenced", fenced(3, true))
 		w.ask(w.broker(2), "before", describe("e"))
-		w.ask(w.broker(2), "of the topic", alter(change(ofTopic, "e", "min.insync.replicas=1")))
+		w.ask(w.broker(2), "of the topic", requests.AlterConfigs(requests.Changes(ofTopic, "e", "min.insync.replicas=1")))
 		w.ask(w.broker(2), "after", describe("e"))
-		w.ask(w.broker(2), "of all", alter(change(ofBroker, "", "min.insync.replicas=2")))
-		w.ask(w.broker(2), "of a broker", alter(change(ofBroker, "2", "min.insync.replicas=2")))
-		w.ask(w.broker(2), "none of all", alter(change(ofBroker, "", "min.insync.replicas")))
-		w.ask(w.broker(2), "back", alter(change(ofTopic, "e", "min.insync.replicas=2"), change(ofBroker, "", "min.insync.replicas=1")))
+		w.ask(w.broker(2), "of all", requests.AlterConfigs(requests.Changes(ofBroker, "", "min.insync.replicas=2")))
+		w.ask(w.broker(2), "of a broker", requests.AlterConfigs(requests.Changes(ofBroker, "2", "min.insync.replicas=2")))
+		w.ask(w.broker(2), "none of all", requests.AlterConfigs(requests.Changes(ofBroker, "", "min.insync.replicas")))
+		w.ask(w.broker(2), "back", requests.AlterConfigs(requests.Changes(ofTopic, "e", "min.insync.replicas=2"), requests.Changes(ofBroker, "", "min.insync.replicas=1")))
 	})
 }
 
@@ -280,7 +281,7 @@ func (w *recorder) uncleanElections() {
 	w.part("unclean elections", func() {
 		w.ask(w.broker(1), "preferred does not", elect(preferred, "z 0"))
 		w.ask(w.broker(1), "asked for", elect(unclean, "z 0", "only3 0"))
-		w.ask(w.broker(1), "allowed for a topic", alter(change(ofTopic, "y", "unclean.leader.election.enable=true")))
+		w.ask(w.broker(1), "allowed for a topic", requests.AlterConfigs(requests.Changes(ofTopic, "y", "unclean.leader.election.enable=true")))
 		w.until("leaders", all(leads("z", 2), leads("y", 2)))
 		w.inSync()
 		w.ask(w.broker(1), "led", describe("z", "y"))
@@ -300,7 +301,7 @@ func (w *recorder) unregistration() {
 		w.until("fenced", fenced(3, true))
 		w.ask(w.broker(2), "one that is away", unregister(3))
 		w.ask(w.controller(1), "again", unregister(3))
-		w.ask(w.broker(2), "create on it", create(topic("gone", "1,3")))
+		w.ask(w.broker(2), "create on it", requests.CreateTopics(topic("gone", "1,3")))
 		w.ask(w.broker(2), "what is left", describe("t", "e", "only3", "z"))
 	})
 	w.part("it registers again", func() {

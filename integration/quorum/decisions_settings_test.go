@@ -6,51 +6,52 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/protocol"
 )
 
 func (w *recorder) configs() {
 	w.part("configs of brokers", func() {
-		w.ask(w.broker(2), "its own", alter(change(ofBroker, "2", "log.cleaner.threads=2")))
-		w.ask(w.broker(1), "another's", alter(change(ofBroker, "2", "log.cleaner.threads=2")))
-		w.ask(w.broker(1), "of all", alter(change(ofBroker, "", "log.cleaner.threads=3")))
-		w.ask(w.broker(2), "of a broker that is not there", alter(change(ofBroker, "9", "log.cleaner.threads=2")))
-		w.ask(w.broker(2), "of no number", alter(change(ofBroker, "two", "log.cleaner.threads=2")))
-		w.ask(w.broker(2), "what is not dynamic", alter(change(ofBroker, "2", "log.dirs=/tmp")))
-		w.ask(w.broker(2), "what is not there", alter(change(ofBroker, "2", "nonsense=2")))
-		w.ask(w.broker(2), "no value of it", alter(change(ofBroker, "2", "log.cleaner.threads=many")))
-		w.ask(w.broker(2), "not at once as much", alter(change(ofBroker, "2", "num.io.threads=100")))
+		w.ask(w.broker(2), "its own", requests.AlterConfigs(requests.Changes(ofBroker, "2", "log.cleaner.threads=2")))
+		w.ask(w.broker(1), "another's", requests.AlterConfigs(requests.Changes(ofBroker, "2", "log.cleaner.threads=2")))
+		w.ask(w.broker(1), "of all", requests.AlterConfigs(requests.Changes(ofBroker, "", "log.cleaner.threads=3")))
+		w.ask(w.broker(2), "of a broker that is not there", requests.AlterConfigs(requests.Changes(ofBroker, "9", "log.cleaner.threads=2")))
+		w.ask(w.broker(2), "of no number", requests.AlterConfigs(requests.Changes(ofBroker, "two", "log.cleaner.threads=2")))
+		w.ask(w.broker(2), "what is not dynamic", requests.AlterConfigs(requests.Changes(ofBroker, "2", "log.dirs=/tmp")))
+		w.ask(w.broker(2), "what is not there", requests.AlterConfigs(requests.Changes(ofBroker, "2", "nonsense=2")))
+		w.ask(w.broker(2), "no value of it", requests.AlterConfigs(requests.Changes(ofBroker, "2", "log.cleaner.threads=many")))
+		w.ask(w.broker(2), "not at once as much", requests.AlterConfigs(requests.Changes(ofBroker, "2", "num.io.threads=100")))
 		w.ask(w.broker(2), "described", configs(ofBroker, "2", "log.cleaner.threads", "min.insync.replicas"))
 		w.ask(w.broker(1), "described by another", configs(ofBroker, "2", "log.cleaner.threads"))
 		w.ask(w.broker(1), "described for all", configs(ofBroker, ""))
-		w.ask(w.broker(2), "away", alter(change(ofBroker, "2", "log.cleaner.threads"), change(ofBroker, "", "log.cleaner.threads")))
+		w.ask(w.broker(2), "away", requests.AlterConfigs(requests.Changes(ofBroker, "2", "log.cleaner.threads"), requests.Changes(ofBroker, "", "log.cleaner.threads")))
 	})
 	w.part("configs asked of the controller", func() {
-		w.ask(w.controller(1), "of a topic", alter(change(ofTopic, "t", "retention.ms=1000", "cleanup.policy+=compact")))
-		w.ask(w.controller(1), "of a broker", alter(change(ofBroker, "2", "log.cleaner.threads=2")))
-		w.ask(w.controller(1), "of its own node", alter(change(ofBroker, "1", "log.cleaner.threads=2")))
-		w.ask(w.controller(1), "of all", alter(change(ofBroker, "", "background.threads=11")))
-		w.ask(w.controller(1), "of its node, what is not dynamic", alter(change(ofBroker, "1", "log.dirs=/tmp")))
-		w.ask(w.controller(1), "of its loggers", alter(change(ofLogger, "1", "root=INFO")))
-		w.ask(w.controller(1), "of another's loggers", alter(change(ofLogger, "2", "root=INFO")))
+		w.ask(w.controller(1), "of a topic", requests.AlterConfigs(requests.Changes(ofTopic, "t", "retention.ms=1000", "cleanup.policy+=compact")))
+		w.ask(w.controller(1), "of a broker", requests.AlterConfigs(requests.Changes(ofBroker, "2", "log.cleaner.threads=2")))
+		w.ask(w.controller(1), "of its own node", requests.AlterConfigs(requests.Changes(ofBroker, "1", "log.cleaner.threads=2")))
+		w.ask(w.controller(1), "of all", requests.AlterConfigs(requests.Changes(ofBroker, "", "background.threads=11")))
+		w.ask(w.controller(1), "of its node, what is not dynamic", requests.AlterConfigs(requests.Changes(ofBroker, "1", "log.dirs=/tmp")))
+		w.ask(w.controller(1), "of its loggers", requests.AlterConfigs(requests.Changes(ofLogger, "1", "root=INFO")))
+		w.ask(w.controller(1), "of another's loggers", requests.AlterConfigs(requests.Changes(ofLogger, "2", "root=INFO")))
 		w.ask(w.controller(1), "described, of another", configs(ofBroker, "2", "log.cleaner.threads"))
 		w.ask(w.controller(1), "described, of a topic", configs(ofTopic, "t", "retention.ms", "cleanup.policy"))
 		w.ask(w.controller(1), "described, of no topic", configs(ofTopic, "nobody", "retention.ms"))
 		w.ask(w.controller(1), "replaced", replace(ofTopic, "t", "min.insync.replicas=2"))
 		w.ask(w.controller(1), "replaced, of all", replace(ofBroker, ""))
-		w.ask(w.controller(1), "away", alter(change(ofBroker, "", "background.threads")))
+		w.ask(w.controller(1), "away", requests.AlterConfigs(requests.Changes(ofBroker, "", "background.threads")))
 		w.ask(w.broker(2), "replaced, of a broker", replace(ofBroker, "2"))
 		w.ask(w.broker(1), "replaced, of the other", replace(ofBroker, "1"))
 	})
 	w.part("configs of topics", func() {
-		w.ask(w.broker(2), "wrongly", alter(
-			change(ofTopic, "nobody", "retention.ms=1"), change(ofTopic, "t", "retention.ms=x"), change(ofTopic, "r", "nonsense=1"),
-			change(ofTopic, "e", "retention.ms+=1"), change(ofTopic, "z", "min.insync.replicas=0"), change(ofTopic, "", "retention.ms=1"),
+		w.ask(w.broker(2), "wrongly", requests.AlterConfigs(
+			requests.Changes(ofTopic, "nobody", "retention.ms=1"), requests.Changes(ofTopic, "t", "retention.ms=x"), requests.Changes(ofTopic, "r", "nonsense=1"),
+			requests.Changes(ofTopic, "e", "retention.ms+=1"), requests.Changes(ofTopic, "z", "min.insync.replicas=0"), requests.Changes(ofTopic, "", "retention.ms=1"),
 		))
-		w.ask(w.broker(2), "one twice", alter(change(ofTopic, "t", "retention.ms=1"), change(ofTopic, "r", "retention.ms=1"), change(ofTopic, "t", "retention.ms=2")))
-		w.ask(w.controller(1), "one twice", alter(change(ofTopic, "t", "retention.ms=1"), change(ofTopic, "r", "retention.ms=1"), change(ofTopic, "t", "retention.ms=2")))
-		w.ask(w.broker(2), "one key twice", alter(change(ofTopic, "t", "retention.ms=1", "retention.ms=2")))
-		w.ask(w.controller(1), "one key twice", alter(change(ofTopic, "t", "retention.ms=1", "retention.ms=2")))
+		w.ask(w.broker(2), "one twice", requests.AlterConfigs(requests.Changes(ofTopic, "t", "retention.ms=1"), requests.Changes(ofTopic, "r", "retention.ms=1"), requests.Changes(ofTopic, "t", "retention.ms=2")))
+		w.ask(w.controller(1), "one twice", requests.AlterConfigs(requests.Changes(ofTopic, "t", "retention.ms=1"), requests.Changes(ofTopic, "r", "retention.ms=1"), requests.Changes(ofTopic, "t", "retention.ms=2")))
+		w.ask(w.broker(2), "one key twice", requests.AlterConfigs(requests.Changes(ofTopic, "t", "retention.ms=1", "retention.ms=2")))
+		w.ask(w.controller(1), "one key twice", requests.AlterConfigs(requests.Changes(ofTopic, "t", "retention.ms=1", "retention.ms=2")))
 	})
 }
 
@@ -89,10 +90,10 @@ func (w *recorder) features() {
 		w.askIn(0, w.controller(1), "down and up", features(up, "streams.version=1"))
 	})
 	w.part("eligible leaders go and come", func() {
-		w.ask(w.broker(2), "of the cluster", alter(change(ofBroker, "", "min.insync.replicas=2")))
+		w.ask(w.broker(2), "of the cluster", requests.AlterConfigs(requests.Changes(ofBroker, "", "min.insync.replicas=2")))
 		w.ask(w.broker(2), "down", features(safe, "eligible.leader.replicas.version=0"))
-		w.ask(w.broker(2), "of a broker", alter(change(ofBroker, "2", "min.insync.replicas=1")))
-		w.ask(w.broker(2), "none of the cluster", alter(change(ofBroker, "", "min.insync.replicas")))
+		w.ask(w.broker(2), "of a broker", requests.AlterConfigs(requests.Changes(ofBroker, "2", "min.insync.replicas=1")))
+		w.ask(w.broker(2), "none of the cluster", requests.AlterConfigs(requests.Changes(ofBroker, "", "min.insync.replicas")))
 		w.ask(w.broker(2), "up", features(up, "eligible.leader.replicas.version=1"))
 	})
 }
@@ -114,14 +115,14 @@ func (w *recorder) security() {
 		w.ask(w.controller(1), "of some", credentials("ann", "nobody"))
 	})
 	w.part("access", func() {
-		w.ask(w.broker(2), "some", permit(acl(kmsg.ACLResourceTypeTopic, "t", "User:ann", kmsg.ACLOperationRead), acl(kmsg.ACLResourceTypeGroup, "g", "User:ann", kmsg.ACLOperationRead)))
-		w.ask(w.controller(1), "again and another", permit(acl(kmsg.ACLResourceTypeTopic, "t", "User:ann", kmsg.ACLOperationRead), acl(kmsg.ACLResourceTypeCluster, "kafka-cluster", "User:bob", kmsg.ACLOperationAlter)))
-		w.ask(w.broker(2), "another cluster", permit(acl(kmsg.ACLResourceTypeCluster, "c", "User:bob", kmsg.ACLOperationAlter), acl(kmsg.ACLResourceTypeTopic, "t", "User:cid", kmsg.ACLOperationRead)))
-		w.ask(w.broker(2), "no name", permit(acl(kmsg.ACLResourceTypeTopic, "", "User:bob", kmsg.ACLOperationRead)))
-		w.ask(w.controller(1), "no name", permit(acl(kmsg.ACLResourceTypeTopic, "", "User:bob", kmsg.ACLOperationRead)))
-		w.ask(w.broker(2), "any operation", permit(acl(kmsg.ACLResourceTypeTopic, "t", "User:bob", kmsg.ACLOperationAny)))
-		w.ask(w.broker(2), "a principal of no type", permit(acl(kmsg.ACLResourceTypeTopic, "t", "bob", kmsg.ACLOperationRead), acl(kmsg.ACLResourceTypeTopic, "t", "User:dan", kmsg.ACLOperationRead)))
-		w.ask(w.controller(1), "a principal of no type", permit(acl(kmsg.ACLResourceTypeTopic, "t", "bob", kmsg.ACLOperationRead)))
+		w.ask(w.broker(2), "some", permit(requests.Allow(kmsg.ACLResourceTypeTopic, "t", "User:ann", kmsg.ACLOperationRead), requests.Allow(kmsg.ACLResourceTypeGroup, "g", "User:ann", kmsg.ACLOperationRead)))
+		w.ask(w.controller(1), "again and another", permit(requests.Allow(kmsg.ACLResourceTypeTopic, "t", "User:ann", kmsg.ACLOperationRead), requests.Allow(kmsg.ACLResourceTypeCluster, "kafka-cluster", "User:bob", kmsg.ACLOperationAlter)))
+		w.ask(w.broker(2), "another cluster", permit(requests.Allow(kmsg.ACLResourceTypeCluster, "c", "User:bob", kmsg.ACLOperationAlter), requests.Allow(kmsg.ACLResourceTypeTopic, "t", "User:cid", kmsg.ACLOperationRead)))
+		w.ask(w.broker(2), "no name", permit(requests.Allow(kmsg.ACLResourceTypeTopic, "", "User:bob", kmsg.ACLOperationRead)))
+		w.ask(w.controller(1), "no name", permit(requests.Allow(kmsg.ACLResourceTypeTopic, "", "User:bob", kmsg.ACLOperationRead)))
+		w.ask(w.broker(2), "any operation", permit(requests.Allow(kmsg.ACLResourceTypeTopic, "t", "User:bob", kmsg.ACLOperationAny)))
+		w.ask(w.broker(2), "a principal of no type", permit(requests.Allow(kmsg.ACLResourceTypeTopic, "t", "bob", kmsg.ACLOperationRead), requests.Allow(kmsg.ACLResourceTypeTopic, "t", "User:dan", kmsg.ACLOperationRead)))
+		w.ask(w.controller(1), "a principal of no type", permit(requests.Allow(kmsg.ACLResourceTypeTopic, "t", "bob", kmsg.ACLOperationRead)))
 		w.ask(w.controller(1), "described", acls("User:bob"))
 		w.ask(w.broker(2), "away", forbid("User:bob", "User:nobody", "User:cid", "User:dan"))
 		w.ask(w.controller(1), "away", forbid("User:ann"))

@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -15,6 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -25,13 +26,8 @@ func newWorld(t *testing.T, c *harness.Cluster) *harness.World {
 
 // creation is a request for a topic with a config of its own.
 func creation(name string, partitions int32, replicas int16) *kmsg.CreateTopicsRequest {
-	req := kmsg.NewPtrCreateTopicsRequest()
-	topic := kmsg.NewCreateTopicsRequestTopic()
-	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = name, partitions, replicas
-	config := kmsg.NewCreateTopicsRequestTopicConfig()
-	config.Name, config.Value = "retention.ms", kmsg.StringPtr("7200000")
-	topic.Configs = append(topic.Configs, config)
-	req.Topics = append(req.Topics, topic)
+	req := requests.CreateTopics(requests.Topic(name, partitions, replicas, "retention.ms=7200000"))
+	req.TimeoutMillis = 60_000
 	return req
 }
 
@@ -68,49 +64,11 @@ func awaitInSync(w *harness.World, name string, replicas int) {
 func produceCount(w *harness.World, topic string, count int) {
 	w.T.Helper()
 	for i := range count {
-		if err := w.Client.ProduceSync(w.Within(), &kgo.Record{Topic: topic, Value: fmt.Appendf(nil, "%d", i)}).FirstErr(); err != nil {
-			w.T.Fatal(err)
-		}
+		check.NoError(w.T, w.Client.ProduceSync(w.Within(), &kgo.Record{Topic: topic, Value: fmt.Appendf(nil, "%d", i)}).FirstErr())
 	}
 }
 
-// consumeCount reads so many records of a topic.
-func consumeCount(w *harness.World, topic string, count int) {
-	w.T.Helper()
-	client, err := kgo.NewClient(kgo.SeedBrokers(w.Bootstrap()...), kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
-	if err != nil {
-		w.T.Fatal(err)
-	}
-	defer client.Close()
-	ctx := w.Within()
-	for have := 0; have < count; {
-		fetches := client.PollFetches(ctx)
-		if ctx.Err() != nil {
-			w.T.Fatalf("%s has %d records of %d", topic, have, count)
-		}
-		have += fetches.NumRecords()
-	}
-}
-
-// klamm runs a command that does not fail.
-func klamm(w *harness.World, args ...string) string {
-	w.T.Helper()
-	return harness.MustRun(w.T, args...)
-}
-
-// says compares a text with what must be in it.
-func says(t *testing.T, text string, all ...string) {
-	t.Helper()
-	for _, want := range all {
-		if !strings.Contains(text, want) {
-			t.Errorf("this does not say %q:\n%s", want, text)
-		}
-	}
-}
-
-// killAll kills all nodes at once.
-func killAll(w *harness.World, nodes ...*harness.Node) {
-	w.T.Helper()
+func killAll(nodes ...*harness.Node) {
 	for _, n := range nodes {
 		n.Kill()
 	}
@@ -128,8 +86,6 @@ func files(t *testing.T, dir string) map[string]string {
 		all[path] = string(content)
 		return err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	return all
 }

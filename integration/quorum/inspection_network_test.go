@@ -10,15 +10,14 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 )
 
 // offsetOf returns the offset of the newest state that a directory or cluster has.
 func offsetOf(w *harness.World, source ...string) int {
 	w.T.Helper()
-	offset, err := strconv.Atoi(strings.TrimSpace(klamm(w, slices.Concat([]string{"metadata", "show"}, source, []string{"image/offset"})...)))
-	if err != nil {
-		w.T.Fatal(err)
-	}
+	offset, err := strconv.Atoi(strings.TrimSpace(harness.MustRun(w.T, slices.Concat([]string{"metadata", "show"}, source, []string{"image/offset"})...)))
+	check.NoError(w.T, err)
 	return offset
 }
 
@@ -31,13 +30,13 @@ func sameAsDirectory(w *harness.World, dir string, from int, flags ...string) {
 	for _, command := range []string{"show topics", "show --json brokers", "history topics/orders", "history --json brokers/1", "explain orders", "explain --json orders/0"} {
 		words := strings.Fields("metadata " + command)
 		verb, object := append(words[:len(words)-1:len(words)-1], "--at", at), words[len(words)-1:]
-		got, want := klamm(w, slices.Concat(verb, flags, object)...), klamm(w, slices.Concat(verb, []string{dir}, object)...)
+		got, want := harness.MustRun(w.T, slices.Concat(verb, flags, object)...), harness.MustRun(w.T, slices.Concat(verb, []string{dir}, object)...)
 		if got != want {
 			w.T.Errorf("%s with %v:\n%s\nwith the directory:\n%s", command, flags, got, want)
 		}
 	}
 	states := []string{"@" + strconv.Itoa(from), "@" + at}
-	got, want := klamm(w, slices.Concat([]string{"metadata", "diff"}, flags, states)...), klamm(w, "metadata", "diff", dir+states[0], dir+states[1])
+	got, want := harness.MustRun(w.T, slices.Concat([]string{"metadata", "diff"}, flags, states)...), harness.MustRun(w.T, "metadata", "diff", dir+states[0], dir+states[1])
 	if got != want || !strings.Contains(got, "+/topics/last/partitions/0/leader") {
 		w.T.Errorf("diff with %v:\n%s\nwith the directory:\n%s", flags, got, want)
 	}
@@ -47,9 +46,7 @@ func sameAsDirectory(w *harness.World, dir string, from int, flags ...string) {
 func noExtraObserver(w *harness.World, controller string, brokers int) {
 	w.T.Helper()
 	var quorum struct{ Observers []struct{ Node int } }
-	if err := json.Unmarshal([]byte(klamm(w, "quorum", "status", "--json", "--bootstrap-controller", controller)), &quorum); err != nil {
-		w.T.Fatal(err)
-	}
+	check.NoError(w.T, json.Unmarshal([]byte(harness.MustRun(w.T, "quorum", "status", "--json", "--bootstrap-controller", controller)), &quorum))
 	if slices.ContainsFunc(quorum.Observers, func(o struct{ Node int }) bool { return o.Node < 1 || o.Node > brokers }) {
 		w.T.Errorf("the observers are %v", quorum.Observers)
 	}
@@ -79,9 +76,9 @@ func TestNetworkShowsWhatTheDirectoryHas(t *testing.T) {
 	sameAsDirectory(w, whole.Data(), 1, "-b", whole.Address)
 	sameAsDirectory(w, controller.Data(), 1, "--bootstrap-controller", controller.Controller)
 	noExtraObserver(w, controller.Controller, 2)
-	says(t, klamm(w, "metadata", "history", "-b", short.Address, "topics/orders"), "after a snapshot", "state in the snapshot")
-	says(t, klamm(w, "metadata", "history", "-b", short.Address, "topics/last"), "TOPIC_RECORD  CreateTopics by User:ANONYMOUS")
-	says(t, klamm(w, "metadata", "diff", "-b", whole.Address, "@"+strconv.Itoa(from)), "+/topics/last/topicId")
+	check.Contains(t, harness.MustRun(w.T, "metadata", "history", "-b", short.Address, "topics/orders"), "after a snapshot", "state in the snapshot")
+	check.Contains(t, harness.MustRun(w.T, "metadata", "history", "-b", short.Address, "topics/last"), "TOPIC_RECORD  CreateTopics by User:ANONYMOUS")
+	check.Contains(t, harness.MustRun(w.T, "metadata", "diff", "-b", whole.Address, "@"+strconv.Itoa(from)), "+/topics/last/topicId")
 
 	for args, want := range map[string]string{
 		"show --at 1 -b " + short.Address:                  "holds nothing that early: its log begins at offset",
@@ -110,7 +107,7 @@ func TestKafkaControllersServeTheLog(t *testing.T) {
 	sameAsDirectory(w, n.Data(), 12, "--bootstrap-controller", n.Controller)
 	noExtraObserver(w, n.Controller, 1)
 	_, stderr, ok := harness.Run(t, "metadata", "show", "-b", n.Address)
-	if says(t, stderr, "Kafka broker or an older klamm", "--bootstrap-controller"); ok {
+	if check.Contains(t, stderr, "Kafka broker or an older klamm", "--bootstrap-controller"); ok {
 		t.Error("a Kafka broker shows a state")
 	}
 }
@@ -123,10 +120,10 @@ func TestTrimmedLogIsReadFromASnapshot(t *testing.T) {
 	w.Await("the log to be trimmed", func() bool {
 		topics++
 		createTopic(w, "padding-"+strconv.Itoa(topics), 5, 1)
-		return strings.Contains(klamm(w, "metadata", "history", n.Data(), "topics/orders"), "state in the snapshot")
+		return strings.Contains(harness.MustRun(w.T, "metadata", "history", n.Data(), "topics/orders"), "state in the snapshot")
 	})
-	says(t, klamm(w, "metadata", "history", "-b", n.Address, "topics/orders"), "state in the snapshot", "partitions/0/leader: 1")
-	says(t, klamm(w, "metadata", "history", "--bootstrap-controller", n.Controller, "topics/orders"), "partitions/0/leader: 1")
+	check.Contains(t, harness.MustRun(w.T, "metadata", "history", "-b", n.Address, "topics/orders"), "state in the snapshot", "partitions/0/leader: 1")
+	check.Contains(t, harness.MustRun(w.T, "metadata", "history", "--bootstrap-controller", n.Controller, "topics/orders"), "partitions/0/leader: 1")
 	_, stderr, _ := harness.Run(t, "metadata", "show", "--bootstrap-controller", n.Controller, "--at", "1")
-	says(t, stderr, "it offers only its newest snapshot")
+	check.Contains(t, stderr, "it offers only its newest snapshot")
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 )
 
 // quorum is what klamm quorum status --json says.
@@ -30,9 +31,7 @@ type replica struct {
 func quorumStatus(w *harness.World, args ...string) quorum {
 	w.T.Helper()
 	var q quorum
-	if err := json.Unmarshal([]byte(klamm(w, append([]string{"quorum", "status", "--json"}, args...)...)), &q); err != nil {
-		w.T.Fatal(err)
-	}
+	check.NoError(w.T, json.Unmarshal([]byte(harness.MustRun(w.T, append([]string{"quorum", "status", "--json"}, args...)...)), &q))
 	return q
 }
 
@@ -87,11 +86,11 @@ func TestQuorumStatus(t *testing.T) {
 		return !slices.ContainsFunc(slices.Concat(q.Voters, q.Observers), func(r replica) bool { return r.Lag > 1 })
 	})
 
-	killAll(w, w.Controllers...)
+	killAll(w.Controllers...)
 	if out, text, ok := harness.Run(t, "quorum", "status", "--bootstrap-server", w.Nodes[0].Address, "--timeout", "1s"); ok {
 		t.Errorf("without controllers this is the quorum:\n%s", out)
 	} else {
-		says(t, text, "no response within 1s: ")
+		check.Contains(t, text, "no response within 1s: ")
 	}
 }
 

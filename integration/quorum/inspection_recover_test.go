@@ -19,12 +19,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 )
 
 // activeController is the node that leads, by klamm quorum status.
 func activeController(w *harness.World) *harness.Node {
 	w.T.Helper()
-	out := klamm(w, "quorum", "status", "--bootstrap-server", strings.Join(w.Bootstrap(), ","))
+	out := harness.MustRun(w.T, "quorum", "status", "--bootstrap-server", strings.Join(w.Bootstrap(), ","))
 	for i, n := range w.Nodes {
 		if strings.Contains(out, ": controller "+string(rune('1'+i))+" leads") {
 			return n
@@ -52,28 +53,28 @@ func TestRecover(t *testing.T) {
 	if _, text, ok := harness.Run(t, "metadata", "recover", survivor.Data()); ok {
 		t.Error("a running node's directory is recovered")
 	} else {
-		says(t, text, "a process holds "+survivor.Data(), "stop its node first")
+		check.Contains(t, text, "a process holds "+survivor.Data(), "stop its node first")
 	}
 	// A topic that no majority ever had: it is in the leader's store only.
 	for _, n := range others {
 		n.Signal(syscall.SIGSTOP)
 	}
 	createInVain(w, survivor, "half")
-	killAll(w, w.Nodes...)
+	killAll(w.Nodes...)
 
 	if _, text, ok := harness.Run(t, "metadata", "recover", w.Nodes[0].Data(), w.Nodes[1].Data(), w.Nodes[2].Data()); ok {
 		t.Error("a quorum is recovered that has a majority")
 	} else {
-		says(t, text, "a majority: nothing is lost")
+		check.Contains(t, text, "a majority: nothing is lost")
 	}
 	had := files(t, survivor.Data())
-	plan := klamm(w, "metadata", "recover", survivor.Data())
-	says(t, plan, "The longest is "+survivor.Data(), "these are missing: ", "may never have been committed", "Nothing was changed.")
+	plan := harness.MustRun(w.T, "metadata", "recover", survivor.Data())
+	check.Contains(t, plan, "The longest is "+survivor.Data(), "these are missing: ", "may never have been committed", "Nothing was changed.")
 	if now := files(t, survivor.Data()); !maps.Equal(had, now) {
 		t.Error("without --yes something has changed")
 	}
-	done := klamm(w, "metadata", "recover", "--yes", survivor.Data())
-	says(t, done, "is the only voter of a new quorum now", "controller.quorum.voters=")
+	done := harness.MustRun(w.T, "metadata", "recover", "--yes", survivor.Data())
+	check.Contains(t, done, "is the only voter of a new quorum now", "controller.quorum.voters=")
 	keptAside(t, had, survivor.Data())
 
 	voters := quorumVoters(t, done)
@@ -82,8 +83,8 @@ func TestRecover(t *testing.T) {
 	}
 	survivor.Configure("controller.quorum.voters=" + voters)
 	survivor.Restart()
-	says(t, klamm(w, "metadata", "show", survivor.Data(), "topics/half/partitions/0"), "replicas")
-	says(t, klamm(w, "metadata", "show", survivor.Data(), "configs/topics/orders"), "retention.ms: 7200000")
+	check.Contains(t, harness.MustRun(w.T, "metadata", "show", survivor.Data(), "topics/half/partitions/0"), "replicas")
+	check.Contains(t, harness.MustRun(w.T, "metadata", "show", survivor.Data(), "configs/topics/orders"), "retention.ms: 7200000")
 	if now := topicMetadata(w, "orders").TopicID; now != before {
 		t.Errorf("orders has the id %v, and had %v", now, before)
 	}
@@ -95,7 +96,7 @@ func TestRecover(t *testing.T) {
 		electAll(w, 1)
 		return !slices.ContainsFunc(topicMetadata(w, "orders").Partitions, func(p kmsg.MetadataResponseTopicPartition) bool { return p.Leader != nodeID(w, survivor) })
 	})
-	consumeCount(w, "orders", 100)
+	w.Consume("orders", 100)
 
 	// The others come back with new disks: one as a broker, and, where the quorum is
 	// made a dynamic one, one as a voter too.
@@ -109,9 +110,9 @@ func TestRecover(t *testing.T) {
 	both.Configure("controller.quorum.voters=", "controller.quorum.bootstrap.servers="+address)
 	both.WipeDynamic()
 	both.Restart()
-	klamm(w, "quorum", "add", strconv.Itoa(int(nodeID(w, both))), "--bootstrap-server", survivor.Address)
-	status := klamm(w, "quorum", "status", "--bootstrap-server", survivor.Address)
-	says(t, status, fmt.Sprintf("leader    %d ", nodeID(w, survivor)), fmt.Sprintf("voter     %d ", nodeID(w, both)), fmt.Sprintf("observer  %d ", nodeID(w, broker)))
+	harness.MustRun(w.T, "quorum", "add", strconv.Itoa(int(nodeID(w, both))), "--bootstrap-server", survivor.Address)
+	status := harness.MustRun(w.T, "quorum", "status", "--bootstrap-server", survivor.Address)
+	check.Contains(t, status, fmt.Sprintf("leader    %d ", nodeID(w, survivor)), fmt.Sprintf("voter     %d ", nodeID(w, both)), fmt.Sprintf("observer  %d ", nodeID(w, broker)))
 	awaitInSync(w, "orders", 3)
 	// They lead again what they are preferred for: the controller knows their disks.
 	w.Await("every partition under its preferred leader", func() bool {
@@ -119,7 +120,7 @@ func TestRecover(t *testing.T) {
 		return !slices.ContainsFunc(topicMetadata(w, "orders").Partitions, func(p kmsg.MetadataResponseTopicPartition) bool { return p.Leader != p.Replicas[0] })
 	})
 	produceCount(w, "orders", 10)
-	consumeCount(w, "orders", 110)
+	w.Consume("orders", 110)
 	w.SameMetadata(w.All()...)
 }
 
@@ -128,9 +129,7 @@ func TestRecover(t *testing.T) {
 func createInVain(w *harness.World, n *harness.Node, name string) {
 	w.T.Helper()
 	client, err := kgo.NewClient(kgo.SeedBrokers(n.Address), kgo.RequestRetries(0))
-	if err != nil {
-		w.T.Fatal(err)
-	}
+	check.NoError(w.T, err)
 	defer client.Close()
 	store := filepath.Join(n.Data(), "__cluster_metadata-0", "raft.db")
 	ctx, cancel := context.WithTimeout(context.Background(), w.Patience)
@@ -209,19 +208,19 @@ func TestRecoverDynamic(t *testing.T) {
 		"metadata.log.max.record.bytes.between.snapshots=4000"))
 	createTopic(w, "orders", 3, 1)
 	produceCount(w, "orders", 10)
-	killAll(w, w.Controllers...)
+	killAll(w.Controllers...)
 	survivor, again := w.Controllers[1], w.Controllers[0]
-	done := klamm(w, "metadata", "recover", "--yes", survivor.Data())
-	says(t, done, "controller.quorum.bootstrap.servers="+survivor.Controller, "klamm quorum add", "as a broker alone")
-	says(t, klamm(w, "quorum", "status", survivor.Data()), "voters of a dynamic quorum: ")
+	done := harness.MustRun(w.T, "metadata", "recover", "--yes", survivor.Data())
+	check.Contains(t, done, "controller.quorum.bootstrap.servers="+survivor.Controller, "klamm quorum add", "as a broker alone")
+	check.Contains(t, harness.MustRun(w.T, "quorum", "status", survivor.Data()), "voters of a dynamic quorum: ")
 	survivor.Restart()
 	createTopic(w, "under-the-survivor", 1, 1)
-	consumeCount(w, "orders", 10)
-	says(t, klamm(w, "quorum", "status", survivor.Data()), "voters of a dynamic quorum: 102 (")
+	w.Consume("orders", 10)
+	check.Contains(t, harness.MustRun(w.T, "quorum", "status", survivor.Data()), "voters of a dynamic quorum: 102 (")
 	again.WipeDynamic()
 	again.Restart()
-	klamm(w, "quorum", "add", "101", "--bootstrap-controller", survivor.Controller)
-	says(t, klamm(w, "quorum", "status", "--bootstrap-controller", survivor.Controller), "leader    102 ", "voter     101 ", "observer  1 ")
+	harness.MustRun(w.T, "quorum", "add", "101", "--bootstrap-controller", survivor.Controller)
+	check.Contains(t, harness.MustRun(w.T, "quorum", "status", "--bootstrap-controller", survivor.Controller), "leader    102 ", "voter     101 ", "observer  1 ")
 	createTopic(w, "with-another", 1, 1)
 	w.Controllers = w.Controllers[:2]
 	w.SameMetadata(w.All()...)
@@ -230,21 +229,21 @@ func TestRecoverDynamic(t *testing.T) {
 	createTopic(w, "after-a-restart", 1, 1)
 
 	// A broker's directory of a dynamic quorum says nothing of its own listener.
-	killAll(w, w.All()...)
+	killAll(w.All()...)
 	heir := w.Nodes[0]
 	if _, text, ok := harness.Run(t, "metadata", "recover", "--yes", heir.Data()); ok {
 		t.Error("a directory is recovered that says nowhere where its controller listens")
 	} else {
-		says(t, text, "--listener NAME://HOST:PORT")
+		check.Contains(t, text, "--listener NAME://HOST:PORT")
 	}
 	heir.Controller = survivor.Controller
-	klamm(w, "metadata", "recover", "--yes", "--listener", "CONTROLLER://"+heir.Controller, heir.Data())
+	harness.MustRun(w.T, "metadata", "recover", "--yes", "--listener", "CONTROLLER://"+heir.Controller, heir.Data())
 	heir.Configure("process.roles=broker,controller", "listeners=PLAINTEXT://"+heir.Address+",CONTROLLER://"+heir.Controller,
 		"controller.quorum.bootstrap.servers="+heir.Controller)
 	heir.Restart()
-	consumeCount(w, "orders", 10)
+	w.Consume("orders", 10)
 	createTopic(w, "under-a-broker", 1, 1)
-	says(t, klamm(w, "quorum", "status", "--bootstrap-controller", heir.Controller), "leader  1 ")
+	check.Contains(t, harness.MustRun(w.T, "quorum", "status", "--bootstrap-controller", heir.Controller), "leader  1 ")
 }
 
 // TestRecoverUnderBrokers: of three controllers two are lost, then the last; the
@@ -257,22 +256,22 @@ func TestRecoverUnderBrokers(t *testing.T) {
 	awaitInSync(w, "orders", 2)
 	produceCount(w, "orders", 100)
 
-	killAll(w, w.Controllers...)
+	killAll(w.Controllers...)
 	survivor := w.Controllers[0]
-	voters := quorumVoters(t, klamm(w, "metadata", "recover", "--yes", survivor.Data()))
+	voters := quorumVoters(t, harness.MustRun(w.T, "metadata", "recover", "--yes", survivor.Data()))
 	survivor.Configure("controller.quorum.voters=" + voters)
 	survivor.Restart()
 	createTopic(w, "under-the-survivor", 1, 2)
 	awaitInSync(w, "orders", 2)
-	consumeCount(w, "orders", 100)
+	w.Consume("orders", 100)
 	w.Controllers = w.Controllers[:1]
 	w.SameMetadata(w.All()...)
-	says(t, klamm(w, "quorum", "status", "--bootstrap-controller", survivor.Controller), "controller 101 leads", "observer  1 ", "observer  2 ")
+	check.Contains(t, harness.MustRun(w.T, "quorum", "status", "--bootstrap-controller", survivor.Controller), "controller 101 leads", "observer  1 ", "observer  2 ")
 
 	// All controllers are gone.
-	killAll(w, w.All()...)
+	killAll(w.All()...)
 	heir := w.Nodes[0]
-	done := klamm(w, "metadata", "recover", "--yes", w.Nodes[0].Data(), w.Nodes[1].Data())
+	done := harness.MustRun(w.T, "metadata", "recover", "--yes", w.Nodes[0].Data(), w.Nodes[1].Data())
 	if strings.Contains(done, w.Nodes[1].Data()+" (node 2) is the only voter") {
 		heir = w.Nodes[1]
 	}
@@ -286,6 +285,6 @@ func TestRecoverUnderBrokers(t *testing.T) {
 	w.Restart()
 	createTopic(w, "under-a-broker", 1, 2)
 	awaitInSync(w, "orders", 2)
-	consumeCount(w, "orders", 100)
+	w.Consume("orders", 100)
 	w.SameMetadata(w.All()...)
 }

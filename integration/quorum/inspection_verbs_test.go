@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 )
 
 // TestVerbs: every command that reads metadata does on a running node's directory,
@@ -48,11 +49,11 @@ func TestVerbs(t *testing.T) {
 		if filepath.Ext(path) == ".checkpoint" {
 			continue
 		}
-		says(t, klamm(w, "metadata", "history", path, "topic", "orders"), "the whole log", "TOPIC_RECORD  CreateTopics by User:ANONYMOUS")
-		says(t, klamm(w, "metadata", "explain", path, "orders/0"), "in sync: ", ", since offset ")
+		check.Contains(t, harness.MustRun(w.T, "metadata", "history", path, "topic", "orders"), "the whole log", "TOPIC_RECORD  CreateTopics by User:ANONYMOUS")
+		check.Contains(t, harness.MustRun(w.T, "metadata", "explain", path, "orders/0"), "in sync: ", ", since offset ")
 	}
-	then := klamm(w, "metadata", "show", "--at", moment, whole.Data(), "topics")
-	if says(t, then, "orders\n"); strings.Contains(then, "a\n") {
+	then := harness.MustRun(w.T, "metadata", "show", "--at", moment, whole.Data(), "topics")
+	if check.Contains(t, then, "orders\n"); strings.Contains(then, "a\n") {
 		t.Errorf("before its creation there is the topic a:\n%s", then)
 	}
 
@@ -68,30 +69,30 @@ func TestVerbs(t *testing.T) {
 			if ok {
 				t.Errorf("%s shows a state", path)
 			}
-			says(t, text, "the records from 0 on are missing: name a directory that has them or a checkpoint")
-			says(t, klamm(w, "metadata", "dump", path), "Log starting offset: "+strconv.FormatInt(base, 10))
+			check.Contains(t, text, "the records from 0 on are missing: name a directory that has them or a checkpoint")
+			check.Contains(t, harness.MustRun(w.T, "metadata", "dump", path), "Log starting offset: "+strconv.FormatInt(base, 10))
 			continue
 		}
 		checkVerbs(w, path)
-		history := klamm(w, "metadata", "history", path, "topic", "orders")
-		says(t, history, "state in the snapshot")
+		history := harness.MustRun(w.T, "metadata", "history", path, "topic", "orders")
+		check.Contains(t, history, "state in the snapshot")
 		if filepath.Ext(path) != ".checkpoint" {
-			says(t, history, "offsets "+strconv.FormatInt(base, 10)+" to ", "after a snapshot: earlier records were deleted")
+			check.Contains(t, history, "offsets "+strconv.FormatInt(base, 10)+" to ", "after a snapshot: earlier records were deleted")
 		} else {
-			says(t, history, "a snapshot: no log is available for its history")
+			check.Contains(t, history, "a snapshot: no log is available for its history")
 		}
-		says(t, klamm(w, "metadata", "explain", path, "a/0"), "since before offset ", "where the log begins")
+		check.Contains(t, harness.MustRun(w.T, "metadata", "explain", path, "a/0"), "since before offset ", "where the log begins")
 	}
 	for _, early := range []string{"5", moment} {
 		_, text, ok := harness.Run(t, "metadata", "show", "--at", early, short.Data())
 		if ok {
 			t.Errorf("at %s, before the log begins, there is a state", early)
 		}
-		says(t, text, "holds nothing that early")
+		check.Contains(t, text, "holds nothing that early")
 	}
 
 	// The same, stopped.
-	killAll(w, w.All()...)
+	killAll(w.All()...)
 	for _, n := range []*harness.Node{whole, short} {
 		for _, path := range paths(t, n) {
 			if n == short && filepath.Ext(path) == ".log" {
@@ -99,44 +100,44 @@ func TestVerbs(t *testing.T) {
 			}
 			checkVerbs(w, path)
 		}
-		says(t, klamm(w, "quorum", "status", n.Data()), "its node is stopped", "voters of a static quorum: 101", "newest snapshot: offsets below ")
+		check.Contains(t, harness.MustRun(w.T, "quorum", "status", n.Data()), "its node is stopped", "voters of a static quorum: 101", "newest snapshot: offsets below ")
 	}
-	says(t, klamm(w, "quorum", "status", c.Controllers[0].Data()), "voted for 101", "Raft's store: term ")
+	check.Contains(t, harness.MustRun(w.T, "quorum", "status", c.Controllers[0].Data()), "voted for 101", "Raft's store: term ")
 }
 
 // checkVerbs runs every verb on a path that holds the topic a.
 func checkVerbs(w *harness.World, path string) {
 	w.T.Helper()
-	says(w.T, klamm(w, "metadata", "dump", path), "baseOffset: ")
-	for line := range strings.Lines(klamm(w, "metadata", "dump", "--json", path)) {
+	check.Contains(w.T, harness.MustRun(w.T, "metadata", "dump", path), "baseOffset: ")
+	for line := range strings.Lines(harness.MustRun(w.T, "metadata", "dump", "--json", path)) {
 		if !json.Valid([]byte(line)) {
 			w.T.Errorf("%s: dump --json prints %q", path, line)
 		}
 	}
-	says(w.T, klamm(w, "metadata", "show", path), "topics\n", "  a\n", "brokers\n")
+	check.Contains(w.T, harness.MustRun(w.T, "metadata", "show", path), "topics\n", "  a\n", "brokers\n")
 	var tree struct {
 		Image  struct{ Offset int64 }
 		Topics map[string]any
 	}
-	if err := json.Unmarshal([]byte(klamm(w, "metadata", "show", "--json", path)), &tree); err != nil || tree.Topics["a"] == nil {
+	if err := json.Unmarshal([]byte(harness.MustRun(w.T, "metadata", "show", "--json", path)), &tree); err != nil || tree.Topics["a"] == nil {
 		w.T.Errorf("%s: %v, %v", path, err, tree)
 	}
 	at := strconv.FormatInt(tree.Image.Offset, 10)
-	says(w.T, klamm(w, "metadata", "show", "--at", at, path, "topics/a/partitions/0"), "replicas: [")
-	says(w.T, klamm(w, "metadata", "show", "--at", time.Now().Add(time.Hour).UTC().Format(time.RFC3339), "--json", path, "topics/a/topicId"), `"`)
-	says(w.T, klamm(w, "metadata", "digest", "--at", at, path), "offset "+at+" epoch ", " digest ")
-	if diff := klamm(w, "metadata", "diff", path+"@"+at, path+"@"+at); strings.Count(diff, "\n") != 2 {
+	check.Contains(w.T, harness.MustRun(w.T, "metadata", "show", "--at", at, path, "topics/a/partitions/0"), "replicas: [")
+	check.Contains(w.T, harness.MustRun(w.T, "metadata", "show", "--at", time.Now().Add(time.Hour).UTC().Format(time.RFC3339), "--json", path, "topics/a/topicId"), `"`)
+	check.Contains(w.T, harness.MustRun(w.T, "metadata", "digest", "--at", at, path), "offset "+at+" epoch ", " digest ")
+	if diff := harness.MustRun(w.T, "metadata", "diff", path+"@"+at, path+"@"+at); strings.Count(diff, "\n") != 2 {
 		w.T.Errorf("%s differs from itself:\n%s", path, diff)
 	}
-	says(w.T, klamm(w, "metadata", "explain", path, "a/0"), "a-0 is ", "leader: ")
-	says(w.T, klamm(w, "metadata", "history", path, "partition", "a/0"), "partition a-0, ")
-	for line := range strings.Lines(klamm(w, "metadata", "history", "--json", path, "broker", "1")) {
+	check.Contains(w.T, harness.MustRun(w.T, "metadata", "explain", path, "a/0"), "a-0 is ", "leader: ")
+	check.Contains(w.T, harness.MustRun(w.T, "metadata", "history", path, "partition", "a/0"), "partition a-0, ")
+	for line := range strings.Lines(harness.MustRun(w.T, "metadata", "history", "--json", path, "broker", "1")) {
 		if !json.Valid([]byte(line)) {
 			w.T.Errorf("%s: history --json prints %q", path, line)
 		}
 	}
-	says(w.T, klamm(w, "quorum", "status", path), "log: offsets ")
-	if out := klamm(w, "quorum", "status", "--json", path); !json.Valid([]byte(out)) {
+	check.Contains(w.T, harness.MustRun(w.T, "quorum", "status", path), "log: offsets ")
+	if out := harness.MustRun(w.T, "quorum", "status", "--json", path); !json.Valid([]byte(out)) {
 		w.T.Errorf("%s: quorum status --json prints %s", path, out)
 	}
 }
@@ -155,19 +156,13 @@ func paths(t *testing.T, n *harness.Node) []string {
 
 func checkpoints(t *testing.T, n *harness.Node) []string {
 	t.Helper()
-	all, err := filepath.Glob(filepath.Join(n.Data(), "__cluster_metadata-0", "*.checkpoint"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return all
+	return check.Glob(t, n.Data("__cluster_metadata-0", "*.checkpoint"))
 }
 
 // startOffset is the offset at which a node's metadata log begins.
 func startOffset(w *harness.World, n *harness.Node) int64 {
 	w.T.Helper()
 	var status struct{ StartOffset int64 }
-	if err := json.Unmarshal([]byte(klamm(w, "quorum", "status", "--json", n.Data())), &status); err != nil {
-		w.T.Fatal(err)
-	}
+	check.NoError(w.T, json.Unmarshal([]byte(harness.MustRun(w.T, "quorum", "status", "--json", n.Data())), &status))
 	return status.StartOffset
 }

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/metadata/feature"
 	metarecord "github.com/klamm/klamm/metadata/record"
 )
@@ -19,7 +20,7 @@ import (
 // dumpLog is what Kafka's dump tool prints of files, by file.
 func dumpLog(t *testing.T, paths ...string) map[string]string {
 	t.Helper()
-	out := run(t, harness.KafkaTools(t), "dump-log", "--cluster-metadata-decoder", "--files", strings.Join(paths, ","))
+	out := check.Output(t, "", harness.KafkaTools(t), "dump-log", "--cluster-metadata-decoder", "--files", strings.Join(paths, ","))
 	dumps := map[string]string{}
 	for _, dump := range strings.Split("\n"+out, "\nDumping ")[1:] {
 		path, text, _ := strings.Cut(dump, "\n")
@@ -47,9 +48,7 @@ func withoutCauses(t *testing.T, path, dump string) string {
 	return valueSize.ReplaceAllStringFunc(dump, func(line string) string {
 		m := valueSize.FindStringSubmatch(line)
 		size, err := strconv.Atoi(m[3])
-		if err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, err)
 		return m[1] + strconv.Itoa(size-causes[m[2]])
 	})
 }
@@ -58,9 +57,7 @@ func withoutCauses(t *testing.T, path, dump string) string {
 func eachRecord(t *testing.T, path string, each func(metarecord.Entry)) {
 	t.Helper()
 	f, err := os.Open(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	defer f.Close()
 	for s := metarecord.NewScanner(f); ; {
 		b, err := s.Next()
@@ -197,9 +194,9 @@ func (z *namer) entry(e entry) string {
 	})
 	text = ports.ReplaceAllStringFunc(text, func(pair string) string {
 		switch ports.FindStringSubmatch(pair)[1] {
-		case portOf(z.n.t, z.n.Address):
+		case port(z.n.Address):
 			return `"port":<broker port>`
-		case portOf(z.n.t, z.n.Controller):
+		case port(z.n.Controller):
 			return `"port":<controller port>`
 		}
 		return pair

@@ -11,16 +11,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
+	"github.com/klamm/klamm/integration/internal/requests"
 )
-
-var codecs = map[string]kgo.CompressionCodec{
-	"none": kgo.NoCompression(), "gzip": kgo.GzipCompression(), "snappy": kgo.SnappyCompression(),
-	"lz4": kgo.Lz4Compression(), "zstd": kgo.ZstdCompression(),
-}
 
 // furnish does all operations, and fills a topic in every codec.
 func furnish(n *node) {
@@ -28,8 +25,8 @@ func furnish(n *node) {
 	for _, o := range operations {
 		o.do(n)
 	}
-	for name, codec := range codecs {
-		createTopics(n, newTopic(name, 1))
+	for name, codec := range clustertest.Codecs {
+		createTopics(n, requests.Topic(name, 1, 1))
 		produceWith(n, codec, name, 0, "first of "+name, strings.Repeat("second of "+name, 100))
 	}
 }
@@ -40,9 +37,7 @@ func findings(n *node) map[string]string {
 	found := map[string]string{}
 	note := func(question string, answer any) {
 		text, err := json.Marshal(answer)
-		if err != nil {
-			n.t.Fatal(err)
-		}
+		check.NoError(n.t, err)
 		found[question] = string(text)
 	}
 	all := kmsg.NewPtrMetadataRequest()
@@ -102,7 +97,7 @@ func findings(n *node) map[string]string {
 		}
 		return g.ErrorCode == 0
 	})
-	for name := range codecs {
+	for name := range clustertest.Codecs {
 		note("records of "+name, consume(n, name, 0, 2))
 	}
 	note("records of plain", consume(n, "plain", 2, 1)) // those before were deleted
@@ -133,9 +128,7 @@ var movedSettings = append([]string{"metadata.log.max.record.bytes.between.snaps
 func moved(t *testing.T, from *node, to harness.Kind) *node {
 	t.Helper()
 	n := bareNode(t, to, movedSettings...)
-	if err := os.CopyFS(n.Data(), os.DirFS(from.Data())); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, os.CopyFS(n.Data(), os.DirFS(from.Data())))
 	return n
 }
 
@@ -173,11 +166,7 @@ func inspectDirectory(t *testing.T, n *node) {
 	}
 	want := func(out string, all ...string) {
 		t.Helper()
-		for _, w := range all {
-			if !strings.Contains(out, w) {
-				t.Errorf("this does not say %q:\n%s", w, out)
-			}
-		}
+		check.Contains(t, out, all...)
 	}
 	want(show(n.Data()), "retention.ms: 7200000", "SCRAM-SHA-512", "producer_byte_rate: 1500", "nextProducerId: ", "__consumer_offsets", "metadata.version: 33")
 	want(show(n.Data(), "configs/topics/minimum"), "min.insync.replicas: 2")

@@ -4,15 +4,9 @@ package quorum
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"net"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"reflect"
 	"slices"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -21,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 	metarecord "github.com/klamm/klamm/metadata/record"
 	recordbatch "github.com/klamm/klamm/protocol/batch"
 )
@@ -99,9 +94,7 @@ func (n *node) serve(brokers int) {
 	n.Await()
 	var err error
 	n.client, err = kgo.NewClient(kgo.SeedBrokers(n.Address), kgo.RetryTimeout(patience))
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	check.NoError(n.t, err)
 	n.t.Cleanup(n.client.Close)
 	// Kafka's listener may be earlier than that the controller lets it lead.
 	n.until("unfenced broker", kmsg.NewPtrMetadataRequest(), func(resp kmsg.Response) bool {
@@ -119,16 +112,6 @@ func (n *node) end(s syscall.Signal) {
 func (n *node) stop() {
 	n.t.Helper()
 	n.end(syscall.SIGTERM)
-}
-
-// portOf is that of an address.
-func portOf(t *testing.T, address string) string {
-	t.Helper()
-	_, port, err := net.SplitHostPort(address)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return port
 }
 
 // logEnd is the offset behind the last record of the metadata log.
@@ -154,9 +137,7 @@ func (n *node) logHas(kind metarecord.Record) (has bool) {
 func (n *node) eachBatch(do func(recordbatch.Batch)) {
 	n.t.Helper()
 	f, err := os.Open(n.metadata(firstSegment))
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	check.NoError(n.t, err)
 	defer f.Close()
 	for s := metarecord.NewScanner(f); ; {
 		b, err := s.Next()
@@ -170,10 +151,8 @@ func (n *node) eachBatch(do func(recordbatch.Batch)) {
 // wait waits until something is so.
 func (n *node) wait(what string, so func() bool) {
 	n.t.Helper()
-	for deadline := time.Now().Add(patience); !so(); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			n.t.Fatalf("no %s after %s", what, patience)
-		}
+	if !check.Poll(n.t, patience, 20*time.Millisecond, so) {
+		n.t.Fatalf("no %s after %s", what, patience)
 	}
 }
 
@@ -192,18 +171,4 @@ func ask[R kmsg.Response](n *node, req kmsg.Request) R {
 		}
 	}
 	return resp.(R)
-}
-
-// run runs a program to its end and gives what it printed.
-func run(t *testing.T, binary string, args ...string) string {
-	t.Helper()
-	out, err := exec.Command(binary, args...).Output()
-	if err != nil {
-		var exit *exec.ExitError
-		if errors.As(err, &exit) {
-			err = fmt.Errorf("%w\n%s", err, exit.Stderr)
-		}
-		t.Fatalf("%s %s: %v\n%s", filepath.Base(binary), strings.Join(args, " "), err, out)
-	}
-	return string(out)
 }

@@ -13,6 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
+	"github.com/klamm/klamm/integration/internal/requests"
 )
 
 // operation is one thing that is done to a node, and is over when it returns.
@@ -34,25 +37,19 @@ var operationSettings = []string{
 // not be one that a client splits into some for different brokers.
 var operations = []operation{
 	{"create a topic", func(n *node) {
-		createTopics(n, newTopic("plain", 3))
+		createTopics(n, requests.Topic("plain", 3, 1))
 	}},
 	{"create topics with assignments, configs and defaults", func(n *node) {
-		assigned := newTopic("assigned", -1)
-		assigned.ReplicationFactor = -1
-		for partition := range int32(2) {
-			a := kmsg.NewCreateTopicsRequestTopicReplicaAssignment()
-			a.Partition, a.Replicas = partition, []int32{1}
-			assigned.ReplicaAssignment = append(assigned.ReplicaAssignment, a)
-		}
-		defaults := newTopic("defaults", -1)
+		assigned := requests.TopicOn("assigned", [][]int32{{1}, {1}})
+		defaults := requests.Topic("defaults", -1, 1)
 		defaults.ReplicationFactor = -1
 		createTopics(n, assigned, defaults,
-			newTopic("configured", 1, "segment.bytes", "1048576", "cleanup.policy", "compact,delete", "retention.ms", "3600000"),
-			newTopic("minimum", 2, "retention.bytes", "1000000", "min.insync.replicas", "1", "max.message.bytes", "2000000"))
+			requests.Topic("configured", 1, 1, "segment.bytes=1048576", "cleanup.policy=compact,delete", "retention.ms=3600000"),
+			requests.Topic("minimum", 2, 1, "retention.bytes=1000000", "min.insync.replicas=1", "max.message.bytes=2000000"))
 	}},
 	{"create a topic only to see whether it could be", func(n *node) {
 		req := kmsg.NewPtrCreateTopicsRequest()
-		req.Topics, req.ValidateOnly = append(req.Topics, newTopic("imagined", 1)), true
+		req.Topics, req.ValidateOnly = append(req.Topics, requests.Topic("imagined", 1, 1)), true
 		ask[*kmsg.CreateTopicsResponse](n, req)
 	}},
 	{"grow topics", func(n *node) {
@@ -69,25 +66,25 @@ var operations = []operation{
 	}},
 	{"alter configs of everything that has some", func(n *node) {
 		alterConfigs(n,
-			configChanges(topicConfig, "plain", "set retention.ms 7200000", "append cleanup.policy compact"),
-			configChanges(topicConfig, "configured", "subtract cleanup.policy delete", "delete retention.ms", "set segment.ms 60000"),
-			configChanges(brokerConfig, "", "set log.cleaner.threads 2", "set message.max.bytes 2000000"),
-			configChanges(clientMetricsConfig, "subscription", "set interval.ms 60000", "set metrics org.apache.kafka.", "set match client_id=a.*"),
-			configChanges(groupConfig, "group", "set consumer.session.timeout.ms 50000"),
+			requests.Changes(topicConfig, "plain", "retention.ms=7200000", "cleanup.policy+=compact"),
+			requests.Changes(topicConfig, "configured", "cleanup.policy-=delete", "retention.ms", "segment.ms=60000"),
+			requests.Changes(brokerConfig, "", "log.cleaner.threads=2", "message.max.bytes=2000000"),
+			requests.Changes(clientMetricsConfig, "subscription", "interval.ms=60000", "metrics=org.apache.kafka.", "match=client_id=a.*"),
+			requests.Changes(groupConfig, "group", "consumer.session.timeout.ms=50000"),
 		)
-		alterConfigs(n, configChanges(brokerConfig, "1", "set log.cleaner.threads 2", "set background.threads 12"))
+		alterConfigs(n, requests.Changes(brokerConfig, "1", "log.cleaner.threads=2", "background.threads=12"))
 	}},
 	{"alter configs that require records of their own", func(n *node) {
-		alterConfigs(n, configChanges(topicConfig, "plain", "set min.insync.replicas 1", "set segment.ms 60000"))
-		alterConfigs(n, configChanges(brokerConfig, "", "set min.insync.replicas 1"))
-		alterConfigs(n, configChanges(brokerConfig, "", "set min.insync.replicas 2"))
-		alterConfigs(n, configChanges(topicConfig, "plain", "delete min.insync.replicas"))
-		alterConfigs(n, configChanges(brokerConfig, "", "set min.insync.replicas 1"), configChanges(topicConfig, "minimum", "set min.insync.replicas 2"))
+		alterConfigs(n, requests.Changes(topicConfig, "plain", "min.insync.replicas=1", "segment.ms=60000"))
+		alterConfigs(n, requests.Changes(brokerConfig, "", "min.insync.replicas=1"))
+		alterConfigs(n, requests.Changes(brokerConfig, "", "min.insync.replicas=2"))
+		alterConfigs(n, requests.Changes(topicConfig, "plain", "min.insync.replicas"))
+		alterConfigs(n, requests.Changes(brokerConfig, "", "min.insync.replicas=1"), requests.Changes(topicConfig, "minimum", "min.insync.replicas=2"))
 	}},
 	{"alter configs to what they are", func(n *node) {
-		alterConfigs(n, configChanges(topicConfig, "plain", "set retention.ms 7200000"))
-		alterConfigs(n, configChanges(brokerConfig, "1", "set background.threads 12"))
-		alterConfigs(n, configChanges(clientMetricsConfig, "subscription", "set interval.ms 60000"))
+		alterConfigs(n, requests.Changes(topicConfig, "plain", "retention.ms=7200000"))
+		alterConfigs(n, requests.Changes(brokerConfig, "1", "background.threads=12"))
+		alterConfigs(n, requests.Changes(clientMetricsConfig, "subscription", "interval.ms=60000"))
 	}},
 	{"replace all configs", func(n *node) {
 		replaceConfigs(n, replacement(topicConfig, "configured", "retention.ms", "1000", "segment.ms", "70000"),
@@ -95,9 +92,9 @@ var operations = []operation{
 		replaceConfigs(n, replacement(brokerConfig, "1", "background.threads", "14"))
 	}},
 	{"delete configs", func(n *node) {
-		alterConfigs(n, configChanges(brokerConfig, "1", "delete background.threads"))
-		alterConfigs(n, configChanges(groupConfig, "group", "delete consumer.heartbeat.interval.ms"),
-			configChanges(clientMetricsConfig, "subscription", "delete match"))
+		alterConfigs(n, requests.Changes(brokerConfig, "1", "background.threads"))
+		alterConfigs(n, requests.Changes(groupConfig, "group", "consumer.heartbeat.interval.ms"),
+			requests.Changes(clientMetricsConfig, "subscription", "match"))
 	}},
 	{"set quotas", func(n *node) {
 		alterQuotas(n,
@@ -157,13 +154,7 @@ var operations = []operation{
 		produce(n, "plain", 0, "a", "b", "c")
 	}},
 	{"delete records", func(n *node) {
-		partition := kmsg.NewDeleteRecordsRequestTopicPartition()
-		partition.Partition, partition.Offset = 0, 2
-		topic := kmsg.NewDeleteRecordsRequestTopic()
-		topic.Topic, topic.Partitions = "plain", append(topic.Partitions, partition)
-		req := kmsg.NewPtrDeleteRecordsRequest()
-		req.Topics, req.TimeoutMillis = append(req.Topics, topic), 30_000
-		ask[*kmsg.DeleteRecordsResponse](n, req)
+		ask[*kmsg.DeleteRecordsResponse](n, requests.DeleteRecords("plain", 0, 2))
 	}},
 	{"create a topic by asking for it", func(n *node) {
 		req := harness.MetadataRequest("asked")
@@ -185,7 +176,7 @@ var operations = []operation{
 		deleteTopics(n, "configured", [16]byte{})
 	}},
 	{"create a topic of a name that was deleted", func(n *node) {
-		createTopics(n, newTopic("configured", 1))
+		createTopics(n, requests.Topic("configured", 1, 1))
 	}},
 	{"change levels of features", func(n *node) {
 		updateFeatures(n, "group.version=0", "share.version=1")
@@ -198,8 +189,8 @@ var operations = []operation{
 	}},
 	{"switch eligible leader replicas off and on", func(n *node) {
 		updateFeatures(n, "eligible.leader.replicas.version=0")
-		alterConfigs(n, configChanges(brokerConfig, "", "delete min.insync.replicas"))
-		alterConfigs(n, configChanges(brokerConfig, "1", "set min.insync.replicas 1"))
+		alterConfigs(n, requests.Changes(brokerConfig, "", "min.insync.replicas"))
+		alterConfigs(n, requests.Changes(brokerConfig, "1", "min.insync.replicas=1"))
 		updateFeatures(n, "eligible.leader.replicas.version=1")
 	}},
 }
@@ -211,23 +202,9 @@ const (
 	groupConfig         = kmsg.ConfigResourceTypeGroupConfig
 )
 
-// newTopic is a topic to create; settings are KEY, VALUE, ...
-func newTopic(name string, partitions int32, settings ...string) kmsg.CreateTopicsRequestTopic {
-	topic := kmsg.NewCreateTopicsRequestTopic()
-	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = name, partitions, 1
-	for i := 0; i < len(settings); i += 2 {
-		setting := kmsg.NewCreateTopicsRequestTopicConfig()
-		setting.Name, setting.Value = settings[i], &settings[i+1]
-		topic.Configs = append(topic.Configs, setting)
-	}
-	return topic
-}
-
 func createTopics(n *node, topics ...kmsg.CreateTopicsRequestTopic) {
 	n.t.Helper()
-	req := kmsg.NewPtrCreateTopicsRequest()
-	req.Topics, req.TimeoutMillis = topics, 30_000
-	ask[*kmsg.CreateTopicsResponse](n, req)
+	ask[*kmsg.CreateTopicsResponse](n, requests.CreateTopics(topics...))
 }
 
 func deleteTopics(n *node, name string, id [16]byte) {
@@ -242,31 +219,9 @@ func deleteTopics(n *node, name string, id [16]byte) {
 	ask[*kmsg.DeleteTopicsResponse](n, req)
 }
 
-// configChanges are changes of a resource: "set KEY VALUE", "delete KEY", ...
-func configChanges(kind kmsg.ConfigResourceType, name string, changes ...string) kmsg.IncrementalAlterConfigsRequestResource {
-	resource := kmsg.NewIncrementalAlterConfigsRequestResource()
-	resource.ResourceType, resource.ResourceName = kind, name
-	for _, change := range changes {
-		words := strings.Fields(change)
-		config := kmsg.NewIncrementalAlterConfigsRequestResourceConfig()
-		config.Name = words[1]
-		config.Op = map[string]kmsg.IncrementalAlterConfigOp{
-			"set": kmsg.IncrementalAlterConfigOpSet, "delete": kmsg.IncrementalAlterConfigOpDelete,
-			"append": kmsg.IncrementalAlterConfigOpAppend, "subtract": kmsg.IncrementalAlterConfigOpSubtract,
-		}[words[0]]
-		if len(words) > 2 {
-			config.Value = &words[2]
-		}
-		resource.Configs = append(resource.Configs, config)
-	}
-	return resource
-}
-
 func alterConfigs(n *node, resources ...kmsg.IncrementalAlterConfigsRequestResource) {
 	n.t.Helper()
-	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
-	req.Resources = resources
-	ask[*kmsg.IncrementalAlterConfigsResponse](n, req)
+	ask[*kmsg.IncrementalAlterConfigsResponse](n, requests.AlterConfigs(resources...))
 }
 
 // replacement is all that a resource has from now on: KEY, VALUE, ...
@@ -283,16 +238,12 @@ func replacement(kind kmsg.ConfigResourceType, name string, settings ...string) 
 
 func replaceConfigs(n *node, resources ...kmsg.AlterConfigsRequestResource) {
 	n.t.Helper()
-	req := kmsg.NewPtrAlterConfigsRequest()
-	req.Resources = resources
-	ask[*kmsg.AlterConfigsResponse](n, req)
+	ask[*kmsg.AlterConfigsResponse](n, &kmsg.AlterConfigsRequest{Resources: resources})
 }
 
 func alterQuotas(n *node, entries ...kmsg.AlterClientQuotasRequestEntry) {
 	n.t.Helper()
-	req := kmsg.NewPtrAlterClientQuotasRequest()
-	req.Entries = entries
-	ask[*kmsg.AlterClientQuotasResponse](n, req)
+	ask[*kmsg.AlterClientQuotasResponse](n, quotas(entries...))
 }
 
 // alterScram sets and deletes credentials, each "USER/MECHANISM".
@@ -322,9 +273,7 @@ func newACL(kind kmsg.ACLResourceType, name string, pattern kmsg.ACLResourcePatt
 
 func createACLs(n *node, acls ...kmsg.CreateACLsRequestCreation) {
 	n.t.Helper()
-	req := kmsg.NewPtrCreateACLsRequest()
-	req.Creations = acls
-	ask[*kmsg.CreateACLsResponse](n, req)
+	ask[*kmsg.CreateACLsResponse](n, permit(acls...))
 }
 
 // updateFeatures sets levels, "NAME=LEVEL", up or down.
@@ -365,30 +314,21 @@ func produce(n *node, topic string, partition int32, values ...string) {
 
 func produceWith(n *node, codec kgo.CompressionCodec, topic string, partition int32, values ...string) {
 	n.t.Helper()
-	c, err := kgo.NewClient(kgo.SeedBrokers(n.Address), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(codec))
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	c := clustertest.NewClient(n.t, n.Address, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(codec))
 	defer c.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	for _, value := range values {
 		r := &kgo.Record{Topic: topic, Partition: partition, Key: []byte("key"), Value: []byte(value)}
-		if err := c.ProduceSync(ctx, r).FirstErr(); err != nil {
-			n.t.Fatal(err)
-		}
+		check.NoError(n.t, c.ProduceSync(ctx, r).FirstErr())
 	}
 }
 
 // commit commits an offset of a group that has no members.
 func commit(n *node, group, topic string, partition int32, offset int64) {
 	n.t.Helper()
-	p := kmsg.NewOffsetCommitRequestTopicPartition()
-	p.Partition, p.Offset, p.Metadata = partition, offset, kmsg.StringPtr("note")
-	t := kmsg.NewOffsetCommitRequestTopic()
-	t.Topic, t.TopicID, t.Partitions = topic, n.topicID(topic), append(t.Partitions, p)
-	req := kmsg.NewPtrOffsetCommitRequest()
-	req.Group, req.Topics = group, append(req.Topics, t)
+	req := requests.OffsetCommit(group, topic, n.topicID(topic), partition, offset)
+	req.Topics[0].Partitions[0].Metadata = new("note")
 	n.until("commit", req, func(resp kmsg.Response) bool {
 		return resp.(*kmsg.OffsetCommitResponse).Topics[0].Partitions[0].ErrorCode == 0
 	})
@@ -406,9 +346,7 @@ func (n *node) until(what string, req kmsg.Request, so func(kmsg.Response) bool)
 		ctx, cancel := context.WithTimeout(context.Background(), patience)
 		defer cancel()
 		resp, err := n.client.Request(ctx, req)
-		if err != nil {
-			n.t.Fatal(err)
-		}
+		check.NoError(n.t, err)
 		return so(resp)
 	})
 }
@@ -444,10 +382,7 @@ func codes(resp any) []int16 {
 // consume reads count records from an offset on, as key, value and offset.
 func consume(n *node, topic string, offset int64, count int) []string {
 	n.t.Helper()
-	c, err := kgo.NewClient(kgo.SeedBrokers(n.Address), kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {0: kgo.NewOffset().At(offset)}}))
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	c := clustertest.NewClient(n.t, n.Address, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {0: kgo.NewOffset().At(offset)}}))
 	defer c.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()

@@ -13,6 +13,8 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/requests"
 	metarecord "github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/metadata/snapshot"
 )
@@ -42,9 +44,7 @@ type part struct {
 func (l *history) ended(name string) {
 	l.n.t.Helper()
 	info, err := os.Stat(l.n.metadata(firstSegment))
-	if err != nil {
-		l.n.t.Fatal(err)
-	}
+	check.NoError(l.n.t, err)
 	l.parts = append(l.parts, part{name, info.Size()})
 }
 
@@ -70,7 +70,7 @@ func newestHistory(t *testing.T, k harness.Kind) *history {
 	}
 	l.restart(syscall.SIGTERM, "metadata.log.max.record.bytes.between.snapshots=1")
 	l.ended("stop and start")
-	createTopics(n, newTopic("again", 1))
+	createTopics(n, requests.Topic("again", 1, 1))
 	l.ended("create another topic")
 	l.copyCheckpoint()
 	l.restart(syscall.SIGKILL, "metadata.log.max.record.bytes.between.snapshots=20971520") // the default
@@ -97,7 +97,7 @@ func olderHistory(t *testing.T, k harness.Kind) *history {
 	updateFeatures(n, "metadata.version=33")
 	l.ended("raise metadata.version")
 	updateFeatures(n, "share.version=2")
-	createTopics(n, newTopic("again", 1))
+	createTopics(n, requests.Topic("again", 1, 1))
 	l.ended("use what is new")
 	n.stop()
 	l.ended("stop")
@@ -124,13 +124,7 @@ func (l *history) copyCheckpoint() {
 
 func copyFile(t *testing.T, from, to string) {
 	t.Helper()
-	data, err := os.ReadFile(from)
-	if err == nil {
-		err = os.WriteFile(to, data, 0o644)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.WriteFile(t, to, check.ReadFile(t, from))
 }
 
 // TestRecords: the same requests leave the same records in the same batches,
@@ -245,9 +239,7 @@ func golden(t *testing.T, name, got string) {
 	t.Helper()
 	path := filepath.Join("testdata", "metadata", name+".txt")
 	if *recording {
-		if err := os.WriteFile(path, []byte(got), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		check.WriteFile(t, path, got)
 		return
 	}
 	want := sections(t, path)
@@ -306,9 +298,6 @@ func difference(a, b string) string {
 // sections are the parts of a file, each behind "== ".
 func sections(t *testing.T, path string) []string {
 	t.Helper()
-	text, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	text := check.ReadFile(t, path)
 	return strings.Split(string(text), "\n== ")
 }

@@ -17,6 +17,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/requests"
 )
 
 // startAll starts the nodes of a cluster.
@@ -34,10 +36,10 @@ func startAll(nodes []*node) {
 // moves, configs, quotas, users, ACLs.
 func furnishThree(nodes []*node) {
 	n := nodes[0]
-	createTopics(n, spread("orders", [][]int32{{1, 2, 3}, {2, 3, 1}, {3, 1, 2}}, "retention.ms", "7200000", "cleanup.policy", "compact,delete"),
-		spread("moved", [][]int32{{1, 2}}), spread("deleted", [][]int32{{2}}), spread("single", [][]int32{{3}}, "segment.bytes", "1048576"))
-	alterConfigs(n, configChanges(topicConfig, "single", "set max.message.bytes 2000000"), configChanges(brokerConfig, "", "set log.cleaner.threads 2"))
-	alterConfigs(n, configChanges(brokerConfig, "2", "set background.threads 12"))
+	createTopics(n, requests.TopicOn("orders", [][]int32{{1, 2, 3}, {2, 3, 1}, {3, 1, 2}}, "retention.ms=7200000", "cleanup.policy=compact,delete"),
+		requests.TopicOn("moved", [][]int32{{1, 2}}), requests.TopicOn("deleted", [][]int32{{2}}), requests.TopicOn("single", [][]int32{{3}}, "segment.bytes=1048576"))
+	alterConfigs(n, requests.Changes(topicConfig, "single", "max.message.bytes=2000000"), requests.Changes(brokerConfig, "", "log.cleaner.threads=2"))
+	alterConfigs(n, requests.Changes(brokerConfig, "2", "background.threads=12"))
 	alterQuotas(n, harness.Quota("user=ann", "producer_byte_rate=1000", "request_percentage=12.5"), harness.Quota("user=ann client-id=one", "consumer_byte_rate=2000"),
 		harness.Quota("client-id=one", "consumer_byte_rate=3000"), harness.Quota("user", "producer_byte_rate=4000"))
 	alterScram(n, []string{"ann/1", "bob/2"}, nil)
@@ -66,18 +68,6 @@ func furnishThree(nodes []*node) {
 			})
 		})
 	}
-}
-
-// spread is a topic with its replicas assigned.
-func spread(name string, replicas [][]int32, settings ...string) kmsg.CreateTopicsRequestTopic {
-	t := newTopic(name, -1, settings...)
-	t.ReplicationFactor = -1
-	for i, r := range replicas {
-		a := kmsg.NewCreateTopicsRequestTopicReplicaAssignment()
-		a.Partition, a.Replicas = int32(i), r
-		t.ReplicaAssignment = append(t.ReplicaAssignment, a)
-	}
-	return t
 }
 
 // threeSettings: snapshots come soon and time writes nothing.
@@ -168,10 +158,7 @@ const threeData, threeFacts = "testdata/metadata/three", "testdata/metadata/thre
 // otherwise.
 func TestThreeNodesOfKafka(t *testing.T) {
 	if !*recording {
-		want, err := os.ReadFile(threeFacts)
-		if err != nil {
-			t.Fatal(err)
-		}
+		want := check.ReadFile(t, threeFacts)
 		sameFacts(t, threeData, string(want), shownFacts(t, threeData))
 		takeOver(t)
 		return
@@ -189,22 +176,13 @@ func TestThreeNodesOfKafka(t *testing.T) {
 	for _, n := range nodes {
 		sameFacts(t, "the dead node's "+n.Data(), want, shownFacts(t, n.Data()))
 	}
-	if err := os.WriteFile(threeFacts, []byte(want), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	check.WriteFile(t, threeFacts, want)
 	log := filepath.Join(threeData, "__cluster_metadata-0")
-	if err := os.RemoveAll(threeData); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.MkdirAll(log, 0o755); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, os.RemoveAll(threeData))
+	check.NoError(t, os.MkdirAll(log, 0o755))
 	copyFile(t, nodes[1].Data("meta.properties"), filepath.Join(threeData, "meta.properties"))
 	for _, pattern := range []string{"*.log", "*.checkpoint", "quorum-state"} {
-		files, err := filepath.Glob(nodes[1].metadata(pattern))
-		if err != nil {
-			t.Fatal(err)
-		}
+		files := check.Glob(t, nodes[1].metadata(pattern))
 		for _, f := range files {
 			copyFile(t, f, filepath.Join(log, filepath.Base(f)))
 		}
@@ -217,9 +195,7 @@ func takeOver(t *testing.T) {
 	t.Helper()
 	n := bareNode(t, harness.Klamm, threeSettings...)
 	n.Configure("node.id=2", "controller.quorum.voters=2@"+n.Controller)
-	if err := os.CopyFS(n.Data(), os.DirFS(threeData)); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, os.CopyFS(n.Data(), os.DirFS(threeData)))
 	harness.MustRun(t, "metadata", "recover", "--yes", n.Data())
 	n.start()
 	lasting := func(facts string) string {
@@ -230,7 +206,7 @@ func takeOver(t *testing.T) {
 	if was, is := lasting(shownFacts(t, threeData)), lasting(shownFacts(t, n.Data())); was != is {
 		t.Errorf("- had Kafka only, + klamm only\n%s", difference("\n"+was, "\n"+is))
 	}
-	createTopics(n, spread("taken-over", [][]int32{{2}}))
+	createTopics(n, requests.TopicOn("taken-over", [][]int32{{2}}))
 }
 
 func sameFacts(t *testing.T, what, want, got string) {
@@ -261,7 +237,7 @@ func toolFacts(t *testing.T, n *node) string {
 	t.Helper()
 	server := []string{"--bootstrap-server", n.Address}
 	ask := func(args ...string) string {
-		return run(t, harness.KafkaTools(t), append(args, server...)...)
+		return check.Output(t, "", slices.Concat([]string{harness.KafkaTools(t)}, args, server)...)
 	}
 	var facts []string
 	fact := func(format string, args ...any) { facts = append(facts, fmt.Sprintf(format, args...)) }
@@ -344,9 +320,7 @@ func shownFacts(t *testing.T, dir string) string {
 		}
 	}
 	out := harness.MustRun(t, "metadata", "show", "--json", dir)
-	if err := json.Unmarshal([]byte(out), &state); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, json.Unmarshal([]byte(out), &state))
 	var facts []string
 	fact := func(format string, args ...any) { facts = append(facts, fmt.Sprintf(format, args...)) }
 	for name, topic := range state.Topics {

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 )
 
 var (
@@ -22,7 +23,7 @@ var (
 func portNames(nodes ...*node) []string {
 	var names []string
 	for _, n := range nodes {
-		names = append(names, "port="+portOf(n.t, n.Address), "port=<broker port>", "port="+portOf(n.t, n.Controller), "port=<controller port>")
+		names = append(names, "port="+port(n.Address), "port=<broker port>", "port="+port(n.Controller), "port=<controller port>")
 	}
 	return names
 }
@@ -33,7 +34,7 @@ func tree(n *node, log string) string {
 	n.t.Helper()
 	var out string
 	n.wait("tree", func() bool {
-		out = run(n.t, harness.KafkaTools(n.t), "metadata-shell", "--snapshot", log, "tree", "/")
+		out = check.Output(n.t, "", harness.KafkaTools(n.t), "metadata-shell", "--snapshot", log, "tree", "/")
 		return !strings.Contains(out, "offset -1, ")
 	})
 	return out

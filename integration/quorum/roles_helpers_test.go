@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -69,9 +70,7 @@ func produceToEach(w *harness.World, topic string, partitions, n int) {
 			records = append(records, &kgo.Record{Topic: topic, Partition: int32(p), Value: fmt.Appendf(nil, "%d-%d", p, i)})
 		}
 	}
-	if err := w.Client.ProduceSync(w.Within(), records...).FirstErr(); err != nil {
-		w.T.Fatal(err)
-	}
+	check.NoError(w.T, w.Client.ProduceSync(w.Within(), records...).FirstErr())
 }
 
 // consumeInGroup reads n records by a group, which is new.
@@ -86,9 +85,7 @@ func consumeInGroup(w *harness.World, topic, group string, n int) {
 		}
 		got += fetches.NumRecords()
 	}
-	if err := client.CommitUncommittedOffsets(ctx); err != nil {
-		w.T.Fatal(err)
-	}
+	check.NoError(w.T, client.CommitUncommittedOffsets(ctx))
 }
 
 // observerEnds are those that the active controller lists, with their log ends, and

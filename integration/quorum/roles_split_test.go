@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 )
 
 var three = []harness.Kind{"", "", ""}
@@ -17,11 +18,7 @@ var three = []harness.Kind{"", "", ""}
 // metadataLog is the first segment of a node's metadata log.
 func metadataLog(t *testing.T, n *harness.Node) []byte {
 	t.Helper()
-	data, err := os.ReadFile(filepath.Join(n.Data(), "__cluster_metadata-0", "00000000000000000000.log"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return data
+	return check.ReadFile(t, n.Data("__cluster_metadata-0", firstSegment))
 }
 
 // Three controllers and three brokers: the active controller dies, a broker dies,
@@ -77,9 +74,7 @@ func TestBrokerFetchesASnapshot(t *testing.T) {
 		return err == nil && len(found) > 0
 	})
 	w.Node(2).Stop()
-	if err := os.RemoveAll(filepath.Join(w.Node(2).Data(), "__cluster_metadata-0")); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, os.RemoveAll(filepath.Join(w.Node(2).Data(), "__cluster_metadata-0")))
 	w.Node(2).Restart()
 	awaitISR(w, "c", []int32{2, 1}, []int32{2, 1}, []int32{2, 1}, []int32{2, 1})
 	produceToEach(w, "c", 4, 10)

@@ -5,8 +5,8 @@ package quorum
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
-	"os/exec"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,11 +14,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
-	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
+	"github.com/klamm/klamm/integration/internal/requests"
+	"github.com/klamm/klamm/internal/base/wait"
 )
 
 func startVoters(t *testing.T, voters, waiting int, settings ...string) *harness.World {
@@ -45,9 +48,7 @@ type voterReplica struct {
 func votersStatus(w *harness.World, at ...int) voterStatus {
 	w.T.Helper()
 	var q voterStatus
-	if err := json.Unmarshal([]byte(harness.MustRun(w.T, "quorum", "status", "--json", "--bootstrap-controller", controllerAddresses(w, at))), &q); err != nil {
-		w.T.Fatal(err)
-	}
+	check.NoError(w.T, json.Unmarshal([]byte(harness.MustRun(w.T, "quorum", "status", "--json", "--bootstrap-controller", controllerAddresses(w, at))), &q))
 	return q
 }
 
@@ -84,17 +85,7 @@ func changeVoter(w *harness.World, what string, id int, at ...int) {
 // quorumTool runs Kafka's own tool at the broker.
 func quorumTool(w *harness.World, args ...string) string {
 	w.T.Helper()
-	return tool(w, "metadata-quorum", append([]string{"--bootstrap-server", w.Nodes[0].Address}, args...)...)
-}
-
-// tool runs one of Kafka's tools.
-func tool(w *harness.World, name string, args ...string) string {
-	w.T.Helper()
-	out, err := exec.Command(harness.KafkaTools(w.T), append([]string{name}, args...)...).CombinedOutput()
-	if err != nil {
-		w.T.Fatalf("%s %s: %v\n%s", name, strings.Join(args, " "), err, out)
-	}
-	return string(out)
+	return clustertest.Tool(w.T, "metadata-quorum", append([]string{"--bootstrap-server", w.Nodes[0].Address}, args...)...)
 }
 
 // awaitVoters waits until these vote, and one of them leads.
@@ -108,81 +99,44 @@ func awaitVoters(w *harness.World, want []int, at ...int) voterStatus {
 	return q
 }
 
-// load creates topics and writes records, without a break, until it is stopped.
+// load produces records and creates topics at the same time.
 type load struct {
-	w      *harness.World
-	client *kgo.Client
-	stop   context.CancelFunc
-	done   sync.WaitGroup
+	w       *harness.World
+	records *clustertest.Load
+	stop    func()
 
-	mu       sync.Mutex
-	topics   []string // whose creation was acknowledged
-	records  []string // likewise
-	failures []string
-	gap      time.Duration // the longest between two acknowledged creations
+	mu     sync.Mutex
+	topics []string // whose creation was acknowledged
 }
 
 const records = "records"
 
 func startLoad(w *harness.World) *load {
 	w.T.Helper()
-	client := w.NewClient(kgo.DefaultProduceTopic(records))
-	l := &load{w: w, client: client}
-	if err := l.create(w.T.Context(), records); err != nil {
-		w.T.Fatal(err)
-	}
+	clustertest.CreateTopic(w, records, 1)
 	ctx, cancel := context.WithCancel(w.T.Context())
-	l.stop = cancel
-	w.T.Cleanup(cancel)
-	l.done.Go(func() {
-		for i, last := 0, time.Now(); ctx.Err() == nil; i++ {
+	var creating sync.WaitGroup
+	l := &load{w: w, records: clustertest.StartLoad(w, records, clustertest.LoadConfig{Sync: true}), stop: func() { cancel(); creating.Wait() }}
+	client := w.NewClient()
+	creating.Go(func() {
+		for i := 0; wait.Sleep(ctx, 5*time.Millisecond); i++ {
 			name := fmt.Sprintf("topic-%04d", i)
-			err := l.create(context.WithoutCancel(ctx), name)
-			l.mu.Lock()
+			resp, err := requests.CreateTopics(requests.Topic(name, 1, 1)).RequestWith(w.T.Context(), client)
 			if err == nil {
+				err = kerr.ErrorForCode(resp.Topics[0].ErrorCode)
+			}
+			// A retry may find the topic of its own first attempt.
+			if err == nil || errors.Is(err, kerr.TopicAlreadyExists) {
+				l.mu.Lock()
 				l.topics = append(l.topics, name)
-				l.gap, last = max(l.gap, time.Since(last)), time.Now()
-			} else {
-				l.failures = append(l.failures, name+": "+err.Error())
+				l.mu.Unlock()
+			} else if w.T.Context().Err() == nil {
+				w.T.Errorf("create %s: %v", name, err)
 			}
-			l.mu.Unlock()
-			time.Sleep(5 * time.Millisecond)
 		}
 	})
-	l.done.Go(func() {
-		for i := 0; ctx.Err() == nil; i++ {
-			value := fmt.Sprintf("record-%06d", i)
-			err := client.ProduceSync(context.WithoutCancel(ctx), &kgo.Record{Value: []byte(value)}).FirstErr()
-			l.mu.Lock()
-			if err == nil {
-				l.records = append(l.records, value)
-			} else {
-				l.failures = append(l.failures, value+": "+err.Error())
-			}
-			l.mu.Unlock()
-		}
-	})
+	w.T.Cleanup(l.stop)
 	return l
-}
-
-// create creates a topic, as a client does that tries again and may find its own
-// first attempt.
-func (l *load) create(ctx context.Context, name string) error {
-	ctx, cancel := context.WithTimeout(ctx, l.w.Patience)
-	defer cancel()
-	req := kmsg.NewPtrCreateTopicsRequest()
-	req.TimeoutMillis = 30_000
-	topic := kmsg.NewCreateTopicsRequestTopic()
-	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = name, 1, 1
-	req.Topics = append(req.Topics, topic)
-	answer, err := l.client.Request(ctx, req)
-	if err != nil {
-		return err
-	}
-	if code := protocol.Error(answer.(*kmsg.CreateTopicsResponse).Topics[0].ErrorCode); code != protocol.None && code != protocol.ErrTopicAlreadyExists {
-		return code
-	}
-	return nil
 }
 
 // count is how many creations were acknowledged so far.
@@ -203,40 +157,14 @@ func (l *load) goesOn() {
 func (l *load) end() {
 	l.w.T.Helper()
 	l.stop()
-	l.done.Wait()
-	t := l.w.T
-	t.Logf("%d topics, %d records, at most %v between two topics", len(l.topics), len(l.records), l.gap.Round(time.Millisecond))
-	for _, f := range l.failures {
-		t.Error("failed: " + f)
-	}
-	answer, err := l.client.Request(t.Context(), kmsg.NewPtrMetadataRequest())
-	if err != nil {
-		t.Fatal(err)
-	}
+	l.records.MustHaveEachOnce()
 	known := make(map[string]bool)
-	for _, topic := range answer.(*kmsg.MetadataResponse).Topics {
+	for _, topic := range harness.Ask[*kmsg.MetadataResponse](l.w, kmsg.NewPtrMetadataRequest()).Topics {
 		known[*topic.Topic] = len(topic.Partitions) == 1
 	}
 	for _, name := range l.topics {
 		if !known[name] {
-			t.Errorf("%s was acknowledged and is not there", name)
-		}
-	}
-	reader := l.w.NewClient(kgo.ConsumeTopics(records), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
-	defer reader.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), l.w.Patience)
-	defer cancel()
-	found := make(map[string]bool)
-	for len(found) < len(l.records) {
-		fetches := reader.PollFetches(ctx)
-		if err := fetches.Err(); err != nil {
-			t.Fatalf("%d of %d records were read: %v", len(found), len(l.records), err)
-		}
-		fetches.EachRecord(func(r *kgo.Record) { found[string(r.Value)] = true })
-	}
-	for _, value := range l.records {
-		if !found[value] {
-			t.Errorf("%s was acknowledged and is not there", value)
+			l.w.T.Errorf("topic %s was acknowledged and does not exist", name)
 		}
 	}
 }

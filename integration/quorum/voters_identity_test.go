@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -44,7 +45,7 @@ func TestStaticBecomesDynamic(t *testing.T) {
 	if ok || !strings.Contains(errOut, "kraft.version=1") {
 		t.Errorf("a voter of a static quorum was removed: %s", errOut)
 	}
-	out := tool(w, "java", "org.apache.kafka.tools.FeatureCommand", "--bootstrap-server", w.Nodes[0].Address, "upgrade", "--feature", "kraft.version=1")
+	out := clustertest.Tool(w.T, "java", "org.apache.kafka.tools.FeatureCommand", "--bootstrap-server", w.Nodes[0].Address, "upgrade", "--feature", "kraft.version=1")
 	if !strings.Contains(out, "kraft.version was upgraded to 1") {
 		t.Fatal(out)
 	}

@@ -11,14 +11,12 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 )
 
 func glob(t *testing.T, pattern, but string) []string {
 	t.Helper()
-	files, err := filepath.Glob(pattern)
-	if err != nil {
-		t.Fatal(err)
-	}
+	files := check.Glob(t, pattern)
 	return slices.DeleteFunc(files, func(f string) bool { return filepath.Base(f) == but })
 }
 

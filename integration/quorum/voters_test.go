@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 )
 
 // One controller becomes three, five, and three again, the active one among those
@@ -127,12 +129,8 @@ func TestRemovedWhileAway(t *testing.T) {
 	// Kafka's tool reads who votes from them.
 	files := snapshotsOf(w, left[0])
 	newest := files[len(files)-1]
-	out := tool(w, "dump-log", "--cluster-metadata-decoder", "--files", newest)
-	for _, want := range []string{`KRaftVersion {"version":0,"kRaftVersion":1}`, `KRaftVoters {"version":0,"voters":[{"voterId":` + strconv.Itoa(left[0])} {
-		if !strings.Contains(out, want) {
-			t.Errorf("no %s in %s:\n%s", want, newest, out)
-		}
-	}
+	out := clustertest.Tool(w.T, "dump-log", "--cluster-metadata-decoder", "--files", newest)
+	check.Contains(t, out, `KRaftVersion {"version":0,"kRaftVersion":1}`, `KRaftVoters {"version":0,"voters":[{"voterId":`+strconv.Itoa(left[0]))
 	before := votersStatus(w, left...)
 	for range 2 {
 		controllerNode(w, away).Restart()

@@ -85,12 +85,12 @@ func TestB156NullValues(t *testing.T) {
 	t.Parallel()
 	c := dial(t, sharedNode(t).Address)
 	name := unique(t, "absent")
-	wanted := newTopic(name, "retention.ms", "")
+	wanted := newTopic(name, "retention.ms=")
 	wanted.Configs[0].Value = nil
 	wantCode(t, "CreateTopics", askCreateTopic(c, wanted, false).ErrorCode, protocol.ErrInvalidConfig)
 	wantAbsent(c, name)
 
-	topic := createTopic(c, "retention.ms", "5000000")
+	topic := createTopic(c, "retention.ms=5000000")
 	wantCode(t, "AlterConfigs", alterAll(c, topic, map[string]*string{"retention.ms": nil}), protocol.ErrInvalidRequest)
 	for _, how := range []kmsg.IncrementalAlterConfigOp{set, add, subtract} {
 		wantCode(t, how.String(), alterTopic(c, topic, op{"retention.ms", how, nil}), protocol.ErrInvalidRequest)
@@ -103,7 +103,7 @@ func TestB156NullValues(t *testing.T) {
 func TestB158AlterConfigsReplacesAll(t *testing.T) {
 	t.Parallel()
 	c := dial(t, sharedNode(t).Address)
-	topic := createTopic(c, "retention.ms", "1000", "segment.bytes", "2000000")
+	topic := createTopic(c, "retention.ms=1000", "segment.bytes=2000000")
 	wantCode(t, "AlterConfigs", alterAll(c, topic, map[string]*string{"segment.bytes": kmsg.StringPtr("1048576")}), protocol.None)
 	wantConfig(c, topic, "segment.bytes", "1048576", kmsg.ConfigSourceDynamicTopicConfig)
 	wantConfig(c, topic, "retention.ms", "604800000", kmsg.ConfigSourceDefaultConfig)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -18,14 +19,7 @@ func describeTopic(c *conn, topic string, keys ...string) []kmsg.DescribeConfigs
 
 func describeConfigs(c *conn, kind kmsg.ConfigResourceType, name string, keys ...string) []kmsg.DescribeConfigsResponseResourceConfig {
 	c.t.Helper()
-	req := kmsg.NewPtrDescribeConfigsRequest()
-	resource := kmsg.NewDescribeConfigsRequestResource()
-	resource.ResourceType, resource.ResourceName = kind, name
-	if len(keys) > 0 {
-		resource.ConfigNames = keys
-	}
-	req.Resources = append(req.Resources, resource)
-	resp := ask[*kmsg.DescribeConfigsResponse](c, 4, req).Resources[0]
+	resp := ask[*kmsg.DescribeConfigsResponse](c, 4, requests.DescribeConfigs(kind, name, keys...)).Resources[0]
 	wantCode(c.t, "DescribeConfigs of "+name, resp.ErrorCode, protocol.None)
 	return resp.Configs
 }
@@ -82,7 +76,7 @@ func TestB161EveryTopicKey(t *testing.T) {
 		"unclean.leader.election.enable":          "false",
 	} {
 		topic := unique(t, "topic")
-		if got := tryCreateTopic(c, topic, key, value); got.ErrorCode != 0 {
+		if got := tryCreateTopic(c, topic, key+"="+value); got.ErrorCode != 0 {
 			t.Errorf("%s=%s: %s, %s", key, value, protocol.Error(got.ErrorCode), text(got.ErrorMessage))
 			continue
 		}

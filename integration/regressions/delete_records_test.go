@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 )
@@ -16,14 +17,7 @@ import (
 // deleteRecords trims a log; −1 asks for all of it.
 func deleteRecords(c *conn, topic string, offset int64) kmsg.DeleteRecordsResponseTopicPartition {
 	c.t.Helper()
-	req := kmsg.NewPtrDeleteRecordsRequest()
-	req.TimeoutMillis = int32(patience.Milliseconds())
-	partition := kmsg.NewDeleteRecordsRequestTopicPartition()
-	partition.Offset = offset
-	trimmed := kmsg.NewDeleteRecordsRequestTopic()
-	trimmed.Topic, trimmed.Partitions = topic, append(trimmed.Partitions, partition)
-	req.Topics = append(req.Topics, trimmed)
-	return ask[*kmsg.DeleteRecordsResponse](c, 2, req).Topics[0].Partitions[0]
+	return ask[*kmsg.DeleteRecordsResponse](c, 2, requests.DeleteRecords(topic, 0, offset)).Topics[0].Partitions[0]
 }
 
 func mustDeleteRecords(c *conn, topic string, offset, low int64) {
@@ -45,7 +39,7 @@ func TestB014FetchBelowTheStart(t *testing.T) {
 	mustProduce(c, topic, ten...)
 	mustDeleteRecords(c, topic, 5, 5)
 	for _, epoch := range []int32{-1, 0, 999} {
-		p := fetchPartition(2)
+		p := requests.From(0, 2)
 		p.LastFetchedEpoch = epoch
 		wantCode(t, "fetch below the start", fetch(c, topic, p).ErrorCode, protocol.ErrOffsetOutOfRange)
 	}
@@ -98,7 +92,7 @@ func TestB030DeleteRecordsOutOfRange(t *testing.T) {
 	}
 	wantOffsets(c, topic, 0, 10)
 	mustDeleteRecords(c, topic, -1, 10)
-	compacted := createTopic(c, "cleanup.policy", "compact")
+	compacted := createTopic(c, "cleanup.policy=compact")
 	mustProduce(c, compacted, "a")
 	wantCode(t, "DeleteRecords of a compacted topic", deleteRecords(c, compacted, 0).ErrorCode, protocol.ErrPolicyViolation)
 	wantOffsets(c, compacted, 0, 1)

@@ -14,6 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 )
@@ -57,9 +59,7 @@ func TestBrokerConfigsTakeEffect(t *testing.T) {
 	mustProduce(c, topic, "a")
 	large := records(batch.Options{}, strings.Repeat("x", 5000))
 	at := func(ms int64) []byte {
-		b := batch.NewBuilder(batch.Options{})
-		b.Append(batch.Record{Value: []byte("v"), Timestamp: ms})
-		return build(b)
+		return requests.Batch(batch.Options{}, batch.Record{Value: []byte("v"), Timestamp: ms})
 	}
 	try := func(data []byte) func() int16 { return func() int16 { return produce(c, topic, data).ErrorCode } }
 	for _, test := range []struct {
@@ -95,7 +95,7 @@ func TestBrokerConfigsTakeEffect(t *testing.T) {
 	alterBroker(c, "", "log.message.timestamp.type", "LogAppendTime", "compression.type", "gzip", "compression.gzip.level", "9")
 	eventually(t, "append time and gzip", func() bool {
 		p := produce(c, topic, records(batch.Options{}, "again"))
-		got := fetch(c, topic, fetchPartition(p.BaseOffset))
+		got := fetch(c, topic, requests.From(0, p.BaseOffset))
 		return p.LogAppendTime > 0 && len(got.RecordBatches) > batch.HeaderSize && batch.Batch(got.RecordBatches).Codec() == batch.CodecGzip
 	})
 	// What was set counts after a restart too.
@@ -115,10 +115,7 @@ func TestSegmentsFollowTheBroker(t *testing.T) {
 	topic := createTopic(c)
 	dir := n.Data(topic + "-0")
 	segments := func() int {
-		files, err := filepath.Glob(filepath.Join(dir, "*.log"))
-		if err != nil {
-			t.Fatal(err)
-		}
+		files := check.Glob(t, filepath.Join(dir, "*.log"))
 		return len(files)
 	}
 	value := strings.Repeat("x", 400_000)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 )
@@ -18,13 +19,13 @@ func TestB023LookupInACompressedBatch(t *testing.T) {
 	t.Parallel()
 	c := dial(t, sharedNode(t).Address)
 	for codec := batch.CodecNone; codec <= batch.CodecZstd; codec++ {
-		topic := createTopic(c, "retention.ms", "-1")
+		topic := createTopic(c, "retention.ms=-1")
 		for _, base := range []int64{1000, 2000} {
-			b := batch.NewBuilder(batch.Options{Codec: codec})
+			var all []batch.Record
 			for _, after := range []int64{0, 10, 5, 20} {
-				b.Append(batch.Record{Timestamp: base + after, Value: []byte("value value value")})
+				all = append(all, batch.Record{Timestamp: base + after, Value: []byte("value value value")})
 			}
-			wantCode(t, "produce", produce(c, topic, build(b)).ErrorCode, protocol.None)
+			wantCode(t, "produce", produce(c, topic, requests.Batch(batch.Options{Codec: codec}, all...)).ErrorCode, protocol.None)
 		}
 		for _, want := range []struct{ ask, offset, timestamp int64 }{
 			{0, 0, 1000},
@@ -86,14 +87,14 @@ func TestB033SeekInASession(t *testing.T) {
 		req.MaxBytes, req.SessionID, req.SessionEpoch = 200, session, epoch
 		return req
 	}
-	opened := ask[*kmsg.FetchResponse](c, 12, small(fetchRequest(topic, fetchPartition(50)), 0, 0))
+	opened := ask[*kmsg.FetchResponse](c, 12, small(requests.Fetch(topic, requests.NoID, requests.From(0, 50)), 0, 0))
 	first("the request that opens the session", opened, 50)
 	session := opened.SessionID
 	if session == 0 {
 		t.Fatal("there is no session")
 	}
-	first("after the seek", ask[*kmsg.FetchResponse](c, 12, small(fetchRequest(topic, fetchPartition(10)), session, 1)), 10)
-	first("without listing it", ask[*kmsg.FetchResponse](c, 12, small(fetchRequest(topic), session, 2)), 10)
+	first("after the seek", ask[*kmsg.FetchResponse](c, 12, small(requests.Fetch(topic, requests.NoID, requests.From(0, 10)), session, 1)), 10)
+	first("without listing it", ask[*kmsg.FetchResponse](c, 12, small(requests.Fetch(topic, requests.NoID), session, 2)), 10)
 }
 
 // TestB035EndOfNoEpoch: a leader that was asked for the end of an undefined

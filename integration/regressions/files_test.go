@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -16,51 +15,30 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 )
 
 // What is done to a node's files while it is stopped.
 
-func readFile(t *testing.T, path string) []byte {
-	t.Helper()
-	data, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return data
-}
-
-func writeFile(t *testing.T, path string, data []byte) {
-	t.Helper()
-	if err := os.WriteFile(path, data, 0o644); err != nil {
-		t.Fatal(err)
-	}
-}
-
 // filesOf are the files of a partition with a suffix, oldest first.
 func filesOf(t *testing.T, n *harness.Node, topic, suffix string) []string {
 	t.Helper()
-	files, err := filepath.Glob(n.Data(topic+"-0", "*"+suffix))
-	if err != nil {
-		t.Fatal(err)
-	}
-	slices.Sort(files)
-	return files
+	return check.Glob(t, n.Data(topic+"-0", "*"+suffix))
 }
 
 // stamped is a batch of one record with a time of its own.
 func stamped(opts batch.Options, at int64, value string) []byte {
-	b := batch.NewBuilder(opts)
-	b.Append(batch.Record{Timestamp: at, Value: []byte(value)})
-	return build(b)
+	return requests.Batch(opts, batch.Record{Timestamp: at, Value: []byte(value)})
 }
 
 // fillSegments makes a topic whose records lie a second apart and in a segment
 // each.
 func fillSegments(c *conn, records int) string {
 	c.t.Helper()
-	topic := createTopic(c, "segment.ms", "500")
+	topic := createTopic(c, "segment.ms=500")
 	from := now() - int64(records)*1000
 	for i := range int64(records) {
 		wantCode(c.t, "produce", produce(c, topic, stamped(batch.Options{}, from+i*1000, fmt.Sprint(i))).ErrorCode, protocol.None)
@@ -78,7 +56,7 @@ func mustStart(t *testing.T, n *harness.Node) *conn {
 // awaitLed waits until the topic's leader answers.
 func awaitLed(c *conn, topic string) {
 	c.t.Helper()
-	eventually(c.t, topic+" is led", func() bool { return listOffset(c, topic, latest).ErrorCode == 0 })
+	eventually(c.t, topic+" is led", func() bool { return listOffset(c, topic, requests.Latest).ErrorCode == 0 })
 }
 
 // TestB206KillDuringAStart: a node that was killed while it loaded its logs left
@@ -91,7 +69,7 @@ func TestB206KillDuringAStart(t *testing.T) {
 	mustProduce(c, topic, ten...)
 	n.End(syscall.SIGTERM)
 	mark := n.Data(".kafka_cleanshutdown")
-	readFile(t, mark)
+	check.ReadFile(t, mark)
 	n.Launch()
 	eventually(t, "the mark of the clean stop is gone", func() bool {
 		_, err := os.Stat(mark)
@@ -103,13 +81,13 @@ func TestB206KillDuringAStart(t *testing.T) {
 	}
 	segments := filesOf(t, n, topic, ".log")
 	last := segments[len(segments)-1]
-	writeFile(t, last, append(readFile(t, last), make([]byte, 100)...))
+	check.WriteFile(t, last, append(check.ReadFile(t, last), make([]byte, 100)...))
 	c = mustStart(t, n)
 	awaitLed(c, topic)
 	wantOffsets(c, topic, 0, 10)
 	mustProduce(c, topic, "next")
 	wantOffsets(c, topic, 0, 11)
-	if got := offsetsOf(t, fetch(c, topic, fetchPartition(0)).RecordBatches); len(got) != 11 {
+	if got := offsetsOf(t, fetch(c, topic, requests.From(0, 0)).RecordBatches); len(got) != 11 {
 		t.Errorf("records at %v", got)
 	}
 }
@@ -129,9 +107,9 @@ func TestB209SegmentsThatAreNotRead(t *testing.T) {
 		t.Fatalf("%d segments, want one per record", len(segments))
 	}
 	for _, segment := range segments[:records-1] {
-		data := readFile(t, segment)
+		data := check.ReadFile(t, segment)
 		data[len(data)-1] ^= 1
-		writeFile(t, segment, data)
+		check.WriteFile(t, segment, data)
 	}
 	c = mustStart(t, n)
 	awaitLed(c, topic)
@@ -180,8 +158,8 @@ func TestB210HalfAnEpochCheckpoint(t *testing.T) {
 	for _, signal := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
 		n.End(signal)
 		file := n.Data(topic+"-0", "leader-epoch-checkpoint")
-		data := readFile(t, file)
-		writeFile(t, file, data[:len(data)-3])
+		data := check.ReadFile(t, file)
+		check.WriteFile(t, file, data[:len(data)-3])
 		c = mustStart(t, n)
 		awaitLed(c, topic)
 		wantOffsets(c, topic, 0, 30)
@@ -203,7 +181,7 @@ func TestB212EmptyActiveSegment(t *testing.T) {
 	mustProduce(c, topic, ten...)
 	n.End(syscall.SIGTERM)
 	// As a roll leaves it, but for the indexes.
-	writeFile(t, n.Data(topic+"-0", "00000000000000000010.log"), nil)
+	check.WriteFile(t, n.Data(topic+"-0", "00000000000000000010.log"), "")
 	c = mustStart(t, n)
 	awaitLed(c, topic)
 	wantOffsets(c, topic, 0, 10)
@@ -215,7 +193,7 @@ func TestB212EmptyActiveSegment(t *testing.T) {
 		awaitLed(c, topic)
 		wantOffsets(c, topic, 0, 11)
 	}
-	if got := offsetsOf(t, fetch(c, topic, fetchPartition(10)).RecordBatches); len(got) != 1 || got[0] != 10 {
+	if got := offsetsOf(t, fetch(c, topic, requests.From(0, 10)).RecordBatches); len(got) != 1 || got[0] != 10 {
 		t.Errorf("records at %v, want 10", got)
 	}
 }
@@ -232,10 +210,10 @@ func TestB213RecoveryPointBehindTheEnd(t *testing.T) {
 	mustProduce(c, topic, value, value, value, value, value)
 	n.Kill()
 	segment := filesOf(t, n, topic, ".log")[0]
-	data := readFile(t, segment)
-	writeFile(t, segment, data[:len(data)-1000]) // one batch and a part of the one before
+	data := check.ReadFile(t, segment)
+	check.WriteFile(t, segment, data[:len(data)-1000]) // one batch and a part of the one before
 	file := n.Data("recovery-point-offset-checkpoint")
-	writeFile(t, file, fmt.Appendf(nil, "0\n1\n%s 0 5\n", topic))
+	check.WriteFile(t, file, fmt.Appendf(nil, "0\n1\n%s 0 5\n", topic))
 	c = mustStart(t, n)
 	awaitLed(c, topic)
 	wantOffsets(c, topic, 0, 3)
@@ -244,7 +222,7 @@ func TestB213RecoveryPointBehindTheEnd(t *testing.T) {
 	c = dial(t, n.Address)
 	awaitLed(c, topic)
 	wantOffsets(c, topic, 0, 5)
-	if got := offsetsOf(t, fetch(c, topic, fetchPartition(0)).RecordBatches); len(got) != 5 {
+	if got := offsetsOf(t, fetch(c, topic, requests.From(0, 0)).RecordBatches); len(got) != 5 {
 		t.Errorf("records at %v", got)
 	}
 }
@@ -262,7 +240,7 @@ func TestB216DamagedProducerSnapshot(t *testing.T) {
 		t.Run(what, func(t *testing.T) {
 			n := ownNode(t)
 			c := dial(t, n.Address)
-			topic := createTopic(c, "segment.ms", "500")
+			topic := createTopic(c, "segment.ms=500")
 			producer := initProducer(c)
 			opts := func(sequence int32) batch.Options {
 				return batch.Options{Producer: &batch.Producer{ID: producer.ProducerID, Epoch: producer.ProducerEpoch, BaseSequence: sequence}}
@@ -277,7 +255,7 @@ func TestB216DamagedProducerSnapshot(t *testing.T) {
 			n.Kill()
 			snapshots := filesOf(t, n, topic, ".snapshot")
 			newest := snapshots[len(snapshots)-1]
-			writeFile(t, newest, damage(readFile(t, newest)))
+			check.WriteFile(t, newest, damage(check.ReadFile(t, newest)))
 			c = mustStart(t, n)
 			awaitLed(c, topic)
 			again := produce(c, topic, stamped(opts(2), at, "numbered"))
@@ -311,17 +289,17 @@ func TestB218UnknownVersionOfAFile(t *testing.T) {
 		{[]string{"__cluster_metadata-0", "quorum-state"}, `"data_version":\d`, `"data_version":99`},
 	} {
 		path := n.Data(file.path...)
-		before := readFile(t, path)
+		before := check.ReadFile(t, path)
 		after := regexp.MustCompile(file.version).ReplaceAll(before, []byte(file.newer))
 		if bytes.Equal(before, after) {
 			t.Fatalf("%s has no version: %q", path, before)
 		}
-		writeFile(t, path, after)
+		check.WriteFile(t, path, after)
 		said := n.Refuses(path)
 		if !strings.Contains(said, filepath.Base(path)) && !onKafka || !strings.Contains(said, "99") {
 			t.Errorf("%s: the log says\n%s", path, said)
 		}
-		writeFile(t, path, before)
+		check.WriteFile(t, path, before)
 	}
 	c = mustStart(t, n)
 	awaitLed(c, topic)
@@ -339,8 +317,8 @@ func TestB219WrongDirectory(t *testing.T) {
 	mustProduce(c, topic, ten...)
 	n.End(syscall.SIGTERM)
 	one, two := filepath.Join(dir, "one", "meta.properties"), filepath.Join(dir, "two", "meta.properties")
-	directory := regexp.MustCompile(`directory.id=.*`).Find(readFile(t, one))
-	before := readFile(t, two)
+	directory := regexp.MustCompile(`directory.id=.*`).Find(check.ReadFile(t, one))
+	before := check.ReadFile(t, two)
 	for _, change := range []struct {
 		key, to string
 		named   []string
@@ -349,14 +327,10 @@ func TestB219WrongDirectory(t *testing.T) {
 		{`node.id=.*`, "node.id=7", []string{"7", "1"}},
 		{`directory.id=.*`, string(directory), []string{strings.TrimPrefix(string(directory), "directory.id=")}},
 	} {
-		writeFile(t, two, regexp.MustCompile(change.key).ReplaceAll(before, []byte(change.to)))
+		check.WriteFile(t, two, regexp.MustCompile(change.key).ReplaceAll(before, []byte(change.to)))
 		said := n.Refuses(change.to)
-		for _, value := range change.named {
-			if !strings.Contains(said, value) {
-				t.Errorf("%s: the log does not name %s:\n%s", change.to, value, said)
-			}
-		}
-		writeFile(t, two, before)
+		check.Contains(t, said, change.named...)
+		check.WriteFile(t, two, before)
 	}
 	c = mustStart(t, n)
 	awaitLed(c, topic)

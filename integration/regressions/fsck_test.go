@@ -4,18 +4,18 @@ package regressions
 
 import (
 	"os"
-	"os/exec"
 	"strings"
 	"syscall"
 	"testing"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 )
 
 // wantFsck runs klamm fsck and checks its exit code and a part of its output.
 func wantFsck(t *testing.T, code int, text string, args ...string) {
 	t.Helper()
-	cmd := exec.Command(harness.Binary(t), append([]string{"fsck"}, args...)...)
+	cmd := check.Command(t, harness.Binary(t), append([]string{"fsck"}, args...)...)
 	if out, err := cmd.CombinedOutput(); cmd.ProcessState.ExitCode() != code || !strings.Contains(string(out), text) {
 		t.Fatalf("fsck %q: %v, want exit code %d and %q:\n%s", args, err, code, text, out)
 	}
@@ -36,9 +36,7 @@ func TestLostTopicIDIsRestored(t *testing.T) {
 	n.End(syscall.SIGTERM)
 	wantFsck(t, 0, "notes: 0", n.Data())
 	path := n.Data(topic+"-0", "partition.metadata")
-	if err := os.Remove(path); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, os.Remove(path))
 	wantFsck(t, 3, "A start leaves this replica offline.", n.Data())
 	other := createTopic(mustStart(t, n))
 	mustProduce(dial(t, n.Address), other, "a")
@@ -56,16 +54,16 @@ func TestFsckChecksTheMetadataDirectory(t *testing.T) {
 	wantFsck(t, 0, "not marked clean", n.Data())
 	for _, name := range []string{"quorum-state", "raft.db"} {
 		path := n.Data("__cluster_metadata-0", name)
-		before := readFile(t, path)
-		writeFile(t, path, make([]byte, len(before)))
+		before := check.ReadFile(t, path)
+		check.WriteFile(t, path, make([]byte, len(before)))
 		wantFsck(t, 4, "damaged: "+path, n.Data())
 		n.Refuses(path)
-		writeFile(t, path, before)
+		check.WriteFile(t, path, before)
 	}
 	path := filesOf(t, n, "__cluster_metadata", ".log")[0]
-	data := readFile(t, path)
+	data := check.ReadFile(t, path)
 	data[70] ^= 1
-	writeFile(t, path, data)
+	check.WriteFile(t, path, data)
 	wantFsck(t, 4, "truncates the log to offset 0 and saves the rest", n.Data())
 	awaitLed(mustStart(t, n), topic)
 	if kept := filesOf(t, n, "__cluster_metadata", ".corrupt"); len(kept) != 1 {

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -94,7 +95,7 @@ func (m *member) sendJoin() {
 // joined reads the answer to sendJoin.
 func (m *member) joined() *kmsg.JoinGroupResponse {
 	m.t.Helper()
-	resp := answer[*kmsg.JoinGroupResponse](m.conn)
+	resp := receive[*kmsg.JoinGroupResponse](m.conn)
 	wantCode(m.t, "JoinGroup", resp.ErrorCode, protocol.None)
 	m.id, m.generation, m.leader = resp.MemberID, resp.Generation, resp.LeaderID
 	return resp
@@ -117,7 +118,7 @@ func (m *member) sendSync(assignments map[string]string) {
 
 func (m *member) synced() *kmsg.SyncGroupResponse {
 	m.t.Helper()
-	resp := answer[*kmsg.SyncGroupResponse](m.conn)
+	resp := receive[*kmsg.SyncGroupResponse](m.conn)
 	wantCode(m.t, "SyncGroup", resp.ErrorCode, protocol.None)
 	return resp
 }
@@ -125,7 +126,7 @@ func (m *member) synced() *kmsg.SyncGroupResponse {
 // gather has members join one by one, those who are in join again, and leaves
 // the group before SyncGroup.
 func gather(members ...*member) {
-	observer := dial(members[0].t, members[0].netConn.RemoteAddr().String())
+	observer := dial(members[0].t, members[0].RemoteAddr().String())
 	for i, m := range members {
 		m.t.Helper()
 		m.sendJoin()
@@ -169,13 +170,8 @@ func (m *member) commit(topic string, offset int64) int16 {
 // −1 and the member id empty.
 func commit(c *conn, group, topic string, offset int64, leaderEpoch, generation int32, member string) int16 {
 	c.t.Helper()
-	req := kmsg.NewPtrOffsetCommitRequest()
-	req.Group, req.Generation, req.MemberID = group, generation, member
-	partition := kmsg.NewOffsetCommitRequestTopicPartition()
-	partition.Offset, partition.LeaderEpoch = offset, leaderEpoch
-	committed := kmsg.NewOffsetCommitRequestTopic()
-	committed.Topic, committed.Partitions = topic, append(committed.Partitions, partition)
-	req.Topics = append(req.Topics, committed)
+	req := requests.OffsetCommit(group, topic, requests.NoID, 0, offset)
+	req.Generation, req.MemberID, req.Topics[0].Partitions[0].LeaderEpoch = generation, member, leaderEpoch
 	return ask[*kmsg.OffsetCommitResponse](c, 8, req).Topics[0].Partitions[0].ErrorCode
 }
 
@@ -323,7 +319,7 @@ func TestB114GroupMaxSize(t *testing.T) {
 	}
 	codes := map[protocol.Error]int{}
 	for _, m := range members {
-		codes[protocol.Error(answer[*kmsg.JoinGroupResponse](m.conn).ErrorCode)]++
+		codes[protocol.Error(receive[*kmsg.JoinGroupResponse](m.conn).ErrorCode)]++
 	}
 	if codes[protocol.None] != 3 || codes[protocol.ErrGroupMaxSizeReached] != 7 {
 		t.Errorf("codes and how often they came: %v, want 3 without error and 7 GROUP_MAX_SIZE_REACHED", codes)
@@ -346,7 +342,7 @@ func TestB116VanishedBeforeItsFirstRebalance(t *testing.T) {
 	settle(first)
 	vanished.sendJoin()
 	awaitState(other.conn, group, "PreparingRebalance")
-	vanished.netConn.Close()
+	vanished.Close()
 	leave := kmsg.NewPtrLeaveGroupRequest()
 	leave.Group, leave.MemberID = group, first.id
 	wantCode(t, "LeaveGroup", ask[*kmsg.LeaveGroupResponse](first.conn, 2, leave).ErrorCode, protocol.None)
@@ -376,7 +372,7 @@ func TestB117MembersWithoutConnections(t *testing.T) {
 	observer := dial(t, n.Address)
 	awaitState(observer, group, "PreparingRebalance")
 	for _, m := range members {
-		m.netConn.Close()
+		m.Close()
 	}
 	awaitState(observer, group, "Empty")
 	if got := len(describeGroup(observer, group).Members); got != 0 {

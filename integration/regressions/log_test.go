@@ -13,16 +13,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 )
 
 // What most tests do with a topic of one partition.
-
-const (
-	earliest = -2
-	latest   = -1
-)
 
 // unique is a name that nothing else has, on a node that has seen this test
 // before.
@@ -37,19 +34,12 @@ func createTopic(c *conn, settings ...string) string {
 	c.t.Helper()
 	name := unique(c.t, "topic")
 	wantCode(c.t, "creation of "+name, tryCreateTopic(c, name, settings...).ErrorCode, protocol.None)
-	eventually(c.t, name+" is led", func() bool { return listOffset(c, name, latest).ErrorCode == 0 })
+	eventually(c.t, name+" is led", func() bool { return listOffset(c, name, requests.Latest).ErrorCode == 0 })
 	return name
 }
 
-func newTopic(name string, settings ...string) kmsg.CreateTopicsRequestTopic {
-	topic := kmsg.NewCreateTopicsRequestTopic()
-	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = name, 1, 1
-	for i := 0; i < len(settings); i += 2 {
-		setting := kmsg.NewCreateTopicsRequestTopicConfig()
-		setting.Name, setting.Value = settings[i], kmsg.StringPtr(settings[i+1])
-		topic.Configs = append(topic.Configs, setting)
-	}
-	return topic
+func newTopic(name string, configs ...string) kmsg.CreateTopicsRequestTopic {
+	return requests.Topic(name, 1, 1, configs...)
 }
 
 func tryCreateTopic(c *conn, name string, settings ...string) kmsg.CreateTopicsResponseTopic {
@@ -59,20 +49,14 @@ func tryCreateTopic(c *conn, name string, settings ...string) kmsg.CreateTopicsR
 
 func askCreateTopic(c *conn, topic kmsg.CreateTopicsRequestTopic, validateOnly bool) kmsg.CreateTopicsResponseTopic {
 	c.t.Helper()
-	req := kmsg.NewPtrCreateTopicsRequest()
-	req.TimeoutMillis, req.ValidateOnly = int32(patience.Milliseconds()), validateOnly
-	req.Topics = append(req.Topics, topic)
+	req := requests.CreateTopics(topic)
+	req.ValidateOnly = validateOnly
 	return ask[*kmsg.CreateTopicsResponse](c, 7, req).Topics[0]
 }
 
 func deleteTopic(c *conn, name string) {
 	c.t.Helper()
-	req := kmsg.NewPtrDeleteTopicsRequest()
-	req.TimeoutMillis = int32(patience.Milliseconds())
-	topic := kmsg.NewDeleteTopicsRequestTopic()
-	topic.Topic = &name
-	req.Topics = append(req.Topics, topic)
-	wantCode(c.t, "deletion of "+name, ask[*kmsg.DeleteTopicsResponse](c, 6, req).Topics[0].ErrorCode, protocol.None)
+	wantCode(c.t, "deletion of "+name, ask[*kmsg.DeleteTopicsResponse](c, 6, requests.DeleteTopics(name)).Topics[0].ErrorCode, protocol.None)
 }
 
 func metadata(c *conn, name string) kmsg.MetadataResponseTopic {
@@ -91,11 +75,11 @@ func now() int64 { return time.Now().UnixMilli() }
 
 // records is a batch of records with the given values.
 func records(opts batch.Options, values ...string) []byte {
-	b := batch.NewBuilder(opts)
+	var all []batch.Record
 	for _, value := range values {
-		b.Append(batch.Record{Timestamp: now(), Key: []byte("k"), Value: []byte(value)})
+		all = append(all, batch.Record{Timestamp: now(), Key: []byte("k"), Value: []byte(value)})
 	}
-	return build(b)
+	return requests.Batch(opts, all...)
 }
 
 // numbered is a batch of count records of an idempotent producer.
@@ -104,14 +88,6 @@ func numbered(producer kmsg.InitProducerIDResponse, sequence int32, count int) [
 	return records(batch.Options{Producer: &batch.Producer{
 		ID: producer.ProducerID, Epoch: producer.ProducerEpoch, BaseSequence: sequence,
 	}}, values...)
-}
-
-func build(b *batch.Builder) []byte {
-	built, err := b.Build()
-	if err != nil {
-		panic(err)
-	}
-	return built
 }
 
 func initProducer(c *conn) kmsg.InitProducerIDResponse {
@@ -126,14 +102,7 @@ func initProducer(c *conn) kmsg.InitProducerIDResponse {
 }
 
 func produceRequest(topic string, data []byte) *kmsg.ProduceRequest {
-	req := kmsg.NewPtrProduceRequest()
-	req.Acks, req.TimeoutMillis = -1, int32(patience.Milliseconds())
-	partition := kmsg.NewProduceRequestTopicPartition()
-	partition.Records = data
-	produced := kmsg.NewProduceRequestTopic()
-	produced.Topic, produced.Partitions = topic, append(produced.Partitions, partition)
-	req.Topics = append(req.Topics, produced)
-	return req
+	return requests.Produce(topic, requests.NoID, 0, data)
 }
 
 // produce writes with acks=all.
@@ -156,19 +125,13 @@ var ten = []string{"0", "1", "2", "3", "4", "5", "6", "7", "8", "9"}
 // listOffset looks an offset up by time.
 func listOffset(c *conn, topic string, timestamp int64) kmsg.ListOffsetsResponseTopicPartition {
 	c.t.Helper()
-	req := kmsg.NewPtrListOffsetsRequest()
-	partition := kmsg.NewListOffsetsRequestTopicPartition()
-	partition.Timestamp = timestamp
-	listed := kmsg.NewListOffsetsRequestTopic()
-	listed.Topic, listed.Partitions = topic, append(listed.Partitions, partition)
-	req.Topics = append(req.Topics, listed)
-	return ask[*kmsg.ListOffsetsResponse](c, 7, req).Topics[0].Partitions[0]
+	return ask[*kmsg.ListOffsetsResponse](c, 7, requests.ListOffsets(topic, timestamp, 0)).Topics[0].Partitions[0]
 }
 
 // wantOffsets compares the ends of the log.
 func wantOffsets(c *conn, topic string, first, end int64) {
 	c.t.Helper()
-	gotFirst, gotEnd := listOffset(c, topic, earliest), listOffset(c, topic, latest)
+	gotFirst, gotEnd := listOffset(c, topic, requests.Earliest), listOffset(c, topic, requests.Latest)
 	wantCode(c.t, "earliest", gotFirst.ErrorCode, protocol.None)
 	wantCode(c.t, "latest", gotEnd.ErrorCode, protocol.None)
 	if gotFirst.Offset != first || gotEnd.Offset != end {
@@ -176,27 +139,10 @@ func wantOffsets(c *conn, topic string, first, end int64) {
 	}
 }
 
-func fetchPartition(offset int64) kmsg.FetchRequestTopicPartition {
-	p := kmsg.NewFetchRequestTopicPartition()
-	p.FetchOffset, p.PartitionMaxBytes = offset, 1<<20
-	return p
-}
-
-func fetchRequest(topic string, partitions ...kmsg.FetchRequestTopicPartition) *kmsg.FetchRequest {
-	req := kmsg.NewPtrFetchRequest()
-	req.MaxBytes = 1 << 20
-	if len(partitions) > 0 {
-		fetched := kmsg.NewFetchRequestTopic()
-		fetched.Topic, fetched.Partitions = topic, partitions
-		req.Topics = append(req.Topics, fetched)
-	}
-	return req
-}
-
 // fetch reads from an offset.
 func fetch(c *conn, topic string, p kmsg.FetchRequestTopicPartition) kmsg.FetchResponseTopicPartition {
 	c.t.Helper()
-	return ask[*kmsg.FetchResponse](c, 12, fetchRequest(topic, p)).Topics[0].Partitions[0]
+	return ask[*kmsg.FetchResponse](c, 12, requests.Fetch(topic, requests.NoID, p)).Topics[0].Partitions[0]
 }
 
 // offsetsOf are the offsets of the records that were fetched.
@@ -208,9 +154,7 @@ func offsetsOf(t *testing.T, data []byte) []int64 {
 		if errors.Is(err, batch.ErrIncomplete) && len(offsets) > 0 {
 			break // where the limit of the fetch was
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, err)
 		if err := b.Each(func(r batch.Record) error {
 			offsets = append(offsets, b.BaseOffset()+int64(r.OffsetDelta))
 			return nil

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -41,11 +42,7 @@ func quorumEpoch(c *conn) int32 {
 // checkpoints are the snapshots of the metadata, oldest first.
 func checkpoints(t *testing.T, n *harness.Node) []string {
 	t.Helper()
-	files, err := filepath.Glob(n.Data("__cluster_metadata-0", "*.checkpoint"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return files
+	return check.Glob(t, n.Data("__cluster_metadata-0", "*.checkpoint"))
 }
 
 // awaitSnapshot waits for a snapshot behind the bootstrap one.
@@ -66,9 +63,7 @@ func loads(t *testing.T, n *harness.Node) (lines []struct{ Checkpoint, Offset, R
 			continue
 		}
 		var l struct{ Checkpoint, Offset, Replayed int64 }
-		if err := json.Unmarshal(line, &l); err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, json.Unmarshal(line, &l))
 		lines = append(lines, l)
 	}
 	return lines
@@ -118,20 +113,20 @@ func TestB072OlderMetadataStore(t *testing.T) {
 	before := createTopic(c)
 	n.End(syscall.SIGTERM)
 	store := n.Data("__cluster_metadata-0", "raft.db")
-	old := readFile(t, store)
+	old := check.ReadFile(t, store)
 	c = mustStart(t, n)
 	after := createTopic(c)
 	n.End(syscall.SIGTERM)
-	newer := readFile(t, store)
-	log := readFile(t, n.Data("__cluster_metadata-0", "00000000000000000000.log"))
-	writeFile(t, store, old)
+	newer := check.ReadFile(t, store)
+	log := check.ReadFile(t, n.Data("__cluster_metadata-0", "00000000000000000000.log"))
+	check.WriteFile(t, store, old)
 	if said := n.Refuses("an older store"); said != "" && !strings.Contains(said, "raft.db") && !strings.Contains(said, "__cluster_metadata") {
 		t.Errorf("the log does not say which file it is about:\n%s", said)
 	}
-	if now := readFile(t, n.Data("__cluster_metadata-0", "00000000000000000000.log")); !bytes.HasPrefix(now, log) {
+	if now := check.ReadFile(t, n.Data("__cluster_metadata-0", "00000000000000000000.log")); !bytes.HasPrefix(now, log) {
 		t.Error("the metadata log has been cut")
 	}
-	writeFile(t, store, newer)
+	check.WriteFile(t, store, newer)
 	c = mustStart(t, n)
 	for _, topic := range []string{before, after} {
 		wantCode(t, "metadata of "+topic, metadata(c, topic).ErrorCode, protocol.None)
@@ -161,21 +156,14 @@ func TestB075SnapshotIsMissing(t *testing.T) {
 	n.End(syscall.SIGTERM)
 	aside := t.TempDir()
 	for _, file := range checkpoints(t, n) {
-		if err := os.Rename(file, filepath.Join(aside, filepath.Base(file))); err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, os.Rename(file, filepath.Join(aside, filepath.Base(file))))
 	}
 	if said := n.Refuses("no snapshot"); !strings.Contains(said, "snapshot") && !strings.Contains(said, "checkpoint") {
 		t.Errorf("the log does not say that a snapshot is missing:\n%s", said)
 	}
-	moved, err := filepath.Glob(filepath.Join(aside, "*.checkpoint"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	moved := check.Glob(t, filepath.Join(aside, "*.checkpoint"))
 	for _, file := range moved {
-		if err := os.Rename(file, n.Data("__cluster_metadata-0", filepath.Base(file))); err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, os.Rename(file, n.Data("__cluster_metadata-0", filepath.Base(file))))
 	}
 	c = mustStart(t, n)
 	wantCode(t, "metadata", metadata(c, topic).ErrorCode, protocol.None)
@@ -211,9 +199,7 @@ func TestB077OffsetOfASnapshot(t *testing.T) {
 	whole := shown(t, n)
 	for _, file := range checkpoints(t, n) {
 		if !strings.HasPrefix(filepath.Base(file), "00000000000000000000-") {
-			if err := os.Remove(file); err != nil {
-				t.Fatal(err)
-			}
+			check.NoError(t, os.Remove(file))
 		}
 	}
 	if alone := shown(t, n); alone != whole {

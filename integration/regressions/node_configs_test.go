@@ -13,11 +13,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 )
-
-func ptr(s string) *string { return &s }
 
 // TestB153RetentionUnderOtherNames: a change of another key overwrote a retention
 // that was set in minutes or hours. Milliseconds win over minutes over hours.
@@ -36,16 +36,16 @@ func TestB153RetentionUnderOtherNames(t *testing.T) {
 		t.Run(strings.Join(tc.settings, " "), func(t *testing.T) {
 			n := ownNode(t, append(tc.settings, "log.retention.check.interval.ms=50", "log.initial.task.delay.ms=50")...)
 			c := dial(t, n.Address)
-			topic, other := createTopic(c, "segment.ms", "500"), createTopic(c, "segment.ms", "500", "retention.ms", "1000")
+			topic, other := createTopic(c, "segment.ms=500"), createTopic(c, "segment.ms=500", "retention.ms=1000")
 			for _, name := range []string{topic, other} {
 				for _, age := range []int64{300_000, 200_000, 100_000} {
 					wantCode(t, "produce", produce(c, name, stamped(batch.Options{}, now()-age, "x")).ErrorCode, protocol.None)
 				}
 			}
 			wantConfig(c, topic, "retention.ms", tc.want, tc.source)
-			wantCode(t, "log.cleaner.threads", incrementalAlter(c, kmsg.ConfigResourceTypeBroker, "", op{"log.cleaner.threads", set, ptr("2")}), protocol.None)
+			wantCode(t, "log.cleaner.threads", incrementalAlter(c, kmsg.ConfigResourceTypeBroker, "", op{"log.cleaner.threads", set, new("2")}), protocol.None)
 			wantConfig(c, topic, "retention.ms", tc.want, tc.source)
-			eventually(t, "retention has gone over the logs", func() bool { return listOffset(c, other, earliest).Offset == 3 })
+			eventually(t, "retention has gone over the logs", func() bool { return listOffset(c, other, requests.Earliest).Offset == 3 })
 			wantOffsets(c, topic, 0, 3)
 			restart(n, syscall.SIGTERM)
 			c = dial(t, n.Address)
@@ -64,12 +64,12 @@ func TestB164DynamicConfigsAfterARestart(t *testing.T) {
 	n := ownNode(t)
 	c := dial(t, n.Address)
 	topic := createTopic(c)
-	wantCode(t, "message.max.bytes", incrementalAlter(c, kmsg.ConfigResourceTypeBroker, "", op{"message.max.bytes", set, ptr("2000")}), protocol.None)
+	wantCode(t, "message.max.bytes", incrementalAlter(c, kmsg.ConfigResourceTypeBroker, "", op{"message.max.bytes", set, new("2000")}), protocol.None)
 	large := records(batch.Options{}, strings.Repeat("v", 3000))
 	eventually(t, "message.max.bytes is in effect", func() bool {
 		return produce(c, topic, large).ErrorCode == int16(protocol.ErrMessageTooLarge)
 	})
-	end := listOffset(c, topic, latest).Offset
+	end := listOffset(c, topic, requests.Latest).Offset
 	for i := range restarts() {
 		restart(n, []syscall.Signal{syscall.SIGKILL, syscall.SIGTERM}[i%2])
 		c = dial(t, n.Address)
@@ -90,22 +90,22 @@ func TestB165AdvertisedListeners(t *testing.T) {
 	t.Parallel()
 	port := harness.FreePort(t)
 	n := configure(t)
-	text := string(readFile(t, n.Config()))
+	text := string(check.ReadFile(t, n.Config()))
 	text = strings.Replace(text, "listeners=PLAINTEXT", "listeners=OTHER://localhost:"+port+",PLAINTEXT", 1)
 	text += "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,OTHER:PLAINTEXT,CONTROLLER:PLAINTEXT\n"
 	good := text + "advertised.listeners=PLAINTEXT://one.example:1111,OTHER://two.example:2222\n"
-	writeFile(t, n.Config(), []byte(good))
+	check.WriteFile(t, n.Config(), []byte(good))
 	n.Format()
 	for _, wildcard := range []string{"0.0.0.0", "[::]"} {
 		if wildcard == "[::]" && onKafka {
 			continue // Kafka takes it
 		}
-		writeFile(t, n.Config(), []byte(text+"advertised.listeners=PLAINTEXT://"+wildcard+":9092,OTHER://two.example:2222\n"))
+		check.WriteFile(t, n.Config(), []byte(text+"advertised.listeners=PLAINTEXT://"+wildcard+":9092,OTHER://two.example:2222\n"))
 		if said := n.Refuses(wildcard); !strings.Contains(said, "advertised.listeners") {
 			t.Errorf("%s: the log does not name the key:\n%s", wildcard, said)
 		}
 	}
-	writeFile(t, n.Config(), []byte(good))
+	check.WriteFile(t, n.Config(), []byte(good))
 	n.Launch()
 	// The broker reaches itself by what it advertises, so it may never serve
 	// topics here; it answers all the same.
@@ -136,8 +136,8 @@ func TestB167MinInSyncPerBroker(t *testing.T) {
 	t.Parallel()
 	n := ownNode(t)
 	c := dial(t, n.Address)
-	wantCode(t, "of a broker", incrementalAlter(c, kmsg.ConfigResourceTypeBroker, "1", op{"min.insync.replicas", set, ptr("2")}), protocol.ErrInvalidConfig)
-	wantCode(t, "of the cluster", incrementalAlter(c, kmsg.ConfigResourceTypeBroker, "", op{"min.insync.replicas", set, ptr("2")}), protocol.None)
+	wantCode(t, "of a broker", incrementalAlter(c, kmsg.ConfigResourceTypeBroker, "1", op{"min.insync.replicas", set, new("2")}), protocol.ErrInvalidConfig)
+	wantCode(t, "of the cluster", incrementalAlter(c, kmsg.ConfigResourceTypeBroker, "", op{"min.insync.replicas", set, new("2")}), protocol.None)
 }
 
 // TestB179Secrets: passwords in requests that change configs were written to the
@@ -147,9 +147,9 @@ func TestB179Secrets(t *testing.T) {
 	const secret = "S3cret-never-shown"
 	n := ownNode(t)
 	c := dial(t, n.Address)
-	wantCode(t, "root logger", incrementalAlter(c, kmsg.ConfigResourceTypeBrokerLogger, "1", op{"root", set, ptr("TRACE")}), protocol.None)
+	wantCode(t, "root logger", incrementalAlter(c, kmsg.ConfigResourceTypeBrokerLogger, "1", op{"root", set, new("TRACE")}), protocol.None)
 	const key = "listener.name.plaintext.ssl.keystore.password"
-	wantCode(t, key, incrementalAlter(c, kmsg.ConfigResourceTypeBroker, "1", op{key, set, ptr(secret)}), protocol.None)
+	wantCode(t, key, incrementalAlter(c, kmsg.ConfigResourceTypeBroker, "1", op{key, set, new(secret)}), protocol.None)
 	upsert := kmsg.NewAlterUserSCRAMCredentialsRequestUpsertion()
 	upsert.Name, upsert.Mechanism, upsert.Iterations = "alice", 1, 4096
 	upsert.Salt, upsert.SaltedPassword = []byte("salt"), []byte(secret)
@@ -169,7 +169,7 @@ func TestB179Secrets(t *testing.T) {
 		return // its dump shows all
 	}
 	for _, args := range [][]string{{"metadata", "dump", n.Data()}, {"metadata", "dump", "--json", n.Data()}, {"metadata", "show", n.Data()}} {
-		out, err := exec.Command(harness.Binary(t), args...).CombinedOutput()
+		out, err := check.Command(t, harness.Binary(t), args...).CombinedOutput()
 		if err != nil {
 			t.Errorf("%v: %v\n%s", args, err, out)
 		}
@@ -242,9 +242,9 @@ func TestB189FormatOptions(t *testing.T) {
 			t.Run(strings.Join(append(options, map[bool]string{true: "static", false: "dynamic"}[static]), " "), func(t *testing.T) {
 				n := configure(t)
 				if !static {
-					text := string(readFile(t, n.Config()))
+					text := string(check.ReadFile(t, n.Config()))
 					text = strings.Replace(text, voters+"1@", "controller.quorum.bootstrap.servers=", 1)
-					writeFile(t, n.Config(), []byte(text))
+					check.WriteFile(t, n.Config(), []byte(text))
 				}
 				var args []string
 				for _, option := range options {
@@ -296,9 +296,9 @@ func TestB191DumpOfTheOffsetsTopic(t *testing.T) {
 	segment := filepath.Join(n.Data("__consumer_offsets-0"), "00000000000000000000.log")
 	var cmd *exec.Cmd
 	if onKafka {
-		cmd = exec.Command(harness.KafkaTools(t), "dump-log", "--offsets-decoder", "--files", segment)
+		cmd = check.Command(t, harness.KafkaTools(t), "dump-log", "--offsets-decoder", "--files", segment)
 	} else {
-		cmd = exec.Command(harness.Binary(t), "log", "dump", "--records", segment)
+		cmd = check.Command(t, harness.Binary(t), "log", "dump", "--records", segment)
 	}
 	out, err := cmd.CombinedOutput()
 	if err != nil {

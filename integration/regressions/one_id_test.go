@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -44,12 +43,7 @@ func TestB084TwoBrokersWithOneID(t *testing.T) {
 		}
 		return port
 	}
-	deadline := time.Now().Add(patience)
-	for !strings.HasSuffix(first.Address, fmt.Sprintf(":%d", port())) {
-		if time.Now().After(deadline) {
-			t.Fatalf("broker 2 is at port %d, not the first at %s", port(), first.Address)
-		}
-	}
+	eventually(t, "broker 2 to be at the first node's address", func() bool { return strings.HasSuffix(first.Address, fmt.Sprintf(":%d", port())) })
 	// It serves as before, under the epoch that it had.
 	wantCode(t, "the first", ask[*kmsg.ApiVersionsResponse](dial(t, first.Address), 0, kmsg.NewPtrApiVersionsRequest()).ErrorCode, protocol.None)
 	if log := first.Log(); strings.Contains(log, "refused") {

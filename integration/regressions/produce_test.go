@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 )
@@ -28,7 +29,7 @@ func TestB002FiveInFlight(t *testing.T) {
 	}
 	want := int64(0)
 	for _, count := range counts {
-		p := answer[*kmsg.ProduceResponse](c).Topics[0].Partitions[0]
+		p := receive[*kmsg.ProduceResponse](c).Topics[0].Partitions[0]
 		wantCode(t, "batch in flight", p.ErrorCode, protocol.None)
 		if p.BaseOffset != want {
 			t.Errorf("base offset %d, want %d", p.BaseOffset, want)
@@ -89,11 +90,10 @@ func TestB006TimestampOutsideWindow(t *testing.T) {
 		{"message.timestamp.after.max.ms", time.Hour},
 		{"message.timestamp.before.max.ms", -time.Hour},
 	} {
-		topic := createTopic(c, window.key, "1000")
-		b := batch.NewBuilder(batch.Options{})
-		b.Append(batch.Record{Timestamp: now(), Value: []byte("in time")})
-		b.Append(batch.Record{Timestamp: now() + window.away.Milliseconds(), Value: []byte("not in time")})
-		wantCode(t, window.key, produce(c, topic, build(b)).ErrorCode, protocol.ErrInvalidTimestamp)
+		topic := createTopic(c, window.key+"=1000")
+		b := requests.Batch(batch.Options{}, batch.Record{Timestamp: now(), Value: []byte("in time")},
+			batch.Record{Timestamp: now() + window.away.Milliseconds(), Value: []byte("not in time")})
+		wantCode(t, window.key, produce(c, topic, b).ErrorCode, protocol.ErrInvalidTimestamp)
 		wantOffsets(c, topic, 0, 0)
 	}
 }
@@ -153,7 +153,7 @@ func TestB009MessageSetsOfOldFormats(t *testing.T) {
 func TestB011MinISRAboveReplicas(t *testing.T) {
 	t.Parallel()
 	c := dial(t, sharedNode(t).Address)
-	topic := createTopic(c, "min.insync.replicas", "2")
+	topic := createTopic(c, "min.insync.replicas=2")
 	p := produce(c, topic, records(batch.Options{}, "a"))
 	wantCode(t, "acks=all", p.ErrorCode, protocol.None)
 	if p.BaseOffset != 0 {

@@ -11,21 +11,15 @@ import (
 )
 
 func quota(user *string, key string, value float64) kmsg.AlterClientQuotasRequestEntry {
-	entry := kmsg.NewAlterClientQuotasRequestEntry()
-	entity := kmsg.NewAlterClientQuotasRequestEntryEntity()
-	entity.Type, entity.Name = "user", user
-	entry.Entity = append(entry.Entity, entity)
-	op := kmsg.NewAlterClientQuotasRequestEntryOp()
-	op.Key, op.Value = key, value
-	entry.Ops = append(entry.Ops, op)
-	return entry
+	return kmsg.AlterClientQuotasRequestEntry{
+		Entity: []kmsg.AlterClientQuotasRequestEntryEntity{{Type: "user", Name: user}},
+		Ops:    []kmsg.AlterClientQuotasRequestEntryOp{{Key: key, Value: value}},
+	}
 }
 
 func alterQuota(c *conn, entry kmsg.AlterClientQuotasRequestEntry) int16 {
 	c.t.Helper()
-	req := kmsg.NewPtrAlterClientQuotasRequest()
-	req.Entries = append(req.Entries, entry)
-	return ask[*kmsg.AlterClientQuotasResponse](c, 1, req).Entries[0].ErrorCode
+	return ask[*kmsg.AlterClientQuotasResponse](c, 1, &kmsg.AlterClientQuotasRequest{Entries: []kmsg.AlterClientQuotasRequestEntry{entry}}).Entries[0].ErrorCode
 }
 
 // describeQuotas asks for the quotas of one user, nil is the default of all.

@@ -12,6 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 )
@@ -37,7 +39,7 @@ func TestB012TopicsOfARestartedBroker(t *testing.T) {
 		if len(found.Partitions) != 1 {
 			t.Fatalf("restart %d: %d partitions", i, len(found.Partitions))
 		}
-		eventually(t, topic+" is led", func() bool { return listOffset(c, topic, latest).ErrorCode == 0 })
+		eventually(t, topic+" is led", func() bool { return listOffset(c, topic, requests.Latest).ErrorCode == 0 })
 	}
 	wantOffsets(c, topic, 0, 2*int64(restarts()))
 }
@@ -77,9 +79,7 @@ func TestB107FilesOfADeletedTopic(t *testing.T) {
 func entries(t *testing.T, n *harness.Node, text string) []string {
 	t.Helper()
 	all, err := os.ReadDir(n.Data())
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	var found []string
 	for _, e := range all {
 		if strings.Contains(e.Name(), text) {
@@ -100,7 +100,7 @@ func TestB150SizeRetention(t *testing.T) {
 	value := strings.Repeat("v", 900_000)
 	size := len(records(batch.Options{}, value))
 	fill := func() string {
-		topic := createTopic(c, "segment.bytes", "2000000")
+		topic := createTopic(c, "segment.bytes=2000000")
 		mustProduce(c, topic, value, value, value, value, value)
 		return topic
 	}
@@ -111,7 +111,7 @@ func TestB150SizeRetention(t *testing.T) {
 	}
 	first := func(topic string, want int64) {
 		t.Helper()
-		eventually(t, fmt.Sprintf("%s begins at %d", topic, want), func() bool { return listOffset(c, topic, earliest).Offset == want })
+		eventually(t, fmt.Sprintf("%s begins at %d", topic, want), func() bool { return listOffset(c, topic, requests.Earliest).Offset == want })
 	}
 	above, exact, none := fill(), fill(), fill()
 	limit(above, 3*size+1)

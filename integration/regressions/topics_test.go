@@ -52,7 +52,7 @@ func TestB099ValidateOnlyChangesNothing(t *testing.T) {
 func TestB101CreationTellsWhatWasMade(t *testing.T) {
 	t.Parallel()
 	c := dial(t, sharedNode(t).Address)
-	wanted := newTopic(unique(t, "topic"), "retention.ms", "604800000", "segment.bytes", "2000000")
+	wanted := newTopic(unique(t, "topic"), "retention.ms=604800000", "segment.bytes=2000000")
 	wanted.NumPartitions, wanted.ReplicationFactor = -1, -1
 	created := askCreateTopic(c, wanted, false)
 	wantCode(t, "creation", created.ErrorCode, protocol.None)
@@ -114,7 +114,7 @@ func TestB104BadSettings(t *testing.T) {
 		{"unknown.key", "1"},
 	} {
 		name := unique(t, "topic")
-		got := tryCreateTopic(c, name, setting[0], setting[1])
+		got := tryCreateTopic(c, name, setting[0]+"="+setting[1])
 		wantCode(t, setting[0]+"="+setting[1], got.ErrorCode, protocol.ErrInvalidConfig)
 		message := text(got.ErrorMessage)
 		// Of a key that it does not know Kafka does not repeat the value.

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/integration/internal/txntest"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
@@ -58,7 +59,7 @@ func TestAbortedRangesAreSortedAndOnlyForReadCommitted(t *testing.T) {
 	p.AwaitState("CompleteAbort")
 	c := dial(t, n.Address)
 	for isolation, want := range [][]int64{nil, {0, 6}} {
-		req := fetchRequest(topic, fetchPartition(0))
+		req := requests.Fetch(topic, requests.NoID, requests.From(0, 0))
 		req.IsolationLevel = int8(isolation)
 		got := ask[*kmsg.FetchResponse](c, 12, req).Topics[0].Partitions[0]
 		var aborted []int64
@@ -160,9 +161,9 @@ func TestTransactionWithOldTimestampsSurvivesProducerExpiry(t *testing.T) {
 	n := ownNode(t, smallStateTopic, "producer.id.expiration.ms=60000", "producer.id.expiration.check.interval.ms=50")
 	c, w, topic, p := transactional(t, n, txntest.V2)
 	p.Init(time.Second)
-	old := batch.NewBuilder(batch.Options{Transactional: true, Producer: &batch.Producer{ID: p.ID, Epoch: p.Epoch}})
-	old.Append(batch.Record{Timestamp: now() - 24*time.Hour.Milliseconds(), Value: []byte("old")})
-	wantCode(t, "produce", produceInTransaction(c, 12, p, topic, build(old)), protocol.None)
+	old := requests.Batch(batch.Options{Transactional: true, Producer: &batch.Producer{ID: p.ID, Epoch: p.Epoch}},
+		batch.Record{Timestamp: now() - 24*time.Hour.Milliseconds(), Value: []byte("old")})
+	wantCode(t, "produce", produceInTransaction(c, 12, p, topic, old), protocol.None)
 	p.AwaitState("CompleteAbort")
 	restart(n, syscall.SIGKILL)
 	c = dial(t, n.Address)

@@ -4,7 +4,6 @@ package regressions
 
 import (
 	"os"
-	"os/exec"
 	"strings"
 	"syscall"
 	"testing"
@@ -12,6 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 )
@@ -35,16 +36,14 @@ func TestNewReplicaWaitsForSpace(t *testing.T) {
 	}
 	deleteTopic(c, doomed)
 	for _, signal := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL, 0} {
-		eventually(t, "the old topic is served", func() bool { return len(fetch(c, old, fetchPartition(0)).RecordBatches) > 0 })
+		eventually(t, "the old topic is served", func() bool { return len(fetch(c, old, requests.From(0, 0)).RecordBatches) > 0 })
 		if signal != 0 {
 			fillVolume(t, n.Data("filler-"+signal.String()))
 			restart(n, signal)
 			c = dial(t, n.Address)
 		}
 	}
-	if err := os.Remove(n.Data("filler")); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, os.Remove(n.Data("filler")))
 	eventually(t, "the new topic takes records", func() bool { return produce(c, fresh, records(batch.Options{}, "b")).ErrorCode == 0 })
 }
 
@@ -57,7 +56,7 @@ func TestLowerRetentionFreesAFullVolume(t *testing.T) {
 	end := listOffset(c, topic, -1).Offset
 
 	t.Run("produce names the cause", func(t *testing.T) {
-		cmd := exec.Command(harness.Binary(t), "topic", "produce", topic, "--bootstrap-server", n.Address, "--timeout", "2s")
+		cmd := check.Command(t, harness.Binary(t), "topic", "produce", topic, "--bootstrap-server", n.Address, "--timeout", "2s")
 		cmd.Stdin = strings.NewReader(strings.Repeat("y", 900_000) + "\n")
 		if out, err := cmd.CombinedOutput(); err == nil || !strings.Contains(string(out), "KAFKA_STORAGE_ERROR") || !strings.Contains(string(out), "bytes left") {
 			t.Errorf("%v: %s", err, out)

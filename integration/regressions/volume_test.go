@@ -12,6 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 )
@@ -21,9 +23,7 @@ func smallVolume(t *testing.T) *harness.Node {
 	t.Helper()
 	n := configure(t)
 	data := n.Data()
-	if err := os.Mkdir(data, 0o755); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, os.Mkdir(data, 0o755))
 	if err := syscall.Mount("tmpfs", data, "tmpfs", 0, "size=50m"); err != nil {
 		t.Skipf("only root may mount a volume: %v", err)
 	}
@@ -41,9 +41,7 @@ func smallVolume(t *testing.T) *harness.Node {
 func left(t *testing.T, n *harness.Node) int64 {
 	t.Helper()
 	var stat syscall.Statfs_t
-	if err := syscall.Statfs(n.Data(), &stat); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, syscall.Statfs(n.Data(), &stat))
 	return int64(stat.Bavail) * stat.Bsize
 }
 
@@ -55,7 +53,7 @@ func TestB152TightVolume(t *testing.T) {
 	c := dial(t, n.Address)
 	topics := make([]string, 10)
 	for i := range topics {
-		topics[i] = createTopic(c, "retention.bytes", "1000000", "segment.bytes", "1073741824")
+		topics[i] = createTopic(c, "retention.bytes=1000000", "segment.bytes=1073741824")
 	}
 	data := records(batch.Options{}, strings.Repeat("x", 500_000))
 	least := int64(50 << 20)
@@ -99,7 +97,7 @@ func TestFullVolumeRefusesAndGoesOn(t *testing.T) {
 	served := func() {
 		t.Helper()
 		wantCode(t, "produce on a full disk", produce(c, other, data).ErrorCode, protocol.ErrKafkaStorageError)
-		if got := fetch(c, other, fetchPartition(0)); got.ErrorCode != 0 || len(got.RecordBatches) == 0 {
+		if got := fetch(c, other, requests.From(0, 0)); got.ErrorCode != 0 || len(got.RecordBatches) == 0 {
 			t.Errorf("fetch: %+v", got)
 		}
 		wantCode(t, "commit an offset", commit(c, "g", other, 1, -1, -1, ""), protocol.None)
@@ -143,13 +141,11 @@ func TestStartsOnAVolumeWithoutAByte(t *testing.T) {
 		restart(n, syscall.SIGKILL)
 		c = dial(t, n.Address)
 		wantCode(t, "set a config", alterTopic(c, topic, op{"retention.ms", set, kmsg.StringPtr("3600000")}), protocol.None)
-		if got := fetch(c, topic, fetchPartition(0)); got.ErrorCode != 0 || len(got.RecordBatches) == 0 {
+		if got := fetch(c, topic, requests.From(0, 0)); got.ErrorCode != 0 || len(got.RecordBatches) == 0 {
 			t.Errorf("fetch: %+v", got)
 		}
 		deleteTopic(c, createTopic(c))
-		if err := os.Remove(filler); err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, os.Remove(filler))
 	}
 }
 
@@ -157,9 +153,7 @@ func TestStartsOnAVolumeWithoutAByte(t *testing.T) {
 func fillVolume(t *testing.T, path string) {
 	t.Helper()
 	f, err := os.Create(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	defer f.Close()
 	for size := 1 << 20; size > 0; {
 		if _, err := f.Write(make([]byte, size)); errors.Is(err, syscall.ENOSPC) {

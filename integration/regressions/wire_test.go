@@ -7,6 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -22,10 +24,8 @@ func TestB168UnknownApiVersions(t *testing.T) {
 		req := kmsg.NewPtrApiVersionsRequest()
 		req.ClientSoftwareName, req.ClientSoftwareVersion = "faults", "1"
 		c.send(99, req)
-		body, err := c.receiveBody()
-		if err != nil {
-			t.Fatal(err)
-		}
+		body, err := c.ReceiveBody()
+		check.NoError(t, err)
 		var resp kmsg.ApiVersionsResponse // version 0
 		if err := resp.ReadFrom(body); err != nil {
 			t.Fatalf("the answer is not in version 0: %v\n% x", err, body)
@@ -68,7 +68,7 @@ func TestB170TopicIDs(t *testing.T) {
 	}
 	id := metadata(c, topic).TopicID
 
-	byID := fetchRequest("", fetchPartition(0))
+	byID := requests.Fetch("", requests.NoID, requests.From(0, 0))
 	byID.Topics[0].TopicID = id
 	fetched := ask[*kmsg.FetchResponse](c, 13, byID).Topics[0]
 	wantCode(t, "Fetch v13", fetched.Partitions[0].ErrorCode, protocol.None)

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/requests"
 )
 
 // event is a line of klamm metadata history --json.
@@ -87,11 +88,7 @@ func TestCauses(t *testing.T) {
 	w.AwaitISR("t", 1, 2, 3)
 	preferred := w.Partitions("t")[0].Replicas[0]
 	if preferred != leads {
-		req := kmsg.NewPtrElectLeadersRequest()
-		asked := kmsg.NewElectLeadersRequestTopic()
-		asked.Topic, asked.Partitions = "t", []int32{0}
-		req.Topics, req.TimeoutMillis = append(req.Topics, asked), 30_000
-		harness.Ask[*kmsg.ElectLeadersResponse](w, req)
+		harness.Ask[*kmsg.ElectLeadersResponse](w, requests.ElectLeaders(requests.Preferred, "t", 0))
 		w.Await("the preferred leader", func() bool { return w.Leader("t") == preferred })
 	}
 	// This one has lived for a while, and dies again as soon as it is back.

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -72,12 +73,9 @@ func TestControllersKilled(t *testing.T) {
 // createBoth creates topics at a broker that lives, in one request, until they exist.
 func createBoth(w *harness.World, id int32, topics ...string) map[string]protocol.Error {
 	w.T.Helper()
-	req := kmsg.NewPtrCreateTopicsRequest()
-	req.TimeoutMillis = 30_000
+	req := requests.CreateTopics()
 	for _, name := range topics {
-		t := kmsg.NewCreateTopicsRequestTopic()
-		t.Topic, t.NumPartitions, t.ReplicationFactor = name, 3, 3
-		req.Topics = append(req.Topics, t)
+		req.Topics = append(req.Topics, requests.Topic(name, 3, 3))
 	}
 	codes := make(map[string]protocol.Error)
 	for _, t := range harness.AskAt[*kmsg.CreateTopicsResponse](w, id, req).Topics {

@@ -19,6 +19,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
+	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -28,12 +31,12 @@ func TestLeaderKilled(t *testing.T) {
 	w := start(t)
 	w.Create("t", 3)
 	w.AwaitISR("t", 1, 2, 3)
-	acked := numbered("before", 30)
+	acked := clustertest.Numbered("before", 30)
 	w.Produce("t", acked...)
 	for range 3 {
 		victim := w.Leader("t")
 		w.Node(victim).Kill()
-		during := numbered("without-"+string(rune('0'+victim)), 30)
+		during := clustertest.Numbered("without-"+string(rune('0'+victim)), 30)
 		w.Produce("t", during...)
 		acked = append(acked, during...)
 		w.AwaitISR("t", w.Others(victim)...)
@@ -55,10 +58,10 @@ func TestFollowerStopped(t *testing.T) {
 	w.AwaitISR("t", 1, 2, 3)
 	leader, controller := w.Leader("t"), w.Controller()
 	follower := slices.DeleteFunc(w.Others(leader), func(id int32) bool { return id == controller })[0]
-	acked := numbered("before", 10)
+	acked := clustertest.Numbered("before", 10)
 	w.Produce("t", acked...)
 	w.Node(follower).Signal(syscall.SIGSTOP)
-	during := numbered("during", 10)
+	during := clustertest.Numbered("during", 10)
 	large := make([]byte, 600_000)
 	_, _ = rand.Read(large) // compressed it would not be large
 	during = append(during, string(large))
@@ -86,31 +89,19 @@ func TestFollowerStopped(t *testing.T) {
 // createWithin creates a topic of three replicas at a broker, in so much time.
 func createWithin(w *harness.World, id int32, topic string, limit time.Duration) protocol.Error {
 	w.T.Helper()
-	req := kmsg.NewPtrCreateTopicsRequest()
+	req := requests.CreateTopics(requests.Topic(topic, 1, 3))
 	req.TimeoutMillis = int32(limit.Milliseconds())
-	t := kmsg.NewCreateTopicsRequestTopic()
-	t.Topic, t.NumPartitions, t.ReplicationFactor = topic, 1, 3
-	req.Topics = append(req.Topics, t)
 	resp, err := w.Client.Broker(int(id)).Request(w.Within(), req)
-	if err != nil {
-		w.T.Fatal(err)
-	}
+	check.NoError(w.T, err)
 	return protocol.Error(resp.(*kmsg.CreateTopicsResponse).Topics[0].ErrorCode)
 }
 
 // setConfig sets one config, at a broker or a controller.
 func setConfig(w *harness.World, at *kgo.Broker, kind kmsg.ConfigResourceType, resource, name, value string) protocol.Error {
 	w.T.Helper()
-	config := kmsg.NewIncrementalAlterConfigsRequestResourceConfig()
-	config.Name, config.Value = name, &value
-	r := kmsg.NewIncrementalAlterConfigsRequestResource()
-	r.ResourceType, r.ResourceName, r.Configs = kind, resource, append(r.Configs, config)
-	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
-	req.Resources = append(req.Resources, r)
+	req := requests.AlterConfigs(requests.Changes(kind, resource, name+"="+value))
 	resp, err := at.Request(w.Within(), req)
-	if err != nil {
-		w.T.Fatal(err)
-	}
+	check.NoError(w.T, err)
 	return protocol.Error(resp.(*kmsg.IncrementalAlterConfigsResponse).Resources[0].ErrorCode)
 }
 
@@ -160,9 +151,7 @@ func TestLeaderStopped(t *testing.T) {
 		all := make(map[string]bool)
 		for _, id := range []int32{1, 2, 3} {
 			resp, err := w.Client.Broker(int(id)).Request(w.Within(), harness.MetadataRequest("t"))
-			if err != nil {
-				t.Fatal(err)
-			}
+			check.NoError(t, err)
 			all[fmt.Sprintf("%+v", resp.(*kmsg.MetadataResponse).Topics[0].Partitions)] = true
 		}
 		return len(all) == 1
@@ -181,7 +170,7 @@ func TestAllKilledAtOnce(t *testing.T) {
 	w := start(t, "broker.session.timeout.ms=3000")
 	w.Create("t", 6)
 	w.AwaitISR("t", 1, 2, 3)
-	acked := numbered("first", 60)
+	acked := clustertest.Numbered("first", 60)
 	w.Produce("t", acked...)
 	for range 2 {
 		for _, n := range w.Nodes {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 )
 
 // TestPowerCut cuts the power of one node, and then of all: the nodes are a klamm
@@ -33,12 +34,12 @@ func TestPowerCut(t *testing.T) {
 			w := harness.NewWorld(t, c)
 			w.Create("t", 1)
 			w.AwaitISR("t", 1, 2, 3)
-			values := numbered("before", 50)
+			values := clustertest.Numbered("before", 50)
 			w.Produce("t", values...)
 
 			victim := w.Node(w.Leader("t"))
 			victim.Kill()
-			more := numbered("without one", 50)
+			more := clustertest.Numbered("without one", 50)
 			w.Produce("t", more...)
 			values = append(values, more...)
 			victim.Restart()

@@ -4,8 +4,6 @@ package replication
 
 import (
 	"fmt"
-	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -17,18 +15,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
+	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/protocol"
 )
 
 // runTool runs one of Kafka's tools by its class, and returns what it printed.
 func runTool(w *harness.World, class string, args ...string) string {
 	w.T.Helper()
-	args = append([]string{"java", "org.apache.kafka.tools." + class, "--bootstrap-server", strings.Join(w.Bootstrap(), ",")}, args...)
-	out, err := exec.Command(harness.KafkaTools(w.T), args...).CombinedOutput()
-	if err != nil {
-		w.T.Fatalf("%s: %v\n%s", strings.Join(args, " "), err, out)
-	}
-	return string(out)
+	return clustertest.Tool(w.T, "java", append([]string{"org.apache.kafka.tools." + class, "--bootstrap-server", clustertest.Servers(w)}, args...)...)
 }
 
 const (
@@ -40,17 +36,8 @@ const (
 func planFile(w *harness.World, text string) string {
 	w.T.Helper()
 	path := filepath.Join(w.T.TempDir(), "plan.json")
-	if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
-		w.T.Fatal(err)
-	}
+	check.WriteFile(w.T, path, text)
 	return path
-}
-
-func says(w *harness.World, out, want string) {
-	w.T.Helper()
-	if !strings.Contains(out, want) {
-		w.T.Errorf("no %q in:\n%s", want, out)
-	}
 }
 
 // A partition with records is moved, grown, and shrunk.
@@ -59,7 +46,7 @@ func TestReassignment(t *testing.T) {
 	t.Parallel()
 	w := start(t, "log.segment.delete.delay.ms=500")
 	runTool(w, "TopicCommand", "--create", "--topic", "t", "--replica-assignment", "1:2")
-	acked := numbered("r", 200)
+	acked := clustertest.Numbered("r", 200)
 	w.Produce("t", acked...)
 	for _, step := range []struct {
 		to  string
@@ -70,13 +57,13 @@ func TestReassignment(t *testing.T) {
 		{"[1,2]", []int32{1, 2}},
 	} {
 		plan := planFile(w, fmt.Sprintf(`{"version":1,"partitions":[{"topic":"t","partition":0,"replicas":%s}]}`, step.to))
-		says(w, runTool(w, reassign, "--execute", "--reassignment-json-file", plan), "Successfully started partition reassignment for t-0")
+		check.Contains(w.T, runTool(w, reassign, "--execute", "--reassignment-json-file", plan), "Successfully started partition reassignment for t-0")
 		w.Await("the reassignment to "+step.to, func() bool {
 			return strings.Contains(runTool(w, reassign, "--verify", "--reassignment-json-file", plan), "Reassignment of partition t-0 is completed.")
 		})
-		says(w, runTool(w, reassign, "--list"), "No partition reassignments found.")
+		check.Contains(w.T, runTool(w, reassign, "--list"), "No partition reassignments found.")
 		w.AwaitISR("t", step.isr...)
-		more := numbered("to"+step.to, 20)
+		more := clustertest.Numbered("to"+step.to, 20)
 		w.Produce("t", more...)
 		acked = append(acked, more...)
 		// Who was removed has nothing left.
@@ -98,11 +85,11 @@ func TestReassignmentWaits(t *testing.T) {
 	t.Parallel()
 	w := start(t, "klamm.fast.failure.detection=false", "broker.session.timeout.ms=60000")
 	runTool(w, "TopicCommand", "--create", "--topic", "t", "--replica-assignment", "1:2")
-	w.Produce("t", numbered("r", 20)...)
+	w.Produce("t", clustertest.Numbered("r", 20)...)
 	w.Node(3).Kill()
 	plan := planFile(w, `{"version":1,"partitions":[{"topic":"t","partition":0,"replicas":[1,3]}]}`)
 	runTool(w, reassign, "--execute", "--reassignment-json-file", plan)
-	says(w, runTool(w, reassign, "--list"), "t-0: replicas: 1,3,2. adding: 3. removing: 2.")
+	check.Contains(w.T, runTool(w, reassign, "--list"), "t-0: replicas: 1,3,2. adding: 3. removing: 2.")
 	if code := setConfig(w, w.Client.Broker(1), kmsg.ConfigResourceTypeBroker, "3", rate, "1000000"); code != protocol.ErrInvalidRequest {
 		t.Errorf("broker 1 answers %v for broker 3", code)
 	}
@@ -123,14 +110,8 @@ const rate = "leader.replication.throttled.rate"
 // dynamicConfigs are the set ones of a resource, as a broker tells them.
 func dynamicConfigs(w *harness.World, at int32, kind kmsg.ConfigResourceType, resource string) map[string]string {
 	w.T.Helper()
-	r := kmsg.NewDescribeConfigsRequestResource()
-	r.ResourceType, r.ResourceName = kind, resource
-	req := kmsg.NewPtrDescribeConfigsRequest()
-	req.Resources = append(req.Resources, r)
-	resp, err := w.Client.Broker(int(at)).Request(w.Within(), req)
-	if err != nil {
-		w.T.Fatal(err)
-	}
+	resp, err := w.Client.Broker(int(at)).Request(w.Within(), requests.DescribeConfigs(kind, resource))
+	check.NoError(w.T, err)
 	set := make(map[string]string)
 	for _, c := range resp.(*kmsg.DescribeConfigsResponse).Resources[0].Configs {
 		if c.Source == kmsg.ConfigSourceDynamicTopicConfig || c.Source == kmsg.ConfigSourceDynamicBrokerConfig {
@@ -148,24 +129,24 @@ func TestReassignmentThrottled(t *testing.T) {
 	t.Parallel()
 	w := start(t)
 	runTool(w, "TopicCommand", "--create", "--topic", "t", "--replica-assignment", "1:2")
-	w.Produce("t", numbered("r", 20)...)
+	w.Produce("t", clustertest.Numbered("r", 20)...)
 	plan := func(replicas string) string {
 		return planFile(w, fmt.Sprintf(`{"version":1,"partitions":[{"topic":"t","partition":0,"replicas":%s}]}`, replicas))
 	}
 	args := append([]string{"java", "org.apache.kafka.tools." + reassign, "--bootstrap-server", strings.Join(w.Bootstrap(), ","), "--execute", "--reassignment-json-file"},
 		planFile(w, `{"version":1,"partitions":[{"topic":"t","partition":0,"replicas":[1,3]},{"topic":"missing","partition":0,"replicas":[1,3]}]}`))
-	out, err := exec.Command(harness.KafkaTools(t), args...).CombinedOutput()
+	out, err := check.Command(t, harness.KafkaTools(t), args...).CombinedOutput()
 	if err == nil {
 		t.Errorf("a plan with a missing topic is executed:\n%s", out)
 	}
-	says(w, string(out), "UnknownTopicOrPartition")
+	check.Contains(w.T, string(out), "UnknownTopicOrPartition")
 	w.AwaitISR("t", 1, 2)
 
 	runTool(w, reassign, "--execute", "--reassignment-json-file", plan("[1,3]"), "--throttle", "1000000")
 	runTool(w, reassign, "--execute", "--additional", "--reassignment-json-file", plan("[3,2]"), "--throttle", "2000000")
 	w.Await("the throttle of the second", func() bool { return dynamicConfigs(w, 3, kmsg.ConfigResourceTypeBroker, "3")[rate] == "2000000" })
 	w.AwaitISR("t", 2, 3)
-	says(w, runTool(w, reassign, "--verify", "--reassignment-json-file", plan("[3,2]")), "Reassignment of partition t-0 is completed.")
+	check.Contains(w.T, runTool(w, reassign, "--verify", "--reassignment-json-file", plan("[3,2]")), "Reassignment of partition t-0 is completed.")
 	for id := range int32(3) {
 		broker := strconv.Itoa(int(id + 1))
 		w.Await("no throttles at "+broker, func() bool {
@@ -181,13 +162,13 @@ func TestReassignmentCancelled(t *testing.T) {
 	// The tool refuses a fenced broker, so the session of the dead one must outlast the test.
 	w := start(t, "klamm.fast.failure.detection=false", "broker.session.timeout.ms=600000")
 	runTool(w, "TopicCommand", "--create", "--topic", "t", "--replica-assignment", "1:2")
-	w.Produce("t", numbered("r", 20)...)
+	w.Produce("t", clustertest.Numbered("r", 20)...)
 	w.Node(3).Kill()
 	plan := planFile(w, `{"version":1,"partitions":[{"topic":"t","partition":0,"replicas":[1,3]}]}`)
 	runTool(w, reassign, "--execute", "--reassignment-json-file", plan)
 	// Without this the tool would go on to lift the throttles of a broker that is gone.
-	says(w, runTool(w, reassign, "--cancel", "--preserve-throttles", "--reassignment-json-file", plan), "Successfully cancelled partition reassignment")
-	says(w, runTool(w, reassign, "--list"), "No partition reassignments found.")
+	check.Contains(w.T, runTool(w, reassign, "--cancel", "--preserve-throttles", "--reassignment-json-file", plan), "Successfully cancelled partition reassignment")
+	check.Contains(w.T, runTool(w, reassign, "--list"), "No partition reassignments found.")
 	w.AwaitISR("t", 1, 2)
 }
 
@@ -205,9 +186,9 @@ func TestPreferredElection(t *testing.T) {
 	if p := w.Partitions("t")[0]; p.Leader == 1 {
 		t.Fatalf("partition 0 is led by 1 already: %+v", p)
 	}
-	says(w, runTool(w, election, "--election-type", "preferred", "--topic", "t", "--partition", "0"),
+	check.Contains(w.T, runTool(w, election, "--election-type", "preferred", "--topic", "t", "--partition", "0"),
 		"Successfully completed leader election (PREFERRED) for partitions t-0")
-	says(w, runTool(w, election, "--election-type", "preferred", "--topic", "t", "--partition", "0"),
+	check.Contains(w.T, runTool(w, election, "--election-type", "preferred", "--topic", "t", "--partition", "0"),
 		"Valid replica already elected for partitions t-0")
 	w.Await("the election at a broker", func() bool { return w.Partitions("t")[0].Leader == 1 })
 }
@@ -244,18 +225,14 @@ func TestKcatOverFailover(t *testing.T) {
 	w := start(t)
 	w.Create("t", 1)
 	w.AwaitISR("t", 1, 2, 3)
-	produce := exec.Command(kcat, "-P", "-b", strings.Join(w.Bootstrap(), ","), "-t", "t", "-X", "acks=all", "-X", "linger.ms=0")
+	produce := check.Command(t, kcat, "-P", "-b", strings.Join(w.Bootstrap(), ","), "-t", "t", "-X", "acks=all", "-X", "linger.ms=0")
 	in, err := produce.StdinPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	var said strings.Builder
 	produce.Stderr = &said
-	if err := produce.Start(); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, produce.Start())
 	victim := w.Leader("t")
-	values := numbered("k", 200)
+	values := clustertest.Numbered("k", 200)
 	for i, v := range values {
 		if i == 100 {
 			w.Node(victim).Kill()
@@ -265,16 +242,12 @@ func TestKcatOverFailover(t *testing.T) {
 		}
 		time.Sleep(5 * time.Millisecond) // paces the input, so that some of it comes before, some after
 	}
-	if err := in.Close(); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, in.Close())
 	if err := produce.Wait(); err != nil {
 		t.Fatalf("kcat: %v\n%s", err, said.String())
 	}
-	out, err := exec.Command(kcat, "-q", "-C", "-b", strings.Join(w.Bootstrap(), ","), "-t", "t", "-o", "beginning", "-e").Output()
-	if err != nil {
-		t.Fatal(err)
-	}
+	out, err := check.Command(t, kcat, "-q", "-C", "-b", strings.Join(w.Bootstrap(), ","), "-t", "t", "-o", "beginning", "-e").Output()
+	check.NoError(t, err)
 	got := strings.Fields(string(out))
 	for _, v := range values {
 		if !slices.Contains(got, v) {
@@ -296,13 +269,9 @@ func TestFirstWriteToNewTopic(t *testing.T) {
 		w.Create(topic, 1)
 		w.AwaitISR(topic, 1, 2, 3)
 		client := w.NewClient()
-		if err := client.ProduceSync(w.Within(), &kgo.Record{Topic: "old", Value: []byte("warm")}).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, client.ProduceSync(w.Within(), &kgo.Record{Topic: "old", Value: []byte("warm")}).FirstErr())
 		began := time.Now()
-		if err := client.ProduceSync(w.Within(), &kgo.Record{Topic: topic, Value: []byte("v")}).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, client.ProduceSync(w.Within(), &kgo.Record{Topic: topic, Value: []byte("v")}).FirstErr())
 		took = append(took, time.Since(began))
 	}
 	t.Logf("first acks=all write to a new topic: %s", summary(took))

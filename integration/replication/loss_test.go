@@ -9,6 +9,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
+	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -23,10 +26,7 @@ func startApart(t *testing.T) *harness.World {
 // this broker. Who lives, and who does not, has to be found out first.
 func electUnclean(w *harness.World, topic string, to int32) {
 	w.T.Helper()
-	t := kmsg.NewElectLeadersRequestTopic()
-	t.Topic, t.Partitions = topic, []int32{0}
-	req := kmsg.NewPtrElectLeadersRequest()
-	req.ElectionType, req.TimeoutMillis, req.Topics = 1, 30_000, append(req.Topics, t)
+	req := requests.ElectLeaders(requests.Unclean, topic, 0)
 	w.Await("an unclean election", func() bool {
 		resp := harness.Ask[*kmsg.ElectLeadersResponse](w, req)
 		switch code := protocol.Error(resp.Topics[0].Partitions[0].ErrorCode); code {
@@ -60,29 +60,25 @@ func TestLossStatement(t *testing.T) {
 		t.Run(how.name, func(t *testing.T) {
 			w := startApart(t)
 			w.CreateOn("t", []int32{1, 2})
-			kept := numbered("kept", 10)
+			kept := clustertest.Numbered("kept", 10)
 			w.Produce("t", kept...)
 			w.Node(2).Kill()
 			w.AwaitISR("t", 1)
-			w.Produce("t", numbered("lost", 5)...)
+			w.Produce("t", clustertest.Numbered("lost", 5)...)
 			how.end(w.Node(1))
 			w.Node(2).Restart()
 			electUnclean(w, "t", 2)
 			w.AwaitISR("t", 2)
 			w.Logged(w.Node(2), `"offset":10,`)
 			w.Logged(w.Node(2), "unclean leader election: records from this offset on may be lost")
-			after := numbered("after", 3)
+			after := clustertest.Numbered("after", 3)
 			w.Produce("t", after...)
 			w.Node(1).Restart()
 			w.AwaitISR("t", 1, 2)
 			w.Logged(w.Node(2), `"replica":1,"from":10,"to":15,`)
 			w.MustHave("t", append(kept, after...))
 			history := harness.MustRun(t, "metadata", "history", w.Controllers[0].Data(), "partition", "t/0")
-			for _, want := range []string{"unclean election", how.want} {
-				if !strings.Contains(history, want) {
-					t.Errorf("no %q in:\n%s", want, history)
-				}
-			}
+			check.Contains(t, history, "unclean election", how.want)
 		})
 	}
 }
@@ -92,14 +88,14 @@ func TestLossStatement(t *testing.T) {
 func TestLossOfAll(t *testing.T) {
 	w := startApart(t)
 	w.CreateOn("t", []int32{1})
-	w.Produce("t", numbered("lost", 5)...)
+	w.Produce("t", clustertest.Numbered("lost", 5)...)
 	w.Node(3).Kill()
 	w.Move("t", []int32{1, 3})
 	w.Node(1).Stop()
 	w.Node(3).Restart()
 	electUnclean(w, "t", 3)
 	w.AwaitISR("t", 3)
-	after := numbered("after", 3)
+	after := clustertest.Numbered("after", 3)
 	w.Produce("t", after...)
 	w.Node(1).Restart()
 	w.AwaitISR("t", 1, 3)

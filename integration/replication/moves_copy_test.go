@@ -10,6 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/requests"
 )
 
 // produceOneBatch writes records of a size as one batch.
@@ -21,9 +23,7 @@ func produceOneBatch(w *harness.World, topic string, count, size int) {
 	for range count {
 		client.Produce(w.Within(), &kgo.Record{Topic: topic, Value: make([]byte, size)}, first.Promise())
 	}
-	if err := errors.Join(client.Flush(w.Within()), first.Err()); err != nil {
-		w.T.Fatal(err)
-	}
+	check.NoError(w.T, errors.Join(client.Flush(w.Within()), first.Err()))
 }
 
 func TestMoveAfterDeletionInsideBatch(t *testing.T) {
@@ -31,8 +31,8 @@ func TestMoveAfterDeletionInsideBatch(t *testing.T) {
 	w := start(t)
 	w.CreateOn("t", []int32{1})
 	produceOneBatch(w, "t", 10, 1)
-	req := kmsg.NewPtrDeleteRecordsRequest()
-	req.Topics = []kmsg.DeleteRecordsRequestTopic{{Topic: "t", Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: 5}}}}
+	req := requests.DeleteRecords("t", 0, 5)
+	req.TimeoutMillis = 15_000
 	lowWatermark := func(id int32) int64 {
 		return harness.AskAt[*kmsg.DeleteRecordsResponse](w, id, req).Topics[0].Partitions[0].LowWatermark
 	}

@@ -4,19 +4,17 @@ package replication
 
 import (
 	"bytes"
-	"context"
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -77,16 +75,10 @@ func (w *disks) awaitIn(dir string) {
 // bytes is what the log in a directory holds.
 func (w *disks) bytes(dir string) (data []byte) {
 	w.T.Helper()
-	files, err := filepath.Glob(w.Node(1).Data(dir, "t-0", "*.log"))
-	if err != nil {
-		w.T.Fatal(err)
-	}
+	files := check.Glob(w.T, w.Node(1).Data(dir, "t-0", "*.log"))
 	slices.Sort(files)
 	for _, file := range files {
-		b, err := os.ReadFile(file)
-		if err != nil {
-			w.T.Fatal(err)
-		}
+		b := check.ReadFile(w.T, file)
 		data = append(data, b...)
 	}
 	return data
@@ -106,9 +98,7 @@ func TestMoveBetweenDirectories(t *testing.T) {
 	produceLarge(w.World, "t", 8*mib/(64<<10))
 
 	w.order("b")
-	ctx, stop := context.WithCancel(t.Context())
-	acked := make(chan []string, 1)
-	go func() { acked <- w.load(ctx) }()
+	load := clustertest.StartLoad(w.World, "t", clustertest.LoadConfig{Sync: true, Pause: time.Millisecond, Padding: 2000})
 	underWay := func(when string) {
 		t.Helper()
 		if now, next := w.where(); now != "a" || next != "b" {
@@ -127,37 +117,13 @@ func TestMoveBetweenDirectories(t *testing.T) {
 	if after := w.bytes("a"); !bytes.HasPrefix(after, before) {
 		t.Errorf("%d bytes that were in the other directory are not the same %d here", len(before), len(after))
 	}
-	stop()
-	values := <-acked
-	if len(values) == 0 {
+	if len(load.Stop()) == 0 {
 		t.Fatal("nothing was acknowledged")
 	}
-	has := make(map[string]bool)
-	for _, v := range w.Consume("t", int(w.Ends("t")[0])) {
-		has[v] = true
-	}
-	for _, v := range values {
-		if !has[v] {
-			t.Errorf("record %s was acknowledged and is lost", strings.Fields(v)[0])
-		}
-	}
+	load.MustHaveEachOnce()
 	if names, err := filepath.Glob(w.Node(1).Data("*", "t-0.*-stray")); err != nil || len(names) > 0 {
 		t.Errorf("left aside: %q, %v", names, err)
 	}
-}
-
-// load writes until ctx ends, and gives what was acknowledged.
-func (w *disks) load(ctx context.Context) (acked []string) {
-	client := w.NewClient(kgo.RecordDeliveryTimeout(w.Patience))
-	defer client.Close()
-	for i := 0; ctx.Err() == nil; i++ {
-		value := fmt.Sprintf("%d %s", i, strings.Repeat("x", 2000))
-		if client.ProduceSync(context.WithoutCancel(ctx), &kgo.Record{Topic: "t", Value: []byte(value)}).FirstErr() == nil {
-			acked = append(acked, value)
-		}
-		time.Sleep(time.Millisecond)
-	}
-	return acked
 }
 
 func TestUnreportedDirectoryFailureStopsBroker(t *testing.T) {
@@ -167,9 +133,7 @@ func TestUnreportedDirectoryFailureStopsBroker(t *testing.T) {
 	w.Produce("t", "a")
 	w.Node(2).Kill()
 	w.Node(3).Kill()
-	if err := os.Rename(w.Node(1).Data("b"), w.Node(1).Data("gone")); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, os.Rename(w.Node(1).Data("b"), w.Node(1).Data("gone")))
 	w.Logged(w.Node(1), "within log.dir.failure.timeout.ms")
 	w.Node(1).Kill()
 }

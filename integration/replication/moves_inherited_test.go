@@ -5,7 +5,6 @@ package replication
 import (
 	"encoding/binary"
 	"hash/crc32"
-	"os"
 	"slices"
 	"testing"
 	"time"
@@ -14,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/protocol/batch"
 )
 
@@ -25,9 +25,7 @@ func checkInherited(t *testing.T, segment []byte, want ...string) {
 	w.Produce("t", "replaced")
 	n := w.Node(1)
 	n.Kill()
-	if err := os.WriteFile(n.Data("t-0", "00000000000000000000.log"), segment, 0o644); err != nil {
-		t.Fatal(err)
-	}
+	check.WriteFile(t, n.Data("t-0", "00000000000000000000.log"), segment)
 	n.Restart()
 	w.Produce("t", "end")
 	read := func() {
@@ -63,9 +61,7 @@ func TestInheritedLegacyMessages(t *testing.T) {
 		return seal(m.AppendTo(nil))
 	}
 	inner, err := batch.Compress(batch.CodecGzip, 1, nil, append(v1(0, batch.CodecNone, []byte("c")), v1(1, batch.CodecNone, []byte("d"))...))
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	v0 := kmsg.MessageV0{Value: []byte("a")}
 	checkInherited(t, slices.Concat(seal(v0.AppendTo(nil)), v1(1, batch.CodecNone, []byte("b")), v1(3, batch.CodecGzip, inner)), "a", "b", "c", "d")
 }
@@ -82,9 +78,7 @@ func TestInheritedAbortedTransaction(t *testing.T) {
 		r.Timestamp = time.Now().UnixMilli()
 		builder.Append(r)
 		b, err := builder.Build()
-		if err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, err)
 		segment = append(segment, b...)
 	}
 	checkInherited(t, segment, "a", "b")

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 )
 
 const (
@@ -52,9 +53,7 @@ func TestThrottle(t *testing.T) {
 			consumer := w.NewClient(kgo.ConsumeTopics("t"), kgo.WithHooks(slowed))
 			for read := 0; read < size/(64<<10); {
 				fetches := consumer.PollFetches(w.Within())
-				if err := fetches.Err(); err != nil {
-					t.Fatal(err)
-				}
+				check.NoError(t, fetches.Err())
 				read += fetches.NumRecords()
 			}
 			select {
@@ -67,7 +66,7 @@ func TestThrottle(t *testing.T) {
 			if !isMoving(w) {
 				t.Fatalf("16 MiB have moved at a byte a second:\n%s", out)
 			}
-			saysLines(w, out, "1 reassignment in progress,", "t 0 1,2 1,3 1 3 ", fmt.Sprintf(side.line, 1))
+			check.ContainsWords(w.T, out, "1 reassignment in progress,", "t 0 1,2 1,3 1 3 ", fmt.Sprintf(side.line, 1))
 			w.Await("the metric of what is throttled", func() bool {
 				id, _ := strconv.Atoi(side.broker)
 				all, _ := w.Node(int32(id)).Metrics()
@@ -85,7 +84,7 @@ func TestThrottle(t *testing.T) {
 				t.Errorf("%d bytes moved within %v at %d a second", left, took, bytesPerSecond)
 			}
 			w.AwaitISR("t", 1, 3)
-			saysLines(w, reassignStatus(w), "No reassignments in progress.", fmt.Sprintf(side.line, bytesPerSecond))
+			check.ContainsWords(w.T, reassignStatus(w), "No reassignments in progress.", fmt.Sprintf(side.line, bytesPerSecond))
 			setBroker(w, side.broker, rate)
 			w.Await("all to know that there is no throttle", func() bool { return reassignStatus(w) == "No reassignments in progress.\n" })
 		})
@@ -104,7 +103,7 @@ func TestThrottleOfAll(t *testing.T) {
 	w.Node(1).Restart()
 	w.Move("t", []int32{1, 2})
 	w.Await("the first bytes", func() bool { return len(w.Logs(1, "t")["t-0"]) > 0 })
-	saysLines(w, reassignStatus(w), "1 reassignment in progress", "broker 1 has a leader throttle of 1 bytes/s", "broker 3 has a leader throttle of 1 bytes/s")
+	check.ContainsWords(w.T, reassignStatus(w), "1 reassignment in progress", "broker 1 has a leader throttle of 1 bytes/s", "broker 3 has a leader throttle of 1 bytes/s")
 	if !isMoving(w) {
 		t.Error("8 MiB have moved at a byte a second")
 	}
@@ -119,11 +118,11 @@ func TestStatusOfDeadTarget(t *testing.T) {
 	w.Produce("t", "a", "b")
 	w.Node(3).Kill()
 	w.Await("the death to be found out", func() bool {
-		saysLines(w, reassignStatus(w), "No reassignments in progress.")
+		check.ContainsWords(w.T, reassignStatus(w), "No reassignments in progress.")
 		return len(liveBrokers(w)) == 2
 	})
 	w.Move("t", []int32{3})
-	saysLines(w, reassignStatus(w), "1 reassignment in progress", "t 0 1 3 1 3 ? 1", "down")
+	check.ContainsWords(w.T, reassignStatus(w), "1 reassignment in progress", "t 0 1 3 1 3 ? 1", "down")
 	w.Node(3).Restart()
 	w.AwaitISR("t", 3)
 	w.Await("the end of the move", func() bool { return !isMoving(w) })

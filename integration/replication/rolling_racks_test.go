@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -129,14 +130,8 @@ func fetchAt(w *harness.World, at int32, version int16, offset int64, epoch int3
 	w.T.Helper()
 	client := w.NewClient(kgo.SeedBrokers(w.Node(at).Address), kgo.MaxVersions(fetchVersion(version)))
 	defer client.Close()
-	req := kmsg.NewPtrFetchRequest()
-	req.MaxBytes, req.MinBytes, req.Rack, req.SessionEpoch = 1<<20, 1, rack, -1
-	topic := kmsg.NewFetchRequestTopic()
-	topic.Topic, topic.TopicID = "t", describeAt(w, at, harness.MetadataRequest("t")).TopicID
-	p := kmsg.NewFetchRequestTopicPartition()
-	p.FetchOffset, p.CurrentLeaderEpoch, p.PartitionMaxBytes = offset, epoch, 1<<20
-	topic.Partitions = append(topic.Partitions, p)
-	req.Topics = append(req.Topics, topic)
+	req := requests.Fetch("t", describeAt(w, at, harness.MetadataRequest("t")).TopicID, requests.From(0, offset))
+	req.MinBytes, req.Rack, req.Topics[0].Partitions[0].CurrentLeaderEpoch = 1, rack, epoch
 	resp, err := client.Broker(int(at)).RetriableRequest(w.Within(), req)
 	if err != nil {
 		w.T.Fatal(fmt.Errorf("fetch v%d at %d: %w", version, at, err))

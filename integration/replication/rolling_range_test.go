@@ -15,6 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -32,9 +34,7 @@ func TestBetweenHighWatermarkAndEnd(t *testing.T) {
 	// Clients that do not know of the follower do not wait for it.
 	acksOne := w.NewClient(kgo.SeedBrokers(w.Node(leader).Address), kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite())
 	for i := range 5 {
-		if err := acksOne.ProduceSync(w.Within(), &kgo.Record{Topic: "t", Value: []byte{byte(i)}}).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, acksOne.ProduceSync(w.Within(), &kgo.Record{Topic: "t", Value: []byte{byte(i)}}).FirstErr())
 	}
 	for offset, want := range map[int64]protocol.Error{0: 0, 3: 0, 5: 0, 6: protocol.ErrOffsetOutOfRange, -1: protocol.ErrOffsetOutOfRange} {
 		p := fetchAt(w, leader, 12, offset, -1, "")
@@ -103,7 +103,7 @@ func TestNeverOutOfRange(t *testing.T) {
 			// What a node is asked while it stands still it answers when it goes on.
 			client := w.NewClient(kgo.MaxVersions(fetchVersion(version)), kgo.RequestTimeoutOverhead(w.Patience))
 			running.Go(func() {
-				n := fetchAcknowledged(w, ctx, client, id, topicID, partitions, acked)
+				n := fetchAcknowledged(ctx, w, client, id, topicID, partitions, acked)
 				mu.Lock()
 				answers[id-1] += n
 				mu.Unlock()
@@ -158,17 +158,14 @@ func (e *ends) sum() (all int64) {
 
 // fetchAcknowledged fetches from one node what was acknowledged, without an epoch and whoever
 // leads, until ctx ends, and counts the answers.
-func fetchAcknowledged(w *harness.World, ctx context.Context, client *kgo.Client, id int32, topicID [16]byte, partitions int32, acked *ends) (answers int) {
+func fetchAcknowledged(ctx context.Context, w *harness.World, client *kgo.Client, id int32, topicID [16]byte, partitions int32, acked *ends) (answers int) {
 	for ; ctx.Err() == nil; time.Sleep(time.Millisecond) { // which leaves others room
 		p := kmsg.NewFetchRequestTopicPartition()
 		p.Partition = rand.Int32N(partitions)
 		// The end too: it is where a consumer stands that has everything.
 		p.FetchOffset, p.PartitionMaxBytes = max(0, acked.of(p.Partition)-rand.Int64N(3)), 1000
-		topic := kmsg.NewFetchRequestTopic()
-		topic.Topic, topic.TopicID, topic.Partitions = "t", topicID, append(topic.Partitions, p)
-		req := kmsg.NewPtrFetchRequest()
-		req.MaxBytes, req.SessionEpoch = 1000, -1
-		req.Topics = append(req.Topics, topic)
+		req := requests.Fetch("t", topicID, p)
+		req.MaxBytes = 1000
 		resp, err := client.Broker(int(id)).Request(ctx, req)
 		if err != nil {
 			if ctx.Err() == nil {
@@ -189,20 +186,15 @@ func fetchAcknowledged(w *harness.World, ctx context.Context, client *kgo.Client
 // rotate gives each partition the leader after the one that it has.
 func rotate(w *harness.World, topic string, partitions int32, round int) {
 	w.T.Helper()
-	elect := kmsg.NewElectLeadersRequestTopic()
-	elect.Topic = topic
 	wanted := make([][]int32, partitions)
 	for id := range wanted {
 		for i := range 3 {
 			wanted[id] = append(wanted[id], int32((id+round+i)%3+1))
 		}
-		elect.Partitions = append(elect.Partitions, int32(id))
 	}
 	w.Move(topic, wanted...)
 	w.Await("the leaders to be others", func() bool {
-		req := kmsg.NewPtrElectLeadersRequest()
-		req.Topics = append(req.Topics, elect)
-		harness.Ask[*kmsg.ElectLeadersResponse](w, req)
+		harness.Ask[*kmsg.ElectLeadersResponse](w, requests.ElectLeaders(requests.Preferred, topic, requests.Partitions(partitions)...))
 		for _, p := range w.Partitions(topic) {
 			if p.Leader != wanted[p.Partition][0] {
 				return false

@@ -15,6 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 )
 
 var many = flag.Int("partitions", 200, "partitions of the nodes that TestStopsOfManyPartitions stops")
@@ -31,21 +33,13 @@ func TestStopsOfManyPartitions(t *testing.T) {
 	var running sync.WaitGroup
 	defer running.Wait()
 	defer end()
-	producer := w.NewClient(kgo.RecordPartitioner(kgo.RoundRobinPartitioner()), kgo.ProducerLinger(0), kgo.MetadataMinAge(100*time.Millisecond))
+	options := []kgo.Opt{kgo.RecordPartitioner(kgo.RoundRobinPartitioner()), kgo.ProducerLinger(0), kgo.MetadataMinAge(100 * time.Millisecond)}
+	producer := w.NewClient(options...)
 	for i := range 2 * *many {
 		producer.Produce(context.Background(), &kgo.Record{Topic: "many", Value: fmt.Append(nil, i)}, nil)
 	}
-	if err := producer.Flush(w.Within()); err != nil {
-		t.Fatal(err)
-	}
-	running.Go(func() {
-		for i := 0; ctx.Err() == nil; i++ {
-			if err := producer.ProduceSync(w.Within(), &kgo.Record{Topic: "many", Value: fmt.Append(nil, "during ", i)}).FirstErr(); err != nil {
-				t.Errorf("record %d: %v", i, err)
-				return
-			}
-		}
-	})
+	check.NoError(t, producer.Flush(w.Within()))
+	load := clustertest.StartLoad(w, "many", clustertest.LoadConfig{Sync: true, Options: options})
 	running.Go(func() {
 		for i := 0; ctx.Err() == nil; i++ {
 			w.Create(fmt.Sprint("created-", i), 1)
@@ -73,6 +67,7 @@ func TestStopsOfManyPartitions(t *testing.T) {
 		t.Logf("node %d serves again within %v", id, time.Since(began).Round(time.Millisecond))
 		w.AwaitISR("many", 1, 2, 3)
 	}
+	load.Stop()
 	end()
 	running.Wait()
 	w.Await("all brokers to name the same leaders", func() bool {

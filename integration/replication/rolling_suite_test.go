@@ -7,7 +7,6 @@ import (
 	"flag"
 	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strconv"
@@ -19,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 )
 
 var suite = flag.Bool("suite", false, "run franz-go's own tests too")
@@ -127,15 +127,13 @@ var skippedTest = regexp.MustCompile(`--- SKIP: (\S+)`)
 func franzTests(t *testing.T, c *harness.Cluster, env ...string) (run func(flags ...string) (skipped []string, err error)) {
 	t.Helper()
 	binary := filepath.Join(t.TempDir(), "kgo.test")
-	if out, err := exec.Command("go", "test", "-c", "-o", binary, franz).CombinedOutput(); err != nil {
+	if out, err := check.Command(t, "go", "test", "-c", "-o", binary, franz).CombinedOutput(); err != nil {
 		t.Fatalf("build franz-go's tests: %v\n%s", err, out)
 	}
-	dir, err := exec.Command("go", "list", "-f", "{{.Dir}}", franz).Output() // where they find their files
-	if err != nil {
-		t.Fatal(err)
-	}
+	dir, err := check.Command(t, "go", "list", "-f", "{{.Dir}}", franz).Output() // where they find their files
+	check.NoError(t, err)
 	return func(flags ...string) (skipped []string, err error) {
-		cmd := exec.Command(binary, append([]string{"-test.v", "-test.timeout", "10m"}, flags...)...)
+		cmd := check.Command(t, binary, append([]string{"-test.v", "-test.timeout", "10m"}, flags...)...)
 		cmd.Dir = strings.TrimSpace(string(dir))
 		cmd.Env = append(os.Environ(), "KGO_SEEDS="+strings.Join(c.Bootstrap(), ","), "KGO_TEST_RF="+strconv.Itoa(len(c.Nodes)), "KGO_TEST_RECORDS=100000", "KGO_LOG_LEVEL=none")
 		cmd.Env = append(cmd.Env, env...)

@@ -10,6 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/requests"
 )
 
 // A broker was away while topics were deleted, and one made anew: its old copies are set
@@ -25,10 +27,7 @@ func TestStrays(t *testing.T) {
 	w.Node(away).Kill()
 	for _, topic := range []string{"gone", "again"} {
 		w.AwaitISR(topic, w.Others(away)...)
-		req := kmsg.NewPtrDeleteTopicsRequest()
-		named := kmsg.NewDeleteTopicsRequestTopic()
-		named.Topic = kmsg.StringPtr(topic)
-		req.Topics, req.TopicNames, req.TimeoutMillis = append(req.Topics, named), []string{topic}, 30_000
+		req := requests.DeleteTopics(topic)
 		for _, r := range harness.AskAt[*kmsg.DeleteTopicsResponse](w, w.Others(away)[0], req).Topics {
 			if r.ErrorCode != 0 {
 				t.Fatalf("delete %s: %d", topic, r.ErrorCode)
@@ -92,8 +91,6 @@ type stray struct {
 func strays(t *testing.T, args ...string) (found []stray) {
 	t.Helper()
 	out := harness.MustRun(t, append([]string{"log", "strays", "--json"}, args...)...)
-	if err := json.Unmarshal([]byte(out), &found); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, json.Unmarshal([]byte(out), &found))
 	return found
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/protocol/batch"
 )
 
@@ -43,22 +44,13 @@ func TestVerifyFindsDifferences(t *testing.T) {
 			}
 		}
 		path := filepath.Join(w.Node(victim).Data(), "t-0", "00000000000000000000.log")
-		data, err := os.ReadFile(path)
-		if err != nil {
-			t.Fatal(err)
-		}
+		data := check.ReadFile(t, path)
 		_, rest, err := batch.Next(data)
-		if err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, err)
 		second, _, err := batch.Next(rest)
-		if err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, err)
 		damage.do(second)
-		if err := os.WriteFile(path, data, 0o600); err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, os.WriteFile(path, data, 0o600))
 		w.Node(victim).Restart()
 		w.AwaitISR("t", 1, 2, 3)
 		if out, equal := verifyReplicas(w, "t"); equal || !strings.Contains(out, damage.want) {

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 )
@@ -49,29 +50,20 @@ func cases() []apiCase {
 	return append(all, slices.Concat(groupProtocolCases(), shareCases())...)
 }
 
-func newTopic(name string) kmsg.CreateTopicsRequestTopic {
-	return kmsg.CreateTopicsRequestTopic{Topic: name, NumPartitions: 1, ReplicationFactor: 1}
-}
-
 func produce(t target, opts batch.Options) *kmsg.ProduceRequest {
-	builder := batch.NewBuilder(opts)
-	builder.Append(batch.Record{Timestamp: 1, Value: []byte("v")})
-	return &kmsg.ProduceRequest{Acks: -1, TimeoutMillis: 5000, Topics: []kmsg.ProduceRequestTopic{
-		{Topic: t.name, TopicID: t.id, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: must(builder.Build())}}},
-	}}
+	req := requests.Produce(t.name, t.id, 0, requests.Batch(opts, batch.Record{Timestamp: 1, Value: []byte("v")}))
+	req.TimeoutMillis = 5000
+	return req
 }
 
 func fetch(t target, replica int32) *kmsg.FetchRequest {
-	req, p := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()
-	req.ReplicaID, req.ReplicaState.ID, p.PartitionMaxBytes = replica, replica, 1<<20
-	req.Topics = []kmsg.FetchRequestTopic{{Topic: t.name, TopicID: t.id, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
+	req := requests.Fetch(t.name, t.id, requests.From(0, 0))
+	req.ReplicaID, req.ReplicaState.ID = replica, replica
 	return req
 }
 
 func commit(t target) *kmsg.OffsetCommitRequest {
-	return &kmsg.OffsetCommitRequest{Group: t.name, Generation: -1, RetentionTimeMillis: -1, Topics: []kmsg.OffsetCommitRequestTopic{
-		{Topic: t.name, TopicID: t.id, Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: 1, LeaderEpoch: -1}}},
-	}}
+	return requests.OffsetCommit(t.name, t.name, t.id, 0, 1)
 }
 
 func recordCases() []apiCase {
@@ -207,7 +199,7 @@ func brokerCases() []apiCase {
 func sharedCases() []apiCase {
 	create := func(validate bool) func(target) kmsg.Request {
 		return func(t target) kmsg.Request {
-			return &kmsg.CreateTopicsRequest{TimeoutMillis: 30_000, ValidateOnly: validate, Topics: []kmsg.CreateTopicsRequestTopic{newTopic(t.name)}}
+			return &kmsg.CreateTopicsRequest{TimeoutMillis: 30_000, ValidateOnly: validate, Topics: []kmsg.CreateTopicsRequestTopic{requests.Topic(t.name, 1, 1)}}
 		}
 	}
 	byName := func(t target) kmsg.Request {

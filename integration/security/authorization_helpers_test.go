@@ -5,18 +5,18 @@ package security
 import (
 	"flag"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl"
 
 	"github.com/klamm/klamm/auth"
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 	"github.com/klamm/klamm/integration/internal/grouptest"
 	"github.com/klamm/klamm/protocol/client"
 )
@@ -56,7 +56,7 @@ func (w *aclNode) connect(user string, controller bool) *client.Conn {
 		address = w.node.Controller
 	}
 	conn, err := w.dial(address, w.security.Login(user, harness.Password(user)))
-	check(w.T, err)
+	check.NoError(w.T, err)
 	return conn
 }
 
@@ -71,7 +71,7 @@ func (w *aclNode) dial(address string, login sasl.Mechanism) (*client.Conn, erro
 func askOn[R kmsg.Response](w *aclNode, conn *client.Conn, req kmsg.Request) R {
 	w.T.Helper()
 	resp, err := conn.Request(w.Within(), req)
-	check(w.T, err)
+	check.NoError(w.T, err)
 	return resp.(R)
 }
 
@@ -89,15 +89,11 @@ func acl(text string) kmsg.CreateACLsRequestCreation {
 // grant creates ACLs, and waits until the broker has them.
 func (w *aclNode) grant(acls ...string) {
 	w.T.Helper()
-	req := &kmsg.CreateACLsRequest{}
+	var creations []kmsg.CreateACLsRequestCreation
 	for _, text := range acls {
-		req.Creations = append(req.Creations, acl(text))
+		creations = append(creations, acl(text))
 	}
-	for i, r := range harness.Ask[*kmsg.CreateACLsResponse](w.World, req).Results {
-		if r.ErrorCode != 0 {
-			w.T.Fatalf("%s: %v", acls[i], kerr.ErrorForCode(r.ErrorCode))
-		}
-	}
+	clustertest.Allow(w.World, creations...)
 	w.awaitBroker()
 }
 
@@ -124,11 +120,10 @@ func compareWithKafka(t *testing.T, name string, got []string) {
 	t.Helper()
 	path := filepath.Join("testdata", "authorization", name+".txt")
 	if *record {
-		check(t, os.WriteFile(path, []byte(strings.Join(got, "\n")+"\n"), 0o644))
+		check.WriteFile(t, path, strings.Join(got, "\n")+"\n")
 		return
 	}
-	text, err := os.ReadFile(path)
-	check(t, err)
+	text := check.ReadFile(t, path)
 	want := strings.Split(strings.TrimSuffix(string(text), "\n"), "\n")
 	for _, line := range want {
 		if !slices.Contains(got, line) {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/klamm/klamm/auth"
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
 )
@@ -111,7 +112,7 @@ func (w *aclNode) prepare(cells []cell) map[string]protocol.UUID {
 	for _, c := range cells {
 		acls = append(acls, c.acls()...)
 		if c.uses("topic") || c.uses("group") {
-			creation.Topics = append(creation.Topics, newTopic(c.existing()))
+			creation.Topics = append(creation.Topics, requests.Topic(c.existing(), 1, 1))
 		}
 	}
 	ids := map[string]protocol.UUID{}

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/internal/wire/metadatapage"
 	"github.com/klamm/klamm/metadata/inspect"
 	"github.com/klamm/klamm/protocol"
@@ -64,7 +65,7 @@ func (w *aclNode) page(conn *client.Conn, asked metadatapage.Request) (*metadata
 	asked.Attach(&req.UnknownTags)
 	resp := askOn[*kmsg.DescribeClusterResponse](w, conn, req)
 	page, err := metadatapage.ReadPage(&resp.UnknownTags)
-	check(w.T, err)
+	check.NoError(w.T, err)
 	return page, protocol.Error(resp.ErrorCode)
 }
 

@@ -4,7 +4,6 @@ package security
 
 import (
 	"encoding/json"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -13,6 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 	"github.com/klamm/klamm/protocol/client"
@@ -59,7 +60,7 @@ func TestChangesAreAttributed(t *testing.T) {
 	w.grant("allow alice all topic orders", "allow alice alterconfigs cluster kafka-cluster")
 	alice := w.connect("alice", false)
 	for range 2 {
-		askOn[kmsg.Response](w, alice, &kmsg.CreateTopicsRequest{TimeoutMillis: 30_000, Topics: []kmsg.CreateTopicsRequestTopic{newTopic("orders"), newTopic("forged\n{}")}})
+		askOn[kmsg.Response](w, alice, &kmsg.CreateTopicsRequest{TimeoutMillis: 30_000, Topics: []kmsg.CreateTopicsRequestTopic{requests.Topic("orders", 1, 1), requests.Topic("forged\n{}", 1, 1)}})
 	}
 	askOn[kmsg.Response](w, alice, &kmsg.AlterClientQuotasRequest{Entries: []kmsg.AlterClientQuotasRequestEntry{harness.Quota("client-id=app", "producer_byte_rate=1000")}})
 	askOn[kmsg.Response](w, alice, &kmsg.CreateDelegationTokenRequest{})
@@ -78,12 +79,11 @@ func TestChangesAreAttributed(t *testing.T) {
 			t.Errorf("the history of %s lacks %q:\n%s", object, want, out)
 		}
 	}
-	text, err := os.ReadFile(path)
-	check(t, err)
+	text := check.ReadFile(t, path)
 	var events []string
 	for line := range strings.Lines(string(text)) {
 		var e auditEvent
-		check(t, json.Unmarshal([]byte(line), &e))
+		check.NoError(t, json.Unmarshal([]byte(line), &e))
 		parts := slices.Concat([]string{e.Event, e.Principal, e.User, e.Address, e.API, e.Operation, e.Resource}, e.Resources, e.Errors)
 		events = append(events, strings.Join(slices.DeleteFunc(parts, func(s string) bool { return s == "" }), " "))
 	}
@@ -121,7 +121,7 @@ func TestEnvelopeIsAuthorizedAsItsClient(t *testing.T) {
 		{"admin", "bob", []byte{192, 0, 2, 7}, protocol.ErrTopicAuthorizationFailed},
 		{"alice", "admin", []byte{127, 0, 0, 1}, protocol.ErrClusterAuthorizationFailed},
 	} {
-		inner := &kmsg.CreateTopicsRequest{Version: 4, TimeoutMillis: 30_000, ValidateOnly: true, Topics: []kmsg.CreateTopicsRequestTopic{newTopic("t")}}
+		inner := &kmsg.CreateTopicsRequest{Version: 4, TimeoutMillis: 30_000, ValidateOnly: true, Topics: []kmsg.CreateTopicsRequestTopic{requests.Topic("t", 1, 1)}}
 		resp := askOn[*kmsg.EnvelopeResponse](w, w.connect(test.sender, true), &kmsg.EnvelopeRequest{
 			RequestData:      kmsg.NewRequestFormatter().AppendRequest(nil, inner, 1)[4:],
 			RequestPrincipal: (&kmsg.DefaultPrincipalData{Type: "User", Name: test.client}).AppendTo(nil), ClientHostAddress: test.host,
@@ -129,7 +129,7 @@ func TestEnvelopeIsAuthorizedAsItsClient(t *testing.T) {
 		code := resp.ErrorCode
 		if code == 0 {
 			created := kmsg.CreateTopicsResponse{Version: 4}
-			check(t, created.ReadFrom(resp.ResponseData[4:]))
+			check.NoError(t, created.ReadFrom(resp.ResponseData[4:]))
 			code = created.Topics[0].ErrorCode
 		}
 		if protocol.Error(code) != test.want {

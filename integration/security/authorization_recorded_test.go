@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/protocol/batch"
 	"github.com/klamm/klamm/protocol/client"
 )
@@ -163,7 +164,7 @@ func TestRecordedTokens(t *testing.T) {
 
 	login := scram.Auth{User: token.TokenID, Pass: base64.StdEncoding.EncodeToString(token.HMAC), IsToken: true}.AsSha256Mechanism()
 	holder, err := s.dial(s.node.Address, login)
-	check(t, err)
+	check.NoError(t, err)
 	s.note("the token has its owner's rights", holder, metadataOf("alices", false))
 	s.note("create with a token", holder, &kmsg.CreateDelegationTokenRequest{})
 	s.note("renew with a token", holder, &kmsg.RenewDelegationTokenRequest{HMAC: token.HMAC})

@@ -4,7 +4,6 @@ package security
 
 import (
 	"net"
-	"os"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -14,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/internal/security/certs/certstest"
 )
 
@@ -30,10 +30,11 @@ func TestSecuredClusterSurvivesFailover(t *testing.T) {
 
 			active := w.Controller()
 			w.Node(active).Kill()
-			t.Logf("longest gap after the active controller was killed: %v", l.awaitProgress(w))
+			l.AwaitMore(20)
+			t.Logf("longest gap after the active controller was killed: %v", l.TakeGap())
 			w.Node(active).Restart()
 			w.AwaitISR("t", 1, 2, 3)
-			w.MustHave("t", l.stop())
+			w.MustHave("t", l.Stop())
 
 			for _, n := range w.Nodes {
 				// The kill may cut a handshake short, but probes must not count as failures.
@@ -91,8 +92,8 @@ func TestCertificatesRotateUnderLoad(t *testing.T) {
 	if !everywhere(renewed) {
 		t.Error("a bad key store has replaced the certificate")
 	}
-	l.awaitProgress(w)
-	acked := l.stop()
+	l.AwaitMore(20)
+	acked := l.Stop()
 	if n := lost.Load(); n > 0 {
 		t.Errorf("the producer lost %d connections", n)
 	}
@@ -136,10 +137,7 @@ func TestKafkaBrokerJoinsSecuredCluster(t *testing.T) {
 	harness.Soak(t)
 	s := harness.NewSecurity(t, "SASL_SSL", "SCRAM-SHA-256")
 	c := harness.ConfiguredCluster(t, harness.Klamm, 4, s.Settings(append(harness.Authorizer, "connections.max.reauth.ms=5000")...)...)
-	text, err := os.ReadFile(c.Node(1).Config())
-	if err != nil {
-		t.Fatal(err)
-	}
+	text := check.ReadFile(t, c.Node(1).Config())
 	_, voters, _ := strings.Cut(string(text), "controller.quorum.voters=")
 	voters, _, _ = strings.Cut(voters, ",4@")
 	kafka := c.Node(4)
@@ -160,10 +158,10 @@ func TestKafkaBrokerJoinsSecuredCluster(t *testing.T) {
 	w.AwaitISR("t", 1, 2, 4)
 	l := startLoad(w, "t")
 	for until := time.Now().Add(12 * time.Second); time.Now().Before(until); { // two renewals of every login
-		l.awaitProgress(w)
+		l.AwaitMore(20)
 	}
 	w.AwaitISR("t", 1, 2, 4)
-	w.MustHave("t", l.stop())
+	w.MustHave("t", l.Stop())
 	for _, n := range c.Nodes[:3] {
 		if log := n.Log(); strings.Contains(log, "authentication failed") || strings.Contains(log, "cannot authenticate") {
 			t.Errorf("a login failed:\n%s", log)

@@ -8,7 +8,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"os/exec"
 	"regexp"
 	"strings"
 	"testing"
@@ -17,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/internal/security/certs/certstest"
 	"github.com/klamm/klamm/protocol/client"
 )
@@ -26,17 +26,13 @@ func TestBadClientsCostOnlyTheirConnection(t *testing.T) {
 	n := s.Start(harness.WithMetrics, "listener.name.plaintext.ssl.client.auth=requested")
 	w := n.World(s.Options("admin")...)
 	bystander, err := client.Dial(w.Within(), n.Address, as(s, "bob"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	defer bystander.Close()
 
 	// These connections stall in their handshake until the test ends.
 	for range 50 {
 		conn, err := net.Dial("tcp", n.Address)
-		if err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, err)
 		defer conn.Close()
 		if _, err := conn.Write([]byte{0x16, 0x03, 0x01}); err != nil {
 			t.Fatal(err)
@@ -126,7 +122,7 @@ func TestHostNamesAreVerified(t *testing.T) {
 
 	args := []string{"reassign", "status", "--bootstrap-server", byAddress(n.Address), "--command-config"}
 	_, stderr, _ := harness.Run(t, append(args, s.CommandConfig("admin", ""))...)
-	mustContain(t, stderr, "is not valid for 127.0.0.1")
+	check.Contains(t, stderr, "is not valid for 127.0.0.1")
 	harness.MustRun(t, append(args, s.CommandConfig("admin", "", "ssl.endpoint.identification.algorithm="))...)
 }
 
@@ -185,7 +181,7 @@ func TestMetricsRequireAClientCertificateAndProbesDoNot(t *testing.T) {
 		t.Error("a certificate of another CA was served")
 	}
 	harness.MustRun(t, "probe", "--wait", "1m", "--ca-file", s.TrustStore, "https://"+address)
-	healthCheck := exec.Command(harness.Binary(t), "probe", "--live", "--timeout", "1m")
+	healthCheck := check.Command(t, harness.Binary(t), "probe", "--live", "--timeout", "1m")
 	healthCheck.Env = []string{"KAFKA_KLAMM_METRICS_LISTENER=" + address}
 	if out, err := healthCheck.CombinedOutput(); err != nil {
 		t.Errorf("the image's health check: %v\n%s", err, out)

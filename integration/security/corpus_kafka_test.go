@@ -5,12 +5,12 @@ package security
 import (
 	"flag"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 )
 
 var rewrite = flag.Bool("rewrite", false, "replace the corpus and the recorded verdicts")
@@ -25,7 +25,7 @@ func TestKafkaJudgesCredentials(t *testing.T) {
 	java := func(dir string, args ...string) string {
 		t.Helper()
 		var stderr strings.Builder
-		cmd := exec.Command("java", append([]string{
+		cmd := check.Command(t, "java", append([]string{
 			"-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", classPath,
 			"--add-opens=java.security.jgss/sun.security.krb5=ALL-UNNAMED", "--add-opens=java.security.jgss/sun.security.krb5.internal.crypto=ALL-UNNAMED",
 		}, args...)...)
@@ -40,15 +40,15 @@ func TestKafkaJudgesCredentials(t *testing.T) {
 	fresh := t.TempDir()
 	java(fresh, "Corpus", ".")
 	if *rewrite {
-		check(t, os.RemoveAll(corpus))
-		check(t, os.CopyFS(corpus, os.DirFS(fresh)))
+		check.NoError(t, os.RemoveAll(corpus))
+		check.NoError(t, os.CopyFS(corpus, os.DirFS(fresh)))
 	}
 	for _, dir := range []string{corpus, kerberosCorpus} {
 		path, verdicts := filepath.Join(dir, verdictsFile), java(dir, "Judge")
 		if *rewrite {
-			check(t, os.WriteFile(path, []byte(verdicts), 0o644))
+			check.WriteFile(t, path, verdicts)
 		}
-		if recorded := read(t, path); verdicts != recorded {
+		if recorded := string(check.ReadFile(t, path)); verdicts != recorded {
 			t.Errorf("Kafka's verdicts differ from %s:\n%s", path, verdicts)
 		}
 	}

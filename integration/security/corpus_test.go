@@ -5,12 +5,12 @@ import (
 	"encoding/json"
 	"errors"
 	"net"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/internal/security/certs"
 	"github.com/klamm/klamm/internal/security/sasl"
 )
@@ -76,22 +76,8 @@ type testCase struct {
 	Keys, Token    string
 }
 
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-func read(t *testing.T, path string) string {
-	t.Helper()
-	data, err := os.ReadFile(path)
-	check(t, err)
-	return string(data)
-}
-
 func TestAcceptsWhatKafkaAccepts(t *testing.T) {
-	compareVerdicts(t, corpus, read(t, filepath.Join(corpus, verdictsFile)))
+	compareVerdicts(t, corpus, string(check.ReadFile(t, filepath.Join(corpus, verdictsFile))))
 }
 
 func compareVerdicts(t *testing.T, dir, verdicts string) {
@@ -100,9 +86,9 @@ func compareVerdicts(t *testing.T, dir, verdicts string) {
 		name, verdict, _ := strings.Cut(strings.TrimSpace(line), " ")
 		kafka[name] = verdict
 	}
-	for line := range strings.Lines(read(t, filepath.Join(dir, "cases.jsonl"))) {
+	for line := range strings.Lines(string(check.ReadFile(t, filepath.Join(dir, "cases.jsonl")))) {
 		var c testCase
-		check(t, json.Unmarshal([]byte(line), &c))
+		check.NoError(t, json.Unmarshal([]byte(line), &c))
 		t.Run(c.Name, func(t *testing.T) {
 			run := c.handshake
 			if c.Token != "" {
@@ -151,13 +137,13 @@ func (c testCase) handshake(t *testing.T, dir string) (principal string, err err
 		return "", err
 	}
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	check(t, err)
+	check.NoError(t, err)
 	defer listener.Close()
 	near, err := net.Dial("tcp", listener.Addr().String())
-	check(t, err)
+	check.NoError(t, err)
 	defer near.Close()
 	far, err := listener.Accept()
-	check(t, err)
+	check.NoError(t, err)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -177,7 +163,7 @@ func (c testCase) login(t *testing.T, dir string) (string, error) {
 		"sasl.oauthbearer.expected.issuer":               "provider",
 		"sasl.oauthbearer.expected.audience":             "kafka",
 	})})
-	check(t, err)
+	check.NoError(t, err)
 	// A context that has ended keeps the login from waiting for a key that is not in the set.
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()

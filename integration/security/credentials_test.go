@@ -11,6 +11,7 @@ import (
 
 	"github.com/klamm/klamm/auth/scram"
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/protocol/client"
 )
 
@@ -23,9 +24,7 @@ func TestChangedCredentialsSurviveAFullStop(t *testing.T) {
 	c := s.StartCluster(3)
 	w := harness.NewWorld(t, c, s.Options("admin")...)
 	salted, err := scram.SHA256.SaltedPassword(password, []byte("salt"), iterations)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	harness.Ask[*kmsg.AlterUserSCRAMCredentialsResponse](w, &kmsg.AlterUserSCRAMCredentialsRequest{
 		Deletions:  []kmsg.AlterUserSCRAMCredentialsRequestDeletion{{Name: "bob", Mechanism: 1}},
 		Upsertions: []kmsg.AlterUserSCRAMCredentialsRequestUpsertion{{Name: harness.NodeUser, Mechanism: 1, Iterations: iterations, Salt: []byte("salt"), SaltedPassword: salted}},
@@ -43,9 +42,7 @@ func TestChangedCredentialsSurviveAFullStop(t *testing.T) {
 		if err == nil {
 			err = os.WriteFile(n.Config(), []byte(strings.ReplaceAll(string(text), harness.Password(harness.NodeUser), password)), 0o600)
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, err)
 	}
 
 	alone := c.Nodes[0]

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/internal/security/certs/certstest"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
@@ -40,9 +41,7 @@ func TestConfigChangeReplacesCertificate(t *testing.T) {
 
 	renewed := s.CA.Issue(t, harness.NodeUser)
 	path := store(renewed)
-	if err := alter(w, 1, key+path); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, alter(w, 1, key+path))
 	w.Await("the new certificate", func() bool { return serves(s, n.Address, renewed) })
 	if serves(s, n.Controller, renewed) {
 		t.Error("the change has also reached the controller listener")
@@ -82,9 +81,7 @@ func TestListenersAreAddedAndRemovedAtRunTime(t *testing.T) {
 	refused("a port in use", static+",ADDED://"+n.Address, protocols+"PLAINTEXT")
 	refused("without the advertised listener", "listeners=ADDED://"+added+",CONTROLLER://"+n.Controller, protocols+"PLAINTEXT")
 
-	if err := alter(w, 1, append(login, static+",ADDED://"+added, protocols+"SASL_PLAINTEXT")...); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, alter(w, 1, append(login, static+",ADDED://"+added, protocols+"SASL_PLAINTEXT")...))
 	var conn *client.Conn
 	opens := func() bool {
 		var err error
@@ -102,9 +99,7 @@ func TestListenersAreAddedAndRemovedAtRunTime(t *testing.T) {
 	n.Restart()
 	w.Await("the added listener after a restart", opens)
 	defer conn.Close()
-	if err := alter(w, 1, static); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, alter(w, 1, static))
 	w.Await("the removed listener to close", func() bool {
 		probe, err := net.Dial("tcp", added)
 		if err == nil {

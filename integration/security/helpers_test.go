@@ -5,11 +5,8 @@ package security
 import (
 	"context"
 	"crypto/tls"
+	"fmt"
 	"net"
-	"strconv"
-	"strings"
-	"sync"
-	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -17,9 +14,9 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 	"github.com/klamm/klamm/internal/base/dial"
 	"github.com/klamm/klamm/internal/security/certs/certstest"
-	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
 )
 
@@ -63,91 +60,18 @@ func serves(s *harness.Security, address string, id *certstest.Identity) bool {
 	return conn.ConnectionState().PeerCertificates[0].Equal(id.Cert)
 }
 
-// alter sets the dynamic configs KEY=VALUE of a broker, and deletes those given as KEY.
-func alter(w *harness.World, broker int32, configs ...string) error {
+// startLoad starts a producer that notices a new leader quickly, and waits for its first records.
+func startLoad(w *harness.World, topic string, opts ...kgo.Opt) *clustertest.Load {
 	w.T.Helper()
-	resource := kmsg.NewIncrementalAlterConfigsRequestResource()
-	resource.ResourceType, resource.ResourceName = kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(broker))
-	for _, text := range configs {
-		op := kmsg.NewIncrementalAlterConfigsRequestResourceConfig()
-		name, value, set := strings.Cut(text, "=")
-		if op.Name, op.Value = name, &value; !set {
-			op.Op, op.Value = kmsg.IncrementalAlterConfigOpDelete, nil
-		}
-		resource.Configs = append(resource.Configs, op)
-	}
-	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
-	req.Resources = append(req.Resources, resource)
-	result := harness.AskAt[*kmsg.IncrementalAlterConfigsResponse](w, broker, req).Resources[0]
-	switch {
-	case result.ErrorCode == 0:
-		return nil
-	case result.ErrorMessage == nil:
-		return protocol.Error(result.ErrorCode)
-	}
-	return protocol.Errorf(protocol.Error(result.ErrorCode), "%s", *result.ErrorMessage)
-}
-
-// load writes numbered records with acks=all until it is stopped.
-type load struct {
-	cancel context.CancelFunc
-	done   sync.WaitGroup
-
-	mu      sync.Mutex
-	acked   []string
-	longest time.Duration
-}
-
-func startLoad(w *harness.World, topic string, opts ...kgo.Opt) *load {
-	producer := w.NewClient(append(opts, kgo.ProducerLinger(0), kgo.MetadataMinAge(10*time.Millisecond),
-		kgo.RetryBackoffFn(func(int) time.Duration { return 10 * time.Millisecond }))...)
-	ctx, cancel := context.WithCancel(w.Within())
-	l, patience := &load{cancel: cancel}, w.Within()
-	l.done.Go(func() {
-		for i := 0; ctx.Err() == nil; i++ {
-			start, value := time.Now(), strconv.Itoa(i)
-			if err := producer.ProduceSync(patience, &kgo.Record{Topic: topic, Key: []byte(value), Value: []byte(value)}).FirstErr(); err != nil {
-				w.T.Errorf("produce: %v", err)
-				return
-			}
-			l.mu.Lock()
-			l.acked, l.longest = append(l.acked, value), max(l.longest, time.Since(start))
-			l.mu.Unlock()
-			time.Sleep(5 * time.Millisecond)
-		}
-	})
-	w.T.Cleanup(func() { l.stop() })
-	l.awaitProgress(w)
+	l := clustertest.StartLoad(w, topic, clustertest.LoadConfig{Sync: true, Pause: 5 * time.Millisecond, Options: append(opts,
+		kgo.RecordPartitioner(kgo.RoundRobinPartitioner()), kgo.ProducerLinger(0), kgo.MetadataMinAge(10*time.Millisecond),
+		kgo.RetryBackoffFn(func(int) time.Duration { return 10 * time.Millisecond }))})
+	l.AwaitMore(20)
 	return l
 }
 
-// awaitProgress waits for more records, and returns the longest wait for one since the last call.
-func (l *load) awaitProgress(w *harness.World) (longest time.Duration) {
+// alter changes the dynamic configs of a broker.
+func alter(w *harness.World, broker int32, changes ...string) error {
 	w.T.Helper()
-	target := -1
-	w.Await("more acknowledged records", func() bool {
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		if target < 0 {
-			target = len(l.acked) + 20
-		}
-		longest, l.longest = max(longest, l.longest), 0
-		return len(l.acked) >= target || w.T.Failed()
-	})
-	return longest
-}
-
-func (l *load) stop() (acked []string) {
-	l.cancel()
-	l.done.Wait()
-	return l.acked
-}
-
-func mustContain(t *testing.T, text string, wanted ...string) {
-	t.Helper()
-	for _, want := range wanted {
-		if !strings.Contains(text, want) {
-			t.Errorf("%q is missing from:\n%s", want, text)
-		}
-	}
+	return clustertest.TryConfigure(w, kmsg.ConfigResourceTypeBroker, fmt.Sprint(broker), changes...)
 }

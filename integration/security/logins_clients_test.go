@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/internal/security/sasl/oauth/oauthtest"
 )
 
@@ -66,7 +67,7 @@ func withJava(s *site, all []attempt, reauthentications string) []string {
 	for _, a := range all {
 		words = append(words, s.propertiesFile(a, "bootstrap.servers="+s.addresses[a.listener], "client.id="+a.topic()))
 	}
-	return strings.Fields(run(s.t, "", words...))
+	return strings.Fields(check.Output(s.t, "", words...))
 }
 
 func (s *site) librdkafka(a attempt) map[string]string {
@@ -94,8 +95,8 @@ func withKcat(s *site, a attempt) string {
 	for key, value := range s.librdkafka(a) {
 		words = append(words, "-X", key+"="+value)
 	}
-	run(s.t, a.topic()+"\n", append(words, "-P")...)
-	return strings.TrimSpace(run(s.t, "", append(words, "-C", "-o", "0", "-c", "1", "-X", "fetch.wait.max.ms=20")...))
+	check.Output(s.t, a.topic()+"\n", append(words, "-P")...)
+	return strings.TrimSpace(check.Output(s.t, "", append(words, "-C", "-o", "0", "-c", "1", "-X", "fetch.wait.max.ms=20")...))
 }
 
 // script runs a program that reads a list of topics and settings, and prints what it consumed.
@@ -105,9 +106,9 @@ func script(s *site, language *harness.Language, file string, all []attempt, set
 		jobs = append(jobs, map[string]any{"topic": a.topic(), "settings": settings(a)})
 	}
 	input, err := json.Marshal(jobs)
-	check(s.t, err)
+	check.NoError(s.t, err)
 	_, interpreter := language.Ready(s.t)
-	return strings.Fields(run(s.t, string(input), slices.Concat(s.env(), interpreter, []string{"testdata/logins/" + file})...))
+	return strings.Fields(check.Output(s.t, string(input), slices.Concat(s.env(), interpreter, []string{"testdata/logins/" + file})...))
 }
 
 func withConfluent(s *site, all []attempt) []string {
@@ -140,9 +141,9 @@ func TestRefusalOfKafkaJSIsLogged(t *testing.T) {
 		"brokers": []string{s.addresses[saslPlaintext]}, "retry": map[string]int{"retries": 0},
 		"sasl": map[string]string{"mechanism": "oauthbearer", "token": s.provider.Token("alice", map[string]any{"aud": "other"})},
 	}}})
-	check(t, err)
+	check.NoError(t, err)
 	_, interpreter := harness.JavaScript.Ready(t)
-	if _, err := try(t, string(input), slices.Concat([]string{"env"}, interpreter, []string{"testdata/logins/round_trip.js"})...); err == nil {
+	if _, err := check.TryOutput(t, string(input), slices.Concat([]string{"env"}, interpreter, []string{"testdata/logins/round_trip.js"})...); err == nil {
 		t.Fatal("a token for another audience was accepted")
 	}
 	s.Logged(s.Nodes[0], "the token's audience")

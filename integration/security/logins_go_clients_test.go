@@ -15,6 +15,7 @@ import (
 	xdg "github.com/xdg-go/scram"
 
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/internal/security/sasl"
 )
 
@@ -40,7 +41,7 @@ func (s *site) klammLogin(properties map[string]string) franzsasl.Mechanism {
 		Mechanism: properties["sasl.mechanism"], Get: config.FromMap(properties),
 		Properties: sasl.Properties{"java.security.krb5.conf": s.kdc.path("krb5.conf")},
 	})
-	check(s.t, err)
+	check.NoError(s.t, err)
 	return login
 }
 
@@ -53,7 +54,7 @@ func (s *site) franz(a attempt, opts ...kgo.Opt) *kgo.Client {
 		all = append(all, kgo.SASL(s.franzLogin(a)))
 	}
 	client, err := kgo.NewClient(append(all, opts...)...)
-	check(s.t, err)
+	check.NoError(s.t, err)
 	s.t.Cleanup(client.Close)
 	return client
 }
@@ -68,9 +69,9 @@ func (s *site) ping(login franzsasl.Mechanism) error {
 func withFranz(s *site, a attempt) string {
 	client := s.franz(a, kgo.ConsumeTopics(a.topic()), kgo.FetchMaxWait(50*time.Millisecond))
 	defer client.Close()
-	check(s.t, client.ProduceSync(s.Within(), &kgo.Record{Topic: a.topic(), Value: []byte(a.topic())}).FirstErr())
+	check.NoError(s.t, client.ProduceSync(s.Within(), &kgo.Record{Topic: a.topic(), Value: []byte(a.topic())}).FirstErr())
 	fetches := client.PollRecords(s.Within(), 1)
-	check(s.t, fetches.Err())
+	check.NoError(s.t, fetches.Err())
 	return string(fetches.Records()[0].Value)
 }
 
@@ -101,14 +102,14 @@ func withSarama(s *site, a attempt) string {
 	}
 	defer client.Close()
 	producer, err := sarama.NewSyncProducerFromClient(client)
-	check(s.t, err)
+	check.NoError(s.t, err)
 	defer producer.Close()
 	_, _, err = producer.SendMessage(&sarama.ProducerMessage{Topic: a.topic(), Value: sarama.StringEncoder(a.topic())})
-	check(s.t, err)
+	check.NoError(s.t, err)
 	consumer, err := sarama.NewConsumerFromClient(client)
-	check(s.t, err)
+	check.NoError(s.t, err)
 	partition, err := consumer.ConsumePartition(a.topic(), 0, sarama.OffsetOldest)
-	check(s.t, err)
+	check.NoError(s.t, err)
 	defer partition.Close()
 	select {
 	case message := <-partition.Messages():

@@ -3,9 +3,7 @@
 package security
 
 import (
-	"context"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -14,6 +12,8 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/rawconn"
 	"github.com/klamm/klamm/internal/security/certs/certstest"
 )
 
@@ -64,20 +64,10 @@ default = FILE:%[3]s/log
 	k.add(servicePrincipal)
 	k.add("alice")
 	harness.StartProcess(t, "krb5kdc", k.command("krb5kdc", "-n"), func(string) {})
-	for deadline := time.Now().Add(patience); !accepts(address); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("the KDC does not start:\n%s", k.log())
-		}
+	if !check.Poll(t, patience, 10*time.Millisecond, func() bool { return rawconn.Accepts(address) }) {
+		t.Fatalf("the KDC does not start:\n%s", k.log())
 	}
 	return k
-}
-
-func accepts(address string) bool {
-	conn, err := net.Dial("tcp", address)
-	if err == nil {
-		conn.Close()
-	}
-	return err == nil
 }
 
 func (k *kdc) path(name string) string { return filepath.Join(k.dir, name) }
@@ -103,7 +93,7 @@ func (k *kdc) command(program string, args ...string) []string {
 
 func (k *kdc) run(program string, args ...string) {
 	k.t.Helper()
-	run(k.t, "", k.command(program, args...)...)
+	check.Output(k.t, "", k.command(program, args...)...)
 }
 
 // add creates a principal and its keytab.
@@ -123,27 +113,4 @@ func (k *kdc) kinit(principal string) { k.run("kinit", "-k", "-t", k.keytab(prin
 func (k *kdc) log() string {
 	text, _ := os.ReadFile(k.path("log")) // missing until the first line
 	return string(text)
-}
-
-// try runs a command with an input, and returns its standard output. An error has both outputs.
-func try(t *testing.T, input string, words ...string) (string, error) {
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
-	var stderr strings.Builder
-	cmd := exec.CommandContext(ctx, words[0], words[1:]...)
-	cmd.Stdin, cmd.Stderr = strings.NewReader(input), &stderr
-	out, err := cmd.Output()
-	if err != nil {
-		err = fmt.Errorf("%q: %w\n%s\n%.8000s", words, err, out, stderr.String())
-	}
-	return string(out), err
-}
-
-func run(t *testing.T, input string, words ...string) string {
-	t.Helper()
-	out, err := try(t, input, words...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return out
 }

@@ -3,12 +3,12 @@
 package security
 
 import (
-	"os"
 	"testing"
 
 	"github.com/jcmturner/gokrb5/v8/keytab"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/internal/security/certs/certstest"
 )
 
@@ -19,17 +19,16 @@ func TestKeytabsWithAnotherKeyVersion(t *testing.T) {
 	s.CreateOn("ready", []int32{1})
 	for _, principal := range []string{servicePrincipal, "alice"} {
 		path := s.kdc.keytab(principal)
-		data, err := os.ReadFile(path)
-		check(t, err)
+		data := check.ReadFile(t, path)
 		keys := keytab.New()
-		check(t, keys.Unmarshal(data))
+		check.NoError(t, keys.Unmarshal(data))
 		for i := range keys.Entries {
 			keys.Entries[i].KVNO, keys.Entries[i].KVNO8 = 1, 1 // the KDC has version 2
 		}
-		data, err = keys.Marshal()
-		check(t, err)
+		data, err := keys.Marshal()
+		check.NoError(t, err)
 		certstest.WriteFile(t, path, data)
-		if _, err := try(t, "", append(s.env(), harness.Binary(t), "quorum", "status",
+		if _, err := check.TryOutput(t, "", append(s.env(), harness.Binary(t), "quorum", "status",
 			"--bootstrap-server", s.addresses[saslSSL], "--command-config", s.propertiesFile(attempt{saslSSL, gssapi}))...); err != nil {
 			t.Errorf("the keytab of %s: %v", principal, err)
 		}

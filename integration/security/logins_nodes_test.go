@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 )
 
 // TestMechanismsBetweenNodes uses each mechanism for Raft, the controller's clients and
@@ -49,7 +50,7 @@ func testCommands(t *testing.T, kind harness.Kind) {
 	s := startSite(t, siteOptions{kind: kind})
 	s.CreateOn("ready", []int32{1})
 	status := func(a attempt, more ...string) (string, error) {
-		return try(t, "", append(s.env(), harness.Binary(t), "quorum", "status",
+		return check.TryOutput(t, "", append(s.env(), harness.Binary(t), "quorum", "status",
 			"--bootstrap-server", s.addresses[a.listener], "--command-config", s.propertiesFile(a, more...))...)
 	}
 	for _, a := range append(attempts(mechanisms...), attempt{unsigned, oauth}) {

@@ -15,6 +15,7 @@ import (
 	franzoauth "github.com/twmb/franz-go/pkg/sasl/oauth"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 )
 
 const shortSessions = "listener.name.sasl_ssl.connections.max.reauth.ms=1500"
@@ -45,7 +46,7 @@ func TestFranzReauthenticates(t *testing.T) {
 		client, before := s.franz(attempt{saslSSL, mechanism}), s.count("successful_reauthentication_total")
 		s.Await("a re-authentication with "+mechanism, func() bool {
 			time.Sleep(50 * time.Millisecond)
-			check(t, client.ProduceSync(s.Within(), &kgo.Record{Topic: "t"}).FirstErr())
+			check.NoError(t, client.ProduceSync(s.Within(), &kgo.Record{Topic: "t"}).FirstErr())
 			return s.count("successful_reauthentication_total") > before
 		})
 		client.Close()
@@ -70,13 +71,13 @@ func TestOAuthKeyRotation(t *testing.T) {
 	t.Parallel()
 	s := startSite(t, siteOptions{kind: harness.Klamm})
 	old := franzoauth.Auth{Token: s.provider.Token("alice", nil)}.AsMechanism()
-	check(t, s.ping(old))
+	check.NoError(t, s.ping(old))
 	s.provider.Rotate()
 	s.provider.Withdraw()
 	current := franzoauth.Auth{Token: s.provider.Token("alice", nil)}.AsMechanism()
-	check(t, s.ping(current))
+	check.NoError(t, s.ping(current))
 	s.provider.Down.Store(true)
-	check(t, s.ping(current))
+	check.NoError(t, s.ping(current))
 	s.expectRefused("a token of a withdrawn key", s.ping(old))
 	s.Logged(s.Nodes[0], "the token's key")
 }
@@ -102,7 +103,7 @@ func TestKerberosKeysAndTicketsAreRenewed(t *testing.T) {
 	s := startSite(t, siteOptions{kind: harness.Klamm})
 	properties := s.properties(attempt{saslSSL, gssapi})
 	old := s.klammLogin(properties)
-	check(t, s.ping(old))
+	check.NoError(t, s.ping(old))
 	for _, kind := range []string{"aes128-cts-hmac-sha1-96", "aes128-cts-hmac-sha256-128", "aes256-cts-hmac-sha384-192"} {
 		s.kdc.rekey(servicePrincipal, "-e", kind)
 		s.kdc.run("kadmin.local", "set_string", servicePrincipal, "session_enctypes", kind)
@@ -110,7 +111,7 @@ func TestKerberosKeysAndTicketsAreRenewed(t *testing.T) {
 			t.Errorf("with a new key of the type %s: %v", kind, err)
 		}
 	}
-	check(t, s.ping(old))
+	check.NoError(t, s.ping(old))
 
 	properties["sasl.kerberos.min.time.before.relogin"], properties["sasl.kerberos.ticket.renew.window.factor"] = "0", "0"
 	properties["sasl.kerberos.ticket.renew.jitter"] = "0"
@@ -118,7 +119,7 @@ func TestKerberosKeysAndTicketsAreRenewed(t *testing.T) {
 	login, before := s.klammLogin(properties), issued()
 	s.Await("a second ticket", func() bool {
 		time.Sleep(100 * time.Millisecond)
-		check(t, s.ping(login))
+		check.NoError(t, s.ping(login))
 		return issued() >= before+2
 	})
 }

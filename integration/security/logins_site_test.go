@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/rawconn"
 	"github.com/klamm/klamm/internal/security/certs/certstest"
 	"github.com/klamm/klamm/internal/security/sasl/oauth/oauthtest"
 )
@@ -104,7 +105,7 @@ func startSite(t *testing.T, o siteOptions) *site {
 	cluster.Restart()
 	s.World = harness.NewWorld(t, cluster, kgo.SASL(s.franzLogin(attempt{saslPlaintext, plain})))
 	for _, address := range s.addresses { // the harness has waited for only one listener
-		s.Await("the listener "+address, func() bool { return accepts(address) })
+		s.Await("the listener "+address, func() bool { return rawconn.Accepts(address) })
 	}
 	t.Cleanup(func() {
 		for _, n := range cluster.Nodes {

@@ -12,12 +12,13 @@ import (
 	franzscram "github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 )
 
 // tool runs one of Kafka's tools as alice, unless more properties say otherwise.
 func (s *site) tool(name, args string, more ...string) (string, error) {
 	a := attempt{saslSSL, scram512}
-	return try(s.t, "", slices.Concat(s.env(),
+	return check.TryOutput(s.t, "", slices.Concat(s.env(),
 		[]string{harness.KafkaTools(s.t), name, "--bootstrap-server", s.addresses[a.listener], "--command-config", s.propertiesFile(a, more...)},
 		strings.Fields(args))...)
 }
@@ -44,7 +45,7 @@ func TestKafkaConfigsManagesScramUsers(t *testing.T) {
 
 	// A user of format --add-scram stays deleted after a restart.
 	alice := s.franzLogin(attempt{saslSSL, scram256})
-	check(t, s.ping(alice))
+	check.NoError(t, s.ping(alice))
 	s.expectTool("Completed", "configs", "--alter --delete-config SCRAM-SHA-256"+user+"alice")
 	s.Await("the deletion", func() bool { return s.ping(alice) != nil })
 	s.Nodes[0].Stop()
@@ -75,7 +76,7 @@ func TestKafkaDelegationTokens(t *testing.T) {
 	}
 
 	s.expectTool("Completed renew", tool, "--renew --renew-time-period 3600000 --hmac "+hmac)
-	check(t, s.ping(token.AsSha512Mechanism()))
+	check.NoError(t, s.ping(token.AsSha512Mechanism()))
 	s.expectTool("Completed expire", tool, "--expire --expiry-time-period -1 --hmac "+hmac)
 	s.Await("the token's removal", func() bool { return s.ping(token.AsSha256Mechanism()) != nil })
 	s.expectRefused("an expired token", s.ping(token.AsSha256Mechanism()))

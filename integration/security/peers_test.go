@@ -11,6 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/clustertest"
+	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
 	"github.com/klamm/klamm/raftlog"
@@ -29,11 +31,8 @@ func TestOnlyNodesActAsPeers(t *testing.T) {
 
 	// fetch returns the partition's error code, or that of the whole response.
 	fetch := func(address string, cfg client.Config, topic [16]byte) (protocol.Error, error) {
-		req := kmsg.NewPtrFetchRequest()
-		req.ReplicaState.ID, req.MaxBytes = 7, 1<<20
-		partition := kmsg.NewFetchRequestTopicPartition()
-		partition.PartitionMaxBytes = 1 << 20
-		req.Topics = []kmsg.FetchRequestTopic{{TopicID: topic, Partitions: []kmsg.FetchRequestTopicPartition{partition}}}
+		req := requests.Fetch("", topic, requests.From(0, 0))
+		req.ReplicaState.ID = 7
 		resp, err := ask[*kmsg.FetchResponse](w, address, cfg, req)
 		switch {
 		case err != nil:
@@ -87,22 +86,11 @@ func TestOnlyNodesActAsPeers(t *testing.T) {
 
 func allowAllButClusterAction(w *harness.World, principal string) {
 	w.T.Helper()
-	req := kmsg.NewPtrCreateACLsRequest()
-	allow := func(kind kmsg.ACLResourceType, name string, op kmsg.ACLOperation) {
-		req.Creations = append(req.Creations, kmsg.CreateACLsRequestCreation{
-			ResourceType: kind, ResourceName: name, ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral,
-			Principal: principal, Host: "*", Operation: op, PermissionType: kmsg.ACLPermissionTypeAllow,
-		})
-	}
-	allow(kmsg.ACLResourceTypeTopic, "*", kmsg.ACLOperationAll)
+	acls := []kmsg.CreateACLsRequestCreation{requests.Allow(kmsg.ACLResourceTypeTopic, "*", principal, kmsg.ACLOperationAll)}
 	for _, op := range []kmsg.ACLOperation{kmsg.ACLOperationCreate, kmsg.ACLOperationAlter, kmsg.ACLOperationAlterConfigs} {
-		allow(kmsg.ACLResourceTypeCluster, "kafka-cluster", op)
+		acls = append(acls, requests.Allow(kmsg.ACLResourceTypeCluster, "kafka-cluster", principal, op))
 	}
-	for _, result := range harness.Ask[*kmsg.CreateACLsResponse](w, req).Results {
-		if result.ErrorCode != 0 {
-			w.T.Fatalf("create an ACL: %v", protocol.Error(result.ErrorCode))
-		}
-	}
+	clustertest.Allow(w, acls...)
 }
 
 // envelopeAsAdmin wraps a request in the name of a super user.

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -78,9 +79,7 @@ func TestControllerRegistersItsSecurityProtocol(t *testing.T) {
 		}
 		return false
 	})
-	if !strings.Contains(registration, `"securityProtocol":3`) {
-		t.Errorf("want SASL_SSL, which is 3: %s", registration)
-	}
+	check.Contains(t, registration, `"securityProtocol":3`)
 }
 
 // The default of 30 s exceeds the patience of this test.

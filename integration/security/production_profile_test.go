@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 )
 
 // The other tests would also pass if the profile lost a feature, so this one asks the cluster for each.
@@ -24,9 +25,7 @@ func TestProfileHasItsFeatures(t *testing.T) {
 	adm := kadm.NewClient(w.Client)
 
 	described, err := adm.DescribeBrokerConfigs(w.Within(), 1)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	configs := make(map[string]string)
 	for _, c := range described[0].Configs {
 		configs[c.Key] = c.MaybeValue()

@@ -10,6 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/protocol/batch"
 	"github.com/klamm/klamm/protocol/client"
 )
@@ -67,9 +69,7 @@ func (w *quotaCluster) dialAt(address, user, clientID string) (*quotaConn, error
 func (w *quotaCluster) dial(user, clientID string) *quotaConn {
 	w.T.Helper()
 	c, err := w.dialAt(w.Nodes[0].Address, user, clientID)
-	if err != nil {
-		w.T.Fatal(err)
-	}
+	check.NoError(w.T, err)
 	return c
 }
 
@@ -87,16 +87,9 @@ func askThrottled[R kmsg.ThrottleResponse](c *quotaConn, req kmsg.Request) (R, t
 // produce writes one record to partition 0, and returns the throttle time.
 func (c *quotaConn) produce(version int16, topic string, bytes int) time.Duration {
 	c.w.T.Helper()
-	b := batch.NewBuilder(batch.Options{})
-	b.Append(batch.Record{Timestamp: time.Now().UnixMilli(), Value: make([]byte, bytes)})
-	records, err := b.Build()
-	if err != nil {
-		c.w.T.Fatal(err)
-	}
-	resp, throttle := askThrottled[*kmsg.ProduceResponse](c, &kmsg.ProduceRequest{
-		Version: version, Acks: -1, TimeoutMillis: 60_000,
-		Topics: []kmsg.ProduceRequestTopic{{Topic: topic, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: records}}}},
-	})
+	req := requests.Produce(topic, requests.NoID, 0, requests.Batch(batch.Options{}, batch.Record{Timestamp: time.Now().UnixMilli(), Value: make([]byte, bytes)}))
+	req.Version, req.TimeoutMillis = version, 60_000
+	resp, throttle := askThrottled[*kmsg.ProduceResponse](c, req)
 	if code := resp.Topics[0].Partitions[0].ErrorCode; code != 0 {
 		c.w.T.Fatalf("produce: error %d", code)
 	}
@@ -122,11 +115,4 @@ func recordBytes(resp *kmsg.FetchResponse) (n int) {
 		}
 	}
 	return n
-}
-
-func expect[T comparable](w *quotaCluster, what string, got, want T) {
-	w.T.Helper()
-	if got != want {
-		w.T.Errorf("%s: got %v, want %v", what, got, want)
-	}
 }

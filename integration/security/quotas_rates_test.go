@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 )
 
 const (
@@ -89,8 +90,8 @@ func TestRatesHoldForJava(t *testing.T) {
 		n, _ := strconv.ParseFloat(all[len(all)-1][1], 64)
 		return n * (1 << 20)
 	}
-	out := w.tool("producer-perf-test", append(common, "--record-size", strconv.Itoa(recordSize), "--throughput", "-1")...)
+	out := clustertest.Tool(w.T, "producer-perf-test", append(common, "--record-size", strconv.Itoa(recordSize), "--throughput", "-1")...)
 	report(t, "Java producer", mebibytes(out, `\(([\d.]+) MB/sec\)`))
-	out = w.tool("consumer-perf-test", append(common, "--timeout", "60000")...)
+	out = clustertest.Tool(w.T, "consumer-perf-test", append(common, "--timeout", "60000")...)
 	report(t, "Java consumer", mebibytes(out, `(?m), ([\d.]+), [\d.]+$`)) // without the time to join the group
 }

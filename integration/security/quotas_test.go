@@ -13,6 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -25,22 +27,22 @@ func TestProducerIsAnsweredAtOnceAndThenMuted(t *testing.T) {
 
 	// A response that waited for its throttle time would exceed the test's patience.
 	throttle := w.dial("alice", "a").produce(9, "t", 500_000)
-	expect(w, "the default user's throttle time is about 499 s", throttle > 400*time.Second && throttle < 500*time.Second, true)
-	expect(w, "another connection of the user is throttled", w.dial("alice", "b").produce(3, "t", 1) > 400*time.Second, true)
-	expect(w, "another user", w.dial("admin", "a").produce(9, "t", 1), 0)
+	check.Equal(w.T, "the default user's throttle time is about 499 s", throttle > 400*time.Second && throttle < 500*time.Second, true)
+	check.Equal(w.T, "another connection of the user is throttled", w.dial("alice", "b").produce(3, "t", 1) > 400*time.Second, true)
+	check.Equal(w.T, "another user", w.dial("admin", "a").produce(9, "t", 1), 0)
 
 	for _, version := range []int16{3, 12} {
 		c, sent := w.dial("bob", ""), time.Now()
 		c.produce(version, "t", 150_000)
 		c.produce(version, "t", 1)
-		expect(w, "a client that ignores the throttle time is held", time.Since(sent) >= 500*time.Millisecond, true)
+		check.Equal(w.T, "a client that ignores the throttle time is held", time.Since(sent) >= 500*time.Millisecond, true)
 	}
 	series, _ := w.Nodes[0].Metrics()
-	expect(w, "rate metric", series[`kafka_server_produce_byte_rate{client_id="",user="alice"}`] > 0, true)
-	expect(w, "throttle metric", series[`klamm_quota_throttled_total{quota="producer_byte_rate"}`] >= 2, true)
+	check.Equal(w.T, "rate metric", series[`kafka_server_produce_byte_rate{client_id="",user="alice"}`] > 0, true)
+	check.Equal(w.T, "throttle metric", series[`klamm_quota_throttled_total{quota="producer_byte_rate"}`] >= 2, true)
 
 	w.set("user", "producer_byte_rate")
-	expect(w, "after the quota is removed", w.dial("alice", "a").produce(9, "t", 500_000), 0)
+	check.Equal(w.T, "after the quota is removed", w.dial("alice", "a").produce(9, "t", 500_000), 0)
 }
 
 func TestThrottledFetchKeepsItsSession(t *testing.T) {
@@ -62,16 +64,16 @@ func TestThrottledFetchKeepsItsSession(t *testing.T) {
 	w.set("user=alice", "consumer_byte_rate=1000")
 
 	resp, throttle := askThrottled[*kmsg.FetchResponse](w.dial("alice", ""), fetchRequest("t", 0))
-	expect(w, "one batch exceeds the allowance", recordBytes(resp)/200_000, 1)
-	expect(w, "the longest throttle time of a fetch", throttle, 5*time.Second)
+	check.Equal(w.T, "one batch exceeds the allowance", recordBytes(resp)/200_000, 1)
+	check.Equal(w.T, "the longest throttle time of a fetch", throttle, 5*time.Second)
 	resp, throttle = askThrottled[*kmsg.FetchResponse](w.dial("alice", ""), open)
-	expect(w, "full fetch in debt", fmt.Sprint(resp.ErrorCode, resp.SessionID, len(resp.Topics), throttle > 0), "0 0 0 true")
+	check.Equal(w.T, "full fetch in debt", fmt.Sprint(resp.ErrorCode, resp.SessionID, len(resp.Topics), throttle > 0), "0 0 0 true")
 	resp, throttle = incremental(1)
-	expect(w, "incremental fetch in debt", fmt.Sprint(resp.ErrorCode, resp.SessionID, len(resp.Topics), throttle > 0), fmt.Sprint(0, opened.SessionID, 0, true))
+	check.Equal(w.T, "incremental fetch in debt", fmt.Sprint(resp.ErrorCode, resp.SessionID, len(resp.Topics), throttle > 0), fmt.Sprint(0, opened.SessionID, 0, true))
 
 	w.set("user=alice", "consumer_byte_rate")
 	resp, throttle = incremental(2)
-	expect(w, "the session goes on", fmt.Sprint(resp.ErrorCode, recordBytes(resp)/200_000, throttle), "0 3 0s")
+	check.Equal(w.T, "the session goes on", fmt.Sprint(resp.ErrorCode, recordBytes(resp)/200_000, throttle), "0 3 0s")
 }
 
 func TestNodesAreExemptButNotThoseWhoClaimToBe(t *testing.T) {
@@ -88,12 +90,12 @@ func TestNodesAreExemptButNotThoseWhoClaimToBe(t *testing.T) {
 	w.AwaitISR("t", 1, 2, 3)
 	for _, n := range w.Nodes {
 		series, _ := n.Metrics()
-		expect(w, "throttled replica fetches", series[`klamm_quota_throttled_total{quota="consumer_byte_rate"}`], 0)
+		check.Equal(w.T, "throttled replica fetches", series[`klamm_quota_throttled_total{quota="consumer_byte_rate"}`], 0)
 	}
 	impostor := fetchRequest("t", 0)
 	impostor.ReplicaID = 2
 	resp, throttle := askThrottled[*kmsg.FetchResponse](w.dial("alice", ""), impostor)
-	expect(w, "a replica id without ClusterAction", fmt.Sprint(recordBytes(resp), throttle), "0 1s")
+	check.Equal(w.T, "a replica id without ClusterAction", fmt.Sprint(recordBytes(resp), throttle), "0 1s")
 }
 
 func TestRequestQuotaIsReportedInEveryResponse(t *testing.T) {
@@ -129,7 +131,7 @@ func TestRequestQuotaIsReportedInEveryResponse(t *testing.T) {
 		})
 		checked++
 	}
-	expect(w, "APIs were checked", checked > 30, true)
+	check.Equal(w.T, "APIs were checked", checked > 30, true)
 }
 
 // create returns the topics' error codes and whether the client was throttled.
@@ -153,24 +155,22 @@ func TestMutationsThroughBrokersAndAtTheController(t *testing.T) {
 	w := startQuotaCluster(t, 1)
 	w.set("user=alice", "controller_mutation_rate=0.001")
 	alice := func() *quotaConn { return w.dial("alice", "") }
-	expect(w, "the first topic overdraws the quota", alice().create(7, 2, "a"), "map[a:0] false")
-	expect(w, "in debt", alice().create(7, 1, "a", "b"), "map[a:36 b:89] true")
-	expect(w, "an old version", alice().create(5, 1, "c"), "map[c:0] true")
-	expect(w, "another user", w.dial("bob", "").create(7, 3, "d", "e"), "map[d:0 e:0] false")
+	check.Equal(w.T, "the first topic overdraws the quota", alice().create(7, 2, "a"), "map[a:0] false")
+	check.Equal(w.T, "in debt", alice().create(7, 1, "a", "b"), "map[a:36 b:89] true")
+	check.Equal(w.T, "an old version", alice().create(5, 1, "c"), "map[c:0] true")
+	check.Equal(w.T, "another user", w.dial("bob", "").create(7, 3, "d", "e"), "map[d:0 e:0] false")
 
 	grown, throttle := askThrottled[*kmsg.CreatePartitionsResponse](alice(), &kmsg.CreatePartitionsRequest{
 		Version: 3, TimeoutMillis: 60_000, Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: "a", Count: 3}},
 	})
-	expect(w, "CreatePartitions", fmt.Sprint(grown.Topics[0].ErrorCode, throttle > 0), fmt.Sprint(exceeded, true))
+	check.Equal(w.T, "CreatePartitions", fmt.Sprint(grown.Topics[0].ErrorCode, throttle > 0), fmt.Sprint(exceeded, true))
 	deleted, throttle := askThrottled[*kmsg.DeleteTopicsResponse](alice(), &kmsg.DeleteTopicsRequest{Version: 5, TimeoutMillis: 60_000, TopicNames: []string{"a"}})
-	expect(w, "DeleteTopics", fmt.Sprint(deleted.Topics[0].ErrorCode, throttle > 0), fmt.Sprint(exceeded, true))
-	expect(w, "partitions after the refusals", len(w.Partitions("a")), 2)
+	check.Equal(w.T, "DeleteTopics", fmt.Sprint(deleted.Topics[0].ErrorCode, throttle > 0), fmt.Sprint(exceeded, true))
+	check.Equal(w.T, "partitions after the refusals", len(w.Partitions("a")), 2)
 
 	direct, err := w.dialAt(w.Nodes[0].Controller, "alice", "")
-	if err != nil {
-		t.Fatal(err)
-	}
-	expect(w, "at the controller", direct.create(7, 1, "f"), "map[f:89] true")
+	check.NoError(t, err)
+	check.Equal(w.T, "at the controller", direct.create(7, 1, "f"), "map[f:89] true")
 }
 
 func TestConnectionRate(t *testing.T) {
@@ -198,19 +198,10 @@ func TestConnectionRate(t *testing.T) {
 	}
 	w.Logged(w.Nodes[0], "connection_creation_rate quota")
 	_, throttle := askThrottled[*kmsg.MetadataResponse](admin, &kmsg.MetadataRequest{Version: 9})
-	expect(w, "an open connection", throttle, 0)
+	check.Equal(w.T, "an open connection", throttle, 0)
 	if _, err := w.dialAt(w.Nodes[0].Controller, "admin", ""); err != nil {
 		t.Errorf("the controller listener: %v", err)
 	}
-}
-
-func (w *quotaCluster) tool(name string, args ...string) string {
-	w.T.Helper()
-	out, err := exec.Command(harness.KafkaTools(w.T), append([]string{name}, args...)...).CombinedOutput()
-	if err != nil {
-		w.T.Fatalf("%s: %v\n%s", name, err, out)
-	}
-	return string(out)
 }
 
 func TestQuotaOfKafkaConfigsSlowsLibrdkafka(t *testing.T) {
@@ -218,7 +209,7 @@ func TestQuotaOfKafkaConfigsSlowsLibrdkafka(t *testing.T) {
 	const rate, records = 100_000, 300
 	w := startQuotaCluster(t, 1)
 	w.CreateOn("t", []int32{1})
-	w.tool("configs", "--bootstrap-server", w.Nodes[0].Address, "--command-config", w.security.CommandConfig("admin", harness.Password("admin")),
+	clustertest.Tool(w.T, "configs", "--bootstrap-server", w.Nodes[0].Address, "--command-config", w.security.CommandConfig("admin", harness.Password("admin")),
 		"--alter", "--entity-type", "users", "--entity-name", "alice", "--entity-type", "clients", "--entity-default",
 		"--add-config", fmt.Sprintf("producer_byte_rate=%d,consumer_byte_rate=%[1]d", rate))
 	w.settle()
@@ -239,5 +230,5 @@ func TestQuotaOfKafkaConfigsSlowsLibrdkafka(t *testing.T) {
 		fmt.Fprintf(&lines, "%01000d\n", i)
 	}
 	kcat(lines.String(), "-P", "-X", "batch.num.messages=10")
-	expect(w, "all records arrive in order", kcat("", "-C", "-c", strconv.Itoa(records)) == lines.String(), true)
+	check.Equal(w.T, "all records arrive in order", kcat("", "-C", "-c", strconv.Itoa(records)) == lines.String(), true)
 }

@@ -5,8 +5,6 @@ package security
 import (
 	"crypto/tls"
 	"fmt"
-	"os"
-	"os/exec"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/internal/security/certs/certstest"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
@@ -36,7 +35,7 @@ func newOperator(s *harness.Security, w *harness.World) operator {
 
 func (o operator) run(input string, args ...string) {
 	o.T.Helper()
-	cmd := exec.Command(harness.Binary(o.T), slices.Concat(args, o.admin)...)
+	cmd := check.Command(o.T, harness.Binary(o.T), slices.Concat(args, o.admin)...)
 	cmd.Stdin = strings.NewReader(input)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		o.T.Fatalf("klamm %s: %v\n%s", args, err, out)
@@ -51,10 +50,7 @@ func (o operator) setUser(user, password string) {
 // edit replaces texts in a node's configuration.
 func (o operator) edit(n *harness.Node, oldAndNew ...string) {
 	o.T.Helper()
-	text, err := os.ReadFile(n.Config())
-	if err != nil {
-		o.T.Fatal(err)
-	}
+	text := check.ReadFile(o.T, n.Config())
 	edited := strings.NewReplacer(oldAndNew...).Replace(string(text))
 	if edited == string(text) {
 		o.T.Fatalf("%s has none of %q", n.Config(), oldAndNew)
@@ -147,9 +143,9 @@ func TestRotationWithoutAFullStop(t *testing.T) {
 				l := startLoad(o.World, "t")
 				o.rotateCA(next)
 				o.rotateLogin() // its restarts also show that new connections work with the new CA
-				l.awaitProgress(o.World)
+				l.AwaitMore(20)
 				o.AwaitISR("t", 1, 2, 3)
-				o.MustHave("t", l.stop())
+				o.MustHave("t", l.Stop())
 			})
 		}
 	}

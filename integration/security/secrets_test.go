@@ -16,6 +16,8 @@ import (
 
 	"github.com/klamm/klamm/auth/scram"
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 )
 
 const (
@@ -45,29 +47,6 @@ func expectNoLeak(t *testing.T, what, text string) {
 	}
 }
 
-// setConfig returns the error message, or "" if the change was accepted.
-func setConfig(w *harness.World, kind kmsg.ConfigResourceType, resource, key, value string) string {
-	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
-	req.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{
-		ResourceType: kind, ResourceName: resource, Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: key, Value: &value}},
-	}}
-	result := harness.AskAt[*kmsg.IncrementalAlterConfigsResponse](w, 1, req).Resources[0]
-	if result.ErrorCode == 0 {
-		return ""
-	}
-	if result.ErrorMessage == nil {
-		return fmt.Sprint("error ", result.ErrorCode)
-	}
-	return *result.ErrorMessage
-}
-
-func mustSetConfig(w *harness.World, kind kmsg.ConfigResourceType, resource, key, value string) {
-	w.T.Helper()
-	if message := setConfig(w, kind, resource, key, value); message != "" {
-		w.T.Fatalf("set %s: %s", key, message)
-	}
-}
-
 func addUser(w *harness.World, name string) {
 	w.T.Helper()
 	req := kmsg.NewPtrAlterUserSCRAMCredentialsRequest()
@@ -83,8 +62,8 @@ func TestSecretsStayInPrivateFiles(t *testing.T) {
 	n.Format("--add-scram", fmt.Sprintf("SCRAM-SHA-256=[name=admin,salt=%s,saltedpassword=%s]", encode(salt), encode(secret)))
 	n.Restart()
 	w := n.World()
-	mustSetConfig(w, kmsg.ConfigResourceTypeBrokerLogger, "1", "root", "TRACE")
-	mustSetConfig(w, kmsg.ConfigResourceTypeBroker, "1", passwordKey, secret)
+	clustertest.Configure(w, kmsg.ConfigResourceTypeBrokerLogger, "1", "root=TRACE")
+	clustertest.Configure(w, kmsg.ConfigResourceTypeBroker, "1", passwordKey+"="+secret)
 	addUser(w, "alice")
 	w.CreateOn("orders", []int32{1})
 	w.Produce("orders", "a")
@@ -97,8 +76,8 @@ func TestSecretsStayInPrivateFiles(t *testing.T) {
 		{kmsg.ConfigResourceTypeBroker, "", passwordKey},
 		{kmsg.ConfigResourceTypeTopic, "orders", "sasl.jaas.config"},
 	} {
-		message := setConfig(w, refused.kind, refused.resource, refused.key, secret)
-		if expectNoLeak(t, "the refusal", message); message == "" {
+		err := clustertest.TryConfigure(w, refused.kind, refused.resource, refused.key+"="+secret)
+		if expectNoLeak(t, "the refusal", fmt.Sprint(err)); err == nil {
 			t.Errorf("%+v was accepted", refused)
 		}
 	}
@@ -116,23 +95,16 @@ func TestSecretsStayInPrivateFiles(t *testing.T) {
 
 	// A segment of Kafka or of an earlier release is closed before it gets new secrets.
 	segments, _ := filepath.Glob(n.Data(metadataDir, "*.log"))
-	if err := os.Chmod(segments[len(segments)-1], 0o644); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, os.Chmod(segments[len(segments)-1], 0o644))
 	n.Restart()
 	n.Stop()
 	checkModes(t, n)
 }
 
 func checkCommands(t *testing.T, n *harness.Node) {
-	segment, err := os.ReadFile(n.Data(metadataDir, "00000000000000000000.log"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	segment := check.ReadFile(t, n.Data(metadataDir, "00000000000000000000.log"))
 	copied := filepath.Join(t.TempDir(), "00000000000000000000.log")
-	if err := os.WriteFile(copied, segment, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, os.WriteFile(copied, segment, 0o600))
 	for _, test := range []struct {
 		command, shows string
 		hasFlag        bool
@@ -162,9 +134,7 @@ func checkCommands(t *testing.T, n *harness.Node) {
 func checkModes(t *testing.T, n *harness.Node) {
 	t.Helper()
 	reference := filepath.Join(t.TempDir(), "reference") // shows the umask
-	if err := os.WriteFile(reference, nil, 0o644); err != nil {
-		t.Fatal(err)
-	}
+	check.WriteFile(t, reference, "")
 	want, _ := os.Stat(reference)
 	private := 0
 	err := filepath.Walk(n.Data(), func(path string, info fs.FileInfo, err error) error {
@@ -189,10 +159,7 @@ func checkModes(t *testing.T, n *harness.Node) {
 
 func TestConfigurationErrorsHideSecrets(t *testing.T) {
 	n := harness.Configured(t, harness.Klamm)
-	valid, err := os.ReadFile(n.Config())
-	if err != nil {
-		t.Fatal(err)
-	}
+	valid := check.ReadFile(t, n.Config())
 	const jaas = "listeners=SASL_PLAINTEXT://localhost:0,CONTROLLER://localhost:1\nadvertised.listeners=SASL_PLAINTEXT://localhost:2\n" +
 		"listener.security.protocol.map=SASL_PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT\ninter.broker.listener.name=SASL_PLAINTEXT\n" +
 		"sasl.enabled.mechanisms=PLAIN\nsasl.mechanism.inter.broker.protocol=PLAIN\n" +
@@ -212,9 +179,7 @@ func TestConfigurationErrorsHideSecrets(t *testing.T) {
 		{"", "storage format -t c -c FILE --add-scram SCRAM-SHA-256=[name=a,iterations=4096;password=" + secret + "]", "iterations"},
 	} {
 		file := filepath.Join(t.TempDir(), "server.properties")
-		if err := os.WriteFile(file, fmt.Appendf(nil, "%s\n%s\n", valid, test.lines), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, os.WriteFile(file, fmt.Appendf(nil, "%s\n%s\n", valid, test.lines), 0o600))
 		stdout, stderr, _ := harness.Run(t, strings.Fields(strings.NewReplacer("FILE", file, "DIR", t.TempDir()).Replace(test.command))...)
 		if out := stdout + stderr; strings.Contains(out, secret[:4]) || !strings.Contains(out, test.shows) {
 			t.Errorf("%s with %q must show %q and no secret:\n%s", test.command, test.lines, test.shows, out)

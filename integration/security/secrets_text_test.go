@@ -13,6 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
+	"github.com/klamm/klamm/integration/internal/requests"
 )
 
 // hostile tries to clear the screen in two ways, to reverse the text, and to start a line.
@@ -34,10 +37,10 @@ func expectHarmless(t *testing.T, what, text string, isJSON bool) {
 // sendHostileText puts the text wherever a client can name something.
 func sendHostileText(t *testing.T, n *harness.Node) {
 	w := n.World(kgo.ClientID(hostile))
-	mustSetConfig(w, kmsg.ConfigResourceTypeBrokerLogger, "1", "root", "TRACE")
-	mustSetConfig(w, kmsg.ConfigResourceTypeBroker, "1", hostile, hostile)
-	mustSetConfig(w, kmsg.ConfigResourceTypeBroker, "1", "listener.name.external.ssl.keystore.location", "\u009b\u202eFORGED")
-	mustSetConfig(w, kmsg.ConfigResourceTypeGroupConfig, hostile, "consumer.session.timeout.ms", "50000")
+	clustertest.Configure(w, kmsg.ConfigResourceTypeBrokerLogger, "1", "root=TRACE")
+	clustertest.Configure(w, kmsg.ConfigResourceTypeBroker, "1", hostile+"="+hostile)
+	clustertest.Configure(w, kmsg.ConfigResourceTypeBroker, "1", "listener.name.external.ssl.keystore.location=\u009b\u202eFORGED")
+	clustertest.Configure(w, kmsg.ConfigResourceTypeGroupConfig, hostile, "consumer.session.timeout.ms=50000")
 	addUser(w, hostile)
 
 	quota := harness.Quota("user=x client-id=x", "producer_byte_rate=1000")
@@ -45,23 +48,13 @@ func sendHostileText(t *testing.T, n *harness.Node) {
 	if code := harness.Ask[*kmsg.AlterClientQuotasResponse](w, &kmsg.AlterClientQuotasRequest{Entries: []kmsg.AlterClientQuotasRequestEntry{quota}}).Entries[0].ErrorCode; code != 0 {
 		t.Fatalf("set a quota: error %d", code)
 	}
-	acl := kmsg.CreateACLsRequestCreation{
-		ResourceType: kmsg.ACLResourceTypeTopic, ResourceName: hostile, ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral,
-		Principal: "User:" + hostile, Host: "*", Operation: kmsg.ACLOperationRead, PermissionType: kmsg.ACLPermissionTypeAllow,
-	}
-	if code := harness.Ask[*kmsg.CreateACLsResponse](w, &kmsg.CreateACLsRequest{Creations: []kmsg.CreateACLsRequestCreation{acl}}).Results[0].ErrorCode; code != 0 {
-		t.Fatalf("create an ACL: error %d", code)
-	}
+	clustertest.Allow(w, requests.Allow(kmsg.ACLResourceTypeTopic, hostile, "User:"+hostile, kmsg.ACLOperationRead))
 
 	w.CreateOn("orders", []int32{1})
 	record := &kgo.Record{Topic: "orders", Key: []byte(hostile), Value: []byte(hostile), Headers: []kgo.RecordHeader{{Key: hostile + "\x9b"}}}
-	if err := w.Client.ProduceSync(w.Within(), record).FirstErr(); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, w.Client.ProduceSync(w.Within(), record).FirstErr())
 	member := w.NewClient(kgo.ConsumerGroup(hostile), kgo.ConsumeTopics("orders"))
-	if err := member.CommitRecords(w.Within(), member.PollFetches(w.Within()).Records()...); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, member.CommitRecords(w.Within(), member.PollFetches(w.Within()).Records()...))
 	member.Close()
 }
 

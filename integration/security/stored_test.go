@@ -12,6 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/internal/security/certs/certstest"
 	"github.com/klamm/klamm/protocol/client"
 )
@@ -29,9 +31,7 @@ func TestStartsWithoutReplacedStores(t *testing.T) {
 	w, broker := harness.NewWorld(t, c, s.Options("admin")...), c.Nodes[0]
 	renewed := s.CA.Issue(t, harness.NodeUser)
 	second := "ssl.keystore.location=" + store("second.pem", renewed)
-	if err := alter(w, 1, "listener.name.plaintext."+second, "listener.name.controller."+second); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, alter(w, 1, "listener.name.plaintext."+second, "listener.name.controller."+second))
 	w.Await("the new certificate", func() bool { return serves(s, broker.Address, renewed) })
 
 	for _, first := range []string{store("expired.pem", s.CA.Issue(t, harness.NodeUser, certstest.Expired())), filepath.Join(dir, "gone.pem")} {
@@ -46,10 +46,8 @@ func TestStartsWithoutReplacedStores(t *testing.T) {
 
 	// With neither store, the error names both.
 	broker.Stop()
-	if err := os.Remove(filepath.Join(dir, "second.pem")); err != nil {
-		t.Fatal(err)
-	}
-	mustContain(t, broker.Refuses("no key store"), "gone.pem", "second.pem", "dynamic configs")
+	check.NoError(t, os.Remove(filepath.Join(dir, "second.pem")))
+	check.Contains(t, broker.Refuses("no key store"), "gone.pem", "second.pem", "dynamic configs")
 }
 
 // The broker must reach the controller to learn that its dynamic login has been corrected.
@@ -59,22 +57,14 @@ func TestStartsWithAMistakenDynamicLogin(t *testing.T) {
 	c := harness.StartSplit(t, one, one, s.Settings()...)
 	w, broker := harness.NewWorld(t, c, s.Options("admin")...), c.Nodes[0]
 	const key = "listener.name.controller.plain.sasl.jaas.config"
-	if err := alter(w, 1, key+"=org.apache.kafka.common.security.plain.PlainLoginModule required "+loginOf(harness.NodeUser, "mistyped")+";"); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, alter(w, 1, key+"=org.apache.kafka.common.security.plain.PlainLoginModule required "+loginOf(harness.NodeUser, "mistyped")+";"))
 	w.Await("the mistaken login", func() bool { return strings.Contains(broker.Log(), "applied new security settings") })
 	broker.Kill()
 
 	conn, err := client.Dial(w.Within(), c.Controllers[0].Controller, as(s, "admin"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	defer conn.Close()
-	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
-	req.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{
-		ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: "1",
-		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: key, Op: kmsg.IncrementalAlterConfigOpDelete}},
-	}}
+	req := requests.AlterConfigs(requests.Changes(kmsg.ConfigResourceTypeBroker, "1", key))
 	if resp, err := req.RequestWith(w.Within(), conn); err != nil || resp.Resources[0].ErrorCode != 0 {
 		t.Fatalf("delete the login: %+v, %v", resp, err)
 	}
@@ -124,7 +114,7 @@ func TestProviderInUseCannotBeRemovedForAllBrokers(t *testing.T) {
 	})
 
 	stderr, _ := config("unset", "brokers", "config.providers")
-	mustContain(t, stderr, key+" of node 1 refers to the config provider file")
+	check.Contains(t, stderr, key+" of node 1 refers to the config provider file")
 	await("unset", "brokers/1", key)
 	await("unset", "brokers", "config.providers")
 }

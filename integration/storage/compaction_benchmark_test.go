@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/protocol/batch"
 )
 
@@ -79,17 +80,17 @@ func fill(w *harness.World, topic string) int64 {
 			builder.Append(batch.Record{Timestamp: now, Key: key, Value: value})
 		}
 		b, err := builder.Build()
-		check(w.T, err)
+		check.NoError(w.T, err)
 		req := &kmsg.ProduceRequest{Topics: []kmsg.ProduceRequestTopic{{Topic: topic, TopicID: topicID, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: b}}}}}
 		resp, err := req.RequestWith(w.T.Context(), w.Client.Broker(1))
-		check(w.T, err)
-		check(w.T, kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode))
+		check.NoError(w.T, err)
+		check.NoError(w.T, kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode))
 	}
 	w.SetTopicConfigs(topic, "segment.ms=1")
-	segments := len(files(w.T, w.Nodes[0], topic, "*.log"))
+	segments := len(check.Glob(w.T, w.Nodes[0].Data(topic+"-0", "*.log")))
 	w.Await("a roll", func() bool {
 		w.Put(topic, "roll=1")
-		return len(files(w.T, w.Nodes[0], topic, "*.log")) > segments
+		return len(check.Glob(w.T, w.Nodes[0].Data(topic+"-0", "*.log"))) > segments
 	})
 	return end
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 )
 
 const smallSegment = 8192
@@ -46,7 +47,7 @@ func writtenByKafka(t *testing.T, topics ...string) (kafka, klamm *harness.Node)
 	for i, codec := range []kgo.CompressionCodec{kgo.NoCompression(), kgo.GzipCompression(), kgo.SnappyCompression(), kgo.Lz4Compression(), kgo.ZstdCompression()} {
 		compress, linger := kgo.ProducerBatchCompression(codec), kgo.ProducerLinger(time.Millisecond)
 		producers = append(producers, w.NewClient(compress, linger), w.NewClient(compress, linger, kgo.TransactionalID(fmt.Sprint(i))))
-		check(t, producers[2*i+1].BeginTransaction())
+		check.NoError(t, producers[2*i+1].BeginTransaction())
 	}
 	rng := rand.New(rand.NewPCG(1, 1))
 	for step := range 250 {
@@ -59,21 +60,21 @@ func writtenByKafka(t *testing.T, topics ...string) (kafka, klamm *harness.Node)
 			records = append(records, r)
 		}
 		i := rng.IntN(len(producers))
-		check(t, producers[i].ProduceSync(w.Within(), records...).FirstErr())
+		check.NoError(t, producers[i].ProduceSync(w.Within(), records...).FirstErr())
 		if i%2 == 1 && rng.IntN(3) == 0 {
-			check(t, producers[i].EndTransaction(w.Within(), rng.IntN(3) > 0))
-			check(t, producers[i].BeginTransaction())
+			check.NoError(t, producers[i].EndTransaction(w.Within(), rng.IntN(3) > 0))
+			check.NoError(t, producers[i].BeginTransaction())
 		}
 	}
 	for i := 1; i < len(producers); i += 2 {
-		check(t, producers[i].EndTransaction(w.Within(), kgo.TryCommit))
+		check.NoError(t, producers[i].EndTransaction(w.Within(), kgo.TryCommit))
 	}
 	for _, topic := range topics {
 		w.Put(topic, "last=1")
 		w.Await("the markers", func() bool { return slices.Contains(w.Pairs(1, topic), "last=1") })
 	}
 	kafka.Stop()
-	check(t, os.CopyFS(klamm.Data(), os.DirFS(kafka.Data())))
+	check.NoError(t, os.CopyFS(klamm.Data(), os.DirFS(kafka.Data())))
 	return kafka, klamm
 }
 
@@ -147,21 +148,21 @@ func TestCompactionEachBrokerFinishesTheOthersCleaning(t *testing.T) {
 		w.Put("swapping", "filler="+strings.Repeat("x", smallSegment-100))
 		end := w.Put("swapping", "filler=x") - 1
 		w.Await("a copy during which no temporary file disappears", func() bool {
-			check(t, os.RemoveAll(original))
+			check.NoError(t, os.RemoveAll(original))
 			return os.CopyFS(original, os.DirFS(n.Data("swapping-0"))) == nil
 		})
 		w.SetTopicConfigs("swapping", "cleanup.policy=compact", "internal.segment.bytes=1000000")
 		w.Await("a pass", func() bool { return n.FirstDirtyOffset("swapping") == end })
 		swapped := describe(w, "swapping", true)
 		w.SetTopicConfigs("writing", "cleanup.policy=compact", "internal.segment.bytes=1000000")
-		w.Await("a cleaned file", func() bool { return len(files(t, n, "writing", "*.log.cleaned")) > 0 })
+		w.Await("a cleaned file", func() bool { return len(check.Glob(t, n.Data("writing"+"-0", "*.log.cleaned"))) > 0 })
 		n.Kill()
 
-		for _, path := range files(t, n, "swapping", strings.Repeat("0", 20)+".*[gx]") {
-			check(t, os.Rename(path, filepath.Join(original, filepath.Base(path)+".swap")))
+		for _, path := range check.Glob(t, n.Data("swapping-0", strings.Repeat("0", 20)+".*[gx]")) {
+			check.NoError(t, os.Rename(path, filepath.Join(original, filepath.Base(path)+".swap")))
 		}
-		check(t, os.RemoveAll(n.Data("swapping-0")))
-		check(t, os.Rename(original, n.Data("swapping-0")))
+		check.NoError(t, os.RemoveAll(n.Data("swapping-0")))
+		check.NoError(t, os.Rename(original, n.Data("swapping-0")))
 		n.Become(successor)
 		n.Configure("log.cleaner.io.max.bytes.per.second=1e9")
 		n.Restart()
@@ -171,7 +172,7 @@ func TestCompactionEachBrokerFinishesTheOthersCleaning(t *testing.T) {
 		cleanAgain(w, "writing")
 		results = append(results, describe(w, "writing", true))
 		n.Stop()
-		if left := slices.Concat(files(t, n, "*ing", "*.swap"), files(t, n, "*ing", "*.cleaned")); len(left) > 0 {
+		if left := slices.Concat(check.Glob(t, n.Data("*ing-0", "*.swap")), check.Glob(t, n.Data("*ing-0", "*.cleaned"))); len(left) > 0 {
 			t.Errorf("%s left %v", successor, left)
 		}
 	}

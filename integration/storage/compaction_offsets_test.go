@@ -4,7 +4,6 @@ package storage
 
 import (
 	"fmt"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -13,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 )
 
 func TestCompactionOffsetsTopicStaysWithinTwoSegments(t *testing.T) {
@@ -37,7 +37,7 @@ func TestCompactionOffsetsTopicStaysWithinTwoSegments(t *testing.T) {
 			t.Fatalf("commit %d: error %d", round, code)
 		}
 	}
-	w.Await("two segments", func() bool { return len(files(t, n, "__consumer_offsets", "*.log")) == 2 })
+	w.Await("two segments", func() bool { return len(check.Glob(t, n.Data("__consumer_offsets"+"-0", "*.log"))) == 2 })
 
 	n.Kill()
 	n.Restart()
@@ -52,20 +52,5 @@ func TestCompactionOffsetsTopicStaysWithinTwoSegments(t *testing.T) {
 	const smallestRecord = 40
 	if records, _ := strconv.Atoi(load[1]); records > 2*keys+segmentBytes/smallestRecord {
 		t.Errorf("the coordinator loaded %d records", records)
-	}
-}
-
-// files returns the matching paths in the directory of partition 0.
-func files(t *testing.T, n *harness.Node, topic, pattern string) []string {
-	t.Helper()
-	paths, err := filepath.Glob(n.Data(topic+"-0", pattern))
-	check(t, err)
-	return paths
-}
-
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
 	}
 }

@@ -14,6 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -68,10 +70,7 @@ func awaitLeader(w *harness.World, id int32) {
 }
 
 func electPreferred(w *harness.World) protocol.Error {
-	w.T.Helper()
-	req := kmsg.NewPtrElectLeadersRequest()
-	req.Topics = []kmsg.ElectLeadersRequestTopic{{Topic: topic, Partitions: []int32{0}}}
-	return protocol.Error(harness.Ask[*kmsg.ElectLeadersResponse](w, req).Topics[0].Partitions[0].ErrorCode)
+	return protocol.Error(harness.Ask[*kmsg.ElectLeadersResponse](w, requests.ElectLeaders(requests.Preferred, topic, 0)).Topics[0].Partitions[0].ErrorCode)
 }
 
 func expectNotElectable(w *harness.World) {
@@ -176,9 +175,7 @@ func TestHealingShortenedLeaderDoesNotTruncateItsFollower(t *testing.T) {
 	w := startWithValues(t, 2, noScrub)
 	w.Node(2).Stop()
 	w.Node(1).Stop()
-	if err := os.Truncate(w.Node(1).Segments(topic, 0)[0], 100); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, os.Truncate(w.Node(1).Segments(topic, 0)[0], 100))
 	w.Node(1).Restart()
 	w.Node(2).Restart()
 	w.MustHave(topic, values)
@@ -194,9 +191,7 @@ func TestHealingOnlyCopyIsKeptUntilTheOperatorDiscardsIt(t *testing.T) {
 	w.Node(1).Kill()
 	w.Node(1).Restart()
 	awaitMetric(w, 1, damaged, 1)
-	if err := os.WriteFile(w.Node(1).Data("t-0", "klamm.discard-damage"), nil, 0o644); err != nil {
-		t.Fatal(err)
-	}
+	check.WriteFile(t, w.Node(1).Data("t-0", "klamm.discard-damage"), "")
 	awaitMetric(w, 1, damaged, 0)
 	w.MustHave(topic, slices.Concat(values[:2], values[3:]))
 }

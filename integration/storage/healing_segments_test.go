@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 )
 
 func TestHealingLostSegmentsReturnBeforeTheReplicaIsInSync(t *testing.T) {
@@ -30,9 +31,7 @@ func loseSegments(w *harness.World, records int) {
 	value := strings.Repeat("x", 900_000)
 	client := w.NewClient(kgo.ProducerBatchCompression(kgo.NoCompression()))
 	for range records {
-		if err := client.ProduceSync(w.Within(), &kgo.Record{Topic: topic, Value: []byte(value)}).FirstErr(); err != nil {
-			w.T.Fatal(err)
-		}
+		check.NoError(w.T, client.ProduceSync(w.Within(), &kgo.Record{Topic: topic, Value: []byte(value)}).FirstErr())
 	}
 	size := func(id int32) (bytes int64) {
 		for _, path := range w.Node(id).Segments(topic, 0) {
@@ -45,9 +44,7 @@ func loseSegments(w *harness.World, records int) {
 	w.Node(2).Stop()
 	w.AwaitISR(topic, 1)
 	for _, path := range w.Node(2).Segments(topic, 0) {
-		if err := os.Remove(path); err != nil {
-			w.T.Fatal(err)
-		}
+		check.NoError(w.T, os.Remove(path))
 	}
 	w.Node(2).Restart()
 	w.AwaitISR(topic, 1, 2)

@@ -4,7 +4,6 @@ package storage
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -13,13 +12,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 )
 
 func replaceByFile(t *testing.T, dir string) (restore func()) {
 	t.Helper()
 	restore = unmount(t, dir)
-	must(t, os.Remove(dir))
-	must(t, os.WriteFile(dir, nil, 0o644))
+	check.NoError(t, os.Remove(dir))
+	check.WriteFile(t, dir, "")
 	return restore
 }
 
@@ -50,7 +50,7 @@ func TestNodeServesItsUsableDirectory(t *testing.T) {
 	restore()
 
 	restore = replaceByFile(t, n.Data())
-	says(t, n.Refuses("the metadata log's directory is unusable"), n.Data())
+	check.Contains(t, n.Refuses("the metadata log's directory is unusable"), n.Data())
 	restore()
 	n.Restart()
 	w.mustHaveAll()
@@ -59,7 +59,7 @@ func TestNodeServesItsUsableDirectory(t *testing.T) {
 // The commands are those of docs/quorum.md.
 func TestMetadataLogMovesToItsOwnDisk(t *testing.T) {
 	t.Parallel()
-	_, steps, _ := strings.Cut(read(t, "../../docs/quorum.md"), "### Move the metadata log")
+	_, steps, _ := strings.Cut(string(check.ReadFile(t, "../../docs/quorum.md")), "### Move the metadata log")
 	_, steps, _ = strings.Cut(steps, "stop_node 2\n")
 	steps, _, ok := strings.Cut(steps, "start_node 2\n")
 	if !ok {
@@ -74,7 +74,7 @@ func TestMetadataLogMovesToItsOwnDisk(t *testing.T) {
 			w := withData(t, startFromEnvironment(t, count, quickStop))
 			for _, n := range w.Nodes {
 				n.Stop()
-				cmd := exec.Command("sh", "-ec", strings.NewReplacer("data2", "data", "2.properties", "server.properties").Replace(steps))
+				cmd := check.Command(t, "sh", "-ec", strings.NewReplacer("data2", "data", "2.properties", "server.properties").Replace(steps))
 				cmd.Dir = beside(n)
 				if out, err := cmd.CombinedOutput(); err != nil {
 					t.Fatalf("%v: %s", err, out)
@@ -99,7 +99,7 @@ func TestDiskIsReplacedOrGivenUp(t *testing.T) {
 	for id, replace := range []bool{true, false} {
 		n := w.Nodes[id]
 		n.Stop()
-		must(t, os.RemoveAll(beside(n, "more")))
+		check.NoError(t, os.RemoveAll(beside(n, "more")))
 		if replace {
 			n.Format("--ignore-formatted")
 		} else {
@@ -120,7 +120,7 @@ func TestBrokerWithANewVolumeCopiesItsReplicas(t *testing.T) {
 	n := w.Node(3)
 	n.Kill()
 	w.AwaitISR("t", 1, 2)
-	must(t, os.RemoveAll(n.Data()))
+	check.NoError(t, os.RemoveAll(n.Data()))
 	setClusterID(n)
 	n.Restart()
 	w.AwaitISR("t", 1, 2, 3)
@@ -132,10 +132,10 @@ func TestBrokerDoesNotBecomeAQuorumOfItsOwn(t *testing.T) {
 	w := withData(t, harness.StartLed(t, 2, quickStop))
 	n := w.Node(2)
 	n.Stop()
-	config, own := read(t, n.Config()), "localhost:"+harness.FreePort(t)
+	config, own := string(check.ReadFile(t, n.Config())), "localhost:"+harness.FreePort(t)
 	n.Configure("process.roles=broker,controller", "listeners=PLAINTEXT://"+n.Address+",CONTROLLER://"+own, "controller.quorum.voters=2@"+own)
-	says(t, w.supervise(n)[0], "Starting would split the cluster")
-	must(t, os.WriteFile(n.Config(), []byte(config), 0o644))
+	check.Contains(t, w.supervise(n)[0], "Starting would split the cluster")
+	check.WriteFile(t, n.Config(), config)
 	n.Restart()
 	w.mustHaveAll()
 }
@@ -144,7 +144,7 @@ func TestFormatAdviceInventsNoClusterID(t *testing.T) {
 	t.Parallel()
 	n := harness.Configured(t, harness.Klamm)
 	n.Configure("controller.quorum.voters=", "controller.quorum.bootstrap.servers="+n.Controller+",localhost:"+harness.FreePort(t))
-	says(t, n.Refuses("its disk is empty"), "--cluster-id <cluster-id> ", "--no-initial-controllers", "klamm quorum replace 1")
+	check.Contains(t, n.Refuses("its disk is empty"), "--cluster-id <cluster-id> ", "--no-initial-controllers", "klamm quorum replace 1")
 }
 
 // Kafka and earlier releases write no list of the directories, and an upgrade often rewrites the configuration.
@@ -153,12 +153,12 @@ func TestDirectoryThatIsDroppedDuringAnUpgradeIsNoticed(t *testing.T) {
 	w := withData(t, startFromEnvironment(t, 1, twoDirs, quickStop))
 	n := w.Node(1)
 	n.Stop()
-	must(t, os.RemoveAll(n.Data("klamm.directories")))
-	must(t, os.RemoveAll(beside(n, "more", "klamm.directories")))
-	config := read(t, n.Config())
+	check.NoError(t, os.RemoveAll(n.Data("klamm.directories")))
+	check.NoError(t, os.RemoveAll(beside(n, "more", "klamm.directories")))
+	config := string(check.ReadFile(t, n.Config()))
 	n.Configure("log.dirs=" + n.Data())
-	says(t, w.supervise(n)[0], "is gone and no longer in log.dirs")
-	must(t, os.WriteFile(n.Config(), []byte(config), 0o644))
+	check.Contains(t, w.supervise(n)[0], "is gone and no longer in log.dirs")
+	check.WriteFile(t, n.Config(), config)
 	n.Restart()
 	w.mustHaveAll()
 }
@@ -171,8 +171,8 @@ func TestVoterWithoutItsMetadataLogKeepsItsReplicas(t *testing.T) {
 	n := w.Node(3)
 	harness.MustRun(t, "feature", "upgrade", "kraft.version=1", "--yes", "-b", n.Address)
 	n.Stop()
-	must(t, os.RemoveAll(n.Data("__cluster_metadata-0")))
-	says(t, n.Refuses("its metadata log is lost"), "Replace only the metadata log")
+	check.NoError(t, os.RemoveAll(n.Data("__cluster_metadata-0")))
+	check.Contains(t, n.Refuses("its metadata log is lost"), "Replace only the metadata log")
 	n.Configure("controller.quorum.voters=", "controller.quorum.bootstrap.servers="+w.Node(1).Controller+","+w.Node(2).Controller, "metadata.log.dir="+beside(n, "metadata"))
 	n.Format("--no-initial-controllers", "--ignore-formatted")
 	n.Restart()

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/internal/kept"
 )
 
@@ -59,7 +60,7 @@ func TestBrokerRefusesAnotherQuorumUnderItsClusterID(t *testing.T) {
 			w, controller, broker := startSplit(t, shortSessions...)
 			if c.restore {
 				controller.Stop()
-				must(t, os.CopyFS(beside(controller, "backup"), os.DirFS(controller.Data())))
+				check.NoError(t, os.CopyFS(beside(controller, "backup"), os.DirFS(controller.Data())))
 			}
 			elect(w, controller, c.before)
 			w.CreateOn("late", []int32{1})
@@ -67,9 +68,9 @@ func TestBrokerRefusesAnotherQuorumUnderItsClusterID(t *testing.T) {
 			stop(broker, controller)
 			history := harness.MustRun(t, "metadata", "dump", broker.Data())
 
-			config, mount := read(t, controller.Config()), foundAnew(w, controller)
+			config, mount := string(check.ReadFile(t, controller.Config())), foundAnew(w, controller)
 			if c.restore {
-				must(t, os.CopyFS(controller.Data(), os.DirFS(beside(controller, "backup"))))
+				check.NoError(t, os.CopyFS(controller.Data(), os.DirFS(beside(controller, "backup"))))
 			}
 			if c.longer {
 				controller.Configure("metadata.max.idle.interval.ms=1")
@@ -81,14 +82,14 @@ func TestBrokerRefusesAnotherQuorumUnderItsClusterID(t *testing.T) {
 					return strings.Count(dump, "\n") > 2*strings.Count(history, "\n")
 				})
 			}
-			says(t, w.supervise(broker)[0], diverged, "klamm metadata recover")
+			check.Contains(t, w.supervise(broker)[0], diverged, "klamm metadata recover")
 			if harness.MustRun(t, "metadata", "dump", broker.Data()) != history {
 				t.Error("the broker's metadata log has changed")
 			}
 
 			controller.Kill()
 			mount()
-			must(t, os.WriteFile(controller.Config(), []byte(config), 0o644))
+			check.WriteFile(t, controller.Config(), config)
 			w.Restart()
 			w.mustHaveAll()
 			w.MustHave("late", []string{"late"})
@@ -108,7 +109,7 @@ func TestBrokerVerifiesKafkasController(t *testing.T) {
 	wipe(t, controller)
 	controller.Format()
 	controller.Restart()
-	says(t, w.supervise(broker)[0], diverged)
+	check.Contains(t, w.supervise(broker)[0], diverged)
 }
 
 // The steps are those that the broker's refusal names.
@@ -120,8 +121,8 @@ func TestClusterIsRecoveredFromItsBroker(t *testing.T) {
 	controller.Restart()
 	w.Await("the running broker to exit", broker.Exited)
 	broker.Kill()
-	says(t, broker.Log(), diverged)
-	says(t, w.supervise(broker)[0], diverged)
+	check.Contains(t, broker.Log(), diverged)
+	check.Contains(t, w.supervise(broker)[0], diverged)
 
 	controller.Kill()
 	harness.MustRun(t, "metadata", "recover", "--yes", broker.Data())
@@ -137,16 +138,16 @@ func TestLogThatASnapshotReplacesIsKept(t *testing.T) {
 	log := broker.Data("__cluster_metadata-0")
 	broker.Stop()
 	// A broker without metadata starts its log at the controller's snapshot.
-	must(t, os.RemoveAll(log))
+	check.NoError(t, os.RemoveAll(log))
 	broker.Restart()
 	w.CreateOn("late", []int32{1})
 	w.AwaitISR("late", 1)
 	broker.Stop()
 	entries, err := os.ReadDir(log)
-	must(t, err)
+	check.NoError(t, err)
 	for _, e := range entries {
 		if strings.HasSuffix(e.Name(), ".checkpoint") {
-			must(t, os.Remove(broker.Data("__cluster_metadata-0", e.Name())))
+			check.NoError(t, os.Remove(broker.Data("__cluster_metadata-0", e.Name())))
 		}
 	}
 	broker.Restart()
@@ -155,7 +156,7 @@ func TestLogThatASnapshotReplacesIsKept(t *testing.T) {
 	if err != nil || len(copies) != 1 {
 		t.Fatalf("the copies are %v, want one: %v", copies, err)
 	}
-	says(t, harness.MustRun(t, "metadata", "dump", copies[0].Path), "late")
+	check.Contains(t, harness.MustRun(t, "metadata", "dump", copies[0].Path), "late")
 }
 
 // The restored voters use Raft's terms again, so their entries can pass for the survivor's.
@@ -179,7 +180,7 @@ func TestVoterRefusesAMajorityOfOldCopies(t *testing.T) {
 				n.Signal(syscall.SIGSTOP)
 			}
 			for _, n := range restored {
-				must(t, os.CopyFS(beside(n, "backup"), os.DirFS(n.Data())))
+				check.NoError(t, os.CopyFS(beside(n, "backup"), os.DirFS(n.Data())))
 			}
 			for _, n := range restored {
 				n.Signal(syscall.SIGCONT)
@@ -196,14 +197,14 @@ func TestVoterRefusesAMajorityOfOldCopies(t *testing.T) {
 			var mounts []func()
 			for _, n := range restored {
 				mounts = append(mounts, unmount(t, n.Data()))
-				must(t, os.CopyFS(n.Data(), os.DirFS(beside(n, "backup"))))
+				check.NoError(t, os.CopyFS(n.Data(), os.DirFS(beside(n, "backup"))))
 			}
 			restart(restored...)
 			w.Await("the other log to be longer", func() bool {
 				dump, _, _ := harness.Run(t, "metadata", "dump", restored[0].Data())
 				return strings.Count(dump, "baseOffset") > strings.Count(history, "baseOffset")+2
 			})
-			says(t, w.supervise(survivor)[0], diverged, "klamm metadata recover")
+			check.Contains(t, w.supervise(survivor)[0], diverged, "klamm metadata recover")
 			if got := harness.MustRun(t, "metadata", "dump", survivor.Data()); strings.Count(got, "baseOffset") > strings.Count(history, "baseOffset")+1 {
 				t.Errorf("the survivor's metadata log has grown:\n%s", got)
 			}

@@ -3,13 +3,15 @@
 package storage
 
 import (
-	"io"
 	"net/http"
 	"os"
 	"strings"
 	"testing"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
+	"github.com/klamm/klamm/integration/internal/rawconn"
 )
 
 const lostDisk = "a wiped disk may not take a voter's place"
@@ -18,7 +20,7 @@ func wipe(t *testing.T, nodes ...*harness.Node) {
 	t.Helper()
 	for _, n := range nodes {
 		n.Kill()
-		must(t, os.RemoveAll(n.Data()))
+		check.NoError(t, os.RemoveAll(n.Data()))
 	}
 }
 
@@ -26,13 +28,8 @@ func wipe(t *testing.T, nodes ...*harness.Node) {
 func awaitNotReady(w *harness.World, address, text string) {
 	w.T.Helper()
 	w.Await("/readyz to say "+text, func() bool {
-		resp, err := http.Get("http://" + address + "/readyz")
-		if err != nil {
-			return false
-		}
-		defer resp.Body.Close()
-		body, _ := io.ReadAll(resp.Body)
-		return resp.StatusCode != http.StatusOK && strings.Contains(string(body), text)
+		status, body := clustertest.Get("http://" + address + "/readyz")
+		return status != 0 && status != http.StatusOK && strings.Contains(body, text)
 	})
 }
 
@@ -59,13 +56,13 @@ func TestTwoLostVolumesFoundNoCluster(t *testing.T) {
 			}
 			n.Kill()
 			_, message, _ := strings.Cut(n.Log()[before[i]:], "\nklamm: ")
-			says(t, message, reason)
+			check.Contains(t, message, reason)
 		}
 	}
 	refuse("founded only by all of its voters")
 	survivor.Configure(patient)
 	survivor.Launch()
-	w.Await("the survivor to listen", func() bool { return accepts(survivor.Controller) })
+	w.Await("the survivor to listen", func() bool { return rawconn.Accepts(survivor.Controller) })
 	refuse(lostDisk)
 	for i, n := range lost {
 		mounts[i]()
@@ -97,7 +94,7 @@ func TestVoterWithALostVolumeIsReplaced(t *testing.T) {
 	})
 	w.Await("the node to exit", n.Exited)
 	n.Kill()
-	says(t, n.Log(), "restart it, and then run klamm quorum replace 3")
+	check.Contains(t, n.Log(), "restart it, and then run klamm quorum replace 3")
 	n.Restart()
 	harness.MustRun(t, "quorum", "replace", "3", "-b", n.Address)
 	w.AwaitISR("t", 1, 2, 3)
@@ -121,11 +118,11 @@ func TestVoterFormattedByHandRemembersItsRefusal(t *testing.T) {
 		n.Configure(impatient)
 	}
 	for _, log := range w.supervise(lost...) {
-		says(t, log, lostDisk)
+		check.Contains(t, log, lostDisk)
 	}
 	survivor.Kill()
 	for _, log := range w.supervise(lost...) {
-		says(t, log, "founded only by all of its voters")
+		check.Contains(t, log, "founded only by all of its voters")
 	}
 }
 
@@ -141,14 +138,14 @@ func TestInterruptedFoundingResumes(t *testing.T) {
 	// One was killed between its two directories, and the other loses its volume meanwhile.
 	first := c.Node(1)
 	entries, err := os.ReadDir(first.Data("__cluster_metadata-0"))
-	must(t, err)
+	check.NoError(t, err)
 	for _, e := range entries {
 		if !strings.HasSuffix(e.Name(), ".checkpoint") && e.Name() != "raft.founding" {
-			must(t, os.Remove(first.Data("__cluster_metadata-0", e.Name())))
+			check.NoError(t, os.Remove(first.Data("__cluster_metadata-0", e.Name())))
 		}
 	}
 	for _, path := range []string{first.Data(".lock"), first.Data("klamm.directories"), beside(first, "more"), c.Node(2).Data(), beside(c.Node(2), "more")} {
-		must(t, os.RemoveAll(path))
+		check.NoError(t, os.RemoveAll(path))
 	}
 	c.Restart()
 	w.Create("t", 1)
@@ -163,9 +160,9 @@ func TestSplitVerdictSurvivesARestart(t *testing.T) {
 	w := harness.NewWorld(t, &harness.Cluster{Nodes: []*harness.Node{{Address: first.Controller}}})
 	second.Stop()
 	second.WipeStandalone()
-	says(t, second.Refuses("another quorum has its cluster ID"), "Serving would split the cluster")
+	check.Contains(t, second.Refuses("another quorum has its cluster ID"), "Serving would split the cluster")
 	first.Stop()
-	says(t, second.Refuses("the other quorum is only down"), "Serving would split the cluster")
+	check.Contains(t, second.Refuses("the other quorum is only down"), "Serving would split the cluster")
 	second.WipeDynamic()
 	c.Restart()
 	w.Logged(second, "following the active controller")

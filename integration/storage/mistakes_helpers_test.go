@@ -4,7 +4,6 @@ package storage
 
 import (
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -12,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/rawconn"
 )
 
 const (
@@ -125,18 +126,10 @@ func mostHaveExited(nodes []*harness.Node) bool {
 
 func serves(t *testing.T, n *harness.Node) bool {
 	address := n.Address
-	if !strings.Contains(read(t, n.Config()), "PLAINTEXT://") {
+	if !strings.Contains(string(check.ReadFile(t, n.Config())), "PLAINTEXT://") {
 		address = n.Controller
 	}
-	return accepts(address)
-}
-
-func accepts(address string) bool {
-	conn, err := net.Dial("tcp", address)
-	if err == nil {
-		conn.Close()
-	}
-	return err == nil
+	return rawconn.Accepts(address)
 }
 
 // beside returns a path beside the node's first log directory.
@@ -147,33 +140,10 @@ func beside(n *harness.Node, elem ...string) string {
 // unmount leaves an empty mount point in place of a directory, until mount is called.
 func unmount(t *testing.T, dir string) (mount func()) {
 	t.Helper()
-	must(t, os.Rename(dir, dir+".volume"))
-	must(t, os.Mkdir(dir, 0o755))
+	check.NoError(t, os.Rename(dir, dir+".volume"))
+	check.NoError(t, os.Mkdir(dir, 0o755))
 	return func() {
-		must(t, os.RemoveAll(dir))
-		must(t, os.Rename(dir+".volume", dir))
-	}
-}
-
-func read(t *testing.T, path string) string {
-	t.Helper()
-	data, err := os.ReadFile(path)
-	must(t, err)
-	return string(data)
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-func says(t *testing.T, text string, phrases ...string) {
-	t.Helper()
-	for _, phrase := range phrases {
-		if !strings.Contains(text, phrase) {
-			t.Errorf("%q is missing from:\n%s", phrase, text)
-		}
+		check.NoError(t, os.RemoveAll(dir))
+		check.NoError(t, os.Rename(dir+".volume", dir))
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 )
 
 // mistake changes a stopped node, whose server.properties is restored afterwards.
@@ -91,14 +92,14 @@ var mistakes = []mistake{
 	{name: "replace the voters by bootstrap servers", make: set("controller.quorum.voters=", "controller.quorum.bootstrap.servers=$CONTROLLER"), refusal: "controller.quorum.voters is empty"},
 	{name: "restore an old copy", make: func(t *testing.T, n *harness.Node) func() {
 		first, last := unmount(t, n.Data()), unmount(t, beside(n, "more"))
-		must(t, os.CopyFS(n.Data(), os.DirFS(beside(n, "backup", "data"))))
-		must(t, os.CopyFS(beside(n, "more"), os.DirFS(beside(n, "backup", "more"))))
+		check.NoError(t, os.CopyFS(n.Data(), os.DirFS(beside(n, "backup", "data"))))
+		check.NoError(t, os.CopyFS(beside(n, "more"), os.DirFS(beside(n, "backup", "more"))))
 		return func() { first(); last() }
 	}},
 }
 
 func voters(t *testing.T, n *harness.Node) string {
-	return regexp.MustCompile(`controller.quorum.voters=(.*)`).FindStringSubmatch(read(t, n.Config()))[1]
+	return regexp.MustCompile(`controller.quorum.voters=(.*)`).FindStringSubmatch(string(check.ReadFile(t, n.Config())))[1]
 }
 
 func TestEveryRecordIsBackAfterAMistake(t *testing.T) {
@@ -127,8 +128,8 @@ func (m mistake) play(t *testing.T, count, wrong int) {
 	nodes := w.Nodes[:wrong]
 	stop(nodes...)
 	for _, n := range nodes {
-		must(t, os.CopyFS(beside(n, "backup", "data"), os.DirFS(n.Data())))
-		must(t, os.CopyFS(beside(n, "backup", "more"), os.DirFS(beside(n, "more"))))
+		check.NoError(t, os.CopyFS(beside(n, "backup", "data"), os.DirFS(n.Data())))
+		check.NoError(t, os.CopyFS(beside(n, "backup", "more"), os.DirFS(beside(n, "more"))))
 	}
 	restart(nodes...)
 	w.produce(6)
@@ -136,15 +137,15 @@ func (m mistake) play(t *testing.T, count, wrong int) {
 
 	var undo []func()
 	for _, n := range nodes {
-		config := read(t, n.Config())
-		undo = append(undo, func() { must(t, os.WriteFile(n.Config(), []byte(config), 0o644)) })
+		config := string(check.ReadFile(t, n.Config()))
+		undo = append(undo, func() { check.NoError(t, os.WriteFile(n.Config(), []byte(config), 0o644)) })
 		n.Configure(impatient)
 		if u := m.make(t, n); u != nil {
 			undo = append(undo, u)
 		}
 	}
 	for _, log := range w.supervise(nodes...) {
-		says(t, log, m.refusal)
+		check.Contains(t, log, m.refusal)
 	}
 	for _, u := range undo {
 		u()

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/metadata/snapshot"
@@ -20,9 +21,9 @@ func TestTieredTopicIsNotServed(t *testing.T) {
 	n := harness.New(t)
 	dir, enabled := n.Data("__cluster_metadata-0"), "true"
 	header, records, _, err := snapshot.ReadBootstrap(vfs.OS(), dir)
-	must(t, err)
+	check.NoError(t, err)
 	records = append(records, &record.Config{ResourceType: metadata.ResourceTopic, ResourceName: "tiered", Name: "remote.storage.enable", Value: &enabled})
-	must(t, snapshot.WriteBootstrap(vfs.OS(), dir, header.LastTimestampMs, header.KRaft, records))
+	check.NoError(t, snapshot.WriteBootstrap(vfs.OS(), dir, header.LastTimestampMs, header.KRaft, records))
 	n.Restart()
 	w := n.World()
 	w.CreateOn("tiered", []int32{1})

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/txntest"
 	"github.com/klamm/klamm/protocol"
 )
@@ -101,9 +102,7 @@ func TestAbortSparesTheNextTransaction(t *testing.T) {
 	cmd := exec.CommandContext(w.Within(), harness.Binary(t), append([]string{"txn", "abort", "app"}, w.flags...)...)
 	stdin, inErr := cmd.StdinPipe()
 	stderr, outErr := cmd.StderrPipe()
-	if err := errors.Join(inErr, outErr, cmd.Start()); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, errors.Join(inErr, outErr, cmd.Start()))
 	for question := ""; !strings.Contains(question, "[y/N]"); {
 		chunk := make([]byte, 1024)
 		n, err := stderr.Read(chunk)

@@ -5,7 +5,6 @@ package transactions
 import (
 	"encoding/json"
 	"fmt"
-	"os/exec"
 	"slices"
 	"strings"
 	"testing"
@@ -14,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 )
 
 // settings are those of all nodes.
@@ -48,7 +48,7 @@ func startNode(t *testing.T, more ...string) *txnShell {
 func (w *txnShell) txn(input string, args []string, code int, texts ...string) string {
 	w.T.Helper()
 	var stdout, stderr strings.Builder
-	cmd := exec.Command(harness.Binary(w.T), slices.Concat([]string{"txn"}, args, w.flags)...)
+	cmd := check.Command(w.T, harness.Binary(w.T), slices.Concat([]string{"txn"}, args, w.flags)...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(input), &stdout, &stderr
 	err := cmd.Run()
 	output := stdout.String() + stderr.String()
@@ -97,9 +97,7 @@ func (w *txnShell) mustList(code int, want ...string) []transaction {
 	var report struct {
 		Transactions []transaction `json:"transactions"`
 	}
-	if err := json.Unmarshal([]byte(w.run("list --json", code)), &report); err != nil {
-		w.T.Fatal(err)
-	}
+	check.NoError(w.T, json.Unmarshal([]byte(w.run("list --json", code)), &report))
 	var got []string
 	for _, t := range report.Transactions {
 		got = append(got, t.String())

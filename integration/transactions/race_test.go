@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/txntest"
 )
 
@@ -22,9 +23,7 @@ import (
 func TestAbortReportsACommitThatCameFirst(t *testing.T) {
 	t.Parallel()
 	listener, err := net.Listen("tcp", "localhost:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	fences := make(chan chan struct{})
 	var proxy sync.WaitGroup
 	t.Cleanup(proxy.Wait) // after the node has ended

@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 )
 
 // saramaTests are sarama's functional tests of transactions. It has one more,
@@ -53,17 +54,13 @@ func TestSaramasOwnTests(t *testing.T) {
 // buildSaramaTests builds the tests in a copy of the module that go.mod names.
 func buildSaramaTests(t *testing.T) (binary string) {
 	t.Helper()
-	source, err := exec.Command("go", "list", "-f", "{{.Dir}}", "github.com/IBM/sarama").Output()
-	if err != nil {
-		t.Fatal(err)
-	}
+	source, err := check.Command(t, "go", "list", "-f", "{{.Dir}}", "github.com/IBM/sarama").Output()
+	check.NoError(t, err)
 	dir := t.TempDir()
 	setupFile := filepath.Join(dir, "functional_test.go")
 	copyErr := os.CopyFS(dir, os.DirFS(strings.TrimSpace(string(source))))
 	setup, err := os.ReadFile(setupFile)
-	if err := errors.Join(copyErr, err); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, errors.Join(copyErr, err))
 	for old, replacement := range saramaSetup {
 		pattern := regexp.MustCompile(old)
 		if !pattern.Match(setup) {
@@ -71,11 +68,9 @@ func buildSaramaTests(t *testing.T) (binary string) {
 		}
 		setup = pattern.ReplaceAll(setup, []byte(replacement))
 	}
-	if err := os.WriteFile(setupFile, setup, 0o644); err != nil {
-		t.Fatal(err)
-	}
+	check.WriteFile(t, setupFile, setup)
 	binary = filepath.Join(dir, "sarama.test")
-	build := exec.Command("go", "test", "-c", "-trimpath", "-vet=off", "-tags", "functional", "-o", binary)
+	build := check.Command(t, "go", "test", "-c", "-trimpath", "-vet=off", "-tags", "functional", "-o", binary)
 	build.Dir = dir
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build sarama's tests: %v\n%s", err, out)

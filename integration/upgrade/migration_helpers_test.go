@@ -74,8 +74,6 @@ func (w *migrated) check(args ...string) (report migrate.Report) {
 	return report
 }
 
-func (w *migrated) bootstrap() string { return strings.Join(w.Bootstrap(), ",") }
-
 func mentions(texts []string, part string) bool {
 	return slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(text, part) })
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 )
 
 func eachKafka(t *testing.T, test func(*testing.T, harness.Kind)) {
@@ -23,7 +24,7 @@ func eachKafka(t *testing.T, test func(*testing.T, harness.Kind)) {
 func (w *migrated) expectNoBlockers() {
 	w.T.Helper()
 	w.Await("a cluster without blockers", func() bool {
-		r := w.check("-b", w.bootstrap())
+		r := w.check("-b", clustertest.Servers(w.World))
 		w.T.Logf("%+v", r)
 		return len(r.Blockers) == 0
 	})
@@ -81,7 +82,7 @@ func TestDynamicQuorumMovesFromKafkaAndBack(t *testing.T) {
 		w.write("kafka")
 		w.expectNoBlockers()
 		for i, n := range w.Nodes {
-			harness.MustRun(t, "can-stop", strconv.Itoa(i+1), "--wait", w.Patience.String(), "-b", w.bootstrap())
+			harness.MustRun(t, "can-stop", strconv.Itoa(i+1), "--wait", w.Patience.String(), "-b", clustertest.Servers(w.World))
 			n.Stop()
 			harness.Migrate(t, n)
 		}

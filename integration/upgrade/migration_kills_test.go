@@ -17,6 +17,8 @@ import (
 
 	"github.com/klamm/klamm/admin/offline"
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 	"github.com/klamm/klamm/protocol/client"
 )
 
@@ -41,7 +43,7 @@ func withKills(command func() *exec.Cmd) ([]byte, error) {
 func revertWithKills(t *testing.T, nodes ...*harness.Node) {
 	t.Helper()
 	for _, n := range nodes {
-		if out, err := withKills(func() *exec.Cmd { return exec.Command(harness.Binary(t), "migrate", "revert", n.Config()) }); err != nil {
+		if out, err := withKills(func() *exec.Cmd { return check.Command(t, harness.Binary(t), "migrate", "revert", n.Config()) }); err != nil {
 			t.Fatalf("migrate revert: %v\n%s", err, out)
 		}
 	}
@@ -82,9 +84,7 @@ func TestSecuredCombinedNodesMoveDespiteKills(t *testing.T) {
 // expectLogOnlyForNodes lets a node wait alone, and asks for its log with and without permission.
 func expectLogOnlyForNodes(w *migrated, s *harness.Security, n *harness.Node) {
 	cmd := exec.CommandContext(w.T.Context(), harness.Binary(w.T), "migrate", "node", n.Config())
-	if err := cmd.Start(); err != nil {
-		w.T.Fatal(err)
-	}
+	check.NoError(w.T, cmd.Start())
 	receivesLog := func(user string) bool {
 		dialer := &tls.Dialer{Config: s.TLS(user)}
 		conn, err := client.DialStream(w.Within(), n.Controller, client.Config{Dial: dialer.DialContext, SASL: s.Login(user, harness.Password(user))})
@@ -117,16 +117,14 @@ func TestDynamicQuorumMovesDespiteKillsAndTakesNewVoters(t *testing.T) {
 	}
 	// As after a power loss, the last records are only in the Raft stores.
 	for _, n := range w.Controllers[:3] {
-		if err := os.Truncate(n.Data(offline.MetadataLogDir, "00000000000000000000.log"), 100); err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, os.Truncate(n.Data(offline.MetadataLogDir, "00000000000000000000.log"), 100))
 	}
 	revertWithKills(t, w.Controllers...)
 	harness.MigrateWith(t, withKills, w.Controllers...)
 	w.write("after")
 
 	// The former observer has no log of its own, so it must get the inherited state.
-	harness.MustRun(t, "quorum", "add", "104", "-b", w.bootstrap())
+	harness.MustRun(t, "quorum", "add", "104", "-b", clustertest.Servers(w.World))
 	w.Controllers[0].Stop()
 	w.write("with-a-new-voter")
 	w.SameMetadata(w.All()[1:]...)

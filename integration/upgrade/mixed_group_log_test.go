@@ -6,7 +6,6 @@ import (
 	"bytes"
 	"encoding/binary"
 	"os"
-	"os/exec"
 	"regexp"
 	"slices"
 	"strings"
@@ -14,6 +13,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 )
@@ -35,12 +35,12 @@ func TestMixedGroupLogsEqualKafkas(t *testing.T) {
 	}
 	n.Stop()
 	original := t.TempDir()
-	check(t, os.CopyFS(original, os.DirFS(n.Data())))
+	check.NoError(t, os.CopyFS(original, os.DirFS(n.Data())))
 
 	logs := make(map[harness.Kind]map[string][]storedRecord)
 	for _, kind := range []harness.Kind{harness.Kafka, harness.Klamm} {
-		check(t, os.RemoveAll(n.Data()))
-		check(t, os.CopyFS(n.Data(), os.DirFS(original)))
+		check.NoError(t, os.RemoveAll(n.Data()))
+		check.NoError(t, os.CopyFS(n.Data(), os.DirFS(original)))
 		n.Become(kind)
 		n.Restart()
 		w := n.World()
@@ -91,13 +91,6 @@ func splitMigration(records []storedRecord) (others, migration []storedRecord) {
 
 func byKey(a, b storedRecord) int { return bytes.Compare(a.key, b.key) }
 
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // storedRecord is a record of a coordinator.
 type storedRecord struct {
 	key, value []byte // normalized
@@ -115,18 +108,17 @@ func (r storedRecord) equal(other storedRecord) bool {
 // type are sorted by key.
 func storedRecords(t *testing.T, n *harness.Node, topic, decoder string) (records []storedRecord) {
 	segment := n.Data(topic+"-0", "00000000000000000000.log")
-	out, err := exec.Command(harness.KafkaTools(t), "dump-log", decoder, "--files", segment).CombinedOutput()
+	out, err := check.Command(t, harness.KafkaTools(t), "dump-log", decoder, "--files", segment).CombinedOutput()
 	if err != nil || bytes.Contains(out, []byte("Error")) {
 		t.Fatalf("kafka-dump-log of %s's %s: %v\n%s", n.Kind, topic, err, out)
 	}
 	decoded := strings.Split(string(out), "\n| ")[1:]
-	rest, err := os.ReadFile(segment)
-	check(t, err)
+	rest := check.ReadFile(t, segment)
 	for len(rest) > 0 {
 		var b batch.Batch
 		b, rest, err = batch.Next(rest)
-		check(t, err)
-		check(t, b.Each(func(r batch.Record) error {
+		check.NoError(t, err)
+		check.NoError(t, b.Each(func(r batch.Record) error {
 			line, _, _ := strings.Cut(decoded[len(records)], "\n")
 			stored := storedRecord{key: normalizeBytes(r.Key), value: normalizeBytes(r.Value), decoded: line}
 			if topic == protocol.OffsetsTopic && stored.recordType() == regularExpressionRecord && r.Value != nil {

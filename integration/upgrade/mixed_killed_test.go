@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -104,9 +105,7 @@ func killWithTail(w *harness.World, id int32, topic string) {
 		for i := range n {
 			records = append(records, &kgo.Record{Topic: topic, Partition: id - 1, Value: fmt.Appendf(nil, "%d of %d by %d", i, n, id)})
 		}
-		if err := client.ProduceSync(w.Within(), records...).FirstErr(); err != nil {
-			w.T.Fatal(err)
-		}
+		check.NoError(w.T, client.ProduceSync(w.Within(), records...).FirstErr())
 	}
 	write(1) // the client has found the leader, and the rest takes no time
 	for _, other := range w.Others(id) {

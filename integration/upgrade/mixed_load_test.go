@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 )
 
 // place is where a record is.
@@ -69,15 +70,13 @@ func startLoad(w *harness.World, topic string) *load {
 	// With several requests in flight, librdkafka itself can duplicate a record at a leader
 	// change (docs/testing.md). franz-go covers pipelined requests.
 	words = append(words, filepath.Join(dir, "confluent.py"), "produce", strings.Join(w.Bootstrap(), ","), topic, "lz4", "max.in.flight=1")
-	l.confluent = exec.Command("env", words...)
+	l.confluent = check.Command(w.T, "env", words...)
 	l.confluent.Stdout, l.confluent.Stderr = &l.said, &l.said
 	lines, err := l.confluent.StdinPipe()
 	if err == nil {
 		err = l.confluent.Start()
 	}
-	if err != nil {
-		w.T.Fatal(err)
-	}
+	check.NoError(w.T, err)
 	w.T.Cleanup(func() {
 		stop()
 		_ = l.confluent.Process.Kill() // an error: it has ended already

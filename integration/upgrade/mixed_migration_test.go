@@ -16,6 +16,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
+	"github.com/klamm/klamm/integration/internal/requests"
 )
 
 // A Kafka cluster becomes klamm under load. The brokers move one at a time on their own
@@ -26,7 +29,7 @@ func TestMixedMigration(t *testing.T) {
 	w.CreateOn("t", []int32{1, 2, 3}, []int32{2, 3, 1}, []int32{3, 1, 2})
 	w.AwaitISR("t", 1, 2, 3)
 	compacted := createCompacted(w, "compacted", []int32{3, 1})
-	commit(w, "group", "compacted", 2)
+	w.Commit("group", "compacted", 2)
 	was := topicConfigs(w, "compacted")
 	l := startLoad(w, "t")
 	g := startMember(w, "t", "readers")
@@ -74,7 +77,7 @@ func TestMixedMigration(t *testing.T) {
 	if is := topicConfigs(w, "compacted"); !slices.Equal(is, was) {
 		t.Errorf("the configs of a topic were %v and are %v", was, is)
 	}
-	if got := committed(w, "group", "compacted"); got != 2 {
+	if got := clustertest.CommittedOffsets(w, "group", "compacted", 1)[0]; got != 2 {
 		t.Errorf("a group has committed offset 2, and finds %d", got)
 	}
 	for _, replicas := range [][]int32{{3, 2}, {2, 3}, {1, 2}} {
@@ -127,18 +130,7 @@ func takeOver(w *harness.World) {
 func createCompacted(w *harness.World, topic string, replicas []int32) []string {
 	w.T.Helper()
 	w.CreateOn(topic, replicas)
-	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
-	r := kmsg.NewIncrementalAlterConfigsRequestResource()
-	r.ResourceType, r.ResourceName = kmsg.ConfigResourceTypeTopic, topic
-	for name, value := range map[string]string{"cleanup.policy": "compact", "segment.ms": "60000", "min.cleanable.dirty.ratio": "0.01", "min.insync.replicas": "1"} {
-		c := kmsg.NewIncrementalAlterConfigsRequestResourceConfig()
-		c.Name, c.Value = name, &value
-		r.Configs = append(r.Configs, c)
-	}
-	req.Resources = append(req.Resources, r)
-	if answer := harness.Ask[*kmsg.IncrementalAlterConfigsResponse](w, req).Resources[0]; answer.ErrorCode != 0 {
-		w.T.Fatalf("configs of %s: %d %v", topic, answer.ErrorCode, answer.ErrorMessage)
-	}
+	w.SetTopicConfigs(topic, "cleanup.policy=compact", "segment.ms=60000", "min.cleanable.dirty.ratio=0.01", "min.insync.replicas=1")
 	// Each round is a segment, and the last is the active one.
 	begin := time.Now().Add(-time.Hour)
 	for round := range 4 {
@@ -146,9 +138,7 @@ func createCompacted(w *harness.World, topic string, replicas []int32) []string 
 			err := w.Client.ProduceSync(w.Within(), &kgo.Record{
 				Topic: topic, Key: fmt.Append(nil, key), Value: fmt.Appendf(nil, "%d of round %d", key, round), Timestamp: begin.Add(time.Duration(round) * 10 * time.Minute),
 			}).FirstErr()
-			if err != nil {
-				w.T.Fatal(err)
-			}
+			check.NoError(w.T, err)
 		}
 	}
 	var records []string
@@ -181,11 +171,7 @@ func recordsOf(w *harness.World, topic string) (records []string) {
 // topicConfigs are the configs of a topic that are set for it.
 func topicConfigs(w *harness.World, topic string) (set []string) {
 	w.T.Helper()
-	req := kmsg.NewPtrDescribeConfigsRequest()
-	r := kmsg.NewDescribeConfigsRequestResource()
-	r.ResourceType, r.ResourceName = kmsg.ConfigResourceTypeTopic, topic
-	req.Resources = append(req.Resources, r)
-	resource := harness.Ask[*kmsg.DescribeConfigsResponse](w, req).Resources[0]
+	resource := harness.Ask[*kmsg.DescribeConfigsResponse](w, requests.DescribeConfigs(kmsg.ConfigResourceTypeTopic, topic)).Resources[0]
 	if resource.ErrorCode != 0 {
 		w.T.Fatalf("configs of %s: %d", topic, resource.ErrorCode)
 	}
@@ -196,48 +182,6 @@ func topicConfigs(w *harness.World, topic string) (set []string) {
 	}
 	slices.Sort(set)
 	return set
-}
-
-// commit has a group of no members commit an offset of a topic's only partition.
-func commit(w *harness.World, group, topic string, offset int64) {
-	w.T.Helper()
-	req := kmsg.NewPtrOffsetCommitRequest()
-	req.Group, req.Generation = group, -1
-	t := kmsg.NewOffsetCommitRequestTopic()
-	t.Topic, t.TopicID = topic, topicID(w, topic)
-	p := kmsg.NewOffsetCommitRequestTopicPartition()
-	p.Offset = offset
-	t.Partitions = append(t.Partitions, p)
-	req.Topics = append(req.Topics, t)
-	w.Await("the offset to be committed", func() bool {
-		return harness.Ask[*kmsg.OffsetCommitResponse](w, req).Topics[0].Partitions[0].ErrorCode == 0
-	})
-}
-
-// committed is that offset.
-func committed(w *harness.World, group, topic string) (offset int64) {
-	w.T.Helper()
-	req := kmsg.NewPtrOffsetFetchRequest()
-	g := kmsg.NewOffsetFetchRequestGroup()
-	g.Group = group
-	t := kmsg.NewOffsetFetchRequestGroupTopic()
-	t.Topic, t.TopicID, t.Partitions = topic, topicID(w, topic), []int32{0}
-	g.Topics = append(g.Topics, t)
-	req.Groups = append(req.Groups, g)
-	w.Await("the offset of a group", func() bool {
-		found := harness.Ask[*kmsg.OffsetFetchResponse](w, req).Groups[0]
-		if found.ErrorCode != 0 || found.Topics[0].Partitions[0].ErrorCode != 0 {
-			return false
-		}
-		offset = found.Topics[0].Partitions[0].Offset
-		return true
-	})
-	return offset
-}
-
-func topicID(w *harness.World, topic string) [16]byte {
-	w.T.Helper()
-	return harness.Ask[*kmsg.MetadataResponse](w, harness.MetadataRequest(topic)).Topics[0].TopicID
 }
 
 // member is a member of a group.

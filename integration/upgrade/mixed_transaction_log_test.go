@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
-	"os/exec"
 	"regexp"
 	"slices"
 	"strings"
@@ -16,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/txntest"
 	"github.com/klamm/klamm/protocol"
 )
@@ -55,7 +55,7 @@ func transactionLog(t *testing.T, kind harness.Kind) []string {
 	n.Stop()
 
 	segment := n.Data(protocol.TransactionStateTopic+"-0", "00000000000000000000.log")
-	out, err := exec.Command(harness.KafkaTools(t), "dump-log", "--transaction-log-decoder", "--files", segment).CombinedOutput()
+	out, err := check.Command(t, harness.KafkaTools(t), "dump-log", "--transaction-log-decoder", "--files", segment).CombinedOutput()
 	if err != nil {
 		t.Fatalf("kafka-dump-log of %s's log: %v\n%s", kind, err, out)
 	}

@@ -6,7 +6,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 )
 
 // The last release ignored its authorizer, and its nodes are anonymous. The step of
@@ -16,7 +19,7 @@ func TestReleaseAnonymousPeersNeedSuperUsers(t *testing.T) {
 	w := startRelease(t, harness.FirstRelease, false, harness.Authorizer...)
 	w.Create("load", 3)
 	w.AwaitISR("load", 1, 2, 3)
-	stop := produceUntilStopped(w, "load")
+	load := clustertest.StartLoad(w, "load", clustertest.LoadConfig{Sync: true, Options: []kgo.Opt{kgo.RecordPartitioner(kgo.RoundRobinPartitioner())}})
 	for id := int32(1); id <= 3; id++ {
 		w.AwaitCanStop(id)
 		n := w.Node(id)
@@ -29,6 +32,6 @@ func TestReleaseAnonymousPeersNeedSuperUsers(t *testing.T) {
 		n.Restart()
 		w.AwaitISR("load", 1, 2, 3)
 	}
-	w.MustHave("load", stop())
+	w.MustHave("load", load.Stop())
 	w.SameMetadata(w.Nodes...)
 }

@@ -4,10 +4,10 @@ package upgrade
 
 import (
 	"fmt"
-	"os"
 	"testing"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 )
@@ -29,28 +29,20 @@ func TestReleaseCorruptOffsetsBatchCanBeRemoved(t *testing.T) {
 	n.Stop()
 
 	segment := n.Data(protocol.OffsetsTopic+"-0", "00000000000000000000")
-	content, err := os.ReadFile(segment + ".log")
-	must(t, err)
+	content := check.ReadFile(t, segment+".log")
 	_, rest, err := batch.Next(content)
-	must(t, err)
+	check.NoError(t, err)
 	second, _, err := batch.Next(rest)
-	must(t, err)
+	check.NoError(t, err)
 	second[len(second)-3] ^= 1
-	must(t, os.WriteFile(segment+".log", content, 0o644))
+	check.WriteFile(t, segment+".log", content)
 	n.Use(harness.Binary(t))
 	n.Restart()
 	w.Logged(n, "cannot repair a damaged replica")
-	must(t, os.WriteFile(n.Data(protocol.OffsetsTopic+"-0", "klamm.discard-damage"), nil, 0o644))
+	check.WriteFile(t, n.Data(protocol.OffsetsTopic+"-0", "klamm.discard-damage"), "")
 	for group, want := range map[string]int64{"0": 0, "1": -1, "2": 2, "99": 99} {
 		if got := w.Committed(group); got != want {
 			t.Errorf("group %s has offset %d, want %d", group, got, want)
 		}
-	}
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
 	}
 }

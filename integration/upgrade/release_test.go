@@ -5,14 +5,13 @@ package upgrade
 import (
 	"fmt"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -34,7 +33,7 @@ func upgradeUnderLoad(t *testing.T, release string, dynamic bool) {
 	w := startRelease(t, release, dynamic)
 	w.Create("load", 6)
 	w.AwaitISR("load", 1, 2, 3)
-	stop := produceUntilStopped(w, "load")
+	load := clustertest.StartLoad(w, "load", clustertest.LoadConfig{Sync: true, Options: []kgo.Opt{kgo.RecordPartitioner(kgo.RoundRobinPartitioner())}})
 	for id := int32(1); id <= 3; id++ {
 		w.Create(fmt.Sprint("before-", id), 30) // enough metadata for a snapshot
 		w.Commit(fmt.Sprint("group-", id), "load", int64(id))
@@ -52,11 +51,10 @@ func upgradeUnderLoad(t *testing.T, release string, dynamic bool) {
 		w.Node(active).Restart()
 		w.AwaitISR("load", 1, 2, 3)
 	}
-	acked := stop()
-	w.MustHave("load", acked)
-	if count := w.Count("load"); count == 0 || count != int64(len(acked)) {
-		t.Errorf("the topic has %d records, %d were acknowledged", count, len(acked))
+	if len(load.Stop()) == 0 {
+		t.Error("no record was acknowledged")
 	}
+	load.MustHaveEachOnce()
 	for id := int64(1); id <= 3; id++ {
 		w.AwaitISR(fmt.Sprint("before-", id), 1, 2, 3)
 		if got := w.Committed(fmt.Sprint("group-", id)); got != id {
@@ -87,36 +85,4 @@ func startRelease(t *testing.T, release string, dynamic bool, settings ...string
 	}
 	c.Restart()
 	return harness.NewWorld(t, c, kgo.MetadataMinAge(100*time.Millisecond))
-}
-
-// produceUntilStopped writes records in the background. stop returns their values.
-func produceUntilStopped(w *harness.World, topic string) (stop func() []string) {
-	client, ctx := w.NewClient(kgo.RecordPartitioner(kgo.RoundRobinPartitioner())), w.T.Context()
-	var (
-		acked   []string
-		stopped atomic.Bool
-		done    sync.WaitGroup
-	)
-	done.Go(func() {
-		for !stopped.Load() {
-			value, result := fmt.Sprint(len(acked)), make(chan error, 1)
-			client.Produce(ctx, &kgo.Record{Topic: topic, Value: []byte(value)}, func(_ *kgo.Record, err error) { result <- err })
-			select {
-			case <-ctx.Done():
-				return
-			case err := <-result:
-				if err != nil {
-					w.T.Errorf("produce %s: %v", value, err)
-					return
-				}
-			}
-			acked = append(acked, value)
-		}
-	})
-	w.T.Cleanup(done.Wait)
-	return func() []string {
-		stopped.Store(true)
-		done.Wait()
-		return acked
-	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/txntest"
 )
 
@@ -39,7 +40,7 @@ func TestReleaseTransactionsWaitForTheUpgrade(t *testing.T) {
 		}
 		upgradeNode(w, id)
 	}
-	must(t, <-committed)
+	check.NoError(t, <-committed)
 	txntest.MustHaveCommitted(w, "t", "value", "value", "value")
 }
 
