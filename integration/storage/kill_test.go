@@ -1,8 +1,9 @@
 //go:build integration
 
-package integration
+package storage
 
 import (
+	"context"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -180,4 +181,13 @@ func readRetained(t *testing.T, address, topic string, end int64) (recs []*kgo.R
 		}
 	}
 	return recs
+}
+
+// patience bounds what a test waits for.
+const patience = 60 * time.Second
+
+func within(t *testing.T, d time.Duration) context.Context {
+	ctx, cancel := context.WithTimeout(context.Background(), d)
+	t.Cleanup(cancel)
+	return ctx
 }

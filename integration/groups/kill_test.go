@@ -1,6 +1,6 @@
 //go:build integration
 
-package integration
+package groups
 
 import (
 	"context"
