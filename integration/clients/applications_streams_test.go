@@ -37,6 +37,7 @@ func (w *pipeline) startStreams(name, classPath string, settings ...string) {
 // With in-memory state, each start restores the whole changelog and uses a new
 // transactional ID. Only its timeout ends the transaction of the killed instance.
 func TestStreamsCountsExactlyOnce(t *testing.T) {
+	t.Parallel()
 	classPath := harness.JavaClassPath(t, "testdata/applications/streams/pom.xml", "StreamsCount.java")
 	w := newPipeline(t)
 	w.startStreams("streams", classPath,

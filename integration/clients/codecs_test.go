@@ -64,6 +64,7 @@ func (s sample) validate() error {
 }
 
 func TestAcceptedBatchesAreReadableByJava(t *testing.T) {
+	t.Parallel()
 	for _, s := range recorded(t) {
 		if err := s.validate(); err != nil && s.name != lz4EndingsName {
 			t.Errorf("%s is intact, and refused: %v", s.name, err)

@@ -16,6 +16,7 @@ import (
 // A consumer that starts before its topic exists gets the records, whether its own
 // Metadata request creates the topic or an administrator does.
 func TestConsumerStartsBeforeItsTopic(t *testing.T) {
+	t.Parallel()
 	for _, c := range clients {
 		t.Run(c.name, func(t *testing.T) {
 			if c.name == "kcat" {

@@ -33,6 +33,7 @@ const (
 // exactly where the group had committed. Every record comes, each at one
 // offset, and none that was committed before a node or member went comes again.
 func TestLife(t *testing.T) {
+	t.Parallel()
 	for _, c := range clients {
 		t.Run(c.name, func(t *testing.T) {
 			if c.name == "console" { // it starts a JVM for each step

@@ -16,6 +16,7 @@ import (
 // TestFranzRoundTrip: 100,000 records with keys and headers in each codec, from
 // an idempotent producer that pipelines, come back equal and in order.
 func TestFranzRoundTrip(t *testing.T) {
+	t.Parallel()
 	n := harness.Start(t)
 	recs := clustertest.Sample(100_000)
 	for _, codec := range codecs {
@@ -35,6 +36,7 @@ func TestFranzRoundTrip(t *testing.T) {
 // of kcat's command line is the same for all records of a run, so each run
 // has its own.
 func TestKcatRoundTrip(t *testing.T) {
+	t.Parallel()
 	kcat := harness.Need(t, "kcat", "apt-get install kcat")
 	n := harness.Start(t)
 	recs := clustertest.Sample(100_000)

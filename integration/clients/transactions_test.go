@@ -37,6 +37,7 @@ var transactionalClients = []struct {
 var transactionSettings = []string{"group.initial.rebalance.delay.ms=0", "offsets.topic.num.partitions=3", "transaction.state.log.num.partitions=3"}
 
 func TestTransactionsOnOneNode(t *testing.T) {
+	t.Parallel()
 	for _, c := range transactionalClients {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()

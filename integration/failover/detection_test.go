@@ -114,6 +114,7 @@ func eachVictim(t *testing.T, test func(t *testing.T, controller bool)) {
 }
 
 func TestDetectionFrozenHostIsReplaced(t *testing.T) {
+	t.Parallel()
 	eachVictim(t, func(t *testing.T, controller bool) {
 		w := prepare(t, startHosts(t), controller)
 		w.victim.Signal(syscall.SIGSTOP)
@@ -210,6 +211,7 @@ func TestDetectionSessionTimeoutThatABrokerSetsIsRespected(t *testing.T) {
 }
 
 func TestDetectionLeaderWithAHangingDiskHandsOver(t *testing.T) {
+	t.Parallel()
 	eachVictim(t, func(t *testing.T, controller bool) {
 		w := prepare(t, startHosts(t), controller)
 		release := w.HangWrites(w.victim, w.victim.Segments("t", 0)...)

@@ -86,6 +86,7 @@ func (f *followers) waitFor(n int) {
 // is killed in between. Every record comes, and none that was committed before
 // the kill comes again.
 func TestGroupOfThreeOutlivesAKill(t *testing.T) {
+	t.Parallel()
 	for name, balancer := range map[string]kgo.GroupBalancer{"range": kgo.RangeBalancer(), "cooperative": kgo.CooperativeStickyBalancer()} {
 		t.Run(name, func(t *testing.T) {
 			n := harness.Start(t, "group.initial.rebalance.delay.ms=0")

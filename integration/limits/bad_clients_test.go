@@ -215,6 +215,7 @@ func fetchAll(topic string, bytes uint32) []byte {
 
 // TestLogIsNotFlooded: clients that send rubbish by the thousand fill no disk.
 func TestLogIsNotFlooded(t *testing.T) {
+	t.Parallel()
 	n := harness.Start(t)
 	for i := range 3000 {
 		conn := dial(t, n.Address)
@@ -237,6 +238,7 @@ func TestLogIsNotFlooded(t *testing.T) {
 
 // A client that is too old sees only a closed connection, so the log must explain it.
 func TestLogNamesTheClientOfAnUnsupportedVersion(t *testing.T) {
+	t.Parallel()
 	n := harness.Start(t)
 	conn := dial(t, n.Address)
 	createTopicsV1 := []byte{0, 19, 0, 1, 0, 0, 0, 9, 0, 5, 'f', 'a', 'u', 's', 't'}
@@ -251,6 +253,7 @@ func TestLogNamesTheClientOfAnUnsupportedVersion(t *testing.T) {
 // TestConnectionLimits: what server.properties allows is let in, one more is not,
 // and there is room again once somebody leaves.
 func TestConnectionLimits(t *testing.T) {
+	t.Parallel()
 	const most = 8
 	for _, setting := range []string{"max.connections=8", "max.connections.per.ip=8", "listener.name.plaintext.max.connections=8"} {
 		t.Run(setting, func(t *testing.T) {

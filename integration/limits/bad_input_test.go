@@ -30,6 +30,7 @@ func request(key, version int16, body ...byte) []byte {
 // TestBadInput: what no client sends costs the sender its connection and
 // nobody else anything: a producer goes on beside it, memory stays bounded.
 func TestBadInput(t *testing.T) {
+	t.Parallel()
 	n := harness.Start(t, "socket.request.max.bytes=1048576")
 	w := startBeside(n)
 	w.AwaitMore(1000)

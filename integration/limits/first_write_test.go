@@ -18,6 +18,7 @@ import (
 // Topics of three replicas are created one after the other, and each gets a record
 // with acks=all: its followers, which wait in fetches of the others, have to come.
 func TestFirstWrite(t *testing.T) {
+	t.Parallel()
 	const topics = 40
 	w := startThree(t)
 	w.awaitAll(0, 1, 2, 3)

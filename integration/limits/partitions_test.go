@@ -179,6 +179,7 @@ func (w *measured) writes(n int) []time.Duration {
 // Three combined nodes with many partitions of three replicas: they are created,
 // the active controller's node dies, another broker dies, all stop and start.
 func TestManyPartitions(t *testing.T) {
+	t.Parallel()
 	w := startThree(t, "auto.leader.rebalance.enable=false", "offsets.topic.num.partitions=1", "group.initial.rebalance.delay.ms=0")
 	living := func(ids ...int32) (nodes []*harness.Node) {
 		for _, id := range ids {

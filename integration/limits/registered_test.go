@@ -221,6 +221,7 @@ func (q *quorum) size(n *harness.Node) (log, checkpoint int64) {
 // Three controllers with more partitions than this machine has room for: their
 // brokers only register.
 func TestManyRegistered(t *testing.T) {
+	t.Parallel()
 	q := startQuorum(t, 3, "auto.leader.rebalance.enable=false")
 	var fakes []*fake
 	for id := range int32(3) {

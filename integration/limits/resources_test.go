@@ -37,6 +37,7 @@ type smallNode struct {
 // A small node holds 5,000 partitions, and serves a second client during and after each
 // overload. The kernel enforces both limits.
 func TestSmallNodeSurvivesOverload(t *testing.T) {
+	t.Parallel()
 	n := harness.New(t, "offsets.topic.num.partitions=2", "auto.create.topics.enable=false")
 	n.Wrap(harness.Need(t, "prlimit", "apt-get install util-linux"), "--nofile=1024", fmt.Sprint("--data=", smallNodeMemory))
 	n.Restart()
@@ -126,6 +127,7 @@ func mustServe[R kmsg.Response](s *smallNode, req kmsg.Request) R {
 }
 
 func TestZeroSessionSlotsGrantNoSession(t *testing.T) {
+	t.Parallel()
 	n := harness.Start(t, "max.incremental.fetch.session.cache.slots=0")
 	if id := harness.AskAt[*kmsg.FetchResponse](n.World(), 1, fetchOf("t", 1)).SessionID; id != 0 {
 		t.Errorf("got session %d", id)

@@ -49,6 +49,7 @@ func TestClusterScriptStartsANodeThatHasJustEnded(t *testing.T) {
 
 // TestClusterScript: scripts/cluster does what it says.
 func TestClusterScript(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	port := harness.FreePort(t)
 	script := checkout.Path(t, "scripts", "cluster")

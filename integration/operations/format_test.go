@@ -38,6 +38,7 @@ func finalized(n *harness.Node) map[string]int16 {
 // readers know. A record of a version that the level does not have, or a record
 // that it does not have, would stop them.
 func TestFormatReleaseVersions(t *testing.T) {
+	t.Parallel()
 	for release, c := range map[string]struct {
 		level int16
 		// Versions of these records, and what is not there at all.
@@ -83,6 +84,7 @@ func TestFormatReleaseVersions(t *testing.T) {
 // TestUpgradeRelease: a cluster of the oldest release becomes one of the newest
 // while it runs, and knows then what it could not say before.
 func TestUpgradeRelease(t *testing.T) {
+	t.Parallel()
 	n := formatted(t, "--release-version", "3.3-IV3")
 	n.Restart()
 	clustertest.CreateTopic(n.World(), "old", 1)
@@ -102,6 +104,7 @@ func TestUpgradeRelease(t *testing.T) {
 
 // B188: a credential that the format was given is there after the first start.
 func TestFormatScram(t *testing.T) {
+	t.Parallel()
 	n := formatted(t, "--add-scram", "SCRAM-SHA-256=[name=admin,password=secret]", "-S", "SCRAM-SHA-512=[name=bob,iterations=8192,password=pencil]")
 	for range 2 {
 		n.Restart()
@@ -120,6 +123,7 @@ func TestFormatScram(t *testing.T) {
 
 // B189: what the format printed is the mode that the node starts in.
 func TestStandalone(t *testing.T) {
+	t.Parallel()
 	n := harness.New(t)
 	n.Configure("controller.quorum.voters=", "controller.quorum.bootstrap.servers="+n.Controller)
 	refuses(t, 1, []string{"server", n.Config()}, "was not formatted with --standalone")

@@ -37,6 +37,7 @@ func refuses(t *testing.T, code int, args []string, texts ...string) {
 
 // TestRefusals: what a node does not start on, and what it says.
 func TestRefusals(t *testing.T) {
+	t.Parallel()
 	n := harness.New(t)
 	unformatted := t.TempDir()
 	foreign := t.TempDir()
@@ -64,6 +65,7 @@ func TestRefusals(t *testing.T) {
 // TestRefusedDirectories: several directories that do not belong together, or that
 // the cluster is too old for.
 func TestRefusedDirectories(t *testing.T) {
+	t.Parallel()
 	n := harness.New(t)
 	other := t.TempDir()
 	start := []string{"server", n.Config(), "--override", "log.dirs=" + n.Data() + "," + other}
@@ -85,6 +87,7 @@ func TestRefusedDirectories(t *testing.T) {
 
 // TestSecondStart: a directory has one process at a time, and a port too.
 func TestSecondStart(t *testing.T) {
+	t.Parallel()
 	n := harness.Start(t)
 	refuses(t, 1, []string{"server", n.Config(), "--override", "listeners=PLAINTEXT://localhost:0,CONTROLLER://localhost:" + harness.FreePort(t)}, n.Data())
 	second := harness.New(t)
@@ -99,6 +102,7 @@ func TestSecondStart(t *testing.T) {
 // TestCleanStop: SIGTERM leaves the mark that spares the next start its
 // recovery, and no lock; what was written is there.
 func TestCleanStop(t *testing.T) {
+	t.Parallel()
 	n := harness.Start(t)
 	clustertest.CreateTopic(n.World(), "kept", 1)
 	recs := clustertest.Sample(1000)
@@ -121,6 +125,7 @@ func TestCleanStop(t *testing.T) {
 // TestDev: klamm server --dev formats an empty directory, says how to connect,
 // and finds everything again after kill -9.
 func TestDev(t *testing.T) {
+	t.Parallel()
 	n := harness.StartDev(t)
 	clustertest.CreateTopic(n.World(), "greetings", 1)
 	recs := clustertest.Sample(1000)
@@ -137,6 +142,7 @@ func TestDev(t *testing.T) {
 
 // TestMetadataDump: our own dump reads a directory and a checkpoint.
 func TestMetadataDump(t *testing.T) {
+	t.Parallel()
 	n := harness.Start(t)
 	clustertest.CreateTopic(n.World(), "dumped", 2)
 	n.Stop()
@@ -159,6 +165,7 @@ func TestMetadataDump(t *testing.T) {
 // TestStates: a start and a stop go through Kafka's states, in the log and as a
 // metric; while the metric says 3 the client port accepts, before it does not.
 func TestStates(t *testing.T) {
+	t.Parallel()
 	metrics := "localhost:" + harness.FreePort(t)
 	n := harness.New(t, "klamm.metrics.listener="+metrics)
 	n.Launch()

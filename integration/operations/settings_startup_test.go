@@ -24,6 +24,7 @@ func startKlamm(t *testing.T, settings ...string) (*harness.Node, *harness.World
 }
 
 func TestUnsupportedFeaturesAreNamed(t *testing.T) {
+	t.Parallel()
 	n, w := startKlamm(t, "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:ANONYMOUS")
 	harness.Ask[*kmsg.CreateACLsResponse](w, &kmsg.CreateACLsRequest{Creations: []kmsg.CreateACLsRequestCreation{{
 		ResourceType: kmsg.ACLResourceTypeTopic, ResourceName: "secret", ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral,
@@ -47,6 +48,7 @@ func TestUnsupportedFeaturesAreNamed(t *testing.T) {
 
 // This is the procedure of docs/upgrading.md.
 func TestStoredGuardCanBeDeleted(t *testing.T) {
+	t.Parallel()
 	const key, broker = "listener.security.protocol.map", kmsg.ConfigResourceTypeBroker
 	secured := new("PLAINTEXT:SSL,CONTROLLER:PLAINTEXT")
 	n, w := startKlamm(t, "klamm.allow.unsupported="+key)
@@ -86,6 +88,7 @@ func TestLog4jVariableSetsTheLevel(t *testing.T) {
 }
 
 func TestStartupTimeIsLimited(t *testing.T) {
+	t.Parallel()
 	n := harness.Configured(t, harness.Klamm, "server.max.startup.time.ms=200", "initial.broker.registration.timeout.ms=20000")
 	n.Configure("controller.quorum.voters=1@" + n.Controller + ",2@localhost:" + harness.FreePort(t))
 	n.Format()
@@ -95,6 +98,7 @@ func TestStartupTimeIsLimited(t *testing.T) {
 }
 
 func TestBootstrapServerMayNameItsListener(t *testing.T) {
+	t.Parallel()
 	n, _ := startKlamm(t)
 	check.Contains(t, harness.MustRun(t, "reassign", "status", "--json", "--bootstrap-server", "PLAINTEXT://"+n.Address), `"partitions"`)
 }

@@ -81,6 +81,7 @@ func onKafka() bool { return os.Getenv("KLAMM_NODE") == "kafka" }
 //	stop [node=N]    stops a node in order
 //	restart node=N   starts it again
 func TestTools(t *testing.T) {
+	t.Parallel()
 	startJava(t)
 	datadriven.Walk(t, "testdata/tools", func(t *testing.T, path string) { runFile(t, path, nil) })
 }

@@ -22,6 +22,7 @@ import (
 // put a replica in. Where one of them fails, by its volume going away, its replicas
 // leave the in-sync sets, and the other goes on (B222 of package regressions).
 func TestDirectories(t *testing.T) {
+	t.Parallel()
 	c := harness.StartLed(t, 3, append([]string{
 		"log.dirs=$NODE/data,$NODE/more", "metadata.log.dir=$NODE/metadata",
 		"replica.high.watermark.checkpoint.interval.ms=200",

@@ -16,6 +16,7 @@ import (
 // known from the log alone, got no replicas. The new controller places and refuses
 // as the old one did.
 func TestB089PlacementAfterFailover(t *testing.T) {
+	t.Parallel()
 	kinds := make([]harness.Kind, 3)
 	c := harness.StartSplit(t, kinds, kinds, "broker.session.timeout.ms=3000", "broker.heartbeat.interval.ms=500")
 	w := newRecorder(t, c)

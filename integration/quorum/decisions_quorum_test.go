@@ -21,6 +21,7 @@ import (
 // TestQuorum: what three voters say of themselves, the one that leads and one that
 // does not, and what they serve.
 func TestQuorum(t *testing.T) {
+	t.Parallel()
 	w := newRecorder(t, harness.StartCluster(t, 3, settings...))
 	w.until("a cluster", all(fenced(1, false), fenced(2, false), fenced(3, false), func(img *metadata.Image) bool {
 		return len(slices.Collect(img.Controllers())) == 3

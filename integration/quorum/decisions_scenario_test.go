@@ -33,6 +33,7 @@ var settings = []string{
 
 // TestDecisions: what a controller answers and writes.
 func TestDecisions(t *testing.T) {
+	t.Parallel()
 	w := newRecorder(t, harness.StartLed(t, 3, settings...))
 	w.until("a cluster", all(fenced(1, false), fenced(2, false), fenced(3, false), func(img *metadata.Image) bool {
 		_, ok := img.Controller(1)

@@ -100,6 +100,7 @@ var died = strings.NewReplacer("session expired", "process gone")
 // TestCausesAndDigests: after deaths and elections the metadata says on every node
 // what happened and why, and says the same.
 func TestCausesAndDigests(t *testing.T) {
+	t.Parallel()
 	w := harness.NewWorld(t, harness.StartCluster(t, 3,
 		"metadata.log.max.record.bytes.between.snapshots=3000", "replica.lag.time.max.ms=2000", "broker.session.timeout.ms=3000"))
 	w.Create("orders", 3)

@@ -39,6 +39,7 @@ func activeController(w *harness.World) *harness.Node {
 // only voter, with all that it had, what only its Raft's store held included; two
 // new disks join it, and have the same metadata (B074 of package regressions).
 func TestRecover(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, harness.StartCluster(t, 3, "auto.create.topics.enable=false", "offsets.topic.replication.factor=3",
 		"metadata.log.max.record.bytes.between.snapshots=4000", "broker.session.timeout.ms=3000",
 		"metadata.max.idle.interval.ms=0")) // an uncommitted no-op would keep the topic below out of the store
@@ -204,6 +205,7 @@ func keptAside(t *testing.T, had map[string]string, dir string) {
 // TestRecoverDynamic: of the three voters of a dynamic quorum two are lost for good.
 // The third is its only voter, and others are added again.
 func TestRecoverDynamic(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, harness.StartDynamic(t, 3, 0, 1, "auto.create.topics.enable=false", "offsets.topic.replication.factor=1",
 		"metadata.log.max.record.bytes.between.snapshots=4000"))
 	createTopic(w, "orders", 3, 1)
@@ -249,6 +251,7 @@ func TestRecoverDynamic(t *testing.T) {
 // TestRecoverUnderBrokers: of three controllers two are lost, then the last; the
 // brokers run on at first, and one of them becomes the controller at last.
 func TestRecoverUnderBrokers(t *testing.T) {
+	t.Parallel()
 	c := harness.StartSplit(t, []harness.Kind{"", "", ""}, []harness.Kind{"", ""}, "auto.create.topics.enable=false",
 		"offsets.topic.replication.factor=2", "metadata.log.max.record.bytes.between.snapshots=4000", "broker.session.timeout.ms=3000")
 	w := newWorld(t, c)

@@ -19,6 +19,7 @@ import (
 // a stopped one's, the metadata log's own, a segment and a snapshot, also where the
 // log begins behind a snapshot, and says so.
 func TestVerbs(t *testing.T) {
+	t.Parallel()
 	c := harness.StartSplit(t, make([]harness.Kind, 1), make([]harness.Kind, 2), "auto.create.topics.enable=false",
 		"offsets.topic.replication.factor=2", "metadata.log.max.record.bytes.between.snapshots=3000")
 	w := newWorld(t, c)

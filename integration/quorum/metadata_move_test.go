@@ -135,6 +135,7 @@ func moved(t *testing.T, from *node, to harness.Kind) *node {
 // TestKafkaDirectory: what Apache Kafka has left opens here, and our commands
 // read it; what klamm makes of it opens in Kafka again.
 func TestKafkaDirectory(t *testing.T) {
+	t.Parallel()
 	peer := newNode(t, harness.Kafka, "", movedSettings...)
 	peer.start()
 	furnish(peer)

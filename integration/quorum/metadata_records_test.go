@@ -131,6 +131,7 @@ func copyFile(t *testing.T, from, to string) {
 // and the same checkpoints, in the words of Kafka's dump tool, and the same tree
 // in its metadata shell.
 func TestRecords(t *testing.T) {
+	t.Parallel()
 	k := harness.Klamm
 	if *recording {
 		k = harness.Kafka

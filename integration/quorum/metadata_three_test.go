@@ -80,6 +80,7 @@ var isrList = regexp.MustCompile(`isr=\[[\d, ]+\]`)
 // three, and they say the same; its metadata shell prints of each the tree that it
 // prints of Kafka's.
 func TestThreeNodes(t *testing.T) {
+	t.Parallel()
 	k := harness.Klamm
 	if *recording {
 		k = harness.Kafka
@@ -157,6 +158,7 @@ const threeData, threeFacts = "testdata/metadata/three", "testdata/metadata/thre
 // does it to living nodes, compares each, and takes down what the test reads
 // otherwise.
 func TestThreeNodesOfKafka(t *testing.T) {
+	t.Parallel()
 	if !*recording {
 		want := check.ReadFile(t, threeFacts)
 		sameFacts(t, threeData, string(want), shownFacts(t, threeData))

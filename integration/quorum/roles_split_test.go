@@ -24,6 +24,7 @@ func metadataLog(t *testing.T, n *harness.Node) []byte {
 // Three controllers and three brokers: the active controller dies, a broker dies,
 // and the brokers' metadata logs are the controllers'.
 func TestSplit(t *testing.T) {
+	t.Parallel()
 	w := startSplit(t, three, three)
 	createInSync(w, "t", []int32{1, 2, 3}, []int32{2, 3, 1}, []int32{3, 1, 2})
 	produceToEach(w, "t", 3, 100)
@@ -65,6 +66,7 @@ func TestSplit(t *testing.T) {
 
 // A broker whose metadata is gone gets a snapshot first.
 func TestBrokerFetchesASnapshot(t *testing.T) {
+	t.Parallel()
 	w := startSplit(t, []harness.Kind{harness.Klamm}, []harness.Kind{harness.Klamm, harness.Klamm}, "metadata.log.max.record.bytes.between.snapshots=2000")
 	for _, topic := range []string{"a", "b", "c"} {
 		createInSync(w, topic, []int32{1, 2}, []int32{2, 1}, []int32{1, 2}, []int32{2, 1})

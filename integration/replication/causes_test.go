@@ -67,6 +67,7 @@ func awaitFenced(w *harness.World, id int32) {
 
 // Each way in which an in-sync set or a leader changes is in the metadata with its cause.
 func TestCauses(t *testing.T) {
+	t.Parallel()
 	w := startWithQuickClient(t, "replica.lag.time.max.ms=1000", "broker.session.timeout.ms=600000", "auto.leader.rebalance.enable=false")
 	w.Create("t", 1)
 	w.AwaitISR("t", 1, 2, 3)
@@ -122,6 +123,7 @@ func TestCauses(t *testing.T) {
 // comes back. Everything has a leader again, everybody is in sync again, and the in-sync
 // sets changed for the reasons that are said.
 func TestManyPartitions(t *testing.T) {
+	t.Parallel()
 	const partitions = 1000
 	w := startWithQuickClient(t)
 	w.Create("many", partitions)

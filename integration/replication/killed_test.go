@@ -33,6 +33,7 @@ func verifyReplicas(w *harness.World, topic string) (out string, equal bool) {
 
 // The leader dies again and again under load.
 func TestLeaderKilledAgainAndAgain(t *testing.T) {
+	t.Parallel()
 	w := startWithQuickClient(t)
 	w.Create("t", 3)
 	w.AwaitISR("t", 1, 2, 3)

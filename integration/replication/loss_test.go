@@ -49,6 +49,7 @@ func electUnclean(w *harness.World, topic string, to int32) {
 // the metadata. After a stop in order it is known what had been committed; after a
 // kill that was in memory.
 func TestLossStatement(t *testing.T) {
+	t.Parallel()
 	for _, how := range []struct {
 		name string
 		end  func(*harness.Node)
@@ -86,6 +87,7 @@ func TestLossStatement(t *testing.T) {
 // A replica is elected that has nothing yet: all is lost, and said so, and who had it
 // comes back.
 func TestLossOfAll(t *testing.T) {
+	t.Parallel()
 	w := startApart(t)
 	w.CreateOn("t", []int32{1})
 	w.Produce("t", clustertest.Numbered("lost", 5)...)

@@ -13,6 +13,7 @@ import (
 // What the metrics say while replicas lag, die, and come back, and where the series of a
 // topic are (B201: they stayed on brokers that lead nothing of it any more).
 func TestMetrics(t *testing.T) {
+	t.Parallel()
 	w := startWithQuickClient(t, harness.WithMetrics, "replica.lag.time.max.ms=1000", "broker.session.timeout.ms=60000", "auto.leader.rebalance.enable=false")
 	await := func(id int32, series string, ok func(float64) bool) {
 		t.Helper()

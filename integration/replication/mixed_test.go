@@ -15,6 +15,7 @@ import (
 
 // A replica of Apache Kafka's is compared with klamm's, led by either.
 func TestVerifyMixed(t *testing.T) {
+	t.Parallel()
 	c := harness.StartSplit(t, []harness.Kind{harness.Klamm}, []harness.Kind{harness.Klamm, harness.Kafka}, "auto.create.topics.enable=false")
 	w := harness.NewWorld(t, c, kgo.MetadataMinAge(100*time.Millisecond))
 	for topic, leader := range map[string]int32{"one": 1, "two": 2} {

@@ -88,6 +88,7 @@ func (w *disks) bytes(dir string) (data []byte) {
 // and goes on with it. Nothing that was acknowledged is lost, and what did not change is the
 // same in each place, byte for byte.
 func TestMoveBetweenDirectories(t *testing.T) {
+	t.Parallel()
 	w := startDisks(t)
 	// So slow that the kill finds the move under way: that needs 80 seconds and more. Who
 	// has created a topic has acted on this before.

@@ -35,6 +35,7 @@ func (d delayed) OnBrokerThrottle(_ kgo.BrokerMetadata, by time.Duration, _ bool
 // not (B185 of package regressions), nor is who is in sync, so that acks=all goes on. A
 // higher rate counts at once, and no more than that goes.
 func TestThrottle(t *testing.T) {
+	t.Parallel()
 	for _, side := range []struct{ name, topic, broker, line string }{
 		{"leader", leaders + "=0:1,0:2", "1", "broker 1 has a leader throttle of %d bytes/s"},
 		{"follower", followers + "=0:3", "3", "broker 3 has a follower throttle of %d bytes/s"},
@@ -94,6 +95,7 @@ func TestThrottle(t *testing.T) {
 // A rate for all brokers holds each of them; a topic's "*" names all its replicas. A
 // broker that is started again goes by them too.
 func TestThrottleOfAll(t *testing.T) {
+	t.Parallel()
 	w := start(t)
 	w.CreateOn("t", []int32{1})
 	produceLarge(w, "t", 8*mib/(64<<10))
@@ -113,6 +115,7 @@ func TestThrottleOfAll(t *testing.T) {
 
 // A move whose target is away says so, and waits.
 func TestStatusOfDeadTarget(t *testing.T) {
+	t.Parallel()
 	w := start(t)
 	w.CreateOn("t", []int32{1})
 	w.Produce("t", "a", "b")

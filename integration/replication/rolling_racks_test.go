@@ -33,6 +33,7 @@ func startRacks(t *testing.T) *harness.World {
 // Consumers of three kinds that say where they stand read from the follower there,
 // from the leader while it is away, and from it again.
 func TestReadsFromRack(t *testing.T) {
+	t.Parallel()
 	w := startRacks(t)
 	w.CreateOn("t", []int32{1, 2, 3}, []int32{1, 2, 3}, []int32{1, 2, 3})
 	w.AwaitISR("t", 1, 2, 3)
@@ -79,6 +80,7 @@ func kafka() bool { return cmp.Or(os.Getenv("KLAMM_NODE"), "klamm") == "kafka" }
 // faults). An epoch that is over is refused by both, and the answer names the leader
 // (KIP-951).
 func TestPreferredReadReplica(t *testing.T) {
+	t.Parallel()
 	w := startRacks(t)
 	w.CreateOn("t", []int32{1, 2, 3})
 	w.AwaitISR("t", 1, 2, 3)

@@ -23,6 +23,7 @@ import (
 // What is between the high watermark and the end is not out of range, and not to be
 // seen either (B026 of package regressions).
 func TestBetweenHighWatermarkAndEnd(t *testing.T) {
+	t.Parallel()
 	w := startWithMinISR(t, "min.insync.replicas=1", "broker.session.timeout.ms=600000", "replica.lag.time.max.ms=600000")
 	// The follower stands still; the active controller does not, which knows what is
 	// out of range.
@@ -51,6 +52,7 @@ func TestBetweenHighWatermarkAndEnd(t *testing.T) {
 // acknowledged is never out of range, and the topic is never unknown. A consumer that
 // has nowhere to begin anew reads on (B027 of package regressions).
 func TestNeverOutOfRange(t *testing.T) {
+	t.Parallel()
 	const partitions = 6
 	w := startWithMinISR(t, "replica.lag.time.max.ms=1000", "broker.session.timeout.ms=3000", "broker.heartbeat.interval.ms=500")
 	w.Create("t", partitions)

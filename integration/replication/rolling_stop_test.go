@@ -26,6 +26,7 @@ var many = flag.Int("partitions", 200, "partitions of the nodes that TestStopsOf
 // ends when its leaderships have moved, with the mark of a clean one (B203 of package
 // faults). When it is back all brokers name the same leaders and epochs (B207).
 func TestStopsOfManyPartitions(t *testing.T) {
+	t.Parallel()
 	w := startWithMinISR(t)
 	w.Create("many", int32(*many))
 	w.AwaitISR("many", 1, 2, 3)

@@ -161,6 +161,7 @@ func franzTests(t *testing.T, c *harness.Cluster, env ...string) (run func(flags
 // whenever a connection ends: still it gives up where it looks for a coordinator. If it
 // no longer does, its tests of groups should be run under restarts.
 func TestFranzGivesUp(t *testing.T) {
+	t.Parallel()
 	if !*suite {
 		t.Skip("is about franz-go: -suite")
 	}

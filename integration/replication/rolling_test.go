@@ -16,6 +16,7 @@ import (
 // clients of three kinds. None of them reports an error; what they were acknowledged
 // is there, once where the producer is idempotent, and everybody reads all of it.
 func TestRollingRestart(t *testing.T) {
+	t.Parallel()
 	w := startWithMinISR(t)
 	w.Create("t", 12)
 	w.AwaitISR("t", 1, 2, 3)

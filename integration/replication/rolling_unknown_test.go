@@ -15,6 +15,7 @@ import (
 // Whoever has been told that a topic was created finds it at every broker, by name
 // and by id, also while a node restarts.
 func TestCreatedIsKnownEverywhere(t *testing.T) {
+	t.Parallel()
 	w := startWithMinISR(t)
 	checkCreated(w, 100, 1, 2, 3)
 	w.Node(3).Stop()

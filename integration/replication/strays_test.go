@@ -17,6 +17,7 @@ import (
 // A broker was away while topics were deleted, and one made anew: its old copies are set
 // aside, served to nobody, kept over restarts, and go when somebody says so.
 func TestStrays(t *testing.T) {
+	t.Parallel()
 	w := startWithQuickClient(t)
 	for _, topic := range []string{"gone", "again"} {
 		w.Create(topic, 1)

@@ -16,6 +16,7 @@ import (
 // A record that is another one on one replica is found, and bytes that are nobody's
 // records are; a broker that is away is named.
 func TestVerifyFindsDifferences(t *testing.T) {
+	t.Parallel()
 	w := startWithQuickClient(t)
 	w.Create("t", 1)
 	w.AwaitISR("t", 1, 2, 3)

@@ -20,6 +20,7 @@ import (
 // The SCRAM case also shows that controllers elect their first leader with the credentials
 // of storage format --add-scram.
 func TestSecuredClusterSurvivesFailover(t *testing.T) {
+	t.Parallel()
 	for protocol, mechanism := range map[string]string{"SASL_SSL": "SCRAM-SHA-512", "SASL_PLAINTEXT": "PLAIN", "SSL": ""} {
 		t.Run(protocol, func(t *testing.T) {
 			s := harness.NewSecurity(t, protocol, mechanism)
@@ -58,6 +59,7 @@ func (d *disconnects) OnBrokerConnect(_ kgo.BrokerMetadata, _ time.Duration, _ n
 }
 
 func TestCertificatesRotateUnderLoad(t *testing.T) {
+	t.Parallel()
 	s := harness.NewSecurity(t, "SSL", "")
 	w := harness.NewWorld(t, s.StartCluster(3, harness.WithMetrics), s.Options("admin")...)
 	w.Create("t", 3)
@@ -111,6 +113,7 @@ func TestCertificatesRotateUnderLoad(t *testing.T) {
 }
 
 func TestNodesRenewTheirLogins(t *testing.T) {
+	t.Parallel()
 	s := harness.NewSecurity(t, "SASL_SSL", "SCRAM-SHA-256")
 	c := s.StartCluster(3, harness.WithMetrics, "connections.max.reauth.ms=3000", "broker.heartbeat.interval.ms=200")
 	w := harness.NewWorld(t, c, s.Options("admin")...)

@@ -22,6 +22,7 @@ import (
 )
 
 func TestBadClientsCostOnlyTheirConnection(t *testing.T) {
+	t.Parallel()
 	s := harness.NewSecurity(t, "SASL_SSL", "SCRAM-SHA-256")
 	n := s.Start(harness.WithMetrics, "listener.name.plaintext.ssl.client.auth=requested")
 	w := n.World(s.Options("admin")...)
@@ -80,6 +81,7 @@ func TestBadClientsCostOnlyTheirConnection(t *testing.T) {
 }
 
 func TestCommandsUseCommandConfig(t *testing.T) {
+	t.Parallel()
 	s := harness.NewSecurity(t, "SASL_SSL", "SCRAM-SHA-512")
 	n := s.Start()
 	w := n.World(s.Options("admin")...)
@@ -111,6 +113,7 @@ func TestCommandsUseCommandConfig(t *testing.T) {
 }
 
 func TestHostNamesAreVerified(t *testing.T) {
+	t.Parallel()
 	s := harness.NewSecurity(t, "SSL", "")
 	certstest.WriteFile(t, s.KeyStore, s.CA.Issue(t, harness.NodeUser, certstest.Hosts("localhost")).KeyStore(t, certstest.PEM))
 	n := harness.New(t, s.Settings()...)
@@ -127,6 +130,7 @@ func TestHostNamesAreVerified(t *testing.T) {
 }
 
 func TestBadSecuritySettingsStopTheStart(t *testing.T) {
+	t.Parallel()
 	s := harness.NewSecurity(t, "SASL_SSL", "PLAIN")
 	other := harness.NewSecurity(t, "SSL", "")
 	for setting, want := range map[string]string{
@@ -148,6 +152,7 @@ func TestBadSecuritySettingsStopTheStart(t *testing.T) {
 }
 
 func TestMetricsRequireAClientCertificateAndProbesDoNot(t *testing.T) {
+	t.Parallel()
 	s := harness.NewSecurity(t, "SSL", "")
 	address := "localhost:" + harness.FreePort(t)
 	n := s.Start("klamm.metrics.listener="+address, "klamm.metrics.security.protocol=SSL",

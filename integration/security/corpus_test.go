@@ -77,6 +77,7 @@ type testCase struct {
 }
 
 func TestAcceptsWhatKafkaAccepts(t *testing.T) {
+	t.Parallel()
 	compareVerdicts(t, corpus, string(check.ReadFile(t, filepath.Join(corpus, verdictsFile))))
 }
 

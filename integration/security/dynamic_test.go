@@ -20,6 +20,7 @@ import (
 // The tests in this file also pass with KLAMM_NODE=kafka.
 
 func TestConfigChangeReplacesCertificate(t *testing.T) {
+	t.Parallel()
 	s := harness.NewSecurity(t, "SSL", "")
 	n := s.Start()
 	w := n.World(s.Options("admin")...)
@@ -59,6 +60,7 @@ func TestConfigChangeReplacesCertificate(t *testing.T) {
 }
 
 func TestListenersAreAddedAndRemovedAtRunTime(t *testing.T) {
+	t.Parallel()
 	s := harness.NewSecurity(t, "SASL_PLAINTEXT", "PLAIN")
 	n := harness.New(t)
 	n.Configure("advertised.listeners=PLAINTEXT://" + n.Address)

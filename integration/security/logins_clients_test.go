@@ -16,6 +16,7 @@ import (
 // TestClientsLogIn has each client produce the name of a topic to it and consume it again, with
 // every mechanism that the client has.
 func TestClientsLogIn(t *testing.T) {
+	t.Parallel()
 	withUnsigned := attempt{unsigned, oauth}
 	for name, client := range map[string]struct {
 		attempts []attempt

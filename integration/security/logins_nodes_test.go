@@ -13,6 +13,7 @@ import (
 // TestMechanismsBetweenNodes uses each mechanism for Raft, the controller's clients and
 // replication. The failover makes the nodes log in again.
 func TestMechanismsBetweenNodes(t *testing.T) {
+	t.Parallel()
 	for _, mechanism := range mechanisms {
 		t.Run(mechanism, func(t *testing.T) {
 			if mechanism != oauth && mechanism != gssapi {

@@ -18,6 +18,7 @@ import (
 // These are the steps of docs/security.md for the controller listener, with separate
 // brokers, which must be sent to the listener whose protocol they speak.
 func TestRollingRestartsSecureControllerListener(t *testing.T) {
+	t.Parallel()
 	t.Run("static", func(t *testing.T) {
 		kinds := []harness.Kind{harness.Klamm, harness.Klamm, harness.Klamm}
 		secureControllers(t, harness.StartSplit(t, kinds, kinds[:2]), func(addresses []string) string {

@@ -21,6 +21,7 @@ import (
 // Each probe reports whether a client got what only nodes may get. Votes and appends
 // travel on the Raft stream, whose handler responds even to a preface that it refuses.
 func TestOnlyNodesActAsPeers(t *testing.T) {
+	t.Parallel()
 	s := harness.NewSecurity(t, "SASL_SSL", "SCRAM-SHA-256")
 	n := s.Start(harness.Authorizer...)
 	w := n.World(s.Options("admin")...)

@@ -57,6 +57,7 @@ func addUser(w *harness.World, name string) {
 }
 
 func TestSecretsStayInPrivateFiles(t *testing.T) {
+	t.Parallel()
 	n := harness.Configured(t, harness.Klamm, harness.WithMetrics, "ssl.key.password="+secret, "metadata.log.max.record.bytes.between.snapshots=1")
 	encode := func(s string) string { return base64.StdEncoding.EncodeToString([]byte(s)) }
 	n.Format("--add-scram", fmt.Sprintf("SCRAM-SHA-256=[name=admin,salt=%s,saltedpassword=%s]", encode(salt), encode(secret)))
@@ -158,6 +159,7 @@ func checkModes(t *testing.T, n *harness.Node) {
 }
 
 func TestConfigurationErrorsHideSecrets(t *testing.T) {
+	t.Parallel()
 	n := harness.Configured(t, harness.Klamm)
 	valid := check.ReadFile(t, n.Config())
 	const jaas = "listeners=SASL_PLAINTEXT://localhost:0,CONTROLLER://localhost:1\nadvertised.listeners=SASL_PLAINTEXT://localhost:2\n" +

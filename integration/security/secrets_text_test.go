@@ -59,6 +59,7 @@ func sendHostileText(t *testing.T, n *harness.Node) {
 }
 
 func TestClientsCannotForgeOutput(t *testing.T) {
+	t.Parallel()
 	for _, format := range []string{"json", "text"} {
 		t.Run(format, func(t *testing.T) {
 			t.Parallel()

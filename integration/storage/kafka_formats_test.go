@@ -18,6 +18,7 @@ import (
 // TestDumpLog: Kafka's dump tool reads our segments, indexes and producer
 // snapshots, and our metadata log with its records.
 func TestDumpLog(t *testing.T) {
+	t.Parallel()
 	kafka := harness.KafkaTools(t)
 	n := harness.Start(t)
 	const topic, segment = "dumped", "00000000000000000000"
@@ -60,6 +61,7 @@ func TestDumpLog(t *testing.T) {
 // TestKafkaOpensOurDirectory: a real Kafka node, started on a copy of our data
 // directory after a clean stop, serves the same records.
 func TestKafkaOpensOurDirectory(t *testing.T) {
+	t.Parallel()
 	n := harness.Start(t)
 	recs := clustertest.Sample(20_000)
 	for _, codec := range []string{"none", "zstd"} {

@@ -44,6 +44,7 @@ var codecOf = []kgo.CompressionCodec{
 // (storage, metadata/replay, raftlog). What it shows is an answer that left
 // before what it promises was written, and a start that misreads what is there.
 func TestKillUnderLoad(t *testing.T) {
+	t.Parallel()
 	seed := *killSeed
 	if seed == 0 {
 		seed = rand.Uint64()
