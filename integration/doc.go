@@ -1,21 +1,13 @@
-// Package integration tests the real binary with clients that others wrote:
-// kcat, franz-go, and Apache Kafka's own tools and broker. Its tests start
-// processes, kill them, and look at what is left; they carry the build tag
-// integration, and `make integration` runs them.
+// Package integration holds no code. Its subdirectories test the real binary with real clients, one
+// package for each feature. docs/testing.md lists them. Their tests have the build tag integration,
+// and make integration runs them.
 //
-// They need kcat, and Java with Maven for Kafka's tools; one that is missing is
-// a failure that says how to install it, not a skip. KLAMM names the binary
-// (default: bin/klamm of the checkout), KLAMM_KAFKA_TOOLS a launcher of Kafka's
-// tools other than kafkatools/kafka. What more clients do, each the same, is
-// tried by package clients; it also needs Python and Node.js.
+// A test starts its own nodes with package harness, in its own directories and on its own ports. If
+// it fails, the end of each node's log is printed. A missing program, such as kcat or Java, fails
+// the test with a hint on how to install it.
 //
-// TestKillUnderLoad ends a node twenty times; -kills says how often, and -kill-seed
-// repeats what an earlier run drew:
-//
-//	go test -tags integration -run TestKillUnderLoad -v -timeout 1h ./integration -kills 500
-//
-// Every test has its own directory, ports and processes: see package harness. A
-// node's log goes to a file and its end is shown when a test fails.
-//
-// Start reading at start_test.go, then kill_test.go.
+// Shared helpers are in internal: check has assertions and polling, requests builds Kafka requests,
+// clustertest has administration and a producer load, rawconn is a connection without a client
+// library, grouptest and txntest act as group members and transactional producers, and watchdog
+// fails a test that hangs.
 package integration

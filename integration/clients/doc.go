@@ -1,26 +1,32 @@
-// Package clients tries the real binary with client libraries of five
-// languages, each written by others, and does the same with each: create a
-// topic, produce with every codec, share it in a group whose members come and
-// go, commit, have the node restarted and killed, and go on where the group was
-// (TestLife). What one writes all others must read, codec by codec
-// (TestEachReadsWhatAllWrote). The clients in Python and JavaScript also run
-// transactions (transactions_test.go). The tests carry the build tag integration,
-// and `make integration` runs them.
+// Package clients tests klamm with client libraries and applications that others wrote.
 //
-// group_protocols_test.go runs Java's and librdkafka's consumers with the consumer protocol
-// (KIP-848), including a live upgrade and downgrade, and Java's share consumer (KIP-932).
+// Every library runs the same tests: creating a topic, producing with each codec, and consuming in
+// a group while members change and the node restarts (life_test.go), and reading what all others
+// wrote (exchange_test.go). One file adapts each library, with its default settings except for
+// those that make a test slow. The Python and JavaScript clients are scripts in testdata. Their
+// pinned libraries are installed in the user's cache directory on first use. With KLAMM_NODE=kafka,
+// a confluent-kafka-python member may fail to rejoin after the clean restart; see errNoBroker in
+// broker/api.
 //
-// A file describes one client, as its users would use it, with its defaults but
-// for what makes a test slow. Those written in Go run in the test; the others
-// are processes. For Python and JavaScript these are the scripts in testdata,
-// which take a command and its arguments, records and the wish to end on
-// standard input, and print a record a line, in JSON. Their libraries are
-// pinned there and installed with pip and npm into the user's cache directory
-// when first needed.
+// The other files test:
 //
-// With KLAMM_NODE=kafka the node is an Apache Kafka: see package harness. There a
-// member of confluent-kafka-python may stay away after the clean restart: see
-// errNoBroker of broker/api.
+//   - round_trip: 100,000 records in each codec.
+//   - transactions: the Python and JavaScript libraries' transactions.
+//   - group_protocols: the consumer protocol (KIP-848), including a live upgrade and downgrade, and
+//     share consumers (KIP-932).
+//   - changes: what producers and group members deliver while a topic grows, moves, is emptied or
+//     is recreated, or while a subscription, a config or the coordinators change. Subtests are
+//     named CHANGE/LIBRARY-KIND. The expectations also hold for Kafka, and clientFaults lists the
+//     combinations that fail there too. Two soak tests measure the faults that
+//     docs/client-faults.md describes.
+//   - applications: Kafka Streams, Connect, MirrorMaker 2 and Flink with exactly-once processing,
+//     and Apicurio Registry, while brokers and applications are killed. The output must hold each
+//     input exactly once, and at least one kill must have left aborted records. -seed repeats the
+//     faults' order, targets and delays, but not the processes' timing. -artifacts keeps all logs.
+//   - codecs: damaged compressed batches, compared with the verdicts of the Java client. A batch
+//     that klamm accepts and a consumer cannot read would block its partition. The verdicts are
+//     recorded in testdata/codecs. With KLAMM_SOAK=1 the Java client gives them again, and -rewrite
+//     records them.
 //
 // Start reading at client_test.go, then life_test.go.
 package clients

@@ -1,5 +1,13 @@
-// Package groups tests the lag metrics, the metrics of groups and klamm group explain against
-// running nodes. The tests carry the build tag integration.
+// Package groups tests consumer groups and share groups on running nodes.
 //
-// Start reading at lag_test.go and explain_test.go.
+// The files test:
+//
+//   - kill: a classic group continues at its committed offsets after the node is killed.
+//   - lag, share_lag and metrics: the metrics of groups.
+//   - explain: klamm group explain.
+//   - the other share files: what a share group delivers, its dead letters, and what survives the
+//     failover of a leader or a share coordinator.
+//
+// Package clients runs groups with real libraries, and package regressions has the corner cases of
+// the protocols.
 package groups

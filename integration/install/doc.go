@@ -1,8 +1,12 @@
-// Package install tests what make dist and go install produce, as a user would install it.
-// The tests need root for their namespaces, and run only in make soak.
+// Package install tests klamm as users install and deploy it. The tests need root, for their
+// namespaces.
 //
-// No container engine is involved. container_test.go unpacks the image and runs its entry
-// point as its user, in a network namespace and with the image as the root directory. The
-// Compose and Helm tests start such containers from the configuration that docker-compose
-// and helm render.
+// Files without a prefix test what make dist and go install produce, and run only in make soak. No
+// container engine is involved: container_test.go unpacks the image and runs its entry point as its
+// user, in a network namespace and with the image as the root directory. The Compose and Helm tests
+// start such containers from the configuration that docker-compose and helm render.
+//
+// The containers files test clusters with wildcard binds, the same ports on every host, and port
+// mappings that can misroute, stall and slow down connections. They also run the commands of the
+// README and the manuals, which use fixed ports.
 package install

@@ -1,9 +1,18 @@
-// Package replication kills brokers and checks that no acknowledged record is lost or
-// duplicated. It also checks what an operator sees: klamm replicas verify, klamm log
-// strays, the metrics, the recorded causes of ISR and leader changes, and the losses of
-// an unclean election. The tests carry the build tag integration.
+// Package replication tests that a cluster neither loses nor duplicates an acknowledged record
+// while brokers are killed, restarted and given other replicas. Durations are logged with -v, and
+// not asserted.
 //
-// -kills sets the number of kills in TestLeaderKilledAgainAndAgain.
+// Files without a prefix kill leaders (-kills times) and check what an operator sees: klamm
+// replicas verify, klamm log strays, the metrics, the recorded causes of ISR and leader changes,
+// and the losses of an unclean election. The other files test:
+//
+//   - cluster: three combined nodes whose leaders and controllers are killed or paused, and
+//     reassignments with Kafka's tools. The replicas' logs must be equal byte for byte.
+//   - moves: throttled reassignments (KIP-73), and moves between log directories (KIP-113), also
+//     with crashes and with logs that Kafka wrote.
+//   - rolling: rolling restarts, leader changes and reads from the nearest replica, with three
+//     client libraries at their default settings. Applications must see no error. -partitions sets
+//     the size of TestStopsOfManyPartitions, and -suite adds franz-go's own tests.
 //
 // Start reading at killed_test.go.
 package replication

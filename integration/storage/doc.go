@@ -1,5 +1,21 @@
-// Package storage tests the log cleaner of real nodes: against Kafka's, across replicas,
-// and on __consumer_offsets. Its benchmark runs only when asked for:
+// Package storage tests what a node keeps on its disks.
 //
+// The files test:
+//
+//   - kill: one node that is killed repeatedly under load. -kills sets how often, and -kill-seed
+//     repeats a run.
+//   - kafka_formats: Kafka's dump tool and broker read klamm's files.
+//   - compaction: the log cleaner, against Kafka's, across replicas and on __consumer_offsets.
+//   - healing: damaged replicas are repaired, and a replica that is damaged or on a full disk hands
+//     over its leadership.
+//   - mistakes: an operator's wrong directories, roles and voters, unmounted and lost volumes, and
+//     restored copies. However often it is started, a node must not treat missing data as a new
+//     cluster. Every record must be back once the mistake is undone. The tests also run the repair
+//     procedures of docs/quorum.md and docs/install.md.
+//
+// The tests of compaction and healing start with these words, so that make production can select
+// them. Two longer runs:
+//
+//	go test -tags integration ./integration/storage -v -timeout 1h -run TestKillUnderLoad -kills 500
 //	go test -tags integration ./integration/storage -v -timeout 1h -run TestCleanerBenchmark -gib 2
 package storage

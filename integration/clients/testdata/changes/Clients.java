@@ -25,7 +25,7 @@ import org.apache.kafka.streams.StreamsConfig;
 import org.apache.kafka.streams.errors.StreamsUncaughtExceptionHandler.StreamThreadExceptionResponse;
 import org.apache.kafka.streams.kstream.Consumed;
 
-/** Clients STATE_DIR runs Kafka's producers, consumers and Streams. host_test.go describes the commands. */
+/** Clients STATE_DIR runs Kafka's producers, consumers and Streams. changes_host_test.go describes the commands. */
 public class Clients extends Thread {
     private static final Duration POLL = Duration.ofMillis(200);
     private static Path stateDir;

@@ -1,4 +1,4 @@
-"""Runs aiokafka's producers. host_test.go describes the commands."""
+"""Runs aiokafka's producers. changes_host_test.go describes the commands."""
 
 import asyncio
 import sys

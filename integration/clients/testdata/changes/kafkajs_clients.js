@@ -1,4 +1,4 @@
-// Runs kafkajs's producers. host_test.go describes the commands.
+// Runs kafkajs's producers. changes_host_test.go describes the commands.
 'use strict'
 
 const { randomUUID } = require('node:crypto')

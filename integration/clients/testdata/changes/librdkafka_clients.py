@@ -1,4 +1,4 @@
-"""Runs librdkafka's producers and consumers. host_test.go describes the commands."""
+"""Runs librdkafka's producers and consumers. changes_host_test.go describes the commands."""
 
 import queue
 import sys
