@@ -20,22 +20,22 @@ type record struct {
 	Header    string  `json:"header"` // the value of the header "h"
 }
 
-// client is a library or program that speaks to the node. What it is asked for
-// is done when the call returns; a failure ends the test.
+// client is a client library or program. Its methods return once their work is done, and stop the
+// test on a failure.
 type client interface {
 	// create makes a topic with one replica.
 	create(t *testing.T, address, topic string, partitions int)
 	// produce writes keys, values and headers with one codec, to the partitions
 	// that the client chooses, and waits until all are acknowledged (acks=all).
 	produce(t *testing.T, address, topic, codec string, records []record)
-	// read reads so many records of the topics, in all, from their start.
+	// read reads count records in total from the start of the topics.
 	read(t *testing.T, address string, topics []string, count int) []record
-	// join starts a member of a group, which reads the topic, from its start
-	// where nothing is committed, and commits what it has read.
+	// join starts a group member that reads the topic and commits what it has read. Without a
+	// committed offset, it starts at the beginning.
 	join(t *testing.T, m membership) member
 }
 
-// membership is what a member is told.
+// membership is the configuration of a member.
 type membership struct {
 	address, group, topic string
 	assignor              string       // Kafka's name of it; "" is the client's default
@@ -44,24 +44,23 @@ type membership struct {
 	took                  func(record) // called for each record, before it is committed
 }
 
-// member is a member at work, which ends with the test if not before.
+// member is a running group member. It ends with the test at the latest.
 type member interface {
-	// leave ends the member in order and waits for its end.
+	// leave shuts the member down cleanly and waits for it.
 	leave()
 }
 
-// codecs are all of Kafka's, and each client knows all of them.
+// codecs are all of Kafka's compression codecs. Every client supports them.
 var codecs = []string{"none", "gzip", "snappy", "lz4", "zstd"}
 
-// clients are all that the tests try. The assignors are those that are tried,
-// a group each.
+// clients are the clients under test. Each assignor gets its own group.
 var clients = []struct {
 	name      string
 	client    client
 	assignors []string
-	static    bool // knows static members
-	// drops says that a member which is told to end commits the record that it
-	// has in hand without printing it.
+	static    bool // supports static members
+	// drops means that a member that is told to stop commits its current record without printing
+	// it.
 	drops bool
 }{
 	{name: "kcat", client: kcat{}, assignors: []string{"", "cooperative-sticky"}, static: true, drops: true},

@@ -21,7 +21,7 @@ func (console) create(t *testing.T, address, topic string, partitions int) {
 	check.Output(t, "", harness.KafkaTools(t), "topics", "--bootstrap-server", address, "--create", "--topic", topic, "--partitions", strconv.Itoa(partitions))
 }
 
-// null stands for a value that is none, in both directions.
+// null represents a null value, in the input and the output.
 const null = "<none>"
 
 func (console) produce(t *testing.T, address, topic, codec string, records []record) {

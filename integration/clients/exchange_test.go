@@ -11,9 +11,8 @@ import (
 	"github.com/klamm/klamm/integration/internal/check"
 )
 
-// TestEachReadsWhatAllWrote: what each client writes, with each codec, each
-// client reads: key, value, header, null and what is too large for one block of
-// a codec's frame included.
+// Every client reads what every client has written, in every codec: keys, values, headers, null
+// values, and values that exceed one block of a codec's frame.
 func TestEachReadsWhatAllWrote(t *testing.T) {
 	n := harness.Start(t)
 	written := make(map[string]record) // by key
@@ -61,7 +60,7 @@ func TestEachReadsWhatAllWrote(t *testing.T) {
 	}
 }
 
-// assorted are records of one writer, small and large, some without a value.
+// assorted returns one writer's records: small, large and null ones.
 func assorted(writer, codec string) []record {
 	var records []record
 	for i := range 40 {

@@ -98,8 +98,8 @@ func (franz) join(t *testing.T, m membership) member {
 		for ctx.Err() == nil {
 			fetches := c.PollFetches(ctx)
 			fetches.EachRecord(func(r *kgo.Record) { m.took(fromFranz(r)) })
-			// What fails is committed with what comes next, or read again by
-			// whom the partitions went to.
+			// After a failed commit, the next one includes these offsets, or the partitions' new
+			// owner reads the records again.
 			_ = c.CommitUncommittedOffsets(ctx)
 			c.AllowRebalance()
 		}

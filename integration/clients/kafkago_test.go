@@ -31,8 +31,8 @@ func (kafkaGo) produce(t *testing.T, address, topic, codec string, records []rec
 	if codec != "none" {
 		check.NoError(t, compression.UnmarshalText([]byte(codec)))
 	}
-	// The default one is shared by the process and does not see at once a topic
-	// that is younger than what it knows.
+	// The default transport is shared by the process, and its cached metadata misses a new topic
+	// for a while.
 	transport := &kafka.Transport{}
 	defer transport.CloseIdleConnections()
 	writer := &kafka.Writer{
@@ -91,8 +91,8 @@ func (kafkaGo) join(t *testing.T, m membership) member {
 	config := kafka.ReaderConfig{
 		Brokers: []string{m.address}, GroupID: m.group, Topic: m.topic, StartOffset: kafka.FirstOffset, WatchPartitionChanges: m.early,
 		MaxWait: 200 * time.Millisecond, HeartbeatInterval: 500 * time.Millisecond, JoinGroupBackoff: 500 * time.Millisecond,
-		// A member that has lost the node joins as a new one; the old one is
-		// missed for so long.
+		// A member that has lost its connection rejoins as a new one, and the group waits this long
+		// for the old one.
 		SessionTimeout: 6 * time.Second,
 	}
 	if m.assignor == "roundrobin" {
@@ -103,11 +103,11 @@ func (kafkaGo) join(t *testing.T, m membership) member {
 		for ctx.Err() == nil {
 			message, err := reader.FetchMessage(ctx)
 			if err != nil {
-				continue // it goes on by itself
+				continue // the reader recovers by itself
 			}
 			m.took(fromKafkaGo(message))
-			// What fails is committed with what comes next, or read again by
-			// whom the partition went to.
+			// After a failed commit, the next one includes this offset, or the partition's new
+			// owner reads the record again.
 			_ = reader.CommitMessages(ctx, message)
 		}
 		return reader.Close()

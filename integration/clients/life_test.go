@@ -27,11 +27,10 @@ const (
 	round = 120
 )
 
-// TestLife: each client creates a topic, produces with every codec, and shares
-// the topic in a group of three, one of which comes later and one leaves
-// earlier, over a clean restart; then the node is killed, and new members go on
-// exactly where the group had committed. Every record comes, each at one
-// offset, and none that was committed before a node or member went comes again.
+// Each client creates a topic, produces with every codec, and consumes in a group of three across a
+// clean restart. One member joins late and one leaves early. The node is then killed, and new
+// members must continue exactly at the committed offsets. Every record arrives, each has one
+// offset, and no committed record is delivered again.
 func TestLife(t *testing.T) {
 	t.Parallel()
 	for _, c := range clients {
@@ -40,8 +39,7 @@ func TestLife(t *testing.T) {
 				harness.Soak(t)
 			}
 			t.Parallel()
-			// The default waits for more members to come, which the test has
-			// them do anyway.
+			// The default delay waits for more members, which the test does itself.
 			n := harness.Start(t, "group.initial.rebalance.delay.ms=0", "offsets.topic.num.partitions=4", fmt.Sprintf("num.partitions=%d", partitions))
 			l := &life{t: t, node: n, client: c.client, address: n.Address, topic: "life-of." + c.name, written: map[string]bool{}}
 			for i, assignor := range c.assignors {
@@ -83,7 +81,7 @@ func TestLife(t *testing.T) {
 			l.settle(2)
 			l.caughtUp()
 
-			// That b has left is on disk once the others have gone on without it.
+			// Once the others have rebalanced without b, its departure is on disk.
 			l.leave("b")
 			l.settle(1)
 			l.leave("c")
@@ -120,7 +118,7 @@ func (l *life) produce(codec string) {
 	l.client.produce(l.t, l.address, l.topic, codec, l.make(codec))
 }
 
-// produceBeside does so beside the test, until what it returns returns.
+// produceBeside produces in the background. The returned function waits for it.
 func (l *life) produceBeside(codec string) (wait func()) {
 	records := l.make(codec)
 	done := make(chan struct{})
@@ -181,9 +179,8 @@ func (l *life) settle(members int) {
 	}
 }
 
-// caughtUp waits until every group has all records and has committed so; the
-// named members must have got some of them each. From then on nothing of them
-// may come again.
+// caughtUp waits until every group has read and committed all records. Each named member must have
+// read some. None of these records may be delivered again.
 func (l *life) caughtUp(members ...string) {
 	l.t.Helper()
 	ends := l.ends()
@@ -218,8 +215,8 @@ func (l *life) caughtUp(members ...string) {
 	}
 }
 
-// stillCommitted checks that what was committed before the node went is so now,
-// and takes note of it for resumed.
+// stillCommitted checks that the committed offsets have survived the kill, and saves them for
+// resumed.
 func (l *life) stillCommitted() {
 	l.t.Helper()
 	for _, f := range l.groups {
@@ -234,7 +231,7 @@ func (l *life) stillCommitted() {
 	}
 }
 
-// resumed checks that the groups went on exactly there.
+// resumed checks that the groups have continued exactly at those offsets.
 func (l *life) resumed() {
 	l.t.Helper()
 	for _, f := range l.groups {
@@ -246,7 +243,7 @@ func (l *life) resumed() {
 	}
 }
 
-// ends are the ends of the topic's partitions.
+// ends returns the end offsets of the topic's partitions.
 func (l *life) ends() map[int32]int64 {
 	l.t.Helper()
 	c := clustertest.NewClient(l.t, l.address)
@@ -268,10 +265,10 @@ type following struct {
 
 	mu    sync.Mutex
 	seen  map[string]position // by key
-	by    map[string]int      // records by member, since the last look
-	floor map[int32]int64     // committed offsets; what lies below must not come again
-	from  map[int32]int64     // those at which the group had to go on after the kill
-	first map[int32]int64     // the lowest offsets that came since
+	by    map[string]int      // records by member, since the last check
+	floor map[int32]int64     // committed offsets; lower ones must not be delivered again
+	from  map[int32]int64     // where the group must continue after the kill
+	first map[int32]int64     // the lowest offsets delivered since then
 }
 
 type position struct {
@@ -310,8 +307,8 @@ func (f *following) took(member string, r record) {
 	}
 }
 
-// settled says whether the group is stable with so many members which share all
-// partitions, and what it is.
+// settled describes the group, and reports whether it is stable with the given number of members
+// that share all partitions.
 func (f *following) settled(members int) (string, bool) {
 	request := kmsg.NewPtrDescribeGroupsRequest()
 	request.Groups = append(request.Groups, f.name)
@@ -340,8 +337,7 @@ func (f *following) settled(members int) (string, bool) {
 		g.State == "Stable" && len(g.Members) == members && shares == members && all
 }
 
-// committed asks for the group's offsets, as long as it takes for its
-// coordinator to be there.
+// committed returns the group's offsets, waiting for its coordinator if necessary.
 func (f *following) committed() map[int32]int64 {
 	f.t.Helper()
 	return clustertest.CommittedOffsets(f.admin, f.name, f.topic, partitions)

@@ -43,7 +43,7 @@ func TestKcatRoundTrip(t *testing.T) {
 	for _, codec := range codecs {
 		t.Run(codec, func(t *testing.T) {
 			topic := "kcat-" + codec
-			// No topic is created: asking for it does, auto.create.topics.enable.
+			// The topic is created automatically (auto.create.topics.enable).
 			var in strings.Builder
 			for i := range recs {
 				recs[i].Header = codec
@@ -85,7 +85,7 @@ func TestConsoleRoundTrip(t *testing.T) {
 	}
 }
 
-// fromLines reads Key, Value and Header, tab between them, a record a line.
+// fromLines parses one record a line: key, value and header, separated by tabs.
 func fromLines(t *testing.T, out, headerPrefix string) []clustertest.Record {
 	t.Helper()
 	var recs []clustertest.Record

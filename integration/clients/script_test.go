@@ -30,7 +30,7 @@ type script struct {
 func python(file string) script     { return script{harness.Python, file} }
 func javascript(file string) script { return script{harness.JavaScript, file} }
 
-// words are a program and its arguments that run a command of the script.
+// words returns the command line that runs one of the script's commands.
 func (s script) words(t *testing.T, args ...string) []string {
 	t.Helper()
 	dir, words := s.language.Ready(t)

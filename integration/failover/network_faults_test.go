@@ -22,7 +22,7 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// Public bugs of others that show only where a node is cut off: see package regressions.
+// These bugs of other servers need a node that is cut off. See package regressions.
 
 // Elsewhere a follower never finished truncating after several elections without
 // a record between them: it kept entries of epochs that its leader did not have.
@@ -52,8 +52,8 @@ func TestB039ElectionsWithoutWrites(t *testing.T) {
 	w.whole(before, 0)
 }
 
-// Elsewhere a deposed leader took over the new one's high watermark before it had
-// cut off what only itself had, and showed it to consumers.
+// Elsewhere a deposed leader adopted the new leader's high watermark before it had truncated its
+// own extra records, and served them to consumers.
 func TestB041DeposedLeader(t *testing.T) {
 	w := startLoaded(t)
 	before := w.elections()
@@ -79,8 +79,8 @@ func TestB041DeposedLeader(t *testing.T) {
 	w.whole(before, 0)
 }
 
-// Elsewhere a controller that was stale itself said that a leader's epoch was
-// fenced, and the leader gave up. It says that it is not the controller.
+// Elsewhere a stale controller responded that a leader's epoch was fenced, and the leader resigned.
+// It must respond with NOT_CONTROLLER.
 func TestB054DeposedController(t *testing.T) {
 	w := startLoaded(t)
 	old := w.Controller()
@@ -107,9 +107,9 @@ func TestB054DeposedController(t *testing.T) {
 	w.whole(before, 1)
 }
 
-// Elsewhere a coordinator that was cut off answered OffsetFetch with a code that
-// clients do not try again after, and two brokers listed one group. It answers what
-// clients know, and once all is quiet each group is at one broker (B125).
+// Elsewhere an isolated coordinator responded to OffsetFetch with an error that clients do not
+// retry, and two brokers listed one group. The error must be retriable, and once the cluster has
+// settled each group must be on one broker (B125).
 func TestB113IsolatedCoordinator(t *testing.T) {
 	w := startLoaded(t)
 	before := w.elections()
@@ -190,7 +190,7 @@ func (w *cutCluster) commit(group, topic string, asked int32) (coordinator int32
 	return coordinator
 }
 
-// elect has the preferred leader of a topic's partition lead.
+// elect makes the preferred replica of a topic's partition its leader.
 func (w *cutCluster) elect(topic string, want int32) {
 	w.T.Helper()
 	req := requests.ElectLeaders(requests.Preferred, topic, 0)
@@ -201,8 +201,8 @@ func (w *cutCluster) elect(topic string, want int32) {
 	})
 }
 
-// readAt consumes a partition from its start at one node, again and again. What it
-// returns gives all that came so far.
+// readAt fetches a partition from its start at one node, repeatedly. The returned function gives
+// all bytes received so far.
 func (w *cutCluster) readAt(id int32, topic string) (shown func() []byte) {
 	w.T.Helper()
 	req := requests.Fetch(topic, clustertest.TopicID(w.World, topic), requests.From(0, 0))

@@ -32,7 +32,7 @@ type cutCluster struct {
 	load *load
 }
 
-// The session is short, as much here waits for its end.
+// The session is short, because many tests wait for it to expire.
 const session = 3 * time.Second
 
 func startLoaded(t *testing.T) *cutCluster {
@@ -45,8 +45,8 @@ func startLoaded(t *testing.T) *cutCluster {
 		"replica.lag.time.max.ms=2000",
 	)
 	w := &cutCluster{net: network}
-	// A leader that is cut off takes a record and waits for the others as long as
-	// the client lets it. Values are found in the bytes of an answer.
+	// An isolated leader accepts a record and waits for its followers until the client's timeout.
+	// Without compression, the tests can search a response's bytes for values.
 	w.World = harness.NewWorld(t, cluster, kgo.ProduceRequestTimeout(time.Second), kgo.RequestTimeoutOverhead(time.Second),
 		kgo.MetadataMinAge(100*time.Millisecond), kgo.ProducerBatchCompression(kgo.NoCompression()))
 	w.Create(loaded, loadedPartitions)
@@ -55,9 +55,9 @@ func startLoaded(t *testing.T) *cutCluster {
 	return w
 }
 
-// whole waits until the cluster is whole again, and then compares what is there
-// with what was acknowledged, and the nodes with each other. No more than so many
-// elections may have come after those before.
+// whole heals the network and waits for the cluster to recover. It then compares the topics with
+// the acknowledgements, and the nodes with each other. At most the given number of elections may
+// have followed those before.
 func (w *cutCluster) whole(before []int, most int) {
 	w.T.Helper()
 	began := time.Now()
@@ -77,8 +77,7 @@ func (w *cutCluster) whole(before []int, most int) {
 
 var elected = regexp.MustCompile(`"epoch":(\d+),.*"message":"elected controller"`)
 
-// elections are the controller epochs that there were; each must have had one
-// controller.
+// elections returns all controller epochs so far. Each must have had only one controller.
 func (w *cutCluster) elections() (epochs []int) {
 	w.T.Helper()
 	for i, n := range w.Nodes {
@@ -100,8 +99,8 @@ func (w *cutCluster) elections() (epochs []int) {
 	return epochs
 }
 
-// mostElections fails where more than so many elections came after those that
-// there were, or many that were in vain, which take an epoch too.
+// mostElections fails the test after too many new elections, or too many failed ones, which also
+// use up epochs.
 func (w *cutCluster) mostElections(before []int, most int) {
 	w.T.Helper()
 	now := w.elections()
@@ -131,13 +130,13 @@ func codeOf(resp *kmsg.CreateTopicsResponse) protocol.Error {
 	return protocol.Error(resp.Topics[0].ErrorCode)
 }
 
-// only is a client that reaches one node and no other.
+// only returns a client that can reach only one node.
 func (w *cutCluster) only(id int32, opts ...kgo.Opt) *kgo.Client {
 	w.T.Helper()
 	address := w.Node(id).Address
 	return w.NewClient(append([]kgo.Opt{
 		kgo.SeedBrokers(address),
-		kgo.DisableIdempotentWrite(), // such a record may be given up
+		kgo.DisableIdempotentWrite(), // so that the client may give up on a record
 		kgo.Dialer(func(ctx context.Context, network, host string) (net.Conn, error) {
 			if host != address {
 				return nil, errors.New("a node that this client does not reach")
@@ -153,8 +152,8 @@ const (
 	loadedPartitions = 6
 )
 
-// load is a client that writes with acks=all, and one that creates topics; both
-// go on until they are told to stop, and give nothing up.
+// load is a producer with acks=all and a client that creates topics. Both retry until they succeed,
+// and run until they are stopped.
 type load struct {
 	records *clustertest.Load
 	stop    func()
@@ -172,14 +171,14 @@ func (w *cutCluster) startLoad() *load {
 	running.Go(func() {
 		for i := 0; ctx.Err() == nil; i++ {
 			topic := fmt.Sprintf("topic-%03d", i)
-			// Each broker takes it, and one that hears nobody keeps the client waiting.
+			// Any broker accepts the request, and an isolated one makes the client wait.
 			for asked, last := i, time.Now().Add(time.Minute); ; asked++ {
 				resp, err := creator.Broker(asked%len(w.Nodes)+1).Request(w.Within(), creation(topic))
 				code := protocol.ErrUnknownServerError
 				if err == nil {
 					code = codeOf(resp.(*kmsg.CreateTopicsResponse))
 				}
-				// It may find an attempt of its own.
+				// A retry may find the topic of its own first attempt.
 				if code == protocol.None || code == protocol.ErrTopicAlreadyExists {
 					break
 				}
@@ -203,15 +202,14 @@ func (w *cutCluster) startLoad() *load {
 	return l
 }
 
-// count is how many records and topics have been acknowledged.
+// count returns the numbers of acknowledged records and topics.
 func (l *load) count() (records, topics int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.records.Count(), len(l.topics)
 }
 
-// goesOn waits until records and a topic are acknowledged that were not when it
-// was called.
+// goesOn waits until more records and another topic are acknowledged.
 func (w *cutCluster) goesOn() {
 	w.T.Helper()
 	began := time.Now()

@@ -16,15 +16,15 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// No node reaches another: nothing is acknowledged any more, and no controller
-// elected. What was asked for meanwhile is done when they are together again.
+// While no node reaches another, nothing is acknowledged and no controller is elected. The pending
+// requests succeed once the network has healed.
 func TestMajorityLost(t *testing.T) {
 	w := startLoaded(t)
 	w.goesOn()
 	before := w.elections()
 	w.net.Isolate(1)
 	w.net.Cut(2, 3)
-	// What had been replicated may still be acknowledged, until the cut.
+	// Records that were replicated before the cut may still be acknowledged.
 	wait.Sleep(t.Context(), 500*time.Millisecond)
 	records, topics := w.load.count()
 	wait.Sleep(t.Context(), 2*session)
@@ -36,9 +36,9 @@ func TestMajorityLost(t *testing.T) {
 	w.whole(before, 1)
 }
 
-// The active controller, which leads a partition too, is alone. It acknowledges
-// nothing that others must have, the others go on without it, and what it took
-// in alone is gone when it is back (B068 of package regressions).
+// The active controller, which also leads a partition, is isolated. It acknowledges nothing that
+// needs other nodes, and they continue without it. When it returns, it discards what only it had
+// accepted (B068 of package regressions).
 func TestMinorityIsolated(t *testing.T) {
 	w := startLoaded(t)
 	old := w.Controller()
@@ -75,18 +75,18 @@ func TestMinorityIsolated(t *testing.T) {
 	w.whole(before, 1)
 }
 
-// The active controller hears nobody, and is heard.
+// The active controller can send, but not receive.
 func TestDeafController(t *testing.T) {
 	oneWay(t, func(net *harness.Network, controller, other int32) { net.Drop(other, controller) })
 }
 
-// The active controller is heard by nobody, and hears.
+// The active controller can receive, but not send.
 func TestMuteController(t *testing.T) {
 	oneWay(t, func(net *harness.Network, controller, other int32) { net.Drop(controller, other) })
 }
 
-// oneWay has the active controller and each other node talk in one direction only:
-// another is elected, once.
+// oneWay cuts one direction between the active controller and each other node. Exactly one election
+// must follow.
 func oneWay(t *testing.T, drop func(net *harness.Network, controller, other int32)) {
 	t.Helper()
 	w := startLoaded(t)
@@ -101,8 +101,8 @@ func oneWay(t *testing.T, drop func(net *harness.Network, controller, other int3
 	w.whole(before, 1)
 }
 
-// One link is cut, that of the active controller and another node, which a third
-// still reaches: the node is missing, the controller stays.
+// The link between the active controller and one node is cut. That node leaves the ISRs, and the
+// controller stays active.
 func TestLinkOfController(t *testing.T) {
 	w := startLoaded(t)
 	controller := w.Controller()
@@ -115,8 +115,8 @@ func TestLinkOfController(t *testing.T) {
 	w.whole(before, 0)
 }
 
-// One link is cut between two nodes that both reach the controller: whoever
-// follows over it leaves the in-sync sets.
+// The link between two nodes that both reach the controller is cut. The replicas that fetch over it
+// leave the ISRs.
 func TestLinkOfFollowers(t *testing.T) {
 	w := startLoaded(t)
 	controller := w.Controller()
@@ -130,8 +130,8 @@ func TestLinkOfFollowers(t *testing.T) {
 	w.whole(before, 0)
 }
 
-// A broker's heartbeats do not reach the active controller, and all else does:
-// the broker is fenced and leads nothing, until they do.
+// Only a broker's heartbeats to the active controller are lost. The broker is fenced and leads
+// nothing until they arrive again.
 func TestHeartbeatsLost(t *testing.T) {
 	w := startLoaded(t)
 	controller := w.Controller()
@@ -146,9 +146,8 @@ func TestHeartbeatsLost(t *testing.T) {
 	w.whole(before, 0)
 }
 
-// The active controller stands still, another is elected; what was sent to the
-// old one meanwhile it finds when it goes on, and may not act upon (B060 of package
-// faults).
+// The active controller is paused, and another is elected. When the old one resumes, it must not
+// act on the requests that have queued up (B060 of package regressions).
 func TestControllerStopped(t *testing.T) {
 	w := startLoaded(t)
 	old := w.Controller()
@@ -157,7 +156,7 @@ func TestControllerStopped(t *testing.T) {
 	before := w.elections()
 	w.Node(old).Signal(syscall.SIGSTOP)
 	alone := w.only(old, kgo.RequiredAcks(kgo.AllISRAcks()))
-	// The kernel takes the requests in.
+	// The kernel accepts the requests.
 	created := make(chan protocol.Error, 1)
 	go func() {
 		code := protocol.ErrUnknownServerError
@@ -171,14 +170,14 @@ func TestControllerStopped(t *testing.T) {
 	w.Node(old).Signal(syscall.SIGCONT)
 	w.AwaitISR("t", 1, 2, 3)
 	if code := <-created; code == protocol.None {
-		w.load.topics = append(w.load.topics, "late") // the new one created it, and so it must be there
+		w.load.topics = append(w.load.topics, "late") // the new controller has created it, so it must exist
 	}
 	w.load.topics = append(w.load.topics, "t")
 	w.whole(before, 1)
 }
 
-// A firewall refuses what comes to the active controller's port. Nobody may take
-// the controller for dead, to whom it still talks itself.
+// A firewall rejects connections to the active controller's port. A node that still hears from the
+// controller must not consider it dead.
 func TestControllerPortRejected(t *testing.T) {
 	w := startLoaded(t)
 	controller := w.Controller()
@@ -191,8 +190,8 @@ func TestControllerPortRejected(t *testing.T) {
 	w.whole(before, 0)
 }
 
-// A firewall refuses all that comes to the active controller's host: it looks
-// dead and is not. One election follows, and not a series of them.
+// A firewall rejects all traffic to the active controller's host, so that it looks dead. Exactly
+// one election must follow.
 func TestControllerHostRejected(t *testing.T) {
 	w := startLoaded(t)
 	controller := w.Controller()
@@ -204,7 +203,7 @@ func TestControllerHostRejected(t *testing.T) {
 	w.whole(before, 1)
 }
 
-// All nodes die in one moment, under load.
+// All nodes are killed at once, under load.
 func TestAllKilledAtOnce(t *testing.T) {
 	w := startLoaded(t)
 	before := w.elections()

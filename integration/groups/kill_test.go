@@ -17,8 +17,7 @@ import (
 	"github.com/klamm/klamm/integration/internal/clustertest"
 )
 
-// followers are members of a group that read a topic and commit what they have
-// read, and what they know of it together.
+// followers are the members of a group that read a topic and commit, and their combined progress.
 type followers struct {
 	t     *testing.T
 	topic string
@@ -82,9 +81,8 @@ func (f *followers) waitFor(n int) {
 	})
 }
 
-// Three members share a topic, one of them comes later and one leaves; the node
-// is killed in between. Every record comes, and none that was committed before
-// the kill comes again.
+// Three members share a topic. One joins late and one leaves, and the node is killed in between.
+// Every record arrives, and none that was committed before the kill is delivered again.
 func TestGroupOfThreeOutlivesAKill(t *testing.T) {
 	t.Parallel()
 	for name, balancer := range map[string]kgo.GroupBalancer{"range": kgo.RangeBalancer(), "cooperative": kgo.CooperativeStickyBalancer()} {

@@ -9,22 +9,22 @@ import (
 	"testing"
 )
 
-// Cluster is nodes that are one cluster; node i has the id i+1.
+// Cluster is the nodes of one cluster. Node i has the ID i+1.
 type Cluster struct {
-	// Nodes are the brokers, which are controllers too unless there are some apart.
+	// Nodes are the brokers. They are also the controllers, unless the cluster has dedicated ones.
 	Nodes []*Node
-	// Controllers are those without a broker; controller i has the id i+101.
+	// Controllers are the dedicated controllers. Controller i has the ID i+101.
 	Controllers []*Node
 }
 
-// StartCluster formats directories, with the given lines of server.properties
-// too, and starts a node on each. The processes end with the test.
+// StartCluster formats and starts count combined nodes. The settings are additional lines of
+// server.properties. The processes end with the test.
 func StartCluster(t *testing.T, count int, settings ...string) *Cluster {
 	t.Helper()
 	return ConfiguredCluster(t, "", count, settings...).start()
 }
 
-// ConfiguredCluster is StartCluster of nodes whose directories are not formatted yet.
+// ConfiguredCluster is like StartCluster, but neither formats nor starts the nodes.
 func ConfiguredCluster(t *testing.T, kind Kind, count int, settings ...string) *Cluster {
 	t.Helper()
 	if p := productionFor(t, settings, kind); p != nil {
@@ -45,7 +45,7 @@ func ConfiguredCluster(t *testing.T, kind Kind, count int, settings ...string) *
 	return c
 }
 
-// StartSplit is StartCluster with the roles apart, each node of its kind.
+// StartSplit is like StartCluster, with dedicated controllers and brokers of the given kinds.
 func StartSplit(t *testing.T, controllers, brokers []Kind, settings ...string) *Cluster {
 	t.Helper()
 	return splitCluster(t, productionFor(t, settings, slices.Concat(controllers, brokers)...), controllers, brokers, settings).start()
@@ -90,8 +90,8 @@ func splitCluster(t *testing.T, p *production, controllers, brokers []Kind, sett
 	return c
 }
 
-// StartLed is StartCluster where node 1 alone is a controller, which the others
-// may be killed beside.
+// StartLed is like StartCluster, but only node 1 is a controller, so a test may kill all the
+// others.
 func StartLed(t *testing.T, count int, settings ...string) *Cluster {
 	t.Helper()
 	if productionFor(t, settings) != nil {
@@ -126,10 +126,10 @@ func (c *Cluster) Restart() {
 	}
 }
 
-// All are all nodes.
+// All returns the dedicated controllers and then the brokers.
 func (c *Cluster) All() []*Node { return slices.Concat(c.Controllers, c.Nodes) }
 
-// Bootstrap is the addresses of all brokers.
+// Bootstrap returns the addresses of all brokers.
 func (c *Cluster) Bootstrap() []string {
 	var addrs []string
 	for _, n := range c.Nodes {
@@ -138,7 +138,7 @@ func (c *Cluster) Bootstrap() []string {
 	return addrs
 }
 
-// Node is the node with an id.
+// Node returns the node with an ID.
 func (c *Cluster) Node(id int32) *Node {
 	if id > 100 {
 		return c.Controllers[id-101]
@@ -146,7 +146,7 @@ func (c *Cluster) Node(id int32) *Node {
 	return c.Nodes[id-1]
 }
 
-// Others are the ids of the brokers but one.
+// Others returns the IDs of all brokers except one.
 func (c *Cluster) Others(id int32) (ids []int32) {
 	for i := range c.Nodes {
 		if other := int32(i + 1); other != id {

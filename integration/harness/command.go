@@ -13,7 +13,7 @@ import (
 	"github.com/klamm/klamm/integration/internal/check"
 )
 
-// Run runs a command of klamm's and gives what it prints; ok tells how it ended.
+// Run runs a klamm command. It returns the command's output, and whether it succeeded.
 func Run(t *testing.T, args ...string) (stdout, stderr string, ok bool) {
 	t.Helper()
 	var out, errOut bytes.Buffer
@@ -23,7 +23,7 @@ func Run(t *testing.T, args ...string) (stdout, stderr string, ok bool) {
 	return out.String(), errOut.String(), err == nil
 }
 
-// MustRun is Run of what does not fail.
+// MustRun runs a klamm command that must succeed, and returns its standard output.
 func MustRun(t *testing.T, args ...string) string {
 	t.Helper()
 	out, errOut, ok := Run(t, args...)
@@ -33,7 +33,7 @@ func MustRun(t *testing.T, args ...string) string {
 	return out
 }
 
-// Config is the node's server.properties.
+// Config returns the path of the node's server.properties.
 func (n *Node) Config() string { return filepath.Join(n.dir, "server.properties") }
 
 // Configure replaces lines of a stopped node's server.properties, by their keys.

@@ -13,8 +13,8 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// StartDynamic is StartSplit with a dynamic quorum: the first controllers, voters of
-// them, are formatted with one another, the others with nobody, and wait to be added.
+// StartDynamic is like StartSplit, with a dynamic quorum. The first controllers are the initial
+// voters. The waiting ones are formatted without voters, and a test may add them.
 func StartDynamic(t *testing.T, voters, waiting, brokers int, settings ...string) *Cluster {
 	t.Helper()
 	NotInProduction(t, "dynamic quorum on the loopback interface")
@@ -51,8 +51,8 @@ func StartDynamic(t *testing.T, voters, waiting, brokers int, settings ...string
 // added to the quorum.
 func (n *Node) WipeDynamic() { n.wipe("--no-initial-controllers") }
 
-// WipeAlike replaces a stopped controller's disk by an empty one that is formatted by
-// the very command of the first.
+// WipeAlike replaces a stopped controller's disk by an empty one, formatted with the original
+// options.
 func (n *Node) WipeAlike() { n.wipe(n.options...) }
 
 func (n *Node) wipe(options ...string) {
@@ -64,7 +64,7 @@ func (n *Node) wipe(options ...string) {
 	MustRun(n.t, slices.Concat([]string{"storage", "format", "-t", cluster, "-c", n.Config()}, options, n.profileOptions())...)
 }
 
-// Meta is a value of the meta.properties of a node's directory.
+// Meta returns a value from the node's meta.properties.
 func (n *Node) Meta(key string) string {
 	n.t.Helper()
 	text, err := os.ReadFile(filepath.Join(n.Data(), "meta.properties"))
@@ -80,8 +80,8 @@ func (n *Node) Meta(key string) string {
 	return ""
 }
 
-// Foreign is a controller of another cluster, which has been formatted with voters
-// that know it by its address.
+// Foreign launches a controller of another cluster. The function voters returns its initial voters,
+// given its address.
 func Foreign(t *testing.T, cluster string, id int, voters func(address string) string) *Node {
 	t.Helper()
 	n := &Node{t: t, dir: t.TempDir(), Controller: "localhost:" + FreePort(t)}
@@ -91,7 +91,7 @@ func Foreign(t *testing.T, cluster string, id int, voters func(address string) s
 	return n
 }
 
-// Move has a stopped controller listen on another port.
+// Move configures a stopped controller to listen on another port.
 func (n *Node) Move() {
 	n.t.Helper()
 	n.Controller = "localhost:" + FreePort(n.t)

@@ -17,20 +17,19 @@ import (
 	"github.com/klamm/klamm/integration/internal/checkout"
 )
 
-// Language is one that clients are written in, and how what their scripts import
-// is installed.
+// Language is a language of client scripts, and the way to install their libraries.
 type Language struct {
-	dir     string   // of integration/clients/testdata
-	pins    []string // the files of it that say what to install
+	dir     string   // in integration/clients/testdata
+	pins    []string // the files in dir that pin what to install
 	install func(t *testing.T, from, to string)
-	// interpreter gives a program, and variables of its environment, that find
-	// what was installed at a directory.
+	// interpreter returns the program, and the environment variables with which it finds the
+	// installed libraries.
 	interpreter func(t *testing.T, at string) (program string, env []string)
 
 	mu sync.Mutex
 }
 
-// Python has confluent-kafka, and so librdkafka, and aiokafka.
+// Python has confluent-kafka, which includes librdkafka, and aiokafka.
 var Python = &Language{
 	dir:  "python",
 	pins: []string{"requirements.txt"},
@@ -78,10 +77,9 @@ func command(t *testing.T, cmd *exec.Cmd, hint string) {
 	}
 }
 
-// Ready installs what the language's scripts import, once for each content of
-// the files that pin it, and says where those files are and which words run a
-// script: variables of the environment, and the program. Tests of other processes
-// may do the same at once.
+// Ready installs the language's libraries, once for each content of the files that pin them. It
+// returns the directory of those files, and the words that run a script: environment variables and
+// the interpreter. Tests in other processes may call it at the same time.
 func (l *Language) Ready(t *testing.T) (dir string, words []string) {
 	t.Helper()
 	l.mu.Lock()
@@ -124,7 +122,7 @@ func (l *Language) installed(t *testing.T, dir string) string {
 	} else if !errors.Is(err, os.ErrNotExist) {
 		t.Fatal(err)
 	}
-	// What a broken installation left.
+	// Remove what a failed installation has left.
 	if err := os.RemoveAll(installed); err != nil {
 		t.Fatal(err)
 	}

@@ -16,8 +16,8 @@ const WithMetrics = "klamm.metrics.listener=localhost:0"
 
 var metricsLine = regexp.MustCompile(`"listener":"([^"]+)",[^\n]*"message":"(?:serving metrics|metrics are served)"`)
 
-// Metrics are the numbers that the node serves now, by name and labels as they are
-// written; ok is false where it serves none, before its start and after its end.
+// Metrics returns the node's current metrics, keyed by name and labels as the node prints them. It
+// returns false if the node does not serve them, as before its start and after its exit.
 func (n *Node) Metrics() (series map[string]float64, ok bool) {
 	n.t.Helper()
 	served := metricsLine.FindAllStringSubmatch(n.Log(), -1)
@@ -37,7 +37,7 @@ func (n *Node) Metrics() (series map[string]float64, ok bool) {
 	defer resp.Body.Close()
 	series = make(map[string]float64)
 	for lines := bufio.NewScanner(resp.Body); lines.Scan(); {
-		at := strings.LastIndexByte(lines.Text(), ' ') // a label may hold a blank
+		at := strings.LastIndexByte(lines.Text(), ' ') // a label may contain a space
 		if at < 0 || lines.Text()[0] == '#' {
 			continue
 		}

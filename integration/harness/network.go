@@ -18,19 +18,19 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// Network is a host for each node of a cluster, a network namespace, and a bridge
-// between them. The test is on the bridge too, and reaches every host whatever
-// happens between them.
+// Network gives each node of a cluster its own host, which is a network namespace, and connects the
+// hosts with a bridge. The test is on the bridge too, and reaches every host even while they are
+// cut off from each other.
 type Network struct {
 	t      *testing.T
 	number int32           // of this network in the process
-	hosts  map[int32]*host // by the ids of the nodes
+	hosts  map[int32]*host // by node ID
 }
 
-// networks is how many there have been.
+// networks counts the networks that this process has created.
 var networks atomic.Int32
 
-// host is a namespace that a process keeps, and what its firewall lets in.
+// host is a network namespace, the process that keeps it alive, and its firewall rules.
 type host struct {
 	keeper *exec.Cmd
 	rules  []string
@@ -45,12 +45,11 @@ const (
 // insideEnv tells the test's process that it is in its own network namespace.
 const insideEnv = "KLAMM_TEST_INSIDE"
 
-// noNetwork is why there can be no Network here.
+// noNetwork is the reason why Networks are unavailable, or empty.
 var noNetwork = "the tests' process was not started by WithNetwork"
 
-// WithNetwork is what TestMain of a package with Networks runs. It begins the
-// process again in a network namespace of its own, which ends with it, and so
-// nothing can be left behind.
+// WithNetwork is the TestMain of a package that uses Networks. It executes the test binary again in
+// a new network namespace. The namespace ends with the process, so nothing is left behind.
 func WithNetwork(m *testing.M) {
 	if os.Getenv(insideEnv) != "" {
 		noNetwork = ""
@@ -75,25 +74,26 @@ func WithNetwork(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// StartHosts is StartCluster with each node on a host of its own. Where there can
-// be no network namespaces the test is skipped.
+// StartHosts is like StartCluster, with each node on its own host. It skips the test if network
+// namespaces are unavailable.
 func StartHosts(t *testing.T, count int, settings ...string) (*Cluster, *Network) {
 	t.Helper()
 	return Hosts{Brokers: count, Settings: settings}.Start(t)
 }
 
-// Hosts says which nodes are to be on hosts of their own.
+// Hosts describes a cluster whose nodes have their own hosts.
 type Hosts struct {
 	Brokers     int
-	Controllers int    // apart from the brokers, which are controllers too if there are none
-	Dynamic     bool   // the quorum is as with StartDynamic
-	Waiting     int    // controllers besides, which have no vote in it yet
-	Binary      string // of all nodes, "" is the one that the tests are about
+	Controllers int    // dedicated controllers; if 0, the brokers are combined nodes
+	Dynamic     bool   // a dynamic quorum, as with StartDynamic
+	Waiting     int    // additional controllers that are not voters yet
+	Binary      string // of all nodes; "" is the one under test
 	Production  bool   // use the production profile, whatever KLAMM_PROFILE says
 	Settings    []string
 }
 
-// Start is StartHosts of these. Node i+1 is a broker, i+101 a controller apart.
+// Start formats and starts the nodes. Broker IDs count from 1, and those of dedicated controllers
+// from 101.
 func (h Hosts) Start(t *testing.T) (*Cluster, *Network) {
 	t.Helper()
 	n := newNetwork(t)
@@ -162,7 +162,7 @@ func (h Hosts) Start(t *testing.T) (*Cluster, *Network) {
 
 func (n *Network) address(id int32) string { return fmt.Sprintf("10.73.%d.%d", n.number, id) }
 
-// device is a name of this network's own.
+// device returns a device name that is unique to this network.
 func (n *Network) device(name string) string { return fmt.Sprint(name, "-", n.number) }
 
 // add makes a host and joins it to the bridge.
@@ -181,7 +181,7 @@ func (n *Network) add(id int32) {
 	n.hosts[id] = h
 	port := n.device(fmt.Sprint("port", id))
 	n.run("ip", "link", "add", port, "type", "veth", "peer", "name", "eth0", "netns", strconv.Itoa(keeper.Process.Pid))
-	// With the namespace it goes only when the kernel gets round to it.
+	// The kernel deletes the device with its namespace, but only after a delay.
 	n.t.Cleanup(func() { n.run("ip", "link", "delete", port) })
 	n.run("ip", "link", "set", port, "master", n.device("bridge"), "up")
 	for _, args := range [][]string{
@@ -193,7 +193,7 @@ func (n *Network) add(id int32) {
 	}
 }
 
-// enter begins a command line that is run on the host.
+// enter returns the words that run a command on the host.
 func (h *host) enter() []string {
 	return []string{"nsenter", fmt.Sprintf("--net=/proc/%d/ns/net", h.keeper.Process.Pid)}
 }
@@ -205,20 +205,20 @@ func (n *Network) run(args ...string) {
 	}
 }
 
-// Drop loses every packet that one node sends another.
+// Drop drops every packet that one node sends to another.
 func (n *Network) Drop(from, to int32) {
 	n.t.Helper()
 	n.rule(to, "ip saddr "+n.address(from)+" drop")
 }
 
-// DropTo loses the packets that one node sends to a port of another; what that
-// port's connections send to the node arrives.
+// DropTo drops the packets that one node sends to a port of another. Packets in the other direction
+// arrive.
 func (n *Network) DropTo(port int, from, to int32) {
 	n.t.Helper()
 	n.rule(to, fmt.Sprintf("ip saddr %s tcp dport %d drop", n.address(from), port))
 }
 
-// Cut loses every packet between two nodes.
+// Cut drops every packet between two nodes.
 func (n *Network) Cut(a, b int32) {
 	n.t.Helper()
 	n.Drop(a, b)
@@ -235,8 +235,8 @@ func (n *Network) Isolate(id int32) {
 	}
 }
 
-// Reject answers every packet that another node sends to one with a reset, as
-// a port without a process does; port 0 is all of them.
+// Reject responds with a TCP reset to every packet that other nodes send to a node's port, as if
+// nothing listened there. Port 0 means all ports.
 func (n *Network) Reject(port int, to int32) {
 	n.t.Helper()
 	which := "meta l4proto tcp"
@@ -258,7 +258,7 @@ func (n *Network) Lose(percent int) {
 	}
 }
 
-// Heal lets everything through again.
+// Heal removes all firewall rules.
 func (n *Network) Heal() {
 	n.t.Helper()
 	for _, h := range n.hosts {
@@ -276,13 +276,13 @@ func (n *Network) rule(at int32, rule string) {
 	n.filter(h)
 }
 
-// filter has a host's firewall be what its rules say.
+// filter applies a host's firewall rules.
 func (n *Network) filter(h *host) {
 	n.t.Helper()
 	n.load(h, "inet test", "chain input {\ntype filter hook input priority 0;\n"+strings.Join(h.rules, "\n")+"\n}")
 }
 
-// load has a table of a host's be what is in it, all at once.
+// load replaces one of a host's nftables tables atomically.
 func (n *Network) load(h *host, table, chains string) {
 	n.t.Helper()
 	enter := h.enter()

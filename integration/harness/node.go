@@ -24,42 +24,42 @@ import (
 	"github.com/klamm/klamm/integration/internal/watchdog"
 )
 
-// startTimeout bounds a start; a node is up in far less than a second, Kafka's
-// in some, several of them on a busy machine in a minute.
+// startTimeout bounds a start. klamm needs far less than a second and Kafka a few, but several
+// Kafka nodes on a busy machine can need a minute.
 const startTimeout = 3 * time.Minute
 
-// stopTimeout bounds the end of a process after a signal. Brokers that lead much hand
-// it over first, which on a busy machine takes its time.
+// stopTimeout bounds the time from a signal to the exit. A broker first hands over its leaderships,
+// which is slow on a busy machine.
 const stopTimeout = 2 * time.Minute
 
-// ClusterID is what all nodes are formatted with.
+// ClusterID is the cluster ID with which all nodes are formatted.
 const ClusterID = "aGFybmVzcy1vZi1jbGllbnRz"
 
-// Node is one node, controller and broker or one of them, and the directory that
-// outlives its process. One goroutine at a time may call its methods.
+// Node is a broker, a controller or a combined node, and its directory, which outlives its
+// processes. One goroutine at a time may call its methods.
 type Node struct {
-	// Address is that of the broker's listener, Controller that of the
-	// controller's; empty where the node has no such role.
+	// Address and Controller are the addresses of the broker's and the controller's listeners. Each
+	// is empty if the node lacks that role.
 	Address, Controller string
-	// Kind is whose node it is; "" is as KLAMM_NODE says.
+	// Kind is the node's implementation. If it is empty, KLAMM_NODE decides.
 	Kind Kind
 
 	t       *testing.T
 	dir     string   // holds server.properties, data and log
-	binary  string   // klamm, "" is Binary
+	binary  string   // of klamm; "" means the one under test
 	options []string // of storage format
 	storage []string // the command line of the storage tool
-	command []string // that of the node
+	command []string // the command line of the node
 	cmd     *exec.Cmd
 	done    chan struct{} // closed when the process has ended
 	err     error         // of the process, once done
 	shared  bool          // the process outlives t
 
 	production *production // nil outside the production profile
-	bound      string      // in it, the address of the listener behind Address or Controller
+	bound      string      // in that profile, the address of the listener behind Address or Controller
 }
 
-// Kind is whose a node is.
+// Kind is the implementation that a node runs.
 type Kind string
 
 // The kinds of nodes.
@@ -70,8 +70,8 @@ const (
 	Kafka39 Kind = "kafka-3.9"
 )
 
-// Start formats a directory, with the given lines of server.properties too, and
-// starts a node on it. The process ends with the test.
+// Start formats and starts a combined node. The settings are additional lines of server.properties.
+// The process ends with the test.
 func Start(t *testing.T, settings ...string) *Node {
 	t.Helper()
 	n := New(t, settings...)
@@ -79,7 +79,7 @@ func Start(t *testing.T, settings ...string) *Node {
 	return n
 }
 
-// New is Start of a node that is not started yet.
+// New is like Start, but does not start the node.
 func New(t *testing.T, settings ...string) *Node {
 	t.Helper()
 	n := Configured(t, "", settings...)
@@ -87,7 +87,7 @@ func New(t *testing.T, settings ...string) *Node {
 	return n
 }
 
-// Configured is New of a node whose directory is not formatted yet.
+// Configured is like New, but does not format the node's directory.
 func Configured(t *testing.T, kind Kind, settings ...string) *Node {
 	t.Helper()
 	if kind == Klamm {
@@ -101,7 +101,7 @@ func Configured(t *testing.T, kind Kind, settings ...string) *Node {
 	return n
 }
 
-// single is a node that is a cluster, in a directory.
+// single configures a one-node cluster in a directory.
 func single(t *testing.T, kind Kind, dir string, settings []string) *Node {
 	t.Helper()
 	ports := freePorts(t, 2)
@@ -177,7 +177,7 @@ func (n *Node) configure(id int, settings []string) {
 	n.Become(n.Kind)
 }
 
-// Become has the next process on the directory of a stopped node be of a kind.
+// Become selects the implementation of a stopped node's next process.
 func (n *Node) Become(kind Kind) {
 	t := n.t
 	t.Helper()
@@ -199,11 +199,11 @@ func (n *Node) Become(kind Kind) {
 	}
 }
 
-// Use has the next process be of another binary of klamm.
+// Use selects the klamm binary of the node's next process.
 func (n *Node) Use(binary string) {
 	n.t.Helper()
 	if i := slices.Index(n.command, cmp.Or(n.binary, Binary(n.t))); i >= 0 {
-		n.command[i] = binary // what is before it enters the node's host
+		n.command[i] = binary // the words before it enter the node's host
 	}
 	if len(n.storage) > 0 && n.storage[0] == cmp.Or(n.binary, Binary(n.t)) {
 		n.storage[0] = binary
@@ -221,7 +221,8 @@ func (n *Node) World(opts ...kgo.Opt) *World {
 	return NewWorld(n.t, &Cluster{Nodes: []*Node{n}}, opts...)
 }
 
-// endWithTest has the process end with the test, and shows its log where that fails.
+// endWithTest kills the process when the test ends, and prints the end of its log if the test has
+// failed.
 func (n *Node) endWithTest(id int) {
 	n.t.Cleanup(func() {
 		n.Kill()
@@ -231,8 +232,7 @@ func (n *Node) endWithTest(id int) {
 	})
 }
 
-// Format formats the node's directory, with options of the command, and gives what
-// it prints.
+// Format runs storage format on the node's directory, with more options, and returns its output.
 func (n *Node) Format(options ...string) string {
 	n.t.Helper()
 	out, err := n.TryFormat(options...)
@@ -242,7 +242,7 @@ func (n *Node) Format(options ...string) string {
 	return out
 }
 
-// TryFormat is Format that may fail.
+// TryFormat is like Format, but returns a failure.
 func (n *Node) TryFormat(options ...string) (string, error) {
 	if n.isProductionBroker() {
 		n.production.formatControllers(options)
@@ -260,7 +260,7 @@ func (n *Node) profileOptions() []string {
 	return n.production.formatOptions()
 }
 
-// Binary is the klamm that the tests are about.
+// Binary returns the path of the klamm binary under test.
 func Binary(t *testing.T) string {
 	t.Helper()
 	path, err := filepath.Abs(cmp.Or(os.Getenv("KLAMM"), checkout.Path(t, "bin", "klamm")))
@@ -273,16 +273,16 @@ func Binary(t *testing.T) string {
 	return path
 }
 
-// Restart starts the process, again if there was one, and waits until its port
-// takes connections, which it does once the node serves.
+// Restart starts the node's process and waits until its port accepts connections, which means that
+// the node serves.
 func (n *Node) Restart() {
 	n.t.Helper()
 	n.Launch()
 	n.Await()
 }
 
-// Launch starts the process and waits for nothing: a node of a cluster does not
-// serve before there are others.
+// Launch starts the process without waiting, because a node of a cluster cannot serve until others
+// run.
 func (n *Node) Launch() {
 	n.t.Helper()
 	if n.isProductionBroker() {
@@ -312,7 +312,7 @@ func (n *Node) Launch() {
 	}()
 }
 
-// Await waits until the node's port takes connections.
+// Await waits until the node's port accepts connections.
 func (n *Node) Await() {
 	n.t.Helper()
 	address := cmp.Or(n.bound, n.Address, n.Controller)
@@ -330,7 +330,7 @@ func (n *Node) Await() {
 	n.t.Fatalf("%s takes no connections after %s\n%s", address, startTimeout, n.logTail())
 }
 
-// runs tells whether the node has a process that has not ended.
+// runs reports whether the node has a running process.
 func (n *Node) runs() bool {
 	select {
 	case <-n.done:
@@ -340,8 +340,8 @@ func (n *Node) runs() bool {
 	}
 }
 
-// Refuses starts the process, which must end by itself with an error, and gives
-// what it has written to its log since.
+// Refuses starts the process, which must exit with an error, and returns what that process has
+// logged.
 func (n *Node) Refuses(why string) string {
 	n.t.Helper()
 	before, err := os.ReadFile(n.logPath())
@@ -362,16 +362,16 @@ func (n *Node) Refuses(why string) string {
 	return n.Log()[len(before):]
 }
 
-// Kill is kill -9.
+// Kill ends the process with SIGKILL.
 func (n *Node) Kill() {
 	if n.cmd != nil {
 		n.End(syscall.SIGKILL)
 	}
 }
 
-// Signal sends the process a signal, SIGSTOP or SIGCONT. After SIGSTOP it waits until
-// the process stands still: where the machine is busy that takes a while, in which the
-// node would get what a test sends next.
+// Signal sends a signal, such as SIGSTOP or SIGCONT. After SIGSTOP it waits until the process has
+// stopped. On a busy machine that takes a while, during which the node could still handle the
+// test's next request.
 func (n *Node) Signal(s syscall.Signal) {
 	n.t.Helper()
 	if err := n.cmd.Process.Signal(s); err != nil {
@@ -381,7 +381,7 @@ func (n *Node) Signal(s syscall.Signal) {
 		return
 	}
 	for {
-		// WNOWAIT leaves its end to whoever waits for that.
+		// WNOWAIT leaves the exit status for cmd.Wait.
 		err := unix.Waitid(unix.P_PID, n.cmd.Process.Pid, nil, unix.WSTOPPED|unix.WEXITED|unix.WNOWAIT, nil)
 		if err == nil {
 			return
@@ -392,7 +392,7 @@ func (n *Node) Signal(s syscall.Signal) {
 	}
 }
 
-// Stop is a clean stop, which must be one.
+// Stop sends SIGTERM, and fails the test unless the node shuts down cleanly.
 func (n *Node) Stop() {
 	n.t.Helper()
 	n.End(syscall.SIGTERM)
@@ -408,7 +408,7 @@ func (n *Node) Stop() {
 // End sends a signal and waits for the end of the process.
 func (n *Node) End(s syscall.Signal) {
 	n.t.Helper()
-	_ = n.cmd.Process.Signal(s) // an error: it has ended already
+	_ = n.cmd.Process.Signal(s) // fails only if it has exited
 	select {
 	case <-n.done:
 	case <-time.After(stopTimeout):
@@ -441,7 +441,7 @@ func (n *Node) LogDirs() []string {
 	return dirs
 }
 
-// Log is what the node has written to its log.
+// Log returns what the node's processes have logged.
 func (n *Node) Log() string {
 	n.t.Helper()
 	text, err := os.ReadFile(n.logPath())

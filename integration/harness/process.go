@@ -17,7 +17,7 @@ import (
 	"github.com/klamm/klamm/integration/internal/check"
 )
 
-// Process is a client that is a program: it prints what it does, a line each.
+// Process is an external client program that prints one line for each event.
 type Process struct {
 	// In is its standard input.
 	In io.WriteCloser
@@ -30,8 +30,8 @@ type Process struct {
 	once sync.Once     // ends it
 }
 
-// StartProcess starts a program, whose lines are heard on one goroutine. It is killed
-// with the test, and what it wrote to standard error is shown where that fails.
+// StartProcess starts a program, and calls heard on one goroutine for each line of its output. The
+// program is killed when the test ends. If the test has failed, its standard error is printed.
 func StartProcess(t *testing.T, name string, words []string, heard func(line string)) *Process {
 	t.Helper()
 	log, err := os.Create(filepath.Join(t.TempDir(), "stderr"))
@@ -66,7 +66,7 @@ func StartProcess(t *testing.T, name string, words []string, heard func(line str
 	}()
 	t.Cleanup(func() {
 		p.once.Do(func() {
-			_ = cmd.Process.Kill() // an error: it has ended already
+			_ = cmd.Process.Kill() // fails only if it has exited
 			<-p.done
 		})
 		if t.Failed() {
@@ -77,14 +77,14 @@ func StartProcess(t *testing.T, name string, words []string, heard func(line str
 	return p
 }
 
-// End asks the program to end by the end of its input, and waits until it has, for so
-// long. It must end without an error.
+// End closes the program's input and waits for it to exit, which it must do without an error and
+// within patience.
 func (p *Process) End(patience time.Duration) {
 	p.t.Helper()
 	p.end(patience, func() { _ = p.In.Close() })
 }
 
-// Terminate is End by a signal, as a terminal or a service manager sends it.
+// Terminate is like End, but sends SIGTERM.
 func (p *Process) Terminate(patience time.Duration) {
 	p.t.Helper()
 	p.end(patience, func() { _ = p.cmd.Process.Signal(syscall.SIGTERM) })
@@ -102,7 +102,7 @@ func (p *Process) end(patience time.Duration, ask func()) {
 			<-p.done
 			return
 		}
-		if p.err != nil && p.cmd.ProcessState.ExitCode() != 128+int(syscall.SIGTERM) { // which is how Java ends in order
+		if p.err != nil && p.cmd.ProcessState.ExitCode() != 128+int(syscall.SIGTERM) { // Java's exit code after a clean shutdown
 			p.t.Errorf("%s ended with %v", p.name, p.err)
 		}
 	})

@@ -12,7 +12,7 @@ import (
 	"github.com/klamm/klamm/integration/internal/checkout"
 )
 
-// Need finds a program that a test can not do without.
+// Need returns the path of a program, or fails the test with a hint on how to install it.
 func Need(t *testing.T, name, install string) string {
 	t.Helper()
 	path, err := exec.LookPath(name)
@@ -22,7 +22,7 @@ func Need(t *testing.T, name, install string) string {
 	return path
 }
 
-// KafkaTools is the launcher of Apache Kafka's tools.
+// KafkaTools returns the launcher of Apache Kafka's tools.
 func KafkaTools(t *testing.T) string {
 	t.Helper()
 	if path := os.Getenv("KLAMM_KAFKA_TOOLS"); path != "" {
@@ -32,7 +32,7 @@ func KafkaTools(t *testing.T) string {
 	return checkout.Path(t, "integration", "kafkatools", "kafka")
 }
 
-// Build is a klamm of this checkout that is built with tags.
+// Build builds klamm from this checkout with build tags.
 func Build(t *testing.T, tags string) string {
 	t.Helper()
 	return BuildWith(t, "-tags="+tags)

@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// Relay is a way from one host to the brokers on others, through the test's process,
-// which is as slow as it is told. Who is found to be the sender is the test's host.
+// Relay forwards one host's connections to the brokers on other hosts through the test's process,
+// which can slow them down. The brokers see the test's address as the sender.
 type Relay struct {
 	net         *Network
 	there, back line
@@ -22,8 +22,8 @@ type Relay struct {
 	open    map[io.Closer]bool // listeners and connections; nil once it has ended
 }
 
-// Relay has the connections that a host opens to brokers on others lead through a
-// relay. Those that are open already stay as they are.
+// Relay routes the new connections from a host to the given brokers through a relay. Open
+// connections are not affected.
 func (n *Network) Relay(from int32, to ...int32) *Relay {
 	n.t.Helper()
 	r := &Relay{net: n, open: make(map[io.Closer]bool)}
@@ -43,8 +43,8 @@ func (n *Network) Relay(from int32, to ...int32) *Relay {
 	return r
 }
 
-// Slow has what is sent from now on arrive so much later, and no more than so many
-// bytes of it a second each way, of all connections together; 0 is no bound.
+// Slow delays the data that is sent from now on, and limits all connections together to a number of
+// bytes per second in each direction. 0 means no limit.
 func (r *Relay) Slow(delay time.Duration, bytes int) {
 	r.there.set(delay, bytes)
 	r.back.set(delay, bytes)
@@ -54,11 +54,11 @@ func (r *Relay) accept(listener net.Listener, address string) {
 	for {
 		near, err := listener.Accept()
 		if err != nil {
-			return // it has ended
+			return // the relay has ended
 		}
 		far, err := net.DialTimeout("tcp", address, 10*time.Second)
 		if err != nil {
-			near.Close() // as the caller would have found out
+			near.Close() // as a direct connection would have failed
 			continue
 		}
 		if !r.keep(near, far) {
@@ -69,16 +69,16 @@ func (r *Relay) accept(listener net.Listener, address string) {
 	}
 }
 
-// segment is what is sent at once.
+// segment is the largest number of bytes that is forwarded at once.
 const segment = 1448
 
-// parcel is some bytes that are under way.
+// parcel is data in transit.
 type parcel struct {
 	data    []byte
 	arrives time.Time
 }
 
-// carry brings what one end sends to the other until one of them is gone. Then both are.
+// carry copies from one connection to the other until one of them closes, and then closes both.
 func (r *Relay) carry(by *line, to, from net.Conn) {
 	way := make(chan parcel, 1024)
 	r.running.Go(func() {
@@ -90,7 +90,7 @@ func (r *Relay) carry(by *line, to, from net.Conn) {
 			}
 		}
 		from.Close()
-		for range way { // whoever reads is not to be held up
+		for range way { // so that the reader does not block
 		}
 	})
 	defer close(way)
@@ -108,7 +108,7 @@ func (r *Relay) carry(by *line, to, from net.Conn) {
 	}
 }
 
-// keep takes down what end has to close. Where that is over it is closed here.
+// keep registers closers for end. If the relay has ended, it closes them at once.
 func (r *Relay) keep(closers ...io.Closer) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -131,7 +131,7 @@ func (r *Relay) drop(conns ...net.Conn) {
 	}
 }
 
-// end ends all connections and waits for what carries them.
+// end closes all connections and waits for their goroutines.
 func (r *Relay) end() {
 	r.mu.Lock()
 	for c := range r.open {
@@ -142,12 +142,12 @@ func (r *Relay) end() {
 	r.running.Wait()
 }
 
-// line is one direction of a relay. What it is given leaves in order, at its rate.
+// line is one direction of a relay. It sends data in order, at its rate.
 type line struct {
 	mu    sync.Mutex
 	delay time.Duration
-	rate  int       // bytes a second
-	free  time.Time // when all that it was given has left
+	rate  int       // bytes per second
+	free  time.Time // when all queued data will have been sent
 }
 
 func (l *line) set(delay time.Duration, rate int) {
@@ -156,7 +156,7 @@ func (l *line) set(delay time.Duration, rate int) {
 	l.delay, l.rate = delay, rate
 }
 
-// take gives the line some bytes. It tells when they have left, and when they arrive.
+// take queues n bytes, and returns when they will have been sent and when they arrive.
 func (l *line) take(n int) (left, arrives time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

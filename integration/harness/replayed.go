@@ -15,9 +15,9 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// AwaitReplayed waits until those of the nodes that run as brokers have replayed all
-// metadata that is committed now. A change is answered once it is committed, by klamm
-// as by Kafka, and whoever asks a broker about it at once may be told what was before.
+// AwaitReplayed waits until the running brokers among the nodes have replayed all metadata that is
+// committed now. Both klamm and Kafka respond to a change once it is committed, so a broker may
+// still return the old state right after the response.
 func AwaitReplayed(t *testing.T, nodes []*Node) {
 	t.Helper()
 	brokers := slices.DeleteFunc(slices.Clone(nodes), func(n *Node) bool { return n.Address == "" || !n.runs() })
@@ -37,13 +37,13 @@ func AwaitReplayed(t *testing.T, nodes []*Node) {
 	versions.ClientSoftwareName, versions.ClientSoftwareVersion = "harness", "1"
 	for _, n := range brokers {
 		askUntil(t, n, versions, func(resp *kmsg.ApiVersionsResponse) bool {
-			// A broker gives the offset of its image for the epoch of the features.
+			// A broker reports its metadata offset as the features' epoch.
 			return resp.FinalizedFeaturesEpoch >= highWatermark-1
 		})
 	}
 }
 
-// askUntil repeats a request to one broker until its answer is the awaited one.
+// askUntil repeats a request to one broker until awaited accepts the response.
 func askUntil[R kmsg.Response](t *testing.T, n *Node, req kmsg.Request, awaited func(R) bool) {
 	t.Helper()
 	client, err := kgo.NewClient(kgo.SeedBrokers(n.Address), kgo.DisableClientMetrics())

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// MetadataRequest asks for one topic.
+// MetadataRequest returns a Metadata request for one topic.
 func MetadataRequest(topic string) *kmsg.MetadataRequest {
 	req := kmsg.NewPtrMetadataRequest()
 	t := kmsg.NewMetadataRequestTopic()
@@ -18,7 +18,7 @@ func MetadataRequest(topic string) *kmsg.MetadataRequest {
 	return req
 }
 
-// QuorumRequest asks who votes on a partition, which is the metadata's if any is.
+// QuorumRequest returns a DescribeQuorum request. Only the metadata partition has a quorum.
 func QuorumRequest(topic string, partition int32) *kmsg.DescribeQuorumRequest {
 	req := kmsg.NewPtrDescribeQuorumRequest()
 	t := kmsg.NewDescribeQuorumRequestTopic()
@@ -30,8 +30,8 @@ func QuorumRequest(topic string, partition int32) *kmsg.DescribeQuorumRequest {
 	return req
 }
 
-// Quota is what an entity ("user=ann client-id"; without "=" the default) may do:
-// "KEY=VALUE", or "KEY" to remove it.
+// Quota describes a change to the quotas of an entity such as "user=ann client-id", in which a type
+// without "=" is the default. Each op is "KEY=VALUE", or "KEY" to remove the quota.
 func Quota(entity string, ops ...string) kmsg.AlterClientQuotasRequestEntry {
 	entry := kmsg.NewAlterClientQuotasRequestEntry()
 	for _, part := range strings.Fields(entity) {
@@ -48,7 +48,7 @@ func Quota(entity string, ops ...string) kmsg.AlterClientQuotasRequestEntry {
 		if o.Key, o.Remove = key, !set; set {
 			var err error
 			if o.Value, err = strconv.ParseFloat(value, 64); err != nil {
-				panic(err) // a test is written wrongly
+				panic(err) // a mistake in the test
 			}
 		}
 		entry.Ops = append(entry.Ops, o)

@@ -11,15 +11,15 @@ import (
 	"github.com/klamm/klamm/integration/internal/watchdog"
 )
 
-// Shared is a node that the tests of a package share, those that run at once too.
-// TestMain ends it.
+// Shared is a node that the tests of a package share, including parallel ones. TestMain must end
+// it.
 type Shared struct {
 	mu   sync.Mutex
 	node *Node
 }
 
-// Node is the node, to be asked and not to be ended. The first test starts it, with
-// the given lines of server.properties.
+// Node returns the node, which the test must not stop. The first call starts it, with the given
+// lines of server.properties.
 func (s *Shared) Node(t *testing.T, settings ...string) *Node {
 	t.Helper()
 	if productionFor(t, settings) != nil {
@@ -41,13 +41,13 @@ func (s *Shared) Node(t *testing.T, settings ...string) *Node {
 	return &Node{t: t, dir: s.node.dir, Address: s.node.Address, Controller: s.node.Controller}
 }
 
-// End ends the process. Where tests have failed it leaves the log and says where.
+// End kills the process. If tests have failed, it keeps the log and prints its path.
 func (s *Shared) End(failed bool) {
 	if s.node == nil {
 		return
 	}
 	if s.node.cmd != nil {
-		_ = s.node.cmd.Process.Kill() // an error: it has ended already
+		_ = s.node.cmd.Process.Kill() // fails only if it has exited
 		<-s.node.done
 	}
 	if failed {

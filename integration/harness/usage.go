@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// Usage is what a process has used since its start, and the memory that it has.
+// Usage is a process's CPU time since its start, and its memory.
 type Usage struct {
 	CPU       time.Duration // user and system
 	RSS, Peak int64         // bytes
@@ -21,7 +21,7 @@ type Usage struct {
 // userHz is the unit of the times in /proc/PID/stat.
 const userHz = 10 * time.Millisecond
 
-// Usage is what the node's process uses.
+// Usage returns the resource usage of the node's process.
 func (n *Node) Usage() Usage {
 	n.t.Helper()
 	pid := n.cmd.Process.Pid
@@ -30,7 +30,7 @@ func (n *Node) Usage() Usage {
 		n.t.Fatal(err)
 	}
 	var u Usage
-	fields := bytes.Fields(stat[bytes.LastIndexByte(stat, ')')+1:]) // the name may hold blanks
+	fields := bytes.Fields(stat[bytes.LastIndexByte(stat, ')')+1:]) // the name may contain spaces
 	for _, i := range []int{11, 12} {
 		ticks, err := strconv.ParseInt(string(fields[i]), 10, 64)
 		if err != nil {

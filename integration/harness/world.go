@@ -29,22 +29,23 @@ type World struct {
 	Client *kgo.Client
 
 	Patience time.Duration // bounds what a test waits for
-	Pause    time.Duration // from one look to the next where it waits
+	Pause    time.Duration // between two polls
 
 	opts []kgo.Opt // of all clients
 }
 
-// NewWorld is a cluster with a client. Its options are those of all clients.
+// NewWorld returns a cluster with a client. The options apply to all of its clients.
 func NewWorld(t *testing.T, c *Cluster, opts ...kgo.Opt) *World {
 	t.Helper()
-	// By default a client takes a death during a connection's first request for missing SASL.
+	// By default, franz-go treats a connection that closes during its first request as a sign of
+	// missing SASL.
 	opts = append([]kgo.Opt{kgo.AlwaysRetryEOF()}, opts...)
 	w := &World{T: t, Cluster: c, Patience: 3 * time.Minute, Pause: 5 * time.Millisecond, opts: opts}
 	w.Client = w.NewClient()
 	return w
 }
 
-// NewClient is one more client, which ends with the test.
+// NewClient returns another client, which is closed with the test.
 func (w *World) NewClient(opts ...kgo.Opt) *kgo.Client {
 	w.T.Helper()
 	own := []kgo.Opt{kgo.SeedBrokers(w.Bootstrap()...)}
@@ -60,7 +61,7 @@ func (w *World) NewClient(opts ...kgo.Opt) *kgo.Client {
 	return client
 }
 
-// Within is a context with the patience of the test.
+// Within returns a context that expires after Patience.
 func (w *World) Within() context.Context {
 	ctx, cancel := context.WithTimeout(watchdog.Context(w.T), w.Patience)
 	w.T.Cleanup(cancel)
@@ -77,7 +78,7 @@ func Ask[R kmsg.Response](w *World, req kmsg.Request) R {
 	return resp.(R)
 }
 
-// AskAt is Ask at a broker that lives.
+// AskAt is like Ask, but sends the request to one running broker.
 func AskAt[R kmsg.Response](w *World, id int32, req kmsg.Request) R {
 	w.T.Helper()
 	resp, err := w.Client.Broker(int(id)).RetriableRequest(w.Within(), req)
@@ -87,7 +88,7 @@ func AskAt[R kmsg.Response](w *World, id int32, req kmsg.Request) R {
 	return resp.(R)
 }
 
-// Await polls until ok.
+// Await polls until ok returns true. It stops the test after Patience.
 func (w *World) Await(what string, ok func() bool) {
 	w.T.Helper()
 	if !check.Poll(w.T, w.Patience, w.Pause, ok) {
@@ -95,14 +96,14 @@ func (w *World) Await(what string, ok func() bool) {
 	}
 }
 
-// Create creates a topic of three replicas, as a client does that tries again: it
-// may find its own first attempt.
+// Create creates a topic with three replicas. The topic may exist already, because a retry can find
+// the result of its first attempt.
 func (w *World) Create(topic string, partitions int32) {
 	w.T.Helper()
 	created(w, topic, Ask[*kmsg.CreateTopicsResponse](w, creation(topic, partitions)))
 }
 
-// CreateAt is Create at a broker that lives.
+// CreateAt is like Create, but sends the request to one running broker.
 func (w *World) CreateAt(id int32, topic string, partitions int32) {
 	w.T.Helper()
 	created(w, topic, AskAt[*kmsg.CreateTopicsResponse](w, id, creation(topic, partitions)))
@@ -117,7 +118,8 @@ func creation(topic string, partitions int32) *kmsg.CreateTopicsRequest {
 	return req
 }
 
-// CreateOn creates a topic with the replicas of each partition, whose first is to lead.
+// CreateOn creates a topic with the given replicas of each partition. The first replica is the
+// preferred leader.
 func (w *World) CreateOn(topic string, assignment ...[]int32) {
 	w.T.Helper()
 	req := creation(topic, -1)
@@ -139,8 +141,8 @@ func created(w *World, topic string, resp *kmsg.CreateTopicsResponse) {
 	}
 }
 
-// Partitions is a topic as a living broker tells of it; nil where it does not
-// know it yet.
+// Partitions returns a topic's partitions from any running broker, or nil if that broker does not
+// know the topic yet.
 func (w *World) Partitions(topic string) []kmsg.MetadataResponseTopicPartition {
 	w.T.Helper()
 	return partitionsOf(Ask[*kmsg.MetadataResponse](w, MetadataRequest(topic)))
@@ -153,8 +155,8 @@ func partitionsOf(resp *kmsg.MetadataResponse) []kmsg.MetadataResponseTopicParti
 	return resp.Topics[0].Partitions
 }
 
-// AwaitISR waits until these nodes say of all partitions of a topic that they
-// are the ones in sync, and one of them leads.
+// AwaitISR waits until each of the given brokers reports that they are the ISR of every partition
+// of a topic, and that one of them leads.
 func (w *World) AwaitISR(topic string, isr ...int32) {
 	w.T.Helper()
 	isr = slices.Sorted(slices.Values(isr))
@@ -199,7 +201,7 @@ func (w *World) Produce(topic string, values ...string) {
 	}
 }
 
-// Consume reads so many records of a topic from its start.
+// Consume reads at least count records from the start of a topic, and returns their sorted values.
 func (w *World) Consume(topic string, count int) []string {
 	w.T.Helper()
 	client := w.NewClient(kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
@@ -216,7 +218,7 @@ func (w *World) Consume(topic string, count int) []string {
 	return values
 }
 
-// Ends are the ends of a topic's partitions, as consumers see them.
+// Ends returns the high watermarks of a topic's partitions.
 func (w *World) Ends(topic string) (ends []int64) {
 	w.T.Helper()
 	w.Await("the ends of "+topic, func() bool {
@@ -246,7 +248,7 @@ func (w *World) Ends(topic string) (ends []int64) {
 	return ends
 }
 
-// Count is the number of records of a topic that has lost none from its start.
+// Count returns the number of records in a topic whose partitions start at offset 0.
 func (w *World) Count(topic string) (records int64) {
 	w.T.Helper()
 	for _, end := range w.Ends(topic) {
@@ -255,7 +257,7 @@ func (w *World) Count(topic string) (records int64) {
 	return records
 }
 
-// Move begins to give a topic's partitions, from the first on, other replicas.
+// Move starts a reassignment of a topic's first len(to) partitions.
 func (w *World) Move(topic string, to ...[]int32) {
 	w.T.Helper()
 	t := kmsg.NewAlterPartitionAssignmentsRequestTopic()
@@ -294,7 +296,7 @@ func (w *World) AwaitCanStop(id int32) {
 	})
 }
 
-// Controller is the active controller.
+// Controller returns the ID of the active controller.
 func (w *World) Controller() int32 {
 	w.T.Helper()
 	req := QuorumRequest(protocol.MetadataTopic, 0)
@@ -309,9 +311,9 @@ func (w *World) Controller() int32 {
 	return leader
 }
 
-// SameMetadata waits until these nodes have what the furthest of them has, and compares
-// their metadata at that offset: their ends move on while they are read, in an idle
-// cluster too.
+// SameMetadata waits until all nodes have reached the highest metadata offset that any of them has,
+// and compares their metadata at that offset. The offset is fixed because even an idle cluster
+// appends to its log.
 func (w *World) SameMetadata(nodes ...*Node) {
 	w.T.Helper()
 	var digests map[string][]string
@@ -347,9 +349,9 @@ func (w *World) SameMetadata(nodes ...*Node) {
 	}
 }
 
-// SameLogs waits until the nodes have as much of each topic as the first: of who is in
-// sync that is said only after a while. Then it kills all of them and compares the
-// bytes of each partition's replicas.
+// SameLogs waits until every node has as many bytes of each topic as the first, because the ISR
+// changes only after a delay. It then kills all nodes and compares the bytes of each partition's
+// replicas.
 func (w *World) SameLogs(topics ...string) {
 	w.T.Helper()
 	w.Await("replicas of the same size", func() bool {
@@ -385,7 +387,7 @@ func (w *World) SameLogs(topics ...string) {
 	}
 }
 
-// Logs are the bytes of a topic's partitions on a node.
+// Logs returns the bytes of a topic's partitions on a node, by directory.
 func (w *World) Logs(node int, topic string) map[string][]byte {
 	w.T.Helper()
 	out := make(map[string][]byte)
@@ -400,7 +402,7 @@ func (w *World) Logs(node int, topic string) map[string][]byte {
 	return out
 }
 
-// logSizes are how many bytes Logs are; the files of a node that runs may go meanwhile.
+// logSizes returns the sizes of what Logs returns. A running node may delete files meanwhile.
 func (w *World) logSizes(node int, topic string) map[string]int64 {
 	w.T.Helper()
 	out := make(map[string]int64)
@@ -412,7 +414,7 @@ func (w *World) logSizes(node int, topic string) map[string]int64 {
 	return out
 }
 
-// logFiles are the files of a topic's partitions on a node, in order.
+// logFiles returns the segments of a topic's partitions on a node, in order.
 func (w *World) logFiles(node int, topic string) []string {
 	w.T.Helper()
 	files, err := filepath.Glob(filepath.Join(w.Nodes[node].Data()+"*", topic+"-*", "*.log"))
@@ -421,7 +423,7 @@ func (w *World) logFiles(node int, topic string) []string {
 	}
 	slices.Sort(files)
 	return slices.DeleteFunc(files, func(file string) bool {
-		// A kill came before it had its topic's id, or its files were not gone yet.
+		// The node was killed before the directory had its topic ID, or before it was deleted.
 		dir := filepath.Dir(file)
 		return strings.HasSuffix(dir, "-stray") || strings.HasSuffix(dir, "-delete")
 	})
@@ -433,7 +435,7 @@ func (w *World) Logged(n *Node, text string) {
 	w.Await(fmt.Sprintf("the line %q in a log", text), func() bool { return strings.Contains(n.Log(), text) })
 }
 
-// MustHave fails where a topic lacks values.
+// MustHave fails the test if a topic lacks one of the values.
 func (w *World) MustHave(topic string, values []string) {
 	w.T.Helper()
 	got := w.Consume(topic, len(values))
@@ -444,7 +446,7 @@ func (w *World) MustHave(topic string, values []string) {
 	}
 }
 
-// Leader is the leader of the first partition of a topic.
+// Leader returns the leader of a topic's first partition.
 func (w *World) Leader(topic string) int32 {
 	w.T.Helper()
 	var leader int32

@@ -19,8 +19,7 @@ import (
 	"github.com/klamm/klamm/integration/internal/rawconn"
 )
 
-// allowFiles lets this process open n files, and the test be skipped where the
-// system does not.
+// allowFiles raises this process's limit to n open files, or skips the test.
 func allowFiles(t *testing.T, n uint64) {
 	t.Helper()
 	var limit syscall.Rlimit
@@ -34,7 +33,7 @@ func allowFiles(t *testing.T, n uint64) {
 	}
 }
 
-// wantMemory checks what the node's memory has grown by.
+// wantMemory checks the growth of the node's memory.
 func wantMemory(t *testing.T, n *harness.Node, before, most int64) {
 	t.Helper()
 	after := n.Usage().RSS
@@ -50,8 +49,8 @@ func drop(conn net.Conn) {
 	_ = conn.Close()
 }
 
-// TestManyConnections: five thousand at once are all answered, cost little, and
-// hold up nobody.
+// Five thousand simultaneous connections are all served, use little memory, and delay no other
+// client.
 func TestManyConnections(t *testing.T) {
 	const conns = 5000
 	allowFiles(t, 2*conns+500)
@@ -94,7 +93,7 @@ func TestManyConnections(t *testing.T) {
 	n.Stop()
 }
 
-// TestConnectionPerRequest: so does a client that connects for each request.
+// A client that connects for each request uses little memory, and delays no other client.
 func TestConnectionPerRequest(t *testing.T) {
 	harness.Soak(t)
 	const requests = 20_000
@@ -123,8 +122,8 @@ func TestConnectionPerRequest(t *testing.T) {
 	n.Stop()
 }
 
-// TestClientsThatDoNotRead: ask for much by the thousand and read nothing, or a
-// byte now and then, or send a byte now and then. Nobody else notices.
+// Clients that request large responses and never read them, or that read or send a byte at a time,
+// do not affect other clients.
 func TestClientsThatDoNotRead(t *testing.T) {
 	allowFiles(t, 2000)
 	n := harness.Start(t)
@@ -213,7 +212,7 @@ func fetchAll(topic string, bytes uint32) []byte {
 	return binary.BigEndian.AppendUint32(body, bytes)
 }
 
-// TestLogIsNotFlooded: clients that send rubbish by the thousand fill no disk.
+// Thousands of invalid requests do not flood the log.
 func TestLogIsNotFlooded(t *testing.T) {
 	t.Parallel()
 	n := harness.Start(t)
@@ -250,8 +249,8 @@ func TestLogNamesTheClientOfAnUnsupportedVersion(t *testing.T) {
 	w.Logged(n, `CreateTopics (key 19) version 1 from client ID \"faust\"; the supported versions are 2 to 7`)
 }
 
-// TestConnectionLimits: what server.properties allows is let in, one more is not,
-// and there is room again once somebody leaves.
+// A node accepts as many connections as its limit allows, refuses the next, and accepts again once
+// one has closed.
 func TestConnectionLimits(t *testing.T) {
 	t.Parallel()
 	const most = 8
@@ -261,7 +260,7 @@ func TestConnectionLimits(t *testing.T) {
 			var conns []net.Conn
 			for deadline := time.Now().Add(time.Minute); len(conns) < most; {
 				conn := dial(t, n.Address)
-				// Those that waited for the start may not have left yet.
+				// The harness's connections from the start may still be open.
 				if _, err := rawconn.RoundTrip(conn, rawconn.APIVersions, 10*time.Second); err == nil {
 					conns = append(conns, conn)
 				} else if time.Now().After(deadline) {

@@ -27,8 +27,8 @@ func request(key, version int16, body ...byte) []byte {
 	return rawconn.Frame(append(head, body...))
 }
 
-// TestBadInput: what no client sends costs the sender its connection and
-// nobody else anything: a producer goes on beside it, memory stays bounded.
+// Invalid input closes only the sender's connection. Another producer continues, and memory stays
+// bounded.
 func TestBadInput(t *testing.T) {
 	t.Parallel()
 	n := harness.Start(t, "socket.request.max.bytes=1048576")
@@ -67,8 +67,8 @@ func TestBadInput(t *testing.T) {
 	}
 
 	t.Run("many at once", func(t *testing.T) {
-		// Frames that are announced and never come must not hold what they
-		// announce, neither of the memory nor of what others wait for.
+		// A frame that is announced and never sent must reserve neither memory nor anything that
+		// other clients wait for.
 		const conns = 300
 		for range conns {
 			conn := dial(t, n.Address)
@@ -106,8 +106,8 @@ func dial(t *testing.T, address string) net.Conn {
 	return conn
 }
 
-// wantClosed sends bytes and waits for the other side to close. What it may
-// send before that is bounded, a reset is a way of closing.
+// wantClosed sends bytes and waits for the node to close or reset the connection, after a bounded
+// amount of output.
 func wantClosed(t *testing.T, address string, bytes []byte) {
 	t.Helper()
 	conn := dial(t, address)

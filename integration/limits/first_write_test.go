@@ -15,8 +15,8 @@ import (
 	"github.com/klamm/klamm/protocol/batch"
 )
 
-// Topics of three replicas are created one after the other, and each gets a record
-// with acks=all: its followers, which wait in fetches of the others, have to come.
+// Topics with three replicas are created in turn, and each gets a record with acks=all. Its
+// followers, which are waiting in fetches for other topics, must fetch it.
 func TestFirstWrite(t *testing.T) {
 	t.Parallel()
 	const topics = 40
@@ -24,7 +24,7 @@ func TestFirstWrite(t *testing.T) {
 	w.awaitAll(0, 1, 2, 3)
 	w.created(harness.AskAt[*kmsg.CreateTopicsResponse](w.World, 1, creation(3, 0, *partitions)))
 	w.awaitAll(*partitions, 1, 2, 3)
-	time.Sleep(time.Second) // the fetches of those are parked
+	time.Sleep(time.Second) // until the followers' fetches are parked
 	record := requests.Batch(batch.Options{}, batch.Record{Value: []byte("v")})
 	var times []time.Duration
 	for i := range topics {

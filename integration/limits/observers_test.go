@@ -73,8 +73,8 @@ func observe(addr string, id int32, stop <-chan struct{}, fetches, bytes *atomic
 	return nil
 }
 
-// One controller and 1, 10 and 50 observers of its log, idle and while topics are
-// created: what it spends on each fetch must not grow with their number.
+// With 1, 10 and 50 observers of its log, both idle and while topics are created, a controller's
+// cost for each fetch must not grow.
 func TestObservers(t *testing.T) {
 	harness.Soak(t)
 	q := startQuorum(t, 1)

@@ -26,15 +26,15 @@ const (
 	perRequest = 1000
 )
 
-// measured is a cluster and what it used.
+// measured is a cluster and its resource usage.
 type measured struct {
 	*harness.World
 	used  time.Duration // CPU of all nodes at the last step
 	began time.Time
 }
 
-// newMeasured is a world without a client, as there may be no brokers. It looks seldom:
-// looks take CPU too, which is measured.
+// newMeasured returns a cluster without a client, because it may have no brokers. It polls rarely,
+// because polling adds to the measured CPU time.
 func newMeasured(t *testing.T, c *harness.Cluster) *measured {
 	return &measured{World: &harness.World{T: t, Cluster: c, Patience: 5 * time.Minute, Pause: 20 * time.Millisecond}}
 }
@@ -55,7 +55,7 @@ func (w *measured) step() {
 	}
 }
 
-// report logs what the step took. living are its nodes.
+// report logs the time and the resources that the step has used on the running nodes.
 func (w *measured) report(what string, living ...*harness.Node) {
 	w.T.Helper()
 	took := time.Since(w.began)
@@ -94,15 +94,14 @@ func (w *measured) created(resp *kmsg.CreateTopicsResponse) {
 	}
 }
 
-// count returns how many partitions a broker knows of, and how many of them are as
-// they should be.
+// count returns how many partitions a broker knows, and how many of them satisfy good.
 func (w *measured) count(at int32, good func(p *kmsg.MetadataResponseTopicPartition) bool) (all, right int) {
 	w.T.Helper()
 	req := kmsg.NewPtrMetadataRequest()
 	req.Topics = nil
 	resp, err := w.Client.Broker(int(at)).Request(w.Within(), req)
 	if err != nil {
-		return 0, 0 // it is on its way
+		return 0, 0 // the broker is still starting
 	}
 	for _, topic := range resp.(*kmsg.MetadataResponse).Topics {
 		for i := range topic.Partitions {
@@ -115,8 +114,8 @@ func (w *measured) count(at int32, good func(p *kmsg.MetadataResponseTopicPartit
 	return all, right
 }
 
-// awaitAll waits until brokers say of all partitions that they are led and in sync
-// on all living.
+// awaitAll waits until the running brokers report a leader and an ISR of all of them for every
+// partition.
 func (w *measured) awaitAll(want int, living ...int32) {
 	w.T.Helper()
 	last := ""
@@ -136,7 +135,7 @@ func (w *measured) awaitAll(want int, living ...int32) {
 	}
 }
 
-// awaitLed waits until a broker says of all partitions that one of the living leads.
+// awaitLed waits until a broker reports a running leader for every partition.
 func (w *measured) awaitLed(want int, at int32, living ...int32) {
 	w.T.Helper()
 	w.Await("all partitions led", func() bool {
@@ -145,7 +144,7 @@ func (w *measured) awaitLed(want int, at int32, living ...int32) {
 	})
 }
 
-// giveBack has the preferred replicas of all partitions lead.
+// giveBack elects the preferred leaders of all partitions.
 func (w *measured) giveBack(at int32) {
 	w.T.Helper()
 	req := kmsg.NewPtrElectLeadersRequest()
@@ -160,8 +159,8 @@ func (w *measured) giveBack(at int32) {
 	})
 }
 
-// writes produces so many records to the partitions of one topic among the many, each
-// acknowledged by all in sync before the next, and returns how long they took, sorted.
+// writes produces n records to one topic with acks=all, one at a time, and returns their sorted
+// latencies.
 func (w *measured) writes(n int) []time.Duration {
 	w.T.Helper()
 	client := w.NewClient(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0))
@@ -228,7 +227,7 @@ func TestManyPartitions(t *testing.T) {
 		killed := time.Now()
 		w.began = killed
 		done := make(chan time.Duration, 1)
-		go func() { // it may meet the death of a controller
+		go func() { // it may be interrupted by a controller's failure
 			defer close(done)
 			resp, err := w.Client.Broker(int(rest[0])).RetriableRequest(w.Within(), oneTopic(fmt.Sprintf("without-%d", round), 3))
 			if err != nil {

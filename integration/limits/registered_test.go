@@ -23,7 +23,7 @@ import (
 	"github.com/klamm/klamm/protocol/client"
 )
 
-// quorum is controllers, asked as brokers ask them.
+// quorum is a set of controllers, with connections like those of brokers.
 type quorum struct {
 	*measured
 	mu     sync.Mutex
@@ -31,8 +31,8 @@ type quorum struct {
 	active string // address of the active controller, as far as is known
 }
 
-// line is a connection of one of those who ask: a request waits for those before it
-// on its connection.
+// line identifies one client's connection. Each client has its own, because a request waits for
+// those before it.
 type line struct {
 	who  int32
 	addr string
@@ -65,13 +65,13 @@ func (q *quorum) conn(who int32, addr string) (*client.Conn, error) {
 	return c, err
 }
 
-// admin is who is no broker.
+// admin is the ID of the client that is not a broker.
 const admin = -1
 
 var errNotActive = errors.New("not the active controller")
 
-// do sends a request to the active controller, and looks for it until code says
-// that the answer is one.
+// do sends a request to the active controller. It tries the controllers until one does not respond
+// with NOT_CONTROLLER.
 func do[R kmsg.Response](q *quorum, who int32, req kmsg.Request, code func(R) int16) (R, error) {
 	var none R
 	err := errNotActive
@@ -206,7 +206,7 @@ func (q *quorum) size(n *harness.Node) (log, checkpoint int64) {
 	for _, file := range files {
 		info, err := os.Stat(file)
 		if err != nil {
-			continue // it goes
+			continue // it has been deleted
 		}
 		switch filepath.Ext(file) {
 		case ".log":
@@ -218,8 +218,8 @@ func (q *quorum) size(n *harness.Node) (log, checkpoint int64) {
 	return log, checkpoint
 }
 
-// Three controllers with more partitions than this machine has room for: their
-// brokers only register.
+// Three controllers manage more partitions than this machine could host, because their brokers only
+// register.
 func TestManyRegistered(t *testing.T) {
 	t.Parallel()
 	q := startQuorum(t, 3, "auto.leader.rebalance.enable=false")
@@ -271,7 +271,7 @@ func TestManyRegistered(t *testing.T) {
 	victim.Restart()
 	q.report("it started again, listener open", q.Controllers...)
 
-	// A broker goes for good: its partitions are moved in one request.
+	// A broker is unregistered, which moves its partitions in one request.
 	fakes[2].end()
 	unregister := kmsg.NewPtrUnregisterBrokerRequest()
 	unregister.BrokerID = 3
@@ -282,7 +282,7 @@ func TestManyRegistered(t *testing.T) {
 	}
 	q.report("a broker of all partitions unregistered", q.Controllers...)
 
-	// Another is silent: a few partitions at a time are taken from it.
+	// Another broker goes silent, and loses its partitions a few at a time.
 	fakes[1].end()
 	fenced := func(more bool) func() bool {
 		line := fmt.Sprintf(`"more":%t`, more)
@@ -295,7 +295,7 @@ func TestManyRegistered(t *testing.T) {
 	}
 	q.step()
 	q.Await("a fence", fenced(false))
-	q.create(oneTopic("behind", 1)) // it is answered behind the fence
+	q.create(oneTopic("behind", 1)) // the response follows the fencing
 	q.report("a silent broker fenced, from the first of it on", q.Controllers...)
 
 	for i, n := range q.Controllers {

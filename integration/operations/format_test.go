@@ -34,9 +34,8 @@ func finalized(n *harness.Node) map[string]int16 {
 	return levels
 }
 
-// TestFormatReleaseVersions: what a cluster of an old release holds is what its
-// readers know. A record of a version that the level does not have, or a record
-// that it does not have, would stop them.
+// A cluster at an old release writes only the record types and versions of that release, because
+// others would stop its readers.
 func TestFormatReleaseVersions(t *testing.T) {
 	t.Parallel()
 	for release, c := range map[string]struct {
@@ -81,8 +80,8 @@ func TestFormatReleaseVersions(t *testing.T) {
 	}
 }
 
-// TestUpgradeRelease: a cluster of the oldest release becomes one of the newest
-// while it runs, and knows then what it could not say before.
+// A running cluster is upgraded from the oldest release to the newest, and then writes the newer
+// records.
 func TestUpgradeRelease(t *testing.T) {
 	t.Parallel()
 	n := formatted(t, "--release-version", "3.3-IV3")
@@ -102,7 +101,7 @@ func TestUpgradeRelease(t *testing.T) {
 	check.Contains(t, after, "REGISTER_CONTROLLER_RECORD", `"type":"PARTITION_RECORD","version":2`, `"type":"REGISTER_BROKER_RECORD","version":4`, "logDirs", "cordonedLogDirs")
 }
 
-// B188: a credential that the format was given is there after the first start.
+// B188: a credential that is added by the format exists after the first start.
 func TestFormatScram(t *testing.T) {
 	t.Parallel()
 	n := formatted(t, "--add-scram", "SCRAM-SHA-256=[name=admin,password=secret]", "-S", "SCRAM-SHA-512=[name=bob,iterations=8192,password=pencil]")
@@ -121,7 +120,7 @@ func TestFormatScram(t *testing.T) {
 	}
 }
 
-// B189: what the format printed is the mode that the node starts in.
+// B189: the node starts in the mode that the format has printed.
 func TestStandalone(t *testing.T) {
 	t.Parallel()
 	n := harness.New(t)

@@ -35,7 +35,7 @@ func refuses(t *testing.T, code int, args []string, texts ...string) {
 	check.Contains(t, string(out), texts...)
 }
 
-// TestRefusals: what a node does not start on, and what it says.
+// A node refuses to start on a wrong directory or configuration, and says why.
 func TestRefusals(t *testing.T) {
 	t.Parallel()
 	n := harness.New(t)
@@ -62,8 +62,8 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
-// TestRefusedDirectories: several directories that do not belong together, or that
-// the cluster is too old for.
+// A node refuses directories that do not belong together, and several directories at a metadata
+// version without JBOD.
 func TestRefusedDirectories(t *testing.T) {
 	t.Parallel()
 	n := harness.New(t)
@@ -85,7 +85,7 @@ func TestRefusedDirectories(t *testing.T) {
 		"multiple log directories (aka JBOD) are not supported in the current MetadataVersion 3.6-IV2; need 3.7-IV2 or higher")
 }
 
-// TestSecondStart: a directory has one process at a time, and a port too.
+// Only one process at a time can use a directory or a port.
 func TestSecondStart(t *testing.T) {
 	t.Parallel()
 	n := harness.Start(t)
@@ -99,8 +99,8 @@ func TestSecondStart(t *testing.T) {
 	}
 }
 
-// TestCleanStop: SIGTERM leaves the mark that spares the next start its
-// recovery, and no lock; what was written is there.
+// SIGTERM leaves the marker that lets the next start skip recovery, removes the lock, and keeps all
+// records.
 func TestCleanStop(t *testing.T) {
 	t.Parallel()
 	n := harness.Start(t)
@@ -162,8 +162,8 @@ func TestMetadataDump(t *testing.T) {
 	refuses(t, 1, []string{"metadata", "dump", n.Config()}, n.Config())
 }
 
-// TestStates: a start and a stop go through Kafka's states, in the log and as a
-// metric; while the metric says 3 the client port accepts, before it does not.
+// A start and a stop pass through Kafka's broker states, in the log and in the metric. The client
+// port accepts connections only once the metric is 3.
 func TestStates(t *testing.T) {
 	t.Parallel()
 	metrics := "localhost:" + harness.FreePort(t)
@@ -199,7 +199,7 @@ func TestStates(t *testing.T) {
 	refuses(t, 2, []string{"server", n.Config(), "--override", "klamm.metrics.listener=nowhere"}, "klamm.metrics.listener", "HOST:PORT")
 }
 
-// brokerState is the metric, −1 where nobody answers.
+// brokerState returns the metric, or -1 if it is not served.
 func brokerState(address string) float64 {
 	_, body := clustertest.Get("http://" + address + "/metrics")
 	_, after, ok := strings.Cut(body, "\nkafka_server_kafkaserver_brokerstate ")

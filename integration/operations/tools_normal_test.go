@@ -11,7 +11,7 @@ import (
 	"strings"
 )
 
-// The ports stand in tables, so their names are as wide as they are.
+// Ports appear in tables, so their placeholders have the same width.
 const brokerPort, controllerPort = "BPORT", "CPORT"
 
 // variable is what differs from run to run, and what it is replaced by. The
@@ -34,16 +34,16 @@ var variable = []struct {
 	{regexp.MustCompile(`\bcorrelation id \d+`), "correlation id N"},
 	{regexp.MustCompile(`\b(adminclient|producer|consumer)-\d+`), "$1-N"},
 	{regexp.MustCompile(`\b(tries=|after )\d+( attempt)?`), "${1}N$2"},
-	// A call out of time: the admin client says so in one of two ways, as its
-	// last retry was under way or still to be sent.
+	// The admin client reports a timeout in one of two ways, depending on whether its last retry
+	// was in flight.
 	{regexp.MustCompile(`Call\(callName=(\w+(?:\(api=\w+\))?),.* timed out at TIMESTAMP after N attempt\(s\)`), "$1 timed out"},
 	{regexp.MustCompile(`Timed out waiting for a node assignment\. Call: (\w+(?:\(api=\w+\))?)`), "$1 timed out"},
 	{regexp.MustCompile(`\bEpoch: \d+`), "Epoch: N"},
 	{regexp.MustCompile(`\bcrc: \d+`), "crc: CRC"},
 }
 
-// normal is a result as it stands in a test file, with the lines of each
-// stream in order if the tool does not give them one.
+// normal formats a result as in a test file. It sorts each stream's lines if the tool's order is
+// arbitrary.
 func (s *session) normal(res toolResult, sorted bool) string {
 	out, errOut := s.replace(res.out), s.replace(res.errOut)
 	if sorted {
@@ -94,11 +94,11 @@ func (s *session) replace(text string) string {
 		slices.Sort(keys) // Kafka's order is that of a hash table
 		return "set of voters [" + strings.Join(keys, ", ") + "]"
 	})
-	// Blanks at ends of lines would be lost on their way through editors.
+	// Editors would strip trailing spaces.
 	return trailing.ReplaceAllString(text, "·\n")
 }
 
-// sortIDs puts those in order who came back into a set as it happened.
+// sortIDs sorts an ISR, whose order depends on timing.
 func sortIDs(list string) string {
 	name, ids, _ := strings.Cut(list, ": ")
 	all := strings.Split(ids, ",")
@@ -123,7 +123,7 @@ func sortLines(text string) string {
 	return strings.Join(lines, "")
 }
 
-// shape is what is left of a text without its numbers and widths.
+// shape removes the numbers and column widths from a text.
 func shape(text string) string {
 	return blanks.ReplaceAllString(number.ReplaceAllString(text, "#"), " ")
 }

@@ -142,7 +142,7 @@ type session struct {
 	background map[string]call
 	kinds      []harness.Kind // of a cluster's nodes
 	members    []*grouptest.Member
-	// differences are told at the end of a file: a failure would end it.
+	// differences are reported at the end of a file, because a failure would stop it.
 	differences []string
 }
 
@@ -269,10 +269,10 @@ func (s *session) addresses(of func(*harness.Node) string) []string {
 func broker(n *harness.Node) string     { return n.Address }
 func controller(n *harness.Node) string { return n.Controller }
 
-// expand fills in what is of this run.
+// expand replaces the variables in a command.
 func (s *session) expand(text string) string { return s.expandFor(text, s.node.Address) }
 
-// expandFor fills it in for a node that is asked.
+// expandFor is like expand, for a request to a given node.
 func (s *session) expandFor(text, address string) string {
 	at := s.addresses(controller)[0]
 	if slices.Contains(s.addresses(controller), address) {
@@ -285,8 +285,8 @@ func (s *session) expandFor(text, address string) string {
 // call starts the tool of one command line.
 func (s *session) call(text string) (call, error) { return s.callAt(text, s.node.Address) }
 
-// callAt starts it for a node that is asked. A tool goes on to any broker that this one
-// names, so all of them have to know what the commands before have done.
+// callAt starts the tool against one node. The tool may go on to any broker, so all of them must
+// have replayed the earlier commands.
 func (s *session) callAt(text, address string) (call, error) {
 	if len(s.nodes) > 1 {
 		harness.AwaitReplayed(s.t, s.nodes)
@@ -378,8 +378,8 @@ func (s *session) run(d *datadriven.TestData) (string, error) {
 	return all.String(), nil
 }
 
-// ask runs a command line, at every node where the directive says so. What they say
-// is printed once, or for each if they differ.
+// ask runs a command line, at every node if the directive says so. It prints the output once, or
+// for each node if they differ.
 func (s *session) ask(d *datadriven.TestData, command string, until *regexp.Regexp) (string, error) {
 	addresses := []string{s.node.Address}
 	if d.HasArg("every") {
@@ -407,7 +407,7 @@ func (s *session) ask(d *datadriven.TestData, command string, until *regexp.Rege
 	return all, nil
 }
 
-// askAt runs a command line to its end, until its output is what is waited for.
+// askAt repeats a command line until its output matches.
 func (s *session) askAt(d *datadriven.TestData, command, address string, until *regexp.Regexp) (string, error) {
 	for deadline := time.Now().Add(patience); ; time.Sleep(100 * time.Millisecond) {
 		start := time.Now()

@@ -12,8 +12,8 @@ import (
 	"github.com/klamm/klamm/integration/internal/check"
 )
 
-// differences are the parts in which klamm is not as Kafka is, and why; what it
-// says and writes there is in testdata/decisions/differences.txt.
+// differences are the parts in which klamm differs from Kafka, with the reasons.
+// testdata/decisions/differences.txt has klamm's version of them.
 var differences = map[string]string{
 	"a reassignment without the replicas that an earlier one has brought": "Kafka waits for a replica to come which is to go as soon as it has; klamm lets it go at once",
 	"credentials described by a controller":                               "Kafka's controller advertises this and fails whatever is asked; klamm's does not serve it",
@@ -36,7 +36,7 @@ const (
 	onlyReplica     = "a change of min.insync.replicas has cleared the ELR of only3, and Kafka leaves it offline; klamm elects its only replica"
 )
 
-// compare compares what was written down with what Kafka said, or keeps it.
+// compare compares a transcript with Kafka's, or records it.
 func compare(t *testing.T, name, got string) {
 	t.Helper()
 	path := filepath.Join("testdata", "decisions", name+".txt")
@@ -88,7 +88,7 @@ func parts(t *testing.T, path string) map[string]string {
 	return m
 }
 
-// split gives the parts of a text, each behind "== ".
+// split returns the parts of a text, each of which starts with "== ".
 func split(text string) []string {
 	var out []string
 	for _, part := range strings.Split("\n"+text, "\n== ")[1:] {

@@ -18,9 +18,9 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// TestDirectories: brokers with several log directories say which one they have
-// put a replica in. Where one of them fails, by its volume going away, its replicas
-// leave the in-sync sets, and the other goes on (B222 of package regressions).
+// Brokers with several log directories report the directory of each replica. If a directory's
+// volume disappears, its replicas leave the ISRs and the other directory keeps working (B222 of
+// package regressions).
 func TestDirectories(t *testing.T) {
 	t.Parallel()
 	c := harness.StartLed(t, 3, append([]string{
@@ -66,7 +66,7 @@ func TestDirectories(t *testing.T) {
 	})
 	w.part("it is put back, and the broker started again", func() {
 		w.Node(2).Stop()
-		if err := os.RemoveAll(dir); err != nil { // where the stop wrote to it
+		if err := os.RemoveAll(dir); err != nil { // in case the shutdown has written to it
 			t.Fatal(err)
 		}
 		check.NoError(t, os.Rename(dir+".away", dir))
@@ -79,7 +79,7 @@ func TestDirectories(t *testing.T) {
 	compare(t, "directories", w.out.String())
 }
 
-// assigned waits until the log says where each replica of a topic is.
+// assigned waits until the log has a directory for each replica of a topic.
 func (w *recorder) assigned(topic string) {
 	w.t.Helper()
 	w.until("directories of "+topic, func(img *metadata.Image) bool {
@@ -88,7 +88,7 @@ func (w *recorder) assigned(topic string) {
 	})
 }
 
-// state writes down what the log says of partition 0 of topics.
+// state adds the state of each topic's partition 0 to the transcript.
 func (w *recorder) state(topics ...string) {
 	w.t.Helper()
 	for _, name := range topics {
@@ -101,7 +101,7 @@ func (w *recorder) state(topics ...string) {
 	}
 }
 
-// logDirs writes down a broker's directories: which can be used, and what is in them.
+// logDirs adds a broker's directories, their errors and their topics to the transcript.
 func (w *recorder) logDirs(id int32) {
 	w.t.Helper()
 	resp, err := w.send(w.broker(id), newest, kmsg.NewPtrDescribeLogDirsRequest())

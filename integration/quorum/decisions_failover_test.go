@@ -12,9 +12,8 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// TestB089PlacementAfterFailover: after a change of the controller fenced brokers,
-// known from the log alone, got no replicas. The new controller places and refuses
-// as the old one did.
+// Elsewhere, after a controller failover, fenced brokers that were known only from the log got no
+// replicas. The new controller must place and refuse replicas as the old one did.
 func TestB089PlacementAfterFailover(t *testing.T) {
 	t.Parallel()
 	kinds := make([]harness.Kind, 3)

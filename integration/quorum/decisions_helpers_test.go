@@ -29,21 +29,21 @@ import (
 // decisionPatience bounds what a test waits for.
 const decisionPatience = 30 * time.Second
 
-// recorder is a cluster, what its metadata log says, and what has been written down.
+// recorder is a cluster, the state of its metadata log, and the transcript so far.
 type recorder struct {
 	*harness.Cluster
 	t     *testing.T
 	conns map[string]*client.Conn
 
 	metadata string // the directory of the metadata log that is read
-	read     int64  // bytes of it
+	read     int64  // how many of its bytes have been read
 	image    *metadata.Image
-	fresh    []record.Entry // not yet written down
+	fresh    []record.Entry // not yet in the transcript
 	names    map[string]string
 	topic    map[protocol.UUID]string
 
-	fenced map[protocol.NodeID]bool // as written down
-	anyDir bool                     // directories are called after their brokers alone
+	fenced map[protocol.NodeID]bool // according to the transcript
+	anyDir bool                     // directories are named only after their brokers
 	silent bool                     // the records of this part come in any order
 
 	out strings.Builder
@@ -70,14 +70,14 @@ func newRecorder(t *testing.T, c *harness.Cluster) *recorder {
 
 func port(address string) string { return address[strings.LastIndexByte(address, ':')+1:] }
 
-// broker and controller are where requests go.
+// broker and controller return the addresses of a node's listeners.
 func (w *recorder) broker(id int32) string     { return w.Node(id).Address }
 func (w *recorder) controller(id int32) string { return w.Node(id).Controller }
 
-// answerWithin bounds the wait for an answer: some requests Kafka never answers.
+// answerWithin bounds the wait for a response, because Kafka never responds to some requests.
 const answerWithin = 20 * time.Second
 
-// newest asks in the newest version that both sides know.
+// newest selects the newest version that both sides support.
 const newest = -1
 
 // send sends a request in a version.
@@ -99,7 +99,7 @@ func (w *recorder) send(to string, version int16, req kmsg.Request) (kmsg.Respon
 	return conn.RequestVersion(ctx, req)
 }
 
-// ask sends a request and writes down what it asks and what is answered.
+// ask sends a request, and adds it and its response to the transcript.
 func (w *recorder) ask(to, what string, req kmsg.Request) kmsg.Response {
 	w.t.Helper()
 	return w.askIn(newest, to, what, req)
@@ -158,7 +158,7 @@ func (w *recorder) upToDate(resp kmsg.Response) bool {
 	return true
 }
 
-// part begins a part of what is written down, and ends it with its records.
+// part adds a section to the transcript, which ends with the records that do has caused.
 func (w *recorder) part(name string, do func()) {
 	w.t.Helper()
 	w.follow()
@@ -177,7 +177,7 @@ func (w *recorder) part(name string, do func()) {
 	w.fresh = nil
 }
 
-// until waits until the metadata log says that something is so.
+// until waits until the metadata satisfies a condition.
 func (w *recorder) until(what string, so func(img *metadata.Image) bool) {
 	w.t.Helper()
 	if !check.Poll(w.t, decisionPatience, 5*time.Millisecond, func() bool { w.follow(); return so(w.image) }) {
@@ -185,7 +185,7 @@ func (w *recorder) until(what string, so func(img *metadata.Image) bool) {
 	}
 }
 
-// follow reads on in node 1's metadata log.
+// follow reads the new records of node 1's metadata log.
 func (w *recorder) follow() {
 	w.t.Helper()
 	f, err := os.Open(filepath.Join(w.metadata, protocol.MetadataTopic+"-0", "00000000000000000000.log"))
@@ -220,7 +220,7 @@ func (w *recorder) follow() {
 	w.image = delta.Apply(end, epoch, at)
 }
 
-// isr tells whether these are in sync.
+// isr returns the condition that a partition has this ISR.
 func isr(topic string, partition int32, want ...protocol.NodeID) func(*metadata.Image) bool {
 	return func(img *metadata.Image) bool {
 		p, ok := img.Partition(protocol.TopicPartition{Topic: topic, Partition: partition})
@@ -228,7 +228,7 @@ func isr(topic string, partition int32, want ...protocol.NodeID) func(*metadata.
 	}
 }
 
-// append has a partition's leader append a record.
+// append appends a record at a partition's leader, with acks=1.
 func (w *recorder) append(leader int32, topic string) {
 	w.t.Helper()
 	client := clustertest.NewClient(w.t, w.broker(leader), kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite())
@@ -238,7 +238,7 @@ func (w *recorder) append(leader int32, topic string) {
 	check.NoError(w.t, client.ProduceSync(ctx, &kgo.Record{Topic: topic, Value: []byte("record")}).FirstErr())
 }
 
-// fenced tells whether a broker is registered and fenced, or not fenced.
+// fenced returns the condition that a broker is registered, and fenced or not.
 func fenced(id protocol.NodeID, want bool) func(*metadata.Image) bool {
 	return func(img *metadata.Image) bool {
 		b, ok := img.Broker(id)
@@ -252,8 +252,8 @@ func all(conditions ...func(*metadata.Image) bool) func(*metadata.Image) bool {
 	}
 }
 
-// inSync waits until every replica on a broker that is not fenced is in sync,
-// where somebody leads.
+// inSync waits until every replica on an unfenced broker is in sync, in all partitions that have a
+// leader.
 func (w *recorder) inSync() {
 	w.t.Helper()
 	w.until("all in sync", func(img *metadata.Image) bool {

@@ -17,8 +17,8 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// printed is an answer, a line for what is not a list, indented below it the
-// elements of lists. Fields that say nothing are left out, but codes.
+// printed formats a response: one line for the scalar fields, and indented lines for the elements
+// of lists. Empty fields other than error codes are omitted.
 func (w *recorder) printed(req kmsg.Request, resp kmsg.Response) string {
 	sortAnswer(req, resp)
 	var out strings.Builder
@@ -26,7 +26,7 @@ func (w *recorder) printed(req kmsg.Request, resp kmsg.Response) string {
 	return out.String()
 }
 
-// sortAnswer puts what Kafka answers in the order of a hash table into one of names.
+// sortAnswer sorts the lists that Kafka returns in the order of a hash table.
 func sortAnswer(req kmsg.Request, resp kmsg.Response) {
 	switch r := resp.(type) {
 	case *kmsg.DescribeQuorumResponse:
@@ -35,7 +35,7 @@ func sortAnswer(req kmsg.Request, resp kmsg.Response) {
 			for i := range t.Partitions {
 				p := &t.Partitions[i]
 				if p.LeaderEpoch > 0 {
-					p.LeaderEpoch = 1 // of the moment
+					p.LeaderEpoch = 1 // depends on timing
 				}
 				slices.SortFunc(p.CurrentVoters, func(a, b kmsg.DescribeQuorumResponseTopicPartitionReplicaState) int {
 					return cmp.Compare(a.ReplicaID, b.ReplicaID)
@@ -86,7 +86,8 @@ func entity(of kmsg.AlterClientQuotasResponseEntry) string {
 	return text
 }
 
-// passing are fields of answers that are of the moment; −1 says that there is none.
+// passing are the response fields that depend on timing. Only a negative value, which means none,
+// is compared.
 var passing = []string{
 	"BrokerEpoch", "HighWatermark", "LogEndOffset", "CurrentLeaderEpoch", "ControllerID", "LastFetchTimestamp", "LastCaughtUpTimestamp", "FinalizedFeaturesEpoch",
 }
@@ -122,7 +123,7 @@ func (w *recorder) printStruct(out *strings.Builder, indent, name string, v refl
 	}
 }
 
-// value is a field of an answer; "" says nothing.
+// value formats a field of a response. It returns "" for an empty one.
 func (w *recorder) value(name string, f reflect.Value) string {
 	if f.Kind() == reflect.Pointer {
 		if f.IsNil() {
@@ -206,12 +207,11 @@ func (w *recorder) recordText(entries []record.Entry) string {
 	return out.String()
 }
 
-// ordered leaves out what says nothing here: that no directory is cordoned, which a
-// broker may say in a heartbeat of its own or in that which asks to be unfenced, and
-// that a broker is fenced which is so already, as Kafka writes for each heartbeat of
-// one that goes. It puts changes of partitions in the order of the partitions, and
-// configs, quotas and features in that of their names; those of one remain in theirs. A change
-// that Kafka writes twice in a row is shown once.
+// ordered normalizes records. It drops the report that no directory is cordoned, which may come in
+// either of two heartbeats, and the fencing of a fenced broker, which Kafka writes for each
+// heartbeat during a shutdown. It sorts partition changes by partition, and configs, quotas and
+// features by name, keeping the order within each. A change that Kafka writes twice in a row is
+// shown once.
 func (w *recorder) ordered(entries []record.Entry) []record.Entry {
 	var out []record.Entry
 	for _, e := range entries {

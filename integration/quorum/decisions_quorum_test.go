@@ -18,8 +18,8 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// TestQuorum: what three voters say of themselves, the one that leads and one that
-// does not, and what they serve.
+// TestQuorum compares how the leader and a follower of three voters describe the quorum, and which
+// APIs they serve.
 func TestQuorum(t *testing.T) {
 	t.Parallel()
 	w := newRecorder(t, harness.StartCluster(t, 3, settings...))
@@ -101,7 +101,7 @@ func (w *recorder) leader() int32 {
 	return 0
 }
 
-// served writes down the APIs and features that a listener advertises.
+// served adds the APIs and features that a listener advertises to the transcript.
 func (w *recorder) served(by string) {
 	w.t.Helper()
 	req := kmsg.NewPtrApiVersionsRequest()

@@ -29,7 +29,7 @@ func validate(topics ...kmsg.CreateTopicsRequestTopic) *kmsg.CreateTopicsRequest
 	return req
 }
 
-// ids are "1,2,3"; "-" is an empty list.
+// ids parses "1,2,3". "-" is an empty list.
 func ids(text string) []int32 {
 	out := []int32{}
 	if text == "-" {
@@ -45,7 +45,7 @@ func ids(text string) []int32 {
 	return out
 }
 
-// grow is "TOPIC COUNT REPLICAS..." a topic.
+// grow takes "TOPIC COUNT REPLICAS..." for each topic.
 func grow(topics ...string) *kmsg.CreatePartitionsRequest {
 	req := kmsg.NewPtrCreatePartitionsRequest()
 	req.TimeoutMillis = timeoutMs
@@ -63,8 +63,8 @@ func grow(topics ...string) *kmsg.CreatePartitionsRequest {
 	return req
 }
 
-// move is "TOPIC PARTITION REPLICAS" a partition; without replicas its move is
-// cancelled.
+// move takes "TOPIC PARTITION REPLICAS" for each partition. Without replicas, it cancels the
+// partition's move.
 func move(partitions ...string) *kmsg.AlterPartitionAssignmentsRequest {
 	req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
 	req.TimeoutMillis = timeoutMs
@@ -86,13 +86,13 @@ func move(partitions ...string) *kmsg.AlterPartitionAssignmentsRequest {
 	return req
 }
 
-// keepSize forbids another number of replicas.
+// keepSize forbids a change of the replication factor.
 func keepSize(req *kmsg.AlterPartitionAssignmentsRequest) *kmsg.AlterPartitionAssignmentsRequest {
 	req.AllowReplicationFactorChange = false
 	return req
 }
 
-// moves lists what is under way, of "TOPIC PARTITION,..." or of all.
+// moves lists the reassignments of "TOPIC PARTITION,...", or all.
 func moves(topics ...string) *kmsg.ListPartitionReassignmentsRequest {
 	req := kmsg.NewPtrListPartitionReassignmentsRequest()
 	req.TimeoutMillis = timeoutMs
@@ -110,7 +110,7 @@ const (
 	unclean   = 1
 )
 
-// elect is "TOPIC PARTITION,..." a topic, or all partitions.
+// elect takes "TOPIC PARTITION,..." for each topic, or nothing for all partitions.
 func elect(kind int8, topics ...string) *kmsg.ElectLeadersRequest {
 	req := kmsg.NewPtrElectLeadersRequest()
 	req.TimeoutMillis, req.ElectionType = timeoutMs, kind
@@ -167,7 +167,7 @@ const (
 	unsafe = 3
 )
 
-// features is "NAME=LEVEL" by one kind of change.
+// features updates "NAME=LEVEL" with one type of upgrade.
 func features(kind int8, levels ...string) *kmsg.UpdateFeaturesRequest {
 	req := kmsg.NewPtrUpdateFeaturesRequest()
 	req.TimeoutMillis = timeoutMs
@@ -231,7 +231,7 @@ func permit(acls ...kmsg.CreateACLsRequestCreation) *kmsg.CreateACLsRequest {
 	return &kmsg.CreateACLsRequest{Creations: acls}
 }
 
-// acls are those of a principal.
+// acls describes a principal's ACLs.
 func acls(principal string) *kmsg.DescribeACLsRequest {
 	req := kmsg.NewPtrDescribeACLsRequest()
 	req.ResourceType, req.ResourcePatternType = kmsg.ACLResourceTypeAny, kmsg.ACLResourcePatternTypeAny

@@ -31,7 +31,7 @@ var settings = []string{
 	"unclean.leader.election.interval.ms=200",
 }
 
-// TestDecisions: what a controller answers and writes.
+// TestDecisions compares a controller's responses and records.
 func TestDecisions(t *testing.T) {
 	t.Parallel()
 	w := newRecorder(t, harness.StartLed(t, 3, settings...))
@@ -107,9 +107,9 @@ func (w *recorder) reassignmentsRefused() {
 	})
 }
 
-// brokerAway is what a broker's death brings, and what may be asked meanwhile: of moves
-// also what is added and what goes (B092 of package regressions), and to cancel them, once
-// and twice (B093).
+// brokerAway kills a broker and sends requests while it is down. They include listing the adding
+// and removing replicas of moves (B092 of package regressions), and cancelling a move once and
+// twice (B093).
 func (w *recorder) brokerAway() {
 	w.part("a broker is killed", func() {
 		w.Node(3).Kill()
@@ -194,14 +194,14 @@ func (w *recorder) controlledShutdown() {
 	})
 }
 
-// eligibleLeaders is about an in-sync set below min.insync.replicas (KIP-966).
+// eligibleLeaders covers an ISR below min.insync.replicas (KIP-966).
 func (w *recorder) eligibleLeaders() {
 	w.part("preferred again", func() {
 		w.ask(w.broker(2), "of all", elect(preferred))
 	})
 	w.part("a replica lags", func() {
 		w.Node(3).Signal(syscall.SIGSTOP)
-		// Kafka takes a replica for in sync that has all there is, however silent it is.
+		// Kafka keeps a replica with all records in the ISR, however long it is silent.
 		w.append(2, "e")
 		w.until("out of the in-sync set", isr("e", 0, 2))
 		w.ask(w.broker(2), "eligible", describe("e"))
@@ -257,7 +257,7 @@ func (w *recorder) eligibleLeaders() {
 	})
 }
 
-// uncleanElections begins with broker 3 away.
+// uncleanElections starts with broker 3 down.
 func (w *recorder) uncleanElections() {
 	leads := func(topic string, id protocol.NodeID) func(*metadata.Image) bool {
 		return func(img *metadata.Image) bool {

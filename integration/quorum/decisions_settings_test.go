@@ -129,8 +129,8 @@ func (w *recorder) security() {
 	})
 }
 
-// brokersWords is what brokers say to a controller: broker 1's own epochs are the
-// right ones, all else must change nothing.
+// brokersWords sends the requests that brokers send to a controller. Only broker 1's real epochs
+// are valid, and no other request may change anything.
 func (w *recorder) brokersWords() {
 	b, _ := w.image.Broker(1)
 	self, _ := w.image.Controller(1)
@@ -254,7 +254,7 @@ func (w *recorder) members(ids ...protocol.NodeID) []kmsg.AlterPartitionRequestT
 	return out
 }
 
-// registration is that of a broker like the others, with an id of its own.
+// registration returns a registration like that of the other brokers, with another ID.
 func (w *recorder) registration(id int32) *kmsg.BrokerRegistrationRequest {
 	like, _ := w.image.Broker(1)
 	req := kmsg.NewPtrBrokerRegistrationRequest()
@@ -271,8 +271,8 @@ func (w *recorder) registration(id int32) *kmsg.BrokerRegistrationRequest {
 	return req
 }
 
-// directories asks what AssignReplicasToDirs is refused for, and what it does: in
-// the name of a broker that is away, since one that is there would contradict.
+// directories covers AssignReplicasToDirs and its errors. It acts for a broker that is down,
+// because a running one would undo the assignments.
 func (w *recorder) directories() {
 	w.Node(3).Stop()
 	w.until("fenced", fenced(3, true))

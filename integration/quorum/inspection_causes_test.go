@@ -42,7 +42,7 @@ var (
 	snapshotLine = regexp.MustCompile(`"offset":(\d+),"digest":"([0-9a-f]{32})"`)
 )
 
-// digest is that of a node's directory at an offset, or at its end.
+// digest returns the metadata digest of a node's directory, at an offset or at its end.
 func digest(w *harness.World, dir string, at ...string) (offset int64, digest string) {
 	w.T.Helper()
 	args := []string{"metadata", "digest", dir}
@@ -92,13 +92,11 @@ func sameDigests(w *harness.World) {
 	}
 }
 
-// died takes both ways in which a death is found for one: evidence counts only
-// against a broker that the controller has reached before, and these may die
-// sooner.
+// died unifies the two causes of a detected failure. Fast detection applies only to a broker that
+// the controller has reached before, and a broker may be killed sooner.
 var died = strings.NewReplacer("session expired", "process gone")
 
-// TestCausesAndDigests: after deaths and elections the metadata says on every node
-// what happened and why, and says the same.
+// After kills and elections, every node has the same metadata, which says what happened and why.
 func TestCausesAndDigests(t *testing.T) {
 	t.Parallel()
 	w := harness.NewWorld(t, harness.StartCluster(t, 3,

@@ -44,7 +44,7 @@ func createTopic(w *harness.World, name string, partitions int32, replicas int16
 	})
 }
 
-// topicMetadata is what a broker's metadata says of a topic.
+// topicMetadata returns a topic from a Metadata response.
 func topicMetadata(w *harness.World, name string) kmsg.MetadataResponseTopic {
 	w.T.Helper()
 	return harness.Ask[*kmsg.MetadataResponse](w, harness.MetadataRequest(name)).Topics[0]
@@ -74,7 +74,7 @@ func killAll(nodes ...*harness.Node) {
 	}
 }
 
-// files are a directory's files and what is in them.
+// files returns the contents of a directory's files, by path.
 func files(t *testing.T, dir string) map[string]string {
 	t.Helper()
 	all := map[string]string{}

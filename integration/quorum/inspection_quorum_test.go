@@ -12,7 +12,7 @@ import (
 	"github.com/klamm/klamm/integration/internal/check"
 )
 
-// quorum is what klamm quorum status --json says.
+// quorum is the output of klamm quorum status --json.
 type quorum struct {
 	Leader, Epoch int32
 	HighWatermark int64
@@ -43,8 +43,8 @@ func nodes(replicas []replica) []int32 {
 	return ids
 }
 
-// TestQuorumStatus: every broker and every controller tells the same quorum; a voter
-// that stands still falls behind in it, and an observer too (B195 of package regressions).
+// Every broker and controller reports the same quorum. A paused voter lags in the report, and so
+// does a paused observer (B195 of package regressions).
 func TestQuorumStatus(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, harness.StartSplit(t, make([]harness.Kind, 3), make([]harness.Kind, 2), "auto.create.topics.enable=false",

@@ -35,9 +35,9 @@ func activeController(w *harness.World) *harness.Node {
 	return nil
 }
 
-// TestRecover: two of three combined nodes are lost for good. The third becomes the
-// only voter, with all that it had, what only its Raft's store held included; two
-// new disks join it, and have the same metadata (B074 of package regressions).
+// Two of three combined nodes are lost permanently. The third becomes the only voter and keeps all
+// its records, including those that only its Raft store held. Two nodes with new disks join it and
+// get the same metadata (B074 of package regressions).
 func TestRecover(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, harness.StartCluster(t, 3, "auto.create.topics.enable=false", "offsets.topic.replication.factor=3",
@@ -56,7 +56,7 @@ func TestRecover(t *testing.T) {
 	} else {
 		check.Contains(t, text, "a process holds "+survivor.Data(), "stop its node first")
 	}
-	// A topic that no majority ever had: it is in the leader's store only.
+	// This topic never reaches a majority, so only the leader's store has it.
 	for _, n := range others {
 		n.Signal(syscall.SIGSTOP)
 	}
@@ -91,16 +91,16 @@ func TestRecover(t *testing.T) {
 	}
 	createTopic(w, "new", 1, 1)
 
-	// The survivor died too, so the last in sync were on the lost disks, as far as
-	// metadata tell: what there is is taken.
+	// The survivor was killed too, so according to the metadata the last in-sync replicas were on
+	// the lost disks. An unclean election uses what is left.
 	w.Await("the survivor leads every partition", func() bool {
 		electAll(w, 1)
 		return !slices.ContainsFunc(topicMetadata(w, "orders").Partitions, func(p kmsg.MetadataResponseTopicPartition) bool { return p.Leader != nodeID(w, survivor) })
 	})
 	w.Consume("orders", 100)
 
-	// The others come back with new disks: one as a broker, and, where the quorum is
-	// made a dynamic one, one as a voter too.
+	// The others return with new disks: one as a broker, and one also as a voter once the quorum is
+	// dynamic.
 	broker, both := others[0], others[1]
 	broker.Configure("process.roles=broker", "listeners=PLAINTEXT://"+broker.Address, "controller.quorum.voters="+voters)
 	broker.Controller = ""
@@ -115,7 +115,7 @@ func TestRecover(t *testing.T) {
 	status := harness.MustRun(w.T, "quorum", "status", "--bootstrap-server", survivor.Address)
 	check.Contains(t, status, fmt.Sprintf("leader    %d ", nodeID(w, survivor)), fmt.Sprintf("voter     %d ", nodeID(w, both)), fmt.Sprintf("observer  %d ", nodeID(w, broker)))
 	awaitInSync(w, "orders", 3)
-	// They lead again what they are preferred for: the controller knows their disks.
+	// They lead their preferred partitions again, so the controller knows their new disks.
 	w.Await("every partition under its preferred leader", func() bool {
 		electAll(w, 0)
 		return !slices.ContainsFunc(topicMetadata(w, "orders").Partitions, func(p kmsg.MetadataResponseTopicPartition) bool { return p.Leader != p.Replicas[0] })
@@ -125,8 +125,8 @@ func TestRecover(t *testing.T) {
 	w.SameMetadata(w.All()...)
 }
 
-// createInVain asks a controller that has lost its followers for a topic, until it
-// has the request in its store.
+// createInVain sends CreateTopics to a controller that has lost its followers, and waits until the
+// request is in its store.
 func createInVain(w *harness.World, n *harness.Node, name string) {
 	w.T.Helper()
 	client, err := kgo.NewClient(kgo.SeedBrokers(n.Address), kgo.RequestRetries(0))
@@ -138,7 +138,7 @@ func createInVain(w *harness.World, n *harness.Node, name string) {
 	answered := make(chan struct{})
 	go func() {
 		defer close(answered)
-		_, _ = client.Broker(int(nodeID(w, n))).Request(ctx, creation(name, 1, 1)) // in vain
+		_, _ = client.Broker(int(nodeID(w, n))).Request(ctx, creation(name, 1, 1)) // cannot succeed
 	}()
 	w.Await("the request in "+store, func() bool {
 		content, err := os.ReadFile(store)
@@ -159,7 +159,7 @@ func createInVain(w *harness.World, n *harness.Node, name string) {
 
 func nodeID(w *harness.World, n *harness.Node) int32 { return int32(slices.Index(w.Nodes, n) + 1) }
 
-// electAll asks for leaders: 0 the preferred ones, 1 out of what there is.
+// electAll requests elections of all partitions: 0 is preferred, and 1 unclean.
 func electAll(w *harness.World, kind int8) {
 	w.T.Helper()
 	req := kmsg.NewPtrElectLeadersRequest()
@@ -180,7 +180,7 @@ func upgradeKRaft(w *harness.World) {
 	}
 }
 
-// quorumVoters is the setting that the command tells.
+// quorumVoters extracts the setting from the command's advice.
 func quorumVoters(t *testing.T, advice string) string {
 	t.Helper()
 	_, after, ok := strings.Cut(advice, "controller.quorum.voters=")
@@ -230,7 +230,7 @@ func TestRecoverDynamic(t *testing.T) {
 	survivor.Restart()
 	createTopic(w, "after-a-restart", 1, 1)
 
-	// A broker's directory of a dynamic quorum says nothing of its own listener.
+	// With a dynamic quorum, a broker's directory does not record its own listener.
 	killAll(w.All()...)
 	heir := w.Nodes[0]
 	if _, text, ok := harness.Run(t, "metadata", "recover", "--yes", heir.Data()); ok {
@@ -248,8 +248,8 @@ func TestRecoverDynamic(t *testing.T) {
 	check.Contains(t, harness.MustRun(w.T, "quorum", "status", "--bootstrap-controller", heir.Controller), "leader  1 ")
 }
 
-// TestRecoverUnderBrokers: of three controllers two are lost, then the last; the
-// brokers run on at first, and one of them becomes the controller at last.
+// Two of three controllers are lost, and then the last. The brokers keep running at first, and one
+// of them finally becomes the controller.
 func TestRecoverUnderBrokers(t *testing.T) {
 	t.Parallel()
 	c := harness.StartSplit(t, []harness.Kind{"", "", ""}, []harness.Kind{"", ""}, "auto.create.topics.enable=false",

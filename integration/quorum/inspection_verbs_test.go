@@ -15,9 +15,9 @@ import (
 	"github.com/klamm/klamm/integration/internal/check"
 )
 
-// TestVerbs: every command that reads metadata does on a running node's directory,
-// a stopped one's, the metadata log's own, a segment and a snapshot, also where the
-// log begins behind a snapshot, and says so.
+// Every command that reads metadata works on the directory of a running and of a stopped node, on
+// the metadata log's directory, on a segment and on a snapshot. If the log starts after a snapshot,
+// the commands say so.
 func TestVerbs(t *testing.T) {
 	t.Parallel()
 	c := harness.StartSplit(t, make([]harness.Kind, 1), make([]harness.Kind, 2), "auto.create.topics.enable=false",
@@ -44,7 +44,7 @@ func TestVerbs(t *testing.T) {
 		return one && two
 	})
 
-	// Where the log reaches back to its beginning.
+	// The log is complete.
 	for _, path := range paths(t, whole) {
 		checkVerbs(w, path)
 		if filepath.Ext(path) == ".checkpoint" {
@@ -58,14 +58,14 @@ func TestVerbs(t *testing.T) {
 		t.Errorf("before its creation there is the topic a:\n%s", then)
 	}
 
-	// Where it begins behind a snapshot.
+	// The log starts after a snapshot.
 	base := startOffset(w, short)
 	if base == 0 {
 		t.Fatal("the wiped broker has the log from its beginning")
 	}
 	for _, path := range paths(t, short) {
 		if filepath.Ext(path) == ".log" {
-			// Without the snapshot a segment says nothing of a state.
+			// Without the snapshot, a segment does not determine a state.
 			_, text, ok := harness.Run(t, "metadata", "show", path)
 			if ok {
 				t.Errorf("%s shows a state", path)
@@ -92,7 +92,7 @@ func TestVerbs(t *testing.T) {
 		check.Contains(t, text, "holds nothing that early")
 	}
 
-	// The same, stopped.
+	// The same on stopped nodes.
 	killAll(w.All()...)
 	for _, n := range []*harness.Node{whole, short} {
 		for _, path := range paths(t, n) {
@@ -143,8 +143,8 @@ func checkVerbs(w *harness.World, path string) {
 	}
 }
 
-// paths are all ways to name what a node has: its log directory, the metadata
-// log's, the first segment, the newest snapshot.
+// paths returns every way to name a node's metadata: its log directory, the metadata log's
+// directory, the first segment and the newest snapshot.
 func paths(t *testing.T, n *harness.Node) []string {
 	t.Helper()
 	log := filepath.Join(n.Data(), "__cluster_metadata-0")

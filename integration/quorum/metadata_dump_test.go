@@ -17,7 +17,7 @@ import (
 	metarecord "github.com/klamm/klamm/metadata/record"
 )
 
-// dumpLog is what Kafka's dump tool prints of files, by file.
+// dumpLog returns the output of Kafka's dump tool, by file.
 func dumpLog(t *testing.T, paths ...string) map[string]string {
 	t.Helper()
 	out := check.Output(t, "", harness.KafkaTools(t), "dump-log", "--cluster-metadata-decoder", "--files", strings.Join(paths, ","))
@@ -31,8 +31,7 @@ func dumpLog(t *testing.T, paths ...string) map[string]string {
 
 var valueSize = regexp.MustCompile(`(?m)^(\| offset: (\d+) .* valueSize: )(\d+)`)
 
-// withoutCauses takes from the sizes of records what klamm's causes add, which the
-// tool skips.
+// withoutCauses subtracts klamm's causes, which the tool skips, from the records' sizes.
 func withoutCauses(t *testing.T, path, dump string) string {
 	t.Helper()
 	causes := map[string]int{}
@@ -87,7 +86,7 @@ type dumpedBatch struct {
 	entries  []entry
 }
 
-// entry is a record: what the tool says of its sizes, and what is in it.
+// entry is a record: its offset, its sizes and its payload, as the tool prints them.
 type entry struct{ offset, frame, data string }
 
 var recordType = regexp.MustCompile(`"type":"([A-Z_]+)"`)
@@ -125,8 +124,7 @@ func parse(t *testing.T, dump string) []dumpedBatch {
 	return out
 }
 
-// namer replaces what no two nodes have in common by names, in the order of
-// appearance.
+// namer replaces values that differ between runs by names, in the order of their appearance.
 type namer struct {
 	n     *node
 	names map[string]string
@@ -156,7 +154,7 @@ var (
 	featureRange = regexp.MustCompile(`\{"name":"[a-z.]+","minSupportedVersion":\d+,"maxSupportedVersion":\d+\}`)
 )
 
-// What the tool says of every batch and record of a metadata log, in short.
+// usual shortens the fields that the tool prints for every batch and record of a metadata log.
 var usual = strings.NewReplacer(
 	"baseSequence: -1 lastSequence: -1 producerId: -1 producerEpoch: -1 isTransactional: false isControl: false "+
 		"deleteHorizonMs: OptionalLong.empty magic: 2 compresscodec: none isvalid: true", "batch",
@@ -210,9 +208,8 @@ func (z *namer) entry(e entry) string {
 	return times.ReplaceAllString(text, `"$1":<time>`)
 }
 
-// sortRuns sorts the records of a kind that follow one another where the kind is
-// one of those that Kafka writes in the order of its hash tables. Ids that have
-// no name yet say nothing.
+// sortRuns sorts consecutive records of the kinds that Kafka writes in the order of a hash table.
+// IDs without a name yet are ignored.
 func (z *namer) sortRuns(entries []entry, kinds ...string) {
 	key := func(e entry) string {
 		return uuids.ReplaceAllStringFunc(e.data, func(id string) string { return z.names["id "+id] })

@@ -19,7 +19,7 @@ import (
 	"github.com/klamm/klamm/integration/internal/requests"
 )
 
-// furnish does all operations, and fills a topic in every codec.
+// furnish runs all operations, and fills a topic in every codec.
 func furnish(n *node) {
 	n.t.Helper()
 	for _, o := range operations {
@@ -31,7 +31,7 @@ func furnish(n *node) {
 	}
 }
 
-// findings is what a client finds at a node, by question.
+// findings returns what a client can observe at a node, by subject.
 func findings(n *node) map[string]string {
 	n.t.Helper()
 	found := map[string]string{}
@@ -132,8 +132,8 @@ func moved(t *testing.T, from *node, to harness.Kind) *node {
 	return n
 }
 
-// TestKafkaDirectory: what Apache Kafka has left opens here, and our commands
-// read it; what klamm makes of it opens in Kafka again.
+// klamm and its commands read a directory that Kafka has written, and Kafka reads it again
+// afterwards.
 func TestKafkaDirectory(t *testing.T) {
 	t.Parallel()
 	peer := newNode(t, harness.Kafka, "", movedSettings...)

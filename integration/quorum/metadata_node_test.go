@@ -35,7 +35,7 @@ var nodeSettings = []string{
 	"group.initial.rebalance.delay.ms=0",
 }
 
-// node is a node and a client of its.
+// node is a node with a client.
 type node struct {
 	*harness.Node
 	t      *testing.T
@@ -96,7 +96,7 @@ func (n *node) serve(brokers int) {
 	n.client, err = kgo.NewClient(kgo.SeedBrokers(n.Address), kgo.RetryTimeout(patience))
 	check.NoError(n.t, err)
 	n.t.Cleanup(n.client.Close)
-	// Kafka's listener may be earlier than that the controller lets it lead.
+	// Kafka may open its listener before the controller has unfenced it.
 	n.until("unfenced broker", kmsg.NewPtrMetadataRequest(), func(resp kmsg.Response) bool {
 		return len(resp.(*kmsg.MetadataResponse).Brokers) >= brokers
 	})
@@ -114,14 +114,14 @@ func (n *node) stop() {
 	n.end(syscall.SIGTERM)
 }
 
-// logEnd is the offset behind the last record of the metadata log.
+// logEnd returns the metadata log's end offset.
 func (n *node) logEnd() (end int64) {
 	n.t.Helper()
 	n.eachBatch(func(b recordbatch.Batch) { end = b.NextOffset() })
 	return end
 }
 
-// logHas tells whether the metadata log has a record of a kind.
+// logHas reports whether the metadata log has a record of a type.
 func (n *node) logHas(kind metarecord.Record) (has bool) {
 	n.t.Helper()
 	n.eachBatch(func(b recordbatch.Batch) {
@@ -148,7 +148,7 @@ func (n *node) eachBatch(do func(recordbatch.Batch)) {
 	}
 }
 
-// wait waits until something is so.
+// wait waits for a condition.
 func (n *node) wait(what string, so func() bool) {
 	n.t.Helper()
 	if !check.Poll(n.t, patience, 20*time.Millisecond, so) {

@@ -18,13 +18,13 @@ import (
 	"github.com/klamm/klamm/integration/internal/requests"
 )
 
-// operation is one thing that is done to a node, and is over when it returns.
+// operation is a change to a node, which is complete when do returns.
 type operation struct {
 	name string
 	do   func(n *node)
 }
 
-// settings of every node that the operations are done to.
+// operationSettings are the settings of every node that runs the operations.
 var operationSettings = []string{
 	"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
 	"super.users=User:ANONYMOUS",
@@ -32,9 +32,8 @@ var operationSettings = []string{
 	"num.partitions=2",
 }
 
-// operations is every request that a single node turns into records. They are
-// done one after the other, each when the one before is answered. A request must
-// not be one that a client splits into some for different brokers.
+// operations has every request that a single node turns into records. They run in sequence. None
+// may be a request that the client splits among brokers.
 var operations = []operation{
 	{"create a topic", func(n *node) {
 		createTopics(n, requests.Topic("plain", 3, 1))
@@ -224,7 +223,7 @@ func alterConfigs(n *node, resources ...kmsg.IncrementalAlterConfigsRequestResou
 	ask[*kmsg.IncrementalAlterConfigsResponse](n, requests.AlterConfigs(resources...))
 }
 
-// replacement is all that a resource has from now on: KEY, VALUE, ...
+// replacement describes all configs of a resource: KEY, VALUE, ...
 func replacement(kind kmsg.ConfigResourceType, name string, settings ...string) kmsg.AlterConfigsRequestResource {
 	resource := kmsg.NewAlterConfigsRequestResource()
 	resource.ResourceType, resource.ResourceName = kind, name
@@ -339,7 +338,7 @@ func (n *node) topicID(topic string) [16]byte {
 	return ask[*kmsg.MetadataResponse](n, harness.MetadataRequest(topic)).Topics[0].TopicID
 }
 
-// until asks until the answer is the one that is waited for.
+// until repeats a request until its response satisfies a condition.
 func (n *node) until(what string, req kmsg.Request, so func(kmsg.Response) bool) {
 	n.t.Helper()
 	n.wait(what, func() bool {
@@ -351,7 +350,7 @@ func (n *node) until(what string, req kmsg.Request, so func(kmsg.Response) bool)
 	})
 }
 
-// codes are all error codes in an answer.
+// codes returns all error codes in a response.
 func codes(resp any) []int16 {
 	var found []int16
 	var walk func(v reflect.Value)

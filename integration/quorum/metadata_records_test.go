@@ -23,19 +23,18 @@ var recording = flag.Bool("record", false, "ask a Kafka node instead and write i
 
 const firstSegment = "00000000000000000000.log"
 
-// shellRelease is the newest that Kafka's metadata shell reads.
+// shellRelease is the newest release that Kafka's metadata shell reads.
 const shellRelease = "4.3-IV0"
 
-// history is what happened to a node, and what of its metadata log came of what.
+// history is the operations on a node, and the part of the metadata log that each has written.
 type history struct {
 	n     *node
 	parts []part
-	// Copies of files as they were on the way; empty where nobody asked.
+	// Copies of files from during the run, or empty.
 	checkpoint, log string
 }
 
-// part is the records that an operation brought about: those behind the end of
-// the part before.
+// part is the records of one operation, which start at the end of the previous part.
 type part struct {
 	name string
 	end  int64 // of the log, in bytes
@@ -56,10 +55,9 @@ func (l *history) restart(s syscall.Signal, settings ...string) {
 	l.n.start()
 }
 
-// newestHistory runs through all operations and the ends that a node may have, at the
-// newestHistory metadata.version.
+// newestHistory runs all operations, a clean shutdown and a kill at the newest metadata.version.
 func newestHistory(t *testing.T, k harness.Kind) *history {
-	// Without NoOps a checkpoint follows on an operation or not at all.
+	// Without NoOps, only an operation can trigger a checkpoint.
 	n := newNode(t, k, "", append(operationSettings, "metadata.max.idle.interval.ms=0")...)
 	l := &history{n: n}
 	n.start()
@@ -127,9 +125,8 @@ func copyFile(t *testing.T, from, to string) {
 	check.WriteFile(t, to, check.ReadFile(t, from))
 }
 
-// TestRecords: the same requests leave the same records in the same batches,
-// and the same checkpoints, in the words of Kafka's dump tool, and the same tree
-// in its metadata shell.
+// The same requests leave the same records, batches and checkpoints according to Kafka's dump tool,
+// and the same tree in its metadata shell.
 func TestRecords(t *testing.T) {
 	t.Parallel()
 	k := harness.Klamm
@@ -162,8 +159,8 @@ func formatted(t *testing.T, l *history, dump string) string {
 	return "== format\n" + checkpointText(t, l.n, dump) + "\n"
 }
 
-// records prints the batches of a log under the operations that they came from.
-// NoOps, which time brings about, are left out.
+// records prints a log's batches under the operations that caused them. It omits NoOps, which
+// depend on time.
 func (l *history) records(t *testing.T, dump string) string {
 	t.Helper()
 	z := newNamer(l.n)
@@ -188,10 +185,9 @@ func (l *history) records(t *testing.T, dump string) string {
 	return out.String()
 }
 
-// rejoin drops empty batches and undoes what is a matter of time, in Kafka too.
-// What a broker says of its directories and the change of state that it asks for
-// come in one heartbeat or in two: here always in one. The registrations of
-// broker and controller may share a batch: here never.
+// rejoin drops empty batches and removes differences of timing, which Kafka has too. A broker's
+// report of its directories and its change of state may come in one heartbeat or two; they are
+// joined. The registrations of broker and controller may share a batch; they are split.
 func rejoin(batches []dumpedBatch) []dumpedBatch {
 	var out []dumpedBatch
 	var cordoned []entry
@@ -228,14 +224,14 @@ func checkpointText(t *testing.T, n *node, dump string) string {
 	return out.String()
 }
 
-// recordDifferences are the parts in which klamm's records are not Kafka's, and why;
-// what they are instead is in testdata/metadata/differences.txt.
+// recordDifferences are the parts in which klamm's records differ from Kafka's, with the reasons.
+// testdata/metadata/differences.txt has klamm's version of them.
 var recordDifferences = map[string]string{
 	"kill and start": "Kafka refuses a broker until the session of its former life has ended, which writes a batch of its own; " +
 		"klamm knows that a new incarnation means the end of the old one, and that its logs are whole, so the election is not unclean",
 }
 
-// golden compares with what Kafka said, or takes it down.
+// golden compares a text with Kafka's, or records it.
 func golden(t *testing.T, name, got string) {
 	t.Helper()
 	path := filepath.Join("testdata", "metadata", name+".txt")
@@ -274,8 +270,8 @@ func golden(t *testing.T, name, got string) {
 // go: those of a deleted topic go to the next one of its name.
 const revived = `"resourceName":"configured","name":`
 
-// difference is the lines that two texts do not share, or both texts where it is
-// only their order.
+// difference returns the lines that only one of two texts has, or both texts if only the order
+// differs.
 func difference(a, b string) string {
 	title, _, _ := strings.Cut(b, "\n")
 	out := title + "\n"
@@ -296,7 +292,7 @@ func difference(a, b string) string {
 	return out
 }
 
-// sections are the parts of a file, each behind "== ".
+// sections returns the parts of a file, each of which starts with "== ".
 func sections(t *testing.T, path string) []string {
 	t.Helper()
 	text := check.ReadFile(t, path)

@@ -61,7 +61,7 @@ func furnishThree(nodes []*node) {
 	n.until("end of the move", kmsg.NewPtrListPartitionReassignmentsRequest(), func(resp kmsg.Response) bool {
 		return len(resp.(*kmsg.ListPartitionReassignmentsResponse).Topics) == 0
 	})
-	for _, other := range nodes { // all have all of it
+	for _, other := range nodes { // every node has replayed all changes
 		other.until("the moved topic", kmsg.NewPtrMetadataRequest(), func(resp kmsg.Response) bool {
 			return slices.ContainsFunc(resp.(*kmsg.MetadataResponse).Topics, func(t kmsg.MetadataResponseTopic) bool {
 				return *t.Topic == "moved" && slices.Equal(t.Partitions[0].Replicas, []int32{3, 2})
@@ -70,15 +70,14 @@ func furnishThree(nodes []*node) {
 	}
 }
 
-// threeSettings: snapshots come soon and time writes nothing.
+// threeSettings make snapshots frequent and turn off NoOps.
 var threeSettings = append([]string{"metadata.max.idle.interval.ms=0", "metadata.log.max.record.bytes.between.snapshots=4000"}, operationSettings...)
 
-// isrList is a set in the order in which its members happened to come.
+// isrList matches an ISR, whose order depends on timing.
 var isrList = regexp.MustCompile(`isr=\[[\d, ]+\]`)
 
-// TestThreeNodes: Kafka's dump tool reads logs and snapshots of every node of
-// three, and they say the same; its metadata shell prints of each the tree that it
-// prints of Kafka's.
+// Kafka's dump tool reads the same logs and snapshots on each of three nodes. Its metadata shell
+// prints the same tree for each as for Kafka.
 func TestThreeNodes(t *testing.T) {
 	t.Parallel()
 	k := harness.Klamm
@@ -91,7 +90,7 @@ func TestThreeNodes(t *testing.T) {
 	var ends []int64
 	for _, n := range nodes {
 		end := int64(0)
-		// Nothing more is written once all brokers stand still.
+		// The log stops growing once all brokers are idle.
 		n.wait("an end of the log", func() bool {
 			last := end
 			end = n.logEnd()
@@ -126,7 +125,8 @@ func TestThreeNodes(t *testing.T) {
 		if len(parse(t, dumps[path])) == 0 {
 			t.Errorf("the dump tool finds nothing in %s", path)
 		}
-		// Who has the same file has it to the byte; the 0-0 one is of the format.
+		// Files of the same name are identical on all nodes, except for the 0-0 checkpoint that the
+		// format wrote.
 		name := filepath.Base(path)
 		if strings.HasPrefix(name, "00000000000000000000-") {
 			continue
@@ -146,8 +146,8 @@ func sortedList(list string) string {
 	return list[:open] + strings.Join(ids, ", ") + list[end:]
 }
 
-// threeData is what one node of three of Kafka's has left, and threeFacts what
-// Kafka's tools printed of the cluster.
+// threeData is the directory of one of three Kafka nodes, and threeFacts is what Kafka's tools
+// printed for that cluster.
 const threeData, threeFacts = "testdata/metadata/three", "testdata/metadata/three.txt"
 
 // TestThreeNodesOfKafka: of what three nodes of Apache Kafka have left klamm shows
@@ -173,7 +173,7 @@ func TestThreeNodesOfKafka(t *testing.T) {
 		sameFacts(t, "the running node's "+n.Data(), want, shownFacts(t, n.Data()))
 	}
 	for _, n := range nodes {
-		n.end(syscall.SIGKILL) // a stop in order would change leaders
+		n.end(syscall.SIGKILL) // a clean shutdown would change leaders
 	}
 	for _, n := range nodes {
 		sameFacts(t, "the dead node's "+n.Data(), want, shownFacts(t, n.Data()))
@@ -191,8 +191,7 @@ func TestThreeNodesOfKafka(t *testing.T) {
 	}
 }
 
-// takeOver has klamm go on, as the only voter, with what a voter of three of Kafka's
-// had.
+// takeOver starts klamm as the only voter on the directory of one of three Kafka voters.
 func takeOver(t *testing.T) {
 	t.Helper()
 	n := bareNode(t, harness.Klamm, threeSettings...)
@@ -234,7 +233,7 @@ var (
 	credentialPart = regexp.MustCompile(`(SCRAM-SHA-\d+)=iterations=(\d+)`)
 )
 
-// toolFacts is what Kafka's tools print, a fact a line, in order.
+// toolFacts returns the output of Kafka's tools as sorted lines, one for each fact.
 func toolFacts(t *testing.T, n *node) string {
 	t.Helper()
 	server := []string{"--bootstrap-server", n.Address}

@@ -28,7 +28,7 @@ func portNames(nodes ...*node) []string {
 	return names
 }
 
-// tree is what Kafka's metadata shell prints of a log. Now and then it prints
+// tree returns the metadata shell's tree of a log. It retries, because the shell sometimes prints
 // before it has read anything.
 func tree(n *node, log string) string {
 	n.t.Helper()
@@ -40,9 +40,8 @@ func tree(n *node, log string) string {
 	return out
 }
 
-// treeText prints what Kafka's metadata shell prints, with names instead of what
-// no two nodes have in common, and what has no order but that of ids in that of
-// names.
+// treeText normalizes the metadata shell's tree. It replaces values that differ between runs by
+// names, and sorts by those names instead of by IDs.
 func treeText(text string, nodes ...*node) string {
 	z := newNamer(nodes[0])
 	for _, m := range treeTopic.FindAllStringSubmatch(text, -1) {

@@ -36,8 +36,7 @@ func createInSync(w *harness.World, topic string, assignment ...[]int32) {
 	awaitISR(w, topic, assignment...)
 }
 
-// awaitISR waits until every broker says of each partition that these are in
-// sync, and that the first of them leads if it is to.
+// awaitISR waits until the brokers report the given ISR for each partition, and a leader in it.
 func awaitISR(w *harness.World, topic string, isr ...[]int32) {
 	w.T.Helper()
 	w.Await(fmt.Sprintf("in-sync sets of %s to be %v", topic, isr), func() bool {
@@ -73,7 +72,7 @@ func produceToEach(w *harness.World, topic string, partitions, n int) {
 	check.NoError(w.T, w.Client.ProduceSync(w.Within(), records...).FirstErr())
 }
 
-// consumeInGroup reads n records by a group, which is new.
+// consumeInGroup reads n records in a new group.
 func consumeInGroup(w *harness.World, topic, group string, n int) {
 	w.T.Helper()
 	client := w.NewClient(kgo.ConsumeTopics(topic), kgo.ConsumerGroup(group), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
@@ -88,8 +87,7 @@ func consumeInGroup(w *harness.World, topic, group string, n int) {
 	check.NoError(w.T, client.CommitUncommittedOffsets(ctx))
 }
 
-// observerEnds are those that the active controller lists, with their log ends, and
-// the active controller.
+// observerEnds returns the active controller, and the log end offsets of its observers.
 func observerEnds(w *harness.World) (leader int32, ends map[int32]int64) {
 	w.T.Helper()
 	p := describeQuorum(w).Topics[0].Partitions[0]
@@ -100,7 +98,7 @@ func observerEnds(w *harness.World) (leader int32, ends map[int32]int64) {
 	return p.LeaderID, ends
 }
 
-// countRegistered is how many voters have said where they listen.
+// countRegistered returns the number of voters with known listeners.
 func countRegistered(w *harness.World) (n int) {
 	w.T.Helper()
 	for _, node := range describeQuorum(w).Nodes {

@@ -21,8 +21,8 @@ func metadataLog(t *testing.T, n *harness.Node) []byte {
 	return check.ReadFile(t, n.Data("__cluster_metadata-0", firstSegment))
 }
 
-// Three controllers and three brokers: the active controller dies, a broker dies,
-// and the brokers' metadata logs are the controllers'.
+// In a cluster of three controllers and three brokers, the active controller and a broker are
+// killed. The brokers' metadata logs must equal the controllers'.
 func TestSplit(t *testing.T) {
 	t.Parallel()
 	w := startSplit(t, three, three)

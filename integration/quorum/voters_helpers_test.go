@@ -31,7 +31,7 @@ func startVoters(t *testing.T, voters, waiting int, settings ...string) *harness
 
 func controllerNode(w *harness.World, id int) *harness.Node { return w.Controllers[id-101] }
 
-// voterStatus is what klamm quorum status says.
+// voterStatus is the output of klamm quorum status.
 type voterStatus struct {
 	Leader, Epoch int
 	Voters        []voterReplica
@@ -44,7 +44,7 @@ type voterReplica struct {
 	Lag         int64
 }
 
-// votersStatus asks whoever answers of these controllers.
+// votersStatus returns the status from any of the given controllers.
 func votersStatus(w *harness.World, at ...int) voterStatus {
 	w.T.Helper()
 	var q voterStatus
@@ -60,7 +60,7 @@ func controllerAddresses(w *harness.World, at []int) string {
 	return strings.Join(servers, ",")
 }
 
-// without are the ids but one.
+// without returns the IDs except one.
 func without(ids []int, id int) []int {
 	return slices.DeleteFunc(slices.Clone(ids), func(other int) bool { return other == id })
 }
@@ -139,21 +139,21 @@ func startLoad(w *harness.World) *load {
 	return l
 }
 
-// count is how many creations were acknowledged so far.
+// count returns the number of acknowledged topics.
 func (l *load) count() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.topics)
 }
 
-// goesOn waits until something more was acknowledged.
+// goesOn waits until more topics are acknowledged.
 func (l *load) goesOn() {
 	l.w.T.Helper()
 	before := l.count()
 	l.w.Await("topics to be created", func() bool { return l.count() > before+5 })
 }
 
-// end stops the load. All that was acknowledged has to be there.
+// end stops the load, and checks that all acknowledged records and topics exist.
 func (l *load) end() {
 	l.w.T.Helper()
 	l.stop()

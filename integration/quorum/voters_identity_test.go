@@ -13,8 +13,8 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// A controller of another cluster means to be a peer of ours. Both sides say so by
-// name, and go on.
+// A controller of another cluster tries to be a peer. Both sides log the mismatch of the cluster
+// IDs and keep running.
 func TestAnotherCluster(t *testing.T) {
 	t.Parallel()
 	w := startVoters(t, 1, 0)
@@ -33,8 +33,7 @@ func TestAnotherCluster(t *testing.T) {
 	startLoad(w).end()
 }
 
-// A quorum that its configuration names becomes a dynamic one while it works. Then a
-// voter's lost disk can be replaced.
+// A static quorum becomes dynamic while it runs. A voter's lost disk can then be replaced.
 func TestStaticBecomesDynamic(t *testing.T) {
 	t.Parallel()
 	c := harness.StartSplit(t, make([]harness.Kind, 3), make([]harness.Kind, 1), "offsets.topic.replication.factor=1")
@@ -60,7 +59,7 @@ func TestStaticBecomesDynamic(t *testing.T) {
 	q := awaitVoters(w, all, all...)
 	haveTheirDirectories(q.Voters)
 	l.goesOn()
-	for _, id := range all { // each starts again on what it has
+	for _, id := range all { // each restarts on its own directory
 		controllerNode(w, id).Stop()
 		controllerNode(w, id).Restart()
 		l.goesOn()
@@ -83,8 +82,8 @@ func TestStaticBecomesDynamic(t *testing.T) {
 	w.SameMetadata(w.Controllers...)
 }
 
-// With controller.quorum.auto.join.enable controllers join by themselves, also with a
-// new disk in the place of a lost one. One that listens elsewhere says so.
+// With controller.quorum.auto.join.enable, controllers join without a command, also with a new
+// disk. A controller with a new address announces it.
 func TestAutoJoin(t *testing.T) {
 	t.Parallel()
 	w := startVoters(t, 1, 2, "controller.quorum.auto.join.enable=true")
@@ -121,8 +120,8 @@ func TestAutoJoin(t *testing.T) {
 	}
 }
 
-// A disk is lost and formatted by the very command of the first, with the same
-// directory id. It is not the voter that it was: its votes and records are gone.
+// A lost disk is formatted with the original command, and so with the same directory ID. The node
+// must not act as the old voter, because its votes and records are gone.
 func TestWipedByTheSameCommand(t *testing.T) {
 	t.Parallel()
 	w := startVoters(t, 3, 0)
@@ -141,7 +140,7 @@ func TestWipedByTheSameCommand(t *testing.T) {
 	for _, at := range []*harness.Node{n, controllerNode(w, q.Leader)} {
 		w.Logged(at, "a wiped disk may not take a voter's place")
 	}
-	// Two of three are needed, and it is none of them.
+	// A majority needs two of three voters, and this node does not count.
 	other := left[0] + left[1] - q.Leader
 	controllerNode(w, other).Kill()
 	w.Await("nobody to lead", func() bool {

@@ -22,8 +22,8 @@ func glob(t *testing.T, pattern, but string) []string {
 
 const fed = "adding a voter: replicating as a non-voter until caught up"
 
-// startAdding begins to add a controller that does not go on, and returns once the leader
-// feeds it; the channel tells how the command ended.
+// startAdding starts to add a paused controller, and returns once the leader replicates to it. The
+// channel receives the command's result.
 func startAdding(w *harness.World, id int, timeout string, at ...int) <-chan string {
 	w.T.Helper()
 	w.Await("the new one to follow", func() bool { return slices.Contains(nodeIDs(votersStatus(w, at...).Observers), id) })
@@ -39,8 +39,8 @@ func startAdding(w *harness.World, id int, timeout string, at ...int) <-chan str
 	return ended
 }
 
-// The controller that adds another is killed in the middle. The next one finds a
-// member that no record names, and lets it go; added again it becomes a voter.
+// The active controller is killed while it adds a voter. Its successor finds a Raft member without
+// a record, and removes it. A second attempt succeeds.
 func TestAdderIsKilled(t *testing.T) {
 	t.Parallel()
 	w := startVoters(t, 3, 1)
@@ -59,7 +59,7 @@ func TestAdderIsKilled(t *testing.T) {
 	controllerNode(w, 104).Signal(syscall.SIGCONT)
 	t.Log("the command ended: " + <-ended)
 	controllerNode(w, leader).Restart()
-	if slices.Equal(nodeIDs(votersStatus(w, left...).Voters), all) { // the command may have made it, at the next leader
+	if slices.Equal(nodeIDs(votersStatus(w, left...).Voters), all) { // the command may have succeeded at the next leader
 		changeVoter(w, "add", 104, left...)
 	}
 	awaitVoters(w, []int{101, 102, 103, 104}, left...)
@@ -68,16 +68,16 @@ func TestAdderIsKilled(t *testing.T) {
 	w.SameMetadata(append(slices.Clone(w.Controllers), w.Nodes...)...)
 }
 
-// The controller that is being added is killed: it gets no vote, nobody waits for it,
-// and it can be added later. Killed as a voter it votes again, and may not be
-// added again (B066 of package regressions).
+// A controller is killed while it is being added. It gets no vote, blocks nothing, and can be added
+// later. If it is killed as a voter, it votes again after its restart and cannot be added twice
+// (B066 of package regressions).
 func TestJoinerIsKilled(t *testing.T) {
 	t.Parallel()
 	w := startVoters(t, 1, 1)
 	l := startLoad(w)
 	ended := startAdding(w, 102, "4s", 101)
 	controllerNode(w, 102).Kill()
-	// Which of them gives up first is up to the machine, the controller or the command.
+	// Either the controller or the command may time out first.
 	if how := <-ended; !strings.HasPrefix(how, "false") || !strings.Contains(how, "REQUEST_TIMED_OUT") && !strings.Contains(how, "no response within 4s") {
 		t.Errorf("the command ended: %s", how)
 	}
@@ -89,7 +89,7 @@ func TestJoinerIsKilled(t *testing.T) {
 	controllerNode(w, 102).Restart()
 	changeVoter(w, "add", 102, 101)
 	awaitVoters(w, []int{101, 102}, 101)
-	// Its vote is needed now; and it is killed and started again.
+	// The quorum now needs its vote. It is killed and restarted.
 	controllerNode(w, 102).Kill()
 	controllerNode(w, 102).Restart()
 	if out, errOut, ok := harness.Run(t, "quorum", "add", "102", "--bootstrap-controller", controllerAddresses(w, []int{101})); ok || !strings.Contains(errOut, "controller 102 is already a voter") {
@@ -100,7 +100,7 @@ func TestJoinerIsKilled(t *testing.T) {
 	w.SameMetadata(append(slices.Clone(w.Controllers), w.Nodes...)...)
 }
 
-// What would leave no living majority is refused at once, and changes nothing.
+// A change that would leave no running majority is refused at once.
 func TestNoMajorityIsRefused(t *testing.T) {
 	t.Parallel()
 	w := startVoters(t, 3, 0)

@@ -14,8 +14,8 @@ import (
 	"github.com/klamm/klamm/integration/internal/clustertest"
 )
 
-// One controller becomes three, five, and three again, the active one among those
-// that go, while topics are created and records written all the time.
+// The quorum grows from one voter to three and five, and shrinks to three by removing active
+// controllers, while topics are created and records written.
 func TestGrowAndShrink(t *testing.T) {
 	t.Parallel()
 	w := startVoters(t, 1, 4)
@@ -56,12 +56,12 @@ func TestGrowAndShrink(t *testing.T) {
 	if strings.Count(history, "AddRaftVoter by User:ANONYMOUS from 127.0.0.1") != 4 || strings.Count(history, "RemoveRaftVoter by User:ANONYMOUS from 127.0.0.1") != 2 {
 		t.Errorf("the history does not name who changed the voters:\n%s", history)
 	}
-	// Those that were removed go on as observers.
+	// The removed voters continue as observers.
 	w.Await("the removed to be observers", func() bool {
 		observers := nodeIDs(votersStatus(w, left...).Observers)
 		return !slices.ContainsFunc(five, func(id int) bool { return !slices.Contains(left, id) && !slices.Contains(observers, id) })
 	})
-	// Three of three vote: one may go.
+	// With three voters, one may fail.
 	controllerNode(w, q.Leader).Kill()
 	others := without(left, q.Leader)
 	w.Await("another controller", func() bool { return votersStatus(w, others...).Leader != q.Leader })
@@ -85,7 +85,7 @@ func TestRemoveTheActive(t *testing.T) {
 	observes := func() bool { return slices.Contains(nodeIDs(votersStatus(w, left...).Observers), before.Leader) }
 	w.Await("the removed to be an observer", observes)
 	w.SameMetadata(w.Controllers...)
-	// It stays one over a restart, and votes for nobody: of two voters both are needed.
+	// It is still an observer after a restart. The two remaining voters are both needed.
 	controllerNode(w, before.Leader).Stop()
 	controllerNode(w, before.Leader).Restart()
 	w.Await("the removed to be an observer again", observes)
@@ -103,9 +103,8 @@ func TestRemoveTheActive(t *testing.T) {
 	w.SameMetadata(w.Controllers...)
 }
 
-// A removed voter was away when it was removed, and while snapshots were taken: it
-// comes back as an observer, and the snapshots do not know it. That it believed to
-// vote disturbs nobody (B065 of package regressions).
+// A voter is removed while it is down, and snapshots without it are taken. It returns as an
+// observer, and its belief that it votes disturbs no other node (B065 of package regressions).
 func TestRemovedWhileAway(t *testing.T) {
 	t.Parallel()
 	w := startVoters(t, 3, 0, "metadata.log.max.record.bytes.between.snapshots=20000")
@@ -126,7 +125,7 @@ func TestRemovedWhileAway(t *testing.T) {
 			}
 		}
 	}
-	// Kafka's tool reads who votes from them.
+	// Kafka's tool reads the voters from the snapshots.
 	files := snapshotsOf(w, left[0])
 	newest := files[len(files)-1]
 	out := clustertest.Tool(w.T, "dump-log", "--cluster-metadata-decoder", "--files", newest)
@@ -152,8 +151,8 @@ func TestRemovedWhileAway(t *testing.T) {
 	w.SameMetadata(w.Controllers...)
 }
 
-// A voter loses its disk. Nobody takes the new one for it; replace puts it in its
-// place, and the cluster works all the time.
+// A voter loses its disk. The quorum does not accept the new disk as that voter until klamm quorum
+// replace has run. The cluster works throughout.
 func TestWipedVoterIsReplaced(t *testing.T) {
 	t.Parallel()
 	w := startVoters(t, 3, 0)
@@ -191,7 +190,7 @@ func TestWipedVoterIsReplaced(t *testing.T) {
 		}
 	}
 	l.goesOn()
-	// Its vote counts: with it one of the others may go.
+	// Its vote counts, so another voter may fail.
 	controllerNode(w, q.Leader).Kill()
 	l.goesOn()
 	l.end()

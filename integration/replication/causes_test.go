@@ -26,7 +26,7 @@ type event struct {
 	} `json:"changes"`
 }
 
-// partitionHistory is what the metadata of node 1 say of a partition.
+// partitionHistory returns a partition's history from node 1's metadata.
 func partitionHistory(w *harness.World, partition string) (events []event) {
 	w.T.Helper()
 	out := harness.MustRun(w.T, "metadata", "history", "--json", w.Nodes[0].Data(), "partition", partition)
@@ -40,8 +40,8 @@ func partitionHistory(w *harness.World, partition string) (events []event) {
 	return events
 }
 
-// countCauses fails where a change of a topic's partitions says no cause, and returns those
-// that are said.
+// countCauses counts the causes of the changes to a topic's partitions. It fails the test for a
+// change without one.
 func countCauses(w *harness.World, topic string) map[string]int {
 	w.T.Helper()
 	said := make(map[string]int)
@@ -56,7 +56,7 @@ func countCauses(w *harness.World, topic string) map[string]int {
 	return said
 }
 
-// awaitFenced waits until clients are not told of a broker any more.
+// awaitFenced waits until Metadata responses omit a broker.
 func awaitFenced(w *harness.World, id int32) {
 	w.T.Helper()
 	w.Await(fmt.Sprintf("broker %d to be fenced", id), func() bool {
@@ -65,7 +65,7 @@ func awaitFenced(w *harness.World, id int32) {
 	})
 }
 
-// Each way in which an in-sync set or a leader changes is in the metadata with its cause.
+// The metadata records a cause for each kind of ISR change and leader change.
 func TestCauses(t *testing.T) {
 	t.Parallel()
 	w := startWithQuickClient(t, "replica.lag.time.max.ms=1000", "broker.session.timeout.ms=600000", "auto.leader.rebalance.enable=false")
@@ -92,7 +92,7 @@ func TestCauses(t *testing.T) {
 		harness.Ask[*kmsg.ElectLeadersResponse](w, requests.ElectLeaders(requests.Preferred, "t", 0))
 		w.Await("the preferred leader", func() bool { return w.Leader("t") == preferred })
 	}
-	// This one has lived for a while, and dies again as soon as it is back.
+	// This broker has run for a while, and is killed again as soon as it is back.
 	killed := leads
 	w.Node(killed).Kill()
 	w.AwaitISR("t", w.Others(killed)...)
@@ -119,9 +119,8 @@ func TestCauses(t *testing.T) {
 	}
 }
 
-// Many partitions change at once: a broker that leads a third of them dies, and
-// comes back. Everything has a leader again, everybody is in sync again, and the in-sync
-// sets changed for the reasons that are said.
+// A broker that leads a third of many partitions is killed and restarted. Every partition gets a
+// leader and a full ISR again, and the recorded causes are the expected ones.
 func TestManyPartitions(t *testing.T) {
 	t.Parallel()
 	const partitions = 1000

@@ -22,9 +22,8 @@ func summary(times []time.Duration) string {
 	return fmt.Sprintf("median %v, max %v of %d", times[len(times)/2], times[len(times)-1], len(times))
 }
 
-// The active controller dies again and again, while topics are created one after
-// the other. With fast detection the reason of each election is evidence. The next
-// one knows what was acknowledged before (B069).
+// The active controller is killed repeatedly while topics are created. Fast failure detection must
+// trigger each election, and the next controller must have all acknowledged topics (B069).
 func TestControllersKilled(t *testing.T) {
 	t.Parallel()
 	w := start(t)
@@ -42,7 +41,7 @@ func TestControllersKilled(t *testing.T) {
 		victim := w.Controller()
 		w.Node(victim).Kill()
 		killed := time.Now()
-		// At a living broker: how the client finds one is the client's affair.
+		// The request goes to a running broker, because finding one is the client's job.
 		last, topic := topics[len(topics)-1], fmt.Sprintf("t-%02d-without", round)
 		if codes := createBoth(w, victim%3+1, last, topic); codes[last] != protocol.ErrTopicAlreadyExists {
 			t.Errorf("round %d: the creation of %s, which exists, is answered with %v", round, last, codes[last])
@@ -70,7 +69,7 @@ func TestControllersKilled(t *testing.T) {
 	}
 }
 
-// createBoth creates topics at a broker that lives, in one request, until they exist.
+// createBoth creates topics in one request to a running broker, and returns the error codes.
 func createBoth(w *harness.World, id int32, topics ...string) map[string]protocol.Error {
 	w.T.Helper()
 	req := requests.CreateTopics()
@@ -87,7 +86,7 @@ func createBoth(w *harness.World, id int32, topics ...string) map[string]protoco
 	return codes
 }
 
-// A broker dies that is not the active controller: it is fenced at once.
+// A killed broker that is not the active controller is fenced at once.
 func TestBrokersKilled(t *testing.T) {
 	t.Parallel()
 	w := start(t)
@@ -106,7 +105,7 @@ func TestBrokersKilled(t *testing.T) {
 	}
 }
 
-// The same node is both.
+// The killed node is both the active controller and a broker.
 func TestControllerAndBrokerKilled(t *testing.T) {
 	t.Parallel()
 	w := start(t)
@@ -123,7 +122,7 @@ func TestControllerAndBrokerKilled(t *testing.T) {
 	}
 }
 
-// With the detection off, the timeouts do it.
+// Without fast failure detection, the timeouts replace the controller.
 func TestControllerKilledWithoutDetection(t *testing.T) {
 	t.Parallel()
 	w := start(t, "klamm.fast.failure.detection=false", "broker.session.timeout.ms=3000")
@@ -149,8 +148,8 @@ func TestControllerKilledWithoutDetection(t *testing.T) {
 	}
 }
 
-// A controller that stands still is replaced after a timeout, once: its port does
-// not refuse. When it goes on it follows.
+// A paused controller's port still accepts connections, so it is replaced only after a timeout, in
+// one election. It follows when it resumes.
 func TestControllerStopped(t *testing.T) {
 	t.Parallel()
 	w := start(t)

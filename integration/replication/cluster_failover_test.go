@@ -25,7 +25,7 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// A leader dies, and comes back.
+// A leader is killed and restarted.
 func TestLeaderKilled(t *testing.T) {
 	t.Parallel()
 	w := start(t)
@@ -47,10 +47,9 @@ func TestLeaderKilled(t *testing.T) {
 	w.SameLogs("t")
 }
 
-// A follower stands still for longer than replica.lag.time.max.ms, and goes on.
-// Meanwhile a topic is created in less time than its replicas take (B105), and the
-// leader's largest record becomes larger than max.message.bytes, which followers do
-// not ask for (B045).
+// A follower is paused for longer than replica.lag.time.max.ms. Meanwhile a topic is created with a
+// timeout too short for its replicas (B105), and max.message.bytes drops below the size of a record
+// that the follower must still copy (B045).
 func TestFollowerStopped(t *testing.T) {
 	t.Parallel()
 	w := start(t, "replica.lag.time.max.ms=2000", "broker.session.timeout.ms=60000")
@@ -63,7 +62,7 @@ func TestFollowerStopped(t *testing.T) {
 	w.Node(follower).Signal(syscall.SIGSTOP)
 	during := clustertest.Numbered("during", 10)
 	large := make([]byte, 600_000)
-	_, _ = rand.Read(large) // compressed it would not be large
+	_, _ = rand.Read(large) // random, so that it stays large when compressed
 	during = append(during, string(large))
 	w.Produce("t", during...)
 	if code := setConfig(w, w.Client.Broker(int(leader)), kmsg.ConfigResourceTypeTopic, "t", "max.message.bytes", "100000"); code != protocol.None {
@@ -86,7 +85,7 @@ func TestFollowerStopped(t *testing.T) {
 	w.SameLogs("t")
 }
 
-// createWithin creates a topic of three replicas at a broker, in so much time.
+// createWithin creates a topic with three replicas at a broker, with a timeout.
 func createWithin(w *harness.World, id int32, topic string, limit time.Duration) protocol.Error {
 	w.T.Helper()
 	req := requests.CreateTopics(requests.Topic(topic, 1, 3))
@@ -105,9 +104,9 @@ func setConfig(w *harness.World, at *kgo.Broker, kind kmsg.ConfigResourceType, r
 	return protocol.Error(resp.(*kmsg.IncrementalAlterConfigsResponse).Resources[0].ErrorCode)
 }
 
-// A leader is stopped in order, under load: nothing is taken once another leads, no
-// record is lost or there twice (B204). After its return all brokers name the same
-// leaders and epochs (B207).
+// A leader shuts down cleanly under load. It accepts nothing once another broker leads, and no
+// record is lost or duplicated (B204). After its return, all brokers report the same leaders and
+// epochs (B207).
 func TestLeaderStopped(t *testing.T) {
 	t.Parallel()
 	w := start(t)
@@ -118,7 +117,7 @@ func TestLeaderStopped(t *testing.T) {
 	defer writing.Wait()
 	defer stop()
 	var acked []string
-	var count atomic.Int64 // of them
+	var count atomic.Int64 // of acknowledged records
 	var gap time.Duration
 	// By default a client looks for another leader after up to five seconds.
 	client := w.NewClient(kgo.MetadataMinAge(100 * time.Millisecond))
@@ -164,7 +163,7 @@ func TestLeaderStopped(t *testing.T) {
 	w.SameLogs("t")
 }
 
-// The power fails, as far as a process can tell.
+// Killing all nodes at once is a power failure that keeps the page cache.
 func TestAllKilledAtOnce(t *testing.T) {
 	t.Parallel()
 	w := start(t, "broker.session.timeout.ms=3000")

@@ -10,9 +10,9 @@ import (
 	"github.com/klamm/klamm/integration/internal/clustertest"
 )
 
-// TestPowerCut cuts the power of one node, and then of all: the nodes are a klamm
-// whose files lose with the process what was not synced. What was acknowledged is
-// lost where all lose their power and nothing was synced, and nowhere else.
+// TestPowerCut cuts the power of one node, and then of all. The nodes run a build of klamm whose
+// files lose their unsynced data with the process. Acknowledged records may be lost only if all
+// nodes lose power and nothing was synced.
 func TestPowerCut(t *testing.T) {
 	harness.Soak(t) // it builds a second binary
 	t.Parallel()

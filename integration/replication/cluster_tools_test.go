@@ -66,7 +66,7 @@ func TestReassignment(t *testing.T) {
 		more := clustertest.Numbered("to"+step.to, 20)
 		w.Produce("t", more...)
 		acked = append(acked, more...)
-		// Who was removed has nothing left.
+		// A removed replica leaves no files.
 		for id := range int32(3) {
 			if slices.Contains(step.isr, id+1) {
 				continue
@@ -77,9 +77,9 @@ func TestReassignment(t *testing.T) {
 	w.MustHave("t", acked)
 }
 
-// A reassignment to a broker that is away waits for it (B090). The tool wants one that is
-// not fenced, so its death is not to be found out too soon. A config of its own the
-// controller takes meanwhile, no other broker does (B095).
+// A reassignment to a broker that is down waits for it (B090). The tool refuses a fenced broker, so
+// the failure must not be detected too soon. Meanwhile the controller accepts a config for that
+// broker, and the other brokers refuse it (B095).
 func TestReassignmentWaits(t *testing.T) {
 	harness.Soak(t)
 	t.Parallel()
@@ -107,7 +107,7 @@ func TestReassignmentWaits(t *testing.T) {
 
 const rate = "leader.replication.throttled.rate"
 
-// dynamicConfigs are the set ones of a resource, as a broker tells them.
+// dynamicConfigs returns a resource's dynamic configs, as one broker reports them.
 func dynamicConfigs(w *harness.World, at int32, kind kmsg.ConfigResourceType, resource string) map[string]string {
 	w.T.Helper()
 	resp, err := w.Client.Broker(int(at)).Request(w.Within(), requests.DescribeConfigs(kind, resource))
@@ -121,9 +121,8 @@ func dynamicConfigs(w *harness.World, at int32, kind kmsg.ConfigResourceType, re
 	return set
 }
 
-// A move with a throttle is overridden by another one; where that has ended, nothing
-// of either throttle is left (B096). One of a topic that is not there begins nothing,
-// also of the others in its plan (B192).
+// A second reassignment overrides a throttled one. Once it has ended, neither throttle remains
+// (B096). A plan with an unknown topic starts none of its moves (B192).
 func TestReassignmentThrottled(t *testing.T) {
 	harness.Soak(t)
 	t.Parallel()
@@ -155,7 +154,7 @@ func TestReassignmentThrottled(t *testing.T) {
 	}
 }
 
-// A move that cannot end is cancelled: replicas and in-sync set are as before.
+// Cancelling a move that cannot finish restores the replicas and the ISR.
 func TestReassignmentCancelled(t *testing.T) {
 	harness.Soak(t)
 	t.Parallel()
@@ -172,7 +171,7 @@ func TestReassignmentCancelled(t *testing.T) {
 	w.AwaitISR("t", 1, 2)
 }
 
-// Leaderships that a failure has moved go back by request.
+// A preferred election returns the leaderships that a failure has moved.
 func TestPreferredElection(t *testing.T) {
 	harness.Soak(t)
 	t.Parallel()
@@ -193,7 +192,7 @@ func TestPreferredElection(t *testing.T) {
 	w.Await("the election at a broker", func() bool { return w.Partitions("t")[0].Leader == 1 })
 }
 
-// Leaderships go back by themselves, as auto.leader.rebalance.enable says.
+// With auto.leader.rebalance.enable, leaderships return without a request.
 func TestRebalance(t *testing.T) {
 	t.Parallel()
 	w := start(t, "leader.imbalance.check.interval.seconds=1")
@@ -207,7 +206,7 @@ func TestRebalance(t *testing.T) {
 	w.Await("leaders as before", func() bool { return slices.Equal(leadersOf(w, "t"), before) })
 }
 
-// leadersOf are those of a topic's partitions.
+// leadersOf returns the leaders of a topic's partitions.
 func leadersOf(w *harness.World, topic string) []int32 {
 	w.T.Helper()
 	parts := w.Partitions(topic)

@@ -24,14 +24,14 @@ func startWithQuickClient(t *testing.T, settings ...string) *harness.World {
 	return harness.NewWorld(t, harness.StartCluster(t, 3, settings...), kgo.MetadataMinAge(100*time.Millisecond))
 }
 
-// verifyReplicas is klamm replicas verify of a topic.
+// verifyReplicas runs klamm replicas verify on a topic.
 func verifyReplicas(w *harness.World, topic string) (out string, equal bool) {
 	w.T.Helper()
 	stdout, stderr, ok := harness.Run(w.T, "replicas", "verify", topic, "--bootstrap-server", strings.Join(w.Bootstrap(), ","))
 	return stdout + stderr, ok
 }
 
-// The leader dies again and again under load.
+// The leader is killed repeatedly under load.
 func TestLeaderKilledAgainAndAgain(t *testing.T) {
 	t.Parallel()
 	w := startWithQuickClient(t)

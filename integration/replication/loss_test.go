@@ -15,15 +15,15 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// startApart is a controller and three brokers, any of which may be away.
+// startApart starts a dedicated controller and three brokers, so that any broker may be down.
 func startApart(t *testing.T) *harness.World {
 	t.Helper()
 	c := harness.StartSplit(t, make([]harness.Kind, 1), make([]harness.Kind, 3), "auto.create.topics.enable=false")
 	return harness.NewWorld(t, c)
 }
 
-// electUnclean elects a leader for partition 0 that may have lost records, which is
-// this broker. Who lives, and who does not, has to be found out first.
+// electUnclean holds an unclean election of partition 0, which must elect the given broker. It
+// retries until the controller has noticed which brokers are running.
 func electUnclean(w *harness.World, topic string, to int32) {
 	w.T.Helper()
 	req := requests.ElectLeaders(requests.Unclean, topic, 0)
@@ -44,10 +44,9 @@ func electUnclean(w *harness.World, topic string, to int32) {
 	})
 }
 
-// An unclean election says what it costs: at once from where on, and when a replica
-// comes back that had more, which offsets, in the log of the leader and as the cause in
-// the metadata. After a stop in order it is known what had been committed; after a
-// kill that was in memory.
+// An unclean election reports its loss. It reports the first lost offset at once, and the whole
+// range when a replica with more records returns, both in the leader's log and as the cause in the
+// metadata. The committed offset is known after a clean shutdown, but not after a kill.
 func TestLossStatement(t *testing.T) {
 	t.Parallel()
 	for _, how := range []struct {
@@ -84,8 +83,8 @@ func TestLossStatement(t *testing.T) {
 	}
 }
 
-// A replica is elected that has nothing yet: all is lost, and said so, and who had it
-// comes back.
+// An empty replica is elected. The loss of all records is reported, and the replica that had them
+// rejoins.
 func TestLossOfAll(t *testing.T) {
 	t.Parallel()
 	w := startApart(t)

@@ -10,8 +10,8 @@ import (
 	"github.com/klamm/klamm/integration/harness"
 )
 
-// What the metrics say while replicas lag, die, and come back, and where the series of a
-// topic are (B201: they stayed on brokers that lead nothing of it any more).
+// The metrics follow replicas that lag, are killed and return. A topic's series must leave a broker
+// that no longer leads any of its partitions (B201).
 func TestMetrics(t *testing.T) {
 	t.Parallel()
 	w := startWithQuickClient(t, harness.WithMetrics, "replica.lag.time.max.ms=1000", "broker.session.timeout.ms=60000", "auto.leader.rebalance.enable=false")
@@ -51,7 +51,7 @@ func TestMetrics(t *testing.T) {
 		vanished(id, bytesIn)
 	}
 
-	// A follower stands still, and goes on.
+	// A follower is paused and resumed.
 	slow := followers[0]
 	if slow == w.Controller() {
 		slow = followers[1]
@@ -67,7 +67,7 @@ func TestMetrics(t *testing.T) {
 	await(leader, manager+"isrexpands_total", least(1))
 	vanished(leader, `kafka_cluster_partition_underreplicated{partition="0",topic="t"}`)
 
-	// Another one leads from now on.
+	// Another broker leads from now on.
 	w.AwaitISR("t", 1, 2, 3)
 	w.Node(leader).Stop()
 	w.AwaitISR("t", followers...)

@@ -13,7 +13,7 @@ import (
 	"github.com/klamm/klamm/integration/harness"
 )
 
-// A replica of Apache Kafka's is compared with klamm's, led by either.
+// A Kafka replica is compared with a klamm replica, with either as the leader.
 func TestVerifyMixed(t *testing.T) {
 	t.Parallel()
 	c := harness.StartSplit(t, []harness.Kind{harness.Klamm}, []harness.Kind{harness.Klamm, harness.Kafka}, "auto.create.topics.enable=false")

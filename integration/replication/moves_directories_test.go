@@ -29,7 +29,7 @@ func startDisks(t *testing.T) *disks {
 	return &disks{harness.NewWorld(t, c)}
 }
 
-// order has t-0 move to a directory.
+// order requests a move of t-0 to a directory.
 func (w *disks) order(dir string) {
 	w.T.Helper()
 	req := kmsg.NewPtrAlterReplicaLogDirsRequest()
@@ -45,7 +45,7 @@ func (w *disks) order(dir string) {
 	}
 }
 
-// where is where t-0 is, and where it is going.
+// where returns the directories of t-0 and of its future replica.
 func (w *disks) where() (now, next string) {
 	w.T.Helper()
 	for _, d := range harness.AskAt[*kmsg.DescribeLogDirsResponse](w.World, 1, kmsg.NewPtrDescribeLogDirsRequest()).Dirs {
@@ -72,7 +72,7 @@ func (w *disks) awaitIn(dir string) {
 	})
 }
 
-// bytes is what the log in a directory holds.
+// bytes returns the contents of the log in a directory.
 func (w *disks) bytes(dir string) (data []byte) {
 	w.T.Helper()
 	files := check.Glob(w.T, w.Node(1).Data(dir, "t-0", "*.log"))
@@ -84,14 +84,13 @@ func (w *disks) bytes(dir string) (data []byte) {
 	return data
 }
 
-// A replica moves from disk to disk and back under load. Its node is killed in the middle of a move,
-// and goes on with it. Nothing that was acknowledged is lost, and what did not change is the
-// same in each place, byte for byte.
+// A replica moves between disks and back under load. Its node is killed during a move, and resumes
+// it. No acknowledged record is lost, and the copied bytes are identical.
 func TestMoveBetweenDirectories(t *testing.T) {
 	t.Parallel()
 	w := startDisks(t)
-	// So slow that the kill finds the move under way: that needs 80 seconds and more. Who
-	// has created a topic has acted on this before.
+	// At this rate the move needs over 80 seconds, so the kill interrupts it. The broker has
+	// applied the config once it has created the topic.
 	setBroker(w.World, "1", moveRate+"=1")
 	w.CreateOn("t", []int32{1})
 	w.order("a")

@@ -25,7 +25,7 @@ func setBroker(w *harness.World, id string, settings ...string) {
 	clustertest.Configure(w, kmsg.ConfigResourceTypeBroker, id, settings...)
 }
 
-// isMoving tells whether a partition is on its way.
+// isMoving reports whether a reassignment is in progress.
 func isMoving(w *harness.World) bool {
 	w.T.Helper()
 	resp := harness.Ask[*kmsg.ListPartitionReassignmentsResponse](w, kmsg.NewPtrListPartitionReassignmentsRequest())
@@ -48,13 +48,13 @@ func produceLarge(w *harness.World, topic string, count int) {
 	check.NoError(w.T, client.ProduceSync(w.Within(), records...).FirstErr())
 }
 
-// reassignStatus is what klamm says of the moves.
+// reassignStatus returns the output of klamm reassign status.
 func reassignStatus(w *harness.World) string {
 	w.T.Helper()
 	return harness.MustRun(w.T, "reassign", "status", "--bootstrap-server", strings.Join(w.Bootstrap(), ","))
 }
 
-// liveBrokers are the brokers that the metadata has.
+// liveBrokers returns the brokers in a Metadata response.
 func liveBrokers(w *harness.World) (ids []int32) {
 	w.T.Helper()
 	for _, b := range harness.Ask[*kmsg.MetadataResponse](w, harness.MetadataRequest("t")).Brokers {

@@ -21,7 +21,7 @@ const (
 	followers  = "follower.replication.throttled.replicas"
 )
 
-// delayed is told of a client's requests that a broker asked to slow down.
+// delayed is a client hook that receives the throttle times.
 type delayed struct{ times chan time.Duration }
 
 func (d delayed) OnBrokerThrottle(_ kgo.BrokerMetadata, by time.Duration, _ bool) {
@@ -31,9 +31,9 @@ func (d delayed) OnBrokerThrottle(_ kgo.BrokerMetadata, by time.Duration, _ bool
 	}
 }
 
-// A move is held to the rate of the leader's side, or of the follower's. Consumers are
-// not (B185 of package regressions), nor is who is in sync, so that acks=all goes on. A
-// higher rate counts at once, and no more than that goes.
+// A move is limited to the leader's or the follower's throttle rate. Consumers (B185 of package
+// regressions) and in-sync replicas are not throttled, so acks=all continues. A higher rate applies
+// at once, and is not exceeded.
 func TestThrottle(t *testing.T) {
 	t.Parallel()
 	for _, side := range []struct{ name, topic, broker, line string }{
@@ -79,7 +79,7 @@ func TestThrottle(t *testing.T) {
 			left := size - len(w.Logs(2, "t")["t-0"])
 			setBroker(w, side.broker, fmt.Sprintf("%s=%d", rate, bytesPerSecond))
 			w.Await("the end of the move", func() bool { return !isMoving(w) })
-			// What a second allows may go at once, and a fetch is on its way.
+			// One second's quota may be sent at once, and one fetch is in flight.
 			slow := left - bytesPerSecond - 2*mib
 			if took := time.Since(began); took < time.Duration(slow)*time.Second/bytesPerSecond {
 				t.Errorf("%d bytes moved within %v at %d a second", left, took, bytesPerSecond)
@@ -92,8 +92,8 @@ func TestThrottle(t *testing.T) {
 	}
 }
 
-// A rate for all brokers holds each of them; a topic's "*" names all its replicas. A
-// broker that is started again goes by them too.
+// A cluster-wide rate limits each broker, and "*" selects all replicas of a topic. A restarted
+// broker applies both too.
 func TestThrottleOfAll(t *testing.T) {
 	t.Parallel()
 	w := start(t)
@@ -113,7 +113,7 @@ func TestThrottleOfAll(t *testing.T) {
 	w.AwaitISR("t", 1, 2)
 }
 
-// A move whose target is away says so, and waits.
+// A move whose target is down reports that, and waits.
 func TestStatusOfDeadTarget(t *testing.T) {
 	t.Parallel()
 	w := start(t)

@@ -19,21 +19,21 @@ import (
 	"github.com/klamm/klamm/integration/harness"
 )
 
-// client writes what it is told to a topic, and reads all of it, as one of a group of
-// its own. It has its library's default settings, and franz-go's does not take the death
-// of a node that it has just connected to for missing SASL.
+// client produces to a topic, and consumes all of it in a group of its own. It has its library's
+// default settings, except that franz-go retries when a node dies right after the connection,
+// instead of suspecting missing SASL.
 type client struct {
 	t    *testing.T
 	name string
-	// produce begins to write a value, end ends the client when all is written.
+	// produce sends a value asynchronously. end stops the client once all values are written.
 	produce func(value string)
 	end     func()
 
 	mu    sync.Mutex
 	acked []string
 	read  map[string]int
-	last  time.Time     // of an acknowledgement
-	gap   time.Duration // the longest between two
+	last  time.Time     // of the latest acknowledgement
+	gap   time.Duration // the longest time between two acknowledgements
 }
 
 func (c *client) heard(what, value string) {
@@ -59,8 +59,8 @@ func (c *client) counts() (acked, read int) {
 	return len(c.acked), len(c.read)
 }
 
-// startClients are one of each kind. Settings are of librdkafka's and Java's consumer; more
-// are options of franz-go's.
+// startClients starts one client of each library. The settings are for librdkafka's and Java's
+// consumers, and the options for franz-go's.
 func startClients(w *harness.World, topic string, settings []string, opts ...kgo.Opt) []*client {
 	w.T.Helper()
 	bootstrap := strings.Join(w.Bootstrap(), ",")
@@ -86,8 +86,8 @@ func startFranz(w *harness.World, topic string, opts ...kgo.Opt) *client {
 				return
 			}
 			fetches.EachError(func(_ string, _ int32, err error) {
-				// A member says so when it could not connect to a coordinator that is gone, and
-				// joins again; what brokers answer is another matter.
+				// A member reports a failed connection to a coordinator that is gone, and rejoins.
+				// An error from a broker still fails the test.
 				session, ok := errors.AsType[*kgo.ErrGroupSession](err)
 				if _, answered := errors.AsType[*kerr.Error](err); ok && !answered {
 					w.T.Logf("%s: %v", c.name, session)
@@ -118,7 +118,7 @@ func startFranz(w *harness.World, topic string, opts ...kgo.Opt) *client {
 	return c
 }
 
-// startProgram is a client that is one.
+// startProgram starts a client that is an external program.
 func startProgram(w *harness.World, name string, words []string) *client {
 	w.T.Helper()
 	c := &client{t: w.T, name: name, read: make(map[string]int)}

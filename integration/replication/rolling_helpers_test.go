@@ -18,7 +18,7 @@ func startWithMinISR(t *testing.T, settings ...string) *harness.World {
 	return harness.NewWorld(t, harness.StartCluster(t, 3, settings...))
 }
 
-// fetchVersion has a client fetch by one version.
+// fetchVersion limits a client to a version of Fetch.
 func fetchVersion(version int16) *kversion.Versions {
 	v := kversion.Stable()
 	v.SetMaxKeyVersion(int16(kmsg.Fetch), version)

@@ -30,8 +30,8 @@ func startRacks(t *testing.T) *harness.World {
 	return harness.NewWorld(t, c)
 }
 
-// Consumers of three kinds that say where they stand read from the follower there,
-// from the leader while it is away, and from it again.
+// Consumers of three libraries that state their rack read from the follower in that rack, from the
+// leader while the follower is down, and then from the follower again.
 func TestReadsFromRack(t *testing.T) {
 	t.Parallel()
 	w := startRacks(t)
@@ -58,7 +58,7 @@ func TestReadsFromRack(t *testing.T) {
 	}
 	w.Node(2).Stop()
 	load.mark()
-	load.moved("without node 2", "franz-go") // which waits for the node that it was sent to
+	load.moved("without node 2", "franz-go") // which waits for its preferred read replica
 	w.Node(2).Restart()
 	w.AwaitISR("t", 1, 2, 3)
 	if !kafka() {
@@ -75,10 +75,9 @@ func TestReadsFromRack(t *testing.T) {
 
 func kafka() bool { return cmp.Or(os.Getenv("KLAMM_NODE"), "klamm") == "kafka" }
 
-// A leader sends a consumer of v11 on that tells its rack to the follower there, who
-// serves it; an older one it serves itself, and a follower does not (B032 of package
-// faults). An epoch that is over is refused by both, and the answer names the leader
-// (KIP-951).
+// A leader redirects a consumer with Fetch v11 or later and a rack to the follower in that rack.
+// The leader serves an older consumer itself, and a follower refuses it (B032 of package
+// regressions). Both refuse a stale epoch, and name the leader in the response (KIP-951).
 func TestPreferredReadReplica(t *testing.T) {
 	t.Parallel()
 	w := startRacks(t)

@@ -20,13 +20,13 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// What is between the high watermark and the end is not out of range, and not to be
-// seen either (B026 of package regressions).
+// An offset between the high watermark and the log end offset is not out of range, and its records
+// are not visible (B026 of package regressions).
 func TestBetweenHighWatermarkAndEnd(t *testing.T) {
 	t.Parallel()
 	w := startWithMinISR(t, "min.insync.replicas=1", "broker.session.timeout.ms=600000", "replica.lag.time.max.ms=600000")
-	// The follower stands still; the active controller does not, which knows what is
-	// out of range.
+	// The paused follower must not be the active controller, which confirms that an offset is out
+	// of range.
 	leader := w.Controller()
 	follower := leader%3 + 1
 	w.CreateOn("t", []int32{leader, follower})
@@ -47,10 +47,9 @@ func TestBetweenHighWatermarkAndEnd(t *testing.T) {
 	w.Await("the follower to have them", func() bool { return len(fetchAt(w, leader, 12, 0, -1, "").RecordBatches) > 0 })
 }
 
-// Leaderships go round, and a node stands still for so long that it leaves the
-// in-sync sets. Whoever is asked meanwhile, by an old or a new version: what was
-// acknowledged is never out of range, and the topic is never unknown. A consumer that
-// has nowhere to begin anew reads on (B027 of package regressions).
+// Leaderships rotate, and a node is paused until it leaves the ISRs. No broker may meanwhile report
+// an acknowledged offset as out of range or the topic as unknown, in an old or a new version. A
+// consumer without a reset policy continues (B027 of package regressions).
 func TestNeverOutOfRange(t *testing.T) {
 	t.Parallel()
 	const partitions = 6
@@ -63,7 +62,7 @@ func TestNeverOutOfRange(t *testing.T) {
 	defer stop()
 
 	acked := &ends{}
-	// These do not wait for the node that stands still longer than they have to.
+	// These clients give up on the paused node quickly.
 	impatient := []kgo.Opt{kgo.MetadataMinAge(100 * time.Millisecond), kgo.ProduceRequestTimeout(time.Second), kgo.RequestTimeoutOverhead(time.Second)}
 	producer := w.NewClient(append(impatient, kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
 	running.Go(func() {
@@ -102,7 +101,7 @@ func TestNeverOutOfRange(t *testing.T) {
 	answers := make([]int, 3)
 	for _, id := range []int32{1, 2, 3} {
 		for _, version := range []int16{10, 17} {
-			// What a node is asked while it stands still it answers when it goes on.
+			// A paused node responds when it resumes.
 			client := w.NewClient(kgo.MaxVersions(fetchVersion(version)), kgo.RequestTimeoutOverhead(w.Patience))
 			running.Go(func() {
 				n := fetchAcknowledged(ctx, w, client, id, topicID, partitions, acked)
@@ -131,7 +130,7 @@ func TestNeverOutOfRange(t *testing.T) {
 	t.Logf("%d records, %v answers of the nodes", acked.sum(), answers)
 }
 
-// ends are ends of partitions.
+// ends are the end offsets of partitions.
 type ends struct {
 	mu sync.Mutex
 	at [64]int64
@@ -158,13 +157,13 @@ func (e *ends) sum() (all int64) {
 	return all
 }
 
-// fetchAcknowledged fetches from one node what was acknowledged, without an epoch and whoever
-// leads, until ctx ends, and counts the answers.
+// fetchAcknowledged fetches acknowledged offsets from one node until ctx ends, without an epoch and
+// whether or not the node leads. It returns the number of responses.
 func fetchAcknowledged(ctx context.Context, w *harness.World, client *kgo.Client, id int32, topicID [16]byte, partitions int32, acked *ends) (answers int) {
-	for ; ctx.Err() == nil; time.Sleep(time.Millisecond) { // which leaves others room
+	for ; ctx.Err() == nil; time.Sleep(time.Millisecond) { // leaves CPU time to the nodes
 		p := kmsg.NewFetchRequestTopicPartition()
 		p.Partition = rand.Int32N(partitions)
-		// The end too: it is where a consumer stands that has everything.
+		// The end offset is included, because a consumer that has read everything fetches there.
 		p.FetchOffset, p.PartitionMaxBytes = max(0, acked.of(p.Partition)-rand.Int64N(3)), 1000
 		req := requests.Fetch("t", topicID, p)
 		req.MaxBytes = 1000
@@ -185,7 +184,7 @@ func fetchAcknowledged(ctx context.Context, w *harness.World, client *kgo.Client
 	return answers
 }
 
-// rotate gives each partition the leader after the one that it has.
+// rotate moves each partition's leadership to the next broker.
 func rotate(w *harness.World, topic string, partitions int32, round int) {
 	w.T.Helper()
 	wanted := make([][]int32, partitions)

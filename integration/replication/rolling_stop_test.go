@@ -21,10 +21,10 @@ import (
 
 var many = flag.Int("partitions", 200, "partitions of the nodes that TestStopsOfManyPartitions stops")
 
-// Each of three nodes with many partitions is stopped while records are written
-// and topics are created all the time, so that the metadata log never rests: the stop
-// ends when its leaderships have moved, with the mark of a clean one (B203 of package
-// faults). When it is back all brokers name the same leaders and epochs (B207).
+// Each of three nodes with many partitions is stopped while records are written and topics are
+// created, so that the metadata log is never idle. The shutdown must end once the leaderships have
+// moved, and be marked as clean (B203 of package regressions). Afterwards all brokers report the
+// same leaders and epochs (B207).
 func TestStopsOfManyPartitions(t *testing.T) {
 	t.Parallel()
 	w := startWithMinISR(t)
@@ -46,7 +46,7 @@ func TestStopsOfManyPartitions(t *testing.T) {
 			w.Create(fmt.Sprint("created-", i), 1)
 			select {
 			case <-ctx.Done():
-			case <-time.After(100 * time.Millisecond): // the case's rate
+			case <-time.After(100 * time.Millisecond): // the rate in the bug report
 			}
 		}
 	})

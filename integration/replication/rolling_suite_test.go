@@ -157,9 +157,9 @@ func franzTests(t *testing.T, c *harness.Cluster, env ...string) (run func(flags
 	}
 }
 
-// All nodes are there, but were restarted, and franz-go's client is told to try again
-// whenever a connection ends: still it gives up where it looks for a coordinator. If it
-// no longer does, its tests of groups should be run under restarts.
+// After all nodes have restarted, franz-go gives up looking for a coordinator, even if it is told
+// to retry every closed connection. If that changes, its group tests should also run under
+// restarts.
 func TestFranzGivesUp(t *testing.T) {
 	t.Parallel()
 	if !*suite {

@@ -12,9 +12,9 @@ import (
 	"github.com/klamm/klamm/integration/harness"
 )
 
-// Nodes are restarted one after the other, each when `klamm can-stop` says so, under
-// clients of three kinds. None of them reports an error; what they were acknowledged
-// is there, once where the producer is idempotent, and everybody reads all of it.
+// The nodes are restarted in turn, each once klamm can-stop allows it, under clients of three
+// libraries. No client reports an error. Every acknowledged record exists, exactly once if its
+// producer is idempotent, and every consumer reads all of them.
 func TestRollingRestart(t *testing.T) {
 	t.Parallel()
 	w := startWithMinISR(t)
@@ -41,7 +41,7 @@ func TestRollingRestart(t *testing.T) {
 	checkComplete(w, "t", all)
 }
 
-// checkComplete compares what is there with what clients were told.
+// checkComplete compares the topic with the acknowledgements.
 func checkComplete(w *harness.World, topic string, all []*client) {
 	w.T.Helper()
 	acked := make(map[string]bool)
@@ -61,14 +61,14 @@ func checkComplete(w *harness.World, topic string, all []*client) {
 		switch {
 		case times[v] == 0:
 			w.T.Errorf("%s is lost", v)
-		case times[v] > 1 && !strings.HasPrefix(v, "librdkafka"): // whose default is not to be idempotent
+		case times[v] > 1 && !strings.HasPrefix(v, "librdkafka"): // not idempotent by default
 			w.T.Errorf("%s is there %d times", v, times[v])
 		}
 	}
 	w.SameLogs(topic)
 }
 
-// clientLoad has clients write.
+// clientLoad makes clients produce.
 type clientLoad struct {
 	w       *harness.World
 	clients []*client
@@ -116,15 +116,15 @@ func (l *clientLoad) halt() {
 	<-l.done
 }
 
-// mark notes how far all are.
+// mark records every client's progress.
 func (l *clientLoad) mark() {
 	for i, c := range l.clients {
 		l.acked[i], l.read[i] = c.counts()
 	}
 }
 
-// moved waits until each has got some records further since the last mark, writing
-// and, but for those named, reading.
+// moved waits until each client has produced and consumed more records since the last mark. The
+// named clients need only produce.
 func (l *clientLoad) moved(when string, waiting ...string) {
 	l.w.T.Helper()
 	const some = 30

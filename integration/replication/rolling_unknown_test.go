@@ -12,8 +12,8 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// Whoever has been told that a topic was created finds it at every broker, by name
-// and by id, also while a node restarts.
+// Once the creation of a topic is acknowledged, every broker knows the topic by name and by ID,
+// also while a node restarts.
 func TestCreatedIsKnownEverywhere(t *testing.T) {
 	t.Parallel()
 	w := startWithMinISR(t)
@@ -24,7 +24,7 @@ func TestCreatedIsKnownEverywhere(t *testing.T) {
 	checkCreated(w, 30, 1, 2, 3)
 }
 
-// checkCreated creates topics, each at the next of some brokers, and asks the others.
+// checkCreated creates topics at the given brokers in turn, and looks each one up at all of them.
 func checkCreated(w *harness.World, count int, at ...int32) {
 	w.T.Helper()
 	for i := range count {

@@ -14,8 +14,9 @@ import (
 	"github.com/klamm/klamm/integration/internal/requests"
 )
 
-// A broker was away while topics were deleted, and one made anew: its old copies are set
-// aside, served to nobody, kept over restarts, and go when somebody says so.
+// Topics are deleted, and one is recreated, while a broker is down. The broker sets its old
+// replicas aside, does not serve them, and keeps them across restarts until an operator removes
+// them.
 func TestStrays(t *testing.T) {
 	t.Parallel()
 	w := startWithQuickClient(t)
@@ -88,7 +89,7 @@ type stray struct {
 	Removed             bool
 }
 
-// strays is klamm log strays.
+// strays runs klamm log strays.
 func strays(t *testing.T, args ...string) (found []stray) {
 	t.Helper()
 	out := harness.MustRun(t, append([]string{"log", "strays", "--json"}, args...)...)

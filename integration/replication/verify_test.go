@@ -13,8 +13,8 @@ import (
 	"github.com/klamm/klamm/protocol/batch"
 )
 
-// A record that is another one on one replica is found, and bytes that are nobody's
-// records are; a broker that is away is named.
+// klamm replicas verify finds a record that differs on one replica and bytes that belong to no
+// record, and names a broker that is down.
 func TestVerifyFindsDifferences(t *testing.T) {
 	t.Parallel()
 	w := startWithQuickClient(t)
@@ -60,7 +60,7 @@ func TestVerifyFindsDifferences(t *testing.T) {
 	}
 }
 
-// verifyWithout verifies while a broker is away.
+// verifyWithout verifies while a broker is down.
 func verifyWithout(w *harness.World, id int32) (out string, equal bool) {
 	w.T.Helper()
 	var others []string

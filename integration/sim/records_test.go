@@ -32,7 +32,7 @@ func (c *checks) acknowledged(k key, topic string, offset int64, value string, a
 }
 
 // is says what stands at an offset: for ever the same (invariant 2; B047 of package
-// faults).
+// regressions).
 func (c *checks) is(k key, topic string, offset int64, value string) {
 	if c.seen[k] == nil {
 		c.seen[k] = map[int64]string{}

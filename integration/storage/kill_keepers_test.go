@@ -24,21 +24,20 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// errUnanswered says that a request may have been carried out or not.
+// errUnanswered means that a request may or may not have taken effect.
 var errUnanswered = errors.New("no answer")
 
-// keeper does one thing after the other to something that is its own, and so
-// knows what the node must say of it.
+// keeper changes a resource of its own, one step at a time, so it knows which state the node must
+// report.
 type keeper interface {
-	// step does one thing.
+	// step makes one change.
 	step(ctx context.Context) error
-	// check compares what the node says with what was acknowledged, and with
-	// what was asked for without an answer. It takes over what it finds.
+	// check compares the node's state with the acknowledged one and with that of an unanswered
+	// request. It then adopts the node's state.
 	check(ctx context.Context) error
 }
 
-// promise is a state that the node has acknowledged, or a change of it that was
-// not answered.
+// promise is an acknowledged state, and possibly an unanswered change to it.
 type promise[S comparable] struct {
 	acked, asked S
 	open         bool // asked was not answered
@@ -47,7 +46,7 @@ type promise[S comparable] struct {
 func (p *promise[S]) ask(s S) { p.asked, p.open = s, true }
 func (p *promise[S]) ack()    { p.acked, p.open = p.asked, false }
 
-// saw compares what is there now.
+// saw checks and adopts the state that the node reports.
 func (p *promise[S]) saw(s S) error {
 	if s != p.acked && (!p.open || s != p.asked) {
 		if p.open {
@@ -59,7 +58,7 @@ func (p *promise[S]) saw(s S) error {
 	return nil
 }
 
-// keepers run keepers beside each other.
+// keepers runs several keepers concurrently.
 type keepers struct {
 	cancel context.CancelFunc
 	done   sync.WaitGroup
@@ -90,8 +89,7 @@ func startKeepers(t *testing.T, n *harness.Node, seed uint64, writers []*writer)
 	return k
 }
 
-// run has a keeper step until it is stopped, and check after every step that
-// was not answered.
+// run repeats a keeper's steps until ctx ends, and checks after each unanswered step.
 func (k *keepers) run(ctx context.Context, who keeper) {
 	steps := new(atomic.Int64)
 	k.steps = append(k.steps, steps)
@@ -165,15 +163,14 @@ func ask[R kmsg.Response](ctx context.Context, a asker, req kmsg.Request) (R, er
 	return resp.(R), nil
 }
 
-// settled tells of a code that answers the question. Those of a node that
-// starts or stops do not.
+// settled returns errUnanswered for the error codes of a node that is starting or stopping.
 func settled(what string, code int16, allowed ...protocol.Error) error {
 	switch err := protocol.Error(code); {
 	case code == 0 || slices.Contains(allowed, err):
 		return nil
 	case err == protocol.ErrCoordinatorLoadInProgress, err == protocol.ErrCoordinatorNotAvailable, err == protocol.ErrNotCoordinator,
 		err == protocol.ErrLeaderNotAvailable, err == protocol.ErrNotLeaderForPartition, err == protocol.ErrNotController,
-		err == protocol.ErrRequestTimedOut, err == protocol.ErrInvalidReplicationFactor: // the last: a broker that stops is given nothing
+		err == protocol.ErrRequestTimedOut, err == protocol.ErrInvalidReplicationFactor: // the last one: a stopping broker gets no replicas
 		return fmt.Errorf("%s: %w: %w", what, errUnanswered, err)
 	default:
 		return fmt.Errorf("%s: %w", what, err)
@@ -242,7 +239,7 @@ func (k *offsetsKeeper) step(ctx context.Context) error {
 	}
 }
 
-// commit commits offsets of some partitions, which come together or not at all.
+// commit commits the offsets of some partitions, which must be stored atomically.
 func (k *offsetsKeeper) commit(ctx context.Context) error {
 	wanted := k.committed.acked
 	topic := kmsg.NewOffsetCommitRequestTopic()
@@ -306,8 +303,8 @@ func (k *offsetsKeeper) check(ctx context.Context) error {
 	return nil
 }
 
-// producerKeeper looks whether the leaders remember the producers of the
-// writers, up to what was acknowledged.
+// producerKeeper checks that the leaders remember the writers' producers up to their acknowledged
+// sequences.
 type producerKeeper struct {
 	keeping
 	topic   string
@@ -329,8 +326,7 @@ func (k *producerKeeper) step(ctx context.Context) error {
 
 func (k *producerKeeper) check(ctx context.Context) error { return k.step(ctx) }
 
-// lastSequence is the last sequence that a leader remembers of a producer, −1
-// where it knows none.
+// lastSequence returns the last sequence that a leader remembers of a producer, or -1.
 func lastSequence(ctx context.Context, a asker, topic string, partition int32, producer int64) (int, error) {
 	asked := kmsg.NewDescribeProducersRequestTopic()
 	asked.Topic, asked.Partitions = topic, []int32{partition}
@@ -352,8 +348,8 @@ func lastSequence(ctx context.Context, a asker, topic string, partition int32, p
 	return -1, nil
 }
 
-// checkProducer wants a leader to remember a producer that has stopped up to
-// what is in the log.
+// checkProducer checks that a leader remembers a stopped producer up to its last acknowledged
+// record.
 func checkProducer(t *testing.T, address, topic string, partition int32, w *writer) {
 	t.Helper()
 	producer, last := w.progress(partition)

@@ -17,8 +17,8 @@ import (
 	"github.com/klamm/klamm/integration/internal/clustertest"
 )
 
-// readers are a group of three that reads a topic through the node's deaths and
-// commits after every poll. Its members come and go.
+// readers is a group of about three members that reads a topic while the node is killed, and
+// commits after every poll. Members join and leave.
 type readers struct {
 	t              *testing.T
 	address, topic string
@@ -69,13 +69,13 @@ func (g *readers) join(balancer kgo.GroupBalancer) {
 type reader struct {
 	g  *readers
 	mu sync.Mutex
-	// By partition: where its reading must go on, and what the group had
-	// committed when it was given the partition.
+	// By partition: the next offset to read, and the group's committed offset at the time of the
+	// assignment.
 	next, floor map[int32]int64
 }
 
-// assigned notes from where the member has to read. It asks for the group's
-// offsets after this, so what was committed by now is committed then.
+// assigned records the lowest offset that the member may read. The member fetches the group's
+// offsets afterwards, so it sees everything that is committed now.
 func (m *reader) assigned(partitions []int32) {
 	m.g.mu.Lock()
 	defer m.g.mu.Unlock()
@@ -120,7 +120,7 @@ func (m *reader) take(ctx context.Context, c *kgo.Client, recs []*kgo.Record) {
 	}
 }
 
-// change has the oldest member leave, or one more come, or both.
+// change removes the oldest member, adds one, or does both.
 func (g *readers) change(rnd *rand.Rand) {
 	g.mu.Lock()
 	members := len(g.left)

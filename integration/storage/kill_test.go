@@ -31,18 +31,15 @@ var codecOf = []kgo.CompressionCodec{
 	kgo.NoCompression(), kgo.GzipCompression(), kgo.SnappyCompression(), kgo.Lz4Compression(), kgo.ZstdCompression(),
 }
 
-// TestKillUnderLoad: a node is killed over and over, now and then while it
-// starts or stops, or stopped in order; -kills says how often. Meanwhile
-// idempotent producers write in every codec; a group of three reads it, and its
-// members come and go; offsets are committed and deleted, topics created,
-// changed and deleted, logs trimmed, by DeleteRecords and by retention, and
-// segments rolled all the time. Nothing that was acknowledged is missing after
-// any of the kills, or there twice, and nothing that was deleted comes back.
+// A node is killed repeatedly (-kills times), sometimes while it starts or stops, and sometimes it
+// is shut down cleanly. Meanwhile idempotent producers write in every codec, and a group with
+// changing members reads. Other clients commit and delete offsets, and create, change and delete
+// topics. DeleteRecords and retention trim the logs, and segments roll constantly. Nothing
+// acknowledged may be lost or duplicated, and nothing deleted may return.
 //
-// A kill leaves the page cache as it is: that acknowledged bytes are synced
-// where they have to be is for the tests with a file system that crashes
-// (storage, metadata/replay, raftlog). What it shows is an answer that left
-// before what it promises was written, and a start that misreads what is there.
+// A kill keeps the page cache, so the tests with a crashing file system (storage, metadata/replay,
+// raftlog) check the syncs. This test finds a response that is sent before its data is written, and
+// a start that misreads the files.
 func TestKillUnderLoad(t *testing.T) {
 	t.Parallel()
 	seed := *killSeed
@@ -58,7 +55,7 @@ func TestKillUnderLoad(t *testing.T) {
 		"log.flush.offset.checkpoint.interval.ms=200", "log.flush.start.offset.checkpoint.interval.ms=200",
 		"metadata.log.max.record.bytes.between.snapshots=20000")
 	t.Cleanup(func() {
-		if t.Failed() { // at the end of the log there is only what came of it
+		if t.Failed() { // the end of the log shows only the consequences
 			path := filepath.Join(os.TempDir(), fmt.Sprintf("klamm-kill-%d.log", seed))
 			t.Logf("the node's log is in %s: %v", path, os.WriteFile(path, []byte(n.Log()), 0o644))
 		}
@@ -76,7 +73,7 @@ func TestKillUnderLoad(t *testing.T) {
 	k := startKeepers(t, n, seed, writers)
 
 	for i := range *kills {
-		// Each life must have taken something before it ends.
+		// Each incarnation must accept some records before it ends.
 		writers[rnd.IntN(len(writers))].waitForMore(t, 1+rnd.IntN(100))
 		retained.waitForMore(t, 50)
 		if i%10 == 5 {
@@ -112,10 +109,10 @@ func TestKillUnderLoad(t *testing.T) {
 	t.Logf("%d kills, %d records acknowledged and %d of them deleted by retention, %d other changes: all there", *kills, total+len(acked), start, k.total())
 }
 
-// end ends the node in one of the ways in which nodes end.
+// end stops or kills the node in a random way.
 func end(n *harness.Node, rnd *rand.Rand) {
 	switch rnd.IntN(10) {
-	case 0: // in order
+	case 0: // a clean shutdown
 		n.Stop()
 	case 1: // in the middle of a stop
 		n.Signal(syscall.SIGTERM)
@@ -131,8 +128,7 @@ func end(n *harness.Node, rnd *rand.Rand) {
 	}
 }
 
-// checkLog compares a partition with what was acknowledged. Of what it begins
-// behind nothing can be said.
+// checkLog compares a partition with the acknowledged records, from its first offset on.
 func checkLog(t *testing.T, recs []*kgo.Record, acked []int64) {
 	t.Helper()
 	seen := make(map[int]int64, len(recs))

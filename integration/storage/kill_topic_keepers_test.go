@@ -26,7 +26,7 @@ type topicKeeper struct {
 	state promise[topicState]
 }
 
-// topicState is what there is to know of the topic; zero where there is none.
+// topicState is the topic's observable state. It is zero if the topic does not exist.
 type topicState struct {
 	id         [16]byte
 	partitions int
@@ -185,7 +185,7 @@ func (k *trimKeeper) check(ctx context.Context) error {
 		return err
 	}
 	if b := &k.bounds; b.open && start > b.acked[0] && start < b.asked[0] {
-		b.asked[0] = start // a deletion that was under way: some segments have gone
+		b.asked[0] = start // an interrupted deletion has removed only some segments
 	}
 	if err := k.bounds.saw([2]int64{start, end}); err != nil {
 		return fmt.Errorf("%s-%d %w", k.topic, k.partition, err)

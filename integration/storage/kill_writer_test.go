@@ -15,9 +15,8 @@ import (
 	"github.com/klamm/klamm/integration/internal/clustertest"
 )
 
-// writer is an idempotent producer of numbered records with acks=all, until it
-// is stopped. Its own retries bridge the node's deaths, so that a lost or
-// doubled record is the node's doing.
+// writer is an idempotent producer of numbered records with acks=all. It retries across the node's
+// restarts, so a lost or duplicated record is the node's fault.
 type writer struct {
 	cancel context.CancelFunc
 	done   chan struct{}
@@ -28,10 +27,10 @@ type writer struct {
 	producer int64
 	total    int
 	failed   error
-	more     chan struct{} // told at every acknowledgement, holds one
+	more     chan struct{} // signaled at every acknowledgement; size 1
 }
 
-// newWriterOf writes to some partitions of a topic, a record each pause.
+// newWriterOf writes to some partitions of a topic, with a pause after each record.
 func newWriterOf(t *testing.T, address, topic string, partitions []int32, pause time.Duration, opts ...kgo.Opt) *writer {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -122,16 +121,16 @@ func (w *writer) waitForMore(t *testing.T, n int) {
 	}
 }
 
-// progress is the id of the producer and the number of the last record that was
-// acknowledged in a partition, −1 where there is none.
+// progress returns the producer's ID, and the number of a partition's last acknowledged record or
+// -1.
 func (w *writer) progress(partition int32) (producer int64, last int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.producer, w.last[partition]
 }
 
-// stop ends the writing, waits for what is under way, and gives the offsets of
-// the acknowledged numbers by partition, −1 where a number is not acknowledged.
+// stop ends the writing and waits for outstanding records. It returns each number's offset by
+// partition, or -1 for an unacknowledged one.
 func (w *writer) stop(t *testing.T) map[int32][]int64 {
 	t.Helper()
 	w.cancel()

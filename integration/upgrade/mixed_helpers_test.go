@@ -31,7 +31,7 @@ var mixedSettings = []string{
 	"offsets.topic.num.partitions=6",
 	"group.initial.rebalance.delay.ms=0",
 	"log.cleaner.backoff.ms=200",
-	// Apache Kafka's controllers find a dead broker by this alone.
+	// Kafka's controllers detect a dead broker only by this timeout.
 	"broker.session.timeout.ms=4000",
 	"broker.heartbeat.interval.ms=500",
 	"auto.leader.rebalance.enable=false", // the tests say who leads
@@ -54,7 +54,7 @@ func newWorld(t *testing.T, c *harness.Cluster) *harness.World {
 	return harness.NewWorld(t, c, kgo.MetadataMinAge(100*time.Millisecond))
 }
 
-// electPreferred has the first replica of every partition lead, which is in sync.
+// electPreferred makes each partition's first replica its leader. That replica must be in sync.
 func electPreferred(w *harness.World, topic string) {
 	w.T.Helper()
 	req := kmsg.NewPtrElectLeadersRequest()
@@ -80,7 +80,7 @@ func everyBroker(w *harness.World) (ids []int32) {
 	return ids
 }
 
-// moveAndAwait reassigns partitions, and waits until all of it is done.
+// moveAndAwait reassigns partitions, and waits until the moves are complete.
 func moveAndAwait(w *harness.World, topic string, targets ...[]int32) {
 	w.T.Helper()
 	w.Move(topic, targets...)
@@ -93,7 +93,7 @@ func moveAndAwait(w *harness.World, topic string, targets ...[]int32) {
 	})
 }
 
-// verifyReplicas has klamm compare the replicas of topics over the wire.
+// verifyReplicas runs klamm replicas verify on topics.
 func verifyReplicas(w *harness.World, topics ...string) {
 	w.T.Helper()
 	for _, topic := range topics {

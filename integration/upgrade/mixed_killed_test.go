@@ -16,8 +16,8 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// Partitions with replicas on brokers of both kinds: every node leads in turn, and
-// is killed in turn, and stopped, while replicas move from kind to kind.
+// Partitions have replicas on brokers of both kinds. Each node in turn leads, is killed and is
+// stopped, while replicas move between the kinds.
 func TestMixedUnderKlammControllers(t *testing.T) {
 	mixed(t, kinds(3, harness.Klamm), []harness.Kind{harness.Klamm, harness.Kafka, harness.Klamm})
 }
@@ -89,12 +89,12 @@ func mixed(t *testing.T, controllers, brokers []harness.Kind) {
 	w.SameLogs("t", "tail", "after")
 }
 
-// tail is how many records a leader has that nobody else has.
+// tail is the number of records that only the leader has.
 const tail = 20
 
-// killWithTail kills the leader of partition id-1 when it has records that no other
-// replica has, and that it must do without when it is back. The first of them may be
-// in an answer that a follower finds when it goes on.
+// killWithTail kills the leader of partition id-1 while it has records that no other replica has,
+// and that it must truncate when it returns. A paused follower may still receive the first of them
+// in a pending response.
 func killWithTail(w *harness.World, id int32, topic string) {
 	w.T.Helper()
 	client := w.NewClient(kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite(), kgo.RecordPartitioner(kgo.ManualPartitioner()))

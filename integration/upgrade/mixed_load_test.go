@@ -37,12 +37,12 @@ type load struct {
 	left  sync.WaitGroup
 
 	confluent *exec.Cmd
-	said      bytes.Buffer // what it says, once it has ended
+	said      bytes.Buffer // its output, once it has exited
 
 	acked atomic.Int64 // how many of franz-go's
 
 	mu      sync.Mutex
-	answers map[place]string // what franz-go was answered, or the reader has seen
+	answers map[place]string // what franz-go got acknowledged, or the reader has seen
 	values  []string         // of all records that must be there
 	seen    map[int32]int64  // the last offset that the reader has seen
 }
@@ -67,8 +67,8 @@ func startLoad(w *harness.World, topic string) *load {
 	writer := w.NewClient(kgo.ProducerLinger(5 * time.Millisecond))
 	reader := w.NewClient(kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	dir, words := harness.Python.Ready(w.T)
-	// With several requests in flight, librdkafka itself can duplicate a record at a leader
-	// change (docs/testing.md). franz-go covers pipelined requests.
+	// With several requests in flight, librdkafka itself can duplicate a record at a leader change
+	// (docs/client-faults.md). franz-go covers pipelined requests.
 	words = append(words, filepath.Join(dir, "confluent.py"), "produce", strings.Join(w.Bootstrap(), ","), topic, "lz4", "max.in.flight=1")
 	l.confluent = check.Command(w.T, "env", words...)
 	l.confluent.Stdout, l.confluent.Stderr = &l.said, &l.said
@@ -90,7 +90,7 @@ func startLoad(w *harness.World, topic string) *load {
 	return l
 }
 
-// write is franz-go.
+// write produces with franz-go.
 func (l *load) write(ctx context.Context, client *kgo.Client) {
 	for i := 0; ctx.Err() == nil; i++ {
 		value := fmt.Sprintf("franz %08d", i)
@@ -111,14 +111,15 @@ func (l *load) write(ctx context.Context, client *kgo.Client) {
 		time.Sleep(pause)
 	}
 	if l.w.T.Failed() {
-		return // nobody may be there any more who answers
+		return // there may be no broker left to respond
 	}
 	if err := client.Flush(l.w.Within()); err != nil {
 		l.w.T.Errorf("franz-go: %d records are not answered: %v", client.BufferedProduceRecords(), err)
 	}
 }
 
-// feed is the input of librdkafka's, which ends well where every record was acknowledged.
+// feed writes the input of librdkafka's producer, which succeeds only if every record was
+// acknowledged.
 func (l *load) feed(ctx context.Context, lines io.WriteCloser) {
 	for i := 0; ctx.Err() == nil; i++ {
 		value := fmt.Sprintf("confluent %08d", i)
@@ -159,7 +160,7 @@ func (l *load) read(ctx context.Context, client *kgo.Client) {
 	}
 }
 
-// note is called with mu.
+// note must be called with mu held.
 func (l *load) note(at place, value string) {
 	if was, ok := l.answers[at]; ok && was != value {
 		l.w.T.Errorf("partition %d, offset %d: it was %q and is %q", at.partition, at.offset, was, value)
