@@ -11,7 +11,7 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// describeTopic asks for the settings of a topic: the named ones, or all.
+// describeTopic returns the named configs of a topic, or all.
 func describeTopic(c *conn, topic string, keys ...string) []kmsg.DescribeConfigsResponseResourceConfig {
 	c.t.Helper()
 	return describeConfigs(c, kmsg.ConfigResourceTypeTopic, topic, keys...)
@@ -24,8 +24,8 @@ func describeConfigs(c *conn, kind kmsg.ConfigResourceType, name string, keys ..
 	return resp.Configs
 }
 
-// wantConfig waits until a setting of a topic is what it should be; a change
-// that was answered shows on a broker soon after.
+// wantConfig waits for a topic's config, because a broker applies a change only shortly after the
+// response.
 func wantConfig(c *conn, topic, key, value string, source kmsg.ConfigSource) {
 	c.t.Helper()
 	eventually(c.t, key+" is "+value+" from "+source.String(), func() bool {
@@ -34,8 +34,8 @@ func wantConfig(c *conn, topic, key, value string, source kmsg.ConfigSource) {
 	})
 }
 
-// TestB161EveryTopicKey: tools could not make topics because the server did not
-// know a key that Kafka has. All are taken and kept, also those without effect.
+// TestB161EveryTopicKey: tools could not create topics because the server lacked one of Kafka's
+// keys. All keys must be accepted and stored, even those without an effect.
 func TestB161EveryTopicKey(t *testing.T) {
 	t.Parallel()
 	c := dial(t, sharedNode(t).Address)
@@ -86,8 +86,8 @@ func TestB161EveryTopicKey(t *testing.T) {
 	}
 }
 
-// TestB162NamedKeys: DescribeConfigs with two or more keys gave nothing. It
-// gives those, all where none is named, and leaves out what it does not know.
+// TestB162NamedKeys: DescribeConfigs with two or more keys returned nothing. It must return the
+// named keys, or all if none is named, and omit unknown ones.
 func TestB162NamedKeys(t *testing.T) {
 	t.Parallel()
 	c := dial(t, sharedNode(t).Address)

@@ -42,7 +42,7 @@ func (c *conn) send(version int16, req kmsg.Request) {
 	check.NoError(c.t, c.Send(req))
 }
 
-// wantClosed waits for the other side to close the connection without a word.
+// wantClosed waits for the node to close the connection without a response.
 func (c *conn) wantClosed() {
 	c.t.Helper()
 	_ = c.SetDeadline(time.Now().Add(patience))
@@ -51,7 +51,7 @@ func (c *conn) wantClosed() {
 	}
 }
 
-// ask sends a request and reads its answer. R is its type.
+// ask sends a request and returns its response, of type R.
 func ask[R kmsg.Response](c *conn, version int16, req kmsg.Request) R {
 	c.t.Helper()
 	c.send(version, req)
@@ -66,7 +66,7 @@ func receive[R kmsg.Response](c *conn) R {
 	return resp.(R)
 }
 
-// wantCode compares an error code.
+// wantCode checks that an error code is one of those wanted.
 func wantCode(t *testing.T, what string, got int16, want ...protocol.Error) {
 	t.Helper()
 	var names []string
@@ -79,7 +79,6 @@ func wantCode(t *testing.T, what string, got int16, want ...protocol.Error) {
 	t.Errorf("%s: %s (%d), want %s", what, protocol.Error(got), got, strings.Join(names, " or "))
 }
 
-// eventually asks until the condition holds.
 func eventually(t *testing.T, what string, holds func() bool) {
 	t.Helper()
 	check.Eventually(t, patience, what, holds)

@@ -29,9 +29,8 @@ func mustDeleteRecords(c *conn, topic string, offset, low int64) {
 	}
 }
 
-// TestB014FetchBelowTheStart: a fetch below the start of the log whose last
-// fetched epoch diverged was answered with success. It is out of range
-// whatever the epoch.
+// TestB014FetchBelowTheStart: a fetch below the log start offset succeeded if its last fetched
+// epoch diverged. It must be out of range for any epoch.
 func TestB014FetchBelowTheStart(t *testing.T) {
 	t.Parallel()
 	c := dial(t, sharedNode(t).Address)
@@ -45,8 +44,8 @@ func TestB014FetchBelowTheStart(t *testing.T) {
 	}
 }
 
-// TestB021EndsOfAnEmptyLog: a log that is empty, or trimmed to nothing, had the
-// wrong end. It ends where it ended, after a restart too.
+// TestB021EndsOfAnEmptyLog: an empty or completely trimmed log had the wrong end offset. The offset
+// must not change, even across a restart.
 func TestB021EndsOfAnEmptyLog(t *testing.T) {
 	t.Parallel()
 	n := ownNode(t)
@@ -66,8 +65,8 @@ func TestB021EndsOfAnEmptyLog(t *testing.T) {
 	}
 }
 
-// TestB029DeleteRecordsBelowTheStart: DeleteRecords at or below the start of
-// the log was out of range. There is nothing to do, and that succeeds.
+// TestB029DeleteRecordsBelowTheStart: DeleteRecords at or below the log start offset was out of
+// range. It must succeed without an effect.
 func TestB029DeleteRecordsBelowTheStart(t *testing.T) {
 	t.Parallel()
 	c := dial(t, sharedNode(t).Address)

@@ -49,8 +49,8 @@ func resetBroker(c *conn, name string, keys ...string) {
 	wantCode(c.t, "reset "+strings.Join(keys, " "), incrementalAlter(c, kmsg.ConfigResourceTypeBroker, name, ops...), protocol.None)
 }
 
-// TestBrokerConfigsTakeEffect: what is set for all brokers or for one counts at
-// once for topics that say nothing themselves, and what is reset does not.
+// A cluster-wide or per-broker config applies at once to topics that do not override it, and stops
+// applying when it is reset.
 func TestBrokerConfigsTakeEffect(t *testing.T) {
 	t.Parallel()
 	n := ownNode(t)
@@ -82,7 +82,7 @@ func TestBrokerConfigsTakeEffect(t *testing.T) {
 		}
 	}
 
-	// The broker's own beats that of all, and the topic's beats both.
+	// The broker's config overrides the cluster's, and the topic's overrides both.
 	alterBroker(c, "", "message.max.bytes", "1000")
 	alterBroker(c, "1", "message.max.bytes", "100000")
 	eventually(t, "the broker's own value counts", func() bool { return try(large)() == 0 })
@@ -98,7 +98,7 @@ func TestBrokerConfigsTakeEffect(t *testing.T) {
 		got := fetch(c, topic, requests.From(0, p.BaseOffset))
 		return p.LogAppendTime > 0 && len(got.RecordBatches) > batch.HeaderSize && batch.Batch(got.RecordBatches).Codec() == batch.CodecGzip
 	})
-	// What was set counts after a restart too.
+	// The configs also apply after a restart.
 	restart(n, syscall.SIGKILL)
 	c = dial(t, n.Address)
 	if p := produce(c, topic, records(batch.Options{}, "and again")); p.ErrorCode != 0 || p.LogAppendTime <= 0 {
@@ -106,8 +106,8 @@ func TestBrokerConfigsTakeEffect(t *testing.T) {
 	}
 }
 
-// TestSegmentsFollowTheBroker: a segment rolls, and old ones go, as what is set
-// for all brokers says, also in a log that is open.
+// Segment rolling and retention follow a changed cluster-wide config, also in a log that is already
+// open.
 func TestSegmentsFollowTheBroker(t *testing.T) {
 	t.Parallel()
 	n := ownNode(t, "log.retention.check.interval.ms=50")
@@ -142,8 +142,8 @@ func TestSegmentsFollowTheBroker(t *testing.T) {
 	eventually(t, "roll by time", func() bool { mustProduce(c, topic, "a"); return segments() > before })
 }
 
-// TestConnectionLimitsChange: limits of connections count for the next one, names
-// of listeners and overrides of addresses included.
+// Changed connection limits apply to the next connection, including per-listener limits and
+// per-address overrides.
 func TestConnectionLimitsChange(t *testing.T) {
 	t.Parallel()
 	// On a combined node, a limit of 1 could lock the broker out of its own controller.
@@ -152,7 +152,8 @@ func TestConnectionLimitsChange(t *testing.T) {
 	n := harness.StartSplit(t, []harness.Kind{""}, []harness.Kind{""},
 		"klamm.fast.failure.detection=false", "broker.session.timeout.ms=2000", "broker.heartbeat.interval.ms=200").Node(1)
 	c := dial(t, n.Address)
-	// served tells whether one more connection is, which may stay to the end.
+	// served reports whether another connection is served. That connection may stay open until the
+	// test ends.
 	served := func(stays bool) bool {
 		nc, err := net.Dial("tcp", n.Address)
 		if err != nil {
@@ -190,12 +191,12 @@ func TestConnectionLimitsChange(t *testing.T) {
 		}
 	}
 
-	// What was set counts from the start on, next time.
+	// After a restart, the limits apply from the start.
 	alterBroker(c, "", "max.connections", "2")
 	awaitBrokerConfig(c, "", "max.connections", "2")
 	restart(n, syscall.SIGKILL)
 	for range 2 {
-		// One that was closed has its place until the node has seen that.
+		// A closed connection counts until the node has noticed the close.
 		eventually(t, "one of two connections", func() bool { return served(true) })
 	}
 	if answered() {
@@ -203,8 +204,7 @@ func TestConnectionLimitsChange(t *testing.T) {
 	}
 }
 
-// TestLogLevelChanges: the level of the broker's logger is set while it runs, to a
-// louder one too.
+// The broker's log level can be lowered and raised at run time.
 func TestLogLevelChanges(t *testing.T) {
 	t.Parallel()
 	n := ownNode(t)

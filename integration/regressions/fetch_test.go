@@ -12,9 +12,8 @@ import (
 	"github.com/klamm/klamm/protocol/batch"
 )
 
-// TestB023LookupInACompressedBatch: a lookup by time that ends inside a
-// compressed batch gave the offset of the batch. It is that of the record, as
-// in a batch that is not compressed.
+// TestB023LookupInACompressedBatch: a timestamp lookup that ended inside a compressed batch
+// returned the batch's offset. It must return the record's, as for an uncompressed batch.
 func TestB023LookupInACompressedBatch(t *testing.T) {
 	t.Parallel()
 	c := dial(t, sharedNode(t).Address)
@@ -97,9 +96,8 @@ func TestB033SeekInASession(t *testing.T) {
 	first("without listing it", ask[*kmsg.FetchResponse](c, 12, small(requests.Fetch(topic, requests.NoID), session, 2)), 10)
 }
 
-// TestB035EndOfNoEpoch: a leader that was asked for the end of an undefined
-// epoch gave the end of its log, to which a follower then truncated. No epoch
-// has no end.
+// TestB035EndOfNoEpoch: for an undefined epoch, a leader returned its log end offset, and a
+// follower truncated to it. The end offset must be undefined too.
 func TestB035EndOfNoEpoch(t *testing.T) {
 	t.Parallel()
 	c := dial(t, sharedNode(t).Address)

@@ -21,7 +21,7 @@ import (
 	"github.com/klamm/klamm/protocol/batch"
 )
 
-// What is done to a node's files while it is stopped.
+// These tests change a node's files while it is stopped.
 
 // filesOf are the files of a partition with a suffix, oldest first.
 func filesOf(t *testing.T, n *harness.Node, topic, suffix string) []string {
@@ -53,14 +53,14 @@ func mustStart(t *testing.T, n *harness.Node) *conn {
 	return dial(t, n.Address)
 }
 
-// awaitLed waits until the topic's leader answers.
+// awaitLed waits until the topic's leader responds.
 func awaitLed(c *conn, topic string) {
 	c.t.Helper()
 	eventually(c.t, topic+" is led", func() bool { return listOffset(c, topic, requests.Latest).ErrorCode == 0 })
 }
 
-// TestB206KillDuringAStart: a node that was killed while it loaded its logs left
-// the mark of the clean stop before, and the next start checked nothing.
+// TestB206KillDuringAStart: a node that was killed while it loaded its logs kept the earlier clean
+// shutdown marker, so the next start skipped recovery.
 func TestB206KillDuringAStart(t *testing.T) {
 	t.Parallel()
 	n := ownNode(t)
@@ -92,9 +92,9 @@ func TestB206KillDuringAStart(t *testing.T) {
 	}
 }
 
-// TestB209SegmentsThatAreNotRead: a stop and a start went through every segment.
-// After a clean stop none is read, after a kill those from the recovery point
-// on: a bit that is flipped in an older one is not noticed.
+// TestB209SegmentsThatAreNotRead: a stop and a start read every segment. A start must read none
+// after a clean shutdown, and only those from the recovery point on after a kill. So it does not
+// notice a flipped bit in an older segment.
 func TestB209SegmentsThatAreNotRead(t *testing.T) {
 	t.Parallel()
 	n := ownNode(t)
@@ -121,9 +121,8 @@ func TestB209SegmentsThatAreNotRead(t *testing.T) {
 	wantOffsets(c, topic, 0, records+1)
 }
 
-// TestB210HalfAnEpochCheckpoint: the file of the leader epochs was found cut off
-// after a crash of the machine. It is made anew from the batches, and the
-// partition is online.
+// TestB210HalfAnEpochCheckpoint: the leader epoch checkpoint was truncated after a machine crash.
+// It must be rebuilt from the batches, and the partition must be online.
 func TestB210HalfAnEpochCheckpoint(t *testing.T) {
 	t.Parallel()
 	if onKafka {
@@ -180,7 +179,7 @@ func TestB212EmptyActiveSegment(t *testing.T) {
 	topic := createTopic(c)
 	mustProduce(c, topic, ten...)
 	n.End(syscall.SIGTERM)
-	// As a roll leaves it, but for the indexes.
+	// The state after a roll, without the indexes.
 	check.WriteFile(t, n.Data(topic+"-0", "00000000000000000010.log"), "")
 	c = mustStart(t, n)
 	awaitLed(c, topic)
@@ -198,9 +197,8 @@ func TestB212EmptyActiveSegment(t *testing.T) {
 	}
 }
 
-// TestB213RecoveryPointBehindTheEnd: a recovery point behind the end of the log
-// had what was damaged believed. What is not whole is cut off, and new records go
-// on there.
+// TestB213RecoveryPointBehindTheEnd: with a recovery point beyond the log end, damaged data was
+// trusted. Incomplete batches must be truncated, and new records appended there.
 func TestB213RecoveryPointBehindTheEnd(t *testing.T) {
 	t.Parallel()
 	n := ownNode(t)
@@ -227,9 +225,8 @@ func TestB213RecoveryPointBehindTheEnd(t *testing.T) {
 	}
 }
 
-// TestB216DamagedProducerSnapshot: the snapshot of the producers was not synced,
-// and after a power cut records that were sent again were taken twice. One that
-// is not what it should be is made anew.
+// TestB216DamagedProducerSnapshot: the producer snapshot was not synced, so retried records were
+// duplicated after a power cut. A damaged snapshot must be rebuilt.
 func TestB216DamagedProducerSnapshot(t *testing.T) {
 	t.Parallel()
 	for what, damage := range map[string]func([]byte) []byte{
@@ -270,9 +267,9 @@ func TestB216DamagedProducerSnapshot(t *testing.T) {
 	}
 }
 
-// TestB218UnknownVersionOfAFile: files of a version that did not exist yet were
-// read as if it were known. The start is refused, and the file and its version
-// are named. (Checkpoints, of offsets and of leader epochs, are made anew.)
+// TestB218UnknownVersionOfAFile: files of a future version were read as if it were known. The node
+// must refuse to start, and name the file and its version. Offset and leader epoch checkpoints are
+// rebuilt instead.
 func TestB218UnknownVersionOfAFile(t *testing.T) {
 	t.Parallel()
 	n := ownNode(t)

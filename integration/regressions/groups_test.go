@@ -16,8 +16,8 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// member is a member of a classic group, on a connection of its own, which does
-// nothing by itself: no heartbeats, no joining again.
+// member is a classic group member with its own connection. It neither heartbeats nor rejoins by
+// itself.
 type member struct {
 	*conn
 	group, instance string
@@ -38,7 +38,7 @@ func newMember(t *testing.T, n *harness.Node, group string) *member {
 	return &member{conn: c, group: group, topic: "t", session: 30 * time.Second, rebalance: 30 * time.Second, version: 7}
 }
 
-// awaitCoordinator waits until the node answers for the group.
+// awaitCoordinator waits until the node coordinates the group.
 func awaitCoordinator(c *conn, group string) {
 	c.t.Helper()
 	eventually(c.t, group+" has a coordinator", func() bool {
@@ -80,8 +80,8 @@ func (m *member) joinRequest() *kmsg.JoinGroupRequest {
 	return req
 }
 
-// sendJoin joins and does not wait for the answer. A dynamic member without an
-// id is given one first.
+// sendJoin sends JoinGroup without waiting for the response. A dynamic member without an ID obtains
+// one first.
 func (m *member) sendJoin() {
 	m.t.Helper()
 	if m.id == "" && m.instance == "" && m.version >= 4 {
@@ -92,7 +92,7 @@ func (m *member) sendJoin() {
 	m.send(m.version, m.joinRequest())
 }
 
-// joined reads the answer to sendJoin.
+// joined reads the response to sendJoin.
 func (m *member) joined() *kmsg.JoinGroupResponse {
 	m.t.Helper()
 	resp := receive[*kmsg.JoinGroupResponse](m.conn)
@@ -123,8 +123,7 @@ func (m *member) synced() *kmsg.SyncGroupResponse {
 	return resp
 }
 
-// gather has members join one by one, those who are in join again, and leaves
-// the group before SyncGroup.
+// gather joins the members one by one, while the earlier ones rejoin. It stops before SyncGroup.
 func gather(members ...*member) {
 	observer := dial(members[0].t, members[0].RemoteAddr().String())
 	for i, m := range members {
@@ -255,8 +254,8 @@ func TestB108OffsetsOfADeletedTopic(t *testing.T) {
 	wantCommitted(c, group, topic, -1, -1)
 }
 
-// TestB111DeletionOfOffsets: OffsetDelete took a topic for missing that had no
-// offsets, and deleted the offsets of topics that a member subscribes to.
+// TestB111DeletionOfOffsets: OffsetDelete treated a topic without offsets as missing, and deleted
+// the offsets of topics that a member subscribes to.
 func TestB111DeletionOfOffsets(t *testing.T) {
 	t.Parallel()
 	n := sharedNode(t)
@@ -297,8 +296,7 @@ func TestB111DeletionOfOffsets(t *testing.T) {
 	wantCode(t, "a group that does not exist", ask[*kmsg.OffsetDeleteResponse](c, 0, req).ErrorCode, protocol.ErrGroupIDNotFound)
 }
 
-// TestB114GroupMaxSize: members who joined at once were more than a group may
-// have.
+// TestB114GroupMaxSize: concurrent joins exceeded the group's maximum size.
 func TestB114GroupMaxSize(t *testing.T) {
 	t.Parallel()
 	n := ownNode(t, "group.max.size=3", "group.initial.rebalance.delay.ms=500")
@@ -329,9 +327,8 @@ func TestB114GroupMaxSize(t *testing.T) {
 	}
 }
 
-// TestB116VanishedBeforeItsFirstRebalance: a new member whose connection ended
-// before its JoinGroup was answered kept the others waiting for minutes. It
-// expires like any member.
+// TestB116VanishedBeforeItsFirstRebalance: a new member whose connection closed before its
+// JoinGroup response blocked the others for minutes. It must expire like any member.
 func TestB116VanishedBeforeItsFirstRebalance(t *testing.T) {
 	t.Parallel()
 	n := sharedNode(t)
@@ -380,10 +377,9 @@ func TestB117MembersWithoutConnections(t *testing.T) {
 	}
 }
 
-// TestB119RebalanceTimeoutOfAStaticMember: a static member that joined again
-// kept the rebalance timeout of its first time. The rebalance that it does not
-// answer ends by the new one. (A static member stays in the group then, as in
-// Kafka: its session ends its membership.)
+// TestB119RebalanceTimeoutOfAStaticMember: a static member that rejoined kept its first rebalance
+// timeout. A rebalance that it ignores must end after the new one. As in Kafka, the member stays in
+// the group until its session expires.
 func TestB119RebalanceTimeoutOfAStaticMember(t *testing.T) {
 	t.Parallel()
 	n := sharedNode(t)
@@ -408,9 +404,8 @@ func TestB119RebalanceTimeoutOfAStaticMember(t *testing.T) {
 	}
 }
 
-// TestB120ExpiryDuringARebalance: offsets of a group that was in a rebalance
-// expired, because nobody knew then what its members subscribe to. None do while
-// a group is neither stable nor empty.
+// TestB120ExpiryDuringARebalance: offsets expired during a rebalance, because the members'
+// subscriptions were unknown then. None may expire while a group is neither stable nor empty.
 func TestB120ExpiryDuringARebalance(t *testing.T) {
 	t.Parallel()
 	n := ownNode(t, "offsets.retention.check.interval.ms=50", "offsets.topic.num.partitions=1")
@@ -420,7 +415,7 @@ func TestB120ExpiryDuringARebalance(t *testing.T) {
 	busy.topic = topic
 	gather(busy)
 	settle(busy)
-	// This version says itself for how long an offset is kept.
+	// This version of OffsetCommit has its own retention time.
 	briefly := func(group string, generation int32, member string) {
 		t.Helper()
 		req := kmsg.NewPtrOffsetCommitRequest()
@@ -478,8 +473,8 @@ func TestB123GenerationsAndAssignments(t *testing.T) {
 	}
 }
 
-// TestB126CommitsAroundARebalance: commits of members who are behind got errors
-// that clients do not know how to take.
+// TestB126CommitsAroundARebalance: commits of members with an old generation got errors that
+// clients do not handle.
 func TestB126CommitsAroundARebalance(t *testing.T) {
 	t.Parallel()
 	n := sharedNode(t)

@@ -19,17 +19,16 @@ import (
 	"github.com/klamm/klamm/protocol/batch"
 )
 
-// What most tests do with a topic of one partition.
+// These helpers operate on a topic with one partition.
 
-// unique is a name that nothing else has, on a node that has seen this test
-// before.
+// unique returns a new name, even on a node that has run this test before.
 func unique(t *testing.T, name string) string {
 	id, _, _ := strings.Cut(t.Name(), "/")
 	return fmt.Sprintf("%s-%s-%06x", id, name, rand.Uint32N(1<<24))
 }
 
-// createTopic makes a topic of one partition and waits until its leader serves.
-// Settings are KEY, VALUE, ...
+// createTopic creates a topic with one partition and waits until its leader serves. Each setting is
+// KEY=VALUE.
 func createTopic(c *conn, settings ...string) string {
 	c.t.Helper()
 	name := unique(c.t, "topic")

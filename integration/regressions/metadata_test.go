@@ -19,9 +19,8 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// What becomes of the metadata log and its snapshots. Their files but for the log
-// and the checkpoints are klamm's own, and so are its log's lines: Kafka is asked
-// for what clients see.
+// These tests cover the metadata log and its snapshots. Except for the log and the checkpoints, the
+// files and log lines are klamm's own, so a run against Kafka checks only what clients see.
 
 // changes alters a topic's config so many times, one record each.
 func changes(c *conn, topic string, count int) {
@@ -45,7 +44,7 @@ func checkpoints(t *testing.T, n *harness.Node) []string {
 	return check.Glob(t, n.Data("__cluster_metadata-0", "*.checkpoint"))
 }
 
-// awaitSnapshot waits for a snapshot behind the bootstrap one.
+// awaitSnapshot waits for a snapshot after the bootstrap checkpoint.
 func awaitSnapshot(t *testing.T, n *harness.Node) {
 	t.Helper()
 	eventually(t, "a snapshot is there", func() bool {
@@ -54,8 +53,8 @@ func awaitSnapshot(t *testing.T, n *harness.Node) {
 	})
 }
 
-// loads are what the node says of each start: the checkpoint it began with, the
-// last offset, and the records in between.
+// loads returns what the node has logged about each start: its checkpoint, the last offset, and the
+// number of replayed records.
 func loads(t *testing.T, n *harness.Node) (lines []struct{ Checkpoint, Offset, Replayed int64 }) {
 	t.Helper()
 	for line := range bytes.Lines([]byte(n.Log())) {
@@ -69,15 +68,14 @@ func loads(t *testing.T, n *harness.Node) (lines []struct{ Checkpoint, Offset, R
 	return lines
 }
 
-// shown is the whole state by a stopped node's directory.
+// shown returns all metadata in a stopped node's directory.
 func shown(t *testing.T, n *harness.Node) string {
 	t.Helper()
 	return harness.MustRun(t, "metadata", "show", n.Data())
 }
 
-// TestB071EpochOfEveryLeadership: a controller that was started again took itself
-// for the leader before it had caught up. Every leadership has an epoch of its
-// own, and begins with everything that was acknowledged.
+// TestB071EpochOfEveryLeadership: a restarted controller acted as the leader before it had caught
+// up. Every leadership must have a new epoch, and start with all acknowledged changes.
 func TestB071EpochOfEveryLeadership(t *testing.T) {
 	t.Parallel()
 	n := ownNode(t)
@@ -101,8 +99,8 @@ func TestB071EpochOfEveryLeadership(t *testing.T) {
 	}
 }
 
-// TestB072OlderMetadataStore: a controller whose store was replaced by an older
-// copy cut off what had been committed. It refuses, or has everything still.
+// TestB072OlderMetadataStore: a controller whose store was replaced by an older copy truncated
+// committed records. It must refuse to start, or still have all records.
 func TestB072OlderMetadataStore(t *testing.T) {
 	t.Parallel()
 	if onKafka {
@@ -133,8 +131,8 @@ func TestB072OlderMetadataStore(t *testing.T) {
 	}
 }
 
-// TestB075SnapshotIsMissing: a node whose metadata log begins behind 0 was started
-// without the snapshot that covers what is missing.
+// TestB075SnapshotIsMissing: a node started although its metadata log began after offset 0 and the
+// snapshot of the earlier records was missing.
 func TestB075SnapshotIsMissing(t *testing.T) {
 	t.Parallel()
 	if onKafka {
@@ -195,7 +193,7 @@ func TestB077OffsetOfASnapshot(t *testing.T) {
 			t.Errorf("from checkpoint %d to offset %d %d records were replayed", l.Checkpoint, l.Offset, l.Replayed)
 		}
 	}
-	// What the log alone adds up to is what snapshot and log do.
+	// Replaying the whole log must give the same state as the snapshot and the rest of the log.
 	whole := shown(t, n)
 	for _, file := range checkpoints(t, n) {
 		if !strings.HasPrefix(filepath.Base(file), "00000000000000000000-") {
@@ -207,8 +205,8 @@ func TestB077OffsetOfASnapshot(t *testing.T) {
 	}
 }
 
-// TestB078SnapshotsOfRestarts: at every start snapshots were written, one per
-// commit. One is written when there is enough for it.
+// TestB078SnapshotsOfRestarts: every start wrote one snapshot for each commit. A snapshot is due
+// only after enough new records.
 func TestB078SnapshotsOfRestarts(t *testing.T) {
 	t.Parallel()
 	n := ownNode(t)
@@ -226,8 +224,7 @@ func TestB078SnapshotsOfRestarts(t *testing.T) {
 	}
 }
 
-// TestB080StartFromTheSnapshot: whoever began at the log's start read all of it,
-// although there was a snapshot.
+// TestB080StartFromTheSnapshot: a start replayed the whole log although a snapshot existed.
 func TestB080StartFromTheSnapshot(t *testing.T) {
 	t.Parallel()
 	if onKafka {

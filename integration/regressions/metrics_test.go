@@ -20,7 +20,7 @@ func skipOnKafka(t *testing.T) {
 	}
 }
 
-// metric is one number that a node serves; 0 where it does not.
+// metric returns one of a node's series, or 0 if the node lacks it.
 func metric(n *harness.Node, series string) float64 {
 	all, _ := n.Metrics()
 	return all[series]
@@ -53,8 +53,8 @@ func TestB194MembersAreCountedOnce(t *testing.T) {
 	}
 }
 
-// TestB197BrokerState: the state of a broker stood at not running. It is shown in all
-// that a broker goes through.
+// TestB197BrokerState: the broker state metric stayed at NOT_RUNNING. It must show every state that
+// the broker passes through.
 func TestB197BrokerState(t *testing.T) {
 	t.Parallel()
 	skipOnKafka(t)
@@ -68,7 +68,7 @@ func TestB197BrokerState(t *testing.T) {
 	seen := make(map[float64]bool)
 	look := func(until float64) func() bool {
 		return func() bool {
-			// As fast as it goes: some states are short.
+			// No pause, because some states are short.
 			for range 100 {
 				if all, ok := broker.Metrics(); ok {
 					seen[all["kafka_server_kafkaserver_brokerstate"]] = true
@@ -80,14 +80,14 @@ func TestB197BrokerState(t *testing.T) {
 			return false
 		}
 	}
-	// Its recovery takes a moment, which whoever looks may sleep through.
+	// The recovery is short, so the scraper may miss it.
 	for tries := 0; tries < 20 && !seen[2]; tries++ {
 		broker.Kill()
 		broker.Launch()
 		delete(seen, 3)
 		eventually(t, "running", look(3))
 	}
-	// Who does not let it go keeps it from ending its controlled shutdown.
+	// A paused controller keeps the broker in its controlled shutdown.
 	controller.Signal(syscall.SIGSTOP)
 	broker.Signal(syscall.SIGTERM)
 	eventually(t, "on its way down", look(6))

@@ -28,7 +28,7 @@ func TestB153RetentionUnderOtherNames(t *testing.T) {
 		want     string
 		source   kmsg.ConfigSource
 	}{
-		// Of keys that stand for it Kafka does not tell where they are set.
+		// Kafka does not report the source of these synonyms.
 		{[]string{"log.retention.minutes=10"}, "600000", kmsg.ConfigSourceDefaultConfig},
 		{[]string{"log.retention.hours=1", "log.retention.minutes=10"}, "600000", kmsg.ConfigSourceDefaultConfig},
 		{[]string{"log.retention.ms=420000", "log.retention.minutes=10"}, "420000", kmsg.ConfigSourceStaticBrokerConfig},
@@ -56,9 +56,8 @@ func TestB153RetentionUnderOtherNames(t *testing.T) {
 	}
 }
 
-// TestB164DynamicConfigsAfterARestart: configs that were changed at run time had
-// no effect after a restart until somebody got round to them. The first request
-// is subject to them.
+// TestB164DynamicConfigsAfterARestart: after a restart, dynamic configs took effect only after a
+// delay. They must apply to the first request.
 func TestB164DynamicConfigsAfterARestart(t *testing.T) {
 	t.Parallel()
 	n := ownNode(t)
@@ -83,9 +82,8 @@ func TestB164DynamicConfigsAfterARestart(t *testing.T) {
 	wantOffsets(c, topic, 0, end)
 }
 
-// TestB165AdvertisedListeners: clients that had found the cluster were sent to an
-// address that was not theirs. Each listener tells its own, and one that is no
-// address is refused.
+// TestB165AdvertisedListeners: clients were sent to another listener's address. Each listener must
+// advertise its own, and an invalid address must be refused.
 func TestB165AdvertisedListeners(t *testing.T) {
 	t.Parallel()
 	port := harness.FreePort(t)
@@ -107,8 +105,8 @@ func TestB165AdvertisedListeners(t *testing.T) {
 	}
 	check.WriteFile(t, n.Config(), []byte(good))
 	n.Launch()
-	// The broker reaches itself by what it advertises, so it may never serve
-	// topics here; it answers all the same.
+	// The broker connects to its own advertised address, so it may never serve topics here. It
+	// still responds.
 	for address, want := range map[string]string{n.Address: "one.example", "localhost:" + port: "two.example"} {
 		eventually(t, address+" tells its own address", func() bool {
 			brokers := tryMetadata(t, address)
@@ -182,8 +180,8 @@ func TestB179Secrets(t *testing.T) {
 	}
 }
 
-// TestB188ScramAtFormat: a credential given to the format tool was ignored, and
-// nobody could log in; one that is none let the format succeed.
+// TestB188ScramAtFormat: a credential given to the format tool was ignored, so nobody could log in,
+// and an invalid one did not fail the format.
 func TestB188ScramAtFormat(t *testing.T) {
 	t.Parallel()
 	n := configure(t)
@@ -219,9 +217,9 @@ func wantUnformatted(t *testing.T, n *harness.Node) {
 	}
 }
 
-// TestB189FormatOptions: options for static and dynamic quorums contradicted each
-// other, and a wrong mode was the default. What contradicts is refused and leaves
-// the directory as it is; what is taken starts.
+// TestB189FormatOptions: the options for static and dynamic quorums contradicted each other, and
+// the default mode was wrong. Contradictory options must be refused without changing the directory,
+// and an accepted format must start.
 func TestB189FormatOptions(t *testing.T) {
 	t.Parallel()
 	const voters = "controller.quorum.voters="

@@ -12,11 +12,10 @@ import (
 	"github.com/klamm/klamm/integration/harness"
 )
 
-// patience bounds every wait: for an answer, a start, a state. Nothing takes
-// nearly as long unless it is stuck.
+// patience bounds every wait. Nothing takes nearly as long unless it is stuck.
 var patience = 20 * time.Second
 
-// onKafka says that the tests are about an Apache Kafka instead of klamm.
+// onKafka reports whether the tests run against Kafka instead of klamm.
 var onKafka = os.Getenv("KLAMM_NODE") == string(harness.Kafka)
 
 // nodeSettings: groups form fast and lose members fast, so that the tests do not
@@ -45,7 +44,7 @@ func sharedNode(t *testing.T) *harness.Node {
 	return shared.Node(t, nodeSettings...)
 }
 
-// ownNode is a node for one test, with settings of its own.
+// ownNode starts a node for one test, with its own settings.
 func ownNode(t *testing.T, settings ...string) *harness.Node {
 	t.Helper()
 	n := configure(t, settings...)
@@ -54,7 +53,7 @@ func ownNode(t *testing.T, settings ...string) *harness.Node {
 	return n
 }
 
-// configure is ownNode of a node that is neither formatted nor started.
+// configure is like ownNode, but neither formats nor starts the node.
 func configure(t *testing.T, settings ...string) *harness.Node {
 	t.Helper()
 	return harness.Configured(t, "", slices.Concat(nodeSettings, settings)...)

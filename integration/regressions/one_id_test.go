@@ -13,8 +13,8 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// brokerOf is a broker of a node's cluster that is no controller, formatted and not
-// started. It gives up soon where it may not register.
+// brokerOf formats a broker-only node of a controller's cluster. The node gives up quickly if it
+// cannot register.
 func brokerOf(t *testing.T, controller string, id int32) *harness.Node {
 	t.Helper()
 	n := configure(t)
@@ -24,8 +24,8 @@ func brokerOf(t *testing.T, controller string, id int32) *harness.Node {
 	return n
 }
 
-// TestB084TwoBrokersWithOneID: two processes with one node id disturbed each other,
-// and the later one won. The first goes on, and the second ends and says why.
+// TestB084TwoBrokersWithOneID: two processes with one node ID disturbed each other, and the later
+// one won. The first must continue, and the second must exit with the reason.
 func TestB084TwoBrokersWithOneID(t *testing.T) {
 	t.Parallel()
 	controller := ownNode(t)

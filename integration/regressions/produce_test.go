@@ -39,9 +39,9 @@ func TestB002FiveInFlight(t *testing.T) {
 	wantOffsets(c, topic, 0, want)
 }
 
-// TestB003FirstSequence: a producer that the broker had forgotten was told that
-// its next batch is out of order. The first sequence of a producer that is not
-// known may be any once the partition has had a record; what follows must follow.
+// TestB003FirstSequence: a producer that the broker had forgotten got OUT_OF_ORDER_SEQUENCE_NUMBER.
+// Once a partition has had a record, an unknown producer may start at any sequence. Its later
+// sequences must be consecutive.
 func TestB003FirstSequence(t *testing.T) {
 	t.Parallel()
 	c := dial(t, sharedNode(t).Address)
@@ -54,9 +54,8 @@ func TestB003FirstSequence(t *testing.T) {
 	wantOffsets(c, topic, 0, 5)
 }
 
-// TestB005RecordTooLong: a record that claims more bytes than there are, in a
-// batch whose CRC is right, crashed the handler. It is an invalid record, and
-// costs neither the connection nor the log anything.
+// TestB005RecordTooLong: in a batch with a correct CRC, a record that claimed more bytes than exist
+// crashed the handler. It must be an invalid record, and affect neither the connection nor the log.
 func TestB005RecordTooLong(t *testing.T) {
 	t.Parallel()
 	c := dial(t, sharedNode(t).Address)
@@ -98,10 +97,9 @@ func TestB006TimestampOutsideWindow(t *testing.T) {
 	}
 }
 
-// TestB008ProducersOfOneTransaction: a request with a transactional id was taken
-// for transactional in all its batches. Its transactional batches are of one
-// producer, or nothing of the request is written; plain ones beside them are not
-// a transaction's.
+// TestB008ProducersOfOneTransaction: all batches of a request with a transactional ID were treated
+// as transactional. The transactional batches must have one producer, or nothing of the request is
+// written. The other batches are not part of the transaction.
 func TestB008ProducersOfOneTransaction(t *testing.T) {
 	t.Parallel()
 	c := dial(t, sharedNode(t).Address)
@@ -161,8 +159,7 @@ func TestB011MinISRAboveReplicas(t *testing.T) {
 	}
 }
 
-// TestB200FlippedBits: batches whose CRC does not match are refused, each of
-// them, and cost nobody anything.
+// TestB200FlippedBits: every batch with a wrong CRC is refused, without any other effect.
 func TestB200FlippedBits(t *testing.T) {
 	t.Parallel()
 	c := dial(t, sharedNode(t).Address)

@@ -44,8 +44,8 @@ func describeQuotas(c *conn, user *string) map[string]float64 {
 	return values
 }
 
-// TestB182ValuesThatAreNoQuotas: quotas of zero and below were taken, and the
-// names of credentials as keys of quotas.
+// TestB182ValuesThatAreNoQuotas: zero and negative quotas were accepted, and so were the names of
+// credentials as quota keys.
 func TestB182ValuesThatAreNoQuotas(t *testing.T) {
 	t.Parallel()
 	c := dial(t, sharedNode(t).Address)

@@ -44,7 +44,7 @@ func TestB012TopicsOfARestartedBroker(t *testing.T) {
 	wantOffsets(c, topic, 0, 2*int64(restarts()))
 }
 
-// restarts is how often a node is started again where once shows little.
+// restarts returns how often a test restarts a node to catch a race.
 func restarts() int {
 	if onKafka {
 		return 3
@@ -65,7 +65,7 @@ func TestB107FilesOfADeletedTopic(t *testing.T) {
 		mustProduce(c, topic, ten...)
 		deleteTopic(c, topic)
 		if onKafka {
-			// Kafka answers before the broker has heard of it.
+			// Kafka responds before the broker has replayed the deletion.
 			eventually(t, "the broker has heard of it", func() bool { return len(entries(t, n, topic+"-0")) == 0 || len(entries(t, n, "-delete")) > 0 })
 		}
 		restart(n, syscall.SIGKILL)
@@ -89,9 +89,8 @@ func entries(t *testing.T, n *harness.Node, text string) []string {
 	return found
 }
 
-// TestB150SizeRetention: retention by size deleted too much. A segment goes as
-// long as what stays is not below the limit; so only with the limit 0 does the
-// active one go.
+// TestB150SizeRetention: retention by size deleted too much. A segment may be deleted only if the
+// rest is not below the limit, so only a limit of 0 deletes the active segment.
 func TestB150SizeRetention(t *testing.T) {
 	t.Parallel()
 	n := ownNode(t, "log.retention.check.interval.ms=100", "log.initial.task.delay.ms=100")

@@ -38,7 +38,7 @@ func TestB099ValidateOnlyChangesNothing(t *testing.T) {
 	grown.Topic, grown.Count = topic, 4
 	req.Topics = append(req.Topics, grown)
 	wantCode(t, "validation of partitions", ask[*kmsg.CreatePartitionsResponse](c, 3, req).Topics[0].ErrorCode, protocol.None)
-	// What would have been made is made in order, before this.
+	// Creations are applied in order, so any from above would exist after this one.
 	createTopic(c)
 	wantAbsent(c, name)
 	if got := len(metadata(c, topic).Partitions); got != 1 {
@@ -46,9 +46,9 @@ func TestB099ValidateOnlyChangesNothing(t *testing.T) {
 	}
 }
 
-// TestB101CreationTellsWhatWasMade: the answer to CreateTopics had −1 for the
-// numbers that the request left to the broker, and too few or wrong
-// settings. It has what Metadata and DescribeConfigs say afterwards.
+// TestB101CreationTellsWhatWasMade: the CreateTopics response had -1 for the numbers that the
+// request left to the broker, and missing or wrong configs. It must match what Metadata and
+// DescribeConfigs return afterwards.
 func TestB101CreationTellsWhatWasMade(t *testing.T) {
 	t.Parallel()
 	c := dial(t, sharedNode(t).Address)
@@ -97,9 +97,8 @@ func TestB102NamesThatCollide(t *testing.T) {
 	wantAbsent(c, underscored)
 }
 
-// TestB104BadSettings: a value that is none in a topic's settings closed the
-// connection or was ignored. It is an invalid config, and the message names
-// key and value.
+// TestB104BadSettings: an invalid value of a topic config closed the connection or was ignored. It
+// must return INVALID_CONFIG, with a message that names the key and the value.
 func TestB104BadSettings(t *testing.T) {
 	t.Parallel()
 	c := dial(t, sharedNode(t).Address)
@@ -125,7 +124,7 @@ func TestB104BadSettings(t *testing.T) {
 	}
 }
 
-// text is what a string that may be null says.
+// text returns a nullable string's value.
 func text(s *string) string {
 	if s == nil {
 		return "<null>"

@@ -76,10 +76,9 @@ func TestB152TightVolume(t *testing.T) {
 	}
 }
 
-// TestFullVolumeRefusesAndGoesOn: a node whose disk is full answers producers
-// KAFKA_STORAGE_ERROR and everybody else as ever; offsets are committed and
-// topics deleted, which frees the space, and producers go on. It starts on a full
-// disk, too.
+// A node with a full disk responds to producers with KAFKA_STORAGE_ERROR and serves all other
+// requests. Offsets can be committed, and deleting topics frees space for the producers. The node
+// also starts on a full disk.
 func TestFullVolumeRefusesAndGoesOn(t *testing.T) {
 	t.Parallel()
 	n := smallVolume(t)
@@ -119,9 +118,8 @@ func TestFullVolumeRefusesAndGoesOn(t *testing.T) {
 	fill()
 }
 
-// TestStartsOnAVolumeWithoutAByte: somebody else has filled the volume to the last
-// byte. The node starts, and metadata can be changed; another start finds space
-// again, if there was some in between.
+// Another process has filled the volume to the last byte. The node starts, and metadata can be
+// changed. If space was free in between, the next start has space again.
 func TestStartsOnAVolumeWithoutAByte(t *testing.T) {
 	t.Parallel()
 	n := smallVolume(t)

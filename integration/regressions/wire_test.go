@@ -12,10 +12,9 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// TestB168UnknownApiVersions: ApiVersions in a version that the server did not
-// know was answered in a format that the client could not read, or by closing
-// the connection. The answer is in version 0, with what a client needs to ask
-// again.
+// TestB168UnknownApiVersions: ApiVersions in an unknown version got an unreadable response or a
+// closed connection. The response must be in version 0, with the versions that the client needs to
+// retry.
 func TestB168UnknownApiVersions(t *testing.T) {
 	t.Parallel()
 	n := sharedNode(t)
@@ -44,8 +43,8 @@ func TestB168UnknownApiVersions(t *testing.T) {
 	}
 }
 
-// TestB170TopicIDs: versions that name topics by id were listed while Metadata
-// had no ids. Every topic has one, internal ones too, and it can be read by.
+// TestB170TopicIDs: versions that use topic IDs were advertised while Metadata had no IDs. Every
+// topic, including internal ones, must have an ID by which it can be fetched.
 func TestB170TopicIDs(t *testing.T) {
 	t.Parallel()
 	c := dial(t, sharedNode(t).Address)
