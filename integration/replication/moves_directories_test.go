@@ -117,10 +117,16 @@ func TestMoveBetweenDirectories(t *testing.T) {
 	if after := w.bytes("a"); !bytes.HasPrefix(after, before) {
 		t.Errorf("%d bytes that were in the other directory are not the same %d here", len(before), len(after))
 	}
-	if len(load.Stop()) == 0 {
+	acked := load.Stop()
+	if len(acked) == 0 {
 		t.Fatal("nothing was acknowledged")
 	}
-	load.MustHaveEachOnce()
+	got := w.Consume("t", int(w.Count("t")))
+	for _, value := range acked {
+		if _, ok := slices.BinarySearch(got, value); !ok {
+			t.Errorf("record %.9s was acknowledged and is lost", value)
+		}
+	}
 	if names, err := filepath.Glob(w.Node(1).Data("*", "t-0.*-stray")); err != nil || len(names) > 0 {
 		t.Errorf("left aside: %q, %v", names, err)
 	}

@@ -1,5 +1,5 @@
 # Unit tests of the alert rules, for promtool. A sample is a minute.
-rule_files: [../../../deploy/monitoring/alerts.yaml]
+rule_files: [../../../../deploy/monitoring/alerts.yaml]
 tests:
   - name: service discovery drops all targets of the only cluster
     interval: 1m
