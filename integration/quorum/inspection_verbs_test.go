@@ -21,7 +21,8 @@ import (
 func TestVerbs(t *testing.T) {
 	t.Parallel()
 	c := harness.StartSplit(t, make([]harness.Kind, 1), make([]harness.Kind, 2), "auto.create.topics.enable=false",
-		"offsets.topic.replication.factor=2", "metadata.log.max.record.bytes.between.snapshots=3000")
+		"offsets.topic.replication.factor=2", "metadata.log.max.record.bytes.between.snapshots=3000",
+		"metadata.max.idle.interval.ms=0") // in a slow run, NoOps would replace the snapshot at which the short log starts
 	w := newWorld(t, c)
 	createTopic(w, "orders", 3, 2)
 	after := time.Now()
