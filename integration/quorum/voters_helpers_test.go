@@ -116,10 +116,10 @@ func startLoad(w *harness.World) *load {
 	clustertest.CreateTopic(w, records, 1)
 	ctx, cancel := context.WithCancel(w.T.Context())
 	var creating sync.WaitGroup
-	l := &load{w: w, records: clustertest.StartLoad(w, records, clustertest.LoadConfig{Sync: true}), stop: func() { cancel(); creating.Wait() }}
+	l := &load{w: w, records: clustertest.StartLoad(w, records, clustertest.LoadConfig{Sync: true, Pause: 2 * time.Millisecond}), stop: func() { cancel(); creating.Wait() }}
 	client := w.NewClient()
 	creating.Go(func() {
-		for i := 0; wait.Sleep(ctx, 5*time.Millisecond); i++ {
+		for i := 0; wait.Sleep(ctx, 25*time.Millisecond); i++ {
 			name := fmt.Sprintf("topic-%04d", i)
 			resp, err := requests.CreateTopics(requests.Topic(name, 1, 1)).RequestWith(w.T.Context(), client)
 			if err == nil {

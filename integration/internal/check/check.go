@@ -57,17 +57,18 @@ func Clip(text string) string {
 	return text[:half] + "\n…\n" + text[len(text)-half:]
 }
 
-// Poll calls ok, with pauses, until it returns true. It reports whether that happened within
-// the timeout and before the test's deadline.
+// Poll calls ok until it returns true. It reports whether that happened within the timeout and
+// before the test's deadline. To save CPU time in a long wait, the pause between two calls grows to
+// 5 % of the time waited, up to 100 ms.
 func Poll(t testing.TB, timeout, pause time.Duration, ok func() bool) bool {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(watchdog.Context(t), timeout)
 	defer cancel()
-	for !ok() {
+	for began := time.Now(); !ok(); {
 		if ctx.Err() != nil {
 			return false
 		}
-		time.Sleep(pause)
+		time.Sleep(max(pause, min(time.Since(began)/20, 100*time.Millisecond)))
 	}
 	return true
 }
