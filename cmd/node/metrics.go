@@ -66,13 +66,13 @@ func (n *node) registerMetrics(ready *readiness) {
 		})
 	m.Gauge("klamm_ready", "1 if /readyz reports the node as ready, and otherwise 0.", func() float64 { return host.OneIf(ready.check() == nil) })
 	m.Collect(n.EmitVolume, host.ProblemCount, host.DirSize, host.DirFree)
+	n.authorization.register(m)
 	n.registerIO(m)
 	registerSecurity(m, n.Security)
 }
 
 // registerOpenedMetrics adds the metrics that need the metadata log.
 func (n *node) registerOpenedMetrics() {
-	n.authorization.register(n.Metrics)
 	registerQuotas(n.Metrics, n.Quotas)
 	n.Metrics.Labelled("klamm_metadata_snapshot_digest",
 		"Offset of the last metadata snapshot that this process wrote. At one offset the digest is the same on every node.", "digest",

@@ -14,6 +14,22 @@ func metricNames(t *testing.T) []string {
 	return slices.Compact(slices.Sorted(slices.Values(w.node.Metrics.Names())))
 }
 
+// A counter that first appeared with a value above 0 would hide that increase from Prometheus.
+func TestAuthorizationCountersAreServedFromTheStart(t *testing.T) {
+	early := make(chan []string, 1)
+	startWatchedWorld(t, func(w *world, line string) {
+		if strings.Contains(line, `"serving metrics"`) {
+			early <- w.node.Metrics.Names()
+		}
+	}, "klamm.metrics.listener=127.0.0.1:"+freePorts(t, 1)[0])
+	names := <-early
+	for _, name := range []string{"klamm_authorization_denials_total", "klamm_audit_events_lost_total"} {
+		if !slices.Contains(names, name) {
+			t.Errorf("%s is not served while the metadata log loads", name)
+		}
+	}
+}
+
 // docs/metrics.md names every metric, and no other.
 func TestMetricsAreDocumented(t *testing.T) {
 	text, err := os.ReadFile("../../docs/metrics.md")

@@ -100,7 +100,7 @@ func (n *node) run(ctx context.Context) (err error) {
 	if err := n.openAuthorization(); err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, n.authorization.audit.Close()) }()
+	defer func() { err = errors.Join(err, n.authorization.audit.Load().Close()) }()
 
 	base := host.NewStage(ctx)
 	defer func() { err = errors.Join(err, base.Stop()) }()
