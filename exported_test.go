@@ -6,6 +6,7 @@ import (
 	"go/types"
 	"maps"
 	"os"
+	"path"
 	"slices"
 	"strings"
 	"testing"
@@ -51,20 +52,60 @@ func TestExportedNamesAreListed(t *testing.T) {
 
 // exportedNames returns what other modules can refer to, by package or by package.Type.
 func exportedNames(files []file) map[string]map[string]bool {
+	declared, exposed := declarations(files)
+	var collect func(owner string, names map[string]bool)
+	collect = func(owner string, names map[string]bool) {
+		maps.Copy(names, declared[owner])
+		for _, source := range exposed[owner] {
+			collect(source, names)
+		}
+	}
 	found := make(map[string]map[string]bool)
+	for owner := range declared {
+		names := make(map[string]bool)
+		if collect(owner, names); isPublic(owner) && len(names) > 0 {
+			found[owner] = names
+		}
+	}
+	return found
+}
+
+func isPublic(owner string) bool {
+	pkg, typeName, isType := strings.Cut(owner, ".")
+	return !slices.Contains(strings.Split(pkg, "/"), "internal") && (!isType || ast.IsExported(typeName))
+}
+
+// declarations returns the exported names of all packages and types. exposed holds the unexported or
+// internal types that a type embeds or is defined as, and whose members it therefore exposes.
+func declarations(files []file) (declared map[string]map[string]bool, exposed map[string][]string) {
+	declared, exposed = make(map[string]map[string]bool), make(map[string][]string)
 	for _, f := range files {
-		if f.syntax.Name.Name == "main" || slices.Contains(strings.Split(f.pkg, "/"), "internal") {
+		if f.syntax.Name.Name == "main" {
 			continue
 		}
+		pkg := strings.Replace(f.pkg, ".", "klamm", 1)
 		add := func(typeName, name string) {
-			if !ast.IsExported(name) || typeName != "" && !ast.IsExported(typeName) {
-				return
+			owner := strings.TrimSuffix(pkg+"."+typeName, ".")
+			if declared[owner] == nil {
+				declared[owner] = make(map[string]bool)
 			}
-			owner := strings.TrimSuffix(strings.Replace(f.pkg, ".", "klamm", 1)+"."+typeName, ".")
-			if found[owner] == nil {
-				found[owner] = make(map[string]bool)
+			if ast.IsExported(name) {
+				declared[owner][name] = true
 			}
-			found[owner][name] = true
+		}
+		expose := func(typeName string, typ ast.Expr) {
+			source := pkg + "." + baseName(typ)
+			if qualifier, _, ok := strings.Cut(strings.TrimPrefix(types.ExprString(typ), "*"), "."+baseName(typ)); ok {
+				imports := f.imports()
+				i := slices.IndexFunc(imports, func(p string) bool { return strings.HasPrefix(p, module) && path.Base(p) == qualifier })
+				if i < 0 {
+					return
+				}
+				source = strings.TrimPrefix(imports[i], module) + "." + baseName(typ)
+			}
+			if add(typeName, ""); !isPublic(source) {
+				exposed[pkg+"."+typeName] = append(exposed[pkg+"."+typeName], source)
+			}
 		}
 		ast.Inspect(f.syntax, func(node ast.Node) bool {
 			switch n := node.(type) {
@@ -82,9 +123,14 @@ func exportedNames(files []file) map[string]map[string]bool {
 				}
 			case *ast.TypeSpec:
 				add("", n.Name.Name)
+				switch n.Type.(type) {
+				case *ast.Ident, *ast.SelectorExpr:
+					expose(n.Name.Name, n.Type)
+				}
 				for _, member := range members(n.Type) {
 					if member.Names == nil {
 						add(n.Name.Name, baseName(member.Type))
+						expose(n.Name.Name, member.Type)
 					}
 					for _, name := range member.Names {
 						add(n.Name.Name, name.Name)
@@ -94,7 +140,7 @@ func exportedNames(files []file) map[string]map[string]bool {
 			return false
 		})
 	}
-	return found
+	return declared, exposed
 }
 
 func members(typ ast.Expr) []*ast.Field {
