@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"runtime"
 	"runtime/debug"
 	"strings"
@@ -192,6 +193,23 @@ func TestFailedStartLeavesNothingBehind(t *testing.T) {
 	cancel()
 	if _, err := Start(ctx, Config{}); !errors.Is(err, context.Canceled) {
 		t.Errorf("with a cancelled context: %v", err)
+	}
+}
+
+func TestDirectoryIsUsableAfterAFailedStart(t *testing.T) {
+	root := t.TempDir()
+	expectNoTrace(t)
+	taken := start(t, Config{}).Addrs()[0]
+	for want, settings := range map[string]map[string]string{
+		"klamm.metrics.listener": {"klamm.metrics.listener": taken},
+		"klamm.audit.log":        {"klamm.audit.log": root},
+		"listener CONTROLLER":    {"listeners": "PLAINTEXT://127.0.0.1:0,CONTROLLER://" + taken},
+	} {
+		dir := filepath.Join(root, want)
+		if _, err := Start(t.Context(), Config{Dir: dir, Settings: settings}); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%v: got %v, want %q", settings, err, want)
+		}
+		stop(t, start(t, Config{Dir: dir}))
 	}
 }
 

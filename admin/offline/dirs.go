@@ -11,6 +11,7 @@ import (
 
 	"github.com/klamm/klamm/metadata/snapshot"
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/raftlog"
 	"github.com/klamm/klamm/storage"
 	"github.com/klamm/klamm/storage/vfs"
 )
@@ -99,26 +100,39 @@ const raftStore = "raft.db"
 // hasLog reports whether a metadata directory holds more than what a format writes.
 func hasLog(metadata string) (bool, error) {
 	entries, err := os.ReadDir(metadata)
-	for _, entry := range entries {
-		id, isCheckpoint := snapshot.ParseFileName(entry.Name())
-		if entry.Name() == raftStore || filepath.Ext(entry.Name()) == ".log" || isCheckpoint && id.Offset > 0 || entry.IsDir() {
-			return true, nil
-		}
+	if slices.ContainsFunc(entries, showsLog) {
+		return true, nil
 	}
 	return false, err
 }
 
-// lacksRaftStore reports whether a metadata log exists without raft.db.
+func showsLog(entry os.DirEntry) bool {
+	id, isCheckpoint := snapshot.ParseFileName(entry.Name())
+	return entry.Name() == raftStore || filepath.Ext(entry.Name()) == ".log" || isCheckpoint && id.Offset > 0 || entry.IsDir()
+}
+
+// lacksRaftStore reports whether a metadata log exists without raft.db. A first start that fails
+// before Raft opens leaves an empty log and no trace of a vote, which does not count.
 func lacksRaftStore(dir string) (bool, error) {
 	metadata := filepath.Join(dir, MetadataLogDir)
 	if _, err := os.Stat(filepath.Join(metadata, raftStore)); !errors.Is(err, fs.ErrNotExist) {
 		return false, err
 	}
-	other, err := hasLog(metadata)
+	entries, err := os.ReadDir(metadata)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
-	return other, err
+	if !slices.ContainsFunc(entries, showsLog) {
+		return false, err
+	}
+	return slices.ContainsFunc(entries, func(e os.DirEntry) bool {
+		return showsLog(e) && !isEmptyFirstSegment(e) || e.Name() == "quorum-state" || raftlog.IsStoreFile(e.Name())
+	}), err
+}
+
+func isEmptyFirstSegment(entry os.DirEntry) bool {
+	info, err := entry.Info()
+	return err == nil && info.Size() == 0 && entry.Name() == "00000000000000000000.log"
 }
 
 // InvalidError is a mistake in the options or the configuration that the caller gave.
