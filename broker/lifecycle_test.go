@@ -500,7 +500,7 @@ func TestRegistrationRequest(t *testing.T) {
 	}
 	again := New(b.cfg, zerolog.Nop()).registration()
 	if again.IncarnationID == req.IncarnationID {
-		t.Error("two lives have one incarnation id")
+		t.Error("two incarnations have the same ID")
 	}
 }
 

@@ -10,7 +10,8 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// The controller fences a broker when it lets it go, which removes it from Metadata responses.
+// The controller fences a broker when it permits its shutdown, which removes it from Metadata
+// responses.
 func TestBrokerStaysListedWhileItRedirectsClients(t *testing.T) {
 	for name, test := range map[string]struct {
 		members, transactional bool

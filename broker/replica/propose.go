@@ -358,7 +358,7 @@ func (p *Partition) handleProposalResponse(want proposal, code protocol.Error, p
 		}
 		return false
 	case protocol.ErrIneligibleReplica, protocol.ErrInvalidRequest:
-		// The controller has rejected the proposal for good, so it leaves the maximal ISR. As in
+		// The controller has definitely rejected the proposal, so it leaves the maximal ISR. As in
 		// Kafka, the controller could still accept a copy that timed out earlier and arrives after
 		// this one.
 		p.isr.proposed = nil

@@ -182,7 +182,7 @@ func TestISRShrinksAndGrows(t *testing.T) {
 }
 
 // A proposal with an unknown outcome is repeated, and stays in the maximal ISR until the controller
-// rejects it for good.
+// definitely rejects it.
 func TestUnknownOutcome(t *testing.T) {
 	responses := []func(*kmsg.AlterPartitionRequest) (kmsg.Response, error){
 		func(*kmsg.AlterPartitionRequest) (kmsg.Response, error) { return nil, errors.New("timed out") },

@@ -48,7 +48,7 @@ func FuzzRequests(f *testing.F) {
 		}
 		body = bytes.ReplaceAll(body, aTopicID[:], id[:])
 		if isCostly(key, version, body) {
-			t.Skip("it asks for much work, and would get it: the search would stand still")
+			t.Skip("the request is valid but expensive, and would stall the fuzzer")
 		}
 		if count++; count%500 == 0 {
 			w.sweep(t)

@@ -52,7 +52,7 @@ func TestSnapshotReadsBack(t *testing.T) {
 		t.Errorf("a full disk: %v", err)
 	}
 	if d, _ := r.Digest(); d != want {
-		t.Errorf("digest %v of a snapshot that is none", d)
+		t.Errorf("digest %v after a snapshot that failed", d)
 	}
 }
 

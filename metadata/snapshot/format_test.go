@@ -118,7 +118,7 @@ func TestBootstrapIsWhatFormatWrites(t *testing.T) {
 		t.Errorf("read %d records, ok %v, error %v", len(recs), ok, err)
 	}
 	if ids, err := Checkpoints(fsys, "/"); err != nil || len(ids) != 0 {
-		t.Errorf("checkpoints %v, error %v: the bootstrap one is none", ids, err)
+		t.Errorf("checkpoints %v, error %v: the bootstrap checkpoint must not be listed", ids, err)
 	}
 	if _, _, ok, err := ReadBootstrap(vfs.NewMem(), "/"); ok || err != nil {
 		t.Errorf("no checkpoint: ok %v, error %v", ok, err)
