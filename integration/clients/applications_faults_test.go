@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 )
 
 // A fault kills processes, and starts them again before it returns.
@@ -141,9 +142,7 @@ func killController(w *pipeline) {
 
 func killAllBrokers(w *pipeline) {
 	w.awaitKillMoment()
-	for _, n := range w.Nodes {
-		n.Kill()
-	}
+	clustertest.Kill(w.Nodes...)
 	w.logf("killed all brokers at input %d", w.input.count())
 	w.Restart()
 }

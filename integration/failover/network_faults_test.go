@@ -91,11 +91,8 @@ func TestB054DeposedController(t *testing.T) {
 	w.net.Isolate(old)
 	w.AwaitISR("t", rest...)
 
-	partition := kmsg.NewAlterPartitionRequestTopicPartition()
-	partition.LeaderEpoch = metadata.Topics[0].Partitions[0].LeaderEpoch + 1
-	partition.NewISR = rest
-	topic := kmsg.NewAlterPartitionRequestTopic()
-	topic.TopicID, topic.Partitions = metadata.Topics[0].TopicID, append(topic.Partitions, partition)
+	partition := kmsg.AlterPartitionRequestTopicPartition{LeaderEpoch: metadata.Topics[0].Partitions[0].LeaderEpoch + 1, NewISR: rest}
+	topic := kmsg.AlterPartitionRequestTopic{TopicID: metadata.Topics[0].TopicID, Partitions: []kmsg.AlterPartitionRequestTopicPartition{partition}}
 	req := kmsg.NewPtrAlterPartitionRequest()
 	req.BrokerID, req.Topics = rest[0], append(req.Topics, topic)
 	asking := w.NewClient(kgo.SeedBrokers(w.Node(old).Controller))
@@ -130,8 +127,7 @@ func TestB113IsolatedCoordinator(t *testing.T) {
 	for began := time.Now(); time.Since(began) < 2*session; wait.Sleep(t.Context(), 20*time.Millisecond) {
 		group := kmsg.NewOffsetFetchRequestGroup()
 		group.Group = at
-		req := kmsg.NewPtrOffsetFetchRequest()
-		req.RequireStable, req.Groups = true, append(req.Groups, group)
+		req := &kmsg.OffsetFetchRequest{RequireStable: true, Groups: []kmsg.OffsetFetchRequestGroup{group}}
 		resp, err := client.Broker(int(alone)).Request(w.Within(), req)
 		check.NoError(t, err)
 		codes[protocol.Error(resp.(*kmsg.OffsetFetchResponse).Groups[0].ErrorCode)]++
@@ -174,8 +170,7 @@ const offsets = "__consumer_offsets"
 func (w *cutCluster) commit(group, topic string, asked int32) (coordinator int32) {
 	w.T.Helper()
 	req := requests.OffsetCommit(group, topic, clustertest.TopicID(w.World, topic), 0, 1)
-	find := kmsg.NewPtrFindCoordinatorRequest()
-	find.CoordinatorKeys = []string{group}
+	find := &kmsg.FindCoordinatorRequest{CoordinatorKeys: []string{group}}
 	w.Await("a commit of "+group, func() bool {
 		found, err := w.Client.Broker(int(asked)).Request(w.Within(), find)
 		if err != nil {

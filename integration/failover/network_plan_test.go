@@ -3,12 +3,12 @@
 package failover
 
 import (
-	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 )
 
 // Broker 1 still runs, but does not learn of its new replica. A plan from its metadata would miss that.
@@ -33,7 +33,5 @@ func TestPlanWaitsForABrokerWhoseMetadataLags(t *testing.T) {
 		t.Fatalf("a plan was made while broker 1 lags:\n%s%s", stdout, stderr)
 	}
 	network.Heal()
-	if out := harness.MustRun(t, append(plan, "--timeout", "2m")...); !strings.Contains(out, "2 partition(s) change") {
-		t.Errorf("the plan does not move the new partition:\n%s", out)
-	}
+	check.Contains(t, harness.MustRun(t, append(plan, "--timeout", "2m")...), "2 partition(s) change")
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 )
@@ -212,9 +213,7 @@ func TestAllKilledAtOnce(t *testing.T) {
 		for _, n := range w.Nodes {
 			n.Signal(syscall.SIGKILL)
 		}
-		for _, n := range w.Nodes {
-			n.Kill()
-		}
+		clustertest.Kill(w.Nodes...)
 		w.Restart()
 	}
 	w.goesOn()

@@ -9,6 +9,7 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 )
 
 func TestIntactReplicasOutliveTheLastLeadersLoss(t *testing.T) {
@@ -69,9 +70,7 @@ func TestRestartOfAllNodesIsNoLoss(t *testing.T) {
 	c.CreateOn(topic, []int32{1, 2, 3}, []int32{2, 3, 1})
 	c.AwaitISR(topic, 1, 2, 3)
 	c.Produce(topic, "a", "b", "c")
-	for _, n := range c.Nodes {
-		n.Kill()
-	}
+	clustertest.Kill(c.Nodes...)
 	c.Restart()
 	c.AwaitISR(topic, 1, 2, 3)
 	c.MustHave(topic, []string{"a", "b", "c"})

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 )
 
 func lastRelease(t *testing.T) string {
@@ -74,9 +75,7 @@ func TestMeasureRestartOfAllNodes(t *testing.T) {
 			for trial := range trials + 1 { // the first one changes the binary
 				c.AwaitISR(topic, 1, 2, 3)
 				c.Produce(topic, fmt.Sprint(trial))
-				for _, n := range c.Nodes {
-					n.Kill()
-				}
+				clustertest.Kill(c.Nodes...)
 				began := time.Now()
 				c.Restart()
 				c.Await("leaders", func() bool {

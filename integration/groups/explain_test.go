@@ -5,8 +5,6 @@ package groups
 import (
 	"context"
 	"encoding/json"
-	"errors"
-	"os/exec"
 	"slices"
 	"strings"
 	"testing"
@@ -15,6 +13,7 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 	"github.com/klamm/klamm/integration/internal/grouptest"
 )
 
@@ -65,17 +64,8 @@ func (r report) waitsFirstFor() string {
 // runs of spaces collapsed, contains the texts.
 func (w *observed) explain(args []string, code int, texts ...string) string {
 	w.T.Helper()
-	cmd := check.Command(w.T, harness.Binary(w.T), slices.Concat([]string{"group", "explain"}, args, w.flags)...)
-	output, err := cmd.CombinedOutput()
-	if _, exited := errors.AsType[*exec.ExitError](err); err != nil && !exited || cmd.ProcessState.ExitCode() != code {
-		w.T.Fatalf("klamm group explain %q: %v, want exit code %d:\n%s", args, err, code, output)
-	}
-	for _, text := range texts {
-		if !strings.Contains(strings.Join(strings.Fields(string(output)), " "), text) {
-			w.T.Errorf("klamm group explain %q does not print %q:\n%s", args, text, output)
-		}
-	}
-	return string(output)
+	stdout, stderr := clustertest.Expect(w.T, "", slices.Concat([]string{"group", "explain"}, args, w.flags), code, texts...)
+	return stdout + stderr
 }
 
 func (w *observed) report(group string) (r report) {

@@ -12,6 +12,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/klamm/klamm/integration/internal/check"
 )
 
 // Unpacked returns a cached directory with the contents of a tar archive. The pin file has the
@@ -20,18 +22,13 @@ func Unpacked(t *testing.T, pin string) string {
 	t.Helper()
 	dir, pin := filepath.Split(pin)
 	archive := &Language{dir: "archive", pins: []string{pin}, install: func(t *testing.T, from, to string) {
-		text, err := os.ReadFile(filepath.Join(from, pin))
-		if err != nil {
-			t.Fatal(err)
-		}
+		text := check.ReadFile(t, filepath.Join(from, pin))
 		want, url, _ := strings.Cut(strings.TrimSpace(string(text)), " ")
 		path := filepath.Join(t.TempDir(), "archive")
 		if sum, err := download(url, path); err != nil || sum != want {
 			t.Fatalf("download %s: SHA-256 %s, want %s: %v", url, sum, want, err)
 		}
-		if err := os.MkdirAll(to, 0o755); err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, os.MkdirAll(to, 0o755))
 		command(t, exec.Command("tar", "-xf", path, "-C", to), "apt-get install tar")
 	}}
 	return archive.installed(t, dir)

@@ -4,7 +4,6 @@ package harness
 
 import (
 	"bytes"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -39,17 +38,12 @@ func (n *Node) Config() string { return filepath.Join(n.dir, "server.properties"
 // Configure replaces lines of a stopped node's server.properties, by their keys.
 func (n *Node) Configure(settings ...string) {
 	n.t.Helper()
-	text, err := os.ReadFile(n.Config())
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	text := check.ReadFile(n.t, n.Config())
 	lines := slices.DeleteFunc(strings.Split(strings.TrimSpace(string(text)), "\n"), func(line string) bool {
 		key, _, _ := strings.Cut(line, "=")
 		return slices.ContainsFunc(settings, func(s string) bool { return strings.HasPrefix(s, key+"=") })
 	})
-	if err := os.WriteFile(n.Config(), []byte(strings.Join(append(lines, settings...), "\n")+"\n"), 0o644); err != nil {
-		n.t.Fatal(err)
-	}
+	check.WriteFile(n.t, n.Config(), strings.Join(append(lines, settings...), "\n")+"\n")
 }
 
 // Wipe replaces a stopped node's disk by an empty one, formatted for its cluster.

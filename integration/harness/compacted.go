@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -22,12 +23,7 @@ var EagerCompaction = []string{"cleanup.policy=compact", "max.compaction.lag.ms=
 // SetTopicConfigs sets configs, each given as KEY=VALUE.
 func (w *World) SetTopicConfigs(topic string, configs ...string) {
 	w.T.Helper()
-	resource := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: topic}
-	for _, config := range configs {
-		name, value, _ := strings.Cut(config, "=")
-		resource.Configs = append(resource.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: name, Value: &value})
-	}
-	req := &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{resource}}
+	req := requests.AlterConfigs(requests.Changes(kmsg.ConfigResourceTypeTopic, topic, configs...))
 	if code := Ask[*kmsg.IncrementalAlterConfigsResponse](w, req).Resources[0].ErrorCode; code != 0 {
 		w.T.Fatalf("configure %s: %v", topic, protocol.Error(code))
 	}
@@ -58,9 +54,7 @@ func (w *World) ReplicaRecords(id int32, topic string, readCommitted bool) (reco
 	}
 	topicID := AskAt[*kmsg.MetadataResponse](w, id, MetadataRequest(topic)).Topics[0].TopicID
 	for {
-		p := kmsg.NewFetchRequestTopicPartition()
-		p.FetchOffset, p.PartitionMaxBytes = opts.Offset, 1<<20
-		req.Topics = []kmsg.FetchRequestTopic{{Topic: topic, TopicID: topicID, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
+		req.Topics = []kmsg.FetchRequestTopic{{Topic: topic, TopicID: topicID, Partitions: []kmsg.FetchRequestTopicPartition{requests.From(0, opts.Offset)}}}
 		resp := AskAt[*kmsg.FetchResponse](w, id, req)
 		fetched, next := kgo.ProcessFetchPartition(opts, &resp.Topics[0].Partitions[0], kgo.DefaultDecompressor(), nil)
 		if fetched.Err != nil {

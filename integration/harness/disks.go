@@ -11,20 +11,14 @@ import (
 	"slices"
 	"strings"
 	"syscall"
-)
 
-func (n *Node) must(err error) {
-	n.t.Helper()
-	if err != nil {
-		n.t.Fatal(err)
-	}
-}
+	"github.com/klamm/klamm/integration/internal/check"
+)
 
 // Segments returns the paths of a replica's log files, in order.
 func (n *Node) Segments(topic string, partition int32) []string {
 	n.t.Helper()
-	paths, err := filepath.Glob(filepath.Join(n.Data()+"*", fmt.Sprint(topic, "-", partition), "*.log"))
-	n.must(err)
+	paths := check.Glob(n.t, filepath.Join(n.Data()+"*", fmt.Sprint(topic, "-", partition), "*.log"))
 	return paths
 }
 
@@ -32,15 +26,14 @@ func (n *Node) Segments(topic string, partition int32) []string {
 // counts from the end.
 func (n *Node) FlipBit(path string, position int64) {
 	n.t.Helper()
-	data, err := os.ReadFile(path)
-	n.must(err)
+	data := check.ReadFile(n.t, path)
 	if position < 0 {
 		position += int64(len(data))
 	}
 	f, err := os.OpenFile(path, os.O_WRONLY, 0)
-	n.must(err)
+	check.NoError(n.t, err)
 	_, err = f.WriteAt([]byte{data[position] ^ 1}, position)
-	n.must(errors.Join(err, f.Close()))
+	check.NoError(n.t, errors.Join(err, f.Close()))
 }
 
 // MountVolume puts each log directory of a stopped node on a volume of its own. It skips the
@@ -49,15 +42,15 @@ func (n *Node) MountVolume(bytes int64) {
 	n.t.Helper()
 	for _, dir := range n.LogDirs() {
 		old := filepath.Join(n.dir, "unmounted-"+filepath.Base(dir))
-		n.must(errors.Join(os.MkdirAll(dir, 0o755), os.Rename(dir, old), os.Mkdir(dir, 0o755)))
+		check.NoError(n.t, errors.Join(os.MkdirAll(dir, 0o755), os.Rename(dir, old), os.Mkdir(dir, 0o755)))
 		if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, fmt.Sprint("size=", bytes)); err != nil {
 			n.t.Skipf("only root may mount a volume: %v", err)
 		}
 		n.t.Cleanup(func() {
 			n.Kill()
-			n.must(syscall.Unmount(dir, 0))
+			check.NoError(n.t, syscall.Unmount(dir, 0))
 		})
-		n.must(os.CopyFS(dir, os.DirFS(old)))
+		check.NoError(n.t, os.CopyFS(dir, os.DirFS(old)))
 	}
 }
 
@@ -66,14 +59,14 @@ func (n *Node) Fill(leave int64) (free func()) {
 	n.t.Helper()
 	for _, dir := range n.LogDirs() {
 		var stat syscall.Statfs_t
-		n.must(syscall.Statfs(dir, &stat))
+		check.NoError(n.t, syscall.Statfs(dir, &stat))
 		if err := os.WriteFile(filepath.Join(dir, "filler"), make([]byte, int64(stat.Bavail)*stat.Bsize-leave), 0o644); !errors.Is(err, syscall.ENOSPC) {
-			n.must(err)
+			check.NoError(n.t, err)
 		}
 	}
 	return func() {
 		for _, dir := range n.LogDirs() {
-			n.must(os.Remove(filepath.Join(dir, "filler")))
+			check.NoError(n.t, os.Remove(filepath.Join(dir, "filler")))
 		}
 	}
 }
@@ -113,7 +106,7 @@ func (w *World) inject(n *Node, calls, fault string, paths []string) (trace func
 	}
 	cmd := exec.Command(Need(w.T, "strace", "apt-get install strace"), args...)
 	cmd.Stderr = os.Stderr
-	n.must(cmd.Start())
+	check.NoError(n.t, cmd.Start())
 	stop = func() {
 		_ = cmd.Process.Kill() // it ends with the node
 		_ = cmd.Wait()

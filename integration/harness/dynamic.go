@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -59,7 +60,7 @@ func (n *Node) wipe(options ...string) {
 	n.t.Helper()
 	cluster := n.Meta("cluster.id")
 	for _, dir := range n.LogDirs() {
-		n.must(os.RemoveAll(dir))
+		check.NoError(n.t, os.RemoveAll(dir))
 	}
 	MustRun(n.t, slices.Concat([]string{"storage", "format", "-t", cluster, "-c", n.Config()}, options, n.profileOptions())...)
 }
@@ -67,10 +68,7 @@ func (n *Node) wipe(options ...string) {
 // Meta returns a value from the node's meta.properties.
 func (n *Node) Meta(key string) string {
 	n.t.Helper()
-	text, err := os.ReadFile(filepath.Join(n.Data(), "meta.properties"))
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	text := check.ReadFile(n.t, filepath.Join(n.Data(), "meta.properties"))
 	for line := range strings.Lines(string(text)) {
 		if k, v, ok := strings.Cut(strings.TrimSpace(line), "="); ok && k == key {
 			return v

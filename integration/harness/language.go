@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/checkout"
 )
 
@@ -48,17 +49,13 @@ var JavaScript = &Language{
 	pins: []string{"package.json", "package-lock.json"},
 	install: func(t *testing.T, from, to string) {
 		npm := Need(t, "npm", "apt-get install nodejs npm")
-		if err := os.MkdirAll(to, 0o755); err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, os.MkdirAll(to, 0o755))
 		for _, name := range []string{"package.json", "package-lock.json"} {
 			text, err := os.ReadFile(filepath.Join(from, name))
 			if err == nil {
 				err = os.WriteFile(filepath.Join(to, name), text, 0o644)
 			}
-			if err != nil {
-				t.Fatal(err)
-			}
+			check.NoError(t, err)
 		}
 		install := exec.Command(npm, "ci", "--no-audit", "--no-fund", "--ignore-scripts", "--loglevel", "error")
 		install.Dir = to
@@ -94,28 +91,17 @@ func (l *Language) installed(t *testing.T, dir string) string {
 	t.Helper()
 	hash := sha256.New()
 	for _, name := range l.pins {
-		text, err := os.ReadFile(filepath.Join(dir, name))
-		if err != nil {
-			t.Fatal(err)
-		}
+		text := check.ReadFile(t, filepath.Join(dir, name))
 		hash.Write(text)
 	}
 	cache, err := os.UserCacheDir()
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	installed := filepath.Join(cache, "klamm-clients", l.dir+"-"+hex.EncodeToString(hash.Sum(nil)[:6]))
-	if err := os.MkdirAll(filepath.Dir(installed), 0o755); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, os.MkdirAll(filepath.Dir(installed), 0o755))
 	lock, err := os.OpenFile(installed+".lock", os.O_CREATE|os.O_RDWR, 0o644)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	defer lock.Close()
-	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, syscall.Flock(int(lock.Fd()), syscall.LOCK_EX))
 	done := filepath.Join(installed, "done")
 	if _, err := os.Stat(done); err == nil {
 		return installed
@@ -123,12 +109,8 @@ func (l *Language) installed(t *testing.T, dir string) string {
 		t.Fatal(err)
 	}
 	// Remove what a failed installation has left.
-	if err := os.RemoveAll(installed); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, os.RemoveAll(installed))
 	l.install(t, dir, installed)
-	if err := os.WriteFile(done, nil, 0o644); err != nil {
-		t.Fatal(err)
-	}
+	check.WriteFile(t, done, "")
 	return installed
 }

@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/klamm/klamm/integration/internal/check"
 )
 
 // Mapping is a published port: a TCP proxy in front of a listener. Like Docker's, it
@@ -39,9 +41,7 @@ type dialFunc func(ctx context.Context, address string) (net.Conn, error)
 func mapAt(t *testing.T, address, target string, dial dialFunc) *Mapping {
 	t.Helper()
 	listener, err := net.Listen("tcp", address)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	if strings.HasSuffix(address, ":0") {
 		address = listener.Addr().String()
 	}

@@ -15,6 +15,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -170,9 +171,7 @@ func (n *Network) add(id int32) {
 	n.t.Helper()
 	keeper := exec.Command("sleep", "infinity")
 	keeper.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET, Pdeathsig: syscall.SIGKILL}
-	if err := keeper.Start(); err != nil {
-		n.t.Fatal(err)
-	}
+	check.NoError(n.t, keeper.Start())
 	n.t.Cleanup(func() {
 		_ = keeper.Process.Kill()
 		_ = keeper.Wait()

@@ -5,7 +5,6 @@ package harness
 import (
 	"cmp"
 	"errors"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -21,6 +20,7 @@ import (
 
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/checkout"
+	"github.com/klamm/klamm/integration/internal/rawconn"
 	"github.com/klamm/klamm/integration/internal/watchdog"
 )
 
@@ -171,9 +171,7 @@ func (n *Node) configure(id int, settings []string) {
 	for i := range lines {
 		lines[i] = strings.ReplaceAll(lines[i], "$NODE", n.dir)
 	}
-	if err := os.WriteFile(n.Config(), []byte(strings.Join(lines, "\n")+"\n"), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	check.WriteFile(t, n.Config(), strings.Join(lines, "\n")+"\n")
 	n.Become(n.Kind)
 }
 
@@ -264,9 +262,7 @@ func (n *Node) profileOptions() []string {
 func Binary(t *testing.T) string {
 	t.Helper()
 	path, err := filepath.Abs(cmp.Or(os.Getenv("KLAMM"), checkout.Path(t, "bin", "klamm")))
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	if _, err := os.Stat(path); err != nil {
 		t.Fatalf("no binary (make build): %v", err)
 	}
@@ -292,15 +288,11 @@ func (n *Node) Launch() {
 		}
 	}
 	log, err := os.OpenFile(n.logPath(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	check.NoError(n.t, err)
 	defer log.Close()
 	cmd := exec.Command(n.command[0], n.command[1:]...)
 	cmd.Dir, cmd.Stdout, cmd.Stderr = n.dir, log, log
-	if err := cmd.Start(); err != nil {
-		n.t.Fatal(err)
-	}
+	check.NoError(n.t, cmd.Start())
 	done := make(chan struct{})
 	n.cmd, n.done = cmd, done
 	if !n.shared {
@@ -316,18 +308,16 @@ func (n *Node) Launch() {
 func (n *Node) Await() {
 	n.t.Helper()
 	address := cmp.Or(n.bound, n.Address, n.Controller)
-	for deadline := time.Now().Add(startTimeout); time.Now().Before(deadline); time.Sleep(5 * time.Millisecond) {
+	if !check.Poll(n.t, startTimeout, 5*time.Millisecond, func() bool {
 		select {
 		case <-n.done:
 			n.t.Fatalf("the node ended while it was started: %v\n%s", n.err, n.logTail())
 		default:
 		}
-		if conn, err := net.Dial("tcp", address); err == nil {
-			conn.Close()
-			return
-		}
+		return rawconn.Accepts(address)
+	}) {
+		n.t.Fatalf("%s takes no connections after %s\n%s", address, startTimeout, n.logTail())
 	}
-	n.t.Fatalf("%s takes no connections after %s\n%s", address, startTimeout, n.logTail())
 }
 
 // runs reports whether the node has a running process.
@@ -374,9 +364,7 @@ func (n *Node) Kill() {
 // test's next request.
 func (n *Node) Signal(s syscall.Signal) {
 	n.t.Helper()
-	if err := n.cmd.Process.Signal(s); err != nil {
-		n.t.Fatal(err)
-	}
+	check.NoError(n.t, n.cmd.Process.Signal(s))
 	if s != syscall.SIGSTOP {
 		return
 	}
@@ -444,10 +432,7 @@ func (n *Node) LogDirs() []string {
 // Log returns what the node's processes have logged.
 func (n *Node) Log() string {
 	n.t.Helper()
-	text, err := os.ReadFile(n.logPath())
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	text := check.ReadFile(n.t, n.logPath())
 	return string(text)
 }
 

@@ -4,17 +4,14 @@ package harness
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/integration/internal/requests"
 )
 
 // Commit commits an offset of a topic's first partition, without joining the group.
 func (w *World) Commit(group, topic string, offset int64) {
 	w.T.Helper()
-	req := kmsg.NewPtrOffsetCommitRequest()
-	req.Group = group
-	req.Topics = []kmsg.OffsetCommitRequestTopic{{
-		Topic: topic, TopicID: Ask[*kmsg.MetadataResponse](w, MetadataRequest(topic)).Topics[0].TopicID,
-		Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: offset, LeaderEpoch: -1}},
-	}}
+	req := requests.OffsetCommit(group, topic, Ask[*kmsg.MetadataResponse](w, MetadataRequest(topic)).Topics[0].TopicID, 0, offset)
 	w.Await("an offset commit of "+group, func() bool {
 		resp, err := req.RequestWith(w.Within(), w.Client)
 		return err == nil && resp.Topics[0].Partitions[0].ErrorCode == 0
@@ -24,8 +21,7 @@ func (w *World) Commit(group, topic string, offset int64) {
 // Committed returns the stable offset of a group that commits for one partition, or -1.
 func (w *World) Committed(group string) int64 {
 	w.T.Helper()
-	req := kmsg.NewPtrOffsetFetchRequest()
-	req.RequireStable, req.Groups = true, []kmsg.OffsetFetchRequestGroup{{Group: group, MemberEpoch: -1}}
+	req := &kmsg.OffsetFetchRequest{RequireStable: true, Groups: []kmsg.OffsetFetchRequestGroup{{Group: group, MemberEpoch: -1}}}
 	found := kmsg.OffsetFetchResponseGroupTopicPartition{}
 	w.Await("the offset of "+group, func() bool {
 		resp, err := req.RequestWith(w.Within(), w.Client)

@@ -35,23 +35,15 @@ type Process struct {
 func StartProcess(t *testing.T, name string, words []string, heard func(line string)) *Process {
 	t.Helper()
 	log, err := os.Create(filepath.Join(t.TempDir(), "stderr"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	defer log.Close()
 	cmd := check.Command(t, words[0], words[1:]...)
 	cmd.Stderr = log
 	in, err := cmd.StdinPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	out, err := cmd.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
+	check.NoError(t, cmd.Start())
 	p := &Process{In: in, t: t, name: name, cmd: cmd, done: make(chan struct{})}
 	go func() {
 		defer close(p.done)

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/klamm/klamm/integration/internal/check"
 )
 
 // Relay forwards one host's connections to the brokers on other hosts through the test's process,
@@ -31,9 +33,7 @@ func (n *Network) Relay(from int32, to ...int32) *Relay {
 	var rules []string
 	for _, id := range to {
 		listener, err := net.Listen("tcp", n.address(254)+":0")
-		if err != nil {
-			n.t.Fatal(err)
-		}
+		check.NoError(n.t, err)
 		r.keep(listener)
 		address := fmt.Sprintf("%s:%d", n.address(id), BrokerPort)
 		rules = append(rules, fmt.Sprintf("ip daddr %s tcp dport %d dnat to %s", n.address(id), BrokerPort, listener.Addr()))

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -47,9 +48,7 @@ func AwaitReplayed(t *testing.T, nodes []*Node) {
 func askUntil[R kmsg.Response](t *testing.T, n *Node, req kmsg.Request, awaited func(R) bool) {
 	t.Helper()
 	client, err := kgo.NewClient(kgo.SeedBrokers(n.Address), kgo.DisableClientMetrics())
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), startTimeout)
 	defer cancel()

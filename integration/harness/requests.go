@@ -12,20 +12,15 @@ import (
 // MetadataRequest returns a Metadata request for one topic.
 func MetadataRequest(topic string) *kmsg.MetadataRequest {
 	req := kmsg.NewPtrMetadataRequest()
-	t := kmsg.NewMetadataRequestTopic()
-	t.Topic = &topic
-	req.Topics = append(req.Topics, t)
+	req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &topic})
 	return req
 }
 
 // QuorumRequest returns a DescribeQuorum request. Only the metadata partition has a quorum.
 func QuorumRequest(topic string, partition int32) *kmsg.DescribeQuorumRequest {
 	req := kmsg.NewPtrDescribeQuorumRequest()
-	t := kmsg.NewDescribeQuorumRequestTopic()
-	t.Topic = topic
-	p := kmsg.NewDescribeQuorumRequestTopicPartition()
-	p.Partition = partition
-	t.Partitions = append(t.Partitions, p)
+	t := kmsg.DescribeQuorumRequestTopic{Topic: topic}
+	t.Partitions = append(t.Partitions, kmsg.DescribeQuorumRequestTopicPartition{Partition: partition})
 	req.Topics = append(req.Topics, t)
 	return req
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
+	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/internal/security/certs/certstest"
 )
 
@@ -184,8 +185,6 @@ func (s *Security) CommandConfig(user, password string, more ...string) string {
 		lines = append(lines, "ssl.keystore.type=PEM", "ssl.keystore.location="+keys)
 	}
 	path := filepath.Join(dir, "client.properties")
-	if err := os.WriteFile(path, []byte(strings.Join(slices.Concat(lines, more), "\n")+"\n"), 0o600); err != nil {
-		s.t.Fatal(err)
-	}
+	check.NoError(s.t, os.WriteFile(path, []byte(strings.Join(slices.Concat(lines, more), "\n")+"\n"), 0o600))
 	return path
 }

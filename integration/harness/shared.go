@@ -8,6 +8,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/watchdog"
 )
 
@@ -30,9 +31,7 @@ func (s *Shared) Node(t *testing.T, settings ...string) *Node {
 	defer s.mu.Unlock()
 	if s.node == nil {
 		dir, err := os.MkdirTemp("", "klamm-shared-")
-		if err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, err)
 		s.node = single(t, "", dir, settings)
 		s.node.shared = true
 		s.node.Format()

@@ -5,10 +5,11 @@ package harness
 import (
 	"bytes"
 	"fmt"
-	"os"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/klamm/klamm/integration/internal/check"
 )
 
 // Usage is a process's CPU time since its start, and its memory.
@@ -25,30 +26,20 @@ const userHz = 10 * time.Millisecond
 func (n *Node) Usage() Usage {
 	n.t.Helper()
 	pid := n.cmd.Process.Pid
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	stat := check.ReadFile(n.t, fmt.Sprintf("/proc/%d/stat", pid))
 	var u Usage
 	fields := bytes.Fields(stat[bytes.LastIndexByte(stat, ')')+1:]) // the name may contain spaces
 	for _, i := range []int{11, 12} {
 		ticks, err := strconv.ParseInt(string(fields[i]), 10, 64)
-		if err != nil {
-			n.t.Fatal(err)
-		}
+		check.NoError(n.t, err)
 		u.CPU += time.Duration(ticks) * userHz
 	}
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	status := check.ReadFile(n.t, fmt.Sprintf("/proc/%d/status", pid))
 	for line := range strings.Lines(string(status)) {
 		for field, to := range map[string]*int64{"VmRSS:": &u.RSS, "VmHWM:": &u.Peak, "VmData:": &u.Data} {
 			if rest, ok := strings.CutPrefix(line, field); ok {
 				kib, err := strconv.ParseInt(strings.Fields(rest)[0], 10, 64)
-				if err != nil {
-					n.t.Fatal(err)
-				}
+				check.NoError(n.t, err)
 				*to = kib << 10
 			}
 		}

@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/integration/internal/watchdog"
 	"github.com/klamm/klamm/protocol"
 )
@@ -53,9 +54,7 @@ func (w *World) NewClient(opts ...kgo.Opt) *kgo.Client {
 		own = append(own, kgo.WithHooks(new(refreshAfterReset)))
 	}
 	client, err := kgo.NewClient(slices.Concat(own, w.opts, opts)...)
-	if err != nil {
-		w.T.Fatal(err)
-	}
+	check.NoError(w.T, err)
 	w.T.Cleanup(client.Close)
 	watchdog.OnExpiry(w.T, client.Close) // An idempotent producer ignores the context of a record that it has sent.
 	return client
@@ -100,36 +99,20 @@ func (w *World) Await(what string, ok func() bool) {
 // the result of its first attempt.
 func (w *World) Create(topic string, partitions int32) {
 	w.T.Helper()
-	created(w, topic, Ask[*kmsg.CreateTopicsResponse](w, creation(topic, partitions)))
+	created(w, topic, Ask[*kmsg.CreateTopicsResponse](w, requests.CreateTopics(requests.Topic(topic, partitions, 3))))
 }
 
 // CreateAt is like Create, but sends the request to one running broker.
 func (w *World) CreateAt(id int32, topic string, partitions int32) {
 	w.T.Helper()
-	created(w, topic, AskAt[*kmsg.CreateTopicsResponse](w, id, creation(topic, partitions)))
-}
-
-func creation(topic string, partitions int32) *kmsg.CreateTopicsRequest {
-	req := kmsg.NewPtrCreateTopicsRequest()
-	req.TimeoutMillis = 30_000
-	t := kmsg.NewCreateTopicsRequestTopic()
-	t.Topic, t.NumPartitions, t.ReplicationFactor = topic, partitions, 3
-	req.Topics = append(req.Topics, t)
-	return req
+	created(w, topic, AskAt[*kmsg.CreateTopicsResponse](w, id, requests.CreateTopics(requests.Topic(topic, partitions, 3))))
 }
 
 // CreateOn creates a topic with the given replicas of each partition. The first replica is the
 // preferred leader.
 func (w *World) CreateOn(topic string, assignment ...[]int32) {
 	w.T.Helper()
-	req := creation(topic, -1)
-	req.Topics[0].ReplicationFactor = -1
-	for i, replicas := range assignment {
-		a := kmsg.NewCreateTopicsRequestTopicReplicaAssignment()
-		a.Partition, a.Replicas = int32(i), replicas
-		req.Topics[0].ReplicaAssignment = append(req.Topics[0].ReplicaAssignment, a)
-	}
-	created(w, topic, Ask[*kmsg.CreateTopicsResponse](w, req))
+	created(w, topic, Ask[*kmsg.CreateTopicsResponse](w, requests.CreateTopics(requests.TopicOn(topic, assignment))))
 }
 
 func created(w *World, topic string, resp *kmsg.CreateTopicsResponse) {
@@ -222,17 +205,8 @@ func (w *World) Consume(topic string, count int) []string {
 func (w *World) Ends(topic string) (ends []int64) {
 	w.T.Helper()
 	w.Await("the ends of "+topic, func() bool {
-		t := kmsg.NewListOffsetsRequestTopic()
-		t.Topic = topic
-		for _, known := range w.Partitions(topic) {
-			p := kmsg.NewListOffsetsRequestTopicPartition()
-			p.Partition, p.Timestamp = known.Partition, -1
-			t.Partitions = append(t.Partitions, p)
-		}
-		req := kmsg.NewPtrListOffsetsRequest()
-		req.ReplicaID = -1
-		req.Topics = append(req.Topics, t)
-		ends = make([]int64, len(t.Partitions))
+		ends = make([]int64, len(w.Partitions(topic)))
+		req := requests.ListOffsets(topic, requests.Latest, requests.Partitions(int32(len(ends)))...)
 		answered := 0
 		for _, t := range Ask[*kmsg.ListOffsetsResponse](w, req).Topics {
 			for _, p := range t.Partitions {
@@ -260,12 +234,9 @@ func (w *World) Count(topic string) (records int64) {
 // Move starts a reassignment of a topic's first len(to) partitions.
 func (w *World) Move(topic string, to ...[]int32) {
 	w.T.Helper()
-	t := kmsg.NewAlterPartitionAssignmentsRequestTopic()
-	t.Topic = topic
+	t := kmsg.AlterPartitionAssignmentsRequestTopic{Topic: topic}
 	for i, replicas := range to {
-		p := kmsg.NewAlterPartitionAssignmentsRequestTopicPartition()
-		p.Partition, p.Replicas = int32(i), replicas
-		t.Partitions = append(t.Partitions, p)
+		t.Partitions = append(t.Partitions, kmsg.AlterPartitionAssignmentsRequestTopicPartition{Partition: int32(i), Replicas: replicas})
 	}
 	req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
 	req.TimeoutMillis, req.Topics = 30_000, append(req.Topics, t)
@@ -392,10 +363,7 @@ func (w *World) Logs(node int, topic string) map[string][]byte {
 	w.T.Helper()
 	out := make(map[string][]byte)
 	for _, file := range w.logFiles(node, topic) {
-		data, err := os.ReadFile(file)
-		if err != nil {
-			w.T.Fatal(err)
-		}
+		data := check.ReadFile(w.T, file)
 		dir := filepath.Base(filepath.Dir(file))
 		out[dir] = append(out[dir], data...)
 	}
@@ -417,10 +385,7 @@ func (w *World) logSizes(node int, topic string) map[string]int64 {
 // logFiles returns the segments of a topic's partitions on a node, in order.
 func (w *World) logFiles(node int, topic string) []string {
 	w.T.Helper()
-	files, err := filepath.Glob(filepath.Join(w.Nodes[node].Data()+"*", topic+"-*", "*.log"))
-	if err != nil {
-		w.T.Fatal(err)
-	}
+	files := check.Glob(w.T, filepath.Join(w.Nodes[node].Data()+"*", topic+"-*", "*.log"))
 	slices.Sort(files)
 	return slices.DeleteFunc(files, func(file string) bool {
 		// The node was killed before the directory had its topic ID, or before it was deleted.

@@ -99,12 +99,6 @@ func (w *mappedCluster) awaitAdvertised(ids ...int32) {
 	})
 }
 
-func (w *mappedCluster) killAll() {
-	for _, n := range w.Nodes {
-		n.Kill()
-	}
-}
-
 // setQuotas commits count records of about size bytes each, in one request.
 func (w *mappedCluster) setQuotas(count, size int) {
 	w.T.Helper()

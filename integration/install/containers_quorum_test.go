@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -29,7 +30,7 @@ func TestQuorumSurvivesFailoverVoterChangesAndRestart(t *testing.T) {
 	harness.MustRun(t, "quorum", "remove", "1", "--bootstrap-controller", bootstrap)
 	w.awaitAdvertised(2, 3, 4)
 
-	w.killAll()
+	clustertest.Kill(w.Nodes...)
 	w.Restart()
 	w.awaitAdvertised(2, 3, 4)
 	w.MustHave("t", []string{"first", "after the failover"})
@@ -63,7 +64,7 @@ func TestUpgradeRepairsWildcardVoterAddresses(t *testing.T) {
 		ask[*kmsg.UpdateRaftVoterResponse](w.Node(p.LeaderID), req)
 		return false
 	})
-	w.killAll()
+	clustertest.Kill(w.Nodes...)
 	for _, n := range w.Nodes {
 		n.Use(harness.Binary(t))
 		n.Launch()

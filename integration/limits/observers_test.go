@@ -33,8 +33,7 @@ func observe(addr string, id int32, stop <-chan struct{}, fetches, bytes *atomic
 	for ctx.Err() == nil {
 		req := kmsg.NewPtrFetchRequest()
 		req.ReplicaState.ID, req.MaxWaitMillis, req.MaxBytes = id, 500, 8<<20
-		topic := kmsg.NewFetchRequestTopic()
-		topic.TopicID = protocol.MetadataTopicID
+		topic := kmsg.FetchRequestTopic{TopicID: protocol.MetadataTopicID}
 		p := kmsg.NewFetchRequestTopicPartition()
 		p.CurrentLeaderEpoch, p.FetchOffset, p.LastFetchedEpoch, p.HighWatermark = epoch, offset, last, highWatermark
 		topic.Partitions = append(topic.Partitions, p)

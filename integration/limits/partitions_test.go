@@ -70,8 +70,7 @@ func (w *measured) report(what string, living ...*harness.Node) {
 }
 
 func creation(replicas int16, from, to int) *kmsg.CreateTopicsRequest {
-	req := kmsg.NewPtrCreateTopicsRequest()
-	req.TimeoutMillis = 120_000
+	req := &kmsg.CreateTopicsRequest{TimeoutMillis: 120_000}
 	for i := from; i < to; i += perTopic {
 		req.Topics = append(req.Topics, requests.Topic(fmt.Sprintf("many-%06d", i), int32(min(perTopic, to-i)), replicas))
 	}
@@ -97,9 +96,7 @@ func (w *measured) created(resp *kmsg.CreateTopicsResponse) {
 // count returns how many partitions a broker knows, and how many of them satisfy good.
 func (w *measured) count(at int32, good func(p *kmsg.MetadataResponseTopicPartition) bool) (all, right int) {
 	w.T.Helper()
-	req := kmsg.NewPtrMetadataRequest()
-	req.Topics = nil
-	resp, err := w.Client.Broker(int(at)).Request(w.Within(), req)
+	resp, err := w.Client.Broker(int(at)).Request(w.Within(), &kmsg.MetadataRequest{Topics: nil})
 	if err != nil {
 		return 0, 0 // the broker is still starting
 	}
@@ -147,9 +144,7 @@ func (w *measured) awaitLed(want int, at int32, living ...int32) {
 // giveBack elects the preferred leaders of all partitions.
 func (w *measured) giveBack(at int32) {
 	w.T.Helper()
-	req := kmsg.NewPtrElectLeadersRequest()
-	req.TimeoutMillis = 120_000
-	resp := harness.AskAt[*kmsg.ElectLeadersResponse](w.World, at, req)
+	resp := harness.AskAt[*kmsg.ElectLeadersResponse](w.World, at, &kmsg.ElectLeadersRequest{TimeoutMillis: 120_000})
 	if resp.ErrorCode != 0 {
 		w.T.Fatalf("elect leaders: %v", protocol.Error(resp.ErrorCode))
 	}

@@ -133,12 +133,9 @@ type fake struct {
 
 func (q *quorum) register(id int32) *fake {
 	q.T.Helper()
-	req := kmsg.NewPtrBrokerRegistrationRequest()
-	req.BrokerID, req.ClusterID, req.PreviousBrokerEpoch = id, harness.ClusterID, -1
+	req := &kmsg.BrokerRegistrationRequest{BrokerID: id, ClusterID: harness.ClusterID, PreviousBrokerEpoch: -1}
 	_, _ = rand.Read(req.IncarnationID[:])
-	listener := kmsg.NewBrokerRegistrationRequestListener()
-	listener.Name, listener.Host, listener.Port = "PLAINTEXT", "localhost", 1
-	req.Listeners = append(req.Listeners, listener)
+	req.Listeners = append(req.Listeners, kmsg.BrokerRegistrationRequestListener{Name: "PLAINTEXT", Host: "localhost", Port: 1})
 	c, err := q.conn(id, q.Controllers[0].Controller)
 	check.NoError(q.T, err)
 	versions := kmsg.NewPtrApiVersionsRequest()
@@ -146,8 +143,7 @@ func (q *quorum) register(id int32) *fake {
 	supported, err := c.Request(q.Within(), versions)
 	check.NoError(q.T, err)
 	for _, s := range supported.(*kmsg.ApiVersionsResponse).SupportedFeatures {
-		f := kmsg.NewBrokerRegistrationRequestFeature()
-		f.Name, f.MinSupportedVersion, f.MaxSupportedVersion = s.Name, s.MinVersion, s.MaxVersion
+		f := kmsg.BrokerRegistrationRequestFeature{Name: s.Name, MinSupportedVersion: s.MinVersion, MaxSupportedVersion: s.MaxVersion}
 		req.Features = append(req.Features, f)
 	}
 	var dir [16]byte
@@ -184,8 +180,7 @@ func (f *fake) end() {
 }
 
 func (f *fake) beat() {
-	req := kmsg.NewPtrBrokerHeartbeatRequest()
-	req.BrokerID, req.BrokerEpoch, req.CurrentMetadataOffset = f.id, f.epoch, 1<<40
+	req := &kmsg.BrokerHeartbeatRequest{BrokerID: f.id, BrokerEpoch: f.epoch, CurrentMetadataOffset: 1 << 40}
 	resp, err := do(f.q, f.id, req, func(r *kmsg.BrokerHeartbeatResponse) int16 { return r.ErrorCode })
 	if err != nil || resp.ErrorCode != 0 || resp.IsFenced {
 		f.q.T.Errorf("heartbeat of %d: %+v, %v", f.id, resp, err)
@@ -243,8 +238,7 @@ func TestManyRegistered(t *testing.T) {
 	}
 	q.report("100 topics created, one after the other", q.Controllers...)
 
-	elect := kmsg.NewPtrElectLeadersRequest()
-	elect.TimeoutMillis = 60_000
+	elect := &kmsg.ElectLeadersRequest{TimeoutMillis: 60_000}
 	q.step()
 	resp, err := do(q, admin, elect, func(r *kmsg.ElectLeadersResponse) int16 { return r.ErrorCode })
 	if err != nil || resp.ErrorCode != 0 {
@@ -273,8 +267,7 @@ func TestManyRegistered(t *testing.T) {
 
 	// A broker is unregistered, which moves its partitions in one request.
 	fakes[2].end()
-	unregister := kmsg.NewPtrUnregisterBrokerRequest()
-	unregister.BrokerID = 3
+	unregister := &kmsg.UnregisterBrokerRequest{BrokerID: 3}
 	q.step()
 	gone, err := do(q, admin, unregister, func(r *kmsg.UnregisterBrokerResponse) int16 { return r.ErrorCode })
 	if err != nil || gone.ErrorCode != 0 {

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -112,12 +113,9 @@ func (w *world) awaitController(old int32) (next int32) {
 func (w *world) createMany(names []string) {
 	client := w.NewClient()
 	for last := time.Now().Add(w.Patience); ; w.rest(50 * time.Millisecond) {
-		req := kmsg.NewPtrCreateTopicsRequest()
-		req.TimeoutMillis = 30_000
+		req := requests.CreateTopics()
 		for _, name := range names {
-			t := kmsg.NewCreateTopicsRequestTopic()
-			t.Topic, t.NumPartitions, t.ReplicationFactor = name, 1, 3
-			req.Topics = append(req.Topics, t)
+			req.Topics = append(req.Topics, requests.Topic(name, 1, 3))
 		}
 		resp, err := client.Broker(w.someBroker()).Request(w.T.Context(), req)
 		codes := make(map[protocol.Error]int)
@@ -141,15 +139,7 @@ func (w *world) createMany(names []string) {
 func (w *world) deleteMany(names []string) {
 	w.T.Helper()
 	w.Await("topics to be deleted", func() bool {
-		req := kmsg.NewPtrDeleteTopicsRequest()
-		req.TimeoutMillis = 30_000
-		for _, name := range names {
-			t := kmsg.NewDeleteTopicsRequestTopic()
-			t.Topic = &name
-			req.Topics = append(req.Topics, t)
-		}
-		req.TopicNames = names
-		resp, err := w.Client.Request(w.Within(), req)
+		resp, err := w.Client.Request(w.Within(), requests.DeleteTopics(names...))
 		return err == nil && !slices.ContainsFunc(resp.(*kmsg.DeleteTopicsResponse).Topics, func(t kmsg.DeleteTopicsResponseTopic) bool {
 			code := protocol.Error(t.ErrorCode)
 			return code != protocol.None && code != protocol.ErrUnknownTopicOrPartition
@@ -166,9 +156,7 @@ func (w *world) wholeOrNot(names []string, all bool) {
 		w.Await(fmt.Sprintf("all topics at broker %d", id), func() bool {
 			req := kmsg.NewPtrMetadataRequest()
 			for _, name := range names {
-				t := kmsg.NewMetadataRequestTopic()
-				t.Topic = &name
-				req.Topics = append(req.Topics, t)
+				req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &name})
 			}
 			resp, err := w.Client.Broker(int(id)).Request(w.Within(), req)
 			if err != nil {

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/nemesis/history"
 	"github.com/klamm/klamm/protocol"
 )
@@ -247,9 +248,7 @@ func (w *world) controllers() {
 		last := 0
 		for _, m := range elected.FindAllStringSubmatch(w.Node(id).Log(), -1) {
 			epoch, err := strconv.Atoi(m[1])
-			if err != nil {
-				w.T.Fatal(err)
-			}
+			check.NoError(w.T, err)
 			if other, ok := by[epoch]; ok || epoch <= last {
 				w.T.Errorf("%d became the controller in epoch %d, after %d; it was %d's", id, epoch, last, other)
 			}

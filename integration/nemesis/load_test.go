@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/integration/nemesis/history"
 	"github.com/klamm/klamm/protocol"
 )
@@ -293,11 +294,8 @@ func (a *admin) start(w *world) {
 }
 
 func createTopic(w *world, at *kgo.Broker, name string) error {
-	t := kmsg.NewCreateTopicsRequestTopic()
-	t.Topic, t.NumPartitions, t.ReplicationFactor = name, 1, 3
-	req := kmsg.NewPtrCreateTopicsRequest()
+	req := requests.CreateTopics(requests.Topic(name, 1, 3))
 	req.TimeoutMillis = 2000
-	req.Topics = append(req.Topics, t)
 	resp, err := at.Request(w.T.Context(), req)
 	if err != nil {
 		return err
@@ -309,12 +307,8 @@ func createTopic(w *world, at *kgo.Broker, name string) error {
 }
 
 func deleteTopic(w *world, at *kgo.Broker, name string) error {
-	t := kmsg.NewDeleteTopicsRequestTopic()
-	t.Topic = &name
-	req := kmsg.NewPtrDeleteTopicsRequest()
+	req := requests.DeleteTopics(name)
 	req.TimeoutMillis = 2000
-	req.TopicNames = append(req.TopicNames, name)
-	req.Topics = append(req.Topics, t)
 	resp, err := at.Request(w.T.Context(), req)
 	if err != nil {
 		return err

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 )
 
 var _ = register(scenario{
@@ -102,9 +103,7 @@ type replica struct {
 
 func (w *world) quorum() (q quorum) {
 	w.T.Helper()
-	if err := json.Unmarshal([]byte(harness.MustRun(w.T, "quorum", "status", "--json", "--bootstrap-server", w.servers())), &q); err != nil {
-		w.T.Fatal(err)
-	}
+	check.NoError(w.T, json.Unmarshal([]byte(harness.MustRun(w.T, "quorum", "status", "--json", "--bootstrap-server", w.servers())), &q))
 	return q
 }
 

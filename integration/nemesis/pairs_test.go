@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/protocol/batch"
 )
 
@@ -156,9 +157,7 @@ func (w *world) replaceDisk(id int32) {
 func (w *world) removePartitions(id int32) {
 	w.fault("remove the partition directories of %d", id)
 	for p := range partitions {
-		if err := os.RemoveAll(w.Node(id).Data(fmt.Sprint(topic, "-", p))); err != nil {
-			w.T.Fatal(err)
-		}
+		check.NoError(w.T, os.RemoveAll(w.Node(id).Data(fmt.Sprint(topic, "-", p))))
 	}
 }
 

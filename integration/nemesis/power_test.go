@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 )
 
 // Where the power is cut, brokers are a klamm whose files lose with the process what
@@ -163,9 +164,7 @@ func (w *world) onDisk(id int32) (size int64) {
 	}
 	for _, file := range files {
 		info, err := os.Stat(file)
-		if err != nil {
-			w.T.Fatal(err)
-		}
+		check.NoError(w.T, err)
 		size += info.Size()
 	}
 	return size

@@ -270,8 +270,7 @@ func (s *storm) finish(unsettled string) stormReport {
 // fetchOffsets reads and checks the offsets of partitions. It returns nil if that fails.
 func (s *storm) fetchOffsets(ctx context.Context, client kmsg.Requestor, group string, partitions []int32) map[int32]int64 {
 	floors := s.floors(group, partitions)
-	req := kmsg.NewPtrOffsetFetchRequest()
-	req.Groups = []kmsg.OffsetFetchRequestGroup{{Group: group, MemberEpoch: -1}}
+	req := &kmsg.OffsetFetchRequest{Groups: []kmsg.OffsetFetchRequestGroup{{Group: group, MemberEpoch: -1}}}
 	resp, err := req.RequestWith(ctx, client)
 	if err != nil || len(resp.Groups) != 1 || resp.Groups[0].ErrorCode != 0 {
 		return nil

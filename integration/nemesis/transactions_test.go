@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/integration/nemesis/history"
 )
 
@@ -105,8 +106,7 @@ const (
 
 func (w *world) coordinator(keyType int8, key string) (id int32) {
 	w.T.Helper()
-	req := kmsg.NewPtrFindCoordinatorRequest()
-	req.CoordinatorType, req.CoordinatorKeys = keyType, []string{key}
+	req := &kmsg.FindCoordinatorRequest{CoordinatorType: keyType, CoordinatorKeys: []string{key}}
 	w.Await("a coordinator of "+key, func() bool {
 		found := harness.Ask[*kmsg.FindCoordinatorResponse](w.World, req).Coordinators[0]
 		id = found.NodeID
@@ -137,13 +137,7 @@ func (w *world) txnEnds(isolation int8) txnOffsets {
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.ReplicaID, req.IsolationLevel = -1, isolation
 	for _, name := range []string{inputTopic, outputTopic} {
-		t := kmsg.ListOffsetsRequestTopic{Topic: name}
-		for n := range int32(txnPartitions) {
-			p := kmsg.NewListOffsetsRequestTopicPartition()
-			p.Partition, p.Timestamp = n, -1
-			t.Partitions = append(t.Partitions, p)
-		}
-		req.Topics = append(req.Topics, t)
+		req.Topics = append(req.Topics, requests.ListOffsets(name, requests.Latest, requests.Partitions(txnPartitions)...).Topics...)
 	}
 	ends := txnOffsets{}
 	w.Await("the ends of the transactional topics", func() bool {

@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/integration/mutation"
 	"github.com/klamm/klamm/integration/nemesis/history"
 	"github.com/klamm/klamm/protocol"
@@ -119,27 +120,17 @@ func mutated(t *testing.T, name string) string {
 // create creates the topic on brokers 1 to 3, each of which is the first of some.
 func (w *world) create() {
 	w.T.Helper()
-	created := kmsg.NewCreateTopicsRequestTopic()
-	created.Topic, created.NumPartitions, created.ReplicationFactor = topic, -1, -1
+	var assignment [][]int32
 	for p := range int32(partitions) {
-		a := kmsg.NewCreateTopicsRequestTopicReplicaAssignment()
-		a.Partition = p
-		for i := range int32(3) {
-			a.Replicas = append(a.Replicas, (p+i)%3+1)
-		}
-		created.ReplicaAssignment = append(created.ReplicaAssignment, a)
+		assignment = append(assignment, []int32{p%3 + 1, (p+1)%3 + 1, (p+2)%3 + 1})
 	}
 	configs := map[string]string{"min.insync.replicas": "2"}
 	maps.Copy(configs, w.configs)
+	var settings []string
 	for name, value := range configs {
-		c := kmsg.NewCreateTopicsRequestTopicConfig()
-		c.Name, c.Value = name, &value
-		created.Configs = append(created.Configs, c)
+		settings = append(settings, name+"="+value)
 	}
-	req := kmsg.NewPtrCreateTopicsRequest()
-	req.TimeoutMillis = 30_000
-	req.Topics = append(req.Topics, created)
-	resp := harness.Ask[*kmsg.CreateTopicsResponse](w.World, req)
+	resp := harness.Ask[*kmsg.CreateTopicsResponse](w.World, requests.CreateTopics(requests.TopicOn(topic, assignment, settings...)))
 	if code := protocol.Error(resp.Topics[0].ErrorCode); code != protocol.None && code != protocol.ErrTopicAlreadyExists {
 		w.T.Fatalf("create %s: %v", topic, code)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/integration/nemesis/history"
 	"github.com/klamm/klamm/protocol"
 )
@@ -105,13 +106,8 @@ func (z *zombie) refused(id int32, epochs map[int32]int32) {
 	w := z.w
 	w.T.Helper()
 	for p, epoch := range epochs {
-		asked := kmsg.NewListOffsetsRequestTopicPartition()
-		asked.Partition, asked.CurrentLeaderEpoch, asked.Timestamp = p, epoch, -1
-		t := kmsg.NewListOffsetsRequestTopic()
-		t.Topic, t.Partitions = topic, append(t.Partitions, asked)
-		req := kmsg.NewPtrListOffsetsRequest()
-		req.ReplicaID = -1
-		req.Topics = append(req.Topics, t)
+		req := requests.ListOffsets(topic, requests.Latest, p)
+		req.Topics[0].Partitions[0].CurrentLeaderEpoch = epoch
 		resp := harness.AskAt[*kmsg.ListOffsetsResponse](w.World, id, req)
 		code := protocol.Error(resp.Topics[0].Partitions[0].ErrorCode)
 		if code != protocol.ErrFencedLeaderEpoch && code != protocol.ErrNotLeaderForPartition {

@@ -88,9 +88,7 @@ func TestRecordsAndLag(t *testing.T) {
 	w.Commit("billing", "orders", 113)
 	s.awaitText("/group?id=billing", ": 7 ")
 	s.shows("/group?id=billing", http.StatusOK, ": 100 ", "orders-0 – 113 120 7")
-	if page := s.shows("/groups", http.StatusOK, "billing classic Empty 0 1 7", "Groups 1"); !strings.Contains(page, `<path class="line" d="M`) {
-		t.Errorf("the list of groups has no chart: %s", page)
-	}
+	check.Contains(t, s.shows("/groups", http.StatusOK, "billing classic Empty 0 1 7", "Groups 1"), `<path class="line" d="M`)
 }
 
 func TestConsoleActsAsItsUser(t *testing.T) {

@@ -41,9 +41,7 @@ func splitMonitored(t *testing.T, settings ...string) *monitored {
 	t.Helper()
 	settings = append(settings, "broker.session.timeout.ms=2500", "broker.heartbeat.interval.ms=200")
 	c := harness.StartSplit(t, []harness.Kind{harness.Klamm}, []harness.Kind{harness.Klamm, harness.Klamm}, settings...)
-	for _, n := range c.All() {
-		n.Kill()
-	}
+	clustertest.Kill(c.All()...)
 	return newMonitored(t, c)
 }
 

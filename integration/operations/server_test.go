@@ -156,9 +156,7 @@ func TestMetadataDump(t *testing.T) {
 		}
 	}
 	checkpoint := n.Data("__cluster_metadata-0", "00000000000000000000-0000000000.checkpoint")
-	if out := harness.MustRun(t, "metadata", "dump", checkpoint); !strings.Contains(out, "metadata.version") {
-		t.Errorf("dump of the checkpoint:\n%s", out)
-	}
+	check.Contains(t, harness.MustRun(t, "metadata", "dump", checkpoint), "metadata.version")
 	refuses(t, 1, []string{"metadata", "dump", n.Config()}, n.Config())
 }
 

@@ -21,9 +21,7 @@ func TestTopicTools(t *testing.T) {
 		t.Helper()
 		return check.Output(t, "", append([]string{kafka, "topics", "--bootstrap-server", n.Address}, args...)...)
 	}
-	if out := topics("--create", "--topic", "made", "--partitions", "3", "--config", "retention.ms=1234567"); !strings.Contains(out, "Created topic made.") {
-		t.Errorf("create printed %q", out)
-	}
+	check.Contains(t, topics("--create", "--topic", "made", "--partitions", "3", "--config", "retention.ms=1234567"), "Created topic made.")
 	describe := topics("--describe", "--topic", "made")
 	check.Contains(t, describe, "PartitionCount: 3", "ReplicationFactor: 1", "retention.ms=1234567", "Partition: 2\tLeader: 1\tReplicas: 1\tIsr: 1")
 	if out := topics("--list"); strings.TrimSpace(out) != "made" {
@@ -34,9 +32,7 @@ func TestTopicTools(t *testing.T) {
 	}
 	configs := check.Output(t, "", kafka, "configs", "--bootstrap-server", n.Address, "--describe", "--entity-type", "topics", "--entity-name", "made")
 	check.Contains(t, configs, "retention.ms=1234567 sensitive=false synonyms={DYNAMIC_TOPIC_CONFIG:retention.ms=1234567}")
-	if out := check.Output(t, "", kafka, "cluster", "cluster-id", "--bootstrap-server", n.Address); !strings.Contains(out, harness.ClusterID) {
-		t.Errorf("cluster-id printed %q", out)
-	}
+	check.Contains(t, check.Output(t, "", kafka, "cluster", "cluster-id", "--bootstrap-server", n.Address), harness.ClusterID)
 	quorum := check.Output(t, "", kafka, "metadata-quorum", "--bootstrap-server", n.Address, "describe", "--status")
 	for _, want := range []string{`LeaderId: +1\b`, `LeaderEpoch: +[1-9]`, `CurrentVoters: +\[\{"id": 1\b`} {
 		if !regexp.MustCompile(want).MatchString(quorum) {

@@ -41,8 +41,7 @@ func TestQuorum(t *testing.T) {
 	})
 	w.part("the cluster", func() {
 		for _, endpoints := range []int8{1, 2, 7} {
-			req := kmsg.NewPtrDescribeClusterRequest()
-			req.EndpointType = endpoints
+			req := &kmsg.DescribeClusterRequest{EndpointType: endpoints}
 			w.ask(w.broker(1), fmt.Sprintf("endpoints of type %d", endpoints), req)
 			w.ask(w.controller(leader), fmt.Sprintf("endpoints of type %d", endpoints), req)
 		}
@@ -63,19 +62,12 @@ func TestQuorum(t *testing.T) {
 		w.ask(to, "access", permit(requests.Allow(kmsg.ACLResourceTypeTopic, "t", "User:ann", kmsg.ACLOperationRead)))
 		w.ask(to, "no access", forbid("User:ann"))
 		w.ask(to, "unregister a broker", unregister(9))
-		ids := kmsg.NewPtrAllocateProducerIDsRequest()
-		ids.BrokerID, ids.BrokerEpoch = 1, w.epoch(1)
+		ids := &kmsg.AllocateProducerIDsRequest{BrokerID: 1, BrokerEpoch: w.epoch(1)}
 		w.ask(to, "producer ids", ids)
-		beat := kmsg.NewPtrBrokerHeartbeatRequest()
-		beat.BrokerID, beat.BrokerEpoch = 1, w.epoch(1)
-		w.ask(to, "heartbeat", beat)
+		w.ask(to, "heartbeat", &kmsg.BrokerHeartbeatRequest{BrokerID: 1, BrokerEpoch: w.epoch(1)})
 		w.ask(to, "registration", w.registration(9))
-		dirs := kmsg.NewPtrAssignReplicasToDirsRequest()
-		dirs.BrokerID, dirs.BrokerEpoch = 1, w.epoch(1)
-		w.ask(to, "directories", dirs)
-		isr := kmsg.NewPtrAlterPartitionRequest()
-		isr.BrokerID, isr.BrokerEpoch = 1, w.epoch(1)
-		w.ask(to, "in-sync sets", isr)
+		w.ask(to, "directories", &kmsg.AssignReplicasToDirsRequest{BrokerID: 1, BrokerEpoch: w.epoch(1)})
+		w.ask(to, "in-sync sets", &kmsg.AlterPartitionRequest{BrokerID: 1, BrokerEpoch: w.epoch(1)})
 	})
 	w.part("what a controller serves", func() { w.served(w.controller(leader)) })
 	compare(t, "quorum", w.out.String())

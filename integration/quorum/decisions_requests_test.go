@@ -47,16 +47,12 @@ func ids(text string) []int32 {
 
 // grow takes "TOPIC COUNT REPLICAS..." for each topic.
 func grow(topics ...string) *kmsg.CreatePartitionsRequest {
-	req := kmsg.NewPtrCreatePartitionsRequest()
-	req.TimeoutMillis = timeoutMs
+	req := &kmsg.CreatePartitionsRequest{TimeoutMillis: timeoutMs}
 	for _, spec := range topics {
 		words := strings.Fields(spec)
-		t := kmsg.NewCreatePartitionsRequestTopic()
-		t.Topic, t.Count = words[0], ids(words[1])[0]
+		t := kmsg.CreatePartitionsRequestTopic{Topic: words[0], Count: ids(words[1])[0]}
 		for _, replicas := range words[2:] {
-			a := kmsg.NewCreatePartitionsRequestTopicAssignment()
-			a.Replicas = ids(replicas)
-			t.Assignment = append(t.Assignment, a)
+			t.Assignment = append(t.Assignment, kmsg.CreatePartitionsRequestTopicAssignment{Replicas: ids(replicas)})
 		}
 		req.Topics = append(req.Topics, t)
 	}
@@ -70,15 +66,12 @@ func move(partitions ...string) *kmsg.AlterPartitionAssignmentsRequest {
 	req.TimeoutMillis = timeoutMs
 	for _, spec := range partitions {
 		words := strings.Fields(spec)
-		p := kmsg.NewAlterPartitionAssignmentsRequestTopicPartition()
-		p.Partition = ids(words[1])[0]
+		p := kmsg.AlterPartitionAssignmentsRequestTopicPartition{Partition: ids(words[1])[0]}
 		if len(words) > 2 {
 			p.Replicas = ids(words[2])
 		}
 		if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != words[0] {
-			t := kmsg.NewAlterPartitionAssignmentsRequestTopic()
-			t.Topic = words[0]
-			req.Topics = append(req.Topics, t)
+			req.Topics = append(req.Topics, kmsg.AlterPartitionAssignmentsRequestTopic{Topic: words[0]})
 		}
 		t := &req.Topics[len(req.Topics)-1]
 		t.Partitions = append(t.Partitions, p)
@@ -94,13 +87,10 @@ func keepSize(req *kmsg.AlterPartitionAssignmentsRequest) *kmsg.AlterPartitionAs
 
 // moves lists the reassignments of "TOPIC PARTITION,...", or all.
 func moves(topics ...string) *kmsg.ListPartitionReassignmentsRequest {
-	req := kmsg.NewPtrListPartitionReassignmentsRequest()
-	req.TimeoutMillis = timeoutMs
+	req := &kmsg.ListPartitionReassignmentsRequest{TimeoutMillis: timeoutMs}
 	for _, spec := range topics {
 		words := strings.Fields(spec)
-		t := kmsg.NewListPartitionReassignmentsRequestTopic()
-		t.Topic, t.Partitions = words[0], ids(words[1])
-		req.Topics = append(req.Topics, t)
+		req.Topics = append(req.Topics, kmsg.ListPartitionReassignmentsRequestTopic{Topic: words[0], Partitions: ids(words[1])})
 	}
 	return req
 }
@@ -112,13 +102,10 @@ const (
 
 // elect takes "TOPIC PARTITION,..." for each topic, or nothing for all partitions.
 func elect(kind int8, topics ...string) *kmsg.ElectLeadersRequest {
-	req := kmsg.NewPtrElectLeadersRequest()
-	req.TimeoutMillis, req.ElectionType = timeoutMs, kind
+	req := &kmsg.ElectLeadersRequest{TimeoutMillis: timeoutMs, ElectionType: kind}
 	for _, spec := range topics {
 		words := strings.Fields(spec)
-		t := kmsg.NewElectLeadersRequestTopic()
-		t.Topic, t.Partitions = words[0], ids(words[1])
-		req.Topics = append(req.Topics, t)
+		req.Topics = append(req.Topics, kmsg.ElectLeadersRequestTopic{Topic: words[0], Partitions: ids(words[1])})
 	}
 	return req
 }
@@ -127,9 +114,7 @@ func describe(topics ...string) *kmsg.DescribeTopicPartitionsRequest {
 	req := kmsg.NewPtrDescribeTopicPartitionsRequest()
 	req.ResponsePartitionLimit = 100
 	for _, name := range topics {
-		t := kmsg.NewDescribeTopicPartitionsRequestTopic()
-		t.Topic = name
-		req.Topics = append(req.Topics, t)
+		req.Topics = append(req.Topics, kmsg.DescribeTopicPartitionsRequestTopic{Topic: name})
 	}
 	return req
 }
@@ -143,13 +128,10 @@ const (
 // replace sets all configs of a resource.
 func replace(kind kmsg.ConfigResourceType, name string, configs ...string) *kmsg.AlterConfigsRequest {
 	req := kmsg.NewPtrAlterConfigsRequest()
-	r := kmsg.NewAlterConfigsRequestResource()
-	r.ResourceType, r.ResourceName = kind, name
+	r := kmsg.AlterConfigsRequestResource{ResourceType: kind, ResourceName: name}
 	for _, text := range configs {
 		key, value, _ := strings.Cut(text, "=")
-		c := kmsg.NewAlterConfigsRequestResourceConfig()
-		c.Name, c.Value = key, &value
-		r.Configs = append(r.Configs, c)
+		r.Configs = append(r.Configs, kmsg.AlterConfigsRequestResourceConfig{Name: key, Value: &value})
 	}
 	req.Resources = append(req.Resources, r)
 	return req
@@ -169,8 +151,7 @@ const (
 
 // features updates "NAME=LEVEL" with one type of upgrade.
 func features(kind int8, levels ...string) *kmsg.UpdateFeaturesRequest {
-	req := kmsg.NewPtrUpdateFeaturesRequest()
-	req.TimeoutMillis = timeoutMs
+	req := &kmsg.UpdateFeaturesRequest{TimeoutMillis: timeoutMs}
 	for _, text := range levels {
 		name, level, _ := strings.Cut(text, "=")
 		u := kmsg.NewUpdateFeaturesRequestFeatureUpdate()
@@ -204,9 +185,7 @@ func scram(users ...string) *kmsg.AlterUserSCRAMCredentialsRequest {
 	for _, text := range users {
 		words := strings.Fields(text)
 		if len(words) == 2 {
-			d := kmsg.NewAlterUserSCRAMCredentialsRequestDeletion()
-			d.Name, d.Mechanism = words[0], int8(ids(words[1])[0])
-			req.Deletions = append(req.Deletions, d)
+			req.Deletions = append(req.Deletions, kmsg.AlterUserSCRAMCredentialsRequestDeletion{Name: words[0], Mechanism: int8(ids(words[1])[0])})
 			continue
 		}
 		u := kmsg.NewAlterUserSCRAMCredentialsRequestUpsertion()
@@ -220,9 +199,7 @@ func scram(users ...string) *kmsg.AlterUserSCRAMCredentialsRequest {
 func credentials(users ...string) *kmsg.DescribeUserSCRAMCredentialsRequest {
 	req := kmsg.NewPtrDescribeUserSCRAMCredentialsRequest()
 	for _, name := range users {
-		u := kmsg.NewDescribeUserSCRAMCredentialsRequestUser()
-		u.Name = name
-		req.Users = append(req.Users, u)
+		req.Users = append(req.Users, kmsg.DescribeUserSCRAMCredentialsRequestUser{Name: name})
 	}
 	return req
 }

@@ -137,9 +137,7 @@ func (w *recorder) brokersWords() {
 	to := w.controller(1)
 	w.part("blocks of producer ids", func() {
 		ask := func(what string, id int32, epoch protocol.BrokerEpoch) {
-			req := kmsg.NewPtrAllocateProducerIDsRequest()
-			req.BrokerID, req.BrokerEpoch = id, int64(epoch)
-			w.ask(to, what, req)
+			w.ask(to, what, &kmsg.AllocateProducerIDsRequest{BrokerID: id, BrokerEpoch: int64(epoch)})
 		}
 		ask("one", 1, b.Epoch)
 		ask("another", 1, b.Epoch)
@@ -151,13 +149,11 @@ func (w *recorder) brokersWords() {
 		t, _ := w.image.Topic("r")
 		p, _ := t.Partition(0)
 		ask := func(what string, with func(*kmsg.AlterPartitionRequest, *kmsg.AlterPartitionRequestTopicPartition)) {
-			req := kmsg.NewPtrAlterPartitionRequest()
-			req.BrokerID, req.BrokerEpoch = int32(p.Leader), w.epoch(p.Leader)
+			req := &kmsg.AlterPartitionRequest{BrokerID: int32(p.Leader), BrokerEpoch: w.epoch(p.Leader)}
 			part := kmsg.NewAlterPartitionRequestTopicPartition()
 			part.LeaderEpoch, part.PartitionEpoch = int32(p.LeaderEpoch), int32(p.PartitionEpoch)
 			part.NewEpochISR = w.members(p.ISR...)
-			of := kmsg.NewAlterPartitionRequestTopic()
-			of.TopicID = t.ID
+			of := kmsg.AlterPartitionRequestTopic{TopicID: t.ID}
 			with(req, &part)
 			of.Partitions = append(of.Partitions, part)
 			req.Topics = append(req.Topics, of)
@@ -185,9 +181,7 @@ func (w *recorder) brokersWords() {
 	})
 	w.part("heartbeats", func() {
 		ask := func(what string, id int32, epoch protocol.BrokerEpoch) {
-			req := kmsg.NewPtrBrokerHeartbeatRequest()
-			req.BrokerID, req.BrokerEpoch, req.CurrentMetadataOffset = id, int64(epoch), w.image.Offset()
-			w.ask(to, what, req)
+			w.ask(to, what, &kmsg.BrokerHeartbeatRequest{BrokerID: id, BrokerEpoch: int64(epoch), CurrentMetadataOffset: w.image.Offset()})
 		}
 		ask("alive", 1, b.Epoch)
 		ask("an older life", 1, b.Epoch-1)
@@ -223,15 +217,12 @@ func (w *recorder) brokersWords() {
 	})
 	w.part("registrations of controllers", func() {
 		ask := func(what string, with func(*kmsg.ControllerRegistrationRequest)) {
-			req := kmsg.NewPtrControllerRegistrationRequest()
-			req.ControllerID, req.IncarnationID = 1, self.IncarnationID
+			req := &kmsg.ControllerRegistrationRequest{ControllerID: 1, IncarnationID: self.IncarnationID}
 			with(req)
 			w.ask(to, what, req)
 		}
 		ask("no features", func(*kmsg.ControllerRegistrationRequest) {})
-		un := kmsg.NewPtrUnregisterControllerRequest()
-		un.ControllerID = 9
-		w.ask(w.broker(2), "nobody", un)
+		w.ask(w.broker(2), "nobody", &kmsg.UnregisterControllerRequest{ControllerID: 9})
 	})
 	w.part("directories of replicas", w.directories)
 }
@@ -247,9 +238,7 @@ func (w *recorder) epoch(id protocol.NodeID) int64 {
 func (w *recorder) members(ids ...protocol.NodeID) []kmsg.AlterPartitionRequestTopicPartitionNewEpochISR {
 	var out []kmsg.AlterPartitionRequestTopicPartitionNewEpochISR
 	for _, id := range ids {
-		m := kmsg.NewAlterPartitionRequestTopicPartitionNewEpochISR()
-		m.BrokerID, m.BrokerEpoch = int32(id), w.epoch(id)
-		out = append(out, m)
+		out = append(out, kmsg.AlterPartitionRequestTopicPartitionNewEpochISR{BrokerID: int32(id), BrokerEpoch: w.epoch(id)})
 	}
 	return out
 }
@@ -260,13 +249,9 @@ func (w *recorder) registration(id int32) *kmsg.BrokerRegistrationRequest {
 	req := kmsg.NewPtrBrokerRegistrationRequest()
 	req.BrokerID, req.ClusterID, req.PreviousBrokerEpoch = id, harness.ClusterID, -1
 	req.IncarnationID, req.LogDirs = [16]byte{1, 2, 3}, [][16]byte{{4, 5, 6}}
-	l := kmsg.NewBrokerRegistrationRequestListener()
-	l.Name, l.Host, l.Port = "PLAINTEXT", "localhost", 1
-	req.Listeners = append(req.Listeners, l)
+	req.Listeners = append(req.Listeners, kmsg.BrokerRegistrationRequestListener{Name: "PLAINTEXT", Host: "localhost", Port: 1})
 	for _, f := range like.Features {
-		r := kmsg.NewBrokerRegistrationRequestFeature()
-		r.Name, r.MinSupportedVersion, r.MaxSupportedVersion = f.Name, f.Min, f.Max
-		req.Features = append(req.Features, r)
+		req.Features = append(req.Features, kmsg.BrokerRegistrationRequestFeature{Name: f.Name, MinSupportedVersion: f.Min, MaxSupportedVersion: f.Max})
 	}
 	return req
 }
@@ -280,16 +265,11 @@ func (w *recorder) directories() {
 	t, _ := w.image.Topic("t")
 	elsewhere, _ := w.image.Topic("t_")
 	ask := func(what string, epoch protocol.BrokerEpoch, dir, topic [16]byte, partitions ...int32) {
-		req := kmsg.NewPtrAssignReplicasToDirsRequest()
-		req.BrokerID, req.BrokerEpoch = 3, int64(epoch)
-		d := kmsg.NewAssignReplicasToDirsRequestDirectory()
-		d.ID = dir
-		of := kmsg.NewAssignReplicasToDirsRequestDirectoryTopic()
-		of.TopicID = topic
+		req := &kmsg.AssignReplicasToDirsRequest{BrokerID: 3, BrokerEpoch: int64(epoch)}
+		d := kmsg.AssignReplicasToDirsRequestDirectory{ID: dir}
+		of := kmsg.AssignReplicasToDirsRequestDirectoryTopic{TopicID: topic}
 		for _, id := range partitions {
-			p := kmsg.NewAssignReplicasToDirsRequestDirectoryTopicPartition()
-			p.Partition = id
-			of.Partitions = append(of.Partitions, p)
+			of.Partitions = append(of.Partitions, kmsg.AssignReplicasToDirsRequestDirectoryTopicPartition{Partition: id})
 		}
 		d.Topics = append(d.Topics, of)
 		req.Directories = append(req.Directories, d)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -112,15 +113,11 @@ func TestCausesAndDigests(t *testing.T) {
 		fmt.Sprintf("it is unavailable: broker %d is fenced, since offset", victim))
 	w.Node(victim).Restart()
 	awaitLeaders(w, "orders", 3, -1)
-	elect := kmsg.NewPtrElectLeadersRequest()
-	elect.TimeoutMillis = 30_000
-	harness.Ask[*kmsg.ElectLeadersResponse](w, elect)
+	harness.Ask[*kmsg.ElectLeadersResponse](w, &kmsg.ElectLeadersRequest{TimeoutMillis: 30_000})
 	w.Await("the preferred leader", func() bool { return awaitLeaders(w, "orders", 3, -1) == victim })
 	sameDigests(w)
 
-	for _, n := range w.Nodes {
-		n.Kill()
-	}
+	clustertest.Kill(w.Nodes...)
 	w.Restart()
 	awaitLeaders(w, "orders", 3, -1)
 	sameDigests(w)

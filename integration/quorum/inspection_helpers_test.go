@@ -61,19 +61,6 @@ func awaitInSync(w *harness.World, name string, replicas int) {
 	})
 }
 
-func produceCount(w *harness.World, topic string, count int) {
-	w.T.Helper()
-	for i := range count {
-		check.NoError(w.T, w.Client.ProduceSync(w.Within(), &kgo.Record{Topic: topic, Value: fmt.Appendf(nil, "%d", i)}).FirstErr())
-	}
-}
-
-func killAll(nodes ...*harness.Node) {
-	for _, n := range nodes {
-		n.Kill()
-	}
-}
-
 // files returns the contents of a directory's files, by path.
 func files(t *testing.T, dir string) map[string]string {
 	t.Helper()

@@ -3,13 +3,13 @@
 package quorum
 
 import (
-	"encoding/json"
 	"slices"
 	"syscall"
 	"testing"
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 )
 
 // quorum is the output of klamm quorum status --json.
@@ -26,13 +26,6 @@ type replica struct {
 	Node         int32
 	LogEndOffset int64
 	Lag, LagMs   int64
-}
-
-func quorumStatus(w *harness.World, args ...string) quorum {
-	w.T.Helper()
-	var q quorum
-	check.NoError(w.T, json.Unmarshal([]byte(harness.MustRun(w.T, append([]string{"quorum", "status", "--json"}, args...)...)), &q))
-	return q
 }
 
 func nodes(replicas []replica) []int32 {
@@ -52,14 +45,16 @@ func TestQuorumStatus(t *testing.T) {
 	for _, name := range []string{"a", "b", "c"} {
 		createTopic(w, name, 3, 2)
 	}
-	w.Await("a snapshot", func() bool { return quorumStatus(w, "--bootstrap-server", w.Nodes[0].Address).Snapshot != nil })
-	first := quorumStatus(w, "--bootstrap-server", w.Nodes[0].Address)
+	w.Await("a snapshot", func() bool {
+		return clustertest.Decode[quorum](w.T, "quorum", "status", "--json", "--bootstrap-server", w.Nodes[0].Address).Snapshot != nil
+	})
+	first := clustertest.Decode[quorum](w.T, "quorum", "status", "--json", "--bootstrap-server", w.Nodes[0].Address)
 	for _, n := range w.All() {
 		args := []string{"--bootstrap-server", n.Address}
 		if n.Address == "" {
 			args = []string{"--bootstrap-controller", n.Controller}
 		}
-		q := quorumStatus(w, args...)
+		q := clustertest.Decode[quorum](w.T, append([]string{"quorum", "status", "--json"}, args...)...)
 		if q.Leader != first.Leader || q.Epoch != first.Epoch || q.HighWatermark < first.HighWatermark || q.SnapshotError != "" ||
 			q.Snapshot == nil || q.Snapshot.Bytes <= 0 ||
 			!slices.Equal(nodes(q.Voters), []int32{101, 102, 103}) || !slices.Equal(nodes(q.Observers), []int32{1, 2}) {
@@ -76,18 +71,18 @@ func TestQuorumStatus(t *testing.T) {
 		n.Signal(syscall.SIGSTOP)
 	}
 	w.Await("both behind", func() bool {
-		q := quorumStatus(w, "--bootstrap-server", w.Nodes[0].Address)
+		q := clustertest.Decode[quorum](w.T, "quorum", "status", "--json", "--bootstrap-server", w.Nodes[0].Address)
 		return behind(q.Voters, voter) && behind(q.Observers, 2)
 	})
 	for _, n := range stalled {
 		n.Signal(syscall.SIGCONT)
 	}
 	w.Await("nobody behind", func() bool {
-		q := quorumStatus(w, "--bootstrap-server", w.Nodes[0].Address)
+		q := clustertest.Decode[quorum](w.T, "quorum", "status", "--json", "--bootstrap-server", w.Nodes[0].Address)
 		return !slices.ContainsFunc(slices.Concat(q.Voters, q.Observers), func(r replica) bool { return r.Lag > 1 })
 	})
 
-	killAll(w.Controllers...)
+	clustertest.Kill(w.Controllers...)
 	if out, text, ok := harness.Run(t, "quorum", "status", "--bootstrap-server", w.Nodes[0].Address, "--timeout", "1s"); ok {
 		t.Errorf("without controllers this is the quorum:\n%s", out)
 	} else {

@@ -20,6 +20,7 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 )
 
 // activeController is the node that leads, by klamm quorum status.
@@ -46,7 +47,7 @@ func TestRecover(t *testing.T) {
 	createTopic(w, "orders", 3, 3)
 	createTopic(w, "users", 1, 3)
 	awaitInSync(w, "orders", 3)
-	produceCount(w, "orders", 100)
+	w.Produce("orders", clustertest.Numbered("value", 100)...)
 	before := topicMetadata(w, "orders").TopicID
 
 	survivor := activeController(w)
@@ -61,7 +62,7 @@ func TestRecover(t *testing.T) {
 		n.Signal(syscall.SIGSTOP)
 	}
 	createInVain(w, survivor, "half")
-	killAll(w.Nodes...)
+	clustertest.Kill(w.Nodes...)
 
 	if _, text, ok := harness.Run(t, "metadata", "recover", w.Nodes[0].Data(), w.Nodes[1].Data(), w.Nodes[2].Data()); ok {
 		t.Error("a quorum is recovered that has a majority")
@@ -120,7 +121,7 @@ func TestRecover(t *testing.T) {
 		electAll(w, 0)
 		return !slices.ContainsFunc(topicMetadata(w, "orders").Partitions, func(p kmsg.MetadataResponseTopicPartition) bool { return p.Leader != p.Replicas[0] })
 	})
-	produceCount(w, "orders", 10)
+	w.Produce("orders", clustertest.Numbered("value", 10)...)
 	w.Consume("orders", 110)
 	w.SameMetadata(w.All()...)
 }
@@ -129,8 +130,7 @@ func TestRecover(t *testing.T) {
 // request is in its store.
 func createInVain(w *harness.World, n *harness.Node, name string) {
 	w.T.Helper()
-	client, err := kgo.NewClient(kgo.SeedBrokers(n.Address), kgo.RequestRetries(0))
-	check.NoError(w.T, err)
+	client := clustertest.NewClient(w.T, n.Address, kgo.RequestRetries(0))
 	defer client.Close()
 	store := filepath.Join(n.Data(), "__cluster_metadata-0", "raft.db")
 	ctx, cancel := context.WithTimeout(context.Background(), w.Patience)
@@ -162,17 +162,14 @@ func nodeID(w *harness.World, n *harness.Node) int32 { return int32(slices.Index
 // electAll requests elections of all partitions: 0 is preferred, and 1 unclean.
 func electAll(w *harness.World, kind int8) {
 	w.T.Helper()
-	req := kmsg.NewPtrElectLeadersRequest()
-	req.ElectionType, req.TimeoutMillis = kind, int32(w.Patience/time.Millisecond)
-	harness.Ask[*kmsg.ElectLeadersResponse](w, req)
+	harness.Ask[*kmsg.ElectLeadersResponse](w, &kmsg.ElectLeadersRequest{ElectionType: kind, TimeoutMillis: int32(w.Patience / time.Millisecond)})
 }
 
 // upgradeKRaft makes the quorum a dynamic one.
 func upgradeKRaft(w *harness.World) {
 	w.T.Helper()
 	req := kmsg.NewPtrUpdateFeaturesRequest()
-	update := kmsg.NewUpdateFeaturesRequestFeatureUpdate()
-	update.Feature, update.MaxVersionLevel, update.UpgradeType = "kraft.version", 1, 1
+	update := kmsg.UpdateFeaturesRequestFeatureUpdate{Feature: "kraft.version", MaxVersionLevel: 1, UpgradeType: 1}
 	req.FeatureUpdates = append(req.FeatureUpdates, update)
 	resp := harness.Ask[*kmsg.UpdateFeaturesResponse](w, req)
 	if resp.ErrorCode != 0 {
@@ -209,8 +206,8 @@ func TestRecoverDynamic(t *testing.T) {
 	w := newWorld(t, harness.StartDynamic(t, 3, 0, 1, "auto.create.topics.enable=false", "offsets.topic.replication.factor=1",
 		"metadata.log.max.record.bytes.between.snapshots=4000"))
 	createTopic(w, "orders", 3, 1)
-	produceCount(w, "orders", 10)
-	killAll(w.Controllers...)
+	w.Produce("orders", clustertest.Numbered("value", 10)...)
+	clustertest.Kill(w.Controllers...)
 	survivor, again := w.Controllers[1], w.Controllers[0]
 	done := harness.MustRun(w.T, "metadata", "recover", "--yes", survivor.Data())
 	check.Contains(t, done, "controller.quorum.bootstrap.servers="+survivor.Controller, "klamm quorum add", "as a broker alone")
@@ -231,7 +228,7 @@ func TestRecoverDynamic(t *testing.T) {
 	createTopic(w, "after-a-restart", 1, 1)
 
 	// With a dynamic quorum, a broker's directory does not record its own listener.
-	killAll(w.All()...)
+	clustertest.Kill(w.All()...)
 	heir := w.Nodes[0]
 	if _, text, ok := harness.Run(t, "metadata", "recover", "--yes", heir.Data()); ok {
 		t.Error("a directory is recovered that says nowhere where its controller listens")
@@ -257,9 +254,9 @@ func TestRecoverUnderBrokers(t *testing.T) {
 	w := newWorld(t, c)
 	createTopic(w, "orders", 3, 2)
 	awaitInSync(w, "orders", 2)
-	produceCount(w, "orders", 100)
+	w.Produce("orders", clustertest.Numbered("value", 100)...)
 
-	killAll(w.Controllers...)
+	clustertest.Kill(w.Controllers...)
 	survivor := w.Controllers[0]
 	voters := quorumVoters(t, harness.MustRun(w.T, "metadata", "recover", "--yes", survivor.Data()))
 	survivor.Configure("controller.quorum.voters=" + voters)
@@ -272,7 +269,7 @@ func TestRecoverUnderBrokers(t *testing.T) {
 	check.Contains(t, harness.MustRun(w.T, "quorum", "status", "--bootstrap-controller", survivor.Controller), "controller 101 leads", "observer  1 ", "observer  2 ")
 
 	// All controllers are gone.
-	killAll(w.All()...)
+	clustertest.Kill(w.All()...)
 	heir := w.Nodes[0]
 	done := harness.MustRun(w.T, "metadata", "recover", "--yes", w.Nodes[0].Data(), w.Nodes[1].Data())
 	if strings.Contains(done, w.Nodes[1].Data()+" (node 2) is the only voter") {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 )
 
 // Every command that reads metadata works on the directory of a running and of a stopped node, on
@@ -94,7 +95,7 @@ func TestVerbs(t *testing.T) {
 	}
 
 	// The same on stopped nodes.
-	killAll(w.All()...)
+	clustertest.Kill(w.All()...)
 	for _, n := range []*harness.Node{whole, short} {
 		for _, path := range paths(t, n) {
 			if n == short && filepath.Ext(path) == ".log" {
@@ -164,7 +165,5 @@ func checkpoints(t *testing.T, n *harness.Node) []string {
 // startOffset is the offset at which a node's metadata log begins.
 func startOffset(w *harness.World, n *harness.Node) int64 {
 	w.T.Helper()
-	var status struct{ StartOffset int64 }
-	check.NoError(w.T, json.Unmarshal([]byte(harness.MustRun(w.T, "quorum", "status", "--json", n.Data())), &status))
-	return status.StartOffset
+	return clustertest.Decode[struct{ StartOffset int64 }](w.T, "quorum", "status", "--json", n.Data()).StartOffset
 }

@@ -40,13 +40,11 @@ func findings(n *node) map[string]string {
 		check.NoError(n.t, err)
 		found[question] = string(text)
 	}
-	all := kmsg.NewPtrMetadataRequest()
-	all.Topics = nil
+	all := &kmsg.MetadataRequest{Topics: nil}
 	var describe kmsg.DescribeConfigsRequest
 	for _, t := range ask[*kmsg.MetadataResponse](n, all).Topics {
 		note("topic "+*t.Topic, []any{t.TopicID, len(t.Partitions)})
-		resource := kmsg.NewDescribeConfigsRequestResource()
-		resource.ResourceType, resource.ResourceName = kmsg.ConfigResourceTypeTopic, *t.Topic
+		resource := kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: *t.Topic}
 		describe.Resources = append(describe.Resources, resource)
 	}
 	for _, r := range ask[*kmsg.DescribeConfigsResponse](n, &describe).Resources {
@@ -86,8 +84,7 @@ func findings(n *node) map[string]string {
 	}
 	group := kmsg.NewOffsetFetchRequestGroup()
 	group.Group, group.Topics = "group", nil
-	offsets := kmsg.NewPtrOffsetFetchRequest()
-	offsets.Groups = append(offsets.Groups, group)
+	offsets := &kmsg.OffsetFetchRequest{Groups: []kmsg.OffsetFetchRequestGroup{group}}
 	n.until("offsets", offsets, func(resp kmsg.Response) bool {
 		g := resp.(*kmsg.OffsetFetchResponse).Groups[0]
 		for _, t := range g.Topics {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 	metarecord "github.com/klamm/klamm/metadata/record"
 	recordbatch "github.com/klamm/klamm/protocol/batch"
 )
@@ -92,10 +93,7 @@ func (n *node) start() {
 func (n *node) serve(brokers int) {
 	n.t.Helper()
 	n.Await()
-	var err error
-	n.client, err = kgo.NewClient(kgo.SeedBrokers(n.Address), kgo.RetryTimeout(patience))
-	check.NoError(n.t, err)
-	n.t.Cleanup(n.client.Close)
+	n.client = clustertest.NewClient(n.t, n.Address, kgo.RetryTimeout(patience))
 	// Kafka may open its listener before the controller has unfenced it.
 	n.until("unfenced broker", kmsg.NewPtrMetadataRequest(), func(resp kmsg.Response) bool {
 		return len(resp.(*kmsg.MetadataResponse).Brokers) >= brokers

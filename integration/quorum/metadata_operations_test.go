@@ -52,15 +52,10 @@ var operations = []operation{
 		ask[*kmsg.CreateTopicsResponse](n, req)
 	}},
 	{"grow topics", func(n *node) {
-		plain := kmsg.NewCreatePartitionsRequestTopic()
-		plain.Topic, plain.Count = "plain", 5
-		assigned := kmsg.NewCreatePartitionsRequestTopic()
-		assigned.Topic, assigned.Count = "assigned", 3
-		a := kmsg.NewCreatePartitionsRequestTopicAssignment()
-		a.Replicas = []int32{1}
-		assigned.Assignment = append(assigned.Assignment, a)
-		req := kmsg.NewPtrCreatePartitionsRequest()
-		req.Topics, req.TimeoutMillis = append(req.Topics, plain, assigned), 30_000
+		plain := kmsg.CreatePartitionsRequestTopic{Topic: "plain", Count: 5}
+		assigned := kmsg.CreatePartitionsRequestTopic{Topic: "assigned", Count: 3}
+		assigned.Assignment = append(assigned.Assignment, kmsg.CreatePartitionsRequestTopicAssignment{Replicas: []int32{1}})
+		req := &kmsg.CreatePartitionsRequest{Topics: []kmsg.CreatePartitionsRequestTopic{plain, assigned}, TimeoutMillis: 30_000}
 		ask[*kmsg.CreatePartitionsResponse](n, req)
 	}},
 	{"alter configs of everything that has some", func(n *node) {
@@ -144,9 +139,7 @@ var operations = []operation{
 	}},
 	{"hand out producer ids", func(n *node) {
 		for range 3 {
-			req := kmsg.NewPtrInitProducerIDRequest()
-			req.ProducerID, req.ProducerEpoch = -1, -1
-			ask[*kmsg.InitProducerIDResponse](n, req)
+			ask[*kmsg.InitProducerIDResponse](n, &kmsg.InitProducerIDRequest{ProducerID: -1, ProducerEpoch: -1})
 		}
 	}},
 	{"produce, with a producer id", func(n *node) {
@@ -163,8 +156,7 @@ var operations = []operation{
 		})
 	}},
 	{"use a group", func(n *node) {
-		req := kmsg.NewPtrFindCoordinatorRequest()
-		req.CoordinatorKeys = []string{"group"}
+		req := &kmsg.FindCoordinatorRequest{CoordinatorKeys: []string{"group"}}
 		n.until("a coordinator", req, func(resp kmsg.Response) bool {
 			return resp.(*kmsg.FindCoordinatorResponse).Coordinators[0].ErrorCode == 0
 		})
@@ -208,14 +200,11 @@ func createTopics(n *node, topics ...kmsg.CreateTopicsRequestTopic) {
 
 func deleteTopics(n *node, name string, id [16]byte) {
 	n.t.Helper()
-	topic := kmsg.NewDeleteTopicsRequestTopic()
-	topic.TopicID = id
+	topic := kmsg.DeleteTopicsRequestTopic{TopicID: id}
 	if name != "" {
 		topic.Topic = &name
 	}
-	req := kmsg.NewPtrDeleteTopicsRequest()
-	req.Topics, req.TimeoutMillis = append(req.Topics, topic), 30_000
-	ask[*kmsg.DeleteTopicsResponse](n, req)
+	ask[*kmsg.DeleteTopicsResponse](n, &kmsg.DeleteTopicsRequest{Topics: []kmsg.DeleteTopicsRequestTopic{topic}, TimeoutMillis: 30_000})
 }
 
 func alterConfigs(n *node, resources ...kmsg.IncrementalAlterConfigsRequestResource) {
@@ -225,12 +214,9 @@ func alterConfigs(n *node, resources ...kmsg.IncrementalAlterConfigsRequestResou
 
 // replacement describes all configs of a resource: KEY, VALUE, ...
 func replacement(kind kmsg.ConfigResourceType, name string, settings ...string) kmsg.AlterConfigsRequestResource {
-	resource := kmsg.NewAlterConfigsRequestResource()
-	resource.ResourceType, resource.ResourceName = kind, name
+	resource := kmsg.AlterConfigsRequestResource{ResourceType: kind, ResourceName: name}
 	for i := 0; i < len(settings); i += 2 {
-		config := kmsg.NewAlterConfigsRequestResourceConfig()
-		config.Name, config.Value = settings[i], &settings[i+1]
-		resource.Configs = append(resource.Configs, config)
+		resource.Configs = append(resource.Configs, kmsg.AlterConfigsRequestResourceConfig{Name: settings[i], Value: &settings[i+1]})
 	}
 	return resource
 }
@@ -256,9 +242,7 @@ func alterScram(n *node, set, remove []string) {
 		req.Upsertions = append(req.Upsertions, u)
 	}
 	for _, s := range remove {
-		d := kmsg.NewAlterUserSCRAMCredentialsRequestDeletion()
-		d.Name, d.Mechanism = s[:len(s)-2], int8(s[len(s)-1]-'0')
-		req.Deletions = append(req.Deletions, d)
+		req.Deletions = append(req.Deletions, kmsg.AlterUserSCRAMCredentialsRequestDeletion{Name: s[:len(s)-2], Mechanism: int8(s[len(s)-1] - '0')})
 	}
 	ask[*kmsg.AlterUserSCRAMCredentialsResponse](n, req)
 }
@@ -278,13 +262,10 @@ func createACLs(n *node, acls ...kmsg.CreateACLsRequestCreation) {
 // updateFeatures sets levels, "NAME=LEVEL", up or down.
 func updateFeatures(n *node, levels ...string) {
 	n.t.Helper()
-	req := kmsg.NewPtrUpdateFeaturesRequest()
-	req.TimeoutMillis = 30_000
+	req := &kmsg.UpdateFeaturesRequest{TimeoutMillis: 30_000}
 	for _, level := range levels {
 		name, digits, _ := strings.Cut(level, "=")
-		update := kmsg.NewUpdateFeaturesRequestFeatureUpdate()
-		update.Feature, update.MaxVersionLevel = name, int16(float(digits))
-		update.UpgradeType = 1
+		update := kmsg.UpdateFeaturesRequestFeatureUpdate{Feature: name, MaxVersionLevel: int16(float(digits)), UpgradeType: 1}
 		if update.MaxVersionLevel < n.level(name) {
 			update.UpgradeType = 2 // a downgrade that loses nothing
 		}

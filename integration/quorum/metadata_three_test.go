@@ -49,15 +49,7 @@ func furnishThree(nodes []*node) {
 		newACL(kmsg.ACLResourceTypeTopic, "ord", kmsg.ACLResourcePatternTypePrefixed, "User:bob", "127.0.0.1", kmsg.ACLOperationWrite, kmsg.ACLPermissionTypeDeny),
 		newACL(kmsg.ACLResourceTypeGroup, "*", kmsg.ACLResourcePatternTypeLiteral, "User:*", "*", kmsg.ACLOperationAll, kmsg.ACLPermissionTypeAllow))
 	deleteTopics(n, "deleted", [16]byte{})
-	reassign := kmsg.NewPtrAlterPartitionAssignmentsRequest()
-	reassign.TimeoutMillis = 30_000
-	moved := kmsg.NewAlterPartitionAssignmentsRequestTopic()
-	moved.Topic = "moved"
-	partition := kmsg.NewAlterPartitionAssignmentsRequestTopicPartition()
-	partition.Replicas = []int32{3, 2}
-	moved.Partitions = append(moved.Partitions, partition)
-	reassign.Topics = append(reassign.Topics, moved)
-	ask[*kmsg.AlterPartitionAssignmentsResponse](n, reassign)
+	ask[*kmsg.AlterPartitionAssignmentsResponse](n, move("moved 0 3,2"))
 	n.until("end of the move", kmsg.NewPtrListPartitionReassignmentsRequest(), func(resp kmsg.Response) bool {
 		return len(resp.(*kmsg.ListPartitionReassignmentsResponse).Topics) == 0
 	})

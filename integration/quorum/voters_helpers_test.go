@@ -4,7 +4,6 @@ package quorum
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -18,7 +17,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
-	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/clustertest"
 	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/internal/base/wait"
@@ -47,9 +45,7 @@ type voterReplica struct {
 // votersStatus returns the status from any of the given controllers.
 func votersStatus(w *harness.World, at ...int) voterStatus {
 	w.T.Helper()
-	var q voterStatus
-	check.NoError(w.T, json.Unmarshal([]byte(harness.MustRun(w.T, "quorum", "status", "--json", "--bootstrap-controller", controllerAddresses(w, at))), &q))
-	return q
+	return clustertest.Decode[voterStatus](w.T, "quorum", "status", "--json", "--bootstrap-controller", controllerAddresses(w, at))
 }
 
 func controllerAddresses(w *harness.World, at []int) string {

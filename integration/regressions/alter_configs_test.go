@@ -27,12 +27,9 @@ const (
 func incrementalAlter(c *conn, kind kmsg.ConfigResourceType, name string, ops ...op) int16 {
 	c.t.Helper()
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
-	resource := kmsg.NewIncrementalAlterConfigsRequestResource()
-	resource.ResourceType, resource.ResourceName = kind, name
+	resource := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kind, ResourceName: name}
 	for _, op := range ops {
-		config := kmsg.NewIncrementalAlterConfigsRequestResourceConfig()
-		config.Name, config.Op, config.Value = op.key, op.op, op.value
-		resource.Configs = append(resource.Configs, config)
+		resource.Configs = append(resource.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: op.key, Op: op.op, Value: op.value})
 	}
 	req.Resources = append(req.Resources, resource)
 	return ask[*kmsg.IncrementalAlterConfigsResponse](c, 1, req).Resources[0].ErrorCode
@@ -47,12 +44,9 @@ func alterTopic(c *conn, topic string, ops ...op) int16 {
 func alterAll(c *conn, topic string, settings map[string]*string) int16 {
 	c.t.Helper()
 	req := kmsg.NewPtrAlterConfigsRequest()
-	resource := kmsg.NewAlterConfigsRequestResource()
-	resource.ResourceType, resource.ResourceName = kmsg.ConfigResourceTypeTopic, topic
+	resource := kmsg.AlterConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: topic}
 	for key, value := range settings {
-		config := kmsg.NewAlterConfigsRequestResourceConfig()
-		config.Name, config.Value = key, value
-		resource.Configs = append(resource.Configs, config)
+		resource.Configs = append(resource.Configs, kmsg.AlterConfigsRequestResourceConfig{Name: key, Value: value})
 	}
 	req.Resources = append(req.Resources, resource)
 	return ask[*kmsg.AlterConfigsResponse](c, 2, req).Resources[0].ErrorCode

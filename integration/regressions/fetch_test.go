@@ -105,12 +105,10 @@ func TestB035EndOfNoEpoch(t *testing.T) {
 	mustProduce(c, topic, "a", "b", "c")
 	endOf := func(epoch int32) (int32, int64) {
 		t.Helper()
-		req := kmsg.NewPtrOffsetForLeaderEpochRequest()
-		req.ReplicaID = -1
+		req := &kmsg.OffsetForLeaderEpochRequest{ReplicaID: -1}
 		partition := kmsg.NewOffsetForLeaderEpochRequestTopicPartition()
 		partition.LeaderEpoch = epoch
-		asked := kmsg.NewOffsetForLeaderEpochRequestTopic()
-		asked.Topic, asked.Partitions = topic, append(asked.Partitions, partition)
+		asked := kmsg.OffsetForLeaderEpochRequestTopic{Topic: topic, Partitions: []kmsg.OffsetForLeaderEpochRequestTopicPartition{partition}}
 		req.Topics = append(req.Topics, asked)
 		p := ask[*kmsg.OffsetForLeaderEpochResponse](c, 4, req).Topics[0].Partitions[0]
 		wantCode(t, "OffsetForLeaderEpoch", p.ErrorCode, protocol.None)

@@ -42,8 +42,7 @@ func newMember(t *testing.T, n *harness.Node, group string) *member {
 func awaitCoordinator(c *conn, group string) {
 	c.t.Helper()
 	eventually(c.t, group+" has a coordinator", func() bool {
-		find := kmsg.NewPtrFindCoordinatorRequest()
-		find.CoordinatorKeys = []string{group}
+		find := &kmsg.FindCoordinatorRequest{CoordinatorKeys: []string{group}}
 		if found := ask[*kmsg.FindCoordinatorResponse](c, 4, find).Coordinators[0]; found.ErrorCode != 0 {
 			return false
 		}
@@ -53,9 +52,7 @@ func awaitCoordinator(c *conn, group string) {
 
 func describeGroup(c *conn, group string) kmsg.DescribeGroupsResponseGroup {
 	c.t.Helper()
-	req := kmsg.NewPtrDescribeGroupsRequest()
-	req.Groups = []string{group}
-	return ask[*kmsg.DescribeGroupsResponse](c, 5, req).Groups[0]
+	return ask[*kmsg.DescribeGroupsResponse](c, 5, &kmsg.DescribeGroupsRequest{Groups: []string{group}}).Groups[0]
 }
 
 // awaitState waits for a state of the group.
@@ -74,9 +71,7 @@ func (m *member) joinRequest() *kmsg.JoinGroupRequest {
 	}
 	subscription := kmsg.NewConsumerMemberMetadata()
 	subscription.Topics = []string{m.topic}
-	assignor := kmsg.NewJoinGroupRequestProtocol()
-	assignor.Name, assignor.Metadata = "range", subscription.AppendTo(nil)
-	req.Protocols = append(req.Protocols, assignor)
+	req.Protocols = append(req.Protocols, kmsg.JoinGroupRequestProtocol{Name: "range", Metadata: subscription.AppendTo(nil)})
 	return req
 }
 
@@ -103,15 +98,12 @@ func (m *member) joined() *kmsg.JoinGroupResponse {
 
 func (m *member) sendSync(assignments map[string]string) {
 	m.t.Helper()
-	req := kmsg.NewPtrSyncGroupRequest()
-	req.Group, req.Generation, req.MemberID = m.group, m.generation, m.id
+	req := &kmsg.SyncGroupRequest{Group: m.group, Generation: m.generation, MemberID: m.id}
 	if m.instance != "" {
 		req.InstanceID = &m.instance
 	}
 	for id, bytes := range assignments {
-		assignment := kmsg.NewSyncGroupRequestGroupAssignment()
-		assignment.MemberID, assignment.MemberAssignment = id, []byte(bytes)
-		req.GroupAssignment = append(req.GroupAssignment, assignment)
+		req.GroupAssignment = append(req.GroupAssignment, kmsg.SyncGroupRequestGroupAssignment{MemberID: id, MemberAssignment: []byte(bytes)})
 	}
 	m.send(3, req)
 }
@@ -176,9 +168,7 @@ func commit(c *conn, group, topic string, offset int64, leaderEpoch, generation 
 
 func offsetFetch(c *conn, group string, topics []kmsg.OffsetFetchRequestTopic) []kmsg.OffsetFetchResponseTopic {
 	c.t.Helper()
-	req := kmsg.NewPtrOffsetFetchRequest()
-	req.Group, req.Topics = group, topics
-	resp := ask[*kmsg.OffsetFetchResponse](c, 7, req)
+	resp := ask[*kmsg.OffsetFetchResponse](c, 7, &kmsg.OffsetFetchRequest{Group: group, Topics: topics})
 	wantCode(c.t, "OffsetFetch", resp.ErrorCode, protocol.None)
 	return resp.Topics
 }
@@ -186,9 +176,7 @@ func offsetFetch(c *conn, group string, topics []kmsg.OffsetFetchRequestTopic) [
 // fetchedOffset is what a group has committed on partition 0 of a topic.
 func fetchedOffset(c *conn, group, topic string) kmsg.OffsetFetchResponseTopicPartition {
 	c.t.Helper()
-	named := kmsg.NewOffsetFetchRequestTopic()
-	named.Topic, named.Partitions = topic, []int32{0}
-	p := offsetFetch(c, group, []kmsg.OffsetFetchRequestTopic{named})[0].Partitions[0]
+	p := offsetFetch(c, group, []kmsg.OffsetFetchRequestTopic{{Topic: topic, Partitions: []int32{0}}})[0].Partitions[0]
 	wantCode(c.t, "OffsetFetch of "+topic, p.ErrorCode, protocol.None)
 	return p
 }
@@ -268,13 +256,10 @@ func TestB111DeletionOfOffsets(t *testing.T) {
 	wantCode(t, "commit", m.commit(read, 1), protocol.None)
 	wantCode(t, "commit", m.commit(old, 2), protocol.None)
 
-	req := kmsg.NewPtrOffsetDeleteRequest()
-	req.Group = m.group
+	req := &kmsg.OffsetDeleteRequest{Group: m.group}
 	topics := []string{read, old, untouched, "no.such.topic"}
 	for _, topic := range topics {
-		deleted := kmsg.NewOffsetDeleteRequestTopic()
-		deleted.Topic, deleted.Partitions = topic, []kmsg.OffsetDeleteRequestTopicPartition{{Partition: 0}}
-		req.Topics = append(req.Topics, deleted)
+		req.Topics = append(req.Topics, kmsg.OffsetDeleteRequestTopic{Topic: topic, Partitions: []kmsg.OffsetDeleteRequestTopicPartition{{Partition: 0}}})
 	}
 	resp := ask[*kmsg.OffsetDeleteResponse](c, 0, req)
 	wantCode(t, "OffsetDelete", resp.ErrorCode, protocol.None)
@@ -340,8 +325,7 @@ func TestB116VanishedBeforeItsFirstRebalance(t *testing.T) {
 	vanished.sendJoin()
 	awaitState(other.conn, group, "PreparingRebalance")
 	vanished.Close()
-	leave := kmsg.NewPtrLeaveGroupRequest()
-	leave.Group, leave.MemberID = group, first.id
+	leave := &kmsg.LeaveGroupRequest{Group: group, MemberID: first.id}
 	wantCode(t, "LeaveGroup", ask[*kmsg.LeaveGroupResponse](first.conn, 2, leave).ErrorCode, protocol.None)
 	other.sendJoin()
 	if resp := other.joined(); len(resp.Members) != 1 || resp.LeaderID != other.id {
@@ -418,11 +402,8 @@ func TestB120ExpiryDuringARebalance(t *testing.T) {
 	// This version of OffsetCommit has its own retention time.
 	briefly := func(group string, generation int32, member string) {
 		t.Helper()
-		req := kmsg.NewPtrOffsetCommitRequest()
-		req.Group, req.Generation, req.MemberID, req.RetentionTimeMillis = group, generation, member, 1
-		committed := kmsg.NewOffsetCommitRequestTopic()
-		committed.Topic, committed.Partitions = topic, []kmsg.OffsetCommitRequestTopicPartition{{Offset: 5}}
-		req.Topics = append(req.Topics, committed)
+		req := &kmsg.OffsetCommitRequest{Group: group, Generation: generation, MemberID: member, RetentionTimeMillis: 1}
+		req.Topics = append(req.Topics, kmsg.OffsetCommitRequestTopic{Topic: topic, Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: 5}}})
 		wantCode(t, "commit", ask[*kmsg.OffsetCommitResponse](c, 2, req).Topics[0].Partitions[0].ErrorCode, protocol.None)
 	}
 	briefly(busy.group, busy.generation, busy.id)

@@ -151,8 +151,7 @@ func TestB179Secrets(t *testing.T) {
 	upsert := kmsg.NewAlterUserSCRAMCredentialsRequestUpsertion()
 	upsert.Name, upsert.Mechanism, upsert.Iterations = "alice", 1, 4096
 	upsert.Salt, upsert.SaltedPassword = []byte("salt"), []byte(secret)
-	scram := kmsg.NewPtrAlterUserSCRAMCredentialsRequest()
-	scram.Upsertions = append(scram.Upsertions, upsert)
+	scram := &kmsg.AlterUserSCRAMCredentialsRequest{Upsertions: []kmsg.AlterUserSCRAMCredentialsRequestUpsertion{upsert}}
 	wantCode(t, "credential", ask[*kmsg.AlterUserSCRAMCredentialsResponse](c, 0, scram).Results[0].ErrorCode, protocol.None)
 
 	eventually(t, "the password is set and not told", func() bool {
@@ -284,11 +283,8 @@ func TestB191DumpOfTheOffsetsTopic(t *testing.T) {
 	gather(m)
 	settle(m)
 	wantCode(t, "commit", m.commit(topic, 1), protocol.None)
-	leave := kmsg.NewPtrLeaveGroupRequest()
-	leave.Group, leave.MemberID = m.group, m.id
-	wantCode(t, "LeaveGroup", ask[*kmsg.LeaveGroupResponse](m.conn, 2, leave).ErrorCode, protocol.None)
-	req := kmsg.NewPtrDeleteGroupsRequest()
-	req.Groups = []string{m.group}
+	wantCode(t, "LeaveGroup", ask[*kmsg.LeaveGroupResponse](m.conn, 2, &kmsg.LeaveGroupRequest{Group: m.group, MemberID: m.id}).ErrorCode, protocol.None)
+	req := &kmsg.DeleteGroupsRequest{Groups: []string{m.group}}
 	wantCode(t, "DeleteGroups", ask[*kmsg.DeleteGroupsResponse](c, 2, req).Groups[0].ErrorCode, protocol.None)
 	n.End(syscall.SIGTERM)
 	segment := filepath.Join(n.Data("__consumer_offsets-0"), "00000000000000000000.log")

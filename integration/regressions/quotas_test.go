@@ -26,9 +26,7 @@ func alterQuota(c *conn, entry kmsg.AlterClientQuotasRequestEntry) int16 {
 func describeQuotas(c *conn, user *string) map[string]float64 {
 	c.t.Helper()
 	req := kmsg.NewPtrDescribeClientQuotasRequest()
-	component := kmsg.NewDescribeClientQuotasRequestComponent()
-	component.EntityType, component.Match = "user", user
-	component.MatchType = kmsg.QuotasMatchTypeExact
+	component := kmsg.DescribeClientQuotasRequestComponent{EntityType: "user", Match: user, MatchType: kmsg.QuotasMatchTypeExact}
 	if user == nil {
 		component.MatchType = kmsg.QuotasMatchTypeDefault
 	}

@@ -28,9 +28,7 @@ func registration(c *conn) *kmsg.BrokerRegistrationRequest {
 	req := kmsg.NewPtrBrokerRegistrationRequest()
 	req.BrokerID, req.ClusterID = stranger, cluster.ClusterID
 	_, _ = rand.Read(req.IncarnationID[:])
-	listener := kmsg.NewBrokerRegistrationRequestListener()
-	listener.Name, listener.Host, listener.Port = "PLAINTEXT", "localhost", 1
-	req.Listeners = append(req.Listeners, listener)
+	req.Listeners = append(req.Listeners, kmsg.BrokerRegistrationRequestListener{Name: "PLAINTEXT", Host: "localhost", Port: 1})
 	for _, supported := range ask[*kmsg.ApiVersionsResponse](c, 4, versions).SupportedFeatures {
 		feature := kmsg.NewBrokerRegistrationRequestFeature()
 		feature.Name, feature.MinSupportedVersion, feature.MaxSupportedVersion = supported.Name, supported.MinVersion, supported.MaxVersion

@@ -135,9 +135,7 @@ func TestB110DeletedGroup(t *testing.T) {
 		wantCode(t, "commit", commit(c, g, topic, 5, -1, -1, ""), protocol.None)
 	}
 	remove := func() int16 {
-		req := kmsg.NewPtrDeleteGroupsRequest()
-		req.Groups = []string{group}
-		return ask[*kmsg.DeleteGroupsResponse](c, 2, req).Groups[0].ErrorCode
+		return ask[*kmsg.DeleteGroupsResponse](c, 2, &kmsg.DeleteGroupsRequest{Groups: []string{group}}).Groups[0].ErrorCode
 	}
 	wantCode(t, "DeleteGroups", remove(), protocol.None)
 	for _, signal := range []syscall.Signal{syscall.SIGKILL, syscall.SIGTERM} {

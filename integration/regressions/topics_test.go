@@ -32,11 +32,8 @@ func TestB099ValidateOnlyChangesNothing(t *testing.T) {
 	name := unique(t, "absent")
 	wantCode(t, "validation of a new topic", askCreateTopic(c, newTopic(name), true).ErrorCode, protocol.None)
 	topic := createTopic(c)
-	req := kmsg.NewPtrCreatePartitionsRequest()
-	req.TimeoutMillis, req.ValidateOnly = int32(patience.Milliseconds()), true
-	grown := kmsg.NewCreatePartitionsRequestTopic()
-	grown.Topic, grown.Count = topic, 4
-	req.Topics = append(req.Topics, grown)
+	req := &kmsg.CreatePartitionsRequest{TimeoutMillis: int32(patience.Milliseconds()), ValidateOnly: true}
+	req.Topics = append(req.Topics, kmsg.CreatePartitionsRequestTopic{Topic: topic, Count: 4})
 	wantCode(t, "validation of partitions", ask[*kmsg.CreatePartitionsResponse](c, 3, req).Topics[0].ErrorCode, protocol.None)
 	// Creations are applied in order, so any from above would exist after this one.
 	createTopic(c)

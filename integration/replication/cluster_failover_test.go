@@ -175,9 +175,7 @@ func TestAllKilledAtOnce(t *testing.T) {
 		for _, n := range w.Nodes {
 			n.Signal(syscall.SIGKILL)
 		}
-		for _, n := range w.Nodes {
-			n.Kill()
-		}
+		clustertest.Kill(w.Nodes...)
 		began := time.Now()
 		w.Restart()
 		w.AwaitISR("t", 1, 2, 3)

@@ -49,9 +49,7 @@ func TestPowerCut(t *testing.T) {
 			for _, n := range c.Nodes {
 				n.Signal(syscall.SIGKILL)
 			}
-			for _, n := range c.Nodes {
-				n.Kill()
-			}
+			clustertest.Kill(c.Nodes...)
 			c.Restart()
 			w.AwaitISR("t", 1, 2, 3)
 			if mode.survives {

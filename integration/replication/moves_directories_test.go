@@ -33,11 +33,8 @@ func startDisks(t *testing.T) *disks {
 func (w *disks) order(dir string) {
 	w.T.Helper()
 	req := kmsg.NewPtrAlterReplicaLogDirsRequest()
-	d := kmsg.NewAlterReplicaLogDirsRequestDir()
-	d.Dir = w.Node(1).Data(dir)
-	topic := kmsg.NewAlterReplicaLogDirsRequestDirTopic()
-	topic.Topic, topic.Partitions = "t", []int32{0}
-	d.Topics = append(d.Topics, topic)
+	d := kmsg.AlterReplicaLogDirsRequestDir{Dir: w.Node(1).Data(dir)}
+	d.Topics = append(d.Topics, kmsg.AlterReplicaLogDirsRequestDirTopic{Topic: "t", Partitions: []int32{0}})
 	req.Dirs = append(req.Dirs, d)
 	resp := harness.AskAt[*kmsg.AlterReplicaLogDirsResponse](w.World, 1, req)
 	if code := protocol.Error(resp.Topics[0].Partitions[0].ErrorCode); code != protocol.None {

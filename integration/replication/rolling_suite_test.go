@@ -180,8 +180,7 @@ func TestFranzGivesUp(t *testing.T) {
 		w.Node(id).Stop()
 		w.Node(id).Restart()
 	}
-	req := kmsg.NewPtrOffsetFetchRequest()
-	req.Group = "g"
+	req := &kmsg.OffsetFetchRequest{Group: "g"}
 	if _, err := req.RequestWith(w.Within(), c); !errors.Is(err, io.EOF) {
 		t.Errorf("it says %v", err)
 	}

@@ -32,9 +32,7 @@ func checkCreated(w *harness.World, count int, at ...int32) {
 		w.CreateAt(at[i%len(at)], name, 1)
 		id := describeAt(w, at[i%len(at)], harness.MetadataRequest(name)).TopicID
 		byID := kmsg.NewPtrMetadataRequest()
-		topic := kmsg.NewMetadataRequestTopic()
-		topic.TopicID = id
-		byID.Topics = append(byID.Topics, topic)
+		byID.Topics = append(byID.Topics, kmsg.MetadataRequestTopic{TopicID: id})
 		for _, other := range at {
 			asked := harness.MetadataRequest(name)
 			if i%2 == 1 {

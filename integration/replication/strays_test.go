@@ -3,14 +3,13 @@
 package replication
 
 import (
-	"encoding/json"
 	"os"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
-	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 	"github.com/klamm/klamm/integration/internal/requests"
 )
 
@@ -92,7 +91,5 @@ type stray struct {
 // strays runs klamm log strays.
 func strays(t *testing.T, args ...string) (found []stray) {
 	t.Helper()
-	out := harness.MustRun(t, append([]string{"log", "strays", "--json"}, args...)...)
-	check.NoError(t, json.Unmarshal([]byte(out), &found))
-	return found
+	return clustertest.Decode[[]stray](t, append([]string{"log", "strays", "--json"}, args...)...)
 }

@@ -97,8 +97,7 @@ func allowAllButClusterAction(w *harness.World, principal string) {
 // envelopeAsAdmin wraps a request in the name of a super user.
 func envelopeAsAdmin() *kmsg.EnvelopeRequest {
 	inner := harness.QuorumRequest(protocol.MetadataTopic, 0)
-	req := kmsg.NewPtrEnvelopeRequest()
-	req.RequestData = inner.AppendTo(protocol.AppendRequestHeader(nil, inner.Key(), inner.Version, 1, "test"))
+	req := &kmsg.EnvelopeRequest{RequestData: inner.AppendTo(protocol.AppendRequestHeader(nil, inner.Key(), inner.Version, 1, "test"))}
 	// DefaultPrincipalData v0: two compact strings, tokenAuthenticated and no tagged fields.
 	req.RequestPrincipal = append(binary.BigEndian.AppendUint16(nil, 0), "\x05User\x06admin\x00\x00"...)
 	req.ClientHostAddress = []byte{127, 0, 0, 1}

@@ -60,9 +60,7 @@ func TestProfileHasItsFeatures(t *testing.T) {
 		return filepath.Dir(first) != filepath.Dir(second)
 	})
 
-	if quotas := harness.MustRun(t, "quota", "list", "-b", w.Node(1).Address); !strings.Contains(quotas, "producer_byte_rate") {
-		t.Errorf("the quotas are:\n%s", quotas)
-	}
+	check.Contains(t, harness.MustRun(t, "quota", "list", "-b", w.Node(1).Address), "producer_byte_rate")
 
 	// Neither the clients nor the brokers are super users: denying ACLs apply to them.
 	harness.MustRun(t, "acl", "add", "User:alice", "write", "topic:"+productionTopic, "--deny", "-b", w.Node(1).Address)

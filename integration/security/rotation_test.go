@@ -14,6 +14,7 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 	"github.com/klamm/klamm/internal/security/certs/certstest"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
@@ -35,11 +36,7 @@ func newOperator(s *harness.Security, w *harness.World) operator {
 
 func (o operator) run(input string, args ...string) {
 	o.T.Helper()
-	cmd := check.Command(o.T, harness.Binary(o.T), slices.Concat(args, o.admin)...)
-	cmd.Stdin = strings.NewReader(input)
-	if out, err := cmd.CombinedOutput(); err != nil {
-		o.T.Fatalf("klamm %s: %v\n%s", args, err, out)
-	}
+	clustertest.Expect(o.T, input, slices.Concat(args, o.admin), 0)
 }
 
 func (o operator) setUser(user, password string) {

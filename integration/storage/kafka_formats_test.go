@@ -40,14 +40,10 @@ func TestDumpLog(t *testing.T) {
 	if records := strings.Count(log, "| offset: "); records != 10_000 {
 		t.Errorf("the dump has %d records", records)
 	}
-	if !strings.Contains(log, "| offset: 9999 ") || !strings.Contains(log, "headerKeys: [h] ") || !strings.Contains(log, "producerId: ") {
-		t.Errorf("the dump lacks a record, Header or producer:\n%s", check.Clip(log))
-	}
+	check.Contains(t, log, "| offset: 9999 ", "headerKeys: [h] ", "producerId: ")
 	dump("--files", filepath.Join(replica, segment+".index"))
 	dump("--files", filepath.Join(replica, segment+".timeindex"))
-	if out := dump("--files", filepath.Join(replica, "00000000000000010000.snapshot")); !strings.Contains(out, "producerId: ") || !strings.Contains(out, "lastOffset: 9999") {
-		t.Errorf("the producer snapshot: %s", out)
-	}
+	check.Contains(t, dump("--files", filepath.Join(replica, "00000000000000010000.snapshot")), "producerId: ", "lastOffset: 9999")
 	metadata := dump("--cluster-metadata-decoder", "--files", n.Data("__cluster_metadata-0", segment+".log"))
 	check.Contains(t, metadata,
 		"LeaderChange", `{"type":"FEATURE_LEVEL_RECORD","version":0,"data":{"name":"metadata.version","featureLevel":33}}`,

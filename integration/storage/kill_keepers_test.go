@@ -206,9 +206,7 @@ func (k *offsetsKeeper) step(ctx context.Context) error {
 			return nil
 		}
 		k.committed.ask([3]int64{-1, -1, -1})
-		req := kmsg.NewPtrDeleteGroupsRequest()
-		req.Groups = []string{k.group}
-		resp, err := ask[*kmsg.DeleteGroupsResponse](ctx, k.asker, req)
+		resp, err := ask[*kmsg.DeleteGroupsResponse](ctx, k.asker, &kmsg.DeleteGroupsRequest{Groups: []string{k.group}})
 		if err == nil {
 			err = settled("deletion of "+k.group, resp.Groups[0].ErrorCode)
 		}
@@ -220,12 +218,9 @@ func (k *offsetsKeeper) step(ctx context.Context) error {
 		}
 		wanted[p] = -1
 		k.committed.ask(wanted)
-		partition := kmsg.NewOffsetDeleteRequestTopicPartition()
-		partition.Partition = int32(p)
-		topic := kmsg.NewOffsetDeleteRequestTopic()
-		topic.Topic, topic.Partitions = k.topic, append(topic.Partitions, partition)
-		req := kmsg.NewPtrOffsetDeleteRequest()
-		req.Group, req.Topics = k.group, append(req.Topics, topic)
+		req := &kmsg.OffsetDeleteRequest{Group: k.group, Topics: []kmsg.OffsetDeleteRequestTopic{
+			{Topic: k.topic, Partitions: []kmsg.OffsetDeleteRequestTopicPartition{{Partition: int32(p)}}},
+		}}
 		resp, err := ask[*kmsg.OffsetDeleteResponse](ctx, k.asker, req)
 		if err == nil {
 			err = settled("deletion of an offset", resp.ErrorCode)
@@ -242,8 +237,7 @@ func (k *offsetsKeeper) step(ctx context.Context) error {
 // commit commits the offsets of some partitions, which must be stored atomically.
 func (k *offsetsKeeper) commit(ctx context.Context) error {
 	wanted := k.committed.acked
-	topic := kmsg.NewOffsetCommitRequestTopic()
-	topic.Topic = k.topic
+	topic := kmsg.OffsetCommitRequestTopic{Topic: k.topic}
 	for p := range wanted {
 		if k.rnd.IntN(2) == 0 {
 			continue
@@ -328,10 +322,7 @@ func (k *producerKeeper) check(ctx context.Context) error { return k.step(ctx) }
 
 // lastSequence returns the last sequence that a leader remembers of a producer, or -1.
 func lastSequence(ctx context.Context, a asker, topic string, partition int32, producer int64) (int, error) {
-	asked := kmsg.NewDescribeProducersRequestTopic()
-	asked.Topic, asked.Partitions = topic, []int32{partition}
-	req := kmsg.NewPtrDescribeProducersRequest()
-	req.Topics = append(req.Topics, asked)
+	req := &kmsg.DescribeProducersRequest{Topics: []kmsg.DescribeProducersRequestTopic{{Topic: topic, Partitions: []int32{partition}}}}
 	resp, err := ask[*kmsg.DescribeProducersResponse](ctx, a, req)
 	if err != nil {
 		return -1, err

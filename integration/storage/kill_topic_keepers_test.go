@@ -50,10 +50,8 @@ func (k *topicKeeper) step(ctx context.Context) error {
 	case choice == 1 && wanted.partitions < 6:
 		wanted.partitions++
 		k.state.ask(wanted)
-		topic := kmsg.NewCreatePartitionsRequestTopic()
-		topic.Topic, topic.Count = k.name, int32(wanted.partitions)
-		req := kmsg.NewPtrCreatePartitionsRequest()
-		req.TimeoutMillis, req.Topics = 20_000, append(req.Topics, topic)
+		topic := kmsg.CreatePartitionsRequestTopic{Topic: k.name, Count: int32(wanted.partitions)}
+		req := &kmsg.CreatePartitionsRequest{TimeoutMillis: 20_000, Topics: []kmsg.CreatePartitionsRequestTopic{topic}}
 		resp, err := ask[*kmsg.CreatePartitionsResponse](ctx, k.asker, req)
 		if err == nil {
 			err = settled("partitions of "+k.name, resp.Topics[0].ErrorCode)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/clustertest"
 )
 
@@ -27,7 +28,6 @@ type writer struct {
 	producer int64
 	total    int
 	failed   error
-	more     chan struct{} // signaled at every acknowledgement; size 1
 }
 
 // newWriterOf writes to some partitions of a topic, with a pause after each record.
@@ -35,7 +35,7 @@ func newWriterOf(t *testing.T, address, topic string, partitions []int32, pause 
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
 	w := &writer{
-		cancel: cancel, done: make(chan struct{}), more: make(chan struct{}, 1),
+		cancel: cancel, done: make(chan struct{}),
 		acked: make(map[int32][]int64), last: make(map[int32]int), producer: -1,
 	}
 	for _, p := range partitions {
@@ -88,36 +88,22 @@ func (w *writer) acknowledged(r *kgo.Record, seq int, err error) {
 	case !isCanceled(err) && w.failed == nil:
 		w.failed = err
 	}
-	select {
-	case w.more <- struct{}{}:
-	default:
-	}
 }
 
 func isCanceled(err error) bool { return strings.Contains(err.Error(), context.Canceled.Error()) }
 
 func (w *writer) waitForMore(t *testing.T, n int) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
-	defer cancel()
 	w.mu.Lock()
 	want := w.total + n
 	w.mu.Unlock()
-	for {
+	if !check.Poll(t, patience, time.Millisecond, func() bool {
 		w.mu.Lock()
-		total, failed := w.total, w.failed
-		w.mu.Unlock()
-		if failed != nil {
-			t.Fatalf("a record failed: %v", failed)
-		}
-		if total >= want {
-			return
-		}
-		select {
-		case <-w.more:
-		case <-ctx.Done():
-			t.Fatalf("%d of %d records acknowledged after %s", total, want, patience)
-		}
+		defer w.mu.Unlock()
+		check.NoError(t, w.failed)
+		return w.total >= want
+	}) {
+		t.Fatalf("%d more records were not acknowledged after %s", n, patience)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 	"github.com/klamm/klamm/internal/kept"
 )
 
@@ -172,9 +173,7 @@ func TestVoterRefusesAMajorityOfOldCopies(t *testing.T) {
 				for _, n := range w.Nodes {
 					n.Signal(syscall.SIGSTOP)
 				}
-				for _, n := range w.Nodes {
-					n.Kill()
-				}
+				clustertest.Kill(w.Nodes...)
 			}
 			for _, n := range restored {
 				n.Signal(syscall.SIGSTOP)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 )
 
 // settings are those of all nodes.
@@ -47,20 +48,8 @@ func startNode(t *testing.T, more ...string) *txnShell {
 // with runs of spaces collapsed, contains the texts. It returns standard output.
 func (w *txnShell) txn(input string, args []string, code int, texts ...string) string {
 	w.T.Helper()
-	var stdout, stderr strings.Builder
-	cmd := check.Command(w.T, harness.Binary(w.T), slices.Concat([]string{"txn"}, args, w.flags)...)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(input), &stdout, &stderr
-	err := cmd.Run()
-	output := stdout.String() + stderr.String()
-	if cmd.ProcessState.ExitCode() != code {
-		w.T.Fatalf("klamm txn %q: %v, want exit code %d:\n%s", args, err, code, output)
-	}
-	for _, text := range texts {
-		if !strings.Contains(strings.Join(strings.Fields(output), " "), text) {
-			w.T.Errorf("klamm txn %q does not print %q:\n%s", args, text, output)
-		}
-	}
-	return stdout.String()
+	stdout, _ := clustertest.Expect(w.T, input, slices.Concat([]string{"txn"}, args, w.flags), code, texts...)
+	return stdout
 }
 
 // run is txn without input, for arguments without spaces.

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/clustertest"
 )
 
@@ -59,9 +60,7 @@ func TestCombinedNodesMoveFromKafkaAndBack(t *testing.T) {
 		if _, errOut, ok := harness.Run(t, "migrate", "node", first.Config(), "--timeout", "5s"); ok || !strings.Contains(errOut, "still runs Apache Kafka") {
 			t.Fatalf("beside Kafka's controllers: %s", errOut)
 		}
-		if log := first.Refuses("a frozen log"); !strings.Contains(log, "1000") {
-			t.Errorf("Kafka did not refuse the version of quorum-state:\n%s", log)
-		}
+		check.Contains(t, first.Refuses("a frozen log"), "1000")
 		goBack(kafka, first)
 		w.write("abandoned")
 

@@ -11,7 +11,6 @@ import (
 	"os"
 	"os/exec"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -71,9 +70,7 @@ func TestSecuredCombinedNodesMoveDespiteKills(t *testing.T) {
 	w.Nodes[1].Kill()
 	w.Nodes[2].Kill()
 	revertWithKills(t, w.Nodes...)
-	if log := w.Nodes[0].Refuses("a node of Kafka's quorum"); !strings.Contains(log, "klamm migrate node") {
-		t.Errorf("the refusal does not name the command:\n%s", log)
-	}
+	check.Contains(t, w.Nodes[0].Refuses("a node of Kafka's quorum"), "klamm migrate node")
 	expectLogOnlyForNodes(w, s, w.Nodes[0])
 	harness.MigrateWith(t, withKills, w.Nodes...)
 	w.AwaitISR("late", 2, 3)
@@ -103,18 +100,14 @@ func expectLogOnlyForNodes(w *migrated, s *harness.Security, n *harness.Node) {
 	if err := cmd.Process.Kill(); err != nil || cmd.Wait() == nil {
 		w.T.Fatalf("the command did not wait for the other voters: %v", err)
 	}
-	if log := n.Refuses("a frozen log"); !strings.Contains(log, "partly migrated") {
-		w.T.Errorf("the refusal does not name the migration:\n%s", log)
-	}
+	check.Contains(w.T, n.Refuses("a frozen log"), "partly migrated")
 }
 
 func TestDynamicQuorumMovesDespiteKillsAndTakesNewVoters(t *testing.T) {
 	t.Parallel()
 	w := newMigrated(t, harness.StartDynamic(t, 3, 1, 3, migrationSettings...))
 	w.write("before")
-	for _, n := range w.Controllers {
-		n.Kill()
-	}
+	clustertest.Kill(w.Controllers...)
 	// As after a power loss, the last records are only in the Raft stores.
 	for _, n := range w.Controllers[:3] {
 		check.NoError(t, os.Truncate(n.Data(offline.MetadataLogDir, "00000000000000000000.log"), 100))

@@ -57,8 +57,7 @@ func newWorld(t *testing.T, c *harness.Cluster) *harness.World {
 // electPreferred makes each partition's first replica its leader. That replica must be in sync.
 func electPreferred(w *harness.World, topic string) {
 	w.T.Helper()
-	req := kmsg.NewPtrElectLeadersRequest()
-	req.TimeoutMillis = 30_000
+	req := &kmsg.ElectLeadersRequest{TimeoutMillis: 30_000}
 	w.Await("the first replicas to lead "+topic, func() bool {
 		harness.Ask[*kmsg.ElectLeadersResponse](w, req)
 		parts := w.Partitions(topic)

@@ -3,6 +3,7 @@
 package clustertest
 
 import (
+	"encoding/json"
 	"io"
 	"net/http"
 	"strconv"
@@ -134,4 +135,32 @@ func Get(url string) (status int, body string) {
 		return 0, err.Error()
 	}
 	return resp.StatusCode, string(text)
+}
+
+// Expect runs a klamm command with an input. It stops the test unless the command exits with code,
+// and fails it unless the command prints each text, in which a space matches any white space.
+func Expect(t *testing.T, input string, args []string, code int, texts ...string) (stdout, stderr string) {
+	t.Helper()
+	var out, errOut strings.Builder
+	cmd := check.Command(t, harness.Binary(t), args...)
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(input), &out, &errOut
+	if err := cmd.Run(); cmd.ProcessState.ExitCode() != code {
+		t.Fatalf("klamm %q: %v, want exit code %d:\n%s%s", args, err, code, &out, &errOut)
+	}
+	check.ContainsWords(t, out.String()+errOut.String(), texts...)
+	return out.String(), errOut.String()
+}
+
+// Decode runs a klamm command that must succeed, and decodes its output as JSON.
+func Decode[T any](t *testing.T, args ...string) (value T) {
+	t.Helper()
+	check.NoError(t, json.Unmarshal([]byte(harness.MustRun(t, args...)), &value))
+	return value
+}
+
+// Kill kills nodes.
+func Kill(nodes ...*harness.Node) {
+	for _, n := range nodes {
+		n.Kill()
+	}
 }

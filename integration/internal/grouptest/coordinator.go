@@ -178,8 +178,7 @@ func TopicID(w *harness.World, topic string) (id [16]byte) {
 func topicName(w *harness.World, id [16]byte) (name string) {
 	w.T.Helper()
 	w.Await("the name of an assigned topic", func() bool {
-		req := &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{TopicID: id}}}
-		name = text(harness.Ask[*kmsg.MetadataResponse](w, req).Topics[0].Topic)
+		name = text(harness.Ask[*kmsg.MetadataResponse](w, &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{TopicID: id}}}).Topics[0].Topic)
 		return name != ""
 	})
 	return name
