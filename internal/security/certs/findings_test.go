@@ -15,7 +15,7 @@ import (
 
 func TestFindsSubjectsOutsideNameConstraints(t *testing.T) {
 	for file, want := range map[string]int{"intermediate-other-subjects": 1, "intermediate-other-common-name": 1, "intermediate-own-subjects": 0} {
-		got := newServer(t, with(nil, keyStoreLocation+"=../../integration/security/testdata/credentials/corpus/"+file+".pem")).Findings()
+		got := newServer(t, with(nil, keyStoreLocation+"=../../../integration/security/testdata/credentials/corpus/"+file+".pem")).Findings()
 		if len(got) != want || want > 0 && !strings.Contains(got[0].Text, `the name constraints of the CA "CN=issuing"`) {
 			t.Errorf("%s: got %v", file, got)
 		}
