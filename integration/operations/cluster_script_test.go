@@ -57,7 +57,8 @@ func TestClusterScript(t *testing.T) {
 		t.Helper()
 		return strings.TrimSpace(check.Output(t, "", append([]string{"env", "KLAMM=" + harness.Binary(t), script}, args...)...))
 	}
-	t.Cleanup(func() { _ = check.Command(t, script, "stop", dir).Run() })
+	// check.Command would not run after the test's deadline, and the node would outlive the test.
+	t.Cleanup(func() { _ = exec.Command(script, "stop", dir).Run() })
 	if out := cluster("start", dir, "1", port, "num.partitions=4"); out != "localhost:"+port {
 		t.Fatalf("start printed %q", out)
 	}
