@@ -17,15 +17,15 @@ import (
 // an idempotent producer that pipelines, come back equal and in order.
 func TestFranzRoundTrip(t *testing.T) {
 	t.Parallel()
-	n := harness.Start(t)
+	cluster := &harness.Cluster{Nodes: []*harness.Node{harness.Start(t)}}
 	recs := clustertest.Sample(100_000)
 	for _, codec := range codecs {
 		t.Run(codec, func(t *testing.T) {
-			topic := "franz-" + codec
-			clustertest.CreateTopic(n.World(), topic, 1)
-			clustertest.Write(n.World(), topic, recs, kgo.ProducerBatchCompression(clustertest.Codecs[codec]))
-			clustertest.MustRead(n.World(), topic, recs)
-			if end := n.World().Ends(topic)[0]; end != int64(len(recs)) {
+			w, topic := harness.NewWorld(t, cluster), "franz-"+codec
+			clustertest.CreateTopic(w, topic, 1)
+			clustertest.Write(w, topic, recs, kgo.ProducerBatchCompression(clustertest.Codecs[codec]))
+			clustertest.MustRead(w, topic, recs)
+			if end := w.Ends(topic)[0]; end != int64(len(recs)) {
 				t.Errorf("the log ends at %d", end)
 			}
 		})
@@ -71,7 +71,7 @@ func TestConsoleRoundTrip(t *testing.T) {
 	for _, codec := range codecs {
 		t.Run(codec, func(t *testing.T) {
 			topic := "console-" + codec
-			clustertest.CreateTopic(n.World(), topic, 1)
+			clustertest.CreateTopic(harness.NewWorld(t, &harness.Cluster{Nodes: []*harness.Node{n}}), topic, 1)
 			check.Output(t, in.String(), kafka, "console-producer", "--bootstrap-server", n.Address, "--topic", topic,
 				"--compression-codec", codec, "--reader-property", "parse.key=true", "--reader-property", "parse.headers=true")
 			out := check.Output(t, "", kafka, "console-consumer", "--bootstrap-server", n.Address, "--topic", topic, "--partition", "0",
