@@ -17,7 +17,7 @@ func TestMechanismsBetweenNodes(t *testing.T) {
 	for _, mechanism := range mechanisms {
 		t.Run(mechanism, func(t *testing.T) {
 			if mechanism != oauth && mechanism != gssapi {
-				harness.Soak(t) // integration/security has passwords between nodes
+				harness.Soak(t) // cluster_test.go covers passwords between nodes
 			}
 			t.Parallel()
 			s := startSite(t, siteOptions{nodes: 3, between: mechanism})
