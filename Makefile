@@ -20,8 +20,8 @@ DIST ?= dist
 # make lint vets everything, so the tests need not do it again for each kind of build.
 TEST := $(GO) test -vet=off
 INTEGRATION := KLAMM=$(CURDIR)/$(BIN) $(TEST) -tags integration -count 1
-# The slowest packages start first.
-PACKAGES = ./storage ./raftlog $$($(GO) list ./... | grep -v /integration)
+# The slowest packages start first. The tests of raftlog mostly wait, so a third package runs beside two.
+PACKAGES = ./raftlog ./storage $$($(GO) list ./... | grep -v /integration)
 
 .PHONY: all build dist run test race sim integration production compat soak nemesis mixed franz stops stress bench compare lint fuzz clean help
 
@@ -37,14 +37,14 @@ run: build ## a development node on localhost:9092 and its console on localhost:
 	./$(BIN) server --dev --listen $(LISTEN) $(if $(CONSOLE),--console $(CONSOLE)) $(if $(DATA),--data $(DATA))
 
 test: ## unit and datadriven tests
-	$(TEST) -timeout 5m $(PACKAGES)
+	$(TEST) -p 3 -timeout 5m $(PACKAGES)
 
 # These tests repeat one goroutine's work thousands of times. The race detector has nothing to
 # find in them, and makes them ten times slower.
 EXHAUSTIVE := ^Test(NoSpaceAtEveryWrite|PowerCutAtEvery(Change|WriteOfATrim)|CheckAcceptsAKillAtAnyWrite|MissingSegmentsAreRepairedInPieces|OffsetForTimestamp|CheckBolt(Noise)?|Levels|RecompressionStreams|ClaimedLengthsAllocateNothing)$$
 
 race: ## the same tests and a short simulation, with the race detector
-	CGO_ENABLED=1 $(TEST) -race -timeout 5m -skip '$(EXHAUSTIVE)' ./integration/sim $(PACKAGES)
+	CGO_ENABLED=1 $(TEST) -race -p 3 -timeout 5m -skip '$(EXHAUSTIVE)' ./raftlog ./integration/sim $(PACKAGES)
 
 # These tests compare exact histories or rates, and so need a quiet machine.
 QUIET := ^Test(Replay|Cells)$$|^TestRatesHold
@@ -52,7 +52,7 @@ QUIET := ^Test(Replay|Cells)$$|^TestRatesHold
 # The tests mostly wait for timeouts, so more of them run at once than there may be cores.
 # The slowest packages start first. make compat runs the tests with earlier releases.
 integration: build ## the real binary with real clients, and 100 simulated clusters, without the long tests
-	$(INTEGRATION) -timeout 15m -p 3 -parallel 3 -skip '$(QUIET)|^TestRelease' $(addprefix ./integration/,clients replication quorum operations ...)
+	$(INTEGRATION) -timeout 15m -p 3 -parallel 3 -skip '$(QUIET)|^TestRelease' $(addprefix ./integration/,clients quorum operations replication sim ...)
 	$(INTEGRATION) ./integration/sim -run '$(QUIET)'
 
 # The gate runs a few tests that cross brokers. KLAMM_SOAK=1 selects all tests of these features.
