@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/base/dial"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
@@ -86,17 +87,7 @@ func (l *locator) search(ctx context.Context, voters []raftlog.Voter) {
 // locate returns the first address at which the voter responds, or "". Raft verifies the
 // directory id when it connects.
 func (l *locator) locate(ctx context.Context, v raftlog.Voter) string {
-	candidates := []string{v.Endpoint}
-	for _, initial := range l.voters.initial {
-		if initial.ID == v.ID {
-			candidates = append(candidates, initial.Endpoint)
-		}
-	}
-	candidates = append(candidates, l.Config.Quorum.Bootstrap...)
-	for i, addr := range candidates {
-		if host, _, err := protocol.SplitAddress(addr); err != nil || dial.IsWildcard(host) || slices.Contains(candidates[:i], addr) {
-			continue
-		}
+	for _, addr := range l.candidates(v) {
 		attempt, cancel := context.WithTimeout(ctx, requestTimeout(l.Node))
 		conn, err := l.connect(attempt, v.ID, addr)
 		cancel()
@@ -106,4 +97,40 @@ func (l *locator) locate(ctx context.Context, v raftlog.Voter) string {
 		}
 	}
 	return ""
+}
+
+// candidates returns the addresses at which to look for a voter, the recorded one first.
+func (l *locator) candidates(v raftlog.Voter) (usable []string) {
+	all := []string{v.Endpoint}
+	for _, initial := range l.voters.initial {
+		if initial.ID == v.ID && !l.speaksOtherProtocol(initial) {
+			all = append(all, initial.Endpoint)
+		}
+	}
+	for _, addr := range append(all, l.Config.Quorum.Bootstrap...) {
+		if host, _, err := protocol.SplitAddress(addr); err == nil && !dial.IsWildcard(host) && !slices.Contains(usable, addr) {
+			usable = append(usable, addr)
+		}
+	}
+	return usable
+}
+
+// speaksOtherProtocol reports whether the log records an address for a listener whose security
+// protocol this node does not dial with, as while the controllers are switched to TLS.
+func (l *locator) speaksOtherProtocol(at raftlog.Voter) bool {
+	listeners := l.Config.Listeners.Controller
+	recorded := l.voters.log().Voters
+	if recorded == nil {
+		return false
+	}
+	for _, v := range recorded.Voters {
+		for _, e := range v.Endpoints {
+			if v.ID == at.ID && e.Address() == at.Endpoint {
+				return slices.ContainsFunc(listeners, func(own config.Listener) bool {
+					return own.Name == e.Name && own.Protocol != listeners[0].Protocol
+				})
+			}
+		}
+	}
+	return false
 }
