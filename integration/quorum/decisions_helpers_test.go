@@ -153,6 +153,13 @@ func (w *recorder) upToDate(resp kmsg.Response) bool {
 				!same(p.EligibleLeaderReplicas, now.ELR) || !same(p.LastKnownELR, now.LastKnownELR) {
 				return false
 			}
+			for i, id := range now.Replicas {
+				b, registered := w.image.Broker(id)
+				down, listed := !registered || b.Fenced, slices.Contains(p.OfflineReplicas, int32(id))
+				if down && !listed || listed && !down && i < len(now.Directories) && slices.Contains(b.LogDirs, now.Directories[i]) {
+					return false
+				}
+			}
 		}
 	}
 	return true
