@@ -16,6 +16,7 @@ import (
 
 	"github.com/klamm/klamm/internal/base/dial"
 	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
 )
 
@@ -133,7 +134,7 @@ func (c *Client) connect(ctx context.Context) error {
 		}
 		var addresses []string
 		for _, b := range resp.Brokers {
-			addresses = append(addresses, hostPort(b.Host, b.Port))
+			addresses = append(addresses, protocol.JoinAddress(b.Host, b.Port))
 		}
 		c.advertised.Store(&addresses)
 		return nil

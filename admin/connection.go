@@ -7,7 +7,6 @@ import (
 	"io"
 	"net"
 	"slices"
-	"strconv"
 	"syscall"
 	"time"
 
@@ -175,12 +174,8 @@ func activeController(ctx context.Context, conn *client.Conn, address string) (s
 	}
 	for _, b := range resp.Brokers {
 		if b.NodeID == resp.ControllerID {
-			return hostPort(b.Host, b.Port), nil
+			return protocol.JoinAddress(b.Host, b.Port), nil
 		}
 	}
 	return "", errors.New("there is no active controller; check that a majority of the voters is running")
-}
-
-func hostPort[Port int32 | uint16](host string, port Port) string {
-	return net.JoinHostPort(host, strconv.Itoa(int(port)))
 }

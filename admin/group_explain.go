@@ -79,7 +79,7 @@ func (r *GroupHistory) findCoordinator(ctx context.Context, bootstrap *client.Co
 		return "", r.refused(protocol.Error(found.ErrorCode), found.ErrorMessage)
 	}
 	r.Coordinator = found.NodeID
-	return hostPort(found.Host, found.Port), nil
+	return protocol.JoinAddress(found.Host, found.Port), nil
 }
 
 // whyNoReport asks ListGroups whether the group exists. Kafka's DescribeGroups also says

@@ -42,7 +42,7 @@ func brokersFrom(ctx context.Context, broker kmsg.Requestor) ([]Broker, error) {
 	}
 	brokers := []Broker{}
 	for _, b := range resp.Brokers {
-		brokers = append(brokers, Broker{ID: b.NodeID, Address: hostPort(b.Host, b.Port), Rack: text(b.Rack), Fenced: b.IsFenced})
+		brokers = append(brokers, Broker{ID: b.NodeID, Address: protocol.JoinAddress(b.Host, b.Port), Rack: text(b.Rack), Fenced: b.IsFenced})
 	}
 	slices.SortFunc(brokers, func(a, b Broker) int { return cmp.Compare(a.ID, b.ID) })
 	return brokers, nil

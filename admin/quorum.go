@@ -112,7 +112,7 @@ func readQuorum(resp *kmsg.DescribeQuorumResponse) (_ *Quorum, leader string, er
 	endpoints := map[int32][]string{}
 	for _, n := range resp.Nodes {
 		for _, l := range n.Listeners {
-			address := hostPort(l.Host, l.Port)
+			address := protocol.JoinAddress(l.Host, l.Port)
 			if n.NodeID == p.LeaderID && leader == "" {
 				leader = address
 			}

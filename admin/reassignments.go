@@ -129,7 +129,7 @@ func (s *Reassignments) findLeaders(ctx context.Context, conn *client.Conn) (map
 	resp := response.(*kmsg.MetadataResponse)
 	brokers := make(map[int32]string)
 	for _, b := range resp.Brokers {
-		brokers[b.NodeID] = hostPort(b.Host, b.Port)
+		brokers[b.NodeID] = protocol.JoinAddress(b.Host, b.Port)
 	}
 	byKey := make(map[topicIndex]*Reassignment)
 	for i := range s.Partitions {

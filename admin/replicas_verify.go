@@ -91,7 +91,7 @@ func (v *verification) find(ctx context.Context, topic string) error {
 		slices.SortFunc(v.topic.Partitions, func(a, b kmsg.MetadataResponseTopicPartition) int { return cmp.Compare(a.Partition, b.Partition) })
 		clear(v.brokers)
 		for _, b := range resp.Brokers {
-			v.brokers[b.NodeID] = &replicaHost{id: b.NodeID, address: hostPort(b.Host, b.Port)}
+			v.brokers[b.NodeID] = &replicaHost{id: b.NodeID, address: protocol.JoinAddress(b.Host, b.Port)}
 		}
 		v.compact, err = compacted(ctx, conn, topic)
 		return err

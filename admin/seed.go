@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/klamm/klamm/protocol"
 )
 
 // seedRotation is a hook that gives a franz-go client another seed when it cannot connect to its
@@ -31,7 +33,7 @@ func (r *seedRotation) OnBrokerConnect(b kgo.BrokerMetadata, _ time.Duration, _ 
 	if advertised := r.c.advertised.Load(); advertised != nil {
 		addresses = slices.Concat(addresses, *advertised)
 	}
-	failed := hostPort(b.Host, b.Port)
+	failed := protocol.JoinAddress(b.Host, b.Port)
 	for range addresses {
 		if next := addresses[r.turn.Add(1)%uint32(len(addresses))]; next != failed {
 			_ = r.kgo.UpdateSeedBrokers(next) // an invalid address leaves the seed as it is

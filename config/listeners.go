@@ -2,11 +2,12 @@ package config
 
 import (
 	"fmt"
-	"net"
 	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/klamm/klamm/protocol"
 )
 
 // Listener is one listeners or advertised.listeners entry: NAME://HOST:PORT.
@@ -19,7 +20,7 @@ type Listener struct {
 }
 
 // Address is what net.Listen and net.Dial take.
-func (l Listener) Address() string { return net.JoinHostPort(l.Host, strconv.Itoa(l.Port)) }
+func (l Listener) Address() string { return protocol.JoinAddress(l.Host, l.Port) }
 
 // String is the entry as it stands in the file.
 func (l Listener) String() string { return l.Name + "://" + l.Address() }

@@ -2,7 +2,6 @@ package config
 
 import (
 	"fmt"
-	"net"
 	"strconv"
 	"strings"
 	"time"
@@ -49,7 +48,7 @@ type Voter struct {
 }
 
 // Address is what net.Dial takes.
-func (v Voter) Address() string { return net.JoinHostPort(v.Host, strconv.Itoa(v.Port)) }
+func (v Voter) Address() string { return protocol.JoinAddress(v.Host, v.Port) }
 
 // String is the entry as it stands in the file.
 func (v Voter) String() string { return fmt.Sprintf("%d@%s", v.ID, v.Address()) }

@@ -6,7 +6,7 @@ import (
 	"strconv"
 )
 
-// SplitAddress takes HOST:PORT apart.
+// SplitAddress splits HOST:PORT.
 func SplitAddress(address string) (host string, port uint16, err error) {
 	host, digits, err := net.SplitHostPort(address)
 	if err != nil {
@@ -17,4 +17,9 @@ func SplitAddress(address string) (host string, port uint16, err error) {
 		return "", 0, fmt.Errorf("address %s: port: %w", address, err)
 	}
 	return host, uint16(number), nil
+}
+
+// JoinAddress returns HOST:PORT, with an IPv6 address in brackets.
+func JoinAddress[Port int | int32 | uint16](host string, port Port) string {
+	return net.JoinHostPort(host, strconv.Itoa(int(port)))
 }

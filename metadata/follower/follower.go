@@ -296,7 +296,7 @@ func (f *Follower) round(ctx context.Context) error {
 	}
 	endpoints := make(map[protocol.NodeID]string)
 	for _, b := range resp.Brokers {
-		endpoints[protocol.NodeID(b.NodeID)] = hostPort(b.Host, b.Port)
+		endpoints[protocol.NodeID(b.NodeID)] = protocol.JoinAddress(b.Host, b.Port)
 	}
 	follow, err := f.handleLeader(protocol.Error(p.ErrorCode), p.CurrentLeader.LeaderID, p.CurrentLeader.LeaderEpoch, endpoints)
 	if err != nil {

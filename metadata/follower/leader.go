@@ -3,9 +3,7 @@ package follower
 import (
 	"context"
 	"maps"
-	"net"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -175,5 +173,3 @@ func (f *Follower) send(ctx context.Context, req kmsg.Request, timeout time.Dura
 	defer cancel()
 	return f.conn.Request(ctx, req)
 }
-
-func hostPort(host string, port int32) string { return net.JoinHostPort(host, strconv.Itoa(int(port))) }

@@ -60,7 +60,7 @@ func (f *Follower) fetchChunk(ctx context.Context, epoch protocol.ControllerEpoc
 	}
 	endpoints := make(map[protocol.NodeID]string)
 	for _, e := range resp.NodeEndpoints {
-		endpoints[protocol.NodeID(e.NodeID)] = hostPort(e.Host, int32(e.Port))
+		endpoints[protocol.NodeID(e.NodeID)] = protocol.JoinAddress(e.Host, e.Port)
 	}
 	follow, err := f.handleLeader(code, p.CurrentLeader.LeaderID, p.CurrentLeader.LeaderEpoch, endpoints)
 	if err != nil {

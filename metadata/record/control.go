@@ -3,8 +3,6 @@ package record
 import (
 	"encoding/binary"
 	"fmt"
-	"net"
-	"strconv"
 
 	"github.com/klamm/klamm/protocol"
 )
@@ -70,7 +68,7 @@ type VoterEndpoint struct {
 }
 
 // Address returns the endpoint's HOST:PORT.
-func (e VoterEndpoint) Address() string { return net.JoinHostPort(e.Host, strconv.Itoa(int(e.Port))) }
+func (e VoterEndpoint) Address() string { return protocol.JoinAddress(e.Host, e.Port) }
 
 // Type of LeaderChangeMessage.
 func (r *LeaderChange) Type() int16 { return typeLeaderChange }

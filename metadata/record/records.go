@@ -1,9 +1,6 @@
 package record
 
 import (
-	"net"
-	"strconv"
-
 	"github.com/klamm/klamm/metadata/feature"
 	"github.com/klamm/klamm/protocol"
 )
@@ -29,7 +26,7 @@ type Endpoint struct {
 }
 
 // Address returns the endpoint's HOST:PORT.
-func (e Endpoint) Address() string { return net.JoinHostPort(e.Host, strconv.Itoa(int(e.Port))) }
+func (e Endpoint) Address() string { return protocol.JoinAddress(e.Host, e.Port) }
 
 // FeatureRange is the span of levels of a feature that a node supports.
 type FeatureRange struct {

@@ -5,9 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net"
 	"slices"
-	"strconv"
 	"sync"
 	"time"
 
@@ -94,7 +92,7 @@ func (c *Cluster) refresh(ctx context.Context) error {
 	resp := response.(*kmsg.MetadataResponse)
 	live := make(map[protocol.NodeID]*broker)
 	for _, b := range resp.Brokers {
-		id, address := protocol.NodeID(b.NodeID), net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
+		id, address := protocol.NodeID(b.NodeID), protocol.JoinAddress(b.Host, b.Port)
 		if known := c.brokers[id]; known != nil && known.address == address {
 			live[id] = known
 			delete(c.brokers, id)

@@ -6,11 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -143,7 +141,7 @@ func (g *splitGuard) describe(ctx context.Context, addr string) *kmsg.DescribeQu
 	if i < 0 {
 		return nil
 	}
-	leader, err := g.connect(ctx, protocol.NodeID(resp.ControllerID), net.JoinHostPort(resp.Brokers[i].Host, strconv.Itoa(int(resp.Brokers[i].Port))))
+	leader, err := g.connect(ctx, protocol.NodeID(resp.ControllerID), protocol.JoinAddress(resp.Brokers[i].Host, resp.Brokers[i].Port))
 	if err != nil {
 		return nil
 	}
