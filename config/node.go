@@ -50,13 +50,8 @@ type Config struct {
 // Value returns the value that the file gives a key, or the key's default. It lets a component
 // read a setting that has no field here. It panics if no table has the key.
 func (c *Config) Value(name string) Value {
-	key := staticIndex[name]
 	text, set := c.Static[name]
-	if !set {
-		text = key.Default
-	}
-	value, _ := key.parse(text) // Load has checked it
-	return value
+	return staticIndex[name].valueOr(text, set)
 }
 
 // Warning is a problem with one key that does not stop the start.

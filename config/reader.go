@@ -139,18 +139,22 @@ func (k *Key) describe() string {
 	return kind + ", " + k.Valid.String()
 }
 
-// value is the key's value or default. A wrong one was reported already; the
-// default then stands in, so that reading goes on.
+// value returns a key's value or default. The default also replaces an invalid value, which has
+// been reported, so that reading can continue.
 func (r *reader) value(name string) Value {
-	key := staticIndex[name]
-	if p, ok := r.values[name]; ok && !r.wrong[name] {
-		value, _ := key.Parse(p.Value)
-		return value
+	p, set := r.values[name]
+	return staticIndex[name].valueOr(p.Value, set && !r.wrong[name])
+}
+
+// valueOr parses a text that has been validated, or the default if the key is not set.
+func (k *Key) valueOr(text string, set bool) Value {
+	var value Value
+	switch {
+	case set:
+		value, _ = k.Parse(text)
+	case !k.Null && !k.Required:
+		value, _ = k.parse(k.Default)
 	}
-	if key.Null || key.Required {
-		return Value{}
-	}
-	value, _ := key.parse(key.Default)
 	return value
 }
 
