@@ -50,7 +50,6 @@ func (r *role) load(ctx context.Context, img *metadata.Image) error {
 	}
 
 	s := &services{role: r, store: store, throttles: newThrottles(cfg.Replicas)}
-	s.throttles.set(dynamic)
 	s.fetchers = s.newFetchers()
 	s.replicas = replica.NewManager(replica.Config{
 		Node: cfg.Node.ID, Store: replica.NewStore(store), TopicConfig: r.configs.topic, Puller: s.fetchers, BootID: vfs.BootID(),
