@@ -24,7 +24,6 @@ func TestFirstWrite(t *testing.T) {
 	w.awaitAll(0, 1, 2, 3)
 	w.created(harness.AskAt[*kmsg.CreateTopicsResponse](w.World, 1, creation(3, 0, *partitions)))
 	w.awaitAll(*partitions, 1, 2, 3)
-	time.Sleep(time.Second) // until the followers' fetches are parked
 	record := requests.Batch(batch.Options{}, batch.Record{Value: []byte("v")})
 	var times []time.Duration
 	for i := range topics {

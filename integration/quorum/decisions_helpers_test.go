@@ -119,9 +119,13 @@ func (w *recorder) askIn(version int16, to, what string, req kmsg.Request) kmsg.
 	fmt.Fprintf(&w.out, "%s at a %s: %s\n", kmsg.NameForKey(req.Key()), listener, what)
 	resp, err := w.send(to, version, req)
 	w.follow() // so that what was created has a name
-	for deadline := time.Now().Add(decisionPatience); err == nil && !w.upToDate(resp) && time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
+	check.Poll(w.t, decisionPatience, 10*time.Millisecond, func() bool {
+		if err != nil || w.upToDate(resp) {
+			return true
+		}
 		resp, err = w.send(to, version, req)
-	}
+		return false
+	})
 	switch {
 	case errors.Is(err, protocol.ErrUnsupportedVersion):
 		w.out.WriteString("  not served\n")

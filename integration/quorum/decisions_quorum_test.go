@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -74,23 +73,19 @@ func TestQuorum(t *testing.T) {
 }
 
 // leader waits for a leader that the voters agree on.
-func (w *recorder) leader() int32 {
+func (w *recorder) leader() (id int32) {
 	w.t.Helper()
-	for deadline := time.Now().Add(decisionPatience); time.Now().Before(deadline); time.Sleep(50 * time.Millisecond) {
+	check.Eventually(w.t, decisionPatience, "a leader that all voters follow", func() bool {
 		resp, err := w.send(w.broker(1), newest, harness.QuorumRequest(protocol.MetadataTopic, 0))
-		if err != nil {
-			continue
+		if err != nil || len(resp.(*kmsg.DescribeQuorumResponse).Topics) == 0 {
+			return false
 		}
-		for _, t := range resp.(*kmsg.DescribeQuorumResponse).Topics {
-			if p := t.Partitions[0]; p.ErrorCode == 0 && len(p.CurrentVoters) == 3 && !slices.ContainsFunc(p.CurrentVoters, func(v kmsg.DescribeQuorumResponseTopicPartitionReplicaState) bool {
-				return v.LogEndOffset < 0
-			}) {
-				return p.LeaderID
-			}
-		}
-	}
-	w.t.Fatal("no leader whose voters all follow")
-	return 0
+		p := resp.(*kmsg.DescribeQuorumResponse).Topics[0].Partitions[0]
+		id = p.LeaderID
+		return p.ErrorCode == 0 && len(p.CurrentVoters) == 3 &&
+			!slices.ContainsFunc(p.CurrentVoters, func(v kmsg.DescribeQuorumResponseTopicPartitionReplicaState) bool { return v.LogEndOffset < 0 })
+	})
+	return id
 }
 
 // served adds the APIs and features that a listener advertises to the transcript.

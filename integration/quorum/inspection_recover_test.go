@@ -199,8 +199,8 @@ func keptAside(t *testing.T, had map[string]string, dir string) {
 	}
 }
 
-// TestRecoverDynamic: of the three voters of a dynamic quorum two are lost for good.
-// The third is its only voter, and others are added again.
+// A dynamic quorum loses two of its three voters permanently. After the recovery the survivor is
+// the only voter, and other voters can be added.
 func TestRecoverDynamic(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, harness.StartDynamic(t, 3, 0, 1, "auto.create.topics.enable=false", "offsets.topic.replication.factor=1",
