@@ -5,6 +5,7 @@ import (
 	"iter"
 	"strings"
 
+	"github.com/tidwall/btree"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/metadata/record"
@@ -76,9 +77,24 @@ func (img *Image) ACLPatternsOf(kind kmsg.ACLResourceType, name string) iter.Seq
 	}
 }
 
+// walkACLIndex visits the index from an entry on. Each request is authorized with it, so it calls
+// the B-tree directly: a call through the interface would move visit to the heap. It is not inlined
+// for the reason given at tree.
+//
+//go:noinline
+func (img *Image) walkACLIndex(from aclEntry, descending bool, visit func(aclEntry) bool) {
+	switch index, _ := img.aclIndex.tree.(*btree.BTreeG[aclEntry]); {
+	case index == nil:
+	case descending:
+		index.Descend(from, visit)
+	default:
+		index.Ascend(from, visit)
+	}
+}
+
 // lastACLPattern returns the greatest pattern up to p, or the zero value.
 func (img *Image) lastACLPattern(p ACLPattern) (found ACLPattern) {
-	img.aclIndex.tree.Descend(aclEntry{ACLPattern: p, last: true}, func(e aclEntry) bool {
+	img.walkACLIndex(aclEntry{ACLPattern: p, last: true}, true, func(e aclEntry) bool {
 		found = e.ACLPattern
 		return false
 	})
@@ -96,7 +112,7 @@ func commonPrefix(a, b string) string {
 // ACLsOf yields the ACLs with exactly this pattern and principal.
 func (img *Image) ACLsOf(p ACLPattern, principal string) iter.Seq[*record.AccessControlEntry] {
 	return func(yield func(*record.AccessControlEntry) bool) {
-		img.aclIndex.tree.Ascend(aclEntry{ACLPattern: p, principal: principal}, func(e aclEntry) bool {
+		img.walkACLIndex(aclEntry{ACLPattern: p, principal: principal}, false, func(e aclEntry) bool {
 			return e.ACLPattern == p && e.principal == principal && yield(e.acl)
 		})
 	}

@@ -5,8 +5,6 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/tidwall/btree"
-
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
 )
@@ -16,18 +14,18 @@ type Delta struct {
 	base *Image
 	next Image // its tables are stale until Apply; the trees below are current
 
-	features    *btree.BTreeG[featureEntry]
-	brokers     *btree.BTreeG[*Broker]
-	controllers *btree.BTreeG[*Controller]
-	byName      *btree.BTreeG[nameEntry]
-	byID        *btree.BTreeG[idEntry]
-	configs     *btree.BTreeG[configEntry]
-	placements  *btree.BTreeG[placement]
-	quotas      *btree.BTreeG[quotaEntry]
-	acls        *btree.BTreeG[*record.AccessControlEntry]
-	aclIndex    *btree.BTreeG[aclEntry]
-	scram       *btree.BTreeG[*record.UserScramCredential]
-	tokens      *btree.BTreeG[*record.DelegationToken]
+	features    tree[featureEntry]
+	brokers     tree[*Broker]
+	controllers tree[*Controller]
+	byName      tree[nameEntry]
+	byID        tree[idEntry]
+	configs     tree[configEntry]
+	placements  tree[placement]
+	quotas      tree[quotaEntry]
+	acls        tree[*record.AccessControlEntry]
+	aclIndex    tree[aclEntry]
+	scram       tree[*record.UserScramCredential]
+	tokens      tree[*record.DelegationToken]
 
 	edits map[protocol.UUID]*topicEdit // topics that may still be modified in place
 
@@ -66,18 +64,18 @@ func NewDelta(img *Image) *Delta {
 	return &Delta{
 		base:        img,
 		next:        *img,
-		features:    img.features.edit(),
-		brokers:     img.brokers.edit(),
-		controllers: img.controllers.edit(),
-		byName:      img.byName.edit(),
-		byID:        img.byID.edit(),
-		configs:     img.configs.edit(),
-		placements:  img.placements.edit(),
-		quotas:      img.quotas.edit(),
-		acls:        img.acls.edit(),
-		aclIndex:    img.aclIndex.edit(),
-		scram:       img.scram.edit(),
-		tokens:      img.tokens.edit(),
+		features:    edit(img.features),
+		brokers:     edit(img.brokers),
+		controllers: edit(img.controllers),
+		byName:      edit(img.byName),
+		byID:        edit(img.byID),
+		configs:     edit(img.configs),
+		placements:  edit(img.placements),
+		quotas:      edit(img.quotas),
+		acls:        edit(img.acls),
+		aclIndex:    edit(img.aclIndex),
+		scram:       edit(img.scram),
+		tokens:      edit(img.tokens),
 		edits:       make(map[protocol.UUID]*topicEdit),
 	}
 }

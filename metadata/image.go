@@ -190,19 +190,19 @@ func (img *Image) Partition(tp protocol.TopicPartition) (*Partition, bool) {
 }
 
 // NumTopics returns the number of topics.
-func (img *Image) NumTopics() int { return img.byName.tree.Len() }
+func (img *Image) NumTopics() int { return img.byName.len() }
 
 // Topics yields all topics by name.
 func (img *Image) Topics() iter.Seq[*Topic] {
 	return func(yield func(*Topic) bool) {
-		img.byName.tree.Scan(func(e nameEntry) bool { return yield(e.topic) })
+		img.byName.scan(func(e nameEntry) bool { return yield(e.topic) })
 	}
 }
 
 // TopicsFrom yields the topics whose name is not less than name, by name.
 func (img *Image) TopicsFrom(name string) iter.Seq[*Topic] {
 	return func(yield func(*Topic) bool) {
-		img.byName.tree.Ascend(nameEntry{name: name}, func(e nameEntry) bool { return yield(e.topic) })
+		img.byName.ascend(nameEntry{name: name}, func(e nameEntry) bool { return yield(e.topic) })
 	}
 }
 
@@ -213,7 +213,7 @@ func (img *Image) Broker(id protocol.NodeID) (*Broker, bool) {
 
 // Brokers yields all registrations by id.
 func (img *Image) Brokers() iter.Seq[*Broker] {
-	return func(yield func(*Broker) bool) { img.brokers.tree.Scan(yield) }
+	return func(yield func(*Broker) bool) { img.brokers.scan(yield) }
 }
 
 // Controller returns a controller's registration.
@@ -223,7 +223,7 @@ func (img *Image) Controller(id protocol.NodeID) (*Controller, bool) {
 
 // Controllers yields all controllers by id.
 func (img *Image) Controllers() iter.Seq[*Controller] {
-	return func(yield func(*Controller) bool) { img.controllers.tree.Scan(yield) }
+	return func(yield func(*Controller) bool) { img.controllers.scan(yield) }
 }
 
 // PartitionsOn yields the partitions that have a replica on broker, by topic id
@@ -231,7 +231,7 @@ func (img *Image) Controllers() iter.Seq[*Controller] {
 func (img *Image) PartitionsOn(broker protocol.NodeID) iter.Seq2[*Topic, *Partition] {
 	return func(yield func(*Topic, *Partition) bool) {
 		var t *Topic
-		img.placements.tree.Ascend(placement{broker: broker}, func(at placement) bool {
+		img.placements.ascend(placement{broker: broker}, func(at placement) bool {
 			if at.broker != broker {
 				return false
 			}
@@ -269,7 +269,7 @@ func (img *Image) Configs(res Resource) iter.Seq2[string, string] {
 // ConfigResources yields the resources that have configs, by type and name.
 func (img *Image) ConfigResources() iter.Seq[Resource] {
 	return func(yield func(Resource) bool) {
-		img.configs.tree.Scan(func(e configEntry) bool { return yield(e.resource) })
+		img.configs.scan(func(e configEntry) bool { return yield(e.resource) })
 	}
 }
 
@@ -292,7 +292,7 @@ func (img *Image) Level() feature.Level {
 // Features yields the finalized features by name.
 func (img *Image) Features() iter.Seq2[string, int16] {
 	return func(yield func(string, int16) bool) {
-		img.features.tree.Scan(func(e featureEntry) bool { return yield(e.name, e.level) })
+		img.features.scan(func(e featureEntry) bool { return yield(e.name, e.level) })
 	}
 }
 

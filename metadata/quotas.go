@@ -85,7 +85,7 @@ func (img *Image) Quota(entity QuotaEntity, key string) (float64, bool) {
 // caller must not modify either.
 func (img *Image) Quotas() iter.Seq2[QuotaEntity, []Quota] {
 	return func(yield func(QuotaEntity, []Quota) bool) {
-		img.quotas.tree.Scan(func(e quotaEntry) bool { return yield(e.entity, e.values) })
+		img.quotas.scan(func(e quotaEntry) bool { return yield(e.entity, e.values) })
 	}
 }
 

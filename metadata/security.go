@@ -32,7 +32,7 @@ func (img *Image) ACL(id protocol.UUID) (*record.AccessControlEntry, bool) {
 
 // ACLs yields all ACLs by id.
 func (img *Image) ACLs() iter.Seq[*record.AccessControlEntry] {
-	return func(yield func(*record.AccessControlEntry) bool) { img.acls.tree.Scan(yield) }
+	return func(yield func(*record.AccessControlEntry) bool) { img.acls.scan(yield) }
 }
 
 // ScramCredential returns a user's credential for a mechanism (1 SCRAM-SHA-256,
@@ -43,7 +43,7 @@ func (img *Image) ScramCredential(user string, mechanism int8) (*record.UserScra
 
 // ScramCredentials yields all credentials by mechanism and user.
 func (img *Image) ScramCredentials() iter.Seq[*record.UserScramCredential] {
-	return func(yield func(*record.UserScramCredential) bool) { img.scram.tree.Scan(yield) }
+	return func(yield func(*record.UserScramCredential) bool) { img.scram.scan(yield) }
 }
 
 // DelegationToken returns the delegation token with an id.
@@ -53,7 +53,7 @@ func (img *Image) DelegationToken(id string) (*record.DelegationToken, bool) {
 
 // DelegationTokens yields all delegation tokens by id.
 func (img *Image) DelegationTokens() iter.Seq[*record.DelegationToken] {
-	return func(yield func(*record.DelegationToken) bool) { img.tokens.tree.Scan(yield) }
+	return func(yield func(*record.DelegationToken) bool) { img.tokens.scan(yield) }
 }
 
 // withoutCause returns the record without its cause, which is not part of the state.
