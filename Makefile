@@ -37,7 +37,7 @@ run: build ## a development node on localhost:9092 and its console on localhost:
 	./$(BIN) server --dev --listen $(LISTEN) $(if $(CONSOLE),--console $(CONSOLE)) $(if $(DATA),--data $(DATA))
 
 test: ## unit and datadriven tests
-	$(TEST) -p 3 -timeout 5m $(PACKAGES)
+	$(TEST) -p 3 -parallel 4 -timeout 5m $(PACKAGES)
 
 # These tests repeat one goroutine's work thousands of times. The race detector has nothing to
 # find in them, and makes them ten times slower.

@@ -379,6 +379,7 @@ func TestDeadLeaderIsReplacedAtOnce(t *testing.T) {
 
 // TestCrashes kills the leader repeatedly. Acknowledged entries survive.
 func TestCrashes(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, nil)
 	for i := range 3 {
 		c.start(i)
@@ -460,6 +461,7 @@ func startOnBadDisks(t *testing.T, c *cluster) []*badDisk {
 // TestBadDisk makes the disk of the leader or of a follower fail or hang. The node stops in time
 // with the cause, the others continue, and the node can be restarted.
 func TestBadDisk(t *testing.T) {
+	t.Parallel()
 	for _, tt := range []struct {
 		name   string
 		mode   int32
@@ -544,6 +546,7 @@ func TestLeaderWithAStalledDiskResignsAndKeepsRunning(t *testing.T) {
 // TestBusyDisk makes a write exceed leaderDeadline on a node whose exit would not help the quorum.
 // The node keeps running, and has the whole log afterwards.
 func TestBusyDisk(t *testing.T) {
+	t.Parallel()
 	outlast := func(t *testing.T, c *cluster, node int, disk *badDisk) {
 		select {
 		case err := <-c.nodes[node].run.done:

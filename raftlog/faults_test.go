@@ -189,6 +189,7 @@ func (s *rottingStore) GetLog(index uint64, l *raftlog.RaftLog) error {
 }
 
 func TestLeaderWithCorruptEntryStopsAndOthersContinue(t *testing.T) {
+	t.Parallel()
 	for name, damage := range map[string]func(*raftlog.RaftLog){
 		"value": func(l *raftlog.RaftLog) { l.Data[9] ^= 1 },
 		"term":  func(l *raftlog.RaftLog) { l.Term ^= 1 },

@@ -79,6 +79,7 @@ func (d *dynamic) await(what string, ok func() bool) {
 // A node that waits to join does not vote and has no log. It catches up, is promoted, and then its
 // vote counts.
 func TestVoterIsAdded(t *testing.T) {
+	t.Parallel()
 	d := newDynamic(t, nil)
 	lead := d.propose("a", 0, 1, 2)
 	if member, known := d.engine(3).IsMember(); member || !known {
@@ -115,6 +116,7 @@ func TestVoterIsAdded(t *testing.T) {
 
 // An uninvited node is removed from the membership, and can be invited again.
 func TestUninvitedNodeIsRemoved(t *testing.T) {
+	t.Parallel()
 	d := newDynamic(t, nil)
 	lead := d.propose("a", 0, 1, 2)
 	for range 2 {
@@ -130,6 +132,7 @@ func TestUninvitedNodeIsRemoved(t *testing.T) {
 // A leader that is removed from the voters transfers its leadership, and stays out after a restart.
 // The timeouts are so long that nothing else explains a new leader.
 func TestLeaderIsRemoved(t *testing.T) {
+	t.Parallel()
 	d := newDynamic(t, func(cfg *raftlog.Config) {
 		cfg.ElectionTimeout, cfg.FetchTimeout = 30*time.Second, time.Minute
 	})
@@ -171,6 +174,7 @@ func TestLeaderIsRemoved(t *testing.T) {
 // kept the leadership (regression B063) or lost it during the transfer (B062). The library would
 // refuse entries forever.
 func TestFailedLeadershipTransfer(t *testing.T) {
+	t.Parallel()
 	const (
 		stays = "the leadership stays"
 		alone = "no majority is left"
