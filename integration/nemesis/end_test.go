@@ -160,12 +160,28 @@ func (w *world) topics() {
 
 // change is a record about a partition, as `klamm metadata history` prints it.
 type change struct {
-	Epoch   int // of the controller
-	Cause   string
-	Changes []struct {
+	Epoch     int   // of the controller
+	Timestamp int64 // in milliseconds
+	Cause     string
+	Changes   []struct {
 		Path string
 		To   json.RawMessage
 	}
+	line string
+}
+
+// changes returns the history of a partition of the loaded topic.
+func (w *world) changes(partition int) (all []change) {
+	w.T.Helper()
+	text := harness.MustRun(w.T, "metadata", "history", "--json", w.All()[0].Data(), "partition", fmt.Sprintf("%s/%d", topic, partition))
+	for line := range strings.Lines(text) {
+		c := change{line: line}
+		if err := json.Unmarshal([]byte(line), &c); err != nil {
+			w.T.Fatalf("%s: %v", line, err)
+		}
+		all = append(all, c)
+	}
+	return all
 }
 
 // elections looks whether each leader was in sync, or eligible, when it was elected,
@@ -177,16 +193,11 @@ func (w *world) elections() {
 	for p := range partitions {
 		controllerEpoch = 0
 		name := fmt.Sprintf("%s/%d", topic, p)
-		text := harness.MustRun(w.T, "metadata", "history", "--json", w.All()[0].Data(), "partition", name)
 		state := struct {
 			leader, leaderEpoch, partitionEpoch int32
 			isr, eligible                       []int32
 		}{leader: -1, leaderEpoch: -1, partitionEpoch: -1}
-		for line := range strings.Lines(text) {
-			var c change
-			if err := json.Unmarshal([]byte(line), &c); err != nil {
-				w.T.Fatalf("%s: %v", line, err)
-			}
+		for _, c := range w.changes(p) {
 			if c.Epoch < controllerEpoch {
 				w.T.Errorf("%s: written by controller epoch %d after %d", name, c.Epoch, controllerEpoch)
 			}
@@ -205,7 +216,7 @@ func (w *world) elections() {
 					*list = nil
 				}
 				if err := json.Unmarshal(field.To, to); err != nil {
-					w.T.Fatalf("%s: %v", line, err)
+					w.T.Fatalf("%s: %v", c.line, err)
 				}
 			}
 			w.least = min(w.least, len(state.isr))
@@ -213,14 +224,14 @@ func (w *world) elections() {
 				continue // its creation
 			}
 			if state.partitionEpoch != before.partitionEpoch+1 || state.leaderEpoch < before.leaderEpoch {
-				w.T.Errorf("%s: epochs do not go up: %s", name, line)
+				w.T.Errorf("%s: epochs do not go up: %s", name, c.line)
 			}
 			if state.leader == before.leader {
 				continue
 			}
 			total++
 			if state.leaderEpoch != before.leaderEpoch+1 {
-				w.T.Errorf("%s: another leader, not the next epoch: %s", name, line)
+				w.T.Errorf("%s: another leader, not the next epoch: %s", name, c.line)
 			}
 			may := slices.Concat(before.isr, before.eligible)
 			if len(before.isr) == 0 && strings.Contains(c.Cause, "most complete replica elected") {
@@ -230,7 +241,7 @@ func (w *world) elections() {
 				may = append(may, state.isr...)
 			}
 			if state.leader >= 0 && !slices.Contains(may, state.leader) && !w.unclean {
-				w.T.Errorf("%s: a leader that was neither of %v: %s", name, may, line)
+				w.T.Errorf("%s: a leader that was neither of %v: %s", name, may, c.line)
 			}
 		}
 	}

@@ -39,7 +39,7 @@ var _ = register(scenario{
 	does: "what the active controller sends to another one is lost, and the reverse arrives; at most one election each time",
 	run: func(w *world) {
 		for w.next(time.Second) {
-			active, epoch := w.office()
+			active, epoch := w.quorumLeader()
 			others := w.otherControllers(active)
 			deaf := others[w.rand.IntN(len(others))]
 			w.fault("nothing that %d sends arrives at %d", active, deaf)
@@ -130,16 +130,12 @@ var _ = register(scenario{
 			w.fault("a ring of %v", ring)
 			w.rest(10 * time.Second)
 		}
-		before := w.leaderEpochs()
+		mended := time.Now()
 		w.mend()
 		w.goesOn()
 		w.awaitWhole()
 		w.rest(2 * session)
-		for p, after := range w.leaderEpochs() {
-			if after-before[p] > 2 {
-				w.T.Errorf("partition %d has got %d other leaders after all was mended", p, after-before[p])
-			}
-		}
+		w.limitLeaderChanges(mended, 2)
 	},
 })
 
@@ -225,7 +221,7 @@ var _ = register(scenario{
 	does: "connections of a node that lives are reset, and refused: one election or fencing each time at most, and it is back at once",
 	run: func(w *world) {
 		for w.next(time.Second) {
-			active, epoch := w.office()
+			active, epoch := w.quorumLeader()
 			if w.rand.IntN(2) == 0 {
 				w.fault("connections to controller %d are reset", active)
 				w.net.Reject(harness.ControllerPort, active)
@@ -233,10 +229,10 @@ var _ = register(scenario{
 				w.mend()
 				w.goesOn()
 				w.rest(session)
-				w.elected(epoch, 2) // it may take the office back
+				w.elected(epoch, 2) // it may be elected again
 			} else {
 				victim := w.leader(w.anyPartition())
-				before := w.leaderEpochs()
+				began := time.Now()
 				w.fault("connections to broker %d are reset", victim)
 				w.net.Reject(0, victim)
 				w.rest(session / 3)
@@ -245,11 +241,7 @@ var _ = register(scenario{
 				w.goesOn()
 				w.awaitWhole()
 				w.T.Logf("back in sync %v after the mend", time.Since(mended).Round(time.Millisecond))
-				for p, after := range w.leaderEpochs() {
-					if after-before[p] > 2 {
-						w.T.Errorf("partition %d has got %d other leaders for one lie", p, after-before[p])
-					}
-				}
+				w.limitLeaderChanges(began, 2)
 				w.elected(epoch, 1)
 			}
 		}
@@ -271,8 +263,8 @@ func (w *world) otherControllers(active int32) []int32 {
 	return slices.DeleteFunc(w.controllerIDs(), func(id int32) bool { return id == active })
 }
 
-// office is who is the active controller, and in which epoch.
-func (w *world) office() (active, epoch int32) {
+// quorumLeader returns the active controller and its epoch.
+func (w *world) quorumLeader() (active, epoch int32) {
 	w.T.Helper()
 	w.Await("a controller", func() bool {
 		resp := harness.Ask[*kmsg.DescribeQuorumResponse](w.World, harness.QuorumRequest("__cluster_metadata", 0))
@@ -289,7 +281,7 @@ func (w *world) office() (active, epoch int32) {
 // elected fails where more controllers were since an epoch.
 func (w *world) elected(since, most int32) {
 	w.T.Helper()
-	active, epoch := w.office()
+	active, epoch := w.quorumLeader()
 	w.T.Logf("controller %d, %d epochs on", active, epoch-since)
 	if epoch-since > most {
 		w.T.Errorf("%d elections of a controller, want %d at most", epoch-since, most)
@@ -307,17 +299,23 @@ func (w *world) ledBy(id int32) (led []int32) {
 	return led
 }
 
-// leaderEpochs are those of all partitions.
-func (w *world) leaderEpochs() (epochs [partitions]int32) {
+// limitLeaderChanges fails if a partition has changed its leader too often since a time. It reads
+// the metadata log, because a broker that is cut off reports old leader epochs.
+func (w *world) limitLeaderChanges(since time.Time, limit int) {
 	w.T.Helper()
-	w.Await("all partitions", func() bool {
-		known := w.Partitions(topic)
-		for _, p := range known {
-			epochs[p.Partition] = p.LeaderEpoch
+	for p := range partitions {
+		var lines []string
+		for _, c := range w.changes(p) {
+			for _, field := range c.Changes {
+				if field.Path == "leaderEpoch" && c.Timestamp >= since.UnixMilli() {
+					lines = append(lines, c.line)
+				}
+			}
 		}
-		return len(known) == partitions
-	})
-	return epochs
+		if len(lines) > limit {
+			w.T.Errorf("partition %d has changed its leader more than %d times:\n%s", p, limit, strings.Join(lines, ""))
+		}
+	}
 }
 
 // awaitNewLeaderBut is awaitNewLeader as others than that broker tell, which does not
@@ -337,20 +335,15 @@ func (w *world) awaitNewLeaderBut(old int32) {
 func (w *world) cameAndWent(id int32) (changes [partitions]int) {
 	w.T.Helper()
 	for p := range changes {
-		text := harness.MustRun(w.T, "metadata", "history", "--json", w.All()[0].Data(), "partition", fmt.Sprintf("%s/%d", topic, p))
 		was := true
-		for line := range strings.Lines(text) {
-			var c change
-			if err := json.Unmarshal([]byte(line), &c); err != nil {
-				w.T.Fatalf("%s: %v", line, err)
-			}
+		for _, c := range w.changes(p) {
 			for _, field := range c.Changes {
 				var isr []int32
 				if field.Path != "isr" {
 					continue
 				}
 				if err := json.Unmarshal(field.To, &isr); err != nil {
-					w.T.Fatalf("%s: %v", line, err)
+					w.T.Fatalf("%s: %v", c.line, err)
 				}
 				if is := slices.Contains(isr, id); is != was {
 					was = is

@@ -22,9 +22,12 @@ func (w *world) raftStore(id int32) string {
 
 var _ = register(scenario{
 	number: 18, name: "raft-sync-fails",
-	does: "fsync of the active controller's Raft store fails or hangs; it exits within 5 s, and another is elected 3 s later",
+	does: "fsync of the active controller's Raft store fails or hangs; another is elected within 8 s, and it exits, at the latest after the store timeout",
 	run: func(w *world) {
-		faults := []string{"error=EIO", "delay_enter=10s"}
+		faults := []struct {
+			inject string
+			exit   time.Duration
+		}{{"error=EIO", 5 * time.Second}, {"delay_enter=21s", 25 * time.Second}}
 		for round := 0; w.next(2*time.Second) || round < len(faults); round++ {
 			victim, fault := w.active(), faults[round%len(faults)]
 			elections := func() (n int) {
@@ -34,10 +37,11 @@ var _ = register(scenario{
 				return n
 			}
 			before := elections()
-			w.fault("syncs of controller %d: %s", victim, fault)
-			w.BreakSyncs(w.Node(victim), fault, w.raftStore(victim))
-			w.within(5*time.Second, "the controller to exit", w.Node(victim).Exited)
-			w.within(3*time.Second, "another controller", func() bool { return elections() > before })
+			w.fault("syncs of controller %d: %s", victim, fault.inject)
+			w.BreakSyncs(w.Node(victim), fault.inject, w.raftStore(victim))
+			began := time.Now()
+			w.within(began, 8*time.Second, "another controller", func() bool { return elections() > before })
+			w.within(began, fault.exit, "the controller to exit", w.Node(victim).Exited)
 			w.awaitController(victim)
 			w.goesOn()
 			w.Node(victim).Kill()
@@ -47,10 +51,9 @@ var _ = register(scenario{
 	},
 })
 
-// within is Await for something that is promised within a time.
-func (w *world) within(limit time.Duration, what string, ok func() bool) {
+// within is Await for something that is promised within a time after a fault began.
+func (w *world) within(began time.Time, limit time.Duration, what string, ok func() bool) {
 	w.T.Helper()
-	began := time.Now()
 	w.Await(what, ok)
 	took := time.Since(began).Round(time.Millisecond)
 	if w.T.Logf("waited %v for %s", took, what); took > limit {

@@ -32,6 +32,7 @@ type stormMember struct {
 	// mu is held during a commit, so that a revocation waits for it.
 	mu    sync.Mutex
 	owned map[int32]bool
+	id    string // the member ID at the latest assignment
 	// generation is that of the latest assignment. A classic member must not commit with the one
 	// from JoinGroup: it is not stored yet, and the next coordinator may use its number again.
 	generation int32
@@ -83,20 +84,20 @@ func (m *stormMember) assigned(partitions []int32) {
 	if m.plug.ctx.Err() != nil {
 		return
 	}
-	_, m.generation = m.client.GroupMetadata()
+	m.id, m.generation = m.client.GroupMetadata()
 	for _, p := range partitions {
 		m.owned[p] = true
 	}
 	m.s.acquire(m, partitions)
 }
 
-func (m *stormMember) released(partitions []int32, fenced bool) {
+func (m *stormMember) released(partitions []int32, lost bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, p := range partitions {
 		delete(m.owned, p)
 	}
-	m.s.release(m, partitions, fenced)
+	m.s.release(m, partitions, lost)
 }
 
 // commit reads the offsets of the member's partitions, and commits their successors.

@@ -4,10 +4,12 @@ package nemesis
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -48,7 +50,19 @@ type storm struct {
 
 	mu         sync.Mutex
 	partitions map[groupPartition]*contested
+	overlaps   []overlap
 	report     stormReport
+}
+
+// overlap is a partition that others acquired before its owner released it.
+type overlap struct {
+	owner     *stormMember
+	memberID  string
+	partition int32
+	others    []string
+	released  time.Time
+	// lost is set if the owner had learned that it was no longer a member.
+	lost bool
 }
 
 type groupPartition struct {
@@ -146,23 +160,50 @@ func (s *storm) acquire(m *stormMember, partitions []int32) {
 	}
 }
 
-// release records that a member has given up partitions. If the coordinator had removed the
-// member, others may have acquired them before it knew.
-func (s *storm) release(m *stormMember, partitions []int32, fenced bool) {
+// release records that a member has given up partitions. The caller holds m.mu.
+func (s *storm) release(m *stormMember, partitions []int32, lost bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, p := range partitions {
 		c := s.partitions[groupPartition{m.group, p}]
-		switch others := c.owners[m]; {
-		case len(others) == 0:
-		case fenced:
-			s.report.fenced[m] = append(s.report.fenced[m], p)
-		default:
-			s.report.twoOwners = append(s.report.twoOwners,
-				fmt.Sprintf("two owners: partition %d of %s was assigned to %v while %s owned it", p, m.group, others, m.name))
+		if others := c.owners[m]; len(others) > 0 {
+			s.overlaps = append(s.overlaps, overlap{m, m.id, p, others, time.Now(), lost})
 		}
 		delete(c.owners, m)
 	}
+}
+
+// judgeOverlaps allows an overlap only if the coordinator had removed the owner. An owner that
+// leaves or is killed before it learns of that reports no loss, so the brokers' logs decide.
+func (s *storm) judgeOverlaps() {
+	removed := s.w.expiredMembers()
+	for _, o := range s.overlaps {
+		if at, ok := removed[o.memberID]; o.lost || ok && at.Before(o.released) {
+			s.report.fenced[o.owner] = append(s.report.fenced[o.owner], o.partition)
+			continue
+		}
+		s.report.twoOwners = append(s.report.twoOwners, fmt.Sprintf("two owners: partition %d of %s was assigned to %v while %s (%s) owned it, until %v",
+			o.partition, o.owner.group, o.others, o.owner, o.memberID, o.released.UTC()))
+	}
+}
+
+// expiredMembers returns when a coordinator first removed each member after a timeout.
+func (w *world) expiredMembers() map[string]time.Time {
+	removed := make(map[string]time.Time)
+	for _, n := range w.Nodes {
+		for line := range strings.Lines(n.Log()) {
+			var e struct {
+				Member, Cause, Message string
+				Time                   time.Time
+			}
+			expired := json.Unmarshal([]byte(line), &e) == nil &&
+				(strings.HasSuffix(e.Cause, "timed out") || strings.HasPrefix(e.Message, "removed a member"))
+			if at, ok := removed[e.Member]; expired && e.Member != "" && (!ok || e.Time.Before(at)) {
+				removed[e.Member] = e.Time
+			}
+		}
+	}
+	return removed
 }
 
 // floors returns the offsets that a read which starts now must reach.
@@ -258,6 +299,7 @@ func (s *storm) finish(unsettled string) stormReport {
 	for _, group := range stormGroups {
 		w.Await("the offsets of "+group, func() bool { return s.fetchOffsets(w.Within(), w.Client, group, all) != nil })
 	}
+	s.judgeOverlaps()
 	r := s.report
 	r.unsettled = unsettled
 	w.T.Logf("%d members, %d handovers, %d commits, %d stale commits", s.started, r.handovers, r.commits, r.staleCommits)
