@@ -32,7 +32,6 @@ type stormMember struct {
 	// mu is held during a commit, so that a revocation waits for it.
 	mu    sync.Mutex
 	owned map[int32]bool
-	id    string // the member ID at the latest assignment
 	// generation is that of the latest assignment. A classic member must not commit with the one
 	// from JoinGroup: it is not stored yet, and the next coordinator may use its number again.
 	generation int32
@@ -84,11 +83,12 @@ func (m *stormMember) assigned(partitions []int32) {
 	if m.plug.ctx.Err() != nil {
 		return
 	}
-	m.id, m.generation = m.client.GroupMetadata()
+	id, generation := m.client.GroupMetadata()
+	m.generation = generation
 	for _, p := range partitions {
 		m.owned[p] = true
 	}
-	m.s.acquire(m, partitions)
+	m.s.acquire(m, id, partitions)
 }
 
 func (m *stormMember) released(partitions []int32, lost bool) {

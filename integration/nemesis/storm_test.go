@@ -50,18 +50,18 @@ type storm struct {
 
 	mu         sync.Mutex
 	partitions map[groupPartition]*contested
-	overlaps   []overlap
+	ids        map[*stormMember]string // the member ID at each member's latest assignment
+	overlaps   []*overlap
 	report     stormReport
 }
 
-// overlap is a partition that others acquired before its owner released it.
+// overlap is the assignment of a partition to another member before its owner has released it.
 type overlap struct {
-	owner     *stormMember
-	memberID  string
-	partition int32
-	others    []string
-	released  time.Time
-	// lost is set if the owner had learned that it was no longer a member.
+	owner, other *stormMember
+	ownerID      string
+	partition    int32
+	at           time.Time
+	// lost is set if the owner's client then reported the partition as lost.
 	lost bool
 }
 
@@ -72,8 +72,8 @@ type groupPartition struct {
 
 // contested is the state of a partition in one group.
 type contested struct {
-	// owners maps each member that owns the partition to those that acquired it meanwhile.
-	owners map[*stormMember][]string
+	// owners maps each member that owns the partition to the assignments to others since then.
+	owners map[*stormMember][]*overlap
 	// offset is the highest that was acknowledged or read, and committer the last member with an acknowledgement.
 	offset    int64
 	committer *stormMember
@@ -89,13 +89,13 @@ type stormReport struct {
 
 func (w *world) startStorm() *storm {
 	s := &storm{w: w, seats: make([]*stormMember, stormSeats), partitions: map[groupPartition]*contested{}}
-	s.report.fenced = map[*stormMember][]int32{}
+	s.ids, s.report.fenced = map[*stormMember]string{}, map[*stormMember][]int32{}
 	w.CreateOn(stormTopic, rotations(w.replicas, stormPartitions)...)
 	w.AwaitISR(stormTopic, w.replicas...)
 	s.topicID = grouptest.TopicID(w.World, stormTopic)
 	for _, group := range stormGroups {
 		for p := range int32(stormPartitions) {
-			s.partitions[groupPartition{group, p}] = &contested{owners: map[*stormMember][]string{}}
+			s.partitions[groupPartition{group, p}] = &contested{owners: map[*stormMember][]*overlap{}}
 		}
 	}
 	w.T.Cleanup(s.killAll)
@@ -143,16 +143,18 @@ func (s *storm) killAll() {
 }
 
 // acquire records that a member has been assigned partitions.
-func (s *storm) acquire(m *stormMember, partitions []int32) {
+func (s *storm) acquire(m *stormMember, id string, partitions []int32) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.ids[m] = id
 	for _, p := range partitions {
 		c := s.partitions[groupPartition{m.group, p}]
 		if _, owns := c.owners[m]; owns {
 			continue
 		}
-		for other := range c.owners {
-			c.owners[other] = append(c.owners[other], m.name)
+		for owner := range c.owners {
+			o := &overlap{owner: owner, other: m, ownerID: s.ids[owner], partition: p, at: time.Now()}
+			c.owners[owner], s.overlaps = append(c.owners[owner], o), append(s.overlaps, o)
 		}
 		if c.owners[m] = nil; c.committer != nil {
 			s.report.handovers++
@@ -160,30 +162,31 @@ func (s *storm) acquire(m *stormMember, partitions []int32) {
 	}
 }
 
-// release records that a member has given up partitions. The caller holds m.mu.
+// release records that a member has given up partitions.
 func (s *storm) release(m *stormMember, partitions []int32, lost bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, p := range partitions {
 		c := s.partitions[groupPartition{m.group, p}]
-		if others := c.owners[m]; len(others) > 0 {
-			s.overlaps = append(s.overlaps, overlap{m, m.id, p, others, time.Now(), lost})
+		for _, o := range c.owners[m] {
+			o.lost = lost
 		}
 		delete(c.owners, m)
 	}
 }
 
-// judgeOverlaps allows an overlap only if the coordinator had removed the owner. An owner that
-// leaves or is killed before it learns of that reports no loss, so the brokers' logs decide.
+// judgeOverlaps allows an overlap only if the coordinator had removed the owner. The brokers' logs
+// show that when the client does not: it may be closed before it notices, and franz-go keeps its
+// partitions if it learns of the removal from a JoinGroup response.
 func (s *storm) judgeOverlaps() {
 	removed := s.w.expiredMembers()
 	for _, o := range s.overlaps {
-		if at, ok := removed[o.memberID]; o.lost || ok && at.Before(o.released) {
+		if at, ok := removed[o.ownerID]; o.lost || ok && at.Before(o.at) {
 			s.report.fenced[o.owner] = append(s.report.fenced[o.owner], o.partition)
 			continue
 		}
-		s.report.twoOwners = append(s.report.twoOwners, fmt.Sprintf("two owners: partition %d of %s was assigned to %v while %s (%s) owned it, until %v",
-			o.partition, o.owner.group, o.others, o.owner, o.memberID, o.released.UTC()))
+		s.report.twoOwners = append(s.report.twoOwners, fmt.Sprintf("two owners: partition %d of %s was assigned to %s at %v while %s (%s) owned it",
+			o.partition, o.owner.group, o.other, o.at.UTC(), o.owner, o.ownerID))
 	}
 }
 
