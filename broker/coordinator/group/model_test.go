@@ -269,7 +269,7 @@ func (m *model) sync(to coordinator.Token, id string, generation int32, assignme
 	case g.state == "PreparingRebalance":
 		refuse(protocol.ErrRebalanceInProgress)
 	case g.state == "Stable":
-		member.synced = true
+		member.synced, member.expires = true, m.now.Add(member.session)
 		m.answer(to, "sync NONE %q", member.current)
 	default:
 		if member.sync != coordinator.NoToken {
