@@ -8,6 +8,8 @@ LDFLAGS := -s -w -X main.version=$(VERSION)
 TRIMPATH ?= -trimpath
 export GOFLAGS := $(shell $(GO) env GOFLAGS) $(TRIMPATH)
 export CGO_ENABLED := 0
+# The property tests try the same cases in every run. make soak tries many new ones.
+export RAPID_SEED ?= 1
 LISTEN ?= localhost:9092
 CONSOLE ?= localhost:8080
 DATA ?=
@@ -86,6 +88,7 @@ soak: ## the long tests; PARTS selects some, and a part that fails does not stop
 soak-packages:
 	$(TEST) -count 1 -timeout 30m ./storage -args -all-faults -compaction-seeds 2000
 	$(TEST) -count 1 -timeout 10m ./broker/coordinator/group -args -modern-seeds 5000
+	RAPID_SEED=0 RAPID_CHECKS=5000 $(TEST) -count 1 -timeout 10m $$(grep -rlF --include='*_test.go' 'rapid.Check(' . | xargs -n 1 dirname | sort -u)
 
 # A simulation uses one core, so each half of the seeds runs in two processes.
 soak-sim-1 soak-sim-2: soak-sim-%:

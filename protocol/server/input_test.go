@@ -66,9 +66,7 @@ func TestFramesInAnyPieces(t *testing.T) {
 	for _, memory := range []int64{defaultMemory, 1 << 10} {
 		for _, kind := range []string{"tcp", "pipe"} {
 			t.Run(fmt.Sprintf("%s, %d bytes", kind, memory), func(t *testing.T) {
-				seed := rand.Uint64()
-				t.Logf("seed %d", seed)
-				rng := rand.New(rand.NewPCG(seed, 0))
+				rng := rand.New(rand.NewPCG(uint64(memory), uint64(len(kind))))
 				var near, far net.Conn
 				if kind == "tcp" {
 					near, far = tcpPair(t)
