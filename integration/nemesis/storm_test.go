@@ -60,7 +60,8 @@ type overlap struct {
 	owner, other *stormMember
 	ownerID      string
 	partition    int32
-	at           time.Time
+	// since is the time of the owner's assignment, and at that of the other member's.
+	since, at time.Time
 	// lost is set if the owner's client then reported the partition as lost.
 	lost bool
 }
@@ -70,10 +71,15 @@ type groupPartition struct {
 	partition int32
 }
 
+// ownership is one member's assignment of a partition.
+type ownership struct {
+	since    time.Time
+	overlaps []*overlap
+}
+
 // contested is the state of a partition in one group.
 type contested struct {
-	// owners maps each member that owns the partition to the assignments to others since then.
-	owners map[*stormMember][]*overlap
+	owners map[*stormMember]*ownership
 	// offset is the highest that was acknowledged or read, and committer the last member with an acknowledgement.
 	offset    int64
 	committer *stormMember
@@ -87,17 +93,22 @@ type stormReport struct {
 	handovers, commits, staleCommits int
 }
 
-func (w *world) startStorm() *storm {
+func newStorm(w *world) *storm {
 	s := &storm{w: w, seats: make([]*stormMember, stormSeats), partitions: map[groupPartition]*contested{}}
 	s.ids, s.report.fenced = map[*stormMember]string{}, map[*stormMember][]int32{}
+	for _, group := range stormGroups {
+		for p := range int32(stormPartitions) {
+			s.partitions[groupPartition{group, p}] = &contested{owners: map[*stormMember]*ownership{}}
+		}
+	}
+	return s
+}
+
+func (w *world) startStorm() *storm {
+	s := newStorm(w)
 	w.CreateOn(stormTopic, rotations(w.replicas, stormPartitions)...)
 	w.AwaitISR(stormTopic, w.replicas...)
 	s.topicID = grouptest.TopicID(w.World, stormTopic)
-	for _, group := range stormGroups {
-		for p := range int32(stormPartitions) {
-			s.partitions[groupPartition{group, p}] = &contested{owners: map[*stormMember][]*overlap{}}
-		}
-	}
 	w.T.Cleanup(s.killAll)
 	for seat := range s.seats {
 		s.fill(seat, w.rand)
@@ -152,11 +163,12 @@ func (s *storm) acquire(m *stormMember, id string, partitions []int32) {
 		if _, owns := c.owners[m]; owns {
 			continue
 		}
-		for owner := range c.owners {
-			o := &overlap{owner: owner, other: m, ownerID: s.ids[owner], partition: p, at: time.Now()}
-			c.owners[owner], s.overlaps = append(c.owners[owner], o), append(s.overlaps, o)
+		for owner, owned := range c.owners {
+			o := &overlap{owner: owner, other: m, ownerID: s.ids[owner], partition: p, since: owned.since, at: time.Now()}
+			owned.overlaps, s.overlaps = append(owned.overlaps, o), append(s.overlaps, o)
 		}
-		if c.owners[m] = nil; c.committer != nil {
+		c.owners[m] = &ownership{since: time.Now()}
+		if c.committer != nil {
 			s.report.handovers++
 		}
 	}
@@ -168,8 +180,10 @@ func (s *storm) release(m *stormMember, partitions []int32, lost bool) {
 	defer s.mu.Unlock()
 	for _, p := range partitions {
 		c := s.partitions[groupPartition{m.group, p}]
-		for _, o := range c.owners[m] {
-			o.lost = lost
+		if owned, ok := c.owners[m]; ok {
+			for _, o := range owned.overlaps {
+				o.lost = lost
+			}
 		}
 		delete(c.owners, m)
 	}
@@ -177,11 +191,11 @@ func (s *storm) release(m *stormMember, partitions []int32, lost bool) {
 
 // judgeOverlaps allows an overlap only if the coordinator had removed the owner. The brokers' logs
 // show that when the client does not: it may be closed before it notices, and franz-go keeps its
-// partitions if it learns of the removal from a JoinGroup response.
-func (s *storm) judgeOverlaps() {
-	removed := s.w.expiredMembers()
+// partitions if it learns of the removal from a JoinGroup response. A removal before the owner's
+// assignment does not count, because a member of the consumer protocol can rejoin with its old ID.
+func (s *storm) judgeOverlaps(removed map[string][]time.Time) {
 	for _, o := range s.overlaps {
-		if at, ok := removed[o.ownerID]; o.lost || ok && at.Before(o.at) {
+		if o.lost || slices.ContainsFunc(removed[o.ownerID], func(at time.Time) bool { return at.After(o.since) && at.Before(o.at) }) {
 			s.report.fenced[o.owner] = append(s.report.fenced[o.owner], o.partition)
 			continue
 		}
@@ -190,9 +204,9 @@ func (s *storm) judgeOverlaps() {
 	}
 }
 
-// expiredMembers returns when a coordinator first removed each member after a timeout.
-func (w *world) expiredMembers() map[string]time.Time {
-	removed := make(map[string]time.Time)
+// expiredMembers returns the times at which a coordinator removed each member after a timeout.
+func (w *world) expiredMembers() map[string][]time.Time {
+	removed := make(map[string][]time.Time)
 	for _, n := range w.Nodes {
 		for line := range strings.Lines(n.Log()) {
 			var e struct {
@@ -201,8 +215,8 @@ func (w *world) expiredMembers() map[string]time.Time {
 			}
 			expired := json.Unmarshal([]byte(line), &e) == nil &&
 				(strings.HasSuffix(e.Cause, "timed out") || strings.HasPrefix(e.Message, "removed a member"))
-			if at, ok := removed[e.Member]; expired && e.Member != "" && (!ok || e.Time.Before(at)) {
-				removed[e.Member] = e.Time
+			if expired && e.Member != "" {
+				removed[e.Member] = append(removed[e.Member], e.Time)
 			}
 		}
 	}
@@ -302,7 +316,7 @@ func (s *storm) finish(unsettled string) stormReport {
 	for _, group := range stormGroups {
 		w.Await("the offsets of "+group, func() bool { return s.fetchOffsets(w.Within(), w.Client, group, all) != nil })
 	}
-	s.judgeOverlaps()
+	s.judgeOverlaps(w.expiredMembers())
 	r := s.report
 	r.unsettled = unsettled
 	w.T.Logf("%d members, %d handovers, %d commits, %d stale commits", s.started, r.handovers, r.commits, r.staleCommits)
