@@ -21,6 +21,10 @@ FORMATS ?= archive deb image
 DIST ?= dist
 # make lint vets everything, so the tests need not do it again for each kind of build.
 TEST := $(GO) test -vet=off
+# Go's test cache does not notice RAPID_SEED, so only the default seed may use the cache.
+ifneq ($(RAPID_SEED),1)
+TEST += -count 1
+endif
 INTEGRATION := KLAMM=$(CURDIR)/$(BIN) $(TEST) -tags integration -count 1
 # The slowest packages start first. The tests of raftlog mostly wait, so a third package runs beside two.
 PACKAGES = ./raftlog ./storage $$($(GO) list ./... | grep -v /integration)
