@@ -303,6 +303,7 @@ func (w *world) ledBy(id int32) (led []int32) {
 // the metadata log, because a broker that is cut off reports old leader epochs.
 func (w *world) limitLeaderChanges(since time.Time, limit int) {
 	w.T.Helper()
+	w.SameMetadata(w.All()...)
 	for p := range partitions {
 		var lines []string
 		for _, c := range w.changes(p) {

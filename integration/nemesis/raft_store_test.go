@@ -27,7 +27,7 @@ var _ = register(scenario{
 		faults := []struct {
 			inject string
 			exit   time.Duration
-		}{{"error=EIO", 5 * time.Second}, {"delay_enter=21s", 25 * time.Second}}
+		}{{"error=EIO", 5 * time.Second}, {"delay_enter=23s", 25 * time.Second}}
 		for round := 0; w.next(2*time.Second) || round < len(faults); round++ {
 			victim, fault := w.active(), faults[round%len(faults)]
 			elections := func() (n int) {
