@@ -45,13 +45,16 @@ func (l *load) script(among *clients, like history.Event, args ...string) {
 			t.Errorf("%s printed %q: %v", like.Client, line, err)
 			return
 		}
-		if e.Kind == "failed" {
+		switch e.Kind {
+		case "deadlocked":
+			t.Logf("%s is deadlocked inside librdkafka, and restarts", like.Client)
+		case "failed":
 			if !l.w.loses {
 				t.Errorf("%s: partition %d: %s", like.Client, e.Partition, e.Note)
 			}
-			return
+		default:
+			l.add(e)
 		}
-		l.add(e)
 	})
 	among.running.Go(func() {
 		<-among.ctx.Done()

@@ -4,6 +4,7 @@ librdkafka_test.go says what the commands are. They end with standard input.
 """
 
 import json
+import os
 import random
 import sys
 import threading
@@ -61,8 +62,19 @@ def produce(address, topic, name, partitions, rate, seed, *settings):
         sys.exit(f"{left} records have not been answered")
 
 
+def restart_when_deadlocked(alive):
+    """librdkafka's main thread emits statistics whatever the brokers do. See docs/client-faults.md."""
+    while alive.wait(20):
+        alive.clear()
+    if not ended.is_set():
+        tell("deadlocked")
+        os.execv(sys.executable, [sys.executable, *sys.argv])
+
+
 def consume(address, topic, partitions, group, how):
     """how is assign or subscribe."""
+    alive = threading.Event()
+    threading.Thread(target=restart_when_deadlocked, args=[alive], daemon=True).start()
     consumer = Consumer({
         "bootstrap.servers": address,
         "group.id": group,
@@ -70,6 +82,8 @@ def consume(address, topic, partitions, group, how):
         "enable.auto.commit": how != "assign",
         "auto.commit.interval.ms": 1000,
         "fetch.wait.max.ms": 100,
+        "statistics.interval.ms": 2000,
+        "stats_cb": lambda _: alive.set(),
         **COMMON,
     })
     if how == "assign":
