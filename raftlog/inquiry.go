@@ -63,6 +63,7 @@ func (e *Engine) respondToInquiry(h hello) welcome {
 
 func (e *Engine) standingOf(h hello) (standing, error) {
 	_, isVoter := e.voters.endpoint(peerOf(h.server()))
+	_, isListed := e.voters.endpoint(h.Caller) // with its present directory
 	switch {
 	case h.Cluster != e.cfg.ClusterID:
 		return "", fmt.Errorf("%s belongs to cluster %q, but node %d to cluster %q", h.Caller, h.Cluster, e.cfg.NodeID, e.cfg.ClusterID)
@@ -81,7 +82,7 @@ func (e *Engine) standingOf(h hello) (standing, error) {
 		return standingEmpty, nil
 	case !isVoter && h.ByDirectory:
 		return standingUnknown, nil
-	case !isVoter && e.voters.dynamic():
+	case !h.ByDirectory && !isListed && e.voters.dynamic():
 		return standingReplaced, nil // a former static voter, which can only join again
 	}
 	return e.pins.standingOf(h)
