@@ -17,6 +17,11 @@ type Quorum struct {
 	// Bootstrap (controller.quorum.bootstrap.servers) are HOST:PORT of
 	// controllers to ask for the voters, where those are in the log.
 	Bootstrap []string
+	// Controllers (klamm.quorum.controllers) lists all controllers of a quorum that manages its
+	// own voters. It excludes Voters, and is the default of Bootstrap.
+	Controllers []Voter
+	// FoundedFile (klamm.quorum.founded.file) exists once Controllers have founded their quorum.
+	FoundedFile string
 	// AutoJoin (controller.quorum.auto.join.enable): a controller that has no vote asks
 	// for one by itself, and for its lost disk's to be taken. Default false: an operator
 	// does.
@@ -86,8 +91,6 @@ func (r *reader) quorum(node Node) Quorum {
 		SnapshotMaxBytes: r.int32("controller.quorum.fetch.snapshot.max.bytes"),
 		AutoJoin:         r.flag("controller.quorum.auto.join.enable"),
 	}
-	member := false
-	seen := make(map[protocol.NodeID]bool)
 	const dynamic = "controller.quorum.bootstrap.servers"
 	for _, server := range r.list(dynamic) {
 		address, err := ParseAddress(server)
@@ -96,6 +99,28 @@ func (r *reader) quorum(node Node) Quorum {
 		}
 		q.Bootstrap = append(q.Bootstrap, address)
 	}
+	const managed, founded = "klamm.quorum.controllers", "klamm.quorum.founded.file"
+	q.Voters, q.Controllers, q.FoundedFile = r.voters(key, node), r.voters(managed, node), r.text(founded)
+	if len(q.Bootstrap) == 0 {
+		for _, c := range q.Controllers {
+			q.Bootstrap = append(q.Bootstrap, c.Address())
+		}
+	}
+	switch {
+	case r.wrong[key] || r.wrong[dynamic] || r.wrong[managed] || r.wrong["process.roles"] || r.wrong["node.id"]:
+	case len(q.Voters) == 0 && len(q.Bootstrap) == 0:
+		r.fail(key, "no controllers are configured; list the voters of a static quorum, such as 1@localhost:9093, or set controller.quorum.bootstrap.servers for a dynamic quorum")
+	case len(q.Voters) > 0 && len(q.Controllers) > 0:
+		r.fail(managed, "%s is set too; remove one of them", key)
+	case q.FoundedFile != "" && len(q.Controllers) == 0:
+		r.fail(founded, "it has no effect without %s", managed)
+	}
+	return q
+}
+
+// voters reads a list of ID@HOST:PORT, which must name the node if and only if it is a controller.
+func (r *reader) voters(key string, node Node) (voters []Voter) {
+	seen := make(map[protocol.NodeID]bool)
 	for _, entry := range r.list(key) {
 		voter, err := ParseVoter(entry)
 		if err != nil {
@@ -106,18 +131,14 @@ func (r *reader) quorum(node Node) Quorum {
 			r.fail(key, "node %d is listed twice", voter.ID)
 		}
 		seen[voter.ID] = true
-		member = member || voter.ID == node.ID
-		q.Voters = append(q.Voters, voter)
+		voters = append(voters, voter)
 	}
 	switch {
-	case r.wrong[key] || r.wrong[dynamic] || r.wrong["process.roles"] || r.wrong["node.id"]:
-	case len(q.Voters) == 0 && len(q.Bootstrap) == 0:
-		r.fail(key, "no controllers are configured; list the voters of a static quorum, such as 1@localhost:9093, or set controller.quorum.bootstrap.servers for a dynamic quorum")
-	case len(q.Voters) == 0:
-	case node.IsController && !member:
+	case len(voters) == 0 || r.wrong[key] || r.wrong["process.roles"] || r.wrong["node.id"]:
+	case node.IsController && !seen[node.ID]:
 		r.fail(key, "a controller must be one of the voters, and node.id %d is not", node.ID)
-	case !node.IsController && member:
+	case !node.IsController && seen[node.ID]:
 		r.fail(key, "node.id %d is a voter, so process.roles must have controller", node.ID)
 	}
-	return q
+	return voters
 }

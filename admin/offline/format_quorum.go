@@ -34,6 +34,8 @@ func (p *formatPlan) setQuorum(cfg *config.Config, opts FormatOptions) error {
 		return invalidf("%s: process.roles has no controller, and only controllers vote: leave --standalone and --initial-controllers out", cfg.File)
 	case !cfg.Node.IsController || len(cfg.Quorum.Voters) > 0:
 		return nil
+	case chosen == 0 && len(cfg.Quorum.Controllers) > 0:
+		return nil // they start as a static quorum
 	case chosen == 0:
 		return invalidf("Because controller.quorum.voters is not set on this controller, you must specify one of the following: " +
 			"--standalone, --initial-controllers, or --no-initial-controllers.")

@@ -1,7 +1,11 @@
 package main
 
 import (
+	"errors"
+	"fmt"
+	"io/fs"
 	"os"
+	"path/filepath"
 	"strings"
 
 	"github.com/rs/zerolog"
@@ -31,42 +35,74 @@ func checkClusterID(id, source string) error {
 	return nil
 }
 
-// formatFromEnvironment formats a new node with CLUSTER_ID, as Kafka's image does.
-// It does nothing once a directory has been used, because an empty one beside it may
-// be an unmounted disk; it completes a format that was interrupted. It skips a controller
-// of a dynamic quorum, which must be told whether it starts a quorum or joins one.
+// formatFromEnvironment formats a new node with CLUSTER_ID, as Kafka's image does, and completes
+// a format that was interrupted. Unless klamm.format.empty.dirs is set, it does nothing once a
+// directory has been used, because an empty one beside it may be an unmounted disk. It skips a
+// controller that has only bootstrap servers, which must be told whether it starts a quorum or
+// joins one.
 func formatFromEnvironment(cfg *config.Config, log zerolog.Logger) error {
 	id, variable := envClusterID()
 	if id == "" {
 		return nil
 	}
-	interrupted, empty := false, len(cfg.Dirs.All())
+	interrupted, used, empty := false, false, 0
 	for i, dir := range cfg.Dirs.All() {
 		state, err := offline.InspectDir(dir)
 		if state.Kind == offline.DirFormatted && state.Meta.ClusterID != id {
 			log.Warn().Str("dir", dir).Str("variable", variable).Str("cluster_id", state.Meta.ClusterID).
 				Msg("ignoring the cluster ID in the environment: the directory is formatted with another one")
 		}
-		// A format writes the metadata log's directory first.
-		begun := state.Unused && state.Meta.ClusterID == id && state.Meta.NodeID == cfg.Node.ID && (i == 0 || interrupted)
-		if err != nil || state.Kind != offline.DirEmpty && !begun {
+		own := state.Kind == offline.DirFormatted && state.Meta.ClusterID == id && state.Meta.NodeID == cfg.Node.ID
+		switch {
+		case err != nil:
 			return nil // the start reports a directory that it cannot use
-		}
-		if begun {
-			interrupted, empty = true, empty-1
+		case state.Kind == offline.DirEmpty:
+			empty++
+		case own && state.Unused && (i == 0 || interrupted): // a format writes the metadata log's directory first
+			interrupted = true
+		case own && cfg.Value("klamm.format.empty.dirs").Bool:
+			used = true
+		default:
+			return nil
 		}
 	}
-	if empty == 0 || cfg.Node.IsController && len(cfg.Quorum.Voters) == 0 {
+	managed := cfg.Node.IsController && len(cfg.Quorum.Controllers) > 0
+	if empty == 0 || cfg.Node.IsController && !managed && len(cfg.Quorum.Voters) == 0 {
 		return nil
 	}
 	if err := checkClusterID(id, variable); err != nil {
 		return err
 	}
-	dirs, err := offline.Format(cfg, offline.FormatOptions{ClusterID: id, IgnoreFormatted: interrupted, Unattended: true})
+	opts := offline.FormatOptions{ClusterID: id, IgnoreFormatted: interrupted || used, Unattended: true}
+	if managed {
+		founded, err := isFounded(cfg.Quorum.FoundedFile)
+		if err != nil {
+			return err
+		}
+		opts.NoInitialControllers = founded || used
+	}
+	dirs, err := offline.Format(cfg, opts)
 	for _, dir := range dirs {
 		log.Info().Str("dir", dir.Path).Str("variable", variable).Str("cluster_id", id).Msg("formatted an empty directory")
 	}
 	return asUsage(err)
+}
+
+// isFounded reports whether klamm.quorum.founded.file exists. Without its directory, the absence
+// of the file proves nothing.
+func isFounded(path string) (bool, error) {
+	if path == "" {
+		return false, nil
+	}
+	_, err := os.Stat(path)
+	founded := err == nil
+	if errors.Is(err, fs.ErrNotExist) {
+		_, err = os.Stat(filepath.Dir(path))
+	}
+	if err != nil {
+		return false, fmt.Errorf("cannot tell whether the cluster is new; mount the directory of klamm.quorum.founded.file: %w", err)
+	}
+	return founded, nil
 }
 
 var log4jLevels = map[string]zerolog.Level{

@@ -35,6 +35,9 @@ func (r *readiness) check() error {
 	if leader, _ := member.Leader(); leader == protocol.NoNode {
 		return cmp.Or(member.Obstacle(), errNoQuorum)
 	}
+	if member.AwaitsVote() {
+		return errors.New("the controller is an observer, and has not become a voter yet")
+	}
 	if r.n.Config.Node.IsBroker {
 		return r.checkBroker(r.n.broker.Load())
 	}

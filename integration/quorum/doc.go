@@ -3,7 +3,7 @@
 // The files test:
 //
 //   - voters: adding and removing voters (KIP-853) with klamm's and Kafka's tools, under load,
-//     during kills and after the loss of a disk.
+//     during kills and after the loss of a disk. Controllers that manage their own votes.
 //   - roles: clusters with dedicated controllers, whose brokers fetch the metadata.
 //   - inspection: klamm quorum status, klamm metadata recover and the commands that read metadata,
 //     on running clusters, stopped nodes and single files.

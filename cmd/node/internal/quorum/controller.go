@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -34,10 +35,12 @@ type controllerRole struct {
 	voters       *voterSet
 	connect      host.Connect // for requests about the metadata log and its voters
 	guard        *splitGuard
+	managed      *selfManaged // nil without klamm.quorum.controllers
 
 	engine     *raftlog.Engine
 	controller *controller.Controller
 	follower   *follower.Follower // fetches the log while Raft does not deliver it
+	caughtUp   atomic.Bool        // the image has everything that was committed before the start
 	leaderSeen time.Time          // when Raft last had a leader; belongs to the follower's goroutine
 }
 
@@ -73,6 +76,9 @@ func openController(ctx context.Context, n *host.Node) (Member, error) {
 	}
 	c.connect = c.Connector(clientConfig(n))
 	c.follower = c.newFollower()
+	if c.managed, err = c.newSelfManaged(); err != nil {
+		return nil, err
+	}
 	c.guard = &splitGuard{c}
 	if err := c.guard.check(ctx); err != nil {
 		return nil, err
@@ -146,8 +152,19 @@ func (c *controllerRole) Epoch() protocol.ControllerEpoch {
 // Controllers returns none, because Raft reports a new leader at once.
 func (c *controllerRole) Controllers() []protocol.NodeID { return nil }
 
-func (c *controllerRole) Resign()         { c.engine.Resign() }
-func (c *controllerRole) Obstacle() error { return c.engine.Obstacle() }
+func (c *controllerRole) Resign() { c.engine.Resign() }
+
+func (c *controllerRole) Obstacle() error {
+	if FormattedToJoin(c.voters.formatted) && c.Metadata.Replayer.Image().Offset() < 0 {
+		return errNothingToJoin
+	}
+	return c.engine.Obstacle()
+}
+
+var errNothingToJoin = errors.New("this controller has no metadata and only joins an existing quorum, but it finds no active controller. " +
+	"Start the other controllers and mount their volumes; if a majority has lost its disks, run klamm metadata recover (docs/quorum.md)")
+
+func (c *controllerRole) AwaitsVote() bool { return c.managed != nil && c.managed.awaitsVote() }
 
 func (c *controllerRole) Close() error {
 	if err := c.engine.Close(); err != nil {
@@ -164,6 +181,9 @@ func FormattedToJoin(q snapshot.Quorum) bool { return q.Version > 0 && q.Voters 
 func (c *controllerRole) prepareToJoin(cause error) error {
 	if err := snapshot.WriteBootstrap(vfs.OS(), c.Metadata.Dir, time.Now().UnixMilli(), snapshot.Quorum{Version: 1}, c.bootstrap); err != nil {
 		return errors.Join(cause, err)
+	}
+	if c.managed != nil {
+		return fmt.Errorf("%w. It joins the quorum at its next start: restart it", cause)
 	}
 	return fmt.Errorf("%w. It joins as an observer at its next start: restart it, and then run klamm quorum replace %d", cause, c.Config.Node.ID)
 }

@@ -4,7 +4,8 @@
 // controller role runs Raft, the controller and its listeners (controller.go). It also keeps the
 // log's records about itself current (registration.go, voter_record.go), fetches the log while Raft
 // does not deliver it (fallback.go), finds voters that have moved (locator.go), and stops if
-// another quorum has the same cluster ID (split_guard.go).
+// another quorum has the same cluster ID (split_guard.go). With klamm.quorum.controllers, it makes
+// the quorum dynamic and becomes a voter without an operator (self_managed.go).
 //
 // All goroutines belong to the stage that is passed to Member.Start.
 //

@@ -139,11 +139,14 @@ type catchUpWatcher struct{ *controllerRole }
 // Publish looks for this process's registration, which follows everything that was committed
 // before its start. An older metadata.version has none; there, a record of the current leader does.
 func (w catchUpWatcher) Publish(_ *metadata.Delta, img *metadata.Image) {
-	if own, ok := img.Controller(w.own.ID); ok && own.IncarnationID == w.registration.IncarnationID {
+	own, ok := img.Controller(w.own.ID)
+	current := ok && own.IncarnationID == w.registration.IncarnationID
+	if !current && img.Offset() >= 0 && !img.Level().HasControllerRegistration() {
+		leadership, _ := w.engine.Leadership()
+		current = leadership.Leader != protocol.NoNode && leadership.Epoch == img.Epoch()
+	}
+	if current {
+		w.caughtUp.Store(true)
 		w.CaughtUp()
-	} else if img.Offset() >= 0 && !img.Level().HasControllerRegistration() {
-		if leadership, _ := w.engine.Leadership(); leadership.Leader != protocol.NoNode && leadership.Epoch == img.Epoch() {
-			w.CaughtUp()
-		}
 	}
 }

@@ -18,11 +18,12 @@ import (
 // voterRecordInterval is how often a controller checks its entry in the Voters record.
 const voterRecordInterval = 3 * time.Second
 
-// leaderPollInterval replaces it while the quorum has no leader.
+// leaderPollInterval replaces it while the quorum has no leader, and while the node is joining.
 const leaderPollInterval = 200 * time.Millisecond
 
 // voterRecord keeps this controller's entry among the voters of a dynamic quorum (KIP-853) up to
-// date. With controller.quorum.auto.join.enable, it also adds a missing entry.
+// date. With controller.quorum.auto.join.enable, it also adds a missing entry; selfManaged
+// decides that under klamm.quorum.controllers.
 type voterRecord struct {
 	*controllerRole
 	want record.Voter
@@ -52,16 +53,19 @@ func (v *voterRecord) run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		}
-		req := v.request()
-		timer.Reset(voterRecordInterval)
-		if req == nil {
-			if leader, _ := v.Leader(); leader == protocol.NoNode {
-				timer.Reset(leaderPollInterval)
-			}
-			continue
+		if v.managed != nil {
+			v.managed.recordProgress()
 		}
-		if err := v.send(ctx, client, req); err != nil && ctx.Err() == nil {
-			v.RequestLog.Warn().Err(err).Str("request", kmsg.NameForKey(req.Key())).Msg("failed to update this controller's voter record; retrying")
+		var err error
+		if req := v.request(); req != nil {
+			if err = v.send(ctx, client, req); err != nil && ctx.Err() == nil {
+				v.RequestLog.Warn().Err(err).Str("request", kmsg.NameForKey(req.Key())).Msg("failed to update this controller's voter record; retrying")
+			}
+		}
+		if leader, _ := v.Leader(); err == nil && (leader == protocol.NoNode || v.managed != nil && v.managed.unsettled()) {
+			timer.Reset(leaderPollInterval)
+		} else {
+			timer.Reset(voterRecordInterval)
 		}
 	}
 }
@@ -70,12 +74,17 @@ func (v *voterRecord) run(ctx context.Context) error {
 func (v *voterRecord) request() kmsg.Request {
 	quorum := v.Metadata.Replayer.Quorum()
 	leadership, _ := v.engine.Leadership()
+	if quorum.Version == 0 && v.managed != nil {
+		return v.managed.upgradeRequest()
+	}
 	if quorum.Version == 0 || quorum.Voters == nil || leadership.Leader == protocol.NoNode {
 		return nil
 	}
+	// A node that is still catching up would act on voters that have changed since.
+	joins := v.Config.Quorum.AutoJoin || v.AwaitsVote() && v.caughtUp.Load()
 	at := slices.IndexFunc(quorum.Voters.Voters, func(o record.Voter) bool { return o.ID == v.want.ID })
 	switch {
-	case at < 0 && v.Config.Quorum.AutoJoin:
+	case at < 0 && joins:
 		req := kmsg.NewPtrAddRaftVoterRequest()
 		req.ClusterID, req.VoterID, req.VoterDirectoryID = &v.ClusterID, int32(v.want.ID), v.want.DirectoryID
 		req.TimeoutMillis, req.AckWhenCommitted = int32(registrationTimeout.Milliseconds()), false
@@ -90,7 +99,7 @@ func (v *voterRecord) request() kmsg.Request {
 	}
 	known := quorum.Voters.Voters[at]
 	switch {
-	case known.DirectoryID != v.want.DirectoryID && v.Config.Quorum.AutoJoin:
+	case known.DirectoryID != v.want.DirectoryID && joins:
 		req := kmsg.NewPtrRemoveRaftVoterRequest()
 		req.ClusterID, req.VoterID, req.VoterDirectoryID = &v.ClusterID, int32(known.ID), known.DirectoryID
 		return req
@@ -123,6 +132,8 @@ func (v *voterRecord) send(ctx context.Context, client *controllerclient.Client,
 	case *kmsg.AddRaftVoterResponse:
 		code, text = resp.ErrorCode, resp.ErrorMessage
 	case *kmsg.RemoveRaftVoterResponse:
+		code, text = resp.ErrorCode, resp.ErrorMessage
+	case *kmsg.UpdateFeaturesResponse:
 		code, text = resp.ErrorCode, resp.ErrorMessage
 	case *kmsg.UpdateRaftVoterResponse:
 		code = resp.ErrorCode

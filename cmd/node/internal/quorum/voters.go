@@ -40,7 +40,11 @@ func newVoterSet(n *host.Node, formatted snapshot.Quorum) (*voterSet, error) {
 	for _, l := range n.Config.Listeners.Controller {
 		s.names = append(s.names, l.Name)
 	}
-	if !s.begin(n.Config.Quorum.Voters) {
+	configured := n.Config.Quorum.Voters
+	if len(configured) == 0 && s.version() == 0 {
+		configured = n.Config.Quorum.Controllers // they are static voters until the quorum is dynamic
+	}
+	if !s.begin(configured) {
 		return nil, fmt.Errorf("%s: controller.quorum.voters is empty, and %s was not formatted with --standalone, --initial-controllers or --no-initial-controllers: name the voters, such as %d@localhost:9093, or format it again",
 			n.Config.File, n.Config.Dirs.Metadata, n.Config.Node.ID)
 	}
