@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -59,16 +60,31 @@ func parseCertificate(der []byte) (*x509.Certificate, error) {
 	return cert, nil
 }
 
-// read returns the bytes of the store, or nil if none is configured.
+// read returns the bytes of the store, or nil if none is configured. A key store may be a
+// directory with the files of a Kubernetes TLS Secret.
 func (s storeSettings) read() ([]byte, error) {
 	if s.path == "" {
 		return []byte(s.inline), nil
 	}
+	if info, err := os.Stat(s.path); err != nil || !info.IsDir() || s.locationKey != keyStoreLocation {
+		return s.readFile(s.path)
+	}
+	// The kubelet replaces both files at once. A pair that was read across that does not match,
+	// and is read again at the next reload.
+	key, keyErr := s.readFile(filepath.Join(s.path, "tls.key"))
+	chain, chainErr := s.readFile(filepath.Join(s.path, "tls.crt"))
+	if err := cmp.Or(keyErr, chainErr); err != nil {
+		return nil, fmt.Errorf("%w; expected a regular file, or a directory with tls.key and tls.crt", err)
+	}
+	return slices.Concat(key, []byte("\n"), chain), nil
+}
+
+func (s storeSettings) readFile(path string) ([]byte, error) {
 	// Opening a named pipe would block.
-	if info, err := os.Stat(s.path); err == nil && (!info.Mode().IsRegular() || info.Size() > maxStoreBytes) {
+	if info, err := os.Stat(path); err == nil && (!info.Mode().IsRegular() || info.Size() > maxStoreBytes) {
 		return nil, fmt.Errorf("%s: expected a regular file of at most %d bytes", s, maxStoreBytes)
 	}
-	f, err := os.Open(s.path)
+	f, err := os.Open(path)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", s.locationKey, err)
 	}
