@@ -3,7 +3,7 @@
 //
 //	mkimage BINARY ARCH VERSION OUTPUT.tar
 //
-// The image has no base: it holds the binary, its default configurations and the
+// The image has no base: it holds the binary, its default configurations, Mozilla's CAs and the
 // directories of Apache Kafka's image. The output is an OCI image layout that also has
 // Docker's manifest.json, so docker load, podman load and skopeo all read it.
 package main
@@ -12,6 +12,7 @@ import (
 	"archive/tar"
 	"bytes"
 	"encoding/json"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"io"
@@ -26,6 +27,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
 	"github.com/google/go-containerregistry/pkg/v1/types"
+	"golang.org/x/crypto/x509roots/fallback/bundle"
 )
 
 const (
@@ -110,13 +112,16 @@ func rootFS(binary string) ([]byte, error) {
 		errs = append(errs, err)
 		return content
 	}
-	for _, dir := range []string{"etc/", "etc/klamm/", "usr/", "usr/bin/", "var/", "var/lib/"} {
+	for _, dir := range []string{"etc/", "etc/klamm/", "etc/ssl/", "etc/ssl/certs/", "usr/", "usr/bin/", "var/", "var/lib/"} {
 		add(dir, 0o755, 0, nil)
 	}
 	add("tmp/", 0o1777, 0, nil)
 	// Group 0 may write too, because OpenShift runs an image with that group and any user.
 	add("var/lib/kafka/", 0o775, userID, nil)
 	add("var/lib/kafka/data/", 0o775, userID, nil)
+	// A new volume takes the owner of its mount point. Compose mounts one here that all nodes share.
+	add("var/lib/kafka/shared/", 0o775, userID, nil)
+	add("etc/ssl/certs/ca-certificates.crt", 0o644, 0, publicCAs())
 	add("etc/passwd", 0o644, 0, fmt.Appendf(nil, "root:x:0:0::/:/sbin/nologin\nklamm:x:%d:%[1]d::/var/lib/kafka:/sbin/nologin\n", userID))
 	add("etc/group", 0o644, 0, fmt.Appendf(nil, "root:x:0:\nklamm:x:%d:\n", userID))
 	add("etc/klamm/cluster.properties", 0o644, 0, read("deploy/image/cluster.properties"))
@@ -124,6 +129,17 @@ func rootFS(binary string) ([]byte, error) {
 	add("usr/bin/klamm", 0o755, 0, read(binary))
 	errs = append(errs, w.Close())
 	return archive.Bytes(), errors.Join(errs...)
+}
+
+// publicCAs returns the CAs that Mozilla trusts for servers. It leaves out those whose trust has
+// conditions, which PEM cannot express.
+func publicCAs() (text []byte) {
+	for root := range bundle.Roots() {
+		if root.Constraint == nil {
+			text = append(text, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: root.Certificate})...)
+		}
+	}
+	return text
 }
 
 func writeArchive(image v1.Image, output string) error {
