@@ -40,6 +40,17 @@ func (c *Client) ReplaceVoter(ctx context.Context, node int32, directory string)
 	return c.changeVoters(ctx, node, directory, (*quorumChange).replace)
 }
 
+// UnregisterController removes the registration of a controller that is gone for good, if it has one.
+func (c *Client) UnregisterController(ctx context.Context, node int32) error {
+	return c.with(ctx, func(ctx context.Context, conn *client.Conn) error {
+		resp, err := (&kmsg.UnregisterControllerRequest{ControllerID: node}).RequestWith(ctx, conn)
+		if err != nil || protocol.Error(resp.ErrorCode) == protocol.ErrControllerIDNotRegistered {
+			return err
+		}
+		return final(protocol.Error(resp.ErrorCode), resp.ErrorMessage)
+	})
+}
+
 func (c *Client) changeVoters(ctx context.Context, node int32, directory string, change func(*quorumChange, context.Context) error) ([]VoterChange, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.Timeout)
 	defer cancel()

@@ -29,6 +29,9 @@ func newContainerCommand() *cobra.Command {
 	cmd.Hidden, cmd.Args = true, noArgs
 	server := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if isPaused() {
+			return pause(cmd.Context(), cmd.ErrOrStderr())
+		}
 		if err := resolveSecretVariables(secretsDir); err != nil {
 			return err
 		}

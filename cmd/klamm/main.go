@@ -90,7 +90,7 @@ func newRootCommand() *cobra.Command {
 	section("Operate a cluster", newClusterCommand(), newBrokerCommand(), newQuorumCommand(), newFeatureCommand(), newMetadataCommand(), newConsoleCommand(),
 		newCanStopCommand(), newReassignCommand(), newReplicasCommand(), newPartitionCommand())
 	section("Run a node and inspect its files", newServerCommand(), newProbeCommand(), newMigrateCommand(), newStorageCommand(), newLogCommand(), newFsckCommand())
-	root.AddCommand(newVersionCommand(), newContainerCommand())
+	root.AddCommand(newVersionCommand(), newContainerCommand(), newKubernetesCommand())
 	addVersionFlag(root)
 	return root
 }

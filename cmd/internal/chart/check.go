@@ -1,0 +1,219 @@
+package chart
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/internal/base/kubeapi"
+	"github.com/klamm/klamm/internal/base/wait"
+)
+
+// Check refuses a change that the running cluster would not survive, and prepares the cluster
+// for the removal of pods. If the change removes none, a broken cluster is no reason to refuse,
+// because the change may be the repair.
+func (h *Hook) Check(ctx context.Context) error {
+	if _, err := h.passwords(); err != nil {
+		return err
+	}
+	pods, err := h.pods(ctx)
+	for errors.Is(err, errNotObserved) && wait.Sleep(ctx, pollInterval) {
+		pods, err = h.pods(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	if err := h.checkConnection(ctx, pods); err != nil {
+		return err
+	}
+	if err := h.checkControllerCount(ctx, pods); err != nil {
+		return err
+	}
+	var brokers, voters []int32 // that leave
+	for _, p := range pods {
+		if !h.wants(p.member) && h.isBroker(p.member) {
+			brokers = append(brokers, p.id())
+		}
+		if !h.wants(p.member) && p.controller {
+			voters = append(voters, p.id())
+		}
+	}
+	if err := h.retireBrokers(ctx, pods, brokers); err != nil {
+		return fmt.Errorf("cannot remove the brokers %v: %w", brokers, err)
+	}
+	// An earlier rollout would apply its own policy to the new revision, and add the voters again.
+	if err := h.stopRollout(ctx); err != nil {
+		return err
+	}
+	if err := h.removeVoters(ctx, pods, voters); err != nil {
+		return fmt.Errorf("cannot remove the voters %v: %w", voters, err)
+	}
+	return h.stopRollingUpdates(ctx)
+}
+
+// stopRollingUpdates sets the update strategy of StatefulSets from chart 0.1.0. Helm cannot,
+// because it does not remove the field rollingUpdate, which Kubernetes has added as a default.
+func (h *Hook) stopRollingUpdates(ctx context.Context) error {
+	const onDelete = kubeapi.MergePatch(`{"spec": {"updateStrategy": {"type": "OnDelete", "rollingUpdate": null}}}`)
+	sets, err := h.statefulSets(ctx)
+	for _, set := range sets {
+		if err == nil && set.Spec.UpdateStrategy.Type != "OnDelete" {
+			err = h.API.Do(ctx, http.MethodPatch, h.path("/apis/apps/v1", "statefulsets/"+set.Metadata.Name), onDelete)
+		}
+	}
+	return err
+}
+
+// checkConnection refuses credentials or protocols with which new pods could not join the old ones.
+func (h *Hook) checkConnection(ctx context.Context, pods []pod) error {
+	if h.Policy == AllAtOnce {
+		return nil
+	}
+	connect := func(c *admin.Client) error {
+		_, err := c.Features(ctx)
+		return err
+	}
+	var err error
+	if slices.ContainsFunc(pods, func(p pod) bool { return p.ready && p.controller }) {
+		err = h.withControllers(pods, connect)
+	}
+	if err == nil && slices.ContainsFunc(pods, func(p pod) bool { return p.ready && h.isBroker(p.member) }) {
+		err = h.withBrokers(pods, connect)
+	}
+	if err != nil {
+		return fmt.Errorf("cannot connect to the running nodes with the new settings: %w. If the change turns TLS on or off, or replaces the CA, "+
+			"the nodes must restart together: set rollout.policy=%s. Otherwise check that no NetworkPolicy blocks this Job", err, AllAtOnce)
+	}
+	return nil
+}
+
+// checkControllerCount refuses to resize a quorum that is still static.
+func (h *Hook) checkControllerCount(ctx context.Context, pods []pod) error {
+	present := len(slices.DeleteFunc(slices.Clone(pods), func(p pod) bool { return !p.controller }))
+	if present == h.Controllers {
+		return nil
+	}
+	var quorum *admin.Quorum
+	err := h.withControllers(pods, func(c *admin.Client) (err error) {
+		quorum, err = c.Quorum(ctx)
+		return err
+	})
+	// Without a quorum, more controllers may be the repair. removeVoters refuses fewer.
+	if err == nil && isStatic(quorum) && len(quorum.Voters) != h.Controllers {
+		return fmt.Errorf("the quorum is static, with %d voters, so controllers.replicas cannot change to %d. "+
+			"First upgrade with the same number, which makes the quorum dynamic", len(quorum.Voters), h.Controllers)
+	}
+	return nil
+}
+
+// retireBrokers fails unless the brokers hold no replicas, and keeps new topics off them.
+func (h *Hook) retireBrokers(ctx context.Context, pods []pod, leaving []int32) error {
+	if len(leaving) == 0 {
+		return nil
+	}
+	return h.withBrokers(pods, func(c *admin.Client) error {
+		registered, err := c.Brokers(ctx)
+		if err != nil {
+			return err
+		}
+		var ids []int32
+		for _, b := range registered {
+			if slices.Contains(leaving, b.ID) {
+				ids = append(ids, b.ID)
+			}
+		}
+		return h.retire(ctx, c, ids)
+	})
+}
+
+// retire cordons the brokers that run, and unregisters the others. It fails if one has replicas.
+func (h *Hook) retire(ctx context.Context, c *admin.Client, ids []int32) error {
+	if len(ids) == 0 {
+		return nil
+	}
+	plan, err := c.PlanDecommission(ctx, ids...)
+	if err != nil {
+		return fmt.Errorf("they must hold no replicas: %w", err)
+	}
+	held := 0
+	for _, b := range plan.Brokers {
+		if slices.Contains(ids, b.ID) {
+			held += max(b.Replicas, b.ReplicasAfter)
+		}
+	}
+	if held > 0 {
+		return fmt.Errorf("they hold %d replicas; first run klamm broker decommission %s", held, strings.Trim(fmt.Sprint(ids), "[]"))
+	}
+	if len(plan.Moves) > 0 {
+		return errors.New("reassignments are in progress; wait until klamm reassign status lists none")
+	}
+	outcome, err := c.Execute(ctx, plan, admin.Execution{})
+	if err != nil {
+		return err
+	}
+	for _, warning := range outcome.Warnings {
+		h.Log.Warn().Str("detail", warning).Msg("a step of the decommission failed")
+	}
+	return nil
+}
+
+// stopRollout deletes the Job of an earlier upgrade, and waits until its pod is gone.
+func (h *Hook) stopRollout(ctx context.Context) error {
+	path := h.path("/apis/batch/v1", "jobs/"+h.Name+"-rollout")
+	job, err := kubeapi.Get[struct{ Status struct{ Active int } }](ctx, h.API, path)
+	if err == nil && job.Status.Active == 0 {
+		return nil
+	}
+	for err == nil {
+		err = h.API.Do(ctx, http.MethodDelete, path, kubeapi.DeleteOptions{PropagationPolicy: "Foreground"})
+		if err == nil && !wait.Sleep(ctx, pollInterval) {
+			return ctx.Err()
+		}
+	}
+	if kubeapi.HasCode(err, http.StatusNotFound) {
+		return nil
+	}
+	return err
+}
+
+// removeVoters removes the voters that are down first, so that each step keeps a majority.
+func (h *Hook) removeVoters(ctx context.Context, pods []pod, leaving []int32) error {
+	if len(leaving) == 0 {
+		return nil
+	}
+	var down, up []int32
+	var staying []pod
+	for _, p := range pods {
+		switch {
+		case p.controller && h.wants(p.member) && p.ready:
+			staying = append(staying, p)
+		case slices.Contains(leaving, p.id()) && p.ready:
+			up = append(up, p.id())
+		case slices.Contains(leaving, p.id()):
+			down = append(down, p.id())
+		}
+	}
+	if len(staying) <= h.Controllers/2 {
+		return fmt.Errorf("only %d of the %d controllers that would remain are ready", len(staying), h.Controllers)
+	}
+	return h.withControllers(pods, func(c *admin.Client) error {
+		for _, id := range append(down, up...) {
+			quorum, err := c.Quorum(ctx)
+			if err != nil {
+				return err
+			}
+			if !isVoter(quorum, id) {
+				continue
+			}
+			if _, err := c.RemoveVoter(ctx, id, ""); err != nil {
+				return err
+			}
+			h.Log.Info().Int32("node", id).Msg("removed a voter")
+		}
+		return nil
+	})
+}

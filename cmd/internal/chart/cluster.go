@@ -1,0 +1,109 @@
+package chart
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/protocol"
+)
+
+// operationTimeout bounds one request to the cluster, with its retries.
+const operationTimeout = 30 * time.Second
+
+const controllerPort = 9093
+
+// withBrokers calls do with a client of the ready brokers' inter-broker listener.
+func (h *Hook) withBrokers(pods []pod, do func(*admin.Client) error) error {
+	listeners := h.Node.Listeners
+	i := slices.IndexFunc(listeners.Broker, func(l config.Listener) bool { return l.Name == listeners.InterBroker })
+	if i < 0 {
+		return fmt.Errorf("the brokers have no listener %s", listeners.InterBroker)
+	}
+	servers := h.addresses(pods, h.isBroker, listeners.Broker[i].Port)
+	if len(servers) == 0 {
+		return errors.New("no broker is ready")
+	}
+	return h.with(admin.Config{Servers: servers}, listeners.Broker[i], "sasl.mechanism.inter.broker.protocol", do)
+}
+
+// withControllers calls do with a client of the ready controllers.
+func (h *Hook) withControllers(pods []pod, do func(*admin.Client) error) error {
+	controllers := h.addresses(pods, func(m member) bool { return m.controller }, controllerPort)
+	if len(controllers) == 0 {
+		return errors.New("no controller is ready")
+	}
+	listener := config.Listener{Name: h.Node.Listeners.ControllerNames[0], Protocol: h.Node.Listeners.ControllerProtocol}
+	return h.with(admin.Config{Controllers: controllers}, listener, "sasl.mechanism.controller.protocol", do)
+}
+
+func (h *Hook) addresses(pods []pod, serves func(member) bool, port int) (all []string) {
+	for _, p := range pods {
+		if p.ready && serves(p.member) {
+			all = append(all, protocol.JoinAddress(h.host(p.member), port))
+		}
+	}
+	return all
+}
+
+func (h *Hook) with(cfg admin.Config, listener config.Listener, mechanismKey string, do func(*admin.Client) error) error {
+	cfg.Properties, cfg.KafkaOpts, cfg.Timeout = clientProperties(h.Node, listener, mechanismKey), h.KafkaOpts, operationTimeout
+	c, err := admin.New(cfg)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	return do(c)
+}
+
+// clientProperties returns the properties with which a client logs in to a listener as a node does.
+func clientProperties(node *config.Config, listener config.Listener, mechanismKey string) map[string]string {
+	properties := config.SecuritySettings(listener, node.Static, nil)
+	properties["security.protocol"] = listener.Protocol
+	if mechanism := strings.TrimSpace(properties[mechanismKey]); mechanism != "" {
+		properties["sasl.mechanism"] = mechanism
+		for key, value := range config.SecuritySettings(listener, node.Static, nil) {
+			if base, ok := strings.CutPrefix(key, strings.ToLower(mechanism)+"."); ok {
+				properties[base] = value
+			}
+		}
+	}
+	return properties
+}
+
+func isStatic(q *admin.Quorum) bool {
+	return slices.ContainsFunc(q.Voters, func(v admin.QuorumReplica) bool { return v.DirectoryID == protocol.ZeroUUID.String() })
+}
+
+func isVoter(q *admin.Quorum, id int32) bool {
+	return slices.ContainsFunc(q.Voters, func(v admin.QuorumReplica) bool { return v.Node == id })
+}
+
+// passwords reads the users' passwords. A final line break is not part of one.
+func (r Release) passwords() (map[string]string, error) {
+	passwords := make(map[string]string)
+	for user, file := range r.Users {
+		data, err := os.ReadFile(file)
+		if err != nil {
+			return nil, fmt.Errorf("read the password of user %q: %w", user, err)
+		}
+		if passwords[user] = strings.TrimRight(string(data), "\r\n"); passwords[user] == "" {
+			return nil, fmt.Errorf("the password in the Secret of user %q is empty", user)
+		}
+	}
+	return passwords, nil
+}
+
+func (h *Hook) setPasswords(ctx context.Context, c *admin.Client) error {
+	passwords, err := h.passwords()
+	for user, password := range passwords {
+		err = errors.Join(err, c.SetPassword(ctx, admin.Credential{User: user, Mechanism: "SCRAM-SHA-512", Iterations: 4096}, password))
+	}
+	return err
+}

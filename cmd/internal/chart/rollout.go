@@ -1,0 +1,282 @@
+package chart
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/internal/base/kubeapi"
+	"github.com/klamm/klamm/internal/base/wait"
+)
+
+const (
+	// maxRefusal is how long can-stop may refuse all outdated pods while every pod is ready.
+	// Waiting longer is unlikely to help.
+	maxRefusal = time.Minute
+	// maxRestarts is how often a pod of the new revision may restart before the rollout fails.
+	maxRestarts = 3
+)
+
+// errCrashing ends a rollout at once. After any other error it waits, and tries again.
+var errCrashing = errors.New("keeps restarting")
+
+// errRefused marks the verdict of can-stop.
+var errRefused = errors.New("no outdated pod can be stopped safely")
+
+// rollout is the progress of one run of Rollout.
+type rollout struct {
+	*Hook
+	begun, founded bool
+	progressed     time.Time      // when a pod was last replaced
+	unsettled      time.Time      // when a pod was last seen not ready
+	restarts       map[string]int // by pod UID, at first sight
+}
+
+// Rollout replaces the outdated pods, and returns when all pods are up to date and ready.
+//
+// Outdated pods that are not ready at the start are replaced at once, which makes a rollback
+// possible in any state. After that no pod is stopped while an up-to-date one is not ready, so a
+// bad revision does not spread.
+func (h *Hook) Rollout(ctx context.Context) error {
+	r := &rollout{Hook: h, progressed: time.Now(), restarts: make(map[string]int)}
+	var reported string
+	var refused time.Time // since when can-stop has refused without a break
+	for {
+		done, err := r.step(ctx)
+		if !errors.Is(err, errRefused) {
+			refused = time.Time{}
+		} else if refused.IsZero() {
+			refused = time.Now()
+		}
+		switch timeout := time.Duration(h.TimeoutSeconds) * time.Second; {
+		case done:
+			h.Log.Info().Msg("all pods are up to date and ready")
+			return nil
+		case err == nil:
+		case errors.Is(err, errCrashing):
+			return fmt.Errorf("%w. No further pod was stopped; correct the values and upgrade again, or run helm rollback", err)
+		case !refused.IsZero() && time.Since(refused) > min(maxRefusal, timeout):
+			return fmt.Errorf("%w. To accept the interruption, upgrade with rollout.policy=%s", err, OneAtATime)
+		case time.Since(r.progressed) > timeout:
+			return fmt.Errorf("no progress for %v (rollout.timeoutSeconds): %w", timeout, err)
+		case err.Error() != reported:
+			reported = err.Error()
+			h.Log.Info().Str("reason", reported).Msg("waiting")
+		}
+		if !wait.Sleep(ctx, pollInterval) {
+			return errors.New("interrupted; helm upgrade continues the rollout")
+		}
+	}
+}
+
+// step does what is possible now. Its error says what the rollout waits for.
+func (r *rollout) step(ctx context.Context) (done bool, err error) {
+	pods, err := r.pods(ctx)
+	if err != nil {
+		return false, err
+	}
+	if !r.founded && slices.ContainsFunc(pods, func(p pod) bool { return p.ready }) {
+		if err := r.markFounded(ctx); err != nil {
+			return false, err
+		}
+		r.founded = true
+	}
+	if slices.ContainsFunc(pods, func(p pod) bool { return !p.ready }) {
+		r.unsettled = time.Now()
+	}
+	unchecked, err := r.replaceableUnchecked(pods)
+	if err != nil {
+		return false, err
+	}
+	for _, p := range unchecked {
+		if err := r.replace(ctx, p, false); err != nil {
+			return false, err
+		}
+	}
+	if r.begun = true; len(unchecked) > 0 {
+		return false, nil
+	}
+	return r.stepWhileReady(ctx, pods)
+}
+
+// replaceableUnchecked returns the pods to delete without asking the cluster. If it returns
+// neither pods nor an error, all pods are ready.
+func (r *rollout) replaceableUnchecked(pods []pod) ([]pod, error) {
+	unchecked := slices.DeleteFunc(slices.Clone(pods), func(p pod) bool { return !p.outdated || p.ready && r.Policy != AllAtOnce })
+	if !r.begun && len(unchecked) > 0 {
+		return unchecked, nil
+	}
+	r.begun = true
+	var awaited []string
+	for _, p := range pods {
+		first, seen := r.restarts[p.uid]
+		if !seen {
+			first, r.restarts[p.uid] = p.restarts, p.restarts
+		}
+		switch {
+		case p.outdated || p.ready && r.wants(p.member):
+		case p.restarts-first >= maxRestarts:
+			return nil, fmt.Errorf("pod %s %w; kubectl logs --previous %[1]s shows why", p.name, errCrashing)
+		default:
+			awaited = append(awaited, fmt.Sprintf("%s (%s)", p.name, strings.ToLower(p.phase)))
+		}
+	}
+	if len(awaited) > 0 {
+		return nil, fmt.Errorf("pods are not ready: %s", strings.Join(awaited, ", "))
+	}
+	return unchecked[:min(1, len(unchecked))], nil
+}
+
+// stepWhileReady replaces one outdated pod, or completes the rollout.
+func (r *rollout) stepWhileReady(ctx context.Context, pods []pod) (done bool, err error) {
+	active, err := r.addVoters(ctx, pods)
+	if err != nil {
+		return false, err
+	}
+	// The active controller goes last, so that there is only one election.
+	var outdated, last []pod
+	for _, p := range pods {
+		if p.outdated && p.id() == active {
+			last = append(last, p)
+		} else if p.outdated {
+			outdated = append(outdated, p)
+		}
+	}
+	if outdated = append(outdated, last...); len(outdated) == 0 {
+		err := r.finish(ctx, pods)
+		return err == nil, err
+	}
+	if time.Since(r.unsettled) < time.Duration(r.SettleSeconds)*time.Second {
+		return false, errors.New("DNS caches may still hold a pod's old address (rollout.settleSeconds)")
+	}
+	if r.Policy != CanStop {
+		return false, r.replace(ctx, outdated[0], false)
+	}
+	return false, r.withBrokers(pods, func(c *admin.Client) error {
+		var refusal error
+		for _, p := range outdated {
+			check, err := c.CanStop(ctx, p.id())
+			if err != nil {
+				return fmt.Errorf("can-stop %d: %w", p.id(), err)
+			}
+			if check.Safe {
+				return r.replace(ctx, p, true)
+			}
+			refusal = fmt.Errorf("%w: without %s, %s", errRefused, p.name, describeRisk(check))
+		}
+		return refusal
+	})
+}
+
+func describeRisk(check *admin.StopCheck) string {
+	if v := check.Voters; v.Concerned && v.Left < v.Needed {
+		return fmt.Sprintf("only %d of %d voters would remain", v.Left, v.All)
+	}
+	p := check.Partitions[0]
+	return fmt.Sprintf("%d partitions would be impaired, such as %s-%d (%s)", len(check.Partitions), p.Topic, p.Partition, p.Why)
+}
+
+// replace deletes a pod, which its StatefulSet then creates with the new revision. An eviction
+// also consults the disruption budget, and so cannot coincide with the drain of a node.
+func (r *rollout) replace(ctx context.Context, p pod, evict bool) (err error) {
+	path := r.path("/api/v1", "pods/"+p.name)
+	options := kubeapi.DeleteOptions{Preconditions: kubeapi.Preconditions{UID: p.uid}}
+	if evict {
+		eviction := kubeapi.Object{APIVersion: "policy/v1", Kind: "Eviction", Metadata: kubeapi.Metadata{Name: p.name}, DeleteOptions: &options}
+		err = r.API.Do(ctx, http.MethodPost, path+"/eviction", eviction)
+	} else {
+		err = r.API.Do(ctx, http.MethodDelete, path, options)
+	}
+	if err != nil {
+		return err
+	}
+	r.progressed = time.Now()
+	r.Log.Info().Str("pod", p.name).Bool("was_ready", p.ready).Msg("replacing a pod")
+	return nil
+}
+
+// addVoters gives their votes back to controllers that have returned with their old volumes. New
+// ones add themselves. It returns the ID of the active controller.
+func (r *rollout) addVoters(ctx context.Context, pods []pod) (active int32, err error) {
+	err = r.withControllers(pods, func(c *admin.Client) error {
+		quorum, err := c.Quorum(ctx)
+		if err != nil {
+			return err
+		}
+		active = quorum.Leader
+		for _, m := range members(r.Controllers, 0) {
+			if isStatic(quorum) || isVoter(quorum, m.id()) {
+				continue
+			}
+			if _, err := c.AddVoter(ctx, m.id(), ""); err != nil {
+				return err
+			}
+			r.Log.Info().Int32("node", m.id()).Msg("added a voter")
+		}
+		return nil
+	})
+	return active, err
+}
+
+// markFounded writes the ConfigMap that holds klamm.quorum.founded.file. Its owners are the
+// StatefulSets and the claims, so it lasts until the release and its data are both gone.
+func (r *rollout) markFounded(ctx context.Context) error {
+	mark := kubeapi.Object{APIVersion: "v1", Kind: "ConfigMap", Metadata: kubeapi.Metadata{Name: r.Name + "-founded"}}
+	mark.Data = map[string]string{"founded": "While this ConfigMap exists, a controller with an empty volume does not found a new cluster.\n"}
+	for _, kind := range []struct{ group, version, kind string }{{"/apis/", "apps/v1", "StatefulSet"}, {"/api/", "v1", "PersistentVolumeClaim"}} {
+		owners, err := kubeapi.List[kubeapi.Object](ctx, r.API, r.path(kind.group+kind.version, strings.ToLower(kind.kind)+"s")+r.selector())
+		if err != nil {
+			return err
+		}
+		for _, o := range owners {
+			owner := kubeapi.OwnerReference{APIVersion: kind.version, Kind: kind.kind, Name: o.Metadata.Name, UID: o.Metadata.UID}
+			mark.Metadata.OwnerReferences = append(mark.Metadata.OwnerReferences, owner)
+		}
+	}
+	return r.API.Do(ctx, http.MethodPatch, r.path("/api/v1", "configmaps/"+mark.Metadata.Name), mark)
+}
+
+// finish sets the users' passwords, and unregisters the nodes that were removed.
+func (r *rollout) finish(ctx context.Context, pods []pod) error {
+	if err := r.markFounded(ctx); err != nil {
+		return err
+	}
+	return r.withBrokers(pods, func(c *admin.Client) error {
+		if err := r.setPasswords(ctx, c); err != nil {
+			return err
+		}
+		if err := r.unregisterRemoved(ctx, c); err != nil {
+			r.Log.Warn().Err(err).Msg("cannot unregister the nodes that were removed")
+		}
+		return nil
+	})
+}
+
+func (r *rollout) unregisterRemoved(ctx context.Context, c *admin.Client) error {
+	brokers, err := c.Brokers(ctx)
+	if err != nil {
+		return err
+	}
+	var removed []int32
+	for _, b := range brokers {
+		if m, ok := memberOf(b.ID); ok && !r.wants(m) && strings.HasPrefix(b.Address, r.host(m)+":") {
+			removed = append(removed, b.ID)
+		}
+	}
+	if err := r.retire(ctx, c, removed); err != nil {
+		return fmt.Errorf("brokers %v: %w", removed, err)
+	}
+	// A registration that stayed behind would block later upgrades of features.
+	quorum, err := c.Quorum(ctx)
+	for id := int32(r.Controllers); id < maxControllers && err == nil; id++ {
+		if !isVoter(quorum, id) {
+			err = c.UnregisterController(ctx, id)
+		}
+	}
+	return err
+}

@@ -1,0 +1,135 @@
+package main
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/rs/zerolog"
+	"github.com/spf13/cobra"
+
+	"github.com/klamm/klamm/cmd/internal/chart"
+	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/base/kubeapi"
+	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/metadata"
+)
+
+// The paths at which the chart mounts a revision's configuration and the nodes' TLS Secret.
+const (
+	revisionConfig = "/mnt/shared/revision/server.properties"
+	tlsSecretDir   = "/mnt/shared/tls"
+)
+
+// newKubernetesCommand returns the commands that the Helm chart runs. They are not for users, and
+// may change together with the chart.
+func newKubernetesCommand() *cobra.Command {
+	cmd := group("kubernetes", "Run the hooks of the Helm chart",
+		chartCommand("validate", "Check the controllers' configuration", validateRole),
+		chartCommand("check", "Check the brokers' configuration and the change", checkChange),
+		chartCommand("rollout", "Replace the outdated pods", rollOut),
+		chartCommand("prepare", "Add the rack and the external address to a pod's configuration", preparePod))
+	cmd.Hidden = true
+	return cmd
+}
+
+// chartCommand returns a command whose argument is a T in JSON.
+func chartCommand[T any](name, short string, run func(*cobra.Command, T, zerolog.Logger) error) *cobra.Command {
+	return &cobra.Command{
+		Use: name + " JSON", Short: short, Args: oneArg("JSON object"), Example: "  klamm kubernetes " + name + ` '{"name": "klamm", "namespace": "default"}'`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			var argument T
+			decoder := json.NewDecoder(strings.NewReader(args[0]))
+			decoder.DisallowUnknownFields()
+			if err := decoder.Decode(&argument); err != nil {
+				return usagef("%w; use the chart and the image of one version", err)
+			}
+			log, err := newLogger(cmd.ErrOrStderr(), "info", "text")
+			if err != nil {
+				return err
+			}
+			return run(cmd, argument, log)
+		},
+	}
+}
+
+// loadImageConfig loads the configuration as the image's default command does.
+func loadImageConfig() (*config.Config, error) {
+	if err := resolveSecretVariables(secretsDir); err != nil {
+		return nil, err
+	}
+	cfg, err := config.Load(imageConfig(), os.Environ(), nil)
+	if err != nil {
+		return nil, usageError{err}
+	}
+	return cfg, nil
+}
+
+func validateRole(cmd *cobra.Command, release chart.Release, _ zerolog.Logger) error {
+	cfg, err := loadImageConfig()
+	if err != nil {
+		return err
+	}
+	loaded, err := loadSecurity(cfg, metadata.Empty())
+	if err == nil && cfg.Static["ssl.keystore.location"] == tlsSecretDir {
+		err = release.CheckCertificate(cfg, tlsSecretDir)
+	}
+	if err != nil {
+		return usageError{err}
+	}
+	printWarnings(cmd.OutOrStdout(), cfg)
+	printFindings(cmd.OutOrStdout(), loaded.Findings(cmd.Context()))
+	return nil
+}
+
+func checkChange(cmd *cobra.Command, release chart.Release, log zerolog.Logger) error {
+	if err := validateRole(cmd, release, log); err != nil {
+		return err
+	}
+	hook, err := newHook(release, log)
+	if err != nil {
+		return err
+	}
+	return hook.Check(cmd.Context())
+}
+
+func rollOut(cmd *cobra.Command, release chart.Release, log zerolog.Logger) error {
+	hook, err := newHook(release, log)
+	if err != nil {
+		return err
+	}
+	return hook.Rollout(cmd.Context())
+}
+
+func newHook(release chart.Release, log zerolog.Logger) (*chart.Hook, error) {
+	cfg, err := loadImageConfig()
+	if err != nil {
+		return nil, err
+	}
+	api, err := kubeapi.InCluster()
+	return &chart.Hook{Release: release, API: api, Node: cfg, KafkaOpts: os.Getenv("KAFKA_OPTS"), Log: log}, err
+}
+
+func preparePod(cmd *cobra.Command, pod chart.Pod, log zerolog.Logger) error {
+	shared, err := os.ReadFile(revisionConfig)
+	if err != nil {
+		return err
+	}
+	api, err := kubeapi.InCluster()
+	if err != nil {
+		return err
+	}
+	own, err := chart.PodSettings(cmd.Context(), api, pod)
+	for errors.Is(err, chart.ErrNoAddress) && wait.Sleep(cmd.Context(), 2*time.Second) {
+		log.Info().Str("reason", err.Error()).Msg("waiting")
+		own, err = chart.PodSettings(cmd.Context(), api, pod)
+	}
+	if err != nil {
+		return err
+	}
+	fmt.Fprint(cmd.OutOrStdout(), own)
+	return os.WriteFile(mountedConfig, fmt.Appendf(shared, "\n%s", own), 0o644)
+}
