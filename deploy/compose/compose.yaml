@@ -13,7 +13,10 @@ x-node: &node
 x-environment: &environment
   CLUSTER_ID: ${CLUSTER_ID:-a2xhbW0tY29tcG9zZS0wMQ}
   KAFKA_PROCESS_ROLES: broker,controller
-  KAFKA_CONTROLLER_QUORUM_VOTERS: 1@klamm-1:9093,2@klamm-2:9093,3@klamm-3:9093
+  # These found the quorum at their first start. Later, one with an empty volume only joins it.
+  KAFKA_KLAMM_QUORUM_CONTROLLERS: 1@klamm-1:9093,2@klamm-2:9093,3@klamm-3:9093
+  KAFKA_KLAMM_QUORUM_FOUNDED_FILE: /var/lib/kafka/shared/founded
+  KAFKA_INITIAL_BROKER_REGISTRATION_TIMEOUT_MS: 2147483647
   KAFKA_CONTROLLER_LISTENER_NAMES: CONTROLLER
   KAFKA_INTER_BROKER_LISTENER_NAME: PLAINTEXT
   KAFKA_LISTENERS: PLAINTEXT://:9092,CONTROLLER://:9093,HOST://:9094
@@ -25,7 +28,7 @@ services:
   klamm-1:
     <<: *node
     ports: ["127.0.0.1:19092:9094"]
-    volumes: ["klamm-1:/var/lib/kafka/data"]
+    volumes: ["klamm-1:/var/lib/kafka/data", "shared:/var/lib/kafka/shared"]
     environment:
       <<: *environment
       KAFKA_NODE_ID: 1
@@ -33,7 +36,7 @@ services:
   klamm-2:
     <<: *node
     ports: ["127.0.0.1:29092:9094"]
-    volumes: ["klamm-2:/var/lib/kafka/data"]
+    volumes: ["klamm-2:/var/lib/kafka/data", "shared:/var/lib/kafka/shared"]
     environment:
       <<: *environment
       KAFKA_NODE_ID: 2
@@ -41,7 +44,7 @@ services:
   klamm-3:
     <<: *node
     ports: ["127.0.0.1:39092:9094"]
-    volumes: ["klamm-3:/var/lib/kafka/data"]
+    volumes: ["klamm-3:/var/lib/kafka/data", "shared:/var/lib/kafka/shared"]
     environment:
       <<: *environment
       KAFKA_NODE_ID: 3
@@ -51,3 +54,4 @@ volumes:
   klamm-1:
   klamm-2:
   klamm-3:
+  shared:

@@ -12,7 +12,10 @@ x-node: &node
 
 x-environment: &environment
   CLUSTER_ID: ${CLUSTER_ID:-a2xhbW0tY29tcG9zZS0wMg}
-  KAFKA_CONTROLLER_QUORUM_VOTERS: 101@controller-1:9093,102@controller-2:9093,103@controller-3:9093
+  # These found the quorum at their first start. Later, one with an empty volume only joins it.
+  KAFKA_KLAMM_QUORUM_CONTROLLERS: 101@controller-1:9093,102@controller-2:9093,103@controller-3:9093
+  KAFKA_KLAMM_QUORUM_FOUNDED_FILE: /var/lib/kafka/shared/founded
+  KAFKA_INITIAL_BROKER_REGISTRATION_TIMEOUT_MS: 2147483647
   KAFKA_CONTROLLER_LISTENER_NAMES: CONTROLLER
   KAFKA_INTER_BROKER_LISTENER_NAME: PLAINTEXT
   KAFKA_LISTENER_SECURITY_PROTOCOL_MAP: PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,HOST:PLAINTEXT
@@ -37,21 +40,21 @@ x-broker: &broker
 services:
   controller-1:
     <<: *node
-    volumes: ["controller-1:/var/lib/kafka/data"]
+    volumes: ["controller-1:/var/lib/kafka/data", "shared:/var/lib/kafka/shared"]
     environment:
       <<: *controller-environment
       KAFKA_NODE_ID: 101
       KAFKA_ADVERTISED_LISTENERS: CONTROLLER://controller-1:9093
   controller-2:
     <<: *node
-    volumes: ["controller-2:/var/lib/kafka/data"]
+    volumes: ["controller-2:/var/lib/kafka/data", "shared:/var/lib/kafka/shared"]
     environment:
       <<: *controller-environment
       KAFKA_NODE_ID: 102
       KAFKA_ADVERTISED_LISTENERS: CONTROLLER://controller-2:9093
   controller-3:
     <<: *node
-    volumes: ["controller-3:/var/lib/kafka/data"]
+    volumes: ["controller-3:/var/lib/kafka/data", "shared:/var/lib/kafka/shared"]
     environment:
       <<: *controller-environment
       KAFKA_NODE_ID: 103
@@ -88,3 +91,4 @@ volumes:
   broker-1:
   broker-2:
   broker-3:
+  shared:

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"net"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 
@@ -16,43 +17,85 @@ import (
 	"github.com/klamm/klamm/integration/internal/check"
 )
 
+// project is a Compose file, with the containers and named volumes that it has created.
+type project struct {
+	*engine
+	Services map[string]struct {
+		Image       string
+		Environment map[string]string
+		Volumes     []struct{ Source, Target string }
+		Ports       []struct {
+			HostIP    string `json:"host_ip"`
+			Published string
+			Target    int
+		}
+	}
+	volumes map[string]string // directories by name
+}
+
+// up creates and starts the services of a file.
+func up(t *testing.T, file string) *project {
+	p := &project{engine: newEngine(t), volumes: make(map[string]string)}
+	compose := harness.Need(t, "docker-compose", "micromamba install -c conda-forge docker-compose")
+	check.NoError(t, json.Unmarshal([]byte(check.Output(t, "", compose, "-f", checkout+"/deploy/compose/"+file, "config", "--format", "json")), p))
+	for _, name := range slices.Sorted(maps.Keys(p.Services)) {
+		service := p.Services[name]
+		var env []string
+		for variable, value := range service.Environment {
+			env = append(env, variable+"="+value)
+		}
+		volumes := make(map[string]string)
+		for _, v := range service.Volumes {
+			if p.volumes[v.Source] == "" { // a new volume is a copy of the image's directory
+				p.volumes[v.Source] = t.TempDir()
+				check.Output(t, "", "cp", "-a", p.image.Root+v.Target+"/.", p.volumes[v.Source])
+			}
+			volumes[v.Target] = p.volumes[v.Source]
+		}
+		c := p.create(service.Image, []string{name}, volumes, env...)
+		for _, port := range service.Ports {
+			publish(t, net.JoinHostPort(port.HostIP, port.Published), fmt.Sprint(c.address, ":", port.Target))
+		}
+	}
+	p.launchAll()
+	return p
+}
+
+// wipe restarts containers with empty data volumes.
+func (p *project) wipe(containers ...*container) {
+	for _, c := range containers {
+		c.stop()
+		check.Output(p.t, "", "find", p.volumes[c.names[0]], "-mindepth", "1", "-delete")
+	}
+	for _, c := range containers {
+		c.launch()
+	}
+}
+
 func TestComposeFiles(t *testing.T) {
 	for file, nodes := range map[string]int{"compose.yaml": 3, "split.yaml": 6} {
 		t.Run(file, func(t *testing.T) {
-			e := newEngine(t)
-			compose := harness.Need(t, "docker-compose", "micromamba install -c conda-forge docker-compose")
-			var project struct {
-				Services map[string]struct {
-					Image       string
-					Environment map[string]string
-					Volumes     []struct{ Target string }
-					Ports       []struct {
-						HostIP    string `json:"host_ip"`
-						Published string
-						Target    int
-					}
-				}
+			const bootstrap = "localhost:19092,localhost:29092"
+			p, host := up(t, file), cli{t, []string{harness.Binary(t)}}
+			check.Equal(t, "services", len(p.Services), nodes)
+			values := p.expectRollingUpdateToKeepRecords(host, bootstrap)
+
+			controllers := p.containers[nodes-3:]
+			for _, c := range controllers {
+				p.wipe(c)
+				c.awaitReady()
 			}
-			check.NoError(t, json.Unmarshal([]byte(check.Output(t, "", compose, "-f", checkout+"/deploy/compose/"+file, "config", "--format", "json")), &project))
-			if len(project.Services) != nodes {
-				t.Fatalf("%d services", len(project.Services))
+			host.run("cluster", "health", "--wait", patience.String(), "-b", bootstrap)
+			host.expectRecords(bootstrap, "orders", values)
+
+			// Even three empty controllers know that the cluster is not new.
+			p.wipe(controllers...)
+			for _, c := range controllers {
+				check.Eventually(t, patience, "a controller that founds no cluster", func() bool {
+					status, _ := check.TryOutput(t, "", c.command("probe")...)
+					return strings.Contains(status, "only joins an existing quorum")
+				})
 			}
-			for _, name := range slices.Sorted(maps.Keys(project.Services)) {
-				service := project.Services[name]
-				var env []string
-				for variable, value := range service.Environment {
-					env = append(env, variable+"="+value)
-				}
-				c := e.create(service.Image, []string{name}, env...)
-				if _, ok := e.config.Volumes[service.Volumes[0].Target]; !ok {
-					t.Errorf("%s mounts its volume at %s, where the image keeps no data", name, service.Volumes[0].Target)
-				}
-				for _, port := range service.Ports {
-					publish(t, net.JoinHostPort(port.HostIP, port.Published), fmt.Sprint(c.address, ":", port.Target))
-				}
-			}
-			e.launchAll()
-			e.expectRollingUpdateToKeepRecords(cli{t, []string{harness.Binary(t)}}, "localhost:19092,localhost:29092")
 		})
 	}
 }

@@ -25,11 +25,18 @@ func TestImageIsAValidOCILayout(t *testing.T) {
 	check.NoError(t, validate.Index(index))
 }
 
+func TestImageTrustsPublicCAs(t *testing.T) {
+	harness.Soak(t)
+	bundle := harness.UnpackImage(t, artifact(".oci.tar")).Root + "/etc/ssl/certs/ca-certificates.crt" // where Go looks first
+	subjects := check.Output(t, "", harness.Need(t, "openssl", "apt-get install openssl"), "storeutl", "-noout", "-text", "-certs", bundle)
+	check.Contains(t, subjects, "ISRG Root X1", "Amazon Root CA 1", "DigiCert Global Root G2", "GTS Root R1")
+}
+
 func TestImageRunsWithoutVariablesAndWithoutRoot(t *testing.T) {
 	e := newEngine(t)
-	c := e.create(e.name, []string{"kafka"})
+	c := e.create(e.image.Name, []string{"kafka"}, nil)
 	e.launchAll()
-	c.run(e.config.Healthcheck.Test[2:]...)
+	c.run(e.image.Config.Healthcheck.Test[2:]...)
 	c.run("topic", "create", "t", "-b", "localhost:9092")
 	c.produce("localhost:9092", "t", "a")
 	c.stop()
@@ -47,7 +54,7 @@ func TestImageRunsWithoutVariablesAndWithoutRoot(t *testing.T) {
 func TestImageTakesTheVariablesOfApachesImage(t *testing.T) {
 	e := newEngine(t)
 	const clusterID = "MkU3OEVBNTcwNTJENDM2Qg"
-	c := e.create(e.name, []string{"kafka"},
+	c := e.create(e.image.Name, []string{"kafka"}, nil,
 		"CLUSTER_ID="+clusterID, "KAFKA_NODE_ID=7", "KAFKA_PROCESS_ROLES=broker,controller", "KAFKA_HEAP_OPTS=-Xmx1G",
 		"KAFKA_LISTENERS=SSL://:9092,CONTROLLER://:9093", "KAFKA_ADVERTISED_LISTENERS=SSL://kafka:9092",
 		"KAFKA_INTER_BROKER_LISTENER_NAME=SSL", "KAFKA_CONTROLLER_LISTENER_NAMES=CONTROLLER", "KAFKA_CONTROLLER_QUORUM_VOTERS=7@kafka:9093",

@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -31,8 +30,8 @@ func TestMain(m *testing.M) {
 	if out, err := exec.Command(tools, "install").CombinedOutput(); err != nil {
 		fmt.Fprintf(os.Stderr, "install Kafka's tools: %v\n%s", err, out)
 	}
-	if harness.Soaking() && os.Getenv(distVariable) == "" {
-		if err := makeDist(); err != nil {
+	if harness.Soaking() {
+		if err := harness.MakeDist(distVariable, checkout); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(1)
 		}
@@ -40,21 +39,7 @@ func TestMain(m *testing.M) {
 	harness.WithNetwork(m)
 }
 
-func makeDist() error {
-	dir, err := filepath.Abs(checkout + "/bin/dist")
-	if err != nil {
-		return err
-	}
-	if out, err := exec.Command("make", "-C", checkout, "dist", "TARGETS=linux/"+runtime.GOARCH, "DIST="+dir).CombinedOutput(); err != nil {
-		return fmt.Errorf("make dist: %w\n%s", err, out)
-	}
-	return os.Setenv(distVariable, dir)
-}
-
-// artifact returns the path of this machine's file with a suffix.
-func artifact(suffix string) string {
-	return filepath.Join(os.Getenv(distVariable), "klamm_linux_"+runtime.GOARCH+suffix)
-}
+func artifact(suffix string) string { return harness.Artifact(distVariable, suffix) }
 
 // writeFile also creates the directories.
 func writeFile(t *testing.T, path, text string) {

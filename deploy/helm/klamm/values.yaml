@@ -1,4 +1,7 @@
+# docs/kubernetes.md explains these values, and examples/secured.yaml sets up a production cluster.
+
 # No registry has klamm's image. Build it, and push or load it yourself (docs/install.md).
+# The chart's hooks run in this image, so it must be of the chart's version.
 image:
   repository: localhost/klamm
   tag: latest
@@ -6,7 +9,7 @@ image:
   pullSecrets: []
 
 # combined: the controllers are brokers too. split: they are only controllers.
-# This value, controllers.replicas and clusterId cannot change after the installation.
+# This value and clusterId cannot change after the installation.
 quorum: combined
 # The default is derived from the namespace and the release's name.
 clusterId: ""
@@ -14,30 +17,109 @@ clusterDomain: cluster.local
 
 # Keys of server.properties for all nodes. A change restarts the nodes one at a time.
 # The default replication factors and minimum ISRs follow from the number of brokers.
+# The text becomes an annotation of the pods, so keep passwords in Secrets (extraEnv).
 config: {}
 
 controllers:
+  # 1, 3, 5 or 7.
   replicas: 3
-  storage: {size: 10Gi, className: ""}
+  # Each pod has `volumes` claims of this size. The first also holds the metadata log.
+  storage: {size: 10Gi, className: "", volumes: 1}
   # klamm sizes its buffers by the memory limit.
   resources:
     requests: {cpu: 250m, memory: 1Gi}
     limits: {memory: 1Gi}
   nodeSelector: {}
   tolerations: []
+  affinity: {}
 
 # Nodes that are only brokers. Run klamm broker decommission before you lower their number.
 brokers:
   # The default is 0 for a combined quorum, and 3 for a split one.
   replicas: null
-  storage: {size: 10Gi, className: ""}
+  storage: {size: 10Gi, className: "", volumes: 1}
   resources:
     requests: {cpu: 250m, memory: 1Gi}
     limits: {memory: 1Gi}
   nodeSelector: {}
   tolerations: []
+  affinity: {}
 
-# Added to every node's container and pod, for example for key stores and passwords.
+# How an upgrade or a rollback replaces pods.
+rollout:
+  # can-stop:      one at a time, and only if klamm can-stop agrees.
+  # one-at-a-time: without that check, for a single controller or topics with one replica.
+  # all-at-once:   with an outage, for turning TLS on or off.
+  policy: can-stop
+  # The pause between one pod's readiness and the next one's stop. It must outlast DNS caches.
+  settleSeconds: 30
+  # The rollout fails if it has replaced no pod for this long.
+  timeoutSeconds: 3600
+  # For the hooks' pods, for example to keep a service mesh from adding a sidecar.
+  podAnnotations: {}
+
+tls:
+  # A Secret with tls.crt, tls.key and ca.crt, as cert-manager writes it. It turns on TLS for all
+  # listeners, and the nodes identify themselves to each other with it.
+  secretName: ""
+  # The subject of that certificate. With authorization, it is a super user.
+  subject: CN=klamm
+  # Whether clients need a certificate: none, requested or required.
+  clientAuth: none
+
+sasl:
+  # Clients log in with SCRAM-SHA-512. This needs TLS.
+  enabled: false
+  # Each entry is {name, secretName, key}. The key of the password defaults to "password".
+  # Every upgrade sets these passwords. It deletes no user.
+  users: []
+
+authorization:
+  # Deny what no ACL allows. This needs TLS.
+  enabled: false
+  # Principals such as User:admin.
+  superUsers: []
+
+# A listener for clients outside Kubernetes, with one Service for each broker and one to bootstrap from.
+external:
+  enabled: false
+  # LoadBalancer, NodePort, or ClusterIP behind your own proxy.
+  type: LoadBalancer
+  # A broker advertises its entry in addresses (pod name: HOST or HOST:PORT), or else POD.DOMAIN,
+  # or else the address of its load balancer or node.
+  addresses: {}
+  domain: ""
+  # A Secret with tls.crt and tls.key for these names. The default is tls.secretName.
+  tlsSecretName: ""
+  # Without TLS, anyone who can reach the listener has all rights, so that needs this value.
+  allowPlaintext: false
+  annotations: {}
+  sourceRanges: []
+
+rack:
+  # Take broker.rack from this label of each pod's node, and spread the pods evenly over its values.
+  enabled: false
+  label: topology.kubernetes.io/zone
+# Whether two pods may share a node while others are full: ScheduleAnyway or DoNotSchedule.
+spreadOverNodes: ScheduleAnyway
+
+# Objects for the Prometheus Operator.
+monitoring:
+  podMonitor: false
+  # The rules cover all clusters that a Prometheus scrapes, so enable them in one release.
+  alerts: false
+  labels: {}
+  # Added to the PodMonitor's endpoint, for example interval or tlsConfig.
+  endpoint: {}
+
+# fsGroup is left out on OpenShift, which assigns its own. Elsewhere, null removes a key.
+podSecurityContext:
+  runAsNonRoot: true
+  fsGroup: 1000
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
+
+# Added to the nodes and the hooks, for example for key stores and passwords.
 extraEnv: []
 extraVolumes: []
 extraVolumeMounts: []

@@ -27,38 +27,44 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- default $derived .Values.clusterId -}}
 {{- end -}}
 
-{{- define "klamm.voters" -}}
-{{- $voters := list -}}
-{{- range $i := until (int .Values.controllers.replicas) -}}
-{{- $voters = append $voters (printf "%d@%s-controller-%d.%s:9093" $i (include "klamm.name" $) $i (include "klamm.domain" $)) -}}
+{{/* The names of the pods that are brokers, separated by spaces. */}}
+{{- define "klamm.brokerPods" -}}
+{{- $name := include "klamm.name" . -}}
+{{- $pods := list -}}
+{{- if eq .Values.quorum "combined" -}}
+{{- range until (int .Values.controllers.replicas) }}{{ $pods = append $pods (printf "%s-controller-%d" $name .) }}{{ end -}}
 {{- end -}}
-{{- join "," $voters -}}
+{{- range until (int (include "klamm.brokers" .)) }}{{ $pods = append $pods (printf "%s-broker-%d" $name .) }}{{ end -}}
+{{- if not $pods }}{{ fail "a split quorum needs brokers; set brokers.replicas to 1 or more" }}{{ end -}}
+{{- join " " $pods -}}
 {{- end -}}
 
-{{/* The server.properties of all nodes. Variables add what differs between them. */}}
-{{- define "klamm.properties" -}}
-{{- $brokers := add (include "klamm.brokers" .) (ternary (int .Values.controllers.replicas) 0 (eq .Values.quorum "combined")) -}}
-{{- if lt $brokers 1 }}{{ fail "a split quorum needs brokers; set brokers.replicas to 1 or more" }}{{ end -}}
-{{- $replicas := min 3 $brokers -}}
-{{- $inSync := max 1 (sub $replicas 1) -}}
-{{- $config := dict
-  "controller.quorum.voters" (include "klamm.voters" .)
-  "controller.listener.names" "CONTROLLER"
-  "inter.broker.listener.name" "BROKER"
-  "listener.security.protocol.map" "BROKER:PLAINTEXT,CONTROLLER:PLAINTEXT"
-  "log.dirs" "/var/lib/kafka/data/logs"
-  "default.replication.factor" $replicas
-  "min.insync.replicas" $inSync
-  "offsets.topic.replication.factor" $replicas
-  "transaction.state.log.replication.factor" $replicas
-  "transaction.state.log.min.isr" $inSync
-  "share.coordinator.state.topic.replication.factor" $replicas
-  "share.coordinator.state.topic.min.isr" $inSync
+{{- define "klamm.image" -}}
+image: {{ printf "%s:%v" .Values.image.repository .Values.image.tag | quote }}
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+{{- end -}}
+
+{{/*
+Every template begins with this. helm upgrade --reuse-values takes the defaults of the installed
+chart, so the sections that version 0.1.0 lacks get their defaults here too.
+*/}}
+{{- define "klamm.defaults" -}}
+{{- $defaults := dict
+  "rollout" (dict "policy" "can-stop" "settleSeconds" 30 "timeoutSeconds" 3600)
+  "tls" (dict "secretName" "" "subject" "CN=klamm" "clientAuth" "none")
+  "sasl" dict
+  "authorization" dict
+  "external" (dict "type" "LoadBalancer")
+  "rack" (dict "label" "topology.kubernetes.io/zone")
+  "monitoring" dict
 -}}
-{{- range $key, $value := .Values.config }}{{ $_ := set $config $key $value }}{{ end -}}
-{{- range $key, $value := $config }}
-{{- /* YAML numbers are floats, which would print as 6.048e+08. */ -}}
-{{- $text := ternary (toString $value) (toJson $value) (kindIs "string" $value) -}}
-{{ $key }}={{ $text | replace "\\" "\\\\" | replace "\n" "\\n" }}
-{{ end -}}
+{{- range $section, $keys := $defaults -}}
+{{- if not (hasKey $.Values $section) }}{{ $_ := set $.Values $section dict }}{{ end -}}
+{{- range $key, $value := $keys -}}
+{{- if not (hasKey (get $.Values $section) $key) }}{{ $_ := set (get $.Values $section) $key $value }}{{ end -}}
+{{- end -}}
+{{- end -}}
+{{- if not (hasKey .Values "podSecurityContext") -}}
+{{- $_ := set .Values "podSecurityContext" (dict "runAsNonRoot" true "fsGroup" 1000 "fsGroupChangePolicy" "OnRootMismatch" "seccompProfile" (dict "type" "RuntimeDefault")) -}}
+{{- end -}}
 {{- end -}}

@@ -1,9 +1,33 @@
+{{- /* Refuses values that contradict each other, and records those that cannot change. */}}
+{{- include "klamm.defaults" . }}
 {{- $name := include "klamm.name" . }}
-{{- /* Nodes with different voters or cluster IDs cannot form one quorum. */}}
-{{- $fixed := printf "quorum=%s controllers.replicas=%d clusterId=%s" .Values.quorum (int .Values.controllers.replicas) (include "klamm.clusterId" .) }}
-{{- $installed := dig "metadata" "annotations" "klamm/quorum" $fixed (lookup "v1" "ConfigMap" .Release.Namespace $name) }}
+{{- $v := .Values }}
+{{- if not $v.tls.secretName }}
+{{- if or $v.sasl.enabled $v.authorization.enabled $v.external.tlsSecretName (ne $v.tls.clientAuth "none") }}
+{{- fail "sasl, authorization, tls.clientAuth and external.tlsSecretName need tls.secretName, because the nodes authenticate each other by certificate" }}
+{{- end }}
+{{- if and $v.external.enabled (not $v.external.allowPlaintext) }}
+{{- fail "the external listener would have neither encryption nor authentication; set tls.secretName, or external.allowPlaintext=true" }}
+{{- end }}
+{{- end }}
+{{- if and $v.sasl.users (not $v.sasl.enabled) }}{{ fail "sasl.users has no effect without sasl.enabled=true" }}{{ end }}
+{{- if and $v.authorization.superUsers (not $v.authorization.enabled) }}{{ fail "authorization.superUsers has no effect without authorization.enabled=true" }}{{ end }}
+{{- if and $v.rack.enabled (hasKey $v.config "broker.rack") }}{{ fail "config.broker.rack conflicts with rack.enabled; remove one of them" }}{{ end }}
+{{- if ge (int $v.rollout.settleSeconds) (int $v.rollout.timeoutSeconds) }}{{ fail "rollout.timeoutSeconds must be greater than rollout.settleSeconds" }}{{ end }}
+
+{{- $current := lookup "v1" "ConfigMap" .Release.Namespace $name }}
+{{- $fixed := printf "quorum=%s clusterId=%s" $v.quorum (include "klamm.clusterId" .) }}
+{{- $installed := regexReplaceAll " controllers.replicas=[0-9]+" (dig "metadata" "annotations" "klamm/quorum" $fixed $current) "" }}
 {{- if ne $installed $fixed }}
-{{- fail (printf "the release was installed with %s, which cannot change to %s; restore the values, and use brokers.replicas to add brokers" $installed $fixed) }}
+{{- fail (printf "the release was installed with %s, which cannot change to %s; restore the values" $installed $fixed) }}
+{{- end }}
+
+{{- /* Pods of chart 0.1.0 mount this ConfigMap, so its data stays as it is until they are replaced. */}}
+{{- $mounted := false }}
+{{- if $current.data }}
+{{- range (lookup "v1" "Pod" .Release.Namespace "").items }}
+{{- range .spec.volumes }}{{ if eq (dig "configMap" "name" "" .) $name }}{{ $mounted = true }}{{ end }}{{ end }}
+{{- end }}
 {{- end }}
 apiVersion: v1
 kind: ConfigMap
@@ -13,6 +37,6 @@ metadata:
     {{- include "klamm.labels" . | nindent 4 }}
   annotations:
     klamm/quorum: {{ $fixed | quote }}
-data:
-  server.properties: |
-    {{- include "klamm.properties" . | trim | nindent 4 }}
+{{- if $mounted }}
+data: {{ toJson $current.data }}
+{{- end }}

@@ -1,19 +1,21 @@
+{{- include "klamm.defaults" . }}
 {{- $name := include "klamm.name" . }}
+{{- $v := .Values }}
 {{- range $role := list "controller" "broker" }}
 {{- $isController := eq $role "controller" }}
-{{- $isBroker := or (not $isController) (eq $.Values.quorum "combined") }}
-{{- $pool := ternary $.Values.controllers $.Values.brokers $isController }}
+{{- $isBroker := or (not $isController) (eq $v.quorum "combined") }}
+{{- $pool := ternary $v.controllers $v.brokers $isController }}
 {{- $replicas := int (ternary $pool.replicas (include "klamm.brokers" $) $isController) }}
-{{- $ports := dict }}
-{{- if $isBroker }}{{ $_ := set $ports "broker" 9092 }}{{ end }}
-{{- if $isController }}{{ $_ := set $ports "controller" 9093 }}{{ end }}
-{{- $bound := list }}
-{{- $advertised := list }}
-{{- range $listener, $port := $ports }}
-{{- $bound = append $bound (printf "%s://:%d" (upper $listener) $port) }}
-{{- $advertised = append $advertised (printf "%s://$(POD_NAME).%s:%d" (upper $listener) (include "klamm.domain" $) $port) }}
-{{- end }}
+{{- $node := dict "root" $ "controller" $isController "hook" false }}
+{{- $external := and $isBroker $v.external.enabled }}
+{{- $prepared := or $external (and $isBroker $v.rack.enabled) }}
+{{- $claims := splitList " " (include "klamm.claims" $pool) }}
 {{- if $replicas }}
+{{- $storage := printf "size=%v className=%s volumes=%d" $pool.storage.size (default "" $pool.storage.className) (len $claims) }}
+{{- $installed := dig "metadata" "annotations" "klamm/storage" $storage (lookup "apps/v1" "StatefulSet" $.Release.Namespace (printf "%s-%s" $name $role)) }}
+{{- if ne $installed $storage }}
+{{- fail (printf "the StatefulSet %s-%s has the storage %s, which Kubernetes cannot change to %s; see \"Grow the volumes\" in docs/kubernetes.md" $name $role $installed $storage) }}
+{{- end }}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -21,12 +23,16 @@ metadata:
   name: {{ $name }}-{{ $role }}
   labels:
     {{- include "klamm.labels" $ | nindent 4 }}
+  annotations:
+    klamm/storage: {{ $storage | quote }}
 spec:
   replicas: {{ $replicas }}
   serviceName: {{ $name }}-nodes
-  # OrderedReady would wait forever for the first pod, which has no quorum. Updates still
-  # replace one pod at a time.
+  # OrderedReady would wait forever for the first pod, which has no quorum.
   podManagementPolicy: Parallel
+  # A RollingUpdate stops pods while others are down. The rollout hook replaces them instead.
+  updateStrategy:
+    type: OnDelete
   selector:
     matchLabels:
       {{- include "klamm.labels" $ | nindent 6 }}
@@ -38,55 +44,75 @@ spec:
         app.kubernetes.io/component: {{ $role }}
         klamm/broker: {{ $isBroker | quote }}
       annotations:
-        checksum/config: {{ include "klamm.properties" $ | sha256sum | quote }}
-        {{- with $.Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
+        # Unlike a ConfigMap, an annotation belongs to one revision, so a change reaches only new pods.
+        klamm/server.properties: {{ include "klamm.properties" (list $ $pool) | quote }}
+        {{- if $v.tls.secretName }}
+        klamm/client.properties: {{ include "klamm.clientProperties" $ | quote }}
+        {{- end }}
+        {{- with $v.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
     spec:
       # A Service named kafka would otherwise add KAFKA_* variables, which klamm reads as keys.
       enableServiceLinks: false
       automountServiceAccountToken: false
       terminationGracePeriodSeconds: 300
-      imagePullSecrets: {{ toJson $.Values.image.pullSecrets }}
+      imagePullSecrets: {{ toJson $v.image.pullSecrets }}
       nodeSelector: {{ toJson $pool.nodeSelector }}
       tolerations: {{ toJson $pool.tolerations }}
+      {{- with $pool.affinity }}
+      affinity: {{ toJson . }}
+      {{- end }}
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
-          whenUnsatisfiable: ScheduleAnyway
+          whenUnsatisfiable: {{ default "ScheduleAnyway" $v.spreadOverNodes }}
           labelSelector:
             matchLabels:
               {{- include "klamm.labels" $ | nindent 14 }}
               klamm/broker: {{ $isBroker | quote }}
-      securityContext:
-        runAsNonRoot: true
-        fsGroup: 1000
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: {type: RuntimeDefault}
-      containers:
-        - name: klamm
-          image: {{ printf "%s:%v" $.Values.image.repository $.Values.image.tag | quote }}
-          imagePullPolicy: {{ $.Values.image.pullPolicy }}
+        {{- if and $v.rack.enabled (ne $v.rack.label "kubernetes.io/hostname") }}
+        - maxSkew: 1
+          topologyKey: {{ $v.rack.label | quote }}
+          whenUnsatisfiable: DoNotSchedule
+          labelSelector:
+            matchLabels:
+              {{- include "klamm.labels" $ | nindent 14 }}
+              app.kubernetes.io/component: {{ $role }}
+        {{- end }}
+      securityContext: {{ include "klamm.podSecurityContext" $ }}
+      {{- if $prepared }}
+      {{- $pod := dict "name" "$(POD_NAME)" "namespace" $.Release.Namespace "node" "$(NODE_NAME)" }}
+      {{- if $v.rack.enabled }}{{ $_ := set $pod "rackLabel" $v.rack.label }}{{ end }}
+      {{- if $external }}{{ $pod = merge $pod (dict "advertised" (include "klamm.advertised" $node)) (dict "addresses" (default dict $v.external.addresses) "domain" (default "" $v.external.domain)) }}{{ end }}
+      serviceAccountName: {{ $name }}
+      initContainers:
+        - name: prepare
+          {{- include "klamm.container" $ | nindent 10 }}
+          args: [kubernetes, prepare, {{ toJson $pod | quote }}]
           env:
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
-            - name: POD_INDEX
-              valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
-            - name: CLUSTER_ID
-              value: {{ include "klamm.clusterId" $ | quote }}
-            - name: KAFKA_NODE_ID
-              value: "{{ ternary "" "10" $isController }}$(POD_INDEX)"
-            - name: KAFKA_PROCESS_ROLES
-              value: {{ keys $ports | sortAlpha | join "," | quote }}
-            - name: KAFKA_LISTENERS
-              value: {{ join "," $bound | quote }}
-            - name: KAFKA_ADVERTISED_LISTENERS
-              value: {{ join "," $advertised | quote }}
-            {{- with $.Values.extraEnv }}{{ toYaml . | nindent 12 }}{{ end }}
+            - name: NODE_NAME
+              valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
+          resources: {{ toJson $pool.resources }}
+          volumeMounts:
+            - {name: klamm-revision, mountPath: /mnt/shared/revision}
+            - {name: klamm-prepared, mountPath: /mnt/shared/config}
+            - {name: klamm-token, mountPath: /var/run/secrets/kubernetes.io/serviceaccount}
+      {{- end }}
+      containers:
+        - name: klamm
+          {{- include "klamm.container" $ | nindent 10 }}
+          env:
+            {{- include "klamm.env" $node | nindent 12 }}
           ports:
-            {{- range $listener, $port := $ports }}
+            {{- range $listener, $port := include "klamm.ports" $node | fromYaml }}
             - {name: {{ $listener }}, containerPort: {{ $port }}}
             {{- end }}
+            {{- if $external }}
+            - {name: external, containerPort: 9094}
+            {{- end }}
             - {name: metrics, containerPort: 9404}
-          {{- $scheme := ternary "HTTPS" "HTTP" (eq (get $.Values.config "klamm.metrics.security.protocol") "SSL") }}
+          {{- $scheme := ternary "HTTPS" "HTTP" (eq (toString (get $v.config "klamm.metrics.security.protocol")) "SSL") }}
           livenessProbe:
             httpGet: {path: /livez, port: metrics, scheme: {{ $scheme }}}
             periodSeconds: 10
@@ -99,20 +125,38 @@ spec:
             timeoutSeconds: 3
             failureThreshold: 3
           resources: {{ toJson $pool.resources }}
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
           volumeMounts:
-            - {name: data, mountPath: /var/lib/kafka/data}
-            - {name: config, mountPath: /mnt/shared/config}
-            {{- with $.Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
+            {{- range $claims }}
+            - {name: {{ . }}, mountPath: /var/lib/kafka/{{ . }}}
+            {{- end }}
+            - {name: {{ ternary "klamm-prepared" "klamm-revision" (not (empty $prepared)) }}, mountPath: /mnt/shared/config}
+            - {name: klamm-revision, mountPath: /mnt/shared/revision}
+            - {name: klamm-founded, mountPath: /var/lib/kafka/shared}
+            {{- include "klamm.sharedMounts" $ | nindent 12 }}
       volumes:
-        - name: config
-          configMap: {name: {{ $name }}}
-        {{- with $.Values.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
+        - name: klamm-founded
+          configMap: {name: {{ $name }}-founded, optional: true}
+        - name: klamm-revision
+          downwardAPI:
+            items:
+              - {path: server.properties, fieldRef: {fieldPath: "metadata.annotations['klamm/server.properties']"}}
+              {{- if $v.tls.secretName }}
+              - {path: client.properties, fieldRef: {fieldPath: "metadata.annotations['klamm/client.properties']"}}
+              {{- end }}
+        {{- if $prepared }}
+        - name: klamm-prepared
+          emptyDir: {}
+        # Only the init container may use the Kubernetes API.
+        - name: klamm-token
+          projected:
+            sources:
+              - serviceAccountToken: {path: token}
+              - configMap: {name: kube-root-ca.crt}
+        {{- end }}
+        {{- include "klamm.sharedVolumes" $ | nindent 8 }}
   volumeClaimTemplates:
-    - metadata: {name: data}
+    {{- range $claims }}
+    - metadata: {name: {{ . }}}
       spec:
         accessModes: [ReadWriteOnce]
         {{- with $pool.storage.className }}
@@ -120,5 +164,6 @@ spec:
         {{- end }}
         resources:
           requests: {storage: {{ $pool.storage.size | quote }}}
+    {{- end }}
 {{- end }}
 {{- end }}

@@ -1,0 +1,141 @@
+# Prometheus alert rules for klamm. They treat a scrape job as a cluster.
+groups:
+  - name: klamm
+    rules:
+      - alert: KlammAbsent
+        expr: absent(klamm_build_info)
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: No klamm node reports metrics.
+          description: All nodes are down, or Prometheus does not scrape their klamm.metrics.listener.
+      # The series of a node that is down are absent, and with service discovery so is its "up".
+      - alert: KlammClusterDown
+        expr: count by (job) (last_over_time(klamm_build_info[1d])) unless count by (job) (klamm_build_info)
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: No node of cluster {{ $labels.job }} reports metrics.
+          description: Check the nodes' processes and their klamm.metrics.listener.
+      - alert: KlammNodeDown
+        expr: up{job=~".*klamm.*"} == 0 or (up == 0 and on (job, instance) last_over_time(klamm_build_info[1d]))
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: Prometheus cannot scrape {{ $labels.instance }}.
+          description: Check the node's process and its klamm.metrics.listener.
+      - alert: KlammNodeNotReady
+        expr: klamm_ready == 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Node {{ $labels.instance }} is not ready.
+          description: klamm probe {{ $labels.instance }} prints the reason.
+      - alert: KlammNoActiveController
+        expr: sum by (job) (kafka_controller_kafkacontroller_activecontrollercount) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: Cluster {{ $labels.job }} has no active controller.
+          description: Failed brokers cannot be replaced as leaders. Start a majority of the controllers.
+      - alert: KlammOfflinePartitions
+        expr: max by (job) (kafka_controller_kafkacontroller_offlinepartitionscount) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: Cluster {{ $labels.job }} has {{ $value }} partitions without a leader.
+          description: klamm cluster health names the brokers that must return.
+      - alert: KlammUnderMinISR
+        expr: sum by (job) (kafka_server_replicamanager_underminisrpartitioncount) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: Cluster {{ $labels.job }} has {{ $value }} partitions that refuse writes with acks=all.
+          description: Their ISR is below min.insync.replicas. Start the missing brokers.
+      - alert: KlammUnderReplicatedPartitions
+        expr: sum by (job) (kafka_server_replicamanager_underreplicatedpartitions) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Cluster {{ $labels.job }} has {{ $value }} under-replicated partitions.
+          description: A broker is down or too slow. klamm cluster health lists the problems.
+      - alert: KlammUncleanLeaderElection
+        # increase() misses an election before the first scrape of a new instance.
+        expr: >-
+          max by (job) (increase(kafka_controller_controllerstats_uncleanleaderelections_total[15m])) > 0
+          or max by (job) (kafka_controller_controllerstats_uncleanleaderelections_total > 0
+            unless kafka_controller_controllerstats_uncleanleaderelections_total offset 15m)
+        labels: {severity: critical}
+        annotations:
+          summary: Cluster {{ $labels.job }} may have lost records in an unclean leader election.
+          description: klamm metadata history lists the elections with their causes.
+      - alert: KlammRecordsLost
+        expr: klamm_problems{kind="records_lost"} > 0
+        labels: {severity: critical}
+        annotations:
+          summary: Broker {{ $labels.instance }} reports lost records.
+          description: klamm cluster health lists them until an operator acknowledges them. See docs/recovery.md.
+      - alert: KlammDiskShortOfSpace
+        expr: klamm_problems{kind="disk_short"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A log directory of {{ $labels.instance }} is short of space.
+          description: klamm cluster health names it. Lower the retention of topics, or add space.
+      - alert: KlammLimitReached
+        expr: klamm_problems{kind="limit_reached"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Broker {{ $labels.instance }} refuses clients at a memory limit.
+          description: klamm cluster health names the limit. See docs/limits.md.
+      # The remaining errors that a broker reports. The three kinds that are left out have their own rules.
+      - alert: KlammBrokerProblem
+        expr: klamm_problems{severity="error", kind!~"records_lost|log_dir_offline|replica_damaged"} > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: Node {{ $labels.instance }} reports the problem {{ $labels.kind }}.
+          description: klamm cluster health has the details and says what to do. See docs/health.md.
+      - alert: KlammLogDirectoryOffline
+        expr: kafka_log_logmanager_logdirectoryoffline > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: Log directory {{ $labels.logDirectory }} of {{ $labels.instance }} is offline.
+          description: Repair or replace the disk, and restart the broker.
+      - alert: KlammDamagedLog
+        expr: klamm_log_damaged_offsets > 0
+        for: 15m
+        labels: {severity: critical}
+        annotations:
+          summary: Partition {{ $labels.topic }}-{{ $labels.partition }} has unreadable offsets on {{ $labels.instance }}.
+          description: No replica has supplied them. See docs/disks.md.
+      - alert: KlammHangingTransaction
+        expr: kafka_server_replicamanager_partitionswithlatetransactionscount > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A hanging transaction blocks read_committed consumers on {{ $labels.instance }}.
+          description: Find it with klamm txn list. See docs/transactions.md.
+      - alert: KlammGroupLagging
+        expr: max by (job, group, topic) (klamm_group_lag_seconds) > 300
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Group {{ $labels.group }} is {{ $value | humanizeDuration }} behind on topic {{ $labels.topic }}.
+          description: klamm group describe shows the lag of each partition.
+      - alert: KlammSlowProduce
+        expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(klamm_request_duration_seconds_bucket{request="Produce"}[5m]))) > 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: One in 100 Produce requests to {{ $labels.instance }} takes over a second.
+          description: Check the broker's disk, its followers and the client quotas.
+      - alert: KlammCertificateExpiring
+        expr: klamm_tls_certificate_expiry_days < 14
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The certificate of listener {{ $labels.listener }} on {{ $labels.instance }} expires within 14 days.
+          description: Renew it. See docs/security.md.

@@ -1,0 +1,126 @@
+{{- /*
+check runs before Helm changes anything, and rollout afterwards (cmd/internal/chart). The rights of
+rollout are ordinary objects, so that it can continue after Helm has stopped waiting.
+*/}}
+{{- include "klamm.defaults" . }}
+{{- $name := include "klamm.name" . }}
+{{- $v := .Values }}
+{{- $users := dict }}
+{{- range $i, $user := $v.sasl.users }}
+{{- if hasKey $users $user.name }}{{ fail (printf "sasl.users lists %s twice" $user.name) }}{{ end }}
+{{- $_ := set $users $user.name (printf "/mnt/shared/users/%d" $i) }}
+{{- end }}
+{{- $release := dict
+  "name" $name "instance" .Release.Name "namespace" .Release.Namespace "domain" (include "klamm.domain" .)
+  "combined" (eq $v.quorum "combined") "controllers" (int $v.controllers.replicas) "brokers" (int (include "klamm.brokers" .))
+  "policy" $v.rollout.policy "settleSeconds" (int $v.rollout.settleSeconds) "timeoutSeconds" (int $v.rollout.timeoutSeconds)
+  "users" $users | toJson | quote }}
+{{- range $job, $when := dict "check" "pre" "rollout" "post" }}
+{{- $events := printf "%s-install,%[1]s-upgrade,%[1]s-rollback" $when }}
+{{- $metadata := dict "name" (printf "%s-%s" $name $job) "labels" (include "klamm.labels" $ | fromYaml) }}
+{{- if eq $job "check" }}
+{{- $_ := set $metadata "annotations" (dict "helm.sh/hook" $events "helm.sh/hook-weight" "-1" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded") }}
+{{- end }}
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata: {{ toJson $metadata }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata: {{ toJson $metadata }}
+rules:
+  - {apiGroups: [apps], resources: [statefulsets], verbs: [list]}
+  - {apiGroups: [""], resources: [pods], verbs: [list]}
+  {{- if eq $job "check" }}
+  - {apiGroups: [batch], resources: [jobs], resourceNames: [{{ $name }}-rollout], verbs: [get, delete]}
+  - {apiGroups: [apps], resources: [statefulsets], resourceNames: [{{ $name }}-controller, {{ $name }}-broker], verbs: [patch]}
+  {{- else }}
+  {{- $pods := list }}
+  {{- range until (int $v.controllers.replicas) }}{{ $pods = append $pods (printf "%s-controller-%d" $name .) }}{{ end }}
+  {{- $pods = concat $pods (splitList " " (include "klamm.brokerPods" $)) | uniq | toJson }}
+  - {apiGroups: [""], resources: [pods], resourceNames: {{ $pods }}, verbs: [delete]}
+  - {apiGroups: [""], resources: [pods/eviction], resourceNames: {{ $pods }}, verbs: [create]}
+  - {apiGroups: [""], resources: [persistentvolumeclaims], verbs: [list]}
+  # Changing an object's owners needs the right to delete it.
+  - {apiGroups: [""], resources: [configmaps], resourceNames: [{{ $name }}-founded], verbs: [create, patch, delete]}
+  {{- end }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata: {{ toJson $metadata }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}-{{ $job }}}
+subjects:
+  - {kind: ServiceAccount, name: {{ $name }}-{{ $job }}, namespace: {{ $.Release.Namespace | quote }}}
+---
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ $name }}-{{ $job }}
+  labels:
+    {{- include "klamm.labels" $ | nindent 4 }}
+  annotations:
+    helm.sh/hook: {{ $events }}
+    helm.sh/hook-delete-policy: before-hook-creation
+    helm.sh/hook-output-log-policy: hook-failed
+spec:
+  backoffLimit: 0
+  ttlSecondsAfterFinished: 86400
+  # A drain may evict the Job's pod. That is no failure, and the next pod continues.
+  podReplacementPolicy: Failed
+  podFailurePolicy:
+    rules:
+      - action: Ignore
+        onPodConditions: [{type: DisruptionTarget, status: "True"}]
+  template:
+    metadata:
+      # The Services and the disruption budgets must not select this pod.
+      labels:
+        app.kubernetes.io/name: klamm-{{ $job }}
+        app.kubernetes.io/instance: {{ $.Release.Name | quote }}
+      annotations:
+        klamm/controller.properties: {{ include "klamm.properties" (list $ $v.controllers) | quote }}
+        klamm/broker.properties: {{ include "klamm.properties" (list $ $v.brokers) | quote }}
+        {{- with $v.rollout.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
+    spec:
+      restartPolicy: Never
+      serviceAccountName: {{ $name }}-{{ $job }}
+      enableServiceLinks: false
+      imagePullSecrets: {{ toJson $v.image.pullSecrets }}
+      nodeSelector: {{ toJson $v.controllers.nodeSelector }}
+      tolerations: {{ toJson $v.controllers.tolerations }}
+      securityContext: {{ include "klamm.podSecurityContext" $ }}
+      # Helm prints no logs of init containers, so the controllers' configuration is checked alongside.
+      containers:
+        {{- range $command, $role := ternary (dict "check" "broker" "validate" "controller") (dict "rollout" "broker") (eq $job "check") }}
+        - name: {{ $command }}
+          {{- include "klamm.container" $ | nindent 10 }}
+          args: [kubernetes, {{ $command }}, {{ $release }}]
+          env:
+            {{- include "klamm.env" (dict "root" $ "controller" (eq $role "controller") "hook" true) | nindent 12 }}
+          resources:
+            requests: {cpu: 10m, memory: 64Mi}
+            limits: {memory: 1Gi}
+          volumeMounts:
+            - {name: klamm-{{ $role }}, mountPath: /mnt/shared/config}
+            {{- if $users }}
+            - {name: klamm-users, mountPath: /mnt/shared/users}
+            {{- end }}
+            {{- include "klamm.sharedMounts" $ | nindent 12 }}
+        {{- end }}
+      volumes:
+        {{- range list "controller" "broker" }}
+        - name: klamm-{{ . }}
+          downwardAPI:
+            items: [{path: server.properties, fieldRef: {fieldPath: "metadata.annotations['klamm/{{ . }}.properties']"}}]
+        {{- end }}
+        {{- if $users }}
+        - name: klamm-users
+          projected:
+            sources:
+              {{- range $i, $user := $v.sasl.users }}
+              - secret: {name: {{ $user.secretName | quote }}, items: [{key: {{ default "password" $user.key | quote }}, path: "{{ $i }}"}]}
+              {{- end }}
+        {{- end }}
+        {{- include "klamm.sharedVolumes" $ | nindent 8 }}
+{{- end }}
