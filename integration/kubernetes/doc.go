@@ -1,0 +1,7 @@
+// Package kubernetes tests the Helm chart against the real control plane, which
+// integration/internal/kubetest starts. The tests need root, and run only in make soak.
+//
+// Each test changes a release under a producer with acks=all and a consumer, and fails if an
+// acknowledged record is missing. The longest pause of the writes during each step is logged as a
+// benchmark. integration/install has the tests of the rendered chart, which the gate runs.
+package kubernetes
