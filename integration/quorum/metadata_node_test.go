@@ -115,14 +115,14 @@ func (n *node) stop() {
 // logEnd returns the metadata log's end offset.
 func (n *node) logEnd() (end int64) {
 	n.t.Helper()
-	n.eachBatch(func(b recordbatch.Batch) { end = b.NextOffset() })
+	eachBatch(n.t, n.metadata(firstSegment), func(b recordbatch.Batch) { end = b.NextOffset() })
 	return end
 }
 
 // logHas reports whether the metadata log has a record of a type.
 func (n *node) logHas(kind metarecord.Record) (has bool) {
 	n.t.Helper()
-	n.eachBatch(func(b recordbatch.Batch) {
+	eachBatch(n.t, n.metadata(firstSegment), func(b recordbatch.Batch) {
 		_ = metarecord.Each(b, func(e metarecord.Entry) error {
 			has = has || reflect.TypeOf(e.Record) == reflect.TypeOf(kind)
 			return nil
@@ -131,11 +131,11 @@ func (n *node) logHas(kind metarecord.Record) (has bool) {
 	return has
 }
 
-// eachBatch reads the metadata log as far as it is written by now.
-func (n *node) eachBatch(do func(recordbatch.Batch)) {
-	n.t.Helper()
-	f, err := os.Open(n.metadata(firstSegment))
-	check.NoError(n.t, err)
+// eachBatch reads a segment of the metadata log as far as it is written by now.
+func eachBatch(t testing.TB, segment string, do func(recordbatch.Batch)) {
+	t.Helper()
+	f, err := os.Open(segment)
+	check.NoError(t, err)
 	defer f.Close()
 	for s := metarecord.NewScanner(f); ; {
 		b, err := s.Next()

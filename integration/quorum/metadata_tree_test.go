@@ -3,12 +3,14 @@
 package quorum
 
 import (
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
+	recordbatch "github.com/klamm/klamm/protocol/batch"
 )
 
 var (
@@ -28,14 +30,20 @@ func portNames(nodes ...*node) []string {
 	return names
 }
 
-// tree returns the metadata shell's tree of a log. It retries, because the shell sometimes prints
-// before it has read anything.
+// tree returns the metadata shell's tree of a complete log. It retries, because the shell applies
+// batches in the background, and sometimes prints before it has applied the first or the last.
 func tree(n *node, log string) string {
 	n.t.Helper()
+	var last int64
+	eachBatch(n.t, log, func(b recordbatch.Batch) {
+		if !b.IsControl() {
+			last = b.NextOffset() - 1
+		}
+	})
 	var out string
 	n.wait("tree", func() bool {
 		out = check.Output(n.t, "", harness.KafkaTools(n.t), "metadata-shell", "--snapshot", log, "tree", "/")
-		return !strings.Contains(out, "offset -1, ")
+		return strings.Contains(out, fmt.Sprintf("offset %d, epoch ", last))
 	})
 	return out
 }
