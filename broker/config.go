@@ -60,10 +60,10 @@ type Config struct {
 	// before its leaderships have moved. Clients notice that, but no record is lost.
 	ShutdownSilence time.Duration
 	// Retire is called before the handover, if there is another broker. It prepares the
-	// coordinators for their move, and reports whether they have clients. If so, the broker
-	// responds and stays in the metadata for Farewell (default 500 ms) after the handover, so
-	// that it can redirect them. Retire's context ends after RetireTimeout (default 1 s). It
-	// may be nil.
+	// coordinators for their move, and reports whether they have clients. If so, or if the
+	// broker hands over a leadership, it responds and stays in the metadata for Farewell (default
+	// 500 ms) after the handover, so that it can redirect clients. Retire's context ends after
+	// RetireTimeout (default 1 s). It may be nil.
 	Retire                  func(context.Context) bool
 	RetireTimeout, Farewell time.Duration
 	// NeedsLongFarewell reports whether the broker has clients that hang unless it redirects

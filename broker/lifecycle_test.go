@@ -168,7 +168,15 @@ func (c *cluster) heartbeat(r *kmsg.BrokerHeartbeatRequest) *kmsg.BrokerHeartbea
 		if c.follow {
 			resp.ShouldShutdown = b.InControlledShutdown && r.CurrentMetadataOffset >= c.img.Offset()
 			if !b.InControlledShutdown {
-				c.publishLater(&record.BrokerRegistrationChange{BrokerID: b.ID, BrokerEpoch: b.Epoch, InControlledShutdown: 1})
+				handover := []record.Record{&record.BrokerRegistrationChange{BrokerID: b.ID, BrokerEpoch: b.Epoch, InControlledShutdown: 1}}
+				for t, p := range c.img.PartitionsOn(b.ID) {
+					change := &record.PartitionChange{TopicID: t.ID, Leader: protocol.NoNode, LeaderRecovery: record.RecoveryUnchanged}
+					if len(p.ISR) > 1 {
+						change.Leader, change.ISR = p.ISR[1], p.ISR[1:]
+					}
+					handover = append(handover, change)
+				}
+				c.publishLater(handover...)
 			}
 		}
 	}

@@ -50,15 +50,15 @@ func (b *Broker) controlledShutdown(ctx context.Context, h *heartbeater) {
 	}
 }
 
-// retire prepares the coordinators for their move, and returns how long their clients need to
-// learn of it.
+// retire prepares the coordinators for their move, and returns how long their clients, and those
+// of the partitions that this broker leads, need to learn of it.
 func (b *Broker) retire(ctx context.Context) (length time.Duration) {
 	if wait.IsClosed(b.cfg.Lost) || !hasPeers(b.Image(), b.cfg.NodeID) {
 		return 0
 	}
 	ctx, cancel := context.WithTimeout(ctx, b.cfg.RetireTimeout)
 	defer cancel()
-	if b.cfg.Retire != nil && b.cfg.Retire(ctx) {
+	if b.cfg.Retire != nil && b.cfg.Retire(ctx) || leadsReplicated(b.Image(), b.cfg.NodeID) {
 		length = b.cfg.Farewell
 	}
 	if b.cfg.NeedsLongFarewell != nil && b.cfg.NeedsLongFarewell() {
@@ -77,10 +77,24 @@ func hasPeers(img *metadata.Image, node protocol.NodeID) bool {
 	return false
 }
 
+// leadsReplicated reports whether a broker leads a partition that another can take over.
+func leadsReplicated(img *metadata.Image, node protocol.NodeID) bool {
+	for _, p := range img.PartitionsOn(node) {
+		if p.Leader == node && len(p.ISR) > 1 {
+			return true
+		}
+	}
+	return false
+}
+
 // farewell is the time for which a broker that has handed over its partitions still responds
-// to clients, and is still listed in Metadata responses. Clients then hear NOT_COORDINATOR from
-// a broker that they know. librdkafka never looks for another coordinator of transactional
-// offsets once the one that it has cached has left the metadata.
+// to clients, and is still listed in Metadata responses. Clients then get NOT_LEADER_OR_FOLLOWER
+// or NOT_COORDINATOR from a broker that they know, which matters to two libraries:
+//
+//   - franz-go dials the same broker again if its connection merely closes. If the address has
+//     gone with a pod, the batches wait for the dial timeout of 10 s.
+//   - librdkafka never looks for another coordinator of transactional offsets once the one that
+//     it has cached has left the metadata.
 //
 // Kafka's controller causes such a time, because it fences the broker only after the next
 // heartbeat of every other broker. klamm's controller fences it as soon as it reports that it

@@ -15,9 +15,12 @@ import (
 func TestBrokerStaysListedWhileItRedirectsClients(t *testing.T) {
 	for name, test := range map[string]struct {
 		members, transactional bool
+		leadsISR               []protocol.NodeID
 		want                   time.Duration
 	}{
 		"no clients":            {},
+		"the only replica":      {leadsISR: []protocol.NodeID{1}},
+		"a leadership":          {leadsISR: []protocol.NodeID{1, 2}, want: 500 * time.Millisecond},
 		"group members":         {members: true, want: 500 * time.Millisecond},
 		"transactional offsets": {transactional: true, want: 2 * time.Second},
 	} {
@@ -31,6 +34,9 @@ func TestBrokerStaysListedWhileItRedirectsClients(t *testing.T) {
 			<-b.Serving()
 			c.mu.Lock()
 			c.publish(&record.RegisterBroker{BrokerID: 2, BrokerEpoch: 3})
+			if topic := (protocol.UUID{1}); test.leadsISR != nil {
+				c.publish(&record.Topic{Name: "t", TopicID: topic}, &record.Partition{TopicID: topic, Replicas: test.leadsISR, ISR: test.leadsISR, Leader: 1})
+			}
 			c.mu.Unlock()
 			synctest.Wait()
 			begin, released := time.Now(), make(chan time.Duration, 1)
