@@ -26,6 +26,17 @@ type Quorum struct {
 	Observers     []QuorumReplica `json:"observers"`
 }
 
+// IsStatic reports whether the voters come from controller.quorum.voters (kraft.version 0).
+func (q *Quorum) IsStatic() bool {
+	return len(q.Voters) > 0 && q.Voters[0].DirectoryID == protocol.ZeroUUID.String()
+}
+
+// IsVoter reports whether a node is a voter, with any directory.
+func (q *Quorum) IsVoter(node int32) bool {
+	_, ok := findReplica(q.Voters, node, "")
+	return ok
+}
+
 // Snapshot is a snapshot of the metadata log.
 type Snapshot struct {
 	EndOffset int64 `json:"endOffset"`

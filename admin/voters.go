@@ -40,7 +40,7 @@ func (c *Client) ReplaceVoter(ctx context.Context, node int32, directory string)
 	return c.changeVoters(ctx, node, directory, (*quorumChange).replace)
 }
 
-// UnregisterController removes the registration of a controller that is gone for good, if it has one.
+// UnregisterController removes the registration of a controller that was permanently removed, if it has one.
 func (c *Client) UnregisterController(ctx context.Context, node int32) error {
 	return c.with(ctx, func(ctx context.Context, conn *client.Conn) error {
 		resp, err := (&kmsg.UnregisterControllerRequest{ControllerID: node}).RequestWith(ctx, conn)
@@ -122,7 +122,7 @@ func (q *quorumChange) ask(ctx context.Context) (*Quorum, error) {
 	if err != nil {
 		return nil, err
 	}
-	if len(status.Voters) > 0 && status.Voters[0].DirectoryID == protocol.ZeroUUID.String() {
+	if status.IsStatic() {
 		return nil, errors.New("cannot change the voters of a static quorum (controller.quorum.voters). Make it dynamic first: " +
 			"klamm feature upgrade kraft.version=1")
 	}

@@ -39,17 +39,15 @@ The exit code is 0 if the configuration is valid, and 2 if it is not.`,
 			if err != nil {
 				return err
 			}
-			loaded, err := loadSecurity(cfg, metadata.Empty())
+			warned, err := checkConfig(cmd, cfg)
 			if err != nil {
-				return usageError{err}
+				return err
 			}
 			out := cmd.OutOrStdout()
-			printWarnings(out, cfg)
-			warned := printFindings(out, loaded.Findings(cmd.Context()))
 			for _, key := range notApplicable(cfg) {
 				fmt.Fprintf(out, "note: %s is not needed: %s\n", key, config.SupportOf(key).Reason)
 			}
-			if strict && (len(cfg.Warnings) > 0 || warned) {
+			if strict && warned {
 				return usagef("%s has warnings, and --strict is set", cfg.File)
 			}
 			fmt.Fprintf(out, "The configuration in %s is valid.\n", cfg.File)
@@ -59,6 +57,16 @@ The exit code is 0 if the configuration is valid, and 2 if it is not.`,
 	flags.register(check)
 	check.Flags().BoolVar(&strict, "strict", false, "treat warnings as errors")
 	return check
+}
+
+// checkConfig loads the files that a configuration names, and prints its warnings.
+func checkConfig(cmd *cobra.Command, cfg *config.Config) (warned bool, err error) {
+	loaded, err := loadSecurity(cfg, metadata.Empty())
+	if err != nil {
+		return false, usageError{err}
+	}
+	printWarnings(cmd.OutOrStdout(), cfg)
+	return printFindings(cmd.OutOrStdout(), loaded.Findings(cmd.Context())) || len(cfg.Warnings) > 0, nil
 }
 
 func printWarnings(out io.Writer, cfg *config.Config) {

@@ -15,21 +15,20 @@ import (
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/base/kubeapi"
 	"github.com/klamm/klamm/internal/base/wait"
-	"github.com/klamm/klamm/metadata"
 )
 
 // The paths at which the chart mounts a revision's configuration and the nodes' TLS Secret.
 const (
-	revisionConfig = "/mnt/shared/revision/server.properties"
-	tlsSecretDir   = "/mnt/shared/tls"
+	revisionConfig   = "/mnt/shared/revision/server.properties"
+	controllerConfig = "/mnt/shared/config/controller.properties" // in a hook
+	tlsSecretDir     = "/mnt/shared/tls"
 )
 
 // newKubernetesCommand returns the commands that the Helm chart runs. They are not for users, and
 // may change together with the chart.
 func newKubernetesCommand() *cobra.Command {
 	cmd := group("kubernetes", "Run the hooks of the Helm chart",
-		chartCommand("validate", "Check the controllers' configuration", validateRole),
-		chartCommand("check", "Check the brokers' configuration and the change", checkChange),
+		chartCommand("check", "Check the configuration and the change", checkChange),
 		chartCommand("rollout", "Replace the outdated pods", rollOut),
 		chartCommand("prepare", "Add the rack and the external address to a pod's configuration", preparePod))
 	cmd.Hidden = true
@@ -56,42 +55,36 @@ func chartCommand[T any](name, short string, run func(*cobra.Command, T, zerolog
 	}
 }
 
-// loadImageConfig loads the configuration as the image's default command does.
-func loadImageConfig() (*config.Config, error) {
+// loadNodeConfig loads a configuration as the image's default command does, with further variables.
+func loadNodeConfig(file string, env ...string) (*config.Config, error) {
 	if err := resolveSecretVariables(secretsDir); err != nil {
 		return nil, err
 	}
-	cfg, err := config.Load(imageConfig(), os.Environ(), nil)
+	cfg, err := config.Load(file, append(os.Environ(), env...), nil)
 	if err != nil {
 		return nil, usageError{err}
 	}
 	return cfg, nil
 }
 
-func validateRole(cmd *cobra.Command, release chart.Release, _ zerolog.Logger) error {
-	cfg, err := loadImageConfig()
-	if err != nil {
-		return err
-	}
-	loaded, err := loadSecurity(cfg, metadata.Empty())
-	if err == nil && cfg.Static["ssl.keystore.location"] == tlsSecretDir {
-		err = release.CheckCertificate(cfg, tlsSecretDir)
-	}
-	if err != nil {
-		return usageError{err}
-	}
-	printWarnings(cmd.OutOrStdout(), cfg)
-	printFindings(cmd.OutOrStdout(), loaded.Findings(cmd.Context()))
-	return nil
-}
-
 func checkChange(cmd *cobra.Command, release chart.Release, log zerolog.Logger) error {
-	if err := validateRole(cmd, release, log); err != nil {
-		return err
-	}
 	hook, err := newHook(release, log)
 	if err != nil {
 		return err
+	}
+	controller, err := loadNodeConfig(controllerConfig, release.ControllerEnv...)
+	if err != nil {
+		return err
+	}
+	for _, cfg := range []*config.Config{hook.Node, controller} {
+		if _, err := checkConfig(cmd, cfg); err != nil {
+			return err
+		}
+	}
+	if hook.Node.Static["ssl.keystore.location"] == tlsSecretDir {
+		if err := release.CheckCertificate(hook.Node, tlsSecretDir); err != nil {
+			return usageError{err}
+		}
 	}
 	return hook.Check(cmd.Context())
 }
@@ -105,7 +98,7 @@ func rollOut(cmd *cobra.Command, release chart.Release, log zerolog.Logger) erro
 }
 
 func newHook(release chart.Release, log zerolog.Logger) (*chart.Hook, error) {
-	cfg, err := loadImageConfig()
+	cfg, err := loadNodeConfig(mountedConfig)
 	if err != nil {
 		return nil, err
 	}

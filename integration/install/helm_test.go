@@ -80,6 +80,17 @@ func TestHelmChartKeepsNumbersExact(t *testing.T) {
 	check.Contains(t, text, `\nlog.retention.ms=604800000\n`, `\nlog.retention.bytes=9223372036854775807\n`)
 }
 
+func TestHelmChartFormatsOnlyItsOwnClaimsBesideUsedOnes(t *testing.T) {
+	t.Parallel()
+	const key = "klamm.format.empty.dirs=true"
+	check.Contains(t, render(t, chart), key)
+	for _, values := range []string{"config: {log.dirs: /mnt/a}", "config: {metadata.log.dir: /mnt/a}", "extraEnv: [{name: KAFKA_LOG_DIRS, value: /mnt/a}]"} {
+		if strings.Contains(render(t, chart, valuesFile(t, values)), key) {
+			t.Errorf("with %s, the chart sets %s", values, key)
+		}
+	}
+}
+
 func TestHelmChartLeavesTheGroupToOpenShift(t *testing.T) {
 	t.Parallel()
 	const group = `"fsGroup":`

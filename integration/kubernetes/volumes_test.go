@@ -44,7 +44,11 @@ func TestLostVolumes(t *testing.T) {
 		}
 		l.step("fsck in a paused pod", func() {
 			resume := r.pause("klamm-controller-1")
-			check.Contains(t, r.klammIn("klamm-controller-1", "fsck", logDir), "shutdown: clean", "damaged: 0")
+			report := r.klammIn("klamm-controller-1", "fsck", logDir)
+			check.Contains(t, report, "damaged: 0")
+			if quorum == "combined" { // only a broker marks its shutdown
+				check.Contains(t, report, "shutdown: clean")
+			}
 			resume()
 			r.awaitHealthy(pods)
 		})

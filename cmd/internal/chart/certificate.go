@@ -18,7 +18,7 @@ func (r Release) CheckCertificate(node *config.Config, dir string) error {
 	}
 	if algorithm, set := node.Static["ssl.endpoint.identification.algorithm"]; !set || algorithm != "" {
 		for _, m := range members(r.Controllers, r.Brokers) {
-			if pair.Leaf.VerifyHostname(r.host(m)) != nil {
+			if !certs.MatchesHost(pair.Leaf, r.host(m)) {
 				return fmt.Errorf("the certificate in tls.secretName is not valid for %s; add the DNS name *.%s to it", r.host(m), r.Domain)
 			}
 		}

@@ -103,7 +103,7 @@ func (h *Hook) checkControllerCount(ctx context.Context, pods []pod) error {
 		return err
 	})
 	// Without a quorum, more controllers may be the repair. removeVoters refuses fewer.
-	if err == nil && isStatic(quorum) && len(quorum.Voters) != h.Controllers {
+	if err == nil && quorum.IsStatic() && len(quorum.Voters) != h.Controllers {
 		return fmt.Errorf("the quorum is static, with %d voters, so controllers.replicas cannot change to %d. "+
 			"First upgrade with the same number, which makes the quorum dynamic", len(quorum.Voters), h.Controllers)
 	}
@@ -186,19 +186,19 @@ func (h *Hook) removeVoters(ctx context.Context, pods []pod, leaving []int32) er
 		return nil
 	}
 	var down, up []int32
-	var staying []pod
+	staying := 0
 	for _, p := range pods {
 		switch {
 		case p.controller && h.wants(p.member) && p.ready:
-			staying = append(staying, p)
+			staying++
 		case slices.Contains(leaving, p.id()) && p.ready:
 			up = append(up, p.id())
 		case slices.Contains(leaving, p.id()):
 			down = append(down, p.id())
 		}
 	}
-	if len(staying) <= h.Controllers/2 {
-		return fmt.Errorf("only %d of the %d controllers that would remain are ready", len(staying), h.Controllers)
+	if staying <= h.Controllers/2 {
+		return fmt.Errorf("only %d of the %d controllers that would remain are ready", staying, h.Controllers)
 	}
 	return h.withControllers(pods, func(c *admin.Client) error {
 		for _, id := range append(down, up...) {
@@ -206,7 +206,7 @@ func (h *Hook) removeVoters(ctx context.Context, pods []pod, leaving []int32) er
 			if err != nil {
 				return err
 			}
-			if !isVoter(quorum, id) {
+			if !quorum.IsVoter(id) {
 				continue
 			}
 			if _, err := c.RemoveVoter(ctx, id, ""); err != nil {

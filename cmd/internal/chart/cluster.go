@@ -4,18 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/klamm/klamm/admin"
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/protocol"
 )
-
-// operationTimeout bounds one request to the cluster, with its retries.
-const operationTimeout = 30 * time.Second
 
 const controllerPort = 9093
 
@@ -53,7 +50,7 @@ func (h *Hook) addresses(pods []pod, serves func(member) bool, port int) (all []
 }
 
 func (h *Hook) with(cfg admin.Config, listener config.Listener, mechanismKey string, do func(*admin.Client) error) error {
-	cfg.Properties, cfg.KafkaOpts, cfg.Timeout = clientProperties(h.Node, listener, mechanismKey), h.KafkaOpts, operationTimeout
+	cfg.Properties, cfg.KafkaOpts = clientProperties(h.Node, listener, mechanismKey), h.KafkaOpts
 	c, err := admin.New(cfg)
 	if err != nil {
 		return err
@@ -68,21 +65,13 @@ func clientProperties(node *config.Config, listener config.Listener, mechanismKe
 	properties["security.protocol"] = listener.Protocol
 	if mechanism := strings.TrimSpace(properties[mechanismKey]); mechanism != "" {
 		properties["sasl.mechanism"] = mechanism
-		for key, value := range config.SecuritySettings(listener, node.Static, nil) {
+		for key, value := range maps.Clone(properties) {
 			if base, ok := strings.CutPrefix(key, strings.ToLower(mechanism)+"."); ok {
 				properties[base] = value
 			}
 		}
 	}
 	return properties
-}
-
-func isStatic(q *admin.Quorum) bool {
-	return slices.ContainsFunc(q.Voters, func(v admin.QuorumReplica) bool { return v.DirectoryID == protocol.ZeroUUID.String() })
-}
-
-func isVoter(q *admin.Quorum, id int32) bool {
-	return slices.ContainsFunc(q.Voters, func(v admin.QuorumReplica) bool { return v.Node == id })
 }
 
 // passwords reads the users' passwords. A final line break is not part of one.

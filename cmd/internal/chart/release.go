@@ -42,6 +42,9 @@ type Release struct {
 
 	// Users maps the name of each SCRAM user to the file with its password.
 	Users map[string]string
+	// ControllerEnv holds the variables, as NAME=VALUE, in which a controller differs from a broker.
+	// A hook has the environment of a broker.
+	ControllerEnv []string
 }
 
 // Hook is what Check and Rollout work with.

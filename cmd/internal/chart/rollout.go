@@ -210,7 +210,7 @@ func (r *rollout) addVoters(ctx context.Context, pods []pod) (active int32, err 
 		}
 		active = quorum.Leader
 		for _, m := range members(r.Controllers, 0) {
-			if isStatic(quorum) || isVoter(quorum, m.id()) {
+			if quorum.IsStatic() || quorum.IsVoter(m.id()) {
 				continue
 			}
 			if _, err := c.AddVoter(ctx, m.id(), ""); err != nil {
@@ -274,7 +274,7 @@ func (r *rollout) unregisterRemoved(ctx context.Context, c *admin.Client) error 
 	// A registration that stayed behind would block later upgrades of features.
 	quorum, err := c.Quorum(ctx)
 	for id := int32(r.Controllers); id < maxControllers && err == nil; id++ {
-		if !isVoter(quorum, id) {
+		if !quorum.IsVoter(id) {
 			err = c.UnregisterController(ctx, id)
 		}
 	}

@@ -68,7 +68,7 @@ func (c *Client) config(host string, checkHost bool) *tls.Config {
 		if err := m.roots.verify(state.PeerCertificates, p); err != nil {
 			return fmt.Errorf("the server's certificate %q is not accepted: %w", Subject(leaf), err)
 		}
-		if checkHost && !matchesHost(leaf, host) {
+		if checkHost && !MatchesHost(leaf, host) {
 			return fmt.Errorf("the server's certificate %q with the alternative names %q is not valid for %s; "+
 				"add that name to it, or set ssl.endpoint.identification.algorithm to an empty value", Subject(leaf), alternativeNames(leaf), host)
 		}
@@ -98,9 +98,9 @@ func (st store) selectKey(request *tls.CertificateRequestInfo) (*tls.Certificate
 	return new(tls.Certificate), nil
 }
 
-// matchesHost follows Java: the common name counts if the certificate has no DNS
+// MatchesHost follows Java: the common name counts if the certificate has no DNS
 // names, but never for an IP address, and a wildcard may be a part of the first label.
-func matchesHost(cert *x509.Certificate, host string) bool {
+func MatchesHost(cert *x509.Certificate, host string) bool {
 	names := x509.Certificate{DNSNames: slices.Clone(cert.DNSNames), IPAddresses: cert.IPAddresses}
 	if len(names.DNSNames) == 0 && cert.Subject.CommonName != "" {
 		names.DNSNames = []string{cert.Subject.CommonName}

@@ -12,7 +12,6 @@
   "inter.broker.listener.name" "BROKER"
   "listener.security.protocol.map" (printf "BROKER:PLAINTEXT,CONTROLLER:PLAINTEXT%s" (ternary ",EXTERNAL:PLAINTEXT" "" (not (empty $v.external.enabled))))
   "log.dirs" (join "," $dirs)
-  "klamm.format.empty.dirs" true
   "initial.broker.registration.timeout.ms" 2147483647
   "default.replication.factor" $replicas
   "min.insync.replicas" $inSync
@@ -22,6 +21,10 @@
   "share.coordinator.state.topic.replication.factor" $replicas
   "share.coordinator.state.topic.min.isr" $inSync
 -}}
+{{- /* A pod does not start without its claims. Directories that the user has chosen may be unmounted disks. */ -}}
+{{- $ownDirs := not (or (hasKey $v.config "log.dirs") (hasKey $v.config "metadata.log.dir")) -}}
+{{- range $v.extraEnv }}{{ if has .name (list "KAFKA_LOG_DIRS" "KAFKA_METADATA_LOG_DIR") }}{{ $ownDirs = false }}{{ end }}{{ end -}}
+{{- if $ownDirs }}{{ $_ := set $config "klamm.format.empty.dirs" true }}{{ end -}}
 {{- if not (get $v.config "controller.quorum.voters") -}}
 {{- $_ := set $config "klamm.quorum.controllers" (include "klamm.controllers" .) -}}
 {{- $_ := set $config "klamm.quorum.founded.file" "/var/lib/kafka/shared/founded" -}}

@@ -10,11 +10,19 @@ rollout are ordinary objects, so that it can continue after Helm has stopped wai
 {{- if hasKey $users $user.name }}{{ fail (printf "sasl.users lists %s twice" $user.name) }}{{ end }}
 {{- $_ := set $users $user.name (printf "/mnt/shared/users/%d" $i) }}
 {{- end }}
+{{- /* The hooks pose as a broker. These variables turn that into the first controller. */}}
+{{- $env := include "klamm.env" (dict "root" . "controller" false "hook" true) }}
+{{- $controllerEnv := list }}
+{{- range include "klamm.env" (dict "root" . "controller" true "hook" true) | fromYamlArray }}
+{{- if not (has . (fromYamlArray $env)) }}
+{{- $controllerEnv = append $controllerEnv (printf "%s=%s" .name .value | replace "$(POD_NAME)" (printf "%s-controller-0" $name) | replace "$(POD_INDEX)" "0") }}
+{{- end }}
+{{- end }}
 {{- $release := dict
   "name" $name "instance" .Release.Name "namespace" .Release.Namespace "domain" (include "klamm.domain" .)
   "combined" (eq $v.quorum "combined") "controllers" (int $v.controllers.replicas) "brokers" (int (include "klamm.brokers" .))
   "policy" $v.rollout.policy "settleSeconds" (int $v.rollout.settleSeconds) "timeoutSeconds" (int $v.rollout.timeoutSeconds)
-  "users" $users | toJson | quote }}
+  "users" $users "controllerEnv" $controllerEnv | toJson | quote }}
 {{- range $job, $when := dict "check" "pre" "rollout" "post" }}
 {{- $events := printf "%s-install,%[1]s-upgrade,%[1]s-rollback" $when }}
 {{- $metadata := dict "name" (printf "%s-%s" $name $job) "labels" (include "klamm.labels" $ | fromYaml) }}
@@ -90,30 +98,27 @@ spec:
       nodeSelector: {{ toJson $v.controllers.nodeSelector }}
       tolerations: {{ toJson $v.controllers.tolerations }}
       securityContext: {{ include "klamm.podSecurityContext" $ }}
-      # Helm prints no logs of init containers, so the controllers' configuration is checked alongside.
       containers:
-        {{- range $command, $role := ternary (dict "check" "broker" "validate" "controller") (dict "rollout" "broker") (eq $job "check") }}
-        - name: {{ $command }}
+        - name: {{ $job }}
           {{- include "klamm.container" $ | nindent 10 }}
-          args: [kubernetes, {{ $command }}, {{ $release }}]
+          args: [kubernetes, {{ $job }}, {{ $release }}]
           env:
-            {{- include "klamm.env" (dict "root" $ "controller" (eq $role "controller") "hook" true) | nindent 12 }}
+            {{- $env | nindent 12 }}
           resources:
             requests: {cpu: 10m, memory: 64Mi}
             limits: {memory: 1Gi}
           volumeMounts:
-            - {name: klamm-{{ $role }}, mountPath: /mnt/shared/config}
+            - {name: klamm-revision, mountPath: /mnt/shared/config}
             {{- if $users }}
             - {name: klamm-users, mountPath: /mnt/shared/users}
             {{- end }}
             {{- include "klamm.sharedMounts" $ | nindent 12 }}
-        {{- end }}
       volumes:
-        {{- range list "controller" "broker" }}
-        - name: klamm-{{ . }}
+        - name: klamm-revision
           downwardAPI:
-            items: [{path: server.properties, fieldRef: {fieldPath: "metadata.annotations['klamm/{{ . }}.properties']"}}]
-        {{- end }}
+            items:
+              - {path: server.properties, fieldRef: {fieldPath: "metadata.annotations['klamm/broker.properties']"}}
+              - {path: controller.properties, fieldRef: {fieldPath: "metadata.annotations['klamm/controller.properties']"}}
         {{- if $users }}
         - name: klamm-users
           projected:
