@@ -57,6 +57,20 @@ func TestKeyStoresOfOtherTools(t *testing.T) {
 	}
 }
 
+func TestKeyStoreMayBeTheDirectoryOfATLSSecret(t *testing.T) {
+	dir := t.TempDir()
+	certstest.WriteFile(t, filepath.Join(dir, "tls.key"), []byte(strings.TrimSpace(text(t, "sec1.pem"))))
+	certstest.WriteFile(t, filepath.Join(dir, "tls.crt"), []byte(text(t, "cert.pem")))
+	s := newServer(t, with(nil, keyStoreLocation+"="+dir))
+	if err := os.Remove(filepath.Join(dir, "tls.crt")); err != nil {
+		t.Fatal(err)
+	}
+	expectReload(t, s, false, "a directory with tls.key and tls.crt")
+	if _, _, err := connect(t, newClient(t, with(nil, trustStore("ca.pem"))), s, "localhost"); err != nil {
+		t.Error(err)
+	}
+}
+
 func TestTrustStoresOfOtherTools(t *testing.T) {
 	s := newServer(t, with(nil, keyStore("node.jks"), storePassword, ownPassword))
 	for _, test := range []struct {
