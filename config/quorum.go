@@ -21,7 +21,9 @@ type Quorum struct {
 	// own voters. It excludes Voters, and is the default of Bootstrap.
 	Controllers []Voter
 	// FoundedFile (klamm.quorum.founded.file) exists once Controllers have founded their quorum.
-	FoundedFile string
+	// CreateFoundedFile (klamm.quorum.founded.file.create) is false if the platform provides it.
+	FoundedFile       string
+	CreateFoundedFile bool
 	// AutoJoin (controller.quorum.auto.join.enable): a controller that has no vote asks
 	// for one by itself, and for its lost disk's to be taken. Default false: an operator
 	// does.
@@ -101,6 +103,7 @@ func (r *reader) quorum(node Node) Quorum {
 	}
 	const managed, founded = "klamm.quorum.controllers", "klamm.quorum.founded.file"
 	q.Voters, q.Controllers, q.FoundedFile = r.voters(key, node), r.voters(managed, node), r.text(founded)
+	q.CreateFoundedFile = q.FoundedFile != "" && r.flag(founded+".create")
 	if len(q.Bootstrap) == 0 {
 		for _, c := range q.Controllers {
 			q.Bootstrap = append(q.Bootstrap, c.Address())

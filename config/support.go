@@ -79,6 +79,7 @@ var klammKeys = []Key{
 	{Name: "klamm.format.empty.dirs", Type: Boolean, Default: "false", Support: honoured, Doc: "Whether CLUSTER_ID also formats an empty directory beside one in use. Set it only where a volume cannot fail to be mounted."},
 	{Name: "klamm.quorum.controllers", Type: List, Support: honoured, Doc: "All controllers, as ID@HOST:PORT. They found a dynamic quorum, and a new or wiped one becomes a voter by itself."},
 	{Name: "klamm.quorum.founded.file", Type: String, Support: honoured, Doc: "A file outside the data volumes that klamm.quorum.controllers create once they have a quorum. While it exists, an empty controller only joins."},
+	{Name: "klamm.quorum.founded.file.create", Type: Boolean, Default: "true", Support: honoured, Doc: "Whether the controllers create klamm.quorum.founded.file. Turn it off only if the platform provides the file."},
 	{Name: "klamm.metrics.listener", Type: String, Support: honoured, Doc: "HOST:PORT on which Prometheus metrics are served."},
 	{Name: "klamm.metrics.lag.interval.ms", Type: Int, Default: "15000", Valid: atLeast(0), Support: honoured, Doc: "The pause between two measurements of the groups' lag, if klamm.metrics.listener is set. 0 turns them off."},
 	{Name: "klamm.metrics.lag.max.series", Type: Int, Default: "10000", Valid: atLeast(1), Support: honoured, Doc: "The most pairs of group and topic whose lag a broker measures."},

@@ -267,7 +267,7 @@ func sameVoters(cfg *Config, log raft.Configuration) error {
 	if ok {
 		return nil
 	}
-	return fmt.Errorf("the configured voters %v are not those of the metadata log, %v: restore controller.quorum.voters; docs/quorum.md describes how to change the voters", ids(cfg.membership()), ids(log))
+	return fmt.Errorf("the configured voters %v are not those of the metadata log, %v: restore controller.quorum.voters or klamm.quorum.controllers; docs/quorum.md describes how to change the voters", ids(cfg.membership()), ids(log))
 }
 
 func ids(c raft.Configuration) []raft.ServerID {

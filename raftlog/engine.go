@@ -33,6 +33,7 @@ type Engine struct {
 	counts     counts
 
 	resigning atomic.Bool   // Resign was called
+	lacksPin  atomic.Bool   // Directory has failed
 	resigned  atomic.Uint64 // the term of the first leadership transfer since this node was removed from the voters
 
 	applied uint64 // the state machine's last entry; carried from one session to the next

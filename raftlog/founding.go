@@ -163,13 +163,14 @@ func (e *Engine) admit(c census) error {
 
 // census holds the other voters' responses to one round of inquiries.
 type census struct {
-	voters   int
-	silent   []protocol.NodeID // did not respond
-	holding  []protocol.NodeID // have entries
-	refusing []protocol.NodeID // have entries, and knew this voter with another disk
-	founders []inquiryResponse // have no entries
-	known    bool              // a voter with entries knows this disk
-	dynamic  bool              // a refusing voter belongs to a dynamic quorum
+	voters    int
+	silent    []protocol.NodeID // did not respond
+	holding   []protocol.NodeID // have entries
+	refusing  []protocol.NodeID // have entries, and knew this voter with another disk
+	founders  []inquiryResponse // have no entries
+	differing []protocol.NodeID // have no entries, and other voters
+	known     bool              // a voter with entries knows this disk
+	dynamic   bool              // a refusing voter belongs to a dynamic quorum
 }
 
 func (e *Engine) takeCensus(ctx context.Context, strict bool) census {
@@ -177,22 +178,15 @@ func (e *Engine) takeCensus(ctx context.Context, strict bool) census {
 	if strict {
 		timeout = requiredInquiryTimeout
 	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	responses := make([]*inquiryResponse, len(e.cfg.Voters))
-	var group sync.WaitGroup
-	for i, v := range e.cfg.Voters {
-		if v.ID != e.cfg.NodeID {
-			group.Go(func() { responses[i] = e.inquire(ctx, v) })
-		}
-	}
-	group.Wait()
+	responses := e.inquireAll(ctx, e.cfg.Voters, timeout)
 	c := census{voters: len(e.cfg.Voters)}
 	for i, v := range e.cfg.Voters {
 		switch a := responses[i]; {
 		case v.ID == e.cfg.NodeID:
 		case a == nil:
 			c.silent = append(c.silent, v.ID)
+		case a.standing == standingEmpty && a.listsOtherVoters(e.cfg.Voters):
+			c.differing = append(c.differing, v.ID)
 		case a.standing == standingEmpty:
 			c.founders = append(c.founders, *a)
 		case a.standing == standingReplaced:
@@ -206,7 +200,7 @@ func (e *Engine) takeCensus(ctx context.Context, strict bool) census {
 
 func (c census) admits(strict bool) bool {
 	switch {
-	case len(c.refusing) > 0:
+	case len(c.refusing) > 0 || len(c.differing) > 0:
 		return false
 	case !strict || c.known:
 		return true
@@ -215,6 +209,9 @@ func (c census) admits(strict bool) bool {
 }
 
 func (c census) waitingError() error {
+	if len(c.differing) > 0 {
+		return fmt.Errorf("the controllers %v are configured with other voters than this one, so the two could found separate quorums: give all of them the same list", c.differing)
+	}
 	if len(c.holding) > 0 {
 		return fmt.Errorf("this voter's metadata log is empty, but the voters %v hold metadata, so it does not found a new quorum. "+
 			"Start the other voters and mount their volumes; if a majority has lost its disks, run klamm metadata recover (docs/quorum.md)", c.holding)
@@ -231,6 +228,21 @@ func (c census) refusalError(cfg *Config) error {
 	return fmt.Errorf("this voter's metadata log is empty, but the voters %v knew node %d with another disk: %w. If its volume is not mounted, mount it. "+
 		"If it is lost and a majority of the voters is running, %s, and run klamm quorum replace %[2]d. If a majority is lost, run klamm metadata recover (docs/quorum.md)",
 		c.refusing, cfg.NodeID, ErrDiskReplaced, steps)
+}
+
+// inquireAll returns the response of each other voter, or nil in its place.
+func (e *Engine) inquireAll(ctx context.Context, voters []Voter, timeout time.Duration) []*inquiryResponse {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	responses := make([]*inquiryResponse, len(voters))
+	var group sync.WaitGroup
+	for i, v := range voters {
+		if v.ID != e.cfg.NodeID {
+			group.Go(func() { responses[i] = e.inquire(ctx, v) })
+		}
+	}
+	group.Wait()
+	return responses
 }
 
 // inquire asks one voter whether it knows this node's disk. It returns nil if there is no usable

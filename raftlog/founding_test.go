@@ -15,6 +15,7 @@ func TestAdmissionOfAVoterWithAnEmptyLog(t *testing.T) {
 	}{
 		"all voters are empty":                   {census{voters: 3}, true, true},
 		"one does not respond":                   {census{voters: 3, silent: ids(2)}, false, true},
+		"one has other voters":                   {census{voters: 3, differing: ids(2)}, false, false},
 		"one knew another disk":                  {census{voters: 3, refusing: ids(2), holding: ids(3), known: true}, false, false},
 		"one with entries knows this disk":       {census{voters: 3, silent: ids(2), holding: ids(3), known: true}, true, true},
 		"a minority has entries":                 {census{voters: 5, holding: ids(2, 3)}, false, true},

@@ -47,6 +47,9 @@ func (s *session) reconcileMembers(ctx context.Context) {
 		if s.e.resigning.Swap(false) {
 			s.transferLeadership(zerolog.WarnLevel, "resigning as the active controller")
 		}
+		if s.e.lacksPin.Swap(false) {
+			s.e.learnPins(ctx)
+		}
 		if again := s.reconcileOnce(ctx); again {
 			timer.Reset(reconcileBackoff)
 		}
@@ -57,6 +60,12 @@ func (s *session) reconcileMembers(ctx context.Context) {
 func (s *session) reconcileOnce(ctx context.Context) bool {
 	if l, _ := s.e.leadership.current(); !l.Leading {
 		return false
+	}
+	for _, v := range s.e.voters.list() {
+		// Without a pin, a former static voter that is down would look like a new one.
+		if _, wasStatic := s.member(serverID(v.ID)); wasStatic {
+			s.e.pinIfUnknown(v.peer())
+		}
 	}
 	next, ok := nextChange(s.serverOf, s.servers(), s.e.voters.list(), s.e.voters.invitedList(), s.e.own)
 	if !ok {
@@ -256,8 +265,18 @@ func (e *Engine) IsMember() (member, known bool) {
 	return member, true
 }
 
-// Directory returns the directory ID with which a voter of a static quorum has been seen.
+// Directory returns the directory ID with which a voter of a static quorum has been seen. If this
+// node has not seen it, it asks the other voters, and a later call may succeed.
 func (e *Engine) Directory(id protocol.NodeID) (protocol.UUID, bool) {
+	directory, known := e.directory(id)
+	if !known {
+		e.lacksPin.Store(true)
+		e.pokeReconcile()
+	}
+	return directory, known
+}
+
+func (e *Engine) directory(id protocol.NodeID) (protocol.UUID, bool) {
 	if id == e.cfg.NodeID {
 		return e.cfg.DirectoryID, true
 	}

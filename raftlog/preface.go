@@ -22,6 +22,8 @@ const prefaceVersion = 2
 // with the longest strings.
 const maxPrefaceBytes = 1024
 
+const maxReasonBytes = maxPrefaceBytes / 2
+
 // peerID identifies a Raft server. A wiped disk comes back with another directory ID, and must not
 // be mistaken for the voter whose votes and entries it has lost.
 type peerID struct {
@@ -116,10 +118,7 @@ func (h hello) encode() []byte {
 }
 
 func (w welcome) encode() []byte {
-	reason := w.Reason
-	if len(reason) > maxPrefaceBytes/2 {
-		reason = reason[:maxPrefaceBytes/2]
-	}
+	reason := w.Reason[:min(len(w.Reason), maxReasonBytes)]
 	var code byte
 	if w.Refused {
 		code = 1

@@ -2,9 +2,12 @@ package offline
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
+	"io/fs"
 	"net"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -34,8 +37,21 @@ func (p *formatPlan) setQuorum(cfg *config.Config, opts FormatOptions) error {
 		return invalidf("%s: process.roles has no controller, and only controllers vote: leave --standalone and --initial-controllers out", cfg.File)
 	case !cfg.Node.IsController || len(cfg.Quorum.Voters) > 0:
 		return nil
-	case chosen == 0 && len(cfg.Quorum.Controllers) > 0:
-		return nil // they start as a static quorum
+	case len(cfg.Quorum.Controllers) > 0 && !opts.NoInitialControllers:
+		founded, err := isFounded(cfg.Quorum)
+		switch {
+		case err != nil:
+			return err
+		case founded && dynamic:
+			return invalidf("%s (klamm.quorum.founded.file) shows that the cluster exists, and this would found a second one; "+
+				"leave out --standalone and --initial-controllers to join it", cfg.Quorum.FoundedFile)
+		case founded:
+			p.quorum = snapshot.Quorum{Version: 1}
+			return nil
+		case !dynamic:
+			p.unattended = true // they start as a static quorum, all together
+			return nil
+		}
 	case chosen == 0:
 		return invalidf("Because controller.quorum.voters is not set on this controller, you must specify one of the following: " +
 			"--standalone, --initial-controllers, or --no-initial-controllers.")
@@ -69,6 +85,35 @@ func (p *formatPlan) setQuorum(cfg *config.Config, opts FormatOptions) error {
 	voter.DirectoryID = p.directory
 	p.quorum = snapshot.Quorum{Version: 1, Voters: &record.Voters{Voters: []record.Voter{voter}}}
 	return nil
+}
+
+// isFounded reports whether klamm.quorum.founded.file exists. Its absence proves nothing if its
+// directory is missing, or if the controllers could not have created it.
+func isFounded(q config.Quorum) (bool, error) {
+	if q.FoundedFile == "" {
+		return false, nil
+	}
+	_, err := os.Stat(q.FoundedFile)
+	if err == nil {
+		return true, nil
+	}
+	if dir := filepath.Dir(q.FoundedFile); errors.Is(err, fs.ErrNotExist) {
+		if _, err = os.Stat(dir); err == nil && q.CreateFoundedFile {
+			err = checkWritable(dir)
+		}
+	}
+	if err != nil {
+		return false, fmt.Errorf("cannot tell whether the cluster is new; mount a writable directory for klamm.quorum.founded.file: %w", err)
+	}
+	return false, nil
+}
+
+func checkWritable(dir string) error {
+	f, err := os.CreateTemp(dir, ".klamm-")
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Close(), os.Remove(f.Name()))
 }
 
 // votes reports whether a node is one of the voters that the quorum begins with.

@@ -1,11 +1,7 @@
 package main
 
 import (
-	"errors"
-	"fmt"
-	"io/fs"
 	"os"
-	"path/filepath"
 	"strings"
 
 	"github.com/rs/zerolog"
@@ -73,36 +69,12 @@ func formatFromEnvironment(cfg *config.Config, log zerolog.Logger) error {
 	if err := checkClusterID(id, variable); err != nil {
 		return err
 	}
-	opts := offline.FormatOptions{ClusterID: id, IgnoreFormatted: interrupted || used, Unattended: true}
-	if managed {
-		founded, err := isFounded(cfg.Quorum.FoundedFile)
-		if err != nil {
-			return err
-		}
-		opts.NoInitialControllers = founded || used
-	}
+	opts := offline.FormatOptions{ClusterID: id, IgnoreFormatted: interrupted || used, NoInitialControllers: managed && used, Unattended: true}
 	dirs, err := offline.Format(cfg, opts)
 	for _, dir := range dirs {
 		log.Info().Str("dir", dir.Path).Str("variable", variable).Str("cluster_id", id).Msg("formatted an empty directory")
 	}
 	return asUsage(err)
-}
-
-// isFounded reports whether klamm.quorum.founded.file exists. Without its directory, the absence
-// of the file proves nothing.
-func isFounded(path string) (bool, error) {
-	if path == "" {
-		return false, nil
-	}
-	_, err := os.Stat(path)
-	founded := err == nil
-	if errors.Is(err, fs.ErrNotExist) {
-		_, err = os.Stat(filepath.Dir(path))
-	}
-	if err != nil {
-		return false, fmt.Errorf("cannot tell whether the cluster is new; mount the directory of klamm.quorum.founded.file: %w", err)
-	}
-	return founded, nil
 }
 
 var log4jLevels = map[string]zerolog.Level{

@@ -128,7 +128,7 @@ func printRecovered(w io.Writer, p *offline.RecoveryPlan) {
 	}
 	fmt.Fprintf(w, "\nNow, in this order:\n"+
 		"1. in the server.properties of every node, controllers and brokers: %s, its controller listener;\n"+
-		"   in node %d's own, process.roles must name controller;\n"+
+		"   in node %d's own, process.roles must name controller. With klamm.quorum.controllers, skip this step;\n"+
 		"2. start node %d;\n", p.Setting, p.Chosen.Node, p.Chosen.Node)
 	fmt.Fprintf(w, "3. start the other brokers, or leave them running. One that logs \"the metadata logs have diverged\" had metadata that is\n"+
 		"   lost now: move its %s away, and it fetches the recovered log. Its partitions are kept;\n",
@@ -136,10 +136,10 @@ func printRecovered(w io.Writer, p *offline.RecoveryPlan) {
 	fmt.Fprintf(w, "4. the other controllers must not come back as they were. One that is a broker too keeps its records if it comes back\n"+
 		"   as a broker alone, process.roles=broker, with its %s moved away. Format new directories for the others;\n", offline.MetadataLogDir)
 	if p.Dynamic {
-		fmt.Fprintln(w, "   klamm quorum add lets them vote again;")
+		fmt.Fprintln(w, "   klamm quorum add lets them vote again. With klamm.quorum.controllers, those with empty directories add themselves;")
 	} else {
 		fmt.Fprintln(w, "   klamm feature upgrade kraft.version=1 makes the quorum dynamic, and klamm quorum add then lets them vote again;")
 	}
 	fmt.Fprintln(w, "5. a partition without a leader had its last in-sync replicas on brokers that are lost too. To elect a surviving\n"+
-		"   replica, run kafka-leader-election --election-type unclean --all-topic-partitions.")
+		"   replica, run klamm partition recover TOPIC/PARTITION.")
 }

@@ -35,8 +35,8 @@ func (r *readiness) check() error {
 	if leader, _ := member.Leader(); leader == protocol.NoNode {
 		return cmp.Or(member.Obstacle(), errNoQuorum)
 	}
-	if member.AwaitsVote() {
-		return errors.New("the controller is an observer, and has not become a voter yet")
+	if err := member.MissingVote(); err != nil {
+		return err
 	}
 	if r.n.Config.Node.IsBroker {
 		return r.checkBroker(r.n.broker.Load())

@@ -91,6 +91,9 @@ func (r *rollout) step(ctx context.Context) (done bool, err error) {
 	}
 	unchecked, err := r.replaceableUnchecked(pods)
 	if err != nil {
+		if slices.ContainsFunc(pods, func(p pod) bool { return p.controller && !p.ready && p.phase == "Running" }) {
+			_, _ = r.addVoters(ctx, pods) // it may lack only its vote; err says more than a failure here
+		}
 		return false, err
 	}
 	for _, p := range unchecked {
@@ -210,7 +213,8 @@ func (r *rollout) addVoters(ctx context.Context, pods []pod) (active int32, err 
 		}
 		active = quorum.Leader
 		for _, m := range members(r.Controllers, 0) {
-			if quorum.IsStatic() || quorum.IsVoter(m.id()) {
+			observes := slices.ContainsFunc(quorum.Observers, func(o admin.QuorumReplica) bool { return o.Node == m.id() })
+			if quorum.IsStatic() || quorum.IsVoter(m.id()) || !observes {
 				continue
 			}
 			if _, err := c.AddVoter(ctx, m.id(), ""); err != nil {

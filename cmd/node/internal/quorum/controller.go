@@ -162,9 +162,15 @@ func (c *controllerRole) Obstacle() error {
 }
 
 var errNothingToJoin = errors.New("this controller has no metadata and only joins an existing quorum, but it finds no active controller. " +
-	"Start the other controllers and mount their volumes; if a majority has lost its disks, run klamm metadata recover (docs/quorum.md)")
+	"Start the other controllers, mount their volumes, and check that all have one cluster ID; if a majority has lost its disks, run klamm metadata recover. " +
+	"For a new cluster, remove klamm.quorum.founded.file and this node's directories (docs/quorum.md)")
 
-func (c *controllerRole) AwaitsVote() bool { return c.managed != nil && c.managed.awaitsVote() }
+func (c *controllerRole) MissingVote() error {
+	if c.managed == nil {
+		return nil
+	}
+	return c.managed.missingVote()
+}
 
 func (c *controllerRole) Close() error {
 	if err := c.engine.Close(); err != nil {

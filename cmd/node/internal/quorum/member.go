@@ -25,8 +25,8 @@ type Member interface {
 	Epoch() protocol.ControllerEpoch
 	// Obstacle returns why this node takes no part in the quorum or cannot follow it, if it knows.
 	Obstacle() error
-	// AwaitsVote reports whether this node is about to become a voter by itself.
-	AwaitsVote() bool
+	// MissingVote returns why this node is not a voter, if klamm.quorum.controllers lists it.
+	MissingVote() error
 }
 
 // Open returns the member that the node's roles call for.

@@ -65,7 +65,7 @@ func (o *observer) Epoch() protocol.ControllerEpoch {
 	return epoch
 }
 
-func (*observer) Resign()          {}
-func (*observer) Obstacle() error  { return nil }
-func (*observer) AwaitsVote() bool { return false }
-func (*observer) Close() error     { return nil }
+func (*observer) Resign()            {}
+func (*observer) Obstacle() error    { return nil }
+func (*observer) MissingVote() error { return nil }
+func (*observer) Close() error       { return nil }

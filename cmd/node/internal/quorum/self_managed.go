@@ -1,13 +1,15 @@
 package quorum
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"sync/atomic"
-	"syscall"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -29,18 +31,23 @@ const votedFile = "klamm.voted"
 // voter adds itself, after it has removed the entry of an earlier disk with its node ID.
 //
 // Unlike with controller.quorum.auto.join.enable, a voter that was removed stays an observer.
-// Shrinking a quorum needs that, because the voters must be removed before their nodes stop.
+// Shrinking a quorum needs that, because the voters must be removed before their nodes stop. Such
+// a node is not ready, because it cannot tell whether the removal was meant to last.
 type selfManaged struct {
 	*controllerRole
-	voted   atomic.Bool // votedFile exists
-	founded bool        // klamm.quorum.founded.file needs no more work; belongs to voterRecord.run
+	voted     atomic.Bool // votedFile exists
+	duplicate atomic.Bool // another running node is the voter with this node's ID
+
+	// These belong to voterRecord.run.
+	founded  bool  // klamm.quorum.founded.file needs no more work
+	lastSeen int64 // when the voter with this node's ID last responded, in ms
 }
 
 func (c *controllerRole) newSelfManaged() (*selfManaged, error) {
 	if len(c.Config.Quorum.Controllers) == 0 {
 		return nil, nil
 	}
-	m := &selfManaged{controllerRole: c, founded: c.Config.Quorum.FoundedFile == ""}
+	m := &selfManaged{controllerRole: c, founded: !c.Config.Quorum.CreateFoundedFile}
 	_, err := os.Stat(filepath.Join(c.Metadata.Dir, votedFile))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
@@ -60,6 +67,44 @@ func (m *selfManaged) entry() (listed, own bool) {
 func (m *selfManaged) awaitsVote() bool {
 	listed, own := m.entry()
 	return !own && (listed || !m.voted.Load())
+}
+
+// missingVote returns why this node is not a voter, or nil.
+func (m *selfManaged) missingVote() error {
+	switch _, own := m.entry(); {
+	case own:
+		return nil
+	case m.duplicate.Load():
+		return fmt.Errorf("another running controller is the voter with node.id %d; stop one of the two, or give it another ID", m.own.ID)
+	case m.awaitsVote():
+		return errors.New("the controller is an observer, and has not become a voter yet")
+	}
+	return fmt.Errorf("the controller was removed from the voters, but klamm.quorum.controllers lists it; run klamm quorum add %d, or stop it and remove it from the list", m.own.ID)
+}
+
+// lostDiskSilence is how long a voter must be silent before a node with its ID may replace it.
+const lostDiskSilence = 2 * time.Second
+
+// predecessorIsGone asks the active controller whether the voter with this node's ID has stopped
+// responding. Two running nodes with one ID would otherwise keep removing each other.
+func (m *selfManaged) predecessorIsGone(ctx context.Context, active kmsg.Requestor) bool {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout(m.Node))
+	defer cancel()
+	quorum := describeQuorum(ctx, active)
+	if quorum == nil {
+		return false
+	}
+	var now, last int64 // by the active controller's clock
+	for _, v := range quorum.CurrentVoters {
+		if now = max(now, v.LastFetchTimestamp); v.ReplicaID == int32(m.own.ID) {
+			last = v.LastFetchTimestamp
+		}
+	}
+	// A voter that has only just stopped keeps its last timestamp.
+	gone := now-last > lostDiskSilence.Milliseconds()
+	m.duplicate.Store(!gone && (m.duplicate.Load() || m.lastSeen > 0 && last > m.lastSeen))
+	m.lastSeen = last
+	return gone
 }
 
 // unsettled reports whether this node expects a change of the voters soon.
@@ -89,10 +134,7 @@ func (m *selfManaged) recordFounding() error {
 			err = vfs.OS().SyncDir(filepath.Dir(path))
 		}
 	}
-	// On a read-only volume, such as a ConfigMap, the platform provides the file.
-	if m.founded = err == nil || errors.Is(err, syscall.EROFS); m.founded {
-		return nil
-	}
+	m.founded = err == nil
 	return err
 }
 

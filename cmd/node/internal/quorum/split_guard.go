@@ -19,7 +19,6 @@ import (
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/host"
 	"github.com/klamm/klamm/protocol"
-	"github.com/klamm/klamm/protocol/client"
 )
 
 // The delay between two checks doubles from the first value to the second: nodes that
@@ -43,8 +42,11 @@ func (g *splitGuard) run(ctx context.Context) error {
 	return nil
 }
 
+// alone compares the directory too, because a node that is catching up can replay the time in
+// which an earlier disk with its ID was the only voter.
 func (g *splitGuard) alone() bool {
-	return slices.Equal(g.voters.ids(), []protocol.NodeID{g.Config.Node.ID})
+	voters := g.voters.all()
+	return len(voters) == 1 && voters[0].ID == g.own.ID && (voters[0].DirectoryID == g.own.DirectoryID || voters[0].DirectoryID == protocol.ZeroUUID)
 }
 
 // check asks each bootstrap server once. One that does not respond proves nothing.
@@ -150,7 +152,7 @@ func (g *splitGuard) describe(ctx context.Context, addr string) *kmsg.DescribeQu
 }
 
 // describeQuorum returns nil unless the peer is the active controller.
-func describeQuorum(ctx context.Context, conn *client.Conn) *kmsg.DescribeQuorumResponseTopicPartition {
+func describeQuorum(ctx context.Context, conn kmsg.Requestor) *kmsg.DescribeQuorumResponseTopicPartition {
 	req := kmsg.NewPtrDescribeQuorumRequest()
 	req.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: protocol.MetadataTopic, Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{}}}}
 	resp, err := req.RequestWith(ctx, conn)

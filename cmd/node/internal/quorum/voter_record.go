@@ -57,7 +57,7 @@ func (v *voterRecord) run(ctx context.Context) error {
 			v.managed.recordProgress()
 		}
 		var err error
-		if req := v.request(); req != nil {
+		if req := v.request(ctx, client); req != nil {
 			if err = v.send(ctx, client, req); err != nil && ctx.Err() == nil {
 				v.RequestLog.Warn().Err(err).Str("request", kmsg.NameForKey(req.Key())).Msg("failed to update this controller's voter record; retrying")
 			}
@@ -71,7 +71,7 @@ func (v *voterRecord) run(ctx context.Context) error {
 }
 
 // request returns the next request that corrects the entry, or nil if there is nothing to do.
-func (v *voterRecord) request() kmsg.Request {
+func (v *voterRecord) request(ctx context.Context, client *controllerclient.Client) kmsg.Request {
 	quorum := v.Metadata.Replayer.Quorum()
 	leadership, _ := v.engine.Leadership()
 	if quorum.Version == 0 && v.managed != nil {
@@ -81,7 +81,7 @@ func (v *voterRecord) request() kmsg.Request {
 		return nil
 	}
 	// A node that is still catching up would act on voters that have changed since.
-	joins := v.Config.Quorum.AutoJoin || v.AwaitsVote() && v.caughtUp.Load()
+	joins := v.Config.Quorum.AutoJoin || v.managed != nil && v.managed.awaitsVote() && v.caughtUp.Load()
 	at := slices.IndexFunc(quorum.Voters.Voters, func(o record.Voter) bool { return o.ID == v.want.ID })
 	switch {
 	case at < 0 && joins:
@@ -100,6 +100,9 @@ func (v *voterRecord) request() kmsg.Request {
 	known := quorum.Voters.Voters[at]
 	switch {
 	case known.DirectoryID != v.want.DirectoryID && joins:
+		if v.managed != nil && !v.managed.predecessorIsGone(ctx, requestor(client.Do)) {
+			return nil
+		}
 		req := kmsg.NewPtrRemoveRaftVoterRequest()
 		req.ClusterID, req.VoterID, req.VoterDirectoryID = &v.ClusterID, int32(known.ID), known.DirectoryID
 		return req
@@ -117,6 +120,13 @@ func (v *voterRecord) request() kmsg.Request {
 		req.Listeners = append(req.Listeners, l)
 	}
 	return req
+}
+
+// requestor makes a function a kmsg.Requestor.
+type requestor func(context.Context, kmsg.Request) (kmsg.Response, error)
+
+func (do requestor) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	return do(ctx, req)
 }
 
 func (v *voterRecord) send(ctx context.Context, client *controllerclient.Client, req kmsg.Request) error {

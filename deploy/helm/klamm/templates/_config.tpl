@@ -28,6 +28,7 @@
 {{- if not (get $v.config "controller.quorum.voters") -}}
 {{- $_ := set $config "klamm.quorum.controllers" (include "klamm.controllers" .) -}}
 {{- $_ := set $config "klamm.quorum.founded.file" "/var/lib/kafka/shared/founded" -}}
+{{- $_ := set $config "klamm.quorum.founded.file.create" false -}}
 {{- end -}}
 {{- $security := include "klamm.security" . | fromYaml -}}
 {{- range $key, $value := $security }}{{ $_ := set $config $key $value }}{{ end -}}
