@@ -77,9 +77,9 @@ compat: build ## the Go API and a rolling upgrade, against each release
 	$(INTEGRATION) -parallel 4 ./integration/upgrade -run '^TestRelease'
 
 # Each part fails if it takes longer than 40 minutes. docs/testing.md says what it guards.
-FEATURES := clients failover groups install kubernetes limits operations quorum regressions replication security storage transactions upgrade
+FEATURES := clients failover groups install limits operations quorum regressions replication security storage transactions upgrade
 SIM_PARTS := sim-1 sim-2 sim-pairs mutations
-PARTS ?= packages $(SIM_PARTS) nemesis-1 nemesis-2 nemesis-controls $(FEATURES) rates production mixed franz stops stress
+PARTS ?= packages $(SIM_PARTS) nemesis-1 nemesis-2 nemesis-controls $(FEATURES) kubernetes-1 kubernetes-2 rates production mixed franz stops stress
 SOAK := KLAMM_SOAK=1 $(INTEGRATION) -timeout 40m
 
 soak: ## the long tests; PARTS selects some, and a part that fails does not stop the others
@@ -113,6 +113,13 @@ soak-nemesis-1 soak-nemesis-2 soak-nemesis-controls: build
 
 $(addprefix soak-,$(FEATURES)): soak-%: build
 	$(SOAK) -parallel 3 -skip '$(QUIET)' ./integration/$*
+
+KUBERNETES_CHANGES := Upgrade|Policy|Restart|Secured|NodePorts
+soak-kubernetes-1: build
+	$(SOAK) -v ./integration/kubernetes -run '$(KUBERNETES_CHANGES)'
+
+soak-kubernetes-2: build
+	$(SOAK) -v ./integration/kubernetes -skip '$(KUBERNETES_CHANGES)'
 
 soak-rates: build
 	$(SOAK) ./integration/security -run '$(QUIET)'

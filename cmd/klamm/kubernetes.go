@@ -67,7 +67,12 @@ func loadNodeConfig(file string, env ...string) (*config.Config, error) {
 	return cfg, nil
 }
 
-func checkChange(cmd *cobra.Command, release chart.Release, log zerolog.Logger) error {
+func checkChange(cmd *cobra.Command, release chart.Release, log zerolog.Logger) (err error) {
+	defer func() {
+		if err != nil && release.Rollback {
+			err = fmt.Errorf("%w\nHelm leaves this rollback pending; see \"A rollback that fails\" in docs/kubernetes.md", err)
+		}
+	}()
 	hook, err := newHook(release, log)
 	if err != nil {
 		return err

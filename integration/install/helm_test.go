@@ -51,22 +51,24 @@ func TestHelmChartPassesLint(t *testing.T) {
 func TestHelmChartRefusesInvalidValues(t *testing.T) {
 	t.Parallel()
 	for values, want := range map[string]string{
-		"quorum: both":                                    "quorum",
-		"qourum: split":                                   "qourum",
-		"controllers: {replicas: 2}":                      "replicas",
-		"brokers: {replica: 2}":                           "replica",
-		"{quorum: split, brokers: {replicas: 0}}":         "needs brokers",
-		"config: {node.id: 1}":                            "node.id",
-		"config: {log.retention.ms: 9223372036854775807}": "put it in quotes",
-		"rollout: {policy: force}":                        "policy",
-		"sasl: {enabled: true}":                           "need tls.secretName",
-		"authorization: {enabled: true}":                  "need tls.secretName",
-		"sasl: {users: [{name: a, secretName: b}]}":       "sasl.enabled",
-		"external: {enabled: true}":                       "neither encryption nor authentication",
-		"{tls: {secretName: a}, external: {enabled: true, addresses: {b: c}}}":                    "the brokers' pods are",
-		"{tls: {secretName: a}, external: {enabled: true, type: ClusterIP}}":                      "needs external.domain",
-		"{rack: {enabled: true}, config: {broker.rack: a}}":                                       "conflicts",
-		"{tls: {secretName: a}, authorization: {enabled: true}, config: {super.users: 'User:b'}}": "conflicts",
+		"quorum: both":                                      "quorum",
+		"qourum: split":                                     "qourum",
+		"controllers: {replicas: 2}":                        "replicas",
+		"brokers: {replica: 2}":                             "replica",
+		"{quorum: split, brokers: {replicas: 0}}":           "needs brokers",
+		"config: {node.id: 1}":                              "node.id",
+		"config: {log.retention.ms: 9223372036854775807}":   "put it in quotes",
+		"rollout: {policy: force}":                          "policy",
+		"sasl: {enabled: true}":                             "need tls.secretName",
+		"authorization: {enabled: true}":                    "need tls.secretName",
+		"sasl: {users: [{name: a, secretName: b}]}":         "sasl.enabled",
+		"external: {enabled: true}":                         "would have all rights",
+		"{tls: {secretName: a}, external: {enabled: true}}": "would have all rights",
+		"{tls: {secretName: a}, authorization: {enabled: true}, config: {authorizer.class.name: ''}}": "conflicts",
+		"{tls: {secretName: a}, external: {enabled: true, allowAnonymous: true, addresses: {b: c}}}":  "the brokers' pods are",
+		"{tls: {secretName: a}, external: {enabled: true, allowAnonymous: true, type: ClusterIP}}":    "needs external.domain",
+		"{rack: {enabled: true}, config: {broker.rack: a}}":                                           "conflicts",
+		"{tls: {secretName: a}, authorization: {enabled: true}, config: {super.users: 'User:b'}}":     "conflicts",
 	} {
 		if _, err := helm(t, "template", chart, valuesFile(t, values)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: want %q in: %v", values, want, err)
@@ -91,6 +93,13 @@ func TestHelmChartFormatsOnlyItsOwnClaimsBesideUsedOnes(t *testing.T) {
 	}
 }
 
+func TestHelmChartTakesValuesOfTheFirstChart(t *testing.T) {
+	t.Parallel()
+	text := render(t, chart, valuesFile(t, `{brokers: {storage: null}, podAnnotations: {restart: 1}, extraVolumeMounts: [{name: data, mountPath: /mnt/again}]}`))
+	check.Contains(t, text, `"restart": "1"`)
+	check.Equal(t, "mounts of a claim, which the hooks lack", strings.Count(text, "/mnt/again"), 1)
+}
+
 func TestHelmChartLeavesTheGroupToOpenShift(t *testing.T) {
 	t.Parallel()
 	const group = `"fsGroup":`
@@ -108,7 +117,7 @@ func TestHelmChartWorksWithTheDefaultsOfTheFirstChart(t *testing.T) {
 	mixed := filepath.Join(t.TempDir(), "klamm")
 	check.NoError(t, os.CopyFS(mixed, os.DirFS(chart)))
 	writeFile(t, mixed+"/values.yaml", check.Output(t, "", "git", "show", "5fcbb13:deploy/helm/klamm/values.yaml"))
-	for _, flag := range []string{"--set=quorum=combined", securedExample} {
+	for _, flag := range []string{"--set=quorum=combined", "--set=podSecurityContext.runAsUser=2000", securedExample} {
 		if got, want := render(t, mixed, flag), render(t, chart, flag); got != want {
 			t.Errorf("with %s and the old defaults, the chart renders\n%s\ninstead of\n%s", flag, check.Clip(got), check.Clip(want))
 		}

@@ -126,7 +126,8 @@ func TestSecuredExample(t *testing.T) {
 
 func TestNodePortsAndTheChangeToTLS(t *testing.T) {
 	r, ca := newRelease(t), certstest.NewCA(t, "ca")
-	r.apply("external.enabled=true,external.type=NodePort,external.allowPlaintext=true", noSettling)
+	r.apply("external.enabled=true,external.allowAnonymous=true", noSettling)
+	r.apply("external.type=NodePort")
 	bootstrap := kubetest.HostIP + ":" + r.Kubectl("get", "service", "klamm-external", "-o", "jsonpath={.spec.ports[0].nodePort}")
 	kcat := []string{harness.Need(t, "kcat", "apt-get install kcat"), "-b", bootstrap}
 	listing := check.Output(t, "", append(kcat, "-L")...)

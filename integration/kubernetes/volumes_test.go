@@ -5,6 +5,7 @@ package kubernetes
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/klamm/klamm/integration/internal/check"
 )
@@ -58,8 +59,7 @@ func TestLostVolumes(t *testing.T) {
 		})
 		l.step("loss of two claims, and recovery", func() { r.recoverFromTwoLostVoters(quorum, pods) })
 		l.step("reinstallation", func() {
-			r.mustHelm("uninstall", "klamm", "--wait")
-			r.await("the end of all pods", func() bool { return len(r.pods()) == 0 })
+			r.uninstall()
 			r.apply()
 			r.awaitHealthy(pods)
 		})
@@ -89,6 +89,12 @@ func (r *release) recoverFromTwoLostVoters(quorum string, pods int) {
 
 func TestOnlyTheFirstInstallationFoundsACluster(t *testing.T) {
 	r := newRelease(t)
+	// Without the hooks, nothing shows that the cluster is new.
+	_, err := r.try("controllers.replicas=1", "--no-hooks")
+	check.NoError(t, err)
+	if check.Poll(t, 10*time.Second, time.Second, func() bool { return r.countReady() > 0 }) {
+		t.Fatal("a pod has started without the hooks")
+	}
 	r.apply("controllers.replicas=1")
 	r.klamm("topic", "create", topic)
 	r.loseVolumes("data", "klamm-controller-0")
@@ -97,6 +103,7 @@ func TestOnlyTheFirstInstallationFoundsACluster(t *testing.T) {
 	// Once the release and its claims are gone, the next installation is a first one again.
 	r.mustHelm("uninstall", "klamm", "--wait")
 	r.Kubectl("delete", "pvc", "--all")
+	r.Kubectl("wait", "--for=delete", "configmap/klamm-founded")
 	r.apply()
 	if topics := r.klamm("topic", "list"); strings.Contains(topics, topic) {
 		t.Errorf("the new cluster has the topics:\n%s", topics)

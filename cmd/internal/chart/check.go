@@ -27,6 +27,10 @@ func (h *Hook) Check(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	founded, err := h.readFounded(ctx)
+	if err != nil {
+		return err
+	}
 	if err := h.checkConnection(ctx, pods); err != nil {
 		return err
 	}
@@ -41,6 +45,12 @@ func (h *Hook) Check(ctx context.Context) error {
 		if !h.wants(p.member) && p.controller {
 			voters = append(voters, p.id())
 		}
+	}
+	if down := !slices.ContainsFunc(pods, func(p pod) bool { return p.ready }); down && h.Rollback {
+		brokers, voters = nil, nil // their claims stay, and Rollout checks them once the cluster runs
+	} else if down && !founded && len(brokers)+len(voters) > 0 {
+		return errors.New("cannot remove pods while none is ready. If the first installation has not completed, " +
+			"run helm uninstall, delete its claims, and install again")
 	}
 	if err := h.retireBrokers(ctx, pods, brokers); err != nil {
 		return fmt.Errorf("cannot remove the brokers %v: %w", brokers, err)
@@ -73,18 +83,7 @@ func (h *Hook) checkConnection(ctx context.Context, pods []pod) error {
 	if h.Policy == AllAtOnce {
 		return nil
 	}
-	connect := func(c *admin.Client) error {
-		_, err := c.Features(ctx)
-		return err
-	}
-	var err error
-	if slices.ContainsFunc(pods, func(p pod) bool { return p.ready && p.controller }) {
-		err = h.withControllers(pods, connect)
-	}
-	if err == nil && slices.ContainsFunc(pods, func(p pod) bool { return p.ready && h.isBroker(p.member) }) {
-		err = h.withBrokers(pods, connect)
-	}
-	if err != nil {
+	if err := h.connect(ctx, pods); err != nil {
 		return fmt.Errorf("cannot connect to the running nodes with the new settings: %w. If the change turns TLS on or off, or replaces the CA, "+
 			"the nodes must restart together: set rollout.policy=%s. Otherwise check that no NetworkPolicy blocks this Job", err, AllAtOnce)
 	}

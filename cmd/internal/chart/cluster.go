@@ -40,6 +40,21 @@ func (h *Hook) withControllers(pods []pod, do func(*admin.Client) error) error {
 	return h.with(admin.Config{Controllers: controllers}, listener, "sasl.mechanism.controller.protocol", do)
 }
 
+// connect logs in to the ready controllers and brokers with the settings of the new revision.
+func (h *Hook) connect(ctx context.Context, pods []pod) (err error) {
+	ask := func(c *admin.Client) error {
+		_, err := c.Features(ctx)
+		return err
+	}
+	if slices.ContainsFunc(pods, func(p pod) bool { return p.ready && p.controller }) {
+		err = h.withControllers(pods, ask)
+	}
+	if err == nil && slices.ContainsFunc(pods, func(p pod) bool { return p.ready && h.isBroker(p.member) }) {
+		err = h.withBrokers(pods, ask)
+	}
+	return err
+}
+
 func (h *Hook) addresses(pods []pod, serves func(member) bool, port int) (all []string) {
 	for _, p := range pods {
 		if p.ready && serves(p.member) {

@@ -24,7 +24,7 @@ type Policy string
 const (
 	CanStop    Policy = "can-stop"
 	OneAtATime Policy = "one-at-a-time"
-	AllAtOnce  Policy = "all-at-once"
+	AllAtOnce  Policy = "all-at-once" // only for a change that needs it, and otherwise CanStop
 )
 
 // Release is the state that Helm is asked for. The chart passes it to the hooks as JSON.
@@ -37,6 +37,12 @@ type Release struct {
 	Combined             bool // the controllers are brokers too
 	Controllers, Brokers int  // the replicas of the two StatefulSets
 
+	// Fixed holds the values that cannot change, as the chart compares them.
+	Fixed string
+	// MinISR is min.insync.replicas if the values set it.
+	MinISR string
+
+	Rollback                      bool // set for Check only
 	Policy                        Policy
 	SettleSeconds, TimeoutSeconds int
 
@@ -120,11 +126,12 @@ func members(controllers, brokers int) (all []member) {
 // pod is the state of a member that exists or should exist.
 type pod struct {
 	member
-	name, uid string
-	phase     string // "missing", "terminating", or else the pod's phase
-	ready     bool
-	outdated  bool // its StatefulSet has a newer revision, and it is not terminating
-	restarts  int
+	name, uid  string
+	phase      string // "missing", "terminating", "paused", or else the pod's phase
+	ready      bool
+	outdated   bool // its StatefulSet has a newer revision, and it is not terminating
+	lacksClaim bool // its StatefulSet has a claim template for which it has no volume
+	restarts   int
 }
 
 func (r Release) path(group, resource string) string {
@@ -156,13 +163,12 @@ func (h *Hook) pods(ctx context.Context) ([]pod, error) {
 
 func (r Release) combine(sets []kubeapi.StatefulSet, found []kubeapi.Pod) ([]pod, error) {
 	const component = "app.kubernetes.io/component"
-	replicas, revisions := make(map[string]int), make(map[string]string)
+	byRole := make(map[string]kubeapi.StatefulSet)
 	for _, set := range sets {
 		if set.Status.ObservedGeneration < set.Metadata.Generation {
 			return nil, errNotObserved
 		}
-		role := strings.TrimPrefix(set.Metadata.Name, r.Name+"-")
-		replicas[role], revisions[role] = set.Spec.Replicas, set.Status.UpdateRevision
+		byRole[strings.TrimPrefix(set.Metadata.Name, r.Name+"-")] = set
 	}
 	var pods []pod
 	for _, p := range found {
@@ -175,15 +181,18 @@ func (r Release) combine(sets []kubeapi.StatefulSet, found []kubeapi.Pod) ([]pod
 		state := pod{member: m, name: p.Metadata.Name, uid: p.Metadata.UID, phase: p.Status.Phase, ready: p.Ready()}
 		if p.Metadata.DeletionTimestamp != "" {
 			state.phase = "terminating"
-		} else if revision := revisions[m.role()]; revision != "" && r.wants(m) {
+		} else if revision := byRole[m.role()].Status.UpdateRevision; revision != "" && r.wants(m) {
 			state.outdated = labels["controller-revision-hash"] != revision
 		}
-		for _, c := range p.Status.ContainerStatuses {
+		for _, claim := range byRole[m.role()].Spec.VolumeClaimTemplates {
+			state.lacksClaim = state.lacksClaim || !slices.ContainsFunc(p.Spec.Volumes, func(v struct{ Name string }) bool { return v.Name == claim.Metadata.Name })
+		}
+		for _, c := range slices.Concat(p.Status.InitContainerStatuses, p.Status.ContainerStatuses) {
 			state.restarts += c.RestartCount
 		}
 		pods = append(pods, state)
 	}
-	for _, m := range members(replicas["controller"], replicas["broker"]) {
+	for _, m := range members(byRole["controller"].Spec.Replicas, byRole["broker"].Spec.Replicas) {
 		if !slices.ContainsFunc(pods, func(p pod) bool { return p.member == m }) {
 			pods = append(pods, pod{member: m, name: r.podName(m), phase: "missing"})
 		}

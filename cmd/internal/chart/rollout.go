@@ -28,10 +28,14 @@ var errCrashing = errors.New("keeps restarting")
 // errRefused marks the verdict of can-stop.
 var errRefused = errors.New("no outdated pod can be stopped safely")
 
+// errSurplusBrokers marks a refusal to unregister the brokers that were removed.
+var errSurplusBrokers = errors.New("registered brokers have no pod")
+
 // rollout is the progress of one run of Rollout.
 type rollout struct {
 	*Hook
 	begun, founded bool
+	together       bool           // the outdated pods must restart at once
 	progressed     time.Time      // when a pod was last replaced
 	unsettled      time.Time      // when a pod was last seen not ready
 	restarts       map[string]int // by pod UID, at first sight
@@ -45,10 +49,10 @@ type rollout struct {
 func (h *Hook) Rollout(ctx context.Context) error {
 	r := &rollout{Hook: h, progressed: time.Now(), restarts: make(map[string]int)}
 	var reported string
-	var refused time.Time // since when can-stop has refused without a break
+	var refused time.Time // since when the cluster has refused without a break
 	for {
 		done, err := r.step(ctx)
-		if !errors.Is(err, errRefused) {
+		if !errors.Is(err, errRefused) && !errors.Is(err, errSurplusBrokers) {
 			refused = time.Time{}
 		} else if refused.IsZero() {
 			refused = time.Now()
@@ -60,6 +64,8 @@ func (h *Hook) Rollout(ctx context.Context) error {
 		case err == nil:
 		case errors.Is(err, errCrashing):
 			return fmt.Errorf("%w. No further pod was stopped; correct the values and upgrade again, or run helm rollback", err)
+		case errors.Is(err, errSurplusBrokers) && time.Since(refused) > min(maxRefusal, timeout):
+			return err
 		case !refused.IsZero() && time.Since(refused) > min(maxRefusal, timeout):
 			return fmt.Errorf("%w. To accept the interruption, upgrade with rollout.policy=%s", err, OneAtATime)
 		case time.Since(r.progressed) > timeout:
@@ -79,6 +85,12 @@ func (r *rollout) step(ctx context.Context) (done bool, err error) {
 	pods, err := r.pods(ctx)
 	if err != nil {
 		return false, err
+	}
+	if err := r.markPaused(ctx, pods); err != nil {
+		return false, err
+	}
+	if !r.begun && r.Policy == AllAtOnce {
+		r.together = r.mustRestartTogether(ctx, pods)
 	}
 	if !r.founded && slices.ContainsFunc(pods, func(p pod) bool { return p.ready }) {
 		if err := r.markFounded(ctx); err != nil {
@@ -107,10 +119,33 @@ func (r *rollout) step(ctx context.Context) (done bool, err error) {
 	return r.stepWhileReady(ctx, pods)
 }
 
+// markPaused keeps the rollout from deleting a pod in which an offline command may be running.
+func (r *rollout) markPaused(ctx context.Context, pods []pod) error {
+	paused, err := kubeapi.Get[kubeapi.Object](ctx, r.API, r.path("/api/v1", "configmaps/"+r.Name+"-paused"))
+	if kubeapi.HasCode(err, http.StatusNotFound) {
+		return nil
+	}
+	names := strings.Fields(strings.ReplaceAll(paused.Data["pods"], ",", " "))
+	for i, p := range pods {
+		if !p.ready && p.phase == "Running" && slices.Contains(names, p.name) {
+			pods[i].phase, pods[i].outdated = "paused", false
+		}
+	}
+	return err
+}
+
+// mustRestartTogether reports whether new pods could not join the outdated ones, or whether the
+// StatefulSet would not create them beside those. Helm reuses values and restores old ones, so
+// the policy AllAtOnce alone must not cause an outage.
+func (r *rollout) mustRestartTogether(ctx context.Context, pods []pod) bool {
+	outdated := slices.DeleteFunc(slices.Clone(pods), func(p pod) bool { return !p.outdated })
+	return slices.ContainsFunc(outdated, func(p pod) bool { return p.lacksClaim }) || r.connect(ctx, outdated) != nil
+}
+
 // replaceableUnchecked returns the pods to delete without asking the cluster. If it returns
 // neither pods nor an error, all pods are ready.
 func (r *rollout) replaceableUnchecked(pods []pod) ([]pod, error) {
-	unchecked := slices.DeleteFunc(slices.Clone(pods), func(p pod) bool { return !p.outdated || p.ready && r.Policy != AllAtOnce })
+	unchecked := slices.DeleteFunc(slices.Clone(pods), func(p pod) bool { return !p.outdated || p.ready && !r.together })
 	if !r.begun && len(unchecked) > 0 {
 		return unchecked, nil
 	}
@@ -157,7 +192,7 @@ func (r *rollout) stepWhileReady(ctx context.Context, pods []pod) (done bool, er
 	if time.Since(r.unsettled) < time.Duration(r.SettleSeconds)*time.Second {
 		return false, errors.New("DNS caches may still hold a pod's old address (rollout.settleSeconds)")
 	}
-	if r.Policy != CanStop {
+	if r.Policy == OneAtATime {
 		return false, r.replace(ctx, outdated[0], false)
 	}
 	return false, r.withBrokers(pods, func(c *admin.Client) error {
@@ -225,62 +260,4 @@ func (r *rollout) addVoters(ctx context.Context, pods []pod) (active int32, err 
 		return nil
 	})
 	return active, err
-}
-
-// markFounded writes the ConfigMap that holds klamm.quorum.founded.file. Its owners are the
-// StatefulSets and the claims, so it lasts until the release and its data are both gone.
-func (r *rollout) markFounded(ctx context.Context) error {
-	mark := kubeapi.Object{APIVersion: "v1", Kind: "ConfigMap", Metadata: kubeapi.Metadata{Name: r.Name + "-founded"}}
-	mark.Data = map[string]string{"founded": "While this ConfigMap exists, a controller with an empty volume does not found a new cluster.\n"}
-	for _, kind := range []struct{ group, version, kind string }{{"/apis/", "apps/v1", "StatefulSet"}, {"/api/", "v1", "PersistentVolumeClaim"}} {
-		owners, err := kubeapi.List[kubeapi.Object](ctx, r.API, r.path(kind.group+kind.version, strings.ToLower(kind.kind)+"s")+r.selector())
-		if err != nil {
-			return err
-		}
-		for _, o := range owners {
-			owner := kubeapi.OwnerReference{APIVersion: kind.version, Kind: kind.kind, Name: o.Metadata.Name, UID: o.Metadata.UID}
-			mark.Metadata.OwnerReferences = append(mark.Metadata.OwnerReferences, owner)
-		}
-	}
-	return r.API.Do(ctx, http.MethodPatch, r.path("/api/v1", "configmaps/"+mark.Metadata.Name), mark)
-}
-
-// finish sets the users' passwords, and unregisters the nodes that were removed.
-func (r *rollout) finish(ctx context.Context, pods []pod) error {
-	if err := r.markFounded(ctx); err != nil {
-		return err
-	}
-	return r.withBrokers(pods, func(c *admin.Client) error {
-		if err := r.setPasswords(ctx, c); err != nil {
-			return err
-		}
-		if err := r.unregisterRemoved(ctx, c); err != nil {
-			r.Log.Warn().Err(err).Msg("cannot unregister the nodes that were removed")
-		}
-		return nil
-	})
-}
-
-func (r *rollout) unregisterRemoved(ctx context.Context, c *admin.Client) error {
-	brokers, err := c.Brokers(ctx)
-	if err != nil {
-		return err
-	}
-	var removed []int32
-	for _, b := range brokers {
-		if m, ok := memberOf(b.ID); ok && !r.wants(m) && strings.HasPrefix(b.Address, r.host(m)+":") {
-			removed = append(removed, b.ID)
-		}
-	}
-	if err := r.retire(ctx, c, removed); err != nil {
-		return fmt.Errorf("brokers %v: %w", removed, err)
-	}
-	// A registration that stayed behind would block later upgrades of features.
-	quorum, err := c.Quorum(ctx)
-	for id := int32(r.Controllers); id < maxControllers && err == nil; id++ {
-		if !quorum.IsVoter(id) {
-			err = c.UnregisterController(ctx, id)
-		}
-	}
-	return err
 }

@@ -40,7 +40,7 @@ func TestPodsThatAreReplacedWithoutACheck(t *testing.T) {
 		{"all at once", "old old-down new", false, AllAtOnce, "0 1"},
 		{"a surplus pod must be gone first", "old old old new", true, CanStop, "wait"},
 	} {
-		r := &rollout{Hook: &Hook{Release: Release{Controllers: 3, Policy: test.policy}}, begun: test.begun, restarts: make(map[string]int)}
+		r := &rollout{Hook: &Hook{Release: Release{Controllers: 3, Policy: test.policy}}, begun: test.begun, together: test.policy == AllAtOnce, restarts: make(map[string]int)}
 		pods, err := r.replaceableUnchecked(controllers(test.pods))
 		var got []string
 		for _, p := range pods {

@@ -16,7 +16,8 @@ clusterId: ""
 clusterDomain: cluster.local
 
 # Keys of server.properties for all nodes. A change restarts the nodes one at a time.
-# The default replication factors and minimum ISRs follow from the number of brokers.
+# The default replication factors follow from the number of brokers. So does min.insync.replicas,
+# but only at the installation; if you set it here, every upgrade makes it the cluster's default.
 # The text becomes an annotation of the pods, so keep passwords in Secrets (extraEnv).
 config: {}
 
@@ -49,7 +50,7 @@ brokers:
 rollout:
   # can-stop:      one at a time, and only if klamm can-stop agrees.
   # one-at-a-time: without that check, for a single controller or topics with one replica.
-  # all-at-once:   with an outage, for turning TLS on or off.
+  # all-at-once:   with an outage if the change needs one, as turning TLS on or off does.
   policy: can-stop
   # The pause between one pod's readiness and the next one's stop. It must outlast DNS caches.
   settleSeconds: 30
@@ -91,8 +92,9 @@ external:
   domain: ""
   # A Secret with tls.crt and tls.key for these names. The default is tls.secretName.
   tlsSecretName: ""
-  # Without TLS, anyone who can reach the listener has all rights, so that needs this value.
-  allowPlaintext: false
+  # Without sasl, client certificates or authorization, anyone who can reach the listener has all
+  # rights, so that needs this value.
+  allowAnonymous: false
   annotations: {}
   sourceRanges: []
 

@@ -48,8 +48,9 @@ type Preconditions struct {
 type StatefulSet struct {
 	Metadata Metadata
 	Spec     struct {
-		Replicas       int
-		UpdateStrategy struct{ Type string }
+		Replicas             int
+		UpdateStrategy       struct{ Type string }
+		VolumeClaimTemplates []struct{ Metadata Metadata }
 	}
 	Status struct {
 		ObservedGeneration int64
@@ -60,10 +61,11 @@ type StatefulSet struct {
 // Pod is v1's.
 type Pod struct {
 	Metadata Metadata
+	Spec     struct{ Volumes []struct{ Name string } }
 	Status   struct {
-		Phase             string
-		Conditions        []Condition
-		ContainerStatuses []struct{ RestartCount int }
+		Phase                                    string
+		Conditions                               []Condition
+		InitContainerStatuses, ContainerStatuses []struct{ RestartCount int }
 	}
 }
 

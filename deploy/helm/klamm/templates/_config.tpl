@@ -33,7 +33,7 @@
 {{- $security := include "klamm.security" . | fromYaml -}}
 {{- range $key, $value := $security }}{{ $_ := set $config $key $value }}{{ end -}}
 {{- range $key, $value := $v.config -}}
-{{- if and (hasKey $security $key) (has $key (list "super.users" "inter.broker.listener.name" "ssl.client.auth")) -}}
+{{- if and (hasKey $security $key) (has $key (list "authorizer.class.name" "super.users" "inter.broker.listener.name" "ssl.client.auth")) -}}
 {{- fail (printf "config.%s conflicts with the values tls, sasl and authorization; use those" $key) -}}
 {{- else if and (kindIs "float64" $value) (or (gt $value 9007199254740991.0) (lt $value -9007199254740991.0)) -}}
 {{- fail (printf "config.%s is a number beyond 2^53, which Helm would round; put it in quotes" $key) -}}
@@ -50,7 +50,7 @@
 
 {{/* The names of a pool's claim templates, separated by spaces. */}}
 {{- define "klamm.claims" -}}
-data{{ range untilStep 1 (int (default 1 .storage.volumes)) 1 }} data-{{ . }}{{ end }}
+data{{ range untilStep 1 (int (default 1 (.storage).volumes)) 1 }} data-{{ . }}{{ end }}
 {{- end -}}
 
 {{- define "klamm.controllers" -}}

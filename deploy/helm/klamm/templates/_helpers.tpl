@@ -27,6 +27,11 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- default $derived .Values.clusterId -}}
 {{- end -}}
 
+{{/* The values that cannot change once the cluster has data. */}}
+{{- define "klamm.fixed" -}}
+quorum={{ .Values.quorum }} clusterId={{ include "klamm.clusterId" . }}
+{{- end -}}
+
 {{/* The names of the pods that are brokers, separated by spaces. */}}
 {{- define "klamm.brokerPods" -}}
 {{- $name := include "klamm.name" . -}}
@@ -64,7 +69,9 @@ chart, so the sections that version 0.1.0 lacks get their defaults here too.
 {{- if not (hasKey (get $.Values $section) $key) }}{{ $_ := set (get $.Values $section) $key $value }}{{ end -}}
 {{- end -}}
 {{- end -}}
-{{- if not (hasKey .Values "podSecurityContext") -}}
-{{- $_ := set .Values "podSecurityContext" (dict "runAsNonRoot" true "fsGroup" 1000 "fsGroupChangePolicy" "OnRootMismatch" "seccompProfile" (dict "type" "RuntimeDefault")) -}}
+{{- if or (not (hasKey .Values "podSecurityContext")) (not (hasKey .Values "spreadOverNodes")) -}}
+{{- $context := dict "runAsNonRoot" true "fsGroup" 1000 "fsGroupChangePolicy" "OnRootMismatch" "seccompProfile" (dict "type" "RuntimeDefault") -}}
+{{- range $key, $value := .Values.podSecurityContext }}{{ $_ := set $context $key $value }}{{ end -}}
+{{- $_ := set .Values "podSecurityContext" $context -}}
 {{- end -}}
 {{- end -}}

@@ -67,7 +67,7 @@ controller: 9093
 {{- concat $env (default list $v.extraEnv) | toYaml -}}
 {{- end -}}
 
-{{/* The next four take the chart's context. */}}
+{{/* The rest take the chart's context, unless they say otherwise. */}}
 
 {{- define "klamm.podSecurityContext" -}}
 {{- if .Capabilities.APIVersions.Has "security.openshift.io/v1" -}}
@@ -87,14 +87,18 @@ securityContext:
   capabilities: {drop: [ALL]}
 {{- end -}}
 
+{{/* The argument is (list $ EXTRA-MOUNTS). */}}
 {{- define "klamm.sharedMounts" -}}
+{{- $extra := last . }}
+{{- with first . }}
 {{- if .Values.tls.secretName }}
 - {name: klamm-tls, mountPath: /mnt/shared/tls, readOnly: true}
 {{- if and .Values.external.enabled .Values.external.tlsSecretName }}
 - {name: klamm-external-tls, mountPath: /mnt/shared/external-tls, readOnly: true}
 {{- end }}
 {{- end }}
-{{- with .Values.extraVolumeMounts }}
+{{- end }}
+{{- with $extra }}
 {{ toYaml . }}
 {{- end }}
 {{- end -}}

@@ -6,9 +6,9 @@
 {{- if or $v.sasl.enabled $v.authorization.enabled $v.external.tlsSecretName (ne $v.tls.clientAuth "none") }}
 {{- fail "sasl, authorization, tls.clientAuth and external.tlsSecretName need tls.secretName, because the nodes authenticate each other by certificate" }}
 {{- end }}
-{{- if and $v.external.enabled (not $v.external.allowPlaintext) }}
-{{- fail "the external listener would have neither encryption nor authentication; set tls.secretName, or external.allowPlaintext=true" }}
 {{- end }}
+{{- if and $v.external.enabled (not (or $v.sasl.enabled (eq $v.tls.clientAuth "required") $v.authorization.enabled $v.external.allowAnonymous)) }}
+{{- fail "anyone who reaches the external listener would have all rights; set sasl.enabled, tls.clientAuth=required or authorization.enabled, or external.allowAnonymous=true" }}
 {{- end }}
 {{- if and $v.sasl.users (not $v.sasl.enabled) }}{{ fail "sasl.users has no effect without sasl.enabled=true" }}{{ end }}
 {{- if and $v.authorization.superUsers (not $v.authorization.enabled) }}{{ fail "authorization.superUsers has no effect without authorization.enabled=true" }}{{ end }}
@@ -16,10 +16,13 @@
 {{- if ge (int $v.rollout.settleSeconds) (int $v.rollout.timeoutSeconds) }}{{ fail "rollout.timeoutSeconds must be greater than rollout.settleSeconds" }}{{ end }}
 
 {{- $current := lookup "v1" "ConfigMap" .Release.Namespace $name }}
-{{- $fixed := printf "quorum=%s clusterId=%s" $v.quorum (include "klamm.clusterId" .) }}
-{{- $installed := regexReplaceAll " controllers.replicas=[0-9]+" (dig "metadata" "annotations" "klamm/quorum" $fixed $current) "" }}
+{{- $fixed := include "klamm.fixed" . }}
+{{- /* The second ConfigMap outlasts helm uninstall, as the claims do. */}}
+{{- range list $current (lookup "v1" "ConfigMap" .Release.Namespace (printf "%s-founded" $name)) }}
+{{- $installed := regexReplaceAll " controllers.replicas=[0-9]+" (dig "metadata" "annotations" "klamm/quorum" $fixed .) "" }}
 {{- if ne $installed $fixed }}
 {{- fail (printf "the release was installed with %s, which cannot change to %s; restore the values" $installed $fixed) }}
+{{- end }}
 {{- end }}
 
 {{- /* Pods of chart 0.1.0 mount this ConfigMap, so its data stays as it is until they are replaced. */}}

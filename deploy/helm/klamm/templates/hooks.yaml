@@ -22,7 +22,13 @@ rollout are ordinary objects, so that it can continue after Helm has stopped wai
   "name" $name "instance" .Release.Name "namespace" .Release.Namespace "domain" (include "klamm.domain" .)
   "combined" (eq $v.quorum "combined") "controllers" (int $v.controllers.replicas) "brokers" (int (include "klamm.brokers" .))
   "policy" $v.rollout.policy "settleSeconds" (int $v.rollout.settleSeconds) "timeoutSeconds" (int $v.rollout.timeoutSeconds)
-  "users" $users "controllerEnv" $controllerEnv | toJson | quote }}
+  "fixed" (include "klamm.fixed" .) "minISR" (get $v.config "min.insync.replicas" | toString)
+  "users" $users "controllerEnv" $controllerEnv }}
+{{- /* A hook has no claims, so it gets only the mounts of extraVolumes. */}}
+{{- $mounts := list }}
+{{- range $mount := $v.extraVolumeMounts }}
+{{- range $v.extraVolumes }}{{ if eq .name $mount.name }}{{ $mounts = append $mounts $mount }}{{ end }}{{ end }}
+{{- end }}
 {{- range $job, $when := dict "check" "pre" "rollout" "post" }}
 {{- $events := printf "%s-install,%[1]s-upgrade,%[1]s-rollback" $when }}
 {{- $metadata := dict "name" (printf "%s-%s" $name $job) "labels" (include "klamm.labels" $ | fromYaml) }}
@@ -43,6 +49,7 @@ rules:
   {{- if eq $job "check" }}
   - {apiGroups: [batch], resources: [jobs], resourceNames: [{{ $name }}-rollout], verbs: [get, delete]}
   - {apiGroups: [apps], resources: [statefulsets], resourceNames: [{{ $name }}-controller, {{ $name }}-broker], verbs: [patch]}
+  - {apiGroups: [""], resources: [configmaps], resourceNames: [{{ $name }}-founded], verbs: [get, create, patch]}
   {{- else }}
   {{- $pods := list }}
   {{- range until (int $v.controllers.replicas) }}{{ $pods = append $pods (printf "%s-controller-%d" $name .) }}{{ end }}
@@ -50,6 +57,7 @@ rules:
   - {apiGroups: [""], resources: [pods], resourceNames: {{ $pods }}, verbs: [delete]}
   - {apiGroups: [""], resources: [pods/eviction], resourceNames: {{ $pods }}, verbs: [create]}
   - {apiGroups: [""], resources: [persistentvolumeclaims], verbs: [list]}
+  - {apiGroups: [""], resources: [configmaps], resourceNames: [{{ $name }}-paused], verbs: [get]}
   # Changing an object's owners needs the right to delete it.
   - {apiGroups: [""], resources: [configmaps], resourceNames: [{{ $name }}-founded], verbs: [create, patch, delete]}
   {{- end }}
@@ -60,6 +68,7 @@ metadata: {{ toJson $metadata }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}-{{ $job }}}
 subjects:
   - {kind: ServiceAccount, name: {{ $name }}-{{ $job }}, namespace: {{ $.Release.Namespace | quote }}}
+{{- range $events := ternary (list "pre-install,pre-upgrade" "pre-rollback") (list $events) (eq $job "check") }}
 ---
 apiVersion: batch/v1
 kind: Job
@@ -89,7 +98,9 @@ spec:
       annotations:
         klamm/controller.properties: {{ include "klamm.properties" (list $ $v.controllers) | quote }}
         klamm/broker.properties: {{ include "klamm.properties" (list $ $v.brokers) | quote }}
-        {{- with $v.rollout.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
+        {{- range $key, $value := $v.rollout.podAnnotations }}
+        {{ quote $key }}: {{ quote $value }}
+        {{- end }}
     spec:
       restartPolicy: Never
       serviceAccountName: {{ $name }}-{{ $job }}
@@ -101,7 +112,7 @@ spec:
       containers:
         - name: {{ $job }}
           {{- include "klamm.container" $ | nindent 10 }}
-          args: [kubernetes, {{ $job }}, {{ $release }}]
+          args: [kubernetes, {{ $job }}, {{ set $release "rollback" (eq $events "pre-rollback") | toJson | quote }}]
           env:
             {{- $env | nindent 12 }}
           resources:
@@ -112,7 +123,7 @@ spec:
             {{- if $users }}
             - {name: klamm-users, mountPath: /mnt/shared/users}
             {{- end }}
-            {{- include "klamm.sharedMounts" $ | nindent 12 }}
+            {{- include "klamm.sharedMounts" (list $ $mounts) | nindent 12 }}
       volumes:
         - name: klamm-revision
           downwardAPI:
@@ -128,4 +139,5 @@ spec:
               {{- end }}
         {{- end }}
         {{- include "klamm.sharedVolumes" $ | nindent 8 }}
+{{- end }}
 {{- end }}

@@ -12,6 +12,10 @@
 {{- $claims := splitList " " (include "klamm.claims" $pool) }}
 {{- if $replicas }}
 {{- $storage := printf "size=%v className=%s volumes=%d" $pool.storage.size (default "" $pool.storage.className) (len $claims) }}
+{{- $dropped := printf "data-%d-%s-%s-0" (len $claims) $name $role }}
+{{- if lookup "v1" "PersistentVolumeClaim" $.Release.Namespace $dropped }}
+{{- fail (printf "the claim %s may hold replicas, so storage.volumes cannot be lowered to %d" $dropped (len $claims)) }}
+{{- end }}
 {{- $installed := dig "metadata" "annotations" "klamm/storage" $storage (lookup "apps/v1" "StatefulSet" $.Release.Namespace (printf "%s-%s" $name $role)) }}
 {{- if ne $installed $storage }}
 {{- fail (printf "the StatefulSet %s-%s has the storage %s, which Kubernetes cannot change to %s; see \"Grow the volumes\" in docs/kubernetes.md" $name $role $installed $storage) }}
@@ -49,7 +53,13 @@ spec:
         {{- if $v.tls.secretName }}
         klamm/client.properties: {{ include "klamm.clientProperties" $ | quote }}
         {{- end }}
-        {{- with $v.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
+        {{- if $external }}
+        # A pod reads its address from its Service only when it is created.
+        klamm/external: {{ $v.external.type }}
+        {{- end }}
+        {{- range $key, $value := $v.podAnnotations }}
+        {{ quote $key }}: {{ quote $value }}
+        {{- end }}
     spec:
       # A Service named kafka would otherwise add KAFKA_* variables, which klamm reads as keys.
       enableServiceLinks: false
@@ -132,10 +142,10 @@ spec:
             - {name: {{ ternary "klamm-prepared" "klamm-revision" (not (empty $prepared)) }}, mountPath: /mnt/shared/config}
             - {name: klamm-revision, mountPath: /mnt/shared/revision}
             - {name: klamm-founded, mountPath: /var/lib/kafka/shared}
-            {{- include "klamm.sharedMounts" $ | nindent 12 }}
+            {{- include "klamm.sharedMounts" (list $ $v.extraVolumeMounts) | nindent 12 }}
       volumes:
         - name: klamm-founded
-          configMap: {name: {{ $name }}-founded, optional: true}
+          configMap: {name: {{ $name }}-founded}
         - name: klamm-revision
           downwardAPI:
             items:

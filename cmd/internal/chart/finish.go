@@ -1,0 +1,73 @@
+package chart
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/admin"
+)
+
+// finish applies the values that live in the metadata, and unregisters the nodes that were removed.
+func (r *rollout) finish(ctx context.Context, pods []pod) error {
+	if err := r.markFounded(ctx); err != nil {
+		return err
+	}
+	return r.withBrokers(pods, func(c *admin.Client) error {
+		if err := r.setPasswords(ctx, c); err != nil {
+			return err
+		}
+		// The controllers copy the static value into the cluster's default only when they found it.
+		if r.MinISR != "" {
+			if err := c.AlterConfigs(ctx, admin.ConfigResource{Type: kmsg.ConfigResourceTypeBroker}, admin.ConfigChanges{"min.insync.replicas": &r.MinISR}); err != nil {
+				return err
+			}
+		}
+		if err := r.unregisterBrokers(ctx, c); err != nil {
+			return err
+		}
+		return r.unregisterControllers(ctx, c)
+	})
+}
+
+// unregisterBrokers fails if brokers without a pod hold replicas. Check cannot know that in a
+// reinstallation, or in the rollback of a cluster that is down.
+func (r *rollout) unregisterBrokers(ctx context.Context, c *admin.Client) error {
+	brokers, err := c.Brokers(ctx)
+	if err != nil {
+		return err
+	}
+	var removed []int32
+	for _, b := range brokers {
+		if m, ok := memberOf(b.ID); ok && !r.wants(m) && strings.HasPrefix(b.Address, r.host(m)+":") {
+			removed = append(removed, b.ID)
+		}
+	}
+	if err := r.retire(ctx, c, removed); err != nil {
+		return fmt.Errorf("%w: %v. Restore the number of pods to bring them back. They cannot be unregistered: %w", errSurplusBrokers, removed, err)
+	}
+	return nil
+}
+
+// unregisterControllers removes the votes and registrations of controllers without a pod. A
+// registration that stayed behind would block later upgrades of features.
+func (r *rollout) unregisterControllers(ctx context.Context, c *admin.Client) error {
+	quorum, err := c.Quorum(ctx)
+	if err != nil || quorum.IsStatic() {
+		return err
+	}
+	for id := int32(r.Controllers); id < maxControllers; id++ {
+		if quorum.IsVoter(id) {
+			if _, err := c.RemoveVoter(ctx, id, ""); err != nil {
+				return err
+			}
+			r.Log.Info().Int32("node", id).Msg("removed a voter")
+		}
+		if err := c.UnregisterController(ctx, id); err != nil {
+			r.Log.Warn().Err(err).Int32("node", id).Msg("cannot unregister a controller")
+		}
+	}
+	return nil
+}

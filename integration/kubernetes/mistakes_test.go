@@ -1,0 +1,92 @@
+//go:build integration
+
+package kubernetes
+
+import (
+	"testing"
+
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/internal/security/certs/certstest"
+)
+
+func (r *release) uninstall() {
+	r.t.Helper()
+	r.mustHelm("uninstall", "klamm", "--wait")
+	r.await("the end of all pods", func() bool { return len(r.pods()) == 0 })
+}
+
+// mustFail expects an upgrade to fail with a message, after it may have changed pods.
+func (r *release) mustFail(message string, values ...string) {
+	r.t.Helper()
+	out, err := r.try(values...)
+	if check.Contains(r.t, out, message); err == nil {
+		r.t.Fatalf("the upgrade with %v succeeded", values)
+	}
+}
+
+func TestAllPodsRestartTogetherOnlyIfTheyMust(t *testing.T) {
+	r := newRelease(t)
+	r.apply(noSettling)
+	r.klamm("topic", "create", topic)
+	r.issue(certstest.NewCA(t, "ca"), "klamm", "*."+nodesDomain)
+	tls := []string{"tls.secretName=klamm-tls", "rollout.policy=all-at-once"}
+
+	// The whole cluster goes down, and the rollback must remove a broker too.
+	r.mustFail("keeps restarting", append(tls, "brokers.replicas=1", `config.metadata\.log\.dir=/mnt/metadata`)...)
+	check.Equal(t, "ready pods", r.countReady(), 0)
+	r.mustHelm("rollback", "klamm", "1")
+	r.awaitHealthy(3)
+
+	r.apply(tls...) // revision 4
+	r.oneAtATime(func() { r.apply(`config.min\.insync\.replicas=3`) })
+	check.Contains(t, r.klamm("config", "describe", "topics/"+topic, "min.insync.replicas"), " 3\n")
+	r.klamm("config", "set", "brokers", "min.insync.replicas=2")
+
+	// This follows "A rollback that fails" in the manual.
+	out, _ := r.helm("rollback", "klamm", "1")
+	check.Contains(t, out, "A rollback that fails")
+	r.mustHelm("rollback", "klamm", "5", "--no-hooks")
+	r.flags = asFlags([]string{noSettling})
+	r.apply("rollout.policy=all-at-once")
+	r.awaitHealthy(3)
+}
+
+func TestReinstallationIsCheckedAgainstTheClaims(t *testing.T) {
+	r := newRelease(t)
+	r.apply("controllers.replicas=5", "controllers.storage.volumes=2", "rollout.policy=one-at-a-time", noSettling)
+	r.klamm("topic", "create", topic, "-p", "5", "-r", "1")
+	r.uninstall()
+	r.mustFail("cannot change", "quorum=split")
+	r.mustFail("cannot change", "clusterId=another")
+	r.mustFail("cannot be lowered", "controllers.storage.volumes=1")
+	r.mustFail("registered brokers have no pod: [3 4]", "controllers.replicas=3", "rollout.timeoutSeconds=40")
+	r.apply()
+	r.awaitHealthy(5)
+
+	r.klamm("broker", "decommission", "3", "4", "--yes")
+	r.uninstall()
+	r.apply("controllers.replicas=3")
+	check.Equal(t, "voters", len(r.voters()), 3)
+	r.awaitHealthy(3)
+}
+
+func TestUpgradeWaitsForAPausedPod(t *testing.T) {
+	r := newRelease(t)
+	r.apply(noSettling)
+	resume := r.pause("klamm-controller-1")
+	r.mustRefuse("klamm-controller-1 (paused)", restart("paused"), "rollout.timeoutSeconds=5")
+	resume()
+	r.apply()
+	r.awaitHealthy(3)
+}
+
+func TestFailedScalingDownDoesNotHideTheMissingVotes(t *testing.T) {
+	r := newRelease(t)
+	r.apply("quorum=split", "brokers.replicas=1", noSettling)
+	// The API server refuses the unit after the check has removed two voters.
+	r.mustRefuse("quantities must match", "controllers.replicas=1", "controllers.resources.requests.memory=1GB")
+	r.awaitProbe("klamm-controller-2", "klamm quorum add 2")
+	r.await("pods that are not ready", func() bool { return r.countReady() == 2 })
+	r.apply()
+	check.Equal(t, "voters", len(r.voters()), 3)
+}
