@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -43,11 +44,7 @@ var configResourceKinds = map[kmsg.ConfigResourceType]string{
 // CutResource splits the name of an object into its kind, in the singular, and the rest.
 // topics/orders and topic:orders are the same object.
 func CutResource(s string) (kind, name string, hasName bool) {
-	kind = s
-	if i := strings.IndexAny(s, "/:"); i >= 0 {
-		kind, name, hasName = s[:i], s[i+1:], true
-	}
-	return strings.TrimSuffix(kind, "s"), name, hasName
+	return grammar.CutKind(s)
 }
 
 // ParseConfigResource reads topics/NAME, groups/NAME, brokers/ID, broker-loggers/ID, or

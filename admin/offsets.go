@@ -5,12 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -77,8 +77,8 @@ type Position struct {
 	time    time.Time
 }
 
-// ParsePosition reads start, end, an offset, -N for N offsets before the end, a time in
-// RFC 3339, or a duration such as 15m for that long before now.
+// ParsePosition reads start, end, an offset, -N for N offsets before the end, a time, or a
+// duration such as 15m for that long before now. A time without a zone is UTC.
 func ParsePosition(s string, now time.Time) (Position, error) {
 	switch s {
 	case "start", "earliest":
@@ -87,16 +87,25 @@ func ParsePosition(s string, now time.Time) (Position, error) {
 		return Position{fromEnd: true}, nil
 	}
 	back, fromEnd := strings.CutPrefix(s, "-")
-	if n, err := strconv.ParseUint(back, 10, 63); err == nil {
-		return Position{offset: int64(n), fromEnd: fromEnd}, nil
+	if n, err := grammar.Integer(back); err == nil && n >= 0 && !strings.ContainsAny(back, "+-") {
+		return Position{offset: n, fromEnd: fromEnd}, nil
 	}
-	if t, err := time.Parse(time.RFC3339, s); err == nil && t.Unix() >= 0 {
+	if t, err := grammar.Time(s, now); err == nil {
 		return Position{time: t}, nil
 	}
-	if d, err := time.ParseDuration(back); err == nil && d >= 0 && now.Add(-d).Unix() >= 0 {
-		return Position{time: now.Add(-d)}, nil
+	return Position{}, fmt.Errorf("%q is not a position; expected start, end, an offset, -N for the last N, a time such as 2026-01-31T12:00:00Z, or a duration such as 15m or 7d", s)
+}
+
+// firstTimestampMs is the first timestamp with 13 digits, in 2001.
+const firstTimestampMs = 1e12
+
+// check refuses an offset beyond the end of a log that looks like a timestamp. Moving to the end
+// instead would skip the records since that time.
+func (p Position) check(end int64) error {
+	if p.fromEnd || p.offset < firstTimestampMs || p.offset <= end || p.offset > latestJSONTime.UnixMilli() {
+		return nil
 	}
-	return Position{}, fmt.Errorf("%q is not a position; expected start, end, an offset, -N for the last N, a time such as 2026-01-31T12:00:00Z, or a duration such as 15m", s)
+	return fmt.Errorf("offset %d is far beyond the end at %d; for that timestamp, write %s", p.offset, end, time.UnixMilli(p.offset).UTC().Format(time.RFC3339Nano))
 }
 
 // span is the readable range of a partition, and a position within it.
@@ -116,7 +125,7 @@ func (c *Client) resolve(ctx context.Context, t topicMetadata, pos Position, rea
 	var spans []span
 	for _, p := range t.Partitions {
 		key := topicIndex{text(t.Topic), p.Partition}
-		if err := cmp.Or(starts[key].err, ends[key].err, byTime[key].err); err != nil {
+		if err := cmp.Or(starts[key].err, ends[key].err, byTime[key].err, pos.check(ends[key].offset)); err != nil {
 			return nil, fmt.Errorf("partition %s: %w", key, err)
 		}
 		s := span{partition: p.Partition, start: starts[key].offset, at: pos.offset, end: ends[key].offset}

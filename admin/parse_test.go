@@ -14,6 +14,7 @@ var noon = time.Date(2026, 1, 31, 12, 0, 0, 0, time.UTC)
 func TestPositions(t *testing.T) {
 	for text, want := range map[string]Position{
 		"start": {}, "earliest": {}, "0": {}, "end": {fromEnd: true}, "1200": {offset: 1200}, "-10": {offset: 10, fromEnd: true},
+		"5,541": {offset: 5541}, "1d": {time: noon.AddDate(0, 0, -1)}, "2026-01-31 12:00:00": {time: noon},
 		"15m": {time: noon.Add(-15 * time.Minute)}, "-2h": {time: noon.Add(-2 * time.Hour)}, "2026-01-31T12:00:00Z": {time: noon},
 	} {
 		if got, err := ParsePosition(text, noon); err != nil || got != want {
@@ -21,7 +22,7 @@ func TestPositions(t *testing.T) {
 		}
 	}
 	// A time before 1970 would become one of ListOffsets' special timestamps.
-	for _, text := range []string{"", "--5", "--5m", "1.5", "2026-01-31", "1969-12-31T23:59:59.999Z", "999999h", "9223372036854775808"} {
+	for _, text := range []string{"", "--5", "--5m", "1.5", "1969-12-31T23:59:59.999Z", "999999h", "9223372036854775808"} {
 		if got, err := ParsePosition(text, noon); err == nil {
 			t.Errorf("%q is accepted as %+v", text, got)
 		}

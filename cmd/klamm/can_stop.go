@@ -5,13 +5,13 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strconv"
 	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/internal/base/grammar"
 )
 
 func newCanStopCommand() *cobra.Command {
@@ -56,7 +56,7 @@ The result holds only until another node fails.`,
 		},
 	}
 	flags.registerWaiting(cmd)
-	cmd.Flags().DurationVar(&wait, "wait", 0, "how long to wait until it is safe")
+	durationFlag(cmd, &wait, "wait", 0, "how long to wait until it is safe")
 	return cmd
 }
 
@@ -66,11 +66,11 @@ func nodeIDs(cmd *cobra.Command, args []string) ([]int32, error) {
 	}
 	var nodes []int32
 	for _, arg := range args {
-		id, err := strconv.ParseInt(arg, 10, 32)
-		if err != nil || id < 0 {
-			return nil, usagef("%q is not a valid node ID", arg)
+		id, err := grammar.NodeID(arg)
+		if err != nil {
+			return nil, usageError{err}
 		}
-		nodes = append(nodes, int32(id))
+		nodes = append(nodes, id)
 	}
 	slices.Sort(nodes)
 	return slices.Compact(nodes), nil

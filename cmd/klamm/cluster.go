@@ -49,7 +49,7 @@ The exit code is 0 if the cluster is healthy, and otherwise 1. Warnings do not c
 		},
 	}
 	flags.register(cmd)
-	cmd.Flags().DurationVar(&limit, "wait", 0, "how long to wait until the cluster is healthy")
+	durationFlag(cmd, &limit, "wait", 0, "how long to wait until the cluster is healthy")
 	return cmd
 }
 

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -19,30 +21,42 @@ import (
 const (
 	serverVariable        = "KLAMM_BOOTSTRAP_SERVER"
 	commandConfigVariable = "KLAMM_COMMAND_CONFIG"
+	profileVariable       = "KLAMM_PROFILE"
 	defaultServer         = "localhost:9092"
 )
 
 // clusterFlags are the flags of every command that connects to a cluster.
 type clusterFlags struct {
-	servers, controllers []string
-	timeout              time.Duration
-	commandConfig        string
-	asJSON, yes, dryRun  bool
-	wait                 bool // for an unreachable cluster, even without --timeout
+	servers, controllers   []string
+	timeout                time.Duration
+	commandConfig, profile string
+	asJSON, yes, dryRun    bool
+	wait                   bool // for an unreachable cluster, even without --timeout
+
+	// config sets these.
+	resolved *admin.Config
+	name     string // of the cluster, for questions
+	file     string // with the client properties
 }
 
 // registerConnection adds the flags that name a cluster and log in to it.
 func (f *clusterFlags) registerConnection(cmd *cobra.Command) {
 	cmd.Flags().StringSliceVarP(&f.servers, "bootstrap-server", "b", nil,
 		"comma-separated HOST:PORT list of brokers (default $"+serverVariable+", or "+defaultServer+")")
-	cmd.Flags().DurationVar(&f.timeout, "timeout", admin.DefaultTimeout, "how long to try an operation; if given, also how long to wait for the cluster")
+	durationFlag(cmd, &f.timeout, "timeout", admin.DefaultTimeout, "how long to try an operation; if given, also how long to wait for the cluster")
 	cmd.Flags().StringVar(&f.commandConfig, "command-config", "",
-		"file of Kafka client properties: security.protocol, ssl.* and sasl.* (default $"+commandConfigVariable+")")
+		"file of Kafka client properties: bootstrap.servers, security.protocol, ssl.* and sasl.* (default $"+commandConfigVariable+")")
+	cmd.Flags().StringVar(&f.profile, "profile", "", "cluster and credentials, as saved by klamm profile set (default $"+profileVariable+")")
+	_ = cmd.RegisterFlagCompletionFunc("profile", completeProfiles) // the flag exists
 }
 
 // register adds the flags of a command that prints text or JSON.
 func (f *clusterFlags) register(cmd *cobra.Command) {
 	f.registerConnection(cmd)
+	f.registerJSON(cmd)
+}
+
+func (f *clusterFlags) registerJSON(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&f.asJSON, "json", false, "print the result as JSON")
 }
 
@@ -58,19 +72,68 @@ func (f *clusterFlags) registerControllers(cmd *cobra.Command) {
 }
 
 // given reports whether a flag names the cluster.
-func (f *clusterFlags) given() bool { return len(f.servers)+len(f.controllers) > 0 }
+func (f *clusterFlags) given() bool { return len(f.servers)+len(f.controllers) > 0 || f.profile != "" }
 
 // config validates the flags, and applies the variables and defaults.
 func (f *clusterFlags) config(cmd *cobra.Command) (cfg admin.Config, err error) {
+	if f.resolved != nil {
+		return *f.resolved, nil
+	}
 	cfg = admin.Config{
 		Timeout: f.timeout, Wait: f.wait || cmd.Flags().Changed("timeout"), KafkaOpts: os.Getenv("KAFKA_OPTS"),
 		OnDelay: func(reason error) { fmt.Fprintln(cmd.ErrOrStderr(), "klamm: still trying:", reason) },
 	}
-	switch {
-	case f.timeout <= 0:
+	if f.timeout <= 0 {
 		return cfg, usagef("--timeout must be positive, got %v", f.timeout)
+	}
+	profile, err := f.chooseFile(cmd)
+	if err != nil {
+		return cfg, err
+	}
+	if f.file != "" {
+		var ignored []string
+		if cfg.Properties, ignored, err = config.ReadClient(f.file, os.Environ()); err != nil {
+			return cfg, usagef("--command-config: %w", err)
+		}
+		warnOfIgnored(cmd, f.file, ignored)
+	}
+	if err := f.chooseAddresses(cmd, &cfg, profile != ""); err != nil {
+		return cfg, err
+	}
+	if f.name = strings.Join(slices.Concat(cfg.Servers, cfg.Controllers), ","); profile != "" {
+		f.name += " (profile " + profile + ")"
+	}
+	f.resolved = new(cfg)
+	return cfg, nil
+}
+
+// chooseFile finds the client properties, and returns the name of their profile, if any. A flag
+// overrides both variables.
+func (f *clusterFlags) chooseFile(cmd *cobra.Command) (profile string, err error) {
+	switch profile = f.profile; {
+	case cmd.Flags().Changed("profile") && f.commandConfig != "":
+		return "", usagef("%s takes one of --profile and --command-config", cmd.CommandPath())
+	case cmd.Flags().Changed("profile"):
+	case f.commandConfig != "" || os.Getenv(profileVariable) == "":
+		f.file = cmp.Or(f.commandConfig, os.Getenv(commandConfigVariable))
+		return "", nil
+	case os.Getenv(serverVariable)+os.Getenv(commandConfigVariable) != "":
+		return "", usagef("%s is set together with %s or %s, which may name another cluster; unset one", profileVariable, serverVariable, commandConfigVariable)
+	default:
+		profile = os.Getenv(profileVariable)
+	}
+	f.file, err = existingProfile(profile)
+	return profile, err
+}
+
+// chooseAddresses prefers an address flag, then a file that a flag names, then the variable, and
+// then a file that a variable names.
+func (f *clusterFlags) chooseAddresses(cmd *cobra.Command, cfg *admin.Config, isProfile bool) (err error) {
+	servers, controllers := cfg.Properties["bootstrap.servers"], cfg.Properties["bootstrap.controllers"]
+	fileDecides := isProfile || f.commandConfig != "" || os.Getenv(serverVariable) == ""
+	switch {
 	case len(f.servers) > 0 && len(f.controllers) > 0:
-		return cfg, usagef("%s takes one of --bootstrap-server and --bootstrap-controller", cmd.CommandPath())
+		return usagef("%s takes one of --bootstrap-server and --bootstrap-controller", cmd.CommandPath())
 	case len(f.controllers) > 0:
 		cfg.Controllers, err = parseAddresses("--bootstrap-controller", f.controllers)
 	case cmd.Flags().Changed("bootstrap-server"):
@@ -78,16 +141,42 @@ func (f *clusterFlags) config(cmd *cobra.Command) (cfg admin.Config, err error) 
 		cfg.Servers, err = parseAddresses("--bootstrap-server", f.servers)
 	case cmd.Flags().Changed("bootstrap-controller"):
 		_, err = parseAddresses("--bootstrap-controller", nil)
+	case fileDecides && servers == "" && controllers != "":
+		cfg.Controllers, err = parseAddresses(f.file+": bootstrap.controllers", splitAddresses(controllers))
+	case fileDecides && (servers != "" || isProfile):
+		cfg.Servers, err = parseAddresses(f.file+": bootstrap.servers", splitAddresses(servers))
 	default:
 		cfg.Servers, err = parseAddresses(serverVariable, strings.Split(cmp.Or(os.Getenv(serverVariable), defaultServer), ","))
 	}
-	if file := cmp.Or(f.commandConfig, os.Getenv(commandConfigVariable)); err == nil && file != "" {
-		if cfg.Properties, err = config.LoadClient(file, os.Environ()); err != nil {
-			return cfg, usagef("--command-config: %w", err)
+	return err
+}
+
+// splitAddresses reads a list as Kafka's clients do, which allow spaces and a protocol.
+func splitAddresses(list string) []string {
+	addresses := strings.Fields(strings.ReplaceAll(list, ",", " "))
+	for i, address := range addresses {
+		if _, rest, ok := strings.Cut(address, "://"); ok {
+			addresses[i] = rest
 		}
 	}
-	return cfg, err
+	return addresses
 }
+
+// keyName matches what can be printed. Any other key may be a part of a secret whose line was broken.
+var keyName = regexp.MustCompile(`^[a-z]+([._-][a-z0-9]+)*$`)
+
+func warnOfIgnored(cmd *cobra.Command, file string, keys []string) {
+	named := slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return !keyName.MatchString(key) })
+	if others := len(keys) - len(named); others > 0 {
+		named = append(named, fmt.Sprint(others, " malformed line(s)"))
+	}
+	if len(named) > 0 {
+		fmt.Fprintf(cmd.ErrOrStderr(), "klamm: warning: %s: these keys have no effect on klamm's commands: %s\n", file, strings.Join(named, ", "))
+	}
+}
+
+// variableNamesCluster reports whether the environment chooses a cluster.
+func variableNamesCluster() bool { return os.Getenv(serverVariable)+os.Getenv(profileVariable) != "" }
 
 func parseAddresses(source string, texts []string) (addresses []string, _ error) {
 	if len(texts) == 0 {
@@ -114,7 +203,7 @@ func (f *clusterFlags) with(cmd *cobra.Command, do func(context.Context, *admin.
 	}
 	c, err := admin.New(cfg)
 	if err != nil {
-		return usagef("--command-config %s: %w", cmp.Or(f.commandConfig, os.Getenv(commandConfigVariable)), err)
+		return usagef("--command-config %s: %w", f.file, err)
 	}
 	defer c.Close()
 	return do(cmd.Context(), c)

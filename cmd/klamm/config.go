@@ -127,7 +127,7 @@ func alterConfigsCommand(cmd *cobra.Command, parse func([]string) (admin.ConfigC
 	return cmd
 }
 
-// parseAssignments reads KEY=VALUE words.
+// parseAssignments reads KEY=VALUE words. Durations and sizes may have units.
 func parseAssignments(words []string) (map[string]string, error) {
 	values := make(map[string]string)
 	for _, word := range words {
@@ -137,7 +137,7 @@ func parseAssignments(words []string) (map[string]string, error) {
 		} else if !ok || key == "" {
 			return nil, usagef("%q: expected KEY=VALUE", config.HideSecrets(word))
 		}
-		values[key] = value
+		values[key] = withoutUnit(key, value)
 	}
 	return values, nil
 }

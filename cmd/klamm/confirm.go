@@ -23,7 +23,7 @@ func (f *clusterFlags) registerDryRun(cmd *cobra.Command) {
 
 // approve returns nil if --yes was given or the user confirms.
 func (f *clusterFlags) approve(cmd *cobra.Command, format string, args ...any) error {
-	if f.yes || confirm(cmd, fmt.Sprintf(format, args...)) {
+	if f.yes || f.confirm(cmd, fmt.Sprintf(format, args...)) {
 		return nil
 	}
 	return errors.New("nothing was changed; answer y, or pass --yes")
@@ -44,8 +44,11 @@ func preview[T any](cmd *cobra.Command, flags *clusterFlags, change T, print fun
 	return err == nil, err
 }
 
-// confirm asks a question on standard error. The end of the input or a signal means no.
-func confirm(cmd *cobra.Command, question string) bool {
+// confirm asks a question on standard error, and names the cluster. The end of the input or a signal means no.
+func (f *clusterFlags) confirm(cmd *cobra.Command, question string) bool {
+	if f.name != "" {
+		question = "Cluster " + f.name + "\n" + question
+	}
 	fmt.Fprintf(cmd.ErrOrStderr(), "\n%s [y/N] ", question)
 	line, _ := readLine(cmd)
 	if !strings.HasSuffix(line, "\n") {

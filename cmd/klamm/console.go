@@ -51,7 +51,7 @@ Kafka's brokers do not serve the metadata log. For the timeline of a Kafka clust
 	cmd.Flags().BoolVar(&flags.allowRemote, "allow-remote", false, "allow a --listen address that other machines can reach")
 	cmd.Flags().StringSliceVar(&flags.hosts, "allow-host", nil, "further host names in the console's URL, such as that of a proxy")
 	cmd.Flags().StringSliceVar(&flags.logControllers, "bootstrap-controller", nil, "comma-separated HOST:PORT list of controllers to read the metadata log from")
-	cmd.Flags().DurationVar(&flags.sampleInterval, "sample-interval", console.DefaultSampleInterval, "time between two samples of the groups' lag")
+	durationFlag(cmd, &flags.sampleInterval, "sample-interval", console.DefaultSampleInterval, "time between two samples of the groups' lag")
 	return cmd
 }
 

@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"os"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -76,7 +75,7 @@ part, such as topics/orders/partitions/0. A snapshot file alone is enough.` + so
 			switch {
 			case err != nil:
 				return err
-			case len(rest) > 1, len(args) == 0 && !namesCluster(cmd) && os.Getenv(serverVariable) == "":
+			case len(rest) > 1, len(args) == 0 && !namesCluster(cmd) && !variableNamesCluster():
 				return usagef("%s takes a directory or file, or -b, and an optional path; see %[1]s --help", cmd.CommandPath())
 			case secrets && fromBroker:
 				return usagef("--show-secrets needs a directory or --bootstrap-controller, because brokers never send secrets")

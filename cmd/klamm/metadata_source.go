@@ -52,7 +52,7 @@ func parseMoment(text string) (inspect.At, error) {
 }
 
 func namesCluster(cmd *cobra.Command) bool {
-	return cmd.Flags().Changed("bootstrap-server") || cmd.Flags().Changed("bootstrap-controller")
+	return cmd.Flags().Changed("bootstrap-server") || cmd.Flags().Changed("bootstrap-controller") || cmd.Flags().Changed("profile")
 }
 
 func pathExists(path string) bool {

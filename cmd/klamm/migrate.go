@@ -59,7 +59,7 @@ The exit code is 0 if there are no blockers, and 1 if there are, or if the check
 			switch named := len(args) > 0 || files.file != "" || len(files.overrides) > 0; {
 			case named && cluster.given():
 				return usagef("%s takes either a file or --bootstrap-server", cmd.CommandPath())
-			case named || files.given() && !cluster.given() && os.Getenv(serverVariable) == "":
+			case named || files.given() && !cluster.given() && !variableNamesCluster():
 				report, err = checkNodeFiles(cmd, &files, args)
 			default:
 				err = cluster.with(cmd, func(ctx context.Context, c *admin.Client) (err error) {
@@ -159,7 +159,7 @@ klamm starts on the controller; klamm migrate revert returns it to Kafka.`,
 	}
 	flags.register(cmd)
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print the result as JSON")
-	cmd.Flags().DurationVar(&timeout, "timeout", 30*time.Minute, "how long to wait for the other voters")
+	durationFlag(cmd, &timeout, "timeout", 30*time.Minute, "how long to wait for the other voters")
 	return cmd
 }
 

@@ -65,8 +65,8 @@ The exit code is 0 if the check passes, and 1 if it does not.`,
 		RunE: func(cmd *cobra.Command, args []string) error { return runProbe(cmd, args, flags) },
 	}
 	cmd.Flags().BoolVar(&flags.live, "live", false, "check liveness instead of readiness")
-	cmd.Flags().DurationVar(&flags.timeout, "timeout", 2*time.Second, "how long one attempt may take")
-	cmd.Flags().DurationVar(&flags.wait, "wait", 0, "repeat a failed check for this long")
+	durationFlag(cmd, &flags.timeout, "timeout", 2*time.Second, "how long one attempt may take")
+	durationFlag(cmd, &flags.wait, "wait", 0, "repeat a failed check for this long")
 	cmd.Flags().StringVar(&flags.caFile, "ca-file", "", "with https: PEM file of trusted certificates (default: the system's)")
 	cmd.Flags().BoolVar(&flags.insecure, "insecure", false, "with https: do not verify the certificate")
 	cmd.Flags().BoolVar(&flags.asJSON, "json", false, "print the result as JSON")

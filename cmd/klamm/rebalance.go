@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/internal/base/termsafe"
 )
 
@@ -119,12 +120,12 @@ func printPlan(w io.Writer, plan *admin.Plan) error {
 		if m.InProgress {
 			state = "in progress"
 		}
-		table.row(m.Topic, m.Partition, list(m.From), list(m.To), byteSize(m.BytesToCopy()), state)
+		table.row(m.Topic, m.Partition, list(m.From), list(m.To), grammar.FormatSize(m.BytesToCopy()), state)
 	}
 	if len(largest) > listedMoves {
 		fmt.Fprintf(table, "and %d smaller ones; --dry-run --json lists all\n", len(largest)-listedMoves)
 	}
-	fmt.Fprintf(table, "\n%d partition(s) change, and %d replica(s) with %s are copied.\n", len(plan.Moves), plan.Copies, byteSize(plan.Bytes))
+	fmt.Fprintf(table, "\n%d partition(s) change, and %d replica(s) with %s are copied.\n", len(plan.Moves), plan.Copies, grammar.FormatSize(plan.Bytes))
 	return table.Flush()
 }
 
@@ -158,7 +159,7 @@ func newMoveDisplay(out io.Writer, plan *admin.Plan) *moveDisplay {
 }
 
 func (d *moveDisplay) update(p admin.Progress) {
-	text := fmt.Sprintf("%d of %d partitions, %s of %s", p.Moves, len(d.plan.Moves), byteSize(p.Bytes), byteSize(d.plan.Bytes))
+	text := fmt.Sprintf("%d of %d partitions, %s of %s", p.Moves, len(d.plan.Moves), grammar.FormatSize(p.Bytes), grammar.FormatSize(d.plan.Bytes))
 	if time.Since(d.printed) >= 10*time.Second && (d.bar.out == nil || p.Waiting != "") {
 		d.bar.erase()
 		fmt.Fprintln(d.out, strings.TrimSuffix(text+"; "+termsafe.Line(p.Waiting), "; "))

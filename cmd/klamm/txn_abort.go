@@ -89,7 +89,7 @@ func (a *txnAbort) run(ctx context.Context, cmd *cobra.Command, c *admin.Client)
 		if err := printTransaction(cmd.ErrOrStderr(), t); err != nil {
 			return err
 		}
-		if !confirm(cmd, question) {
+		if !a.confirm(cmd, question) {
 			return errors.New("nothing was aborted; answer y, or pass --yes")
 		}
 	}

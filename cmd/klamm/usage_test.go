@@ -73,26 +73,21 @@ func TestCommandsAreUniform(t *testing.T) {
 	visit(newRootCommand())
 }
 
-func TestByteRates(t *testing.T) {
-	for text, want := range map[string]byteRate{
-		"0": 0, "500": 500, "50MB": 50e6, "1.5GiB/s": 3 << 29, "10 kB": 1e4,
-		"": -1, "MB": -1, "-1": -1, "0.1": -1, "5Mb": -1, "1e99": -1, "99999999999GB": -1,
+func TestConfigValuesMayHaveUnits(t *testing.T) {
+	for assignment, want := range map[string]string{
+		"retention.ms=7d": "604800000", "retention.ms=-1": "-1", "retention.ms=7": "7", "retention.ms=1us": "1us", "segment.bytes=1GiB": "1073741824",
+		"retention.bytes=-1": "-1", "segment.bytes=1.5": "1.5", "leader.replication.throttled.rate=10MB/s": "10000000", "cleanup.policy=7d": "7d",
 	} {
-		got := byteRate(-1)
-		if err := got.Set(text); got != want || (err != nil) != (want < 0) {
-			t.Errorf("%q is %d, %v; want %d", text, got, err, want)
+		key, value, _ := strings.Cut(assignment, "=")
+		if got := withoutUnit(key, value); got != want {
+			t.Errorf("%s is %s, want %s", assignment, got, want)
 		}
 	}
 }
 
 func FuzzArguments(f *testing.F) {
-	f.Add("1.5GiB/s")
 	f.Add("orders/0,3")
 	f.Fuzz(func(t *testing.T, text string) {
-		var rate byteRate
-		if rate.Set(text) == nil && rate < 0 {
-			t.Errorf("%q is the rate %d", text, rate)
-		}
 		topics, _ := parseTopicPartitions([]string{text})
 		for _, partitions := range topics {
 			if (partitions == nil) == strings.ContainsAny(text, "/:") || slices.ContainsFunc(partitions, func(p int32) bool { return p < 0 }) {

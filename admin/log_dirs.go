@@ -1,0 +1,138 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/protocol"
+)
+
+// DiskUsage is what the log directories of the running brokers hold.
+type DiskUsage struct {
+	Dirs []LogDir `json:"dirs"` // by broker and path
+	// Problems name the brokers whose directories are missing.
+	Problems []string `json:"problems"`
+}
+
+// LogDir is a log directory. The sizes of its volume are -1 if unknown.
+type LogDir struct {
+	Broker     int32  `json:"broker"`
+	Path       string `json:"path"`
+	Error      string `json:"error,omitempty"` // why it is offline
+	Cordoned   bool   `json:"cordoned"`
+	TotalBytes int64  `json:"totalBytes"`
+	FreeBytes  int64  `json:"freeBytes"`
+	// Bytes is the sum of the Replicas, which are sorted.
+	Bytes    int64         `json:"bytes"`
+	Replicas []ReplicaSize `json:"replicas"`
+}
+
+// ReplicaSize is the size of a replica's log. Future marks the copy that is moving into a directory.
+type ReplicaSize struct {
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	Bytes     int64  `json:"bytes"`
+	Future    bool   `json:"future,omitempty"`
+}
+
+// DiskUsage describes the log directories with the replicas of the given topics, or of all. It
+// needs Describe on the cluster.
+func (c *Client) DiskUsage(ctx context.Context, topics ...string) (*DiskUsage, error) {
+	return call(ctx, c, func(ctx context.Context) (*DiskUsage, error) {
+		brokers, err := c.brokers(ctx)
+		if err != nil {
+			return nil, err
+		}
+		var wanted []kmsg.DescribeLogDirsRequestTopic // nil for all
+		for _, name := range topics {
+			t, err := c.topic(ctx, name)
+			if err != nil {
+				return nil, err
+			}
+			asked := kmsg.DescribeLogDirsRequestTopic{Topic: name}
+			for _, p := range t.Partitions {
+				asked.Partitions = append(asked.Partitions, p.Partition)
+			}
+			wanted = append(wanted, asked)
+		}
+		type result struct {
+			dirs []LogDir
+			err  error
+		}
+		results := make([]result, len(brokers))
+		var asking sync.WaitGroup
+		for i, b := range brokers {
+			asking.Go(func() { results[i].dirs, results[i].err = c.logDirs(ctx, b, wanted) })
+		}
+		asking.Wait()
+		usage, missing := &DiskUsage{Dirs: []LogDir{}}, problems{}
+		for i, r := range results {
+			if isDenial(r.err) {
+				return nil, r.err
+			}
+			missing.add(fmt.Sprint("sizes on broker ", brokers[i].ID), r.err)
+			usage.Dirs = append(usage.Dirs, r.dirs...)
+		}
+		usage.Problems = missing.list()
+		return usage, nil
+	})
+}
+
+func (c *Client) logDirs(ctx context.Context, b Broker, topics []kmsg.DescribeLogDirsRequestTopic) (dirs []LogDir, _ error) {
+	if b.Fenced {
+		return nil, errors.New("it is down")
+	}
+	ctx, cancel := context.WithTimeout(ctx, brokerTimeout)
+	defer cancel()
+	resp, err := (&kmsg.DescribeLogDirsRequest{Topics: topics}).RequestWith(ctx, c.kgo.Broker(int(b.ID)))
+	if err != nil {
+		return nil, err
+	}
+	for _, d := range resp.Dirs {
+		dir := LogDir{Broker: b.ID, Path: d.Dir, Cordoned: d.IsCordoned, TotalBytes: d.TotalBytes, FreeBytes: d.UsableBytes, Replicas: []ReplicaSize{}}
+		if d.ErrorCode != 0 {
+			dir.Error = protocol.Error(d.ErrorCode).Error()
+		}
+		for _, t := range d.Topics {
+			for _, p := range t.Partitions {
+				dir.Replicas, dir.Bytes = append(dir.Replicas, ReplicaSize{t.Topic, p.Partition, p.Size, p.IsFuture}), dir.Bytes+p.Size
+			}
+		}
+		slices.SortFunc(dir.Replicas, func(a, b ReplicaSize) int {
+			return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+		})
+		dirs = append(dirs, dir)
+	}
+	slices.SortFunc(dirs, func(a, b LogDir) int { return strings.Compare(a.Path, b.Path) })
+	return dirs, refusal(protocol.Error(resp.ErrorCode), nil)
+}
+
+// TopicBytes returns the size of each topic, with all of its replicas.
+func (u *DiskUsage) TopicBytes() map[string]int64 {
+	sizes := make(map[string]int64)
+	for _, dir := range u.Dirs {
+		for _, r := range dir.Replicas {
+			sizes[r.Topic] += r.Bytes
+		}
+	}
+	return sizes
+}
+
+// PartitionBytes returns the size of each partition's largest replica.
+func (u *DiskUsage) PartitionBytes() map[protocol.TopicPartition]int64 {
+	sizes := make(map[protocol.TopicPartition]int64)
+	for _, dir := range u.Dirs {
+		for _, r := range dir.Replicas {
+			key := protocol.TopicPartition{Topic: r.Topic, Partition: r.Partition}
+			sizes[key] = max(sizes[key], r.Bytes)
+		}
+	}
+	return sizes
+}

@@ -1,0 +1,68 @@
+package main
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/klamm/klamm/internal/base/grammar"
+)
+
+// byteRate is a flag in bytes per second, such as 50MB or 1.5GiB/s.
+type byteRate int64
+
+func (r *byteRate) Set(text string) error {
+	n, err := grammar.Size(text)
+	if err == nil {
+		*r = byteRate(n)
+	}
+	return err
+}
+
+func (r *byteRate) String() string { return fmt.Sprint(float64(*r)/1e6, "MB") }
+
+func (*byteRate) Type() string { return "rate" }
+
+// durationValue is pflag's, with the units of package grammar.
+type durationValue time.Duration
+
+func (d *durationValue) Set(text string) error {
+	parsed, err := grammar.Duration(text)
+	*d = durationValue(parsed)
+	return err
+}
+
+func (d *durationValue) String() string {
+	if *d == 0 {
+		return "0" // which the help leaves out
+	}
+	return time.Duration(*d).String()
+}
+
+func (*durationValue) Type() string { return "duration" }
+
+func durationFlag(cmd *cobra.Command, value *time.Duration, name string, preset time.Duration, usage string) {
+	*value = preset
+	cmd.Flags().Var((*durationValue)(value), name, usage)
+}
+
+// withoutUnit converts a config value such as 7d or 1GiB to the unit in its key's name. It leaves
+// any other value to the broker's validation.
+func withoutUnit(key, value string) string {
+	switch {
+	case strings.HasSuffix(key, ".ms"):
+		if d, err := grammar.Duration(value); err == nil && d >= 0 && d%time.Millisecond == 0 {
+			return strconv.FormatInt(d.Milliseconds(), 10)
+		}
+	case strings.HasSuffix(key, ".bytes"), strings.HasSuffix(key, ".bytes.per.second"), strings.HasSuffix(key, ".throttled.rate"):
+		if _, notPlain := strconv.ParseFloat(value, 64); notPlain != nil {
+			if n, err := grammar.Size(value); err == nil {
+				return strconv.FormatInt(n, 10)
+			}
+		}
+	}
+	return value
+}
