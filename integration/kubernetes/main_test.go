@@ -241,18 +241,27 @@ func (r *release) voters() map[int]string {
 	return voters
 }
 
+// deletePods waits until the pods are gone. kubectl's own wait can miss that, and then never ends,
+// if a StatefulSet replaces a pod at once.
+func (r *release) deletePods(pods ...string) {
+	r.t.Helper()
+	before := r.pods()
+	r.Kubectl(append([]string{"delete", "pod", "--wait=false"}, pods...)...)
+	r.await("the end of the pods", func() bool {
+		now := r.pods()
+		return !slices.ContainsFunc(pods, func(pod string) bool { return now[pod].Metadata.UID == before[pod].Metadata.UID })
+	})
+}
+
 // loseVolumes deletes claims and their pods, and waits until the pods are back.
 func (r *release) loseVolumes(claim string, pods ...string) {
 	r.t.Helper()
-	before := r.uids()
 	for _, pod := range pods {
 		r.Kubectl("delete", "pvc", claim+"-"+pod, "--wait=false")
 	}
-	r.Kubectl(append([]string{"delete", "pod"}, pods...)...)
+	r.deletePods(pods...)
 	r.await("new pods", func() bool {
 		now := r.pods()
-		return !slices.ContainsFunc(pods, func(pod string) bool {
-			return now[pod].Status.Phase != "Running" || now[pod].Metadata.UID == before[pod]
-		})
+		return !slices.ContainsFunc(pods, func(pod string) bool { return now[pod].Status.Phase != "Running" })
 	})
 }

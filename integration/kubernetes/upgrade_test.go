@@ -62,7 +62,7 @@ func (r *release) upgradeWithPendingPod(all []string) {
 	const pending = "klamm-controller-0"
 	// The taint keeps the old revision pending, and the affinity the new one. The hooks can run.
 	r.Kubectl("taint", "nodes", "--all", "test=full:NoSchedule")
-	r.Kubectl("delete", "pod", pending)
+	r.deletePods(pending)
 	r.await("a pending pod", func() bool { return r.pods()[pending].Status.Phase == "Pending" })
 	before := r.uids()
 	tolerant := `--set-json=controllers.tolerations=[{"key":"test","operator":"Exists"}]`

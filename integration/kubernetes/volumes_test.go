@@ -16,13 +16,13 @@ const logDir = "/var/lib/kafka/data/logs"
 func (r *release) pause(pods ...string) (resume func()) {
 	r.t.Helper()
 	r.Kubectl("create", "configmap", "klamm-paused", "--from-literal=pods="+strings.Join(pods, ","))
-	r.Kubectl(append([]string{"delete", "pod"}, pods...)...)
+	r.deletePods(pods...)
 	for _, pod := range pods {
 		r.awaitProbe(pod, "KLAMM_PAUSED_PODS")
 	}
 	return func() {
 		r.Kubectl("delete", "configmap", "klamm-paused")
-		r.Kubectl(append([]string{"delete", "pod"}, pods...)...)
+		r.deletePods(pods...)
 	}
 }
 
@@ -54,7 +54,7 @@ func TestLostVolumes(t *testing.T) {
 			r.awaitHealthy(pods)
 		})
 		l.step("deletion of all pods", func() {
-			r.Kubectl("delete", "pod", "-l", "app.kubernetes.io/name=klamm")
+			r.deletePods(r.names()...)
 			r.awaitHealthy(pods)
 		})
 		l.step("loss of two claims, and recovery", func() { r.recoverFromTwoLostVoters(quorum, pods) })
@@ -121,7 +121,7 @@ func TestOfflinePartitionIsRecoveredFromAPod(t *testing.T) {
 	check.Output(t, "lost\n", r.Exec("klamm-broker-0", "klamm", "topic", "produce", topic)...)
 	r.Kubectl("delete", "configmap", "klamm-paused")
 	r.pause("klamm-broker-0")
-	r.Kubectl("delete", "pod", "klamm-broker-1")
+	r.deletePods("klamm-broker-1")
 	r.await("a ready broker", func() bool { return r.pods()["klamm-broker-1"].Ready() })
 
 	r.klammIn("klamm-broker-1", "partition", "recover", topic+"/0", "--yes")
