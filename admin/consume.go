@@ -1,8 +1,12 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"maps"
+	"slices"
+	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -10,42 +14,33 @@ import (
 
 // Consume passes records to handle as they arrive, until the limit is reached or ctx ends.
 //
-// With a group, it shares the topic's partitions with the other members, and commits what
-// handle has accepted. The position then applies only where the group has no offset.
+// With a group, it shares the partitions with the other members, and commits what handle has
+// accepted or the filters have dropped. The position then applies only where the group has no offset.
 func (c *Client) Consume(ctx context.Context, s Selection, group string, handle func([]Record) error) (err error) {
-	if group != "" && len(s.Partitions) > 0 {
-		return errors.New("a group assigns the partitions; choose either a group or partitions")
+	if err := s.checkUnbounded(group != ""); err != nil {
+		return err
 	}
 	spans, err := c.spans(ctx, s)
 	if err != nil {
 		return err
 	}
-	offsets := make(map[int32]kgo.Offset)
+	offsets := make(map[string]map[int32]kgo.Offset)
 	for _, span := range spans {
-		offsets[span.partition] = kgo.NewOffset().At(span.at)
+		if offsets[span.topic] == nil {
+			offsets[span.topic] = make(map[int32]kgo.Offset)
+		}
+		offsets[span.topic][span.partition] = kgo.NewOffset().At(span.at)
 	}
-	opts := []kgo.Opt{kgo.FetchIsolationLevel(s.isolation())}
-	if group == "" {
-		opts = append(opts, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{s.Topic: offsets}))
-	} else {
-		// The group's other members may be of any library, and must share an assignor with this one.
-		anyAssignor := kgo.Balancers(kgo.CooperativeStickyBalancer(), kgo.RangeBalancer(), kgo.RoundRobinBalancer(), kgo.StickyBalancer())
-		opts = append(opts, kgo.ConsumerGroup(group), kgo.ConsumeTopics(s.Topic), kgo.AutoCommitMarks(), anyAssignor, kgo.AdjustFetchOffsetsFn(
-			func(_ context.Context, assigned map[string]map[int32]kgo.Offset) (map[string]map[int32]kgo.Offset, error) {
-				for partition, committed := range assigned[s.Topic] {
-					if first, ok := offsets[partition]; ok && committed.EpochOffset().Offset < 0 {
-						assigned[s.Topic][partition] = first
-					}
-				}
-				return assigned, nil
-			}))
+	opts := []kgo.Opt{kgo.ConsumePartitions(offsets)}
+	if group != "" {
+		opts = groupOptions(group, offsets)
 	}
-	consumer, err := c.newKgo(opts...)
+	consumer, err := c.newKgo(append(opts, kgo.FetchIsolationLevel(s.isolation()))...)
 	if err != nil {
 		return err
 	}
 	defer consumer.Close()
-	err = c.poll(ctx, consumer, s, handle)
+	err = c.poll(ctx, consumer, s, handle, func(done []*kgo.Record) { consumer.MarkCommitRecords(done...) })
 	if group == "" {
 		return err
 	}
@@ -54,22 +49,98 @@ func (c *Client) Consume(ctx context.Context, s Selection, group string, handle 
 	return errors.Join(err, about("commit the offsets of group", group, consumer.CommitMarkedOffsets(ctx)))
 }
 
-func (c *Client) poll(ctx context.Context, consumer *kgo.Client, s Selection, handle func([]Record) error) error {
-	for count := 0; s.remaining(count) > 0; {
-		fetches := consumer.PollRecords(ctx, s.remaining(count))
-		if records := fetches.Records(); len(records) > 0 {
-			if err := handle(convertRecords(records)); err != nil {
-				return err
-			}
-			consumer.MarkCommitRecords(records...)
-			count += len(records)
+func (s Selection) checkUnbounded(inGroup bool) error {
+	for _, partitions := range s.topics() {
+		if inGroup && len(partitions) > 0 {
+			return errors.New("a group assigns the partitions; choose either a group or partitions")
 		}
-		if ctx.Err() != nil {
+	}
+	if s.Until != nil {
+		return errors.New("a consumer has no end position; use Read")
+	}
+	return nil
+}
+
+// groupOptions returns the options of a member that starts at first where the group has no offset.
+func groupOptions(group string, first map[string]map[int32]kgo.Offset) []kgo.Opt {
+	// The group's other members may be of any library, and must share an assignor with this one.
+	anyAssignor := kgo.Balancers(kgo.CooperativeStickyBalancer(), kgo.RangeBalancer(), kgo.RoundRobinBalancer(), kgo.StickyBalancer())
+	start := func(_ context.Context, assigned map[string]map[int32]kgo.Offset) (map[string]map[int32]kgo.Offset, error) {
+		for topic, partitions := range assigned {
+			for partition, committed := range partitions {
+				if offset, ok := first[topic][partition]; ok && committed.EpochOffset().Offset < 0 {
+					partitions[partition] = offset
+				}
+			}
+		}
+		return assigned, nil
+	}
+	return []kgo.Opt{kgo.ConsumerGroup(group), kgo.ConsumeTopics(slices.Collect(maps.Keys(first))...), kgo.AutoCommitMarks(), anyAssignor, kgo.AdjustFetchOffsetsFn(start)}
+}
+
+// maxShareRecords is how many records a member of a share group acquires at once, as in Kafka.
+const maxShareRecords = 500
+
+// ConsumeShared is Consume for a member of a share group. It accepts the records that handle has
+// accepted, and releases the others. The group's configs decide the start and the isolation level.
+func (c *Client) ConsumeShared(ctx context.Context, s Selection, group string, handle func([]Record) error) error {
+	if err := s.checkUnbounded(true); err != nil {
+		return err
+	}
+	if len(s.Filters) > 0 || s.ReadCommitted || s.From != (Position{}) {
+		return errors.New("a share group takes no filter, start position or isolation level")
+	}
+	topics := slices.Collect(maps.Keys(s.topics()))
+	for _, name := range topics {
+		if _, err := call(ctx, c, func(ctx context.Context) (topicMetadata, error) { return c.topic(ctx, name) }); err != nil {
+			return err
+		}
+	}
+	var refused atomic.Pointer[error]
+	consumer, err := c.newKgo(kgo.ShareGroup(group), kgo.ConsumeTopics(topics...),
+		kgo.ShareMaxRecords(int32(min(s.remaining(0), maxShareRecords))), kgo.ShareMaxRecordsStrict(),
+		kgo.ShareAckCallback(func(_ *kgo.Client, results kgo.ShareAckResults) {
+			if err := results.Error(); err != nil {
+				refused.Store(&err)
+			}
+		}))
+	if err != nil {
+		return err
+	}
+	defer consumer.Close() // which releases what has not been acknowledged
+	err = c.poll(ctx, consumer, s, handle, func(done []*kgo.Record) {
+		for _, r := range done {
+			r.Ack(kgo.AckAccept)
+		}
+	})
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.cfg.Timeout)
+	defer cancel()
+	ackErr := consumer.FlushAcks(ctx)
+	if last := refused.Load(); last != nil {
+		ackErr = *last
+	}
+	return errors.Join(err, about("some records will be delivered again to share group", group, ackErr))
+}
+
+// poll calls acknowledge with the records that handle has accepted or the filters have dropped.
+func (c *Client) poll(ctx context.Context, consumer *kgo.Client, s Selection, handle func([]Record) error, acknowledge func([]*kgo.Record)) error {
+	for count := 0; s.remaining(count) > 0; {
+		fetches := consumer.PollFetches(ctx)
+		fetched := fetches.Records()
+		picked, examined, err := s.pick(ctx, fetched, s.remaining(count))
+		if err == nil && len(picked) > 0 {
+			err = handle(picked)
+		}
+		if err != nil {
+			return err
+		}
+		acknowledge(fetched[:examined])
+		if count += len(picked); ctx.Err() != nil {
 			return nil
 		}
 		for _, failed := range fetches.Errors() {
 			if !recoverable(failed.Err) {
-				return about("topic", s.Topic, failed.Err)
+				return about("topic", cmp.Or(failed.Topic, slices.Min(slices.Collect(maps.Keys(s.topics())))), failed.Err)
 			}
 			c.notify(failed.Err)
 		}

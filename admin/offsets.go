@@ -96,6 +96,17 @@ func ParsePosition(s string, now time.Time) (Position, error) {
 	return Position{}, fmt.Errorf("%q is not a position; expected start, end, an offset, -N for the last N, a time such as 2026-01-31T12:00:00Z, or a duration such as 15m or 7d", s)
 }
 
+// Before reports whether p comes before q in every partition. Positions of different kinds cannot be compared.
+func (p Position) Before(q Position) bool {
+	switch {
+	case p.time.IsZero() != q.time.IsZero() || p.fromEnd != q.fromEnd:
+		return false
+	case p.fromEnd:
+		return p.offset > q.offset
+	}
+	return p.offset < q.offset || p.time.Before(q.time)
+}
+
 // firstTimestampMs is the first timestamp with 13 digits, in 2001.
 const firstTimestampMs = 1e12
 
@@ -110,6 +121,7 @@ func (p Position) check(end int64) error {
 
 // span is the readable range of a partition, and a position within it.
 type span struct {
+	topic          string
 	partition      int32
 	start, at, end int64
 }
@@ -128,7 +140,7 @@ func (c *Client) resolve(ctx context.Context, t topicMetadata, pos Position, rea
 		if err := cmp.Or(starts[key].err, ends[key].err, byTime[key].err, pos.check(ends[key].offset)); err != nil {
 			return nil, fmt.Errorf("partition %s: %w", key, err)
 		}
-		s := span{partition: p.Partition, start: starts[key].offset, at: pos.offset, end: ends[key].offset}
+		s := span{topic: key.topic, partition: p.Partition, start: starts[key].offset, at: pos.offset, end: ends[key].offset}
 		switch {
 		case byTime != nil && byTime[key].offset >= 0:
 			s.at = byTime[key].offset

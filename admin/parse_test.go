@@ -65,8 +65,8 @@ func FuzzConfigResource(f *testing.F) {
 }
 
 func TestAnyTimestampFitsJSON(t *testing.T) {
-	records := convertRecords([]*kgo.Record{{Timestamp: time.UnixMilli(math.MaxInt64)}, {Timestamp: time.UnixMilli(math.MinInt64)}})
-	if _, err := json.Marshal(records); err != nil {
+	records, _, _ := Selection{}.pick(t.Context(), []*kgo.Record{{Timestamp: time.UnixMilli(math.MaxInt64)}, {Timestamp: time.UnixMilli(math.MinInt64)}}, 2)
+	if _, err := json.Marshal(records); err != nil || len(records) != 2 {
 		t.Error(err)
 	}
 }

@@ -1,16 +1,21 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/klamm/klamm/protocol"
 )
 
 // ProduceOptions say where and how records are produced.
@@ -20,6 +25,9 @@ type ProduceOptions struct {
 	Partition *int32
 	// Compression is none, gzip, snappy, lz4 or zstd. The default is none.
 	Compression string
+	// KeepPartitions sends each record to its own partition, unless that is negative.
+	// KeepTimestamps keeps each record's timestamp, unless that is zero.
+	KeepPartitions, KeepTimestamps bool
 }
 
 var codecs = map[string]kgo.CompressionCodec{
@@ -35,7 +43,7 @@ const MaxRecordBytes = 64 << 20
 // how many records were acknowledged.
 func (c *Client) Produce(ctx context.Context, o ProduceOptions, records <-chan Record) (int64, error) {
 	var refused refusals
-	producer, err := call(ctx, c, func(ctx context.Context) (*kgo.Client, error) { return c.newProducer(ctx, o, &refused) })
+	producer, err := call(ctx, c, func(ctx context.Context) (*producer, error) { return c.newProducer(ctx, o, &refused) })
 	if err != nil {
 		return 0, err
 	}
@@ -50,25 +58,35 @@ func (c *Client) Produce(ctx context.Context, o ProduceOptions, records <-chan R
 		}
 		fail(fmt.Errorf("%s were not acknowledged within %v, and may or may not be stored; %w", records, c.cfg.Timeout, advice))
 	}
-	done := func(_ *kgo.Record, err error) {
+	done := func(r *kgo.Record, err error) {
 		switch {
 		case err == nil:
 			acknowledged.Add(1)
 		case errors.Is(err, kerr.ClusterAuthorizationFailed): // InitProducerId accepts Write on any topic
 			fail(convert(kerr.TopicAuthorizationFailed, "the principal may not write to any topic"))
-		case errors.Is(err, kgo.ErrRecordTimeout) && refused.last.Load() != nil:
+		case errors.Is(err, context.Canceled):
 			timedOut("records")
+		case errors.Is(err, kerr.MessageTooLarge):
+			fail(fmt.Errorf("%w: %s has %d bytes, and a batch may have %d (max.message.bytes)", protocol.ErrMessageTooLarge, ordinalOf(r), len(r.Key)+len(r.Value), producer.maxBytes))
+		case errors.Is(err, kerr.InvalidRecord), errors.Is(err, kerr.InvalidTimestamp):
+			fail(*cmp.Or(refused.last.Load(), &err)) // it has the broker's message
 		default:
 			fail(err)
 		}
 	}
-	for open := true; open && ctx.Err() == nil; {
+	deadlines := deadlines{timeout: c.cfg.Timeout}
+	for open, number := true, 1; open && ctx.Err() == nil; number++ {
 		var r Record
 		select {
 		case <-ctx.Done():
 		case r, open = <-records:
-			if open {
-				producer.Produce(context.WithoutCancel(ctx), producedRecord(r, o), done)
+			if !open {
+				break
+			}
+			if record, err := producer.convert(r, o); err != nil {
+				fail(fmt.Errorf("record %d: %w", number, err))
+			} else {
+				producer.Produce(context.WithValue(deadlines.current(), ordinalKey{}, number), record, done)
 			}
 		}
 	}
@@ -81,18 +99,84 @@ func (c *Client) Produce(ctx context.Context, o ProduceOptions, records <-chan R
 	return acknowledged.Load(), about("topic", o.Topic, context.Cause(ctx))
 }
 
-func producedRecord(r Record, o ProduceOptions) *kgo.Record {
-	out := &kgo.Record{Topic: o.Topic, Key: r.Key, Value: r.Value}
+// ordinalKey is the key of a record's number in its context.
+type ordinalKey struct{}
+
+func ordinalOf(r *kgo.Record) string { return fmt.Sprint("record ", r.Context.Value(ordinalKey{})) }
+
+// deadlines gives records a context that is cancelled after the timeout, and at most a second
+// later. franz-go's own timeout counts from a record's timestamp, which may be years ago.
+type deadlines struct {
+	timeout time.Duration
+	last    context.Context
+	since   time.Time
+}
+
+func (d *deadlines) current() context.Context {
+	if time.Since(d.since) > time.Second {
+		ctx, cancel := context.WithCancel(context.Background())
+		time.AfterFunc(d.timeout+time.Second, cancel)
+		d.last, d.since = ctx, time.Now()
+	}
+	return d.last
+}
+
+// givenOr keeps the partition of a record, and leaves a negative one to another partitioner.
+type givenOr struct{ kgo.Partitioner }
+
+func (g givenOr) ForTopic(topic string) kgo.TopicPartitioner {
+	return givenOrForTopic{g.Partitioner.ForTopic(topic).(kgo.TopicBackupPartitioner)}
+}
+
+type givenOrForTopic struct{ kgo.TopicBackupPartitioner }
+
+func (g givenOrForTopic) RequiresConsistency(r *kgo.Record) bool {
+	return r.Partition >= 0 || g.TopicBackupPartitioner.RequiresConsistency(r)
+}
+
+func (g givenOrForTopic) PartitionByBackup(r *kgo.Record, n int, backup kgo.TopicBackupIter) int {
+	if r.Partition >= 0 {
+		return int(r.Partition)
+	}
+	return g.TopicBackupPartitioner.PartitionByBackup(r, n, backup)
+}
+
+// producer is a client for one topic.
+type producer struct {
+	*kgo.Client
+	partitions int32
+	maxBytes   int32 // of a batch
+	compacted  bool
+}
+
+// latestProducedTime is the last timestamp that franz-go sends correctly, in 2262.
+var latestProducedTime = time.Unix(0, math.MaxInt64)
+
+func (p *producer) convert(r Record, o ProduceOptions) (*kgo.Record, error) {
+	out := &kgo.Record{Topic: o.Topic, Partition: -1, Key: r.Key, Value: r.Value}
 	if o.Partition != nil {
 		out.Partition = *o.Partition
+	} else if o.KeepPartitions {
+		out.Partition = r.Partition
+	}
+	if o.KeepTimestamps {
+		out.Timestamp = r.Timestamp
+	}
+	switch {
+	case out.Partition >= p.partitions:
+		return nil, fmt.Errorf("it is of partition %d, but the topic has only %d; add partitions, or pass --repartition", out.Partition, p.partitions)
+	case p.compacted && r.Key == nil:
+		return nil, fmt.Errorf("%w: it has no key, which a compacted topic requires", protocol.ErrInvalidRecord)
+	case out.Timestamp.After(latestProducedTime) || !out.Timestamp.IsZero() && out.Timestamp.UnixMilli() < -1:
+		return nil, fmt.Errorf("its timestamp %s is not between 1970 and 2262", out.Timestamp.Format(time.RFC3339))
 	}
 	for _, h := range r.Headers {
 		out.Headers = append(out.Headers, kgo.RecordHeader{Key: h.Key, Value: h.Value})
 	}
-	return out
+	return out, nil
 }
 
-func (c *Client) newProducer(ctx context.Context, o ProduceOptions, refused *refusals) (*kgo.Client, error) {
+func (c *Client) newProducer(ctx context.Context, o ProduceOptions, refused *refusals) (*producer, error) {
 	codec, ok := codecs[o.Compression]
 	if !ok {
 		return nil, fmt.Errorf("%q is not a compression; expected none, gzip, snappy, lz4 or zstd", o.Compression)
@@ -102,7 +186,7 @@ func (c *Client) newProducer(ctx context.Context, o ProduceOptions, refused *ref
 		return nil, err
 	}
 	opts := []kgo.Opt{
-		kgo.ProducerBatchCompression(codec), kgo.RecordDeliveryTimeout(max(c.cfg.Timeout, time.Second)),
+		kgo.ProducerBatchCompression(codec), kgo.RecordPartitioner(givenOr{kgo.UniformBytesPartitioner(64<<10, true, true, nil)}),
 		kgo.AllowIdempotentProduceCancellation(), kgo.StopProducerOnDataLossDetected(), kgo.MaxBufferedBytes(2 * MaxRecordBytes),
 		kgo.Dialer(func(ctx context.Context, network, address string) (net.Conn, error) {
 			conn, err := c.dialBroker(ctx, network, address)
@@ -116,14 +200,16 @@ func (c *Client) newProducer(ctx context.Context, o ProduceOptions, refused *ref
 		if _, err := selectPartitions(t, []int32{*o.Partition}); err != nil {
 			return nil, err
 		}
-		opts = append(opts, kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	}
 	// A principal that may only write keeps franz-go's default, which is just below Kafka's.
-	limits, _ := describeConfigs(ctx, c.kgo, []ConfigResource{TopicResource(o.Topic)}, "max.message.bytes")
-	for _, entry := range limits[TopicResource(o.Topic)] {
+	p := &producer{partitions: int32(len(t.Partitions)), maxBytes: 1_000_012}
+	configs, _ := describeConfigs(ctx, c.kgo, []ConfigResource{TopicResource(o.Topic)}, "max.message.bytes", "cleanup.policy")
+	for _, entry := range configs[TopicResource(o.Topic)] {
 		if limit, err := strconv.Atoi(text(entry.Value)); err == nil {
-			opts = append(opts, kgo.ProducerBatchMaxBytes(int32(max(512, min(limit, MaxRecordBytes)))))
+			p.maxBytes = int32(max(512, min(limit, MaxRecordBytes)))
 		}
+		p.compacted = p.compacted || strings.Contains(text(entry.Value), "compact")
 	}
-	return c.newKgo(opts...)
+	p.Client, err = c.newKgo(append(opts, kgo.ProducerBatchMaxBytes(p.maxBytes))...)
+	return p, err
 }

@@ -1,5 +1,5 @@
-// Package role assembles and runs the broker role of a node. It is for cmd/node only: its
-// parameter is an internal type. To embed klamm, use the root package.
+// Package role assembles and runs the broker role of a node. It is for klamm's own commands:
+// Run's parameter is an internal type. To embed klamm, use the root package.
 //
 // The assembly has two steps. Run builds what a broker needs in order to register: its controller
 // clients, and the lifecycle in package broker. Once the broker has caught up with the metadata,

@@ -20,7 +20,7 @@ import (
 
 const profileSuffix = ".properties"
 
-var profileName = regexp.MustCompile(`^[\pL\pN][\pL\pN._-]{0,99}$`)
+var profileName = regexp.MustCompile(`^[[:alnum:]][\w.-]*$`)
 
 // profilesDir is klamm/profiles in the user's configuration directory.
 func profilesDir() (string, error) {

@@ -1,92 +1,225 @@
 package main
 
 import (
-	"bufio"
 	"context"
-	"encoding/json"
+	"errors"
 	"fmt"
-	"io"
+	"maps"
+	"os"
+	"os/signal"
+	"strings"
+	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/cmd/internal/decode"
+	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/internal/base/termsafe"
 )
 
+// consumeFlags are the flags of klamm topic consume.
+type consumeFlags struct {
+	clusterFlags
+	recordFormat
+	selection         admin.Selection
+	partitions        []int32
+	from, until       string
+	group, shareGroup string
+	filters           []string
+	registry          string
+	exitAtEnd, decode bool
+}
+
 func newConsumeCommand() *cobra.Command {
-	var flags clusterFlags
-	var selection admin.Selection
-	var from, group, separator string
-	var exitAtEnd bool
+	var f consumeFlags
 	cmd := &cobra.Command{
-		Use:   "consume TOPIC",
-		Short: "Print a topic's records",
+		Use:   "consume TOPIC[/PARTITION]...",
+		Short: "Print the records of topics",
 		Long: `Print the value of each record on a line, and wait for more. With --json, each line is an
 object that also has the partition, offset, timestamp, key and headers; bytes that are not
-UTF-8 appear as {"base64": "..."}. Control characters are escaped only on a terminal.
+UTF-8 appear as {"base64": "..."}. klamm topic produce --input json reads those lines.
+Control characters are escaped only on a terminal.
 
---from takes start, end, an offset, -N for the last N offsets of each partition, a time such
-as 2026-01-31T12:00:00Z, or a duration such as 15m. A group continues at its committed
-offsets, uses --from only where it has none, and commits what has been printed.`,
+--from and --until take start, end, an offset, -N for N offsets before the end of each
+partition, a time such as 2026-01-31T12:00:00Z, or a duration such as 15m. A group continues
+at its committed offsets, uses --from only where it has none, and commits what it has read.
+
+A record is printed if it passes every --filter:
+
+  TEXT                the key, the value or a header contains the text
+  key=TEXT            the key equals it; likewise value=TEXT and header:NAME=TEXT
+  key~REGEXP          the key has a match; likewise value~REGEXP and header:NAME~REGEXP
+  header:NAME         the record has that header
+
+--format takes %t for the topic, %p partition, %o offset, %d timestamp, %k key, %v value,
+%K and %V their lengths, and %h{...} for each header. %k{hex}, %v{base64} and
+%d{strftime[%F %T]} change the notation. TEXT and the format take \t, \n and \xNN.
+
+--decode prints Avro, Protobuf and JSON Schema as JSON, and likewise the internal topics.
+Filters then see that JSON.`,
 		Example: `  klamm topic consume orders --exit-at-end
-  klamm topic consume orders --from 15m --partitions 0,3 --json
+  klamm topic consume orders/0,3 refunds --from 2h --until 1h --filter key=4711 --json
+  klamm topic consume orders --schema-registry http://localhost:8081 --format '%p/%o %k %v\n'
   klamm topic consume orders --group billing -n 100`,
-		Args: oneArg("topic"), ValidArgsFunction: first(flags.completeTopics),
-		RunE: func(cmd *cobra.Command, args []string) (err error) {
-			selection.Topic = args[0]
-			switch selection.From, err = admin.ParsePosition(from, time.Now()); {
-			case err != nil:
-				return usagef("--from: %w", err)
-			case cmd.Flags().Changed("num") && selection.Limit < 1:
-				return usagef("--num must be at least 1, got %d", selection.Limit)
-			case group != "" && (exitAtEnd || len(selection.Partitions) > 0):
-				return usagef("--group assigns the partitions and their offsets, so it excludes --partitions and --exit-at-end; --num ends it")
+		ValidArgsFunction: f.completeTopics,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := f.parse(cmd, args); err != nil {
+				return err
 			}
-			print := recordPrinter(cmd.OutOrStdout(), flags.asJSON, separator)
-			return flags.with(cmd, func(ctx context.Context, c *admin.Client) error {
-				if exitAtEnd {
-					return c.Read(ctx, selection, print)
+			print, err := f.printer(cmd.OutOrStdout(), f.asJSON)
+			if err != nil {
+				return err
+			}
+			return f.with(cmd, func(ctx context.Context, c *admin.Client) error {
+				if err := f.resolveTopics(ctx, c, args); err != nil {
+					return err
 				}
-				return c.Consume(ctx, selection, group, print)
+				return f.consume(ctx, c, warnOfUndecoded(cmd, print))
 			})
 		},
 	}
-	flags.register(cmd)
-	cmd.Flags().StringVarP(&from, "from", "f", "start", "position of the first record")
-	cmd.Flags().Int32SliceVarP(&selection.Partitions, "partitions", "p", nil, "partitions to read, separated by commas (default all)")
-	cmd.Flags().IntVarP(&selection.Limit, "num", "n", 0, "exit after this many records")
-	cmd.Flags().BoolVarP(&exitAtEnd, "exit-at-end", "e", false, "read the partitions in turn, up to their present ends, and exit")
-	cmd.Flags().StringVarP(&group, "group", "g", "", "consume as a member of this group")
-	cmd.Flags().BoolVar(&selection.ReadCommitted, "read-committed", false, "leave out aborted and open transactions")
-	cmd.Flags().StringVarP(&separator, "key-separator", "K", "", "print the key and this text before the value")
-	_ = cmd.RegisterFlagCompletionFunc("group", flags.completeGroups) // the flag exists
+	f.clusterFlags.register(cmd)
+	cmd.Flags().StringVarP(&f.from, "from", "f", "start", "position of the first record")
+	cmd.Flags().StringVarP(&f.until, "until", "u", "", "exit before this position, or at the present end if that comes first")
+	cmd.Flags().Int32SliceVarP(&f.partitions, "partitions", "p", nil, "partitions to read, separated by commas (default all)")
+	cmd.Flags().IntVarP(&f.selection.Limit, "num", "n", 0, "exit after printing this many records")
+	cmd.Flags().BoolVarP(&f.exitAtEnd, "exit-at-end", "e", false, "read the partitions in turn, up to their present ends, and exit")
+	cmd.Flags().StringVarP(&f.group, "group", "g", "", "consume as a member of this group")
+	cmd.Flags().StringVar(&f.shareGroup, "share-group", "", "consume as a member of this share group, and accept what is printed")
+	cmd.Flags().BoolVar(&f.selection.ReadCommitted, "read-committed", false, "leave out aborted and open transactions")
+	cmd.Flags().StringArrayVar(&f.filters, "filter", nil, "condition that a record must pass (repeatable)")
+	cmd.Flags().StringVarP(&f.separator, "key-separator", "K", "", "print the key and this text before the value")
+	cmd.Flags().StringVar(&f.layout, "format", "", `text to print for each record, such as '%k %v\n'`)
+	cmd.Flags().BoolVarP(&f.decode, "decode", "d", false, "decode keys and values; "+decode.URLKey+" in the profile names the registry")
+	cmd.Flags().StringVar(&f.registry, "schema-registry", "", "URL of a schema registry; implies --decode")
+	_ = cmd.RegisterFlagCompletionFunc("group", f.completeGroups) // the flag exists
 	return cmd
 }
 
-// recordPrinter returns a function that has written its records when it returns. A pipe or
-// file gets keys and values unchanged.
-func recordPrinter(out io.Writer, asJSON bool, separator string) func([]admin.Record) error {
-	text := func(b []byte) []byte { return []byte(termsafe.Line(string(b))) }
-	if raw := termsafe.Unwrap(out); !isTerminal(raw) && !asJSON {
-		out, text = raw, func(b []byte) []byte { return b }
+func (f *consumeFlags) parse(cmd *cobra.Command, args []string) (err error) {
+	now, given := time.Now(), cmd.Flags().Changed
+	if f.selection.From, err = admin.ParsePosition(f.from, now); err != nil {
+		return usagef("--from: %w", err)
 	}
-	w := bufio.NewWriterSize(out, 64<<10)
-	encoder := json.NewEncoder(w)
-	encoder.SetEscapeHTML(false)
+	if given("until") {
+		until, err := admin.ParsePosition(f.until, now)
+		if f.selection.Until, f.exitAtEnd = &until, true; err != nil {
+			return usagef("--until: %w", err)
+		}
+		if until.Before(f.selection.From) {
+			return usagef("--until %s comes before --from %s", f.until, f.from)
+		}
+	}
+	for _, text := range f.filters {
+		filter, err := admin.ParseFilter(text)
+		if f.selection.Filters = append(f.selection.Filters, filter); err != nil {
+			return usageError{err}
+		}
+	}
+	for _, arg := range args {
+		if _, err := grammar.Topics(arg); err != nil {
+			return usageError{err}
+		}
+	}
+	switch member := f.group + f.shareGroup; {
+	case len(args) == 0:
+		return wrongArgs(cmd)
+	case given("num") && f.selection.Limit < 1:
+		return usagef("--num must be at least 1, got %d", f.selection.Limit)
+	case member != "" && (f.exitAtEnd || len(f.partitions) > 0):
+		return usagef("a group assigns the partitions and their offsets, so it excludes --partitions and --exit-at-end, and --until too; --num ends it")
+	case given("share-group") && (f.shareGroup == "" || given("group") || given("from") || given("filter") || given("read-committed")):
+		return usagef("--share-group takes a name, and excludes --group, --filter, --from and --read-committed; the group's configs " +
+			"share.auto.offset.reset and share.isolation.level replace the last two")
+	case f.decode || given("schema-registry"):
+		return f.loadDecoder(cmd, args)
+	}
+	return nil
+}
+
+func (f *consumeFlags) loadDecoder(cmd *cobra.Command, topics []string) error {
+	decoder, err := f.decoder(cmd, f.registry)
+	if err != nil {
+		return err
+	}
+	for _, topic := range topics {
+		if !decoder.HasRegistry() && !strings.HasPrefix(grammar.Name(topic, "topic"), "__") {
+			return usagef("decoding %s needs --schema-registry, or %s in the profile", topic, decode.URLKey)
+		}
+	}
+	f.selection.Decoder = decoder
+	return nil
+}
+
+// decoder returns a decoder with the registry at url, or else with that of the client properties.
+func (f *clusterFlags) decoder(cmd *cobra.Command, url string) (*decode.Decoder, error) {
+	cfg, err := f.config(cmd)
+	if err != nil {
+		return nil, err
+	}
+	properties := make(map[string]string)
+	if maps.Copy(properties, cfg.Properties); url != "" {
+		properties[decode.URLKey] = url
+	}
+	decoder, err := decode.New(properties)
+	if err != nil {
+		return nil, usageError{err}
+	}
+	return decoder, nil
+}
+
+func (f *consumeFlags) resolveTopics(ctx context.Context, c *admin.Client, args []string) error {
+	topics := make(map[string][]int32)
+	for _, arg := range args {
+		topic, partitions, err := c.ResolveTopic(ctx, arg)
+		switch earlier, twice := topics[topic]; {
+		case err != nil:
+			return err
+		case partitions != nil && f.partitions != nil:
+			return usagef("%s names partitions, and so does --partitions", arg)
+		case partitions == nil:
+			topics[topic] = f.partitions
+		case !twice || earlier != nil:
+			topics[topic] = append(earlier, partitions...)
+		}
+	}
+	f.selection.Topics = topics
+	return nil
+}
+
+func (f *consumeFlags) consume(ctx context.Context, c *admin.Client, print func([]admin.Record) error) (err error) {
+	if f.exitAtEnd {
+		return c.Read(ctx, f.selection, print)
+	}
+	if f.group+f.shareGroup != "" {
+		// SIGPIPE would end the process before it has committed and left its group.
+		broken := make(chan os.Signal, 1)
+		signal.Notify(broken, syscall.SIGPIPE)
+		defer signal.Stop(broken)
+	}
+	if f.shareGroup != "" {
+		err = c.ConsumeShared(ctx, f.selection, f.shareGroup, print)
+	} else {
+		err = c.Consume(ctx, f.selection, f.group, print)
+	}
+	if errors.Is(err, syscall.EPIPE) {
+		return exitCode(128 + int(syscall.SIGPIPE)) // what a shell reports for the signal
+	}
+	return err
+}
+
+// warnOfUndecoded reports the first record that does not fit its schema.
+func warnOfUndecoded(cmd *cobra.Command, print func([]admin.Record) error) func([]admin.Record) error {
+	warned := false
 	return func(records []admin.Record) error {
 		for _, r := range records {
-			switch {
-			case asJSON:
-				if err := encoder.Encode(r); err != nil {
-					return err
-				}
-			case separator != "":
-				fmt.Fprintf(w, "%s%s%s\n", text(r.Key), separator, text(r.Value))
-			default:
-				fmt.Fprintf(w, "%s\n", text(r.Value))
+			if r.DecodeError != "" && !warned {
+				warned = true
+				fmt.Fprintf(cmd.ErrOrStderr(), "klamm: warning: offset %d of %s-%d is printed undecoded, as others may be: %s\n", r.Offset, r.Topic, r.Partition, termsafe.Line(r.DecodeError))
 			}
 		}
-		return w.Flush()
+		return print(records)
 	}
 }

@@ -1,10 +1,7 @@
 package main
 
 import (
-	"bufio"
-	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -12,73 +9,115 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/internal/base/grammar"
 )
 
-// lineFormat says how a line of input becomes a record.
-type lineFormat struct {
-	key        admin.Bytes
-	separator  string
-	headers    []admin.Header
-	tombstones bool
+// produceFlags are the flags of klamm topic produce.
+type produceFlags struct {
+	clusterFlags
+	options               admin.ProduceOptions
+	format                lineFormat
+	partition             int32
+	input, key, separator string
+	headers               []string
+	repartition           bool
 }
 
 func newProduceCommand() *cobra.Command {
-	var flags clusterFlags
-	var options admin.ProduceOptions
-	var format lineFormat
-	var partition int32
-	var key string
-	var headers []string
+	var f produceFlags
 	cmd := &cobra.Command{
-		Use:   "produce TOPIC",
+		Use:   "produce TOPIC[/PARTITION]",
 		Short: "Produce a record for each line of standard input",
-		Long: `Produce a record for each line of standard input, idempotently and with acks=all. Lines
-end in LF or CRLF. Keys choose the partition as with Kafka's producer. The topic must exist.
+		Long: `Produce a record for each line of standard input, idempotently and with acks=all. Keys
+choose the partition as with Kafka's producer. The topic must exist.
 
-The command stops at the first record that fails, and says how many were acknowledged.`,
+With --input json, each line is an object as klamm topic consume --json prints it. The record
+keeps its key, value, headers, timestamp and partition. Only "value" is required.
+
+Lines end in LF, CRLF or CR. The command skips a byte order mark, and refuses UTF-16. It skips
+blank lines with --key-separator or --input json; otherwise they are empty values. It stops at
+the first record that fails, and says how many were acknowledged.`,
 		Example: `  echo hello | klamm topic produce greetings
-  printf 'eur=1.08\ngbp=\n' | klamm topic produce prices --key-separator = --tombstones`,
-		Args: oneArg("topic"), ValidArgsFunction: first(flags.completeTopics),
+  printf 'eur=1.08\ngbp=\n' | klamm topic produce prices --key-separator = --tombstones
+  klamm topic consume orders -e --json | klamm topic produce orders-copy --input json`,
+		Args: oneArg("topic"), ValidArgsFunction: first(f.completeTopics),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			options.Topic = args[0]
-			if cmd.Flags().Changed("partition") {
-				options.Partition = &partition
-			}
-			if cmd.Flags().Changed("key") {
-				if format.key = []byte(key); format.separator != "" {
-					return usagef("%s takes one of --key and --key-separator", cmd.CommandPath())
-				}
-			}
-			for _, header := range headers {
-				name, value, ok := strings.Cut(header, "=")
-				if !ok {
-					return usagef("--header %q: expected KEY=VALUE", header)
-				}
-				format.headers = append(format.headers, admin.Header{Key: name, Value: []byte(value)})
-			}
-			return flags.with(cmd, func(ctx context.Context, c *admin.Client) error {
-				count, err := format.produce(ctx, c, options, cmd.InOrStdin())
-				if err != nil && count > 0 {
-					return fmt.Errorf("%w; %d record(s) were produced", err, count)
-				} else if err != nil {
-					return err
-				}
-				if flags.asJSON {
-					return writeJSON(cmd.OutOrStdout(), map[string]int64{"produced": count})
-				}
-				_, err = fmt.Fprintf(cmd.OutOrStdout(), "produced %d record(s) to %s\n", count, options.Topic)
+			if err := f.parse(cmd); err != nil {
 				return err
-			})
+			}
+			return f.with(cmd, func(ctx context.Context, c *admin.Client) error { return f.run(ctx, cmd, c, args[0]) })
 		},
 	}
-	flags.register(cmd)
-	cmd.Flags().StringVarP(&key, "key", "k", "", "key of all records")
-	cmd.Flags().StringVarP(&format.separator, "key-separator", "K", "", "text between the key and the value in each line")
-	cmd.Flags().BoolVar(&format.tombstones, "tombstones", false, "send an empty value as null, which deletes its key from a compacted topic")
-	cmd.Flags().StringArrayVarP(&headers, "header", "H", nil, "header of all records, as KEY=VALUE (repeatable)")
-	cmd.Flags().Int32VarP(&partition, "partition", "p", 0, "partition of all records (default by key)")
-	cmd.Flags().StringVarP(&options.Compression, "compression", "z", "none", "none, gzip, snappy, lz4 or zstd")
+	f.register(cmd)
+	cmd.Flags().StringVarP(&f.input, "input", "i", "text", "text, or json for the output of klamm topic consume --json")
+	cmd.Flags().StringVarP(&f.key, "key", "k", "", "key of all records")
+	cmd.Flags().StringVarP(&f.separator, "key-separator", "K", "", `text between the key and the value in each line; it may have \t and \xNN`)
+	cmd.Flags().BoolVar(&f.format.tombstones, "tombstones", false, "send an empty value as null, which deletes its key from a compacted topic")
+	cmd.Flags().StringArrayVarP(&f.headers, "header", "H", nil, "header of all records, as KEY=VALUE (repeatable)")
+	cmd.Flags().Int32VarP(&f.partition, "partition", "p", 0, "partition of all records (default by key)")
+	cmd.Flags().BoolVar(&f.repartition, "repartition", false, "with --input json, choose the partitions by key instead of keeping them")
+	cmd.Flags().StringVarP(&f.options.Compression, "compression", "z", "none", "none, gzip, snappy, lz4 or zstd")
 	return cmd
+}
+
+func (f *produceFlags) parse(cmd *cobra.Command) error {
+	given := cmd.Flags().Changed
+	switch f.format.json = f.input == "json"; {
+	case !f.format.json && f.input != "text":
+		return usagef("--input %q: expected text or json", f.input)
+	case f.format.json && (given("key") || f.separator != "" || f.format.tombstones):
+		return usagef("--input json excludes --key, --key-separator and --tombstones")
+	case given("key") && f.separator != "":
+		return usagef("%s takes one of --key and --key-separator", cmd.CommandPath())
+	case given("key"):
+		f.format.key = []byte(f.key)
+	case f.separator != "":
+		f.format.separator = []byte(grammar.Escapes(f.separator))
+	}
+	if given("partition") {
+		f.options.Partition = &f.partition
+	}
+	f.options.KeepTimestamps, f.options.KeepPartitions = f.format.json, f.format.json && !f.repartition
+	for _, header := range f.headers {
+		name, value, ok := strings.Cut(header, "=")
+		if !ok {
+			return usagef("--header %q: expected KEY=VALUE", header)
+		}
+		f.format.headers = append(f.format.headers, admin.Header{Key: name, Value: []byte(value)})
+	}
+	if !f.format.json && !given("input") {
+		f.format.onEnvelope = func() {
+			fmt.Fprintln(cmd.ErrOrStderr(), "klamm: warning: the input looks like the output of klamm topic consume --json, and each whole line becomes a value; "+
+				"pass --input json to copy the records, or --input text")
+		}
+	}
+	return nil
+}
+
+func (f *produceFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Client, target string) (err error) {
+	var partitions []int32
+	switch f.options.Topic, partitions, err = c.ResolveTopic(ctx, target); {
+	case err != nil:
+		return err
+	case len(partitions) > 1 || len(partitions) == 1 && f.options.Partition != nil:
+		return usagef("%s takes at most one partition", cmd.CommandPath())
+	case len(partitions) == 1 && strings.HasPrefix(target, f.options.Topic+"-"):
+		// A misspelt or deleted topic must not send its records to another.
+		return fmt.Errorf("there is no topic %q; for the partition, write %s/%d", target, f.options.Topic, partitions[0])
+	case len(partitions) == 1:
+		f.options.Partition = &partitions[0]
+	}
+	count, err := f.format.produce(ctx, c, f.options, cmd.InOrStdin())
+	if err != nil && count > 0 {
+		return fmt.Errorf("%w; %d record(s) were produced", err, count)
+	} else if err != nil {
+		return err
+	}
+	if f.asJSON {
+		return writeJSON(cmd.OutOrStdout(), map[string]int64{"produced": count})
+	}
+	_, err = fmt.Fprintf(cmd.OutOrStdout(), "produced %d record(s) to %s\n", count, f.options.Topic)
+	return err
 }
 
 func (f lineFormat) produce(ctx context.Context, c *admin.Client, options admin.ProduceOptions, in io.Reader) (int64, error) {
@@ -96,31 +135,4 @@ func (f lineFormat) produce(ctx context.Context, c *admin.Client, options admin.
 		return count, err
 	}
 	return count, <-read
-}
-
-func (f lineFormat) read(ctx context.Context, in io.Reader, records chan<- admin.Record) error {
-	lines := bufio.NewScanner(in)
-	lines.Buffer(make([]byte, 64<<10), admin.MaxRecordBytes)
-	number := 1
-	for ; lines.Scan(); number++ {
-		r := admin.Record{Key: f.key, Value: bytes.Clone(lines.Bytes()), Headers: f.headers}
-		if f.separator != "" {
-			var found bool
-			if r.Key, r.Value, found = bytes.Cut(r.Value, []byte(f.separator)); !found {
-				return fmt.Errorf("line %d has no key separator %q", number, f.separator)
-			}
-		}
-		if f.tombstones && len(r.Value) == 0 {
-			r.Value = nil
-		}
-		select {
-		case records <- r:
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
-	if errors.Is(lines.Err(), bufio.ErrTooLong) {
-		return fmt.Errorf("line %d is longer than %d MiB", number, admin.MaxRecordBytes>>20)
-	}
-	return lines.Err()
 }

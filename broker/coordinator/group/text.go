@@ -1,11 +1,8 @@
 package group
 
 import (
-	"bytes"
 	"encoding/base64"
 	"encoding/binary"
-	"encoding/json"
-	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -43,22 +40,7 @@ func RecordText(key, value []byte) (keyText, valueText string, ok bool) {
 	if !ok {
 		return "", "", false
 	}
-	keyText = typed("type", key, k)
-	if valueText = "<DELETE>"; value != nil {
-		valueText = typed("version", value, v)
-	}
-	return keyText, valueText, true
-}
-
-// typed is a key or value with the number in front of it.
-func typed(name string, field []byte, data any) string {
-	var text bytes.Buffer
-	enc := json.NewEncoder(&text)
-	enc.SetEscapeHTML(false)
-	if err := enc.Encode(data); err != nil {
-		panic(err) // strings and numbers
-	}
-	return fmt.Sprintf(`{"%s":"%d","data":%s}`, name, int16(binary.BigEndian.Uint16(field)), bytes.TrimSpace(text.Bytes()))
+	return grouprecord.KeyText(key, k), grouprecord.ValueText(value, v), true
 }
 
 type offsetKeyText struct {

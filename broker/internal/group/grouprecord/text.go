@@ -2,7 +2,9 @@ package grouprecord
 
 import (
 	"bytes"
+	"encoding/binary"
 	"encoding/json"
+	"fmt"
 	"reflect"
 
 	"github.com/klamm/klamm/protocol"
@@ -29,6 +31,30 @@ func JSON(key, value []byte) (keyData, valueData json.RawMessage, err error) {
 	}
 	return keyData, appendJSON(nil, v), nil
 }
+
+// KeyText returns a key's data behind its type, as Kafka's dump tool prints it.
+func KeyText[T any](key []byte, data T) string { return typed("type", key, data) }
+
+// ValueText returns a value's data behind its version, or <DELETE> for a tombstone.
+func ValueText[T any](value []byte, data T) string {
+	if len(value) < 2 {
+		return "<DELETE>"
+	}
+	return typed("version", value, data)
+}
+
+func typed[T any](name string, field []byte, data T) string {
+	var text bytes.Buffer
+	enc := json.NewEncoder(&text)
+	enc.SetEscapeHTML(false)
+	if err := enc.Encode(data); err != nil {
+		panic(err) // strings and numbers
+	}
+	return fmt.Sprintf(`{"%s":"%d","data":%s}`, name, int16(binary.BigEndian.Uint16(field)), bytes.TrimSpace(text.Bytes()))
+}
+
+// Data returns a struct as JSON, with Kafka's spelling of the fields' names.
+func Data[T any](v T) json.RawMessage { return appendJSON(nil, reflect.ValueOf(v)) }
 
 func appendJSON(p []byte, v reflect.Value) []byte {
 	switch {

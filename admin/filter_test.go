@@ -1,0 +1,32 @@
+package admin
+
+import "testing"
+
+var filtered = Record{
+	Key: []byte("4711\t"), Value: []byte("\x00binary"), DecodedValue: []byte(`{"state":"paid"}`),
+	Headers: []Header{{Key: "trace", Value: []byte("a=b")}, {Key: "trace", Value: []byte("second")}, {Key: "flag"}},
+}
+
+func TestFilters(t *testing.T) {
+	for text, want := range map[string]bool{
+		"paid": true, "471": true, "second": true, "fla": true, "binary": false, "": true, "keys=4711": false,
+		`key=4711\t`: true, "key=4711": false, "key~^47": true, "key~11": true, "value~4711": false, `value~"state":"(paid|sent)"`: true,
+		"header:flag": true, "header:fla": false, "header:trace=a=b": true, "header:trace=second": true, "header:trace~^b": false, "header:flag=": true,
+	} {
+		if f, err := ParseFilter(text); err != nil || f.Matches(&filtered) != want {
+			t.Errorf("%s: got %t, %v", text, !want, err)
+		}
+	}
+	if _, err := ParseFilter("key~("); err == nil {
+		t.Error("an invalid pattern is accepted")
+	}
+}
+
+func FuzzFilter(f *testing.F) {
+	f.Add("header:trace~^a")
+	f.Fuzz(func(t *testing.T, text string) {
+		if filter, err := ParseFilter(text); err == nil && filter.Matches(&filtered) != filter.Matches(new(filtered)) {
+			t.Errorf("%q gives two results", text)
+		}
+	})
+}

@@ -1,0 +1,118 @@
+package decode
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/sr"
+
+	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/broker/role"
+)
+
+// Decoder implements admin.Decoder. It is safe for concurrent use.
+type Decoder struct {
+	registry *registry // nil if there is none
+}
+
+// New returns a decoder with the registry of a client's properties, if they name one. It does not connect.
+func New(properties map[string]string) (*Decoder, error) {
+	r, err := newRegistry(properties)
+	return &Decoder{r}, err
+}
+
+// HasRegistry reports whether the decoder can read more than the internal topics.
+func (d *Decoder) HasRegistry() bool { return d.registry != nil }
+
+// Decode implements admin.Decoder.
+func (d *Decoder) Decode(ctx context.Context, r *admin.Record) error {
+	if text := role.RecordText(r.Topic); text != nil {
+		key, value, ok := text(r.Key, r.Value)
+		if !ok {
+			r.DecodeError = "it is not a record of " + r.Topic + " that this release knows"
+		} else if r.DecodedKey = []byte(key); r.Value != nil {
+			r.DecodedValue = []byte(value)
+		}
+		return nil
+	}
+	if d.registry == nil {
+		return nil
+	}
+	for _, part := range []struct {
+		name, header string
+		data         []byte
+		decoded      *json.RawMessage
+	}{{"key", "__key_schema_id", r.Key, &r.DecodedKey}, {"value", "__value_schema_id", r.Value, &r.DecodedValue}} {
+		f, ok := frameOf(part.data, part.header, r.Headers)
+		if !ok {
+			continue
+		}
+		decode, err := d.registry.decoder(ctx, f.schema)
+		if err != nil {
+			return err
+		}
+		if *part.decoded, err = decode(f); err != nil {
+			*part.decoded = nil
+			r.DecodeError = strings.TrimPrefix(fmt.Sprintf("%s; %s with schema %s: %v", r.DecodeError, part.name, f.schema, err), "; ")
+		}
+	}
+	return nil
+}
+
+// schemaID is a number or a GUID.
+type schemaID struct {
+	id   int
+	guid string
+}
+
+func (s schemaID) String() string {
+	if s.guid != "" {
+		return s.guid
+	}
+	return fmt.Sprint(s.id)
+}
+
+// frame is a key or value that names its schema.
+type frame struct {
+	schema  schemaID
+	payload []byte
+	// header is what follows the schema's ID in a header, or nil if the ID is in the data.
+	header []byte
+}
+
+// frameOf reports false for data without a schema ID. No schema has the ID 0, with which a small
+// integer in eight bytes begins.
+func frameOf(data []byte, header string, headers []admin.Header) (f frame, ok bool) {
+	if data == nil {
+		return f, false
+	}
+	var wire sr.ConfluentHeader
+	var err error
+	for _, h := range headers {
+		if h.Key == header {
+			f.schema.id, f.schema.guid, f.header, err = wire.DecodeIDOrGUID(h.Value)
+			f.payload, f.header, ok = data, append([]byte{}, f.header...), err == nil
+		}
+	}
+	if ok {
+		return f, true
+	}
+	f = frame{}
+	f.schema.id, f.payload, err = wire.DecodeID(data)
+	return f, err == nil && f.schema.id > 0
+}
+
+// decodeFunc decodes the data of one schema.
+type decodeFunc func(frame) (json.RawMessage, error)
+
+func decodeJSON(f frame) (json.RawMessage, error) {
+	var compact bytes.Buffer
+	if json.Compact(&compact, f.payload) != nil {
+		return nil, errors.New("it is not JSON")
+	}
+	return compact.Bytes(), nil
+}
