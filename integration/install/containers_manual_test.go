@@ -27,7 +27,8 @@ func TestReadmeRunsInOrder(t *testing.T) {
 func TestQuorumManualRunsInOrder(t *testing.T) {
 	harness.Soak(t)
 	t.Parallel()
-	runCommands(t, "PATH=$PWD/bin:$PATH\n"+commandsOf(t, "docs/quorum.md"), map[string]int{"hello": 2})
+	runCommands(t, "PATH=$PWD/bin:$PATH\n"+commandsOf(t, "docs/quorum.md"),
+		map[string]int{"hello": 2, "restarted node 1": 1, "restarted node 2": 1, "restarted node 3": 1})
 }
 
 // The test is not parallel, because the README uses the same port.
@@ -61,7 +62,7 @@ done
 `
 
 // runCommands runs a script in a directory that holds only bin/klamm. Every command
-// must succeed, and each record in reads must be printed that many times.
+// must succeed, and each line in reads must be printed that many times.
 func runCommands(t *testing.T, script string, reads map[string]int) {
 	t.Helper()
 	harness.PrivateLoopback(t)
@@ -86,7 +87,7 @@ func runCommands(t *testing.T, script string, reads map[string]int) {
 	}
 	for record, want := range reads {
 		if got := strings.Count(stdout.String(), "\n"+record+"\n"); got != want {
-			t.Errorf("record %q was read %d times, want %d", record, got, want)
+			t.Errorf("line %q was printed %d times, want %d", record, got, want)
 		}
 	}
 	if t.Failed() {

@@ -3,6 +3,7 @@
 package install
 
 import (
+	"regexp"
 	"testing"
 
 	"github.com/klamm/klamm/integration/harness"
@@ -12,5 +13,11 @@ import (
 func TestSecurityManualRunsInOrder(t *testing.T) {
 	harness.Soak(t)
 	harness.Need(t, "openssl", "apt-get install openssl")
-	runCommands(t, "PATH=$PWD/bin:$PATH\n"+commandsOf(t, "docs/security.md"), map[string]int{"hello": 1, "kept": 1})
+	// The page tells its reader to copy this function.
+	restart := regexp.MustCompile(`(?s)\nrestart_node\(\) \{\n.*?\n\}\n`).FindString(commandsOf(t, "docs/quorum.md"))
+	if restart == "" {
+		t.Fatal("docs/quorum.md does not define restart_node")
+	}
+	runCommands(t, "PATH=$PWD/bin:$PATH"+restart+commandsOf(t, "docs/security.md"),
+		map[string]int{"hello": 1, "kept": 1, "restarted node 1": 3, "restarted node 2": 3, "restarted node 3": 3})
 }
