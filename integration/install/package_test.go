@@ -36,7 +36,26 @@ func TestArchive(t *testing.T) {
 	check.Output(t, "", "env", "-C", os.Getenv(distVariable), "sha256sum", "--check", "SHA256SUMS")
 	dir := t.TempDir()
 	check.Output(t, "", "tar", "-C", dir, "-xzf", artifact(".tar.gz"))
-	outside(t, filepath.Join(dir, "klamm_linux_"+runtime.GOARCH, "klamm")).expectVersion(`^v?[0-9a-f.]{5}`)
+	root := filepath.Join(dir, "klamm_linux_"+runtime.GOARCH)
+	outside(t, filepath.Join(root, "klamm")).expectVersion(`^v?[0-9a-f.]{5}`)
+	expectLinkedFiles(t, root)
+}
+
+// expectLinkedFiles checks that every relative link in the pages under root has its target.
+func expectLinkedFiles(t *testing.T, root string) {
+	t.Helper()
+	link := regexp.MustCompile(`\]\(([^):#]+)[)#]`)
+	check.NoError(t, filepath.WalkDir(root, func(page string, _ os.DirEntry, err error) error {
+		if err != nil || filepath.Ext(page) != ".md" {
+			return err
+		}
+		for _, match := range link.FindAllSubmatch(check.ReadFile(t, page), -1) {
+			if _, err := os.Stat(filepath.Join(filepath.Dir(page), string(match[1]))); err != nil {
+				t.Errorf("%s has a broken link: %v", page, err)
+			}
+		}
+		return nil
+	}))
 }
 
 func TestOperateFromTheDeb(t *testing.T) {
