@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/internal/base/wait"
@@ -24,6 +23,9 @@ type Execution struct {
 	Throttle int64
 	// OnProgress, if set, is called about twice a second.
 	OnProgress func(Progress)
+	// RemoveVoters also removes the votes that the plan marks, and the controller registrations
+	// of the leaving brokers that are down. A caller that manages the voters itself leaves it unset.
+	RemoveVoters bool
 }
 
 // Progress is how far a plan has come.
@@ -40,6 +42,8 @@ type Outcome struct {
 	// those that are empty, and can be stopped.
 	Unregistered []int32 `json:"unregistered"`
 	Running      []int32 `json:"running"`
+	// RemovedVoters are those of the unregistered brokers that have lost their vote.
+	RemovedVoters []int32 `json:"removedVoters"`
 	// Warnings are steps that failed, or were left out, without harm to the data.
 	Warnings []string `json:"warnings"`
 }
@@ -56,7 +60,7 @@ const movesPerWave = 500
 // If ctx ends, the reassignments go on under their throttle. Executing a new plan then
 // completes the rest.
 func (c *Client) Execute(ctx context.Context, plan *Plan, how Execution) (*Outcome, error) {
-	out := &Outcome{Unregistered: []int32{}, Running: []int32{}, Warnings: []string{}}
+	out := &Outcome{Unregistered: []int32{}, Running: []int32{}, RemovedVoters: []int32{}, Warnings: []string{}}
 	for _, b := range plan.Brokers {
 		if !b.Accepts || !slices.Contains(plan.Leaving, b.ID) {
 			continue
@@ -69,7 +73,7 @@ func (c *Client) Execute(ctx context.Context, plan *Plan, how Execution) (*Outco
 	slices.SortStableFunc(moves, func(a, b Move) int { return boolInt(b.InProgress) - boolInt(a.InProgress) })
 	var done Progress
 	for wave := range slices.Chunk(moves, movesPerWave) {
-		err := c.run(ctx, func(ctx context.Context) error { return c.start(ctx, wave, how.Throttle) })
+		err := c.run(ctx, func(ctx context.Context) error { return c.start(ctx, moves[:done.Moves], wave, how.Throttle) })
 		if err == nil {
 			done, err = c.await(ctx, wave, done, how.OnProgress)
 		}
@@ -77,7 +81,7 @@ func (c *Client) Execute(ctx context.Context, plan *Plan, how Execution) (*Outco
 			return nil, fmt.Errorf("%w\nReassignments that have started continue. Run the command again to complete the plan and remove the throttle", err)
 		}
 	}
-	return out, c.run(ctx, func(ctx context.Context) error { return c.complete(ctx, plan, how.Throttle, out) })
+	return out, c.run(ctx, func(ctx context.Context) error { return c.complete(ctx, plan, how, out) })
 }
 
 // cordon keeps new topics off a broker (KIP-1066, from Kafka 4.3). It returns after the
@@ -96,9 +100,13 @@ func (c *Client) cordon(ctx context.Context, id int32) error {
 	return err
 }
 
-// start throttles and starts the moves, unless their partitions have changed.
-func (c *Client) start(ctx context.Context, moves []Move, rate int64) error {
+// start throttles and starts the moves, unless their partitions have changed, or somebody has
+// cancelled one of the earlier moves.
+func (c *Client) start(ctx context.Context, earlier, moves []Move, rate int64) error {
 	l, err := c.stableLayout(ctx)
+	if err == nil {
+		err = l.checkArrived(earlier)
+	}
 	if err != nil {
 		return err
 	}
@@ -116,17 +124,36 @@ func (c *Client) start(ctx context.Context, moves []Move, rate int64) error {
 }
 
 func (c *Client) reassign(ctx context.Context, moves []Move) error {
-	var req kadm.AlterPartitionAssignmentsReq
+	var moved, resized kadm.AlterPartitionAssignmentsReq
 	for _, m := range moves {
-		if !slices.Equal(m.To, m.base) {
-			req.Assign(m.Topic, m.Partition, m.To)
+		if len(m.To) != len(m.base) {
+			resized.Assign(m.Topic, m.Partition, m.To)
+		} else if !slices.Equal(m.To, m.base) {
+			moved.Assign(m.Topic, m.Partition, m.To)
 		}
 	}
-	results, err := c.adm.AlterPartitionAssignments(kadm.ForbidAlterRf(ctx), req)
+	if err := c.alterAssignments(kadm.ForbidAlterRf(ctx), moved); err != nil {
+		return err
+	}
+	return c.alterAssignments(ctx, resized)
+}
+
+func (c *Client) alterAssignments(ctx context.Context, req kadm.AlterPartitionAssignmentsReq) error {
+	results, err := c.adm.AlterPartitionAssignments(ctx, req)
 	for _, r := range results.Sorted() {
 		err = cmp.Or(err, about("partition", topicIndex{r.Topic, r.Partition}.String(), convert(r.Err, r.ErrMessage)))
 	}
 	return convert(err, "")
+}
+
+// checkArrived fails if one of the moves has ended elsewhere than at its target.
+func (l *layout) checkArrived(moves []Move) error {
+	for _, m := range moves {
+		if now := l.replicas(m.key()); now != nil && !slices.Equal(now, m.To) {
+			return fmt.Errorf("%s is on brokers %v, not %v: its reassignment was cancelled or replaced", m.key(), now, m.To)
+		}
+	}
+	return nil
 }
 
 // await returns once none of the moves is in progress, and adds them to done. It outlasts an outage.
@@ -179,13 +206,13 @@ func (progress Progress) add(moves []Move, status *Reassignments) Progress {
 	return progress
 }
 
-func (c *Client) complete(ctx context.Context, plan *Plan, rate int64, out *Outcome) error {
+func (c *Client) complete(ctx context.Context, plan *Plan, how Execution, out *Outcome) error {
 	l, err := c.stableLayout(ctx)
 	if err != nil {
 		return err
 	}
 	switch {
-	case rate == 0:
+	case how.Throttle == 0:
 	case len(l.moving) > 0:
 		out.Warnings = append(out.Warnings, "other reassignments are in progress, so the throttle stays; run the command again to remove it")
 	default:
@@ -193,51 +220,18 @@ func (c *Client) complete(ctx context.Context, plan *Plan, rate int64, out *Outc
 			return fmt.Errorf("remove the throttle: %w", err)
 		}
 	}
-	for _, m := range plan.Moves {
-		if now := l.replicas(m.key()); now != nil && !slices.Equal(now, m.To) {
-			return fmt.Errorf("%s is on brokers %v, not %v: its reassignment was cancelled or replaced; run the command again", m.key(), now, m.To)
-		}
+	if err := l.checkArrived(plan.Moves); err != nil {
+		return fmt.Errorf("%w; run the command again if you still want the move", err)
 	}
-	if err := c.electPreferred(ctx, l, plan); err != nil {
+	if err := c.electAfter(ctx, l, plan); err != nil {
 		out.Warnings = append(out.Warnings, fmt.Sprint("not all preferred leaders were elected: ", err))
 	}
-	return c.retire(ctx, l, plan.Leaving, out)
-}
-
-// electPreferred covers all partitions after a rebalance, because an interrupted run leaves
-// no trace of the moves that it has completed.
-func (c *Client) electPreferred(ctx context.Context, l *layout, plan *Plan) error {
-	var partitions kadm.TopicsSet
-	add := func(key topicIndex) {
-		if replicas := l.replicas(key); replicas != nil && l.leaders[key] != replicas[0] {
-			partitions.Add(key.topic, key.partition)
-		}
-	}
-	for _, m := range plan.Moves {
-		add(m.key())
-	}
-	if len(plan.Leaving) == 0 {
-		for key := range l.leaders {
-			add(key)
-		}
-	}
-	if len(partitions) == 0 {
-		return nil
-	}
-	results, err := c.adm.ElectLeaders(ctx, kadm.ElectPreferredReplica, partitions)
-	for _, topic := range results {
-		for _, r := range topic {
-			if !errors.Is(r.Err, kerr.ElectionNotNeeded) {
-				err = cmp.Or(err, about("partition", topicIndex{r.Topic, r.Partition}.String(), convert(r.Err, r.ErrMessage)))
-			}
-		}
-	}
-	return convert(err, "")
+	return c.retire(ctx, l, plan, how, out)
 }
 
 // retire checks that the leaving brokers are empty, and unregisters those that are down.
-func (c *Client) retire(ctx context.Context, l *layout, leaving []int32, out *Outcome) error {
-	for _, id := range leaving {
+func (c *Client) retire(ctx context.Context, l *layout, plan *Plan, how Execution, out *Outcome) error {
+	for _, id := range plan.Leaving {
 		for _, p := range l.partitions {
 			if key := (topicIndex{p.Topic, p.Index}); slices.Contains(p.Replicas, id) || slices.Contains(l.moving[key].From, id) {
 				return fmt.Errorf("broker %d got a replica of %s after the plan was made; run the command again", id, key)
@@ -246,6 +240,12 @@ func (c *Client) retire(ctx context.Context, l *layout, leaving []int32, out *Ou
 		if l.isUp(id) {
 			out.Running = append(out.Running, id)
 			continue
+		}
+		// The vote goes first: once the broker is unregistered, no further plan can name it.
+		if how.RemoveVoters {
+			if err := c.retireController(ctx, plan, id, out); err != nil {
+				return fmt.Errorf("remove the vote of node %d: %w", id, err)
+			}
 		}
 		resp, err := (&kmsg.UnregisterBrokerRequest{BrokerID: id}).RequestWith(ctx, c.kgo)
 		if err == nil && protocol.Error(resp.ErrorCode) != protocol.ErrBrokerIDNotRegistered {

@@ -31,6 +31,11 @@ type OffsetPlan struct {
 	Group   string         `json:"group"`
 	Type    string         `json:"type"`
 	Changes []OffsetChange `json:"changes"`
+	// NewGroup is set if the group does not exist, so that the reset creates it.
+	NewGroup bool `json:"newGroup"`
+	// Omitted counts the partitions with records that a reset without topics leaves out, because
+	// the group has no offset there.
+	Omitted int `json:"omitted"`
 }
 
 // OffsetChange is the reset of one partition. From is -1 if the group has no offset there.
@@ -39,14 +44,26 @@ type OffsetChange struct {
 	Partition int32  `json:"partition"`
 	From      int64  `json:"from"`
 	To        int64  `json:"to"`
+	// Clamped is set if the requested offset is outside the log, so that To is its nearest end.
+	Clamped bool `json:"clamped"`
+}
+
+// offsetIn returns the offset that a position asks for, which may be outside the log. It returns
+// false for a time and for the start, which ask for none.
+func (p Position) offsetIn(s span) (int64, bool) {
+	if p.fromEnd {
+		return s.end - p.offset, true
+	}
+	return p.offset, p.time.IsZero() && p.offset > 0
 }
 
 // PlanOffsetReset computes a reset for a group without members, and changes nothing. An
 // offset outside a log becomes its nearest end. Given topics, the group need not exist yet.
 func (c *Client) PlanOffsetReset(ctx context.Context, r OffsetReset) (*OffsetPlan, error) {
 	g, err := c.Group(ctx, r.Group)
+	isNew := errors.Is(err, protocol.ErrGroupIDNotFound) && len(r.Topics) > 0
 	switch {
-	case errors.Is(err, protocol.ErrGroupIDNotFound) && len(r.Topics) > 0:
+	case isNew:
 		g = &Group{GroupSummary: GroupSummary{Type: ClassicGroup}}
 	case err != nil:
 		return nil, err
@@ -67,24 +84,30 @@ func (c *Client) PlanOffsetReset(ctx context.Context, r OffsetReset) (*OffsetPla
 	} else if len(topics) == 0 {
 		return nil, fmt.Errorf("group %q has no offsets; name a topic with --topic", r.Group)
 	}
-	plan := &OffsetPlan{Group: r.Group, Type: g.Type}
+	plan := &OffsetPlan{Group: r.Group, Type: g.Type, NewGroup: isNew}
+	if len(r.Topics) == 0 {
+		plan.Omitted = g.PartitionsWithoutOffset
+	}
+	position := *cmp.Or(r.To, new(Position))
 	for _, topic := range slices.Sorted(maps.Keys(topics)) {
-		spans, err := c.spans(ctx, Selection{Topic: topic, Partitions: topics[topic], From: *cmp.Or(r.To, new(Position))})
+		spans, err := c.spans(ctx, Selection{Topic: topic, Partitions: topics[topic], From: position})
 		if err != nil {
 			return nil, err
 		}
 		for _, s := range spans {
 			key := topicIndex{topic, s.partition}
 			from, ok := committed[key]
+			wanted, isOffset := position.offsetIn(s)
 			switch {
 			case !ok && r.To == nil:
 				return nil, fmt.Errorf("group %q has no offset in %s to shift; give a position with --to", r.Group, key)
 			case !ok:
 				from = -1
 			case r.To == nil:
-				s.at = s.clamp(from + min(r.Shift, math.MaxInt64-from))
+				wanted, isOffset = from+min(r.Shift, math.MaxInt64-from), true
+				s.at = s.clamp(wanted)
 			}
-			plan.Changes = append(plan.Changes, OffsetChange{Topic: topic, Partition: s.partition, From: from, To: s.at})
+			plan.Changes = append(plan.Changes, OffsetChange{Topic: topic, Partition: s.partition, From: from, To: s.at, Clamped: isOffset && wanted != s.at})
 		}
 	}
 	return plan, nil

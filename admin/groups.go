@@ -107,6 +107,9 @@ type Group struct {
 	Partitions []GroupPartition `json:"partitions"`
 	// Lag is the sum of the partitions' known lags.
 	Lag int64 `json:"lag"`
+	// PartitionsWithoutOffset counts the partitions of the group's topics that have had records, but
+	// have no offset. Their lag is unknown, so Lag is a lower bound unless this is 0.
+	PartitionsWithoutOffset int `json:"partitionsWithoutOffset"`
 	// Problems say why parts of the description are missing.
 	Problems []string `json:"problems"`
 
@@ -163,6 +166,11 @@ func (c *Client) DescribeGroups(ctx context.Context, ids ...string) ([]*Group, e
 		}
 		return c.describeGroups(ctx, chosen), listErr
 	})
+}
+
+// DescribeListedGroups describes groups that Groups has returned. One that has been deleted since is no error.
+func (c *Client) DescribeListedGroups(ctx context.Context, listed []GroupSummary) ([]*Group, error) {
+	return call(ctx, c, func(ctx context.Context) ([]*Group, error) { return c.describeGroups(ctx, listed), nil })
 }
 
 // groupConcurrency limits the groups that are described at once.
@@ -269,8 +277,27 @@ func (g *groupState) finish(ends map[topicIndex]listed) *Group {
 		g.Lag += max(0, p.Lag)
 		g.Partitions = append(g.Partitions, *p)
 	}
+	g.PartitionsWithoutOffset = g.countWithoutOffset(ends)
 	g.Problems = g.missing.list()
 	return g.Group
+}
+
+// countWithoutOffset includes the partitions that have no owner, and so are not in g.Partitions.
+func (g *groupState) countWithoutOffset(ends map[topicIndex]listed) (count int) {
+	for i, p := range g.Partitions {
+		if i > 0 && g.Partitions[i-1].Topic == p.Topic {
+			continue
+		}
+		for key := (topicIndex{p.Topic, 0}); ; key.partition++ {
+			end, exists := ends[key]
+			if !exists {
+				break
+			}
+			own := g.partitions[key]
+			count += boolInt(end.offset != 0 && (own == nil || own.Offset < 0))
+		}
+	}
+	return count
 }
 
 // DeleteGroup deletes a group that has no members, and its offsets.

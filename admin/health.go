@@ -63,7 +63,7 @@ func (c *Client) Health(ctx context.Context) (*Health, error) {
 			Problems: []string{}, Warnings: []string{}, Skipped: []string{}, Details: []Problem{}, Unreachable: []int32{},
 			Offline: []string{}, UnderMinISR: []string{}, UnderReplicated: []string{},
 		}
-		adding := h.checkQuorum(ctx, c)
+		moving := h.checkQuorum(ctx, c)
 		var meta *kmsg.MetadataResponse
 		read := func(ctx context.Context, from kmsg.Requestor) (err error) {
 			if h.Brokers, err = brokersFrom(ctx, from); err == nil {
@@ -81,8 +81,8 @@ func (c *Client) Health(ctx context.Context) (*Health, error) {
 		}
 		h.ClusterID, h.Topics = text(meta.ClusterID), len(meta.Topics)
 		probes := c.probeBrokers(ctx, h.ClusterID, h.Brokers)
-		h.checkBrokers(meta.Topics, probes)
-		h.checkPartitions(meta.Topics, adding, h.minISRs(ctx, c, meta.Topics))
+		h.checkBrokers(meta.Topics, moving, probes, h.disksForAdvice(ctx, c, probes))
+		h.checkPartitions(meta.Topics, moving, h.minISRs(ctx, c, meta.Topics))
 		h.addReports(ctx, c, meta.Topics, probes)
 		h.checkControllers(ctx, c, probes)
 		h.Healthy = len(h.Problems) == 0
@@ -123,15 +123,13 @@ func isDenial(err error) bool {
 	return errors.Is(err, protocol.ErrClusterAuthorizationFailed) || errors.Is(err, protocol.ErrTopicAuthorizationFailed)
 }
 
-// checkQuorum also returns the replicas that reassignments are adding.
-func (h *Health) checkQuorum(ctx context.Context, c *Client) (adding map[topicIndex][]int32) {
+// checkQuorum also returns the reassignments in progress.
+func (h *Health) checkQuorum(ctx context.Context, c *Client) (moving map[topicIndex]Reassignment) {
 	ctx, cancel := context.WithTimeout(ctx, controllerTimeout)
 	defer cancel()
 	defer c.reportDelay(errNoController)()
-	resp, err := describeQuorum().RequestWith(ctx, c.kgo)
-	if err == nil {
-		h.Quorum, _, err = readQuorum(resp)
-	}
+	var err error
+	h.Quorum, err = c.quorumState(ctx)
 	if h.Stale = err != nil && ctx.Err() != nil; h.Stale {
 		h.add(problem.New(problem.NoQuorum, "quorum: %v", errNoController))
 		h.add(problem.New(problem.MetadataStale, "the metadata is stale: without an active controller, failed brokers stay listed as leaders and in sync"))
@@ -142,24 +140,32 @@ func (h *Health) checkQuorum(ctx context.Context, c *Client) (adding map[topicIn
 		return nil
 	}
 	for _, v := range h.Quorum.Voters {
-		if h.lags(v) {
-			h.add(problem.New(problem.VoterLagging, "voter %d is down or lagging", v.Node).OnNode(v.Node))
+		if h.Quorum.lags(v) {
+			h.add(problem.New(problem.VoterLagging, "voter %d is down or lagging; %s", v.Node, h.Quorum.adviceForLagging(v.Node)).OnNode(v.Node))
 		}
 	}
 	moves, err := listReassignments(ctx, c.kgo)
 	if err != nil {
 		h.failed("reassignments", err)
 	}
-	adding = make(map[topicIndex][]int32)
+	moving = make(map[topicIndex]Reassignment)
 	for _, m := range moves {
-		adding[m.key] = idsWithout(m.To, m.From)
+		moving[m.key] = m
 	}
 	h.Reassigning = len(moves)
-	return adding
+	return moving
 }
 
-func (h *Health) lags(voter QuorumReplica) bool {
-	return voter.Node != h.Quorum.Leader && (voter.LagMs < 0 || voter.LagMs > maxVoterLag.Milliseconds())
+func (q *Quorum) adviceForLagging(id int32) string {
+	advice := fmt.Sprintf("start it or check its disk; if it is permanently gone, run klamm quorum remove %d", id)
+	if q.IsStatic() {
+		advice += ", after making the quorum dynamic with klamm feature upgrade kraft.version=1"
+	}
+	return advice
+}
+
+func (q *Quorum) lags(voter QuorumReplica) bool {
+	return voter.Node != q.Leader && (voter.LagMs < 0 || voter.LagMs > maxVoterLag.Milliseconds())
 }
 
 // minISRs returns min.insync.replicas of the topics that have a replica out of sync.
@@ -177,13 +183,13 @@ func (h *Health) minISRs(ctx context.Context, c *Client, topics []topicMetadata)
 	return required
 }
 
-func (h *Health) checkPartitions(topics []topicMetadata, adding map[topicIndex][]int32, minISR map[string]int) {
+func (h *Health) checkPartitions(topics []topicMetadata, moving map[topicIndex]Reassignment, minISR map[string]int) {
 	var advice string // for the first offline partition
 	for _, t := range topics {
 		h.Partitions += len(t.Partitions)
 		for _, p := range t.Partitions {
 			key := topicIndex{text(t.Topic), p.Partition}
-			expected := idsWithout(p.Replicas, adding[key])
+			expected := idsWithout(p.Replicas, idsWithout(moving[key].To, moving[key].From))
 			switch {
 			case p.Leader < 0:
 				if h.Offline = append(h.Offline, key.String()); advice == "" {

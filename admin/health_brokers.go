@@ -126,16 +126,34 @@ func (c *Client) hiddenTopics(ctx context.Context, dirs []kmsg.DescribeLogDirsRe
 	return count, nil
 }
 
+// disksForAdvice reads what decides whether a broker that is down can be decommissioned. It returns
+// nil if none is down, or if the disks are unknown.
+func (h *Health) disksForAdvice(ctx context.Context, c *Client, probes map[int32]probe) *disks {
+	if h.Stale || !slices.ContainsFunc(h.Brokers, func(b Broker) bool { return b.Fenced }) ||
+		slices.ContainsFunc(h.Brokers, func(b Broker) bool { return !b.Fenced && probes[b.ID].err != nil }) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	d, err := c.readDisks(ctx, h.Brokers)
+	if err != nil {
+		return nil
+	}
+	return &d
+}
+
 // checkBrokers also finds the brokers that only partitions still name.
-func (h *Health) checkBrokers(topics []topicMetadata, probes map[int32]probe) {
+func (h *Health) checkBrokers(topics []topicMetadata, moving map[topicIndex]Reassignment, probes map[int32]probe, d *disks) {
 	l := &layout{brokers: h.Brokers}
 	l.partitions, l.leaders = partitionsOf(&kmsg.MetadataResponse{Topics: topics}, nil)
+	target := &layout{brokers: h.Brokers, moving: moving} // as a decommission would see it
+	target.partitions, target.leaders = partitionsOf(&kmsg.MetadataResponse{Topics: topics}, moving)
 	for _, b := range l.hosts() {
 		switch p := probes[b.ID]; {
 		case b.Fenced && p.report != nil:
 			h.add(problem.New(problem.BrokerFenced, "broker %d is running, but fenced; check its disks, and that it can reach the controllers", b.ID).OnNode(b.ID))
 		case b.Fenced:
-			h.add(problem.New(problem.BrokerDown, "broker %d is down; %s", b.ID, l.adviceForDown(b.ID, !h.Stale)).OnNode(b.ID))
+			h.add(problem.New(problem.BrokerDown, "broker %d is down; %s", b.ID, target.adviceForDown(b.ID, !h.Stale, d)).OnNode(b.ID))
 		case p.err != nil:
 			h.Unreachable = append(h.Unreachable, b.ID)
 			h.add(problem.New(problem.BrokerUnreachable, "broker %d does not respond at %s: %v; check that it is running, and can be reached from here",
@@ -144,8 +162,9 @@ func (h *Health) checkBrokers(topics []topicMetadata, probes map[int32]probe) {
 	}
 }
 
-// adviceForDown says what can be done about a broker that is down.
-func (l *layout) adviceForDown(id int32, hasController bool) string {
+// adviceForDown says what can be done about a broker that is down. It offers a decommission only
+// if that would be planned, as far as d tells, which may be nil.
+func (l *layout) adviceForDown(id int32, hasController bool, d *disks) string {
 	if !hasController {
 		return "start it"
 	}
@@ -161,6 +180,11 @@ func (l *layout) adviceForDown(id int32, hasController bool) string {
 	}
 	if !replaceable {
 		return "start it; if it is permanently lost, replace it (docs/quorum.md), because the other brokers are too few to take its replicas"
+	}
+	if d != nil {
+		if _, err := (&survey{l, *d}).drain([]int32{id}); err != nil {
+			return fmt.Sprint("start it; it cannot be decommissioned yet, because ", err)
+		}
 	}
 	return fmt.Sprintf("start it, or remove it with klamm broker decommission %d", id)
 }
@@ -215,7 +239,7 @@ func (h *Health) checkControllers(ctx context.Context, c *Client, probes map[int
 	}
 	var q problem.Question
 	for _, v := range h.Quorum.Voters {
-		if _, isBroker := probes[v.Node]; !isBroker && !h.lags(v) {
+		if _, isBroker := probes[v.Node]; !isBroker && !h.Quorum.lags(v) {
 			q.Controllers = append(q.Controllers, v.Node)
 		}
 	}

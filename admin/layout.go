@@ -9,12 +9,10 @@ import (
 	"reflect"
 	"slices"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/admin/internal/balance"
 	"github.com/klamm/klamm/internal/base/wait"
-	"github.com/klamm/klamm/protocol"
 )
 
 // layout is where the replicas are, or will be once the reassignments in progress are complete.
@@ -22,6 +20,7 @@ type layout struct {
 	brokers    []Broker
 	partitions []balance.Partition // sorted
 	leaders    map[topicIndex]int32
+	isr        map[topicIndex][]int32
 	moving     map[topicIndex]Reassignment
 }
 
@@ -31,7 +30,7 @@ func (c *Client) readLayout(ctx context.Context) (*layout, error) {
 	if err != nil {
 		return nil, err
 	}
-	l := &layout{moving: make(map[topicIndex]Reassignment)}
+	l := &layout{moving: make(map[topicIndex]Reassignment), isr: make(map[topicIndex][]int32)}
 	for _, m := range moves {
 		l.moving[m.key] = m
 	}
@@ -43,6 +42,11 @@ func (c *Client) readLayout(ctx context.Context) (*layout, error) {
 		return nil, err
 	}
 	l.partitions, l.leaders = partitionsOf(meta, l.moving)
+	for _, t := range meta.Topics {
+		for _, p := range t.Partitions {
+			l.isr[topicIndex{text(t.Topic), p.Partition}] = p.ISR
+		}
+	}
 	return l, nil
 }
 
@@ -122,6 +126,21 @@ func (l *layout) isUp(id int32) bool {
 	return slices.ContainsFunc(l.brokers, func(b Broker) bool { return b.ID == id && !b.Fenced })
 }
 
+// checkKnown refuses a broker that is neither registered nor named by a partition.
+func (l *layout) checkKnown(ids []int32) error {
+	hosts := l.hosts()
+	for _, id := range ids {
+		if !slices.ContainsFunc(hosts, func(b Broker) bool { return b.ID == id }) {
+			return errNoBroker(id)
+		}
+	}
+	return nil
+}
+
+func errNoBroker(id int32) error {
+	return fmt.Errorf("the cluster has no broker %d; klamm broker list shows the brokers", id)
+}
+
 // hosts returns the registered brokers, and those that only partitions still name, by ID.
 func (l *layout) hosts() []Broker {
 	byID := make(map[int32]Broker)
@@ -134,39 +153,4 @@ func (l *layout) hosts() []Broker {
 		byID[b.ID] = b
 	}
 	return slices.SortedFunc(maps.Values(byID), func(a, b Broker) int { return cmp.Compare(a.ID, b.ID) })
-}
-
-// disks is what the log directories of the running brokers hold.
-type disks struct {
-	sizes   map[topicIndex]int64 // of each partition's largest replica
-	accepts map[int32]bool       // the broker is running, and has a directory that is online and not cordoned
-}
-
-func (c *Client) readDisks(ctx context.Context) (disks, error) {
-	d := disks{make(map[topicIndex]int64), make(map[int32]bool)}
-	described, err := c.adm.DescribeAllLogDirs(ctx, nil)
-	described.Each(func(dir kadm.DescribedLogDir) {
-		d.accepts[dir.Broker] = d.accepts[dir.Broker] || dir.Err == nil && !dir.IsCordoned
-		dir.Topics.Each(func(p kadm.DescribedLogDirPartition) {
-			key := topicIndex{p.Topic, p.Partition}
-			d.sizes[key] = max(d.sizes[key], p.Size)
-		})
-	})
-	return d, err
-}
-
-// checkSeesAll refuses to plan if the brokers hold a topic that the metadata hides.
-func (d disks) checkSeesAll(ctx context.Context, c *Client, l *layout) error {
-	hidden := make(map[string]bool)
-	for key := range d.sizes {
-		if l.replicas(key) == nil {
-			hidden[key.topic] = true
-		}
-	}
-	for topic := range hidden { // or just deleted
-		if _, err := c.topic(ctx, topic); errors.Is(err, protocol.ErrTopicAuthorizationFailed) {
-			return fmt.Errorf("a plan needs Describe on all topics: %w", err)
-		}
-	}
-	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -62,34 +63,54 @@ func (c *Client) DiskUsage(ctx context.Context, topics ...string) (*DiskUsage, e
 			}
 			wanted = append(wanted, asked)
 		}
-		type result struct {
-			dirs []LogDir
-			err  error
-		}
-		results := make([]result, len(brokers))
-		var asking sync.WaitGroup
-		for i, b := range brokers {
-			asking.Go(func() { results[i].dirs, results[i].err = c.logDirs(ctx, b, wanted) })
-		}
-		asking.Wait()
-		usage, missing := &DiskUsage{Dirs: []LogDir{}}, problems{}
-		for i, r := range results {
-			if isDenial(r.err) {
-				return nil, r.err
-			}
-			missing.add(fmt.Sprint("sizes on broker ", brokers[i].ID), r.err)
-			usage.Dirs = append(usage.Dirs, r.dirs...)
-		}
-		usage.Problems = missing.list()
-		return usage, nil
+		return c.diskUsage(ctx, brokers, wanted, brokerTimeout)
 	})
 }
 
-func (c *Client) logDirs(ctx context.Context, b Broker, topics []kmsg.DescribeLogDirsRequestTopic) (dirs []LogDir, _ error) {
+// diskUsage asks the brokers at once, and gives each the timeout. Only a denial is an error.
+func (c *Client) diskUsage(ctx context.Context, brokers []Broker, wanted []kmsg.DescribeLogDirsRequestTopic, timeout time.Duration) (*DiskUsage, error) {
+	type result struct {
+		dirs []LogDir
+		err  error
+	}
+	results := make([]result, len(brokers))
+	var asking sync.WaitGroup
+	for i, b := range brokers {
+		asking.Go(func() { results[i].dirs, results[i].err = c.logDirs(ctx, b, wanted, timeout) })
+	}
+	asking.Wait()
+	usage, missing := &DiskUsage{Dirs: []LogDir{}}, problems{}
+	for i, r := range results {
+		if isDenial(r.err) {
+			return nil, r.err
+		}
+		missing.add(fmt.Sprint("sizes on broker ", brokers[i].ID), r.err)
+		usage.Dirs = append(usage.Dirs, r.dirs...)
+	}
+	usage.Problems = missing.list()
+	return usage, nil
+}
+
+// BrokerDisks is DiskUsage for some brokers, which must be registered, or for all.
+func (c *Client) BrokerDisks(ctx context.Context, ids ...int32) (*DiskUsage, error) {
+	return call(ctx, c, func(ctx context.Context) (*DiskUsage, error) {
+		brokers, err := c.brokers(ctx)
+		if err == nil {
+			err = (&layout{brokers: brokers}).checkKnown(ids)
+		}
+		if err != nil {
+			return nil, err
+		}
+		brokers = slices.DeleteFunc(brokers, func(b Broker) bool { return len(ids) > 0 && !slices.Contains(ids, b.ID) })
+		return c.diskUsage(ctx, brokers, nil, brokerTimeout)
+	})
+}
+
+func (c *Client) logDirs(ctx context.Context, b Broker, topics []kmsg.DescribeLogDirsRequestTopic, timeout time.Duration) (dirs []LogDir, _ error) {
 	if b.Fenced {
 		return nil, errors.New("it is down")
 	}
-	ctx, cancel := context.WithTimeout(ctx, brokerTimeout)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	resp, err := (&kmsg.DescribeLogDirsRequest{Topics: topics}).RequestWith(ctx, c.kgo.Broker(int(b.ID)))
 	if err != nil {

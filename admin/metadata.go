@@ -100,6 +100,23 @@ func (c *Client) topic(ctx context.Context, name string) (topicMetadata, error) 
 	return resp.Topics[0], about("topic", name, refusal(protocol.Error(resp.Topics[0].ErrorCode), nil))
 }
 
+// selectedTopic returns the metadata of a topic with the given partitions, or with all for none.
+func (c *Client) selectedTopic(ctx context.Context, name string, indexes []int32) (topicMetadata, error) {
+	t, err := c.topic(ctx, name)
+	if err != nil {
+		return t, err
+	}
+	return selectPartitions(t, indexes)
+}
+
+// checkSelection is selectPartitions for a topic that may have an error.
+func checkSelection(t topicMetadata, indexes []int32) (topicMetadata, error) {
+	if err := refusal(protocol.Error(t.ErrorCode), nil); err != nil {
+		return t, about("topic", text(t.Topic), err)
+	}
+	return selectPartitions(t, indexes)
+}
+
 // selectPartitions returns the topic with only the given partitions, or with all for none.
 func selectPartitions(t topicMetadata, indexes []int32) (topicMetadata, error) {
 	for _, index := range indexes {

@@ -3,7 +3,9 @@ package admin
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/protocol"
@@ -31,6 +33,47 @@ func (c *Client) ResolveTopic(ctx context.Context, text string) (topic string, p
 		}
 	}
 	return meanings[0].Name, meanings[0].Partitions, nil // the caller's own request reports it
+}
+
+// ResolveTopics reads several texts like ResolveTopic, and maps each topic to its sorted partitions,
+// or to nil for all. It is for changes, so it refuses orders-0 if both orders-0 and orders exist.
+func (c *Client) ResolveTopics(ctx context.Context, texts ...string) (map[string][]int32, error) {
+	topics := make(map[string][]int32)
+	for _, text := range texts {
+		topic, partitions, err := c.ResolveTopic(ctx, text)
+		if err == nil && partitions == nil {
+			err = c.checkUnambiguous(ctx, text)
+		}
+		if err != nil {
+			return nil, err
+		}
+		earlier, seen := topics[topic]
+		if seen && (earlier == nil) != (partitions == nil) {
+			return nil, fmt.Errorf("topic %q is named twice, and once with all partitions", topic)
+		}
+		topics[topic] = slices.Compact(slices.Sorted(slices.Values(slices.Concat(earlier, partitions))))
+	}
+	return topics, nil
+}
+
+// checkUnambiguous refuses the bare name of a topic that is also the name of an existing partition.
+func (c *Client) checkUnambiguous(ctx context.Context, text string) error {
+	topic, index, err := grammar.Partition(text)
+	if err != nil || strings.ContainsAny(text, "/:") {
+		return nil
+	}
+	return c.run(ctx, func(ctx context.Context) error {
+		if _, err := c.selectedTopic(ctx, topic, []int32{index}); err != nil {
+			return ctx.Err()
+		}
+		return fmt.Errorf("%q is both a topic and a partition of topic %q; write topics/%[1]s or %[2]s/%d", text, topic, index)
+	})
+}
+
+// selects reports whether a result of ResolveTopics includes a partition. An empty one includes all.
+func selects(topics map[string][]int32, key topicIndex) bool {
+	partitions, ok := topics[key.topic]
+	return len(topics) == 0 || ok && (len(partitions) == 0 || slices.Contains(partitions, key.partition))
 }
 
 // ResolveGroup reads billing or groups/billing. A group whose ID is the whole text wins.

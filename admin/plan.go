@@ -8,8 +8,8 @@ import (
 	"github.com/klamm/klamm/admin/internal/balance"
 )
 
-// Plan is a set of reassignments. It includes those already in progress, so a new plan
-// continues an interrupted one.
+// Plan is a set of reassignments. It includes those that are already in progress in the
+// partitions that it covers, so a new plan continues an interrupted one.
 type Plan struct {
 	Moves   []Move       `json:"moves"`
 	Brokers []BrokerLoad `json:"brokers"`
@@ -18,7 +18,16 @@ type Plan struct {
 	Bytes  int64 `json:"bytes"`
 	// Leaving are the brokers that the plan decommissions.
 	Leaving []int32 `json:"leaving"`
+	// Voters are those of them that are also voters.
+	Voters []LeavingVoter `json:"voters"`
+	// Risks are consequences that need attention, but do not prevent the plan.
+	Risks []string `json:"risks"`
+
+	scope         func(topicIndex) bool // nil for all partitions
+	dynamicQuorum bool                  // set only for a decommission
 }
+
+func (p *Plan) covers(key topicIndex) bool { return p.scope == nil || p.scope(key) }
 
 // Move is the change of one partition's replicas. The first is the preferred leader.
 type Move struct {
@@ -48,94 +57,150 @@ type BrokerLoad struct {
 	ReplicasAfter int  `json:"replicasAfter"`
 	Leaders       int  `json:"leaders"`
 	LeadersAfter  int  `json:"leadersAfter"`
+	// Bytes counts each replica with the size of its partition's largest.
+	Bytes      int64 `json:"bytes"`
+	BytesAfter int64 `json:"bytesAfter"`
+	// FreeBytes is the free space of the directories that take new replicas, or -1 if unknown.
+	FreeBytes int64 `json:"freeBytes"`
 }
 
-// PlanRebalance plans the fewest moves that spread partitions over racks, and even out the
-// brokers' numbers of replicas and preferred leaders. It changes nothing.
+// PlanRebalance plans moves that spread partitions over racks, relieve brokers that are short of
+// space, and even out the brokers' replicas, bytes and preferred leaders. It changes nothing.
 func (c *Client) PlanRebalance(ctx context.Context) (*Plan, error) {
-	return c.plan(ctx, nil, func(l *layout, brokers []balance.Broker) ([]balance.Partition, error) {
-		for _, p := range l.partitions {
-			if i := slices.IndexFunc(p.Replicas, func(id int32) bool { return !l.isUp(id) }); i >= 0 {
-				return nil, fmt.Errorf("broker %d has replicas and is down; %s", p.Replicas[i], l.adviceForDown(p.Replicas[i], true))
+	return c.plan(ctx, func(_ context.Context, s *survey) (*Plan, error) {
+		for _, p := range s.partitions {
+			if i := slices.IndexFunc(p.Replicas, func(id int32) bool { return !s.isUp(id) }); i >= 0 {
+				return nil, fmt.Errorf("broker %d has replicas and is down; %s", p.Replicas[i], s.adviceForDown(p.Replicas[i], true, &s.disks))
 			}
 		}
-		return balance.Rebalance(brokers, l.partitions), nil
+		return s.newPlan(balance.Rebalance(s.candidates(nil), s.sized()), nil, nil)
 	})
 }
 
 // PlanDecommission plans to move all replicas off the given brokers, which may be down. It
 // changes nothing.
 func (c *Client) PlanDecommission(ctx context.Context, ids ...int32) (*Plan, error) {
-	return c.plan(ctx, ids, func(l *layout, brokers []balance.Broker) ([]balance.Partition, error) {
-		for _, id := range ids {
-			if !slices.ContainsFunc(brokers, func(b balance.Broker) bool { return b.ID == id }) {
-				return nil, fmt.Errorf("the cluster has no broker %d; klamm broker list shows the brokers", id)
-			}
+	return c.plan(ctx, func(ctx context.Context, s *survey) (*Plan, error) {
+		plan, err := s.drain(ids)
+		if err != nil {
+			return nil, err
 		}
-		return balance.Drain(brokers, l.partitions)
+		if q, err := c.quorumState(ctx); err != nil {
+			plan.Risks = append(plan.Risks, fmt.Sprint("whether these brokers are voters is unknown; check klamm quorum status: ", err))
+		} else {
+			plan.Voters, plan.dynamicQuorum = leavingVoters(q, ids, s.isUp), !q.IsStatic()
+		}
+		return plan, nil
 	})
 }
 
-func (c *Client) plan(ctx context.Context, leaving []int32, decide func(*layout, []balance.Broker) ([]balance.Partition, error)) (*Plan, error) {
+// survey is what a plan is made from.
+type survey struct {
+	*layout
+	disks disks
+}
+
+func (c *Client) plan(ctx context.Context, decide func(context.Context, *survey) (*Plan, error)) (*Plan, error) {
 	return call(ctx, c, func(ctx context.Context) (*Plan, error) {
 		l, err := c.agreedLayout(ctx)
 		if err != nil {
 			return nil, err
 		}
-		d, err := c.readDisks(ctx)
+		d, err := c.readDisks(ctx, l.brokers)
 		if err == nil {
 			err = d.checkSeesAll(ctx, c, l)
 		}
 		if err != nil {
 			return nil, err
 		}
-		var brokers []balance.Broker
-		for _, b := range l.hosts() {
-			brokers = append(brokers, balance.Broker{ID: b.ID, Rack: b.Rack, Accepts: d.accepts[b.ID], Leaving: slices.Contains(leaving, b.ID)})
-		}
-		after, err := decide(l, brokers)
-		if err != nil {
-			return nil, err
-		}
-		return newPlan(l, d, after, leaving)
+		return decide(ctx, &survey{l, d})
 	})
 }
 
-func newPlan(l *layout, d disks, after []balance.Partition, leaving []int32) (*Plan, error) {
-	plan := &Plan{Moves: []Move{}, Leaving: nonNil(leaving)}
+// candidates returns the brokers as package balance takes them.
+func (s *survey) candidates(leaving []int32) (brokers []balance.Broker) {
+	for _, b := range s.hosts() {
+		brokers = append(brokers, balance.Broker{
+			ID: b.ID, Rack: b.Rack, Accepts: s.disks.accepts(b.ID), Leaving: slices.Contains(leaving, b.ID), Space: s.disks.space(s.layout, b.ID),
+		})
+	}
+	return brokers
+}
+
+// sized returns the partitions with what changes too often to be a part of the layout.
+func (s *survey) sized() []balance.Partition {
+	partitions := slices.Clone(s.partitions)
+	for i, p := range partitions {
+		key := topicIndex{p.Topic, p.Index}
+		partitions[i].Bytes, partitions[i].OutOfSync = s.disks.sizes[key], idsWithout(p.Replicas, s.isr[key])
+	}
+	return partitions
+}
+
+func (s *survey) drain(ids []int32) (*Plan, error) {
+	if err := s.checkKnown(ids); err != nil {
+		return nil, err
+	}
+	after, err := balance.Drain(s.candidates(ids), s.sized())
+	if err != nil {
+		return nil, err
+	}
+	return s.newPlan(after, ids, nil)
+}
+
+// newPlan lists the differences between the layout and after, within the scope.
+func (s *survey) newPlan(after []balance.Partition, leaving []int32, scope func(topicIndex) bool) (*Plan, error) {
+	plan := &Plan{Moves: []Move{}, Leaving: nonNil(leaving), Voters: []LeavingVoter{}, Risks: []string{}, scope: scope}
 	loads := make(map[int32]*BrokerLoad)
-	hosts := l.hosts()
+	hosts := s.hosts()
 	plan.Brokers = make([]BrokerLoad, len(hosts))
 	for i, b := range hosts {
-		plan.Brokers[i], loads[b.ID] = BrokerLoad{Broker: b, Accepts: d.accepts[b.ID]}, &plan.Brokers[i]
+		free := (&DiskUsage{Dirs: s.disks.open[b.ID]}).ofBroker(b).FreeBytes
+		plan.Brokers[i], loads[b.ID] = BrokerLoad{Broker: b, Accepts: s.disks.accepts(b.ID), FreeBytes: free}, &plan.Brokers[i]
 	}
-	for i, p := range l.partitions {
+	for i, p := range s.partitions {
 		m := Move{Topic: p.Topic, Partition: p.Index, From: p.Replicas, To: after[i].Replicas, base: p.Replicas}
-		if ongoing, ok := l.moving[m.key()]; ok {
+		m.Bytes = s.disks.sizes[m.key()]
+		if ongoing, ok := s.moving[m.key()]; ok && plan.covers(m.key()) {
 			m.From, m.InProgress = ongoing.From, true
 		}
 		for j, id := range m.From {
 			if load := loads[id]; load != nil { // nil for an unregistered broker that is being left
-				load.Replicas, load.Leaders = load.Replicas+1, load.Leaders+boolInt(j == 0)
+				load.Replicas, load.Leaders, load.Bytes = load.Replicas+1, load.Leaders+boolInt(j == 0), load.Bytes+m.Bytes
 			}
 		}
 		for j, id := range m.To {
-			loads[id].ReplicasAfter++
-			loads[id].LeadersAfter += boolInt(j == 0)
+			load := loads[id]
+			load.ReplicasAfter, load.LeadersAfter, load.BytesAfter = load.ReplicasAfter+1, load.LeadersAfter+boolInt(j == 0), load.BytesAfter+m.Bytes
 		}
 		if !m.InProgress && slices.Equal(m.From, m.To) {
 			continue
 		}
-		added := len(m.Added())
-		if added > 0 && l.leaders[m.key()] < 0 {
-			return nil, fmt.Errorf("%s has no leader to copy from; start one of the brokers %v first", m.key(), m.From)
+		if err := s.checkMove(m); err != nil {
+			return nil, err
 		}
-		if i := slices.IndexFunc(m.To, func(id int32) bool { return l.isUp(id) && !d.accepts[id] }); i >= 0 && !slices.Equal(m.To, m.base) {
-			return nil, fmt.Errorf("%s cannot move while it keeps a replica on broker %d, which is cordoned; decommission that broker too, "+
-				"or run klamm config unset brokers/%[2]d cordoned.log.dirs", m.key(), m.To[i])
-		}
-		m.Bytes = d.sizes[m.key()]
-		plan.Moves, plan.Copies, plan.Bytes = append(plan.Moves, m), plan.Copies+added, plan.Bytes+m.BytesToCopy()
+		plan.Moves, plan.Copies, plan.Bytes = append(plan.Moves, m), plan.Copies+len(m.Added()), plan.Bytes+m.BytesToCopy()
+	}
+	if err := s.disks.checkSpace(s.layout, plan); err != nil {
+		return nil, err
 	}
 	return plan, nil
+}
+
+// checkMove refuses a move that the controller would refuse, or that could not complete.
+func (s *survey) checkMove(m Move) error {
+	if leaderless := s.leaders[m.key()] < 0; leaderless && len(m.Added()) > 0 {
+		return fmt.Errorf("%s has no leader to copy from; start one of the brokers %v first", m.key(), m.From)
+	} else if leaderless && len(m.To) < len(m.base) {
+		return fmt.Errorf("%s has no leader, so any of its replicas may be the last complete one; start one of the brokers %v first", m.key(), m.From)
+	}
+	i := slices.IndexFunc(m.To, func(id int32) bool { return s.isUp(id) && !s.disks.accepts(id) })
+	switch {
+	case i < 0 || slices.Equal(m.To, m.base):
+		return nil
+	case !slices.Contains(m.base, m.To[i]):
+		return fmt.Errorf("broker %d is cordoned, so it cannot take a replica of %s; choose another, or run klamm config unset brokers/%[1]d cordoned.log.dirs", m.To[i], m.key())
+	}
+	return fmt.Errorf("%s cannot move while it keeps a replica on broker %d, which is cordoned; decommission that broker too, "+
+		"or run klamm config unset brokers/%[2]d cordoned.log.dirs", m.key(), m.To[i])
 }

@@ -46,16 +46,13 @@ type ReplicaLog struct {
 func (c *Client) PlanRecovery(ctx context.Context, tp protocol.TopicPartition, leader int32) (Recovery, error) {
 	return call(ctx, c, func(ctx context.Context) (Recovery, error) {
 		plan := Recovery{Topic: tp.Topic, Partition: tp.Partition, Leader: -1}
-		t, err := c.topic(ctx, tp.Topic)
-		if err == nil {
-			t, err = selectPartitions(t, []int32{tp.Partition})
-		}
+		t, err := c.selectedTopic(ctx, tp.Topic, []int32{tp.Partition})
 		if err != nil {
 			return plan, err
 		}
 		p := t.Partitions[0]
 		if p.Leader >= 0 {
-			return plan, fmt.Errorf("%s needs no recovery: broker %d leads it", tp, p.Leader)
+			return plan, fmt.Errorf("%s needs no recovery: broker %d leads it; klamm partition elect hands it to its preferred leader", tp, p.Leader)
 		}
 		brokers, err := c.brokers(ctx)
 		if err != nil {

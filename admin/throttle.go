@@ -17,7 +17,8 @@ const (
 	followerReplicas = "follower.replication.throttled.replicas"
 )
 
-// setThrottle throttles the moves on all running brokers, and replaces earlier throttles.
+// setThrottle throttles the moves on all running brokers, and replaces earlier rates. The other
+// reassignments in progress stay in the lists of the topics that it changes.
 func (c *Client) setThrottle(ctx context.Context, l *layout, moves []Move, rate int64) error {
 	if _, permanent, err := c.throttledTopics(ctx, l); err != nil {
 		return err
@@ -25,7 +26,7 @@ func (c *Client) setThrottle(ctx context.Context, l *layout, moves []Move, rate 
 		return fmt.Errorf("topic %q throttles all of its replicas (*), and this throttle would replace its rate; pass --throttle 0 to keep the present throttles", permanent)
 	}
 	lists := make(map[string]map[string][]string) // by topic and config
-	for _, m := range moves {
+	for _, m := range slices.Concat(moves, l.movingBeside(moves)) {
 		added := m.Added()
 		if len(added) == 0 {
 			continue
@@ -49,6 +50,20 @@ func (c *Client) setThrottle(ctx context.Context, l *layout, moves []Move, rate 
 		}
 	}
 	return c.alterConfigs(ctx, changes)
+}
+
+// movingBeside returns the other reassignments in progress in the topics of the moves.
+func (l *layout) movingBeside(moves []Move) (others []Move) {
+	topics, own := make(map[string]bool), make(map[topicIndex]bool)
+	for _, m := range moves {
+		topics[m.Topic], own[m.key()] = true, true
+	}
+	for key, r := range l.moving {
+		if topics[key.topic] && !own[key] {
+			others = append(others, Move{Topic: key.topic, Partition: key.partition, From: r.From, To: r.To})
+		}
+	}
+	return others
 }
 
 // throttledTopics returns the topics that list throttled replicas, and one that has *, which

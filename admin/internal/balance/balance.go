@@ -12,31 +12,44 @@ type Broker struct {
 	Rack    string
 	Accepts bool // new replicas
 	Leaving bool
+	Space   *Space // nil if unknown
 }
 
 // Partition is a partition and its replicas, the preferred leader first. Every replica is on
 // one of the brokers.
 type Partition struct {
-	Topic    string
-	Index    int32
-	Replicas []int32
+	Topic     string
+	Index     int32
+	Replicas  []int32
+	Bytes     int64 // of one replica
+	OutOfSync []int32
+}
+
+// placement is a partition that is being placed. Its copies share the list of replicas.
+type placement struct {
+	Partition
+	was []int32 // the replicas at the start
 }
 
 // host is a broker and what it holds.
 type host struct {
 	Broker
-	replicas, leaders int
-	byTopic           map[string]int
+	replicas, leaders  int
+	byTopic            map[string]int
+	bytes, bytesBefore int64
+	incoming           int64 // the bytes of the replicas that it did not have at the start
 }
 
 type cluster struct {
 	hosts      map[int32]*host
 	targets    []*host // those that accept replicas, in the order given
-	partitions []Partition
+	partitions []placement
+	// allShort is set if every target is short of space. Evening them out still helps then.
+	allShort bool
 }
 
 func newCluster(brokers []Broker, partitions []Partition) *cluster {
-	c := &cluster{hosts: make(map[int32]*host), partitions: slices.Clone(partitions)}
+	c := &cluster{hosts: make(map[int32]*host), partitions: make([]placement, len(partitions))}
 	for _, b := range brokers {
 		c.hosts[b.ID] = &host{Broker: b, byTopic: make(map[string]int)}
 		if b.Accepts && !b.Leaving {
@@ -44,23 +57,40 @@ func newCluster(brokers []Broker, partitions []Partition) *cluster {
 		}
 	}
 	for i, p := range partitions {
+		c.partitions[i] = placement{p, p.Replicas}
 		c.partitions[i].Replicas = slices.Clone(p.Replicas)
-		c.count(p, 1)
+		c.count(c.partitions[i], 1)
 	}
+	for _, h := range c.hosts {
+		h.bytesBefore = h.bytes
+	}
+	c.allShort = !slices.ContainsFunc(c.targets, func(h *host) bool { return h.Space == nil || h.Space.Comfortable > 0 })
 	return c
 }
 
+func partitionsOf(placements []placement) (partitions []Partition) {
+	for _, p := range placements {
+		partitions = append(partitions, p.Partition)
+	}
+	return partitions
+}
+
 // count adds a partition to its brokers' totals, or with -1 removes it.
-func (c *cluster) count(p Partition, n int) {
+func (c *cluster) count(p placement, n int) {
 	c.hosts[p.Replicas[0]].leaders += n
 	for _, id := range p.Replicas {
-		c.hosts[id].replicas += n
-		c.hosts[id].byTopic[p.Topic] += n
+		h := c.hosts[id]
+		h.replicas += n
+		h.byTopic[p.Topic] += n
+		h.bytes += int64(n) * p.Bytes
+		if !slices.Contains(p.was, id) {
+			h.incoming += int64(n) * p.Bytes
+		}
 	}
 }
 
 // move replaces one replica, keeping its place in the list.
-func (c *cluster) move(p Partition, from, to *host) {
+func (c *cluster) move(p placement, from, to *host) {
 	c.count(p, -1)
 	p.Replicas[slices.Index(p.Replicas, from.ID)] = to.ID
 	c.count(p, 1)
@@ -68,7 +98,7 @@ func (c *cluster) move(p Partition, from, to *host) {
 
 // sharing counts the replicas in a rack, other than the one that would move and those that
 // are leaving.
-func (c *cluster) sharing(p Partition, moving *host, rack string) (n int) {
+func (c *cluster) sharing(p placement, moving *host, rack string) (n int) {
 	for _, id := range p.Replicas {
 		if h := c.hosts[id]; h != moving && h.Rack == rack && !h.Leaving {
 			n++
@@ -77,12 +107,19 @@ func (c *cluster) sharing(p Partition, moving *host, rack string) (n int) {
 	return n
 }
 
-// bestTarget returns the broker for a replica that must move, or nil if all have one. It
-// prefers the emptiest rack, and then the emptiest broker.
-func (c *cluster) bestTarget(p Partition, from *host) (best *host) {
-	rank := func(h *host) []int { return []int{c.sharing(p, from, h.Rack), h.replicas, h.byTopic[p.Topic]} }
+// bestTarget returns the broker for a new replica, among those that are allowed, or nil if all
+// have one. It prefers the emptiest rack, then a broker with room, and then the emptiest broker:
+// by bytes for a large replica, and otherwise by replicas. from and allowed may be nil.
+func (c *cluster) bestTarget(p placement, from *host, allowed func(*host) bool) (best *host) {
+	rank := func(h *host) []int64 {
+		short, full := h.exceeds(p)
+		return []int64{
+			int64(c.sharing(p, from, h.Rack)), oneIf(full), oneIf(short), h.bytes * oneIf(p.Bytes >= negligibleBytes),
+			int64(h.replicas), int64(h.byTopic[p.Topic]),
+		}
+	}
 	for _, h := range c.targets {
-		if !slices.Contains(p.Replicas, h.ID) && (best == nil || slices.Compare(rank(h), rank(best)) < 0) {
+		if !slices.Contains(p.Replicas, h.ID) && (allowed == nil || allowed(h)) && (best == nil || slices.Compare(rank(h), rank(best)) < 0) {
 			best = h
 		}
 	}
@@ -92,18 +129,19 @@ func (c *cluster) bestTarget(p Partition, from *host) (best *host) {
 // Drain returns the partitions without replicas on leaving brokers.
 func Drain(brokers []Broker, partitions []Partition) ([]Partition, error) {
 	c := newCluster(brokers, partitions)
-	for _, p := range c.partitions {
+	for _, p := range largestFirst(c.partitions) {
 		for _, id := range p.Replicas {
 			if from := c.hosts[id]; from.Leaving {
-				to := c.bestTarget(p, from)
+				to := c.bestTarget(p, from, nil)
 				if to == nil {
-					return nil, fmt.Errorf("%s-%d has %d replicas, and no other broker can take the one on broker %d; add a broker first", p.Topic, p.Index, len(p.Replicas), id)
+					return nil, fmt.Errorf("%s-%d has %d replicas, and no other broker can take the one on broker %d; add a broker first, "+
+						"or lower the replication factor with klamm topic alter", p.Topic, p.Index, len(p.Replicas), id)
 				}
 				c.move(p, from, to)
 			}
 		}
 	}
-	return c.partitions, nil
+	return partitionsOf(c.partitions), nil
 }
 
 // Rebalance returns the partitions spread evenly over racks and brokers. It leaves those with
@@ -111,15 +149,19 @@ func Drain(brokers []Broker, partitions []Partition) ([]Partition, error) {
 func Rebalance(brokers []Broker, partitions []Partition) []Partition {
 	c := newCluster(brokers, partitions)
 	all := c.partitions
-	c.partitions = slices.DeleteFunc(slices.Clone(all), func(p Partition) bool {
+	c.partitions = slices.DeleteFunc(slices.Clone(all), func(p placement) bool {
 		return slices.ContainsFunc(p.Replicas, func(id int32) bool { return !c.hosts[id].Accepts })
 	})
 	if len(c.targets) > 0 {
 		c.spreadRacks()
-		c.evenReplicas()
+		c.relieve()
+		// A swap can allow a move that the racks did not allow before.
+		for changed := true; changed; changed = c.evenBytes() {
+			c.evenReplicas()
+		}
 		c.evenLeaders()
 	}
-	return all
+	return partitionsOf(all)
 }
 
 func (c *cluster) spreadRacks() {
@@ -131,7 +173,7 @@ func (c *cluster) spreadRacks() {
 				if c.sharing(p, h, h.Rack) == 0 || from != nil && h.replicas <= from.replicas {
 					continue
 				}
-				if best := c.bestTarget(p, h); best != nil && c.sharing(p, h, best.Rack) < c.sharing(p, h, h.Rack) {
+				if best := c.bestTarget(p, h, func(to *host) bool { return c.hasRoom(to, p) }); best != nil && c.sharing(p, h, best.Rack) < c.sharing(p, h, h.Rack) {
 					from, to = h, best
 				}
 			}
@@ -157,13 +199,13 @@ func (c *cluster) evenReplicas() {
 		func(from, to int) bool { return from > to+1 },
 	} {
 		for _, topicSkew := range []int{2, 1, math.MinInt} {
-			c.sweep(func(p Partition) bool { return c.moveOne(p, wanted, topicSkew) })
+			c.sweep(func(p placement) bool { return c.moveOne(p, wanted, topicSkew) })
 		}
 	}
 }
 
 // sweep applies a step to all partitions until it changes none.
-func (c *cluster) sweep(step func(Partition) (changed bool)) {
+func (c *cluster) sweep(step func(placement) (changed bool)) {
 	for changed := true; changed; {
 		changed = false
 		for _, p := range c.partitions {
@@ -174,7 +216,7 @@ func (c *cluster) sweep(step func(Partition) (changed bool)) {
 
 // moveOne makes the wanted move of p that levels the most, if its source has at least
 // topicSkew more replicas of the topic than its target.
-func (c *cluster) moveOne(p Partition, wanted func(from, to int) bool, topicSkew int) bool {
+func (c *cluster) moveOne(p placement, wanted func(from, to int) bool, topicSkew int) bool {
 	var from, to *host
 	for _, id := range p.Replicas {
 		source := c.hosts[id]
@@ -184,8 +226,7 @@ func (c *cluster) moveOne(p Partition, wanted func(from, to int) bool, topicSkew
 		for _, target := range c.targets {
 			if wanted(source.replicas, target.replicas) &&
 				(from == nil || source.replicas-target.replicas > from.replicas-to.replicas) &&
-				source.byTopic[p.Topic]-target.byTopic[p.Topic] >= topicSkew && !slices.Contains(p.Replicas, target.ID) &&
-				c.sharing(p, source, target.Rack) <= c.sharing(p, source, source.Rack) {
+				source.byTopic[p.Topic]-target.byTopic[p.Topic] >= topicSkew && c.mayMove(p, source, target) {
 				from, to = source, target
 			}
 		}
@@ -198,7 +239,7 @@ func (c *cluster) moveOne(p Partition, wanted func(from, to int) bool, topicSkew
 
 // evenLeaders reorders replicas while that brings two brokers' leader counts closer.
 func (c *cluster) evenLeaders() {
-	c.sweep(func(p Partition) bool {
+	c.sweep(func(p placement) bool {
 		best := 0
 		for i, id := range p.Replicas {
 			if c.hosts[id].leaders < c.hosts[p.Replicas[best]].leaders {

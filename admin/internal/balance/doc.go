@@ -1,11 +1,19 @@
 // Package balance decides which replicas to move between brokers. It is pure: the same
 // brokers and partitions give the same result.
 //
-// Drain moves only the replicas of leaving brokers. Rebalance first spreads each partition
-// over as many racks as it can, then evens out the number of replicas per broker, and last the
-// preferred leaders, which copies no data. No move makes a partition's spread over racks worse,
-// so a rack with fewer brokers may keep more replicas per broker. Among equal moves, those that
-// also spread a topic come first. Replicas are counted, not weighed by size or traffic.
+// Drain moves only the replicas of leaving brokers, and Resize only adds or removes replicas.
+// Both may return a result that a disk cannot hold, so the caller checks the free space.
 //
-// Brokers without a rack count as one rack.
+// Rebalance works in five steps, and puts no replica on a broker that lacks room for it:
+//
+//  1. It spreads each partition over as many racks as it can.
+//  2. It moves replicas off brokers that are short of space.
+//  3. It evens out the number of replicas per broker. Among equal moves, those that also
+//     spread a topic come first.
+//  4. It evens out the bytes per broker by swapping large replicas for small ones, which
+//     keeps the numbers even.
+//  5. It evens out the preferred leaders, which copies no data.
+//
+// No move makes a partition's spread over racks worse, so a rack with fewer brokers may keep
+// more replicas per broker. Brokers without a rack count as one rack. Traffic is not weighed.
 package balance

@@ -1,0 +1,134 @@
+package balance
+
+import (
+	"cmp"
+	"slices"
+)
+
+// Space is how many more bytes a broker's disks can take. The replicas that leave a broker free
+// nothing for the same plan, because they are deleted only after they have been copied.
+type Space struct {
+	// Comfortable is the room until the disks are short of space, and negative if they are already.
+	Comfortable int64
+	// Usable is the room until the disks are full.
+	Usable int64
+}
+
+// negligibleBytes is a difference between two brokers that justifies no move.
+const negligibleBytes = 4 << 20
+
+// exceeds reports whether a replica of p would leave the broker short of space, and whether
+// it would fill its disks.
+func (h *host) exceeds(p placement) (comfortable, usable bool) {
+	if h.Space == nil {
+		return false, false
+	}
+	incoming := h.incoming
+	if !slices.Contains(p.was, h.ID) {
+		incoming += p.Bytes
+	}
+	return incoming > h.Space.Comfortable, incoming > h.Space.Usable
+}
+
+// hasRoom reports whether a rebalance may give h a replica of p.
+func (c *cluster) hasRoom(h *host, p placement) bool {
+	short, full := h.exceeds(p)
+	return !full && (!short || c.allShort)
+}
+
+// mayMove reports whether a rebalance may move a replica of p between two brokers.
+func (c *cluster) mayMove(p placement, from, to *host) bool {
+	return !slices.Contains(p.Replicas, to.ID) && c.hasRoom(to, p) && c.sharing(p, from, to.Rack) <= c.sharing(p, from, from.Rack)
+}
+
+func bySize(a, b placement) int { return cmp.Compare(a.Bytes, b.Bytes) }
+
+func largestFirst(partitions []placement) []placement {
+	return slices.SortedStableFunc(slices.Values(partitions), func(a, b placement) int { return bySize(b, a) })
+}
+
+// relieve moves the largest replicas off each broker that is short of space, until it no longer is.
+func (c *cluster) relieve() {
+	if c.allShort {
+		return
+	}
+	partitions := largestFirst(c.partitions)
+	for _, from := range c.targets {
+		if from.Space == nil {
+			continue
+		}
+		for _, p := range partitions {
+			if p.Bytes == 0 || from.bytes <= from.bytesBefore+from.Space.Comfortable {
+				break
+			}
+			if !slices.Contains(p.Replicas, from.ID) {
+				continue
+			}
+			if to := c.bestTarget(p, from, func(to *host) bool { return c.mayMove(p, from, to) }); to != nil {
+				c.move(p, from, to)
+			}
+		}
+	}
+}
+
+// evenBytes swaps replicas between brokers whose bytes differ by more than a tenth of the
+// average, and reports whether it swapped any.
+func (c *cluster) evenBytes() (changed bool) {
+	var total int64
+	for _, h := range c.targets {
+		total += h.bytes
+	}
+	tolerance := max(negligibleBytes, total/int64(len(c.targets))/10)
+	held := make(map[int32][]placement)
+	for _, p := range c.partitions {
+		for _, id := range p.Replicas {
+			held[id] = append(held[id], p)
+		}
+	}
+	hosts := slices.SortedStableFunc(slices.Values(c.targets), func(a, b *host) int { return cmp.Compare(a.bytes, b.bytes) })
+	for _, heavy := range slices.Backward(hosts) {
+		for _, light := range hosts {
+			if heavy.bytes-light.bytes > tolerance {
+				changed = c.swap(heavy, light, held[heavy.ID], held[light.ID], tolerance) || changed
+			}
+		}
+	}
+	return changed
+}
+
+// swap exchanges large replicas of heavy for small ones of light, until the two differ by no
+// more than the tolerance. It keeps large and small, the lists of their replicas, up to date.
+func (c *cluster) swap(heavy, light *host, large, small []placement, tolerance int64) (changed bool) {
+	slices.SortStableFunc(large, bySize)
+	slices.SortStableFunc(small, bySize)
+	type pair struct{ large, small int }
+	var swapped []pair
+	var offers []int // indexes of the small replicas that can move
+	for i, p := range small {
+		if c.mayMove(p, light, heavy) {
+			offers = append(offers, i)
+		}
+	}
+	for i, p := range slices.Backward(large) {
+		gap := heavy.bytes - light.bytes
+		if gap <= tolerance {
+			break
+		}
+		// A swap must at least halve the gap if it overshoots, and shift a fair part of what it copies.
+		at, _ := slices.BinarySearchFunc(offers, p.Bytes-gap/4*3, func(j int, least int64) int { return cmp.Compare(small[j].Bytes, least) })
+		if at == len(offers) {
+			continue
+		}
+		other := small[offers[at]]
+		if p.Bytes-other.Bytes <= p.Bytes/4 || !c.mayMove(p, heavy, light) || !c.mayMove(other, light, heavy) {
+			continue
+		}
+		c.move(p, heavy, light)
+		c.move(other, light, heavy)
+		swapped, offers = append(swapped, pair{i, offers[at]}), slices.Delete(offers, at, at+1)
+	}
+	for _, s := range swapped {
+		large[s.large], small[s.small] = small[s.small], large[s.large]
+	}
+	return len(swapped) > 0
+}

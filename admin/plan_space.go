@@ -1,0 +1,138 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/klamm/klamm/admin/internal/balance"
+	"github.com/klamm/klamm/internal/base/grammar"
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage"
+)
+
+// disks is what the log directories of the running brokers hold.
+type disks struct {
+	sizes map[topicIndex]int64           // of each partition's largest replica
+	held  map[int32]map[topicIndex]int64 // the size of each broker's replicas
+	open  map[int32][]LogDir             // each broker's directories that are online and not cordoned
+}
+
+// readDisks fails unless all running brokers respond.
+func (c *Client) readDisks(ctx context.Context, brokers []Broker) (disks, error) {
+	running := slices.DeleteFunc(slices.Clone(brokers), func(b Broker) bool { return b.Fenced })
+	usage, err := c.diskUsage(ctx, running, nil, c.cfg.Timeout)
+	if err != nil {
+		return disks{}, err
+	}
+	if len(usage.Problems) > 0 {
+		return disks{}, errors.New(usage.Problems[0])
+	}
+	return disksOf(usage.Dirs), nil
+}
+
+func disksOf(dirs []LogDir) disks {
+	d := disks{make(map[topicIndex]int64), make(map[int32]map[topicIndex]int64), make(map[int32][]LogDir)}
+	for _, dir := range dirs {
+		if dir.Error == "" && !dir.Cordoned {
+			d.open[dir.Broker] = append(d.open[dir.Broker], dir)
+		}
+		if d.held[dir.Broker] == nil {
+			d.held[dir.Broker] = make(map[topicIndex]int64)
+		}
+		for _, r := range dir.Replicas {
+			key := topicIndex{r.Topic, r.Partition}
+			d.sizes[key], d.held[dir.Broker][key] = max(d.sizes[key], r.Bytes), max(d.held[dir.Broker][key], r.Bytes)
+		}
+	}
+	return d
+}
+
+// accepts reports whether a broker is running, and has a directory for new replicas.
+func (d disks) accepts(id int32) bool { return len(d.open[id]) > 0 }
+
+// usableBytes returns how much a directory can take before its broker counts it as full.
+func (dir LogDir) usableBytes() int64 {
+	// The broker's reserve is found by bisection, so that it is defined only in package storage.
+	low, high := int64(0), dir.FreeBytes
+	for low < high {
+		if middle := high - (high-low)/2; storage.HasSpace(dir.TotalBytes, dir.FreeBytes-middle) {
+			low = middle
+		} else {
+			high = middle - 1
+		}
+	}
+	return low
+}
+
+// space returns a broker's room after the reassignments in progress, or nil if it is unknown.
+// A directory is short of space with less than an eighth of its volume free.
+func (d disks) space(l *layout, id int32) *balance.Space {
+	if !d.accepts(id) || slices.ContainsFunc(d.open[id], func(dir LogDir) bool { return dir.TotalBytes <= 0 }) {
+		return nil
+	}
+	var space balance.Space
+	for _, dir := range d.open[id] {
+		space.Comfortable += dir.FreeBytes - dir.TotalBytes/8
+		space.Usable += dir.usableBytes()
+	}
+	for key, m := range l.moving {
+		if slices.Contains(m.To, id) {
+			pending := d.sizes[key] - d.held[id][key]
+			space.Comfortable, space.Usable = space.Comfortable-pending, max(0, space.Usable-pending)
+		}
+	}
+	return &space
+}
+
+// checkSpace refuses a plan that would fill a broker's disks, and warns if it leaves them short
+// of space. The reassignments that are in progress already are no reason to refuse.
+func (d disks) checkSpace(l *layout, plan *Plan) error {
+	incoming, largest := make(map[int32]int64), make(map[int32]Move)
+	for _, m := range plan.Moves {
+		for _, id := range idsWithout(m.Added(), m.base) {
+			if incoming[id] += m.Bytes; m.Bytes > largest[id].Bytes {
+				largest[id] = m
+			}
+		}
+	}
+	for _, b := range plan.Brokers {
+		space := d.space(l, b.ID)
+		if space == nil || incoming[b.ID] == 0 {
+			continue
+		}
+		const advice = "free some space, add a broker, or choose other brokers with klamm partition move"
+		m, roomiest := largest[b.ID], int64(0)
+		for _, dir := range d.open[b.ID] {
+			roomiest = max(roomiest, dir.usableBytes())
+		}
+		switch need := grammar.FormatSize(incoming[b.ID]); {
+		case incoming[b.ID] > space.Usable:
+			return fmt.Errorf("broker %d has room for %s, but the plan would copy %s to it, such as %s with %s; %s",
+				b.ID, grammar.FormatSize(space.Usable), need, m.key(), grammar.FormatSize(m.Bytes), advice)
+		case m.Bytes > roomiest:
+			return fmt.Errorf("%s has %s, but no log directory of broker %d has room for more than %s; %s",
+				m.key(), grammar.FormatSize(m.Bytes), b.ID, grammar.FormatSize(roomiest), advice)
+		case incoming[b.ID] > space.Comfortable:
+			plan.Risks = append(plan.Risks, fmt.Sprintf("broker %d gets %s, and will have less than an eighth of its disk space free", b.ID, need))
+		}
+	}
+	return nil
+}
+
+// checkSeesAll refuses to plan if the brokers hold a topic that the metadata hides.
+func (d disks) checkSeesAll(ctx context.Context, c *Client, l *layout) error {
+	hidden := make(map[string]bool)
+	for key := range d.sizes {
+		if l.replicas(key) == nil {
+			hidden[key.topic] = true
+		}
+	}
+	for topic := range hidden { // or just deleted
+		if _, err := c.topic(ctx, topic); errors.Is(err, protocol.ErrTopicAuthorizationFailed) {
+			return fmt.Errorf("a plan needs Describe on all topics: %w", err)
+		}
+	}
+	return nil
+}

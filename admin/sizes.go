@@ -1,0 +1,127 @@
+package admin
+
+import (
+	"context"
+	"slices"
+
+	"github.com/klamm/klamm/protocol"
+)
+
+// BrokerUsage is a broker with the sums over its log directories that are online. Unknown
+// numbers are -1. A volume that holds several directories counts once for each.
+type BrokerUsage struct {
+	Broker
+	// Cordoned is set if all of these directories are cordoned, so that the broker takes no new replicas.
+	Cordoned   bool  `json:"cordoned"`
+	Replicas   int   `json:"replicas"`
+	Bytes      int64 `json:"bytes"`
+	TotalBytes int64 `json:"totalBytes"`
+	FreeBytes  int64 `json:"freeBytes"`
+}
+
+// BrokerUsage is Brokers with sizes. These are unknown for a broker that does not respond, and
+// for all if the principal lacks Describe on the cluster.
+func (c *Client) BrokerUsage(ctx context.Context) ([]BrokerUsage, error) {
+	return call(ctx, c, func(ctx context.Context) ([]BrokerUsage, error) {
+		brokers, err := c.brokers(ctx)
+		if err != nil {
+			return nil, err
+		}
+		usage, err := c.diskUsage(ctx, brokers, nil, brokerTimeout)
+		if err != nil { // a denial
+			usage = &DiskUsage{}
+		}
+		all := []BrokerUsage{}
+		for _, b := range brokers {
+			all = append(all, usage.ofBroker(b))
+		}
+		return all, nil
+	})
+}
+
+func (u *DiskUsage) ofBroker(b Broker) BrokerUsage {
+	dirs := slices.DeleteFunc(slices.Clone(u.Dirs), func(dir LogDir) bool { return dir.Broker != b.ID || dir.Error != "" })
+	if len(dirs) == 0 {
+		return BrokerUsage{Broker: b, Replicas: -1, Bytes: -1, TotalBytes: -1, FreeBytes: -1}
+	}
+	sum := BrokerUsage{Broker: b, Cordoned: true}
+	for _, dir := range dirs {
+		sum.Cordoned = sum.Cordoned && dir.Cordoned
+		sum.Bytes, sum.TotalBytes, sum.FreeBytes = sum.Bytes+dir.Bytes, sum.TotalBytes+dir.TotalBytes, sum.FreeBytes+dir.FreeBytes
+		for _, r := range dir.Replicas {
+			sum.Replicas += boolInt(!r.Future)
+		}
+	}
+	if slices.ContainsFunc(dirs, func(dir LogDir) bool { return dir.TotalBytes < 0 }) {
+		sum.TotalBytes, sum.FreeBytes = -1, -1
+	}
+	return sum
+}
+
+// TopicUsage is a topic with its sizes, which are -1 if unknown.
+type TopicUsage struct {
+	*Topic
+	Partitions []PartitionUsage `json:"partitions"`
+	// Bytes is the sum of the replicas on the brokers that responded.
+	Bytes int64 `json:"bytes"`
+}
+
+// PartitionUsage is a partition with the size of its largest replica.
+type PartitionUsage struct {
+	Partition
+	Bytes int64 `json:"bytes"`
+}
+
+// TopicUsage is Topic with sizes, for some partitions or for all with nil. The sizes need Describe
+// on the cluster, and their absence is not among the topic's problems.
+func (c *Client) TopicUsage(ctx context.Context, name string, partitions []int32) (*TopicUsage, error) {
+	if len(partitions) > 0 {
+		if _, err := call(ctx, c, func(ctx context.Context) (topicMetadata, error) { return c.selectedTopic(ctx, name, partitions) }); err != nil {
+			return nil, err
+		}
+	}
+	t, err := c.Topic(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	usage, err := c.DiskUsage(ctx, name)
+	if err != nil {
+		usage = &DiskUsage{}
+	}
+	sized, sizes := &TopicUsage{Topic: t, Bytes: sizeOf(usage.TopicBytes(), name)}, usage.PartitionBytes()
+	for _, p := range t.Partitions {
+		if len(partitions) == 0 || slices.Contains(partitions, p.Partition) {
+			sized.Partitions = append(sized.Partitions, PartitionUsage{p, sizeOf(sizes, protocol.TopicPartition{Topic: name, Partition: p.Partition})})
+		}
+	}
+	return sized, nil
+}
+
+// sizeOf returns a size, or -1 if it is unknown.
+func sizeOf[K comparable](sizes map[K]int64, key K) int64 {
+	if size, ok := sizes[key]; ok {
+		return size
+	}
+	return -1
+}
+
+// TopicSize is a topic in a list with its sizes, which are -1 if unknown.
+type TopicSize struct {
+	TopicSummary
+	// Bytes is the sum of all replicas, and LogBytes that of each partition's largest.
+	Bytes    int64 `json:"bytes"`
+	LogBytes int64 `json:"logBytes"`
+}
+
+// TopicSizes adds their sizes to topics.
+func (u *DiskUsage) TopicSizes(topics []TopicSummary) []TopicSize {
+	all, logs := u.TopicBytes(), make(map[string]int64)
+	for tp, size := range u.PartitionBytes() {
+		logs[tp.Topic] += size
+	}
+	sizes := []TopicSize{}
+	for _, t := range topics {
+		sizes = append(sizes, TopicSize{t, sizeOf(all, t.Name), sizeOf(logs, t.Name)})
+	}
+	return sizes
+}
