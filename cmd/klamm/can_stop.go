@@ -21,9 +21,9 @@ func newCanStopCommand() *cobra.Command {
 		Use:   "can-stop NODE...",
 		Short: "Check whether nodes can be stopped safely",
 		Long: `Check whether the nodes of a running klamm or Kafka cluster can be stopped together.
-That is safe if their partitions keep min.insync.replicas in-sync replicas, and a
+Stopping them is safe if their partitions keep min.insync.replicas in-sync replicas, and a
 majority of the voters remains. A voter counts if it catches up within 5 s.
-Otherwise the command lists the affected partitions:
+If stopping them is not safe, the command lists the affected partitions:
 
   offline       no healthy in-sync replica would remain
   no acks=all   the ISR would be too small for producers with acks=all

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/internal/base/grammar"
 )
 
 func newClusterCommand() *cobra.Command {
@@ -27,10 +28,10 @@ func newHealthCommand() *cobra.Command {
 		Use:   "health",
 		Short: "Check the brokers, the quorum and all partitions",
 		Long: `Check that all brokers are running, all voters have caught up, and every partition has a
-leader and all of its replicas in sync. A replica that is being added does not count. Each
-broker is asked about its disks, its offline and damaged replicas, and lost records.
+leader and all of its replicas in sync. A replica that is being added need not be in sync. The
+command asks each broker about its disks, its offline and damaged replicas, and lost records.
 
-The exit code is 0 if the cluster is healthy, and otherwise 1. Warnings do not count.`,
+The exit code is 0 if the cluster is healthy, and otherwise 1. Warnings do not change it.`,
 		Example: `  klamm cluster health
   klamm cluster health --wait 10m`,
 		Args: noArgs,
@@ -90,13 +91,16 @@ func warnIfStale(ctx context.Context, cmd *cobra.Command, c *admin.Client) {
 func newBrokerListCommand() *cobra.Command {
 	var flags clusterFlags
 	cmd := &cobra.Command{
-		Use:     "list",
-		Short:   "List the registered brokers",
+		Use:   "list",
+		Short: "List the registered brokers",
+		Long: `List the registered brokers. A cordoned broker is running, but takes no new replicas. SIZE is the
+sum of a broker's replicas, and FREE the free space of its log directories. The sizes and the
+state cordoned are shown only if the principal has Describe on the cluster.`,
 		Example: `  klamm broker list`,
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return query(cmd, &flags, func(c *admin.Client, ctx context.Context) ([]admin.Broker, error) {
-				brokers, err := c.Brokers(ctx)
+			return query(cmd, &flags, func(c *admin.Client, ctx context.Context) ([]admin.BrokerUsage, error) {
+				brokers, err := c.BrokerUsage(ctx)
 				if err == nil {
 					warnIfStale(ctx, cmd, c)
 				}
@@ -108,17 +112,22 @@ func newBrokerListCommand() *cobra.Command {
 	return cmd
 }
 
-func printBrokers(w io.Writer, brokers []admin.Broker) error {
-	table := newTable(w, "BROKER", "ADDRESS", "RACK", "STATE")
+func printBrokers(w io.Writer, brokers []admin.BrokerUsage) error {
+	sized := slices.ContainsFunc(brokers, func(b admin.BrokerUsage) bool { return b.Bytes >= 0 })
+	table := newTable(w, withColumns([]any{"BROKER", "ADDRESS", "RACK", "STATE"}, sized, "REPLICAS", "SIZE", "FREE")...)
 	for _, b := range brokers {
-		table.row(b.ID, b.Address, b.Rack, brokerState(b))
+		cells := []any{b.ID, b.Address, b.Rack, brokerState(b.Broker, b.Cordoned)}
+		table.row(withColumns(cells, sized, known(int64(b.Replicas)), grammar.FormatSize(b.Bytes), grammar.FormatSize(b.FreeBytes))...)
 	}
 	return table.Flush()
 }
 
-func brokerState(b admin.Broker) string {
-	if b.Fenced {
+func brokerState(b admin.Broker, cordoned bool) string {
+	switch {
+	case b.Fenced:
 		return "down"
+	case cordoned:
+		return "cordoned"
 	}
 	return "running"
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -14,17 +15,22 @@ import (
 
 func newGroupCommand() *cobra.Command {
 	return group("group", "Manage consumer, share and streams groups", newGroupListCommand(), newGroupDescribeCommand(),
-		newGroupExplainCommand(), newResetOffsetsCommand(), newGroupDeleteCommand())
+		newGroupExplainCommand(), newResetOffsetsCommand(), newDeleteOffsetsCommand(), newGroupDeleteCommand())
 }
 
 func newGroupListCommand() *cobra.Command {
 	var flags clusterFlags
+	var lag bool
 	cmd := &cobra.Command{
-		Use:     "list",
-		Short:   "List groups of all types",
-		Example: `  klamm group list`,
-		Args:    noArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
+		Use:   "list [PATTERN...]",
+		Short: "List groups of all types",
+		Long: `List the groups that match one of the patterns, or all. In a pattern, * stands for any text
+and ? for one character. With --lag, the command describes each group, and its JSON is that of
+klamm group describe.`,
+		Example: `  klamm group list
+  klamm group list 'billing*' --lag`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			matches := nameFilter("group", args)
 			return flags.with(cmd, func(ctx context.Context, c *admin.Client) error {
 				groups, err := c.Groups(ctx)
 				if err != nil && len(groups) == 0 {
@@ -32,11 +38,20 @@ func newGroupListCommand() *cobra.Command {
 				} else if err != nil {
 					err = fmt.Errorf("the list is incomplete: %w", err)
 				}
-				return errors.Join(show(cmd, &flags, groups, printGroups), err)
+				groups = slices.DeleteFunc(groups, func(g admin.GroupSummary) bool { return !matches(g.ID) })
+				if !lag {
+					return errors.Join(show(cmd, &flags, groups, printGroups), err)
+				}
+				described, describeErr := c.DescribeListedGroups(ctx, groups)
+				if describeErr != nil {
+					return describeErr
+				}
+				return errors.Join(show(cmd, &flags, described, printGroupLags), err, incomplete(groupProblems(described)))
 			})
 		},
 	}
 	flags.register(cmd)
+	cmd.Flags().BoolVar(&lag, "lag", false, "also show each group's members and lag")
 	return cmd
 }
 
@@ -48,23 +63,72 @@ func printGroups(w io.Writer, groups []admin.GroupSummary) error {
 	return table.Flush()
 }
 
+func printGroupLags(w io.Writer, groups []*admin.Group) error {
+	table := newTable(w, "GROUP", "TYPE", "STATE", "COORDINATOR", "MEMBERS", "LAG")
+	for _, g := range groups {
+		table.row(g.ID, g.Type, g.State, g.Coordinator, len(g.Members), groupLag(g))
+	}
+	return table.Flush()
+}
+
+// groupLag marks a lag that leaves out partitions.
+func groupLag(g *admin.Group) string {
+	switch {
+	case g.PartitionsWithoutOffset > 0:
+		return fmt.Sprintf("at least %d; %d partition(s) have no offset", g.Lag, g.PartitionsWithoutOffset)
+	case len(g.Problems) > 0:
+		return fmt.Sprint("at least ", g.Lag)
+	}
+	return fmt.Sprint(g.Lag)
+}
+
+// groupProblems names the group of each problem if there are several groups.
+func groupProblems(groups []*admin.Group) (problems []string) {
+	for _, g := range groups {
+		for _, problem := range g.Problems {
+			if len(groups) > 1 {
+				problem = fmt.Sprintf("group %q: %s", g.ID, problem)
+			}
+			problems = append(problems, problem)
+		}
+	}
+	return problems
+}
+
 func newGroupDescribeCommand() *cobra.Command {
 	var flags clusterFlags
 	cmd := &cobra.Command{
-		Use:   "describe GROUP",
-		Short: "Show a group's members, offsets and lag",
-		Long: `Show the members of a group of any type, and its offset and lag in each partition. If a part
-is unknown, the command prints the rest and exits with code 1.`,
-		Example: `  klamm group describe billing
+		Use:   "describe GROUP...",
+		Short: "Show the members, offsets and lag of groups",
+		Long: `Show the members of groups of any type, and their offset and lag in each partition. If a part
+is unknown, the command prints the rest and exits with code 1.
+
+The lag of a partition without an offset is unknown. If such a partition has had records, the
+group's lag is shown as "at least". The JSON is an object for one name, and an array for several.`,
+		Example: `  klamm group describe billing shipping
   klamm group describe billing --json | jq .lag`,
-		Args: oneArg("group ID"), ValidArgsFunction: first(flags.completeGroups),
+		Args: atLeastOne, ValidArgsFunction: flags.completeGroups,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return flags.with(cmd, func(ctx context.Context, c *admin.Client) error {
-				g, err := c.Group(ctx, args[0])
+			return flags.with(cmd, func(ctx context.Context, c *admin.Client) (err error) {
+				ids := make([]string, len(args))
+				for i, arg := range args {
+					if ids[i], err = c.ResolveGroup(ctx, arg); err != nil {
+						return err
+					}
+				}
+				groups, err := c.DescribeGroups(ctx, ids...)
 				if err != nil {
 					return err
 				}
-				return errors.Join(show(cmd, &flags, g, printGroup), incomplete(g.Problems))
+				return errors.Join(show(cmd, &flags, oneOrAll(groups, len(ids)), func(w io.Writer, _ any) (err error) {
+					for i, g := range groups {
+						if i > 0 {
+							fmt.Fprintln(w)
+						}
+						err = errors.Join(err, printGroup(w, g))
+					}
+					return err
+				}), incomplete(groupProblems(groups)))
 			})
 		},
 	}
@@ -79,7 +143,7 @@ func printGroup(w io.Writer, g *admin.Group) error {
 	table.row("state", g.State)
 	table.row("coordinator", g.Coordinator)
 	table.row("assignor", g.Assignor)
-	table.row("lag", g.Lag)
+	table.row("lag", groupLag(g))
 	if len(g.Members) > 0 {
 		table.section("MEMBER", "INSTANCE", "CLIENT", "HOST", "PARTITIONS")
 	}
@@ -107,9 +171,9 @@ func newGroupDeleteCommand() *cobra.Command {
 		Example: `  klamm group delete billing --yes`,
 		Args:    oneArg("group ID"), ValidArgsFunction: first(flags.completeGroups),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return flags.with(cmd, func(ctx context.Context, c *admin.Client) error {
+			return flags.withGroup(cmd, args[0], func(ctx context.Context, c *admin.Client, id string) error {
 				if !flags.yes {
-					g, err := c.Group(ctx, args[0])
+					g, err := c.Group(ctx, id)
 					if err != nil {
 						return err
 					}
@@ -117,10 +181,10 @@ func newGroupDeleteCommand() *cobra.Command {
 						return err
 					}
 				}
-				if err := c.DeleteGroup(ctx, args[0]); err != nil {
+				if err := c.DeleteGroup(ctx, id); err != nil {
 					return err
 				}
-				return flags.report(cmd, "deleted", "group", args[0])
+				return flags.report(cmd, "deleted", "group", id)
 			})
 		},
 	}

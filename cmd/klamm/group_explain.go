@@ -15,8 +15,8 @@ func newGroupExplainCommand() *cobra.Command {
 		Use:   "explain GROUP",
 		Short: "Show why a group rebalanced, and what it is waiting for",
 		Long: `Show the recent rebalances of a classic, consumer, share or streams group, oldest first.
-Each has its cause and the events that prolonged it: who joined, who left and why. While
-the group is not stable, the command also lists the members that it is waiting for.
+Each rebalance has its cause and the events that prolonged it: who joined, who left and
+why. While the group is not stable, the command also lists the members that it is waiting for.
 
 The coordinator keeps this history in memory, so it starts again when the coordinator
 moves or restarts. Times are in UTC, by the coordinator's clock.
@@ -31,7 +31,11 @@ an older klamm, which keep no history.`,
 				return usagef("a group ID has at most %d bytes, not %d", math.MaxInt16, len(args[0]))
 			}
 			return query(cmd, &flags, func(c *admin.Client, ctx context.Context) (*admin.GroupHistory, error) {
-				return c.ExplainGroup(ctx, args[0])
+				id, err := c.ResolveGroup(ctx, args[0])
+				if err != nil {
+					return nil, err
+				}
+				return c.ExplainGroup(ctx, id)
 			}, printGroupHistory)
 		},
 	}

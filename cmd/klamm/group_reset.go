@@ -4,8 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"strconv"
-	"strings"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -26,7 +25,10 @@ and asks first, unless --yes is given.
 
 --to takes start, end, an offset, -N for N offsets before the end, a time such as
 2026-01-31T12:00:00Z, or a duration such as 15m. An offset outside a partition's log becomes
-its nearest end. Without --topic, all partitions in which the group has an offset move.`,
+its nearest end, and the plan marks it as clamped.
+
+Without --topic, the command moves the offsets that the group has. With --topic, it also sets
+offsets that the group lacks, and creates the group if it does not exist.`,
 		Example: `  klamm group reset-offsets billing --to start --dry-run
   klamm group reset-offsets billing --to 2h --topic orders
   klamm group reset-offsets billing --shift-by 1 --topic orders/3 --yes`,
@@ -41,11 +43,11 @@ its nearest end. Without --topic, all partitions in which the group has an offse
 					return usagef("--to: %w", err)
 				}
 			}
-			reset.Group = args[0]
-			if reset.Topics, err = parseTopicPartitions(topics); err != nil {
-				return err
-			}
-			return flags.with(cmd, func(ctx context.Context, c *admin.Client) error {
+			return flags.withTopics(cmd, topics, func(ctx context.Context, c *admin.Client, selected map[string][]int32) (err error) {
+				reset.Topics = selected
+				if reset.Group, err = c.ResolveGroup(ctx, args[0]); err != nil {
+					return err
+				}
 				plan, err := c.PlanOffsetReset(ctx, reset)
 				if err != nil {
 					return err
@@ -57,7 +59,11 @@ its nearest end. Without --topic, all partitions in which the group has an offse
 					return err
 				}
 				return show(cmd, &flags, plan, func(w io.Writer, plan *admin.OffsetPlan) error {
-					_, err := fmt.Fprintf(w, "committed %d offset(s) for group %q\n", len(plan.Changes), plan.Group)
+					kind := "group"
+					if plan.NewGroup {
+						kind = "the new group"
+					}
+					_, err := fmt.Fprintf(w, "committed %d offset(s) for %s %q\n", len(plan.Changes), kind, plan.Group)
 					return err
 				})
 			})
@@ -72,32 +78,21 @@ its nearest end. Without --topic, all partitions in which the group has an offse
 	return cmd
 }
 
-// parseTopicPartitions maps topics to their partitions, or to nil for all. It also takes
-// Kafka's TOPIC:PARTITIONS.
-func parseTopicPartitions(specs []string) (map[string][]int32, error) {
-	topics := make(map[string][]int32)
-	for _, spec := range specs {
-		topic, numbers, some := strings.Cut(strings.Replace(spec, ":", "/", 1), "/")
-		partitions, seen := topics[topic]
-		if seen && (partitions == nil || !some) {
-			return nil, usagef("--topic names %q twice, and once with all partitions", topic)
-		}
-		for number := range strings.SplitSeq(numbers, ",") {
-			if partition, err := strconv.ParseUint(number, 10, 31); err == nil {
-				partitions = append(partitions, int32(partition))
-			} else if some {
-				return nil, usagef("--topic %q: expected TOPIC or TOPIC/PARTITION, such as orders/0,3", spec)
-			}
-		}
-		topics[topic] = partitions
-	}
-	return topics, nil
-}
-
 func printOffsetPlan(w io.Writer, plan *admin.OffsetPlan) error {
-	table := newTable(w, "TOPIC", "PARTITION", "OFFSET", "NEW OFFSET")
+	clamped := slices.ContainsFunc(plan.Changes, func(c admin.OffsetChange) bool { return c.Clamped })
+	table := newTable(w, withColumns([]any{"TOPIC", "PARTITION", "OFFSET", "NEW OFFSET"}, clamped, "NOTE")...)
 	for _, change := range plan.Changes {
-		table.row(change.Topic, change.Partition, orDash(change.From), change.To)
+		note := ""
+		if change.Clamped {
+			note = "clamped: the position is outside the log"
+		}
+		table.row(withColumns([]any{change.Topic, change.Partition, orDash(change.From), change.To}, clamped, note)...)
+	}
+	if plan.NewGroup {
+		table.notes("note", []string{fmt.Sprintf("group %q does not exist, and will be created; klamm group list shows the groups", plan.Group)})
+	}
+	if plan.Omitted > 0 {
+		table.notes("note", []string{fmt.Sprintf("%d partition(s) of these topics have no offset, and get none; name the topic with --topic to include them", plan.Omitted)})
 	}
 	return table.Flush()
 }

@@ -87,9 +87,9 @@ func newRootCommand() *cobra.Command {
 		root.AddCommand(commands...)
 	}
 	section("Use a cluster", newTopicCommand(), newGroupCommand(), newConfigCommand(), newACLCommand(), newUserCommand(), newQuotaCommand(), newTxnCommand(),
-		newProfileCommand())
+		newTokenCommand(), newProfileCommand())
 	section("Operate a cluster", newClusterCommand(), newBrokerCommand(), newQuorumCommand(), newFeatureCommand(), newMetadataCommand(), newConsoleCommand(),
-		newCanStopCommand(), newReassignCommand(), newReplicasCommand(), newPartitionCommand())
+		newCanStopCommand(), newReassignCommand(), newReplicasCommand(), newPartitionCommand(), newDiskCommand())
 	section("Run a node and inspect its files", newServerCommand(), newProbeCommand(), newMigrateCommand(), newStorageCommand(), newLogCommand(), newFsckCommand())
 	root.AddCommand(newVersionCommand(), newContainerCommand(), newKubernetesCommand())
 	addVersionFlag(root)

@@ -4,33 +4,23 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/protocol"
 )
 
 func newPartitionCommand() *cobra.Command {
-	return group("partition", "Recover offline partitions and review lost records",
+	return group("partition", "Move partitions, elect their leaders, and review lost records", newPartitionMoveCommand(), newPartitionElectCommand(),
 		newPartitionRecoverCommand(), newPartitionLossesCommand(), newPartitionAcknowledgeCommand())
-}
-
-// parsePartition reads TOPIC/N, or TOPIC-N as commands print it.
-func parsePartition(text string) (protocol.TopicPartition, bool) {
-	at := strings.LastIndexAny(text, "/-")
-	n, err := strconv.ParseUint(text[at+1:], 10, 31)
-	if at <= 0 || err != nil || strings.Contains(text[:at], "/") {
-		return protocol.TopicPartition{}, false
-	}
-	return protocol.TopicPartition{Topic: text[:at], Partition: int32(n)}, true
 }
 
 func newPartitionRecoverCommand() *cobra.Command {
 	var flags clusterFlags
-	var leader int32
+	var named string
 	cmd := &cobra.Command{
 		Use:   "recover TOPIC/PARTITION",
 		Short: "Elect a leader for an offline partition",
@@ -42,19 +32,24 @@ offset, unless --leader names another. A replica that later gives up records kee
 copy of them; see klamm partition losses.
 
 If you can start the missing broker, do that instead. The controller then elects the
-most complete replica by itself.`,
+most complete replica by itself.
+
+A Kafka cluster reports only the log end offsets, keeps no copy of lost records, and always
+elects the first replica that is running. If that is not the chosen one, the command says
+which broker to stop first.`,
 		Example: `  klamm partition recover orders/3 --dry-run
   klamm partition recover orders/3 --leader 2 --yes`,
 		Args: oneArg("partition"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			tp, ok := parsePartition(args[0])
-			switch {
-			case !ok:
-				return usagef("%q is not a partition; expected TOPIC/PARTITION, such as orders/0", args[0])
-			case leader < 0:
-				return usagef("--leader must be a broker ID, got %d", leader)
-			case !cmd.Flags().Changed("leader"):
-				leader = -1
+			topic, index, err := grammar.Partition(args[0])
+			if err != nil {
+				return usageError{err}
+			}
+			tp, leader := protocol.TopicPartition{Topic: topic, Partition: index}, int32(-1)
+			if cmd.Flags().Changed("leader") {
+				if leader, err = grammar.NodeID(named); err != nil {
+					return usagef("--leader must be a broker ID: %w", err)
+				}
 			}
 			return flags.with(cmd, func(ctx context.Context, c *admin.Client) error {
 				return recoverPartition(ctx, cmd, &flags, c, tp, leader)
@@ -63,7 +58,7 @@ most complete replica by itself.`,
 	}
 	flags.register(cmd)
 	flags.registerDryRun(cmd)
-	cmd.Flags().Int32Var(&leader, "leader", 0, "broker to elect (default: the most complete replica)")
+	cmd.Flags().StringVar(&named, "leader", "", "broker to elect (default: the most complete replica)")
 	return cmd
 }
 

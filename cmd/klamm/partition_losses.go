@@ -11,15 +11,33 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/internal/base/grammar"
 )
 
 // selectLosses returns the losses of the named topics and partitions, or all for no name.
 func selectLosses(ctx context.Context, c *admin.Client, names []string) (admin.Losses, error) {
 	all, err := c.Losses(ctx)
+	if len(names) == 0 {
+		return all, err
+	}
+	// A loss can outlive its topic, so the losses also decide what a name such as orders-0 means.
+	var wanted []grammar.Topic
+	for _, name := range names {
+		meanings, err := grammar.Topics(name)
+		if err != nil {
+			return all, usageError{err}
+		}
+		chosen := meanings[0]
+		if len(meanings) > 1 && !slices.ContainsFunc(all.Losses, func(l admin.Loss) bool { return l.Topic == chosen.Name }) {
+			if _, err := c.Topic(ctx, chosen.Name); err != nil {
+				chosen = meanings[1]
+			}
+		}
+		wanted = append(wanted, chosen)
+	}
 	all.Losses = slices.DeleteFunc(all.Losses, func(l admin.Loss) bool {
-		return len(names) > 0 && !slices.ContainsFunc(names, func(name string) bool {
-			tp, ok := parsePartition(name)
-			return name == l.Topic || ok && tp.Topic == l.Topic && tp.Partition == l.Partition
+		return !slices.ContainsFunc(wanted, func(t grammar.Topic) bool {
+			return t.Name == l.Topic && (t.Partitions == nil || slices.Contains(t.Partitions, l.Partition))
 		})
 	})
 	return all, err
@@ -79,12 +97,13 @@ func newPartitionAcknowledgeCommand() *cobra.Command {
 		Use:   "acknowledge {TOPIC[/PARTITION]... | --all}",
 		Short: "Accept lost records and delete their copies",
 		Long: `Remove losses from klamm partition losses and klamm cluster health, and permanently delete
-the copies of their records. A copy may be the last one. The command asks first.`,
+the copies of their records. Such a copy may be the only one that is left, so the command
+asks first, unless --yes is given.`,
 		Example: `  klamm partition acknowledge orders/3
   klamm partition acknowledge --all --dry-run`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if all == (len(args) > 0) {
-				return usagef("%s takes either topics and partitions, or --all", cmd.CommandPath())
+			if err := namesOrAll(cmd, args, all); err != nil {
+				return err
 			}
 			return flags.with(cmd, func(ctx context.Context, c *admin.Client) error { return acknowledgeLosses(ctx, cmd, &flags, c, args) })
 		},

@@ -9,10 +9,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/internal/base/grammar"
 )
 
 func newReassignCommand() *cobra.Command {
-	return group("reassign", "Inspect partition reassignments", newReassignStatusCommand())
+	return group("reassign", "Inspect and cancel partition reassignments", newReassignStatusCommand(), newReassignCancelCommand())
 }
 
 func newReassignStatusCommand() *cobra.Command {
@@ -21,11 +22,12 @@ func newReassignStatusCommand() *cobra.Command {
 		Use:   "status",
 		Short: "Show the progress of reassignments and their throttles",
 		Long: `List the reassignments in progress in a klamm or Kafka cluster. For each new replica,
-show how many of the leader's bytes it has. If its broker is down, the reassignment
-waits until the broker returns or you cancel it. Replication throttles are listed
-even if no reassignment is in progress, because they are easily left behind.
+show how many of the leader's bytes it has. If the replica's broker is down, the reassignment
+waits until that broker returns, or until you run klamm reassign cancel. Replication throttles
+are listed even if no reassignment is in progress, because they are easily left behind.
 
-Sizes are those of the logs on disk, so both grow while clients produce.`,
+Sizes are those of the logs on disk, so the replica's and the leader's both grow while
+clients produce.`,
 		Example: `  klamm reassign status --bootstrap-server localhost:9092
   klamm reassign status --bootstrap-server localhost:9092 --json`,
 		Args: noArgs,
@@ -50,6 +52,14 @@ func replicaProgress(c admin.NewReplica) string {
 	return fmt.Sprintf("%d %%", min(99, 100*c.Bytes/c.Of))
 }
 
+// throttleRate keeps the exact number, which is the value of the config.
+func throttleRate(rate int64) string {
+	if rate < 1024 {
+		return fmt.Sprint(rate, " bytes/s")
+	}
+	return fmt.Sprintf("%d bytes/s (%s/s)", rate, grammar.FormatSize(rate))
+}
+
 func printReassignments(w io.Writer, s *admin.Reassignments) error {
 	var bytes, of int64
 	for _, m := range s.Partitions {
@@ -59,13 +69,14 @@ func printReassignments(w io.Writer, s *admin.Reassignments) error {
 			}
 		}
 	}
+	copied := grammar.FormatSize(bytes) + " of " + grammar.FormatSize(of)
 	switch len(s.Partitions) {
 	case 0:
 		fmt.Fprintln(w, "No reassignments in progress.")
 	case 1:
-		fmt.Fprintf(w, "1 reassignment in progress, %d of %d bytes have been copied\n\n", bytes, of)
+		fmt.Fprintf(w, "1 reassignment in progress, %s have been copied\n\n", copied)
 	default:
-		fmt.Fprintf(w, "%d reassignments in progress, %d of %d bytes have been copied\n\n", len(s.Partitions), bytes, of)
+		fmt.Fprintf(w, "%d reassignments in progress, %s have been copied\n\n", len(s.Partitions), copied)
 	}
 	if len(s.Partitions) > 0 {
 		table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
@@ -80,7 +91,7 @@ func printReassignments(w io.Writer, s *admin.Reassignments) error {
 				fmt.Fprintf(table, "%s\t-\t-\t-\t-\n", where)
 			}
 			for _, c := range m.Copies {
-				fmt.Fprintf(table, "%s\t%d\t%s\t%s\t%s\n", where, c.Broker, known(c.Bytes), known(c.Of), replicaProgress(c))
+				fmt.Fprintf(table, "%s\t%d\t%s\t%s\t%s\n", where, c.Broker, grammar.FormatSize(c.Bytes), grammar.FormatSize(c.Of), replicaProgress(c))
 			}
 		}
 		if err := table.Flush(); err != nil {
@@ -92,10 +103,10 @@ func printReassignments(w io.Writer, s *admin.Reassignments) error {
 	}
 	for _, t := range s.Throttles {
 		if t.Leader >= 0 {
-			fmt.Fprintf(w, "broker %d has a leader throttle of %d bytes/s\n", t.Broker, t.Leader)
+			fmt.Fprintf(w, "broker %d has a leader throttle of %s\n", t.Broker, throttleRate(t.Leader))
 		}
 		if t.Follower >= 0 {
-			fmt.Fprintf(w, "broker %d has a follower throttle of %d bytes/s\n", t.Broker, t.Follower)
+			fmt.Fprintf(w, "broker %d has a follower throttle of %s\n", t.Broker, throttleRate(t.Follower))
 		}
 	}
 	for _, p := range s.Problems {

@@ -16,17 +16,19 @@ import (
 	"github.com/klamm/klamm/internal/base/termsafe"
 )
 
-const aboutPlans = `The command shows its plan and asks first, unless --yes is given. It then moves the replicas
-under a throttle, elects the preferred leaders, and removes all replication throttles. If it
-is interrupted, the moves that have started go on; run it again to complete the rest. The
-throttle must exceed the rate at which clients write to the moving partitions.`
+const aboutPlans = `The command shows its plan and asks first, unless --yes is given. It refuses a plan that would
+fill a disk. It then moves the replicas under a throttle, elects the preferred leaders, and
+removes all replication throttles. The throttle must exceed the rate at which clients write to
+the moving partitions. If the command is interrupted, the moves that have started go on; run it
+again to complete the rest, or cancel them with klamm reassign cancel.`
 
 func newRebalanceCommand() *cobra.Command {
 	return planCommand(&cobra.Command{
 		Use:   "rebalance",
-		Short: "Spread replicas and leaders evenly over racks and brokers",
+		Short: "Spread replicas, bytes and leaders evenly over racks and brokers",
 		Long: `Spread each partition over as many racks as possible, and even out the brokers' numbers of
-replicas and leaders, with few moves. Replicas are counted, not weighed by size or traffic.
+replicas, their bytes and their leaders, with few moves. A broker with less than an eighth of
+its disk space free gives up replicas to those that have more. Traffic is not weighed.
 
 ` + aboutPlans,
 		Example: `  klamm cluster rebalance --dry-run
@@ -44,6 +46,10 @@ func newDecommissionCommand() *cobra.Command {
 		Long: `Move all replicas off brokers, keeping each partition spread over racks. A running broker is
 cordoned, so that new topics avoid it. Once it is empty, stop it and run the command again to
 unregister it. A broker that is down is emptied and unregistered in one run.
+
+A node that is also a controller keeps its vote while it runs. In a dynamic quorum, the run that
+unregisters the broker also removes its vote and its registration as a controller. Remove it
+from controller.quorum.bootstrap.servers or klamm.quorum.controllers afterwards.
 
 ` + aboutPlans,
 		Example: `  klamm broker decommission 4 --dry-run
@@ -64,33 +70,48 @@ type executed struct {
 	*admin.Outcome
 }
 
+// planFlags are the flags of a command that moves replicas between brokers.
+type planFlags struct {
+	clusterFlags
+	throttle byteRate
+}
+
+func (f *planFlags) registerPlan(cmd *cobra.Command) {
+	f.register(cmd)
+	f.registerDryRun(cmd)
+	f.throttle = 50_000_000
+	cmd.Flags().Var(&f.throttle, "throttle", "bytes per second that each broker sends or receives for the moves; 0 neither sets nor removes a throttle")
+}
+
+// execute shows a plan, asks, and carries it out.
+func (f *planFlags) execute(ctx context.Context, cmd *cobra.Command, c *admin.Client, plan *admin.Plan) error {
+	question := "Carry out this plan?"
+	if len(plan.Moves) == 0 && len(plan.Leaving) == 0 {
+		question = "Elect the preferred leaders, and remove replication throttles?"
+	}
+	if proceed, err := preview(cmd, &f.clusterFlags, plan, printPlan, question); !proceed {
+		return err
+	}
+	display := newMoveDisplay(cmd.ErrOrStderr(), len(plan.Moves), plan.Bytes)
+	outcome, err := c.Execute(ctx, plan, admin.Execution{Throttle: int64(f.throttle), OnProgress: display.update, RemoveVoters: true})
+	if display.bar.erase(); err != nil {
+		return err
+	}
+	return show(cmd, &f.clusterFlags, executed{plan, outcome}, printExecuted)
+}
+
 func planCommand(cmd *cobra.Command, makePlan func(context.Context, *admin.Client, []string) (*admin.Plan, error)) *cobra.Command {
-	var flags clusterFlags
-	throttle := byteRate(50_000_000)
+	var flags planFlags
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return flags.with(cmd, func(ctx context.Context, c *admin.Client) error {
 			plan, err := makePlan(ctx, c, args)
 			if err != nil {
 				return err
 			}
-			question := "Carry out this plan?"
-			if len(plan.Moves) == 0 && len(plan.Leaving) == 0 {
-				question = "Elect the preferred leaders, and remove replication throttles?"
-			}
-			if proceed, err := preview(cmd, &flags, plan, printPlan, question); !proceed {
-				return err
-			}
-			display := newMoveDisplay(cmd.ErrOrStderr(), plan)
-			outcome, err := c.Execute(ctx, plan, admin.Execution{Throttle: int64(throttle), OnProgress: display.update})
-			if display.bar.erase(); err != nil {
-				return err
-			}
-			return show(cmd, &flags, executed{plan, outcome}, printExecuted)
+			return flags.execute(ctx, cmd, c, plan)
 		})
 	}
-	flags.register(cmd)
-	flags.registerDryRun(cmd)
-	cmd.Flags().Var(&throttle, "throttle", "bytes per second that each broker sends or receives for the moves; 0 neither sets nor removes a throttle")
+	flags.registerPlan(cmd)
 	return cmd
 }
 
@@ -98,19 +119,20 @@ func planCommand(cmd *cobra.Command, makePlan func(context.Context, *admin.Clien
 const listedMoves = 50
 
 func printPlan(w io.Writer, plan *admin.Plan) error {
-	table := newTable(w, "BROKER", "RACK", "STATE", "REPLICAS", "LEADERS")
+	table := newTable(w, "BROKER", "RACK", "STATE", "REPLICAS", "LEADERS", "SIZE", "FREE")
 	var notes []string
 	for _, b := range plan.Brokers {
-		state := brokerState(b.Broker)
-		if !b.Fenced && !b.Accepts {
-			state = "cordoned"
-			if !slices.Contains(plan.Leaving, b.ID) {
-				notes = append(notes, fmt.Sprintf("broker %d takes no new replicas until you run: klamm config unset brokers/%[1]d cordoned.log.dirs", b.ID))
-			}
+		if !b.Fenced && !b.Accepts && !slices.Contains(plan.Leaving, b.ID) {
+			notes = append(notes, fmt.Sprintf("broker %d takes no new replicas until you run: klamm config unset brokers/%[1]d cordoned.log.dirs", b.ID))
 		}
-		table.row(b.ID, b.Rack, state, fmt.Sprint(b.Replicas, " -> ", b.ReplicasAfter), fmt.Sprint(b.Leaders, " -> ", b.LeadersAfter))
+		table.row(b.ID, b.Rack, brokerState(b.Broker, !b.Accepts), fmt.Sprint(b.Replicas, " -> ", b.ReplicasAfter), fmt.Sprint(b.Leaders, " -> ", b.LeadersAfter),
+			grammar.FormatSize(b.Bytes)+" -> "+grammar.FormatSize(b.BytesAfter), grammar.FormatSize(b.FreeBytes))
+	}
+	for _, v := range plan.Voters {
+		notes = append(notes, v.Note)
 	}
 	table.notes("note", notes)
+	table.notes("warning", plan.Risks)
 	if len(plan.Moves) > 0 {
 		table.section("TOPIC", "PARTITION", "FROM", "TO", "COPY", "STATE")
 	}
@@ -135,6 +157,14 @@ func printExecuted(w io.Writer, e executed) error {
 	for _, id := range e.Running {
 		fmt.Fprintf(table, "broker %d is empty; stop it, and run klamm broker decommission %[1]d again to unregister it\n", id)
 	}
+	for _, v := range e.Voters {
+		if !v.Remove {
+			fmt.Fprintln(table, v.Note)
+		}
+	}
+	for _, id := range e.RemovedVoters {
+		fmt.Fprintf(table, "removed the vote of node %d; remove it from the lists of controllers in the other nodes' configuration too\n", id)
+	}
 	for _, id := range e.Unregistered {
 		fmt.Fprintf(table, "unregistered broker %d\n", id)
 	}
@@ -145,13 +175,14 @@ func printExecuted(w io.Writer, e executed) error {
 // moveDisplay draws a progress bar on a terminal. Elsewhere it prints a line now and then.
 type moveDisplay struct {
 	out     io.Writer
-	plan    *admin.Plan
+	moves   int
+	bytes   int64
 	bar     progressBar // without a writer unless out is a terminal
 	printed time.Time
 }
 
-func newMoveDisplay(out io.Writer, plan *admin.Plan) *moveDisplay {
-	d := &moveDisplay{out: out, plan: plan}
+func newMoveDisplay(out io.Writer, moves int, bytes int64) *moveDisplay {
+	d := &moveDisplay{out: out, moves: moves, bytes: bytes}
 	if raw := termsafe.Unwrap(out); isTerminal(raw) {
 		d.bar.out = raw
 	}
@@ -159,13 +190,13 @@ func newMoveDisplay(out io.Writer, plan *admin.Plan) *moveDisplay {
 }
 
 func (d *moveDisplay) update(p admin.Progress) {
-	text := fmt.Sprintf("%d of %d partitions, %s of %s", p.Moves, len(d.plan.Moves), grammar.FormatSize(p.Bytes), grammar.FormatSize(d.plan.Bytes))
+	text := fmt.Sprintf("%d of %d partitions, %s of %s", p.Moves, d.moves, grammar.FormatSize(p.Bytes), grammar.FormatSize(d.bytes))
 	if time.Since(d.printed) >= 10*time.Second && (d.bar.out == nil || p.Waiting != "") {
 		d.bar.erase()
 		fmt.Fprintln(d.out, strings.TrimSuffix(text+"; "+termsafe.Line(p.Waiting), "; "))
 		d.printed = time.Now()
 	}
 	if d.bar.out != nil {
-		d.bar.draw(20, float64(p.Bytes+int64(p.Moves))/float64(d.plan.Bytes+int64(len(d.plan.Moves))), text)
+		d.bar.draw(20, float64(p.Bytes+int64(p.Moves))/float64(d.bytes+int64(d.moves)), text)
 	}
 }

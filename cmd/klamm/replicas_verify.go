@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -20,48 +21,65 @@ func newReplicasVerifyCommand() *cobra.Command {
 	var partitions []int32
 	var ranges bool
 	cmd := &cobra.Command{
-		Use:   "verify TOPIC",
-		Short: "Verify that the replicas of a topic are identical",
+		Use:   "verify TOPIC[/PARTITIONS]...",
+		Short: "Verify that the replicas of topics are identical",
 		Long: `Fetch each partition from its leader and all followers, and compare checksums of
 the committed offsets that all replicas still have. If they differ, print the first
 offset that differs. Brokers compact at different times, so for a compacted topic
 compare the records that they share and the last committed value of each key.
-That takes about 80 bytes of memory per key and replica.
+For a compacted topic, the command needs about 80 bytes of memory per key and replica.
 
 The command fetches as a consumer, so it works with klamm and Kafka brokers. The
 exit code is 0 if all replicas responded and are equal.`,
 		Example: `  klamm replicas verify orders --bootstrap-server localhost:9092
-  klamm replicas verify orders --partitions 0,3 --ranges --bootstrap-server localhost:9092`,
-		Args: oneArg("topic"), ValidArgsFunction: first(flags.completeTopics),
+  klamm replicas verify orders/0,3 refunds --ranges --bootstrap-server localhost:9092`,
+		Args: atLeastOne, ValidArgsFunction: flags.completeTopics,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			all, bad := []admin.VerifiedPartition{}, 0
+			all, names, bad := []verifiedPartition{}, []string{}, 0
 			err := flags.with(cmd, func(ctx context.Context, c *admin.Client) error {
-				return c.VerifyReplicas(ctx, args[0], partitions, func(result admin.VerifiedPartition) {
-					if !result.Equal {
-						bad++
+				for _, arg := range args {
+					topic, named, err := c.ResolveTopic(ctx, arg)
+					if err != nil {
+						return err
 					}
-					if !flags.asJSON {
-						printVerified(cmd.OutOrStdout(), result, args[0], ranges)
+					if named != nil && len(partitions) > 0 {
+						return usagef("%q names partitions, so --partitions cannot be given too", arg)
 					}
-					all = append(all, result)
-				})
+					names = append(names, topic)
+					err = c.VerifyReplicas(ctx, topic, slices.Concat(named, partitions), func(result admin.VerifiedPartition) {
+						if !result.Equal {
+							bad++
+						}
+						if !flags.asJSON {
+							printVerified(cmd.OutOrStdout(), result, topic, ranges)
+						}
+						all = append(all, verifiedPartition{topic, result})
+					})
+					if err != nil {
+						return err
+					}
+				}
+				return nil
 			})
 			if err == nil && flags.asJSON {
 				err = writeJSON(cmd.OutOrStdout(), all)
 			}
-			if err != nil {
-				return err
+			if err == nil && bad > 0 {
+				err = fmt.Errorf("%d of %d partitions of %s have replicas that differ or did not respond", bad, len(all), strings.Join(slices.Compact(names), ", "))
 			}
-			if bad > 0 {
-				return fmt.Errorf("%d of %d partitions of %s have replicas that differ or did not respond", bad, len(all), args[0])
-			}
-			return nil
+			return err
 		},
 	}
 	flags.registerWaiting(cmd)
-	cmd.Flags().Int32SliceVar(&partitions, "partitions", nil, "partitions to verify, separated by commas (default all)")
+	cmd.Flags().Int32SliceVarP(&partitions, "partitions", "p", nil, "partitions to verify, separated by commas (default all)")
 	cmd.Flags().BoolVar(&ranges, "ranges", false, "print every range with its checksum")
 	return cmd
+}
+
+// verifiedPartition is a result of replicas verify.
+type verifiedPartition struct {
+	Topic string `json:"topic"`
+	admin.VerifiedPartition
 }
 
 func printVerified(w io.Writer, v admin.VerifiedPartition, topic string, ranges bool) {

@@ -10,36 +10,47 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/internal/base/grammar"
+	"github.com/klamm/klamm/protocol"
 )
 
 func newTopicCommand() *cobra.Command {
 	return group("topic", "Manage topics, and produce and consume records", newTopicCreateCommand(), newTopicListCommand(),
-		newTopicDescribeCommand(), newTopicAlterCommand(), newTopicDeleteCommand(), newProduceCommand(), newConsumeCommand())
+		newTopicDescribeCommand(), newTopicAlterCommand(), newTopicDeleteCommand(), newDeleteRecordsCommand(), newProduceCommand(), newConsumeCommand())
 }
 
 func newTopicCreateCommand() *cobra.Command {
 	var flags clusterFlags
 	var topic admin.NewTopic
 	var configs []string
+	var ifNotExists bool
 	cmd := &cobra.Command{
-		Use:   "create TOPIC",
-		Short: "Create a topic",
-		Example: `  klamm topic create orders
+		Use:   "create TOPIC...",
+		Short: "Create topics",
+		Long: `Create topics, all with the same partitions, replication factor and configs. If one is refused,
+the command creates the others and exits with code 1. With --if-not-exists, a topic that exists
+is no error, and is not changed.
+
+The JSON is an object for one name, and an array for several.`,
+		Example: `  klamm topic create orders refunds --if-not-exists
   klamm topic create prices -p 12 -r 3 -c cleanup.policy=compact -b broker1:9092`,
-		Args: oneArg("topic"),
+		Args: atLeastOne,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if cmd.Flags().Changed("partitions") && topic.Partitions < 1 || cmd.Flags().Changed("replication-factor") && topic.ReplicationFactor < 1 {
 				return usagef("--partitions and --replication-factor must be at least 1; omit them for the broker's defaults")
 			}
-			topic.Name = args[0]
 			if topic.Configs, err = parseAssignments(configs); err != nil {
 				return err
 			}
-			return query(cmd, &flags, func(c *admin.Client, ctx context.Context) (admin.NewTopic, error) {
-				return c.CreateTopic(ctx, topic)
-			}, func(w io.Writer, t admin.NewTopic) error {
-				_, err := fmt.Fprintf(w, "created topic %s: partitions %s, replication factor %s\n", t.Name, known(int64(t.Partitions)), known(int64(t.ReplicationFactor)))
-				return err
+			return flags.with(cmd, func(ctx context.Context, c *admin.Client) error {
+				created, failed := createTopics(ctx, c, topic, args, ifNotExists)
+				if len(created) == 0 {
+					return failed
+				}
+				if flags.asJSON {
+					return errors.Join(writeJSON(cmd.OutOrStdout(), oneOrAll(created, len(args))), failed)
+				}
+				return errors.Join(printCreated(cmd.OutOrStdout(), created), failed)
 			})
 		},
 	}
@@ -47,37 +58,109 @@ func newTopicCreateCommand() *cobra.Command {
 	cmd.Flags().Int32VarP(&topic.Partitions, "partitions", "p", 0, "number of partitions (default num.partitions)")
 	cmd.Flags().Int16VarP(&topic.ReplicationFactor, "replication-factor", "r", 0, "replicas of each partition (default default.replication.factor)")
 	cmd.Flags().StringArrayVarP(&configs, "config", "c", nil, "topic config as KEY=VALUE (repeatable)")
+	cmd.Flags().BoolVar(&ifNotExists, "if-not-exists", false, "succeed if a topic exists already")
 	return cmd
+}
+
+// createdTopic is a result of topic create. One that existed has its own numbers, or -1 if unknown.
+type createdTopic struct {
+	admin.NewTopic
+	Existed bool `json:"existed,omitempty"`
+}
+
+// createTopics goes on after a broker has refused a topic, and stops after any other error.
+func createTopics(ctx context.Context, c *admin.Client, template admin.NewTopic, names []string, ifNotExists bool) (results []createdTopic, failed error) {
+	for _, name := range names {
+		template.Name = wholeTopic(name)
+		t, err := c.CreateTopic(ctx, template)
+		existed := ifNotExists && errors.Is(err, protocol.ErrTopicAlreadyExists)
+		if existed {
+			t, err = admin.NewTopic{Name: t.Name, Partitions: -1, ReplicationFactor: -1}, nil
+			if found, err := c.Topic(ctx, t.Name); err == nil && len(found.Partitions) > 0 {
+				t.Partitions, t.ReplicationFactor = int32(len(found.Partitions)), int16(len(found.Partitions[0].Replicas))
+			}
+		}
+		failed = errors.Join(failed, err)
+		if err == nil {
+			results = append(results, createdTopic{t, existed})
+		} else if _, refused := errors.AsType[protocol.Error](err); !refused {
+			break
+		}
+	}
+	return results, failed
+}
+
+func printCreated(w io.Writer, topics []createdTopic) error {
+	for _, t := range topics {
+		what := "created topic " + t.Name
+		if t.Existed {
+			what = "topic " + t.Name + " exists already"
+		}
+		if _, err := fmt.Fprintf(w, "%s: partitions %s, replication factor %s\n", what, known(int64(t.Partitions)), known(int64(t.ReplicationFactor))); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func newTopicListCommand() *cobra.Command {
 	var flags clusterFlags
-	var internal bool
+	var internal, sizes bool
 	cmd := &cobra.Command{
-		Use:   "list",
+		Use:   "list [PATTERN...]",
 		Short: "List topics",
+		Long: `List the topics that match one of the patterns, or all. In a pattern, * stands for any text
+and ? for one character.
+
+--sizes needs Describe on the cluster. SIZE counts the largest replica of each partition, and
+ON DISK all replicas.`,
 		Example: `  klamm topic list
+  klamm topic list 'shop.*' --sizes
   klamm topic list --internal --json`,
-		Args: noArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return query(cmd, &flags, func(c *admin.Client, ctx context.Context) ([]admin.TopicSummary, error) {
+		RunE: func(cmd *cobra.Command, args []string) error {
+			matches := nameFilter("topic", args)
+			return flags.with(cmd, func(ctx context.Context, c *admin.Client) error {
 				topics, err := c.Topics(ctx)
-				if err == nil {
-					warnIfStale(ctx, cmd, c)
+				if err != nil {
+					return err
 				}
-				return slices.DeleteFunc(topics, func(t admin.TopicSummary) bool { return t.Internal && !internal }), err
-			}, printTopics)
+				warnIfStale(ctx, cmd, c)
+				topics = slices.DeleteFunc(topics, func(t admin.TopicSummary) bool { return t.Internal && !internal || !matches(t.Name) })
+				if !sizes {
+					return show(cmd, &flags, topics, printTopics)
+				}
+				usage, err := c.DiskUsage(ctx)
+				if err != nil {
+					return fmt.Errorf("--sizes: %w", err)
+				}
+				return errors.Join(show(cmd, &flags, usage.TopicSizes(topics), printTopicSizes), incomplete(usage.Problems))
+			})
 		},
 	}
 	flags.register(cmd)
 	cmd.Flags().BoolVar(&internal, "internal", false, "include internal topics")
+	cmd.Flags().BoolVar(&sizes, "sizes", false, "also ask all brokers for the sizes")
 	return cmd
 }
 
+var topicColumns = []any{"TOPIC", "PARTITIONS", "REPLICATION FACTOR", "UNDER-REPLICATED", "OFFLINE"}
+
+func topicCells(t admin.TopicSummary) []any {
+	return []any{t.Name, t.Partitions, t.ReplicationFactor, t.UnderReplicated, t.Offline}
+}
+
 func printTopics(w io.Writer, topics []admin.TopicSummary) error {
-	table := newTable(w, "TOPIC", "PARTITIONS", "REPLICATION FACTOR", "UNDER-REPLICATED", "OFFLINE")
+	table := newTable(w, topicColumns...)
 	for _, t := range topics {
-		table.row(t.Name, t.Partitions, t.ReplicationFactor, t.UnderReplicated, t.Offline)
+		table.row(topicCells(t)...)
+	}
+	return table.Flush()
+}
+
+func printTopicSizes(w io.Writer, topics []admin.TopicSize) error {
+	table := newTable(w, slices.Concat(topicColumns, []any{"SIZE", "ON DISK"})...)
+	for _, t := range topics {
+		table.row(append(topicCells(t.TopicSummary), grammar.FormatSize(t.LogBytes), grammar.FormatSize(t.Bytes))...)
 	}
 	return table.Flush()
 }
@@ -85,13 +168,21 @@ func printTopics(w io.Writer, topics []admin.TopicSummary) error {
 func newTopicDescribeCommand() *cobra.Command {
 	var flags clusterFlags
 	cmd := &cobra.Command{
-		Use:     "describe TOPIC",
-		Short:   "Show a topic's partitions, offsets and configs",
-		Example: `  klamm topic describe orders`,
-		Args:    oneArg("topic"), ValidArgsFunction: first(flags.completeTopics),
+		Use:   "describe TOPIC[/PARTITIONS]",
+		Short: "Show a topic's partitions, offsets, sizes and configs",
+		Long: `Show a topic's configs, and the replicas, offsets and size of each partition. A partition's size
+is that of its largest replica. The sizes are left out if the principal lacks Describe on the
+cluster.`,
+		Example: `  klamm topic describe orders
+  klamm topic describe orders/3 --json`,
+		Args: oneArg("topic"), ValidArgsFunction: first(flags.completeTopics),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return flags.with(cmd, func(ctx context.Context, c *admin.Client) error {
-				t, err := c.Topic(ctx, args[0])
+				name, partitions, err := c.ResolveTopic(ctx, args[0])
+				if err != nil {
+					return err
+				}
+				t, err := c.TopicUsage(ctx, name, partitions)
 				if err != nil {
 					return err
 				}
@@ -104,75 +195,23 @@ func newTopicDescribeCommand() *cobra.Command {
 	return cmd
 }
 
-func printTopic(w io.Writer, t *admin.Topic) error {
-	table := newTable(w)
+func printTopic(w io.Writer, t *admin.TopicUsage) error {
+	table, sized := newTable(w), t.Bytes >= 0
 	table.row("topic", t.Name)
 	table.row("ID", t.ID)
 	for _, entry := range t.Configs {
 		table.row("config", entry.Name+"="+configValue(entry))
 	}
-	table.section("PARTITION", "LEADER", "EPOCH", "REPLICAS", "ISR", "OFFLINE", "START OFFSET", "HIGH WATERMARK")
-	for _, p := range t.Partitions {
-		table.row(p.Partition, orDash(int64(p.Leader)), p.LeaderEpoch, list(p.Replicas), list(p.ISR), list(p.OfflineReplicas), known(p.StartOffset), known(p.HighWatermark))
+	if sized {
+		table.row("on disk", grammar.FormatSize(t.Bytes))
+	}
+	table.section(withColumns([]any{"PARTITION", "LEADER", "EPOCH", "REPLICAS", "ISR", "OFFLINE", "START OFFSET", "HIGH WATERMARK"}, sized, "SIZE")...)
+	for _, usage := range t.Partitions {
+		p := usage.Partition
+		cells := []any{p.Partition, orDash(int64(p.Leader)), p.LeaderEpoch, list(p.Replicas), list(p.ISR), list(p.OfflineReplicas), known(p.StartOffset), known(p.HighWatermark)}
+		table.row(withColumns(cells, sized, grammar.FormatSize(usage.Bytes))...)
 	}
 	return table.Flush()
-}
-
-func newTopicAlterCommand() *cobra.Command {
-	var flags clusterFlags
-	var partitions int32
-	var set, unset []string
-	cmd := &cobra.Command{
-		Use:   "alter TOPIC",
-		Short: "Add partitions to a topic, or change its configs",
-		Long: `Add partitions to a topic, or change its configs. Partitions cannot be removed, and adding
-some changes the partition of most keys, so that asks first, unless --yes is given.`,
-		Example: `  klamm topic alter orders --partitions 24
-  klamm topic alter orders -c retention.ms=86400000 --unset retention.bytes`,
-		Args: oneArg("topic"), ValidArgsFunction: first(flags.completeTopics),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			changes, err := parseConfigChanges(set, unset)
-			grow := cmd.Flags().Changed("partitions")
-			if err != nil {
-				return err
-			} else if len(changes) == 0 && !grow {
-				return usagef("%s needs --partitions, --config or --unset", cmd.CommandPath())
-			}
-			return flags.with(cmd, func(ctx context.Context, c *admin.Client) error {
-				if grow {
-					t, err := c.Topic(ctx, args[0])
-					if err != nil {
-						return err
-					}
-					if int(partitions) < len(t.Partitions) {
-						return fmt.Errorf("topic %q has %d partitions, and none can be removed; create a new topic instead", t.Name, len(t.Partitions))
-					}
-					if grow = int(partitions) > len(t.Partitions); grow {
-						if err := flags.approve(cmd, "Grow %s from %d to %d partitions? Most keys will go to another partition.", t.Name, len(t.Partitions), partitions); err != nil {
-							return err
-						}
-					}
-				}
-				if len(changes) > 0 {
-					if err := c.AlterConfigs(ctx, admin.TopicResource(args[0]), changes); err != nil {
-						return err
-					}
-				}
-				if grow {
-					if err := c.SetPartitionCount(ctx, args[0], partitions); err != nil {
-						return err
-					}
-				}
-				return flags.report(cmd, "altered", "topic", args[0])
-			})
-		},
-	}
-	flags.register(cmd)
-	flags.registerYes(cmd)
-	cmd.Flags().Int32VarP(&partitions, "partitions", "p", 0, "new number of partitions")
-	cmd.Flags().StringArrayVarP(&set, "config", "c", nil, "config to set, as KEY=VALUE (repeatable)")
-	cmd.Flags().StringSliceVar(&unset, "unset", nil, "configs that return to their defaults")
-	return cmd
 }
 
 func newTopicDeleteCommand() *cobra.Command {
@@ -183,9 +222,10 @@ func newTopicDeleteCommand() *cobra.Command {
 		Example: `  klamm topic delete orders --yes`,
 		Args:    oneArg("topic"), ValidArgsFunction: first(flags.completeTopics),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			topic := wholeTopic(args[0])
 			return flags.with(cmd, func(ctx context.Context, c *admin.Client) error {
 				if !flags.yes {
-					t, err := c.Topic(ctx, args[0])
+					t, err := c.Topic(ctx, topic)
 					if err != nil {
 						return err
 					}
@@ -193,10 +233,10 @@ func newTopicDeleteCommand() *cobra.Command {
 						return err
 					}
 				}
-				if err := c.DeleteTopic(ctx, args[0]); err != nil {
+				if err := c.DeleteTopic(ctx, topic); err != nil {
 					return err
 				}
-				return flags.report(cmd, "deleted", "topic", args[0])
+				return flags.report(cmd, "deleted", "topic", topic)
 			})
 		},
 	}

@@ -17,7 +17,20 @@ func TestMistakesGetTheNextStep(t *testing.T) {
 		"topic create t -p 0":                     "must be at least 1",
 		"topic create t -c a=1 -c a=2":            `"a" is given twice`,
 		"topic list -b here":                      "HOST:PORT",
-		"topic alter t":                           "needs --partitions, --config or --unset",
+		"topic alter t":                           "needs --partitions, --replication-factor, --config or --unset",
+		"topic alter t -r 3 -p 4":                 "a command of its own",
+		"topic alter t -r 0":                      "at least 1",
+		"topic alter t -p 4 --dry-run":            "only to --replication-factor",
+		"topic delete-records t":                  "--before POSITION",
+		"topic delete-records t --before soon":    "is not a position",
+		"partition move t/0":                      "--to BROKER",
+		"partition move t/0 --to 1,x":             "not a valid node ID",
+		"partition elect":                         "or --all",
+		"reassign cancel t --all":                 "or --all",
+		"disk move t/0 --to /a":                   "--broker ID",
+		"group delete-offsets g":                  "--topic TOPIC",
+		"token renew id --for 0s":                 "at least 1ms",
+		"token create --owner=":                   "is empty",
 		"topic alter t -c a=1 --unset a":          "takes no value",
 		"topic produce t -k a -K :":               "one of --key and --key-separator",
 		"topic consume t --from yesterday":        "expected start, end, an offset",
@@ -85,14 +98,25 @@ func TestConfigValuesMayHaveUnits(t *testing.T) {
 	}
 }
 
+func TestNamesAndPatterns(t *testing.T) {
+	for text, want := range map[string]string{"orders": "orders", "topics/orders": "orders", "/topics/orders": "orders", "orders-0": "orders-0", "orders/0": "orders/0"} {
+		if got := wholeTopic(text); got != want {
+			t.Errorf("%s is the topic %s, want %s", text, got, want)
+		}
+	}
+	for pattern, want := range map[string]bool{"a.b/c": true, "a*": true, "groups/a?b*": true, "*/c": true, "a": false, "a.b/c?": false, "[a]*": false, "...*": false} {
+		if got := nameFilter("group", []string{pattern})("a.b/c"); got != want {
+			t.Errorf("%s matches: %v, want %v", pattern, got, want)
+		}
+	}
+}
+
 func FuzzArguments(f *testing.F) {
 	f.Add("orders/0,3")
+	f.Add("\\*\xff(")
 	f.Fuzz(func(t *testing.T, text string) {
-		topics, _ := parseTopicPartitions([]string{text})
-		for _, partitions := range topics {
-			if (partitions == nil) == strings.ContainsAny(text, "/:") || slices.ContainsFunc(partitions, func(p int32) bool { return p < 0 }) {
-				t.Errorf("%q has the partitions %v", text, partitions)
-			}
+		if !nameFilter("group", []string{text})(strings.ToValidUTF8(text, "?")) {
+			t.Errorf("%q does not match itself", text)
 		}
 	})
 }

@@ -1,0 +1,162 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"path"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/internal/base/grammar"
+)
+
+func newDiskCommand() *cobra.Command {
+	return group("disk", "Show the sizes of log directories, and move replicas between them", newDiskListCommand(), newDiskMoveCommand())
+}
+
+func newDiskListCommand() *cobra.Command {
+	var flags clusterFlags
+	var replicas bool
+	var dir string
+	cmd := &cobra.Command{
+		Use:   "list [BROKER...]",
+		Short: "List log directories with their sizes and free space",
+		Long: `List the log directories of the given brokers, or of all. SIZE is the sum of a directory's
+replicas. FREE and TOTAL describe its volume, which may hold other files too. With --replicas,
+the command lists the replicas instead, the largest first. The JSON always has both.
+
+The command needs Describe on the cluster. If a broker is down, it prints the others and exits
+with code 1.`,
+		Example: `  klamm disk list
+  klamm disk list 2 --replicas --dir /mnt/disk1/kafka`,
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			var brokers []int32
+			if len(args) > 0 {
+				if brokers, err = nodeIDs(cmd, args); err != nil {
+					return err
+				}
+			}
+			print := printDisks
+			if replicas {
+				print = printDiskReplicas
+			}
+			return flags.with(cmd, func(ctx context.Context, c *admin.Client) error {
+				usage, err := c.BrokerDisks(ctx, brokers...)
+				if err != nil {
+					return err
+				}
+				usage.Dirs = slices.DeleteFunc(usage.Dirs, func(d admin.LogDir) bool { return dir != "" && path.Clean(d.Path) != path.Clean(dir) })
+				if dir != "" && len(usage.Dirs) == 0 {
+					return errors.Join(fmt.Errorf("found no log directory %q; klamm disk list shows them", dir), incomplete(usage.Problems))
+				}
+				return errors.Join(show(cmd, &flags, usage, print), incomplete(usage.Problems))
+			})
+		},
+	}
+	flags.register(cmd)
+	cmd.Flags().BoolVar(&replicas, "replicas", false, "list the replicas in the directories")
+	cmd.Flags().StringVar(&dir, "dir", "", "only the log directories with this path")
+	return cmd
+}
+
+func printDisks(w io.Writer, usage *admin.DiskUsage) error {
+	table := newTable(w, "BROKER", "DIRECTORY", "STATE", "REPLICAS", "SIZE", "FREE", "TOTAL", "USED")
+	for _, d := range usage.Dirs {
+		state, used := "online", "?"
+		if d.Error != "" {
+			table.row(d.Broker, d.Path, "offline", "?", "?", "?", "?", "?")
+			continue
+		} else if d.Cordoned {
+			state = "cordoned"
+		}
+		if d.TotalBytes > 0 {
+			used = fmt.Sprintf("%.0f %%", 100*(1-float64(d.FreeBytes)/float64(d.TotalBytes)))
+		}
+		table.row(d.Broker, d.Path, state, len(d.Replicas), grammar.FormatSize(d.Bytes), grammar.FormatSize(d.FreeBytes), grammar.FormatSize(d.TotalBytes), used)
+	}
+	return table.Flush()
+}
+
+func printDiskReplicas(w io.Writer, usage *admin.DiskUsage) error {
+	table := newTable(w, "BROKER", "DIRECTORY", "TOPIC", "PARTITION", "SIZE", "STATE")
+	for _, d := range usage.Dirs {
+		for _, r := range slices.SortedStableFunc(slices.Values(d.Replicas), func(a, b admin.ReplicaSize) int { return cmp.Compare(b.Bytes, a.Bytes) }) {
+			state := "current"
+			if r.Future {
+				state = "moving in"
+			}
+			table.row(d.Broker, d.Path, r.Topic, r.Partition, grammar.FormatSize(r.Bytes), state)
+		}
+	}
+	return table.Flush()
+}
+
+func newDiskMoveCommand() *cobra.Command {
+	var flags clusterFlags
+	var broker, to string
+	cmd := &cobra.Command{
+		Use:   "move TOPIC[/PARTITIONS]... --broker ID --to DIRECTORY",
+		Short: "Move replicas to another log directory of their broker",
+		Long: `Move replicas to another log directory of the same broker, and wait until they have arrived.
+A topic stands for all of its replicas on that broker. The replicas stay available. The command
+shows its plan and asks first, unless --yes is given. It refuses to fill the directory.
+
+If the command is interrupted, the moves go on. To cancel one, move the replica to the
+directory that it is still in. The broker config replica.alter.log.dirs.io.max.bytes.per.second
+limits the rate.`,
+		Example:           `  klamm disk move orders/0 --broker 2 --to /mnt/disk2/kafka`,
+		Args:              atLeastOne,
+		ValidArgsFunction: flags.completeTopics,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if broker == "" || to == "" {
+				return wrongArgs(cmd)
+			}
+			id, err := nodeIDs(cmd, []string{broker})
+			if err != nil {
+				return err
+			}
+			return flags.withTopics(cmd, args, func(ctx context.Context, c *admin.Client, topics map[string][]int32) error {
+				plan, err := c.PlanDirMove(ctx, id[0], topics, to)
+				if err != nil {
+					return err
+				}
+				return moveToDir(ctx, cmd, &flags, c, plan)
+			})
+		},
+	}
+	flags.register(cmd)
+	flags.registerDryRun(cmd)
+	cmd.Flags().StringVar(&broker, "broker", "", "broker that has the replicas")
+	cmd.Flags().StringVar(&to, "to", "", "log directory, as klamm disk list prints it")
+	return cmd
+}
+
+func moveToDir(ctx context.Context, cmd *cobra.Command, flags *clusterFlags, c *admin.Client, plan *admin.DirPlan) error {
+	if len(plan.Moves) > 0 || flags.dryRun {
+		if proceed, err := preview(cmd, flags, plan, printDirPlan, "Move these replicas?"); !proceed {
+			return err
+		}
+		display := newMoveDisplay(cmd.ErrOrStderr(), len(plan.Moves), plan.Bytes)
+		err := c.MoveToDir(ctx, plan, display.update)
+		if display.bar.erase(); err != nil {
+			return err
+		}
+	}
+	return show(cmd, flags, plan, func(w io.Writer, plan *admin.DirPlan) error {
+		_, err := fmt.Fprintf(w, "moved %d replica(s) to %s on broker %d\n", len(plan.Moves), plan.To, plan.Broker)
+		return err
+	})
+}
+
+func printDirPlan(w io.Writer, plan *admin.DirPlan) error {
+	table := newTable(w, "BROKER", "TOPIC", "PARTITION", "FROM", "TO", "COPY")
+	for _, m := range plan.Moves {
+		table.row(plan.Broker, m.Topic, m.Partition, m.From, plan.To, grammar.FormatSize(m.Bytes))
+	}
+	return table.Flush()
+}

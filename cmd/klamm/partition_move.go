@@ -1,0 +1,50 @@
+package main
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"github.com/klamm/klamm/admin"
+)
+
+func newPartitionMoveCommand() *cobra.Command {
+	var flags planFlags
+	var to []string
+	cmd := &cobra.Command{
+		Use:   "move TOPIC[/PARTITIONS] --to BROKER,...",
+		Short: "Move the replicas of a partition to the given brokers",
+		Long: `Move the replicas of partitions to the given brokers. The first broker becomes the preferred
+leader. --to needs as many brokers as the partition has replicas; klamm topic alter changes
+that number.
+
+` + aboutPlans,
+		Example: `  klamm partition move orders/0 --to 1,2,3 --dry-run
+  klamm partition move orders/0,3 --to 4,2,3 --throttle 200MB --yes`,
+		Args: oneArg("partition"), ValidArgsFunction: first(flags.completeTopics),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(to) == 0 {
+				return wrongArgs(cmd)
+			}
+			var brokers []int32
+			for _, text := range to { // one by one, because nodeIDs sorts
+				id, err := nodeIDs(cmd, []string{text})
+				if err != nil {
+					return err
+				}
+				brokers = append(brokers, id...)
+			}
+			return flags.withTopics(cmd, args, func(ctx context.Context, c *admin.Client, topics map[string][]int32) error {
+				topic, partitions := onlyTopic(topics)
+				plan, err := c.PlanMove(ctx, topic, partitions, brokers)
+				if err != nil {
+					return err
+				}
+				return flags.execute(ctx, cmd, c, plan)
+			})
+		},
+	}
+	flags.registerPlan(cmd)
+	cmd.Flags().StringSliceVar(&to, "to", nil, "brokers of the new replicas, the preferred leader first")
+	return cmd
+}

@@ -1,0 +1,125 @@
+package main
+
+import (
+	"context"
+	"regexp"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/internal/base/grammar"
+)
+
+// atLeastOne is oneArg for a command that takes several.
+func atLeastOne(cmd *cobra.Command, args []string) error {
+	if len(args) == 0 {
+		return wrongArgs(cmd)
+	}
+	return nil
+}
+
+// wholeTopic reads the argument of a command that takes no partitions: orders or topics/orders.
+// orders-0 is always the topic of that name.
+func wholeTopic(text string) string {
+	if strings.HasPrefix(text, "/topics/") { // as metadata diff prints it
+		text = text[1:]
+	}
+	return grammar.Name(text, "topic")
+}
+
+// checkTopicSyntax finds a malformed topic or partition before the command connects.
+func checkTopicSyntax(texts []string) error {
+	whole := make(map[string]bool)
+	for _, text := range texts {
+		meanings, err := grammar.Topics(text)
+		if err != nil {
+			return usageError{err}
+		}
+		if len(meanings) > 1 {
+			continue // only the cluster can tell
+		}
+		name, all := meanings[0].Name, meanings[0].Partitions == nil
+		if earlier, seen := whole[name]; seen && earlier != all {
+			return usagef("topic %q is named twice, and once with all partitions", name)
+		}
+		whole[name] = all
+	}
+	return nil
+}
+
+// withTopics is with for a command that takes topics or their partitions. The topics map to their
+// partitions, or to nil for all.
+func (f *clusterFlags) withTopics(cmd *cobra.Command, texts []string, do func(context.Context, *admin.Client, map[string][]int32) error) error {
+	if err := checkTopicSyntax(texts); err != nil {
+		return err
+	}
+	return f.with(cmd, func(ctx context.Context, c *admin.Client) error {
+		topics, err := c.ResolveTopics(ctx, texts...)
+		if err != nil {
+			return err
+		}
+		return do(ctx, c, topics)
+	})
+}
+
+// withGroup is with for a command that takes a group.
+func (f *clusterFlags) withGroup(cmd *cobra.Command, text string, do func(context.Context, *admin.Client, string) error) error {
+	return f.with(cmd, func(ctx context.Context, c *admin.Client) error {
+		id, err := c.ResolveGroup(ctx, text)
+		if err != nil {
+			return err
+		}
+		return do(ctx, c, id)
+	})
+}
+
+// onlyTopic returns the topic of a command that takes one.
+func onlyTopic(topics map[string][]int32) (topic string, partitions []int32) {
+	for topic, partitions = range topics {
+		break
+	}
+	return topic, partitions
+}
+
+// namesOrAll checks that a command has either arguments or --all, so that an empty shell variable
+// does not select everything.
+func namesOrAll(cmd *cobra.Command, args []string, all bool) error {
+	if all == (len(args) > 0) {
+		return usagef("%s takes either topics and partitions, or --all", cmd.CommandPath())
+	}
+	return nil
+}
+
+// nameFilter returns a test for the names that match one of the patterns, or for all without any.
+// In a pattern, * stands for any text and ? for one character. It may begin with the kind.
+func nameFilter(kind string, patterns []string) func(string) bool {
+	if len(patterns) == 0 {
+		return func(string) bool { return true }
+	}
+	wildcards := strings.NewReplacer(`\*`, ".*", `\?`, ".")
+	var alternatives []string
+	for _, pattern := range patterns {
+		for _, text := range []string{pattern, grammar.Name(pattern, kind)} {
+			alternatives = append(alternatives, wildcards.Replace(regexp.QuoteMeta(strings.ToValidUTF8(text, "?"))))
+		}
+	}
+	return regexp.MustCompile(`(?s)^(` + strings.Join(alternatives, "|") + `)$`).MatchString
+}
+
+// oneOrAll returns the JSON value of a command that takes several names: an object for one name,
+// and an array for more.
+func oneOrAll[T any](results []T, names int) any {
+	if names == 1 && len(results) == 1 {
+		return results[0]
+	}
+	return results
+}
+
+// withColumns appends optional cells to a row of a table.
+func withColumns(cells []any, wanted bool, optional ...any) []any {
+	if wanted {
+		return append(cells, optional...)
+	}
+	return cells
+}

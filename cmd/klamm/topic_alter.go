@@ -1,0 +1,93 @@
+package main
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/klamm/klamm/admin"
+)
+
+func newTopicAlterCommand() *cobra.Command {
+	var flags planFlags
+	var partitions int32
+	var factor int16
+	var set, unset []string
+	cmd := &cobra.Command{
+		Use:   "alter TOPIC",
+		Short: "Change a topic's partitions, replication factor or configs",
+		Long: `Add partitions to a topic, or change its configs or its replication factor.
+
+Partitions cannot be removed. Adding some changes the partition of most keys, so the command
+asks first, unless --yes is given.
+
+--replication-factor cannot be combined with the other changes. New replicas go to the racks
+that have the fewest, and replicas that are out of sync are removed first.
+
+` + aboutPlans,
+		Example: `  klamm topic alter orders --partitions 24
+  klamm topic alter orders --replication-factor 3 --dry-run
+  klamm topic alter orders -c retention.ms=86400000 --unset retention.bytes`,
+		Args: oneArg("topic"), ValidArgsFunction: first(flags.completeTopics),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			topic := wholeTopic(args[0])
+			changes, err := parseConfigChanges(set, unset)
+			grow, resize := cmd.Flags().Changed("partitions"), cmd.Flags().Changed("replication-factor")
+			switch {
+			case err != nil:
+				return err
+			case resize && (grow || len(changes) > 0):
+				return usagef("--replication-factor moves replicas, so it needs a command of its own, without --partitions, --config and --unset")
+			case resize && factor < 1:
+				return usagef("--replication-factor must be at least 1")
+			case !resize && (flags.dryRun || cmd.Flags().Changed("throttle")):
+				return usagef("--dry-run and --throttle apply only to --replication-factor")
+			case !resize && !grow && len(changes) == 0:
+				return usagef("%s needs --partitions, --replication-factor, --config or --unset", cmd.CommandPath())
+			}
+			return flags.with(cmd, func(ctx context.Context, c *admin.Client) error {
+				if resize {
+					plan, err := c.PlanReplicationFactor(ctx, topic, int(factor))
+					if err != nil {
+						return err
+					}
+					return flags.execute(ctx, cmd, c, plan)
+				}
+				if grow {
+					if grow, err = approveGrowth(ctx, cmd, &flags.clusterFlags, c, topic, partitions); err != nil {
+						return err
+					}
+				}
+				if len(changes) > 0 {
+					err = c.AlterConfigs(ctx, admin.TopicResource(topic), changes)
+				}
+				if grow && err == nil {
+					err = c.SetPartitionCount(ctx, topic, partitions)
+				}
+				if err != nil {
+					return err
+				}
+				return flags.report(cmd, "altered", "topic", topic)
+			})
+		},
+	}
+	flags.registerPlan(cmd)
+	cmd.Flags().Int32VarP(&partitions, "partitions", "p", 0, "new number of partitions")
+	cmd.Flags().Int16VarP(&factor, "replication-factor", "r", 0, "new number of replicas of each partition")
+	cmd.Flags().StringArrayVarP(&set, "config", "c", nil, "config to set, as KEY=VALUE (repeatable)")
+	cmd.Flags().StringSliceVar(&unset, "unset", nil, "configs that return to their defaults")
+	return cmd
+}
+
+// approveGrowth reports whether the topic needs more partitions, and then asks for approval.
+func approveGrowth(ctx context.Context, cmd *cobra.Command, flags *clusterFlags, c *admin.Client, topic string, partitions int32) (bool, error) {
+	t, err := c.Topic(ctx, topic)
+	if err != nil || int(partitions) == len(t.Partitions) {
+		return false, err
+	}
+	if int(partitions) < len(t.Partitions) {
+		return false, fmt.Errorf("topic %q has %d partitions, and none can be removed; create a new topic instead", t.Name, len(t.Partitions))
+	}
+	return true, flags.approve(cmd, "Grow %s from %d to %d partitions? Most keys will go to another partition.", t.Name, len(t.Partitions), partitions)
+}
