@@ -110,7 +110,7 @@ If the command is interrupted, the moves go on. To cancel one, move the replica 
 directory that it is still in. The broker config replica.alter.log.dirs.io.max.bytes.per.second
 limits the rate.`,
 		Example:           `  klamm disk move orders/0 --broker 2 --to /mnt/disk2/kafka`,
-		Args:              atLeastOne,
+		Args:              atLeastOne("partition"),
 		ValidArgsFunction: flags.completeTopics,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if broker == "" || to == "" {

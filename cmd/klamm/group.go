@@ -107,7 +107,7 @@ The lag of a partition without an offset is unknown. If such a partition has had
 group's lag is shown as "at least". The JSON is an object for one name, and an array for several.`,
 		Example: `  klamm group describe billing shipping
   klamm group describe billing --json | jq .lag`,
-		Args: atLeastOne, ValidArgsFunction: flags.completeGroups,
+		Args: atLeastOne("group ID"), ValidArgsFunction: flags.completeGroups,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return flags.with(cmd, func(ctx context.Context, c *admin.Client) (err error) {
 				ids := make([]string, len(args))

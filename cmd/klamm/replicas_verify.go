@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/internal/base/grammar"
 )
 
 func newReplicasCommand() *cobra.Command {
@@ -33,11 +34,14 @@ The command fetches as a consumer, so it works with klamm and Kafka brokers. The
 exit code is 0 if all replicas responded and are equal.`,
 		Example: `  klamm replicas verify orders --bootstrap-server localhost:9092
   klamm replicas verify orders/0,3 refunds --ranges --bootstrap-server localhost:9092`,
-		Args: atLeastOne, ValidArgsFunction: flags.completeTopics,
+		Args: atLeastOne("topic"), ValidArgsFunction: flags.completeTopics,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			all, names, bad := []verifiedPartition{}, []string{}, 0
 			err := flags.with(cmd, func(ctx context.Context, c *admin.Client) error {
 				for _, arg := range args {
+					if _, err := grammar.Topics(arg); err != nil {
+						return fmt.Errorf("%q is not a valid topic name, nor partitions such as orders/0,3", arg)
+					}
 					topic, named, err := c.ResolveTopic(ctx, arg)
 					if err != nil {
 						return err

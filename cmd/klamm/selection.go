@@ -12,11 +12,13 @@ import (
 )
 
 // atLeastOne is oneArg for a command that takes several.
-func atLeastOne(cmd *cobra.Command, args []string) error {
-	if len(args) == 0 {
-		return wrongArgs(cmd)
+func atLeastOne(what string) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, args []string) error {
+		if len(args) == 0 {
+			return usagef("%s takes one %s or more; see %[1]s --help", cmd.CommandPath(), what)
+		}
+		return nil
 	}
-	return nil
 }
 
 // wholeTopic reads the argument of a command that takes no partitions: orders or topics/orders.

@@ -34,7 +34,7 @@ is no error, and is not changed.
 The JSON is an object for one name, and an array for several.`,
 		Example: `  klamm topic create orders refunds --if-not-exists
   klamm topic create prices -p 12 -r 3 -c cleanup.policy=compact -b broker1:9092`,
-		Args: atLeastOne,
+		Args: atLeastOne("topic"),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if cmd.Flags().Changed("partitions") && topic.Partitions < 1 || cmd.Flags().Changed("replication-factor") && topic.ReplicationFactor < 1 {
 				return usagef("--partitions and --replication-factor must be at least 1; omit them for the broker's defaults")

@@ -37,7 +37,7 @@ func TestMistakesGetTheNextStep(t *testing.T) {
 		"topic consume t -g g -e":                 "excludes --partitions and --exit-at-end",
 		"topic consume t -n 0":                    "at least 1",
 		"group reset-offsets g":                   "one of --to and --shift-by",
-		"group reset-offsets g --to 1 -t t/x":     "such as orders/0,3",
+		"group reset-offsets g --to 1 -t t/x":     "orders/0 or orders/0,3",
 		"group reset-offsets g --to 1 -tt -tt/0":  "twice",
 		"config set orders a=1":                   "expected topics/NAME",
 		"config set topics/t":                     "takes RESOURCE KEY=VALUE...",

@@ -30,11 +30,11 @@ func TestGroupCommitsWhatWasPrintedAndCanBeReset(t *testing.T) {
 	s.expect(0, "group reset-offsets billing --to start --dry-run", "t 0 7 0\n")
 	s.expect(1, "group reset-offsets billing --to start", "t 0 7 0\n", "nothing was changed")
 	s.expect(0, "group reset-offsets billing --shift-by -2 -t t/0 --yes", "t 0 7 5\n", "committed 1 offset(s)")
-	s.expect(0, "group reset-offsets billing --shift-by 9223372036854775807 -t t:0 --dry-run", "t 0 5 10\n")
+	s.expect(0, "group reset-offsets billing --shift-by 9223372036854775807 -t t:0 --dry-run", "t 0 5 10 clamped")
 	s.expect(1, "group reset-offsets billing --to end -t t/2", "has no partition 2")
 	s.prints("topic consume t -g billing -n 1", "5\n")
 	s.expect(1, "group reset-offsets new --shift-by 1 -t t", "has no offset in t-0 to shift")
-	s.expect(0, "group reset-offsets new --to -1 -t t --yes", "t 0 - 9\nt 1 - 0\n")
+	s.expect(0, "group reset-offsets new --to -1 -t t --yes", "t 0 - 9 -\nt 1 - 0 clamped")
 	s.prints("topic consume t -g new -n 1", "9\n")
 
 	s.expect(1, "group delete billing", "nothing was changed")

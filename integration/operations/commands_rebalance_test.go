@@ -90,7 +90,7 @@ func TestRebalanceAndDecommissionLoseNoRecord(t *testing.T) {
 	s.CreateOn("t", slices.Repeat([][]int32{{1, 2, 3}}, 8)...)
 	stop := s.load("t")
 
-	s.await(0, "cluster rebalance --dry-run", "1 a running 8 -> 4 8 -> 2\n", "4 a running 0 -> 4 0 -> 2\n", "4 replica(s)")
+	s.await(0, "cluster rebalance --dry-run", "1 a running 8 -> 4 8 -> 2 ", "4 a running 0 -> 4 0 -> 2 ", "4 replica(s)")
 	s.expect(1, "cluster rebalance", "nothing was changed")
 	s.expect(0, "cluster rebalance --yes", "completed 6 reassignment(s)")
 	s.awaitReplicas("t", 4, 8, 8, 4)

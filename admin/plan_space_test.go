@@ -1,0 +1,30 @@
+package admin
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/klamm/klamm/admin/internal/balance"
+)
+
+func TestPlansDoNotFillADisk(t *testing.T) {
+	const gib = 1 << 30
+	source := LogDir{Broker: 1, Path: "/a", TotalBytes: 100 * gib, FreeBytes: 50 * gib, Replicas: []ReplicaSize{{Topic: "t", Bytes: 10 * gib}}}
+	l := &layout{brokers: []Broker{{ID: 1}, {ID: 2}}, partitions: []balance.Partition{{Topic: "t", Replicas: []int32{1}}}}
+	for free, want := range map[int64]string{10 * gib: "broker 2 has room for 9.5 GiB", 15 * gib: "less than an eighth", 50 * gib: ""} {
+		plan, err := (&survey{l, disksOf([]LogDir{source, {Broker: 2, TotalBytes: 100 * gib, FreeBytes: free}})}).drain([]int32{1})
+		var got string
+		if err != nil {
+			got = err.Error()
+		} else {
+			got = strings.Join(plan.Risks, "")
+		}
+		if !strings.Contains(got, want) || want == "" && got != "" {
+			t.Errorf("with %d bytes free: %q, want %q", free, got, want)
+		}
+	}
+	dirs := []LogDir{source, {Broker: 1, Path: "/b", TotalBytes: 100 * gib, FreeBytes: 10 * gib}}
+	if _, err := newDirPlan(1, dirs, map[string][]int32{"t": nil}, "/b/"); err == nil || !strings.Contains(err.Error(), "/b of broker 1 has room for 9.5 GiB") {
+		t.Errorf("got %v", err)
+	}
+}
