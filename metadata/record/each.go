@@ -22,13 +22,14 @@ type Entry struct {
 func Each(b batch.Batch, each func(Entry) error) error {
 	control := b.IsControl()
 	base := b.BaseOffset()
+	var frames reader
 	return b.Each(func(r batch.Record) error {
 		e := Entry{Offset: base + int64(r.OffsetDelta), TimestampMs: r.Timestamp, Size: len(r.Value)}
 		var err error
 		if control {
 			e.Control, err = ReadControl(r.Key, r.Value)
 		} else {
-			e.Record, e.Version, err = readVersioned(r.Value)
+			e.Record, e.Version, err = frames.frame(r.Value)
 		}
 		if err != nil {
 			return fmt.Errorf("offset %d: %w", e.Offset, err)

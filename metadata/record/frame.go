@@ -78,8 +78,11 @@ func ReadFrame(frame []byte) (Record, error) {
 	return rec, err
 }
 
-func readVersioned(frame []byte) (Record, int16, error) {
-	r := newReader(frame)
+func readVersioned(frame []byte) (Record, int16, error) { return new(reader).frame(frame) }
+
+// frame resets the reader, and reads a record and its version.
+func (r *reader) frame(frame []byte) (Record, int16, error) {
+	r.reset(frame)
 	version := r.uvarint("the frame version")
 	if r.err == nil && version != frameVersion {
 		r.fail("frame version %d is unknown, 1 is known", version)

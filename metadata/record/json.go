@@ -91,7 +91,12 @@ func appendDouble(dst []byte, v float64) []byte {
 
 func (p *printer) uuid(name string, v *protocol.UUID) {
 	p.key(name)
-	p.buf = appendString(p.buf, v.String())
+	p.buf = appendUUID(p.buf, *v)
+}
+
+// appendUUID appends the text of UUID.String, which needs no escaping, without allocating it.
+func appendUUID(dst []byte, id protocol.UUID) []byte {
+	return append(base64.RawURLEncoding.AppendEncode(append(dst, '"'), id[:]), '"')
 }
 
 func (p *printer) string(name string, v *string) {
@@ -122,7 +127,7 @@ func (p *printer) nodes(name string, v *[]protocol.NodeID) {
 }
 
 func (p *printer) uuids(name string, v *[]protocol.UUID) {
-	printArray(p, name, *v, func(dst []byte, id protocol.UUID) []byte { return appendString(dst, id.String()) })
+	printArray(p, name, *v, appendUUID)
 }
 
 func printArray[T any](p *printer, name string, values []T, print func([]byte, T) []byte) {
@@ -161,6 +166,10 @@ func (p *printer) tag(number uint32, set bool, field func()) {
 	if set && number < wire.FormerISR {
 		field()
 	}
+}
+
+func (p *printer) tagValue(number uint32, set bool, name string, field any) {
+	p.tag(number, set, func() { value(p, name, field) })
 }
 
 // cause prints nothing, because Kafka's tools do not know the cause.

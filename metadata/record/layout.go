@@ -115,18 +115,18 @@ func (r *Partition) walk(v visitor, version int16) {
 	v.nodes("removingReplicas", &r.RemovingReplicas)
 	v.nodes("addingReplicas", &r.AddingReplicas)
 	node(v, "leader", &r.Leader)
-	v.tag(0, r.LeaderRecovery != 0, func() { v.int8("leaderRecoveryState", &r.LeaderRecovery) })
+	v.tagValue(0, r.LeaderRecovery != 0, "leaderRecoveryState", &r.LeaderRecovery)
 	v.int32("leaderEpoch", (*int32)(&r.LeaderEpoch))
 	v.int32("partitionEpoch", (*int32)(&r.PartitionEpoch))
 	if version >= 1 {
 		v.uuids("directories", &r.Directories)
 	}
 	if version >= 2 {
-		v.tag(1, r.ELR != nil, func() { v.nodes("eligibleLeaderReplicas", &r.ELR) })
-		v.tag(2, r.LastKnownELR != nil, func() { v.nodes("lastKnownElr", &r.LastKnownELR) })
+		v.tagValue(1, r.ELR != nil, "eligibleLeaderReplicas", &r.ELR)
+		v.tagValue(2, r.LastKnownELR != nil, "lastKnownElr", &r.LastKnownELR)
 	}
-	v.tag(wire.FormerISR, r.FormerISR != nil, func() { v.nodes("formerIsr", &r.FormerISR) })
-	v.tag(wire.UncleanEpoch, r.UncleanEpoch != 0, func() { v.int32("uncleanEpoch", (*int32)(&r.UncleanEpoch)) })
+	v.tagValue(wire.FormerISR, r.FormerISR != nil, "formerIsr", &r.FormerISR)
+	v.tagValue(wire.UncleanEpoch, r.UncleanEpoch != 0, "uncleanEpoch", (*int32)(&r.UncleanEpoch))
 	r.end(v)
 }
 

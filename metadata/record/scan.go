@@ -28,6 +28,10 @@ func NewScanner(src io.Reader) *Scanner { return &Scanner{src: src} }
 // failed.
 func (s *Scanner) Position() int64 { return s.last }
 
+// Partial returns the bytes from Position to the end of src, after Next has returned
+// batch.ErrIncomplete.
+func (s *Scanner) Partial() []byte { return s.buf }
+
 // Next returns the next batch, which is valid until the next call. It returns io.EOF after the last
 // batch. Other errors come from src or from protocol/batch, such as ErrIncomplete if src ends
 // within a batch.

@@ -29,10 +29,25 @@ type visitor interface {
 	// tag visits a tagged field (KIP-482). It is written only if set reports that it differs from
 	// its default. Reading calls field after the fixed fields, and only if the tag is present.
 	tag(number uint32, set bool, field func())
+	// tagValue is tag for a field that value can visit. It needs no closure, which matters for the
+	// record that dominates a large checkpoint.
+	tagValue(number uint32, set bool, name string, p any)
 	// cause visits the cause, right before end. It needs no closure, because every record has one.
 	cause(p *string)
 	// end closes a struct, and writes or reads its tagged fields.
 	end()
+}
+
+// value visits the field that p points to.
+func value(v visitor, name string, p any) {
+	switch p := p.(type) {
+	case *int8:
+		v.int8(name, p)
+	case *int32:
+		v.int32(name, p)
+	default:
+		v.nodes(name, p.(*[]protocol.NodeID))
+	}
 }
 
 func list[T any](v visitor, name string, p *[]T, walk func(*T)) {

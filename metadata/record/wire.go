@@ -120,6 +120,10 @@ func (w *writer) tag(number uint32, set bool, field func()) {
 	w.buf = outer
 }
 
+func (w *writer) tagValue(number uint32, set bool, name string, p any) {
+	w.tag(number, set, func() { value(w, name, p) })
+}
+
 func (w *writer) end() {
 	slices.SortFunc(w.tags, func(a, b taggedValue) int { return int(a.number) - int(b.number) })
 	count := len(w.tags)
@@ -155,18 +159,24 @@ type reader struct {
 	tags       []taggedField // of the struct that is being read
 	causeField *string       // the destination for the cause of the record that is about to end
 	// space is the initial storage for tags. Most structs have few, so this avoids allocations.
-	space [4]taggedField
+	space [5]taggedField
 }
 
 func newReader(buf []byte) *reader {
-	r := &reader{buf: buf}
-	r.tags = r.space[:0]
+	return new(reader).reset(buf)
+}
+
+// reset lets a reader start over with buf.
+func (r *reader) reset(buf []byte) *reader {
+	r.buf, r.at, r.err, r.tags, r.causeField = buf, 0, nil, r.space[:0], nil
 	return r
 }
 
 type taggedField struct {
 	number uint32
-	read   func()
+	read   func() // nil for a field of tagValue
+	name   string
+	p      any
 }
 
 func (r *reader) fail(format string, args ...any) {
@@ -353,7 +363,11 @@ func (r *reader) structure(_ string, walk func()) {
 }
 
 func (r *reader) tag(number uint32, _ bool, field func()) {
-	r.tags = append(r.tags, taggedField{number, field})
+	r.tags = append(r.tags, taggedField{number: number, read: field})
+}
+
+func (r *reader) tagValue(number uint32, _ bool, name string, p any) {
+	r.tags = append(r.tags, taggedField{number: number, name: name, p: p})
 }
 
 func (r *reader) cause(p *string) { r.causeField = p }
@@ -387,8 +401,10 @@ func (r *reader) readTag(number uint32, size int) {
 	r.buf = whole[:end]
 	if isCause {
 		r.string("cause", r.causeField)
+	} else if t := r.tags[known]; t.read != nil {
+		t.read()
 	} else {
-		r.tags[known].read()
+		value(r, t.name, t.p)
 	}
 	if r.err == nil && r.at != end {
 		r.fail("%d bytes are left of tagged field %d", end-r.at, number)
