@@ -145,22 +145,18 @@ func (d *decoder) control(c record.Control) error {
 	return nil
 }
 
-// scan walks a checkpoint's batches and checks that it is intact: valid CRCs, contiguous offsets, a
-// control batch first and a footer last.
+// scan walks a checkpoint's batches and checks that it is intact: valid CRCs, and a valid Sequence.
 func scan(src io.Reader, each func(batch.Batch) error) error {
-	s := record.NewScanner(src)
-	var next int64
-	footer := false
-	for {
+	var sequence Sequence
+	for s := record.NewScanner(src); ; {
 		b, err := s.Next()
 		if err == io.EOF {
-			break
+			if err = sequence.End(); err == nil {
+				return nil
+			}
 		}
 		if err == nil {
-			err = checkOrder(b, next, footer)
-		}
-		if err == nil {
-			footer, err = isFooter(b)
+			err = sequence.Add(b)
 		}
 		if err == nil {
 			err = each(b)
@@ -168,22 +164,35 @@ func scan(src io.Reader, each func(batch.Batch) error) error {
 		if err != nil {
 			return fmt.Errorf("position %d: %w", s.Position(), err)
 		}
-		next = b.NextOffset()
 	}
-	if !footer {
-		return fmt.Errorf("position %d: the footer is missing", s.Position())
-	}
-	return nil
 }
 
-func checkOrder(b batch.Batch, next int64, footer bool) error {
+// Sequence checks the order of a checkpoint's batches: contiguous offsets, a control batch first
+// and a footer last. The zero value expects the first batch.
+type Sequence struct {
+	next   int64
+	footer bool
+}
+
+// Add checks the next batch.
+func (s *Sequence) Add(b batch.Batch) (err error) {
 	switch {
-	case footer:
+	case s.footer:
 		return errors.New("a batch after the footer")
-	case b.BaseOffset() != next:
-		return fmt.Errorf("a batch at offset %d, want %d", b.BaseOffset(), next)
-	case next == 0 && !b.IsControl():
+	case b.BaseOffset() != s.next:
+		return fmt.Errorf("a batch at offset %d, want %d", b.BaseOffset(), s.next)
+	case s.next == 0 && !b.IsControl():
 		return errors.New("the header is missing")
+	}
+	s.next = b.NextOffset()
+	s.footer, err = isFooter(b)
+	return err
+}
+
+// End checks that the checkpoint may end here.
+func (s *Sequence) End() error {
+	if !s.footer {
+		return errors.New("the footer is missing, so the snapshot is incomplete")
 	}
 	return nil
 }
