@@ -51,7 +51,7 @@ func AssignReplicasToDirs(img *metadata.Image, req *kmsg.AssignReplicasToDirsReq
 		}
 		resp.Directories = append(resp.Directories, result)
 	}
-	because(records, ofBroker(broker, "names the directory"))
+	because(records, ofBroker(broker, "assigned the replica to a log directory"))
 	return append(records, because(leaveISRsOf(img, env, broker, offline), ofBroker(broker, diskFailed))...), resp, nil
 }
 

@@ -114,7 +114,7 @@ func cordon(img *metadata.Image, b *metadata.Broker, req *kmsg.BrokerHeartbeatRe
 	}
 	return because([]record.Record{&record.BrokerRegistrationChange{
 		BrokerID: b.ID, BrokerEpoch: b.Epoch, CordonedLogDirs: dirs,
-	}}, ofBroker(b.ID, "names its cordoned directories"))
+	}}, ofBroker(b.ID, "reported its cordoned log directories"))
 }
 
 // shutdown is the cause of the records of a controlled shutdown.
