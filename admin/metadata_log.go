@@ -66,7 +66,7 @@ type logPages interface {
 	checkpoint(ctx context.Context, id snapshot.ID) func() ([]byte, error)
 }
 
-// remoteLog implements inspect.Source.
+// remoteLog implements inspect.RawSource.
 type remoteLog struct {
 	ctx  context.Context // of ReadMetadataLog, which the source does not outlive
 	node logPages
@@ -80,8 +80,12 @@ func (l *remoteLog) Extent() (extent inspect.Extent, err error) {
 	return extent, err
 }
 
+func (l *remoteLog) CheckpointBytes(id snapshot.ID) io.Reader {
+	return &pieces{next: l.node.checkpoint(l.ctx, id)}
+}
+
 func (l *remoteLog) ReadCheckpoint(id snapshot.ID, each func(record.Record) error) (snapshot.Header, error) {
-	header, err := snapshot.Decode(&pieces{next: l.node.checkpoint(l.ctx, id)}, each)
+	header, err := snapshot.Decode(l.CheckpointBytes(id), each)
 	if err != nil {
 		err = fmt.Errorf("read the snapshot at offset %d: %w", id.Offset, err)
 	}

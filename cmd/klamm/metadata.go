@@ -2,56 +2,19 @@ package main
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/inspect"
 )
 
 func newMetadataCommand() *cobra.Command {
 	return group("metadata", "Inspect and recover cluster metadata", newDumpCommand(), newShowCommand(), newDiffCommand(),
-		newHistoryCommand(), newExplainCommand(), newDigestCommand(), newRecoverCommand())
-}
-
-func newDumpCommand() *cobra.Command {
-	var options inspect.Options
-	var filter inspect.Filter
-	var from, to int64
-	cmd := &cobra.Command{
-		Use:   "dump DIR|FILE",
-		Short: "Print the records of a metadata log or a snapshot",
-		Long: `Print every record of a metadata segment (.log), a snapshot (.checkpoint), or all
-of them in a log directory or in the directory of the metadata log. A record must
-pass all given filters. --from and --to leave out snapshots.
-
-The command only reads, so the node may be running. It also reads Kafka's files.`,
-		Example: `  klamm metadata dump --skip-no-ops /var/lib/klamm
-  klamm metadata dump --topic orders --type partition-change --from 1200 /var/lib/klamm
-  klamm metadata dump --json 00000000000000000000.log | jq .`,
-		Args: oneArg("directory or file"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if cmd.Flags().Changed("from") {
-				filter.From = &from
-			}
-			if cmd.Flags().Changed("to") {
-				filter.To = &to
-			}
-			if from < 0 || filter.To != nil && to < from {
-				return usagef("--from and --to must be offsets with 0 <= from <= to, got %d and %d", from, to)
-			}
-			return inspect.DumpMatching(cmd.OutOrStdout(), args[0], options, filter)
-		},
-	}
-	cmd.Flags().BoolVar(&options.JSON, "json", false, "print one JSON object per record")
-	cmd.Flags().StringSliceVar(&filter.Types, "type", nil, "only records of these types, such as TOPIC_RECORD or partition-change")
-	cmd.Flags().BoolVar(&filter.SkipNoOps, "skip-no-ops", false, "leave out the records of type NO_OP_RECORD")
-	cmd.Flags().StringVar(&filter.Topic, "topic", "", "only the records of this topic, its partitions and its configs")
-	cmd.Flags().Int64Var(&from, "from", 0, "the first offset to print")
-	cmd.Flags().Int64Var(&to, "to", 0, "the last offset to print")
-	addSecretsFlag(cmd, &options.Secrets)
-	return cmd
+		newHistoryCommand(), newExplainCommand(), newDigestCommand(), newSaveCommand(), newRecoverCommand())
 }
 
 func addSecretsFlag(cmd *cobra.Command, value *bool) {
@@ -65,32 +28,39 @@ func newShowCommand() *cobra.Command {
 		Use:   "show [DIR|FILE] [PATH]",
 		Short: "Print the cluster's state",
 		Long: `Print the cluster metadata, now or at an earlier offset or time. PATH selects a
-part, such as topics/orders/partitions/0. A snapshot file alone is enough.` + sourceHelp,
+part, such as topics/orders/partitions/0, orders-0 or users/alice. A snapshot file alone
+is enough.` + sourceHelp,
 		Example: `  klamm metadata show -b localhost:9092 --at 5m topics/orders
   klamm metadata show /var/lib/klamm topics
   klamm metadata show --at 2026-01-31T12:00:00Z --json /var/lib/klamm`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			files, rest, err := cutDirectory(cmd, args, len(args) == 1 && (inspect.IsPath(args[0]) || args[0] == "/" && namesCluster(cmd)))
-			fromBroker := files == nil && len(flags.controllers) == 0
+			files, rest, err := cutDirectory(cmd, args, len(args) == 1 && namesPath(cmd, args[0]))
+			fromBroker := flags.readsBroker(cmd, files)
 			switch {
 			case err != nil:
 				return err
 			case len(rest) > 1, len(args) == 0 && !namesCluster(cmd) && !variableNamesCluster():
 				return usagef("%s takes a directory or file, or -b, and an optional path; see %[1]s --help", cmd.CommandPath())
 			case secrets && fromBroker:
-				return usagef("--show-secrets needs a directory or --bootstrap-controller, because brokers never send secrets")
+				return errSecretsOfBroker
 			}
 			img, err := readMetadata(cmd, &flags, files, inspect.ReadImage)
 			if err != nil {
 				return err
 			}
-			return inspect.Show(cmd.OutOrStdout(), img, strings.Join(rest, ""), inspect.Options{JSON: flags.asJSON, Secrets: secrets, NoDigest: fromBroker})
+			options := inspect.Options{JSON: flags.asJSON, Secrets: secrets, NoDigest: fromBroker || inspect.CountSecrets(img).Missing > 0}
+			return inspect.Show(cmd.OutOrStdout(), img, strings.Join(rest, ""), options)
 		},
 	}
 	flags.register(cmd, "print one JSON object")
 	addMomentFlag(cmd, &flags.moment, "use the state at that point")
 	addSecretsFlag(cmd, &secrets)
 	return cmd
+}
+
+// namesPath reports whether the only argument of show selects a part of the cluster's state.
+func namesPath(cmd *cobra.Command, arg string) bool {
+	return inspect.IsPath(arg) || arg == "/" && namesCluster(cmd)
 }
 
 func newDiffCommand() *cobra.Command {
@@ -157,17 +127,18 @@ names the client's principal and address.
 PATH is as in klamm metadata show: topics/orders, topics/orders/partitions/0,
 brokers/1, controllers/1, configs/topics/orders, acls, features, quotas or tokens;
 or it is users/NAME or voters. The same objects can be named by a kind and a name, as
-in "topic orders", "partition orders/0" and "config brokers".` + sourceHelp,
+in "topic orders", "partition orders/0" and "config brokers", or as other commands
+print them: orders, orders-0, topic:orders and User:alice.` + sourceHelp,
 		Example: `  klamm metadata history -b localhost:9092 topics/orders
   klamm metadata history /var/lib/klamm topics/orders/partitions/0
   klamm metadata history --json /var/lib/klamm brokers/3`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			_, notObject := parseObject(cmd, args)
+			_, notObject := parseObjects(cmd, args)
 			files, rest, err := cutDirectory(cmd, args, notObject == nil)
 			if err != nil {
 				return err
 			}
-			object, err := parseObject(cmd, rest)
+			meanings, err := parseObjects(cmd, rest)
 			if err != nil && len(args) == 1 && !pathExists(args[0]) {
 				err = notObject
 			}
@@ -175,12 +146,17 @@ in "topic orders", "partition orders/0" and "config brokers".` + sourceHelp,
 				return usageError{err}
 			}
 			history, err := readMetadata(cmd, &flags, files, func(src inspect.Source, at inspect.At) (*inspect.History, error) {
-				return inspect.ReadHistory(src, at, object)
+				return inspect.ReadHistory(src, at, meanings...)
 			})
 			if err != nil {
 				return err
 			}
-			return inspect.ShowHistory(cmd.OutOrStdout(), history, object, inspect.Options{JSON: flags.asJSON})
+			found := slices.IndexFunc(meanings, history.Has)
+			if found < 0 && len(rest) == 1 && !inspect.IsPath(strings.TrimPrefix(rest[0], "/")) && !isKind(rest[0]) {
+				// The name was only assumed to be a topic's, and may be a misspelt kind.
+				return fmt.Errorf("no record concerns %s; expected a topic, or a path such as brokers/1, acls or users/alice", meanings[0])
+			}
+			return inspect.ShowHistory(cmd.OutOrStdout(), history, meanings[max(found, 0)], inspect.Options{JSON: flags.asJSON})
 		},
 	}
 	flags.register(cmd, "print one JSON object per record")
@@ -188,15 +164,25 @@ in "topic orders", "partition orders/0" and "config brokers".` + sourceHelp,
 	return cmd
 }
 
-// parseObject reads a path, or a kind and an optional name.
-func parseObject(cmd *cobra.Command, args []string) (inspect.Object, error) {
-	switch {
-	case len(args) == 1 && (inspect.IsPath(args[0]) || strings.Contains(args[0], "/")):
-		return inspect.ParsePath(args[0])
-	case len(args) == 1 || len(args) == 2:
-		return inspect.ParseObject(args[0], strings.Join(args[1:], ""))
+func isKind(word string) bool { return inspect.IsPath(word + "s") }
+
+// parseObjects returns the possible meanings of an object's name, or of a kind and a name.
+func parseObjects(cmd *cobra.Command, args []string) ([]inspect.Object, error) {
+	switch len(args) {
+	case 1:
+		return inspect.ParseObjects(args[0])
+	case 2:
+		exact, err := inspect.ParseObject(args[0], args[1])
+		if err != nil {
+			return nil, err
+		}
+		// The name may repeat the kind, as in: user User:alice.
+		if short, err := inspect.ParseObject(args[0], grammar.Name(args[1], args[0])); err == nil && short != exact {
+			return []inspect.Object{short, exact}, nil
+		}
+		return []inspect.Object{exact}, nil
 	}
-	return inspect.Object{}, fmt.Errorf("%s takes a path such as topics/orders, or a kind and a name, after an optional directory; see %[1]s --help", cmd.CommandPath())
+	return nil, fmt.Errorf("%s takes a path such as topics/orders, or a kind and a name, after an optional directory; see %[1]s --help", cmd.CommandPath())
 }
 
 func newExplainCommand() *cobra.Command {
@@ -235,33 +221,6 @@ partition. Paths such as topics/orders/partitions/0 work too.` + sourceHelp,
 		},
 	}
 	flags.register(cmd, "print one JSON object")
-	addMomentFlag(cmd, &flags.moment, "use the state at that point")
-	return cmd
-}
-
-func newDigestCommand() *cobra.Command {
-	var flags metadataFlags
-	cmd := &cobra.Command{
-		Use:   "digest DIR|FILE",
-		Short: "Print a hash of the cluster's state",
-		Long: `Print a hash of the cluster's metadata, now or at an earlier offset or time: it is
-the same on every node at the same offset, whether it replayed the log or began
-with a snapshot.`,
-		Example: `  klamm metadata digest --at 1200 /var/lib/klamm`,
-		Args:    oneArg("directory or file"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			img, err := readMetadata(cmd, &flags, inspect.Files(args[0]), inspect.ReadImage)
-			if err != nil {
-				return err
-			}
-			if flags.asJSON {
-				return writeJSON(cmd.OutOrStdout(), map[string]any{"offset": img.Offset(), "epoch": img.Epoch(), "digest": img.Digest()})
-			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "offset %d epoch %d digest %s\n", img.Offset(), img.Epoch(), img.Digest())
-			return err
-		},
-	}
-	cmd.Flags().BoolVar(&flags.asJSON, "json", false, "print one JSON object")
 	addMomentFlag(cmd, &flags.moment, "use the state at that point")
 	return cmd
 }

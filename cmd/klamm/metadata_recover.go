@@ -40,7 +40,7 @@ changing it. Recover only once: two recovered directories are two clusters.`,
 			return runRecovery(cmd.OutOrStdout(), r, yes, asJSON)
 		},
 	}
-	cmd.Flags().BoolVar(&yes, "yes", false, "perform the recovery instead of a dry run")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "perform the recovery instead of a dry run")
 	cmd.Flags().StringVar(&listener, "listener", "", "NAME://HOST:PORT of the controller listener, required if the chosen node was not a voter of its dynamic quorum")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print the result as JSON")
 	return cmd

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -36,7 +37,7 @@ func (f *metadataFlags) register(cmd *cobra.Command, jsonUsage string) {
 }
 
 func addMomentFlag(cmd *cobra.Command, value *string, effect string) {
-	cmd.Flags().StringVar(value, "at", "", "OFFSET, TIME (2006-01-02T15:04:05Z) or DURATION ago (5m): "+effect)
+	cmd.Flags().StringVar(value, "at", "", "OFFSET, TIME (2006-01-02T15:04:05Z) or DURATION ago (5m, 7d): "+effect)
 }
 
 // parseMoment takes "" for the end of the log.
@@ -74,6 +75,32 @@ func cutDirectory(cmd *cobra.Command, args []string, namesObject bool) (_ inspec
 	return nil, args, nil
 }
 
+// onlySource reads the arguments of a command that takes nothing but a directory or file. It
+// returns nil for a cluster, which a flag or a variable must name.
+func onlySource(cmd *cobra.Command, args []string) (inspect.Source, error) {
+	switch {
+	case len(args) == 1 && namesCluster(cmd):
+		return nil, usagef("%s takes either a directory (%s) or a cluster, not both", cmd.CommandPath(), args[0])
+	case len(args) == 1:
+		return inspect.Files(args[0]), nil
+	case len(args) == 0 && (namesCluster(cmd) || variableNamesCluster()):
+		return nil, nil
+	}
+	return nil, usagef("%s takes one directory or file, or -b, --bootstrap-controller or --profile; see %[1]s --help", cmd.CommandPath())
+}
+
+var errSecretsOfBroker = usagef("--show-secrets needs a directory or --bootstrap-controller, because brokers never send secrets")
+
+// readsBroker reports whether the log comes from a broker, and so has no secrets. A profile can
+// name controllers too.
+func (f *metadataFlags) readsBroker(cmd *cobra.Command, files inspect.Source) bool {
+	if files != nil {
+		return false
+	}
+	cfg, err := f.config(cmd) // readMetadata reports the error
+	return err == nil && len(cfg.Controllers) == 0
+}
+
 // readMetadata calls read with files, or with the cluster's log if files is nil.
 func readMetadata[T any](cmd *cobra.Command, f *metadataFlags, files inspect.Source, read func(inspect.Source, inspect.At) (T, error)) (result T, _ error) {
 	at, err := parseMoment(f.moment)
@@ -84,7 +111,7 @@ func readMetadata[T any](cmd *cobra.Command, f *metadataFlags, files inspect.Sou
 		return read(files, at)
 	}
 	if cfg, err := f.config(cmd); err == nil && !namesCluster(cmd) {
-		fmt.Fprintf(cmd.ErrOrStderr(), "klamm: no directory given; reading the metadata log from %s\n", strings.Join(cfg.Servers, ","))
+		fmt.Fprintf(cmd.ErrOrStderr(), "klamm: no directory given; reading the metadata log from %s\n", strings.Join(slices.Concat(cfg.Servers, cfg.Controllers), ","))
 	}
 	err = f.with(cmd, func(ctx context.Context, c *admin.Client) error {
 		return c.ReadMetadataLog(ctx, func(src inspect.Source) (err error) {

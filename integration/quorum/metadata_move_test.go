@@ -166,7 +166,7 @@ func inspectDirectory(t *testing.T, n *node) {
 		t.Helper()
 		check.Contains(t, out, all...)
 	}
-	want(show(n.Data()), "retention.ms: 7200000", "SCRAM-SHA-512", "producer_byte_rate: 1500", "nextProducerId: ", "__consumer_offsets", "metadata.version: 33")
+	want(show(n.Data()), "retention.ms: 7200000", "SCRAM-SHA-512", "producer_byte_rate: 1500", "nextProducerId: ", "__consumer_offsets", "metadata.version: 4.4-IV2")
 	want(show(n.Data(), "configs/topics/minimum"), "min.insync.replicas: 2")
 	if out := strings.TrimSpace(show("--json", n.Data(), "features/metadata.version")); out != "33" {
 		t.Errorf("metadata.version is %q", out)
@@ -180,7 +180,7 @@ func inspectDirectory(t *testing.T, n *node) {
 		t.Fatalf("checkpoints %v, %v", checkpoints, err)
 	}
 	for _, path := range []string{n.Data(), n.metadata(), n.metadata(firstSegment), checkpoints[len(checkpoints)-1]} {
-		want(show(path), "metadata.version: 33")
+		want(show(path), "metadata.version: 4.4-IV2")
 		want(harness.MustRun(t, "metadata", "dump", path), "TOPIC_RECORD")
 		for line := range strings.Lines(harness.MustRun(t, "metadata", "dump", "--json", path)) {
 			if !json.Valid([]byte(line)) {

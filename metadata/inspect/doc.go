@@ -7,11 +7,16 @@
 // All of these omit passwords, and trees also omit the keys of credentials. A Timeline keeps
 // the recent changes in memory, for a program that asks repeatedly.
 //
-// Dump and LoadQuorum need files. Dump prints segments and snapshots in the format of
-// kafka-dump-log, or as JSON. LoadQuorum returns a node's epoch, vote, voters and log end.
+// Dump prints segments and snapshots in the format of kafka-dump-log, as JSON, as one line of
+// words per record, or as a summary. It reads files, or a Copy that Download takes of a node's log.
+// ReadSnapshot returns a state that can be saved as a checkpoint. LoadQuorum needs files, and
+// returns a node's epoch, vote, voters and log end.
 //
-// The package only reads, and needs no index. Its only lock is Bolt's, while it reads a
-// stopped node's Raft store. A partly written last batch is reported, but is not an error.
+// Text shows enums, versions and times as words (words.go). JSON keeps the records' numbers.
+//
+// The package never writes to a node's files, and needs no index. Its only lock is Bolt's, while it
+// reads a stopped node's Raft store. A partly written batch at the end of the last segment is
+// reported, but is not an error; damage.go tells it from damage.
 //
 // Start reading at source.go, then state.go, tree.go and history.go.
 package inspect

@@ -7,30 +7,37 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"os"
-	"path/filepath"
-	"regexp"
-	"strconv"
-	"strings"
-	"sync"
 
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
-	"github.com/klamm/klamm/metadata/snapshot"
-	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 )
 
 // Options control the output.
 type Options struct {
-	// JSON prints one object per record and nothing else.
+	// JSON prints one object per record and nothing else, or a summary as one object.
 	JSON bool
 	// Secrets makes Dump and Show print passwords and SCRAM keys.
 	Secrets bool
 	// NoDigest makes Show omit the digest. The digest of an image without its secrets differs from
 	// that on the nodes.
 	NoDigest bool
+	// Format selects what Dump prints.
+	Format Format
 }
+
+// Format is a format of Dump.
+type Format int
+
+// The formats.
+const (
+	// KafkaFormat is that of kafka-dump-log.
+	KafkaFormat Format = iota
+	// CompactFormat has one line of words per record. It has no JSON form.
+	CompactFormat
+	// SummaryFormat counts the records and their bytes by type.
+	SummaryFormat
+)
 
 // visible returns the record as it may be printed.
 func (o Options) visible(rec record.Record) record.Record {
@@ -41,9 +48,9 @@ func (o Options) visible(rec record.Record) record.Record {
 }
 
 // Dump prints a segment, a checkpoint, or all segments and checkpoints in a directory. The
-// directory is the metadata log's, or the log directory that holds it. If a record cannot be
-// decoded, Dump says so and continues with the next batch. It returns the first such error at the
-// end, with its file and position.
+// directory is the metadata log's, or the log directory that holds it. Dump reports damage where
+// it finds it, and continues with the next batch or file that it can read. It returns the first
+// such error at the end, with its file and position.
 func Dump(w io.Writer, path string, opts Options) error {
 	return DumpMatching(w, path, opts, Filter{})
 }
@@ -51,141 +58,126 @@ func Dump(w io.Writer, path string, opts Options) error {
 // DumpMatching is Dump of the records that a filter selects. It fails if a type or the
 // topic of the filter occurs in no record.
 func DumpMatching(w io.Writer, path string, opts Options, filter Filter) error {
-	files, err := filesOf(path)
+	parts, err := partsOf(path)
 	if err != nil {
 		return err
 	}
-	out := bufio.NewWriter(w)
-	matcher := newMatcher(filter)
-	var first error
-	for i, file := range files {
-		if i > 0 && !opts.JSON {
-			fmt.Fprintln(out)
-		}
-		d := dumper{out: out, path: file, opts: opts, matcher: matcher, printer: newPrinter(out, file, opts)}
-		err := d.dump()
-		if errors.Is(err, fs.ErrNotExist) && file != path {
-			continue // a running node has removed it since it was listed
-		}
-		if err != nil && first == nil {
-			first = fmt.Errorf("%s: %w", file, err)
-		}
-	}
-	return errors.Join(cmp.Or(first, matcher.unused()), out.Flush())
+	return dump(w, parts, opts, filter)
 }
 
-var segmentName = regexp.MustCompile(`^(\d{20})\.log$`)
-
-// filesOf returns the files to dump, checkpoints first.
-func filesOf(path string) ([]string, error) {
-	info, err := os.Stat(path)
-	if err != nil {
-		return nil, err
-	}
-	if !info.IsDir() {
-		return []string{path}, nil
-	}
-	inner := filepath.Join(path, protocol.TopicPartition{Topic: protocol.MetadataTopic}.String())
-	if info, err := os.Stat(inner); err == nil && info.IsDir() {
-		path = inner
-	}
-	entries, err := os.ReadDir(path)
-	if err != nil {
-		return nil, err
-	}
-	var checkpoints, segments []string
-	for _, e := range entries { // sorted by name, which is by offset
-		switch _, isCheckpoint := snapshot.ParseFileName(e.Name()); {
-		case isCheckpoint:
-			checkpoints = append(checkpoints, filepath.Join(path, e.Name()))
-		case segmentName.MatchString(e.Name()):
-			segments = append(segments, filepath.Join(path, e.Name()))
-		}
-	}
-	if len(checkpoints)+len(segments) == 0 {
-		return nil, fmt.Errorf("%s holds no segment and no checkpoint of a metadata log", path)
-	}
-	return append(checkpoints, segments...), nil
-}
-
-// printer prints one file.
+// printer prints the parts of a dump. It leaves write errors to the dumper.
 type printer interface {
-	begin(kind string)
+	begin(p *part)
+	// batch precedes the batch's first selected record.
 	batch(b batch.Batch, position int64)
 	record(b batch.Batch, e record.Entry)
 	trouble(position int64, err error)
+	end()
 }
 
-func newPrinter(out *bufio.Writer, path string, opts Options) printer {
-	if opts.JSON {
-		return &jsonPrinter{out: out, path: path}
-	}
-	return &textPrinter{out: out, path: path}
-}
+// dumpBufferSize is the capacity of a pipe on Linux.
+const dumpBufferSize = 64 << 10
 
 type dumper struct {
 	out     *bufio.Writer
-	path    string
 	opts    Options
 	matcher *matcher
+	names   *dumpNames // nil if nothing needs them, so that memory stays constant
 	printer printer
+	order   order
+	first   error // the first damage
 }
 
-func (d *dumper) dump() error {
-	f, err := os.Open(d.path)
-	if err != nil {
-		return err
+func newDumper(w io.Writer, opts Options, filter Filter) *dumper {
+	d := &dumper{out: bufio.NewWriterSize(newPlainWriter(w), dumpBufferSize), opts: opts}
+	if filter.Topic != "" || opts.Format == CompactFormat {
+		d.names = newDumpNames()
 	}
-	defer f.Close()
-	name := filepath.Base(d.path)
-	checkpoint, isCheckpoint := snapshot.ParseFileName(name)
+	d.matcher = newMatcher(filter, d.names)
 	switch {
-	case isCheckpoint:
-		d.printer.begin(fmt.Sprintf("Snapshot end offset: %d, epoch: %d", checkpoint.Offset, checkpoint.Epoch))
-	case segmentName.MatchString(name):
-		base, _ := strconv.ParseInt(strings.TrimSuffix(name, ".log"), 10, 64)
-		d.printer.begin(fmt.Sprintf("Log starting offset: %d", base))
+	case opts.Format == SummaryFormat:
+		d.printer = &summaryPrinter{out: d.out, asJSON: opts.JSON}
+	case opts.JSON:
+		d.printer = &jsonPrinter{out: d.out}
+	case opts.Format == CompactFormat:
+		d.printer = &compactPrinter{out: d.out, names: d.names}
 	default:
-		d.printer.begin("")
+		d.printer = &textPrinter{out: d.out}
 	}
-	return d.scan(f, isCheckpoint)
+	return d
 }
 
-func (d *dumper) scan(f io.Reader, isCheckpoint bool) error {
-	s := record.NewScanner(bufio.NewReaderSize(f, 64<<10))
-	var first error
-	for {
-		b, err := s.Next()
-		if err == io.EOF {
-			return first
-		}
+func dump(w io.Writer, parts []*part, opts Options, filter Filter) error {
+	d := newDumper(w, opts, filter)
+	for _, p := range parts {
+		src, err := p.open()
 		if err != nil {
-			err = fmt.Errorf("position %d: %w", s.Position(), err)
-			d.printer.trouble(s.Position(), err)
-			if errors.Is(err, batch.ErrIncomplete) && !isCheckpoint {
-				return first // a node is writing here, or was killed during a write
+			// A running node may have removed the file since it was listed.
+			if d.order = (order{}); !p.listed || !errors.Is(err, fs.ErrNotExist) {
+				d.first = cmp.Or(d.first, err)
 			}
-			return errors.Join(first, err)
+			continue
 		}
-		header := sync.OnceFunc(func() { d.printer.batch(b, s.Position()) })
-		if d.matcher.selectsAll() {
-			header()
-		}
-		err = record.Each(b, func(e record.Entry) error {
-			if !d.matcher.matches(e, isCheckpoint) {
-				return nil
-			}
-			header()
-			e.Record = d.opts.visible(e.Record)
-			d.printer.record(b, e)
-			return nil
-		})
-		if err != nil {
-			err = fmt.Errorf("position %d: %w", s.Position(), err)
-			d.printer.trouble(s.Position(), err)
-			if first == nil {
-				first = err
-			}
+		d.scan(p, src)
+		_ = src.Close() // it was only read
+	}
+	d.printer.end()
+	if err := d.out.Flush(); err != nil {
+		return errors.Join(d.first, err)
+	}
+	return cmp.Or(d.first, d.matcher.unused())
+}
+
+// scan prints a part up to its end, or to damage behind which no batch can be found.
+func (d *dumper) scan(p *part, src io.Reader) {
+	r := p.newReader(src, &d.order)
+	fail := func(err error) {
+		err = fmt.Errorf("position %d: %w", r.position(), err)
+		d.printer.trouble(r.position(), err)
+		if !errors.Is(err, errUnfinished) {
+			d.first = cmp.Or(d.first, fmt.Errorf("%s: %w", p.path, err))
 		}
 	}
+	d.printer.begin(p)
+	for d.writable() {
+		b, err := r.next()
+		if err == io.EOF {
+			return
+		}
+		if err != nil {
+			fail(err)
+		}
+		if b == nil {
+			return
+		}
+		if err := d.batch(b, r.position(), p.isCheckpoint); err != nil {
+			fail(err)
+		}
+	}
+}
+
+// writable reports whether all writes so far have succeeded.
+func (d *dumper) writable() bool {
+	_, err := d.out.Write(nil)
+	return err == nil
+}
+
+func (d *dumper) batch(b batch.Batch, position int64, inCheckpoint bool) error {
+	begun := d.matcher.selectsAll()
+	if begun {
+		d.printer.batch(b, position)
+	}
+	return record.Each(b, func(e record.Entry) error {
+		d.names.learn(e.Record)
+		if !d.matcher.matches(e, inCheckpoint) {
+			return nil
+		}
+		if !begun {
+			d.printer.batch(b, position)
+			begun = true
+		}
+		e.Record = d.opts.visible(e.Record)
+		d.printer.record(b, e)
+		return nil
+	})
 }

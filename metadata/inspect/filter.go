@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -21,22 +22,29 @@ type Filter struct {
 	// From and To are inclusive offsets of the log. With either, checkpoints are left out,
 	// because their records have no offsets in the log.
 	From, To *int64
+	// Since and Until are inclusive times, unless they are zero. They leave out checkpoints too.
+	Since, Until time.Time
+}
+
+// bounded reports whether the filter selects a range of the log.
+func (f *Filter) bounded() bool {
+	return f.From != nil || f.To != nil || !f.Since.IsZero() || !f.Until.IsZero()
 }
 
 func (f *Filter) selectsAll() bool {
-	return len(f.Types) == 0 && !f.SkipNoOps && f.Topic == "" && f.From == nil && f.To == nil
+	return len(f.Types) == 0 && !f.SkipNoOps && f.Topic == "" && !f.bounded()
 }
 
 // matcher applies a Filter to the records of all files, in order.
 type matcher struct {
 	Filter
-	names     topicNames
-	types     map[string]bool // the record types seen so far
+	names     *dumpNames
+	types     map[string]bool // the record types seen so far, and whether Types selects them
 	topicSeen bool
 }
 
-func newMatcher(f Filter) *matcher {
-	m := &matcher{Filter: f, names: topicNames{}, types: map[string]bool{}}
+func newMatcher(f Filter, names *dumpNames) *matcher {
+	m := &matcher{Filter: f, names: names, types: map[string]bool{}}
 	m.Types = nil
 	for _, name := range f.Types {
 		m.Types = append(m.Types, shortType(name))
@@ -59,20 +67,30 @@ func typeName(e record.Entry) string {
 }
 
 func (m *matcher) matches(e record.Entry, inCheckpoint bool) bool {
-	m.types[typeName(e)] = true
-	if t, ok := e.Record.(*record.Topic); ok {
-		m.names[t.TopicID] = t.Name
-		m.topicSeen = m.topicSeen || t.Name == m.Topic
+	if t, ok := e.Record.(*record.Topic); ok && t.Name == m.Topic {
+		m.topicSeen = true
 	}
 	_, noOp := e.Record.(*record.NoOp)
 	switch {
-	case noOp && m.SkipNoOps,
-		len(m.Types) > 0 && !slices.Contains(m.Types, shortType(typeName(e))),
-		m.From != nil && (inCheckpoint || e.Offset < *m.From),
-		m.To != nil && (inCheckpoint || e.Offset > *m.To):
+	case len(m.Types) > 0 && !m.selectsType(typeName(e)),
+		noOp && m.SkipNoOps,
+		inCheckpoint && m.bounded(),
+		m.From != nil && e.Offset < *m.From,
+		m.To != nil && e.Offset > *m.To,
+		!m.Since.IsZero() && e.TimestampMs < m.Since.UnixMilli(),
+		!m.Until.IsZero() && e.TimestampMs > m.Until.UnixMilli():
 		return false
 	}
-	return m.Topic == "" || Object{kind: "topic", tp: protocol.TopicPartition{Topic: m.Topic}}.touchedBy(e.Record, m.names.of)
+	return m.Topic == "" || Object{kind: "topic", tp: protocol.TopicPartition{Topic: m.Topic}}.touchedBy(e.Record, m.names.topics.of)
+}
+
+func (m *matcher) selectsType(name string) bool {
+	selected, seen := m.types[name]
+	if !seen {
+		selected = slices.Contains(m.Types, shortType(name))
+		m.types[name] = selected
+	}
+	return selected
 }
 
 // unused reports the names in the filter that never occurred, which may be mistyped.

@@ -68,6 +68,11 @@ func (h *History) of(o Object) []Event {
 	return events
 }
 
+// Has reports whether the history has an event of the object.
+func (h *History) Has(o Object) bool {
+	return slices.ContainsFunc(h.Events, func(e Event) bool { return e.object == o })
+}
+
 // history builds a History.
 type history struct {
 	History
@@ -178,7 +183,7 @@ func ShowHistory(w io.Writer, h *History, o Object, opts Options) error {
 			fmt.Fprintln(out, "  gone")
 			continue
 		}
-		for _, c := range e.Changes {
+		for _, c := range JoinACLs(e.Changes) {
 			fmt.Fprintf(out, "  %s: %s\n", c.Path, c.text())
 		}
 	}
@@ -215,13 +220,14 @@ func (e *Event) gone() bool {
 }
 
 func (c Change) text() string {
+	from, to := c.Text()
 	switch {
 	case c.From == "":
-		return plain(c.To)
+		return to
 	case c.To == "":
-		return plain(c.From) + " -> gone"
+		return from + " -> gone"
 	}
-	return plain(c.From) + " -> " + plain(c.To)
+	return from + " -> " + to
 }
 
 func (e *Event) writeJSON(out *bufio.Writer) {

@@ -75,11 +75,7 @@ func (h *history) control(rec record.Control, event Event) {
 	}
 	var list []string
 	for _, v := range voters.Voters {
-		text := strconv.Itoa(int(v.ID))
-		if len(v.Endpoints) > 0 {
-			text += "@" + v.Endpoints[0].Address()
-		}
-		list = append(list, text+":"+v.DirectoryID.String())
+		list = append(list, voterText(v))
 	}
 	before := h.voters
 	h.voters = strconv.Quote(strings.Join(list, ","))

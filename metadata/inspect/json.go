@@ -15,17 +15,19 @@ import (
 // one.
 type jsonPrinter struct {
 	out  *bufio.Writer
-	path string
+	file string // as JSON
 	buf  []byte
 }
 
-func (p *jsonPrinter) begin(string) {}
+func (p *jsonPrinter) begin(of *part) { p.file = quote(of.path) }
+
+func (p *jsonPrinter) end() {}
 
 func (p *jsonPrinter) batch(batch.Batch, int64) {}
 
 func (p *jsonPrinter) record(b batch.Batch, e record.Entry) {
 	p.buf = fmt.Appendf(p.buf[:0], `{"file":%s,"offset":%d,"epoch":%d,"timestamp":%d,`,
-		quote(p.path), e.Offset, b.LeaderEpoch(), e.TimestampMs)
+		p.file, e.Offset, b.LeaderEpoch(), e.TimestampMs)
 	if e.Control != nil {
 		p.buf = fmt.Appendf(p.buf, `"control":%q,"data":`, record.ControlName(e.Control))
 		p.buf = append(record.AppendControlJSON(p.buf, e.Control), '}')
@@ -42,7 +44,7 @@ func (p *jsonPrinter) record(b batch.Batch, e record.Entry) {
 }
 
 func (p *jsonPrinter) trouble(position int64, err error) {
-	fmt.Fprintf(p.out, `{"file":%s,"position":%d,"error":%s}`+"\n", quote(p.path), position, quote(err.Error()))
+	fmt.Fprintf(p.out, `{"file":%s,"position":%d,"error":%s}`+"\n", p.file, position, quote(err.Error()))
 }
 
 func quote(s string) string {

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/internal/base/termsafe"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
@@ -27,9 +28,9 @@ type Object struct {
 // Kinds are the main kinds of objects, for messages. history_kinds.go has the others.
 const Kinds = "topic, partition, broker, config, acl or user"
 
-// ParseObject parses the name of an object of the given kind. A partition is TOPIC/N or TOPIC-N. A
-// config is named by its resource as in Tree, such as topics/orders or brokers/1, or brokers for
-// the cluster-wide default. An ACL's ID selects one ACL, and an empty name selects all.
+// ParseObject parses the name of an object of the given kind. A partition is TOPIC/N, TOPIC-N
+// or its path. A config is named by its resource as in Tree, such as topics/orders or brokers/1, or
+// brokers for the cluster-wide default. An ACL's ID selects one ACL, and an empty name all.
 func ParseObject(kind, name string) (Object, error) {
 	o := Object{kind: kind, name: name}
 	if name == "" && slices.Contains([]string{"topic", "partition", "broker", "config", "user"}, kind) {
@@ -39,21 +40,21 @@ func ParseObject(kind, name string) (Object, error) {
 	case "topic":
 		o.tp.Topic, o.directory = name, "/topics/"+nodeName(name)
 	case "partition":
-		at := strings.LastIndexAny(name, "/-")
-		id, err := strconv.ParseInt(name[at+1:], 10, 32)
-		if at < 1 || err != nil || id < 0 {
+		topic, id, err := grammar.Partition(name)
+		if err != nil {
 			return o, fmt.Errorf("%q is not a partition name such as orders/0", name)
 		}
-		o.tp = protocol.TopicPartition{Topic: name[:at], Partition: int32(id)}
+		o.tp = protocol.TopicPartition{Topic: topic, Partition: id}
 		o.name, o.directory = o.tp.String(), fmt.Sprintf("/topics/%s/partitions/%d", nodeName(o.tp.Topic), id)
 	case "broker":
-		id, err := strconv.ParseInt(name, 10, 32)
-		if err != nil || id < 0 {
+		id, err := grammar.NodeID(name)
+		if err != nil {
 			return o, fmt.Errorf("%q is not a valid broker ID", name)
 		}
-		o.broker, o.directory = protocol.NodeID(id), "/brokers/"+name
+		o.name = strconv.Itoa(int(id))
+		o.broker, o.directory = protocol.NodeID(id), "/brokers/"+o.name
 	case "config":
-		types, of, _ := strings.Cut(strings.Trim(name, "/"), "/")
+		types, of, _ := grammar.CutKind(strings.Trim(name, "/"))
 		for _, t := range []int8{
 			metadata.ResourceTopic, metadata.ResourceBroker, metadata.ResourceBrokerLogger,
 			metadata.ResourceClientMetrics, metadata.ResourceGroup,
@@ -74,6 +75,11 @@ func ParseObject(kind, name string) (Object, error) {
 }
 
 func (o Object) String() string { return termsafe.Line(strings.TrimSpace(o.kind + " " + o.name)) }
+
+// path returns where Show finds the object.
+func (o Object) path() string {
+	return cmp.Or(o.directory, "/"+strings.TrimSuffix(o.kind, "s")+"s/"+nodeName(o.name))
+}
 
 // topicNames holds the names of current and deleted topics.
 type topicNames map[protocol.UUID]string

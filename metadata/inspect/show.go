@@ -15,13 +15,13 @@ import (
 )
 
 // Show prints an image, or the part of it at a path, as an indented tree or as
-// one JSON object.
+// one JSON object. The path can also be users/NAME, or any text that ParseObjects takes.
 func Show(w io.Writer, img *metadata.Image, path string, opts Options) error {
 	root := tree(img, opts)
 	if opts.NoDigest {
 		root.child("image").remove("digest")
 	}
-	node, ok := root.Find(path)
+	node, found, ok := locate(root, img, path, opts)
 	if !ok {
 		return fmt.Errorf("there is no %s at offset %d", path, img.Offset())
 	}
@@ -30,24 +30,59 @@ func Show(w io.Writer, img *metadata.Image, path string, opts Options) error {
 		writeJSON(out, node, "")
 		fmt.Fprintln(out)
 	} else {
-		writeTree(out, node, "")
+		writeTree(out, node, "/"+strings.Trim(found, "/"), "")
 	}
 	return out.Flush()
 }
 
-func writeTree(out *bufio.Writer, n *Node, indent string) {
-	if len(n.Nodes) == 0 {
-		fmt.Fprintf(out, "%s%s\n", indent, plain(n.Value))
+// locate returns the node that a text names, and its path.
+func locate(root *Node, img *metadata.Image, text string, opts Options) (_ *Node, path string, ok bool) {
+	paths := []string{text}
+	objects, _ := ParseObjects(text) // a path can lead to something other than an object
+	for _, o := range objects {
+		paths = append(paths, o.path())
+	}
+	for _, path := range paths {
+		from := root
+		if section, _, _ := strings.Cut(strings.Trim(path, "/"), "/"); section == "users" {
+			from = usersTree(img, opts)
+		}
+		if node, ok := from.Find(path); ok {
+			return node, path, true
+		}
+	}
+	return nil, "", false
+}
+
+func writeTree(out *bufio.Writer, n *Node, path, indent string) {
+	if text, ok := n.line(path); ok {
+		fmt.Fprintf(out, "%s%s\n", indent, text)
 		return
 	}
 	for _, c := range n.Nodes {
-		if len(c.Nodes) == 0 {
-			fmt.Fprintf(out, "%s%s: %s\n", indent, c.Name, plain(c.Value))
+		below := path + "/" + c.Name
+		if text, ok := c.line(below); ok {
+			fmt.Fprintf(out, "%s%s: %s\n", indent, c.Name, text)
 			continue
 		}
 		fmt.Fprintf(out, "%s%s\n", indent, c.Name)
-		writeTree(out, c, indent+"  ")
+		writeTree(out, c, below, indent+"  ")
 	}
+}
+
+// line returns the text of a node that prints on one line: a value or an ACL.
+func (n *Node) line(path string) (text string, ok bool) {
+	if len(n.Nodes) == 0 {
+		return inWords(path, n.Value), true
+	}
+	if n.index["permissionType"] == nil {
+		return "", false
+	}
+	fields := map[string]string{}
+	for _, c := range n.Nodes {
+		fields[c.Name] = c.Value
+	}
+	return aclOfFields(fields)
 }
 
 // plain removes the quotes from a string if that is unambiguous.
@@ -101,12 +136,14 @@ func sharedWith(other *metadata.Image) func(*record.Partition) bool {
 }
 
 // Settings returns all values of an image except those of partitions, as changes from nothing.
+// An ACL is one value, as in JoinACLs.
 func Settings(img *metadata.Image) []Change {
-	return diff(&Node{}, stateTree(img, func(*record.Partition) bool { return true }))
+	return JoinACLs(diff(&Node{}, stateTree(img, func(*record.Partition) bool { return true })))
 }
 
-// Text returns the two values for display. An absent one is empty.
-func (c Change) Text() (from, to string) { return plain(c.From), plain(c.To) }
+// Text returns the two values for display, with enums, versions and times in words. An absent one
+// is empty.
+func (c Change) Text() (from, to string) { return inWords(c.Path, c.From), inWords(c.Path, c.To) }
 
 func diff(from, to *Node) []Change {
 	before, after := from.values(), to.values()
@@ -147,12 +184,13 @@ func isNumber(s string) bool { return s != "" && strings.Trim(s, "0123456789") =
 func ShowDiff(w io.Writer, from, to *metadata.Image) error {
 	out := bufio.NewWriter(w)
 	fmt.Fprintf(out, "--- offset %d epoch %d\n+++ offset %d epoch %d\n", from.Offset(), from.Epoch(), to.Offset(), to.Epoch())
-	for _, c := range Diff(from, to) {
+	for _, c := range JoinACLs(Diff(from, to)) {
+		before, after := c.Text()
 		if c.From != "" {
-			fmt.Fprintf(out, "-%s: %s\n", c.Path, plain(c.From))
+			fmt.Fprintf(out, "-%s: %s\n", c.Path, before)
 		}
 		if c.To != "" {
-			fmt.Fprintf(out, "+%s: %s\n", c.Path, plain(c.To))
+			fmt.Fprintf(out, "+%s: %s\n", c.Path, after)
 		}
 	}
 	return out.Flush()

@@ -73,10 +73,30 @@ func (f *files) Extent() (Extent, error) {
 }
 
 func (f *files) ReadCheckpoint(id snapshot.ID, each func(record.Record) error) (snapshot.Header, error) {
-	return snapshot.Read(vfs.OS(), f.dir, id, each)
+	header, err := snapshot.Read(vfs.OS(), f.dir, id, each)
+	if path := filepath.Join(f.dir, id.FileName()); err != nil {
+		if foreign := foreignFormat(firstBytes(path)); foreign != nil {
+			err = fmt.Errorf("checkpoint %s: position 0: %w", path, foreign)
+		}
+	}
+	return header, err
+}
+
+// firstBytes returns what foreignFormat needs, or nothing if the file cannot be read.
+func firstBytes(path string) []byte {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil
+	}
+	defer f.Close()
+	start, _ := bufio.NewReader(f).Peek(magicPosition + 1)
+	return start
 }
 
 func (f *files) ReadLog(from int64, each func(batch.Batch) error) error {
+	if len(f.segments) == 1 && f.segments[0] == f.path {
+		return readFile(f.path, each)
+	}
 	for i, file := range f.segments {
 		last := i+1 == len(f.segments)
 		if !last && baseOf(f.segments[i+1]) <= from {
@@ -89,7 +109,33 @@ func (f *files) ReadLog(from int64, each func(batch.Batch) error) error {
 	return nil
 }
 
-// readSegment accepts a partly written batch at the end of the last segment.
+// readFile reads a file that the user has named, and which therefore can be anything.
+func readFile(path string, each func(batch.Batch) error) error {
+	parts, err := partsOf(path)
+	if err != nil {
+		return err
+	}
+	src, err := parts[0].open()
+	if err != nil {
+		return err
+	}
+	defer src.Close()
+	for r := parts[0].newReader(src, &order{}); ; {
+		b, err := r.next()
+		if err == io.EOF || err == errUnfinished {
+			return nil
+		}
+		if err == nil {
+			err = each(b)
+		}
+		if err != nil {
+			return fmt.Errorf("%s: position %d: %w", path, r.position(), err)
+		}
+	}
+}
+
+// readSegment reads a segment of a node's directory. Like the node when it starts, it accepts any
+// incomplete batch at the end of the last segment.
 func readSegment(path string, last bool, each func(batch.Batch) error) error {
 	f, err := os.Open(path)
 	if err != nil {

@@ -6,10 +6,10 @@ import (
 	"io/fs"
 	"math"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
+	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/metadata/snapshot"
@@ -25,21 +25,33 @@ type At struct {
 	Time time.Time
 }
 
-// ParseAt reads an offset, a time in RFC 3339, a duration such as 5m for that long ago, or now.
+// A number in this range is a time in milliseconds, as dumps print it. It spans the years 2017 to
+// 2286, and no metadata log has that many records.
+const minEpochMs, maxEpochMs = 1_500_000_000_000, 9_999_999_999_999
+
+// ParseAt reads an offset such as 5541 or 5,541, a time such as 2026-01-31T12:00:00Z,
+// "2026-01-31 12:00:00" or 1769860800000, a duration such as 5m or 7d for that long ago, or now.
 func ParseAt(text string) (At, error) {
 	if text == "now" {
 		return At{}, nil
 	}
-	if offset, err := strconv.ParseInt(text, 10, 64); err == nil && offset >= 0 {
-		return At{Offset: &offset}, nil
+	switch n, err := grammar.Integer(text); {
+	case err == nil && n >= minEpochMs && n <= maxEpochMs:
+		return At{Time: time.UnixMilli(n)}, nil
+	case err == nil && n >= 0:
+		return At{Offset: &n}, nil
 	}
+	if t, err := grammar.Time(text, time.Now()); err == nil {
+		return At{Time: t}, nil
+	}
+	// The grammar refuses times before 1970, which here only precede the log.
 	if t, err := time.Parse(time.RFC3339, text); err == nil && !t.IsZero() {
 		return At{Time: t}, nil
 	}
-	if d, err := time.ParseDuration(strings.TrimPrefix(text, "-")); err == nil && d >= 0 {
+	if d, err := grammar.Duration(strings.TrimPrefix(text, "-")); err == nil && d >= 0 {
 		return At{Time: time.Now().Add(-d)}, nil
 	}
-	return At{}, fmt.Errorf("%q is neither an offset nor a time such as 2006-01-02T15:04:05Z, 5m (ago) or now", text)
+	return At{}, fmt.Errorf("%q is neither an offset nor a time such as 2006-01-02T15:04:05Z, 2006-01-02, 5m (ago) or now", text)
 }
 
 // Excludes reports whether a record with this offset and time comes after the moment.
@@ -78,6 +90,14 @@ type observer interface {
 
 // load is one attempt of ReadImage. With an observer, it starts as early as the source allows.
 func load(src Source, at At, past observer) (*metadata.Image, error) {
+	l, err := replayUpTo(src, at, past)
+	if err != nil {
+		return nil, err
+	}
+	return l.image, nil
+}
+
+func replayUpTo(src Source, at At, past observer) (*loader, error) {
 	extent, err := src.Extent()
 	if err != nil {
 		return nil, err
@@ -91,9 +111,27 @@ func load(src Source, at At, past observer) (*metadata.Image, error) {
 	}
 	l.publish()
 	if l.image.Offset() < 0 && at != (At{}) {
-		return nil, fmt.Errorf("%s holds nothing that early", src)
+		return nil, fmt.Errorf("%s holds nothing that early%s", src, earliest(src, extent))
 	}
-	return l.image, nil
+	return l, nil
+}
+
+// earliest names the first moment of which the source has the state, as the end of a message. It
+// returns "" if that cannot be read.
+func earliest(src Source, extent Extent) (text string) {
+	found := func(offset, timeMs int64) error {
+		text = fmt.Sprintf("; the earliest state is at offset %d, %s", offset, timeText(timeMs))
+		return errReached
+	}
+	if extent.Start == 0 {
+		_ = src.ReadLog(0, func(b batch.Batch) error { return found(b.BaseOffset(), b.MaxTimestamp()) })
+	} else if i := slices.IndexFunc(extent.Checkpoints, func(id snapshot.ID) bool { return id.Offset >= extent.Start }); i >= 0 {
+		id := extent.Checkpoints[i]
+		if header, err := src.ReadCheckpoint(id, func(record.Record) error { return errReached }); errors.Is(err, errReached) {
+			_ = found(max(id.Offset-1, 0), header.LastTimestampMs)
+		}
+	}
+	return text
 }
 
 // errReached ends a read at the first record after the wanted moment.
@@ -107,6 +145,8 @@ type loader struct {
 	delta *metadata.Delta
 	next  int64 // offset of the next record to replay
 	inTxn bool  // a metadata transaction is open
+	// quorum is the state from the control records.
+	quorum snapshot.Quorum
 
 	// last, epoch and timeMs describe the last record in delta, if pending is set.
 	pending bool
@@ -142,9 +182,9 @@ func (l *loader) start(src Source, extent Extent) error {
 	case l.at == (At{}) || l.next > 0 || len(candidates) == 0 || extent.Start <= 0:
 		return nil
 	case extent.NewestOnly:
-		return fmt.Errorf("%s serves nothing that early: it offers only its newest snapshot, at offset %d; read a node's directory instead", src, candidates[0].Offset-1)
+		return fmt.Errorf("%s serves nothing that early: it offers only its newest snapshot, and a node's directory may hold more%s", src, earliest(src, extent))
 	}
-	return fmt.Errorf("%s holds nothing that early: its log begins at offset %d, after a snapshot", src, extent.Start)
+	return fmt.Errorf("%s holds nothing that early: its log begins at offset %d, after a snapshot%s", src, extent.Start, earliest(src, extent))
 }
 
 // checkpoint loads a checkpoint, unless it is later than the wanted moment.
@@ -157,7 +197,7 @@ func (l *loader) checkpoint(src Source, extent Extent, id snapshot.ID) error {
 	if err != nil || l.at.Excludes(id.Offset-1, header.LastTimestampMs) {
 		return err
 	}
-	l.delta, l.next = delta, id.Offset
+	l.delta, l.next, l.quorum = delta, id.Offset, header.KRaft
 	l.note(max(id.Offset-1, 0), id.Epoch, header.LastTimestampMs)
 	l.publish()
 	if l.past != nil {
@@ -213,6 +253,12 @@ func (l *loader) record(e record.Entry, b batch.Batch) error {
 		l.inTxn = false
 	case *record.AbortTransaction:
 		l.delta, l.inTxn = metadata.NewDelta(l.image), false
+	}
+	switch c := e.Control.(type) {
+	case *record.KRaftVersion:
+		l.quorum.Version = c.Version
+	case *record.Voters:
+		l.quorum.Voters = c
 	}
 	epoch := protocol.ControllerEpoch(b.LeaderEpoch())
 	l.note(e.Offset, epoch, b.MaxTimestamp())

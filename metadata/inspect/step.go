@@ -233,7 +233,7 @@ func partitionAction(r *record.PartitionChange) string {
 type Effect struct {
 	Offset          int64
 	Subject, Action string
-	// Changes have paths within the subject. They are empty for a deleted topic.
+	// Changes have paths within the subject. They are empty for a deleted topic. An ACL is one change.
 	Changes []Change
 }
 
@@ -272,7 +272,7 @@ func (k *kept) effect(before, after *metadata.Image) Effect {
 	_, e.Action = k.action()
 	_, deleted := k.Record.(*record.RemoveTopic)
 	if o := k.object(); o != (Object{}) && !deleted {
-		e.Changes = o.changes(before, after, k.Record)
+		e.Changes = JoinACLs(o.changes(before, after, k.Record))
 	}
 	return e
 }

@@ -3,6 +3,7 @@ package inspect
 import (
 	"bufio"
 	"fmt"
+	"strconv"
 
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol/batch"
@@ -10,17 +11,25 @@ import (
 
 // textPrinter prints the lines of Kafka's DumpLogSegments.
 type textPrinter struct {
-	out  *bufio.Writer
-	path string
-	json []byte
+	out   *bufio.Writer
+	begun bool
+	line  []byte
 }
 
-func (p *textPrinter) begin(kind string) {
-	fmt.Fprintf(p.out, "Dumping %s\n", p.path)
-	if kind != "" {
-		fmt.Fprintln(p.out, kind)
+func (p *textPrinter) begin(of *part) {
+	if p.begun {
+		fmt.Fprintln(p.out)
+	}
+	p.begun = true
+	fmt.Fprintf(p.out, "Dumping %s\n", of.path)
+	if id, ok := of.checkpointID(); ok {
+		fmt.Fprintf(p.out, "Snapshot end offset: %d, epoch: %d\n", id.Offset, id.Epoch)
+	} else if isSegment(of.path) {
+		fmt.Fprintf(p.out, "Log starting offset: %d\n", baseOf(of.path))
 	}
 }
+
+func (p *textPrinter) end() {}
 
 func (p *textPrinter) batch(b batch.Batch, position int64) {
 	fmt.Fprintf(p.out, "baseOffset: %d lastOffset: %d count: %d baseSequence: %d lastSequence: %d "+
@@ -31,22 +40,28 @@ func (p *textPrinter) batch(b batch.Batch, position int64) {
 		position, timeName(b), b.MaxTimestamp(), b.Size(), b.Magic(), codecName(b.Codec()), b.CRC())
 }
 
+// record avoids package fmt, which allocates for every line.
 func (p *textPrinter) record(b batch.Batch, e record.Entry) {
-	keySize := -1
+	keySize := "-1"
 	if e.Control != nil {
-		keySize = 4
+		keySize = "4"
 	}
-	fmt.Fprintf(p.out, "| offset: %d %s: %d keySize: %d valueSize: %d sequence: -1 headerKeys: [] ",
-		e.Offset, timeName(b), e.TimestampMs, keySize, e.Size)
-	p.json = p.json[:0]
+	line := strconv.AppendInt(append(p.line[:0], "| offset: "...), e.Offset, 10)
+	line = append(append(line, ' '), timeName(b)...)
+	line = strconv.AppendInt(append(line, ": "...), e.TimestampMs, 10)
+	line = append(append(line, " keySize: "...), keySize...)
+	line = strconv.AppendInt(append(line, " valueSize: "...), int64(e.Size), 10)
+	line = append(line, " sequence: -1 headerKeys: [] "...)
 	switch c := e.Control.(type) {
 	case nil:
-		fmt.Fprintf(p.out, "payload: %s\n", record.AppendJSON(p.json, e.Record, e.Version))
+		line = record.AppendJSON(append(line, "payload: "...), e.Record, e.Version)
 	case *record.LeaderChange:
-		fmt.Fprintf(p.out, "LeaderChange: %s\n", record.AppendControlJSON(p.json, c))
+		line = record.AppendControlJSON(append(line, "LeaderChange: "...), c)
 	default:
-		fmt.Fprintf(p.out, "%s %s\n", record.ControlName(c), record.AppendControlJSON(p.json, c))
+		line = record.AppendControlJSON(append(line, record.ControlName(c)+" "...), c)
 	}
+	p.line = append(line, '\n')
+	_, _ = p.out.Write(p.line) // Flush returns the error
 }
 
 func (p *textPrinter) trouble(_ int64, err error) { fmt.Fprintf(p.out, "| error: %v\n", err) }

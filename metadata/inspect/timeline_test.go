@@ -153,7 +153,7 @@ func TestRelativeMoments(t *testing.T) {
 			t.Errorf("%s is %v, %v; want about %v", text, at.Time, err, earliest)
 		}
 	}
-	for _, text := range []string{"-5", "5 m", "--5m", "", "0001-01-01T00:00:00Z"} {
+	for _, text := range []string{"-5", "5 x", "--5m", "", "0001-01-01T00:00:00Z"} {
 		if at, err := ParseAt(text); err == nil {
 			t.Errorf("%q is accepted as %+v", text, at)
 		}

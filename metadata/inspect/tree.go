@@ -96,6 +96,30 @@ func tree(img *metadata.Image, opts Options) *Node {
 	return root
 }
 
+// usersTree returns users/NAME/{scram,acls,quotas}. Tree leaves it out, because it repeats values.
+func usersTree(img *metadata.Image, opts Options) *Node {
+	root := &Node{}
+	place := func(user string, rec record.Record) {
+		root.child("users").child(nodeName(user)).placeWith(opts, rec, nil)
+	}
+	for c := range img.ScramCredentials() {
+		place(c.Name, c)
+	}
+	for a := range img.ACLs() {
+		if user, ok := strings.CutPrefix(a.Principal, "User:"); ok {
+			place(user, a)
+		}
+	}
+	for entity, quotas := range img.Quotas() {
+		if user, ok := entity.Part("user"); ok && user != nil {
+			for _, q := range quotas {
+				place(*user, &record.ClientQuota{Entity: entity, Key: q.Key, Value: q.Value})
+			}
+		}
+	}
+	return root
+}
+
 // stateTree is Tree without the section "image", and without the partitions to omit.
 func stateTree(img *metadata.Image, omit func(*record.Partition) bool) *Node {
 	root := &Node{}

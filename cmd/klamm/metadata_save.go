@@ -1,0 +1,84 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+
+	"github.com/spf13/cobra"
+
+	"github.com/klamm/klamm/internal/base/grammar"
+	"github.com/klamm/klamm/internal/base/termsafe"
+	"github.com/klamm/klamm/metadata/inspect"
+)
+
+// savedSnapshot is the result of metadata save.
+type savedSnapshot struct {
+	File            string `json:"file"`
+	Bytes           int64  `json:"bytes"`
+	Offset          int64  `json:"offset"` // of the last record that it covers
+	Epoch           int32  `json:"epoch"`
+	SecretsIncluded int    `json:"secretsIncluded"`
+	SecretsOmitted  int    `json:"secretsOmitted"`
+}
+
+func newSaveCommand() *cobra.Command {
+	var flags metadataFlags
+	var dir string
+	var withoutSecrets bool
+	cmd := &cobra.Command{
+		Use:   "save [DIR|FILE]",
+		Short: "Save the cluster's state as a snapshot file",
+		Long: `Write the cluster metadata, now or at an earlier offset or time, to a snapshot file
+that klamm metadata and Kafka's tools read. The file is named OFFSET-EPOCH.checkpoint,
+as those tools expect. It has the mode 0600, and never replaces another file.
+
+From a controller or from files, the snapshot includes passwords and SCRAM keys. From a
+broker, or with --without-secrets, it has placeholders instead.` + sourceHelp,
+		Example: `  klamm metadata save -b localhost:9092
+  klamm metadata save --bootstrap-controller localhost:9093 --output-dir /backup
+  klamm metadata save --at 1h --without-secrets /var/lib/klamm`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			files, err := onlySource(cmd, args)
+			if err != nil {
+				return err
+			}
+			state, err := readMetadata(cmd, &flags, files, inspect.ReadSnapshot)
+			if err == nil && withoutSecrets {
+				state.Image, err = inspect.WithoutSecrets(state.Image)
+			}
+			if err != nil {
+				return err
+			}
+			path, size, err := state.Save(dir)
+			if errors.Is(err, fs.ErrExist) {
+				return fmt.Errorf("%s exists already, and was left unchanged; remove it, or choose another --output-dir", path)
+			}
+			if err != nil {
+				return err
+			}
+			secrets := inspect.CountSecrets(state.Image)
+			saved := savedSnapshot{path, size, state.Image.Offset(), int32(state.Image.Epoch()), secrets.Present, secrets.Missing}
+			return show(cmd, &flags.clusterFlags, saved, printSaved)
+		},
+	}
+	flags.register(cmd, "print the result as JSON")
+	addMomentFlag(cmd, &flags.moment, "save the state at that point")
+	cmd.Flags().StringVarP(&dir, "output-dir", "o", ".", "existing directory in which to write the file")
+	cmd.Flags().BoolVar(&withoutSecrets, "without-secrets", false, "save placeholders instead of passwords and SCRAM keys")
+	return cmd
+}
+
+func printSaved(w io.Writer, s savedSnapshot) error {
+	text := fmt.Sprintf("saved the state at offset %d to %s (%s)\n", s.Offset, termsafe.Line(s.File), grammar.FormatSize(s.Bytes))
+	if s.SecretsIncluded > 0 {
+		text += fmt.Sprintf("The file contains %d secret(s): passwords or SCRAM keys. To share it, save it with --without-secrets.\n", s.SecretsIncluded)
+	}
+	if s.SecretsOmitted > 0 {
+		text += fmt.Sprintf("%d secret(s) are left out: passwords and SCRAM keys are placeholders, so the file is not a complete copy.\n"+
+			"Only --bootstrap-controller and a node's directory provide them.\n", s.SecretsOmitted)
+	}
+	_, err := io.WriteString(w, text)
+	return err
+}
