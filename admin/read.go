@@ -54,7 +54,6 @@ type reader struct {
 	selection    Selection
 	decompressor kgo.Decompressor
 	topic        topicMetadata // empty while the leaders must be looked up
-	lastBytes    int64         // of the last fetch, or of its records if they are larger
 }
 
 func (c *Client) newReader(s Selection) *reader {
@@ -131,11 +130,7 @@ func (r *reader) fetch(ctx context.Context, s *span) (_ []*kgo.Record, err error
 	fetched, next := kgo.ProcessFetchPartition(opts, got, r.decompressor, nil)
 	switch {
 	case next > s.at: // an unreadable batch after these records fails the next fetch
-		s.at, r.lastBytes = next, 0
-		for _, record := range fetched.Records {
-			r.lastBytes += int64(len(record.Key) + len(record.Value))
-		}
-		r.lastBytes = max(r.lastBytes, int64(len(got.RecordBatches)))
+		s.at = next
 		return fetched.Records, nil
 	case fetched.Err != nil:
 		return nil, finalError{fetched.Err}

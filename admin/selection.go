@@ -18,7 +18,7 @@ type Selection struct {
 	Topics map[string][]int32
 
 	From Position
-	// Until, if set, ends Read and Search before that position.
+	// Until, if set, ends Read before that position.
 	Until         *Position
 	Limit         int // of records that pass the filters; none if 0
 	ReadCommitted bool

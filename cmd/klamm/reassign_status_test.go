@@ -23,14 +23,14 @@ func TestReassignStatusPrint(t *testing.T) {
 	if err := printReassignments(&out, s); err != nil {
 		t.Fatal(err)
 	}
-	const want = `4 reassignments in progress, 1999 of 3000 bytes have been copied
+	const want = `4 reassignments in progress, 2.0 KiB of 2.9 KiB have been copied
 
-TOPIC  PARTITION  FROM  TO   LEADER  BROKER  BYTES  OF    STATE
-a      0          1,2   1,3  1       3       999    1000  99 %
-b      0          2,1   2    none    -       -      -     -
-t      0          1,2   5,1  1       5       ?      1000  down
-t      1          1,2   3,4  1       3       510    500   in sync
-t      1          1,2   3,4  1       4       510    500   99 %
+TOPIC  PARTITION  FROM  TO   LEADER  BROKER  BYTES  OF      STATE
+a      0          1,2   1,3  1       3       999 B  1000 B  99 %
+b      0          2,1   2    none    -       -      -       -
+t      0          1,2   5,1  1       5       ?      1000 B  down
+t      1          1,2   3,4  1       3       510 B  500 B   in sync
+t      1          1,2   3,4  1       4       510 B  500 B   99 %
 
 broker 1 has a leader throttle of 5 bytes/s
 broker 3 has a follower throttle of 0 bytes/s

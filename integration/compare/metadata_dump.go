@@ -19,10 +19,6 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-func init() {
-	commands = append(commands, command{"metadata-dump", "time and memory to dump a large metadata snapshot", runMetadataDump})
-}
-
 const metadataDumpAbout = `Writes a snapshot of topics with 100 partitions of 3 replicas, and dumps it in turn with
 kafka-dump-log and with klamm metadata dump. The output is read from a pipe, and must be
 the same for both. The JVM has the options of kafka-run-class.sh, unless KAFKA_JVM is set.`

@@ -1,5 +1,4 @@
-// Package decode turns the keys and values of records into JSON, for klamm topic consume and the
-// console.
+// Package decode turns the keys and values of records into JSON, for klamm topic consume.
 //
 // The brokers' own decoders read the internal topics. Other data is decoded if it names a schema in
 // a Confluent-compatible registry: by a zero byte and the schema's ID at its start, or by an ID or

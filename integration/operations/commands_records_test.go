@@ -1,0 +1,103 @@
+//go:build integration
+
+package operations
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/txntest"
+)
+
+// manualClient produces to the partitions that the records name.
+func (s shell) manualClient(opts ...kgo.Opt) *kgo.Client {
+	client, err := kgo.NewClient(append(opts, kgo.SeedBrokers(s.Bootstrap()...), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
+	check.NoError(s.T, err)
+	s.T.Cleanup(client.Close)
+	return client
+}
+
+// contents returns a topic's records as another client reads them, sorted.
+func (s shell) contents(topic string, count int) (all []string) {
+	for client, ctx := s.manualClient(kgo.ConsumeTopics(topic)), s.Within(); len(all) < count && ctx.Err() == nil; {
+		client.PollFetches(ctx).EachRecord(func(r *kgo.Record) {
+			all = append(all, fmt.Sprintf("%d %d %d %#v %#v %#v", r.Partition, r.Offset, r.Timestamp.UnixMilli(), r.Key, r.Value, r.Headers))
+		})
+	}
+	slices.Sort(all)
+	return all
+}
+
+func TestTopicIsCopiedThroughAPipe(t *testing.T) {
+	s := startNode(t)
+	s.expect(0, "topic create from to -p 3 -c retention.ms=-1")
+	records := []*kgo.Record{
+		{Partition: 2, Key: []byte("\x00\xff\n"), Value: []byte("<\u2028\x1b\u202e>"), Timestamp: time.UnixMilli(1_000_000_000_123)},
+		{Partition: 2, Key: []byte("gone"), Headers: []kgo.RecordHeader{{Key: "h"}, {Key: "h", Value: []byte{}}, {Key: "", Value: []byte("\xfe")}}},
+		{Partition: 1, Key: []byte{}, Value: []byte{}},
+		{Partition: 0, Value: []byte("no key"), Timestamp: time.UnixMilli(0)},
+	}
+	for _, r := range records {
+		r.Topic = "from"
+	}
+	check.NoError(t, s.manualClient().ProduceSync(s.Within(), records...).FirstErr())
+	lines := s.expect(0, "topic consume from -e --json")
+	s.typing("\ufeff"+strings.ReplaceAll(lines, "\n", "\r\n")+"\r\n").expect(0, "topic produce to --input json", "produced 4 record(s)")
+	if got, want := s.contents("to", 4), s.contents("from", 4); !slices.Equal(got, want) {
+		t.Errorf("the copy has\n%s\ninstead of\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
+	}
+
+	s.expect(0, "topic create narrow -p 1")
+	s.typing(lines).expect(1, "topic produce narrow --input json", "record 2: it is of partition 1, but the topic has only 1")
+	s.typing(lines).expect(0, "topic produce narrow --input json --repartition")
+	s.typing(lines).expect(0, "topic produce narrow", "pass --input json")
+	s.typing("a\n").expect(1, "topic produce narrow-0", "for the partition, write narrow/0")
+	s.expect(0, "topic create compacted -c cleanup.policy=compact")
+	s.typing("a\n").expect(1, "topic produce compacted", "record 1: INVALID_RECORD: it has no key")
+}
+
+func TestRecordsAreFilteredAndFormatted(t *testing.T) {
+	s := startNode(t)
+	s.expect(0, "topic create a b -p 2")
+	s.typing("k1\t1\nk2\t2\nk1\t3\n").expect(0, `topic produce a/1 -K \t`)
+	s.typing("k1\t4\n").expect(0, `topic produce b/0 -K \t -H source=eu`)
+	for options, want := range map[string]string{
+		"b topics/a -e --filter key=k1": "1\n3\n4\n", "a b -n 1 --filter header:source": "4\n", "a-1 b/1 -f 1 --until 2": "2\n", "a --until -1 --filter k1": "1\n",
+		`b -e --format %t/%p/%o:%k{hex}:%h{%k=%v}\n`: "b/0/0:6b31:source=eu\n", "a -g g -n 1 --filter value=2": "2\n",
+	} {
+		s.prints("topic consume "+options, want)
+	}
+	s.prints("topic consume a -g g -n 1", "3\n")
+	s.expect(1, "topic consume a -e -f 1798306800000", "for that timestamp, write 2026-12-26T17:40:00Z")
+	s.expect(2, "topic consume a --format %x", "%x is not supported")
+	s.expect(2, "topic consume a --decode", "needs --schema-registry")
+}
+
+func TestConsumerLeavesItsGroupWhenItsPipeCloses(t *testing.T) {
+	s := startNode(t)
+	s.expect(0, "topic create t")
+	s.typing(strings.Repeat(strings.Repeat("x", 1000)+"\n", 500)).expect(0, "topic produce t")
+	check.Output(t, "", "sh", "-c", `"$0" topic consume t -g g -b "$1" | head -1`, harness.Binary(t), s.Bootstrap()[0])
+	s.expect(0, "group reset-offsets g --to start -t t --yes")
+}
+
+func TestShareConsumerAcceptsOnlyWhatItPrints(t *testing.T) {
+	s := startNode(t)
+	s.expect(0, "topic create t")
+	s.expect(0, "config set groups/workers share.auto.offset.reset=earliest")
+	s.typing(numbers(1, 5)).expect(0, "topic produce t")
+	s.prints("topic consume t --share-group workers -n 2", numbers(1, 2))
+	s.prints("topic consume t --share-group workers -n 3", numbers(3, 5))
+	s.await(0, "topic consume __share_group_state -e --decode -K =", `"groupId":"workers"`, `"startOffset":5`)
+
+	producer := txntest.Start(s.World, "payments", txntest.V2)
+	producer.Send("t", 0, "6")
+	s.await(0, "topic consume __transaction_state -e --decode --json", `"decodedKey":{"type":"0","data":{"transactionalId":"payments"}}`, `"transactionStatus":"Ongoing"`, `["t-0"]`)
+}
