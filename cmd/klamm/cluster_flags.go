@@ -21,7 +21,7 @@ import (
 const (
 	serverVariable        = "KLAMM_BOOTSTRAP_SERVER"
 	commandConfigVariable = "KLAMM_COMMAND_CONFIG"
-	profileVariable       = "KLAMM_PROFILE"
+	profileVariable       = "KLAMM_CLUSTER_PROFILE"
 	defaultServer         = "localhost:9092"
 )
 
