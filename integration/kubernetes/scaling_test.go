@@ -61,3 +61,25 @@ func TestScaling(t *testing.T) {
 		l.finish()
 	})
 }
+
+func TestEmptyBrokerLeavesDuringAnotherReassignment(t *testing.T) {
+	r := newRelease(t)
+	r.apply("quorum=split", "controllers.replicas=1", "brokers.replicas=3", noSettling)
+	r.klamm("topic", "create", topic, "-p", "1", "-r", "1")
+	r.klamm("partition", "move", topic+"/0", "--to", "100", "--yes")
+	check.Output(t, strings.Repeat(strings.Repeat("x", 1000)+"\n", 20_000), r.Exec("klamm-broker-0", "klamm", "topic", "produce", topic, "--compression", "none")...)
+	command := r.Exec("klamm-broker-0", "klamm", "partition", "move", topic+"/0", "--to", "101", "--throttle", "10kB", "--yes")
+	move := check.Command(t, command[0], command[1:]...)
+	check.NoError(t, move.Start())
+	r.await("the reassignment", func() bool { return strings.Contains(r.klamm("reassign", "status"), topic) })
+
+	r.apply("brokers.replicas=2")
+	check.Contains(t, r.klamm("reassign", "status"), topic)
+	if brokers := r.klamm("broker", "list"); strings.Contains(brokers, "broker-2") {
+		t.Errorf("the removed broker is still registered:\n%s", brokers)
+	}
+	r.klamm("reassign", "cancel", "--all", "--yes")
+	if move.Wait() == nil {
+		t.Error("the cancelled move has reported success")
+	}
+}

@@ -95,9 +95,17 @@ func TestOnlyTheFirstInstallationFoundsACluster(t *testing.T) {
 	if check.Poll(t, 10*time.Second, time.Second, func() bool { return r.countReady() > 0 }) {
 		t.Fatal("a pod has started without the hooks")
 	}
+	r.Kubectl("create", "configmap", "klamm-founded")
 	r.apply("controllers.replicas=1")
 	r.klamm("topic", "create", topic)
 	r.loseVolumes("data", "klamm-controller-0")
+	r.awaitProbe("klamm-controller-0", "only joins an existing quorum")
+
+	// The loss of the ConfigMap does not make the cluster new.
+	r.Kubectl("delete", "configmap", "klamm-founded")
+	r.Kubectl("delete", "pvc", "data-klamm-controller-0", "--wait=false")
+	r.deletePods("klamm-controller-0")
+	r.mustFail("pods are not ready", noSettling, "rollout.timeoutSeconds=10")
 	r.awaitProbe("klamm-controller-0", "only joins an existing quorum")
 
 	// Once the release and its claims are gone, the next installation is a first one again.

@@ -27,7 +27,7 @@ func (h *Hook) Check(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	founded, err := h.readFounded(ctx)
+	founded, err := h.ensureFoundedMap(ctx, pods)
 	if err != nil {
 		return err
 	}
@@ -46,7 +46,7 @@ func (h *Hook) Check(ctx context.Context) error {
 			voters = append(voters, p.id())
 		}
 	}
-	if down := !slices.ContainsFunc(pods, func(p pod) bool { return p.ready }); down && h.Rollback {
+	if down := !anyReady(pods); down && h.Rollback {
 		brokers, voters = nil, nil // their claims stay, and Rollout checks them once the cluster runs
 	} else if down && !founded && len(brokers)+len(voters) > 0 {
 		return errors.New("cannot remove pods while none is ready. If the first installation has not completed, " +
@@ -147,9 +147,7 @@ func (h *Hook) retire(ctx context.Context, c *admin.Client, ids []int32) error {
 	if held > 0 {
 		return fmt.Errorf("they hold %d replicas; first run klamm broker decommission %s", held, strings.Trim(fmt.Sprint(ids), "[]"))
 	}
-	if len(plan.Moves) > 0 {
-		return errors.New("reassignments are in progress; wait until klamm reassign status lists none")
-	}
+	plan.Moves = nil // these are reassignments in progress between other brokers
 	outcome, err := c.Execute(ctx, plan, admin.Execution{})
 	if err != nil {
 		return err

@@ -12,7 +12,7 @@ import (
 
 // finish applies the values that live in the metadata, and unregisters the nodes that were removed.
 func (r *rollout) finish(ctx context.Context, pods []pod) error {
-	if err := r.markFounded(ctx); err != nil {
+	if err := r.recordFounding(ctx); err != nil {
 		return err
 	}
 	return r.withBrokers(pods, func(c *admin.Client) error {

@@ -17,31 +17,58 @@ func (r Release) foundedMap() (_ kubeapi.Object, path string) {
 	return kubeapi.Object{APIVersion: "v1", Kind: "ConfigMap", Metadata: kubeapi.Metadata{Name: name}}, r.path("/api/v1", "configmaps/"+name)
 }
 
-// readFounded reports whether the cluster has been founded. It creates the ConfigMap if it is missing.
-func (h *Hook) readFounded(ctx context.Context) (bool, error) {
+// ensureFoundedMap creates the ConfigMap if it is missing, and reports whether the cluster has
+// been founded. A missing ConfigMap may have been deleted, so the cluster counts as new only if
+// the release has no StatefulSets and no claims either.
+func (h *Hook) ensureFoundedMap(ctx context.Context, pods []pod) (founded bool, err error) {
 	empty, path := h.foundedMap()
 	existing, err := kubeapi.Get[kubeapi.Object](ctx, h.API, path)
-	if kubeapi.HasCode(err, http.StatusNotFound) {
-		return false, h.API.Do(ctx, http.MethodPatch, path, empty)
+	switch {
+	case kubeapi.HasCode(err, http.StatusNotFound):
+		owners, err := h.dataOwners(ctx)
+		if err != nil {
+			return false, err
+		}
+		if len(owners) == 0 {
+			return false, h.API.Do(ctx, http.MethodPatch, path, empty)
+		}
+	case err != nil:
+		return false, err
+	case existing.Data[foundedKey] != "":
+		return true, nil
+	case !anyReady(pods):
+		return false, nil
 	}
-	return existing.Data[foundedKey] != "", err
+	// The values that cannot change are recorded only once pods have run with them.
+	return true, h.markFounded(ctx, nil)
 }
 
-// markFounded adds the file. The ConfigMap's owners are the StatefulSets and the claims, so it
-// lasts until the release and its data are both gone.
-func (h *Hook) markFounded(ctx context.Context) error {
+// recordFounding marks the cluster as founded with the values of this release.
+func (r *rollout) recordFounding(ctx context.Context) error {
+	return r.markFounded(ctx, map[string]string{"klamm/quorum": r.Fixed})
+}
+
+// markFounded adds the file. The ConfigMap lasts until the release and its data are both gone.
+func (h *Hook) markFounded(ctx context.Context, annotations map[string]string) (err error) {
 	mark, path := h.foundedMap()
-	mark.Metadata.Annotations = map[string]string{"klamm/quorum": h.Fixed}
+	mark.Metadata.Annotations = annotations
 	mark.Data = map[string]string{foundedKey: "While this key exists, a controller with an empty volume does not found a new cluster.\n"}
-	for _, kind := range []struct{ group, version, kind string }{{"/apis/", "apps/v1", "StatefulSet"}, {"/api/", "v1", "PersistentVolumeClaim"}} {
-		owners, err := kubeapi.List[kubeapi.Object](ctx, h.API, h.path(kind.group+kind.version, strings.ToLower(kind.kind)+"s")+h.selector())
-		if err != nil {
-			return err
-		}
-		for _, o := range owners {
-			owner := kubeapi.OwnerReference{APIVersion: kind.version, Kind: kind.kind, Name: o.Metadata.Name, UID: o.Metadata.UID}
-			mark.Metadata.OwnerReferences = append(mark.Metadata.OwnerReferences, owner)
-		}
+	if mark.Metadata.OwnerReferences, err = h.dataOwners(ctx); err != nil {
+		return err
 	}
 	return h.API.Do(ctx, http.MethodPatch, path, mark)
+}
+
+// dataOwners returns the release's StatefulSets, and the claims that they have created.
+func (h *Hook) dataOwners(ctx context.Context) (owners []kubeapi.OwnerReference, _ error) {
+	for _, kind := range []struct{ group, version, kind string }{{"/apis/", "apps/v1", "StatefulSet"}, {"/api/", "v1", "PersistentVolumeClaim"}} {
+		objects, err := kubeapi.List[kubeapi.Object](ctx, h.API, h.path(kind.group+kind.version, strings.ToLower(kind.kind)+"s")+h.selector())
+		if err != nil {
+			return nil, err
+		}
+		for _, o := range objects {
+			owners = append(owners, kubeapi.OwnerReference{APIVersion: kind.version, Kind: kind.kind, Name: o.Metadata.Name, UID: o.Metadata.UID})
+		}
+	}
+	return owners, nil
 }

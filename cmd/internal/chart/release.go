@@ -134,6 +134,10 @@ type pod struct {
 	restarts   int
 }
 
+func anyReady(pods []pod) bool {
+	return slices.ContainsFunc(pods, func(p pod) bool { return p.ready })
+}
+
 func (r Release) path(group, resource string) string {
 	return group + "/namespaces/" + r.Namespace + "/" + resource
 }

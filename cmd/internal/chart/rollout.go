@@ -92,8 +92,8 @@ func (r *rollout) step(ctx context.Context) (done bool, err error) {
 	if !r.begun && r.Policy == AllAtOnce {
 		r.together = r.mustRestartTogether(ctx, pods)
 	}
-	if !r.founded && slices.ContainsFunc(pods, func(p pod) bool { return p.ready }) {
-		if err := r.markFounded(ctx); err != nil {
+	if !r.founded && anyReady(pods) {
+		if err := r.recordFounding(ctx); err != nil {
 			return false, err
 		}
 		r.founded = true

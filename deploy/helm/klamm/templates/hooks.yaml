@@ -45,21 +45,19 @@ kind: Role
 metadata: {{ toJson $metadata }}
 rules:
   - {apiGroups: [apps], resources: [statefulsets], verbs: [list]}
-  - {apiGroups: [""], resources: [pods], verbs: [list]}
+  - {apiGroups: [""], resources: [pods, persistentvolumeclaims], verbs: [list]}
+  # Changing an object's owners needs the right to delete it.
+  - {apiGroups: [""], resources: [configmaps], resourceNames: [{{ $name }}-founded], verbs: [get, create, patch, delete]}
   {{- if eq $job "check" }}
   - {apiGroups: [batch], resources: [jobs], resourceNames: [{{ $name }}-rollout], verbs: [get, delete]}
   - {apiGroups: [apps], resources: [statefulsets], resourceNames: [{{ $name }}-controller, {{ $name }}-broker], verbs: [patch]}
-  - {apiGroups: [""], resources: [configmaps], resourceNames: [{{ $name }}-founded], verbs: [get, create, patch]}
   {{- else }}
   {{- $pods := list }}
   {{- range until (int $v.controllers.replicas) }}{{ $pods = append $pods (printf "%s-controller-%d" $name .) }}{{ end }}
   {{- $pods = concat $pods (splitList " " (include "klamm.brokerPods" $)) | uniq | toJson }}
   - {apiGroups: [""], resources: [pods], resourceNames: {{ $pods }}, verbs: [delete]}
   - {apiGroups: [""], resources: [pods/eviction], resourceNames: {{ $pods }}, verbs: [create]}
-  - {apiGroups: [""], resources: [persistentvolumeclaims], verbs: [list]}
   - {apiGroups: [""], resources: [configmaps], resourceNames: [{{ $name }}-paused], verbs: [get]}
-  # Changing an object's owners needs the right to delete it.
-  - {apiGroups: [""], resources: [configmaps], resourceNames: [{{ $name }}-founded], verbs: [create, patch, delete]}
   {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
