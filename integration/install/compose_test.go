@@ -72,6 +72,16 @@ func (p *project) wipe(containers ...*container) {
 	}
 }
 
+// awaitProbe waits until a container says why it is not ready.
+func (c *container) awaitProbe(reason string) {
+	t := c.engine.t
+	t.Helper()
+	check.Eventually(t, patience, c.names[0]+" to report: "+reason, func() bool {
+		status, _ := check.TryOutput(t, "", c.command("probe")...)
+		return strings.Contains(status, reason)
+	})
+}
+
 func TestComposeFiles(t *testing.T) {
 	for file, nodes := range map[string]int{"compose.yaml": 3, "split.yaml": 6} {
 		t.Run(file, func(t *testing.T) {
@@ -88,13 +98,23 @@ func TestComposeFiles(t *testing.T) {
 			host.run("cluster", "health", "--wait", patience.String(), "-b", bootstrap)
 			host.expectRecords(bootstrap, "orders", values)
 
+			// This follows "Recover from the loss of a majority" in docs/install.md.
+			p.wipe(controllers[:2]...)
+			for _, c := range controllers[:2] {
+				c.awaitProbe("klamm metadata recover")
+			}
+			for _, c := range p.containers {
+				c.stop()
+			}
+			check.Output(t, "", controllers[2].command("metadata", "recover", "--yes", "/var/lib/kafka/data")...)
+			p.launchAll()
+			host.run("cluster", "health", "--wait", patience.String(), "-b", bootstrap)
+			host.expectRecords(bootstrap, "orders", values)
+
 			// Even three empty controllers know that the cluster is not new.
 			p.wipe(controllers...)
 			for _, c := range controllers {
-				check.Eventually(t, patience, "a controller that founds no cluster", func() bool {
-					status, _ := check.TryOutput(t, "", c.command("probe")...)
-					return strings.Contains(status, "only joins an existing quorum")
-				})
+				c.awaitProbe("only joins an existing quorum")
 			}
 		})
 	}
