@@ -90,3 +90,50 @@ func TestFailedScalingDownDoesNotHideTheMissingVotes(t *testing.T) {
 	r.apply()
 	check.Equal(t, "voters", len(r.voters()), 3)
 }
+
+func TestRollbackRestoresMinInSyncReplicas(t *testing.T) {
+	r := newRelease(t)
+	r.apply(noSettling, "rollout.timeoutSeconds=30")
+	r.klamm("topic", "create", topic)
+	r.apply(`config.min\.insync\.replicas=3`) // from now on, can-stop refuses every pod
+	r.mustHelm("rollback", "klamm", "1")
+	check.Contains(t, r.klamm("config", "describe", "topics/"+topic, "min.insync.replicas"), " 2\n")
+
+	// Values without the key leave the operator's setting alone.
+	r.klamm("config", "set", "brokers", "min.insync.replicas=3")
+	r.mustHelm("rollback", "klamm", "1")
+	check.Contains(t, r.klamm("config", "describe", "topics/"+topic, "min.insync.replicas"), " 3\n")
+}
+
+func TestRollbackRemovesABrokerWhileOnlyControllersAreReady(t *testing.T) {
+	r := newRelease(t)
+	r.apply("quorum=split", "controllers.replicas=1", "brokers.replicas=1", "rollout.policy=one-at-a-time", noSettling)
+	r.mustFail("pods are not ready", "brokers.replicas=2", "brokers.nodeSelector.pool=mistyped", "rollout.timeoutSeconds=2")
+	r.deletePods("klamm-broker-0")
+	r.mustHelm("rollback", "klamm", "1")
+	r.awaitHealthy(2)
+}
+
+func TestUnreachablePodsDoNotRestartTogether(t *testing.T) {
+	r := newRelease(t)
+	r.apply("rollout.policy=all-at-once", noSettling)
+	r.mustRefuse("cannot reach", "clusterDomain=cluster.invalid", "rollout.timeoutSeconds=5")
+	r.issue(certstest.NewCA(t, "ca"), "klamm", "*."+nodesDomain)
+	r.apply("tls.secretName=klamm-tls")
+	r.awaitHealthy(3)
+}
+
+func TestRollbackBelowAMajorityOfTheVotersCanBeUndone(t *testing.T) {
+	r := newRelease(t)
+	r.apply("controllers.replicas=1", "rollout.policy=one-at-a-time", "rollout.timeoutSeconds=40", noSettling)
+	r.klamm("topic", "create", topic)
+	r.apply("controllers.replicas=3")
+	r.mustFail("pods are not ready", "controllers.resources.requests.cpu=10000", "rollout.timeoutSeconds=2")
+	r.deletePods(r.names()...)
+
+	out, _ := r.helm("rollback", "klamm", "1")
+	check.Contains(t, out, "pods are not ready")
+	r.mustHelm("rollback", "klamm", "2")
+	r.awaitHealthy(3)
+	check.Contains(t, r.klamm("topic", "list"), topic)
+}

@@ -48,6 +48,8 @@ func (h *Hook) Check(ctx context.Context) error {
 	}
 	if down := !anyReady(pods); down && h.Rollback {
 		brokers, voters = nil, nil // their claims stay, and Rollout checks them once the cluster runs
+	} else if h.Rollback && !h.anyBrokerReady(pods) {
+		brokers = nil // the controllers of a split quorum are ready without them
 	} else if down && !founded && len(brokers)+len(voters) > 0 {
 		return errors.New("cannot remove pods while none is ready. If the first installation has not completed, " +
 			"run helm uninstall, delete its claims, and install again")
@@ -81,7 +83,8 @@ func (h *Hook) stopRollingUpdates(ctx context.Context) error {
 // checkConnection refuses credentials or protocols with which new pods could not join the old ones.
 func (h *Hook) checkConnection(ctx context.Context, pods []pod) error {
 	if h.Policy == AllAtOnce {
-		return nil
+		_, err := h.reachable(ctx, pods)
+		return err
 	}
 	if err := h.connect(ctx, pods); err != nil {
 		return fmt.Errorf("cannot connect to the running nodes with the new settings: %w. If the change turns TLS on or off, or replaces the CA, "+

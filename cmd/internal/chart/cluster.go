@@ -5,16 +5,21 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net"
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/klamm/klamm/admin"
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/protocol"
 )
 
-const controllerPort = 9093
+// Pods listen on these ports with any security settings.
+const brokerPort, controllerPort = 9092, 9093
+
+const dialTimeout = 3 * time.Second
 
 // withBrokers calls do with a client of the ready brokers' inter-broker listener.
 func (h *Hook) withBrokers(pods []pod, do func(*admin.Client) error) error {
@@ -49,10 +54,36 @@ func (h *Hook) connect(ctx context.Context, pods []pod) (err error) {
 	if slices.ContainsFunc(pods, func(p pod) bool { return p.ready && p.controller }) {
 		err = h.withControllers(pods, ask)
 	}
-	if err == nil && slices.ContainsFunc(pods, func(p pod) bool { return p.ready && h.isBroker(p.member) }) {
+	if err == nil && h.anyBrokerReady(pods) {
 		err = h.withBrokers(pods, ask)
 	}
 	return err
+}
+
+// reachable returns the ready pods that accept a TCP connection. It fails if some are ready, and
+// none does.
+func (h *Hook) reachable(ctx context.Context, pods []pod) (reached []pod, failure error) {
+	dialer := net.Dialer{Timeout: dialTimeout}
+	for _, p := range pods {
+		if !p.ready {
+			continue
+		}
+		port := brokerPort
+		if p.controller {
+			port = controllerPort
+		}
+		conn, err := dialer.DialContext(ctx, "tcp", protocol.JoinAddress(h.host(p.member), port))
+		if err != nil {
+			failure = err
+			continue
+		}
+		_ = conn.Close() // nothing was written
+		reached = append(reached, p)
+	}
+	if failure != nil && len(reached) == 0 {
+		return nil, fmt.Errorf("cannot reach the running nodes: %w. Check clusterDomain, and that no NetworkPolicy blocks this Job", failure)
+	}
+	return reached, nil
 }
 
 func (h *Hook) addresses(pods []pod, serves func(member) bool, port int) (all []string) {

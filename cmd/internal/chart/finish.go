@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/klamm/klamm/admin"
 )
 
@@ -19,11 +17,8 @@ func (r *rollout) finish(ctx context.Context, pods []pod) error {
 		if err := r.setPasswords(ctx, c); err != nil {
 			return err
 		}
-		// The controllers copy the static value into the cluster's default only when they found it.
-		if r.MinISR != "" {
-			if err := c.AlterConfigs(ctx, admin.ConfigResource{Type: kmsg.ConfigResourceTypeBroker}, admin.ConfigChanges{"min.insync.replicas": &r.MinISR}); err != nil {
-				return err
-			}
+		if err := r.applyMinISR(ctx, c, false); err != nil {
+			return err
 		}
 		if err := r.unregisterBrokers(ctx, c); err != nil {
 			return err

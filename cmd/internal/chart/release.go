@@ -138,6 +138,10 @@ func anyReady(pods []pod) bool {
 	return slices.ContainsFunc(pods, func(p pod) bool { return p.ready })
 }
 
+func (r Release) anyBrokerReady(pods []pod) bool {
+	return slices.ContainsFunc(pods, func(p pod) bool { return p.ready && r.isBroker(p.member) })
+}
+
 func (r Release) path(group, resource string) string {
 	return group + "/namespaces/" + r.Namespace + "/" + resource
 }

@@ -90,7 +90,9 @@ func (r *rollout) step(ctx context.Context) (done bool, err error) {
 		return false, err
 	}
 	if !r.begun && r.Policy == AllAtOnce {
-		r.together = r.mustRestartTogether(ctx, pods)
+		if r.together, err = r.mustRestartTogether(ctx, pods); err != nil {
+			return false, err
+		}
 	}
 	if !r.founded && anyReady(pods) {
 		if err := r.recordFounding(ctx); err != nil {
@@ -137,9 +139,14 @@ func (r *rollout) markPaused(ctx context.Context, pods []pod) error {
 // mustRestartTogether reports whether new pods could not join the outdated ones, or whether the
 // StatefulSet would not create them beside those. Helm reuses values and restores old ones, so
 // the policy AllAtOnce alone must not cause an outage.
-func (r *rollout) mustRestartTogether(ctx context.Context, pods []pod) bool {
+func (r *rollout) mustRestartTogether(ctx context.Context, pods []pod) (bool, error) {
 	outdated := slices.DeleteFunc(slices.Clone(pods), func(p pod) bool { return !p.outdated })
-	return slices.ContainsFunc(outdated, func(p pod) bool { return p.lacksClaim }) || r.connect(ctx, outdated) != nil
+	if slices.ContainsFunc(outdated, func(p pod) bool { return p.lacksClaim }) {
+		return true, nil
+	}
+	// A failure of DNS or of the network says nothing about the settings.
+	reached, err := r.reachable(ctx, outdated)
+	return err == nil && r.connect(ctx, reached) != nil, err
 }
 
 // replaceableUnchecked returns the pods to delete without asking the cluster. If it returns
@@ -196,6 +203,9 @@ func (r *rollout) stepWhileReady(ctx context.Context, pods []pod) (done bool, er
 		return false, r.replace(ctx, outdated[0], false)
 	}
 	return false, r.withBrokers(pods, func(c *admin.Client) error {
+		if err := r.applyMinISR(ctx, c, true); err != nil {
+			return err
+		}
 		var refusal error
 		for _, p := range outdated {
 			check, err := c.CanStop(ctx, p.id())
