@@ -51,8 +51,8 @@ func runMetadataDump(args []string) error {
 	}
 	path, rep := filepath.Join(dir, id.FileName()), newReport()
 	for round := 1; round <= *rounds; round++ {
-		theirs, want, kafkaErr := timeDump(*kafka, "dump-log", "--cluster-metadata-decoder", "--files", path)
-		ours, got, klammErr := timeDump(*klamm, "metadata", "dump", path)
+		theirs, want, kafkaErr := timeTool(*kafka, "dump-log", "--cluster-metadata-decoder", "--files", path)
+		ours, got, klammErr := timeTool(*klamm, "metadata", "dump", path)
 		if err := errors.Join(kafkaErr, klammErr); err != nil {
 			return rep.finish(*json, err)
 		}
@@ -87,8 +87,8 @@ func largeCluster(partitions int) iter.Seq[record.Record] {
 	}
 }
 
-// timeDump runs a tool, and returns its figures and the checksum of its output.
-func timeDump(name string, args ...string) (_ []metric, checksum uint32, _ error) {
+// timeTool runs a tool, and returns its figures and the checksum of its output.
+func timeTool(name string, args ...string) (_ []metric, checksum uint32, _ error) {
 	var stderr bytes.Buffer
 	cmd := exec.Command(name, args...)
 	cmd.Env, cmd.Stderr = append(os.Environ(), "KAFKA_JVM="+cmp.Or(os.Getenv("KAFKA_JVM"), runClassOptions)), &stderr
