@@ -1,7 +1,6 @@
 package inspect
 
 import (
-	"bytes"
 	"io"
 	"os"
 	"path/filepath"
@@ -101,23 +100,6 @@ func FuzzDump(f *testing.F) {
 			if text := strings.ReplaceAll(out.String(), "\n", ""); opts.Format == CompactFormat && termsafe.Line(text) != text {
 				t.Errorf("unsafe text: %q", text)
 			}
-		}
-	})
-}
-
-// FuzzPlainWriter checks that bypassing a termsafe.Writer never changes the output.
-func FuzzPlainWriter(f *testing.F) {
-	f.Add([]byte("plain text\nand more of it"), []byte("1234567\x7f"))
-	f.Add([]byte("a split \xe2\x80"), []byte("plain text"))
-	f.Add([]byte("12345678"), []byte("123\x1b[2J8 \u202e"))
-	f.Fuzz(func(t *testing.T, first, second []byte) {
-		var got, want bytes.Buffer
-		for _, w := range []io.Writer{newPlainWriter(termsafe.NewWriter(&got)), termsafe.NewWriter(&want)} {
-			_, _ = w.Write(first)
-			_, _ = w.Write(second)
-		}
-		if got.String() != want.String() {
-			t.Errorf("%q, want %q", &got, &want)
 		}
 	})
 }

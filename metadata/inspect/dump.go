@@ -89,7 +89,7 @@ type dumper struct {
 }
 
 func newDumper(w io.Writer, opts Options, filter Filter) *dumper {
-	d := &dumper{out: bufio.NewWriterSize(newPlainWriter(w), dumpBufferSize), opts: opts}
+	d := &dumper{out: bufio.NewWriterSize(w, dumpBufferSize), opts: opts}
 	if filter.Topic != "" || opts.Format == CompactFormat {
 		d.names = newDumpNames()
 	}

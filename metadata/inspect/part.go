@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"sync"
 
 	"github.com/klamm/klamm/metadata/snapshot"
 	"github.com/klamm/klamm/protocol"
@@ -27,9 +28,9 @@ type part struct {
 	isCheckpoint bool
 }
 
-var segmentName = regexp.MustCompile(`^(\d{20})\.log$`)
+var segmentName = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^(\d{20})\.log$`) })
 
-func isSegment(path string) bool { return segmentName.MatchString(filepath.Base(path)) }
+func isSegment(path string) bool { return segmentName().MatchString(filepath.Base(path)) }
 
 func (p *part) checkpointID() (snapshot.ID, bool) {
 	return snapshot.ParseFileName(filepath.Base(p.path))

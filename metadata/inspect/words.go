@@ -78,10 +78,15 @@ func featureLevel(name string, n int64) string {
 	return strconv.FormatInt(n, 10)
 }
 
-// aclText returns an ACL as klamm acl add prints it.
+// aclText returns an ACL as one line for a terminal.
 func aclText(a *record.AccessControlEntry) string {
-	return termsafe.Line(fmt.Sprintf("%s %s from %s to %s %s %s:%s", enum(kmsg.ACLPermissionType(a.PermissionType)), a.Principal, a.Host,
-		enum(kmsg.ACLOperation(a.Operation)), enum(kmsg.ACLResourcePatternType(a.PatternType)), enum(kmsg.ACLResourceType(a.ResourceType)), a.ResourceName))
+	return termsafe.Line(DescribeACL(a))
+}
+
+// DescribeACL returns an ACL in words. It does not escape the names.
+func DescribeACL(a *record.AccessControlEntry) string {
+	return fmt.Sprintf("%s %s from %s to %s %s %s:%s", enum(kmsg.ACLPermissionType(a.PermissionType)), a.Principal, a.Host,
+		enum(kmsg.ACLOperation(a.Operation)), enum(kmsg.ACLResourcePatternType(a.PatternType)), enum(kmsg.ACLResourceType(a.ResourceType)), a.ResourceName)
 }
 
 // aclOfFields returns the text of an ACL, if fields holds exactly its JSON values.

@@ -1,6 +1,7 @@
 package termsafe
 
 import (
+	"encoding/binary"
 	"fmt"
 	"io"
 	"sync"
@@ -54,6 +55,10 @@ func Unwrap(w io.Writer) io.Writer {
 func (w *Writer) Write(p []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	// Escaping character by character would cost more than the rest of a large dump.
+	if len(w.partial) == 0 && isPlain(p) {
+		return w.out.Write(p)
+	}
 	text := p
 	if len(w.partial) > 0 {
 		text = append(w.partial, p...)
@@ -73,4 +78,26 @@ func (w *Writer) Write(p []byte) (int, error) {
 		return 0, err
 	}
 	return len(p), nil
+}
+
+// isPlain reports whether text has only printable ASCII characters and line feeds.
+func isPlain(text []byte) bool {
+	const ones, highBits = 0x0101010101010101, 0x8080808080808080
+	for len(text) > 0 {
+		// A high bit is set if one of eight bytes is below a space or above a tilde.
+		if len(text) >= 8 {
+			if word := binary.LittleEndian.Uint64(text); (word|(word-' '*ones)|(word+ones))&highBits == 0 {
+				text = text[8:]
+				continue
+			}
+		}
+		n := min(len(text), 8)
+		for _, c := range text[:n] {
+			if c != '\n' && (c < ' ' || c > '~') {
+				return false
+			}
+		}
+		text = text[n:]
+	}
+	return true
 }
