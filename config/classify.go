@@ -77,7 +77,7 @@ func explainUnknown(name string) string {
 	case strings.HasPrefix(name, bitnamiPrefix):
 		return "KAFKA_CFG_ variables are read only if nothing else sets process.roles and node.id; use " + envName(name[len(bitnamiPrefix):])
 	case DynamicMode(name) != ReadOnly:
-		return "the key can only be set dynamically, with kafka-configs"
+		return "the key can only be set dynamically, with klamm config set"
 	case topic != nil && len(topic.Synonyms) > 0:
 		return "this is a topic config; its broker default is " + topic.Synonyms[0].Name
 	}

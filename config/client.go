@@ -20,14 +20,9 @@ func LoadClient(path string, env []string) (map[string]string, error) {
 
 // ReadClient is LoadClient that also returns the keys that have no effect, sorted.
 func ReadClient(path string, env []string) (settings map[string]string, ignored []string, _ error) {
-	file, err := os.Open(path)
+	props, err := readProperties(path)
 	if err != nil {
 		return nil, nil, err
-	}
-	defer file.Close()
-	props, err := properties.Parse(file)
-	if err != nil {
-		return nil, nil, fmt.Errorf("%s: %w", path, err)
 	}
 	r := &reader{file: path, values: make(map[string]properties.Property), references: make(map[string]string), wrong: make(map[string]bool)}
 	r.merge(props)
@@ -39,6 +34,29 @@ func ReadClient(path string, env []string) (settings map[string]string, ignored 
 		settings[name] = p.Value
 	}
 	return settings, ignored, errors.Join(r.errs...)
+}
+
+// ReadVerbatim returns all properties of a file as they are written, with their references unresolved.
+func ReadVerbatim(path string) (map[string]string, error) {
+	props, err := readProperties(path)
+	values := make(map[string]string)
+	for _, p := range props {
+		values[p.Key] = p.Value
+	}
+	return values, err
+}
+
+func readProperties(path string) ([]properties.Property, error) {
+	file, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	props, err := properties.Parse(file)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	return props, nil
 }
 
 // clientKeys are the client properties that brokers do not have. Those of the schema registry have

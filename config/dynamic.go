@@ -278,7 +278,7 @@ func validatePerIP(next Layers) error {
 	}
 	var wrong []string
 	for _, o := range overrides {
-		if !hostPattern.MatchString(o.host) {
+		if !hostPattern().MatchString(o.host) {
 			wrong = append(wrong, o.host)
 		}
 	}

@@ -57,11 +57,11 @@ func (p Providers) Resolve(value string) (resolved string, provided []string, er
 		return r.provide(provider, path, key, p.Env)
 	}
 	size := 0
-	resolved = reference.ReplaceAllStringFunc(value, func(text string) (found string) {
+	resolved = reference().ReplaceAllStringFunc(value, func(text string) (found string) {
 		if err != nil {
 			return ""
 		}
-		parts := reference.FindStringSubmatch(text)
+		parts := reference().FindStringSubmatch(text)
 		found, err = lookUp(parts[1], parts[2], parts[3])
 		if size += len(found); size > maxProvidedBytes {
 			err = fmt.Errorf("its references yield more than %d bytes", maxProvidedBytes)
@@ -80,7 +80,7 @@ func (p Providers) Resolve(value string) (resolved string, provided []string, er
 // tell whether its references would still resolve, and it does not start if they do not.
 func ValidateProviderChange(node protocol.NodeID, own, now, next map[string]string) error {
 	for _, name := range sortedNames(own) {
-		for _, parts := range reference.FindAllStringSubmatch(own[name], -1) {
+		for _, parts := range reference().FindAllStringSubmatch(own[name], -1) {
 			provider := parts[1]
 			if was := declaration(provider, own, now); was != nil && !maps.Equal(was, declaration(provider, own, next)) {
 				return protocol.Errorf(protocol.ErrInvalidRequest, "Invalid dynamic configuration: %s of node %d refers to the config provider %s, "+

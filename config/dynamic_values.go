@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 )
 
 // Dynamic are the values of a broker that can change while it runs, but for the
@@ -140,7 +141,7 @@ type perIPOverride struct {
 }
 
 // hostPattern is what Kafka takes for a host's name or address.
-var hostPattern = regexp.MustCompile(`^[0-9a-zA-Z\-%._:]*$`)
+var hostPattern = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[0-9a-zA-Z\-%._:]*$`) })
 
 // parsePerIP reads HOST:COUNT,... The texts of errors are Kafka's, which tells of
 // its parser's troubles.

@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/klamm/klamm/config/properties"
 )
@@ -53,7 +54,7 @@ func FromEnvironment(env []string) []properties.Property {
 		}
 	}
 	if advertised := values["advertised.listeners"]; advertised != "" && values["listeners"] == "" {
-		values["listeners"] = anyHost.ReplaceAllString(advertised, "://0.0.0.0:")
+		values["listeners"] = anyHost().ReplaceAllString(advertised, "://0.0.0.0:")
 	}
 	var props []properties.Property
 	for _, key := range slices.Sorted(maps.Keys(values)) {
@@ -62,7 +63,7 @@ func FromEnvironment(env []string) []properties.Property {
 	return props
 }
 
-var anyHost = regexp.MustCompile(`://[^,]*:`)
+var anyHost = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`://[^,]*:`) })
 
 // envName is the variable that sets a key.
 func envName(key string) string { return envPrefix + strings.ToUpper(keySeparators.Replace(key)) }

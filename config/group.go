@@ -4,6 +4,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 )
 
 // FromGroup and FromClientMetrics are the sources of what is set for a group,
@@ -174,13 +175,15 @@ func (k *Key) DescribeGroup(l Layers) (Setting, []Setting) {
 type offsetReset struct{}
 
 // isoDuration is what Java's Duration reads, without a sign.
-var isoDuration = regexp.MustCompile(`(?i)^P(\d+D)?(T(\d+H)?(\d+M)?(\d+([.,]\d{0,9})?S)?)?$`)
+var isoDuration = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`(?i)^P(\d+D)?(T(\d+H)?(\d+M)?(\d+([.,]\d{0,9})?S)?)?$`)
+})
 
 func (offsetReset) check(key string, v Value) error {
 	duration, ok := strings.CutPrefix(v.Text, "by_duration:")
 	last := strings.ToUpper(duration)
 	if v.Text == "earliest" || v.Text == "latest" ||
-		ok && isoDuration.MatchString(duration) && last != "P" && !strings.HasSuffix(last, "T") {
+		ok && isoDuration().MatchString(duration) && last != "P" && !strings.HasSuffix(last, "T") {
 		return nil
 	}
 	return invalid(key, v.Text, "Invalid value `"+v.Text+"` for configuration "+key+

@@ -210,7 +210,7 @@ func (r *reader) controllerProtocol(names []string, protocols map[string]string)
 // checkHosts reports advertised hosts that cannot be host names, such as unfilled
 // placeholders. They are an error if no usable listener remains.
 func (r *reader) checkHosts(advertised []Listener) {
-	valid := func(l Listener) bool { return hostPattern.MatchString(l.Host) }
+	valid := func(l Listener) bool { return hostPattern().MatchString(l.Host) }
 	report := r.fail
 	if slices.ContainsFunc(advertised, valid) {
 		report = r.warn
@@ -311,7 +311,7 @@ func (r *reader) advertisedController(l Listeners) []Listener {
 			continue
 		}
 		listener := l.Controller[i]
-		if entry, ok := given[name]; ok && !hostPattern.MatchString(entry.Host) {
+		if entry, ok := given[name]; ok && !hostPattern().MatchString(entry.Host) {
 			r.warn(key, "%q is not a valid host name or address; advertising the bound address of %s instead", entry.Host, name)
 		} else if ok {
 			listener.Host, listener.Port = entry.Host, entry.Port

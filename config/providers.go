@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/klamm/klamm/config/properties"
 )
@@ -22,10 +23,10 @@ const (
 )
 
 // reference matches ${PROVIDER:KEY} and ${PROVIDER:PATH:KEY} (KIP-297, KIP-421).
-var reference = regexp.MustCompile(`\$\{([^:}]*):(?:([^:}]*):)?([^}]*)\}`)
+var reference = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\$\{([^:}]*):(?:([^:}]*):)?([^}]*)\}`) })
 
 // HasReference reports whether a value has the form of a reference to a config provider.
-func HasReference(value string) bool { return reference.MatchString(value) }
+func HasReference(value string) bool { return reference().MatchString(value) }
 
 // resolveReferences replaces references to config providers by their values.
 // A value is not searched for further references.
@@ -36,8 +37,8 @@ func (r *reader) resolveReferences(env []string) {
 		if strings.HasPrefix(name, providersKey) || r.keepsLiteralDir(name) {
 			continue
 		}
-		resolved := reference.ReplaceAllStringFunc(p.Value, func(text string) string {
-			parts := reference.FindStringSubmatch(text)
+		resolved := reference().ReplaceAllStringFunc(p.Value, func(text string) string {
+			parts := reference().FindStringSubmatch(text)
 			if !slices.Contains(declared, parts[1]) {
 				r.note(name, "a reference is taken literally, because config.providers does not list its provider")
 				return text

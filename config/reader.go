@@ -50,14 +50,14 @@ func (r *reader) message(key, format string, args []any) string {
 	if provided {
 		value = text
 	}
-	joined := secretSetting.MatchString(value)
+	joined := secretSetting().MatchString(value)
 	if provided || joined && !IsSecret(key) {
 		args = slices.Repeat([]any{hidden{}}, len(args))
 	}
 	switch {
 	case !r.set(key):
 		value = " is not set"
-	case IsSecret(key) && reference.FindString(value) != value:
+	case IsSecret(key) && reference().FindString(value) != value:
 		value, secrets = "="+hiddenText, append(slices.Clip(secrets), strings.ToUpper(trim(value)))
 	case joined:
 		value = "=" + HideSecrets(value)

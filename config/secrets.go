@@ -3,18 +3,21 @@ package config
 import (
 	"regexp"
 	"strings"
+	"sync"
 )
 
 const hiddenText = "[hidden]"
 
 var (
 	// secretWord finds the name of a key or a JAAS option that holds a secret.
-	secretWord = regexp.MustCompile(`(?i)password|secret(\.key)?|jaas\.config|keystore\.key|credentials?`)
+	secretWord = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(`(?i)password|secret(\.key)?|jaas\.config|keystore\.key|credentials?`)
+	})
 	// secretSetting finds such a setting inside a value, where a stray backslash or a
 	// missing quote has joined it to another line.
-	secretSetting = regexp.MustCompile(`(?i)(` + secretWord.String() + `)\s*=`)
+	secretSetting = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(?i)(` + secretWord().String() + `)\s*=`) })
 	// base64Line is a line of a PEM block that has lost the backslash before it.
-	base64Line = regexp.MustCompile(`^[A-Za-z0-9+/]{16,}=*$`)
+	base64Line = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[A-Za-z0-9+/]{16,}=*$`) })
 )
 
 // IsSecret reports whether the value of a broker key must not be shown. It judges an
@@ -27,13 +30,13 @@ func IsSecret(name string) bool {
 	if ok {
 		return key.Sensitive()
 	}
-	return secretWord.MatchString(name)
+	return secretWord().MatchString(name)
 }
 
 // HideSecrets cuts a malformed argument after the first name of a secret, so that an
 // error can quote it.
 func HideSecrets(text string) string {
-	if at := secretWord.FindStringIndex(text); at != nil && at[1] < len(text) {
+	if at := secretWord().FindStringIndex(text); at != nil && at[1] < len(text) {
 		return text[:at[1]] + hiddenText
 	}
 	return text
@@ -41,7 +44,7 @@ func HideSecrets(text string) string {
 
 // shownKey returns the key as messages may name it.
 func (r *reader) shownKey(key string) string {
-	if p := r.values[key]; p.Line > 0 && strings.Trim(p.Value, "=") == "" && base64Line.MatchString(key) {
+	if p := r.values[key]; p.Line > 0 && strings.Trim(p.Value, "=") == "" && base64Line().MatchString(key) {
 		return hiddenText
 	}
 	return key

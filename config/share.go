@@ -53,7 +53,7 @@ func (r *reader) share() Share {
 
 // OffsetResetAge returns the duration of share.auto.offset.reset=by_duration, and otherwise 0.
 func (g ShareGroup) OffsetResetAge() time.Duration {
-	parts := isoDuration.FindStringSubmatch(strings.TrimPrefix(g.OffsetReset, "by_duration:"))
+	parts := isoDuration().FindStringSubmatch(strings.TrimPrefix(g.OffsetReset, "by_duration:"))
 	if parts == nil {
 		return 0
 	}

@@ -36,7 +36,7 @@ func (r *reader) dirsOf(name string) []string {
 // providers formatted a directory that is named after a reference.
 func (r *reader) keepsLiteralDir(name string) bool {
 	for _, dir := range r.dirsOf(name) {
-		if reference.MatchString(dir) && isFormatted(dir) {
+		if reference().MatchString(dir) && isFormatted(dir) {
 			r.warn(name, "not resolved, because a directory literally named %s is formatted; stop the node and move it to the intended path", dir)
 			return true
 		}
@@ -107,7 +107,7 @@ func (r *reader) checkSpelling() error {
 			r.note(name, "the quotes are part of the value")
 		case strings.Contains(p.Value, " #"):
 			r.note(name, "the text from # on is part of the value; a comment needs its own line")
-		case (len(dirs) > 0 || name == "broker.rack") && !reference.MatchString(p.Value) && (strings.Contains(p.Value, "$") || strings.HasPrefix(p.Value, "~")):
+		case (len(dirs) > 0 || name == "broker.rack") && !reference().MatchString(p.Value) && (strings.Contains(p.Value, "$") || strings.HasPrefix(p.Value, "~")):
 			r.note(name, "shell variables and ~ are not expanded; use a config provider")
 		case name == "broker.rack" && p.Line > 0 && asLatin1(p.Value) != p.Value:
 			r.note(name, `Kafka reads the file as Latin-1 and may register another rack name, unless non-ASCII characters are written as \uXXXX`)

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 )
 
 // Valid is what a key asks of its value beyond the type. String says it as a
@@ -158,7 +159,7 @@ func (notEmpty) String() string { return "not empty" }
 // throttledReplicas is the value of *.replication.throttled.replicas.
 type throttledReplicas struct{}
 
-var throttledReplica = regexp.MustCompile(`^[0-9]+:[0-9]+$`)
+var throttledReplica = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[0-9]+:[0-9]+$`) })
 
 func (throttledReplicas) check(key string, v Value) error {
 	// A list of one star means all. Kafka forgives one comma at the end.
@@ -170,7 +171,7 @@ func (throttledReplicas) check(key string, v Value) error {
 		items = items[:n-1]
 	}
 	for _, item := range items {
-		if !throttledReplica.MatchString(item) {
+		if !throttledReplica().MatchString(item) {
 			return invalid(key, "["+strings.Join(v.List, ", ")+"]", key+" must be the literal '*' or a list of replicas in the following format: [partitionId]:[brokerId],[partitionId]:[brokerId],...")
 		}
 	}
