@@ -10,6 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/metadata/inspect"
+	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -25,7 +27,10 @@ type ACL struct {
 }
 
 func (a ACL) String() string {
-	return fmt.Sprintf("%s %s from %s to %s %s %s:%s", a.Permission, a.Principal, a.Host, a.Operation, a.Pattern, a.ResourceType, a.ResourceName)
+	return inspect.DescribeACL(&record.AccessControlEntry{
+		PermissionType: int8(a.Permission), Principal: a.Principal, Host: a.Host, Operation: int8(a.Operation),
+		PatternType: int8(a.Pattern), ResourceType: int8(a.ResourceType), ResourceName: a.ResourceName,
+	})
 }
 
 // ACLFilter selects ACLs. Its zero value selects all.

@@ -152,6 +152,15 @@ type ConfigChanges map[string]*string
 
 // AlterConfigs changes configs of a resource atomically, and leaves its others as they are.
 func (c *Client) AlterConfigs(ctx context.Context, r ConfigResource, changes ConfigChanges) error {
+	return c.changeConfigs(ctx, r, changes, false)
+}
+
+// ValidateConfigs asks the cluster whether AlterConfigs would succeed, and changes nothing.
+func (c *Client) ValidateConfigs(ctx context.Context, r ConfigResource, changes ConfigChanges) error {
+	return c.changeConfigs(ctx, r, changes, true)
+}
+
+func (c *Client) changeConfigs(ctx context.Context, r ConfigResource, changes ConfigChanges, validateOnly bool) error {
 	return c.run(ctx, func(ctx context.Context) error {
 		if err := c.checkBroker(ctx, r); err != nil {
 			return err
@@ -159,7 +168,7 @@ func (c *Client) AlterConfigs(ctx context.Context, r ConfigResource, changes Con
 		if err := c.checkConfigNames(ctx, r, changes); err != nil {
 			return err
 		}
-		return c.alterConfigs(ctx, map[ConfigResource]ConfigChanges{r: changes})
+		return c.alterConfigs(ctx, map[ConfigResource]ConfigChanges{r: changes}, validateOnly)
 	})
 }
 
@@ -194,10 +203,11 @@ func (changes ConfigChanges) checkNames(r ConfigResource, known []ConfigEntry) e
 	return nil
 }
 
-func (c *Client) alterConfigs(ctx context.Context, changes map[ConfigResource]ConfigChanges) error {
+func (c *Client) alterConfigs(ctx context.Context, changes map[ConfigResource]ConfigChanges, validateOnly bool) error {
 	var errs []error
 	for some := range slices.Chunk(slices.Collect(maps.Keys(changes)), resourcesPerRequest) {
 		req := kmsg.NewPtrIncrementalAlterConfigsRequest()
+		req.ValidateOnly = validateOnly
 		for _, r := range some {
 			altered := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: r.Type, ResourceName: r.Name}
 			for name, value := range changes[r] {

@@ -148,7 +148,7 @@ const handshakeTimeout = 10 * time.Second
 func (c *Client) dial(ctx context.Context, address string) (*client.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
-	defer c.reportDelay(fmt.Errorf("%s does not respond; check the address, and security.protocol in --command-config", address))()
+	defer c.reportDelay(fmt.Errorf("%s does not respond; check the address, which must not be a metrics port, and security.protocol in --command-config", address))()
 	conn, err := client.Dial(ctx, address, c.connection)
 	if client.IsAuthenticationFailure(err) {
 		return nil, finalError{fmt.Errorf("%w; check the credentials and certificates in --command-config", err)}

@@ -25,6 +25,12 @@ var nextSteps = map[protocol.Error]string{
 	protocol.ErrNonEmptyGroup:              "stop the group's members first",
 	protocol.ErrSecurityDisabled:           "set authorizer.class.name on all nodes",
 	protocol.ErrInvalidTopicException:      "a name has up to 249 letters, digits, dots, underscores and hyphens",
+
+	protocol.ErrDelegationTokenAuthDisabled:        "set the same delegation.token.secret.key on all nodes",
+	protocol.ErrDelegationTokenRequestNotAllowed:   "log in with SASL or a client certificate, and not with a token",
+	protocol.ErrDelegationTokenOwnerMismatch:       "only the token's owner, requester and renewers may change it",
+	protocol.ErrDelegationTokenAuthorizationFailed: "a token for another user needs CreateTokens on that user",
+	protocol.ErrDelegationTokenExpired:             "create a new token",
 }
 
 // refusal returns the error of a response, with its message and the next step, or nil.

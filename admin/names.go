@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/protocol"
@@ -38,7 +39,7 @@ func (c *Client) ResolveTopic(ctx context.Context, text string) (topic string, p
 // ResolveTopics reads several texts like ResolveTopic, and maps each topic to its sorted partitions,
 // or to nil for all. It is for changes, so it refuses orders-0 if both orders-0 and orders exist.
 func (c *Client) ResolveTopics(ctx context.Context, texts ...string) (map[string][]int32, error) {
-	topics := make(map[string][]int32)
+	topics := make(grammar.Selection)
 	for _, text := range texts {
 		topic, partitions, err := c.ResolveTopic(ctx, text)
 		if err == nil && partitions == nil {
@@ -47,11 +48,9 @@ func (c *Client) ResolveTopics(ctx context.Context, texts ...string) (map[string
 		if err != nil {
 			return nil, err
 		}
-		earlier, seen := topics[topic]
-		if seen && (earlier == nil) != (partitions == nil) {
-			return nil, fmt.Errorf("topic %q is named twice, and once with all partitions", topic)
+		if err := topics.Add(topic, partitions); err != nil {
+			return nil, err
 		}
-		topics[topic] = slices.Compact(slices.Sorted(slices.Values(slices.Concat(earlier, partitions))))
 	}
 	return topics, nil
 }
@@ -78,13 +77,41 @@ func selects(topics map[string][]int32, key topicIndex) bool {
 
 // ResolveGroup reads billing or groups/billing. A group whose ID is the whole text wins.
 func (c *Client) ResolveGroup(ctx context.Context, text string) (string, error) {
-	id := grammar.Name(text, "group")
-	if id == text {
-		return id, nil
+	ids, err := c.ResolveGroups(ctx, text)
+	if err != nil {
+		return "", err
 	}
-	groups, err := c.Groups(ctx)
-	if slices.ContainsFunc(groups, func(g GroupSummary) bool { return g.ID == text }) {
-		return text, nil
+	return ids[0], nil
+}
+
+// ResolveGroups reads several texts like ResolveGroup. It lists the groups at most once.
+func (c *Client) ResolveGroups(ctx context.Context, texts ...string) ([]string, error) {
+	list := sync.OnceValues(func() ([]GroupSummary, error) { return c.Groups(ctx) })
+	ids := slices.Clone(texts)
+	for i, text := range texts {
+		id := grammar.Name(text, "group")
+		if id == text {
+			continue
+		}
+		groups, err := list()
+		if slices.ContainsFunc(groups, func(g GroupSummary) bool { return g.ID == text }) {
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		ids[i] = id
 	}
-	return id, err
+	return ids, nil
+}
+
+// ResolveTransactionalID reads payments or transactional-id:payments. A transactional ID that is
+// the whole text wins.
+func (c *Client) ResolveTransactionalID(ctx context.Context, text string) string {
+	if id := grammar.Name(text, "transactional-id", "transactional_id"); id != text {
+		if _, err := c.Transaction(ctx, text); errors.Is(err, protocol.ErrTransactionalIDNotFound) {
+			return id
+		}
+	}
+	return text // the caller's own request reports any other error
 }

@@ -130,17 +130,30 @@ type span struct {
 // nearest end.
 func (c *Client) resolve(ctx context.Context, t topicMetadata, pos Position, readCommitted bool) ([]span, error) {
 	starts, ends := c.listOffsets(ctx, earliestTimestamp, false, t), c.listOffsets(ctx, latestTimestamp, readCommitted, t)
+	var ranges []span
+	for _, p := range t.Partitions {
+		key := topicIndex{text(t.Topic), p.Partition}
+		if err := cmp.Or(starts[key].err, ends[key].err); err != nil {
+			return nil, fmt.Errorf("partition %s: %w", key, err)
+		}
+		ranges = append(ranges, span{topic: key.topic, partition: p.Partition, start: starts[key].offset, end: ends[key].offset})
+	}
+	return c.locate(ctx, t, ranges, pos, readCommitted)
+}
+
+// locate is resolve for partitions whose ranges are known.
+func (c *Client) locate(ctx context.Context, t topicMetadata, ranges []span, pos Position, readCommitted bool) ([]span, error) {
 	var byTime map[topicIndex]listed
 	if !pos.time.IsZero() {
 		byTime = c.listOffsets(ctx, pos.time.UnixMilli(), readCommitted, t)
 	}
 	var spans []span
-	for _, p := range t.Partitions {
-		key := topicIndex{text(t.Topic), p.Partition}
-		if err := cmp.Or(starts[key].err, ends[key].err, byTime[key].err, pos.check(ends[key].offset)); err != nil {
+	for _, s := range ranges {
+		key := topicIndex{s.topic, s.partition}
+		if err := cmp.Or(byTime[key].err, pos.check(s.end)); err != nil {
 			return nil, fmt.Errorf("partition %s: %w", key, err)
 		}
-		s := span{topic: key.topic, partition: p.Partition, start: starts[key].offset, at: pos.offset, end: ends[key].offset}
+		s.at = pos.offset
 		switch {
 		case byTime != nil && byTime[key].offset >= 0:
 			s.at = byTime[key].offset

@@ -116,12 +116,17 @@ type Decoder interface {
 // latestJSONTime is the last time that JSON can hold. Clients can choose any timestamp.
 var latestJSONTime = time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC)
 
+// printableTime limits a time to what JSON can hold, in UTC.
+func printableTime(t time.Time) time.Time {
+	return time.UnixMilli(max(-1, min(t.UnixMilli(), latestJSONTime.UnixMilli()))).UTC()
+}
+
 // load sets the record to a fetched one. It reuses the memory of its headers.
 func (r *Record) load(fetched *kgo.Record) {
-	at := time.UnixMilli(max(-1, min(fetched.Timestamp.UnixMilli(), latestJSONTime.UnixMilli())))
+	at := printableTime(fetched.Timestamp)
 	headers := nonNil(r.Headers[:0])
 	for _, h := range fetched.Headers {
 		headers = append(headers, Header{h.Key, h.Value})
 	}
-	*r = Record{Topic: fetched.Topic, Partition: fetched.Partition, Offset: fetched.Offset, Timestamp: at.UTC(), Key: fetched.Key, Value: fetched.Value, Headers: headers}
+	*r = Record{Topic: fetched.Topic, Partition: fetched.Partition, Offset: fetched.Offset, Timestamp: at, Key: fetched.Key, Value: fetched.Value, Headers: headers}
 }

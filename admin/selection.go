@@ -78,10 +78,7 @@ func (c *Client) spans(ctx context.Context, s Selection) (all []span, _ error) {
 }
 
 func (c *Client) spansOf(ctx context.Context, s Selection, topic string, partitions []int32) ([]span, error) {
-	t, err := c.topic(ctx, topic)
-	if err == nil {
-		t, err = selectPartitions(t, partitions)
-	}
+	t, err := c.selectedTopic(ctx, topic, partitions)
 	if err != nil {
 		return nil, err
 	}
@@ -89,7 +86,7 @@ func (c *Client) spansOf(ctx context.Context, s Selection, topic string, partiti
 	if err != nil || s.Until == nil {
 		return spans, err
 	}
-	ends, err := c.resolve(ctx, t, *s.Until, s.ReadCommitted)
+	ends, err := c.locate(ctx, t, spans, *s.Until, s.ReadCommitted)
 	for i, end := range ends {
 		spans[i].end = max(spans[i].at, min(spans[i].end, end.at))
 	}

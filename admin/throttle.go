@@ -49,7 +49,7 @@ func (c *Client) setThrottle(ctx context.Context, l *layout, moves []Move, rate 
 			changes[BrokerResource(b.ID)] = ConfigChanges{leaderRate: &value, followerRate: &value}
 		}
 	}
-	return c.alterConfigs(ctx, changes)
+	return c.alterConfigs(ctx, changes, false)
 }
 
 // movingBeside returns the other reassignments in progress in the topics of the moves.
@@ -101,5 +101,5 @@ func (c *Client) removeThrottle(ctx context.Context, l *layout) error {
 			changes[BrokerResource(b.ID)] = ConfigChanges{leaderRate: nil, followerRate: nil}
 		}
 	}
-	return c.alterConfigs(ctx, changes)
+	return c.alterConfigs(ctx, changes, false)
 }

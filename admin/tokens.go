@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/base64"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -55,14 +54,6 @@ func tokenOf(t kadm.DelegationToken, withHMAC bool) Token {
 	return token
 }
 
-// printableTime limits the expiry of a token without a maximum lifetime to what JSON can hold.
-func printableTime(t time.Time) time.Time {
-	if t.After(latestJSONTime) {
-		return latestJSONTime
-	}
-	return t
-}
-
 func users(names []string) (principals []kadm.Principal) {
 	for _, name := range names {
 		principals = append(principals, kadm.Principal{Type: "User", Name: name})
@@ -70,27 +61,9 @@ func users(names []string) (principals []kadm.Principal) {
 	return principals
 }
 
-// tokenSteps say what to do about the errors of the token APIs.
-var tokenSteps = map[protocol.Error]string{
-	protocol.ErrDelegationTokenAuthDisabled:        "set the same delegation.token.secret.key on all nodes",
-	protocol.ErrDelegationTokenRequestNotAllowed:   "log in with SASL or a client certificate, and not with a token",
-	protocol.ErrDelegationTokenOwnerMismatch:       "only the token's owner, requester and renewers may change it",
-	protocol.ErrDelegationTokenAuthorizationFailed: "a token for another user needs CreateTokens on that user",
-	protocol.ErrDelegationTokenExpired:             "create a new token",
-}
-
-// callTokens is call with the next steps of tokenSteps.
-func callTokens[T any](ctx context.Context, c *Client, do func(context.Context) (T, error)) (T, error) {
-	result, err := call(ctx, c, do)
-	if code, ok := errors.AsType[protocol.Error](err); ok && tokenSteps[code] != "" {
-		err = fmt.Errorf("%w (%s)", err, tokenSteps[code])
-	}
-	return result, err
-}
-
 // CreateToken creates a delegation token, and returns it with its HMAC.
 func (c *Client) CreateToken(ctx context.Context, t NewToken) (Token, error) {
-	return callTokens(ctx, c, func(ctx context.Context) (Token, error) {
+	return call(ctx, c, func(ctx context.Context) (Token, error) {
 		req := kadm.CreateDelegationToken{Renewers: users(t.Renewers), MaxLifetime: cmp.Or(t.MaxLifetime, serverDefault)}
 		if t.Owner != "" {
 			req.Owner = &kadm.Principal{Name: t.Owner}
@@ -112,7 +85,7 @@ func (c *Client) TokensWithHMACs(ctx context.Context, owners ...string) ([]Token
 }
 
 func (c *Client) tokens(ctx context.Context, owners []string, withHMACs bool) ([]Token, error) {
-	return callTokens(ctx, c, func(ctx context.Context) ([]Token, error) {
+	return call(ctx, c, func(ctx context.Context) ([]Token, error) {
 		described, err := c.adm.DescribeDelegationTokens(ctx, users(owners)...)
 		tokens := []Token{}
 		for _, t := range described {
@@ -142,7 +115,7 @@ func (c *Client) findToken(ctx context.Context, id string) (kadm.DelegationToken
 
 // Token describes one token, without its HMAC.
 func (c *Client) Token(ctx context.Context, id string) (Token, error) {
-	return callTokens(ctx, c, func(ctx context.Context) (Token, error) {
+	return call(ctx, c, func(ctx context.Context) (Token, error) {
 		t, err := c.findToken(ctx, id)
 		return tokenOf(t, false), err
 	})
@@ -162,7 +135,7 @@ func (c *Client) ExpireToken(ctx context.Context, id string) (Token, error) {
 func (c *Client) changeToken(ctx context.Context, id string, period time.Duration,
 	change func(*kadm.Client, context.Context, []byte, time.Duration) (time.Time, error),
 ) (Token, error) {
-	return callTokens(ctx, c, func(ctx context.Context) (Token, error) {
+	return call(ctx, c, func(ctx context.Context) (Token, error) {
 		t, err := c.findToken(ctx, id)
 		if err == nil {
 			t.ExpiryTimestamp, err = change(c.adm, ctx, t.HMAC, period)

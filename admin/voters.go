@@ -34,6 +34,16 @@ func (c *Client) RemoveVoter(ctx context.Context, node int32, directory string) 
 	return c.changeVoters(ctx, node, directory, (*quorumChange).remove)
 }
 
+// PlanVoterRemoval returns the change that RemoveVoter would request. The active controller can
+// still refuse that request.
+func (c *Client) PlanVoterRemoval(ctx context.Context, node int32, directory string) ([]VoterChange, error) {
+	v, err := (&quorumChange{c: c, node: node, directory: directory}).voter(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return []VoterChange{{Node: v.Node, DirectoryID: v.DirectoryID}}, nil
+}
+
 // ReplaceVoter replaces a voter's lost directory with the one that it now observes with.
 // If it fails halfway, it also returns the change that it has made.
 func (c *Client) ReplaceVoter(ctx context.Context, node int32, directory string) ([]VoterChange, error) {
@@ -83,15 +93,24 @@ func (q *quorumChange) add(ctx context.Context) error {
 }
 
 func (q *quorumChange) remove(ctx context.Context) error {
-	status, err := q.ask(ctx)
+	v, err := q.voter(ctx)
 	if err != nil {
 		return err
 	}
+	return q.removeVoter(ctx, v)
+}
+
+// voter finds the node among the voters.
+func (q *quorumChange) voter(ctx context.Context) (QuorumReplica, error) {
+	status, err := q.ask(ctx)
+	if err != nil {
+		return QuorumReplica{}, err
+	}
 	v, ok := findReplica(status.Voters, q.node, q.directory)
 	if !ok {
-		return fmt.Errorf("controller %d is not a voter; the voters are %s", q.node, replicaIDs(status.Voters))
+		return v, fmt.Errorf("controller %d is not a voter; the voters are %s", q.node, replicaIDs(status.Voters))
 	}
-	return q.removeVoter(ctx, v)
+	return v, nil
 }
 
 func (q *quorumChange) replace(ctx context.Context) error {

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"sync"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -22,7 +23,9 @@ import (
 )
 
 // logFile matches the files from which the rest of a metadata log can be rebuilt.
-var logFile = regexp.MustCompile(`^(\d{20}\.log|\d{20}-\d{10}\.checkpoint|leader-epoch-checkpoint)$`)
+var logFile = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^(\d{20}\.log|\d{20}-\d{10}\.checkpoint|leader-epoch-checkpoint)$`)
+})
 
 // bootstrapFile is how a directory was formatted, so each node keeps its own.
 var bootstrapFile = snapshot.ID{}.FileName()
@@ -30,7 +33,7 @@ var bootstrapFile = snapshot.ID{}.FileName()
 // endOfLog is the last entry of an archive. A tar stream that breaks between two files looks complete.
 const endOfLog = "end"
 
-func isLogFile(name string) bool { return logFile.MatchString(name) && name != bootstrapFile }
+func isLogFile(name string) bool { return logFile().MatchString(name) && name != bootstrapFile }
 
 // eachLogFile opens the log files of a directory in turn.
 func eachLogFile(dir string, do func(name string, size int64, content io.Reader) error) error {

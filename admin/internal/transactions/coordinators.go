@@ -174,7 +174,7 @@ func (c *Cluster) coordinator(ctx context.Context, id string) (*broker, error) {
 
 // describe asks the coordinator for the latest transaction of a transactional ID.
 func (c *Cluster) describe(ctx context.Context, id string) (Transaction, error) {
-	notFound := refusef("the cluster has no transactional ID %q; klamm txn list shows the open transactions", id)
+	notFound := refusef("%w: the cluster has no transactional ID %q; klamm txn list shows the open transactions", protocol.ErrTransactionalIDNotFound, id)
 	// FindCoordinator would create the topic.
 	if errors.Is(c.topicError(ctx, protocol.TransactionStateTopic), protocol.ErrUnknownTopicOrPartition) {
 		return Transaction{}, notFound

@@ -8,8 +8,10 @@ import (
 )
 
 // CutKind splits the name of an object into its kind, in the singular, and the rest.
-// topics/orders and topic:orders are the same object.
+// topics/orders and topic:orders are the same object, and so is /topics/orders, which
+// metadata diff prints.
 func CutKind(text string) (kind, name string, hasName bool) {
+	text = strings.TrimPrefix(text, "/")
 	kind = text
 	if i := strings.IndexAny(text, "/:"); i >= 0 {
 		kind, name, hasName = text[:i], text[i+1:], true
@@ -88,4 +90,17 @@ func Partition(text string) (topic string, index int32, _ error) {
 		return meanings[i].Name, meanings[i].Partitions[0], nil
 	}
 	return "", 0, fmt.Errorf("%q is not a partition; expected TOPIC/PARTITION, such as orders/0", text)
+}
+
+// Selection maps topics to their sorted partitions, or to nil for all.
+type Selection map[string][]int32
+
+// Add adds partitions of a topic, or all for nil. It refuses a topic that is named in both ways.
+func (s Selection) Add(topic string, partitions []int32) error {
+	earlier, seen := s[topic]
+	if seen && (earlier == nil) != (partitions == nil) {
+		return fmt.Errorf("topic %q is named twice, and once with all partitions", topic)
+	}
+	s[topic] = slices.Compact(slices.Sorted(slices.Values(slices.Concat(earlier, partitions))))
+	return nil
 }

@@ -6,15 +6,16 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 )
 
-var groupedDigits = regexp.MustCompile(`^-?\d{1,3}(,\d{3})+$`)
+var groupedDigits = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^-?\d{1,3}(,\d{3})+$`) })
 
 // Integer reads a whole number, whose digits may be grouped as in 5,541.
 func Integer(text string) (int64, error) {
 	digits := strings.TrimSpace(text)
-	if groupedDigits.MatchString(digits) {
+	if groupedDigits().MatchString(digits) {
 		digits = strings.ReplaceAll(digits, ",", "")
 	}
 	n, err := strconv.ParseInt(digits, 10, 64)
@@ -69,7 +70,7 @@ const day = 24 * time.Hour
 // longUnits are those that time.ParseDuration lacks.
 var (
 	longUnits    = map[string]time.Duration{"min": time.Minute, "d": day, "day": day, "days": day, "w": 7 * day}
-	durationPart = regexp.MustCompile(`^([\d.]+) ?([a-zµ]+) ?`)
+	durationPart = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^([\d.]+) ?([a-zµ]+) ?`) })
 )
 
 // Duration reads a length of time, such as 500ms, 1h30m, 7d, 2w or "5 min". It may be negative.
@@ -81,7 +82,7 @@ func Duration(text string) (time.Duration, error) {
 	rest, negative := strings.CutPrefix(strings.TrimSpace(text), "-")
 	var total float64
 	for ok := true; ok; ok = rest != "" {
-		part := durationPart.FindStringSubmatch(rest)
+		part := durationPart().FindStringSubmatch(rest)
 		if part == nil {
 			return 0, invalid
 		}
@@ -124,7 +125,7 @@ func Time(text string, now time.Time) (time.Time, error) {
 
 // Escapes replaces \t, \n, \r, \0, \\ and \xNN. Any other backslash stays as it is.
 func Escapes(text string) string {
-	return escape.ReplaceAllStringFunc(text, func(found string) string {
+	return escape().ReplaceAllStringFunc(text, func(found string) string {
 		if code, err := strconv.ParseUint(found[2:], 16, 8); err == nil {
 			return string([]byte{byte(code)})
 		}
@@ -132,4 +133,4 @@ func Escapes(text string) string {
 	})
 }
 
-var escape = regexp.MustCompile(`\\([tnr0\\]|x[[:xdigit:]]{2})`)
+var escape = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\\([tnr0\\]|x[[:xdigit:]]{2})`) })
