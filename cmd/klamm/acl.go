@@ -5,7 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net/netip"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -13,20 +13,25 @@ import (
 
 	"github.com/klamm/klamm/admin"
 	"github.com/klamm/klamm/auth"
+	"github.com/klamm/klamm/internal/base/grammar"
 )
 
-const aclResources = `RESOURCE is cluster, or TYPE:NAME with the type topic, group, transactional-id,
-delegation-token or user.`
+const aclResources = `A principal is User:NAME or users/NAME. RESOURCE is cluster, or TYPE:NAME with the type
+topic, group, transactional-id, delegation-token or user. topics/orders equals topic:orders.`
 
 func newACLCommand() *cobra.Command {
 	return group("acl", "Manage access control lists", newACLListCommand(), newACLAddCommand(), newACLDeleteCommand(), newACLExplainCommand())
 }
 
-func checkPrincipal(principal string) error {
-	if !strings.Contains(principal, ":") {
-		return usagef("%q is not a principal; expected TYPE:NAME, such as User:alice", principal)
+// parsePrincipal reads TYPE:NAME, which it never changes, or users/NAME.
+func parsePrincipal(text string) (string, error) {
+	if strings.Contains(text, ":") {
+		return text, nil
 	}
-	return nil
+	if name := grammar.Name(text, "user"); name != text {
+		return "User:" + name, nil
+	}
+	return "", usagef("%q is not a principal; expected TYPE:NAME, such as User:alice", text)
 }
 
 // parseACLOperation reads an operation that is at least lowest in Kafka's numbering.
@@ -41,6 +46,9 @@ func parseACLOperation(text string, lowest kmsg.ACLOperation) (kmsg.ACLOperation
 
 func parseACLResource(text string) (kmsg.ACLResourceType, string, error) {
 	kind, name, _ := admin.CutResource(text)
+	if kind == "token" { // as klamm metadata prints it
+		kind = "delegation-token"
+	}
 	resourceType, err := kmsg.ParseACLResourceType(kind)
 	if resourceType == kmsg.ACLResourceTypeCluster {
 		name = auth.ClusterName
@@ -57,7 +65,7 @@ func newACLListCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "list [RESOURCE]",
 		Short: "List ACLs",
-		Long:  "List all ACLs, or those that cover a resource, also by a prefix or *.\n\n" + aclResources,
+		Long:  "List all ACLs, or those that apply to a resource. These include the rules that match the\nresource by a prefix or by *.\n\n" + aclResources,
 		Example: `  klamm acl list --principal User:alice
   klamm acl list topic:orders`,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
@@ -68,7 +76,7 @@ func newACLListCommand() *cobra.Command {
 				filter.ResourceType, filter.ResourceName, err = parseACLResource(args[0])
 			}
 			if err == nil && filter.Principal != "" {
-				err = checkPrincipal(filter.Principal)
+				filter.Principal, err = parsePrincipal(filter.Principal)
 			}
 			if err != nil {
 				return err
@@ -99,7 +107,7 @@ type aclFlags struct {
 func (f *aclFlags) register(cmd *cobra.Command) {
 	f.clusterFlags.register(cmd)
 	cmd.Flags().StringVar(&f.host, "host", "*", "IP address or subnet of the client")
-	cmd.Flags().BoolVar(&f.deny, "deny", false, "the rule denies, which overrides all that allow")
+	cmd.Flags().BoolVar(&f.deny, "deny", false, "the rule denies access, and overrides every rule that allows it")
 	cmd.Flags().BoolVar(&f.prefixed, "prefixed", false, "the rule covers all names that start with NAME")
 }
 
@@ -108,7 +116,10 @@ func (f *aclFlags) rules(cmd *cobra.Command, args []string) (acls []admin.ACL, e
 	if len(args) < 3 {
 		return nil, wrongArgs(cmd)
 	}
-	rule := admin.ACL{Principal: args[0], Host: f.host, Permission: kmsg.ACLPermissionTypeAllow, Pattern: kmsg.ACLResourcePatternTypeLiteral}
+	rule := admin.ACL{Host: f.host, Permission: kmsg.ACLPermissionTypeAllow, Pattern: kmsg.ACLResourcePatternTypeLiteral}
+	if rule.Principal, err = parsePrincipal(args[0]); err != nil {
+		return nil, err
+	}
 	if f.deny {
 		rule.Permission = kmsg.ACLPermissionTypeDeny
 	}
@@ -126,20 +137,7 @@ func (f *aclFlags) rules(cmd *cobra.Command, args []string) (acls []admin.ACL, e
 			acls = append(acls, rule)
 		}
 	}
-	return acls, checkPrincipal(rule.Principal)
-}
-
-// checkMatches refuses a rule that looks like a pattern or a host, and would never match.
-func checkMatches(a admin.ACL) error {
-	_, notAddress := netip.ParseAddr(a.Host)
-	if _, notSubnet := netip.ParsePrefix(a.Host); a.Host != "*" && notAddress != nil && notSubnet != nil {
-		return usagef("--host %q is not an IP address or a subnet; ACLs never match host names", a.Host)
-	}
-	wildcard := a.ResourceName == "*" && a.Pattern == kmsg.ACLResourcePatternTypeLiteral
-	if a.ResourceType == kmsg.ACLResourceTypeTopic && strings.Contains(a.ResourceName, "*") && !wildcard {
-		return usagef("topic:%s would match no topic; use topic:* for all, or a prefix without * and --prefixed", a.ResourceName)
-	}
-	return nil
+	return acls, nil
 }
 
 func newACLAddCommand() *cobra.Command {
@@ -147,7 +145,7 @@ func newACLAddCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "add PRINCIPAL OPERATION[,OPERATION...] RESOURCE...",
 		Short: "Allow or deny operations",
-		Long:  "Add a rule for each operation and resource. The operation all and the name * match any.\n\n" + aclResources,
+		Long:  "Add a rule for each operation and resource. The operation all matches every operation, and\nthe name * matches every resource of its type.\n\n" + aclResources,
 		Example: `  klamm acl add User:alice read topic:orders group:billing
   klamm acl add User:shop write,create topic:shop. --prefixed --host 10.0.0.7`,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -158,6 +156,9 @@ func newACLAddCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			for _, warning := range aclWarnings(acls) {
+				warnf(cmd, "%s", warning)
+			}
 			return query(cmd, &flags.clusterFlags, func(c *admin.Client, ctx context.Context) ([]admin.ACL, error) {
 				return acls, c.AddACLs(ctx, acls)
 			}, printACLs)
@@ -167,19 +168,46 @@ func newACLAddCommand() *cobra.Command {
 	return cmd
 }
 
+// onlyPrincipal reads the arguments of klamm acl delete --all.
+func onlyPrincipal(cmd *cobra.Command, args []string) (string, error) {
+	if len(args) != 1 || slices.ContainsFunc([]string{"host", "deny", "prefixed"}, cmd.Flags().Changed) {
+		return "", usagef("--all takes only a principal, and excludes --host, --deny and --prefixed")
+	}
+	return parsePrincipal(args[0])
+}
+
 func newACLDeleteCommand() *cobra.Command {
 	var flags aclFlags
+	var all bool
 	cmd := &cobra.Command{
-		Use:     "delete PRINCIPAL OPERATION[,OPERATION...] RESOURCE...",
-		Short:   "Delete ACLs",
-		Long:    "Delete exactly the rules that klamm acl add would add with the same arguments.\n\n" + aclResources,
-		Example: `  klamm acl delete User:alice read topic:orders --yes`,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			acls, err := flags.rules(cmd, args)
+		Use:   "delete PRINCIPAL {OPERATION[,OPERATION...] RESOURCE... | --all}",
+		Short: "Delete ACLs",
+		Long: `Delete exactly the rules that klamm acl add would add with the same arguments. With --all,
+delete every rule that names the principal, including those that deny access. The command
+shows the rules and asks first, unless --yes is given.
+
+` + aclResources,
+		Example: `  klamm acl delete User:alice read topic:orders --yes
+  klamm acl delete User:alice --all --dry-run`,
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			var acls []admin.ACL
+			var principal string
+			if all {
+				principal, err = onlyPrincipal(cmd, args)
+			} else {
+				acls, err = flags.rules(cmd, args)
+			}
 			if err != nil {
 				return err
 			}
 			return flags.with(cmd, func(ctx context.Context, c *admin.Client) error {
+				if all {
+					if acls, err = c.ACLs(ctx, admin.ACLFilter{Principal: principal}); err != nil {
+						return err
+					} else if len(acls) == 0 {
+						return fmt.Errorf("no rule names %q; klamm acl list shows the rules", principal)
+					}
+				}
 				if proceed, err := preview(cmd, &flags.clusterFlags, acls, printACLs, "Delete these rules?"); !proceed {
 					return err
 				}
@@ -194,6 +222,7 @@ func newACLDeleteCommand() *cobra.Command {
 		},
 	}
 	flags.register(cmd)
-	flags.registerYes(cmd)
+	flags.registerDryRun(cmd)
+	cmd.Flags().BoolVar(&all, "all", false, "delete all rules of the principal")
 	return cmd
 }

@@ -69,8 +69,7 @@ The exit code is 0 if the operation is allowed, and 1 if it is denied.`,
 }
 
 func parseACLQuestion(principal, operation, resource, host string) (q admin.ACLQuestion, err error) {
-	q.Client.Principal = principal
-	if err := checkPrincipal(principal); err != nil {
+	if q.Client.Principal, err = parsePrincipal(principal); err != nil {
 		return q, err
 	}
 	if q.Operation, err = parseACLOperation(operation, kmsg.ACLOperationRead); err != nil {

@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -163,10 +164,10 @@ func splitAddresses(list string) []string {
 }
 
 // keyName matches what can be printed. Any other key may be a part of a secret whose line was broken.
-var keyName = regexp.MustCompile(`^[a-z]+([._-][a-z0-9]+)*$`)
+var keyName = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[a-z]+([._-][a-z0-9]+)*$`) })
 
 func warnOfIgnored(cmd *cobra.Command, file string, keys []string) {
-	named := slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return !keyName.MatchString(key) })
+	named := slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return !keyName().MatchString(key) })
 	if others := len(keys) - len(named); others > 0 {
 		named = append(named, fmt.Sprint(others, " malformed line(s)"))
 	}

@@ -86,6 +86,7 @@ func TestAskedWrongly(t *testing.T) {
 		{"txn describe none -b B", 1, `the cluster has no transactional ID "none"`},
 		{"txn abort none -b B", 1, `the cluster has no transactional ID "none"`},
 		{"txn abort --topic orders --partition 3 --start-offset 0 -b B", 1, `the cluster has no partition 3 of topic "orders"`},
+		{"txn abort orders-2 --start-offset 1,200 -b B", 1, "orders-2 has no open transaction"},
 		{"txn abort --topic orders --partition 2 --start-offset 0 -b B", 1, "orders-2 has no open transaction"},
 		{"can-stop 1 --bootstrap-server B --timeout 1s", 1, "not safe to stop node 1"},
 	} {

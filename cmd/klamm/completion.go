@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -26,14 +27,14 @@ func first(complete cobra.CompletionFunc) cobra.CompletionFunc {
 }
 
 // plainName matches the names that are safe to insert into a command line. Clients choose group IDs.
-var plainName = regexp.MustCompile(`^[\pL\pN._/@+,][\pL\pN._/@+,-]*$`)
+var plainName = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[\pL\pN._/@+,][\pL\pN._/@+,-]*$`) })
 
 // complete offers the names from the cluster that start with prefix, and none after an error.
 func (f *clusterFlags) complete(cmd *cobra.Command, prefix string, ask func(context.Context, *admin.Client) []string) (names []string, _ cobra.ShellCompDirective) {
 	_ = f.with(cmd, func(ctx context.Context, c *admin.Client) error {
 		ctx, cancel := context.WithTimeout(ctx, completionTimeout)
 		defer cancel()
-		names = slices.DeleteFunc(ask(ctx, c), func(name string) bool { return !strings.HasPrefix(name, prefix) || !plainName.MatchString(name) })
+		names = slices.DeleteFunc(ask(ctx, c), func(name string) bool { return !strings.HasPrefix(name, prefix) || !plainName().MatchString(name) })
 		return nil
 	})
 	return names, cobra.ShellCompDirectiveNoFileComp

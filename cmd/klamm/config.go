@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 
@@ -11,10 +12,12 @@ import (
 
 	"github.com/klamm/klamm/admin"
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/base/grammar"
+	"github.com/klamm/klamm/protocol"
 )
 
 const configResources = `RESOURCE is topics/NAME, groups/NAME, brokers/ID, broker-loggers/ID, or brokers for the
-default of all brokers.`
+default of all brokers. A name without a kind is a topic, unless it is a number.`
 
 func newConfigCommand() *cobra.Command {
 	return group("config", "Show and change dynamic configs, and check a server.properties",
@@ -26,11 +29,29 @@ func configResource(cmd *cobra.Command, args []string, more int) (admin.ConfigRe
 	if len(args) <= more {
 		return admin.ConfigResource{}, wrongArgs(cmd)
 	}
-	resource, err := admin.ParseConfigResource(args[0])
+	resource, err := parseConfigResource(args[0])
 	if err != nil {
 		return resource, usageError{err}
 	}
 	return resource, nil
+}
+
+// parseConfigResource also takes a topic's bare name, and the paths that klamm metadata prints.
+func parseConfigResource(text string) (admin.ConfigResource, error) {
+	if path := grammar.Name(text, "config"); path != text {
+		if path == "brokers/<default>" {
+			path = "brokers"
+		}
+		return admin.ParseConfigResource(strings.ReplaceAll(path, "%2F", "/"))
+	}
+	resource, err := admin.ParseConfigResource(text)
+	// A number may mean a broker, and a kind alone is an incomplete resource.
+	_, notID := grammar.NodeID(text)
+	_, notKind := admin.ParseConfigResource(text + "/0")
+	if err != nil && notID != nil && notKind != nil && protocol.ValidateTopicName(text) == nil {
+		return admin.TopicResource(text), nil
+	}
+	return resource, err
 }
 
 func newConfigDescribeCommand() *cobra.Command {
@@ -89,8 +110,14 @@ func newConfigSetCommand() *cobra.Command {
 	return alterConfigsCommand(&cobra.Command{
 		Use:   "set RESOURCE KEY=VALUE...",
 		Short: "Set dynamic configs",
-		Long:  "Set dynamic configs, all or none. The resource's other configs stay as they are.\n\n" + configResources,
-		Example: `  klamm config set topics/orders retention.ms=86400000 cleanup.policy=compact,delete
+		Long: `Set dynamic configs. If the cluster refuses one of them, it sets none. The resource's other
+configs stay as they are. Durations and sizes may have a unit, as in 7d or 1GiB.
+
+The command does not ask for confirmation. With --dry-run, the cluster only validates the
+change, and the command prints the present and the new values.
+
+` + configResources,
+		Example: `  klamm config set topics/orders retention.ms=1d cleanup.policy=compact,delete
   klamm config set brokers min.insync.replicas=2`,
 	}, func(args []string) (admin.ConfigChanges, error) { return parseConfigChanges(args, nil) })
 }
@@ -116,6 +143,11 @@ func alterConfigsCommand(cmd *cobra.Command, parse func([]string) (admin.ConfigC
 		if err != nil {
 			return err
 		}
+		if flags.dryRun {
+			return query(cmd, &flags, func(c *admin.Client, ctx context.Context) ([]plannedConfig, error) {
+				return planConfigs(ctx, c, resource, changes)
+			}, printPlannedConfigs)
+		}
 		return flags.with(cmd, func(ctx context.Context, c *admin.Client) error {
 			if err := c.AlterConfigs(ctx, resource, changes); err != nil {
 				return err
@@ -124,7 +156,46 @@ func alterConfigsCommand(cmd *cobra.Command, parse func([]string) (admin.ConfigC
 		})
 	}
 	flags.register(cmd)
+	flags.registerOnlyDryRun(cmd)
 	return cmd
+}
+
+// plannedConfig is a config with its present value, and the change that a dry run has validated.
+type plannedConfig struct {
+	admin.ConfigEntry
+	NewValue *string `json:"newValue"` // nil if unset or sensitive
+	Unset    bool    `json:"unset"`
+}
+
+func planConfigs(ctx context.Context, c *admin.Client, resource admin.ConfigResource, changes admin.ConfigChanges) (plan []plannedConfig, _ error) {
+	if err := c.ValidateConfigs(ctx, resource, changes); err != nil {
+		return nil, err
+	}
+	entries, err := c.Configs(ctx, resource)
+	for _, name := range slices.Sorted(maps.Keys(changes)) {
+		key, known := config.DynamicKey(name)
+		p := plannedConfig{ConfigEntry: admin.ConfigEntry{Name: name, Sensitive: !known || key.Type == config.Password}, Unset: changes[name] == nil}
+		if i := slices.IndexFunc(entries, func(e admin.ConfigEntry) bool { return e.Name == name }); i >= 0 {
+			p.ConfigEntry = entries[i]
+		}
+		if !p.Sensitive {
+			p.NewValue = changes[name]
+		}
+		plan = append(plan, p)
+	}
+	return plan, err
+}
+
+func printPlannedConfigs(w io.Writer, plan []plannedConfig) error {
+	table := newTable(w, "CONFIG", "VALUE", "NEW VALUE")
+	for _, p := range plan {
+		next := configValue(admin.ConfigEntry{Value: p.NewValue, Sensitive: p.Sensitive})
+		if p.Unset {
+			next = "(default)"
+		}
+		table.row(p.Name, configValue(p.ConfigEntry), next)
+	}
+	return table.Flush()
 }
 
 // parseAssignments reads KEY=VALUE words. Durations and sizes may have units.

@@ -1,9 +1,13 @@
 package main
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"io"
+	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/rs/zerolog"
 	"github.com/spf13/cobra"
@@ -12,79 +16,121 @@ import (
 	"github.com/klamm/klamm/internal/base/finding"
 	"github.com/klamm/klamm/internal/base/termsafe"
 	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/metadata/inspect"
+	"github.com/klamm/klamm/protocol"
 )
 
 func newConfigCheckCommand() *cobra.Command {
 	var flags configFlags
-	var strict bool
+	var strict, asJSON bool
 	check := &cobra.Command{
 		Use:   "check FILE",
 		Short: "Validate a configuration without starting a node",
 		Long: `Read a server.properties and the KAFKA_* variables as "klamm server" does, and
 print the errors and warnings. It also loads the stores, keytabs and JAAS configuration,
 with the dynamic settings in the node's metadata log, and fetches the OAuth signing keys.
+It warns of each key that a dynamic config in that log overrides.
+
 The command listens on no port and writes no file.
 "klamm storage info" checks the log directories.
 
 The exit code is 0 if the configuration is valid, and 2 if it is not.`,
 		Example: `  klamm config check server.properties`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			switch {
-			case len(args) == 1 && flags.file == "":
-				flags.file = args[0]
-			case len(args) > 0 || !flags.given():
-				return usagef("%s takes the path of one server.properties", cmd.CommandPath())
+			if err := flags.takeFile(cmd, args); err != nil {
+				return err
 			}
+			report := configReport{File: flags.file, Errors: []string{}, Warnings: []string{}, Notes: []string{}}
 			cfg, err := flags.load(cmd)
-			if err != nil {
-				return err
+			if err == nil {
+				err = report.check(cmd.Context(), cfg)
 			}
-			warned, err := checkConfig(cmd, cfg)
-			if err != nil {
-				return err
+			if err == nil {
+				report.addIneffective(cfg)
 			}
-			out := cmd.OutOrStdout()
-			for _, key := range notApplicable(cfg) {
-				fmt.Fprintf(out, "note: %s is not needed: %s\n", key, config.SupportOf(key).Reason)
+			if err == nil && strict && len(report.Warnings) > 0 {
+				err = usagef("%s has warnings, and --strict is set", cfg.File)
 			}
-			if strict && warned {
-				return usagef("%s has warnings, and --strict is set", cfg.File)
+			if report.Valid = err == nil; !report.Valid {
+				report.Errors = strings.Split(err.Error(), "\n")
 			}
-			fmt.Fprintf(out, "The configuration in %s is valid.\n", cfg.File)
-			return nil
+			if asJSON {
+				return errors.Join(err, writeJSON(cmd.OutOrStdout(), report))
+			}
+			report.print(cmd.OutOrStdout())
+			return err
 		},
 	}
+	check.Flags().BoolVar(&asJSON, "json", false, "print the result as JSON")
 	flags.register(check)
 	check.Flags().BoolVar(&strict, "strict", false, "treat warnings as errors")
 	return check
 }
 
-// checkConfig loads the files that a configuration names, and prints its warnings.
-func checkConfig(cmd *cobra.Command, cfg *config.Config) (warned bool, err error) {
+// configReport is the result of klamm config check.
+type configReport struct {
+	File     string   `json:"file"`
+	Valid    bool     `json:"valid"`
+	Errors   []string `json:"errors"`
+	Warnings []string `json:"warnings"`
+	Notes    []string `json:"notes"`
+}
+
+// check loads the files that a configuration names, and adds its warnings and notes.
+func (r *configReport) check(ctx context.Context, cfg *config.Config) error {
+	r.File = cfg.File
 	loaded, err := loadSecurity(cfg, metadata.Empty())
 	if err != nil {
-		return false, usageError{err}
+		return usageError{err}
 	}
-	printWarnings(cmd.OutOrStdout(), cfg)
-	return printFindings(cmd.OutOrStdout(), loaded.Findings(cmd.Context())) || len(cfg.Warnings) > 0, nil
+	for _, w := range cfg.Warnings {
+		r.Warnings = append(r.Warnings, w.Text)
+	}
+	for _, f := range loaded.Findings(ctx) {
+		if f.Level == finding.Note {
+			r.Notes = append(r.Notes, f.Text)
+		} else {
+			r.Warnings = append(r.Warnings, f.Text)
+		}
+	}
+	return nil
+}
+
+// addIneffective adds the keys that klamm does not need, and those that dynamic configs override.
+func (r *configReport) addIneffective(cfg *config.Config) {
+	for _, key := range notApplicable(cfg) {
+		r.Notes = append(r.Notes, key+" is not needed: "+config.SupportOf(key).Reason)
+	}
+	dir := filepath.Join(cfg.Dirs.Metadata, protocol.MetadataTopic+"-0")
+	if !pathExists(dir) {
+		return
+	}
+	img, err := inspect.Load(dir, inspect.At{})
+	if err != nil {
+		r.Notes = append(r.Notes, "the keys were not compared with the dynamic configs: "+err.Error())
+		return
+	}
+	for _, w := range cfg.Overridden(img.Layers(cfg.Node.ID, nil)) {
+		r.Warnings = append(r.Warnings, w.Text)
+	}
+}
+
+func (r *configReport) print(out io.Writer) {
+	for _, text := range r.Warnings {
+		fmt.Fprintln(out, "warning:", termsafe.Line(text))
+	}
+	for _, text := range r.Notes {
+		fmt.Fprintln(out, "note:", termsafe.Line(text))
+	}
+	if r.Valid {
+		fmt.Fprintf(out, "The configuration in %s is valid.\n", r.File)
+	}
 }
 
 func printWarnings(out io.Writer, cfg *config.Config) {
 	for _, w := range cfg.Warnings {
 		fmt.Fprintln(out, "warning:", w.Text)
 	}
-}
-
-// printFindings reports whether any finding is more than a note.
-func printFindings(out io.Writer, findings []finding.Finding) (warned bool) {
-	for _, f := range findings {
-		label := "note:"
-		if f.Level != finding.Note {
-			label, warned = "warning:", true
-		}
-		fmt.Fprintln(out, label, termsafe.Line(f.Text))
-	}
-	return warned
 }
 
 func logWarnings(cfg *config.Config, log zerolog.Logger) {

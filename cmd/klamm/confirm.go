@@ -18,6 +18,11 @@ func (f *clusterFlags) registerYes(cmd *cobra.Command) {
 // registerDryRun adds --yes and --dry-run to a command that has a preview.
 func (f *clusterFlags) registerDryRun(cmd *cobra.Command) {
 	f.registerYes(cmd)
+	f.registerOnlyDryRun(cmd)
+}
+
+// registerOnlyDryRun adds --dry-run to a command that does not ask.
+func (f *clusterFlags) registerOnlyDryRun(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "show what would change, and change nothing")
 }
 

@@ -76,8 +76,9 @@ func greet(out io.Writer, cfg *config.Config, consoleURL string) {
 		"",
 		"klamm "+version+" serves on "+address+" (bootstrap.servers="+address+"), data in "+cfg.Dirs.Metadata,
 		"",
-		"  echo hello | kcat -b "+address+" -P -t greetings",
-		"  kcat -b "+address+" -C -t greetings -e",
+		"  klamm topic create greetings --if-not-exists -b "+address,
+		"  echo hello | klamm topic produce greetings -b "+address,
+		"  klamm topic consume greetings --exit-at-end -b "+address,
 		"")
 	if consoleURL != "" {
 		lines(out, "The web console is at "+consoleURL)

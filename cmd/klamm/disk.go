@@ -28,7 +28,8 @@ func newDiskListCommand() *cobra.Command {
 		Short: "List log directories with their sizes and free space",
 		Long: `List the log directories of the given brokers, or of all. SIZE is the sum of a directory's
 replicas. FREE and TOTAL describe its volume, which may hold other files too. With --replicas,
-the command lists the replicas instead, the largest first. The JSON always has both.
+the command lists the replicas instead, the largest first. The JSON always has both the
+directories and their replicas.
 
 The command needs Describe on the cluster. If a broker is down, it prints the others and exits
 with code 1.`,
@@ -60,7 +61,7 @@ with code 1.`,
 	}
 	flags.register(cmd)
 	cmd.Flags().BoolVar(&replicas, "replicas", false, "list the replicas in the directories")
-	cmd.Flags().StringVar(&dir, "dir", "", "only the log directories with this path")
+	cmd.Flags().StringVar(&dir, "dir", "", "list only the log directories with this path")
 	return cmd
 }
 
@@ -104,7 +105,8 @@ func newDiskMoveCommand() *cobra.Command {
 		Short: "Move replicas to another log directory of their broker",
 		Long: `Move replicas to another log directory of the same broker, and wait until they have arrived.
 A topic stands for all of its replicas on that broker. The replicas stay available. The command
-shows its plan and asks first, unless --yes is given. It refuses to fill the directory.
+shows its plan and asks first, unless --yes is given. It refuses a move that would fill the
+target directory.
 
 If the command is interrupted, the moves go on. To cancel one, move the replica to the
 directory that it is still in. The broker config replica.alter.log.dirs.io.max.bytes.per.second
@@ -116,12 +118,12 @@ limits the rate.`,
 			if broker == "" || to == "" {
 				return wrongArgs(cmd)
 			}
-			id, err := nodeIDs(cmd, []string{broker})
+			id, err := grammar.NodeID(broker)
 			if err != nil {
-				return err
+				return usageError{err}
 			}
 			return flags.withTopics(cmd, args, func(ctx context.Context, c *admin.Client, topics map[string][]int32) error {
-				plan, err := c.PlanDirMove(ctx, id[0], topics, to)
+				plan, err := c.PlanDirMove(ctx, id, topics, to)
 				if err != nil {
 					return err
 				}

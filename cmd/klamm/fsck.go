@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -23,14 +24,16 @@ const (
 
 func newFsckCommand() *cobra.Command {
 	var opts fsck.Options
+	var node configFlags
 	var asJSON bool
 	cmd := &cobra.Command{
-		Use:   "fsck DIR",
+		Use:   "fsck {DIR... | --config FILE}",
 		Short: "Check the files of a stopped node",
 		Long: `Read every batch in a log directory, or in one replica's directory, and compare the
 indexes, snapshots and checkpoints with them. Report what is wrong, where, and what
 klamm would do at its next start. The directory can be klamm's or Apache Kafka's,
-and the node must be stopped.
+and the node must be stopped. With --config, the command checks all of the node's
+directories, and prints one report.
 
 Nothing is changed without --repair, which rebuilds derived files and never changes
 records.
@@ -42,28 +45,63 @@ Exit codes:
   3  derived files are wrong, and --repair can rebuild them
   4  there is damage that --repair cannot correct`,
 		Example: `  klamm fsck /var/lib/klamm
+  klamm fsck --config server.properties
   klamm fsck --json /var/lib/klamm/orders-0
   klamm fsck --repair --metadata-dir /disk1/klamm /disk2/klamm`,
-		Args: oneArg("directory"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			bar := progressBar{out: termsafe.Unwrap(cmd.ErrOrStderr())}
-			if isTerminal(bar.out) {
-				opts.Progress = bar.update
+			if len(args) == 0 && !node.given() {
+				return usagef("%s takes one directory or more, or --config; see %[1]s --help", cmd.CommandPath())
 			}
-			report, err := fsck.Run(cmd.Context(), args[0], opts)
-			bar.erase()
-			if errors.Is(err, fsck.ErrNoLogs) {
-				return usagef("%s", printable(err.Error()))
-			} else if err != nil {
-				return errors.New(printable(err.Error()))
+			dirs, err := node.directories(cmd, args)
+			if err != nil {
+				return err
 			}
-			return printCheck(cmd.OutOrStdout(), report, asJSON)
+			all, checked := storage.CheckReport{CleanShutdown: true, Findings: []storage.Finding{}, Logs: []storage.CheckedLog{}}, 0
+			var failed error
+			for i, dir := range dirs {
+				if len(args) == 0 && i > 0 {
+					opts.MetadataDir = cmp.Or(opts.MetadataDir, dirs[0])
+				}
+				report, err := checkDirectory(cmd, dir, opts)
+				if err != nil {
+					failed = errors.Join(failed, err)
+					continue
+				}
+				checked++
+				all.CleanShutdown = all.CleanShutdown && report.CleanShutdown
+				all.Findings, all.Logs = append(all.Findings, report.Findings...), append(all.Logs, report.Logs...)
+			}
+			if checked == 0 {
+				return failed
+			}
+			err = printCheck(cmd.OutOrStdout(), all, asJSON)
+			if failed != nil {
+				return fmt.Errorf("only %d of %d directories were checked: %w", checked, len(dirs), failed)
+			}
+			return err
 		},
 	}
+	node.register(cmd)
 	cmd.Flags().BoolVar(&opts.Repair, "repair", false, "rebuild the derived files that are wrong")
-	cmd.Flags().StringVar(&opts.MetadataDir, "metadata-dir", "", "the log directory with the metadata log, if it is another one")
-	cmd.Flags().BoolVar(&asJSON, "json", false, "a JSON object")
+	cmd.Flags().StringVar(&opts.MetadataDir, "metadata-dir", "", "the log directory with the metadata log, if DIR does not have it")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print the result as a JSON object")
 	return cmd
+}
+
+// checkDirectory shows its progress on a terminal.
+func checkDirectory(cmd *cobra.Command, dir string, opts fsck.Options) (storage.CheckReport, error) {
+	bar := progressBar{out: termsafe.Unwrap(cmd.ErrOrStderr())}
+	if isTerminal(bar.out) {
+		opts.Progress = bar.update
+	}
+	report, err := fsck.Run(cmd.Context(), dir, opts)
+	bar.erase()
+	if errors.Is(err, fsck.ErrNoLogs) {
+		return report, usagef("%s", printable(err.Error()))
+	} else if err != nil {
+		return report, errors.New(printable(err.Error()))
+	}
+	return report, nil
 }
 
 // printCheck prints a report and returns its exit code.

@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -63,4 +64,18 @@ func TestProgressBarRedrawsOnlyChanges(t *testing.T) {
 	if want := "\r" + line + "\r" + strings.Repeat(" ", len(line)) + "\r"; out.String() != want {
 		t.Errorf("got %q, want %q", out.String(), want)
 	}
+}
+
+func TestFsckOfSeveralDirectories(t *testing.T) {
+	const healthy = "../../storage/testdata/kafka/clean"
+	dir := t.TempDir()
+	expectOutput(t, []string{"fsck", dir, healthy}, 2, "only 1 of 2 directories", "damaged: 0")
+	if err := errors.Join(os.CopyFS(dir, os.DirFS(healthy)), os.Remove(filepath.Join(dir, "golden-0", "00000000000000000018.txnindex"))); err != nil {
+		t.Fatal(err)
+	}
+	expectOutput(t, []string{"fsck", dir, healthy}, 3, "repairable: 1")
+
+	file := serverProperties(t, t.TempDir()+","+t.TempDir())
+	expectOutput(t, []string{"storage", "format", "-t", "cluster-1", "-c", file}, 0)
+	expectOutput(t, []string{"fsck", "-c", file}, 0, "damaged: 0")
 }

@@ -24,9 +24,9 @@ func newGroupListCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "list [PATTERN...]",
 		Short: "List groups of all types",
-		Long: `List the groups that match one of the patterns, or all. In a pattern, * stands for any text
-and ? for one character. With --lag, the command describes each group, and its JSON is that of
-klamm group describe.`,
+		Long: `List the groups that match one of the patterns, or all groups if no pattern is given. In a
+pattern, * stands for any text and ? for one character. With --lag, the command describes each
+group, and the JSON has the same fields as that of klamm group describe.`,
 		Example: `  klamm group list
   klamm group list 'billing*' --lag`,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -100,8 +100,8 @@ func newGroupDescribeCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "describe GROUP...",
 		Short: "Show the members, offsets and lag of groups",
-		Long: `Show the members of groups of any type, and their offset and lag in each partition. If a part
-is unknown, the command prints the rest and exits with code 1.
+		Long: `Show the members of groups of any type, and their offset and lag in each partition. If some
+of this cannot be fetched, the command prints the rest and exits with code 1.
 
 The lag of a partition without an offset is unknown. If such a partition has had records, the
 group's lag is shown as "at least". The JSON is an object for one name, and an array for several.`,
@@ -110,17 +110,15 @@ group's lag is shown as "at least". The JSON is an object for one name, and an a
 		Args: atLeastOne("group ID"), ValidArgsFunction: flags.completeGroups,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return flags.with(cmd, func(ctx context.Context, c *admin.Client) (err error) {
-				ids := make([]string, len(args))
-				for i, arg := range args {
-					if ids[i], err = c.ResolveGroup(ctx, arg); err != nil {
-						return err
-					}
+				ids, err := c.ResolveGroups(ctx, args...)
+				if err != nil {
+					return err
 				}
 				groups, err := c.DescribeGroups(ctx, ids...)
 				if err != nil {
 					return err
 				}
-				return errors.Join(show(cmd, &flags, oneOrAll(groups, len(ids)), func(w io.Writer, _ any) (err error) {
+				return errors.Join(showSeveral(cmd, &flags, groups, len(ids), func(w io.Writer, groups []*admin.Group) (err error) {
 					for i, g := range groups {
 						if i > 0 {
 							fmt.Fprintln(w)

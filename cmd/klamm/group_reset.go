@@ -71,8 +71,8 @@ offsets that the group lacks, and creates the group if it does not exist.`,
 	}
 	flags.register(cmd)
 	flags.registerDryRun(cmd)
-	cmd.Flags().StringVar(&to, "to", "", "new position")
-	cmd.Flags().Int64Var(&reset.Shift, "shift-by", 0, "number of offsets to skip, or if negative to read again")
+	cmd.Flags().StringVar(&to, "to", "", "position to which the offsets move")
+	cmd.Flags().Var((*offsetValue)(&reset.Shift), "shift-by", "number of offsets to move forward; a negative number moves back")
 	cmd.Flags().StringArrayVarP(&topics, "topic", "t", nil, "TOPIC, or TOPIC/PARTITION[,PARTITION...] (repeatable)")
 	_ = cmd.RegisterFlagCompletionFunc("topic", flags.completeTopics) // the flag exists
 	return cmd

@@ -82,9 +82,11 @@ func checkChange(cmd *cobra.Command, release chart.Release, log zerolog.Logger) 
 		return err
 	}
 	for _, cfg := range []*config.Config{hook.Node, controller} {
-		if _, err := checkConfig(cmd, cfg); err != nil {
+		var report configReport
+		if err := report.check(cmd.Context(), cfg); err != nil {
 			return err
 		}
+		report.print(cmd.OutOrStdout())
 	}
 	if hook.Node.Static["ssl.keystore.location"] == tlsSecretDir {
 		if err := release.CheckCertificate(hook.Node, tlsSecretDir); err != nil {

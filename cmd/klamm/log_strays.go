@@ -18,7 +18,7 @@ import (
 
 func newLogStraysCommand() *cobra.Command {
 	var flags configFlags
-	var remove, records, asJSON bool
+	var remove, dryRun, records, asJSON bool
 	cmd := &cobra.Command{
 		Use:   "strays [DIR...]",
 		Short: "List or remove stray logs and kept copies",
@@ -31,9 +31,10 @@ DIR is a log directory, or one stray log or copy. With --config, the command sea
 of the node's log directories. If the metadata log is among them, it also shows what
 happened to each topic.
 
---remove deletes the listed logs permanently. A kept copy may be the last one, so it is
-removed only if you name its path. A klamm node may be running. Stop a Kafka node first,
-because Kafka keeps stray logs open.`,
+--remove deletes the listed logs permanently, without asking. A kept copy may be the last
+copy of its records, so it is removed only if you name its path.
+
+A klamm node may be running. Stop a Kafka node first, because Kafka keeps stray logs open.`,
 		Example: `  klamm log strays /var/lib/klamm
   klamm log strays --config server.properties --json
   klamm log strays --remove /var/lib/klamm/orders-0.5f1c0a7e9b3d4c2f8a6e1d0b7c9f2e4a-stray`,
@@ -41,7 +42,10 @@ because Kafka keeps stray logs open.`,
 			if records && (remove || asJSON) {
 				return usagef("--records cannot be combined with --remove or --json; klamm log dump --records --json PATH prints JSON")
 			}
-			dirs, err := straysWhere(cmd, &flags, args)
+			if dryRun && !remove {
+				return usagef("--dry-run applies only to --remove")
+			}
+			dirs, err := flags.directories(cmd, args)
 			if err != nil {
 				return err
 			}
@@ -50,19 +54,14 @@ because Kafka keeps stray logs open.`,
 				return err
 			}
 			if remove {
-				for i := range strays {
-					named := slices.ContainsFunc(args, func(arg string) bool { return filepath.Clean(arg) == strays[i].Path })
-					if strays[i].Kept && !named {
-						fmt.Fprintf(cmd.ErrOrStderr(), "klamm: not removing the kept copy %s; name its path to remove it\n", termsafe.Line(strays[i].Path))
-					} else if err := strays[i].Remove(); err != nil {
-						return err
-					}
+				if strays, err = removeStrays(cmd, strays, args, dryRun); err != nil {
+					return err
 				}
 			}
 			if asJSON {
 				return writeJSON(cmd.OutOrStdout(), strays)
 			}
-			if err := printStrays(cmd.OutOrStdout(), strays, remove); err != nil || !records {
+			if err := printStrays(cmd.OutOrStdout(), strays, remove && !dryRun); err != nil || !records {
 				return err
 			}
 			return printStrayRecords(cmd.OutOrStdout(), strays)
@@ -70,27 +69,29 @@ because Kafka keeps stray logs open.`,
 	}
 	flags.register(cmd)
 	cmd.Flags().BoolVar(&remove, "remove", false, "permanently remove the listed logs")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "with --remove, list the logs that would be removed, and change nothing")
 	cmd.Flags().BoolVar(&records, "records", false, "also print the records of the listed partition logs")
-	cmd.Flags().BoolVar(&asJSON, "json", false, "a JSON array")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print the result as a JSON array")
 	return cmd
 }
 
-// straysWhere returns the directories from the arguments or from the configuration.
-func straysWhere(cmd *cobra.Command, flags *configFlags, args []string) ([]string, error) {
-	if len(args) == 0 {
-		if !flags.given() {
-			return nil, usagef("%s takes --config or log directories; see %s --help", cmd.CommandPath(), cmd.CommandPath())
-		}
-		cfg, err := flags.loadOffline(cmd)
-		if err != nil {
+// removeStrays removes all strays, except the kept copies whose paths are not named. A dry run
+// returns only those that it would remove.
+func removeStrays(cmd *cobra.Command, strays []offline.Stray, named []string, dryRun bool) ([]offline.Stray, error) {
+	planned := []offline.Stray{}
+	for i, s := range strays {
+		if s.Kept && !slices.ContainsFunc(named, func(path string) bool { return filepath.Clean(path) == s.Path }) {
+			fmt.Fprintf(cmd.ErrOrStderr(), "klamm: not removing the kept copy %s; name its path to remove it\n", termsafe.Line(s.Path))
+		} else if dryRun {
+			planned = append(planned, s)
+		} else if err := strays[i].Remove(); err != nil {
 			return nil, err
 		}
-		return cfg.Dirs.All(), nil
 	}
-	if flags.file != "" || len(flags.overrides) > 0 {
-		return nil, usagef("%s takes either --config or directories; --override requires --config", cmd.CommandPath())
+	if dryRun {
+		return planned, nil
 	}
-	return args, nil
+	return strays, nil
 }
 
 func printStrays(w io.Writer, strays []offline.Stray, removed bool) error {

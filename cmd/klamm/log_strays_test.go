@@ -94,6 +94,9 @@ func TestLogStrays(t *testing.T) {
 	if code != 0 || !strings.Contains(out, "5 logs") || !strings.Contains(out, again) {
 		t.Errorf("by configuration: %d %s", code, out)
 	}
+	if found := list(0, "--remove", "--dry-run", dir); len(found) != 5 || found[0].Removed || len(list(0, dir)) != 5 {
+		t.Errorf("dry run: %+v", found)
+	}
 	if found := list(0, "--remove", again); len(found) != 1 || !found[0].Removed {
 		t.Errorf("one: %+v", found)
 	}

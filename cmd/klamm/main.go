@@ -54,11 +54,15 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		return 0
 	case errors.As(err, &code):
 		return int(code)
-	case errors.As(err, &usage):
+	}
+	if strings.HasPrefix(err.Error(), "klamm ") { // the message begins with the command
+		fmt.Fprintln(stderr, err)
+	} else {
 		fmt.Fprintln(stderr, "klamm:", err)
+	}
+	if errors.As(err, &usage) {
 		return 2
 	}
-	fmt.Fprintln(stderr, "klamm:", err)
 	return 1
 }
 

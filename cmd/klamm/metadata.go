@@ -28,8 +28,8 @@ func newShowCommand() *cobra.Command {
 		Use:   "show [DIR|FILE] [PATH]",
 		Short: "Print the cluster's state",
 		Long: `Print the cluster metadata, now or at an earlier offset or time. PATH selects a
-part, such as topics/orders/partitions/0, orders-0 or users/alice. A snapshot file alone
-is enough.` + sourceHelp,
+part, such as topics/orders/partitions/0, orders-0 or users/alice. The command can also
+read a single snapshot file, without its log.` + sourceHelp,
 		Example: `  klamm metadata show -b localhost:9092 --at 5m topics/orders
   klamm metadata show /var/lib/klamm topics
   klamm metadata show --at 2026-01-31T12:00:00Z --json /var/lib/klamm`,
@@ -69,8 +69,8 @@ func newDiffCommand() *cobra.Command {
 		Use:   "diff FROM [TO]",
 		Short: "Compare two states of the cluster metadata",
 		Long: `Print every value that differs between two states. Each is a directory or file,
-optionally followed by @OFFSET, @TIME or @DURATION. A state that starts with @ is the
-cluster's, and TO then defaults to @now.` + sourceHelp,
+optionally followed by @OFFSET, @TIME or @DURATION. A state that starts with @ is read from
+the running cluster. If FROM is such a state, TO defaults to @now.` + sourceHelp,
 		Example: `  klamm metadata diff -b localhost:9092 @10m
   klamm metadata diff -b localhost:9092 @1200 @1300
   klamm metadata diff /var/lib/klamm@1200 /var/lib/klamm
@@ -121,8 +121,8 @@ func newHistoryCommand() *cobra.Command {
 		Use:   "history [DIR|FILE] PATH | KIND [NAME]",
 		Short: "Print every change of one object and its cause",
 		Long: `Print every retained record about one object, with its offset, time, epoch, cause
-and effect. Only klamm's controllers record causes. That of an administrative change
-names the client's principal and address.
+and effect. Only klamm's controllers record causes. The cause of an administrative
+change names the client's principal and address.
 
 PATH is as in klamm metadata show: topics/orders, topics/orders/partitions/0,
 brokers/1, controllers/1, configs/topics/orders, acls, features, quotas or tokens;

@@ -18,9 +18,9 @@ func newDigestCommand() *cobra.Command {
 the same on every node at the same offset, whether it replayed the log or began
 with a snapshot.
 
-The hash covers passwords and SCRAM keys, which brokers never send. If the cluster has
-any, -b needs --without-secrets. That prints another hash, which is the same from
-brokers, controllers and files.` + sourceHelp,
+The hash covers passwords and SCRAM keys, which brokers never send. To ask a broker of a
+cluster that has such secrets, pass --without-secrets. The command then prints a different
+hash, which is the same whether it is read from a broker, a controller or files.` + sourceHelp,
 		Example: `  klamm metadata digest --at 1200 /var/lib/klamm
   klamm metadata digest --at 1200 --without-secrets -b localhost:9092`,
 		RunE: func(cmd *cobra.Command, args []string) error {

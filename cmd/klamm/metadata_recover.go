@@ -17,8 +17,8 @@ func newRecoverCommand() *cobra.Command {
 		Short: "Start a new quorum after permanently losing a majority of the voters",
 		Long: `Make one directory the only voter of a new quorum, after so many controllers were
 permanently lost that no leader can be elected. Stop all surviving controllers and
-brokers, and pass the log directory of each that contains __cluster_metadata-0. The
-one with the longest metadata log, by last epoch and then offset, is chosen.
+brokers, and pass each node's log directory that contains __cluster_metadata-0. The
+command chooses the longest metadata log: it compares the last epochs, and then the offsets.
 
 Changes that only the lost controllers had will be lost. Without --yes the command
 reports what it would do and changes nothing. With --yes it backs up each file before

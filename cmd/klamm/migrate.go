@@ -48,7 +48,8 @@ func newMigrateCheckCommand() *cobra.Command {
 		Use:   "check [FILE]",
 		Short: "List what blocks a migration, and the steps to take",
 		Long: `Check a running Kafka cluster or, with FILE, the configuration and directories of
-one node. Neither sees everything, so use both. The command only reads.
+one node. Each of the two checks finds problems that the other cannot see, so run both.
+The command changes nothing.
 
 The exit code is 0 if there are no blockers, and 1 if there are, or if the check fails.`,
 		Example: `  klamm migrate check -b b1:9092 --command-config admin.properties
@@ -56,7 +57,7 @@ The exit code is 0 if there are no blockers, and 1 if there are, or if the check
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var report *migrate.Report
 			var err error
-			switch named := len(args) > 0 || files.file != "" || len(files.overrides) > 0; {
+			switch named := len(args) > 0 || files.named(); {
 			case named && cluster.given():
 				return usagef("%s takes either a file or --bootstrap-server", cmd.CommandPath())
 			case named || files.given() && !cluster.given() && !variableNamesCluster():

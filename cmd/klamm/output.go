@@ -24,6 +24,20 @@ func show[T any](cmd *cobra.Command, flags *clusterFlags, result T, print func(i
 	return print(cmd.OutOrStdout(), result)
 }
 
+// showSeveral is show for a command that takes several names. The JSON is an object for one name,
+// and an array for more.
+func showSeveral[T any](cmd *cobra.Command, flags *clusterFlags, results []T, names int, print func(io.Writer, []T) error) error {
+	if flags.asJSON && names == 1 && len(results) == 1 {
+		return writeJSON(cmd.OutOrStdout(), results[0])
+	}
+	return show(cmd, flags, results, print)
+}
+
+// warnf prints a warning of one line on standard error.
+func warnf(cmd *cobra.Command, format string, args ...any) {
+	fmt.Fprintln(cmd.ErrOrStderr(), "klamm: warning:", termsafe.Line(fmt.Sprintf(format, args...)))
+}
+
 // report prints that a change was made, such as: deleted topic orders. The JSON has the
 // name under the verb.
 func (f *clusterFlags) report(cmd *cobra.Command, verb, kind, name string) error {

@@ -26,9 +26,9 @@ func newPartitionRecoverCommand() *cobra.Command {
 		Short: "Elect a leader for an offline partition",
 		Long: `Elect a leader for a partition that waits for a replica which will not return.
 
-The command shows what each replica has and what the election would lose, and asks
+The command shows where each log ends and which records would be lost, and asks
 first. It elects the available replica with the highest last leader epoch and log end
-offset, unless --leader names another. A replica that later gives up records keeps a
+offset, unless --leader names another. A replica that later truncates records keeps a
 copy of them; see klamm partition losses.
 
 If you can start the missing broker, do that instead. The controller then elects the

@@ -50,8 +50,8 @@ func newPartitionLossesCommand() *cobra.Command {
 		Short: "List lost records and their copies",
 		Long: `List the records that partitions have lost or may have lost, until you acknowledge them.
 
-A replica that gives up records keeps a copy in its log directory. To print the records,
-run klamm log dump --records PATH on that broker.`,
+A replica that truncates acknowledged records keeps a copy of them in its log directory. To
+print the records, run klamm log dump --records PATH on that broker.`,
 		Example: `  klamm partition losses
   klamm partition losses orders --json`,
 		RunE: func(cmd *cobra.Command, args []string) error {

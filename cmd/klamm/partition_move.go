@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/internal/base/grammar"
 )
 
 func newPartitionMoveCommand() *cobra.Command {
@@ -27,12 +28,12 @@ that number.
 				return wrongArgs(cmd)
 			}
 			var brokers []int32
-			for _, text := range to { // one by one, because nodeIDs sorts
-				id, err := nodeIDs(cmd, []string{text})
+			for _, text := range to {
+				id, err := grammar.NodeID(text)
 				if err != nil {
-					return err
+					return usageError{err}
 				}
-				brokers = append(brokers, id...)
+				brokers = append(brokers, id)
 			}
 			return flags.withTopics(cmd, args, func(ctx context.Context, c *admin.Client, topics map[string][]int32) error {
 				topic, partitions := onlyTopic(topics)

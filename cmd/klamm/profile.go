@@ -11,16 +11,16 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/spf13/cobra"
 
 	"github.com/klamm/klamm/config"
-	"github.com/klamm/klamm/config/properties"
 )
 
 const profileSuffix = ".properties"
 
-var profileName = regexp.MustCompile(`^[[:alnum:]][\w.-]*$`)
+var profileName = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[[:alnum:]][\w.-]*$`) })
 
 // profilesDir is klamm/profiles in the user's configuration directory.
 func profilesDir() (string, error) {
@@ -29,7 +29,7 @@ func profilesDir() (string, error) {
 }
 
 func profilePath(name string) (string, error) {
-	if !profileName.MatchString(name) {
+	if !profileName().MatchString(name) {
 		return "", usagef("%q is not a profile name; it has letters, digits, dots, underscores and hyphens", name)
 	}
 	dir, err := profilesDir()
@@ -42,24 +42,6 @@ func existingProfile(name string) (string, error) {
 		err = usagef("there is no profile %q; klamm profile list shows the profiles", name)
 	}
 	return path, err
-}
-
-// readProfile returns the properties as they are written, with their references unresolved.
-func readProfile(path string) (map[string]string, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	props, err := properties.Parse(f)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", path, err)
-	}
-	values := make(map[string]string)
-	for _, p := range props {
-		values[p.Key] = p.Value
-	}
-	return values, nil
 }
 
 func newProfileCommand() *cobra.Command {
@@ -87,7 +69,7 @@ func listProfiles() ([]profileSummary, error) {
 	for _, e := range entries {
 		if name, ok := strings.CutSuffix(e.Name(), profileSuffix); ok {
 			path := filepath.Join(dir, e.Name())
-			values, readErr := readProfile(path)
+			values, readErr := config.ReadVerbatim(path)
 			all, err = append(all, profileSummary{name, values["bootstrap.servers"], values["security.protocol"], path}), errors.Join(err, readErr)
 		}
 	}
@@ -99,7 +81,7 @@ func completeProfiles(*cobra.Command, []string, string) (names []string, _ cobra
 	for _, p := range profiles {
 		names = append(names, p.Name)
 	}
-	return slices.DeleteFunc(names, func(name string) bool { return !profileName.MatchString(name) }), cobra.ShellCompDirectiveNoFileComp
+	return slices.DeleteFunc(names, func(name string) bool { return !profileName().MatchString(name) }), cobra.ShellCompDirectiveNoFileComp
 }
 
 func newProfileListCommand() *cobra.Command {
@@ -162,7 +144,7 @@ func setProfile(cmd *cobra.Command, name, from string, changes map[string]*strin
 	if err != nil {
 		return err
 	}
-	values, err := readProfile(path)
+	values, err := config.ReadVerbatim(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		values = make(map[string]string)
 	} else if err != nil {
@@ -170,7 +152,7 @@ func setProfile(cmd *cobra.Command, name, from string, changes map[string]*strin
 	}
 	added := make(map[string]string)
 	if from != "" {
-		if added, err = readProfile(from); err != nil {
+		if added, err = config.ReadVerbatim(from); err != nil {
 			return usagef("--from: %w", err)
 		}
 		warnOfIgnored(cmd, from, slices.DeleteFunc(slices.Sorted(maps.Keys(added)), config.IsClientKey))

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+
+	"github.com/klamm/klamm/config"
 )
 
 // clusterOf returns the name that a question would have, or the error, and the warnings.
@@ -47,7 +49,7 @@ func TestFlagsOverrideVariablesInNamingTheCluster(t *testing.T) {
 	if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("the profile is %v, %v", info, err)
 	}
-	if values, err := readProfile(path); err != nil || values["ssl.key.password"] != ` a\b` {
+	if values, err := config.ReadVerbatim(path); err != nil || values["ssl.key.password"] != ` a\b` {
 		t.Errorf("the profile has %q, %v", values, err)
 	}
 

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -17,15 +18,18 @@ func newQuorumAddCommand() *cobra.Command {
 		`Promote an observer to voter, and wait until it has caught up. The controller must
 have been formatted with --no-initial-controllers and be running; klamm quorum status
 then lists it as an observer.`,
-		(*admin.Client).AddVoter)
+		(*admin.Client).AddVoter, nil)
 }
 
 func newQuorumRemoveCommand() *cobra.Command {
 	return changeCommand("remove", "Demote a voter to observer",
-		`Demote a voter to observer. It may be down. If it is the active controller, another
-voter takes over. The change is refused unless a majority of the remaining voters is
-reachable.`,
-		(*admin.Client).RemoveVoter)
+		`Demote a voter to observer. The voter may be down. If it is the active controller, another
+voter takes over. The active controller refuses the change unless a majority of the
+remaining voters is reachable.
+
+The command does not ask for confirmation. --dry-run shows which voter it would remove, but
+does not check that majority.`,
+		(*admin.Client).RemoveVoter, (*admin.Client).PlanVoterRemoval)
 }
 
 func newQuorumReplaceCommand() *cobra.Command {
@@ -34,10 +38,14 @@ func newQuorumReplaceCommand() *cobra.Command {
 First format the new disk with --no-initial-controllers and start the node. This command
 removes the old directory from the voters and adds the new one once it has caught up.
 A majority of the voters must be running.`,
-		(*admin.Client).ReplaceVoter)
+		(*admin.Client).ReplaceVoter, nil)
 }
 
-func changeCommand(name, short, long string, change func(*admin.Client, context.Context, int32, string) ([]admin.VoterChange, error)) *cobra.Command {
+// voterOperation takes a node and its directory.
+type voterOperation func(*admin.Client, context.Context, int32, string) ([]admin.VoterChange, error)
+
+// changeCommand returns a command that has --dry-run unless planRemoval is nil.
+func changeCommand(name, short, long string, change, planRemoval voterOperation) *cobra.Command {
 	var flags clusterFlags
 	var directory string
 	cmd := &cobra.Command{
@@ -45,15 +53,20 @@ func changeCommand(name, short, long string, change func(*admin.Client, context.
 		Example: "  klamm quorum " + name + " 3 --bootstrap-controller localhost:9093",
 		Args:    oneArg("node id of a controller"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			node, err := nodeIDs(cmd, args)
+			node, err := grammar.NodeID(args[0])
 			if err != nil {
-				return err
+				return usageError{err}
 			}
 			if _, err := protocol.ParseUUID(directory); directory != "" && err != nil {
 				return usagef("--directory %q is not a valid directory id", directory)
 			}
+			if flags.dryRun {
+				return query(cmd, &flags, func(c *admin.Client, ctx context.Context) ([]admin.VoterChange, error) {
+					return planRemoval(c, ctx, node, directory)
+				}, printPlannedRemoval)
+			}
 			return flags.with(cmd, func(ctx context.Context, c *admin.Client) error {
-				changes, err := change(c, ctx, node[0], directory)
+				changes, err := change(c, ctx, node, directory)
 				if len(changes) == 0 {
 					return err
 				}
@@ -63,6 +76,9 @@ func changeCommand(name, short, long string, change func(*admin.Client, context.
 	}
 	flags.registerWaiting(cmd)
 	flags.registerControllers(cmd)
+	if planRemoval != nil {
+		flags.registerOnlyDryRun(cmd)
+	}
 	cmd.Flags().StringVar(&directory, "directory", "", "directory id, if the node is listed with several")
 	return cmd
 }
@@ -78,4 +94,9 @@ func printVoterChanges(w io.Writer, changes []admin.VoterChange) error {
 		}
 	}
 	return nil
+}
+
+func printPlannedRemoval(w io.Writer, changes []admin.VoterChange) error {
+	_, err := fmt.Fprintf(w, "would request the removal of voter %d with directory %s; nothing was changed\n", changes[0].Node, changes[0].DirectoryID)
+	return err
 }

@@ -15,13 +15,16 @@ import (
 
 func newQuorumStatusCommand() *cobra.Command {
 	var flags clusterFlags
+	var node configFlags
 	cmd := &cobra.Command{
 		Use:   "status [DIR|FILE]",
 		Short: "Show the leader, voters and observers, and their lag",
 		Long: `Show the quorum of a running cluster: the leader and epoch, the voters and observers
 with their lag in records and milliseconds, and the newest snapshot if a controller is
-reachable. Given the directory of a running or stopped node, show its epoch, vote,
-voters, log end and newest snapshot. Both forms also work with Apache Kafka.`,
+reachable.
+
+Given the directory or the --config of a running or stopped node, show that node's epoch,
+vote, voters, log end and newest snapshot. Both forms also work with Apache Kafka.`,
 		Example: `  klamm quorum status --bootstrap-server localhost:9092
   klamm quorum status --bootstrap-controller localhost:9093 --json
   klamm quorum status /var/lib/klamm`,
@@ -29,9 +32,19 @@ voters, log end and newest snapshot. Both forms also work with Apache Kafka.`,
 			if len(args) > 1 || flags.given() && len(args) == 1 {
 				return usagef("%s takes either --bootstrap-server, --bootstrap-controller or one directory; see %s --help", cmd.CommandPath(), cmd.CommandPath())
 			}
+			if node.named() && (flags.given() || len(args) > 0) {
+				return usagef("--config names the node's directory, so it excludes another directory and a cluster")
+			}
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if node.named() {
+				cfg, err := node.loadOffline(cmd)
+				if err != nil {
+					return err
+				}
+				args = []string{cfg.Dirs.Metadata}
+			}
 			if len(args) == 1 {
 				return quorumOfDirectory(cmd.OutOrStdout(), args[0], flags.asJSON)
 			}
@@ -40,6 +53,7 @@ voters, log end and newest snapshot. Both forms also work with Apache Kafka.`,
 	}
 	flags.registerWaiting(cmd)
 	flags.registerControllers(cmd)
+	node.register(cmd)
 	return cmd
 }
 

@@ -16,7 +16,10 @@ import (
 
 const quotaLimits = `Users and client IDs, alone or together, have the limits producer_byte_rate,
 consumer_byte_rate, request_percentage and controller_mutation_rate. An IP address has
-connection_creation_rate.`
+connection_creation_rate.
+
+Name the entity with flags, or as other commands print it: users/alice, User:alice,
+user=alice, client-id=shop, ip=10.0.0.7, or 'user=<default>'.`
 
 var quotaEntityTypes = []string{"user", "client-id", "ip"}
 
@@ -51,10 +54,10 @@ func printQuotas(w io.Writer, quotas []admin.Quota) error {
 
 func newQuotaSetCommand() *cobra.Command {
 	return alterQuotaCommand(&cobra.Command{
-		Use:   "set LIMIT=VALUE...",
+		Use:   "set [ENTITY...] LIMIT=VALUE...",
 		Short: "Set client quotas",
 		Long:  "Set limits that each broker enforces for itself. Byte rates may have a unit.\n\n" + quotaLimits,
-		Example: `  klamm quota set --user alice producer_byte_rate=10MiB
+		Example: `  klamm quota set users/alice producer_byte_rate=10MiB
   klamm quota set --default client-id consumer_byte_rate=50000000 request_percentage=200`,
 	}, func(args []string) (admin.QuotaChanges, error) {
 		texts, err := parseAssignments(args)
@@ -76,7 +79,7 @@ func newQuotaSetCommand() *cobra.Command {
 
 func newQuotaUnsetCommand() *cobra.Command {
 	return alterQuotaCommand(&cobra.Command{
-		Use:     "unset LIMIT...",
+		Use:     "unset [ENTITY...] LIMIT...",
 		Short:   "Remove client quotas",
 		Long:    "Remove limits of an entity.\n\n" + quotaLimits,
 		Example: `  klamm quota unset --user alice producer_byte_rate`,
@@ -102,10 +105,17 @@ func alterQuotaCommand(cmd *cobra.Command, parse func([]string) (admin.QuotaChan
 			}
 			entity[kind] = nil
 		}
+		args, err := cutQuotaEntity(entity, args)
+		if err != nil {
+			return err
+		}
+		if user := entity["user"]; user != nil {
+			warnOfUserPrefix(cmd, *user)
+		}
 		if len(args) == 0 {
 			return wrongArgs(cmd)
 		} else if len(entity) == 0 {
-			return usagef("%s needs --user, --client-id, --ip or --default", cmd.CommandPath())
+			return usagef("%s needs --user, --client-id, --ip or --default, or an entity such as users/alice", cmd.CommandPath())
 		}
 		changes, err := parse(args)
 		if err != nil {
@@ -122,6 +132,6 @@ func alterQuotaCommand(cmd *cobra.Command, parse func([]string) (admin.QuotaChan
 	for _, kind := range quotaEntityTypes {
 		names[kind] = cmd.Flags().String(kind, "", "the "+kind+" that the limits apply to")
 	}
-	cmd.Flags().StringSliceVar(&defaults, "default", nil, "user, client-id or ip: apply to each that has no limit of its own")
+	cmd.Flags().StringSliceVar(&defaults, "default", nil, "apply the limits to every user, client-id or ip that has no limit of its own")
 	return cmd
 }

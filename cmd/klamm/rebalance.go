@@ -28,7 +28,8 @@ func newRebalanceCommand() *cobra.Command {
 		Short: "Spread replicas, bytes and leaders evenly over racks and brokers",
 		Long: `Spread each partition over as many racks as possible, and even out the brokers' numbers of
 replicas, their bytes and their leaders, with few moves. A broker with less than an eighth of
-its disk space free gives up replicas to those that have more. Traffic is not weighed.
+its disk space free loses replicas to brokers that have more free space. The plan does not
+take traffic into account.
 
 ` + aboutPlans,
 		Example: `  klamm cluster rebalance --dry-run

@@ -10,6 +10,7 @@ import (
 	"io"
 	"regexp"
 	"slices"
+	"sync"
 	"unicode/utf8"
 
 	"github.com/klamm/klamm/admin"
@@ -168,7 +169,7 @@ func isText(data []byte) bool {
 
 // isUTF16 looks for a byte order mark, or for a line of ASCII with a NUL beside each character.
 func isUTF16(data []byte) bool {
-	return bytes.HasPrefix(data, []byte("\xff\xfe")) || bytes.HasPrefix(data, []byte("\xfe\xff")) || widenedASCII.Match(data)
+	return bytes.HasPrefix(data, []byte("\xff\xfe")) || bytes.HasPrefix(data, []byte("\xfe\xff")) || widenedASCII().Match(data)
 }
 
-var widenedASCII = regexp.MustCompile(`^\x00?(?:[\t\r -~]\x00){3,}\n`)
+var widenedASCII = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^\x00?(?:[\t\r -~]\x00){3,}\n`) })

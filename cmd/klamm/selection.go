@@ -24,15 +24,12 @@ func atLeastOne(what string) cobra.PositionalArgs {
 // wholeTopic reads the argument of a command that takes no partitions: orders or topics/orders.
 // orders-0 is always the topic of that name.
 func wholeTopic(text string) string {
-	if strings.HasPrefix(text, "/topics/") { // as metadata diff prints it
-		text = text[1:]
-	}
 	return grammar.Name(text, "topic")
 }
 
 // checkTopicSyntax finds a malformed topic or partition before the command connects.
 func checkTopicSyntax(texts []string) error {
-	whole := make(map[string]bool)
+	topics := make(grammar.Selection)
 	for _, text := range texts {
 		meanings, err := grammar.Topics(text)
 		if err != nil {
@@ -41,11 +38,9 @@ func checkTopicSyntax(texts []string) error {
 		if len(meanings) > 1 {
 			continue // only the cluster can tell
 		}
-		name, all := meanings[0].Name, meanings[0].Partitions == nil
-		if earlier, seen := whole[name]; seen && earlier != all {
-			return usagef("topic %q is named twice, and once with all partitions", name)
+		if err := topics.Add(meanings[0].Name, meanings[0].Partitions); err != nil {
+			return usageError{err}
 		}
-		whole[name] = all
 	}
 	return nil
 }
@@ -107,15 +102,6 @@ func nameFilter(kind string, patterns []string) func(string) bool {
 		}
 	}
 	return regexp.MustCompile(`(?s)^(` + strings.Join(alternatives, "|") + `)$`).MatchString
-}
-
-// oneOrAll returns the JSON value of a command that takes several names: an object for one name,
-// and an array for more.
-func oneOrAll[T any](results []T, names int) any {
-	if names == 1 && len(results) == 1 {
-		return results[0]
-	}
-	return results
 }
 
 // withColumns appends optional cells to a row of a table.

@@ -90,8 +90,8 @@ Durations in JSON log lines are milliseconds.`,
 	cmd.Flags().StringVar(&flags.listen, "listen", "localhost:9092", "with --dev: HOST:PORT for clients; port 0 takes a free one")
 	cmd.Flags().StringVar(&flags.console, "console", "", "with --dev: also serve the web console on this loopback HOST:PORT")
 	cmd.Flags().StringArrayVar(&flags.overrides, "override", nil, "KEY=VALUE that overrides the file (repeatable)")
-	cmd.Flags().StringVar(&flags.logLevel, "log-level", "info", "debug, info, warn or error")
-	cmd.Flags().StringVar(&flags.logFormat, "log-format", "auto", "json, text, or auto: text on a terminal")
+	cmd.Flags().StringVar(&flags.logLevel, "log-level", "info", "lowest level to log: debug, info, warn or error")
+	cmd.Flags().StringVar(&flags.logFormat, "log-format", "auto", "format of the log: json, text, or auto, which is text on a terminal and otherwise json")
 	return cmd
 }
 

@@ -32,6 +32,9 @@ func (f *configFlags) given() bool {
 	return f.file != "" || len(config.FromEnvironment(os.Environ())) > 0
 }
 
+// named reports whether a flag, and not only the environment, gives a configuration.
+func (f *configFlags) named() bool { return f.file != "" || len(f.overrides) > 0 }
+
 // load reads the file that --config names, or what the environment says.
 func (f *configFlags) load(cmd *cobra.Command) (*config.Config, error) {
 	if !f.given() {
@@ -52,6 +55,24 @@ func (f *configFlags) loadOffline(cmd *cobra.Command) (*config.Config, error) {
 		fmt.Fprintln(cmd.ErrOrStderr(), "warning: the node will not start:", problem)
 	}
 	return cfg, err
+}
+
+// directories returns the arguments, or else the configured directories, that of the metadata log first.
+func (f *configFlags) directories(cmd *cobra.Command, args []string) ([]string, error) {
+	if len(args) == 0 {
+		if !f.given() {
+			return nil, usagef("%s takes --config or log directories; see %s --help", cmd.CommandPath(), cmd.CommandPath())
+		}
+		cfg, err := f.loadOffline(cmd)
+		if err != nil {
+			return nil, err
+		}
+		return cfg.Dirs.All(), nil
+	}
+	if f.named() {
+		return nil, usagef("%s takes either --config or directories; --override requires --config", cmd.CommandPath())
+	}
+	return args, nil
 }
 
 // invocation returns how the user named the configuration, for suggested commands.

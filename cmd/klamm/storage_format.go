@@ -31,7 +31,8 @@ A controller of a dynamic quorum (controller.quorum.bootstrap.servers) needs one
                              a new DIRECTORY ID for each (klamm storage random-uuid)
   --no-initial-controllers   to join an existing quorum, also after a disk is lost
 
-Brokers, and controllers of a static quorum (controller.quorum.voters), need none.`,
+Brokers, and controllers of a static quorum (controller.quorum.voters), need none of
+these flags.`,
 		Example: `  klamm storage format -t $(klamm storage random-uuid) -c server.properties
   klamm storage format -t CLUSTER -c FILE --release-version 4.3-IV0
   klamm storage format -t CLUSTER -c FILE --feature group.version=0

@@ -69,9 +69,9 @@ certificate, and not with another token.`,
 		},
 	}
 	flags.register(cmd)
-	cmd.Flags().StringVar(&token.Owner, "owner", "", "user that the token logs in as (default the command's own)")
+	cmd.Flags().StringVar(&token.Owner, "owner", "", "user that the token logs in as (default the user that runs the command)")
 	cmd.Flags().StringArrayVar(&token.Renewers, "renewer", nil, "further user that may renew and expire the token (repeatable)")
-	durationFlag(cmd, &token.MaxLifetime, "max-lifetime", 0, "how long the token can be renewed (default and limit delegation.token.max.lifetime.ms)")
+	durationFlag(cmd, &token.MaxLifetime, "max-lifetime", 0, "how long the token can be renewed (the default and the maximum is delegation.token.max.lifetime.ms)")
 	return cmd
 }
 
@@ -148,7 +148,7 @@ is its ID, not its HMAC. The principal must be the token's owner, its requester 
 		},
 	}
 	flags.register(cmd)
-	durationFlag(cmd, &period, "for", 0, "period from now (default and limit delegation.token.expiry.time.ms)")
+	durationFlag(cmd, &period, "for", 0, "period from now (the default and the maximum is delegation.token.expiry.time.ms)")
 	return cmd
 }
 

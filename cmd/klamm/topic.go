@@ -27,9 +27,9 @@ func newTopicCreateCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "create TOPIC...",
 		Short: "Create topics",
-		Long: `Create topics, all with the same partitions, replication factor and configs. If one is refused,
-the command creates the others and exits with code 1. With --if-not-exists, a topic that exists
-is no error, and is not changed.
+		Long: `Create topics, all with the same partitions, replication factor and configs. If the cluster
+refuses a topic, the command creates the others and exits with code 1. With --if-not-exists,
+the command leaves an existing topic unchanged, and does not count it as a failure.
 
 The JSON is an object for one name, and an array for several.`,
 		Example: `  klamm topic create orders refunds --if-not-exists
@@ -47,10 +47,7 @@ The JSON is an object for one name, and an array for several.`,
 				if len(created) == 0 {
 					return failed
 				}
-				if flags.asJSON {
-					return errors.Join(writeJSON(cmd.OutOrStdout(), oneOrAll(created, len(args))), failed)
-				}
-				return errors.Join(printCreated(cmd.OutOrStdout(), created), failed)
+				return errors.Join(showSeveral(cmd, &flags, created, len(args), printCreated), failed)
 			})
 		},
 	}
@@ -109,11 +106,11 @@ func newTopicListCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "list [PATTERN...]",
 		Short: "List topics",
-		Long: `List the topics that match one of the patterns, or all. In a pattern, * stands for any text
-and ? for one character.
+		Long: `List the topics that match one of the patterns, or all topics if no pattern is given. In a
+pattern, * stands for any text and ? for one character.
 
 --sizes needs Describe on the cluster. SIZE counts the largest replica of each partition, and
-ON DISK all replicas.`,
+ON DISK counts all replicas.`,
 		Example: `  klamm topic list
   klamm topic list 'shop.*' --sizes
   klamm topic list --internal --json`,

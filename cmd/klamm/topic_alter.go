@@ -23,7 +23,8 @@ Partitions cannot be removed. Adding some changes the partition of most keys, so
 asks first, unless --yes is given.
 
 --replication-factor cannot be combined with the other changes. New replicas go to the racks
-that have the fewest, and replicas that are out of sync are removed first.
+that have the fewest replicas of the partition. When the factor is lowered, replicas that are
+out of sync are removed first.
 
 ` + aboutPlans,
 		Example: `  klamm topic alter orders --partitions 24

@@ -44,12 +44,13 @@ Control characters are escaped only on a terminal.
 
 --from and --until take start, end, an offset, -N for N offsets before the end of each
 partition, a time such as 2026-01-31T12:00:00Z, or a duration such as 15m. A group continues
-at its committed offsets, uses --from only where it has none, and commits what it has read.
+at its committed offsets, and commits the records that it has read. It uses --from only for
+partitions that have no committed offset.
 
 A record is printed if it passes every --filter:
 
   TEXT                the key, the value or a header contains the text
-  key=TEXT            the key equals it; likewise value=TEXT and header:NAME=TEXT
+  key=TEXT            the key equals the text; likewise value=TEXT and header:NAME=TEXT
   key~REGEXP          the key has a match; likewise value~REGEXP and header:NAME~REGEXP
   header:NAME         the record has that header
 
@@ -58,7 +59,7 @@ A record is printed if it passes every --filter:
 %d{strftime[%F %T]} change the notation. TEXT and the format take \t, \n and \xNN.
 
 --decode prints Avro, Protobuf and JSON Schema as JSON, and likewise the internal topics.
-Filters then see that JSON.`,
+Filters then apply to the decoded JSON.`,
 		Example: `  klamm topic consume orders --exit-at-end
   klamm topic consume orders/0,3 refunds --from 2h --until 1h --filter key=4711 --json
   klamm topic consume orders --schema-registry http://localhost:8081 --format '%p/%o %k %v\n'
@@ -118,10 +119,8 @@ func (f *consumeFlags) parse(cmd *cobra.Command, args []string) (err error) {
 			return usageError{err}
 		}
 	}
-	for _, arg := range args {
-		if _, err := grammar.Topics(arg); err != nil {
-			return usageError{err}
-		}
+	if err := checkTopicSyntax(args); err != nil {
+		return err
 	}
 	switch member := f.group + f.shareGroup; {
 	case len(args) == 0:
@@ -170,19 +169,21 @@ func (f *clusterFlags) decoder(cmd *cobra.Command, url string) (*decode.Decoder,
 	return decoder, nil
 }
 
+// resolveTopics differs from Client.ResolveTopics in that an ambiguous orders-0 is the topic.
 func (f *consumeFlags) resolveTopics(ctx context.Context, c *admin.Client, args []string) error {
-	topics := make(map[string][]int32)
+	topics := make(grammar.Selection)
 	for _, arg := range args {
 		topic, partitions, err := c.ResolveTopic(ctx, arg)
-		switch earlier, twice := topics[topic]; {
+		switch {
 		case err != nil:
 			return err
 		case partitions != nil && f.partitions != nil:
 			return usagef("%s names partitions, and so does --partitions", arg)
 		case partitions == nil:
-			topics[topic] = f.partitions
-		case !twice || earlier != nil:
-			topics[topic] = append(earlier, partitions...)
+			partitions = f.partitions
+		}
+		if err := topics.Add(topic, partitions); err != nil {
+			return usageError{err}
 		}
 	}
 	f.selection.Topics = topics

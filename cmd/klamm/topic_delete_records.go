@@ -19,7 +19,7 @@ func newDeleteRecordsCommand() *cobra.Command {
 		Short: "Delete the oldest records of a topic or its partitions",
 		Long: `Delete the records before a position, in all partitions of a topic or in the given ones.
 The command shows the offsets and the number of records, and asks first, unless --yes is given.
-Records that are produced after that are never deleted.
+Records that are produced after it has shown the offsets are never deleted.
 
 --before takes an offset, end for all records, -N to keep the last N of each partition, a time
 such as 2026-01-31T12:00:00Z, or a duration such as 7d. With a time, each partition keeps

@@ -49,14 +49,14 @@ the first record that fails, and says how many were acknowledged.`,
 		},
 	}
 	f.register(cmd)
-	cmd.Flags().StringVarP(&f.input, "input", "i", "text", "text, or json for the output of klamm topic consume --json")
+	cmd.Flags().StringVarP(&f.input, "input", "i", "text", "format of the input: text, or json for the output of klamm topic consume --json")
 	cmd.Flags().StringVarP(&f.key, "key", "k", "", "key of all records")
 	cmd.Flags().StringVarP(&f.separator, "key-separator", "K", "", `text between the key and the value in each line; it may have \t and \xNN`)
 	cmd.Flags().BoolVar(&f.format.tombstones, "tombstones", false, "send an empty value as null, which deletes its key from a compacted topic")
 	cmd.Flags().StringArrayVarP(&f.headers, "header", "H", nil, "header of all records, as KEY=VALUE (repeatable)")
-	cmd.Flags().Int32VarP(&f.partition, "partition", "p", 0, "partition of all records (default by key)")
+	cmd.Flags().Int32VarP(&f.partition, "partition", "p", 0, "partition of all records (by default, each record's key chooses its partition)")
 	cmd.Flags().BoolVar(&f.repartition, "repartition", false, "with --input json, choose the partitions by key instead of keeping them")
-	cmd.Flags().StringVarP(&f.options.Compression, "compression", "z", "none", "none, gzip, snappy, lz4 or zstd")
+	cmd.Flags().StringVarP(&f.options.Compression, "compression", "z", "none", "compression of the batches: none, gzip, snappy, lz4 or zstd")
 	return cmd
 }
 

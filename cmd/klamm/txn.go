@@ -34,8 +34,9 @@ the high watermark, including those of other producers.
   Hanging         the partition has it open, and no coordinator will end it
   Unknown         the partition has it open, and its coordinator could not be asked
 
-The age of the last two is counted from the timestamp of their last record. If a broker
-or partition cannot be asked, the command prints the rest and exits with code 1.`,
+The age of a Hanging or Unknown transaction is counted from the timestamp of its last record.
+If a broker or partition does not respond, the command prints the other transactions and
+exits with code 1.`,
 		Example: `  klamm txn list -b localhost:9092
   klamm txn list -b localhost:9092 --json`,
 		Args: noArgs,
@@ -65,7 +66,7 @@ which read_committed consumers stop, and how many offsets follow it.`,
 			}
 			print := func(w io.Writer, all []admin.Transaction) error { return printTransaction(w, all[0]) }
 			return printTransactionReport(cmd, &flags, print, func(ctx context.Context, c *admin.Client) (*admin.TransactionReport, error) {
-				return c.Transaction(ctx, args[0])
+				return c.Transaction(ctx, c.ResolveTransactionalID(ctx, args[0]))
 			})
 		},
 	}

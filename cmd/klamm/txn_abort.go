@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -22,7 +23,7 @@ type txnAbort struct {
 func newTxnAbortCommand() *cobra.Command {
 	var a txnAbort
 	cmd := &cobra.Command{
-		Use:   "abort {TRANSACTIONAL_ID | --topic T --partition P --start-offset O}",
+		Use:   "abort {TRANSACTIONAL_ID | TOPIC/PARTITION --start-offset OFFSET}",
 		Short: "Abort an open or hanging transaction",
 		Long: `Abort a transaction in a klamm or Kafka cluster. The command shows the transaction and
 asks first, unless --yes is given.
@@ -34,25 +35,31 @@ With a partition and start offset from klamm txn list, the partition's leader wr
 abort marker. This is only for hanging transactions. The command refuses one that a
 coordinator has open or is completing, and one whose coordinator cannot be asked.`,
 		Example: `  klamm txn abort payments-1 -b localhost:9092
-  klamm txn abort --topic orders --partition 3 --start-offset 1200 --yes -b localhost:9092`,
+  klamm txn abort orders/3 --start-offset 1200 --yes -b localhost:9092`,
 		Args: a.parse,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.with(cmd, func(ctx context.Context, c *admin.Client) error { return a.run(ctx, cmd, c) })
 		},
 	}
 	a.register(cmd)
-	cmd.Flags().StringVar(&a.partition.Topic, "topic", "", "topic of a hanging transaction")
-	cmd.Flags().Int32Var(&a.partition.Partition, "partition", 0, "partition of a hanging transaction")
-	cmd.Flags().Int64Var(&a.startOffset, "start-offset", 0, "offset of a hanging transaction's first record")
-	a.registerYes(cmd)
+	cmd.Flags().StringVarP(&a.partition.Topic, "topic", "t", "", "topic of a hanging transaction")
+	cmd.Flags().Int32VarP(&a.partition.Partition, "partition", "p", 0, "partition of a hanging transaction")
+	cmd.Flags().Var((*offsetValue)(&a.startOffset), "start-offset", "offset of a hanging transaction's first record")
+	a.registerDryRun(cmd)
 	return cmd
 }
 
-func (a *txnAbort) parse(cmd *cobra.Command, args []string) error {
+func (a *txnAbort) parse(cmd *cobra.Command, args []string) (err error) {
+	a.partition.Topic = wholeTopic(a.partition.Topic)
 	given := 0
 	for _, flag := range []string{"topic", "partition", "start-offset"} {
 		if cmd.Flags().Changed(flag) {
 			given++
+		}
+	}
+	if len(args) == 1 && given == 1 && cmd.Flags().Changed("start-offset") {
+		if a.partition.Topic, a.partition.Partition, err = grammar.Partition(args[0]); err == nil {
+			args, given = nil, 3
 		}
 	}
 	switch {
@@ -62,7 +69,7 @@ func (a *txnAbort) parse(cmd *cobra.Command, args []string) error {
 			return err
 		}
 	case len(args) > 0 || given < 3:
-		return usagef("%s takes either one transactional ID, or all of --topic, --partition and --start-offset", cmd.CommandPath())
+		return usagef("%s takes either one transactional ID, or all of --topic, --partition and --start-offset, or a partition such as orders/0 and --start-offset", cmd.CommandPath())
 	case a.partition.Partition < 0 || a.startOffset < 0:
 		return usagef("--partition and --start-offset must not be negative, got %d and %d", a.partition.Partition, a.startOffset)
 	}
@@ -72,12 +79,16 @@ func (a *txnAbort) parse(cmd *cobra.Command, args []string) error {
 func (a *txnAbort) run(ctx context.Context, cmd *cobra.Command, c *admin.Client) (err error) {
 	var t admin.Transaction
 	if a.id != "" {
+		a.id = c.ResolveTransactionalID(ctx, a.id)
 		t, err = c.OngoingTransaction(ctx, a.id)
 	} else {
 		t, err = c.HangingTransaction(ctx, a.partition, a.startOffset)
 	}
 	if err != nil {
 		return err
+	}
+	if a.dryRun {
+		return show(cmd, &a.clusterFlags, t, printTransaction)
 	}
 	question := "Abort this transaction and fence its producer?"
 	done := fmt.Sprintf("aborted the transaction of %q and fenced its producer", a.id)

@@ -26,6 +26,22 @@ func (r *byteRate) String() string { return fmt.Sprint(float64(*r)/1e6, "MB") }
 
 func (*byteRate) Type() string { return "rate" }
 
+// offsetValue is pflag's int64, whose digits may also be grouped as the console prints them.
+type offsetValue int64
+
+func (o *offsetValue) Set(text string) error {
+	n, err := strconv.ParseInt(text, 0, 64)
+	if err != nil {
+		n, err = grammar.Integer(text)
+	}
+	*o = offsetValue(n)
+	return err
+}
+
+func (o *offsetValue) String() string { return strconv.FormatInt(int64(*o), 10) }
+
+func (*offsetValue) Type() string { return "int" }
+
 // durationValue is pflag's, with the units of package grammar.
 type durationValue time.Duration
 

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/internal/base/grammar"
 	"github.com/klamm/klamm/internal/base/termsafe"
 )
 
@@ -52,12 +53,13 @@ func newUserSetCommand() *cobra.Command {
 		Short: "Create a user, or change its password",
 		Long: `Create a SCRAM credential, or replace it. On a terminal the command asks for the password.
 Otherwise it reads the first line of standard input. A user has a separate credential for
-each mechanism.`,
+each mechanism. USER is the exact name with which the client logs in, without User:.`,
 		Example: `  klamm user set alice
   klamm user set shop --mechanism SCRAM-SHA-256 <shop.password`,
 		Args: oneArg("user name"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			credential.User = args[0]
+			warnOfUserPrefix(cmd, credential.User)
 			return flags.with(cmd, func(ctx context.Context, c *admin.Client) error {
 				password, err := readPassword(cmd)
 				if err == nil {
@@ -72,8 +74,16 @@ each mechanism.`,
 	}
 	flags.register(cmd)
 	cmd.Flags().StringVar(&credential.Mechanism, "mechanism", "SCRAM-SHA-512", "SCRAM-SHA-256 or SCRAM-SHA-512")
-	cmd.Flags().Int32Var(&credential.Iterations, "iterations", 4096, "4096 to 16384")
+	cmd.Flags().Int32Var(&credential.Iterations, "iterations", 4096, "number of times that the password is hashed, from 4096 to 16384")
 	return cmd
+}
+
+// warnOfUserPrefix is for a name that is stored as it is written. Removing the prefix would let a
+// script that creates the user "User:admin" replace the password of admin.
+func warnOfUserPrefix(cmd *cobra.Command, text string) {
+	if name := grammar.Name(text, "user"); name != text {
+		warnf(cmd, "%q is taken as the user's whole name; for the user %q, omit the prefix", text, name)
+	}
 }
 
 // readPassword asks twice on a terminal, without an echo.
@@ -121,11 +131,15 @@ until they authenticate again (connections.max.reauth.ms).`,
 				if err != nil {
 					return err
 				}
+				user := args[0]
+				if !slices.ContainsFunc(credentials, func(c admin.Credential) bool { return c.User == user }) {
+					user = grammar.Name(user, "user")
+				}
 				credentials = slices.DeleteFunc(credentials, func(c admin.Credential) bool {
-					return c.User != args[0] || mechanism != "" && !strings.EqualFold(c.Mechanism, mechanism)
+					return c.User != user || mechanism != "" && !strings.EqualFold(c.Mechanism, mechanism)
 				})
 				if len(credentials) == 0 {
-					return fmt.Errorf("user %q has no %s credential; klamm user list shows the users", args[0], cmp.Or(mechanism, "SCRAM"))
+					return fmt.Errorf("user %q has no %s credential; klamm user list shows the users", user, cmp.Or(mechanism, "SCRAM"))
 				}
 				if proceed, err := preview(cmd, &flags, credentials, printCredentials, "Delete these credentials?"); !proceed {
 					return err
@@ -135,12 +149,12 @@ until they authenticate again (connections.max.reauth.ms).`,
 						return err
 					}
 				}
-				return flags.report(cmd, "deleted", "credentials of", args[0])
+				return flags.report(cmd, "deleted", "credentials of", user)
 			})
 		},
 	}
 	flags.register(cmd)
-	flags.registerYes(cmd)
+	flags.registerDryRun(cmd)
 	cmd.Flags().StringVar(&mechanism, "mechanism", "", "delete only the credential of this mechanism")
 	return cmd
 }

@@ -19,8 +19,11 @@ func TestConfigs(t *testing.T) {
 	s.await(0, "config describe topics/t", "retention.ms DYNAMIC_DEFAULT_BROKER_CONFIG 7200000\n")
 	s.expect(0, "config set topic:t retention.ms=3600000 cleanup.policy=compact,delete")
 	s.await(0, "config describe topics/t retention.ms cleanup.policy", "DYNAMIC_TOPIC_CONFIG compact,delete\nretention.ms DYNAMIC_TOPIC_CONFIG 3600000\n")
+	s.expect(0, "config set t retention.ms=7d --dry-run", "retention.ms 3600000 604800000\n")
+	s.expect(0, "config unset t retention.ms --dry-run", "retention.ms 3600000 (default)\n")
+	s.expect(1, "config set t retention.ms=soon --dry-run", "INVALID_CONFIG")
 	s.expect(0, "config unset topics/t cleanup.policy")
-	s.await(0, "config describe topics/t --all", "cleanup.policy DEFAULT_CONFIG delete\n", "retention.ms DYNAMIC_TOPIC_CONFIG")
+	s.await(0, "config describe topics/t --all", "cleanup.policy DEFAULT_CONFIG delete\n", "retention.ms DYNAMIC_TOPIC_CONFIG 3600000\n")
 	s.expect(0, "config set brokers/1 log.cleaner.backoff.ms=5000")
 	s.await(0, "config describe brokers/1", "log.cleaner.backoff.ms DYNAMIC_BROKER_CONFIG 5000\n", "node.id STATIC_BROKER_CONFIG 1\n")
 	s.expect(0, "config describe brokers/1 ssl.key.password", "(hidden)")
@@ -34,6 +37,19 @@ func TestConfigs(t *testing.T) {
 	s.expect(1, "config describe brokers/7", "broker 7 is not running")
 }
 
+func TestOverriddenStaticKeyIsReported(t *testing.T) {
+	if onKafka() {
+		t.Skip("Kafka has no such warning")
+	}
+	const advice = "klamm config set brokers min.insync.replicas=2"
+	s := startNode(t)
+	n := s.Nodes[0]
+	n.Stop()
+	n.Configure("min.insync.replicas=2")
+	s.expect(0, "config check "+n.Config(), "warning: min.insync.replicas has no effect", advice)
+	s.expect(2, "config check --strict --json "+n.Config(), `"valid": false`, advice)
+}
+
 func TestQuotas(t *testing.T) {
 	harness.NotInProduction(t, "cluster without quotas")
 	s := startNode(t)
@@ -44,6 +60,7 @@ func TestQuotas(t *testing.T) {
 		"request_percentage 12.5", `user="alice" client-id=<default> consumer_byte_rate 5000`)
 	s.expect(0, "quota unset --user CN=a,O=b producer_byte_rate request_percentage")
 	s.Await("the quota to go", func() bool { return len(decode[[]admin.Quota](s, "quota list")) == 2 })
+	s.expect(0, "quota unset users/alice client-id=<default> consumer_byte_rate", `user="alice" client-id=<default>`)
 	s.expect(1, "quota set --user alice speed=1", "INVALID_REQUEST", "speed")
 }
 
@@ -100,7 +117,15 @@ func TestUsersAndACLs(t *testing.T) {
 	s.expect(0, "acl add User:carol all cluster")
 	carol.await(1, "cluster rebalance --dry-run", "a plan needs Describe on all topics")
 
-	s.expect(0, "user delete carol --yes")
+	s.expect(0, "acl add User:dave read group:bill*", "warning", "not a wildcard")
+	s.expect(0, "acl delete users/carol --all --dry-run", "ALL CLUSTER", "READ TOPIC")
+	s.expect(0, "acl delete users/carol --all --yes", "deleted 2 rule(s)")
+	s.await(1, "acl delete User:carol --all --dry-run", "no rule names")
+	s.await(0, "acl list --principal users/dave", "bill*")
+
+	s.typing("other\n").expect(0, "user set User:carol", "omit the prefix")
+	s.await(0, "user delete User:carol --dry-run", "User:carol SCRAM")
+	s.expect(0, "user delete users/carol --yes", "credentials of carol")
 	carol.await(1, "topic list", "SASL_AUTHENTICATION_FAILED")
 	s.expect(1, "user delete carol --yes", "klamm user list")
 }

@@ -102,6 +102,8 @@ func TestReadingEndsAfterAbortedRecords(t *testing.T) {
 	committed.Commit()
 	aborted.Send("t", 0, "aborted")
 	stable := open.Send("t", 0, "open")
+	s.expect(0, "txn abort transactional-id:o --dry-run --yes", "Ongoing")
+	s.expect(0, "txn describe transactional-ids/o", "Ongoing")
 	aborted.Abort()
 	s.Await("the markers", func() bool { return txntest.LastStableOffset(s.World, "t", 0) == stable })
 	s.prints("topic consume t -e --read-committed", "committed\n")

@@ -135,7 +135,7 @@ func TestDev(t *testing.T) {
 	clustertest.MustRead(n.World(), "greetings", recs)
 	n.Stop()
 	log := n.Log()
-	if want := "bootstrap.servers=" + n.Address; !strings.Contains(log, want) || !strings.Contains(log, "kcat -b "+n.Address) {
+	if want := "bootstrap.servers=" + n.Address; !strings.Contains(log, want) || !strings.Contains(log, "klamm topic produce greetings -b "+n.Address) {
 		t.Errorf("the output does not say how to connect (%s):\n%s", want, check.Clip(log))
 	}
 }
