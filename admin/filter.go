@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/klamm/klamm/internal/base/grammar"
 )
@@ -16,7 +17,7 @@ type Filter struct{ matches func(*Record) bool }
 // Matches reports whether a record passes the filter. All pass the zero Filter.
 func (f Filter) Matches(r *Record) bool { return f.matches == nil || f.matches(r) }
 
-var filterField = regexp.MustCompile(`^(?:(key|value)([=~])|header:([^=~]*)([=~]?))`)
+var filterField = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^(?:(key|value)([=~])|header:([^=~]*)([=~]?))`) })
 
 // ParseFilter reads one of these conditions. TEXT may have the escapes \t, \n and \xNN.
 //
@@ -25,7 +26,7 @@ var filterField = regexp.MustCompile(`^(?:(key|value)([=~])|header:([^=~]*)([=~]
 //	key~REGEXP, value~REGEXP, header:NAME~REGEXP  that part has a match
 //	header:NAME                                   the record has that header
 func ParseFilter(text string) (Filter, error) {
-	field := filterField.FindStringSubmatch(text)
+	field := filterField().FindStringSubmatch(text)
 	if field == nil {
 		return containing([]byte(grammar.Escapes(text))), nil
 	}

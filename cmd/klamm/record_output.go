@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"io"
 	"regexp"
+	"sync"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -62,7 +63,7 @@ func (f recordFormat) writer(w *bufio.Writer, asJSON, terminal bool) (func(*admi
 }
 
 // unsupportedVerb matches the verbs of franz-go for which an admin.Record has no value.
-var unsupportedVerb = regexp.MustCompile(`(?:^|[^%])(?:%%)*(%[eaxyDA\[|\]])`)
+var unsupportedVerb = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(?:^|[^%])(?:%%)*(%[eaxyDA\[|\]])`) })
 
 // formatWriter uses franz-go's format, which kcl and rpk have too. On a terminal, the writer
 // below w escapes control characters.
@@ -71,7 +72,7 @@ func formatWriter(w io.Writer, layout string) (func(*admin.Record) error, error)
 	if err != nil {
 		return nil, usagef("--format: %w", err)
 	}
-	if verb := unsupportedVerb.FindStringSubmatch(timeLayout.ReplaceAllString(layout, "")); verb != nil {
+	if verb := unsupportedVerb().FindStringSubmatch(timeLayout().ReplaceAllString(layout, "")); verb != nil {
 		return nil, usagef("--format: %s is not supported; see klamm topic consume --help", verb[1])
 	}
 	var line []byte
@@ -90,4 +91,4 @@ func formatWriter(w io.Writer, layout string) (func(*admin.Record) error, error)
 }
 
 // timeLayout matches the modifier of a timestamp, which has verbs of its own.
-var timeLayout = regexp.MustCompile(`%d\{strftime[^}]*\}`)
+var timeLayout = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`%d\{strftime[^}]*\}`) })
