@@ -119,6 +119,11 @@ func (s *services) apply(delta *metadata.Delta, img *metadata.Image) {
 	if first || s.configs.changedIn(delta) {
 		s.applyConfigs(s.configs.dynamic(img))
 	}
+	if first {
+		for _, w := range s.Config.Overridden(img.Layers(s.configs.node, nil)) {
+			s.Log.Warn().Str("config", s.Config.File).Strs("keys", []string{w.Key}).Str("detail", w.Text).Msg("configuration warning")
+		}
+	}
 	s.replicas.Apply(delta, img)
 	for range delta.ChangedConfigs() {
 		s.fetchers.Recheck() // a config of the broker or of a topic may have lifted a throttle

@@ -4,6 +4,7 @@ package operations
 
 import (
 	"net"
+	"strings"
 	"sync"
 	"testing"
 
@@ -48,6 +49,8 @@ func TestOverriddenStaticKeyIsReported(t *testing.T) {
 	n.Configure("min.insync.replicas=2")
 	s.expect(0, "config check "+n.Config(), "warning: min.insync.replicas has no effect", advice)
 	s.expect(2, "config check --strict --json "+n.Config(), `"valid": false`, advice)
+	n.Restart()
+	s.Await("the warning in the log", func() bool { return strings.Contains(n.Log(), advice) })
 }
 
 func TestQuotas(t *testing.T) {

@@ -342,6 +342,9 @@ func (c *Conn) readFrame() ([]byte, error) {
 	}
 	size := int32(binary.BigEndian.Uint32(head))
 	if size < 4 || size > c.cfg.MaxFrame {
+		if string(head) == "HTTP" {
+			return nil, fmt.Errorf("the port serves HTTP, as a metrics listener does, instead of Kafka's protocol: %w", protocol.ErrHeader)
+		}
 		return nil, fmt.Errorf("response of %d bytes: %w", size, protocol.ErrHeader)
 	}
 	if head, err = r.Peek(8); err != nil {
