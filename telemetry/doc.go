@@ -1,4 +1,4 @@
-// Package telemetry serves Prometheus metrics and health checks, and limits the log
+// Package telemetry serves Prometheus metrics, health checks and Go's profiles, and limits the log
 // lines that clients can cause.
 //
 //	m := telemetry.New(version)

@@ -17,7 +17,8 @@ type Metrics struct {
 	registry *prometheus.Registry
 	sizes    atomic.Value // map[*Family]int, for exposition.sizes
 	ready    func() error
-	errorLog *log.Logger // nil: the standard logger
+	errorLog *log.Logger   // nil: the standard logger
+	profiles chan struct{} // a semaphore; nil if profiles are disabled
 
 	mu         sync.Mutex // a leaf; both slices only grow
 	collectors []func(*exposition)

@@ -47,7 +47,7 @@ func (w errorWriter) Write(line []byte) (int, error) {
 // nil. Without a check the node is always ready. Call it before Serve.
 func (m *Metrics) Readiness(check func() error) { m.ready = check }
 
-// Serve serves /metrics, LivePath and ReadyPath until ctx ends, and closes ln.
+// Serve serves /metrics, LivePath, ReadyPath and ProfilesPath until ctx ends, and closes ln.
 func (m *Metrics) Serve(ctx context.Context, ln net.Listener) error {
 	srv := &http.Server{
 		Handler: m.routes(), ReadTimeout: readTimeout, WriteTimeout: writeTimeout, MaxHeaderBytes: 64 << 10,
@@ -92,6 +92,7 @@ func (m *Metrics) routes() http.Handler {
 		}
 		fmt.Fprintln(w, "ready")
 	})
+	mux.HandleFunc("GET "+ProfilesPath, m.serveProfile)
 	mux.HandleFunc("GET /", func(w http.ResponseWriter, _ *http.Request) {
 		http.Error(w, "not found; the paths are /metrics, "+LivePath+" and "+ReadyPath, http.StatusNotFound)
 	})

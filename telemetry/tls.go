@@ -8,7 +8,7 @@ import (
 	"net/http"
 )
 
-// ServeTLS is Serve over TLS. If config requires a client certificate, only /metrics does: the
+// ServeTLS is Serve over TLS. If config requires a client certificate, the health checks do not: the
 // kubelet's probes cannot send one. A certificate that a client does send must be valid.
 func (m *Metrics) ServeTLS(ctx context.Context, ln net.Listener, config *tls.Config) error {
 	return m.Serve(ctx, tls.NewListener(ln, &tls.Config{GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {

@@ -17,6 +17,9 @@ func (n *node) serveMetrics(ctx context.Context) (*host.Stage, error) {
 	if m == nil {
 		return s, nil
 	}
+	if n.Config.Value("klamm.metrics.pprof.enable").Bool {
+		m.EnableProfiles()
+	}
 	ready := &readiness{n: n, stopping: ctx.Done()}
 	m.Readiness(ready.check)
 	n.registerMetrics(ready)
