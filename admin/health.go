@@ -98,6 +98,7 @@ func (c *Client) AwaitHealth(ctx context.Context, limit time.Duration) (*Health,
 }
 
 func (h *Health) add(p Problem) {
+	p.Help = p.Kind.Help()
 	h.Details = append(h.Details, p)
 	switch {
 	case p.Kind == problem.NotChecked:

@@ -77,7 +77,7 @@ func (s *services) diskProblems() (all []problem.Problem) {
 			all = append(all, problem.OfflineDir(id, dir.Path(), dir.Err()))
 		case space.Full:
 			all = append(all, problem.New(problem.DiskFull,
-				"log directory %s of broker %d is full and refuses writes, with %d of %d bytes free; delete topics, lower their retention, or enlarge the volume (docs/disks.md)",
+				"log directory %s of broker %d is full and refuses writes, with %d of %d bytes free; delete topics, lower their retention, or enlarge the volume (docs/troubleshooting.md#a-full-disk)",
 				dir.Path(), id, space.FreeBytes, space.TotalBytes))
 		case space.Short:
 			all = append(all, problem.ShortDir(id, dir.Path(), space.TotalBytes, space.FreeBytes))

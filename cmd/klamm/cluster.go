@@ -78,6 +78,13 @@ func printHealth(w io.Writer, h *admin.Health) error {
 	table.notes("problem", h.Problems)
 	table.notes("warning", h.Warnings)
 	table.notes("not checked", h.Skipped)
+	var sections []string
+	for _, p := range h.Details {
+		if !slices.Contains(sections, p.Help) {
+			sections = append(sections, p.Help)
+		}
+	}
+	table.notes("see", sections)
 	return table.Flush()
 }
 

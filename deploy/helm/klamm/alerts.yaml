@@ -16,14 +16,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: No node of cluster {{ $labels.job }} reports metrics.
-          description: Check the nodes' processes and their klamm.metrics.listener.
+          description: Check the nodes' processes and their klamm.metrics.listener. See docs/troubleshooting.md#a-lost-quorum.
       - alert: KlammNodeDown
         expr: up{job=~".*klamm.*"} == 0 or (up == 0 and on (job, instance) last_over_time(klamm_build_info[1d]))
         for: 2m
         labels: {severity: warning}
         annotations:
           summary: Prometheus cannot scrape {{ $labels.instance }}.
-          description: Check the node's process and its klamm.metrics.listener.
+          description: Check the node's process and its klamm.metrics.listener. See docs/troubleshooting.md#a-dead-node.
       - alert: KlammNodeNotReady
         expr: klamm_ready == 0
         for: 10m
@@ -37,28 +37,28 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Cluster {{ $labels.job }} has no active controller.
-          description: Failed brokers cannot be replaced as leaders. Start a majority of the controllers.
+          description: Failed brokers cannot be replaced as leaders. Start a majority of the controllers. See docs/troubleshooting.md#a-lost-quorum.
       - alert: KlammOfflinePartitions
         expr: max by (job) (kafka_controller_kafkacontroller_offlinepartitionscount) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: Cluster {{ $labels.job }} has {{ $value }} partitions without a leader.
-          description: klamm cluster health names the brokers that must return.
+          description: klamm cluster health names the brokers that must return. See docs/troubleshooting.md#an-offline-partition.
       - alert: KlammUnderMinISR
         expr: sum by (job) (kafka_server_replicamanager_underminisrpartitioncount) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: Cluster {{ $labels.job }} has {{ $value }} partitions that refuse writes with acks=all.
-          description: Their ISR is below min.insync.replicas. Start the missing brokers.
+          description: Their ISR is below min.insync.replicas. Start the missing brokers. See docs/troubleshooting.md#a-dead-node.
       - alert: KlammUnderReplicatedPartitions
         expr: sum by (job) (kafka_server_replicamanager_underreplicatedpartitions) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: Cluster {{ $labels.job }} has {{ $value }} under-replicated partitions.
-          description: A broker is down or too slow. klamm cluster health lists the problems.
+          description: A broker is down or too slow. klamm cluster health lists the problems. See docs/troubleshooting.md#a-dead-node.
       - alert: KlammUncleanLeaderElection
         # increase() misses an election before the first scrape of a new instance.
         expr: >-
@@ -81,7 +81,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A log directory of {{ $labels.instance }} is short of space.
-          description: klamm cluster health names it. Lower the retention of topics, or add space.
+          description: klamm cluster health names it. Lower the retention of topics, or add space. See docs/troubleshooting.md#a-full-disk.
       - alert: KlammLimitReached
         expr: klamm_problems{kind="limit_reached"} > 0
         for: 5m
@@ -96,14 +96,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Node {{ $labels.instance }} reports the problem {{ $labels.kind }}.
-          description: klamm cluster health has the details and says what to do. See docs/health.md.
+          description: klamm cluster health has the details and says what to do. See docs/troubleshooting.md.
       - alert: KlammLogDirectoryOffline
         expr: kafka_log_logmanager_logdirectoryoffline > 0
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: Log directory {{ $labels.logDirectory }} of {{ $labels.instance }} is offline.
-          description: Repair or replace the disk, and restart the broker.
+          description: Repair or replace the disk, and restart the broker. See docs/troubleshooting.md#a-dead-disk.
       - alert: KlammDamagedLog
         expr: klamm_log_damaged_offsets > 0
         for: 15m
@@ -117,14 +117,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A hanging transaction blocks read_committed consumers on {{ $labels.instance }}.
-          description: Find it with klamm txn list. See docs/transactions.md.
+          description: Find it with klamm txn list. See docs/troubleshooting.md#a-stuck-consumer.
       - alert: KlammGroupLagging
         expr: max by (job, group, topic) (klamm_group_lag_seconds) > 300
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: Group {{ $labels.group }} is {{ $value | humanizeDuration }} behind on topic {{ $labels.topic }}.
-          description: klamm group describe shows the lag of each partition.
+          description: klamm group describe shows the lag of each partition. See docs/troubleshooting.md#a-stuck-consumer.
       - alert: KlammSlowProduce
         expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(klamm_request_duration_seconds_bucket{request="Produce"}[5m]))) > 1
         for: 10m

@@ -73,6 +73,8 @@ type Problem struct {
 	Topic string `json:"topic,omitempty"`
 	// Message says what is wrong, and then what to do. It may contain users' text.
 	Message string `json:"message"`
+	// Help is the section of the manual for the kind. The admin client sets it.
+	Help string `json:"help,omitempty"`
 }
 
 // New returns a problem with a formatted message.

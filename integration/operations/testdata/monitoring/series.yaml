@@ -30,14 +30,14 @@ tests:
           - exp_labels: {severity: critical, job: pods}
             exp_annotations:
               summary: No node of cluster pods reports metrics.
-              description: Check the nodes' processes and their klamm.metrics.listener.
+              description: Check the nodes' processes and their klamm.metrics.listener. See docs/troubleshooting.md#a-lost-quorum.
       - eval_time: 5m
         alertname: KlammNodeDown
         exp_alerts:
           - exp_labels: {severity: warning, job: pods, instance: a}
             exp_annotations:
               summary: Prometheus cannot scrape a.
-              description: Check the node's process and its klamm.metrics.listener.
+              description: Check the node's process and its klamm.metrics.listener. See docs/troubleshooting.md#a-dead-node.
 
   - name: an unclean election precedes the first scrape
     interval: 1m
@@ -76,7 +76,7 @@ tests:
           - exp_labels: {severity: warning, instance: a, kind: disk_short}
             exp_annotations:
               summary: A log directory of a is short of space.
-              description: klamm cluster health names it. Lower the retention of topics, or add space.
+              description: klamm cluster health names it. Lower the retention of topics, or add space. See docs/troubleshooting.md#a-full-disk.
       - eval_time: 6m
         alertname: KlammLimitReached
         exp_alerts:
@@ -90,4 +90,4 @@ tests:
           - exp_labels: {severity: critical, instance: a, kind: disk_full}
             exp_annotations:
               summary: Node a reports the problem disk_full.
-              description: klamm cluster health has the details and says what to do. See docs/health.md.
+              description: klamm cluster health has the details and says what to do. See docs/troubleshooting.md.
