@@ -11,6 +11,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -40,8 +41,10 @@ type Config struct {
 	// Hosts are the names by which browsers may reach the console, besides localhost and IP
 	// addresses.
 	Hosts []string
-	// SampleInterval is the time between two samples of the groups' lag.
+	// SampleInterval is the time between two samples of the groups' lag and the partitions' rates.
 	SampleInterval time.Duration
+	// Decoder, if set, decodes keys and values. It must be safe for concurrent use.
+	Decoder admin.Decoder
 }
 
 // Console serves the pages.
@@ -49,6 +52,7 @@ type Console struct {
 	cfg   Config
 	slots chan struct{} // one for each request in progress, up to maxRequests
 	lags  lagHistory
+	rates atomic.Pointer[rates]
 
 	following chan struct{} // size 1: held while follower is in use
 	follower  *inspect.Follower
@@ -58,13 +62,15 @@ type Console struct {
 func New(cfg Config) *Console {
 	cfg.MetadataLog = cmp.Or(cfg.MetadataLog, cfg.Cluster)
 	cfg.SampleInterval = cmp.Or(cfg.SampleInterval, DefaultSampleInterval)
-	return &Console{
+	c := &Console{
 		cfg: cfg, slots: make(chan struct{}, maxRequests),
 		following: make(chan struct{}, 1), follower: inspect.NewFollower(maxTimelineBytes),
 	}
+	c.rates.Store(&rates{})
+	return c
 }
 
-// Serve serves pages and samples lag until ctx ends. It closes the listener.
+// Serve serves pages and samples lag and rates until ctx ends. It closes the listener.
 func (c *Console) Serve(ctx context.Context, ln net.Listener) error {
 	running, ctx := errgroup.WithContext(ctx)
 	server := &http.Server{
@@ -81,6 +87,10 @@ func (c *Console) Serve(ctx context.Context, ln net.Listener) error {
 		c.sampleLag(ctx)
 		return server.Close() // browsers keep connections open that Shutdown would wait for
 	})
+	running.Go(func() error {
+		c.sampleRates(ctx)
+		return nil
+	})
 	return running.Wait()
 }
 
@@ -91,6 +101,12 @@ func (c *Console) handler() http.Handler {
 		"/topics":   {"Topics", c.topics},
 		"/topic":    {"Topics", c.topic},
 		"/records":  {"Topics", c.records},
+		"/search":   {"Topics", c.search},
+		"/record":   {"Topics", c.record},
+		"/download": {"Topics", c.download},
+		"/brokers":  {"Brokers", c.brokers},
+		"/broker":   {"Brokers", c.broker},
+		"/acls":     {"ACLs", c.acls},
 		"/groups":   {"Groups", c.groups},
 		"/group":    {"Groups", c.groupDetails},
 		"/timeline": {"Timeline", c.timeline},

@@ -95,7 +95,7 @@ func TestPagesStayInRange(t *testing.T) {
 
 func TestLongContentIsCutBetweenCharacters(t *testing.T) {
 	var page strings.Builder
-	err := content([]byte(strings.Repeat("€", maxValueBytes))).Render(&page)
+	err := content([]byte(strings.Repeat("€", maxValueBytes)), asAuto).Render(&page)
 	if text := page.String(); err != nil || strings.Count(text, "€") != maxValueBytes/3 || !utf8.ValidString(text) || !strings.Contains(text, "shortened from 12,288 bytes") {
 		t.Errorf("%v: %s", err, text)
 	}

@@ -13,9 +13,10 @@
 // Pages are built with gomponents. html/template calls methods by name, which stops the linker
 // from dropping unused ones, and would add megabytes to the memory of every node.
 //
-// The console keeps two things in memory, both bounded: samples of each group's lag
-// (lag.go), which Serve collects, and the recent metadata log (timeline.go), which a page
-// brings up to date when it needs it.
+// The console keeps three things in memory, all bounded: samples of each group's lag (lag.go)
+// and of each partition's end and size (rates.go), which Serve collects, and the recent metadata
+// log (timeline.go), which a page brings up to date when it needs it. A search for records keeps
+// its position in the URL (search.go).
 //
 // Start reading at console.go, then html.go and topics.go.
 package console

@@ -1,13 +1,12 @@
 package console
 
 import (
-	"encoding/hex"
 	"fmt"
 	"strings"
 	"time"
 	"unicode/utf8"
 
-	g "maragu.dev/gomponents"
+	"github.com/klamm/klamm/internal/base/grammar"
 )
 
 func utc(t time.Time) string { return t.UTC().Format(time.DateTime) }
@@ -64,9 +63,6 @@ func elapsed(from, to time.Time) string {
 	}
 }
 
-// maxValueBytes limits what a page shows of one key, value or header.
-const maxValueBytes = 4096
-
 // head returns the start of a text, cut between characters.
 func head(text string, limit int) string {
 	if len(text) <= limit {
@@ -86,17 +82,21 @@ func clip(text string) string {
 	return text
 }
 
-// content shows a key or a value, as text if it is UTF-8. The node does not refer to b.
-func content(b []byte) g.Node {
-	switch {
-	case b == nil:
-		return muted("null")
-	case len(b) == 0:
-		return muted("empty")
+// size formats a number of bytes, which is negative if it is unknown.
+func size(bytes int64) string { return choose(bytes < 0, "–", grammar.FormatSize(bytes)) }
+
+// words turns the name of an enum, such as ALTER_CONFIGS, into lower-case words.
+func words(name string) string { return strings.ToLower(strings.ReplaceAll(name, "_", " ")) }
+
+// exactDuration formats milliseconds in the largest unit that needs no rounding.
+func exactDuration(ms int64) string {
+	for _, unit := range []struct {
+		ms   int64
+		name string
+	}{{86_400_000, "days"}, {3_600_000, "h"}, {60_000, "min"}, {1000, "s"}} {
+		if ms > unit.ms && ms%unit.ms == 0 {
+			return fmt.Sprint(ms/unit.ms, " ", unit.name)
+		}
 	}
-	shown := el("span.content", head(string(b[:min(len(b), maxValueBytes+1)]), maxValueBytes))
-	if !utf8.Valid(b) {
-		shown = group(pill(neutral, "hex"), " ", el("span.content", hex.EncodeToString(b[:min(len(b), maxValueBytes)])))
-	}
-	return group(shown, g.If(len(b) > maxValueBytes, group(" ", pill(warn, "shortened from ", number(len(b)), " bytes"))))
+	return fmt.Sprint(ms, " ms")
 }

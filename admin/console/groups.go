@@ -17,14 +17,36 @@ func groupState(state string) g.Node {
 	return pill(cmp.Or(map[string]tone{"stable": good, "empty": neutral}[strings.ToLower(state)], warn), state)
 }
 
-func (c *Console) groups(ctx context.Context, q query) (g.Node, error) {
+// describeGroups fails only if no group could be listed.
+func (c *Console) describeGroups(ctx context.Context) (_ []*admin.Group, problems []string, _ error) {
 	groups, err := c.cfg.Cluster.DescribeGroups(ctx)
-	var problems []string
+	if err != nil && len(groups) > 0 {
+		return groups, []string{"Some groups are missing: " + err.Error()}, nil
+	}
+	return groups, nil, err
+}
+
+// totalLag marks a lag that leaves out partitions.
+func totalLag(d *admin.Group) string {
+	return choose(d.PartitionsWithoutOffset > 0 || len(d.Problems) > 0, "at least ", "") + number(d.Lag)
+}
+
+func withoutOffset(d *admin.Group) g.Node {
+	count := d.PartitionsWithoutOffset
+	return g.If(count > 0, el("div", pill(warn, number(count), choose(count == 1, " partition has", " partitions have"), " no offset")))
+}
+
+func groupCells(d *admin.Group) []any {
+	return []any{
+		link(to("/group", "id", d.ID), cmp.Or(clip(d.ID), "(empty ID)")), d.Type, groupState(d.State), number(len(d.Members)), number(len(d.Partitions)),
+		group(g.If(len(d.Problems) > 0, pill(warn, "incomplete")), " ", totalLag(d), withoutOffset(d)),
+	}
+}
+
+func (c *Console) groups(ctx context.Context, q query) (g.Node, error) {
+	groups, problems, err := c.describeGroups(ctx)
 	if err != nil {
-		if len(groups) == 0 {
-			return nil, err
-		}
-		problems = []string{"Some groups are missing: " + err.Error()}
+		return nil, err
 	}
 	groups = slices.DeleteFunc(groups, func(d *admin.Group) bool { return !q.matches(d.ID, d.Type, d.State) })
 	slices.SortStableFunc(groups, func(a, b *admin.Group) int { return cmp.Compare(b.Lag, a.Lag) })
@@ -33,10 +55,7 @@ func (c *Console) groups(ctx context.Context, q query) (g.Node, error) {
 		title("Groups", pill(neutral, number(len(groups))), "The groups with the most lag come first."), notice(warn, problems),
 		card(q.form(nil, q.search("Filter by ID, type or state"), submit("Apply")), pagedTable(q, groups, columns, func(d *admin.Group) []any {
 			trend := plot(c.lags.of(d.ID))
-			return []any{
-				link(to("/group", "id", d.ID), cmp.Or(clip(d.ID), "(empty ID)")), d.Type, groupState(d.State), number(len(d.Members)), number(len(d.Partitions)),
-				group(g.If(len(d.Problems) > 0, pill(warn, "incomplete")), " ", number(d.Lag)), g.Iff(trend != nil, func() g.Node { return trend.svg() }),
-			}
+			return append(groupCells(d), g.Iff(trend != nil, func() g.Node { return trend.svg() }))
 		})),
 	), nil
 }
@@ -66,7 +85,8 @@ func (c *Console) groupDetails(ctx context.Context, q query) (g.Node, error) {
 		title(group(link("/groups", "Groups"), " / ", clip(d.ID)), groupState(d.State),
 			group("Type ", d.Type, " · Coordinator ", d.Coordinator, g.If(d.Assignor != "", g.Text(" · Assignor "+clip(d.Assignor))))),
 		notice(warn, d.Problems),
-		card(el("div.bar", el("h2", "Lag"), el("strong.figure", number(d.Lag)), el("span.muted.end", "Sampled every ", c.cfg.SampleInterval, " while the console runs")), lag),
+		card(el("div.bar", el("h2", "Lag"), el("strong.figure", totalLag(d)), withoutOffset(d),
+			el("span.muted.end", "Sampled every ", c.cfg.SampleInterval, " while the console runs")), lag),
 		el("nav.tabs", q.viewTab("", "Partitions ", pill(neutral, number(len(d.Partitions)))), q.viewTab("members", "Members ", pill(neutral, number(len(d.Members)))),
 			q.viewTab("rebalances", "Rebalances")),
 		view,

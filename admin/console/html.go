@@ -26,7 +26,8 @@ func group(children ...any) g.Group {
 		case g.Node:
 			nodes = append(nodes, c)
 		default:
-			nodes = append(nodes, g.Text(fmt.Sprint(c)))
+			// HTML escaping would turn NUL into U+FFFD before termsafe sees it.
+			nodes = append(nodes, g.Text(strings.ReplaceAll(fmt.Sprint(c), "\x00", `\u0000`)))
 		}
 	}
 	return nodes

@@ -35,7 +35,7 @@ func brokersCard(h *admin.Health) g.Node {
 	return card(el("div.bar", el("h2", "Brokers")), table(h.Brokers, []string{"ID", "Address.mono", "Rack", "State", ".links"}, func(b admin.Broker) []any {
 		state := choose(slices.Contains(h.Unreachable, b.ID), pill(bad, "unreachable"), pill(good, "up"))
 		return []any{
-			b.ID, b.Address, cmp.Or(b.Rack, "–"), choose(b.Fenced, pill(bad, "fenced"), state),
+			brokerLink(b.ID), b.Address, cmp.Or(b.Rack, "–"), choose(b.Fenced, pill(bad, "fenced"), state),
 			link(to("/timeline", "q", fmt.Sprint("brokers/", b.ID)), "History"),
 		}
 	}))
@@ -78,7 +78,7 @@ func (c *Console) reassignmentsCard(ctx context.Context) g.Node {
 }
 
 func copyProgress(r admin.NewReplica) g.Node {
-	var state g.Node = group(el("progress", attrs("value", fmt.Sprint(r.Bytes), "max", fmt.Sprint(r.Of))), " ", number(r.Bytes), " of ", number(r.Of), " bytes")
+	var state g.Node = group(el("progress", attrs("value", fmt.Sprint(r.Bytes), "max", fmt.Sprint(r.Of))), " ", size(r.Bytes), " of ", size(r.Of))
 	if r.Down {
 		state = pill(bad, "down")
 	} else if r.InSync {

@@ -25,6 +25,17 @@ func (q query) with(pairs ...string) string {
 	return "?" + changed.Encode()
 }
 
+// only returns the query without all other parameters.
+func (q query) only(names ...string) query {
+	kept := url.Values{}
+	for _, name := range names {
+		if q.Has(name) {
+			kept.Set(name, q.Get(name))
+		}
+	}
+	return query{kept}
+}
+
 // filterText is the parameter q in lower case.
 func (q query) filterText() string { return strings.ToLower(strings.TrimSpace(q.Get("q"))) }
 

@@ -12,6 +12,7 @@ import (
 	g "maragu.dev/gomponents"
 
 	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/internal/base/grammar"
 )
 
 // maxHeaders limits the headers that a page shows of one record.
@@ -25,7 +26,7 @@ type recordRow struct {
 
 func (c *Console) records(ctx context.Context, q query) (g.Node, error) {
 	from, err := admin.ParsePosition(cmp.Or(strings.TrimSpace(q.Get("from")), strconv.Itoa(-pageRows)), time.Now())
-	if err != nil {
+	if err = cmp.Or(err, q.checkNotations()); err != nil {
 		return nil, badRequestf("%v", err)
 	}
 	t, err := c.cfg.Cluster.Topic(ctx, q.Get("name"))
@@ -41,24 +42,25 @@ func (c *Console) records(ctx context.Context, q query) (g.Node, error) {
 	list := el("p.empty", "This partition is offline. ", link(to("/explain", "name", fmt.Sprintf("%s/%d", t.Name, p.Partition)), "Explain why"))
 	if p.Leader >= 0 {
 		selection := admin.Selection{Topic: t.Name, Partitions: []int32{p.Partition}, From: from, Limit: pageRows, ReadCommitted: q.Has("committed")}
-		if rows, err = c.readRows(ctx, selection); err != nil {
+		selection.Decoder = &tolerantDecoder{decoder: c.cfg.Decoder}
+		if rows, err = c.readRows(ctx, q, selection); err != nil {
 			return nil, err
 		}
 		list = recordsTable(rows)
 	}
-	return group(topicTop(t, true), card(
+	return group(topicTop(t, "records"), card(
 		q.form([]string{"name"},
 			el("label", "Partition", el("input", attrs("type", "number", "name", "partition", "min", "0", "value", q.Get("partition")))),
-			q.field("From", "from", "start, an offset, -50, 15m or a time"), q.checkbox("Committed only", "committed"), submit("Read"),
+			q.field("From", "from", "start, an offset, -50, 15m or a time"), q.notationFields(), q.checkbox("Committed only", "committed"), submit("Read"),
 			el("span.muted.end", "Start ", number(p.StartOffset), " · High watermark ", number(p.HighWatermark))),
 		list, recordsPager(q, p, rows),
 	)), nil
 }
 
-func (c *Console) readRows(ctx context.Context, selection admin.Selection) (rows []recordRow, err error) {
+func (c *Console) readRows(ctx context.Context, q query, selection admin.Selection) (rows []recordRow, err error) {
 	err = c.cfg.Cluster.Read(ctx, selection, func(records []admin.Record) error {
 		for _, r := range records {
-			rows = append(rows, recordRow{r.Offset, recordCells(r)})
+			rows = append(rows, recordRow{r.Offset, recordCells(q, r)})
 		}
 		return nil
 	})
@@ -69,7 +71,7 @@ func recordsTable(rows []recordRow) g.Node {
 	if len(rows) == 0 {
 		return empty("This partition has no records from that position on.")
 	}
-	return table(rows, []string{"Offset.tight.top", "Time.tight.top.muted", "Key.key.top", "Value and headers.top"}, func(r recordRow) []any { return r.cells })
+	return table(rows, recordColumns(), func(r recordRow) []any { return r.cells })
 }
 
 // choosePartition defaults to the first partition that has records.
@@ -84,16 +86,28 @@ func choosePartition(t *admin.Topic, text string) (admin.Partition, error) {
 	return t.Partitions[index], nil
 }
 
-func recordCells(r admin.Record) []any {
+func recordColumns() []string {
+	return []string{"Offset.tight.top", "Time.tight.top.muted", "Key.key.top", "Value and headers.top", ".links.tight.top"}
+}
+
+func recordCells(q query, r admin.Record) []any {
 	headers := g.Map(r.Headers[:min(len(r.Headers), maxHeaders)], func(h admin.Header) g.Node {
-		return el("code", content([]byte(h.Key)), ": ", content(h.Value))
+		return el("code", content([]byte(h.Key), asAuto), ": ", content(h.Value, asAuto))
 	})
 	if more := len(r.Headers) - maxHeaders; more > 0 {
 		headers = append(headers, muted("and ", number(more), " more headers"))
 	}
+	part := func(name string, raw, decoded []byte) g.Node {
+		if decoded != nil && q.notation(name) == asAuto {
+			return el("div.scroll", pill(accent, "decoded"), " ", content(decoded, asText))
+		}
+		return el("div.scroll", content(raw, q.notation(name)))
+	}
 	return []any{
-		r.Offset, exactTime(r.Timestamp.UnixMilli()), el("div.scroll", content(r.Key)),
-		el("div.scroll", content(r.Value), g.If(len(headers) > 0, el("div.chips", headers))),
+		r.Offset, exactTime(r.Timestamp.UnixMilli()), part("key", r.Key, r.DecodedKey),
+		group(part("value", r.Value, r.DecodedValue), g.If(len(headers) > 0, el("div.scroll", el("div.chips", headers))),
+			g.If(r.DecodeError != "", el("div", pill(warn, "not decoded"), " ", el("small", clip(r.DecodeError))))),
+		link(recordURL(q, r), "Open"),
 	}
 }
 
@@ -103,7 +117,7 @@ func recordsPager(q query, p admin.Partition, rows []recordRow) g.Node {
 	if len(rows) > 0 {
 		first = rows[0].offset
 	}
-	if asked, err := strconv.ParseInt(q.Get("from"), 10, 64); err == nil && asked >= 0 {
+	if asked, err := grammar.Integer(strings.TrimSpace(q.Get("from"))); err == nil && asked >= 0 {
 		first = min(first, asked)
 	}
 	var older, newer string

@@ -6,6 +6,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"mime"
 	"net/http"
 	"time"
 
@@ -15,10 +17,23 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// page is the content of a URL, and the section of the menu that it belongs to.
+// page is the content of a URL, and the section of the menu that it belongs to. Content that
+// build returns with an error is shown above it, so that a form can be corrected.
 type page struct {
 	section string
 	build   func(context.Context, query) (g.Node, error)
+}
+
+// attachment is content that the browser saves as a file, and never displays.
+type attachment struct {
+	name string
+	data []byte
+}
+
+// Render implements g.Node.
+func (a attachment) Render(w io.Writer) error {
+	_, err := w.Write(a.data)
+	return err
 }
 
 // failure is the data of the error page.
@@ -71,7 +86,14 @@ func (c *Console) render(w http.ResponseWriter, r *http.Request, p page) {
 	content, err := p.build(r.Context(), q)
 	if err != nil {
 		f := failureOf(err)
-		content, status = el("section.card.failure", el("h1", f.title), el("p", f.message), button("/", "Back to the overview")), f.status
+		content, status = group(content, el("section.card.failure", el("h1", f.title), el("p", f.message), button("/", "Back to the overview"))), f.status
+	}
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(writeTimeout))
+	if file, ok := content.(attachment); ok {
+		w.Header().Set("Content-Type", "application/octet-stream")
+		w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": file.name}))
+		_ = file.Render(w) // nobody is left to tell
+		return
 	}
 	var body bytes.Buffer
 	// The writer shows control characters and bidirectional overrides as escapes.
@@ -80,7 +102,6 @@ func (c *Console) render(w http.ResponseWriter, r *http.Request, p page) {
 		w.Header().Set("Refresh", refreshSeconds)
 	}
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
-	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(writeTimeout))
 	w.WriteHeader(status)
 	_, _ = body.WriteTo(w) // nobody is left to tell
 }
@@ -99,7 +120,8 @@ func (c *Console) layout(section string, q query, content g.Node) g.Node {
 		el("body",
 			el("header",
 				el("a.brand", attrs("href", "/"), el("img", attrs("src", "/static/logo.svg", "alt", "", "width", "24", "height", "24")), "klamm"),
-				el("nav", menu("/", "Overview"), menu("/topics", "Topics"), menu("/groups", "Groups"), menu("/timeline", "Timeline")),
+				el("nav", menu("/", "Overview"), menu("/brokers", "Brokers"), menu("/topics", "Topics"), menu("/groups", "Groups"),
+					menu("/acls", "ACLs"), menu("/timeline", "Timeline")),
 				el("span.cluster.mono", c.cfg.Name),
 				el(choose(live, "a.button.live", "a.button"), attrs("href", q.with("live", choose(live, "", "1"), "page", q.Get("page"))),
 					choose(live, "Auto-refresh on", "Auto-refresh off"))),

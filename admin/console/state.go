@@ -147,7 +147,10 @@ func settingsTable(q query, img *metadata.Image) g.Node {
 }
 
 func matching(q query, changes []inspect.Change) []inspect.Change {
-	return slices.DeleteFunc(changes, func(c inspect.Change) bool { return !q.matches(c.Path, c.From, c.To) })
+	return slices.DeleteFunc(changes, func(c inspect.Change) bool {
+		from, to := c.Text()
+		return !q.matches(c.Path, c.From, c.To, from, to)
+	})
 }
 
 func (c *Console) diff(ctx context.Context, q query) (g.Node, error) {
@@ -165,7 +168,7 @@ func (c *Console) diff(ctx context.Context, q query) (g.Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	changes := inspect.Diff(before, after)
+	changes := inspect.JoinACLs(inspect.Diff(before, after))
 	var added, removed int
 	for _, change := range changes {
 		if change.From == "" {

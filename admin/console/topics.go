@@ -1,13 +1,16 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
 	g "maragu.dev/gomponents"
 
 	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/protocol"
 )
 
 func topicHistory(name string) string { return to("/timeline", "q", "topics/"+name) }
@@ -20,14 +23,20 @@ func (c *Console) topics(ctx context.Context, q query) (g.Node, error) {
 	topics = slices.DeleteFunc(topics, func(t admin.TopicSummary) bool {
 		return !q.matches(t.Name) || q.Has("impaired") && t.Offline+t.UnderReplicated == 0
 	})
+	usage, rates := c.diskUsage(ctx), c.rates.Load()
+	sized := usage.TopicSizes(topics)
+	if q.Has("largest") {
+		slices.SortStableFunc(sized, func(a, b admin.TopicSize) int { return cmp.Compare(b.LogBytes, a.LogBytes) })
+	}
+	columns := []string{"Name.name", "State", "Partitions.num", "Replication factor.num", "Size.num", "All replicas.num", "Records/s.num", "Growth.num", ".links"}
 	return group(
-		title("Topics", pill(neutral, number(len(topics))), nil),
-		card(q.form(nil, q.search("Filter by name"), q.impairedOnly(), submit("Apply")),
-			pagedTable(q, topics, []string{"Name.name", "State", "Partitions.num", "Replication factor.num", ".links"}, topicCells)),
+		title("Topics", pill(neutral, number(len(topics))), nil), notice(warn, usage.Problems),
+		card(q.form(nil, q.search("Filter by name"), q.impairedOnly(), q.checkbox("Largest first", "largest"), submit("Apply")),
+			pagedTable(q, sized, columns, func(t admin.TopicSize) []any { return topicCells(t, rates.ofTopic(t.Name, t.Partitions)) })),
 	), nil
 }
 
-func topicCells(t admin.TopicSummary) []any {
+func topicCells(t admin.TopicSize, r rate) []any {
 	state := pill(good, "in sync")
 	if t.Offline > 0 {
 		state = pill(bad, number(t.Offline), " offline")
@@ -36,17 +45,21 @@ func topicCells(t admin.TopicSummary) []any {
 	}
 	return []any{
 		group(link(to("/topic", "name", t.Name), t.Name), " ", g.If(t.Internal, pill(neutral, "internal"))),
-		state, number(t.Partitions), t.ReplicationFactor,
-		group(link(to("/records", "name", t.Name), "Records"), link(topicHistory(t.Name), "History")),
+		state, number(t.Partitions), t.ReplicationFactor, size(t.LogBytes), size(t.Bytes), r.recordsText(), r.growthText(),
+		group(link(to("/search", "name", t.Name), "Records"), link(topicHistory(t.Name), "History")),
 	}
 }
 
 // topicTop is the heading and the tabs that a topic's pages share.
-func topicTop(t *admin.Topic, records bool) g.Node {
+func topicTop(t *admin.Topic, current string) g.Node {
+	page := func(name, label string) g.Node { return tab(to("/"+name, "name", t.Name), name == current, label) }
+	view := func(name, label string) g.Node {
+		return tab(to("/topic", "name", t.Name, "view", name), name == current, label)
+	}
 	return group(
 		title(group(link("/topics", "Topics"), " / ", t.Name), g.If(t.Internal, pill(neutral, "internal")), group("Topic ID ", mono(t.ID))),
-		el("nav.tabs", tab(to("/topic", "name", t.Name), !records, "Partitions"), tab(to("/records", "name", t.Name), records, "Records"),
-			tab(topicHistory(t.Name), false, "History")))
+		el("nav.tabs", page("topic", "Partitions"), page("search", "Records"), page("records", "Browse a partition"), view("groups", "Groups"),
+			view("producers", "Producers"), view("configs", "Configs"), view("acls", "ACLs"), tab(topicHistory(t.Name), false, "History")))
 }
 
 func (c *Console) topic(ctx context.Context, q query) (g.Node, error) {
@@ -54,6 +67,28 @@ func (c *Console) topic(ctx context.Context, q query) (g.Node, error) {
 	if err != nil {
 		return nil, err
 	}
+	var body g.Node
+	view := q.Get("view")
+	switch view {
+	case "groups":
+		body, err = c.topicGroups(ctx, q, t)
+	case "producers":
+		body, err = c.topicProducers(ctx, q, t.Name)
+	case "configs":
+		body, err = c.configsCard(ctx, q, admin.TopicResource(t.Name))
+	case "acls":
+		body, err = c.aclsCard(ctx, q, admin.ACLFilter{ResourceType: kmsg.ACLResourceTypeTopic, ResourceName: t.Name})
+	default:
+		view, body = "topic", c.topicPartitions(ctx, q, t)
+	}
+	return group(topicTop(t, view), body), err
+}
+
+func (c *Console) topicPartitions(ctx context.Context, q query, t *admin.Topic) g.Node {
+	usage, rates := c.diskUsage(ctx, t.Name), c.rates.Load()
+	sizes, total := usage.PartitionBytes(), usage.TopicSizes([]admin.TopicSummary{{Name: t.Name}})[0]
+	totalRate := rates.ofTopic(t.Name, len(t.Partitions))
+	effective, _ := c.cfg.Cluster.Configs(ctx, admin.TopicResource(t.Name)) // t.Problems says why configs are unknown
 	var rows []admin.Partition
 	retained, wanted := int64(0), q.filterText()
 	for _, p := range t.Partitions {
@@ -68,15 +103,18 @@ func (c *Console) topic(ctx context.Context, q query) (g.Node, error) {
 	configs := g.Map(t.Configs, func(e admin.ConfigEntry) g.Node {
 		return el("code", e.Name, g.Iff(e.Value != nil, func() g.Node { return g.Text("=" + clip(*e.Value)) }))
 	})
-	columns := []string{"Partition", "State", "Leader", "Replicas", "ISR", "Start offset.num", "High watermark.num", ".links"}
+	columns := []string{"Partition", "State", "Leader", "Replicas", "ISR", "Start offset.num", "High watermark.num", "Size.num", "Records/s.num", ".links"}
 	return group(
-		topicTop(t, false), notice(warn, t.Problems),
-		el("dl.tiles", tile("Partitions", number(len(t.Partitions))), tile("Retained offsets", number(retained)), chipsTile("Configs set on the topic", configs)),
+		notice(warn, slices.Concat(t.Problems, usage.Problems)),
+		el("dl.tiles", tile("Partitions", number(len(t.Partitions))), tile("Retained offsets", number(retained)), tile("Size", size(total.LogBytes)),
+			tile("All replicas", size(total.Bytes)), tile("Records/s", totalRate.recordsText()), tile("Growth", totalRate.growthText())),
+		el("dl.tiles", chipsTile("Retention", group(retention(effective))), chipsTile("Configs set on the topic", configs)),
 		card(q.form([]string{"name"}, q.search("Partition number"), q.impairedOnly(), submit("Apply")), pagedTable(q, rows, columns, func(p admin.Partition) []any {
 			return []any{
-				p.Partition, partitionState(p.Leader, p.Replicas, p.ISR), ids(p.Leader), ids(p.Replicas...), ids(p.ISR...), number(p.StartOffset), number(p.HighWatermark),
+				p.Partition, partitionState(p.Leader, p.Replicas, p.ISR), brokerLink(p.Leader), ids(p.Replicas...), ids(p.ISR...), number(p.StartOffset), number(p.HighWatermark),
+				size(sizeIn(sizes, protocol.TopicPartition{Topic: t.Name, Partition: p.Partition})), rates.of(t.Name, p.Partition).recordsText(),
 				group(link(to("/records", "name", t.Name, "partition", p.Partition), "Records"), link(to("/explain", "name", fmt.Sprintf("%s/%d", t.Name, p.Partition)), "Explain")),
 			}
 		})),
-	), nil
+	)
 }

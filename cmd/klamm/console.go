@@ -12,6 +12,7 @@ import (
 
 	"github.com/klamm/klamm/admin"
 	"github.com/klamm/klamm/admin/console"
+	"github.com/klamm/klamm/cmd/internal/decode"
 )
 
 // consoleTimeout is the default of --timeout. Someone is waiting for the page.
@@ -20,6 +21,7 @@ const consoleTimeout = 10 * time.Second
 type consoleFlags struct {
 	clusterFlags
 	listen         string
+	registry       string
 	allowRemote    bool
 	hosts          []string
 	logControllers []string
@@ -31,8 +33,9 @@ func newConsoleCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "console",
 		Short: "Serve a read-only web console",
-		Long: `Serve a web console until SIGTERM or SIGINT. It shows the cluster's health, its topics
-and records, groups with their lag over time, and a timeline of the metadata log.
+		Long: `Serve a web console until SIGTERM or SIGINT. It shows the cluster's health, brokers and
+disks, topics with their sizes and rates, groups with their lag over time, ACLs, and a
+timeline of the metadata log. It filters and decodes records as klamm topic consume does.
 
 The console changes nothing, and has no login. Whoever can connect to it sees all that
 the principal of --command-config may see, including records. It therefore listens only
@@ -51,11 +54,12 @@ Kafka's brokers do not serve the metadata log. For the timeline of a Kafka clust
 	cmd.Flags().BoolVar(&flags.allowRemote, "allow-remote", false, "allow a --listen address that other machines can reach")
 	cmd.Flags().StringSliceVar(&flags.hosts, "allow-host", nil, "further host names in the console's URL, such as that of a proxy")
 	cmd.Flags().StringSliceVar(&flags.logControllers, "bootstrap-controller", nil, "comma-separated HOST:PORT list of controllers to read the metadata log from")
-	durationFlag(cmd, &flags.sampleInterval, "sample-interval", console.DefaultSampleInterval, "time between two samples of the groups' lag")
+	cmd.Flags().StringVar(&flags.registry, "schema-registry", "", "URL of a schema registry, in place of "+decode.URLKey+" in the profile")
+	durationFlag(cmd, &flags.sampleInterval, "sample-interval", console.DefaultSampleInterval, "time between two samples of the groups' lag and the partitions' rates")
 	return cmd
 }
 
-// minSampleInterval protects the cluster, since every sample describes all groups.
+// minSampleInterval protects the cluster, since every sample describes all groups and partitions.
 const minSampleInterval = 100 * time.Millisecond
 
 func (f *consoleFlags) run(cmd *cobra.Command) error {
@@ -66,13 +70,22 @@ func (f *consoleFlags) run(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
+	decoder, err := f.decoder(cmd, f.registry)
+	if err != nil {
+		if f.registry != "" {
+			return err
+		}
+		// The properties may be shared with other clients, and the console works without a registry.
+		fmt.Fprintf(cmd.ErrOrStderr(), "klamm: warning: the schema registry is not used: %v\n", err)
+		decoder = new(decode.Decoder)
+	}
 	ln, err := listenConsole(cmd.Context(), "--listen", f.listen, f.allowRemote)
 	if err != nil {
 		return err
 	}
 	defer ln.Close()
 	return f.with(cmd, func(ctx context.Context, c *admin.Client) error {
-		settings := console.Config{Cluster: c, Name: strings.Join(cfg.Servers, ","), Hosts: append(f.hosts, ln.host), SampleInterval: f.sampleInterval}
+		settings := console.Config{Cluster: c, Name: strings.Join(cfg.Servers, ","), Hosts: append(f.hosts, ln.host), SampleInterval: f.sampleInterval, Decoder: decoder}
 		if len(f.logControllers) > 0 {
 			if cfg.Controllers, err = parseAddresses("--bootstrap-controller", f.logControllers); err != nil {
 				return err
@@ -136,7 +149,7 @@ func startDevConsole(ctx context.Context, listen, broker string) (url string, st
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan error, 1)
 	go func() {
-		done <- console.New(console.Config{Cluster: c, Name: broker, Hosts: []string{ln.host}}).Serve(ctx, ln)
+		done <- console.New(console.Config{Cluster: c, Name: broker, Hosts: []string{ln.host}, Decoder: new(decode.Decoder)}).Serve(ctx, ln)
 	}()
 	return ln.url, func() error {
 		defer c.Close()

@@ -76,11 +76,19 @@ func TestPagesInChromium(t *testing.T) {
 		path  string
 		texts []string
 	}{
-		{"/records?name=orders", []string{markup + " " + markup + " " + markup + " : " + markup, "hex fffe00", `\u001b[2J \u202eright`, "shortened from 400,000 bytes"}},
+		{"/records?name=orders&value=text", []string{markup + " " + markup + " " + markup + " : " + markup, "hex fffe00", `\u001b[2J \u202eright`, "shortened from 400,000 bytes"}},
 		{"/timeline", []string{"config groups/" + markup + " changed"}},
 		{"/group?view=members&id=" + escaped, []string{"Groups / " + markup, "– " + markup}},
 		{"/group?view=rebalances&id=" + escaped, []string{"client " + markup}},
 		{"/group?id=" + escaped, []string{"orders-0"}},
+		{"/search?name=orders&q=" + escaped, []string{"Showing 1,", markup}},
+		{"/record?name=orders&partition=0&offset=0", []string{"Download " + markup, markup + " " + markup}},
+		{"/topic?name=orders&view=groups", []string{markup}},
+		{"/topic?name=orders&view=producers", []string{"Last sequence"}},
+		{"/topic?name=orders&view=configs", []string{"cleanup.policy"}},
+		{"/brokers", []string{"Broker 1"}},
+		{"/broker?id=1", []string{"orders-0 leader"}},
+		{"/acls", []string{"no authorizer"}},
 		{"/groups", []string{markup}},
 		{"/", []string{"Healthy"}},
 		{"/topics?q=" + escaped, []string{"Nothing to show"}},

@@ -39,6 +39,9 @@ func TestTimelineExplainsAFailure(t *testing.T) {
 	s.shows(s.link(state, "Explain"), http.StatusOK, "orders-0 is online, under-replicated", "broker 2 is fenced")
 	s.shows("/explain?name=single", http.StatusOK, "to bring the partition online: start broker 2")
 	s.shows("/records?name=single", http.StatusOK, "This partition is offline")
+	s.shows("/search?name=single", http.StatusOK, "were not searched: 0")
+	s.shows("/topic?name=single&view=producers", http.StatusOK, "it has no leader")
+	s.shows("/broker?id=2", http.StatusOK, "2 fenced", "Size –", "single-0 offline", "orders-0 out of sync")
 	s.shows("/topics?impaired=1", http.StatusOK, "single 1 offline")
 
 	creation := s.shows("/timeline?q=createtopics", http.StatusOK, "topic orders created", "!broker 2 fenced Cause")
@@ -109,6 +112,17 @@ func TestConsoleActsAsItsUser(t *testing.T) {
 	s.shows("/", http.StatusOK, "Not checked: quorum")
 	s.shows("/records?name=visible", http.StatusForbidden, "Not authorized", "!confidential")
 	s.shows("/timeline", http.StatusForbidden, "needs Describe and DescribeConfigs on the cluster", "!payroll")
+	for _, path := range []string{"/search?", "/record?partition=0&offset=0&", "/download?partition=0&offset=0&part=value&", "/topic?view=producers&", "/topic?view=acls&"} {
+		s.shows(path+"name=visible", http.StatusForbidden, "Not authorized", "!confidential")
+	}
+	s.shows("/topic?name=visible", http.StatusOK, "The sizes are unknown", "Retention Unknown")
+	s.shows("/broker?id=1", http.StatusOK, "visible-0 leader", "!payroll")
+
+	s = startConsole(w, "--command-config", security.CommandConfig("admin", harness.Password("admin")))
+	s.shows("/acls", http.StatusOK, `User:alice may describe the topic "visible" from any host.`)
+	s.shows("/topic?name=visible&view=acls", http.StatusOK, "User:alice")
+	s.shows("/topic?name=payroll&view=acls", http.StatusOK, "!User:alice")
+	s.shows("/diff?from=24h&q=acls", http.StatusOK, "ALLOW User:alice from * to DESCRIBE LITERAL TOPIC:visible", "!permissionType")
 
 	_, stderr, ok := harness.Run(t, "console", "-b", n.Address, "--listen", "localhost:0", "--command-config", security.CommandConfig("alice", "wrong"))
 	if ok || !strings.Contains(stderr, "check the credentials") {
@@ -148,6 +162,8 @@ func TestLongListsArePaged(t *testing.T) {
 		"/topic?name=wide" + lastPage:          last + " in sync",
 		"/topic?name=wide&q=" + last:           last + " in sync",
 		"/records?name=wide&partition=" + last: "no records",
+		"/search?name=wide":                    "No records",
+		"/broker?id=1":                         "1–50 of ",
 		"/state?q=wide" + lastPage:             "wide-" + last + " in sync",
 		"/diff?from=24h":                       "1–50 of ",
 		"/diff?from=24h&q=partitions/" + last:  "topics/wide/partitions/" + last + "/leader",
@@ -174,6 +190,8 @@ func TestConsoleOfKafka(t *testing.T) {
 	for path, text := range map[string]string{
 		"/": "Healthy", "/topic?name=orders": "Retained offsets 2", "/records?name=orders": "second", "/group?id=billing": "orders-0 – 1 2 1",
 		"/group?id=billing&view=rebalances": "keeps no history", "/timeline": "topic orders created", "/state": "orders-0 in sync",
+		"/search?name=orders&q=sec": "second", "/record?name=orders&partition=0&offset=0": "first", "/broker?id=1": "orders-0 leader",
+		"/topic?name=orders&view=producers": "Last sequence", "/topic?name=orders&view=groups": "billing", "/acls": "no authorizer",
 	} {
 		s.shows(path, http.StatusOK, text)
 	}

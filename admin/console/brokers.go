@@ -1,0 +1,157 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	g "maragu.dev/gomponents"
+
+	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/internal/base/grammar"
+	"github.com/klamm/klamm/protocol"
+)
+
+func brokerLink(id int32) g.Node {
+	return choose(id < 0, g.Text("–"), link(to("/broker", "id", id), id))
+}
+
+// diskUsage turns an error into a problem, since a page is useful without its sizes.
+func (c *Console) diskUsage(ctx context.Context, topics ...string) *admin.DiskUsage {
+	return orUnknownSizes(c.cfg.Cluster.DiskUsage(ctx, topics...))
+}
+
+func orUnknownSizes(usage *admin.DiskUsage, err error) *admin.DiskUsage {
+	if err != nil {
+		return &admin.DiskUsage{Problems: []string{"The sizes are unknown: " + err.Error()}}
+	}
+	return usage
+}
+
+// sizeIn returns -1 for an unknown size.
+func sizeIn[K comparable](sizes map[K]int64, key K) int64 {
+	bytes, ok := sizes[key]
+	return choose(ok, bytes, -1)
+}
+
+func volume(free, total int64) g.Node {
+	if free < 0 || total <= 0 {
+		return g.Text("–")
+	}
+	return group(el("progress", attrs("value", fmt.Sprint(total-free), "max", fmt.Sprint(total), "aria-label", "Used space")), " ", size(free), " free of ", size(total))
+}
+
+// brokerState does not call a broker up unless it has responded.
+func brokerState(b admin.Broker, responded bool) g.Node {
+	return choose(b.Fenced, pill(bad, "fenced"), choose(responded, pill(good, "up"), pill(neutral, "unfenced")))
+}
+
+func (c *Console) brokers(ctx context.Context, q query) (g.Node, error) {
+	brokers, err := c.cfg.Cluster.BrokerUsage(ctx)
+	if err != nil {
+		return nil, err
+	}
+	columns := []string{"Broker.name", "Address.mono", "Rack", "State", "Replicas.num", "Size.num", "Volumes"}
+	return group(title("Brokers", pill(neutral, number(len(brokers))), nil), card(pagedTable(q, brokers, columns, func(b admin.BrokerUsage) []any {
+		return []any{
+			link(to("/broker", "id", b.ID), "Broker ", b.ID), b.Address, cmp.Or(b.Rack, "–"),
+			group(brokerState(b.Broker, b.Bytes >= 0), " ", g.If(b.Cordoned, pill(warn, "cordoned"))),
+			number(b.Replicas), size(b.Bytes), volume(b.FreeBytes, b.TotalBytes),
+		}
+	}))), nil
+}
+
+func (c *Console) broker(ctx context.Context, q query) (g.Node, error) {
+	id, err := grammar.NodeID(q.Get("id"))
+	if err != nil {
+		return nil, badRequestf("%v", err)
+	}
+	brokers, err := c.cfg.Cluster.Brokers(ctx)
+	if err != nil {
+		return nil, err
+	}
+	i := slices.IndexFunc(brokers, func(b admin.Broker) bool { return b.ID == id })
+	if i < 0 {
+		return nil, notFoundf("Broker %d is not registered.", id)
+	}
+	partitions, err := c.cfg.Cluster.PartitionEnds(ctx)
+	if err != nil {
+		return nil, err
+	}
+	partitions = slices.DeleteFunc(partitions, func(p admin.PartitionEnd) bool { return !slices.Contains(p.Replicas, id) })
+	b, usage := brokers[i], orUnknownSizes(c.cfg.Cluster.BrokerDisks(ctx, id))
+	top := group(
+		title(group(link("/brokers", "Brokers"), " / ", id), brokerState(b, len(usage.Dirs) > 0), group(mono(b.Address), g.If(b.Rack != "", group(" · Rack ", b.Rack)))),
+		notice(warn, usage.Problems), brokerTiles(id, partitions, usage.Dirs, c.rates.Load()), g.If(len(usage.Dirs) > 0, disksCard(usage.Dirs)),
+		el("nav.tabs", q.viewTab("", "Replicas"), q.viewTab("configs", "Configs"), tab(to("/timeline", "q", fmt.Sprint("brokers/", id)), false, "History")))
+	if q.Get("view") == "configs" {
+		configs, err := c.configsCard(ctx, q, admin.BrokerResource(id))
+		return group(top, configs), err
+	}
+	return group(top, replicasCard(q, id, partitions, usage.Dirs, c.rates.Load())), nil
+}
+
+func brokerTiles(id int32, partitions []admin.PartitionEnd, dirs []admin.LogDir, rates *rates) g.Node {
+	var leaders, outOfSync int
+	var led, all rate
+	for _, p := range partitions {
+		r := rates.of(p.Topic, p.Partition)
+		if p.Leader == id {
+			leaders, led = leaders+1, led.plus(r)
+		}
+		if p.Leader < 0 || !slices.Contains(p.ISR, id) {
+			outOfSync, r = outOfSync+1, unknownRate() // this replica does not grow as its partition does
+		}
+		all = all.plus(r)
+	}
+	bytes := choose[int64](len(dirs) == 0, -1, 0)
+	for _, dir := range dirs {
+		bytes += dir.Bytes
+	}
+	return el("dl.tiles", tile("Replicas", number(len(partitions))), tile("Leaders", number(leaders)), alarmTile(warn, "Out of sync", outOfSync),
+		tile("Size", size(bytes)), tile("Records/s as leader", led.recordsText()), tile("Growth", all.growthText()))
+}
+
+func disksCard(dirs []admin.LogDir) g.Node {
+	return card(table(dirs, []string{"Log directory.mono", "State", "Replicas.num", "Size.num", "Volume"}, func(dir admin.LogDir) []any {
+		if dir.Error != "" {
+			return []any{dir.Path, group(pill(bad, "offline"), " ", dir.Error), "–", "–", "–"}
+		}
+		return []any{
+			dir.Path, choose(dir.Cordoned, pill(warn, "cordoned"), pill(good, "online")),
+			number(len(dir.Replicas)), size(dir.Bytes), volume(dir.FreeBytes, dir.TotalBytes),
+		}
+	}))
+}
+
+// replicasCard lists the replicas of a broker, the largest first.
+func replicasCard(q query, id int32, partitions []admin.PartitionEnd, dirs []admin.LogDir, rates *rates) g.Node {
+	sizes, paths := map[protocol.TopicPartition]int64{}, map[protocol.TopicPartition]string{}
+	for _, dir := range dirs {
+		for _, r := range dir.Replicas {
+			if tp := (protocol.TopicPartition{Topic: r.Topic, Partition: r.Partition}); r.Future {
+				paths[tp] += " → " + dir.Path
+			} else {
+				sizes[tp], paths[tp] = r.Bytes, dir.Path+paths[tp]
+			}
+		}
+	}
+	partitions = slices.DeleteFunc(slices.Clone(partitions), func(p admin.PartitionEnd) bool { return !q.matches(p.String(), paths[p.TopicPartition]) })
+	slices.SortStableFunc(partitions, func(a, b admin.PartitionEnd) int {
+		return cmp.Compare(sizes[b.TopicPartition], sizes[a.TopicPartition])
+	})
+	return card(q.form([]string{"id"}, q.search("Filter by partition or directory"), submit("Apply")),
+		pagedTable(q, partitions, []string{"Partition", "Role", "Log directory.mono", "Size.num", "Records/s.num"}, func(p admin.PartitionEnd) []any {
+			role := choose(p.Leader == id, pill(accent, "leader"), pill(neutral, "follower"))
+			if p.Leader < 0 {
+				role = pill(bad, "offline")
+			} else if !slices.Contains(p.ISR, id) {
+				role = pill(warn, "out of sync")
+			}
+			return []any{
+				link(to("/topic", "name", p.Topic, "q", p.Partition), p.String()), role, cmp.Or(paths[p.TopicPartition], "–"),
+				size(sizeIn(sizes, p.TopicPartition)), rates.of(p.Topic, p.Partition).recordsText(),
+			}
+		}))
+}

@@ -1,0 +1,194 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	g "maragu.dev/gomponents"
+
+	"github.com/klamm/klamm/admin"
+)
+
+// The limits of one page of a search.
+const (
+	maxSearchBytes = 64 << 20
+	maxTailBytes   = 8 << 20 // lower, because a live tail repeats its search
+	maxSearchTime  = 3 * time.Second
+	maxFilters     = 8
+	maxCursorBytes = 200 << 10 // below the server's limit for a request's headers
+)
+
+// cursor has the offset below which each partition remains to be searched.
+type cursor map[int32]int64
+
+// String returns pairs of a partition and its offset, as in 0-120.3-55.
+func (c cursor) String() string {
+	var pairs []string
+	for _, partition := range slices.Sorted(maps.Keys(c)) {
+		pairs = append(pairs, fmt.Sprintf("%d-%d", partition, c[partition]))
+	}
+	return strings.Join(pairs, ".")
+}
+
+// parseCursor returns nil for "", which begins a search.
+func parseCursor(text string) (cursor, error) {
+	if text == "" {
+		return nil, nil
+	}
+	c := cursor{}
+	for pair := range strings.SplitSeq(text, ".") {
+		left, right, _ := strings.Cut(pair, "-")
+		partition, partitionErr := strconv.ParseUint(left, 10, 31)
+		offset, offsetErr := strconv.ParseUint(right, 10, 63)
+		if partitionErr != nil || offsetErr != nil {
+			return nil, fmt.Errorf("%q in the link is not a partition and an offset; start the search again", clip(pair))
+		}
+		c[int32(partition)] = int64(offset)
+	}
+	return c, nil
+}
+
+// recordFilters returns the filters as they were typed. Case and spaces matter.
+func (q query) recordFilters() []string {
+	return slices.DeleteFunc(slices.Clone(q.Values["q"]), func(text string) bool { return text == "" })
+}
+
+func (c *Console) parseSearch(q query, now time.Time) (s admin.Search, err error) {
+	s.Topic, s.Limit, s.ReadCommitted = q.Get("name"), pageRows, q.Has("committed")
+	s.MaxBytes, s.MaxTime = choose[int64](q.Has("live"), maxTailBytes, maxSearchBytes), maxSearchTime
+	if s.From, err = admin.ParsePosition(cmp.Or(strings.TrimSpace(q.Get("from")), "start"), now); err != nil {
+		return s, err
+	}
+	if text := strings.TrimSpace(q.Get("until")); text != "" {
+		until, err := admin.ParsePosition(text, now)
+		if err != nil {
+			return s, err
+		}
+		if s.Until = &until; until.Before(s.From) {
+			return s, fmt.Errorf("the end %q comes before the start %q", text, q.Get("from"))
+		}
+	}
+	for _, text := range q.recordFilters() {
+		filter, err := admin.ParseFilter(text)
+		if err != nil {
+			return s, err
+		}
+		if s.Filters = append(s.Filters, filter); len(s.Filters) > maxFilters {
+			return s, fmt.Errorf("a search takes at most %d filters", maxFilters)
+		}
+	}
+	if !q.Has("raw") {
+		s.Decoder = choose[admin.Decoder](len(s.Filters) > 0, c.cfg.Decoder, &tolerantDecoder{decoder: c.cfg.Decoder})
+	}
+	s.Before, err = parseCursor(q.Get("before"))
+	return s, cmp.Or(err, q.checkNotations())
+}
+
+// searchedPartitions divides the listed partitions, or all, by whether their leader has responded.
+func searchedPartitions(t *admin.Topic, list string) (available, unavailable []int32, _ error) {
+	listed := map[int32]bool{}
+	for text := range strings.FieldsSeq(strings.ReplaceAll(list, ",", " ")) {
+		p, err := choosePartition(t, text)
+		if err != nil {
+			return nil, nil, err
+		}
+		listed[p.Partition] = true
+	}
+	for _, p := range t.Partitions {
+		switch {
+		case len(listed) > 0 && !listed[p.Partition]:
+		case p.HighWatermark < 0:
+			unavailable = append(unavailable, p.Partition)
+		default:
+			available = append(available, p.Partition)
+		}
+	}
+	return available, unavailable, nil
+}
+
+func (c *Console) search(ctx context.Context, q query) (g.Node, error) {
+	t, err := c.cfg.Cluster.Topic(ctx, q.Get("name"))
+	if err != nil {
+		return nil, err
+	}
+	results, err := c.searchResults(ctx, q, t)
+	return group(topicTop(t, "search"), card(searchForm(q)), results), err
+}
+
+func (c *Console) searchResults(ctx context.Context, q query, t *admin.Topic) (g.Node, error) {
+	s, err := c.parseSearch(q, time.Now())
+	if err != nil {
+		return nil, badRequestf("%v", err)
+	}
+	available, unavailable, err := searchedPartitions(t, q.Get("partition"))
+	if err != nil {
+		return nil, err
+	}
+	skipped := g.If(len(unavailable) > 0, notice(warn, []g.Node{group(
+		"These partitions are unavailable and were not searched: ", clip(ids(unavailable...)), ". ", link(to("/explain", "name", t.Name), "Explain why"))}))
+	if s.Partitions = available; len(available) == 0 {
+		return skipped, nil
+	}
+	result, err := c.cfg.Cluster.Search(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	for _, p := range unavailable { // a later page searches those that have returned
+		result.Before[p] = choose(s.Before == nil, math.MaxInt64, s.Before[p])
+	}
+	list := empty(choose(result.Stopped, "No records have been found so far.", "No records were found."))
+	if len(result.Records) > 0 {
+		list = table(result.Records, append([]string{"Partition.tight.top"}, recordColumns()...), func(r admin.Record) []any {
+			return append([]any{r.Partition}, recordCells(q, r)...)
+		})
+	}
+	progress := searchProgress(q, result)
+	return group(skipped, notice(warn, searchWarnings(s, result)), card(progress, list, g.If(len(result.Records) == pageRows, progress))), nil
+}
+
+// searchWarnings gives the reasons why matches may be missing.
+func searchWarnings(s admin.Search, result *admin.SearchResult) (warnings []string) {
+	if result.Stopped {
+		warnings = append(warnings, fmt.Sprintf("The search stopped at its limit of %s or %v. The offsets that are left may hold more matches, including newer ones.",
+			size(s.MaxBytes), s.MaxTime))
+	}
+	if result.Undecoded > 0 && len(s.Filters) > 0 {
+		warnings = append(warnings, number(result.Undecoded)+" of the records could not be decoded, so the filters saw raw bytes. A search without filters shows the reason.")
+	}
+	return warnings
+}
+
+func searchForm(q query) g.Node {
+	filters := q.recordFilters()
+	filters = append(filters, "")[:min(len(filters)+1, maxFilters)]
+	tail := q.with("live", choose(q.Has("live"), "", "1"), "before", "", "until", "")
+	return q.form([]string{"name"},
+		el("div.line", g.Map(filters, func(text string) g.Node {
+			return el("input", attrs("type", "search", "name", "q", "value", text, "aria-label", "Filter",
+				"placeholder", choose(len(filters) > 1, "A further filter", "Text, key=TEXT, value~REGEXP or header:NAME=TEXT")))
+		}), submit("Search"), button(tail, choose(q.Has("live"), "Stop the live tail", "Live tail"))),
+		el("div.line", q.field("Partitions", "partition", "such as 0,3"), q.field("From", "from", "offset, time or 2h"), q.field("Until", "until", "offset, time or 15m")),
+		q.notationFields(), q.checkbox("Committed only", "committed"), q.checkbox("Do not decode", "raw"))
+}
+
+// searchProgress says how far a search got, and links to its continuation.
+func searchProgress(q query, result *admin.SearchResult) g.Node {
+	older, left := "", "Nothing is left to search."
+	if result.Remaining > 0 {
+		left = "Offsets left: " + number(result.Remaining) + "."
+		if next := cursor(result.Before).String(); len(next) <= maxCursorBytes {
+			older = q.with("before", next, "live", "")
+		} else {
+			left += " Choose fewer partitions to continue."
+		}
+	}
+	return el("div.pager", el("span", "Showing ", len(result.Records), ", newest first. Records read: ", number(result.Scanned), " (", size(result.Bytes), "). ", left),
+		button(choose(q.Has("before"), q.with("before", ""), ""), "Newest"), button(older, choose(result.Stopped, "Continue", "Older")))
+}
