@@ -64,7 +64,7 @@ func TestScaling(t *testing.T) {
 
 func TestEmptyBrokerLeavesDuringAnotherReassignment(t *testing.T) {
 	r := newRelease(t)
-	r.apply("quorum=split", "controllers.replicas=1", "brokers.replicas=3", noSettling)
+	r.apply("quorum=split", "controllers.replicas=1", "brokers.replicas=4", noSettling)
 	r.klamm("topic", "create", topic, "-p", "1", "-r", "1")
 	r.klamm("partition", "move", topic+"/0", "--to", "100", "--yes")
 	check.Output(t, strings.Repeat(strings.Repeat("x", 1000)+"\n", 20_000), r.Exec("klamm-broker-0", "klamm", "topic", "produce", topic, "--compression", "none")...)
@@ -73,9 +73,9 @@ func TestEmptyBrokerLeavesDuringAnotherReassignment(t *testing.T) {
 	check.NoError(t, move.Start())
 	r.await("the reassignment", func() bool { return strings.Contains(r.klamm("reassign", "status"), topic) })
 
-	r.apply("brokers.replicas=2")
+	r.apply("brokers.replicas=3")
 	check.Contains(t, r.klamm("reassign", "status"), topic)
-	if brokers := r.klamm("broker", "list"); strings.Contains(brokers, "broker-2") {
+	if brokers := r.klamm("broker", "list"); strings.Contains(brokers, "broker-3") {
 		t.Errorf("the removed broker is still registered:\n%s", brokers)
 	}
 	r.klamm("reassign", "cancel", "--all", "--yes")
