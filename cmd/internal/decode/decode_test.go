@@ -7,6 +7,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/klamm/klamm/admin"
 )
@@ -104,6 +105,24 @@ func TestRegistryThatCannotBeUsedIsAnError(t *testing.T) {
 			t.Errorf("got %v, want %q and no password", err, want)
 		}
 	}
+}
+
+func TestMissingSchemaIsRequestedAgain(t *testing.T) {
+	d, recorded, _ := start(t)
+	now := time.Now()
+	d.registry.now = func() time.Time { return now }
+	expect := func(want string) {
+		t.Helper()
+		r := admin.Record{Value: []byte("\x00\x00\x00\x00\x63\x02a")}
+		if err := d.Decode(t.Context(), &r); err != nil || string(r.DecodedValue) != want {
+			t.Fatalf("got %q, %v; want %q", r.DecodedValue, err, want)
+		}
+	}
+	expect("")
+	recorded.Registry["/schemas/ids/99"] = json.RawMessage(`{"schema": "\"string\""}`)
+	expect("")
+	now = now.Add(retryUnusable)
+	expect(`"a"`)
 }
 
 func FuzzDecode(f *testing.F) {

@@ -27,14 +27,22 @@ const (
 	maxSchemas = 1000
 	// maxReferences bounds the schemas that one refers to, directly or not.
 	maxReferences = 500
+	// retryUnusable is how long a schema counts as unusable. It or its references may be imported later.
+	retryUnusable = 30 * time.Second
 )
 
 // registry compiles schemas on demand.
 type registry struct {
 	client *sr.Client
+	now    func() time.Time
 
 	mu       sync.Mutex
-	decoders map[schemaID]decodeFunc
+	decoders map[schemaID]cachedDecoder
+}
+
+type cachedDecoder struct {
+	decode  decodeFunc
+	expires time.Time // zero for a usable schema, which never changes
 }
 
 func newRegistry(properties map[string]string) (*registry, error) {
@@ -76,7 +84,7 @@ func newRegistry(properties map[string]string) (*registry, error) {
 		opts = append(opts, sr.BearerToken(token))
 	}
 	client, err := sr.NewClient(opts...)
-	return &registry{client: client, decoders: make(map[schemaID]decodeFunc)}, err
+	return &registry{client: client, now: time.Now, decoders: make(map[schemaID]cachedDecoder)}, err
 }
 
 // unusableError is a schema that the registry lacks, or that cannot be compiled.
@@ -85,14 +93,16 @@ type unusableError struct{ error }
 // decoder returns the function for a schema. That of an unusable schema always fails.
 func (r *registry) decoder(ctx context.Context, id schemaID) (decodeFunc, error) {
 	r.mu.Lock()
-	decode := r.decoders[id]
+	cached, ok := r.decoders[id]
 	r.mu.Unlock()
-	if decode != nil {
-		return decode, nil
+	if ok && (cached.expires.IsZero() || r.now().Before(cached.expires)) {
+		return cached.decode, nil
 	}
+	var expires time.Time
 	decode, err := r.compile(ctx, id)
 	if unusable, ok := errors.AsType[unusableError](err); ok {
 		decode = func(frame) (json.RawMessage, error) { return nil, unusable.error }
+		expires = r.now().Add(retryUnusable)
 	} else if err != nil {
 		return nil, fmt.Errorf("read schema %s from the registry: %w", id, err)
 	}
@@ -101,7 +111,7 @@ func (r *registry) decoder(ctx context.Context, id schemaID) (decodeFunc, error)
 	if len(r.decoders) >= maxSchemas {
 		clear(r.decoders)
 	}
-	r.decoders[id] = decode
+	r.decoders[id] = cachedDecoder{decode, expires}
 	return decode, nil
 }
 
