@@ -3,6 +3,7 @@ package bundle
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -35,7 +36,19 @@ func Log(number int, path string) Part {
 				return err
 			}
 		}
-		_, err = io.Copy(w, io.MultiReader(bytes.NewReader(start), f))
+		_, err = io.Copy(textOnly{w}, io.MultiReader(bytes.NewReader(start), f))
 		return err
 	}}
+}
+
+// textOnly fails at the first zero byte, because a segment can follow text, as from cat *.log.
+type textOnly struct{ w io.Writer }
+
+func (t textOnly) Write(p []byte) (int, error) {
+	text, _, binary := bytes.Cut(p, []byte{0})
+	n, err := t.w.Write(text)
+	if err == nil && binary {
+		err = errors.New("the log is included only up to its first zero byte, because binary data may hold records; pass any later text as another --log")
+	}
+	return n, err
 }
