@@ -2,6 +2,7 @@ package admin
 
 import (
 	"bytes"
+	"encoding/json"
 	"fmt"
 	"regexp"
 	"slices"
@@ -36,13 +37,22 @@ func ParseFilter(text string) (Filter, error) {
 	}
 	switch field[1] {
 	case "key":
-		return Filter{func(r *Record) bool { return test(r.ReadableKey()) }}, nil
+		return Filter{func(r *Record) bool { return test(r.ReadableKey()) || testString(test, r.DecodedKey) }}, nil
 	case "value":
-		return Filter{func(r *Record) bool { return test(r.ReadableValue()) }}, nil
+		return Filter{func(r *Record) bool { return test(r.ReadableValue()) || testString(test, r.DecodedValue) }}, nil
 	}
 	return Filter{func(r *Record) bool {
 		return slices.ContainsFunc(r.Headers, func(h Header) bool { return h.Key == field[3] && test(h.Value) })
 	}}, nil
+}
+
+// testString tests the text of a decoded string, so that key=4711 finds the Avro key "4711".
+func testString(test func([]byte) bool, decoded json.RawMessage) bool {
+	if len(decoded) == 0 || decoded[0] != '"' {
+		return false
+	}
+	var text string
+	return json.Unmarshal(decoded, &text) == nil && test([]byte(text))
 }
 
 func parseTest(operator, operand string) (func([]byte) bool, error) {

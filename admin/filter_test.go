@@ -30,3 +30,12 @@ func FuzzFilter(f *testing.F) {
 		}
 	})
 }
+
+func TestFilterMatchesDecodedStringWithoutQuotes(t *testing.T) {
+	r := &Record{DecodedKey: []byte(`"4711"`), DecodedValue: []byte(`"paid"`)}
+	for text, want := range map[string]bool{"key=4711": true, `key="4711"`: true, "value~^paid$": true, "key=471": false} {
+		if f, err := ParseFilter(text); err != nil || f.Matches(r) != want {
+			t.Errorf("%s: got %t, %v", text, f.Matches(r), err)
+		}
+	}
+}
