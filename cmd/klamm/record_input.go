@@ -44,7 +44,7 @@ func (f lineFormat) read(ctx context.Context, in io.Reader, records chan<- admin
 	for ; lines.Scan(); number++ {
 		line := lines.Bytes()
 		// A blank line is an empty value only where lines have no structure.
-		if len(line) == 0 && f.separator != nil || f.json && len(bytes.TrimSpace(line)) == 0 {
+		if len(bytes.TrimSpace(line)) == 0 && (f.json || f.separator != nil && !bytes.Contains(line, f.separator)) {
 			continue
 		}
 		if number == 1 && f.onEnvelope != nil && bytes.HasPrefix(line, []byte(`{"topic":`)) {
@@ -105,6 +105,8 @@ func parseEnvelope(line []byte) (admin.Record, error) {
 	case err != nil:
 	case decoder.InputOffset() < int64(len(bytes.TrimRight(line, " \t"))):
 		err = errors.New("text follows the object")
+	case hasLoneSurrogate(line):
+		err = errors.New(`it has half of a surrogate pair; write bytes that are not UTF-8 as {"base64": "..."}`)
 	case envelope.Partition < -1:
 		err = errors.New("its partition is negative")
 	case envelope.Value == nil:
@@ -117,6 +119,19 @@ func parseEnvelope(line []byte) (admin.Record, error) {
 	}
 	return envelope.Record, nil
 }
+
+// hasLoneSurrogate finds the escapes in valid JSON that the decoder would replace with U+FFFD.
+func hasLoneSurrogate(line []byte) bool {
+	if !bytes.Contains(line, []byte(`\ud`)) && !bytes.Contains(line, []byte(`\uD`)) {
+		return false
+	}
+	return len(surrogateEscapes().ReplaceAll(line, []byte("$1"))) > 0
+}
+
+// surrogateEscapes matches every part of JSON, and captures only a surrogate outside a pair.
+var surrogateEscapes = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`(?i)[^\\]+|\\ud[89ab]..\\ud[c-f]..|(\\ud[89a-f])|\\.`)
+})
 
 // lineSplitter splits text as editors save it. It skips a byte order mark. Lines end in LF or
 // CRLF, or in CR if the first line does and no LF follows soon.

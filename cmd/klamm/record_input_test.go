@@ -28,7 +28,8 @@ func readRecords(t *testing.T, f lineFormat, in io.Reader) (all []admin.Record, 
 func TestInputAsEditorsSaveIt(t *testing.T) {
 	const both = `"eur"="1" "gbp"="2" `
 	for input, want := range map[string]string{
-		"eur=1\ngbp=2": both, "\ufeffeur=1\r\ngbp=2\r\n\r\n": both, "eur=1\rgbp=2\r": both, "\ufeff\n\neur=1\n\ngbp=2\n\n": both, "\ufeff": "", "a=": `"a"="" `,
+		"eur=1\n \t\ngbp=2": both,
+		"eur=1\ngbp=2":      both, "\ufeffeur=1\r\ngbp=2\r\n\r\n": both, "eur=1\rgbp=2\r": both, "\ufeff\n\neur=1\n\ngbp=2\n\n": both, "\ufeff": "", "a=": `"a"="" `,
 		"eur=1\r2\n": `"eur"="1\r2" `, "eur=\x01\r\x02": `"eur"="\x01\r\x02" `, "eur=1\n\ufeffgbp=2": `"eur"="1" "\ufeffgbp"="2" `,
 		"\xff\xfee\x00=\x001\x00\n\x00": "UTF-16", "\xfe\xff\x00e\x00=\x001\x00\n": "UTF-16", "e\x00=\x001\x00\n\x00": "UTF-16", "eur=1\n\ngbp\n": "line 3 has no key separator",
 	} {
@@ -50,9 +51,19 @@ func TestMistakesInJSONInputAreRefused(t *testing.T) {
 		`{"key":"a"}`: `no "value"`, `{"vaule":"a"}`: "vaule", `{"value":{"id":1}}`: "as a string", `{"value":7}`: "as a string", `{"value":"a"} {"value":"b"}`: "text follows",
 		`{"value":"a","partition":-2}`: "negative", "{\"value\":\"\xe9\"}": "not UTF-8", `{"value":{"base64":"!"}}`: "base64", "{": "one object on each line",
 		`{"value":"a","headers":[{"name":"h"}]}`: "name", `{"value":"a","timestamp":1}`: "line 1",
+		`{"value":"\udcff"}`: "surrogate", `{"value":"\uD83Dx"}`: "surrogate", `{"key":"\ud83d\ude00\\ud800"}`: `no "value"`,
 	} {
 		if _, err := readRecords(t, lineFormat{json: true}, strings.NewReader(line)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", line, err, want)
+		}
+	}
+}
+
+func TestReplacedTimestampsAreReported(t *testing.T) {
+	for value, want := range map[string]bool{"CreateTime": false, "LogAppendTime": true} {
+		var out strings.Builder
+		if warnOfAppendTime(&out, []admin.ConfigEntry{{Name: "message.timestamp.type", Value: &value}}); (out.Len() > 0) != want {
+			t.Errorf("%s: got %q", value, &out)
 		}
 	}
 }

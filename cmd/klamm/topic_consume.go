@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"os"
 	"os/signal"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -77,7 +79,7 @@ Filters then apply to the decoded JSON.`,
 				if err := f.resolveTopics(ctx, c, args); err != nil {
 					return err
 				}
-				return f.consume(ctx, c, warnOfUndecoded(cmd, print))
+				return f.consume(ctx, c, print)
 			})
 		},
 	}
@@ -148,7 +150,7 @@ func (f *consumeFlags) loadDecoder(cmd *cobra.Command, topics []string) error {
 			return usagef("decoding %s needs --schema-registry, or %s in the profile", topic, decode.URLKey)
 		}
 	}
-	f.selection.Decoder = decoder
+	f.selection.Decoder = &warningDecoder{Decoder: decoder, out: cmd.ErrOrStderr()}
 	return nil
 }
 
@@ -211,16 +213,19 @@ func (f *consumeFlags) consume(ctx context.Context, c *admin.Client, print func(
 	return err
 }
 
-// warnOfUndecoded reports the first record that does not fit its schema.
-func warnOfUndecoded(cmd *cobra.Command, print func([]admin.Record) error) func([]admin.Record) error {
-	warned := false
-	return func(records []admin.Record) error {
-		for _, r := range records {
-			if r.DecodeError != "" && !warned {
-				warned = true
-				fmt.Fprintf(cmd.ErrOrStderr(), "klamm: warning: offset %d of %s-%d is printed undecoded, as others may be: %s\n", r.Offset, r.Topic, r.Partition, termsafe.Line(r.DecodeError))
-			}
-		}
-		return print(records)
+// warningDecoder reports the first record that does not fit its schema, even if a filter drops it.
+type warningDecoder struct {
+	admin.Decoder
+	out  io.Writer
+	once sync.Once
+}
+
+func (d *warningDecoder) Decode(ctx context.Context, r *admin.Record) error {
+	err := d.Decoder.Decode(ctx, r)
+	if r.DecodeError != "" {
+		d.once.Do(func() {
+			fmt.Fprintf(d.out, "klamm: warning: offset %d of %s-%d is filtered and printed undecoded, as others may be: %s\n", r.Offset, r.Topic, r.Partition, termsafe.Line(r.DecodeError))
+		})
 	}
+	return err
 }

@@ -32,14 +32,15 @@ func newProduceCommand() *cobra.Command {
 choose the partition as with Kafka's producer. The topic must exist.
 
 With --input json, each line is an object as klamm topic consume --json prints it. The record
-keeps its key, value, headers, timestamp and partition. Only "value" is required.
+keeps its key, value, headers, timestamp and partition. Only "value" is required. Consume with
+--read-committed, or the copy has the records of aborted transactions as ordinary ones.
 
 Lines end in LF, CRLF or CR. The command skips a byte order mark, and refuses UTF-16. It skips
 blank lines with --key-separator or --input json; otherwise they are empty values. It stops at
 the first record that fails, and says how many were acknowledged.`,
 		Example: `  echo hello | klamm topic produce greetings
   printf 'eur=1.08\ngbp=\n' | klamm topic produce prices --key-separator = --tombstones
-  klamm topic consume orders -e --json | klamm topic produce orders-copy --input json`,
+  klamm topic consume orders -e --read-committed --json | klamm topic produce orders-copy --input json`,
 		Args: oneArg("topic"), ValidArgsFunction: first(f.completeTopics),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := f.parse(cmd); err != nil {
@@ -107,6 +108,10 @@ func (f *produceFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Cli
 	case len(partitions) == 1:
 		f.options.Partition = &partitions[0]
 	}
+	if f.options.KeepTimestamps {
+		configs, _ := c.Configs(ctx, admin.TopicResource(f.options.Topic)) // the principal may be allowed only to write
+		warnOfAppendTime(cmd.ErrOrStderr(), configs)
+	}
 	count, err := f.format.produce(ctx, c, f.options, cmd.InOrStdin())
 	if err != nil && count > 0 {
 		return fmt.Errorf("%w; %d record(s) were produced", err, count)
@@ -118,6 +123,14 @@ func (f *produceFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Cli
 	}
 	_, err = fmt.Fprintf(cmd.OutOrStdout(), "produced %d record(s) to %s\n", count, f.options.Topic)
 	return err
+}
+
+func warnOfAppendTime(w io.Writer, configs []admin.ConfigEntry) {
+	for _, e := range configs {
+		if e.Name == "message.timestamp.type" && e.Value != nil && *e.Value == "LogAppendTime" {
+			fmt.Fprintln(w, "klamm: warning: the broker replaces the records' timestamps; to keep them, set message.timestamp.type=CreateTime on the topic")
+		}
+	}
 }
 
 func (f lineFormat) produce(ctx context.Context, c *admin.Client, options admin.ProduceOptions, in io.Reader) (int64, error) {
