@@ -34,6 +34,8 @@ type SearchResult struct {
 	// Before has the offset below which each partition remains to be searched. It omits the
 	// partitions that are finished.
 	Before map[int32]int64
+	// Ends has the offset below which this search began in each partition.
+	Ends map[int32]int64
 	// Scanned and Bytes count the records that were examined, and their uncompressed size.
 	// Remaining counts the offsets that are left.
 	Scanned, Bytes, Remaining int64
@@ -92,12 +94,14 @@ func (c *Client) Search(ctx context.Context, search Search) (*SearchResult, erro
 	s := &searching{Search: search, deadline: time.Now().Add(search.MaxTime)}
 	s.Filters = append([]Filter{{s.countUndecoded}}, s.Filters...)
 	partitions := make([]*backwards, len(spans))
+	ends := make(map[int32]int64, len(spans))
 	first, firstCtx := errgroup.WithContext(ctx)
 	first.SetLimit(searchConcurrency)
 	for i, span := range spans {
 		if search.Before != nil {
 			span.end = max(span.at, min(span.end, search.Before[span.partition]))
 		}
+		ends[span.partition] = span.end
 		p := &backwards{reader: c.newReader(search.Selection), span: span, chunk: 1, oldestMs: unknownMs}
 		p.reader.topic, partitions[i] = topic, p
 		first.Go(func() (err error) {
@@ -110,7 +114,7 @@ func (c *Client) Search(ctx context.Context, search Search) (*SearchResult, erro
 	if err := first.Wait(); err != nil {
 		return nil, err
 	}
-	return s.merge(ctx, partitions)
+	return s.merge(ctx, partitions, ends)
 }
 
 // countUndecoded is a filter that passes every record.
@@ -126,8 +130,8 @@ func (s *searching) exhausted() bool {
 }
 
 // merge takes the newest record of all partitions, or first reads on where a newer one may be.
-func (s *searching) merge(ctx context.Context, partitions []*backwards) (*SearchResult, error) {
-	result := &SearchResult{Before: make(map[int32]int64)}
+func (s *searching) merge(ctx context.Context, partitions []*backwards, ends map[int32]int64) (*SearchResult, error) {
+	result := &SearchResult{Before: make(map[int32]int64), Ends: ends}
 	for len(result.Records) < s.Limit {
 		p := newest(partitions, !result.Stopped)
 		if p == nil {

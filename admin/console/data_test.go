@@ -129,3 +129,31 @@ func TestACLsInWords(t *testing.T) {
 		}
 	}
 }
+
+func TestOverviewNamesEachSectionOnce(t *testing.T) {
+	var h admin.Health
+	if err := json.Unmarshal([]byte(`[{"help":"docs/a.md"},{"help":"docs/a.md"}]`), &h.Details); err != nil {
+		t.Fatal(err)
+	}
+	var page strings.Builder
+	if err := manualSections(&h).Render(&page); err != nil || strings.Count(page.String(), "docs/a.md") != 1 {
+		t.Errorf("got %s, %v", &page, err)
+	}
+}
+
+func TestLiveTailCountsSkippedRecords(t *testing.T) {
+	result := &admin.SearchResult{Ends: cursor{0: 200, 1: 9}, Before: cursor{0: 150, 1: 9}}
+	for seen, want := range map[string]string{"": "", "0-150.1-9": "", "0-190.1-9": "", "0-100.1-7": "up to 52 records"} {
+		node, err := liveTail(query{url.Values{"seen": {seen}}}, result, group())
+		if err != nil {
+			t.Fatal(err)
+		}
+		var page strings.Builder
+		if err := node.Render(&page); err != nil || !strings.Contains(page.String(), want) || want == "" && page.Len() > 0 {
+			t.Errorf("after %q: got %s, %v; want %q", seen, &page, err, want)
+		}
+		if next := node.(reloading).url; next != "?seen=0-200.1-9" {
+			t.Errorf("the next load is of %s", next)
+		}
+	}
+}

@@ -21,6 +21,7 @@ func (c *Console) overview(ctx context.Context, q query) (g.Node, error) {
 		title("Overview", choose(h.Healthy, pill(good, "Healthy"), pill(bad, "Not healthy")), group("Cluster ", mono(h.ClusterID))),
 		notice(bad, h.Problems),
 		notice(warn, h.Warnings),
+		manualSections(h),
 		notice(warn, g.Map(h.Skipped, func(check string) g.Node { return g.Text("Not checked: " + check) })),
 		el("dl.tiles",
 			tile("Brokers up", len(up), el("small", " of ", len(h.Brokers))), tile("Topics", number(h.Topics)), tile("Partitions", number(h.Partitions)),
@@ -29,6 +30,17 @@ func (c *Console) overview(ctx context.Context, q query) (g.Node, error) {
 		g.Iff(h.Reassigning > 0, func() g.Node { return c.reassignmentsCard(ctx) }),
 		impairedCard(q, h),
 	), nil
+}
+
+// manualSections names the sections that say what to do. The console does not serve the manual.
+func manualSections(h *admin.Health) g.Node {
+	var sections []string
+	for _, p := range h.Details {
+		if p.Help != "" && !slices.Contains(sections, p.Help) {
+			sections = append(sections, p.Help)
+		}
+	}
+	return notice(warn, g.Map(sections, func(section string) g.Node { return group("For what to do, see ", mono(section)) }))
 }
 
 func brokersCard(h *admin.Health) g.Node {

@@ -17,6 +17,7 @@ type query struct{ url.Values }
 func (q query) with(pairs ...string) string {
 	changed := maps.Clone(q.Values)
 	changed.Del("page")
+	changed.Del("seen") // it is valid for one reload of a live tail
 	for i := 0; i+1 < len(pairs); i += 2 {
 		if changed.Set(pairs[i], pairs[i+1]); pairs[i+1] == "" {
 			changed.Del(pairs[i])

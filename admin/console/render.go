@@ -36,6 +36,12 @@ func (a attachment) Render(w io.Writer) error {
 	return err
 }
 
+// reloading is live content whose next load has another URL.
+type reloading struct {
+	g.Node
+	url string
+}
+
 // failure is the data of the error page.
 type failure struct {
 	status         int
@@ -98,7 +104,9 @@ func (c *Console) render(w http.ResponseWriter, r *http.Request, p page) {
 	var body bytes.Buffer
 	// The writer shows control characters and bidirectional overrides as escapes.
 	_ = c.layout(p.section, q, content).Render(termsafe.NewWriter(&body)) // a buffer does not fail
-	if q.Has("live") {
+	if next, ok := content.(reloading); ok {
+		w.Header().Set("Refresh", refreshSeconds+"; url="+next.url)
+	} else if q.Has("live") {
 		w.Header().Set("Refresh", refreshSeconds)
 	}
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")

@@ -119,7 +119,11 @@ func (c *Console) search(ctx context.Context, q query) (g.Node, error) {
 		return nil, err
 	}
 	results, err := c.searchResults(ctx, q, t)
-	return group(topicTop(t, "search"), card(searchForm(q)), results), err
+	content := group(topicTop(t, "search"), card(searchForm(q)), results)
+	if next, ok := results.(reloading); ok {
+		return reloading{content, next.url}, err
+	}
+	return content, err
 }
 
 func (c *Console) searchResults(ctx context.Context, q query, t *admin.Topic) (g.Node, error) {
@@ -150,7 +154,33 @@ func (c *Console) searchResults(ctx context.Context, q query, t *admin.Topic) (g
 		})
 	}
 	progress := searchProgress(q, result)
-	return group(skipped, notice(warn, searchWarnings(s, result)), card(progress, list, g.If(len(result.Records) == pageRows, progress))), nil
+	content := group(skipped, notice(warn, searchWarnings(s, result)), card(progress, list, g.If(len(result.Records) == pageRows, progress)))
+	if q.Has("live") {
+		return liveTail(q, result, content)
+	}
+	return content, nil
+}
+
+// liveTail warns of new offsets that the search did not reach. Each load passes the ends of the
+// partitions to the next in the parameter seen.
+func liveTail(q query, result *admin.SearchResult, content g.Node) (g.Node, error) {
+	seen, err := parseCursor(q.Get("seen"))
+	if err != nil {
+		return nil, badRequestf("%v", err)
+	}
+	var skipped int64
+	for partition := range result.Ends {
+		skipped += max(0, result.Before[partition]-seen[partition])
+	}
+	var warnings []string
+	if seen != nil && skipped > 0 {
+		warnings = append(warnings, "The live tail skipped up to "+number(skipped)+" records since its last reload. To see all, use klamm topic consume.")
+	}
+	ends := cursor(result.Ends).String()
+	if len(ends) > maxCursorBytes {
+		ends, warnings = "", append(warnings, "The live tail may skip records. Choose fewer partitions to see how many.")
+	}
+	return reloading{group(notice(warn, warnings), content), q.with("seen", ends)}, nil
 }
 
 // searchWarnings gives the reasons why matches may be missing.
