@@ -61,6 +61,8 @@ func TestTopics(t *testing.T) {
 		"orders": "[{orders []}]", "topics/orders": "[{orders []}]", "topic:orders": "[{orders []}]", "/topics/orders": "[{orders []}]",
 		"orders/0,3": "[{orders [0 3]}]", "orders:0": "[{orders [0]}]", "topics/orders/0": "[{orders [0]}]", "topics/orders/partitions/0": "[{orders [0]}]",
 		"orders-0": "[{orders-0 []} {orders [0]}]", "eu-orders": "[{eu-orders []}]", "orders-1/0": "[{orders-1 [0]}]", "topics/0": "[{topics [0]} {0 []}]",
+		"topics/orders-0": "[{orders-0 []}]", "/topics/orders-0": "[{orders-0 []}]", "topic:orders-0": "[{orders-0 []}]",
+		"partitions/orders-0": "[{orders [0]}]", "partitions/0": "[{partitions [0]}]", "partitions/orders": "",
 		"": "", "orders/": "", "orders/x": "", "/0": "", "orders/-1": "", "a/b/0": "",
 	})
 	expect(t, func(text string) (string, error) {

@@ -49,7 +49,8 @@ type Topic struct {
 //	orders, topics/orders, topic:orders
 //	orders/0,3, orders:0, orders-0, topics/orders/0, topics/orders/partitions/0
 //
-// A text has two meanings if it can also be the name of a topic, as orders-0 can.
+// A text has two meanings if it can also be the name of a topic, as orders-0 can. A kind
+// decides that: topics/orders-0 is only the topic, and partitions/orders-0 only the partition.
 func Topics(text string) (meanings []Topic, _ error) {
 	add := func(name, numbers string, some bool) {
 		t := Topic{Name: name}
@@ -67,13 +68,16 @@ func Topics(text string) (meanings []Topic, _ error) {
 	if strings.HasPrefix(text, "/topics/") { // as metadata diff prints it
 		text = text[1:]
 	}
+	isTopic, isPartition := Name(text, "topic") != text, Name(text, "partition") != text
 	for _, path := range slices.Compact([]string{text, Name(text, "topic", "partition")}) {
 		if at := strings.IndexAny(path, "/:"); at >= 0 {
 			add(path[:at], path[at+1:], true)
 			continue
 		}
-		add(path, "", false)
-		if at := strings.LastIndexByte(path, '-'); at >= 0 {
+		if !isPartition {
+			add(path, "", false)
+		}
+		if at := strings.LastIndexByte(path, '-'); at >= 0 && !isTopic {
 			add(path[:at], path[at+1:], true)
 		}
 	}
