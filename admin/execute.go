@@ -115,7 +115,8 @@ func (c *Client) start(ctx context.Context, earlier, moves []Move, rate int64) e
 			return fmt.Errorf("the replicas of %s changed from %v to %v after the plan was made", m.key(), m.base, now)
 		}
 	}
-	if rate > 0 {
+	// Moves that copy nothing must not change the rate of other reassignments.
+	if rate > 0 && slices.ContainsFunc(moves, func(m Move) bool { return len(m.Added()) > 0 }) {
 		if err := c.setThrottle(ctx, l, moves, rate); err != nil {
 			return err
 		}

@@ -181,6 +181,13 @@ func (s *survey) newPlan(after []balance.Partition, leaving []int32, scope func(
 		}
 		plan.Moves, plan.Copies, plan.Bytes = append(plan.Moves, m), plan.Copies+len(m.Added()), plan.Bytes+m.BytesToCopy()
 	}
+	others := 0
+	for key := range s.moving {
+		others += boolInt(!plan.covers(key))
+	}
+	if others > 0 && plan.Copies > 0 {
+		plan.Risks = append(plan.Risks, fmt.Sprintf("%d other reassignment(s) are in progress, and this plan's throttle replaces their rate unless it is 0; klamm reassign status shows that rate", others))
+	}
 	if err := s.disks.checkSpace(s.layout, plan); err != nil {
 		return nil, err
 	}

@@ -39,6 +39,10 @@ func TestCancellationKeepsAnInSyncReplica(t *testing.T) {
 	s.await(0, "reassign status", "\nt 0 1 2 ", " MiB ")
 	check.NoError(t, slow.Process.Kill())
 	_ = slow.Wait() // it was killed
+	s.CreateOn("other", []int32{1, 2})
+	s.await(0, "partition move other/0 --to 1,3 --dry-run", "1 other reassignment(s) are in progress")
+	s.expect(0, "partition move other/0 --to 2,1 --yes")
+	s.expect(0, "reassign status", "broker 2 has a follower throttle of 1000 bytes/s")
 	s.await(1, "reassign cancel t/0", "t 0 2 1 1 2\n", "nothing was changed")
 	s.expect(0, "reassign cancel --all --yes", "cancelled 1 reassignment(s)", "removed all replication throttles")
 	s.awaitReplicas("t", 1, 0, 0)
