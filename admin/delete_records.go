@@ -36,8 +36,7 @@ type PartitionDeletion struct {
 // PlanRecordDeletion plans to delete the records before a position in some partitions of a topic,
 // or in all for nil. It refuses a position beyond the end, and changes nothing.
 func (c *Client) PlanRecordDeletion(ctx context.Context, topic string, partitions []int32, before Position) (*RecordDeletion, error) {
-	// The margin is for a position that was computed as "now" on another clock.
-	if time.Until(before.time) > time.Second {
+	if before.inFuture() {
 		return nil, fmt.Errorf("%s is in the future; to delete all records, use the position end", before.time.UTC().Format(time.RFC3339))
 	}
 	return call(ctx, c, func(ctx context.Context) (*RecordDeletion, error) {

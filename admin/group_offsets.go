@@ -45,6 +45,7 @@ type OffsetChange struct {
 	From      int64  `json:"from"`
 	To        int64  `json:"to"`
 	// Clamped is set if the requested offset is outside the log, so that To is its nearest end.
+	// A time in the future that no record has reached is outside the log too.
 	Clamped bool `json:"clamped"`
 }
 
@@ -107,7 +108,8 @@ func (c *Client) PlanOffsetReset(ctx context.Context, r OffsetReset) (*OffsetPla
 				wanted, isOffset = from+min(r.Shift, math.MaxInt64-from), true
 				s.at = s.clamp(wanted)
 			}
-			plan.Changes = append(plan.Changes, OffsetChange{Topic: topic, Partition: s.partition, From: from, To: s.at, Clamped: isOffset && wanted != s.at})
+			clamped := isOffset && wanted != s.at || position.inFuture() && s.at == s.end
+			plan.Changes = append(plan.Changes, OffsetChange{Topic: topic, Partition: s.partition, From: from, To: s.at, Clamped: clamped})
 		}
 	}
 	return plan, nil

@@ -37,12 +37,13 @@ func (c *Client) ResolveTopic(ctx context.Context, text string) (topic string, p
 }
 
 // ResolveTopics reads several texts like ResolveTopic, and maps each topic to its sorted partitions,
-// or to nil for all. It is for changes, so it refuses orders-0 if both orders-0 and orders exist.
+// or to nil for all. It is for changes, so it refuses orders-0 if both orders-0 and orders exist,
+// or if orders exists and the principal may not describe orders-0.
 func (c *Client) ResolveTopics(ctx context.Context, texts ...string) (map[string][]int32, error) {
 	topics := make(grammar.Selection)
 	for _, text := range texts {
 		topic, partitions, err := c.ResolveTopic(ctx, text)
-		if err == nil && partitions == nil {
+		if err == nil {
 			err = c.checkUnambiguous(ctx, text)
 		}
 		if err != nil {
@@ -55,7 +56,7 @@ func (c *Client) ResolveTopics(ctx context.Context, texts ...string) (map[string
 	return topics, nil
 }
 
-// checkUnambiguous refuses the bare name of a topic that is also the name of an existing partition.
+// checkUnambiguous refuses the name of an existing partition, unless no topic has that name.
 func (c *Client) checkUnambiguous(ctx context.Context, text string) error {
 	topic, index, err := grammar.Partition(text)
 	if err != nil || strings.ContainsAny(text, "/:") {
@@ -64,6 +65,14 @@ func (c *Client) checkUnambiguous(ctx context.Context, text string) error {
 	return c.run(ctx, func(ctx context.Context) error {
 		if _, err := c.selectedTopic(ctx, topic, []int32{index}); err != nil {
 			return ctx.Err()
+		}
+		switch _, err := c.topic(ctx, text); {
+		case errors.Is(err, protocol.ErrUnknownTopicOrPartition):
+			return nil
+		case isDenial(err):
+			return fmt.Errorf("%q may be a topic that the principal cannot describe; for the partition, write %s/%d", text, topic, index)
+		case err != nil:
+			return err
 		}
 		return fmt.Errorf("%q is both a topic and a partition of topic %q; write topics/%[1]s or %[2]s/%d", text, topic, index)
 	})

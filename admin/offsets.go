@@ -107,6 +107,10 @@ func (p Position) Before(q Position) bool {
 	return p.offset < q.offset || p.time.Before(q.time)
 }
 
+// inFuture reports whether p is a time that has not come yet, such as a local time that was read
+// as UTC. The margin is for a position that was computed as "now" on another clock.
+func (p Position) inFuture() bool { return time.Until(p.time) > time.Second }
+
 // firstTimestampMs is the first timestamp with 13 digits, in 2001.
 const firstTimestampMs = 1e12
 

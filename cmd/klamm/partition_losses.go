@@ -105,6 +105,9 @@ asks first, unless --yes is given.`,
 			if err := namesOrAll(cmd, args, all); err != nil {
 				return err
 			}
+			if err := checkTopicSyntax(args); err != nil {
+				return err
+			}
 			return flags.with(cmd, func(ctx context.Context, c *admin.Client) error { return acknowledgeLosses(ctx, cmd, &flags, c, args) })
 		},
 	}
@@ -115,6 +118,12 @@ asks first, unless --yes is given.`,
 }
 
 func acknowledgeLosses(ctx context.Context, cmd *cobra.Command, flags *clusterFlags, c *admin.Client, names []string) error {
+	for _, name := range names {
+		// A name that is both a topic and a partition could delete the wrong copies.
+		if _, err := c.ResolveTopics(ctx, name); err != nil {
+			return err
+		}
+	}
 	losses, err := selectLosses(ctx, c, names)
 	if err != nil {
 		return err

@@ -160,6 +160,10 @@ func setProfile(cmd *cobra.Command, name, from string, changes map[string]*strin
 	}
 	for key, value := range changes {
 		if value == nil {
+			_, saved := values[key]
+			if _, copied := added[key]; !saved && !copied {
+				return usagef("--unset: profile %s has no key %q", name, key)
+			}
 			delete(added, key)
 			delete(values, key)
 		} else if added[key] = *value; !config.IsClientKey(key) {

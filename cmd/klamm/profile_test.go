@@ -42,6 +42,7 @@ func TestFlagsOverrideVariablesInNamingTheCluster(t *testing.T) {
 	}
 	expectOutput(t, []string{"profile", "set", "prod", "--from", file, "bootstrap.servers=saved:1"}, 0, "saved profile prod", "acks, security.protocl")
 	expectOutput(t, []string{"profile", "set", "prod", "security.protocl=SSL"}, 2, "not a client property")
+	expectOutput(t, []string{"profile", "set", "prod", "--unset", "ssl.key.pasword"}, 2, "has no key")
 	expectOutput(t, []string{"profile", "set", "empty"}, 2, "bootstrap.servers is empty")
 	expectOutput(t, []string{"profile", "set", "../prod"}, 2, "not a profile name")
 	expectOutput(t, []string{"profile", "list"}, 0, "prod", "saved:1")

@@ -18,6 +18,9 @@ func TestDeleteRecordsDeletesNoMoreThanAsked(t *testing.T) {
 	s.typing(numbers(0, 9)).expect(0, "topic produce t -p 0")
 	s.await(1, "topic delete-records t --before 4 --yes", "offset 4 is beyond the end of t-1")
 	s.expect(1, "topic delete-records t-0 --before end --yes", "is both a topic and a partition")
+	s.expect(1, "partition acknowledge t-0 --yes", "is both a topic and a partition")
+	s.expect(1, "topic delete-records topics/t-1 --before end --yes", `"t-1"`)
+	s.expect(0, "topic delete-records partitions/t-0 --before end --dry-run", "t 0 0 10 10 0\n")
 	s.expect(1, "topic delete-records t --before 2999-01-01 --yes", "is in the future")
 	s.await(1, "topic delete-records c --before end --dry-run", "cleanup.policy=compact")
 	s.expect(1, "topic delete-records t/0 --before 4", "t 0 0 4 4 6\n", "nothing was changed")
@@ -33,6 +36,14 @@ func TestDeleteRecordsDeletesNoMoreThanAsked(t *testing.T) {
 	s.expect(0, "replicas verify t/0 c", "t-0: ", "c-0: ")
 }
 
+func TestHiddenTopicIsNotTakenForAPartition(t *testing.T) {
+	s := startNode(t, "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "allow.everyone.if.no.acl.found=true")
+	s.expect(0, "topic create t t-0 -p 1")
+	s.expect(0, "acl add User:bob all topic:t-0")
+	s.await(1, "topic delete-records t-0 --before end --dry-run", "for the partition, write t/0")
+	s.await(0, "topic delete-records t/0 --before end --dry-run")
+}
+
 func TestOffsetsOfOneTopicAreDeleted(t *testing.T) {
 	s := startNode(t)
 	s.expect(0, "topic create t u -p 2")
@@ -41,6 +52,8 @@ func TestOffsetsOfOneTopicAreDeleted(t *testing.T) {
 	s.await(0, "group reset-offsets g --to 4 -t t-0 -t u/0 --yes", `group "g" does not exist`, "u 0 - 0 clamped")
 	s.await(0, "group describe groups/g", "lag at least 6; 1 partition(s) have no offset")
 	s.expect(0, "group reset-offsets g --to end --dry-run", "1 partition(s) of these topics have no offset")
+	s.expect(0, "group reset-offsets g --to 2999-01-01 --dry-run", "t 0 4 10 clamped")
+	s.expect(0, "group reset-offsets g --to now --dry-run", "t 0 4 10\n")
 	s.expect(1, "group delete-offsets g -t t/1 --yes", "has no offset in t-1")
 	s.expect(1, "group delete-offsets g -t t", "t 0 4 6\n", "nothing was changed")
 	s.expect(0, "group delete-offsets g -t t --yes", "deleted 1 offset(s)")
