@@ -32,7 +32,7 @@ func Log(number int, path string) Part {
 		}
 		if info, err := f.Stat(); err == nil && info.Size() > sniffBytes+maxPartBytes {
 			// The start is still written, so that the file counts as cut.
-			if _, err := f.Seek(-maxPartBytes, io.SeekEnd); err != nil {
+			if err := seekLastText(f); err != nil {
 				return err
 			}
 		}
@@ -41,6 +41,19 @@ func Log(number int, path string) Part {
 	}}
 }
 
+// seekLastText advances f to the last maxPartBytes before its first zero byte, or its end. It reads
+// what it skips, because the middle of a record can look like a log.
+func seekLastText(f *os.File) error {
+	length, err := io.Copy(textOnly{io.Discard}, f)
+	if err != nil && !errors.Is(err, errZeroByte) {
+		return err
+	}
+	_, err = f.Seek(sniffBytes+max(0, length-maxPartBytes), io.SeekStart)
+	return err
+}
+
+var errZeroByte = errors.New("the log is included only up to its first zero byte, because binary data may hold records; pass any later text as another --log")
+
 // textOnly fails at the first zero byte, because a segment can follow text, as from cat *.log.
 type textOnly struct{ w io.Writer }
 
@@ -48,7 +61,7 @@ func (t textOnly) Write(p []byte) (int, error) {
 	text, _, binary := bytes.Cut(p, []byte{0})
 	n, err := t.w.Write(text)
 	if err == nil && binary {
-		err = errors.New("the log is included only up to its first zero byte, because binary data may hold records; pass any later text as another --log")
+		err = errZeroByte
 	}
 	return n, err
 }
