@@ -34,6 +34,7 @@ choose the partition as with Kafka's producer. The topic must exist.
 With --input json, each line is an object as klamm topic consume --json prints it. The record
 keeps its key, value, headers, timestamp and partition. Only "value" is required. Consume with
 --read-committed, or the copy has the records of aborted transactions as ordinary ones.
+The command ignores "decodedKey" and "decodedValue", so editing them does not change the record.
 
 Lines end in LF, CRLF or CR. The command skips a byte order mark, and refuses UTF-16. It skips
 blank lines with --key-separator or --input json; otherwise they are empty values. It stops at
