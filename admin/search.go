@@ -21,7 +21,7 @@ type Search struct {
 	// Before continues an earlier search, whose result has it. Unless it is nil, the partitions
 	// that it omits are not read.
 	Before map[int32]int64
-	// MaxBytes and MaxTime end the search after the fetch that exceeds one. Every search
+	// MaxBytes and MaxTime end the search soon after one is exceeded. Every search
 	// advances by at least one offset.
 	MaxBytes int64
 	MaxTime  time.Duration
@@ -36,8 +36,8 @@ type SearchResult struct {
 	Before map[int32]int64
 	// Ends has the offset below which this search began in each partition.
 	Ends map[int32]int64
-	// Scanned and Bytes count the records that were examined, and their uncompressed size.
-	// Remaining counts the offsets that are left.
+	// Scanned and Bytes count the records that were examined, and their uncompressed size plus
+	// that of their decoded JSON. Remaining counts the offsets that are left.
 	Scanned, Bytes, Remaining int64
 	// Undecoded counts the examined records with a DecodeError, whose raw bytes the filters saw.
 	Undecoded int64
@@ -51,9 +51,9 @@ const (
 	searchConcurrency = 8
 	// chunkBytes is about how much of a partition a search reads in one step.
 	chunkBytes = 1 << 20
-	// clockRecords is how many records are decoded between two checks of the deadline. Each may
+	// checkRecords is how many records are decoded between two checks of the limits. Each may
 	// need a request to a schema registry.
-	clockRecords = 32
+	checkRecords = 32
 	// framingBytes is counted for each record and header, so that empty ones are not free.
 	framingBytes = 8
 	// unknownMs sorts a partition first until one of its records has been read.
@@ -92,7 +92,6 @@ func (c *Client) Search(ctx context.Context, search Search) (*SearchResult, erro
 		return nil, err
 	}
 	s := &searching{Search: search, deadline: time.Now().Add(search.MaxTime)}
-	s.Filters = append([]Filter{{s.countUndecoded}}, s.Filters...)
 	partitions := make([]*backwards, len(spans))
 	ends := make(map[int32]int64, len(spans))
 	first, firstCtx := errgroup.WithContext(ctx)
@@ -117,12 +116,20 @@ func (c *Client) Search(ctx context.Context, search Search) (*SearchResult, erro
 	return s.merge(ctx, partitions, ends)
 }
 
-// countUndecoded is a filter that passes every record.
-func (s *searching) countUndecoded(r *Record) bool {
-	if r.DecodeError != "" {
-		s.undecoded.Add(1)
-	}
-	return true
+// examine returns the records that pass the filters, and the size of all, which it counts as read.
+func (s *searching) examine(ctx context.Context, fetched []*kgo.Record) (picked []Record, size int64, err error) {
+	count := Filter{func(r *Record) bool {
+		if size += recordBytes(r); r.DecodeError != "" {
+			s.undecoded.Add(1)
+		}
+		return true
+	}}
+	selection := s.Selection
+	selection.Filters = append([]Filter{count}, s.Filters...)
+	picked, examined, err := selection.pick(ctx, fetched, math.MaxInt)
+	s.scanned.Add(int64(examined))
+	s.bytes.Add(size)
+	return picked, size, err
 }
 
 func (s *searching) exhausted() bool {
@@ -192,17 +199,14 @@ func (s *searching) step(ctx context.Context, p *backwards) error {
 		if len(fetched) > 0 && size == 0 {
 			oldestMs = min(fetched[0].Timestamp.UnixMilli(), latestJSONTime.UnixMilli())
 		}
-		for some := range slices.Chunk(fetched, clockRecords) {
-			if s.advanced.Load() && time.Now().After(s.deadline) {
+		for some := range slices.Chunk(fetched, checkRecords) {
+			if s.exhausted() {
 				return nil
 			}
-			picked, _, err := s.pick(ctx, some, math.MaxInt)
+			picked, examined, err := s.examine(ctx, some)
 			if err != nil {
 				return err
 			}
-			examined := uncompressedBytes(some)
-			s.scanned.Add(int64(len(some)))
-			s.bytes.Add(examined)
 			found, size = append(found, picked...), size+examined
 		}
 		if surplus := len(found) - s.Limit; surplus > 0 { // a later search finds those again
@@ -216,12 +220,11 @@ func (s *searching) step(ctx context.Context, p *backwards) error {
 	return nil
 }
 
-func uncompressedBytes(records []*kgo.Record) (size int64) {
-	for _, r := range records {
-		size += int64(framingBytes + len(r.Key) + len(r.Value))
-		for _, h := range r.Headers {
-			size += int64(framingBytes + len(h.Key) + len(h.Value))
-		}
+// recordBytes includes the decoded JSON, which can be far larger than its encoding.
+func recordBytes(r *Record) int64 {
+	size := int64(framingBytes + len(r.Key) + len(r.Value) + len(r.DecodedKey) + len(r.DecodedValue))
+	for _, h := range r.Headers {
+		size += int64(framingBytes + len(h.Key) + len(h.Value))
 	}
 	return size
 }

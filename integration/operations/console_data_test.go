@@ -3,6 +3,7 @@
 package operations
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"net/http"
@@ -45,6 +46,7 @@ func TestConsoleShowsData(t *testing.T) {
 	s := startConsole(w, "--schema-registry", registry.URL)
 	s.checkSearch(start)
 	checkSearchLimits(w)
+	checkSearchCountsDecodedBytes(w)
 	s.checkRecordPages()
 	s.checkSizesAndClients()
 	s.checkOpenTransaction()
@@ -94,6 +96,26 @@ func checkSearchLimits(w *harness.World) {
 		if slices.Sort(found); !stopped || len(found) != 12 || len(slices.Compact(found)) != 12 {
 			w.T.Errorf("with %d bytes and %v: stopped %t, found %v", search.MaxBytes, search.MaxTime, stopped, found)
 		}
+	}
+}
+
+// inflatingDecoder decodes every value to 1 MiB of JSON.
+type inflatingDecoder struct{}
+
+func (inflatingDecoder) Decode(_ context.Context, r *admin.Record) error {
+	r.DecodedValue = []byte(strings.Repeat("1", 1<<20))
+	return nil
+}
+
+func checkSearchCountsDecodedBytes(w *harness.World) {
+	c, err := admin.New(admin.Config{Servers: w.Bootstrap(), Timeout: time.Minute})
+	check.NoError(w.T, err)
+	defer c.Close()
+	selection := admin.Selection{Topic: "orders", Partitions: []int32{0}, Limit: 50, Decoder: inflatingDecoder{}}
+	result, err := c.Search(w.Within(), admin.Search{Selection: selection, MaxBytes: 3 << 20, MaxTime: time.Hour})
+	check.NoError(w.T, err)
+	if !result.Stopped || len(result.Records) != 3 || result.Remaining != 37 {
+		w.T.Errorf("a search of 3 MiB: stopped %t, found %d records, left %d; want true, 3, 37", result.Stopped, len(result.Records), result.Remaining)
 	}
 }
 
