@@ -141,6 +141,14 @@ func TestOverviewNamesEachSectionOnce(t *testing.T) {
 	}
 }
 
+func TestSearchWithUnavailablePartitionIsNotCalledComplete(t *testing.T) {
+	var page strings.Builder
+	err := searchProgress(query{url.Values{}}, &admin.SearchResult{Before: cursor{0: 10}}).Render(&page)
+	if err != nil || !strings.Contains(page.String(), "Nothing is left in the available partitions.") {
+		t.Errorf("got %s, %v", &page, err)
+	}
+}
+
 func TestLiveTailCountsSkippedRecords(t *testing.T) {
 	result := &admin.SearchResult{Ends: cursor{0: 200, 1: 9}, Before: cursor{0: 150, 1: 9}}
 	for seen, want := range map[string]string{"": "", "0-150.1-9": "", "0-190.1-9": "", "0-100.1-7": "up to 52 records"} {

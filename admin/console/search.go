@@ -211,6 +211,9 @@ func searchForm(q query) g.Node {
 // searchProgress says how far a search got, and links to its continuation.
 func searchProgress(q query, result *admin.SearchResult) g.Node {
 	older, left := "", "Nothing is left to search."
+	if len(result.Before) > 0 {
+		left = "Nothing is left in the available partitions."
+	}
 	if result.Remaining > 0 {
 		left = "Offsets left: " + number(result.Remaining) + "."
 		if next := cursor(result.Before).String(); len(next) <= maxCursorBytes {
