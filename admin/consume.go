@@ -35,12 +35,13 @@ func (c *Client) Consume(ctx context.Context, s Selection, group string, handle 
 	if group != "" {
 		opts = groupOptions(group, offsets)
 	}
-	consumer, err := c.newKgo(append(opts, kgo.FetchIsolationLevel(s.isolation()))...)
+	// A group commits transaction markers too, or it would lag by them and by aborted records.
+	consumer, err := c.newKgo(append(opts, kgo.FetchIsolationLevel(s.isolation()), kgo.KeepControlRecords())...)
 	if err != nil {
 		return err
 	}
 	defer consumer.Close()
-	err = c.poll(ctx, consumer, s, handle, func(done []*kgo.Record) { consumer.MarkCommitRecords(done...) })
+	err = c.poll(ctx, consumer, s, group, handle, func(done []*kgo.Record) { consumer.MarkCommitRecords(done...) })
 	if group == "" {
 		return err
 	}
@@ -108,7 +109,7 @@ func (c *Client) ConsumeShared(ctx context.Context, s Selection, group string, h
 		return err
 	}
 	defer consumer.Close() // which releases what has not been acknowledged
-	err = c.poll(ctx, consumer, s, handle, func(done []*kgo.Record) {
+	err = c.poll(ctx, consumer, s, group, handle, func(done []*kgo.Record) {
 		for _, r := range done {
 			r.Ack(kgo.AckAccept)
 		}
@@ -123,7 +124,7 @@ func (c *Client) ConsumeShared(ctx context.Context, s Selection, group string, h
 }
 
 // poll calls acknowledge with the records that handle has accepted or the filters have dropped.
-func (c *Client) poll(ctx context.Context, consumer *kgo.Client, s Selection, handle func([]Record) error, acknowledge func([]*kgo.Record)) error {
+func (c *Client) poll(ctx context.Context, consumer *kgo.Client, s Selection, group string, handle func([]Record) error, acknowledge func([]*kgo.Record)) error {
 	for count := 0; s.remaining(count) > 0; {
 		fetches := consumer.PollFetches(ctx)
 		fetched := fetches.Records()
@@ -140,12 +141,20 @@ func (c *Client) poll(ctx context.Context, consumer *kgo.Client, s Selection, ha
 		}
 		for _, failed := range fetches.Errors() {
 			if !recoverable(failed.Err) {
-				return about("topic", cmp.Or(failed.Topic, slices.Min(slices.Collect(maps.Keys(s.topics())))), failed.Err)
+				return s.fetchError(group, failed)
 			}
 			c.notify(failed.Err)
 		}
 	}
 	return nil
+}
+
+// fetchError names the group or the topic that an error is about.
+func (s Selection) fetchError(group string, failed kgo.FetchError) error {
+	if errors.Is(failed.Err, kerr.GroupAuthorizationFailed) {
+		return about("group", group, failed.Err)
+	}
+	return about("topic", cmp.Or(failed.Topic, slices.Min(slices.Collect(maps.Keys(s.topics())))), failed.Err)
 }
 
 // recoverable reports whether an error only interrupted the membership of a group, which

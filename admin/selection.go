@@ -52,6 +52,9 @@ func (s Selection) topics() map[string][]int32 {
 func (s Selection) pick(ctx context.Context, fetched []*kgo.Record, limit int) (picked []Record, examined int, _ error) {
 	r := new(Record)
 	for ; examined < len(fetched) && len(picked) < limit; examined++ {
+		if fetched[examined].Attrs.IsControl() {
+			continue
+		}
 		if r.load(fetched[examined]); s.Decoder != nil {
 			if err := s.Decoder.Decode(ctx, r); err != nil {
 				return nil, 0, err

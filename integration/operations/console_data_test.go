@@ -24,7 +24,7 @@ import (
 
 func TestConsoleShowsData(t *testing.T) {
 	t.Parallel()
-	w := harness.Start(t, "offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1").World()
+	w := harness.Start(t, "offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1", "group.initial.rebalance.delay.ms=0").World()
 	w.CreateOn("orders", []int32{1}, []int32{1}, []int32{1}, []int32{1})
 	start := time.Now().Add(-time.Hour).Truncate(time.Second).UTC()
 	var records []*kgo.Record
@@ -166,4 +166,25 @@ func (s *site) checkOpenTransaction() {
 	s.awaitText("/record?name=orders&partition=0&offset=41", "transaction marker")
 	s.shows("/search?name=orders&committed=1", http.StatusOK, "order-117", "!withdrawn")
 	s.shows("/search?name=orders", http.StatusOK, "withdrawn")
+	s.checkGroupPassesAbortedTransaction()
+}
+
+func (s *site) checkGroupPassesAbortedTransaction() {
+	c, err := admin.New(admin.Config{Servers: s.Bootstrap(), Timeout: time.Minute})
+	check.NoError(s.T, err)
+	defer c.Close()
+	ctx, cancel := context.WithCancel(s.Within())
+	defer cancel()
+	count := 0
+	check.NoError(s.T, c.Consume(ctx, admin.Selection{Topic: "orders", ReadCommitted: true}, "audit", func(records []admin.Record) error {
+		if count += len(records); count >= 120 {
+			cancel()
+		}
+		return nil
+	}))
+	group, err := c.Group(s.Within(), "audit")
+	check.NoError(s.T, err)
+	if count != 120 || group.Lag != 0 || group.PartitionsWithoutOffset != 0 {
+		s.T.Errorf("read %d records, and left the group at %+v; want 120 and no lag", count, group)
+	}
 }
