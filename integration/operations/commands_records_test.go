@@ -4,6 +4,7 @@ package operations
 
 import (
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -95,7 +96,11 @@ func TestShareConsumerAcceptsOnlyWhatItPrints(t *testing.T) {
 	s.typing(numbers(1, 5)).expect(0, "topic produce t")
 	s.prints("topic consume t --share-group workers -n 2", numbers(1, 2))
 	s.prints("topic consume t --share-group workers -n 3", numbers(3, 5))
-	s.await(0, "topic consume __share_group_state -e --decode -K =", `"groupId":"workers"`, `"startOffset":5`)
+	accepted := `"startOffset":5`
+	if os.Getenv("KLAMM_NODE") == "kafka" { // it writes the new start offset only with its next update
+		accepted = `{"first":2,"last":4,"state":2,`
+	}
+	s.await(0, "topic consume __share_group_state -e --decode -K =", `"groupId":"workers"`, accepted)
 
 	producer := txntest.Start(s.World, "payments", txntest.V2)
 	producer.Send("t", 0, "6")
