@@ -24,7 +24,7 @@ var layers = [][]string{
 	{"protocol", "config/properties", "storage/vfs"},
 	{"internal/logfile"},
 	{"config", "raftlog", "storage", "internal/wire/liveness", "internal/wire/logreport"},
-	{"metadata/feature"},
+	{"metadata/feature", "internal/remote"},
 	{"metadata/record"},
 	{"metadata"},
 	{"metadata/snapshot"},

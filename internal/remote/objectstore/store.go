@@ -1,0 +1,68 @@
+// Package objectstore is what tiered storage needs from a bucket: an atomic PUT, a ranged GET, and
+// a LIST that is ordered and shows every completed PUT. Its subpackages implement that.
+package objectstore
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"hash/crc32"
+	"io"
+	"time"
+)
+
+// Store holds objects under keys whose elements are separated by slashes. It is safe for concurrent
+// use. It does not retry, and it fails a request that makes no progress. A Put or Delete that has
+// failed may still take effect, also later.
+type Store interface {
+	// Put stores the whole body durably, or nothing. It fails if the bytes do not match the CRC.
+	Put(ctx context.Context, key string, body Body) error
+	// Get reads length bytes from a position, or all of them with ToEnd. It reads fewer only if the
+	// object ends earlier. The caller closes the result.
+	Get(ctx context.Context, key string, position, length int64) (io.ReadCloser, error)
+	// List returns objects in the byte order of their keys.
+	List(ctx context.Context, q Query) ([]Object, error)
+	// Delete succeeds if the object does not exist.
+	Delete(ctx context.Context, key string) error
+}
+
+// ToEnd is the length with which Get reads the rest of an object.
+const ToEnd = -1
+
+var (
+	// ErrNotFound means that the bucket exists and lacks the key.
+	ErrNotFound = errors.New("the object does not exist")
+	// ErrSlowDown means that the store asks for fewer requests.
+	ErrSlowDown = errors.New("the store is overloaded")
+)
+
+// Body is the content of an object.
+type Body struct {
+	io.ReaderAt
+	Size   int64
+	CRC32C uint32
+}
+
+// Bytes returns a body in memory.
+func Bytes(data []byte) Body { return Body{bytes.NewReader(data), int64(len(data)), CRC32C(0, data)} }
+
+// CRC32C extends a checksum, which starts at 0.
+func CRC32C(crc uint32, data []byte) uint32 {
+	return crc32.Update(crc, crc32.MakeTable(crc32.Castagnoli), data)
+}
+
+// Query selects the keys that begin with Prefix, which need not end in a slash.
+type Query struct {
+	Prefix string
+	// Limit is the most results, or 0 for all.
+	Limit int
+	// Folders cuts each key after the first slash that follows the prefix, and lists it once.
+	Folders bool
+}
+
+// Object is a result of List. A folder has only a key.
+type Object struct {
+	Key      string
+	Size     int64
+	Modified time.Time
+}
