@@ -15,3 +15,8 @@ func SupportedFeatures() []record.FeatureRange {
 	}
 	return ranges
 }
+
+// RemoteFeature returns the levels of klamm.remote.version that this build supports.
+func RemoteFeature() record.FeatureRange {
+	return record.FeatureRange{Name: feature.Remote, Max: feature.RemoteMax}
+}

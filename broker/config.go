@@ -39,6 +39,9 @@ type Config struct {
 	// shutdown and at the first start. With −1 the controller removes the broker from every ISR
 	// before it registers it.
 	PreviousEpoch protocol.BrokerEpoch
+	// RemoteStorage is set if the broker has an object store. It then registers support for
+	// klamm.remote.version.
+	RemoteStorage bool
 
 	// HeartbeatInterval is how often a heartbeat is due
 	// (broker.heartbeat.interval.ms, default 2 s). Some are sent sooner.

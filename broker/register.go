@@ -95,7 +95,11 @@ func (b *Broker) registration() *kmsg.BrokerRegistrationRequest {
 		l.Name, l.Host, l.Port, l.SecurityProtocol = ep.Name, ep.Host, ep.Port, ep.SecurityProtocol
 		req.Listeners = append(req.Listeners, l)
 	}
-	for _, f := range api.SupportedFeatures() {
+	features := api.SupportedFeatures()
+	if b.cfg.RemoteStorage {
+		features = append(features, api.RemoteFeature())
+	}
+	for _, f := range features {
 		r := kmsg.NewBrokerRegistrationRequestFeature()
 		r.Name, r.MinSupportedVersion, r.MaxSupportedVersion = f.Name, f.Min, f.Max
 		req.Features = append(req.Features, r)

@@ -30,6 +30,7 @@ type Dynamic struct {
 	// replicas, spelled as in Dirs.Log. Default: none.
 	CordonedDirs []string
 	Cleaner      Cleaner
+	Remote       RemoteLimits
 	// VerifyTransactions is transaction.partition.verification.enable. Default true.
 	VerifyTransactions bool
 }
@@ -83,6 +84,7 @@ func ResolveDynamic(l Layers, listeners []string) Dynamic {
 		FollowerRate:    l.throttleRate(followerRateKey),
 		CordonedDirs:    l.cordonedDirs(),
 		Cleaner:         l.cleaner(),
+		Remote:          l.remoteLimits(),
 		MoveRate:        l.throttleRate(moveRateKey),
 
 		VerifyTransactions: l.brokerParsed("transaction.partition.verification.enable").Bool,

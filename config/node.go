@@ -26,6 +26,7 @@ type Config struct {
 	Share        Share
 	Network      Network
 	Storage      Storage
+	Remote       Remote
 	Telemetry    Telemetry
 
 	Authorization Authorization

@@ -58,6 +58,7 @@ func (r *reader) config() *Config {
 	c.Transactions = r.transactions()
 	c.Share = r.share()
 	c.Network = r.network()
+	c.Remote = r.remote(c.Node)
 	c.Telemetry = r.telemetry()
 	c.Storage = Storage{
 		CheckpointInterval:      r.ms("log.flush.offset.checkpoint.interval.ms"),

@@ -11,7 +11,7 @@ const hiddenText = "[hidden]"
 var (
 	// secretWord finds the name of a key or a JAAS option that holds a secret.
 	secretWord = sync.OnceValue(func() *regexp.Regexp {
-		return regexp.MustCompile(`(?i)password|secret(\.key)?|jaas\.config|keystore\.key|credentials?`)
+		return regexp.MustCompile(`(?i)password|(secret\.)?access\.key(\.id)?|secret(\.key)?|jaas\.config|keystore\.key|credentials?`)
 	})
 	// secretSetting finds such a setting inside a value, where a stray backslash or a
 	// missing quote has joined it to another line.

@@ -52,10 +52,15 @@ var (
 	noWarmups       = Support{NotApplicable, "like Kafka 4.4, klamm assigns no warm-up tasks"}
 	kafkaInternal   = Support{NotApplicable, "it is specific to Kafka's implementation"}
 
+	remoteBuiltIn     = Support{NotApplicable, "klamm has a built-in client for the store in klamm.remote.url"}
+	remoteManifests   = Support{NotApplicable, "klamm keeps the list of remote segments in the object store"}
+	remoteMemoryCache = Support{NotApplicable, "klamm caches remote data only in memory"}
+	remoteReadsAhead  = Support{NotApplicable, "klamm loads remote data in the background, and a fetch waits only for its own fetch.max.wait.ms"}
+
 	noClientTelemetry = Support{Unsupported, "klamm does not collect client metrics"}
 	noGroupPlugins    = Support{Unsupported, "klamm cannot load Java classes, and uses its built-in code"}
 	noReporters       = Support{Unsupported, "klamm exports metrics only through klamm.metrics.listener"}
-	noTieredStorage   = Support{Unsupported, "klamm does not support tiered storage"}
+	noRemotePlugins   = Support{Unsupported, "klamm's built-in tiered storage does not have this setting of the plugin"}
 	noTwoPhaseCommit  = Support{Unsupported, "two-phase commit needs InitProducerId v6, which Kafka has not released"}
 	noUnstable        = Support{Unsupported, "klamm implements only released versions"}
 	notPerListener    = Support{Unsupported, "the key cannot be set per listener"}
@@ -80,6 +85,13 @@ var klammKeys = []Key{
 	{Name: "klamm.quorum.controllers", Type: List, Support: honoured, Doc: "All controllers, as ID@HOST:PORT. They found a dynamic quorum, and a new or wiped one becomes a voter by itself."},
 	{Name: "klamm.quorum.founded.file", Type: String, Support: honoured, Doc: "A file outside the data volumes that klamm.quorum.controllers create once they have a quorum. While it exists, an empty controller only joins."},
 	{Name: "klamm.quorum.founded.file.create", Type: Boolean, Default: "true", Support: honoured, Doc: "Whether the controllers create klamm.quorum.founded.file. Turn it off only if the platform provides the file."},
+	{Name: remoteURLKey, Type: String, Support: honoured, Doc: "The store of tiered topics: s3://BUCKET/PREFIX, or file:///DIRECTORY if all brokers share one host. Default: from rsm.config.storage.s3.bucket.name and rsm.config.key.prefix."},
+	{Name: remoteEndpointKey, Type: String, Support: honoured, Doc: "https://HOST:PORT or http://HOST:PORT of an S3 service other than AWS. Synonym: rsm.config.storage.s3.endpoint.url."},
+	{Name: remoteRegionKey, Type: String, Support: honoured, Doc: "The region of the bucket. Synonym: rsm.config.storage.s3.region."},
+	{Name: remoteAccessKey, Type: Password, Null: true, Support: honoured, Doc: "The ID of the bucket's access key. Without a key, the broker uses environment, web identity, container or instance credentials. Synonym: rsm.config.storage.aws.access.key.id."},
+	{Name: remoteSecretKey, Type: Password, Null: true, Support: honoured, Doc: "The secret of the bucket's access key. Synonym: rsm.config.storage.aws.secret.access.key."},
+	{Name: "klamm.remote.s3.ca.file", Type: String, Support: honoured, Doc: "A PEM file with the certificate authorities of the S3 endpoint."},
+	{Name: "klamm.remote.delete.delay.ms", Type: Long, Default: "86400000", Valid: atLeast(1000), Support: honoured, Doc: "How long remote objects outlive retention, DeleteRecords or the deletion of their topic."},
 	{Name: "klamm.metrics.listener", Type: String, Support: honoured, Doc: "HOST:PORT on which Prometheus metrics are served."},
 	{Name: "klamm.metrics.lag.interval.ms", Type: Int, Default: "15000", Valid: atLeast(0), Support: honoured, Doc: "The pause between two measurements of the groups' lag, if klamm.metrics.listener is set. 0 turns them off."},
 	{Name: "klamm.metrics.lag.max.series", Type: Int, Default: "10000", Valid: atLeast(1), Support: honoured, Doc: "The most pairs of group and topic whose lag a broker measures."},
@@ -96,6 +108,9 @@ func SupportOf(name string) Support {
 	if key, ok := staticIndex[name]; ok {
 		return key.Support
 	}
+	if isAivenKey(name) {
+		return honoured
+	}
 	if base, ok := listenerKey(name); ok {
 		key, known := DynamicKey(name)
 		switch {
@@ -107,7 +122,7 @@ func SupportOf(name string) Support {
 		return key.Support
 	}
 	for prefix, support := range map[string]Support{
-		providersKey + ".": honoured, "rsm.config.": noTieredStorage, "rlmm.config.": noTieredStorage, "remote.log.metadata.": noTieredStorage,
+		providersKey + ".": honoured, "rsm.config.": noRemotePlugins, "rlmm.config.": remoteManifests, "remote.log.metadata.": remoteManifests,
 	} {
 		if strings.HasPrefix(name, prefix) {
 			return support

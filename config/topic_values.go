@@ -59,24 +59,15 @@ type Topic struct {
 	// producer.id.expiration.ms, which only brokers have: the state of a producer
 	// that is silent for so long is forgotten.
 	ProducerIDExpirationMs int64
+
+	Remote TopicRemote
 }
 
 // ResolveTopic parses the values that count for a topic. Values that are in an
 // image were checked when they were set; should one not parse all the same
 // (another version wrote it), the key's default stands in for it.
 func ResolveTopic(layers Layers) Topic {
-	get := func(name string) Value {
-		key := topicIndex[name]
-		set := key.Resolve(layers)
-		if set.Null {
-			return Value{}
-		}
-		value, err := key.Parse(set.Value)
-		if err != nil {
-			value, _ = key.Parse(key.Default)
-		}
-		return value
-	}
+	get := layers.topicValue
 	policy := get("cleanup.policy").List
 	t := Topic{
 		SegmentBytes:                int32(get("segment.bytes").Int),
@@ -110,9 +101,24 @@ func ResolveTopic(layers Layers) Topic {
 		LeaderThrottled:             get("leader.replication.throttled.replicas").List,
 		FollowerThrottled:           get("follower.replication.throttled.replicas").List,
 		ProducerIDExpirationMs:      layers.brokerInt("producer.id.expiration.ms"),
+		Remote:                      layers.topicRemote(),
 	}
 	if size := get("internal.segment.bytes").Int; size > 0 {
 		t.SegmentBytes = int32(size)
 	}
 	return t
+}
+
+// topicValue returns the value that counts for a topic key.
+func (l Layers) topicValue(name string) Value {
+	key := topicIndex[name]
+	set := key.Resolve(l)
+	if set.Null {
+		return Value{}
+	}
+	value, err := key.Parse(set.Value)
+	if err != nil {
+		value, _ = key.Parse(key.Default)
+	}
+	return value
 }

@@ -103,6 +103,7 @@ type Image struct {
 type featureEntry struct {
 	name  string
 	level int16
+	store protocol.UUID // only of feature.Remote
 }
 
 type nameEntry struct {

@@ -36,7 +36,8 @@ func (img *Image) featureRecords(yield func(record.Record) bool) bool {
 		}
 	}
 	for name, level := range img.Features() {
-		if name != feature.MetadataVersion && !yield(&record.FeatureLevel{Name: name, Level: level}) {
+		e, _ := img.features.get(featureEntry{name: name})
+		if name != feature.MetadataVersion && !yield(&record.FeatureLevel{Name: name, Level: level, StoreID: e.store}) {
 			return false
 		}
 	}

@@ -28,9 +28,10 @@ const (
 const (
 	LastEpoch Tag = 10_000 // a value in __transaction_state: package txnstate
 
-	Cause        = 10_000 // any metadata record; it is written last, and tags must ascend
-	UncleanEpoch = 9_999  // a partition in a metadata snapshot
-	FormerISR    = 9_998  // a partition in a metadata snapshot
+	Cause         = 10_000 // any metadata record; it is written last, and tags must ascend
+	UncleanEpoch  = 9_999  // a partition in a metadata snapshot
+	FormerISR     = 9_998  // a partition in a metadata snapshot
+	RemoteStoreID = 9_999  // the level of klamm.remote.version
 )
 
 // Set stores the field in tags.

@@ -11,6 +11,13 @@ const (
 	Transaction     = "transaction.version"
 )
 
+// Remote is klamm's own feature, which the controller finalizes with the first tiered topic. All
+// and Find omit it, because it is never a default and its record needs a store ID.
+const Remote = "klamm.remote.version"
+
+// RemoteMax is the highest level of Remote that this build supports.
+const RemoteMax = 1
+
 // Feature is one feature with the levels that this build supports.
 type Feature struct {
 	Name     string

@@ -149,6 +149,8 @@ type FeatureLevel struct {
 	Caused
 	Name  string
 	Level int16
+	// StoreID names the cluster's objects in remote storage. Only feature.Remote has one.
+	StoreID protocol.UUID
 }
 
 // ProducerIDs allocates a block of producer IDs to a broker.

@@ -42,6 +42,8 @@ type Budget struct {
 	ShareBytes int64
 	// SharePartitionBytes is for the share partitions that a broker has loaded as their leader.
 	SharePartitionBytes int64
+	// RemoteReadBytes is for the data that a broker has loaded from remote storage.
+	RemoteReadBytes int64
 	// ProducerStates limits the pairs of producer ID and partition.
 	ProducerStates int
 	// SessionPartitions limits the partitions of all fetch sessions together, and
@@ -65,6 +67,7 @@ func (l Limits) Budget() Budget {
 		TransactionBytes:     l.MemoryBytes / 16,
 		ShareBytes:           l.MemoryBytes / 32,
 		SharePartitionBytes:  l.MemoryBytes / 8,
+		RemoteReadBytes:      min(l.MemoryBytes/16, 512*mib),
 		ProducerStates:       int(l.MemoryBytes / 16 / producerStateBytes),
 		SessionPartitions:    int(l.MemoryBytes / 16 / sessionPartitionBytes),
 	}
