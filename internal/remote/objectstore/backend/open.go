@@ -1,0 +1,64 @@
+// Package backend opens the object store that a URL names: an S3 bucket or a directory.
+//
+// Brokers delete records on a store's word. So a missing directory or bucket, or a server that does
+// not speak S3, is always an error, and never an empty listing or a missing object. An error names
+// the config key to check, and contains no credentials.
+//
+// A request to a directory blocks for as long as its file system does.
+package backend
+
+import (
+	"errors"
+	"fmt"
+	"net/url"
+	"path/filepath"
+	"strings"
+
+	"github.com/klamm/klamm/internal/remote/objectstore"
+)
+
+const (
+	keyURL      = "klamm.remote.url"
+	keyEndpoint = "klamm.remote.s3.endpoint"
+	keyRegion   = "klamm.remote.s3.region"
+	keyAccessID = "klamm.remote.s3.access.key.id"
+	keySecret   = "klamm.remote.s3.secret.access.key"
+	keyCAFile   = "klamm.remote.s3.ca.file"
+)
+
+// Config says where a store is. A directory needs only the URL.
+type Config struct {
+	// URL is s3://BUCKET/PREFIX or file:///DIR. The bucket or directory is never created.
+	URL string
+	// Endpoint is http://HOST:PORT or https://HOST:PORT. The default is Amazon S3.
+	Endpoint string
+	// Region defaults to the one that the store names.
+	Region string
+	// Without keys, credentials come from the environment, a web identity, the container or the instance.
+	AccessKeyID, SecretAccessKey string
+	// CAFile holds PEM certificates that are trusted in place of the system's.
+	CAFile string
+}
+
+// Open checks the configuration and returns its store. It makes no request.
+func Open(c Config) (objectstore.Store, error) {
+	u, ok := parseURL(c.URL)
+	switch {
+	case ok && u.Scheme == "file" && u.Host == "" && filepath.IsAbs(u.Path):
+		return &directory{root: filepath.Clean(u.Path)}, nil
+	case ok && u.Scheme == "s3":
+		return openS3(c, u.Host, strings.Trim(u.Path, "/"))
+	}
+	// The value is left out, because it may contain a password.
+	return nil, errors.New(keyURL + " must be s3://BUCKET/PREFIX or file:///DIR, without credentials or a query")
+}
+
+func parseURL(text string) (*url.URL, bool) {
+	u, err := url.Parse(text)
+	return u, err == nil && u.User == nil && !strings.ContainsAny(text, "?#")
+}
+
+// advise adds the config keys that can cause an error.
+func advise(err error, keys ...string) error {
+	return fmt.Errorf("%w; check %s", err, strings.Join(keys, " and "))
+}

@@ -1,0 +1,105 @@
+package backend
+
+import (
+	"context"
+	"crypto/tls"
+	"encoding/xml"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"github.com/minio/minio-go/v7"
+
+	"github.com/klamm/klamm/internal/remote/objectstore"
+)
+
+// localError is a failure that the endpoint did not cause.
+type localError struct{ error }
+
+func (e localError) Unwrap() error { return e.error }
+
+// codeOf returns the code in an S3 error document. It ignores the codes that minio-go derives from
+// the status alone, such as NoSuchKey for any 404.
+func codeOf(err error) string {
+	if response := minio.ToErrorResponse(err); response.XMLName.Local == "Error" {
+		return response.Code
+	}
+	return ""
+}
+
+// failed describes the error of an operation, if there is one.
+func (s *s3) failed(ctx context.Context, operation, key string, err error) error {
+	if err == nil {
+		return nil
+	}
+	cause := ctx.Err()
+	if cause == nil {
+		cause = s.explain(err)
+	}
+	return fmt.Errorf("%s s3://%s/%s%s at %s: %w", operation, s.bucket, s.prefix, key, s.endpoint.Host, cause)
+}
+
+func (s *s3) explain(err error) error {
+	if errors.As(err, new(localError)) || errors.Is(err, objectstore.ErrNotFound) || errors.Is(err, objectstore.ErrChecksum) {
+		return err
+	}
+	if response, ok := errors.AsType[minio.ErrorResponse](err); ok {
+		return s.explainResponse(response)
+	}
+	if request, ok := errors.AsType[*url.Error](err); ok {
+		err = request.Err
+	}
+	switch {
+	case errors.As(err, new(*tls.CertificateVerificationError)):
+		return advise(err, keyCAFile, keyEndpoint)
+	case err == io.EOF || errors.As(err, new(*xml.SyntaxError)):
+		err = errors.New("the response is not an S3 document")
+	}
+	return advise(err, keyEndpoint)
+}
+
+func (s *s3) explainResponse(r minio.ErrorResponse) error {
+	code := codeOf(r)
+	err := fmt.Errorf("the store responded with %d %s", r.StatusCode, s.quote(code+": "+r.Message))
+	if r.StatusCode == http.StatusServiceUnavailable || r.StatusCode == http.StatusTooManyRequests {
+		return fmt.Errorf("%w (HTTP %d)", objectstore.ErrSlowDown, r.StatusCode)
+	}
+	switch code {
+	case "":
+		// The body is left out, because a proxy's error page can repeat the request's headers.
+		if r.StatusCode == 0 {
+			return advise(errors.New("the response lacks fields that S3 sends"), keyEndpoint)
+		}
+		return advise(fmt.Errorf("the server responded with %d %s and no S3 document", r.StatusCode, http.StatusText(r.StatusCode)), "the scheme, host and port of "+keyEndpoint)
+	case "NoSuchBucket", "InvalidBucketName":
+		return advise(err, keyURL)
+	case "InvalidAccessKeyId", "ExpiredToken", "InvalidToken":
+		return advise(err, keyAccessID)
+	case "SignatureDoesNotMatch":
+		return advise(err, keySecret)
+	case "AuthorizationHeaderMalformed", "InvalidRegion", "PermanentRedirect", "TemporaryRedirect", "IllegalLocationConstraintException":
+		if r.Region != "" {
+			err = fmt.Errorf("%w, and its region is %s", err, s.quote(r.Region))
+		}
+		return advise(err, keyRegion)
+	case "RequestTimeTooSkewed":
+		return advise(err, "this host's clock")
+	case "AccessDenied", "AllAccessDisabled":
+		return advise(err, keyAccessID+", "+keySecret, "the permission to list, read, write and delete under "+keyURL)
+	}
+	if r.StatusCode < http.StatusInternalServerError {
+		return advise(err, keyEndpoint, keyURL)
+	}
+	return err
+}
+
+// quote makes a server's text safe for logs and terminals.
+func (s *s3) quote(text string) string {
+	if s.config.AccessKeyID != "" {
+		text = strings.NewReplacer(s.config.SecretAccessKey, "[hidden]", s.config.AccessKeyID, "[hidden]").Replace(text)
+	}
+	return fmt.Sprintf("%.300q", text)
+}
