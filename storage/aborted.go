@@ -33,7 +33,7 @@ func (l *Log) AbortedTransactions(from, to int64) (found []AbortedTransaction, _
 // abortedInRange is abortedBetween, but fails if the log no longer holds the offset from.
 func (l *Log) abortedInRange(from, to int64) ([]producer.AbortedTxn, error) {
 	txns, err := l.abortedBetween(from, to)
-	if start := l.localStart(); err == nil && from < start {
+	if start := l.LocalLogStartOffset(); err == nil && from < start {
 		return nil, protocol.Errorf(protocol.ErrOffsetOutOfRange, "offset %d is below the log start offset %d", from, start)
 	}
 	return txns, err

@@ -117,7 +117,7 @@ func (l *Log) extendAudit(a *audit, to, limit int64) error {
 	deleted := l.segmentIndexLocked(start) < 0
 	l.mu.Unlock()
 	if deleted { // with its index, so continue with what is left
-		*a = audit{from: a.from, next: l.localStart(), version: a.version}
+		*a = audit{from: a.from, next: l.LocalLogStartOffset(), version: a.version}
 		return l.extendAudit(a, to, limit)
 	}
 	if wrong := a.Compare(entries, end); wrong != nil {

@@ -49,6 +49,9 @@ type LogConfig struct {
 	DeleteDelayMs int64
 	// Compaction takes effect if a Cleaner runs.
 	Compaction CompactionConfig
+	// Tiered lets the log begin before its first segment. Turning it off raises the log start
+	// offset to the local one. remote.storage.enable.
+	Tiered bool
 }
 
 // DefaultLogConfig returns Kafka's defaults.

@@ -27,6 +27,9 @@
 // Derived files from before the start are checked against the batches at their first use,
 // and rebuilt if they are wrong (reindex.go).
 //
+// A tiered log begins before its first segment (tiered.go). Export reads a range for an upload,
+// and Blocks serves downloaded batches as slices.
+//
 // A Log has no goroutines. Store.Run flushes closed segments, writes checkpoints, applies
 // retention, scrubs, and removes deleted logs. Lock order: Store.changing, Log.confirming
 // or Log.auditing, Log.syncing, Dir.checkpoint, Store.mu, Log.mu.
@@ -36,7 +39,7 @@
 // replicated unchanged; N.log, N.index, N.timeindex, N.txnindex, N.snapshot (version 1),
 // leader-epoch-checkpoint (0), partition.metadata (0), the offset checkpoints (0),
 // meta.properties (1, and 0 is read), .kafka_cleanshutdown (0), klamm.ballast,
-// klamm.incomplete (empty), and
+// klamm.incomplete and klamm.tiered (empty), and
 // klamm.damage and klamm.scrub (JSON).
 //
 // Differences from Kafka:

@@ -74,7 +74,16 @@ func (l *Log) saveIncomplete() error {
 	if l.incompleteSaved {
 		return nil
 	}
-	path := filepath.Join(l.path, incompleteFile)
+	if err := l.createMark(incompleteFile); err != nil {
+		return fmt.Errorf("mark %s as incomplete: %w: %w", l.path, protocol.ErrKafkaStorageError, err)
+	}
+	l.incompleteSaved = true
+	return nil
+}
+
+// createMark durably creates a file of which only the name counts, even on a full volume.
+func (l *Log) createMark(name string) error {
+	path := filepath.Join(l.path, name)
 	f, err := l.fs.Create(path)
 	if err == nil {
 		err = f.Close()
@@ -85,11 +94,7 @@ func (l *Log) saveIncomplete() error {
 	if err == nil {
 		err = l.fs.SyncDir(l.path)
 	}
-	if err != nil {
-		return fmt.Errorf("mark %s as incomplete: %w: %w", l.path, protocol.ErrKafkaStorageError, err)
-	}
-	l.incompleteSaved = true
-	return nil
+	return err
 }
 
 // renameIndexTo creates a file on a volume that has no room for even an empty one. It gives up

@@ -437,7 +437,10 @@ func (l *Log) loadEndsLocked(entries []vfs.Entry) error {
 		l.leo = start
 	}
 	l.oldest = l.segments[0].Base
-	l.logStart = max(start, l.oldest)
+	l.offloaded.Store(slices.Contains(entries, vfs.Entry{Name: offloadedFile}))
+	if l.logStart = max(start, l.oldest); l.tieredLocked() {
+		l.logStart, l.offloadedTo = start, l.oldest
+	}
 	if err := l.checkEndLocked(entries); err != nil {
 		return err
 	}

@@ -39,6 +39,8 @@ type Log struct {
 	swaps atomic.Int64
 	// incomplete changes under syncing (incomplete.go).
 	incomplete atomic.Bool
+	// offloaded is set while offloadedFile exists. It changes under syncing (tiered.go).
+	offloaded atomic.Bool
 
 	// confirming and auditing are held while old time indexes and old transactions are
 	// checked, so that readers share the work. Either is taken before syncing.
@@ -62,6 +64,8 @@ type Log struct {
 	segments []*segment.Segment // by base offset; the last is the active one; never empty
 	leo      int64
 	logStart int64
+	// offloadedTo is the offset below which the records of a tiered log are only in remote storage.
+	offloadedTo int64
 	// oldest is the base offset of the first segment that a power cut now would
 	// leave.
 	oldest int64
@@ -171,22 +175,11 @@ func (l *Log) LEO() int64 {
 	return l.leo
 }
 
-// LogStartOffset returns the first offset that can be read.
+// LogStartOffset returns the first offset of the partition. A tiered log may not hold it.
 func (l *Log) LogStartOffset() int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.logStart
-}
-
-// localStartLocked returns the first offset that can be read from this disk. Code that reads or
-// removes local files uses it instead of logStart, the first offset of the partition. The two are
-// equal, because a log is stored nowhere else.
-func (l *Log) localStartLocked() int64 { return l.logStart }
-
-func (l *Log) localStart() int64 {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.localStartLocked()
 }
 
 // FlushedTo returns the recovery point: everything below it is durable.
@@ -240,6 +233,7 @@ func (l *Log) SetConfig(cfg LogConfig) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.cfg = cfg
+	l.maybeDropRemotePrefixLocked()
 	l.flushWithinLocked()
 }
 

@@ -54,7 +54,7 @@ func (l *Log) DeleteSegmentsBelowStart() (int, error) {
 			}
 			return removed, err
 		}
-		s, path := l.segments[0], l.path
+		s, path, offloads := l.segments[0], l.path, l.segments[1].Base > l.logStart
 		l.segments = l.segments[1:]
 		s.Close()
 		l.mu.Unlock()
@@ -64,7 +64,12 @@ func (l *Log) DeleteSegmentsBelowStart() (int, error) {
 		if err := durable.Remove(l.fs, l.file(s.Base, segment.SnapshotSuffix)); err != nil {
 			return removed, l.fail(fmt.Errorf("remove producer snapshot %d of %s: %w", s.Base, path, err))
 		}
-		removed++
+		// No checkpoint hides the hole that a power loss could leave between offloaded segments.
+		if removed++; offloads {
+			if err := l.syncRemoval(); err != nil {
+				return removed, err
+			}
+		}
 	}
 }
 
@@ -84,9 +89,9 @@ func (l *Log) syncRemoval() error {
 }
 
 // checkpointStart returns the offset for the log-start checkpoint, and whether
-// the checkpoint must name it: the first segment's base says the same otherwise.
+// the checkpoint must name it. Otherwise it is the first segment's base, or 0 in a tiered log.
 func (l *Log) checkpointStart() (int64, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.logStart, len(l.segments) > 0 && l.logStart > l.oldest
+	return l.logStart, len(l.segments) > 0 && (l.logStart > l.oldest || l.logStart > 0 && l.tieredLocked())
 }

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"github.com/klamm/klamm/internal/logfile/producer"
 	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/protocol/batch"
 )
@@ -46,12 +47,16 @@ func (o *outliner) add(b batch.Batch, position int64) bool {
 	return o.next <= o.to
 }
 
+func (o *outliner) query(req OutlineRequest, limit int64) segment.Query {
+	return segment.Query{Offset: req.From, Limit: limit, MaxBytes: req.MaxBytes, MinOneBatch: req.MinOneBatch, Visit: o.add}
+}
+
 // ReadOutline is Read for a caller that decides about single batches. It reads their headers.
 // No record exists between req.From and the first batch, or between two batches.
 func (l *Log) ReadOutline(req OutlineRequest, limit int64) (*Slice, []BatchOutline, error) {
 	for {
 		o := outliner{next: req.From, to: req.To}
-		s, err := l.read(segment.Query{Offset: req.From, Limit: limit, MaxBytes: req.MaxBytes, MinOneBatch: req.MinOneBatch, Visit: o.add})
+		s, err := l.read(o.query(req, limit))
 		if err != nil || s.size == 0 || !req.ReadCommitted {
 			return s, o.batches, err
 		}
@@ -69,6 +74,11 @@ func (l *Log) hideAborted(from int64, batches []BatchOutline) error {
 	if err != nil {
 		return err
 	}
+	markAborted(aborted, batches)
+	return l.CheckTransactions()
+}
+
+func markAborted(aborted []producer.AbortedTxn, batches []BatchOutline) {
 	// One producer's transactions do not overlap, and are in the order of their markers.
 	byProducer := make(map[int64][]int)
 	for i, t := range aborted {
@@ -83,7 +93,6 @@ func (l *Log) hideAborted(from int64, batches []BatchOutline) error {
 			}
 		}
 	}
-	return l.CheckTransactions()
 }
 
 // Narrow cuts a slice from ReadOutline down to the batches from first to last.

@@ -44,7 +44,7 @@ type patch struct {
 // can only be judged as a whole.
 func (r *repair) fetchPatch(ctx context.Context, bad damage.Range, sources []Source) (p patch, err error) {
 	for first := range max(len(sources), 1) {
-		p = patch{Range: bad, at: r.staged.size, next: max(bad.From, r.log.localStart()), after: bad.From}
+		p = patch{Range: bad, at: r.staged.size, next: max(bad.From, r.log.LocalLogStartOffset()), after: bad.From}
 		failure := r.fill(ctx, &p, append(sources[first:len(sources):len(sources)], sources[:first]...))
 		if failure == nil {
 			return p, nil

@@ -38,6 +38,9 @@ func (l *Log) Retain(highWatermark int64) (Retained, error) {
 		return Retained{}, err
 	}
 	r, err := l.expire(highWatermark)
+	if err == nil {
+		err = l.settleTieredStart()
+	}
 	if err != nil {
 		return r, err
 	}
@@ -69,7 +72,7 @@ func (l *Log) expire(highWatermark int64) (Retained, error) {
 		return r, err
 	}
 	n := expired(aged, retention{
-		NowMs: now.UnixMilli(), Ms: l.cfg.RetentionMs, Bytes: l.cfg.RetentionBytes, HighWatermark: highWatermark,
+		NowMs: now.UnixMilli(), Ms: l.retentionMsLocked(), Bytes: l.cfg.RetentionBytes, HighWatermark: highWatermark,
 	})
 	active := l.activeLocked()
 	size, age := l.rollAtLocked()

@@ -19,6 +19,7 @@ type Slice struct {
 	read     segment.Span // before empty batches were left out
 	next     int64
 	file     *segment.Handle // nil for an empty slice
+	blocks   *Blocks         // replaces log and file for remote records
 	held     *os.File        // set by File
 	position int64
 	size     int
@@ -37,6 +38,9 @@ func (s *Slice) NextOffset() int64 { return s.next }
 
 // emptySlice is shared by all reads that return nothing.
 var emptySlice = &Slice{}
+
+// Remote reports whether the batches come from remote storage.
+func (s *Slice) Remote() bool { return s.blocks != nil }
 
 // Size is the number of bytes.
 func (s *Slice) Size() int { return s.size }
@@ -76,6 +80,9 @@ func (s *Slice) File() (*os.File, int64, bool) {
 
 // Release releases the file. Call it once, and do not use the slice afterwards.
 func (s *Slice) Release() {
+	if s.blocks != nil {
+		s.blocks.Done(s.next)
+	}
 	if s.held != nil {
 		s.file.Unhold()
 	}

@@ -15,7 +15,7 @@ type TimestampOffset struct {
 // OffsetForTimestamp returns the record with the lowest offset whose timestamp is at or after
 // timestampMs, or false if there is none. Timestamps need not increase with the offsets.
 func (l *Log) OffsetForTimestamp(timestampMs int64) (TimestampOffset, bool, error) {
-	return l.search(timestampMs, l.LogStartOffset(), func(s *timeSearch) (int64, error) { return s.NearTime(s.times, timestampMs) })
+	return l.search(timestampMs, l.LocalLogStartOffset(), func(s *timeSearch) (int64, error) { return s.NearTime(s.times, timestampMs) })
 }
 
 // OffsetOfMaxTimestamp returns the first record with the largest timestamp of

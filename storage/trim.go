@@ -35,9 +35,9 @@ type trimState struct {
 // trim is the replacement of a log's first segment by its end.
 type trim struct {
 	*inspection
-	keep       retention
-	excess     int64 // bytes above retention.bytes
-	localStart int64
+	keep     retention
+	excess   int64 // bytes above retention.bytes
+	logStart int64
 	// position and offset are those of the first batch that stays.
 	position, offset int64
 }
@@ -49,7 +49,7 @@ func (l *Log) maybeTrim(highWatermark int64) error {
 	}
 	l.mu.Lock()
 	began, first := l.now(), l.segments[0]
-	t := &trim{localStart: l.localStartLocked(), keep: retention{NowMs: began.UnixMilli(), Ms: l.cfg.RetentionMs, HighWatermark: highWatermark}}
+	t := &trim{logStart: l.logStart, keep: retention{NowMs: began.UnixMilli(), Ms: l.retentionMsLocked(), HighWatermark: highWatermark}}
 	if l.cfg.RetentionBytes >= 0 {
 		t.excess = l.sizeLocked() - l.cfg.RetentionBytes
 	}
@@ -114,7 +114,7 @@ func (t *trim) findStart() error {
 		}
 		seen.Next = b.NextOffset()
 		old := b.MaxTimestamp() > segment.NoTimestamp && tooOld(b.MaxTimestamp(), t.keep.NowMs, t.keep.Ms)
-		if seen.Next > t.keep.HighWatermark || !old && walk.Position > t.excess && seen.Next > t.localStart {
+		if seen.Next > t.keep.HighWatermark || !old && walk.Position > t.excess && seen.Next > t.logStart {
 			return nil
 		}
 	}

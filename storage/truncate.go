@@ -31,7 +31,7 @@ func (l *Log) TruncateTo(offset int64) error {
 	}
 	l.mu.Lock()
 	err := l.usableLocked()
-	first, leo := l.segments[0].Base, l.leo
+	first, start, leo := max(l.segments[0].Base, l.offloadedTo), l.logStart, l.leo
 	if err == nil && offset >= leo {
 		l.epochs.TruncateFromEnd(offset)
 	}
@@ -42,7 +42,7 @@ func (l *Log) TruncateTo(offset int64) error {
 	case offset < 0:
 		return fmt.Errorf("truncate %s to %d", l.path, offset)
 	case offset < first:
-		return l.truncateFully(offset)
+		return l.truncateFully(min(offset, start)) // a tiered log must not raise its start
 	}
 	return l.truncate(offset)
 }
@@ -411,7 +411,7 @@ func (l *Log) startAtLocked(offset int64) error {
 	if err != nil {
 		return l.failLocked(err)
 	}
-	l.cutting, l.cutPending = false, false
+	l.cutting, l.cutPending, l.offloadedTo = false, false, 0
 	l.leo, l.logStart, l.oldest, l.flushedTo = offset, offset, offset, offset
 	l.setProducersLocked(segment.Restored{State: producer.NewState()})
 	return nil

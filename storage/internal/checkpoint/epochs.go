@@ -17,8 +17,8 @@ const undefined = -1
 
 // EpochEntry is the first offset of a leader epoch.
 type EpochEntry struct {
-	Epoch protocol.LeaderEpoch
-	Start int64
+	Epoch protocol.LeaderEpoch `json:"epoch"`
+	Start int64                `json:"start"`
 }
 
 // Epochs is the history of leader epochs of one log, in memory; both

@@ -1,0 +1,83 @@
+package storage
+
+import (
+	"io"
+	"math"
+
+	"github.com/klamm/klamm/internal/logfile/producer"
+	"github.com/klamm/klamm/internal/logfile/segment"
+)
+
+// Blocks are consecutive whole batches from remote storage, in memory. They can be read once.
+type Blocks struct {
+	Data [][]byte
+	// End is the offset at which reads stop.
+	End int64
+	// Aborted are the aborted transactions that overlap the batches, in the order of their markers.
+	Aborted []producer.AbortedTxn
+	// Done is called when Data is no longer used, with the offset up to which it was read.
+	Done func(next int64)
+}
+
+// blockFile presents blocks as a segment file.
+type blockFile [][]byte
+
+func (f blockFile) Release() {}
+
+func (f blockFile) ReadAt(p []byte, off int64) (n int, _ error) {
+	for _, data := range f {
+		if off < int64(len(data)) {
+			if n += copy(p[n:], data[off:]); n == len(p) {
+				return n, nil
+			}
+		}
+		off = max(off-int64(len(data)), 0)
+	}
+	return n, io.EOF
+}
+
+func (b *Blocks) reader() *segment.Reader {
+	r := &segment.Reader{File: blockFile(b.Data), Dir: "remote storage", End: math.MaxInt64}
+	for _, data := range b.Data {
+		r.Size += int64(len(data))
+	}
+	return r
+}
+
+func (b *Blocks) read(q segment.Query) (*Slice, error) {
+	q.Limit = min(q.Limit, b.End)
+	selected, _, err := b.reader().Select(&q)
+	if err != nil || selected.Size == 0 {
+		b.Done(q.Offset)
+		return emptySlice, err
+	}
+	return &Slice{blocks: b, next: min(selected.Next, b.End), position: selected.Position, size: int(selected.Size)}, nil
+}
+
+// Read is like Log.Read, and also returns the aborted transactions of the slice.
+func (b *Blocks) Read(offset int64, maxBytes int, limit int64, minOneBatch bool) (_ *Slice, aborted []AbortedTransaction, _ error) {
+	s, err := b.read(segment.Query{Offset: offset, Limit: limit, MaxBytes: maxBytes, MinOneBatch: minOneBatch})
+	for _, t := range b.Aborted {
+		if t.LastOffset >= offset && t.FirstOffset < s.next {
+			aborted = append(aborted, AbortedTransaction{t.ProducerID, t.FirstOffset})
+		}
+	}
+	return s, aborted, err
+}
+
+// ReadOutline is like Log.ReadOutline.
+func (b *Blocks) ReadOutline(req OutlineRequest, limit int64) (*Slice, []BatchOutline, error) {
+	o := outliner{next: req.From, to: req.To}
+	s, err := b.read(o.query(req, limit))
+	if req.ReadCommitted {
+		markAborted(b.Aborted, o.batches)
+	}
+	return s, o.batches, err
+}
+
+// OffsetForTimestamp returns the first record at or after both a time and an offset. It does not
+// call Done.
+func (b *Blocks) OffsetForTimestamp(timestampMs, from int64) (TimestampOffset, bool, error) {
+	found, ok, err := b.reader().FindTime(timestampMs, from, from)
+	return TimestampOffset(found), ok && found.Offset < b.End, err
+}
