@@ -1,0 +1,71 @@
+package remote
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"github.com/klamm/klamm/internal/remote/objectstore"
+)
+
+// Garbage is what a collection has left for later.
+type Garbage struct {
+	// Waiting is set if objects become deletable once the delay has passed.
+	Waiting bool
+	// Orphans is set if failed uploads become deletable only after another commit.
+	Orphans bool
+}
+
+// Collect deletes the objects that no manifest has needed since a time. No upload may be running.
+func (w *Writer) Collect(ctx context.Context, before time.Time) (left Garbage, _ error) {
+	objects, err := w.Store.List(ctx, objectstore.Query{Prefix: w.Prefix})
+	if err != nil {
+		return left, err
+	}
+	// This confirms the newest manifest of the listing, and stops a former leader.
+	if err := w.Refresh(ctx); err != nil || w.Manifest == nil || w.Unsettled() {
+		return Garbage{Waiting: w.Unsettled()}, err
+	}
+	horizon := &Manifest{} // nothing precedes it
+	if id, ok := w.horizon(objects, before); ok {
+		if horizon, err = w.readManifest(ctx, id, w.Manifest); err != nil {
+			return left, err
+		}
+	}
+	neededThen, neededNow := horizon.Names(), w.Manifest.Names()
+	for _, o := range objects {
+		name := strings.TrimPrefix(o.Key, w.Prefix)
+		id, isManifest := parseManifestName(name)
+		upload, isUpload := parseObjectName(name)
+		switch {
+		case neededNow[name]:
+		case isManifest && id.Before(horizon.ID), isUpload && horizon.follows(upload) && !neededThen[name]:
+			if err := w.Store.Delete(ctx, o.Key); err != nil {
+				return left, err
+			}
+		case isUpload, isManifest && id != w.Manifest.ID:
+			left.Waiting, left.Orphans = true, left.Orphans || isUpload && !w.Manifest.follows(upload)
+		}
+	}
+	return left, nil
+}
+
+// follows reports whether an upload had ended before the manifest, so that no later one can add it.
+func (m *Manifest) follows(upload ID) bool { return upload.Before(ID{m.ID.Epoch, m.NextUpload}) }
+
+// horizon returns the newest manifest from before a time that is known to have been committed,
+// because it is the current one or has a successor in its epoch.
+func (w *Writer) horizon(objects []objectstore.Object, before time.Time) (ID, bool) {
+	newer := ID{Epoch: -1}
+	for _, o := range objects {
+		id, ok := parseManifestName(strings.TrimPrefix(o.Key, w.Prefix))
+		if !ok || id.isFence() {
+			continue
+		}
+		if committed := id == w.Manifest.ID || id.Epoch == newer.Epoch; committed && o.Modified.Before(before) {
+			return id, true
+		}
+		newer = id
+	}
+	return ID{}, false
+}

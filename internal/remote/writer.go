@@ -1,0 +1,193 @@
+package remote
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/klamm/klamm/internal/remote/objectstore"
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage"
+)
+
+// ErrFenced means that the bucket has a higher leader epoch. It is final for a Writer.
+var ErrFenced = errors.New("a later leader has taken over the partition's remote log")
+
+// Writer changes a partition's manifest in one leader epoch. An epoch must have only one Writer.
+// It is not safe for concurrent use.
+type Writer struct {
+	Partition
+	Epoch protocol.LeaderEpoch
+	// Head is the result of the last Refresh or commit.
+	Head
+
+	fenced  error
+	owner   bool      // the fence is in place, and Head was read after it
+	pending *Manifest // a commit with an unknown outcome
+	uploads int64
+}
+
+// Settled reports whether this writer has committed the newest manifest.
+func (w *Writer) Settled() bool {
+	return w.owner && w.fenced == nil && w.pending == nil && w.Manifest != nil && w.Top == w.Manifest.ID
+}
+
+// Unsettled reports whether other replicas cannot rely on the newest manifest until a commit.
+func (w *Writer) Unsettled() bool {
+	return w.pending != nil || w.Manifest != nil && w.Top != w.Manifest.ID
+}
+
+func (w *Writer) checkFence(top ID) error {
+	if top.Epoch > w.Epoch {
+		w.fenced = fmt.Errorf("%w: the bucket has leader epoch %d, and this leader %d", ErrFenced, top.Epoch, w.Epoch)
+	}
+	return w.fenced
+}
+
+// Refresh reads the head again, and fails if this leader has been replaced.
+func (w *Writer) Refresh(ctx context.Context) (err error) {
+	if w.fenced != nil {
+		return w.fenced
+	}
+	head := w.Head
+	if w.owner {
+		head.Top, _, err = w.listHead(ctx)
+	} else {
+		head, err = w.Load(ctx, w.Manifest)
+	}
+	if err == nil {
+		err = w.checkFence(head.Top)
+	}
+	if err == nil {
+		w.Head = head
+	}
+	return err
+}
+
+// TakeOver makes the writer Settled. It fences earlier leaders and commits their last manifest as
+// its own, or first if there is none. It also completes a commit that has failed.
+func (w *Writer) TakeOver(ctx context.Context, first Manifest) error {
+	switch {
+	case w.fenced != nil || w.Settled():
+		return w.fenced
+	case w.pending != nil:
+		return w.commitPending(ctx)
+	case !w.owner:
+		if err := w.fence(ctx); err != nil {
+			return err
+		}
+	}
+	if w.Manifest != nil {
+		first = *w.Manifest
+	}
+	return w.Commit(ctx, first)
+}
+
+func (w *Writer) fence(ctx context.Context) error {
+	name := ID{Epoch: w.Epoch}.ManifestName()
+	if err := w.put(ctx, name, objectstore.Bytes(nil)); err != nil {
+		return err
+	}
+	if err := w.Refresh(ctx); err != nil {
+		return err
+	}
+	if w.Top.Epoch < w.Epoch {
+		return w.notListed(name)
+	}
+	if w.owner = true; w.Manifest != nil && w.Manifest.ID.Epoch == w.Epoch {
+		w.uploads = w.Manifest.NextUpload
+	}
+	return nil
+}
+
+func (w *Writer) notListed(name string) error {
+	return w.failed(name, errors.New("the store does not list this key first after it was written; it must have consistent, ordered listings, and no other cluster may write there"))
+}
+
+// NextUpload returns the ID for an object. The next commit must name it or never will.
+func (w *Writer) NextUpload() ID {
+	w.uploads++
+	return ID{w.Epoch, w.uploads - 1}
+}
+
+// Commit replaces the manifest. Call it after TakeOver, and call that again after an error.
+func (w *Writer) Commit(ctx context.Context, next Manifest) error {
+	if !w.owner || w.pending != nil {
+		panic("remote: a commit without a takeover in " + w.Prefix)
+	}
+	if err := next.validate(); err != nil {
+		return fmt.Errorf("the next manifest of %s is invalid: %w", w.Prefix, err)
+	}
+	for len(next.unpaged()) > 2*pageSegments {
+		oldest := next.unpaged()[:pageSegments]
+		page := Page{w.NextUpload(), oldest[0].Base, oldest[pageSegments-1].End}
+		if err := w.put(ctx, page.name(), objectstore.Bytes(encode(oldest))); err != nil {
+			return err
+		}
+		next.Pages = append(slices.Clip(next.Pages), page)
+	}
+	next.ID, next.NextUpload = ID{w.Epoch, 1}, w.uploads
+	if w.Manifest != nil && w.Manifest.ID.Epoch == w.Epoch {
+		next.ID.N = w.Manifest.ID.N + 1
+	}
+	w.pending = &next
+	return w.commitPending(ctx)
+}
+
+// commitPending writes the same bytes at each attempt, because a replica may have read an earlier one.
+func (w *Writer) commitPending(ctx context.Context) error {
+	stored := *w.pending
+	stored.Segments = stored.unpaged()
+	if err := w.put(ctx, stored.ID.ManifestName(), objectstore.Bytes(encode(stored))); err != nil {
+		return err
+	}
+	top, _, err := w.listHead(ctx)
+	if err != nil {
+		return err
+	}
+	if err := w.checkFence(top); err != nil {
+		return err
+	}
+	if top != stored.ID {
+		return w.notListed(stored.ID.ManifestName())
+	}
+	w.Head, w.pending = Head{top, w.pending}, nil
+	return nil
+}
+
+// Upload checks and stores a range of a log. It counts only once a manifest names it.
+func (p Partition) Upload(ctx context.Context, id ID, e *storage.Export, now time.Time) (Segment, error) {
+	if err := e.Verify(); err != nil {
+		return Segment{}, err
+	}
+	index, crc, err := buildIndex(ctx, e)
+	if err != nil {
+		return Segment{}, err
+	}
+	s := Segment{Base: e.Base, End: e.End, Bytes: e.Bytes, MaxTimestampMs: -1, UploadedMs: now.UnixMilli(), Log: id}
+	for _, b := range index.Blocks {
+		s.MaxTimestampMs = max(s.MaxTimestampMs, b.MaxTimestampMs)
+	}
+	if err := p.put(ctx, s.LogName(), objectstore.Body{ReaderAt: e, Size: e.Bytes, CRC32C: crc}); err != nil {
+		return Segment{}, err
+	}
+	return p.putMeta(ctx, s, id, index, e.Producers)
+}
+
+// Shorten returns a segment that ends earlier, with the producer snapshot at that offset.
+func (p Partition) Shorten(ctx context.Context, id ID, s Segment, end int64, producers []byte) (Segment, error) {
+	index, err := p.ReadIndex(ctx, s)
+	if err != nil {
+		return Segment{}, err
+	}
+	s.End = end
+	return p.putMeta(ctx, s, id, index, producers)
+}
+
+func (p Partition) putMeta(ctx context.Context, s Segment, id ID, index *Index, producers []byte) (Segment, error) {
+	data := index.encode()
+	s.Meta, s.IndexBytes = id, int64(len(data))
+	return s, p.put(ctx, s.MetaName(), objectstore.Bytes(append(data, producers...)))
+}
