@@ -2,9 +2,11 @@ package api
 
 import (
 	"context"
+	"time"
 
 	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/metadata"
@@ -28,6 +30,9 @@ var timestampSince = map[int64]int16{
 
 // ListOffsets looks up offsets by timestamp, and the start and end of logs.
 type ListOffsets struct {
+	// RemoteTimeout returns remote.list.offsets.request.timeout.ms. Default: 30 s.
+	RemoteTimeout func() time.Duration
+
 	images     imageSource
 	partitions partitionSource
 	log        zerolog.Logger
@@ -43,12 +48,16 @@ func (h *ListOffsets) API() server.API {
 	return server.Serve(kmsg.ListOffsets, h.Handle)
 }
 
-// Handle responds at once, because all records are local.
-func (h *ListOffsets) Handle(_ context.Context, req *server.Request) server.Answer {
+// parallelLookups limits the partitions of one request that wait for remote storage at a time.
+const parallelLookups = 16
+
+// Handle responds at once, unless a lookup may need remote storage (KIP-1075).
+func (h *ListOffsets) Handle(ctx context.Context, req *server.Request) server.Answer {
 	body := req.Body.(*kmsg.ListOffsetsRequest)
 	resp := kmsg.NewPtrListOffsetsResponse()
 	resp.Version = body.Version
 	img := h.images.Image()
+	var remote []func(context.Context)
 	seen := make(map[protocol.TopicPartition]int)
 	for i := range body.Topics {
 		for j := range body.Topics[i].Partitions {
@@ -58,7 +67,8 @@ func (h *ListOffsets) Handle(_ context.Context, req *server.Request) server.Answ
 	for i := range body.Topics {
 		in := &body.Topics[i]
 		out := kmsg.NewListOffsetsResponseTopic()
-		out.Topic = in.Topic
+		// The capacity keeps the results in place for the lookups that come later.
+		out.Topic, out.Partitions = in.Topic, make([]kmsg.ListOffsetsResponseTopicPartition, 0, len(in.Partitions))
 		for j := range in.Partitions {
 			tp := protocol.TopicPartition{Topic: in.Topic, Partition: in.Partitions[j].Partition}
 			n, first := seen[tp]
@@ -68,36 +78,70 @@ func (h *ListOffsets) Handle(_ context.Context, req *server.Request) server.Answ
 			delete(seen, tp)
 			p := kmsg.NewListOffsetsResponseTopicPartition()
 			p.Partition, p.Timestamp, p.Offset, p.LeaderEpoch = tp.Partition, -1, -1, -1
-			if err := h.list(img, body, tp, &in.Partitions[j], n > 1, &p); err != nil {
-				p.ErrorCode = int16(h.code(body.Version, tp, err))
-			}
 			out.Partitions = append(out.Partitions, p)
+			wanted, result := &in.Partitions[j], &out.Partitions[len(out.Partitions)-1]
+			switch partition, err := h.resolve(img, body, tp, wanted, n > 1); {
+			case err != nil:
+				result.ErrorCode = int16(h.code(body.Version, tp, err))
+			case partition.MayWaitFor(wanted.Timestamp):
+				wanted.UnknownTags = kmsg.Tags{} // they alias the frame, and concern only compacted topics
+				remote = append(remote, func(ctx context.Context) { h.list(ctx, partition, body, wanted, result) })
+			default:
+				h.list(ctx, partition, body, wanted, result)
+			}
 		}
 		if len(out.Partitions) > 0 {
 			resp.Topics = append(resp.Topics, out)
 		}
 	}
-	return server.Answer{Response: resp}
+	if len(remote) == 0 {
+		return server.Answer{Response: resp}
+	}
+	deadline := req.Received.Add(h.remoteTimeout(body))
+	return server.Answer{Wait: func(ctx context.Context) server.Answer {
+		ctx, cancel := context.WithDeadline(ctx, deadline)
+		defer cancel()
+		var lookups errgroup.Group
+		lookups.SetLimit(parallelLookups)
+		for _, lookup := range remote {
+			lookups.Go(func() error { lookup(ctx); return nil })
+		}
+		_ = lookups.Wait() // the errors are in the response
+		return server.Answer{Response: resp}
+	}}
+}
+
+func (h *ListOffsets) remoteTimeout(body *kmsg.ListOffsetsRequest) time.Duration {
+	if body.Version >= 10 && body.TimeoutMillis > 0 {
+		return time.Duration(body.TimeoutMillis) * time.Millisecond
+	}
+	if h.RemoteTimeout == nil {
+		return 30 * time.Second
+	}
+	return h.RemoteTimeout()
+}
+
+// resolve validates the request for one partition, and finds its replica.
+func (h *ListOffsets) resolve(img *metadata.Image, body *kmsg.ListOffsetsRequest, tp protocol.TopicPartition,
+	in *kmsg.ListOffsetsRequestTopicPartition, twice bool,
+) (*replica.Partition, error) {
+	if body.IsolationLevel != 0 && body.IsolationLevel != 1 {
+		return nil, protocol.ErrUnknownServerError
+	}
+	if twice {
+		return nil, protocol.ErrInvalidRequest
+	}
+	if since, ok := timestampSince[in.Timestamp]; in.Timestamp < 0 && (!ok || body.Version < since) {
+		return nil, protocol.ErrUnsupportedVersion
+	}
+	return hosted(img, h.partitions, tp)
 }
 
 // list fills in the result for one partition.
-func (h *ListOffsets) list(img *metadata.Image, body *kmsg.ListOffsetsRequest, tp protocol.TopicPartition,
-	in *kmsg.ListOffsetsRequestTopicPartition, twice bool, out *kmsg.ListOffsetsResponseTopicPartition,
-) error {
-	if body.IsolationLevel != 0 && body.IsolationLevel != 1 {
-		return protocol.ErrUnknownServerError
-	}
-	if twice {
-		return protocol.ErrInvalidRequest
-	}
-	if since, ok := timestampSince[in.Timestamp]; in.Timestamp < 0 && (!ok || body.Version < since) {
-		return protocol.ErrUnsupportedVersion
-	}
-	p, err := hosted(img, h.partitions, tp)
-	if err != nil {
-		return err
-	}
-	found, err := p.ListOffset(replica.ListOffsetRequest{
+func (h *ListOffsets) list(ctx context.Context, p *replica.Partition, body *kmsg.ListOffsetsRequest,
+	in *kmsg.ListOffsetsRequestTopicPartition, out *kmsg.ListOffsetsResponseTopicPartition,
+) {
+	found, err := p.FindOffset(ctx, replica.ListOffsetRequest{
 		Timestamp:          in.Timestamp,
 		ReadCommitted:      body.IsolationLevel == 1,
 		Client:             body.ReplicaID == consumerReplica,
@@ -105,14 +149,14 @@ func (h *ListOffsets) list(img *metadata.Image, body *kmsg.ListOffsetsRequest, t
 		CurrentLeaderEpoch: protocol.LeaderEpoch(in.CurrentLeaderEpoch),
 	})
 	if err != nil {
-		return err
+		out.ErrorCode = int16(h.code(body.Version, p.TopicPartition(), err))
+		return
 	}
 	p.ReportCompaction(&in.UnknownTags, &out.UnknownTags)
 	out.Timestamp, out.Offset = found.Timestamp, found.Offset
 	if body.Version >= 4 {
 		out.LeaderEpoch = int32(found.LeaderEpoch)
 	}
-	return nil
 }
 
 // code returns an error code that the client's version knows.

@@ -24,6 +24,7 @@
 // (withdraw.go) and one that cannot be opened (offline.go). Heartbeats report the logs of
 // partitions without a leader (log_report.go), and whether they are whole (completeness.go).
 // A follower copies records that may have been acknowledged before it truncates them (kept.go).
+// Reads below the local log start offset go to a Tier (tier.go).
 //
 // Goroutines: Run proposes ISR changes (KIP-497) and has a second one for disk work
 // (maintenance.go). RunAssignments reports the replicas' directories (KIP-858), RunMoves copies

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -37,6 +38,8 @@ type FetchRequest struct {
 	FollowerToo bool
 	// Throttle limits out-of-sync replicas of throttled partitions. It may be nil.
 	Throttle *quota.Rate
+	// SkipRemote returns no records from remote storage.
+	SkipRemote bool
 }
 
 // Fetched is the result of a fetch.
@@ -56,7 +59,8 @@ type Fetched struct {
 	// LeaderEpoch is the leader epoch at the time of the read.
 	LeaderEpoch protocol.LeaderEpoch
 
-	aborted *[]storage.AbortedTransaction // a pointer keeps Fetched comparable
+	aborted  *[]storage.AbortedTransaction // a pointer keeps Fetched comparable
+	download Download
 }
 
 // AbortedTransactions returns the aborted transactions that overlap the records of a
@@ -104,7 +108,8 @@ func (f *Fetched) read(log partitionLog, req FetchRequest, limit int64) error {
 }
 
 // Fetch reads whole batches from the requested offset. Consumers get only those below the high
-// watermark, or below the last stable offset.
+// watermark, or below the last stable offset. With OFFSET_MOVED_TO_TIERED_STORAGE, the result has
+// the partition's offsets.
 func (p *Partition) Fetch(req FetchRequest) (Fetched, error) {
 	p.mu.Lock()
 	log, err := p.log, p.checkReaderLocked(req.CurrentLeaderEpoch, req.FollowerToo)
@@ -165,7 +170,15 @@ func (p *Partition) Fetch(req FetchRequest) (Fetched, error) {
 		if req.MaxBytes < 0 {
 			return Fetched{}, fmt.Errorf("%s: invalid fetch size %d: %w", p.tp, req.MaxBytes, protocol.ErrUnknownServerError)
 		}
-		if err := out.read(log, req, limit); err != nil {
+		err := out.read(log, req, limit)
+		if isRemote(log, req.Offset, err) {
+			err = p.fetchRemote(&out, req, limit)
+			return out, err
+		}
+		if follows && errors.Is(err, protocol.ErrOffsetOutOfRange) && req.Offset >= log.LogStartOffset() {
+			err = protocol.ErrOffsetNotAvailable // the log was truncated meanwhile
+		}
+		if err != nil {
 			return Fetched{}, p.readError(req.Offset, err)
 		}
 		if stuck && out.Records != nil {
@@ -270,7 +283,7 @@ func (p *Partition) checkFollowerLocked(req FetchRequest) error {
 // for a follower, until the log grows. Records that a throttle withholds, and a high watermark that
 // the follower does not know yet, do not end the wait. The caller must set a deadline for those.
 func (p *Partition) ParkForFetch(w *Waiter, req FetchRequest, seen Fetched) {
-	cond := Condition{HighWatermark: seen.HighWatermark + 1, LEO: Never, LeaderEpoch: seen.LeaderEpoch, FollowerToo: req.FollowerToo}
+	cond := Condition{HighWatermark: seen.HighWatermark + 1, LEO: Never, LeaderEpoch: seen.LeaderEpoch, FollowerToo: req.FollowerToo, Download: seen.download}
 	if req.Replica >= 0 && !seen.Held {
 		cond.LEO = req.Offset + 1
 	}

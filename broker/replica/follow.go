@@ -116,7 +116,7 @@ func (p *Partition) Truncate(at Position, epoch protocol.LeaderEpoch, end int64)
 	}
 	offset, committed := divergence(epoch, end, p.log.EndOffsetFor), p.highWatermark
 	truncate, to := p.log.TruncateTo, offset
-	if p.undoesCompactionLocked(offset) {
+	if p.undoesCompactionLocked(offset) || p.config.Log.Tiered && offset < localStart(p.log) {
 		truncate, to = p.log.TruncateFullyAndStartAt, min(offset, p.log.LogStartOffset())
 	}
 	if err := p.truncateLocked(truncate, to); err != nil {

@@ -96,13 +96,18 @@ func (m *Manager) saveLosses() {
 	var done []*Partition
 	for _, p := range sortedPartitions(unsaved) {
 		p.mu.Lock()
-		log, gone := p.log, p.role == roleDeleted
+		log, gone, undecided := p.log, p.role == roleDeleted, p.awaitsManifest && p.role == roleLeader
 		p.mu.Unlock()
 		var disk *storage.Log
 		if log != nil {
 			disk = log.local()
 		}
-		if gone || m.logs.NoteLoss(p.tp, disk, unsaved[p]) == nil {
+		loss := unsaved[p]
+		if disk != nil && disk.HasOffloaded() { // remote storage has supplied the earlier records
+			loss.From = max(loss.From, disk.LocalLogStartOffset())
+			loss.To = loss.From
+		}
+		if gone || !undecided && m.logs.NoteLoss(p.tp, disk, loss) == nil {
 			done = append(done, p)
 		}
 	}
@@ -165,7 +170,7 @@ func unavailableReplicas(img *metadata.Image, p *metadata.Partition) []protocol.
 // lossByTruncationLocked returns the loss that a truncation to offset would cause. Uncommitted
 // records that a clean election has discarded do not count as a loss.
 func (p *Partition) lossByTruncationLocked(offset int64) (loss storage.Loss, ok bool) {
-	loss = storage.Loss{From: max(offset, p.log.LogStartOffset()), To: p.log.LEO(), Expires: p.config.UncleanElections}
+	loss = storage.Loss{From: max(offset, localStart(p.log)), To: p.log.LEO(), Expires: p.config.UncleanElections}
 	switch {
 	case loss.From >= loss.To:
 		return loss, false
@@ -248,4 +253,20 @@ func (p *Partition) isRedundant(after *metadata.Partition) bool {
 		return false
 	}
 	return p.role == roleLeader || p.role == roleFollower && p.matchedIn >= p.uncleanEpoch
+}
+
+// RecordLoss durably lists a loss from an offset on, of which this broker has no copy. It does
+// nothing if the loss is listed already.
+func (m *Manager) RecordLoss(p *Partition, from int64, reason string) error {
+	state := p.TierState()
+	if state.Log == nil {
+		return protocol.ErrNotLeaderForPartition
+	}
+	if slices.ContainsFunc(m.losses.saved(), func(s storage.Stray) bool { return s.TopicPartition == p.tp && s.Loss.Reason == reason }) {
+		return nil
+	}
+	defer m.readLosses()
+	m.log.Error().Str("topic", p.tp.Topic).Int32("partition", p.tp.Partition).Int64("offset", from).Str("reason", reason).
+		Msg("records are lost; see klamm partition losses")
+	return m.logs.NoteLoss(p.tp, state.Log, storage.Loss{Reason: reason, From: from, To: from, Expires: state.Config.UncleanElections})
 }

@@ -49,7 +49,7 @@ func (p *Partition) recordTruncationLocked(f *follower, offset int64) {
 	if d.epoch != f.epoch {
 		return // the broker has restarted, possibly with another disk
 	}
-	if p.config.Log.Compaction.Enabled && offset <= p.log.LogStartOffset() {
+	if (p.config.Log.Compaction.Enabled || p.config.Log.Tiered) && offset <= p.log.LogStartOffset() {
 		offset = max(offset, d.leaderEnd) // it also discarded the records that it fetches again
 	}
 	loss := protocol.Loss{From: offset, To: d.end, Committed: offset}

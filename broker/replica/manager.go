@@ -70,6 +70,8 @@ type Config struct {
 	Healing HealingConfig
 	// BootID is vfs.BootID. Without it, a log is not known to be complete after a crash.
 	BootID string
+	// Tier is nil without remote storage.
+	Tier Tier
 }
 
 // partitionKey identifies a partition by topic ID, so a recreated topic has different keys.
@@ -249,6 +251,7 @@ func (m *Manager) plan(delta *metadata.Delta, img *metadata.Image) plan {
 				}
 				p = newPartition(protocol.TopicPartition{Topic: topic.Name, Partition: id.ID}, topic.ID, m.cfg.Node, config, m)
 				p.traffic, p.writes = m.joinTopic(topic.ID), &m.writes[(uint(topic.ID[15])+uint(id.ID))%writeShards]
+				p.tier = m.cfg.Tier
 				m.partitions.add(key, p)
 			}
 			out.changed = append(out.changed, step{act: act, partition: p, after: after})
@@ -310,7 +313,11 @@ func (m *Manager) change(s step) {
 		m.log.Info().Str("topic", p.tp.Topic).Int32("partition", p.tp.Partition).Msg("partition is online again")
 	}
 	m.noteElection(p, log, s.after)
+	m.noteTierElection(p, log, s.after)
 	p.become(s.after, s.act, log, checkpointed)
+	if p.tier != nil && s.act != actionUpdate {
+		p.tier.RoleChanged(p)
+	}
 	m.confirm(p, log, s.after)
 	m.resumeMove(p)
 	if end, due := p.unflushed(); due && s.act == actionLead {

@@ -42,7 +42,7 @@ type copyResult struct {
 }
 
 // moving returns the state that a step needs. mv is nil if the replica is not moving.
-func (p *Partition) moving() (mv *move, log Log, truncations int) {
+func (p *Partition) moving() (mv *move, log partitionLog, truncations int) {
 	p.truncation.Lock()
 	defer p.truncation.Unlock()
 	p.mu.Lock()
@@ -115,7 +115,7 @@ func (p *Partition) copyMore(buf []byte) (copyResult, []byte, error) {
 
 // alignFuture truncates the future replica where it diverges from the log, and advances its log
 // start offset to the log's.
-func alignFuture(log Log, future *storage.Log) error {
+func alignFuture(log partitionLog, future *storage.Log) error {
 	for {
 		end := commonEnd(log, future)
 		if end >= future.LEO() {
@@ -125,7 +125,14 @@ func alignFuture(log Log, future *storage.Log) error {
 			return err
 		}
 	}
-	start := log.LogStartOffset()
+	local, start := localStart(log), log.LogStartOffset()
+	if local > start && (local > future.LEO() || future.LogStartOffset() > start) {
+		prefix, err := log.local().RemotePrefix()
+		if err != nil {
+			return err
+		}
+		return future.RestartAfter(prefix)
+	}
 	if start > future.LEO() {
 		return future.TruncateFullyAndStartAt(start)
 	}

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"context"
 	"fmt"
 
 	"github.com/klamm/klamm/protocol"
@@ -18,10 +19,9 @@ const (
 	// EarliestLocal selects the first offset on this disk (KIP-405). Without tiered storage that is
 	// the log start offset.
 	EarliestLocal int64 = -4
-	// LatestTiered selects the last offset in tiered storage (KIP-1005). No such offset exists.
+	// LatestTiered selects the last offset in tiered storage (KIP-1005).
 	LatestTiered int64 = -5
-	// EarliestPendingUpload selects the first offset that awaits upload (KIP-1023). No such offset
-	// exists.
+	// EarliestPendingUpload selects the first offset that awaits upload (KIP-1023).
 	EarliestPendingUpload int64 = -6
 )
 
@@ -44,8 +44,18 @@ type FoundOffset struct {
 
 var noOffset = FoundOffset{Timestamp: -1, Offset: -1, LeaderEpoch: -1}
 
-// ListOffset returns the offset for a timestamp.
+// ListOffset is FindOffset without a context.
 func (p *Partition) ListOffset(req ListOffsetRequest) (FoundOffset, error) {
+	return p.FindOffset(context.Background(), req)
+}
+
+// MayWaitFor reports whether FindOffset can wait for remote storage to look up a timestamp.
+func (p *Partition) MayWaitFor(timestamp int64) bool {
+	return p.tier != nil && timestamp != LatestTimestamp && timestamp != EarliestTimestamp && timestamp != EarliestLocal && p.Config().Log.Tiered
+}
+
+// FindOffset returns the offset for a timestamp.
+func (p *Partition) FindOffset(ctx context.Context, req ListOffsetRequest) (FoundOffset, error) {
 	p.mu.Lock()
 	log, highWatermark, epochStart := p.log, p.highWatermark, p.epochStart
 	leaderEpoch := p.leaderEpoch
@@ -77,13 +87,17 @@ func (p *Partition) ListOffset(req ListOffsetRequest) (FoundOffset, error) {
 			return noOffset, lagging
 		}
 		return FoundOffset{Timestamp: -1, Offset: end, LeaderEpoch: leaderEpoch}, nil
-	case EarliestTimestamp, EarliestLocal:
-		start := log.LogStartOffset()
-		return FoundOffset{Timestamp: -1, Offset: start, LeaderEpoch: log.EpochFor(start)}, nil
+	case EarliestTimestamp:
+		return withEpoch(log, log.LogStartOffset()), nil
+	case EarliestLocal:
+		return withEpoch(log, localStart(log)), nil
 	case LatestTiered, EarliestPendingUpload:
-		return noOffset, lagging
+		if !p.MayWaitFor(req.Timestamp) {
+			return noOffset, lagging
+		}
+		return p.uploadOffset(ctx, log, req.Timestamp)
 	}
-	found, err := lookup(log, req.Timestamp)
+	found, err := p.lookupInBothTiers(ctx, log, req.Timestamp)
 	if err != nil {
 		p.mu.Lock()
 		defer p.mu.Unlock()
@@ -95,7 +109,40 @@ func (p *Partition) ListOffset(req ListOffsetRequest) (FoundOffset, error) {
 	return found, nil
 }
 
-// lookup finds a record by its timestamp.
+func withEpoch(log partitionLog, offset int64) FoundOffset {
+	return FoundOffset{Timestamp: -1, Offset: offset, LeaderEpoch: log.EpochFor(offset)}
+}
+
+// uploadOffset returns the offset for LatestTiered or EarliestPendingUpload.
+func (p *Partition) uploadOffset(ctx context.Context, log partitionLog, which int64) (FoundOffset, error) {
+	switch end, err := p.tier.UploadedEnd(ctx, p); {
+	case err != nil, which == LatestTiered && end < 0:
+		return noOffset, err
+	case which == LatestTiered:
+		return withEpoch(log, end-1), nil
+	default:
+		return withEpoch(log, max(end, log.LogStartOffset())), nil
+	}
+}
+
+// lookupInBothTiers searches the local records first, because they may move to remote storage meanwhile.
+func (p *Partition) lookupInBothTiers(ctx context.Context, log partitionLog, timestamp int64) (FoundOffset, error) {
+	local, err := lookup(log, timestamp)
+	below := localStart(log)
+	switch {
+	case err != nil || below <= log.LogStartOffset():
+		return local, err
+	case p.tier == nil:
+		return noOffset, errNoTier
+	}
+	found, ok, err := p.tier.FindTimestamp(ctx, p, timestamp, below)
+	if err != nil || !ok || timestamp == MaxTimestamp && found.TimestampMs < local.Timestamp {
+		return local, err
+	}
+	return FoundOffset{Timestamp: found.TimestampMs, Offset: found.Offset, LeaderEpoch: found.Epoch}, nil
+}
+
+// lookup finds a local record by its timestamp.
 func lookup(log partitionLog, timestamp int64) (FoundOffset, error) {
 	var found storage.TimestampOffset
 	var ok bool

@@ -13,6 +13,8 @@ type Outline struct {
 	// Limit is the first offset that the reader may not see yet.
 	Limit                         int64
 	LogStartOffset, HighWatermark int64
+	// Download is set if the batches have yet to arrive from remote storage.
+	Download Download
 }
 
 // ReadOutline reads committed batches in a leader epoch. For offsets outside of the log it returns
@@ -32,6 +34,13 @@ func (p *Partition) ReadOutline(epoch protocol.LeaderEpoch, req storage.OutlineR
 		return out, nil
 	}
 	records, batches, err := log.ReadOutline(req, out.Limit)
+	if isRemote(log, req.From, err) {
+		var blocks *storage.Blocks
+		if blocks, out.Download, err = p.readRemote(req.From, req.MaxBytes); blocks == nil {
+			return out, err
+		}
+		records, batches, err = blocks.ReadOutline(req, out.Limit)
+	}
 	switch {
 	case err == nil && len(batches) > 0:
 		out.Records, out.Batches = records, batches

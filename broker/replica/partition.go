@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/klamm/klamm/metadata"
@@ -31,6 +32,9 @@ type Partition struct {
 	events  events
 	traffic *Traffic       // of the topic, never nil
 	writes  *pendingWrites // shared with other partitions, never nil
+	tier    Tier           // nil without remote storage
+	// remoteWakeups counts the calls of WakeRemoteReaders. It changes under mu.
+	remoteWakeups atomic.Int64
 
 	// truncation is held for a whole truncation, which releases mu while it waits for the
 	// disk. Role changes, follower appends and directory moves take it before mu, so they
@@ -90,6 +94,8 @@ type Partition struct {
 	// leader's, or -1.
 	matchedIn protocol.LeaderEpoch
 	kept      keptRange
+	// awaitsManifest is set from an election until the log has been compared with remote storage.
+	awaitsManifest bool
 }
 
 func newPartition(tp protocol.TopicPartition, topicID protocol.UUID, local protocol.NodeID, config *TopicConfig, events events) *Partition {
@@ -134,7 +140,7 @@ func (p *Partition) checkRoleLocked(currentEpoch protocol.LeaderEpoch) error {
 		return protocol.ErrFencedLeaderEpoch
 	case currentEpoch >= 0 && currentEpoch > p.leaderEpoch:
 		return protocol.ErrUnknownLeaderEpoch
-	case p.role != roleLeader:
+	case p.role != roleLeader, p.awaitsManifest:
 		return protocol.ErrNotLeaderForPartition
 	}
 	return nil
@@ -188,7 +194,7 @@ func (p *Partition) become(after *metadata.Partition, act action, log partitionL
 		p.log, p.err = log, nil
 		// A checkpoint may be older than the log start, or newer than what a
 		// crash left of the log.
-		p.highWatermark = min(max(checkpointed, log.LogStartOffset()), log.LEO())
+		p.highWatermark = min(max(checkpointed, localStart(log)), log.LEO())
 	}
 	wasLeader := p.role == roleLeader
 	unclean := p.uncleanLocked(after)
@@ -293,7 +299,7 @@ func (p *Partition) advanceLocked() {
 func (p *Partition) setConfig(config *TopicConfig) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.config = config
+	p.config, p.awaitsManifest = config, p.awaitsManifest && config.Log.Tiered
 	if p.role == roleLeader {
 		p.advanceLocked() // min.insync.replicas may be lower now
 	}
@@ -326,6 +332,7 @@ func (p *Partition) park(at *waitEntry) {
 	defer p.mu.Unlock()
 	if !(p.role == roleLeader || p.role == roleFollower && at.cond.FollowerToo) || p.leaderEpoch != at.cond.LeaderEpoch ||
 		p.highWatermark >= at.cond.HighWatermark || p.log.LEO() >= at.cond.LEO ||
+		at.cond.Download.wakeups > 0 && p.remoteWakeups.Load() >= at.cond.Download.wakeups ||
 		at.cond.LowWatermark > 0 && p.lowWatermarkLocked() >= at.cond.LowWatermark {
 		at.waiter.signal()
 		return

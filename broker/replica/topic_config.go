@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/protocol/batch"
 	"github.com/klamm/klamm/quota"
 	"github.com/klamm/klamm/storage"
@@ -41,6 +42,8 @@ type TopicConfig struct {
 	// UncleanElections is unclean.leader.election.enable. Copies of the records that such a
 	// topic has lost expire.
 	UncleanElections bool
+	// Remote takes effect while Log.Tiered is set, except for its DeleteOnDisable.
+	Remote config.TopicRemote
 	// Refusal, if set, is why this broker must not serve the topic. Its replicas stay offline.
 	Refusal error
 }

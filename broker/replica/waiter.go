@@ -25,6 +25,8 @@ type Condition struct {
 	LeaderEpoch protocol.LeaderEpoch
 	// FollowerToo allows the wait at a follower.
 	FollowerToo bool
+	// Download is met when remote records may have arrived.
+	Download Download
 }
 
 // Waiter is one parked request, such as a Fetch that waits for bytes or a Produce that waits for

@@ -25,12 +25,16 @@ func (s *services) apis() []server.API {
 	groups.Disabled = map[string]bool{group.Consumer: cfg.Groups.DisableConsumer, group.Streams: cfg.Groups.DisableStreams}
 	shares := s.shares.Handlers(groups, int(cfg.Broker.FetchMaxBytes), s.Quotas)
 	groups.Shares = shares
+	listOffsets := brokerapi.NewListOffsets(b, s.replicas, log)
+	if s.tier != nil {
+		listOffsets.RemoteTimeout = s.tier.LookupTimeout
+	}
 
 	all := broker.APIConfig{
 		Data: append(brokerapi.WithLogReports(s.replicas, brokerapi.NewLogDirs(b, s.replicas, s.store, s.replicas, log).APIs()),
 			s.transactions.Produce(brokerapi.NewProduce(b, s.replicas, log)).API(),
 			brokerapi.NewFetch(fetch, b, s.replicas, log).API(),
-			brokerapi.NewListOffsets(b, s.replicas, log).API(),
+			listOffsets.API(),
 			brokerapi.NewDeleteRecords(b, s.replicas, log).API(),
 			brokerapi.NewOffsetForLeaderEpoch(b, s.replicas, log).API(),
 			brokerapi.NewDescribeProducers(b, s.replicas).API(),

@@ -51,6 +51,9 @@ func (s *services) applyConfigs(dynamic config.Dynamic) {
 		s.Log.Info().Int64("bytes", limit).Msg("log.cleaner.dedupe.buffer.size is limited to an eighth of the memory")
 	}
 	s.cleaner.SetConfig(s.cleanerConfig(dynamic.Cleaner))
+	if s.tier != nil {
+		s.tier.SetLimits(dynamic.Remote)
+	}
 	s.fetchers.Resize(dynamic.Fetchers)
 	s.Listeners.SetConnectionLimits(dynamic.Connections)
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/klamm/klamm/broker"
 	"github.com/klamm/klamm/broker/controllerclient"
 	"github.com/klamm/klamm/internal/host"
+	"github.com/klamm/klamm/internal/remote/objectstore"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol/client"
 )
@@ -18,6 +19,7 @@ type role struct {
 	// Heartbeats have a client of their own, so that they never wait behind other requests.
 	heartbeats, requests *controllerclient.Client
 	broker               *broker.Broker
+	bucket               objectstore.Store // nil without remote storage
 
 	// services is set by load. The broker calls nothing that uses it before then.
 	services *services
@@ -36,6 +38,9 @@ func Run(ctx context.Context, p host.BrokerParams) error {
 	defer r.requests.Close()
 	cfg, err := r.brokerConfig()
 	if err != nil {
+		return err
+	}
+	if r.bucket, err = openBucket(p.Config.Remote); err != nil {
 		return err
 	}
 	r.broker = broker.New(cfg, p.RequestLog)
@@ -81,6 +86,7 @@ func (r *role) brokerConfig() (broker.Config, error) {
 		SessionTimeout:      cfg.Controller.SessionTimeout,
 		RegistrationTimeout: cfg.Broker.RegistrationTimeout,
 		ControlledShutdown:  cfg.Broker.ControlledShutdown,
+		RemoteStorage:       cfg.Remote.Enabled,
 		Detection:           r.detection(),
 		Controller:          r.heartbeats,
 		Ended:               r.heartbeats.Ended,

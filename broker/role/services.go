@@ -26,6 +26,7 @@ type services struct {
 	throttles throttles
 	fetchers  *fetcher.Pool
 	replicas  *replica.Manager
+	tier      *broker.Tier // nil without remote storage
 
 	autoCreate   *brokerapi.AutoCreate
 	groups       *coordinator.Coordinator
@@ -53,6 +54,7 @@ func (r *role) load(ctx context.Context, img *metadata.Image) error {
 	s.fetchers = s.newFetchers()
 	s.replicas = replica.NewManager(replica.Config{
 		Node: cfg.Node.ID, Store: replica.NewStore(store), TopicConfig: r.configs.topic, Puller: s.fetchers, BootID: vfs.BootID(),
+		Tier:    s.newTier(),
 		ISR:     replica.ISRConfig{Controller: r.requests, Epoch: r.broker.Epoch, MaxLag: cfg.Replicas.LagTime},
 		Healing: replica.HealingConfig{Logs: store, Request: r.peerDialer("repair", client.Config{MaxFrame: math.MaxInt32}).Request},
 		Moves:   replica.MoveConfig{Directories: store, Threads: cfg.Replicas.MoveThreads, Rate: s.throttles.moves},
@@ -96,6 +98,9 @@ func (s *services) run(ctx context.Context) error {
 	if s.Config.Telemetry.LagInterval > 0 {
 		tasks = append(tasks, s.lag.Run)
 	}
+	if s.tier != nil {
+		tasks = append(tasks, s.tier.Run)
+	}
 	failed := make(chan error, len(tasks)) // no task blocks on it
 	for _, task := range tasks {
 		s.tasks.Go(func() {
@@ -123,6 +128,9 @@ func (s *services) apply(delta *metadata.Delta, img *metadata.Image) {
 		for _, w := range s.Config.Overridden(img.Layers(s.configs.node, nil)) {
 			s.Log.Warn().Str("config", s.Config.File).Strs("keys", []string{w.Key}).Str("detail", w.Text).Msg("configuration warning")
 		}
+	}
+	if s.tier != nil {
+		s.tier.Apply(delta, img)
 	}
 	s.replicas.Apply(delta, img)
 	for range delta.ChangedConfigs() {

@@ -52,7 +52,9 @@ func (c configs) topic(img *metadata.Image, topic string) replica.TopicConfig {
 	if v.Delete {
 		cfg.Log.RetentionMs, cfg.Log.RetentionBytes = v.RetentionMs, v.RetentionBytes
 	}
-	if cfg.Refusal = unsupported.CheckTopic(topic, layers); cfg.Refusal != nil {
+	if _, active := img.RemoteStore(); active {
+		cfg.Remote, cfg.Log.Tiered = v.Remote, v.Remote.Enabled
+	} else if cfg.Refusal = unsupported.CheckTopic(topic, layers); cfg.Refusal != nil {
 		// The store opens the log anyway, and must leave it as it is.
 		cfg.Log.RetentionMs, cfg.Log.RetentionBytes, cfg.Log.Compaction.Enabled = -1, -1, false
 	}

@@ -113,6 +113,8 @@ type fetchRun struct {
 
 	// behind is set if the follower does not know some high watermark yet.
 	behind bool
+	// remoteBytes counts the records from remote storage in the current read.
+	remoteBytes int
 
 	session      *fetchSession // of an incremental fetch
 	sessionEpoch int32         // the session's epoch after this request
@@ -318,10 +320,11 @@ func resolveTopic(img *metadata.Image, it *fetchItem, byID bool) (*metadata.Topi
 }
 
 // read reads all partitions, and reports whether to respond at once. That is the case with enough
-// bytes, without any partition, and after an error, a redirect or a diverging epoch.
+// bytes or any remote ones, without any partition, and after an error, a redirect or a diverging epoch.
 func (run *fetchRun) read() bool {
 	run.epochStatus = run.checkEpoch(run.h.images.Image())
 	available := 0
+	run.remoteBytes = 0
 	left, ready, urgent := run.maxBytes, 0, len(run.items) == 0 && run.session == nil
 	for i := range run.items {
 		it := &run.items[i]
@@ -341,7 +344,7 @@ func (run *fetchRun) read() bool {
 			run.behind = true
 		}
 	}
-	return urgent || available >= run.minBytes
+	return urgent || run.remoteBytes > 0 || available >= run.minBytes
 }
 
 // available returns how much a partition counts toward the minimum bytes. As in Kafka, one with
@@ -377,9 +380,15 @@ func (run *fetchRun) readItem(it *fetchItem, left int, minOneBatch bool) {
 	}
 	it.size = 0
 	if it.fetched.Records != nil {
-		it.size = it.fetched.Records.Size()
+		if it.size = it.fetched.Records.Size(); it.fetched.Records.Remote() {
+			run.remoteBytes += it.size
+		}
 	}
 }
+
+// maxRemoteBytes is the size from which a response takes no further partition from remote storage.
+// Those records occupy memory until the client has received them.
+const maxRemoteBytes = 8 << 20
 
 func (run *fetchRun) request(it *fetchItem, left int, minOneBatch bool) replica.FetchRequest {
 	return replica.FetchRequest{
@@ -396,6 +405,7 @@ func (run *fetchRun) request(it *fetchItem, left int, minOneBatch bool) replica.
 		HighWatermark:      it.params.highWatermark,
 		FollowerToo:        run.followerToo,
 		Throttle:           run.h.cfg.Throttle,
+		SkipRemote:         run.remoteBytes >= maxRemoteBytes,
 	}
 }
 

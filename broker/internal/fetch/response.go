@@ -91,6 +91,9 @@ func (run *fetchRun) encodeItem(w *Encoder, it *fetchItem, leaders *Leaders) {
 	if it.err != nil {
 		a.code = run.code(it.err)
 		a.abortedNull = !it.unresolved
+		if a.code == protocol.ErrOffsetMovedToTieredStorage {
+			a.highWatermark, a.lastStableOffset, a.logStartOffset = it.fetched.HighWatermark, it.fetched.LastStableOffset, it.fetched.LogStartOffset
+		}
 		if run.version >= 16 && (a.code == protocol.ErrNotLeaderForPartition || a.code == protocol.ErrFencedLeaderEpoch) {
 			a.currentLeader, a.currentLeaderEpoch = leaders.Add(run.h.images.Image(), it.name, it.key.partition, run.listener)
 		}

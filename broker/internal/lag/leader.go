@@ -42,7 +42,7 @@ func (find localLeader) read(_ context.Context, partitions []*partition, readCom
 		}
 		fetched, err := local.Fetch(replica.FetchRequest{
 			Offset: p.cursor, MaxBytes: max(min(p.readBytes, remaining), 0), MinOneBatch: i == 0, ReadCommitted: readCommitted,
-			Replica: protocol.NoNode, ReplicaEpoch: -1, LogStartOffset: -1, CurrentLeaderEpoch: p.leaderEpoch, LastFetchedEpoch: -1,
+			Replica: protocol.DebuggingReplica, ReplicaEpoch: -1, LogStartOffset: -1, CurrentLeaderEpoch: p.leaderEpoch, LastFetchedEpoch: -1,
 		})
 		r := readResult{
 			err: err, start: local.LogStartOffset(), stable: fetched.LastStableOffset, end: fetched.HighWatermark,
@@ -106,7 +106,7 @@ func resultOf(resp *kmsg.FetchResponse, p *partition) readResult {
 				continue
 			}
 			if got.ErrorCode != 0 {
-				return readResult{err: protocol.Error(got.ErrorCode)}
+				return readResult{err: protocol.Error(got.ErrorCode), stable: got.LastStableOffset, end: got.HighWatermark}
 			}
 			r := readResult{stable: got.LastStableOffset, end: got.HighWatermark, records: got.RecordBatches}
 			for _, a := range got.AbortedTransactions {

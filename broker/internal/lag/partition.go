@@ -77,11 +77,15 @@ func (p *partition) advance(ctx context.Context, r *readResult, now time.Time) e
 		p.cursor = r.start
 		return nil
 	}
-	if r.err != nil {
+	remote := errors.Is(r.err, protocol.ErrOffsetMovedToTieredStorage)
+	if r.err != nil && !remote {
 		return r.err
 	}
 	if p.stable = r.stable; p.end == Unknown {
 		p.end, p.seen = r.end, now
+	}
+	if remote {
+		p.skipRemote()
 	}
 	aborted := newAbortedFilter(r.aborted)
 	for rest := r.records; len(rest) > 0 && !p.done(); {
@@ -100,6 +104,16 @@ func (p *partition) advance(ctx context.Context, r *readResult, now time.Time) e
 		p.cursor = max(p.cursor, b.NextOffset())
 	}
 	return nil
+}
+
+// skipRemote leaves the age unknown for the positions at the cursor. Metrics cause no downloads.
+func (p *partition) skipRemote() {
+	for len(p.oldest) < len(p.offsets) && p.offsets[len(p.oldest)] <= p.cursor {
+		p.oldest = append(p.oldest, record{p.cursor, Unknown})
+	}
+	if len(p.oldest) < len(p.offsets) {
+		p.cursor = p.offsets[len(p.oldest)]
+	}
 }
 
 // errBatchDone ends the walk of a batch that has nothing more for any position.

@@ -75,7 +75,9 @@ func (p *partition) writeDeadLetters(ctx context.Context, letters []inflight.Dea
 		for offset := l.First; offset <= l.Last; offset++ {
 			var r batch.Record
 			if s.copyRecords {
-				r.Key, r.Value = source.at(offset)
+				if r.Key, r.Value = source.at(ctx, offset); ctx.Err() != nil {
+					return ctx.Err()
+				}
 			}
 			if err := w.add(ctx, r, p.deadLetterHeaders(l, offset)); err != nil {
 				return err

@@ -55,6 +55,7 @@ type fetchItem struct {
 	// new records would not help.
 	version       uint64
 	highWatermark int64
+	download      replica.Download
 }
 
 // Fetch prepares a fetch. The result acquires the records, and returns the partitions that the
@@ -165,7 +166,7 @@ func (f *fetch) read(it *fetchItem, s *settings, demand inflight.Demand, maxByte
 		f.fail(it, leaderError(err))
 		return 0, read, false
 	}
-	it.highWatermark = read.HighWatermark
+	it.highWatermark, it.download = read.HighWatermark, read.Download
 	return next.from, read, read.Records != nil || next.from < read.LogStartOffset
 }
 
@@ -219,7 +220,7 @@ func (f *fetch) wait(ctx context.Context, w *replica.Waiter) {
 			continue
 		}
 		if it.partition.park(w, it.version); it.highWatermark != replica.Never {
-			w.Park(it.partition.log, replica.Condition{HighWatermark: it.highWatermark + 1, LEO: replica.Never, LeaderEpoch: it.partition.leaderEpoch})
+			w.Park(it.partition.log, replica.Condition{HighWatermark: it.highWatermark + 1, LEO: replica.Never, LeaderEpoch: it.partition.leaderEpoch, Download: it.download})
 		}
 	}
 	w.Wait(ctx, f.Deadline)

@@ -153,7 +153,7 @@ func (p *partition) load(ctx context.Context) error {
 // does not write it, so that its next leader skips the records that were not acknowledged.
 func (p *partition) position(ctx context.Context, s *settings) (offset int64, err error) {
 	find := func(timestamp int64) (int64, error) {
-		found, err := p.log.ListOffset(replica.ListOffsetRequest{Timestamp: timestamp, Client: true, CurrentLeaderEpoch: p.leaderEpoch})
+		found, err := p.log.FindOffset(ctx, replica.ListOffsetRequest{Timestamp: timestamp, Client: true, CurrentLeaderEpoch: p.leaderEpoch})
 		return found.Offset, err
 	}
 	retry(ctx, func(context.Context) bool {
@@ -165,7 +165,8 @@ func (p *partition) position(ctx context.Context, s *settings) (offset int64, er
 				offset = recent
 			}
 		}
-		return protocol.CodeOf(err) != protocol.ErrOffsetNotAvailable
+		code := protocol.CodeOf(err) // remote storage can time out
+		return code != protocol.ErrOffsetNotAvailable && code != protocol.ErrRequestTimedOut
 	})
 	if err != nil {
 		return 0, leaderError(err)

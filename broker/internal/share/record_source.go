@@ -2,7 +2,10 @@ package share
 
 import (
 	"bytes"
+	"context"
+	"time"
 
+	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/protocol/batch"
 	"github.com/klamm/klamm/storage"
 )
@@ -19,18 +22,32 @@ type recordSource struct {
 }
 
 // at returns the key and value at an offset, or nil if the record cannot be read any more.
-func (s *recordSource) at(offset int64) (key, value []byte) {
+func (s *recordSource) at(ctx context.Context, offset int64) (key, value []byte) {
 	if offset < s.from || offset >= s.to {
 		s.from, s.to, s.records = offset, offset+1, make(map[int64]batch.Record)
-		if err := s.read(); err != nil {
+		if err := s.read(ctx); err != nil {
 			s.p.warn(err).Int64("offset", offset).Msg("failed to read a record for the dead-letter topic; writing only its headers")
 		}
 	}
 	return s.records[offset].Key, s.records[offset].Value
 }
 
-func (s *recordSource) read() error {
-	read, err := s.p.log.ReadOutline(s.p.leaderEpoch, storage.OutlineRequest{From: s.from, To: s.from, MinOneBatch: true})
+// readBatch waits for the batch if it is in remote storage.
+func (s *recordSource) readBatch(ctx context.Context) (replica.Outline, error) {
+	for ctx.Err() == nil {
+		read, err := s.p.log.ReadOutline(s.p.leaderEpoch, storage.OutlineRequest{From: s.from, To: s.from, MinOneBatch: true})
+		if read.Download == (replica.Download{}) {
+			return read, err
+		}
+		w := replica.NewWaiter(1)
+		w.Park(s.p.log, replica.Condition{HighWatermark: replica.Never, LEO: replica.Never, LeaderEpoch: s.p.leaderEpoch, Download: read.Download})
+		w.Wait(ctx, time.Now().Add(time.Second))
+	}
+	return replica.Outline{}, nil
+}
+
+func (s *recordSource) read(ctx context.Context) error {
+	read, err := s.readBatch(ctx)
 	if err != nil || read.Records == nil {
 		return err
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 )
@@ -15,7 +16,7 @@ import (
 func (f *fetcher) handleResponse(resp *kmsg.FetchResponse, requested map[key]*entry) error {
 	// These need another request, so they come last: the next request reuses the memory of the
 	// records.
-	var outOfRange []target
+	var later []func() error
 	for i := range resp.Topics {
 		t := &resp.Topics[i]
 		for j := range t.Partitions {
@@ -24,16 +25,19 @@ func (f *fetcher) handleResponse(resp *kmsg.FetchResponse, requested map[key]*en
 			if e == nil {
 				return fmt.Errorf("response contains partition %d of topic %x, which was not requested", p.Partition, t.TopicID)
 			}
-			if w := (target{e, e.at}); protocol.Error(p.ErrorCode) == protocol.ErrOffsetOutOfRange {
-				outOfRange = append(outOfRange, w)
-			} else {
+			switch w, logStart := (target{e, e.at}), p.LogStartOffset; protocol.Error(p.ErrorCode) {
+			case protocol.ErrOffsetOutOfRange:
+				later = append(later, func() error { return f.outOfRange(w) })
+			case protocol.ErrOffsetMovedToTieredStorage:
+				later = append(later, func() error { return f.movedToTier(w, logStart) })
+			default:
 				f.handlePartition(w, p)
 			}
 			f.enqueue(e)
 		}
 	}
-	for _, w := range outOfRange {
-		if err := f.outOfRange(w); err != nil {
+	for _, handle := range later {
+		if err := handle(); err != nil {
 			return err
 		}
 	}
@@ -79,11 +83,11 @@ func (f *fetcher) handleResult(w target, err error) {
 // replica starts over only if it has no records. Otherwise the leader would have returned a
 // diverging epoch.
 func (f *fetcher) outOfRange(w target) error {
-	start, err := f.listOffset(w, earliest)
+	start, err := f.listOffset(w, replica.EarliestTimestamp)
 	if err != nil {
 		return err
 	}
-	end, err := f.listOffset(w, latest)
+	end, err := f.listOffset(w, replica.LatestTimestamp)
 	if err != nil {
 		return err
 	}
@@ -101,11 +105,16 @@ func (f *fetcher) outOfRange(w target) error {
 	return nil
 }
 
-// The special timestamps of ListOffsets.
-const (
-	latest   int64 = -1
-	earliest int64 = -2
-)
+// movedToTier handles OFFSET_MOVED_TO_TIERED_STORAGE. The partition backs off while its state is
+// downloaded, so that the others do not wait for the bucket.
+func (f *fetcher) movedToTier(w target, leaderLogStart int64) error {
+	localStart, err := f.listOffset(w, replica.EarliestLocal)
+	if localStart > w.at.Offset && leaderLogStart >= 0 {
+		w.partition.SkipRemote(w.at, leaderLogStart, localStart)
+	}
+	f.failed(w, protocol.ErrOffsetMovedToTieredStorage)
+	return err
+}
 
 // listOffset requests one of the leader's offsets. It returns −1 if the response has an error code.
 func (f *fetcher) listOffset(w target, which int64) (int64, error) {

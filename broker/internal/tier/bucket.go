@@ -1,0 +1,121 @@
+package tier
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/internal/remote"
+	"github.com/klamm/klamm/internal/remote/objectstore"
+	"github.com/klamm/klamm/protocol"
+)
+
+// An empty listing is no proof that nothing was uploaded, because the URL may be wrong. So one
+// broker creates a marker in a new store, and no task runs on a broker that does not find it.
+
+// bucketState is the result of the last check.
+type bucketState struct {
+	wake chan struct{} // size 1; a failed request asks for a check
+
+	mu      sync.Mutex
+	checked protocol.UUID // the store whose marker was found last
+	failure Failure
+}
+
+var (
+	errUnchecked = errors.New("the bucket has not responded yet")
+	errNoMarker  = errors.New("the bucket lacks this cluster's marker")
+)
+
+// markerGrace is how long another broker may take to create the marker before that is logged.
+const markerGrace = 5 * time.Second
+
+// bucketErr returns why the bucket cannot be used, or nil.
+func (s *Service) bucketErr() error {
+	cluster, active := s.cluster()
+	s.bucket.mu.Lock()
+	defer s.bucket.mu.Unlock()
+	if s.bucket.failure.Err == nil && (!active || s.bucket.checked != cluster.ID) {
+		return errUnchecked
+	}
+	return s.bucket.failure.Err
+}
+
+// watchBucket checks the bucket at the start and after a failed request, until it works.
+func (s *Service) watchBucket(ctx context.Context) {
+	var logged time.Time
+	for {
+		cluster, active := s.cluster()
+		wasUsable, err := s.bucketErr() == nil, s.checkBucket(ctx, cluster, active)
+		if ctx.Err() != nil {
+			return
+		}
+		s.bucket.mu.Lock()
+		if s.bucket.failure.set(err); err == nil {
+			s.bucket.checked = cluster.ID
+		}
+		failingFor := time.Since(s.bucket.failure.Since)
+		s.bucket.mu.Unlock()
+		if err != nil {
+			if time.Since(logged) > time.Minute && (failingFor > markerGrace || !errors.Is(err, errNoMarker)) {
+				logged = time.Now()
+				s.log.Error().Err(err).Msg("remote storage is unavailable; records stay on the local disks")
+			}
+			wait.Sleep(ctx, min(tick/20+failingFor/2, 2*tick))
+			continue
+		}
+		if !logged.IsZero() {
+			logged = time.Time{}
+			s.log.Info().Msg("remote storage is available again")
+		}
+		if active && !wasUsable {
+			wait.Signal(s.roundDue)
+			wait.Signal(s.sweep.wake)
+		} else if active {
+			wait.Sleep(ctx, tick) // some requests may keep failing
+		}
+		if !wait.Receive(ctx, s.bucket.wake) {
+			return
+		}
+	}
+}
+
+func (s *Service) checkBucket(ctx context.Context, cluster remote.Cluster, active bool) error {
+	key := cluster.MarkerKey()
+	found, err := s.store.probe(ctx, objectstore.Query{Prefix: key, Limit: 1})
+	if err != nil || !active || len(found) > 0 {
+		return err
+	}
+	if s.sweeper() == s.cfg.Node && !s.reliesOnBucket() {
+		return s.store.Put(ctx, key, objectstore.Bytes(nil))
+	}
+	return fmt.Errorf("%w %s; all brokers need the same klamm.remote.url. If that is right, and the bucket has lost the object or has never had it, create it empty", errNoMarker, key)
+}
+
+// reliesOnBucket reports whether a replica shows that the store is not new.
+func (s *Service) reliesOnBucket() bool {
+	for _, l := range s.cfg.Logs.Logs() {
+		if l.HasOffloaded() {
+			return true
+		}
+	}
+	return slices.ContainsFunc(s.all(), func(t *partition) bool {
+		st := t.TierState()
+		return t.known() != nil || st.Log != nil && isEmpty(st.Log) && (st.AwaitsManifest || st.Log.Incomplete())
+	})
+}
+
+// sweeper returns the unfenced broker with the lowest ID, which does the work that no leader has.
+func (s *Service) sweeper() protocol.NodeID {
+	lowest := protocol.NoNode
+	for b := range s.image.Load().Brokers() {
+		if !b.Fenced && (lowest == protocol.NoNode || b.ID < lowest) {
+			lowest = b.ID
+		}
+	}
+	return lowest
+}

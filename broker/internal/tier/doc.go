@@ -1,0 +1,21 @@
+// Package tier moves the closed segments of tiered topics to a bucket, and reads them back
+// (KIP-405). Package remote has the formats and the fencing, and package replica the local logs.
+//
+//	service.go    schedules each partition's tasks
+//	lead.go       a leader compares its log with the manifest, applies retention and collects garbage
+//	upload.go     it uploads segments and commits them
+//	offload.go    each replica deletes the local segments that it finds in the bucket
+//	restart.go    a replica continues after the records that the bucket holds
+//	bucket.go     checks that the bucket is reachable and is this cluster's
+//	sweep.go      removes the objects of deleted topics
+//	read.go       serves fetches from memory (cache.go), which download.go fills
+//	lookup.go     finds offsets by time
+//	requests.go   counts and limits the requests
+//
+// No partition has a goroutine or timer. Run owns a scheduler, the check of the bucket, the sweep,
+// and four queues whose workers exist only while they have work. A partition's tasks run one at a
+// time. cache.mu is taken before a queue's lock, and all other mutexes are leaves. None is held
+// during I/O or a call to a replica.
+//
+// docs/compatibility.md lists the differences from Kafka. Start reading at Service.maintain.
+package tier

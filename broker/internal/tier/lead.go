@@ -1,0 +1,271 @@
+package tier
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/internal/remote"
+	"github.com/klamm/klamm/storage"
+)
+
+// Redirected implements replica.Tier.
+func (s *Service) Redirected(p *replica.Partition) { s.partition(p).redirected.Store(true) }
+
+// lead runs a leader's tasks, and reports whether it should get a turn to upload.
+func (k task) lead(ctx context.Context, mayUpload bool) (uploadsDue bool, err error) {
+	t := k.t
+	if t.writer == nil || t.writer.Epoch != k.LeaderEpoch {
+		t.writer = &remote.Writer{Partition: t.folder, Epoch: k.LeaderEpoch, Head: remote.Head{Manifest: t.known()}}
+		t.collectAt = time.Now().Add(min(k.s.cfg.DeleteDelay, k.s.cfg.SweepInterval))
+	}
+	if err := k.s.bucketErr(); err != nil {
+		if k.tiered() && t.isCurrent(k.LeaderEpoch) {
+			err = cmp.Or(k.expire(), err)
+		}
+		return false, err
+	}
+	if t.redirected.Swap(false) || !t.isCurrent(k.LeaderEpoch) {
+		if err := k.refresh(ctx); err != nil {
+			return false, err
+		}
+	}
+	if !k.tiered() {
+		t.setWaiting(false)
+		return false, cmp.Or(k.release(ctx), k.maybeCollect(ctx))
+	}
+	if err := k.reconcile(ctx); err != nil {
+		return false, err
+	}
+	if k.AwaitsManifest {
+		t.StartServing(k.LeaderEpoch)
+	}
+	if err := k.expire(); err != nil {
+		return false, err
+	}
+	if err := k.checkGap(ctx); err != nil {
+		return false, err
+	}
+	// The remaining steps free space, so each runs even if another fails.
+	uploadsDue, err = k.upload(ctx, mayUpload)
+	return uploadsDue, cmp.Or(err, k.commitLogStart(ctx), k.offload(ctx), k.maybeCollect(ctx))
+}
+
+func (k task) refresh(ctx context.Context) error {
+	err := k.t.writer.Refresh(ctx)
+	if err == nil {
+		k.t.publish()
+	}
+	return err
+}
+
+// takeOver fences the earlier leaders. Their last manifest can be newer than the one read before.
+func (k task) takeOver(ctx context.Context) error {
+	if k.t.writer.Settled() {
+		return nil
+	}
+	first := remote.Manifest{Topic: k.t.TopicPartition().Topic}.Next(remote.ReplicaOf(k.Log), k.LeaderEpoch)
+	return k.committed(k.t.writer.TakeOver(ctx, first))
+}
+
+func (k task) committed(err error) error {
+	// A failed attempt can leave objects behind too.
+	if due := time.Now().Add(k.s.cfg.DeleteDelay); due.Before(k.t.collectAt) {
+		k.t.collectAt = due
+	}
+	if err == nil {
+		k.t.publish()
+	}
+	return err
+}
+
+var errHistoryChanged = errors.New("the manifest or the leader has changed; comparing the log with it again")
+
+// commit adds segments and the log start offset to the manifest.
+func (k task) commit(ctx context.Context, uploaded ...remote.Segment) error {
+	if err := k.takeOver(ctx); err != nil {
+		return err
+	}
+	m, r := k.t.writer.Manifest, remote.ReplicaOf(k.Log)
+	if !k.unchanged() || m.Match(r) < m.End {
+		return errHistoryChanged
+	}
+	return k.committed(k.t.writer.Commit(ctx, m.Next(r, k.LeaderEpoch, uploaded...)))
+}
+
+// unchanged reports whether all that the task has read so far is from this leader's log.
+func (k task) unchanged() bool {
+	now := k.t.TierState()
+	return now.Leads && now.LeaderEpoch == k.LeaderEpoch && now.Log == k.Log && now.Config.Log.Tiered == k.tiered()
+}
+
+func (k task) commitLogStart(ctx context.Context) error {
+	if m := k.t.writer.Manifest; m == nil || m.LogStartOffset >= k.Log.LogStartOffset() {
+		return nil
+	}
+	return k.commit(ctx)
+}
+
+// reconcile makes the manifest a prefix of the log's history, by changing one of the two.
+func (k task) reconcile(ctx context.Context) error {
+	w := k.t.writer
+	if w.Manifest == nil && !w.Unsettled() {
+		return nil
+	}
+	if w.Unsettled() || w.Manifest.Match(remote.ReplicaOf(k.Log)) < w.Manifest.End {
+		if err := k.takeOver(ctx); err != nil {
+			return err
+		}
+	}
+	m, r := w.Manifest, remote.ReplicaOf(k.Log)
+	switch match := m.Match(r); {
+	case !k.unchanged():
+		return errHistoryChanged
+	case match == m.End:
+		restoreEpochs(k.Log, m)
+		return nil
+	case m.Supersedes(r):
+		return k.continueFromBucket(ctx, m, r, match)
+	default:
+		return k.cut(ctx, m, r, match)
+	}
+}
+
+// restoreEpochs completes a log's history from a manifest that matches it and reaches its records.
+func restoreEpochs(l *storage.Log, m *remote.Manifest) {
+	if m.End >= l.LocalLogStartOffset() {
+		l.RestoreEpochs(m.Epochs)
+	}
+}
+
+// cut takes the records that this leader has overwritten out of the manifest, and keeps their objects.
+func (k task) cut(ctx context.Context, m *remote.Manifest, r remote.Replica, match int64) error {
+	if spanning := m.Between(match, match); len(spanning) > 0 && match < r.LocalStart {
+		match = spanning[0].Base // the producer state at match is unknown
+	}
+	w, next := k.t.writer, m.Cut(r, match)
+	if spanning := next.From(match); len(spanning) > 0 {
+		producers, err := k.Log.ProducerSnapshot(match)
+		if err != nil {
+			return err
+		}
+		short, err := w.Shorten(ctx, w.NextUpload(), spanning[0], match, producers)
+		if err != nil {
+			return err
+		}
+		next = next.Replace(short)
+	}
+	if from := max(match, m.LogStartOffset); from < m.End {
+		reason := fmt.Sprintf("a leader that lacked the offsets %d to %d has written other records; the earlier ones stay in the bucket, below %s, until retention passes them", from, m.End-1, w.Prefix)
+		if err := k.s.cfg.Replicas().RecordLoss(k.t.Partition, from, reason); err != nil {
+			return err
+		}
+	}
+	return k.committed(w.Commit(ctx, next))
+}
+
+// expire raises the log start offset by the total retention. It needs no request.
+func (k task) expire() error {
+	m, r := k.t.writer.Manifest, remote.ReplicaOf(k.Log)
+	if m == nil || m.Match(r) < m.End {
+		return nil
+	}
+	localBytes, _ := extentAbove(k.Log.SegmentExtents(), m.End)
+	limits := k.t.Config().Log
+	start := m.Expired(remote.Retention{Ms: limits.RetentionMs, Bytes: limits.RetentionBytes}, localBytes, time.Now().UnixMilli())
+	if start <= r.LogStartOffset {
+		return nil
+	}
+	k.t.event(k.s.log.Info()).Int64("log_start_offset", start).Msg("retention removed remote segments")
+	return k.t.Expire(k.LeaderEpoch, start)
+}
+
+// extentAbove sums the segments that begin at or above an offset.
+func extentAbove(segments []storage.SegmentExtent, offset int64) (bytes int64, count int) {
+	for _, s := range segments {
+		if s.Base >= offset {
+			bytes, count = bytes+s.Bytes, count+1
+		}
+	}
+	return bytes, count
+}
+
+// errGap marks records that are neither on this broker nor in the bucket.
+var errGap = errors.New("no manifest lists them")
+
+func (t *partition) gap(from, to int64) error {
+	return fmt.Errorf("offsets %d to %d are not on this broker, and below %s %w; check klamm.remote.url, restore the objects, move the leader to a replica that has them, or give them up with klamm topic delete-records",
+		from, to-1, t.folder.Prefix, errGap)
+}
+
+// checkGap fails if the manifest does not reach the local records. Nothing is written then.
+func (k task) checkGap(ctx context.Context) error {
+	r := remote.ReplicaOf(k.Log)
+	if k.uploadedEnd() >= r.LocalStart {
+		return nil
+	}
+	if err := k.refresh(ctx); err != nil {
+		return err
+	}
+	m := cmp.Or(k.t.writer.Manifest, &remote.Manifest{})
+	switch {
+	case k.uploadedEnd() >= r.LocalStart:
+		return errHistoryChanged
+	case r.LocalStart <= m.Released: // this broker has missed that tiering was turned off
+	case len(m.Segments) == 0 && !k.Log.HasOffloaded(): // they expired before tiering was turned on
+	default:
+		return k.t.gap(k.uploadedEnd(), r.LocalStart)
+	}
+	return k.t.Expire(k.LeaderEpoch, r.LocalStart)
+}
+
+// uploadedEnd returns the offset at which the next upload begins.
+func (k task) uploadedEnd() int64 {
+	if m := k.t.writer.Manifest; m != nil {
+		return max(m.End, k.Log.LogStartOffset())
+	}
+	return k.Log.LogStartOffset()
+}
+
+// release gives up the remote records of a topic that is no longer tiered (KIP-950).
+func (k task) release(ctx context.Context) error {
+	w := k.t.writer
+	if !w.Unsettled() && !hasSegments(w.Manifest) {
+		return nil
+	}
+	if err := k.takeOver(ctx); err != nil || !hasSegments(w.Manifest) {
+		return err
+	}
+	if !k.Config.Remote.DeleteOnDisable {
+		return fmt.Errorf("the topic is not tiered, but has %d bytes below %s; set remote.log.delete.on.disable=true to delete them", w.Manifest.Bytes(), w.Prefix)
+	}
+	k.t.event(k.s.log.Info()).Int64("bytes", w.Manifest.Bytes()).Msg("tiering is turned off; releasing the remote segments")
+	return k.committed(w.Commit(ctx, w.Manifest.Release(remote.ReplicaOf(k.Log), k.LeaderEpoch)))
+}
+
+func hasSegments(m *remote.Manifest) bool { return m != nil && len(m.Segments)+len(m.Abandoned) > 0 }
+
+// maybeCollect deletes the objects whose delay has passed.
+func (k task) maybeCollect(ctx context.Context) error {
+	w, now, cfg := k.t.writer, time.Now(), &k.s.cfg
+	if now.Before(k.t.collectAt) {
+		return nil
+	}
+	left, err := w.Collect(ctx, now.Add(-cfg.DeleteDelay))
+	if err == nil && left.Orphans && w.Settled() {
+		err = w.Commit(ctx, *w.Manifest)
+	} else if err == nil && left.Orphans {
+		err = k.takeOver(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	k.t.publish()
+	if k.t.collectAt = now.Add(sweepsPerCollection * cfg.SweepInterval); left.Waiting {
+		k.t.collectAt = now.Add(cfg.DeleteDelay / 4)
+	}
+	return nil
+}

@@ -1,0 +1,41 @@
+package tier
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/klamm/klamm/internal/base/wait"
+)
+
+// pacer limits the average rate of transfers (KIP-956). Each runs at full speed, and delays the
+// next. A rate over a window, such as quota.Rate, would forget a segment that exceeds the window.
+type pacer struct {
+	rate atomic.Int64 // bytes per second; 0 is no limit
+
+	mu      sync.Mutex
+	debt    float64 // in bytes
+	updated time.Time
+}
+
+// add records a transfer, and returns the time until the next may begin, at most a tick.
+func (p *pacer) add(bytes int64) time.Duration {
+	rate := float64(p.rate.Load())
+	if rate == 0 {
+		return 0
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	now := time.Now()
+	p.debt, p.updated = max(p.debt-rate*now.Sub(p.updated).Seconds(), 0)+float64(bytes), now
+	return time.Duration(min(p.debt/rate, tick.Seconds()) * float64(time.Second)).Truncate(time.Millisecond)
+}
+
+func (p *pacer) delay() time.Duration { return p.add(0) }
+
+func (p *pacer) wait(ctx context.Context) error {
+	for d := p.delay(); d > 0 && wait.Sleep(ctx, d); d = p.delay() {
+	}
+	return ctx.Err()
+}

@@ -1,0 +1,155 @@
+package tier
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/internal/remote"
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage"
+)
+
+// partition is a replica's state in tiered storage.
+type partition struct {
+	*replica.Partition
+	storeID protocol.UUID
+	folder  remote.Partition
+	// redirected is set if a follower needs a committed manifest from this leader.
+	redirected atomic.Bool
+	skip       atomic.Pointer[skipRequest]
+
+	// These belong to the running task.
+	writer    *remote.Writer // of the last epoch in which this replica led
+	collectAt time.Time
+	poll      poll
+	lastLEO   int64 // at the previous run
+
+	mu     sync.Mutex
+	cancel context.CancelFunc // of the running task, or nil
+	// manifest is the newest that this broker has seen, or nil. It may be uncommitted.
+	manifest *remote.Manifest
+	// currentIn is the last leader epoch in which this replica has read the manifest as the leader.
+	currentIn    *protocol.LeaderEpoch
+	failure      Failure
+	waitingSince time.Time // for an upload that is due
+	lost         lostRange
+}
+
+// lostRange is the last offset that could not be read because of a missing or damaged object.
+type lostRange struct {
+	offset int64
+	err    error
+}
+
+func (t *partition) event(e *zerolog.Event) *zerolog.Event {
+	return e.Str("topic", t.TopicPartition().Topic).Int32("partition", t.TopicPartition().Partition)
+}
+
+func (t *partition) begin(cancel context.CancelFunc) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.cancel != nil {
+		return false
+	}
+	t.cancel = cancel
+	return true
+}
+
+func (t *partition) end() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.cancel = nil
+}
+
+// interrupt cancels the running task, which belongs to an earlier role.
+func (t *partition) interrupt() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.failure = (Failure{}); t.cancel != nil {
+		t.cancel()
+	}
+}
+
+func (t *partition) known() *remote.Manifest {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.manifest
+}
+
+// learn keeps a manifest unless a newer one is known, and returns the newest.
+func (t *partition) learn(m *remote.Manifest) *remote.Manifest {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if m != nil && (t.manifest == nil || t.manifest.ID.Before(m.ID)) {
+		t.manifest = m
+	}
+	return t.manifest
+}
+
+// publish makes the writer's manifest known.
+func (t *partition) publish() {
+	t.learn(t.writer.Manifest)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.currentIn = &t.writer.Epoch
+}
+
+// isCurrent reports whether this replica has read the manifest as the leader of an epoch.
+func (t *partition) isCurrent(epoch protocol.LeaderEpoch) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.currentIn != nil && *t.currentIn == epoch
+}
+
+func (t *partition) reload(ctx context.Context) (*remote.Manifest, error) {
+	head, err := t.folder.Load(ctx, t.known())
+	return t.learn(head.Manifest), err
+}
+
+// knownToLackRecords reports whether the known manifest supersedes a log.
+func (t *partition) knownToLackRecords(l *storage.Log) bool {
+	m, r := t.known(), remote.ReplicaOf(l)
+	return m != nil && m.Match(r) < m.End && m.Supersedes(r)
+}
+
+// setFailure reports whether a run of failures begins.
+func (t *partition) setFailure(err error) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.failure.set(err)
+}
+
+func (t *partition) failing() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.failure.Err != nil
+}
+
+func (t *partition) setWaiting(waiting bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if !waiting {
+		t.waitingSince = time.Time{}
+	} else if t.waitingSince.IsZero() {
+		t.waitingSince = time.Now()
+	}
+}
+
+func (t *partition) noteLost(offset int64, err error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.lost = lostRange{offset, err}
+}
+
+func (t *partition) noteIntact(b remote.Block) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if b.Base <= t.lost.offset && t.lost.offset < b.End {
+		t.lost = lostRange{}
+	}
+}

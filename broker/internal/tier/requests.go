@@ -1,0 +1,167 @@
+package tier
+
+import (
+	"context"
+	"errors"
+	"io"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/internal/remote/objectstore"
+)
+
+// Operation is a kind of request, in the order of priority.
+type Operation int
+
+// The operations.
+const (
+	Get Operation = iota
+	List
+	Put
+	Delete
+	Operations // their number
+)
+
+func (o Operation) String() string { return [...]string{"get", "list", "put", "delete"}[o] }
+
+const (
+	// maxRequests limits concurrent GETs. Each later operation gets half as many.
+	maxRequests = 128
+	// slowDownPause, with jitter, is the pause of GETs after the store has asked for fewer requests.
+	// Each later operation pauses twice as long.
+	slowDownPause = 100 * time.Millisecond
+)
+
+// limitedStore counts requests. It halves their concurrency when the store is overloaded, and
+// raises it by one for each round of successes.
+type limitedStore struct {
+	store  objectstore.Store
+	failed chan<- struct{}
+
+	requests, errors, bytes [Operations]atomic.Int64
+
+	mu      sync.Mutex
+	limit   float64
+	running [Operations]int
+	slowed  time.Time
+	changed chan struct{} // closed when a request ends
+}
+
+func newLimitedStore(store objectstore.Store, failed chan<- struct{}) *limitedStore {
+	return &limitedStore{store: store, failed: failed, limit: maxRequests, changed: make(chan struct{})}
+}
+
+func (s *limitedStore) begin(ctx context.Context, op Operation) error {
+	for ctx.Err() == nil {
+		s.mu.Lock()
+		pause, changed := time.Until(s.slowed.Add(slowDownPause<<op)), s.changed
+		admitted := pause <= 0 && s.running[op] < max(int(s.limit)>>op, 1)
+		if admitted {
+			s.running[op]++
+		}
+		s.mu.Unlock()
+		switch {
+		case admitted:
+			return nil
+		case pause > 0:
+			wait.Sleep(ctx, pause+rand.N(pause))
+		default:
+			wait.Receive(ctx, changed)
+		}
+	}
+	return ctx.Err()
+}
+
+func (s *limitedStore) end(ctx context.Context, op Operation, err error) {
+	s.count(ctx, op, err)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case err == nil:
+		s.limit = min(s.limit+1/s.limit, maxRequests)
+	case errors.Is(err, objectstore.ErrSlowDown) && time.Since(s.slowed) > slowDownPause:
+		s.limit, s.slowed = max(s.limit/2, 1), time.Now()
+	}
+	s.running[op]--
+	close(s.changed)
+	s.changed = make(chan struct{})
+}
+
+func (s *limitedStore) count(ctx context.Context, op Operation, err error) {
+	if s.requests[op].Add(1); err != nil && ctx.Err() == nil {
+		s.errors[op].Add(1)
+		wait.Signal(s.failed)
+	}
+}
+
+func (s *limitedStore) do(ctx context.Context, op Operation, request func() error) error {
+	err := s.begin(ctx, op)
+	if err == nil {
+		err = request()
+		s.end(ctx, op, err)
+	}
+	return err
+}
+
+// probe is a List that does not wait behind other requests.
+func (s *limitedStore) probe(ctx context.Context, q objectstore.Query) ([]objectstore.Object, error) {
+	objects, err := s.store.List(ctx, q)
+	s.count(ctx, List, err)
+	return objects, err
+}
+
+func (s *limitedStore) Put(ctx context.Context, key string, body objectstore.Body) error {
+	err := s.do(ctx, Put, func() error { return s.store.Put(ctx, key, body) })
+	if err == nil {
+		s.bytes[Put].Add(body.Size)
+	}
+	return err
+}
+
+func (s *limitedStore) List(ctx context.Context, q objectstore.Query) (objects []objectstore.Object, err error) {
+	err = s.do(ctx, List, func() (err error) {
+		objects, err = s.store.List(ctx, q)
+		return err
+	})
+	return objects, err
+}
+
+func (s *limitedStore) Delete(ctx context.Context, key string) error {
+	return s.do(ctx, Delete, func() error { return s.store.Delete(ctx, key) })
+}
+
+func (s *limitedStore) Get(ctx context.Context, key string, position, length int64) (io.ReadCloser, error) {
+	if err := s.begin(ctx, Get); err != nil {
+		return nil, err
+	}
+	body, err := s.store.Get(ctx, key, position, length)
+	if err != nil {
+		s.end(ctx, Get, err)
+		return nil, err
+	}
+	return &countedBody{ReadCloser: body, bytes: &s.bytes[Get], end: func(err error) { s.end(ctx, Get, err) }}, nil
+}
+
+// countedBody keeps a GET running until it is closed.
+type countedBody struct {
+	io.ReadCloser
+	bytes *atomic.Int64
+	err   error
+	end   func(error)
+}
+
+func (b *countedBody) Read(p []byte) (int, error) {
+	n, err := b.ReadCloser.Read(p)
+	if b.bytes.Add(int64(n)); err != io.EOF {
+		b.err = err
+	}
+	return n, err
+}
+
+func (b *countedBody) Close() error {
+	defer b.end(b.err)
+	return b.ReadCloser.Close()
+}

@@ -1,0 +1,314 @@
+package tier
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/rs/zerolog"
+	"golang.org/x/sync/semaphore"
+
+	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/internal/remote"
+	"github.com/klamm/klamm/internal/remote/objectstore"
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage"
+	"github.com/klamm/klamm/storage/vfs"
+)
+
+// Config configures a Service.
+type Config struct {
+	Node        protocol.NodeID
+	Store       objectstore.Store
+	Logs        *storage.Store
+	Replicas    func() *replica.Manager
+	TopicConfig func(img *metadata.Image, topic string) replica.TopicConfig
+	// Interval is the time between two rounds of tasks (remote.log.manager.task.interval.ms).
+	Interval time.Duration
+	// DeleteDelay is how long objects outlive their last use (klamm.remote.delete.delay.ms).
+	DeleteDelay time.Duration
+	// SweepInterval is the time between two listings of the topics. Default: one hour.
+	SweepInterval time.Duration
+	// ReadBytes is the memory for downloaded records and indexes.
+	ReadBytes int64
+	// Dir keeps the deleted topics that the bucket has yet to learn of.
+	FS  vfs.FS
+	Dir string
+}
+
+const (
+	// tick is the time between retries for which clients or replicas wait.
+	tick = time.Second
+	// patience is how long a reader waits for the bucket before it gets an error, and a leader with
+	// records before it serves them.
+	patience = 30 * time.Second
+	// sweepsPerCollection, times SweepInterval, is how often an idle partition is searched for
+	// objects that a former leader has uploaded late.
+	sweepsPerCollection = 24
+
+	// The number of workers in each queue.
+	urgentWorkers, routineWorkers, uploadWorkers, downloadWorkers = 32, 16, 4, 64
+)
+
+// Service is a broker's tiered storage.
+type Service struct {
+	cfg    Config
+	log    zerolog.Logger
+	store  *limitedStore
+	image  atomic.Pointer[metadata.Image]
+	limits atomic.Pointer[config.RemoteLimits]
+
+	// urgent has the partitions for which clients or replicas wait. Uploads have their own queue,
+	// because they take long.
+	urgent, routine, uploads *queue[*partition]
+	downloads                *queue[*download]
+	roundDue                 chan struct{} // size 1
+	bucket                   bucketState
+	sweep                    sweepState
+
+	cache                    *cache
+	indexes                  *indexCache
+	lookups                  *semaphore.Weighted
+	uploadRate, downloadRate pacer
+	lastWarning              atomic.Int64 // in Unix seconds
+
+	mu         sync.Mutex
+	partitions map[*replica.Partition]*partition
+	// awaiting holds the leaders that wait for their manifest, and since when.
+	awaiting map[*partition]time.Time
+}
+
+// New returns a service that makes no request until it runs.
+func New(cfg Config, log zerolog.Logger) *Service {
+	cfg.SweepInterval = cmp.Or(cfg.SweepInterval, time.Hour)
+	s := &Service{
+		cfg: cfg, log: log.With().Str("component", "tier").Logger(),
+		urgent: newQueue[*partition](), routine: newQueue[*partition](), uploads: newQueue[*partition](), downloads: newQueue[*download](),
+		roundDue: make(chan struct{}, 1), bucket: bucketState{wake: make(chan struct{}, 1)},
+		sweep: sweepState{wake: make(chan struct{}, 1), pending: make(map[protocol.UUID]bool)},
+		cache: newCache(cfg.ReadBytes - cfg.ReadBytes/4), indexes: newIndexCache(cfg.ReadBytes / 8), lookups: semaphore.NewWeighted(maxLookups),
+		partitions: make(map[*replica.Partition]*partition), awaiting: make(map[*partition]time.Time),
+	}
+	s.store = newLimitedStore(cfg.Store, s.bucket.wake)
+	s.image.Store(metadata.Empty())
+	s.limits.Store(&config.RemoteLimits{})
+	return s
+}
+
+// SetLimits applies the dynamic configs. A rate of 0 is no limit.
+func (s *Service) SetLimits(limits config.RemoteLimits) {
+	s.limits.Store(&limits)
+	s.uploadRate.rate.Store(limits.CopyBytesPerSecond)
+	s.downloadRate.rate.Store(limits.FetchBytesPerSecond)
+}
+
+// Apply takes a metadata change, before the replicas do.
+func (s *Service) Apply(delta *metadata.Delta, img *metadata.Image) {
+	before, _ := s.cluster()
+	s.noteDeletions(delta, img)
+	s.image.Store(img)
+	if after, _ := s.cluster(); after.ID != before.ID {
+		wait.Signal(s.bucket.wake)
+	}
+}
+
+// cluster returns the cluster's part of the bucket, and false while no topic has been tiered.
+func (s *Service) cluster() (remote.Cluster, bool) {
+	id, active := s.image.Load().RemoteStore()
+	return remote.Cluster{Store: s.store, ID: id}, active
+}
+
+// Run works until ctx ends. No failure of the bucket ends it.
+func (s *Service) Run(ctx context.Context) error {
+	var tasks sync.WaitGroup
+	tasks.Go(func() { s.urgent.run(ctx, urgentWorkers, func(t *partition) { s.work(ctx, t, false) }) })
+	tasks.Go(func() { s.routine.run(ctx, routineWorkers, func(t *partition) { s.work(ctx, t, false) }) })
+	tasks.Go(func() { s.uploads.run(ctx, uploadWorkers, func(t *partition) { s.work(ctx, t, true) }) })
+	tasks.Go(func() { s.downloads.run(ctx, downloadWorkers, func(d *download) { s.download(ctx, d) }) })
+	tasks.Go(func() { s.watchBucket(ctx) })
+	tasks.Go(func() { s.runSweeps(ctx) })
+	s.schedule(ctx)
+	tasks.Wait()
+	return nil
+}
+
+func (s *Service) schedule(ctx context.Context) {
+	rounds, ticks := time.NewTicker(s.cfg.Interval), time.NewTicker(tick)
+	defer rounds.Stop()
+	defer ticks.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-rounds.C:
+			s.round()
+		case <-s.roundDue:
+			s.round()
+		case <-ticks.C:
+			s.retryAwaiting()
+			for _, t := range s.cache.expire(time.Now()) {
+				t.WakeRemoteReaders()
+			}
+			if slices.ContainsFunc(s.cfg.Logs.Dirs(), isShort) {
+				s.round()
+			}
+		}
+	}
+}
+
+func isShort(d *storage.Dir) bool { return d.SpaceStatus().Short || d.Full() }
+
+// round queues the tasks of all partitions that have or may have objects.
+func (s *Service) round() {
+	replicas := s.cfg.Replicas()
+	for p := range replicas.Partitions() {
+		if s.mayHaveObjects(p.TopicID(), p.Config()) {
+			s.partition(p)
+		}
+	}
+	cluster, _ := s.cluster()
+	for _, t := range s.all() {
+		if p, _ := replicas.Partition(t.TopicID(), t.TopicPartition().Partition); p == t.Partition && t.storeID == cluster.ID {
+			s.routine.add(t)
+			continue
+		}
+		t.interrupt()
+		s.mu.Lock()
+		if s.partitions[t.Partition] == t {
+			delete(s.partitions, t.Partition)
+		}
+		s.mu.Unlock()
+	}
+}
+
+// partition returns the state for a replica, and creates it at first.
+func (s *Service) partition(p *replica.Partition) *partition {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	cluster, _ := s.cluster()
+	t := s.partitions[p]
+	if t == nil || t.storeID != cluster.ID {
+		t = &partition{Partition: p, storeID: cluster.ID, folder: cluster.Partition(p.TopicID(), p.TopicPartition().Partition)}
+		s.partitions[p] = t
+	}
+	return t
+}
+
+func (s *Service) all() []*partition {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.SortedFunc(maps.Values(s.partitions), byFolder)
+}
+
+func byFolder(a, b *partition) int { return cmp.Compare(a.folder.Prefix, b.folder.Prefix) }
+
+// RoleChanged implements replica.Tier.
+func (s *Service) RoleChanged(p *replica.Partition) {
+	st := p.TierState()
+	if !st.Config.Log.Tiered {
+		return
+	}
+	t := s.partition(p)
+	t.interrupt()
+	if st.AwaitsManifest {
+		s.await(t)
+		s.urgent.add(t)
+	} else if st.Leads {
+		s.routine.add(t)
+	}
+}
+
+func (s *Service) await(t *partition) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.awaiting[t].IsZero() {
+		s.awaiting[t] = time.Now()
+	}
+}
+
+// retryAwaiting lets a leader serve its own records if the bucket stays unavailable. An empty one
+// keeps waiting.
+func (s *Service) retryAwaiting() {
+	s.mu.Lock()
+	awaiting := s.awaiting
+	s.awaiting = make(map[*partition]time.Time)
+	s.mu.Unlock()
+	for _, t := range slices.SortedFunc(maps.Keys(awaiting), byFolder) {
+		switch st := t.TierState(); {
+		case !st.AwaitsManifest:
+		case time.Since(awaiting[t]) > patience && !isEmpty(st.Log) && t.failing() && !t.knownToLackRecords(st.Log):
+			t.event(s.log.Warn()).Msg("serving the local records without remote storage, which may have more")
+			t.StartServing(st.LeaderEpoch)
+		default:
+			s.mu.Lock()
+			s.awaiting[t] = awaiting[t]
+			s.mu.Unlock()
+			s.urgent.add(t)
+		}
+	}
+}
+
+func isEmpty(l *storage.Log) bool { return l.LEO() == l.LogStartOffset() }
+
+// work runs a partition's tasks, unless they are running already.
+func (s *Service) work(ctx context.Context, t *partition, mayUpload bool) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	if !t.begin(cancel) {
+		return
+	}
+	uploadsDue, err := s.maintain(ctx, t, mayUpload)
+	// Until the upload has had its turn, success says nothing about the last failure.
+	if ctx.Err() == nil && (err != nil || mayUpload || !uploadsDue) {
+		s.noteResult(t, err)
+	}
+	if t.end(); uploadsDue {
+		s.uploads.add(t)
+	}
+}
+
+// maintain does what is due for a partition, and reports whether it should get a turn to upload.
+func (s *Service) maintain(ctx context.Context, t *partition, mayUpload bool) (uploadsDue bool, _ error) {
+	k := task{s, t, t.TierState()}
+	if k.Log == nil {
+		return false, nil
+	}
+	// A failure here, as on a full volume, must not keep the rest from making room.
+	rollErr := k.maybeRoll()
+	if !k.Leads {
+		t.setWaiting(false)
+		return false, cmp.Or(k.follow(ctx), rollErr)
+	}
+	uploadsDue, err := k.lead(ctx, mayUpload)
+	return uploadsDue, cmp.Or(err, rollErr)
+}
+
+// task is one run of a partition's tasks, in the state at its start.
+type task struct {
+	s *Service
+	t *partition
+	replica.TierState
+}
+
+func (k task) tiered() bool { return k.Config.Log.Tiered }
+
+// noteResult records the outcome of a partition's tasks, and logs the first of a run of failures.
+func (s *Service) noteResult(t *partition, err error) {
+	if t.setFailure(err) && s.bucketErr() == nil {
+		s.warn(t, err, "a task of tiered storage has failed; retrying")
+	}
+}
+
+// warn logs at most once a second, because one cause often affects all partitions.
+func (s *Service) warn(t *partition, err error, message string) {
+	if now := time.Now().Unix(); s.lastWarning.Swap(now) != now {
+		t.event(s.log.Warn()).Err(err).Msg(message)
+	}
+}

@@ -1,0 +1,108 @@
+package tier
+
+import (
+	"time"
+
+	"github.com/klamm/klamm/protocol"
+)
+
+// Failure is a run of errors without a success. Err is the latest, or nil.
+type Failure struct {
+	Err   error
+	Since time.Time
+}
+
+// set reports whether a run begins.
+func (f *Failure) set(err error) (first bool) {
+	if first = err != nil && f.Err == nil; first {
+		f.Since = time.Now()
+	}
+	f.Err = err
+	return first
+}
+
+// PartitionStatus describes a replica that is or was tiered.
+type PartitionStatus struct {
+	protocol.TopicPartition
+	TopicID               protocol.UUID
+	Tiered                bool
+	Leads, AwaitsManifest bool
+
+	LogStartOffset, LocalLogStartOffset, LEO int64
+	LocalBytes                               int64
+
+	// Known is set if the replica leads and has read the manifest. Otherwise the following figures
+	// are from an older manifest or from none.
+	Known                       bool
+	UploadedEnd                 int64
+	RemoteBytes, RemoteSegments int64
+	// LagBytes and LagSegments count the closed segments that are not wholly uploaded.
+	LagBytes, LagSegments int64
+	// WaitingSince is when an upload became due without any having succeeded since, or zero.
+	WaitingSince time.Time
+
+	// Failure is that of the replica's tasks. Unreadable names an object that a reader has found
+	// missing or damaged.
+	Failure    Failure
+	Unreadable error
+}
+
+// Partitions describes the replicas that are online. It makes no request.
+func (s *Service) Partitions() (all []PartitionStatus) {
+	for _, t := range s.all() {
+		st := t.TierState()
+		if st.Log == nil {
+			continue
+		}
+		out := PartitionStatus{
+			TopicPartition: t.TopicPartition(), TopicID: t.TopicID(), Tiered: st.Config.Log.Tiered, Leads: st.Leads, AwaitsManifest: st.AwaitsManifest,
+			LogStartOffset: st.Log.LogStartOffset(), LocalLogStartOffset: st.Log.LocalLogStartOffset(), LEO: st.Log.LEO(), LocalBytes: st.Log.Size(),
+			Known: t.isCurrent(st.LeaderEpoch),
+		}
+		out.UploadedEnd = out.LogStartOffset
+		if m := t.known(); m != nil {
+			out.UploadedEnd, out.RemoteBytes, out.RemoteSegments = max(m.End, out.LogStartOffset), m.Bytes(), int64(len(m.Segments))
+		}
+		segments := st.Log.SegmentExtents()
+		for _, closed := range segments[:len(segments)-1] {
+			if closed.End > out.UploadedEnd && out.Tiered && !st.Config.Remote.CopyDisabled {
+				out.LagBytes, out.LagSegments = out.LagBytes+closed.Bytes, out.LagSegments+1
+			}
+		}
+		t.mu.Lock()
+		if out.WaitingSince, out.Failure = t.waitingSince, t.failure; t.lost.offset >= out.LogStartOffset {
+			out.Unreadable = t.lost.err
+		}
+		t.mu.Unlock()
+		all = append(all, out)
+	}
+	return all
+}
+
+// Status describes the broker's use of the bucket.
+type Status struct {
+	// Bucket is the failure of the check that the bucket responds and is this cluster's. Sweep is
+	// that of the removal of deleted topics.
+	Bucket, Sweep Failure
+	// These count since the start, by Operation.
+	Requests, Errors, Bytes [Operations]int64
+	// CachedBytes is the memory of downloaded records.
+	CachedBytes int64
+}
+
+// Status makes no request.
+func (s *Service) Status() (out Status) {
+	for op := range Operations {
+		out.Requests[op], out.Errors[op], out.Bytes[op] = s.store.requests[op].Load(), s.store.errors[op].Load(), s.store.bytes[op].Load()
+	}
+	s.bucket.mu.Lock()
+	out.Bucket = s.bucket.failure
+	s.bucket.mu.Unlock()
+	s.sweep.mu.Lock()
+	out.Sweep = s.sweep.failure
+	s.sweep.mu.Unlock()
+	s.cache.mu.Lock()
+	defer s.cache.mu.Unlock()
+	out.CachedBytes = s.cache.used
+	return out
+}

@@ -1,0 +1,211 @@
+package tier
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io/fs"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/internal/logfile/durable"
+	"github.com/klamm/klamm/internal/remote"
+	"github.com/klamm/klamm/internal/remote/objectstore"
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage/vfs"
+)
+
+// Every broker that sees the deletion of a topic marks it in the bucket. Only that mark lets the
+// sweeper delete the objects: a topic that the metadata merely lacks may have been lost.
+
+// pendingFile lists the IDs of the deleted topics that are not marked yet, one per line.
+const pendingFile = "klamm.deleted-topics"
+
+const (
+	// deletionPage is how many keys of a deleted topic are listed at a time.
+	deletionPage      = 1000
+	parallelDeletions = 8
+)
+
+type sweepState struct {
+	wake  chan struct{} // size 1
+	saved string        // the content of pendingFile; it belongs to runSweeps
+
+	mu      sync.Mutex
+	pending map[protocol.UUID]bool
+	// stored are the topics that had objects and no mark at the last sweep.
+	stored  map[protocol.UUID]bool
+	failure Failure
+}
+
+func (s *Service) mayHaveObjects(topic protocol.UUID, cfg *replica.TopicConfig) bool {
+	s.sweep.mu.Lock()
+	defer s.sweep.mu.Unlock()
+	return cfg.Log.Tiered || cfg.Remote.DeleteOnDisable || s.sweep.stored[topic]
+}
+
+func (s *Service) noteDeletions(delta *metadata.Delta, img *metadata.Image) {
+	for topic := range delta.ChangedTopics() {
+		if _, exists := img.TopicByID(topic.ID); !exists && s.mayHaveObjects(topic.ID, new(s.cfg.TopicConfig(delta.Base(), topic.Name))) {
+			s.sweep.add(topic.ID)
+			wait.Signal(s.sweep.wake)
+		}
+	}
+}
+
+func (w *sweepState) add(topic protocol.UUID) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.pending[topic] = true
+}
+
+func (w *sweepState) pendingTopics() []protocol.UUID {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return sortedIDs(w.pending)
+}
+
+func sortedIDs[V bool | time.Time](set map[protocol.UUID]V) []protocol.UUID {
+	return slices.SortedFunc(maps.Keys(set), func(a, b protocol.UUID) int { return bytes.Compare(a[:], b[:]) })
+}
+
+// UnknownTopics returns the topics that have objects, but are neither in the metadata nor known to
+// be deleted.
+func (s *Service) UnknownTopics() []protocol.UUID {
+	img := s.image.Load()
+	s.sweep.mu.Lock()
+	defer s.sweep.mu.Unlock()
+	return slices.DeleteFunc(sortedIDs(s.sweep.stored), func(id protocol.UUID) bool {
+		_, exists := img.TopicByID(id)
+		return exists || s.sweep.pending[id]
+	})
+}
+
+func (s *Service) runSweeps(ctx context.Context) {
+	s.readPending()
+	defer s.savePending()
+	for ctx.Err() == nil {
+		s.savePending()
+		pause := s.cfg.SweepInterval // the bucket's return ends it
+		if cluster, _ := s.cluster(); s.bucketErr() == nil {
+			var err error
+			if pause, err = s.sweepOnce(ctx, cluster); err != nil || len(s.UnknownTopics()) > 0 {
+				pause = min(pause, s.cfg.Interval)
+			}
+			s.sweep.mu.Lock()
+			first := s.sweep.failure.set(err)
+			s.sweep.mu.Unlock()
+			if first && ctx.Err() == nil {
+				s.log.Warn().Err(err).Msg("cannot remove the objects of deleted topics; retrying")
+			}
+			s.savePending()
+			wait.Signal(s.bucket.wake) // an idle broker notices a lost marker too
+		}
+		paused, cancel := context.WithTimeout(ctx, pause)
+		wait.Receive(paused, s.sweep.wake)
+		cancel()
+	}
+}
+
+// sweepOnce returns the time until the next sweep.
+func (s *Service) sweepOnce(ctx context.Context, cluster remote.Cluster) (pause time.Duration, _ error) {
+	pause = s.cfg.SweepInterval
+	for _, id := range s.sweep.pendingTopics() {
+		if err := s.store.Put(ctx, cluster.DeletedKey(id), objectstore.Bytes(nil)); err != nil {
+			return pause, err
+		}
+		s.sweep.mu.Lock()
+		delete(s.sweep.pending, id)
+		delete(s.sweep.stored, id)
+		s.sweep.mu.Unlock()
+	}
+	stored, err := cluster.Topics(ctx)
+	if err != nil {
+		return pause, err
+	}
+	deleted, err := cluster.DeletedTopics(ctx)
+	if err != nil {
+		return pause, err
+	}
+	for _, id := range sortedIDs(deleted) {
+		_, exists := s.image.Load().TopicByID(id)
+		switch left := time.Until(deleted[id].Add(s.cfg.DeleteDelay)); {
+		case err != nil, exists: // metadata recover can undo a deletion
+		case left > 0:
+			pause = min(pause, left)
+		case s.sweeper() != s.cfg.Node:
+		case stored[id]:
+			err = s.deleteAll(ctx, cluster.TopicPrefix(id))
+		case -left > sweepsPerCollection*s.cfg.SweepInterval: // until then, a former leader may upload
+			err = s.store.Delete(ctx, cluster.DeletedKey(id))
+		}
+		delete(stored, id)
+	}
+	s.sweep.mu.Lock()
+	defer s.sweep.mu.Unlock()
+	s.sweep.stored = stored
+	return pause, err
+}
+
+func (s *Service) deleteAll(ctx context.Context, prefix string) error {
+	for {
+		objects, err := s.store.List(ctx, objectstore.Query{Prefix: prefix, Limit: deletionPage})
+		if err != nil {
+			return err
+		}
+		deletions, ctx := errgroup.WithContext(ctx)
+		deletions.SetLimit(parallelDeletions)
+		for _, o := range objects {
+			deletions.Go(func() error { return s.store.Delete(ctx, o.Key) })
+		}
+		if err := deletions.Wait(); err != nil {
+			return err
+		}
+		if len(objects) < deletionPage {
+			s.log.Info().Str("path", prefix).Msg("removed the objects of a deleted topic")
+			return nil
+		}
+	}
+}
+
+// readPending and savePending only log an error. A topic that no broker marks is listed by health.
+func (s *Service) readPending() {
+	data, err := vfs.ReadFile(s.cfg.FS, filepath.Join(s.cfg.Dir, pendingFile))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		s.log.Warn().Err(err).Msg("cannot read the list of deleted topics")
+	}
+	s.sweep.saved = string(data)
+	for line := range strings.FieldsSeq(s.sweep.saved) {
+		if id, err := protocol.ParseUUID(line); err == nil {
+			s.sweep.add(id)
+		}
+	}
+}
+
+func (s *Service) savePending() {
+	var lines []byte
+	for _, id := range s.sweep.pendingTopics() {
+		lines = append(append(lines, id.String()...), '\n')
+	}
+	if string(lines) == s.sweep.saved {
+		return
+	}
+	err := durable.WriteFile(s.cfg.FS, filepath.Join(s.cfg.Dir, pendingFile), lines)
+	if err == nil {
+		err = s.cfg.FS.SyncDir(s.cfg.Dir)
+	}
+	if err != nil {
+		s.log.Warn().Err(err).Msg("cannot save the list of deleted topics")
+		return
+	}
+	s.sweep.saved = string(lines)
+}

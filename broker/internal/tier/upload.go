@@ -1,0 +1,130 @@
+package tier
+
+import (
+	"cmp"
+	"context"
+	"sync"
+	"time"
+
+	"github.com/klamm/klamm/internal/remote"
+	"github.com/klamm/klamm/storage"
+)
+
+// parallelUploads is how many segments of a partition are uploaded at a time, for one commit.
+const parallelUploads = 4
+
+// dueUploads returns the end offsets of the next segments to upload.
+func (k task) dueUploads() (ends []int64, _ error) {
+	if k.Config.Remote.CopyDisabled {
+		return nil, nil
+	}
+	highWatermark, _ := k.t.HighWatermark()
+	from, stable, segments := k.uploadedEnd(), k.Log.LastStableOffset(highWatermark), k.Log.SegmentExtents()
+	newerBytes, _ := extentAbove(segments, 0)
+	for _, s := range segments[:len(segments)-1] {
+		if newerBytes -= s.Bytes; s.End <= from || s.Bytes == 0 {
+			continue
+		}
+		if s.End > stable || len(ends) == parallelUploads {
+			break
+		}
+		age, err := k.ageMs(s)
+		if err != nil || !k.Config.Remote.UploadDue(age, newerBytes) && !isShort(k.Log.Dir()) {
+			return ends, err
+		}
+		ends = append(ends, s.End)
+	}
+	return ends, nil
+}
+
+func (k task) ageMs(s storage.SegmentExtent) (int64, error) {
+	newest, err := k.Log.SegmentTime(s.Base)
+	return max(time.Now().UnixMilli()-newest, 0), err
+}
+
+// upload commits the next segments if it may, and reports whether more can be due.
+func (k task) upload(ctx context.Context, mayUpload bool) (more bool, _ error) {
+	ends, err := k.dueUploads()
+	if k.t.setWaiting(len(ends) > 0); len(ends) == 0 || !mayUpload {
+		return len(ends) > 0, err
+	}
+	if !k.t.writer.Settled() {
+		err := k.takeOver(ctx)
+		return err == nil, err // the next turn compares the log with that manifest
+	}
+	uploaded, err := k.uploadSegments(ctx, ends)
+	if len(uploaded) == 0 {
+		if err != nil {
+			return false, k.committed(err)
+		}
+		k.t.setWaiting(false)
+		return false, nil
+	}
+	if err := k.commit(ctx, uploaded...); err != nil {
+		return false, err
+	}
+	k.t.setWaiting(false)
+	k.t.event(k.s.log.Debug()).Int("segments", len(uploaded)).Int64("offset", k.uploadedEnd()).Msg("uploaded segments")
+	return true, err
+}
+
+// uploadSegments returns the segments up to the first that has failed.
+func (k task) uploadSegments(ctx context.Context, ends []int64) (uploaded []remote.Segment, _ error) {
+	w, from := k.t.writer, k.uploadedEnd()
+	segments, errs := make([]remote.Segment, len(ends)), make([]error, len(ends))
+	var running sync.WaitGroup
+	for i, end := range ends {
+		if i > 0 && k.s.uploadRate.delay() > 0 {
+			break // what has begun should not wait for its commit
+		}
+		export, err := k.export(ctx, from, end)
+		if errs[i] = err; err != nil {
+			break
+		}
+		if from = export.End; export.Bytes > 0 {
+			id := w.NextUpload()
+			running.Go(func() {
+				defer export.Release()
+				segments[i], errs[i] = w.Upload(ctx, id, export, time.Now())
+			})
+		}
+	}
+	running.Wait()
+	for i := 0; i < len(ends) && errs[i] == nil; i++ {
+		if segments[i].Bytes > 0 {
+			uploaded = append(uploaded, segments[i])
+		}
+	}
+	return uploaded, cmp.Or(errs...)
+}
+
+// export opens a range once the rate limit allows another upload.
+func (k task) export(ctx context.Context, from, to int64) (*storage.Export, error) {
+	if err := k.s.uploadRate.wait(ctx); err != nil {
+		return nil, err
+	}
+	export, err := k.Log.Export(from, to)
+	if err == nil {
+		k.s.uploadRate.add(export.Bytes)
+	}
+	return export, err
+}
+
+// uploadAgain replaces a segment whose objects are lost with the local records.
+func (k task) uploadAgain(ctx context.Context, lost remote.Segment) error {
+	w := k.t.writer
+	if !w.Settled() {
+		return k.takeOver(ctx) // the next round checks that manifest
+	}
+	export, err := k.export(ctx, max(lost.Base, w.Manifest.LogStartOffset), lost.End)
+	if err != nil {
+		return err
+	}
+	defer export.Release()
+	s, err := w.Upload(ctx, w.NextUpload(), export, time.Now())
+	if err != nil || !k.unchanged() {
+		return k.committed(cmp.Or(err, errHistoryChanged))
+	}
+	k.t.event(k.s.log.Warn()).Str("path", w.Prefix+lost.LogName()).Msg("uploaded a segment again, because its objects are missing or damaged")
+	return k.committed(w.Commit(ctx, w.Manifest.Replace(s)))
+}

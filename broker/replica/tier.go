@@ -1,0 +1,232 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage"
+)
+
+// Tier is the remote storage of tiered partitions (KIP-405). The partition holds no lock during a
+// call. Only the methods with a context wait for the bucket.
+type Tier interface {
+	// Read returns the batches from an offset on. If they are not in memory, it starts a download,
+	// returns nil, and calls WakeRemoteReaders later.
+	Read(p *Partition, offset int64, maxBytes int) (*storage.Blocks, error)
+	// FindTimestamp searches the records below an offset for a time, or for MaxTimestamp.
+	FindTimestamp(ctx context.Context, p *Partition, timestampMs, below int64) (storage.TimestampOffset, bool, error)
+	// UploadedEnd returns the offset after the last uploaded record, or −1 if there is none.
+	UploadedEnd(ctx context.Context, p *Partition) (int64, error)
+	// RoleChanged reports a new leader epoch.
+	RoleChanged(p *Partition)
+	// Redirected reports that the leader has referred a follower to remote storage.
+	Redirected(p *Partition)
+	// SkipRemote asks to continue a follower after the records that its leader does not hold.
+	SkipRemote(p *Partition, at Position, leaderLogStart, leaderLocalStart int64)
+}
+
+var errNoTier = fmt.Errorf("the records are in remote storage, which this broker is not configured for: %w", protocol.ErrKafkaStorageError)
+
+// TierState is what remote storage needs to know of a replica.
+type TierState struct {
+	Log           *storage.Log // nil while the replica is offline
+	Config        *TopicConfig
+	Leads         bool
+	LeaderEpoch   protocol.LeaderEpoch
+	HighWatermark int64
+	// Truncations changes whenever records may have been replaced.
+	Truncations int
+	// AwaitsManifest is set while a leader serves nothing, because remote storage may have more.
+	AwaitsManifest bool
+}
+
+// TierState returns the replica's current state.
+func (p *Partition) TierState() TierState {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return TierState{
+		Log: p.onlineLogLocked(), Config: p.config, Leads: p.role == roleLeader, LeaderEpoch: p.leaderEpoch,
+		HighWatermark: p.highWatermark, Truncations: p.truncations, AwaitsManifest: p.awaitsManifest && p.role == roleLeader,
+	}
+}
+
+func localStart(log partitionLog) int64 {
+	if disk := log.local(); disk != nil {
+		return disk.LocalLogStartOffset()
+	}
+	return log.LogStartOffset()
+}
+
+// isRemote reports whether a local read has failed because the offset is only in remote storage.
+func isRemote(log partitionLog, offset int64, err error) bool {
+	return errors.Is(err, protocol.ErrOffsetOutOfRange) && offset < localStart(log) && offset >= log.LogStartOffset()
+}
+
+// Download identifies what a read waits for. Its zero value means nothing.
+type Download struct{ wakeups int64 }
+
+// readRemote returns either blocks, or the download to wait for.
+func (p *Partition) readRemote(offset int64, maxBytes int) (*storage.Blocks, Download, error) {
+	if p.tier == nil {
+		return nil, Download{}, errNoTier
+	}
+	next := Download{p.remoteWakeups.Load() + 1}
+	blocks, err := p.tier.Read(p, offset, maxBytes)
+	if blocks != nil || err != nil {
+		return blocks, Download{}, err
+	}
+	return nil, next, nil
+}
+
+// fetchRemote serves a fetch below the local log start offset. Replicas and debugging tools read
+// only what a broker holds.
+func (p *Partition) fetchRemote(out *Fetched, req FetchRequest, limit int64) (err error) {
+	if req.Replica != protocol.NoNode {
+		if req.Replica >= 0 && p.tier != nil {
+			p.tier.Redirected(p)
+		}
+		return protocol.ErrOffsetMovedToTieredStorage
+	}
+	if req.SkipRemote || req.MaxBytes == 0 && !req.MinOneBatch {
+		return nil
+	}
+	var blocks *storage.Blocks
+	if blocks, out.download, err = p.readRemote(req.Offset, req.MaxBytes); blocks == nil {
+		return err
+	}
+	records, aborted, err := blocks.Read(req.Offset, req.MaxBytes, limit, req.MinOneBatch)
+	if records.Size() > 0 {
+		if out.Records = records; req.ReadCommitted {
+			out.aborted = &aborted
+		}
+	}
+	return err
+}
+
+// WakeRemoteReaders ends the wait of the requests that have found no remote records in memory.
+func (p *Partition) WakeRemoteReaders() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.remoteWakeups.Add(1)
+	p.waiters.wakeIf(func(at *waitEntry) bool { return at.cond.Download != Download{} })
+}
+
+// SkipRemote handles OFFSET_MOVED_TO_TIERED_STORAGE in the background. The position changes once
+// that has succeeded.
+func (p *Partition) SkipRemote(at Position, leaderLogStart, leaderLocalStart int64) {
+	if p.tier != nil {
+		p.tier.SkipRemote(p, at, leaderLogStart, leaderLocalStart)
+	}
+}
+
+// FollowAfter replaces a follower's log with a prefix that remote storage holds.
+func (p *Partition) FollowAfter(at Position, prefix storage.RemotePrefix) error {
+	p.truncation.Lock()
+	defer p.truncation.Unlock()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if err := p.checkPositionLocked(at); err != nil {
+		return err
+	}
+	return p.restartLocked(prefix)
+}
+
+func (p *Partition) restartLocked(prefix storage.RemotePrefix) error {
+	disk := p.log.local()
+	err := p.truncateLocked(func(int64) error { return disk.RestartAfter(prefix) }, prefix.LogStartOffset)
+	if err == nil {
+		p.highWatermark = prefix.End
+	}
+	return err
+}
+
+// noteTierElection keeps a new leader from serving if it may lack records that were uploaded. It is
+// called before the replica takes its role.
+func (m *Manager) noteTierElection(p *Partition, log partitionLog, after *metadata.Partition) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	switch disk := log.local(); {
+	case p.tier == nil || disk == nil || !p.config.Log.Tiered || after.Leader == protocol.NoNode:
+	case after.Leader != p.local:
+		p.awaitsManifest = p.awaitsManifest && !slices.Contains(after.ISR, p.local)
+	case p.role != roleLeader && after.LeaderEpoch > 0:
+		p.awaitsManifest = disk.Incomplete() || after.UncleanEpoch > max(log.EpochFor(log.LEO()-1), 0) ||
+			p.origin.unconfirmed && m.restoredFromCopy()
+	}
+}
+
+// StartServing ends a leader's wait for the manifest.
+func (p *Partition) StartServing(epoch protocol.LeaderEpoch) {
+	p.truncation.Lock() // LeadAfter may be replacing the log
+	defer p.truncation.Unlock()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.role == roleLeader && p.leaderEpoch == epoch {
+		p.awaitsManifest = false
+	}
+}
+
+// Continuation replaces a leader's log with what remote storage holds.
+type Continuation struct {
+	storage.RemotePrefix
+	// The log ends at LEO, and has other records than the prefix from Match on.
+	Match, LEO int64
+	// Markers end the transactions that are open at the end of the prefix.
+	Markers [][]byte
+}
+
+// LeadAfter applies a continuation, unless the leader epoch or the log has changed. It keeps a copy
+// of the records that it replaces.
+func (p *Partition) LeadAfter(epoch protocol.LeaderEpoch, c Continuation) error {
+	p.truncation.Lock()
+	defer p.truncation.Unlock()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.role != roleLeader || p.leaderEpoch != epoch || p.log.LEO() != c.LEO {
+		return errStalePosition
+	}
+	p.awaitsManifest = true // nothing is appended while mu is released
+	log := p.log
+	loss := storage.Loss{
+		From: max(c.Match, localStart(log)), To: c.LEO, Expires: p.config.UncleanElections,
+		Reason: "remote storage has the records of a later leader at these offsets",
+	}
+	if loss.From < loss.To {
+		p.mu.Unlock()
+		err := p.events.keep(p, log, loss)
+		if p.mu.Lock(); err != nil {
+			return err
+		}
+	}
+	if err := p.restartLocked(c.RemotePrefix); err != nil {
+		return err
+	}
+	p.epochStart, p.leadingFrom, p.unflushedFrom, p.unflushedTo = c.End, c.End, Never, 0
+	log.AssignEpoch(epoch, c.End)
+	for i := range p.followers {
+		p.followers[i].leo = unknownLEO
+	}
+	defer p.waiters.wakeAll()
+	defer p.advanceLocked()
+	for _, marker := range c.Markers {
+		if _, err := log.AppendAsLeader(marker, epoch, storage.AppendOptions{Coordinator: true}); err != nil {
+			return fmt.Errorf("end a transaction in %s: %w", p.tp, err)
+		}
+	}
+	return nil
+}
+
+// Expire raises a leader's log start offset towards an offset, but not above the high watermark.
+func (p *Partition) Expire(epoch protocol.LeaderEpoch, offset int64) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.role != roleLeader || p.leaderEpoch != epoch {
+		return errStalePosition
+	}
+	defer p.waiters.wakeWatches() // followers must learn the new log start offset
+	return p.log.AdvanceLogStart(min(offset, p.highWatermark))
+}
