@@ -19,6 +19,8 @@ import (
 // probeKey is uploaded with wrong checksums. Listings leave it out.
 const probeKey = ".klamm-checksum-probe"
 
+var errUnconfirmed = errors.New("the response is not a confirmation from S3")
+
 // probe finds the checksum that the store verifies. Concurrent uploads share its result.
 type probe struct {
 	done              chan struct{}
@@ -75,7 +77,7 @@ func (s *s3) upload(ctx context.Context, core *minio.Core, key string, body obje
 	case err != nil:
 		return err
 	case unread > 0 || info.ETag == "" || strings.HasPrefix(info.ETag, "W/"):
-		return errors.New("the response does not confirm an S3 upload")
+		return errUnconfirmed
 	}
 	return nil
 }

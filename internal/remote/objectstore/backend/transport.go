@@ -39,7 +39,7 @@ func newTransport(caFile string) (*http.Transport, error) {
 	}
 	return &http.Transport{
 		Proxy:               http.ProxyFromEnvironment,
-		DialContext:         (&net.Dialer{Timeout: connectTimeout}).DialContext,
+		DialContext:         dial,
 		TLSClientConfig:     &tls.Config{RootCAs: roots},
 		TLSHandshakeTimeout: connectTimeout,
 		MaxConnsPerHost:     maxConnections,
@@ -47,6 +47,25 @@ func newTransport(caFile string) (*http.Transport, error) {
 		IdleConnTimeout:     15 * time.Second,
 		DisableCompression:  true,
 	}, nil
+}
+
+func dial(ctx context.Context, network, address string) (net.Conn, error) {
+	conn, err := (&net.Dialer{Timeout: connectTimeout}).DialContext(ctx, network, address)
+	if err != nil {
+		return nil, err
+	}
+	return bulkConn{conn}, nil
+}
+
+// bulkConn uploads with an eighth of net/http's system calls, unless TLS is in between.
+type bulkConn struct{ net.Conn }
+
+func (c bulkConn) ReadFrom(r io.Reader) (int64, error) {
+	size := int64(256 << 10)
+	if limited, ok := r.(*io.LimitedReader); ok {
+		size = min(size, max(limited.N, 1))
+	}
+	return io.CopyBuffer(writerFunc(c.Write), r, make([]byte, size))
 }
 
 type roundTripperFunc func(*http.Request) (*http.Response, error)
@@ -69,6 +88,14 @@ func watched(ctx context.Context, pool http.RoundTripper) roundTripperFunc {
 			err = cmp.Or(context.Cause(ctx), err)
 			cancel(nil)
 			return nil, err
+		}
+		// S3 confirms a PUT or DELETE without a body. minio-go would discard a web server's page unseen.
+		if request.Method != http.MethodGet && response.StatusCode == http.StatusOK {
+			if n, _ := response.Body.Read(make([]byte, 1)); n > 0 {
+				response.Body.Close()
+				cancel(nil)
+				return nil, errUnconfirmed
+			}
 		}
 		if request.Header.Get("Range") == "" || response.StatusCode >= http.StatusMultipleChoices {
 			response.Body = limitedBody{io.LimitReader(response.Body, maxDocumentBytes), response.Body}
