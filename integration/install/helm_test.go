@@ -19,6 +19,7 @@ import (
 
 const (
 	chart          = checkout + "/deploy/helm/klamm"
+	tiered         = "--set=tieredStorage.url=s3://bucket/a,tieredStorage.secretName=bucket-keys,tieredStorage.caSecretName=bucket-ca"
 	securedExample = "--values=" + chart + "/examples/secured.yaml"
 )
 
@@ -69,6 +70,12 @@ func TestHelmChartRefusesInvalidValues(t *testing.T) {
 		"{tls: {secretName: a}, external: {enabled: true, allowAnonymous: true, type: ClusterIP}}":    "needs external.domain",
 		"{rack: {enabled: true}, config: {broker.rack: a}}":                                           "conflicts",
 		"{tls: {secretName: a}, authorization: {enabled: true}, config: {super.users: 'User:b'}}":     "conflicts",
+
+		"tieredStorage: {url: 's3://a:b@bucket'}":                              "url",
+		"tieredStorage: {url: 's3://bucket', endpoint: 'https://a:b@c'}":       "endpoint",
+		"tieredStorage: {secretName: a}":                                       "without tieredStorage.url",
+		"config: {klamm.remote.s3.secret.access.key: a}":                       "use tieredStorage.secretName",
+		"{tieredStorage: {url: 's3://bucket'}, config: {klamm.remote.url: a}}": "conflicts",
 	} {
 		if _, err := helm(t, "template", chart, valuesFile(t, values)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: want %q in: %v", values, want, err)
@@ -117,9 +124,30 @@ func TestHelmChartWorksWithTheDefaultsOfTheFirstChart(t *testing.T) {
 	mixed := filepath.Join(t.TempDir(), "klamm")
 	check.NoError(t, os.CopyFS(mixed, os.DirFS(chart)))
 	writeFile(t, mixed+"/values.yaml", check.Output(t, "", "git", "show", "5fcbb13:deploy/helm/klamm/values.yaml"))
-	for _, flag := range []string{"--set=quorum=combined", "--set=podSecurityContext.runAsUser=2000", securedExample} {
+	for _, flag := range []string{"--set=quorum=combined", "--set=podSecurityContext.runAsUser=2000", securedExample, tiered} {
 		if got, want := render(t, mixed, flag), render(t, chart, flag); got != want {
 			t.Errorf("with %s and the old defaults, the chart renders\n%s\ninstead of\n%s", flag, check.Clip(got), check.Clip(want))
+		}
+	}
+}
+
+func TestHelmChartConfiguresTieredStorage(t *testing.T) {
+	t.Parallel()
+	check.Equal(t, "tiered storage by default", strings.Contains(render(t, chart), "klamm.remote"), false)
+	values := valuesFile(t, `{external: {type: NodePort}, tieredStorage: {endpoint: "https://store:9000", region: north, accessKeyIdKey: id, serviceAccountAnnotations: {role: tiering}}}`)
+	for _, quorum := range []string{"combined", "split"} {
+		text := render(t, chart, tiered, values, "--set=quorum="+quorum)
+		check.Contains(t, text, `\nremote.log.storage.system.enable=true\n`, `\nklamm.remote.url=s3://bucket/a\n`,
+			`\nklamm.remote.s3.endpoint=https://store:9000\n`, `\nklamm.remote.s3.region=north\n`, `\nklamm.remote.s3.ca.file=/mnt/shared/remote-ca/ca.crt\n`,
+			"mountPath: /mnt/shared/remote-ca,", `secretName: "bucket-ca"`, `annotations: {"role":"tiering"}`)
+		// The brokers and the three hooks refer to the keys. Controllers, annotations and arguments do not.
+		for part, want := range map[string]int{
+			"KAFKA_KLAMM_REMOTE_S3_ACCESS_KEY_ID valueFrom: secretKeyRef: key: id name: bucket-keys":                        4,
+			"KAFKA_KLAMM_REMOTE_S3_SECRET_ACCESS_KEY valueFrom: secretKeyRef: key: AWS_SECRET_ACCESS_KEY name: bucket-keys": 4,
+
+			"KAFKA_KLAMM_REMOTE": 8, "access.key": 0, "serviceAccountName: klamm ": 1, "klamm/identity": 1, "ClusterRole": 0,
+		} {
+			check.Equal(t, quorum+": "+part, strings.Count(strings.Join(strings.Fields(text), " "), part), want)
 		}
 	}
 }

@@ -105,6 +105,23 @@ rack:
 # Whether two pods may share a node while others are full: ScheduleAnyway or DoNotSchedule.
 spreadOverNodes: ScheduleAnyway
 
+# Lets topics with remote.storage.enable=true move their old segments to a bucket.
+tieredStorage:
+  # s3://BUCKET/PREFIX. It turns tiered storage on. The bucket must exist.
+  url: ""
+  # https://HOST:PORT or http://HOST:PORT, for a store other than Amazon S3.
+  endpoint: ""
+  # The default is the region that the store names.
+  region: ""
+  # A Secret with the keys, and their names in it. Without it, brokers use their workload identity.
+  secretName: ""
+  accessKeyIdKey: AWS_ACCESS_KEY_ID
+  secretAccessKeyKey: AWS_SECRET_ACCESS_KEY
+  # A Secret with the endpoint's ca.crt. The default is to trust the public CAs.
+  caSecretName: ""
+  # For the brokers' ServiceAccount, for example eks.amazonaws.com/role-arn.
+  serviceAccountAnnotations: {}
+
 # Objects for the Prometheus Operator.
 monitoring:
   podMonitor: false

@@ -30,6 +30,10 @@
 {{- $_ := set $config "klamm.quorum.founded.file" "/var/lib/kafka/shared/founded" -}}
 {{- $_ := set $config "klamm.quorum.founded.file.create" false -}}
 {{- end -}}
+{{- range $key, $value := include "klamm.tieredStorage" $v.tieredStorage | fromYaml -}}
+{{- if hasKey $v.config $key }}{{ fail (printf "config.%s conflicts with the values of tieredStorage; remove it" $key) }}{{ end -}}
+{{- $_ := set $config $key $value -}}
+{{- end -}}
 {{- $security := include "klamm.security" . | fromYaml -}}
 {{- range $key, $value := $security }}{{ $_ := set $config $key $value }}{{ end -}}
 {{- range $key, $value := $v.config -}}
@@ -96,6 +100,23 @@ authorizer.class.name: org.apache.kafka.metadata.authorizer.StandardAuthorizer
 super.users: {{ prepend (default list $v.authorization.superUsers) (printf "User:%s" $v.tls.subject) | join ";" | quote }}
 {{- end }}
 {{- end -}}
+{{- end -}}
+
+{{/* The keys for the values of tieredStorage, as YAML. The credentials are variables instead. */}}
+{{- define "klamm.tieredStorage" -}}
+{{- with .url }}
+remote.log.storage.system.enable: true
+klamm.remote.url: {{ quote . }}
+{{- end }}
+{{- with .endpoint }}
+klamm.remote.s3.endpoint: {{ quote . }}
+{{- end }}
+{{- with .region }}
+klamm.remote.s3.region: {{ quote . }}
+{{- end }}
+{{- if .caSecretName }}
+klamm.remote.s3.ca.file: /mnt/shared/remote-ca/ca.crt
+{{- end }}
 {{- end -}}
 
 {{/* The client properties with which commands in a pod act as the node. */}}

@@ -64,6 +64,12 @@ controller: 9093
 {{- if and $v.tls.secretName (not .hook) }}{{ $_ := set $values "KLAMM_COMMAND_CONFIG" "/mnt/shared/revision/client.properties" }}{{ end -}}
 {{- range $v.extraEnv }}{{ $_ := unset $values .name }}{{ end -}}
 {{- range $name, $value := $values }}{{ $env = append $env (dict "name" $name "value" $value) }}{{ end -}}
+{{- if and $v.tieredStorage.secretName (hasKey $ports "broker") -}}
+{{- range $name, $key := dict "KAFKA_KLAMM_REMOTE_S3_ACCESS_KEY_ID" $v.tieredStorage.accessKeyIdKey "KAFKA_KLAMM_REMOTE_S3_SECRET_ACCESS_KEY" $v.tieredStorage.secretAccessKeyKey -}}
+{{- range $v.extraEnv }}{{ if eq .name $name }}{{ fail (printf "%s in extraEnv conflicts with tieredStorage.secretName; remove one of them" $name) }}{{ end }}{{ end -}}
+{{- $env = append $env (dict "name" $name "valueFrom" (dict "secretKeyRef" (dict "name" $v.tieredStorage.secretName "key" $key))) -}}
+{{- end -}}
+{{- end -}}
 {{- concat $env (default list $v.extraEnv) | toYaml -}}
 {{- end -}}
 
@@ -97,6 +103,9 @@ securityContext:
 - {name: klamm-external-tls, mountPath: /mnt/shared/external-tls, readOnly: true}
 {{- end }}
 {{- end }}
+{{- if .Values.tieredStorage.caSecretName }}
+- {name: klamm-remote-ca, mountPath: /mnt/shared/remote-ca, readOnly: true}
+{{- end }}
 {{- end }}
 {{- with $extra }}
 {{ toYaml . }}
@@ -111,6 +120,10 @@ securityContext:
 - name: klamm-external-tls
   secret: {secretName: {{ .Values.external.tlsSecretName | quote }}}
 {{- end }}
+{{- end }}
+{{- with .Values.tieredStorage.caSecretName }}
+- name: klamm-remote-ca
+  secret: {secretName: {{ quote . }}, items: [{key: ca.crt, path: ca.crt}]}
 {{- end }}
 {{- with .Values.extraVolumes }}
 {{ toYaml . }}

@@ -13,6 +13,13 @@
 {{- if and $v.sasl.users (not $v.sasl.enabled) }}{{ fail "sasl.users has no effect without sasl.enabled=true" }}{{ end }}
 {{- if and $v.authorization.superUsers (not $v.authorization.enabled) }}{{ fail "authorization.superUsers has no effect without authorization.enabled=true" }}{{ end }}
 {{- if and $v.rack.enabled (hasKey $v.config "broker.rack") }}{{ fail "config.broker.rack conflicts with rack.enabled; remove one of them" }}{{ end }}
+{{- range list "endpoint" "region" "secretName" "caSecretName" "serviceAccountAnnotations" }}
+{{- if and (get $v.tieredStorage .) (not $v.tieredStorage.url) }}{{ fail (printf "tieredStorage.%s has no effect without tieredStorage.url" .) }}{{ end }}
+{{- end }}
+{{- if and $v.tieredStorage.caSecretName (hasPrefix "http://" (default "" $v.tieredStorage.endpoint)) }}{{ fail "tieredStorage.caSecretName needs an endpoint with https://" }}{{ end }}
+{{- range list "klamm.remote.s3.access.key.id" "klamm.remote.s3.secret.access.key" }}
+{{- if hasKey $v.config . }}{{ fail (printf "config.%s would be visible in the pods' annotations; use tieredStorage.secretName" .) }}{{ end }}
+{{- end }}
 {{- if ge (int $v.rollout.settleSeconds) (int $v.rollout.timeoutSeconds) }}{{ fail "rollout.timeoutSeconds must be greater than rollout.settleSeconds" }}{{ end }}
 
 {{- $current := lookup "v1" "ConfigMap" .Release.Namespace $name }}

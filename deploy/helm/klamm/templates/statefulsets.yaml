@@ -57,6 +57,10 @@ spec:
         # A pod reads its address from its Service only when it is created.
         klamm/external: {{ $v.external.type }}
         {{- end }}
+        {{- if and $isBroker $v.tieredStorage.serviceAccountAnnotations }}
+        # A pod gets its workload identity only when it is created.
+        klamm/identity: {{ toJson $v.tieredStorage.serviceAccountAnnotations | sha256sum | quote }}
+        {{- end }}
         {{- range $key, $value := $v.podAnnotations }}
         {{ quote $key }}: {{ quote $value }}
         {{- end }}
@@ -89,11 +93,13 @@ spec:
               app.kubernetes.io/component: {{ $role }}
         {{- end }}
       securityContext: {{ include "klamm.podSecurityContext" $ }}
+      {{- if or $prepared (and $isBroker $v.tieredStorage.url) }}
+      serviceAccountName: {{ $name }}
+      {{- end }}
       {{- if $prepared }}
       {{- $pod := dict "name" "$(POD_NAME)" "namespace" $.Release.Namespace "node" "$(NODE_NAME)" }}
       {{- if $v.rack.enabled }}{{ $_ := set $pod "rackLabel" $v.rack.label }}{{ end }}
       {{- if $external }}{{ $pod = merge $pod (dict "advertised" (include "klamm.advertised" $node)) (dict "addresses" (default dict $v.external.addresses) "domain" (default "" $v.external.domain)) }}{{ end }}
-      serviceAccountName: {{ $name }}
       initContainers:
         - name: prepare
           {{- include "klamm.container" $ | nindent 10 }}
