@@ -38,7 +38,11 @@ func apiVersions(env Env, served []server.VersionRange, req *kmsg.ApiVersionsReq
 	if req.Version < 3 {
 		return resp
 	}
-	for _, f := range SupportedFeatures() {
+	img, supported := env.Image(), SupportedFeatures()
+	if _, active := img.RemoteStore(); active { // otherwise the list equals Kafka's
+		supported = append(supported, RemoteFeature())
+	}
+	for _, f := range supported {
 		// Clients older than KIP-584's fix choke on a minimum of 0, so that v3
 		// lists none of these.
 		if req.Version < 4 && f.Min == 0 {
@@ -48,7 +52,6 @@ func apiVersions(env Env, served []server.VersionRange, req *kmsg.ApiVersionsReq
 		s.Name, s.MinVersion, s.MaxVersion = f.Name, f.Min, f.Max
 		resp.SupportedFeatures = append(resp.SupportedFeatures, s)
 	}
-	img := env.Image()
 	for name, level := range img.Features() {
 		if level == 0 {
 			continue

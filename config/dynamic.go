@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -169,7 +170,7 @@ func validateDynamic(props map[string]string, perBroker bool, now Layers) error 
 	}
 	if err := refuse("Cannot update these configs dynamically", func(name string) bool {
 		_, known := BrokerKey(name)
-		return known && DynamicMode(name) == ReadOnly
+		return known && DynamicMode(name) == ReadOnly || strings.HasPrefix(name, "klamm.remote.")
 	}); err != nil {
 		return err
 	}
@@ -361,18 +362,9 @@ func validateThreads(now, next Layers) error {
 }
 
 func validateLocalRetention(next Layers) error {
-	for _, pair := range []struct{ local, total, topic string }{
-		{"log.local.retention.ms", "log.retention.ms", "retention.ms"},
-		{"log.local.retention.bytes", "log.retention.bytes", "retention.bytes"},
-	} {
-		local, total := next.brokerInt(pair.local), topicInt(next, pair.topic)
-		switch {
-		case total < 0 || local == -2:
-		case local == -1:
-			return dynamicError(errorf("Invalid value -1 for configuration %s: Value must not be -1 as %s value is set as %d.", pair.local, pair.total, total))
-		case local > total:
-			return dynamicError(errorf("Invalid value %d for configuration %s: Value must not be more than %s property value: %d", local, pair.local, pair.total, total))
-		}
+	age, size := next.retention("ms"), next.retention("bytes")
+	if err := cmp.Or(age.checkLocal("log."), size.checkLocal("log."), age.checkCopyLag("log."), size.checkCopyLag("log.")); err != nil {
+		return dynamicError(err)
 	}
 	return nil
 }

@@ -18,6 +18,7 @@ func TestResolveDynamic(t *testing.T) {
 		},
 		Cleaner:         Cleaner{Threads: 1, MapBytes: 128 << 20, BufferBytes: 512 << 10, LoadFactor: 0.9, BytesPerSecond: math.MaxFloat64, Backoff: 15 * time.Second},
 		RecoveryThreads: 2, Fetchers: 1, LeaderRate: math.MaxInt64, FollowerRate: math.MaxInt64, MoveRate: math.MaxInt64,
+		Remote:             RemoteLimits{CopyBytesPerSecond: math.MaxInt64, FetchBytesPerSecond: math.MaxInt64, ListOffsetsTimeout: 30 * time.Second},
 		VerifyTransactions: true,
 	}
 	layers := Layers{}

@@ -29,7 +29,7 @@ var plugins = []plugin{
 	{"io.strimzi.kafka.Kubernetes", "Strimzi's config provider", "mount the Secret or ConfigMap, and read it with DirectoryConfigProvider"},
 	{"io.strimzi.kafka.EnvVar", "Strimzi's config provider", "use Kafka's own EnvVarConfigProvider"},
 	{"io.confluent.security.auth.provider.ldap.", "Confluent's LDAP login", "create SCRAM users, or use OAUTHBEARER or GSSAPI"},
-	{"io.aiven.kafka.tieredstorage.", "Aiven's tiered storage", "keep tiered topics on Kafka brokers"},
+	{"io.aiven.kafka.tieredstorage.", "Aiven's tiered storage", "keep the topics that it has tiered on Kafka brokers; klamm tiers other topics by itself"},
 }
 
 // PluginAdvice names the common Java plugins that a setting's value refers to, and says what takes

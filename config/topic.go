@@ -249,8 +249,13 @@ func TopicKey(name string) (*Key, bool) {
 // ValidateTopic checks the configs that a topic has, or would have, together
 // with the values that it inherits from the broker. Its errors carry Kafka's
 // text and unwrap to INVALID_CONFIG. A null value is not for it: see
-// NullTopicConfigs.
+// NullTopicConfigs. It assumes a cluster without remote storage.
 func ValidateTopic(overrides map[string]string, layers Layers) error {
+	return ValidateTopicChange(overrides, layers, Tiering{})
+}
+
+// ValidateTopicChange is ValidateTopic for a cluster that may have remote storage.
+func ValidateTopicChange(overrides map[string]string, layers Layers, from Tiering) error {
 	for _, name := range sortedNames(overrides) {
 		if _, ok := topicIndex[name]; !ok {
 			return errorf("Unknown topic config name: %s", name)
@@ -261,7 +266,6 @@ func ValidateTopic(overrides map[string]string, layers Layers) error {
 		return value, ok
 	}
 	var minLag, maxLag int64
-	var remote bool
 	for i := range topicKeys {
 		key := &topicKeys[i]
 		set := key.Resolve(layers)
@@ -277,17 +281,12 @@ func ValidateTopic(overrides map[string]string, layers Layers) error {
 			minLag = value.Int
 		case "max.compaction.lag.ms":
 			maxLag = value.Int
-		case "remote.storage.enable":
-			remote = value.Bool
 		}
 	}
 	if minLag > maxLag {
 		return errorf("conflict topic config setting min.compaction.lag.ms (%d) > max.compaction.lag.ms (%d)", minLag, maxLag)
 	}
-	if remote {
-		return errorf("Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote log storage.")
-	}
-	return nil
+	return from.validate(layers)
 }
 
 // NullTopicConfigs is the error for topic keys that were given no value.

@@ -103,6 +103,8 @@ func ResolveTopic(layers Layers) Topic {
 		ProducerIDExpirationMs:      layers.brokerInt("producer.id.expiration.ms"),
 		Remote:                      layers.topicRemote(),
 	}
+	// The controller refuses compaction of a tiered topic, but cannot see a default in a broker's file.
+	t.Compact = t.Compact && !t.Remote.Enabled
 	if size := get("internal.segment.bytes").Int; size > 0 {
 		t.SegmentBytes = int32(size)
 	}

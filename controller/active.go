@@ -112,6 +112,7 @@ func (a *activeState) activation() []*op {
 			return decide.Bootstrap(a.c.cfg.Bootstrap, a.c.cfg.Env)
 		}))
 	}
+	ops = append(ops, a.completeRecovery()...)
 	return append(ops, a.registration()...)
 }
 
@@ -122,11 +123,11 @@ func (a *activeState) registration() []*op {
 		return nil
 	}
 	return []*op{a.ownOp("ControllerRegistration", func() []record.Record {
-		known, ok := a.pending.Controller(protocol.NodeID(reg.ControllerID))
-		if ok && known.IncarnationID == reg.IncarnationID || !a.pending.Level().HasControllerRegistration() {
+		due := decide.DueRegistration(a.pending, reg)
+		if due == nil {
 			return nil
 		}
-		records, err := decide.RegisterController(a.pending, reg)
+		records, err := decide.RegisterController(a.pending, due)
 		if err != nil {
 			panic(fmt.Sprintf("controller: own registration is refused: %v", err))
 		}
@@ -260,14 +261,15 @@ func (a *activeState) settle(result outcome) error {
 	done := a.round.empty()
 	if done {
 		a.round = nil
-		before := a.base.Level()
+		before := a.base
 		a.base = a.c.images.Image()
 		if a.base.Offset() != a.pending.Offset() {
 			panic(fmt.Sprintf("controller: the image is at %d after the batch up to %d", a.base.Offset(), a.pending.Offset()))
 		}
 		a.pending = a.base
-		if a.base.Level() > before {
-			// The new metadata.version may support controller registrations.
+		if a.base.Level() > before.Level() || decide.RemoteAvailable(a.base) && !decide.RemoteAvailable(before) {
+			// The new metadata.version may support controller registrations, and remote storage
+			// adds a feature to them.
 			a.c.submitOwn(a.registration())
 		}
 	}

@@ -69,6 +69,9 @@ type Config struct {
 	Registration *kmsg.ControllerRegistrationRequest
 	// Voters is needed to change the voters. If it is nil, the quorum stays static.
 	Voters *Voters
+	// Recovered is set if the metadata log was recovered and may lack committed records. It is
+	// called once the controller has committed what that requires.
+	Recovered func() error
 }
 
 // maxQueued bounds the ops that wait for a decision, each of which holds its decoded request. With
@@ -93,6 +96,8 @@ type Controller struct {
 	fencedBy  struct{ evidence, silence, timeout atomic.Int64 }
 	elections elections
 
+	recoveryDone atomic.Bool // Config.Recovered has been called
+
 	wake chan struct{} // size 1: the queue may have new ops
 
 	// Owned by Run: the last epoch in which this controller was active, and the previous leader.
@@ -107,6 +112,17 @@ type Controller struct {
 
 // New returns an inactive controller. It does nothing before Run.
 func New(cfg Config, log Log, images Images, logger zerolog.Logger) *Controller {
+	cfg.Env.Voters = func() (ids []protocol.NodeID) {
+		for _, v := range log.Status().Voters {
+			ids = append(ids, v.ID)
+		}
+		// The log lists a new voter before Raft promotes it.
+		if cfg.Voters != nil {
+			ids = append(ids, cfg.Voters.recorded()...)
+		}
+		slices.Sort(ids)
+		return slices.Compact(ids)
+	}
 	if cfg.SessionTimeout == 0 {
 		cfg.SessionTimeout = 9 * time.Second
 	}

@@ -38,12 +38,23 @@ type Voters struct {
 	Members Members
 	// Listener is the name of the listener on which controllers reach each other.
 	Listener string
-	// Supports asks a controller which levels of kraft.version it supports.
+	// Supports asks a controller which levels of kraft.version it supports. It fails with
+	// INVALID_REQUEST if the controller lacks another feature that a voter needs.
 	Supports func(ctx context.Context, endpoint string) (low, high int16, err error)
 	// Static are the voters of a static quorum.
 	Static []raftlog.Voter
 
 	changing sync.Mutex // one change at a time
+}
+
+// recorded returns the IDs of the voters in the log, which are none in a static quorum.
+func (v *Voters) recorded() (ids []protocol.NodeID) {
+	if q := v.Quorum(); q.Voters != nil {
+		for _, voter := range q.Voters.Voters {
+			ids = append(ids, voter.ID)
+		}
+	}
+	return ids
 }
 
 // membersPause is the interval at which awaitMembers polls.
@@ -137,6 +148,8 @@ func (c *Controller) AddVoter(ctx context.Context, added record.Voter, by string
 	}
 	low, high, err := v.Supports(ctx, invited.Endpoint)
 	switch {
+	case errors.Is(err, protocol.ErrInvalidRequest):
+		return err
 	case err != nil:
 		c.logger.Warn().Err(err).Str("voter", key).Str("endpoint", invited.Endpoint).Msg("the controller being added as a voter is not responding")
 		return protocol.Errorf(protocol.ErrRequestTimedOut, "New voter %s is not ready to receive requests", key)
@@ -145,7 +158,10 @@ func (c *Controller) AddVoter(ctx context.Context, added record.Voter, by string
 			"Aborted add voter operation for %s since the kraft.version range (min: %d, max: %d) doesn't support the finalized version %d", key, low, high, quorum.Version)
 	}
 	added.MinKRaft, added.MaxKRaft = low, high
-	if err := c.writeVoters(ctx, "AddRaftVoter", by, func(q snapshot.Quorum) (*record.Voters, error) {
+	if err := c.writeVoters(ctx, "AddRaftVoter", by, func(img *metadata.Image, q snapshot.Quorum) (*record.Voters, error) {
+		if err := decide.CheckVoterFeatures(img, added.ID); err != nil {
+			return nil, err
+		}
 		return decide.AddVoter(q.Voters, q.Version, added)
 	}); err != nil {
 		return err
@@ -177,10 +193,10 @@ func (c *Controller) RemoveVoter(ctx context.Context, id protocol.NodeID, direct
 		return err
 	}
 	defer v.changing.Unlock()
-	remove := func(q snapshot.Quorum) (*record.Voters, error) {
+	remove := func(_ *metadata.Image, q snapshot.Quorum) (*record.Voters, error) {
 		return decide.RemoveVoter(q.Voters, q.Version, id, directory)
 	}
-	left, err := remove(v.Quorum())
+	left, err := remove(nil, v.Quorum())
 	if err == nil {
 		err = c.awaitMajority(ctx, left, decide.ReplicaKey(id, directory))
 	}
@@ -243,16 +259,16 @@ func (c *Controller) UpdateVoter(ctx context.Context, updated record.Voter) erro
 		return protocol.ErrRequestTimedOut
 	}
 	defer v.changing.Unlock()
-	return c.writeVoters(ctx, "UpdateRaftVoter", "", func(q snapshot.Quorum) (*record.Voters, error) {
+	return c.writeVoters(ctx, "UpdateRaftVoter", "", func(_ *metadata.Image, q snapshot.Quorum) (*record.Voters, error) {
 		return decide.UpdateVoter(q.Voters, q.Version, updated)
 	})
 }
 
 // writeVoters commits the voters that change derives from those in the log.
-func (c *Controller) writeVoters(ctx context.Context, name, by string, change func(snapshot.Quorum) (*record.Voters, error)) error {
+func (c *Controller) writeVoters(ctx context.Context, name, by string, change func(*metadata.Image, snapshot.Quorum) (*record.Voters, error)) error {
 	deadline, _ := ctx.Deadline()
-	p := newPending(nil, name, by, deadline, func(*activeState, *struct{}) (decision, error) {
-		voters, err := change(c.cfg.Voters.Quorum())
+	p := newPending(nil, name, by, deadline, func(a *activeState, _ *struct{}) (decision, error) {
+		voters, err := change(a.pending, c.cfg.Voters.Quorum())
 		if err != nil {
 			return decision{}, err
 		}

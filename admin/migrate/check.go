@@ -73,7 +73,7 @@ const leaveTieredStorage = "Wait until all wanted records are local, then set re
 
 func (r *Report) checkFeature(name string, level int16) {
 	switch f, known := feature.Find(name); {
-	case level == 0:
+	case level == 0, name == feature.Remote && level <= feature.RemoteMax:
 	case !known:
 		addf(&r.Blockers, "klamm does not know the feature %s, which has level %d; disable it, or use a newer klamm", name, level)
 	case level < f.Min || level > f.Max:

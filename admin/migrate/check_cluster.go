@@ -14,6 +14,7 @@ import (
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/config/properties"
 	"github.com/klamm/klamm/internal/unsupported"
+	"github.com/klamm/klamm/metadata/feature"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -35,12 +36,14 @@ func CheckCluster(ctx context.Context, c *admin.Client) (*Report, error) {
 	if err != nil {
 		return nil, err
 	}
+	tieredByKlamm := false
 	for _, f := range features {
+		tieredByKlamm = tieredByKlamm || f.Name == feature.Remote && f.Level > 0
 		r.checkFeature(f.Name, f.Level)
 	}
 	tiered, err := r.checkBrokers(ctx, c, health.Brokers)
 	if err == nil {
-		err = r.checkTopics(ctx, c, tiered)
+		err = r.checkTopics(ctx, c, tiered && !tieredByKlamm)
 	}
 	if err != nil {
 		return nil, err

@@ -29,6 +29,9 @@ func revert(cfg *config.Config, afterChange func() error) (*Result, error) {
 	result := &Result{Node: int32(cfg.Node.ID)}
 	switch {
 	case !cfg.Node.IsController:
+		if err := w.checkNotTiered(); err != nil {
+			return nil, err
+		}
 		return result, nil
 	case w.state == nil || w.state.isRevert():
 	case w.state.Phase == offered || w.state.Phase == staged:
@@ -45,6 +48,9 @@ func revert(cfg *config.Config, afterChange func() error) (*Result, error) {
 			return nil, err
 		} else if !converted {
 			return result, nil
+		}
+		if err := w.checkNotTiered(); err != nil {
+			return nil, err
 		}
 		if w.state, err = w.describe(); err != nil {
 			return nil, err

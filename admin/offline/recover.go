@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/klamm/klamm/internal/recovered"
 	"github.com/klamm/klamm/metadata/inspect"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -97,6 +98,9 @@ func (r *Recovery) Apply() (*RecoveryPlan, error) {
 		return nil, err
 	}
 	plan := r.Plan()
+	if err := recovered.Mark(r.best.q.Dir); err != nil {
+		return nil, err
+	}
 	backups, err := r.best.makeLone(r.epoch(), r.listener)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", r.best.path, err)

@@ -22,7 +22,8 @@ command chooses the longest metadata log: it compares the last epochs, and then 
 
 Changes that only the lost controllers had will be lost. Without --yes the command
 reports what it would do and changes nothing. With --yes it backs up each file before
-changing it. Recover only once: two recovered directories are two clusters.`,
+changing it. Recover only once: two recovered directories are two clusters. With tiered
+storage, the new controller raises all leader epochs by 1,000 when it starts.`,
 		Example: `  klamm metadata recover /mnt/node1 /mnt/node4
   klamm metadata recover --yes /mnt/node1 /mnt/node4`,
 		Args: func(cmd *cobra.Command, args []string) error {

@@ -18,6 +18,7 @@ import (
 // request are atomic.
 func IncrementalAlterConfigs(img *metadata.Image, req *kmsg.IncrementalAlterConfigsRequest, env Env) ([]record.Record, *kmsg.IncrementalAlterConfigsResponse) {
 	resp := kmsg.NewPtrIncrementalAlterConfigsResponse()
+	tiers := newTiering(img, env)
 	records := eachResource(len(req.Resources), func(i int) metadata.Resource {
 		return metadata.Resource{Type: int8(req.Resources[i].ResourceType), Name: req.Resources[i].ResourceName}
 	}, func(i int, res metadata.Resource) ([]record.Record, error) {
@@ -25,7 +26,7 @@ func IncrementalAlterConfigs(img *metadata.Image, req *kmsg.IncrementalAlterConf
 		if err != nil {
 			return nil, err
 		}
-		return altered, validateConfigs(img, res, altered, nil, env)
+		return altered, validateConfigs(img, res, altered, nil, tiers, env)
 	}, func(i int, err error) {
 		result := kmsg.NewIncrementalAlterConfigsResponseResource()
 		result.ResourceType, result.ResourceName = req.Resources[i].ResourceType, req.Resources[i].ResourceName
@@ -35,18 +36,19 @@ func IncrementalAlterConfigs(img *metadata.Image, req *kmsg.IncrementalAlterConf
 	if req.ValidateOnly {
 		return nil, resp
 	}
-	return append(records, clearELR(img, records)...), resp
+	return tiers.activate(append(records, clearELR(img, records)...)), resp
 }
 
 // AlterConfigs decides the replacement of resources' configs. Keys that the request omits are
 // deleted.
 func AlterConfigs(img *metadata.Image, req *kmsg.AlterConfigsRequest, env Env) ([]record.Record, *kmsg.AlterConfigsResponse) {
 	resp := kmsg.NewPtrAlterConfigsResponse()
+	tiers := newTiering(img, env)
 	records := eachResource(len(req.Resources), func(i int) metadata.Resource {
 		return metadata.Resource{Type: int8(req.Resources[i].ResourceType), Name: req.Resources[i].ResourceName}
 	}, func(i int, res metadata.Resource) ([]record.Record, error) {
 		altered, deleted := fullRecords(img, res, req.Resources[i].Configs)
-		return slices.Concat(altered, deleted), validateConfigs(img, res, altered, deleted, env)
+		return slices.Concat(altered, deleted), validateConfigs(img, res, altered, deleted, tiers, env)
 	}, func(i int, err error) {
 		result := kmsg.NewAlterConfigsResponseResource()
 		result.ResourceType, result.ResourceName = req.Resources[i].ResourceType, req.Resources[i].ResourceName
@@ -56,7 +58,7 @@ func AlterConfigs(img *metadata.Image, req *kmsg.AlterConfigsRequest, env Env) (
 	if req.ValidateOnly {
 		return nil, resp
 	}
-	return append(records, clearELR(img, records)...), resp
+	return tiers.activate(append(records, clearELR(img, records)...)), resp
 }
 
 // eachResource calls decide for each resource in a request, and respond once per distinct resource.
@@ -237,7 +239,7 @@ func fullRecords(img *metadata.Image, res metadata.Resource, configs []kmsg.Alte
 
 // validateConfigs checks a resource's configs as they would be after the records. It checks names
 // and values first, and then that the resource exists.
-func validateConfigs(img *metadata.Image, res metadata.Resource, altered, deleted []record.Record, env Env) error {
+func validateConfigs(img *metadata.Image, res metadata.Resource, altered, deleted []record.Record, tiers *tiering, env Env) error {
 	all := make(map[string]string)
 	for key, value := range img.Configs(res) {
 		all[key] = value
@@ -256,12 +258,17 @@ func validateConfigs(img *metadata.Image, res metadata.Resource, altered, delete
 			all[c.Name] = *c.Value
 		}
 	}
-	layers := topicLayers(img, env, nil)
 	switch res.Type {
 	case metadata.ResourceTopic:
-		return validateTopicConfigs(img, res.Name, all, layers)
+		if err := validateTopicConfigs(img, res.Name, all, tiers); err != nil {
+			return err
+		}
+		return tiers.accept(res, all)
 	case metadata.ResourceBroker:
-		return validateBrokerName(img, res.Name)
+		if err := validateBrokerName(img, res.Name); err != nil {
+			return err
+		}
+		return tiers.accept(res, all)
 	case metadata.ResourceClientMetrics:
 		if res.Name == "" {
 			return protocol.Errorf(protocol.ErrInvalidRequest, "Subscription name can't be empty")
@@ -271,7 +278,7 @@ func validateConfigs(img *metadata.Image, res metadata.Resource, altered, delete
 		if res.Name == "" {
 			return protocol.Errorf(protocol.ErrInvalidRequest, "Default group resources are not allowed.")
 		}
-		return config.ValidateGroup(all, layers)
+		return config.ValidateGroup(all, topicLayers(img, env, nil))
 	}
 }
 
@@ -302,14 +309,14 @@ func checkMinISR(img *metadata.Image, res metadata.Resource, c *record.Config) e
 	return nil
 }
 
-func validateTopicConfigs(img *metadata.Image, name string, all map[string]string, layers config.Layers) error {
+func validateTopicConfigs(img *metadata.Image, name string, all map[string]string, tiers *tiering) error {
 	if name == "" {
 		return protocol.Errorf(protocol.ErrInvalidRequest, "Default topic resources are not allowed.")
 	}
 	if err := protocol.ValidateTopicName(name); err != nil {
 		return err
 	}
-	if err := config.ValidateTopic(all, layers); err != nil {
+	if err := tiers.validateTopic(name, all); err != nil {
 		return err
 	}
 	if _, ok := img.Topic(name); !ok {

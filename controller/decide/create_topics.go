@@ -28,7 +28,7 @@ func CreateTopics(img *metadata.Image, req *kmsg.CreateTopicsRequest, env Env) (
 		}
 		return nil, resp
 	}
-	inherited := inheritedConfigs(img, env)
+	inherited, tiers := inheritedConfigs(img, env), newTiering(img, env)
 	var records []record.Record
 	var reserved []kmsg.CreateTopicsResponseTopic
 	for _, topic := range once {
@@ -37,7 +37,7 @@ func CreateTopics(img *metadata.Image, req *kmsg.CreateTopicsRequest, env Env) (
 				"Creation of internal topic %s is prohibited.", protocol.MetadataTopic)))
 			continue
 		}
-		created, result, err := createTopic(img, topic, inherited, env)
+		created, result, err := createTopic(img, topic, inherited, tiers, env)
 		if err != nil {
 			result = refusedTopic(topic.Topic, err)
 		}
@@ -52,7 +52,7 @@ func CreateTopics(img *metadata.Image, req *kmsg.CreateTopicsRequest, env Env) (
 	if req.ValidateOnly {
 		records = nil
 	}
-	return records, resp
+	return tiers.activate(records), resp
 }
 
 // topicsByCount separates the topics that are named once from the duplicate names. Both keep the
@@ -110,7 +110,7 @@ func messageOf(err error) *string {
 
 // createTopic decides one topic. The checks run in Kafka's order, which clients can observe if
 // several fail: name, existence, configs, counts, placement.
-func createTopic(img *metadata.Image, topic *kmsg.CreateTopicsRequestTopic, inherited []kmsg.CreateTopicsResponseTopicConfig, env Env) ([]record.Record, kmsg.CreateTopicsResponseTopic, error) {
+func createTopic(img *metadata.Image, topic *kmsg.CreateTopicsRequestTopic, inherited []kmsg.CreateTopicsResponseTopicConfig, tiers *tiering, env Env) ([]record.Record, kmsg.CreateTopicsResponseTopic, error) {
 	var none kmsg.CreateTopicsResponseTopic
 	if _, ok := img.Topic(topic.Topic); ok {
 		return nil, none, protocol.Errorf(protocol.ErrTopicAlreadyExists, "Topic '%s' already exists.", topic.Topic)
@@ -122,7 +122,7 @@ func createTopic(img *metadata.Image, topic *kmsg.CreateTopicsRequestTopic, inhe
 		return nil, none, protocol.Errorf(protocol.ErrInvalidTopicException,
 			"Topic '%s' collides with existing topic: %s", topic.Topic, other)
 	}
-	configs, err := topicConfigs(img, topic.Configs, env)
+	configs, err := topicConfigs(topic.Topic, topic.Configs, tiers)
 	if err != nil {
 		return nil, none, err
 	}
@@ -148,7 +148,7 @@ type setting struct{ name, value string }
 
 // topicConfigs checks the configs of a creation. A key that is given twice has
 // its last value.
-func topicConfigs(img *metadata.Image, given []kmsg.CreateTopicsRequestTopicConfig, env Env) ([]setting, error) {
+func topicConfigs(topic string, given []kmsg.CreateTopicsRequestTopicConfig, tiers *tiering) ([]setting, error) {
 	var settings []setting
 	var nulls []string
 	overrides := make(map[string]string, len(given))
@@ -171,7 +171,7 @@ func topicConfigs(img *metadata.Image, given []kmsg.CreateTopicsRequestTopicConf
 	if len(settings) == 0 {
 		return nil, nil
 	}
-	return settings, config.ValidateTopic(overrides, topicLayers(img, env, nil))
+	return settings, tiers.validateTopic(topic, overrides)
 }
 
 func configRecords(img *metadata.Image, topic string, settings []setting) []record.Record {

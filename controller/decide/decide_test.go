@@ -550,6 +550,8 @@ func (c *cluster) format(rec record.Record) string {
 			return fmt.Sprintf("Config %d:%q %s deleted", r.ResourceType, r.ResourceName, r.Name)
 		}
 		return fmt.Sprintf("Config %d:%q %s=%q", r.ResourceType, r.ResourceName, r.Name, *r.Value)
+	case *record.FeatureLevel:
+		return fmt.Sprintf("%s &{Name:%s Level:%d}", record.Name(r), r.Name, r.Level)
 	case *record.Topic:
 		return fmt.Sprintf("Topic %s id %d", r.Name, r.TopicID[15])
 	default:

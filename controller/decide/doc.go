@@ -21,5 +21,8 @@
 // Record order, error codes and error messages follow Kafka 4.4. Records also carry
 // their cause (cause.go), and limits.go has limits that Kafka lacks.
 //
+// Unlike Kafka, it refuses to tier an internal topic, and refuses a log.cleanup.policy that would
+// make a tiered topic compacted, because a remote copy would bring deleted keys back (tiering.go).
+//
 // Start reading at CreateTopics, then partitionChange.
 package decide

@@ -46,7 +46,9 @@ type Env struct {
 	Admit Admit
 	// Logs are the brokers' reports of their logs. The controller sets it.
 	Logs *LogReports
-	// NewID returns ids for topics and ACLs.
+	// Voters returns the IDs of the quorum's voters. The controller sets it.
+	Voters func() []protocol.NodeID
+	// NewID returns ids for topics, ACLs and the remote store.
 	NewID func() protocol.UUID
 	// Rand places replicas.
 	Rand placement.Rand

@@ -4,6 +4,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/metadata/feature"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
 )
@@ -30,6 +31,9 @@ func RegisterController(img *metadata.Image, req *kmsg.ControllerRegistrationReq
 		reg.Features = append(reg.Features, record.FeatureRange{
 			Name: f.Name, Min: f.MinSupportedVersion, Max: f.MaxSupportedVersion,
 		})
+	}
+	if remoteActive(img) && !supportsRemote(reg.Features) {
+		return nil, protocol.Errorf(protocol.ErrUnsupportedVersion, "Unable to register because the controller does not support the finalized feature %s.", feature.Remote)
 	}
 	return []record.Record{reg}, nil
 }

@@ -114,6 +114,12 @@ func updateFeature(img *metadata.Image, name string, level int16, kind int8, val
 			return nil, refuse(env.KRaftUpgrade.Error())
 		}
 		return nil, nil // stored in control records; see RaisesKRaft
+	case name == feature.Remote:
+		rec, why := updateRemote(img, current, level, env)
+		if why != "" {
+			return nil, refuse(why)
+		}
+		return rec, nil
 	}
 	known, ok := feature.Find(name)
 	if !ok {
@@ -127,12 +133,15 @@ func updateFeature(img *metadata.Image, name string, level int16, kind int8, val
 
 // notSupported describes the first node that does not support a level, or returns "".
 func notSupported(img *metadata.Image, name string, level int16, env Env) string {
-	var local []record.FeatureRange
+	local := []record.FeatureRange{{Name: feature.Remote, Max: feature.RemoteMax}}
 	for _, f := range feature.All() {
 		local = append(local, record.FeatureRange{Name: f.Name, Min: f.Min, Max: f.Max})
 	}
 	if why := outside(local, name, level, fmt.Sprintf("Local controller %d", env.NodeID)); why != "" {
 		return why
+	}
+	if name == feature.Remote {
+		return "" // updateRemote names all nodes that lack it
 	}
 	for b := range img.Brokers() {
 		if why := outside(b.Features, name, level, fmt.Sprintf("Broker %d", b.ID)); why != "" {

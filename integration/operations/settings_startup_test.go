@@ -30,8 +30,8 @@ func TestUnsupportedFeaturesAreNamed(t *testing.T) {
 		ResourceType: kmsg.ACLResourceTypeTopic, ResourceName: "secret", ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral,
 		Principal: "User:*", Host: "*", Operation: kmsg.ACLOperationAll, PermissionType: kmsg.ACLPermissionTypeDeny,
 	}}})
-	check.Equal(w.T, "alter", protocol.CodeOf(clustertest.TryConfigure(w, kmsg.ConfigResourceTypeBroker, "1", "remote.fetch.max.wait.ms=1000")), protocol.None)
-	w.Logged(n, "dynamic broker configs (remote.fetch.max.wait.ms)") // without a restart
+	check.Equal(w.T, "alter", protocol.CodeOf(clustertest.TryConfigure(w, kmsg.ConfigResourceTypeBroker, "1", "rsm.config.chunk.size=1000")), protocol.None)
+	w.Logged(n, "dynamic broker configs (rsm.config.chunk.size)") // without a restart
 	n.Kill()
 	n.Configure("authorizer.class.name=com.example.Authorizer", "klamm.allow.unsupported=authorizer.class.name")
 

@@ -15,7 +15,7 @@ import (
 	"github.com/klamm/klamm/storage/vfs"
 )
 
-// klamm's controller refuses to tier a topic, so the bootstrap checkpoint brings Kafka's records.
+// Only Kafka tiers a topic without klamm.remote.version, so the bootstrap checkpoint brings Kafka's records.
 func TestTieredTopicIsNotServed(t *testing.T) {
 	t.Parallel()
 	n := harness.New(t)
@@ -35,7 +35,7 @@ func TestTieredTopicIsNotServed(t *testing.T) {
 	}
 	w.Await("the refusal to be logged", func() bool { return strings.Contains(n.Log(), "topic tiered uses tiered storage") })
 
-	harness.MustRun(t, "config", "set", "topics/tiered", "remote.storage.enable=false", "-b", n.Address)
+	harness.MustRun(t, "config", "set", "topics/tiered", "remote.storage.enable=false", "remote.log.delete.on.disable=true", "-b", n.Address)
 	w.Produce("tiered", "served")
 	w.MustHave("tiered", []string{"served"})
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/metadata/feature"
 )
 
 // Use is one unsupported feature in use.
@@ -46,7 +47,7 @@ func found(uses ...Use) []Use {
 
 // InMetadata returns the uses that the cluster's metadata shows.
 func InMetadata(img *metadata.Image, cfg *config.Config) []Use {
-	return found(slices.Concat(security(img, cfg), topics(img, cfg), clientMetrics(img), brokerConfigs(img, cfg))...)
+	return found(slices.Concat(security(img, cfg), topics(img), clientMetrics(img), brokerConfigs(img, cfg))...)
 }
 
 func security(img *metadata.Image, cfg *config.Config) []Use {
@@ -60,15 +61,19 @@ func security(img *metadata.Image, cfg *config.Config) []Use {
 	return []Use{acls}
 }
 
-func topics(img *metadata.Image, cfg *config.Config) []Use {
-	tiered := Use{Feature: "tiered storage", LosesData: true, Effect: "records that exist only in remote storage cannot be read, so a klamm broker keeps its replicas of these topics offline"}
-	layers := img.Layers(cfg.Node.ID, config.FromMap(cfg.Static))
-	for topic := range img.Topics() {
-		layers.Topic = img.ConfigsOf(metadata.Resource{Type: metadata.ResourceTopic, Name: topic.Name})
-		if isTiered(layers) {
-			tiered.Objects = append(tiered.Objects, topic.Name)
-		}
+// topics returns the topics that Kafka has tiered. There are none while klamm's own store is active.
+func topics(img *metadata.Image) []Use {
+	if _, active := img.RemoteStore(); active {
+		return nil
 	}
+	if level, _ := img.Feature(feature.Remote); level > 0 {
+		return []Use{{
+			Feature: "feature without its store ID", Objects: []string{feature.Remote}, Guard: true,
+			Effect: "Kafka or an older release has written a metadata snapshot without the ID. On a broker, move __cluster_metadata-0 away, so that it fetches the metadata again. Replace a controller's directory as docs/quorum.md describes",
+		}}
+	}
+	tiered := Use{Feature: "tiered storage", LosesData: true, Effect: "records that exist only in remote storage cannot be read, so a klamm broker keeps its replicas of these topics offline"}
+	tiered.Objects = slices.Collect(img.TieredTopics())
 	return []Use{tiered}
 }
 
@@ -79,13 +84,14 @@ func isTiered(topic config.Layers) bool {
 	return remote.Normalize(remote.Resolve(topic).Value) == "true"
 }
 
-// CheckTopic returns why a broker must not serve a topic, or nil. As the leader of a tiered topic
-// it would report its local log start offset, and Kafka would delete the remote segments below it.
+// CheckTopic returns why a broker must not serve a topic, or nil. It applies while
+// klamm.remote.version is not active, so that only Kafka can have tiered the topic. As its leader, the
+// broker would report its local log start offset, and Kafka would delete the remote segments below it.
 func CheckTopic(name string, topic config.Layers) error {
 	if !isTiered(topic) {
 		return nil
 	}
-	return fmt.Errorf("topic %s uses tiered storage (remote.storage.enable), which klamm does not support, and serving it would delete its remote segments. "+
+	return fmt.Errorf("topic %s uses tiered storage (remote.storage.enable) from Kafka, which klamm cannot read, and serving it would delete its remote segments. "+
 		"Move its replicas to Kafka brokers, or give up the remote records as docs/migration.md describes", name)
 }
 

@@ -35,6 +35,9 @@ func (l *line) record(rec record.Record, names *dumpNames) {
 		}
 	case *record.FeatureLevel:
 		l.field(word(r.Name), featureLevel(r.Name, int64(r.Level)))
+		if r.StoreID != protocol.ZeroUUID {
+			l.field("store", r.StoreID)
+		}
 	case *record.ProducerIDs:
 		l.broker(r.BrokerID, r.BrokerEpoch)
 		l.field("next", r.NextProducerID)

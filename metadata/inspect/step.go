@@ -180,6 +180,9 @@ func (k *kept) action() (Category, string) {
 	case *record.RemoveTopic:
 		return TopicStep, "deleted"
 	case *record.Partition:
+		if r.LeaderEpoch > 0 {
+			return PartitionStep, "leader epoch raised"
+		}
 		return PartitionStep, "created"
 	case *record.PartitionChange:
 		return PartitionStep, partitionAction(r)

@@ -16,8 +16,8 @@
 // writes; any other is an error. Decoded records do not alias the input, and lengths
 // are checked before memory is allocated.
 //
-// klamm adds one tagged field, the cause of a record (cause.go). Unlike Kafka, it drops
-// unknown tagged fields when it decodes a record.
+// klamm adds tagged fields, such as the cause of a record (cause.go) and the ID of the remote
+// store. Unlike Kafka, it drops unknown tagged fields when it decodes a record.
 //
 // Start reading at records.go, then layout.go, frame.go and batch.go.
 package record

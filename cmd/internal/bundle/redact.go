@@ -16,7 +16,9 @@ const hidden = "[hidden]"
 // whose line was broken, so its value is never shown, and its name only if it looks like a key.
 func setting(key, value string) string {
 	known := config.SupportOf(key).Status != config.Unknown || config.DynamicMode(key) != config.ReadOnly
-	if !known || config.IsSecret(key) || config.IsProviderKey(key) {
+	// redact misses credentials in a store's address if they contain a slash, as S3 keys do.
+	isStore := strings.HasPrefix(key, "klamm.remote.") || strings.HasPrefix(key, "rsm.config.")
+	if !known || isStore && strings.Contains(value, "@") || config.IsSecret(key) || config.IsProviderKey(key) {
 		value = hidden
 	}
 	if !known && (!strings.Contains(key, ".") || strings.Trim(key, "abcdefghijklmnopqrstuvwxyz0123456789.-_") != "") {
@@ -29,8 +31,8 @@ func setting(key, value string) string {
 // rest of a line after an assignment such as password=, and warnings that name an unknown key.
 func redact(text []byte) []byte {
 	// These are not package variables, because every node would compile those at its start.
-	words := []string{"password", "secret", "credential", "jaas", "keystore", "user_"}
-	assignment := regexp.MustCompile(`(?i)((?:password|secret(?:.key)?|credentials?|jaas.config|keystore.key)\s*=|\buser_[^\s=]+=\\?").*`)
+	words := []string{"password", "secret", "credential", "jaas", "keystore", "access", "user_"}
+	assignment := regexp.MustCompile(`(?i)((?:password|secret(?:.key)?|access.key(?:.id)?|credentials?|jaas.config|keystore.key)\s*=|\buser_[^\s=]+=\\?").*`)
 	userInfo := regexp.MustCompile(`://[^\s/"]*@`)
 	query := regexp.MustCompile(`(://[^\s"?]*\?)[^\s"\\]+`)
 

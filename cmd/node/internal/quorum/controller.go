@@ -13,6 +13,7 @@ import (
 	"github.com/klamm/klamm/controller"
 	"github.com/klamm/klamm/controller/decide"
 	"github.com/klamm/klamm/internal/host"
+	"github.com/klamm/klamm/internal/recovered"
 	"github.com/klamm/klamm/metadata/follower"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/metadata/replay"
@@ -83,6 +84,10 @@ func openController(ctx context.Context, n *host.Node) (Member, error) {
 	if err := c.guard.check(ctx); err != nil {
 		return nil, err
 	}
+	isRecovered, err := recovered.IsMarked(meta.Dir)
+	if err != nil {
+		return nil, err
+	}
 	if c.engine, err = c.openRaft(snapshots); err != nil {
 		return nil, fmt.Errorf("open raft: %w", err)
 	}
@@ -90,6 +95,9 @@ func openController(ctx context.Context, n *host.Node) (Member, error) {
 
 	cfg := c.controllerConfig()
 	cfg.Bootstrap, cfg.Registration = bootstrap, c.registration
+	if isRecovered {
+		cfg.Recovered = func() error { return recovered.Clear(meta.Dir) }
+	}
 	cfg.Voters = &controller.Voters{
 		Quorum: meta.Replayer.Quorum, Members: c.engine, Listener: n.Config.Listeners.Controller[0].Name, Supports: c.kraftVersions,
 	}
@@ -118,7 +126,7 @@ func (c *controllerRole) Start(ctx context.Context, stage *host.Stage) error {
 		return err
 	})
 	stage.Run("controller", c.controller.Run)
-	stage.Run("registration", (&registrar{c, make(chan struct{}, 1)}).run)
+	stage.Run("registration", (&registrar{c, make(chan struct{}, 1), make(chan struct{}, 1)}).run)
 	stage.Run("own vote", c.newVoterRecord().run)
 	stage.Run("voter locator", (&locator{controllerRole: c}).run)
 	stage.Run("split quorum check", c.guard.run)

@@ -11,6 +11,7 @@ import (
 	"github.com/klamm/klamm/api"
 	"github.com/klamm/klamm/broker/controllerclient"
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/controller/decide"
 	"github.com/klamm/klamm/internal/base/dial"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/host"
@@ -64,6 +65,7 @@ func (c *controllerRole) advertisedListeners() []config.Listener {
 type registrar struct {
 	*controllerRole
 	changes chan struct{} // size 1: the registration may be outdated
+	remote  chan struct{} // size 1: remote storage has become available, which ends a pause
 }
 
 // registrationPause lets the metadata show the result of an attempt, and registrationTimeout bounds
@@ -75,14 +77,12 @@ const (
 
 // Publish wakes the registrar if a registration is due.
 func (r *registrar) Publish(delta *metadata.Delta, img *metadata.Image) {
-	if r.due(img) {
+	if delta != nil && decide.RemoteAvailable(img) && !decide.RemoteAvailable(delta.Base()) {
+		wait.Signal(r.remote)
+	}
+	if decide.DueRegistration(img, r.registration) != nil {
 		wait.Signal(r.changes)
 	}
-}
-
-func (r *registrar) due(img *metadata.Image) bool {
-	known, ok := img.Controller(r.Config.Node.ID)
-	return img.Level().HasControllerRegistration() && !(ok && known.IncarnationID == r.registration.IncarnationID)
 }
 
 func (r *registrar) run(ctx context.Context) error {
@@ -95,17 +95,23 @@ func (r *registrar) run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		}
+		select {
+		case <-r.remote: // the image below has that change
+		default:
+		}
 		leader, changed := r.Leader()
-		if !r.due(r.Metadata.Replayer.Image()) {
+		due := decide.DueRegistration(r.Metadata.Replayer.Image(), r.registration)
+		if due == nil {
 			continue
 		}
 		if leader >= 0 && leader != r.Config.Node.ID {
-			r.register(ctx, client)
+			r.register(ctx, client, due)
 		}
 		timer := time.NewTimer(registrationPause)
 		select {
 		case <-timer.C:
 		case <-changed:
+		case <-r.remote:
 		case <-ctx.Done():
 		}
 		timer.Stop()
@@ -113,10 +119,10 @@ func (r *registrar) run(ctx context.Context) error {
 	}
 }
 
-func (r *registrar) register(ctx context.Context, client *controllerclient.Client) {
+func (r *registrar) register(ctx context.Context, client *controllerclient.Client, req *kmsg.ControllerRegistrationRequest) {
 	ctx, cancel := context.WithTimeout(ctx, registrationTimeout)
 	defer cancel()
-	response, err := client.Do(ctx, r.registration)
+	response, err := client.Do(ctx, req)
 	if err == nil {
 		resp, ok := response.(*kmsg.ControllerRegistrationResponse)
 		switch {

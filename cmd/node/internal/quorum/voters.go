@@ -162,6 +162,12 @@ func (c *controllerRole) kraftVersions(ctx context.Context, addr string) (low, h
 	if resp.ErrorCode != 0 {
 		return 0, 0, fmt.Errorf("controller %s responded to ApiVersions with %w", addr, protocol.Error(resp.ErrorCode))
 	}
+	// Its registration is not enough, because an earlier incarnation may have written that.
+	isRemote := func(f kmsg.ApiVersionsResponseSupportedFeature) bool { return f.Name == feature.Remote }
+	if _, active := c.Metadata.Replayer.Image().RemoteStore(); active && !slices.ContainsFunc(resp.SupportedFeatures, isRemote) {
+		return 0, 0, protocol.Errorf(protocol.ErrInvalidRequest,
+			"The controller at %s does not support %s, which the cluster has finalized. Start it with this release and an empty metadata directory.", addr, feature.Remote)
+	}
 	for _, f := range resp.SupportedFeatures {
 		if f.Name == feature.KRaftVersion {
 			return f.MinVersion, f.MaxVersion, nil

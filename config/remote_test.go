@@ -1,0 +1,126 @@
+package config
+
+import (
+	"fmt"
+	"net/url"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/klamm/klamm/config/properties"
+)
+
+const (
+	remoteOn  = remoteSystemKey + "=true "
+	ownStore  = remoteOn + "klamm.remote.url=s3://b/p "
+	fromAiven = remoteOn + remotePluginKey + "=" + aivenPlugin + " rsm.config.storage.s3.bucket.name=aiven rsm.config.key.prefix=x/y/ "
+)
+
+func TestRemoteAtTheStart(t *testing.T) {
+	for _, test := range []struct{ settings, result, text string }{
+		{"", "off", ""},
+		{ownStore, "on", "s3://b/p"},
+		{remoteOn + "klamm.remote.url=file:///srv/a@b", "on", "file:///srv/a@b"},
+		{fromAiven, "on", "s3://aiven/x/y"},
+		{fromAiven + "klamm.remote.url=s3://b", "on", "s3://b"},
+		{ownStore + remoteAccessKey + "=HUSH " + remoteSecretKey + "=HUSH", "on", ""},
+		{remoteOn, "off", "tiered storage is off: it needs klamm.remote.url"},
+		{"klamm.remote.url=s3://b", "off", "is not true"},
+		{fromAiven + "rsm.config.encryption.enabled=true", "off", "does not encrypt"},
+		{fromAiven + "rsm.config.storage.backend.class=Gcs", "off", "cannot load Java classes"},
+		{fromAiven + "rsm.config.storage.s3.endpoint.url=http://a:HUSH@h", "off", "credentials"},
+		{ownStore + "rsm.config.encryption.enabled=true", "refused", "does not encrypt"},
+		{ownStore + remotePluginKey + "=Other", "refused", "cannot load Java classes"},
+		{ownStore + remoteSecretKey + "=HUSH", "refused", "it needs " + remoteAccessKey},
+		{ownStore + remoteAccessKey + "=HUSH", "refused", "it needs " + remoteSecretKey},
+		{ownStore + remoteEndpointKey + "=host:9000", "refused", "expected https://"},
+		{ownStore + remoteEndpointKey + "=http://h:99999", "refused", "expected https://"},
+		{ownStore + remoteEndpointKey + "=http://h?key=HUSH", "refused", "credentials"},
+		{ownStore + "klamm.remote.delete.delay.ms=999", "refused", "at least 1000"},
+		{"klamm.remote.url=s3://a:HUSH/x@b", "refused", "credentials"},
+		{"klamm.remote.url=file://relative", "refused", "expected s3://"},
+		{"klamm.remote.url=s3://b/../c", "refused", "the path"},
+	} {
+		props, err := properties.Parse(strings.NewReader(minimal + strings.ReplaceAll(test.settings, " ", "\n")))
+		if err != nil {
+			t.Fatal(err)
+		}
+		c, err := Parse("server.properties", props)
+		result, text := "refused", fmt.Sprint(err)
+		if err == nil {
+			result, text = map[bool]string{true: "on", false: "off"}[c.Remote.Enabled], fmt.Sprintf("%+v %v", c.Remote, c.Warnings)
+		}
+		if result != test.result || !strings.Contains(text, test.text) || strings.Contains(text, "HUSH") {
+			t.Errorf("%s: %s, %s; want %s, %s", test.settings, result, text, test.result, test.text)
+		}
+	}
+}
+
+func TestRemoteSynonymsAndSecrets(t *testing.T) {
+	text := minimal + strings.ReplaceAll(fromAiven, " ", "\n")
+	for key, value := range map[string]string{remoteEndpointKey: "http://h:1", remoteRegionKey: "r", remoteAccessKey: "id", remoteSecretKey: "key"} {
+		text += aivenSynonyms[key] + "=" + value + "\n"
+		if secret := key == remoteAccessKey || key == remoteSecretKey; IsSecret(key) != secret || IsSecret(aivenSynonyms[key]) != secret {
+			t.Errorf("%s and its synonym: want secret %t", key, secret)
+		}
+		if ValidateDynamic(map[string]string{key: value}, true, Layers{}) == nil {
+			t.Errorf("%s can be set dynamically", key)
+		}
+	}
+	want := Remote{true, "s3://aiven/x/y", "http://h:1", "r", "id", "key", "", 24 * time.Hour, 30 * time.Second}
+	if c := parseText(t, text); c.Remote != want || len(c.Warnings) > 0 {
+		t.Errorf("%#v, %v", c.Remote, c.Warnings)
+	}
+}
+
+func TestUploadDue(t *testing.T) {
+	for _, test := range []struct {
+		configs   string
+		age, size int64
+		due       bool
+	}{
+		{"", 0, 0, true},
+		{"remote.copy.lag.ms=10", 9, 1 << 40, false},
+		{"remote.copy.lag.ms=10", 10, 0, true},
+		{"remote.copy.lag.ms=10", -1, 0, true},
+		{"remote.copy.lag.ms=10 remote.copy.lag.bytes=0", 0, 0, true},
+		{"remote.copy.lag.ms=10 retention.bytes=5", 0, 4, false},
+		{"remote.copy.lag.ms=10 retention.bytes=5", 0, 5, true},
+		{"remote.copy.lag.ms=-1 local.retention.ms=7", 6, 0, false},
+		{"remote.copy.lag.ms=-1 local.retention.ms=7", 7, 0, true},
+		{"remote.copy.lag.ms=-1 retention.ms=-1", 1 << 40, 1 << 40, false},
+	} {
+		configs := make(map[string]string)
+		for word := range strings.FieldsSeq(test.configs) {
+			key, value, _ := strings.Cut(word, "=")
+			configs[key] = value
+		}
+		if got := ResolveTopic(Layers{Topic: FromMap(configs)}).Remote.UploadDue(test.age, test.size); got != test.due {
+			t.Errorf("%+v: got %t", test, got)
+		}
+	}
+}
+
+func TestStaticDefaultDoesNotCompactATieredTopic(t *testing.T) {
+	topic := ResolveTopic(Layers{
+		Topic:  FromMap(map[string]string{"remote.storage.enable": "true"}),
+		Static: FromMap(map[string]string{"log.cleanup.policy": "compact"}),
+	})
+	if topic.Compact || topic.Delete || !topic.Remote.Enabled {
+		t.Errorf("%+v", topic)
+	}
+}
+
+func FuzzStoreAddress(f *testing.F) {
+	for _, seed := range []string{"s3://b/p", "file:///a@b", "https://h:1/", "s3://a:b@c"} {
+		f.Add(seed)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		if checkStoreURL(text) != nil && checkStoreEndpoint(text) != nil {
+			return
+		}
+		if u, err := url.Parse(text); err != nil || u.User != nil || u.RawQuery != "" {
+			t.Errorf("%q is accepted", text)
+		}
+	})
+}

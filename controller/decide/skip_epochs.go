@@ -1,0 +1,36 @@
+package decide
+
+import (
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/metadata/record"
+	"github.com/klamm/klamm/protocol"
+)
+
+// leaderEpochsSkipped is assumed to exceed the elections of one partition that a recovery can lose.
+const leaderEpochsSkipped = 1000
+
+// SkipLeaderEpochs raises all leader epochs after a recovery of the metadata, if the cluster uses
+// remote storage. The store remembers the lost epochs, and would fence every leader below them.
+// It starts at next, and leaves there the partition to continue with if there are more.
+func SkipLeaderEpochs(img *metadata.Image, next *protocol.TopicPartition, env Env) (records []record.Record, more bool) {
+	if !remoteActive(img) {
+		return nil, false
+	}
+	for t := range img.TopicsFrom(next.Topic) {
+		for p := range t.Partitions() {
+			if t.Name == next.Topic && p.ID < next.Partition {
+				continue
+			}
+			if len(records) == env.maxPartitions() {
+				*next = protocol.TopicPartition{Topic: t.Name, Partition: p.ID}
+				return records, true
+			}
+			// A PartitionChange can raise the epoch only by one.
+			rec := p.Record(t.ID)
+			rec.LeaderEpoch += leaderEpochsSkipped
+			rec.PartitionEpoch++
+			records = append(records, rec)
+		}
+	}
+	return records, false
+}
