@@ -37,7 +37,7 @@ func (f blockFile) ReadAt(p []byte, off int64) (n int, _ error) {
 }
 
 func (b *Blocks) reader() *segment.Reader {
-	r := &segment.Reader{File: blockFile(b.Data), Dir: "remote storage", End: math.MaxInt64}
+	r := &segment.Reader{File: blockFile(b.Data), Dir: "remote storage", End: math.MaxInt64, Offsets: segment.View{EntrySize: segment.OffsetEntrySize}}
 	for _, data := range b.Data {
 		r.Size += int64(len(data))
 	}
