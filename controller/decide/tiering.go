@@ -3,7 +3,6 @@ package decide
 import (
 	"slices"
 	"strconv"
-	"sync"
 
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/metadata"
@@ -20,15 +19,12 @@ type tiering struct {
 	// accepted holds the new configs of the request's earlier resources, so that two changes that
 	// are valid alone cannot make a tiered topic compacted.
 	accepted map[metadata.Resource]map[string]string
-	// obstacle is remoteObstacle, which reads all topics.
-	obstacle func() string
+	// obstacle caches remoteObstacle, which reads all topics.
+	obstacle *string
 }
 
 func newTiering(img *metadata.Image, env Env) *tiering {
-	return &tiering{
-		img: img, env: env, accepted: make(map[metadata.Resource]map[string]string),
-		obstacle: sync.OnceValue(func() string { return remoteObstacle(img, env) }),
-	}
+	return &tiering{img: img, env: env, accepted: make(map[metadata.Resource]map[string]string)}
 }
 
 func enablesTiering(value string) bool {
@@ -56,8 +52,14 @@ func (t *tiering) validateTopic(name string, configs map[string]string) error {
 	if id, err := t.checkPolicy(config.FromMap(configs)); err != nil {
 		return protocol.Errorf(protocol.ErrInvalidConfig, "%s The default on broker %d is compact; set cleanup.policy on the topic.", err, id)
 	}
-	if !remoteActive(t.img) && t.obstacle() != "" {
-		return protocol.Errorf(protocol.ErrInvalidConfig, "Tiered storage cannot be enabled. %s", t.obstacle())
+	if remoteActive(t.img) {
+		return nil
+	}
+	if t.obstacle == nil {
+		t.obstacle = new(remoteObstacle(t.img, t.env))
+	}
+	if *t.obstacle != "" {
+		return protocol.Errorf(protocol.ErrInvalidConfig, "Tiered storage cannot be enabled. %s", *t.obstacle)
 	}
 	return nil
 }
