@@ -154,6 +154,7 @@ bench: ## benchmarks of the hot paths
 compare: build ## klamm against Apache Kafka and the floor, into docs/performance.md; about 40 minutes. ONLY=regexp selects cases
 	$(GO) build -o bin/compare ./integration/compare
 	bin/compare suite -json bin/compare.json $(if $(ONLY),-only '$(ONLY)',-page docs/performance.md)
+	$(if $(ONLY),,bin/compare tiering -json bin/compare-tiering.json)
 
 lint: ## format, vet, staticcheck
 	@unformatted=$$($(GO) tool gofumpt -l .); if [ -n "$$unformatted" ]; then echo "not formatted (go tool gofumpt -w .):"; echo "$$unformatted"; exit 1; fi

@@ -30,6 +30,7 @@ const (
 type setup struct {
 	nodes      int
 	tls, floor bool
+	settings   []string
 	warmup     time.Duration // the least load that Kafka gets before its first case
 }
 
@@ -84,12 +85,35 @@ func (tg *target) launcher() string {
 	return klammLauncher
 }
 
+// launch adds a server to the running ones.
+func (s *servers) launch(dir, name string, port int, of *setup) (*target, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closed {
+		return nil, errors.New("the run is stopping")
+	}
+	return s.launchLocked(dir, name, port, of)
+}
+
+func (s *servers) onStop(stop func() error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.stops = append(s.stops, stop)
+}
+
+func (s *servers) stop() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.stopLocked()
+}
+
 func (s *servers) launchLocked(dir, name string, port int, of *setup) (*target, error) {
 	tg := &target{name: name, dir: filepath.Join(dir, name)}
 	if err := os.RemoveAll(tg.dir); err != nil {
 		return nil, err
 	}
 	args := []string{"start", tg.dir, strconv.Itoa(of.nodes), strconv.Itoa(port), "log.segment.delete.delay.ms=100"}
+	args = append(args, of.settings...)
 	if of.tls {
 		brokers := fmt.Sprintf("PLAINTEXT://localhost:%d,SSL://localhost:%d", port, port+tlsPortOffset)
 		args = append(args, fmt.Sprintf("listeners=%s,CONTROLLER://localhost:%d", brokers, port+100), "advertised.listeners="+brokers,
