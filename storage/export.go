@@ -16,6 +16,8 @@ type Export struct {
 	Aborted []producer.AbortedTxn
 	// Producers is the producer snapshot at End.
 	Producers []byte
+	// Epochs is the history that the batches should have.
+	Epochs []EpochEntry
 
 	slices []*Slice
 }
@@ -57,6 +59,9 @@ func (e *Export) open(l *Log, to int64) error {
 		}))
 		r.Release()
 	}
+	if e.Epochs = l.Epochs(); err == nil && e.End < last.next {
+		err = e.Verify() // the last batches may be lost
+	}
 	if err == nil {
 		e.Producers, err = l.ProducerSnapshot(e.End)
 	}
@@ -77,7 +82,7 @@ func (e *Export) open(l *Log, to int64) error {
 // Verify checks every batch. The log lists any damage soon, so that it is repaired.
 func (e *Export) Verify() error {
 	for _, s := range e.slices {
-		if err := s.verify(s.next); err != nil {
+		if err := s.verify(s.next, true); err != nil {
 			return err
 		}
 	}

@@ -43,7 +43,7 @@ func (r *segmentRead) checkGap() error {
 	}
 	gap := r.slice
 	gap.next, gap.read = r.End, segment.Span{Position: r.Size}
-	return gap.verify(r.End)
+	return gap.verify(r.End, true)
 }
 
 // Verify checks the batches of the slice. If they are damaged it returns an error, and the
@@ -52,16 +52,17 @@ func (s *Slice) Verify() error {
 	if s.file == nil {
 		return nil
 	}
-	return s.verify(s.offset)
+	// Only a store that verifies reads is sure to have its suspicions settled.
+	return s.verify(s.offset, s.log.opts.verifyReads != VerifyNone)
 }
 
-// verify also expects the batches to reach an offset.
-func (s *Slice) verify(to int64) error {
+// verify also expects the batches to reach an offset. With suspects, it fails for what may be
+// harmless too, until the segment has been inspected.
+func (s *Slice) verify(to int64, suspects bool) error {
 	l := s.log
 	l.mu.Lock()
 	scan := l.scanLocked(s.file, s.segment, s.read.End(), s.next)
-	// Only a store that verifies reads is sure to have its suspicions settled.
-	suspicious := l.opts.verifyReads != VerifyNone && !l.damage.inspected[s.segment]
+	suspicious := suspects && !l.damage.inspected[s.segment]
 	l.mu.Unlock()
 	var found *damage.Range
 	scan.Start, scan.From, scan.To = s.read.Position, s.offset, to

@@ -1,6 +1,7 @@
 package remote
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -8,6 +9,7 @@ import (
 	"io"
 	"math"
 	"sort"
+	"sync"
 
 	"github.com/klamm/klamm/internal/logfile/producer"
 	"github.com/klamm/klamm/internal/logfile/segment"
@@ -65,18 +67,23 @@ func (x *Index) AbortedIn(b Block) []producer.AbortedTxn {
 	return q.Found
 }
 
-// buildIndex also returns the CRC-32C of all batches.
+// buildIndex checks the batches, and also returns the CRC-32C of all of them. The log judges
+// anything unusual, because a gap can be harmless, and damage must be repaired.
 func buildIndex(ctx context.Context, e *storage.Export) (_ *Index, crc uint32, _ error) {
 	buf := segment.ScanBuffers.Get().(*[segment.ScanSize]byte)
 	defer segment.ScanBuffers.Put(buf)
-	x, scan := &Index{Aborted: e.Aborted}, segment.Scanner{File: e, Base: e.Base, End: e.Bytes, Buffer: buf[:0]}
-	block := Block{Base: e.Base, MaxTimestampMs: -1}
+	x, scan := &Index{Aborted: e.Aborted}, segment.Scanner{File: e, Base: e.Base, End: e.Bytes, CheckCRC: true, Buffer: buf[:0]}
+	verify := sync.OnceValue(e.Verify)
+	block := Block{Base: e.Base, End: e.Base, MaxTimestampMs: -1}
 	for scan.Position < scan.End {
 		if err := ctx.Err(); err != nil {
 			return nil, 0, err
 		}
 		at := scan.Position
 		b, err := scan.Next()
+		if err != nil || b.BaseOffset() != block.End || b.LeaderEpoch() != int32(storage.EpochAt(e.Epochs, b.LastOffset())) {
+			err = cmp.Or(verify(), err)
+		}
 		if err != nil {
 			return nil, 0, err
 		}

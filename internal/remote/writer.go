@@ -159,9 +159,6 @@ func (w *Writer) commitPending(ctx context.Context) error {
 
 // Upload checks and stores a range of a log. It counts only once a manifest names it.
 func (p Partition) Upload(ctx context.Context, id ID, e *storage.Export, now time.Time) (Segment, error) {
-	if err := e.Verify(); err != nil {
-		return Segment{}, err
-	}
 	index, crc, err := buildIndex(ctx, e)
 	if err != nil {
 		return Segment{}, err
