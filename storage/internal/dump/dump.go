@@ -69,7 +69,7 @@ func listFiles(path string, opts Options) ([]string, error) {
 	var files []string
 	for _, suffix := range Suffixes {
 		for _, e := range entries {
-			if _, ok := segment.ParseFileName(e.Name(), suffix); ok && !e.IsDir() {
+			if _, ok := parseName(e.Name(), suffix); ok && !e.IsDir() {
 				files = append(files, filepath.Join(path, e.Name()))
 			}
 		}
@@ -92,9 +92,18 @@ func listFiles(path string, opts Options) ([]string, error) {
 	return files, nil
 }
 
+// parseName returns the base offset in a file's name. That of an uploaded segment is BASE.EPOCH-N.log.
+func parseName(name, suffix string) (base int64, ok bool) {
+	var epoch, upload uint64
+	if _, err := fmt.Sscanf(name, "%d.%d-%d", &base, &epoch, &upload); err == nil && name == fmt.Sprintf("%020d.%d-%d%s", base, epoch, upload, suffix) {
+		return base, base >= 0
+	}
+	return segment.ParseFileName(name, suffix)
+}
+
 func printFile(out *writer, path string, opts Options) error {
 	suffix := filepath.Ext(path)
-	base, _ := segment.ParseFileName(filepath.Base(path), suffix)
+	base, _ := parseName(filepath.Base(path), suffix)
 	if suffix == segment.LogSuffix {
 		return printSegment(out, path, base, opts)
 	}
