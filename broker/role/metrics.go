@@ -16,6 +16,8 @@ func (s *services) registerMetrics(m *telemetry.Metrics) {
 	m.Collect(s.emitCleaner, cleanerRecopy, cleanerUtilization, cleanerTime, cleanerDelay, cleanerDirty, cleanerLastRun,
 		uncleanableBytes, uncleanableCount, uncleanableLog, cleanerPasses, cleanerWritten, removalHeld)
 	m.Collect(s.emitHealing, scrubBytes, scrubCompleted, damagedOffsets, repairedRanges, withdrawnReplicas)
+	m.Collect(s.emitTier, remoteLagBytes, remoteLagSegments, remoteBytes, remoteSegments, remoteUploaded, remoteDownloaded,
+		remoteRequests, remoteErrors, remoteCached)
 	m.Collect(s.emitProblems, host.ProblemCount, host.DirSize, host.DirFree, dirFull, dirRefused)
 	m.Collect(s.emitGroups, groupFamilies()...)
 	m.Collect(s.emitLag, lagRecords, lagSeconds, lagOmitted)

@@ -22,6 +22,8 @@ const (
 	Transaction Tag = 10_000 // ListTransactions and DescribeTransactions: protocol/transaction_tag.go
 	Marker      Tag = 10_000 // WriteTxnMarkers and its topics: broker/internal/txn/late_markers.go
 	Compaction  Tag = 10_000 // a partition of ListOffsets: broker/replica/compaction.go
+
+	RemoteReport Tag = 10_101 // DescribeLogDirs: package remotereport
 )
 
 // The fields of stored records. Package metadata/record has its own codec, hence no type.

@@ -21,12 +21,18 @@ func (f *Failure) set(err error) (first bool) {
 	return first
 }
 
+// IsUnreadable reports whether the bucket has responded, and lacks intact records.
+func (f Failure) IsUnreadable() bool { return isUnreadable(f.Err) }
+
 // PartitionStatus describes a replica that is or was tiered.
 type PartitionStatus struct {
 	protocol.TopicPartition
 	TopicID               protocol.UUID
 	Tiered                bool
 	Leads, AwaitsManifest bool
+	LeaderEpoch           protocol.LeaderEpoch
+	// AwaitingSince is when the leader began to wait for its manifest, or zero if that is unknown.
+	AwaitingSince time.Time
 
 	LogStartOffset, LocalLogStartOffset, LEO int64
 	LocalBytes                               int64
@@ -57,8 +63,11 @@ func (s *Service) Partitions() (all []PartitionStatus) {
 		out := PartitionStatus{
 			TopicPartition: t.TopicPartition(), TopicID: t.TopicID(), Tiered: st.Config.Log.Tiered, Leads: st.Leads, AwaitsManifest: st.AwaitsManifest,
 			LogStartOffset: st.Log.LogStartOffset(), LocalLogStartOffset: st.Log.LocalLogStartOffset(), LEO: st.Log.LEO(), LocalBytes: st.Log.Size(),
-			Known: t.isCurrent(st.LeaderEpoch),
+			Known: t.isCurrent(st.LeaderEpoch), LeaderEpoch: st.LeaderEpoch,
 		}
+		s.mu.Lock()
+		out.AwaitingSince = s.awaiting[t]
+		s.mu.Unlock()
 		out.UploadedEnd = out.LogStartOffset
 		if m := t.known(); m != nil {
 			out.UploadedEnd, out.RemoteBytes, out.RemoteSegments = max(m.End, out.LogStartOffset), m.Bytes(), int64(len(m.Segments))
@@ -84,6 +93,8 @@ type Status struct {
 	// Bucket is the failure of the check that the bucket responds and is this cluster's. Sweep is
 	// that of the removal of deleted topics.
 	Bucket, Sweep Failure
+	// IsSweeper is set on the one broker that removes deleted topics.
+	IsSweeper bool
 	// These count since the start, by Operation.
 	Requests, Errors, Bytes [Operations]int64
 	// CachedBytes is the memory of downloaded records.
@@ -92,6 +103,7 @@ type Status struct {
 
 // Status makes no request.
 func (s *Service) Status() (out Status) {
+	out.IsSweeper = s.sweeper() == s.cfg.Node
 	for op := range Operations {
 		out.Requests[op], out.Errors[op], out.Bytes[op] = s.store.requests[op].Load(), s.store.errors[op].Load(), s.store.bytes[op].Load()
 	}

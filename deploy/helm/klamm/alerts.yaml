@@ -89,9 +89,30 @@ groups:
         annotations:
           summary: Broker {{ $labels.instance }} refuses clients at a memory limit.
           description: klamm cluster health names the limit. See docs/limits.md.
-      # The remaining errors that a broker reports. The three kinds that are left out have their own rules.
+      - alert: KlammRemoteStorageUnavailable
+        expr: klamm_problems{kind="remote_unavailable"} > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: Broker {{ $labels.instance }} cannot use remote storage.
+          description: Remote records are unavailable, and the disks grow. klamm remote status has the cause. See docs/tiered-storage.md#failures.
+      - alert: KlammRemoteTasksStuck
+        expr: klamm_problems{kind=~"remote_task_failing|remote_upload_stalled"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Uploads or deletions of tiered storage are stuck on {{ $labels.instance }}.
+          description: klamm remote status has the errors and the upload lag. See docs/tiered-storage.md#failures.
+      - alert: KlammRemoteTopicUnknown
+        expr: klamm_problems{kind="remote_topic_unknown"} > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Broker {{ $labels.instance }} has found remote objects of an unknown topic.
+          description: klamm remote status names its ID. See docs/tiered-storage.md#unknown-topics.
+      # The remaining errors that a broker reports. The kinds that are left out have their own rules.
       - alert: KlammBrokerProblem
-        expr: klamm_problems{severity="error", kind!~"records_lost|log_dir_offline|replica_damaged"} > 0
+        expr: klamm_problems{severity="error", kind!~"records_lost|log_dir_offline|replica_damaged|remote_unavailable"} > 0
         for: 1m
         labels: {severity: critical}
         annotations:

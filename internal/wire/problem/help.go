@@ -21,6 +21,10 @@ func (k Kind) Help() string {
 		return "docs/disks.md#damaged-records"
 	case LimitReached:
 		return "docs/limits.md#when-state-fills-a-limit"
+	case RemoteUnavailable, RemoteUnreadable, RemoteLeaderWaiting, RemoteTaskFailing, RemoteUploadStalled:
+		return "docs/tiered-storage.md#failures"
+	case RemoteTopicUnknown:
+		return "docs/tiered-storage.md#unknown-topics"
 	case NotChecked, HiddenImpaired:
 		return "docs/health.md#permissions"
 	}

@@ -22,11 +22,21 @@ const (
 	ReplicaDamaged Kind = "replica_damaged"
 	MetadataStale  Kind = "metadata_stale"
 	LimitReached   Kind = "limit_reached"
+
+	RemoteUnavailable   Kind = "remote_unavailable"
+	RemoteUnreadable    Kind = "remote_unreadable"
+	RemoteLeaderWaiting Kind = "remote_leader_waiting"
+	RemoteTaskFailing   Kind = "remote_task_failing"
+	RemoteUploadStalled Kind = "remote_upload_stalled"
+	RemoteTopicUnknown  Kind = "remote_topic_unknown"
 )
 
 // BrokerKinds lists the kinds that a broker reports about itself.
 func BrokerKinds() []Kind {
-	return []Kind{RecordsLost, DiskFull, DiskHanging, DiskShort, DirOffline, ReplicaOffline, ReplicaDamaged, MetadataStale, LimitReached}
+	return []Kind{
+		RecordsLost, DiskFull, DiskHanging, DiskShort, DirOffline, ReplicaOffline, ReplicaDamaged, MetadataStale, LimitReached,
+		RemoteUnavailable, RemoteUnreadable, RemoteLeaderWaiting, RemoteTaskFailing, RemoteUploadStalled, RemoteTopicUnknown,
+	}
 }
 
 // The kinds that the admin client finds.
@@ -56,7 +66,7 @@ const (
 // Severity returns that of all problems of the kind.
 func (k Kind) Severity() Severity {
 	switch k {
-	case DiskShort, LimitReached, NotChecked:
+	case DiskShort, LimitReached, NotChecked, RemoteTaskFailing, RemoteUploadStalled, RemoteTopicUnknown:
 		return Warning
 	}
 	return Error

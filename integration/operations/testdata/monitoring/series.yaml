@@ -91,3 +91,32 @@ tests:
             exp_annotations:
               summary: Node a reports the problem disk_full.
               description: klamm cluster health has the details and says what to do. See docs/troubleshooting.md.
+  - name: tiered storage has problems
+    interval: 1m
+    input_series:
+      - {series: 'klamm_problems{instance="a", kind="remote_unavailable", severity="error"}', values: 1x20}
+      - {series: 'klamm_problems{instance="a", kind="remote_task_failing", severity="warning"}', values: 1x20}
+      - {series: 'klamm_problems{instance="a", kind="remote_topic_unknown", severity="warning"}', values: 1x20}
+    alert_rule_test:
+      - eval_time: 16m
+        alertname: KlammRemoteStorageUnavailable
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: a, kind: remote_unavailable}
+            exp_annotations:
+              summary: Broker a cannot use remote storage.
+              description: Remote records are unavailable, and the disks grow. klamm remote status has the cause. See docs/tiered-storage.md#failures.
+      - eval_time: 16m
+        alertname: KlammRemoteTasksStuck
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, kind: remote_task_failing}
+            exp_annotations:
+              summary: Uploads or deletions of tiered storage are stuck on a.
+              description: klamm remote status has the errors and the upload lag. See docs/tiered-storage.md#failures.
+      - eval_time: 16m
+        alertname: KlammRemoteTopicUnknown
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, kind: remote_topic_unknown}
+            exp_annotations:
+              summary: Broker a has found remote objects of an unknown topic.
+              description: klamm remote status names its ID. See docs/tiered-storage.md#unknown-topics.
+      - {eval_time: 16m, alertname: KlammBrokerProblem, exp_alerts: []}

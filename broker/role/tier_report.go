@@ -1,0 +1,80 @@
+package role
+
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/broker/internal/tier"
+	"github.com/klamm/klamm/internal/wire/problem"
+	"github.com/klamm/klamm/internal/wire/remotereport"
+	"github.com/klamm/klamm/protocol/server"
+)
+
+// withRemoteReport makes DescribeLogDirs, among apis, describe tiered storage to a client that asks.
+func (s *services) withRemoteReport(apis []server.API) []server.API {
+	for i, api := range apis {
+		if api.Key != int16(kmsg.DescribeLogDirs) || s.tier == nil {
+			continue
+		}
+		apis[i].Handle = func(ctx context.Context, req *server.Request) server.Answer {
+			answer := api.Handle(ctx, req)
+			if body := req.Body.(*kmsg.DescribeLogDirsRequest); remotereport.Asked(&body.UnknownTags) {
+				report := s.remoteReport(body.Topics, func(topic string) bool {
+					return req.Allows(kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeTopic, topic)
+				})
+				report.Attach(&answer.Response.(*kmsg.DescribeLogDirsResponse).UnknownTags)
+			}
+			return answer
+		}
+	}
+	return apis
+}
+
+// remoteReport describes the requested topics, or all for nil.
+func (s *services) remoteReport(requested []kmsg.DescribeLogDirsRequestTopic, mayDescribe func(topic string) bool) *remotereport.Report {
+	img, state, id := s.broker.Image(), s.tierState(), int32(s.Config.Node.ID)
+	report := &remotereport.Report{Broker: id, URL: state.url, Problems: problem.Summarize(id, state.problems(), mayDescribe)}
+	store, active := img.RemoteStore()
+	if !active {
+		return report
+	}
+	report.StoreID = store.String()
+	named, listed := make(map[string]bool), make(map[string]remotereport.Topic)
+	for _, t := range requested {
+		named[t.Topic] = true
+	}
+	for topic := range img.Topics() {
+		switch {
+		case requested != nil && !named[topic.Name], !s.configs.topic(img, topic.Name).Log.Tiered:
+		case !mayDescribe(topic.Name):
+			report.HiddenTopics++
+		default:
+			t := remotereport.Topic{Name: topic.Name, ID: topic.ID.String()}
+			for range topic.Partitions() {
+				t.Partitions = append(t.Partitions, int32(len(t.Partitions)))
+			}
+			report.Topics, listed[t.ID] = append(report.Topics, t), t
+		}
+	}
+	for _, p := range state.partitions {
+		if t, ok := listed[p.TopicID.String()]; ok && p.Leads {
+			report.Partitions = append(report.Partitions, state.describe(t, p))
+		}
+	}
+	return report
+}
+
+func (t tierState) describe(topic remotereport.Topic, p tier.PartitionStatus) remotereport.Partition {
+	out := topic.Unknown(p.Partition)
+	out.Leader, out.LeaderEpoch, out.LocalBytes = int32(t.broker), int32(p.LeaderEpoch), p.LocalBytes
+	out.LogStartOffset, out.LocalStartOffset, out.LogEndOffset = p.LogStartOffset, p.LocalLogStartOffset, p.LEO
+	if p.Known {
+		out.RemoteEndOffset, out.RemoteBytes, out.RemoteSegments = p.UploadedEnd, p.RemoteBytes, p.RemoteSegments
+		out.LagBytes, out.LagSegments = p.LagBytes, p.LagSegments
+	}
+	if t.failsAlone(p.Failure) {
+		out.Error = p.Failure.Err.Error()
+	}
+	return out
+}
