@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/wire/remotereport"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -20,6 +21,8 @@ type DiskUsage struct {
 	Dirs []LogDir `json:"dirs"` // by broker and path
 	// Problems name the brokers whose directories are missing.
 	Problems []string `json:"problems"`
+
+	remote []*remotereport.Report // of the brokers that have a bucket
 }
 
 // LogDir is a log directory. The sizes of its volume are -1 if unknown.
@@ -70,13 +73,14 @@ func (c *Client) DiskUsage(ctx context.Context, topics ...string) (*DiskUsage, e
 // diskUsage asks the brokers at once, and gives each the timeout. Only a denial is an error.
 func (c *Client) diskUsage(ctx context.Context, brokers []Broker, wanted []kmsg.DescribeLogDirsRequestTopic, timeout time.Duration) (*DiskUsage, error) {
 	type result struct {
-		dirs []LogDir
-		err  error
+		dirs   []LogDir
+		remote *remotereport.Report
+		err    error
 	}
 	results := make([]result, len(brokers))
 	var asking sync.WaitGroup
 	for i, b := range brokers {
-		asking.Go(func() { results[i].dirs, results[i].err = c.logDirs(ctx, b, wanted, timeout) })
+		asking.Go(func() { results[i].dirs, results[i].remote, results[i].err = c.logDirs(ctx, b, wanted, timeout) })
 	}
 	asking.Wait()
 	usage, missing := &DiskUsage{Dirs: []LogDir{}}, problems{}
@@ -86,6 +90,9 @@ func (c *Client) diskUsage(ctx context.Context, brokers []Broker, wanted []kmsg.
 		}
 		missing.add(fmt.Sprint("sizes on broker ", brokers[i].ID), r.err)
 		usage.Dirs = append(usage.Dirs, r.dirs...)
+		if r.remote != nil {
+			usage.remote = append(usage.remote, r.remote)
+		}
 	}
 	usage.Problems = missing.list()
 	return usage, nil
@@ -106,15 +113,21 @@ func (c *Client) BrokerDisks(ctx context.Context, ids ...int32) (*DiskUsage, err
 	})
 }
 
-func (c *Client) logDirs(ctx context.Context, b Broker, topics []kmsg.DescribeLogDirsRequestTopic, timeout time.Duration) (dirs []LogDir, _ error) {
+func (c *Client) logDirs(ctx context.Context, b Broker, topics []kmsg.DescribeLogDirsRequestTopic, timeout time.Duration) (dirs []LogDir, _ *remotereport.Report, _ error) {
 	if b.Fenced {
-		return nil, errors.New("it is down")
+		return nil, nil, errors.New("it is down")
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	resp, err := (&kmsg.DescribeLogDirsRequest{Topics: topics}).RequestWith(ctx, c.kgo.Broker(int(b.ID)))
+	req := &kmsg.DescribeLogDirsRequest{Topics: topics}
+	remotereport.Ask(&req.UnknownTags)
+	resp, err := req.RequestWith(ctx, c.kgo.Broker(int(b.ID)))
 	if err != nil {
-		return nil, err
+		return nil, nil, err
+	}
+	report, err := remotereport.Read(&resp.UnknownTags)
+	if err != nil {
+		return nil, nil, err
 	}
 	for _, d := range resp.Dirs {
 		dir := LogDir{Broker: b.ID, Path: d.Dir, Cordoned: d.IsCordoned, TotalBytes: d.TotalBytes, FreeBytes: d.UsableBytes, Replicas: []ReplicaSize{}}
@@ -132,7 +145,7 @@ func (c *Client) logDirs(ctx context.Context, b Broker, topics []kmsg.DescribeLo
 		dirs = append(dirs, dir)
 	}
 	slices.SortFunc(dirs, func(a, b LogDir) int { return strings.Compare(a.Path, b.Path) })
-	return dirs, refusal(protocol.Error(resp.ErrorCode), nil)
+	return dirs, report, refusal(protocol.Error(resp.ErrorCode), nil)
 }
 
 // TopicBytes returns the size of each topic, with all of its replicas.

@@ -69,7 +69,7 @@ func (c *Client) PlanDirMove(ctx context.Context, broker int32, topics map[strin
 		if i < 0 {
 			return nil, errNoBroker(broker)
 		}
-		dirs, err := c.logDirs(ctx, brokers[i], nil, c.cfg.Timeout)
+		dirs, _, err := c.logDirs(ctx, brokers[i], nil, c.cfg.Timeout)
 		if err != nil {
 			return nil, fmt.Errorf("broker %d: %w", broker, err)
 		}
@@ -151,7 +151,7 @@ func (c *Client) MoveToDir(ctx context.Context, plan *DirPlan, onProgress func(P
 	}
 	var progress Progress
 	for stalled := 0; ; {
-		dirs, err := c.logDirs(ctx, Broker{ID: plan.Broker}, nil, c.cfg.Timeout)
+		dirs, _, err := c.logDirs(ctx, Broker{ID: plan.Broker}, nil, c.cfg.Timeout)
 		if isDenial(err) {
 			return err
 		}

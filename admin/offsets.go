@@ -18,6 +18,8 @@ import (
 const (
 	latestTimestamp   = -1
 	earliestTimestamp = -2
+	// earliestLocalTimestamp skips the records that only remote storage has (KIP-405).
+	earliestLocalTimestamp = -4
 )
 
 // listed is the result of ListOffsets for one partition. The offset is -1 if there is an

@@ -98,6 +98,10 @@ func (r *reader) next(ctx context.Context, s *span) ([]*kgo.Record, error) {
 	return slices.DeleteFunc(records, func(r *kgo.Record) bool { return r.Offset >= s.end }), nil
 }
 
+// remoteFetchWaitMs is how long a broker may hold a fetch of records that exist. It has none to return
+// until it has downloaded them from remote storage.
+const remoteFetchWaitMs = 5000
+
 // fetchBytes keeps a fetch of few offsets small. A broker returns one batch even if that is larger.
 func fetchBytes(offsets int64) int32 { return int32(min(offsets, 1<<10)) << 10 }
 
@@ -113,6 +117,7 @@ func (r *reader) fetch(ctx context.Context, s *span) (_ []*kgo.Record, err error
 	p := kmsg.NewFetchRequestTopicPartition()
 	p.Partition, p.FetchOffset, p.PartitionMaxBytes = s.partition, s.at, fetchBytes(s.end-s.at)
 	req := kmsg.NewPtrFetchRequest()
+	req.MinBytes, req.MaxWaitMillis = 1, remoteFetchWaitMs
 	req.IsolationLevel = int8(boolInt(r.selection.ReadCommitted))
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: s.topic, TopicID: r.topic.TopicID, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
 	resp, err := req.RequestWith(ctx, r.c.kgo.Broker(int(r.topic.Partitions[s.partition].Leader)))

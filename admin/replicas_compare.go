@@ -116,7 +116,10 @@ func (v *verification) open(ctx context.Context, b *replicaHost, partition int32
 		t := kmsg.NewListOffsetsRequestTopic()
 		t.Topic = *v.topic.Topic
 		p := kmsg.NewListOffsetsRequestTopicPartition()
-		p.Partition, p.CurrentLeaderEpoch, p.Timestamp = partition, -1, -2
+		p.Partition, p.CurrentLeaderEpoch, p.Timestamp = partition, -1, earliestTimestamp
+		if v.tiered {
+			p.Timestamp = earliestLocalTimestamp // all replicas share the remote records
+		}
 		t.Partitions = append(t.Partitions, p)
 		req.Topics = append(req.Topics, t)
 		response, err := conn.Request(ctx, req)
@@ -150,7 +153,10 @@ func (v *verification) open(ctx context.Context, b *replicaHost, partition int32
 func (v *verification) reader(b *replicaHost, partition int32) func(context.Context, int64) ([]batch.Batch, int64, error) {
 	return func(ctx context.Context, offset int64) (batches []batch.Batch, highWatermark int64, err error) {
 		err = v.ask(ctx, b, func(ctx context.Context, conn *client.Conn) error {
-			batches, highWatermark, err = v.fetch(ctx, conn, partition, offset)
+			batches, highWatermark, err = v.fetch(ctx, conn, partition, offset, 0)
+			if err == nil && len(batches) == 0 && offset < highWatermark { // local retention has passed the offset
+				batches, highWatermark, err = v.fetch(ctx, conn, partition, offset, remoteFetchWaitMs)
+			}
 			return err
 		})
 		return batches, highWatermark, err
@@ -160,9 +166,9 @@ func (v *verification) reader(b *replicaHost, partition int32) func(context.Cont
 // oldestFollowerFetch is the first version in which a follower answers (KIP-392).
 const oldestFollowerFetch = 11
 
-func (v *verification) fetch(ctx context.Context, conn *client.Conn, partition int32, offset int64) ([]batch.Batch, int64, error) {
+func (v *verification) fetch(ctx context.Context, conn *client.Conn, partition int32, offset int64, waitMs int32) ([]batch.Batch, int64, error) {
 	req := kmsg.NewPtrFetchRequest()
-	req.MaxBytes = rangeBytes
+	req.MinBytes, req.MaxBytes, req.MaxWaitMillis = 1, rangeBytes, waitMs
 	t := kmsg.NewFetchRequestTopic()
 	t.Topic, t.TopicID = *v.topic.Topic, v.topic.TopicID
 	p := kmsg.NewFetchRequestTopicPartition()

@@ -44,6 +44,7 @@ type verification struct {
 	c       *Client
 	topic   kmsg.MetadataResponseTopic
 	compact bool
+	tiered  bool
 	brokers map[int32]*replicaHost
 }
 
@@ -93,8 +94,7 @@ func (v *verification) find(ctx context.Context, topic string) error {
 		for _, b := range resp.Brokers {
 			v.brokers[b.NodeID] = &replicaHost{id: b.NodeID, address: protocol.JoinAddress(b.Host, b.Port)}
 		}
-		v.compact, err = compacted(ctx, conn, topic)
-		return err
+		return v.readConfigs(ctx, conn, topic)
 	})
 }
 
@@ -108,27 +108,30 @@ func (v *verification) has(partitions []int32) error {
 	return nil
 }
 
-// compacted tells whether a topic's cleanup.policy says so.
-func compacted(ctx context.Context, conn *client.Conn, topic string) (bool, error) {
+// readConfigs learns whether the topic is compacted or tiered.
+func (v *verification) readConfigs(ctx context.Context, conn *client.Conn, topic string) error {
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	r := kmsg.NewDescribeConfigsRequestResource()
-	r.ResourceType, r.ResourceName, r.ConfigNames = kmsg.ConfigResourceTypeTopic, topic, []string{"cleanup.policy"}
+	r.ResourceType, r.ResourceName, r.ConfigNames = kmsg.ConfigResourceTypeTopic, topic, []string{"cleanup.policy", "remote.storage.enable"}
 	req.Resources = append(req.Resources, r)
 	response, err := conn.Request(ctx, req)
 	if err != nil {
-		return false, err
+		return err
 	}
 	for _, r := range response.(*kmsg.DescribeConfigsResponse).Resources {
 		if code := protocol.Error(r.ErrorCode); code != protocol.None {
-			return false, finalError{refusal(code, r.ErrorMessage)}
+			return finalError{refusal(code, r.ErrorMessage)}
 		}
 		for _, c := range r.Configs {
-			if c.Value != nil && strings.Contains(*c.Value, "compact") {
-				return true, nil
+			switch c.Name {
+			case "cleanup.policy":
+				v.compact = strings.Contains(text(c.Value), "compact")
+			case "remote.storage.enable":
+				v.tiered = strings.EqualFold(text(c.Value), "true")
 			}
 		}
 	}
-	return false, nil
+	return nil
 }
 
 // ask sends a request to a broker until it responds. A broker that has timed out is not

@@ -64,12 +64,16 @@ type TopicUsage struct {
 	Partitions []PartitionUsage `json:"partitions"`
 	// Bytes is the sum of the replicas on the brokers that responded.
 	Bytes int64 `json:"bytes"`
+	// RemoteBytes is the size in remote storage, or nil if the topic is not tiered.
+	RemoteBytes *int64 `json:"remoteBytes,omitempty"`
 }
 
 // PartitionUsage is a partition with the size of its largest replica.
 type PartitionUsage struct {
 	Partition
 	Bytes int64 `json:"bytes"`
+	// RemoteBytes is the size in remote storage, or nil if the topic is not tiered.
+	RemoteBytes *int64 `json:"remoteBytes,omitempty"`
 }
 
 // TopicUsage is Topic with sizes, for some partitions or for all with nil. The sizes need Describe
@@ -88,10 +92,12 @@ func (c *Client) TopicUsage(ctx context.Context, name string, partitions []int32
 	if err != nil {
 		usage = &DiskUsage{}
 	}
-	sized, sizes := &TopicUsage{Topic: t, Bytes: sizeOf(usage.TopicBytes(), name)}, usage.PartitionBytes()
+	sized := &TopicUsage{Topic: t, Bytes: sizeOf(usage.TopicBytes(), name), RemoteBytes: remoteSize(usage.remoteTopicBytes(), name)}
+	sizes, remote := usage.PartitionBytes(), usage.RemoteBytes()
 	for _, p := range t.Partitions {
 		if len(partitions) == 0 || slices.Contains(partitions, p.Partition) {
-			sized.Partitions = append(sized.Partitions, PartitionUsage{p, sizeOf(sizes, protocol.TopicPartition{Topic: name, Partition: p.Partition})})
+			tp := protocol.TopicPartition{Topic: name, Partition: p.Partition}
+			sized.Partitions = append(sized.Partitions, PartitionUsage{p, sizeOf(sizes, tp), remoteSize(remote, tp)})
 		}
 	}
 	return sized, nil
@@ -111,17 +117,19 @@ type TopicSize struct {
 	// Bytes is the sum of all replicas, and LogBytes that of each partition's largest.
 	Bytes    int64 `json:"bytes"`
 	LogBytes int64 `json:"logBytes"`
+	// RemoteBytes is the size in remote storage, or nil if the topic is not tiered.
+	RemoteBytes *int64 `json:"remoteBytes,omitempty"`
 }
 
 // TopicSizes adds their sizes to topics.
 func (u *DiskUsage) TopicSizes(topics []TopicSummary) []TopicSize {
-	all, logs := u.TopicBytes(), make(map[string]int64)
+	all, remote, logs := u.TopicBytes(), u.remoteTopicBytes(), make(map[string]int64)
 	for tp, size := range u.PartitionBytes() {
 		logs[tp.Topic] += size
 	}
 	sizes := []TopicSize{}
 	for _, t := range topics {
-		sizes = append(sizes, TopicSize{t, sizeOf(all, t.Name), sizeOf(logs, t.Name)})
+		sizes = append(sizes, TopicSize{t, sizeOf(all, t.Name), sizeOf(logs, t.Name), remoteSize(remote, t.Name)})
 	}
 	return sizes
 }

@@ -29,11 +29,30 @@ func (c *Console) topics(ctx context.Context, q query) (g.Node, error) {
 		slices.SortStableFunc(sized, func(a, b admin.TopicSize) int { return cmp.Compare(b.LogBytes, a.LogBytes) })
 	}
 	columns := []string{"Name.name", "State", "Partitions.num", "Replication factor.num", "Size.num", "All replicas.num", "Records/s.num", "Growth.num", ".links"}
+	tiered := slices.ContainsFunc(sized, func(t admin.TopicSize) bool { return t.RemoteBytes != nil })
+	at := slices.Index(columns, "Records/s.num")
 	return group(
 		title("Topics", pill(neutral, number(len(topics))), nil), notice(warn, usage.Problems),
 		card(q.form(nil, q.search("Filter by name"), q.impairedOnly(), q.checkbox("Largest first", "largest"), submit("Apply")),
-			pagedTable(q, sized, columns, func(t admin.TopicSize) []any { return topicCells(t, rates.ofTopic(t.Name, t.Partitions)) })),
+			pagedTable(q, sized, insertIf(tiered, columns, at, "Remote.num"), func(t admin.TopicSize) []any {
+				return insertIf[any](tiered, topicCells(t, rates.ofTopic(t.Name, t.Partitions)), at, remoteSize(t))
+			})),
 	), nil
+}
+
+// insertIf adds an optional column to a row.
+func insertIf[T any](wanted bool, row []T, at int, cell T) []T {
+	if !wanted {
+		return row
+	}
+	return slices.Insert(row, at, cell)
+}
+
+func remoteSize(t admin.TopicSize) string {
+	if t.RemoteBytes == nil {
+		return ""
+	}
+	return size(*t.RemoteBytes)
 }
 
 func topicCells(t admin.TopicSize, r rate) []any {
@@ -104,17 +123,21 @@ func (c *Console) topicPartitions(ctx context.Context, q query, t *admin.Topic) 
 		return el("code", e.Name, g.Iff(e.Value != nil, func() g.Node { return g.Text("=" + clip(*e.Value)) }))
 	})
 	columns := []string{"Partition", "State", "Leader", "Replicas", "ISR", "Start offset.num", "High watermark.num", "Size.num", "Records/s.num", ".links"}
+	tiered, remote, at := total.RemoteBytes != nil, usage.RemoteBytes(), slices.Index(columns, "Records/s.num")
+	columns = insertIf(tiered, columns, at, "Remote.num")
 	return group(
 		notice(warn, slices.Concat(t.Problems, usage.Problems)),
 		el("dl.tiles", tile("Partitions", number(len(t.Partitions))), tile("Retained offsets", number(retained)), tile("Size", size(total.LogBytes)),
-			tile("All replicas", size(total.Bytes)), tile("Records/s", totalRate.recordsText()), tile("Growth", totalRate.growthText())),
+			tile("All replicas", size(total.Bytes)), g.If(tiered, tile("Remote", remoteSize(total))),
+			tile("Records/s", totalRate.recordsText()), tile("Growth", totalRate.growthText())),
 		el("dl.tiles", chipsTile("Retention", group(retention(effective))), chipsTile("Configs set on the topic", configs)),
 		card(q.form([]string{"name"}, q.search("Partition number"), q.impairedOnly(), submit("Apply")), pagedTable(q, rows, columns, func(p admin.Partition) []any {
-			return []any{
+			tp := protocol.TopicPartition{Topic: t.Name, Partition: p.Partition}
+			return insertIf[any](tiered, []any{
 				p.Partition, partitionState(p.Leader, p.Replicas, p.ISR), brokerLink(p.Leader), ids(p.Replicas...), ids(p.ISR...), number(p.StartOffset), number(p.HighWatermark),
-				size(sizeIn(sizes, protocol.TopicPartition{Topic: t.Name, Partition: p.Partition})), rates.of(t.Name, p.Partition).recordsText(),
+				size(sizeIn(sizes, tp)), rates.of(t.Name, p.Partition).recordsText(),
 				group(link(to("/records", "name", t.Name, "partition", p.Partition), "Records"), link(to("/explain", "name", fmt.Sprintf("%s/%d", t.Name, p.Partition)), "Explain")),
-			}
+			}, at, size(sizeIn(remote, tp)))
 		})),
 	)
 }

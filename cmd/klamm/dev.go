@@ -41,6 +41,15 @@ func runDev(ctx context.Context, flags serverFlags, out io.Writer, log zerolog.L
 		Dir: data, Listen: flags.listen, AdjacentController: true, Env: os.Environ(),
 		Name: "--dev", DirName: "--data", ListenName: "--listen",
 	}
+	if flags.remoteDir != "" {
+		if flags.remoteDir, err = filepath.Abs(flags.remoteDir); err != nil {
+			return err
+		}
+		if within, err := filepath.Rel(data, flags.remoteDir); err == nil && filepath.IsLocal(within) {
+			return usagef("--remote-dir %s is inside the data directory, which holds only logs; give one beside it", flags.remoteDir)
+		}
+		spec.Settings = single.RemoteSettings(flags.remoteDir)
+	}
 	for _, override := range flags.overrides {
 		key, value, ok := strings.Cut(override, "=")
 		if !ok {
@@ -66,6 +75,11 @@ func runDev(ctx context.Context, flags serverFlags, out io.Writer, log zerolog.L
 		return asUsage(err)
 	} else if formatted {
 		log.Info().Str("dir", data).Msg("formatted an empty directory")
+	}
+	if flags.remoteDir != "" {
+		if err := os.MkdirAll(flags.remoteDir, 0o755); err != nil {
+			return err
+		}
 	}
 	return serve(ctx, setup.Config, node.Options{Log: log, Bound: setup.Bound, Ready: func() { greet(out, setup.Config, consoleURL) }})
 }

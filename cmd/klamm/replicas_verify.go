@@ -29,6 +29,7 @@ the committed offsets that all replicas still have. If they differ, print the fi
 offset that differs. Brokers compact at different times, so for a compacted topic
 compare the records that they share and the last committed value of each key.
 For a compacted topic, the command needs about 80 bytes of memory per key and replica.
+For a tiered topic, it begins at the local records; klamm remote verify checks the others.
 
 The command fetches as a consumer, so it works with klamm and Kafka brokers. The
 exit code is 0 if all replicas responded and are equal.`,

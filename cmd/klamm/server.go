@@ -24,6 +24,7 @@ type serverFlags struct {
 	dev       bool
 	data      string
 	listen    string
+	remoteDir string
 	console   string
 	overrides []string
 	logLevel  string
@@ -78,6 +79,9 @@ Durations in JSON log lines are milliseconds.`,
 			if cmd.Flags().Changed("console") {
 				return usagef("--console requires --dev; for another node, run klamm console")
 			}
+			if cmd.Flags().Changed("remote-dir") {
+				return usagef("--remote-dir requires --dev; with a file, set klamm.remote.url")
+			}
 			file := ""
 			if len(args) > 0 {
 				file = args[0]
@@ -88,6 +92,7 @@ Durations in JSON log lines are milliseconds.`,
 	cmd.Flags().BoolVar(&flags.dev, "dev", false, "run a development node without a configuration file")
 	cmd.Flags().StringVar(&flags.data, "data", "", "with --dev: the data directory (default "+defaultDataDir()+")")
 	cmd.Flags().StringVar(&flags.listen, "listen", "localhost:9092", "with --dev: HOST:PORT for clients; port 0 takes a free one")
+	cmd.Flags().StringVar(&flags.remoteDir, "remote-dir", "", "with --dev: enable tiered storage in this directory, which is created if it is missing")
 	cmd.Flags().StringVar(&flags.console, "console", "", "with --dev: also serve the web console on this loopback HOST:PORT")
 	cmd.Flags().StringArrayVar(&flags.overrides, "override", nil, "KEY=VALUE that overrides the file (repeatable)")
 	cmd.Flags().StringVar(&flags.logLevel, "log-level", "info", "lowest level to log: debug, info, warn or error")

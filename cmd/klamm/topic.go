@@ -110,7 +110,7 @@ func newTopicListCommand() *cobra.Command {
 pattern, * stands for any text and ? for one character.
 
 --sizes needs Describe on the cluster. SIZE counts the largest replica of each partition, and
-ON DISK counts all replicas.`,
+ON DISK counts all replicas. Both are local. REMOTE is the size of a tiered topic in the bucket.`,
 		Example: `  klamm topic list
   klamm topic list 'shop.*' --sizes
   klamm topic list --internal --json`,
@@ -155,9 +155,11 @@ func printTopics(w io.Writer, topics []admin.TopicSummary) error {
 }
 
 func printTopicSizes(w io.Writer, topics []admin.TopicSize) error {
-	table := newTable(w, slices.Concat(topicColumns, []any{"SIZE", "ON DISK"})...)
+	tiered := slices.ContainsFunc(topics, func(t admin.TopicSize) bool { return t.RemoteBytes != nil })
+	table := newTable(w, withColumns(slices.Concat(topicColumns, []any{"SIZE", "ON DISK"}), tiered, "REMOTE")...)
 	for _, t := range topics {
-		table.row(append(topicCells(t.TopicSummary), grammar.FormatSize(t.LogBytes), grammar.FormatSize(t.Bytes))...)
+		cells := append(topicCells(t.TopicSummary), grammar.FormatSize(t.LogBytes), grammar.FormatSize(t.Bytes))
+		table.row(withColumns(cells, tiered, remoteSize(t.RemoteBytes))...)
 	}
 	return table.Flush()
 }
@@ -193,7 +195,7 @@ cluster.`,
 }
 
 func printTopic(w io.Writer, t *admin.TopicUsage) error {
-	table, sized := newTable(w), t.Bytes >= 0
+	table, sized, tiered := newTable(w), t.Bytes >= 0, t.RemoteBytes != nil
 	table.row("topic", t.Name)
 	table.row("ID", t.ID)
 	for _, entry := range t.Configs {
@@ -202,11 +204,16 @@ func printTopic(w io.Writer, t *admin.TopicUsage) error {
 	if sized {
 		table.row("on disk", grammar.FormatSize(t.Bytes))
 	}
-	table.section(withColumns([]any{"PARTITION", "LEADER", "EPOCH", "REPLICAS", "ISR", "OFFLINE", "START OFFSET", "HIGH WATERMARK"}, sized, "SIZE")...)
+	if tiered {
+		table.row("remote", remoteSize(t.RemoteBytes))
+	}
+	columns := withColumns([]any{"PARTITION", "LEADER", "EPOCH", "REPLICAS", "ISR", "OFFLINE", "START OFFSET", "HIGH WATERMARK"}, sized, "SIZE")
+	table.section(withColumns(columns, tiered, "REMOTE")...)
 	for _, usage := range t.Partitions {
 		p := usage.Partition
 		cells := []any{p.Partition, orDash(int64(p.Leader)), p.LeaderEpoch, list(p.Replicas), list(p.ISR), list(p.OfflineReplicas), known(p.StartOffset), known(p.HighWatermark)}
-		table.row(withColumns(cells, sized, grammar.FormatSize(usage.Bytes))...)
+		cells = withColumns(cells, sized, grammar.FormatSize(usage.Bytes))
+		table.row(withColumns(cells, tiered, remoteSize(usage.RemoteBytes))...)
 	}
 	return table.Flush()
 }

@@ -16,6 +16,8 @@ const (
 	// fetchVersion is the last version of Fetch that names topics.
 	fetchVersion = 12
 	fetchBytes   = 1 << 20
+	// fetchWaitMs lets the broker download the records from remote storage.
+	fetchWaitMs = 500
 )
 
 // wasCommitted reads the outcome of a completed transaction from one of its markers.
@@ -81,6 +83,7 @@ func (c *Cluster) fetch(ctx context.Context, tp protocol.TopicPartition, offset 
 	p := kmsg.NewFetchRequestTopicPartition()
 	p.Partition, p.FetchOffset, p.PartitionMaxBytes = tp.Partition, offset, fetchBytes
 	req := kmsg.NewPtrFetchRequest()
+	req.MinBytes, req.MaxWaitMillis = 1, fetchWaitMs
 	req.MaxBytes, req.Topics = fetchBytes, []kmsg.FetchRequestTopic{{Topic: tp.Topic, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
 	resp, err := ask[*kmsg.FetchResponse](ctx, b, namedFetch{req})
 	if err != nil {

@@ -1,0 +1,89 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/klamm/klamm/admin/internal/remotecheck"
+	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/remote"
+	"github.com/klamm/klamm/internal/remote/objectstore"
+	"github.com/klamm/klamm/internal/remote/objectstore/backend"
+	"github.com/klamm/klamm/protocol"
+)
+
+// RemoteCheck is the result of VerifyRemote for one partition.
+type RemoteCheck = remotecheck.Result
+
+// RemoteVerification is the result of VerifyRemote.
+type RemoteVerification struct {
+	Partitions []RemoteCheck `json:"partitions"`
+	// HiddenTopics counts the tiered topics that were not checked, because the principal may not describe them.
+	HiddenTopics int `json:"hiddenTopics"`
+}
+
+// parallelRemoteChecks limits the partitions that are verified at a time.
+const parallelRemoteChecks = 8
+
+// VerifyRemote checks that a bucket has the records of the given tiered topics, or of all. With crc
+// it downloads every object. It writes nothing.
+func (c *Client) VerifyRemote(ctx context.Context, bucket config.Remote, crc bool, topics ...string) (*RemoteVerification, error) {
+	status, err := c.RemoteStatus(ctx, topics...)
+	if err != nil {
+		return nil, err
+	}
+	cluster, err := status.open(ctx, bucket)
+	if err != nil {
+		return nil, err
+	}
+	checker := remotecheck.Checker{Cluster: cluster, CRC: crc, Describe: c.describeAgain}
+	result := &RemoteVerification{make([]RemoteCheck, len(status.Partitions)), status.HiddenTopics}
+	checks, ctx := errgroup.WithContext(ctx)
+	checks.SetLimit(parallelRemoteChecks)
+	for i, p := range status.Partitions {
+		checks.Go(func() error {
+			result.Partitions[i] = checker.Check(ctx, p)
+			return ctx.Err()
+		})
+	}
+	return result, checks.Wait()
+}
+
+// describeAgain returns nil if the partition is deleted or no longer tiered.
+func (c *Client) describeAgain(ctx context.Context, p RemotePartition) (*RemotePartition, error) {
+	status, err := c.RemoteStatus(ctx, p.Topic)
+	if errors.Is(err, errNotTiered) || errors.Is(err, protocol.ErrUnknownTopicOrPartition) {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	if i := slices.IndexFunc(status.Partitions, func(q RemotePartition) bool { return q.TopicID == p.TopicID && q.Partition == p.Partition }); i >= 0 {
+		return &status.Partitions[i], nil
+	}
+	return nil, nil
+}
+
+// open returns the cluster's part of a bucket. It refuses a bucket that lacks the cluster's marker.
+func (s *RemoteStatus) open(ctx context.Context, c config.Remote) (cluster remote.Cluster, err error) {
+	if s.StoreID == "" {
+		return cluster, errors.New("the cluster has no objects in remote storage, because no topic has been tiered")
+	}
+	if cluster.ID, err = protocol.ParseUUID(s.StoreID); err != nil {
+		return cluster, fmt.Errorf("store ID: %w", err)
+	}
+	cluster.Store, err = backend.Open(backend.Config{
+		URL: c.URL, Endpoint: c.Endpoint, Region: c.Region, AccessKeyID: c.AccessKeyID, SecretAccessKey: c.SecretAccessKey, CAFile: c.CAFile,
+	})
+	if err != nil {
+		return cluster, err
+	}
+	found, err := cluster.Store.List(ctx, objectstore.Query{Prefix: cluster.MarkerKey(), Limit: 1})
+	if err == nil && len(found) == 0 {
+		err = fmt.Errorf("%s lacks this cluster's marker %s; compare it with the URL that klamm remote status shows", c.URL, cluster.MarkerKey())
+	}
+	return cluster, err
+}

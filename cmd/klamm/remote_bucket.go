@@ -1,0 +1,168 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+
+	"github.com/spf13/cobra"
+
+	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/base/grammar"
+	"github.com/klamm/klamm/internal/single"
+	"github.com/klamm/klamm/protocol"
+)
+
+// bucketFlags name the bucket of a command that accesses it directly.
+type bucketFlags struct {
+	node configFlags
+	dir  string
+}
+
+func (f *bucketFlags) register(cmd *cobra.Command) {
+	f.node.register(cmd)
+	cmd.Flags().Lookup("config").Usage = "a broker's server.properties, for the bucket and its keys"
+	cmd.Flags().StringVar(&f.dir, "remote-dir", "", "in place of --config: the --remote-dir of a development node")
+}
+
+func (f *bucketFlags) load(cmd *cobra.Command) (config.Remote, error) {
+	if f.dir != "" && f.node.named() {
+		return config.Remote{}, usagef("%s takes one of --config and --remote-dir", cmd.CommandPath())
+	}
+	if f.dir != "" {
+		dir, err := filepath.Abs(f.dir)
+		return config.Remote{URL: single.RemoteURL(dir)}, err
+	}
+	cfg, err := f.node.loadOffline(cmd)
+	if err != nil {
+		return config.Remote{}, err
+	}
+	if cfg.Remote.URL == "" {
+		return config.Remote{}, usagef("the configuration has no klamm.remote.url; give --config the file of a broker with tiered storage")
+	}
+	return cfg.Remote, nil
+}
+
+func newRemoteVerifyCommand() *cobra.Command {
+	var flags clusterFlags
+	var store bucketFlags
+	var crc bool
+	cmd := &cobra.Command{
+		Use:   "verify [TOPIC...]",
+		Short: "Verify that the bucket has the records of tiered topics",
+		Long: `Check that each object in a partition's manifest exists with its size, and that the manifest
+reaches the leader's local records. Only --crc finds damage within an object.
+
+The command reads the bucket itself, and asks the brokers for the offsets, which needs Describe
+on the cluster and on the topics. It changes nothing, and exits with 0 if it has checked every
+partition and found no fault.`,
+		Example: `  klamm remote verify -c server.properties -b broker1:9092
+  klamm remote verify orders --crc -c server.properties`,
+		ValidArgsFunction: flags.completeTopics,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			bucket, err := store.load(cmd)
+			if err != nil {
+				return err
+			}
+			return flags.with(cmd, func(ctx context.Context, c *admin.Client) error {
+				result, err := c.VerifyRemote(ctx, bucket, crc, wholeTopics(args)...)
+				if err != nil {
+					return err
+				}
+				return errors.Join(show(cmd, &flags, result, printRemoteVerification), remoteVerdict(result))
+			})
+		},
+	}
+	flags.register(cmd)
+	store.register(cmd)
+	cmd.Flags().BoolVar(&crc, "crc", false, "download every object, and check its CRCs")
+	return cmd
+}
+
+func remoteVerdict(v *admin.RemoteVerification) error {
+	var unchecked []string
+	faults := 0
+	for _, p := range v.Partitions {
+		if faults += len(p.Faults); p.Error != "" {
+			unchecked = append(unchecked, fmt.Sprintf("%s-%d: %s", p.Topic, p.Partition, p.Error))
+		}
+	}
+	if v.HiddenTopics > 0 {
+		unchecked = append(unchecked, fmt.Sprint("tiered topics that this principal may not describe: ", v.HiddenTopics))
+	}
+	if faults == 0 {
+		return incomplete(unchecked)
+	}
+	return errors.Join(fmt.Errorf("found %d fault(s); see docs/tiered-storage.md#failures", faults), incomplete(unchecked))
+}
+
+func printRemoteVerification(w io.Writer, v *admin.RemoteVerification) error {
+	var faults []string
+	table := newTable(w, "TOPIC", "PARTITION", "SEGMENTS", "SIZE", "RESULT")
+	for _, p := range v.Partitions {
+		result := "ok"
+		if len(p.Faults) > 0 {
+			result = fmt.Sprint(len(p.Faults), " fault(s)")
+		} else if p.Error != "" {
+			result = "incomplete"
+		}
+		table.row(p.Topic, p.Partition, p.Segments, grammar.FormatSize(p.Bytes), result)
+		for _, f := range p.Faults {
+			faults = append(faults, fmt.Sprintf("%s-%d, offsets %d to %d: %s", p.Topic, p.Partition, f.From, f.To-1, f.Message))
+		}
+	}
+	table.notes("fault", faults)
+	return table.Flush()
+}
+
+func newRemoteReleaseCommand() *cobra.Command {
+	var flags clusterFlags
+	var store bucketFlags
+	cmd := &cobra.Command{
+		Use:   "release TOPIC-ID",
+		Short: "Give up the objects of a topic that the cluster does not have",
+		Long: `Mark a topic ID as deleted in the bucket, so that a broker removes its objects after
+klamm.remote.delete.delay.ms. Brokers keep the objects of a topic that is missing from the
+metadata without having been deleted, because they may be the last copy of its records.
+
+The command writes to the bucket itself, and refuses a topic that exists.`,
+		Example: `  klamm remote release q1Sh9yTnRaO3vXk0bWm2Zw -c server.properties`,
+		Args:    oneArg("topic ID"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			id, err := protocol.ParseUUID(args[0])
+			if err != nil || id == protocol.ZeroUUID {
+				return usagef("%q is not a topic ID; klamm remote status lists the unknown ones", args[0])
+			}
+			bucket, err := store.load(cmd)
+			if err != nil {
+				return err
+			}
+			return flags.with(cmd, func(ctx context.Context, c *admin.Client) error {
+				plan, err := c.PlanRemoteRelease(ctx, bucket, id)
+				if err != nil {
+					return err
+				}
+				if proceed, err := preview(cmd, &flags, plan, printRemoteRelease, "Delete these objects, which may be the last copy of their records?"); !proceed {
+					return err
+				}
+				if err := c.ReleaseRemote(ctx, plan); err != nil {
+					return err
+				}
+				return flags.report(cmd, "released", "topic ID", plan.TopicID)
+			})
+		},
+	}
+	flags.register(cmd)
+	flags.registerDryRun(cmd)
+	store.register(cmd)
+	return cmd
+}
+
+func printRemoteRelease(w io.Writer, r *admin.RemoteRelease) error {
+	table := newTable(w, "TOPIC", "PREFIX", "OBJECTS", "SIZE")
+	table.row(r.Topic, r.Prefix, r.Objects, grammar.FormatSize(r.Bytes))
+	return table.Flush()
+}
