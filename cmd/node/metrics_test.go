@@ -94,6 +94,10 @@ func TestMetricsAreKafkas(t *testing.T) {
 		"kafka_server_transaction_coordinator_metrics_partition_load_time_max",
 		"kafka_server_transaction_coordinator_metrics_partition_load_time_avg",
 	}
+	// Beans of brokers with tiered storage.
+	for _, name := range []string{"copylagbytes", "copylagsegments", "logsizebytes", "logmetadatacount", "copybytes_total", "fetchbytes_total"} {
+		elsewhere = append(elsewhere, "kafka_server_brokertopicmetrics_remote"+name)
+	}
 	// Gauges that a broker has only on Linux.
 	elsewhere = append(elsewhere, "kafka_server_kafkaserver_linux_disk_read_bytes", "kafka_server_kafkaserver_linux_disk_write_bytes")
 	// Attributes of kafka.server:type=raft-metrics and raft-channel-metrics, as Strimzi names them.
