@@ -175,8 +175,6 @@ type Continuation struct {
 	storage.RemotePrefix
 	// The log ends at LEO, and has other records than the prefix from Match on.
 	Match, LEO int64
-	// Markers end the transactions that are open at the end of the prefix.
-	Markers [][]byte
 }
 
 // LeadAfter applies a continuation, unless the leader epoch or the log has changed. It keeps a copy
@@ -210,13 +208,23 @@ func (p *Partition) LeadAfter(epoch protocol.LeaderEpoch, c Continuation) error 
 	for i := range p.followers {
 		p.followers[i].leo = unknownLEO
 	}
-	defer p.waiters.wakeAll()
-	defer p.advanceLocked()
-	for _, marker := range c.Markers {
-		if _, err := log.AppendAsLeader(marker, epoch, storage.AppendOptions{Coordinator: true}); err != nil {
-			return fmt.Errorf("end a transaction in %s: %w", p.tp, err)
-		}
+	p.advanceLocked()
+	p.waiters.wakeAll()
+	return nil
+}
+
+// RestoreMarker appends the lost marker of a transaction, even while the leader awaits its
+// manifest. It needs no sync, because the next leader would restore it again.
+func (p *Partition) RestoreMarker(epoch protocol.LeaderEpoch, txn storage.OpenTransaction, marker []byte) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.role != roleLeader || p.leaderEpoch != epoch {
+		return errStalePosition
 	}
+	if _, err := p.log.AppendAsLeader(marker, epoch, storage.AppendOptions{Coordinator: true, Ends: &txn}); err != nil {
+		return fmt.Errorf("end a transaction in %s: %w", p.tp, err)
+	}
+	p.advanceLocked()
 	return nil
 }
 

@@ -126,7 +126,7 @@ func (k task) reconcile(ctx context.Context) error {
 		return errHistoryChanged
 	case match == m.End:
 		restoreEpochs(k.Log, m)
-		return nil
+		return k.restoreMarkers(ctx, m)
 	case m.Supersedes(r):
 		return k.continueFromBucket(ctx, m, r, match)
 	default:

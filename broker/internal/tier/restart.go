@@ -80,43 +80,52 @@ func (k task) continueFromBucket(ctx context.Context, m *remote.Manifest, r remo
 		}
 	}
 	if n := len(m.Segments); n > 0 {
-		index, err := k.t.folder.ReadIndex(ctx, m.Segments[n-1])
-		if err != nil {
-			return err
-		}
-		var producers []producer.Entry
-		if c.Producers, producers, err = k.t.folder.ReadProducers(ctx, m.Segments[n-1]); err != nil {
-			return err
-		}
-		if c.Markers, err = lostMarkers(producers, index.Aborted, m.End); err != nil {
+		var err error
+		if c.Producers, _, err = k.t.folder.ReadProducers(ctx, m.Segments[n-1]); err != nil {
 			return err
 		}
 	}
-	if err := k.t.LeadAfter(k.LeaderEpoch, c); err != nil {
+	err := k.t.LeadAfter(k.LeaderEpoch, c)
+	if err == nil {
+		k.t.event(k.s.log.Warn()).Int64("offset", m.End).Int64("end", r.LEO).Msg("the leader lacked records, and continues after those in remote storage")
+		err = k.restoreMarkers(ctx, m)
+	}
+	if err != nil {
 		k.s.await(k.t)
 		return err
 	}
 	k.t.StartServing(k.LeaderEpoch)
-	k.t.event(k.s.log.Warn()).Int64("offset", m.End).Int64("end", r.LEO).Msg("the leader lacked records, and continues after those in remote storage")
 	return nil
 }
 
-// lostMarkers returns the markers of the transactions that are open at the end of a segment. All had
-// ended before the upload, so those that the segment does not list as aborted were committed.
-func lostMarkers(producers []producer.Entry, aborted []producer.AbortedTxn, end int64) (markers [][]byte, _ error) {
-	for _, p := range producers {
-		if p.TxnFirstOffset == producer.NoTxn {
-			continue
-		}
-		commit := !slices.ContainsFunc(aborted, func(t producer.AbortedTxn) bool { return t.ProducerID == p.ID && t.LastOffset >= end })
-		builder := batch.NewBuilder(batch.Options{Producer: &batch.Producer{ID: p.ID, Epoch: p.Epoch, BaseSequence: -1}, Transactional: true, Control: true})
-		record := coordinator.MarkerRecord(commit, max(p.CoordinatorEpoch, 0))
+// restoreMarkers ends the open transactions that have uploaded records. All had ended before the
+// upload, so those that the last segment does not list as aborted were committed.
+func (k task) restoreMarkers(ctx context.Context, m *remote.Manifest) error {
+	lost := slices.DeleteFunc(k.Log.OpenTransactions(), func(t storage.OpenTransaction) bool {
+		// What a later leader has appended may belong to the producer's next transaction.
+		return t.FirstOffset >= m.End || k.Log.EpochFor(t.LastOffset) > m.LastEpoch
+	})
+	if len(lost) == 0 || len(m.Segments) == 0 {
+		return nil
+	}
+	index, err := k.t.folder.ReadIndex(ctx, m.Segments[len(m.Segments)-1])
+	if err != nil {
+		return err
+	}
+	for _, t := range lost {
+		commit := !slices.ContainsFunc(index.Aborted, func(a producer.AbortedTxn) bool {
+			return a.ProducerID == t.ProducerID && a.FirstOffset < m.End && a.LastOffset >= m.End
+		})
+		builder := batch.NewBuilder(batch.Options{Producer: &batch.Producer{ID: t.ProducerID, Epoch: t.ProducerEpoch, BaseSequence: -1}, Transactional: true, Control: true})
+		record := coordinator.MarkerRecord(commit, max(t.CoordinatorEpoch, 0))
 		builder.Append(batch.Record{Key: record.Key, Value: record.Value, Timestamp: time.Now().UnixMilli()})
 		marker, err := builder.Build()
-		if err != nil {
-			return nil, err
+		if err == nil {
+			err = k.t.RestoreMarker(k.LeaderEpoch, t, marker)
 		}
-		markers = append(markers, marker)
+		if err != nil {
+			return err
+		}
 	}
-	return markers, nil
+	return nil
 }
