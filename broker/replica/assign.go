@@ -165,6 +165,9 @@ func assignReplicas(node protocol.NodeID, epoch protocol.BrokerEpoch, wanted map
 			}
 			d.Topics = append(d.Topics, t)
 		}
+		slices.SortFunc(d.Topics, func(a, b kmsg.AssignReplicasToDirsRequestDirectoryTopic) int {
+			return slices.Compare(a.TopicID[:], b.TopicID[:])
+		})
 		req.Directories = append(req.Directories, d)
 	}
 	return req
