@@ -69,7 +69,7 @@ func (c *checks) init(w *world) {
 }
 
 func safe(topic string) bool {
-	return strings.HasPrefix(topic, "safe") || transactional(topic)
+	return strings.HasPrefix(topic, "safe") || transactional(topic) || trimmed(topic)
 }
 
 // transactional reports whether transactions write to a topic.
@@ -77,10 +77,12 @@ func transactional(topic string) bool {
 	return topic == ledgerTopic || topic == protocol.OffsetsTopic || topic == protocol.TransactionStateTopic
 }
 
-func (w *world) compacted(topic string) bool { return w.mix.transactions && transactional(topic) }
+func (w *world) compacted(topic string) bool {
+	return w.mix.transactions && transactional(topic) && !w.tiered(topic)
+}
 
 // safeForClients reports whether a topic is safe and has idempotent producers.
-func safeForClients(topic string) bool { return safe(topic) && !transactional(topic) }
+func safeForClients(topic string) bool { return strings.HasPrefix(topic, "safe") }
 
 func (c *checks) newestImage() *metadata.Image {
 	c.mu.Lock()
@@ -415,6 +417,9 @@ func (c *checks) step() {
 	for topic := range c.newest.Topics() {
 		for p := range topic.Partitions() {
 			c.leads(topic, p)
+			if c.w.tiered(topic.Name) {
+				c.w.tiers.step(topic, p)
+			}
 		}
 	}
 }
@@ -465,7 +470,7 @@ func (c *checks) leads(topic *metadata.Topic, p *metadata.Partition) {
 		}
 		c.begins(l, topic, p, log)
 		for _, member := range p.ISR {
-			if other := c.log(member, topic, p.ID); other != nil && other.LEO() < hw {
+			if other := c.log(member, topic, p.ID); other != nil && other.LEO() < hw && !c.continuesFromBucket(topic, p, hw) {
 				c.w.failf("invariant 3: %s-%d has the high watermark %d, and %d of its ISR %v ends at %d", topic.Name, p.ID, hw, member, p.ISR, other.LEO())
 			}
 		}

@@ -72,6 +72,20 @@
 // protocols have no defence against a late request that reports fewer partitions, so a
 // member whose request may still arrive gives up its partitions and its member ID.
 //
+// # Tiered storage
+//
+// The seeds from 1,000,000,000 on (TestTiered) tier the clients' topics to a bucket whose requests
+// are slow, lost, repeated or late. They add frozen brokers, wiped disks, retention, DeleteRecords,
+// and turning tiering off and on. Every offset from the log start offset on must be in some tier,
+// and that offset may rise only by retention or deletion. The newest manifest's objects must exist,
+// no other may stay in the healed cluster, and no key may have two contents.
+//
+// Two limits are tolerated. A retried batch that is only remote can get
+// OUT_OF_ORDER_SEQUENCE_NUMBER, and an operator must create the bucket's marker if logs are lost
+// before any broker has.
+//
+// TestTieredHistories has random unclean elections, and tier_failures_test.go scripted failures.
+//
 // Start reading at world.run, then faults_test.go, check_test.go, records_test.go,
 // groups_test.go, team_test.go, ledger_test.go and script_test.go.
 package sim

@@ -20,7 +20,7 @@ type scanned struct {
 // they do not go back, and the log knows of each where it is.
 func (c *checks) inEpochs(l *life, topic *metadata.Topic, p *metadata.Partition, log *storage.Log) {
 	at := l.scanned[log]
-	start, leo := log.LogStartOffset(), log.LEO()
+	start, leo := log.LocalLogStartOffset(), log.LEO()
 	if at.to > leo || at.to > start && log.EpochFor(at.to-1) != at.epoch {
 		at = scanned{} // it was cut back, and has grown again perhaps
 	}
@@ -71,7 +71,7 @@ func (c *checks) begins(l *life, topic *metadata.Topic, p *metadata.Partition, l
 		c.starts[k] = of
 	}
 	known, ok := of[p.LeaderEpoch]
-	if !ok {
+	if !ok || start > known && c.continuesFromBucket(topic, p, start) {
 		known = start
 		of[p.LeaderEpoch] = start
 	}

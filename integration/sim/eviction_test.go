@@ -50,7 +50,7 @@ func (c *checks) maybeEvicted(r *record.PartitionChange, img *metadata.Image) {
 		return
 	}
 	c.evictions++
-	minISR := min(topicConfig(protocol.NoNode)(img, topic.Name).MinInSyncReplicas, len(p.Replicas))
+	minISR := min(c.w.nodes[0].topicConfig()(img, topic.Name).MinInSyncReplicas, len(p.Replicas))
 	if r.Leader == protocol.NoNode || r.ISR != nil && len(r.ISR) < minISR {
 		c.w.failf("early fencing leaves %s-%d with ISR %v and min.insync.replicas=%d; it had %s", topic.Name, p.ID, r.ISR, minISR, brief(p))
 	}

@@ -37,7 +37,11 @@ func (w *world) fault() {
 	}
 	if name := pick(w.rng, w.mix.faults); name != "" {
 		w.tracef("fault: %s", name)
-		faults[name](w)
+		if do, ok := faults[name]; ok {
+			do(w)
+		} else {
+			tierFaults[name](w)
+		}
 	}
 	w.after(w.between(0, 2*w.mix.gap), "", w.fault)
 }
@@ -224,6 +228,10 @@ func (w *world) upset() {
 // heal ends all faults.
 func (w *world) heal() {
 	w.tracef("all faults end")
+	if w.mix.tiered {
+		w.tiers.heal()
+		w.after(30*time.Second, "", w.tiers.createMarker)
+	}
 	w.net.mu.Lock()
 	w.net.cut = map[[2]protocol.NodeID]bool{}
 	w.net.paused = map[protocol.NodeID]bool{}

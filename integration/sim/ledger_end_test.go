@@ -88,7 +88,7 @@ func (c *checks) finalCompacted(topic *metadata.Topic, p *metadata.Partition) {
 	for i, id := range p.Replicas {
 		log := c.log(id, topic, p.ID)
 		replica := fmt.Sprintf("%s-%d at node %d", topic.Name, p.ID, id)
-		records := c.committedRecords(replica, log)
+		records := c.committedRecords(replica, key{topic.ID, p.ID}, log)
 		last := map[string]string{}
 		for _, r := range records {
 			last[r.key] = r.value
@@ -112,8 +112,8 @@ func (c *checks) finalCompacted(topic *metadata.Topic, p *metadata.Partition) {
 
 // committedRecords returns a log's records without those of aborted transactions. It goes
 // by the markers, where consumers go by the index of aborted transactions.
-func (c *checks) committedRecords(replica string, log *storage.Log) (committed []keyedRecord) {
-	content, err := c.content(log)
+func (c *checks) committedRecords(replica string, k key, log *storage.Log) (committed []keyedRecord) {
+	content, err := c.contentFrom(k, log, 0)
 	if err != nil {
 		c.w.failf("read %s: %v", replica, err)
 	}

@@ -85,6 +85,9 @@ func (l *load) start() {
 	if w.mix.transactions {
 		l.startTransactions()
 	}
+	if w.mix.tiered {
+		w.tiers.startLoad()
+	}
 	if w.mix.members {
 		l.team = startTeam(w)
 	}
@@ -146,11 +149,13 @@ func (l *load) anyPartition(wildOnly bool) (t target, ok bool) {
 
 // produce sends one record, to the leader, or at times to somebody else.
 func (l *load) produce() {
-	w := l.w
-	t, ok := l.anyPartition(false)
-	if !ok {
-		return
+	if t, ok := l.anyPartition(false); ok && !(t.topic.Name == ledgerTopic && l.w.mix.tiered) {
+		l.produceTo(t) // only a compacted ledger refuses records without a key
 	}
+}
+
+func (l *load) produceTo(t target) {
+	w := l.w
 	n := l.anyBroker()
 	if t.partition.Leader >= 0 && w.rng.IntN(10) > 0 {
 		n = w.node(t.partition.Leader)
@@ -161,6 +166,9 @@ func (l *load) produce() {
 	stamp := time.Now()
 	if w.rng.IntN(20) == 0 { // a producer whose clock is wrong
 		stamp = stamp.Add(-w.between(0, 100*time.Hour))
+	}
+	if w.mix.tiered {
+		w.tiers.noteTimestamp(value, stamp)
 	}
 	b.Append(batch.Record{Timestamp: stamp.UnixMilli(), Value: []byte(value)})
 	records, err := b.Build()
@@ -224,6 +232,9 @@ func (l *load) create(name string, partitions int32) {
 		c.Name, c.Value = key, &value
 		t.Configs = append(t.Configs, c)
 	}
+	if l.w.tiered(name) {
+		l.w.tiers.configure(name, config)
+	}
 	if l.w.compacted(name) {
 		config("cleanup.policy", "compact")
 	}
@@ -283,6 +294,9 @@ func (l *load) delete() {
 	l.ask(l.anyBroker(), req, nil)
 }
 
+// maxPartitions is how far a topic grows.
+const maxPartitions = 4
+
 func (l *load) grow() {
 	t, ok := l.anyPartition(false)
 	if !ok {
@@ -292,7 +306,7 @@ func (l *load) grow() {
 	for range t.topic.Partitions() {
 		n++
 	}
-	if n >= 4 || transactional(t.topic.Name) {
+	if n >= maxPartitions || transactional(t.topic.Name) {
 		return
 	}
 	req := kmsg.NewPtrCreatePartitionsRequest()

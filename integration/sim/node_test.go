@@ -99,6 +99,7 @@ type life struct {
 	groups       *coordinator.Coordinator
 	groupImage   atomic.Pointer[metadata.Image]
 	transactions *broker.Transactions // nil unless mix.transactions
+	tier         *broker.Tier         // nil unless mix.tiered
 	stop         context.CancelFunc   // begins a controlled shutdown
 	stopped      chan struct{}        // closed when it is over
 	requests     []*controllerclient.Client
@@ -413,9 +414,9 @@ func (l *life) client() *controllerclient.Client {
 func static() config.Lookup { return config.FromMap(map[string]string{}) }
 
 // topicConfig is what cmd/node makes of a topic's configs, as far as they matter here.
-func topicConfig(id protocol.NodeID) func(img *metadata.Image, topic string) replica.TopicConfig {
+func (n *node) topicConfig() func(img *metadata.Image, topic string) replica.TopicConfig {
 	return func(img *metadata.Image, topic string) replica.TopicConfig {
-		layers := img.Layers(id, static())
+		layers := img.Layers(n.id, static())
 		layers.Topic = img.ConfigsOf(metadata.Resource{Type: metadata.ResourceTopic, Name: topic})
 		v := config.ResolveTopic(layers)
 		log := storage.DefaultLogConfig()
@@ -425,8 +426,13 @@ func topicConfig(id protocol.NodeID) func(img *metadata.Image, topic string) rep
 			log.SegmentBytes = 1 << 10
 			log.Compaction = storage.CompactionConfig{Enabled: true, DeleteRetentionMs: 2000, MinDirtyRatio: 0.2}
 		}
+		if n.w.mix.tiered && !v.Compact {
+			log.Tiered, log.RetentionMs, log.RetentionBytes = v.Remote.Enabled, v.RetentionMs, v.RetentionBytes
+			log.SegmentBytes = n.w.tiers.segmentBytes(topic)
+		}
 		return replica.TopicConfig{
-			Log: log, MinInSyncReplicas: int(v.MinInsyncReplicas), MaxMessageBytes: int(v.MaxMessageBytes),
+			Remote: v.Remote,
+			Log:    log, MinInSyncReplicas: int(v.MinInsyncReplicas), MaxMessageBytes: int(v.MaxMessageBytes),
 			MaxDecompressedBytes: int(v.MaxDecompressedMessageBytes), AppendTime: v.LogAppendTime,
 			TimestampBeforeMs: v.TimestampBeforeMaxMs, TimestampAfterMs: v.TimestampAfterMaxMs, Deletes: v.Delete, Compacted: v.Compact,
 		}
@@ -450,7 +456,10 @@ func (l *life) openBroker() {
 	if n.w.mix.transactions {
 		background = append(background, l.transactionTasks()...)
 	}
-	if n.w.mix.diskFaults {
+	if n.w.mix.tiered {
+		background = append(background, func(ctx context.Context) error { return l.tier.Run(ctx) })
+	}
+	if n.w.mix.diskFaults || n.w.mix.tiered {
 		background = append(background,
 			func(ctx context.Context) error { return l.repl.RunAssignments(ctx) },
 			func(ctx context.Context) error { return l.repl.RunHealing(ctx) })
@@ -464,7 +473,7 @@ func (l *life) openBroker() {
 		Endpoints:         []record.Endpoint{{Name: "PLAINTEXT", Host: host, Port: port}},
 		LogDirs:           []protocol.UUID{l.dir.ID()},
 		HeartbeatInterval: heartbeatInterval, SessionTimeout: sessionTimeout, RegistrationTimeout: time.Hour,
-		ControlledShutdown: true, Lost: l.lost, Detection: detection,
+		ControlledShutdown: true, Lost: l.lost, Detection: detection, RemoteStorage: n.w.mix.tiered,
 		Controller: heartbeats, Requests: requests,
 		Subscribe: func(s broker.Subscriber) { l.replayer.Subscribe(s) },
 		Load: func(ctx context.Context, img *metadata.Image) error {
@@ -500,6 +509,9 @@ func (l *life) highWatermarks() iter.Seq2[protocol.TopicPartition, int64] {
 type applied struct{ l *life }
 
 func (a applied) Apply(delta *metadata.Delta, img *metadata.Image) {
+	if a.l.tier != nil {
+		a.l.tier.Apply(delta, img)
+	}
 	a.l.repl.Apply(delta, img)
 	a.l.groupImage.Store(img)
 	a.l.groups.Apply(delta, img)
@@ -511,11 +523,14 @@ func (a applied) Apply(delta *metadata.Delta, img *metadata.Image) {
 func (l *life) load(ctx context.Context, img *metadata.Image, requests *controllerclient.Client) error {
 	n := l.n
 	cfg := storage.DefaultStoreConfig()
-	cfg.LogConfig = func(topic string) storage.LogConfig { return topicConfig(n.id)(img, topic).Log }
+	cfg.LogConfig = func(topic string) storage.LogConfig { return n.topicConfig()(img, topic).Log }
 	cfg.RecoveryThreads = 1
 	cfg.HighWatermarkInterval = 5 * time.Second
 	if n.w.mix.diskFaults {
 		cfg.VerifyReads, cfg.ScrubInterval, cfg.ScrubBytesPerSecond = storage.VerifyPreexisting, 10*time.Second, 8<<20
+	}
+	if n.w.mix.tiered {
+		cfg.RetentionInterval = 2*time.Second + 29
 	}
 	store, err := storage.OpenStore(ctx, n.fs, []*storage.Dir{l.dir}, cfg, n.w.log)
 	if err != nil {
@@ -540,13 +555,13 @@ func (l *life) load(ctx context.Context, img *metadata.Image, requests *controll
 		},
 	}, n.w.log)
 	var healing replica.HealingConfig
-	if n.w.mix.diskFaults {
+	if n.w.mix.diskFaults || n.w.mix.tiered {
 		healing = replica.HealingConfig{Logs: store, Request: n.requestPeer}
 	}
 	repl := replica.NewManager(replica.Config{
-		Node: n.id, Store: replica.NewStore(store), TopicConfig: topicConfig(n.id), Parallel: 1, Puller: pull,
+		Node: n.id, Store: replica.NewStore(store), TopicConfig: n.topicConfig(), Parallel: 1, Puller: pull,
 		ISR:    replica.ISRConfig{Controller: requests, Epoch: l.broker.Epoch, MaxLag: maxLag},
-		BootID: fmt.Sprint(n.boots), Healing: healing,
+		BootID: fmt.Sprint(n.boots), Healing: healing, Tier: l.newTier(store),
 	}, n.w.log)
 	l.broker.ReportLogs(repl)
 	l.mu.Lock()

@@ -71,7 +71,7 @@ func (c *checks) committedEnd(k key) int64 {
 func (c *checks) consumed(k key, topic string, from, committed int64, p kmsg.FetchResponseTopicPartition) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if protocol.Error(p.ErrorCode) == protocol.ErrOffsetOutOfRange && from <= committed && safe(topic) {
+	if protocol.Error(p.ErrorCode) == protocol.ErrOffsetOutOfRange && from <= committed && safe(topic) && !(trimmed(topic) && c.w.tiers.mayBeGone(k, topic, from)) {
 		c.w.failf("a consumer of %s-%d hears that offset %d is out of range, and what is below %d was acknowledged", topic, k.partition, from, committed)
 	}
 	if p.ErrorCode != 0 {
@@ -136,6 +136,9 @@ func (c *checks) agrees(l *life, topic *metadata.Topic, r *replica.Partition, hi
 	}
 	l.agreed[r] = highWatermark
 	from = max(from, min(log.LogStartOffset(), c.deletedTo[k]))
+	if c.w.tiered(topic.Name) {
+		from = max(from, log.LocalLogStartOffset()) // tiers.step checks the rest
+	}
 	for from < highWatermark {
 		slice, err := log.Read(from, 64<<10, highWatermark, true)
 		if errors.Is(err, protocol.ErrNotLeaderForPartition) {
@@ -187,6 +190,10 @@ func (c *checks) each(records []byte, do func(offset int64, value string)) {
 func (c *checks) finalPartition(topic *metadata.Topic, p *metadata.Partition) {
 	k := key{topic.ID, p.ID}
 	var first []byte
+	var start int64
+	if c.w.tiered(topic.Name) {
+		start = c.w.tiers.highestStart(topic, p)
+	}
 	for i, id := range p.Replicas {
 		log := c.log(id, topic, p.ID)
 		if log == nil {
@@ -196,7 +203,7 @@ func (c *checks) finalPartition(topic *metadata.Topic, p *metadata.Partition) {
 		l := c.w.node(id).running()
 		delete(l.scanned, log) // all of it once more
 		c.inEpochs(l, topic, p, log)
-		content, err := c.content(log)
+		content, err := c.contentFrom(k, log, start)
 		if err != nil {
 			c.w.failf("read %s-%d at %d: %v", topic.Name, p.ID, id, err)
 			return
@@ -207,7 +214,7 @@ func (c *checks) finalPartition(topic *metadata.Topic, p *metadata.Partition) {
 			c.w.failf("invariant 2: %s-%d is another one on %d than on %d", topic.Name, p.ID, id, p.Replicas[0])
 		}
 	}
-	if c.w.compacted(topic.Name) {
+	if c.w.compacted(topic.Name) || topic.Name == ledgerTopic {
 		c.finalCompacted(topic, p)
 		return
 	}
@@ -233,15 +240,16 @@ func (c *checks) finalPartition(topic *metadata.Topic, p *metadata.Partition) {
 		next[producer] = sequence + 1
 	})
 	for offset, value := range c.acked[k] {
-		if got[offset] != value {
+		if offset >= start && got[offset] != value {
 			c.w.failf("invariant 1: %s-%d has %q at offset %d, and %q was acknowledged", topic.Name, p.ID, got[offset], offset, value)
 		}
 	}
 }
 
+// content returns the local batches of a log.
 func (c *checks) content(log *storage.Log) ([]byte, error) {
 	var all []byte
-	for at := log.LogStartOffset(); at < log.LEO(); {
+	for at := log.LocalLogStartOffset(); at < log.LEO(); {
 		slice, err := log.Read(at, 1<<20, log.LEO(), true)
 		if err != nil {
 			return nil, err

@@ -199,6 +199,9 @@ func (s *script) deleteRecords(before string) string {
 	}
 	t.Partitions = append(t.Partitions, p)
 	req.Topics = append(req.Topics, t)
+	if s.mix.tiered {
+		s.tiers.permitDeletion(s.key(), p.Offset)
+	}
 	c := s.connect(s.leading())
 	if c == nil {
 		return "not sent\n"

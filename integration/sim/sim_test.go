@@ -31,6 +31,9 @@ const membersSeed = 4
 // earlyFencingEvery selects the seeds with early fencing: its multiples.
 const earlyFencingEvery = 3
 
+// firstTieredSeed selects the seeds with tiered storage: all from it on.
+const firstTieredSeed = 1_000_000_000
+
 // One processor, and no collection of garbage but between two seeds, since it
 // interrupts who runs: which goroutine goes first is then the same in every run,
 // as long as the operating system does not take the processor away for the 10 ms
@@ -63,6 +66,20 @@ func TestSim(t *testing.T) {
 		!*allMembers && min(all.committed, all.aborted, all.compactedLedgers, all.compactedOffsets, all.compactedStates) == 0 ||
 		!*allTransactions && min(all.consumerHandovers, all.classicHandovers, all.mixedHandovers, all.staticReturns, all.staleCommits) == 0) {
 		t.Errorf("%d seeds try too little: %+v", *seeds, all)
+	}
+}
+
+// TestTiered runs the seeds that tier to a faulty bucket, a tenth as many as TestSim.
+func TestTiered(t *testing.T) {
+	var all counts
+	for i := range uint64((*seeds + 9) / 10) {
+		seed := firstTieredSeed + *firstSeed + i
+		fmt.Fprintf(os.Stderr, "seed %d\n", seed)
+		runSeed(t, seed, false, &all)
+	}
+	t.Logf("%+v", all)
+	if *seeds >= 100 && min(all.uploaded, all.offloaded, all.trimmed, all.committed, all.aborted) == 0 {
+		t.Errorf("the seeds try too little: %+v", all)
 	}
 }
 

@@ -32,6 +32,7 @@ type world struct {
 	quorum
 	check checks
 	load  load
+	tiers *tiers // nil unless mix.tiered
 
 	began  time.Time
 	events []event       // by time
@@ -83,6 +84,8 @@ type mix struct {
 	diskFaults bool
 	// withoutELR formats the cluster without eligible leader replicas, as Kafka 3.9 has it.
 	withoutELR bool
+	// tiered gives the brokers a bucket, and tiers the topics of clients.
+	tiered bool
 }
 
 func newMix(rng *rand.Rand) mix {
@@ -137,6 +140,8 @@ type counts struct {
 	mixedHandovers, staticReturns, staleCommits int
 	// Replicas that were compacted at the end.
 	compactedLedgers, compactedOffsets, compactedStates int
+	// Segments in manifests, looks at replicas that rely on them, and partitions whose log start has risen.
+	uploaded, offloaded, trimmed int
 }
 
 func (c *counts) add(o counts) {
@@ -151,6 +156,9 @@ func (c *counts) add(o counts) {
 	c.compactedLedgers += o.compactedLedgers
 	c.compactedOffsets += o.compactedOffsets
 	c.compactedStates += o.compactedStates
+	c.uploaded += o.uploaded
+	c.offloaded += o.offloaded
+	c.trimmed += o.trimmed
 	c.steps += o.steps
 	c.offices += o.offices
 	c.skipped += o.skipped
@@ -169,6 +177,9 @@ func simulate(t *testing.T, seed uint64, log bool) (out outcome) {
 		m.members = *allMembers || !*allTransactions && seed%transactionsEvery == membersSeed
 		m.transactions = !m.members && (*allTransactions || seed%transactionsEvery == 0)
 		m.earlyFencing = seed%earlyFencingEvery == 0
+		if seed >= firstTieredSeed {
+			m.addTiering(rng)
+		}
 		if m.transactions || m.members {
 			// A transaction or a rebalance takes dozens of messages, so few would end at the usual rates.
 			m.gap, m.slow, m.stray = 2*m.gap, m.slow/3, (m.stray+1)/2
@@ -196,6 +207,9 @@ func newWorld(t *testing.T, seed uint64, rng *rand.Rand, m mix, log bool) *world
 	w.load = load{w: w, producers: map[key]*idempotent{}, consumers: map[key]*consumer{}, ids: map[int64]bool{}}
 	w.load.ledger = ledger{w: w, byValue: map[string]*write{}}
 	w.makeNodes()
+	if m.tiered {
+		w.tiers = newTiers(w)
+	}
 	return w
 }
 
@@ -283,11 +297,17 @@ func (w *world) run() {
 	if w.mix.members {
 		w.load.team.awaitSettled()
 	}
+	if w.mix.tiered {
+		w.tiers.awaitSettled()
+	}
 	if w.failure() != "" {
 		return
 	}
 	w.check.final()
 	w.load.finalOffsets()
+	if w.mix.tiered {
+		w.tiers.checkReaders()
+	}
 	if w.mix.transactions {
 		w.load.ledger.checkReaders()
 	}

@@ -1,0 +1,319 @@
+package sim
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/internal/remote"
+	"github.com/klamm/klamm/internal/remote/objectstore"
+	"github.com/klamm/klamm/internal/remote/objectstore/memstore"
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage"
+)
+
+// tiers is the bucket, and what the checks know of it.
+type tiers struct {
+	w              *world
+	bucket, direct *memstore.Store
+
+	// Only scripts set these.
+	fixedSegmentBytes int32
+	misconfigured     *node // starts with wrongBucket
+	wrongBucket       *memstore.Store
+	removed           string // a key that the bucket has lost
+
+	// checks.mu guards these.
+	partitions map[key]*tieredPartition
+	timestamps map[string]time.Time // by value
+	compared   map[string]bool      // keys of segments
+}
+
+type tieredPartition struct {
+	manifest *remote.Manifest // the newest, or nil
+	audited  time.Time
+	// deletable is the offset below which a client has asked for deletion.
+	deletable int64
+	// The highest log start offset and LEO that were seen.
+	start, end int64
+}
+
+func newTiers(w *world) *tiers {
+	s := &tiers{w: w, bucket: memstore.New(), wrongBucket: memstore.New(), partitions: map[key]*tieredPartition{}, timestamps: map[string]time.Time{}, compared: map[string]bool{}}
+	s.direct = s.bucket.Direct()
+	s.bucket.Seed(w.seed)
+	s.heal()
+	return s
+}
+
+func (s *tiers) of(k key) *tieredPartition {
+	if s.partitions[k] == nil {
+		s.partitions[k] = &tieredPartition{}
+	}
+	return s.partitions[k]
+}
+
+func (s *tiers) noteTimestamp(value string, at time.Time) {
+	s.w.check.mu.Lock()
+	defer s.w.check.mu.Unlock()
+	s.timestamps[value] = at
+}
+
+func (s *tiers) permitDeletion(k key, below int64) {
+	s.w.check.mu.Lock()
+	defer s.w.check.mu.Unlock()
+	s.of(k).deletable = max(s.of(k).deletable, below)
+}
+
+// mayBeGone reports whether deletion or retention can have removed an offset.
+func (s *tiers) mayBeGone(k key, topic string, offset int64) bool {
+	const maxBatchBytes, unseenAppends = 80, 4
+	switch t := s.of(k); {
+	case offset < t.deletable:
+		return true
+	case topic == trimmedBySize:
+		return (t.end+unseenAppends-offset)*maxBatchBytes >= retentionBytes
+	}
+	return topic == trimmedByAge && time.Since(s.timestamps[s.w.check.seen[k][offset]]) >= retentionTime
+}
+
+func (s *tiers) checkStart(k key, topic string, start int64) {
+	t := s.of(k)
+	if t.start == 0 && start > 0 {
+		s.w.check.trimmed++
+	}
+	for ; t.start < start; t.start++ {
+		if !s.mayBeGone(k, topic, t.start) {
+			s.w.failf("the log start offset of %s-%d has risen to %d, but offset %d is neither deleted nor expired", topic, k.partition, start, t.start)
+		}
+	}
+}
+
+func (s *tiers) cluster() remote.Cluster {
+	id, _ := s.w.check.newest.RemoteStore()
+	return remote.Cluster{Store: s.direct, ID: id}
+}
+
+func (s *tiers) folder(k key) remote.Partition { return s.cluster().Partition(k.topic, k.partition) }
+
+func (s *tiers) must(err error) {
+	if err != nil {
+		s.w.failf("read the bucket: %v", err)
+	}
+}
+
+func (s *tiers) list(prefix string) []objectstore.Object {
+	objects, err := s.direct.List(s.w.done, objectstore.Query{Prefix: prefix})
+	s.must(err)
+	return objects
+}
+
+func (s *tiers) get(key string) []byte {
+	body, err := s.direct.Get(s.w.done, key, 0, objectstore.ToEnd)
+	if s.must(err); err != nil {
+		return nil
+	}
+	defer body.Close()
+	data, err := io.ReadAll(body)
+	s.must(err)
+	return data
+}
+
+// manifest returns the newest manifest, or an empty one. Committed or not, a next leader would continue from it.
+func (s *tiers) manifest(k key) *remote.Manifest {
+	head, err := s.folder(k).Load(s.w.done, s.of(k).manifest)
+	s.must(err)
+	s.of(k).manifest = head.Manifest
+	return cmp.Or(head.Manifest, &remote.Manifest{})
+}
+
+// step checks a partition's log start offsets, and at times that the bucket has what the replicas lack.
+func (s *tiers) step(topic *metadata.Topic, p *metadata.Partition) {
+	c, k := &s.w.check, key{topic.ID, p.ID}
+	t, offloadedTo := s.of(k), int64(0)
+	for _, id := range p.Replicas {
+		if log := c.log(id, topic, p.ID); log != nil {
+			t.end = max(t.end, log.LEO())
+			s.checkStart(k, topic.Name, log.LogStartOffset())
+			offloadedTo = max(offloadedTo, log.LocalLogStartOffset())
+		}
+	}
+	if time.Since(t.audited) < time.Second {
+		return
+	}
+	t.audited = time.Now()
+	m := s.manifest(k)
+	s.checkStart(k, topic.Name, m.LogStartOffset)
+	s.checkObjects(k, topic.Name, m)
+	if offloadedTo > t.start && safe(topic.Name) {
+		if c.offloaded++; m.End < offloadedTo {
+			s.w.failf("a replica of %s-%d begins at offset %d, but the manifest ends at %d", topic.Name, p.ID, offloadedTo, m.End)
+		}
+	}
+	if keys := s.bucket.Conflicts(); len(keys) > 0 {
+		s.w.failf("these keys have had two contents: %q", keys)
+	}
+}
+
+// checkObjects requires a manifest's objects to exist, and to hold what clients and replicas have seen.
+func (s *tiers) checkObjects(k key, topic string, m *remote.Manifest) {
+	c, prefix, missing := &s.w.check, s.folder(k).Prefix, m.Names()
+	for _, o := range append(s.list(prefix), objectstore.Object{Key: s.removed}) {
+		delete(missing, strings.TrimPrefix(o.Key, prefix))
+	}
+	if len(missing) > 0 {
+		s.w.failf("manifest %v of %s-%d names objects that do not exist: %v", m.ID, topic, k.partition, missing)
+	}
+	for _, segment := range m.Segments {
+		if name := prefix + segment.LogName(); safe(topic) && !s.compared[name] && name != s.removed {
+			s.compared[name] = true
+			c.uploaded++
+			c.each(s.get(name), func(offset int64, value string) { c.is(k, topic, offset, value) })
+		}
+	}
+}
+
+// continuesFromBucket reports whether the bucket can have supplied the records below an offset to
+// an unclean leader that was serving already.
+func (c *checks) continuesFromBucket(topic *metadata.Topic, p *metadata.Partition, offset int64) bool {
+	return c.w.tiered(topic.Name) && !safe(topic.Name) && p.UncleanEpoch > 0 && offset <= c.w.tiers.manifest(key{topic.ID, p.ID}).End
+}
+
+// isOnlyRemote reports whether a broker has offloaded a value.
+func (c *checks) isOnlyRemote(n *node, k key, value string) bool {
+	topic, _ := c.newestImage().TopicByID(k.topic)
+	log := c.log(n.id, topic, k.partition)
+	for offset, seen := range c.seen[k] {
+		if seen == value {
+			return log == nil || offset < log.LocalLogStartOffset()
+		}
+	}
+	return false
+}
+
+// highestStart is where all replicas have records. A follower can apply retention before its leader.
+func (s *tiers) highestStart(topic *metadata.Topic, p *metadata.Partition) (start int64) {
+	for _, id := range p.Replicas {
+		if log := s.w.check.log(id, topic, p.ID); log != nil {
+			start = max(start, log.LogStartOffset())
+		}
+	}
+	return start
+}
+
+// contentFrom returns a replica's batches in both tiers, from an offset or its log start offset on.
+func (c *checks) contentFrom(k key, log *storage.Log, from int64) (all []byte, _ error) {
+	local, err := c.content(log)
+	if err != nil || !c.w.mix.tiered {
+		return local, err
+	}
+	s, next, localStart := c.w.tiers, max(from, log.LogStartOffset()), log.LocalLogStartOffset()
+	for _, segment := range s.manifest(k).Between(next, localStart) {
+		for _, b := range c.batches(s.get(s.folder(k).Prefix + segment.LogName())) {
+			if b.BaseOffset() <= next && next < min(b.NextOffset(), segment.End, localStart) {
+				if epoch := log.EpochFor(next); epoch != protocol.LeaderEpoch(b.LeaderEpoch()) {
+					return nil, fmt.Errorf("offset %d has leader epoch %d, and %d in the bucket", next, epoch, b.LeaderEpoch())
+				}
+				all, next = append(all, b...), b.NextOffset()
+			}
+		}
+	}
+	if next < localStart {
+		return nil, fmt.Errorf("offset %d is in neither tier; the local log starts at %d", next, localStart)
+	}
+	for _, b := range c.batches(local) {
+		if b.NextOffset() > next {
+			all = append(all, b...)
+		}
+	}
+	return all, nil
+}
+
+// awaitSettled requires all closed segments to be uploaded, and all other objects to go.
+func (s *tiers) awaitSettled() {
+	s.w.load.ledger.settle(func(*actor) string {
+		if wrong := s.w.check.missing(); wrong != "" {
+			return wrong
+		}
+		return s.unsettled()
+	})
+}
+
+func (s *tiers) unsettled() string {
+	unknown := map[protocol.UUID]bool{}
+	for _, n := range s.w.brokers() {
+		for _, p := range n.running().tier.Partitions() {
+			if p.Failure.Err != nil || p.AwaitsManifest || p.Leads && p.LagSegments > 0 {
+				return fmt.Sprintf("node %d has %v at offsets %d, %d, %d, uploaded to %d: %v", n.id, p.TopicPartition, p.LogStartOffset, p.LocalLogStartOffset, p.LEO, p.UploadedEnd, p.Failure.Err)
+			}
+		}
+		for _, id := range n.running().tier.UnknownTopics() {
+			unknown[id] = true
+		}
+	}
+	needed := map[string]bool{}
+	for topic := range s.w.check.newest.Topics() {
+		for p := range topic.Partitions() {
+			k := key{topic.ID, p.ID}
+			m, prefix := s.manifest(k), s.folder(k).Prefix
+			needed[prefix+m.ID.ManifestName()] = true
+			for name := range m.Names() {
+				needed[prefix+name] = true
+			}
+		}
+	}
+	for _, o := range s.list(s.cluster().ID.String() + "/topics/") {
+		if !needed[o.Key] {
+			return fmt.Sprintf("no manifest names %s; unknown topics: %v", o.Key, unknown)
+		}
+	}
+	return ""
+}
+
+// checkReaders requires a consumer to get every batch from the log start offset on.
+func (s *tiers) checkReaders() {
+	for topic := range s.w.check.newestImage().Topics() {
+		for p := range topic.Partitions() {
+			if s.w.tiered(topic.Name) {
+				var position int64
+				s.w.load.ledger.settle(func(a *actor) string { return s.readOn(a, topic, p.ID, &position) })
+			}
+		}
+	}
+}
+
+func (s *tiers) readOn(a *actor, topic *metadata.Topic, partition int32, position *int64) (wrong string) {
+	c, k := &s.w.check, key{topic.ID, partition}
+	if _, exists := c.newestImage().TopicByID(topic.ID); !exists {
+		return "" // a late request has deleted it
+	}
+	leader, _ := s.w.leaderOf(topic.Name, partition)
+	if leader == nil || c.log(leader.id, topic, partition) == nil {
+		return topic.Name + " has no leader"
+	}
+	log := c.log(leader.id, topic, partition)
+	*position = max(*position, log.LogStartOffset())
+	want, err := c.contentFrom(k, log, *position)
+	for err == nil && len(want) > 0 {
+		resp, ok := a.call(leader, fetchRequest(topic.Name, k, *position, -1)).(*kmsg.FetchResponse)
+		if !ok {
+			return "a fetch has timed out"
+		}
+		p := resp.Topics[0].Partitions[0]
+		if want, ok = bytes.CutPrefix(want, p.RecordBatches); !ok || len(p.RecordBatches) == 0 {
+			return fmt.Sprintf("a consumer of %s-%d gets other records or none at offset %d: %v", topic.Name, partition, *position, protocol.Error(p.ErrorCode))
+		}
+		batches := c.batches(p.RecordBatches)
+		*position = batches[len(batches)-1].NextOffset()
+	}
+	if err != nil {
+		return fmt.Sprintf("read %s-%d: %v", topic.Name, partition, err)
+	}
+	return ""
+}
