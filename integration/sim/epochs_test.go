@@ -21,7 +21,7 @@ type scanned struct {
 func (c *checks) inEpochs(l *life, topic *metadata.Topic, p *metadata.Partition, log *storage.Log) {
 	at := l.scanned[log]
 	start, leo := log.LocalLogStartOffset(), log.LEO()
-	if at.to > leo || at.to > start && log.EpochFor(at.to-1) != at.epoch {
+	if at.to > leo || at.to <= start && !safe(topic.Name) || at.to > start && log.EpochFor(at.to-1) != at.epoch {
 		at = scanned{} // it was cut back, and has grown again perhaps
 	}
 	for at.to = max(at.to, start); at.to < leo; {

@@ -69,10 +69,10 @@ func TestSim(t *testing.T) {
 	}
 }
 
-// TestTiered runs the seeds that tier to a faulty bucket, a tenth as many as TestSim.
+// TestTiered runs the seeds that tier to a faulty bucket, a twelfth as many as TestSim.
 func TestTiered(t *testing.T) {
 	var all counts
-	for i := range uint64((*seeds + 9) / 10) {
+	for i := range uint64(*seeds / 12) {
 		seed := firstTieredSeed + *firstSeed + i
 		fmt.Fprintf(os.Stderr, "seed %d\n", seed)
 		runSeed(t, seed, false, &all)

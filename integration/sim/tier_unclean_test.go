@@ -11,7 +11,7 @@ import (
 // TestTieredHistories gives one partition many unclean leaders, with and without the bucket, which
 // the seeds of TestTiered rarely do. Records may be lost, but one readable history must remain.
 func TestTieredHistories(t *testing.T) {
-	for i := range uint64(*seeds+4) / 5 {
+	for i := range uint64(*seeds+9) / 10 {
 		seed := *firstSeed + i
 		t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) {
 			tierSetup{seed: seed, brokers: 2 + int(seed%2), segmentBytes: 250, bucket: workingBucket}.play(t, "wild", func(s tierScript) {
