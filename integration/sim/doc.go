@@ -84,6 +84,7 @@
 // OUT_OF_ORDER_SEQUENCE_NUMBER, and an operator must create the bucket's marker if logs are lost
 // before any broker has.
 //
+// Tiered seeds vary between runs more often than others, so repeat one with -count.
 // TestTieredHistories has random unclean elections, and tier_failures_test.go scripted failures.
 //
 // Start reading at world.run, then faults_test.go, check_test.go, records_test.go,
