@@ -79,7 +79,7 @@ compat: build ## the Go API and a rolling upgrade, against each release
 # Each part fails if it takes longer than 40 minutes. docs/testing.md says what it guards.
 FEATURES := clients failover groups install limits operations quorum regressions replication security storage tiering transactions upgrade
 SIM_PARTS := sim-1 sim-2 sim-pairs mutations
-PARTS ?= packages $(SIM_PARTS) nemesis-1 nemesis-2 nemesis-controls $(FEATURES) kubernetes-1 kubernetes-2 rates production mixed franz stops stress
+PARTS ?= packages $(SIM_PARTS) nemesis-1 nemesis-2 nemesis-controls $(FEATURES) kubernetes-1 kubernetes-2 rates production tiered mixed franz stops stress
 SOAK := KLAMM_SOAK=1 $(INTEGRATION) -timeout 40m
 
 soak: ## the long tests; PARTS selects some, and a part that fails does not stop the others
@@ -126,6 +126,12 @@ soak-rates: build
 
 soak-production:
 	KLAMM_SOAK=1 $(MAKE) production
+
+# The lag metrics have no age for remote records, so their tests are left out.
+TIERED_READS := RoundTrip$$|^Test(EachReadsWhatAllWrote|TransactionsOn|ReadsFromRack|PreferredReadReplica|BetweenHighWatermarkAndEnd|NeverOutOfRange)
+soak-tiered: build
+	KLAMM_PROFILE=tiered $(SOAK) -v -parallel 3 ./integration/transactions ./integration/groups -skip '^TestLag'
+	KLAMM_PROFILE=tiered $(SOAK) -v -parallel 3 ./integration/clients ./integration/replication -run '$(TIERED_READS)'
 
 soak-mixed soak-franz soak-stops soak-stress: soak-%: %
 	@:

@@ -9,6 +9,8 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
+	"github.com/klamm/klamm/integration/internal/tiertest"
 )
 
 // Every client reads what every client has written, in every codec: keys, values, headers, null
@@ -37,6 +39,9 @@ func TestEachReadsWhatAllWrote(t *testing.T) {
 			})
 		}
 	})
+	for _, topic := range topics {
+		tiertest.BeforeRead(t, clustertest.NewClient(t, n.Address), topic)
+	}
 	for _, reader := range clients {
 		t.Run("read/"+reader.name, func(t *testing.T) {
 			t.Parallel()

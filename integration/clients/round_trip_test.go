@@ -11,6 +11,7 @@ import (
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/clustertest"
+	"github.com/klamm/klamm/integration/internal/tiertest"
 )
 
 // TestFranzRoundTrip: 100,000 records with keys and headers in each codec, from
@@ -50,6 +51,7 @@ func TestKcatRoundTrip(t *testing.T) {
 				in.WriteString(recs[i].Key + "\t" + recs[i].Value + "\n")
 			}
 			check.Output(t, in.String(), kcat, "-b", n.Address, "-P", "-t", topic, "-p", "0", "-K", "\t", "-z", codec, "-H", "h="+codec)
+			tiertest.BeforeRead(t, clustertest.NewClient(t, n.Address), topic)
 			out := check.Output(t, "", kcat, "-q", "-b", n.Address, "-C", "-t", topic, "-p", "0", "-o", "beginning", "-e", "-f", `%k\t%s\t%h\n`)
 			clustertest.MustEqual(t, fromLines(t, out, "h="), recs)
 		})
@@ -74,6 +76,7 @@ func TestConsoleRoundTrip(t *testing.T) {
 			clustertest.CreateTopic(harness.NewWorld(t, &harness.Cluster{Nodes: []*harness.Node{n}}), topic, 1)
 			check.Output(t, in.String(), kafka, "console-producer", "--bootstrap-server", n.Address, "--topic", topic,
 				"--compression-codec", codec, "--reader-property", "parse.key=true", "--reader-property", "parse.headers=true")
+			tiertest.BeforeRead(t, clustertest.NewClient(t, n.Address), topic)
 			out := check.Output(t, "", kafka, "console-consumer", "--bootstrap-server", n.Address, "--topic", topic, "--partition", "0",
 				"--offset", "earliest", "--max-messages", "100000", "--timeout-ms", "60000", "--formatter-property", "print.key=true", "--formatter-property", "print.headers=true")
 			var got []clustertest.Record

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/tiertest"
 	"github.com/klamm/klamm/integration/internal/txntest"
 )
 
@@ -78,6 +79,7 @@ func transact(w *harness.World, s script, fenced string, replicas ...[]int32) {
 	c.must("abort first")
 	write("first", "in", "b")
 	c.must("commit first")
+	tiertest.BeforeRead(t, w.Client, "in")
 	write("first", "in", "open")
 	c.must("subscribe group in")
 	c.mustPoll("a0", "a1", "b0", "b1")

@@ -17,6 +17,7 @@ import (
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/grouptest"
 	"github.com/klamm/klamm/integration/internal/requests"
+	"github.com/klamm/klamm/integration/internal/tiertest"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 )
@@ -164,6 +165,7 @@ func (c *consumer) poll() string {
 // expect waits for the next records.
 func (c *consumer) expect(want string) {
 	c.q.T.Helper()
+	tiertest.BeforeRead(c.q.T, c.q.Client, c.q.name)
 	var got string
 	c.q.Await("the records "+want, func() bool { got = c.poll(); return got != "" })
 	if got != want {

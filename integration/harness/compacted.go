@@ -23,7 +23,7 @@ var EagerCompaction = []string{"cleanup.policy=compact", "max.compaction.lag.ms=
 // SetTopicConfigs sets configs, each given as KEY=VALUE.
 func (w *World) SetTopicConfigs(topic string, configs ...string) {
 	w.T.Helper()
-	req := requests.AlterConfigs(requests.Changes(kmsg.ConfigResourceTypeTopic, topic, configs...))
+	req := requests.AlterConfigs(requests.Changes(kmsg.ConfigResourceTypeTopic, topic, allowCompaction(configs)...))
 	if code := Ask[*kmsg.IncrementalAlterConfigsResponse](w, req).Resources[0].ErrorCode; code != 0 {
 		w.T.Fatalf("configure %s: %v", topic, protocol.Error(code))
 	}

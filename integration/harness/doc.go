@@ -3,7 +3,8 @@
 //
 // KLAMM names the binary (default bin/klamm), and KLAMM_KAFKA_TOOLS replaces the
 // launcher kafkatools/kafka. KLAMM_NODE=kafka starts Apache Kafka instead, to check a
-// test's expectations. Soak skips a long test unless KLAMM_SOAK is set.
+// test's expectations. Soak skips a long test unless KLAMM_SOAK is set. KLAMM_PROFILE
+// selects the profile production or tiered.
 //
 // A Node belongs to one test, and a Shared to all tests of a package. A Network puts
 // each node in a namespace whose links can be cut. Containers adds wildcard binds and

@@ -144,6 +144,7 @@ func (n *Node) format(id int, settings []string) {
 func (n *Node) configure(id int, settings []string) {
 	t := n.t
 	t.Helper()
+	settings = withTier(t, n.Kind, filepath.Dir(n.dir), settings) // the nodes of a test share that directory
 	var roles, listeners []string
 	if n.Address != "" {
 		roles, listeners = append(roles, "broker"), append(listeners, "PLAINTEXT://"+n.Address)

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/auth"
+	"github.com/klamm/klamm/integration/internal/tiertest"
 	"github.com/klamm/klamm/internal/security/certs/certstest"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
@@ -50,10 +51,10 @@ const clientPort = 9094
 func InProduction(t *testing.T) bool {
 	t.Helper()
 	profile := os.Getenv("KLAMM_PROFILE")
-	if profile != "" && profile != "production" {
-		t.Fatalf("KLAMM_PROFILE=%s: the only profile is production", profile)
+	if profile != "" && profile != "production" && !tiertest.InProfile() {
+		t.Fatalf("KLAMM_PROFILE=%s: the profiles are production and tiered", profile)
 	}
-	return profile != ""
+	return profile == "production"
 }
 
 // NotInProduction skips a test whose subject the production profile does not have.

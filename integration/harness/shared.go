@@ -32,7 +32,7 @@ func (s *Shared) Node(t *testing.T, settings ...string) *Node {
 	if s.node == nil {
 		dir, err := os.MkdirTemp("", "klamm-shared-")
 		check.NoError(t, err)
-		s.node = single(t, "", dir, settings)
+		s.node = single(t, "", dir, withTier(t, "", dir, settings))
 		s.node.shared = true
 		s.node.Format()
 		s.node.Restart()

@@ -19,6 +19,7 @@ import (
 
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/requests"
+	"github.com/klamm/klamm/integration/internal/tiertest"
 	"github.com/klamm/klamm/integration/internal/watchdog"
 	"github.com/klamm/klamm/protocol"
 )
@@ -122,6 +123,7 @@ func created(w *World, topic string, resp *kmsg.CreateTopicsResponse) {
 			w.T.Fatalf("create %s: %v: %v", topic, code, r.ErrorMessage)
 		}
 	}
+	tiertest.AfterCreate(w.T, w.Client, topic)
 }
 
 // Partitions returns a topic's partitions from any running broker, or nil if that broker does not
@@ -187,6 +189,7 @@ func (w *World) Produce(topic string, values ...string) {
 // Consume reads at least count records from the start of a topic, and returns their sorted values.
 func (w *World) Consume(topic string, count int) []string {
 	w.T.Helper()
+	tiertest.BeforeRead(w.T, w.Client, topic)
 	client := w.NewClient(kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	defer client.Close()
 	var values []string

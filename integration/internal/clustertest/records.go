@@ -10,6 +10,7 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/tiertest"
 )
 
 // Codecs are the compression codecs by name.
@@ -45,6 +46,7 @@ func Write(w *harness.World, topic string, records []Record, opts ...kgo.Opt) {
 // Read consumes at least count records of a partition, whose offsets must count up from 0.
 func Read(w *harness.World, topic string, partition int32, count int) (records []*kgo.Record) {
 	w.T.Helper()
+	tiertest.BeforeRead(w.T, w.Client, topic)
 	client := w.NewClient(kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {partition: kgo.NewOffset().At(0)}}))
 	defer client.Close()
 	for len(records) < count {

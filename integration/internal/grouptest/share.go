@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/tiertest"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -45,6 +46,7 @@ func (m *Member) shareHeartbeat() error {
 // counts by offset. It opens a share session at the partition's leader if necessary.
 func (m *Member) Acquire(topic string) map[int64]int16 {
 	m.w.T.Helper()
+	tiertest.BeforeRead(m.w.T, m.w.Client, topic)
 	req := &kmsg.ShareFetchRequest{
 		GroupID: &m.Group, MemberID: &m.ID, MaxWaitMillis: 200, MinBytes: 1, MaxBytes: 1 << 20, MaxRecords: 500, BatchSize: 500,
 		Topics: []kmsg.ShareFetchRequestTopic{{TopicID: TopicID(m.w, topic), Partitions: []kmsg.ShareFetchRequestTopicPartition{{}}}},

@@ -23,6 +23,14 @@ const (
 	Earliest = -2
 )
 
+// The other timestamps of ListOffsets that are not times.
+const (
+	MaxTimestamp          = -3
+	EarliestLocal         = -4
+	LatestTiered          = -5
+	EarliestPendingUpload = -6
+)
+
 // The types of ElectLeaders.
 const (
 	Preferred = 0

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/tiertest"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -92,6 +93,7 @@ func Committed(w *harness.World, topic string) (values []string) {
 
 func read(w *harness.World, tp protocol.TopicPartition, end int64) (values []string) {
 	w.T.Helper()
+	tiertest.BeforeRead(w.T, w.Client, tp.Topic)
 	consumer := w.NewClient(kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords(),
 		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{tp.Topic: {tp.Partition: kgo.NewOffset().At(0)}}))
 	defer consumer.Close()

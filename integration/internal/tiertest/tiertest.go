@@ -1,0 +1,112 @@
+//go:build integration
+
+// Package tiertest moves a test's records to remote storage, with the configs that any user has.
+//
+// It also implements KLAMM_PROFILE=tiered. There, the harness gives every broker a directory as its
+// store and calls AfterCreate, and the tests' readers call BeforeRead.
+package tiertest
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/requests"
+	"github.com/klamm/klamm/integration/internal/watchdog"
+	"github.com/klamm/klamm/protocol"
+)
+
+const patience = 2 * time.Minute
+
+// Eager are the configs of a topic that keeps no record locally that it can upload.
+var Eager = []string{"remote.storage.enable=true", "local.retention.ms=1"}
+
+// Off are the configs that end tiering.
+var Off = []string{"remote.storage.enable=false", "remote.log.delete.on.disable=true"}
+
+// Settings make a broker tier to a directory without delay.
+func Settings(t *testing.T, dir string) []string {
+	t.Helper()
+	check.NoError(t, os.MkdirAll(dir, 0o755))
+	return []string{"remote.log.storage.system.enable=true", "klamm.remote.url=file://" + dir, "remote.log.manager.task.interval.ms=50"}
+}
+
+// InProfile reports whether KLAMM_PROFILE selects the tiered profile.
+func InProfile() bool { return os.Getenv("KLAMM_PROFILE") == "tiered" }
+
+// AfterCreate tiers a topic in the profile, unless it is internal or compacted.
+func AfterCreate(t *testing.T, client *kgo.Client, topic string) (tiered bool) {
+	t.Helper()
+	if !InProfile() || strings.HasPrefix(topic, "__") {
+		return false
+	}
+	resp, err := requests.AlterConfigs(requests.Changes(kmsg.ConfigResourceTypeTopic, topic, Eager...)).RequestWith(watchdog.Context(t), client)
+	check.NoError(t, err)
+	r := resp.Resources[0]
+	if compacted := r.ErrorMessage != nil && strings.Contains(*r.ErrorMessage, "cleanup.policy"); r.ErrorCode != 0 && !compacted {
+		t.Fatalf("tier %s: %v", topic, protocol.Error(r.ErrorCode))
+	}
+	return r.ErrorCode == 0
+}
+
+// BeforeRead makes the next read of a topic a remote one, in the profile.
+func BeforeRead(t *testing.T, client *kgo.Client, topic string) {
+	t.Helper()
+	if AfterCreate(t, client, topic) { // another client may have created it
+		AwaitRemote(t, client, topic)
+	}
+}
+
+// AwaitRemote waits until the leaders of an Eager topic have removed the records that it has now. It
+// passes over a partition with an open transaction, which cannot be uploaded. It returns the
+// number of offsets that are only remote.
+func AwaitRemote(t *testing.T, client *kgo.Client, topic string) (offsets int64) {
+	t.Helper()
+	ends := make(map[int32]int64)
+	for p := range partitions(t, client, topic) {
+		ends[p] = offset(t, client, topic, p, requests.Latest, 0)
+	}
+	for p, end := range ends {
+		var local int64
+		check.Eventually(t, patience, fmt.Sprintf("%s-%d is remote below offset %d", topic, p, end), func() bool {
+			local = offset(t, client, topic, p, requests.EarliestLocal, 0)
+			return local >= end || offset(t, client, topic, p, requests.Latest, 1) < end
+		})
+		offsets += local - offset(t, client, topic, p, requests.Earliest, 0)
+	}
+	t.Logf("%d offsets of %s are only in remote storage", offsets, topic)
+	return offsets
+}
+
+func partitions(t *testing.T, client *kgo.Client, topic string) (count int32) {
+	t.Helper()
+	check.Eventually(t, patience, "the partitions of "+topic, func() bool {
+		req := &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: &topic}}}
+		if resp, err := req.RequestWith(watchdog.Context(t), client); err == nil {
+			count = int32(len(resp.Topics[0].Partitions))
+		}
+		return count > 0
+	})
+	return count
+}
+
+func offset(t *testing.T, client *kgo.Client, topic string, partition int32, timestamp int64, isolation int8) (found int64) {
+	t.Helper()
+	check.Eventually(t, patience, fmt.Sprintf("the offset for %d in %s-%d", timestamp, topic, partition), func() bool {
+		req := requests.ListOffsets(topic, timestamp, partition)
+		req.IsolationLevel = isolation
+		resp, err := req.RequestWith(watchdog.Context(t), client)
+		if err != nil {
+			return false
+		}
+		found = resp.Topics[0].Partitions[0].Offset
+		return resp.Topics[0].Partitions[0].ErrorCode == 0
+	})
+	return found
+}
