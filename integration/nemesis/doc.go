@@ -15,7 +15,8 @@
 // Scenario 23 adds transactional producers, a copier and read_committed consumers on
 // two more topics, with a history of their own (transactions_test.go). Scenario 24 adds
 // three groups whose members record what they own and commit (storm_test.go), and
-// scenario 30 a share group on the default topic (share_test.go).
+// scenario 30 a share group on the default topic (share_test.go). Scenarios 53 to 56 tier
+// their topics to MinIO (tier_test.go), and also check the bucket (bucket_test.go).
 //
 //	go test -tags integration -v -timeout 2h ./integration/nemesis -scenario all
 //

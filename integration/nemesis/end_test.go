@@ -33,6 +33,7 @@ func (w *world) end() {
 	if !w.loses { // a consumer that read what is lost may stop
 		w.comeToTheEnd(ends)
 	}
+	w.beforeFinalRead(topic)
 	w.readAll(ends)
 	w.load.consumers.end()
 	w.report = history.Check(w.history.Events())
@@ -52,6 +53,9 @@ func (w *world) end() {
 	w.SameMetadata(w.All()...)
 	w.elections()
 	w.controllers()
+	if w.tiered {
+		w.checkBucket()
+	}
 	if w.then != nil {
 		w.then(w)
 	}

@@ -108,7 +108,9 @@ func (w *world) wipe(id int32) {
 func (w *world) heal() {
 	w.T.Helper()
 	w.fault("heal; dead are %q, frozen %q", sorted(w.dead), sorted(w.frozen))
-	w.net.Heal()
+	if w.net != nil {
+		w.net.Heal()
+	}
 	for id := range w.frozen {
 		w.thaw(id)
 	}

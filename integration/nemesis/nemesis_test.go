@@ -36,6 +36,8 @@ type scenario struct {
 	brokers    int  // 0 is three
 	combined   bool // the brokers are the controllers, ids 1 to 3
 	production bool // the nodes run in the harness's production profile
+	// tiered moves the topic to MinIO. All nodes share a host, so world.net is nil.
+	tiered bool
 	// defaultSession leaves the session timeout unset, which enables early fencing.
 	defaultSession bool
 	dynamic        bool              // voters come and go (KIP-853)

@@ -195,6 +195,7 @@ func (l *txnLoad) finish() *history.TxnReport {
 	ends = w.txnEnds(highWatermarks)
 	w.Await("the consumer to reach the ends", func() bool { return l.follower.reached(ends) })
 	l.consumer.end()
+	w.beforeFinalRead(inputTopic, outputTopic)
 	final, ctx := w.newCommittedReader(history.Final), w.Within()
 	defer final.client.Close()
 	for !final.reached(ends) {

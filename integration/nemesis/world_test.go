@@ -38,6 +38,7 @@ type world struct {
 	*harness.World
 	*scenario
 	net     *harness.Network
+	bucket  *bucket // nil unless the scenario is tiered
 	rand    *rand.Rand
 	seed    uint64
 	history *history.Recorder
@@ -85,8 +86,12 @@ func begin(t *testing.T, s scenario, seed uint64) *world {
 	if s.combined {
 		hosts.Controllers = 0
 	}
-	cluster, network := hosts.Start(t)
-	w.net = network
+	var cluster *harness.Cluster
+	if s.tiered {
+		cluster, w.bucket = startTiered(t, hosts)
+	} else {
+		cluster, w.net = hosts.Start(t)
+	}
 	w.World = harness.NewWorld(t, cluster, kgo.MetadataMinAge(100*time.Millisecond), kgo.RequestTimeoutOverhead(5*time.Second))
 	w.Pause = 50 * time.Millisecond
 	t.Cleanup(func() {
@@ -96,6 +101,9 @@ func begin(t *testing.T, s scenario, seed uint64) *world {
 	})
 	w.create()
 	w.AwaitISR(topic, w.replicas...)
+	if s.tiered {
+		w.tier(topic)
+	}
 	w.startLoad()
 	w.goesOn()
 	long := *duration
