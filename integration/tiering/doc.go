@@ -3,5 +3,9 @@
 //	micromamba install -c conda-forge minio-server
 //	go test -tags integration ./integration/tiering
 //
+// offsets_test.go compares offsets and errors with Kafka's, if it is run with KLAMM_NODE=kafka.
+// readers_test.go reads remote records in every way, replicas_test.go adds, moves and loses replicas,
+// and rates_test.go covers the rate limits. They tier to a directory (topic_test.go).
+//
 // Start reading at store_test.go.
 package tiering
