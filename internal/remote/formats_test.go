@@ -53,8 +53,8 @@ func TestFormatVersion1(t *testing.T) {
 	if got, err := p.ReadIndex(t.Context(), goldenPage[0]); err != nil || !reflect.DeepEqual(got, goldenIndex) {
 		t.Errorf("index %+v: %v", got, err)
 	}
-	if _, entries, err := p.ReadProducers(t.Context(), goldenPage[0]); err != nil || len(entries) > 0 {
-		t.Errorf("producers %v: %v", entries, err)
+	if got, err := p.ReadProducers(t.Context(), goldenPage[0]); err != nil || !bytes.Equal(got, producer.AppendSnapshot(nil, producer.NewState())) {
+		t.Errorf("producers %x: %v", got, err)
 	}
 }
 

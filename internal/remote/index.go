@@ -67,9 +67,9 @@ func (x *Index) AbortedIn(b Block) []producer.AbortedTxn {
 	return q.Found
 }
 
-// buildIndex checks the batches, and also returns the CRC-32C of all of them. The log judges
+// BuildIndex checks the batches, and also returns the CRC-32C of all of them. The log judges
 // anything unusual, because a gap can be harmless, and damage must be repaired.
-func buildIndex(ctx context.Context, e *storage.Export) (_ *Index, crc uint32, _ error) {
+func BuildIndex(ctx context.Context, e *storage.Export) (_ *Index, crc uint32, _ error) {
 	buf := segment.ScanBuffers.Get().(*[segment.ScanSize]byte)
 	defer segment.ScanBuffers.Put(buf)
 	x, scan := &Index{Aborted: e.Aborted}, segment.Scanner{File: e, Base: e.Base, End: e.Bytes, CheckCRC: true, Buffer: buf[:0]}
@@ -162,13 +162,13 @@ func (p Partition) ReadIndex(ctx context.Context, s Segment) (x *Index, err erro
 }
 
 // ReadProducers downloads the producer snapshot at a segment's end.
-func (p Partition) ReadProducers(ctx context.Context, s Segment) (snapshot []byte, entries []producer.Entry, err error) {
+func (p Partition) ReadProducers(ctx context.Context, s Segment) (snapshot []byte, err error) {
 	err = p.read(ctx, s.MetaName(), s.IndexBytes, objectstore.ToEnd, func(data []byte) (err error) {
 		snapshot = data
-		entries, err = producer.ParseSnapshot(data)
+		_, err = producer.ParseSnapshot(data)
 		return err
 	})
-	return snapshot, entries, err
+	return snapshot, err
 }
 
 // ReadBlocks downloads consecutive blocks with one request. It reads each into memory from buffer,

@@ -34,7 +34,7 @@ func TestNoChangedByteOfASegmentIsUploaded(t *testing.T) {
 			e, err := l.Export(0, 3)
 			if err == nil {
 				defer e.Release()
-				_, _, err = buildIndex(t.Context(), e)
+				_, _, err = BuildIndex(t.Context(), e)
 			}
 			return err
 		}

@@ -157,12 +157,8 @@ func (w *Writer) commitPending(ctx context.Context) error {
 	return nil
 }
 
-// Upload checks and stores a range of a log. It counts only once a manifest names it.
-func (p Partition) Upload(ctx context.Context, id ID, e *storage.Export, now time.Time) (Segment, error) {
-	index, crc, err := buildIndex(ctx, e)
-	if err != nil {
-		return Segment{}, err
-	}
+// Upload stores a range of a log, with the results of BuildIndex. It counts only once a manifest names it.
+func (p Partition) Upload(ctx context.Context, id ID, e *storage.Export, index *Index, crc uint32, now time.Time) (Segment, error) {
 	s := Segment{Base: e.Base, End: e.End, Bytes: e.Bytes, MaxTimestampMs: -1, UploadedMs: now.UnixMilli(), Log: id}
 	for _, b := range index.Blocks {
 		s.MaxTimestampMs = max(s.MaxTimestampMs, b.MaxTimestampMs)

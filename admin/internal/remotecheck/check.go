@@ -169,7 +169,7 @@ func readMeta(ctx context.Context, folder remote.Partition, s remote.Segment) (i
 		x, err := folder.ReadIndex(ctx, s)
 		if err == nil {
 			index = x
-			_, _, err = folder.ReadProducers(ctx, s)
+			_, err = folder.ReadProducers(ctx, s)
 		}
 		return err
 	})

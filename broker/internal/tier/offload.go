@@ -23,6 +23,11 @@ func (k task) maybeRoll() error {
 	if !k.tiered() || k.Config.Remote.CopyDisabled || k.AwaitsManifest {
 		return nil
 	}
+	// Tasks also run after each upload. Records with old timestamps would then get a segment each.
+	if time.Since(k.t.rollChecked) < k.s.cfg.Interval/2 && !isShort(k.Log.Dir()) {
+		return nil
+	}
+	k.t.rollChecked = time.Now()
 	segments := k.Log.SegmentExtents()
 	active := segments[len(segments)-1]
 	if active.Bytes == 0 {

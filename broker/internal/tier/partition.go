@@ -24,10 +24,11 @@ type partition struct {
 	skip       atomic.Pointer[skipRequest]
 
 	// These belong to the running task.
-	writer    *remote.Writer // of the last epoch in which this replica led
-	collectAt time.Time
-	poll      poll
-	lastLEO   int64 // at the previous run
+	writer      *remote.Writer // of the last epoch in which this replica led
+	collectAt   time.Time
+	poll        poll
+	lastLEO     int64 // at rollChecked
+	rollChecked time.Time
 
 	mu     sync.Mutex
 	cancel context.CancelFunc // of the running task, or nil

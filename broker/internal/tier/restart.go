@@ -58,7 +58,7 @@ func (k task) skipRemote(ctx context.Context, req *skipRequest) error {
 	if k.s.limits.Load().FollowerSkipsUploaded && isEmpty(k.Log) { // KIP-1023
 		last = later[len(later)-1]
 	}
-	producers, _, err := k.t.folder.ReadProducers(ctx, last)
+	producers, err := k.t.folder.ReadProducers(ctx, last)
 	if err == nil {
 		err = k.t.FollowAfter(req.at, storage.RemotePrefix{LogStartOffset: req.logStart, End: last.End, Epochs: m.Epochs, Producers: producers})
 	}
@@ -81,7 +81,7 @@ func (k task) continueFromBucket(ctx context.Context, m *remote.Manifest, r remo
 	}
 	if n := len(m.Segments); n > 0 {
 		var err error
-		if c.Producers, _, err = k.t.folder.ReadProducers(ctx, m.Segments[n-1]); err != nil {
+		if c.Producers, err = k.t.folder.ReadProducers(ctx, m.Segments[n-1]); err != nil {
 			return err
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"maps"
+	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -76,6 +77,7 @@ type Service struct {
 	cache                    *cache
 	indexes                  *indexCache
 	lookups                  *semaphore.Weighted
+	indexing                 *semaphore.Weighted // leaves most processors to the clients
 	uploadRate, downloadRate pacer
 	lastWarning              atomic.Int64 // in Unix seconds
 
@@ -96,6 +98,7 @@ func New(cfg Config, log zerolog.Logger) *Service {
 		cache: newCache(cfg.ReadBytes - cfg.ReadBytes/4), indexes: newIndexCache(cfg.ReadBytes / 8), lookups: semaphore.NewWeighted(maxLookups),
 		partitions: make(map[*replica.Partition]*partition), awaiting: make(map[*partition]time.Time),
 	}
+	s.indexing = semaphore.NewWeighted(int64(max(runtime.GOMAXPROCS(0)/4, 1)))
 	s.store = newLimitedStore(cfg.Store, s.bucket.wake)
 	s.image.Store(metadata.Empty())
 	s.limits.Store(&config.RemoteLimits{})
@@ -237,19 +240,21 @@ func (s *Service) await(t *partition) {
 // keeps waiting.
 func (s *Service) retryAwaiting() {
 	s.mu.Lock()
-	awaiting := s.awaiting
-	s.awaiting = make(map[*partition]time.Time)
+	awaiting := maps.Clone(s.awaiting)
 	s.mu.Unlock()
 	for _, t := range slices.SortedFunc(maps.Keys(awaiting), byFolder) {
 		switch st := t.TierState(); {
 		case !st.AwaitsManifest:
+			s.mu.Lock()
+			delete(s.awaiting, t)
+			s.mu.Unlock()
+			if t.TierState().AwaitsManifest { // it has just been elected again
+				s.await(t)
+			}
 		case time.Since(awaiting[t]) > patience && !isEmpty(st.Log) && t.failing() && !t.knownToLackRecords(st.Log):
 			t.event(s.log.Warn()).Msg("serving the local records without remote storage, which may have more")
 			t.StartServing(st.LeaderEpoch)
 		default:
-			s.mu.Lock()
-			s.awaiting[t] = awaiting[t]
-			s.mu.Unlock()
 			s.urgent.add(t)
 		}
 	}

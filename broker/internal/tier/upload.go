@@ -85,7 +85,7 @@ func (k task) uploadSegments(ctx context.Context, ends []int64) (uploaded []remo
 			id := w.NextUpload()
 			running.Go(func() {
 				defer export.Release()
-				segments[i], errs[i] = w.Upload(ctx, id, export, time.Now())
+				segments[i], errs[i] = k.uploadOne(ctx, id, export)
 			})
 		}
 	}
@@ -96,6 +96,17 @@ func (k task) uploadSegments(ctx context.Context, ends []int64) (uploaded []remo
 		}
 	}
 	return uploaded, cmp.Or(errs...)
+}
+
+func (k task) uploadOne(ctx context.Context, id remote.ID, export *storage.Export) (remote.Segment, error) {
+	if err := k.s.indexing.Acquire(ctx, 1); err != nil {
+		return remote.Segment{}, err
+	}
+	index, crc, err := remote.BuildIndex(ctx, export)
+	if k.s.indexing.Release(1); err != nil {
+		return remote.Segment{}, err
+	}
+	return k.t.folder.Upload(ctx, id, export, index, crc, time.Now())
 }
 
 // export opens a range once the rate limit allows another upload.
@@ -121,7 +132,7 @@ func (k task) uploadAgain(ctx context.Context, lost remote.Segment) error {
 		return err
 	}
 	defer export.Release()
-	s, err := w.Upload(ctx, w.NextUpload(), export, time.Now())
+	s, err := k.uploadOne(ctx, w.NextUpload(), export)
 	if err != nil || !k.unchanged() {
 		return k.committed(cmp.Or(err, errHistoryChanged))
 	}
