@@ -130,10 +130,10 @@ soak-rates: build
 soak-production:
 	KLAMM_SOAK=1 $(MAKE) production
 
-# The lag metrics have no age for remote records, so their tests are left out.
+# Left out are the lag tests, because remote records have no age there, and sarama's, which create untiered topics.
 TIERED_READS := RoundTrip$$|^Test(EachReadsWhatAllWrote|TransactionsOn|ReadsFromRack|PreferredReadReplica|BetweenHighWatermarkAndEnd|NeverOutOfRange)
 soak-tiered: build
-	KLAMM_PROFILE=tiered $(SOAK) -v -parallel 3 ./integration/transactions ./integration/groups -skip '^TestLag'
+	KLAMM_PROFILE=tiered $(SOAK) -v -parallel 3 ./integration/transactions ./integration/groups -skip '^Test(Lag|SaramasOwn)'
 	KLAMM_PROFILE=tiered $(SOAK) -v -parallel 3 ./integration/clients ./integration/replication -run '$(TIERED_READS)'
 
 soak-mixed soak-franz soak-stops soak-stress: soak-%: %
