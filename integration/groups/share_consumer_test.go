@@ -64,6 +64,7 @@ func newQueue(t *testing.T, configs ...string) *queue {
 func queueIn(w *harness.World, configs ...string) *queue {
 	q := &queue{World: w, name: "q" + protocol.NewUUID().String()}
 	w.CreateOn(q.name, w.Others(0))
+	tiertest.KeepLocal(w.T, w.Client, q.name)
 	q.topicID = grouptest.TopicID(w, q.name)
 	q.configure(append([]string{"share.auto.offset.reset=earliest"}, configs...)...)
 	return q
@@ -166,6 +167,7 @@ func (c *consumer) poll() string {
 func (c *consumer) expect(want string) {
 	c.q.T.Helper()
 	tiertest.BeforeRead(c.q.T, c.q.Client, c.q.name)
+	tiertest.KeepLocal(c.q.T, c.q.Client, c.q.name)
 	var got string
 	c.q.Await("the records "+want, func() bool { got = c.poll(); return got != "" })
 	if got != want {

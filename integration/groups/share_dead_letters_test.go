@@ -7,11 +7,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/klamm/klamm/integration/internal/clustertest"
 )
 
 // deadLetters returns the records of a topic as "KEY=VALUE HEADER...".
 func (q *queue) deadLetters(topic string) (letters []string) {
-	for _, r := range q.ReplicaRecords(q.Leader(topic), topic, false) {
+	for _, r := range clustertest.Read(q.World, topic, 0, int(q.Count(topic))) {
 		text := fmt.Sprintf("%s=%s", r.Key, r.Value)
 		for _, h := range r.Headers {
 			text += fmt.Sprintf(" %s=%s", strings.TrimPrefix(h.Key, "__dlq.errors."), h.Value)

@@ -43,10 +43,22 @@ func InProfile() bool { return os.Getenv("KLAMM_PROFILE") == "tiered" }
 // AfterCreate tiers a topic in the profile, unless it is internal or compacted.
 func AfterCreate(t *testing.T, client *kgo.Client, topic string) (tiered bool) {
 	t.Helper()
+	return configure(t, client, topic, Eager...)
+}
+
+// KeepLocal stops the profile from rolling a topic's segments until the next BeforeRead. A test needs
+// it if it expects several batches in one response, which never spans segments.
+func KeepLocal(t *testing.T, client *kgo.Client, topic string) {
+	t.Helper()
+	configure(t, client, topic, "local.retention.ms=-2")
+}
+
+func configure(t *testing.T, client *kgo.Client, topic string, configs ...string) (applied bool) {
+	t.Helper()
 	if !InProfile() || strings.HasPrefix(topic, "__") {
 		return false
 	}
-	resp, err := requests.AlterConfigs(requests.Changes(kmsg.ConfigResourceTypeTopic, topic, Eager...)).RequestWith(watchdog.Context(t), client)
+	resp, err := requests.AlterConfigs(requests.Changes(kmsg.ConfigResourceTypeTopic, topic, configs...)).RequestWith(watchdog.Context(t), client)
 	check.NoError(t, err)
 	r := resp.Resources[0]
 	if compacted := r.ErrorMessage != nil && strings.Contains(*r.ErrorMessage, "cleanup.policy"); r.ErrorCode != 0 && !compacted {
