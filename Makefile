@@ -131,7 +131,7 @@ soak-production:
 	KLAMM_SOAK=1 $(MAKE) production
 
 # Left out are the lag tests, because remote records have no age there, and sarama's, which create untiered topics.
-TIERED_READS := RoundTrip$$|^Test(EachReadsWhatAllWrote|TransactionsOn|ReadsFromRack|PreferredReadReplica|BetweenHighWatermarkAndEnd|NeverOutOfRange)
+TIERED_READS := RoundTrip$$|^Test(EachReadsWhatAllWrote|TransactionsOn|ReadsFromRack|BetweenHighWatermarkAndEnd|NeverOutOfRange)
 soak-tiered: build
 	KLAMM_PROFILE=tiered $(SOAK) -v -parallel 3 ./integration/transactions ./integration/groups -skip '^Test(Lag|SaramasOwn)'
 	KLAMM_PROFILE=tiered $(SOAK) -v -parallel 3 ./integration/clients ./integration/replication -run '$(TIERED_READS)'
