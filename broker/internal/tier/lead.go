@@ -13,7 +13,13 @@ import (
 )
 
 // Redirected implements replica.Tier.
-func (s *Service) Redirected(p *replica.Partition) { s.partition(p).redirected.Store(true) }
+func (s *Service) Redirected(p *replica.Partition) {
+	t := s.partition(p)
+	t.redirected.Store(true)
+	if log := p.TierState().Log; log != nil {
+		t.chase.note(log.LocalLogStartOffset())
+	}
+}
 
 // lead runs a leader's tasks, and reports whether it should get a turn to upload.
 func (k task) lead(ctx context.Context, mayUpload bool) (uploadsDue bool, err error) {

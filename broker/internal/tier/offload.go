@@ -48,7 +48,7 @@ func (k task) maybeRoll() error {
 // retention, because the volume is nearly full, or because they are damaged.
 func (k task) unwanted() (ends []int64, _ error) {
 	short, segments := isShort(k.Log.Dir()), k.Log.SegmentExtents()
-	if k.Config.Remote.CopyDisabled && !short {
+	if (k.Config.Remote.CopyDisabled || k.t.chase.holds()) && !short {
 		return nil, nil
 	}
 	var damagedTo int64

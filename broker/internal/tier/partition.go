@@ -21,6 +21,7 @@ type partition struct {
 	folder  remote.Partition
 	// redirected is set if a follower needs a committed manifest from this leader.
 	redirected atomic.Bool
+	chase      chase
 	skip       atomic.Pointer[skipRequest]
 
 	// These belong to the running task.
