@@ -1,11 +1,14 @@
 package storage
 
 import (
+	"fmt"
 	"io"
 	"math"
+	"sync"
 
 	"github.com/klamm/klamm/internal/logfile/producer"
 	"github.com/klamm/klamm/internal/logfile/segment"
+	"github.com/klamm/klamm/protocol"
 )
 
 // Blocks are consecutive whole batches from remote storage, in memory. They can be read once.
@@ -17,15 +20,37 @@ type Blocks struct {
 	Aborted []producer.AbortedTxn
 	// Done is called when Data is no longer used, with the offset up to which it was read.
 	Done func(next int64)
+
+	mu       sync.Mutex // held while Data is read
+	released bool
+}
+
+var errRevoked = fmt.Errorf("other readers needed the memory of remote records that the client has not received: %w", protocol.ErrKafkaStorageError)
+
+// Revoke takes the memory away from the slice, whose reads fail from then on.
+func (b *Blocks) Revoke() { b.release(b.End) }
+
+func (b *Blocks) release(next int64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if !b.released {
+		b.Data, b.released = nil, true
+		b.Done(next)
+	}
 }
 
 // blockFile presents blocks as a segment file.
-type blockFile [][]byte
+type blockFile struct{ *Blocks }
 
 func (f blockFile) Release() {}
 
 func (f blockFile) ReadAt(p []byte, off int64) (n int, _ error) {
-	for _, data := range f {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.released {
+		return 0, errRevoked
+	}
+	for _, data := range f.Data {
 		if off < int64(len(data)) {
 			if n += copy(p[n:], data[off:]); n == len(p) {
 				return n, nil
@@ -37,7 +62,9 @@ func (f blockFile) ReadAt(p []byte, off int64) (n int, _ error) {
 }
 
 func (b *Blocks) reader() *segment.Reader {
-	r := &segment.Reader{File: blockFile(b.Data), Dir: "remote storage", End: math.MaxInt64, Offsets: segment.View{EntrySize: segment.OffsetEntrySize}}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	r := &segment.Reader{File: blockFile{b}, Dir: "remote storage", End: math.MaxInt64, Offsets: segment.View{EntrySize: segment.OffsetEntrySize}}
 	for _, data := range b.Data {
 		r.Size += int64(len(data))
 	}
@@ -48,7 +75,7 @@ func (b *Blocks) read(q segment.Query) (*Slice, error) {
 	q.Limit = min(q.Limit, b.End)
 	selected, _, err := b.reader().Select(&q)
 	if err != nil || selected.Size == 0 {
-		b.Done(q.Offset)
+		b.release(q.Offset)
 		return emptySlice, err
 	}
 	return &Slice{blocks: b, next: min(selected.Next, b.End), position: selected.Position, size: int(selected.Size)}, nil

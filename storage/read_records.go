@@ -51,7 +51,7 @@ func (s *Slice) skipEmptyBatches() (hasRecords bool, _ error) {
 // readFile reads bytes of the slice from the file.
 func (s *Slice) readFile(p []byte, off int64) (total int, _ error) {
 	if s.blocks != nil {
-		return blockFile(s.blocks.Data).ReadAt(p, s.position+off)
+		return blockFile{s.blocks}.ReadAt(p, s.position+off)
 	}
 	if s.spans == nil {
 		return s.file.ReadAt(p, s.position+off)

@@ -61,6 +61,8 @@ func (s *Slice) ReadAt(p []byte, off int64) (int, error) {
 		return n, io.EOF
 	case n == len(p):
 		return n, nil
+	case s.blocks != nil:
+		return n, err
 	}
 	path, at := filepath.Join(s.log.Path(), segment.FileName(s.segment, segment.LogSuffix)), s.position+off+int64(n)
 	if err == nil || err == io.EOF {
@@ -81,7 +83,7 @@ func (s *Slice) File() (*os.File, int64, bool) {
 // Release releases the file. Call it once, and do not use the slice afterwards.
 func (s *Slice) Release() {
 	if s.blocks != nil {
-		s.blocks.Done(s.next)
+		s.blocks.release(s.next)
 	}
 	if s.held != nil {
 		s.file.Unhold()

@@ -143,3 +143,15 @@ func TestExportFindsDamage(t *testing.T) {
 		t.Errorf("got %v, want a corrupt message", err)
 	}
 }
+
+func TestRevokedBlocksCannotBeRead(t *testing.T) {
+	released := 0
+	blocks := &Blocks{Data: [][]byte{records(t, 10, 10)}, End: 10, Done: func(int64) { released++ }}
+	s, _, err := blocks.Read(0, 1, 10, true)
+	check(t, err)
+	blocks.Revoke()
+	_, err = s.Bytes()
+	if s.Release(); !errors.Is(err, errRevoked) || released != 1 {
+		t.Errorf("got %v, and %d releases", err, released)
+	}
+}

@@ -14,12 +14,16 @@ import (
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/logfile/producer"
 	"github.com/klamm/klamm/internal/remote"
+	"github.com/klamm/klamm/storage"
 )
 
 const (
 	// holdTime is how long a block stays after a reader has last asked for it. While downloads wait
 	// for memory, that is shortHoldTime.
 	holdTime, shortHoldTime = 30 * time.Second, 5 * time.Second
+	// stuckTime is how long the first download waits for memory before responses lose theirs. The
+	// blocks that nobody asks for have expired by then.
+	stuckTime = shortHoldTime + 2*tick
 	// maxConsumedBytes limits the blocks that stay for a second reader.
 	maxConsumedBytes = 32 << 20
 	// Buffers come in multiples of bufferStep, and are reused up to bufferClasses of those.
@@ -34,9 +38,12 @@ type cache struct {
 	freed   chan struct{}       // size 1
 	buffers [bufferClasses + 1]sync.Pool
 
-	mu      sync.Mutex
-	used    int64
-	starved bool // a download waits for memory
+	mu   sync.Mutex
+	used int64
+	// starvedSince is when the first download began to wait for memory, or zero.
+	starvedSince time.Time
+	// served holds the blocks that responses use, and since when.
+	served map[*storage.Blocks]time.Time
 	// consumed holds the blocks that have been read and are not in use, the oldest first.
 	consumed      list.List
 	consumedBytes int64
@@ -75,7 +82,10 @@ func (b *block) cost() int64 {
 }
 
 func newCache(budget int64) *cache {
-	return &cache{budget: budget, turn: semaphore.NewWeighted(1), freed: make(chan struct{}, 1), partitions: make(map[*partition]*readState)}
+	return &cache{
+		budget: budget, turn: semaphore.NewWeighted(1), freed: make(chan struct{}, 1),
+		partitions: make(map[*partition]*readState), served: make(map[*storage.Blocks]time.Time),
+	}
 }
 
 func (c *cache) buffer(size int64) []byte {
@@ -153,7 +163,7 @@ func (c *cache) evictLocked() bool {
 
 // hasSpareLocked reports whether memory may be used to read ahead.
 func (c *cache) hasSpareLocked(bytes int64) bool {
-	return !c.starved && c.used-c.consumedBytes+bytes <= c.budget*3/4
+	return c.starvedSince.IsZero() && c.used-c.consumedBytes+bytes <= c.budget*3/4
 }
 
 // reserve waits for memory, and adds the first of a download's blocks that are not there yet. The
@@ -168,8 +178,12 @@ func (c *cache) reserve(ctx context.Context, d *download, blocks []*block) ([]*b
 	for {
 		c.mu.Lock()
 		reserved, ok := c.tryReserveLocked(d, blocks)
-		if !d.ahead {
-			c.starved = !ok
+		switch {
+		case d.ahead:
+		case ok:
+			c.starvedSince = time.Time{}
+		case c.starvedSince.IsZero():
+			c.starvedSince = time.Now()
 		}
 		c.mu.Unlock()
 		if ok || d.ahead || !wait.Receive(ctx, c.freed) {
@@ -210,13 +224,31 @@ func (c *cache) tryReserveLocked(d *download, blocks []*block) (_ []*block, ok b
 	return blocks, true
 }
 
+// stalled returns the old responses once a download is stuck. Their clients have stopped reading.
+func (c *cache) stalled(now time.Time) (all []*storage.Blocks) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.starvedSince.IsZero() || now.Sub(c.starvedSince) <= stuckTime {
+		return nil
+	}
+	for blocks, since := range c.served {
+		if now.Sub(since) > shortHoldTime {
+			all = append(all, blocks)
+		}
+	}
+	return all
+}
+
 // expire drops what no reader has asked for lately. It returns the partitions with failed or slow
 // downloads, whose readers should ask again.
 func (c *cache) expire(now time.Time) (waiting []*partition) {
+	for _, blocks := range c.stalled(now) {
+		blocks.Revoke()
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	hold := holdTime
-	if c.starved {
+	if !c.starvedSince.IsZero() {
 		hold = shortHoldTime
 	}
 	for t, r := range c.partitions {

@@ -64,3 +64,21 @@ func TestDownloadsWaitUntilBlocksAreReadOrAbandoned(t *testing.T) {
 		}
 	})
 }
+
+func TestAStalledResponseLosesOnlyMemoryThatIsNeeded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCache(bufferStep)
+		response := c.serveLocked(fill(t, c, bufferStep, false), 1)
+		c.expire(time.Now().Add(time.Hour))
+		done := make(chan []*block, 1)
+		go func() { done <- fill(t, c, bufferStep, false) }()
+		synctest.Wait()
+		if c.expire(time.Now().Add(stuckTime)); response.Data == nil {
+			t.Fatal("the response has lost its memory before a download was stuck")
+		}
+		c.expire(time.Now().Add(stuckTime + tick))
+		if blocks := <-done; len(blocks) != 1 || len(c.served) > 0 {
+			t.Errorf("the download has %d blocks, and %d responses are left", len(blocks), len(c.served))
+		}
+	})
+}

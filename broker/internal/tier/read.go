@@ -111,9 +111,11 @@ func (c *cache) serveLocked(blocks []*block, maxBytes int64) *storage.Blocks {
 	}
 	slices.SortFunc(out.Aborted, func(a, b producer.AbortedTxn) int { return cmp.Compare(a.LastOffset, b.LastOffset) })
 	out.Aborted = slices.Compact(out.Aborted)
+	c.served[out] = time.Now()
 	out.Done = func(next int64) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
+		delete(c.served, out)
 		for _, b := range blocks {
 			b.read = b.End <= next
 			c.unpinLocked(b)
