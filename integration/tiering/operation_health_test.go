@@ -7,6 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/miniotest"
@@ -43,4 +46,39 @@ func TestHealthShowsALeaderThatAwaitsTheBucket(t *testing.T) {
 	s.run(false, "remote status --json", `"remoteBytes": -1`)
 	check.NoError(t, os.Rename(bucket+".away", bucket))
 	s.await("remote status --json", `"problems": []`)
+}
+
+func TestHealthNamesAnObjectThatALookupMisses(t *testing.T) {
+	t.Parallel()
+	bucket := t.TempDir()
+	n := harness.Start(t, opSettings(bucket)...)
+	s := opShell{World: n.World()}
+	s.tier("a")
+	object := check.Glob(t, bucket+"/*/topics/*/0/*.log")[0]
+	client, err := kgo.NewClient(kgo.SeedBrokers(n.Address), kgo.RequestRetries(0))
+	check.NoError(t, err)
+	defer client.Close()
+	finds := func() bool {
+		offsets, err := kadm.NewClient(client).ListOffsetsAfterMilli(t.Context(), 1, "events")
+		return err == nil && offsets.Error() == nil
+	}
+	check.NoError(t, os.Rename(object, object+".away"))
+	check.Equal(t, "the lookup succeeds", finds(), false)
+	s.run(false, "cluster health", object)
+	check.NoError(t, os.Rename(object+".away", object))
+	check.Equal(t, "the lookup succeeds", finds(), true)
+	s.run(true, "cluster health")
+}
+
+func TestHealthNamesAnObjectThatTheBucketRefuses(t *testing.T) {
+	harness.Soak(t)
+	t.Parallel()
+	bucket := t.TempDir()
+	s := opShell{World: harness.Start(t, opSettings(bucket)...).World()}
+	s.tier("a")
+	object := check.Glob(t, bucket+"/*/topics/*/0/*.log")[0]
+	check.NoError(t, os.Remove(object))
+	check.NoError(t, os.Symlink(object, object)) // not even root can open it
+	s.run(false, "topic consume events --exit-at-end --timeout 40s")
+	s.await("cluster health", "cannot read remote records of events-0")
 }

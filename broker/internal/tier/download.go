@@ -29,6 +29,15 @@ func (d *download) abandonedLocked() bool { return time.Since(d.wanted) > shortH
 // isUnreadable reports whether the bucket has responded, and lacks intact records.
 func isUnreadable(err error) bool { return remote.IsLost(err) || errors.Is(err, errGap) }
 
+// failsForGood reports whether a read needs an operator. Besides a lost object, that is one which
+// an available bucket keeps refusing, as after a lifecycle rule has archived it.
+func (s *Service) failsForGood(err error, since time.Time) bool {
+	if err == nil || errors.Is(err, errExpired) || errors.Is(err, protocol.ErrNotLeaderForPartition) {
+		return false
+	}
+	return isUnreadable(err) || time.Since(since) > patience && s.bucketErr() == nil
+}
+
 func (s *Service) download(ctx context.Context, d *download) {
 	c, t := s.cache, d.owner.t
 	c.mu.Lock()
@@ -48,7 +57,7 @@ func (s *Service) download(ctx context.Context, d *download) {
 		d.retryAt = time.Now().Add(tick / 2)
 	}
 	c.mu.Unlock()
-	if isUnreadable(err) && !arrived {
+	if !arrived && s.failsForGood(err, d.since) {
 		t.noteLost(d.offset, err)
 	}
 	if err != nil && first && ctx.Err() == nil {

@@ -68,15 +68,21 @@ func (s *Service) FindTimestamp(ctx context.Context, p *replica.Partition, times
 		if from >= below {
 			return nil
 		}
-		return t.withManifest(ctx, from, below, func(m *remote.Manifest, _ int64) (err error) {
+		found.Offset = from
+		err := t.withManifest(ctx, from, below, func(m *remote.Manifest, _ int64) (err error) {
 			found, ok, err = s.search(ctx, t, m.Between(from, below), timestampMs, max(from, m.LogStartOffset))
 			return err
 		})
+		if isUnreadable(err) {
+			t.noteLost(max(found.Offset, from), err)
+		}
+		return err
 	})
 	return found, ok && found.Offset < below, err
 }
 
-// search returns the first record at or after both a time and an offset.
+// search returns the first record at or after both a time and an offset. If an object is
+// unreadable, the result has the offset at which that was found.
 func (s *Service) search(ctx context.Context, t *partition, segments []remote.Segment, timestampMs, from int64) (found storage.TimestampOffset, ok bool, err error) {
 	if timestampMs == replica.MaxTimestamp {
 		// As in a local log, a record below the log start offset counts while its segment exists.
@@ -98,14 +104,17 @@ func (s *Service) searchSegment(ctx context.Context, t *partition, segment remot
 		return found, false, err
 	}
 	defer s.lookups.Release(1)
+	found.Offset = segment.Base
 	var candidates []remote.Block
 	err = s.indexes.with(ctx, t.folder, segment, func(index *remote.Index) {
 		candidates = slices.DeleteFunc(slices.Clone(index.Between(from, segment.End)), func(b remote.Block) bool { return b.MaxTimestampMs < timestampMs })
 	})
 	for i := 0; i < len(candidates) && !ok && err == nil; i++ {
+		found.Offset = candidates[i].Base
 		blocks := storage.Blocks{End: segment.End}
 		err = t.folder.ReadBlocks(ctx, segment, candidates[i:i+1], s.cache.buffer, func(_ int, data []byte) { blocks.Data = [][]byte{data} })
 		if err == nil {
+			t.noteIntact(candidates[i])
 			found, ok, err = blocks.OffsetForTimestamp(timestampMs, from)
 		}
 	}

@@ -48,7 +48,7 @@ type PartitionStatus struct {
 	WaitingSince time.Time
 
 	// Failure is that of the replica's tasks. Unreadable names an object that a reader has found
-	// missing or damaged.
+	// missing or damaged, or that the bucket keeps refusing.
 	Failure    Failure
 	Unreadable error
 }
