@@ -52,6 +52,9 @@ type LogConfig struct {
 	// Tiered lets the log begin before its first segment. Turning it off raises the log start
 	// offset to the local one. remote.storage.enable.
 	Tiered bool
+	// KeepRemote keeps the log start offset although Tiered is off, because nobody has asked to delete
+	// the remote records. The metadata may have lost the config.
+	KeepRemote bool
 }
 
 // DefaultLogConfig returns Kafka's defaults.

@@ -148,10 +148,17 @@ func (l *Log) markOffloaded() error {
 	return l.writeFailed(err)
 }
 
+// usesRemote reports whether the log is tiered, or still begins in remote storage.
+func (l *Log) usesRemote() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.cfg.Tiered || l.offloadedTo > l.logStart
+}
+
 // settleTieredStart runs before retention removes segments, so that a restart does not expect
 // their records in remote storage.
 func (l *Log) settleTieredStart() error {
-	if l.Config().Tiered {
+	if l.usesRemote() {
 		if err := l.SaveLogStart(); !isFull(err) {
 			return err
 		}
@@ -162,7 +169,7 @@ func (l *Log) settleTieredStart() error {
 	}
 	l.syncing.Lock()
 	defer l.syncing.Unlock()
-	if err := l.Err(); err != nil || l.Config().Tiered {
+	if err := l.Err(); err != nil || l.usesRemote() {
 		return err
 	}
 	l.offloaded.Store(false)
@@ -253,7 +260,7 @@ func (l *Log) moveEmptyLog(base int64, epochs []EpochEntry) error {
 
 // maybeDropRemotePrefixLocked gives up the remote records of a log that is no longer tiered (KIP-950).
 func (l *Log) maybeDropRemotePrefixLocked() {
-	if !l.cfg.Tiered && l.offloadedTo > l.logStart {
+	if !l.cfg.Tiered && !l.cfg.KeepRemote && l.offloadedTo > l.logStart {
 		l.logStart = l.offloadedTo
 		l.epochs.TruncateFromStart(l.logStart)
 	}

@@ -48,6 +48,14 @@ func TestOffloadNeedsTheSameHistory(t *testing.T) {
 	expectOffsets(t, l, 0, 0, 30)
 	check(t, l.Offload(25, 2))
 	expectOffsets(t, l, 0, 20, 30)
+	lost := smallConfig()
+	lost.KeepRemote = true
+	l.SetConfig(lost)
+	_, err := l.Retain(30)
+	check(t, err)
+	if expectOffsets(t, l, 0, 20, 30); !l.HasOffloaded() {
+		t.Error("retention has removed the mark of a log that begins in remote storage")
+	}
 	l.SetConfig(smallConfig())
 	check(t, l.Offload(30, 2))
 	expectOffsets(t, l, 20, 20, 30)

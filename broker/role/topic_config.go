@@ -53,7 +53,7 @@ func (c configs) topic(img *metadata.Image, topic string) replica.TopicConfig {
 		cfg.Log.RetentionMs, cfg.Log.RetentionBytes = v.RetentionMs, v.RetentionBytes
 	}
 	if _, active := img.RemoteStore(); active {
-		cfg.Remote, cfg.Log.Tiered = v.Remote, v.Remote.Enabled
+		cfg.Remote, cfg.Log.Tiered, cfg.Log.KeepRemote = v.Remote, v.Remote.Enabled, !v.Remote.DeleteOnDisable
 	} else if cfg.Refusal = unsupported.CheckTopic(topic, layers); cfg.Refusal != nil {
 		// The store opens the log anyway, and must leave it as it is.
 		cfg.Log.RetentionMs, cfg.Log.RetentionBytes, cfg.Log.Compaction.Enabled = -1, -1, false

@@ -240,13 +240,20 @@ func (k task) uploadedEnd() int64 {
 func (k task) release(ctx context.Context) error {
 	w := k.t.writer
 	if !w.Unsettled() && !hasSegments(w.Manifest) {
+		// This broker may have been down for as long as remote.log.delete.on.disable was set.
+		if r := remote.ReplicaOf(k.Log); r.LogStartOffset < r.LocalStart {
+			if w.Manifest == nil || r.LocalStart > w.Manifest.Released {
+				return k.t.gap(r.LogStartOffset, r.LocalStart)
+			}
+			return k.t.Expire(k.LeaderEpoch, r.LocalStart)
+		}
 		return nil
 	}
 	if err := k.takeOver(ctx); err != nil || !hasSegments(w.Manifest) {
 		return err
 	}
 	if !k.Config.Remote.DeleteOnDisable {
-		return fmt.Errorf("the topic is not tiered, but has %d bytes below %s; set remote.log.delete.on.disable=true to delete them", w.Manifest.Bytes(), w.Prefix)
+		return fmt.Errorf("the topic is not tiered, but has %d bytes below %s; set remote.storage.enable=true to keep them, or remote.log.delete.on.disable=true to delete them", w.Manifest.Bytes(), w.Prefix)
 	}
 	k.t.event(k.s.log.Info()).Int64("bytes", w.Manifest.Bytes()).Msg("tiering is turned off; releasing the remote segments")
 	return k.committed(w.Commit(ctx, w.Manifest.Release(remote.ReplicaOf(k.Log), k.LeaderEpoch)))
