@@ -31,3 +31,15 @@ func TestLostMetadataDoesNotGiveUpRemoteRecords(t *testing.T) {
 	s.run(true, enable)
 	s.run(true, "topic consume events --exit-at-end", "kept")
 }
+
+func TestTieringAgainAfterADowngrade(t *testing.T) {
+	t.Parallel()
+	s := opShell{World: harness.Start(t, opSettings(t.TempDir())...).World()}
+	s.tier("released")
+	s.run(true, "topic alter events -c remote.storage.enable=false -c remote.log.delete.on.disable=true")
+	s.run(true, "feature downgrade klamm.remote.version=0 --yes")
+	s.run(true, "topic alter events -c remote.storage.enable=true")
+	s.Produce("events", "kept")
+	s.await("remote status --json", `"localStartOffset": 2,`)
+	check.Equal(t, "records", s.Consume("events", 1)[0], "kept")
+}

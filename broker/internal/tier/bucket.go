@@ -99,13 +99,14 @@ func (s *Service) checkBucket(ctx context.Context, cluster remote.Cluster, activ
 // reliesOnBucket reports whether a replica shows that the store is not new.
 func (s *Service) reliesOnBucket() bool {
 	for _, l := range s.cfg.Logs.Logs() {
-		if l.HasOffloaded() {
+		if l.HasOffloaded() && l.LocalLogStartOffset() > l.LogStartOffset() {
 			return true
 		}
 	}
+	cluster, _ := s.cluster()
 	return slices.ContainsFunc(s.all(), func(t *partition) bool {
 		st := t.TierState()
-		return t.known() != nil || st.Log != nil && isEmpty(st.Log) && (st.AwaitsManifest || st.Log.Incomplete())
+		return t.storeID == cluster.ID && t.known() != nil || st.Log != nil && isEmpty(st.Log) && (st.AwaitsManifest || st.Log.Incomplete())
 	})
 }
 
