@@ -43,3 +43,15 @@ func TestTieringAgainAfterADowngrade(t *testing.T) {
 	s.await("remote status --json", `"localStartOffset": 2,`)
 	check.Equal(t, "records", s.Consume("events", 1)[0], "kept")
 }
+
+func TestAChangedURLGetsNoSecondMarker(t *testing.T) {
+	t.Parallel()
+	n, wrong := harness.Start(t, opSettings(t.TempDir())...), t.TempDir()
+	s := opShell{World: n.World()}
+	s.run(true, "topic create events -p 1 -c remote.storage.enable=true")
+	s.await("remote status --json", `"remoteBytes": 0,`)
+	n.Stop()
+	n.Configure(opSettings(wrong)...)
+	n.Restart()
+	s.await("cluster health", "lacks this cluster's marker")
+}

@@ -4,14 +4,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
+	"path/filepath"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/internal/logfile/durable"
 	"github.com/klamm/klamm/internal/remote"
 	"github.com/klamm/klamm/internal/remote/objectstore"
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage/vfs"
 )
 
 // An empty listing is no proof that nothing was uploaded, because the URL may be wrong. So one
@@ -30,6 +34,9 @@ var (
 	errUnchecked = errors.New("the bucket has not responded yet")
 	errNoMarker  = errors.New("the bucket lacks this cluster's marker")
 )
+
+// markedFile has the ID of the last store whose marker this broker has found.
+const markedFile = "klamm.remote-store"
 
 // markerGrace is how long another broker may take to create the marker before that is logged.
 const markerGrace = 5 * time.Second
@@ -53,6 +60,9 @@ func (s *Service) watchBucket(ctx context.Context) {
 		wasUsable, err := s.bucketErr() == nil, s.checkBucket(ctx, cluster, active)
 		if ctx.Err() != nil {
 			return
+		}
+		if err == nil && active {
+			s.saveMarked(cluster.ID)
 		}
 		s.bucket.mu.Lock()
 		if s.bucket.failure.set(err); err == nil {
@@ -90,10 +100,33 @@ func (s *Service) checkBucket(ctx context.Context, cluster remote.Cluster, activ
 	if err != nil || !active || len(found) > 0 {
 		return err
 	}
-	if s.sweeper() == s.cfg.Node && !s.reliesOnBucket() {
+	if s.sweeper() == s.cfg.Node && !s.wasMarked(cluster.ID) && !s.reliesOnBucket() {
 		return s.store.Put(ctx, key, objectstore.Bytes(nil))
 	}
 	return fmt.Errorf("%w %s; all brokers need the same klamm.remote.url. If that is right, and the bucket has lost the object or has never had it, create it empty", errNoMarker, key)
+}
+
+// wasMarked reports whether the broker may have found a store's marker before, under any URL.
+func (s *Service) wasMarked(store protocol.UUID) bool {
+	data, err := vfs.ReadFile(s.cfg.FS, filepath.Join(s.cfg.Dir, markedFile))
+	return string(data) == store.String() || err != nil && !errors.Is(err, fs.ErrNotExist)
+}
+
+// saveMarked only logs an error, because a full volume needs the bucket most.
+func (s *Service) saveMarked(store protocol.UUID) {
+	if s.wasMarked(store) {
+		return
+	}
+	if err := s.saveFile(markedFile, []byte(store.String())); err != nil {
+		s.log.Warn().Err(err).Msg("cannot save the store ID")
+	}
+}
+
+func (s *Service) saveFile(name string, data []byte) error {
+	if err := durable.WriteFile(s.cfg.FS, filepath.Join(s.cfg.Dir, name), data); err != nil {
+		return err
+	}
+	return s.cfg.FS.SyncDir(s.cfg.Dir)
 }
 
 // reliesOnBucket reports whether a replica shows that the store is not new.

@@ -39,7 +39,7 @@ type Config struct {
 	SweepInterval time.Duration
 	// ReadBytes is the memory for downloaded records and indexes.
 	ReadBytes int64
-	// Dir keeps the deleted topics that the bucket has yet to learn of.
+	// Dir keeps the deleted topics that the bucket has yet to learn of, and markedFile.
 	FS  vfs.FS
 	Dir string
 }

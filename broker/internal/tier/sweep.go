@@ -16,7 +16,6 @@ import (
 
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/internal/base/wait"
-	"github.com/klamm/klamm/internal/logfile/durable"
 	"github.com/klamm/klamm/internal/remote"
 	"github.com/klamm/klamm/internal/remote/objectstore"
 	"github.com/klamm/klamm/metadata"
@@ -199,11 +198,7 @@ func (s *Service) savePending() {
 	if string(lines) == s.sweep.saved {
 		return
 	}
-	err := durable.WriteFile(s.cfg.FS, filepath.Join(s.cfg.Dir, pendingFile), lines)
-	if err == nil {
-		err = s.cfg.FS.SyncDir(s.cfg.Dir)
-	}
-	if err != nil {
+	if err := s.saveFile(pendingFile, lines); err != nil {
 		s.log.Warn().Err(err).Msg("cannot save the list of deleted topics")
 		return
 	}
