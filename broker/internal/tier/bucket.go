@@ -97,13 +97,32 @@ func (s *Service) watchBucket(ctx context.Context) {
 func (s *Service) checkBucket(ctx context.Context, cluster remote.Cluster, active bool) error {
 	key := cluster.MarkerKey()
 	found, err := s.store.probe(ctx, objectstore.Query{Prefix: key, Limit: 1})
-	if err != nil || !active || len(found) > 0 {
+	if err != nil || !active {
 		return err
 	}
+	if len(found) > 0 {
+		return s.checkReadable(ctx, cluster)
+	}
 	if s.sweeper() == s.cfg.Node && !s.wasMarked(cluster.ID) && !s.reliesOnBucket() {
-		return s.store.Put(ctx, key, objectstore.Bytes(nil))
+		if err := s.store.Put(ctx, key, objectstore.Bytes(nil)); err != nil {
+			return err
+		}
+		return s.checkReadable(ctx, cluster)
 	}
 	return fmt.Errorf("%w %s; all brokers need the same klamm.remote.url. If that is right, and the bucket has lost the object or has never had it, create it empty", errNoMarker, key)
+}
+
+// checkReadable downloads the marker before the first use of a store. A leader needs no other GET
+// to upload and offload, so it would not notice that it lacks the permission.
+func (s *Service) checkReadable(ctx context.Context, cluster remote.Cluster) error {
+	if s.bucket.checked == cluster.ID { // only this goroutine writes it
+		return nil
+	}
+	body, err := s.store.Get(ctx, cluster.MarkerKey(), 0, objectstore.ToEnd)
+	if err != nil {
+		return err
+	}
+	return body.Close()
 }
 
 // wasMarked reports whether the broker may have found a store's marker before, under any URL.
