@@ -78,12 +78,30 @@ func (b *Blocks) read(q segment.Query) (*Slice, error) {
 		b.release(q.Offset)
 		return emptySlice, err
 	}
-	return &Slice{blocks: b, next: min(selected.Next, b.End), position: selected.Position, size: int(selected.Size)}, nil
+	return &Slice{blocks: b, next: min(selected.Next, b.End), read: selected.Span, position: selected.Position, size: int(selected.Size)}, nil
 }
 
-// Read is like Log.Read, and also returns the aborted transactions of the slice.
+func (b *Blocks) readRecords(q segment.Query) (*Slice, error) {
+	for {
+		s, err := b.read(q)
+		if s.size == 0 {
+			return s, err
+		}
+		hasRecords, err := s.skipEmptyBatches(b.reader())
+		if err != nil {
+			s.Release()
+			return emptySlice, err
+		}
+		if s.emptied = !hasRecords; hasRecords || s.next >= min(q.Limit, b.End) {
+			return s, nil
+		}
+		q.Offset, q.Start, q.Exact = s.next, s.read.End(), true
+	}
+}
+
+// Read is like Log.ReadRecords, and also returns the aborted transactions of the slice.
 func (b *Blocks) Read(offset int64, maxBytes int, limit int64, minOneBatch bool) (_ *Slice, aborted []AbortedTransaction, _ error) {
-	s, err := b.read(segment.Query{Offset: offset, Limit: limit, MaxBytes: maxBytes, MinOneBatch: minOneBatch})
+	s, err := b.readRecords(segment.Query{Offset: offset, Limit: limit, MaxBytes: maxBytes, MinOneBatch: minOneBatch})
 	for _, t := range b.Aborted {
 		if t.LastOffset >= offset && t.FirstOffset < s.next {
 			aborted = append(aborted, AbortedTransaction{t.ProducerID, t.FirstOffset})

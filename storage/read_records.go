@@ -1,6 +1,10 @@
 package storage
 
-import "github.com/klamm/klamm/internal/logfile/segment"
+import (
+	"io"
+
+	"github.com/klamm/klamm/internal/logfile/segment"
+)
 
 // ReadRecords is Read for consumers: it leaves out the batches that compaction has emptied.
 // Only replicas need them, and kafka-go panics at two in a row and rewinds after a response
@@ -10,7 +14,7 @@ func (l *Log) ReadRecords(offset int64, maxBytes int, limit int64, minOneBatch b
 	s, err := l.Read(offset, maxBytes, limit, minOneBatch)
 	for err == nil && s.compacted {
 		var hasRecords bool
-		if hasRecords, err = s.skipEmptyBatches(); err != nil {
+		if hasRecords, err = s.skipEmptyBatches(&segment.Reader{File: s.file, Dir: l.Path(), Base: s.segment}); err != nil {
 			s.Release()
 			return nil, l.readFailed(err)
 		}
@@ -27,8 +31,7 @@ func (l *Log) ReadRecords(offset int64, maxBytes int, limit int64, minOneBatch b
 }
 
 // skipEmptyBatches narrows the slice to its batches with records, or else to its last batch.
-func (s *Slice) skipEmptyBatches() (hasRecords bool, _ error) {
-	r := segment.Reader{File: s.file, Dir: s.log.Path(), Base: s.segment}
+func (s *Slice) skipEmptyBatches(r *segment.Reader) (hasRecords bool, _ error) {
 	spans, last, err := r.NonEmpty(s.read)
 	if err != nil {
 		return false, err
@@ -50,15 +53,16 @@ func (s *Slice) skipEmptyBatches() (hasRecords bool, _ error) {
 
 // readFile reads bytes of the slice from the file.
 func (s *Slice) readFile(p []byte, off int64) (total int, _ error) {
+	var file io.ReaderAt = s.file
 	if s.blocks != nil {
-		return blockFile{s.blocks}.ReadAt(p, s.position+off)
+		file = blockFile{s.blocks}
 	}
 	if s.spans == nil {
-		return s.file.ReadAt(p, s.position+off)
+		return file.ReadAt(p, s.position+off)
 	}
 	for _, part := range *s.spans {
 		if want := min(part.Size-off, int64(len(p)-total)); want > 0 {
-			n, err := s.file.ReadAt(p[total:][:want], part.Position+off)
+			n, err := file.ReadAt(p[total:][:want], part.Position+off)
 			if total += n; int64(n) < want {
 				return total, err
 			}

@@ -26,6 +26,7 @@ type Slice struct {
 	swaps    int64 // Log.swaps at the read
 
 	compacted bool            // it may have empty batches
+	emptied   bool            // it is remote, and has only an empty batch
 	spans     *[]segment.Span // set if it is not contiguous; a pointer keeps Slice comparable
 }
 
@@ -41,6 +42,9 @@ var emptySlice = &Slice{}
 
 // Remote reports whether the batches come from remote storage.
 func (s *Slice) Remote() bool { return s.blocks != nil }
+
+// Emptied reports whether a remote slice has no records, because compaction has removed them.
+func (s *Slice) Emptied() bool { return s.emptied }
 
 // Size is the number of bytes.
 func (s *Slice) Size() int { return s.size }

@@ -172,7 +172,7 @@ func (p *Partition) Fetch(req FetchRequest) (Fetched, error) {
 		}
 		err := out.read(log, req, limit)
 		if isRemote(log, req.Offset, err) {
-			err = p.fetchRemote(&out, req, limit)
+			err = p.fetchRemote(&out, log, req, limit)
 			return out, err
 		}
 		if follows && errors.Is(err, protocol.ErrOffsetOutOfRange) && req.Offset >= log.LogStartOffset() {

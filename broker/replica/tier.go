@@ -84,7 +84,7 @@ func (p *Partition) readRemote(offset int64, maxBytes int) (*storage.Blocks, Dow
 
 // fetchRemote serves a fetch below the local log start offset. Replicas and debugging tools read
 // only what a broker holds.
-func (p *Partition) fetchRemote(out *Fetched, req FetchRequest, limit int64) (err error) {
+func (p *Partition) fetchRemote(out *Fetched, log partitionLog, req FetchRequest, limit int64) (err error) {
 	if req.Replica != protocol.NoNode {
 		if req.Replica >= 0 && p.tier != nil {
 			p.tier.Redirected(p)
@@ -94,6 +94,27 @@ func (p *Partition) fetchRemote(out *Fetched, req FetchRequest, limit int64) (er
 	if req.SkipRemote || req.MaxBytes == 0 && !req.MinOneBatch {
 		return nil
 	}
+	err = p.readBlocks(out, req, limit)
+	// As in Log.ReadRecords, a consumer gets an empty batch only if no record follows.
+	for i := 0; i < maxEmptiedReads && out.Records != nil && out.Records.Emptied() && out.Records.NextOffset() < limit; i++ {
+		empty := out.Records
+		req.Offset, out.Records, out.aborted = empty.NextOffset(), nil, nil
+		if err = out.read(log, req, limit); isRemote(log, req.Offset, err) {
+			err = p.readBlocks(out, req, limit)
+		}
+		if err == nil && out.Records == nil && out.download == (Download{}) && req.MinOneBatch {
+			out.Records = empty
+			break
+		}
+		empty.Release()
+	}
+	return err
+}
+
+// maxEmptiedReads limits the downloads without records that a fetch skips. All must be in memory at once.
+const maxEmptiedReads = 8
+
+func (p *Partition) readBlocks(out *Fetched, req FetchRequest, limit int64) (err error) {
 	var blocks *storage.Blocks
 	if blocks, out.download, err = p.readRemote(req.Offset, req.MaxBytes); blocks == nil {
 		return err

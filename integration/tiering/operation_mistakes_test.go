@@ -6,6 +6,8 @@ import (
 	"os"
 	"testing"
 
+	"github.com/segmentio/kafka-go"
+
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
 )
@@ -54,4 +56,32 @@ func TestAChangedURLGetsNoSecondMarker(t *testing.T) {
 	n.Configure(opSettings(wrong)...)
 	n.Restart()
 	s.await("cluster health", "lacks this cluster's marker")
+}
+
+// Some clients fail at batches that compaction has emptied, in whichever tier they are.
+func TestConsumersGetNoEmptiedRemoteBatches(t *testing.T) {
+	t.Parallel()
+	for name, segmentBytes := range map[string]string{"one object": "1048576", "an object each": "100"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			n := harness.Start(t, opSettings(t.TempDir(), "log.cleaner.backoff.ms=20")...)
+			s := opShell{World: n.World()}
+			s.run(true, "topic create events -p 1 -c cleanup.policy=compact -c min.cleanable.dirty.ratio=0 -c segment.ms=1")
+			s.SetTopicConfigs("events", "internal.segment.bytes="+segmentBytes)
+			for range 5 {
+				n.World().Put("events", "k=v") // each producer's last batch leaves a header
+			}
+			s.Await("compaction", func() bool { return n.FirstDirtyOffset("events") >= 4 })
+			s.run(true, "topic alter events -c cleanup.policy=delete -c remote.storage.enable=true -c local.retention.ms=1")
+			s.await("remote status --json", `"localStartOffset": 5,`)
+			conn, err := kafka.DialLeader(s.Within(), "tcp", n.Address, "events", 0)
+			check.NoError(t, err)
+			defer conn.Close()
+			deadline, _ := s.Within().Deadline()
+			check.NoError(t, conn.SetDeadline(deadline))
+			m, err := conn.ReadMessage(1 << 20)
+			check.NoError(t, err)
+			check.Equal(t, "the first record is one that compaction has kept", m.Offset >= 3 && string(m.Value) == "v", true)
+		})
+	}
 }
