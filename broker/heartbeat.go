@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/internal/wire/liveness"
 	"github.com/klamm/klamm/protocol"
 )
@@ -37,6 +38,8 @@ type heartbeater struct {
 	report func() (report *liveness.Report, wantFence bool)
 	// logs is nil until the logs are loaded.
 	logs atomic.Pointer[LogReporter]
+	// markedStore is the last remote store whose marker the broker has found, or nil.
+	markedStore atomic.Pointer[protocol.UUID]
 
 	wake     chan struct{} // size 1: a heartbeat is due now
 	unfenced chan struct{} // closed at the first response that reports it
@@ -161,6 +164,9 @@ func (h *heartbeater) send(ctx context.Context) time.Duration {
 		req.OfflineLogDirs = append(req.OfflineLogDirs, dir)
 	}
 	req.CordonedLogDirs = h.cordoned(unfence)
+	if id := h.markedStore.Load(); id != nil {
+		wire.RemoteMarker.Set(&req.UnknownTags, id[:])
+	}
 	onResponse, logsPending := h.addLogReport(req)
 	if logsPending {
 		interval = min(interval, liveness.HeartbeatInterval)

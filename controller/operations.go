@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/controller/decide"
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/internal/wire/liveness"
 	"github.com/klamm/klamm/internal/wire/logreport"
 	"github.com/klamm/klamm/metadata/record"
@@ -53,13 +54,17 @@ func (c *Controller) Heartbeat(req *kmsg.BrokerHeartbeatRequest, deadline time.T
 	if r, ok := logreport.ReportOf(&req.UnknownTags); ok {
 		logs = &r
 	}
+	var marked protocol.UUID
+	if value := wire.RemoteMarker.Value(&req.UnknownTags); len(value) == len(marked) {
+		marked = protocol.UUID(value)
+	}
 	// A heartbeat does not count toward maxQueuedBytes, so that large queued requests cannot expire
 	// a session.
 	p = newPending(nil, "BrokerHeartbeat", "", deadline, func(a *activeState, resp **kmsg.BrokerHeartbeatResponse) (decision, error) {
 		if b, ok := a.pending.Broker(id); ok && int64(b.Epoch) == req.BrokerEpoch {
 			a.noteLogs(b, logs, p.op.received)
 		}
-		d, err := c.heartbeat(a, req, report, p.op.received, resp)
+		d, err := c.heartbeat(a, req, report, marked, p.op.received, resp)
 		if err == nil && logs != nil {
 			a.sessions.ack(id).Tag(&(*resp).UnknownTags)
 		}
@@ -76,12 +81,13 @@ func (c *Controller) Heartbeat(req *kmsg.BrokerHeartbeatRequest, deadline time.T
 	return p
 }
 
-func (c *Controller) heartbeat(a *activeState, req *kmsg.BrokerHeartbeatRequest, report *liveness.Report, received time.Time, resp **kmsg.BrokerHeartbeatResponse) (decision, error) {
+func (c *Controller) heartbeat(a *activeState, req *kmsg.BrokerHeartbeatRequest, report *liveness.Report, marked protocol.UUID, received time.Time, resp **kmsg.BrokerHeartbeatResponse) (decision, error) {
 	id := protocol.NodeID(req.BrokerID)
 	var progress decide.Progress
 	if known, ok := a.sessions.of[id]; ok {
 		progress = known.progress
 	}
+	progress.MarkedStore = marked
 	if report != nil && report.DiskHang > 0 {
 		progress.FenceReason = diskHangs(*report)
 	}

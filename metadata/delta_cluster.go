@@ -106,7 +106,7 @@ func (d *Delta) setFeature(r *record.FeatureLevel) {
 		d.features.Delete(featureEntry{name: r.Name})
 		return
 	}
-	d.features.Set(featureEntry{name: r.Name, level: r.Level, store: r.StoreID})
+	d.features.Set(featureEntry{name: r.Name, level: r.Level, store: r.StoreID, marked: r.StoreMarked})
 }
 
 // setConfig copies the resource's values, because published ones must not change.

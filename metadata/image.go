@@ -101,9 +101,10 @@ type Image struct {
 }
 
 type featureEntry struct {
-	name  string
-	level int16
-	store protocol.UUID // only of feature.Remote
+	name   string
+	level  int16
+	store  protocol.UUID // only of feature.Remote
+	marked bool          // the store has its marker
 }
 
 type nameEntry struct {

@@ -37,7 +37,7 @@ func (img *Image) featureRecords(yield func(record.Record) bool) bool {
 	}
 	for name, level := range img.Features() {
 		e, _ := img.features.get(featureEntry{name: name})
-		if name != feature.MetadataVersion && !yield(&record.FeatureLevel{Name: name, Level: level, StoreID: e.store}) {
+		if name != feature.MetadataVersion && !yield(&record.FeatureLevel{Name: name, Level: level, StoreID: e.store, StoreMarked: e.marked}) {
 			return false
 		}
 	}

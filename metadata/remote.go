@@ -15,6 +15,13 @@ func (img *Image) RemoteStore() (id protocol.UUID, active bool) {
 	return e.store, e.store != protocol.UUID{}
 }
 
+// RemoteStoreMarked reports whether a broker has found the marker object of the RemoteStore. No
+// broker uploads before that, and none creates the marker afterwards.
+func (img *Image) RemoteStoreMarked() bool {
+	e, _ := img.features.get(featureEntry{name: feature.Remote})
+	return e.marked
+}
+
 // IsTiered reports whether a topic has remote.storage.enable, which has no broker default. Unless
 // the RemoteStore is active, Kafka has tiered the topic.
 func (img *Image) IsTiered(topic string) bool {

@@ -24,6 +24,8 @@ type Progress struct {
 	Leaving *Leaving
 	// FenceReason is the recorded cause if the broker asks to be fenced. It may be empty.
 	FenceReason string
+	// MarkedStore is the remote store whose marker the broker has found, or zero.
+	MarkedStore protocol.UUID
 }
 
 // Heartbeat decides the changes that a heartbeat causes. Offline directories are handled before the
@@ -100,6 +102,7 @@ func Heartbeat(img *metadata.Image, req *kmsg.BrokerHeartbeatRequest, progress P
 	default:
 		records = because(electReported(img, env, id), ofBroker(id, "reported its logs"))
 	}
+	records = append(records, markRemote(img, id, progress.MarkedStore)...)
 	return append(records, cordon(img, b, req)...), resp, nil
 }
 

@@ -111,6 +111,16 @@ func activateRemote(env Env) record.Record {
 	return &record.FeatureLevel{Name: feature.Remote, Level: 1, StoreID: env.NewID()}
 }
 
+// markRemote records that a broker has found the marker of a store, if that is the current one.
+func markRemote(img *metadata.Image, broker protocol.NodeID, found protocol.UUID) []record.Record {
+	if id, active := img.RemoteStore(); !active || id != found || img.RemoteStoreMarked() {
+		return nil
+	}
+	level, _ := img.Feature(feature.Remote)
+	return because([]record.Record{&record.FeatureLevel{Name: feature.Remote, Level: level, StoreID: found, StoreMarked: true}},
+		ofBroker(broker, "found the marker in remote storage"))
+}
+
 // updateRemote returns the record for a supported level, or why it is refused. An unchanged level
 // has no record, so the store ID stays.
 func updateRemote(img *metadata.Image, current, level int16, env Env) (_ record.Record, refusal string) {

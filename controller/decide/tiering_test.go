@@ -134,6 +134,15 @@ func TestRemoteFeatureKeepsItsStoreID(t *testing.T) {
 		c.expect(t, "upgrade 2", "only supports versions 0-1", false)
 		c.expect(t, first, "ok", true)
 		id, _ := c.img.RemoteStore()
+		for _, report := range []struct {
+			store   protocol.UUID
+			records int
+		}{{protocol.ZeroUUID, 0}, {protocol.UUID{0xff}, 0}, {id, 1}, {id, 0}} {
+			records := markRemote(c.img, 1, report.store)
+			if c.apply(records); len(records) != report.records {
+				t.Errorf("the marker of %s causes %d records, want %d", report.store, len(records), report.records)
+			}
+		}
 		c.expect(t, "create c"+enable, "ok", true)
 		c.expect(t, "upgrade 1", "ok", true)
 		c.expect(t, "downgrade 0", "These topics are tiered", true)
@@ -146,8 +155,8 @@ func TestRemoteFeatureKeepsItsStoreID(t *testing.T) {
 			}
 			restored.apply([]record.Record{read})
 		}
-		if got, _ := restored.img.RemoteStore(); got != id || restored.img.Digest() != c.img.Digest() {
-			t.Errorf("%s: a snapshot has the store %s, want %s and an equal digest", first, got, id)
+		if got, _ := restored.img.RemoteStore(); got != id || !restored.img.RemoteStoreMarked() || restored.img.Digest() != c.img.Digest() {
+			t.Errorf("%s: a snapshot has the store %s, want %s, its marker and an equal digest", first, got, id)
 		}
 		restored.apply([]record.Record{&record.FeatureLevel{Name: feature.Remote, Level: 1}})
 		restored.expect(t, "create d"+enable, "has lost the store ID", false)
@@ -160,8 +169,8 @@ func TestRemoteFeatureKeepsItsStoreID(t *testing.T) {
 		}
 		c.expect(t, "downgrade 0", "ok", false)
 		c.expect(t, "alter a"+enable, "ok", true)
-		if again, _ := c.img.RemoteStore(); again == id {
-			t.Errorf("%s: the store ID is reused", first)
+		if again, _ := c.img.RemoteStore(); again == id || c.img.RemoteStoreMarked() {
+			t.Errorf("%s: the store ID or its marker is reused", first)
 		}
 	}
 }

@@ -230,7 +230,6 @@ func (w *world) heal() {
 	w.tracef("all faults end")
 	if w.mix.tiered {
 		w.tiers.heal()
-		w.after(30*time.Second, "", w.tiers.createMarker)
 	}
 	w.net.mu.Lock()
 	w.net.cut = map[[2]protocol.NodeID]bool{}

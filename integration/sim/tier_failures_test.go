@@ -316,17 +316,32 @@ func TestTieredWrongBucket(t *testing.T) {
 	})
 }
 
-// The bucket is down from the start, so no broker has created the marker. After a loss of the
-// logs, only an operator can tell it from a wrong bucket.
+// A broker with the lowest ID and an empty disk knows only from the metadata that the store is not new.
+func TestTieredWrongBucketOfAWipedBroker(t *testing.T) {
+	playTiered(t, "safe", func(s tierScript) {
+		s.write("a b c d")
+		s.awaitOffloaded(s.first, s.second)
+		s.stop(s.first, "clean")
+		s.first.wipe()
+		s.tiers.misconfigured = s.first
+		s.first.start()
+		s.drive(10*time.Second, nil)
+		s.require(s.first.running().tier.Status().IsSweeper, "the wiped broker is not the unfenced one with the lowest ID")
+		s.require(s.tiers.wrongBucket.Counts().Puts == 0, "the broker has written to the wrong bucket")
+		s.stop(s.first, "clean")
+		s.tiers.misconfigured = nil
+		s.first.start()
+		s.expect("a b c d")
+	})
+}
+
+// The bucket is down from the start, so the brokers create the marker after the loss of their logs.
 func TestTieredNewBucketAfterAPowerLoss(t *testing.T) {
 	tierSetup{seed: 1, brokers: 2, segmentBytes: 100, bucket: memstore.Faults{Down: true}}.play(t, "wild", func(s tierScript) {
 		s.write("a")
 		s.restartAll(false)
 		s.drive(10*time.Second, nil)
 		s.tiers.heal()
-		s.drive(10*time.Second, nil)
-		s.require(s.leading() == nil, "an empty leader serves although the bucket may be the wrong one")
-		s.tiers.createMarker()
 		s.write("b c d")
 		s.awaitOffloaded(s.first)
 	})

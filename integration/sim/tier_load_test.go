@@ -11,7 +11,6 @@ import (
 
 	"github.com/klamm/klamm/broker"
 	"github.com/klamm/klamm/broker/replica"
-	"github.com/klamm/klamm/internal/remote/objectstore"
 	"github.com/klamm/klamm/internal/remote/objectstore/memstore"
 	"github.com/klamm/klamm/storage"
 )
@@ -46,7 +45,7 @@ func (l *life) newTier(store *storage.Store) replica.Tier {
 	l.tier = broker.NewTier(broker.TierConfig{
 		Node: n.id, Store: n.bucket(), Logs: store, Replicas: func() *replica.Manager { return l.repl }, TopicConfig: n.topicConfig(),
 		Interval: 400*time.Millisecond + 31, DeleteDelay: deleteDelay, SweepInterval: 500*time.Millisecond + 37, ReadBytes: 16 << 20,
-		FS: n.fs, Dir: root,
+		FS: n.fs, Dir: root, FoundMarker: l.broker.ReportMarker,
 	}, n.w.log.With().Int32("broker", int32(n.id)).Logger())
 	return l.tier
 }
@@ -99,11 +98,6 @@ func (w *world) wipeVictim() {
 var workingBucket = memstore.Faults{Delay: 5 * time.Millisecond}
 
 func (s *tiers) heal() { s.bucket.SetFaults(workingBucket) }
-
-// createMarker does what the brokers' error asks of an operator.
-func (s *tiers) createMarker() {
-	s.must(s.direct.Put(s.w.done, s.cluster().MarkerKey(), objectstore.Bytes(nil)))
-}
 
 func (s *tiers) segmentBytes(topic string) int32 {
 	switch {

@@ -24,6 +24,7 @@ const (
 	Compaction  Tag = 10_000 // a partition of ListOffsets: broker/replica/compaction.go
 
 	RemoteReport Tag = 10_101 // DescribeLogDirs: package remotereport
+	RemoteMarker Tag = 10_101 // BrokerHeartbeat: the 16 bytes of the store ID whose marker the broker has found
 )
 
 // The fields of stored records. Package metadata/record has its own codec, hence no type.
@@ -34,6 +35,7 @@ const (
 	UncleanEpoch  = 9_999  // a partition in a metadata snapshot
 	FormerISR     = 9_998  // a partition in a metadata snapshot
 	RemoteStoreID = 9_999  // the level of klamm.remote.version
+	RemoteMarked  = 9_998  // the level of klamm.remote.version
 )
 
 // Set stores the field in tags.

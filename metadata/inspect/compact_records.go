@@ -37,6 +37,7 @@ func (l *line) record(rec record.Record, names *dumpNames) {
 		l.field(word(r.Name), featureLevel(r.Name, int64(r.Level)))
 		if r.StoreID != protocol.ZeroUUID {
 			l.field("store", r.StoreID)
+			l.field("marked", r.StoreMarked)
 		}
 	case *record.ProducerIDs:
 		l.broker(r.BrokerID, r.BrokerEpoch)

@@ -208,6 +208,7 @@ func (r *FeatureLevel) version(feature.Level) int16 { return 0 }
 func (r *FeatureLevel) walk(v visitor, _ int16) {
 	v.string("name", &r.Name)
 	v.int16("featureLevel", &r.Level)
+	v.tag(wire.RemoteMarked, r.StoreMarked, func() { v.bool("storeMarked", &r.StoreMarked) })
 	v.tag(wire.RemoteStoreID, r.StoreID != protocol.UUID{}, func() { v.uuid("storeId", &r.StoreID) })
 	r.end(v)
 }

@@ -151,6 +151,8 @@ type FeatureLevel struct {
 	Level int16
 	// StoreID names the cluster's objects in remote storage. Only feature.Remote has one.
 	StoreID protocol.UUID
+	// StoreMarked is set once a broker has found the marker object of that store.
+	StoreMarked bool
 }
 
 // ProducerIDs allocates a block of producer IDs to a broker.

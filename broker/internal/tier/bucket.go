@@ -4,22 +4,19 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
-	"path/filepath"
-	"slices"
 	"sync"
 	"time"
 
 	"github.com/klamm/klamm/internal/base/wait"
-	"github.com/klamm/klamm/internal/logfile/durable"
 	"github.com/klamm/klamm/internal/remote"
 	"github.com/klamm/klamm/internal/remote/objectstore"
 	"github.com/klamm/klamm/protocol"
-	"github.com/klamm/klamm/storage/vfs"
 )
 
 // An empty listing is no proof that nothing was uploaded, because the URL may be wrong. So one
-// broker creates a marker in a new store, and no task runs on a broker that does not find it.
+// broker creates a marker in a new store, and no task runs on a broker that does not find it. The
+// controller records that the marker exists. No task runs before that, and afterwards no broker
+// creates the marker, even if it has lost its disks.
 
 // bucketState is the result of the last check.
 type bucketState struct {
@@ -31,25 +28,29 @@ type bucketState struct {
 }
 
 var (
-	errUnchecked = errors.New("the bucket has not responded yet")
-	errNoMarker  = errors.New("the bucket lacks this cluster's marker")
+	errUnchecked  = errors.New("the bucket has not responded yet")
+	errUnrecorded = errors.New("the controller has not recorded the bucket's marker yet")
+	errNoMarker   = errors.New("the bucket lacks this cluster's marker")
 )
-
-// markedFile has the ID of the last store whose marker this broker has found.
-const markedFile = "klamm.remote-store"
 
 // markerGrace is how long another broker may take to create the marker before that is logged.
 const markerGrace = 5 * time.Second
 
 // bucketErr returns why the bucket cannot be used, or nil.
 func (s *Service) bucketErr() error {
-	cluster, active := s.cluster()
+	img := s.image.Load()
+	id, active := img.RemoteStore()
 	s.bucket.mu.Lock()
 	defer s.bucket.mu.Unlock()
-	if s.bucket.failure.Err == nil && (!active || s.bucket.checked != cluster.ID) {
+	switch {
+	case s.bucket.failure.Err != nil:
+		return s.bucket.failure.Err
+	case !active || s.bucket.checked != id:
 		return errUnchecked
+	case !img.RemoteStoreMarked():
+		return errUnrecorded
 	}
-	return s.bucket.failure.Err
+	return nil
 }
 
 // watchBucket checks the bucket at the start and after a failed request, until it works.
@@ -61,8 +62,8 @@ func (s *Service) watchBucket(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		if err == nil && active {
-			s.saveMarked(cluster.ID)
+		if err == nil && active && s.bucket.checked != cluster.ID {
+			s.cfg.FoundMarker(cluster.ID)
 		}
 		s.bucket.mu.Lock()
 		if s.bucket.failure.set(err); err == nil {
@@ -83,8 +84,7 @@ func (s *Service) watchBucket(ctx context.Context) {
 			s.log.Info().Msg("remote storage is available again")
 		}
 		if active && !wasUsable {
-			wait.Signal(s.roundDue)
-			wait.Signal(s.sweep.wake)
+			s.resume()
 		} else if active {
 			wait.Sleep(ctx, tick) // some requests may keep failing
 		}
@@ -103,13 +103,13 @@ func (s *Service) checkBucket(ctx context.Context, cluster remote.Cluster, activ
 	if len(found) > 0 {
 		return s.checkReadable(ctx, cluster)
 	}
-	if s.sweeper() == s.cfg.Node && !s.wasMarked(cluster.ID) && !s.reliesOnBucket() {
+	if s.sweeper() == s.cfg.Node && s.isNew(cluster.ID) {
 		if err := s.store.Put(ctx, key, objectstore.Bytes(nil)); err != nil {
 			return err
 		}
 		return s.checkReadable(ctx, cluster)
 	}
-	return fmt.Errorf("%w %s; all brokers need the same klamm.remote.url. If that is right, and the bucket has lost the object or has never had it, create it empty", errNoMarker, key)
+	return fmt.Errorf("%w %s; all brokers need the same klamm.remote.url. If that is right, and the bucket has lost the object, create it empty", errNoMarker, key)
 }
 
 // checkReadable downloads the marker before the first use of a store. A leader needs no other GET
@@ -125,41 +125,11 @@ func (s *Service) checkReadable(ctx context.Context, cluster remote.Cluster) err
 	return body.Close()
 }
 
-// wasMarked reports whether the broker may have found a store's marker before, under any URL.
-func (s *Service) wasMarked(store protocol.UUID) bool {
-	data, err := vfs.ReadFile(s.cfg.FS, filepath.Join(s.cfg.Dir, markedFile))
-	return string(data) == store.String() || err != nil && !errors.Is(err, fs.ErrNotExist)
-}
-
-// saveMarked only logs an error, because a full volume needs the bucket most.
-func (s *Service) saveMarked(store protocol.UUID) {
-	if s.wasMarked(store) {
-		return
-	}
-	if err := s.saveFile(markedFile, []byte(store.String())); err != nil {
-		s.log.Warn().Err(err).Msg("cannot save the store ID")
-	}
-}
-
-func (s *Service) saveFile(name string, data []byte) error {
-	if err := durable.WriteFile(s.cfg.FS, filepath.Join(s.cfg.Dir, name), data); err != nil {
-		return err
-	}
-	return s.cfg.FS.SyncDir(s.cfg.Dir)
-}
-
-// reliesOnBucket reports whether a replica shows that the store is not new.
-func (s *Service) reliesOnBucket() bool {
-	for _, l := range s.cfg.Logs.Logs() {
-		if l.HasOffloaded() && l.LocalLogStartOffset() > l.LogStartOffset() {
-			return true
-		}
-	}
-	cluster, _ := s.cluster()
-	return slices.ContainsFunc(s.all(), func(t *partition) bool {
-		st := t.TierState()
-		return t.storeID == cluster.ID && t.known() != nil || st.Log != nil && isEmpty(st.Log) && (st.AwaitsManifest || st.Log.Incomplete())
-	})
+// isNew reports whether a store is the current one, and no broker is known to have found its marker.
+func (s *Service) isNew(store protocol.UUID) bool {
+	img := s.image.Load()
+	id, _ := img.RemoteStore()
+	return id == store && !img.RemoteStoreMarked()
 }
 
 // sweeper returns the unfenced broker with the lowest ID, which does the work that no leader has.

@@ -5,12 +5,16 @@ import (
 	"errors"
 	"io/fs"
 	"testing"
+	"testing/synctest"
 
 	"github.com/rs/zerolog"
 
 	"github.com/klamm/klamm/internal/remote"
 	"github.com/klamm/klamm/internal/remote/objectstore"
 	"github.com/klamm/klamm/internal/remote/objectstore/memstore"
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/metadata/feature"
+	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -31,4 +35,34 @@ func TestABucketThatDeniesReadsIsUnusable(t *testing.T) {
 			t.Errorf("got %v, want %v", err, want)
 		}
 	}
+}
+
+func apply(t *testing.T, s *Service, rec record.Record) {
+	t.Helper()
+	delta := metadata.NewDelta(s.image.Load())
+	if err := delta.Replay(rec); err != nil {
+		t.Fatal(err)
+	}
+	s.Apply(delta, delta.Apply(delta.Base().Offset()+1, 0, 0))
+}
+
+func TestABucketIsUsableOnlyOnceItsMarkerIsRecorded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store, id := memstore.New(), protocol.UUID{1}
+		for range 2 { // the second broker finds the marker of the first
+			var reported protocol.UUID
+			s := New(Config{Node: 1, Store: store, FoundMarker: func(id protocol.UUID) { reported = id }}, zerolog.Nop())
+			apply(t, s, &record.RegisterBroker{BrokerID: 1})
+			apply(t, s, &record.FeatureLevel{Name: feature.Remote, Level: 1, StoreID: id})
+			go s.watchBucket(t.Context())
+			synctest.Wait()
+			if err, puts := s.bucketErr(), store.Counts().Puts; !errors.Is(err, errUnrecorded) || reported != id || puts != 1 {
+				t.Errorf("before the record: error %v, reported store %s, %d PUTs", err, reported, puts)
+			}
+			apply(t, s, &record.FeatureLevel{Name: feature.Remote, Level: 1, StoreID: id, StoreMarked: true})
+			if err := s.bucketErr(); err != nil {
+				t.Errorf("after the record: %v", err)
+			}
+		}
+	})
 }

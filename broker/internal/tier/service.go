@@ -31,6 +31,8 @@ type Config struct {
 	Logs        *storage.Store
 	Replicas    func() *replica.Manager
 	TopicConfig func(img *metadata.Image, topic string) replica.TopicConfig
+	// FoundMarker reports a store's marker to the controller. It must not block.
+	FoundMarker func(store protocol.UUID)
 	// Interval is the time between two rounds of tasks (remote.log.manager.task.interval.ms).
 	Interval time.Duration
 	// DeleteDelay is how long objects outlive their last use (klamm.remote.delete.delay.ms).
@@ -39,7 +41,7 @@ type Config struct {
 	SweepInterval time.Duration
 	// ReadBytes is the memory for downloaded records and indexes.
 	ReadBytes int64
-	// Dir keeps the deleted topics that the bucket has yet to learn of, and markedFile.
+	// Dir keeps the deleted topics that the bucket has yet to learn of.
 	FS  vfs.FS
 	Dir string
 }
@@ -116,10 +118,18 @@ func (s *Service) SetLimits(limits config.RemoteLimits) {
 func (s *Service) Apply(delta *metadata.Delta, img *metadata.Image) {
 	before, _ := s.cluster()
 	s.noteDeletions(delta, img)
-	s.image.Store(img)
+	wasMarked := s.image.Swap(img).RemoteStoreMarked()
 	if after, _ := s.cluster(); after.ID != before.ID {
 		wait.Signal(s.bucket.wake)
+	} else if !wasMarked && img.RemoteStoreMarked() {
+		s.resume()
 	}
+}
+
+// resume starts the work that has waited for the bucket.
+func (s *Service) resume() {
+	wait.Signal(s.roundDue)
+	wait.Signal(s.sweep.wake)
 }
 
 // cluster returns the cluster's part of the bucket, and false while no topic has been tiered.

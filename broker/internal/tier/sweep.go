@@ -16,6 +16,7 @@ import (
 
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/internal/logfile/durable"
 	"github.com/klamm/klamm/internal/remote"
 	"github.com/klamm/klamm/internal/remote/objectstore"
 	"github.com/klamm/klamm/metadata"
@@ -203,4 +204,11 @@ func (s *Service) savePending() {
 		return
 	}
 	s.sweep.saved = string(lines)
+}
+
+func (s *Service) saveFile(name string, data []byte) error {
+	if err := durable.WriteFile(s.cfg.FS, filepath.Join(s.cfg.Dir, name), data); err != nil {
+		return err
+	}
+	return s.cfg.FS.SyncDir(s.cfg.Dir)
 }
