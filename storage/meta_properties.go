@@ -3,14 +3,23 @@ package storage
 import (
 	"bytes"
 	"fmt"
+	"path/filepath"
 	"strconv"
 	"time"
 
 	"github.com/klamm/klamm/config/properties"
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage/vfs"
 )
 
 const metaPropertiesFile = "meta.properties"
+
+// These versions have the same keys. Releases without tiered storage refuse the second, and quote
+// it in their error.
+const (
+	plainVersion  = "1"
+	tieredVersion = "1+klamm.remote.version"
+)
 
 // MetaProperties is the identity of a log directory: whose it is and which.
 type MetaProperties struct {
@@ -19,14 +28,14 @@ type MetaProperties struct {
 	DirectoryID protocol.UUID // zero: none yet, as in directories of Kafka before 3.7
 }
 
-// format writes version 1 as Java properties, in the order of Kafka's format tool.
-func (m MetaProperties) format(now time.Time) []byte {
+// format writes Java properties, in the order of Kafka's format tool.
+func (m MetaProperties) format(version string, now time.Time) []byte {
 	b := fmt.Appendf(nil, "#\n#%s\n", now.UTC().Format("Mon Jan 02 15:04:05 UTC 2006"))
 	b = fmt.Appendf(b, "node.id=%d\n", m.NodeID)
 	if m.DirectoryID != protocol.ZeroUUID {
 		b = fmt.Appendf(b, "directory.id=%s\n", m.DirectoryID)
 	}
-	return fmt.Appendf(b, "version=1\ncluster.id=%s\n", m.ClusterID)
+	return fmt.Appendf(b, "version=%s\ncluster.id=%s\n", version, m.ClusterID)
 }
 
 // parseMetaProperties reads version 1, and version 0 of the ZooKeeper times.
@@ -42,7 +51,7 @@ func parseMetaProperties(data []byte) (MetaProperties, error) {
 	}
 	nodeKey := "node.id"
 	switch version := props["version"]; version {
-	case "1":
+	case plainVersion, tieredVersion:
 	case "0":
 		nodeKey = "broker.id"
 	default:
@@ -67,4 +76,22 @@ func parseMetaProperties(data []byte) (MetaProperties, error) {
 		}
 	}
 	return m, nil
+}
+
+// RequireTiering sets whether only releases with tiered storage can open a directory. The caller
+// holds its lock.
+func RequireTiering(fsys vfs.FS, path string, required bool, now time.Time) error {
+	data, err := vfs.ReadFile(fsys, filepath.Join(path, metaPropertiesFile))
+	if err != nil || bytes.Contains(data, []byte("version="+tieredVersion)) == required {
+		return err
+	}
+	meta, err := parseMetaProperties(data)
+	if err != nil {
+		return err
+	}
+	version := plainVersion
+	if required {
+		version = tieredVersion
+	}
+	return writeMeta(fsys, path, meta, version, now)
 }

@@ -110,6 +110,7 @@ func (n *node) run(ctx context.Context) (err error) {
 	n.Metadata.Replayer.Subscribe(n.Security)
 	base.Run("security", n.Security.Run)
 	base.Run("check for unsupported features", n.uses.run)
+	base.Run("downgrade guard", downgradeGuard{n, make(chan struct{}, 1)}.run)
 	if n.Metrics != nil {
 		n.registerOpenedMetrics()
 	}

@@ -52,6 +52,7 @@ func TestRemoteFeatureSurvivesARecovery(t *testing.T) {
 	broker.Stop()
 	clustertest.Kill(w.Controllers...)
 	store := storeOf(t, survivor.Data())
+	check.Contains(t, string(check.ReadFile(t, survivor.Data("meta.properties"))), "\nversion=1+klamm.remote.version\n")
 	for _, n := range []*harness.Node{survivor, broker} {
 		refusedWith(t, "Kafka cannot read what klamm has tiered", "migrate", "revert", n.Config())
 	}
@@ -75,6 +76,7 @@ func TestRemoteFeatureSurvivesARecovery(t *testing.T) {
 	harness.MustRun(t, downgrade...)
 	broker.Kill()
 	survivor.Stop()
+	check.Contains(t, string(check.ReadFile(t, survivor.Data("meta.properties"))), "\nversion=1\n")
 	refusedWith(t, "since its last snapshot", "migrate", "revert", survivor.Config())
 }
 
@@ -84,8 +86,16 @@ func TestEarlierReleaseCannotJoinATieredCluster(t *testing.T) {
 	for _, commit := range harness.Releases(t) {
 		w := newWorld(t, harness.StartDynamic(t, 3, 1, 1, withStore(t)...))
 		observer, broker := w.Controllers[3], w.Nodes[0]
+		w.Await("the observer to register", func() bool {
+			img, err := inspect.Load(w.Controllers[0].Data(), inspect.At{})
+			if err != nil {
+				return false
+			}
+			_, registered := img.Controller(104)
+			return registered
+		})
+		observer.Stop() // before its directory refuses earlier releases
 		tierTopic(w, "tiered")
-		observer.Stop()
 		observer.Use(harness.Release(t, commit))
 		observer.Launch()
 		w.Logged(observer, "UNSUPPORTED_VERSION")
@@ -93,6 +103,28 @@ func TestEarlierReleaseCannotJoinATieredCluster(t *testing.T) {
 		broker.Stop()
 		broker.Use(harness.Release(t, commit))
 		broker.Refuses("UNSUPPORTED_VERSION")
+	}
+}
+
+func TestEarlierReleaseStartsOnAVoterOnlyAfterTheFeatureIsLowered(t *testing.T) {
+	harness.Soak(t)
+	t.Parallel()
+	for _, commit := range harness.Releases(t) {
+		w := newWorld(t, harness.StartDynamic(t, 1, 0, 1, withStore(t)...))
+		voter, broker := w.Controllers[0], w.Nodes[0]
+		tierTopic(w, "tiered")
+		voter.Stop()
+		voter.Use(harness.Release(t, commit))
+		voter.Configure("remote.log.storage.system.enable=false")
+		voter.Refuses("1+klamm.remote.version")
+		voter.Use(harness.Binary(t))
+		voter.Restart()
+		harness.MustRun(t, "topic", "delete", "tiered", "--yes", "-b", broker.Address)
+		harness.MustRun(t, "feature", "downgrade", "klamm.remote.version=0", "--yes", "-b", broker.Address)
+		voter.Stop()
+		voter.Use(harness.Release(t, commit))
+		voter.Restart()
+		w.CreateOn("later", []int32{1})
 	}
 }
 

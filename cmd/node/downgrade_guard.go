@@ -1,0 +1,54 @@
+package node
+
+import (
+	"context"
+	"time"
+
+	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/metadata/feature"
+	"github.com/klamm/klamm/storage"
+	"github.com/klamm/klamm/storage/vfs"
+)
+
+// downgradeGuard keeps earlier releases from starting on a controller's directory while
+// klamm.remote.version is finalized, because their snapshots would drop the store ID. A broker
+// needs no guard, because its registration is refused.
+type downgradeGuard struct {
+	n       *node
+	changed chan struct{} // size 1
+}
+
+// guardRetryPause follows a failed write, as on a full volume.
+const guardRetryPause = 10 * time.Second
+
+// Publish implements replay.Subscriber.
+func (g downgradeGuard) Publish(delta *metadata.Delta, _ *metadata.Image) {
+	if delta.FeaturesChanged() {
+		wait.Signal(g.changed)
+	}
+}
+
+// run outlasts the quorum member, so a clean shutdown leaves the result of the last image.
+func (g downgradeGuard) run(ctx context.Context) error {
+	g.n.Metadata.Replayer.Subscribe(g)
+	for wait.Receive(ctx, g.changed) {
+		if !g.update() {
+			wait.Sleep(ctx, guardRetryPause)
+			wait.Signal(g.changed)
+		}
+	}
+	if len(g.changed) > 0 {
+		g.update()
+	}
+	return nil
+}
+
+func (g downgradeGuard) update() (ok bool) {
+	level, _ := g.n.Metadata.Replayer.Image().Feature(feature.Remote)
+	err := storage.RequireTiering(vfs.OS(), g.n.Config.Dirs.Metadata, level > 0 && g.n.Config.Node.IsController, time.Now())
+	if err != nil {
+		g.n.Log.Warn().Err(err).Msg("cannot record in meta.properties whether earlier releases may start")
+	}
+	return err == nil
+}
