@@ -30,7 +30,8 @@ var timestampSince = map[int64]int16{
 
 // ListOffsets looks up offsets by timestamp, and the start and end of logs.
 type ListOffsets struct {
-	// RemoteTimeout returns remote.list.offsets.request.timeout.ms. Default: 30 s.
+	// RemoteTimeout returns remote.list.offsets.request.timeout.ms. If it is nil, remote storage limits
+	// each lookup by itself.
 	RemoteTimeout func() time.Duration
 
 	images     imageSource
@@ -97,10 +98,13 @@ func (h *ListOffsets) Handle(ctx context.Context, req *server.Request) server.An
 	if len(remote) == 0 {
 		return server.Answer{Response: resp}
 	}
-	deadline := req.Received.Add(h.remoteTimeout(body))
+	received, timeout := req.Received, h.remoteTimeout(body)
 	return server.Answer{Wait: func(ctx context.Context) server.Answer {
-		ctx, cancel := context.WithDeadline(ctx, deadline)
-		defer cancel()
+		if timeout > 0 {
+			var cancel context.CancelFunc
+			ctx, cancel = context.WithDeadline(ctx, received.Add(timeout))
+			defer cancel()
+		}
 		var lookups errgroup.Group
 		lookups.SetLimit(parallelLookups)
 		for _, lookup := range remote {
@@ -116,7 +120,7 @@ func (h *ListOffsets) remoteTimeout(body *kmsg.ListOffsetsRequest) time.Duration
 		return time.Duration(body.TimeoutMillis) * time.Millisecond
 	}
 	if h.RemoteTimeout == nil {
-		return 30 * time.Second
+		return 0
 	}
 	return h.RemoteTimeout()
 }

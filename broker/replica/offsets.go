@@ -51,7 +51,11 @@ func (p *Partition) ListOffset(req ListOffsetRequest) (FoundOffset, error) {
 
 // MayWaitFor reports whether FindOffset can wait for remote storage to look up a timestamp.
 func (p *Partition) MayWaitFor(timestamp int64) bool {
-	return p.tier != nil && timestamp != LatestTimestamp && timestamp != EarliestTimestamp && timestamp != EarliestLocal && p.Config().Log.Tiered
+	if p.tier == nil || timestamp == LatestTimestamp || timestamp == EarliestTimestamp || timestamp == EarliestLocal {
+		return false
+	}
+	st := p.TierState()
+	return st.Config.Log.Tiered || st.HasRemoteRecords()
 }
 
 // FindOffset returns the offset for a timestamp.

@@ -44,6 +44,12 @@ type TierState struct {
 	AwaitsManifest bool
 }
 
+// HasRemoteRecords reports whether the replica relies on remote storage for its oldest records.
+// That can outlast the topic's remote.storage.enable, if the metadata has lost it.
+func (s TierState) HasRemoteRecords() bool {
+	return s.Log != nil && s.Log.HasOffloaded() && s.Log.LocalLogStartOffset() > s.Log.LogStartOffset()
+}
+
 // TierState returns the replica's current state.
 func (p *Partition) TierState() TierState {
 	p.mu.Lock()

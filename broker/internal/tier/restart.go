@@ -6,11 +6,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/klamm/klamm/broker/coordinator"
+	"github.com/klamm/klamm/broker/internal/txnmarker"
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/internal/logfile/producer"
 	"github.com/klamm/klamm/internal/remote"
-	"github.com/klamm/klamm/protocol/batch"
 	"github.com/klamm/klamm/storage"
 )
 
@@ -116,10 +115,9 @@ func (k task) restoreMarkers(ctx context.Context, m *remote.Manifest) error {
 		commit := !slices.ContainsFunc(index.Aborted, func(a producer.AbortedTxn) bool {
 			return a.ProducerID == t.ProducerID && a.FirstOffset < m.End && a.LastOffset >= m.End
 		})
-		builder := batch.NewBuilder(batch.Options{Producer: &batch.Producer{ID: t.ProducerID, Epoch: t.ProducerEpoch, BaseSequence: -1}, Transactional: true, Control: true})
-		record := coordinator.MarkerRecord(commit, max(t.CoordinatorEpoch, 0))
-		builder.Append(batch.Record{Key: record.Key, Value: record.Value, Timestamp: time.Now().UnixMilli()})
-		marker, err := builder.Build()
+		marker, err := txnmarker.Marker{
+			ProducerID: t.ProducerID, ProducerEpoch: t.ProducerEpoch, CoordinatorEpoch: max(t.CoordinatorEpoch, 0), Commit: commit,
+		}.Batch(time.Now(), k.Config.AppendTime)
 		if err == nil {
 			err = k.t.RestoreMarker(k.LeaderEpoch, t, marker)
 		}

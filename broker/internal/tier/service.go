@@ -169,9 +169,19 @@ func (s *Service) schedule(ctx context.Context) {
 			for _, t := range s.cache.expire(time.Now()) {
 				t.WakeRemoteReaders()
 			}
-			if slices.ContainsFunc(s.cfg.Logs.Dirs(), isShort) {
-				s.round()
-			}
+			s.queueShort()
+		}
+	}
+}
+
+// queueShort queues the tasks of the partitions on volumes that are short of space.
+func (s *Service) queueShort() {
+	if !slices.ContainsFunc(s.cfg.Logs.Dirs(), isShort) {
+		return
+	}
+	for p := range s.cfg.Replicas().Partitions() {
+		if st := p.TierState(); st.Log != nil && st.Config.Log.Tiered && isShort(st.Log.Dir()) {
+			s.routine.add(s.partition(p))
 		}
 	}
 }

@@ -7,9 +7,9 @@ import (
 	"github.com/klamm/klamm/broker/coordinator"
 	"github.com/klamm/klamm/broker/coordinator/group"
 	"github.com/klamm/klamm/broker/internal/txn/txnstate"
+	"github.com/klamm/klamm/broker/internal/txnmarker"
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/protocol"
-	"github.com/klamm/klamm/protocol/batch"
 	"github.com/klamm/klamm/storage"
 )
 
@@ -78,13 +78,9 @@ func (s *Service) appendMarker(m Marker, tp protocol.TopicPartition) markerAppen
 			Commit:      m.Commit, CoordinatorEpoch: m.CoordinatorEpoch,
 		})}
 	}
-	builder := batch.NewBuilder(batch.Options{
-		Producer:      &batch.Producer{ID: m.Producer.ID, Epoch: m.Producer.Epoch, BaseSequence: -1},
-		Transactional: true, Control: true, AppendTime: p.Config().AppendTime,
-	})
-	record := coordinator.MarkerRecord(m.Commit, m.CoordinatorEpoch)
-	builder.Append(batch.Record{Key: record.Key, Value: record.Value, Timestamp: time.Now().UnixMilli()})
-	b, err := builder.Build()
+	b, err := txnmarker.Marker{
+		ProducerID: m.Producer.ID, ProducerEpoch: m.Producer.Epoch, CoordinatorEpoch: m.CoordinatorEpoch, Commit: m.Commit,
+	}.Batch(time.Now(), p.Config().AppendTime)
 	if err != nil {
 		return markerAppend{err: err}
 	}
