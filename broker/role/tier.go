@@ -27,7 +27,7 @@ func (s *services) newTier() replica.Tier {
 	s.tier = broker.NewTier(broker.TierConfig{
 		Node: s.Config.Node.ID, Store: s.bucket, Logs: s.store, Replicas: func() *replica.Manager { return s.replicas }, TopicConfig: s.configs.topic,
 		Interval: s.Config.Remote.TaskInterval, DeleteDelay: s.Config.Remote.DeleteDelay, ReadBytes: s.Budget.RemoteReadBytes,
-		FS: vfs.OS(), Dir: s.Metadata.Dir, FoundMarker: s.broker.ReportMarker,
+		FS: vfs.OS(), Dir: s.Config.Dirs.Metadata, FoundMarker: s.broker.ReportMarker,
 	}, s.Log)
 	return s.tier
 }

@@ -56,6 +56,10 @@ func (t tierState) problems() (all []problem.Problem) {
 				"remote storage has objects of topic ID %s, which the cluster neither has nor has deleted; if its records are not needed, run klamm remote release %[1]s", id))
 		}
 	}
+	for _, id := range t.FormerStores {
+		all = append(all, problem.New(problem.RemoteTopicUnknown,
+			"broker %d finds objects of the former store %s at %s, which the metadata has lost or given up; if their records are not needed, delete that folder", t.broker, id, t.url))
+	}
 	return append(all, t.partitionProblems()...)
 }
 
@@ -93,6 +97,21 @@ func (t tierState) partitionProblems() (all []problem.Problem) {
 		all = append(all, problem.New(problem.RemoteUploadStalled,
 			"uploads have been due on broker %d for over %v in %d partition(s), such as %s; check remote.log.manager.copy.max.bytes.per.second and the bandwidth to the bucket",
 			t.broker, uploadPatience, len(stalled), stalled[0].TopicPartition).OfTopic(stalled[0].Topic))
+	}
+	return all
+}
+
+// lostStoreProblems names the partitions that have remote records although the cluster has no store.
+func (s *services) lostStoreProblems() (all []problem.Problem) {
+	if _, active := s.broker.Image().RemoteStore(); active {
+		return nil
+	}
+	for p := range s.replicas.Partitions() {
+		if st, tp := p.TierState(), p.TopicPartition(); st.Leads && st.HasRemoteRecords() {
+			all = append(all, problem.New(problem.RemoteUnreadable,
+				"broker %d cannot read remote records of %s, because the metadata has no store ID; restore metadata that has it, or give them up with klamm topic delete-records",
+				s.Config.Node.ID, tp).OfTopic(tp.Topic))
+		}
 	}
 	return all
 }

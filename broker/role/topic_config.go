@@ -52,8 +52,9 @@ func (c configs) topic(img *metadata.Image, topic string) replica.TopicConfig {
 	if v.Delete {
 		cfg.Log.RetentionMs, cfg.Log.RetentionBytes = v.RetentionMs, v.RetentionBytes
 	}
+	cfg.Log.KeepRemote = !v.Remote.DeleteOnDisable // also without a store, which the metadata may have lost
 	if _, active := img.RemoteStore(); active {
-		cfg.Remote, cfg.Log.Tiered, cfg.Log.KeepRemote = v.Remote, v.Remote.Enabled, !v.Remote.DeleteOnDisable
+		cfg.Remote, cfg.Log.Tiered = v.Remote, v.Remote.Enabled
 	} else if cfg.Refusal = unsupported.CheckTopic(topic, layers); cfg.Refusal != nil {
 		// The store opens the log anyway, and must leave it as it is.
 		cfg.Log.RetentionMs, cfg.Log.RetentionBytes, cfg.Log.Compaction.Enabled = -1, -1, false

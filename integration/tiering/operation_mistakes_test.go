@@ -4,6 +4,8 @@ package tiering
 
 import (
 	"os"
+	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/segmentio/kafka-go"
@@ -12,26 +14,50 @@ import (
 	"github.com/klamm/klamm/integration/internal/check"
 )
 
-func TestLostMetadataDoesNotGiveUpRemoteRecords(t *testing.T) {
-	t.Parallel()
-	n := harness.Start(t, opSettings(t.TempDir())...)
-	s, metadata, backup := opShell{World: n.World()}, n.Data("__cluster_metadata-0"), t.TempDir()
-	const enable = "topic alter events -c remote.storage.enable=true -c local.retention.ms=1"
-	s.run(true, "feature upgrade klamm.remote.version=1 --yes")
+const enableTiering = "topic alter events -c remote.storage.enable=true -c local.retention.ms=1"
+
+// loseTiering offloads a record of the topic events, and then restores the metadata from before the
+// topic was tiered.
+func (s opShell) loseTiering() {
+	n := s.Nodes[0]
+	metadata, backup := n.Data("__cluster_metadata-0"), s.T.TempDir()
 	s.run(true, "topic create events -p 1")
 	n.Stop()
-	check.NoError(t, os.CopyFS(backup, os.DirFS(metadata)))
+	check.NoError(s.T, os.CopyFS(backup, os.DirFS(metadata)))
 	n.Restart()
-	s.run(true, enable)
+	s.run(true, enableTiering)
 	s.Produce("events", "kept")
 	s.await("remote status --json", `"localStartOffset": 1,`)
 	n.Stop()
-	check.NoError(t, os.RemoveAll(metadata))
-	check.NoError(t, os.CopyFS(metadata, os.DirFS(backup)))
+	check.NoError(s.T, os.RemoveAll(metadata))
+	check.NoError(s.T, os.CopyFS(metadata, os.DirFS(backup)))
 	n.Restart()
+}
+
+func TestLostMetadataDoesNotGiveUpRemoteRecords(t *testing.T) {
+	t.Parallel()
+	s := opShell{World: harness.Start(t, opSettings(t.TempDir())...).World()}
+	s.run(true, "feature upgrade klamm.remote.version=1 --yes")
+	s.loseTiering()
 	s.run(true, "topic consume events --exit-at-end", "kept")
-	s.run(true, enable)
+	s.run(true, enableTiering)
 	s.run(true, "topic consume events --exit-at-end", "kept")
+}
+
+func TestALostStoreIDIsReported(t *testing.T) {
+	t.Parallel()
+	bucket := t.TempDir()
+	s := opShell{World: harness.Start(t, opSettings(bucket)...).World()}
+	s.loseTiering()
+	folder := filepath.Dir(check.Glob(t, bucket+"/*/store")[0])
+	s.await("cluster health", "former store "+filepath.Base(folder))
+	s.await("cluster health", "events-0, because the metadata has no store ID")
+	s.run(true, "topic delete-records events --before 1 --yes")
+	check.NoError(t, os.RemoveAll(folder))
+	s.Await("both problems to end", func() bool {
+		out, ok := s.try("cluster health --json")
+		return ok && !strings.Contains(out, "remote_")
+	})
 }
 
 func TestTieringAgainAfterADowngrade(t *testing.T) {

@@ -28,6 +28,7 @@ type bucketState struct {
 }
 
 var (
+	errNoStore    = errors.New("the metadata has no store ID")
 	errUnchecked  = errors.New("the bucket has not responded yet")
 	errUnrecorded = errors.New("the controller has not recorded the bucket's marker yet")
 	errNoMarker   = errors.New("the bucket lacks this cluster's marker")
@@ -45,7 +46,9 @@ func (s *Service) bucketErr() error {
 	switch {
 	case s.bucket.failure.Err != nil:
 		return s.bucket.failure.Err
-	case !active || s.bucket.checked != id:
+	case !active:
+		return errNoStore
+	case s.bucket.checked != id:
 		return errUnchecked
 	case !img.RemoteStoreMarked():
 		return errUnrecorded

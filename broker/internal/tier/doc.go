@@ -8,6 +8,7 @@
 //	restart.go    a replica continues after the records that the bucket holds
 //	bucket.go     checks that the bucket is reachable and is this cluster's
 //	sweep.go      removes the objects of deleted topics
+//	former.go     finds the objects of stores that the metadata no longer has
 //	read.go       serves fetches from memory (cache.go), which download.go fills
 //	lookup.go     finds offsets by time
 //	requests.go   counts and limits the requests

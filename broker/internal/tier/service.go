@@ -41,7 +41,7 @@ type Config struct {
 	SweepInterval time.Duration
 	// ReadBytes is the memory for downloaded records and indexes.
 	ReadBytes int64
-	// Dir keeps the deleted topics that the bucket has yet to learn of.
+	// Dir keeps pendingFile and storesFile. It must outlast a replacement of the metadata log.
 	FS  vfs.FS
 	Dir string
 }
@@ -118,10 +118,11 @@ func (s *Service) SetLimits(limits config.RemoteLimits) {
 func (s *Service) Apply(delta *metadata.Delta, img *metadata.Image) {
 	before, _ := s.cluster()
 	s.noteDeletions(delta, img)
-	wasMarked := s.image.Swap(img).RemoteStoreMarked()
+	previous := s.image.Swap(img)
 	if after, _ := s.cluster(); after.ID != before.ID {
 		wait.Signal(s.bucket.wake)
-	} else if !wasMarked && img.RemoteStoreMarked() {
+		wait.Signal(s.sweep.wake)
+	} else if previous.Offset() < 0 || !previous.RemoteStoreMarked() && img.RemoteStoreMarked() {
 		s.resume()
 	}
 }
@@ -191,15 +192,17 @@ func isShort(d *storage.Dir) bool { return d.SpaceStatus().Short || d.Full() }
 // round queues the tasks of all partitions that have or may have objects.
 func (s *Service) round() {
 	replicas := s.cfg.Replicas()
+	cluster, active := s.cluster()
 	for p := range replicas.Partitions() {
-		if s.mayHaveObjects(p.TopicID(), p.Config()) {
+		if st := p.TierState(); active && (s.mayHaveObjects(p.TopicID(), st.Config) || st.HasRemoteRecords()) {
 			s.partition(p)
 		}
 	}
-	cluster, _ := s.cluster()
 	for _, t := range s.all() {
 		if p, _ := replicas.Partition(t.TopicID(), t.TopicPartition().Partition); p == t.Partition && t.storeID == cluster.ID {
-			s.routine.add(t)
+			if active {
+				s.routine.add(t)
+			}
 			continue
 		}
 		t.interrupt()

@@ -95,6 +95,8 @@ type Status struct {
 	Bucket, Sweep Failure
 	// IsSweeper is set on the one broker that removes deleted topics.
 	IsSweeper bool
+	// FormerStores still have objects, but are not in the metadata.
+	FormerStores []protocol.UUID
 	// These count since the start, by Operation.
 	Requests, Errors, Bytes [Operations]int64
 	// CachedBytes is the memory of downloaded records.
@@ -111,7 +113,7 @@ func (s *Service) Status() (out Status) {
 	out.Bucket = s.bucket.failure
 	s.bucket.mu.Unlock()
 	s.sweep.mu.Lock()
-	out.Sweep = s.sweep.failure
+	out.Sweep, out.FormerStores = s.sweep.failure, s.sweep.former
 	s.sweep.mu.Unlock()
 	s.cache.mu.Lock()
 	defer s.cache.mu.Unlock()

@@ -3,12 +3,8 @@ package tier
 import (
 	"bytes"
 	"context"
-	"errors"
-	"io/fs"
 	"maps"
-	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -16,12 +12,10 @@ import (
 
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/internal/base/wait"
-	"github.com/klamm/klamm/internal/logfile/durable"
 	"github.com/klamm/klamm/internal/remote"
 	"github.com/klamm/klamm/internal/remote/objectstore"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
-	"github.com/klamm/klamm/storage/vfs"
 )
 
 // Every broker that sees the deletion of a topic marks it in the bucket. Only that mark lets the
@@ -34,16 +28,20 @@ const (
 	// deletionPage is how many keys of a deleted topic are listed at a time.
 	deletionPage      = 1000
 	parallelDeletions = 8
+	// maxRecheckRounds limits the backoff, in task intervals, while objects wait for an operator.
+	maxRecheckRounds = 10
 )
 
 type sweepState struct {
-	wake  chan struct{} // size 1
-	saved string        // the content of pendingFile; it belongs to runSweeps
+	wake  chan struct{}   // size 1
+	saved []protocol.UUID // the content of pendingFile; it belongs to runSweeps
 
 	mu      sync.Mutex
 	pending map[protocol.UUID]bool
 	// stored are the topics that had objects and no mark at the last sweep.
-	stored  map[protocol.UUID]bool
+	stored map[protocol.UUID]bool
+	// former are the stores that had objects at the last sweep, other than the current one.
+	former  []protocol.UUID
 	failure Failure
 }
 
@@ -93,14 +91,17 @@ func (s *Service) UnknownTopics() []protocol.UUID {
 func (s *Service) runSweeps(ctx context.Context) {
 	s.readPending()
 	defer s.savePending()
+	recheck := s.cfg.Interval
 	for ctx.Err() == nil {
 		s.savePending()
+		unresolved := s.checkFormerStores(ctx)
 		pause := s.cfg.SweepInterval // the bucket's return ends it
 		if cluster, _ := s.cluster(); s.bucketErr() == nil {
 			var err error
-			if pause, err = s.sweepOnce(ctx, cluster); err != nil || len(s.UnknownTopics()) > 0 {
+			if pause, err = s.sweepOnce(ctx, cluster); err != nil {
 				pause = min(pause, s.cfg.Interval)
 			}
+			unresolved = unresolved || len(s.UnknownTopics()) > 0
 			s.sweep.mu.Lock()
 			first := s.sweep.failure.set(err)
 			s.sweep.mu.Unlock()
@@ -109,6 +110,11 @@ func (s *Service) runSweeps(ctx context.Context) {
 			}
 			s.savePending()
 			wait.Signal(s.bucket.wake) // an idle broker notices a lost marker too
+		}
+		if unresolved {
+			pause, recheck = min(pause, recheck), min(2*recheck, maxRecheckRounds*s.cfg.Interval)
+		} else {
+			recheck = s.cfg.Interval
 		}
 		paused, cancel := context.WithTimeout(ctx, pause)
 		wait.Receive(paused, s.sweep.wake)
@@ -179,36 +185,23 @@ func (s *Service) deleteAll(ctx context.Context, prefix string) error {
 
 // readPending and savePending only log an error. A topic that no broker marks is listed by health.
 func (s *Service) readPending() {
-	data, err := vfs.ReadFile(s.cfg.FS, filepath.Join(s.cfg.Dir, pendingFile))
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	var err error
+	if s.sweep.saved, err = s.readIDs(pendingFile); err != nil {
 		s.log.Warn().Err(err).Msg("cannot read the list of deleted topics")
 	}
-	s.sweep.saved = string(data)
-	for line := range strings.FieldsSeq(s.sweep.saved) {
-		if id, err := protocol.ParseUUID(line); err == nil {
-			s.sweep.add(id)
-		}
+	for _, id := range s.sweep.saved {
+		s.sweep.add(id)
 	}
 }
 
 func (s *Service) savePending() {
-	var lines []byte
-	for _, id := range s.sweep.pendingTopics() {
-		lines = append(append(lines, id.String()...), '\n')
-	}
-	if string(lines) == s.sweep.saved {
+	pending := s.sweep.pendingTopics()
+	if slices.Equal(pending, s.sweep.saved) {
 		return
 	}
-	if err := s.saveFile(pendingFile, lines); err != nil {
+	if err := s.saveIDs(pendingFile, pending); err != nil {
 		s.log.Warn().Err(err).Msg("cannot save the list of deleted topics")
 		return
 	}
-	s.sweep.saved = string(lines)
-}
-
-func (s *Service) saveFile(name string, data []byte) error {
-	if err := durable.WriteFile(s.cfg.FS, filepath.Join(s.cfg.Dir, name), data); err != nil {
-		return err
-	}
-	return s.cfg.FS.SyncDir(s.cfg.Dir)
+	s.sweep.saved = pending
 }
