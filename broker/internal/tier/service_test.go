@@ -1,0 +1,84 @@
+package tier
+
+import (
+	"testing"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/internal/remote/objectstore/memstore"
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/metadata/record"
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage"
+	"github.com/klamm/klamm/storage/vfs"
+)
+
+// volumes has little space in /short.
+type volumes struct{ vfs.FS }
+
+func (volumes) Space(path string) (total, usable int64, _ error) {
+	if path == "/short" {
+		return 100 << 30, 10 << 30, nil
+	}
+	return 100 << 30, 90 << 30, nil
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// newLeader returns a service whose broker leads one partition in /short and one in /ample.
+func newLeader(t *testing.T, tiered bool) *Service {
+	fsys, topic := volumes{vfs.NewMem()}, protocol.UUID{1}
+	var dirs []*storage.Dir
+	delta := metadata.NewDelta(metadata.Empty())
+	must(t, delta.Replay(&record.Topic{Name: "t", TopicID: topic}))
+	for i, path := range []string{"/short", "/ample"} {
+		must(t, storage.Format(fsys, path, storage.MetaProperties{ClusterID: "c", NodeID: 1}, time.Now()))
+		dir, err := storage.OpenDir(fsys, path, time.Now())
+		must(t, err)
+		dirs = append(dirs, dir)
+		must(t, delta.Replay(&record.Partition{
+			TopicID: topic, PartitionID: int32(i), Leader: 1, Replicas: []protocol.NodeID{1}, ISR: []protocol.NodeID{1}, Directories: []protocol.UUID{dir.ID()},
+		}))
+	}
+	logs, err := storage.OpenStore(t.Context(), fsys, dirs, storage.DefaultStoreConfig(), zerolog.Nop())
+	must(t, err)
+	cfg := replica.TopicConfig{Log: storage.DefaultLogConfig()}
+	cfg.Log.Tiered, cfg.Log.KeepRemote = tiered, true
+	var replicas *replica.Manager
+	s := New(Config{Node: 1, Store: memstore.New(), Logs: logs, Replicas: func() *replica.Manager { return replicas }}, zerolog.Nop())
+	replicas = replica.NewManager(replica.Config{
+		Node: 1, Store: replica.NewStore(logs), Tier: s, TopicConfig: func(*metadata.Image, string) replica.TopicConfig { return cfg },
+	}, zerolog.Nop())
+	replicas.Apply(delta, delta.Apply(0, 0, 0))
+	return s
+}
+
+func TestAShortVolumeQueuesOnlyItsPartitions(t *testing.T) {
+	s := newLeader(t, true)
+	s.routine = newQueue[*partition]()
+	s.queueShort()
+	if queued := s.routine.items; len(queued) != 1 || queued[0].TierState().Log.Dir().Path() != "/short" {
+		t.Errorf("%d partitions are queued, want only that in /short", len(queued))
+	}
+}
+
+func TestLookupsMayWaitForTheRemoteRecordsOfAnUntieredTopic(t *testing.T) {
+	p, _ := newLeader(t, false).cfg.Replicas().Partition(protocol.UUID{1}, 1)
+	if p.MayWaitFor(0) {
+		t.Error("a lookup may wait without remote records")
+	}
+	log := p.TierState().Log
+	producers, err := log.ProducerSnapshot(0)
+	must(t, err)
+	must(t, log.RestartAfter(storage.RemotePrefix{End: 5, Producers: producers}))
+	if !p.MayWaitFor(0) {
+		t.Error("a lookup may not wait for the remote records")
+	}
+}
