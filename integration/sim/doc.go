@@ -80,9 +80,7 @@
 // and that offset may rise only by retention or deletion. The newest manifest's objects must exist,
 // no other may stay in the healed cluster, and no key may have two contents.
 //
-// Two limits are tolerated. A retried batch that is only remote can get
-// OUT_OF_ORDER_SEQUENCE_NUMBER, and an operator must create the bucket's marker if logs are lost
-// before any broker has.
+// One limit is tolerated: a retried batch that is only remote can get OUT_OF_ORDER_SEQUENCE_NUMBER.
 //
 // Tiered seeds vary between runs more often than others, so repeat one with -count.
 // TestTieredHistories has random unclean elections, and tier_failures_test.go scripted failures.

@@ -88,7 +88,9 @@ func (i *idempotent) tick() {
 		i.id, i.line = -1, nil
 		return
 	}
-	i.look()
+	if i.look(); i.id < 0 { // a response has ended the producer
+		return
+	}
 	if !stopped && w.rng.IntN(3) == 0 && (len(i.line) == 0 || i.number-i.line[0].number < mostInFlight) {
 		i.compose()
 	}
