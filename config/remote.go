@@ -67,6 +67,7 @@ const (
 	remoteRegionKey   = "klamm.remote.s3.region"
 	remoteAccessKey   = "klamm.remote.s3.access.key.id"
 	remoteSecretKey   = "klamm.remote.s3.secret.access.key"
+	remoteCAFileKey   = "klamm.remote.s3.ca.file"
 
 	aivenPlugin        = "io.aiven.kafka.tieredstorage.RemoteStorageManager"
 	aivenS3Backend     = "io.aiven.kafka.tieredstorage.storage.s3.S3Storage"
@@ -151,7 +152,13 @@ func (r *reader) remoteStore(store *Remote) (problems []remoteProblem) {
 	}
 	store.URL, store.Endpoint, store.Region = value(remoteURLKey), value(remoteEndpointKey), value(remoteRegionKey)
 	store.AccessKeyID, store.SecretAccessKey = value(remoteAccessKey), value(remoteSecretKey)
-	store.CAFile = r.text("klamm.remote.s3.ca.file")
+	store.CAFile = r.text(remoteCAFileKey)
+	// Errors quote the path, and clients see the prefix in the URL.
+	for _, name := range []string{remoteCAFileKey, aivenPrefixKey} {
+		if secretSetting().MatchString(r.raw(name)) {
+			report(name, errors.New("the value contains the setting of a secret; check for a backslash at the end of the line"))
+		}
+	}
 	if r.remoteSource(remoteURLKey) == aivenBucketKey {
 		prefix := url.URL{Path: "/" + strings.Trim(r.raw(aivenPrefixKey), "/")}
 		store.URL = "s3://" + store.URL + strings.TrimSuffix(prefix.EscapedPath(), "/")

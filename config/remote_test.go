@@ -36,6 +36,8 @@ func TestRemoteAtTheStart(t *testing.T) {
 		{ownStore + remoteEndpointKey + "=host:9000", "refused", "expected https://"},
 		{ownStore + remoteEndpointKey + "=http://h:99999", "refused", "expected https://"},
 		{ownStore + remoteEndpointKey + "=http://h?key=HUSH", "refused", "credentials"},
+		{ownStore + remoteCAFileKey + "=/ca\\ ssl.key.password=HUSH", "refused", "backslash"},
+		{remoteOn + aivenBucketKey + "=aiven " + aivenPrefixKey + "=x\\ ssl.key.password\t=HUSH", "off", "backslash"},
 		{ownStore + "klamm.remote.delete.delay.ms=999", "refused", "at least 1000"},
 		{"klamm.remote.url=s3://a:HUSH/x@b", "refused", "credentials"},
 		{"klamm.remote.url=file://relative", "refused", "expected s3://"},

@@ -90,7 +90,7 @@ var klammKeys = []Key{
 	{Name: remoteRegionKey, Type: String, Support: honoured, Doc: "The region of the bucket. Synonym: rsm.config.storage.s3.region."},
 	{Name: remoteAccessKey, Type: Password, Null: true, Support: honoured, Doc: "The ID of the bucket's access key. Without a key, the broker uses environment, web identity, container or instance credentials. Synonym: rsm.config.storage.aws.access.key.id."},
 	{Name: remoteSecretKey, Type: Password, Null: true, Support: honoured, Doc: "The secret of the bucket's access key. Synonym: rsm.config.storage.aws.secret.access.key."},
-	{Name: "klamm.remote.s3.ca.file", Type: String, Support: honoured, Doc: "A PEM file with the certificate authorities of the S3 endpoint."},
+	{Name: remoteCAFileKey, Type: String, Support: honoured, Doc: "A PEM file with the certificate authorities of the S3 endpoint."},
 	{Name: "klamm.remote.delete.delay.ms", Type: Long, Default: "86400000", Valid: atLeast(1000), Support: honoured, Doc: "How long remote objects outlive retention, DeleteRecords or the deletion of their topic."},
 	{Name: "klamm.metrics.listener", Type: String, Support: honoured, Doc: "HOST:PORT on which Prometheus metrics are served."},
 	{Name: "klamm.metrics.lag.interval.ms", Type: Int, Default: "15000", Valid: atLeast(0), Support: honoured, Doc: "The pause between two measurements of the groups' lag, if klamm.metrics.listener is set. 0 turns them off."},
