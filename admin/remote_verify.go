@@ -75,9 +75,7 @@ func (s *RemoteStatus) open(ctx context.Context, c config.Remote) (cluster remot
 	if cluster.ID, err = protocol.ParseUUID(s.StoreID); err != nil {
 		return cluster, fmt.Errorf("store ID: %w", err)
 	}
-	cluster.Store, err = backend.Open(backend.Config{
-		URL: c.URL, Endpoint: c.Endpoint, Region: c.Region, AccessKeyID: c.AccessKeyID, SecretAccessKey: c.SecretAccessKey, CAFile: c.CAFile,
-	})
+	cluster.Store, err = backend.Open(backend.ConfigOf(c))
 	if err != nil {
 		return cluster, err
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/base/finding"
 	"github.com/klamm/klamm/internal/base/termsafe"
+	"github.com/klamm/klamm/internal/remote/objectstore/backend"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/inspect"
 	"github.com/klamm/klamm/protocol"
@@ -31,7 +32,7 @@ print the errors and warnings. It also loads the stores, keytabs and JAAS config
 with the dynamic settings in the node's metadata log, and fetches the OAuth signing keys.
 It warns of each key that a dynamic config in that log overrides.
 
-The command listens on no port and writes no file.
+The command listens on no port, writes no file, and sends no request to remote storage.
 "klamm storage info" checks the log directories.
 
 The exit code is 0 if the configuration is valid, and 2 if it is not.`,
@@ -82,6 +83,11 @@ func (r *configReport) check(ctx context.Context, cfg *config.Config) error {
 	loaded, err := loadSecurity(cfg, metadata.Empty())
 	if err != nil {
 		return usageError{err}
+	}
+	if cfg.Remote.Enabled {
+		if _, err := backend.Open(backend.ConfigOf(cfg.Remote)); err != nil {
+			return usageError{err}
+		}
 	}
 	for _, w := range cfg.Warnings {
 		r.Warnings = append(r.Warnings, w.Text)

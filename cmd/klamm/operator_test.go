@@ -31,6 +31,20 @@ func expectOutput(t *testing.T, args []string, code int, parts ...string) string
 	return out + errs
 }
 
+func TestConfigCheckRefusesAStoreThatStopsTheStart(t *testing.T) {
+	dir := t.TempDir()
+	file := serverProperties(t, filepath.Join(dir, "data"), "remote.log.storage.system.enable=true", "klamm.remote.url=s3://bucket",
+		"klamm.remote.s3.endpoint=https://127.0.0.1:1", "klamm.remote.s3.access.key.id=id", "klamm.remote.s3.secret.access.key=key")
+	expectOutput(t, []string{"config", "check", file}, 0, "is valid")
+	for override, want := range map[string]string{
+		"klamm.remote.url=s3://b":                     "no valid bucket name",
+		"klamm.remote.s3.ca.file=" + file:             "contains no PEM certificate",
+		"klamm.remote.s3.ca.file=" + dir + "/missing": "no such file",
+	} {
+		expectOutput(t, []string{"config", "check", file, "--override", override}, 2, want)
+	}
+}
+
 func TestConfigCheckExplainsIgnoredSettings(t *testing.T) {
 	t.Setenv("KAFKA_NUM_PARTITIONS", "7")
 	t.Setenv("KAFKA_LOG_ROLL_MS", "7")

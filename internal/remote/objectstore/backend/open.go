@@ -14,6 +14,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/remote/objectstore"
 )
 
@@ -38,6 +39,11 @@ type Config struct {
 	AccessKeyID, SecretAccessKey string
 	// CAFile holds PEM certificates that are trusted in place of the system's.
 	CAFile string
+}
+
+// ConfigOf returns the store in a node's configuration.
+func ConfigOf(c config.Remote) Config {
+	return Config{URL: c.URL, Endpoint: c.Endpoint, Region: c.Region, AccessKeyID: c.AccessKeyID, SecretAccessKey: c.SecretAccessKey, CAFile: c.CAFile}
 }
 
 // Open checks the configuration and returns its store. It makes no request.
