@@ -76,6 +76,9 @@ func TestHelmChartRefusesInvalidValues(t *testing.T) {
 		"tieredStorage: {secretName: a}":                                       "without tieredStorage.url",
 		"config: {klamm.remote.s3.secret.access.key: a}":                       "use tieredStorage.secretName",
 		"{tieredStorage: {url: 's3://bucket'}, config: {klamm.remote.url: a}}": "conflicts",
+
+		"{tieredStorage: {url: 's3://bucket'}, config: {rsm.config.storage.aws.secret.access.key: a}}":              "use tieredStorage.secretName",
+		"{tieredStorage: {url: 's3://bucket', secretName: a}, config: {klamm.remote.s3.access.key.id: '${env:A}'}}": "conflicts",
 	} {
 		if _, err := helm(t, "template", chart, valuesFile(t, values)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: want %q in: %v", values, want, err)
@@ -134,6 +137,7 @@ func TestHelmChartWorksWithTheDefaultsOfTheFirstChart(t *testing.T) {
 func TestHelmChartConfiguresTieredStorage(t *testing.T) {
 	t.Parallel()
 	check.Equal(t, "tiered storage by default", strings.Contains(render(t, chart), "klamm.remote"), false)
+	check.Contains(t, render(t, chart, valuesFile(t, "config: {klamm.remote.s3.secret.access.key: '${file:/vault/s3:key}'}")), "access.key=${file:/vault/s3:key}")
 	values := valuesFile(t, `{external: {type: NodePort}, tieredStorage: {endpoint: "https://store:9000", region: north, accessKeyIdKey: id, serviceAccountAnnotations: {role: tiering}}}`)
 	for _, quorum := range []string{"combined", "split"} {
 		text := render(t, chart, tiered, values, "--set=quorum="+quorum)

@@ -17,8 +17,13 @@
 {{- if and (get $v.tieredStorage .) (not $v.tieredStorage.url) }}{{ fail (printf "tieredStorage.%s has no effect without tieredStorage.url" .) }}{{ end }}
 {{- end }}
 {{- if and $v.tieredStorage.caSecretName (hasPrefix "http://" (default "" $v.tieredStorage.endpoint)) }}{{ fail "tieredStorage.caSecretName needs an endpoint with https://" }}{{ end }}
-{{- range list "klamm.remote.s3.access.key.id" "klamm.remote.s3.secret.access.key" }}
-{{- if hasKey $v.config . }}{{ fail (printf "config.%s would be visible in the pods' annotations; use tieredStorage.secretName" .) }}{{ end }}
+{{- $keys := list "klamm.remote.s3.access.key.id" "klamm.remote.s3.secret.access.key" }}
+{{- /* Values for chart 0.1.0, which has no tieredStorage, may hold the synonyms. */}}
+{{- if $v.tieredStorage.url }}{{ $keys = concat $keys (list "rsm.config.storage.aws.access.key.id" "rsm.config.storage.aws.secret.access.key") }}{{ end }}
+{{- range $keys }}
+{{- $isReference := regexMatch `^\$\{[^:}]+:[^}]+\}$` (toString (get $v.config .)) }}
+{{- if and (hasKey $v.config .) $v.tieredStorage.secretName }}{{ fail (printf "config.%s conflicts with tieredStorage.secretName; remove one of them" .) }}{{ end }}
+{{- if and (hasKey $v.config .) (not $isReference) }}{{ fail (printf "config.%s would be visible in the pods' annotations; use tieredStorage.secretName" .) }}{{ end }}
 {{- end }}
 {{- if ge (int $v.rollout.settleSeconds) (int $v.rollout.timeoutSeconds) }}{{ fail "rollout.timeoutSeconds must be greater than rollout.settleSeconds" }}{{ end }}
 
