@@ -34,6 +34,9 @@ func (h *Hook) Check(ctx context.Context) error {
 	if err := h.checkConnection(ctx, pods); err != nil {
 		return err
 	}
+	if err := h.checkTieredStorage(ctx, pods); err != nil {
+		return err
+	}
 	if err := h.checkControllerCount(ctx, pods); err != nil {
 		return err
 	}
