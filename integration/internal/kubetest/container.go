@@ -3,6 +3,7 @@
 package kubetest
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -17,7 +18,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/klamm/klamm/internal/base/kubeapi"
 	"github.com/klamm/klamm/internal/base/wait"
 )
 
@@ -27,11 +27,8 @@ type containerSpec struct {
 	Env         []struct {
 		Name, Value string
 		ValueFrom   struct {
-			FieldRef        *struct{ FieldPath string }
-			ConfigMapKeyRef *struct {
-				Name, Key string
-				Optional  bool
-			}
+			FieldRef                      *struct{ FieldPath string }
+			ConfigMapKeyRef, SecretKeyRef *keyRef
 		}
 	}
 	Ports []struct {
@@ -40,6 +37,12 @@ type containerSpec struct {
 	}
 	VolumeMounts                  []struct{ Name, MountPath string }
 	LivenessProbe, ReadinessProbe *probe
+}
+
+// keyRef names an entry of a ConfigMap or a Secret.
+type keyRef struct {
+	Name, Key string
+	Optional  bool
 }
 
 type probe struct {
@@ -177,14 +180,22 @@ func (c *container) environment(ctx context.Context) (env []string, _ *strings.R
 		if ref := v.ValueFrom.FieldRef; ref != nil {
 			value = c.pod.field(ref.FieldPath)
 		}
-		if ref := v.ValueFrom.ConfigMapKeyRef; ref != nil {
-			object, err := kubeapi.Get[kubeapi.Object](ctx, c.pod.cluster.API, c.pod.apiPath("configmaps", ref.Name))
-			if ref.Optional && kubeapi.HasCode(err, http.StatusNotFound) {
-				continue
-			} else if err != nil {
+		if ref := cmp.Or(v.ValueFrom.ConfigMapKeyRef, v.ValueFrom.SecretKeyRef); ref != nil {
+			object, entries := &source{Name: ref.Name, Optional: ref.Optional}, make(map[string][]byte)
+			from := projection{ConfigMap: object}
+			if v.ValueFrom.SecretKeyRef != nil {
+				from = projection{Secret: object}
+			}
+			if err := c.pod.read(ctx, from, entries); err != nil {
 				return nil, nil, err
 			}
-			value = object.Data[ref.Key]
+			entry, ok := entries[ref.Key]
+			if !ok && ref.Optional {
+				continue
+			} else if !ok {
+				return nil, nil, fmt.Errorf("%s has no key %s", ref.Name, ref.Key)
+			}
+			value = string(entry)
 		}
 		env, references = append(env, v.Name+"="+value), append(references, "$("+v.Name+")", value)
 	}
