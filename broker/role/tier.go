@@ -14,9 +14,7 @@ func openBucket(c config.Remote) (objectstore.Store, error) {
 	if !c.Enabled {
 		return nil, nil
 	}
-	return backend.Open(backend.Config{
-		URL: c.URL, Endpoint: c.Endpoint, Region: c.Region, AccessKeyID: c.AccessKeyID, SecretAccessKey: c.SecretAccessKey, CAFile: c.CAFile,
-	})
+	return backend.Open(backend.ConfigOf(c))
 }
 
 // newTier sets and returns s.tier, if the broker has a bucket.

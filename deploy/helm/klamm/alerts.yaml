@@ -108,8 +108,8 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: Broker {{ $labels.instance }} has found remote objects of an unknown topic.
-          description: klamm remote status names its ID. See docs/tiered-storage.md#unknown-topics.
+          summary: Broker {{ $labels.instance }} has found remote objects of an unknown topic or a former store.
+          description: klamm remote status names its ID. See docs/tiered-storage.md#unknown-topics and the section after it.
       # The remaining errors that a broker reports. The kinds that are left out have their own rules.
       - alert: KlammBrokerProblem
         expr: klamm_problems{severity="error", kind!~"records_lost|log_dir_offline|replica_damaged|remote_unavailable"} > 0
