@@ -3,6 +3,8 @@
 package replication
 
 import (
+	"os"
+	"path/filepath"
 	"syscall"
 	"testing"
 
@@ -44,6 +46,13 @@ func TestPowerCut(t *testing.T) {
 			values = append(values, more...)
 			victim.Restart()
 			w.AwaitISR("t", 1, 2, 3)
+			// A replica that has noticed its loss syncs its log when it is complete again.
+			w.Await("the replica to count as complete", func() bool {
+				_, err := os.Stat(filepath.Join(victim.LogDirs()[0], "t-0", "klamm.incomplete"))
+				return os.IsNotExist(err)
+			})
+			w.Produce("t", "last")
+			values = append(values, "last")
 			w.MustHave("t", values)
 
 			for _, n := range c.Nodes {
