@@ -104,11 +104,8 @@ func (b *Builder) Build() (Batch, error) {
 	if b.opts.Producer != nil {
 		p = *b.opts.Producer
 	}
-	binary.BigEndian.PutUint64(out[offsetProducerID:], uint64(p.ID))
-	binary.BigEndian.PutUint16(out[offsetProducerEpoch:], uint16(p.Epoch))
-	binary.BigEndian.PutUint32(out[offsetBaseSequence:], uint32(p.BaseSequence))
 	binary.BigEndian.PutUint32(out[offsetRecordCount:], uint32(b.count))
-	out.SetCRC()
+	out.SetProducer(p)
 	return out[:len(out):len(out)], nil
 }
 
@@ -124,4 +121,12 @@ func (b *Builder) attributes() int16 {
 		a |= controlBit
 	}
 	return a
+}
+
+// SetProducer replaces the batch's producer, and updates its CRC.
+func (b Batch) SetProducer(p Producer) {
+	binary.BigEndian.PutUint64(b[offsetProducerID:], uint64(p.ID))
+	binary.BigEndian.PutUint16(b[offsetProducerEpoch:], uint16(p.Epoch))
+	binary.BigEndian.PutUint32(b[offsetBaseSequence:], uint32(p.BaseSequence))
+	b.SetCRC()
 }

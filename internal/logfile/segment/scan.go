@@ -140,6 +140,20 @@ func (s *Scanner) checksum(table *crc32.Table, from, to int64) (uint32, error) {
 	return crc, nil
 }
 
+// Since passes the bytes from a position up to Position to each, in parts.
+func (s *Scanner) Since(position int64, each func([]byte)) error {
+	for position < s.Position {
+		n := min(s.Position-position, int64(cap(s.Buffer)))
+		data, err := s.Bytes(position, int(n))
+		if err != nil {
+			return err
+		}
+		each(data[:n])
+		position += n
+	}
+	return nil
+}
+
 // Bytes returns n bytes of the file, which fit the buffer.
 func (s *Scanner) Bytes(position int64, n int) ([]byte, error) {
 	if position >= s.at && position+int64(n) <= s.at+int64(len(s.Buffer)) {
