@@ -28,7 +28,7 @@ var layers = [][]string{
 	{"metadata/record"},
 	{"metadata"},
 	{"metadata/snapshot"},
-	{"metadata/replay", "metadata/follower", "metadata/inspect", "internal/kept"},
+	{"metadata/replay", "metadata/follower", "metadata/inspect", "internal/kept", "internal/remote/point"},
 	{"auth", "quota", "telemetry"},
 	{"internal/security", "internal/unsupported"},
 	{"internal/request"},

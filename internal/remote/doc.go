@@ -9,6 +9,7 @@
 //	topics/TOPIC-ID/PARTITION/BASE.EPOCH-N.meta    their index and producer snapshot (index.go)
 //	topics/TOPIC-ID/PARTITION/BASE.EPOCH-N.page    older entries of a manifest
 //	topics/TOPIC-ID/PARTITION/manifests/E-S.json   the list of segments (manifest.go)
+//	backup/                                        recovery points (package point)
 //
 // N counts the uploads of a leader epoch. E and S are 9999999999 minus the leader epoch and a
 // sequence number, so the newest manifest is listed first. Sequence 0 is an empty fence. No key is

@@ -31,7 +31,7 @@ var (
 )
 
 func TestFormatVersion1(t *testing.T) {
-	p := Partition{memstore.New(), "p/"}
+	p := Partition{Store: memstore.New(), Prefix: "p/"}
 	for name, written := range map[string][]byte{
 		"manifests/9999999996-9999999997.json": encode(goldenManifest),
 		"00000000000000000010.3-3.page":        encode(goldenPage),
@@ -87,7 +87,7 @@ func FuzzIndex(f *testing.F) {
 func FuzzManifest(f *testing.F) {
 	f.Add([]byte(`{"id":{"epoch":0,"n":1},"logStartOffset":12,"end":40,"epochs":[{"epoch":0,"start":12}],"pages":[{"base":10,"end":30}],"segments":[{"base":30,"end":40,"bytes":1,"indexBytes":1}]}`), int64(31))
 	f.Fuzz(func(t *testing.T, content []byte, offset int64) {
-		p := Partition{memstore.New(), "p/"}
+		p := Partition{Store: memstore.New(), Prefix: "p/"}
 		data := fmt.Appendf(nil, `{"version":1,"crc32c":%d,"content":%s}`, objectstore.CRC32C(0, content), content)
 		for name, data := range map[string][]byte{ID{0, 1}.ManifestName(): data, Page{Base: 10}.name(): encode(goldenPage)} {
 			if err := p.put(t.Context(), name, objectstore.Bytes(data)); err != nil {

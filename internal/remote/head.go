@@ -85,6 +85,11 @@ func (p Partition) LoadCommitted(ctx context.Context, known *Manifest) (*Manifes
 // parallelPages limits the concurrent requests for the pages of one manifest.
 const parallelPages = 8
 
+// ReadManifest downloads a manifest with its pages.
+func (p Partition) ReadManifest(ctx context.Context, id ID) (*Manifest, error) {
+	return p.readManifest(ctx, id, nil)
+}
+
 func (p Partition) readManifest(ctx context.Context, id ID, known *Manifest) (*Manifest, error) {
 	if known != nil && known.ID == id {
 		return known, nil
@@ -123,6 +128,7 @@ func (p Partition) readManifest(ctx context.Context, id ID, known *Manifest) (*M
 // CheckObjects fails with an error for which IsLost is true if a listing does not show a segment's
 // objects, or shows the wrong sizes.
 func (p Partition) CheckObjects(ctx context.Context, s Segment) error {
+	p = p.Of(s)
 	objects, err := p.Store.List(ctx, objectstore.Query{Prefix: fmt.Sprintf("%s%020d.", p.Prefix, s.Base)})
 	if err != nil {
 		return err

@@ -91,13 +91,11 @@ func BuildIndex(ctx context.Context, e *storage.Export) (_ *Index, crc uint32, _
 			x.Blocks, block = append(x.Blocks, block), Block{Base: block.End, Position: at, MaxTimestampMs: -1}
 		}
 		block.End, block.Size, block.MaxTimestampMs = b.NextOffset(), scan.Position-block.Position, max(block.MaxTimestampMs, b.MaxTimestamp())
-		for at < scan.Position {
-			n := min(scan.Position-at, segment.ScanSize)
-			data, err := scan.Bytes(at, int(n))
-			if err != nil {
-				return nil, 0, err
-			}
-			block.CRC32C, crc, at = objectstore.CRC32C(block.CRC32C, data[:n]), objectstore.CRC32C(crc, data[:n]), at+n
+		err = scan.Since(at, func(data []byte) {
+			block.CRC32C, crc = objectstore.CRC32C(block.CRC32C, data), objectstore.CRC32C(crc, data)
+		})
+		if err != nil {
+			return nil, 0, err
 		}
 	}
 	if block.End != e.End {
@@ -149,7 +147,7 @@ func parseIndex(data []byte) (x *Index, err error) {
 
 // ReadIndex downloads a segment's index.
 func (p Partition) ReadIndex(ctx context.Context, s Segment) (x *Index, err error) {
-	err = p.read(ctx, s.MetaName(), 0, s.IndexBytes, func(data []byte) (err error) {
+	err = p.Of(s).read(ctx, s.MetaName(), 0, s.IndexBytes, func(data []byte) (err error) {
 		if x, err = parseIndex(data); err != nil {
 			return err
 		}
@@ -163,6 +161,9 @@ func (p Partition) ReadIndex(ctx context.Context, s Segment) (x *Index, err erro
 
 // ReadProducers downloads the producer snapshot at a segment's end.
 func (p Partition) ReadProducers(ctx context.Context, s Segment) (snapshot []byte, err error) {
+	if s.Restored {
+		return noProducers(), nil
+	}
 	err = p.read(ctx, s.MetaName(), s.IndexBytes, objectstore.ToEnd, func(data []byte) (err error) {
 		snapshot = data
 		_, err = producer.ParseSnapshot(data)
@@ -171,9 +172,12 @@ func (p Partition) ReadProducers(ctx context.Context, s Segment) (snapshot []byt
 	return snapshot, err
 }
 
+func noProducers() []byte { return producer.AppendSnapshot(nil, producer.NewState()) }
+
 // ReadBlocks downloads consecutive blocks with one request. It reads each into memory from buffer,
 // checks it, and passes it on with its index in blocks.
 func (p Partition) ReadBlocks(ctx context.Context, s Segment, blocks []Block, buffer func(size int64) []byte, each func(i int, data []byte)) error {
+	p = p.Of(s)
 	first, last := blocks[0], blocks[len(blocks)-1]
 	body, err := p.Store.Get(ctx, p.Prefix+s.LogName(), first.Position, last.Position+last.Size-first.Position)
 	if err != nil {
@@ -181,15 +185,15 @@ func (p Partition) ReadBlocks(ctx context.Context, s Segment, blocks []Block, bu
 	}
 	defer body.Close()
 	for i, b := range blocks {
-		data, filled := buffer(b.Size), 0
-		for n := 0; filled < len(data) && err == nil; filled += n { // io.ReadFull would hide a clean end
-			n, err = body.Read(data[filled:])
-		}
-		switch {
-		case filled < len(data) && err != io.EOF:
+		data := buffer(b.Size)
+		switch err := Fill(body, data); {
+		case err != nil && err != io.EOF:
 			return p.failed(s.LogName(), err)
-		case filled < len(data), objectstore.CRC32C(0, data) != b.CRC32C:
+		case err != nil, objectstore.CRC32C(0, data) != b.CRC32C:
 			return p.failed(s.LogName(), fmt.Errorf("%w: offsets %d to %d, from byte %d, are cut short or fail their CRC", ErrDamaged, b.Base, b.End-1, b.Position))
+		}
+		if s.Restored {
+			resetEpochs(data)
 		}
 		each(i, data)
 	}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"strings"
 	"time"
 
@@ -17,6 +16,8 @@ import (
 type Cluster struct {
 	Store objectstore.Store
 	ID    protocol.UUID // the store ID
+	// Source has the other stores, from which topics are restored. If it is nil, Store has them.
+	Source objectstore.Store
 }
 
 // MarkerKey names the object by which brokers recognize their cluster's bucket.
@@ -59,11 +60,12 @@ func (c Cluster) listIDs(ctx context.Context, folder string, each func(protocol.
 type Partition struct {
 	Store  objectstore.Store
 	Prefix string
+	Source objectstore.Store // as in Cluster
 }
 
 // Partition returns the folder of a partition.
 func (c Cluster) Partition(topic protocol.UUID, index int32) Partition {
-	return Partition{c.Store, fmt.Sprintf("%s%d/", c.TopicPrefix(topic), index)}
+	return Partition{c.Store, fmt.Sprintf("%s%d/", c.TopicPrefix(topic), index), c.Source}
 }
 
 // ErrDamaged marks an object whose content is invalid.
@@ -74,19 +76,11 @@ func IsLost(err error) bool {
 	return errors.Is(err, ErrDamaged) || errors.Is(err, objectstore.ErrNotFound)
 }
 
-// maxMetadataBytes limits a manifest, a page, an index and a producer snapshot.
-const maxMetadataBytes = 1 << 30
-
 // read passes a range of an object to parse.
 func (p Partition) read(ctx context.Context, name string, position, length int64, parse func([]byte) error) error {
-	body, err := p.Store.Get(ctx, p.Prefix+name, position, length)
+	data, err := Download(ctx, p.Store, p.Prefix+name, position, length)
 	if err != nil {
-		return p.failed(name, err)
-	}
-	defer body.Close()
-	data, err := io.ReadAll(io.LimitReader(body, maxMetadataBytes))
-	if err != nil {
-		return p.failed(name, err)
+		return err
 	}
 	if err := parse(data); err != nil {
 		return p.failed(name, fmt.Errorf("%w: %w", ErrDamaged, err))
@@ -94,13 +88,7 @@ func (p Partition) read(ctx context.Context, name string, position, length int64
 	return nil
 }
 
-// failed adds the key to an error that does not name it yet.
-func (p Partition) failed(name string, err error) error {
-	if err == nil || strings.Contains(err.Error(), name) {
-		return err
-	}
-	return fmt.Errorf("%s%s: %w", p.Prefix, name, err)
-}
+func (p Partition) failed(name string, err error) error { return WithKey(p.Prefix+name, err) }
 
 func (p Partition) put(ctx context.Context, name string, body objectstore.Body) error {
 	return p.failed(name, p.Store.Put(ctx, p.Prefix+name, body))

@@ -49,6 +49,10 @@ type Segment struct {
 	Meta           ID    `json:"meta"`
 	// IndexBytes is the position of the producer snapshot in the .meta object.
 	IndexBytes int64 `json:"indexBytes"`
+	// Restored is set if the batches come from a backup. Origin is the folder that has their objects
+	// until they are copied.
+	Restored bool   `json:"restored,omitempty"`
+	Origin   string `json:"origin,omitempty"`
 }
 
 // LogName returns the key of the batches within the partition.
@@ -88,11 +92,13 @@ func (m *Manifest) Bytes() (total int64) {
 	return total
 }
 
-// Names returns the objects that the manifest refers to, by their keys within the partition.
+// Names returns the partition's own objects that the manifest refers to, by their keys within it.
 func (m *Manifest) Names() map[string]bool {
 	names := make(map[string]bool)
 	for _, s := range slices.Concat(m.Segments, m.Abandoned) {
-		names[s.LogName()], names[s.MetaName()] = true, true
+		if !s.IsBorrowed() {
+			names[s.LogName()], names[s.MetaName()] = true, true
+		}
 	}
 	for _, p := range m.Pages {
 		names[p.name()] = true

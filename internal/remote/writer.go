@@ -171,6 +171,10 @@ func (p Partition) Upload(ctx context.Context, id ID, e *storage.Export, index *
 
 // Shorten returns a segment that ends earlier, with the producer snapshot at that offset.
 func (p Partition) Shorten(ctx context.Context, id ID, s Segment, end int64, producers []byte) (Segment, error) {
+	if s.Restored { // it has no producer state
+		s.End = end
+		return s, nil
+	}
 	index, err := p.ReadIndex(ctx, s)
 	if err != nil {
 		return Segment{}, err

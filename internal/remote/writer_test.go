@@ -24,7 +24,7 @@ type leader struct {
 
 func newLeader(t *testing.T, bucket *memstore.Store, epoch protocol.LeaderEpoch) leader {
 	view := bucket.Direct()
-	return leader{&Writer{Partition: Partition{view, "p/"}, Epoch: epoch}, t, view}
+	return leader{&Writer{Partition: Partition{Store: view, Prefix: "p/"}, Epoch: epoch}, t, view}
 }
 
 // firstLeader has committed one segment in epoch 1.

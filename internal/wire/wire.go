@@ -23,6 +23,8 @@ const (
 	Marker      Tag = 10_000 // WriteTxnMarkers and its topics: broker/internal/txn/late_markers.go
 	Compaction  Tag = 10_000 // a partition of ListOffsets: broker/replica/compaction.go
 
+	Backup       Tag = 10_100 // ListOffsets: broker/internal/backup/messages.go
+	Origin       Tag = 10_100 // a topic of CreateTopics, a resource of IncrementalAlterConfigs: metadata.Origin as text
 	RemoteReport Tag = 10_101 // DescribeLogDirs: package remotereport
 	RemoteMarker Tag = 10_101 // BrokerHeartbeat: the 16 bytes of the store ID whose marker the broker has found
 )

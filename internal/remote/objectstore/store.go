@@ -51,6 +51,17 @@ func CRC32C(crc uint32, data []byte) uint32 {
 	return crc32.Update(crc, crc32.MakeTable(crc32.Castagnoli), data)
 }
 
+var zeros [16 << 10]byte
+
+// JoinCRC32C returns the checksum of two consecutive ranges, given theirs and the size of the second.
+func JoinCRC32C(first, second uint32, size int64) uint32 {
+	// A CRC is linear, so the first range contributes what remains of it after that many zeros.
+	for ; size > 0 && first != 0; size -= int64(len(zeros)) {
+		first = ^CRC32C(^first, zeros[:min(size, int64(len(zeros)))])
+	}
+	return first ^ second
+}
+
 // Query selects the keys that begin with Prefix, which need not end in a slash.
 type Query struct {
 	Prefix string

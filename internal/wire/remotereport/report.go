@@ -26,6 +26,10 @@ type Report struct {
 	// Partitions are those that the broker leads.
 	Partitions []Partition       `json:"partitions,omitempty"`
 	Problems   []problem.Problem `json:"problems,omitempty"`
+	// Backup is nil unless the broker is configured for one.
+	Backup *Backup `json:"backup,omitempty"`
+	// Restores are the topics in the metadata that have an origin.
+	Restores []Restore `json:"restores,omitempty"`
 }
 
 // Topic is a tiered topic.

@@ -1,0 +1,137 @@
+package point
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/klauspost/compress/gzip"
+
+	"github.com/klamm/klamm/internal/remote"
+	"github.com/klamm/klamm/internal/remote/objectstore"
+)
+
+const (
+	formatVersion = 1
+	// maxDocumentBytes limits a point or a page after decompression.
+	maxDocumentBytes = 1 << 30
+)
+
+// document is a point or a page. It is stored as JSON in gzip, which has a checksum.
+type document[T Point | []Extent] struct {
+	Version int `json:"version"`
+	Content *T  `json:"content"`
+}
+
+func encode[T Point | []Extent](value *T) []byte {
+	// No call can fail with these arguments.
+	var out bytes.Buffer
+	w, _ := gzip.NewWriterLevel(&out, gzip.BestSpeed)
+	_ = json.NewEncoder(w).Encode(document[T]{formatVersion, value})
+	_ = w.Close()
+	return out.Bytes()
+}
+
+// ErrVersion means that a later release has written the object.
+var ErrVersion = errors.New("the format is unknown")
+
+func decode[T Point | []Extent](data []byte, value *T) error {
+	r, err := gzip.NewReader(bytes.NewReader(data))
+	if err == nil {
+		data, err = io.ReadAll(io.LimitReader(r, maxDocumentBytes))
+	}
+	if err != nil {
+		return err
+	}
+	d := document[T]{Content: value}
+	if err := json.Unmarshal(data, &d); d.Version == formatVersion || d.Version == 0 && err != nil {
+		return err
+	}
+	return fmt.Errorf("%w: its version is %d, but this release reads only %d", ErrVersion, d.Version, formatVersion)
+}
+
+// invalid describes an object whose content cannot be used.
+func invalid(key string, err error) error {
+	if errors.Is(err, ErrVersion) {
+		return fmt.Errorf("%s: %w", key, err)
+	}
+	return fmt.Errorf("%s: %w: %w", key, remote.ErrDamaged, err)
+}
+
+// Write stores a point, whose objects all exist.
+func (b Backup) Write(ctx context.Context, p *Point) error {
+	if err := p.validate(); err != nil {
+		return fmt.Errorf("the next recovery point is invalid: %w", err)
+	}
+	return b.Store.Put(ctx, b.Key(p.ID), objectstore.Bytes(encode(p)))
+}
+
+// Read downloads a point.
+func (b Backup) Read(ctx context.Context, id ID) (*Point, error) {
+	data, err := remote.Download(ctx, b.Store, b.Key(id), 0, objectstore.ToEnd)
+	if err != nil {
+		return nil, err
+	}
+	p := new(Point)
+	if err = decode(data, p); err == nil {
+		err = p.validate()
+	}
+	if err == nil && p.ID != id {
+		err = fmt.Errorf("it holds the point %s", p.ID)
+	}
+	if err != nil {
+		return nil, invalid(b.Key(id), err)
+	}
+	return p, nil
+}
+
+// Newest returns the newest intact point, or an empty Point. It does not download known again.
+func (b Backup) Newest(ctx context.Context, known *Point) (*Point, error) {
+	for _, limit := range []int{1, 0} {
+		listed, err := b.points(ctx, limit)
+		if err != nil {
+			return nil, err
+		}
+		for _, l := range listed {
+			if l.ID == known.ID {
+				return known, nil
+			}
+			if p, err := b.Read(ctx, l.ID); !remote.IsLost(err) {
+				return p, err
+			}
+		}
+	}
+	return new(Point), nil
+}
+
+// WritePage stores extents, none of which is a page, and returns the extent that stands for them.
+func (b Backup) WritePage(ctx context.Context, name Object, extents []Extent) (Extent, error) {
+	r, err := b.put(ctx, name, encode(&extents))
+	last := extents[len(extents)-1]
+	return Extent{Range: r, Base: extents[0].Base, End: last.End, Epoch: last.Epoch, PagedBytes: Bytes(extents)}, err
+}
+
+// Expand returns the extents of a page that end above an offset. It returns any other extent as it is.
+func (b Backup) Expand(ctx context.Context, e Extent, offset int64) (extents []Extent, _ error) {
+	if !e.IsPage() {
+		return []Extent{e}, nil
+	}
+	data, err := b.readAll(ctx, e.Range)
+	if err != nil {
+		return nil, err
+	}
+	if err = decode(data, &extents); err == nil {
+		err = validateExtents(extents, e.Base, e.End)
+	}
+	if err == nil && slices.ContainsFunc(extents, Extent.IsPage) {
+		err = errors.New("a page lists another page")
+	}
+	if err != nil {
+		return nil, invalid(b.DataKey(e.Object), err)
+	}
+	return Above(extents, offset), nil
+}
