@@ -96,6 +96,7 @@ var _ epochAppender = (*replica.Partition)(nil)
 // epoch may already have loaded the log, and would never see the batch.
 func (s *shard) appendInEpoch(b batch.Batch, opts storage.AppendOptions) (replica.Appended, error) {
 	opts.Coordinator = true
+	s.appends.Add(1)
 	if p, ok := s.replica.(epochAppender); ok {
 		return p.AppendInEpoch(s.epoch, b, true, opts)
 	}

@@ -38,6 +38,11 @@ func (s *shard) handle(ctx context.Context, queue []queued) {
 		if q.call != nil {
 			s.pending[q.token] = q.call
 		}
+		if p, ok := q.event.(*Pause); ok {
+			flush()
+			s.pause(ctx, p, s.machine.Handle(time.Now(), q.token, p.event))
+			continue
+		}
 		combines := combiner != nil && combiner.Combines(q.event)
 		if !combines {
 			flush()

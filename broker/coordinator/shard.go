@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -23,7 +24,8 @@ type shard struct {
 	epoch     protocol.LeaderEpoch
 	wake      chan struct{} // size 1: the queue or the state changed; more adds nothing
 	taskSlots chan struct{}
-	clock     *wait.Clock // of the timers, so that no session expires while this process is paused
+	clock     *wait.Clock  // of the timers, so that no session expires while this process is paused
+	appends   atomic.Int64 // counted before each append
 
 	// mu guards the queue. It is a leaf.
 	mu     sync.Mutex

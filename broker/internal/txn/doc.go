@@ -5,6 +5,7 @@
 //
 //	coordinator.go    hands requests to the shards of __transaction_state
 //	markers.go        sends the markers of committed decisions until they are written
+//	hold.go           pauses the shards for a recovery point
 //	support.go        refuses transactions while a broker cannot take markers
 //
 // The leader's side:

@@ -64,6 +64,8 @@ type (
 	Describe struct{ TransactionalID string }
 	// List has a []Description as its reply, with every transaction that Match accepts.
 	List struct{ Match func(*Description) bool }
+	// ListCommitting has the IDs of the producers in PrepareCommit as its reply, once that is committed.
+	ListCommitting struct{}
 	// Count has a Census as its reply.
 	Count struct{}
 )

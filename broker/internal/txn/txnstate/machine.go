@@ -119,6 +119,8 @@ func (m *Machine) Handle(now time.Time, to coordinator.Token, event any) coordin
 		return immediate(m.describe(to, e.TransactionalID))
 	case List:
 		return immediate(coordinator.Reply{To: to, Answer: m.list(e.Match)})
+	case ListCommitting:
+		return coordinator.Outcome{Replies: []coordinator.Reply{{To: to, Answer: m.committing()}}}
 	case Count:
 		return immediate(coordinator.Reply{To: to, Answer: m.count()})
 	case ListIdle:
@@ -155,6 +157,15 @@ func (m *Machine) list(match func(*Description) bool) []Description {
 		}
 	}
 	return found
+}
+
+func (m *Machine) committing() (producers []int64) {
+	for _, x := range m.transactions {
+		if x.state == PrepareCommit {
+			producers = append(producers, x.producer.ID)
+		}
+	}
+	return producers
 }
 
 func (m *Machine) count() Census {
