@@ -44,7 +44,7 @@ func (p *Partition) AppendInEpoch(epoch protocol.LeaderEpoch, batch []byte, inSy
 }
 
 func (p *Partition) appendLocked(batch []byte, inSync bool, opts storage.AppendOptions) (Appended, error) {
-	if err := p.checkRoleLocked(-1); err != nil {
+	if err := p.checkServingLocked(-1); err != nil {
 		return Appended{}, err
 	}
 	if minimum := effectiveMinInSync(p.config.MinInSyncReplicas, p.replicas); inSync && len(p.isr.committed) < minimum {

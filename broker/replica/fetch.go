@@ -114,6 +114,9 @@ func (p *Partition) Fetch(req FetchRequest) (Fetched, error) {
 	p.mu.Lock()
 	log, err := p.log, p.checkReaderLocked(req.CurrentLeaderEpoch, req.FollowerToo)
 	follows := p.role == roleFollower
+	if err == nil {
+		err = p.checkRestoreLocked(req)
+	}
 	if err == nil && req.Replica >= 0 {
 		err = p.checkFollowerLocked(req)
 	}

@@ -64,6 +64,9 @@ func (p *Partition) FindOffset(ctx context.Context, req ListOffsetRequest) (Foun
 	log, highWatermark, epochStart := p.log, p.highWatermark, p.epochStart
 	leaderEpoch := p.leaderEpoch
 	err := p.checkReaderLocked(req.CurrentLeaderEpoch, req.FollowerToo)
+	if err == nil && req.Client && p.config.Restoring {
+		err = errRestoring
+	}
 	if p.role == roleFollower {
 		epochStart = 0
 	}

@@ -23,6 +23,9 @@ func (p *Partition) ReadOutline(epoch protocol.LeaderEpoch, req storage.OutlineR
 	p.mu.Lock()
 	log := p.log
 	out, err := Outline{HighWatermark: p.highWatermark, Limit: p.highWatermark}, p.checkReaderLocked(epoch, false)
+	if err == nil && p.config.Restoring {
+		err = errRestoring
+	}
 	p.mu.Unlock()
 	if err != nil {
 		return Outline{}, err

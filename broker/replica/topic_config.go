@@ -44,6 +44,8 @@ type TopicConfig struct {
 	UncleanElections bool
 	// Remote takes effect while Log.Tiered is set, except for its DeleteOnDisable.
 	Remote config.TopicRemote
+	// Restoring is set while the leaders load the topic from a backup. Log must then keep all records.
+	Restoring bool
 	// Refusal, if set, is why this broker must not serve the topic. Its replicas stay offline.
 	Refusal error
 }

@@ -55,8 +55,11 @@ func (c configs) topic(img *metadata.Image, topic string) replica.TopicConfig {
 	cfg.Log.KeepRemote = !v.Remote.DeleteOnDisable // also without a store, which the metadata may have lost
 	if _, active := img.RemoteStore(); active {
 		cfg.Remote, cfg.Log.Tiered = v.Remote, v.Remote.Enabled
-	} else if cfg.Refusal = unsupported.CheckTopic(topic, layers); cfg.Refusal != nil {
-		// The store opens the log anyway, and must leave it as it is.
+	} else {
+		cfg.Refusal = unsupported.CheckTopic(topic, layers)
+	}
+	// The store opens the log of a refused topic anyway, and must leave it as it is.
+	if cfg.Restoring = img.Origin(topic).State == metadata.RestoreLoading; cfg.Restoring || cfg.Refusal != nil {
 		cfg.Log.RetentionMs, cfg.Log.RetentionBytes, cfg.Log.Compaction.Enabled = -1, -1, false
 	}
 	switch codec {

@@ -1,0 +1,64 @@
+package replica
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/klamm/klamm/protocol"
+)
+
+// While TopicConfig.Restoring is set, the leader appends the records of a backup, and the followers
+// fetch them as usual. Clients are refused.
+
+var errRestoring = fmt.Errorf("the topic is being restored: %w", protocol.ErrNotLeaderForPartition)
+
+// checkServingLocked is checkRoleLocked for a client's request.
+func (p *Partition) checkServingLocked(currentEpoch protocol.LeaderEpoch) error {
+	if p.config.Restoring {
+		return errRestoring
+	}
+	return p.checkRoleLocked(currentEpoch)
+}
+
+// checkRestoreLocked refuses a consumer. It also refuses a follower that is ahead of an empty
+// leader, which has yet to move to the backup's first offset.
+func (p *Partition) checkRestoreLocked(req FetchRequest) error {
+	if p.config.Restoring && (req.Replica == protocol.NoNode || req.Offset > 0 && p.log.LEO() == 0) {
+		return errRestoring
+	}
+	return nil
+}
+
+// AppendRestored appends batches with the offsets that they have, unless the leader epoch or the
+// LEO has changed. The caller has set that epoch in them.
+func (p *Partition) AppendRestored(epoch protocol.LeaderEpoch, leo int64, batches []byte) (Appended, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if err := p.checkRoleLocked(epoch); err != nil {
+		return Appended{}, err
+	}
+	if !p.config.Restoring || p.log.LEO() != leo {
+		return Appended{}, errStalePosition
+	}
+	if dir := p.log.Dir(); dir != nil && dir.Full() { // a follower's append may use the reserve
+		return Appended{}, fmt.Errorf("the volume of %s is full: %w", dir.Path(), protocol.ErrKafkaStorageError)
+	}
+	defer p.writes.begin().Add(-1)
+	defer p.advanceLocked()
+	result, err := p.log.AppendAsFollower(batches)
+	return Appended{AppendResult: result, LeaderEpoch: epoch}, err
+}
+
+// FullyReplicated reports whether this replica leads in an epoch, and its log is committed and has
+// the same start and end on all in-sync followers.
+func (p *Partition) FullyReplicated(epoch protocol.LeaderEpoch) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.checkRoleLocked(epoch) != nil || len(p.isr.committed) < effectiveMinInSync(p.config.MinInSyncReplicas, p.replicas) {
+		return false
+	}
+	start, end := p.log.LogStartOffset(), p.log.LEO()
+	return p.highWatermark == end && !slices.ContainsFunc(p.followers, func(f follower) bool {
+		return p.isr.inMaximal(f.id) && (f.leo < end || f.start < start)
+	})
+}
