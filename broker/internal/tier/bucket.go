@@ -69,7 +69,7 @@ func (s *Service) watchBucket(ctx context.Context) {
 			s.cfg.FoundMarker(cluster.ID)
 		}
 		s.bucket.mu.Lock()
-		if s.bucket.failure.set(err); err == nil {
+		if s.bucket.failure.Set(err); err == nil {
 			s.bucket.checked = cluster.ID
 		}
 		failingFor := time.Since(s.bucket.failure.Since)
@@ -106,7 +106,7 @@ func (s *Service) checkBucket(ctx context.Context, cluster remote.Cluster, activ
 	if len(found) > 0 {
 		return s.checkReadable(ctx, cluster)
 	}
-	if s.sweeper() == s.cfg.Node && s.isNew(cluster.ID) {
+	if s.Sweeper() == s.cfg.Node && s.isNew(cluster.ID) {
 		if err := s.store.Put(ctx, key, objectstore.Bytes(nil)); err != nil {
 			return err
 		}
@@ -135,8 +135,8 @@ func (s *Service) isNew(store protocol.UUID) bool {
 	return id == store && !img.RemoteStoreMarked()
 }
 
-// sweeper returns the unfenced broker with the lowest ID, which does the work that no leader has.
-func (s *Service) sweeper() protocol.NodeID {
+// Sweeper returns the unfenced broker with the lowest ID, which does the work that no leader has.
+func (s *Service) Sweeper() protocol.NodeID {
 	lowest := protocol.NoNode
 	for b := range s.image.Load().Brokers() {
 		if !b.Fenced && (lowest == protocol.NoNode || b.ID < lowest) {

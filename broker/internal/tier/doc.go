@@ -6,6 +6,8 @@
 //	upload.go     it uploads segments and commits them
 //	offload.go    each replica deletes the local segments that it finds in the bucket
 //	restart.go    a replica continues after the records that the bucket holds
+//	borrowed.go   a restored partition uses its backup's segments, and then copies them
+//	backup.go     what package backup needs, and how it delays deletions
 //	bucket.go     checks that the bucket is reachable and is this cluster's
 //	sweep.go      removes the objects of deleted topics
 //	former.go     finds the objects of stores that the metadata no longer has

@@ -36,7 +36,7 @@ func newIndexCache(budget int64) *indexCache {
 
 // with passes a segment's index to use, which must not keep it.
 func (c *indexCache) with(ctx context.Context, folder remote.Partition, s remote.Segment, use func(*remote.Index)) (err error) {
-	entry := cachedIndex{key: folder.Prefix + s.MetaName(), cost: min(2*s.IndexBytes+indexOverhead, c.budget)}
+	entry := cachedIndex{key: folder.Of(s).Prefix + s.MetaName(), cost: min(2*s.IndexBytes+indexOverhead, c.budget)}
 	if entry.Index = c.get(entry.key); entry.Index == nil {
 		if err := c.loading.Acquire(ctx, entry.cost); err != nil {
 			return err

@@ -21,13 +21,17 @@ func (s *Service) Redirected(p *replica.Partition) {
 	}
 }
 
-// lead runs a leader's tasks, and reports whether it should get a turn to upload.
-func (k task) lead(ctx context.Context, mayUpload bool) (uploadsDue bool, err error) {
-	t := k.t
-	if t.writer == nil || t.writer.Epoch != k.LeaderEpoch {
+func (k task) openWriter() {
+	if t := k.t; t.writer == nil || t.writer.Epoch != k.LeaderEpoch {
 		t.writer = &remote.Writer{Partition: t.folder, Epoch: k.LeaderEpoch, Head: remote.Head{Manifest: t.known()}}
 		t.collectAt = time.Now().Add(min(k.s.cfg.DeleteDelay, k.s.cfg.SweepInterval))
 	}
+}
+
+// lead runs a leader's tasks, and reports whether it should get a turn to upload.
+func (k task) lead(ctx context.Context, mayUpload bool) (uploadsDue bool, err error) {
+	t := k.t
+	k.openWriter()
 	if err := k.s.bucketErr(); err != nil {
 		if k.tiered() && t.isCurrent(k.LeaderEpoch) {
 			err = cmp.Or(k.expire(), err)
@@ -57,6 +61,9 @@ func (k task) lead(ctx context.Context, mayUpload bool) (uploadsDue bool, err er
 	}
 	// The remaining steps free space, so each runs even if another fails.
 	uploadsDue, err = k.upload(ctx, mayUpload)
+	if !uploadsDue && err == nil {
+		uploadsDue, err = k.adopt(ctx, mayUpload)
+	}
 	return uploadsDue, cmp.Or(err, k.commitLogStart(ctx), k.offload(ctx), k.maybeCollect(ctx))
 }
 
@@ -267,7 +274,7 @@ func (k task) maybeCollect(ctx context.Context) error {
 	if now.Before(k.t.collectAt) {
 		return nil
 	}
-	left, err := w.Collect(ctx, now.Add(-cfg.DeleteDelay))
+	left, err := w.Collect(ctx, k.s.keepFrom())
 	if err == nil && left.Orphans && w.Settled() {
 		err = w.Commit(ctx, *w.Manifest)
 	} else if err == nil && left.Orphans {

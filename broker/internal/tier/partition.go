@@ -123,7 +123,7 @@ func (t *partition) knownToLackRecords(l *storage.Log) bool {
 func (t *partition) setFailure(err error) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.failure.set(err)
+	return t.failure.Set(err)
 }
 
 func (t *partition) failing() bool {

@@ -26,8 +26,10 @@ import (
 
 // Config configures a Service.
 type Config struct {
-	Node        protocol.NodeID
-	Store       objectstore.Store
+	Node  protocol.NodeID
+	Store objectstore.Store
+	// Source has the backups of other clusters (klamm.remote.source.url). If it is nil, Store has them.
+	Source      objectstore.Store
 	Logs        *storage.Store
 	Replicas    func() *replica.Manager
 	TopicConfig func(img *metadata.Image, topic string) replica.TopicConfig
@@ -65,6 +67,7 @@ type Service struct {
 	cfg    Config
 	log    zerolog.Logger
 	store  *limitedStore
+	backup Backup
 	image  atomic.Pointer[metadata.Image]
 	limits atomic.Pointer[config.RemoteLimits]
 
@@ -93,7 +96,7 @@ type Service struct {
 func New(cfg Config, log zerolog.Logger) *Service {
 	cfg.SweepInterval = cmp.Or(cfg.SweepInterval, time.Hour)
 	s := &Service{
-		cfg: cfg, log: log.With().Str("component", "tier").Logger(),
+		cfg: cfg, backup: noBackup{}, log: log.With().Str("component", "tier").Logger(),
 		urgent: newQueue[*partition](), routine: newQueue[*partition](), uploads: newQueue[*partition](), downloads: newQueue[*download](),
 		roundDue: make(chan struct{}, 1), bucket: bucketState{wake: make(chan struct{}, 1)},
 		sweep: sweepState{wake: make(chan struct{}, 1), pending: make(map[protocol.UUID]bool)},
@@ -136,7 +139,7 @@ func (s *Service) resume() {
 // cluster returns the cluster's part of the bucket, and false while no topic has been tiered.
 func (s *Service) cluster() (remote.Cluster, bool) {
 	id, active := s.image.Load().RemoteStore()
-	return remote.Cluster{Store: s.store, ID: id}, active
+	return remote.Cluster{Store: s.store, ID: id, Source: s.cfg.Source}, active
 }
 
 // Run works until ctx ends. No failure of the bucket ends it.

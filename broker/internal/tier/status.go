@@ -12,8 +12,8 @@ type Failure struct {
 	Since time.Time
 }
 
-// set reports whether a run begins.
-func (f *Failure) set(err error) (first bool) {
+// Set records a result, and reports whether a run begins.
+func (f *Failure) Set(err error) (first bool) {
 	if first = err != nil && f.Err == nil; first {
 		f.Since = time.Now()
 	}
@@ -105,7 +105,7 @@ type Status struct {
 
 // Status makes no request.
 func (s *Service) Status() (out Status) {
-	out.IsSweeper = s.sweeper() == s.cfg.Node
+	out.IsSweeper = s.Sweeper() == s.cfg.Node
 	for op := range Operations {
 		out.Requests[op], out.Errors[op], out.Bytes[op] = s.store.requests[op].Load(), s.store.errors[op].Load(), s.store.bytes[op].Load()
 	}

@@ -8,8 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/remote"
@@ -26,8 +24,7 @@ const pendingFile = "klamm.deleted-topics"
 
 const (
 	// deletionPage is how many keys of a deleted topic are listed at a time.
-	deletionPage      = 1000
-	parallelDeletions = 8
+	deletionPage = 1000
 	// maxRecheckRounds limits the backoff, in task intervals, while objects wait for an operator.
 	maxRecheckRounds = 10
 )
@@ -53,7 +50,7 @@ func (s *Service) mayHaveObjects(topic protocol.UUID, cfg *replica.TopicConfig) 
 
 func (s *Service) noteDeletions(delta *metadata.Delta, img *metadata.Image) {
 	for topic := range delta.ChangedTopics() {
-		if _, exists := img.TopicByID(topic.ID); !exists && s.mayHaveObjects(topic.ID, new(s.cfg.TopicConfig(delta.Base(), topic.Name))) {
+		if _, exists := img.TopicByID(topic.ID); !exists && (s.backup.Enabled() || s.mayHaveObjects(topic.ID, new(s.cfg.TopicConfig(delta.Base(), topic.Name)))) {
 			s.sweep.add(topic.ID)
 			wait.Signal(s.sweep.wake)
 		}
@@ -103,7 +100,7 @@ func (s *Service) runSweeps(ctx context.Context) {
 			}
 			unresolved = unresolved || len(s.UnknownTopics()) > 0
 			s.sweep.mu.Lock()
-			first := s.sweep.failure.set(err)
+			first := s.sweep.failure.Set(err)
 			s.sweep.mu.Unlock()
 			if first && ctx.Err() == nil {
 				s.log.Warn().Err(err).Msg("cannot remove the objects of deleted topics; retrying")
@@ -148,7 +145,9 @@ func (s *Service) sweepOnce(ctx context.Context, cluster remote.Cluster) (pause 
 		case err != nil, exists: // metadata recover can undo a deletion
 		case left > 0:
 			pause = min(pause, left)
-		case s.sweeper() != s.cfg.Node:
+		case s.Sweeper() != s.cfg.Node:
+		case deleted[id].After(s.keepFrom()):
+			pause = min(pause, max(s.cfg.Interval, s.cfg.DeleteDelay/4))
 		case stored[id]:
 			err = s.deleteAll(ctx, cluster.TopicPrefix(id))
 		case -left > sweepsPerCollection*s.cfg.SweepInterval: // until then, a former leader may upload
@@ -168,12 +167,11 @@ func (s *Service) deleteAll(ctx context.Context, prefix string) error {
 		if err != nil {
 			return err
 		}
-		deletions, ctx := errgroup.WithContext(ctx)
-		deletions.SetLimit(parallelDeletions)
+		var keys []string
 		for _, o := range objects {
-			deletions.Go(func() error { return s.store.Delete(ctx, o.Key) })
+			keys = append(keys, o.Key)
 		}
-		if err := deletions.Wait(); err != nil {
+		if err := remote.DeleteAll(ctx, s.store, keys); err != nil {
 			return err
 		}
 		if len(objects) < deletionPage {

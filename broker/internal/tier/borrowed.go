@@ -1,0 +1,70 @@
+package tier
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/internal/remote"
+)
+
+// Seed makes a manifest the first of a restored partition, unless that has one, and continues the
+// leader's log after it.
+func (s *Service) Seed(ctx context.Context, p *replica.Partition, first *remote.Manifest) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	t := s.partition(p)
+	for !t.begin(cancel) {
+		if !wait.Sleep(ctx, 10*time.Millisecond) {
+			return ctx.Err()
+		}
+	}
+	defer t.end()
+	k := task{s, t, t.TierState()}
+	if err := s.bucketErr(); err != nil || k.Log == nil || !k.Leads {
+		return cmp.Or(err, errHistoryChanged)
+	}
+	k.openWriter()
+	if err := k.committed(t.writer.TakeOver(ctx, *first)); err != nil {
+		return err
+	}
+	return k.reconcile(ctx)
+}
+
+// adopt copies the oldest borrowed segments if it may, and reports whether there were any. It waits
+// until the topic serves, so that it does not slow the restore down.
+func (k task) adopt(ctx context.Context, mayUpload bool) (more bool, err error) {
+	w := k.t.writer
+	if w.Manifest == nil || k.Config.Restoring || !slices.ContainsFunc(w.Manifest.Segments, remote.Segment.IsBorrowed) {
+		return false, nil
+	}
+	if !mayUpload {
+		return true, nil
+	}
+	if !w.Settled() {
+		err := k.takeOver(ctx)
+		return err == nil, err
+	}
+	next, copied, failed := *w.Manifest, 0, 0
+	for _, s := range w.Manifest.Segments {
+		if !s.IsBorrowed() || max(copied, failed) == parallelUploads || k.s.AdmitUpload(ctx, s.Bytes) != nil {
+			continue
+		}
+		// A segment that fails must not keep the later ones in their origin.
+		if own, copyErr := w.Adopt(ctx, w.NextUpload(), s); copyErr != nil {
+			err, failed = cmp.Or(err, copyErr), failed+1
+		} else {
+			next, copied = next.Replace(own), copied+1
+		}
+	}
+	if copied == 0 {
+		return false, k.committed(err)
+	}
+	if err := k.committed(w.Commit(ctx, next)); err != nil {
+		return false, err
+	}
+	return true, err
+}
