@@ -1,0 +1,140 @@
+package backup
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/auth"
+	"github.com/klamm/klamm/broker/internal/peer"
+	"github.com/klamm/klamm/internal/remote/point"
+	"github.com/klamm/klamm/internal/wire"
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/server"
+)
+
+// A step travels as JSON in the field wire.Backup of a ListOffsets request without topics.
+
+type step string
+
+// The package's documentation describes the steps.
+const (
+	stepPrepare step = "prepare"
+	stepHold    step = "hold"
+	stepOffsets step = "offsets"
+	stepRecords step = "records"
+	stepRelease step = "release"
+	stepWrite   step = "write"
+	stepCommit  step = "commit"
+)
+
+type request struct {
+	Step step `json:"step"`
+	// Coordinator and TimeMs identify the round.
+	Coordinator protocol.NodeID `json:"coordinator"`
+	TimeMs      int64           `json:"timeMs"`
+	// Point is the previous point for stepPrepare, and the new one for stepCommit.
+	Point point.ID `json:"point,omitzero"`
+
+	// These are for stepPrepare.
+	IntervalMs int64           `json:"intervalMs,omitempty"`
+	Excluded   map[string]bool `json:"excluded,omitempty"` // by topic ID
+	Lost       []point.Object  `json:"lost,omitempty"`
+}
+
+type response struct {
+	Error string `json:"error,omitempty"`
+
+	// These are for stepRelease. HoldError is why transactions may have been decided during the round.
+	Led        []led   `json:"led,omitempty"`
+	Committing []int64 `json:"committing,omitempty"`
+	HoldError  string  `json:"holdError,omitempty"`
+
+	// These are for stepWrite, which the coordinator repeats while the uploads are Running.
+	Running bool `json:"running,omitempty"`
+	// Results lack the partitions that are as in the previous point.
+	Results []result `json:"results,omitempty"`
+	// SettledMs is the earliest time of an object that the broker may add to a later point.
+	SettledMs int64 `json:"settledMs,omitempty"`
+}
+
+// key names a partition.
+type key struct {
+	TopicID string `json:"topicId"`
+	Index   int32  `json:"index"`
+}
+
+// led is a partition that a broker leads. Error is why its high watermark is unknown.
+type led struct {
+	key
+	Epoch protocol.LeaderEpoch `json:"epoch"`
+	Error string               `json:"error,omitempty"`
+}
+
+// result is the backup of a partition. With an Error, it is behind or nil.
+type result struct {
+	key
+	Partition *point.Partition `json:"partition,omitempty"`
+	Error     string           `json:"error,omitempty"`
+	// LostRecords is set if the previous point has committed records that the log lacks.
+	LostRecords bool `json:"lostRecords,omitempty"`
+}
+
+func errorText(err error) string {
+	if err == nil {
+		return ""
+	}
+	return err.Error()
+}
+
+// Serve adds the steps to the handler of ListOffsets.
+func (s *Service) Serve(api server.API) server.API {
+	next := api.Handle
+	api.Handle = func(ctx context.Context, req *server.Request) server.Answer {
+		body := req.Body.(*kmsg.ListOffsetsRequest)
+		text, ok := wire.Backup.Lookup(&body.UnknownTags)
+		if !ok {
+			return next(ctx, req)
+		}
+		var in request
+		err := errors.New("the coordinating broker lacks ClusterAction on the cluster")
+		if req.Allows(kmsg.ACLOperationClusterAction, kmsg.ACLResourceTypeCluster, auth.ClusterName) {
+			err = json.Unmarshal(text, &in)
+		}
+		resp := body.ResponseKind().(*kmsg.ListOffsetsResponse)
+		return server.Answer{Wait: func(ctx context.Context) server.Answer {
+			var out response
+			if err == nil {
+				out, err = s.handle(ctx, in)
+			}
+			out.Error = errorText(err)
+			text, _ := json.Marshal(out) // numbers and strings always marshal
+			wire.Backup.Set(&resp.UnknownTags, text)
+			return server.Answer{Response: resp}
+		}}
+	}
+	return api
+}
+
+func (s *Service) send(ctx context.Context, link *peer.Link, in request) (out response, _ error) {
+	if link.Broker == s.cfg.Node {
+		return s.handle(ctx, in)
+	}
+	req := kmsg.NewPtrListOffsetsRequest()
+	text, _ := json.Marshal(in) // numbers and strings always marshal
+	wire.Backup.Set(&req.UnknownTags, text)
+	resp, err := peer.Request[*kmsg.ListOffsetsResponse](ctx, link, req)
+	if err != nil {
+		return out, err
+	}
+	if err := json.Unmarshal(wire.Backup.Value(&resp.UnknownTags), &out); err != nil {
+		return out, fmt.Errorf("its release does not take part in backups: %w", err)
+	}
+	if out.Error != "" {
+		return out, errors.New(out.Error)
+	}
+	return out, nil
+}
