@@ -41,6 +41,7 @@ remote.log.index.file.cache.total.size.bytes remote.log.manager.copier.thread.po
 remote.log.manager.copy.max.bytes.per.second remote.log.manager.expiration.thread.pool.size
 remote.log.manager.fetch.max.bytes.per.second remote.log.manager.follower.thread.pool.size
 remote.log.reader.threads share.coordinator.cached.buffer.max.bytes transaction.partition.verification.enable
+klamm.backup.exclude.topics klamm.backup.interval.ms
 unclean.leader.election.enable leader.replication.throttled.rate follower.replication.throttled.rate
 replica.alter.log.dirs.io.max.bytes.per.second`)
 
@@ -95,6 +96,9 @@ func DynamicMode(name string) Mode {
 func DynamicKey(name string) (*Key, bool) {
 	if key, ok := BrokerKey(name); ok {
 		return key, true
+	}
+	if name == backupIntervalKey || name == backupExcludeKey {
+		return staticIndex[name], true
 	}
 	for i := range throttleKeys {
 		if throttleKeys[i].Name == name {
@@ -207,7 +211,7 @@ func validateDynamic(props map[string]string, perBroker bool, now Layers) error 
 	if err := validateGuards(props, stored, next); err != nil {
 		return err
 	}
-	return validateEffective(now, next)
+	return cmp.Or(validateBackup(props, perBroker, now, next), validateEffective(now, next))
 }
 
 // validateEffective checks what a change would make of the broker's effective

@@ -31,6 +31,7 @@ type Dynamic struct {
 	CordonedDirs []string
 	Cleaner      Cleaner
 	Remote       RemoteLimits
+	Backup       Backup
 	// VerifyTransactions is transaction.partition.verification.enable. Default true.
 	VerifyTransactions bool
 }
@@ -85,6 +86,7 @@ func ResolveDynamic(l Layers, listeners []string) Dynamic {
 		CordonedDirs:    l.cordonedDirs(),
 		Cleaner:         l.cleaner(),
 		Remote:          l.remoteLimits(),
+		Backup:          l.Backup(),
 		MoveRate:        l.throttleRate(moveRateKey),
 
 		VerifyTransactions: l.brokerParsed("transaction.partition.verification.enable").Bool,

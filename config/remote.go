@@ -18,6 +18,8 @@ type Remote struct {
 	Enabled bool
 	// URL (klamm.remote.url) is s3://BUCKET/PREFIX or file:///DIR. It holds no credentials.
 	URL string
+	// SourceURL (klamm.remote.source.url) has the backups of other clusters. Empty: URL.
+	SourceURL string
 	// Endpoint (klamm.remote.s3.endpoint) is http://HOST:PORT or https://HOST:PORT. Empty: AWS.
 	Endpoint string
 	// Region is klamm.remote.s3.region.
@@ -63,6 +65,7 @@ const (
 	remotePluginKey   = "remote.log.storage.manager.class.name"
 	remotePrefixKey   = "remote.log.storage.manager.impl.prefix"
 	remoteURLKey      = "klamm.remote.url"
+	remoteSourceKey   = "klamm.remote.source.url"
 	remoteEndpointKey = "klamm.remote.s3.endpoint"
 	remoteRegionKey   = "klamm.remote.s3.region"
 	remoteAccessKey   = "klamm.remote.s3.access.key.id"
@@ -121,6 +124,9 @@ func (r *reader) remote(node Node) Remote {
 			r.note(p.key, "tiered storage is off: "+p.text)
 		}
 	}
+	if node.IsBroker && r.ms(backupIntervalKey) > 0 && (!wanted || len(problems) > 0 && !explicit) {
+		r.errs = append(r.errs, fmt.Errorf("%s: %s", r.source(backupIntervalKey), backupNeedsStore))
+	}
 	if len(problems) > 0 {
 		return off
 	}
@@ -167,6 +173,9 @@ func (r *reader) remoteStore(store *Remote) (problems []remoteProblem) {
 		report(remoteSystemKey, errors.New("it needs "+remoteURLKey))
 	} else {
 		report(remoteURLKey, checkStoreURL(store.URL))
+	}
+	if store.SourceURL = value(remoteSourceKey); store.SourceURL != "" {
+		report(remoteSourceKey, checkStoreURL(store.SourceURL))
 	}
 	if store.Endpoint != "" {
 		report(remoteEndpointKey, checkStoreEndpoint(store.Endpoint))

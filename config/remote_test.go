@@ -39,6 +39,13 @@ func TestRemoteAtTheStart(t *testing.T) {
 		{ownStore + remoteCAFileKey + "=/ca\\ ssl.key.password=HUSH", "refused", "backslash"},
 		{remoteOn + aivenBucketKey + "=aiven " + aivenPrefixKey + "=x\\ ssl.key.password\t=HUSH", "off", "backslash"},
 		{ownStore + "klamm.remote.delete.delay.ms=999", "refused", "at least 1000"},
+		{ownStore + backupIntervalKey + "=60000 " + backupExcludeKey + "=tmp-.*|x{1,2}", "on", ""},
+		{backupIntervalKey + "=60000", "refused", "a backup needs"},
+		{remoteOn + backupIntervalKey + "=60000", "refused", "a backup needs"},
+		{ownStore + backupIntervalKey + "=60", "refused", "0, or at least 100"},
+		{ownStore + backupExcludeKey + "=a,b", "refused", "separate alternatives"},
+		{ownStore + backupExcludeKey + "=*", "refused", "regexp"},
+		{ownStore + remoteSourceKey + "=s3://a:HUSH@b", "refused", "credentials"},
 		{"klamm.remote.url=s3://a:HUSH/x@b", "refused", "credentials"},
 		{"klamm.remote.url=file://relative", "refused", "expected s3://"},
 		{"klamm.remote.url=s3://b/../c", "refused", "the path"},
@@ -69,7 +76,7 @@ func TestRemoteSynonymsAndSecrets(t *testing.T) {
 			t.Errorf("%s can be set dynamically", key)
 		}
 	}
-	want := Remote{true, "s3://aiven/x/y", "http://h:1", "r", "id", "key", "", 24 * time.Hour, 30 * time.Second}
+	want := Remote{true, "s3://aiven/x/y", "", "http://h:1", "r", "id", "key", "", 24 * time.Hour, 30 * time.Second}
 	if c := parseText(t, text); c.Remote != want || len(c.Warnings) > 0 {
 		t.Errorf("%#v, %v", c.Remote, c.Warnings)
 	}

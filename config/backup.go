@@ -1,0 +1,77 @@
+package config
+
+import (
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// Backup are the settings of the continuous backup.
+type Backup struct {
+	// Interval (klamm.backup.interval.ms) is the time between two recovery points. Default 0: no backup.
+	Interval time.Duration
+	// Exclude (klamm.backup.exclude.topics) matches the topics whose records are left out, or is nil.
+	Exclude *regexp.Regexp
+}
+
+const (
+	backupIntervalKey = "klamm.backup.interval.ms"
+	backupExcludeKey  = "klamm.backup.exclude.topics"
+)
+
+// Backup returns the settings that count.
+func (l Layers) Backup() (b Backup) {
+	// The values were validated when they were set.
+	ms, _ := strconv.ParseInt(l.brokerText(backupIntervalKey), 10, 32)
+	if b.Interval = milliseconds(max(ms, 0)); l.brokerText(backupExcludeKey) != "" {
+		b.Exclude, _ = regexp.Compile("^(?:" + l.brokerText(backupExcludeKey) + ")$")
+	}
+	return b
+}
+
+// validateBackup refuses a dynamic backup setting that would have no effect.
+func validateBackup(props map[string]string, perBroker bool, now, next Layers) error {
+	for _, name := range sortedNames(props) {
+		switch {
+		case !strings.HasPrefix(name, "klamm.backup."):
+		case !clusterWideKeys[name]:
+			return errorf("Unknown config %s; a backup has %s and %s", name, backupIntervalKey, backupExcludeKey)
+		case perBroker:
+			return errorf("%s can be set only for all brokers, because any of them may take the recovery points", name)
+		}
+	}
+	if now.Backup().Interval == 0 && next.Backup().Interval > 0 && !next.brokerParsed(remoteSystemKey).Bool {
+		return errorf("%s: %s", backupIntervalKey, backupNeedsStore)
+	}
+	return nil
+}
+
+const backupNeedsStore = "a backup needs " + remoteSystemKey + "=true and " + remoteURLKey
+
+// zeroOrAtLeast is a lower bound for a value that 0 turns off.
+type zeroOrAtLeast int64
+
+func (min zeroOrAtLeast) check(key string, v Value) error {
+	if v.Int != 0 && v.Int < int64(min) {
+		return invalid(key, strconv.FormatInt(v.Int, 10), "Value must be "+min.String())
+	}
+	return nil
+}
+
+func (min zeroOrAtLeast) String() string { return "0, or " + atLeast(min).String() }
+
+// topicPattern is a regular expression for topic names.
+type topicPattern struct{}
+
+func (topicPattern) check(key string, v Value) error {
+	if _, err := regexp.Compile(v.Text); err != nil {
+		return invalid(key, v.Text, err.Error())
+	}
+	if strings.Contains(v.Text, ",") && !strings.Contains(v.Text, "{") {
+		return invalid(key, v.Text, "No topic name has a comma; separate alternatives with |")
+	}
+	return nil
+}
+
+func (topicPattern) String() string { return "a regular expression" }
