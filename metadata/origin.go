@@ -30,7 +30,7 @@ type Origin struct {
 	Store, Topic protocol.UUID
 	Point        string
 	State        RestoreState
-	// SinceMs is when the controller has recorded the state.
+	// SinceMs is when a broker has found the restore to be done.
 	SinceMs int64
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -22,6 +23,9 @@ func IncrementalAlterConfigs(img *metadata.Image, req *kmsg.IncrementalAlterConf
 	records := eachResource(len(req.Resources), func(i int) metadata.Resource {
 		return metadata.Resource{Type: int8(req.Resources[i].ResourceType), Name: req.Resources[i].ResourceName}
 	}, func(i int, res metadata.Resource) ([]record.Record, error) {
+		if wire.Origin.In(&req.Resources[i].UnknownTags) {
+			return advanceRestore(img, &req.Resources[i])
+		}
 		altered, err := incrementalRecords(img, res, req.Resources[i].Configs)
 		if err != nil {
 			return nil, err
@@ -230,7 +234,7 @@ func fullRecords(img *metadata.Image, res metadata.Resource, configs []kmsg.Alte
 		altered = appendConfig(altered, res, c.Name, current, isSet, c.Value)
 	}
 	for key := range img.Configs(res) {
-		if _, given := last[key]; !given {
+		if _, given := last[key]; !given && key != metadata.OriginConfig {
 			deleted = append(deleted, &record.Config{ResourceType: res.Type, ResourceName: res.Name, Name: key})
 		}
 	}
@@ -244,6 +248,7 @@ func validateConfigs(img *metadata.Image, res metadata.Resource, altered, delete
 	for key, value := range img.Configs(res) {
 		all[key] = value
 	}
+	delete(all, metadata.OriginConfig)
 	for _, rec := range slices.Concat(altered, deleted) {
 		c := rec.(*record.Config)
 		if err := checkMinISR(img, res, c); err != nil {
@@ -285,6 +290,8 @@ func validateConfigs(img *metadata.Image, res metadata.Resource, altered, delete
 // checkValue refuses a value that the metadata cannot hold or act on.
 func checkValue(img *metadata.Image, c *record.Config) error {
 	switch {
+	case c.Name == metadata.OriginConfig:
+		return protocol.Errorf(protocol.ErrInvalidConfig, "Only a restore changes %s.", c.Name)
 	case c.Value == nil || *c.Value == "":
 	case len(*c.Value) > record.MaxStringBytes:
 		return errValueTooLong

@@ -126,6 +126,10 @@ func createTopic(img *metadata.Image, topic *kmsg.CreateTopicsRequestTopic, inhe
 	if err != nil {
 		return nil, none, err
 	}
+	origin, err := beginRestore(topic, tiers)
+	if err != nil {
+		return nil, none, err
+	}
 	replicas, err := assignReplicas(img, topic, env)
 	if err != nil {
 		return nil, none, err
@@ -136,6 +140,7 @@ func createTopic(img *metadata.Image, topic *kmsg.CreateTopicsRequestTopic, inhe
 	id := env.NewID()
 	records := make([]record.Record, 0, 2+len(configs)+len(replicas))
 	records = append(records, &record.Topic{Name: topic.Topic, TopicID: id})
+	records = append(records, origin...)
 	records = append(records, configRecords(img, topic.Topic, configs)...)
 	for i, assigned := range replicas {
 		records = append(records, newPartition(img, id, int32(i), assigned))

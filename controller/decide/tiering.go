@@ -52,16 +52,21 @@ func (t *tiering) validateTopic(name string, configs map[string]string) error {
 	if id, err := t.checkPolicy(config.FromMap(configs)); err != nil {
 		return protocol.Errorf(protocol.ErrInvalidConfig, "%s The default on broker %d is compact; set cleanup.policy on the topic.", err, id)
 	}
+	if why := t.whyInactive(); why != "" {
+		return protocol.Errorf(protocol.ErrInvalidConfig, "Tiered storage cannot be enabled. %s", why)
+	}
+	return nil
+}
+
+// whyInactive returns "" if klamm.remote.version is finalized or can be.
+func (t *tiering) whyInactive() string {
 	if remoteActive(t.img) {
-		return nil
+		return ""
 	}
 	if t.obstacle == nil {
 		t.obstacle = new(remoteObstacle(t.img, t.env))
 	}
-	if *t.obstacle != "" {
-		return protocol.Errorf(protocol.ErrInvalidConfig, "Tiered storage cannot be enabled. %s", *t.obstacle)
-	}
-	return nil
+	return *t.obstacle
 }
 
 // checkPolicy finds a broker on which a topic would be compacted. The controller's own file stands
@@ -105,11 +110,11 @@ func (t *tiering) accept(res metadata.Resource, configs map[string]string) error
 	return protocol.Errorf(protocol.ErrInvalidConfig, "%s First set cleanup.policy on the tiered topics that inherit %s: %s.", err, policyKey, someNames(inheriting))
 }
 
-// activate puts the feature's record before records that tier the cluster's first topic.
+// activate puts the feature's record before records that tier or restore the cluster's first topic.
 func (t *tiering) activate(records []record.Record) []record.Record {
 	if remoteActive(t.img) || !slices.ContainsFunc(records, func(rec record.Record) bool {
 		c, ok := rec.(*record.Config)
-		return ok && c.ResourceType == metadata.ResourceTopic && c.Name == tieredKey && c.Value != nil && enablesTiering(*c.Value)
+		return ok && c.ResourceType == metadata.ResourceTopic && c.Value != nil && (c.Name == metadata.OriginConfig || c.Name == tieredKey && enablesTiering(*c.Value))
 	}) {
 		return records
 	}

@@ -60,7 +60,7 @@ func UpdateFeatures(img *metadata.Image, req *kmsg.UpdateFeaturesRequest, env En
 	if validateOnly {
 		records = nil
 	}
-	return records, resp
+	return dropOrigins(img, records), resp
 }
 
 // RaisesKRaft reports whether a request that UpdateFeatures accepts makes a static quorum dynamic.

@@ -5,7 +5,11 @@
 // The subpackages define the values that several layers exchange.
 package wire
 
-import "github.com/twmb/franz-go/pkg/kmsg"
+import (
+	"bytes"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
 
 // Tag is the number of a tagged field.
 type Tag uint32
@@ -57,6 +61,13 @@ func (t Tag) Lookup(tags *kmsg.Tags) (value []byte, found bool) {
 func (t Tag) Value(tags *kmsg.Tags) []byte {
 	value, _ := t.Lookup(tags)
 	return value
+}
+
+// Detach copies the field's value, so that it outlives the frame of a request.
+func (t Tag) Detach(tags *kmsg.Tags) {
+	if value, ok := t.Lookup(tags); ok {
+		t.Set(tags, bytes.Clone(value))
+	}
 }
 
 // In reports whether tags have the field.

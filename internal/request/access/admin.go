@@ -1,16 +1,23 @@
 package access
 
 import (
+	"slices"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/auth"
 	"github.com/klamm/klamm/internal/request/refusal"
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/metadata/feature"
 	"github.com/klamm/klamm/protocol"
 )
 
 // createTopics returns a new topic's configs only to a client that may describe them.
 func createTopics(c *check, req *kmsg.CreateTopicsRequest) verdict {
+	if slices.ContainsFunc(req.Topics, func(t kmsg.CreateTopicsRequestTopic) bool { return wire.Origin.In(&t.UnknownTags) }) {
+		return require(req, c.denyBackups()) // a restore can read any topic of any backup
+	}
 	var v verdict
 	if !c.hasCluster(create) {
 		v = perItem(req, &req.Topics, func(r *kmsg.CreateTopicsResponse) *[]kmsg.CreateTopicsResponseTopic { return &r.Topics },
@@ -24,6 +31,22 @@ func createTopics(c *check, req *kmsg.CreateTopicsRequest) verdict {
 			}
 		}
 	}))
+}
+
+// denyBackups authorizes the steps of a backup or a restore, which operators and brokers take.
+func (c *check) denyBackups() protocol.Error {
+	if c.Allows(clusterAction, kmsg.ACLResourceTypeCluster, auth.ClusterName) {
+		return protocol.None
+	}
+	return c.deny(alter, kmsg.ACLResourceTypeCluster, auth.ClusterName)
+}
+
+// updateFeatures lets a broker finalize klamm.remote.version for its first recovery point.
+func updateFeatures(c *check, req *kmsg.UpdateFeaturesRequest) verdict {
+	if u := req.FeatureUpdates; len(u) == 1 && u[0].Feature == feature.Remote && u[0].MaxVersionLevel == 1 {
+		return require(req, c.denyBackups())
+	}
+	return cluster(alter)(c, req)
 }
 
 func createPartitions(c *check, req *kmsg.CreatePartitionsRequest) verdict {
@@ -102,6 +125,9 @@ func changeConfigs(loggerOp kmsg.ACLOperation) rule {
 		return perItem(req, &req.Resources, list, func(r kmsg.IncrementalAlterConfigsRequestResource) protocol.Error {
 			if int8(r.ResourceType) == metadata.ResourceBrokerLogger {
 				return c.denyConfigs(loggerOp, r.ResourceType, r.ResourceName)
+			}
+			if wire.Origin.In(&r.UnknownTags) && len(r.Configs) == 0 {
+				return c.denyBackups()
 			}
 			return c.denyConfigs(alterConfigs, r.ResourceType, r.ResourceName)
 		})

@@ -11,7 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/auth"
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
 )
@@ -57,6 +59,35 @@ func TestRequestsWaitForTheACLs(t *testing.T) {
 			t.Error("a user is refused although the ACLs arrived in time")
 		}
 	})
+}
+
+func TestRestoreNeedsAlterOnTheCluster(t *testing.T) {
+	for op, want := range map[kmsg.ACLOperation]bool{create: false, alterConfigs: false, alter: true, clusterAction: true} {
+		delta, loaded := metadata.NewDelta(metadata.Empty()), make(chan struct{})
+		close(loaded)
+		// Without an ACL on the topic, everyone may do everything with it.
+		if err := delta.Replay(&record.AccessControlEntry{
+			ResourceType: int8(kmsg.ACLResourceTypeCluster), ResourceName: auth.ClusterName, PatternType: int8(kmsg.ACLResourcePatternTypeLiteral),
+			Principal: "User:alice", Host: "*", Operation: int8(op), PermissionType: int8(kmsg.ACLPermissionTypeAllow),
+		}); err != nil {
+			t.Fatal(err)
+		}
+		img := delta.Apply(0, 0, 0)
+		g := New(Config{Authorizer: auth.Authorizer{AllowIfNoACL: true}, Image: func() *metadata.Image { return img }, Loaded: loaded, Log: zerolog.Nop()})
+		serve := func(body kmsg.Request) kmsg.Response {
+			api := g.Protect(protocol.ControllerListener, []server.API{server.Serve(kmsg.Key(body.Key()), succeed)})[0]
+			return api.Serve(t.Context(), &server.Request{Key: api.Key, Body: body, Conn: &server.Conn{Principal: "User:alice"}}).Response
+		}
+		var tags kmsg.Tags
+		wire.Origin.Set(&tags, nil)
+		begun := serve(&kmsg.CreateTopicsRequest{Topics: []kmsg.CreateTopicsRequestTopic{{Topic: "t", UnknownTags: tags}}})
+		advanced := serve(&kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{
+			{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: "t", UnknownTags: tags},
+		}})
+		if (len(begun.(*kmsg.CreateTopicsResponse).Topics) == 0) != want || (len(advanced.(*kmsg.IncrementalAlterConfigsResponse).Resources) == 0) != want {
+			t.Errorf("with %s, the refusals are %+v and %+v", op, begun, advanced)
+		}
+	}
 }
 
 // FuzzRules checks that no request makes a rule panic, and that every response can be encoded.

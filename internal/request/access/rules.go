@@ -140,7 +140,7 @@ var rules = map[protocol.ListenerKind]map[kmsg.Key]rule{
 
 		kmsg.DescribeCluster:      cluster(alter),
 		kmsg.DescribeQuorum:       clusterOrNode(describe),
-		kmsg.UpdateFeatures:       cluster(alter),
+		kmsg.UpdateFeatures:       typed(updateFeatures),
 		kmsg.AddRaftVoter:         cluster(alter),
 		kmsg.RemoveRaftVoter:      cluster(alter),
 		kmsg.UnregisterBroker:     cluster(alter),
