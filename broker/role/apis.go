@@ -26,15 +26,16 @@ func (s *services) apis() []server.API {
 	shares := s.shares.Handlers(groups, int(cfg.Broker.FetchMaxBytes), s.Quotas)
 	groups.Shares = shares
 	listOffsets := brokerapi.NewListOffsets(b, s.replicas, log)
+	offsetsAPI := listOffsets.API()
 	if s.tier != nil {
-		listOffsets.RemoteTimeout = s.tier.LookupTimeout
+		listOffsets.RemoteTimeout, offsetsAPI = s.tier.LookupTimeout, s.backup.Serve(offsetsAPI)
 	}
 
 	all := broker.APIConfig{
 		Data: append(brokerapi.WithLogReports(s.replicas, s.withRemoteReport(brokerapi.NewLogDirs(b, s.replicas, s.store, s.replicas, log).APIs())),
 			s.transactions.Produce(brokerapi.NewProduce(b, s.replicas, log)).API(),
 			brokerapi.NewFetch(fetch, b, s.replicas, log).API(),
-			listOffsets.API(),
+			offsetsAPI,
 			brokerapi.NewDeleteRecords(b, s.replicas, log).API(),
 			brokerapi.NewOffsetForLeaderEpoch(b, s.replicas, log).API(),
 			brokerapi.NewDescribeProducers(b, s.replicas).API(),

@@ -20,6 +20,7 @@ type role struct {
 	heartbeats, requests *controllerclient.Client
 	broker               *broker.Broker
 	bucket               objectstore.Store // nil without remote storage
+	source               objectstore.Store // nil without klamm.remote.source.url
 
 	// services is set by load. The broker calls nothing that uses it before then.
 	services *services
@@ -40,7 +41,7 @@ func Run(ctx context.Context, p host.BrokerParams) error {
 	if err != nil {
 		return err
 	}
-	if r.bucket, err = openBucket(p.Config.Remote); err != nil {
+	if r.bucket, r.source, err = openBuckets(p.Config.Remote); err != nil {
 		return err
 	}
 	r.broker = broker.New(cfg, p.RequestLog)

@@ -26,7 +26,9 @@ type services struct {
 	throttles throttles
 	fetchers  *fetcher.Pool
 	replicas  *replica.Manager
-	tier      *broker.Tier // nil without remote storage
+	tier      *broker.Tier // nil without remote storage, as are backup and restores
+	backup    *broker.Backup
+	restores  *broker.Restores
 
 	autoCreate   *brokerapi.AutoCreate
 	groups       *coordinator.Coordinator
@@ -60,7 +62,7 @@ func (r *role) load(ctx context.Context, img *metadata.Image) error {
 		Moves:   replica.MoveConfig{Directories: store, Threads: cfg.Replicas.MoveThreads, Rate: s.throttles.moves},
 	}, r.Log)
 	r.broker.ReportLogs(s.replicas)
-	s.cleaner = storage.NewCleaner(store, r.cleanerConfig(dynamic.Cleaner), s.replicas.HighWatermark)
+	s.cleaner = storage.NewCleaner(store, r.cleanerConfig(dynamic.Cleaner), s.cleanerLimit)
 
 	replicas := func() *replica.Manager { return s.replicas }
 	s.autoCreate = brokerapi.NewAutoCreate(cfg.Topics.NumPartitions, cfg.Topics.ReplicationFactor, cfg.Broker.RequestTimeout, r.requests, r.RequestLog)
@@ -69,6 +71,7 @@ func (r *role) load(ctx context.Context, img *metadata.Image) error {
 		Transactions: cfg.Transactions, OffsetsPartitions: cfg.Groups.OffsetsPartitions, MemoryBytes: r.Budget.TransactionBytes,
 		Replicas: replicas, Groups: s.groups, InternalTopics: s.autoCreate, Dial: r.peerDialer("transactions", client.Config{Serial: true}),
 	})
+	s.newBackup(dynamic.Backup)
 	s.shares = r.broker.NewShares(broker.SharesConfig{
 		Share: cfg.Share, Static: r.Static,
 		MemoryBytes: r.Budget.ShareBytes, SessionPartitions: r.Budget.SessionPartitions, PartitionBytes: r.Budget.SharePartitionBytes,
@@ -99,7 +102,7 @@ func (s *services) run(ctx context.Context) error {
 		tasks = append(tasks, s.lag.Run)
 	}
 	if s.tier != nil {
-		tasks = append(tasks, s.tier.Run)
+		tasks = append(tasks, s.tier.Run, s.backup.Run, s.restores.Run)
 	}
 	failed := make(chan error, len(tasks)) // no task blocks on it
 	for _, task := range tasks {
@@ -133,6 +136,9 @@ func (s *services) apply(delta *metadata.Delta, img *metadata.Image) {
 		s.tier.Apply(delta, img)
 	}
 	s.replicas.Apply(delta, img)
+	if s.restores != nil {
+		s.restores.Apply(delta, img)
+	}
 	for range delta.ChangedConfigs() {
 		s.fetchers.Recheck() // a config of the broker or of a topic may have lifted a throttle
 		break

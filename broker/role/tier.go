@@ -1,6 +1,8 @@
 package role
 
 import (
+	"fmt"
+
 	"github.com/klamm/klamm/broker"
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/config"
@@ -9,12 +11,19 @@ import (
 	"github.com/klamm/klamm/storage/vfs"
 )
 
-// openBucket makes no request, so a broker starts while the bucket is down.
-func openBucket(c config.Remote) (objectstore.Store, error) {
+// openBuckets makes no request, so a broker starts while the bucket is down.
+func openBuckets(c config.Remote) (own, source objectstore.Store, err error) {
 	if !c.Enabled {
-		return nil, nil
+		return nil, nil, nil
 	}
-	return backend.Open(backend.ConfigOf(c))
+	if own, err = backend.Open(backend.ConfigOf(c)); err != nil || c.SourceURL == "" {
+		return own, nil, err
+	}
+	c.URL = c.SourceURL
+	if source, err = backend.Open(backend.ConfigOf(c)); err != nil {
+		err = fmt.Errorf("klamm.remote.source.url: %w", err)
+	}
+	return own, source, err
 }
 
 // newTier sets and returns s.tier, if the broker has a bucket.
@@ -23,7 +32,7 @@ func (s *services) newTier() replica.Tier {
 		return nil
 	}
 	s.tier = broker.NewTier(broker.TierConfig{
-		Node: s.Config.Node.ID, Store: s.bucket, Logs: s.store, Replicas: func() *replica.Manager { return s.replicas }, TopicConfig: s.configs.topic,
+		Node: s.Config.Node.ID, Store: s.bucket, Source: s.source, Logs: s.store, Replicas: func() *replica.Manager { return s.replicas }, TopicConfig: s.configs.topic,
 		Interval: s.Config.Remote.TaskInterval, DeleteDelay: s.Config.Remote.DeleteDelay, ReadBytes: s.Budget.RemoteReadBytes,
 		FS: vfs.OS(), Dir: s.Config.Dirs.Metadata, FoundMarker: s.broker.ReportMarker,
 	}, s.Log)

@@ -44,6 +44,7 @@ func (s *services) remoteReport(requested []kmsg.DescribeLogDirsRequestTopic, ma
 	for _, t := range requested {
 		named[t.Topic] = true
 	}
+	report.Restores = s.describeRestores(img, func(topic string) bool { return (requested == nil || named[topic]) && mayDescribe(topic) })
 	for topic := range img.Topics() {
 		switch {
 		case requested != nil && !named[topic.Name], !s.configs.topic(img, topic.Name).Log.Tiered:

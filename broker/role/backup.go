@@ -1,0 +1,51 @@
+package role
+
+import (
+	"math"
+
+	"github.com/klamm/klamm/broker"
+	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/wire/remotereport"
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/client"
+)
+
+// newBackup sets s.backup and s.restores, if the broker has a bucket.
+func (s *services) newBackup(settings config.Backup) {
+	if s.tier == nil {
+		return
+	}
+	s.backup = s.broker.NewBackup(broker.BackupConfig{
+		Replicas: s.replicas, Tier: s.tier, DeleteDelay: s.Config.Remote.DeleteDelay,
+		Dial: s.peerDialer("backup", client.Config{Serial: true, MaxFrame: math.MaxInt32}),
+	}, s.transactions)
+	s.backup.SetSettings(broker.BackupSettings(settings))
+	s.restores = s.broker.NewRestores(broker.RestoresConfig{Replicas: s.replicas, Tier: s.tier})
+}
+
+// cleanerLimit returns the offset up to which a replica may be compacted.
+func (s *services) cleanerLimit(topic protocol.UUID, partition int32) int64 {
+	if s.backup == nil {
+		return s.replicas.HighWatermark(topic, partition)
+	}
+	return s.backup.CleanerLimit(topic, partition)
+}
+
+// describeRestores returns the restored topics that are selected.
+func (s *services) describeRestores(img *metadata.Image, selected func(topic string) bool) (all []remotereport.Restore) {
+	loads := make(map[protocol.UUID][]remotereport.Load)
+	for _, p := range s.restores.Partitions() {
+		load := remotereport.Load{Partition: p.Partition, LeaderEpoch: int32(p.LeaderEpoch), LogEndOffset: p.LEO, Loaded: p.Loaded}
+		if p.Failure.Err != nil {
+			load.Error = p.Failure.Err.Error()
+		}
+		loads[p.TopicID] = append(loads[p.TopicID], load)
+	}
+	for t, origin := range img.RestoredTopics() {
+		if selected(t.Name) {
+			all = append(all, remotereport.Restore{Topic: t.Name, TopicID: t.ID.String(), Origin: origin.String(), Partitions: loads[t.ID]})
+		}
+	}
+	return all
+}
