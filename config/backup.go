@@ -20,6 +20,8 @@ const (
 	backupExcludeKey  = "klamm.backup.exclude.topics"
 )
 
+func isBackupKey(name string) bool { return name == backupIntervalKey || name == backupExcludeKey }
+
 // Backup returns the settings that count.
 func (l Layers) Backup() (b Backup) {
 	// The values were validated when they were set.
@@ -35,7 +37,7 @@ func validateBackup(props map[string]string, perBroker bool, now, next Layers) e
 	for _, name := range sortedNames(props) {
 		switch {
 		case !strings.HasPrefix(name, "klamm.backup."):
-		case !clusterWideKeys[name]:
+		case !isBackupKey(name):
 			return errorf("Unknown config %s; a backup has %s and %s", name, backupIntervalKey, backupExcludeKey)
 		case perBroker:
 			return errorf("%s can be set only for all brokers, because any of them may take the recovery points", name)

@@ -41,7 +41,6 @@ remote.log.index.file.cache.total.size.bytes remote.log.manager.copier.thread.po
 remote.log.manager.copy.max.bytes.per.second remote.log.manager.expiration.thread.pool.size
 remote.log.manager.fetch.max.bytes.per.second remote.log.manager.follower.thread.pool.size
 remote.log.reader.threads share.coordinator.cached.buffer.max.bytes transaction.partition.verification.enable
-klamm.backup.exclude.topics klamm.backup.interval.ms
 unclean.leader.election.enable leader.replication.throttled.rate follower.replication.throttled.rate
 replica.alter.log.dirs.io.max.bytes.per.second`)
 
@@ -83,7 +82,7 @@ func words(text string) map[string]bool {
 // DynamicMode says whether a key can be set at run time.
 func DynamicMode(name string) Mode {
 	switch {
-	case clusterWideKeys[name]:
+	case clusterWideKeys[name], isBackupKey(name):
 		return ClusterWide
 	case perBrokerKeys[name]:
 		return PerBroker
@@ -97,7 +96,7 @@ func DynamicKey(name string) (*Key, bool) {
 	if key, ok := BrokerKey(name); ok {
 		return key, true
 	}
-	if name == backupIntervalKey || name == backupExcludeKey {
+	if isBackupKey(name) {
 		return staticIndex[name], true
 	}
 	for i := range throttleKeys {
