@@ -117,7 +117,7 @@ func (s *tornListing) List(ctx context.Context, q objectstore.Query) ([]objectst
 func TestFollowerRefusesAManifestBehindAFence(t *testing.T) {
 	former := firstLeader(t)
 	next := former.successor()
-	follower := Partition{&tornListing{former.view, next.Prefix + ID{Epoch: next.Epoch}.ManifestName()}, next.Prefix}
+	follower := Partition{Store: &tornListing{former.view, next.Prefix + ID{Epoch: next.Epoch}.ManifestName()}, Prefix: next.Prefix}
 	next.takeOverAround(func() {
 		requireFenced(t, former.extend(1))
 		if m, err := follower.LoadCommitted(t.Context(), nil); !errors.Is(err, ErrUncommitted) {
