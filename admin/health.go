@@ -17,6 +17,9 @@ import (
 // Problem is one finding of a health check. docs/health.md lists the kinds.
 type Problem = problem.Problem
 
+// BackupHealth says how recent the backup is.
+type BackupHealth = problem.Backup
+
 // Health is the state of a cluster, as far as the principal may see it.
 type Health struct {
 	Healthy bool `json:"healthy"`
@@ -36,6 +39,8 @@ type Health struct {
 	ClusterID string   `json:"clusterId"`
 	Brokers   []Broker `json:"brokers"`
 	Quorum    *Quorum  `json:"quorum"` // nil if unknown; never has a snapshot
+	// Backup has the newest atomic recovery point that any broker knows. It is nil if none reports a backup.
+	Backup *BackupHealth `json:"backup,omitempty"`
 
 	Topics     int `json:"topics"`
 	Partitions int `json:"partitions"`

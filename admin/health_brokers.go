@@ -204,6 +204,9 @@ func (h *Health) addReports(ctx context.Context, c *Client, topics []topicMetada
 					h.add(reported)
 				}
 			}
+			if backup := p.report.Backup; backup != nil && (h.Backup == nil || backup.AtomicMs > h.Backup.AtomicMs) {
+				h.Backup = backup
+			}
 			hidden, impaired = max(hidden, p.report.HiddenTopics), max(impaired, p.report.HiddenImpaired)
 		case b.Fenced || p.err != nil:
 		case isDenial(p.dirsErr):

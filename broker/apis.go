@@ -42,6 +42,8 @@ type APIConfig struct {
 	MetadataLog *brokerapi.MetadataLog
 	// Problems, if set, lists what is wrong with this broker, for admin clients.
 	Problems func() []problem.Problem
+	// Backup, if set, describes the backup beside the problems. It returns nil if that is off.
+	Backup func() *problem.Backup
 	// ControllerProblems, if set, requests the problems of controllers. It returns within seconds.
 	ControllerProblems func(ctx context.Context, ids []int32) []problem.Problem
 	// Data are the APIs about records (Produce, Fetch, ListOffsets), and Groups

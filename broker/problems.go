@@ -51,6 +51,9 @@ func (b *Broker) withProblems(describeCluster server.API, cfg APIConfig) server.
 			return req.Allows(kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeTopic, topic)
 		}
 		report := problem.Report{Broker: id, Problems: problem.Summarize(id, cfg.Problems(), mayDescribe)}
+		if cfg.Backup != nil {
+			report.Backup = cfg.Backup()
+		}
 		for topic := range b.Image().Topics() {
 			if !mayDescribe(topic.Name) {
 				report.HiddenTopics++

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	g "maragu.dev/gomponents"
 
@@ -25,11 +26,17 @@ func (c *Console) overview(ctx context.Context, q query) (g.Node, error) {
 		notice(warn, g.Map(h.Skipped, func(check string) g.Node { return g.Text("Not checked: " + check) })),
 		el("dl.tiles",
 			tile("Brokers up", len(up), el("small", " of ", len(h.Brokers))), tile("Topics", number(h.Topics)), tile("Partitions", number(h.Partitions)),
-			alarmTile(bad, "Offline", len(h.Offline)), alarmTile(bad, "Under min ISR", len(h.UnderMinISR)), alarmTile(warn, "Under-replicated", len(h.UnderReplicated))),
+			alarmTile(bad, "Offline", len(h.Offline)), alarmTile(bad, "Under min ISR", len(h.UnderMinISR)), alarmTile(warn, "Under-replicated", len(h.UnderReplicated)),
+			g.Iff(h.Backup != nil, func() g.Node { return backupTile(h.Backup) })),
 		el("div.columns", brokersCard(h), quorumCard(h.Quorum)),
 		g.Iff(h.Reassigning > 0, func() g.Node { return c.reassignmentsCard(ctx) }),
 		impairedCard(q, h),
 	), nil
+}
+
+// backupTile shows the age of the newest atomic recovery point.
+func backupTile(b *admin.BackupHealth) g.Node {
+	return tile("Backup age", choose(b.AtomicMs == 0, "No point", elapsed(time.UnixMilli(b.AtomicMs), time.UnixMilli(b.AtomicMs+b.AgeMs))))
 }
 
 // manualSections names the sections that say what to do. The console does not serve the manual.

@@ -55,6 +55,7 @@ func (s *services) apis() []server.API {
 		ValidateSecurity:   s.Security.Validate,
 		Problems:           s.problems,
 		ControllerProblems: s.controllerProblems,
+		Backup:             s.backupSummary,
 	}
 	if cfg.Topics.AutoCreate {
 		all.AutoCreate = s.autoCreate

@@ -18,6 +18,7 @@ func (s *services) registerMetrics(m *telemetry.Metrics) {
 	m.Collect(s.emitHealing, scrubBytes, scrubCompleted, damagedOffsets, repairedRanges, withdrawnReplicas)
 	m.Collect(s.emitTier, remoteLagBytes, remoteLagSegments, remoteBytes, remoteSegments, remoteUploaded, remoteDownloaded,
 		remoteRequests, remoteErrors, remoteCached)
+	m.Collect(s.emitBackup, backupAge, backupPoints, backupHold, backupLost)
 	m.Collect(s.emitProblems, host.ProblemCount, host.DirSize, host.DirFree, dirFull, dirRefused)
 	m.Collect(s.emitGroups, groupFamilies()...)
 	m.Collect(s.emitLag, lagRecords, lagSeconds, lagOmitted)

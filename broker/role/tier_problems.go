@@ -38,7 +38,11 @@ func (t tierState) older(since time.Time, limit time.Duration) bool {
 	return !since.IsZero() && t.now.Sub(since) > limit
 }
 
-func (t tierState) lasts(f tier.Failure) bool { return f.Err != nil && t.older(f.Since, remoteGrace) }
+func hasLasted(f tier.Failure, now time.Time) bool {
+	return f.Err != nil && !f.Since.IsZero() && now.Sub(f.Since) > remoteGrace
+}
+
+func (t tierState) lasts(f tier.Failure) bool { return hasLasted(f, t.now) }
 
 // failsAlone reports whether a failure lasts, and is not explained by that of the bucket.
 func (t tierState) failsAlone(f tier.Failure) bool { return t.Bucket.Err == nil && t.lasts(f) }

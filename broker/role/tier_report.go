@@ -2,6 +2,7 @@ package role
 
 import (
 	"context"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -34,7 +35,9 @@ func (s *services) withRemoteReport(apis []server.API) []server.API {
 // remoteReport describes the requested topics, or all for nil.
 func (s *services) remoteReport(requested []kmsg.DescribeLogDirsRequestTopic, mayDescribe func(topic string) bool) *remotereport.Report {
 	img, state, id := s.broker.Image(), s.tierState(), int32(s.Config.Node.ID)
-	report := &remotereport.Report{Broker: id, URL: state.url, Problems: problem.Summarize(id, state.problems(), mayDescribe)}
+	backup := s.backupState()
+	problems := slices.Concat(state.problems(), backup.problems(), s.restoreProblems())
+	report := &remotereport.Report{Broker: id, URL: state.url, Problems: problem.Summarize(id, problems, mayDescribe), Backup: backup.report()}
 	store, active := img.RemoteStore()
 	if !active {
 		return report

@@ -29,7 +29,8 @@ func newHealthCommand() *cobra.Command {
 		Short: "Check the brokers, the quorum and all partitions",
 		Long: `Check that all brokers are running, all voters have caught up, and every partition has a
 leader and all of its replicas in sync. A replica that is being added need not be in sync. The
-command asks each broker about its disks, its offline and damaged replicas, and lost records.
+command asks each broker about its disks, its offline and damaged replicas, lost records, and
+the age of the backup.
 
 The exit code is 0 if the cluster is healthy, and otherwise 1. Warnings do not change it.`,
 		Example: `  klamm cluster health
@@ -75,6 +76,11 @@ func printHealth(w io.Writer, h *admin.Health) error {
 	table.row("topics", h.Topics)
 	table.row("partitions", h.Partitions)
 	table.row("reassignments", h.Reassigning)
+	if b := h.Backup; b != nil && b.AtomicMs == 0 {
+		table.row("backup", "no atomic recovery point")
+	} else if b != nil {
+		table.row("backup", fmt.Sprintf("the newest atomic recovery point is %v old", (time.Duration(b.AgeMs)*time.Millisecond).Round(time.Second)))
+	}
 	table.notes("problem", h.Problems)
 	table.notes("warning", h.Warnings)
 	table.notes("not checked", h.Skipped)

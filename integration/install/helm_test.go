@@ -79,6 +79,10 @@ func TestHelmChartRefusesInvalidValues(t *testing.T) {
 
 		"{tieredStorage: {url: 's3://bucket'}, config: {rsm.config.storage.aws.secret.access.key: a}}":              "use tieredStorage.secretName",
 		"{tieredStorage: {url: 's3://bucket', secretName: a}, config: {klamm.remote.s3.access.key.id: '${env:A}'}}": "conflicts",
+
+		"backup: {intervalMs: 60000}":                                                                             "needs a bucket",
+		"{tieredStorage: {url: 's3://bucket'}, backup: {intervalMs: 60}}":                                         "intervalMs",
+		"{tieredStorage: {url: 's3://bucket'}, backup: {intervalMs: 100}, config: {klamm.backup.interval.ms: 0}}": "conflicts",
 	} {
 		if _, err := helm(t, "template", chart, valuesFile(t, values)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: want %q in: %v", values, want, err)
@@ -132,6 +136,13 @@ func TestHelmChartWorksWithTheDefaultsOfTheFirstChart(t *testing.T) {
 			t.Errorf("with %s and the old defaults, the chart renders\n%s\ninstead of\n%s", flag, check.Clip(got), check.Clip(want))
 		}
 	}
+}
+
+func TestHelmChartConfiguresBackup(t *testing.T) {
+	t.Parallel()
+	check.Equal(t, "a backup by default", strings.Contains(render(t, chart, tiered), "klamm.backup"), false)
+	check.Contains(t, render(t, chart, tiered, valuesFile(t, `backup: {intervalMs: 3600000, excludeTopics: 'tmp\..*', sourceUrl: "s3://bucket/old"}`)),
+		`\nklamm.backup.interval.ms=3600000\n`, `\nklamm.backup.exclude.topics=tmp\\\\..*\n`, `\nklamm.remote.source.url=s3://bucket/old\n`)
 }
 
 func TestHelmChartConfiguresTieredStorage(t *testing.T) {

@@ -110,9 +110,29 @@ groups:
         annotations:
           summary: Broker {{ $labels.instance }} has found remote objects of an unknown topic or a former store.
           description: klamm remote status names its ID. See docs/tiered-storage.md#unknown-topics and the section after it.
+      - alert: KlammBackupStale
+        expr: max by (job) (klamm_problems{kind="backup_stale"}) > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: The backup of cluster {{ $labels.job }} has no recent atomic recovery point.
+          description: klamm cluster health has its age and the cause. See docs/health.md#backup-and-restore.
+      - alert: KlammBackupObjectsLost
+        expr: increase(klamm_backup_lost_objects_total[1h]) > 0 or (klamm_backup_lost_objects_total > 0 unless klamm_backup_lost_objects_total offset 1h)
+        labels: {severity: warning}
+        annotations:
+          summary: Broker {{ $labels.instance }} has found objects of the backup missing.
+          description: klamm remote verify names the newest point that is whole. See docs/health.md#backup-and-restore.
+      - alert: KlammBackupNeedsAttention
+        expr: klamm_problems{kind=~"backup_task_failing|backup_held|restore_unfinished"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Broker {{ $labels.instance }} reports the warning {{ $labels.kind }}.
+          description: klamm cluster health says what to do. See docs/health.md#backup-and-restore.
       # The remaining errors that a broker reports. The kinds that are left out have their own rules.
       - alert: KlammBrokerProblem
-        expr: klamm_problems{severity="error", kind!~"records_lost|log_dir_offline|replica_damaged|remote_unavailable"} > 0
+        expr: klamm_problems{severity="error", kind!~"records_lost|log_dir_offline|replica_damaged|remote_unavailable|backup_stale"} > 0
         for: 1m
         labels: {severity: critical}
         annotations:

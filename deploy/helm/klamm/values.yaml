@@ -122,6 +122,15 @@ tieredStorage:
   # For the brokers' ServiceAccount, for example eks.amazonaws.com/role-arn.
   serviceAccountAnnotations: {}
 
+# A continuous backup of all topics and the metadata, in the bucket of tieredStorage.
+backup:
+  # The time between two recovery points, for example 60000. 0 turns the backup off.
+  intervalMs: 0
+  # A regular expression. Topics whose whole names match are restored without their records.
+  excludeTopics: ""
+  # s3://BUCKET/PREFIX with another cluster's backup, for klamm restore. The default is tieredStorage.url.
+  sourceUrl: ""
+
 # Objects for the Prometheus Operator.
 monitoring:
   podMonitor: false

@@ -29,6 +29,14 @@ const (
 	RemoteTaskFailing   Kind = "remote_task_failing"
 	RemoteUploadStalled Kind = "remote_upload_stalled"
 	RemoteTopicUnknown  Kind = "remote_topic_unknown"
+
+	BackupStale       Kind = "backup_stale"
+	BackupNoBucket    Kind = "backup_no_bucket"
+	BackupTaskFailing Kind = "backup_task_failing"
+	BackupObjectsLost Kind = "backup_objects_lost"
+	BackupHeld        Kind = "backup_held"
+	RestoreFailing    Kind = "restore_failing"
+	RestoreUnfinished Kind = "restore_unfinished"
 )
 
 // BrokerKinds lists the kinds that a broker reports about itself.
@@ -36,6 +44,7 @@ func BrokerKinds() []Kind {
 	return []Kind{
 		RecordsLost, DiskFull, DiskHanging, DiskShort, DirOffline, ReplicaOffline, ReplicaDamaged, MetadataStale, LimitReached,
 		RemoteUnavailable, RemoteUnreadable, RemoteLeaderWaiting, RemoteTaskFailing, RemoteUploadStalled, RemoteTopicUnknown,
+		BackupStale, BackupNoBucket, BackupTaskFailing, BackupObjectsLost, BackupHeld, RestoreFailing, RestoreUnfinished,
 	}
 }
 
@@ -66,7 +75,8 @@ const (
 // Severity returns that of all problems of the kind.
 func (k Kind) Severity() Severity {
 	switch k {
-	case DiskShort, LimitReached, NotChecked, RemoteTaskFailing, RemoteUploadStalled, RemoteTopicUnknown:
+	case DiskShort, LimitReached, NotChecked, RemoteTaskFailing, RemoteUploadStalled, RemoteTopicUnknown,
+		BackupTaskFailing, BackupObjectsLost, BackupHeld, RestoreUnfinished:
 		return Warning
 	}
 	return Error

@@ -18,6 +18,17 @@ type Report struct {
 	// those of their partitions that lack a leader or an in-sync replica.
 	HiddenTopics   int `json:"hiddenTopics,omitempty"`
 	HiddenImpaired int `json:"hiddenImpaired,omitempty"`
+	// Backup is nil unless the broker is configured for one.
+	Backup *Backup `json:"backup,omitempty"`
+}
+
+// Backup says how recent the backup is.
+type Backup struct {
+	IntervalMs int64 `json:"intervalMs"`
+	// AtomicMs is the Unix time of the newest atomic recovery point, or 0 if none is known.
+	AtomicMs int64 `json:"atomicMs"`
+	// AgeMs is that point's age by the broker's clock, or -1.
+	AgeMs int64 `json:"ageMs"`
 }
 
 // Summarize returns a broker's problems as a principal may see them. Those about hidden

@@ -34,6 +34,13 @@
 {{- if hasKey $v.config $key }}{{ fail (printf "config.%s conflicts with the values of tieredStorage; remove it" $key) }}{{ end -}}
 {{- $_ := set $config $key $value -}}
 {{- end -}}
+{{- range $name, $key := dict "intervalMs" "klamm.backup.interval.ms" "excludeTopics" "klamm.backup.exclude.topics" "sourceUrl" "klamm.remote.source.url" -}}
+{{- with get $v.backup $name -}}
+{{- if not $v.tieredStorage.url }}{{ fail (printf "backup.%s needs a bucket; set tieredStorage.url" $name) }}{{ end -}}
+{{- if hasKey $v.config $key }}{{ fail (printf "config.%s conflicts with backup.%s; remove one of them" $key $name) }}{{ end -}}
+{{- $_ := set $config $key . -}}
+{{- end -}}
+{{- end -}}
 {{- $security := include "klamm.security" . | fromYaml -}}
 {{- range $key, $value := $security }}{{ $_ := set $config $key $value }}{{ end -}}
 {{- range $key, $value := $v.config -}}

@@ -62,6 +62,7 @@ chart, so the sections that version 0.1.0 lacks get their defaults here too.
   "external" (dict "type" "LoadBalancer")
   "rack" (dict "label" "topology.kubernetes.io/zone")
   "tieredStorage" (dict "accessKeyIdKey" "AWS_ACCESS_KEY_ID" "secretAccessKeyKey" "AWS_SECRET_ACCESS_KEY")
+  "backup" dict
   "monitoring" dict
 -}}
 {{- range $section, $keys := $defaults -}}

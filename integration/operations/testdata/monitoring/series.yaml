@@ -117,6 +117,37 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, instance: a, kind: remote_topic_unknown}
             exp_annotations:
-              summary: Broker a has found remote objects of an unknown topic.
-              description: klamm remote status names its ID. See docs/tiered-storage.md#unknown-topics.
+              summary: Broker a has found remote objects of an unknown topic or a former store.
+              description: klamm remote status names its ID. See docs/tiered-storage.md#unknown-topics and the section after it.
       - {eval_time: 16m, alertname: KlammBrokerProblem, exp_alerts: []}
+  - name: the backup has problems
+    interval: 1m
+    input_series:
+      - {series: 'klamm_problems{job="klamm", instance="a", kind="backup_stale", severity="error"}', values: 1x20}
+      - {series: 'klamm_problems{job="klamm", instance="b", kind="backup_stale", severity="error"}', values: 1x20}
+      - {series: 'klamm_problems{instance="a", kind="backup_held", severity="warning"}', values: 1x20}
+      - {series: 'klamm_backup_lost_objects_total{instance="a"}', values: 1x80}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: KlammBackupStale
+        exp_alerts:
+          - exp_labels: {severity: critical, job: klamm}
+            exp_annotations:
+              summary: The backup of cluster klamm has no recent atomic recovery point.
+              description: klamm cluster health has its age and the cause. See docs/health.md#backup-and-restore.
+      - eval_time: 6m
+        alertname: KlammBackupObjectsLost
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a}
+            exp_annotations:
+              summary: Broker a has found objects of the backup missing.
+              description: klamm remote verify names the newest point that is whole. See docs/health.md#backup-and-restore.
+      - eval_time: 6m
+        alertname: KlammBackupNeedsAttention
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, kind: backup_held}
+            exp_annotations:
+              summary: Broker a reports the warning backup_held.
+              description: klamm cluster health says what to do. See docs/health.md#backup-and-restore.
+      - {eval_time: 6m, alertname: KlammBrokerProblem, exp_alerts: []}
+      - {eval_time: 70m, alertname: KlammBackupObjectsLost, exp_alerts: []}
