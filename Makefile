@@ -164,6 +164,7 @@ compare: build ## klamm against Apache Kafka and the floor, into docs/performanc
 	$(GO) build -o bin/compare ./integration/compare
 	bin/compare suite -json bin/compare.json $(if $(ONLY),-only '$(ONLY)',-page docs/performance.md)
 	$(if $(ONLY),,bin/compare tiering -json bin/compare-tiering.json)
+	$(if $(ONLY),,bin/compare backup -json bin/compare-backup.json)
 
 lint: ## format, vet, staticcheck
 	@unformatted=$$($(GO) tool gofumpt -l .); if [ -n "$$unformatted" ]; then echo "not formatted (go tool gofumpt -w .):"; echo "$$unformatted"; exit 1; fi

@@ -95,11 +95,16 @@ func (s *suite) cases() []suiteCase {
 func (c suiteCase) withFloor() suiteCase { c.floor = true; return c }
 func (c suiteCase) withTLS() suiteCase   { c.tls = true; return c }
 
-func producing(name string, on *setup, batch int, idempotent bool, measures ...measure) suiteCase {
-	p := produceCase{partitions: 6, replication: on.nodes, produceLoad: produceLoad{
+func saturating(replication, batch int, idempotent bool) produceCase {
+	p := produceCase{partitions: 6, replication: replication, produceLoad: produceLoad{
 		acks: -1, idempotent: idempotent, connections: 3, inflight: 5, volume: 2 << 30, timeout: suiteTimeout,
 	}}
 	p.batch, p.records = fullBatch(batch, 1<<10)
+	return p
+}
+
+func producing(name string, on *setup, batch int, idempotent bool, measures ...measure) suiteCase {
+	p := saturating(on.nodes, batch, idempotent)
 	return suiteCase{
 		name: name, setup: on, run: p.run, duration: time.Duration(1+on.nodes) * time.Second,
 		warmup: 15 * time.Second, cost: cpuPerGiB, measures: measures,

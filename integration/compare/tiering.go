@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"os"
 	"os/signal"
@@ -29,11 +30,26 @@ type tiering struct {
 	servers servers
 }
 
-func runTiering(args []string) (err error) {
-	fs := flagSet("tiering", tieringAbout)
-	b := &tiering{report: newReport()}
+func runTiering(args []string) error {
+	b := new(tiering)
+	return b.runCases(flagSet("tiering", tieringAbout), args, []bucketCase{{"directory", b.directory}, {"produce", b.produce}, {"s3", b.s3}, {"partitions", b.partitions}})
+}
+
+// bucketCase starts its own servers.
+type bucketCase struct {
+	name string
+	run  func() error
+}
+
+// runCases runs the cases that the arguments select, each in a new directory.
+func (b *tiering) runCases(fs *flag.FlagSet, args []string, cases []bucketCase) error {
+	var names []string
+	for _, c := range cases {
+		names = append(names, c.name)
+	}
+	b.report = newReport()
 	fs.IntVar(&b.rounds, "rounds", 3, "rounds of each case")
-	only := fs.String("only", "", "run only the cases whose names match this `regexp`: directory, produce, s3, partitions")
+	only := fs.String("only", "", "run only the cases whose names match this `regexp`: "+strings.Join(names, ", "))
 	json := fs.String("json", "", "write every figure to this file")
 	if err := parse(fs, args); err != nil {
 		return err
@@ -45,10 +61,7 @@ func runTiering(args []string) (err error) {
 	interrupted, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	context.AfterFunc(interrupted, func() { _ = b.servers.close() }) // the running case then fails
-	for _, c := range []struct {
-		name string
-		run  func() error
-	}{{"directory", b.directory}, {"produce", b.produce}, {"s3", b.s3}, {"partitions", b.partitions}} {
+	for _, c := range cases {
 		if err == nil && selected.MatchString(c.name) {
 			if b.dir, err = os.MkdirTemp("", "compare"); err == nil {
 				err = errors.Join(c.run(), b.servers.stop(), os.RemoveAll(b.dir))
@@ -68,12 +81,18 @@ func (b *tiering) start(name string, port, segmentBytes int, settings ...string)
 	return tg, err
 }
 
-func (b *tiering) startOnDirectory() (*target, error) {
+// directorySettings creates a directory that serves as a bucket.
+func (b *tiering) directorySettings() ([]string, error) {
 	bucket := filepath.Join(b.dir, "bucket")
-	if err := os.Mkdir(bucket, 0o755); err != nil {
+	return []string{"remote.log.storage.system.enable=true", "klamm.remote.url=file://" + bucket}, os.MkdirAll(bucket, 0o755)
+}
+
+func (b *tiering) startOnDirectory() (*target, error) {
+	settings, err := b.directorySettings()
+	if err != nil {
 		return nil, err
 	}
-	return b.start("klamm", klammPort, 128<<20, "remote.log.storage.system.enable=true", "klamm.remote.url=file://"+bucket, "klamm.remote.delete.delay.ms=1000")
+	return b.start("klamm", klammPort, 128<<20, append(settings, "klamm.remote.delete.delay.ms=1000")...)
 }
 
 func (b *tiering) startOnS3(segmentBytes int) (*target, *slowBucket, error) {

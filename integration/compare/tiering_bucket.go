@@ -8,6 +8,7 @@ import (
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -17,15 +18,18 @@ import (
 
 const (
 	minioAddress  = "127.0.0.1:21510"
+	bucketPrefix  = "compare"
 	bucketLatency = 50 * time.Millisecond
 	bucketRate    = 80 << 20 // bytes per second of one response
 )
 
 // slowBucket is a MinIO behind a proxy that makes it as slow as S3.
 type slowBucket struct {
+	endpoint                      miniotest.Endpoint
 	settings                      []string
 	hanging                       atomic.Bool
 	gets, lists, puts, downloaded atomic.Int64
+	points                        atomic.Int64 // recovery points among the PUTs
 }
 
 func startSlowBucket(dir string, running *servers) (*slowBucket, error) {
@@ -47,6 +51,9 @@ func startSlowBucket(dir string, running *servers) (*slowBucket, error) {
 			b.gets.Add(1)
 		case r.Method == http.MethodPut:
 			b.puts.Add(1)
+			if strings.Contains(r.URL.Path, "/backup/points/") {
+				b.points.Add(1)
+			}
 		}
 		for wait.Sleep(r.Context(), bucketLatency) && b.hanging.Load() {
 		}
@@ -57,7 +64,8 @@ func startSlowBucket(dir string, running *servers) (*slowBucket, error) {
 		_ = minio.Wait() // it reports the kill
 		return err
 	})
-	b.settings = miniotest.Endpoint{Address: server.Listener.Addr().String()}.Settings("compare")
+	b.endpoint = miniotest.Endpoint{Address: server.Listener.Addr().String()}
+	b.settings = b.endpoint.Settings(bucketPrefix)
 	return b, nil
 }
 
