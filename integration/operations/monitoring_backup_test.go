@@ -7,9 +7,12 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/clustertest"
+	"github.com/klamm/klamm/integration/internal/requests"
 )
 
 func backupTo(bucket string, more ...string) []string {
@@ -61,4 +64,17 @@ func TestHealthShowsWhyTheBackupIsStale(t *testing.T) {
 	check.Contains(t, awaitHealthText(w, false, "that broker 2 knows is"), "is not atomic: orders-0: it has no leader")
 	w.Node(3).Restart()
 	awaitHealthText(w, true, "the newest atomic recovery point is")
+}
+
+func TestHealthShowsABrokerWithoutTheBackupsBucket(t *testing.T) {
+	t.Parallel()
+	w := harness.NewWorld(t, harness.StartLed(t, 2, append(backupTo(t.TempDir()), "klamm.backup.interval.ms=0")...))
+	w.Node(2).Stop()
+	w.Node(2).Configure("remote.log.storage.system.enable=false")
+	w.Node(2).Restart()
+	check.Equal(t, "a backup is shown", strings.Contains(awaitHealthText(w, true, "healthy"), "backup"), false)
+	resp := harness.AskAt[*kmsg.IncrementalAlterConfigsResponse](w, 1,
+		requests.AlterConfigs(requests.Changes(kmsg.ConfigResourceTypeBroker, "", "klamm.backup.interval.ms=200")))
+	check.Equal(t, "error code", resp.Resources[0].ErrorCode, 0)
+	check.Contains(t, awaitHealthText(w, false, "broker 2 has no bucket"), "no atomic recovery point")
 }
