@@ -52,6 +52,10 @@ func startFeed(t *testing.T, write func(n int) error) *feed {
 // count returns how many numbers have been written.
 func (f *feed) count() int { return int(f.written.Load()) }
 
+func inputRecord(n int) *kgo.Record {
+	return &kgo.Record{Topic: inputTopic, Partition: int32(n % pipelinePartitions), Value: []byte(strconv.Itoa(n))}
+}
+
 // feedTopic creates the input topic and feeds it with an idempotent producer.
 func feedTopic(w *harness.World) *feed {
 	w.T.Helper()
@@ -59,8 +63,7 @@ func feedTopic(w *harness.World) *feed {
 	producer := w.NewClient(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.UnknownTopicRetries(-1))
 	ctx := w.T.Context()
 	return startFeed(w.T, func(n int) error {
-		record := &kgo.Record{Topic: inputTopic, Partition: int32(n % pipelinePartitions), Value: []byte(strconv.Itoa(n))}
-		producer.Produce(ctx, record, func(_ *kgo.Record, err error) {
+		producer.Produce(ctx, inputRecord(n), func(_ *kgo.Record, err error) {
 			if err != nil && ctx.Err() == nil {
 				w.T.Errorf("produce input %d: %v", n, err)
 			}

@@ -43,7 +43,16 @@ type pipeline struct {
 // startCluster starts three nodes, whose directories are formatted with the given options.
 func startCluster(t *testing.T, format ...string) *harness.World {
 	t.Helper()
-	cluster := harness.ConfiguredCluster(t, "", 3,
+	cluster := configureCluster(t)
+	for _, n := range cluster.Nodes {
+		n.Format(format...)
+	}
+	return runCluster(t, cluster)
+}
+
+func configureCluster(t *testing.T, settings ...string) *harness.Cluster {
+	t.Helper()
+	return harness.ConfiguredCluster(t, "", 3, append(settings,
 		"default.replication.factor=3",
 		"min.insync.replicas=2",
 		"group.initial.rebalance.delay.ms=0",
@@ -51,17 +60,19 @@ func startCluster(t *testing.T, format ...string) *harness.World {
 		"group.streams.min.session.timeout.ms=6000", "group.streams.session.timeout.ms=6000",
 		// A restarted broker leads again soon, which also moves the coordinators back.
 		"leader.imbalance.check.interval.seconds=5",
-	)
-	for _, n := range cluster.Nodes {
-		n.Format(format...)
-	}
+	)...)
+}
+
+// runCluster starts formatted nodes. The options apply to all clients.
+func runCluster(t *testing.T, cluster *harness.Cluster, opts ...kgo.Opt) *harness.World {
+	t.Helper()
 	cluster.Restart()
 	t.Cleanup(func() {
 		for _, n := range cluster.Nodes {
 			checkLog(t, n)
 		}
 	})
-	w := harness.NewWorld(t, cluster, kgo.MetadataMinAge(100*time.Millisecond))
+	w := harness.NewWorld(t, cluster, append(opts, kgo.MetadataMinAge(100*time.Millisecond))...)
 	w.Pause = 20 * time.Millisecond
 	return w
 }
