@@ -142,6 +142,7 @@ func (b *backup) restore() error {
 	if err != nil {
 		return err
 	}
+	bucket.preparing.Store(true)
 	l := newCatchUp(1000, 256<<20)
 	if _, err := l.load(source, 0); err != nil {
 		return err
@@ -150,6 +151,7 @@ func (b *backup) restore() error {
 	if err := addTailsAndBackUp(source, t); err != nil {
 		return err
 	}
+	bucket.preparing.Store(false)
 	return b.alternate("restore 1,000 tiered partitions with 100 MiB of tails", 0, func(*target, time.Duration) ([]metric, error) {
 		if _, err := output(klammLauncher, "kill-node", source.dir, "1"); err != nil { // each node replaces the previous one
 			return nil, err
@@ -158,7 +160,15 @@ func (b *backup) restore() error {
 		if err != nil {
 			return nil, err
 		}
-		return l.restore(tg, t)
+		figures, err := bucket.counting(func(*target, time.Duration) ([]metric, error) { return l.restore(tg, t) })(tg, 0)
+		if err != nil {
+			return nil, err
+		}
+		read, err := l.run(tg, 0) // it fails unless each partition reaches its original end
+		if err != nil {
+			return nil, err
+		}
+		return append(figures, metric{"delivered MiB", valueOf(read, "delivered MiB")}), nil
 	}, source)
 }
 
@@ -179,9 +189,9 @@ func addTailsAndBackUp(tg *target, t *loadedTopic) error {
 	return err
 }
 
-// restore measures the time until all partitions serve, and then checks that they have all records.
+// restore measures the time until all partitions serve, and makes the topic the one that l reads.
 func (l catchUp) restore(tg *target, original *loadedTopic) ([]metric, error) {
-	began := time.Now()
+	m := startMeter(tg.pids)
 	if _, err := output(cmp.Or(os.Getenv("KLAMM"), "bin/klamm"), "restore", "-b", tg.boot[0], "-c", filepath.Join(tg.dir, "node1", "server.properties"), "--yes"); err != nil {
 		return nil, err
 	}
@@ -194,11 +204,7 @@ func (l catchUp) restore(tg *target, original *loadedTopic) ([]metric, error) {
 	if err != nil {
 		return nil, err
 	}
-	serving := time.Since(began)
 	l.topics[tg] = &loadedTopic{topic: t, ends: original.ends}
-	read, err := l.run(tg, 0)
-	if err != nil {
-		return nil, err
-	}
-	return []metric{{"serving s", serving.Seconds()}, {"all read s", time.Since(began).Seconds()}, {"delivered MiB", valueOf(read, "delivered MiB")}}, nil
+	u, err := m.stop()
+	return append([]metric{{"serving s", u.wall.Seconds()}}, u.common()...), err
 }

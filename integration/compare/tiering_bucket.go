@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"log"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -28,6 +29,7 @@ type slowBucket struct {
 	endpoint                      miniotest.Endpoint
 	settings                      []string
 	hanging                       atomic.Bool
+	preparing                     atomic.Bool // requests have no added latency
 	gets, lists, puts, downloaded atomic.Int64
 	points                        atomic.Int64 // recovery points among the PUTs
 }
@@ -39,6 +41,7 @@ func startSlowBucket(dir string, running *servers) (*slowBucket, error) {
 	}
 	b, proxy := new(slowBucket), httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: minioAddress})
 	proxy.Transport = &http.Transport{MaxIdleConnsPerHost: 256, DisableCompression: true}
+	proxy.ErrorLog = log.New(io.Discard, "", 0) // killed nodes abandon requests; running ones get status 502
 	proxy.ModifyResponse = func(resp *http.Response) error {
 		resp.Body = &pacedBody{ReadCloser: resp.Body, due: time.Now(), total: &b.downloaded}
 		return nil
@@ -55,7 +58,7 @@ func startSlowBucket(dir string, running *servers) (*slowBucket, error) {
 				b.points.Add(1)
 			}
 		}
-		for wait.Sleep(r.Context(), bucketLatency) && b.hanging.Load() {
+		for !b.preparing.Load() && wait.Sleep(r.Context(), bucketLatency) && b.hanging.Load() {
 		}
 		proxy.ServeHTTP(w, r)
 	}))
