@@ -69,7 +69,7 @@ func (c *checks) init(w *world) {
 }
 
 func safe(topic string) bool {
-	return strings.HasPrefix(topic, "safe") || transactional(topic) || trimmed(topic)
+	return strings.HasPrefix(topic, "safe") || transactional(topic) || trimmed(topic) || topic == tableTopic
 }
 
 // transactional reports whether transactions write to a topic.
@@ -78,7 +78,7 @@ func transactional(topic string) bool {
 }
 
 func (w *world) compacted(topic string) bool {
-	return w.mix.transactions && transactional(topic) && !w.tiered(topic)
+	return w.mix.transactions && (transactional(topic) || topic == tableTopic) && !w.tiered(topic)
 }
 
 // safeForClients reports whether a topic is safe and has idempotent producers.
@@ -415,12 +415,18 @@ func (c *checks) step() {
 		return
 	}
 	for topic := range c.newest.Topics() {
+		if strings.HasPrefix(topic.Name, restoredPrefix) {
+			continue // its leader skips offsets; restoredPartition has the checks
+		}
 		for p := range topic.Partitions() {
 			c.leads(topic, p)
 			if c.w.tiered(topic.Name) {
 				c.w.tiers.step(topic, p)
 			}
 		}
+	}
+	if c.w.mix.backup {
+		c.w.backups.step()
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/batch"
 	"github.com/klamm/klamm/storage"
 )
 
@@ -89,11 +90,7 @@ func (c *checks) finalCompacted(topic *metadata.Topic, p *metadata.Partition) {
 		log := c.log(id, topic, p.ID)
 		replica := fmt.Sprintf("%s-%d at node %d", topic.Name, p.ID, id)
 		records := c.committedRecords(replica, key{topic.ID, p.ID}, log)
-		last := map[string]string{}
-		for _, r := range records {
-			last[r.key] = r.value
-		}
-		maps.DeleteFunc(last, func(_, value string) bool { return value == "" }) // tombstones
+		last := lastValues(records)
 		if i == 0 {
 			first = last
 		} else if !maps.Equal(last, first) {
@@ -102,7 +99,7 @@ func (c *checks) finalCompacted(topic *metadata.Topic, p *metadata.Partition) {
 		if topic.Name == ledgerTopic {
 			c.w.load.ledger.checkReplica(replica, p.ID, records, last)
 		}
-		if log.CompactionState().FirstDirtyOffset > 0 {
+		if log.CompactionState().FirstDirtyOffset > 0 && transactional(topic.Name) {
 			*map[string]*int{
 				ledgerTopic: &c.compactedLedgers, protocol.OffsetsTopic: &c.compactedOffsets, protocol.TransactionStateTopic: &c.compactedStates,
 			}[topic.Name]++
@@ -110,15 +107,33 @@ func (c *checks) finalCompacted(topic *metadata.Topic, p *metadata.Partition) {
 	}
 }
 
+// lastValues returns the state that the records of a compacted partition leave.
+func lastValues(records []keyedRecord) map[string]string {
+	last := map[string]string{}
+	for _, r := range records {
+		last[r.key] = r.value
+	}
+	maps.DeleteFunc(last, func(_, value string) bool { return value == "" }) // tombstones
+	return last
+}
+
 // committedRecords returns a log's records without those of aborted transactions. It goes
 // by the markers, where consumers go by the index of aborted transactions.
-func (c *checks) committedRecords(replica string, k key, log *storage.Log) (committed []keyedRecord) {
+func (c *checks) committedRecords(replica string, k key, log *storage.Log) []keyedRecord {
 	content, err := c.contentFrom(k, log, 0)
 	if err != nil {
 		c.w.failf("read %s: %v", replica, err)
 	}
+	return c.resolve(c.batches(content), func(producerID int64) bool {
+		c.w.failf("invariant 6: %s has records of producer %d without a marker", replica, producerID)
+		return false
+	})
+}
+
+// resolve returns the committed records of batches. commits decides the transactions without a marker.
+func (c *checks) resolve(batches []batch.Batch, commits func(producerID int64) bool) (committed []keyedRecord) {
 	open := map[int64][]keyedRecord{} // by producer ID
-	for _, b := range c.batches(content) {
+	for _, b := range batches {
 		switch commit, isMarker := c.marker(b); {
 		case isMarker:
 			if commit {
@@ -131,8 +146,10 @@ func (c *checks) committedRecords(replica string, k key, log *storage.Log) (comm
 			open[b.ProducerID()] = append(open[b.ProducerID()], c.keyedRecords(b)...)
 		}
 	}
-	if len(open) > 0 {
-		c.w.failf("invariant 6: %s has records without a marker: %#v", replica, open)
+	for producerID, records := range open {
+		if commits(producerID) {
+			committed = append(committed, records...)
+		}
 	}
 	slices.SortFunc(committed, func(a, b keyedRecord) int { return cmp.Compare(a.offset, b.offset) })
 	return committed

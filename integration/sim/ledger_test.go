@@ -35,6 +35,7 @@ type transaction struct {
 	// ackedIn is the leader epoch of __consumer_offsets when the commit was acknowledged.
 	ackedIn protocol.LeaderEpoch
 	acked   bool
+	ackedAt time.Time
 }
 
 func (t *transaction) String() string { return fmt.Sprintf("%s/%d", t.producer, t.number) }
@@ -71,7 +72,7 @@ func (l *ledger) acknowledge(t *transaction) {
 	if p, ok := offsetsPartition(l.w.check.newestImage()); ok {
 		t.ackedIn = p.LeaderEpoch
 	}
-	t.acked = true
+	t.acked, t.ackedAt = true, time.Now()
 	l.outcome(t, true, "its commit was acknowledged")
 }
 
@@ -141,7 +142,13 @@ func (l *ledger) fetch(a *actor, partition int32, position int64) int64 {
 	if !ok || len(resp.Topics) == 0 || resp.Topics[0].Partitions[0].ErrorCode != 0 {
 		return position
 	}
-	p := resp.Topics[0].Partitions[0]
+	records, next := l.visible(ledgerTopic, resp.Topics[0].Partitions[0], position)
+	l.read(fmt.Sprintf("a consumer at node %d", leader.id), partition, position, next, records)
+	return next
+}
+
+// visible returns what a read_committed consumer takes from a response, and its next position.
+func (l *ledger) visible(topic string, p kmsg.FetchResponseTopicPartition, position int64) ([]keyedRecord, int64) {
 	pending := slices.SortedFunc(slices.Values(p.AbortedTransactions), func(a, b kmsg.FetchResponseTopicPartitionAbortedTransaction) int {
 		return cmp.Compare(a.FirstOffset, b.FirstOffset)
 	})
@@ -149,7 +156,7 @@ func (l *ledger) fetch(a *actor, partition int32, position int64) int64 {
 	aborting, next := map[int64]bool{}, position
 	whole, err := batch.Whole(p.RecordBatches, nil)
 	if err != nil {
-		l.w.failf("a consumer of %s-%d gets what is no batch: %v", ledgerTopic, partition, err)
+		l.w.failf("a consumer of %s-%d gets what is no batch: %v", topic, p.Partition, err)
 	}
 	for _, b := range l.w.check.batches(whole) {
 		// This is how Java's consumer filters a response.
@@ -163,8 +170,7 @@ func (l *ledger) fetch(a *actor, partition int32, position int64) int64 {
 		}
 		next = b.NextOffset()
 	}
-	l.read(fmt.Sprintf("a consumer at node %d", leader.id), partition, position, next, records)
-	return next
+	return records, next
 }
 
 // batches splits whole batches.

@@ -47,6 +47,9 @@ func (l *load) begin() {
 	if l.w.mix.transactions && !has(img, ledgerTopic) {
 		l.create(ledgerTopic, ledgerPartitions)
 	}
+	if l.w.mix.backup && !has(img, tableTopic) {
+		l.create(tableTopic, 1)
+	}
 	l.w.after(time.Second, "", l.begin)
 }
 
@@ -87,6 +90,9 @@ func (l *load) start() {
 	}
 	if w.mix.tiered {
 		w.tiers.startLoad()
+	}
+	if w.mix.backup {
+		w.backups.startLoad()
 	}
 	if w.mix.members {
 		l.team = startTeam(w)

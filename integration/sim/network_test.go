@@ -280,6 +280,8 @@ func (n *network) delay(m *message) time.Duration {
 	switch {
 	case m.from == m.to:
 		return n.w.between(10*time.Microsecond, 100*time.Microsecond)
+	case n.w.mix.backup && m.key == int16(kmsg.ListOffsets) && m.kind == "request" && n.w.rng.IntN(6) == 0:
+		return n.w.between(time.Millisecond, 150*time.Millisecond) // clients act between the steps of a round
 	case n.w.rng.IntN(100) < n.w.mix.slow:
 		return n.w.between(time.Millisecond, 300*time.Millisecond)
 	case n.w.rng.IntN(1000) < n.w.mix.stray:

@@ -100,8 +100,10 @@ type life struct {
 	groupImage   atomic.Pointer[metadata.Image]
 	transactions *broker.Transactions // nil unless mix.transactions
 	tier         *broker.Tier         // nil unless mix.tiered
-	stop         context.CancelFunc   // begins a controlled shutdown
-	stopped      chan struct{}        // closed when it is over
+	backup       *broker.Backup       // nil unless mix.backup, as is restores
+	restores     *broker.Restores
+	stop         context.CancelFunc // begins a controlled shutdown
+	stopped      chan struct{}      // closed when it is over
 	requests     []*controllerclient.Client
 	// How far records were compared, and batches looked at; the driver's.
 	agreed  map[*replica.Partition]int64
@@ -431,8 +433,8 @@ func (n *node) topicConfig() func(img *metadata.Image, topic string) replica.Top
 			log.SegmentBytes = n.w.tiers.segmentBytes(topic)
 		}
 		return replica.TopicConfig{
-			Remote: v.Remote,
-			Log:    log, MinInSyncReplicas: int(v.MinInsyncReplicas), MaxMessageBytes: int(v.MaxMessageBytes),
+			Remote: v.Remote, Restoring: img.Origin(topic).State == metadata.RestoreLoading, UncleanElections: n.w.mix.backup && v.UncleanLeaderElectionEnable,
+			Log: log, MinInSyncReplicas: int(v.MinInsyncReplicas), MaxMessageBytes: int(v.MaxMessageBytes),
 			MaxDecompressedBytes: int(v.MaxDecompressedMessageBytes), AppendTime: v.LogAppendTime,
 			TimestampBeforeMs: v.TimestampBeforeMaxMs, TimestampAfterMs: v.TimestampAfterMaxMs, Deletes: v.Delete, Compacted: v.Compact,
 		}
@@ -463,6 +465,11 @@ func (l *life) openBroker() {
 		background = append(background,
 			func(ctx context.Context) error { return l.repl.RunAssignments(ctx) },
 			func(ctx context.Context) error { return l.repl.RunHealing(ctx) })
+	}
+	if n.w.mix.backup {
+		background = append(background,
+			func(ctx context.Context) error { return l.backup.Run(ctx) },
+			func(ctx context.Context) error { return l.restores.Run(ctx) })
 	}
 	var detection broker.Detection
 	if n.w.mix.earlyFencing {
@@ -513,6 +520,9 @@ func (a applied) Apply(delta *metadata.Delta, img *metadata.Image) {
 		a.l.tier.Apply(delta, img)
 	}
 	a.l.repl.Apply(delta, img)
+	if a.l.restores != nil {
+		a.l.restores.Apply(delta, img)
+	}
 	a.l.groupImage.Store(img)
 	a.l.groups.Apply(delta, img)
 	if a.l.transactions != nil {
@@ -567,6 +577,11 @@ func (l *life) load(ctx context.Context, img *metadata.Image, requests *controll
 	l.mu.Lock()
 	l.store, l.repl, l.pull = store, repl, pull
 	l.mu.Unlock()
+	listOffsets := brokerapi.NewListOffsets(l.broker, repl, n.w.log).API()
+	if n.w.mix.backup {
+		l.newBackup()
+		listOffsets = l.backup.Serve(listOffsets)
+	}
 	produce := brokerapi.NewProduce(l.broker, repl, n.w.log)
 	if l.transactions != nil {
 		produce = l.transactions.Produce(produce)
@@ -577,7 +592,7 @@ func (l *life) load(ctx context.Context, img *metadata.Image, requests *controll
 		Data: append(brokerapi.NewLogDirs(l.broker, repl, store, repl, n.w.log).APIs(),
 			produce.API(),
 			brokerapi.NewFetch(brokerapi.FetchConfig{}, l.broker, repl, n.w.log).API(),
-			brokerapi.NewListOffsets(l.broker, repl, n.w.log).API(),
+			listOffsets,
 			brokerapi.NewDeleteRecords(l.broker, repl, n.w.log).API(),
 		),
 	}))

@@ -41,6 +41,9 @@ func (c *checks) is(k key, topic string, offset int64, value string) {
 		c.w.failf("invariant 2: %s-%d has %q at offset %d, where %q was before", topic, k.partition, value, offset, known)
 	}
 	c.seen[k][offset] = value
+	if c.w.mix.backup && offset >= c.committedEnds[k] {
+		c.w.backups.noteEnd(k, offset+1)
+	}
 	c.committedEnds[k] = max(c.committedEnds[k], offset+1)
 }
 
@@ -165,6 +168,9 @@ func (c *checks) agrees(l *life, topic *metadata.Topic, r *replica.Partition, hi
 		})
 		if c.w.compacted(topic.Name) { // the last batch may have lost its last records
 			all := c.batches(records)
+			if c.w.mix.backup {
+				c.w.backups.noteBatches(k, all)
+			}
 			from = max(from, all[len(all)-1].NextOffset())
 		}
 	}

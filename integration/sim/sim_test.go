@@ -34,6 +34,9 @@ const earlyFencingEvery = 3
 // firstTieredSeed selects the seeds with tiered storage: all from it on.
 const firstTieredSeed = 1_000_000_000
 
+// firstBackupSeed selects those of them that also take recovery points.
+const firstBackupSeed = 2_000_000_000
+
 // One processor, and no collection of garbage but between two seeds, since it
 // interrupts who runs: which goroutine goes first is then the same in every run,
 // as long as the operating system does not take the processor away for the 10 ms
@@ -80,6 +83,22 @@ func TestTiered(t *testing.T) {
 	t.Logf("%+v", all)
 	if *seeds >= 100 && min(all.uploaded, all.offloaded, all.trimmed, all.committed, all.aborted) == 0 {
 		t.Errorf("the seeds try too little: %+v", all)
+	}
+}
+
+// TestBackup runs the seeds that take recovery points, a twenty-fifth as many as TestSim.
+func TestBackup(t *testing.T) {
+	var all counts
+	for i := range uint64(*seeds / 25) {
+		seed := firstBackupSeed + *firstSeed + i
+		fmt.Fprintf(os.Stderr, "seed %d\n", seed)
+		runSeed(t, seed, false, &all)
+	}
+	t.Logf("%+v", all)
+	for _, event := range backupEvents {
+		if *seeds >= 100 && all.backup[event] == 0 {
+			t.Errorf("the seeds try too little: they have no %s", event)
+		}
 	}
 }
 

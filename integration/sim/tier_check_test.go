@@ -22,6 +22,7 @@ import (
 type tiers struct {
 	w              *world
 	bucket, direct *memstore.Store
+	source         *memstore.Store // has the backups of other clusters
 
 	// Only scripts set these.
 	fixedSegmentBytes int32
@@ -45,7 +46,7 @@ type tieredPartition struct {
 }
 
 func newTiers(w *world) *tiers {
-	s := &tiers{w: w, bucket: memstore.New(), wrongBucket: memstore.New(), partitions: map[key]*tieredPartition{}, timestamps: map[string]time.Time{}, compared: map[string]bool{}}
+	s := &tiers{w: w, bucket: memstore.New(), source: memstore.New(), wrongBucket: memstore.New(), partitions: map[key]*tieredPartition{}, timestamps: map[string]time.Time{}, compared: map[string]bool{}}
 	s.direct = s.bucket.Direct()
 	s.bucket.Seed(w.seed)
 	s.heal()

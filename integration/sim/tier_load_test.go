@@ -25,8 +25,11 @@ const (
 
 func trimmed(topic string) bool { return topic == trimmedByAge || topic == trimmedBySize }
 
-// tiered reports whether a topic is tiered, at least at times.
-func (w *world) tiered(topic string) bool { return w.mix.tiered && !strings.HasPrefix(topic, "__") }
+// tiered reports whether a topic may be tiered, at least at times.
+func (w *world) tiered(topic string) bool {
+	compacted := topic == tableTopic || topic == ledgerTopic && w.mix.backup && w.seed%3 > 0
+	return w.mix.tiered && !strings.HasPrefix(topic, "__") && !compacted
+}
 
 func (m *mix) addTiering(rng *rand.Rand) {
 	m.tiered, m.members, m.transactions = true, false, *allTransactions || rng.IntN(4) == 0
@@ -43,7 +46,7 @@ func (l *life) newTier(store *storage.Store) replica.Tier {
 		return nil
 	}
 	l.tier = broker.NewTier(broker.TierConfig{
-		Node: n.id, Store: n.bucket(), Logs: store, Replicas: func() *replica.Manager { return l.repl }, TopicConfig: n.topicConfig(),
+		Node: n.id, Store: n.bucket(), Source: n.w.tiers.source, Logs: store, Replicas: func() *replica.Manager { return l.repl }, TopicConfig: n.topicConfig(),
 		Interval: 400*time.Millisecond + 31, DeleteDelay: deleteDelay, SweepInterval: 500*time.Millisecond + 37, ReadBytes: 16 << 20,
 		FS: n.fs, Dir: root, FoundMarker: l.broker.ReportMarker,
 	}, n.w.log.With().Int32("broker", int32(n.id)).Logger())
@@ -113,7 +116,7 @@ func (s *tiers) segmentBytes(topic string) int32 {
 
 // configure sets the configs of a new topic.
 func (s *tiers) configure(topic string, set func(key, value string)) {
-	set("remote.storage.enable", "true")
+	set("remote.storage.enable", fmt.Sprint(!s.w.mix.backup || s.w.rng.IntN(2) == 0))
 	if s.w.rng.IntN(2) == 0 {
 		set("local.retention.bytes", fmt.Sprint(s.w.rng.IntN(retentionBytes/2)))
 	} else {

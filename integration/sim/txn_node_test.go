@@ -35,9 +35,13 @@ func (l *life) newTransactions(forward brokerapi.Forwarder) *broker.Transactions
 // Their intervals differ, so that their timers do not fire at one instant.
 func (l *life) transactionTasks() []func(context.Context) error {
 	clean := func(ctx context.Context) error {
+		limit := l.repl.HighWatermark
+		if l.backup != nil {
+			limit = l.backup.CleanerLimit
+		}
 		return storage.NewCleaner(l.store, storage.CleanerConfig{
 			Threads: 1, MapBytes: 16 << 10, LoadFactor: 0.9, BufferBytes: 8 << 10, BytesPerSecond: 1 << 20, Backoff: 700*time.Millisecond + 19,
-		}, l.repl.HighWatermark).Run(ctx)
+		}, limit).Run(ctx)
 	}
 	permitRemovals := func(ctx context.Context) error {
 		return l.repl.RunRemovals(ctx, replica.RemovalConfig{

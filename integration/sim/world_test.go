@@ -30,9 +30,10 @@ type world struct {
 	nodes []*node
 	net   network
 	quorum
-	check checks
-	load  load
-	tiers *tiers // nil unless mix.tiered
+	check   checks
+	load    load
+	tiers   *tiers   // nil unless mix.tiered
+	backups *backups // nil unless mix.backup
 
 	began  time.Time
 	events []event       // by time
@@ -86,6 +87,8 @@ type mix struct {
 	withoutELR bool
 	// tiered gives the brokers a bucket, and tiers the topics of clients.
 	tiered bool
+	// backup takes recovery points, and leaves some topics untiered. It needs tiered and transactions.
+	backup bool
 }
 
 func newMix(rng *rand.Rand) mix {
@@ -142,9 +145,14 @@ type counts struct {
 	compactedLedgers, compactedOffsets, compactedStates int
 	// Segments in manifests, looks at replicas that rely on them, and partitions whose log start has risen.
 	uploaded, offloaded, trimmed int
+	// backup counts the backupEvents.
+	backup map[backupEvent]int
 }
 
 func (c *counts) add(o counts) {
+	for event, n := range o.backup {
+		c.note(event, n)
+	}
 	c.commits += o.commits
 	c.committed += o.committed
 	c.aborted += o.aborted
@@ -180,6 +188,9 @@ func simulate(t *testing.T, seed uint64, log bool) (out outcome) {
 		if seed >= firstTieredSeed {
 			m.addTiering(rng)
 		}
+		if seed >= firstBackupSeed {
+			m.backup, m.transactions = true, true
+		}
 		if m.transactions || m.members {
 			// A transaction or a rebalance takes dozens of messages, so few would end at the usual rates.
 			m.gap, m.slow, m.stray = 2*m.gap, m.slow/3, (m.stray+1)/2
@@ -209,6 +220,9 @@ func newWorld(t *testing.T, seed uint64, rng *rand.Rand, m mix, log bool) *world
 	w.makeNodes()
 	if m.tiered {
 		w.tiers = newTiers(w)
+	}
+	if m.backup {
+		w.backups = newBackups(w)
 	}
 	return w
 }
@@ -310,6 +324,10 @@ func (w *world) run() {
 	}
 	if w.mix.transactions {
 		w.load.ledger.checkReaders()
+	}
+	if w.mix.backup {
+		w.backups.awaitSettled()
+		w.backups.restoreOne()
 	}
 }
 

@@ -1,0 +1,210 @@
+package sim
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/internal/remote"
+	"github.com/klamm/klamm/internal/remote/objectstore"
+	"github.com/klamm/klamm/internal/remote/objectstore/memstore"
+	"github.com/klamm/klamm/internal/remote/point"
+	"github.com/klamm/klamm/internal/wire"
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/protocol"
+)
+
+const restoredPrefix = "restored-"
+
+// source is a copy of the bucket, which stands for that of another cluster.
+func (b *backups) source() point.Backup {
+	return point.Backup{Cluster: remote.Cluster{Store: b.w.tiers.source.Direct(), ID: protocol.UUID{0: 0x50, 15: 1}}}
+}
+
+// maybeSave copies the bucket, so that a point from the time of the faults can be restored later.
+func (b *backups) maybeSave(p *point.Point) {
+	if b.w.load.stopped || len(p.Committing) == 0 && b.saved != nil || b.w.rng.IntN(3) > 0 {
+		return
+	}
+	s, to, from := b.w.tiers, b.source(), b.open().ID.String()
+	for _, o := range s.list(from + "/") {
+		s.must(to.Store.Put(b.w.done, to.ID.String()+strings.TrimPrefix(o.Key, from), objectstore.Bytes(s.get(o.Key))))
+	}
+	b.saved = p
+}
+
+// restoredTopic is a topic on its way back. It has neither retention nor compaction.
+type restoredTopic struct {
+	w          *world
+	name       string
+	origin     metadata.Origin
+	tiered     bool
+	partitions []*restoredPartition
+}
+
+// restoredPartition is what a consumer must get, and what it has got so far.
+type restoredPartition struct {
+	point.Partition
+	want, got []keyedRecord
+	position  int64
+}
+
+// restoreOne restores all topics of a point under new names, as klamm restore does, while leaders change.
+func (b *backups) restoreOne() {
+	w, from, p := b.w, b.source(), b.saved
+	if p == nil || w.seed%5 == 0 {
+		from, p = b.open(), b.newest
+	}
+	var topics []*restoredTopic
+	for _, t := range p.Topics {
+		topics = append(topics, b.planRestore(from, p, &t))
+	}
+	w.mix.stray = 0 // the point must not expire before its topics exist
+	w.tiers.source.SetFaults(memstore.Faults{Delay: w.between(time.Millisecond, 40*time.Millisecond), LoseRequest: 0.002})
+	w.tracef("restore the point %s of the store %s", p.ID, from.ID)
+	w.act(w.disturbRestore)
+	for _, step := range []func(*restoredTopic, *actor) string{(*restoredTopic).advance, (*restoredTopic).compare} {
+		w.load.ledger.settle(func(a *actor) (wrong string) {
+			for _, t := range topics {
+				if reason := step(t, a); reason != "" {
+					wrong = t.name + ": " + reason
+				}
+			}
+			return wrong
+		})
+		w.tiers.source.SetFaults(memstore.Faults{Down: true}) // a finished restore does not need it
+	}
+}
+
+func (b *backups) planRestore(from point.Backup, p *point.Point, t *point.Topic) *restoredTopic {
+	r := &restoredTopic{
+		w: b.w, name: restoredPrefix + t.Name, tiered: b.w.tiered(t.Name) && b.w.rng.IntN(4) > 0,
+		origin: metadata.Origin{Store: from.ID, Topic: t.UUID(), Point: p.ID.String(), State: metadata.RestoreLoading},
+	}
+	for index, partition := range t.Partitions {
+		batches, _ := b.batches(from, p, t, int32(index))
+		r.partitions = append(r.partitions, &restoredPartition{Partition: partition, want: b.committed(p, partition, batches), position: partition.Start})
+		b.noteIf(r.tiered && partition.Manifest != nil, borrowingLoads)
+	}
+	return r
+}
+
+// disturbRestore kills or stalls one broker at a time.
+func (w *world) disturbRestore(a *actor) {
+	for range 2 {
+		a.sleep(50*time.Millisecond, 700*time.Millisecond)
+		if a.ended {
+			return
+		}
+		if n := w.load.anyBroker(); w.rng.IntN(3) == 0 {
+			w.freeze()
+		} else {
+			n.kill(nil)
+			w.restart(n)
+		}
+		for a.sleep(sessionTimeout, 2*sessionTimeout); !a.ended && w.check.missing() != ""; {
+			a.sleep(100*time.Millisecond, 200*time.Millisecond)
+		}
+	}
+}
+
+// advance takes the command's next step, and returns what the restore waits for.
+func (t *restoredTopic) advance(*actor) string {
+	img := t.w.check.newestImage()
+	topic, exists := img.Topic(t.name)
+	switch origin := img.Origin(t.name); {
+	case !exists:
+		req := kmsg.CreateTopicsRequestTopic{
+			Topic: t.name, NumPartitions: int32(len(t.partitions)), ReplicationFactor: int16(min(3, t.w.mix.brokers)),
+			Configs: []kmsg.CreateTopicsRequestTopicConfig{{Name: "min.insync.replicas", Value: new("2")}, {Name: "remote.storage.enable", Value: new(fmt.Sprint(t.tiered))}},
+		}
+		wire.Origin.Set(&req.UnknownTags, []byte(t.origin.String()))
+		t.w.load.ask(t.w.load.anyBroker(), &kmsg.CreateTopicsRequest{TimeoutMillis: 5000, Topics: []kmsg.CreateTopicsRequestTopic{req}}, nil)
+		return "it is not created"
+	case origin.State == metadata.RestoreLoading:
+		for p := range topic.Partitions() {
+			if wrong := t.loading(p); wrong != "" {
+				return fmt.Sprintf("partition %d (%s) is not loaded: %s", p.ID, brief(p), wrong)
+			}
+		}
+		origin.State = metadata.RestoreCopying
+		req := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: t.name}
+		wire.Origin.Set(&req.UnknownTags, []byte(origin.String()))
+		t.w.load.ask(t.w.load.anyBroker(), &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{req}}, nil)
+		return "it is not open to clients"
+	case origin.State == metadata.RestoreCopying:
+		return "it is still copying"
+	}
+	return ""
+}
+
+func (t *restoredTopic) loading(p *metadata.Partition) string {
+	if p.Leader < 0 || t.w.node(p.Leader).listens(protocol.BrokerListener) == 0 {
+		return "no leader serves"
+	}
+	for _, s := range t.w.node(p.Leader).running().restores.Partitions() {
+		if s.Topic != t.name || s.Partition != p.ID || s.LeaderEpoch != p.LeaderEpoch {
+			continue
+		}
+		if !s.Loaded {
+			want := t.partitions[p.ID]
+			return fmt.Sprintf("it is at offset %d of %d, %d, %d: %v", s.LEO, want.Start, want.From, want.End, s.Failure.Err)
+		}
+		t.w.backups.noteIf(p.LeaderEpoch > 0, movedLoads)
+		return ""
+	}
+	return "its leader has not begun"
+}
+
+// compare requires equal replicas, from which a read_committed consumer gets the point's records.
+func (t *restoredTopic) compare(a *actor) string {
+	topic, _ := t.w.check.newestImage().Topic(t.name)
+	for p := range topic.Partitions() {
+		r := t.partitions[p.ID]
+		end, wrong := t.compareReplicas(topic, p)
+		if wrong != "" {
+			return fmt.Sprintf("partition %d (%s), with the offsets %d, %d, %d: %s", p.ID, brief(p), r.Start, r.From, r.End, wrong)
+		}
+		for r.position < end {
+			req := fetchRequest(t.name, key{topic.ID, p.ID}, r.position, -1)
+			req.IsolationLevel = 1
+			resp, ok := a.call(t.w.node(p.Leader), req).(*kmsg.FetchResponse)
+			if !ok || len(resp.Topics[0].Partitions[0].RecordBatches) == 0 {
+				return fmt.Sprintf("a consumer of partition %d stays at offset %d of %d: %+v", p.ID, r.position, end, resp)
+			}
+			records, next := t.w.load.ledger.visible(t.name, resp.Topics[0].Partitions[0], r.position)
+			records = slices.DeleteFunc(records, func(record keyedRecord) bool { return record.offset < r.position })
+			r.got, r.position = append(r.got, records...), next
+		}
+		if !slices.Equal(r.got, r.want) {
+			t.w.failf("a consumer of %s-%d gets\n%#v\nbut the point has\n%#v", t.name, p.ID, r.got, r.want)
+		}
+	}
+	return ""
+}
+
+func (t *restoredTopic) compareReplicas(topic *metadata.Topic, p *metadata.Partition) (end int64, wrong string) {
+	c, want := &t.w.check, t.partitions[p.ID]
+	var longest []byte
+	for i, id := range p.Replicas {
+		log := c.log(id, topic, p.ID)
+		if log == nil || p.Leader < 0 || !slices.Contains(p.ISR, id) {
+			return 0, fmt.Sprintf("node %d is not in sync", id)
+		}
+		if log.LogStartOffset() != want.Start || log.LEO() < want.End || i > 0 && log.LEO() != end {
+			return 0, fmt.Sprintf("node %d has the offsets from %d up to %d", id, log.LogStartOffset(), log.LEO())
+		}
+		local, err := c.content(log)
+		if end = log.LEO(); len(local) > len(longest) {
+			local, longest = longest, local
+		}
+		if err != nil || !bytes.HasSuffix(longest, local) {
+			return 0, fmt.Sprintf("node %d has other batches: %v", id, err)
+		}
+	}
+	return end, ""
+}
