@@ -134,9 +134,10 @@ func addFlaw(p *point.Point, topic, format string, args ...any) {
 	}
 }
 
-// hold keeps the last points that have records of a topic which the cluster now lacks.
+// hold keeps the last point that has records of a topic which the cluster now lacks. Collection
+// keeps the atomic point before it too. No earlier hold names that point, so no earlier release does.
 func (a *attempt) hold(p *point.Point, t point.Topic, vanished bool) {
-	h := point.Hold{PointMs: cmp.Or(a.previous.AtomicMs, a.previous.ID.TimeMs), SinceMs: a.TimeMs, Vanished: vanished, Topic: t.Name, TopicID: t.ID}
+	h := point.Hold{PointMs: a.previous.ID.TimeMs, SinceMs: a.TimeMs, Vanished: vanished, Topic: t.Name, TopicID: t.ID}
 	if n := len(p.Holds); n == 0 || p.Holds[n-1] != h {
 		p.Holds = append(p.Holds, h)
 	}
