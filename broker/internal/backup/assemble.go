@@ -159,6 +159,7 @@ func (s *Service) complete(ctx context.Context, b point.Backup, a *attempt, p *p
 	for _, h := range p.Holds {
 		p.KeepFromMs = min(p.KeepFromMs, h.PointMs)
 	}
+	p.OldestMs = max(cmp.Or(a.previous.OldestMs, a.TimeMs), s.oldestMs.Load())
 	p.Metadata = a.previous.Metadata
 	if digest := a.image.Digest(); s.checkpoint != (checkpoint{p.Metadata.Object, digest}) || slices.Contains(a.Lost, p.Metadata.Object) {
 		name := s.newObject(a.TimeMs)

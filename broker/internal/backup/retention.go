@@ -59,18 +59,33 @@ func originsOf(img *metadata.Image) origins {
 	return all
 }
 
-// KeepFrom implements tier.Backup. While the backup fails, the result does not advance.
+// KeepFrom implements tier.Backup. A manifest stays until the points that may list it are deleted,
+// so the result does not advance while the backup or its collection fails.
 func (s *Service) KeepFrom(t time.Time) time.Time {
+	fromMs := t.UnixMilli()
+	s.mu.Lock()
+	if s.enabledLocked() {
+		fromMs = min(fromMs, s.newest.KeepFromMs, s.newest.OldestMs)
+	}
+	s.mu.Unlock()
+	if fromMs = s.withOrigins(fromMs); fromMs == t.UnixMilli() {
+		return t
+	}
+	// The store's clock dates a manifest, and points list its predecessor until the leader has confirmed it.
+	return time.UnixMilli(fromMs).Add(-time.Second - min(s.cfg.DeleteDelay, maxManifestLag))
+}
+
+// maxManifestLag is how long after its replacement a manifest is expected in new points.
+const maxManifestLag = time.Hour
+
+// withOrigins lowers the time from which points are kept, so that it covers those that restored topics need.
+func (s *Service) withOrigins(fromMs int64) int64 {
 	img := s.cfg.Broker.Image()
 	if img.Offset() < 0 {
-		return time.Time{}
+		return 0
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	fromMs := t.UnixMilli()
-	if s.enabledLocked() {
-		fromMs = min(fromMs, s.newest.KeepFromMs)
-	}
 	if s.origins.image != img {
 		s.origins = originsOf(img)
 	}
@@ -80,10 +95,7 @@ func (s *Service) KeepFrom(t time.Time) time.Time {
 			earliest = min(earliest, u.pointMs)
 		}
 	}
-	if earliest == t.UnixMilli() {
-		return t
-	}
-	return time.UnixMilli(earliest).Add(-time.Second) // some stores round their times down
+	return earliest
 }
 
 // runCollections follows the points that this broker takes, at most hourly.
@@ -117,5 +129,12 @@ func (s *Service) collect(ctx context.Context) error {
 	if len(lost) > 0 {
 		return fmt.Errorf("objects of the newest recovery point are missing or too short (%d, such as %s); the leaders upload their records again", len(lost), b.DataKey(lost[0]))
 	}
-	return b.Collect(ctx, sizes, min(p.KeepFromMs, s.KeepFrom(time.Now().Add(-s.cfg.DeleteDelay)).UnixMilli()), s.cfg.DeleteDelay)
+	if err := b.Collect(ctx, sizes, s.withOrigins(min(p.KeepFromMs, time.Now().Add(-s.cfg.DeleteDelay).UnixMilli())), s.cfg.DeleteDelay); err != nil {
+		return err
+	}
+	left, err := b.Points(ctx)
+	if err == nil && len(left) > 0 {
+		s.oldestMs.Store(left[len(left)-1].TimeMs)
+	}
+	return err
 }

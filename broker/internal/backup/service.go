@@ -58,6 +58,8 @@ type Service struct {
 	cfg     Config
 	log     zerolog.Logger
 	uploads atomic.Int64
+	// oldestMs is the time of the oldest point that the last collection has left.
+	oldestMs atomic.Int64
 	// The channels have size 1.
 	changed, writeDue, recopyDue, collectionDue chan struct{}
 

@@ -21,9 +21,11 @@ type Point struct {
 	// SettledMs is a time before which successors add no object.
 	SettledMs int64 `json:"settledMs"`
 	// KeepFromMs is the time from which points must stay restorable.
-	KeepFromMs int64    `json:"keepFromMs"`
-	Holds      []Hold   `json:"holds,omitempty"`
-	Metadata   Metadata `json:"metadata"`
+	KeepFromMs int64 `json:"keepFromMs"`
+	// OldestMs is a time before which collection has deleted all points.
+	OldestMs int64    `json:"oldestMs,omitempty"`
+	Holds    []Hold   `json:"holds,omitempty"`
+	Metadata Metadata `json:"metadata"`
 	// Committing are the producers whose open transactions count as committed, in ascending order.
 	Committing []int64 `json:"committing,omitempty"`
 	// Topics are sorted by ID. They lack the topics that a restore was still loading.
