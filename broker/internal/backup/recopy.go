@@ -5,6 +5,7 @@ import (
 	"context"
 	"maps"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/klamm/klamm/internal/base/wait"
@@ -116,14 +117,18 @@ const maxCleanerWait = time.Hour
 // CleanerLimit returns the offset up to which a replica may be compacted. The cleaner uses it in place
 // of the high watermark.
 func (s *Service) CleanerLimit(topicID protocol.UUID, index int32) int64 {
-	// A pass that reads this before a round's stepPrepare stays below the high watermarks of that round.
+	// A pass that reads this before a round's stepPrepare stays below the last stable offsets of that round.
 	limit := s.cfg.Replicas.HighWatermark(topicID, index)
 	p, ok := s.cfg.Replicas.Partition(topicID, index)
 	if !ok {
 		return limit
 	}
 	log, k := p.TierState().Log, key{topicID.String(), index}
-	short := log != nil && (log.Dir().SpaceStatus().Short || log.Dir().Full())
+	if log == nil {
+		return limit
+	}
+	limit = log.LastStableOffset(limit)
+	short := log.Dir().SpaceStatus().Short || log.Dir().Full()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	mayWait := s.enabledLocked() && !short
@@ -133,6 +138,12 @@ func (s *Service) CleanerLimit(topicID protocol.UUID, index int32) int64 {
 	inRound := s.round != nil && !s.round.opened && (s.round.writing || time.Since(s.round.began) <= roundTimeout)
 	if inRound || mayWait && time.Since(time.UnixMilli(cmp.Or(s.newest.AtomicMs, s.since.UnixMilli()))) < maxCleanerWait {
 		limit = min(limit, s.newest.Partition(k.TopicID, index).End)
+	}
+	if inRound {
+		// A transaction that commits now may be aborted in the point, and must not replace any record yet.
+		if i, ok := slices.BinarySearchFunc(s.round.cuts, k, (*cut).compare); ok {
+			limit = min(limit, s.round.cuts[i].stable)
+		}
 	}
 	return limit
 }

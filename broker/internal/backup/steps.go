@@ -54,6 +54,7 @@ type cut struct {
 	replica.TierState // at stepPrepare
 	partition         *replica.Partition
 	start, end        int64
+	stable            int64 // the last stable offset at stepPrepare
 	manifest          *remote.Manifest
 	// recopied is a finished copy of a compacted log, or nil.
 	recopied *point.Partition
@@ -151,6 +152,7 @@ func (s *Service) prepare(ctx context.Context, req request) (err error) {
 	for p := range s.cfg.Replicas.Partitions() {
 		if st := p.TierState(); st.Leads && st.Log != nil {
 			c := &cut{key: key{p.TopicID().String(), p.TopicPartition().Partition}, TierState: st, partition: p, start: st.Log.LogStartOffset()}
+			c.stable = st.Log.LastStableOffset(st.HighWatermark)
 			c.manifest, c.err = s.cfg.Tier.Manifest(p, st)
 			r.cuts = append(r.cuts, c)
 		}
