@@ -78,7 +78,7 @@ compat: build ## the Go API and a rolling upgrade, against each release
 
 # Each part fails if it takes longer than 40 minutes. docs/testing.md says what it guards.
 FEATURES := clients failover groups install limits operations quorum regressions replication security storage tiering transactions upgrade
-SIM_PARTS := sim-1 sim-2 sim-pairs sim-tiered mutations
+SIM_PARTS := sim-1 sim-2 sim-pairs sim-tiered sim-backup mutations
 PARTS ?= packages $(SIM_PARTS) nemesis-1 nemesis-2 nemesis-controls $(FEATURES) kubernetes-1 kubernetes-2 rates production tiered mixed franz stops stress
 SOAK := KLAMM_SOAK=1 $(INTEGRATION) -timeout 40m
 
@@ -101,6 +101,9 @@ soak-sim-1 soak-sim-2: soak-sim-%:
 
 soak-sim-pairs:
 	$(TEST) -count 1 -timeout 40m ./integration/sim -run '^Test(Replay|Pairs)$$' -args -replays 100 -pair-rounds 6
+
+soak-sim-backup:
+	$(TEST) -count 1 -timeout 40m ./integration/sim -run '^TestBackup' -args -seeds $(SEEDS)
 
 soak-sim-tiered:
 	$(TEST) -count 1 -timeout 40m ./integration/sim -run '^TestTiered' -args -seeds $$(($(SEEDS) / 2))

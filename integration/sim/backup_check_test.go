@@ -2,7 +2,6 @@ package sim
 
 import (
 	"bytes"
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -30,7 +29,7 @@ type backups struct {
 	looked time.Time
 	points map[point.ID]*point.Point
 	newest *point.Point
-	// keepFromMs is the time from which all points must be whole.
+	// keepFromMs is the time from which all points must stay.
 	keepFromMs int64
 	// lost is an object that a script has deleted.
 	lost point.Object
@@ -98,7 +97,7 @@ func (b *backups) noteBatches(k key, committed []batch.Batch) {
 	}
 }
 
-// step checks each new point, and then the oldest that must still be whole.
+// step checks each new point, and then that the oldest is still whole.
 func (b *backups) step() {
 	if time.Since(b.looked) < 100*time.Millisecond {
 		return
@@ -120,9 +119,11 @@ func (b *backups) step() {
 	}
 	oldest := b.newest
 	for id, p := range b.points {
-		switch {
-		case id.TimeMs < b.keepFromMs:
-		case !slices.ContainsFunc(listed, func(l point.Listed) bool { return l.ID == id }):
+		switch exists := slices.ContainsFunc(listed, func(l point.Listed) bool { return l.ID == id }); {
+		case !exists && id.TimeMs < b.keepFromMs:
+			delete(b.points, id)
+			b.w.check.note(collectedPoints, 1)
+		case !exists:
 			b.failf(p, "it is deleted, but the points from %d on must stay", b.keepFromMs)
 		case id.TimeMs < oldest.ID.TimeMs:
 			oldest = p
@@ -325,7 +326,7 @@ func (b *backups) awaitSettled() {
 		if !b.newest.ID.Atomic || b.newest.ID.TimeMs < sinceMs {
 			return fmt.Sprintf("there is no new atomic point: %v", b.newest.Flaws)
 		}
-		if wrong := cmp.Or(b.w.check.missing(), b.garbage(sinceMs)); wrong != "" {
+		if wrong := b.garbage(sinceMs); wrong != "" {
 			return wrong
 		}
 		return b.difference()
@@ -360,7 +361,6 @@ func (b *backups) garbage(beforeMs int64) string {
 			return fmt.Sprintf("no point needs the object %s", o)
 		}
 	}
-	b.noteIf(len(listed) < len(b.points), collectedPoints)
 	return ""
 }
 
@@ -373,6 +373,9 @@ func (b *backups) difference() string {
 			return "the newest point lacks partitions of " + topic.Name
 		}
 		for p := range topic.Partitions() {
+			if p.Leader < 0 || c.log(p.Leader, topic, p.ID) == nil {
+				return t.Name + " has no leader"
+			}
 			log := c.log(p.Leader, topic, p.ID)
 			want, err := c.contentFrom(key{topic.ID, p.ID}, log, t.Partitions[p.ID].Start)
 			got, whole := b.batches(b.open(), b.newest, t, p.ID)

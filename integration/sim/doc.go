@@ -85,6 +85,18 @@
 // Tiered seeds vary between runs more often than others, so repeat one with -count.
 // TestTieredHistories has random unclean elections, and tier_failures_test.go scripted failures.
 //
+// # Backup
+//
+// The seeds from 2,000,000,000 on (TestBackup) have the same faults, and take recovery points with
+// small objects. They add transactions, untiered topics, and a compacted topic with tombstones. Each
+// point is read, and must have the committed records at their offsets, or a compacted partition's
+// state at its end. An atomic point must have all that was committed before its time, each
+// transaction wholly or not at all, and no committed offset without its records. The oldest point
+// must stay whole. The healed cluster must get an atomic point, and keep no unused object.
+//
+// The brokers then restore one point into new topics while they are killed and frozen, and a
+// consumer must get exactly its records. backup_failures_test.go has scripted failures.
+//
 // Start reading at world.run, then faults_test.go, check_test.go, records_test.go,
 // groups_test.go, team_test.go, ledger_test.go and script_test.go.
 package sim

@@ -98,7 +98,7 @@ func (s *tiers) checkStart(k key, topic string, start int64) {
 
 func (s *tiers) cluster() remote.Cluster {
 	id, _ := s.w.check.newest.RemoteStore()
-	return remote.Cluster{Store: s.direct, ID: id}
+	return remote.Cluster{Store: s.direct, Source: s.source.Direct(), ID: id}
 }
 
 func (s *tiers) folder(k key) remote.Partition { return s.cluster().Partition(k.topic, k.partition) }
