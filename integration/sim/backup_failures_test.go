@@ -27,10 +27,12 @@ import (
 type backupScript struct{ tierScript }
 
 type backupSetup struct {
-	topic       string
-	tiered      bool
-	objectBytes int64
-	spares      int
+	seed         uint64
+	topic        string
+	tiered       bool
+	objectBytes  int64
+	segmentBytes int32
+	spares       int
 }
 
 // play runs a script with two replicas. Then the backup must equal the log, and no orphan may stay.
@@ -38,9 +40,9 @@ func (c backupSetup) play(t *testing.T, play func(s backupScript)) {
 	defer runtime.GC()
 	cryptotest.SetGlobalRandom(t, 1)
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 1, rand.New(rand.NewPCG(1, 0)), mix{brokers: 2 + c.spares, controllers: 1, evidence: true, tiered: true, transactions: true, backup: true}, *withLog)
+		w := newWorld(t, c.seed, rand.New(rand.NewPCG(c.seed, 0)), mix{brokers: 2 + c.spares, controllers: 1, evidence: true, tiered: true, transactions: true, backup: true}, *withLog)
 		defer w.end()
-		w.backups.interval, w.backups.objectBytes, w.tiers.fixedSegmentBytes = time.Second+41, c.objectBytes, 100
+		w.backups.interval, w.backups.objectBytes, w.tiers.fixedSegmentBytes = time.Second+41, c.objectBytes, max(c.segmentBytes, 100)
 		s := backupScript{tierScript{&script{world: w, topic: c.topic, spares: c.spares}, w.node(2), w.node(3)}}
 		configs := map[string]string{"remote.storage.enable": fmt.Sprint(c.tiered)}
 		if w.compacted(c.topic) {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -16,6 +17,8 @@ import (
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/batch"
+	"github.com/klamm/klamm/storage"
 )
 
 const restoredPrefix = "restored-"
@@ -53,12 +56,19 @@ type restoredPartition struct {
 	position  int64
 }
 
-// restoreOne restores all topics of a point under new names, as klamm restore does, while leaders change.
+// restoreOne restores a point while leaders change.
 func (b *backups) restoreOne() {
 	w, from, p := b.w, b.source(), b.saved
 	if p == nil || w.seed%5 == 0 {
 		from, p = b.open(), b.newest
 	}
+	w.act(w.disturbRestore)
+	b.restore(from, p)
+}
+
+// restore brings back all topics of a point under new names, as klamm restore does, and compares them.
+func (b *backups) restore(from point.Backup, p *point.Point) {
+	w := b.w
 	var topics []*restoredTopic
 	for _, t := range p.Topics {
 		topics = append(topics, b.planRestore(from, p, &t))
@@ -66,7 +76,6 @@ func (b *backups) restoreOne() {
 	w.mix.stray = 0 // the point must not expire before its topics exist
 	w.tiers.source.SetFaults(memstore.Faults{Delay: w.between(time.Millisecond, 40*time.Millisecond), LoseRequest: 0.002})
 	w.tracef("restore the point %s of the store %s", p.ID, from.ID)
-	w.act(w.disturbRestore)
 	for _, step := range []func(*restoredTopic, *actor) string{(*restoredTopic).advance, (*restoredTopic).compare} {
 		w.load.ledger.settle(func(a *actor) (wrong string) {
 			for _, t := range topics {
@@ -207,4 +216,56 @@ func (t *restoredTopic) compareReplicas(topic *metadata.Topic, p *metadata.Parti
 		}
 	}
 	return end, ""
+}
+
+// TestBackupRestoreIsInterrupted ends brokers within milliseconds of a leader's first change to its
+// log, which the seeds of TestBackup rarely do. The log can start inside a batch, or be empty.
+func TestBackupRestoreIsInterrupted(t *testing.T) {
+	for i := range uint64(*seeds+19) / 20 {
+		seed := *firstSeed + i
+		t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) {
+			valueBytes := 1
+			if seed%7 == 0 {
+				valueBytes = 180_000 // the load takes several appends
+			}
+			backupSetup{seed: seed, segmentBytes: int32(100 + 3*valueBytes), topic: "wild", tiered: seed%2 == 0, spares: 1}.play(t, func(s backupScript) {
+				for _, letter := range []string{"a", "b", "c", "d"} {
+					r := keyedRecord{value: strings.Repeat(letter, valueBytes)}
+					_, err := s.logOf(s.first).AppendAsLeader(s.keyedBatch(batch.Options{}, r, r, r), 0, storage.AppendOptions{})
+					s.require(err == nil, "append: %v", err)
+				}
+				if s.rng.IntN(2) == 0 {
+					s.put(batch.Options{Transactional: true, Producer: &batch.Producer{ID: 7}}, "", "open")
+				}
+				s.await("the records are replicated", s.well)
+				topic, p := s.partition()
+				s.tiers.deleteRecords(target{topic, p}, s.leo(s.first.id))
+				s.awaitBackup()
+				for _, n := range []*node{s.first, s.second} {
+					n.must(s.logOf(n).Flush(s.leo(n.id))) // a power cut must spare the origin
+				}
+				s.act(s.interruptRestore)
+				s.backups.restore(s.backups.open(), s.awaitPoint(true))
+			})
+		})
+	}
+}
+
+func (s backupScript) interruptRestore(a *actor) {
+	for name := restoredPrefix + s.topic; !a.ended; a.sleep(500*time.Microsecond, 2*time.Millisecond) {
+		topic, _ := s.check.newestImage().Topic(name)
+		leader, _ := s.leaderOf(name, 0)
+		if leader == nil || s.check.log(leader.id, topic, 0) == nil || s.check.log(leader.id, topic, 0).LEO() == 0 {
+			continue
+		}
+		a.sleep(0, time.Millisecond<<s.rng.IntN(10))
+		all, how := s.rng.IntN(3) == 0, []string{"kill", "power cut"}[s.rng.IntN(2)]
+		for _, n := range s.brokers() {
+			if n == leader || all {
+				s.stop(n, how)
+				s.restart(n)
+			}
+		}
+		return
+	}
 }
