@@ -27,12 +27,12 @@ import (
 type backupScript struct{ tierScript }
 
 type backupSetup struct {
-	seed         uint64
-	topic        string
-	tiered       bool
-	objectBytes  int64
-	segmentBytes int32
-	spares       int
+	seed            uint64
+	topic           string
+	tiered, unclean bool
+	objectBytes     int64
+	segmentBytes    int32
+	spares          int
 }
 
 // play runs a script with two replicas. Then the backup must equal the log, and no orphan may stay.
@@ -44,7 +44,7 @@ func (c backupSetup) play(t *testing.T, play func(s backupScript)) {
 		defer w.end()
 		w.backups.interval, w.backups.objectBytes, w.tiers.fixedSegmentBytes = time.Second+41, c.objectBytes, max(c.segmentBytes, 100)
 		s := backupScript{tierScript{&script{world: w, topic: c.topic, spares: c.spares}, w.node(2), w.node(3)}}
-		configs := map[string]string{"remote.storage.enable": fmt.Sprint(c.tiered)}
+		configs := map[string]string{"remote.storage.enable": fmt.Sprint(c.tiered), "local.retention.bytes": "100", "unclean.leader.election.enable": fmt.Sprint(c.unclean)}
 		if w.compacted(c.topic) {
 			configs = map[string]string{"cleanup.policy": "compact"}
 		}
@@ -75,6 +75,14 @@ func (s backupScript) requireKept(p *point.Point) {
 	s.drive(4*deleteDelay, nil)
 	s.require(s.backups.points[p.ID] != nil, "the last point with the records is deleted; holds: %v", s.backups.newest.Holds)
 	s.backups.checkWhole(p)
+}
+
+// lose deletes an object, and waits until the coordinator has noticed that.
+func (s backupScript) lose(o point.Object) {
+	s.t.Helper()
+	s.backups.lost = o
+	s.tiers.must(s.tiers.direct.Delete(s.done, s.backups.open().DataKey(o)))
+	s.await("the loss is counted", func() bool { return s.first.running().backup.Status().LostObjects > 0 })
 }
 
 // refusePuts fails the uploads whose keys contain a text.
@@ -191,12 +199,22 @@ func TestBackupUploadsLostObjectAgain(t *testing.T) {
 					s.await("the record is replicated", s.well)
 					s.awaitBackup()
 				}
-				s.backups.lost = s.awaitBackup().Extents[1].Object
-				s.tiers.must(s.tiers.direct.Delete(s.done, s.backups.open().DataKey(s.backups.lost)))
-				s.await("the loss is counted", func() bool { return s.first.running().backup.Status().LostObjects > 0 })
+				s.lose(s.awaitBackup().Extents[1].Object)
 			})
 		})
 	}
+}
+
+func TestBackupReplacesPageWithLostObject(t *testing.T) {
+	backupSetup{topic: "wild", objectBytes: 100}.play(t, func(s backupScript) {
+		for i := range 70 {
+			s.write(fmt.Sprint(i))
+		}
+		page := s.awaitBackup().Extents[0]
+		extents, err := s.backups.open().Expand(s.done, page, 0)
+		s.require(err == nil && page.IsPage(), "the first extent is no page: %v", err)
+		s.lose(extents[len(extents)/2].Object)
+	})
 }
 
 // A partition that is behind keeps the manifest of an earlier point, which later ones have replaced.
@@ -310,6 +328,28 @@ func TestBackupWithTwoCoordinators(t *testing.T) {
 				s.awaitPoint(true)
 				s.setReachable(s.first, true, true)
 				s.await("the first broker takes the points again", func() bool { return s.backups.newest.ID.Broker == s.first.id })
+			})
+		})
+	}
+}
+
+// TestBackupHistories is TestTieredHistories with a backup. No point may join two histories.
+func TestBackupHistories(t *testing.T) {
+	for i := range uint64(*seeds+49) / 50 {
+		seed := *firstSeed + i
+		t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) {
+			setup := backupSetup{seed: seed, topic: "wild", tiered: seed%2 == 0, unclean: true, objectBytes: 200 << (seed % 5), segmentBytes: 250}
+			setup.play(t, func(s backupScript) {
+				s.write("a b c d")
+				s.awaitBackup()
+				for range 12 {
+					s.shuffleBrokers(seed%3 == 1)
+					s.useLeader(seed%3 == 0)
+				}
+				for _, n := range s.brokers() {
+					s.setReachable(n, true, true)
+					n.start()
+				}
 			})
 		})
 	}
