@@ -29,21 +29,29 @@ func (f *bucketFlags) register(cmd *cobra.Command) {
 }
 
 func (f *bucketFlags) load(cmd *cobra.Command) (config.Remote, error) {
-	if f.dir != "" && f.node.named() {
-		return config.Remote{}, usagef("%s takes one of --config and --remote-dir", cmd.CommandPath())
-	}
-	if f.dir != "" {
-		dir, err := filepath.Abs(f.dir)
-		return config.Remote{URL: single.RemoteURL(dir)}, err
-	}
-	cfg, err := f.node.loadOffline(cmd)
+	cfg, err := f.loadNode(cmd)
 	if err != nil {
 		return config.Remote{}, err
 	}
-	if cfg.Remote.URL == "" {
-		return config.Remote{}, usagef("the configuration has no klamm.remote.url; give --config the file of a broker with tiered storage")
-	}
 	return cfg.Remote, nil
+}
+
+func (f *bucketFlags) loadNode(cmd *cobra.Command) (*config.Config, error) {
+	if f.dir != "" && f.node.named() {
+		return nil, usagef("%s takes one of --config and --remote-dir", cmd.CommandPath())
+	}
+	if f.dir != "" {
+		dir, err := filepath.Abs(f.dir)
+		return &config.Config{Remote: config.Remote{URL: single.RemoteURL(dir)}}, err
+	}
+	cfg, err := f.node.loadOffline(cmd)
+	if err != nil {
+		return nil, err
+	}
+	if cfg.Remote.URL == "" {
+		return nil, usagef("the configuration has no klamm.remote.url; give --config the file of a broker with tiered storage")
+	}
+	return cfg, nil
 }
 
 func newRemoteVerifyCommand() *cobra.Command {

@@ -1,5 +1,5 @@
 // Package remotecheck compares a partition's objects with its manifest, and the manifest with the
-// leader's log.
+// leader's log. It also checks the objects of recovery points.
 //
 // The cluster keeps running, so the order of reads matters. A broker deletes local records only
 // after the commit, so the local start offset is read before the manifest. Retention deletes
@@ -12,11 +12,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
-	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/remote"
-	"github.com/klamm/klamm/internal/remote/objectstore"
 	"github.com/klamm/klamm/internal/wire/remotereport"
 	"github.com/klamm/klamm/protocol"
 )
@@ -72,7 +69,7 @@ func (c Checker) check(ctx context.Context, p remotereport.Partition, r *Result)
 		return err
 	}
 	r.Segments, r.Bytes = len(m.Segments), m.Bytes()
-	faults, incomplete := c.checkObjects(ctx, folder, slices.Concat(m.Segments, m.Abandoned))
+	faults, incomplete := (&objects{crc: c.CRC}).checkSegments(ctx, folder, slices.Concat(m.Segments, m.Abandoned))
 	if end := max(m.End, m.Released, p.LogStartOffset); end < p.LocalStartOffset {
 		faults = append(faults, Fault{From: end, To: p.LocalStartOffset, Message: fmt.Sprintf("they are neither on broker %d nor in a manifest below %s", p.Leader, folder.Prefix)})
 	}
@@ -96,10 +93,15 @@ func (c Checker) confirm(ctx context.Context, folder remote.Partition, p remoter
 	if now == nil {
 		return nil, err
 	}
-	needed := m.Names()
+	needed := make(map[string]bool)
+	for _, s := range slices.Concat(m.Segments, m.Abandoned) {
+		for _, key := range keysOf(folder, s) {
+			needed[key] = true
+		}
+	}
 	for _, f := range faults {
 		// A manifest that has vanished is no evidence that an object was replaced.
-		replaced := f.Key != "" && m.End >= f.To && !needed[f.Key[len(folder.Prefix):]]
+		replaced := f.Key != "" && m.End >= f.To && !needed[f.Key]
 		if f.From = max(f.From, now.LogStartOffset, m.LogStartOffset); f.From < f.To && !replaced {
 			confirmed = append(confirmed, f)
 		}
@@ -116,81 +118,4 @@ func load(ctx context.Context, folder remote.Partition) (*remote.Manifest, error
 		return err
 	})
 	return cmp.Or(head.Manifest, &remote.Manifest{}), err
-}
-
-// checkObjects returns the faults up to the first error that says nothing about an object.
-func (c Checker) checkObjects(ctx context.Context, folder remote.Partition, segments []remote.Segment) (faults []Fault, _ error) {
-	sizes := make(map[string]int64)
-	err := retry(ctx, remote.IsLost, func() error {
-		objects, err := folder.Store.List(ctx, objectstore.Query{Prefix: folder.Prefix})
-		for _, o := range objects {
-			sizes[o.Key] = o.Size
-		}
-		return err
-	})
-	if err != nil {
-		return nil, err
-	}
-	for _, s := range segments {
-		keys := [...]string{folder.Prefix + s.LogName(), folder.Prefix + s.MetaName()}
-		logErr := checkSize(sizes, keys[0], sizes[keys[0]] == s.Bytes)
-		metaErr := checkSize(sizes, keys[1], sizes[keys[1]] > s.IndexBytes)
-		var index *remote.Index
-		if c.CRC && metaErr == nil {
-			index, metaErr = readMeta(ctx, folder, s)
-		}
-		if index != nil && logErr == nil {
-			logErr = readLog(ctx, folder, s, index)
-		}
-		for i, err := range []error{logErr, metaErr} {
-			if remote.IsLost(err) {
-				faults = append(faults, Fault{s.Base, s.End, keys[i], err.Error()})
-			} else if err != nil {
-				return faults, err
-			}
-		}
-	}
-	return faults, nil
-}
-
-func checkSize(sizes map[string]int64, key string, fits bool) error {
-	switch size, ok := sizes[key]; {
-	case !ok:
-		return fmt.Errorf("%s: %w", key, objectstore.ErrNotFound)
-	case !fits:
-		return fmt.Errorf("%s: %w: its size of %d bytes is wrong", key, remote.ErrDamaged, size)
-	}
-	return nil
-}
-
-// readMeta returns an intact index even if the producer snapshot is damaged.
-func readMeta(ctx context.Context, folder remote.Partition, s remote.Segment) (index *remote.Index, err error) {
-	err = retry(ctx, remote.IsLost, func() error {
-		x, err := folder.ReadIndex(ctx, s)
-		if err == nil {
-			index = x
-			_, err = folder.ReadProducers(ctx, s)
-		}
-		return err
-	})
-	return index, err
-}
-
-func readLog(ctx context.Context, folder remote.Partition, s remote.Segment, index *remote.Index) error {
-	var block []byte
-	buffer := func(size int64) []byte {
-		block = slices.Grow(block, int(size))
-		return block[:size]
-	}
-	return retry(ctx, remote.IsLost, func() error { return folder.ReadBlocks(ctx, s, index.Blocks, buffer, func(int, []byte) {}) })
-}
-
-const attempts, retryPause = 3, 200 * time.Millisecond
-
-func retry(ctx context.Context, isFinal func(error) bool, request func() error) error {
-	for attempt := 1; ; attempt++ {
-		if err := request(); err == nil || isFinal(err) || attempt == attempts || !wait.Sleep(ctx, retryPause) {
-			return err
-		}
-	}
 }

@@ -134,3 +134,6 @@ func Escapes(text string) string {
 }
 
 var escape = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\\([tnr0\\]|x[[:xdigit:]]{2})`) })
+
+// FormatTime prints Unix milliseconds so that Time reads them back exactly.
+func FormatTime(ms int64) string { return time.UnixMilli(ms).UTC().Format("2006-01-02T15:04:05.000Z") }

@@ -1,0 +1,117 @@
+// Package backups finds the backups in a bucket, and chooses a recovery point. It only reads.
+package backups
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/base/grammar"
+	"github.com/klamm/klamm/internal/base/termsafe"
+	"github.com/klamm/klamm/internal/remote"
+	"github.com/klamm/klamm/internal/remote/objectstore"
+	"github.com/klamm/klamm/internal/remote/objectstore/backend"
+	"github.com/klamm/klamm/internal/remote/point"
+	"github.com/klamm/klamm/protocol"
+)
+
+// Store is the backup of one cluster.
+type Store struct {
+	ID  string `json:"id"`
+	URL string `json:"url"`
+	// ClusterID is empty if the newest point cannot be read.
+	ClusterID string `json:"clusterId"`
+	// Own is set if the store belongs to the cluster that was asked.
+	Own bool `json:"own"`
+	// Points has at least one point, and the newest first.
+	Points []point.ID `json:"points"`
+
+	Backup point.Backup `json:"-"`
+}
+
+// Open returns the buckets of a configuration, without a store ID. It makes no request.
+func Open(c config.Remote) (cluster remote.Cluster, err error) {
+	if cluster.Store, err = backend.Open(backend.ConfigOf(c)); err != nil || c.SourceURL == "" {
+		return cluster, err
+	}
+	c.URL = c.SourceURL
+	cluster.Source, err = backend.Open(backend.ConfigOf(c))
+	return cluster, err
+}
+
+// List returns the stores that have points. own is the store ID of the cluster that was asked, if any.
+func List(ctx context.Context, c config.Remote, own string) ([]Store, error) {
+	cluster, err := Open(c)
+	if err != nil {
+		return nil, err
+	}
+	stores, err := list(ctx, cluster, c.URL, own)
+	if err != nil || cluster.Source == nil || c.SourceURL == c.URL {
+		return stores, err
+	}
+	others, err := list(ctx, remote.Cluster{Store: cluster.Source}, c.SourceURL, "")
+	return append(stores, others...), err
+}
+
+func list(ctx context.Context, cluster remote.Cluster, url, own string) (stores []Store, _ error) {
+	folders, err := cluster.Store.List(ctx, objectstore.Query{Folders: true})
+	if err != nil {
+		return nil, err
+	}
+	for _, folder := range folders {
+		if cluster.ID, err = protocol.ParseUUID(strings.TrimSuffix(folder.Key, "/")); err != nil {
+			continue
+		}
+		s := Store{ID: cluster.ID.String(), URL: url, Own: cluster.ID.String() == own, Backup: point.Backup{Cluster: cluster}}
+		listed, err := s.Backup.Points(ctx)
+		if err != nil {
+			return nil, err
+		} else if len(listed) == 0 {
+			continue
+		}
+		for _, l := range listed {
+			s.Points = append(s.Points, l.ID)
+		}
+		if p, err := s.Backup.Read(ctx, s.Points[0]); err == nil {
+			s.ClusterID = p.ClusterID
+		}
+		stores = append(stores, s)
+	}
+	return stores, nil
+}
+
+// Select returns the store with an ID, or the only one if the ID is empty.
+func Select(stores []Store, id string) (Store, error) {
+	text := "the bucket has the backups of several clusters"
+	switch i := slices.IndexFunc(stores, func(s Store) bool { return s.ID == id }); {
+	case len(stores) == 0:
+		return Store{}, errors.New("the bucket has no recovery point; check klamm.remote.url and klamm.remote.source.url, and that klamm.backup.interval.ms was set")
+	case i >= 0:
+		return stores[i], nil
+	case id != "":
+		text = fmt.Sprintf("the bucket has no recovery point of store %q", id)
+	case len(stores) == 1:
+		return stores[0], nil
+	}
+	text += "; choose one of these with --store:"
+	for _, s := range stores {
+		text += fmt.Sprintf("\n  %s  cluster %s, points from %s to %s", s.ID, termsafe.Line(s.ClusterID), grammar.FormatTime(s.Points[len(s.Points)-1].TimeMs), grammar.FormatTime(s.Points[0].TimeMs))
+		if s.Own {
+			text += " (this cluster)"
+		}
+	}
+	return Store{}, errors.New(text)
+}
+
+// Until returns the points at or before a time, or all for the zero time. There is at least one.
+func (s Store) Until(at time.Time) ([]point.ID, error) {
+	i := slices.IndexFunc(s.Points, func(id point.ID) bool { return at.IsZero() || !id.Time().After(at) })
+	if i < 0 {
+		return nil, fmt.Errorf("store %s has no recovery point at or before %s; its oldest is of %s", s.ID, grammar.FormatTime(at.UnixMilli()), grammar.FormatTime(s.Points[len(s.Points)-1].TimeMs))
+	}
+	return s.Points[i:], nil
+}

@@ -1,0 +1,17 @@
+// Package restore plans and drives the restore of topics from a recovery point. The leaders load the
+// records themselves (broker/internal/restore). This package only reads the bucket.
+//
+// Plan.Run takes these steps:
+//
+//  1. Create the topics with their origin in the state "loading", in which they refuse clients.
+//  2. Wait until the current leader of each partition has loaded it.
+//  3. Write the groups' positions in the topics that are still loading.
+//  4. For a whole cluster, add the group configs, users, quotas and ACLs that the cluster lacks.
+//  5. Advance the topics to "copying", and wait until they serve.
+//
+// The origins are the only state. A later plan takes their point, and each step can be repeated. The
+// topics open last, so no client sees one without its positions and ACLs, and repeating a finished
+// restore changes nothing.
+//
+// Start reading at NewPlan.
+package restore

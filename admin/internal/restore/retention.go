@@ -1,0 +1,100 @@
+package restore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/remote/point"
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/protocol/batch"
+)
+
+// sampledPartitions limits the partitions of a topic whose first batch a plan downloads.
+const sampledPartitions = 4
+
+// warnOfRetention names the topics that could lose records as soon as they serve.
+func (p *Plan) warnOfRetention(ctx context.Context) error {
+	topics := p.topicsIn(absent)
+	risks := make([][]string, len(topics))
+	reads, ctx := errgroup.WithContext(ctx)
+	reads.SetLimit(parallelRequests)
+	for i, t := range topics {
+		reads.Go(func() (err error) {
+			risks[i], err = p.retentionRisks(ctx, t)
+			return err
+		})
+	}
+	err := reads.Wait()
+	affected := make(map[string][]string)
+	for i, t := range topics {
+		for _, risk := range risks[i] {
+			affected[risk] = append(affected[risk], t.Name)
+		}
+	}
+	for _, risk := range slices.Sorted(maps.Keys(affected)) {
+		p.warnf("%s: %s", some(affected[risk]), risk)
+	}
+	return err
+}
+
+func (p *Plan) retentionRisks(ctx context.Context, t *Topic) (risks []string, err error) {
+	policy, known := t.effective["cleanup.policy"]
+	if !known {
+		return []string{"retention was not checked, because that needs DescribeConfigs on the topic"}, nil
+	}
+	describe := func(name string) string {
+		if _, own := t.Configs[name]; own {
+			return name + "=" + t.effective[name]
+		}
+		return "this cluster's default " + name + "=" + t.effective[name]
+	}
+	// The backup has the source's dynamic defaults, but not its files.
+	former, _ := config.Layers{BrokerDefault: p.image.ConfigsOf(metadata.Resource{Type: metadata.ResourceBroker})}.BrokerValue("log.cleanup.policy")
+	if _, own := t.Configs["cleanup.policy"]; !own && policy != former {
+		risks = append(risks, fmt.Sprintf("%s applies, but the source's was %s unless its server.properties had another; --topic-config sets the policy", describe("cleanup.policy"), former))
+	}
+	if !strings.Contains(policy, "delete") {
+		return risks, nil
+	}
+	for _, name := range []string{"retention.bytes", "retention.ms"} {
+		var exceeded bool
+		switch limit, invalid := strconv.ParseInt(t.effective[name], 10, 64); {
+		case invalid != nil || limit < 0:
+		case name == "retention.bytes":
+			exceeded = slices.ContainsFunc(t.backup.Partitions, func(p point.Partition) bool { return p.ManifestBytes+point.Bytes(p.Extents) > limit })
+		default:
+			exceeded, err = p.startsBefore(ctx, t.backup, time.Now().UnixMilli()-limit)
+		}
+		if exceeded {
+			risks = append(risks, fmt.Sprintf("%s can delete restored records at once; --topic-config %s=-1 keeps them", describe(name), name))
+		}
+	}
+	return risks, err
+}
+
+var errSampled = errors.New("the first batch was read")
+
+// startsBefore reports whether one of a topic's first few partitions with records begins before a time.
+func (p *Plan) startsBefore(ctx context.Context, t *point.Topic, ms int64) (before bool, _ error) {
+	for index, sampled := 0, 0; index < len(t.Partitions) && sampled < sampledPartitions && !before; index++ {
+		err := p.store.Backup.Batches(ctx, t, int32(index), 0, func(b batch.Batch) error {
+			sampled, before = sampled+1, b.MaxTimestamp() >= 0 && b.MaxTimestamp() < ms
+			return errSampled
+		})
+		if err != nil && !errors.Is(err, errSampled) {
+			return false, fmt.Errorf("read %s-%d: %w; %s", t.Name, index, err, verifyAdvice)
+		}
+	}
+	return before, nil
+}
+
+const verifyAdvice = "klamm remote verify --crc names the newest point that is whole"

@@ -1,0 +1,225 @@
+package restore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/internal/base/grammar"
+	"github.com/klamm/klamm/internal/remote/point"
+	"github.com/klamm/klamm/internal/wire"
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/protocol"
+)
+
+// maxRecordsPerRequest keeps CreateTopics well below the controller's limit for one operation.
+const maxRecordsPerRequest = 2000
+
+// State is how far a topic has come: absent, loading or serving.
+type State string
+
+const (
+	absent  State = "absent"
+	loading State = "loading"
+	serving State = "serving"
+)
+
+// Topic is a topic of a plan.
+type Topic struct {
+	Name string `json:"name"`
+	// Source and SourceID name the topic in the backup.
+	Source     string `json:"source"`
+	SourceID   string `json:"sourceId"`
+	State      State  `json:"state"`
+	Partitions int    `json:"partitions"`
+	Replicas   int    `json:"replicas"`
+	// Bytes is the size of one replica of each partition, of which TieredBytes are in tiered segments.
+	Bytes       int64 `json:"bytes"`
+	TieredBytes int64 `json:"tieredBytes"`
+	// Excluded is set if the backup has only the end offsets.
+	Excluded bool `json:"excluded"`
+	// Configs are set for a topic that the plan creates.
+	Configs map[string]string `json:"configs,omitempty"`
+
+	backup    *point.Topic
+	id        protocol.UUID     // in the target, once it is known
+	effective map[string]string // Configs with the target's defaults
+}
+
+func (p *Plan) topicsIn(states ...State) []*Topic {
+	return slices.DeleteFunc(slices.Clone(p.Topics), func(t *Topic) bool { return !slices.Contains(states, t.State) })
+}
+
+func (p *Plan) origin(t *Topic, state metadata.RestoreState) metadata.Origin {
+	return metadata.Origin{Store: p.store.Backup.ID, Topic: t.backup.UUID(), Point: p.point.ID.String(), State: state}
+}
+
+// recognize takes the state of the cluster's topic, if that belongs to this restore.
+func (p *Plan) recognize(t *Topic, e *existing) bool {
+	if want := p.origin(t, ""); e.origin.Store != want.Store || e.origin.Topic != want.Topic || e.origin.Point != want.Point {
+		return false
+	}
+	if t.id = e.TopicID; e.origin.State != metadata.RestoreLoading {
+		t.State = serving
+	} else if t.State == absent {
+		t.State = loading
+	}
+	return true
+}
+
+func (p *Plan) planTopics(v *view) error {
+	var taken, capped, excluded, unfinished []string
+	for described := range p.image.Topics() {
+		source := p.point.Topic(described.ID.String())
+		if !p.options.selects(described.Name) {
+			continue
+		} else if source == nil {
+			unfinished = append(unfinished, described.Name)
+			continue
+		}
+		t := p.newTopic(source, described)
+		if t.Replicas > len(v.brokers) {
+			t.Replicas, capped = len(v.brokers), append(capped, t.Name)
+		}
+		if t.Excluded {
+			excluded = append(excluded, t.Source)
+		}
+		if e := v.topics[t.Name]; e == nil {
+			t.Configs = p.configsOf(t.Source)
+		} else if !p.recognize(t, e) {
+			taken = append(taken, describeTaken(t.Name, e.origin))
+		}
+		p.Topics = append(p.Topics, t)
+	}
+	if len(taken) > 0 {
+		return fmt.Errorf("a restore never overwrites a topic, and these exist: %s; delete them, or restore under another name with --topic and --as", some(taken))
+	}
+	if len(p.Topics) == 0 && p.store.Own {
+		return fmt.Errorf("store %s is this cluster's own, and has no topic at %s; use --topic or --at for deleted topics, or klamm.remote.source.url for a backup in another bucket", p.Store, grammar.FormatTime(p.PointMs))
+	}
+	if len(capped) > 0 {
+		p.warnf("the cluster has %d running broker(s), so these topics get fewer replicas than they had: %s", len(v.brokers), some(capped))
+	}
+	if len(excluded) > 0 {
+		p.warnf("these topics come back without records, because klamm.backup.exclude.topics matched them: %s", some(excluded))
+	}
+	if len(unfinished) > 0 {
+		p.omitf("topics that another restore was still loading: %s", some(unfinished))
+	}
+	if p.Continues && len(p.options.Configs) > 0 {
+		p.warnf("--topic-config does not change the topics that an earlier run has created; use klamm config set")
+	}
+	return nil
+}
+
+func describeTaken(name string, origin metadata.Origin) string {
+	if id, err := point.ParseID(origin.Point); err == nil {
+		return fmt.Sprintf("%s (from the point of %s in store %s)", name, grammar.FormatTime(id.TimeMs), origin.Store)
+	}
+	return name
+}
+
+func (p *Plan) newTopic(source *point.Topic, described *metadata.Topic) *Topic {
+	t := &Topic{
+		Name: cmp.Or(p.options.As, source.Name), Source: source.Name, SourceID: source.ID, State: absent,
+		Partitions: len(source.Partitions), Excluded: source.Excluded, backup: source,
+	}
+	for partition := range described.Partitions() {
+		t.Replicas = max(t.Replicas, len(partition.Replicas)-len(partition.RemovingReplicas))
+	}
+	for _, partition := range source.Partitions {
+		t.Bytes += partition.ManifestBytes + point.Bytes(partition.Extents)
+		t.TieredBytes += partition.ManifestBytes
+	}
+	return t
+}
+
+// configsOf returns a topic's configs without those that refer to the old cluster.
+func (p *Plan) configsOf(topic string) map[string]string {
+	configs := maps.Collect(p.image.Configs(metadata.Resource{Type: metadata.ResourceTopic, Name: topic}))
+	maps.DeleteFunc(configs, func(name, value string) bool {
+		return name == metadata.OriginConfig || strings.HasSuffix(name, ".replication.throttled.replicas") && strings.Contains(value, ":")
+	})
+	maps.Copy(configs, p.options.Configs)
+	return configs
+}
+
+// validateTopics asks the controller whether it would create the topics, and with which configs.
+func (p *Plan) validateTopics(ctx context.Context) error {
+	topics := p.topicsIn(absent)
+	if err := p.createTopics(ctx, topics, metadata.RestoreLoading, true); err != nil || len(topics) == 0 {
+		return err
+	}
+	// A controller that knows origins refuses this one. Any other would create empty topics.
+	switch err := p.createTopics(ctx, topics[:1], metadata.RestoreDone, true); {
+	case err == nil:
+		return errors.New("the active controller is Kafka or a release of klamm that has no backup; upgrade the controllers")
+	case !errors.Is(err, protocol.ErrInvalidRequest):
+		return err
+	}
+	return nil
+}
+
+func (p *Plan) createTopics(ctx context.Context, topics []*Topic, state metadata.RestoreState, validateOnly bool) error {
+	for len(topics) > 0 {
+		req := &kmsg.CreateTopicsRequest{TimeoutMillis: int32(min(p.cluster.Timeout.Milliseconds(), math.MaxInt32)), ValidateOnly: validateOnly}
+		named := make(map[string]*Topic)
+		for records := 0; len(topics) > 0; topics = topics[1:] {
+			t := topics[0]
+			if records += 2 + t.Partitions + len(t.Configs); records > maxRecordsPerRequest && len(named) > 0 {
+				break
+			}
+			entry := kmsg.CreateTopicsRequestTopic{Topic: t.Name, NumPartitions: int32(t.Partitions), ReplicationFactor: int16(t.Replicas)}
+			for name, value := range t.Configs {
+				entry.Configs = append(entry.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: name, Value: &value})
+			}
+			wire.Origin.Set(&entry.UnknownTags, []byte(p.origin(t, state).String()))
+			req.Topics, named[t.Name] = append(req.Topics, entry), t
+		}
+		if err := p.cluster.retry(ctx, func() error { return p.sendCreate(ctx, req, named) }); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (p *Plan) sendCreate(ctx context.Context, req *kmsg.CreateTopicsRequest, named map[string]*Topic) error {
+	resp, err := req.RequestWith(ctx, p.cluster)
+	if err != nil {
+		return err
+	}
+	for _, r := range resp.Topics {
+		switch t, code := named[r.Topic], protocol.Error(r.ErrorCode); {
+		case code == protocol.ErrTopicAlreadyExists && !req.ValidateOnly:
+			// The request may have been repeated. awaitLoads compares the origin.
+		case code != protocol.None:
+			return p.cluster.refused(r.ErrorCode, r.ErrorMessage, "create topic %q", r.Topic)
+		case t != nil:
+			t.effective = make(map[string]string)
+			for _, c := range r.Configs {
+				if c.Value != nil {
+					t.effective[c.Name] = *c.Value
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// openTopics lets clients use the loaded topics.
+func (p *Plan) openTopics(ctx context.Context) error {
+	var resources []kmsg.IncrementalAlterConfigsRequestResource
+	for _, t := range p.topicsIn(loading) {
+		r := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: t.Name}
+		wire.Origin.Set(&r.UnknownTags, []byte(p.origin(t, metadata.RestoreCopying).String()))
+		resources = append(resources, r)
+	}
+	return inChunks(ctx, p.cluster, resources, p.cluster.alterConfigs)
+}

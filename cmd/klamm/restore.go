@@ -1,0 +1,176 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/internal/base/grammar"
+)
+
+type restoreFlags struct {
+	clusterFlags
+	bucket  bucketFlags
+	options admin.RestoreOptions
+	at      string
+	configs []string
+}
+
+func newRestoreCommand() *cobra.Command {
+	var f restoreFlags
+	cmd := &cobra.Command{
+		Use:   "restore",
+		Short: "Restore a topic or a whole cluster from a backup",
+		Long: `Restore topics at their offsets, with their configs and the groups' positions, into a running
+cluster. Without --topic, also add the ACLs, quotas, SCRAM users and group configs that it lacks.
+
+The command takes the newest atomic recovery point whose objects all exist, prints its plan, and
+returns when all partitions serve. It never overwrites a topic, and only reads the backup. After
+an interruption, run it again. --config is the file of one of this cluster's brokers.`,
+		Example: `  klamm restore -c server.properties --topic orders
+  klamm restore -c server.properties --topic prices --as prices-before --at 2h --skip-groups
+  klamm restore -c server.properties -b new1:9092 --store q1Sh9yTnRaO3vXk0bWm2Zw --dry-run`,
+		Args: noArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := f.parse(cmd); err != nil {
+				return err
+			}
+			return f.with(cmd, func(ctx context.Context, c *admin.Client) error {
+				plan, err := c.PlanRestore(ctx, f.options)
+				if err != nil {
+					return err
+				}
+				f.yes = f.yes || plan.Finished
+				if proceed, err := preview(cmd, &f.clusterFlags, plan, printRestorePlan, "Restore this?"); !proceed {
+					return err
+				}
+				if err := plan.Run(ctx, restoreProgress(cmd, f.asJSON)); err != nil {
+					return err
+				}
+				return show(cmd, &f.clusterFlags, plan, printRestored)
+			})
+		},
+	}
+	f.register(cmd)
+	f.registerDryRun(cmd)
+	f.bucket.register(cmd)
+	set, o := cmd.Flags(), &f.options
+	set.StringVar(&o.Store, "store", "", "store ID of the backup, if the bucket has several")
+	set.StringVar(&f.at, "at", "", "TIME (2006-01-02T15:04:05Z) or DURATION ago (5m, 7d): take no later point")
+	set.BoolVar(&o.AllowNonAtomic, "allow-non-atomic", false, "also take a point that may hold parts of transactions")
+	set.StringVar(&o.Topic, "topic", "", "restore only this topic, from the newest point that has it")
+	set.StringVar(&o.As, "as", "", "new name for --topic")
+	set.StringArrayVar(&f.configs, "topic-config", nil, "KEY=VALUE that overrides a config of each restored topic (repeatable)")
+	set.BoolVar(&o.SkipGroups, "skip-groups", false, "restore no group's positions")
+	set.StringArrayVar(&o.SkipGroup, "skip-group", nil, "group whose positions are not restored (repeatable)")
+	set.BoolVar(&o.SkipACLs, "skip-acls", false, "restore no ACLs")
+	set.BoolVar(&o.ForceACLs, "force-acls", false, "restore the ACLs even if they might lock out the brokers or this command")
+	return cmd
+}
+
+// refuseEmpty keeps an empty shell variable from selecting a flag's default.
+func refuseEmpty(cmd *cobra.Command, names ...string) error {
+	for _, name := range names {
+		if flag := cmd.Flags().Lookup(name); flag.Changed && flag.Value.String() == "" {
+			return usagef("--%s is empty", name)
+		}
+	}
+	return nil
+}
+
+func (f *restoreFlags) parse(cmd *cobra.Command) error {
+	o, err := &f.options, refuseEmpty(cmd, "store", "at", "topic", "as")
+	switch {
+	case err != nil:
+		return err
+	case o.As != "" && o.Topic == "":
+		return usagef("--as needs --topic")
+	case o.SkipACLs && o.ForceACLs:
+		return usagef("%s takes one of --skip-acls and --force-acls", cmd.CommandPath())
+	case f.at != "":
+		if o.At, err = grammar.Time(f.at, time.Now()); err != nil {
+			return usagef("--at: %w", err)
+		}
+	}
+	if o.Configs, err = parseAssignments(f.configs); err != nil {
+		return err
+	}
+	node, err := f.bucket.loadNode(cmd)
+	if err == nil {
+		o.Bucket, o.Authorization = node.Remote, node.Authorization
+	}
+	return err
+}
+
+func printRestorePlan(w io.Writer, p *admin.RestorePlan) error {
+	table := newTable(w)
+	table.row("store", p.Store+" in "+p.URL)
+	table.row("of cluster", p.ClusterID)
+	table.row("point", pointAge(p.PointMs))
+	table.section("TOPIC", "FROM", "PARTITIONS", "REPLICAS", "SIZE", "OF WHICH TIERED", "STATE")
+	for _, t := range p.Topics {
+		table.row(t.Name, t.Source, t.Partitions, t.Replicas, grammar.FormatSize(t.Bytes), grammar.FormatSize(t.TieredBytes), t.State)
+	}
+	if len(p.Groups) > 0 {
+		table.section("GROUP", "POSITIONS")
+	}
+	for _, g := range p.Groups {
+		table.row(g.ID, g.Partitions)
+	}
+	if len(p.Settings) > 0 {
+		table.section("SETTINGS", "TO ADD", "EXISTING")
+	}
+	for _, s := range p.Settings {
+		table.row(s.Kind, s.Added, s.Existing)
+	}
+	table.notes("skipped point", p.Skipped)
+	table.notes("not restored", p.NotRestored)
+	table.notes("warning", p.Warnings)
+	return table.Flush()
+}
+
+// pointAge formats the time of a recovery point, which is 0 if there is none.
+func pointAge(ms int64) string {
+	if ms == 0 {
+		return "none"
+	}
+	return fmt.Sprintf("%s (%v ago)", grammar.FormatTime(ms), time.Since(time.UnixMilli(ms)).Round(time.Second))
+}
+
+// restoreProgress prints a line every few seconds, and the leaders' errors once each.
+func restoreProgress(cmd *cobra.Command, onlyErrors bool) func(admin.RestoreProgress) {
+	const interval, maxErrors = 5 * time.Second, 20
+	var printed time.Time
+	seen := make(map[string]bool)
+	return func(p admin.RestoreProgress) {
+		for _, text := range p.Errors {
+			if !seen[text] && len(seen) < maxErrors {
+				seen[text] = true
+				warnf(cmd, "%s", text)
+			}
+		}
+		if !onlyErrors && (time.Since(printed) >= interval || p.LoadedPartitions == p.Partitions) {
+			printed = time.Now()
+			fmt.Fprintf(cmd.ErrOrStderr(), "loaded %d of %d partitions, %d of %d offsets\n", p.LoadedPartitions, p.Partitions, p.LoadedOffsets, p.Offsets)
+		}
+	}
+}
+
+func printRestored(w io.Writer, p *admin.RestorePlan) error {
+	verb := "restored"
+	if p.Finished {
+		verb = "nothing was changed: an earlier run has restored"
+	}
+	table := newTable(w, fmt.Sprintf("%s %d topic(s) from the point of %s", verb, len(p.Topics), grammar.FormatTime(p.PointMs)))
+	for _, t := range p.Topics {
+		if t.TieredBytes > 0 {
+			table.row("tiered topics need the backup until klamm remote status shows their restore as done")
+			break
+		}
+	}
+	return table.Flush()
+}
