@@ -16,9 +16,9 @@ import (
 // RemotePartition is a tiered partition as its leader sees it. Unknown numbers are -1.
 type RemotePartition = remotereport.Partition
 
-// RemoteStatus is the state of tiered storage.
+// RemoteStatus is the state of tiered storage and of the backup.
 type RemoteStatus struct {
-	// StoreID names the cluster's folder in the bucket. It is empty until the first topic is tiered.
+	// StoreID names the cluster's folder in the bucket. It is empty until the first topic is tiered or the backup starts.
 	StoreID string `json:"storeId"`
 	// URLs has klamm.remote.url of each broker that has one.
 	URLs       map[int32]string  `json:"urls"`
@@ -29,9 +29,12 @@ type RemoteStatus struct {
 	Problems []Problem `json:"problems"`
 	// Missing names the brokers that did not respond.
 	Missing []string `json:"missing"`
+	// Backup is nil if no broker reports one.
+	Backup   *remotereport.Backup `json:"backup,omitempty"`
+	Restores []RestoredTopic      `json:"restores,omitempty"`
 }
 
-// RemoteStatus describes the given tiered topics, or all. It needs Describe on the cluster.
+// RemoteStatus describes the given tiered or restored topics, or all. It needs Describe on the cluster.
 func (c *Client) RemoteStatus(ctx context.Context, topics ...string) (*RemoteStatus, error) {
 	usage, err := c.DiskUsage(ctx, topics...)
 	switch {
@@ -45,17 +48,21 @@ func (c *Client) RemoteStatus(ctx context.Context, topics ...string) (*RemoteSta
 	status := &RemoteStatus{URLs: make(map[int32]string), Partitions: []RemotePartition{}, Problems: []Problem{}, Missing: usage.Problems}
 	for _, r := range usage.remote {
 		status.StoreID, status.URLs[r.Broker], status.HiddenTopics = cmp.Or(status.StoreID, r.StoreID), r.URL, max(status.HiddenTopics, r.HiddenTopics)
+		if r.Backup != nil && (status.Backup == nil || r.Backup.NewestMs > status.Backup.NewestMs) {
+			status.Backup = r.Backup
+		}
 		for _, p := range r.Problems {
 			p.Help = p.Kind.Help()
 			status.Problems = append(status.Problems, p)
 		}
 	}
+	status.Restores = restoredTopics(usage.remote)
 	partitions := usage.remotePartitions()
 	for _, key := range slices.SortedFunc(maps.Keys(partitions), topicIndex.compare) {
 		status.Partitions = append(status.Partitions, partitions[key])
 	}
 	for _, name := range topics {
-		if _, ok := partitions[topicIndex{name, 0}]; !ok {
+		if _, ok := partitions[topicIndex{name, 0}]; !ok && !slices.ContainsFunc(status.Restores, func(r RestoredTopic) bool { return r.Topic == name }) {
 			return nil, fmt.Errorf("topic %q %w", name, errNotTiered)
 		}
 	}

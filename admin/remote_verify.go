@@ -8,11 +8,12 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/klamm/klamm/admin/internal/backups"
 	"github.com/klamm/klamm/admin/internal/remotecheck"
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/remote"
 	"github.com/klamm/klamm/internal/remote/objectstore"
-	"github.com/klamm/klamm/internal/remote/objectstore/backend"
+	"github.com/klamm/klamm/internal/remote/point"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -24,15 +25,17 @@ type RemoteVerification struct {
 	Partitions []RemoteCheck `json:"partitions"`
 	// HiddenTopics counts the tiered topics that were not checked, because the principal may not describe them.
 	HiddenTopics int `json:"hiddenTopics"`
+	// Backup is nil if the cluster has no recovery points and takes none.
+	Backup *BackupCheck `json:"backup,omitempty"`
 }
 
 // parallelRemoteChecks limits the partitions that are verified at a time.
 const parallelRemoteChecks = 8
 
-// VerifyRemote checks that a bucket has the records of the given tiered topics, or of all. With crc
-// it downloads every object. It writes nothing.
+// VerifyRemote checks that a bucket has the tiered records and the backup of the given topics, or of
+// all. With crc it downloads every object. It writes nothing.
 func (c *Client) VerifyRemote(ctx context.Context, bucket config.Remote, crc bool, topics ...string) (*RemoteVerification, error) {
-	status, err := c.RemoteStatus(ctx, topics...)
+	status, err := c.RemoteStatus(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -40,8 +43,25 @@ func (c *Client) VerifyRemote(ctx context.Context, bucket config.Remote, crc boo
 	if err != nil {
 		return nil, err
 	}
+	backup, result := point.Backup{Cluster: cluster}, new(RemoteVerification)
+	points, err := backups.Points(ctx, backup)
+	if err == nil && (len(points) > 0 || status.Backup != nil) {
+		result.Backup, err = remotecheck.CheckBackup(ctx, backup, points, crc, topics)
+	} else if err == nil && len(topics) > 0 {
+		status, err = c.RemoteStatus(ctx, topics...) // it refuses those that are not tiered
+	}
+	if err != nil {
+		return nil, err
+	}
+	if len(topics) > 0 {
+		status.Partitions = slices.DeleteFunc(status.Partitions, func(p RemotePartition) bool { return !slices.Contains(topics, p.Topic) })
+		// Only a named topic that is missing here can be among the hidden ones.
+		status.HiddenTopics = min(status.HiddenTopics, len(slices.DeleteFunc(slices.Clone(topics), func(name string) bool {
+			return slices.ContainsFunc(status.Partitions, func(p RemotePartition) bool { return p.Topic == name })
+		})))
+	}
 	checker := remotecheck.Checker{Cluster: cluster, CRC: crc, Describe: c.describeAgain}
-	result := &RemoteVerification{make([]RemoteCheck, len(status.Partitions)), status.HiddenTopics}
+	result.Partitions, result.HiddenTopics = make([]RemoteCheck, len(status.Partitions)), status.HiddenTopics
 	checks, ctx := errgroup.WithContext(ctx)
 	checks.SetLimit(parallelRemoteChecks)
 	for i, p := range status.Partitions {
@@ -70,14 +90,13 @@ func (c *Client) describeAgain(ctx context.Context, p RemotePartition) (*RemoteP
 // open returns the cluster's part of a bucket. It refuses a bucket that lacks the cluster's marker.
 func (s *RemoteStatus) open(ctx context.Context, c config.Remote) (cluster remote.Cluster, err error) {
 	if s.StoreID == "" {
-		return cluster, errors.New("the cluster has no objects in remote storage, because no topic has been tiered")
+		return cluster, errors.New("the cluster has no objects in remote storage, because no topic has been tiered and no backup was taken")
+	}
+	if cluster, err = backups.Open(c); err != nil {
+		return cluster, err
 	}
 	if cluster.ID, err = protocol.ParseUUID(s.StoreID); err != nil {
 		return cluster, fmt.Errorf("store ID: %w", err)
-	}
-	cluster.Store, err = backend.Open(backend.ConfigOf(c))
-	if err != nil {
-		return cluster, err
 	}
 	found, err := cluster.Store.List(ctx, objectstore.Query{Prefix: cluster.MarkerKey(), Limit: 1})
 	if err == nil && len(found) == 0 {

@@ -1,12 +1,17 @@
 package admin
 
 import (
+	"cmp"
 	"context"
+	"maps"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/admin/internal/restore"
+	"github.com/klamm/klamm/internal/remote/point"
 	"github.com/klamm/klamm/internal/wire/remotereport"
+	"github.com/klamm/klamm/metadata"
 )
 
 type (
@@ -36,4 +41,35 @@ type timedRequestor struct{ c *Client }
 
 func (r timedRequestor) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
 	return call(ctx, r.c, func(ctx context.Context) (kmsg.Response, error) { return r.c.kgo.Request(ctx, req) })
+}
+
+// RestoredTopic is a topic that comes from a backup.
+type RestoredTopic struct {
+	Topic   string                `json:"topic"`
+	Store   string                `json:"store"`
+	PointMs int64                 `json:"pointMs"`
+	State   metadata.RestoreState `json:"state"`
+	// LoadedPartitions and Error, which is that of one leader, are set while the topic is loading.
+	LoadedPartitions int    `json:"loadedPartitions"`
+	Error            string `json:"error,omitempty"`
+}
+
+// restoredTopics merges the brokers' reports, and sorts them by topic.
+func restoredTopics(reports []*remotereport.Report) []RestoredTopic {
+	topics := make(map[string]RestoredTopic)
+	for _, report := range reports {
+		for _, r := range report.Restores {
+			origin, originErr := metadata.ParseOrigin(r.Origin)
+			id, err := point.ParseID(origin.Point)
+			t := cmp.Or(topics[r.Topic], RestoredTopic{Topic: r.Topic, Store: origin.Store.String(), PointMs: id.TimeMs, State: origin.State})
+			if err != nil {
+				t.Error = cmp.Or(originErr, err).Error()
+			}
+			for _, l := range r.Partitions {
+				t.LoadedPartitions, t.Error = t.LoadedPartitions+boolInt(l.Loaded), cmp.Or(t.Error, l.Error)
+			}
+			topics[r.Topic] = t
+		}
+	}
+	return slices.SortedFunc(maps.Values(topics), func(a, b RestoredTopic) int { return cmp.Compare(a.Topic, b.Topic) })
 }

@@ -29,17 +29,20 @@ func newShowCommand() *cobra.Command {
 		Short: "Print the cluster's state",
 		Long: `Print the cluster metadata, now or at an earlier offset or time. PATH selects a
 part, such as topics/orders/partitions/0, orders-0 or users/alice. The command can also
-read a single snapshot file, without its log.` + sourceHelp,
+read a single snapshot file, without its log.` + sourceHelp + backupHelp,
 		Example: `  klamm metadata show -b localhost:9092 --at 5m topics/orders
   klamm metadata show /var/lib/klamm topics
   klamm metadata show --at 2026-01-31T12:00:00Z --json /var/lib/klamm`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			files, rest, err := cutDirectory(cmd, args, len(args) == 1 && namesPath(cmd, args[0]))
+			if flags.namesBackup() {
+				files, rest, err = nil, args, nil
+			}
 			fromBroker := flags.readsBroker(cmd, files)
 			switch {
 			case err != nil:
 				return err
-			case len(rest) > 1, len(args) == 0 && !namesCluster(cmd) && !variableNamesCluster():
+			case len(rest) > 1, len(args) == 0 && !namesCluster(cmd) && !variableNamesCluster() && !flags.namesBackup():
 				return usagef("%s takes a directory or file, or -b, and an optional path; see %[1]s --help", cmd.CommandPath())
 			case secrets && fromBroker:
 				return errSecretsOfBroker
@@ -48,13 +51,14 @@ read a single snapshot file, without its log.` + sourceHelp,
 			if err != nil {
 				return err
 			}
-			options := inspect.Options{JSON: flags.asJSON, Secrets: secrets, NoDigest: fromBroker || inspect.CountSecrets(img).Missing > 0}
+			options := inspect.Options{JSON: flags.asJSON, Secrets: secrets, NoDigest: fromBroker || flags.namesBackup() || inspect.CountSecrets(img).Missing > 0}
 			return inspect.Show(cmd.OutOrStdout(), img, strings.Join(rest, ""), options)
 		},
 	}
 	flags.register(cmd, "print one JSON object")
 	addMomentFlag(cmd, &flags.moment, "use the state at that point")
 	addSecretsFlag(cmd, &secrets)
+	flags.backup.register(cmd)
 	return cmd
 }
 
@@ -70,7 +74,7 @@ func newDiffCommand() *cobra.Command {
 		Short: "Compare two states of the cluster metadata",
 		Long: `Print every value that differs between two states. Each is a directory or file,
 optionally followed by @OFFSET, @TIME or @DURATION. A state that starts with @ is read from
-the running cluster. If FROM is such a state, TO defaults to @now.` + sourceHelp,
+the running cluster. If FROM is such a state, TO defaults to @now.` + sourceHelp + backupHelp,
 		Example: `  klamm metadata diff -b localhost:9092 @10m
   klamm metadata diff -b localhost:9092 @1200 @1300
   klamm metadata diff /var/lib/klamm@1200 /var/lib/klamm
@@ -84,6 +88,9 @@ the running cluster. If FROM is such a state, TO defaults to @now.` + sourceHelp
 			}
 			if namesCluster(cmd) && !strings.HasPrefix(args[0], "@") && !strings.HasPrefix(args[1], "@") {
 				return usagef("%s was given a cluster, but neither state is the cluster's; write @%s for an offset or a time", cmd.CommandPath(), args[0])
+			}
+			if flags.namesBackup() && !strings.HasPrefix(args[0], "@") && !strings.HasPrefix(args[1], "@") {
+				return usagef("%s was given a backup, but neither state starts with @", cmd.CommandPath())
 			}
 			var images [2]*metadata.Image
 			for i, arg := range args {
@@ -100,6 +107,7 @@ the running cluster. If FROM is such a state, TO defaults to @now.` + sourceHelp
 		},
 	}
 	flags.register(cmd, "print one JSON object")
+	flags.backup.register(cmd)
 	return cmd
 }
 

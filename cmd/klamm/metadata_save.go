@@ -35,12 +35,15 @@ that klamm metadata and Kafka's tools read. The file is named OFFSET-EPOCH.check
 as those tools expect. It has the mode 0600, and never replaces another file.
 
 From a controller or from files, the snapshot includes passwords and SCRAM keys. From a
-broker, or with --without-secrets, it has placeholders instead.` + sourceHelp,
+broker, or with --without-secrets, it has placeholders instead.` + sourceHelp + backupHelp,
 		Example: `  klamm metadata save -b localhost:9092
   klamm metadata save --bootstrap-controller localhost:9093 --output-dir /backup
   klamm metadata save --at 1h --without-secrets /var/lib/klamm`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			files, err := onlySource(cmd, args)
+			if flags.namesBackup() {
+				err = noArgs(cmd, args)
+			}
 			if err != nil {
 				return err
 			}
@@ -64,6 +67,7 @@ broker, or with --without-secrets, it has placeholders instead.` + sourceHelp,
 		},
 	}
 	flags.register(cmd, "print the result as JSON")
+	flags.backup.register(cmd)
 	addMomentFlag(cmd, &flags.moment, "save the state at that point")
 	cmd.Flags().StringVarP(&dir, "output-dir", "o", ".", "existing directory in which to write the file")
 	cmd.Flags().BoolVar(&withoutSecrets, "without-secrets", false, "save placeholders instead of passwords and SCRAM keys")

@@ -24,10 +24,15 @@ may be running. Otherwise it asks a klamm broker (-b), which needs
 ` + metadatapage.Permissions + `.
 For Kafka, use --bootstrap-controller.`
 
+// backupHelp follows sourceHelp for the commands that also read a backup.
+const backupHelp = `
+With --config, it reads the newest recovery point of the backup, or the last one up to a time.`
+
 // metadataFlags are the flags of a command that reads files or a cluster's metadata log.
 type metadataFlags struct {
 	clusterFlags
 	moment string
+	backup backupFlags // only for the commands that read states
 }
 
 func (f *metadataFlags) register(cmd *cobra.Command, jsonUsage string) {
@@ -54,6 +59,20 @@ func parseMoment(text string) (inspect.At, error) {
 
 func namesCluster(cmd *cobra.Command) bool {
 	return cmd.Flags().Changed("bootstrap-server") || cmd.Flags().Changed("bootstrap-controller") || cmd.Flags().Changed("profile")
+}
+
+func (f *metadataFlags) namesBackup() bool { return f.backup.named() || f.backup.store != "" }
+
+// openPoint returns the metadata of a recovery point.
+func (f *metadataFlags) openPoint(cmd *cobra.Command, at inspect.At) (inspect.Source, error) {
+	if at.Offset != nil {
+		return nil, usagef("a recovery point is chosen by a time, not by the offset %d", *at.Offset)
+	}
+	store, err := f.backup.find(cmd)
+	if err != nil {
+		return nil, err
+	}
+	return store.Metadata(cmd.Context(), at.Time)
 }
 
 func pathExists(path string) bool {
@@ -94,14 +113,14 @@ var errSecretsOfBroker = usagef("--show-secrets needs a directory or --bootstrap
 // readsBroker reports whether the log comes from a broker, and so has no secrets. A profile can
 // name controllers too.
 func (f *metadataFlags) readsBroker(cmd *cobra.Command, files inspect.Source) bool {
-	if files != nil {
+	if files != nil || f.namesBackup() {
 		return false
 	}
 	cfg, err := f.config(cmd) // readMetadata reports the error
 	return err == nil && len(cfg.Controllers) == 0
 }
 
-// readMetadata calls read with files, or with the cluster's log if files is nil.
+// readMetadata calls read with files, or with the backup or the cluster's log if files is nil.
 func readMetadata[T any](cmd *cobra.Command, f *metadataFlags, files inspect.Source, read func(inspect.Source, inspect.At) (T, error)) (result T, _ error) {
 	at, err := parseMoment(f.moment)
 	if err != nil {
@@ -109,6 +128,14 @@ func readMetadata[T any](cmd *cobra.Command, f *metadataFlags, files inspect.Sou
 	}
 	if files != nil {
 		return read(files, at)
+	}
+	if f.namesBackup() {
+		src, err := f.openPoint(cmd, at)
+		if err != nil {
+			return result, err
+		}
+		fmt.Fprintln(cmd.ErrOrStderr(), "klamm: reading", src)
+		return read(src, inspect.At{})
 	}
 	if cfg, err := f.config(cmd); err == nil && !namesCluster(cmd) {
 		fmt.Fprintf(cmd.ErrOrStderr(), "klamm: no directory given; reading the metadata log from %s\n", strings.Join(slices.Concat(cfg.Servers, cfg.Controllers), ","))

@@ -16,29 +16,49 @@ import (
 )
 
 func newRemoteCommand() *cobra.Command {
-	return group("remote", "Inspect and verify tiered storage", newRemoteStatusCommand(), newRemoteVerifyCommand(), newRemoteReleaseCommand())
+	return group("remote", "Inspect and verify tiered storage and the backup", newRemoteStatusCommand(), newRemoteVerifyCommand(), newRemoteReleaseCommand())
+}
+
+type remoteStatusFlags struct {
+	clusterFlags
+	bucket          bucketFlags
+	offline, points bool
+}
+
+// remoteOverview lacks the status with --offline, and the stores without a bucket.
+type remoteOverview struct {
+	*admin.RemoteStatus
+	Stores []admin.BackupStore `json:"stores,omitzero"`
 }
 
 func newRemoteStatusCommand() *cobra.Command {
-	var flags clusterFlags
+	var flags remoteStatusFlags
 	cmd := &cobra.Command{
 		Use:   "status [TOPIC...]",
-		Short: "Show the offsets, sizes and upload lag of tiered topics",
+		Short: "Show the state of tiered topics, the backup and restores",
 		Long: `Show which offsets of each tiered partition are in the bucket and on its leader, and the
 problems of tiered storage. UPLOAD LAG counts the closed segments that are not uploaded yet.
+Also show the newest recovery points and the restored topics. With --config, list the backups
+of all clusters in the bucket.
 
 The command asks the brokers, and needs Describe on the cluster and on the topics. It exits
 with 1 if a broker does not respond, or reports a problem that is more than a warning.`,
 		Example: `  klamm remote status
-  klamm remote status orders --json`,
+  klamm remote status orders --json
+  klamm remote status --offline --points -c server.properties`,
 		ValidArgsFunction: flags.completeTopics,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if flags.offline && (len(args) > 0 || namesCluster(cmd)) {
+				return usagef("--offline takes neither topics nor a cluster")
+			} else if flags.offline {
+				return flags.show(cmd, nil, "")
+			}
 			return flags.with(cmd, func(ctx context.Context, c *admin.Client) error {
 				status, err := c.RemoteStatus(ctx, wholeTopics(args)...)
 				if err != nil {
 					return err
 				}
-				err = errors.Join(show(cmd, &flags, status, printRemoteStatus), incomplete(status.Missing))
+				err = errors.Join(flags.show(cmd, status, status.StoreID), incomplete(status.Missing))
 				if err == nil && len(messagesOf(status.Problems, problem.Error)) > 0 {
 					return exitCode(1)
 				}
@@ -47,7 +67,36 @@ with 1 if a broker does not respond, or reports a problem that is more than a wa
 		},
 	}
 	flags.register(cmd)
+	flags.bucket.register(cmd)
+	cmd.Flags().BoolVar(&flags.offline, "offline", false, "list only the backups in the bucket, without a cluster")
+	cmd.Flags().BoolVar(&flags.points, "points", false, "list every recovery point in the bucket")
 	return cmd
+}
+
+// show prints the brokers' status even if the bucket cannot be listed.
+func (f *remoteStatusFlags) show(cmd *cobra.Command, status *admin.RemoteStatus, storeID string) (unlisted error) {
+	overview := remoteOverview{RemoteStatus: status}
+	if f.offline || f.points || f.bucket.named() {
+		bucket, err := f.bucket.load(cmd)
+		if err != nil {
+			return err
+		}
+		var stores []admin.BackupStore
+		if stores, unlisted = admin.BackupStores(cmd.Context(), bucket, storeID); unlisted == nil {
+			overview.Stores = append([]admin.BackupStore{}, stores...)
+		} else if status == nil {
+			return unlisted
+		}
+	}
+	return errors.Join(unlisted, show(cmd, &f.clusterFlags, overview, func(w io.Writer, o remoteOverview) error {
+		if status != nil {
+			if err := printRemoteStatus(w, status); err != nil || o.Stores == nil {
+				return err
+			}
+			fmt.Fprintln(w)
+		}
+		return printStores(w, o.Stores, f.points)
+	}))
 }
 
 func wholeTopics(args []string) (topics []string) {
@@ -78,8 +127,11 @@ func printRemoteStatus(w io.Writer, s *admin.RemoteStatus) error {
 	if s.HiddenTopics > 0 {
 		table.row("not shown", fmt.Sprint(s.HiddenTopics, " topic(s) that this principal may not describe"))
 	}
+	printBackupStatus(table, s)
 	failing := slices.ContainsFunc(s.Partitions, func(p admin.RemotePartition) bool { return p.Error != "" })
-	table.section(withColumns([]any{"TOPIC", "PARTITION", "LEADER", "REMOTE OFFSETS", "LOCAL OFFSETS", "REMOTE", "LOCAL", "UPLOAD LAG"}, failing, "ERROR")...)
+	if len(s.Partitions) > 0 {
+		table.section(withColumns([]any{"TOPIC", "PARTITION", "LEADER", "REMOTE OFFSETS", "LOCAL OFFSETS", "REMOTE", "LOCAL", "UPLOAD LAG"}, failing, "ERROR")...)
+	}
 	for _, p := range s.Partitions {
 		table.row(withColumns([]any{
 			p.Topic, p.Partition, known(int64(p.Leader)), offsetRange(p.LogStartOffset, p.RemoteEndOffset), offsetRange(p.LocalStartOffset, p.LogEndOffset),

@@ -28,6 +28,9 @@ func (f *bucketFlags) register(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.dir, "remote-dir", "", "in place of --config: the --remote-dir of a development node")
 }
 
+// named reports whether a flag gives a bucket.
+func (f *bucketFlags) named() bool { return f.dir != "" || f.node.named() }
+
 func (f *bucketFlags) load(cmd *cobra.Command) (config.Remote, error) {
 	cfg, err := f.loadNode(cmd)
 	if err != nil {
@@ -56,21 +59,27 @@ func (f *bucketFlags) loadNode(cmd *cobra.Command) (*config.Config, error) {
 
 func newRemoteVerifyCommand() *cobra.Command {
 	var flags clusterFlags
-	var store bucketFlags
-	var crc bool
+	var store backupFlags
+	var crc, offline bool
 	cmd := &cobra.Command{
 		Use:   "verify [TOPIC...]",
-		Short: "Verify that the bucket has the records of tiered topics",
+		Short: "Verify that the bucket has the records of tiered topics and of the backup",
 		Long: `Check that each object in a partition's manifest exists with its size, and that the manifest
-reaches the leader's local records. Only --crc finds damage within an object.
+reaches the leader's local records. Check the objects of all recovery points, and name the newest
+point that is whole. Only --crc finds damage within an object.
 
 The command reads the bucket itself, and asks the brokers for the offsets, which needs Describe
 on the cluster and on the topics. It changes nothing, and exits with 0 if it has checked every
-partition and found no fault.`,
+partition and found no fault. With --offline or --store, it checks only the backup, and needs
+no cluster.`,
 		Example: `  klamm remote verify -c server.properties -b broker1:9092
-  klamm remote verify orders --crc -c server.properties`,
+  klamm remote verify orders --crc -c server.properties
+  klamm remote verify --offline -c server.properties`,
 		ValidArgsFunction: flags.completeTopics,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if offline || store.store != "" {
+				return verifyOffline(cmd, &flags, &store, crc, wholeTopics(args))
+			}
 			bucket, err := store.load(cmd)
 			if err != nil {
 				return err
@@ -80,13 +89,14 @@ partition and found no fault.`,
 				if err != nil {
 					return err
 				}
-				return errors.Join(show(cmd, &flags, result, printRemoteVerification), remoteVerdict(result))
+				return errors.Join(show(cmd, &flags, result, printRemoteVerification), remoteVerdict(result), backupVerdict(result.Backup))
 			})
 		},
 	}
 	flags.register(cmd)
 	store.register(cmd)
 	cmd.Flags().BoolVar(&crc, "crc", false, "download every object, and check its CRCs")
+	cmd.Flags().BoolVar(&offline, "offline", false, "check only the backup, without a cluster")
 	return cmd
 }
 
@@ -108,6 +118,12 @@ func remoteVerdict(v *admin.RemoteVerification) error {
 }
 
 func printRemoteVerification(w io.Writer, v *admin.RemoteVerification) error {
+	if v.Backup != nil {
+		if err := printBackupCheck(w, v.Backup); err != nil || len(v.Partitions) == 0 {
+			return err
+		}
+		fmt.Fprintln(w)
+	}
 	var faults []string
 	table := newTable(w, "TOPIC", "PARTITION", "SEGMENTS", "SIZE", "RESULT")
 	for _, p := range v.Partitions {
@@ -129,17 +145,25 @@ func printRemoteVerification(w io.Writer, v *admin.RemoteVerification) error {
 func newRemoteReleaseCommand() *cobra.Command {
 	var flags clusterFlags
 	var store bucketFlags
+	var held string
 	cmd := &cobra.Command{
-		Use:   "release TOPIC-ID",
-		Short: "Give up the objects of a topic that the cluster does not have",
+		Use:   "release TOPIC-ID | --point TIME",
+		Short: "Give up the objects of an unknown topic, or a held recovery point",
 		Long: `Mark a topic ID as deleted in the bucket, so that a broker removes its objects after
 klamm.remote.delete.delay.ms. Brokers keep the objects of a topic that is missing from the
 metadata without having been deleted, because they may be the last copy of its records.
+For the same reason they hold recovery points; --point ends such a hold.
 
 The command writes to the bucket itself, and refuses a topic that exists.`,
-		Example: `  klamm remote release q1Sh9yTnRaO3vXk0bWm2Zw -c server.properties`,
-		Args:    oneArg("topic ID"),
+		Example: `  klamm remote release q1Sh9yTnRaO3vXk0bWm2Zw -c server.properties
+  klamm remote release --point 2026-01-31T12:00:00.250Z -c server.properties`,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			switch {
+			case held != "" && len(args) == 0:
+				return releasePoint(cmd, &flags, &store, held)
+			case held != "" || len(args) != 1:
+				return usagef("%s takes one topic ID, or --point; see %[1]s --help", cmd.CommandPath())
+			}
 			id, err := protocol.ParseUUID(args[0])
 			if err != nil || id == protocol.ZeroUUID {
 				return usagef("%q is not a topic ID; klamm remote status lists the unknown ones", args[0])
@@ -165,6 +189,7 @@ The command writes to the bucket itself, and refuses a topic that exists.`,
 	}
 	flags.register(cmd)
 	flags.registerDryRun(cmd)
+	cmd.Flags().StringVar(&held, "point", "", "TIME of a held recovery point, as klamm remote status prints it")
 	store.register(cmd)
 	return cmd
 }

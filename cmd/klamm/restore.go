@@ -14,7 +14,7 @@ import (
 
 type restoreFlags struct {
 	clusterFlags
-	bucket  bucketFlags
+	backup  backupFlags
 	options admin.RestoreOptions
 	at      string
 	configs []string
@@ -57,9 +57,8 @@ an interruption, run it again. --config is the file of one of this cluster's bro
 	}
 	f.register(cmd)
 	f.registerDryRun(cmd)
-	f.bucket.register(cmd)
+	f.backup.register(cmd)
 	set, o := cmd.Flags(), &f.options
-	set.StringVar(&o.Store, "store", "", "store ID of the backup, if the bucket has several")
 	set.StringVar(&f.at, "at", "", "TIME (2006-01-02T15:04:05Z) or DURATION ago (5m, 7d): take no later point")
 	set.BoolVar(&o.AllowNonAtomic, "allow-non-atomic", false, "also take a point that may hold parts of transactions")
 	set.StringVar(&o.Topic, "topic", "", "restore only this topic, from the newest point that has it")
@@ -99,9 +98,9 @@ func (f *restoreFlags) parse(cmd *cobra.Command) error {
 	if o.Configs, err = parseAssignments(f.configs); err != nil {
 		return err
 	}
-	node, err := f.bucket.loadNode(cmd)
+	node, err := f.backup.loadNode(cmd)
 	if err == nil {
-		o.Bucket, o.Authorization = node.Remote, node.Authorization
+		o.Bucket, o.Authorization, o.Store = node.Remote, node.Authorization, f.backup.store
 	}
 	return err
 }
@@ -111,9 +110,9 @@ func printRestorePlan(w io.Writer, p *admin.RestorePlan) error {
 	table.row("store", p.Store+" in "+p.URL)
 	table.row("of cluster", p.ClusterID)
 	table.row("point", pointAge(p.PointMs))
-	table.section("TOPIC", "FROM", "PARTITIONS", "REPLICAS", "SIZE", "OF WHICH TIERED", "STATE")
+	table.section("TOPIC", "FROM", "PARTITIONS", "REPLICAS", "OFFSETS", "SIZE", "OF WHICH TIERED", "STATE")
 	for _, t := range p.Topics {
-		table.row(t.Name, t.Source, t.Partitions, t.Replicas, grammar.FormatSize(t.Bytes), grammar.FormatSize(t.TieredBytes), t.State)
+		table.row(t.Name, t.Source, t.Partitions, t.Replicas, t.Offsets, grammar.FormatSize(t.Bytes), grammar.FormatSize(t.TieredBytes), t.State)
 	}
 	if len(p.Groups) > 0 {
 		table.section("GROUP", "POSITIONS")
@@ -131,14 +130,6 @@ func printRestorePlan(w io.Writer, p *admin.RestorePlan) error {
 	table.notes("not restored", p.NotRestored)
 	table.notes("warning", p.Warnings)
 	return table.Flush()
-}
-
-// pointAge formats the time of a recovery point, which is 0 if there is none.
-func pointAge(ms int64) string {
-	if ms == 0 {
-		return "none"
-	}
-	return fmt.Sprintf("%s (%v ago)", grammar.FormatTime(ms), time.Since(time.UnixMilli(ms)).Round(time.Second))
 }
 
 // restoreProgress prints a line every few seconds, and the leaders' errors once each.

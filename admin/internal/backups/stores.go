@@ -67,14 +67,10 @@ func list(ctx context.Context, cluster remote.Cluster, url, own string) (stores 
 			continue
 		}
 		s := Store{ID: cluster.ID.String(), URL: url, Own: cluster.ID.String() == own, Backup: point.Backup{Cluster: cluster}}
-		listed, err := s.Backup.Points(ctx)
-		if err != nil {
+		if s.Points, err = Points(ctx, s.Backup); err != nil {
 			return nil, err
-		} else if len(listed) == 0 {
+		} else if len(s.Points) == 0 {
 			continue
-		}
-		for _, l := range listed {
-			s.Points = append(s.Points, l.ID)
 		}
 		if p, err := s.Backup.Read(ctx, s.Points[0]); err == nil {
 			s.ClusterID = p.ClusterID
@@ -82,6 +78,15 @@ func list(ctx context.Context, cluster remote.Cluster, url, own string) (stores 
 		stores = append(stores, s)
 	}
 	return stores, nil
+}
+
+// Points lists the points of a backup, the newest first.
+func Points(ctx context.Context, b point.Backup) (ids []point.ID, _ error) {
+	listed, err := b.Points(ctx)
+	for _, l := range listed {
+		ids = append(ids, l.ID)
+	}
+	return ids, err
 }
 
 // Select returns the store with an ID, or the only one if the ID is empty.

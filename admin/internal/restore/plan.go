@@ -116,6 +116,15 @@ func NewPlan(ctx context.Context, c Cluster, o Options) (*Plan, error) {
 	for _, flaw := range p.point.Flaws {
 		p.warnf("the point is not atomic, so it may hold parts of transactions: %s", flaw.Reason)
 	}
+	var held []string
+	for _, h := range p.point.Holds {
+		if !h.Vanished && o.query().Needs(h.Topic) || h.Vanished && o.Topic == "" {
+			held = append(held, fmt.Sprintf("%s (--at %s)", h.Topic, grammar.FormatTime(h.PointMs)))
+		}
+	}
+	if len(held) > 0 {
+		p.warnf("earlier points have records that these topics had lost by this one: %s", some(held))
+	}
 	if p.image, err = p.store.Backup.Image(ctx, p.point); err != nil {
 		return nil, err
 	}
@@ -123,7 +132,7 @@ func NewPlan(ctx context.Context, c Cluster, o Options) (*Plan, error) {
 		return nil, err
 	}
 	if p.Finished = p.Continues && len(p.topicsIn(absent, loading)) == 0; p.Finished {
-		return p, nil
+		return p, p.checkTime(ctx)
 	}
 	for _, step := range []func(context.Context) error{p.validateTopics, p.warnOfRetention, p.planGroups, p.planSettings} {
 		if err := step(ctx); err != nil {
@@ -131,6 +140,19 @@ func NewPlan(ctx context.Context, c Cluster, o Options) (*Plan, error) {
 		}
 	}
 	return p, nil
+}
+
+// checkTime keeps a finished restore from passing for one to a later time.
+func (p *Plan) checkTime(ctx context.Context) error {
+	if p.options.At.IsZero() {
+		return nil
+	}
+	choice, err := p.store.Choose(ctx, p.options.query())
+	if err == nil && choice.Point.ID != p.point.ID {
+		return fmt.Errorf("an earlier run has restored the point of %s, and a restore never overwrites a topic; for that of %s, delete the restored topics or use --as",
+			grammar.FormatTime(p.PointMs), grammar.FormatTime(choice.Point.ID.TimeMs))
+	}
+	return err
 }
 
 func (p *Plan) choosePoint(ctx context.Context, v *view) error {

@@ -75,9 +75,7 @@ func (p *Plan) awaitLoads(ctx context.Context, report func(Progress)) error {
 // measure adds a topic to the progress.
 func (p *Plan) measure(sum *Progress, t *Topic, v *view) {
 	sum.Partitions += t.Partitions
-	for _, source := range t.backup.Partitions {
-		sum.Offsets += source.End - source.Start
-	}
+	sum.Offsets += t.Offsets
 	e := v.topics[t.Name]
 	if e == nil || !p.recognize(t, e) {
 		sum.obstacles = append(sum.obstacles, fmt.Sprintf("topic %q was deleted, or another client has created it", t.Name))

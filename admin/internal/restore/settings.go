@@ -46,7 +46,7 @@ func (p *Plan) planSettings(ctx context.Context) error {
 		return nil
 	}
 	p.omitf("transactional IDs, producer IDs and group members; restart the clients")
-	p.omitf("server.properties, feature levels, replica assignments, and throttles that name brokers")
+	p.omitf("server.properties, feature levels, replica assignments, the internal topics' configs, and throttles that name brokers")
 	if omitted := p.point.Metadata.Omitted; len(omitted) > 0 {
 		p.omitf("secrets, which a backup does not hold: %s", some(omitted))
 	}

@@ -40,6 +40,8 @@ type Topic struct {
 	State      State  `json:"state"`
 	Partitions int    `json:"partitions"`
 	Replicas   int    `json:"replicas"`
+	// Offsets counts those between the start and the end of all partitions.
+	Offsets int64 `json:"offsets"`
 	// Bytes is the size of one replica of each partition, of which TieredBytes are in tiered segments.
 	Bytes       int64 `json:"bytes"`
 	TieredBytes int64 `json:"tieredBytes"`
@@ -136,6 +138,7 @@ func (p *Plan) newTopic(source *point.Topic, described *metadata.Topic) *Topic {
 	}
 	for _, partition := range source.Partitions {
 		t.Bytes += partition.ManifestBytes + point.Bytes(partition.Extents)
+		t.Offsets += partition.End - partition.Start
 		t.TieredBytes += partition.ManifestBytes
 	}
 	return t

@@ -1,0 +1,88 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/klamm/klamm/admin/internal/backups"
+	"github.com/klamm/klamm/admin/internal/remotecheck"
+	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/base/grammar"
+	"github.com/klamm/klamm/internal/remote/objectstore"
+	"github.com/klamm/klamm/internal/remote/point"
+)
+
+type (
+	// BackupStore is the backup of one cluster in a bucket.
+	BackupStore = backups.Store
+	// BackupCheck is the result of VerifyBackup.
+	BackupCheck = remotecheck.BackupResult
+)
+
+// BackupStores lists the backups in a bucket. ownID is RemoteStatus.StoreID, or empty without a cluster.
+func BackupStores(ctx context.Context, bucket config.Remote, ownID string) ([]BackupStore, error) {
+	return backups.List(ctx, bucket, ownID)
+}
+
+// FindBackup returns the backup with a store ID, or the only one if the ID is empty.
+func FindBackup(ctx context.Context, bucket config.Remote, id string) (BackupStore, error) {
+	stores, err := backups.List(ctx, bucket, "")
+	if err != nil {
+		return BackupStore{}, err
+	}
+	return backups.Select(stores, id)
+}
+
+// VerifyBackup checks the objects of all points, for the given topics or for all. With crc it downloads them.
+func VerifyBackup(ctx context.Context, s BackupStore, crc bool, topics ...string) (*BackupCheck, error) {
+	return remotecheck.CheckBackup(ctx, s.Backup, s.Points, crc, topics)
+}
+
+// PointRelease describes a recovery point that is held, because it may have the last copy of records.
+type PointRelease struct {
+	PointMs int64        `json:"pointMs"`
+	Holds   []point.Hold `json:"holds"`
+
+	backup point.Backup
+}
+
+// PlanPointRelease finds the holds of one of this cluster's points. It refuses a point that has none.
+func (c *Client) PlanPointRelease(ctx context.Context, bucket config.Remote, at time.Time) (*PointRelease, error) {
+	status, err := c.RemoteStatus(ctx)
+	if err != nil {
+		return nil, err
+	}
+	plan := &PointRelease{PointMs: at.UnixMilli()}
+	if plan.backup.Cluster, err = status.open(ctx, bucket); err != nil {
+		return nil, err
+	}
+	newest, err := plan.backup.Newest(ctx, new(point.Point))
+	if err != nil {
+		return nil, err
+	}
+	var held []string
+	for _, h := range newest.Holds {
+		if held = append(held, grammar.FormatTime(h.PointMs)); h.PointMs == plan.PointMs {
+			plan.Holds = append(plan.Holds, h)
+		}
+	}
+	switch {
+	case len(held) == 0:
+		return nil, errors.New("no recovery point is held")
+	case len(plan.Holds) == 0:
+		return nil, fmt.Errorf("no recovery point of %s is held; these are: %s", grammar.FormatTime(plan.PointMs), strings.Join(slices.Compact(held), ", "))
+	}
+	return plan, nil
+}
+
+// Release ends the holds, so that the point expires like any other.
+func (r *PointRelease) Release(ctx context.Context) error {
+	if r.backup.Store == nil {
+		return errors.New("the plan is not from PlanPointRelease")
+	}
+	return r.backup.Store.Put(ctx, r.backup.ReleasedKey(r.PointMs), objectstore.Bytes(nil))
+}

@@ -1,0 +1,165 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/internal/base/grammar"
+	"github.com/klamm/klamm/internal/remote/point"
+	"github.com/klamm/klamm/metadata"
+)
+
+// backupFlags name a backup.
+type backupFlags struct {
+	bucketFlags
+	store string
+}
+
+func (f *backupFlags) register(cmd *cobra.Command) {
+	f.bucketFlags.register(cmd)
+	cmd.Flags().StringVar(&f.store, "store", "", "store ID of the backup, if the bucket has several")
+}
+
+// find needs no cluster.
+func (f *backupFlags) find(cmd *cobra.Command) (admin.BackupStore, error) {
+	if namesCluster(cmd) {
+		return admin.BackupStore{}, usagef("%s takes either a backup or a cluster, not both", cmd.CommandPath())
+	}
+	bucket, err := f.load(cmd)
+	if err != nil {
+		return admin.BackupStore{}, err
+	}
+	return admin.FindBackup(cmd.Context(), bucket, f.store)
+}
+
+// pointAge formats the time of a recovery point, which is 0 if there is none.
+func pointAge(ms int64) string {
+	if ms == 0 {
+		return "none"
+	}
+	return fmt.Sprintf("%s (%v ago)", grammar.FormatTime(ms), time.Since(time.UnixMilli(ms)).Round(time.Second))
+}
+
+func printBackupStatus(table table, s *admin.RemoteStatus) {
+	if b := s.Backup; b != nil {
+		table.row("backup", fmt.Sprintf("every %s, coordinated by broker %d", milliseconds(b.IntervalMs), b.Coordinator))
+		table.row("newest point", pointAge(b.NewestMs))
+		table.row("newest atomic point", pointAge(b.AtomicMs))
+		for _, ms := range b.HeldMs {
+			table.row("held point", pointAge(ms))
+		}
+	}
+	if len(s.Restores) > 0 {
+		table.section("RESTORED TOPIC", "FROM STORE", "POINT", "STATE", "ERROR")
+	}
+	for _, r := range s.Restores {
+		state := string(r.State)
+		if r.State == metadata.RestoreLoading {
+			state += fmt.Sprintf(", %d partition(s) loaded", r.LoadedPartitions)
+		}
+		table.row(r.Topic, r.Store, grammar.FormatTime(r.PointMs), state, r.Error)
+	}
+}
+
+func printStores(w io.Writer, stores []admin.BackupStore, withPoints bool) error {
+	table := newTable(w, "STORE", "CLUSTER", "POINTS", "OLDEST", "NEWEST ATOMIC", "URL")
+	for _, s := range stores {
+		var atomicMs int64
+		if i := slices.IndexFunc(s.Points, func(id point.ID) bool { return id.Atomic }); i >= 0 {
+			atomicMs = s.Points[i].TimeMs
+		}
+		table.row(s.ID, s.ClusterID, len(s.Points), grammar.FormatTime(s.Points[len(s.Points)-1].TimeMs), pointAge(atomicMs), s.URL)
+	}
+	if withPoints {
+		table.section("STORE", "POINT", "ATOMIC")
+		for _, s := range stores {
+			for _, id := range s.Points {
+				table.row(s.ID, grammar.FormatTime(id.TimeMs), id.Atomic)
+			}
+		}
+	}
+	return table.Flush()
+}
+
+func verifyOffline(cmd *cobra.Command, flags *clusterFlags, backup *backupFlags, crc bool, topics []string) error {
+	store, err := backup.find(cmd)
+	if err != nil {
+		return err
+	}
+	result := &admin.RemoteVerification{Partitions: []admin.RemoteCheck{}}
+	if result.Backup, err = admin.VerifyBackup(cmd.Context(), store, crc, topics...); err != nil {
+		return err
+	}
+	return errors.Join(show(cmd, flags, result, printRemoteVerification), backupVerdict(result.Backup))
+}
+
+func printBackupCheck(w io.Writer, b *admin.BackupCheck) error {
+	table := newTable(w, "backup in store", b.Store)
+	table.row("points", fmt.Sprintf("%d whole, %d broken, %d expired", b.Whole, b.Broken, b.Expired))
+	table.row("newest whole atomic point", pointAge(b.NewestWholeMs))
+	var faults []string
+	for _, f := range b.Faults {
+		text := fmt.Sprintf("%s; it affects the points from %s to %s", f.Message, grammar.FormatTime(f.OldestMs), grammar.FormatTime(f.NewestMs))
+		if len(f.Topics) > 0 {
+			text += ", in " + strings.Join(f.Topics, ", ")
+		}
+		faults = append(faults, text)
+	}
+	table.notes("fault", faults)
+	return table.Flush()
+}
+
+func backupVerdict(b *admin.BackupCheck) error {
+	switch {
+	case b == nil:
+	case len(b.Faults) > 0:
+		return fmt.Errorf("%d object(s) of the backup are missing or damaged; see docs/backup.md#check-a-backup", len(b.Faults))
+	case b.NewestWholeMs == 0:
+		return errors.New("the backup has no atomic recovery point; klamm cluster health says why")
+	}
+	return nil
+}
+
+func releasePoint(cmd *cobra.Command, flags *clusterFlags, store *bucketFlags, text string) error {
+	at, err := grammar.Time(text, time.Now())
+	if err != nil {
+		return usagef("--point: %q is not the time of a point, such as 2026-01-31T12:00:00.250Z; klamm remote status lists the held ones", text)
+	}
+	bucket, err := store.load(cmd)
+	if err != nil {
+		return err
+	}
+	return flags.with(cmd, func(ctx context.Context, c *admin.Client) error {
+		plan, err := c.PlanPointRelease(ctx, bucket, at)
+		if err != nil {
+			return err
+		}
+		if proceed, err := preview(cmd, flags, plan, printPointRelease, "Let this point expire, although it may have the last copy of records?"); !proceed {
+			return err
+		}
+		if err := plan.Release(ctx); err != nil {
+			return err
+		}
+		return flags.report(cmd, "released", "point", grammar.FormatTime(plan.PointMs))
+	})
+}
+
+func printPointRelease(w io.Writer, r *admin.PointRelease) error {
+	table := newTable(w, "TOPIC", "TOPIC ID", "HELD SINCE", "REASON")
+	for _, h := range r.Holds {
+		reason := "it has lost committed records"
+		if h.Vanished {
+			reason = "it has left the metadata"
+		}
+		table.row(h.Topic, h.TopicID, grammar.FormatTime(h.SinceMs), reason)
+	}
+	return table.Flush()
+}
