@@ -77,7 +77,7 @@ compat: build ## the Go API and a rolling upgrade, against each release
 	$(INTEGRATION) -parallel 4 ./integration/upgrade -run '^TestRelease'
 
 # Each part fails if it takes longer than 40 minutes. docs/testing.md says what it guards.
-FEATURES := clients failover groups install limits operations quorum regressions replication security storage tiering transactions upgrade
+FEATURES := backup clients failover groups install limits operations quorum regressions replication security storage tiering transactions upgrade
 SIM_PARTS := sim-1 sim-2 sim-pairs sim-tiered sim-backup mutations
 PARTS ?= packages $(SIM_PARTS) nemesis-1 nemesis-2 nemesis-controls $(FEATURES) kubernetes-1 kubernetes-2 rates production tiered mixed franz stops stress
 SOAK := KLAMM_SOAK=1 $(INTEGRATION) -timeout 40m

@@ -1,0 +1,140 @@
+//go:build integration
+
+package backup
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
+	"github.com/klamm/klamm/integration/internal/grouptest"
+)
+
+// relay forwards connections to a broker. It shows the key of each of klamm's commands' requests
+// to served, after the broker has responded and before the command learns of that.
+func relay(t *testing.T, broker string, served func(kmsg.Key)) (address string) {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	check.NoError(t, err)
+	var running sync.WaitGroup
+	t.Cleanup(func() {
+		listener.Close()
+		running.Wait()
+	})
+	running.Go(func() {
+		for near, err := listener.Accept(); err == nil; near, err = listener.Accept() {
+			running.Go(func() {
+				defer near.Close()
+				if far, err := net.Dial("tcp", broker); err == nil {
+					defer far.Close()
+					defer context.AfterFunc(t.Context(), func() { _, _ = near.Close(), far.Close() })()
+					for exchange(near, far, served) == nil {
+					}
+				}
+			})
+		}
+	})
+	return listener.Addr().String()
+}
+
+func exchange(near, far net.Conn, served func(kmsg.Key)) error {
+	var request, response bytes.Buffer
+	if err := copyFrame(io.MultiWriter(far, &request), near); err != nil {
+		return err
+	}
+	if err := copyFrame(&response, far); err != nil {
+		return err
+	}
+	if bytes.Contains(request.Bytes(), []byte("klamm-admin")) {
+		served(kmsg.Key(binary.BigEndian.Uint16(request.Bytes()[4:])))
+	}
+	_, err := response.WriteTo(near)
+	return err
+}
+
+func copyFrame(to io.Writer, from io.Reader) error {
+	var size int32
+	err := binary.Read(io.TeeReader(from, to), binary.BigEndian, &size)
+	if err == nil {
+		_, err = io.CopyN(to, from, int64(size))
+	}
+	return err
+}
+
+// TestKilledRestoreFinishes kills the command after a request has taken effect, and runs it again.
+func TestKilledRestoreFinishes(t *testing.T) {
+	t.Parallel()
+	authorizer := []string{harness.Authorizer[0], "super.users=User:ANONYMOUS"}
+	old := start(t, append(authorizer, withBackup)...)
+	old.run(0, "topic create orders refunds -p 1")
+	old.Produce("orders", "a", "b", "c")
+	old.Produce("refunds", "x")
+	old.run(0, "group reset-offsets billing --topic orders --topic refunds --to 1 --yes")
+	old.share("workers", "orders", grouptest.Accept)
+	clustertest.Expect(t, "secret\n", old.args("user set carol"), 0)
+	old.run(0, "acl add User:carol read topic:orders")
+	old.run(0, "quota set users/carol producer_byte_rate=111111")
+	old.awaitPoint()
+	old.Nodes[0].Kill()
+
+	// The first requests to create topics and to alter configs only validate.
+	for _, step := range []struct {
+		key  kmsg.Key
+		nth  int32
+		gate bool
+	}{
+		{kmsg.CreateTopics, 1, false},
+		{kmsg.CreateTopics, 3, true},
+		{kmsg.DescribeLogDirs, 2, false},
+		{kmsg.OffsetCommit, 1, true},
+		{kmsg.OffsetCommit, 2, false},
+		{kmsg.AlterShareGroupOffsets, 1, false},
+		{kmsg.IncrementalAlterConfigs, 3, false},
+		{kmsg.AlterUserSCRAMCredentials, 1, true},
+		{kmsg.AlterClientQuotas, 1, false},
+		{kmsg.CreateACLs, 1, false},
+		{kmsg.IncrementalAlterConfigs, 4, true},
+		{kmsg.ListOffsets, 1, false},
+	} {
+		t.Run(fmt.Sprint(step.key.Name(), "-", step.nth), func(t *testing.T) {
+			if !step.gate {
+				harness.Soak(t)
+			}
+			t.Parallel()
+			n := harness.New(t, append(settings(t, t.TempDir(), old.asSource()), authorizer...)...)
+			var count atomic.Int32
+			process := make(chan *os.Process, 1)
+			address := relay(t, n.Address, func(key kmsg.Key) {
+				if key == step.key && count.Add(1) == step.nth {
+					_ = (<-process).Kill() // the exit status is checked
+				}
+			})
+			n.Configure("advertised.listeners=PLAINTEXT://" + address)
+			n.Restart()
+			first := check.Command(t, harness.Binary(t), "restore", "--yes", "-c", n.Config(), "-b", address)
+			check.NoError(t, first.Start())
+			process <- first.Process
+			check.Equal(t, "the first run", fmt.Sprint(first.Wait()), "signal: killed")
+
+			s := site{World: n.World()}
+			s.run(0, "restore $C --yes", "restored 2 topic(s)")
+			check.Equal(t, "records", s.records("orders")+" "+s.records("refunds"), "0:a 1:b 2:c 0:x")
+			check.Equal(t, "positions", [...]int64{s.position("billing", "orders"), s.position("billing", "refunds"), s.firstShared("workers", "orders")}, [...]int64{1, 1, 1})
+			for _, kind := range []string{"user", "acl", "quota"} {
+				s.run(0, kind+" list", "carol")
+			}
+			s.run(0, "config describe groups/workers", "earliest")
+		})
+	}
+}

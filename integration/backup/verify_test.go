@@ -1,0 +1,112 @@
+//go:build integration
+
+package backup
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
+	"github.com/klamm/klamm/internal/base/grammar"
+	"github.com/klamm/klamm/internal/remote/point"
+)
+
+func TestLostObjectsAreNamedAndSkipped(t *testing.T) {
+	t.Parallel()
+	old := start(t, withBackup)
+	clustertest.CreateTopic(old.World, "orders", 1)
+	var b point.Backup
+	var points [4]*point.Point
+	for i := range points {
+		old.Produce("orders", fmt.Sprint(i))
+		b, points[i] = old.awaitPoint()
+	}
+	old.run(0, "remote verify orders $C --crc", "0 broken")
+	old.run(1, "remote verify ordres $C", `has a topic "ordres"`)
+	old.Nodes[0].Kill()
+	path := func(key string) string { return filepath.Join(old.bucket, key) }
+	listed, err := b.Points(t.Context())
+	check.NoError(t, err)
+	for _, l := range listed {
+		if !slices.ContainsFunc(points[:], func(p *point.Point) bool { return p.ID == l.ID }) {
+			check.NoError(t, os.Remove(path(b.Key(l.ID))))
+		}
+	}
+	old.offline(0, "remote status $C --offline --points", b.ID.String(), timeOf(points[1])+" true")
+	old.offline(0, "remote verify $C --offline --crc", "4 whole", "atomic point "+timeOf(points[3]))
+
+	// The records are so small that each point has them all in one object.
+	data := func(i int) string { return b.DataKey(points[i].Topics[0].Partitions[0].Extents[0].Object) }
+	check.WriteFile(t, path(b.Key(points[3].ID)), "garbage")
+	check.NoError(t, os.Remove(path(data(2))))
+	content := check.ReadFile(t, path(data(1)))
+	content[len(content)-1] ^= 1
+	check.WriteFile(t, path(data(1)), content)
+	old.offline(1, "remote verify $C --offline", "2 whole, 2 broken", b.Key(points[3].ID), data(2), "atomic point "+timeOf(points[1]))
+	old.offline(1, "remote verify $C --offline --crc", "3 object(s)", data(1), "atomic point "+timeOf(points[0]))
+
+	s := start(t, old.asSource())
+	s.run(1, "restore $C --yes", data(1), "verify --crc")
+	check.NoError(t, os.Truncate(path(data(1)), 1))
+	s.run(0, "restore $C --yes", "skipped point: "+timeOf(points[3]), data(2), data(1), "from the point of "+timeOf(points[0]))
+	check.Equal(t, "records", s.records("orders"), "0:0")
+}
+
+func TestMetadataOfPoints(t *testing.T) {
+	t.Parallel()
+	s := start(t, withBackup)
+	s.run(0, "topic create orders -c retention.ms=123456789")
+	_, before := s.awaitPoint()
+	s.run(0, "topic delete orders --yes")
+	s.awaitPoint()
+	s.Nodes[0].Kill()
+	s.offline(0, "metadata show $C configs --at "+timeOf(before), "123456789")
+	s.offline(1, "metadata show $C topics/orders", "orders")
+	s.offline(0, "metadata diff $C @"+timeOf(before), "topics/orders")
+	s.offline(0, "metadata save $C -o "+t.TempDir(), "saved the state")
+	s.offline(2, "metadata show $C --at 12", "by a time")
+}
+
+func TestHeldPointIsRestoredAndReleased(t *testing.T) {
+	t.Parallel()
+	s := start(t, withBackup)
+	clustertest.CreateTopic(s.World, "orders", 1)
+	s.Produce("orders", "a", "b")
+	_, p := s.awaitPoint()
+	s.run(1, "remote release $C --yes --point "+timeOf(p), "no recovery point is held")
+	s.Nodes[0].Kill()
+	check.NoError(t, os.RemoveAll(s.Nodes[0].Data("orders-0")))
+	s.Nodes[0].Restart()
+	_, p = s.awaitPoint()
+	check.Equal(t, "holds", len(p.Holds), 1)
+	held := grammar.FormatTime(p.Holds[0].PointMs)
+	s.run(0, "restore $C --dry-run --topic orders --as before", "orders (--at "+held)
+	s.run(0, "restore $C --yes --topic orders --as before --at "+held)
+	check.Equal(t, "records", s.records("before"), "0:a 1:b")
+	s.run(1, "remote release $C --yes --point "+timeOf(p), "these are: "+held)
+	s.run(0, "remote release $C --yes --point "+held, "lost committed records")
+	_, p = s.awaitPoint()
+	check.Equal(t, "holds after the release", len(p.Holds), 0)
+}
+
+func TestPointThatIsNotAtomicNeedsAFlag(t *testing.T) {
+	t.Parallel()
+	bucket := t.TempDir()
+	s := site{World: harness.NewWorld(t, harness.StartLed(t, 2, settings(t, bucket, withBackup)...)), bucket: bucket}
+	s.CreateOn("orders", []int32{1})
+	s.CreateOn("offline", []int32{2})
+	s.Produce("orders", "a")
+	s.awaitPoint()
+	s.Nodes[1].Stop()
+	s.Produce("orders", "b")
+	s.await("restore $C --topic orders --as late --allow-non-atomic --dry-run --json", `"offsets": 2`)
+	s.run(0, "restore $C --topic orders --as early --yes", "needs --allow-non-atomic")
+	s.run(0, "restore $C --topic orders --as late --yes --allow-non-atomic", "offline-0")
+	check.Equal(t, "atomic", s.records("early"), "0:a")
+	check.Equal(t, "not atomic", s.records("late"), "0:a 1:b")
+}
