@@ -31,7 +31,7 @@ type Config struct {
 
 const (
 	// workers is how many partitions load at a time, and memoryBytes limits their buffers.
-	workers     = 32
+	workers     = 64
 	memoryBytes = 64 << 20
 	// tick is how often the scheduler looks at the partitions during a restore.
 	tick = 200 * time.Millisecond
