@@ -65,7 +65,7 @@ func (b backupState) problems() (all []problem.Problem) {
 	if hasLasted(b.Collection, b.now) {
 		all = append(all, problem.New(problem.BackupTaskFailing, "broker %d cannot check the backup or delete its expired objects: %v", b.broker, b.Collection.Err))
 	}
-	if b.LostObjects > 0 {
+	if b.now.Sub(b.LostAt) < 24*time.Hour {
 		all = append(all, problem.New(problem.BackupObjectsLost,
 			"broker %d has found %d object(s) of the backup missing or too short since its start; check the bucket's lifecycle rules, and run klamm remote verify", b.broker, b.LostObjects))
 	}

@@ -68,7 +68,7 @@ func TestBackupProblems(t *testing.T) {
 		"future":                {[]change{atomicAt(now.Add(time.Hour))}, problem.BackupStale, "its clock is behind"},
 		"failing":               {[]change{failing(earlier)}, problem.BackupTaskFailing, "denied"},
 		"collection":            {[]change{func(b *backupState) { b.Collection = tier.Failure{Err: denied, Since: earlier} }}, problem.BackupTaskFailing, "expired objects: denied"},
-		"lost objects":          {[]change{func(b *backupState) { b.LostObjects = 2 }}, problem.BackupObjectsLost, "2 object(s)"},
+		"lost objects":          {[]change{func(b *backupState) { b.LostObjects, b.LostAt = 2, earlier }}, problem.BackupObjectsLost, "2 object(s)"},
 		"lost records":          {[]change{held(false, 0)}, problem.BackupHeld, "klamm remote release --point 2026-01-02T11:00:00.000Z"},
 		"vanished topic":        {[]change{held(true, time.Minute)}, problem.BackupHeld, "orders has left the metadata"},
 	} {

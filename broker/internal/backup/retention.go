@@ -124,7 +124,13 @@ func (s *Service) collect(ctx context.Context) error {
 		return err
 	}
 	s.mu.Lock()
-	s.lost, s.status.LostObjects = lost, s.status.LostObjects+int64(len(lost))
+	for _, o := range lost {
+		if _, known := slices.BinarySearch(s.lost, o); !known {
+			s.status.LostObjects++
+		}
+		s.status.LostAt = time.Now()
+	}
+	s.lost = lost
 	s.mu.Unlock()
 	if len(lost) > 0 {
 		return fmt.Errorf("objects of the newest recovery point are missing or too short (%d, such as %s); the leaders upload their records again", len(lost), b.DataKey(lost[0]))

@@ -183,6 +183,8 @@ type Status struct {
 	Failure, Collection tier.Failure
 	// These count since the start. LostObjects were missing from the newest point, and are uploaded again.
 	AtomicPoints, PartialPoints, LostObjects int64
+	// LostAt is when objects were last found missing.
+	LostAt time.Time
 
 	// LastHold is how long this broker's transaction coordinators were last paused.
 	LastHold time.Duration
