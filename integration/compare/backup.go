@@ -34,19 +34,19 @@ func runBackup(args []string) error {
 const withoutBackup, withBackup = "without", "backup"
 
 func (b *backup) produce() error {
-	return b.alternate(fmt.Sprint("produce, 16 KiB batches, a point every ", b.interval), b.interval, b.produceOneInterval, &target{name: withoutBackup}, &target{name: withBackup})
+	return b.alternate(fmt.Sprint("produce, 16 KiB batches, a point every ", b.interval), b.interval, b.produceBesidePoints, &target{name: withoutBackup}, &target{name: withBackup})
 }
 
-// produceOneInterval measures an interval of the steady state, in which a point uploads the records
+// produceBesidePoints measures two intervals, in each of which a point uploads the records
 // of the previous one. Each run has a new node, which bounds the space.
-func (b *backup) produceOneInterval(variant *target, interval time.Duration) (_ []metric, err error) {
+func (b *backup) produceBesidePoints(variant *target, interval time.Duration) (_ []metric, err error) {
 	defer func() { err = errors.Join(err, b.servers.stop(), os.RemoveAll(b.dir)) }()
 	tg, err := b.startCluster(1)
 	if err != nil {
 		return nil, err
 	}
 	load := saturating(1, 16<<10, false)
-	load.duration, load.volume = interval, 5<<30
+	load.duration, load.volume = interval, 8<<30
 	if load.topic, _, err = makeTopic(tg, load.partitions, 1, load.timeout); err != nil {
 		return nil, err
 	}
@@ -54,7 +54,7 @@ func (b *backup) produceOneInterval(variant *target, interval time.Duration) (_ 
 		return nil, err
 	}
 	if variant.name == withoutBackup {
-		return load.run(tg, interval)
+		return load.run(tg, 2*interval)
 	}
 	var point errgroup.Group
 	var took time.Duration
@@ -62,7 +62,7 @@ func (b *backup) produceOneInterval(variant *target, interval time.Duration) (_ 
 		took, err = startBackup(tg, interval)
 		return err
 	})
-	figures, err := load.run(tg, interval)
+	figures, err := load.run(tg, 2*interval)
 	err = errors.Join(err, point.Wait())
 	return append(figures, metric{"point s", took.Seconds()}), err
 }

@@ -20,7 +20,10 @@ import (
 )
 
 const (
+	// Objects are uploaded one at a time, which leaves the processors to the clients, unless that
+	// would take longer than leisure. Then up to parallelUploads overlap.
 	parallelUploads = 4
+	leisure         = 10 * time.Second
 	// uploadWindow, or a longer interval, is how long a round starts uploads. A point then saves the progress.
 	uploadWindow = time.Minute
 	// pageExtents is how many extents a page lists.
@@ -91,9 +94,12 @@ func (s *Service) upload(ctx context.Context, b point.Backup, timeMs int64, plan
 	began := time.Now()
 	uploads, failed := errgroup.WithContext(ctx)
 	uploads.SetLimit(parallelUploads)
-	for _, o := range pack(plans, s.cfg.ObjectBytes) {
+	objects := pack(plans, s.cfg.ObjectBytes)
+	for i, o := range objects {
 		name := s.newObject(timeMs)
+		turn, endTurn := context.WithDeadline(ctx, began.Add(leisure*time.Duration(i+1)/time.Duration(len(objects))))
 		uploads.Go(func() error {
+			defer endTurn()
 			defer o.release()
 			if err := context.Cause(failed); err != nil || time.Since(began) > window {
 				o.finish(cmp.Or(err, errCatchingUp))
@@ -101,6 +107,7 @@ func (s *Service) upload(ctx context.Context, b point.Backup, timeMs int64, plan
 			}
 			return s.put(ctx, b, name, o)
 		})
+		<-turn.Done()
 	}
 	_ = uploads.Wait() // the pieces have the errors
 }
