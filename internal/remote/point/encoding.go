@@ -27,13 +27,17 @@ type document[T Point | []Extent] struct {
 	Content *T  `json:"content"`
 }
 
-func encode[T Point | []Extent](value *T) []byte {
-	// No call can fail with these arguments.
+func encode[T Point | []Extent](value *T) ([]byte, error) {
+	// None of these calls can fail with their arguments.
+	text, _ := json.Marshal(document[T]{formatVersion, value})
+	if len(text) >= maxDocumentBytes {
+		return nil, fmt.Errorf("a recovery point of %d bytes is too large; exclude topics from the backup", len(text))
+	}
 	var out bytes.Buffer
 	w, _ := gzip.NewWriterLevel(&out, gzip.BestSpeed)
-	_ = json.NewEncoder(w).Encode(document[T]{formatVersion, value})
+	_, _ = w.Write(text)
 	_ = w.Close()
-	return out.Bytes()
+	return out.Bytes(), nil
 }
 
 // ErrVersion means that a later release has written the object.
@@ -67,7 +71,11 @@ func (b Backup) Write(ctx context.Context, p *Point) error {
 	if err := p.validate(); err != nil {
 		return fmt.Errorf("the next recovery point is invalid: %w", err)
 	}
-	return b.Store.Put(ctx, b.Key(p.ID), objectstore.Bytes(encode(p)))
+	data, err := encode(p)
+	if err != nil {
+		return err
+	}
+	return b.Store.Put(ctx, b.Key(p.ID), objectstore.Bytes(data))
 }
 
 // Read downloads a point.
@@ -110,7 +118,11 @@ func (b Backup) Newest(ctx context.Context, known *Point) (*Point, error) {
 
 // WritePage stores extents, none of which is a page, and returns the extent that stands for them.
 func (b Backup) WritePage(ctx context.Context, name Object, extents []Extent) (Extent, error) {
-	r, err := b.put(ctx, name, encode(&extents))
+	data, err := encode(&extents)
+	if err != nil {
+		return Extent{}, err
+	}
+	r, err := b.put(ctx, name, data)
 	last := extents[len(extents)-1]
 	return Extent{Range: r, Base: extents[0].Base, End: last.End, Epoch: last.Epoch, PagedBytes: Bytes(extents)}, err
 }
