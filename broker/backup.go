@@ -7,11 +7,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/broker/internal/backup"
+	"github.com/klamm/klamm/broker/internal/peer"
 	"github.com/klamm/klamm/broker/internal/restore"
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/feature"
-	"github.com/klamm/klamm/protocol"
 )
 
 // Backup is a broker's part in taking recovery points. Its Serve wraps the handler of ListOffsets,
@@ -54,7 +54,7 @@ func (b *Broker) activateStore(ctx context.Context) error {
 		return err
 	}
 	result := resp.(*kmsg.UpdateFeaturesResponse)
-	return controllerError(result.ErrorCode, result.ErrorMessage)
+	return peer.ErrorOf(result.ErrorCode, result.ErrorMessage)
 }
 
 // finishRestore records that a topic no longer needs its backup.
@@ -69,17 +69,7 @@ func (b *Broker) finishRestore(ctx context.Context, topic *metadata.Topic) error
 		return err
 	}
 	for _, result := range resp.(*kmsg.IncrementalAlterConfigsResponse).Resources {
-		err = controllerError(result.ErrorCode, result.ErrorMessage)
+		err = peer.ErrorOf(result.ErrorCode, result.ErrorMessage)
 	}
 	return err
-}
-
-func controllerError(code int16, message *string) error {
-	switch {
-	case code == 0:
-		return nil
-	case message == nil:
-		return protocol.Error(code)
-	}
-	return protocol.Errorf(protocol.Error(code), "%s", *message)
 }

@@ -89,3 +89,14 @@ func (l *Link) Close() {
 		l.conn = nil
 	}
 }
+
+// ErrorOf returns the error of a response's code and message.
+func ErrorOf(code int16, message *string) error {
+	switch {
+	case code == 0:
+		return nil
+	case message == nil:
+		return protocol.Error(code)
+	}
+	return protocol.Errorf(protocol.Error(code), "%s", *message)
+}

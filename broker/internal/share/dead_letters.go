@@ -272,7 +272,7 @@ func (c *produceCall) resultIn(resp *kmsg.ProduceResponse) error {
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
 			if (t.TopicID == c.id.TopicID || t.Topic == c.topic) && p.Partition == c.id.Index {
-				return errorOf(p.ErrorCode, p.ErrorMessage)
+				return peer.ErrorOf(p.ErrorCode, p.ErrorMessage)
 			}
 		}
 	}

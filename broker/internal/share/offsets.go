@@ -112,6 +112,6 @@ func (s *Service) listEnds(ctx context.Context, leader protocol.NodeID, queries 
 	}
 	for _, q := range queries {
 		end := ends[protocol.TopicPartition{Topic: q.topic, Partition: q.id.Index}]
-		q.found(end.Offset, errorOf(end.ErrorCode, nil))
+		q.found(end.Offset, peer.ErrorOf(end.ErrorCode, nil))
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/broker/internal/peer"
 	"github.com/klamm/klamm/broker/internal/share/sharestate"
 	"github.com/klamm/klamm/internal/request/refusal"
 	"github.com/klamm/klamm/protocol"
@@ -180,7 +181,7 @@ func byTopic[T ~stateTopic[P], P any](requests []sharestate.Request, encode func
 func decodeStateResponse(resp kmsg.Response) map[sharestate.Partition]stateResult {
 	results := make(map[sharestate.Partition]stateResult)
 	add := func(topicID protocol.UUID, index int32, code int16, message *string, state sharestate.State) {
-		results[sharestate.Partition{TopicID: topicID, Index: index}] = stateResult{state, errorOf(code, message)}
+		results[sharestate.Partition{TopicID: topicID, Index: index}] = stateResult{state, peer.ErrorOf(code, message)}
 	}
 	switch resp := resp.(type) {
 	case *kmsg.InitializeShareGroupStateResponse:
@@ -221,15 +222,4 @@ func decodeStateResponse(resp kmsg.Response) map[sharestate.Partition]stateResul
 		}
 	}
 	return results
-}
-
-// errorOf returns the error of a response's code and message.
-func errorOf(code int16, message *string) error {
-	switch {
-	case code == 0:
-		return nil
-	case message == nil:
-		return protocol.Error(code)
-	}
-	return protocol.Errorf(protocol.Error(code), "%s", *message)
 }
