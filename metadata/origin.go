@@ -30,7 +30,7 @@ type Origin struct {
 	Store, Topic protocol.UUID
 	Point        string
 	State        RestoreState
-	// SinceMs is when a broker has found the restore to be done.
+	// SinceMs is when the state began, by the clock of the command or broker that has set it.
 	SinceMs int64
 }
 

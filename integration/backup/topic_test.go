@@ -154,6 +154,8 @@ func TestLeadersErrorsAreShown(t *testing.T) {
 		return !ok && strings.Contains(stderr, "check klamm.remote.source.url on broker 1")
 	})
 	s.await("remote status", "loading, 0 partition(s) loaded")
+	status, _, _ := harness.Run(t, s.args("remote status --json")...)
+	check.Equal(t, "a warning about the new restore", strings.Contains(status, "restore_unfinished"), false)
 	old.Produce("orders", "later")
 	old.awaitPoint()
 	s.Nodes[0].Stop()

@@ -9,6 +9,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -60,7 +61,7 @@ func (p *Plan) topicsIn(states ...State) []*Topic {
 }
 
 func (p *Plan) origin(t *Topic, state metadata.RestoreState) metadata.Origin {
-	return metadata.Origin{Store: p.store.Backup.ID, Topic: t.backup.UUID(), Point: p.point.ID.String(), State: state}
+	return metadata.Origin{Store: p.store.Backup.ID, Topic: t.backup.UUID(), Point: p.point.ID.String(), State: state, SinceMs: time.Now().UnixMilli()}
 }
 
 // recognize takes the state of the cluster's topic, if that belongs to this restore.
