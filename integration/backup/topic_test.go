@@ -69,6 +69,7 @@ func TestCompactedTopicReturnsAsItWas(t *testing.T) {
 	check.Equal(t, "records", s.records("before"), "0:old-tea 1:old-jam")
 	s.run(0, "restore $C --topic prices --as before --at "+timeOf(before), "nothing was changed")
 	s.run(1, "restore $C --topic prices --as before --yes --at now", "never overwrites")
+	s.run(1, "restore $C --topic prices --as before --yes --at 2200-01-01", "is in the future")
 }
 
 func TestTieredTopicOutlivesItsBackup(t *testing.T) {
@@ -124,6 +125,7 @@ func TestPlanWarnsAndRefuses(t *testing.T) {
 		"--topic orders --as a/b":                         "INVALID_TOPIC",
 		"--topic orders --as copy --topic-config bogus=1": "bogus",
 		"--at 2020-01-01":                                 "its oldest is of",
+		"--at 2200-01-01":                                 "is in the future",
 		"--store other":                                   "(this cluster)",
 	} {
 		s.run(1, "restore $C --yes "+flags, refusal)

@@ -112,8 +112,14 @@ func Select(stores []Store, id string) (Store, error) {
 	return Store{}, errors.New(text)
 }
 
+// maxClockLead is how far a requested time may be ahead of this clock.
+const maxClockLead = time.Minute
+
 // Until returns the points at or before a time, or all for the zero time. There is at least one.
 func (s Store) Until(at time.Time) ([]point.ID, error) {
+	if time.Until(at) > maxClockLead && at.After(s.Points[0].Time()) {
+		return nil, fmt.Errorf("%s is in the future; a time without a zone is UTC, so add yours, as in 2026-01-31T12:00:00+01:00", grammar.FormatTime(at.UnixMilli()))
+	}
 	i := slices.IndexFunc(s.Points, func(id point.ID) bool { return at.IsZero() || !id.Time().After(at) })
 	if i < 0 {
 		return nil, fmt.Errorf("store %s has no recovery point at or before %s; its oldest is of %s", s.ID, grammar.FormatTime(at.UnixMilli()), grammar.FormatTime(s.Points[len(s.Points)-1].TimeMs))

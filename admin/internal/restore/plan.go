@@ -200,10 +200,11 @@ func (p *Plan) findEarlierRun(ctx context.Context, v *view, stores []backups.Sto
 		}
 		if t := from.Topic(origin.Topic.String()); t != nil && t.Name == cmp.Or(o.Topic, name) {
 			p.store, p.point, p.Continues = store, from, true
-			if ids, _ := store.Until(o.At); ids[0] != id {
+			ids, err := store.Until(o.At)
+			if err == nil && ids[0] != id {
 				p.warnf("an earlier run has chosen this point; for a later one, such as that of %s, delete the restored topics first", grammar.FormatTime(ids[0].TimeMs))
 			}
-			return nil
+			return err
 		}
 	}
 	return nil
