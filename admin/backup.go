@@ -31,7 +31,7 @@ func BackupStores(ctx context.Context, bucket config.Remote, ownID string) ([]Ba
 // FindBackup returns the backup with a store ID, or the only one if the ID is empty.
 func FindBackup(ctx context.Context, bucket config.Remote, id string) (BackupStore, error) {
 	stores, err := backups.List(ctx, bucket, "")
-	if err != nil {
+	if err != nil && !slices.ContainsFunc(stores, func(s BackupStore) bool { return s.ID == id }) {
 		return BackupStore{}, err
 	}
 	return backups.Select(stores, id)

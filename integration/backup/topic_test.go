@@ -166,3 +166,13 @@ func TestLeadersErrorsAreShown(t *testing.T) {
 	s.run(0, "restore $C --yes", "an earlier run has chosen this point")
 	check.Equal(t, "records", s.records("orders"), "0:a")
 }
+
+func TestOwnBackupNeedsNoSource(t *testing.T) {
+	t.Parallel()
+	s := start(t, withBackup, site{bucket: filepath.Join(t.TempDir(), "gone")}.asSource())
+	clustertest.CreateTopic(s.World, "orders", 1)
+	b, _ := s.awaitPoint()
+	s.run(1, "restore $C --topic orders --as copy --yes", "list klamm.remote.source.url", "--store")
+	s.run(0, "restore $C --topic orders --as copy --yes --store "+b.ID.String(), "restored 1 topic(s)")
+	s.offline(0, "remote verify $C --store "+b.ID.String())
+}

@@ -44,6 +44,7 @@ func Open(c config.Remote) (cluster remote.Cluster, err error) {
 }
 
 // List returns the stores that have points. own is the store ID of the cluster that was asked, if any.
+// If only the source URL fails, it returns the other stores with the error.
 func List(ctx context.Context, c config.Remote, own string) ([]Store, error) {
 	cluster, err := Open(c)
 	if err != nil {
@@ -54,6 +55,9 @@ func List(ctx context.Context, c config.Remote, own string) ([]Store, error) {
 		return stores, err
 	}
 	others, err := list(ctx, remote.Cluster{Store: cluster.Source}, c.SourceURL, "")
+	if err != nil {
+		err = fmt.Errorf("list klamm.remote.source.url: %w\ncorrect or remove that key, or name the cluster's own backup with --store", err)
+	}
 	return append(stores, others...), err
 }
 

@@ -158,7 +158,7 @@ func (p *Plan) checkTime(ctx context.Context) error {
 func (p *Plan) choosePoint(ctx context.Context, v *view) error {
 	o := &p.options
 	stores, err := backups.List(ctx, o.Bucket, v.storeID)
-	if err != nil {
+	if err != nil && !slices.ContainsFunc(stores, func(s backups.Store) bool { return s.Own && s.ID == o.Store }) {
 		return err
 	}
 	// Brokers look for other clusters' stores only at the source URL, if they have one.
