@@ -176,3 +176,15 @@ func TestOwnBackupNeedsNoSource(t *testing.T) {
 	s.run(0, "restore $C --topic orders --as copy --yes --store "+b.ID.String(), "restored 1 topic(s)")
 	s.offline(0, "remote verify $C --store "+b.ID.String())
 }
+
+func TestFinishedRestoreNamesLackingSettings(t *testing.T) {
+	t.Parallel()
+	old := start(t, withBackup)
+	clustertest.CreateTopic(old.World, "orders", 1)
+	old.run(0, "quota set users/carol producer_byte_rate=111111")
+	old.awaitPoint()
+	s := start(t, old.asSource())
+	s.run(0, "restore $C --topic orders --yes")
+	s.run(0, "restore $C --yes", "lacks 1 of the backup's quotas", "nothing was changed")
+	check.Equal(t, "the quota was added", strings.Contains(s.run(0, "quota list"), "carol"), false)
+}

@@ -132,6 +132,7 @@ func NewPlan(ctx context.Context, c Cluster, o Options) (*Plan, error) {
 		return nil, err
 	}
 	if p.Finished = p.Continues && len(p.topicsIn(absent, loading)) == 0; p.Finished {
+		p.warnOfLackingSettings(ctx)
 		return p, p.checkTime(ctx)
 	}
 	for _, step := range []func(context.Context) error{p.validateTopics, p.warnOfRetention, p.planGroups, p.planSettings} {

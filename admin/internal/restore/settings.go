@@ -67,6 +67,23 @@ func (p *Plan) planSettings(ctx context.Context) error {
 	return err
 }
 
+// warnOfLackingSettings is for a finished restore, whose topics may have come one by one. It must
+// add nothing, because an operator may have deleted a user or an ACL since.
+func (p *Plan) warnOfLackingSettings(ctx context.Context) {
+	if p.options.Topic != "" {
+		return
+	}
+	probe := Plan{cluster: p.cluster, image: p.image, options: Options{SkipACLs: p.options.SkipACLs, ForceACLs: true}}
+	if err := probe.compareSettings(ctx); err != nil {
+		p.warnf("cannot compare the settings with the backup's: %v", err)
+	}
+	for _, s := range probe.Settings {
+		if s.Added > 0 {
+			p.warnf("the cluster lacks %d of the backup's %s, which a restore adds only while it loads a topic; klamm metadata show --config prints them", s.Added, s.Kind)
+		}
+	}
+}
+
 // addSettings compares again, because the cluster may have changed during a long load.
 func (p *Plan) addSettings(ctx context.Context) error {
 	if len(p.Settings) == 0 {
