@@ -122,12 +122,12 @@ func (v *view) checkBrokers() error {
 		if v.reports[b.NodeID] != nil {
 			continue
 		}
-		err := fmt.Errorf("broker %d reports no bucket; a restore needs remote.log.storage.system.enable=true and klamm.remote.url on all brokers, "+
-			"and works neither with Kafka nor with releases of klamm that have no backup", b.NodeID)
-		for _, reason := range v.missing {
-			err = errors.Join(err, errors.New(reason))
+		const needs = "a restore needs remote.log.storage.system.enable=true and klamm.remote.url on all brokers, " +
+			"and works neither with Kafka nor with releases of klamm that have no backup"
+		if len(v.missing) > 0 {
+			return fmt.Errorf("broker %d has sent no report (%s); if it has just failed, run the command again once it is fenced; otherwise, %s", b.NodeID, some(v.missing), needs)
 		}
-		return err
+		return fmt.Errorf("broker %d reports no bucket; %s", b.NodeID, needs)
 	}
 	return nil
 }
