@@ -50,6 +50,9 @@ func (p *Plan) awaitLoads(ctx context.Context, report func(Progress)) error {
 	var last Progress
 	for pause, advanced := minPause, time.Now(); ; pause = min(pause*5/4, maxPause) {
 		v, err := p.cluster.look(ctx)
+		if err == nil {
+			err = p.cluster.retry(ctx, func() error { return p.growTopics(ctx, v) })
+		}
 		if err != nil {
 			return err
 		}

@@ -23,6 +23,9 @@ import (
 // maxRecordsPerRequest keeps CreateTopics well below the controller's limit for one operation.
 const maxRecordsPerRequest = 2000
 
+// maxNewPartitions is how many partitions the controller creates for one request.
+const maxNewPartitions = 10_000
+
 // State is how far a topic has come: absent, loading or serving.
 type State string
 
@@ -180,7 +183,7 @@ func (p *Plan) createTopics(ctx context.Context, topics []*Topic, state metadata
 			if records += 2 + t.Partitions + len(t.Configs); records > maxRecordsPerRequest && len(named) > 0 {
 				break
 			}
-			entry := kmsg.CreateTopicsRequestTopic{Topic: t.Name, NumPartitions: int32(t.Partitions), ReplicationFactor: int16(t.Replicas)}
+			entry := kmsg.CreateTopicsRequestTopic{Topic: t.Name, NumPartitions: int32(min(t.Partitions, maxNewPartitions)), ReplicationFactor: int16(t.Replicas)}
 			for name, value := range t.Configs {
 				entry.Configs = append(entry.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: name, Value: &value})
 			}
@@ -211,6 +214,29 @@ func (p *Plan) sendCreate(ctx context.Context, req *kmsg.CreateTopicsRequest, na
 				if c.Value != nil {
 					t.effective[c.Name] = *c.Value
 				}
+			}
+		}
+	}
+	return nil
+}
+
+// growTopics adds the partitions that did not fit into CreateTopics, one request for each topic.
+func (p *Plan) growTopics(ctx context.Context, v *view) error {
+	for _, t := range p.Topics {
+		e := v.topics[t.Name]
+		if e == nil || !p.recognize(t, e) || len(e.Partitions) >= t.Partitions {
+			continue
+		}
+		req := kmsg.NewPtrCreatePartitionsRequest()
+		req.Topics = []kmsg.CreatePartitionsRequestTopic{{Topic: t.Name, Count: int32(min(t.Partitions, len(e.Partitions)+maxNewPartitions))}}
+		resp, err := req.RequestWith(ctx, p.cluster)
+		if err != nil {
+			return err
+		}
+		for _, r := range resp.Topics {
+			// INVALID_PARTITIONS means that the view is behind an earlier request.
+			if code := protocol.Error(r.ErrorCode); code != protocol.None && code != protocol.ErrInvalidPartitions {
+				return p.cluster.refused(r.ErrorCode, r.ErrorMessage, "add partitions to topic %q", r.Topic)
 			}
 		}
 	}
