@@ -91,13 +91,16 @@ func (p *Plan) planTopics(v *view) error {
 			continue
 		}
 		t := p.newTopic(source, described)
-		if t.Replicas > len(v.brokers) {
+		e := v.topics[t.Name]
+		if e != nil && len(e.Partitions) > 0 {
+			t.Replicas = len(e.Partitions[0].Replicas)
+		} else if t.Replicas > len(v.brokers) {
 			t.Replicas, capped = len(v.brokers), append(capped, t.Name)
 		}
 		if t.Excluded {
 			excluded = append(excluded, t.Source)
 		}
-		if e := v.topics[t.Name]; e == nil {
+		if e == nil {
 			t.Configs = p.configsOf(t.Source)
 		} else if !p.recognize(t, e) {
 			taken = append(taken, describeTaken(t.Name, e.origin))
