@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
@@ -105,8 +106,13 @@ func TestPointThatIsNotAtomicNeedsAFlag(t *testing.T) {
 	s.Nodes[1].Stop()
 	s.Produce("orders", "b")
 	s.await("restore $C --topic orders --as late --allow-non-atomic --dry-run --json", `"offsets": 2`)
+	before := time.Now().UTC().Format(time.RFC3339Nano)
 	s.run(0, "restore $C --topic orders --as early --yes", "needs --allow-non-atomic")
 	s.run(0, "restore $C --topic orders --as late --yes --allow-non-atomic", "offline-0")
 	check.Equal(t, "atomic", s.records("early"), "0:a")
 	check.Equal(t, "not atomic", s.records("late"), "0:a 1:b")
+
+	s.run(0, "topic delete orders offline early late --yes")
+	s.run(0, "restore $C --topic orders --yes --allow-non-atomic --skip-group typo --at "+before, `"typo" has no effect`)
+	s.run(1, "restore $C --yes", "continue with --allow-non-atomic")
 }

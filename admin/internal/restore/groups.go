@@ -42,6 +42,11 @@ func (p *Plan) planGroups(ctx context.Context) error {
 		return fmt.Errorf("%w; %s, and --skip-groups restores without positions", err, verifyAdvice)
 	}
 	p.Warnings = append(p.Warnings, warnings...)
+	for _, name := range p.options.SkipGroup {
+		if !slices.ContainsFunc(all, func(at positions.Position) bool { return at.Group == name }) {
+			p.warnf("--skip-group %q has no effect, because that group has no position in these topics", name)
+		}
+	}
 	var g *Group
 	var skipped []string
 	for _, at := range all {

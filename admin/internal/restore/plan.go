@@ -135,6 +135,9 @@ func NewPlan(ctx context.Context, c Cluster, o Options) (*Plan, error) {
 		p.warnOfLackingSettings(ctx)
 		return p, p.checkTime(ctx)
 	}
+	if !p.Atomic && !o.AllowNonAtomic {
+		return nil, fmt.Errorf("an earlier run has chosen the point of %s, which is not atomic; continue with --allow-non-atomic, or delete the restored topics", grammar.FormatTime(p.PointMs))
+	}
 	for _, step := range []func(context.Context) error{p.validateTopics, p.warnOfRetention, p.planGroups, p.planSettings} {
 		if err := step(ctx); err != nil {
 			return nil, err
