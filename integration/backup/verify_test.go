@@ -112,7 +112,8 @@ func TestPointThatIsNotAtomicNeedsAFlag(t *testing.T) {
 	check.Equal(t, "atomic", s.records("early"), "0:a")
 	check.Equal(t, "not atomic", s.records("late"), "0:a 1:b")
 
-	s.run(0, "topic delete orders offline early late --yes")
+	s.run(0, "topic delete orders --yes")
+	s.run(0, "topic delete offline --yes")
 	s.run(0, "restore $C --topic orders --yes --allow-non-atomic --skip-group typo --at "+before, `"typo" has no effect`)
 	s.run(1, "restore $C --yes", "continue with --allow-non-atomic")
 }
