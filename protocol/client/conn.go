@@ -87,6 +87,7 @@ type Conn struct {
 	lastID int32
 	calls  map[int32]*call
 	err    error // why the connection has failed
+	stall  stallWatch
 }
 
 type versionRange struct{ min, max int16 }
@@ -111,6 +112,9 @@ func Dial(ctx context.Context, addr string, cfg Config) (*Conn, error) {
 	return c, nil
 }
 
+// serialReadBytes lets one read take a Fetch response with a few small batches.
+const serialReadBytes = 16 << 10
+
 // open connects to addr and logs in.
 func open(ctx context.Context, addr string, cfg Config) (*Conn, error) {
 	if cfg.MaxFrame == 0 {
@@ -129,8 +133,10 @@ func open(ctx context.Context, addr string, cfg Config) (*Conn, error) {
 		progress: progressReader{r: nc, opened: time.Now()},
 		calls:    make(map[int32]*call),
 	}
-	c.in = bufio.NewReader(&c.progress)
-	if !cfg.Serial {
+	if cfg.Serial {
+		c.in = bufio.NewReaderSize(&c.progress, serialReadBytes)
+	} else {
+		c.in = bufio.NewReader(&c.progress)
 		go c.read()
 	}
 	if cfg.SASL == nil {
@@ -204,6 +210,10 @@ func (c *Conn) exchange(ctx context.Context, req kmsg.Request, resp kmsg.Respons
 	return c.roundTrip(ctx, req, resp, c.write)
 }
 
+const requestBufferSize = 2 << 10
+
+var requestBuffers = sync.Pool{New: func() any { return new([requestBufferSize]byte) }}
+
 func (c *Conn) roundTrip(ctx context.Context, req kmsg.Request, resp kmsg.Response, write func(context.Context, []byte) error) error {
 	call := &call{resp: resp, done: make(chan error, 1)}
 	id, err := c.register(call)
@@ -211,9 +221,12 @@ func (c *Conn) roundTrip(ctx context.Context, req kmsg.Request, resp kmsg.Respon
 		return err
 	}
 	if c.cfg.StallTimeout > 0 {
-		defer c.watchProgress()()
+		c.watchProgress()
+		defer c.unwatchProgress()
 	}
-	frame := append(make([]byte, 0, 512), 0, 0, 0, 0)
+	buffer := requestBuffers.Get().(*[requestBufferSize]byte)
+	defer requestBuffers.Put(buffer)
+	frame := buffer[:4]
 	frame = protocol.AppendRequestHeader(frame, req.Key(), req.GetVersion(), id, c.cfg.ClientID)
 	frame = req.AppendTo(frame)
 	binary.BigEndian.PutUint32(frame, uint32(len(frame)-4))
@@ -442,6 +455,9 @@ func (c *Conn) fail(err error) {
 	}
 	c.err = err
 	_ = c.netConn.Close()
+	if c.stall.timer != nil {
+		c.stall.timer.Stop()
+	}
 	if c.cfg.Serial {
 		close(c.done)
 	}

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -31,27 +30,41 @@ func (p *progressReader) idle() time.Duration {
 	return time.Since(p.opened) - time.Duration(p.last.Load())
 }
 
-// watchProgress fails the connection if it stalls before stop is called.
-func (c *Conn) watchProgress() (stop func()) {
-	var mu sync.Mutex
-	var timer *time.Timer // nil once stopped
-	mu.Lock()
-	defer mu.Unlock()
-	timer = time.AfterFunc(c.cfg.StallTimeout, func() {
-		mu.Lock()
-		defer mu.Unlock()
-		switch left := c.cfg.StallTimeout - c.progress.idle(); {
-		case timer == nil:
-		case left > 0:
-			timer.Reset(left)
-		default:
-			c.fail(fmt.Errorf("%w for %v", ErrStalled, c.cfg.StallTimeout))
-		}
-	})
-	return func() {
-		mu.Lock()
-		defer mu.Unlock()
-		timer.Stop()
-		timer = nil
+// stallWatch has one timer for all requests of a connection. Conn.mu guards it.
+type stallWatch struct {
+	pending int
+	since   time.Time   // when pending rose from 0
+	timer   *time.Timer // nil unless it is running
+}
+
+// watchProgress fails the connection if it stalls before the matching unwatchProgress.
+func (c *Conn) watchProgress() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.stall.pending++; c.stall.pending == 1 {
+		c.stall.since = time.Now()
+	}
+	if c.stall.timer == nil {
+		c.stall.timer = time.AfterFunc(c.cfg.StallTimeout, c.checkProgress)
+	}
+}
+
+func (c *Conn) unwatchProgress() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.stall.pending--
+}
+
+func (c *Conn) checkProgress() {
+	c.mu.Lock()
+	pending, left := c.stall.pending > 0, c.cfg.StallTimeout-min(c.progress.idle(), time.Since(c.stall.since))
+	if pending && left > 0 {
+		c.stall.timer.Reset(left)
+	} else {
+		c.stall.timer = nil
+	}
+	c.mu.Unlock()
+	if pending && left <= 0 {
+		c.fail(fmt.Errorf("%w for %v", ErrStalled, c.cfg.StallTimeout))
 	}
 }

@@ -53,7 +53,11 @@ type fetcher struct {
 	// misrouted is set when the peer keeps denying a partition that it should lead.
 	misrouted bool
 	refreshed time.Time // when all positions were last read
+	spare     []target  // the memory of the last round
 }
+
+// maxSpareTargets limits the unused memory that a fetcher keeps.
+const maxSpareTargets = 64
 
 // entry is one partition of a fetcher.
 type entry struct {
@@ -183,7 +187,11 @@ const refreshInterval = 30 * time.Second
 // fetched now from the session.
 func (f *fetcher) targets(now time.Time) ([]target, time.Duration) {
 	queue, next := f.due(now)
-	var targets []target
+	if cap(f.spare) > 2*len(queue)+maxSpareTargets {
+		f.spare = nil
+	}
+	targets := slices.Grow(f.spare[:0], len(queue))
+	f.spare = targets
 	for _, e := range queue {
 		at, ok := e.partition.Position()
 		if !ok || at.Leader != f.source {
@@ -235,7 +243,7 @@ func (f *fetcher) due(now time.Time) (queue []*entry, next time.Duration) {
 		f.enqueueAllLocked()
 	}
 	queue = f.queue
-	f.queue = nil
+	f.queue = make([]*entry, 0, min(2*len(queue), maxSpareTargets))
 	n := 0
 	for _, e := range queue {
 		e.queued = false

@@ -30,6 +30,7 @@ func (s *session) request(targets []target) *kmsg.FetchRequest {
 	}
 	// Group the partitions by topic.
 	slices.SortFunc(targets, func(a, b target) int { return compare(a.key, b.key) })
+	partitions, first := make([]kmsg.FetchRequestTopicPartition, 0, len(targets)), 0 // of all topics, and of the last
 	for _, w := range targets {
 		if s.known[w.key] == w.entry && w.entry.at == w.at {
 			continue
@@ -40,14 +41,15 @@ func (s *session) request(targets []target) *kmsg.FetchRequest {
 		if n := len(req.Topics); n == 0 || req.Topics[n-1].TopicID != id {
 			t := kmsg.NewFetchRequestTopic()
 			t.Topic, t.TopicID = w.partition.TopicPartition().Topic, id
-			req.Topics = append(req.Topics, t)
+			req.Topics, first = append(req.Topics, t), len(partitions)
 		}
 		t := &req.Topics[len(req.Topics)-1]
 		p := kmsg.NewFetchRequestTopicPartition()
 		p.Partition = w.key.partition
 		p.CurrentLeaderEpoch, p.FetchOffset, p.LastFetchedEpoch = int32(w.at.LeaderEpoch), w.at.Offset, int32(w.at.LastEpoch)
 		p.LogStartOffset, p.HighWatermark = w.at.LogStartOffset, w.at.HighWatermark
-		t.Partitions = append(t.Partitions, p)
+		partitions = append(partitions, p)
+		t.Partitions = slices.Clip(partitions[first:])
 	}
 	for k := range s.forgotten {
 		t := kmsg.NewFetchRequestForgottenTopic()
