@@ -56,6 +56,9 @@ type Answer struct {
 	// leave in one write with this one. It runs on the writer goroutine, before
 	// Wait if at all, and does not block.
 	Ready func() bool
+	// Brief says that Wait returns within about BriefWait. The connection's reader may then run it,
+	// and notices only afterwards that the client has disconnected.
+	Brief bool
 	// Parts are the encoded body without response header, in pieces.
 	Parts []Part
 	// None says that the request gets no answer at all (acks=0).
@@ -64,6 +67,9 @@ type Answer struct {
 	// is logged at debug.
 	Close error
 }
+
+// BriefWait is the default of fetch.max.wait.ms and of replica.fetch.wait.max.ms.
+const BriefWait = 500 * time.Millisecond
 
 // Part is a piece of an encoded body: bytes, or a region of a file.
 type Part struct {
@@ -92,7 +98,7 @@ func (a Answer) Then(change func(Answer) Answer) Answer {
 	if a.Wait == nil {
 		return change(a)
 	}
-	return Answer{Ready: a.Ready, Wait: func(ctx context.Context) Answer { return a.Wait(ctx).Then(change) }}
+	return Answer{Ready: a.Ready, Brief: a.Brief, Wait: func(ctx context.Context) Answer { return a.Wait(ctx).Then(change) }}
 }
 
 // blocks tells whether completing the answer may take time.

@@ -81,6 +81,11 @@ func (c *Conn) dispatch(ctx context.Context, cancel context.CancelFunc, f *frame
 	// From here on the request waits for its client or for an event.
 	f.waiting()
 	p.memory.waiting()
+	if p.answer.Brief && !api.RunsAhead && c.held == nil {
+		// The next request would wait for this response anyway, so the writer need not be woken.
+		c.release(f)
+		c.await(ctx, &p)
+	}
 	p.followed = api.RunsAhead && c.nextRunsAhead(f)
 	if err := c.answer(ctx, cancel, &p); err != nil {
 		return err

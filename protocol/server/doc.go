@@ -9,7 +9,8 @@
 //
 // Each connection has a reader goroutine, which reads a frame, decodes it and runs the
 // handler. If the response is complete and no earlier one is outstanding, the reader
-// also writes it. The first response that waits (a parked fetch, acks=all) starts a
+// also writes it, as it does after a short wait (Answer.Brief). The first other response
+// that waits (a long fetch, acks=all) starts a
 // writer goroutine, which completes and writes queued responses in order. Produce is
 // handled while earlier Produce responses wait (API.RunsAhead), and Produce requests that
 // arrive together share one write for their responses. Every other request starts after

@@ -260,3 +260,25 @@ func TestWaits(t *testing.T) {
 	}
 	p.expect(2)
 }
+
+func TestBriefWaitNeedsNoWriter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ln, release := newPipeListener(), make(chan struct{})
+		var conn *Conn
+		_, stop := serveOn(t, Config{}, ln, metadata(func(ctx context.Context, req *Request) Answer {
+			a := waiting(release)(ctx, req)
+			a.Brief, conn = true, req.Conn
+			return a.Then(func(a Answer) Answer { return a })
+		}))
+		defer stop()
+		p := ln.connect(t)
+		for id := range int32(2) {
+			p.send(id, metadataRequest())
+			if synctest.Wait(); conn.queue != nil {
+				t.Error("the connection has a writer")
+			}
+			release <- struct{}{}
+			p.expect(id)
+		}
+	})
+}
