@@ -8,6 +8,7 @@ import (
 
 	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/klamm/klamm/broker/internal/fetch"
 	"github.com/klamm/klamm/broker/internal/txn"
@@ -361,24 +362,39 @@ func (run *produceRun) flushDue() bool {
 	return false
 }
 
+// parallelFlushes is how many partitions of a request are synced at a time. A file system commits
+// concurrent syncs together.
+const parallelFlushes = 16
+
 // flush syncs the entries that require it. Concurrent requests share a sync.
 func (run *produceRun) flush() {
+	var others errgroup.Group
+	others.SetLimit(parallelFlushes - 1)
 	for i := range run.entries {
-		e := &run.entries[i]
-		if !e.inLog || !e.appended.FlushDue {
-			continue
+		switch e := &run.entries[i]; {
+		case !e.inLog || !e.appended.FlushDue:
+		case i == len(run.entries)-1:
+			run.flushEntry(e)
+		default:
+			others.Go(func() error { run.flushEntry(e); return nil })
 		}
-		if err := e.partition.Flush(e.appended); err != nil {
-			e.err, e.pending = err, false
-			run.h.log.Error().Err(err).Str("topic", e.partition.TopicPartition().Topic).Int32("partition", e.index).Msg("flush failed")
-		}
+	}
+	_ = others.Wait() // the errors are in the entries
+}
+
+func (run *produceRun) flushEntry(e *produceEntry) {
+	if err := e.partition.Flush(e.appended); err != nil {
+		e.err, e.pending = err, false
+		run.h.log.Error().Err(err).Str("topic", e.partition.TopicPartition().Topic).Int32("partition", e.index).Msg("flush failed")
 	}
 }
 
 // wait syncs if necessary, and parks the request until all its batches are committed or the
 // deadline has passed. It runs on the connection's writer goroutine.
 func (run *produceRun) wait(ctx context.Context) server.Answer {
-	run.flush()
+	if run.flushDue() {
+		run.flush()
+	}
 	w := replica.NewWaiter(len(run.entries))
 	for run.countPending() > 0 {
 		for i := range run.entries {
