@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/klamm/klamm/internal/base/wait"
@@ -31,12 +32,13 @@ type Condition struct {
 
 // Waiter is one parked request, such as a Fetch that waits for bytes or a Produce that waits for
 // the high watermark. It has an entry in the wait list of each of its partitions. It belongs to the
-// waiting goroutine, which is the connection's writer. Partitions only signal it.
+// waiting goroutine. Partitions only signal it.
 type Waiter struct {
 	// wake has size 1, because one token is enough to show that something has happened. Senders
 	// never block.
 	wake    chan struct{}
 	entries []waitEntry
+	timer   *time.Timer // nil until the first wait
 }
 
 // waitEntry is the entry of a waiter or a watch in one partition's wait list.
@@ -55,8 +57,11 @@ func NewWaiter(n int) *Waiter {
 	return &Waiter{wake: make(chan struct{}, 1), entries: make([]waitEntry, 0, n)}
 }
 
+// Reserve lets a waiter that is not parked park at up to n partitions.
+func (w *Waiter) Reserve(n int) { w.entries = slices.Grow(w.entries, n) }
+
 // Park adds the waiter to the partition's wait list until cond is met. If it is met already, Wait
-// returns at once. Park panics beyond the number of partitions that was passed to NewWaiter.
+// returns at once. Park panics beyond the number of partitions that was passed to NewWaiter or Reserve.
 func (w *Waiter) Park(p *Partition, cond Condition) {
 	if len(w.entries) == cap(w.entries) {
 		panic("replica: a waiter parks at more partitions than it was made for")
@@ -75,12 +80,16 @@ func (w *Waiter) Wait(ctx context.Context, deadline time.Time) bool {
 		return true
 	default:
 	}
-	timer := time.NewTimer(time.Until(deadline))
-	defer timer.Stop()
+	if w.timer == nil {
+		w.timer = time.NewTimer(time.Until(deadline))
+	} else {
+		w.timer.Reset(time.Until(deadline))
+	}
+	defer w.timer.Stop()
 	select {
 	case <-w.wake:
 		return true
-	case <-timer.C:
+	case <-w.timer.C:
 		return false
 	case <-ctx.Done():
 		return false
@@ -93,6 +102,7 @@ func (w *Waiter) leave() {
 		at := &w.entries[i]
 		at.partition.unpark(at)
 	}
+	clear(w.entries)
 	w.entries = w.entries[:0]
 	select {
 	case <-w.wake:

@@ -8,7 +8,7 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// Watcher connects a follower's fetch session to its idle partitions. Each has a Watch that lasts
+// Watcher connects a fetch session to its idle partitions. Each has a Watch that lasts
 // across fetches, so a fetch visits only the partitions that have changed.
 type Watcher struct {
 	replica protocol.NodeID
@@ -21,7 +21,7 @@ type Watcher struct {
 	woken  []*Watch
 }
 
-// NewWatcher returns the watcher of a follower.
+// NewWatcher returns the watcher of a follower, or of a consumer for NoNode.
 func NewWatcher(replica protocol.NodeID) *Watcher { return &Watcher{replica: replica} }
 
 // Replica returns the follower's broker ID.
@@ -57,16 +57,20 @@ func (w *Watcher) Wake(waiter *Waiter) {
 }
 
 // Woken returns the watches that were woken since the last call.
-func (w *Watcher) Woken() []*Watch {
+func (w *Watcher) Woken() []*Watch { return w.AppendWoken(nil) }
+
+// AppendWoken is Woken with the caller's memory.
+func (w *Watcher) AppendWoken(woken []*Watch) []*Watch {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	woken := w.woken
-	w.woken = nil
+	woken = append(woken, w.woken...)
+	clear(w.woken)
+	w.woken = w.woken[:0]
 	return woken
 }
 
-// Begin watches a partition on which the follower is caught up. sent is the result that the
-// follower has just received. Begin returns false if the partition is not idle, and the next fetch
+// Begin watches a partition on which the client is caught up. sent is the result that the
+// client has just received. Begin returns false if the partition is not idle, and the next fetch
 // must then read it again.
 func (w *Watch) Begin(watcher *Watcher, p *Partition, req FetchRequest, sent Fetched) bool {
 	p.mu.Lock()
@@ -78,6 +82,9 @@ func (w *Watch) Begin(watcher *Watcher, p *Partition, req FetchRequest, sent Fet
 	w.waitEntry = waitEntry{watch: w, partition: p, cond: Condition{
 		HighWatermark: sent.HighWatermark + 1, LEO: req.Offset + 1, LeaderEpoch: sent.LeaderEpoch,
 	}}
+	if req.Replica < 0 {
+		w.cond.LEO = Never
+	}
 	p.waiters.add(&w.waitEntry)
 	return true
 }
@@ -97,11 +104,14 @@ func (w *Watch) End() {
 // partition wakes its watches.
 func (p *Partition) idleLocked(req FetchRequest, sent Fetched) bool {
 	if p.role != roleLeader || p.leaderEpoch != sent.LeaderEpoch || sent.Diverges || req.Unproven ||
-		p.isr.proposed != nil || !slices.Contains(p.isr.committed, req.Replica) {
+		sent.HighWatermark != p.highWatermark || sent.LogStartOffset != p.log.LogStartOffset() {
 		return false
 	}
+	if req.Replica < 0 {
+		return req.Offset == p.highWatermark
+	}
 	leo := p.log.LEO()
-	if req.Offset != leo || sent.HighWatermark != p.highWatermark || sent.LogStartOffset != p.log.LogStartOffset() {
+	if req.Offset != leo || p.isr.proposed != nil || !slices.Contains(p.isr.committed, req.Replica) {
 		return false
 	}
 	i := slices.IndexFunc(p.followers, func(f follower) bool { return f.id == req.Replica })

@@ -2,9 +2,9 @@
 // the response encoder. broker/replica decides what a fetch may read, and wakes parked fetches.
 //
 // Handle lists the partitions from the request or its session, and reads them on the connection's
-// reader. With too few bytes, the fetch parks on the connection's writer and reads again when it
-// is woken. Encoder puts headers around the file regions, so the records are never copied. A
-// follower's fetch skips the partitions on which it is caught up (watch.go).
+// reader. With too few bytes, the fetch parks (wait.go) and reads again when it
+// is woken. Encoder puts headers around the file regions, so the records are never copied. An
+// incremental fetch skips the partitions on which its client is caught up (watch.go).
 //
 // The package has no goroutines. Lock order: fetchSession.mu, then replica.Partition.mu.
 // sessionCache.mu is a leaf.

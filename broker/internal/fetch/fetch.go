@@ -3,7 +3,6 @@ package fetch
 import (
 	"context"
 	"errors"
-	"fmt"
 	"sync/atomic"
 	"time"
 
@@ -83,8 +82,7 @@ func New(cfg Config, images Images, partitions Partitions, log zerolog.Logger) *
 	}
 }
 
-// fetchRun is one fetch in progress. One goroutine owns it at a time: first the connection's
-// reader, then its writer.
+// fetchRun is one fetch in progress. One goroutine owns it at a time.
 type fetchRun struct {
 	h        *Handler
 	version  int16
@@ -109,7 +107,9 @@ type fetchRun struct {
 
 	readCommitted bool
 
-	items []fetchItem
+	scratch
+	// parked is the fetch's share of Handler.parkedItems.
+	parked int
 
 	// behind is set if the follower does not know some high watermark yet.
 	behind bool
@@ -119,6 +119,12 @@ type fetchRun struct {
 	session      *fetchSession // of an incremental fetch
 	sessionEpoch int32         // the session's epoch after this request
 	wantsSession bool          // a full fetch that requests a session
+}
+
+// scratch is the memory that the fetches of a session pass on to each other.
+type scratch struct {
+	items  []fetchItem
+	waiter *replica.Waiter // nil until a fetch parks
 }
 
 // fetchItem is one partition of a fetch, in the order of reading.
@@ -182,7 +188,7 @@ func (h *Handler) Handle(_ context.Context, req *server.Request) server.Answer {
 		return run.respond()
 	}
 	run.deadline = req.Received.Add(time.Duration(body.MaxWaitMillis) * time.Millisecond)
-	return server.Answer{Wait: run.wait}
+	return server.Answer{Wait: run.wait, Brief: run.deadline.Sub(req.Received) <= server.BriefWait}
 }
 
 func (h *Handler) newRun(body *kmsg.FetchRequest, req *server.Request) *fetchRun {
@@ -422,112 +428,6 @@ func (run *fetchRun) releaseAll() {
 	}
 }
 
-// wait parks the fetch on its partitions until read says to respond, or until the deadline. It runs
-// on the connection's writer goroutine.
-func (run *fetchRun) wait(ctx context.Context) server.Answer {
-	if n := int64(len(run.items)); run.session != nil && n > FewPartitions {
-		// An incremental request is small however many partitions it parks on, so the
-		// server cannot charge for it. One fetch per session never exceeds this limit.
-		defer run.h.parkedItems.Add(-n)
-		if run.h.parkedItems.Add(n) > int64(run.h.cfg.SessionPartitions) {
-			return run.respond()
-		}
-	}
-	w := replica.NewWaiter(len(run.items))
-	for {
-		// A parked fetch holds no segment, so it reads again after the wait.
-		run.releaseAll()
-		run.shortenWait()
-		run.watchIdle()
-		for i := range run.items {
-			it := &run.items[i]
-			it.partition.ParkForFetch(w, run.request(it, 0, false), it.fetched)
-		}
-		woken, another := run.park(ctx, w)
-		if run.addWoken() {
-			w = replica.NewWaiter(len(run.items))
-		}
-		if err := ctx.Err(); err != nil {
-			return server.Answer{Close: fmt.Errorf("fetch was parked: %w", err)}
-		}
-		if run.read() || !woken || another || !time.Now().Before(run.deadline) {
-			if run.hasOutOfRange() {
-				return run.confirmOutOfRange(ctx)
-			}
-			return run.respond()
-		}
-	}
-}
-
-// watermarkHold is how long a new high watermark waits for records to carry it to a follower.
-// Without that, each acks=all request would cause two fetches per follower: one for its records and
-// one for their commit.
-const watermarkHold = 5 * time.Millisecond
-
-// registrationHold limits the fetch of a broker whose registration has not arrived here. It may
-// arrive a few milliseconds later.
-const registrationHold = 20 * time.Millisecond
-
-// shortenWait ends a follower's fetch early if the follower lacks a high watermark, or if its
-// registration is unknown.
-func (run *fetchRun) shortenWait() {
-	switch {
-	case run.behind:
-		run.endBy(time.Now().Add(watermarkHold))
-	case run.epochStatus == epochAhead:
-		run.endBy(time.Now().Add(registrationHold))
-	}
-}
-
-// endBy moves the deadline forward to t.
-func (run *fetchRun) endBy(t time.Time) {
-	if t.Before(run.deadline) {
-		run.deadline = t
-	}
-}
-
-// arrivalCost is the minimum duration of a follower's fetch, per partition, before a new partition
-// ends it. Otherwise a series of topic creations would keep both brokers busy with fetches.
-const arrivalCost = 10 * time.Microsecond
-
-// park sleeps until the waiter is woken or the fetch must end. another is set if the follower has a
-// new partition on this leader, which it must add to its fetch.
-func (run *fetchRun) park(ctx context.Context, w *replica.Waiter) (woken, another bool) {
-	if !run.follower || run.epochStatus != epochCurrent {
-		return w.Wait(ctx, run.deadline), false
-	}
-	if run.watching() {
-		run.session.watcher.Wake(w)
-		defer run.session.watcher.Wake(nil)
-	}
-	until, leave := run.h.partitions.ParkForArrival(w, run.replica, run.deadline)
-	free, held := run.heldUntil()
-	least := run.received.Add(time.Duration(len(run.items)) * arrivalCost)
-	if until.Before(least) && !least.After(run.deadline) {
-		until = least
-	}
-	if held = held && free.Before(until); held {
-		until = free
-	}
-	woken = w.Wait(ctx, until) || held && ctx.Err() == nil
-	another = leave()
-	if another && time.Now().Before(least) {
-		another = false // too early
-		run.endBy(least)
-	}
-	return woken, another
-}
-
-// heldUntil returns when the throttle will release the records that it withholds, if any.
-func (run *fetchRun) heldUntil() (free time.Time, held bool) {
-	for i := range run.items {
-		if run.items[i].fetched.Held {
-			return time.Now().Add(run.h.cfg.Throttle.Wait()), true
-		}
-	}
-	return time.Time{}, false
-}
-
 // charge counts the throttled records of the response.
 func (run *fetchRun) charge() {
 	for i := range run.items {
@@ -545,7 +445,11 @@ func (run *fetchRun) respond() server.Answer {
 		return server.Answer{Response: fetchError(run.version, err, session)}
 	}
 	run.charge()
-	return server.Answer{Parts: run.encode(session)}
+	parts := run.encode(session)
+	if run.session != nil {
+		run.session.recycle(&run.scratch)
+	}
+	return server.Answer{Parts: parts}
 }
 
 // fetchError returns a response with a top-level error.

@@ -13,11 +13,15 @@ import (
 // preferredReadReplica returns the follower from which a consumer should read a partition. It
 // returns false if the leader should serve it, or if this broker is not the leader.
 func (run *fetchRun) preferredReadReplica(it *fetchItem) (protocol.NodeID, bool) {
-	if !run.h.cfg.RackAware || run.rack == "" || run.follower {
+	if !run.mayRedirect() {
 		return protocol.NoNode, false
 	}
 	leader, followers := it.partition.ReadReplicas(it.params.offset)
 	return nearest(run.h.images.Image(), run.listener, run.rack, leader, followers)
+}
+
+func (run *fetchRun) mayRedirect() bool {
+	return run.rack != "" && !run.follower && run.h.cfg.RackAware
 }
 
 // nearest chooses like Kafka's RackAwareReplicaSelector: the leader if it is in the consumer's

@@ -1,6 +1,7 @@
 package fetch
 
 import (
+	"slices"
 	"sync"
 	"time"
 
@@ -65,8 +66,9 @@ type fetchSession struct {
 	weight int // of parts
 	// order is a ring of the partitions in the order of reading. One that has returned records
 	// moves to the end, so that a small response limit starves none.
-	order        sessionPartition
-	watchedParts // only in a follower's session
+	order sessionPartition
+	watchedParts
+	spare scratch
 }
 
 // sessionPartition is one partition of a session.
@@ -181,6 +183,8 @@ func (s *fetchSession) update(run *fetchRun, req *kmsg.FetchRequest) (before, af
 	s.epoch = nextFetchEpoch(s.epoch)
 	run.session, run.sessionEpoch = s, s.epoch
 	s.refreshWatchesLocked(run)
+	run.scratch, s.spare = s.spare, scratch{}
+	run.items = slices.Grow(run.items, len(s.parts)-s.count)
 	for p := s.order.next; p != &s.order; p = p.next {
 		run.items = append(run.items, fetchItem{key: p.key, params: p.params, name: p.name, cached: p})
 	}
@@ -205,6 +209,20 @@ func (s *fetchSession) finish(run *fetchRun) (int32, error) {
 	}
 	s.watchIdleLocked(run)
 	return s.id, nil
+}
+
+// maxSpareItems limits the memory that a session keeps between two fetches.
+const maxSpareItems = 64
+
+// recycle takes the memory of a fetch that has responded.
+func (s *fetchSession) recycle(used *scratch) {
+	if cap(used.items) <= maxSpareItems {
+		clear(used.items)
+		s.mu.Lock()
+		s.spare = scratch{used.items[:0], used.waiter}
+		s.mu.Unlock()
+	}
+	*used = scratch{}
 }
 
 func fetchKeyOf(t *kmsg.FetchRequestTopic, j int) fetchKey {

@@ -7,11 +7,15 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// watchedParts are the partitions of a follower's session on which it is caught up. Fetches skip
+// watchedParts are the partitions of a session on which its client is caught up. Fetches skip
 // them until a watch wakes, so their cost depends on the changed partitions alone. The session's mu
 // guards these fields.
 type watchedParts struct {
-	watcher      *replica.Watcher // nil in a consumer's session
+	watcher *replica.Watcher
+	// parked is the waiter of the session's current fetch while that is parked, or nil.
+	parked *replica.Waiter
+	// authorizedAt is the metadata offset at which a consumer's watched partitions were authorized.
+	authorizedAt int64
 	replicaEpoch protocol.BrokerEpoch
 	ring         sessionPartition // the longest watched first
 	count        int
@@ -26,8 +30,20 @@ const sweepInterval = 30 * time.Second
 func (q *watchedParts) init(run *fetchRun, now time.Time) {
 	q.ring.prev, q.ring.next = &q.ring, &q.ring
 	q.swept, q.replicaEpoch = now, run.replicaEpoch
-	if run.follower {
-		q.watcher = replica.NewWatcher(run.replica)
+	q.watcher = replica.NewWatcher(run.replica)
+}
+
+// setParkedLocked sets the waiter that the watches wake. It may be nil.
+func (q *watchedParts) setParkedLocked(w *replica.Waiter) {
+	q.parked = w
+	q.watcher.Wake(w)
+}
+
+// releaseParkedLocked wakes a parked fetch that has lost its watches.
+func (q *watchedParts) releaseParkedLocked() {
+	if q.parked != nil {
+		q.parked.Wake()
+		q.setParkedLocked(nil)
 	}
 }
 
@@ -44,14 +60,15 @@ func (s *fetchSession) unwatchLocked(p *sessionPartition) {
 }
 
 // refreshWatchesLocked begins a fetch. It ends the watches that were woken, and a share of the
-// oldest ones. It ends all of them if the follower's identity has changed.
+// oldest ones. It ends all of them if the client's identity has changed, or a consumer's ACLs may have.
 func (s *fetchSession) refreshWatchesLocked(run *fetchRun) {
-	if s.watcher == nil {
-		return
+	s.releaseParkedLocked()
+	s.takeWokenLocked(func(*sessionPartition) {})
+	n, offset := s.count, s.authorizedAt
+	if run.permissions != nil {
+		offset = run.h.images.Image().Offset()
 	}
-	s.wokenLocked()
-	n := s.count
-	if s.replicaEpoch == run.replicaEpoch && run.replica == s.watcher.Replica() {
+	if s.replicaEpoch == run.replicaEpoch && run.replica == s.watcher.Replica() && offset == s.authorizedAt {
 		n = int(int64(s.count) * int64(min(run.received.Sub(s.swept), sweepInterval)) / int64(sweepInterval))
 	}
 	if n > 0 || s.count == 0 {
@@ -60,37 +77,38 @@ func (s *fetchSession) refreshWatchesLocked(run *fetchRun) {
 			s.unwatchLocked(s.ring.next)
 		}
 	}
+	s.authorizedAt = offset
 	s.watcher.Seen(run.received)
 }
 
-// wokenLocked ends the watches that were woken, and returns their partitions.
-func (s *fetchSession) wokenLocked() (woken []*sessionPartition) {
-	for _, w := range s.watcher.Woken() {
+// takeWokenLocked ends the watches that were woken, and passes their partitions to each.
+func (s *fetchSession) takeWokenLocked(each func(*sessionPartition)) {
+	var few [FewPartitions]*replica.Watch
+	for _, w := range s.watcher.AppendWoken(few[:0]) {
 		if p := w.Owner.(*sessionPartition); p.watched {
 			s.unwatchLocked(p)
-			woken = append(woken, p)
+			each(p)
 		}
 	}
-	return woken
 }
 
 // watchIdleLocked starts watching the idle partitions of a fetch.
 func (s *fetchSession) watchIdleLocked(run *fetchRun) {
-	if s.watcher == nil || s.ended || s.watcher.Replica() != run.replica {
+	if s.ended || run.mayRedirect() || s.watcher.Replica() != run.replica {
 		return
 	}
 	for i := range run.items {
-		if it := &run.items[i]; it.idle() && run.watch(it) {
+		if it := &run.items[i]; it.idle() && !(run.follower && it.followerIsBehind()) && run.watch(it) {
 			it.watched = true
 		}
 	}
 }
 
-// idle reports whether the follower has received everything about a partition.
+// idle reports whether the client has received everything about a partition.
 func (it *fetchItem) idle() bool {
 	f, p := &it.fetched, it.cached
 	return it.partition != nil && it.err == nil && it.size == 0 && !f.Diverges && !p.watched && p.next != nil &&
-		f.HighWatermark == p.highWatermark && f.LogStartOffset == p.logStartOffset && !it.followerIsBehind() && it.params == p.params
+		f.HighWatermark == p.highWatermark && f.LogStartOffset == p.logStartOffset && it.params == p.params
 }
 
 // followerIsBehind reports whether the request has an older high watermark or log start offset than
@@ -108,7 +126,7 @@ func (run *fetchRun) watch(it *fetchItem) bool {
 	if !p.watch.Begin(s.watcher, it.partition, run.request(it, 0, false), it.fetched) {
 		return false
 	}
-	p.watched = true
+	p.watched, p.name = true, it.name
 	s.count++
 	s.unlinkLocked(p)
 	p.prev, p.next = s.ring.prev, &s.ring
@@ -116,59 +134,59 @@ func (run *fetchRun) watch(it *fetchItem) bool {
 	return true
 }
 
-// watching reports whether the fetch may have watched partitions besides its items.
-func (run *fetchRun) watching() bool { return run.session != nil && run.session.watcher != nil }
-
-// watchIdle replaces the idle items of a fetch with watches, before it parks.
-func (run *fetchRun) watchIdle() {
-	if !run.watching() {
-		return
-	}
+// watchIdle replaces the idle items of a fetch with watches, before it parks. It returns false if the
+// session has ended, or a later request has taken it over.
+func (run *fetchRun) watchIdle() bool {
 	s := run.session
+	if s == nil {
+		return true
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.epoch != run.sessionEpoch {
-		return // a later request has taken over the session
-	}
-	s.watchIdleLocked(run)
-	left := run.items[:0]
-	for i := range run.items {
-		if !run.items[i].watched {
-			left = append(left, run.items[i])
-		}
-	}
-	clear(run.items[len(left):])
-	run.items = left
-}
-
-// addWoken adds the partitions whose watches were woken to a parked fetch, and reports whether
-// there were any.
-func (run *fetchRun) addWoken() bool {
-	if !run.watching() {
+	if s.epoch != run.sessionEpoch || s.ended {
 		return false
 	}
-	s := run.session
-	s.mu.Lock()
-	first := len(run.items)
-	if s.epoch == run.sessionEpoch {
-		for _, p := range s.wokenLocked() {
-			run.items = append(run.items, fetchItem{key: p.key, params: p.params, name: p.name, cached: p})
+	s.watchIdleLocked(run)
+	s.setParkedLocked(run.waiter)
+	n := 0
+	for i := range run.items {
+		if !run.items[i].watched {
+			run.items[n] = run.items[i]
+			n++
 		}
+	}
+	clear(run.items[n:])
+	run.items = run.items[:n]
+	return true
+}
+
+// addWoken adds the partitions whose watches were woken to a fetch that was parked.
+func (run *fetchRun) addWoken() {
+	s, first := run.session, len(run.items)
+	if s == nil {
+		return
+	}
+	s.mu.Lock()
+	if s.epoch == run.sessionEpoch {
+		s.setParkedLocked(nil)
+		s.takeWokenLocked(func(p *sessionPartition) {
+			run.items = append(run.items, fetchItem{key: p.key, params: p.params, name: p.name, cached: p})
+		})
 	}
 	s.mu.Unlock()
 	run.h.resolve(run, first)
-	return len(run.items) > first
 }
 
 // stopWatching ends the watches of a closed session, which may be nil. It waits for appends in
 // progress.
 func (s *fetchSession) stopWatching() {
-	if s == nil || s.watcher == nil {
+	if s == nil {
 		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.ended = true
+	s.releaseParkedLocked()
 	for s.count > 0 {
 		s.unwatchLocked(s.ring.next)
 	}

@@ -121,12 +121,12 @@ func TestFetchSkipsIdlePartitions(t *testing.T) {
 		s.want(2, s.fetch(), "[b bytes:true hw:0 start:0] after 100ms")
 		// The batch is sent again until the follower's fetch offset has passed it.
 		s.want(2, s.fetch(), "[b bytes:true hw:0 start:0] after 0s")
-		s.want(2, s.fetch("b 1 0 0"), "[b bytes:false hw:1 start:0] after 5ms")
+		s.want(2, s.fetch("b 1 0 0"), "[b bytes:false hw:1 start:0] after 25ms")
 		s.want(3, s.fetch("b 1 1 0"), "[] after 500ms")
 		// An append between two fetches.
 		w.Append("a", 2)
 		s.want(2, s.fetch(), "[a bytes:true hw:0 start:0] after 0s")
-		s.want(2, s.fetch("a 2 0 0"), "[a bytes:false hw:2 start:0] after 5ms")
+		s.want(2, s.fetch("a 2 0 0"), "[a bytes:false hw:2 start:0] after 25ms")
 		s.want(3, s.fetch("a 2 2 0"), "[] after 500ms")
 		// A new log start offset is sent at the end of the fetch, and the follower then confirms
 		// it.
@@ -152,7 +152,9 @@ func TestFetchHoldsTheWatermark(t *testing.T) {
 		s.fetch()
 		go func() { time.Sleep(2 * time.Millisecond); w.Append("b", 1) }()
 		s.want(0, s.fetch("a 1 0 0"), "[a bytes:false hw:1 start:0 b bytes:true hw:0 start:0] after 2ms")
-		s.want(1, s.fetch("a 1 1 0", "b 1 0 0"), "[b bytes:false hw:1 start:0] after 5ms")
+		s.want(1, s.fetch("a 1 1 0", "b 1 0 0"), "[b bytes:false hw:1 start:0] after 25ms")
+		w.fetch.cfg.RackAware = true
+		s.want(1, s.fetch("b 1 0 0"), "[b bytes:false hw:1 start:0] after 5ms")
 	})
 }
 
@@ -166,7 +168,7 @@ func TestFetchRepeatsOffsetsThatTheFollowerMissed(t *testing.T) {
 		w.Append("a", 2)
 		s.fetch()
 		for range 2 {
-			s.want(0, s.fetch("a 2 0 0"), "[a bytes:false hw:2 start:0] after 5ms")
+			s.want(0, s.fetch("a 2 0 0"), "[a bytes:false hw:2 start:0] after 25ms")
 		}
 		s.want(1, s.fetch("a 2 2 0"), "[] after 500ms")
 		w.deleteRecords("a", 1)
