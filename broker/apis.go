@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/klamm/klamm/api"
@@ -79,6 +80,6 @@ func (b *Broker) APIs(cfg APIConfig) []server.API {
 	if cfg.Problems != nil {
 		describeCluster = b.withProblems(describeCluster, cfg)
 	}
-	apis := append([]server.API{b.withPings(api.ApiVersions(env)), describeCluster, api.DescribeACLs(env), api.DescribeConfigs(env)}, admin.APIs()...)
-	return append(append(apis, cfg.Data...), cfg.Groups...)
+	always := []server.API{b.withPings(api.ApiVersions(env)), describeCluster, api.DescribeACLs(env), api.DescribeConfigs(env)}
+	return append(always, b.withRelease(slices.Concat(admin.APIs(), cfg.Data, cfg.Groups))...)
 }

@@ -27,6 +27,7 @@ type Broker struct {
 	monitor     *monitor
 	heartbeater atomic.Pointer[heartbeater] // nil before the registration
 	farewell    atomic.Pointer[farewell]    // nil unless a controlled shutdown needs one
+	releasing   atomic.Bool                 // clients are refused; see release.go
 
 	mu         sync.Mutex // a leaf
 	failedDirs []protocol.UUID
@@ -54,6 +55,9 @@ func New(cfg Config, log zerolog.Logger) *Broker {
 	b.producerIDs = newProducerIDs(cfg.Requests, cfg.NodeID, b.Epoch, b.log)
 	b.catchUp = newCatchUp(cfg.Requests, b.log)
 	b.monitor = newMonitor(&b.cfg, b.received.Image, b.log)
+	if cfg.Detection.Disconnect != nil {
+		b.monitor.polled = b.updateRelease
+	}
 	return b
 }
 

@@ -40,6 +40,8 @@ type heartbeater struct {
 	logs atomic.Pointer[LogReporter]
 	// markedStore is the last remote store whose marker the broker has found, or nil.
 	markedStore atomic.Pointer[protocol.UUID]
+	// fenced is what the last response said.
+	fenced atomic.Bool
 
 	wake     chan struct{} // size 1: a heartbeat is due now
 	unfenced chan struct{} // closed at the first response that reports it
@@ -52,16 +54,17 @@ type heartbeater struct {
 	lastResponse time.Time
 
 	// These belong to the goroutine of run.
-	fenced    bool
 	failures  int // consecutive heartbeats without a response
 	lastError protocol.Error
 }
 
 func newHeartbeater(cfg *Config, log zerolog.Logger, epoch protocol.BrokerEpoch, offset func() int64, offline func() []protocol.UUID) *heartbeater {
-	return &heartbeater{
-		cfg: cfg, log: log, epoch: epoch, offset: offset, offline: offline, fenced: true, lastResponse: time.Now(),
+	h := &heartbeater{
+		cfg: cfg, log: log, epoch: epoch, offset: offset, offline: offline, lastResponse: time.Now(),
 		wake: make(chan struct{}, 1), unfenced: make(chan struct{}), released: make(chan struct{}),
 	}
+	h.fenced.Store(true)
+	return h
 }
 
 // unfence makes further heartbeats request unfencing.
@@ -259,10 +262,9 @@ func (h *heartbeater) refused(code protocol.Error, shutdown bool) time.Duration 
 }
 
 func (h *heartbeater) noteFenced(fenced, shutdown bool) {
-	if fenced == h.fenced {
+	if fenced == h.fenced.Swap(fenced) {
 		return
 	}
-	h.fenced = fenced
 	if fenced && shutdown {
 		return // the end of a controlled shutdown
 	}

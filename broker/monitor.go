@@ -25,6 +25,9 @@ type Detection struct {
 	PollWrites func() int
 	// DiskHangs, if set, is called every few seconds while a write hangs. It must not block.
 	DiskHangs func()
+	// Disconnect, if set, ends the connections of the broker's listeners. The broker then releases
+	// its clients when it is cut off, or replaced with a hanging disk. It must not block.
+	Disconnect func()
 }
 
 // The monitor counts its own ticks instead of reading a clock. A broker that is paused or
@@ -47,10 +50,13 @@ type monitor struct {
 	log    zerolog.Logger
 	image  func() *metadata.Image
 	latest atomic.Pointer[liveness.Report]
+	// polled, if set, is called at each tick.
+	polled func(standing)
 
 	// These belong to the goroutine of run.
 	peers   []*pinger
 	pingers sync.WaitGroup
+	cutOff  time.Duration
 }
 
 func newMonitor(cfg *Config, image func() *metadata.Image, log zerolog.Logger) *monitor {
@@ -78,6 +84,9 @@ func (m *monitor) run(ctx context.Context, heartbeat func()) {
 		report := &liveness.Report{DiskHang: m.pollDisk(), Silent: m.pollPeers()}
 		if m.latest.Store(report); report.DiskHang > 0 || len(report.Silent) > 0 {
 			heartbeat()
+		}
+		if m.polled != nil {
+			m.polled(standing{diskHangs: report.DiskHang > 0, cutOff: m.pollCutOff(len(report.Silent)), fencedAtPeer: m.fencedAtPeer()})
 		}
 	}
 }
@@ -108,7 +117,7 @@ func (m *monitor) follow(ctx context.Context, peers []liveness.Peer) {
 	for _, peer := range peers {
 		if !slices.ContainsFunc(m.peers, func(p *pinger) bool { return p.peer == peer }) {
 			ctx, stop := context.WithCancel(ctx)
-			p := &pinger{peer: peer, log: m.log, dial: m.cfg.Detection.Dial, stop: stop, due: make(chan struct{}, 1)}
+			p := &pinger{own: m.cfg.NodeID, peer: peer, log: m.log, dial: m.cfg.Detection.Dial, stop: stop, due: make(chan struct{}, 1)}
 			m.peers = append(m.peers, p)
 			m.pingers.Go(func() { p.run(ctx) })
 		}

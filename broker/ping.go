@@ -2,7 +2,9 @@ package broker
 
 import (
 	"context"
+	"errors"
 	"sync/atomic"
+	"syscall"
 
 	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -15,6 +17,7 @@ import (
 
 // pinger pings one incarnation of a peer.
 type pinger struct {
+	own  protocol.NodeID
 	peer liveness.Peer
 	log  zerolog.Logger
 	dial func(context.Context, protocol.NodeID) (PeerConn, error)
@@ -25,6 +28,9 @@ type pinger struct {
 	// peer may advertise an address that only others can reach.
 	reached atomic.Bool
 	ticks   atomic.Int32 // since the last response
+	refused atomic.Bool  // the peer's host refused the last attempt to connect
+	// fencedAt is the offset of the peer's metadata if that has this broker as fenced, or 0.
+	fencedAt atomic.Int64
 }
 
 // tick requests a ping, and returns for how many ticks the oldest one has had no response.
@@ -60,12 +66,13 @@ func (p *pinger) pingOnNewConnection(ctx context.Context) bool {
 			attempt, cancel := context.WithTimeout(ctx, pingTimeout)
 			var err error
 			conn, err = p.dial(attempt, p.peer.ID)
+			p.refused.Store(errors.Is(err, syscall.ECONNREFUSED))
 			if cancel(); err != nil {
 				return true
 			}
 			defer conn.Close()
 		}
-		agreed, err := ping(ctx, conn)
+		agreed, err := p.ping(ctx, conn)
 		if err != nil {
 			return true
 		}
@@ -82,17 +89,20 @@ func (p *pinger) pingOnNewConnection(ctx context.Context) bool {
 	}
 }
 
-func ping(ctx context.Context, conn PeerConn) (agreed bool, err error) {
+func (p *pinger) ping(ctx context.Context, conn PeerConn) (agreed bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
 	defer cancel()
 	req := kmsg.NewPtrApiVersionsRequest()
 	req.ClientSoftwareName, req.ClientSoftwareVersion = "klamm", "1"
-	liveness.MarkPing(&req.UnknownTags)
+	liveness.SetSender(&req.UnknownTags, p.own)
 	resp, err := conn.Request(ctx, req)
 	if err != nil {
 		return false, err
 	}
 	versions, ok := resp.(*kmsg.ApiVersionsResponse)
+	if ok {
+		p.fencedAt.Store(liveness.FencedAt(&versions.UnknownTags))
+	}
 	return ok && liveness.IsPing(&versions.UnknownTags), nil
 }
 
@@ -100,11 +110,16 @@ func ping(ctx context.Context, conn PeerConn) (agreed bool, err error) {
 func (b *Broker) withPings(versions server.API) server.API {
 	if handle := versions.Handle; b.cfg.Detection.Dial != nil {
 		versions.Handle = func(ctx context.Context, req *server.Request) server.Answer {
-			if !liveness.IsPing(&req.Body.(*kmsg.ApiVersionsRequest).UnknownTags) {
+			tags := &req.Body.(*kmsg.ApiVersionsRequest).UnknownTags
+			if !liveness.IsPing(tags) {
 				return handle(ctx, req)
 			}
 			resp := kmsg.NewPtrApiVersionsResponse()
 			liveness.MarkPing(&resp.UnknownTags)
+			img := b.received.Image()
+			if sender, ok := img.Broker(liveness.Sender(tags)); ok && sender.Fenced && !req.Conn.LoggingIn() {
+				liveness.SetFencedAt(&resp.UnknownTags, img.Offset())
+			}
 			return server.Answer{Response: resp}
 		}
 	}

@@ -133,7 +133,7 @@ func (b *listenerSet) start(ctx context.Context, l config.Listener) error {
 	b.stage.Go(func(context.Context) error {
 		defer close(open.done)
 		defer stop()
-		if err := srv.Serve(serving, ln); err != nil {
+		if err := srv.Serve(serving, b.sockets.track(ln)); err != nil {
 			return fmt.Errorf("listener %s: %w", l.Name, err)
 		}
 		return nil

@@ -24,6 +24,8 @@ type role struct {
 
 	// services is set by load. The broker calls nothing that uses it before then.
 	services *services
+
+	sockets sockets
 }
 
 // Run runs the broker until ctx ends and its controlled shutdown is complete. It then closes the
@@ -126,6 +128,7 @@ func (r *role) detection() (d broker.Detection) {
 	d.PollWrites = func() int { return r.services.replicas.PollWrites() }
 	// The metadata log is often on the same disk, and an active controller must append to it.
 	d.DiskHangs = r.Quorum.Resign
+	d.Disconnect = r.sockets.disconnect
 	if r.FencesEarly() {
 		d.Dial = r.peerDialer("ping", client.Config{Serial: true})
 	}

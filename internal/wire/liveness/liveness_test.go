@@ -36,3 +36,23 @@ func FuzzReportOf(f *testing.F) {
 		}
 	})
 }
+
+func FuzzPing(f *testing.F) {
+	f.Add([]byte{})
+	f.Add([]byte(encoded[:4]))
+	f.Add([]byte(encoded[:8]))
+	f.Fuzz(func(t *testing.T, value []byte) {
+		var in, out kmsg.Tags
+		wire.Liveness.Set(&in, value)
+		if id := Sender(&in); id != -1 {
+			SetSender(&out, id)
+		} else if offset := FencedAt(&in); offset != 0 {
+			SetFencedAt(&out, offset)
+		} else {
+			return
+		}
+		if again := wire.Liveness.Value(&out); !IsPing(&out) || !bytes.Equal(again, value) {
+			t.Errorf("%x was written as %x", value, again)
+		}
+	})
+}
