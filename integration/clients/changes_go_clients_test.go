@@ -24,7 +24,11 @@ func franzOptions(bootstrap []string) []kgo.Opt {
 }
 
 func newFranzProducer(bootstrap []string, kind producerKind) (producer, error) {
-	opts := append(franzOptions(bootstrap), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	return franzProducerWith(franzOptions(bootstrap), kind)
+}
+
+func franzProducerWith(opts []kgo.Opt, kind producerKind) (producer, error) {
+	opts = append(opts, kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	switch kind {
 	case plain:
 		opts = append(opts, kgo.DisableIdempotentWrite())
@@ -113,7 +117,11 @@ type franzMember struct {
 }
 
 func newFranzMember(bootstrap []string, kind groupType, topic string, in *inbox) (changeMember, error) {
-	opts := append(franzOptions(bootstrap), kgo.ConsumeTopics(topic), kgo.FetchMaxWait(500*time.Millisecond))
+	return franzMemberWith(append(franzOptions(bootstrap), kgo.FetchMaxWait(500*time.Millisecond)), kind, topic, in)
+}
+
+func franzMemberWith(opts []kgo.Opt, kind groupType, topic string, in *inbox) (changeMember, error) {
+	opts = append(opts, kgo.ConsumeTopics(topic))
 	switch kind {
 	case share:
 		opts = append(opts, kgo.ShareGroup(topic))

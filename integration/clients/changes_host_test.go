@@ -26,6 +26,7 @@ import (
 //	NAME close                           commits what a member has read, and closes the client
 //
 // A member also prints "NAME read VALUE" for each record, and "NAME died TEXT" at a fatal error.
+// The hosts of Java and librdkafka take KEY=VALUE arguments, which replace their common settings.
 type changeHost struct {
 	process *harness.Process
 
@@ -65,10 +66,12 @@ func startChangeHost(t *testing.T, library string, command ...string) *changeHos
 	return h
 }
 
-func startJava(t *testing.T) *changeHost {
+func startJava(t *testing.T, settings ...string) *changeHost {
 	classPath := harness.JavaClassPath(t, "testdata/applications/streams/pom.xml", "../../changes/Clients.java")
-	return startChangeHost(t, "Java", "java", "-Xmx1G", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1",
-		"-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", classPath, "Clients", t.TempDir())
+	return startChangeHost(t, "Java", append([]string{
+		"java", "-Xmx1G", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1",
+		"-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", classPath, "Clients", t.TempDir(),
+	}, settings...)...)
 }
 
 func scriptCommand(t *testing.T, language *harness.Language, file string, args ...string) []string {

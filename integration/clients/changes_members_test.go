@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -35,13 +36,14 @@ type memberLibrary func(bootstrap []string, kind groupType, topic string, in *in
 type inbox struct {
 	mu     sync.Mutex
 	values []string
-	err    error // that has ended the member
+	times  []time.Time // when each value arrived
+	err    error       // that has ended the member
 }
 
 func (in *inbox) add(value string) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	in.values = append(in.values, value)
+	in.values, in.times = append(in.values, value), append(in.times, time.Now())
 }
 
 func (in *inbox) fail(err error) {

@@ -25,10 +25,11 @@ import org.apache.kafka.streams.StreamsConfig;
 import org.apache.kafka.streams.errors.StreamsUncaughtExceptionHandler.StreamThreadExceptionResponse;
 import org.apache.kafka.streams.kstream.Consumed;
 
-/** Clients STATE_DIR runs Kafka's producers, consumers and Streams. changes_host_test.go describes the commands. */
+/** Clients STATE_DIR [KEY=VALUE...] runs Kafka's producers, consumers and Streams. changes_host_test.go describes the commands. */
 public class Clients extends Thread {
     private static final Duration POLL = Duration.ofMillis(200);
     private static Path stateDir;
+    private static List<String> settings = List.of("metadata.max.age.ms=1000", "enable.metrics.push=false");
 
     private final BlockingQueue<List<String>> commands = new LinkedBlockingQueue<>();
     private KafkaProducer<String, String> producer;
@@ -87,7 +88,12 @@ public class Clients extends Thread {
     }
 
     private static Map<String, Object> config(String bootstrap) {
-        return new HashMap<>(Map.of("bootstrap.servers", bootstrap, "metadata.max.age.ms", 1000, "enable.metrics.push", false));
+        Map<String, Object> config = new HashMap<>(Map.of("bootstrap.servers", bootstrap));
+        for (String setting : settings) {
+            String[] pair = setting.split("=", 2);
+            config.put(pair[0], pair[1]);
+        }
+        return config;
     }
 
     private void createProducer(Map<String, Object> config, String kind) {
@@ -150,6 +156,7 @@ public class Clients extends Thread {
 
     public static void main(String[] args) throws Exception {
         stateDir = Path.of(args[0]);
+        if (args.length > 1) settings = List.of(args).subList(1, args.length);
         Map<String, Clients> clients = new HashMap<>();
         BufferedReader in = new BufferedReader(new InputStreamReader(System.in));
         for (String line; (line = in.readLine()) != null; ) {

@@ -8,6 +8,7 @@ import uuid
 from confluent_kafka import Consumer, KafkaException, Producer
 
 lock = threading.Lock()
+settings = dict(arg.split("=", 1) for arg in sys.argv[1:]) or {"topic.metadata.refresh.interval.ms": 1000}
 
 
 class Client:
@@ -44,7 +45,7 @@ class Client:
     def producer(self, bootstrap, kind):
         config = {
             "bootstrap.servers": bootstrap,
-            "topic.metadata.refresh.interval.ms": 1000,
+            **settings,
             "enable.idempotence": kind != "plain",
         }
         self.transactional = kind == "transactional"
@@ -79,7 +80,7 @@ class Client:
     def member(self, bootstrap, kind, topic):
         self.consumer = Consumer({
             "bootstrap.servers": bootstrap,
-            "topic.metadata.refresh.interval.ms": 1000,
+            **settings,
             "group.id": topic,
             "group.protocol": kind,
             "auto.offset.reset": "earliest",
