@@ -163,9 +163,10 @@ stress: build ## 30 minutes of saturation, pauses and packet loss without a fals
 bench: ## benchmarks of the hot paths
 	$(GO) test -run '^$$' -bench . -benchmem ./...
 
-compare: build ## klamm against Apache Kafka and the floor, into docs/performance.md; about 40 minutes. ONLY=regexp selects cases
+compare: PAGE = docs/performance.md
+compare: build ## klamm against Apache Kafka, the last release and the floor, into PAGE; about two hours. ONLY=regexp selects cases, ARGS adds flags
 	$(GO) build -o bin/compare ./integration/compare
-	bin/compare suite -json bin/compare.json $(if $(ONLY),-only '$(ONLY)',-page docs/performance.md)
+	bin/compare suite -json bin/compare.json -page '$(PAGE)' -only '$(value ONLY)' $(ARGS)
 	$(if $(ONLY),,bin/compare tiering -json bin/compare-tiering.json)
 	$(if $(ONLY),,bin/compare backup -json bin/compare-backup.json)
 

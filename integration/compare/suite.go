@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -13,70 +14,109 @@ import (
 	"time"
 )
 
-const suiteAbout = `Starts Apache Kafka, klamm and the floor, warms Kafka up until its cost is flat, runs the published
-cases on all of them in turn, and prints the tables. It takes about 40 minutes and 15 GB of disk,
-uses ports 21000 to 21599, and needs Java, Maven, kcat and OpenSSL. Run it in the repository's root.`
+const suiteAbout = `Starts Apache Kafka, klamm, an earlier release and the floor, warms Kafka up until its cost is flat,
+runs the published cases on them in turn, and prints the tables. It takes about two hours and 20 GB of
+disk, uses ports 21000 to 21799, and needs a JDK, Maven, kcat, OpenSSL, a C compiler and librdkafka's
+headers. Run it in the repository's root.`
 
 const suiteTimeout = time.Minute
 
 // suite is one run of the published cases.
 type suite struct {
-	dir     string
-	rounds  int
-	only    *regexp.Regexp
-	report  *report
-	servers servers
+	rounds, outageRounds int
+	warmup, duration     time.Duration
+	kafka                bool
+	release, page, json  string
+
+	dir        string
+	report     *report
+	contenders []contender
+	servers    servers
+	setup      *setup // of the running servers
+	warm       bool   // Kafka has had its first warm-up
 }
 
 func runSuite(args []string) error {
 	fs := flagSet("suite", suiteAbout)
 	s := &suite{report: newReport()}
 	fs.IntVar(&s.rounds, "rounds", 5, "rounds; in each, every server runs in turn")
-	only := fs.String("only", "", "run only the cases whose names match this `regexp`")
-	page := fs.String("page", "", "replace the tables in this Markdown `file`, and write the chart beside it; not with -only")
-	json := fs.String("json", "", "write every figure to this file")
+	fs.IntVar(&s.outageRounds, "outage-rounds", 3, "the most rounds of outages and restarts")
+	fs.DurationVar(&s.warmup, "warmup", 4*time.Minute, "the least load that three Kafka nodes get first; one gets a quarter, and 0 skips every warm-up")
+	fs.DurationVar(&s.duration, "duration", 0, "length of a run, instead of each case's own")
+	fs.BoolVar(&s.kafka, "kafka", true, "run Apache Kafka")
+	fs.StringVar(&s.release, "release", "5fcbb13", "also run klamm at this `commit`; empty for none")
+	fs.StringVar(&s.page, "page", "", "replace the table of each group that runs in full in this Markdown `file`, and the chart beside it")
+	fs.StringVar(&s.json, "json", "", "write every figure to this file")
+	pattern := fs.String("only", "", "run only the cases whose name or group matches this `regexp`")
 	if err := parse(fs, args); err != nil {
 		return err
 	}
-	var err error
-	if s.only, err = regexp.Compile(*only); err != nil {
+	only, err := regexp.Compile(*pattern)
+	if err != nil {
 		return fmt.Errorf("-only: %w", err)
 	}
-	if s.rounds < 1 || *only != "" && *page != "" {
-		return errors.New("-rounds must be at least 1, and -page needs all cases")
+	if s.rounds < 1 || s.outageRounds < 1 || s.warmup < 0 || s.duration < 0 {
+		return errors.New("-rounds and -outage-rounds must be at least 1, and -warmup and -duration at least 0")
+	}
+	if s.page != "" && (!s.kafka || s.warmup == 0) {
+		return errors.New("-page needs a warm Kafka; omit it, or run make compare with PAGE=")
 	}
 	for _, tool := range []string{"java", "kcat", "openssl", kafkaLauncher, klammLauncher} {
 		if _, err := exec.LookPath(tool); err != nil {
 			return fmt.Errorf("%w; see compare suite -h", err)
 		}
 	}
+	if err := s.findContenders(); err != nil {
+		return err
+	}
 	if s.dir, err = os.MkdirTemp("", "compare"); err != nil {
 		return err
 	}
-	cases := s.cases()
-	if !slices.ContainsFunc(cases, s.selected) {
-		return errors.Join(fmt.Errorf("no case matches %q", *only), os.Remove(s.dir))
+	groups := selectCases(s.groups(), only)
+	if len(groups) == 0 {
+		return errors.Join(fmt.Errorf("no case matches %q", only), os.Remove(s.dir))
 	}
-	if err := s.report.finish(*json, s.runUntilInterrupted(cases)); err != nil {
-		return fmt.Errorf("%w (the servers' logs and data are in %s)", err, s.dir)
+	if err := s.report.finish(s.json, s.runUntilInterrupted(groups)); err != nil {
+		return fmt.Errorf("%w (the logs and data are in %s)", err, s.dir)
 	}
-	rows := s.report.compare(cases)
-	fmt.Printf("\n%s", tables(rows))
-	if *page != "" {
-		err = publish(*page, s.conditions(), rows)
-	}
-	return errors.Join(err, os.RemoveAll(s.dir))
+	return os.RemoveAll(s.dir)
 }
 
-func (s *suite) selected(c suiteCase) bool { return s.only.MatchString(c.name) }
+func (s *suite) findContenders() error {
+	if s.kafka {
+		s.contenders = append(s.contenders, contender{name: "kafka", port: kafkaPort})
+	}
+	if s.release != "" {
+		dir, err := output("scripts/released", s.release)
+		if err != nil {
+			return err
+		}
+		s.contenders = append(s.contenders, contender{s.release, releasePort, filepath.Join(dir, "bin", "klamm")})
+	}
+	s.contenders = append(s.contenders, contender{name: "klamm", port: klammPort})
+	return nil
+}
+
+func selectCases(groups []caseGroup, only *regexp.Regexp) (selected []caseGroup) {
+	for _, g := range groups {
+		all := len(g.cases)
+		if !only.MatchString(g.name) {
+			g.cases = slices.DeleteFunc(g.cases, func(c suiteCase) bool { return !only.MatchString(c.name) })
+		}
+		if g.partial = len(g.cases) < all; len(g.cases) > 0 {
+			selected = append(selected, g)
+		}
+	}
+	return selected
+}
 
 // runUntilInterrupted stops the servers in any case, because they outlive this process.
-func (s *suite) runUntilInterrupted(cases []suiteCase) error {
+func (s *suite) runUntilInterrupted(groups []caseGroup) error {
 	interrupted := make(chan os.Signal, 1)
 	signal.Notify(interrupted, os.Interrupt, syscall.SIGTERM)
 	defer signal.Stop(interrupted)
 	done := make(chan error, 1)
-	go func() { done <- s.run(cases) }()
+	go func() { done <- s.run(groups) }()
 	select {
 	case err := <-done:
 		return errors.Join(err, s.servers.close())
@@ -90,56 +130,95 @@ func (s *suite) runUntilInterrupted(cases []suiteCase) error {
 	}
 }
 
-func (s *suite) run(cases []suiteCase) error {
+func (s *suite) run(groups []caseGroup) error {
+	for _, g := range groups { // A missing compiler must not show after the warm-up.
+		if g.driver != nil && g.driver.cmd == nil {
+			if err := g.driver.launch(s.dir); err != nil {
+				return err
+			}
+			defer g.driver.kill()
+		}
+	}
 	if err := writeJSONRecords(s.jsonFile()); err != nil {
 		return err
 	}
-	var running *setup
-	for _, c := range cases {
-		if !s.selected(c) {
-			continue
-		}
-		fmt.Fprintf(os.Stderr, "%s  %s\n", time.Now().Format(time.TimeOnly), c.name)
-		if c.setup != running {
-			if err := s.servers.start(s.dir, c.setup); err != nil {
-				return err
-			}
-			running = c.setup
-			if c.warmup > 0 {
-				c.warmup = max(c.warmup, c.setup.warmup)
-			}
-		}
-		if err := s.runCase(c); err != nil {
+	for _, g := range groups {
+		if err := s.runGroup(g); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (s *suite) runCase(c suiteCase) (err error) {
-	targets := targetList{s.servers.kafka, s.servers.klamm}
-	if c.floor {
-		targets = append(targets, s.servers.floor)
+// runGroup saves its results at once, so that they survive a later failure or interrupt.
+func (s *suite) runGroup(g caseGroup) error {
+	rounds := s.rounds
+	if g.outages {
+		rounds = min(rounds, s.outageRounds)
+	}
+	for _, c := range g.cases {
+		fmt.Fprintf(os.Stderr, "%s  %s\n", time.Now().Format(time.TimeOnly), c.name)
+		if c.setup != s.setup {
+			if err := s.servers.start(s.dir, c.setup, s.contenders); err != nil {
+				return err
+			}
+			s.setup, s.warm = c.setup, false
+		}
+		if err := errors.Join(s.runCase(c, rounds, g.release), s.report.write(s.json)); err != nil {
+			return err
+		}
+	}
+	table := s.report.table(g.cases, "kafka", "Kafka")
+	fmt.Printf("\n%s\n%s\n", table, s.report.table(g.cases, s.release, s.release))
+	if s.page != "" && g.partial {
+		fmt.Fprintf(os.Stderr, "compare suite: %s keeps its table of %s, because only some of its cases ran\n", s.page, g.name)
+	} else if s.page != "" {
+		if err := publish(s.page, g.name, table+"\n"+conditions(rounds)); err != nil {
+			return err
+		}
+	}
+	return g.topics.close()
+}
+
+func (s *suite) runCase(c suiteCase, rounds int, release bool) (err error) {
+	targets := slices.DeleteFunc(slices.Clone(s.servers.running), func(tg *target) bool {
+		return tg.name == "floor" && !c.floor || tg.name == s.release && !release
+	})
+	for i, tg := range targets {
+		tg.topicConfigs = c.topicConfigs
+		if c.tls {
+			targets[i] = tlsListener(tg)
+		}
 	}
 	if c.tls {
 		if err := trustCAs(filepath.Join(s.dir, caFile)); err != nil {
 			return err
 		}
 		defer func() { clientTLS = nil }()
-		targets = targetList{tlsListener(targets[0]), tlsListener(targets[1])}
 	}
 	if c.close != nil {
 		defer func() { err = errors.Join(err, c.close()) }()
 	}
-	rounds := &common{targets: targets, rounds: s.rounds}
-	if c.warmup == 0 { // it restarts the servers, and takes long
-		rounds.rounds = min(s.rounds, 3)
-		return alternate(s.report, c.name, rounds, 0, 0, c.run)
-	}
-	if err := warmUp(targets[0], c.run, c.cost, c.warmup); err != nil {
+	if s.warmup == 0 {
+		c.leadIn = 0
+	} else if err := s.warmUp(targets[0], c); err != nil {
 		return fmt.Errorf("%s: %w", c.name, err)
 	}
-	return alternate(s.report, c.name, rounds, c.duration/2, c.duration, c.run)
+	return alternate(s.report, c.name, &common{targets: targets, rounds: rounds}, c.leadIn, cmp.Or(s.duration, c.duration), undisturbed(s.servers.running, c.run))
+}
+
+// warmUp warms up the first target, which is Kafka if it runs, and with it the clients' JVM.
+func (s *suite) warmUp(tg *target, c suiteCase) error {
+	if !s.warm && c.warmup == 0 && c.setup.standIn != nil {
+		c = *c.setup.standIn
+	}
+	if c.warmup == 0 {
+		return nil
+	}
+	if !s.warm {
+		c.warmup, s.warm = max(c.warmup, c.setup.warmup), true
+	}
+	return warmUp(tg, c.run, c.cost, c.warmup)
 }
 
 func (s *suite) jsonFile() string { return filepath.Join(s.dir, "records.json") }

@@ -6,14 +6,28 @@ import (
 	"time"
 )
 
+// caseGroup is one table of the page.
+type caseGroup struct {
+	name    string
+	cases   []suiteCase
+	release bool // the earlier release runs too
+	outages bool // the cases restart nodes and take long, so they get fewer rounds
+	partial bool // some cases are not selected
+	// A group with default clients has their driver and their topics.
+	driver *driver
+	topics clientTopics
+}
+
 // suiteCase is one load of the published tables.
 type suiteCase struct {
-	name       string
-	setup      *setup
-	floor, tls bool
-	run        runFunc
-	close      func() error // optional
-	duration   time.Duration
+	name         string
+	setup        *setup
+	floor, tls   bool
+	run          runFunc
+	close        func() error // optional
+	duration     time.Duration
+	leadIn       time.Duration // the length of an unmeasured run on each server
+	topicConfigs map[string]string
 	// Kafka runs the load for at least warmup, and until the metric cost is flat.
 	warmup time.Duration
 	cost   string
@@ -25,70 +39,86 @@ type suiteCase struct {
 type measure struct {
 	metric, label string
 	higher        bool // is better
-	// The targets, 0 for none: klamm's ratio to Kafka and to the floor, and its own value.
-	toKafka, toFloor, own float64
 }
 
-const cpuPerGiB = "server CPU-s/GiB"
+const (
+	cpuPerGiB = "server CPU-s/GiB"
+	leadIn    = 2 * time.Second
+)
 
-func throughput(toKafka float64) measure {
-	return measure{metric: "MiB/s", label: "MiB/s", higher: true, toKafka: toKafka}
-}
+var (
+	throughput = measure{metric: "MiB/s", label: "MiB/s", higher: true}
+	byteCost   = measure{metric: cpuPerGiB, label: "CPU-s/GiB"}
+	ackLatency = measure{metric: "ack p99 ms", label: "ack p99, ms"}
+	endToEnd   = measure{metric: "end-to-end p99 ms", label: "end-to-end p99, ms"}
+)
 
-func cpu(toKafka, toFloor float64) measure {
-	return measure{metric: cpuPerGiB, label: "CPU-s/GiB", toKafka: toKafka, toFloor: toFloor}
-}
-
-func ackLatency(toFloor float64) measure {
-	return measure{metric: "ack p99 ms", label: "ack p99, ms", toFloor: toFloor}
-}
-
-var endToEnd = measure{metric: "end-to-end p99 ms", label: "end-to-end p99, ms"}
-
-func (s *suite) cases() []suiteCase {
-	one := &setup{nodes: 1, tls: true, floor: true, warmup: time.Minute}
-	three := &setup{nodes: 3, warmup: 4 * time.Minute}
-	cases := []suiteCase{
-		producing("Produce, 16 KiB batches", one, 16<<10, false, throughput(0), cpu(0, 1.2), ackLatency(1.5)).withFloor(),
-		producing("Produce, 1 MiB batches", one, 1<<20, false, throughput(0), cpu(0, 1.2)).withFloor(),
-		fetching("Fetch", one, 4, cpu(0, 1.2)).withFloor(),
+// groups returns the cases in the order in which they run. Outages follow the other cases of
+// their setup, because a restarted JVM is cold.
+func (s *suite) groups() []caseGroup {
+	one := &setup{nodes: 1, tls: true, floor: true, warmup: s.warmup / 4}
+	three := &setup{nodes: 3, warmup: s.warmup}
+	standIn := producing("", three, 16<<10, true)
+	three.standIn = &standIn
+	java, librdkafka := &driver{name: "Java", build: buildJava}, &driver{name: "librdkafka", build: buildLibrdkafka}
+	return []caseGroup{
+		clientRates(three, java),
+		clientRates(three, librdkafka),
+		manyProducers(three, java),
+		flushing(three, java),
+		{name: "replicated", release: true, cases: replicated(three)},
+		clientOutages(three, java),
+		clientOutages(three, librdkafka),
+		{name: "failover", release: true, outages: true, cases: []suiteCase{
+			outage("Leader frozen", three, "leader", nodeFrozen),
+			outage("Active controller frozen", three, "controller", nodeFrozen),
+			outage("Leader killed", three, "leader", nodeKilled),
+		}},
+		{name: "floor", release: true, cases: []suiteCase{
+			producing("Produce, 16 KiB batches", one, 16<<10, false, throughput, byteCost, ackLatency).withFloor(),
+			producing("Produce, 1 MiB batches", one, 1<<20, false, throughput, byteCost).withFloor(),
+			fetching("Fetch", one, 4).withFloor(),
+		}},
+		{name: "single", cases: s.singleNode(one)},
+		{name: "restart", outages: true, cases: []suiteCase{{name: "Restart of an empty node", setup: &setup{nodes: 1}, run: restart, measures: []measure{
+			{metric: "first acked record ms", label: "first acknowledged record, ms"},
+			{metric: "idle RSS MiB", label: "idle RSS, MiB"},
+		}}}},
 	}
+}
+
+func replicated(three *setup) []suiteCase {
+	transactions := txnLoad{producers: 10, partitions: 6, replication: 3, touched: 3, records: 2, record: 100, timeout: suiteTimeout}
+	return []suiteCase{
+		producing("RF 3, 16 KiB batches", three, 16<<10, false, throughput, byteCost, ackLatency),
+		producing("RF 3, 16 KiB batches, idempotent", three, 16<<10, true, throughput, byteCost),
+		producing("RF 3, 1 MiB batches", three, 1<<20, false, throughput, byteCost, ackLatency,
+			measure{metric: "peak RSS MiB", label: "RSS of all nodes, MiB"}),
+		{
+			name: "RF 3, ten transactional producers", setup: three, run: transactions.run, duration: 3 * time.Second, leadIn: leadIn,
+			warmup: time.Minute, cost: "server CPU ms each",
+			measures: []measure{{metric: "transactions/s", label: "transactions/s", higher: true}, {metric: "visible p50 ms", label: "commit to visible, ms"}},
+		},
+	}
+}
+
+func (s *suite) singleNode(one *setup) (cases []suiteCase) {
 	for _, codec := range []string{"lz4", "snappy", "zstd", "gzip"} {
-		m := measure{metric: "server CPU ms", label: "CPU, ms", toKafka: 0.5}
-		if codec == "gzip" {
-			m.toKafka = 0.8
-		}
+		m := measure{metric: "server CPU ms", label: "CPU, ms"}
 		cases = append(cases, suiteCase{
 			name: "JSON from kcat, " + codec, setup: one, run: compressedLoad{s.jsonFile(), codec}.run,
 			warmup: 15 * time.Second, cost: m.metric, measures: []measure{m},
 		})
 	}
-	transactions := txnLoad{producers: 10, partitions: 6, replication: 3, touched: 3, records: 2, record: 100, timeout: suiteTimeout}
 	return append(cases,
-		producing("TLS, produce, 16 KiB batches", one, 16<<10, false, throughput(0), cpu(0, 0)).withTLS(),
-		producing("TLS, produce, 1 MiB batches", one, 1<<20, false, throughput(0), cpu(0, 0)).withTLS(),
-		fetching("TLS, fetch", one, 1, cpu(0, 0)).withTLS(),
+		producing("TLS, produce, 16 KiB batches", one, 16<<10, false, throughput, byteCost).withTLS(),
+		producing("TLS, produce, 1 MiB batches", one, 1<<20, false, throughput, byteCost).withTLS(),
+		fetching("TLS, fetch", one, 1).withTLS(),
 		suiteCase{
-			name: "Ten consumers at the tail", setup: one, run: liveTraffic(10).run, duration: 3 * time.Second,
-			warmup: 15 * time.Second, cost: cpuPerGiB, measures: []measure{endToEnd, cpu(0, 0)},
+			name: "Ten consumers at the tail", setup: one, run: liveTraffic(10).run, duration: 3 * time.Second, leadIn: leadIn,
+			warmup: 15 * time.Second, cost: cpuPerGiB, measures: []measure{endToEnd, byteCost},
 		},
 		lagging(one),
-		producing("RF 3, 16 KiB batches", three, 16<<10, false, throughput(5), cpu(0.17, 0), ackLatency(0)),
-		producing("RF 3, 16 KiB batches, idempotent", three, 16<<10, true, throughput(0), cpu(0, 0)),
-		producing("RF 3, 1 MiB batches", three, 1<<20, false, throughput(2), cpu(0.35, 0), ackLatency(0),
-			measure{metric: "peak RSS MiB", label: "RSS of all nodes, MiB"}),
-		suiteCase{
-			name: "RF 3, ten transactional producers", setup: three, run: transactions.run, duration: 3 * time.Second,
-			warmup: time.Minute, cost: "server CPU ms each",
-			measures: []measure{{metric: "transactions/s", label: "transactions/s", higher: true}, {metric: "visible p50 ms", label: "commit to visible, ms"}},
-		},
-		outage("Leader frozen", three, "leader", true, 2500),
-		outage("Active controller frozen", three, "controller", true, 4000),
-		outage("Leader killed", three, "leader", false, 0),
-		suiteCase{name: "Restart of an empty node", setup: &setup{nodes: 1}, run: restart, measures: []measure{
-			{metric: "first acked record ms", label: "first acknowledged record, ms", own: 100},
-			{metric: "idle RSS MiB", label: "idle RSS, MiB", own: 30},
-		}},
 	)
 }
 
@@ -106,7 +136,7 @@ func saturating(replication, batch int, idempotent bool) produceCase {
 func producing(name string, on *setup, batch int, idempotent bool, measures ...measure) suiteCase {
 	p := saturating(on.nodes, batch, idempotent)
 	return suiteCase{
-		name: name, setup: on, run: p.run, duration: time.Duration(1+on.nodes) * time.Second,
+		name: name, setup: on, run: p.run, duration: time.Duration(1+on.nodes) * time.Second, leadIn: leadIn,
 		warmup: 15 * time.Second, cost: cpuPerGiB, measures: measures,
 	}
 }
@@ -117,9 +147,9 @@ func backlog(connections, passes int) *fetchLoad {
 	return l
 }
 
-func fetching(name string, on *setup, passes int, cost measure) suiteCase {
+func fetching(name string, on *setup, passes int) suiteCase {
 	l := backlog(3, passes)
-	return suiteCase{name: name, setup: on, run: l.run, close: l.close, warmup: 25 * time.Second, cost: cpuPerGiB, measures: []measure{throughput(0), cost}}
+	return suiteCase{name: name, setup: on, run: l.run, close: l.close, warmup: 25 * time.Second, cost: cpuPerGiB, measures: []measure{throughput, byteCost}}
 }
 
 func liveTraffic(consumers int) tailLoad {
@@ -131,20 +161,16 @@ func liveTraffic(consumers int) tailLoad {
 func lagging(on *setup) suiteCase {
 	l := laggingLoad{live: liveTraffic(1), backlog: backlog(1, 1)}
 	return suiteCase{
-		name: "A consumer reads from disk beside live traffic", setup: on, run: l.run, close: l.backlog.close, duration: 3 * time.Second,
+		name: "A consumer reads from disk beside live traffic", setup: on, run: l.run, close: l.backlog.close, duration: 3 * time.Second, leadIn: leadIn,
 		warmup: 15 * time.Second, cost: cpuPerGiB,
 		measures: []measure{{metric: "lagging MiB/s", label: "its MiB/s", higher: true}, endToEnd},
 	}
 }
 
 // outage freezes or kills a node while a producer writes with acks=all.
-func outage(name string, on *setup, victim string, freeze bool, targetMs float64) suiteCase {
+func outage(name string, on *setup, victim string, how fault) suiteCase {
 	run := func(tg *target, _ time.Duration) ([]metric, error) {
-		fail, restore := tg.command("kill-node", "{{.Node}}"), tg.command("start-node", "{{.Node}}")
-		if freeze {
-			pid := fmt.Sprintf(`"$(cat '%s/node{{.Node}}/pid')"`, tg.dir)
-			fail, restore = mustCommand("kill -STOP "+pid), mustCommand("kill -CONT "+pid)
-		}
+		fail, restore := how.commands(tg)
 		f := &failover{
 			boot: tg.boot, kill: fail, restart: restore, victim: victim, rf: 3, minISR: 2,
 			steady: 2 * time.Second, maxWait: 2 * suiteTimeout, attempt: 150 * time.Millisecond,
@@ -155,7 +181,7 @@ func outage(name string, on *setup, victim string, freeze bool, targetMs float64
 		}
 		return figures, err
 	}
-	return suiteCase{name: name, setup: on, run: run, measures: []measure{{metric: "produce gap after kill ms", label: "produce outage, ms", own: targetMs}}}
+	return suiteCase{name: name, setup: on, run: run, measures: []measure{{metric: "produce gap after kill ms", label: "produce outage, ms"}}}
 }
 
 // restart measures the start of a single node after a clean shutdown.
@@ -169,7 +195,7 @@ func restart(tg *target, _ time.Duration) ([]metric, error) {
 
 // command returns a call of the target's launcher.
 func (tg *target) command(verb, args string) *commandTemplate {
-	return mustCommand(fmt.Sprintf("%s %s '%s' %s", tg.launcher(), verb, tg.dir, args))
+	return mustCommand(fmt.Sprintf("env '%s' %s %s '%s' %s", tg.environment(), tg.launcher(), verb, tg.dir, args))
 }
 
 func mustCommand(text string) *commandTemplate {

@@ -4,17 +4,43 @@ import (
 	"fmt"
 	"html"
 	"math"
-	"slices"
+	"strconv"
+	"strings"
 )
 
+// bar is one row of the chart.
+type bar struct {
+	label     string
+	advantage float64
+}
+
+// bars returns the first measure of each load in the page's generated tables. The page is the
+// source, because its tables can come from different runs.
+func bars(page string) (rows []bar) {
+	generated := false
+	for line := range strings.Lines(page) {
+		if marker, ok := strings.CutPrefix(line, "<!-- make compare: "); ok {
+			generated = strings.HasPrefix(marker, "begin")
+		}
+		cells := strings.Split(strings.TrimPrefix(line, "| "), " | ")
+		if !generated || len(cells) < 5 || cells[0] == "" {
+			continue
+		}
+		if factor, err := strconv.ParseFloat(strings.Trim(cells[4], "*× |\n"), 64); err == nil { // not the heading
+			rows = append(rows, bar{cells[0] + ": " + cells[1], factor})
+		}
+	}
+	return rows
+}
+
 // chart draws klamm's advantage over Kafka as SVG bars on a logarithmic scale.
-func chart(rows []comparison) []byte {
+func chart(page string) []byte {
 	const (
 		width, top, rowHeight = 900, 50, 18
 		labelsEnd, axis       = 440, 540 // the axis is at a factor of 1
 		perDoubling           = 45
 	)
-	rows = slices.DeleteFunc(slices.Clone(rows), func(c comparison) bool { return c.other != "kafka" })
+	rows := bars(page)
 	bottom := top + rowHeight*len(rows)
 	x := func(factor float64) float64 { return axis + perDoubling*min(max(math.Log2(factor), -2), 7) }
 	svg := fmt.Appendf(nil, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %d %d" font-family="sans-serif" font-size="12" fill="#222">
@@ -26,12 +52,12 @@ func chart(rows []comparison) []byte {
 			int(x(factor)), top-4, bottom, top-10, factor)
 	}
 	for i, c := range rows {
-		y, end, color := top+rowHeight*i, x(c.advantage()), "#2b6cb0"
+		y, end, color := top+rowHeight*i, x(c.advantage), "#2b6cb0"
 		if end < axis {
 			color = "#c05621"
 		}
 		svg = fmt.Appendf(svg, `<text x="%d" y="%d" text-anchor="end">%s</text><rect x="%.0f" y="%d" width="%.0f" height="12" fill="%s"/><text x="%.0f" y="%[2]d">%[9]s×</text>`+"\n",
-			labelsEnd, y+12, html.EscapeString(c.load+": "+c.label), min(end, axis), y+2, math.Abs(end-axis), color, max(end, axis)+5, figure(c.advantage()))
+			labelsEnd, y+12, html.EscapeString(c.label), min(end, axis), y+2, math.Abs(end-axis), color, max(end, axis)+5, figure(c.advantage))
 	}
 	return append(svg, "</svg>\n"...)
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -21,6 +22,7 @@ const (
 
 const (
 	kafkaPort, klammPort = 21000, 21200
+	releasePort          = 21600
 	floorAddress         = "127.0.0.1:21500"
 	tlsPortOffset        = 50
 	caFile, keyStoreFile = "ca.pem", "node.pem"
@@ -32,11 +34,12 @@ type setup struct {
 	tls, floor bool
 	settings   []string
 	warmup     time.Duration // the least load that Kafka gets before its first case
+	standIn    *suiteCase    // provides that load if the first case is an outage
 }
 
 // servers are those of the current setup.
 type servers struct {
-	kafka, klamm, floor *target
+	running targetList // in the order in which they take turns
 
 	mu     sync.Mutex // an interrupt closes them from another goroutine
 	stops  []func() error
@@ -54,8 +57,15 @@ func output(name string, args ...string) (string, error) {
 	return strings.TrimSpace(string(out)), nil
 }
 
+// contender is a broker that the suite starts.
+type contender struct {
+	name   string
+	port   int
+	binary string // of an earlier release
+}
+
 // start replaces the running servers.
-func (s *servers) start(dir string, of *setup) (err error) {
+func (s *servers) start(dir string, of *setup, contenders []contender) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
@@ -69,11 +79,16 @@ func (s *servers) start(dir string, of *setup) (err error) {
 			return err
 		}
 	}
-	if s.kafka, err = s.launchLocked(dir, "kafka", kafkaPort, of); err != nil {
-		return err
+	s.running = nil
+	for _, c := range contenders {
+		tg, err := s.launchLocked(dir, c, of)
+		if err != nil {
+			return err
+		}
+		s.running = append(s.running, tg)
 	}
-	if s.klamm, err = s.launchLocked(dir, "klamm", klammPort, of); err != nil || !of.floor {
-		return err
+	if !of.floor {
+		return nil
 	}
 	return s.startFloorLocked(filepath.Join(dir, "floor"))
 }
@@ -85,6 +100,9 @@ func (tg *target) launcher() string {
 	return klammLauncher
 }
 
+// environment selects the binary that klamm's launcher starts.
+func (tg *target) environment() string { return "KLAMM=" + cmp.Or(tg.binary, os.Getenv("KLAMM")) }
+
 // launch adds a server to the running ones.
 func (s *servers) launch(dir, name string, port int, of *setup) (*target, error) {
 	s.mu.Lock()
@@ -92,7 +110,7 @@ func (s *servers) launch(dir, name string, port int, of *setup) (*target, error)
 	if s.closed {
 		return nil, errors.New("the run is stopping")
 	}
-	return s.launchLocked(dir, name, port, of)
+	return s.launchLocked(dir, contender{name: name, port: port}, of)
 }
 
 func (s *servers) onStop(stop func() error) {
@@ -107,12 +125,12 @@ func (s *servers) stop() error {
 	return s.stopLocked()
 }
 
-func (s *servers) launchLocked(dir, name string, port int, of *setup) (*target, error) {
-	tg := &target{name: name, dir: filepath.Join(dir, name)}
+func (s *servers) launchLocked(dir string, c contender, of *setup) (*target, error) {
+	tg, port := &target{name: c.name, dir: filepath.Join(dir, c.name), binary: c.binary}, c.port
 	if err := os.RemoveAll(tg.dir); err != nil {
 		return nil, err
 	}
-	args := []string{"start", tg.dir, strconv.Itoa(of.nodes), strconv.Itoa(port), "log.segment.delete.delay.ms=100"}
+	args := []string{tg.environment(), tg.launcher(), "start", tg.dir, strconv.Itoa(of.nodes), strconv.Itoa(port), "log.segment.delete.delay.ms=100"}
 	args = append(args, of.settings...)
 	if of.tls {
 		brokers := fmt.Sprintf("PLAINTEXT://localhost:%d,SSL://localhost:%d", port, port+tlsPortOffset)
@@ -128,7 +146,7 @@ func (s *servers) launchLocked(dir, name string, port int, of *setup) (*target, 
 		}
 		return err
 	})
-	boot, err := output(tg.launcher(), args...)
+	boot, err := output("env", args...)
 	if err != nil {
 		return nil, err
 	}
@@ -155,7 +173,7 @@ func (s *servers) startFloorLocked(dir string) error {
 		_ = cmd.Wait() // it reports the kill
 		return nil
 	})
-	s.floor = &target{name: "floor", boot: []string{floorAddress}, pids: procs{cmd.Process.Pid}}
+	s.running = append(s.running, &target{name: "floor", boot: []string{floorAddress}, pids: procs{cmd.Process.Pid}})
 	if _, err := stdout.Read(make([]byte, 64)); err != nil { // it prints its address once it listens
 		return fmt.Errorf("start the floor: %w", err)
 	}

@@ -5,92 +5,74 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"path/filepath"
 	"runtime"
 	"slices"
+	"strconv"
 	"strings"
 )
 
-// comparison is one row of the tables: klamm against another server.
-type comparison struct {
-	measure
-	load, other          string
-	klamm, theirs, ratio float64
+const advantageColumn = "klamm's advantage"
+
+// rounded keeps the digits that figure prints.
+func rounded(v float64) float64 {
+	v, _ = strconv.ParseFloat(figure(v), 64)
+	return v
 }
 
-// compare returns the published measures of the cases that have run.
-func (r *report) compare(cases []suiteCase) (rows []comparison) {
+// median returns that of the rounds as it is printed, so that ratios agree with their columns.
+func (r *report) median(cs, target, metric string) (float64, bool) {
+	values := slices.Collect(maps.Values(r.values(cs, target, metric)))
+	if len(values) == 0 {
+		return 0, false
+	}
+	return rounded(median(values)), true
+}
+
+// advantage prints the factor by which klamm is better, in bold if it is worse.
+func (m measure) advantage(ours, theirs float64) string {
+	factor := theirs / ours
+	if m.higher {
+		factor = ours / theirs
+	}
+	if rounded(factor) < 1 {
+		return "**" + figure(factor) + "×**"
+	}
+	return figure(factor) + "×"
+}
+
+func tableRow(cells []string) string { return "| " + strings.Join(cells, " | ") + " |\n" }
+
+// table compares klamm with another target in Markdown. It is empty if no case ran on both.
+func (r *report) table(cases []suiteCase, other, title string) string {
+	head := []string{"Load", "Measure", "klamm", title, advantageColumn}
+	if slices.ContainsFunc(cases, func(c suiteCase) bool { return c.floor }) {
+		head = append(head, "Floor")
+	}
+	var rows strings.Builder
 	for _, c := range cases {
+		load := c.name
 		for _, m := range c.measures {
-			for _, other := range []string{"kafka", "floor"} {
-				ours, theirs := r.values(c.name, "klamm", m.metric), r.values(c.name, other, m.metric)
-				if ratio, ok := medianRatio(ours, theirs); ok {
-					rows = append(rows, comparison{m, c.name, other, medianOf(ours), medianOf(theirs), ratio})
-				}
-			}
-		}
-	}
-	return rows
-}
-
-func medianOf(byRound map[int]float64) float64 { return median(slices.Collect(maps.Values(byRound))) }
-
-// advantage is the factor by which klamm is better; below 1 it is worse.
-func (c comparison) advantage() float64 {
-	if c.higher {
-		return c.ratio
-	}
-	return 1 / c.ratio
-}
-
-// target returns the row's target, and says if klamm misses it.
-func (c comparison) target() string {
-	target, value, of := c.toKafka, c.ratio, ""
-	switch {
-	case c.other == "floor":
-		target = c.toFloor
-	case c.own > 0:
-		target, value, of = c.own, c.klamm, "klamm "
-	}
-	bound, met := "≤", value <= target
-	if c.higher {
-		bound, met = "≥", value >= target
-	}
-	switch {
-	case target == 0:
-		return ""
-	case met:
-		return fmt.Sprintf("%s%s %g", of, bound, target)
-	}
-	return fmt.Sprintf("%s%s %g, **missed**", of, bound, target)
-}
-
-func tables(rows []comparison) string {
-	var b strings.Builder
-	for _, table := range []struct{ other, title, column string }{{"kafka", "Against warm Kafka", "Kafka"}, {"floor", "Against the floor", "Floor"}} {
-		fmt.Fprintf(&b, "### %s\n\n| Load | Measure | klamm | %s | Ratio | Target |\n|---|---|---|---|---|---|\n", table.title, table.column)
-		previous := ""
-		for _, c := range rows {
-			if c.other != table.other {
+			ours, haveOurs := r.median(c.name, "klamm", m.metric)
+			theirs, haveTheirs := r.median(c.name, other, m.metric)
+			if !haveOurs || !haveTheirs {
 				continue
 			}
-			load, ratio := c.load, figure(c.ratio)
-			if load == previous {
-				load = ""
+			cells := []string{load, m.label, figure(ours), figure(theirs), m.advantage(ours, theirs)}
+			if floor, ok := r.median(c.name, "floor", m.metric); ok {
+				cells = append(cells, figure(floor))
 			}
-			if c.other == "kafka" && c.advantage() < 1 {
-				ratio = "**" + ratio + "**"
-			}
-			fmt.Fprintf(&b, "| %s | %s | %s | %s | %s | %s |\n", load, c.label, figure(c.klamm), figure(c.theirs), ratio, c.target())
-			previous = c.load
+			rows.WriteString(tableRow(cells))
+			load = ""
 		}
-		b.WriteString("\n")
 	}
-	return b.String()
+	if rows.Len() == 0 {
+		return ""
+	}
+	return tableRow(head) + strings.Repeat("|---", len(head)) + "|\n" + rows.String()
 }
 
-// conditions describes the machine, and how much of it the hypervisor took.
-func (s *suite) conditions() string {
+// conditions states the number of rounds and the machine.
+func conditions(rounds int) string {
 	model := ""
 	info, _ := os.ReadFile("/proc/cpuinfo") // the architecture stands in for the model
 	for line := range strings.Lines(string(info)) {
@@ -98,37 +80,37 @@ func (s *suite) conditions() string {
 			model = strings.TrimSpace(value)
 		}
 	}
-	var stolen []float64
-	for _, run := range s.report.Runs {
-		if steal, ok := run.Metrics["steal %"]; ok {
-			stolen = append(stolen, steal)
-		}
+	count := fmt.Sprintf("Medians of %d rounds", rounds)
+	if rounds == 1 {
+		count = "One round"
 	}
-	return fmt.Sprintf("The servers and the load generator shared %d cores (%s).\nThe hypervisor took %.0f%% of a core in the median run, and at most %.0f%%.",
-		runtime.NumCPU(), cmp.Or(model, runtime.GOARCH), median(stolen), slices.Max(stolen))
+	return fmt.Sprintf("%s on %d cores (%s).", count, runtime.NumCPU(), cmp.Or(model, runtime.GOARCH))
 }
 
-// The generated part of the page lies between these lines.
-const (
-	beginMarker = "<!-- make compare: begin -->\n"
-	endMarker   = "<!-- make compare: end -->\n"
-)
+// splitPage returns what precedes and follows a group's block, including the markers.
+func splitPage(text, group string) (before, after string, err error) {
+	begin, end := "<!-- make compare: begin "+group+" -->\n", "<!-- make compare: end "+group+" -->\n"
+	before, rest, _ := strings.Cut(text, begin)
+	_, after, ok := strings.Cut(rest, end)
+	if !ok {
+		return "", "", fmt.Errorf("the page lacks the lines %q and %q", begin, end)
+	}
+	return before + begin, end + after, nil
+}
 
-// publish replaces the generated part of a page, and writes its chart.
-func publish(page, conditions string, rows []comparison) error {
-	text, err := os.ReadFile(page)
+// publish replaces one group's block of a page, and redraws the chart of the whole page.
+func publish(page, group, block string) error {
+	old, err := os.ReadFile(page)
 	if err != nil {
 		return err
 	}
-	before, rest, _ := strings.Cut(string(text), beginMarker)
-	_, after, ok := strings.Cut(rest, endMarker)
-	if !ok {
-		return fmt.Errorf("%s lacks the lines %q and %q", page, beginMarker, endMarker)
+	before, after, err := splitPage(string(old), group)
+	if err != nil {
+		return fmt.Errorf("%s: %w", page, err)
 	}
-	image := strings.TrimSuffix(page, ".md") + ".svg"
-	if err := os.WriteFile(image, chart(rows), 0o644); err != nil {
+	text := before + "\n" + block + "\n\n" + after
+	if err := os.WriteFile(page, []byte(text), 0o644); err != nil {
 		return err
 	}
-	generated := fmt.Sprintf("\n%s\n\n![The factor by which klamm is better than Kafka, for each row of the next table](%s)\n\n%s", conditions, filepath.Base(image), tables(rows))
-	return os.WriteFile(page, []byte(before+beginMarker+generated+endMarker+after), 0o644)
+	return os.WriteFile(strings.TrimSuffix(page, ".md")+".svg", chart(text), 0o644)
 }

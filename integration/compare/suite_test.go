@@ -1,13 +1,44 @@
 package main
 
 import (
+	"bufio"
 	"encoding/xml"
+	"io"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
 )
+
+func TestThePageHasABlockForEachGroup(t *testing.T) {
+	text, err := os.ReadFile("../../docs/performance.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, g := range new(suite).groups() {
+		if _, _, err := splitPage(string(text), g.name); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+func TestSelectionMarksPartialGroups(t *testing.T) {
+	got := selectCases(new(suite).groups(), regexp.MustCompile("^java$|gzip"))
+	if len(got) != 2 || got[0].partial || len(got[0].cases) != 3 || !got[1].partial || len(got[1].cases) != 1 {
+		t.Errorf("got %+v, want all of java and one case of single", got)
+	}
+}
+
+func TestARunFailsUnlessEveryRecordArrives(t *testing.T) {
+	for response, complete := range map[string]bool{"5 7 \n": true, "5 -1 7 \n": false, "\n": false, "5 7": false, "5 x\n": false} {
+		d := driver{commands: io.Discard, responses: bufio.NewReader(strings.NewReader(response))}
+		if _, err := d.delays(); (err == nil) != complete {
+			t.Errorf("%q: error %v", response, err)
+		}
+	}
+}
 
 func TestWarmUpEndsWhenTheCostIsFlat(t *testing.T) {
 	var f flatness
@@ -20,28 +51,39 @@ func TestWarmUpEndsWhenTheCostIsFlat(t *testing.T) {
 	}
 }
 
-func TestPublishedTablesShowLossesAndMissedTargets(t *testing.T) {
+func TestPublishReplacesOnlyItsOwnTable(t *testing.T) {
 	r := newReport()
-	for name, figures := range map[string][2]float64{"klamm": {90, 3}, "kafka": {100, 12}, "floor": {180, 2}} {
-		r.add("A & B", name, 1, []metric{{"MiB/s", figures[0]}, {cpuPerGiB, figures[1]}})
-	}
-	rows := r.compare([]suiteCase{{name: "A & B", measures: []measure{throughput(0), cpu(0.5, 1.2)}}, {name: "not run", measures: []measure{endToEnd}}})
-	page := filepath.Join(t.TempDir(), "page.md")
-	if err := os.WriteFile(page, []byte("before\n"+beginMarker+"stale\n"+endMarker+"after\n"), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	if err := publish(page, "conditions", rows); err != nil {
-		t.Fatal(err)
-	}
-	text, _ := os.ReadFile(page)
-	for want, present := range map[string]bool{
-		"| A & B | MiB/s | 90 | 100 | **0.9** |  |\n|  | CPU-s/GiB | 3 | 12 | 0.25 | ≤ 0.5 |\n": true,
-		"|  | CPU-s/GiB | 3 | 2 | 1.5 | ≤ 1.2, **missed** |\n":                                  true,
-		"before\n" + beginMarker: true, endMarker + "after\n": true, "stale": false, "not run": false,
-	} {
-		if strings.Contains(string(text), want) != present {
-			t.Errorf("want %q present: %v, in\n%s", want, present, text)
+	for name, rates := range map[string][]float64{"klamm": {90, 10, 95}, "kafka": {20, 100, 300}, "floor": {180}, "5fcbb13": {77}} {
+		for round, rate := range rates {
+			r.add("A & B", name, round, []metric{{"MiB/s", rate}, {cpuPerGiB, 900 / rate}})
 		}
+	}
+	cases := []suiteCase{{name: "A & B", floor: true, measures: []measure{byteCost, throughput}}, {name: "not run", measures: []measure{endToEnd}}}
+	const (
+		before = "before\n<!-- make compare: begin a -->\n"
+		after  = "<!-- make compare: end a -->\n<!-- make compare: begin a-b -->\n| C | ms | 1 | 4 | 4× |\n<!-- make compare: end a-b -->\n| D | ms | 1 | 5 | 5× |\n"
+		want   = `
+| Load | Measure | klamm | Kafka | klamm's advantage | Floor |
+|---|---|---|---|---|---|
+| A & B | CPU-s/GiB | 10 | 9 | **0.9×** | 5 |
+|  | MiB/s | 90 | 100 | **0.9×** | 180 |
+
+conditions
+
+`
+	)
+	page := filepath.Join(t.TempDir(), "page.md")
+	if err := os.WriteFile(page, []byte(before+"stale\n"+after), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	if err := publish(page, "a", r.table(cases, "kafka", "Kafka")+"\nconditions"); err != nil {
+		t.Fatal(err)
+	}
+	if publish(page, "unknown", "text") == nil {
+		t.Error("published a group that has no block")
+	}
+	if text, _ := os.ReadFile(page); string(text) != before+want+after {
+		t.Errorf("got\n%s\nwant the block\n%s", text, want)
 	}
 	image, _ := os.ReadFile(strings.TrimSuffix(page, ".md") + ".svg")
 	if strings.Contains(string(image), "%!") {
