@@ -21,7 +21,7 @@ const driverSources = "integration/compare/testdata/"
 //
 //	open BOOTSTRAP TOPIC PARTITIONS PRODUCERS   create the clients, with the consumer at the end
 //	start RATE   send so many numbered records a second in all; 0 is as many as possible
-//	drain        stop sending, and wait until the consumer has every record
+//	drain        send what is due by now, and wait until the consumer has every record
 //	report       print each new record's nanoseconds from due to consumed, or -1 if it is missing
 //	close        close the clients
 type driver struct {

@@ -41,7 +41,7 @@ func runSuite(args []string) error {
 	s := &suite{report: newReport()}
 	fs.IntVar(&s.rounds, "rounds", 5, "rounds; in each, every server runs in turn")
 	fs.IntVar(&s.outageRounds, "outage-rounds", 3, "the most rounds of outages and restarts")
-	fs.DurationVar(&s.warmup, "warmup", 4*time.Minute, "the least load that three Kafka nodes get first; one gets a quarter, and 0 skips every warm-up")
+	fs.DurationVar(&s.warmup, "warmup", 4*time.Minute, "the least load that three Kafka nodes get first; a quarter for one node and for outages; 0 skips every warm-up")
 	fs.DurationVar(&s.duration, "duration", 0, "length of a run, instead of each case's own")
 	fs.BoolVar(&s.kafka, "kafka", true, "run Apache Kafka")
 	fs.StringVar(&s.release, "release", "5fcbb13", "also run klamm at this `commit`; empty for none")

@@ -53,26 +53,27 @@ var (
 	endToEnd   = measure{metric: "end-to-end p99 ms", label: "end-to-end p99, ms"}
 )
 
-// groups returns the cases in the order in which they run. Outages follow the other cases of
-// their setup, because a restarted JVM is cold.
+// groups returns the cases in the order in which they run. Outages have their own clusters,
+// because they need the default timeouts.
 func (s *suite) groups() []caseGroup {
-	one := &setup{nodes: 1, tls: true, floor: true, warmup: s.warmup / 4}
-	three := &setup{nodes: 3, warmup: s.warmup}
-	standIn := producing("", three, 16<<10, true)
-	three.standIn = &standIn
+	one := &setup{nodes: 1, tls: true, floor: true, suspend: true, warmup: s.warmup / 4}
+	three := &setup{nodes: 3, suspend: true, warmup: s.warmup}
+	failing := &setup{nodes: 3, warmup: s.warmup / 4}
+	standIn := producing("", failing, 16<<10, true)
+	failing.standIn = &standIn
 	java, librdkafka := &driver{name: "Java", build: buildJava}, &driver{name: "librdkafka", build: buildLibrdkafka}
 	return []caseGroup{
 		clientRates(three, java),
 		clientRates(three, librdkafka),
-		manyProducers(three, java),
+		manyProducers(three, &driver{name: "franz-go", build: buildFranz}),
 		flushing(three, java),
 		{name: "replicated", release: true, cases: replicated(three)},
-		clientOutages(three, java),
-		clientOutages(three, librdkafka),
+		clientOutages(failing, java),
+		clientOutages(failing, librdkafka),
 		{name: "failover", release: true, outages: true, cases: []suiteCase{
-			outage("Leader frozen", three, "leader", nodeFrozen),
-			outage("Active controller frozen", three, "controller", nodeFrozen),
-			outage("Leader killed", three, "leader", nodeKilled),
+			outage("Leader frozen", failing, "leader", nodeFrozen),
+			outage("Active controller frozen", failing, "controller", nodeFrozen),
+			outage("Leader killed", failing, "leader", nodeKilled),
 		}},
 		{name: "floor", release: true, cases: []suiteCase{
 			producing("Produce, 16 KiB batches", one, 16<<10, false, throughput, byteCost, ackLatency).withFloor(),

@@ -2,30 +2,41 @@ package main
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"os"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 )
 
-const idleCPU = "idle servers' CPU %"
+const (
+	idleCPU      = "idle servers' CPU %"
+	quietPercent = 15 // of one core
+)
 
-// undisturbed delays each run until the other servers have finished what earlier runs left them,
-// such as deletions and JIT compilation, and reports what they use during the run. They are not
-// suspended, because they would resume with elections and expired sessions.
+// patientKafka lets a suspended cluster resume without elections, fencing or ISR changes.
+var patientKafka = []string{"broker.session.timeout.ms=600000", "controller.quorum.fetch.timeout.ms=600000", "replica.lag.time.max.ms=600000"}
+
+// undisturbed suspends an idle Kafka, whose JVMs keep compiling and collecting. It lets the other
+// servers finish what earlier runs have left them, and reports what they use during the run.
 func undisturbed(all targetList, run runFunc) runFunc {
-	return func(tg *target, duration time.Duration) ([]metric, error) {
-		var idle procs
+	return func(tg *target, duration time.Duration) (_ []metric, err error) {
+		var idle, suspended procs
 		for _, other := range all {
 			if err := other.refreshPIDs(); err != nil {
 				return nil, err
 			}
-			if other.name != tg.name {
-				idle = append(idle, other.pids...)
+			if other.name == tg.name {
+				continue
+			}
+			if idle = append(idle, other.pids...); other.suspendable {
+				suspended = append(suspended, other.pids...)
 			}
 		}
-		if err := idle.awaitQuiet(); err != nil {
+		defer func() { err = errors.Join(err, suspended.signal(syscall.SIGCONT)) }()
+		if err := cmp.Or(suspended.signal(syscall.SIGSTOP), append(idle, tg.pids...).awaitQuiet()); err != nil {
 			return nil, err
 		}
 		var figures []metric
@@ -33,6 +44,9 @@ func undisturbed(all targetList, run runFunc) runFunc {
 			figures, err = run(tg, duration)
 			return err
 		})
+		if percent >= quietPercent {
+			fmt.Fprintf(os.Stderr, "compare suite: the idle servers used %.0f%% of a core while %s ran\n", percent, tg.name)
+		}
 		return append(figures, metric{idleCPU, percent}), err
 	}
 }
@@ -46,14 +60,21 @@ func (p procs) percentDuring(f func() error) (float64, error) {
 	return 100 * (after - before).Seconds() / time.Since(began).Seconds(), cmp.Or(err, beforeErr, afterErr)
 }
 
+func (p procs) signal(sig syscall.Signal) (err error) {
+	for _, pid := range p {
+		err = errors.Join(err, syscall.Kill(pid, sig))
+	}
+	return err
+}
+
+// awaitQuiet gives up after a few seconds, because a JVM can compile for minutes.
 func (p procs) awaitQuiet() error {
-	const quietPercent, patience = 12, 15 * time.Second
+	const patience = 4 * time.Second
 	for end := time.Now().Add(patience); time.Now().Before(end); {
 		if percent, err := p.percentDuring(lasting(500 * time.Millisecond)); err != nil || percent < quietPercent {
 			return err
 		}
 	}
-	fmt.Fprintf(os.Stderr, "compare suite: after %v the idle servers still use over %d%% of a core\n", patience, quietPercent)
 	return nil
 }
 

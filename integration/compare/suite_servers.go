@@ -32,6 +32,7 @@ const (
 type setup struct {
 	nodes      int
 	tls, floor bool
+	suspend    bool // Kafka is suspended while another server runs
 	settings   []string
 	warmup     time.Duration // the least load that Kafka gets before its first case
 	standIn    *suiteCase    // provides that load if the first case is an outage
@@ -132,6 +133,9 @@ func (s *servers) launchLocked(dir string, c contender, of *setup) (*target, err
 	}
 	args := []string{tg.environment(), tg.launcher(), "start", tg.dir, strconv.Itoa(of.nodes), strconv.Itoa(port), "log.segment.delete.delay.ms=100"}
 	args = append(args, of.settings...)
+	if tg.suspendable = of.suspend && c.name == "kafka"; tg.suspendable {
+		args = append(args, patientKafka...)
+	}
 	if of.tls {
 		brokers := fmt.Sprintf("PLAINTEXT://localhost:%d,SSL://localhost:%d", port, port+tlsPortOffset)
 		args = append(args, fmt.Sprintf("listeners=%s,CONTROLLER://localhost:%d", brokers, port+100), "advertised.listeners="+brokers,

@@ -19,7 +19,8 @@ public class Clients {
     final KafkaConsumer<byte[], byte[]> consumer;
     final Thread receiver = new Thread(this::receive);
     final Semaphore arrivals = new Semaphore(0);
-    volatile boolean sending, closed;
+    volatile boolean closed;
+    volatile long stopAt;
     Thread sender;
     int sent, reported;
 
@@ -59,7 +60,7 @@ public class Clients {
         for (long i = 0; sent < MAX_RECORDS; i++, sent++) {
             long due = rate == 0 ? System.nanoTime() : began + i * 1_000_000_000 / rate;
             for (long wait; (wait = due - System.nanoTime()) > 0; ) LockSupport.parkNanos(wait);
-            if (!sending) return;
+            if (due > stopAt) return;
             byte[] key = new byte[8], value = ByteBuffer.allocate(VALUE_BYTES).putInt(sent).putLong(due).array();
             ThreadLocalRandom.current().nextBytes(key);
             producers.get(sent % producers.size()).send(new ProducerRecord<>(topic, key, value), (metadata, error) -> {
@@ -69,13 +70,13 @@ public class Clients {
     }
 
     void start(int rate) {
-        sending = true;
+        stopAt = Long.MAX_VALUE;
         sender = new Thread(() -> send(rate));
         sender.start();
     }
 
     void drain() throws InterruptedException {
-        sending = false;
+        stopAt = System.nanoTime();
         sender.join();
         producers.forEach(KafkaProducer::flush);
         arrivals.tryAcquire(sent - reported, DRAIN_SECONDS, TimeUnit.SECONDS); // The report shows what is missing.

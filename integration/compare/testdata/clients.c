@@ -21,7 +21,8 @@ static rd_kafka_topic_t *produced, *consumed;
 static rd_kafka_queue_t *queue;
 static pthread_t sender, receiver;
 static int partitions, rate, sent, reported;
-static atomic_int sending, closed, arrived;
+static atomic_int closed, arrived;
+static _Atomic int64_t stop_at;
 
 static int64_t now(void) {
     struct timespec t;
@@ -65,9 +66,10 @@ static void *receive_records(void *unused) {
 
 static void *send_records(void *unused) {
     char value[VALUE_BYTES] = {0};
-    for (int64_t i = 0, began = now(); sending && sent < MAX_RECORDS; i++, sent++) {
+    for (int64_t i = 0, began = now(); sent < MAX_RECORDS; i++, sent++) {
         struct stamp s = {sent, rate ? began + i * SECOND / rate : now()};
         while (now() < s.due) clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME, &(struct timespec){s.due / SECOND, s.due % SECOND}, NULL);
+        if (s.due > stop_at) break;
         memcpy(value, &s, sizeof s);
         int64_t key = random();
         while (rd_kafka_produce(produced, RD_KAFKA_PARTITION_UA, RD_KAFKA_MSG_F_COPY, value, sizeof value, &key, sizeof key, NULL)) {
@@ -105,12 +107,12 @@ static void open_clients(void) {
 
 static void start(void) {
     if (scanf("%d", &rate) != 1) errx(1, "want start RATE");
-    sending = 1;
+    stop_at = INT64_MAX;
     if (pthread_create(&sender, NULL, send_records, NULL)) errx(1, "cannot start the sender");
 }
 
 static void drain(void) {
-    sending = 0;
+    stop_at = now();
     pthread_join(sender, NULL);
     check("flush", rd_kafka_flush(producer, DRAIN_SECONDS * 1000));
     for (int64_t end = now() + DRAIN_SECONDS * SECOND; arrived < sent && now() < end;) usleep(1000);
