@@ -116,10 +116,11 @@ func (l *Log) loadLocked() error {
 	for s := range checked {
 		from = min(from, s.Base)
 	}
-	if err := l.loadSnapshotsLocked(); err != nil {
+	// Loading writes no snapshot, so entries still names all of them.
+	if err := l.loadSnapshotsLocked(entries); err != nil {
 		return err
 	}
-	if err := l.replayProducersLocked(from, l.leo, checked); err != nil {
+	if err := l.replayListedLocked(entries, from, l.leo, checked); err != nil {
 		return err
 	}
 	if err := l.sealReplayedLocked(); err != nil {

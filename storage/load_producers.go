@@ -12,13 +12,12 @@ import (
 
 // loadSnapshotsLocked removes the snapshots of producers that nothing needs:
 // those above the log end, and those at no segment's base but the newest.
-func (l *Log) loadSnapshotsLocked() error {
-	offsets, err := listSnapshots(l.fs, l.path)
-	if err != nil {
-		return err
-	}
-	if err := l.dropSnapshotsLocked(l.leo); err != nil {
-		return err
+func (l *Log) loadSnapshotsLocked(entries []vfs.Entry) error {
+	offsets := segment.Offsets(entries, segment.SnapshotSuffix)
+	if len(offsets) > 0 && slices.Max(offsets) > l.leo {
+		if err := l.dropSnapshotsLocked(l.leo); err != nil {
+			return err
+		}
 	}
 	offsets = slices.DeleteFunc(offsets, func(at int64) bool { return at > l.leo })
 	for i, at := range offsets {
@@ -42,7 +41,13 @@ func listSnapshots(fsys vfs.FS, path string) ([]int64, error) {
 // replayProducersLocked sets the producer state to that before end, starting at a snapshot
 // that is not above from. The segments in rebuilt get their aborted transactions.
 func (l *Log) replayProducersLocked(from, end int64, rebuilt map[*segment.Segment]bool) error {
+	return l.replayListedLocked(nil, from, end, rebuilt)
+}
+
+// replayListedLocked is replayProducersLocked for a caller that has listed the log's directory.
+func (l *Log) replayListedLocked(entries []vfs.Entry, from, end int64, rebuilt map[*segment.Segment]bool) error {
 	h := l.historyLocked(l.openSegmentLocked)
+	h.Listing = entries
 	h.Rejected = func(path string, reason error) error {
 		l.log.Warn().Err(reason).Str("path", path).Msg("producer snapshot is corrupt, using an older one")
 		return durable.Remove(l.fs, path)

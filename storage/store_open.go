@@ -70,17 +70,18 @@ func OpenStore(ctx context.Context, fsys vfs.FS, dirs []*Dir, cfg StoreConfig, l
 // after which no more calls are begun.
 func inParallel[T any](n int, items []T, do func(T) error) error {
 	var group sync.WaitGroup
-	slots := make(chan struct{}, max(n, 1)) // one token per call that runs
+	var taken atomic.Int64
 	var failed atomic.Pointer[error]
-	for _, item := range items {
-		slots <- struct{}{}
-		if failed.Load() != nil {
-			break
-		}
+	for range min(max(n, 1), len(items)) {
 		group.Go(func() {
-			defer func() { <-slots }()
-			if err := do(item); err != nil {
-				failed.CompareAndSwap(nil, &err)
+			for failed.Load() == nil {
+				i := int(taken.Add(1)) - 1
+				if i >= len(items) {
+					return
+				}
+				if err := do(items[i]); err != nil {
+					failed.CompareAndSwap(nil, &err)
+				}
 			}
 		})
 	}

@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 
 	"github.com/rs/zerolog"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/klamm/klamm/broker/internal/peer"
 	"github.com/klamm/klamm/metadata"
@@ -262,16 +261,18 @@ func (m *Manager) plan(delta *metadata.Delta, img *metadata.Image) plan {
 
 // runSteps runs steps concurrently and waits for all of them.
 func (m *Manager) runSteps(steps []step) {
-	var workers errgroup.Group
-	workers.SetLimit(m.cfg.Parallel)
-	for _, s := range steps {
-		if m.cfg.Parallel == 1 || len(steps) == 1 {
-			m.change(s)
-		} else {
-			workers.Go(func() error { m.change(s); return nil })
+	var taken atomic.Int64
+	work := func() {
+		for n := taken.Add(1); n <= int64(len(steps)); n = taken.Add(1) {
+			m.change(steps[n-1])
 		}
 	}
-	_ = workers.Wait() // no step returns an error
+	var workers sync.WaitGroup
+	for range min(m.cfg.Parallel, len(steps)) - 1 {
+		workers.Go(work)
+	}
+	work()
+	workers.Wait()
 }
 
 // updateFetchers reports the new roles to the Puller. Until then a follower may still fetch from

@@ -7,6 +7,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 
 	"golang.org/x/sys/unix"
 )
@@ -38,7 +40,7 @@ func permissionsOf(path string) fs.FileMode {
 // created, because it is about to receive new secrets.
 func openWrite(path string, flags int) (*os.File, error) {
 	mode := permissionsOf(path)
-	f, err := os.OpenFile(path, os.O_RDWR|flags, mode)
+	f, err := openFile(path, os.O_RDWR|flags, mode)
 	if err != nil || mode != privatePermissions {
 		return f, err
 	}
@@ -52,7 +54,7 @@ func (osFS) Create(path string) (File, error) {
 	return wrap(openWrite(path, os.O_CREATE|os.O_TRUNC))
 }
 
-func (osFS) Open(path string) (File, error) { return wrap(os.Open(path)) }
+func (osFS) Open(path string) (File, error) { return wrap(openFile(path, os.O_RDONLY, 0)) }
 
 func (osFS) OpenWrite(path string) (File, error) {
 	return wrap(openWrite(path, 0))
@@ -67,7 +69,12 @@ func (osFS) Stat(path string) (Info, error) {
 }
 
 func (osFS) ReadDir(path string) ([]Entry, error) {
-	entries, err := os.ReadDir(path)
+	dir, err := openFile(path, os.O_RDONLY|unix.O_DIRECTORY, 0)
+	if err != nil {
+		return nil, err
+	}
+	defer dir.Close()
+	entries, err := dir.ReadDir(-1)
 	if err != nil {
 		return nil, err
 	}
@@ -82,6 +89,7 @@ func (osFS) ReadDir(path string) ([]Entry, error) {
 		}
 		out = append(out, Entry{Name: e.Name(), IsDir: isDir})
 	}
+	slices.SortFunc(out, func(a, b Entry) int { return strings.Compare(a.Name, b.Name) })
 	return out, nil
 }
 
@@ -91,7 +99,7 @@ func (osFS) RemoveAll(path string) error  { return os.RemoveAll(path) }
 func (osFS) Rename(from, to string) error { return os.Rename(from, to) }
 
 func (osFS) SyncDir(path string) error {
-	d, err := os.Open(path)
+	d, err := openFile(path, os.O_RDONLY, 0)
 	if err != nil {
 		return err
 	}

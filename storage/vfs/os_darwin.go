@@ -28,3 +28,6 @@ func ReadDirect(file *os.File) (_ io.ReaderAt, release func()) {
 	_, _ = unix.FcntlInt(file.Fd(), unix.F_NOCACHE, 1)
 	return file, func() { _, _ = unix.FcntlInt(file.Fd(), unix.F_NOCACHE, 0) }
 }
+
+// noAccessTime is zero, because macOS lacks O_NOATIME.
+const noAccessTime = 0

@@ -27,3 +27,6 @@ func (f osFile) Sync() error {
 // blockSize is the unit of the block counts, f_frsize. f_bsize is the preferred I/O
 // size, which can be much larger.
 func blockSize(stat *unix.Statfs_t) int64 { return cmp.Or(int64(stat.Frsize), int64(stat.Bsize)) }
+
+// noAccessTime is the open flag with which reads leave the inode unchanged.
+const noAccessTime = unix.O_NOATIME

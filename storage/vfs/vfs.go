@@ -78,6 +78,11 @@ type Entry struct {
 
 // ReadFile returns the whole content of a file.
 func ReadFile(fs FS, path string) ([]byte, error) {
+	if r, ok := fs.(interface {
+		ReadWhole(path string) ([]byte, error)
+	}); ok {
+		return r.ReadWhole(path)
+	}
 	f, err := fs.Open(path)
 	if err != nil {
 		return nil, err

@@ -171,6 +171,15 @@ func (c *Cache) ReadDir(path string) (entries []vfs.Entry, err error) {
 	return entries, err
 }
 
+// ReadWhole is vfs.ReadFile of the underlying file system. Like ReadDir, it needs a descriptor
+// only during the call.
+func (c *Cache) ReadWhole(path string) (data []byte, err error) {
+	for c.evict(c.limit - 1) {
+	}
+	err = c.wait(func() error { data, err = vfs.ReadFile(c.fs, path); return err })
+	return data, err
+}
+
 // Mkdir implements vfs.FS.
 func (c *Cache) Mkdir(path string) error {
 	return c.wait(func() error { return c.fs.Mkdir(path) })

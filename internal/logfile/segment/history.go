@@ -19,6 +19,8 @@ type History struct {
 	FS     vfs.FS
 	Dir    string
 	First  int64 // base offset of the first segment
+	// Listing, unless nil, saves reading Dir. It may name files that were removed since.
+	Listing []vfs.Entry
 	// Unwritten are the encoded snapshots that have no file yet, by offset.
 	Unwritten    map[int64][]byte
 	Now          time.Time
@@ -101,9 +103,12 @@ func (h History) closeCompacted(state *producer.State, snapshot []producer.Entry
 
 // snapshot returns the latest valid snapshot that is not above limit, and its offset.
 func (h History) snapshot(limit int64) ([]producer.Entry, int64, error) {
-	names, err := h.FS.ReadDir(h.Dir)
-	if err != nil {
-		return nil, 0, err
+	names := h.Listing
+	if names == nil {
+		var err error
+		if names, err = h.FS.ReadDir(h.Dir); err != nil {
+			return nil, 0, err
+		}
 	}
 	offsets := Offsets(names, SnapshotSuffix)
 	for offset := range h.Unwritten {
