@@ -8,7 +8,8 @@
 //	go test -tags integration -run TestFirstWrite -v ./integration/limits
 //	go test -tags integration -run TestObservers -v ./integration/limits
 //
-// With KLAMM_NODE=kafka, TestManyPartitions measures Apache Kafka.
+// With KLAMM_NODE=kafka, TestManyPartitions measures Apache Kafka. With
+// KLAMM=$(scripts/released COMMIT)/bin/klamm, the tests measure a release.
 //
 // Start reading at partitions_test.go.
 package limits

@@ -114,6 +114,24 @@ func (c *costs) timed(do ...func()) time.Duration {
 	return time.Since(began).Round(time.Millisecond)
 }
 
+// reapedCPU returns the CPU time of all child processes that have exited.
+func (c *costs) reapedCPU() time.Duration {
+	var usage syscall.Rusage
+	check.NoError(c.T, syscall.Getrusage(syscall.RUSAGE_CHILDREN, &usage))
+	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
+}
+
+// shutdownCost stops the node, and returns the elapsed time and the CPU time as a table cell.
+func (c *costs) shutdownCost() string {
+	before := c.reapedCPU() + c.node.Usage().CPU
+	return fmt.Sprintf("%v (CPU %v)", c.timed(c.stop), (c.reapedCPU() - before).Round(10*time.Millisecond))
+}
+
+// startCost is like shutdownCost for a start, which ends when every partition has a leader.
+func (c *costs) startCost(topics int) string {
+	return fmt.Sprintf("%v (CPU %v)", c.timed(c.node.Restart, func() { c.awaitLeaders(topics) }), c.node.Usage().CPU)
+}
+
 // Each row has ten times the partitions of the one before, all with data.
 func TestPartitionSlopes(t *testing.T) {
 	harness.Soak(t)
@@ -126,11 +144,10 @@ func TestPartitionSlopes(t *testing.T) {
 		c.writeEverywhere(topics)
 		rss, idle := c.idle(30 * time.Second) // longer than the intervals of most periodic tasks
 		produce, fetch := c.requestCosts(c.dial())
-		led := func() { c.awaitLeaders(topics) }
-		stop, start := c.timed(c.stop), c.timed(c.node.Restart, led)
+		stop, start := c.shutdownCost(), c.startCost(topics)
 		c.writeEverywhere(topics)
 		c.node.Kill()
-		t.Logf("| %d | %.0f MiB | %.1f%% | %v | %v | %v | %v | %v |", topics*slopeTopicSize, rss, idle, produce, fetch, stop, start, c.timed(c.node.Restart, led))
+		t.Logf("| %d | %.0f MiB | %.1f%% | %v | %v | %v | %v | %v |", topics*slopeTopicSize, rss, idle, produce, fetch, stop, start, c.startCost(topics))
 
 		records[slopeTopic(0)] += costedRequests
 		for i := range topics {
