@@ -26,6 +26,8 @@ var (
 type life struct {
 	t  *testing.T
 	fs *vfs.Mem
+	// syncsVolume makes a shutdown sync the volume, as it does with many logs.
+	syncsVolume bool
 
 	dir   *Dir
 	store *Store
@@ -72,6 +74,9 @@ func (w *life) start() error {
 	}
 	if err := w.dir.Err(); err != nil {
 		return err
+	}
+	if w.syncsVolume {
+		w.store.volumeSyncLogs = 1
 	}
 	w.log, err = w.store.Create(crashTP, crashTopicID, nil)
 	return err
@@ -193,7 +198,12 @@ func (w *life) log0(do func(*Log) error) func() error {
 // synced, everything, or anything between), the log opens by itself, holds a
 // first part of what was appended, with all that was synced, and goes on.
 func TestPowerCutAtEveryChange(t *testing.T) {
-	whole := &life{t: t, fs: vfs.NewMem()}
+	t.Run("shutdown syncs each file", func(t *testing.T) { cutPowerAtEveryChange(t, false) })
+	t.Run("shutdown syncs the volume", func(t *testing.T) { cutPowerAtEveryChange(t, true) })
+}
+
+func cutPowerAtEveryChange(t *testing.T, syncsVolume bool) {
+	whole := &life{t: t, fs: vfs.NewMem(), syncsVolume: syncsVolume}
 	check(t, whole.work())
 	total := whole.fs.Ops()
 	if total < 150 {
@@ -204,7 +214,7 @@ func TestPowerCutAtEveryChange(t *testing.T) {
 		seeds = 1
 	}
 	for cut := 1; cut <= total+1; cut++ {
-		w := &life{t: t, fs: vfs.NewMem()}
+		w := &life{t: t, fs: vfs.NewMem(), syncsVolume: syncsVolume}
 		w.fs.CutPowerAt(cut)
 		err := w.work()
 		if cut <= total && !errors.Is(err, vfs.ErrPowerCut) {
@@ -230,7 +240,7 @@ func (w *life) verify(when string, fs *vfs.Mem, least int64) {
 	if w.before != nil {
 		least = min(least, w.synced)
 	}
-	n := &life{t: t, fs: fs, next: 1000}
+	n := &life{t: t, fs: fs, next: 1000, syncsVolume: w.syncsVolume}
 	if err := n.start(); err != nil {
 		t.Errorf("%s: start: %v", when, err)
 		return

@@ -28,6 +28,9 @@ type Dir struct {
 	path string
 	meta MetaProperties
 	lock io.Closer
+	// volume is opened before any log is written, so that its sync reports every failed write.
+	// If it is nil, files are synced one by one.
+	volume vfs.Volume
 
 	// clean: it was closed in order by the broker of this epoch.
 	clean      bool
@@ -110,6 +113,9 @@ func OpenDir(fsys vfs.FS, path string, now time.Time) (*Dir, error) {
 	if err := d.read(now); err != nil {
 		_ = lock.Close()
 		return nil, err
+	}
+	if volume, err := vfs.OpenVolume(fsys, path); err == nil {
+		d.volume = volume
 	}
 	return d, nil
 }
@@ -197,6 +203,9 @@ func (d *Dir) Close() error {
 	}
 	if d.Err() != nil {
 		err = nil // it is out of reach
+	}
+	if d.volume != nil {
+		_ = d.volume.Close() // nothing is written through it
 	}
 	if closeErr := d.lock.Close(); err == nil {
 		err = closeErr

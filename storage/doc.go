@@ -19,6 +19,7 @@
 //
 // Only Flush, truncation, renames and checkpoints sync. An I/O error takes the log
 // directory offline; a full volume (space.go) or a lack of descriptors does not.
+// A shutdown with many changed logs syncs their volume instead of each file (store_close.go).
 // FlushedTo is the recovery point. After an unclean shutdown, recovery checks every
 // batch from there and truncates at the first invalid one. If that removes complete batches,
 // they are kept in *.corrupt files and the log is Incomplete. A single changed batch, and damage

@@ -10,6 +10,7 @@ import (
 	"github.com/klamm/klamm/internal/logfile/producer"
 	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/storage/internal/checkpoint"
+	"github.com/klamm/klamm/storage/vfs"
 )
 
 // Flush makes everything below upTo durable and returns when it is; upTo above
@@ -56,6 +57,7 @@ type flushWork struct {
 	to        int64 // the new recovery point
 	path      string
 	files     []*segment.Handle // of the segments with unsynced bytes
+	bases     []int64           // one per file
 	seal      []*segment.Segment
 	indexes   []sealing // one per seal
 	snapshots []snapshot
@@ -112,7 +114,7 @@ func (l *Log) flushWorkLocked(upTo int64, active bool) (*flushWork, error) {
 				return nil, err
 			}
 			h.Retain()
-			w.files = append(w.files, h)
+			w.files, w.bases = append(w.files, h), append(w.bases, s.Base)
 		}
 		if closed && !s.Sealed {
 			w.addSeal(s)
@@ -139,7 +141,7 @@ func (l *Log) sync(w *flushWork) error {
 			return fmt.Errorf("sync %s: %w", w.path, err)
 		}
 	}
-	if err := l.writeDerived(w); isFull(err) {
+	if err := l.writeDerived(l.fs, w); isFull(err) {
 		w.postponed = true
 	} else if err != nil {
 		return err
@@ -153,7 +155,7 @@ func (l *Log) sync(w *flushWork) error {
 }
 
 // writeDerived writes the indexes, producer snapshots and leader epochs of a flush.
-func (l *Log) writeDerived(w *flushWork) error {
+func (l *Log) writeDerived(fsys vfs.FS, w *flushWork) error {
 	if len(w.indexes)+len(w.snapshots) == 0 && !w.hasEpochs {
 		return nil
 	}
@@ -168,18 +170,18 @@ func (l *Log) writeDerived(w *flushWork) error {
 		return err
 	}
 	for _, x := range w.indexes {
-		if err := segment.WriteIndexFiles(l.fs, w.path, x.base, x.offsets, x.times, x.aborted); err != nil {
+		if err := segment.WriteIndexFiles(fsys, w.path, x.base, x.offsets, x.times, x.aborted); err != nil {
 			return err
 		}
 	}
 	for _, snap := range w.snapshots {
-		if err := durable.WriteFile(l.fs, filepath.Join(w.path, segment.FileName(snap.offset, segment.SnapshotSuffix)), snap.data); err != nil {
+		if err := durable.WriteFile(fsys, filepath.Join(w.path, segment.FileName(snap.offset, segment.SnapshotSuffix)), snap.data); err != nil {
 			return fmt.Errorf("write producer snapshot %d in %s: %w", snap.offset, w.path, err)
 		}
 		w.dir = true
 	}
 	if w.hasEpochs {
-		if err := durable.WriteFile(l.fs, filepath.Join(w.path, checkpoint.EpochsFile), checkpoint.FormatEpochs(w.epochs)); err != nil {
+		if err := durable.WriteFile(fsys, filepath.Join(w.path, checkpoint.EpochsFile), checkpoint.FormatEpochs(w.epochs)); err != nil {
 			return fmt.Errorf("write %s in %s: %w", checkpoint.EpochsFile, w.path, err)
 		}
 		w.dir = true
@@ -225,29 +227,22 @@ func (l *Log) flushedLocked(w *flushWork) {
 // Close makes the log durable, indexes and producer state included, so that
 // the next start believes its files, and closes them. Reads that hold a slice
 // are not disturbed.
-func (l *Log) Close() error { return l.close(false) }
+func (l *Log) Close() error { return l.close(l.complete) }
 
-// close closes the log. With parentLater the log directory that it is in is left
-// to be synced by the caller, once for all of its logs.
-func (l *Log) close(parentLater bool) error {
+// close closes the log. It calls finish with what is left to make durable, and holds syncing meanwhile.
+func (l *Log) close(finish func(*flushWork) error) error {
 	l.lockForSealing(true)
 	defer l.syncing.Unlock()
 	l.mu.Unlock()
-	err := l.closeSyncing(parentLater)
+	err := l.closeSyncing(finish)
 	if errors.Is(err, errClosed) {
 		return nil
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.closed = true
-	l.countProducersLocked()
-	for _, s := range l.segments {
-		s.Close()
-	}
+	l.abandon()
 	return err
 }
 
-func (l *Log) closeSyncing(parentLater bool) error {
+func (l *Log) closeSyncing(finish func(*flushWork) error) error {
 	if err := l.finishCut(); err != nil {
 		return err
 	}
@@ -275,10 +270,13 @@ func (l *Log) closeSyncing(parentLater bool) error {
 	if err != nil {
 		return err
 	}
-	work.parentLater = parentLater
-	err = l.sync(work)
-	work.release()
-	if err != nil {
+	defer work.release()
+	return finish(work)
+}
+
+// complete does the work and moves the recovery point.
+func (l *Log) complete(work *flushWork) error {
+	if err := l.sync(work); err != nil {
 		return l.fail(err)
 	}
 	l.mu.Lock()

@@ -90,6 +90,8 @@ type Store struct {
 
 	producerLimit producerLimit
 	health        health
+	// volumeSyncLogs is the constant of that name, except in tests.
+	volumeSyncLogs int
 
 	// changing is held by whoever creates or takes away a log, over the disk's
 	// work, so that one name has one log at a time.
@@ -437,84 +439,6 @@ func (s *Store) deleteLater(d *Dir, path string, cfg LogConfig, open *Log) {
 	defer s.mu.Unlock()
 	now := s.cfg.Now()
 	s.deleted = append(s.deleted, deletion{d, path, now, now.Add(time.Duration(cfg.DeleteDelayMs) * time.Millisecond), open})
-}
-
-// closeParallel is how many logs of a directory are closed at a time. They wait
-// for the disk, not for a processor, and a file system commits what is synced at
-// the same time together.
-const closeParallel = 16
-
-// Close closes all logs in order and marks their directories clean for a
-// broker of this epoch. highWatermarks are checkpointed. A directory where
-// anything fails gets no mark, nor one that is out of service: its logs are checked
-// at the next start.
-func (s *Store) Close(epoch protocol.BrokerEpoch, highWatermarks iter.Seq2[protocol.TopicPartition, int64]) error {
-	offsets := collect(highWatermarks)
-	s.changing.Lock()
-	defer s.changing.Unlock()
-	s.mu.Lock()
-	s.closed = true
-	logs := slices.AppendSeq(slices.Collect(maps.Values(s.logs)), maps.Values(s.futures))
-	deleted := slices.Clone(s.deleted)
-	s.mu.Unlock()
-	for _, d := range deleted {
-		d.close()
-	}
-	offline := map[*Dir]bool{} // since before, which was said then
-	for _, d := range s.dirs {
-		offline[d] = d.Err() != nil
-	}
-	var failed sync.Map // *Dir → error
-	_ = inParallel(closeParallel*len(s.dirs), logs, func(l *Log) error {
-		if err := l.close(true); err != nil && !offline[l.owner] {
-			failed.Store(l.owner, err)
-		}
-		return nil
-	})
-	sorted := byDir(s, offsets)
-	var errs []error
-	for _, d := range s.dirs {
-		if offline[d] {
-			continue
-		}
-		first, _ := failed.Load(d)
-		err, _ := first.(error)
-		if err == nil {
-			err = s.closeDir(d, epoch, sorted[d])
-		}
-		if isFull(err) && d.Err() == nil {
-			s.log.Warn().Err(err).Str("path", d.path).Msg("log directory is too full to record a clean shutdown; the next start will check its logs")
-			continue
-		}
-		errs = append(errs, err)
-	}
-	return errors.Join(errs...)
-}
-
-// closeDir syncs the names of a directory's logs, which are closed, writes its
-// checkpoints, and then the mark.
-func (s *Store) closeDir(d *Dir, epoch protocol.BrokerEpoch, highWatermarks map[protocol.TopicPartition]int64) error {
-	if err := d.Err(); err != nil {
-		return err
-	}
-	if err := d.syncNames(); err != nil {
-		return err
-	}
-	if err := s.checkpointRecoveryPoints(d); err != nil {
-		return err
-	}
-	if err := s.checkpointLogStarts(d); err != nil {
-		return err
-	}
-	if highWatermarks != nil {
-		if err := d.saveHighWatermarks(highWatermarks); err != nil {
-			return err
-		}
-	}
-	if !d.clean && len(s.unopenedIn(d)) > 0 {
-		return nil // they still need their recovery
-	}
-	return d.markClean(epoch)
 }
 
 // collect makes a map of what an iterator yields, nil of none. Whoever yields takes

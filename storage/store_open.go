@@ -41,8 +41,9 @@ func OpenStore(ctx context.Context, fsys vfs.FS, dirs []*Dir, cfg StoreConfig, l
 	s := &Store{
 		producerLimit: producerLimit{max: int64(cmp.Or(cfg.MaxProducerStates, math.MaxInt))},
 		fs:            files, cfg: cfg, dirs: dirs, log: log, logs: map[protocol.TopicPartition]*Log{},
-		unopened: map[protocol.TopicPartition]*unopened{},
-		futures:  map[protocol.TopicPartition]*Log{}, preferred: map[protocol.TopicPartition]*Dir{},
+		volumeSyncLogs: volumeSyncLogs,
+		unopened:       map[protocol.TopicPartition]*unopened{},
+		futures:        map[protocol.TopicPartition]*Log{}, preferred: map[protocol.TopicPartition]*Dir{},
 		wake: make(chan struct{}, 1), toFlush: map[*Log]struct{}{}, clock: newFlushClock(), retainNow: make(chan struct{}, 1),
 		toEvict: make(chan *Log, evictQueue), health: health{wake: make(chan struct{}, 1)},
 	}

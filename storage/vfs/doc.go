@@ -4,6 +4,7 @@
 // OS is the real file system. Mem keeps files in memory and tracks what is durable: a
 // file's data after File.Sync, and the name of a file or directory after FS.SyncDir on
 // its parent. This is what POSIX guarantees, and less than most file systems provide.
+// Volume.Sync makes all data and names durable.
 //
 // CutPowerAt cuts the power at the n-th change. Crash returns the synced state or,
 // given a random source, also some unsynced changes, as kernel writeback would. Kill

@@ -20,7 +20,7 @@ var ErrPowerCut = errors.New("power cut")
 // Op is one change that a process asked for.
 type Op struct {
 	// Kind is "create", "write", "truncate", "sync", "mkdir", "remove",
-	// "rename" or "syncdir".
+	// "rename", "syncdir" or "syncfs".
 	Kind string
 	Path string // the new name of a rename
 }
@@ -305,10 +305,11 @@ func (m *Mem) SyncDir(path string) error {
 	if err := m.changeLocked("syncdir", path); err != nil {
 		return err
 	}
-	n.durable = maps.Clone(n.entries)
-	n.dirOps = nil
+	n.syncNames()
 	return nil
 }
+
+func (n *node) syncNames() { n.durable, n.dirOps = maps.Clone(n.entries), nil }
 
 // Lock implements FS.
 func (m *Mem) Lock(path string) (io.Closer, error) {

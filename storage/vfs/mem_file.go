@@ -67,14 +67,17 @@ func (f *memFile) Sync() error {
 	if err := f.fs.changeLocked("sync", f.path); err != nil {
 		return err
 	}
-	n := f.node
+	f.node.syncBytes()
+	return nil
+}
+
+func (n *node) syncBytes() {
 	// Mostly only the end has changed: replaying the writes costs their size,
 	// a copy would cost the file's.
 	for _, w := range n.unsynced {
 		n.synced = w.applyTo(n.synced)
 	}
 	n.unsynced = nil
-	return nil
 }
 
 func (f *memFile) Size() (int64, error) {

@@ -63,7 +63,7 @@ func (w *twins) step() {
 	dir := "/" + []string{"x", "y"}[w.rng.IntN(2)]
 	path := dir + "/" + name()
 	var what string
-	switch w.rng.IntN(12) {
+	switch w.rng.IntN(13) {
 	case 0, 1:
 		what = "create " + path
 		w.use(func(fsys FS, root string) (File, error) { return fsys.Create(root + path) })
@@ -107,6 +107,17 @@ func (w *twins) step() {
 	case 11:
 		what = "use an open file"
 		w.useOpen()
+	case 12:
+		what = "sync the volume"
+		w.both(func(fsys FS, root string) string {
+			volume, err := OpenVolume(fsys, root+"/")
+			must(w.t, err)
+			must(w.t, volume.Sync())
+			return errText(volume.Close())
+		})
+		if got, want := w.tree(w.mem.Crash(nil), ""), w.tree(w.mem, ""); got != want {
+			w.t.Errorf("a synced volume has\n%s\nwant\n%s", got, want)
+		}
 	}
 	for _, c := range []struct {
 		what string
