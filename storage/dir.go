@@ -31,6 +31,9 @@ type Dir struct {
 	// volume is opened before any log is written, so that its sync reports every failed write.
 	// If it is nil, files are synced one by one.
 	volume vfs.Volume
+	// scans has a token for each large segment that is being recovered. Beyond
+	// StoreConfig.RecoveryThreads, recovery waits. It is nil without a Store.
+	scans chan struct{}
 
 	// clean: it was closed in order by the broker of this epoch.
 	clean      bool

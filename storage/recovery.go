@@ -40,6 +40,10 @@ type Recovery struct {
 // the damage that can stay, and returns the position at which the log must be truncated.
 func (l *Log) recoverLocked(i int) (cut *segment.Damage, _ error) {
 	s := l.segments[i]
+	if d := l.owner; d != nil && d.scans != nil && s.Size > segment.ScanSize {
+		d.scans <- struct{}{}
+		defer func() { <-d.scans }()
+	}
 	file, err := l.openLocked(s)
 	if err != nil {
 		return nil, err

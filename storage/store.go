@@ -31,6 +31,9 @@ type StoreConfig struct {
 	// RecoveryThreads is how many logs of one directory are opened at a time.
 	// num.recovery.threads.per.data.dir.
 	RecoveryThreads int
+	// OpenThreads, if it is larger, replaces RecoveryThreads except for the recovery of large
+	// segments. Reads of small files gain from a deep disk queue, while long scans compete.
+	OpenThreads int
 	// RecoveryPointInterval, LogStartInterval and HighWatermarkInterval are the
 	// times between two checkpoints: less means more small writes, more a longer
 	// recovery, and records that come back after a crash though they were

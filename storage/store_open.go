@@ -36,7 +36,7 @@ func OpenStore(ctx context.Context, fsys vfs.FS, dirs []*Dir, cfg StoreConfig, l
 	}
 	files := filecache.New(fsys, cmp.Or(cfg.MaxOpenFiles, math.MaxInt), log)
 	for _, d := range dirs {
-		d.fs = files
+		d.fs, d.scans = files, make(chan struct{}, max(cfg.RecoveryThreads, 1))
 	}
 	s := &Store{
 		producerLimit: producerLimit{max: int64(cmp.Or(cfg.MaxProducerStates, math.MaxInt))},
@@ -158,7 +158,7 @@ func (s *Store) openDir(ctx context.Context, d *Dir, found []foundLog) error {
 	if err != nil {
 		return s.dirFailed(d, err)
 	}
-	if err := inParallel(s.cfg.RecoveryThreads, found, func(f foundLog) error {
+	if err := inParallel(max(s.cfg.RecoveryThreads, s.cfg.OpenThreads), found, func(f foundLog) error {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}

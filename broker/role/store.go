@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"sync/atomic"
 	"time"
 
 	"github.com/klamm/klamm/broker/replica"
@@ -13,6 +14,10 @@ import (
 	"github.com/klamm/klamm/storage"
 	"github.com/klamm/klamm/storage/vfs"
 )
+
+// openThreads is how many logs of a directory are opened at a time, unless the operator has limited
+// that. Each needs two descriptors, and mostly waits for the disk.
+const openThreads = 16
 
 // openStore opens the logs on disk.
 func (r *role) openStore(ctx context.Context, img *metadata.Image, dynamic config.Dynamic) (*storage.Store, error) {
@@ -24,7 +29,10 @@ func (r *role) openStore(ctx context.Context, img *metadata.Image, dynamic confi
 	r.cordonDirs(dynamic.CordonedDirs)
 
 	cfg, settings := storage.DefaultStoreConfig(), r.Config.Storage
-	cfg.LogConfig = func(topic string) storage.LogConfig { return r.configs.topic(img, topic).Log }
+	cfg.LogConfig = r.logConfigs(img)
+	if _, set := r.Static("num.recovery.threads.per.data.dir"); !set && dynamic.RecoveryThreads >= cfg.RecoveryThreads {
+		cfg.OpenThreads = min(openThreads, r.Budget.StorageFiles/(2*max(len(dirs), 1)))
+	}
 	cfg.RecoveryThreads = dynamic.RecoveryThreads
 	cfg.RecoveryPointInterval = settings.CheckpointInterval
 	cfg.LogStartInterval = settings.StartOffsetInterval
@@ -41,6 +49,24 @@ func (r *role) openStore(ctx context.Context, img *metadata.Image, dynamic confi
 	cfg.MaxOpenFiles = r.Budget.StorageFiles
 	cfg.MaxProducerStates = r.Budget.ProducerStates
 	return storage.OpenStore(ctx, vfs.OS(), dirs, cfg, r.Log)
+}
+
+// logConfigs resolves the settings of topics in an image. It caches the last result, because the
+// logs of a topic are opened one after another.
+func (r *role) logConfigs(img *metadata.Image) func(topic string) storage.LogConfig {
+	type resolved struct {
+		topic  string
+		config storage.LogConfig
+	}
+	var cache atomic.Pointer[resolved]
+	return func(topic string) storage.LogConfig {
+		last := cache.Load()
+		if last == nil || last.topic != topic {
+			last = &resolved{topic, r.configs.topic(img, topic).Log}
+			cache.Store(last)
+		}
+		return last.config
+	}
 }
 
 // verifications are the values of klamm.fetch.verification.
