@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kmsg"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/klamm/klamm/broker/internal/fetch"
 	"github.com/klamm/klamm/broker/internal/txn"
@@ -49,11 +49,13 @@ type Produce struct {
 	images     imageSource
 	partitions partitionSource
 	log        zerolog.Logger
+	// extraFlushes has a token for each sync that runs in a goroutine of its own.
+	extraFlushes chan struct{}
 }
 
 // NewProduce returns the handler for the partitions of this broker.
 func NewProduce(images imageSource, partitions partitionSource, log zerolog.Logger) *Produce {
-	return &Produce{images: images, partitions: partitions, log: log}
+	return &Produce{images: images, partitions: partitions, log: log, extraFlushes: make(chan struct{}, maxExtraFlushes)}
 }
 
 // API returns the handler's entry for a server. Versions 0 to 2 are not served, although
@@ -362,24 +364,28 @@ func (run *produceRun) flushDue() bool {
 	return false
 }
 
-// parallelFlushes is how many partitions of a request are synced at a time. A file system commits
-// concurrent syncs together.
-const parallelFlushes = 16
+// maxExtraFlushes limits the broker's concurrent syncs beyond one per request. A file system commits
+// them together, but each occupies a thread. At the limit, a request syncs its partitions in turn.
+const maxExtraFlushes = 64
 
 // flush syncs the entries that require it. Concurrent requests share a sync.
 func (run *produceRun) flush() {
-	var others errgroup.Group
-	others.SetLimit(parallelFlushes - 1)
+	var others sync.WaitGroup
 	for i := range run.entries {
 		switch e := &run.entries[i]; {
 		case !e.inLog || !e.appended.FlushDue:
 		case i == len(run.entries)-1:
 			run.flushEntry(e)
 		default:
-			others.Go(func() error { run.flushEntry(e); return nil })
+			select {
+			case run.h.extraFlushes <- struct{}{}:
+				others.Go(func() { run.flushEntry(e); <-run.h.extraFlushes })
+			default:
+				run.flushEntry(e)
+			}
 		}
 	}
-	_ = others.Wait() // the errors are in the entries
+	others.Wait()
 }
 
 func (run *produceRun) flushEntry(e *produceEntry) {
