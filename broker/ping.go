@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"errors"
+	"net"
 	"sync/atomic"
 	"syscall"
 
@@ -28,7 +29,7 @@ type pinger struct {
 	// peer may advertise an address that only others can reach.
 	reached atomic.Bool
 	ticks   atomic.Int32 // since the last response
-	refused atomic.Bool  // the peer's host refused the last attempt to connect
+	refused atomic.Bool  // the last attempt to connect failed, but not because of the network
 	// fencedAt is the offset of the peer's metadata if that has this broker as fenced, or 0.
 	fencedAt atomic.Int64
 }
@@ -66,7 +67,7 @@ func (p *pinger) pingOnNewConnection(ctx context.Context) bool {
 			attempt, cancel := context.WithTimeout(ctx, pingTimeout)
 			var err error
 			conn, err = p.dial(attempt, p.peer.ID)
-			p.refused.Store(errors.Is(err, syscall.ECONNREFUSED))
+			p.refused.Store(err != nil && attempt.Err() == nil && !unreachable(err))
 			if cancel(); err != nil {
 				return true
 			}
@@ -87,6 +88,19 @@ func (p *pinger) pingOnNewConnection(ctx context.Context) bool {
 		}
 		p.reached.Store(true)
 	}
+}
+
+// unreachable reports whether a network partition explains a failure to connect. A reset, a failed
+// login or an unknown host name is a response.
+func unreachable(err error) bool {
+	if dns, ok := errors.AsType[*net.DNSError](err); ok {
+		return !dns.IsNotFound
+	}
+	if netErr, ok := errors.AsType[net.Error](err); ok && netErr.Timeout() {
+		return true
+	}
+	errno, _ := errors.AsType[syscall.Errno](err)
+	return errno == syscall.EHOSTUNREACH || errno == syscall.EHOSTDOWN || errno == syscall.ENETUNREACH || errno == syscall.ENETDOWN
 }
 
 func (p *pinger) ping(ctx context.Context, conn PeerConn) (agreed bool, err error) {

@@ -55,8 +55,8 @@ func (s standing) releaseReason(session time.Duration) string {
 	return ""
 }
 
-// pollCutOff returns for how long all peers have been silent. A peer's host that refuses
-// connections shows that the network works.
+// pollCutOff returns for how long all peers have been silent. A refused connection or
+// login shows that the network works.
 func (m *monitor) pollCutOff(silent int) time.Duration {
 	m.cutOff += pingInterval
 	if silent < max(len(m.peers), minCutOffPeers) || slices.ContainsFunc(m.peers, func(p *pinger) bool { return p.refused.Load() }) {

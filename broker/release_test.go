@@ -1,12 +1,19 @@
 package broker
 
 import (
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/rs/zerolog"
 
 	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/protocol"
 )
 
 func TestWhenABrokerReleasesItsClients(t *testing.T) {
@@ -46,6 +53,35 @@ func TestWhatPeersSayOfABroker(t *testing.T) {
 	for _, ahead := range []int64{-1, 0, 1} {
 		if m.peers[0].fencedAt.Store(img.Offset() + ahead); m.fencedAtPeer() != (ahead > 0) {
 			t.Errorf("a peer that is %d records ahead is believed: %t", ahead, m.fencedAtPeer())
+		}
+	}
+}
+
+func TestOnlyUnreachablePeersCutABrokerOff(t *testing.T) {
+	for cause, want := range map[error]bool{
+		context.DeadlineExceeded:             true,
+		os.ErrDeadlineExceeded:               true,
+		syscall.EHOSTUNREACH:                 true,
+		syscall.ENETUNREACH:                  true,
+		&net.DNSError{IsTemporary: true}:     true,
+		&net.DNSError{IsNotFound: true}:      false, // a deleted pod
+		io.EOF:                               false, // a proxy without its backend
+		syscall.ECONNREFUSED:                 false,
+		syscall.ECONNRESET:                   false,
+		syscall.EMFILE:                       false,
+		protocol.ErrSASLAuthenticationFailed: false,
+	} {
+		m := newMonitor(new(Config), metadata.Empty, zerolog.Nop())
+		for range minCutOffPeers {
+			p := &pinger{due: make(chan struct{}, 1), dial: func(context.Context, protocol.NodeID) (PeerConn, error) {
+				return nil, fmt.Errorf("connect: %w", cause)
+			}}
+			p.tick()
+			p.pingOnNewConnection(t.Context())
+			m.peers = append(m.peers, p)
+		}
+		if got := m.pollCutOff(len(m.peers)) > 0; got != want {
+			t.Errorf("after %T (%[1]v), the broker is cut off: %t", cause, got)
 		}
 	}
 }

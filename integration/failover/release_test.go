@@ -159,7 +159,7 @@ func (w *victimCluster) awaitServing() {
 	})
 }
 
-// Neither the loss of the controllers nor the exit of the other brokers ends a connection.
+// Neither the loss of the controllers nor a restart of the other brokers ends a connection.
 func TestBrokerWithoutControllersKeepsItsClients(t *testing.T) {
 	harness.Soak(t)
 	t.Parallel()
@@ -177,5 +177,9 @@ func TestBrokerWithoutControllersKeepsItsClients(t *testing.T) {
 	w.Produce("t", "without controllers")
 	clustertest.Kill(w.Node(w.others[0]), w.Node(w.others[1]))
 	longPoll(5_000)
-	clustertest.Kill(w.victim, c.Controllers[0])
+	for _, id := range w.others {
+		w.Node(id).Launch() // it waits for a controller
+	}
+	longPoll(8_000)
+	clustertest.Kill(c.All()...)
 }
