@@ -211,7 +211,7 @@ var generalKeys = []Key{
 	{Name: "num.io.threads", Type: Int, Default: "8", Valid: atLeast(1), Support: noThreadPools, Doc: "Size of Kafka's thread pool for handling requests."},
 	{Name: "num.network.threads", Type: Int, Default: "3", Valid: atLeast(1), Support: noThreadPools, Doc: "Size of Kafka's thread pool for socket I/O, per listener."},
 	{Name: "num.partitions", Type: Int, Default: "1", Valid: atLeast(1), Support: honoured, Doc: "Partitions of a topic that is created without a partition count."},
-	{Name: "num.recovery.threads.per.data.dir", Type: Int, Default: "2", Valid: atLeast(1), Support: honoured, Doc: "Logs per directory that are opened in parallel at startup."},
+	{Name: "num.recovery.threads.per.data.dir", Type: Int, Default: "2", Valid: atLeast(1), Support: honoured, Doc: "Logs per directory that are recovered in parallel at startup. If set, it also limits how many are opened in parallel."},
 	{Name: "num.replica.alter.log.dirs.threads", Type: Int, Null: true, Support: honoured, Doc: "Replicas that move between log directories in parallel."},
 	{Name: "num.replica.fetchers", Type: Int, Default: "1", Valid: atLeast(1), Support: honoured, Doc: "Parallel fetchers that replicate from each other broker."},
 	{Name: "offset.metadata.max.bytes", Type: Int, Default: "4096", Support: honoured, Doc: "Longest metadata string stored with a committed offset."},
