@@ -18,8 +18,11 @@ type reportSet struct {
 	// due are the replicas that this round of heartbeats has not described yet.
 	due []*Partition
 	// sent are the replicas of the last heartbeat.
-	sent    []*Partition
+	sent []*Partition
+	// changed is set if a replica was added or has changed since this round began.
 	changed bool
+	// repeated is set if this round has nothing new. Only such a round waits between heartbeats.
+	repeated bool
 }
 
 func (s *reportSet) put(p *Partition, wanted, urgent bool) {
@@ -39,8 +42,12 @@ func (s *reportSet) put(p *Partition, wanted, urgent bool) {
 func (s *reportSet) next() (batch []*Partition, partial, moreUrgent bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.due = slices.DeleteFunc(s.due, func(p *Partition) bool {
+		_, wanted := s.urgent[p]
+		return !wanted
+	})
 	if len(s.due) == 0 {
-		s.changed = false
+		s.repeated, s.changed = !s.changed, false
 		s.due = slices.SortedFunc(maps.Keys(s.urgent), func(a, b *Partition) int {
 			switch {
 			case s.urgent[a] == s.urgent[b]:
@@ -69,6 +76,13 @@ func (s *reportSet) next() (batch []*Partition, partial, moreUrgent bool) {
 		}
 	}
 	return batch, true, urgent > 0
+}
+
+// hasUnsent reports whether next has yet to return a new or changed replica.
+func (s *reportSet) hasUnsent() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.urgent) > 0 && (s.changed || !s.repeated && len(s.due) > 0)
 }
 
 // acknowledged records that the controller has received the last heartbeat.
@@ -116,11 +130,7 @@ func (m *Manager) LogReport() logreport.Report {
 }
 
 // LogReportDue reports whether LogReport has something that it has not returned yet.
-func (m *Manager) LogReportDue() bool {
-	m.reports.mu.Lock()
-	defer m.reports.mu.Unlock()
-	return m.reports.changed && len(m.reports.urgent) > 0
-}
+func (m *Manager) LogReportDue() bool { return m.reports.hasUnsent() }
 
 // LogReportAnswered handles the response to a heartbeat. compares is false if the controller has
 // ignored the report.
