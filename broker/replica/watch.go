@@ -89,6 +89,9 @@ func (w *Watch) Begin(watcher *Watcher, p *Partition, req FetchRequest, sent Fet
 	return true
 }
 
+// Partition returns the partition of the last successful Begin.
+func (w *Watch) Partition() *Partition { return w.partition }
+
 // End stops watching. Woken still returns a watch that was woken earlier.
 func (w *Watch) End() {
 	p := w.partition

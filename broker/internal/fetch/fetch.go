@@ -180,7 +180,7 @@ func (h *Handler) Handle(_ context.Context, req *server.Request) server.Answer {
 	if h.cfg.Quota != nil && !run.limit(h.cfg.Quota.FetchAllowance(req)) {
 		return run.respond()
 	}
-	h.resolve(run, 0)
+	h.resolve(run)
 	if run.read() || body.MaxWaitMillis <= 0 {
 		if run.hasOutOfRange() {
 			return server.Answer{Wait: run.confirmOutOfRange}
@@ -275,10 +275,10 @@ func (run *fetchRun) find(key fetchKey, seen map[fetchKey]int) int {
 	return -1
 }
 
-// resolve finds the partitions of the items from first on.
-func (h *Handler) resolve(run *fetchRun, first int) {
+// resolve finds the partitions of the items.
+func (h *Handler) resolve(run *fetchRun) {
 	img := h.images.Image()
-	for i := first; i < len(run.items); i++ {
+	for i := range run.items {
 		it := &run.items[i]
 		topic, err := resolveTopic(img, it, run.byID)
 		if run.permissions != nil && !errors.Is(err, protocol.ErrUnknownTopicID) &&

@@ -335,7 +335,7 @@ func TestFetchReleases(t *testing.T) {
 		w.Append("t", 1)
 		run := w.fetch.newRun(datatest.FetchRequest(12, "t", 0), w.Request(datatest.FetchRequest(12, "t", 0)))
 		run.addPartitions(datatest.FetchRequest(12, "t", 0))
-		w.fetch.resolve(run, 0)
+		w.fetch.resolve(run)
 		run.read()
 		if run.items[0].fetched.Records == nil {
 			t.Fatal("nothing was read")

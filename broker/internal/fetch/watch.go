@@ -160,9 +160,10 @@ func (run *fetchRun) watchIdle() bool {
 	return true
 }
 
-// addWoken adds the partitions whose watches were woken to a fetch that was parked.
+// addWoken adds the partitions whose watches were woken to a fetch that was parked. It does not
+// look them up again, because a deletion wakes a watch before the image shows it.
 func (run *fetchRun) addWoken() {
-	s, first := run.session, len(run.items)
+	s := run.session
 	if s == nil {
 		return
 	}
@@ -170,11 +171,10 @@ func (run *fetchRun) addWoken() {
 	if s.epoch == run.sessionEpoch {
 		s.setParkedLocked(nil)
 		s.takeWokenLocked(func(p *sessionPartition) {
-			run.items = append(run.items, fetchItem{key: p.key, params: p.params, name: p.name, cached: p})
+			run.items = append(run.items, fetchItem{key: p.key, params: p.params, name: p.name, cached: p, partition: p.watch.Partition()})
 		})
 	}
 	s.mu.Unlock()
-	run.h.resolve(run, first)
 }
 
 // stopWatching ends the watches of a closed session, which may be nil. It waits for appends in

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/broker/internal/datatest"
+	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
 )
@@ -77,6 +78,23 @@ func TestConsumerSkipsIdlePartitions(t *testing.T) {
 		s.want(1, s.poll(0), "b TOPIC_AUTHORIZATION_FAILED hw:-1 after 0s")
 		s.denied = ""
 		s.want(2, s.poll(0), "b NONE hw:0 after 500ms")
+		time.AfterFunc(100*time.Millisecond, func() { s.w.Apply(&record.RemoveTopic{TopicID: datatest.TopicID("b", 1)}) })
+		s.want(1, s.poll(0), "b UNKNOWN_TOPIC_OR_PARTITION hw:-1 after 100ms")
+	})
+}
+
+// laggingImages keeps returning one image.
+type laggingImages struct {
+	Images
+	image *metadata.Image
+}
+
+func (l laggingImages) Image() *metadata.Image { return l.image }
+
+func TestParkedFetchReportsADeletionBeforeTheImageDoes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newConsumerSession(t)
+		s.w.fetch.images = laggingImages{s.w.fetch.images, s.w.fetch.images.Image()}
 		time.AfterFunc(100*time.Millisecond, func() { s.w.Apply(&record.RemoveTopic{TopicID: datatest.TopicID("b", 1)}) })
 		s.want(1, s.poll(0), "b UNKNOWN_TOPIC_OR_PARTITION hw:-1 after 100ms")
 	})
