@@ -77,7 +77,7 @@ func runDev(ctx context.Context, flags serverFlags, out io.Writer, log zerolog.L
 		log.Info().Str("dir", data).Msg("formatted an empty directory")
 	}
 	if flags.remoteDir != "" {
-		if err := os.MkdirAll(flags.remoteDir, 0o755); err != nil {
+		if err := os.MkdirAll(flags.remoteDir, 0o750); err != nil {
 			return err
 		}
 	}

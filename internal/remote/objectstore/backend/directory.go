@@ -25,6 +25,9 @@ const (
 	// abandonedAfter is when an unchanged upload or empty folder counts as left by a crash.
 	// Removing one that is in use can only make its Put fail.
 	abandonedAfter = 10 * time.Minute
+	// Other users get no access, because a backup has SCRAM keys. The group keeps it, so that
+	// brokers that run as different users can share the directory.
+	fileMode, folderMode = 0o660, 0o770
 )
 
 // directory keeps each object in a file. It takes no locks, so processes can share it.
@@ -76,7 +79,7 @@ func (d *directory) Put(ctx context.Context, key string, body objectstore.Body) 
 }
 
 func writeFile(ctx context.Context, name string, body objectstore.Body) error {
-	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o666)
+	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, fileMode)
 	if err != nil {
 		return err
 	}
@@ -112,7 +115,7 @@ func (d *directory) publish(ctx context.Context, upload, key string) error {
 func (d *directory) makeFolders(key string) error {
 	for i, c := range key {
 		if c == '/' {
-			if err := os.Mkdir(d.path(key[:i]), 0o777); err != nil && !errors.Is(err, fs.ErrExist) {
+			if err := os.Mkdir(d.path(key[:i]), folderMode); err != nil && !errors.Is(err, fs.ErrExist) {
 				return err
 			}
 		}

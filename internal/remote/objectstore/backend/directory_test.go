@@ -3,6 +3,7 @@ package backend
 import (
 	"os"
 	"path/filepath"
+	"syscall"
 	"testing"
 	"time"
 
@@ -48,5 +49,20 @@ func TestDirectoryLeavesOnlyActiveUploads(t *testing.T) {
 	storetest.WantKeys(t, d, objectstore.Query{Folders: true}, "")
 	if left, err := os.ReadDir(d.root); len(left) != 1 || left[0].Name() != uploadPrefix+"active" {
 		t.Errorf("the root holds %v, %v", left, err)
+	}
+}
+
+func TestDirectoryGivesOtherUsersNoAccess(t *testing.T) {
+	defer syscall.Umask(syscall.Umask(0))
+	d := &directory{root: t.TempDir()}
+	storetest.WantError(t, d.Put(t.Context(), "a/b/c", objectstore.Bytes(nil)), nil)
+	for key, want := range map[string]os.FileMode{"a": 0o770, "a/b": 0o770, "a/b/c": 0o660} {
+		info, err := os.Stat(d.path(key))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := info.Mode().Perm(); got != want {
+			t.Errorf("%s has the mode %v, want %v", key, got, want)
+		}
 	}
 }
