@@ -42,6 +42,8 @@ type Config struct {
 	// RemoteStorage is set if the broker has an object store. It then registers support for
 	// klamm.remote.version.
 	RemoteStorage bool
+	// StaticBackup is set if the static configuration has klamm.backup.interval.ms above 0.
+	StaticBackup bool
 
 	// HeartbeatInterval is how often a heartbeat is due
 	// (broker.heartbeat.interval.ms, default 2 s). Some are sent sooner.

@@ -11,6 +11,7 @@ import (
 	"github.com/klamm/klamm/api"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/metadata/feature"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -103,6 +104,9 @@ func (b *Broker) registration() *kmsg.BrokerRegistrationRequest {
 		r := kmsg.NewBrokerRegistrationRequestFeature()
 		r.Name, r.MinSupportedVersion, r.MaxSupportedVersion = f.Name, f.Min, f.Max
 		req.Features = append(req.Features, r)
+	}
+	if b.cfg.StaticBackup {
+		req.Features = append(req.Features, kmsg.BrokerRegistrationRequestFeature{Name: feature.StaticBackup})
 	}
 	// Sorted, as Kafka sends them.
 	offline := b.offline()

@@ -90,6 +90,7 @@ func (r *role) brokerConfig() (broker.Config, error) {
 		RegistrationTimeout: cfg.Broker.RegistrationTimeout,
 		ControlledShutdown:  cfg.Broker.ControlledShutdown,
 		RemoteStorage:       cfg.Remote.Enabled,
+		StaticBackup:        cfg.Dynamic.Backup.Interval > 0,
 		Detection:           r.detection(),
 		Controller:          r.heartbeats,
 		Ended:               r.heartbeats.Ended,

@@ -136,7 +136,7 @@ func updateRemote(img *metadata.Image, current, level int16, env Env) (_ record.
 	if topics := slices.Collect(img.TieredTopics()); len(topics) > 0 {
 		return nil, fmt.Sprintf("These topics are tiered: %s. Delete them, or set remote.storage.enable=false and remote.log.delete.on.disable=true.", someNames(topics))
 	}
-	if why := backupObstacle(img, env); why != "" {
+	if why := backupObstacle(img); why != "" {
 		return nil, why
 	}
 	return &record.FeatureLevel{Name: feature.Remote}, ""

@@ -18,6 +18,8 @@ import (
 // maxOriginBytes limits an origin as text.
 const maxOriginBytes = 256
 
+const backupIntervalKey = "klamm.backup.interval.ms"
+
 func parseOrigin(text []byte) (metadata.Origin, error) {
 	o, err := metadata.ParseOrigin(string(text))
 	if err != nil || len(text) > maxOriginBytes {
@@ -70,10 +72,23 @@ func advanceRestore(img *metadata.Image, r *kmsg.IncrementalAlterConfigsRequestR
 	return []record.Record{originRecord(r.ResourceName, next)}, nil
 }
 
+// backupBrokers returns the brokers on which the backup is on, including those that are down.
+func backupBrokers(img *metadata.Image) (ids []protocol.NodeID) {
+	for b := range img.Brokers() {
+		static := slices.ContainsFunc(b.Features, func(f record.FeatureRange) bool { return f.Name == feature.StaticBackup })
+		dynamic := img.Layers(b.ID, nil)
+		_, overridden := dynamic.BrokerDefault(backupIntervalKey)
+		if dynamic.Backup().Interval > 0 || static && !overridden {
+			ids = append(ids, b.ID)
+		}
+	}
+	return ids
+}
+
 // backupObstacle says why a backup or a restore still needs klamm.remote.version, or returns "".
-func backupObstacle(img *metadata.Image, env Env) string {
-	if topicLayers(img, env, nil).Backup().Interval > 0 {
-		return "The cluster takes a backup. Set klamm.backup.interval.ms=0."
+func backupObstacle(img *metadata.Image) string {
+	if ids := backupBrokers(img); len(ids) > 0 {
+		return "The backup is on for these brokers: " + list(ids) + ". Set " + backupIntervalKey + "=0 for all brokers."
 	}
 	var topics []string
 	for t, o := range img.RestoredTopics() {

@@ -9,6 +9,8 @@ import (
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/metadata/feature"
+	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -69,8 +71,13 @@ func TestBackupNeedsAndKeepsTheRemoteFeature(t *testing.T) {
 	c.expect(t, "default - klamm.backup.interval.ms=60000", "a backup needs", false)
 	c.expect(t, "default - klamm.backup.interval=60000", "Unknown config", false)
 	c.expect(t, "upgrade 1", "ok", true)
-	c.env.Static = config.FromMap(map[string]string{"klamm.backup.interval.ms": "60000"})
-	c.expect(t, "downgrade 0", "takes a backup", true)
+	c.apply([]record.Record{&record.RegisterBroker{
+		BrokerID: 2, Fenced: true, Features: []record.FeatureRange{{Name: feature.StaticBackup}, {Name: feature.Remote, Max: 1}},
+	}})
+	c.expect(t, "downgrade 0", "backup is on for these brokers: "+list([]protocol.NodeID{2})+".", true)
+	c.env.Static = config.FromMap(map[string]string{"remote.log.storage.system.enable": "true"})
+	c.expect(t, "default - klamm.backup.interval.ms=60000", "ok", true)
+	c.expect(t, "downgrade 0", "backup is on for these brokers: "+list([]protocol.NodeID{1, 2})+".", true)
 	c.expect(t, "default - klamm.backup.interval.ms=0", "ok", true)
 	c.expect(t, "downgrade 0", "ok", false)
 }

@@ -88,7 +88,7 @@ func (c *cluster) request(line string) string {
 		c.apply(records)
 		return outcome(resp.ErrorCode, resp.ErrorMessage)
 	case "default": // the broker checks the values before it forwards them
-		if err := config.ValidateDynamic(props, false, c.img.Layers(1, nil)); err != nil {
+		if err := config.ValidateDynamic(props, false, c.img.Layers(1, c.env.Static)); err != nil {
 			return outcome(int16(protocol.CodeOf(err)), messageOf(err))
 		}
 	}

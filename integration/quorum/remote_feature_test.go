@@ -80,6 +80,26 @@ func TestRemoteFeatureSurvivesARecovery(t *testing.T) {
 	refusedWith(t, "since its last snapshot", "migrate", "revert", survivor.Config())
 }
 
+func TestBackupInABrokersFileKeepsTheRemoteFeature(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, harness.StartDynamic(t, 1, 0, 1, withStore(t)...))
+	broker := w.Nodes[0]
+	restartWith := func(setting string) {
+		broker.Stop()
+		broker.Configure(setting)
+		broker.Restart()
+	}
+	restartWith("klamm.backup.interval.ms=200")
+	w.Await("the backup to finalize the feature", func() bool {
+		img, err := inspect.Load(broker.Data(), inspect.At{})
+		return err == nil && img.RemoteStoreMarked()
+	})
+	downgrade := []string{"feature", "downgrade", "klamm.remote.version=0", "--yes", "-b", broker.Address}
+	refusedWith(t, "The backup is on for these brokers", downgrade...)
+	restartWith("klamm.backup.interval.ms=0")
+	harness.MustRun(t, downgrade...)
+}
+
 func TestEarlierReleaseCannotJoinATieredCluster(t *testing.T) {
 	harness.Soak(t)
 	t.Parallel()

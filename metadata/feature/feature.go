@@ -18,6 +18,10 @@ const Remote = "klamm.remote.version"
 // RemoteMax is the highest level of Remote that this build supports.
 const RemoteMax = 1
 
+// StaticBackup is in the registration of a broker whose static configuration turns the backup on,
+// which a controller cannot otherwise know. It has only level 0, so it is never finalized.
+const StaticBackup = "klamm.backup.static"
+
 // Feature is one feature with the levels that this build supports.
 type Feature struct {
 	Name     string
