@@ -27,7 +27,7 @@ type Broker struct {
 	monitor     *monitor
 	heartbeater atomic.Pointer[heartbeater] // nil before the registration
 	farewell    atomic.Pointer[farewell]    // nil unless a controlled shutdown needs one
-	releasing   atomic.Bool                 // clients are refused; see release.go
+	releasing   atomic.Pointer[string]      // why clients are refused, or nil; see release.go
 
 	mu         sync.Mutex // a leaf
 	failedDirs []protocol.UUID

@@ -78,13 +78,25 @@ func (b *Broker) updateRelease(s standing) {
 		s.replaced = hasPeers(img, b.cfg.NodeID) && !leadsAnyPartition(img, b.cfg.NodeID)
 	}
 	reason := s.releaseReason(b.cfg.SessionTimeout)
-	switch was := b.releasing.Swap(reason != ""); {
+	var next *string
+	if reason != "" {
+		next = new(reason)
+	}
+	switch was := b.releasing.Swap(next) != nil; {
 	case reason != "" && !was:
 		b.log.Warn().Str("reason", reason).Msg("disconnecting clients so that they use other brokers")
 		b.cfg.Detection.Disconnect()
 	case reason == "" && was:
 		b.log.Info().Msg("serving clients again")
 	}
+}
+
+// Refusal returns why the broker refuses clients so that they use other brokers, or nil.
+func (b *Broker) Refusal() error {
+	if reason := b.releasing.Load(); reason != nil {
+		return errors.New("clients are refused, because " + *reason)
+	}
+	return nil
 }
 
 func leadsAnyPartition(img *metadata.Image, id protocol.NodeID) bool {
@@ -101,7 +113,7 @@ func (b *Broker) withRelease(apis []server.API) []server.API {
 	for i := range apis {
 		handle := apis[i].Handle
 		apis[i].Handle = func(ctx context.Context, req *server.Request) server.Answer {
-			if b.releasing.Load() {
+			if b.releasing.Load() != nil {
 				return server.Answer{Close: errReleasing}
 			}
 			return handle(ctx, req)

@@ -67,6 +67,9 @@ func (r *readiness) checkBroker(b *broker.Broker) error {
 	case !wait.IsClosed(r.n.ready):
 		return errors.New("the broker is opening its listeners")
 	}
+	if err := b.Refusal(); err != nil {
+		return err
+	}
 	id, img := r.n.Config.Node.ID, b.Image()
 	switch self, ok := img.Broker(id); {
 	case !ok || self.Epoch != b.Epoch():

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -144,6 +145,32 @@ func TestReplacedBrokerReleasesItsClients(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestBrokerThatRefusesClientsIsNotReady(t *testing.T) {
+	harness.Soak(t)
+	t.Parallel()
+	c := harness.StartCluster(t, 3, minISR)
+	listeners := make(map[*harness.Node]string)
+	for _, n := range c.Nodes {
+		listeners[n] = "127.0.0.1:" + harness.FreePort(t)
+		n.Stop()
+		n.Configure("klamm.metrics.listener=" + listeners[n])
+		n.Restart()
+	}
+	w := prepare(t, c, false)
+	await := func(want int, text string) {
+		w.Await("/readyz to say "+text, func() bool {
+			status, body := clustertest.Get("http://" + listeners[w.victim] + "/readyz")
+			return status == want && strings.Contains(body, text)
+		})
+	}
+	await(200, "ready")
+	release := w.HangWrites(w.victim, w.victim.Segments("t", 0)...)
+	w.parkProduce()
+	await(503, "clients are refused, because the broker leads no partition and its disk hangs")
+	release()
+	await(200, "ready")
 }
 
 func (w *victimCluster) awaitPingsByVictim() {
