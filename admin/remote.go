@@ -43,7 +43,7 @@ func (c *Client) RemoteStatus(ctx context.Context, topics ...string) (*RemoteSta
 	case len(usage.remote) == 0 && len(usage.Problems) > 0:
 		return nil, fmt.Errorf("no broker has described tiered storage: %s", strings.Join(usage.Problems, "; "))
 	case len(usage.remote) == 0:
-		return nil, errors.New("no broker has klamm's tiered storage; it needs remote.log.storage.system.enable=true and klamm.remote.url (docs/tiered-storage.md)")
+		return nil, ErrNoRemoteStorage
 	}
 	status := &RemoteStatus{URLs: make(map[int32]string), Partitions: []RemotePartition{}, Problems: []Problem{}, Missing: usage.Problems}
 	for _, r := range usage.remote {
@@ -68,6 +68,9 @@ func (c *Client) RemoteStatus(ctx context.Context, topics ...string) (*RemoteSta
 	}
 	return status, nil
 }
+
+// ErrNoRemoteStorage is the error of RemoteStatus for a cluster in which no broker has a bucket.
+var ErrNoRemoteStorage = errors.New("no broker has klamm's tiered storage; it needs remote.log.storage.system.enable=true and klamm.remote.url (docs/tiered-storage.md)")
 
 var errNotTiered = errors.New("is not tiered; that needs remote.storage.enable=true")
 

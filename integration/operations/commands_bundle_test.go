@@ -136,3 +136,10 @@ func TestBundleHasNoSecretsOrRecords(t *testing.T) {
 	n.Configure("num.partitions=1 ssl.key.password=" + planted)
 	expect(s.bundle(1, local), map[string]string{"node/config.txt": "num.partitions=1 ", "manifest.json": "num.partitions"})
 }
+
+func TestBundleHasTheRemoteStatus(t *testing.T) {
+	t.Parallel()
+	bucket := t.TempDir()
+	s := newShell(harness.Start(t, backupTo(bucket)...).World())
+	check.Contains(t, s.bundle(0, "--timeout 1m")["cluster/remote.json"], "file://"+bucket)
+}

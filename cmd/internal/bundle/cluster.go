@@ -60,6 +60,13 @@ func Cluster(c *admin.Client) []Part {
 		jsonPart("cluster/transactions.json", c.Transactions),
 		jsonPart("cluster/losses.json", c.Losses),
 		jsonPart("cluster/disks.json", func(ctx context.Context) (*admin.DiskUsage, error) { return c.DiskUsage(ctx) }),
+		jsonPart("cluster/remote.json", func(ctx context.Context) (*admin.RemoteStatus, error) {
+			status, err := c.RemoteStatus(ctx)
+			if errors.Is(err, admin.ErrNoRemoteStorage) {
+				return nil, nil // nothing is missing, so the file has null
+			}
+			return status, err
+		}),
 		jsonPart("cluster/groups.json", func(ctx context.Context) ([]*admin.Group, error) {
 			listed, err := c.Groups(ctx)
 			if err != nil {
