@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -21,7 +22,12 @@ type savedSnapshot struct {
 	Epoch           int32  `json:"epoch"`
 	SecretsIncluded int    `json:"secretsIncluded"`
 	SecretsOmitted  int    `json:"secretsOmitted"`
+	// NotInBackup names the secrets that a recovery point lacks. They have no placeholders.
+	NotInBackup []string `json:"notInBackup,omitempty"`
 }
+
+// backupSource is the inspect.Source of a recovery point.
+type backupSource interface{ OmittedSecrets() []string }
 
 func newSaveCommand() *cobra.Command {
 	var flags metadataFlags
@@ -47,7 +53,13 @@ broker, or with --without-secrets, it has placeholders instead.` + sourceHelp + 
 			if err != nil {
 				return err
 			}
-			state, err := readMetadata(cmd, &flags, files, inspect.ReadSnapshot)
+			var notInBackup []string
+			state, err := readMetadata(cmd, &flags, files, func(src inspect.Source, at inspect.At) (*inspect.Snapshot, error) {
+				if backup, ok := src.(backupSource); ok {
+					notInBackup = backup.OmittedSecrets()
+				}
+				return inspect.ReadSnapshot(src, at)
+			})
 			if err == nil && withoutSecrets {
 				state.Image, err = inspect.WithoutSecrets(state.Image)
 			}
@@ -62,7 +74,7 @@ broker, or with --without-secrets, it has placeholders instead.` + sourceHelp + 
 				return err
 			}
 			secrets := inspect.CountSecrets(state.Image)
-			saved := savedSnapshot{path, size, state.Image.Offset(), int32(state.Image.Epoch()), secrets.Present, secrets.Missing}
+			saved := savedSnapshot{path, size, state.Image.Offset(), int32(state.Image.Epoch()), secrets.Present, secrets.Missing, notInBackup}
 			return show(cmd, &flags.clusterFlags, saved, printSaved)
 		},
 	}
@@ -82,6 +94,9 @@ func printSaved(w io.Writer, s savedSnapshot) error {
 	if s.SecretsOmitted > 0 {
 		text += fmt.Sprintf("%d secret(s) are left out: passwords and SCRAM keys are placeholders, so the file is not a complete copy.\n"+
 			"Only --bootstrap-controller and a node's directory provide them.\n", s.SecretsOmitted)
+	}
+	if len(s.NotInBackup) > 0 {
+		text += fmt.Sprintf("The file is not a complete copy, because a backup does not hold these secrets: %s.\n", termsafe.Line(strings.Join(s.NotInBackup, ", ")))
 	}
 	_, err := io.WriteString(w, text)
 	return err

@@ -62,6 +62,7 @@ func TestMetadataOfPoints(t *testing.T) {
 	t.Parallel()
 	s := start(t, withBackup)
 	s.run(0, "topic create orders -c retention.ms=123456789")
+	s.run(0, "config set brokers/1 listener.name.other.ssl.key.password=hush")
 	_, before := s.awaitPoint()
 	s.run(0, "topic delete orders --yes")
 	s.awaitPoint()
@@ -69,7 +70,7 @@ func TestMetadataOfPoints(t *testing.T) {
 	s.offline(0, "metadata show $C configs --at "+timeOf(before), "123456789")
 	s.offline(1, "metadata show $C topics/orders", "orders")
 	s.offline(0, "metadata diff $C @"+timeOf(before), "topics/orders")
-	s.offline(0, "metadata save $C -o "+t.TempDir(), "saved the state")
+	s.offline(0, "metadata save $C -o "+t.TempDir(), "saved the state", "does not hold these secrets: listener.name.other.ssl.key.password of broker 1")
 	s.offline(2, "metadata show $C --at 12", "by a time")
 }
 

@@ -25,15 +25,19 @@ func (s Store) Metadata(ctx context.Context, at time.Time) (inspect.Source, erro
 	}
 	data, err := s.Backup.Checkpoint(ctx, p)
 	name := fmt.Sprintf("the recovery point of %s in store %s", grammar.FormatTime(p.ID.TimeMs), s.ID)
-	return checkpoint{name, snapshot.ID{Offset: p.Metadata.Offset + 1, Epoch: p.Metadata.Epoch}, data}, err
+	return checkpoint{name, snapshot.ID{Offset: p.Metadata.Offset + 1, Epoch: p.Metadata.Epoch}, data, p.Metadata.Omitted}, err
 }
 
 // checkpoint is an inspect.Source without a log.
 type checkpoint struct {
-	name string
-	id   snapshot.ID
-	data []byte
+	name    string
+	id      snapshot.ID
+	data    []byte
+	omitted []string
 }
+
+// OmittedSecrets names the secrets that the backup has left out.
+func (c checkpoint) OmittedSecrets() []string { return c.omitted }
 
 func (c checkpoint) String() string { return c.name }
 
