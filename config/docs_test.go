@@ -38,7 +38,7 @@ func TestReferenceMatchesKeyTables(t *testing.T) {
 	}
 	manual, _, _ := strings.Cut(string(data), referenceMarker)
 	want := manual + referenceMarker +
-		referenceSection("klamm's own keys", klammKeys, false) +
+		referenceSection("klamm's own keys", klammKeys, true) +
 		referenceSection("Broker keys", slices.Concat(brokerKeys, authorizerKeys, throttleKeys), true) +
 		referenceSection("Topic keys", topicKeys, false) +
 		referenceSection("Group keys", groupKeys, false) +
@@ -72,7 +72,7 @@ func referenceSection(title string, keys []Key, broker bool) string {
 			value = "`" + key.Default + "`"
 		}
 		if broker && current == honoured && DynamicSupport(key.Name, key.Default, Layers{}) == honoured {
-			if brokerIndex[key.Name] == nil {
+			if slices.ContainsFunc(throttleKeys, func(k Key) bool { return k.Name == key.Name }) {
 				doc += " *Dynamic only.*"
 			} else {
 				doc += " *Dynamic.*"
