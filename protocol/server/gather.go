@@ -21,8 +21,8 @@ const (
 	// sent by sendfile.
 	readChunk = 256 << 10
 	// sendfileFrom is the size of a region from which sendfile is cheaper
-	// than reading it and writing it together with what surrounds it:
-	// it takes calls of their own for those bytes, and two for the cork.
+	// than reading it and writing it together with the surrounding bytes, which then need
+	// their own writes.
 	sendfileFrom = 64 << 10
 )
 

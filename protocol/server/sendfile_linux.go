@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"syscall"
 
 	"golang.org/x/sys/unix"
 )
@@ -35,16 +34,4 @@ func (c *Conn) sendfile(f *os.File, pos int64, n int) (int, error) {
 		}
 	}
 	return done, nil
-}
-
-// setCork holds back packets that are not full while it is on. A failure costs
-// only some packets.
-func setCork(raw syscall.RawConn, on bool) {
-	value := 0
-	if on {
-		value = 1
-	}
-	_ = raw.Control(func(fd uintptr) {
-		_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_CORK, value)
-	})
 }

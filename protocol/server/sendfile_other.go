@@ -2,12 +2,7 @@
 
 package server
 
-import (
-	"os"
-	"syscall"
-)
+import "os"
 
 // sendfile sends nothing, so the caller copies the region.
 func (c *Conn) sendfile(*os.File, int64, int) (int, error) { return 0, nil }
-
-func setCork(syscall.RawConn, bool) {}

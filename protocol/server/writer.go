@@ -208,14 +208,9 @@ func (c *Conn) writeHeld(parts ...Part) error {
 	return err
 }
 
-// writeParts writes head and the parts behind it.
+// writeParts writes head and the parts behind it. It does not set TCP_CORK, which costs more
+// CPU time than the small packets between the regions do.
 func (c *Conn) writeParts(head []byte, parts []Part) error {
-	if c.tcp != nil && hasLargeRegion(parts) {
-		// Small packets for what lies between the regions would cost more
-		// than these two calls.
-		setCork(c.tcpRaw, true)
-		defer setCork(c.tcpRaw, false)
-	}
 	g := newGather(c)
 	defer g.done()
 	if err := g.add(head); err != nil {
@@ -237,15 +232,6 @@ func (c *Conn) writeParts(head []byte, parts []Part) error {
 		r.Release()
 	}
 	return g.flush()
-}
-
-func hasLargeRegion(parts []Part) bool {
-	for i := range parts {
-		if r := parts[i].Region; r != nil && r.Size() >= sendfileFrom {
-			return true
-		}
-	}
-	return false
 }
 
 // setWriteDeadline gives the client another write timeout, but no more than
