@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/wire/logreport"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/feature"
 	"github.com/klamm/klamm/metadata/record"
@@ -311,7 +312,27 @@ func (c *cluster) heartbeat(t *testing.T, d *datadriven.TestData) {
 		return dirs
 	}
 	req.CordonedLogDirs, req.OfflineLogDirs = dirs("cordoned"), dirs("offline")
+	if arg, ok := d.Arg("incomplete"); ok {
+		c.reportIncomplete(t, req, arg.Vals, d.HasArg("unfinished"))
+	}
 	c.beat(req)
+}
+
+// reportIncomplete notes a partial log report, in which partition 0 of each topic has lost its records.
+func (c *cluster) reportIncomplete(t *testing.T, req *kmsg.BrokerHeartbeatRequest, topics []string, unfinished bool) {
+	report := &logreport.Report{Partial: true, Unfinished: unfinished}
+	for _, name := range topics {
+		topic, ok := c.img.Topic(name)
+		if !ok {
+			t.Fatalf("there is no topic %q", name)
+		}
+		p, _ := topic.Partition(0)
+		report.Logs = append(report.Logs, logreport.Log{TopicID: topic.ID, LeaderEpoch: p.LeaderEpoch, State: logreport.Incomplete})
+	}
+	if c.env.Logs == nil {
+		c.env.Logs = new(LogReports)
+	}
+	c.env.Logs.Note(protocol.NodeID(req.BrokerID), protocol.BrokerEpoch(req.BrokerEpoch), report, false)
 }
 
 func (c *cluster) beat(req *kmsg.BrokerHeartbeatRequest) {

@@ -46,13 +46,13 @@ func Heartbeat(img *metadata.Image, req *kmsg.BrokerHeartbeatRequest, progress P
 	resp := kmsg.NewPtrBrokerHeartbeatResponse()
 	resp.IsCaughtUp = req.CurrentMetadataOffset >= progress.Registered
 	resp.IsFenced = b.Fenced
-	// Its requested state is decided at its next heartbeat, after the lost directories are
-	// recorded.
-	if records := loseDirs(img, b, req, env); len(records) > 0 {
+	// Its requested state is decided at a later heartbeat, after its incomplete replicas and lost
+	// directories are recorded. The replicas come first, because every heartbeat repeats the
+	// directories, while the next report may describe other replicas.
+	if records := disqualifyReported(img, env, b); len(records) > 0 {
 		return records, resp, nil
 	}
-	// The same goes for replicas that it reports as incomplete, before it can be elected.
-	if records := disqualifyReported(img, env, b); len(records) > 0 {
+	if records := loseDirs(img, b, req, env); len(records) > 0 {
 		return records, resp, nil
 	}
 	var records []record.Record
