@@ -12,7 +12,7 @@ import (
 type Garbage struct {
 	// Waiting is set if objects become deletable once the delay has passed.
 	Waiting bool
-	// Orphans is set if failed uploads become deletable only after another commit.
+	// Orphans is set if failed uploads or takeovers become deletable only after another commit.
 	Orphans bool
 }
 
@@ -24,7 +24,8 @@ func (w *Writer) Collect(ctx context.Context, before time.Time) (left Garbage, _
 	}
 	// This confirms the newest manifest of the listing, and stops a former leader.
 	if err := w.Refresh(ctx); err != nil || w.Manifest == nil || w.Unsettled() {
-		return Garbage{Waiting: w.Unsettled()}, err
+		orphans := w.Manifest == nil && w.onlyFences(objects)
+		return Garbage{Waiting: orphans || w.Unsettled(), Orphans: orphans}, err
 	}
 	horizon := &Manifest{} // nothing precedes it
 	if id, ok := w.horizon(objects, before); ok {
@@ -48,6 +49,17 @@ func (w *Writer) Collect(ctx context.Context, before time.Time) (left Garbage, _
 		}
 	}
 	return left, nil
+}
+
+// onlyFences reports whether a listing has fences and nothing else, as when a leader has failed
+// before the first commit. Uploads without a manifest are no orphans: the bucket may have lost it.
+func (p Partition) onlyFences(objects []objectstore.Object) bool {
+	for _, o := range objects {
+		if id, ok := parseManifestName(strings.TrimPrefix(o.Key, p.Prefix)); !ok || !id.isFence() {
+			return false
+		}
+	}
+	return len(objects) > 0
 }
 
 // follows reports whether an upload had ended before the manifest, so that no later one can add it.

@@ -176,3 +176,20 @@ func TestPagesFollowEveryChange(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyFencesAreOrphansWithoutAManifest(t *testing.T) {
+	former := newLeader(t, memstore.New(), 1)
+	next := former.successor()
+	expect := func(content string, want Garbage) {
+		t.Helper()
+		if left, err := next.Collect(t.Context(), time.Now().Add(time.Hour)); left != want || err != nil {
+			t.Errorf("with %s: got %+v, %v; want %+v", content, left, err, want)
+		}
+	}
+	expect("no object", Garbage{})
+	former.must(former.fence(t.Context()))
+	expect("a fence", Garbage{Waiting: true, Orphans: true})
+	segment := former.upload(0)
+	expect("a fence and a segment", Garbage{})
+	next.must(next.CheckObjects(t.Context(), segment))
+}
