@@ -7,6 +7,7 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/cryptotest"
 	"testing/synctest"
@@ -396,16 +397,15 @@ func TestTieredFrozenLeader(t *testing.T) {
 	playTiered(t, "safe", func(s tierScript) {
 		s.write("a b c")
 		s.awaitOffloaded(s.first)
-		bucket, frozen := s.first.bucket(), false
+		bucket, frozen := s.first.bucket(), new(atomic.Bool)
 		bucket.SetHook(func(_ context.Context, r memstore.Request) error {
-			if !frozen && r.Op == memstore.Put && strings.Contains(r.Key, "/manifests/") {
-				frozen = true
+			if r.Op == memstore.Put && strings.Contains(r.Key, "/manifests/") && !frozen.Swap(true) {
 				bucket.Hold()
 			}
 			return nil
 		})
 		s.write("d e f")
-		s.await("the leader writes a manifest", func() bool { return frozen })
+		s.await("the leader writes a manifest", frozen.Load)
 		s.net.setPaused(s.first.id, true)
 		s.await("the follower leads", func() bool { return s.leading() == s.second })
 		s.write("g")
