@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"path"
 	"runtime"
 	"slices"
 	"strings"
@@ -16,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/broker/coordinator"
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/remote/objectstore"
 	"github.com/klamm/klamm/internal/remote/objectstore/memstore"
 	"github.com/klamm/klamm/protocol"
@@ -390,6 +392,32 @@ func TestTieredUnavailableBucket(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A consumer waits for a slow segment, while the bucket refuses the one after it.
+func TestTieredFailedReadAheadIsNotRepeatedAtOnce(t *testing.T) {
+	playTiered(t, "safe", func(s tierScript) {
+		s.write("a b c d e f")
+		s.awaitOffloaded(s.first)
+		const outageRequests = 100
+		var refused atomic.Int32
+		s.first.bucket().SetHook(func(ctx context.Context, r memstore.Request) error {
+			switch name := path.Base(r.Key); {
+			case r.Op != memstore.Get:
+			case strings.HasPrefix(name, fmt.Sprintf("%020d.", 1)) && strings.HasSuffix(name, ".log"):
+				wait.Sleep(ctx, 800*time.Millisecond)
+			case strings.HasPrefix(name, fmt.Sprintf("%020d.", 2)) && refused.Add(1) < outageRequests:
+				return memstore.ErrInjected
+			}
+			return nil
+		})
+		for offset := range int64(2) {
+			s.require(len(s.fetch(offset).RecordBatches) > 0, "a consumer gets no record at offset %d", offset)
+		}
+		s.require(refused.Load() > 0 && refused.Load() <= 2, "the leader has requested the next segment %d times, want once or twice", refused.Load())
+		s.first.bucket().SetHook(nil)
+		s.expect("a b c d e f")
+	})
 }
 
 // A leader freezes while it writes a manifest, and resumes after its successor has taken over.

@@ -56,6 +56,8 @@ type readState struct {
 	truncations int      // of the replica; the blocks are valid only until the next
 	blocks      []*block // sorted, without overlap
 	downloads   map[int64]*download
+	// aheadRetryAt pauses reading ahead after an attempt has failed or found no memory.
+	aheadRetryAt time.Time
 }
 
 // block is a remote.Block in memory, or on its way. It may serve fewer offsets than it holds.

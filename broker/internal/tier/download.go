@@ -24,6 +24,10 @@ type download struct {
 	err             error
 }
 
+// downloadBackoff is the pause before a download that has brought nothing is repeated. Its end wakes
+// the waiting readers, which would otherwise start it again at once.
+const downloadBackoff = tick / 2
+
 func (d *download) abandonedLocked() bool { return time.Since(d.wanted) > shortHoldTime }
 
 // isUnreadable reports whether the bucket has responded, and lacks intact records.
@@ -54,7 +58,10 @@ func (s *Service) download(ctx context.Context, d *download) {
 	if d.running, d.err = false, err; err == nil || arrived || d.ahead {
 		delete(d.owner.downloads, d.offset)
 	} else if !first {
-		d.retryAt = time.Now().Add(tick / 2)
+		d.retryAt = time.Now().Add(downloadBackoff)
+	}
+	if d.ahead && !arrived {
+		d.owner.aheadRetryAt = time.Now().Add(downloadBackoff)
 	}
 	c.mu.Unlock()
 	if !arrived && s.failsForGood(err, d.since) {

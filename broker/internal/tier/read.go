@@ -89,7 +89,8 @@ func (s *Service) readAheadLocked(r *readState, blocks []*block, localStart int6
 		b.wanted, last, ahead = now, b, ahead+b.Size
 	}
 	window := s.cache.window(2 * last.window)
-	if last.sequential && ahead < windowsAhead*blocks[0].window && last.End < localStart && r.downloads[last.End] == nil && s.cache.hasSpareLocked(window) {
+	due := last.sequential && ahead < windowsAhead*blocks[0].window && last.End < localStart
+	if due && r.downloads[last.End] == nil && !now.Before(r.aheadRetryAt) && s.cache.hasSpareLocked(window) {
 		s.startLocked(&download{owner: r, offset: last.End, window: window, sequential: true, ahead: true, since: now, wanted: now})
 	}
 }
