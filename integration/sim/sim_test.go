@@ -6,6 +6,7 @@ import (
 	"os"
 	"runtime"
 	"runtime/debug"
+	"runtime/metrics"
 	"strings"
 	"testing"
 	"testing/cryptotest"
@@ -45,7 +46,26 @@ func TestMain(m *testing.M) {
 	flag.Parse()
 	runtime.GOMAXPROCS(1)
 	debug.SetGCPercent(-1)
+	debug.SetMemoryLimit(maxRunBytes)
+	watchMemory()
 	os.Exit(m.Run())
+}
+
+// maxRunBytes is several times what the longest run allocates.
+const maxRunBytes = 4 << 30
+
+// watchMemory panics with all stacks at the first collection that the memory limit has started.
+// That ends a loop in which no simulated time passes, and which would otherwise exhaust the machine.
+// A goroutine that polled for it would disturb the order of the others.
+func watchMemory() {
+	runtime.AddCleanup(new(*int), func(struct{}) {
+		automatic := []metrics.Sample{{Name: "/gc/cycles/automatic:gc-cycles"}}
+		if metrics.Read(automatic); automatic[0].Value.Uint64() > 0 {
+			debug.SetTraceback("all")
+			panic(fmt.Sprintf("a run has allocated %d MiB; look for a busy loop in these stacks", maxRunBytes>>20))
+		}
+		watchMemory()
+	}, struct{}{})
 }
 
 // TestSim runs clusters under random faults. A failure prints its seed; -seed
