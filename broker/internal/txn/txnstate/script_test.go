@@ -1,6 +1,7 @@
 package txnstate
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"maps"
@@ -91,6 +92,9 @@ func (w *world) follow(o coordinator.Outcome) {
 		}
 	}
 	for _, r := range o.Replies {
+		if err != nil && o.Then == nil {
+			r.Answer, r.Err = nil, err
+		}
 		fmt.Fprintf(&w.out, "reply %d: %s", r.To, protocol.CodeOf(r.Err).Error())
 		if r.Answer != nil {
 			fmt.Fprintf(&w.out, " %v", r.Answer)
@@ -107,6 +111,10 @@ func (w *world) follow(o coordinator.Outcome) {
 
 func (w *world) append(r coordinator.Record) {
 	w.log = append(w.log, r)
+	if r.Value == nil && bytes.Equal(r.Key, barrier().Key) {
+		w.out.WriteString("barrier\n")
+		return
+	}
 	x, err := decodeValue(r.Value)
 	if err != nil {
 		fmt.Fprintf(&w.out, "record %s: %d bytes\n", r.Key[4:], len(r.Value))

@@ -1,6 +1,7 @@
 package txnstate
 
 import (
+	"slices"
 	"time"
 
 	"github.com/klamm/klamm/broker/coordinator"
@@ -47,6 +48,9 @@ func (t *turn) write(next transaction) {
 
 func (t *turn) finish() coordinator.Outcome {
 	if len(t.out.Records) == 0 {
+		if slices.ContainsFunc(t.done.Replies, needsBarrier) {
+			t.out.Records, t.out.Applied = []coordinator.Record{barrier()}, true
+		}
 		return t.out.And(t.done)
 	}
 	t.out.Applied, t.out.Then = true, t.appended

@@ -1,0 +1,38 @@
+package txnstate
+
+import (
+	"slices"
+
+	"github.com/klamm/klamm/broker/coordinator"
+	"github.com/klamm/klamm/protocol"
+)
+
+// barrier returns a record that changes no state: a tombstone for the empty transactional ID,
+// which no client can use. Kafka loads it like any tombstone, and compaction keeps at most one.
+//
+// A coordinator that was frozen or isolated may not know that it has been replaced, and its state
+// lacks what its successor has decided. It cannot commit a record, so a reply that waits for a
+// barrier comes from the current state. Asking the controller instead would withhold these
+// replies while the controller is unavailable, and a replaced controller could respond too.
+func barrier() coordinator.Record { return coordinator.Record{Key: recordKey("")} }
+
+// needsBarrier reports whether a reply that has no record of its own must be confirmed.
+func needsBarrier(r coordinator.Reply) bool {
+	switch protocol.CodeOf(r.Err) {
+	case protocol.None:
+	case protocol.ErrConcurrentTransactions, protocol.ErrCoordinatorNotAvailable, protocol.ErrCoordinatorLoadInProgress:
+		return false // the producer retries
+	default:
+		return true // the producer stops or aborts
+	}
+	// A successful Verify and a repeated Add are part of normal operation, and must stay fast. If
+	// they are stale, the partition's leader refuses the batch, or acts as it does without verification.
+	switch answer := r.Answer.(type) {
+	case Producer:
+		// In the old protocol, the End of a later transaction looks like a retry to stale state.
+		return true
+	case []bool:
+		return slices.Contains(answer, false)
+	}
+	return false
+}
