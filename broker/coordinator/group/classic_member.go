@@ -25,7 +25,7 @@ func (t *turn) joinModern(to coordinator.Token, e Join, g *modernGroup) {
 	case len(g.members) == 0 && req.MemberID != "":
 		t.reply(to, joinError(req.MemberID, protocol.ErrUnknownMemberID))
 	case len(g.members) == 0:
-		t.add(g.tombstones()...)
+		t.replaceEmptyModern(g)
 		t.step(to, func(t *turn) { t.join(to, e) })
 	default:
 		if err := t.joinConsumerGroup(to, e, g); err != nil {

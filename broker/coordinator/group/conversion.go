@@ -36,6 +36,30 @@ func (t *turn) deleteClassic(g *group) {
 	})
 }
 
+// replaceEmptyClassic deletes an empty classic group, and returns the modern group that takes its
+// name. That group continues at the classic group's generation.
+//
+// Kafka starts the epochs again. We do not, because only the member ID and the epoch fence a
+// commit, and a modern group admits a former member with its old ID. If that member reached one of
+// its old epochs again, a delayed commit could overwrite the offset of a later owner.
+func (t *turn) replaceEmptyClassic(old *group, kind string) *modernGroup {
+	t.deleteClassic(old)
+	g := newModernGroup(old.name, kind, t.cfg.Memory)
+	if old.generation > firstEpoch {
+		// Members that join before the first assignment get the assignment epoch.
+		g.epoch, g.assignmentEpoch = old.generation, old.generation
+		t.add(g.epochRecord(g.epoch, g.metadataHash), g.targetEpochRecord(g.assignmentEpoch, 0))
+	}
+	return g
+}
+
+// replaceEmptyModern is the reverse of replaceEmptyClassic. The classic group's record is in the
+// same batch as the tombstones, so that a change of the coordinator cannot lose the epoch.
+func (t *turn) replaceEmptyModern(old *modernGroup) {
+	t.add(old.tombstones()...)
+	t.add(groupRecord(&group{name: old.name, generation: old.epoch, sinceMs: nowMs(t.now)}, nil))
+}
+
 // rewriteOffsets repeats a converted group's offsets behind its classic tombstone, at which
 // release 2a640a9 drops them. That release may still become the coordinator during an upgrade.
 type rewriteOffsets struct{ group string }

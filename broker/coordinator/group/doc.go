@@ -59,7 +59,8 @@
 // reports other tasks than it is assigned is sent them again. An assignment that the interval
 // has delayed is computed without waiting for a heartbeat. A pattern is matched again after one
 // second, not ten. Resetting a share group's offsets raises its epoch. The offsets of a classic
-// group are written again when it changes its protocol.
+// group are written again when it changes its protocol. A group that replaces an empty group of
+// another type continues its epochs.
 //
 // Start reading at Machine.Handle, then turn.join and turn.consumerHeartbeat.
 package group

@@ -51,7 +51,7 @@ func (t *turn) groupToJoin(name, kind string) (*modernGroup, error) {
 		return t.modernOf(name, kind)
 	}
 	if classic != nil {
-		t.deleteClassic(classic)
+		return t.replaceEmptyClassic(classic, kind), nil
 	}
 	return newModernGroup(name, kind, t.cfg.Memory), nil
 }
