@@ -72,6 +72,9 @@
 // protocols have no defence against a late request that reports fewer partitions, so a
 // member whose request may still arrive gives up its partitions and its member ID.
 //
+// A member that leaves does not return with its member ID. If it did so before the next
+// assignment, it would get its old epoch again, and its delayed commits would be valid, as in Kafka.
+//
 // # Tiered storage
 //
 // The seeds from 1,000,000,000 on (TestTiered) tier the clients' topics to a bucket whose requests
