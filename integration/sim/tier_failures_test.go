@@ -272,6 +272,26 @@ func TestTieredUncleanLeaderWithoutTheBucket(t *testing.T) {
 	}
 }
 
+// Two unclean leaders write without the bucket. The second has offloaded what the first has overwritten.
+func TestTieredLeaderReclaimsItsOverwrittenSegments(t *testing.T) {
+	playTiered(t, "wild", func(s tierScript) {
+		s.leaveSecondBehind()
+		leadWithoutBucket := func(n *node, values string) {
+			n.bucket().SetFaults(memstore.Faults{Down: true})
+			n.start()
+			s.write(values)
+			n.bucket().SetFaults(memstore.Faults{})
+			s.awaitOffloaded(n)
+		}
+		leadWithoutBucket(s.second, "u v w x y")
+		s.expect("a b u v w x y")
+		s.second.kill(nil)
+		leadWithoutBucket(s.first, "g")
+		s.expect("a b c d e f g")
+		s.second.start()
+	})
+}
+
 func TestTieredOffAndOnWhileABrokerIsDown(t *testing.T) {
 	for _, alone := range []bool{false, true} {
 		t.Run(fmt.Sprintf("it returns alone=%t", alone), func(t *testing.T) {

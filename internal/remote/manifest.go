@@ -32,7 +32,8 @@ type Manifest struct {
 	Pages    []Page    `json:"pages,omitempty"`
 	Segments []Segment `json:"segments"`
 	// Abandoned segments hold records that a leader has overwritten after an unclean election. They
-	// may be the last copy, so they stay until the log start offset has passed them.
+	// may be the last copy, so they stay until the log start offset has passed them, or a leader
+	// with their history reclaims them.
 	Abandoned []Segment `json:"abandoned,omitempty"`
 }
 

@@ -214,7 +214,8 @@ func (t *partition) gap(from, to int64) error {
 		from, to-1, t.folder.Prefix, errGap)
 }
 
-// checkGap fails if the manifest does not reach the local records. Nothing is written then.
+// checkGap fails if the manifest does not reach the local records, and cannot be extended to them.
+// Nothing is uploaded then.
 func (k task) checkGap(ctx context.Context) error {
 	r := remote.ReplicaOf(k.Log)
 	if k.uploadedEnd() >= r.LocalStart {
@@ -229,10 +230,38 @@ func (k task) checkGap(ctx context.Context) error {
 		return errHistoryChanged
 	case r.LocalStart <= m.Released: // this broker has missed that tiering was turned off
 	case len(m.Segments) == 0 && !k.Log.HasOffloaded(): // they expired before tiering was turned on
+	case len(m.Abandoned) > 0:
+		return k.reclaim(ctx, r)
 	default:
 		return k.t.gap(k.uploadedEnd(), r.LocalStart)
 	}
 	return k.t.Expire(k.LeaderEpoch, r.LocalStart)
+}
+
+// reclaim closes a gap with the segments of this leader's history that another leader has overwritten.
+func (k task) reclaim(ctx context.Context, r remote.Replica) error {
+	w := k.t.writer
+	if err := k.takeOver(ctx); err != nil {
+		return err
+	}
+	if w.Manifest.Match(r) < w.Manifest.End || k.uploadedEnd() >= r.LocalStart {
+		return errHistoryChanged
+	}
+	producers, err := k.Log.ProducerSnapshot(r.LocalStart)
+	if err != nil {
+		return err
+	}
+	switch next, err := w.Reclaim(ctx, r, producers); {
+	case err != nil:
+		return k.committed(err)
+	case next == nil:
+		return k.t.gap(k.uploadedEnd(), r.LocalStart)
+	case !k.unchanged():
+		return k.committed(errHistoryChanged)
+	default:
+		k.t.event(k.s.log.Info()).Int64("from", k.uploadedEnd()).Int64("to", r.LocalStart).Msg("using remote segments again that another leader had overwritten")
+		return k.committed(w.Commit(ctx, *next))
+	}
 }
 
 // uploadedEnd returns the offset at which the next upload begins.

@@ -1,0 +1,81 @@
+package remote
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/batch"
+	"github.com/klamm/klamm/storage"
+)
+
+// Reclaim returns a manifest that reaches a matching leader's local records again, with abandoned
+// segments. That is needed if another leader has overwritten what this one had offloaded. It returns
+// nil if the abandoned segments do not have all the missing records. producers is the snapshot at
+// r.LocalStart.
+func (w *Writer) Reclaim(ctx context.Context, r Replica, producers []byte) (*Manifest, error) {
+	m := w.Manifest
+	var found []Segment
+	// The segments were in one manifest when the replica offloaded them, so each ends where the next begins.
+	from := r.LocalStart
+	for from > max(m.LogStartOffset, r.LogStartOffset) && !slices.ContainsFunc(m.Segments, func(s Segment) bool { return s.End == from }) {
+		s, ok, err := w.abandonedUpTo(ctx, r, from)
+		if !ok {
+			return nil, err
+		}
+		found, from = append(found, s), s.Base
+	}
+	if len(found) == 0 {
+		return nil, nil
+	}
+	if found[0].End > r.LocalStart { // its later records may be from another history
+		var err error
+		if found[0], err = w.Shorten(ctx, w.NextUpload(), found[0], r.LocalStart, producers); err != nil {
+			return nil, err
+		}
+	}
+	slices.Reverse(found)
+	next := m.Cut(r, max(from, m.LogStartOffset)).Next(r, w.Epoch, found...)
+	next.Abandoned = slices.DeleteFunc(next.Abandoned, func(s Segment) bool { return slices.Contains(found, s) })
+	return &next, nil
+}
+
+// abandonedUpTo finds an abandoned segment that has a replica's records just below an offset. Only
+// the one at the local log start offset may have later records too.
+func (w *Writer) abandonedUpTo(ctx context.Context, r Replica, end int64) (_ Segment, ok bool, _ error) {
+	want := storage.EpochAt(r.Epochs, end-1)
+	for _, s := range w.Manifest.Abandoned {
+		// The batches of a restored segment have the epochs of another partition.
+		if want < 0 || s.Restored || s.Base >= end || s.End < end || s.End > end && end < r.LocalStart {
+			continue
+		}
+		// Logs with the same leader epoch at an offset have the same records up to it (KIP-101).
+		switch epoch, err := w.readEpoch(ctx, s, end-1); {
+		case err == nil && epoch == want:
+			return s, true, nil
+		case err != nil && !IsLost(err):
+			return Segment{}, false, err
+		}
+	}
+	return Segment{}, false, nil
+}
+
+// readEpoch downloads the leader epoch of one of a segment's offsets.
+func (p Partition) readEpoch(ctx context.Context, s Segment, offset int64) (protocol.LeaderEpoch, error) {
+	index, err := p.ReadIndex(ctx, s)
+	if err != nil {
+		return 0, err
+	}
+	var block []byte
+	buffer := func(size int64) []byte { return make([]byte, size) }
+	if err := p.ReadBlocks(ctx, s, index.Between(offset, offset+1), buffer, func(_ int, data []byte) { block = data }); err != nil {
+		return 0, err
+	}
+	for b, rest, err := batch.NextStored(block); err == nil; b, rest, err = batch.NextStored(rest) {
+		if b.NextOffset() > offset {
+			return protocol.LeaderEpoch(b.LeaderEpoch()), nil
+		}
+	}
+	return 0, p.failed(s.LogName(), fmt.Errorf("%w: it lacks offset %d", ErrDamaged, offset))
+}
