@@ -493,3 +493,49 @@ func TestTieredLostManifests(t *testing.T) {
 		s.expect("a b c d e f")
 	})
 }
+
+// loseAllButFences deletes the partition's objects that have content, and returns what puts them back.
+func (s tierScript) loseAllButFences() (restore func()) {
+	saved := map[string][]byte{}
+	for _, o := range s.tiers.list(s.tiers.folder(s.key()).Prefix) {
+		if o.Size > 0 {
+			saved[o.Key] = s.tiers.get(o.Key)
+			s.tiers.must(s.tiers.direct.Delete(s.done, o.Key))
+		}
+	}
+	return func() {
+		for key, data := range saved {
+			s.tiers.must(s.tiers.direct.Put(s.done, key, objectstore.Bytes(data)))
+		}
+	}
+}
+
+// The bucket loses objects after a new leader has read the manifest, and before its first commit.
+// An empty manifest of that leader would hide the objects once they are restored.
+func TestTieredLeaderDoesNotReplaceALostManifest(t *testing.T) {
+	for name, written := range map[string]string{"it collects": "", "it uploads": " e"} {
+		t.Run(name, func(t *testing.T) {
+			playTiered(t, "wild", func(s tierScript) {
+				s.write("a b c d")
+				s.awaitOffloaded(s.first, s.second)
+				// Local retention would read the manifest again.
+				s.load.ask(s.first, &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
+					ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: s.topic,
+					Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "local.retention.bytes", Value: new("10000")}},
+				}}}, nil)
+				s.lead(s.second)
+				s.await("the leader has read the manifest", func() bool { return s.second.running().tier.Partitions()[0].Known })
+				if written != "" {
+					s.drive(3*deleteDelay, nil) // no collection is due before the upload
+				}
+				restore, puts := s.loseAllButFences(), s.tiers.bucket.Counts().Puts
+				s.write(written)
+				s.drive(3*deleteDelay, nil)
+				s.require(s.tiers.bucket.Counts().Puts == puts, "a leader without a manifest has changed the bucket")
+				s.require(s.second.running().tier.Partitions()[0].Failure.IsUnreadable(), "the leader does not report the loss")
+				restore()
+				s.expect("a b c d" + written)
+			})
+		})
+	}
+}

@@ -77,11 +77,22 @@ func (k task) refresh(ctx context.Context) error {
 
 // takeOver fences the earlier leaders. Their last manifest can be newer than the one read before.
 func (k task) takeOver(ctx context.Context) error {
-	if k.t.writer.Settled() {
+	w := k.t.writer
+	if w.Settled() {
 		return nil
 	}
+	// The bucket may have lost the manifest since it was read. An empty one in this epoch would hide
+	// that manifest after an operator has restored it.
+	if k.HasRemoteRecords() {
+		if err := k.refresh(ctx); err != nil {
+			return err
+		}
+		if w.Manifest == nil {
+			return k.t.gap(k.Log.LogStartOffset(), k.Log.LocalLogStartOffset())
+		}
+	}
 	first := remote.Manifest{Topic: k.t.TopicPartition().Topic}.Next(remote.ReplicaOf(k.Log), k.LeaderEpoch)
-	return k.committed(k.t.writer.TakeOver(ctx, first))
+	return k.committed(w.TakeOver(ctx, first))
 }
 
 func (k task) committed(err error) error {
