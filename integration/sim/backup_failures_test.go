@@ -9,6 +9,7 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/cryptotest"
 	"testing/synctest"
@@ -17,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/broker/coordinator"
+	"github.com/klamm/klamm/internal/remote/objectstore"
 	"github.com/klamm/klamm/internal/remote/objectstore/memstore"
 	"github.com/klamm/klamm/internal/remote/point"
 	"github.com/klamm/klamm/protocol/batch"
@@ -353,4 +355,36 @@ func TestBackupHistories(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A restored partition's leader writes its fence, and then cannot read the backup for a time.
+func TestBackupRestoreBorrowsAfterAFailedTakeover(t *testing.T) {
+	backupSetup{topic: "wild", tiered: true, spares: 1}.play(t, func(s backupScript) {
+		s.write("a b c d e f")
+		s.awaitOffloaded(s.first)
+		s.awaitBackup()
+		from, p := s.backups.open(), s.awaitPoint(true)
+		restored := s.backups.planRestore(from, p, p.Topic(s.key().topic.String()))
+		restored.tiered = true
+		origin, fenced := s.tiers.folder(s.key()).Prefix, new(atomic.Bool)
+		s.tiers.bucket.SetHook(func(ctx context.Context, r memstore.Request) error {
+			switch ofOrigin := strings.HasPrefix(r.Key, origin); {
+			case r.Op == memstore.Put && !ofOrigin && strings.Contains(r.Key, "/manifests/") && !fenced.Swap(true):
+				s.tiers.must(s.tiers.direct.Put(ctx, r.Key, objectstore.Bytes(nil)))
+				return memstore.ErrInjected
+			case r.Op == memstore.Get && ofOrigin && fenced.Load():
+				return memstore.ErrInjected
+			}
+			return nil
+		})
+		restored.advance(nil)
+		s.await("the leader has written its fence", fenced.Load)
+		s.drive(deleteDelay, nil)
+		s.tiers.bucket.SetHook(nil)
+		s.load.ledger.settle(restored.advance)
+		s.load.ledger.settle(restored.compare)
+		topic, _ := s.check.newestImage().Topic(restored.name)
+		segments := s.tiers.manifest(key{topic.ID, 0}).Segments
+		s.require(len(segments) > 0 && segments[0].Restored, "the leader has loaded the tiered records instead of borrowing them: %+v", segments)
+	})
 }

@@ -208,6 +208,15 @@ func (s *tiers) highestStart(topic *metadata.Topic, p *metadata.Partition) (star
 	return start
 }
 
+func (s *tiers) highestLEO(topic *metadata.Topic, p *metadata.Partition) (leo int64) {
+	for _, id := range p.Replicas {
+		if log := s.w.check.log(id, topic, p.ID); log != nil {
+			leo = max(leo, log.LEO())
+		}
+	}
+	return leo
+}
+
 // contentFrom returns a replica's batches in both tiers, from an offset or its log start offset on.
 func (c *checks) contentFrom(k key, log *storage.Log, from int64) (all []byte, _ error) {
 	local, err := c.content(log)
@@ -266,6 +275,12 @@ func (s *tiers) unsettled() string {
 			needed[prefix+m.ID.ManifestName()] = true
 			for name := range m.Names() {
 				needed[prefix+name] = true
+			}
+			// An empty leader keeps the fences of a partition that has no manifest.
+			if m.ID == (remote.ID{}) && s.highestLEO(topic, p) == 0 {
+				for _, o := range s.list(prefix) {
+					needed[o.Key] = o.Size == 0
+				}
 			}
 		}
 	}

@@ -539,3 +539,19 @@ func TestTieredLeaderDoesNotReplaceALostManifest(t *testing.T) {
 		})
 	}
 }
+
+// All disks are lost, and the bucket has only a fence until an operator restores its objects.
+func TestTieredEmptyLeaderFindsRestoredObjects(t *testing.T) {
+	playTiered(t, "wild", func(s tierScript) {
+		s.write("a b c d")
+		s.awaitOffloaded(s.first, s.second)
+		restore := s.loseAllButFences()
+		s.restartAll(true)
+		s.awaitLeader()
+		s.drive(deleteDelay, nil)
+		restore()
+		s.drive(3*deleteDelay, nil)
+		s.require(len(s.tiers.list(s.tiers.folder(s.key()).Prefix+"0")) > 0, "the leader has deleted the restored segments")
+		s.expect("a b c")
+	})
+}

@@ -315,6 +315,11 @@ func (k task) maybeCollect(ctx context.Context) error {
 		return nil
 	}
 	left, err := w.Collect(ctx, k.s.keepFrom())
+	// A log that has never had a record does not explain a fence. An empty manifest would displace
+	// the one that a restore is about to commit, or hide one that the bucket has lost.
+	if w.Manifest == nil && k.Log.LEO() == 0 {
+		left.Orphans = false
+	}
 	if err == nil && left.Orphans && w.Settled() {
 		err = w.Commit(ctx, *w.Manifest)
 	} else if err == nil && left.Orphans {
