@@ -555,3 +555,34 @@ func TestTieredEmptyLeaderFindsRestoredObjects(t *testing.T) {
 		s.expect("a b c")
 	})
 }
+
+// Several consumers need the same block, so all but one wait for another's download.
+func TestTieredOutageReachesAllReadersOfABlock(t *testing.T) {
+	tierSetup{seed: 1, brokers: 2, segmentBytes: 1200, bucket: workingBucket}.play(t, "safe", func(s tierScript) {
+		const readers = 8
+		s.write("a b c d e f g h i j k l m n o p q r s t u v w x y z")
+		s.await("the first segment is remote", func() bool { return s.logOf(s.first).LocalLogStartOffset() >= readers })
+		s.first.bucket().SetHook(func(ctx context.Context, r memstore.Request) error {
+			if strings.HasSuffix(r.Key, ".meta") { // as if the index were cached
+				return nil
+			}
+			wait.Sleep(ctx, 3*time.Second)
+			return memstore.ErrInjected
+		})
+		flights := make([]*flight, readers)
+		for offset := range flights {
+			req, c := fetchRequest(s.topic, s.key(), int64(offset), -1), s.connect(s.first)
+			defer func() { _ = c.Close() }()
+			req.MinBytes, req.MaxWaitMillis = 1, 40_000
+			flights[offset] = s.fly(c, req, time.Minute)
+		}
+		s.drive(41*time.Second, nil)
+		for offset, f := range flights {
+			resp, _ := f.landed()
+			s.require(resp != nil, "the fetch at offset %d has not returned", offset)
+			code := protocol.Error(resp.(*kmsg.FetchResponse).Topics[0].Partitions[0].ErrorCode)
+			s.require(code == protocol.ErrKafkaStorageError, "the fetch at offset %d gets no KAFKA_STORAGE_ERROR within 40 s: %v", offset, code)
+		}
+		s.first.bucket().SetHook(nil)
+	})
+}

@@ -1,6 +1,7 @@
 package tier
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -53,12 +54,18 @@ func (s *Service) download(ctx context.Context, d *download) {
 	}
 	c.mu.Lock()
 	// After a later block has failed, the reader that reaches it tries again.
-	_, arrived := d.owner.find(d.offset)
+	i, arrived := d.owner.find(d.offset)
 	first := d.err == nil
-	if d.running, d.err = false, err; err == nil || arrived || d.ahead {
+	switch d.running = false; {
+	case !d.ahead && arrived && d.owner.blocks[i].data == nil:
+		// Another download has reserved the block and may fail too, so the reader's wait goes on.
+		d.err = cmp.Or(err, d.err)
+	case err == nil || arrived || d.ahead:
 		delete(d.owner.downloads, d.offset)
-	} else if !first {
-		d.retryAt = time.Now().Add(downloadBackoff)
+	default:
+		if d.err = err; !first {
+			d.retryAt = time.Now().Add(downloadBackoff)
+		}
 	}
 	if d.ahead && !arrived {
 		d.owner.aheadRetryAt = time.Now().Add(downloadBackoff)

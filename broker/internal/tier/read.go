@@ -37,13 +37,16 @@ func (s *Service) Read(p *replica.Partition, offset int64, maxBytes int) (*stora
 	defer c.mu.Unlock()
 	r := c.stateLocked(t, st.Truncations)
 	i, found := r.find(offset)
+	d := r.downloads[offset]
 	if found {
 		s.readAheadLocked(r, r.blocks[i:], localStart, now)
 		if r.blocks[i].data != nil {
+			if d != nil && !d.running { // another download has brought the block
+				delete(r.downloads, offset)
+			}
 			return c.serveLocked(r.blocks[i:], c.window(int64(maxBytes))), nil
 		}
 	}
-	d := r.downloads[offset]
 	if d == nil && !found {
 		d = &download{owner: r, offset: offset, window: c.window(int64(maxBytes)), since: now}
 		if d.sequential = i > 0 && r.blocks[i-1].End == offset && c.hasSpareLocked(0); d.sequential {
