@@ -23,7 +23,7 @@ import (
 const transactionVersion = "transaction.version"
 
 // The same requests leave the same records in __transaction_state, as kafka-dump-log
-// decodes them, at each transaction.version.
+// decodes them, at each transaction.version. klamm's barriers are not compared.
 func TestMixedTransactionLogEqualsKafkas(t *testing.T) {
 	harness.Soak(t)
 	want, got := transactionLog(t, harness.Kafka), transactionLog(t, harness.Klamm)
@@ -62,7 +62,7 @@ func transactionLog(t *testing.T, kind harness.Kind) []string {
 	var records []string
 	producers := make(map[float64]int)
 	for line := range strings.Lines(string(out)) {
-		if !strings.HasPrefix(line, "| offset") {
+		if !strings.HasPrefix(line, "| offset") || strings.Contains(line, dumpedBarrier) {
 			continue
 		}
 		var value any
@@ -77,6 +77,9 @@ func transactionLog(t *testing.T, kind harness.Kind) []string {
 
 // dumpedRecord matches the sizes, headers and key of a record, and then its value.
 var dumpedRecord = regexp.MustCompile(`(keySize: .* key: \{.*\}) payload: (\{.*\})`)
+
+// dumpedBarrier identifies the tombstone for the empty transactional ID, which only klamm writes.
+const dumpedBarrier = "keySize: 4 valueSize: -1 "
 
 // normalize replaces the times in a JSON value, numbers producer IDs in order of appearance,
 // and sorts lists, whose order in Kafka is that of a hash table.

@@ -143,7 +143,7 @@ func (s *script) runForID(cmd scripttest.Command, id string) {
 		e := txnstate.Init{TransactionalID: id, TimeoutMs: int32(cmd.Duration(cmd.Text("timeout", "1m")).Milliseconds()), Expected: txnstate.NoProducer}
 		s.Do(name, func(ctx context.Context) string { return received(s.service.Init(ctx, e)) })
 	case "add":
-		e, verify := txnstate.Add{TransactionalID: id, Producer: w.Producer, Partitions: partitions}, cmd.HasArg("verify")
+		e, verify := txnstate.Add{TransactionalID: id, Producer: w.Producer, Partitions: partitions, EpochBump: w.EpochBump}, cmd.HasArg("verify")
 		s.Do(name, func(ctx context.Context) string {
 			return results(partitions, s.service.AddPartitions(ctx, e, verify)(ctx))
 		})

@@ -25,8 +25,8 @@ func needsBarrier(r coordinator.Reply) bool {
 	default:
 		return true // the producer stops or aborts
 	}
-	// A successful Verify and a repeated Add are part of normal operation, and must stay fast. If
-	// they are stale, the partition's leader refuses the batch, or acts as it does without verification.
+	// A successful Verify is part of normal operation, and must stay fast. If it is stale, the
+	// partition's leader acts as it does without verification. turn.add decides for a repeated Add.
 	switch answer := r.Answer.(type) {
 	case Producer:
 		// In the old protocol, the End of a later transaction looks like a retry to stale state.

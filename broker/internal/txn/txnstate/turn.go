@@ -26,6 +26,8 @@ type turn struct {
 	done coordinator.Outcome
 	// retry is handled again later if the append fails.
 	retry transition
+	// forceBarrier is set if a reply needs a barrier for a reason that needsBarrier cannot see.
+	forceBarrier bool
 }
 
 func (m *Machine) begin(now time.Time, id string) *turn {
@@ -48,7 +50,7 @@ func (t *turn) write(next transaction) {
 
 func (t *turn) finish() coordinator.Outcome {
 	if len(t.out.Records) == 0 {
-		if slices.ContainsFunc(t.done.Replies, needsBarrier) {
+		if t.forceBarrier || slices.ContainsFunc(t.done.Replies, needsBarrier) {
 			t.out.Records, t.out.Applied = []coordinator.Record{barrier()}, true
 		}
 		return t.out.And(t.done)
