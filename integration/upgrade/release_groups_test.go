@@ -3,6 +3,8 @@
 package upgrade
 
 import (
+	"errors"
+	"fmt"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -74,14 +76,76 @@ func TestReleaseConsumerGroupsVisitTheLastRelease(t *testing.T) {
 	}
 }
 
+// A group that replaces an empty group of another type continues its epochs. Each release must
+// load the offsets and the generation from the records that this build writes for that.
+func TestReleaseLoadsGroupsThatReplacedEmptyOnes(t *testing.T) {
+	t.Parallel()
+	for _, release := range harness.Releases(t) {
+		t.Run(release, func(t *testing.T) {
+			t.Parallel()
+			replaceEmptyGroups(t, release)
+		})
+	}
+}
+
+func replaceEmptyGroups(t *testing.T, release string) {
+	w := startRelease(t, release, false, grouptest.Settings("offsets.topic.num.partitions=1")...)
+	const upgraded, released = 1, 2
+	w.Create("t", 2)
+	w.Commit("first", "t", 0)
+	upgradeNode(w, upgraded)
+	moveOffsets(w, upgraded)
+	lastEpochs := map[string]int32{}
+	for _, kind := range []grouptest.Type{grouptest.Consumer, grouptest.Streams} {
+		modern, classic := fmt.Sprint(kind), fmt.Sprint("classic-after-", kind)
+		for _, group := range []string{modern, classic} {
+			w.Commit(group, "t", 1)
+			grouptest.JoinClassic(w, group, "t").Leave()
+			member := grouptest.Join(w, kind, group, "a", "t")
+			member.Leave()
+		}
+		lastEpochs[classic] = grouptest.Describe(w, kind, classic).Epoch
+		// The join is refused after the replacement, so the classic group has only that one record.
+		_, err := grouptest.Ask(w, classic, &kmsg.JoinGroupRequest{Group: classic, SessionTimeoutMillis: 300_000},
+			func(r *kmsg.JoinGroupResponse) int16 { return r.ErrorCode })
+		if !errors.Is(err, protocol.ErrInconsistentGroupProtocol) {
+			t.Fatalf("JoinGroup without protocols returned %v", err)
+		}
+	}
+	mustHaveOffsets := func(when string) {
+		t.Helper()
+		for _, group := range []string{"consumer", "streams", "classic-after-consumer", "classic-after-streams"} {
+			if got := w.Committed(group); got != 1 {
+				t.Errorf("%s, group %s has offset %d, want 1", when, group, got)
+			}
+		}
+	}
+
+	moveOffsets(w, released)
+	mustHaveOffsets("on the release")
+	for group, epoch := range lastEpochs {
+		if got := grouptest.JoinClassic(w, group, "t").Generation; got <= epoch {
+			t.Errorf("on the release, group %s has generation %d after epoch %d", group, got, epoch)
+		}
+	}
+	moveOffsets(w, upgraded)
+	mustHaveOffsets("back on this build")
+}
+
 // moveOffsets makes a broker the coordinator of all groups.
 func moveOffsets(w *harness.World, to int32) {
 	w.T.Helper()
-	w.AwaitISR(protocol.OffsetsTopic, 1, 2, 3)
-	w.Move(protocol.OffsetsTopic, append([]int32{to}, w.Others(to)...))
+	moveCoordinator(w, protocol.OffsetsTopic, to)
+}
+
+// moveCoordinator makes a broker the leader of an internal topic that has one partition.
+func moveCoordinator(w *harness.World, topic string, to int32) {
+	w.T.Helper()
+	w.AwaitISR(topic, 1, 2, 3)
+	w.Move(topic, append([]int32{to}, w.Others(to)...))
 	w.Await("the coordinator to move", func() bool {
 		harness.Ask[*kmsg.ElectLeadersResponse](w, kmsg.NewPtrElectLeadersRequest())
-		return w.Leader(protocol.OffsetsTopic) == to
+		return w.Leader(topic) == to
 	})
 	harness.AwaitReplayed(w.T, w.Nodes)
 }

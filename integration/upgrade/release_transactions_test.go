@@ -16,6 +16,7 @@ import (
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/txntest"
+	"github.com/klamm/klamm/protocol"
 )
 
 // The last release takes no transaction markers.
@@ -92,6 +93,39 @@ func TestReleaseTransactionsFinishAfterAnOldNodeReturns(t *testing.T) {
 	txntest.MustHaveCommitted(w, "t", "committed", "committed", "committed")
 	if got := w.Committed("group"); got != 7 {
 		t.Errorf("the group has offset %d, want 7", got)
+	}
+}
+
+// This build writes a tombstone for the empty transactional ID before a fatal error and before the
+// response to a repeated EndTxn. The first release with transactions must load the state around it.
+func TestReleaseLoadsTransactionsAroundBarriers(t *testing.T) {
+	t.Parallel()
+	w := startRelease(t, "5fcbb13", false, "transaction.state.log.num.partitions=1")
+	const upgraded, released = 1, 2
+	w.CreateOn("t", []int32{1, 2, 3})
+	committed, open := txntest.Start(w, "committed", txntest.V1), txntest.Start(w, "open", txntest.V2)
+	upgradeNode(w, upgraded)
+	moveCoordinator(w, protocol.TransactionStateTopic, upgraded)
+	committed.Send("t", 0, "before")
+	committed.Commit()
+	committed.AwaitState("CompleteCommit")
+	open.Send("t", 0, "across")
+	records := w.Count(protocol.TransactionStateTopic)
+	committed.Commit()
+	if err := txntest.New(w, "unknown", txntest.V2).TryEnd(true); !errors.Is(err, protocol.ErrInvalidProducerIDMapping) {
+		t.Fatalf("EndTxn of an unknown ID returned %v", err)
+	}
+	if barriers := w.Count(protocol.TransactionStateTopic) - records; barriers < 2 {
+		t.Fatalf("the coordinator wrote %d barriers, want 2", barriers)
+	}
+
+	moveCoordinator(w, protocol.TransactionStateTopic, released)
+	committed.Commit()
+	open.Commit()
+	txntest.MustHaveCommitted(w, "t", "before", "across")
+	listed := harness.AskAt[*kmsg.ListTransactionsResponse](w, released, kmsg.NewPtrListTransactionsRequest())
+	if len(listed.TransactionStates) != 2 {
+		t.Errorf("the release lists %+v, want two transactional IDs", listed.TransactionStates)
 	}
 }
 
