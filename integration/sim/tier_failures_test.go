@@ -495,9 +495,12 @@ func TestTieredLostManifests(t *testing.T) {
 }
 
 // loseAllButFences deletes the partition's objects that have content, and returns what puts them back.
-func (s tierScript) loseAllButFences() (restore func()) {
+func (s tierScript) loseAllButFences() (restore func()) { return s.lose("") }
+
+// lose does the same for the keys with a prefix within the partition.
+func (s tierScript) lose(prefix string) (restore func()) {
 	saved := map[string][]byte{}
-	for _, o := range s.tiers.list(s.tiers.folder(s.key()).Prefix) {
+	for _, o := range s.tiers.list(s.tiers.folder(s.key()).Prefix + prefix) {
 		if o.Size > 0 {
 			saved[o.Key] = s.tiers.get(o.Key)
 			s.tiers.must(s.tiers.direct.Delete(s.done, o.Key))
@@ -584,5 +587,34 @@ func TestTieredOutageReachesAllReadersOfABlock(t *testing.T) {
 			s.require(code == protocol.ErrKafkaStorageError, "the fetch at offset %d gets no KAFKA_STORAGE_ERROR within 40 s: %v", offset, code)
 		}
 		s.first.bucket().SetHook(nil)
+	})
+}
+
+// The bucket loses its newest manifests, and the remaining one has abandoned segments of another
+// history. A takeover would hide the lost manifests once they are restored.
+func TestTieredLeaderWithAGapDoesNotReplaceLostManifests(t *testing.T) {
+	playTiered(t, "wild", func(s tierScript) {
+		s.leaveSecondBehind()
+		s.second.bucket().SetFaults(memstore.Faults{Down: true})
+		s.second.start()
+		s.write("u v")
+		s.second.bucket().SetFaults(memstore.Faults{})
+		s.awaitOffloaded(s.second)
+		older := s.tiers.folder(s.key()).Prefix + s.tiers.manifest(s.key()).ID.ManifestName()
+		data := s.tiers.get(older)
+		s.write("w x y z")
+		s.awaitOffloaded(s.second)
+		s.stop(s.second, "clean")
+		restore := s.lose("manifests/")
+		s.tiers.must(s.tiers.direct.Put(s.done, older, objectstore.Bytes(data)))
+		puts := s.tiers.bucket.Counts().Puts
+		s.second.start()
+		s.awaitLeader()
+		s.drive(10*time.Second, nil)
+		written := s.tiers.bucket.Counts().Puts - puts
+		restore()
+		s.expect("a b u v w x y z")
+		s.require(written == 0, "a leader with a gap has written %d objects", written)
+		s.first.start()
 	})
 }

@@ -15,8 +15,24 @@ import (
 // nil if the abandoned segments do not have all the missing records. producers is the snapshot at
 // r.LocalStart.
 func (w *Writer) Reclaim(ctx context.Context, r Replica, producers []byte) (*Manifest, error) {
+	found, err := w.Reclaimable(ctx, r)
+	if len(found) == 0 {
+		return nil, err
+	}
+	if found[0].End > r.LocalStart { // its later records may be from another history
+		if found[0], err = w.Shorten(ctx, w.NextUpload(), found[0], r.LocalStart, producers); err != nil {
+			return nil, err
+		}
+	}
+	slices.Reverse(found)
+	next := w.Manifest.Cut(r, max(found[0].Base, w.Manifest.LogStartOffset)).Next(r, w.Epoch, found...)
+	next.Abandoned = slices.DeleteFunc(next.Abandoned, func(s Segment) bool { return slices.Contains(found, s) })
+	return &next, nil
+}
+
+// Reclaimable returns the segments that Reclaim would use, the newest first. It needs no takeover.
+func (w *Writer) Reclaimable(ctx context.Context, r Replica) (found []Segment, _ error) {
 	m := w.Manifest
-	var found []Segment
 	// The segments were in one manifest when the replica offloaded them, so each ends where the next begins.
 	from := r.LocalStart
 	for from > max(m.LogStartOffset, r.LogStartOffset) && !slices.ContainsFunc(m.Segments, func(s Segment) bool { return s.End == from }) {
@@ -26,19 +42,7 @@ func (w *Writer) Reclaim(ctx context.Context, r Replica, producers []byte) (*Man
 		}
 		found, from = append(found, s), s.Base
 	}
-	if len(found) == 0 {
-		return nil, nil
-	}
-	if found[0].End > r.LocalStart { // its later records may be from another history
-		var err error
-		if found[0], err = w.Shorten(ctx, w.NextUpload(), found[0], r.LocalStart, producers); err != nil {
-			return nil, err
-		}
-	}
-	slices.Reverse(found)
-	next := m.Cut(r, max(from, m.LogStartOffset)).Next(r, w.Epoch, found...)
-	next.Abandoned = slices.DeleteFunc(next.Abandoned, func(s Segment) bool { return slices.Contains(found, s) })
-	return &next, nil
+	return found, nil
 }
 
 // abandonedUpTo finds an abandoned segment that has a replica's records just below an offset. Only

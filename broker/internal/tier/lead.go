@@ -252,6 +252,12 @@ func (k task) checkGap(ctx context.Context) error {
 // reclaim closes a gap with the segments of this leader's history that another leader has overwritten.
 func (k task) reclaim(ctx context.Context, r remote.Replica) error {
 	w := k.t.writer
+	// The gap may instead come from lost manifests, which a takeover would hide once they are restored.
+	if !w.Settled() {
+		if found, err := w.Reclaimable(ctx, r); len(found) == 0 {
+			return cmp.Or(err, k.t.gap(k.uploadedEnd(), r.LocalStart))
+		}
+	}
 	if err := k.takeOver(ctx); err != nil {
 		return err
 	}
