@@ -618,3 +618,39 @@ func TestTieredLeaderWithAGapDoesNotReplaceLostManifests(t *testing.T) {
 		s.first.start()
 	})
 }
+
+// All disks and the manifests are lost, so the segments in the bucket are the last copy.
+func TestTieredSegmentsOfALostManifestStay(t *testing.T) {
+	for name, folder := range map[string]string{"they remain": "manifests/", "they are restored later": ""} {
+		t.Run(name, func(t *testing.T) {
+			playTiered(t, "wild", func(s tierScript) {
+				s.write("a b c d")
+				s.awaitOffloaded(s.first, s.second)
+				prefix := s.tiers.folder(s.key()).Prefix
+				earlier := s.tiers.list(prefix + "0")
+				restore := s.lose(folder)
+				s.restartAll(true)
+				s.write("w x y z")
+				s.awaitOffloaded(s.first, s.second)
+				if folder == "" {
+					restore()
+				}
+				for _, leader := range []*node{s.first, s.second} {
+					s.await("the replicas are in sync", s.well)
+					s.lead(leader)
+					s.drive(3*deleteDelay, nil)
+					now := s.tiers.list(prefix)
+					for _, o := range earlier {
+						s.require(slices.ContainsFunc(now, func(n objectstore.Object) bool { return n.Key == o.Key }), "the leader has deleted %s", o.Key)
+					}
+					reported := fmt.Sprint(leader.running().tier.Partitions()[0].Failure.Err)
+					s.require(strings.Contains(reported, earlier[0].Key), "the status does not name the objects: %s", reported)
+				}
+				s.expect("w x y z")
+				for _, o := range earlier {
+					s.tiers.must(s.tiers.direct.Delete(s.done, o.Key))
+				}
+			})
+		})
+	}
+}

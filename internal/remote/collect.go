@@ -1,6 +1,7 @@
 package remote
 
 import (
+	"cmp"
 	"context"
 	"strings"
 	"time"
@@ -14,6 +15,10 @@ type Garbage struct {
 	Waiting bool
 	// Orphans is set if failed uploads or takeovers become deletable only after another commit.
 	Orphans bool
+	// Strays counts the objects of segments that a lost manifest has listed. They may be the last
+	// copy of their records, so only an operator deletes them. FirstStray is the first one's key.
+	Strays     int
+	FirstStray string
 }
 
 // Collect deletes the objects that no manifest has needed since a time. No upload may be running.
@@ -40,6 +45,9 @@ func (w *Writer) Collect(ctx context.Context, before time.Time) (left Garbage, _
 		upload, isUpload := parseObjectName(name)
 		switch {
 		case neededNow[name]:
+		// A first manifest's pages precede its commit, so an earlier page can be a failed upload.
+		case isUpload && upload.Epoch < w.Manifest.FirstEpoch && !strings.HasSuffix(name, ".page"):
+			left.Strays, left.FirstStray = left.Strays+1, cmp.Or(left.FirstStray, o.Key)
 		case isManifest && id.Before(horizon.ID), isUpload && horizon.follows(upload) && !neededThen[name]:
 			if err := w.Store.Delete(ctx, o.Key); err != nil {
 				return left, err

@@ -114,5 +114,5 @@ func (m Manifest) Cut(r Replica, end int64) Manifest {
 
 // Release returns the manifest of a topic whose remote records are given up (KIP-950).
 func (m Manifest) Release(r Replica, leaderEpoch protocol.LeaderEpoch) Manifest {
-	return Manifest{Topic: m.Topic, Released: max(m.Released, m.End)}.Next(r, leaderEpoch)
+	return Manifest{Topic: m.Topic, FirstEpoch: m.FirstEpoch, Released: max(m.Released, m.End)}.Next(r, leaderEpoch)
 }

@@ -26,6 +26,10 @@ type Manifest struct {
 	LastEpoch protocol.LeaderEpoch `json:"lastEpoch"`
 	// Released is the offset below which remote records were given up when tiering was turned off.
 	Released int64 `json:"released,omitempty"`
+	// FirstEpoch is the leader epoch of the first manifest from which this one descends, or 0 if that
+	// is unknown. A leader uploads segments only after a commit, so those of earlier epochs belong to
+	// a manifest that the bucket has lost.
+	FirstEpoch protocol.LeaderEpoch `json:"firstEpoch,omitempty"`
 	// NextUpload is the lowest N of ID.Epoch that a later manifest can add.
 	NextUpload int64 `json:"nextUpload"`
 	// Pages store the first segments. In memory, Segments has those too.

@@ -79,7 +79,7 @@ func (w *Writer) TakeOver(ctx context.Context, first Manifest) error {
 			return err
 		}
 	}
-	if w.Manifest != nil {
+	if first.FirstEpoch = w.Epoch; w.Manifest != nil {
 		first = *w.Manifest
 	}
 	return w.Commit(ctx, first)

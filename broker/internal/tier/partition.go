@@ -27,6 +27,7 @@ type partition struct {
 	// These belong to the running task.
 	writer      *remote.Writer // of the last epoch in which this replica led
 	collectAt   time.Time
+	strays      error // reports what the last collection has left to the operator
 	poll        poll
 	lastLEO     int64 // at rollChecked
 	rollChecked time.Time
