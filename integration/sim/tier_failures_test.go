@@ -654,3 +654,37 @@ func TestTieredSegmentsOfALostManifestStay(t *testing.T) {
 		})
 	}
 }
+
+// The bucket loses its newest manifests after a new leader has read them, and before its first commit.
+func TestTieredLeaderDoesNotCommitAnOlderManifestOverAGap(t *testing.T) {
+	for name, written := range map[string]string{"it collects": "", "it uploads": " h"} {
+		t.Run(name, func(t *testing.T) {
+			playTiered(t, "wild", func(s tierScript) {
+				s.write("a b c")
+				s.awaitOffloaded(s.first, s.second)
+				older := s.tiers.folder(s.key()).Prefix + s.tiers.manifest(s.key()).ID.ManifestName()
+				data := s.tiers.get(older)
+				s.write("d e f g")
+				s.awaitOffloaded(s.first, s.second)
+				// Local retention would read the manifest again.
+				s.load.ask(s.first, &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
+					ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: s.topic,
+					Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "local.retention.bytes", Value: new("10000")}},
+				}}}, nil)
+				s.lead(s.second)
+				s.await("the leader has read the manifest", func() bool { return s.second.running().tier.Partitions()[0].Known })
+				if written != "" {
+					s.drive(3*deleteDelay, nil) // no collection is due before the upload
+				}
+				restore := s.lose("manifests/")
+				s.tiers.must(s.tiers.direct.Put(s.done, older, objectstore.Bytes(data)))
+				puts := s.tiers.bucket.Counts().Puts
+				s.write(written)
+				s.drive(3*deleteDelay, nil)
+				s.require(s.tiers.bucket.Counts().Puts == puts, "a leader with a gap has changed the bucket")
+				restore()
+				s.expect("a b c d e f g" + written)
+			})
+		})
+	}
+}

@@ -81,14 +81,16 @@ func (k task) takeOver(ctx context.Context) error {
 	if w.Settled() {
 		return nil
 	}
-	// The bucket may have lost the manifest since it was read. An empty one in this epoch would hide
-	// that manifest after an operator has restored it.
+	// The bucket may have lost the manifest since it was read. An empty or older one in this epoch
+	// would hide that manifest after an operator has restored it.
 	if k.HasRemoteRecords() {
 		if err := k.refresh(ctx); err != nil {
 			return err
 		}
-		if w.Manifest == nil {
-			return k.t.gap(k.Log.LogStartOffset(), k.Log.LocalLogStartOffset())
+		// A takeover that completes a commit, cuts the manifest or releases it goes ahead despite a gap.
+		m, r := w.Manifest, remote.ReplicaOf(k.Log)
+		if m == nil || k.tiered() && !w.Unsettled() && m.Match(r) == m.End && k.uploadedEnd() < r.LocalStart {
+			return k.t.gap(k.uploadedEnd(), r.LocalStart)
 		}
 	}
 	first := remote.Manifest{Topic: k.t.TopicPartition().Topic}.Next(remote.ReplicaOf(k.Log), k.LeaderEpoch)
@@ -257,9 +259,9 @@ func (k task) reclaim(ctx context.Context, r remote.Replica) error {
 		if found, err := w.Reclaimable(ctx, r); len(found) == 0 {
 			return cmp.Or(err, k.t.gap(k.uploadedEnd(), r.LocalStart))
 		}
-	}
-	if err := k.takeOver(ctx); err != nil {
-		return err
+		if err := k.committed(w.TakeOver(ctx, *w.Manifest)); err != nil {
+			return err
+		}
 	}
 	if w.Manifest.Match(r) < w.Manifest.End || k.uploadedEnd() >= r.LocalStart {
 		return errHistoryChanged
