@@ -19,7 +19,8 @@
 // sent, and draws their delays from the seed. One processor, no garbage collection and
 // distinct delays make a run repeatable (TestReplay). It can still vary if the system
 // delays a step by 10 ms, or, in about one seed of 400, if two requests race for a
-// connection pool. Use -count if a failure does not recur.
+// connection pool. Use -count if a failure does not recur. A run that allocates 4 GiB, as in a
+// busy loop, panics with all stacks.
 //
 // Each seed picks its own kinds of fault, because varied runs find more bugs. After 20
 // to 45 s all faults are healed. Within five simulated minutes all brokers must be
