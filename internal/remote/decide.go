@@ -27,7 +27,9 @@ func (m *Manifest) Match(r Replica) int64 {
 	end := min(m.End, r.LEO)
 	for _, e := range slices.Concat(m.Epochs, r.Epochs) {
 		ours, theirs := storage.EpochAt(m.Epochs, e.Start), storage.EpochAt(r.Epochs, e.Start)
-		if theirs > m.LastEpoch || ours >= 0 && theirs >= 0 && ours != theirs {
+		// Below its first known epoch, the replica can have had only that epoch or earlier ones.
+		tooLate := theirs < 0 && len(r.Epochs) > 0 && ours > r.Epochs[0].Epoch
+		if theirs > m.LastEpoch || ours >= 0 && theirs >= 0 && ours != theirs || tooLate {
 			end = min(end, e.Start)
 		}
 	}
