@@ -13,7 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/mutation"
 )
 
@@ -24,8 +23,6 @@ var (
 	rate     = flag.Float64("rate", 100, "records a second of each producer")
 	keep     = flag.String("keep", "", "where each run leaves directories, logs and history")
 )
-
-func TestMain(m *testing.M) { harness.WithNetwork(m) }
 
 // scenario is one way to break a cluster.
 type scenario struct {
