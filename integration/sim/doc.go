@@ -84,7 +84,9 @@
 // and that offset may rise only by retention or deletion. The newest manifest's objects must exist,
 // no other may stay in the healed cluster, and no key may have two contents.
 //
-// One limit is tolerated: a retried batch that is only remote can get OUT_OF_ORDER_SEQUENCE_NUMBER.
+// Three limits are tolerated. A retried batch that is only remote can get OUT_OF_ORDER_SEQUENCE_NUMBER.
+// A partition without records can keep a fence. A topic whose deletion no broker has seen keeps its
+// objects, if a broker reports it as unknown.
 //
 // Tiered seeds vary between runs more often than others, so repeat one with -count.
 // TestTieredHistories has random unclean elections, and tier_failures_test.go scripted failures.

@@ -517,6 +517,7 @@ type applied struct{ l *life }
 
 func (a applied) Apply(delta *metadata.Delta, img *metadata.Image) {
 	if a.l.tier != nil {
+		a.l.n.w.tiers.noteDeletions(delta)
 		a.l.tier.Apply(delta, img)
 	}
 	a.l.repl.Apply(delta, img)

@@ -34,6 +34,8 @@ type tiers struct {
 	partitions map[key]*tieredPartition
 	timestamps map[string]time.Time // by value
 	compared   map[string]bool      // keys of segments
+	// seenDeleted has the topics whose deletion a broker has applied.
+	seenDeleted map[protocol.UUID]bool
 }
 
 type tieredPartition struct {
@@ -47,7 +49,7 @@ type tieredPartition struct {
 
 func newTiers(w *world) *tiers {
 	s := &tiers{w: w, bucket: memstore.New(), source: memstore.New(), wrongBucket: memstore.New(), partitions: map[key]*tieredPartition{}, timestamps: map[string]time.Time{}, compared: map[string]bool{}}
-	s.direct = s.bucket.Direct()
+	s.direct, s.seenDeleted = s.bucket.Direct(), map[protocol.UUID]bool{}
 	s.bucket.Seed(w.seed)
 	s.heal()
 	return s
@@ -70,6 +72,16 @@ func (s *tiers) permitDeletion(k key, below int64) {
 	s.w.check.mu.Lock()
 	defer s.w.check.mu.Unlock()
 	s.of(k).deletable = max(s.of(k).deletable, below)
+}
+
+func (s *tiers) noteDeletions(delta *metadata.Delta) {
+	s.w.check.mu.Lock()
+	defer s.w.check.mu.Unlock()
+	for topic := range delta.ChangedTopics() {
+		if topic.New == nil {
+			s.seenDeleted[topic.ID] = true
+		}
+	}
 }
 
 // mayBeGone reports whether deletion or retention can have removed an offset.
@@ -281,6 +293,14 @@ func (s *tiers) unsettled() string {
 				for _, o := range s.list(prefix) {
 					needed[o.Key] = o.Size == 0
 				}
+			}
+		}
+	}
+	// If all brokers have missed a deletion, health reports the objects, and they wait for an operator.
+	for id := range unknown {
+		if _, exists := s.w.check.newest.TopicByID(id); !exists && !s.seenDeleted[id] {
+			for _, o := range s.list(s.cluster().TopicPrefix(id)) {
+				needed[o.Key] = true
 			}
 		}
 	}
