@@ -226,7 +226,7 @@ func (c *Client) describeGroups(ctx context.Context, summaries []GroupSummary) [
 
 func (c *Client) fetchOffsets(ctx context.Context, g *groupState) error {
 	if g.Type != ShareGroup {
-		offsets, err := c.adm.FetchOffsets(ctx, g.ID)
+		offsets, err := c.fetchNamedOffsets(ctx, g.ID)
 		offsets.Each(func(o kadm.OffsetResponse) { g.partition(o.Topic, o.Partition).Offset = o.At })
 		return cmp.Or(err, offsets.Error())
 	}
@@ -240,6 +240,18 @@ func (c *Client) fetchOffsets(ctx context.Context, g *groupState) error {
 		}
 	}
 	return cmp.Or(err, described[g.ID].Err)
+}
+
+// fetchNamedOffsets repeats an OffsetFetch whose topics have no names. franz-go takes the names
+// from its metadata cache, which a concurrent Metadata request can prune at that moment.
+func (c *Client) fetchNamedOffsets(ctx context.Context, group string) (kadm.OffsetResponses, error) {
+	const attempts = 3
+	for attempt := 1; ; attempt++ {
+		offsets, err := c.adm.FetchOffsets(ctx, group)
+		if _, unnamed := offsets[""]; !unnamed || attempt == attempts {
+			return offsets, err
+		}
+	}
 }
 
 // groupEnds returns the high watermarks of the topics that the groups use.
