@@ -281,8 +281,7 @@ func (h *Handler) resolve(run *fetchRun) {
 	for i := range run.items {
 		it := &run.items[i]
 		topic, err := resolveTopic(img, it, run.byID)
-		if run.permissions != nil && !errors.Is(err, protocol.ErrUnknownTopicID) &&
-			!run.permissions.Authorize(kmsg.ACLOperationRead, kmsg.ACLResourceTypeTopic, it.name) {
+		if !errors.Is(err, protocol.ErrUnknownTopicID) && !run.authorize(it) {
 			err = protocol.ErrTopicAuthorizationFailed
 		}
 		if err == nil {
@@ -301,6 +300,11 @@ func (h *Handler) resolve(run *fetchRun) {
 		}
 		it.partition = p
 	}
+}
+
+// authorize reports whether the client may read the topic of an item.
+func (run *fetchRun) authorize(it *fetchItem) bool {
+	return run.permissions == nil || run.permissions.Authorize(kmsg.ACLOperationRead, kmsg.ACLResourceTypeTopic, it.name)
 }
 
 // resolveTopic finds the topic of an item. It distinguishes a deleted topic that the session

@@ -161,9 +161,10 @@ func (run *fetchRun) watchIdle() bool {
 }
 
 // addWoken adds the partitions whose watches were woken to a fetch that was parked. It does not
-// look them up again, because a deletion wakes a watch before the image shows it.
+// look them up again, because a deletion wakes a watch before the image shows it. It authorizes
+// them, because an earlier request with other permissions may have started the watches.
 func (run *fetchRun) addWoken() {
-	s := run.session
+	s, first := run.session, len(run.items)
 	if s == nil {
 		return
 	}
@@ -175,6 +176,11 @@ func (run *fetchRun) addWoken() {
 		})
 	}
 	s.mu.Unlock()
+	for i := first; i < len(run.items); i++ {
+		if it := &run.items[i]; !run.authorize(it) {
+			it.partition, it.err, it.unresolved = nil, protocol.ErrTopicAuthorizationFailed, true
+		}
+	}
 }
 
 // stopWatching ends the watches of a closed session, which may be nil. It waits for appends in

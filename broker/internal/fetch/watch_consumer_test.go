@@ -115,3 +115,15 @@ func TestParkedFetchEndsWithItsWatches(t *testing.T) {
 		}
 	})
 }
+
+// A session belongs to no principal, so a later request can have fewer permissions at the same
+// metadata offset.
+func TestParkedFetchAuthorizesWokenPartitions(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newConsumerSession(t)
+		s.want(2, s.poll(0), "after 500ms")
+		s.denied = "a"
+		time.AfterFunc(100*time.Millisecond, func() { s.w.Append("a", 1) })
+		s.want(1, s.poll(0), "a TOPIC_AUTHORIZATION_FAILED hw:-1 after 100ms")
+	})
+}
