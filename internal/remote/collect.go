@@ -15,10 +15,11 @@ type Garbage struct {
 	Waiting bool
 	// Orphans is set if failed uploads or takeovers become deletable only after another commit.
 	Orphans bool
-	// Strays counts the objects of segments that a lost manifest has listed. They may be the last
-	// copy of their records, so only an operator deletes them. FirstStray is the first one's key.
-	Strays     int
-	FirstStray string
+	// LostManifestObjects counts the objects of segments that a lost manifest has listed. They may be
+	// the last copy of their records, so only an operator deletes them.
+	LostManifestObjects int
+	// FirstLostManifestKey is the key of the first of those objects.
+	FirstLostManifestKey string
 }
 
 // Collect deletes the objects that no manifest has needed since a time. No upload may be running.
@@ -47,7 +48,8 @@ func (w *Writer) Collect(ctx context.Context, before time.Time) (left Garbage, _
 		case neededNow[name]:
 		// A first manifest's pages precede its commit, so an earlier page can be a failed upload.
 		case isUpload && upload.Epoch < w.Manifest.FirstEpoch && !strings.HasSuffix(name, ".page"):
-			left.Strays, left.FirstStray = left.Strays+1, cmp.Or(left.FirstStray, o.Key)
+			left.LostManifestObjects++
+			left.FirstLostManifestKey = cmp.Or(left.FirstLostManifestKey, o.Key)
 		case isManifest && id.Before(horizon.ID), isUpload && horizon.follows(upload) && !neededThen[name]:
 			if err := w.Store.Delete(ctx, o.Key); err != nil {
 				return left, err

@@ -196,7 +196,7 @@ func TestOnlyFencesAreOrphansWithoutAManifest(t *testing.T) {
 
 func TestCollectionKeepsSegmentsFromBeforeTheFirstManifest(t *testing.T) {
 	former := firstLeader(t)
-	stray, page := former.Manifest.Segments[0], Page{ID: former.NextUpload()}
+	earlier, page := former.Manifest.Segments[0], Page{ID: former.NextUpload()}
 	former.must(former.put(t.Context(), page.name(), objectstore.Bytes(nil)))
 	for n := range former.Manifest.ID.N + 1 {
 		former.must(former.Store.Delete(t.Context(), former.Prefix+ID{former.Epoch, n}.ManifestName()))
@@ -208,10 +208,10 @@ func TestCollectionKeepsSegmentsFromBeforeTheFirstManifest(t *testing.T) {
 	next.takeOver()
 	next.must(next.Commit(t.Context(), next.Manifest.Release(logFrom(5), next.Epoch)))
 	left, err := next.Collect(t.Context(), time.Now().Add(time.Hour))
-	if want := (Garbage{Strays: 2, FirstStray: next.Prefix + stray.LogName()}); left != want || err != nil {
+	if want := (Garbage{LostManifestObjects: 2, FirstLostManifestKey: next.Prefix + earlier.LogName()}); left != want || err != nil {
 		t.Errorf("got %+v, %v; want %+v", left, err, want)
 	}
-	next.must(next.CheckObjects(t.Context(), stray))
+	next.must(next.CheckObjects(t.Context(), earlier))
 	if all, err := next.view.List(t.Context(), objectstore.Query{}); len(all) != 3 {
 		t.Errorf("want the manifest and the earlier segment, got %v, %v", all, err)
 	}

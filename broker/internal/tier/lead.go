@@ -24,7 +24,7 @@ func (s *Service) Redirected(p *replica.Partition) {
 func (k task) openWriter() {
 	if t := k.t; t.writer == nil || t.writer.Epoch != k.LeaderEpoch {
 		t.writer = &remote.Writer{Partition: t.folder, Epoch: k.LeaderEpoch, Head: remote.Head{Manifest: t.known()}}
-		t.collectAt, t.strays = time.Now().Add(min(k.s.cfg.DeleteDelay, k.s.cfg.SweepInterval)), nil
+		t.collectAt, t.lostManifestErr = time.Now().Add(min(k.s.cfg.DeleteDelay, k.s.cfg.SweepInterval)), nil
 	}
 }
 
@@ -321,7 +321,7 @@ func hasSegments(m *remote.Manifest) bool { return m != nil && len(m.Segments)+l
 func (k task) maybeCollect(ctx context.Context) error {
 	w, now, cfg := k.t.writer, time.Now(), &k.s.cfg
 	if now.Before(k.t.collectAt) {
-		return k.t.strays
+		return k.t.lostManifestErr
 	}
 	left, err := w.Collect(ctx, k.s.keepFrom())
 	// A log that has never had a record does not explain a fence. An empty manifest would displace
@@ -341,10 +341,10 @@ func (k task) maybeCollect(ctx context.Context) error {
 	if k.t.collectAt = now.Add(sweepsPerCollection * cfg.SweepInterval); left.Waiting {
 		k.t.collectAt = now.Add(cfg.DeleteDelay / 4)
 	}
-	if k.t.strays = nil; left.Strays > 0 {
+	if k.t.lostManifestErr = nil; left.LostManifestObjects > 0 {
 		k.t.collectAt = now.Add(min(cfg.DeleteDelay/4, cfg.SweepInterval))
-		k.t.strays = fmt.Errorf("%d objects, such as %s, are from leader epochs below %d and belong to a lost manifest; they may be the last copy of their records, so save what you need with klamm log dump --records, and delete them",
-			left.Strays, left.FirstStray, w.Manifest.FirstEpoch)
+		k.t.lostManifestErr = fmt.Errorf("%d objects, such as %s, are from leader epochs below %d and belong to a lost manifest; they may be the last copy of their records, so save what you need with klamm log dump --records, and delete them",
+			left.LostManifestObjects, left.FirstLostManifestKey, w.Manifest.FirstEpoch)
 	}
-	return k.t.strays
+	return k.t.lostManifestErr
 }

@@ -25,12 +25,12 @@ type partition struct {
 	skip       atomic.Pointer[skipRequest]
 
 	// These belong to the running task.
-	writer      *remote.Writer // of the last epoch in which this replica led
-	collectAt   time.Time
-	strays      error // reports what the last collection has left to the operator
-	poll        poll
-	lastLEO     int64 // at rollChecked
-	rollChecked time.Time
+	writer          *remote.Writer // of the last epoch in which this replica led
+	collectAt       time.Time
+	lostManifestErr error // reports what the last collection has left to the operator
+	poll            poll
+	lastLEO         int64 // at rollChecked
+	rollChecked     time.Time
 
 	mu     sync.Mutex
 	cancel context.CancelFunc // of the running task, or nil
