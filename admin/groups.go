@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
 
@@ -226,9 +226,7 @@ func (c *Client) describeGroups(ctx context.Context, summaries []GroupSummary) [
 
 func (c *Client) fetchOffsets(ctx context.Context, g *groupState) error {
 	if g.Type != ShareGroup {
-		offsets, err := c.fetchNamedOffsets(ctx, g.ID)
-		offsets.Each(func(o kadm.OffsetResponse) { g.partition(o.Topic, o.Partition).Offset = o.At })
-		return cmp.Or(err, offsets.Error())
+		return c.fetchCommittedOffsets(ctx, g)
 	}
 	described, err := c.adm.DescribeShareGroupOffsets(ctx, g.ID)
 	for topic, partitions := range described[g.ID].Offsets {
@@ -242,16 +240,57 @@ func (c *Client) fetchOffsets(ctx context.Context, g *groupState) error {
 	return cmp.Or(err, described[g.ID].Err)
 }
 
-// fetchNamedOffsets repeats an OffsetFetch whose topics have no names. franz-go takes the names
-// from its metadata cache, which a concurrent Metadata request can prune at that moment.
-func (c *Client) fetchNamedOffsets(ctx context.Context, group string) (kadm.OffsetResponses, error) {
-	const attempts = 3
-	for attempt := 1; ; attempt++ {
-		offsets, err := c.adm.FetchOffsets(ctx, group)
-		if _, unnamed := offsets[""]; !unnamed || attempt == attempts {
-			return offsets, err
+// fetchCommittedOffsets does not use kadm, which merges the topics that have no name.
+func (c *Client) fetchCommittedOffsets(ctx context.Context, g *groupState) error {
+	req := kmsg.NewPtrOffsetFetchRequest()
+	req.Group = g.ID
+	resp, err := req.RequestWith(ctx, c.kgo)
+	if err != nil {
+		return err
+	}
+	for _, group := range resp.Groups { // franz-go fills Groups in all versions
+		err = cmp.Or(err, kerr.ErrorForCode(group.ErrorCode), c.nameTopics(ctx, group.Topics))
+		for _, t := range group.Topics {
+			for _, p := range t.Partitions {
+				if err = cmp.Or(err, kerr.ErrorForCode(p.ErrorCode)); t.Topic != "" {
+					g.partition(t.Topic, p.Partition).Offset = p.Offset
+				}
+			}
 		}
 	}
+	return cmp.Or(kerr.ErrorForCode(resp.ErrorCode), err)
+}
+
+// nameTopics looks up the names that an OffsetFetch v10 response lacks. franz-go takes them from
+// its metadata cache, which a concurrent Metadata request can prune. It then leaves the name empty,
+// and adds UNKNOWN_TOPIC_ID to the partitions.
+func (c *Client) nameTopics(ctx context.Context, topics []kmsg.OffsetFetchResponseGroupTopic) error {
+	req, unnamed := kmsg.NewPtrMetadataRequest(), make(map[[16]byte]*kmsg.OffsetFetchResponseGroupTopic)
+	for i, t := range topics {
+		if t.Topic == "" {
+			req.Topics, unnamed[t.TopicID] = append(req.Topics, kmsg.MetadataRequestTopic{TopicID: t.TopicID}), &topics[i]
+		}
+	}
+	if len(unnamed) == 0 {
+		return nil
+	}
+	resp, err := req.RequestWith(ctx, c.kgo)
+	if err != nil {
+		return err
+	}
+	for _, found := range resp.Topics {
+		t := unnamed[found.TopicID]
+		if t == nil || text(found.Topic) == "" {
+			continue
+		}
+		t.Topic = *found.Topic
+		for i, p := range t.Partitions {
+			if p.ErrorCode == kerr.UnknownTopicID.Code {
+				t.Partitions[i].ErrorCode = 0
+			}
+		}
+	}
+	return nil
 }
 
 // groupEnds returns the high watermarks of the topics that the groups use.

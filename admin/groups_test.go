@@ -1,0 +1,163 @@
+package admin
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"io"
+	"net"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kbin"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// offsetsBroker is a fake broker whose only group has committed offsets for the topics a, b and c.
+// A topic's name is the first byte of its ID, and also its committed offset.
+type offsetsBroker struct {
+	// beforeLookup runs before the response to a Metadata request for topic IDs.
+	beforeLookup func()
+	deleted      string // a topic that Metadata does not know
+}
+
+func (b *offsetsBroker) client(t *testing.T) *Client {
+	cl, err := kgo.NewClient(kgo.MetadataMinAge(10*time.Millisecond), kgo.DisableClientMetrics(),
+		kgo.Dialer(func(context.Context, string, string) (net.Conn, error) {
+			ours, theirs := net.Pipe()
+			go b.serve(theirs)
+			return ours, nil
+		}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(cl.Close)
+	return &Client{kgo: cl, adm: kadm.NewClient(cl)}
+}
+
+func (b *offsetsBroker) serve(conn net.Conn) {
+	defer conn.Close()
+	for {
+		var size int32
+		if binary.Read(conn, binary.BigEndian, &size) != nil {
+			return
+		}
+		r := kbin.Reader{Src: make([]byte, size)}
+		if _, err := io.ReadFull(conn, r.Src); err != nil {
+			return
+		}
+		req := kmsg.RequestForKey(r.Int16())
+		req.SetVersion(r.Int16())
+		frame := kbin.AppendInt32(nil, r.Int32()) // the correlation ID
+		if r.NullableString(); req.IsFlexible() {
+			kmsg.SkipTags(&r)
+			if req.Key() != kmsg.ApiVersions.Int16() {
+				frame = append(frame, 0)
+			}
+		}
+		if req.ReadFrom(r.Src) != nil {
+			return
+		}
+		if _, err := conn.Write(kbin.AppendBytes(nil, b.respond(req).AppendTo(frame))); err != nil {
+			return
+		}
+	}
+}
+
+func (b *offsetsBroker) respond(req kmsg.Request) kmsg.Response {
+	resp := req.ResponseKind()
+	switch resp := resp.(type) {
+	case *kmsg.ApiVersionsResponse:
+		for key, version := range map[kmsg.Key]int16{kmsg.Metadata: 12, kmsg.FindCoordinator: 3, kmsg.OffsetFetch: 10} {
+			resp.ApiKeys = append(resp.ApiKeys, kmsg.ApiVersionsResponseApiKey{ApiKey: key.Int16(), MaxVersion: version})
+		}
+	case *kmsg.FindCoordinatorResponse:
+		resp.NodeID, resp.Host, resp.Port = 1, "127.0.0.1", 1
+	case *kmsg.OffsetFetchResponse:
+		group := kmsg.OffsetFetchResponseGroup{Group: "g"}
+		for _, name := range []byte("abc") {
+			group.Topics = append(group.Topics, kmsg.OffsetFetchResponseGroupTopic{
+				TopicID: [16]byte{name}, Partitions: []kmsg.OffsetFetchResponseGroupTopicPartition{{Offset: int64(name)}},
+			})
+		}
+		resp.Groups = append(resp.Groups, group)
+	case *kmsg.MetadataResponse:
+		resp.Brokers = []kmsg.MetadataResponseBroker{{NodeID: 1, Host: "127.0.0.1", Port: 1}}
+		asked := req.(*kmsg.MetadataRequest).Topics
+		if slices.ContainsFunc(asked, func(t kmsg.MetadataRequestTopic) bool { return t.Topic == nil }) && b.beforeLookup != nil {
+			b.beforeLookup()
+		}
+		for _, t := range asked {
+			topic := kmsg.MetadataResponseTopic{Topic: t.Topic, TopicID: t.TopicID}
+			switch name := string(t.TopicID[:1]); {
+			case t.Topic != nil:
+				topic.TopicID[0] = (*t.Topic)[0]
+			case name == b.deleted:
+				topic.ErrorCode = kerr.UnknownTopicID.Code
+			default:
+				topic.Topic = &name
+			}
+			resp.Topics = append(resp.Topics, topic)
+		}
+	}
+	return resp
+}
+
+func emptyGroup() *groupState {
+	return &groupState{Group: &Group{GroupSummary: GroupSummary{ID: "g"}}, partitions: make(map[topicIndex]*GroupPartition)}
+}
+
+// franz-go looks up only the topic IDs that its cache lacks. A Metadata request of another
+// operation prunes the other IDs meanwhile.
+func TestGroupOffsetsKeepTheirTopicsWhileTheMetadataCacheIsPruned(t *testing.T) {
+	for name, prunes := range map[string]int{"once": 1, "at each lookup": 100} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				b := new(offsetsBroker)
+				c := b.client(t)
+				describe := func(topics ...string) {
+					req := kmsg.NewPtrMetadataRequest()
+					for _, topic := range topics {
+						req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &topic})
+					}
+					if _, err := req.RequestWith(t.Context(), c.kgo); err != nil {
+						t.Error(err)
+					}
+				}
+				describe("a", "b")
+				b.beforeLookup = func() {
+					if prunes--; prunes >= 0 {
+						time.Sleep(20 * time.Millisecond) // the cached topics expire
+						describe("other")
+					}
+				}
+				g := emptyGroup()
+				if err := c.fetchOffsets(t.Context(), g); err != nil {
+					t.Error(err)
+				}
+				for _, name := range "abc" {
+					if got := g.partition(string(name), 0).Offset; got != int64(name) {
+						t.Errorf("topic %c has offset %d, want %d", name, got, name)
+					}
+				}
+			})
+		})
+	}
+}
+
+func TestGroupOffsetsOmitATopicThatIsDeletedAfterTheFetch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, g := (&offsetsBroker{deleted: "b"}).client(t), emptyGroup()
+		if err := c.fetchOffsets(t.Context(), g); !errors.Is(err, kerr.UnknownTopicID) {
+			t.Errorf("got %v, want UNKNOWN_TOPIC_ID", err)
+		}
+		if len(g.partitions) != 2 || g.partition("a", 0).Offset != 'a' || g.partition("c", 0).Offset != 'c' {
+			t.Errorf("got %v, want the offsets of a and c", g.partitions)
+		}
+	})
+}
