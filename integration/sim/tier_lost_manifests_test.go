@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/remote"
 	"github.com/klamm/klamm/internal/remote/objectstore"
 	"github.com/klamm/klamm/internal/remote/objectstore/memstore"
 )
@@ -195,6 +196,47 @@ func TestTieredLeaderDoesNotCommitAnOlderManifestOverAGap(t *testing.T) {
 				s.require(s.tiers.bucket.Counts().Puts == puts, "a leader with a gap has changed the bucket")
 				restore()
 				s.expect("a b c d e f g" + written)
+			})
+		})
+	}
+}
+
+// The bucket loses all manifests of the last leader, but not its fence. The remaining manifest then
+// looks as if a takeover had failed, which the next leader would complete.
+func TestTieredLeaderWithAGapDoesNotCompleteATakeover(t *testing.T) {
+	for name, restored := range map[string]bool{"the manifests are restored": true, "the records are given up": false} {
+		t.Run(name, func(t *testing.T) {
+			playTiered(t, "wild", func(s tierScript) {
+				s.write("a b c")
+				s.awaitOffloaded(s.first, s.second)
+				prefix := s.tiers.folder(s.key()).Prefix
+				older := prefix + s.tiers.manifest(s.key()).ID.ManifestName()
+				data := s.tiers.get(older)
+				s.lead(s.second)
+				s.write("d e f g")
+				s.awaitOffloaded(s.first, s.second)
+				fence := prefix + remote.ID{Epoch: s.tiers.manifest(s.key()).ID.Epoch}.ManifestName()
+				s.stop(s.first, "clean")
+				s.stop(s.second, "clean")
+				restore := s.lose("manifests/")
+				s.tiers.must(s.tiers.direct.Put(s.done, older, objectstore.Bytes(data)))
+				s.tiers.must(s.tiers.direct.Put(s.done, fence, objectstore.Bytes(nil)))
+				puts := s.tiers.bucket.Counts().Puts
+				s.first.start()
+				s.second.start()
+				s.write("h")
+				s.drive(3*deleteDelay, nil)
+				written := s.tiers.bucket.Counts().Puts - puts
+				if restored {
+					restore()
+					s.expect("a b c d e f g h")
+				} else {
+					s.deleteRecords("6")
+					s.write("i j")
+					s.awaitOffloaded(s.first, s.second)
+					s.expect("g h i j")
+				}
+				s.require(written == 0, "a leader with a gap has written %d objects", written)
 			})
 		})
 	}

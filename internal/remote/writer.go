@@ -34,6 +34,9 @@ func (w *Writer) Settled() bool {
 	return w.owner && w.fenced == nil && w.pending == nil && w.Manifest != nil && w.Top == w.Manifest.ID
 }
 
+// IsOwner reports whether this writer has fenced the earlier leaders. It reads no manifest after that.
+func (w *Writer) IsOwner() bool { return w.owner }
+
 // Unsettled reports whether other replicas cannot rely on the newest manifest until a commit.
 func (w *Writer) Unsettled() bool {
 	return w.pending != nil || w.Manifest != nil && w.Top != w.Manifest.ID

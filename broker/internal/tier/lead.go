@@ -87,9 +87,9 @@ func (k task) takeOver(ctx context.Context) error {
 		if err := k.refresh(ctx); err != nil {
 			return err
 		}
-		// A takeover that completes a commit, cuts the manifest or releases it goes ahead despite a gap.
+		// A takeover goes ahead despite a gap if it has begun, or if it cuts or releases the manifest.
 		m, r := w.Manifest, remote.ReplicaOf(k.Log)
-		if m == nil || k.tiered() && !w.Unsettled() && m.Match(r) == m.End && k.uploadedEnd() < r.LocalStart {
+		if m == nil || k.tiered() && !w.IsOwner() && m.Match(r) == m.End && k.uploadedEnd() < r.LocalStart {
 			return k.t.gap(k.uploadedEnd(), r.LocalStart)
 		}
 	}
@@ -142,7 +142,8 @@ func (k task) reconcile(ctx context.Context) error {
 		return nil
 	}
 	if w.Unsettled() || w.Manifest.Match(remote.ReplicaOf(k.Log)) < w.Manifest.End {
-		if err := k.takeOver(ctx); err != nil {
+		// A matching manifest that ends below the local records is left to checkGap.
+		if err := k.takeOver(ctx); err != nil && (!errors.Is(err, errGap) || w.Manifest == nil) {
 			return err
 		}
 	}
