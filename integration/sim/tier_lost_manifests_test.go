@@ -241,3 +241,31 @@ func TestTieredLeaderWithAGapDoesNotCompleteATakeover(t *testing.T) {
 		})
 	}
 }
+
+// The bucket loses all manifests since an unclean election. The leader must cut the remaining one,
+// or a new follower would start from its history. That hides the lost manifests.
+func TestTieredManifestsThatACutHasHiddenCanBeRestored(t *testing.T) {
+	playTiered(t, "wild", func(s tierScript) {
+		s.leaveSecondBehind()
+		older := s.tiers.folder(s.key()).Prefix + s.tiers.manifest(s.key()).ID.ManifestName()
+		data := s.tiers.get(older)
+		s.second.bucket().SetFaults(memstore.Faults{Down: true})
+		s.second.start()
+		s.write("u v")
+		s.second.bucket().SetFaults(memstore.Faults{})
+		s.write("w x y z")
+		s.awaitOffloaded(s.second)
+		s.stop(s.second, "clean")
+		restore := s.lose("manifests/")
+		s.tiers.must(s.tiers.direct.Put(s.done, older, objectstore.Bytes(data)))
+		s.second.start()
+		s.awaitStorageError(2)
+		s.drive(3*deleteDelay, nil)
+		s.stop(s.second, "clean")
+		s.lose("manifests/")
+		restore()
+		s.second.start()
+		s.expect("a b u v w x y z")
+		s.first.start()
+	})
+}
