@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
 )
 
@@ -28,7 +29,9 @@ func (run *fetchRun) wait(ctx context.Context) server.Answer {
 			it.partition.ParkForFetch(w, run.request(it, 0, false), it.fetched)
 		}
 		woken, another := run.park(ctx, w)
+		authorized := len(run.items)
 		run.addWoken()
+		run.reauthorize(authorized)
 		if err := ctx.Err(); err != nil {
 			return server.Answer{Close: fmt.Errorf("fetch was parked: %w", err)}
 		}
@@ -37,6 +40,27 @@ func (run *fetchRun) wait(ctx context.Context) server.Answer {
 				return run.confirmOutOfRange(ctx)
 			}
 			return run.respond()
+		}
+	}
+}
+
+// refresher is implemented by permissions that keep the ACLs from the start of their request.
+type refresher interface {
+	// Refresh switches to the current ACLs, and reports whether they may differ.
+	Refresh() bool
+}
+
+// reauthorize checks the items after a wait. It skips the first ones, which this request has
+// authorized, unless the ACLs may have changed. The others come from watches, which an earlier
+// request with other permissions may have started.
+func (run *fetchRun) reauthorize(authorized int) {
+	if p, ok := run.permissions.(refresher); ok && p.Refresh() {
+		authorized = 0
+	}
+	for i := authorized; i < len(run.items); i++ {
+		if it := &run.items[i]; !run.authorize(it) {
+			it.partition, it.err, it.unresolved = nil, protocol.ErrTopicAuthorizationFailed, true
+			it.fetched, it.size = replica.Fetched{}, 0
 		}
 	}
 }

@@ -161,10 +161,9 @@ func (run *fetchRun) watchIdle() bool {
 }
 
 // addWoken adds the partitions whose watches were woken to a fetch that was parked. It does not
-// look them up again, because a deletion wakes a watch before the image shows it. It authorizes
-// them, because an earlier request with other permissions may have started the watches.
+// look them up again, because a deletion wakes a watch before the image shows it.
 func (run *fetchRun) addWoken() {
-	s, first := run.session, len(run.items)
+	s := run.session
 	if s == nil {
 		return
 	}
@@ -176,11 +175,6 @@ func (run *fetchRun) addWoken() {
 		})
 	}
 	s.mu.Unlock()
-	for i := first; i < len(run.items); i++ {
-		if it := &run.items[i]; !run.authorize(it) {
-			it.partition, it.err, it.unresolved = nil, protocol.ErrTopicAuthorizationFailed, true
-		}
-	}
 }
 
 // stopWatching ends the watches of a closed session, which may be nil. It waits for appends in

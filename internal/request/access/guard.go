@@ -156,6 +156,17 @@ func (c *check) Authorize(op kmsg.ACLOperation, kind kmsg.ACLResourceType, name 
 	return c.decision.Allowed
 }
 
+// Refresh makes later decisions use the newest image, and reports whether that is a different one.
+// A parked fetch calls it, because the client chooses how long the fetch waits.
+func (c *check) Refresh() bool {
+	img := c.guard.cfg.Image()
+	if img == c.img {
+		return false
+	}
+	c.img, c.last = img, question{}
+	return true
+}
+
 func (c *check) onCluster(op kmsg.ACLOperation) bool {
 	return c.Authorize(op, kmsg.ACLResourceTypeCluster, auth.ClusterName)
 }
