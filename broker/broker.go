@@ -179,7 +179,13 @@ func (b *Broker) start(ctx, background context.Context, h *heartbeater, group *s
 	}
 	b.setState(Recovery)
 	if b.cfg.Load != nil {
-		if err := b.cfg.Load(ctx, img); err != nil {
+		loading := ctx
+		if b.cfg.PreviousEpoch >= 0 {
+			// Only logs that were opened and closed get a clean-shutdown marker with the new epoch.
+			// They need no recovery, so the shutdown can wait for them.
+			loading = context.WithoutCancel(ctx)
+		}
+		if err := b.cfg.Load(loading, img); err != nil {
 			return fmt.Errorf("load logs: %w", err)
 		}
 	}

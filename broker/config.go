@@ -97,7 +97,7 @@ type Config struct {
 	// Subscribe adds a subscriber to the metadata. Its first delta holds the whole image.
 	Subscribe func(Subscriber)
 	// Load opens the logs on disk, given an image that includes this registration. It may take
-	// minutes, during which heartbeats continue.
+	// minutes, during which heartbeats continue. A stop cancels it only after an unclean shutdown.
 	Load func(ctx context.Context, img *metadata.Image) error
 	// Replicas apply the metadata once Load has returned.
 	Replicas Replicas

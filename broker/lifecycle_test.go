@@ -656,6 +656,32 @@ func TestStopDuringStart(t *testing.T) {
 	}
 }
 
+// The caller can mark the shutdown as clean only if Load has completed.
+func TestStopDuringLoadInterruptsOnlyARecovery(t *testing.T) {
+	for previous, want := range map[protocol.BrokerEpoch]error{-1: context.Canceled, 42: nil} {
+		synctest.Test(t, func(t *testing.T) {
+			cfg, loading := newCluster(t).config(), make(chan struct{})
+			var got error
+			cfg.PreviousEpoch = previous
+			cfg.Load = func(ctx context.Context, _ *metadata.Image) error {
+				close(loading)
+				wait.Sleep(ctx, time.Second)
+				got = ctx.Err()
+				return got
+			}
+			_, stop := startBroker(t, cfg)
+			<-loading
+			if err := stop(); err != nil {
+				t.Error(err)
+			}
+			if !errors.Is(got, want) {
+				t.Errorf("previous epoch %d: Load ended with %v, want %v", previous, got, want)
+			}
+			time.Sleep(time.Second) // for records that are still in flight
+		})
+	}
+}
+
 func TestFailureStopsTheBroker(t *testing.T) {
 	broken := errors.New("disk is gone")
 	for _, test := range []struct {
