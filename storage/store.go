@@ -453,14 +453,16 @@ func collect(offsets iter.Seq2[protocol.TopicPartition, int64]) map[protocol.Top
 	return maps.Collect(offsets)
 }
 
-// byDir sorts offsets of partitions by the directories that they are in. A copy has
-// that of its log, as far as it goes.
+// byDir groups high watermarks by log directory. A future replica gets that of its current log.
+// A partition that offsets lacks, for example because it has no role yet, keeps its saved one.
 func byDir(s *Store, offsets map[protocol.TopicPartition]int64) map[*Dir]map[protocol.TopicPartition]int64 {
 	sorted := map[*Dir]map[protocol.TopicPartition]int64{}
 	for tp, l := range s.everyLog() {
 		offset, ok := offsets[tp]
 		if !ok {
-			continue
+			if offset = l.owner.savedHighWatermark(tp); offset == 0 {
+				continue
+			}
 		}
 		if sorted[l.owner] == nil {
 			sorted[l.owner] = map[protocol.TopicPartition]int64{}

@@ -653,3 +653,34 @@ func TestOnlyManyUnchangedHighWatermarksDelayTheirCheckpoint(t *testing.T) {
 		}
 	}
 }
+
+// A broker reports no high watermark for a partition that has no role yet. A checkpoint can be
+// due while it assigns the roles of many partitions, and a shutdown can come before that.
+func TestUnreportedHighWatermarksStayInTheCheckpoint(t *testing.T) {
+	type offsets = map[protocol.TopicPartition]int64
+	early, late := tp("t", 0), tp("t", 1)
+	for name, save := range map[string]func(*Store) error{
+		"periodic": func(s *Store) error { s.checkpointHighWatermarks(maps.All(offsets{early: 2})); return nil },
+		"shutdown": func(s *Store) error { return s.Close(2, maps.All(offsets{early: 2})) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			mem := vfs.NewMem()
+			s := openStore(t, mem, formatDirs(t, mem, "/a"), storeConfig())
+			for _, partition := range []protocol.TopicPartition{early, late} {
+				l, err := s.Create(partition, protocol.UUID{1}, s.dirs[0])
+				check(t, err)
+				appendTest(t, l, record(t, "a"), 1)
+				appendTest(t, l, record(t, "b"), 1)
+			}
+			check(t, s.Close(1, maps.All(offsets{early: 1, late: 1})))
+
+			mem = mem.Kill()
+			check(t, save(openStore(t, mem, openDirs(t, mem, "/a"), storeConfig())))
+			mem = mem.Kill()
+			s = openStore(t, mem, openDirs(t, mem, "/a"), storeConfig())
+			if s.HighWatermark(early) != 2 || s.HighWatermark(late) != 1 {
+				t.Errorf("high watermarks %d and %d, want 2 and 1", s.HighWatermark(early), s.HighWatermark(late))
+			}
+		})
+	}
+}
