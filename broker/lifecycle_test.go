@@ -677,7 +677,6 @@ func TestStopDuringLoadInterruptsOnlyARecovery(t *testing.T) {
 			if !errors.Is(got, want) {
 				t.Errorf("previous epoch %d: Load ended with %v, want %v", previous, got, want)
 			}
-			time.Sleep(time.Second) // for records that are still in flight
 		})
 	}
 }
