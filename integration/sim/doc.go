@@ -89,7 +89,8 @@
 // objects, if a broker reports it as unknown.
 //
 // Tiered seeds vary between runs more often than others, so repeat one with -count.
-// TestTieredHistories has random unclean elections, and tier_failures_test.go scripted failures.
+// TestTieredHistories has random unclean elections. Scripted failures are in tier_failures_test.go
+// and tier_lost_manifests_test.go.
 //
 // # Backup
 //

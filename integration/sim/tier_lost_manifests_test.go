@@ -59,6 +59,18 @@ func (s tierScript) lose(prefix string) (restore func()) {
 	}
 }
 
+// saveManifest copies the newest manifest. The result leaves that copy as the only manifest with
+// content, and returns what puts the others back.
+func (s tierScript) saveManifest() (loseOthers func() (restore func())) {
+	key := s.tiers.folder(s.key()).Prefix + s.tiers.manifest(s.key()).ID.ManifestName()
+	data := s.tiers.get(key)
+	return func() func() {
+		restore := s.lose("manifests/")
+		s.tiers.must(s.tiers.direct.Put(s.done, key, objectstore.Bytes(data)))
+		return restore
+	}
+}
+
 // leadWithoutCommit makes a broker the leader, and returns once it has read the manifest. Its first
 // commit then belongs to a collection, or to the next upload if uploadsFirst is set.
 func (s tierScript) leadWithoutCommit(n *node, uploadsFirst bool) {
@@ -121,13 +133,11 @@ func TestTieredLeaderWithAGapDoesNotReplaceLostManifests(t *testing.T) {
 		s.write("u v")
 		s.second.bucket().SetFaults(memstore.Faults{})
 		s.awaitOffloaded(s.second)
-		older := s.tiers.folder(s.key()).Prefix + s.tiers.manifest(s.key()).ID.ManifestName()
-		data := s.tiers.get(older)
+		loseOtherManifests := s.saveManifest()
 		s.write("w x y z")
 		s.awaitOffloaded(s.second)
 		s.stop(s.second, "clean")
-		restore := s.lose("manifests/")
-		s.tiers.must(s.tiers.direct.Put(s.done, older, objectstore.Bytes(data)))
+		restore := loseOtherManifests()
 		puts := s.tiers.bucket.Counts().Puts
 		s.second.start()
 		s.awaitLeader()
@@ -183,13 +193,11 @@ func TestTieredLeaderDoesNotCommitAnOlderManifestOverAGap(t *testing.T) {
 			playTiered(t, "wild", func(s tierScript) {
 				s.write("a b c")
 				s.awaitOffloaded(s.first, s.second)
-				older := s.tiers.folder(s.key()).Prefix + s.tiers.manifest(s.key()).ID.ManifestName()
-				data := s.tiers.get(older)
+				loseOtherManifests := s.saveManifest()
 				s.write("d e f g")
 				s.awaitOffloaded(s.first, s.second)
 				s.leadWithoutCommit(s.second, written != "")
-				restore := s.lose("manifests/")
-				s.tiers.must(s.tiers.direct.Put(s.done, older, objectstore.Bytes(data)))
+				restore := loseOtherManifests()
 				puts := s.tiers.bucket.Counts().Puts
 				s.write(written)
 				s.drive(3*deleteDelay, nil)
@@ -209,17 +217,14 @@ func TestTieredLeaderWithAGapDoesNotCompleteATakeover(t *testing.T) {
 			playTiered(t, "wild", func(s tierScript) {
 				s.write("a b c")
 				s.awaitOffloaded(s.first, s.second)
-				prefix := s.tiers.folder(s.key()).Prefix
-				older := prefix + s.tiers.manifest(s.key()).ID.ManifestName()
-				data := s.tiers.get(older)
+				loseOtherManifests := s.saveManifest()
 				s.lead(s.second)
 				s.write("d e f g")
 				s.awaitOffloaded(s.first, s.second)
-				fence := prefix + remote.ID{Epoch: s.tiers.manifest(s.key()).ID.Epoch}.ManifestName()
+				fence := s.tiers.folder(s.key()).Prefix + remote.ID{Epoch: s.tiers.manifest(s.key()).ID.Epoch}.ManifestName()
 				s.stop(s.first, "clean")
 				s.stop(s.second, "clean")
-				restore := s.lose("manifests/")
-				s.tiers.must(s.tiers.direct.Put(s.done, older, objectstore.Bytes(data)))
+				restore := loseOtherManifests()
 				s.tiers.must(s.tiers.direct.Put(s.done, fence, objectstore.Bytes(nil)))
 				puts := s.tiers.bucket.Counts().Puts
 				s.first.start()
@@ -247,8 +252,7 @@ func TestTieredLeaderWithAGapDoesNotCompleteATakeover(t *testing.T) {
 func TestTieredManifestsThatACutHasHiddenCanBeRestored(t *testing.T) {
 	playTiered(t, "wild", func(s tierScript) {
 		s.leaveSecondBehind()
-		older := s.tiers.folder(s.key()).Prefix + s.tiers.manifest(s.key()).ID.ManifestName()
-		data := s.tiers.get(older)
+		loseOtherManifests := s.saveManifest()
 		s.second.bucket().SetFaults(memstore.Faults{Down: true})
 		s.second.start()
 		s.write("u v")
@@ -256,8 +260,7 @@ func TestTieredManifestsThatACutHasHiddenCanBeRestored(t *testing.T) {
 		s.write("w x y z")
 		s.awaitOffloaded(s.second)
 		s.stop(s.second, "clean")
-		restore := s.lose("manifests/")
-		s.tiers.must(s.tiers.direct.Put(s.done, older, objectstore.Bytes(data)))
+		restore := loseOtherManifests()
 		s.second.start()
 		s.awaitStorageError(2)
 		s.drive(3*deleteDelay, nil)
