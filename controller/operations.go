@@ -47,7 +47,7 @@ func (c *Controller) Heartbeat(req *kmsg.BrokerHeartbeatRequest, deadline time.T
 	id := protocol.NodeID(req.BrokerID)
 	var p *Pending[*kmsg.BrokerHeartbeatResponse]
 	var report *liveness.Report
-	if r, ok := liveness.ReportOf(&req.UnknownTags); ok { // now, because the tags alias the request's frame
+	if r, ok := liveness.ReportOf(&req.UnknownTags); ok {
 		report = &r
 	}
 	var logs *logreport.Report

@@ -21,7 +21,6 @@ const minForward = time.Second
 // forward sends a request to the controller, which has the client's timeout to respond. done,
 // which may be nil, sees the response before the client does; its context ends with the timeout.
 func (a *Admin) forward(req *server.Request, timeout time.Duration, done func(ctx context.Context, resp kmsg.Response)) server.Answer {
-	// Wrap the request now, because its frame is reused after this function returns.
 	wrapped := controllerclient.Wrap(req.Body, origin(req))
 	deadline := req.Received.Add(max(timeout, minForward))
 	return server.Answer{Wait: func(conn context.Context) server.Answer {

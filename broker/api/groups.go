@@ -115,7 +115,7 @@ func (h *Groups) await(ctx context.Context, call *coordinator.Call) (any, error)
 func (h *Groups) join(_ context.Context, req *server.Request) server.Answer {
 	body := req.Body.(*kmsg.JoinGroupRequest)
 	for i := range body.Protocols {
-		body.Protocols[i].Metadata = bytes.Clone(body.Protocols[i].Metadata) // it aliases the frame
+		body.Protocols[i].Metadata = bytes.Clone(body.Protocols[i].Metadata) // the group stores it
 	}
 	call := h.submit(h.images.Image(), body.Group, group.Join{
 		Request: body, ClientID: req.ClientID, ClientHost: javaHost(req.Conn.RemoteAddr), Fresh: freshID(),

@@ -85,7 +85,6 @@ func (h *ListOffsets) Handle(ctx context.Context, req *server.Request) server.An
 			case err != nil:
 				result.ErrorCode = int16(h.code(body.Version, tp, err))
 			case partition.MayWaitFor(wanted.Timestamp):
-				wanted.UnknownTags = kmsg.Tags{} // they alias the frame, and concern only compacted topics
 				remote = append(remote, func(ctx context.Context) { h.list(ctx, partition, body, wanted, result) })
 			default:
 				h.list(ctx, partition, body, wanted, result)

@@ -109,8 +109,8 @@ func TestForwardedChanges(t *testing.T) {
 	}
 }
 
-// A credential's bytes arrive in the frame, which is reused as soon as the handler returns.
-func TestCredentialsLeaveTheFrame(t *testing.T) {
+// A stored credential does not share memory with its request.
+func TestCredentialsAreCopied(t *testing.T) {
 	n := newNode(t)
 	n.join()
 	salt := []byte("salt")

@@ -5,7 +5,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 )
@@ -21,9 +20,6 @@ func (h *handlers) incrementalAlterConfigs(c call) completion {
 		resp := kmsg.NewPtrIncrementalAlterConfigsResponse()
 		resp.Resources = loggers
 		return completed(resp)
-	}
-	for i := range req.Resources {
-		wire.Origin.Detach(&req.Resources[i].UnknownTags)
 	}
 	deadline := c.received.Add(requestTimeout)
 	c.body = &req

@@ -4,14 +4,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/controller/decide"
-	"github.com/klamm/klamm/internal/wire"
 )
 
 func (h *handlers) createTopics(c call) completion {
 	req := c.body.(*kmsg.CreateTopicsRequest)
-	for i := range req.Topics {
-		wire.Origin.Detach(&req.Topics[i].UnknownTags)
-	}
 	deadline := c.deadline(req.TimeoutMillis)
 	return h.withinQuota(c, func(admit decide.Admit) completion {
 		return change(h, c, "topics created", deadline, h.Controller.CreateTopicsWithin(admit, req, c.caller.String(), deadline))

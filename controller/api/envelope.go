@@ -1,7 +1,6 @@
 package api
 
 import (
-	"bytes"
 	"context"
 	"net"
 
@@ -72,7 +71,7 @@ func (h *handlers) open(outer *server.Request) (*server.Request, error) {
 		return nil, protocol.Errorf(protocol.ErrUnsupportedVersion, "decode key %d version %d in the envelope: %v", header.Key, header.Version, err)
 	}
 	client := &server.Conn{
-		Listener: outer.Conn.Listener, Kind: outer.Conn.Kind, RemoteAddr: &net.TCPAddr{IP: bytes.Clone(env.ClientHostAddress)},
+		Listener: outer.Conn.Listener, Kind: outer.Conn.Kind, RemoteAddr: &net.TCPAddr{IP: env.ClientHostAddress},
 		Principal: principal.Type + ":" + principal.Name, TokenAuthenticated: principal.TokenAuthenticated,
 	}
 	return &server.Request{

@@ -10,9 +10,9 @@ import (
 
 func (h *handlers) alterUserScramCredentials(c call) completion {
 	req := c.body.(*kmsg.AlterUserSCRAMCredentialsRequest)
-	for i := range req.Upsertions { // copy them, because the frame is reused before the decision
+	for i := range req.Upsertions { // a stored credential must not keep the whole request in memory
 		u := &req.Upsertions[i]
-		u.Salt, u.SaltedPassword = bytes.Clone(u.Salt), bytes.Clone(u.SaltedPassword)
+		u.Salt = bytes.Clone(u.Salt)
 		wire.ScramKeys.Detach(&u.UnknownTags)
 	}
 	deadline := c.received.Add(requestTimeout)

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"bytes"
 	"context"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -40,14 +39,12 @@ func (h *handlers) createDelegationToken(c call) completion {
 
 func (h *handlers) renewDelegationToken(c call) completion {
 	req, resp := c.body.(*kmsg.RenewDelegationTokenRequest), kmsg.NewPtrRenewDelegationTokenResponse()
-	req.HMAC = bytes.Clone(req.HMAC) // it aliases the frame
 	pending := h.Controller.RenewDelegationToken(req, c.caller.principal, c.caller.String(), c.received.Add(requestTimeout))
 	return h.newExpiry(pending, resp, &resp.ExpiryTimestamp, &resp.ErrorCode)
 }
 
 func (h *handlers) expireDelegationToken(c call) completion {
 	req, resp := c.body.(*kmsg.ExpireDelegationTokenRequest), kmsg.NewPtrExpireDelegationTokenResponse()
-	req.HMAC = bytes.Clone(req.HMAC) // it aliases the frame
 	pending := h.Controller.ExpireDelegationToken(req, c.caller.principal, c.caller.String(), c.received.Add(requestTimeout))
 	return h.newExpiry(pending, resp, &resp.ExpiryTimestamp, &resp.ErrorCode)
 }

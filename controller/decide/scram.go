@@ -11,8 +11,7 @@ import (
 )
 
 // AlterUserScramCredentials decides each user's credential change independently. A user may be
-// named only once, except by a restore. The records keep the request's salts and keys, so the caller
-// must have copied them out of the frame.
+// named only once, except by a restore. The records refer to the request's salts and keys.
 func AlterUserScramCredentials(img *metadata.Image, req *kmsg.AlterUserSCRAMCredentialsRequest) ([]record.Record, *kmsg.AlterUserSCRAMCredentialsResponse) {
 	s := scramChanges{supported: img.Level().HasScram(), errs: make(map[string]error), records: make(map[string][]record.Record)}
 	for _, d := range req.Deletions {

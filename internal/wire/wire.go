@@ -64,7 +64,7 @@ func (t Tag) Value(tags *kmsg.Tags) []byte {
 	return value
 }
 
-// Detach copies the field's value, so that it outlives the frame of a request.
+// Detach copies the field's value, so that storing it does not keep the whole request in memory.
 func (t Tag) Detach(tags *kmsg.Tags) {
 	if value, ok := t.Lookup(tags); ok {
 		t.Set(tags, bytes.Clone(value))

@@ -12,8 +12,9 @@ import (
 
 // Request is one decoded request.
 //
-// Byte fields of Body alias the frame, whose buffer is used again as soon as
-// Handle has returned: what must live longer is copied. Strings are safe.
+// The records and tagged fields of a Produce alias the frame, whose buffer is reused as soon as
+// Handle has returned. Every other Body stays valid. Its byte fields share one allocation, so
+// a handler copies a field that it stores for longer than the request.
 type Request struct {
 	Key, Version  int16
 	CorrelationID int32

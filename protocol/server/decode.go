@@ -1,12 +1,15 @@
 package server
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"math"
 	"runtime/debug"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/protocol"
 )
 
 // newRequest makes the struct of a request; a test has one that panics.
@@ -51,8 +54,13 @@ func tooLarge(key int16, what string, n, limit int64) error {
 	return fmt.Errorf("%w: %s has %d %s, the limit is %d; split it into smaller requests", errUnreadable, kmsg.NameForKey(key), n, what, limit)
 }
 
+// readBody decodes a request. kmsg does not copy byte fields or unknown tagged fields, so every
+// request but Produce is decoded from a copy, which stays valid when the frame's buffer is reused.
 func (c *Conn) readBody(req *Request, body []byte) (err error) {
 	defer c.decoderPanicked(req, &err)
+	if req.Key != protocol.KeyProduce {
+		body = bytes.Clone(body)
+	}
 	req.Body = newRequest(req.Key)
 	req.Body.SetVersion(req.Version)
 	if err := req.Body.ReadFrom(body); err != nil {

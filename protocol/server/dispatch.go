@@ -1,7 +1,6 @@
 package server
 
 import (
-	"bytes"
 	"context"
 	"encoding/binary"
 	"fmt"
@@ -59,9 +58,6 @@ func (c *Conn) dispatch(ctx context.Context, cancel context.CancelFunc, f *frame
 	req := &Request{
 		Key: h.Key, Version: h.Version, CorrelationID: h.CorrelationID, ClientID: c.internClientID(h.ClientID),
 		Conn: c, Received: now, FrameSize: len(f.bytes),
-	}
-	if f.mapped && h.Key != protocol.KeyProduce && len(body) <= maxStructure {
-		body = bytes.Clone(body) // a handler that kept a reference to the mapping would crash
 	}
 	if p.memory, err = c.decode(ctx, req, body); err != nil {
 		return err

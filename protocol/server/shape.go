@@ -12,7 +12,7 @@ type shape struct {
 	entries       int64 // of all arrays
 	fixedBytes    int64 // numbers, UUIDs and length prefixes, as encoded
 	stringBytes   int64
-	opaqueBytes   int64 // of byte fields, which in a request alias the frame
+	opaqueBytes   int64 // of byte fields, which kmsg does not copy
 	taggedStructs int64 // with unknown tagged fields, which kmsg keeps in a map
 	longestString int
 }
