@@ -1,6 +1,7 @@
 package lag
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -75,6 +76,12 @@ func (l *remoteLeader) read(ctx context.Context, partitions []*partition, readCo
 			outOfRange[p.tp] = &results[i]
 		}
 	}
+	if len(outOfRange) == 0 {
+		return results, nil
+	}
+	for i := range results { // the next response overwrites the connection's buffer
+		results[i].records = bytes.Clone(results[i].records)
+	}
 	return results, l.findStarts(ctx, outOfRange)
 }
 
@@ -120,9 +127,6 @@ func resultOf(resp *kmsg.FetchResponse, p *partition) readResult {
 
 // findStarts sets the log start offsets, which a Fetch response with an error lacks.
 func (l *remoteLeader) findStarts(ctx context.Context, results map[protocol.TopicPartition]*readResult) error {
-	if len(results) == 0 {
-		return nil
-	}
 	byTopic := make(map[string][]kmsg.ListOffsetsRequestTopicPartition)
 	for tp := range results {
 		byTopic[tp.Topic] = append(byTopic[tp.Topic], kmsg.ListOffsetsRequestTopicPartition{
