@@ -114,8 +114,8 @@ func (h *Groups) await(ctx context.Context, call *coordinator.Call) (any, error)
 
 func (h *Groups) join(_ context.Context, req *server.Request) server.Answer {
 	body := req.Body.(*kmsg.JoinGroupRequest)
-	for i := range body.Protocols {
-		body.Protocols[i].Metadata = bytes.Clone(body.Protocols[i].Metadata) // the group stores it
+	for i, p := range body.Protocols { // the group stores them, and must not keep the whole request in memory
+		body.Protocols[i] = kmsg.JoinGroupRequestProtocol{Name: p.Name, Metadata: bytes.Clone(p.Metadata)}
 	}
 	call := h.submit(h.images.Image(), body.Group, group.Join{
 		Request: body, ClientID: req.ClientID, ClientHost: javaHost(req.Conn.RemoteAddr), Fresh: freshID(),

@@ -76,7 +76,7 @@ func (w *groupWorld) coordinate(partitions int) {
 }
 
 // start handles a request, and returns a channel for the response. It overwrites the request's
-// frame meanwhile, as the server does.
+// bytes meanwhile, to show that a group stores only copies.
 func (w *groupWorld) start(body kmsg.Request) <-chan kmsg.Response {
 	w.T.Helper()
 	frame := body.AppendTo(nil)

@@ -13,8 +13,8 @@ import (
 // Request is one decoded request.
 //
 // The records and tagged fields of a Produce alias the frame, whose buffer is reused as soon as
-// Handle has returned. Every other Body stays valid. Its byte fields share one allocation, so
-// a handler copies a field that it stores for longer than the request.
+// Handle has returned. Every other Body stays valid. Its byte fields and the UnknownTags of its
+// structs share one allocation, so a handler copies or drops those in what it stores.
 type Request struct {
 	Key, Version  int16
 	CorrelationID int32

@@ -160,8 +160,8 @@ func (s worldStore) Delete(tps ...protocol.TopicPartition) error {
 
 func (s worldStore) SetAside(func(protocol.TopicPartition, protocol.UUID) bool) error { return nil }
 
-// Request wraps a body as the server does. It encodes and decodes the body, so that its fields
-// alias a frame.
+// Request wraps a body as the server does. It encodes and decodes the body, so that its byte
+// fields share one buffer.
 func (w *World) Request(body kmsg.Request) *server.Request {
 	w.T.Helper()
 	frame := body.AppendTo(nil)
