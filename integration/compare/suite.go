@@ -204,7 +204,11 @@ func (s *suite) runCase(c suiteCase, rounds int, release bool) (err error) {
 	} else if err := s.warmUp(targets[0], c); err != nil {
 		return fmt.Errorf("%s: %w", c.name, err)
 	}
-	return alternate(s.report, c.name, &common{targets: targets, rounds: rounds}, c.leadIn, cmp.Or(s.duration, c.duration), undisturbed(s.servers.running, c.run))
+	run := c.run
+	if !c.stopsServer {
+		run = undisturbed(s.servers.running, run)
+	}
+	return alternate(s.report, c.name, &common{targets: targets, rounds: rounds}, c.leadIn, cmp.Or(s.duration, c.duration), run)
 }
 
 // warmUp warms up the first target, which is Kafka if it runs, and with it the clients' JVM.

@@ -23,6 +23,7 @@ type suiteCase struct {
 	name         string
 	setup        *setup
 	floor, tls   bool
+	stopsServer  bool // a run leaves its server stopped, so that no other server disturbs the next
 	run          runFunc
 	close        func() error // optional
 	duration     time.Duration
@@ -81,7 +82,7 @@ func (s *suite) groups() []caseGroup {
 			fetching("Fetch", one, 4).withFloor(),
 		}},
 		{name: "single", cases: s.singleNode(one)},
-		{name: "restart", outages: true, cases: []suiteCase{{name: "Restart of an empty node", setup: &setup{nodes: 1}, run: restart, measures: []measure{
+		{name: "restart", outages: true, cases: []suiteCase{{name: "Restart of an empty node", setup: &setup{nodes: 1}, run: restart, stopsServer: true, measures: []measure{
 			{metric: "first acked record ms", label: "first acknowledged record, ms"},
 			{metric: "idle RSS MiB", label: "idle RSS, MiB"},
 		}}}},
