@@ -5,11 +5,13 @@ import (
 	"encoding/xml"
 	"io"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 )
 
 func TestThePageHasABlockForEachGroup(t *testing.T) {
@@ -28,6 +30,20 @@ func TestSelectionMarksPartialGroups(t *testing.T) {
 	got := selectCases(new(suite).groups(), regexp.MustCompile("^java$|gzip"))
 	if len(got) != 2 || got[0].partial || len(got[0].cases) != 3 || !got[1].partial || len(got[1].cases) != 1 {
 		t.Errorf("got %+v, want all of java and one case of single", got)
+	}
+}
+
+func TestRestartsRunWhileTheOtherServersAreStopped(t *testing.T) {
+	stopped := exec.Command("true")
+	if err := stopped.Run(); err != nil {
+		t.Fatal(err)
+	}
+	s := &suite{report: newReport()}
+	s.servers.running = targetList{{name: "kafka", pids: procs{stopped.Process.Pid}}, {name: "klamm"}}
+	c, runs := selectCases(s.groups(), regexp.MustCompile("^restart$"))[0].cases[0], 0
+	c.run = func(*target, time.Duration) ([]metric, error) { runs++; return nil, nil }
+	if err := s.runCase(c, 1, false); err != nil || runs != 2 {
+		t.Errorf("%d of 2 runs: %v", runs, err)
 	}
 }
 
