@@ -67,7 +67,11 @@ func TestLife(t *testing.T) {
 			n.Stop()
 			n.Restart()
 			l.produce("lz4")
+			l.caughtUp()
+			// kafkajs may leave the group and join again after its only broker has closed a connection.
+			// The others then read its share of that round, so each member must read from a later one.
 			l.settle(3)
+			l.produce("lz4")
 			l.caughtUp("a", "b", "c")
 
 			if c.drops {
