@@ -33,6 +33,7 @@ func TestMemberDoesNotKeepItsRequest(t *testing.T) {
 				Subtopologies: []kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{{SubtopologyID: "0", SourceTopics: []string{"in"}}},
 			}
 			req.TaskOffsets = []kmsg.TaskOffset{{SubtopologyID: "0", UnknownTags: inner}}
+			req.TaskEndOffsets = req.TaskOffsets
 			return req
 		},
 	}
