@@ -76,6 +76,11 @@ func runSuite(args []string) error {
 	if len(groups) == 0 {
 		return errors.Join(fmt.Errorf("no case matches %q", only), os.Remove(s.dir))
 	}
+	if s.page != "" {
+		if err := checkPage(s.page, groups); err != nil {
+			return errors.Join(fmt.Errorf("-page: %w", err), os.Remove(s.dir))
+		}
+	}
 	if err := s.report.finish(s.json, s.runUntilInterrupted(groups)); err != nil {
 		return fmt.Errorf("%w (the logs and data are in %s)", err, s.dir)
 	}

@@ -98,6 +98,20 @@ func splitPage(text, group string) (before, after string, err error) {
 	return before + begin, end + after, nil
 }
 
+// checkPage returns an error unless the page has a block for each group that runs in full.
+func checkPage(page string, groups []caseGroup) error {
+	text, err := os.ReadFile(page)
+	if err != nil {
+		return err
+	}
+	for _, g := range groups {
+		if _, _, err := splitPage(string(text), g.name); err != nil && !g.partial {
+			return fmt.Errorf("%s: %w", page, err)
+		}
+	}
+	return nil
+}
+
 // publish replaces one group's block of a page, and redraws the chart of the whole page.
 func publish(page, group, block string) error {
 	old, err := os.ReadFile(page)

@@ -15,13 +15,15 @@ import (
 )
 
 func TestThePageHasABlockForEachGroup(t *testing.T) {
-	text, err := os.ReadFile("../../docs/performance.md")
-	if err != nil {
-		t.Fatal(err)
+	if err := checkPage("../../docs/performance.md", new(suite).groups()); err != nil {
+		t.Error(err)
 	}
-	for _, g := range new(suite).groups() {
-		if _, _, err := splitPage(string(text), g.name); err != nil {
-			t.Error(err)
+}
+
+func TestAPageThatCannotTakeTheResultsIsRefused(t *testing.T) {
+	for page, want := range map[string]string{"missing.md": "no such file", "README.md": "the page lacks the lines"} {
+		if err := checkPage(page, new(suite).groups()); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %q", page, err, want)
 		}
 	}
 }
