@@ -100,10 +100,12 @@ func TestBackupInABrokersFileKeepsTheRemoteFeature(t *testing.T) {
 	harness.MustRun(t, downgrade...)
 }
 
+var releasesWithoutTiering = []string{harness.FirstRelease, "5fcbb13"}
+
 func TestEarlierReleaseCannotJoinATieredCluster(t *testing.T) {
 	harness.Soak(t)
 	t.Parallel()
-	for _, commit := range harness.Releases(t) {
+	for _, commit := range releasesWithoutTiering {
 		w := newWorld(t, harness.StartDynamic(t, 3, 1, 1, withStore(t)...))
 		observer, broker := w.Controllers[3], w.Nodes[0]
 		w.Await("the observer to register", func() bool {
@@ -129,7 +131,7 @@ func TestEarlierReleaseCannotJoinATieredCluster(t *testing.T) {
 func TestEarlierReleaseStartsOnAVoterOnlyAfterTheFeatureIsLowered(t *testing.T) {
 	harness.Soak(t)
 	t.Parallel()
-	for _, commit := range harness.Releases(t) {
+	for _, commit := range releasesWithoutTiering {
 		w := newWorld(t, harness.StartDynamic(t, 1, 0, 1, withStore(t)...))
 		voter, broker := w.Controllers[0], w.Nodes[0]
 		tierTopic(w, "tiered")
