@@ -47,19 +47,73 @@ func TestClusterScriptStartsANodeThatHasJustEnded(t *testing.T) {
 	}
 }
 
+// runClusterScript returns the script's output, and whether it has succeeded.
+func runClusterScript(t *testing.T, args ...string) (string, bool) {
+	t.Helper()
+	cmd := check.Command(t, checkout.Path(t, "scripts", "cluster"), args...)
+	cmd.Env = append(os.Environ(), "KLAMM="+harness.Binary(t))
+	out, err := cmd.CombinedOutput()
+	return strings.TrimSpace(string(out)), err == nil
+}
+
+// startByScript starts one node, which is stopped at the end of the test.
+func startByScript(t *testing.T, dir, port string, settings ...string) (string, bool) {
+	t.Helper()
+	// check.Command would not run after the test's deadline, and the node would outlive the test.
+	script := checkout.Path(t, "scripts", "cluster")
+	t.Cleanup(func() { _ = exec.Command(script, "stop", dir).Run() })
+	return runClusterScript(t, append([]string{"start", dir, "1", port}, settings...)...)
+}
+
+func TestClusterScriptSignalsOnlyItsOwnNodes(t *testing.T) {
+	t.Parallel()
+	original, copied, port := t.TempDir(), t.TempDir(), harness.FreePort(t)
+	if out, ok := startByScript(t, original, port); !ok {
+		t.Fatal(out)
+	}
+	// The copy's pid file names a running process that is not the copy's node.
+	check.NoError(t, os.Mkdir(filepath.Join(copied, "node1"), 0o755))
+	check.Output(t, "", "cp", original+"/node1/pid", original+"/node1/server.properties", copied+"/node1")
+	for _, args := range [][]string{{"pids", copied}, {"kill-node", copied, "1"}, {"stop", copied}} {
+		if out, ok := runClusterScript(t, args...); !ok || out != "" {
+			t.Errorf("%s printed %q", args[0], out)
+		}
+		if !rawconn.Responds("localhost:" + port) {
+			t.Fatalf("%s has ended another directory's node", args[0])
+		}
+	}
+}
+
+func TestClusterScriptRefusesThePortOfAnotherProcess(t *testing.T) {
+	t.Parallel()
+	port := harness.FreePort(t)
+	if out, ok := startByScript(t, t.TempDir(), port); !ok {
+		t.Fatal(out)
+	}
+	second := t.TempDir()
+	want := "another process listens on localhost:" + port
+	if out, ok := startByScript(t, second, port); ok || !strings.Contains(out, want) {
+		t.Errorf("start printed %q, want a failure with %q", out, want)
+	}
+	if out, ok := runClusterScript(t, "start-node", second, "1"); ok || !strings.Contains(out, want) {
+		t.Errorf("start-node printed %q, want a failure with %q", out, want)
+	}
+}
+
 // TestClusterScript: scripts/cluster does what it says.
 func TestClusterScript(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	port := harness.FreePort(t)
-	script := checkout.Path(t, "scripts", "cluster")
 	cluster := func(args ...string) string {
 		t.Helper()
-		return strings.TrimSpace(check.Output(t, "", append([]string{"env", "KLAMM=" + harness.Binary(t), script}, args...)...))
+		out, ok := runClusterScript(t, args...)
+		if !ok {
+			t.Fatalf("%s failed: %s", args[0], out)
+		}
+		return out
 	}
-	// check.Command would not run after the test's deadline, and the node would outlive the test.
-	t.Cleanup(func() { _ = exec.Command(script, "stop", dir).Run() })
-	if out := cluster("start", dir, "1", port, "num.partitions=4"); out != "localhost:"+port {
+	if out, ok := startByScript(t, dir, port, "num.partitions=4"); !ok || out != "localhost:"+port {
 		t.Fatalf("start printed %q", out)
 	}
 	config, err := os.ReadFile(filepath.Join(dir, "node1", "server.properties"))
