@@ -98,16 +98,20 @@ func (m *Manager) saveLosses() {
 		p.mu.Lock()
 		log, gone, undecided := p.log, p.role == roleDeleted, p.awaitsManifest && p.role == roleLeader
 		p.mu.Unlock()
-		var disk *storage.Log
-		if log != nil {
-			disk = log.local()
+		if gone {
+			done = append(done, p)
+			continue
 		}
-		loss := unsaved[p]
-		if disk != nil && disk.HasOffloaded() { // remote storage has supplied the earlier records
+		// A replica that opens in the delta which elects it queues its loss before it has a log.
+		if log == nil || undecided {
+			continue
+		}
+		disk, loss := log.local(), unsaved[p]
+		if disk.HasOffloaded() { // remote storage has supplied the earlier records
 			loss.From = max(loss.From, disk.LocalLogStartOffset())
 			loss.To = loss.From
 		}
-		if gone || !undecided && m.logs.NoteLoss(p.tp, disk, loss) == nil {
+		if m.logs.NoteLoss(p.tp, disk, loss) == nil {
 			done = append(done, p)
 		}
 	}

@@ -259,3 +259,17 @@ func TestBrokerStaysFencedUntilAllUrgentReportsHaveArrived(t *testing.T) {
 		}
 	}
 }
+
+func TestLossWaitsForTheLogOfItsReplica(t *testing.T) {
+	n, opened := formerLeader(t)
+	p := newPartition(opened.tp, opened.topicID, 1, opened.Config(), n.manager)
+	n.manager.losses.unsaved.add(p, storage.Loss{Reason: "elected", From: 6, To: 6})
+	n.manager.saveLosses()
+	if !n.manager.losses.unsaved.has(p) {
+		t.Fatal("the loss was dropped")
+	}
+	p.become(registration(1, 1, 1), actionLead, opened.log, 0)
+	n.manager.saveLosses()
+	n.restart(n.image)
+	n.wantLosses("6-6 in 0 batches")
+}
