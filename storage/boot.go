@@ -7,6 +7,7 @@ import (
 
 	"github.com/klamm/klamm/internal/logfile/durable"
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage/internal/checkpoint"
 	"github.com/klamm/klamm/storage/vfs"
 )
 
@@ -32,6 +33,9 @@ func (d *Dir) LastBoot() (Boot, bool) {
 func (d *Dir) SaveBoot(b Boot) error {
 	data, err := json.Marshal(b)
 	if err == nil {
+		err = d.createRecoveryPoints()
+	}
+	if err == nil {
 		err = durable.WriteFile(d.fs, filepath.Join(d.path, bootFile), data)
 	}
 	if err == nil {
@@ -41,6 +45,17 @@ func (d *Dir) SaveBoot(b Boot) error {
 		return fmt.Errorf("write %s in %s: %w", bootFile, d.path, err)
 	}
 	return nil
+}
+
+// createRecoveryPoints writes their checkpoint if it is missing, long before the first one is due.
+// A later start can then tell a removed checkpoint from a power loss. The caller syncs the directory.
+func (d *Dir) createRecoveryPoints() error {
+	d.checkpoint.Lock()
+	defer d.checkpoint.Unlock()
+	if !d.lacks(checkpoint.RecoveryPointFile) {
+		return nil
+	}
+	return durable.WriteFile(d.fs, filepath.Join(d.path, checkpoint.RecoveryPointFile), checkpoint.AppendOffsets(nil, d.recoveryPoints))
 }
 
 // MissingLogs returns the partitions that had records according to a directory's checkpoints,

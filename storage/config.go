@@ -118,6 +118,7 @@ type LogOptions struct {
 	health        *health        // likewise
 	verifyReads   Verification
 	highWatermark int64 // from the checkpoint
-	needsTopicID  bool  // a log with records must have partition.metadata
-	internalTopic bool  // the log belongs to a coordinator
+	history       history
+	needsTopicID  bool // a log with records must have partition.metadata
+	internalTopic bool // the log belongs to a coordinator
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/klamm/klamm/internal/logfile/durable"
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage/internal/checkpoint"
 	"github.com/klamm/klamm/storage/vfs"
 )
 
@@ -52,6 +53,8 @@ type Dir struct {
 	logStarts         map[protocol.TopicPartition]int64
 	highWatermarks    map[protocol.TopicPartition]int64
 	firstDirtyOffsets map[protocol.TopicPartition]int64
+	// found describes the directory before this process wrote to it. Its firstDirty is unused.
+	found history
 }
 
 // ErrNotFormatted is a log directory without meta.properties.
@@ -242,7 +245,25 @@ func (d *Dir) beginUse(warn func(err error)) error {
 		}
 		*offsets = read
 	}
+	_, booted := d.LastBoot()
+	// Kafka creates all checkpoints at its start, and klamm creates the recovery points' with the boot.
+	hadRecoveryPoints := booted || !d.lacks(checkpoint.HighWatermarkFile) || !d.lacks(checkpoint.LogStartOffsetFile)
+	d.found = history{recoveryPointsLost: hadRecoveryPoints && d.lacks(checkpoint.RecoveryPointFile), foreign: !booted}
 	return nil
+}
+
+func (d *Dir) lacks(name string) bool {
+	_, err := d.fs.Stat(filepath.Join(d.path, name))
+	return errors.Is(err, fs.ErrNotExist)
+}
+
+// historyOf returns what the directory knew of a log at the start.
+func (d *Dir) historyOf(tp protocol.TopicPartition) history {
+	d.checkpoint.Lock()
+	defer d.checkpoint.Unlock()
+	h := d.found
+	h.firstDirty = d.firstDirtyOffsets[tp]
+	return h
 }
 
 // syncNames makes the names of the logs in the directory durable.

@@ -264,9 +264,7 @@ func (l *Log) checkSegmentsLocked() (map[*segment.Segment]bool, error) {
 		firstUnsynced = max(l.segmentIndexLocked(l.opts.RecoveryPoint), 0)
 	}
 	unindexed := slices.DeleteFunc(slices.Clone(l.segments), func(s *segment.Segment) bool { return s.Sealed || s.Stale })
-	compacted := sync.OnceValue(func() bool {
-		return l.opts.KeepDamage && l.opts.RecoveryPoint == 0 && l.showsCompactionLocked(unindexed)
-	})
+	compacted := sync.OnceValue(func() bool { return l.mayHaveCleanerGapsLocked(unindexed) })
 	for i := 0; i < len(l.segments); i++ {
 		s := l.segments[i]
 		active := i == len(l.segments)-1
@@ -287,7 +285,7 @@ func (l *Log) checkSegmentsLocked() (map[*segment.Segment]bool, error) {
 			return nil, err
 		}
 		checked[s] = true
-		if short := suspect && bad == nil && s.Next < l.segments[i+1].Base; short && compacted() {
+		if short := suspect && bad == nil && s.Next < l.segments[i+1].Base; short && (s.Next < l.opts.history.firstDirty || compacted()) {
 			l.suspectEndLocked(s, l.segments[i+1].Base)
 		} else if short {
 			bad = &segment.Damage{Path: l.file(s.Base, segment.LogSuffix), Position: s.Size, Reason: fmt.Sprintf(

@@ -34,6 +34,29 @@ func (l *Log) listedLocked(i int) bool {
 	})
 }
 
+// history is what a log directory knows of a log's past, apart from its recovery point.
+type history struct {
+	// firstDirty is the offset in the cleaner's checkpoint.
+	firstDirty int64
+	// recoveryPointsLost is set if their checkpoint was removed or unreadable. A power loss does neither.
+	recoveryPointsLost bool
+	// foreign is set if the directory records no boot, so that Kafka may have written it.
+	foreign bool
+}
+
+// mayHaveCleanerGapsLocked reports whether a segment without indexes that ends early is better
+// explained by compaction than by a power loss. The latter needs a segment that klamm has not synced.
+func (l *Log) mayHaveCleanerGapsLocked(unindexed []*segment.Segment) bool {
+	switch h := l.opts.history; {
+	case !l.opts.KeepDamage:
+		return false
+	case h.recoveryPointsLost, h.foreign && l.cfg.Compaction.Enabled:
+		return true
+	default:
+		return (h.foreign || l.opts.RecoveryPoint == 0) && l.showsCompactionLocked(unindexed)
+	}
+}
+
 // showsCompactionLocked reports whether one of the segments has gaps that only compaction leaves.
 func (l *Log) showsCompactionLocked(segments []*segment.Segment) bool {
 	return slices.ContainsFunc(segments, func(s *segment.Segment) bool {

@@ -219,7 +219,7 @@ func online(copies []foundLog) []foundLog {
 func (s *Store) optionsFor(f foundLog) LogOptions {
 	opts := s.options(f.dir, f.tp)
 	opts.Clean, opts.highWatermark = f.dir.clean, f.dir.savedHighWatermark(f.tp)
-	opts.needsTopicID = true
+	opts.needsTopicID, opts.history = true, f.dir.historyOf(f.tp)
 	opts.RecoveryPoint, opts.LogStartOffset = f.dir.saved(f.tp)
 	return opts
 }

@@ -59,6 +59,12 @@ func (s *Store) openReplica(copies []foundLog, topicID protocol.UUID) (l *Log, e
 	if err == nil {
 		l, err = OpenLog(s.fs, f.path, s.optionsFor(f))
 	}
+	if err == nil && l.opts.history.recoveryPointsLost {
+		// Write the missing indexes before the next checkpoint says that the segments are unsynced.
+		if err = l.flushClosed(); err != nil {
+			l.abandon()
+		}
+	}
 	for _, other := range copies {
 		if err == nil && other != f {
 			if err = s.retireDir(other, strayDirSuffix); err != nil {
@@ -98,7 +104,7 @@ func (s *Store) chooseCopy(copies []foundLog, topicID protocol.UUID) (foundLog, 
 		o := s.optionsFor(f)
 		l, err := OpenLog(view, f.path, LogOptions{
 			Config: o.Config, Clean: o.Clean, RecoveryPoint: o.RecoveryPoint, LogStartOffset: o.LogStartOffset, Now: o.Now, Log: zerolog.Nop(),
-			KeepDamage: true, highWatermark: o.highWatermark, needsTopicID: true,
+			KeepDamage: true, highWatermark: o.highWatermark, history: o.history, needsTopicID: true,
 		})
 		if err != nil {
 			return f, err
