@@ -178,7 +178,7 @@ func (q *Quorum) lags(voter QuorumReplica) bool {
 func (h *Health) minISRs(ctx context.Context, c *Client, topics []topicMetadata) map[string]int {
 	var affected []topicMetadata
 	for _, t := range topics {
-		if slices.ContainsFunc(t.Partitions, func(p kmsg.MetadataResponseTopicPartition) bool { return len(p.ISR) < len(p.Replicas) }) {
+		if hasReplicaOutOfSync(t) {
 			affected = append(affected, t)
 		}
 	}
@@ -195,15 +195,15 @@ func (h *Health) checkPartitions(topics []topicMetadata, moving map[topicIndex]R
 		h.Partitions += len(t.Partitions)
 		for _, p := range t.Partitions {
 			key := topicIndex{text(t.Topic), p.Partition}
-			expected := idsWithout(p.Replicas, idsWithout(moving[key].To, moving[key].From))
+			missing := missingReplicas(p, moving[key])
 			switch {
 			case p.Leader < 0:
 				if h.Offline = append(h.Offline, key.String()); advice == "" {
 					advice = h.adviceForOffline(key, p)
 				}
-			case len(p.ISR) < min(minISR[key.topic], len(expected)):
+			case len(missing) > 0 && len(p.ISR) < minISR[key.topic]:
 				h.UnderMinISR = append(h.UnderMinISR, key.String())
-			case len(idsWithout(expected, p.ISR)) > 0:
+			case len(missing) > 0:
 				h.UnderReplicated = append(h.UnderReplicated, key.String())
 			}
 		}
@@ -218,6 +218,16 @@ func (h *Health) checkPartitions(topics []topicMetadata, moving map[topicIndex]R
 	}
 	report(problem.UnderMinISR, "under min ISR", h.UnderMinISR)
 	report(problem.UnderReplicated, "under-replicated", h.UnderReplicated)
+}
+
+// missingReplicas returns the replicas that are out of sync, apart from those that a reassignment
+// adds. move is zero without one.
+func missingReplicas(p kmsg.MetadataResponseTopicPartition, move Reassignment) []int32 {
+	missing := idsWithout(p.Replicas, p.ISR)
+	if move.From == nil {
+		return missing
+	}
+	return slices.DeleteFunc(missing, func(id int32) bool { return !slices.Contains(move.From, id) })
 }
 
 // adviceForOffline names the brokers that a partition without a leader waits for, and the way back.

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -27,20 +29,48 @@ func (c *Client) Topics(ctx context.Context) ([]TopicSummary, error) {
 		if err != nil {
 			return nil, err
 		}
-		topics := []TopicSummary{}
+		topics, moving := []TopicSummary{}, c.movesAmong(ctx, resp.Topics)
 		for _, t := range resp.Topics {
 			s := TopicSummary{Name: text(t.Topic), Internal: t.IsInternal, Partitions: len(t.Partitions)}
 			for i, p := range t.Partitions {
-				if i == 0 || len(p.Replicas) < s.ReplicationFactor {
-					s.ReplicationFactor = len(p.Replicas)
+				factor := len(p.Replicas)
+				move, moves := moving[topicIndex{s.Name, p.Partition}]
+				if moves {
+					factor = len(move.To)
 				}
-				s.UnderReplicated += boolInt(len(p.ISR) < len(p.Replicas))
+				if i == 0 || factor < s.ReplicationFactor {
+					s.ReplicationFactor = factor
+				}
+				s.UnderReplicated += boolInt(len(missingReplicas(p, move)) > 0)
 				s.Offline += boolInt(p.Leader < 0)
 			}
 			topics = append(topics, s)
 		}
 		return topics, nil
 	})
+}
+
+// movesTimeout is how long a list of topics waits for the controller, without which it must work too.
+const movesTimeout = time.Second
+
+// movesAmong returns the reassignments in progress if a replica of the topics is out of sync. If
+// they cannot be listed, the replicas that they add count as missing.
+func (c *Client) movesAmong(ctx context.Context, topics []topicMetadata) map[topicIndex]Reassignment {
+	if !slices.ContainsFunc(topics, hasReplicaOutOfSync) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, movesTimeout)
+	defer cancel()
+	moves, _ := listReassignments(ctx, c.kgo)
+	moving := make(map[topicIndex]Reassignment, len(moves))
+	for _, m := range moves {
+		moving[m.key] = m
+	}
+	return moving
+}
+
+func hasReplicaOutOfSync(t topicMetadata) bool {
+	return slices.ContainsFunc(t.Partitions, func(p kmsg.MetadataResponseTopicPartition) bool { return len(p.ISR) < len(p.Replicas) })
 }
 
 // Topic is the state of one topic.

@@ -144,6 +144,18 @@ func TestFormerISRListsTheLatestFirst(t *testing.T) {
 	}
 }
 
+func TestAddedReplicaThatLeftTheISRMayLackCommittedRecords(t *testing.T) {
+	type ids = []protocol.NodeID
+	p := &Partition{Replicas: ids{2, 3, 1}, AddingReplicas: ids{2, 3}, ISR: ids{1}, FormerISR: ids{2}}
+	if _, hadAll := p.ISRRank(2, 2); hadAll {
+		t.Error("the added replica counts as complete, although the original one commits alone")
+	}
+	p.ISR, p.FormerISR = ids{2}, ids{1}
+	if _, hadAll := p.ISRRank(1, 2); !hadAll {
+		t.Error("the original replica does not count as complete")
+	}
+}
+
 func TestDeletedTopicTakesItsConfigs(t *testing.T) {
 	value := "1000"
 	img := replayAll(

@@ -102,10 +102,13 @@ func (p *Partition) formerISRIn(next *Partition) (former []protocol.NodeID) {
 
 // ISRRank returns the number of replicas that were in the ISR after id, or len(Replicas) if that
 // is unknown. hadAll reports whether id had all committed records when it left: nothing is
-// committed while the ISR is smaller than minISR.
+// committed while the ISR is smaller than minISR, unless it lacks only replicas that are being added.
 func (p *Partition) ISRRank(id protocol.NodeID, minISR int) (rank int, hadAll bool) {
 	if i := slices.Index(p.FormerISR, id); i >= 0 {
 		rank = len(p.ISR) + i
+		if slices.Contains(p.AddingReplicas, id) {
+			minISR = min(minISR, len(p.Replicas)-len(p.AddingReplicas))
+		}
 		return rank, rank < minISR
 	}
 	// A snapshot from Kafka or an older release has no FormerISR, but names the last leader.

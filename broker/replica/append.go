@@ -47,7 +47,7 @@ func (p *Partition) appendLocked(batch []byte, inSync bool, opts storage.AppendO
 	if err := p.checkServingLocked(-1); err != nil {
 		return Appended{}, err
 	}
-	if minimum := effectiveMinInSync(p.config.MinInSyncReplicas, p.replicas); inSync && len(p.isr.committed) < minimum {
+	if minimum := p.minInSyncLocked(); inSync && len(p.isr.committed) < minimum {
 		return Appended{}, fmt.Errorf("%s has %d in-sync replicas, but min.insync.replicas requires %d: %w",
 			p.tp, len(p.isr.committed), minimum, protocol.ErrNotEnoughReplicas)
 	}
@@ -101,7 +101,7 @@ func (p *Partition) Committed(a Appended) (bool, error) {
 	if p.highWatermark <= a.LastOffset {
 		return false, nil
 	}
-	if p.isr.maximalSize() < effectiveMinInSync(p.config.MinInSyncReplicas, p.replicas) {
+	if p.isr.maximalSize() < p.minInSyncLocked() {
 		return false, protocol.ErrNotEnoughReplicasAfterAppend
 	}
 	return true, nil

@@ -42,12 +42,13 @@ func compactionReportOf(tags *kmsg.Tags) (r compactionReport, ok bool) {
 	return r, ok
 }
 
-// ReportCompaction reports how far this replica is compacted, if the tagged fields of a ListOffsets
-// partition request that.
+// ReportCompaction reports how far this replica is compacted, or synced, if the tagged fields of a
+// ListOffsets partition request that.
 func (p *Partition) ReportCompaction(request, response *kmsg.Tags) {
 	if query, ok := compactionReportOf(request); ok {
 		p.reportCompaction(query).addTo(response)
 	}
+	p.reportSynced(request, response)
 }
 
 func (p *Partition) reportCompaction(query compactionReport) compactionReport {

@@ -24,10 +24,11 @@
 // (withdraw.go) and one that cannot be opened (offline.go). Heartbeats report the logs of
 // partitions without a leader (log_report.go), and whether they are whole (completeness.go).
 // A follower copies records that may have been acknowledged before it truncates them (kept.go).
+// A reassigned replica's log is deleted (delete.go) once the added replicas have synced (departure.go).
 // Reads below the local log start offset go to a Tier (tier.go).
 //
-// Goroutines: Run proposes ISR changes (KIP-497) and has a second one for disk work
-// (maintenance.go). RunAssignments reports the replicas' directories (KIP-858), RunMoves copies
+// Goroutines: Run proposes ISR changes (KIP-497) and has one for disk work (maintenance.go) and
+// one for departures. RunAssignments reports the replicas' directories (KIP-858), RunMoves copies
 // future replicas, and RunHealing has a goroutine for each repair. The metadata goroutine calls
 // Apply, which uses workers while it runs. A waiting request is a Waiter on which its
 // connection's writer blocks.
@@ -46,6 +47,8 @@
 //     consumer does not reset its position.
 //   - Partitions are found by topic ID, so a recreated topic never gets an old replica.
 //   - DeleteRecords also waits for eligible replicas that are down.
+//   - A replica that a reassignment adds raises the cap of min.insync.replicas only once it is in sync.
+//   - An added replica syncs its log before it joins the ISR, and before the replaced one is deleted.
 //
 // Start reading at Manager.Apply, then Partition.become and AppendAsLeader.
 package replica

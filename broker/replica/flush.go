@@ -1,6 +1,10 @@
 package replica
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+	"time"
+)
 
 // With flush.messages, only synced records count as replicated. unflushedFrom limits the leader's
 // own position until the appender has called Flush. A follower calls FlushFollowed before its next
@@ -11,6 +15,22 @@ import "fmt"
 func (p *Partition) flushDueLocked() bool {
 	unsynced := p.log.LEO() - p.log.FlushedTo()
 	return unsynced > 0 && unsynced >= p.config.Log.FlushMessages && p.config.Log.FlushMessages > 0
+}
+
+// joinGrace is how long a replica that has synced to join the ISR may follow the high watermark
+// without syncing again. Under constant appends it would otherwise fall behind in each sync.
+const joinGrace = time.Second
+
+// joinFlushDueLocked reports whether this follower must sync because its next fetch may get it
+// into the ISR and complete a reassignment. A power loss would otherwise take its copy of records
+// that the replaced replica had synced long ago.
+func (p *Partition) joinFlushDueLocked() bool {
+	if !p.reassigning || slices.Contains(p.isr.committed, p.local) {
+		return false
+	}
+	leo, flushed := p.log.LEO(), p.log.FlushedTo()
+	outrun := p.leaderHighWatermark > flushed && time.Since(p.joinSynced) < joinGrace
+	return leo > flushed && leo >= p.leaderHighWatermark && !outrun
 }
 
 // beginLeadingLocked keeps a new leader's unsynced records from counting as replicated.
@@ -60,14 +80,14 @@ func (p *Partition) flush(end int64) error {
 func (p *Partition) FollowedDue() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.role == roleFollower && (p.flushDueLocked() || p.unsavedStart > 0)
+	return p.role == roleFollower && (p.flushDueLocked() || p.joinFlushDueLocked() || p.unsavedStart > 0)
 }
 
-// FlushFollowed syncs the follower's records up to a position, if flush.messages requires it. It
-// also saves a new log start offset, for which a DeleteRecords request may be waiting.
+// FlushFollowed syncs the follower's records up to a position, if flush.messages or a reassignment
+// requires it. It also saves a new log start offset, for which a DeleteRecords request may be waiting.
 func (p *Partition) FlushFollowed(at Position) error {
 	p.mu.Lock()
-	records, start := p.flushDueLocked(), p.unsavedStart
+	records, joins, start := p.flushDueLocked(), p.joinFlushDueLocked(), p.unsavedStart
 	p.mu.Unlock()
 	if start > 0 {
 		if err := p.SaveDeletion(); err != nil {
@@ -79,8 +99,16 @@ func (p *Partition) FlushFollowed(at Position) error {
 		}
 		p.mu.Unlock()
 	}
-	if !records {
+	if !records && !joins {
 		return nil
 	}
-	return p.flush(at.Offset)
+	if err := p.flush(at.Offset); err != nil || !joins {
+		return err
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.leaderHighWatermark > 0 { // otherwise the leader has not yet said how far behind this log is
+		p.joinSynced = time.Now()
+	}
+	return nil
 }

@@ -44,6 +44,19 @@ func effectiveMinInSync(configured, replicas int) int {
 	return max(1, min(configured, replicas))
 }
 
+// minInSyncLocked returns effectiveMinInSync for the current assignment. Unlike in Kafka, a replica
+// that a reassignment adds counts only once it is in the ISR, so that a move does not stop writes.
+// It still counts in the ELR, because the controller then relies on nothing being committed without it.
+func (p *Partition) minInSyncLocked() int {
+	counted := p.replicas
+	for _, id := range p.adding {
+		if !slices.Contains(p.isr.committed, id) && !slices.Contains(p.eligible, id) {
+			counted--
+		}
+	}
+	return effectiveMinInSync(p.config.MinInSyncReplicas, counted)
+}
+
 // isrInput is everything that the ISR depends on.
 type isrInput struct {
 	local     protocol.NodeID
@@ -56,8 +69,12 @@ type isrInput struct {
 	// logStart is the leader's log start offset. A follower that still has earlier records
 	// would bring them back as the leader, so it does not join yet.
 	logStart int64
-	now      time.Time
-	maxLag   time.Duration
+	// adding are the replicas that a reassignment adds. stalled is set while the ISR is too small
+	// for the high watermark to advance.
+	adding  []protocol.NodeID
+	stalled bool
+	now     time.Time
+	maxLag  time.Duration
 	// brokerEpoch returns a broker's epoch. ok is false if the broker may not join.
 	brokerEpoch func(protocol.NodeID) (epoch protocol.BrokerEpoch, ok bool)
 }
@@ -95,6 +112,11 @@ func canJoinISR(leo, highWatermark, epochStart int64) bool {
 
 func (in *isrInput) caughtUp(f follower) bool {
 	if !canJoinISR(f.leo, in.highWatermark, in.epochStart) || f.start >= 0 && f.start < in.logStart {
+		return false
+	}
+	// A stalled high watermark can be hours behind the acks=1 records. An added replica must have
+	// those too, because its joining can end the reassignment and remove this leader.
+	if in.stalled && slices.Contains(in.adding, f.id) && f.leo < in.leo && in.now.Sub(f.caughtUp) > followerSilence {
 		return false
 	}
 	// A replica that cannot append leaves the ISR by itself, and would rejoin and leave forever.

@@ -144,7 +144,7 @@ func (m *Manager) noteElection(p *Partition, log partitionLog, after *metadata.P
 			reason = fmt.Sprintf("broker %d has the new log directory %s", p.local, disk.Dir().ID())
 		}
 		reason += ", and no replica is known to have had all records"
-	case o.unconfirmed && (unclean || len(after.Replicas) == 1) && m.restoredFromCopy():
+	case o.unconfirmed && (unclean || len(after.Replicas)-len(after.AddingReplicas) == 1) && m.restoredFromCopy():
 		reason = fmt.Sprintf("broker %d has started from an old copy of its log directories, and no replica is known to have had all records", p.local)
 	case unclean && leads && len(after.RemovingReplicas) > 0 && slices.Contains(after.AddingReplicas, p.local):
 		// A loss that a departing replica records would leave with it.
@@ -241,22 +241,6 @@ func (m *Manager) keep(p *Partition, log partitionLog, loss storage.Loss) error 
 	m.log.Warn().Str("topic", p.tp.Topic).Int32("partition", p.tp.Partition).Int64("from", loss.From).Int64("to", loss.To).
 		Str("reason", loss.Reason).Msg("giving up records that may have been acknowledged; see klamm partition losses")
 	return nil
-}
-
-// isRedundant reports whether a replica that is no longer assigned to this broker has nothing
-// that the remaining replicas lack. after is the partition without it.
-func (p *Partition) isRedundant(after *metadata.Partition) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	switch {
-	case p.log == nil:
-		return false
-	case p.log.LEO() == p.log.LogStartOffset():
-		return true
-	case len(after.ISR) == 0 || after.UncleanEpoch > p.leaderEpoch:
-		return false
-	}
-	return p.role == roleLeader || p.role == roleFollower && p.matchedIn >= p.uncleanEpoch
 }
 
 // RecordLoss durably lists a loss from an offset on, of which this broker has no copy. It does

@@ -20,6 +20,8 @@ type maintenance struct {
 	wake chan struct{} // size 1: one round does everything
 	// complete are the replicas whose logs are still marked as incomplete.
 	complete partitionSet[struct{}]
+	// added are the replicas whose reassignment has completed, until their logs are synced.
+	added partitionSet[struct{}]
 }
 
 func (m *maintenance) notify() {
@@ -42,6 +44,7 @@ func (m *Manager) runMaintenance(ctx context.Context) {
 		}
 		m.saveLosses()
 		m.markComplete()
+		m.syncAdded()
 		m.saveBoots()
 		if len(m.losses.saved()) > 0 && time.Since(scanned) >= lossInterval {
 			m.readLosses()

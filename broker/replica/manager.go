@@ -3,7 +3,6 @@ package replica
 import (
 	"iter"
 	"runtime"
-	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -108,6 +107,7 @@ type Manager struct {
 	reports               reportSet
 	losses                lossList
 	maintenance           maintenance
+	departures            departures
 
 	// applying is held while roles change, by Apply and by the retries of offline replicas.
 	// It is taken before every other lock.
@@ -127,6 +127,7 @@ func NewManager(cfg Config, log zerolog.Logger) *Manager {
 	m := &Manager{cfg: cfg, log: log, proposer: newProposer(cfg.ISR, log), topics: make(map[protocol.UUID]*Traffic)}
 	m.assignments = assignments{wake: make(chan struct{}, 1), pending: make(map[partitionKey]protocol.UUID)}
 	m.maintenance.wake = make(chan struct{}, 1)
+	m.departures = departures{wake: make(chan struct{}, 1), pending: make(map[protocol.TopicPartition]*departure)}
 	if disk, ok := cfg.Store.(*diskStore); ok {
 		m.logs = disk.logs
 		m.startup.read(m.logs)
@@ -168,6 +169,7 @@ func (m *Manager) Apply(delta *metadata.Delta, img *metadata.Image) {
 	plan := m.plan(delta, img)
 	refused := m.reconfigure(delta, img)
 	m.delete(plan.deleted, img)
+	m.settleDepartures(img)
 	if !m.started.Load() {
 		m.noteOrigins(plan, img)
 		m.setAside(img)
@@ -315,7 +317,12 @@ func (m *Manager) change(s step) {
 	}
 	m.noteElection(p, log, s.after)
 	m.noteTierElection(p, log, s.after)
+	wasAdding := p.isAdding()
 	p.become(s.after, s.act, log, checkpointed)
+	if wasAdding && !p.isAdding() {
+		m.maintenance.added.add(p, struct{}{})
+		m.maintenance.notify()
+	}
 	if p.tier != nil && s.act != actionUpdate {
 		p.tier.RoleChanged(p)
 	}
@@ -332,56 +339,6 @@ func (m *Manager) change(s step) {
 			Int32("leader", int32(s.after.Leader)).Int32("leader_epoch", int32(s.after.LeaderEpoch)).Msg("partition role changed")
 	}
 }
-
-// delete stops replicas that were deleted or reassigned, and removes their logs. A log that
-// may have records which the remaining replicas lack becomes a stray instead.
-func (m *Manager) delete(steps []step, img *metadata.Image) {
-	tps := make([]protocol.TopicPartition, 0, len(steps))
-	strays := map[protocol.TopicPartition]bool{}
-	for _, s := range steps {
-		p, reason := s.partition, protocol.ErrUnknownTopicOrPartition
-		if t, exists := img.TopicByID(p.topicID); exists {
-			reason = protocol.ErrNotLeaderForPartition
-			if after, ok := t.Partition(p.tp.Partition); !ok || !p.isRedundant(after) || onlyWithdrawnRemain(s.before, after) {
-				strays[p.tp] = true
-			}
-		}
-		p.stop(reason)
-		m.forgetOrigin(p)
-		m.reports.put(p, false, false)
-		m.untruncated.remove(p)
-		if neverOpened := m.unopened.remove(p) && !m.hasLog(p); !neverOpened && !strays[p.tp] {
-			tps = append(tps, p.tp)
-		}
-	}
-	if len(strays) > 0 {
-		if err := m.cfg.Store.SetAside(func(tp protocol.TopicPartition, _ protocol.UUID) bool { return !strays[tp] }); err != nil {
-			m.log.Error().Err(err).Msg("cannot rename stray logs")
-		}
-	}
-	// Each chunk counts as one write, so that a large deletion is not taken for a hanging disk.
-	for chunk := range slices.Chunk(tps, deletionChunk) {
-		pending := m.writes[0].begin()
-		err := m.cfg.Store.Delete(chunk...)
-		pending.Add(-1)
-		if err != nil {
-			// The next start sets them aside.
-			m.log.Error().Err(err).Msg("cannot delete logs")
-		}
-	}
-}
-
-// onlyWithdrawnRemain reports whether a reassignment leaves only withdrawn replicas in the ISR.
-// They may be damaged, and then the departing replica has the last copy of what they lack.
-// A replica ends its withdrawal when no other can lead, so the state before the change counts too.
-func onlyWithdrawnRemain(before, after *metadata.Partition) bool {
-	return len(after.ISR) > 0 && !slices.ContainsFunc(after.ISR, func(id protocol.NodeID) bool {
-		return !withdrawn(after, id) && (before == nil || !withdrawn(before, id))
-	})
-}
-
-// deletionChunk is how many logs one call to the store deletes.
-const deletionChunk = 500
 
 // hasLog reports whether the store has a log of the partition with its topic ID, or a
 // directory that it cannot open.

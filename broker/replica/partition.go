@@ -77,6 +77,8 @@ type Partition struct {
 	// adding are the replicas that a reassignment adds. reassigning is set during a reassignment.
 	adding      []protocol.NodeID
 	reassigning bool
+	// joinSynced is when this replica last synced its log in order to join the ISR.
+	joinSynced time.Time
 	// leaderHighWatermark is the high watermark in this follower's last fetch response.
 	leaderHighWatermark int64
 	// appendFailed is set if the last append as a follower failed.
@@ -224,6 +226,7 @@ func (p *Partition) become(after *metadata.Partition, act action, log partitionL
 		p.followers = nil
 		// Its appends may now be truncated, so a sync may never reach their end.
 		p.unflushedFrom, p.unflushedTo = Never, 0
+		p.leaderHighWatermark = 0 // the new leader's can be lower
 		p.waiters.wakeAll()
 	case actionUpdate:
 		p.waiters.wakeWatches() // the ISR may have changed
@@ -289,7 +292,7 @@ func (p *Partition) advanceLocked() {
 		leaderLEO: min(leo, p.unflushedFrom),
 		isr:       p.isr,
 		followers: p.followers,
-		minInSync: effectiveMinInSync(p.config.MinInSyncReplicas, p.replicas),
+		minInSync: p.minInSyncLocked(),
 	})
 	if !p.waiters.empty() {
 		p.waiters.wake(p.highWatermark, leo)

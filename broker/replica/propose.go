@@ -97,6 +97,7 @@ func (m *Manager) Run(ctx context.Context) error {
 	var background sync.WaitGroup
 	defer background.Wait()
 	background.Go(func() { m.runMaintenance(ctx) })
+	background.Go(func() { m.runDepartures(ctx) })
 	if m.proposer.cfg.Controller == nil {
 		<-ctx.Done()
 		return nil
@@ -324,6 +325,7 @@ func (p *Partition) nextProposal(now time.Time, maxLag time.Duration, brokerEpoc
 		isr := nextISR(isrInput{
 			local: p.local, committed: p.isr.committed, followers: p.followers,
 			highWatermark: p.highWatermark, epochStart: p.epochStart, leo: p.log.LEO(), logStart: p.log.LogStartOffset(),
+			adding: p.adding, stalled: len(p.isr.committed) < p.minInSyncLocked(),
 			now: now, maxLag: maxLag, brokerEpoch: brokerEpoch,
 		})
 		if slices.Equal(isr, p.isr.committed) {

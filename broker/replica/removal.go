@@ -127,8 +127,6 @@ func (r *removal) request() compactionReport {
 
 // pollReplicas collects the reports, with one request for each broker.
 func (m *Manager) pollReplicas(ctx context.Context, cfg RemovalConfig, pending map[*storage.Log]*removal) {
-	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
-	defer cancel()
 	byName := map[protocol.TopicPartition]*removal{}
 	requests := map[protocol.NodeID][]kmsg.ListOffsetsRequestTopic{}
 	for _, r := range pending {
@@ -142,14 +140,32 @@ func (m *Manager) pollReplicas(ctx context.Context, cfg RemovalConfig, pending m
 		r.reports[m.cfg.Node] = new(r.partition.reportCompaction(r.request()))
 	}
 	delete(requests, m.cfg.Node)
+	m.askReplicas(ctx, cfg.Request, requests, func(id protocol.NodeID, tp protocol.TopicPartition, tags *kmsg.Tags) {
+		r := byName[tp]
+		if r == nil {
+			return
+		}
+		r.reports[id] = nil
+		if report, ok := compactionReportOf(tags); ok {
+			r.reports[id] = &report
+		}
+	})
+}
 
-	var mu sync.Mutex // guards the reports
+// askReplicas sends a ListOffsets request to each broker, and waits for all of them. It calls
+// responded, one call at a time, with the tagged fields of each partition that has no error.
+func (m *Manager) askReplicas(ctx context.Context, send func(context.Context, protocol.NodeID, kmsg.Request) (kmsg.Response, error),
+	requests map[protocol.NodeID][]kmsg.ListOffsetsRequestTopic, responded func(protocol.NodeID, protocol.TopicPartition, *kmsg.Tags),
+) {
+	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
+	defer cancel()
+	var mu sync.Mutex // serializes responded
 	var polls sync.WaitGroup
 	for id, topics := range requests {
 		polls.Go(func() {
-			resp, err := cfg.Request(ctx, id, &kmsg.ListOffsetsRequest{ReplicaID: protocol.DebuggingReplica, Topics: topics, TimeoutMillis: int32(pollTimeout.Milliseconds())})
+			resp, err := send(ctx, id, &kmsg.ListOffsetsRequest{ReplicaID: protocol.DebuggingReplica, Topics: topics, TimeoutMillis: int32(pollTimeout.Milliseconds())})
 			if err != nil {
-				m.log.Debug().Err(err).Int32("replica", int32(id)).Msg("cannot ask a replica about its compaction")
+				m.log.Debug().Err(err).Int32("replica", int32(id)).Msg("cannot ask a replica about its log")
 				return
 			}
 			mu.Lock()
@@ -157,11 +173,8 @@ func (m *Manager) pollReplicas(ctx context.Context, cfg RemovalConfig, pending m
 			for _, t := range resp.(*kmsg.ListOffsetsResponse).Topics {
 				for _, p := range t.Partitions {
 					m.denials.Check(m.log, kmsg.ListOffsets, protocol.Error(p.ErrorCode))
-					if r := byName[protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition}]; r != nil && p.ErrorCode == 0 {
-						r.reports[id] = nil
-						if report, ok := compactionReportOf(&p.UnknownTags); ok {
-							r.reports[id] = &report
-						}
+					if p.ErrorCode == 0 {
+						responded(id, protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition}, &p.UnknownTags)
 					}
 				}
 			}

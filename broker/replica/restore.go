@@ -54,7 +54,7 @@ func (p *Partition) AppendRestored(epoch protocol.LeaderEpoch, leo int64, batche
 func (p *Partition) FullyReplicated(epoch protocol.LeaderEpoch) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.checkRoleLocked(epoch) != nil || len(p.isr.committed) < effectiveMinInSync(p.config.MinInSyncReplicas, p.replicas) {
+	if p.checkRoleLocked(epoch) != nil || len(p.isr.committed) < p.minInSyncLocked() {
 		return false
 	}
 	start, end := p.log.LogStartOffset(), p.log.LEO()

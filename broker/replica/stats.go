@@ -95,7 +95,7 @@ func (p *Partition) stats(s *Stats) (led bool) {
 		s.Lags = append(s.Lags, lag)
 	case roleLeader:
 		s.Leaders++
-		inSync, minimum := len(p.isr.committed), effectiveMinInSync(p.config.MinInSyncReplicas, p.replicas)
+		inSync, minimum := len(p.isr.committed), p.minInSyncLocked()
 		s.Led = append(s.Led, LedPartition{p.tp, p.replicas, inSync, minimum})
 		// Replicas that a reassignment is adding do not count as missing.
 		if inSync < p.replicas-len(p.adding) {

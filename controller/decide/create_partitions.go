@@ -93,7 +93,7 @@ func additionalReplicas(img *metadata.Image, t *metadata.Topic, assigned []kmsg.
 	if !ok {
 		return nil, protocol.Errorf(protocol.ErrUnknownServerError, "Invalid state: topic %s appears to have no partitions.", t.Name)
 	}
-	factor := len(first.Replicas)
+	factor := len(without(first.Replicas, first.RemovingReplicas...)) // Kafka counts both sides of a reassignment
 	if assigned == nil {
 		placed, err := placement.Place(placeable(img), additional, factor, env.Rand)
 		if err != nil {

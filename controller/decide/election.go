@@ -150,10 +150,16 @@ func setAssignment(rec *record.PartitionChange, p *metadata.Partition, want targ
 	}
 }
 
+// commits reports whether a leader with an ISR commits records. Below min.insync.replicas it does
+// if the ISR lacks only replicas that a reassignment adds.
+func (t *target) commits(isr []protocol.NodeID, r rules) bool {
+	return len(isr) >= r.minISR || len(isr) > 0 && containsAll(isr, without(t.replicas, t.adding...))
+}
+
 // eligible returns the ELR for the target's ISR. The replicas that were in the ISR when it fell
 // below the minimum have all committed records, because nothing is committed below the minimum.
 func eligible(p *metadata.Partition, want target, r rules) []protocol.NodeID {
-	if !r.elr || len(want.isr) >= r.minISR {
+	if !r.elr || want.commits(want.isr, r) {
 		return nil
 	}
 	var elr []protocol.NodeID

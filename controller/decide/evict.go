@@ -56,7 +56,7 @@ func Evict(img *metadata.Image, id protocol.NodeID, why string, fence bool, env 
 // needs reports whether a partition would lack in-sync replicas or a leader without a broker.
 func needs(p *metadata.Partition, id protocol.NodeID, r rules) bool {
 	want, isr := targetOf(p), without(p.ISR, id)
-	return len(isr) < r.minISR || !slices.ContainsFunc(isr, func(other protocol.NodeID) bool {
+	return !want.commits(isr, r) || !slices.ContainsFunc(isr, func(other protocol.NodeID) bool {
 		return r.mayLead(other, want.directory(p, other))
 	})
 }

@@ -31,6 +31,7 @@ const (
 	Origin       Tag = 10_100 // a topic of CreateTopics, a resource of IncrementalAlterConfigs: metadata.Origin as text
 	RemoteReport Tag = 10_101 // DescribeLogDirs: package remotereport
 	RemoteMarker Tag = 10_101 // BrokerHeartbeat: the 16 bytes of the store ID whose marker the broker has found
+	Synced       Tag = 10_200 // a partition of ListOffsets: broker/replica/departure.go
 	ScramKeys    Tag = 10_100 // an upsertion of AlterUserScramCredentials without a salted password: the stored key, then the server key
 )
 

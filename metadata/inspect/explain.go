@@ -225,11 +225,14 @@ func (e *explanation) writes() {
 			}
 		}
 	}
+	missing := func(id protocol.NodeID) bool {
+		return !slices.Contains(e.p.ISR, id) && (!slices.Contains(e.p.AddingReplicas, id) || slices.Contains(e.p.ELR, id))
+	}
 	verb := "refused"
 	switch {
 	case e.p.Leader == protocol.NoNode:
 		verb = "impossible without a leader"
-	case len(e.p.ISR) >= min(least, len(e.p.Replicas)):
+	case len(e.p.ISR) >= least || !slices.ContainsFunc(e.p.Replicas, missing):
 		verb = "accepted unless a disk is full, which klamm cluster health shows"
 	}
 	e.say("writes with acks=all: %s; %d in sync, min.insync.replicas is %d (%s)", verb, len(e.p.ISR), least, from)

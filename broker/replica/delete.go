@@ -1,0 +1,87 @@
+package replica
+
+import (
+	"slices"
+
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/protocol"
+)
+
+// delete stops replicas that were deleted or reassigned, and removes their logs. A log that
+// may have records which the remaining replicas lack becomes a stray instead, and one that added
+// replicas replace waits until they have synced (departure.go).
+func (m *Manager) delete(steps []step, img *metadata.Image) {
+	tps := make([]protocol.TopicPartition, 0, len(steps))
+	strays := map[protocol.TopicPartition]bool{}
+	for _, s := range steps {
+		p, reason, departs := s.partition, protocol.ErrUnknownTopicOrPartition, false
+		if t, exists := img.TopicByID(p.topicID); exists {
+			reason = protocol.ErrNotLeaderForPartition
+			if after, ok := t.Partition(p.tp.Partition); !ok || !p.isRedundant(after) || onlyWithdrawnRemain(s.before, after) {
+				strays[p.tp] = true
+			} else {
+				departs = m.maybeDepart(p, s.before, after)
+			}
+		}
+		p.stop(reason)
+		m.forgetOrigin(p)
+		m.reports.put(p, false, false)
+		m.untruncated.remove(p)
+		if neverOpened := m.unopened.remove(p) && !m.hasLog(p); !neverOpened && !strays[p.tp] && !departs {
+			tps = append(tps, p.tp)
+		}
+	}
+	m.removeLogs(tps, strays)
+}
+
+// deletionChunk is how many logs one call to the store deletes.
+const deletionChunk = 500
+
+// removeLogs deletes some logs, and renames others to strays.
+func (m *Manager) removeLogs(deleted []protocol.TopicPartition, strays map[protocol.TopicPartition]bool) {
+	if len(strays) > 0 {
+		if err := m.cfg.Store.SetAside(func(tp protocol.TopicPartition, _ protocol.UUID) bool { return !strays[tp] }); err != nil {
+			m.log.Error().Err(err).Msg("cannot rename stray logs")
+		}
+	}
+	// Each chunk counts as one write, so that a large deletion is not taken for a hanging disk.
+	for chunk := range slices.Chunk(deleted, deletionChunk) {
+		pending := m.writes[0].begin()
+		err := m.cfg.Store.Delete(chunk...)
+		pending.Add(-1)
+		if err != nil {
+			// The next start sets them aside.
+			m.log.Error().Err(err).Msg("cannot delete logs")
+		}
+	}
+}
+
+// isRedundant reports whether a replica that is no longer assigned to this broker has nothing
+// that the remaining replicas lack, and whether enough of them are in sync. after is the
+// partition without it.
+func (p *Partition) isRedundant(after *metadata.Partition) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	// The unfinished copy of a cancelled reassignment protects nothing.
+	counted := !slices.Contains(p.adding, p.local) || slices.Contains(p.isr.committed, p.local) || slices.Contains(p.eligible, p.local)
+	switch {
+	case p.log == nil:
+		return false
+	case p.log.LEO() == p.log.LogStartOffset():
+		return true
+	case len(after.ISR) == 0 || after.UncleanEpoch > p.leaderEpoch:
+		return false
+	case counted && len(after.ISR) < effectiveMinInSync(p.config.MinInSyncReplicas, len(after.Replicas)-len(after.AddingReplicas)):
+		return false
+	}
+	return p.role == roleLeader || p.role == roleFollower && p.matchedIn >= p.uncleanEpoch
+}
+
+// onlyWithdrawnRemain reports whether a reassignment leaves only withdrawn replicas in the ISR.
+// They may be damaged, and then the departing replica has the last copy of what they lack.
+// A replica ends its withdrawal when no other can lead, so the state before the change counts too.
+func onlyWithdrawnRemain(before, after *metadata.Partition) bool {
+	return len(after.ISR) > 0 && !slices.ContainsFunc(after.ISR, func(id protocol.NodeID) bool {
+		return !withdrawn(after, id) && (before == nil || !withdrawn(before, id))
+	})
+}
