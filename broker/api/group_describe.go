@@ -7,6 +7,7 @@ import (
 
 	shared "github.com/klamm/klamm/api"
 	"github.com/klamm/klamm/broker/coordinator/group"
+	"github.com/klamm/klamm/broker/internal/proof"
 	"github.com/klamm/klamm/internal/request/refusal"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
@@ -30,7 +31,7 @@ func (d description[G]) serve(h *Groups, req *server.Request) server.Answer {
 	// A group that is named twice is listed twice, but described only once.
 	names, byName := distinct(d.names), make(map[string]G)
 	return h.each(names,
-		func(i int) any { return group.DescribeModern{Group: names[i], Type: d.kind} },
+		func(i int) any { return proof.Description(group.DescribeModern{Group: names[i], Type: d.kind}) },
 		func(i int, reply any, err error) {
 			if names[i] == "" {
 				err = protocol.ErrInvalidGroupID

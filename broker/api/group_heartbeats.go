@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/broker/coordinator/group"
+	"github.com/klamm/klamm/broker/internal/proof"
 	"github.com/klamm/klamm/internal/base/clientregexp"
 	"github.com/klamm/klamm/internal/request/refusal"
 	"github.com/klamm/klamm/metadata"
@@ -50,7 +51,8 @@ func (h *Groups) submitHeartbeat(body kmsg.Request, kind, name string, invalid e
 			return server.Answer{Response: refuseRequest(body, err)}
 		}
 	}
-	return h.respondAfterContext(h.submit(img, name, event), func(ctx context.Context, reply any, err error) kmsg.Response {
+	call := h.submit(img, name, proof.Event{Event: event, Level: proof.Recent})
+	return h.respondAfterContext(call, func(ctx context.Context, reply any, err error) kmsg.Response {
 		if err != nil {
 			return refuseRequest(body, err)
 		}

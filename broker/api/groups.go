@@ -13,6 +13,7 @@ import (
 
 	"github.com/klamm/klamm/broker/coordinator"
 	"github.com/klamm/klamm/broker/coordinator/group"
+	"github.com/klamm/klamm/broker/internal/proof"
 	"github.com/klamm/klamm/internal/base/clientregexp"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
@@ -162,7 +163,8 @@ func (h *Groups) sync(_ context.Context, req *server.Request) server.Answer {
 func (h *Groups) heartbeat(_ context.Context, req *server.Request) server.Answer {
 	body := req.Body.(*kmsg.HeartbeatRequest)
 	version := body.Version
-	return h.respondAfter(h.submit(h.images.Image(), body.Group, group.Heartbeat{Request: body}), func(reply any, err error) kmsg.Response {
+	event := proof.Event{Event: group.Heartbeat{Request: body}, Level: proof.Recent, Covers: keepsMember}
+	return h.respondAfter(h.submit(h.images.Image(), body.Group, event), func(reply any, err error) kmsg.Response {
 		resp, ok := reply.(*kmsg.HeartbeatResponse)
 		if err != nil || !ok {
 			resp = kmsg.NewPtrHeartbeatResponse()
@@ -175,6 +177,12 @@ func (h *Groups) heartbeat(_ context.Context, req *server.Request) server.Answer
 		resp.Version = version
 		return resp
 	})
+}
+
+// keepsMember reports whether the reply to a classic heartbeat lets the member continue or rejoin.
+func keepsMember(reply any) bool {
+	code := protocol.Error(reply.(*kmsg.HeartbeatResponse).ErrorCode)
+	return code == protocol.None || code == protocol.ErrRebalanceInProgress
 }
 
 func (h *Groups) leave(_ context.Context, req *server.Request) server.Answer {

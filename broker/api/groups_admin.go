@@ -10,6 +10,7 @@ import (
 	shared "github.com/klamm/klamm/api"
 	"github.com/klamm/klamm/broker/coordinator"
 	"github.com/klamm/klamm/broker/coordinator/group"
+	"github.com/klamm/klamm/broker/internal/proof"
 	"github.com/klamm/klamm/internal/wire/explain"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
@@ -59,9 +60,9 @@ func (h *Groups) describe(_ context.Context, req *server.Request) server.Answer 
 	return h.each(names,
 		func(i int) any {
 			if explain.Requested(&body.UnknownTags) {
-				return group.Explain{Group: names[i]}
+				return proof.Description(group.Explain{Group: names[i]})
 			}
-			return group.Describe{Group: names[i]}
+			return proof.Description(group.Describe{Group: names[i]})
 		},
 		func(i int, reply any, err error) {
 			name := names[i]
@@ -91,7 +92,7 @@ func (h *Groups) describe(_ context.Context, req *server.Request) server.Answer 
 // list queries all coordinators on this broker. Clients send the request to every broker.
 func (h *Groups) list(_ context.Context, req *server.Request) server.Answer {
 	body := req.Body.(*kmsg.ListGroupsRequest)
-	calls := h.shards.SubmitAll(group.List{States: body.StatesFilter, Types: body.TypesFilter})
+	calls := h.shards.SubmitAll(proof.Description(group.List{States: body.StatesFilter, Types: body.TypesFilter}))
 	resp := kmsg.NewPtrListGroupsResponse()
 	resp.Version = body.Version
 	return server.Answer{Wait: func(ctx context.Context) server.Answer {

@@ -56,11 +56,12 @@ func (s *shard) appendBatch(builder *batch.Builder, records []Record, o *Outcome
 	if len(b) > maxBytes {
 		return fmt.Errorf("%d records take %d bytes, more than %d: %w", len(records), len(b), maxBytes, protocol.ErrRecordListTooLarge)
 	}
+	number, began := s.appends.Add(1), time.Now()
 	appended, err := s.appendInEpoch(b, o.Conditions)
 	if err != nil {
 		return err
 	}
-	s.last, s.written = appended, true
+	s.last, s.written, s.lastNumber, s.lastAt = appended, true, number, began
 	s.flushDue = s.flushDue || appended.FlushDue
 	if o.Applied {
 		return nil
@@ -96,7 +97,6 @@ var _ epochAppender = (*replica.Partition)(nil)
 // epoch may already have loaded the log, and would never see the batch.
 func (s *shard) appendInEpoch(b batch.Batch, opts storage.AppendOptions) (replica.Appended, error) {
 	opts.Coordinator = true
-	s.appends.Add(1)
 	if p, ok := s.replica.(epochAppender); ok {
 		return p.AppendInEpoch(s.epoch, b, true, opts)
 	}

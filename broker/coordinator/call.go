@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/klamm/klamm/broker/internal/proof"
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/protocol"
 )
@@ -15,6 +16,8 @@ type Call struct {
 	// decided has size 1: there is one decision, and the loop never waits.
 	decided  chan decision
 	patience time.Duration // for the commit, from the decision on
+	proof    proof.Event   // without the event
+	appends  int64         // of the shard, when the call arrived
 }
 
 // decision is an answer, and what has to be committed before it may be given.

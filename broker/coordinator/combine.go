@@ -38,8 +38,13 @@ func (s *shard) handle(ctx context.Context, queue []queued) {
 		if q.call != nil {
 			s.pending[q.token] = q.call
 		}
+		if e, ok := q.event.(barrierEnded); ok {
+			s.endBarrier(e)
+			continue
+		}
 		if p, ok := q.event.(*Pause); ok {
 			flush()
+			s.prove(ctx) // earlier calls should not wait for the end of the pause
 			s.pause(ctx, p, s.machine.Handle(time.Now(), q.token, p.event))
 			continue
 		}

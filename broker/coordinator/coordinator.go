@@ -164,12 +164,14 @@ func (c *Coordinator) follow(topicID protocol.UUID, p *metadata.Partition) {
 	old := c.shards[p.ID]
 	leads := p.Leader == c.cfg.Node && !c.stopped
 	if old != nil && leads && old.topicID == topicID && old.epoch == p.LeaderEpoch {
+		old.registration.Store(p)
 		c.mu.Unlock()
 		return
 	}
 	delete(c.shards, p.ID)
 	if leads {
 		s := newShard(c, topicID, p.ID, p.LeaderEpoch)
+		s.registration.Store(p)
 		c.shards[p.ID] = s
 		c.start = append(c.start, s)
 		wait.Signal(c.wake)

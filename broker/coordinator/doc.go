@@ -24,14 +24,19 @@
 // Effects outside the partition, such as transaction markers, wait in the same way
 // (Outcome.AfterCommit). Queued writes that are independent share a batch (Combiner).
 //
-// Goroutines: Run, one loop per shard, one more per shard that uses AfterCommit, and one
-// per pending task (Outcome.Tasks).
+// A shard may have been replaced without knowing it. In Kafka's three coordinator topics, a
+// reply therefore also waits for a record that was appended after its call arrived. If there is
+// none, the shard appends a barrier, which the machine replays like any tombstone (barrier.go).
+// Package proof has the reasons, and the exceptions that keep heartbeats cheap.
+//
+// Goroutines: Run, one loop per shard, one more per shard that uses AfterCommit or waits for
+// a barrier, and one per pending task (Outcome.Tasks).
 // Submit never blocks: a full queue returns COORDINATOR_LOAD_IN_PROGRESS. All locks are
 // leaves.
 //
 // Differences from Kafka: Kafka serves reads from a snapshot of the committed state,
-// while klamm delays the reply. Kafka loads to the log end at once, while klamm waits
-// for the high watermark to reach it.
+// also after it has been replaced, while klamm delays the reply. Kafka loads to the log end
+// at once, while klamm waits for the high watermark to reach it.
 //
 // Start reading at Machine, then shard.run.
 package coordinator

@@ -3,6 +3,7 @@ package coordinator
 import (
 	"context"
 
+	"github.com/klamm/klamm/broker/internal/proof"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 )
@@ -21,10 +22,11 @@ type Pause struct {
 }
 
 // PauseAll hands every shard an event that writes no record, and pauses it until a channel is closed.
+// The replies have no proof of leadership, so the caller must check LeaderEpoch against current metadata.
 func (c *Coordinator) PauseAll(event any, until <-chan struct{}) (all []*Pause) {
 	for _, s := range c.all() {
 		p := &Pause{Partition: s.partition, LeaderEpoch: s.epoch, shard: s, event: event, until: until}
-		p.Call = s.submit(p)
+		p.Call = s.submit(proof.Event{Event: p, Level: proof.None})
 		all = append(all, p)
 	}
 	return all

@@ -9,8 +9,10 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/klamm/klamm/broker/internal/proof"
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -26,6 +28,9 @@ type shard struct {
 	taskSlots chan struct{}
 	clock     *wait.Clock  // of the timers, so that no session expires while this process is paused
 	appends   atomic.Int64 // counted before each append
+	created   time.Time
+	// registration is the partition in the newest image. Its replicas can change within an epoch.
+	registration atomic.Pointer[metadata.Partition]
 
 	// mu guards the queue. It is a leaf.
 	mu     sync.Mutex
@@ -45,6 +50,10 @@ type shard struct {
 	commits  commitQueue
 	tasks    sync.WaitGroup
 	flushDue bool // last must be synced before it can be committed (flush.messages)
+	// lastNumber and lastAt are the value of appends and the time when the append of last began.
+	lastNumber int64
+	lastAt     time.Time
+	barriers   barriers
 }
 
 type phase int8
@@ -65,8 +74,9 @@ type queued struct {
 func newShard(c *Coordinator, topicID protocol.UUID, partition int32, epoch protocol.LeaderEpoch) *shard {
 	return &shard{
 		cfg: &c.cfg, log: c.log.With().Int32("partition", partition).Int32("leader_epoch", int32(epoch)).Logger(),
-		topicID: topicID, partition: partition, epoch: epoch,
+		topicID: topicID, partition: partition, epoch: epoch, created: time.Now(),
 		wake: make(chan struct{}, 1), taskSlots: c.taskSlots, clock: &c.clock, pending: make(map[Token]*Call),
+		barriers: barriers{key: proof.BarrierKey(c.cfg.Topic)},
 	}
 }
 
@@ -97,17 +107,24 @@ func refuse(queue []queued) {
 }
 
 func (s *shard) submit(event any) *Call {
+	needs, wrapped := event.(proof.Event)
+	if wrapped {
+		event, needs.Event = needs.Event, nil
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
 	case s.phase == ended:
 		return refused(protocol.ErrNotCoordinator)
+	case s.phase == loading && needs.Level == proof.Recent && time.Since(s.created) >= proof.Lease:
+		// A classic heartbeat succeeds during a load, and that of a replaced coordinator may never end.
+		return refused(protocol.ErrCoordinatorNotAvailable)
 	case s.phase == loading, s.calls >= s.cfg.QueueLength:
 		return refused(protocol.ErrCoordinatorLoadInProgress)
 	}
 	s.tokens++
 	s.calls++
-	call := &Call{decided: make(chan decision, 1), patience: s.cfg.CommitTimeout}
+	call := &Call{decided: make(chan decision, 1), patience: s.cfg.CommitTimeout, proof: needs, appends: s.appends.Load()}
 	s.queue = append(s.queue, queued{event: event, token: s.tokens, call: call})
 	s.signal()
 	return call
@@ -157,6 +174,7 @@ func (s *shard) run(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
+		s.prove(ctx)
 		s.flush()
 		if ctx.Err() != nil {
 			return
@@ -183,6 +201,9 @@ func (s *shard) end() {
 	for token, call := range s.pending {
 		delete(s.pending, token)
 		call.decided <- decision{err: protocol.ErrNotCoordinator}
+	}
+	for _, h := range s.barriers.held {
+		h.call.decided <- decision{err: protocol.ErrNotCoordinator}
 	}
 	s.commits.running.Wait()
 	s.tasks.Wait()
@@ -236,7 +257,7 @@ func (s *shard) start(ctx context.Context, task func() any) {
 	})
 }
 
-// reply decides a call. Its caller waits for the commit of what it was decided on.
+// reply takes the machine's reply to a call.
 func (s *shard) reply(r Reply) {
 	call, ok := s.pending[r.To]
 	if !ok {
@@ -246,8 +267,13 @@ func (s *shard) reply(r Reply) {
 		return
 	}
 	delete(s.pending, r.To)
+	s.settle(call, r)
+}
+
+// send decides a call. With committed, its caller waits for the commit of everything appended so far.
+func (s *shard) send(call *Call, r Reply, committed bool) {
 	var d decision
-	if !r.Immediate {
+	if committed {
 		d = s.decide()
 	}
 	d.answer, d.err = r.Answer, r.Err

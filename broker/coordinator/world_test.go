@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"fmt"
@@ -94,10 +95,11 @@ func (m *sums) Handle(_ time.Time, to Token, event any) Outcome {
 	return Outcome{}
 }
 
-// world is a coordinator of topic "state" on broker 1, over a file system in
-// memory.
+// world is a coordinator on broker 1, over a file system in memory. Its topic is
+// "state" by default, which has no barriers.
 type world struct {
 	logConfig storage.LogConfig
+	minInSync int
 	t         *testing.T
 	fs        vfs.FS
 	manager   *replica.Manager
@@ -115,15 +117,15 @@ var nopLog = zerolog.Nop()
 const maxBatch = 2000
 
 func newWorld(t *testing.T, cfg Config) *world {
-	w := &world{t: t, fs: vfs.NewMem(), logConfig: storage.DefaultLogConfig(), image: metadata.Empty(), done: make(chan struct{})}
+	w := &world{t: t, minInSync: 1, fs: vfs.NewMem(), logConfig: storage.DefaultLogConfig(), image: metadata.Empty(), done: make(chan struct{})}
 	log := zerolog.Nop()
 	w.manager = replica.NewManager(replica.Config{
 		Node: 1, Store: worldStore{w},
 		TopicConfig: func(*metadata.Image, string) replica.TopicConfig {
-			return replica.TopicConfig{Log: w.logConfig, MinInSyncReplicas: 1, MaxMessageBytes: maxBatch}
+			return replica.TopicConfig{Log: w.logConfig, MinInSyncReplicas: w.minInSync, MaxMessageBytes: maxBatch}
 		},
 	}, log)
-	cfg.Topic, cfg.Node = "state", 1
+	cfg.Topic, cfg.Node = cmp.Or(cfg.Topic, "state"), 1
 	cfg.NewMachine = func(int32) Machine {
 		m := &sums{byName: map[string]uint64{}, parked: map[string]Token{}}
 		w.machines = append(w.machines, m)
@@ -161,7 +163,7 @@ func (w *world) apply(records ...record.Record) {
 // topic creates the topic with one partition, led here.
 func (w *world) topic(replicas ...protocol.NodeID) {
 	w.t.Helper()
-	w.apply(&record.Topic{Name: "state", TopicID: stateID},
+	w.apply(&record.Topic{Name: w.c.cfg.Topic, TopicID: stateID},
 		&record.Partition{TopicID: stateID, Replicas: replicas, ISR: replicas, Leader: 1})
 }
 

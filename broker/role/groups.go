@@ -7,6 +7,7 @@ import (
 	brokerapi "github.com/klamm/klamm/broker/api"
 	"github.com/klamm/klamm/broker/coordinator"
 	"github.com/klamm/klamm/broker/coordinator/group"
+	"github.com/klamm/klamm/broker/internal/proof"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
@@ -87,7 +88,7 @@ func (s *services) applyGroups(delta *metadata.Delta, img *metadata.Image, first
 // having members.
 func (s *services) retireGroups(ctx context.Context) bool {
 	moving := false
-	for _, call := range s.groups.SubmitAll(group.Retire{}) {
+	for _, call := range s.groups.SubmitAll(proof.Event{Event: group.Retire{}, Level: proof.None}) {
 		result, err := call.Wait(ctx)
 		members, _ := result.(int)
 		moving = moving || members > 0 || err != nil && ctx.Err() != nil

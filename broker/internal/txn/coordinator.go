@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/broker/coordinator"
+	"github.com/klamm/klamm/broker/internal/proof"
 	"github.com/klamm/klamm/broker/internal/txn/txnstate"
 	"github.com/klamm/klamm/protocol"
 )
@@ -78,7 +79,12 @@ func (s *Service) Add(ctx context.Context, e txnstate.Add) func(context.Context)
 	if err != nil {
 		return func(context.Context) error { return err }
 	}
-	call := s.submit(e.TransactionalID, e)
+	// In the old protocol, the Add of a later transaction looks like a retry to stale state.
+	event := proof.Event{Event: e, Level: proof.Fresh}
+	if e.EpochBump {
+		event.Level = proof.Recent
+	}
+	call := s.submit(e.TransactionalID, event)
 	return func(ctx context.Context) error {
 		_, err := call.Wait(ctx)
 		return err
@@ -102,7 +108,10 @@ func (s *Service) AddPartitions(ctx context.Context, e txnstate.Add, verifyOnly 
 		wait := s.Add(ctx, e)
 		return func(ctx context.Context) []protocol.Error { return fill(codes, wait(ctx)) }
 	}
-	call := s.submit(e.TransactionalID, txnstate.Verify{TransactionalID: e.TransactionalID, Producer: e.Producer, Partitions: e.Partitions})
+	// A successful verification must stay fast. If it is stale, the partition's leader acts as it
+	// does without verification.
+	verify := txnstate.Verify{TransactionalID: e.TransactionalID, Producer: e.Producer, Partitions: e.Partitions}
+	call := s.submit(e.TransactionalID, proof.Event{Event: verify, Level: proof.Recent, Covers: includesAll})
 	return func(ctx context.Context) []protocol.Error {
 		answer, err := call.Wait(ctx)
 		fill(codes, err)
@@ -115,6 +124,8 @@ func (s *Service) AddPartitions(ctx context.Context, e txnstate.Add, verifyOnly 
 		return codes
 	}
 }
+
+func includesAll(answer any) bool { return !slices.Contains(answer.([]bool), false) }
 
 // CodeOf is protocol.CodeOf, except that the end of a context is a retriable error.
 func CodeOf(err error) protocol.Error {
@@ -132,12 +143,12 @@ func fill(codes []protocol.Error, err error) []protocol.Error {
 	return codes
 }
 
-// Describe returns the state of a transactional ID, which may not be committed yet.
+// Describe returns the state of a transactional ID. It may not be committed while too few replicas are in sync.
 func (s *Service) Describe(ctx context.Context, id string) (txnstate.Description, error) {
 	if id == "" {
 		return txnstate.Description{}, protocol.ErrInvalidRequest
 	}
-	answer, err := s.submit(id, txnstate.Describe{TransactionalID: id}).Wait(ctx)
+	answer, err := s.submit(id, proof.Description(txnstate.Describe{TransactionalID: id})).Wait(ctx)
 	d, _ := answer.(txnstate.Description)
 	return d, err
 }
@@ -146,7 +157,7 @@ func (s *Service) Describe(ctx context.Context, id string) (txnstate.Description
 // shards' loops, so it must be quick.
 func (s *Service) List(ctx context.Context, match func(*txnstate.Description) bool) ([]txnstate.Description, error) {
 	var all []txnstate.Description
-	for _, call := range s.shards.SubmitAll(txnstate.List{Match: match}) {
+	for _, call := range s.shards.SubmitAll(proof.Description(txnstate.List{Match: match})) {
 		answer, err := call.Wait(ctx)
 		if err != nil && !errors.Is(err, protocol.ErrNotCoordinator) {
 			return nil, err

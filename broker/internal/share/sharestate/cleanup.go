@@ -57,11 +57,12 @@ func (m *Machine) prune() coordinator.Outcome {
 }
 
 // coldKeys returns the share partitions whose snapshots are old. It returns none if nothing
-// has changed since the last cold snapshots, so that an idle log does not grow.
+// has changed since the last cold snapshots, so that an idle log does not grow. A barrier counts as a
+// change, because only a later snapshot lets it be pruned.
 func (m *Machine) coldKeys(now time.Time) []Key {
 	changed, cold := false, now.Add(-m.cfg.ColdSnapshotInterval).UnixMilli()
 	keys := m.sortedKeys(func(_ Key, e *entry) bool {
-		changed = changed || !e.undecodable && (e.updates > 0 || e.createMs == e.writeMs)
+		changed = changed || !e.undecodable && (e.updates > 0 || e.createMs == e.writeMs || e.snapshotOffset < m.barrierOffset)
 		return e.writeMs <= cold && !e.undecodable
 	})
 	if !changed {

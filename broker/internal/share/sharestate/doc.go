@@ -8,7 +8,8 @@
 //
 // The log has ShareSnapshot and ShareUpdate records in Kafka's format. It is not compacted.
 // The machine writes a snapshot after a number of updates and for idle share partitions, and
-// has the log deleted below the oldest snapshot that is still needed.
+// has the log deleted below the oldest snapshot that is still needed. Reads add barriers to the
+// log (see package proof), which count as changes for that.
 //
 // Differences from Kafka:
 //   - Where batches overlap, Kafka keeps the one with the higher delivery count, so a delayed

@@ -35,6 +35,8 @@ type Machine struct {
 	entries map[Key]*entry
 	// lastOffset is the offset of the last record that was replayed.
 	lastOffset int64
+	// barrierOffset is the offset of the last barrier (see package proof), or 0.
+	barrierOffset int64
 }
 
 // entry is the state of one share partition.

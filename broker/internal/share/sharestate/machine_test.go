@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/klamm/klamm/broker/coordinator"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -64,5 +65,34 @@ func TestFragmentedStateLeavesRoomForOthers(t *testing.T) {
 	memory.Add(memory.Limit() / 2)
 	if got := apply(t, m, Write, State{StartOffset: 4 * fewBatches}); len(got.Batches) != 2*fewBatches {
 		t.Errorf("%d ranges are left after half of them were completed at the limit", len(got.Batches))
+	}
+}
+
+// The log is not compacted, so a monitor that reads an idle share partition would otherwise fill it.
+func TestBarriersArePrunedAfterAColdSnapshot(t *testing.T) {
+	m := newTestMachine()
+	var next, pruned int64
+	m.cfg.Prune = func(offset int64) { pruned = offset }
+	follow := func(out coordinator.Outcome) {
+		for _, r := range out.Records {
+			r.Offset, next = next, next+1
+			m.Replay(r)
+		}
+		if out.AfterCommit != nil {
+			out.AfterCommit(coordinator.Shard{})
+		}
+	}
+	follow(m.Handle(time.UnixMilli(1000), 1, Request{Operation: Initialize, Key: Key{Group: "g"}}))
+	follow(m.Handle(time.UnixMilli(2000), coordinator.NoToken, coldSnapshotDue{}))
+	follow(coordinator.Outcome{Records: []coordinator.Record{{Key: barrierKey}, {Key: barrierKey}}})
+	for _, nowMs := range []int64{3000, 4000} {
+		follow(m.Handle(time.UnixMilli(nowMs), coordinator.NoToken, coldSnapshotDue{}))
+	}
+	follow(m.Handle(time.UnixMilli(4000), coordinator.NoToken, pruneDue{}))
+	if pruned != 4 || next != 5 {
+		t.Errorf("the log has the offsets from %d to %d, want only one snapshot at 4", pruned, next-1)
+	}
+	if kind, key, ok := decodeKey(barrierKey); !ok || kind != snapshotType || key != (Key{}) {
+		t.Errorf("the barrier's key is %x, want a snapshot's with empty fields", barrierKey)
 	}
 }

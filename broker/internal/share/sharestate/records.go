@@ -1,6 +1,7 @@
 package sharestate
 
 import (
+	"bytes"
 	"errors"
 	"slices"
 
@@ -8,6 +9,7 @@ import (
 
 	"github.com/klamm/klamm/broker/coordinator"
 	"github.com/klamm/klamm/broker/internal/group/grouprecord"
+	"github.com/klamm/klamm/broker/internal/proof"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -61,6 +63,8 @@ func updateRecord(key Key, e *entry, changed []Batch) coordinator.Record {
 
 func tombstone(key Key) coordinator.Record { return coordinator.Record{Key: key.encode(snapshotType)} }
 
+var barrierKey = proof.BarrierKey(protocol.ShareGroupStateTopic)
+
 var errInvalidState = errors.New("the start offset or a state batch is invalid")
 
 func checkStored(start int64, batches []Batch) error {
@@ -73,6 +77,10 @@ func checkStored(start int64, batches []Batch) error {
 // Replay implements coordinator.Machine. As in Kafka, records of unknown types are skipped.
 func (m *Machine) Replay(rec coordinator.Record) {
 	m.lastOffset = rec.Offset
+	if bytes.Equal(rec.Key, barrierKey) {
+		m.barrierOffset = rec.Offset
+		return
+	}
 	kind, key, ok := decodeKey(rec.Key)
 	if !ok || rec.Control || rec.Value == nil && kind == updateType {
 		return

@@ -24,8 +24,6 @@ func (t *turn) add(e Add) error {
 	begins := x.state != Ongoing
 	x.partitions = SortedSet(slices.Concat(x.partitions, e.Partitions))
 	if !begins && len(x.partitions) == len(t.x.partitions) {
-		// In the old protocol, the Add of a later transaction looks like a retry to stale state.
-		t.forceBarrier = !e.EpochBump
 		return nil
 	}
 	x.state, x.version, x.ownEpoch = Ongoing, 0, e.EpochBump

@@ -17,9 +17,7 @@
 // Differences from Kafka: a request that finds its transaction completing waits for that,
 // where Kafka makes the client back off. A transaction is aborted at its timeout, not at the
 // next periodic check. A commit after that abort gets PRODUCER_FENCED. Near the memory
-// limit, the IDs that have been idle for longest expire early (evict.go). A fatal error, or the
-// reply to a repeated End or to a repeated Add of the old protocol, waits until a record is
-// committed, which shows that the coordinator has not been replaced (barrier.go).
+// limit, the IDs that have been idle for longest expire early (evict.go).
 //
 // Start reading at Machine.Handle, then turn.end.
 package txnstate

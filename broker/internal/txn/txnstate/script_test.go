@@ -1,7 +1,6 @@
 package txnstate
 
 import (
-	"bytes"
 	"cmp"
 	"fmt"
 	"maps"
@@ -111,10 +110,6 @@ func (w *world) follow(o coordinator.Outcome) {
 
 func (w *world) append(r coordinator.Record) {
 	w.log = append(w.log, r)
-	if r.Value == nil && bytes.Equal(r.Key, barrier().Key) {
-		w.out.WriteString("barrier\n")
-		return
-	}
 	x, err := decodeValue(r.Value)
 	if err != nil {
 		fmt.Fprintf(&w.out, "record %s: %d bytes\n", r.Key[4:], len(r.Value))

@@ -1,7 +1,6 @@
 package txnstate
 
 import (
-	"slices"
 	"time"
 
 	"github.com/klamm/klamm/broker/coordinator"
@@ -26,8 +25,6 @@ type turn struct {
 	done coordinator.Outcome
 	// retry is handled again later if the append fails.
 	retry transition
-	// forceBarrier is set if a reply needs a barrier for a reason that needsBarrier cannot see.
-	forceBarrier bool
 }
 
 func (m *Machine) begin(now time.Time, id string) *turn {
@@ -50,9 +47,6 @@ func (t *turn) write(next transaction) {
 
 func (t *turn) finish() coordinator.Outcome {
 	if len(t.out.Records) == 0 {
-		if t.forceBarrier || slices.ContainsFunc(t.done.Replies, needsBarrier) {
-			t.out.Records, t.out.Applied = []coordinator.Record{barrier()}, true
-		}
 		return t.out.And(t.done)
 	}
 	t.out.Applied, t.out.Then = true, t.appended

@@ -1,0 +1,167 @@
+package coordinator
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/klamm/klamm/broker/internal/proof"
+	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/metadata/record"
+	"github.com/klamm/klamm/protocol"
+)
+
+// withFollower runs a test on a partition of __consumer_offsets whose follower fetches only in replicate.
+func withFollower(t *testing.T, test func(*testing.T, *world)) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, Config{Topic: protocol.OffsetsTopic})
+		defer w.end()
+		w.minInSync = 2
+		w.topic(1, 2)
+		synctest.Wait()
+		test(t, w)
+	})
+}
+
+func (w *world) logEnd() int64 {
+	w.t.Helper()
+	found, err := w.partition().ListOffset(replica.ListOffsetRequest{Timestamp: replica.LatestTimestamp, CurrentLeaderEpoch: -1})
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	return found.Offset
+}
+
+// replicate commits what has been appended.
+func (w *world) replicate() {
+	w.t.Helper()
+	if _, err := w.partition().Fetch(replica.FetchRequest{Offset: w.logEnd(), Replica: 2, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1}); err != nil {
+		w.t.Fatal(err)
+	}
+	synctest.Wait()
+}
+
+// ask submits an event, and returns a channel for its result.
+func (w *world) ask(event any) <-chan string {
+	call, result := w.c.Submit(0, event), make(chan string, 1)
+	go func() { result <- answer(call) }()
+	synctest.Wait()
+	return result
+}
+
+func (w *world) mustHave(result <-chan string, want string) {
+	w.t.Helper()
+	got := "no reply"
+	select {
+	case got = <-result:
+	default:
+	}
+	if got != want {
+		w.t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func (w *world) mustEndAt(want int64) {
+	w.t.Helper()
+	if got := w.logEnd(); got != want {
+		w.t.Errorf("the log ends at %d, want %d", got, want)
+	}
+}
+
+var heartbeat = proof.Event{Event: get{"a"}, Level: proof.Recent}
+
+func TestReadsShareABarrierThatFollowsThem(t *testing.T) {
+	withFollower(t, func(_ *testing.T, w *world) {
+		first := w.ask(get{"a"})
+		second, third := w.ask(get{"a"}), w.ask(get{"a"})
+		w.mustHave(first, "no reply")
+		w.replicate()
+		w.mustHave(first, "0")
+		w.mustHave(second, "no reply") // the first barrier is older than the call
+		w.replicate()
+		w.mustHave(second, "0")
+		w.mustHave(third, "0")
+		w.mustEndAt(2)
+	})
+}
+
+func TestWriteServesAsABarrier(t *testing.T) {
+	withFollower(t, func(_ *testing.T, w *world) {
+		w.ask(get{"a"})
+		read, write := w.ask(get{"a"}), w.ask(add{"a"})
+		w.replicate()
+		w.mustHave(read, "0")
+		w.mustHave(write, "1")
+		w.mustEndAt(2)
+	})
+}
+
+func TestReplacedShardRepliesToNoReadAndWritesOneBarrier(t *testing.T) {
+	withFollower(t, func(_ *testing.T, w *world) {
+		for _, event := range []any{get{"a"}, get{"a"}, proof.Description(get{"a"}), heartbeat} {
+			w.expect(event, "COORDINATOR_NOT_AVAILABLE")
+		}
+		w.mustEndAt(1)
+		held := w.ask(get{"a"})
+		w.lead(2)
+		synctest.Wait()
+		w.mustHave(held, "NOT_COORDINATOR")
+	})
+}
+
+func TestHeartbeatsNeedOneRecordPerLease(t *testing.T) {
+	withFollower(t, func(_ *testing.T, w *world) {
+		first := w.ask(heartbeat)
+		w.replicate()
+		w.mustHave(first, "0")
+		time.Sleep(proof.Lease - time.Millisecond)
+		w.mustHave(w.ask(heartbeat), "0")
+		w.mustEndAt(1)
+
+		fencing := w.ask(proof.Event{Event: get{"a"}, Level: proof.Recent, Covers: func(any) bool { return false }})
+		w.mustHave(fencing, "no reply")
+		w.replicate()
+		w.mustHave(fencing, "0")
+
+		time.Sleep(proof.Lease)
+		w.expect(heartbeat, "COORDINATOR_NOT_AVAILABLE")
+	})
+}
+
+func TestHeartbeatsOutlastNoStalledLoad(t *testing.T) {
+	withFollower(t, func(_ *testing.T, w *world) {
+		w.ask(add{"a"})
+		w.lead(1) // the load waits for the commit of that record
+		w.expect(heartbeat, "COORDINATOR_LOAD_IN_PROGRESS")
+		time.Sleep(proof.Lease)
+		w.expect(heartbeat, "COORDINATOR_NOT_AVAILABLE")
+	})
+}
+
+func TestOnlyDescriptionsAreServedBelowMinISR(t *testing.T) {
+	withFollower(t, func(_ *testing.T, w *world) {
+		shrink := record.NewPartitionChange(stateID, 0)
+		shrink.ISR = []protocol.NodeID{1}
+		w.apply(shrink)
+		w.mustHave(w.ask(proof.Description(get{"a"})), "0")
+		w.mustHave(w.ask(get{"a"}), "COORDINATOR_NOT_AVAILABLE")
+		w.mustHave(w.ask(heartbeat), "COORDINATOR_NOT_AVAILABLE")
+	})
+}
+
+func TestOnlyReplicaWritesNoBarrierUntilItGetsAFollower(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, Config{Topic: protocol.OffsetsTopic})
+		defer w.end()
+		w.topic(1)
+		synctest.Wait()
+		w.expect(get{"a"}, "0")
+		w.mustEndAt(0)
+
+		grow := record.NewPartitionChange(stateID, 0)
+		grow.Replicas, grow.ISR = []protocol.NodeID{1, 2}, []protocol.NodeID{1, 2}
+		grow.Directories = make([]protocol.UUID, 2)
+		w.apply(grow)
+		w.expect(get{"a"}, "COORDINATOR_NOT_AVAILABLE")
+	})
+}

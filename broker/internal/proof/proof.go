@@ -1,0 +1,85 @@
+// Package proof says how a coordinator shows that it still leads before it replies from memory.
+//
+// A coordinator that was frozen or cut off may not know that it has been replaced, and its state
+// lacks what its successor has decided. It cannot commit a record. So a record that was appended
+// after a request arrived, and is then committed, proves that the state was current. If no other
+// record serves, package coordinator appends a barrier, which changes no state.
+//
+// Every reply needs that proof unless the event is wrapped in an Event with a lower Level.
+//
+// Asking the controller instead would withhold all replies while it is unavailable, and a replaced
+// controller could respond too. A follower's fetch proves nothing by itself, because it may have
+// waited in a socket while the coordinator was frozen.
+package proof
+
+import (
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kbin"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/protocol"
+)
+
+// Level is the proof that a reply needs.
+type Level int8
+
+const (
+	// Fresh needs a record that was appended after the request arrived.
+	Fresh Level = iota
+	// Recent accepts a record of the last Lease. It is for frequent replies that only let a client
+	// continue. Errors need Fresh.
+	Recent
+	// IfWritable is Fresh, except that a partition with too few in-sync replicas replies without
+	// proof. It is for descriptions, which an operator needs most in that state.
+	IfWritable
+	// None is for replies that stay in the broker and report on its own state.
+	None
+)
+
+// Lease is how long one record covers replies of the level Recent. It is the default of
+// group.min.session.timeout.ms: a member that cannot reach its coordinator keeps its partitions for
+// at least as long.
+const Lease = 6 * time.Second
+
+// Event is an event for a coordinator whose reply may need less than Fresh. The machine gets only
+// the inner event.
+type Event struct {
+	Event any
+	Level Level
+	// Covers reports whether Recent is enough for an answer. If it is nil, it is enough for all.
+	Covers func(answer any) bool
+}
+
+// Description wraps an event that describes or lists state.
+func Description(event any) Event { return Event{Event: event, Level: IfWritable} }
+
+// Needed returns the level for one reply to the event.
+func (e Event) Needed(answer any, err error) Level {
+	if err != nil {
+		switch protocol.CodeOf(err) {
+		case protocol.ErrConcurrentTransactions, protocol.ErrCoordinatorNotAvailable, protocol.ErrCoordinatorLoadInProgress, protocol.ErrNotCoordinator:
+			return None // the client only retries
+		}
+	}
+	if e.Level == Recent && (err != nil || e.Covers != nil && !e.Covers(answer)) {
+		return Fresh
+	}
+	return e.Level
+}
+
+// BarrierKey returns the key of a topic's barrier, or nil if the topic is not one of Kafka's
+// coordinator topics. A barrier is a tombstone for state that cannot exist, so Kafka and all releases
+// load it like any other tombstone, and compaction keeps at most one.
+func BarrierKey(topic string) []byte {
+	switch topic {
+	case protocol.OffsetsTopic: // an offset in the topic with the empty name
+		return (&kmsg.OffsetCommitKey{Version: 1}).AppendTo(nil)
+	case protocol.TransactionStateTopic: // the empty transactional ID
+		return (&kmsg.TxnMetadataKey{}).AppendTo(nil)
+	case protocol.ShareGroupStateTopic: // a ShareSnapshotKey with the empty group ID and the zero topic ID
+		key := kbin.AppendString(kbin.AppendInt16(nil, 0), "")
+		return kbin.AppendInt32(kbin.AppendUuid(key, protocol.ZeroUUID), 0)
+	}
+	return nil
+}
