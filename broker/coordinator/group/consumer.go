@@ -61,7 +61,8 @@ func (t *turn) updateConsumer(g *modernGroup, c claim, e ConsumerHeartbeat) erro
 	if err != nil {
 		return err
 	}
-	req, next, before := e.Request, m.updated(e.Client, e.Request.InstanceID, e.Request.RackID, e.Request.RebalanceTimeoutMillis), m.assigned
+	req, before := e.Request, m.assigned
+	next := m.inheritedBy(c).updated(e.Client, req.InstanceID, req.RackID, req.RebalanceTimeoutMillis)
 	next.assignor, next.classic = cmp.Or(req.ServerAssignor, next.assignor), nil
 	if req.SubscribedTopicNames != nil {
 		next.topics = sortedNames(req.SubscribedTopicNames)
@@ -92,6 +93,15 @@ func (t *turn) updateConsumer(g *modernGroup, c claim, e ConsumerHeartbeat) erro
 
 func (t *turn) heartbeatIntervalMs(g *modernGroup) int32 {
 	return int32(t.membership(g).HeartbeatInterval.Milliseconds())
+}
+
+// inheritedBy returns the subscription that a heartbeat changes. A static member that has restarted
+// omits what it does not use, which in other heartbeats means no change.
+func (s subscription) inheritedBy(c claim) subscription {
+	if c.epoch == joinEpoch && c.instance != nil {
+		s.topics, s.pattern, s.assignor, s.rack = nil, "", nil, nil
+	}
+	return s
 }
 
 // updated applies the fields that several protocols have. Nil and −1 mean no change.

@@ -53,9 +53,11 @@
 // becomes the next leader. A group rebalances when a subscribed topic is created and nobody is
 // assigned it, and always after a downgrade, even if the coordinator moves. It is stable once its
 // assignment is appended, and only the responses wait for the commit. So a SyncGroup restarts
-// the member's session in a stable group too, as in Kafka 3.
+// the member's session in a stable group too, as in Kafka 3. A static member that returns with other
+// topics or another rack starts a rebalance.
 //
-// Modern groups: a static member may rejoin with its own member ID. A streams member that
+// Modern groups: a static member may rejoin with its own member ID, and does not inherit the topics,
+// pattern, assignor or rack that its first heartbeat omits. A streams member that
 // reports other tasks than it is assigned is sent them again. An assignment that the interval
 // has delayed is computed without waiting for a heartbeat. A pattern is matched again after one
 // second, not ten. Resetting a share group's offsets raises its epoch. The offsets of a classic

@@ -233,7 +233,7 @@ func (t *turn) addMember(to coordinator.Token, e Join, g *group, id string) {
 }
 
 // replaceStatic gives a static member that has started anew a new id in the old
-// one's place. Where the group is stable and would choose the same protocol,
+// one's place. Where the group is stable and its assignment still fits,
 // nobody else has to know.
 func (t *turn) replaceStatic(to coordinator.Token, e Join, g *group, old *member, id string) {
 	req := e.Request
@@ -250,8 +250,8 @@ func (t *turn) replaceStatic(to coordinator.Token, e Join, g *group, old *member
 	t.log.Info().Str("group", g.name).Str("member", id).Str("replaced", before.id).Msg("static member rejoined with a new member ID")
 	switch g.state {
 	case stable:
-		if g.selectProtocol() != g.protocolName() {
-			t.recordClassic(g, m, explain.SubscriptionChanged, "the static member came back with other assignors")
+		if change := g.changeOf(&before, m); change != "" {
+			t.recordClassic(g, m, explain.SubscriptionChanged, "the static member came back with "+change)
 			t.maybeRebalance(g)
 			return
 		}

@@ -69,7 +69,7 @@ func (t *turn) updateStreamsMember(g *modernGroup, c claim, e StreamsHeartbeat) 
 	if err != nil {
 		return err
 	}
-	req, before, next := e.Request, *m, streamsSubscription(m.subscription, e)
+	req, before, next := e.Request, *m, streamsSubscription(m.inheritedBy(c), e)
 	changed, err := t.updateMember(g, m, &next)
 	if err != nil {
 		return err

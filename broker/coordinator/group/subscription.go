@@ -1,6 +1,39 @@
 package group
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+	"maps"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// changeOf names what a static member's successor has brought that needs a new assignment, or
+// returns "". Owned partitions and the assignor's data differ after every restart, and do not count.
+func (g *group) changeOf(before, after *member) string {
+	if g.selectProtocol() != g.protocolName() {
+		return "other assignors"
+	}
+	old, next := before.metadata(g.protocolName()), after.metadata(g.protocolName())
+	oldTopics, nextTopics := make(map[string]struct{}), make(map[string]struct{})
+	switch {
+	case g.protocolType != consumerType || !readTopics(old, oldTopics) || !readTopics(next, nextTopics):
+		return "" // only the members understand this metadata
+	case !maps.Equal(oldTopics, nextTopics):
+		return "other topics"
+	case readRack(old) != readRack(next):
+		return "another rack"
+	}
+	return ""
+}
+
+// readRack returns the rack in a consumer's metadata (KIP-881), or "" if it has none.
+func readRack(p []byte) string {
+	var subscribed kmsg.ConsumerMemberMetadata
+	if subscribed.ReadFrom(p) != nil {
+		return ""
+	}
+	return orEmpty(subscribed.Rack)
+}
 
 // subscriptions are the topics that the members subscribe to, as far as they are
 // consumers whose metadata can be read; nil where that is not known.
