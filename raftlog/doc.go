@@ -43,7 +43,8 @@
 //
 // Run returns fatal store and state machine errors after heartbeats have stopped, and
 // the process must then exit. The library would panic on some of them, so its goroutine
-// ends with runtime.Goexit instead. Panics on broken invariants are never recovered.
+// ends with runtime.Goexit instead. Its futures then never complete, so every wait for one
+// goes through session.call (future.go). Panics on broken invariants are never recovered.
 //
 // Run owns the library's goroutines and those in session.go, which forward RPCs,
 // announce commits, publish leadership, adjust membership and detect failures. Accept

@@ -32,7 +32,6 @@ type Engine struct {
 	offsets    offsetIndex
 	counts     counts
 
-	resigning atomic.Bool   // Resign was called
 	lacksPin  atomic.Bool   // Directory has failed
 	resigned  atomic.Uint64 // the term of the first leadership transfer since this node was removed from the voters
 

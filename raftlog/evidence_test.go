@@ -188,7 +188,7 @@ func TestNoElectionWithoutAVote(t *testing.T) {
 	cfg := Config{NodeID: 1, FastFailureDetection: true}
 	cfg.setDefaults()
 	e := &Engine{cfg: cfg, fail: newFailure(), leadership: newLeadershipState(), voters: &voters{}}
-	s := e.newSession()
+	s := e.newSession(t.Context())
 	defer s.trans.Close()
 	s.detect.elect()
 	if n := e.ElectionsByEvidence(); n != 0 {

@@ -1,6 +1,7 @@
 package raftlog
 
 import (
+	"context"
 	"slices"
 	"testing"
 	"time"
@@ -27,7 +28,7 @@ func (e *Engine) AwaitRunning(t *testing.T) {
 // Depose makes another node the leader of the next term, as a peer's append does.
 func (e *Engine) Depose(leader raft.ServerID) {
 	s := e.session.Load()
-	s.trans.inject(&raft.AppendEntriesRequest{
+	s.trans.inject(context.Background(), &raft.AppendEntriesRequest{
 		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(leader), Addr: []byte(leader)},
 		Term:      s.raft.CurrentTerm() + 1,
 	})
@@ -35,14 +36,14 @@ func (e *Engine) Depose(leader raft.ServerID) {
 
 // Lead makes this node start an election at once.
 func (e *Engine) Lead() {
-	e.session.Load().trans.inject(&raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}})
+	e.session.Load().trans.inject(context.Background(), &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}})
 }
 
 // TransferTo makes a leader transfer its leadership to a voter, even one that is down.
 func (e *Engine) TransferTo(id protocol.NodeID) {
 	s := e.session.Load()
 	i := slices.IndexFunc(s.servers(), func(m raft.Server) bool { return peerOf(m.ID).Node == id })
-	s.transferTo(s.servers()[i])
+	s.transferTo(context.Background(), s.servers()[i])
 }
 
 // AwaitReached waits until the detector has reached a leader's listener.

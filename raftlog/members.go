@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 	"github.com/rs/zerolog"
 )
@@ -44,15 +45,20 @@ func (s *session) reconcileMembers(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		if s.e.resigning.Swap(false) {
-			s.transferLeadership(zerolog.WarnLevel, "resigning as the active controller")
-		}
 		if s.e.lacksPin.Swap(false) {
 			s.e.learnPins(ctx)
 		}
 		if again := s.reconcileOnce(ctx); again {
 			timer.Reset(reconcileBackoff)
 		}
+	}
+}
+
+// resignOnRequest serves Engine.Resign. It has its own goroutine, because a membership change waits
+// for the state machine, which may be the very thing that hangs.
+func (s *session) resignOnRequest(ctx context.Context) {
+	for wait.Receive(ctx, s.resigning) {
+		s.transferLeadership(ctx, zerolog.WarnLevel, "resigning as the active controller")
 	}
 }
 
@@ -92,7 +98,7 @@ func (s *session) reconcileOnce(ctx context.Context) bool {
 		// address.
 		future = s.raft.RemoveServer(next.id, 0, enqueueStep)
 	}
-	err := future.Error()
+	err := s.call(ctx, func() raft.Future { return future })
 	s.e.log.Info().Err(err).Str("server", string(next.id)).Msg("quorum: " + next.do.String())
 	s.e.membersChanged()
 	return true
@@ -184,20 +190,20 @@ func (s *session) transferAfterRemoval(ctx context.Context) {
 	case <-ctx.Done():
 		return
 	}
-	s.transferLeadership(zerolog.InfoLevel, "this node is no longer a voter; transferring leadership")
+	s.transferLeadership(ctx, zerolog.InfoLevel, "this node is no longer a voter; transferring leadership")
 }
 
 // transferLeadership logs msg and transfers the leadership, if this node leads and has a successor.
-func (s *session) transferLeadership(level zerolog.Level, msg string) {
+func (s *session) transferLeadership(ctx context.Context, level zerolog.Level, msg string) {
 	if to, ok := s.successor(); ok && s.raft.State() == raft.Leader {
 		s.e.log.WithLevel(level).Str("to", string(to.ID)).Msg(msg)
-		s.transferTo(to)
+		s.transferTo(ctx, to)
 	}
 }
 
 // transferTo transfers the leadership to a server. If that fails, the session ends.
-func (s *session) transferTo(successor raft.Server) {
-	if err := s.raft.LeadershipTransferToServer(successor.ID, successor.Address).Error(); err != nil {
+func (s *session) transferTo(ctx context.Context, successor raft.Server) {
+	if err := s.requestTransfer(ctx, successor); err != nil && ctx.Err() == nil && s.e.fail.get() == nil {
 		select {
 		case s.restart <- fmt.Errorf("%w: %w", errTransfer, err):
 		default:
@@ -295,7 +301,6 @@ func (e *Engine) membersChanged() {
 // is one. It does not wait, and works even if the state machine is blocked.
 func (e *Engine) Resign() {
 	if s := e.session.Load(); s != nil && s.raft.State() == raft.Leader {
-		e.resigning.Store(true)
-		s.pokeReconcile()
+		poke(s.resigning)
 	}
 }

@@ -43,10 +43,9 @@ func (e *Engine) Propose(ctx context.Context, epoch protocol.ControllerEpoch, da
 // ends when the outcome is known, even if the caller stops waiting earlier, so only one entry is
 // ever in flight.
 func (s *session) append(ctx context.Context, data []byte) (result, error) {
-	dead := s.e.fail.dead
 	select {
 	case s.e.turn <- struct{}{}:
-	case <-dead:
+	case <-s.e.fail.dead:
 		return result{}, protocol.ErrNotController
 	case <-ctx.Done():
 		return result{}, fmt.Errorf("%w: another entry is in flight: %w", protocol.ErrNotController, ctx.Err())
@@ -58,7 +57,9 @@ func (s *session) append(ctx context.Context, data []byte) (result, error) {
 		}
 		future := s.raft.Apply(data, enqueueStep)
 		fate := make(chan error, 1)
-		go func() { fate <- future.Error() }()
+		go func() {
+			fate <- s.call(context.WithoutCancel(ctx), func() raft.Future { return future })
+		}()
 		select {
 		case err := <-fate:
 			if errors.Is(err, raft.ErrEnqueueTimeout) {
@@ -66,8 +67,6 @@ func (s *session) append(ctx context.Context, data []byte) (result, error) {
 			}
 			<-s.e.turn
 			return outcome(future, err)
-		case <-dead:
-			return result{}, fmt.Errorf("%w: %w", ErrUnknownOutcome, s.e.fail.get())
 		case <-ctx.Done():
 			go func() {
 				<-fate

@@ -1,6 +1,7 @@
 package raftlog
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -14,6 +15,10 @@ import (
 
 // drainTimeout is how long a shutdown waits for the entry in flight.
 const drainTimeout = 2 * time.Second
+
+// handoverTimeout is how long a shutdown waits for the transfer of the leadership. It expires only
+// if a disk hangs.
+const handoverTimeout = 4 * time.Second
 
 // stopTimeout is how long a shutdown waits for the library. It expires only if the state machine or
 // the disk hangs.
@@ -30,16 +35,17 @@ type session struct {
 	detect    *detector     // nil without Config.FastFailureDetection
 	wake      chan struct{} // size 1: the leadership may have changed
 	reconcile chan struct{} // size 1: voters or members may have changed
+	resigning chan struct{} // size 1: Engine.Resign was called
 	restart   chan error    // size 1: the library must be restarted
+	ended     chan struct{} // closed when the library has been shut down
 }
 
 // elect starts an election at once if this node is a voter, and reports whether it is.
-func (s *session) elect() bool {
+func (s *session) elect(ctx context.Context) bool {
 	if _, votes := s.membership(s.e.own); !votes {
 		return false
 	}
-	s.trans.inject(&raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}})
-	return true
+	return s.trans.inject(ctx, &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}})
 }
 
 func (s *session) view() leaderView {
@@ -54,11 +60,12 @@ func (s *session) view() leaderView {
 // poke wakes watch. It never blocks: Raft's main loop calls it.
 func (s *session) poke() { poke(s.wake) }
 
-// newSession assembles a session without starting it.
-func (e *Engine) newSession() *session {
+// newSession assembles a session without starting it. ctx ends when the session begins to stop.
+func (e *Engine) newSession(ctx context.Context) *session {
 	s := &session{
 		e: e, fsm: newFSM(e.cfg.StateMachine, e.fail, e.applied),
 		wake: make(chan struct{}, 1), reconcile: make(chan struct{}, 1), restart: make(chan error, 1),
+		resigning: make(chan struct{}, 1), ended: make(chan struct{}),
 	}
 	s.fsm.applying, s.fsm.installed, s.fsm.offsets = s.pokeReconcile, e.logs.installed, &e.offsets
 	s.streams = newStreams(&e.cfg, e.own, e.voters, e.pins)
@@ -72,7 +79,7 @@ func (e *Engine) newSession() *session {
 		s.detect = newDetector(&e.cfg, e.voters, e.log)
 		s.detect.view = s.view
 		s.detect.elect = func() {
-			if s.elect() {
+			if s.elect(ctx) {
 				e.fastElections.Add(1)
 			}
 		}
@@ -84,7 +91,9 @@ func (e *Engine) newSession() *session {
 // runSession starts the library and returns after it has stopped. The result is nil if ctx is done,
 // errSnapshotLoop, errTransfer, or the fatal error.
 func (e *Engine) runSession(ctx context.Context) error {
-	s := e.newSession()
+	watchCtx, stopWatch := context.WithCancel(ctx)
+	defer stopWatch()
+	s := e.newSession(watchCtx)
 	// Unbuffered, so that the library waits until its notification is received.
 	notify := make(chan bool)
 	if err := s.start(notify); err != nil {
@@ -93,27 +102,26 @@ func (e *Engine) runSession(ctx context.Context) error {
 	}
 
 	var background, watcher sync.WaitGroup
-	ended := make(chan struct{})
-	watchCtx, stopWatch := context.WithCancel(ctx)
 	if e.cfg.SilenceTimeout > 0 {
 		silent := newSilence(s, &background)
 		s.trans.polled = silent.grant
 		watcher.Go(func() { silent.run(watchCtx) })
 	}
 	background.Go(s.trans.forward)
-	background.Go(func() { s.receiveNotifications(notify, ended) })
+	background.Go(func() { s.receiveNotifications(notify) })
 	s.notifier.start = func(peer raft.ServerID, wake <-chan struct{}) {
-		background.Go(func() { s.notifier.run(peer, wake, ended) })
+		background.Go(func() { s.notifier.run(peer, wake, s.ended) })
 	}
 	watcher.Go(func() { s.watch(watchCtx) })
 	watcher.Go(func() { s.reconcileMembers(watchCtx) })
+	watcher.Go(func() { s.resignOnRequest(watchCtx) })
 	if s.detect != nil {
 		watcher.Go(func() { s.detect.run(watchCtx) })
 		watcher.Go(func() { s.resignWhenStalled(watchCtx) })
 	}
 	if s.alone() {
 		// No other node can have been elected, so there is no need to wait for a timeout.
-		background.Go(func() { s.elect() })
+		background.Go(func() { s.elect(watchCtx) })
 	}
 	e.session.Store(s)
 
@@ -132,16 +140,13 @@ func (e *Engine) runSession(ctx context.Context) error {
 	e.leadership.notify(false)
 	if err == nil {
 		s.drain()
-		s.resign()
+		s.resign(ctx)
 	}
 	stopped := s.shutdown()
-	close(ended)
+	close(s.ended)
 	if !stopped {
 		e.logs.hung.Store(true)
-		if err == nil {
-			err = fmt.Errorf("raft has not stopped after %s: the state machine or the disk hangs", stopTimeout)
-		}
-		return err
+		return cmp.Or(err, e.fail.get(), fmt.Errorf("raft has not stopped after %s: the state machine or the disk hangs", stopTimeout))
 	}
 	background.Wait()
 	e.applied = s.fsm.applied.Load()
@@ -207,13 +212,13 @@ func (s *session) start(notify chan<- bool) (err error) {
 
 // receiveNotifications drains the library's leadership channel, on which the library blocks. This
 // goroutine never calls the library.
-func (s *session) receiveNotifications(notify <-chan bool, ended <-chan struct{}) {
+func (s *session) receiveNotifications(notify <-chan bool) {
 	for {
 		select {
 		case leading := <-notify:
 			s.e.leadership.notify(leading)
 			s.poke()
-		case <-ended:
+		case <-s.ended:
 			return
 		}
 	}
@@ -266,8 +271,9 @@ func (s *session) watch(ctx context.Context) {
 			continue
 		}
 		written = newQuorumState(l.Leader, l.Epoch, e.voters.list())
-		if err := written.write(e.cfg.Dir); err != nil {
-			e.fail.set(err)
+		// The file is on the store's disk, so it has the store's deadline.
+		state := written
+		if err := e.logs.write("update "+quorumStateFile, func() error { return state.write(e.cfg.Dir) }); err != nil {
 			return
 		}
 		if !l.Leading {
@@ -283,7 +289,7 @@ func (s *session) assumeLeadership(ctx context.Context, seq uint64) bool {
 	if !e.cfg.static() && (e.cfg.LogVoters == nil || len(e.cfg.LogVoters()) == 0) {
 		// The first entry lists the voters unless the log already does. Apply all earlier entries
 		// to find out.
-		if err := s.raft.Barrier(0).Error(); err != nil {
+		if err := s.call(ctx, func() raft.Future { return s.raft.Barrier(0) }); err != nil {
 			return false
 		}
 	}
@@ -358,15 +364,21 @@ func (s *session) drain() {
 // resign transfers the leadership to a voter that has the whole log, so that a clean shutdown of
 // the leader costs a few milliseconds instead of an election timeout. A transfer can leave the
 // library unable to lead (#696), which does not matter during shutdown.
-func (s *session) resign() {
+func (s *session) resign(ctx context.Context) {
 	if s.raft.State() != raft.Leader {
 		return
 	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), handoverTimeout)
+	defer cancel()
 	if srv, ok := s.successor(); ok {
-		if err := s.raft.LeadershipTransferToServer(srv.ID, srv.Address).Error(); err != nil {
+		if err := s.requestTransfer(ctx, srv); err != nil {
 			s.e.log.Info().Err(err).Str("to", string(srv.ID)).Msg("could not hand over the leadership")
 		}
 	}
+}
+
+func (s *session) requestTransfer(ctx context.Context, to raft.Server) error {
+	return s.call(ctx, func() raft.Future { return s.raft.LeadershipTransferToServer(to.ID, to.Address) })
 }
 
 // successor returns another voter that has the whole log.

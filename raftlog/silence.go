@@ -60,7 +60,7 @@ func (w *silence) run(ctx context.Context) {
 			continue
 		}
 		w.ticks.Store(0) // granting a poll during this node's own election would split the vote
-		if again := w.view(); again.term == now.term && again.contact.Equal(now.contact) && w.elect() {
+		if again := w.view(); again.term == now.term && again.contact.Equal(now.contact) && w.elect(ctx) {
 			w.e.log.Info().Int32("leader", int32(now.leader)).Int32("epoch", int32(now.term)).
 				Msg("a majority of the voters hears from no active controller; starting an election")
 		}

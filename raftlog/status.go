@@ -58,15 +58,7 @@ func (e *Engine) TakeSnapshot(ctx context.Context) error {
 	if len(metas) > 0 && metas[0].Index >= s.fsm.applied.Load() {
 		return nil
 	}
-	done := make(chan error, 1)
-	go func() { done <- s.raft.Snapshot().Error() }()
-	select {
-	case err = <-done:
-	case <-e.fail.dead:
-		err = e.fail.get()
-	case <-ctx.Done():
-		err = ctx.Err()
-	}
+	err = s.call(ctx, func() raft.Future { return s.raft.Snapshot() })
 	if err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) {
 		return fmt.Errorf("take a snapshot: %w", err)
 	}

@@ -1,6 +1,7 @@
 package raftlog
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -174,12 +175,16 @@ func (t *transport) requireMembership(cmd any) error {
 	return nil
 }
 
-// inject passes a locally created RPC to Raft, and discards the response.
-func (t *transport) inject(cmd any) {
+// inject passes a locally created RPC to Raft, and discards the response. It reports whether
+// the main loop has received the RPC, which it never does after a fatal error.
+func (t *transport) inject(ctx context.Context, cmd any) bool {
 	select {
 	case t.rpcs <- raft.RPC{Command: cmd, RespChan: make(chan raft.RPCResponse, 1)}:
+		return true
 	case <-t.closed:
+	case <-ctx.Done():
 	}
+	return false
 }
 
 func (t *transport) lastIndex() uint64 {

@@ -69,14 +69,14 @@ func TestNoPipeline(t *testing.T) {
 
 func TestInject(t *testing.T) {
 	_, server := pair(t)
-	go server.inject(&raft.TimeoutNowRequest{})
+	go server.inject(t.Context(), &raft.TimeoutNowRequest{})
 	rpc := <-server.Consumer()
 	if _, ok := rpc.Command.(*raft.TimeoutNowRequest); !ok {
 		t.Errorf("got %+v", rpc.Command)
 	}
 	rpc.Respond(&raft.TimeoutNowResponse{}, nil) // must not block
 	_ = server.Close()
-	server.inject(&raft.TimeoutNowRequest{})
+	server.inject(t.Context(), &raft.TimeoutNowRequest{})
 }
 
 func TestScreen(t *testing.T) {
