@@ -25,7 +25,7 @@ type readiness struct {
 
 // check returns why the node is not ready, or nil.
 func (r *readiness) check() error {
-	if wait.IsClosed(r.stopping) {
+	if wait.IsClosed(r.stopping) || r.n.quorumFailed.Load() {
 		return errShuttingDown
 	}
 	member := r.n.quorumMember()

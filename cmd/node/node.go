@@ -42,6 +42,9 @@ type node struct {
 	authorization authorization
 	uses          *useReporter
 	ready         chan struct{} // closed when the node has started
+	// quorumStage has size 1, and receives the stage of the quorum member when it is created.
+	quorumStage  chan *host.Stage
+	quorumFailed atomic.Bool
 
 	// The health checks are served during the start, and so before these exist.
 	replayer atomic.Pointer[replay.Replayer]
@@ -57,11 +60,12 @@ func Run(ctx context.Context, cfg *config.Config, version string, log zerolog.Lo
 
 // RunWith is Run with options.
 func RunWith(ctx context.Context, cfg *config.Config, opts Options) error {
-	return newNode(cfg, opts).run(ctx)
+	n := newNode(cfg, opts)
+	return n.runWithExitLimit(func() error { return n.run(ctx) })
 }
 
 func newNode(cfg *config.Config, opts Options) *node {
-	n := &node{opts: opts, ready: make(chan struct{})}
+	n := &node{opts: opts, ready: make(chan struct{}), quorumStage: make(chan *host.Stage, 1)}
 	n.Config, n.Static, n.Budget, n.Listeners = cfg, config.FromMap(cfg.Static), opts.claimBudget(), n
 	n.Log, n.RequestLog, n.LogLevel = opts.Log, telemetry.LimitRepeats(opts.Log), opts.logLevel()
 	n.bound.byAddress = maps.Clone(opts.Bound)
@@ -126,6 +130,7 @@ func (n *node) runRoles(ctx context.Context) (err error) {
 	}
 	n.member.Store(&member)
 	below := host.NewStage(ctx)
+	n.quorumStage <- below
 	defer func() { err = errors.Join(err, below.Stop(), member.Close()) }()
 	below.Run("connection limits", n.limits.run)
 	if err := member.Start(ctx, below); err != nil {

@@ -14,6 +14,7 @@ type Stage struct {
 	ctx    context.Context
 	cancel context.CancelCauseFunc
 	group  *errgroup.Group
+	failed chan error // size 1: the first error
 }
 
 // NewStage returns a stage that does not end with ctx, because the node stops its stages in
@@ -21,7 +22,7 @@ type Stage struct {
 func NewStage(ctx context.Context) *Stage {
 	ctx, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	group, ctx := errgroup.WithContext(ctx)
-	return &Stage{ctx, cancel, group}
+	return &Stage{ctx, cancel, group, make(chan error, 1)}
 }
 
 // errStopped is the cause with which Stop cancels a stage.
@@ -40,8 +41,20 @@ func (s *Stage) Run(name string, task func(context.Context) error) {
 
 // Go starts a task that may finish before the stage does. An error ends the stage.
 func (s *Stage) Go(task func(context.Context) error) {
-	s.group.Go(func() error { return task(s.ctx) })
+	s.group.Go(func() error {
+		err := task(s.ctx)
+		if err != nil {
+			select {
+			case s.failed <- err:
+			default:
+			}
+		}
+		return err
+	})
 }
+
+// Failed delivers the first error at once, while Stop waits for all other tasks too.
+func (s *Stage) Failed() <-chan error { return s.failed }
 
 // Context ends when the stage fails or is stopped.
 func (s *Stage) Context() context.Context { return s.ctx }
