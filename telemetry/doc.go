@@ -16,6 +16,8 @@
 //
 // Log messages are constant strings, so LimitRepeats counts them in one logger hook.
 //
-// Only Serve starts goroutines, those of net/http. Start reading at metrics.go and
-// repeats.go.
+// Only Serve starts goroutines: those of net/http, and one per collector during a scrape. A
+// scrape does not wait for a collector that blocks (collect.go). A gauge must not block.
+//
+// Start reading at metrics.go and repeats.go.
 package telemetry

@@ -1,6 +1,7 @@
 package telemetry
 
 import (
+	"bytes"
 	"fmt"
 	"io"
 	"slices"
@@ -19,6 +20,8 @@ type exposition struct {
 	sizes    map[*Family]int // bytes in the previous scrape, so that buffers need not grow
 	order    []int           // scratch space for sorting labels
 }
+
+func newExposition() *exposition { return &exposition{lines: make(map[*Family]*[]byte)} }
 
 var (
 	helpEscaper  = strings.NewReplacer(`\`, `\\`, "\n", `\n`)
@@ -101,6 +104,20 @@ func validText(value string) string {
 		return value
 	}
 	return strconv.QuoteToASCII(value)
+}
+
+// merge takes over the series of another exposition.
+func (e *exposition) merge(other *exposition) {
+	for _, f := range other.families {
+		text := other.lines[f]
+		if own := e.lines[f]; own != nil {
+			const headerLines = 2
+			*own = append(*own, bytes.SplitN(*text, []byte("\n"), headerLines+1)[headerLines]...)
+			continue
+		}
+		e.lines[f] = text
+		e.families = append(e.families, f)
+	}
 }
 
 func (e *exposition) writeTo(w io.Writer) error {

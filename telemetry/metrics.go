@@ -5,7 +5,6 @@ import (
 	"runtime"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -15,13 +14,12 @@ import (
 // Metrics are a node's metrics. More can be added while they are served.
 type Metrics struct {
 	registry *prometheus.Registry
-	sizes    atomic.Value // map[*Family]int, for exposition.sizes
 	ready    func() error
 	errorLog *log.Logger   // nil: the standard logger
 	profiles chan struct{} // a semaphore; nil if profiles are disabled
 
 	mu         sync.Mutex // a leaf; both slices only grow
-	collectors []func(*exposition)
+	collectors []*collector
 	names      []string
 }
 
@@ -35,6 +33,7 @@ func New(version string) *Metrics {
 	})
 	build.Set(1)
 	m.registry.MustRegister(build)
+	m.addName(blockedCollectors.Name)
 	return m
 }
 
@@ -89,7 +88,7 @@ type Family struct {
 type Emit func(f *Family, value float64, labels ...string)
 
 // Collect adds families whose numbers are read together, whenever somebody looks, and
-// whose series come and go.
+// whose series come and go. Reads run concurrently, and one that blocks is left out of the scrape.
 func (m *Metrics) Collect(read func(Emit), families ...*Family) {
 	for _, f := range families {
 		m.addName(f.Name)
@@ -129,5 +128,5 @@ func (m *Metrics) addName(name string) {
 func (m *Metrics) addCollector(collect func(*exposition)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.collectors = append(m.collectors, collect)
+	m.collectors = append(m.collectors, &collector{read: collect})
 }

@@ -123,15 +123,7 @@ func acceptsGzip(r *http.Request) bool {
 
 // write writes all metrics in the text format.
 func (m *Metrics) write(w io.Writer) error {
-	e := exposition{lines: make(map[*Family]*[]byte)}
-	e.sizes, _ = m.sizes.Load().(map[*Family]int)
-	m.mu.Lock()
-	collectors := m.collectors
-	m.mu.Unlock()
-	for _, collect := range collectors {
-		collect(&e)
-	}
-	m.sizes.Store(e.currentSizes())
+	e := m.collect()
 	// A collector that fails costs its own metrics, not the scrape.
 	gathered, _ := m.registry.Gather()
 	for _, family := range gathered {

@@ -72,7 +72,7 @@ func FuzzExposition(f *testing.F) {
 	f.Add("a\"} 1\nb{c=\"\\", 1e300)
 	f.Add("\xff\r\x00ü", -0.25)
 	f.Fuzz(func(t *testing.T, label string, value float64) {
-		e := exposition{lines: make(map[*Family]*[]byte)}
+		e := newExposition()
 		e.emit(&Family{Name: "m", Help: "A \\ and a\nline."}, value, "z", "", "group", label)
 		var text bytes.Buffer
 		if err := e.writeTo(&text); err != nil {

@@ -167,7 +167,12 @@ var (
 )
 
 func (s *services) emitProblems(emit telemetry.Emit) {
-	host.EmitProblems(emit, s.problems())
+	host.EmitProblems(emit, s.problems(), problem.DiskHanging)
+}
+
+// emitDisks takes no lock. emitProblems can block in a hang that the broker has not noticed yet.
+func (s *services) emitDisks(emit telemetry.Emit) {
+	host.EmitProblemCount(emit, problem.DiskHanging, host.OneIf(s.broker.DiskHang() > 0))
 	for _, dir := range s.LogDirs() {
 		space := dir.SpaceStatus()
 		if space.TotalBytes > 0 && dir.Err() == nil {

@@ -9,10 +9,14 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // WithMetrics is the setting of a node that serves metrics, on a port of its choice.
 const WithMetrics = "klamm.metrics.listener=localhost:0"
+
+// scrapeTimeout ends the scrape of a node that hangs.
+const scrapeTimeout = 30 * time.Second
 
 var metricsLine = regexp.MustCompile(`"listener":"([^"]+)",[^\n]*"message":"(?:serving metrics|metrics are served)"`)
 
@@ -24,11 +28,11 @@ func (n *Node) Metrics() (series map[string]float64, ok bool) {
 	if len(served) == 0 {
 		return nil, false
 	}
-	scheme, scraper := "http://", http.DefaultClient
+	scheme, scraper := "http://", &http.Client{Timeout: scrapeTimeout}
 	if n.production != nil {
 		ca := n.production.security.CA
 		config := &tls.Config{RootCAs: ca.Pool(), ServerName: "localhost", Certificates: []tls.Certificate{ca.Issue(n.t, "prometheus").TLS()}}
-		scheme, scraper = "https://", &http.Client{Transport: &http.Transport{TLSClientConfig: config, DisableKeepAlives: true}}
+		scheme, scraper = "https://", &http.Client{Timeout: scrapeTimeout, Transport: &http.Transport{TLSClientConfig: config, DisableKeepAlives: true}}
 	}
 	resp, err := scraper.Get(scheme + served[len(served)-1][1] + "/metrics")
 	if err != nil {

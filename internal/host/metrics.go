@@ -1,6 +1,8 @@
 package host
 
 import (
+	"slices"
+
 	"github.com/klamm/klamm/internal/wire/problem"
 	"github.com/klamm/klamm/telemetry"
 )
@@ -28,13 +30,20 @@ var (
 	DirFree      = Gauge("klamm_log_directory_free_bytes", "Free bytes on a log directory's volume.")
 )
 
-// EmitProblems emits the number of problems of each kind.
-func EmitProblems(emit telemetry.Emit, problems []problem.Problem) {
+// EmitProblems emits the number of problems of each kind, except those that another collector emits.
+func EmitProblems(emit telemetry.Emit, problems []problem.Problem, except ...problem.Kind) {
 	counts := make(map[problem.Kind]float64)
 	for _, p := range problems {
 		counts[p.Kind]++
 	}
 	for _, kind := range problem.BrokerKinds() {
-		emit(ProblemCount, counts[kind], "kind", string(kind), "severity", string(kind.Severity()))
+		if !slices.Contains(except, kind) {
+			EmitProblemCount(emit, kind, counts[kind])
+		}
 	}
+}
+
+// EmitProblemCount emits the number of problems of one kind.
+func EmitProblemCount(emit telemetry.Emit, kind problem.Kind, count float64) {
+	emit(ProblemCount, count, "kind", string(kind), "severity", string(kind.Severity()))
 }
