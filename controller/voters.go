@@ -25,7 +25,7 @@ type Members interface {
 	Uninvite(raftlog.Voter)
 	// Member returns a node's status in Raft. The channel is closed at the next change.
 	Member(raftlog.Voter) (raftlog.Membership, <-chan struct{})
-	// Settled reports whether Raft's members match the voters in the log.
+	// Settled reports whether Raft's members match the voters in the log, and are committed.
 	Settled() bool
 	// Directory returns the directory ID with which a voter of a static quorum has been seen.
 	Directory(protocol.NodeID) (protocol.UUID, bool)
@@ -62,16 +62,47 @@ const membersPause = 20 * time.Millisecond
 
 var errChanging = protocol.Errorf(protocol.ErrRequestTimedOut, "Request timed out waiting for leader to handle previous voter change request")
 
-// begin admits one change, once the previous one has reached Raft.
-func (v *Voters) begin(ctx context.Context) error {
+// beginVoterChange admits one change, once ready shows that the previous one is out of its way.
+func (c *Controller) beginVoterChange(ctx context.Context, ready func() bool) error {
+	v := c.cfg.Voters
 	if !v.changing.TryLock() {
 		return errChanging
 	}
-	if v.Quorum().Version == 0 || awaitMembers(ctx, func() (bool, <-chan struct{}) { return v.Members.Settled(), nil }) {
+	if v.Quorum().Version == 0 {
 		return nil
 	}
-	v.changing.Unlock()
-	return errChanging
+	err := c.awaitAsLeader(ctx, errChanging, func() (bool, <-chan struct{}) { return ready(), nil })
+	if err != nil {
+		v.changing.Unlock()
+	}
+	return err
+}
+
+// awaitAsLeader waits until ok returns true. It fails if this node stops leading first, and with
+// timeout if ctx is done first.
+func (c *Controller) awaitAsLeader(ctx context.Context, timeout error, ok func() (bool, <-chan struct{})) (err error) {
+	if !awaitMembers(ctx, func() (bool, <-chan struct{}) {
+		done, changed := ok()
+		if !done && !c.leads() {
+			err = protocol.ErrNotController
+		}
+		return done || err != nil, changed
+	}) {
+		return timeout
+	}
+	return err
+}
+
+// awaitSettled waits until Raft's members have followed a committed change of one voter. Until then
+// the quorum may need a removed voter, and cannot rely on an added one.
+func (c *Controller) awaitSettled(ctx context.Context, voter raftlog.Voter) error {
+	members := c.cfg.Voters.Members
+	timeout := protocol.Errorf(protocol.ErrRequestTimedOut,
+		"The change of %s is recorded, but is not in effect yet. Keep all controllers running, and repeat the request", decide.ReplicaKey(voter.ID, voter.DirectoryID))
+	return c.awaitAsLeader(ctx, timeout, func() (bool, <-chan struct{}) {
+		_, changed := members.Member(voter)
+		return members.Settled(), changed
+	})
 }
 
 // awaitMembers waits until ok returns true. It returns false if ctx is done first.
@@ -105,7 +136,7 @@ func RaftVoter(v record.Voter, listeners ...string) (_ raftlog.Voter, ok bool) {
 
 // AddVoter promotes an observer to voter. Raft replicates to it as a non-voter until it has caught
 // up, then the log lists it, and then it votes. caughtUp reports whether the observer is following
-// the log. AddVoter waits for the promotion in Raft until ctx is done.
+// the log. AddVoter succeeds only once the promotion in Raft is committed.
 func (c *Controller) AddVoter(ctx context.Context, added record.Voter, by string, caughtUp func() bool) error {
 	v := c.cfg.Voters
 	if v == nil {
@@ -116,7 +147,7 @@ func (c *Controller) AddVoter(ctx context.Context, added record.Voter, by string
 		return err
 	}
 	key := decide.ReplicaKey(added.ID, added.DirectoryID)
-	if err := v.begin(ctx); err != nil {
+	if err := c.beginVoterChange(ctx, v.Members.Settled); err != nil {
 		return err
 	}
 	defer v.changing.Unlock()
@@ -137,14 +168,11 @@ func (c *Controller) AddVoter(ctx context.Context, added record.Voter, by string
 	c.logger.Info().Str("voter", key).Str("endpoint", invited.Endpoint).Msg("adding a voter: replicating as a non-voter until caught up")
 	v.Members.Invite(invited)
 	defer v.Members.Uninvite(invited)
-	if !awaitMembers(ctx, func() (bool, <-chan struct{}) {
+	if err := c.awaitAsLeader(ctx, lagging, func() (bool, <-chan struct{}) {
 		m, changed := v.Members.Member(invited)
-		return m.Member && m.CaughtUp || !c.leads(), changed
-	}) {
-		return lagging
-	}
-	if !c.leads() {
-		return protocol.ErrNotController
+		return m.Member && m.CaughtUp, changed
+	}); err != nil {
+		return err
 	}
 	low, high, err := v.Supports(ctx, invited.Endpoint)
 	switch {
@@ -167,12 +195,7 @@ func (c *Controller) AddVoter(ctx context.Context, added record.Voter, by string
 		return err
 	}
 	c.logger.Info().Str("voter", key).Msg("added a voter")
-	// The change is committed, so it succeeds even if Raft has not promoted the node yet.
-	awaitMembers(ctx, func() (bool, <-chan struct{}) {
-		m, changed := v.Members.Member(invited)
-		return m.Votes, changed
-	})
-	return nil
+	return c.awaitSettled(ctx, invited)
 }
 
 // leads reports whether this node leads the log.
@@ -182,14 +205,18 @@ func (c *Controller) leads() bool { return c.log.Status().Leadership.Leading }
 // an election, the new leader has not yet seen any observers.
 const followTimeout = 3 * time.Second
 
-// RemoveVoter removes a voter. If that is this node, another node becomes the leader.
+// RemoveVoter removes a voter. Once it has succeeded, the quorum does not need that node. If the
+// voter is this node, RemoveVoter hands over the leadership and returns protocol.ErrNotController,
+// so that the client repeats the request at the new leader.
 func (c *Controller) RemoveVoter(ctx context.Context, id protocol.NodeID, directory protocol.UUID, by string) error {
 	v := c.cfg.Voters
 	if v == nil {
 		_, err := decide.RemoveVoter(nil, 0, id, directory)
 		return err
 	}
-	if err := v.begin(ctx); err != nil {
+	removed := raftlog.Voter{ID: id, DirectoryID: directory}
+	// A node that stopped before its promotion keeps Raft from settling until it is removed.
+	if err := c.beginVoterChange(ctx, func() bool { return v.Members.Settled() || v.awaitsPromotion(removed) }); err != nil {
 		return err
 	}
 	defer v.changing.Unlock()
@@ -200,6 +227,9 @@ func (c *Controller) RemoveVoter(ctx context.Context, id protocol.NodeID, direct
 	if err == nil {
 		err = c.awaitMajority(ctx, left, decide.ReplicaKey(id, directory))
 	}
+	if err == nil && id == c.cfg.Env.NodeID {
+		err = c.handOver(ctx)
+	}
 	if err == nil {
 		err = c.writeVoters(ctx, "RemoveRaftVoter", by, remove)
 	}
@@ -207,14 +237,34 @@ func (c *Controller) RemoveVoter(ctx context.Context, id protocol.NodeID, direct
 		return err
 	}
 	c.logger.Info().Str("voter", decide.ReplicaKey(id, directory)).Msg("removed a voter")
-	if id == c.cfg.Env.NodeID {
-		return nil // the next leader removes this node from Raft
-	}
-	awaitMembers(ctx, func() (bool, <-chan struct{}) {
-		m, changed := v.Members.Member(raftlog.Voter{ID: id, DirectoryID: directory})
-		return !m.Member, changed
+	return c.awaitSettled(ctx, removed)
+}
+
+// awaitsPromotion reports whether the log lists a voter that has no vote in Raft.
+func (v *Voters) awaitsPromotion(voter raftlog.Voter) bool {
+	recorded := v.Quorum().Voters
+	m, _ := v.Members.Member(voter)
+	return !m.Votes && recorded != nil && slices.ContainsFunc(recorded.Voters, func(r record.Voter) bool {
+		return r.ID == voter.ID && r.DirectoryID == voter.DirectoryID
 	})
-	return nil
+}
+
+// resigner is a Members that can transfer the leadership, as raftlog.Engine does.
+type resigner interface{ Resign() }
+
+// handOver makes another voter the leader before this one is removed, and then returns
+// protocol.ErrNotController. Only the leader that changes Raft's members learns when that is
+// committed, and a leader cannot safely take itself out of them. Kafka's leader removes itself.
+func (c *Controller) handOver(ctx context.Context) error {
+	members, ok := c.cfg.Voters.Members.(resigner)
+	if !ok {
+		return nil
+	}
+	timeout := protocol.Errorf(protocol.ErrRequestTimedOut, "No other voter has caught up to replace the active controller, so it was not removed")
+	return c.awaitAsLeader(ctx, timeout, func() (bool, <-chan struct{}) {
+		members.Resign() // it has no effect while no other voter has the whole log
+		return false, nil
+	})
 }
 
 // majorityTimeout is how long the voters have to show that they are alive.

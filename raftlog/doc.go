@@ -24,7 +24,8 @@
 //
 // In a dynamic quorum, the leader makes Raft's membership follow the Voters records
 // (KIP-853, members.go). A non-member runs the library with an empty log until it is
-// added.
+// added. The two differ for a moment, so the store keeps the endpoints of former voters,
+// and a change is complete only when Engine.Settled says so (settle.go).
 //
 // # Workarounds for the library
 //

@@ -25,15 +25,15 @@ type Engine struct {
 	snaps      *snapshotStore
 	pins       *pins
 	voters     *voters
-	own        raft.ServerID // this node's server ID in Raft
+	own        raft.ServerID // this node's server ID in Raft; changes only between sessions
 	store      protocol.UUID // the ID of raft.db
 	leadership *leadershipState
 	acks       acks
 	offsets    offsetIndex
 	counts     counts
 
-	lacksPin  atomic.Bool   // Directory has failed
-	resigned  atomic.Uint64 // the term of the first leadership transfer since this node was removed from the voters
+	lacksPin atomic.Bool   // Directory has failed
+	resigned atomic.Uint64 // the term of the first leadership transfer since this node was removed from the voters
 
 	applied uint64 // the state machine's last entry; carried from one session to the next
 
@@ -154,7 +154,8 @@ func (e *Engine) Run(ctx context.Context) error {
 	return err
 }
 
-// sessions runs Raft, and restarts it after a snapshot loop or a failed leadership transfer.
+// sessions runs Raft, and restarts it after a snapshot loop, a failed leadership transfer or a
+// change of this node's server ID.
 func (e *Engine) sessions(ctx context.Context) error {
 	for {
 		err := e.runSession(ctx)
@@ -163,6 +164,13 @@ func (e *Engine) sessions(ctx context.Context) error {
 			e.log.Warn().Msg("restarting Raft: its log conflicted with an installed snapshot")
 		case errors.Is(err, errTransfer):
 			e.log.Warn().Err(err).Msg("restarting Raft")
+			continue
+		case errors.Is(err, errReadmitted):
+			e.log.Info().Err(err).Msg("restarting Raft")
+			e.own = e.cfg.serverByDirectory()
+			if err := storeServer(e.logs, e.own); err != nil {
+				return err
+			}
 			continue
 		default:
 			return err

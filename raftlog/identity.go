@@ -14,7 +14,7 @@ import (
 // A server ID is the node ID in a static quorum, and NODE:DIRECTORY in a dynamic one. In a dynamic
 // quorum a wiped disk is therefore a different server, which is not expected to have the old
 // server's votes and entries. A voter keeps its original server ID when a static quorum becomes
-// dynamic. The pins then identify its directory.
+// dynamic, until it is removed. The pins then identify its directory.
 
 // serverID returns a node's server ID in a static quorum. The server address is the same string, so
 // a voter that moves to another endpoint stays the same voter. It also lets the preface check that
@@ -75,9 +75,28 @@ func openServer(cfg *Config, logs *logStore) (raft.ServerID, error) {
 	}
 	id := serverID(cfg.NodeID)
 	if isNew := err != nil; isNew && !cfg.static() {
-		id = peerID{Node: cfg.NodeID, Directory: cfg.DirectoryID}.server()
+		id = cfg.serverByDirectory()
 	}
-	return id, logs.write("set the server id", func() error { return logs.db.Set([]byte(keyServer), []byte(id)) })
+	return id, storeServer(logs, id)
+}
+
+// errReadmitted ends the session of a node that must change its server ID.
+var errReadmitted = errors.New("this node was added again, under its directory ID")
+
+// isReadmitted reports whether a former static voter, which was removed, has been added again. Like
+// any new member it is then known by its directory. Under its old ID it could never lead.
+func (s *session) isReadmitted() bool {
+	_, asOwn := s.member(s.own)
+	_, byDirectory := s.member(s.e.cfg.serverByDirectory())
+	return byDirectory && !asOwn
+}
+
+func (c *Config) serverByDirectory() raft.ServerID {
+	return peerID{Node: c.NodeID, Directory: c.DirectoryID}.server()
+}
+
+func storeServer(logs *logStore, id raft.ServerID) error {
+	return logs.write("set the server id", func() error { return logs.db.Set([]byte(keyServer), []byte(id)) })
 }
 
 // keyStore holds the ID of this store. Running the same format command on an empty disk reproduces

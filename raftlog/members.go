@@ -16,10 +16,13 @@ import (
 
 // The metadata log defines the voters of a dynamic quorum, and the leader makes Raft's membership
 // follow it, one change at a time. A new voter is added as a non-voter, and promoted once it has
-// caught up. A Raft member that the log does not list is removed. A removed leader transfers its
-// leadership, and the new leader removes it. An invited node is a non-voter that catches up before
-// the log lists it as a voter. After a crash at any point, the next leader finds the remaining
-// difference.
+// caught up. A Raft member that the log does not list is removed. An invited node is a non-voter
+// that catches up before the log lists it as a voter. After a crash at any point, the next leader
+// finds the remaining difference.
+//
+// A leader that the log does not list transfers its leadership, and the new leader removes it. If
+// it removed itself and crashed before the others had that entry, they would still need its vote,
+// while it would neither stand for election nor vote for their shorter logs.
 
 // reconcileBackoff is the delay before a change that failed or had to wait is retried.
 const reconcileBackoff = 50 * time.Millisecond
@@ -45,6 +48,10 @@ func (s *session) reconcileMembers(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
+		s.recordEndpoints()
+		if s.isReadmitted() {
+			s.requestRestart(errReadmitted)
+		}
 		if s.e.lacksPin.Swap(false) {
 			s.e.learnPins(ctx)
 		}
@@ -52,6 +59,21 @@ func (s *session) reconcileMembers(ctx context.Context) {
 			timer.Reset(reconcileBackoff)
 		}
 	}
+}
+
+// recordEndpoints stores the endpoints of the voters in the log. Raft needs a removed voter until
+// its membership has changed too, even if this node restarts in between.
+func (s *session) recordEndpoints() {
+	voters := s.e.voters.list()
+	if !s.e.voters.dynamic() || slices.Equal(voters, s.recorded) {
+		return
+	}
+	for _, v := range voters {
+		if s.e.pins.recordEndpoint(v) != nil {
+			return // the engine has failed
+		}
+	}
+	s.recorded = voters
 }
 
 // resignOnRequest serves Engine.Resign. It has its own goroutine, because a membership change waits
@@ -64,7 +86,8 @@ func (s *session) resignOnRequest(ctx context.Context) {
 
 // reconcileOnce makes one change, and reports whether there is more to do.
 func (s *session) reconcileOnce(ctx context.Context) bool {
-	if l, _ := s.e.leadership.current(); !l.Leading {
+	l, _ := s.e.leadership.current()
+	if !l.Leading {
 		return false
 	}
 	for _, v := range s.e.voters.list() {
@@ -73,9 +96,11 @@ func (s *session) reconcileOnce(ctx context.Context) bool {
 			s.e.pinIfUnknown(v.peer())
 		}
 	}
-	next, ok := nextChange(s.serverOf, s.servers(), s.e.voters.list(), s.e.voters.invitedList(), s.e.own)
+	members := s.servers()
+	next, ok := nextChange(s.serverOf, members, s.e.voters.list(), s.e.voters.invitedList(), s.own)
 	if !ok {
 		s.e.resigned.Store(0)
+		s.settle(ctx, l.Epoch, members)
 		return false
 	}
 	var future raft.Future
@@ -94,8 +119,8 @@ func (s *session) reconcileOnce(ctx context.Context) bool {
 			s.transferAfterRemoval(ctx)
 			return true
 		}
-		// This node was elected again. The successor may need its vote, but no longer know its
-		// address.
+		// This node was elected again. A successor of an earlier release may need its vote, but no
+		// longer know its address.
 		future = s.raft.RemoveServer(next.id, 0, enqueueStep)
 	}
 	err := s.call(ctx, func() raft.Future { return future })
@@ -204,10 +229,15 @@ func (s *session) transferLeadership(ctx context.Context, level zerolog.Level, m
 // transferTo transfers the leadership to a server. If that fails, the session ends.
 func (s *session) transferTo(ctx context.Context, successor raft.Server) {
 	if err := s.requestTransfer(ctx, successor); err != nil && ctx.Err() == nil && s.e.fail.get() == nil {
-		select {
-		case s.restart <- fmt.Errorf("%w: %w", errTransfer, err):
-		default:
-		}
+		s.requestRestart(fmt.Errorf("%w: %w", errTransfer, err))
+	}
+}
+
+// requestRestart ends the session, so that the engine starts another. It does not block.
+func (s *session) requestRestart(cause error) {
+	select {
+	case s.restart <- cause:
+	default:
 	}
 }
 
@@ -249,17 +279,6 @@ func (e *Engine) Member(v Voter) (Membership, <-chan struct{}) {
 	return Membership{Member: ok, Votes: ok && m.Suffrage == raft.Voter, CaughtUp: s.caughtUp(id)}, changed
 }
 
-// Settled reports whether Raft's membership matches the voters, apart from the removal of this
-// node.
-func (e *Engine) Settled() bool {
-	s := e.session.Load()
-	if s == nil {
-		return false
-	}
-	next, more := nextChange(s.serverOf, s.servers(), e.voters.list(), e.voters.invitedList(), e.own)
-	return !more || next.do == changeResign
-}
-
 // IsMember reports whether this node is a member of the quorum, according to its own log. known is
 // false while Raft is not running.
 func (e *Engine) IsMember() (member, known bool) {
@@ -267,7 +286,7 @@ func (e *Engine) IsMember() (member, known bool) {
 	if s == nil {
 		return false, false
 	}
-	_, member = s.member(e.own)
+	_, member = s.member(s.own)
 	return member, true
 }
 

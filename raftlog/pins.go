@@ -74,6 +74,21 @@ func (p *pins) check(who peerID) error {
 	return nil
 }
 
+func endpointKey(id protocol.NodeID) []byte { return fmt.Appendf(nil, "Endpoint/%d", id) }
+
+// lastEndpoint returns where a node was when the metadata log last listed it as a voter.
+func (p *pins) lastEndpoint(id protocol.NodeID) (string, bool) {
+	raw, err := p.logs.db.Get(endpointKey(id))
+	return string(raw), err == nil
+}
+
+func (p *pins) recordEndpoint(v Voter) error {
+	if known, _ := p.lastEndpoint(v.ID); known == v.Endpoint {
+		return nil
+	}
+	return p.logs.write("record an endpoint", func() error { return p.logs.db.Set(endpointKey(v.ID), []byte(v.Endpoint)) })
+}
+
 func storeKey(id raft.ServerID) []byte { return []byte("Store/" + string(id)) }
 
 // checkStore pins a member's store ID on first contact. It refuses a voter with another store ID,

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -27,6 +28,7 @@ const stopTimeout = 10 * time.Second
 // session is one run of the library, from NewRaft to its shutdown.
 type session struct {
 	e         *Engine
+	own       raft.ServerID // this node's server ID
 	raft      *raft.Raft
 	fsm       *fsm
 	streams   *streams
@@ -38,11 +40,15 @@ type session struct {
 	resigning chan struct{} // size 1: Engine.Resign was called
 	restart   chan error    // size 1: the library must be restarted
 	ended     chan struct{} // closed when the library has been shut down
+
+	settled atomic.Pointer[[]raft.Server] // see settle
+	// recorded are the voters whose endpoints are in the store. It belongs to reconcileMembers.
+	recorded []Voter
 }
 
 // elect starts an election at once if this node is a voter, and reports whether it is.
 func (s *session) elect(ctx context.Context) bool {
-	if _, votes := s.membership(s.e.own); !votes {
+	if _, votes := s.membership(s.own); !votes {
 		return false
 	}
 	return s.trans.inject(ctx, &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}})
@@ -63,7 +69,7 @@ func (s *session) poke() { poke(s.wake) }
 // newSession assembles a session without starting it. ctx ends when the session begins to stop.
 func (e *Engine) newSession(ctx context.Context) *session {
 	s := &session{
-		e: e, fsm: newFSM(e.cfg.StateMachine, e.fail, e.applied),
+		e: e, own: e.own, fsm: newFSM(e.cfg.StateMachine, e.fail, e.applied),
 		wake: make(chan struct{}, 1), reconcile: make(chan struct{}, 1), restart: make(chan error, 1),
 		resigning: make(chan struct{}, 1), ended: make(chan struct{}),
 	}
@@ -89,7 +95,7 @@ func (e *Engine) newSession(ctx context.Context) *session {
 }
 
 // runSession starts the library and returns after it has stopped. The result is nil if ctx is done,
-// errSnapshotLoop, errTransfer, or the fatal error.
+// errSnapshotLoop, errTransfer, errReadmitted, or the fatal error.
 func (e *Engine) runSession(ctx context.Context) error {
 	watchCtx, stopWatch := context.WithCancel(ctx)
 	defer stopWatch()
@@ -265,6 +271,7 @@ func (s *session) watch(ctx context.Context) {
 			}
 		case seq != taken && s.assumeLeadership(ctx, seq):
 			taken = seq
+			s.pokeReconcile() // the previous leader may have left a change incomplete
 		}
 		l := e.leadership.elected()
 		if l.Leader == protocol.NoNode || (l.Leader == written.LeaderID && l.Epoch == written.LeaderEpoch && written.CurrentVoters != nil) {
@@ -325,7 +332,7 @@ func (s *session) assumeLeadership(ctx context.Context, seq uint64) bool {
 // alone reports whether this node is the only voter.
 func (s *session) alone() bool {
 	voters := slices.DeleteFunc(slices.Clone(s.servers()), func(m raft.Server) bool { return m.Suffrage != raft.Voter })
-	return len(voters) == 1 && voters[0].ID == s.e.own
+	return len(voters) == 1 && voters[0].ID == s.own
 }
 
 // servers returns the latest membership in this node's log.
@@ -385,7 +392,7 @@ func (s *session) requestTransfer(ctx context.Context, to raft.Server) error {
 func (s *session) successor() (raft.Server, bool) {
 	last, term := s.raft.LastIndex(), s.raft.CurrentTerm()
 	for _, srv := range s.servers() {
-		if srv.ID != s.e.own && srv.Suffrage == raft.Voter && s.e.acks.in(srv.ID, term).index >= last {
+		if srv.ID != s.own && srv.Suffrage == raft.Voter && s.e.acks.in(srv.ID, term).index >= last {
 			return srv, true
 		}
 	}
@@ -405,7 +412,7 @@ func (s *session) replaceable() bool {
 			continue
 		}
 		voters++
-		if srv.ID != s.e.own && time.Since(s.e.acks.in(srv.ID, term).contact) < s.e.cfg.FetchTimeout {
+		if srv.ID != s.own && time.Since(s.e.acks.in(srv.ID, term).contact) < s.e.cfg.FetchTimeout {
 			responding++
 		}
 	}

@@ -69,15 +69,15 @@ func (w *silence) run(ctx context.Context) {
 
 // poll reports whether a majority would vote for this node.
 func (w *silence) poll(ctx context.Context) bool {
-	if _, votes := w.membership(w.e.own); !votes {
+	if _, votes := w.membership(w.own); !votes {
 		return false
 	}
-	req := &raft.RequestPreVoteRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(w.e.own), Addr: []byte(w.e.own)}}
+	req := &raft.RequestPreVoteRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(w.own), Addr: []byte(w.own)}}
 	req.LastLogIndex, req.LastLogTerm = w.lastEntry()
 	servers, others := w.servers(), 0
 	grants := make(chan bool, len(servers)) // a late response never blocks
 	for _, peer := range servers {
-		if peer.ID != w.e.own && peer.Suffrage == raft.Voter {
+		if peer.ID != w.own && peer.Suffrage == raft.Voter {
 			others++
 			w.calls.Go(func() {
 				var resp raft.RequestPreVoteResponse

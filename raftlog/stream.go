@@ -212,13 +212,15 @@ func (s *streams) checkHello(h hello) error {
 	case h.Caller.Node == s.self.Node:
 		return fmt.Errorf("%s has the same id as this node", h.Caller)
 	}
-	switch _, known := s.voters.endpoint(peerID{Node: h.Caller.Node}); {
+	_, listed := s.voters.endpoint(peerID{Node: h.Caller.Node})
+	member, _ := s.member(h.server()) // a removed voter stays one until Raft has followed the log
+	switch {
 	case h.Caller.Directory == protocol.ZeroUUID:
 		return fmt.Errorf("%s has no directory id", h.Caller)
 	case h.ByDirectory && s.voters.dynamic():
 		// Its server ID includes its directory, so it cannot impersonate a voter. Accept it even if
 		// this node does not know it yet, because it may be the leader.
-	case h.ByDirectory || !known:
+	case h.ByDirectory || !listed && !member:
 		return fmt.Errorf("%s is not among the voters that %s knows", h.Caller, s.self)
 	default:
 		if err := s.pins.check(h.Caller); err != nil {
@@ -248,6 +250,9 @@ func (s *streams) Accept() (net.Conn, error) {
 func (s *streams) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	peer := peerOf(raft.ServerID(address))
 	endpoint, ok := s.voters.endpoint(peer)
+	if !ok {
+		endpoint, ok = s.pins.lastEndpoint(peer.Node)
+	}
 	if !ok {
 		return nil, fmt.Errorf("no endpoint known for Raft server %q", address)
 	}

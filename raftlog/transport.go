@@ -27,6 +27,7 @@ import (
 //   - A vote request is retried on a new connection if the pooled one was closed.
 //   - A failed call that carries entries returns only when the peer is back. Otherwise the library
 //     could still be in a backoff of up to 10 s at that time.
+//   - A member learns of its removal only once that is committed.
 //   - Incoming requests are screened for data that would make the library panic.
 //   - Each peer's acknowledgements are recorded, because the library does not expose them.
 type transport struct {
@@ -205,8 +206,11 @@ func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, r
 	if req.Term != 0 && req.Term == t.silenced.Load() {
 		return errResigned
 	}
-	sent, last := time.Now(), t.lastIndex()
 	limitBytes(req)
+	if err := t.holdRemoval(id, req); err != nil {
+		return err
+	}
+	sent, last := time.Now(), t.lastIndex()
 	if err := t.noted(id, t.counted(t.NetworkTransport.AppendEntries(id, target, req, resp))); err != nil {
 		if !heartbeat(req) {
 			t.awaitResponse(id, req.Term, t.leads)
