@@ -181,7 +181,7 @@ func (b *Broker) start(ctx, background context.Context, h *heartbeater, group *s
 	if b.cfg.Load != nil {
 		loading := ctx
 		if b.cfg.PreviousEpoch >= 0 {
-			// Only logs that were opened and closed get a clean-shutdown marker with the new epoch.
+			// Opening the logs removes their clean-shutdown marker, and only closing them writes a new one.
 			// They need no recovery, so the shutdown can wait for them.
 			loading = context.WithoutCancel(ctx)
 		}

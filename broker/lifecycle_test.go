@@ -656,6 +656,26 @@ func TestStopDuringStart(t *testing.T) {
 	}
 }
 
+// The caller needs the broker epoch to keep the logs marked as clean.
+func TestStopWaitsBrieflyForARegistrationInFlight(t *testing.T) {
+	for _, silent := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newCluster(t)
+			c.silent = silent
+			cfg := c.config()
+			cfg.PreviousEpoch = 42
+			b, stop := startBroker(t, cfg)
+			synctest.Wait() // the request is on its way
+			began := time.Now()
+			err := stop()
+			if registered := b.Epoch() >= 0; registered == silent || !silent && err != nil || time.Since(began) > 2*time.Second {
+				t.Errorf("silent controller %t: epoch %d and %v after %v", silent, b.Epoch(), err, time.Since(began))
+			}
+			time.Sleep(time.Second) // for records that are still in flight
+		})
+	}
+}
+
 // The caller can mark the shutdown as clean only if Load has completed.
 func TestStopDuringLoadInterruptsOnlyARecovery(t *testing.T) {
 	for previous, want := range map[protocol.BrokerEpoch]error{-1: context.Canceled, 42: nil} {

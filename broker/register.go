@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -30,7 +31,7 @@ func (b *Broker) register(ctx context.Context) (protocol.BrokerEpoch, error) {
 	defer cancel()
 	var last error
 	for backoff := firstRegistrationBackoff; ; backoff = min(2*backoff, maxRegistrationBackoff) {
-		epoch, err := b.tryToRegister(ctx)
+		epoch, err := b.registerDespiteStop(ctx)
 		if err == nil {
 			return epoch, nil
 		}
@@ -46,6 +47,32 @@ func (b *Broker) register(ctx context.Context) (protocol.BrokerEpoch, error) {
 			return -1, fmt.Errorf("register broker %d: %w: %w", b.cfg.NodeID, context.Cause(ctx), last)
 		}
 	}
+}
+
+// registrationGrace is how long a broker that is told to stop waits for a registration in flight.
+const registrationGrace = 2 * time.Second
+
+// registerDespiteStop is tryToRegister for the first registration. After a clean shutdown it
+// outlasts ctx briefly: the controller may already have assigned a broker epoch, and the logs
+// count as clean only if their marks get it.
+func (b *Broker) registerDespiteStop(ctx context.Context) (protocol.BrokerEpoch, error) {
+	if b.cfg.PreviousEpoch < 0 || ctx.Err() != nil {
+		return b.tryToRegister(ctx)
+	}
+	deadline, _ := ctx.Deadline()
+	attempt, cancel := context.WithDeadline(context.WithoutCancel(ctx), deadline)
+	var watcher sync.WaitGroup
+	defer watcher.Wait()
+	defer cancel()
+	watcher.Go(func() {
+		select {
+		case <-attempt.Done():
+		case <-ctx.Done():
+			wait.Sleep(attempt, registrationGrace)
+			cancel()
+		}
+	})
+	return b.tryToRegister(attempt)
 }
 
 func (b *Broker) tryToRegister(ctx context.Context) (protocol.BrokerEpoch, error) {

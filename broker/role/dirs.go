@@ -9,8 +9,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/klamm/klamm/internal/logfile/cleanmark"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage"
+	"github.com/klamm/klamm/storage/vfs"
 )
 
 // watchDirs takes the replicas of a failed log directory offline and reports it to the controller,
@@ -95,4 +97,18 @@ func previousEpoch(dirs []*storage.Dir) protocol.BrokerEpoch {
 		previous = epoch
 	}
 	return previous
+}
+
+// renewCleanMarks is for a broker that ends without having loaded its logs. If it has registered,
+// the controller takes only the new epoch as proof of a clean shutdown.
+func (r *role) renewCleanMarks(previous protocol.BrokerEpoch) {
+	epoch := r.broker.Epoch()
+	if epoch < 0 {
+		return
+	}
+	for _, dir := range r.LogDirs() {
+		if err := cleanmark.Renew(vfs.OS(), dir.Path(), previous, epoch); err != nil {
+			r.Log.Warn().Err(err).Str("path", dir.Path()).Msg("cannot renew the mark of a clean shutdown; the next start will count as unclean")
+		}
+	}
 }

@@ -67,6 +67,7 @@ func Run(ctx context.Context, p host.BrokerParams) error {
 	})
 	err = r.broker.Run(ctx)
 	if r.services == nil {
+		r.renewCleanMarks(cfg.PreviousEpoch)
 		return errors.Join(err, listeners.Stop())
 	}
 	r.services.tasks.Wait()
