@@ -43,7 +43,8 @@ func (s *Store) expireIdleProducers(loaded time.Time) time.Duration {
 func (l *Log) dropIdleProducers(loaded time.Time, nowMs, restoredUntilMs int64) {
 	// A restored state has only its client's timestamp, which may be old although the producer is
 	// about to retry. The log's latest producers are therefore given time to return.
-	latest, idleMs := l.latestProducersFrom(), crowdedExpiration.Milliseconds()
+	idleMs := crowdedExpiration.Milliseconds()
+	latest := l.latestProducersFrom(restoredUntilMs - idleMs)
 	l.dropProducers(func(p *producer.Entry) bool {
 		restoredIdle := isRestored(p, loaded) && 0 <= p.LastTimestamp && p.LastTimestamp <= restoredUntilMs-idleMs && lastOffsetOf(p) < latest
 		return p.TxnFirstOffset == producer.NoTxn && (p.SeenMs <= nowMs-idleMs || restoredIdle)
@@ -64,19 +65,23 @@ func (l *Log) newestRestoredTimestamp(loaded time.Time) (newestMs int64) {
 	return newestMs
 }
 
-// latestProducersFrom returns the lowest last offset among the reservedProducers that wrote last.
-func (l *Log) latestProducersFrom() int64 {
+// latestProducersFrom returns the lowest last offset among the reservedProducers that wrote last,
+// and among those with a timestamp after recentMs. Whoever wrote after one of these is recent too.
+func (l *Log) latestProducersFrom(recentMs int64) int64 {
 	l.mu.Lock()
-	offsets := make([]int64, 0, len(l.producers.ByID))
+	offsets, recent := make([]int64, 0, len(l.producers.ByID)), l.leo
 	for _, p := range l.producers.ByID {
 		offsets = append(offsets, lastOffsetOf(p))
+		if p.Count > 0 && p.Batches[p.Count-1].Timestamp > recentMs {
+			recent = min(recent, lastOffsetOf(p))
+		}
 	}
 	l.mu.Unlock()
 	if len(offsets) <= reservedProducers {
 		return -1
 	}
 	slices.Sort(offsets)
-	return offsets[len(offsets)-reservedProducers]
+	return min(recent, offsets[len(offsets)-reservedProducers])
 }
 
 func lastOffsetOf(p *producer.Entry) int64 {

@@ -362,8 +362,9 @@ func (s *State) stableAfter(txn endedTxn) int64 {
 }
 
 // Expired reports whether a producer has no open transaction and has been idle for afterMs.
+// Unlike in Kafka its timestamps do not count, because a mirror or a replay writes old ones.
 func (p *Entry) Expired(nowMs, afterMs int64) bool {
-	return p.TxnFirstOffset == NoTxn && nowMs-p.LastTimestamp >= afterMs
+	return p.TxnFirstOffset == NoTxn && nowMs-p.SeenMs >= afterMs
 }
 
 // Fences returns the error for a batch of an earlier epoch.

@@ -56,9 +56,11 @@ func (h History) Restore(from, end int64, aborted func(producer.AbortedTxn)) (Re
 		return Restored{}, err
 	}
 	r := Restored{State: producer.NewState(), Snapshot: offset}
+	writes := writeTimes{History: &h}
 	for _, p := range entries {
 		r.Transactional = r.Transactional || p.CoordinatorEpoch >= 0
-		if p.SeenMs = h.Now.UnixMilli(); h.ExpirationMs == 0 || !p.Expired(p.SeenMs, h.ExpirationMs) {
+		if !writes.expired(&p) {
+			p.SeenMs = h.Now.UnixMilli()
 			r.Load(p)
 		}
 	}
@@ -77,6 +79,53 @@ func (h History) Restore(from, end int64, aborted func(producer.AbortedTxn)) (Re
 		return nil
 	})
 	return r, err
+}
+
+// writeTimes finds out when the producers of a snapshot wrote last. The snapshot has only their
+// own timestamps, but no batch is newer than the modification time of its segment.
+type writeTimes struct {
+	*History
+	// bases are the segments, and modifiedMs the times that were read. Both are filled on demand.
+	bases      []int64
+	modifiedMs map[int64]int64
+}
+
+// expired reports whether a producer has certainly been idle for ExpirationMs.
+func (w *writeTimes) expired(p *producer.Entry) bool {
+	cutoffMs := w.Now.UnixMilli() - w.ExpirationMs
+	if w.ExpirationMs == 0 || p.TxnFirstOffset != producer.NoTxn || p.LastTimestamp > cutoffMs {
+		return false
+	}
+	// Without a batch, the timestamp is that of a marker, which a broker has set.
+	return p.Count == 0 || w.latestMs(p.Batches[p.Count-1].LastOffset) <= cutoffMs
+}
+
+// latestMs returns a time at or after the append of an offset. For one that is no longer on this
+// disk, that is the time of the first segment. If the files cannot be read, it is the present.
+func (w *writeTimes) latestMs(offset int64) int64 {
+	if w.modifiedMs == nil {
+		names, _ := w.listing()
+		w.bases, w.modifiedMs = slices.Sorted(slices.Values(Offsets(names, LogSuffix))), map[int64]int64{}
+	}
+	if len(w.bases) == 0 {
+		return w.Now.UnixMilli()
+	}
+	after, _ := slices.BinarySearch(w.bases, offset+1)
+	base := w.bases[max(after-1, 0)]
+	if _, known := w.modifiedMs[base]; !known {
+		w.modifiedMs[base] = w.Now.UnixMilli()
+		if info, err := w.FS.Stat(filepath.Join(w.Dir, FileName(base, LogSuffix))); err == nil {
+			w.modifiedMs[base] = info.Modified.UnixMilli()
+		}
+	}
+	return w.modifiedMs[base]
+}
+
+func (h History) listing() ([]vfs.Entry, error) {
+	if h.Listing != nil {
+		return h.Listing, nil
+	}
+	return h.FS.ReadDir(h.Dir)
 }
 
 // closeCompacted ends those open transactions of a snapshot whose first records are gone. The
@@ -103,12 +152,9 @@ func (h History) closeCompacted(state *producer.State, snapshot []producer.Entry
 
 // snapshot returns the latest valid snapshot that is not above limit, and its offset.
 func (h History) snapshot(limit int64) ([]producer.Entry, int64, error) {
-	names := h.Listing
-	if names == nil {
-		var err error
-		if names, err = h.FS.ReadDir(h.Dir); err != nil {
-			return nil, 0, err
-		}
+	names, err := h.listing()
+	if err != nil {
+		return nil, 0, err
 	}
 	offsets := Offsets(names, SnapshotSuffix)
 	for offset := range h.Unwritten {
