@@ -25,6 +25,11 @@ func (s *Store) expireIdleProducers(loaded time.Time) time.Duration {
 	for _, l := range s.everyLog() {
 		l.dropIdleProducers(loaded, nowMs, min(nowMs, l.newestRestoredTimestamp(loaded)))
 	}
+	for idle := crowdedExpiration - expirationStep; idle >= shortestExpiration && s.producerLimit.crowded(); idle -= expirationStep {
+		for _, l := range s.everyLog() {
+			l.dropProducers(func(p *producer.Entry) bool { return p.Expired(nowMs, idle.Milliseconds()) })
+		}
+	}
 	if s.producerLimit.reached() {
 		for _, l := range s.everyLog() {
 			l.dropIdleProducers(loaded, nowMs, nowMs)
@@ -47,7 +52,7 @@ func (l *Log) dropIdleProducers(loaded time.Time, nowMs, restoredUntilMs int64) 
 	latest := l.latestProducersFrom(restoredUntilMs - idleMs)
 	l.dropProducers(func(p *producer.Entry) bool {
 		restoredIdle := isRestored(p, loaded) && 0 <= p.LastTimestamp && p.LastTimestamp <= restoredUntilMs-idleMs && lastOffsetOf(p) < latest
-		return p.TxnFirstOffset == producer.NoTxn && (p.SeenMs <= nowMs-idleMs || restoredIdle)
+		return p.Expired(nowMs, idleMs) || restoredIdle && p.TxnFirstOffset == producer.NoTxn
 	})
 }
 

@@ -2,10 +2,12 @@ package storage
 
 import (
 	"context"
+	"runtime"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/klamm/klamm/internal/base/resources"
 	"github.com/klamm/klamm/protocol/batch"
 	"github.com/klamm/klamm/storage/vfs"
 )
@@ -126,4 +128,55 @@ func TestOldTimestampsDoNotMakeARestoredProducerIdleNearTheLimit(t *testing.T) {
 			t.Error("the retry was appended")
 		}
 	})
+}
+
+func TestLongestIdleProducersMakeRoomOnceTheirRetriesHaveEnded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const half = 2 * reservedProducers
+		s := newProducerStore(t, 2*half)
+		defer s.run()()
+		for id := range int64(2 * half) {
+			if id == half {
+				time.Sleep(3 * time.Minute)
+			}
+			s.send(id, time.Now())
+		}
+		time.Sleep(3 * time.Minute)
+		s.send(1000, time.Now())
+		for id := int64(half); id < 2*half; id++ {
+			if !s.send(id, time.Now()) {
+				t.Fatalf("the retry of producer %d was appended after three minutes", id)
+			}
+		}
+	})
+}
+
+// A job that starts a producer for each run must work on a small node, within the share of its memory.
+func TestBudgetOfProducerStatesFollowsTheirSize(t *testing.T) {
+	const memory, partitions, producers = 256 << 20, 100, 1400
+	s := newProducerStore(t, resources.Limits{MemoryBytes: memory}.Budget().ProducerStates)
+	for id := range int64(producers) {
+		b := s.firstBatch(id, time.Now())
+		for partition := range int32(partitions) {
+			if _, err := createTest(t, s.Store, partition).AppendAsLeader(b, 0, AppendOptions{}); err != nil {
+				t.Fatalf("producer %d: %v", id, err)
+			}
+		}
+	}
+	heap := func() int64 {
+		var stats runtime.MemStats
+		runtime.GC()
+		runtime.GC() // the first leaves what is in pools
+		runtime.ReadMemStats(&stats)
+		return int64(stats.HeapAlloc)
+	}
+	full := heap()
+	for _, l := range s.everyLog() {
+		l.ExpireProducers(time.Now().Add(48 * time.Hour))
+	}
+	each := (full - heap()) / (partitions * producers)
+	if atLimit := each * s.producerLimit.max; atLimit > memory/8 {
+		t.Errorf("a state takes %d bytes, so the limit allows %d MiB, more than an eighth of the memory", each, atLimit>>20)
+	}
+	t.Logf("a state takes %d bytes", each)
 }

@@ -18,6 +18,9 @@ const (
 	// crowdedExpiration replaces producer.id.expiration.ms near the limit. It is far above
 	// the default delivery.timeout.ms, after which a producer no longer retries a batch.
 	crowdedExpiration = 15 * time.Minute
+	// While that makes too little room, the expiration falls by expirationStep to shortestExpiration,
+	// which is the longest default delivery timeout of the common clients, that of librdkafka.
+	shortestExpiration, expirationStep = 5 * time.Minute, 2 * time.Minute
 	// crowdedInterval is the pause after an expiry that has not made enough room.
 	crowdedInterval = 30 * time.Second
 )

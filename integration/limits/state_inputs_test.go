@@ -60,7 +60,7 @@ var stateInputs = []struct {
 		s.CreateOn("wide", slices.Repeat([][]int32{{1}}, 100)...)
 		return func(c connection, i int) protocol.Error { return c.commit(commitOf(7, fmt.Sprint("group-", i), 100)) }
 	}},
-	{"producers", 200, 3000, 1, protocol.ErrThrottlingQuotaExceeded, "producer states", func(s *smallNode) stateStep {
+	{"producers", 200, 6500, 1, protocol.ErrThrottlingQuotaExceeded, "producer states", func(s *smallNode) stateStep {
 		s.CreateOn("wide", slices.Repeat([][]int32{{1}}, 100)...)
 		return func(c connection, i int) protocol.Error {
 			return c.produce(produceOf("wide", 100, batchOf(batch.Options{Producer: &batch.Producer{ID: 1e6 + int64(i)}}, 1)))

@@ -9,7 +9,7 @@ const mib = 1 << 20
 
 // Estimated heap bytes of the objects that are limited by count.
 const (
-	producerStateBytes    = 256
+	producerStateBytes    = 224
 	sessionPartitionBytes = 256
 	connectionBytes       = 32 << 10
 )
@@ -68,7 +68,7 @@ func (l Limits) Budget() Budget {
 		ShareBytes:           l.MemoryBytes / 32,
 		SharePartitionBytes:  l.MemoryBytes / 8,
 		RemoteReadBytes:      min(l.MemoryBytes/16, 512*mib),
-		ProducerStates:       int(l.MemoryBytes / 16 / producerStateBytes),
+		ProducerStates:       int(l.MemoryBytes / 8 / producerStateBytes),
 		SessionPartitions:    int(l.MemoryBytes / 16 / sessionPartitionBytes),
 	}
 }
