@@ -59,7 +59,9 @@ func (c *Controller) Heartbeat(req *kmsg.BrokerHeartbeatRequest, deadline time.T
 		marked = protocol.UUID(value)
 	}
 	// A heartbeat does not count toward maxQueuedBytes, so that large queued requests cannot expire
-	// a session.
+	// a session. So it must not keep its tagged fields, which may be large.
+	req = new(*req)
+	req.UnknownTags = kmsg.Tags{}
 	p = newPending(nil, "BrokerHeartbeat", "", deadline, func(a *activeState, resp **kmsg.BrokerHeartbeatResponse) (decision, error) {
 		if b, ok := a.pending.Broker(id); ok && int64(b.Epoch) == req.BrokerEpoch {
 			a.noteLogs(b, logs, p.op.received)
@@ -165,6 +167,9 @@ func (c *Controller) RegisterController(req *kmsg.ControllerRegistrationRequest,
 
 // AllocateProducerIDs allocates a block of producer IDs.
 func (c *Controller) AllocateProducerIDs(req *kmsg.AllocateProducerIDsRequest, deadline time.Time) *Pending[*kmsg.AllocateProducerIDsResponse] {
+	// Without its tagged fields, the request is too small to count toward maxQueuedBytes.
+	req = new(*req)
+	req.UnknownTags = kmsg.Tags{}
 	p := newPending(nil, "AllocateProducerIds", "", deadline, func(a *activeState, resp **kmsg.AllocateProducerIDsResponse) (decision, error) {
 		records, r, err := decide.AllocateProducerIDs(a.pending, req)
 		*resp = r

@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
 )
@@ -67,7 +68,10 @@ func (h *handlers) open(outer *server.Request) (*server.Request, error) {
 	}
 	inside := kmsg.RequestForKey(header.Key)
 	inside.SetVersion(header.Version)
-	if err := inside.ReadFrom(body); err != nil {
+	if err = inside.ReadFrom(body); err == nil {
+		inside, err = wire.Compact(inside, outer.FrameSize)
+	}
+	if err != nil {
 		return nil, protocol.Errorf(protocol.ErrUnsupportedVersion, "decode key %d version %d in the envelope: %v", header.Key, header.Version, err)
 	}
 	client := &server.Conn{

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -47,7 +48,12 @@ func (c *Conn) decode(ctx context.Context, req *Request, body []byte) (*lease, e
 	case s.entries > cfg.entryLimit():
 		return nil, tooLarge(req.Key, "array entries", s.entries, cfg.entryLimit())
 	}
-	return cfg.Memory.handle.acquire(ctx, c, (s.entries+s.taggedStructs)*handledPerEntry+2*int64(structure))
+	if s.opaqueFields > 0 && req.Key != protocol.KeyProduce { // a Produce does not outlive its frame
+		if req.Body, err = wire.Compact(req.Body, len(body)); err != nil {
+			return nil, fmt.Errorf("%w: key %d version %d: %w", errDecode, req.Key, req.Version, err)
+		}
+	}
+	return cfg.Memory.handle.acquire(ctx, c, (s.entries+s.taggedStructs)*handledPerEntry+s.taggedFields*decodedPerTag+2*int64(structure))
 }
 
 func tooLarge(key int16, what string, n, limit int64) error {

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"encoding/binary"
 	"reflect"
 	"sync"
 
@@ -12,7 +13,9 @@ type shape struct {
 	entries       int64 // of all arrays
 	fixedBytes    int64 // numbers, UUIDs and length prefixes, as encoded
 	stringBytes   int64
-	opaqueBytes   int64 // of byte fields, which kmsg does not copy
+	opaqueBytes   int64 // of byte fields and unknown tagged fields, which kmsg does not copy
+	opaqueFields  int64 // their number; even an empty one refers to the decoded buffer
+	taggedFields  int64 // unknown ones
 	taggedStructs int64 // with unknown tagged fields, which kmsg keeps in a map
 	longestString int
 }
@@ -48,7 +51,11 @@ type layout struct {
 	fields []*layout // of a struct, those that vary
 }
 
-const lengthPrefixBytes = 4
+const (
+	lengthPrefixBytes = 4
+	// tagHeaderBytes is the most that a tagged field's key and length take.
+	tagHeaderBytes = 2 * binary.MaxVarintLen32
+)
 
 func newLayout(t reflect.Type) *layout {
 	l := &layout{kind: t.Kind()}
@@ -85,7 +92,7 @@ func (s *shape) add(v reflect.Value, l *layout, limit int64) {
 		s.longestString = max(s.longestString, v.Len())
 	case reflect.Map:
 		if !v.IsZero() {
-			s.taggedStructs++
+			s.addTags(v.Addr().Interface().(*kmsg.Tags))
 		}
 	case reflect.Pointer:
 		if !v.IsNil() {
@@ -99,7 +106,10 @@ func (s *shape) add(v reflect.Value, l *layout, limit int64) {
 	case reflect.Slice:
 		n := v.Len()
 		if l.elem == nil {
-			s.opaqueBytes += int64(n)
+			if !v.IsNil() {
+				s.opaqueFields++
+				s.opaqueBytes += int64(n)
+			}
 			return
 		}
 		s.entries += int64(n)
@@ -108,4 +118,13 @@ func (s *shape) add(v reflect.Value, l *layout, limit int64) {
 			s.add(v.Index(i), l.elem, limit)
 		}
 	}
+}
+
+func (s *shape) addTags(tags *kmsg.Tags) {
+	n := int64(tags.Len())
+	s.taggedStructs++
+	s.taggedFields += n
+	s.opaqueFields += n
+	s.fixedBytes += lengthPrefixBytes + n*tagHeaderBytes
+	tags.Each(func(_ uint32, value []byte) { s.opaqueBytes += int64(len(value)) })
 }

@@ -19,6 +19,8 @@ const (
 	// handledPerEntry estimates what a handler and its response allocate for one
 	// array entry of the request.
 	handledPerEntry = 512
+	// decodedPerTag is what an unknown tagged field takes in its map, besides its value.
+	decodedPerTag = 80
 )
 
 // structureSize returns the bytes of a request's body that are structure; ok
