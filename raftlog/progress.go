@@ -7,6 +7,8 @@ import (
 	"slices"
 	"sync/atomic"
 	"time"
+
+	"github.com/klamm/klamm/internal/base/wait"
 )
 
 // The library sets one deadline for a whole RPC on the sending side, which a slow link
@@ -40,7 +42,7 @@ func (c *inboundConn) Read(p []byte) (int, error) {
 	_ = c.SetReadDeadline(deadline) // it fails on a closed connection, and so does Read
 	n, err := c.Conn.Read(p)
 	c.receiving = true
-	c.used.Store(time.Now().UnixNano())
+	c.used.Store(wait.Stamp(time.Now()))
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		_ = c.Conn.Close() // otherwise the library would wait again, to drain the snapshot
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/rs/zerolog"
 
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -61,7 +62,7 @@ type stream struct {
 	inbound bool
 	peer    protocol.NodeID // the caller of an inbound connection, once its preface is accepted
 	once    sync.Once
-	used    atomic.Int64 // Unix nanoseconds of an inbound connection's last read; 0 before its preface
+	used    atomic.Int64 // the wait.Stamp of an inbound connection's last read; 0 before its preface
 	opened  time.Time
 }
 
@@ -161,7 +162,7 @@ func (s *streams) take(conn net.Conn) {
 		return
 	}
 	c.peer = who.Node
-	c.used.Store(time.Now().UnixNano())
+	c.used.Store(wait.Stamp(time.Now()))
 	select {
 	case s.accepted <- &inboundConn{stream: c}:
 		s.log.Debug().Int32("peer", int32(who.Node)).Stringer("remote", conn.RemoteAddr()).Msg("accepted a Raft connection")

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/klamm/klamm/internal/base/wait"
 )
 
 const (
@@ -122,7 +124,7 @@ func (b *budget) stalledHolder(waiter *lease, now time.Time) *lease {
 			grace = longStallGrace
 		}
 		since := l.stalledSince.Load()
-		if since != 0 && now.Sub(time.Unix(0, since)) >= grace && (victim == nil || l.bytes > victim.bytes) {
+		if since != 0 && now.Sub(wait.FromStamp(since)) >= grace && (victim == nil || l.bytes > victim.bytes) {
 			victim = l
 		}
 	}
@@ -150,7 +152,7 @@ func (l *lease) release() {
 // waiting restarts the time after which the holder counts as stalled.
 func (l *lease) waiting() {
 	if l != nil {
-		l.stalledSince.Store(time.Now().UnixNano())
+		l.stalledSince.Store(wait.Stamp(time.Now()))
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/klamm/klamm/internal/base/tlsconn"
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -59,12 +60,12 @@ type Conn struct {
 	// clientID is the last client id: the next one is most often the same.
 	clientID string
 
-	// mutedUntil is when the next request may be read, in nanoseconds since 1970.
+	// mutedUntil is when the next request may be read, as a wait.Stamp.
 	mutedUntil atomic.Int64
 	// deferredSince is when a quota began to withhold records, likewise, or 0.
 	deferredSince atomic.Int64
-	// lastActive is when a request was last read or an answer written, in
-	// nanoseconds since 1970.
+	// lastActive is when a request was last read or an answer written, as a
+	// wait.Stamp.
 	lastActive atomic.Int64
 	// unanswered counts the answers that the writer has not written.
 	unanswered atomic.Int32
@@ -73,7 +74,7 @@ type Conn struct {
 	// clientGone tells that reading ended because the client is gone: answers
 	// that still wait are not written any more.
 	clientGone atomic.Bool
-	// graceEnd is when writes end for good, in nanoseconds since 1970; 0
+	// graceEnd is when writes end for good, as a wait.Stamp; 0
 	// while the connection is to go on.
 	graceEnd atomic.Int64
 
@@ -128,7 +129,7 @@ func newConn(s *Server, id uint64, nc net.Conn) *Conn {
 		c.session = new(session)
 	}
 	c.in = newInput(nc, c.tcpRaw, s.cfg.Memory)
-	c.lastActive.Store(time.Now().UnixNano())
+	c.lastActive.Store(wait.Stamp(time.Now()))
 	return c
 }
 
@@ -140,7 +141,7 @@ func (c *Conn) run(parent, ctx context.Context) {
 	// The end of ctx ends reads at once and leaves writes a moment.
 	stop := context.AfterFunc(ctx, func() {
 		end := time.Now().Add(shutdownGrace)
-		c.graceEnd.Store(end.UnixNano())
+		c.graceEnd.Store(wait.Stamp(end))
 		_ = c.netConn.SetReadDeadline(time.Unix(1, 0))
 		_ = c.netConn.SetWriteDeadline(end)
 	})

@@ -7,6 +7,8 @@ import (
 	"net/netip"
 	"sync"
 	"time"
+
+	"github.com/klamm/klamm/internal/base/wait"
 )
 
 // ConnectionLimits bound the connections of a node. Unlimited is what Kafka has
@@ -231,7 +233,7 @@ func (cs *Connections) expendableLocked(ip string, now time.Time) *Conn {
 		switch {
 		case !c.used.Load():
 			class = 3
-		case c.unanswered.Load() == 0 && now.Sub(time.Unix(0, c.lastActive.Load())) > expendableAfter:
+		case c.unanswered.Load() == 0 && now.Sub(wait.FromStamp(c.lastActive.Load())) > expendableAfter:
 			class = 2
 		case address != ip && cs.byIP[address] > cs.capacity/2:
 			class = 1

@@ -9,6 +9,7 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -21,7 +22,7 @@ var (
 // ends the connection once earlier answers have been written.
 func (c *Conn) dispatch(ctx context.Context, cancel context.CancelFunc, f *frame) error {
 	now := time.Now()
-	c.lastActive.Store(now.UnixNano())
+	c.lastActive.Store(wait.Stamp(now))
 	if c.session == nil {
 		c.used.Store(true)
 	} else if pass, err := c.checkSession(ctx, f, now); !pass {

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"syscall"
 	"time"
+
+	"github.com/klamm/klamm/internal/base/wait"
 )
 
 // never is a timeout beyond any life of a connection.
@@ -289,7 +291,7 @@ func (c *Conn) awaitByte(ctx context.Context) error {
 		if ctx.Err() != nil || !errors.Is(err, os.ErrDeadlineExceeded) {
 			return err
 		}
-		rest := idle - time.Duration(time.Now().UnixNano()-c.lastActive.Load())
+		rest := idle - time.Duration(wait.Stamp(time.Now())-c.lastActive.Load())
 		if c.unanswered.Load() > 0 {
 			rest = idle
 		}

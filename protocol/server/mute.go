@@ -3,6 +3,8 @@ package server
 import (
 	"context"
 	"time"
+
+	"github.com/klamm/klamm/internal/base/wait"
 )
 
 // unmuted is the value of mutedUntil once a mute has ended. It is 0 before the first.
@@ -14,7 +16,7 @@ func (c *Conn) Mute(d time.Duration) {
 	if d <= 0 {
 		return
 	}
-	until := time.Now().Add(d).UnixNano()
+	until := wait.Stamp(time.Now().Add(d))
 	for {
 		if old := c.mutedUntil.Load(); old >= until || c.mutedUntil.CompareAndSwap(old, until) {
 			return
@@ -28,7 +30,7 @@ func (c *Conn) WasMuted() bool { return c.mutedUntil.Load() != 0 }
 // SetDeferred records whether a quota withholds records from the connection's fetches.
 func (c *Conn) SetDeferred(deferred bool) {
 	if deferred {
-		c.deferredSince.CompareAndSwap(0, time.Now().UnixNano())
+		c.deferredSince.CompareAndSwap(0, wait.Stamp(time.Now()))
 	} else {
 		c.deferredSince.Store(0)
 	}
@@ -40,7 +42,7 @@ func (c *Conn) Deferred() (time.Duration, bool) {
 	if since == 0 {
 		return 0, false
 	}
-	return max(0, time.Since(time.Unix(0, since))), true
+	return max(0, time.Since(wait.FromStamp(since))), true
 }
 
 // LoggingIn reports whether the SASL login is still to come, so that Principal is not
@@ -55,7 +57,7 @@ func (c *Conn) awaitUnmuted(ctx context.Context, f *frame) error {
 			return nil
 		}
 		f.waiting()
-		err := pause(ctx, time.Until(time.Unix(0, until)))
+		err := pause(ctx, time.Until(wait.FromStamp(until)))
 		f.working()
 		if err != nil {
 			return err

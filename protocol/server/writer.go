@@ -65,7 +65,7 @@ func (c *Conn) runWriter(ctx context.Context, cancel context.CancelFunc) {
 		if broken || len(c.queue) == 0 {
 			check(c.writeHeld())
 		}
-		c.lastActive.Store(time.Now().UnixNano())
+		c.lastActive.Store(wait.Stamp(time.Now()))
 		if c.unanswered.Add(-1) == 0 {
 			wait.Signal(c.written)
 		}
@@ -243,6 +243,6 @@ func (c *Conn) setWriteDeadline() {
 	_ = c.netConn.SetWriteDeadline(time.Now().Add(c.server.cfg.WriteTimeout))
 	// Looked at last: whoever sets it also sets the deadline, afterwards.
 	if end := c.graceEnd.Load(); end != 0 {
-		_ = c.netConn.SetWriteDeadline(time.Unix(0, end))
+		_ = c.netConn.SetWriteDeadline(wait.FromStamp(end))
 	}
 }

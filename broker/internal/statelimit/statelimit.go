@@ -28,7 +28,7 @@ type Memory struct {
 	limit   int64
 	used    atomic.Int64
 	freed   atomic.Int64  // in total
-	refused atomic.Int64  // time of the last refusal, in nanoseconds since 1970
+	refused atomic.Int64  // time of the last refusal, as a wait.Stamp
 	wanted  chan struct{} // size 1: room is wanted
 }
 
@@ -61,7 +61,7 @@ func (m *Memory) Admits(bytes int64, isNew bool) bool {
 
 // Refuse records that a client was refused, and asks for room for its retry.
 func (m *Memory) Refuse() {
-	m.refused.Store(time.Now().UnixNano())
+	m.refused.Store(wait.Stamp(time.Now()))
 	wait.Signal(m.wanted)
 }
 
@@ -95,7 +95,7 @@ func (m *Memory) Reclaim(ctx context.Context, makeRoom func(context.Context)) {
 // Usage returns what health reports. The limit counts as reached while a refusal is recent, and
 // while less than a hundredth of the room for new objects is left.
 func (m *Memory) Usage() problem.Usage {
-	recent := time.Since(time.Unix(0, m.refused.Load())) < reportedFor
+	recent := time.Since(wait.FromStamp(m.refused.Load())) < reportedFor
 	return problem.Usage{Used: m.Used(), Limit: m.limit, Reached: recent || !m.Admits(max(m.limit/400*3, 1), true)}
 }
 
