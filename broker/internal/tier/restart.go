@@ -86,7 +86,11 @@ func (k task) continueFromBucket(ctx context.Context, m *remote.Manifest, r remo
 	}
 	err := k.t.LeadAfter(k.LeaderEpoch, c)
 	if err == nil {
-		k.t.event(k.s.log.Warn()).Int64("offset", m.End).Int64("end", r.LEO).Msg("the leader lacked records, and continues after those in remote storage")
+		if k.Config.Restoring {
+			k.t.event(k.s.log.Info()).Int64("offset", m.End).Msg("the restored partition continues after its records in remote storage")
+		} else {
+			k.t.event(k.s.log.Warn()).Int64("offset", m.End).Int64("end", r.LEO).Msg("the leader lacked records, and continues after those in remote storage")
+		}
 		err = k.restoreMarkers(ctx, m)
 	}
 	if err != nil {

@@ -3,10 +3,12 @@ package tier
 import (
 	"cmp"
 	"context"
+	"errors"
 	"sync"
 	"time"
 
 	"github.com/klamm/klamm/internal/remote"
+	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage"
 )
 
@@ -52,7 +54,15 @@ func (k task) upload(ctx context.Context, mayUpload bool) (more bool, _ error) {
 		err := k.takeOver(ctx)
 		return err == nil, err // the next turn compares the log with that manifest
 	}
+	from := k.uploadedEnd()
 	uploaded, err := k.uploadSegments(ctx, ends)
+	if errors.Is(err, protocol.ErrOffsetOutOfRange) && from < k.Log.LogStartOffset() {
+		// Retention or DeleteRecords has overtaken the upload. The next turn begins at the new start.
+		if len(uploaded) == 0 {
+			return true, nil
+		}
+		err = nil
+	}
 	if len(uploaded) == 0 {
 		if err != nil {
 			return false, k.committed(err)

@@ -1,0 +1,71 @@
+package tier
+
+import (
+	"bytes"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/rs/zerolog"
+
+	"github.com/klamm/klamm/broker/internal/datatest"
+	"github.com/klamm/klamm/internal/remote"
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage"
+)
+
+// leaderTask returns a task of the partition in /ample.
+func leaderTask(s *Service) task {
+	p, _ := s.cfg.Replicas().Partition(protocol.UUID{1}, 1)
+	k := task{s, s.partition(p), p.TierState()}
+	k.openWriter()
+	k.t.StartServing(k.LeaderEpoch)
+	return k
+}
+
+func TestRetentionThatOvertakesAnUploadIsNoFailure(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newLeader(t, true)
+		k := leaderTask(s)
+		must(t, k.takeOver(t.Context()))
+		for range 2 {
+			_, err := k.t.AppendAsLeader(datatest.PlainBatch(1), false, storage.AppendOptions{})
+			must(t, err)
+			must(t, k.Log.Roll())
+		}
+		s.uploadRate.rate.Store(1 << 20)
+		s.uploadRate.add(1 << 20) // the upload waits after it has chosen its segments
+		go func() {
+			if more, err := k.upload(t.Context(), true); !more || err != nil {
+				t.Errorf("the overtaken upload returned %t and %v, want another turn and no error", more, err)
+			}
+		}()
+		synctest.Wait()
+		must(t, k.Log.AdvanceLogStart(1))
+		_, err := k.Log.DeleteSegmentsBelowStart()
+		must(t, err)
+		must(t, s.uploadRate.wait(t.Context()))
+		synctest.Wait()
+
+		_, err = k.upload(t.Context(), true)
+		must(t, err)
+		if m := k.t.writer.Manifest; len(m.Segments) != 1 || m.Segments[0].Base != 1 || m.End != 2 {
+			t.Errorf("the manifest has %+v, want the segment that retention has left", m.Segments)
+		}
+	})
+}
+
+func TestOnlyAnUnexpectedLackOfRecordsIsAWarning(t *testing.T) {
+	for _, restoring := range []bool{false, true} {
+		var logged bytes.Buffer
+		s := newLeader(t, true)
+		s.log = zerolog.New(&logged)
+		k := leaderTask(s)
+		k.Config = new(*k.Config)
+		k.Config.Restoring = restoring
+		must(t, k.continueFromBucket(t.Context(), &remote.Manifest{LogStartOffset: 5, End: 5}, remote.ReplicaOf(k.Log), 0))
+		if warns := strings.Contains(logged.String(), `"level":"warn"`); warns == restoring {
+			t.Errorf("during a restore: %t; the log has %s", restoring, &logged)
+		}
+	}
+}
