@@ -2,6 +2,7 @@ package metadata
 
 import (
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/base/urlsecret"
 	"github.com/klamm/klamm/metadata/record"
 )
 
@@ -12,8 +13,8 @@ const redacted = "(redacted)"
 const redactedBytes = "\x44\x40\xc0\x09\x31\x03"
 
 // Redacted returns a record without its secrets, or rec itself if it has none. They
-// are passwords in broker configs, the values of unknown broker keys, and the salt and
-// keys of a SCRAM credential, with which passwords can be guessed offline.
+// are passwords and URLs with credentials or a query in broker configs, the values of unknown broker
+// keys, and the salt and keys of a SCRAM credential, with which passwords can be guessed offline.
 func Redacted(rec record.Record) record.Record {
 	switch r := rec.(type) {
 	case *record.Config:
@@ -35,5 +36,5 @@ func isSecret(r *record.Config) bool {
 		return false
 	}
 	key, ok := config.DynamicKey(r.Name)
-	return !ok || key.Sensitive()
+	return !ok || key.Sensitive() || urlsecret.HideInConfig(r.Name, *r.Value) != *r.Value
 }

@@ -27,3 +27,16 @@ func TestRedacted(t *testing.T) {
 		}
 	}
 }
+
+func TestURLsWithSecretsAreRedacted(t *testing.T) {
+	for value, want := range map[string]string{
+		"https://u:ab/s3cret@host/keys":  redacted,
+		"https://host/keys?token=s3cret": redacted,
+		"https://host/keys":              "https://host/keys",
+	} {
+		rec := &record.Config{ResourceType: ResourceBroker, Name: "listener.name.x.sasl.oauthbearer.jwks.endpoint.url", Value: &value}
+		if got := *Redacted(rec).(*record.Config).Value; got != want {
+			t.Errorf("%s is shown as %s, want %s", value, got, want)
+		}
+	}
+}

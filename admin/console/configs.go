@@ -9,6 +9,7 @@ import (
 	g "maragu.dev/gomponents"
 
 	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/internal/base/urlsecret"
 )
 
 // configsCard lists the effective configs of a topic or a broker.
@@ -20,12 +21,16 @@ func (c *Console) configsCard(ctx context.Context, q query, resource admin.Confi
 	entries = slices.DeleteFunc(entries, func(e admin.ConfigEntry) bool { return !q.matches(e.Name) || q.Has("set") && e.IsDefault() })
 	return card(q.form([]string{"name", "id", "view"}, q.search("Filter by name"), q.checkbox("Hide defaults", "set"), submit("Apply")),
 		pagedTable(q, entries, []string{"Name.mono.path", "Value", "Source.tight"}, func(e admin.ConfigEntry) []any {
-			value := muted(choose(e.Sensitive, "hidden", "null"))
-			if e.Value != nil {
-				value = content([]byte(*e.Value), asText)
-			}
-			return []any{e.Name, value, pill(choose(e.IsDefault(), neutral, accent), words(strings.TrimSuffix(e.Source, "_CONFIG")))}
+			return []any{e.Name, configValue(e), pill(choose(e.IsDefault(), neutral, accent), words(strings.TrimSuffix(e.Source, "_CONFIG")))}
 		})), nil
+}
+
+// configValue hides the secrets in a URL, which brokers send because its key is not a password.
+func configValue(e admin.ConfigEntry) g.Node {
+	if e.Value == nil {
+		return muted(choose(e.Sensitive, "hidden", "null"))
+	}
+	return content([]byte(urlsecret.HideInConfig(e.Name, *e.Value)), asText)
 }
 
 // retention says in words what a topic with these effective configs keeps.

@@ -2,6 +2,7 @@ package bundle
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"io"
 	"os"
@@ -65,6 +66,23 @@ func TestSettingsAreRedacted(t *testing.T) {
 		key, value, _ := strings.Cut(line, "=")
 		if got := string(redact([]byte(setting(key, value)))); got != want {
 			t.Errorf("%q became %q, want %q", line, got, want)
+		}
+	}
+}
+
+func TestSecretsInAnyURLAreRedacted(t *testing.T) {
+	const key = "sasl.oauthbearer.jwks.endpoint.url"
+	for _, text := range []string{
+		setting(key, "https://u:ab/HUSH@host/keys"),
+		setting(key, "https://u:a HUSH@host/keys"),
+		setting(key, "u:HUSH@host/keys"),
+		setting("listener.name.a."+key, "https://host/keys?mail=a@b&token=HUSH"),
+		`{"error":"Get \"https://u:ab/HUSH@host/keys\": refused"}`,
+		`{"url":"https://host/keys?a=b\u0026token=HUSH","next":1}`,
+	} {
+		got := redact([]byte(text))
+		if strings.Contains(string(got), "HUSH") || json.Valid([]byte(text)) && !json.Valid(got) {
+			t.Errorf("%s became %s", text, got)
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/base/termsafe"
+	"github.com/klamm/klamm/internal/base/urlsecret"
 )
 
 const hidden = "[hidden]"
@@ -16,9 +17,8 @@ const hidden = "[hidden]"
 // whose line was broken, so its value is never shown, and its name only if it looks like a key.
 func setting(key, value string) string {
 	known := config.SupportOf(key).Status != config.Unknown || config.DynamicMode(key) != config.ReadOnly
-	// redact misses credentials in a store's address if they contain a slash, as S3 keys do.
-	isStore := strings.HasPrefix(key, "klamm.remote.") || strings.HasPrefix(key, "rsm.config.")
-	if !known || isStore && strings.Contains(value, "@") || config.IsSecret(key) || config.IsProviderKey(key) {
+	value = urlsecret.HideInConfig(key, value) // redact would miss a URL that has a space or lacks its scheme
+	if !known || config.IsSecret(key) || config.IsProviderKey(key) {
 		value = hidden
 	}
 	if !known && (!strings.Contains(key, ".") || strings.Trim(key, "abcdefghijklmnopqrstuvwxyz0123456789.-_") != "") {
@@ -33,8 +33,7 @@ func redact(text []byte) []byte {
 	// These are not package variables, because every node would compile those at its start.
 	words := []string{"password", "secret", "credential", "jaas", "keystore", "access", "user_"}
 	assignment := regexp.MustCompile(`(?i)((?:password|secret(?:.key)?|access.key(?:.id)?|credentials?|jaas.config|keystore.key)\s*=|\buser_[^\s=]+=\\?").*`)
-	userInfo := regexp.MustCompile(`://[^\s/"]*@`)
-	query := regexp.MustCompile(`(://[^\s"?]*\?)[^\s"\\]+`)
+	url := regexp.MustCompile(`://(?:[^\s"\\]|\\[^\s"])*`) // it ends with its JSON string, and may have escapes
 
 	out := make([]byte, 0, len(text))
 	for line := range bytes.Lines(text) {
@@ -47,8 +46,7 @@ func redact(text []byte) []byte {
 			line = assignment.ReplaceAll(line, []byte("${1}"+hidden))
 		}
 		if strings.Contains(lower, "://") {
-			line = userInfo.ReplaceAll(line, []byte("://"+hidden+"@"))
-			line = query.ReplaceAll(line, []byte("${1}"+hidden))
+			line = url.ReplaceAllFunc(line, func(found []byte) []byte { return []byte(urlsecret.Hide(string(found))) })
 		}
 		out = append(out, line...)
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sr"
 
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/base/urlsecret"
 	"github.com/klamm/klamm/internal/security/certs"
 )
 
@@ -148,6 +149,9 @@ func (r *registry) compile(ctx context.Context, id schemaID) (decode decodeFunc,
 
 // classify tells a missing schema from a wrong URL. Only a registry's 404 has a code such as 40403.
 func classify(err error) error {
+	if failed, ok := errors.AsType[*url.Error](err); ok { // the library's message has the whole URL
+		return fmt.Errorf("%s %s: %w", failed.Op, urlsecret.Hide(failed.URL), failed.Err)
+	}
 	response, ok := errors.AsType[*sr.ResponseError](err)
 	switch {
 	case !ok:
@@ -155,9 +159,9 @@ func classify(err error) error {
 	case response.StatusCode == http.StatusNotFound && response.ErrorCode/100 == http.StatusNotFound:
 		return unusableError{errors.New("the registry does not have it")}
 	case response.StatusCode == http.StatusUnauthorized || response.StatusCode == http.StatusForbidden:
-		return fmt.Errorf("%s responded with status %d; check basic.auth.user.info or bearer.auth.token", response.URL, response.StatusCode)
+		return fmt.Errorf("%s responded with status %d; check basic.auth.user.info or bearer.auth.token", urlsecret.Hide(response.URL), response.StatusCode)
 	}
-	return fmt.Errorf("%s responded with status %d; check that this is the URL of a Confluent-compatible API", response.URL, response.StatusCode)
+	return fmt.Errorf("%s responded with status %d; check that this is the URL of a Confluent-compatible API", urlsecret.Hide(response.URL), response.StatusCode)
 }
 
 // reference is a schema under the name by which another imports it.

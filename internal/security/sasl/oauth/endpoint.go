@@ -3,6 +3,7 @@ package oauth
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/base/finding"
+	"github.com/klamm/klamm/internal/base/urlsecret"
 	"github.com/klamm/klamm/internal/security/certs"
 )
 
@@ -67,7 +69,7 @@ func (c Config) endpoint(key string) (*endpoint, error) {
 	}}, nil
 }
 
-func (e *endpoint) String() string { return e.url.Redacted() }
+func (e *endpoint) String() string { return urlsecret.Hide(e.url.String()) }
 
 // get returns the content of the file or resource.
 func (e *endpoint) get(ctx context.Context) ([]byte, error) {
@@ -89,6 +91,9 @@ func (e *endpoint) do(request *http.Request) (status int, body []byte, err error
 	request.Header.Set("Accept", "application/json")
 	request.Header.Set("Cache-Control", "no-cache")
 	response, err := e.client.Do(request)
+	if failed, ok := errors.AsType[*url.Error](err); ok {
+		failed.URL = e.String() // net/http hides only the password
+	}
 	if err != nil {
 		return 0, nil, err
 	}
