@@ -3,38 +3,63 @@
 package replication
 
 import (
-	"io"
+	"context"
+	"encoding/binary"
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
-	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
-	"github.com/klamm/klamm/internal/base/wait"
 )
 
-// slowResponses returns the address of a proxy that delays what a server sends.
-func slowResponses(t *testing.T, server string, delay time.Duration) string {
+// relayChunks copies from one connection to another what pass accepts, and then closes both.
+func relayChunks(to, from net.Conn, pass func([]byte) bool) {
+	defer to.Close()
+	defer from.Close()
+	for buf := make([]byte, 64<<10); ; {
+		n, err := from.Read(buf)
+		if err != nil {
+			return
+		}
+		if pass(buf[:n]) {
+			_, _ = to.Write(buf[:n]) // after an error, the other direction ends this one
+		}
+	}
+}
+
+// withholdMetadata returns the address of a proxy before a controller. From a broker's registration
+// on, it drops the responses of all other connections, so that the broker cannot catch up, until release.
+func withholdMetadata(t *testing.T, controller string) (address string, release func()) {
 	listener, err := net.Listen("tcp", "localhost:0")
 	check.NoError(t, err)
 	var carriers sync.WaitGroup
 	t.Cleanup(func() { _ = listener.Close(); carriers.Wait() })
+	var registering atomic.Pointer[net.Conn]
+	var released atomic.Bool
 	carry := func(client net.Conn) {
-		defer client.Close()
-		upstream, err := net.Dial("tcp", server)
+		upstream, err := net.Dial("tcp", controller)
 		if err != nil {
+			_ = client.Close()
 			return
 		}
-		carriers.Go(func() { _, _ = io.Copy(upstream, client); _ = upstream.Close() })
-		for buf := make([]byte, 1<<20); ; {
-			n, err := upstream.Read(buf)
-			if err != nil || !wait.Sleep(t.Context(), delay) {
-				return
-			}
-			_, _ = client.Write(buf[:n]) // after an error, the copy closes upstream
-		}
+		context.AfterFunc(t.Context(), func() { _ = upstream.Close() })
+		carriers.Go(func() {
+			relayChunks(upstream, client, func(request []byte) bool {
+				if len(request) >= 6 && kmsg.Key(binary.BigEndian.Uint16(request[4:])) == kmsg.BrokerRegistration {
+					registering.Store(&client)
+				}
+				return true
+			})
+		})
+		relayChunks(client, upstream, func([]byte) bool {
+			only := registering.Load()
+			return only == nil || only == &client || released.Load()
+		})
 	}
 	carriers.Go(func() {
 		for {
@@ -45,7 +70,7 @@ func slowResponses(t *testing.T, server string, delay time.Duration) string {
 			carriers.Go(func() { carry(client) })
 		}
 	})
-	return listener.Addr().String()
+	return listener.Addr().String(), func() { released.Store(true) }
 }
 
 // A broker that is stopped just after its registration has not touched its logs, so it stays eligible.
@@ -60,18 +85,24 @@ func TestStopJustAfterTheRegistrationKeepsEligibility(t *testing.T) {
 	follower.Stop()
 	w.Node(1).Stop()
 
-	controller := c.Controllers[0].Controller
-	follower.Configure("controller.quorum.voters=101@" + slowResponses(t, controller, 200*time.Millisecond))
+	// The controller tells brokers its address, so it must name the proxy too.
+	controller := c.Controllers[0]
+	proxy, release := withholdMetadata(t, controller.Controller)
+	controller.Stop()
+	controller.Configure("controller.quorum.voters=101@" + proxy)
+	follower.Configure("controller.quorum.voters=101@" + proxy)
+	controller.Restart()
 	const registered = `"registered"`
 	before := strings.Count(follower.Log(), registered)
 	follower.Launch()
-	if !check.Poll(t, w.Patience, time.Millisecond, func() bool { return strings.Count(follower.Log(), registered) > before }) {
-		t.Fatalf("the broker does not register:\n%s", follower.Log())
-	}
+	w.Await("the registration", func() bool { return strings.Count(follower.Log(), registered) > before })
 	follower.Stop()
 
-	follower.Configure("controller.quorum.voters=101@" + controller)
+	release()
 	follower.Restart()
+	// The batch that unfences an eligible replica also elects it.
 	w.Client = w.NewClient()
-	w.Await("the eligible replica to lead", func() bool { return w.Partitions("t")[0].Leader == 2 })
+	if p := w.Partitions("t")[0]; p.Leader != 2 {
+		t.Errorf("the leader is %d, want 2", p.Leader)
+	}
 }
