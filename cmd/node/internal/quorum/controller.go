@@ -215,12 +215,16 @@ func (c *controllerRole) checkPeersAdmitted() error {
 }
 
 func (c *controllerRole) openRaft(snapshots raftlog.SnapshotStore) (*raftlog.Engine, error) {
+	initial, err := c.prepareRaft()
+	if err != nil {
+		return nil, err
+	}
 	return raftlog.Open(raftlog.Config{
 		Dir:             c.Metadata.Dir,
 		NodeID:          c.Config.Node.ID,
 		DirectoryID:     c.Dirs[0].ID(),
 		ClusterID:       c.ClusterID,
-		Voters:          c.voters.initial,
+		Voters:          initial,
 		LogVoters:       c.voters.logVoters,
 		ElectionTimeout: c.Config.Quorum.ElectionTimeout,
 		FetchTimeout:    c.Config.Quorum.FetchTimeout,
