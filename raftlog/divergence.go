@@ -11,7 +11,8 @@ import (
 // any others. Both rules fail if a majority of the voters was restored from old copies, because
 // that majority reuses terms and lacks committed entries. A voter that has those entries would drop
 // them, or apply the leader's entries on top of them. It stops instead, before it has changed
-// anything.
+// anything. The state machine decides what counts as applied: after a restart, it leaves out last
+// entries that have no effect.
 
 // lastApplier is a StateMachine that remembers across restarts which entry it applied last.
 type lastApplier interface {
@@ -38,7 +39,7 @@ func (g *divergenceGuard) check(r *raft.Raft, req *raft.AppendEntriesRequest) er
 	err := fmt.Errorf("controller %d leads with other entries than this voter has at Raft index %d: the metadata logs have diverged. "+
 		"Some voters were restored from old copies, and this node may hold the last copy of the cluster's metadata; it has deleted nothing. "+
 		"Give those voters their current volumes back, or stop them and run klamm metadata recover on this node's directory. "+
-		"To follow the leader anyway, see \"Replace only the metadata log\" in docs/quorum.md", nodeOf(raft.ServerID(req.ID)), index)
+		"After a restore of all nodes, see \"Restore from volume snapshots\", and to follow the leader anyway, see \"Replace only the metadata log\" in docs/quorum.md", nodeOf(raft.ServerID(req.ID)), index)
 	g.fail.set(err)
 	return err
 }

@@ -316,8 +316,9 @@ func (f *Follower) round(ctx context.Context) error {
 
 // position is this node's state when it sent a fetch.
 type position struct {
-	offset int64
-	epoch  protocol.ControllerEpoch // the leader epoch
+	offset    int64
+	lastEpoch protocol.LeaderEpoch     // of the record before offset
+	epoch     protocol.ControllerEpoch // the leader epoch
 }
 
 func (f *Follower) request() (*kmsg.FetchRequest, position) {
@@ -332,10 +333,9 @@ func (f *Follower) request() (*kmsg.FetchRequest, position) {
 	topic := kmsg.NewFetchRequestTopic()
 	topic.Topic, topic.TopicID = protocol.MetadataTopic, protocol.MetadataTopicID
 	p := kmsg.NewFetchRequestTopicPartition()
-	var lastEpoch protocol.LeaderEpoch
-	sent.offset, lastEpoch = f.cfg.Replica.End()
-	sent.epoch = max(sent.epoch, protocol.ControllerEpoch(lastEpoch)) // Raft may have appended a later epoch
-	p.CurrentLeaderEpoch, p.FetchOffset, p.LastFetchedEpoch = int32(sent.epoch), sent.offset, int32(lastEpoch)
+	sent.offset, sent.lastEpoch = f.cfg.Replica.End()
+	sent.epoch = max(sent.epoch, protocol.ControllerEpoch(sent.lastEpoch)) // Raft may have appended a later epoch
+	p.CurrentLeaderEpoch, p.FetchOffset, p.LastFetchedEpoch = int32(sent.epoch), sent.offset, int32(sent.lastEpoch)
 	p.PartitionMaxBytes = f.cfg.FetchMaxBytes
 	p.ReplicaDirectoryID = f.cfg.DirectoryID
 	p.HighWatermark = f.cfg.Replica.Replayed()
@@ -348,6 +348,9 @@ func (f *Follower) request() (*kmsg.FetchRequest, position) {
 func (f *Follower) handleResponse(ctx context.Context, sent position, p *kmsg.FetchResponseTopicPartition) error {
 	switch {
 	case p.DivergingEpoch.Epoch >= 0:
+		if end, epoch := f.cfg.Replica.End(); end != sent.offset || epoch != sent.lastEpoch {
+			return nil // Raft has changed the log since the request
+		}
 		return f.cfg.Replica.Truncate(protocol.LeaderEpoch(p.DivergingEpoch.Epoch), p.DivergingEpoch.EndOffset)
 	case p.SnapshotID.EndOffset >= 0 && p.SnapshotID.Epoch >= 0:
 		id := snapshot.ID{Offset: p.SnapshotID.EndOffset, Epoch: protocol.ControllerEpoch(p.SnapshotID.Epoch)}

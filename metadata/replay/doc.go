@@ -27,7 +27,9 @@
 // up to the leader's high watermark (observe.go).
 //
 // History wraps a Replayer for a follower. It remembers the committed offset across
-// restarts, and refuses a leader that would discard committed records (history.go).
+// restarts, and refuses a leader that would discard committed records (history.go). The
+// NoOpRecords at the end of the log are exempt, on voters too, so that a cluster starts
+// from copies of its volumes that differ only in those (idle.go).
 //
 // Subscribers run on the goroutine of Raft, of the follower or of Subscribe. Lock
 // order: applyMu, which serializes the sources of records, then mu, which is held

@@ -32,23 +32,25 @@ const committedFile = "klamm.committed"
 type History struct {
 	*Replayer
 	committed int64    // from committedFile; after a restart, the replay may not have reached it yet
-	inherited int64    // the log end offset at startup; records below it may be committed too
+	inherited int64    // the start of the idle tail at startup; records below it may be committed too
 	file      vfs.File // committedFile, once it has been written
 }
 
-// NewHistory reads what was committed before this start.
+// NewHistory reads what was committed before this start, which excludes the idle tail (idle.go).
 func NewHistory(r *Replayer) (*History, error) {
 	log := r.cfg.Log
-	h := &History{Replayer: r, inherited: log.LEO()}
+	tail := r.findIdleTail()
+	h := &History{Replayer: r, inherited: tail.start()}
 	if !r.cfg.Observer {
-		return h, nil // a controller has replayed its whole log
+		r.holdBack(tail)
+		return h, nil // a controller has replayed the rest of its log
 	}
 	data, err := vfs.ReadFile(r.cfg.FS, filepath.Join(r.cfg.Dir, committedFile))
 	switch {
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		return nil, err
 	case len(data) == 12 && crc32.ChecksumIEEE(data[:8]) == binary.BigEndian.Uint32(data[8:]):
-		h.committed = min(int64(binary.BigEndian.Uint64(data)), log.LEO())
+		h.committed = min(int64(binary.BigEndian.Uint64(data)), tail.start())
 		return h, nil
 	}
 	// Kafka and earlier releases leave no such file. The first two batches open the first epoch and
@@ -155,7 +157,7 @@ func (h *History) Diverged(evidence string) error {
 	return fmt.Errorf("%s: the metadata logs have diverged. The controllers were founded anew, restored from an old copy or recovered, "+
 		"and this node may hold the last copy of the cluster's metadata; it has deleted nothing. Check the controllers' volumes and addresses. "+
 		"If their disks are lost, stop them and run klamm metadata recover on this node's directory. "+
-		"To follow them anyway, %s", evidence, follow)
+		"After a restore of all nodes, see \"Restore from volume snapshots\" in docs/quorum.md. To follow them anyway, %s", evidence, follow)
 }
 
 // Truncate is Replayer.Truncate, and keeps a copy unless the records are known to be uncommitted.

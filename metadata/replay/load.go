@@ -98,7 +98,7 @@ func (r *Replayer) adopt(delta *metadata.Delta, id snapshot.ID, header snapshot.
 	r.delta = delta
 	r.last = position{id.Offset - 1, id.Epoch, header.LastTimestampMs}
 	r.quorum.Store(&header.KRaft)
-	r.end = id.Offset
+	r.end, r.held = id.Offset, 0
 	r.base = position{offset: id.Offset, epoch: id.Epoch}
 }
 

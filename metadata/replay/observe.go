@@ -47,6 +47,7 @@ func (r *Replayer) Append(batches []byte) error {
 		if first, _, err := batch.Next(batches); err != nil || !r.cfg.Observer && first.BaseOffset() != r.cfg.Log.LEO() {
 			return err
 		}
+		r.held = 0 // the leader has confirmed the end of the log
 		_, err := r.cfg.Log.AppendAsFollower(batches)
 		return err
 	})
@@ -78,6 +79,7 @@ func (r *Replayer) Truncate(epoch protocol.LeaderEpoch, end int64) error {
 			Msg("truncating the metadata log where it diverges from the leader's")
 		switch {
 		case to >= r.end:
+			r.held = min(r.held, to)
 			return log.TruncateTo(to)
 		case r.end == r.base.offset && log.LEO() > r.end:
 			// The node crashed after it fetched the checkpoint and before it emptied the log, so

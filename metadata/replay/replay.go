@@ -78,6 +78,7 @@ type Replayer struct {
 	// log already has.
 	next int64
 	end  int64 // offset after the last replayed record
+	held int64 // while it is above end, the log ends here with an idle tail (idle.go)
 	// delta holds the replayed records that are not yet published, or is nil.
 	delta  *metadata.Delta
 	last   position // of the last record in delta
@@ -138,9 +139,10 @@ func (r *Replayer) Apply(entries []raftlog.Entry) ([]int64, error) {
 	}
 	// Replay the fetched records first, so that the state is at the log end when Raft's batches are
 	// applied.
-	if err := r.loadUpTo(r.cfg.Log.LEO()); err != nil {
-		r.failed = err
-		return nil, err
+	if !r.holdsTail() {
+		if r.failed = r.loadUpTo(r.cfg.Log.LEO()); r.failed != nil {
+			return nil, r.failed
+		}
 	}
 	offsets := make([]int64, len(entries))
 	for i, e := range entries {
@@ -156,7 +158,7 @@ func (r *Replayer) Apply(entries []raftlog.Entry) ([]int64, error) {
 	return offsets, nil
 }
 
-// IsLastApplied reports whether the data of a Raft entry is the last batch of the log. raftlog
+// IsLastApplied reports whether the data of a Raft entry is the last replayed batch. raftlog
 // checks this before a leader may replace that entry.
 func (r *Replayer) IsLastApplied(data []byte) bool {
 	r.applyMu.Lock()
@@ -166,7 +168,7 @@ func (r *Replayer) IsLastApplied(data []byte) bool {
 		return false
 	}
 	held, err := r.header(r.end - 1)
-	return err == nil && held.LeaderEpoch() == b.LeaderEpoch() && held.Size() == b.Size() && held.CRC() == b.CRC()
+	return err == nil && isSameBatch(held, b)
 }
 
 // VerifyEntry checks that the data of a Raft entry is exactly one intact batch.
@@ -199,17 +201,26 @@ func (r *Replayer) applyEntry(e raftlog.Entry) (int64, error) {
 	case offset < r.end:
 		err = r.compare(b)
 	default:
-		err = r.replay(b)
-		if err == nil {
-			_, err = r.cfg.Log.AppendAsFollower(b)
-		}
-		r.end = b.NextOffset()
+		err = r.extend(b)
 	}
 	if err != nil {
 		return 0, err
 	}
 	r.next = b.NextOffset()
 	return offset, nil
+}
+
+// extend replays the next batch, and appends it unless the log has it.
+func (r *Replayer) extend(b batch.Batch) error {
+	inLog, err := r.confirmTail(b)
+	if err == nil {
+		err = r.replay(b)
+	}
+	if err == nil && !inLog {
+		_, err = r.cfg.Log.AppendAsFollower(b)
+	}
+	r.end = b.NextOffset()
+	return err
 }
 
 // compare checks a repeated batch against the one in the log.
@@ -221,8 +232,7 @@ func (r *Replayer) compare(b batch.Batch) error {
 	if err != nil {
 		return err
 	}
-	if held.BaseOffset() != b.BaseOffset() || held.LeaderEpoch() != b.LeaderEpoch() ||
-		held.Size() != b.Size() || held.CRC() != b.CRC() {
+	if held.BaseOffset() != b.BaseOffset() || !isSameBatch(held, b) {
 		return fmt.Errorf("metadata log offset %d: the log holds a batch at %d of epoch %d, %d bytes, CRC %08x; "+
 			"committed is one of epoch %d, %d bytes, CRC %08x: the log has diverged",
 			b.BaseOffset(), held.BaseOffset(), held.LeaderEpoch(), held.Size(), held.CRC(),

@@ -44,6 +44,11 @@ func (r *Replayer) Inherit() (raftlog.Snapshot, error) {
 	if r.end == 0 {
 		return nil, nil
 	}
+	// The new Raft log continues the whole metadata log.
+	if err := r.loadUpTo(r.held); err != nil {
+		return nil, err
+	}
+	r.publish()
 	if _, open := r.OpenTransaction(); open {
 		return nil, ErrOpenTransaction
 	}

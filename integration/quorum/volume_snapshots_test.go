@@ -1,0 +1,174 @@
+//go:build integration
+
+package quorum
+
+import (
+	"os"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/clustertest"
+)
+
+// volumes is a cluster with a topic t on three brokers, and the snapshots of its nodes.
+type volumes struct {
+	*harness.World
+	snapshots map[*harness.Node]string
+}
+
+// The timeouts are long, so that copying a frozen node causes no election and fences no broker.
+var undisturbed = []string{
+	"klamm.fast.failure.detection=false", "controller.quorum.fetch.timeout.ms=4000", "controller.quorum.election.timeout.ms=2000",
+	"broker.session.timeout.ms=4000", "broker.heartbeat.interval.ms=300", "metadata.max.idle.interval.ms=100", "min.insync.replicas=2",
+}
+
+func startVolumes(t *testing.T, split bool) *volumes {
+	t.Helper()
+	harness.NotInProduction(t, "copies of single log directories")
+	v := &volumes{snapshots: make(map[*harness.Node]string)}
+	if klamm := []harness.Kind{harness.Klamm, harness.Klamm, harness.Klamm}; split {
+		v.World = harness.NewWorld(t, harness.StartSplit(t, klamm[:1], klamm, undisturbed...))
+	} else {
+		v.World = harness.NewWorld(t, harness.StartCluster(t, 3, undisturbed...))
+	}
+	createInSync(v.World, "t", []int32{1, 2, 3})
+	v.Produce("t", "before")
+	v.Await("all controllers to register", func() bool {
+		return strings.Count(v.dump(v.Node(1)), "REGISTER_CONTROLLER_RECORD") >= 3-2*len(v.Controllers)
+	})
+	return v
+}
+
+func (v *volumes) dump(n *harness.Node) string {
+	out, _, _ := harness.Run(v.T, "metadata", "dump", n.Data()) // it fails during an append
+	return out
+}
+
+// snapshot copies the nodes' directories in turn, each while its process is frozen. Each copy has
+// more NoOpRecords than the one before.
+func (v *volumes) snapshot(nodes ...*harness.Node) {
+	v.T.Helper()
+	for _, n := range nodes {
+		before := strings.Count(v.dump(n), "NO_OP_RECORD")
+		v.Await("the idle controller to write", func() bool { return strings.Count(v.dump(n), "NO_OP_RECORD") > before+4 })
+		v.snapshots[n] = v.T.TempDir()
+		n.Signal(syscall.SIGSTOP)
+		check.NoError(v.T, os.CopyFS(v.snapshots[n], os.DirFS(n.Data())))
+		n.Signal(syscall.SIGCONT)
+	}
+}
+
+// restore ends all nodes, and puts their snapshots in place.
+func (v *volumes) restore() {
+	v.T.Helper()
+	clustertest.Kill(v.All()...)
+	for n, snapshot := range v.snapshots {
+		check.NoError(v.T, os.RemoveAll(n.Data()))
+		check.NoError(v.T, os.CopyFS(n.Data(), os.DirFS(snapshot)))
+	}
+}
+
+func start(nodes ...*harness.Node) {
+	for _, n := range nodes {
+		n.Launch()
+	}
+	for _, n := range nodes {
+		n.Await()
+	}
+}
+
+func (v *volumes) mustHave(values ...string) {
+	v.T.Helper()
+	harness.MustRun(v.T, "cluster", "health", "--wait", "1m", "-b", clustertest.Servers(v.World))
+	v.Client = v.NewClient()
+	v.AwaitISR("t", 1, 2, 3)
+	v.Produce("t", "after")
+	v.MustHave("t", append(values, "after"))
+	v.SameMetadata(v.All()...)
+}
+
+// The node with the latest snapshot starts last, so the quorum lacks its last records.
+func TestClusterStartsFromSnapshotsOfItsVolumes(t *testing.T) {
+	t.Parallel()
+	for name, split := range map[string]bool{"combined": false, "split": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			v := startVolumes(t, split)
+			all := v.All()
+			v.snapshot(all...)
+			v.restore()
+			start(all[:len(all)-1]...)
+			start(all[len(all)-1])
+			v.mustHave("before")
+			v.SameLogs("t")
+		})
+	}
+}
+
+// changeMetadata restarts broker 1, which moves the leader of t and changes its ISR twice.
+func (v *volumes) changeMetadata() {
+	v.T.Helper()
+	v.Node(1).Stop()
+	v.Produce("t", "between")
+	v.Node(1).Restart()
+	v.AwaitISR("t", 1, 2, 3)
+	v.CreateOn("late", []int32{3})
+	v.Produce("late", "late")
+}
+
+// newest returns the report with which docs/quorum.md finds the latest metadata.
+func (v *volumes) newest() string {
+	args := []string{"metadata", "recover"}
+	for _, n := range v.All() {
+		args = append(args, n.Data())
+	}
+	out, _, _ := harness.Run(v.T, args...) // it declines to recover a quorum that has its majority
+	_, longest, _ := strings.Cut(out, "The longest is")
+	longest, _, _ = strings.Cut(longest, "\n")
+	return longest
+}
+
+// The steps are those of docs/quorum.md. The wrong order is refused.
+func TestVotersStartFromSnapshotsWithDifferentMetadata(t *testing.T) {
+	harness.Soak(t)
+	t.Parallel()
+	v := startVolumes(t, false)
+	v.snapshot(v.Node(1), v.Node(2))
+	v.changeMetadata()
+	v.snapshot(v.Node(3))
+	v.restore()
+	start(v.Node(1), v.Node(2))
+	check.Contains(t, v.Node(3).Refuses("a voter with later metadata"), "the metadata logs have diverged", "Restore from volume snapshots")
+
+	v.restore()
+	check.Contains(t, v.newest(), v.Node(3).Data())
+	start(v.Node(3), v.Node(1))
+	start(v.Node(2))
+	v.mustHave("before", "between")
+	v.MustHave("late", []string{"late"})
+	v.SameLogs("t")
+}
+
+// The steps are those of docs/quorum.md. The topic that only the brokers knew becomes a stray log.
+func TestBrokersStartFromSnapshotsWithLaterMetadata(t *testing.T) {
+	harness.Soak(t)
+	t.Parallel()
+	v := startVolumes(t, true)
+	v.snapshot(v.Controllers[0], v.Node(1))
+	v.changeMetadata()
+	v.snapshot(v.Node(2), v.Node(3))
+	v.restore()
+	check.Contains(t, v.newest(), v.Node(3).Data())
+	start(v.Controllers[0])
+	for _, n := range v.Nodes[1:] {
+		check.Contains(t, n.Refuses("a broker with later metadata"), "the metadata logs have diverged", "Restore from volume snapshots")
+		check.NoError(t, os.Rename(n.Data("__cluster_metadata-0"), t.TempDir()+"/old-metadata"))
+	}
+	start(v.Nodes...)
+	v.mustHave("before", "between")
+	check.Contains(t, harness.MustRun(t, "log", "strays", v.Node(3).Data()), "late")
+	v.SameLogs("t")
+}
