@@ -28,6 +28,7 @@ type members struct {
 	mu      sync.Mutex
 	invited map[protocol.NodeID]time.Time
 	slow    bool // no node ever catches up
+	stuck   bool // node 2 is never promoted
 	story   []string
 }
 
@@ -51,11 +52,11 @@ func (m *members) Member(v raftlog.Voter) (raftlog.Membership, <-chan struct{}) 
 	since, invited := m.invited[v.ID]
 	named := strings.Contains(m.w.voters(), fmt.Sprint(v.ID))
 	return raftlog.Membership{
-		Member: invited || named, Votes: named, CaughtUp: invited && !m.slow && time.Since(since) >= time.Second,
+		Member: invited || named, Votes: named && (!m.stuck || v.ID != 2), CaughtUp: invited && !m.slow && time.Since(since) >= time.Second,
 	}, nil
 }
 
-func (m *members) Settled() bool { return true }
+func (m *members) Settled() bool { return !m.stuck || !strings.Contains(m.w.voters(), "2") }
 
 func (m *members) Directory(id protocol.NodeID) (protocol.UUID, bool) {
 	return protocol.UUID{byte(id)}, id != 3
@@ -205,6 +206,32 @@ func TestChangeVoters(t *testing.T) {
 		}
 		if q := w.machine.quorum.Load(); w.voters() != "1" || q.Voters.Voters[0].Endpoints[1].Host != "moved" {
 			t.Errorf("voters %+v", q.Voters)
+		}
+	})
+}
+
+// A node stops after the log has listed it, and before Raft has promoted it.
+func TestVoterThatIsNeverPromotedIsNoSuccessAndCanBeRemoved(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, m := votingWorld(t)
+		defer w.stop()
+		m.stuck = true
+		req := kmsg.NewPtrUpdateFeaturesRequest()
+		req.Version = 2
+		req.FeatureUpdates = []kmsg.UpdateFeaturesRequestFeatureUpdate{{Feature: feature.KRaftVersion, MaxVersionLevel: 1, UpgradeType: 1}}
+		if _, err := w.c.UpdateFeatures(req, "", soon()).Wait(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		adding, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		err := w.c.AddVoter(adding, voter(2, "c2"), "", func() bool { return true })
+		if !errors.Is(err, protocol.ErrRequestTimedOut) || w.voters() != "1 2" {
+			t.Fatalf("the addition returned %v, and the voters are %s", err, w.voters())
+		}
+		removing, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if err := w.c.RemoveVoter(removing, 2, protocol.UUID{2}, ""); err != nil || w.voters() != "1" {
+			t.Errorf("the removal returned %v, and the voters are %s", err, w.voters())
 		}
 	})
 }

@@ -210,3 +210,24 @@ func TestFailedLeadershipTransfer(t *testing.T) {
 		})
 	}
 }
+
+// The leader removes a voter while the only other one is down, so that change is never committed.
+// The two followers must still be able to elect each other.
+func TestUncommittedRemovalLeavesTheMemberItsVote(t *testing.T) {
+	t.Parallel()
+	d := newDynamic(t, nil)
+	lead := d.propose("a", 0, 1, 2)
+	d.agree(lead, 0, 1, 2)
+	removed, down := (lead+1)%3, (lead+2)%3
+	d.crash(down)
+	d.name(lead, down)
+	d.engine(lead).Uninvite(d.voters[3]) // triggers a check of the voters
+	leading(t, d.engine(lead), "the end of the leadership", func(l raftlog.Leadership) bool { return !l.Leading })
+	if d.engine(lead).Settled() {
+		t.Error("a change that is not committed counts as settled")
+	}
+	d.crash(lead)
+	d.name(0, 1, 2)
+	d.start(down)
+	d.propose("b", removed, down)
+}

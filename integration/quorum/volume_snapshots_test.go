@@ -4,6 +4,7 @@ package quorum
 
 import (
 	"os"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -108,13 +109,16 @@ func TestClusterStartsFromSnapshotsOfItsVolumes(t *testing.T) {
 	}
 }
 
-// changeMetadata restarts broker 1, which moves the leader of t and changes its ISR twice.
+// changeMetadata restarts each broker twice. That changes the ISR of t, and raises its leader epoch
+// by more than the elections after a restore do.
 func (v *volumes) changeMetadata() {
 	v.T.Helper()
-	v.Node(1).Stop()
+	for _, n := range slices.Repeat(v.Nodes, 2) {
+		n.Stop()
+		n.Restart()
+		v.AwaitISR("t", 1, 2, 3)
+	}
 	v.Produce("t", "between")
-	v.Node(1).Restart()
-	v.AwaitISR("t", 1, 2, 3)
 	v.CreateOn("late", []int32{3})
 	v.Produce("late", "late")
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/integration/harness"
+	"github.com/klamm/klamm/integration/internal/clustertest"
 )
 
 // mustServe checks that the running voters elect a controller, keep the topic "before" and its
@@ -34,6 +35,11 @@ func TestNodeEndsRightAfterAVoterChange(t *testing.T) {
 		}},
 		"the removed leader of two through a broker": {voters: 2, soak: true, change: func(w *harness.World, ids []int) ([]int, int) {
 			harness.MustRun(w.T, "quorum", "remove", strconv.Itoa(ids[0]), "-b", w.Nodes[0].Address)
+			return ids[1:], ids[0]
+		}},
+		"the leader of two that Kafka's tool removed": {voters: 2, soak: true, change: func(w *harness.World, ids []int) ([]int, int) {
+			leader := controllerNode(w, ids[0])
+			clustertest.Tool(w.T, "metadata-quorum", "--bootstrap-controller", leader.Controller, "remove-controller", "-i", strconv.Itoa(ids[0]), "-d", leader.Meta("directory.id"))
 			return ids[1:], ids[0]
 		}},
 		"the removed follower of two": {voters: 2, soak: true, change: func(w *harness.World, ids []int) ([]int, int) {
