@@ -109,8 +109,7 @@ func TestClusterStartsFromSnapshotsOfItsVolumes(t *testing.T) {
 	}
 }
 
-// changeMetadata restarts each broker twice. That changes the ISR of t, and raises its leader epoch
-// by more than the elections after a restore do.
+// changeMetadata restarts each broker twice. That changes the ISR and the leader of t several times.
 func (v *volumes) changeMetadata() {
 	v.T.Helper()
 	for _, n := range slices.Repeat(v.Nodes, 2) {
