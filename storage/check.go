@@ -121,13 +121,18 @@ func (c *dirCheck) checkDirFiles() (findings []Finding) {
 		findings = append(findings, damagedFile(filepath.Join(c.path, metaPropertiesFile), err, startFails))
 	}
 	c.checkpoints = map[string]map[protocol.TopicPartition]int64{}
-	for _, name := range []string{checkpoint.RecoveryPointFile, checkpoint.LogStartOffsetFile, checkpoint.HighWatermarkFile, checkpoint.CleanerFile} {
+	for _, name := range []string{
+		checkpoint.RecoveryPointFile, checkpoint.LogStartOffsetFile, checkpoint.HighWatermarkFile, checkpoint.CleanerFile,
+		checkpoint.CheckedLogStartFile, checkpoint.CheckedCleanerFile,
+	} {
 		path := filepath.Join(c.path, name)
 		c.checkpoints[name], err = readOffsetCheckpoint(c.fs, path)
 		switch bad, corrupt := errors.AsType[*FormatError](err); {
 		case err == nil:
 		case !corrupt:
 			findings = append(findings, damagedFile(path, err, startGoesOffline))
+		case isChecked(name):
+			findings = append(findings, Finding{Severity: SeverityNote, Path: path, Problem: bad.Err.Error(), AtStart: "writes it again"})
 		case name == checkpoint.LogStartOffsetFile:
 			findings = append(findings, damagedFile(path, err, "starts each log at its first segment; repeat any DeleteRecords"))
 		default:
@@ -179,7 +184,7 @@ func (c *dirCheck) describe(path string) (fsck.Replica, LogOptions) {
 	opts := LogOptions{
 		Config: DefaultLogConfig(), Clean: c.report.CleanShutdown, KeepDamage: true, needsTopicID: c.formatted,
 		RecoveryPoint: c.checkpoints[checkpoint.RecoveryPointFile][tp], LogStartOffset: c.checkpoints[checkpoint.LogStartOffsetFile][tp],
-		highWatermark: c.checkpoints[checkpoint.HighWatermarkFile][tp],
+		highWatermark: c.checkpoints[checkpoint.HighWatermarkFile][tp], recordedStart: recordedOffset(c.checkpoints[checkpoint.CheckedLogStartFile], tp),
 	}
 	r := fsck.Replica{FS: c.fs, Dir: path}
 	last := slices.Max(append(c.segments(path), 0))

@@ -257,17 +257,32 @@ func (c *Cleaner) noteOutcome(d dirtyLog, err error) {
 
 // checkpointCleaner writes the first dirty offsets of a directory's logs.
 func (s *Store) checkpointCleaner(d *Dir) error {
-	return d.save(checkpoint.CleanerFile, &d.firstDirtyOffsets, func() map[protocol.TopicPartition]int64 {
-		offsets := s.offsetsOfUnopened(d, d.firstDirtyOffsets)
-		for tp, l := range s.everyLog() {
-			l.mu.Lock()
-			if l.owner == d && l.compaction.firstDirty > 0 {
-				offsets[tp] = l.compaction.firstDirty
-			}
-			l.mu.Unlock()
+	d.checkpoint.Lock()
+	defer d.checkpoint.Unlock()
+	offsets := s.offsetsOfUnopened(d, d.firstDirtyOffsets)
+	for tp := range offsets {
+		offsets[tp] = d.firstDirtyLocked(tp)
+	}
+	for tp, l := range s.everyLog() {
+		l.mu.Lock()
+		if l.owner == d && l.compaction.firstDirty > 0 {
+			offsets[tp] = l.compaction.firstDirty
 		}
-		return offsets
-	})
+		l.mu.Unlock()
+	}
+	if err := d.saveLocked(checkpoint.CheckedCleanerFile, &d.checkedFirstDirty, offsets); err != nil {
+		return err
+	}
+	return d.saveLocked(checkpoint.CleanerFile, &d.firstDirtyOffsets, offsets)
+}
+
+// firstDirtyLocked returns the lower of a partition's two saved offsets. One that is too low costs
+// a pass. One that is too high would let a tombstone go before the value that it deletes.
+func (d *Dir) firstDirtyLocked(tp protocol.TopicPartition) int64 {
+	if checked := recordedOffset(d.checkedFirstDirty, tp); checked != nil {
+		return min(*checked, d.firstDirtyOffsets[tp])
+	}
+	return d.firstDirtyOffsets[tp]
 }
 
 // loadFirstDirty gives a log that was just opened its checkpointed first dirty offset. An offset
@@ -277,7 +292,7 @@ func (d *Dir) loadFirstDirty(tp protocol.TopicPartition, l *Log) {
 	defer d.checkpoint.Unlock()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if offset := d.firstDirtyOffsets[tp]; offset <= l.activeLocked().Base {
+	if offset := d.firstDirtyLocked(tp); offset <= l.activeLocked().Base {
 		l.compaction.firstDirty = offset
 	}
 }

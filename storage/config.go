@@ -114,6 +114,13 @@ type LogOptions struct {
 	Now func() time.Time
 	Log zerolog.Logger
 
+	// saveStarts replaces SaveLogStart in a Store, and ageTime replaces Now for the deletion by age.
+	saveStarts func(logStarts) error
+	ageTime    func() time.Time
+	retainSoon func()
+	// recordedStart is the log start offset in klamm's copy of the checkpoint (see logStarts), or nil without one.
+	recordedStart *int64
+
 	producerLimit *producerLimit // nil outside a Store
 	health        *health        // likewise
 	verifyReads   Verification

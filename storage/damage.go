@@ -179,12 +179,24 @@ func (l *Log) readDamageFile(entries []vfs.Entry) error {
 // saveDamage writes damageFile with the ranges below an offset. The caller holds syncing.
 func (l *Log) saveDamage(below int64) error {
 	l.mu.Lock()
-	var ranges []damage.Range
+	ranges := l.confirmedDamageLocked(below)
+	l.mu.Unlock()
+	return l.writeDamage(ranges, below != math.MaxInt64)
+}
+
+// confirmedDamageLocked returns the ranges below an offset that are not merely suspected.
+func (l *Log) confirmedDamageLocked(below int64) (ranges []damage.Range) {
 	for _, r := range l.damageLocked() {
 		if r.To = min(r.To, below); !r.Suspected && r.From < below {
 			ranges = append(ranges, r)
 		}
 	}
+	return ranges
+}
+
+// writeDamage replaces damageFile, if it differs. The caller holds syncing.
+func (l *Log) writeDamage(ranges []damage.Range, truncates bool) error {
+	l.mu.Lock()
 	err, same := l.usableLocked(), slices.Equal(ranges, l.damage.saved)
 	l.mu.Unlock()
 	if err != nil || same {
@@ -195,7 +207,7 @@ func (l *Log) saveDamage(below int64) error {
 		data, _ := json.Marshal(ranges) // numbers and strings always encode
 		err = durable.WriteFile(l.fs, path, data)
 	}
-	if len(ranges) == 0 || isFull(err) && below != math.MaxInt64 {
+	if len(ranges) == 0 || isFull(err) && truncates {
 		// After a truncation, no list is better than the old one.
 		ranges, err = nil, durable.Remove(l.fs, path)
 	}
@@ -230,4 +242,30 @@ func (l *Log) truncateDamage(offset int64) error {
 	l.damage.truncations++
 	l.mu.Unlock()
 	return l.saveDamage(offset)
+}
+
+// keepDamagedTail saves in .corrupt files what a truncation cuts off at or after damage, as recovery
+// does. The records were never committed or have a copy of their own, so a full volume does not stop
+// the truncation. The caller holds syncing.
+func (l *Log) keepDamagedTail(offset int64) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.damage.ranges) == 0 {
+		return nil
+	}
+	for _, s := range l.segments {
+		ranges := l.damage.ranges[s]
+		i := slices.IndexFunc(ranges, func(r damage.Range) bool { return !r.Suspected && r.To > offset && r.Start < r.End })
+		if i < 0 {
+			continue
+		}
+		file, err := l.openLocked(s)
+		if err != nil {
+			return err
+		}
+		if _, err := l.saveCorrupt(damage.SkipBadSectors{File: file}, s.Base, ranges[i].Start, s.Size); err != nil {
+			l.log.Warn().Err(err).Str("path", l.path).Msg("cannot save the damaged records that a truncation removes")
+		}
+	}
+	return nil
 }

@@ -53,6 +53,8 @@ type Dir struct {
 	logStarts         map[protocol.TopicPartition]int64
 	highWatermarks    map[protocol.TopicPartition]int64
 	firstDirtyOffsets map[protocol.TopicPartition]int64
+	// These are from klamm's copies with a checksum. Each is nil without a usable file.
+	decidedStarts, checkedFirstDirty map[protocol.TopicPartition]int64
 	// found describes the directory before this process wrote to it. Its firstDirty is unused.
 	found history
 }
@@ -238,7 +240,7 @@ func (d *Dir) beginUse(warn func(err error)) error {
 		var bad *FormatError
 		if errors.As(err, &bad) {
 			warn(err)
-			read, err = map[protocol.TopicPartition]int64{}, d.fs.Remove(bad.Path) // Kafka would fail on it
+			read, err = nil, d.fs.Remove(bad.Path) // Kafka would fail on it
 		}
 		if err != nil {
 			return err

@@ -13,21 +13,29 @@ import (
 	"github.com/klamm/klamm/storage/vfs"
 )
 
-// readOffsetCheckpoint reads a checkpoint of a log directory; a missing file
-// is an empty one.
+// readOffsetCheckpoint reads a checkpoint of a log directory. The result is nil if the file is missing.
 func readOffsetCheckpoint(fsys vfs.FS, path string) (map[protocol.TopicPartition]int64, error) {
 	data, err := vfs.ReadFile(fsys, path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return map[protocol.TopicPartition]int64{}, nil
+		return nil, nil
 	}
 	if err != nil {
 		return nil, err
 	}
-	offsets, err := checkpoint.ParseOffsets(data)
+	parse := checkpoint.ParseOffsets
+	if isChecked(filepath.Base(path)) {
+		parse = checkpoint.ParseChecked
+	}
+	offsets, err := parse(data)
 	if err != nil {
 		return nil, &FormatError{Path: path, Err: err}
 	}
 	return offsets, nil
+}
+
+// isChecked reports whether a checkpoint is one of klamm's copies with a checksum.
+func isChecked(name string) bool {
+	return name == checkpoint.CheckedLogStartFile || name == checkpoint.CheckedCleanerFile
 }
 
 // writeCheckpoint replaces an offset checkpoint, durably.
@@ -35,7 +43,11 @@ func (d *Dir) writeCheckpoint(name string, offsets map[protocol.TopicPartition]i
 	if err := d.Err(); err != nil {
 		return err
 	}
-	err := durable.WriteFile(d.fs, filepath.Join(d.path, name), checkpoint.AppendOffsets(nil, offsets))
+	encode := checkpoint.AppendOffsets
+	if isChecked(name) {
+		encode = checkpoint.AppendChecked
+	}
+	err := durable.WriteFile(d.fs, filepath.Join(d.path, name), encode(nil, offsets))
 	if err == nil {
 		err = d.fs.SyncDir(d.path)
 	}
@@ -57,8 +69,12 @@ func (d *Dir) writeCheckpoint(name string, offsets map[protocol.TopicPartition]i
 func (d *Dir) save(name string, saved *map[protocol.TopicPartition]int64, collect func() map[protocol.TopicPartition]int64) error {
 	d.checkpoint.Lock()
 	defer d.checkpoint.Unlock()
-	offsets := collect()
-	if maps.Equal(offsets, *saved) {
+	return d.saveLocked(name, saved, collect())
+}
+
+func (d *Dir) saveLocked(name string, saved *map[protocol.TopicPartition]int64, offsets map[protocol.TopicPartition]int64) error {
+	// Even without entries, klamm's copy of the log start offsets says that each log begins at 0.
+	if maps.Equal(offsets, *saved) && (*saved != nil || name != checkpoint.CheckedLogStartFile) {
 		return d.Err()
 	}
 	if err := d.writeCheckpoint(name, offsets); err != nil {
@@ -112,18 +128,26 @@ func (d *Dir) savedHighWatermark(tp protocol.TopicPartition) int64 {
 	return d.highWatermarks[tp]
 }
 
-// saved is what the checkpoints say of a log.
-func (d *Dir) saved(tp protocol.TopicPartition) (recoveryPoint, logStart int64) {
+// applySaved adds what the checkpoints say of a log to its options.
+func (d *Dir) applySaved(tp protocol.TopicPartition, opts *LogOptions) {
 	d.checkpoint.Lock()
 	defer d.checkpoint.Unlock()
-	return d.recoveryPoints[tp], d.logStarts[tp]
+	opts.RecoveryPoint, opts.LogStartOffset, opts.recordedStart = d.recoveryPoints[tp], d.logStarts[tp], recordedOffset(d.decidedStarts, tp)
+}
+
+// recordedOffset returns a partition's offset in one of klamm's copies, or nil without that file.
+func recordedOffset(offsets map[protocol.TopicPartition]int64, tp protocol.TopicPartition) *int64 {
+	if offsets == nil {
+		return nil
+	}
+	return new(offsets[tp])
 }
 
 // checkpointsLocked are the checkpoints by file.
 func (d *Dir) checkpointsLocked() map[string]*map[protocol.TopicPartition]int64 {
 	return map[string]*map[protocol.TopicPartition]int64{
 		checkpoint.RecoveryPointFile: &d.recoveryPoints, checkpoint.LogStartOffsetFile: &d.logStarts, checkpoint.HighWatermarkFile: &d.highWatermarks,
-		checkpoint.CleanerFile: &d.firstDirtyOffsets,
+		checkpoint.CleanerFile: &d.firstDirtyOffsets, checkpoint.CheckedLogStartFile: &d.decidedStarts, checkpoint.CheckedCleanerFile: &d.checkedFirstDirty,
 	}
 }
 

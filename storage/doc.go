@@ -47,6 +47,8 @@
 //   - The active segment's indexes are on the heap until a roll or a clean shutdown.
 //   - Files are neither memory-mapped nor preallocated.
 //   - flush.ms counts from the append, not from a scheduler's next run.
+//   - A follower's log leaves its start offset to the leader (decided_start.go), and a start
+//     believes no checkpointed one that the other files contradict (load_start.go).
 //   - On a nearly full volume, a log with a retention limit rolls early. On a full one,
 //     retention also removes the beginning of a segment (trim.go).
 //   - Recovery writes no producer snapshot; the next roll or clean shutdown does.

@@ -149,6 +149,9 @@ func (s *Store) replace(tp protocol.TopicPartition, l, future *Log) error {
 	if err := future.Flush(math.MaxInt64); err != nil {
 		return err
 	}
+	if err := future.inheritStart(l); err != nil {
+		return err
+	}
 	if err := future.SaveLogStart(); err != nil {
 		return err
 	}
@@ -227,7 +230,7 @@ func (s *Store) openFuture(d *Dir, path string, tp protocol.TopicPartition) erro
 	}
 	opts := s.options(d, tp)
 	opts.Clean = d.clean
-	opts.RecoveryPoint, opts.LogStartOffset = d.saved(tp)
+	d.applySaved(tp, &opts)
 	l, err := OpenLog(s.fs, path, opts)
 	if err != nil && affectsOneReplica(err) {
 		s.log.Warn().Err(err).Str("path", path).Msg("cannot read future replica, renaming it to a stray directory")

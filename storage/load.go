@@ -43,14 +43,19 @@ func OpenLog(fsys vfs.FS, path string, opts LogOptions) (*Log, error) {
 		l.now = time.Now
 	}
 	l.mu.Lock()
-	defer l.mu.Unlock()
 	err := l.loadLocked()
 	if err == nil {
 		err = l.finishDamageLocked()
 	}
+	l.mu.Unlock()
+	if err == nil {
+		err = l.maybeSettleStart()
+	}
 	if err == nil {
 		return l, nil
 	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	l.closed = true
 	l.countProducersLocked()
 	for _, s := range l.segments {
@@ -416,7 +421,7 @@ func (l *Log) reportMissing() {
 // loadEndsLocked sets where the log begins and ends, and begins a segment
 // where there is none.
 func (l *Log) loadEndsLocked(entries []vfs.Entry) error {
-	start := l.opts.LogStartOffset
+	start := l.loadedStartLocked(entries)
 	if n := len(l.segments); n > 0 {
 		l.leo = l.segments[n-1].Next
 		if l.leo < start {
@@ -436,9 +441,11 @@ func (l *Log) loadEndsLocked(entries []vfs.Entry) error {
 		l.leo = start
 	}
 	l.oldest = l.segments[0].Base
-	l.offloaded.Store(slices.Contains(entries, vfs.Entry{Name: offloadedFile}))
-	if l.logStart = max(start, l.oldest); l.tieredLocked() {
+	l.logStart = max(start, l.oldest)
+	if l.beginsRemotelyLocked() {
 		l.logStart, l.offloadedTo = start, l.oldest
+	} else if start < l.oldest {
+		l.start.dropped = &droppedPrefix{from: start, newestMs: unknownAge}
 	}
 	if err := l.checkEndLocked(entries); err != nil {
 		return err
@@ -452,7 +459,7 @@ func (l *Log) loadEndsLocked(entries []vfs.Entry) error {
 		l.flushedTo = min(l.opts.RecoveryPoint, l.leo)
 	}
 	l.epochs.TruncateFromEnd(l.leo)
-	l.epochs.TruncateFromStart(l.logStart)
+	l.epochs.TruncateFromStart(l.decidedStartLocked())
 	if l.opts.FlushSoon != nil && len(l.segments) > 1 && !l.segments[len(l.segments)-2].Sealed {
 		l.opts.FlushSoon(l)
 	}

@@ -63,7 +63,7 @@ func (l *Log) confirmEpochsLocked(checked map[*segment.Segment]bool) error {
 	} else if err == nil || segment.IsDamage(err) {
 		err = l.prependEpochsLocked()
 	}
-	l.epochs.TruncateFromStart(l.logStart)
+	l.epochs.TruncateFromStart(l.decidedStartLocked())
 	return err
 }
 

@@ -64,6 +64,7 @@ type Log struct {
 	segments []*segment.Segment // by base offset; the last is the active one; never empty
 	leo      int64
 	logStart int64
+	start    startState
 	// offloadedTo is the offset below which the records of a tiered log are only in remote storage.
 	offloadedTo int64
 	// oldest is the base offset of the first segment that a power cut now would
@@ -233,6 +234,9 @@ func (l *Log) SetConfig(cfg LogConfig) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.cfg = cfg
+	if l.start.dropped != nil && l.opts.retainSoon != nil {
+		l.opts.retainSoon() // the new retention may keep the dropped records
+	}
 	l.maybeDropRemotePrefixLocked()
 	l.flushWithinLocked()
 }

@@ -21,21 +21,20 @@ func (l *Log) AdvanceLogStart(offset int64) error {
 	if offset > l.leo {
 		return protocol.Errorf(protocol.ErrOffsetOutOfRange, "offset %d is above the log end %d", offset, l.leo)
 	}
-	if offset > l.logStart {
-		l.logStart = offset
-		l.epochs.TruncateFromStart(offset)
-	}
+	l.decideStartLocked(offset)
 	return nil
 }
 
 // SaveLogStart makes the log start durable, together with those of the other logs
 // in the directory: records that somebody was told are gone do not come back.
 func (l *Log) SaveLogStart() error {
-	start, named := l.checkpointStart()
-	if !named || l.opts.SaveLogStart == nil {
-		return nil
+	switch starts := l.startsToSave(); {
+	case l.opts.saveStarts != nil:
+		return l.opts.saveStarts(starts)
+	case l.opts.SaveLogStart != nil && starts.checkpoint > 0:
+		return l.opts.SaveLogStart(starts.checkpoint)
 	}
-	return l.opts.SaveLogStart(start)
+	return nil
 }
 
 // DeleteSegmentsBelowStart removes the segments that lie below the log start
@@ -44,10 +43,42 @@ func (l *Log) SaveLogStart() error {
 func (l *Log) DeleteSegmentsBelowStart() (int, error) {
 	l.syncing.Lock()
 	defer l.syncing.Unlock()
+	l.mu.Lock()
+	below, due := l.localStartLocked(), len(l.segments) > 1 && l.segments[1].Base <= l.localStartLocked()
+	l.mu.Unlock()
+	if !due {
+		return 0, l.Err()
+	}
+	removed := 0
+	err := l.withSavedStart(func() (err error) {
+		removed, err = l.deleteSegmentsBelow(below)
+		return err
+	})
+	return removed, err
+}
+
+// withSavedStart saves the log start offset before it removes files, or else the next start would
+// take them for lost. On a full volume only the removal can make room, so it comes first.
+func (l *Log) withSavedStart(remove func() error) error {
+	unsaved := l.SaveLogStart()
+	if unsaved != nil && !isFull(unsaved) {
+		return unsaved
+	}
+	if err := remove(); err != nil || unsaved == nil {
+		return err
+	}
+	if err := l.SaveLogStart(); !isFull(err) {
+		return err
+	}
+	return nil
+}
+
+// deleteSegmentsBelow removes the closed segments that end at or below an offset. The caller holds syncing.
+func (l *Log) deleteSegmentsBelow(offset int64) (int, error) {
 	removed := 0
 	for {
 		l.mu.Lock()
-		if err := l.usableLocked(); err != nil || len(l.segments) == 1 || l.segments[1].Base > l.localStartLocked() || l.segments[0] == l.held && !l.owner.Full() {
+		if err := l.usableLocked(); err != nil || len(l.segments) == 1 || l.segments[1].Base > offset || l.segments[0] == l.held && !l.owner.Full() {
 			l.mu.Unlock()
 			if removed > 0 && err == nil {
 				err = l.syncRemoval()
@@ -88,10 +119,23 @@ func (l *Log) syncRemoval() error {
 	return nil
 }
 
-// checkpointStart returns the offset for the log-start checkpoint, and whether
-// the checkpoint must name it. Otherwise it is the first segment's base, or 0 in a tiered log.
-func (l *Log) checkpointStart() (int64, bool) {
+// logStarts are the offsets that a log directory saves for a log. An offset of 0 needs no entry.
+type logStarts struct {
+	// checkpoint is for Kafka's file, which omits a log that begins with its first segment, unless it is tiered.
+	checkpoint int64
+	// decided is for klamm's copy, in which it is negated while it is unconfirmed.
+	decided int64
+}
+
+func (l *Log) startsToSave() logStarts {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.logStart, len(l.segments) > 0 && (l.logStart > l.oldest || l.logStart > 0 && l.tieredLocked())
+	starts := logStarts{decided: l.decidedStartLocked()}
+	if l.start.unconfirmed {
+		starts.decided = -starts.decided
+	}
+	if len(l.segments) > 0 && (l.logStart > l.oldest || l.tieredLocked()) {
+		starts.checkpoint = l.logStart
+	}
+	return starts
 }

@@ -112,6 +112,8 @@ type repair struct {
 	repaired int
 	// unfinished is set if the segment is full, and more batches are missing after it.
 	unfinished bool
+	// earlierBase is set if the segment is empty, and its first batch begins before it does.
+	earlierBase *int64
 }
 
 func (r *repair) run(ctx context.Context, l *Log, base int64, sources []Source) (err error) {
@@ -127,6 +129,9 @@ func (r *repair) run(ctx context.Context, l *Log, base int64, sources []Source) 
 	defer r.staged.remove()
 	r.staged.floor = l.owner.repairFloor()
 	missing := r.fetchPatches(ctx, sources)
+	if len(r.patches) == 0 && r.earlierBase != nil && base == l.firstBase() {
+		return r.widenMissingStart(*r.earlierBase)
+	}
 	if len(r.patches) == 0 {
 		return missing
 	}
@@ -277,6 +282,9 @@ func (r *repair) install(out *scratch, fresh *segment.Segment, left findings) er
 	if err == nil {
 		err = l.seal(fresh)
 	}
+	if err == nil {
+		err = l.writeFailed(l.writeEpochs())
+	}
 	if err != nil {
 		return err
 	}
@@ -304,6 +312,7 @@ func (r *repair) replaceLocked(out *scratch, fresh *segment.Segment, left findin
 	l.segments[l.segmentIndexLocked(fresh.Base)] = fresh
 	l.swaps.Add(1)
 	l.setDamageLocked(fresh, left)
+	r.learnEpochsLocked()
 	if fresh.Base < l.damage.replayedTo && l.damage.replayedFrom < fresh.Next {
 		return l.rederiveLocked(fresh.Base)
 	}
@@ -311,6 +320,25 @@ func (r *repair) replaceLocked(out *scratch, fresh *segment.Segment, left findin
 	l.auditBelow = l.leo
 	l.replays++
 	return nil
+}
+
+// learnEpochsLocked adds the leader epochs of missing batches, which a log whose start has moved
+// back does not know.
+func (r *repair) learnEpochsLocked() {
+	epochs := &r.log.epochs
+	for _, p := range r.patches {
+		seen := p.epochs.Entries
+		if p.Start == p.End && slices.ContainsFunc(seen, func(e EpochEntry) bool { return epochs.EpochFor(e.Start) != e.Epoch }) {
+			epochs.Replace(p.From, p.To, seen)
+			epochs.TruncateFromStart(r.log.decidedStartLocked())
+		}
+	}
+}
+
+func (l *Log) firstBase() int64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.segments[0].Base
 }
 
 // keepDiscarded saves the discarded bytes in .corrupt files.

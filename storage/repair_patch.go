@@ -7,7 +7,9 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
+	"github.com/klamm/klamm/storage/internal/checkpoint"
 	"github.com/klamm/klamm/storage/internal/damage"
 )
 
@@ -38,6 +40,8 @@ type patch struct {
 	gaps  int   // in the offsets
 	// sparse is set if a batch has lost records to compaction.
 	sparse bool
+	// epochs are those of the staged batches.
+	epochs checkpoint.Epochs
 }
 
 // fetchPatch stages a range. Each source gets a turn as the first one, because the result
@@ -136,6 +140,9 @@ func (r *repair) stage(p *patch, data []byte) error {
 			p.next = p.To
 			break
 		}
+		if r.scan.End == 0 && p.size == 0 && b.BaseOffset() < p.From && b.NextOffset() > p.next && b.NextOffset() <= p.To {
+			r.earlierBase = new(b.BaseOffset())
+		}
 		if b.BaseOffset() < p.after || b.NextOffset() <= p.next || b.NextOffset() > p.To || !r.hasEpoch(p, b) {
 			return fmt.Errorf("the other replica's batch at offset %d, of leader epoch %d, does not fit this log", b.BaseOffset(), b.LeaderEpoch())
 		}
@@ -146,6 +153,7 @@ func (r *repair) stage(p *patch, data []byte) error {
 			return err
 		}
 		p.noteGap(b)
+		p.epochs.Observe(protocol.LeaderEpoch(b.LeaderEpoch()), b.BaseOffset())
 		p.sparse = p.sparse || damage.Sparse(b) && b.RecordCount() > 0
 		p.next, p.after, p.size, data = b.NextOffset(), b.NextOffset(), p.size+int64(b.Size()), rest
 	}
@@ -160,10 +168,13 @@ func (p *patch) noteGap(b batch.Batch) {
 }
 
 // hasEpoch reports whether a batch belongs to this log's history, which offset and leader
-// epoch identify. The epoch that follows the range may have begun in it.
+// epoch identify. The epoch that follows the range may have begun in it. Of whole segments that are
+// missing, the log may know no epochs but those around them.
 func (r *repair) hasEpoch(p *patch, b batch.Batch) bool {
 	epoch, known := b.LeaderEpoch(), int32(r.log.EpochFor(b.LastOffset()))
-	return epoch == known || !p.Suspected && (known < 0 || epoch == -1 || epoch == int32(r.log.EpochFor(p.To)))
+	following := int32(r.log.EpochFor(p.To))
+	between := p.Start == p.End && known == int32(r.log.EpochFor(p.To-1)) && known < epoch && epoch < following
+	return epoch == known || !p.Suspected && (known < 0 || epoch == -1 || epoch == following || between)
 }
 
 // pad covers the rest of a range with empty batches, one for each leader epoch, so that the

@@ -1,10 +1,10 @@
 package storage
 
 import (
+	"cmp"
 	"context"
 	"iter"
-	"math"
-	"time"
+	"slices"
 
 	"github.com/klamm/klamm/protocol"
 )
@@ -29,18 +29,52 @@ type Retained struct {
 // The active segment is also closed when it has been open for SegmentMs, so
 // that the records of a topic that has become quiet can go one day. On a full
 // volume, the expired beginning of a segment goes too (trim.go).
+//
+// A follower's log removes only what lies below its log start offset, unless its volume is short
+// of space (decided_start.go).
 func (l *Log) Retain(highWatermark int64) (Retained, error) {
-	err := l.confirmExtendedClaim()
-	if keepMs := l.Config().RetentionMs; err == nil && keepMs >= 0 {
-		err = l.confirmAges(0, l.now().UnixMilli()-keepMs)
-	}
+	r, err := l.raiseStart(highWatermark)
 	if err != nil {
+		return r, err
+	}
+	return l.removeExpired(r, highWatermark)
+}
+
+// raiseStart is the first half of Retain. It removes no file.
+func (l *Log) raiseStart(highWatermark int64) (Retained, error) {
+	if err := l.confirmExtendedClaim(); err != nil {
 		return Retained{}, err
 	}
-	r, err := l.expire(highWatermark)
-	if err == nil {
-		err = l.settleTieredStart()
+	l.mu.Lock()
+	keep, before, leader := l.retentionLocked(highWatermark), l.decidedStartLocked(), l.start.leader
+	l.mu.Unlock()
+	if keep.Ms >= 0 {
+		if err := l.confirmAges(0, keep.NowMs-keep.Ms); err != nil {
+			return Retained{}, err
+		}
 	}
+	r, err := l.expire(highWatermark)
+	if err != nil {
+		return r, err
+	}
+	err = l.maybeSettleStart()
+	if leader != nil && l.LogStartOffset() > before {
+		leader.LogStartRaised()
+	}
+	return r, err
+}
+
+// retentionLocked returns what this replica's own retention keeps.
+func (l *Log) retentionLocked(highWatermark int64) retention {
+	if l.start.follows && !l.shortOfSpace() {
+		return retention{Ms: -1, Bytes: -1, HighWatermark: highWatermark}
+	}
+	return retention{NowMs: l.ageTime().UnixMilli(), Ms: l.retentionMsLocked(), Bytes: l.cfg.RetentionBytes, HighWatermark: highWatermark}
+}
+
+// removeExpired is the second half of Retain.
+func (l *Log) removeExpired(r Retained, highWatermark int64) (Retained, error) {
+	err := l.settleTieredStart()
 	if err != nil {
 		return r, err
 	}
@@ -66,17 +100,17 @@ func (l *Log) expire(highWatermark int64) (Retained, error) {
 		return r, err
 	}
 	l.producers.PruneEnded(highWatermark)
-	now := l.now()
-	aged, err := l.agesLocked(now)
+	now, keep := l.now(), l.retentionLocked(highWatermark)
+	aged, err := l.agesLocked(keep)
 	if err != nil {
 		return r, err
 	}
-	n := expired(aged, retention{
-		NowMs: now.UnixMilli(), Ms: l.retentionMsLocked(), Bytes: l.cfg.RetentionBytes, HighWatermark: highWatermark,
-	})
+	n := expired(aged, keep)
 	active := l.activeLocked()
 	size, age := l.rollAtLocked()
-	if n == len(l.segments) || active.Size > 0 && (active.Size > size && l.owner.tight() || now.Sub(active.Created).Milliseconds() > age) {
+	// The leader has deleted all records of the active segment.
+	obsolete := l.start.follows && active.Size > 0 && l.logStart >= l.leo
+	if n == len(l.segments) || obsolete || active.Size > 0 && (active.Size > size && l.owner.tight() || now.Sub(active.Created).Milliseconds() > age) {
 		err := l.rollLocked(appendSet{first: l.leo, next: l.leo})
 		if err != nil && !isFull(err) {
 			return r, err
@@ -84,9 +118,9 @@ func (l *Log) expire(highWatermark int64) (Retained, error) {
 		// Without room for a new segment, the closed ones can still go.
 		r.Rolled, n = err == nil, min(n, len(l.segments)-1)
 	}
-	if n > 0 && l.segments[n].Base > l.logStart {
-		l.logStart = l.segments[n].Base
-		l.epochs.TruncateFromStart(l.logStart)
+	if n > 0 {
+		newest := slices.MaxFunc(aged[:n], func(a, b agedSegment) int { return cmp.Compare(a.NewestMs, b.NewestMs) })
+		l.expireBelowLocked(l.segments[n].Base, newest.NewestMs)
 	}
 	return r, nil
 }
@@ -104,18 +138,18 @@ type agedSegment struct {
 // agesLocked describes the segments, the oldest first. It stops behind the
 // first that is too young, since the age of those behind it does not matter;
 // the rest have the newest time there is.
-func (l *Log) agesLocked(now time.Time) ([]agedSegment, error) {
+func (l *Log) agesLocked(keep retention) ([]agedSegment, error) {
 	aged := make([]agedSegment, len(l.segments))
-	old := l.cfg.RetentionMs >= 0
+	old := keep.Ms >= 0
 	for i, s := range l.segments {
-		a := agedSegment{End: l.endLocked(i), Size: s.Size, Active: i == len(l.segments)-1, NewestMs: math.MaxInt64}
+		a := agedSegment{End: l.endLocked(i), Size: s.Size, Active: i == len(l.segments)-1, NewestMs: unknownAge}
 		if old && !(a.Active && a.Size == 0) { // that one stays, and its age would be a look at the disk
 			newest, err := l.newestLocked(s)
 			if err != nil {
 				return nil, err
 			}
 			a.NewestMs = newest
-			old = tooOld(newest, now.UnixMilli(), l.cfg.RetentionMs)
+			old = tooOld(newest, keep.NowMs, keep.Ms)
 		}
 		aged[i] = a
 	}
@@ -152,8 +186,16 @@ func expired(segments []agedSegment, keep retention) int {
 	return len(segments)
 }
 
-// retain makes a pass of retention over the logs that have a high watermark.
+// retain makes a pass of retention over the logs that have a high watermark. It raises all log start
+// offsets before it removes files, so that one checkpoint saves them.
 func (s *Store) retain(ctx context.Context, highWatermarks iter.Seq2[protocol.TopicPartition, int64]) {
+	type raised struct {
+		tp            protocol.TopicPartition
+		log           *Log
+		highWatermark int64
+	}
+	// After an error, a log was deleted meanwhile, or its directory is offline, which was logged.
+	var all []raised
 	for tp, highWatermark := range highWatermarks {
 		if ctx.Err() != nil {
 			return
@@ -163,12 +205,16 @@ func (s *Store) retain(ctx context.Context, highWatermarks iter.Seq2[protocol.To
 			continue
 		}
 		l.resumeCut()
-		r, err := l.Retain(highWatermark)
-		if err != nil {
-			continue // it was deleted meanwhile, or its directory is offline, which was logged
+		if _, err := l.raiseStart(highWatermark); err == nil {
+			all = append(all, raised{tp, l, highWatermark})
 		}
-		if r.Segments > 0 {
-			s.log.Info().Str("topic", tp.Topic).Int32("partition", tp.Partition).Int("segments", r.Segments).
+	}
+	for _, one := range all {
+		if ctx.Err() != nil {
+			return
+		}
+		if r, err := one.log.removeExpired(Retained{}, one.highWatermark); err == nil && r.Segments > 0 {
+			s.log.Info().Str("topic", one.tp.Topic).Int32("partition", one.tp.Partition).Int("segments", r.Segments).
 				Int64("bytes", r.Bytes).Int64("log_start_offset", r.Start).Msg("retention removed segments")
 		}
 	}

@@ -93,6 +93,8 @@ type Store struct {
 
 	producerLimit producerLimit
 	health        health
+	// ageClock replaces StoreConfig.Now for the deletion by age. It may be nil.
+	ageClock func() time.Time
 	// volumeSyncLogs is the constant of that name, except in tests.
 	volumeSyncLogs int
 
@@ -145,8 +147,10 @@ func (s *Store) options(d *Dir, tp protocol.TopicPartition) LogOptions {
 		producerLimit:  &s.producerLimit,
 		internalTopic:  protocol.IsInternalTopic(tp.Topic),
 		EvictSoon:      s.evictSoon,
+		retainSoon:     s.retainSoon,
+		ageTime:        s.ageTime,
 		BeforeTruncate: func(offset int64) error { return d.lowerCheckpoints(tp, offset) },
-		SaveLogStart:   func(start int64) error { return s.saveLogStart(d, tp, start) },
+		saveStarts:     func(starts logStarts) error { return s.saveLogStart(d, tp, starts) },
 	}
 }
 

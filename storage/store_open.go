@@ -64,6 +64,7 @@ func OpenStore(ctx context.Context, fsys vfs.FS, dirs []*Dir, cfg StoreConfig, l
 		return nil, err
 	}
 	s.eachDir(s.checkpointCleaner)
+	s.eachDir(s.createDecidedStarts)
 	return s, nil
 }
 
@@ -220,6 +221,6 @@ func (s *Store) optionsFor(f foundLog) LogOptions {
 	opts := s.options(f.dir, f.tp)
 	opts.Clean, opts.highWatermark = f.dir.clean, f.dir.savedHighWatermark(f.tp)
 	opts.needsTopicID, opts.history = true, f.dir.historyOf(f.tp)
-	opts.RecoveryPoint, opts.LogStartOffset = f.dir.saved(f.tp)
+	f.dir.applySaved(f.tp, &opts)
 	return opts
 }

@@ -167,23 +167,54 @@ func (s *Store) checkpointRecoveryPoints(d *Dir) error {
 	})
 }
 
-// checkpointLogStarts writes the log starts that the files do not show.
+// checkpointLogStarts writes the log start offsets. klamm's copy comes first, because a start
+// ignores an offset in Kafka's file that is above it.
 func (s *Store) checkpointLogStarts(d *Dir) error {
-	return d.save(checkpoint.LogStartOffsetFile, &d.logStarts, func() map[protocol.TopicPartition]int64 {
-		offsets := s.offsetsOfUnopened(d, d.logStarts)
-		for tp, l := range s.everyLog() {
-			if start, named := l.checkpointStart(); named && l.owner == d {
-				offsets[tp] = start
-			}
+	d.checkpoint.Lock()
+	defer d.checkpoint.Unlock()
+	decided, named := s.offsetsOfUnopened(d, d.decidedStarts), s.offsetsOfUnopened(d, d.logStarts)
+	for tp, l := range s.everyLog() {
+		if l.owner != d {
+			continue
 		}
-		return offsets
-	})
+		starts := l.startsToSave()
+		if starts.decided != 0 {
+			decided[tp] = starts.decided
+		}
+		if starts.checkpoint > 0 {
+			named[tp] = starts.checkpoint
+		}
+	}
+	if d.decidedStarts == nil { // nothing contradicts the checkpoint for the logs that are not open
+		for tp, offset := range s.offsetsOfUnopened(d, d.logStarts) {
+			decided[tp] = -offset
+		}
+	}
+	if err := d.saveLocked(checkpoint.CheckedLogStartFile, &d.decidedStarts, decided); err != nil {
+		return err
+	}
+	return d.saveLocked(checkpoint.LogStartOffsetFile, &d.logStarts, named)
 }
 
-// saveLogStart makes sure that the checkpoint has the start of a log, along with
-// those of all others: who comes at the same time finds the work done.
-func (s *Store) saveLogStart(d *Dir, tp protocol.TopicPartition, start int64) error {
-	if _, saved := d.saved(tp); saved >= start {
+// createDecidedStarts writes klamm's copy of the log start offsets if a directory has none.
+func (s *Store) createDecidedStarts(d *Dir) error {
+	d.checkpoint.Lock()
+	exists := d.decidedStarts != nil
+	d.checkpoint.Unlock()
+	if exists {
+		return nil
+	}
+	return s.checkpointLogStarts(d)
+}
+
+// saveLogStart makes sure that the checkpoints have the start of a log, along with those of all
+// others, so that concurrent callers share one write.
+func (s *Store) saveLogStart(d *Dir, tp protocol.TopicPartition, starts logStarts) error {
+	d.checkpoint.Lock()
+	named := d.logStarts[tp]
+	saved := d.decidedStarts[tp] == starts.decided && (named == starts.checkpoint || starts.checkpoint == 0 && named <= max(starts.decided, -starts.decided))
+	d.checkpoint.Unlock()
+	if saved {
 		return d.Err()
 	}
 	return s.checkpointLogStarts(d)

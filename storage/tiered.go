@@ -261,7 +261,6 @@ func (l *Log) moveEmptyLog(base int64, epochs []EpochEntry) error {
 // maybeDropRemotePrefixLocked gives up the remote records of a log that is no longer tiered (KIP-950).
 func (l *Log) maybeDropRemotePrefixLocked() {
 	if !l.cfg.Tiered && !l.cfg.KeepRemote && l.offloadedTo > l.logStart {
-		l.logStart = l.offloadedTo
-		l.epochs.TruncateFromStart(l.logStart)
+		l.decideStartLocked(l.offloadedTo)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/internal/logfile/durable"
+	"github.com/klamm/klamm/internal/logfile/logstart"
 	"github.com/klamm/klamm/internal/logfile/producer"
 	"github.com/klamm/klamm/internal/logfile/segment"
 )
@@ -40,6 +41,10 @@ type trim struct {
 	logStart int64
 	// position and offset are those of the first batch that stays.
 	position, offset int64
+	// newestMs is the largest timestamp before them.
+	newestMs int64
+	// leader is set once the log start offset of a leader has risen.
+	leader logstart.Leader
 }
 
 // maybeTrim removes the expired batches of the first segment if the volume is full.
@@ -49,7 +54,7 @@ func (l *Log) maybeTrim(highWatermark int64) error {
 	}
 	l.mu.Lock()
 	began, first := l.now(), l.segments[0]
-	t := &trim{logStart: l.logStart, keep: retention{NowMs: began.UnixMilli(), Ms: l.retentionMsLocked(), HighWatermark: highWatermark}}
+	t := &trim{logStart: l.logStart, keep: l.retentionLocked(highWatermark)}
 	if l.cfg.RetentionBytes >= 0 {
 		t.excess = l.sizeLocked() - l.cfg.RetentionBytes
 	}
@@ -59,6 +64,9 @@ func (l *Log) maybeTrim(highWatermark int64) error {
 		return nil
 	}
 	err := t.run(l, first.Base)
+	if t.leader != nil {
+		t.leader.LogStartRaised()
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.trim.notBefore = l.now().Add(trimPause * l.now().Sub(began))
@@ -90,9 +98,25 @@ func (t *trim) run(l *Log, base int64) (err error) {
 		return err
 	}
 	if t.position == t.scan.End {
-		return l.AdvanceLogStart(t.scan.To)
+		return t.expireBelow(t.scan.To)
 	}
 	return t.replace()
+}
+
+// expireBelow raises the log start offset, unless the log has changed since the scan.
+func (t *trim) expireBelow(offset int64) error {
+	l := t.log
+	l.mu.Lock()
+	current, leader := t.currentLocked(), l.start.leader
+	if current {
+		l.expireBelowLocked(offset, t.newestMs)
+	}
+	l.mu.Unlock()
+	if !current {
+		return errChanged
+	}
+	t.leader = leader
+	return nil
 }
 
 // findStart finds the first batch that retention keeps.
@@ -117,6 +141,7 @@ func (t *trim) findStart() error {
 		if seen.Next > t.keep.HighWatermark || !old && walk.Position > t.excess && seen.Next > t.logStart {
 			return nil
 		}
+		t.newestMs = max(t.newestMs, b.MaxTimestamp())
 	}
 }
 
@@ -150,10 +175,15 @@ func (t *trim) replace() error {
 	fresh.Aborted = slices.DeleteFunc(aborted, func(a producer.AbortedTxn) bool { return a.LastOffset >= t.scan.To })
 	l.syncing.Lock()
 	defer l.syncing.Unlock()
-	if err := t.install(out, fresh, producer.AppendSnapshot(nil, producers.State)); err != nil {
+	if err := t.expireBelow(fresh.Base); err != nil {
 		return err
 	}
-	return l.seal(fresh)
+	return l.withSavedStart(func() error {
+		if err := t.install(out, fresh, producer.AppendSnapshot(nil, producers.State)); err != nil {
+			return err
+		}
+		return l.seal(fresh)
+	})
 }
 
 // install gives the copy the old segment's name and then its own, so that a crash never finds
@@ -180,8 +210,7 @@ func (t *trim) install(out *scratch, fresh *segment.Segment, producers []byte) e
 	if err != nil {
 		return l.failLocked(fmt.Errorf("install trimmed segment %d of %s: %w", fresh.Base, l.path, err))
 	}
-	l.segments[0], l.logStart = fresh, max(l.logStart, fresh.Base)
-	l.epochs.TruncateFromStart(l.logStart)
+	l.segments[0] = fresh
 	l.snapshots = append(l.snapshots, snapshot{fresh.Base, producers})
 	l.compaction.truncations++ // a running pass has planned with the old segment
 	l.swaps.Add(1)

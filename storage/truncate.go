@@ -72,6 +72,9 @@ func (l *Log) TruncateFullyAndStartAt(offset int64) error {
 // it is rare, the caller has stopped appending, and what is read meanwhile is
 // at most the batch headers of one segment, for the producers' state.
 func (l *Log) truncate(offset int64) error {
+	if err := l.keepDamagedTail(offset); err != nil {
+		return err
+	}
 	if err := l.lowerRecoveryPoint(offset); err != nil {
 		return err
 	}
@@ -411,7 +414,7 @@ func (l *Log) startAtLocked(offset int64) error {
 	if err != nil {
 		return l.failLocked(err)
 	}
-	l.cutting, l.cutPending, l.offloadedTo = false, false, 0
+	l.cutting, l.cutPending, l.offloadedTo, l.start.dropped = false, false, 0, nil
 	l.leo, l.logStart, l.oldest, l.flushedTo = offset, offset, offset, offset
 	l.setProducersLocked(segment.Restored{State: producer.NewState()})
 	return nil

@@ -34,6 +34,10 @@ func AppendOffsets(dst []byte, offsets map[protocol.TopicPartition]int64) []byte
 // ParseOffsets decodes an offset checkpoint. An empty file is an empty
 // checkpoint: Kafka creates some of them that way.
 func ParseOffsets(data []byte) (map[protocol.TopicPartition]int64, error) {
+	return parseOffsets(data, 0)
+}
+
+func parseOffsets(data []byte, lowest int64) (map[protocol.TopicPartition]int64, error) {
 	lines, err := checkpointLines(data)
 	if err != nil {
 		return nil, err
@@ -49,7 +53,7 @@ func ParseOffsets(data []byte) (map[protocol.TopicPartition]int64, error) {
 			return nil, fmt.Errorf("line %d: partition %q", i+3, fields[1])
 		}
 		offset, err := strconv.ParseInt(fields[2], 10, 64)
-		if err != nil || offset < 0 {
+		if err != nil || offset < lowest {
 			return nil, fmt.Errorf("line %d: offset %q", i+3, fields[2])
 		}
 		tp := protocol.TopicPartition{Topic: fields[0], Partition: int32(partition)}

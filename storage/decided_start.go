@@ -1,0 +1,302 @@
+package storage
+
+import (
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/klamm/klamm/internal/logfile/logstart"
+	"github.com/klamm/klamm/internal/logfile/segment"
+	"github.com/klamm/klamm/storage/internal/damage"
+)
+
+// Only a leader decides where a partition begins. A replica can still come to begin later: a
+// follower frees a volume that is short of space, files are removed, or Kafka or an earlier release
+// has applied its own retention as a follower. Its log then keeps the
+// decided offset, and lists the records from there on as damage. So it is not elected, it is
+// repaired, and as a leader it makes no other replica delete them.
+//
+// The exception is records that this replica's own retention does not keep. As a leader it would
+// delete them at once, so it neither fetches them again nor withdraws for them.
+
+func init() {
+	logstart.Of = func(log logstart.StoredLog) logstart.Log { return startControl{log.(*Log)} }
+	logstart.SetAgeClock = func(store logstart.Store, now func() time.Time) { store.(*Store).ageClock = now }
+}
+
+// startState is guarded by Log.mu.
+type startState struct {
+	follows bool
+	leader  logstart.Leader // may be nil
+	// unconfirmed is set while the start offset is one that klamm has not recorded as decided.
+	unconfirmed bool
+	// dropped is nil unless the log begins after the decided offset.
+	dropped *droppedPrefix
+}
+
+// droppedPrefix describes the records from the decided offset up to Log.logStart.
+type droppedPrefix struct {
+	from int64
+	// newestMs is their largest timestamp, or unknownAge.
+	newestMs int64
+}
+
+// unknownAge is a timestamp that never expires.
+const unknownAge = math.MaxInt64
+
+// startControl implements logstart.Log.
+type startControl struct{ log *Log }
+
+func (c startControl) Lead(leader logstart.Leader) error {
+	c.log.mu.Lock()
+	c.log.start.follows, c.log.start.unconfirmed, c.log.start.leader = false, false, leader
+	c.log.mu.Unlock()
+	return c.log.settleStart()
+}
+
+func (c startControl) Follow() {
+	c.log.mu.Lock()
+	defer c.log.mu.Unlock()
+	c.log.start.follows, c.log.start.leader = true, nil
+}
+
+func (c startControl) Decided() (offset int64, confirmed bool) {
+	c.log.mu.Lock()
+	defer c.log.mu.Unlock()
+	return c.log.decidedStartLocked(), !c.log.start.unconfirmed
+}
+
+func (c startControl) Confirm(leaderStart int64) error {
+	l := c.log
+	l.mu.Lock()
+	lower := l.start.unconfirmed && leaderStart >= 0 && leaderStart < l.decidedStartLocked()
+	if lower {
+		l.start.dropped = &droppedPrefix{from: leaderStart, newestMs: unknownAge}
+	}
+	l.start.unconfirmed = false
+	l.mu.Unlock()
+	if !lower {
+		return nil
+	}
+	if err := l.maybeSettleStart(); err != nil {
+		return err
+	}
+	return l.SaveLogStart()
+}
+
+func (c startControl) AgeTime() time.Time { return c.log.ageTime() }
+
+// ageTime returns the time against which retention measures ages. Freeing a volume cannot wait
+// until the clock is confirmed.
+func (l *Log) ageTime() time.Time {
+	if l.opts.ageTime == nil || l.shortOfSpace() {
+		return l.now()
+	}
+	return l.opts.ageTime()
+}
+
+func (l *Log) shortOfSpace() bool { return l.owner.tight() || l.owner.Full() }
+
+func (s *Store) ageTime() time.Time {
+	if s.ageClock == nil {
+		return s.cfg.Now()
+	}
+	return s.ageClock()
+}
+
+func (l *Log) decidedStartLocked() int64 {
+	if d := l.start.dropped; d != nil {
+		return min(d.from, l.logStart)
+	}
+	return l.logStart
+}
+
+// decideStartLocked raises the log start offset by a leader's decision.
+func (l *Log) decideStartLocked(offset int64) {
+	if offset <= l.decidedStartLocked() {
+		return
+	}
+	if offset >= l.logStart {
+		l.logStart, l.start.dropped = offset, nil
+	} else {
+		l.start.dropped.from = offset
+	}
+	l.epochs.TruncateFromStart(offset)
+}
+
+// expireBelowLocked raises the log start offset by this replica's own retention. newestMs is the
+// largest timestamp below the offset.
+func (l *Log) expireBelowLocked(offset, newestMs int64) {
+	if offset <= l.logStart {
+		return
+	}
+	if !l.start.follows && l.start.dropped == nil {
+		l.decideStartLocked(offset)
+		return
+	}
+	if earlier := l.start.dropped; earlier != nil {
+		newestMs = max(newestMs, earlier.newestMs)
+	}
+	l.start.dropped, l.logStart = &droppedPrefix{l.decidedStartLocked(), newestMs}, offset
+}
+
+// settleStart handles the records that the log lacks at its beginning. If retention does not keep
+// them, a leader decides so. Otherwise they become part of the log again.
+func (l *Log) settleStart() error {
+	l.mu.Lock()
+	settled := l.start.dropped == nil
+	l.mu.Unlock()
+	if settled {
+		return nil
+	}
+	l.syncing.Lock()
+	defer l.syncing.Unlock()
+	l.mu.Lock()
+	from, err := l.decidedStartLocked(), l.usableLocked()
+	wanted := from < l.logStart && !l.droppedExpiredLocked()
+	if err == nil && !wanted && (!l.start.follows || from == l.logStart) {
+		l.decideStartLocked(l.logStart)
+		l.start.dropped = nil
+	}
+	l.mu.Unlock()
+	if err != nil || !wanted {
+		return err
+	}
+	return l.moveStartBack(from)
+}
+
+// maybeSettleStart is settleStart, which it leaves to the next pass of retention on a full volume.
+func (l *Log) maybeSettleStart() error {
+	if err := l.settleStart(); !isFull(err) {
+		return err
+	}
+	return nil
+}
+
+// droppedExpiredLocked reports whether retention would remove the dropped records if the log had them.
+func (l *Log) droppedExpiredLocked() bool {
+	now := l.now() // a follower's verdict deletes nothing
+	if !l.start.follows {
+		now = l.ageTime()
+	}
+	tooMuch := l.cfg.RetentionBytes >= 0 && l.sizeLocked() >= l.cfg.RetentionBytes
+	return tooMuch || tooOld(l.start.dropped.newestMs, now.UnixMilli(), l.cfg.RetentionMs)
+}
+
+// moveStartBack lets the log begin at an earlier offset. The caller holds syncing.
+func (l *Log) moveStartBack(from int64) error {
+	l.mu.Lock()
+	first := l.segments[0].Base
+	l.mu.Unlock()
+	if l.HasOffloaded() { // the earlier records are in remote storage
+		first = from
+	}
+	if err := l.listMissingSegments(from, first); err != nil {
+		return err
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	from = l.decidedStartLocked() // it may have risen meanwhile
+	l.log.Warn().Str("path", l.path).Int64("offset", l.logStart).Int64("log_start_offset", from).
+		Msg("log began after the offset that its leader has decided; moving its start back")
+	if l.HasOffloaded() {
+		l.offloadedTo = l.localStartLocked()
+	} else {
+		l.offloadedTo = 0
+	}
+	l.logStart, l.start.dropped = from, nil
+	return l.prependEpochsLocked()
+}
+
+// maxMissingOffsets is the span of one empty segment. It leaves room for a first batch that begins
+// earlier, because the offsets in a segment's indexes have 32 bits.
+const maxMissingOffsets = 1 << 30
+
+// listMissingSegments puts empty segments for the offsets from up to to (exclusive) before the first
+// one, and lists them as damage. The caller holds syncing.
+func (l *Log) listMissingSegments(from, to int64) error {
+	for to > from {
+		base := max(from, to-maxMissingOffsets)
+		if err := l.prependEmptySegment(base, to, false); err != nil {
+			return fmt.Errorf("list the offsets %d to %d of %s as missing: %w", base, to-1, l.Path(), err)
+		}
+		to = base
+	}
+	return nil
+}
+
+// prependEmptySegment adds a first segment, or replaces an empty first segment. It saves the list of
+// damage first, because a start would otherwise take the gap for the end of the log. The caller
+// holds syncing.
+func (l *Log) prependEmptySegment(base, end int64, replace bool) error {
+	missing := damage.Range{From: base, To: end, Reason: "batches are missing"}
+	l.mu.Lock()
+	listed := append([]damage.Range{missing}, l.confirmedDamageLocked(math.MaxInt64)...)
+	l.mu.Unlock()
+	if err := l.writeDamage(listed, false); err != nil {
+		return err
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	s, kept := segment.New(base, l.now()), l.segments
+	if replace {
+		kept[0].Close()
+		if err := l.fs.Rename(l.file(kept[0].Base, segment.LogSuffix), l.file(base, segment.LogSuffix)); err != nil {
+			return l.failLocked(err)
+		}
+		kept, l.dirDirty = kept[1:], true
+	} else if created, err := l.createLocked(base); isFull(err) {
+		return l.owner.refused(err)
+	} else if err != nil {
+		return l.failLocked(err)
+	} else {
+		s = created
+	}
+	s.Next, s.Stale = end, true
+	l.segments, l.oldest = append([]*segment.Segment{s}, kept...), base
+	l.damage.truncations++ // scans of the old extent are outdated
+	l.swaps.Add(1)
+	l.setDamageLocked(s, findings{ranges: []damage.Range{missing}})
+	return nil
+}
+
+// widenMissingStart lets an empty first segment begin at an earlier offset, because the log start
+// offset has turned out to lie inside a batch.
+func (in *inspection) widenMissingStart(base int64) error {
+	l := in.log
+	l.syncing.Lock()
+	defer l.syncing.Unlock()
+	l.mu.Lock()
+	current := in.currentLocked() && l.segments[0] == in.segment && len(l.segments) > 1
+	l.mu.Unlock()
+	if !current {
+		return errChanged
+	}
+	if err := segment.RemoveIndexFiles(l.fs, l.Path(), in.scan.Base); err != nil {
+		return l.writeFailed(err)
+	}
+	if err := l.prependEmptySegment(base, in.scan.To, true); err != nil {
+		return err
+	}
+	if err := l.SaveLogStart(); err != nil {
+		return err
+	}
+	return errChanged
+}
+
+// inheritStart gives a future replica the role and the decided offset of the log that it replaces.
+func (l *Log) inheritStart(source *Log) error {
+	source.mu.Lock()
+	state, decided := source.start, source.decidedStartLocked()
+	if state.dropped != nil {
+		state.dropped = &droppedPrefix{decided, state.dropped.newestMs}
+	}
+	source.mu.Unlock()
+	l.mu.Lock()
+	if state.dropped == nil && decided < l.logStart { // the source has moved back during the copy
+		state.dropped = &droppedPrefix{decided, unknownAge}
+	}
+	l.start = state
+	l.mu.Unlock()
+	return l.settleStart()
+}

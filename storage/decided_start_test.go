@@ -1,0 +1,349 @@
+package storage
+
+import (
+	"bytes"
+	"fmt"
+	"math/rand/v2"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/klamm/klamm/internal/logfile/durable"
+	"github.com/klamm/klamm/internal/logfile/logstart"
+	"github.com/klamm/klamm/internal/logfile/segment"
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/batch"
+	"github.com/klamm/klamm/storage/internal/checkpoint"
+)
+
+func TestDecidedStartNeedsTwoSources(t *testing.T) {
+	const none = unknownStart
+	for name, c := range map[string]struct {
+		startEvidence
+		remote bool
+		want   int64
+	}{
+		"all agree":                                {startEvidence{11, 10, 11, 11}, false, 11},
+		"a raised checkpoint":                      {startEvidence{91, 10, 11, 11}, false, 11},
+		"a raised checkpoint and stale epochs":     {startEvidence{91, 10, 11, 0}, false, 11},
+		"a raised checkpoint and no epochs":        {startEvidence{91, 10, 11, none}, false, 11},
+		"a raised checkpoint of a tiered log":      {startEvidence{91, 95, 11, 11}, true, 11},
+		"a lowered checkpoint":                     {startEvidence{10, 10, 11, 11}, false, 11},
+		"raised epochs":                            {startEvidence{11, 10, 11, 91}, false, 11},
+		"a crash between the two files":            {startEvidence{0, 0, 11, 0}, false, 0},
+		"a crash before the epochs were written":   {startEvidence{0, 20, 20, 0}, false, 20},
+		"a removed first segment":                  {startEvidence{0, 10, 0, 0}, false, 0},
+		"the same after DeleteRecords":             {startEvidence{5, 10, 5, 5}, false, 5},
+		"Kafka has deleted records since":          {startEvidence{25, 20, 11, 25}, false, 25},
+		"Kafka has removed segments since":         {startEvidence{0, 20, 11, 20}, false, 20},
+		"Kafka has created the topic again":        {startEvidence{0, 0, 11, 0}, false, 0},
+		"a follower has started over":              {startEvidence{0, 50, 0, none}, false, 50},
+		"the first start after an upgrade":         {startEvidence{91, 10, none, 11}, false, 91},
+		"a tiered log has lost all of these files": {startEvidence{0, 20, none, none}, true, 0},
+	} {
+		if got := c.decided(c.remote); got != c.want {
+			t.Errorf("%s: the log starts at %d, want %d", name, got, c.want)
+		}
+	}
+}
+
+// replaceIn changes a file of a replica's log directory.
+func (r *testReplica) replaceIn(name, old, changed string) {
+	r.t.Helper()
+	data := readFile(r.t, r.mem, "/d", name)
+	if !bytes.Contains(data, []byte(old)) {
+		r.t.Fatalf("%s is %q", name, data)
+	}
+	check(r.t, durable.WriteFile(r.mem, filepath.Join("/d", name), bytes.Replace(data, []byte(old), []byte(changed), 1)))
+}
+
+func (r *testReplica) expectStart(readable, decided int64) {
+	r.t.Helper()
+	gotDecided, _ := logstart.Of(r.Log).Decided()
+	if got := r.LogStartOffset(); got != readable || gotDecided != decided {
+		r.t.Fatalf("the log starts at %d, decided %d; want %d, decided %d", got, gotDecided, readable, decided)
+	}
+}
+
+// compareStart shows the leader's start offset to a log whose own is from other software.
+func (r *testReplica) compareStart(leaderStart int64) error {
+	r.start.unconfirmed = true
+	return logstart.Of(r.Log).Confirm(leaderStart)
+}
+
+func (r *testReplica) retain() {
+	r.t.Helper()
+	_, err := r.Retain(r.LEO())
+	check(r.t, err)
+}
+
+func (r *testReplica) setRetention(ms, bytes int64) {
+	cfg := r.Config()
+	cfg.RetentionMs, cfg.RetentionBytes = ms, bytes
+	r.SetConfig(cfg)
+}
+
+func TestChangedStartCheckpointDeletesNothing(t *testing.T) {
+	for _, changed := range []string{"t 0 25", "t 0 95", "t 0 12"} {
+		for _, file := range []string{checkpoint.LogStartOffsetFile, checkpoint.CheckedLogStartFile} {
+			r := fullReplica(t)
+			check(t, r.AdvanceLogStart(15))
+			check(t, r.store.Close(1, nil))
+			check(t, r.owner.Close())
+			r.replaceIn(file, "t 0 15", changed)
+			r.open(r.mem.Kill())
+			r.retain()
+			r.expectStart(15, 15)
+			if got := len(all(t, r.Log, 15)); got != 15 {
+				t.Fatalf("%q in %s leaves %d of 15 records", changed, file, got)
+			}
+		}
+	}
+}
+
+func TestRaisedCleanerCheckpointIsIgnored(t *testing.T) {
+	r := fullReplica(t)
+	r.compaction.firstDirty = 10
+	check(t, r.store.checkpointCleaner(r.owner))
+	r.replaceIn(checkpoint.CleanerFile, "t 0 10", "t 0 20")
+	r.open(r.mem.Kill())
+	if got := r.CompactionState().FirstDirtyOffset; got != 10 {
+		t.Fatalf("the log counts as compacted up to offset %d, want 10", got)
+	}
+}
+
+func TestRemovedFirstSegmentsAreRepaired(t *testing.T) {
+	healthy := fullReplica(t)
+	for name, remove := range map[string]func(*testReplica, int64) error{
+		"the log file": func(r *testReplica, base int64) error { return r.mem.Remove(r.file(base, segment.LogSuffix)) },
+		"all files":    func(r *testReplica, base int64) error { return segment.RemoveFiles(r.mem, r.path, base) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := fullReplica(t)
+			check(t, remove(r, 0))
+			check(t, remove(r, 10))
+			for range 2 {
+				r.open(r.mem.Kill())
+				r.retain()
+				r.expectStart(0, 0)
+				r.expectDamage(0, 20)
+			}
+			if !r.AwaitsSegments() {
+				t.Fatal("the replica would join the ISR without its first records")
+			}
+			check(t, r.repair(healthy))
+			r.expectIntact()
+		})
+	}
+}
+
+// laterReplica is a follower that begins at offset 20, and knows no earlier leader epoch.
+func laterReplica(t *testing.T) *testReplica {
+	r := fullReplica(t)
+	logstart.Of(r.Log).Follow()
+	check(t, r.AdvanceLogStart(20))
+	r.retain()
+	check(t, r.writeEpochs())
+	return r
+}
+
+func TestStartMovesBackToTheLeaders(t *testing.T) {
+	r := laterReplica(t)
+	check(t, r.compareStart(0))
+	r.expectDamage(0, 20)
+	check(t, r.repair(fullReplica(t)))
+	r.scrub()
+	r.expectIntact()
+}
+
+func TestOnlyAnUnrecordedStartMovesBack(t *testing.T) {
+	r := laterReplica(t)
+	r.open(r.mem.Kill())
+	check(t, logstart.Of(r.Log).Confirm(0))
+	r.expectStart(20, 20) // an earlier leader has decided it
+
+	check(t, r.mem.Remove(filepath.Join("/d", checkpoint.CheckedLogStartFile)))
+	for range 2 { // the first start writes the file again
+		r.open(r.mem.Kill())
+	}
+	check(t, logstart.Of(r.Log).Confirm(0))
+	r.open(r.mem.Kill())
+	if start, confirmed := logstart.Of(r.Log).Decided(); start != 0 || !confirmed {
+		t.Fatalf("the log starts at %d, confirmed %t", start, confirmed)
+	}
+	r.expectDamage(0, 20)
+}
+
+func TestStartMovesBackWithinTheFirstSegment(t *testing.T) {
+	r := fullReplica(t)
+	check(t, r.AdvanceLogStart(9))
+	check(t, r.compareStart(0))
+	r.expectIntact()
+}
+
+func TestStartMovesBackIntoABatch(t *testing.T) {
+	leader, r := emptyReplica(t), emptyReplica(t)
+	for i := range 3 {
+		b := batch.Batch(records(t, 10, 5))
+		b.SetBaseOffset(int64(10 * i))
+		b.SetLeaderEpoch(int32(i))
+		for _, to := range []*testReplica{leader, r} {
+			check(t, to.Roll())
+			_, err := to.AppendAsFollower(b)
+			check(t, err)
+		}
+	}
+	check(t, leader.AdvanceLogStart(5))
+	check(t, r.AdvanceLogStart(20))
+	r.retain()
+	check(t, r.compareStart(5))
+	for range 2 { // the first attempt finds where the batch begins
+		check(t, r.repair(leader))
+	}
+	for range 2 {
+		r.expectStart(5, 5)
+		if got := all(t, r.Log, 5); len(got) != 3 || len(r.Damage()) > 0 || r.EpochFor(5) != 0 || r.EpochFor(15) != 1 {
+			t.Fatalf("the log has %d batches, the damage %v and the epochs %v", len(got), r.Damage(), r.Epochs())
+		}
+		r.open(r.mem.Kill())
+	}
+}
+
+func TestStartMovesBackFurtherThanASegmentReaches(t *testing.T) {
+	const start = 3 << 30
+	r := emptyReplica(t)
+	check(t, r.TruncateFullyAndStartAt(start))
+	appendTest(t, r.Log, record(t, "kept"), 1)
+	check(t, r.Flush(r.LEO()))
+	check(t, r.compareStart(0))
+	r.open(r.mem.Kill())
+	if damage := r.Damage(); r.LEO() != start+1 || len(damage) == 0 || damage[0].From != 0 || damage[len(damage)-1].To != start {
+		t.Fatalf("the log ends at %d, with the damage %v", r.LEO(), damage)
+	}
+}
+
+func TestPowerCutWhileTheStartMovesBack(t *testing.T) {
+	healthy := fullReplica(t)
+	for cut, done := 1, false; !done; cut++ {
+		t.Run(fmt.Sprint(cut), func(t *testing.T) {
+			r := laterReplica(t)
+			r.mem.CutPowerAt(r.mem.Ops() + cut)
+			done = r.compareStart(0) == nil && r.repair(healthy) == nil
+			r.open(r.mem.Crash(rand.New(rand.NewPCG(uint64(cut), 0))))
+			if got := len(all(t, r.Log, 20)); got != 10 {
+				t.Fatalf("%d of the last 10 records are left", got)
+			}
+			check(t, r.compareStart(0))
+			r.scrub()
+			check(t, r.repair(healthy))
+			r.scrub()
+			r.expectIntact()
+		})
+		done = done || t.Failed()
+	}
+}
+
+func TestFollowerAppliesNoRetentionOfItsOwn(t *testing.T) {
+	r := fullReplica(t)
+	logstart.Of(r.Log).Follow()
+	logstart.SetAgeClock(r.store, func() time.Time { return testNow.Add(time.Hour) })
+	r.setRetention(1, 1)
+	r.retain()
+	r.expectIntact()
+
+	check(t, r.AdvanceLogStart(replicaEnd))
+	r.retain()
+	if size := r.Size(); size != 0 {
+		t.Fatalf("%d bytes stay of the records that the leader has deleted", size)
+	}
+}
+
+type countingLeader struct{ raised int }
+
+func (l *countingLeader) LogStartRaised() { l.raised++ }
+
+func TestLeaderDeletesByTheAgeClock(t *testing.T) {
+	r, leader, confirmed := fullReplica(t), &countingLeader{}, testNow
+	logstart.SetAgeClock(r.store, func() time.Time { return confirmed })
+	check(t, logstart.Of(r.Log).Lead(leader))
+	r.now = func() time.Time { return testNow.Add(time.Hour) }
+	r.setRetention(1000, 20*replicaBatchBytes)
+	r.retain()
+	r.expectStart(10, 10) // by size
+	confirmed = r.now()
+	r.retain()
+	r.expectStart(replicaEnd, replicaEnd)
+	if leader.raised != 2 {
+		t.Fatalf("the leader was notified %d times, want 2", leader.raised)
+	}
+}
+
+// shortFollower has freed its volume by a retention that keeps only its last segment.
+func shortFollower(t *testing.T) *testReplica {
+	r := fullReplica(t)
+	logstart.Of(r.Log).Follow()
+	r.setRetention(-1, 10*replicaBatchBytes)
+	r.owner.space.total.Store(1 << 30)
+	r.retain()
+	r.owner.space.total.Store(0)
+	r.retain()
+	if r.expectStart(20, 0); r.SegmentCount() != 1 || len(r.Damage()) > 0 {
+		t.Fatalf("the log has %d segments and the damage %v", r.SegmentCount(), r.Damage())
+	}
+	return r
+}
+
+func TestFollowerFreesAShortVolumeWithoutDeciding(t *testing.T) {
+	t.Run("the leader follows", func(t *testing.T) {
+		r := shortFollower(t)
+		check(t, r.AdvanceLogStart(10))
+		r.expectStart(20, 10)
+		check(t, r.AdvanceLogStart(21))
+		r.expectStart(21, 21)
+	})
+	t.Run("it leads with the same retention", func(t *testing.T) {
+		r := shortFollower(t)
+		check(t, logstart.Of(r.Log).Lead(nil))
+		r.expectStart(20, 20)
+	})
+	for name, next := range map[string]func(*testReplica){
+		"its config was stale":   (*testReplica).retain,
+		"it leads with new ones": func(r *testReplica) { check(r.t, logstart.Of(r.Log).Lead(nil)) },
+		"it restarts":            func(r *testReplica) { r.open(r.mem.Kill()) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := shortFollower(t)
+			r.setRetention(-1, -1)
+			next(r)
+			r.expectStart(0, 0)
+			r.expectDamage(0, 20)
+			check(t, r.repair(fullReplica(t)))
+			r.expectIntact()
+		})
+	}
+}
+
+func TestTruncationKeepsACopyFromTheDamageOn(t *testing.T) {
+	r := fullReplica(t).spoil(27)
+	want := readFile(t, r.mem, r.file(20, segment.LogSuffix))[7*replicaBatchBytes:]
+	check(t, r.TruncateTo(27))
+	saved := fmt.Sprintf("%s.%d%s", r.file(20, segment.LogSuffix), 7*replicaBatchBytes, segment.CorruptSuffix)
+	if got := readFile(t, r.mem, saved); !bytes.Equal(got, want) || len(r.Damage()) > 0 {
+		t.Fatalf("the copy has %d of %d bytes, and the log the damage %v", len(got), len(want), r.Damage())
+	}
+}
+
+func TestTieredLogTakesNoRemovedSegmentForRemote(t *testing.T) {
+	r := fullReplica(t)
+	check(t, segment.RemoveFiles(r.mem, r.path, 0))
+	untiered := r.cfg.LogConfig
+	r.cfg.LogConfig = func(topic string) LogConfig {
+		cfg := untiered(topic)
+		cfg.Tiered = true
+		return cfg
+	}
+	r.open(r.mem.Kill())
+	if _, err := r.Fetch(t.Context(), 0); protocol.CodeOf(err) != protocol.ErrCorruptMessage {
+		t.Fatalf("a read of the removed records: %v", err)
+	}
+}
