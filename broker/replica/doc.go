@@ -25,6 +25,7 @@
 // partitions without a leader (log_report.go), and whether they are whole (completeness.go).
 // A follower copies records that may have been acknowledged before it truncates them (kept.go).
 // A reassigned replica's log is deleted (delete.go) once the added replicas have synced (departure.go).
+// Only a leader decides where a log begins (log_start.go).
 // Reads below the local log start offset go to a Tier (tier.go).
 //
 // Goroutines: Run proposes ISR changes (KIP-497) and has one for disk work (maintenance.go) and
@@ -46,6 +47,8 @@
 //   - Beyond its log end offset a follower returns OFFSET_NOT_AVAILABLE, so that a
 //     consumer does not reset its position.
 //   - Partitions are found by topic ID, so a recreated topic never gets an old replica.
+//   - A follower applies no retention of its own, and fetches again what it lacks after the
+//     log start offset that a leader has decided.
 //   - DeleteRecords also waits for eligible replicas that are down.
 //   - A replica that a reassignment adds raises the cap of min.insync.replicas only once it is in sync.
 //   - An added replica syncs its log before it joins the ISR, and before the replaced one is deleted.

@@ -30,10 +30,11 @@ func (p *Partition) Position() (at Position, ok bool) {
 	if p.role != roleFollower {
 		return Position{}, false
 	}
+	start, _ := decidedStart(p.log)
 	at = Position{
 		Leader: p.leader, LeaderEpoch: p.leaderEpoch,
 		Offset: p.log.LEO(), LastEpoch: -1,
-		LogStartOffset: p.log.LogStartOffset(), HighWatermark: p.highWatermark,
+		LogStartOffset: start, HighWatermark: p.highWatermark,
 		Throttled: p.followerThrottledLocked(),
 	}
 	if epoch, ok := p.log.LatestEpoch(); ok {
@@ -90,14 +91,7 @@ func (p *Partition) AppendAsFollower(at Position, batches []byte, highWatermark,
 			p.waiters.wake(committed, leo) // consumers that fetch from this follower
 		}
 	}
-	// Adopt the leader's log start offset, but only up to this replica's high watermark.
-	if start := min(leaderLogStart, p.highWatermark); start > p.log.LogStartOffset() {
-		if err := p.log.AdvanceLogStart(start); err != nil {
-			return fmt.Errorf("advance the start of %s to %d: %w", p.tp, start, err)
-		}
-		p.unsavedStart = start
-	}
-	return nil
+	return p.adoptStartLocked(leaderLogStart)
 }
 
 // Truncate removes the records that the leader lacks. epoch and end are the diverging epoch of the

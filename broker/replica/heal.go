@@ -140,8 +140,13 @@ func (p *Partition) AwaitsRepair() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	log := p.onlineLogLocked()
-	m, _ := p.events.(*Manager)
-	return log != nil && m != nil && m.cfg.Healing.Logs != nil && !slices.Contains(p.isr.committed, p.local) && log.AwaitsSegments()
+	return log != nil && p.isRepairable() && !slices.Contains(p.isr.committed, p.local) && log.AwaitsSegments()
+}
+
+// isRepairable reports whether RunHealing repairs this replica.
+func (p *Partition) isRepairable() bool {
+	m, ok := p.events.(*Manager)
+	return ok && m.cfg.Healing.Logs != nil
 }
 
 // damageErrorLocked makes the error for damaged records retriable if another replica can

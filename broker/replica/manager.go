@@ -304,6 +304,9 @@ func (m *Manager) change(s step) {
 	if err == nil {
 		err = m.maybeResetAddingReplica(p, log, s.after)
 	}
+	if err == nil {
+		err = p.assignStartRole(log, s.after)
+	}
 	if err != nil {
 		m.takeOffline(p, s.after, err)
 		return

@@ -77,6 +77,8 @@ type entry struct {
 	// synced is set if neither the records nor the log start offset have changed since flush last
 	// checked the replica.
 	synced bool
+	// startChecked is set once confirmStarts has nothing left to do for the replica.
+	startChecked bool
 }
 
 // target is a partition and the position to fetch it from.
@@ -178,8 +180,8 @@ func (f *fetcher) run() {
 	}
 }
 
-// refreshInterval is how often all positions are read again. Retention moves a log start offset
-// without notifying the fetcher.
+// refreshInterval is how often all positions are read again. Turning tiering off moves a log start
+// offset without notifying the fetcher.
 const refreshInterval = 30 * time.Second
 
 // targets returns the positions that may have changed since the last fetch. It also returns the
@@ -293,6 +295,10 @@ func (f *fetcher) pause(d time.Duration) {
 // because another partition becomes due.
 func (f *fetcher) round(targets []target, next time.Duration) error {
 	if err := f.connect(); err != nil {
+		return err
+	}
+	targets, err := f.confirmStarts(targets)
+	if err != nil {
 		return err
 	}
 	if targets = f.flush(targets); len(targets) == 0 && len(f.session.known) == 0 {

@@ -3,6 +3,7 @@ package fetcher
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -116,18 +117,27 @@ func (f *fetcher) movedToTier(w target, leaderLogStart int64) error {
 	return err
 }
 
-// listOffset requests one of the leader's offsets. It returns −1 if the response has an error code.
-func (f *fetcher) listOffset(w target, which int64) (int64, error) {
+// listOffsetsRequest asks the leader for one kind of offset.
+func (f *fetcher) listOffsetsRequest(which int64, targets ...target) *kmsg.ListOffsetsRequest {
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.ReplicaID = int32(f.pool.cfg.Node)
-	tp := w.partition.TopicPartition()
-	t := kmsg.NewListOffsetsRequestTopic()
-	t.Topic = tp.Topic
-	p := kmsg.NewListOffsetsRequestTopicPartition()
-	p.Partition, p.CurrentLeaderEpoch, p.Timestamp = tp.Partition, int32(w.at.LeaderEpoch), which
-	t.Partitions = append(t.Partitions, p)
-	req.Topics = append(req.Topics, t)
-	result, err := f.request(req, f.pool.cfg.Timeout)
+	slices.SortFunc(targets, func(a, b target) int { return compare(a.key, b.key) })
+	for _, w := range targets {
+		tp := w.partition.TopicPartition()
+		if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != tp.Topic {
+			req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{Topic: tp.Topic})
+		}
+		p := kmsg.NewListOffsetsRequestTopicPartition()
+		p.Partition, p.CurrentLeaderEpoch, p.Timestamp = tp.Partition, int32(w.at.LeaderEpoch), which
+		t := &req.Topics[len(req.Topics)-1]
+		t.Partitions = append(t.Partitions, p)
+	}
+	return req
+}
+
+// listOffset requests one of the leader's offsets. It returns −1 if the response has an error code.
+func (f *fetcher) listOffset(w target, which int64) (int64, error) {
+	result, err := f.request(f.listOffsetsRequest(which, w), f.pool.cfg.Timeout)
 	if err != nil {
 		return -1, err
 	}

@@ -1,0 +1,73 @@
+package replica
+
+import (
+	"fmt"
+
+	"github.com/klamm/klamm/internal/logfile/logstart"
+	"github.com/klamm/klamm/metadata"
+)
+
+// Only the leader decides where a log begins: by retention, or for DeleteRecords. A follower adopts
+// the offset in each fetch response. A log that begins after the decided offset lists the missing
+// records as damage (storage/decided_start.go), so that the replica withdraws and is repaired.
+//
+// A follower keeps an offset that an earlier leader has decided, even if this one's is lower.
+
+// decidedStart is logstart.Log.Decided for any log.
+func decidedStart(log partitionLog) (offset int64, confirmed bool) {
+	if disk := log.local(); disk != nil {
+		return logstart.Of(disk).Decided()
+	}
+	return log.LogStartOffset(), true
+}
+
+// assignStartRole tells a log whether its retention decides the log start offset. It is called before
+// the replica takes its role, so that no follower learns an offset that no leader has decided.
+func (p *Partition) assignStartRole(log partitionLog, after *metadata.Partition) error {
+	disk := log.local()
+	if disk == nil {
+		return nil
+	}
+	control := logstart.Of(disk)
+	if after.Leader == p.local {
+		return control.Lead(startWatcher{p})
+	}
+	control.Follow()
+	if p.isRepairable() {
+		return nil
+	}
+	return control.Confirm(disk.LogStartOffset()) // nothing would fetch what it lacks
+}
+
+// startWatcher implements logstart.Leader.
+type startWatcher struct{ partition *Partition }
+
+// LogStartRaised lets the followers of an idle partition learn the new offset.
+func (w startWatcher) LogStartRaised() {
+	w.partition.mu.Lock()
+	defer w.partition.mu.Unlock()
+	w.partition.waiters.wakeWatches()
+}
+
+// adoptStartLocked applies the log start offset of a fetch response, which is −1 if that has none.
+// The caller holds truncation and mu; mu is released while the start moves back.
+func (p *Partition) adoptStartLocked(leaderStart int64) error {
+	own, confirmed := decidedStart(p.log)
+	if !confirmed {
+		disk := p.log.local()
+		p.mu.Unlock()
+		err := logstart.Of(disk).Confirm(leaderStart)
+		p.mu.Lock()
+		if err != nil {
+			return fmt.Errorf("move the start of %s back to %d: %w", p.tp, leaderStart, err)
+		}
+	}
+	// Records above this replica's high watermark may yet be truncated.
+	if start := min(leaderStart, p.highWatermark); start > own {
+		if err := p.log.AdvanceLogStart(start); err != nil {
+			return fmt.Errorf("advance the start of %s to %d: %w", p.tp, start, err)
+		}
+		p.unsavedStart = start
+	}
+	return nil
+}
