@@ -2,9 +2,11 @@ package api
 
 import (
 	"context"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/wire/nodetime"
 	"github.com/klamm/klamm/metadata/feature"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
@@ -15,6 +17,11 @@ import (
 func ApiVersions(env Env) server.API {
 	return server.Serve(kmsg.ApiVersions, func(_ context.Context, req *server.Request) server.Answer {
 		body := req.Body.(*kmsg.ApiVersionsRequest)
+		if nodetime.Asked(body) && !req.Conn.LoggingIn() {
+			resp := kmsg.NewPtrApiVersionsResponse()
+			nodetime.Reading{TimeMs: time.Now().UnixMilli(), MetadataOffset: env.Image().Offset()}.Tag(resp)
+			return server.Answer{Response: resp}
+		}
 		resp := apiVersions(env, req.Conn.Served(), body)
 		if resp.ErrorCode == 0 && body.Version >= 3 {
 			req.Conn.SetClientSoftware(body.ClientSoftwareName, body.ClientSoftwareVersion)

@@ -26,6 +26,9 @@ func (s *services) newBackup(settings config.Backup) {
 
 // cleanerLimit returns the offset up to which a replica may be compacted.
 func (s *services) cleanerLimit(topic protocol.UUID, partition int32) int64 {
+	if s.compactionPaused() {
+		return 0
+	}
 	if s.backup == nil {
 		return s.replicas.HighWatermark(topic, partition)
 	}

@@ -7,6 +7,7 @@ import (
 	brokerapi "github.com/klamm/klamm/broker/api"
 	"github.com/klamm/klamm/broker/coordinator"
 	"github.com/klamm/klamm/broker/coordinator/group"
+	"github.com/klamm/klamm/broker/internal/group/expiry"
 	"github.com/klamm/klamm/broker/internal/proof"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
@@ -42,7 +43,9 @@ func (s *services) newGroups() *coordinator.Coordinator {
 		Topic: protocol.OffsetsTopic,
 		Node:  s.Config.Node.ID,
 		NewMachine: func(partition int32) coordinator.Machine {
-			return group.NewMachine(machine, log.With().Int32("partition", partition).Logger())
+			groups := group.NewMachine(machine, log.With().Int32("partition", partition).Logger())
+			expiry.SetClock(groups, s.ageClock.Now)
+			return groups
 		},
 		Partition: func(topicID protocol.UUID, partition int32) (coordinator.Partition, bool) {
 			p, ok := s.replicas.Partition(topicID, partition)

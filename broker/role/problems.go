@@ -17,7 +17,7 @@ import (
 
 // problems lists what is wrong with this broker, for admin clients and the metrics.
 func (s *services) problems() []problem.Problem {
-	all := slices.Concat(s.lossProblems(), s.metadataProblems(), s.diskProblems(), s.VolumeProblems(), s.limitProblems(), s.backupState().problems())
+	all := slices.Concat(s.lossProblems(), s.metadataProblems(), s.retentionProblems(), s.diskProblems(), s.VolumeProblems(), s.limitProblems(), s.backupState().problems())
 	if hang := s.broker.DiskHang(); hang > 0 {
 		// The other checks need locks that the hanging write may hold.
 		return append(all, problem.New(problem.DiskHanging, "a write to a log directory of broker %d has hung for %v; check its disks",
@@ -101,7 +101,7 @@ func (s *services) damageProblems() (all []problem.Problem) {
 		damage := log.Damage()
 		if i := slices.IndexFunc(damage, func(r storage.DamagedRange) bool { return !r.Suspected }); i >= 0 {
 			all = append(all, problem.New(problem.ReplicaDamaged,
-				"offsets %d to %d of %s are unreadable on broker %d; it repairs them once a replica that has them is running and its disk has room for two segments (docs/disks.md)",
+				"offsets %d to %d of %s are unreadable on broker %d; it repairs them once a replica that has them is running and its disk has room for two segments; if no replica has them, give them up with klamm.discard-damage (docs/disks.md)",
 				damage[i].From, damage[i].To-1, tp, s.Config.Node.ID).OfTopic(tp.Topic))
 		}
 	}

@@ -12,6 +12,8 @@ import (
 	"github.com/klamm/klamm/broker/coordinator/group"
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/broker/replica/fetcher"
+	"github.com/klamm/klamm/internal/ageclock"
+	"github.com/klamm/klamm/internal/logfile/logstart"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol/client"
 	"github.com/klamm/klamm/storage"
@@ -23,6 +25,7 @@ type services struct {
 	*role
 	store     *storage.Store
 	cleaner   *storage.Cleaner
+	ageClock  *ageclock.Clock
 	throttles throttles
 	fetchers  *fetcher.Pool
 	replicas  *replica.Manager
@@ -52,7 +55,8 @@ func (r *role) load(ctx context.Context, img *metadata.Image) error {
 		return err
 	}
 
-	s := &services{role: r, store: store, throttles: newThrottles(cfg.Replicas)}
+	s := &services{role: r, store: store, throttles: newThrottles(cfg.Replicas), ageClock: r.newAgeClock()}
+	logstart.SetAgeClock(store, s.ageClock.Now)
 	s.fetchers = s.newFetchers()
 	s.replicas = replica.NewManager(replica.Config{
 		Node: cfg.Node.ID, Store: replica.NewStore(store), TopicConfig: r.configs.topic, Puller: s.fetchers, BootID: vfs.BootID(),
@@ -94,7 +98,7 @@ func (r *role) load(ctx context.Context, img *metadata.Image) error {
 func (s *services) run(ctx context.Context) error {
 	tasks := []func(context.Context) error{
 		func(ctx context.Context) error { return s.store.Run(ctx, s.replicas.HighWatermarks) },
-		s.watchDirs, s.cleaner.Run, s.runRemovals,
+		s.watchDirs, s.ageClock.Run, s.cleaner.Run, s.runRemovals,
 		s.replicas.Run, s.replicas.RunAssignments, s.replicas.RunMoves, s.replicas.RunHealing,
 		s.autoCreate.Run, s.groups.Run, s.transactions.Run, s.shares.Run,
 	}

@@ -18,6 +18,8 @@ type Tag uint32
 const (
 	Liveness    Tag = 10_000 // ApiVersions and BrokerHeartbeat: package liveness
 	LogReport   Tag = 10_100 // BrokerHeartbeat and the admin APIs that describe logs: package logreport
+	LogDamage   Tag = 10_102 // BrokerHeartbeat: package logreport
+	NodeTime    Tag = 10_001 // ApiVersions: package nodetime
 	Explain     Tag = 10_000 // DescribeGroups: package explain
 	Page        Tag = 10_000 // DescribeCluster: package metadatapage
 	PageBatches Tag = 10_001 // DescribeCluster: package metadatapage

@@ -70,6 +70,8 @@ type Machine struct {
 	modern  map[string]*modernGroup
 	offsets offsetStore
 	pending *pendingOffsets
+	// expiryClock may be nil; see package expiry.
+	expiryClock func() time.Time
 
 	retiring bool                // begin no generation
 	retirees []coordinator.Token // wait until those begun are complete

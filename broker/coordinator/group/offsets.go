@@ -3,9 +3,11 @@ package group
 import (
 	"maps"
 	"slices"
+	"time"
 	"unicode/utf16"
 
 	"github.com/klamm/klamm/broker/coordinator"
+	"github.com/klamm/klamm/broker/internal/group/expiry"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -229,16 +231,28 @@ func (t *turn) topicsDeleted(topics map[string]protocol.UUID) {
 // group. Each repeats the group ID, so they can be much larger than the state that they remove.
 const maxExpiryBytes = 1 << 20
 
+func init() {
+	expiry.SetClock = func(groups coordinator.Machine, now func() time.Time) { groups.(*Machine).expiryClock = now }
+}
+
+// expiryMs returns the time against which the age of offsets is measured.
+func (t *turn) expiryMs() int64 {
+	if t.expiryClock == nil {
+		return nowMs(t.now)
+	}
+	return min(nowMs(t.now), nowMs(t.expiryClock()))
+}
+
 // expireOffsets removes the named groups' offsets that are older than they are kept, and then the
 // groups without offsets that removable accepts.
 func (t *turn) expireOffsets(names []string, removable func(anyGroup) bool) {
 	t.out.Split = true
-	expired, groups, bytes := 0, 0, 0
+	expired, groups, bytes, expiryMs := 0, 0, 0, t.expiryMs()
 	for ; len(names) > 0 && bytes < maxExpiryBytes; names = names[1:] {
 		name, g, first := names[0], t.find(names[0]), len(t.out.Records)
 		all := len(t.pending.byGroup[name]) == 0
 		for tp, o := range t.offsets.sorted(name) {
-			if t.pending.has(name, tp.Topic, tp.Partition) || !g.isExpired(tp.Topic, o, nowMs(t.now), t.cfg.Retention.Milliseconds()) {
+			if t.pending.has(name, tp.Topic, tp.Partition) || !g.isExpired(tp.Topic, o, expiryMs, t.cfg.Retention.Milliseconds()) {
 				all = false
 				continue
 			}

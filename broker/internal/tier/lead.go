@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/internal/logfile/logstart"
 	"github.com/klamm/klamm/internal/remote"
 	"github.com/klamm/klamm/storage"
 )
@@ -202,7 +203,7 @@ func (k task) expire() error {
 	}
 	localBytes, _ := extentAbove(k.Log.SegmentExtents(), m.End)
 	limits := k.t.Config().Log
-	start := m.Expired(remote.Retention{Ms: limits.RetentionMs, Bytes: limits.RetentionBytes}, localBytes, time.Now().UnixMilli())
+	start := m.Expired(remote.Retention{Ms: limits.RetentionMs, Bytes: limits.RetentionBytes}, localBytes, logstart.Of(k.Log).AgeTime().UnixMilli())
 	if start <= r.LogStartOffset {
 		return nil
 	}

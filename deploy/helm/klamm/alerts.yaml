@@ -82,6 +82,13 @@ groups:
         annotations:
           summary: A log directory of {{ $labels.instance }} is short of space.
           description: klamm cluster health names it. Lower the retention of topics, or add space. See docs/troubleshooting.md#a-full-disk.
+      - alert: KlammRetentionPaused
+        expr: klamm_problems{kind=~"retention_paused|clock_ahead"} > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Broker {{ $labels.instance }} has paused compaction and the deletion of records by age.
+          description: klamm cluster health says why. See docs/durability.md#where-a-log-begins.
       - alert: KlammLimitReached
         expr: klamm_problems{kind="limit_reached"} > 0
         for: 5m

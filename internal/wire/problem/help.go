@@ -19,6 +19,8 @@ func (k Kind) Help() string {
 		return "docs/disks.md#replicas-that-do-not-open"
 	case ReplicaDamaged:
 		return "docs/disks.md#damaged-records"
+	case RetentionPaused, ClockAhead:
+		return "docs/durability.md#where-a-log-begins"
 	case LimitReached:
 		return "docs/limits.md#when-state-fills-a-limit"
 	case RemoteUnavailable, RemoteUnreadable, RemoteLeaderWaiting, RemoteTaskFailing, RemoteUploadStalled:

@@ -23,6 +23,9 @@ const (
 	MetadataStale  Kind = "metadata_stale"
 	LimitReached   Kind = "limit_reached"
 
+	RetentionPaused Kind = "retention_paused"
+	ClockAhead      Kind = "clock_ahead"
+
 	RemoteUnavailable   Kind = "remote_unavailable"
 	RemoteUnreadable    Kind = "remote_unreadable"
 	RemoteLeaderWaiting Kind = "remote_leader_waiting"
@@ -43,6 +46,7 @@ const (
 func BrokerKinds() []Kind {
 	return []Kind{
 		RecordsLost, DiskFull, DiskHanging, DiskShort, DirOffline, ReplicaOffline, ReplicaDamaged, MetadataStale, LimitReached,
+		RetentionPaused, ClockAhead,
 		RemoteUnavailable, RemoteUnreadable, RemoteLeaderWaiting, RemoteTaskFailing, RemoteUploadStalled, RemoteTopicUnknown,
 		BackupStale, BackupNoBucket, BackupTaskFailing, BackupObjectsLost, BackupHeld, RestoreFailing, RestoreUnfinished,
 	}
@@ -75,7 +79,7 @@ const (
 // Severity returns that of all problems of the kind.
 func (k Kind) Severity() Severity {
 	switch k {
-	case DiskShort, LimitReached, NotChecked, RemoteTaskFailing, RemoteUploadStalled, RemoteTopicUnknown,
+	case DiskShort, LimitReached, RetentionPaused, ClockAhead, NotChecked, RemoteTaskFailing, RemoteUploadStalled, RemoteTopicUnknown,
 		BackupTaskFailing, BackupObjectsLost, BackupHeld, RestoreUnfinished:
 		return Warning
 	}

@@ -120,6 +120,19 @@ tests:
               summary: Broker a has found remote objects of an unknown topic or a former store.
               description: klamm remote status names its ID. See docs/tiered-storage.md#unknown-topics and the section after it.
       - {eval_time: 16m, alertname: KlammBrokerProblem, exp_alerts: []}
+  - name: a clock is ahead
+    interval: 1m
+    input_series:
+      - {series: 'klamm_problems{instance="a", kind="clock_ahead", severity="warning"}', values: 1x20}
+    alert_rule_test:
+      - {eval_time: 6m, alertname: KlammRetentionPaused, exp_alerts: []}
+      - eval_time: 16m
+        alertname: KlammRetentionPaused
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, kind: clock_ahead}
+            exp_annotations:
+              summary: Broker a has paused compaction and the deletion of records by age.
+              description: klamm cluster health says why. See docs/durability.md#where-a-log-begins.
   - name: the backup has problems
     interval: 1m
     input_series:

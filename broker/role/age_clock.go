@@ -1,0 +1,73 @@
+package role
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/klamm/klamm/internal/ageclock"
+	"github.com/klamm/klamm/internal/wire/problem"
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/client"
+	"github.com/klamm/klamm/storage"
+)
+
+// newAgeClock returns the clock by which this broker deletes records.
+func (r *role) newAgeClock() *ageclock.Clock {
+	interval := min(r.Config.Storage.RetentionInterval, r.Config.Groups.OffsetsCheckInterval)
+	if r.Config.Remote.Enabled {
+		interval = min(interval, r.Config.Remote.TaskInterval)
+	}
+	dialBroker := r.peerDialer("clock", client.Config{Serial: true})
+	dialVoter := r.Quorum.Connector(client.Config{ClientID: r.BrokerClientID() + "-clock"})
+	return ageclock.New(ageclock.Config{
+		Node: r.Config.Node.ID, Interval: interval, Now: time.Now, Metadata: r.broker.Applied(), Voters: r.voters,
+		Dial: func(ctx context.Context, peer ageclock.Peer) (ageclock.Conn, error) {
+			if !peer.Voter {
+				return dialBroker(ctx, peer.ID)
+			}
+			addr, ok := r.Quorum.Address(peer.ID)
+			if !ok {
+				return nil, protocol.ErrBrokerNotAvailable
+			}
+			return dialVoter(ctx, peer.ID, addr)
+		},
+	}, r.Log)
+}
+
+// voters returns the voters in the log of a dynamic quorum, or else the configured ones. A broker that
+// has only bootstrap servers for a static quorum knows the active controller alone.
+func (r *role) voters() (ids []protocol.NodeID) {
+	if recorded := r.Metadata.Replayer.Quorum().Voters; recorded != nil {
+		for _, v := range recorded.Voters {
+			ids = append(ids, v.ID)
+		}
+		return ids
+	}
+	for _, v := range r.Config.Quorum.Voters {
+		ids = append(ids, v.ID)
+	}
+	if leader, _ := r.Quorum.Leader(); len(ids) == 0 && leader != protocol.NoNode {
+		ids = append(ids, leader)
+	}
+	return ids
+}
+
+// compactionPaused reports whether the cleaner must wait, because the broker may have missed a change
+// of cleanup.policy, or would misjudge the compaction lag.
+func (s *services) compactionPaused() bool {
+	return s.ageClock.Paused() != nil && !slices.ContainsFunc(s.store.Dirs(), func(d *storage.Dir) bool { return d.SpaceStatus().Short })
+}
+
+func (s *services) retentionProblems() []problem.Problem {
+	cause := s.ageClock.Paused()
+	if cause == nil {
+		return nil
+	}
+	kind := problem.RetentionPaused
+	if errors.Is(cause, ageclock.ErrClockAhead) {
+		kind = problem.ClockAhead
+	}
+	return []problem.Problem{problem.New(kind, "broker %d has paused compaction and the deletion of records by age, because %v", s.Config.Node.ID, cause)}
+}

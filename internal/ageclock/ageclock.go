@@ -1,0 +1,301 @@
+// Package ageclock gives a broker the time against which it may delete records by their age.
+//
+// A broker with stale metadata may have missed that a retention was raised, and one whose clock is
+// ahead takes new records for old ones. So a Clock reads the wall clock, and then asks other nodes for
+// their clocks and metadata offsets. It publishes the reading only if a majority of the voters has
+// responded, the broker has applied the newest metadata that anyone has, and most nodes' clocks are
+// not far behind. Otherwise the published time stands still. A pause or a step of the clock at any
+// moment therefore deletes nothing that had not expired under a current config.
+//
+// The question is an ApiVersions request with a tagged field. Kafka and earlier releases skip it, so
+// they count as responding voters, but show no clock.
+package ageclock
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/rs/zerolog"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/internal/wire/nodetime"
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/protocol"
+)
+
+const (
+	// MaxLead is how far the wall clock may be ahead of most other nodes' clocks.
+	MaxLead = time.Minute
+	// MaxBrokers is how many brokers are asked besides the voters.
+	MaxBrokers = 5
+
+	minInterval = 100 * time.Millisecond
+	maxInterval = 10 * time.Second
+	// retryInterval follows a failed check.
+	retryInterval = time.Second
+	// timeout limits a request, and then the wait for the metadata.
+	timeout = 2 * time.Second
+)
+
+// ErrStaleMetadata and ErrClockAhead are the causes of a pause.
+var (
+	ErrStaleMetadata = errors.New("its metadata may be stale")
+	ErrClockAhead    = errors.New("its clock is ahead")
+)
+
+// Conn is a connection to another node.
+type Conn interface {
+	Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error)
+	Close() error
+}
+
+// Peer is a node to ask: a voter on its controller listener, or a broker.
+type Peer struct {
+	ID    protocol.NodeID
+	Voter bool
+}
+
+// Metadata is what the broker has applied.
+type Metadata interface {
+	Image() *metadata.Image
+	WaitApplied(ctx context.Context, offset int64) error
+}
+
+// Config configures a Clock.
+type Config struct {
+	Node protocol.NodeID
+	// Interval is how often retention needs a new time. Checks run at least every 10 s.
+	Interval time.Duration
+	// Now is the wall clock.
+	Now      func() time.Time
+	Metadata Metadata
+	// Voters returns the quorum's voters, which may include this node.
+	Voters func() []protocol.NodeID
+	Dial   func(ctx context.Context, peer Peer) (Conn, error)
+}
+
+// Clock holds the last confirmed time. Run must run.
+type Clock struct {
+	cfg         Config
+	log         zerolog.Logger
+	confirmedMs atomic.Int64
+	paused      atomic.Pointer[error]
+
+	links map[Peer]*link // only Run's goroutine uses the map
+}
+
+// New returns a clock that stands at the Unix epoch until its first check.
+func New(cfg Config, log zerolog.Logger) *Clock {
+	return &Clock{cfg: cfg, log: log, links: map[Peer]*link{}}
+}
+
+// Now returns the last confirmed time.
+func (c *Clock) Now() time.Time { return time.UnixMilli(c.confirmedMs.Load()) }
+
+// Paused returns why the last check has failed, or nil.
+func (c *Clock) Paused() error {
+	if cause := c.paused.Load(); cause != nil {
+		return *cause
+	}
+	return nil
+}
+
+// Run checks the time periodically until ctx ends.
+func (c *Clock) Run(ctx context.Context) error {
+	defer c.keepLinks(nil)
+	interval := min(max(c.cfg.Interval, minInterval), maxInterval)
+	for {
+		err := c.check(ctx)
+		if ctx.Err() != nil {
+			return nil
+		}
+		c.notePause(err)
+		pause := interval
+		if err != nil {
+			pause = min(pause, retryInterval)
+		}
+		if !wait.Sleep(ctx, pause) {
+			return nil
+		}
+	}
+}
+
+func (c *Clock) notePause(cause error) {
+	var next *error
+	if cause != nil {
+		next = &cause
+	}
+	switch was := c.paused.Swap(next) != nil; {
+	case cause != nil && !was:
+		c.log.Warn().Str("reason", cause.Error()).Msg("pausing compaction and the deletion of records by age")
+	case cause == nil && was:
+		c.log.Info().Msg("resuming compaction and the deletion of records by age")
+	}
+}
+
+// check reads the wall clock first, so that all evidence is newer than the reading.
+func (c *Clock) check(ctx context.Context) error {
+	if err := c.cfg.Metadata.WaitApplied(ctx, 0); err != nil {
+		return err
+	}
+	nowMs, voters := c.cfg.Now().UnixMilli(), c.cfg.Voters()
+	responses := c.ask(ctx, c.peers(voters))
+	if err := checkVoters(c.cfg.Node, voters, responses); err != nil {
+		return err
+	}
+	if err := checkLead(nowMs, responses); err != nil {
+		return err
+	}
+	if err := c.catchUp(ctx, responses); err != nil {
+		return err
+	}
+	c.confirmedMs.Store(nowMs)
+	return nil
+}
+
+// peers returns the other voters, and the unfenced brokers that follow this one by ID.
+func (c *Clock) peers(voters []protocol.NodeID) (peers []Peer) {
+	var brokers []protocol.NodeID
+	for b := range c.cfg.Metadata.Image().Brokers() {
+		if b.ID != c.cfg.Node && !b.Fenced && !slices.Contains(voters, b.ID) {
+			brokers = append(brokers, b.ID)
+		}
+	}
+	slices.Sort(brokers)
+	next, _ := slices.BinarySearch(brokers, c.cfg.Node)
+	for i := range min(len(brokers), MaxBrokers) {
+		peers = append(peers, Peer{ID: brokers[(next+i)%len(brokers)]})
+	}
+	for _, id := range voters {
+		if id != c.cfg.Node {
+			peers = append(peers, Peer{ID: id, Voter: true})
+		}
+	}
+	return peers
+}
+
+// response is from one peer. reading is nil for Kafka and earlier releases.
+type response struct {
+	Peer
+	reading *nodetime.Reading
+}
+
+// ask returns the responses that arrive in time.
+func (c *Clock) ask(ctx context.Context, peers []Peer) []response {
+	c.keepLinks(peers)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	all, failed := make([]response, len(peers)), make([]bool, len(peers))
+	var requests sync.WaitGroup
+	for i, peer := range peers {
+		if c.links[peer] == nil {
+			c.links[peer] = new(link)
+		}
+		l := c.links[peer]
+		requests.Go(func() {
+			reading, err := l.ask(ctx, func() (Conn, error) { return c.cfg.Dial(ctx, peer) })
+			all[i], failed[i] = response{peer, reading}, err != nil
+		})
+	}
+	requests.Wait()
+	var responses []response
+	for i, r := range all {
+		if !failed[i] {
+			responses = append(responses, r)
+		}
+	}
+	return responses
+}
+
+// keepLinks closes the connections to all other peers.
+func (c *Clock) keepLinks(peers []Peer) {
+	maps.DeleteFunc(c.links, func(peer Peer, l *link) bool {
+		unused := !slices.Contains(peers, peer)
+		if unused {
+			l.close()
+		}
+		return unused
+	})
+}
+
+// checkVoters requires a majority, because one of its members has every committed change.
+func checkVoters(own protocol.NodeID, voters []protocol.NodeID, responses []response) error {
+	reached := 0
+	for _, id := range voters {
+		if id == own || slices.ContainsFunc(responses, func(r response) bool { return r.ID == id }) {
+			reached++
+		}
+	}
+	if reached <= len(voters)/2 {
+		return fmt.Errorf("%w: it reaches %d of %d voters; check that they are running and reachable from it", ErrStaleMetadata, reached, len(voters))
+	}
+	return nil
+}
+
+// checkLead fails if more than half of the peers' clocks are over MaxLead behind a time.
+func checkLead(nowMs int64, responses []response) error {
+	var leads []time.Duration
+	for _, r := range responses {
+		if r.reading != nil {
+			leads = append(leads, time.UnixMilli(nowMs).Sub(time.UnixMilli(r.reading.TimeMs)))
+		}
+	}
+	if len(leads) == 0 {
+		return nil
+	}
+	slices.Sort(leads)
+	if lead := leads[(len(leads)-1)/2]; lead > MaxLead {
+		return fmt.Errorf("%w of most other nodes' by %v, and the limit is %v; synchronize the clocks", ErrClockAhead, lead.Round(time.Second), MaxLead)
+	}
+	return nil
+}
+
+// catchUp waits until the broker has applied the newest metadata that a peer has.
+func (c *Clock) catchUp(ctx context.Context, responses []response) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	for _, r := range responses {
+		if r.reading != nil && c.cfg.Metadata.WaitApplied(ctx, r.reading.MetadataOffset) != nil {
+			return fmt.Errorf("%w: it has applied offset %d, and node %d has offset %d; check its disks and its connection to the active controller",
+				ErrStaleMetadata, c.cfg.Metadata.Image().Offset(), r.ID, r.reading.MetadataOffset)
+		}
+	}
+	return nil
+}
+
+// link is the connection to a peer. It opens with the first request, and again after a failure.
+type link struct{ conn Conn }
+
+func (l *link) ask(ctx context.Context, dial func() (Conn, error)) (*nodetime.Reading, error) {
+	reused := l.conn != nil
+	if !reused {
+		conn, err := dial()
+		if err != nil {
+			return nil, err
+		}
+		l.conn = conn
+	}
+	resp, err := l.conn.Request(ctx, nodetime.Request())
+	if err == nil {
+		return nodetime.Of(resp), nil
+	}
+	l.close()
+	if reused && ctx.Err() == nil { // the peer may have restarted
+		return l.ask(ctx, dial)
+	}
+	return nil, err
+}
+
+func (l *link) close() {
+	if l.conn != nil {
+		_ = l.conn.Close() // the connection is discarded anyway
+		l.conn = nil
+	}
+}

@@ -1,0 +1,146 @@
+package ageclock
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/rs/zerolog"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/internal/wire/nodetime"
+	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/protocol"
+)
+
+const appliedOffset = 100
+
+// fixedMetadata never gets beyond appliedOffset.
+type fixedMetadata struct{}
+
+func (fixedMetadata) Image() *metadata.Image { return metadata.Empty() }
+
+func (fixedMetadata) WaitApplied(ctx context.Context, offset int64) error {
+	if offset <= appliedOffset {
+		return nil
+	}
+	<-ctx.Done()
+	return ctx.Err()
+}
+
+// voter is another node, and a connection to it.
+type voter struct {
+	behind        time.Duration
+	newer         int64 // offsets
+	frozen, kafka bool
+	// restarted breaks the open connection.
+	restarted bool
+	// asked is called before it responds.
+	asked func()
+}
+
+func (v *voter) Request(ctx context.Context, _ kmsg.Request) (kmsg.Response, error) {
+	if v.asked != nil {
+		v.asked()
+	}
+	switch {
+	case v.restarted:
+		v.restarted = false
+		return nil, errors.New("connection reset")
+	case v.frozen:
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
+	resp := kmsg.NewPtrApiVersionsResponse()
+	if !v.kafka {
+		nodetime.Reading{TimeMs: time.Now().Add(-v.behind).UnixMilli(), MetadataOffset: appliedOffset + v.newer}.Tag(resp)
+	}
+	return resp, nil
+}
+
+func (*voter) Close() error { return nil }
+
+// newClock returns the clock of voter 0.
+func newClock(others ...*voter) *Clock {
+	return New(Config{
+		Now: time.Now, Metadata: fixedMetadata{}, Interval: time.Second,
+		Voters: func() (ids []protocol.NodeID) {
+			for id := range len(others) + 1 {
+				ids = append(ids, protocol.NodeID(id))
+			}
+			return ids
+		},
+		Dial: func(_ context.Context, peer Peer) (Conn, error) { return others[peer.ID-1], nil },
+	}, zerolog.Nop())
+}
+
+func TestTimeIsConfirmedOnlyByEvidence(t *testing.T) {
+	const far = MaxLead + time.Second
+	for name, c := range map[string]struct {
+		others []*voter
+		want   error
+	}{
+		"a single node":                     {nil, nil},
+		"one of three voters is frozen":     {[]*voter{{}, {frozen: true}}, nil},
+		"two are":                           {[]*voter{{frozen: true}, {frozen: true}}, ErrStaleMetadata},
+		"one has newer metadata":            {[]*voter{{}, {newer: 1}}, ErrStaleMetadata},
+		"all clocks are behind":             {[]*voter{{behind: far}, {behind: far}}, ErrClockAhead},
+		"most are":                          {[]*voter{{behind: far}, {}, {behind: far}}, ErrClockAhead},
+		"half are":                          {[]*voter{{behind: far}, {}}, nil},
+		"all are, within the limit":         {[]*voter{{behind: MaxLead}, {behind: MaxLead}}, nil},
+		"all are ahead":                     {[]*voter{{behind: -far}, {behind: -far}}, nil},
+		"Kafka's voters show no clock":      {[]*voter{{kafka: true}, {kafka: true}}, nil},
+		"the only one that shows is behind": {[]*voter{{kafka: true}, {behind: far}}, ErrClockAhead},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				clock, began := newClock(c.others...), time.Now()
+				if err := clock.check(t.Context()); !errors.Is(err, c.want) || clock.Now().Equal(began) != (c.want == nil) {
+					t.Errorf("the check returns %v and the time %v, want %v", err, clock.Now(), c.want)
+				}
+			})
+		})
+	}
+}
+
+func TestStepOfTheClockDuringACheckIsNotConfirmed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var step time.Duration
+		clock := newClock(&voter{asked: func() { step = 24 * time.Hour }})
+		clock.cfg.Now = func() time.Time { return time.Now().Add(step) }
+		if err := clock.check(t.Context()); err != nil || !clock.Now().Equal(time.Now()) {
+			t.Errorf("the check returns %v and the time %v, want %v", err, clock.Now(), time.Now())
+		}
+	})
+}
+
+func TestRestartOfAVoterPausesNothing(t *testing.T) {
+	other := &voter{}
+	clock := newClock(other)
+	for range 2 {
+		if err := clock.check(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		other.restarted = true
+	}
+}
+
+func TestPauseEndsWithItsCause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		other := &voter{behind: time.Hour}
+		clock := newClock(other)
+		go clock.Run(t.Context())
+		synctest.Wait()
+		if err := clock.Paused(); !errors.Is(err, ErrClockAhead) {
+			t.Fatalf("the clock is paused by %v", err)
+		}
+		other.behind = 0
+		time.Sleep(retryInterval)
+		synctest.Wait()
+		if err := clock.Paused(); err != nil || !clock.Now().Equal(time.Now()) {
+			t.Fatalf("the clock is paused by %v, at %v", err, clock.Now())
+		}
+	})
+}
