@@ -210,6 +210,8 @@ func (m *Manager) describeLog(p *Partition) logreport.Log {
 		}
 		if out.State |= logreport.Damaged; r.To >= out.LEO {
 			out.LEO = min(out.LEO, r.From)
+		} else if r.To > p.highWatermark {
+			out.DamageEnd = max(out.DamageEnd, r.To)
 		}
 	}
 	if out.LEO > 0 {

@@ -66,13 +66,18 @@ func withdrawn(p *metadata.Partition, id protocol.NodeID) bool {
 func electable(img *metadata.Image, p *metadata.Partition) []protocol.NodeID {
 	for _, ids := range [][]protocol.NodeID{p.ISR, p.ELR, p.LastKnownELR} {
 		if len(ids) > 0 {
-			return slices.DeleteFunc(slices.Clone(ids), func(id protocol.NodeID) bool {
-				b, ok := img.Broker(id)
-				return !ok || b.Fenced || b.InControlledShutdown || withdrawn(p, id)
-			})
+			return available(img, p, ids)
 		}
 	}
 	return nil
+}
+
+// available returns those of the replicas that are running and have not withdrawn.
+func available(img *metadata.Image, p *metadata.Partition, ids []protocol.NodeID) []protocol.NodeID {
+	return slices.DeleteFunc(slices.Clone(ids), func(id protocol.NodeID) bool {
+		b, ok := img.Broker(id)
+		return !ok || b.Fenced || b.InControlledShutdown || withdrawn(p, id)
+	})
 }
 
 // onlineReplica is a local replica as one round sees it.
@@ -93,12 +98,18 @@ func (p *Partition) online(img *metadata.Image) (onlineReplica, bool) {
 	if !ok || log == nil {
 		return onlineReplica{}, false
 	}
+	damage := slices.DeleteFunc(log.Damage(), func(r storage.DamagedRange) bool { return r.Suspected })
+	alternatives := slices.DeleteFunc(electable(img, assignment), func(id protocol.NodeID) bool { return id == p.local })
+	if n := len(damage); len(alternatives) == 0 && n > 0 && damage[n-1].To > p.highWatermark && slices.Equal(assignment.ISR, []protocol.NodeID{p.local}) {
+		// No follower can pass uncommitted damage and join the ISR. But the ELR has all committed records.
+		alternatives = available(img, assignment, assignment.ELR)
+	}
 	return onlineReplica{p, condition{
 		withdrawn:    withdrawn(assignment, p.local),
-		damaged:      slices.ContainsFunc(log.Damage(), func(r storage.DamagedRange) bool { return !r.Suspected }),
+		damaged:      len(damage) > 0,
 		full:         log.Dir().Full(),
 		stalls:       p.appendFailed && slices.Contains(assignment.ISR, p.local) && len(assignment.ISR) > p.config.MinInSyncReplicas,
-		alternatives: slices.DeleteFunc(electable(img, assignment), func(id protocol.NodeID) bool { return id == p.local }),
+		alternatives: alternatives,
 	}, log, assignment, p.move != nil && p.move.reported}, true
 }
 

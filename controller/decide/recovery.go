@@ -86,8 +86,9 @@ func (c candidates) find(id protocol.NodeID) (candidate, bool) {
 // best returns the most complete of the reported replicas, of which there must be one. Among
 // equals it prefers the last leader, and then the order of the assignment.
 func (c candidates) best(lastLeader protocol.NodeID) candidate {
-	remaining := slices.DeleteFunc(slices.Clone(c.reported), func(one candidate) bool {
-		return slices.ContainsFunc(c.reported, func(later candidate) bool { return one.YieldsTo(later.Claim) })
+	usable := slices.DeleteFunc(slices.Clone(c.reported), c.hasUncommittedDamage)
+	remaining := slices.DeleteFunc(slices.Clone(usable), func(one candidate) bool {
+		return slices.ContainsFunc(usable, func(later candidate) bool { return one.YieldsTo(later.Claim) })
 	})
 	best := remaining[0]
 	for _, other := range remaining[1:] {
@@ -96,6 +97,23 @@ func (c candidates) best(lastLeader protocol.NodeID) candidate {
 		}
 	}
 	return best
+}
+
+// lacksRepair reports whether a replica has damage that no other reported replica can repair. As the
+// leader it would stop its followers there.
+func (c candidates) lacksRepair(damaged candidate) bool {
+	return damaged.DamageEnd > 0 && !slices.ContainsFunc(c.reported, func(other candidate) bool {
+		return other.id != damaged.id && other.CanRepair(damaged.Log)
+	})
+}
+
+// hasUncommittedDamage reports whether a replica's damage lies beyond the end of an intact replica that
+// has all committed records. That replica can lead instead, and no committed record is lost.
+func (c candidates) hasUncommittedDamage(damaged candidate) bool {
+	return c.lacksRepair(damaged) && slices.ContainsFunc(c.reported, func(other candidate) bool {
+		// A high watermark beyond the end of other shows that other is a restored copy.
+		return other.Complete && !other.State.Has(logreport.Damaged) && damaged.HighWatermark <= other.LEO
+	})
 }
 
 // contested reports whether the election of best may truncate committed records on another replica.
@@ -158,6 +176,8 @@ func (c candidates) electComplete(lastLeader protocol.NodeID, elr []protocol.Nod
 	switch {
 	case missing == 0:
 		return best.elect(recoveryElection, !lossless && !anyComplete || c.contested(best))
+	case lastIsWhole && last.waited && best.id == lastLeader && r.minISR > 1 && c.lacksRepair(last):
+		return noElection // it could commit nothing, and a replica that is away may replace it without a loss
 	case lastIsWhole && last.waited:
 		return best.elect(recoveryElection, !lossless || c.contested(best))
 	case len(c.unable) == 0 || len(c.pending) > 0 || len(elr) > 0:

@@ -12,7 +12,7 @@ import (
 
 // replicaRules describes the brokers 1, 2, ... by one text each: "away", "unheard", "unable",
 // or "EPOCH/LEO" followed by any of whole, incomplete, damaged, offline, waited, stale,
-// from=EPOCHSTART, after=PREVIOUSEPOCH and hw=HIGHWATERMARK. By default, the last epoch has one
+// from=EPOCHSTART, after=PREVIOUSEPOCH, hw=HIGHWATERMARK and upto=DAMAGEEND. By default, the last epoch has one
 // record, and the previous epoch is unknown.
 func replicaRules(t *testing.T, p *metadata.Partition, replicas []string) rules {
 	logs := map[protocol.NodeID]*brokerLogs{}
@@ -29,7 +29,7 @@ func replicaRules(t *testing.T, p *metadata.Partition, replicas []string) rules 
 				t.Fatalf("%q: %v", text, err)
 			}
 			l.EpochStart, l.PreviousEpoch = l.LEO-1, -1
-			for key, field := range map[string]any{"from=": &l.EpochStart, "after=": &l.PreviousEpoch, "hw=": &l.HighWatermark} {
+			for key, field := range map[string]any{"from=": &l.EpochStart, "after=": &l.PreviousEpoch, "hw=": &l.HighWatermark, "upto=": &l.DamageEnd} {
 				if _, value, ok := strings.Cut(text, key); ok {
 					if _, err := fmt.Sscan(value, field); err != nil {
 						t.Fatalf("%q: %v", text, err)
@@ -81,6 +81,13 @@ func TestRecoverLeader(t *testing.T) {
 		{"a doubtful log that had left the ISR early loses nothing", []string{"4/10", "4/10 whole", "4/9"}, nil, "1"},
 		{"a log that restarted at the log start has no epoch", []string{"-1/0 incomplete", "3/5 whole", "-1/10 whole"}, nil, "3"},
 		{"an intact log wins over an equal damaged one", []string{"4/10 whole damaged", "4/10 whole", "4/9 whole"}, nil, "2"},
+		{"damage beyond all other logs was never committed", []string{"4/12 whole damaged upto=11", "4/10 whole", "4/10 whole"}, nil, "2"},
+		{"nor beyond the records that they share", []string{"4/12 whole damaged upto=11 from=10 after=3", "3/10 whole", "3/15 whole"}, nil, "3"},
+		{"damage that another replica can repair does not count", []string{"4/12 whole damaged upto=10", "4/10 whole", "4/9 whole"}, nil, "1"},
+		{"without a complete replica it may be committed", []string{"4/12 whole damaged upto=11", "4/10", "4/10 whole"}, nil, "1"},
+		{"as it may beside a restored copy", []string{"4/12 whole damaged upto=11 hw=8", "4/5 whole", "4/5 whole"}, nil, "1"},
+		{"a last leader with such damage waits for the others", []string{"4/12 whole damaged upto=11 waited", "away", "away"}, nil, "none"},
+		{"but only for a complete one", []string{"4/12 whole damaged upto=11 waited", "4/10 whole", "away"}, nil, "2"},
 		{"a cut log wins if it is still the longest", []string{"4/10 incomplete", "4/9 whole", "4/9 whole"}, nil, "1"},
 		{"two doubtful logs may have held the only copies", []string{"4/10", "4/10", "4/9 whole"}, nil, "1 lossy"},
 		{"one may with min.insync.replicas=1", []string{"-1/0 incomplete", "4/10 whole"}, func(r *rules) { r.minISR = 1 }, "2 lossy"},

@@ -67,8 +67,10 @@ type Log struct {
 	PreviousEpoch protocol.LeaderEpoch
 	// HighWatermark may lag, most of all after a crash.
 	HighWatermark int64
-	Directory     protocol.UUID
-	State         State
+	// DamageEnd is the end of the last damaged range below LEO if that is above HighWatermark, or 0.
+	DamageEnd int64
+	Directory protocol.UUID
+	State     State
 }
 
 // Compare orders replicas by their claim to lead: by End, and then an intact one first.
@@ -93,6 +95,15 @@ func (l Log) MayOverwrite(other Log) bool {
 	return l.Overwrites(other) || other.LastEpoch >= 0 && l.PreviousEpoch > other.LastEpoch
 }
 
+// CanRepair reports whether l may have the last damaged records of another log.
+func (l Log) CanRepair(damaged Log) bool {
+	end := l.LEO
+	if l.LastEpoch >= 0 && l.LastEpoch < damaged.LastEpoch {
+		end = min(end, damaged.EpochStart) // it has other records from there on
+	}
+	return end >= damaged.DamageEnd
+}
+
 // MaxLogs limits a Report to about 360 KiB.
 const MaxLogs = 5000
 
@@ -103,6 +114,8 @@ const MaxLogs = 5000
 //	per log  topic ID, int32 partition, int32 leader epoch, int32 last epoch, int64 LEO,
 //	         directory ID, uint8 state, int64 epoch start, int32 previous epoch,
 //	         int64 high watermark
+//
+// A field of its own, which cd980a53 skips, has an int32 index and an int64 DamageEnd for each log with one.
 type Report struct {
 	Logs []Log
 	// Partial is set if further logs follow in the next heartbeats.
@@ -112,7 +125,10 @@ type Report struct {
 	Unfinished bool
 }
 
-const logBytes = 16 + 4 + 4 + 4 + 8 + 16 + 1 + 8 + 4 + 8
+const (
+	logBytes    = 16 + 4 + 4 + 4 + 8 + 16 + 1 + 8 + 4 + 8
+	damageBytes = 4 + 8
+)
 
 // Tag adds the report to a BrokerHeartbeat request.
 func (r Report) Tag(tags *kmsg.Tags) {
@@ -123,7 +139,11 @@ func (r Report) Tag(tags *kmsg.Tags) {
 	if r.Unfinished {
 		b[0] |= 2
 	}
-	for _, l := range r.Logs {
+	var damage []byte
+	for i, l := range r.Logs {
+		if l.DamageEnd > 0 {
+			damage = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint32(damage, uint32(i)), uint64(l.DamageEnd))
+		}
 		b = append(b, l.TopicID[:]...)
 		b = binary.BigEndian.AppendUint32(b, uint32(l.Partition))
 		b = binary.BigEndian.AppendUint32(b, uint32(l.LeaderEpoch))
@@ -135,6 +155,9 @@ func (r Report) Tag(tags *kmsg.Tags) {
 		b = binary.BigEndian.AppendUint64(b, uint64(l.HighWatermark))
 	}
 	wire.LogReport.Set(tags, b)
+	if damage != nil {
+		wire.LogDamage.Set(tags, damage)
+	}
 }
 
 // ReportOf returns the report of a BrokerHeartbeat request, if it has a valid one.
@@ -156,6 +179,11 @@ func ReportOf(tags *kmsg.Tags) (Report, bool) {
 			PreviousEpoch: protocol.LeaderEpoch(binary.BigEndian.Uint32(b[61:])),
 			HighWatermark: int64(binary.BigEndian.Uint64(b[65:])),
 		})
+	}
+	for b = wire.LogDamage.Value(tags); len(b) >= damageBytes; b = b[damageBytes:] {
+		if i := binary.BigEndian.Uint32(b); i < uint32(len(r.Logs)) {
+			r.Logs[i].DamageEnd = max(int64(binary.BigEndian.Uint64(b[4:])), 0)
+		}
 	}
 	return r, true
 }

@@ -12,7 +12,7 @@ import (
 
 var sample = Report{Unfinished: true, Logs: []Log{
 	{TopicID: protocol.UUID{1}, Partition: 2, LeaderEpoch: 3, End: End{-1, 1 << 40}, EpochStart: 1 << 39, PreviousEpoch: -1, HighWatermark: 1 << 38, Directory: protocol.UUID{15: 4}, State: Incomplete | Offline},
-	{Partition: 5, State: Whole},
+	{Partition: 5, State: Whole | Damaged, DamageEnd: 1 << 35},
 }}
 
 func TestReportSurvivesEncoding(t *testing.T) {
@@ -30,11 +30,12 @@ func FuzzReport(f *testing.F) {
 	var tags kmsg.Tags
 	sample.Tag(&tags)
 	valid := wire.LogReport.Value(&tags)
-	f.Add(valid)
-	f.Add(valid[:30])
-	f.Fuzz(func(t *testing.T, data []byte) {
+	f.Add(valid, wire.LogDamage.Value(&tags))
+	f.Add(valid[:30], valid[:30])
+	f.Fuzz(func(t *testing.T, data, damage []byte) {
 		var in, out kmsg.Tags
 		wire.LogReport.Set(&in, data)
+		wire.LogDamage.Set(&in, damage)
 		AckOf(&in)
 		report, ok := ReportOf(&in)
 		report.Tag(&out)
