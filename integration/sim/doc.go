@@ -45,9 +45,12 @@
 // # Pairs of faults
 //
 // TestPairs plays every ordered pair of crash, power loss, wiped disk, missing partition
-// directory, changed byte, full disk, freeze, isolation and reassignment, on one broker and on
-// two, with and without a crash of all before. It checks invariant 15, and reads the segment
-// files itself to learn which records a fault has destroyed. Without -pair-rounds it plays a sample.
+// directory, changed byte, full disk, freeze, isolation, reassignment, a jump of the clock, a late
+// config and a changed digit in a checkpoint, on one broker and on two, with and without a crash of
+// all before. Afterwards it elects each of those brokers. It checks invariant 15, and invariant 1
+// for the log start offset. It reads the segment files itself to learn which records a fault has
+// destroyed. Without -pair-rounds it plays a sample. A jump affects a node's logs, its retention and
+// the time that it reports to others.
 //
 // # Transactions
 //

@@ -3,6 +3,7 @@ package sim
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"time"
 
@@ -50,7 +51,11 @@ func (c *checks) maybeEvicted(r *record.PartitionChange, img *metadata.Image) {
 		return
 	}
 	c.evictions++
-	minISR := min(c.w.nodes[0].topicConfig()(img, topic.Name).MinInSyncReplicas, len(p.Replicas))
+	// A replica that is being added counts only while it is in the ISR.
+	counted := slices.DeleteFunc(slices.Clone(p.Replicas), func(id protocol.NodeID) bool {
+		return slices.Contains(p.AddingReplicas, id) && !slices.Contains(r.ISR, id)
+	})
+	minISR := min(c.w.nodes[0].topicConfig()(img, topic.Name).MinInSyncReplicas, len(counted))
 	if r.Leader == protocol.NoNode || r.ISR != nil && len(r.ISR) < minISR {
 		c.w.failf("early fencing leaves %s-%d with ISR %v and min.insync.replicas=%d; it had %s", topic.Name, p.ID, r.ISR, minISR, brief(p))
 	}

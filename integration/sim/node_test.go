@@ -25,6 +25,7 @@ import (
 	"github.com/klamm/klamm/controller"
 	controllerapi "github.com/klamm/klamm/controller/api"
 	"github.com/klamm/klamm/controller/decide"
+	"github.com/klamm/klamm/internal/ageclock"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/feature"
 	"github.com/klamm/klamm/metadata/follower"
@@ -62,9 +63,10 @@ type node struct {
 	raft   *memlog.Disk
 	known  protocol.ControllerEpoch // quorum-state of a node without a vote
 	lives  int
-	boots  int   // how often the machine has lost power
-	disks  int   // how often its disk was replaced
-	volume int64 // the size of its disk; 0 for no limit
+	boots  int          // how often the machine has lost power
+	disks  int          // how often its disk was replaced
+	volume int64        // the size of its disk; 0 for no limit
+	skew   atomic.Int64 // of its wall clock, in nanoseconds
 
 	mu        sync.Mutex
 	life      *life // nil while it is down
@@ -96,6 +98,7 @@ type life struct {
 	follower *follower.Follower
 
 	broker       *broker.Broker
+	ageClock     *ageclock.Clock // nil unless mix.diskFaults or mix.tiered
 	groups       *coordinator.Coordinator
 	groupImage   atomic.Pointer[metadata.Image]
 	transactions *broker.Transactions // nil unless mix.transactions
@@ -321,6 +324,7 @@ func (l *life) openController() error {
 	l.serveAll(protocol.ControllerListener, controllerapi.APIs(controllerapi.Config{
 		Controller: ctl, Metadata: served, Loggers: api.Loggers{NodeID: n.id, Log: n.w.log}, Log: n.w.log,
 	}))
+	l.serveAll(protocol.ControllerListener, []server.API{api.ApiVersions(api.Env{Kind: protocol.ControllerListener, Image: l.replayer.Image})})
 	l.run("raft", l.member.Run)
 	l.run("controller", ctl.Run)
 	return nil
@@ -428,6 +432,9 @@ func (n *node) topicConfig() func(img *metadata.Image, topic string) replica.Top
 			log.SegmentBytes = 1 << 10
 			log.Compaction = storage.CompactionConfig{Enabled: true, DeleteRetentionMs: 2000, MinDirtyRatio: 0.2}
 		}
+		if n.w.mix.diskFaults && !v.Compact {
+			log.RetentionMs = v.RetentionMs
+		}
 		if n.w.mix.tiered && !v.Compact {
 			log.Tiered, log.RetentionMs, log.RetentionBytes = v.Remote.Enabled, v.RetentionMs, v.RetentionBytes
 			log.SegmentBytes = n.w.tiers.segmentBytes(topic)
@@ -463,6 +470,7 @@ func (l *life) openBroker() {
 	}
 	if n.w.mix.diskFaults || n.w.mix.tiered {
 		background = append(background,
+			func(ctx context.Context) error { return l.ageClock.Run(ctx) },
 			func(ctx context.Context) error { return l.repl.RunAssignments(ctx) },
 			func(ctx context.Context) error { return l.repl.RunHealing(ctx) })
 	}
@@ -504,6 +512,9 @@ func (n *node) dialPeer(ctx context.Context, id protocol.NodeID) (broker.PeerCon
 
 func (l *life) serveAll(kind protocol.ListenerKind, apis []server.API) {
 	for _, a := range apis {
+		if a.Key == int16(kmsg.ApiVersions) {
+			a = l.n.withOwnClock(a)
+		}
 		l.apis[kind][a.Key] = a
 	}
 }
@@ -540,8 +551,8 @@ func (l *life) load(ctx context.Context, img *metadata.Image, requests *controll
 	if n.w.mix.diskFaults {
 		cfg.VerifyReads, cfg.ScrubInterval, cfg.ScrubBytesPerSecond = storage.VerifyPreexisting, 10*time.Second, 8<<20
 	}
-	if n.w.mix.tiered {
-		cfg.RetentionInterval = 2*time.Second + 29
+	if n.w.mix.diskFaults || n.w.mix.tiered {
+		cfg.RetentionInterval, cfg.Now = retentionCheck, n.now
 	}
 	store, err := storage.OpenStore(ctx, n.fs, []*storage.Dir{l.dir}, cfg, n.w.log)
 	if err != nil {
@@ -568,6 +579,7 @@ func (l *life) load(ctx context.Context, img *metadata.Image, requests *controll
 	var healing replica.HealingConfig
 	if n.w.mix.diskFaults || n.w.mix.tiered {
 		healing = replica.HealingConfig{Logs: store, Request: n.requestPeer}
+		l.ageClock = l.newAgeClock(store)
 	}
 	repl := replica.NewManager(replica.Config{
 		Node: n.id, Store: replica.NewStore(store), TopicConfig: n.topicConfig(), Parallel: 1, Puller: pull,

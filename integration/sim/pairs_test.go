@@ -36,6 +36,9 @@ var pairFaults = []pairFault{
 	{"freeze", func(r *pairRun, n *node) { r.net.setPaused(n.id, true) }},
 	{"isolation", func(r *pairRun, n *node) { r.net.setCut(r.linksOf(n), true) }},
 	{"reassignment", (*pairRun).moveAway},
+	{"clock-jump", (*pairRun).jumpClock},
+	{"late-config", (*pairRun).delayConfig},
+	{"changed-digit", func(r *pairRun, n *node) { r.stopSomehow(n); n.changeDigit(r.tp) }},
 }
 
 // pair is one run: two faults, on one broker or on two, maybe after a crash of all.
@@ -74,9 +77,9 @@ func TestPairs(t *testing.T) {
 	switch {
 	case *pairRounds > 0:
 	case shuffled:
-		stride = 83
+		stride = 149
 	default:
-		stride = 7
+		stride = 11
 	}
 	for i, p := range allPairs(max(*pairRounds, 1)) {
 		if i%stride != 0 {
@@ -104,6 +107,8 @@ type pairRun struct {
 	inFlight map[string]*flight
 	// destroyed are the values whose last intact copy a fault has taken.
 	destroyed map[string]bool
+	// deletedTo is the offset below which the records are not wanted.
+	deletedTo int64
 }
 
 func newPairRun(t *testing.T, p pair) *pairRun {
@@ -115,8 +120,12 @@ func newPairRun(t *testing.T, p pair) *pairRun {
 
 func (r *pairRun) play() {
 	defer r.end()
-	r.begin(map[string]string{"min.insync.replicas": fmt.Sprint(2 - r.rng.IntN(4)/3)})
+	r.begin(map[string]string{"min.insync.replicas": fmt.Sprint(2 - r.rng.IntN(4)/3), "retention.ms": fmt.Sprint(pairRetention.Milliseconds())})
+	r.afterStep = r.checkStarts
 	r.write(30)
+	if r.rng.IntN(4) > 0 {
+		r.deleteFirstRecords()
+	}
 	if r.rng.IntN(3) == 0 {
 		r.tracef("replica 4 lags")
 		r.net.setCut([][2]protocol.NodeID{{4, 2}, {4, 3}}, true)
@@ -156,10 +165,50 @@ func (r *pairRun) play() {
 		r.wait(time.Duration(r.rng.IntN(2)) * r.between(0, 8*time.Second))
 		r.write(1)
 	}
+	r.settle()
+	// What a node has lost or believes wrongly spreads only once it leads.
+	for _, n := range slices.Compact(victims) {
+		if r.tryToElect(n) {
+			r.wait(2 * retentionCheck)
+			r.settle()
+		}
+	}
+}
+
+func (r *pairRun) settle() {
 	r.drive(time.Minute, func() bool { return r.rng.IntN(50) == 0 && r.unsettled() == "" })
 	if why := r.unsettled(); why != "" {
 		r.failf("invariant 15: %s", why)
 	}
+}
+
+// tryToElect makes a node the leader, unless it is no replica or cannot be repaired. It may withdraw
+// briefly in between, and the requests may go to a broker that is still starting.
+func (r *pairRun) tryToElect(n *node) bool {
+	const attempts = 10
+	for range attempts {
+		if r.failure() != "" || !r.electable(n) {
+			return false
+		}
+		r.prefer(n)
+		r.wait(time.Second)
+		if r.leading() == n {
+			return true
+		}
+	}
+	r.failf("node %d is electable, but is not elected", n.id)
+	return false
+}
+
+// electable waits until a node is an in-sync replica that has not withdrawn, and reports whether it has become one.
+func (r *pairRun) electable(n *node) bool {
+	ready := func() bool {
+		_, p := r.partition()
+		i := slices.Index(p.Replicas, n.id)
+		return len(p.ISR) == len(p.Replicas) && len(p.AddingReplicas)+len(p.RemovingReplicas) == 0 && i >= 0 && p.Directories[i] != protocol.LostDir
+	}
+	r.drive(5*time.Second, ready)
+	return ready()
 }
 
 func (r *pairRun) wait(d time.Duration) { r.drive(d, nil) }
@@ -217,9 +266,7 @@ func (r *pairRun) linksOf(n *node) (links [][2]protocol.NodeID) {
 // moveAway reassigns a broker's replica to a broker that has none, which may be the one that
 // the first fault has moved it from.
 func (r *pairRun) moveAway(n *node) {
-	spare := r.node(5)
-	spare.start()
-	r.drive(2*sessionTimeout, func() bool { return spare.listens(protocol.BrokerListener) != 0 })
+	spare := r.startSpare()
 	t, p := r.partition()
 	replicas := slices.DeleteFunc([]int32{2, 3, 4, 5}, func(id int32) bool { return id == int32(n.id) })
 	if !slices.Contains(p.Replicas, n.id) {
@@ -228,12 +275,21 @@ func (r *pairRun) moveAway(n *node) {
 	r.load.alterAssignmentsAt(spare, target{t, p}, replicas)
 }
 
+// startSpare returns broker 5, which no fault strikes, once it serves.
+func (r *pairRun) startSpare() *node {
+	spare := r.node(5)
+	spare.start()
+	r.drive(2*sessionTimeout, func() bool { return spare.listens(protocol.BrokerListener) != 0 })
+	return spare
+}
+
 func (r *pairRun) endFaults(n *node) {
 	r.tracef("the faults of node %d end", n.id)
 	r.net.setPaused(n.id, false)
 	r.net.setCut(r.linksOf(n), false)
 	r.net.reopen()
 	n.freeSpace()
+	n.skew.Store(0)
 	n.start()
 }
 
@@ -254,6 +310,7 @@ func (r *pairRun) unsettled() string {
 	served, lost := r.readable(log), false
 	for _, value := range r.acked {
 		switch _, ok := served[value]; {
+		case r.offsets[value] < r.deletedTo:
 		case !ok && !r.destroyed[value]:
 			return fmt.Sprintf("leader %d lacks the acknowledged record %.3s, of which the faults left an intact copy", leader.id, value)
 		case !ok:

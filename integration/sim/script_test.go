@@ -21,9 +21,10 @@ import (
 // at after each step as in any run.
 type script struct {
 	*world
-	topic  string
-	acked  []string // values, in order
-	spares int      // brokers at the end that get no replica
+	topic   string
+	acked   []string         // values, in order
+	offsets map[string]int64 // of acked
+	spares  int              // brokers at the end that get no replica
 }
 
 func newScript(t *testing.T, brokers int, topic string) *script {
@@ -168,6 +169,10 @@ func (s *script) outcome(value string, f *flight) string {
 	if !slices.Contains(s.acked, value) {
 		s.check.acknowledged(s.key(), s.topic, p.BaseOffset, value, -1)
 		s.acked = append(s.acked, value)
+		if s.offsets == nil {
+			s.offsets = map[string]int64{}
+		}
+		s.offsets[value] = p.BaseOffset
 	}
 	return "acknowledged"
 }
@@ -192,6 +197,12 @@ func (s *script) stop(n *node, how string) {
 
 // lead makes a broker the preferred leader, and has it elected.
 func (s *script) lead(n *node) {
+	s.prefer(n)
+	s.until("it leads", func() bool { return s.leading() == n })
+}
+
+// prefer makes a broker the preferred leader, and requests an election.
+func (s *script) prefer(n *node) {
 	t, p := s.partition()
 	replicas := []int32{int32(n.id)}
 	for _, id := range p.Replicas {
@@ -202,7 +213,6 @@ func (s *script) lead(n *node) {
 	s.load.alterAssignments(target{t, p}, replicas)
 	s.drive(20*time.Millisecond, nil)
 	s.load.elect(s.topic, 0, false)
-	s.until("it leads", func() bool { return s.leading() == n })
 }
 
 // content is a replica's log, each value with its leader epoch.

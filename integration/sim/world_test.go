@@ -35,6 +35,8 @@ type world struct {
 	tiers   *tiers   // nil unless mix.tiered
 	backups *backups // nil unless mix.backup
 
+	afterStep func() // a script's own check; may be nil
+
 	began  time.Time
 	events []event       // by time
 	serial int           // of events, for those at one instant
@@ -369,6 +371,9 @@ func (w *world) drive(d time.Duration, until func() bool) {
 		w.check.steps++
 		synctest.Wait()
 		w.check.step()
+		if w.afterStep != nil {
+			w.afterStep()
+		}
 		if until != nil && until() {
 			return
 		}

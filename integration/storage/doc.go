@@ -7,7 +7,7 @@
 //   - kafka_formats: Kafka's dump tool and broker read klamm's files.
 //   - compaction: the log cleaner, against Kafka's, across replicas and on __consumer_offsets.
 //   - healing: damaged replicas are repaired, and a replica that is damaged or on a full disk hands
-//     over its leadership.
+//     over its leadership. Only a leader decides where a log begins.
 //   - mistakes: an operator's wrong directories, roles and voters, unmounted and lost volumes, and
 //     restored copies. However often it is started, a node must not treat missing data as a new
 //     cluster. Every record must be back once the mistake is undone. The tests also run the repair
