@@ -20,8 +20,10 @@ func TestUncountedRequestsKeepNoTaggedFields(t *testing.T) {
 		w.create(1, "in-flight")
 		synctest.Wait()
 		for name, submit := range map[string]func(kmsg.Tags){
-			"BrokerHeartbeat":     func(tags kmsg.Tags) { w.c.Heartbeat(&kmsg.BrokerHeartbeatRequest{UnknownTags: tags}, soon()) },
-			"AllocateProducerIds": func(tags kmsg.Tags) { w.c.AllocateProducerIDs(&kmsg.AllocateProducerIDsRequest{UnknownTags: tags}, soon()) },
+			"BrokerHeartbeat": func(tags kmsg.Tags) { w.c.Heartbeat(&kmsg.BrokerHeartbeatRequest{UnknownTags: tags}, soon()) },
+			"AllocateProducerIds": func(tags kmsg.Tags) {
+				w.c.AllocateProducerIDs(&kmsg.AllocateProducerIDsRequest{UnknownTags: tags}, soon())
+			},
 		} {
 			field := func() weak.Pointer[byte] {
 				var tags kmsg.Tags
