@@ -347,3 +347,16 @@ func TestTieredLogTakesNoRemovedSegmentForRemote(t *testing.T) {
 		t.Fatalf("a read of the removed records: %v", err)
 	}
 }
+
+func TestRemoteRecordsThatWereGivenUpAreNoDamageAfterACrash(t *testing.T) {
+	r := fullReplica(t)
+	cfg := r.Config()
+	cfg.Tiered = true
+	r.SetConfig(cfg)
+	check(t, r.Offload(10, r.EpochFor(9)))
+	cfg.Tiered = false
+	r.SetConfig(cfg)
+	r.retain()
+	r.open(r.mem.Kill())
+	r.expectStart(10, 10)
+}

@@ -155,17 +155,16 @@ func (l *Log) usesRemote() bool {
 	return l.cfg.Tiered || l.offloadedTo > l.logStart
 }
 
-// settleTieredStart runs before retention removes segments, so that a restart does not expect
-// their records in remote storage.
+// settleTieredStart removes offloadedFile once the log has given up its remote records. It saves the
+// log start offset first, or else the next start would take those records for lost.
 func (l *Log) settleTieredStart() error {
-	if l.usesRemote() {
-		if err := l.SaveLogStart(); !isFull(err) {
-			return err
-		}
-		return nil // only the removal can make room
-	}
-	if !l.HasOffloaded() {
+	if !l.HasOffloaded() || l.usesRemote() {
 		return nil
+	}
+	if err := l.SaveLogStart(); isFull(err) {
+		return nil // the next pass tries again
+	} else if err != nil {
+		return err
 	}
 	l.syncing.Lock()
 	defer l.syncing.Unlock()
