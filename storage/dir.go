@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -11,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/klamm/klamm/internal/logfile/cleanmark"
 	"github.com/klamm/klamm/internal/logfile/durable"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage/internal/checkpoint"
@@ -19,7 +19,7 @@ import (
 
 const (
 	lockFile          = ".lock"
-	cleanShutdownFile = ".kafka_cleanshutdown"
+	cleanShutdownFile = cleanmark.File
 )
 
 // Dir is one log directory (log.dirs), held by this process. A write or sync
@@ -141,27 +141,8 @@ func (d *Dir) read(now time.Time) (err error) {
 			return err
 		}
 	}
-	file := filepath.Join(d.path, cleanShutdownFile)
-	data, err := vfs.ReadFile(d.fs, file)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	// Written by Kafka before 3.7 it is empty: clean, but no epoch.
-	d.clean = true
-	var content cleanShutdown
-	if json.Unmarshal(data, &content) == nil && content.BrokerEpoch != nil {
-		d.cleanEpoch = *content.BrokerEpoch
-	}
-	return nil
-}
-
-// cleanShutdown is the content of .kafka_cleanshutdown.
-type cleanShutdown struct {
-	Version     int                   `json:"version"`
-	BrokerEpoch *protocol.BrokerEpoch `json:"brokerEpoch"`
+	d.cleanEpoch, d.clean, err = cleanmark.Read(d.fs, d.path)
+	return err
 }
 
 // Path returns where the directory is.
@@ -280,18 +261,7 @@ func (d *Dir) syncNames() error {
 
 // markClean writes the mark of a clean shutdown: everything is closed and synced.
 func (d *Dir) markClean(epoch protocol.BrokerEpoch) error {
-	data, err := json.Marshal(cleanShutdown{BrokerEpoch: &epoch})
-	if err != nil {
-		return err
-	}
-	file := filepath.Join(d.path, cleanShutdownFile)
-	if err := durable.WriteFile(d.fs, file, data); err != nil {
-		return fmt.Errorf("write %s: %w", file, err)
-	}
-	if err := d.fs.SyncDir(d.path); err != nil {
-		return fmt.Errorf("sync directory %s: %w", d.path, err)
-	}
-	return nil
+	return cleanmark.Write(d.fs, d.path, epoch)
 }
 
 // CheckDirs tells whether log directories belong together: to one cluster and

@@ -52,6 +52,11 @@
 // destroyed. Without -pair-rounds it plays a sample. A jump affects a node's logs, its retention and
 // the time that it reports to others.
 //
+// # Steps of a move
+//
+// TestEveryStepOfAMove stops each node that a reassignment or a decommission involves at each of its
+// steps: cleanly, by a power cut, and for ever.
+//
 // # Transactions
 //
 // Every eighth seed, or each with -transactions, adds producers of both transaction
