@@ -23,8 +23,9 @@ func (r *running) mustEndWith(t *testing.T, text string) {
 			t.Errorf("Run returned %v, want %q", err, text)
 		}
 	case <-time.After(30 * time.Second):
-		// The test's cleanup would wait for Run forever.
-		panic(t.Name() + ": Run has not returned")
+		r.done = make(chan error)
+		close(r.done) // or the test's cleanup would wait for Run forever
+		t.Fatal("Run has not returned")
 	}
 }
 
