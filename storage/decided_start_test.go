@@ -333,9 +333,8 @@ func TestTruncationKeepsACopyFromTheDamageOn(t *testing.T) {
 	}
 }
 
-func TestTieredLogTakesNoRemovedSegmentForRemote(t *testing.T) {
-	r := fullReplica(t)
-	check(t, segment.RemoveFiles(r.mem, r.path, 0))
+// openTiered restarts a replica after a crash, with tiering turned on.
+func (r *testReplica) openTiered() {
 	untiered := r.cfg.LogConfig
 	r.cfg.LogConfig = func(topic string) LogConfig {
 		cfg := untiered(topic)
@@ -343,6 +342,12 @@ func TestTieredLogTakesNoRemovedSegmentForRemote(t *testing.T) {
 		return cfg
 	}
 	r.open(r.mem.Kill())
+}
+
+func TestTieredLogTakesNoRemovedSegmentForRemote(t *testing.T) {
+	r := fullReplica(t)
+	check(t, segment.RemoveFiles(r.mem, r.path, 0))
+	r.openTiered()
 	if _, err := r.Fetch(t.Context(), 0); protocol.CodeOf(err) != protocol.ErrCorruptMessage {
 		t.Fatalf("a read of the removed records: %v", err)
 	}
@@ -359,4 +364,13 @@ func TestRemoteRecordsThatWereGivenUpAreNoDamageAfterACrash(t *testing.T) {
 	r.retain()
 	r.open(r.mem.Kill())
 	r.expectStart(10, 10)
+}
+
+func TestTieredFollowerThatStartedOverHasNoDamageAfterACrash(t *testing.T) {
+	r := emptyReplica(t)
+	check(t, r.TruncateFullyAndStartAt(50))
+	r.openTiered()
+	if damage := r.Damage(); len(damage) > 0 || r.LocalLogStartOffset() != 50 {
+		t.Fatalf("the log begins at %d, with the damage %v", r.LocalLogStartOffset(), damage)
+	}
 }

@@ -421,7 +421,7 @@ func (l *Log) reportMissing() {
 // loadEndsLocked sets where the log begins and ends, and begins a segment
 // where there is none.
 func (l *Log) loadEndsLocked(entries []vfs.Entry) error {
-	start := l.loadedStartLocked(entries)
+	start, remote := l.loadedStartLocked(entries)
 	if n := len(l.segments); n > 0 {
 		l.leo = l.segments[n-1].Next
 		if l.leo < start {
@@ -442,7 +442,7 @@ func (l *Log) loadEndsLocked(entries []vfs.Entry) error {
 	}
 	l.oldest = l.segments[0].Base
 	l.logStart = max(start, l.oldest)
-	if l.beginsRemotelyLocked() {
+	if remote {
 		l.logStart, l.offloadedTo = start, l.oldest
 	} else if start < l.oldest {
 		l.start.dropped = &droppedPrefix{from: start, newestMs: unknownAge}

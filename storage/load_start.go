@@ -24,8 +24,8 @@ type startEvidence struct {
 
 const unknownStart = -1
 
-// decided returns the log start offset. It is below the first segment only if both other sources
-// say that the log must have earlier records, or in a log with remote records.
+// decided returns the log start offset. Unless records may be remote, it is below the first segment
+// only if both other sources say that the log must have earlier records.
 func (e startEvidence) decided(remote bool) int64 {
 	start := e.checkpoint
 	switch {
@@ -44,8 +44,9 @@ func (e startEvidence) decided(remote bool) int64 {
 	return max(start, e.firstSegment)
 }
 
-// loadedStartLocked returns the decided log start offset of a log that is being opened.
-func (l *Log) loadedStartLocked(entries []vfs.Entry) int64 {
+// loadedStartLocked returns the decided log start offset of a log that is being opened. remote is
+// set if any records before the first segment are in remote storage, and are not missing.
+func (l *Log) loadedStartLocked(entries []vfs.Entry) (start int64, remote bool) {
 	l.offloaded.Store(slices.Contains(entries, vfs.Entry{Name: offloadedFile}))
 	e := startEvidence{checkpoint: l.opts.LogStartOffset, recorded: unknownStart, firstEpoch: unknownStart}
 	if len(l.segments) > 0 {
@@ -59,8 +60,12 @@ func (l *Log) loadedStartLocked(entries []vfs.Entry) int64 {
 		e.firstEpoch = saved[0].Start
 	}
 	// The start of a tiered log never rises to its first segment, because that would delete remote records.
-	start := e.decided(l.tieredLocked())
-	if !l.beginsRemotelyLocked() { // the checkpoint may be from before tiering was turned on
+	start = e.decided(false)
+	remote = l.HasOffloaded() || l.cfg.Tiered && start >= e.firstSegment
+	if remote {
+		start = e.decided(true)
+	}
+	if remote && !l.HasOffloaded() { // the checkpoint may be from before tiering was turned on
 		start = max(start, min(e.recorded, e.firstSegment))
 	}
 	l.start.unconfirmed = start > confirmed
@@ -68,11 +73,5 @@ func (l *Log) loadedStartLocked(entries []vfs.Entry) int64 {
 		l.log.Warn().Str("path", l.path).Int64("offset", e.checkpoint).Int64("log_start_offset", start).
 			Msg("ignoring a log start offset in the checkpoint that no other file confirms")
 	}
-	return start
-}
-
-// beginsRemotelyLocked reports whether the records before the first segment are in remote storage. If
-// klamm has recorded the start of a log that has never offloaded any, they are missing instead.
-func (l *Log) beginsRemotelyLocked() bool {
-	return l.HasOffloaded() || l.cfg.Tiered && l.opts.recordedStart == nil
+	return start, remote
 }
