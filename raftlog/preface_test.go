@@ -2,6 +2,7 @@ package raftlog
 
 import (
 	"bytes"
+	"context"
 	"encoding/hex"
 	"errors"
 	"net"
@@ -116,7 +117,10 @@ func newSide(t *testing.T, node protocol.NodeID, dir protocol.UUID, cluster stri
 	}
 	known := &voters{configured: []Voter{{ID: 1, Endpoint: ln.Addr().String()}, {ID: 2, Endpoint: ln.Addr().String()}}}
 	s.streams = newStreams(&cfg, serverID(node), known, pins)
-	s.store, s.streams.member = protocol.UUID{byte(node), 'd', 'b'}, func(raft.ServerID) (member, votes bool) { return true, true }
+	s.store, s.streams.member = protocol.UUID{byte(node), 'd', 'b'}, func(id raft.ServerID) (member, votes bool) {
+		_, listed := s.streams.voters.endpoint(peerID{Node: nodeOf(id)})
+		return listed, listed
+	}
 	go func() {
 		for {
 			conn, err := ln.Accept()
@@ -216,6 +220,27 @@ func TestGreeting(t *testing.T) {
 				t.Errorf("logged %q, want %q", log, tt.want)
 			}
 		})
+	}
+}
+
+// Raft may still need the vote of a node that the log no longer lists.
+func TestRemovedVoterStaysReachableWhileItIsAMember(t *testing.T) {
+	const removed = 9
+	voter, old := newSide(t, 2, protocol.UUID{2}, "c", nil), newSide(t, removed, protocol.UUID{removed}, "c", nil)
+	voter.streams.member = func(raft.ServerID) (bool, bool) { return true, true }
+	if err := voter.checkHello(hello{Cluster: "c", Caller: old.self, Want: voter.self, Store: old.store}); err != nil {
+		t.Errorf("it is refused: %v", err)
+	}
+	if err := voter.pins.recordEndpoint(Voter{ID: removed, Endpoint: "former:9093"}); err != nil {
+		t.Fatal(err)
+	}
+	var dialed string
+	voter.streams.dial = func(_ context.Context, endpoint string) (net.Conn, error) {
+		dialed = endpoint
+		return nil, net.ErrClosed
+	}
+	if _, err := voter.Dial(address2(removed), rpcTimeout); dialed != "former:9093" {
+		t.Errorf("it is dialed at %q: %v", dialed, err)
 	}
 }
 
