@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/controller/decide"
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/metadata/record"
 )
 
@@ -16,10 +17,19 @@ func (c *Controller) AlterPartition(req *kmsg.AlterPartitionRequest, deadline ti
 	p := newPending(req, "AlterPartition", "", deadline, func(a *activeState, resp **kmsg.AlterPartitionResponse) (decision, error) {
 		records, r, err := decide.AlterPartition(a.pending, req, c.cfg.Env)
 		*resp = r
+		if err == nil && len(records) == 0 && asksForConfirmation(req) {
+			// The response waits for this record, which a replaced controller cannot commit.
+			records = []record.Record{&record.NoOp{}}
+		}
 		return decision{records: records}, err
 	})
 	c.submit(p.op)
 	return p
+}
+
+// asksForConfirmation reports whether a broker asks if it still leads, instead of proposing ISRs.
+func asksForConfirmation(req *kmsg.AlterPartitionRequest) bool {
+	return len(req.Topics) > 0 && len(req.Topics[0].Partitions) > 0 && req.Topics[0].Partitions[0].PartitionEpoch == wire.ConfirmLeaderEpoch
 }
 
 // ElectLeaders runs the elections that an administrator requests. The records of the request need

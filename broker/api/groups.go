@@ -163,7 +163,7 @@ func (h *Groups) sync(_ context.Context, req *server.Request) server.Answer {
 func (h *Groups) heartbeat(_ context.Context, req *server.Request) server.Answer {
 	body := req.Body.(*kmsg.HeartbeatRequest)
 	version := body.Version
-	event := proof.Event{Event: group.Heartbeat{Request: body}, Level: proof.Recent, Covers: keepsMember}
+	event := proof.Event{Event: group.Heartbeat{Request: body}, Level: proof.Recent, Covers: keepsMember, Uncommitted: true}
 	return h.respondAfter(h.submit(h.images.Image(), body.Group, event), func(reply any, err error) kmsg.Response {
 		resp, ok := reply.(*kmsg.HeartbeatResponse)
 		if err != nil || !ok {

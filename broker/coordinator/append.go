@@ -61,7 +61,7 @@ func (s *shard) appendBatch(builder *batch.Builder, records []Record, o *Outcome
 	if err != nil {
 		return err
 	}
-	s.last, s.written, s.lastNumber, s.lastAt = appended, true, number, began
+	s.tail, s.state, s.stateNumber = tail{appended, number, began}, appended, number
 	s.flushDue = s.flushDue || appended.FlushDue
 	if o.Applied {
 		return nil
@@ -80,7 +80,7 @@ func (s *shard) flush() {
 		return
 	}
 	s.flushDue = false
-	if err := s.replica.Flush(s.last); err != nil {
+	if err := s.replica.Flush(s.tail.Appended); err != nil {
 		s.log.Warn().Err(err).Msg("failed to flush coordinator records")
 	}
 }

@@ -2,26 +2,57 @@ package coordinator
 
 import (
 	"context"
+	"errors"
+	"slices"
+	"sync"
 	"time"
 
 	"github.com/klamm/klamm/broker/internal/proof"
 	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/protocol"
 )
+
+// confirmAfter is how long an append may stay uncommitted before the controller is asked too.
+const confirmAfter = 500 * time.Millisecond
 
 // barriers holds the replies that wait for proof that the shard still leads (see package proof).
 // It belongs to the loop.
 type barriers struct {
-	key  []byte // nil if the topic has no barrier
-	held []heldReply
-	// last is the newest barrier, if one was written. awaited is set while a goroutine waits for its commit.
-	last    *replica.Appended
-	awaited bool
+	key      []byte            // nil if the topic has no barrier
+	held     []heldReply       // for the next round
+	round    *proofRound       // in progress, or nil
+	last     *replica.Appended // the newest barrier, if one was written
+	provenAt time.Time         // the shard led at this time
 }
 
-// heldReply is a reply that no append has followed since its call arrived.
+// heldReply is a decision that lacks its proof.
 type heldReply struct {
-	call  *Call
-	reply Reply
+	call     *Call
+	decision decision
+	level    proof.Level
+}
+
+// tail is the shard's newest append.
+type tail struct {
+	replica.Appended
+	// number and began are the value of shard.appends and the time when the append began.
+	number int64
+	began  time.Time
+}
+
+// proves reports whether the commit of the append is enough for a reply.
+func (t tail) proves(h heldReply) bool {
+	return t.number > h.call.appends || h.level == proof.Recent && time.Since(t.began) < proof.Lease
+}
+
+// proofRound is one attempt to prove held replies. It belongs to its goroutine, which sends it to
+// the loop when it has ended.
+type proofRound struct {
+	held     []heldReply // afterwards, those that need a later round
+	tail     tail
+	refused  error // why no barrier could be appended, or nil
+	provenAt time.Time
 }
 
 // isOnlyReplica reports whether no other broker could replace this one.
@@ -30,99 +61,174 @@ func (s *shard) isOnlyReplica() bool { return len(s.registration.Load().Replicas
 // isBelowMinISR reports whether the partition refuses appends because too few replicas are in sync.
 func (s *shard) isBelowMinISR() bool {
 	p := s.registration.Load()
-	return len(p.ISR) < min(s.replica.Config().MinInSyncReplicas, len(p.Replicas))
+	return len(p.ISR) < min(s.replica.Config().MinInSyncReplicas, len(p.Replicas)-len(p.AddingReplicas))
 }
 
-// settle decides a call, or holds its reply for a barrier.
+// settle decides a call, or holds its reply for a proof.
 func (s *shard) settle(call *Call, r Reply) {
 	level := call.proof.Needed(r.Answer, r.Err)
+	var d decision
+	if !r.Immediate && (level != proof.Recent || !call.proof.Uncommitted) {
+		d = s.decide()
+	}
+	d.answer, d.err = r.Answer, r.Err
+	wrote := d.from != nil && s.stateNumber > call.appends // the commit that it waits for is its proof
+	d.readOnly = !wrote
 	switch {
-	case level == proof.None, r.Immediate && level != proof.IfWritable, level == proof.IfWritable && s.isBelowMinISR():
-		s.send(call, r, !r.Immediate)
-	case s.lastNumber > call.appends, level == proof.Recent && s.written && time.Since(s.lastAt) < proof.Lease:
-		s.send(call, r, true)
-	case s.barriers.key == nil, s.isOnlyReplica():
-		s.send(call, r, !r.Immediate)
+	case wrote, s.barriers.key == nil, s.isOnlyReplica(),
+		level == proof.None,
+		level == proof.Recent && time.Since(s.barriers.provenAt) < proof.Lease,
+		level == proof.IfWritable && s.isBelowMinISR(),
+		level != proof.IfWritable && r.Immediate:
+		call.decided <- d
 	default:
-		s.barriers.held = append(s.barriers.held, heldReply{call, r})
+		s.barriers.held = append(s.barriers.held, heldReply{call, d, level})
 	}
 }
 
-// prove decides the held replies with an append that has followed their calls. It writes a barrier
-// only when the previous one is committed, so concurrent reads share one, and the log of a replaced
-// coordinator does not grow.
+// prove starts a round for the held replies. There is one round at a time, so concurrent reads
+// share a barrier.
 func (s *shard) prove(ctx context.Context) {
 	b := &s.barriers
-	if len(b.held) == 0 {
+	if len(b.held) == 0 || b.round != nil {
 		return
 	}
-	s.sendProven()
-	if len(b.held) == 0 {
-		return
+	round := &proofRound{held: b.held}
+	if slices.ContainsFunc(b.held, func(h heldReply) bool { return !s.tail.proves(h) }) {
+		round.refused = s.maybeAppendBarrier()
 	}
-	if b.last != nil {
-		done, err := s.replica.Committed(*b.last)
-		if err != nil {
-			s.failHeld(err)
-			return
-		}
-		if !done {
-			s.awaitBarrier(ctx)
-			return
-		}
-	}
-	if err := s.append(&Outcome{Records: []Record{{Key: b.key}}, Mandatory: true}); err != nil {
-		s.failHeld(err)
-		return
-	}
-	b.last = new(s.last)
-	s.sendProven()
-}
-
-// sendProven decides the held replies whose calls arrived before the last append.
-func (s *shard) sendProven() {
-	var rest []heldReply
-	for _, h := range s.barriers.held {
-		if s.lastNumber > h.call.appends {
-			s.send(h.call, h.reply, true)
-		} else {
-			rest = append(rest, h)
-		}
-	}
-	s.barriers.held = rest
-}
-
-// failHeld ends the held replies with the error that has prevented their proof.
-func (s *shard) failHeld(err error) {
-	for _, h := range s.barriers.held {
-		if h.call.proof.Level == proof.IfWritable && s.isBelowMinISR() {
-			s.send(h.call, h.reply, !h.reply.Immediate)
-		} else {
-			h.call.decided <- decision{err: clientError(err)}
-		}
-	}
-	s.barriers.held = nil
-}
-
-// awaitBarrier has the loop woken when the last barrier is committed, or after the commit timeout.
-func (s *shard) awaitBarrier(ctx context.Context) {
-	b := &s.barriers
-	if b.awaited {
-		return
-	}
-	b.awaited = true
-	partition, last := s.replica, *b.last
+	round.tail = s.tail
+	b.held, b.round = nil, round
 	s.tasks.Go(func() {
-		s.tell(barrierEnded{AwaitCommit(ctx, partition, last, time.Now().Add(s.cfg.CommitTimeout))})
+		s.runRound(ctx, round)
+		s.tell(round)
 	})
 }
 
-// barrierEnded is the event of awaitBarrier.
-type barrierEnded struct{ err error }
+// maybeAppendBarrier appends a barrier unless the previous one is uncommitted, so that the log of a
+// replaced coordinator does not grow.
+func (s *shard) maybeAppendBarrier() error {
+	b := &s.barriers
+	if b.last != nil {
+		done, err := s.replica.Committed(*b.last)
+		if !done && !isCommittedBelowMinISR(err) {
+			return err
+		}
+	}
+	// No reply depends on a barrier, which may never be committed.
+	state, number := s.state, s.stateNumber
+	err := s.append(&Outcome{Records: []Record{{Key: b.key}}, Mandatory: true})
+	s.state, s.stateNumber = state, number
+	if err == nil {
+		b.last = new(s.tail.Appended)
+	}
+	return err
+}
 
-func (s *shard) endBarrier(e barrierEnded) {
-	s.barriers.awaited = false
-	if e.err != nil {
-		s.failHeld(e.err)
+// runRound waits for a proof, and sends the replies that it covers. It runs beside the loop, so a
+// pause does not delay them.
+func (s *shard) runRound(ctx context.Context, round *proofRound) {
+	began := time.Now()
+	confirmed, err := s.awaitProof(ctx, round)
+	switch {
+	case ctx.Err() != nil:
+		return // the shard ends, and refuses the calls
+	case confirmed:
+		round.provenAt = began
+	case err == nil:
+		round.provenAt = round.tail.began
+	}
+	round.held = slices.DeleteFunc(round.held, func(h heldReply) bool {
+		switch {
+		case err != nil:
+			h.call.decided <- decision{err: clientError(err)}
+		case confirmed, round.tail.proves(h):
+			h.call.decided <- h.decision
+		default:
+			return false
+		}
+		return true
+	})
+}
+
+// awaitProof waits until the round's append is committed, or the controller has confirmed the
+// leader epoch. The controller is asked only if the append was refused or is late.
+func (s *shard) awaitProof(ctx context.Context, round *proofRound) (confirmed bool, err error) {
+	deadline := time.Now().Add(s.cfg.CommitTimeout)
+	awaitTail := func(ctx context.Context, deadline time.Time) error {
+		if round.refused != nil {
+			return round.refused
+		}
+		err := AwaitCommit(ctx, s.replica, round.tail.Appended, deadline)
+		if isCommittedBelowMinISR(err) {
+			return nil
+		}
+		return err
+	}
+	confirmer, ok := s.replica.(proof.Confirmer)
+	if !ok {
+		return false, awaitTail(ctx, deadline)
+	}
+	if err := awaitTail(ctx, round.tail.began.Add(confirmAfter)); err == nil {
+		return false, nil
+	}
+
+	// Either proof ends the wait for the other.
+	ctx, cancel := context.WithDeadline(ctx, deadline)
+	defer cancel()
+	var committing sync.WaitGroup
+	committed := false
+	committing.Go(func() {
+		if committed = awaitTail(ctx, deadline) == nil; committed {
+			cancel()
+		}
+	})
+	err = confirmer.ConfirmLeader(ctx, s.epoch)
+	if err == nil || errors.Is(err, protocol.ErrNotLeaderForPartition) {
+		cancel()
+	}
+	committing.Wait()
+	switch {
+	case err == nil:
+		return true, nil
+	case committed:
+		return false, nil
+	case errors.Is(err, protocol.ErrNotLeaderForPartition):
+		return false, err
+	}
+	return false, protocol.ErrRequestTimedOut
+}
+
+// endRound takes back the replies that a round has left.
+func (s *shard) endRound(round *proofRound) {
+	b := &s.barriers
+	b.round, b.held = nil, append(round.held, b.held...)
+	if round.provenAt.After(b.provenAt) {
+		b.provenAt = round.provenAt
+	}
+}
+
+// refuseHeld ends all held replies. The round's goroutine must have returned.
+func (s *shard) refuseHeld() {
+	if round := s.barriers.round; round != nil {
+		s.endRound(round)
+	}
+	for _, h := range s.barriers.held {
+		h.call.decided <- decision{err: protocol.ErrNotCoordinator}
+	}
+}
+
+// confirmWhileLoading renews loadProvenAt until ctx ends. A load waits for as long as the log's
+// last records are uncommitted, and the members should stay in their groups meanwhile.
+func (s *shard) confirmWhileLoading(ctx context.Context) {
+	for wait.Sleep(ctx, proof.Lease/3) {
+		partition, _ := s.cfg.Partition(s.topicID, s.partition)
+		confirmer, ok := partition.(proof.Confirmer)
+		began := time.Now()
+		if ok && confirmer.ConfirmLeader(ctx, s.epoch) == nil {
+			s.mu.Lock()
+			s.loadProvenAt = began
+			s.mu.Unlock()
+		}
 	}
 }

@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"context"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -138,11 +139,15 @@ func TestHeartbeatsOutlastNoStalledLoad(t *testing.T) {
 	})
 }
 
-func TestOnlyDescriptionsAreServedBelowMinISR(t *testing.T) {
+func (w *world) shrinkISR() {
+	shrink := record.NewPartitionChange(stateID, 0)
+	shrink.ISR = []protocol.NodeID{1}
+	w.apply(shrink)
+}
+
+func TestWithoutAConfirmerOnlyDescriptionsAreServedBelowMinISR(t *testing.T) {
 	withFollower(t, func(_ *testing.T, w *world) {
-		shrink := record.NewPartitionChange(stateID, 0)
-		shrink.ISR = []protocol.NodeID{1}
-		w.apply(shrink)
+		w.shrinkISR()
 		w.mustHave(w.ask(proof.Description(get{"a"})), "0")
 		w.mustHave(w.ask(get{"a"}), "COORDINATOR_NOT_AVAILABLE")
 		w.mustHave(w.ask(heartbeat), "COORDINATOR_NOT_AVAILABLE")
@@ -163,5 +168,97 @@ func TestOnlyReplicaWritesNoBarrierUntilItGetsAFollower(t *testing.T) {
 		grow.Directories = make([]protocol.UUID, 2)
 		w.apply(grow)
 		w.expect(get{"a"}, "COORDINATOR_NOT_AVAILABLE")
+	})
+}
+
+// withController is withFollower with a controller, whose every response the test sends.
+func withController(t *testing.T, test func(w *world, controller chan<- error)) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, Config{Topic: protocol.OffsetsTopic})
+		defer w.end()
+		controller := make(chan error)
+		w.minInSync = 2
+		w.confirm = func(ctx context.Context) error {
+			select {
+			case err := <-controller:
+				return err
+			case <-ctx.Done():
+				return ctx.Err()
+			}
+		}
+		w.topic(1, 2)
+		synctest.Wait()
+		test(w, controller)
+	})
+}
+
+func respond(controller chan<- error, err error) {
+	controller <- err
+	synctest.Wait()
+}
+
+func TestControllerProvesLeadershipBelowMinISR(t *testing.T) {
+	withController(t, func(w *world, controller chan<- error) {
+		w.ask(add{"a"})
+		w.replicate()
+		w.shrinkISR()
+		first, second := w.ask(get{"a"}), w.ask(get{"a"})
+		w.mustHave(first, "no reply")
+		respond(controller, nil)
+		w.mustHave(first, "1")
+		w.mustHave(second, "no reply") // the question was older than the call
+		respond(controller, nil)
+		w.mustHave(second, "1")
+		w.mustHave(w.ask(heartbeat), "1")
+		w.mustHave(w.ask(add{"a"}), "COORDINATOR_NOT_AVAILABLE")
+
+		time.Sleep(proof.Lease)
+		w.expect(heartbeat, "COORDINATOR_NOT_AVAILABLE") // the controller is silent
+		replaced := w.ask(heartbeat)
+		respond(controller, protocol.ErrNotLeaderForPartition)
+		w.mustHave(replaced, "NOT_COORDINATOR")
+	})
+}
+
+func TestEitherProofServesWhileAFollowerIsSlow(t *testing.T) {
+	withController(t, func(w *world, controller chan<- error) {
+		for range 2 {
+			read := w.ask(get{"a"})
+			respond(controller, nil)
+			w.mustHave(read, "0")
+		}
+		w.mustEndAt(1)
+
+		read := w.ask(get{"a"})
+		respond(controller, protocol.ErrRequestTimedOut)
+		w.replicate()
+		w.mustHave(read, "no reply") // that barrier was older than the call
+		w.replicate()
+		w.mustHave(read, "0")
+	})
+}
+
+func TestConfirmationShowsNoUncommittedState(t *testing.T) {
+	withController(t, func(w *world, controller chan<- error) {
+		w.ask(add{"a"})
+		w.shrinkISR()
+		read := w.ask(get{"a"})
+		respond(controller, nil)
+		w.mustHave(w.ask(proof.Event{Event: get{"b"}, Level: proof.Recent, Uncommitted: true}), "0")
+		time.Sleep(time.Minute)
+		w.mustHave(read, "COORDINATOR_NOT_AVAILABLE")
+	})
+}
+
+func TestHeartbeatsOutlastAStalledLoadWhileTheControllerConfirms(t *testing.T) {
+	withController(t, func(w *world, controller chan<- error) {
+		w.ask(add{"a"})
+		w.lead(1)
+		for range 10 {
+			respond(controller, nil)
+		}
+		w.expect(heartbeat, "COORDINATOR_LOAD_IN_PROGRESS")
+		time.Sleep(proof.Lease)
+		w.expect(heartbeat, "COORDINATOR_NOT_AVAILABLE")
 	})
 }

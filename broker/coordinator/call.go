@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -26,6 +27,8 @@ type decision struct {
 	err    error
 	from   Partition // nil where nothing is to be waited for
 	after  replica.Appended
+	// readOnly is set if after was appended before the call arrived.
+	readOnly bool
 }
 
 // refused is a call that was decided before it began.
@@ -56,7 +59,17 @@ func (c *Call) Wait(ctx context.Context) (any, error) {
 
 // committed waits at the partition, on the caller's goroutine.
 func (d *decision) committed(ctx context.Context, deadline time.Time) error {
-	return clientError(AwaitCommit(ctx, d.from, d.after, deadline))
+	err := AwaitCommit(ctx, d.from, d.after, deadline)
+	if d.readOnly && isCommittedBelowMinISR(err) {
+		return nil
+	}
+	return clientError(err)
+}
+
+// isCommittedBelowMinISR reports whether an error of Partition.Committed only says that the ISR has
+// shrunk since the commit. That does not concern a reader.
+func isCommittedBelowMinISR(err error) bool {
+	return errors.Is(err, protocol.ErrNotEnoughReplicasAfterAppend)
 }
 
 // AwaitCommit waits until an append is committed. It returns the partition's error, ctx's, or

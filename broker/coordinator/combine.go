@@ -38,8 +38,8 @@ func (s *shard) handle(ctx context.Context, queue []queued) {
 		if q.call != nil {
 			s.pending[q.token] = q.call
 		}
-		if e, ok := q.event.(barrierEnded); ok {
-			s.endBarrier(e)
+		if round, ok := q.event.(*proofRound); ok {
+			s.endRound(round)
 			continue
 		}
 		if p, ok := q.event.(*Pause); ok {

@@ -27,10 +27,11 @@
 // A shard may have been replaced without knowing it. In Kafka's three coordinator topics, a
 // reply therefore also waits for a record that was appended after its call arrived. If there is
 // none, the shard appends a barrier, which the machine replays like any tombstone (barrier.go).
+// If the barrier is refused or late, the controller's confirmation of the leader epoch serves too.
 // Package proof has the reasons, and the exceptions that keep heartbeats cheap.
 //
-// Goroutines: Run, one loop per shard, one more per shard that uses AfterCommit or waits for
-// a barrier, and one per pending task (Outcome.Tasks).
+// Goroutines: Run, one loop per shard, one more per shard that loads or uses AfterCommit, up to
+// two per shard that waits for a proof, and one per pending task (Outcome.Tasks).
 // Submit never blocks: a full queue returns COORDINATOR_LOAD_IN_PROGRESS. All locks are
 // leaves.
 //

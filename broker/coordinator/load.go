@@ -25,6 +25,9 @@ const (
 // shard. It returns false if ctx ends first.
 func (s *shard) takeOver(ctx context.Context) bool {
 	begin := time.Now()
+	loading, loaded := context.WithCancel(ctx)
+	defer loaded()
+	s.tasks.Go(func() { s.confirmWhileLoading(loading) })
 	for backoff := minLoadBackoff; ; backoff = min(2*backoff, maxLoadBackoff) {
 		records, err := s.load(ctx)
 		if err == nil {
@@ -113,9 +116,7 @@ func (s *shard) await(ctx context.Context, offset int64) error {
 	w := replica.NewWaiter(1)
 	for {
 		done, err := s.replica.Committed(at)
-		// That fewer replicas have it than acks=all asks for is no concern of a
-		// reader.
-		if done || errors.Is(err, protocol.ErrNotEnoughReplicasAfterAppend) {
+		if done || isCommittedBelowMinISR(err) {
 			return nil
 		}
 		if err != nil {

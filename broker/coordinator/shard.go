@@ -28,7 +28,6 @@ type shard struct {
 	taskSlots chan struct{}
 	clock     *wait.Clock  // of the timers, so that no session expires while this process is paused
 	appends   atomic.Int64 // counted before each append
-	created   time.Time
 	// registration is the partition in the newest image. Its replicas can change within an epoch.
 	registration atomic.Pointer[metadata.Partition]
 
@@ -39,21 +38,22 @@ type shard struct {
 	cancel context.CancelFunc // of the loop, nil before it runs
 	calls  int                // of the queue's entries, those that are owed an answer
 	tokens Token
+	// loadProvenAt is when the shard last knew that it led, while it loads.
+	loadProvenAt time.Time
 
 	// The loop's.
 	machine  Machine
 	replica  Partition
 	timers   timers
-	pending  map[Token]*Call  // owed an answer, by the machine
-	last     replica.Appended // what the state was decided on ends here
-	written  bool             // last is set
+	pending  map[Token]*Call // owed an answer, by the machine
+	tail     tail
 	commits  commitQueue
 	tasks    sync.WaitGroup
-	flushDue bool // last must be synced before it can be committed (flush.messages)
-	// lastNumber and lastAt are the value of appends and the time when the append of last began.
-	lastNumber int64
-	lastAt     time.Time
-	barriers   barriers
+	flushDue bool // tail must be synced before it can be committed (flush.messages)
+	// state is the newest append that is not a barrier. stateNumber is its tail.number, or 0 if there is none.
+	state       replica.Appended
+	stateNumber int64
+	barriers    barriers
 }
 
 type phase int8
@@ -74,7 +74,7 @@ type queued struct {
 func newShard(c *Coordinator, topicID protocol.UUID, partition int32, epoch protocol.LeaderEpoch) *shard {
 	return &shard{
 		cfg: &c.cfg, log: c.log.With().Int32("partition", partition).Int32("leader_epoch", int32(epoch)).Logger(),
-		topicID: topicID, partition: partition, epoch: epoch, created: time.Now(),
+		topicID: topicID, partition: partition, epoch: epoch, loadProvenAt: time.Now(),
 		wake: make(chan struct{}, 1), taskSlots: c.taskSlots, clock: &c.clock, pending: make(map[Token]*Call),
 		barriers: barriers{key: proof.BarrierKey(c.cfg.Topic)},
 	}
@@ -116,7 +116,7 @@ func (s *shard) submit(event any) *Call {
 	switch {
 	case s.phase == ended:
 		return refused(protocol.ErrNotCoordinator)
-	case s.phase == loading && needs.Level == proof.Recent && time.Since(s.created) >= proof.Lease:
+	case s.phase == loading && needs.Level == proof.Recent && time.Since(s.loadProvenAt) >= proof.Lease:
 		// A classic heartbeat succeeds during a load, and that of a replaced coordinator may never end.
 		return refused(protocol.ErrCoordinatorNotAvailable)
 	case s.phase == loading, s.calls >= s.cfg.QueueLength:
@@ -202,11 +202,9 @@ func (s *shard) end() {
 		delete(s.pending, token)
 		call.decided <- decision{err: protocol.ErrNotCoordinator}
 	}
-	for _, h := range s.barriers.held {
-		h.call.decided <- decision{err: protocol.ErrNotCoordinator}
-	}
 	s.commits.running.Wait()
 	s.tasks.Wait()
+	s.refuseHeld()
 	s.releaseMachine()
 	s.log.Info().Msg("unloaded the coordinator partition")
 }
@@ -270,20 +268,10 @@ func (s *shard) reply(r Reply) {
 	s.settle(call, r)
 }
 
-// send decides a call. With committed, its caller waits for the commit of everything appended so far.
-func (s *shard) send(call *Call, r Reply, committed bool) {
-	var d decision
-	if committed {
-		d = s.decide()
-	}
-	d.answer, d.err = r.Answer, r.Err
-	call.decided <- d
-}
-
-// decide returns a decision that depends on everything appended so far.
+// decide returns a decision that depends on all changes so far.
 func (s *shard) decide() decision {
-	if !s.written {
+	if s.stateNumber == 0 {
 		return decision{}
 	}
-	return decision{from: s.replica, after: s.last}
+	return decision{from: s.replica, after: s.state}
 }

@@ -100,6 +100,7 @@ func (m *sums) Handle(_ time.Time, to Token, event any) Outcome {
 type world struct {
 	logConfig storage.LogConfig
 	minInSync int
+	confirm   func(context.Context) error // the controller, if it is set before the topic is created
 	t         *testing.T
 	fs        vfs.FS
 	manager   *replica.Manager
@@ -108,6 +109,15 @@ type world struct {
 	machines  []*sums
 	stop      context.CancelFunc
 	done      chan struct{}
+}
+
+type confirmedPartition struct {
+	*replica.Partition
+	w *world
+}
+
+func (p confirmedPartition) ConfirmLeader(ctx context.Context, _ protocol.LeaderEpoch) error {
+	return p.w.confirm(ctx)
 }
 
 var stateID = protocol.UUID{1}
@@ -131,7 +141,13 @@ func newWorld(t *testing.T, cfg Config) *world {
 		w.machines = append(w.machines, m)
 		return m
 	}
-	cfg.Partition = func(id protocol.UUID, partition int32) (Partition, bool) { return w.manager.Partition(id, partition) }
+	cfg.Partition = func(id protocol.UUID, partition int32) (Partition, bool) {
+		p, ok := w.manager.Partition(id, partition)
+		if w.confirm != nil {
+			return confirmedPartition{p, w}, ok
+		}
+		return p, ok
+	}
 	w.c = New(cfg, log)
 	ctx, cancel := context.WithCancel(context.Background())
 	w.stop = cancel

@@ -9,10 +9,24 @@ import (
 	"github.com/klamm/klamm/broker/coordinator/group"
 	"github.com/klamm/klamm/broker/internal/group/expiry"
 	"github.com/klamm/klamm/broker/internal/proof"
+	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 )
+
+// confirmedPartition is a partition of __consumer_offsets that implements proof.Confirmer. The
+// other coordinators need none, because their clients cannot continue without writes.
+type confirmedPartition struct {
+	*replica.Partition
+	controller *proof.Controller
+	topicID    protocol.UUID
+	index      int32
+}
+
+func (p confirmedPartition) ConfirmLeader(ctx context.Context, epoch protocol.LeaderEpoch) error {
+	return p.controller.Confirm(ctx, proof.Leadership{TopicID: p.topicID, Partition: p.index, Epoch: epoch})
+}
 
 // newGroups returns the group coordinator, and describes its topic to autoCreate.
 func (s *services) newGroups() *coordinator.Coordinator {
@@ -49,7 +63,7 @@ func (s *services) newGroups() *coordinator.Coordinator {
 		},
 		Partition: func(topicID protocol.UUID, partition int32) (coordinator.Partition, bool) {
 			p, ok := s.replicas.Partition(topicID, partition)
-			return p, ok
+			return confirmedPartition{p, s.confirmations, topicID, partition}, ok
 		},
 		CommitTimeout: cfg.CommitTimeout,
 		LoadBytes:     cfg.LoadBytes,

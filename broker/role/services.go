@@ -10,6 +10,7 @@ import (
 	brokerapi "github.com/klamm/klamm/broker/api"
 	"github.com/klamm/klamm/broker/coordinator"
 	"github.com/klamm/klamm/broker/coordinator/group"
+	"github.com/klamm/klamm/broker/internal/proof"
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/broker/replica/fetcher"
 	"github.com/klamm/klamm/internal/ageclock"
@@ -33,13 +34,14 @@ type services struct {
 	backup    *broker.Backup
 	restores  *broker.Restores
 
-	autoCreate   *brokerapi.AutoCreate
-	groups       *coordinator.Coordinator
-	groupImage   atomic.Pointer[metadata.Image] // published before the broker's own image
-	rebalances   group.Rebalances
-	transactions *broker.Transactions
-	shares       *broker.Shares
-	lag          *broker.LagMonitor
+	autoCreate    *brokerapi.AutoCreate
+	groups        *coordinator.Coordinator
+	confirmations *proof.Controller
+	groupImage    atomic.Pointer[metadata.Image] // published before the broker's own image
+	rebalances    group.Rebalances
+	transactions  *broker.Transactions
+	shares        *broker.Shares
+	lag           *broker.LagMonitor
 
 	tasks sync.WaitGroup
 }
@@ -70,6 +72,7 @@ func (r *role) load(ctx context.Context, img *metadata.Image) error {
 
 	replicas := func() *replica.Manager { return s.replicas }
 	s.autoCreate = brokerapi.NewAutoCreate(cfg.Topics.NumPartitions, cfg.Topics.ReplicationFactor, cfg.Broker.RequestTimeout, r.requests, r.RequestLog)
+	s.confirmations = proof.NewController(cfg.Node.ID, r.broker.Epoch, r.requests.Do)
 	s.groups = s.newGroups()
 	s.transactions = r.broker.NewTransactions(broker.TransactionsConfig{
 		Transactions: cfg.Transactions, OffsetsPartitions: cfg.Groups.OffsetsPartitions, MemoryBytes: r.Budget.TransactionBytes,
@@ -100,7 +103,7 @@ func (s *services) run(ctx context.Context) error {
 		func(ctx context.Context) error { return s.store.Run(ctx, s.replicas.HighWatermarks) },
 		s.watchDirs, s.ageClock.Run, s.cleaner.Run, s.runRemovals,
 		s.replicas.Run, s.replicas.RunAssignments, s.replicas.RunMoves, s.replicas.RunHealing,
-		s.autoCreate.Run, s.groups.Run, s.transactions.Run, s.shares.Run,
+		s.autoCreate.Run, s.groups.Run, s.confirmations.Run, s.transactions.Run, s.shares.Run,
 	}
 	if s.Config.Telemetry.LagInterval > 0 {
 		tasks = append(tasks, s.lag.Run)

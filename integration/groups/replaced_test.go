@@ -66,3 +66,29 @@ func TestFrozenCoordinatorReturnsNoOldOffset(t *testing.T) {
 		}
 	}
 }
+
+func TestCoordinatorBelowMinISRServesOffsets(t *testing.T) {
+	t.Parallel()
+	klamm := harness.Klamm
+	c := harness.StartSplit(t, []harness.Kind{klamm}, []harness.Kind{klamm, klamm, klamm}, "min.insync.replicas=2", "offsets.topic.num.partitions=1")
+	w := harness.NewWorld(t, c)
+	w.Create("t", 1)
+	w.Commit("g", "t", 10)
+	w.AwaitISR(protocol.OffsetsTopic, 1, 2, 3)
+	id := w.Leader(protocol.OffsetsTopic)
+	for _, other := range c.Others(id) {
+		c.Node(other).Kill()
+	}
+
+	conn, err := rawconn.Dial(t, c.Node(id).Address, w.Patience)
+	check.NoError(t, err)
+	fetch := requests.OffsetFetch("g", "t", [16]byte{}, 0)
+	fetch.Version, fetch.RequireStable = 8, true
+	w.Await("the committed offset", func() bool {
+		check.NoError(t, conn.Send(fetch))
+		resp, err := conn.Receive()
+		check.NoError(t, err)
+		r := resp.(*kmsg.OffsetFetchResponse).Groups[0]
+		return r.ErrorCode == 0 && r.Topics[0].Partitions[0].Offset == 10
+	})
+}

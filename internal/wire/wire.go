@@ -79,3 +79,7 @@ func (t Tag) In(tags *kmsg.Tags) bool {
 	_, found := t.Lookup(tags)
 	return found
 }
+
+// ConfirmLeaderEpoch is the partition epoch in an AlterPartition request that only asks whether
+// the sender still leads (broker/internal/proof). No partition has it, so nothing changes.
+const ConfirmLeaderEpoch = -1

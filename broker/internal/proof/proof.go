@@ -7,9 +7,11 @@
 //
 // Every reply needs that proof unless the event is wrapped in an Event with a lower Level.
 //
-// Asking the controller instead would withhold all replies while it is unavailable, and a replaced
-// controller could respond too. A follower's fetch proves nothing by itself, because it may have
-// waited in a socket while the coordinator was frozen.
+// No record is committed below min.insync.replicas, on a full disk, or while a follower hangs.
+// Consumers should keep reading then, so the group coordinator has a second proof: the controller
+// confirms its leader epoch (Controller). That is not the only proof, because groups must also work
+// without a controller. A follower's fetch proves nothing by itself, because it may have waited in
+// a socket while the coordinator was frozen.
 package proof
 
 import (
@@ -25,9 +27,9 @@ import (
 type Level int8
 
 const (
-	// Fresh needs a record that was appended after the request arrived.
+	// Fresh needs a proof that began after the request arrived.
 	Fresh Level = iota
-	// Recent accepts a record of the last Lease. It is for frequent replies that only let a client
+	// Recent accepts a proof of the last Lease. It is for frequent replies that only let a client
 	// continue. Errors need Fresh.
 	Recent
 	// IfWritable is Fresh, except that a partition with too few in-sync replicas replies without
@@ -37,7 +39,7 @@ const (
 	None
 )
 
-// Lease is how long one record covers replies of the level Recent. It is the default of
+// Lease is how long one proof covers replies of the level Recent. It is the default of
 // group.min.session.timeout.ms: a member that cannot reach its coordinator keeps its partitions for
 // at least as long.
 const Lease = 6 * time.Second
@@ -49,6 +51,9 @@ type Event struct {
 	Level Level
 	// Covers reports whether Recent is enough for an answer. If it is nil, it is enough for all.
 	Covers func(answer any) bool
+	// Uncommitted lets a reply for which Recent is enough skip the wait for earlier writes. It is
+	// for replies that show no state.
+	Uncommitted bool
 }
 
 // Description wraps an event that describes or lists state.
