@@ -79,6 +79,7 @@ func TestCoordinatorBelowMinISRServesOffsets(t *testing.T) {
 	for _, other := range c.Others(id) {
 		c.Node(other).Kill()
 	}
+	w.AwaitISR(protocol.OffsetsTopic, id)
 
 	conn, err := rawconn.Dial(t, c.Node(id).Address, w.Patience)
 	check.NoError(t, err)
