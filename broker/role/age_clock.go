@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/internal/ageclock"
+	"github.com/klamm/klamm/internal/base/dial"
 	"github.com/klamm/klamm/internal/wire/problem"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
@@ -15,7 +16,7 @@ import (
 
 // newAgeClock returns the clock by which this broker deletes records.
 func (r *role) newAgeClock() *ageclock.Clock {
-	interval := min(r.Config.Storage.RetentionInterval, r.Config.Groups.OffsetsCheckInterval)
+	interval := min(r.Config.Storage.RetentionInterval, r.Config.Groups.OffsetsCheckInterval, r.Config.Dynamic.Cleaner.Backoff)
 	if r.Config.Remote.Enabled {
 		interval = min(interval, r.Config.Remote.TaskInterval)
 	}
@@ -27,13 +28,36 @@ func (r *role) newAgeClock() *ageclock.Clock {
 			if !peer.Voter {
 				return dialBroker(ctx, peer.ID)
 			}
-			addr, ok := r.Quorum.Address(peer.ID)
-			if !ok {
-				return nil, protocol.ErrBrokerNotAvailable
+			err := error(protocol.ErrBrokerNotAvailable)
+			for _, addr := range r.voterAddresses(peer.ID) {
+				var conn ageclock.Conn
+				if conn, err = dialVoter(ctx, peer.ID, addr); err == nil {
+					return conn, nil
+				}
 			}
-			return dialVoter(ctx, peer.ID, addr)
+			return nil, err
 		},
 	}, r.Log)
+}
+
+// voterAddresses returns where a voter may listen. A broker without the controller role has used only
+// the addresses of active controllers, and the log of a dynamic quorum has the others.
+func (r *role) voterAddresses(id protocol.NodeID) (addrs []string) {
+	if addr, ok := r.Quorum.Address(id); ok {
+		addrs = append(addrs, addr)
+	}
+	recorded := r.Metadata.Replayer.Quorum().Voters
+	if recorded == nil {
+		return addrs
+	}
+	for _, v := range recorded.Voters {
+		for _, e := range v.Endpoints {
+			if v.ID == id && e.Name == r.ControllerListener() && !dial.IsWildcard(e.Host) {
+				addrs = append(addrs, e.Address())
+			}
+		}
+	}
+	return slices.Compact(addrs)
 }
 
 // voters returns the voters in the log of a dynamic quorum, or else the configured ones. A broker that
@@ -69,5 +93,6 @@ func (s *services) retentionProblems() []problem.Problem {
 	if errors.Is(cause, ageclock.ErrClockAhead) {
 		kind = problem.ClockAhead
 	}
-	return []problem.Problem{problem.New(kind, "broker %d has paused compaction and the deletion of records by age, because %v", s.Config.Node.ID, cause)}
+	return []problem.Problem{problem.New(kind,
+		"broker %d has paused compaction and the deletion of records by age, except on a volume that is short of space, because %v", s.Config.Node.ID, cause)}
 }

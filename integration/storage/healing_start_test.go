@@ -232,3 +232,11 @@ func TestUncommittedDamageDoesNotStopRecovery(t *testing.T) {
 		})
 	}
 }
+
+func TestBrokerOfADynamicQuorumDeletesByAge(t *testing.T) {
+	t.Parallel()
+	w := harness.NewWorld(t, harness.StartDynamic(t, 3, 0, 1, "log.retention.check.interval.ms=100", "log.retention.ms=1"))
+	w.CreateOn(topic, []int32{1})
+	w.Produce(topic, values...)
+	w.Await("the removal of all records", func() bool { return beginsAt(w, len(values), 1) })
+}
