@@ -44,10 +44,11 @@ const (
 	timeout = 2 * time.Second
 )
 
-// ErrStaleMetadata and ErrClockAhead are the causes of a pause.
+// These are the causes of a pause.
 var (
 	ErrStaleMetadata = errors.New("its metadata may be stale")
 	ErrClockAhead    = errors.New("its clock is ahead")
+	errNoClocks      = errors.New("it cannot compare its clock")
 )
 
 // Conn is a connection to another node.
@@ -150,6 +151,9 @@ func (c *Clock) check(ctx context.Context) error {
 	if err := checkVoters(c.cfg.Node, voters, responses); err != nil {
 		return err
 	}
+	if len(responses) == 0 && c.hasOtherBrokers() {
+		return fmt.Errorf("%w: no other node responds; start one, or unregister the brokers that will not return", errNoClocks)
+	}
 	if err := checkLead(nowMs, responses); err != nil {
 		return err
 	}
@@ -179,6 +183,15 @@ func (c *Clock) peers(voters []protocol.NodeID) (peers []Peer) {
 		}
 	}
 	return peers
+}
+
+func (c *Clock) hasOtherBrokers() bool {
+	for b := range c.cfg.Metadata.Image().Brokers() {
+		if b.ID != c.cfg.Node {
+			return true
+		}
+	}
+	return false
 }
 
 // response is from one peer. reading is nil for Kafka and earlier releases.

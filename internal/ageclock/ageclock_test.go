@@ -12,15 +12,16 @@ import (
 
 	"github.com/klamm/klamm/internal/wire/nodetime"
 	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
 )
 
 const appliedOffset = 100
 
 // fixedMetadata never gets beyond appliedOffset.
-type fixedMetadata struct{}
+type fixedMetadata struct{ img *metadata.Image }
 
-func (fixedMetadata) Image() *metadata.Image { return metadata.Empty() }
+func (m fixedMetadata) Image() *metadata.Image { return m.img }
 
 func (fixedMetadata) WaitApplied(ctx context.Context, offset int64) error {
 	if offset <= appliedOffset {
@@ -65,7 +66,7 @@ func (*voter) Close() error { return nil }
 // newClock returns the clock of voter 0.
 func newClock(others ...*voter) *Clock {
 	return New(Config{
-		Now: time.Now, Metadata: fixedMetadata{}, Interval: time.Second,
+		Now: time.Now, Metadata: fixedMetadata{metadata.Empty()}, Interval: time.Second,
 		Voters: func() (ids []protocol.NodeID) {
 			for id := range len(others) + 1 {
 				ids = append(ids, protocol.NodeID(id))
@@ -143,4 +144,16 @@ func TestPauseEndsWithItsCause(t *testing.T) {
 			t.Fatalf("the clock is paused by %v, at %v", err, clock.Now())
 		}
 	})
+}
+
+func TestOnlyVoterWaitsForTheClockOfAnotherBroker(t *testing.T) {
+	delta := metadata.NewDelta(metadata.Empty())
+	if err := delta.Replay(&record.RegisterBroker{BrokerID: 1, Fenced: true}); err != nil {
+		t.Fatal(err)
+	}
+	clock := newClock()
+	clock.cfg.Metadata = fixedMetadata{delta.Apply(appliedOffset, 1, 0)}
+	if err := clock.check(t.Context()); !errors.Is(err, errNoClocks) {
+		t.Errorf("the check returns %v, want %v", err, errNoClocks)
+	}
 }
