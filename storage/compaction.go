@@ -79,7 +79,7 @@ func (l *Log) CompactionState() CompactionState {
 	}
 	return CompactionState{
 		FirstDirtyOffset: max(c.firstDirty, l.localStartLocked()),
-		NeedsPermit:      c.firstDirty > l.localStartLocked() && c.earliestHorizon <= now.UnixMilli() && c.permit == c.usedPermit,
+		NeedsPermit:      c.firstDirty > l.localStartLocked() && c.earliestHorizon <= l.ageTime().UnixMilli() && c.permit == c.usedPermit,
 	}
 }
 
@@ -98,7 +98,15 @@ func (l *Log) RequestCleaning(offset int64) {
 func (l *Log) PermitRemoval(offset int64, expiredAt time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.compaction.permit = cleaner.Permit{Offset: offset, TimeMs: expiredAt.UnixMilli()}
+	l.compaction.permit = cleaner.Permit{Offset: offset, TimeMs: l.confirmedMs(expiredAt)}
+}
+
+// confirmedMs limits a time to the one that the store's age clock has confirmed, if it has such a clock.
+func (l *Log) confirmedMs(at time.Time) int64 {
+	if confirmed, ok := l.confirmedTime(); ok && !l.shortOfSpace() && confirmed.Before(at) {
+		return confirmed.UnixMilli()
+	}
+	return at.UnixMilli()
 }
 
 // truncateCompactionLocked prepares for a truncation, and stops a pass that it affects.
@@ -128,7 +136,7 @@ func (d dirtiness) ratio() float64 {
 // holds records which are due.
 func (l *Log) dirtiness(highWatermark int64) (dirtiness, error) {
 	if cfg := l.Config().Compaction; cfg.Enabled && cfg.MinLagMs > 0 {
-		if err := l.confirmAges(l.CompactionState().FirstDirtyOffset, l.now().UnixMilli()-cfg.MinLagMs); err != nil {
+		if err := l.confirmAges(l.CompactionState().FirstDirtyOffset, l.ageTime().UnixMilli()-cfg.MinLagMs); err != nil {
 			return dirtiness{}, err
 		}
 	}
@@ -178,7 +186,7 @@ func (l *Log) dirtySectionLocked(stable int64, now time.Time) (dirtiness, error)
 			break
 		}
 		if cfg.MinLagMs > 0 {
-			if newest, err := l.newestLocked(s); err != nil || newest > now.UnixMilli()-cfg.MinLagMs {
+			if newest, err := l.newestLocked(s); err != nil || newest > l.ageTime().UnixMilli()-cfg.MinLagMs {
 				return d, err
 			}
 		}

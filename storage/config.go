@@ -114,9 +114,9 @@ type LogOptions struct {
 	Now func() time.Time
 	Log zerolog.Logger
 
-	// saveStarts replaces SaveLogStart in a Store, and ageTime replaces Now for the deletion by age.
+	// saveStarts replaces SaveLogStart in a Store.
 	saveStarts func(logStarts) error
-	ageTime    func() time.Time
+	ageClock   *func() time.Time // Store.ageClock, which is set after the logs are opened
 	retainSoon func()
 	// recordedStart is the log start offset in klamm's copy of the checkpoint (see logStarts), or nil without one.
 	recordedStart *int64

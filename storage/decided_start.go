@@ -89,20 +89,21 @@ func (c startControl) AgeTime() time.Time { return c.log.ageTime() }
 // ageTime returns the time against which retention measures ages. Freeing a volume cannot wait
 // until the clock is confirmed.
 func (l *Log) ageTime() time.Time {
-	if l.opts.ageTime == nil || l.shortOfSpace() {
-		return l.now()
+	if confirmed, ok := l.confirmedTime(); ok && !l.shortOfSpace() {
+		return confirmed
 	}
-	return l.opts.ageTime()
+	return l.now()
+}
+
+// confirmedTime returns the time of the store's age clock. ok is false without one.
+func (l *Log) confirmedTime() (_ time.Time, ok bool) {
+	if l.opts.ageClock == nil || *l.opts.ageClock == nil {
+		return time.Time{}, false
+	}
+	return (*l.opts.ageClock)(), true
 }
 
 func (l *Log) shortOfSpace() bool { return l.owner.tight() || l.owner.Full() }
-
-func (s *Store) ageTime() time.Time {
-	if s.ageClock == nil {
-		return s.cfg.Now()
-	}
-	return s.ageClock()
-}
 
 func (l *Log) decidedStartLocked() int64 {
 	if d := l.start.dropped; d != nil {

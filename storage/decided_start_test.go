@@ -374,3 +374,20 @@ func TestTieredFollowerThatStartedOverHasNoDamageAfterACrash(t *testing.T) {
 		t.Fatalf("the log begins at %d, with the damage %v", r.LocalLogStartOffset(), damage)
 	}
 }
+
+func TestCompactionLagCountsToTheConfirmedTime(t *testing.T) {
+	r, confirmed := fullReplica(t), testNow
+	logstart.SetAgeClock(r.store, func() time.Time { return confirmed })
+	r.now = func() time.Time { return testNow.Add(time.Hour) }
+	cfg := r.Config()
+	cfg.Compaction = CompactionConfig{Enabled: true, MinLagMs: 1000}
+	r.SetConfig(cfg)
+	for _, wantDue := range []bool{false, true} {
+		d, err := r.dirtiness(replicaEnd)
+		r.PermitRemoval(replicaEnd, r.now())
+		if err != nil || d.due != wantDue || r.compaction.permit.TimeMs != confirmed.UnixMilli() {
+			t.Fatalf("at %v, the log has %+v and the permit %+v: %v", confirmed, d, r.compaction.permit, err)
+		}
+		confirmed = r.now()
+	}
+}

@@ -148,7 +148,7 @@ func (s *Store) options(d *Dir, tp protocol.TopicPartition) LogOptions {
 		internalTopic:  protocol.IsInternalTopic(tp.Topic),
 		EvictSoon:      s.evictSoon,
 		retainSoon:     s.retainSoon,
-		ageTime:        s.ageTime,
+		ageClock:       &s.ageClock,
 		BeforeTruncate: func(offset int64) error { return d.lowerCheckpoints(tp, offset) },
 		saveStarts:     func(starts logStarts) error { return s.saveLogStart(d, tp, starts) },
 	}

@@ -79,9 +79,10 @@ func (r *role) voters() (ids []protocol.NodeID) {
 }
 
 // compactionPaused reports whether the cleaner must wait, because the broker may have missed a change
-// of cleanup.policy, or would misjudge the compaction lag.
+// of cleanup.policy.
 func (s *services) compactionPaused() bool {
-	return s.ageClock.Paused() != nil && !slices.ContainsFunc(s.store.Dirs(), func(d *storage.Dir) bool { return d.SpaceStatus().Short })
+	unconfirmed := s.ageClock.Paused() != nil || s.ageClock.Now().UnixMilli() == 0
+	return unconfirmed && !slices.ContainsFunc(s.store.Dirs(), func(d *storage.Dir) bool { return d.SpaceStatus().Short })
 }
 
 func (s *services) retentionProblems() []problem.Problem {
