@@ -64,6 +64,7 @@ type DamagedRange struct {
 func (l *Log) Damage() (ranges []DamagedRange) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	ranges = l.doubtfulRangeLocked()
 	for _, r := range l.damageLocked() {
 		ranges = append(ranges, DamagedRange{r.From, r.To, r.Suspected})
 	}

@@ -39,6 +39,8 @@ type droppedPrefix struct {
 	from int64
 	// newestMs is their largest timestamp, or unknownAge.
 	newestMs int64
+	// doubtful is set while they have expired only by a time that is not confirmed.
+	doubtful bool
 }
 
 // unknownAge is a timestamp that never expires.
@@ -135,10 +137,10 @@ func (l *Log) expireBelowLocked(offset, newestMs int64) {
 		l.decideStartLocked(offset)
 		return
 	}
-	if earlier := l.start.dropped; earlier != nil {
-		newestMs = max(newestMs, earlier.newestMs)
+	if l.start.dropped == nil {
+		l.start.dropped = &droppedPrefix{from: l.logStart}
 	}
-	l.start.dropped, l.logStart = &droppedPrefix{l.decidedStartLocked(), newestMs}, offset
+	l.start.dropped.newestMs, l.logStart = max(newestMs, l.start.dropped.newestMs), offset
 }
 
 // settleStart handles the records that the log lacks at its beginning. If retention does not keep
@@ -154,16 +156,47 @@ func (l *Log) settleStart() error {
 	defer l.syncing.Unlock()
 	l.mu.Lock()
 	from, err := l.decidedStartLocked(), l.usableLocked()
-	wanted := from < l.logStart && !l.droppedExpiredLocked()
-	if err == nil && !wanted && (!l.start.follows || from == l.logStart) {
-		l.decideStartLocked(l.logStart)
-		l.start.dropped = nil
-	}
+	wanted := err == nil && l.judgeDroppedLocked()
 	l.mu.Unlock()
-	if err != nil || !wanted {
+	if !wanted {
 		return err
 	}
 	return l.moveStartBack(from)
+}
+
+// confirmationLag is how much later than the confirmed time a log may have dropped records.
+const confirmationLag = time.Minute
+
+// judgeDroppedLocked reports whether the log should fetch its dropped records again now.
+func (l *Log) judgeDroppedLocked() (wanted bool) {
+	if l.decidedStartLocked() == l.logStart {
+		l.start.dropped = nil
+		return false
+	}
+	d, now := l.start.dropped, l.now()
+	tooMuch := l.cfg.RetentionBytes >= 0 && l.sizeLocked() >= l.cfg.RetentionBytes
+	expired := tooMuch || tooOld(d.newestMs, now.UnixMilli(), l.cfg.RetentionMs)
+	confirmed, ok := l.confirmedTime()
+	doubtful := ok && !tooMuch && !tooOld(d.newestMs, confirmed.Add(confirmationLag).UnixMilli(), l.cfg.RetentionMs)
+	switch {
+	case !expired, doubtful && !l.shortOfSpace():
+		return true
+	case !l.start.follows:
+		l.decideStartLocked(l.logStart)
+	case doubtful: // it would only drop them again
+		l.opts.health.add(l)
+	}
+	d.doubtful = doubtful
+	return false
+}
+
+// doubtfulRangeLocked returns the dropped offsets if only this broker's unconfirmed clock says that
+// they have expired. They count as damage, although no repair fetches them yet.
+func (l *Log) doubtfulRangeLocked() []DamagedRange {
+	if d := l.start.dropped; d != nil && d.doubtful && d.from < l.logStart {
+		return []DamagedRange{{From: d.from, To: l.logStart}}
+	}
+	return nil
 }
 
 // maybeSettleStart is settleStart, which it leaves to the next pass of retention on a full volume.
@@ -172,16 +205,6 @@ func (l *Log) maybeSettleStart() error {
 		return err
 	}
 	return nil
-}
-
-// droppedExpiredLocked reports whether retention would remove the dropped records if the log had them.
-func (l *Log) droppedExpiredLocked() bool {
-	now := l.now() // a follower's verdict deletes nothing
-	if !l.start.follows {
-		now = l.ageTime()
-	}
-	tooMuch := l.cfg.RetentionBytes >= 0 && l.sizeLocked() >= l.cfg.RetentionBytes
-	return tooMuch || tooOld(l.start.dropped.newestMs, now.UnixMilli(), l.cfg.RetentionMs)
 }
 
 // moveStartBack lets the log begin at an earlier offset. The caller holds syncing.
@@ -290,12 +313,12 @@ func (l *Log) inheritStart(source *Log) error {
 	source.mu.Lock()
 	state, decided := source.start, source.decidedStartLocked()
 	if state.dropped != nil {
-		state.dropped = &droppedPrefix{decided, state.dropped.newestMs}
+		state.dropped = new(*state.dropped)
 	}
 	source.mu.Unlock()
 	l.mu.Lock()
 	if state.dropped == nil && decided < l.logStart { // the source has moved back during the copy
-		state.dropped = &droppedPrefix{decided, unknownAge}
+		state.dropped = &droppedPrefix{from: decided, newestMs: unknownAge}
 	}
 	l.start = state
 	l.mu.Unlock()

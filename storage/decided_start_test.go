@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/klamm/klamm/internal/logfile/durable"
@@ -390,4 +391,37 @@ func TestCompactionLagCountsToTheConfirmedTime(t *testing.T) {
 		}
 		confirmed = r.now()
 	}
+}
+
+func TestShortFollowerWithAnUnconfirmedClockCountsAsDamaged(t *testing.T) {
+	r, confirmed := fullReplica(t), testNow
+	logstart.Of(r.Log).Follow()
+	logstart.SetAgeClock(r.store, func() time.Time { return confirmed })
+	r.now = func() time.Time { return testNow.Add(24 * time.Hour) }
+	r.setRetention(time.Hour.Milliseconds(), -1)
+	r.owner.space.total.Store(1 << 30)
+	r.retain()
+	r.expectStart(replicaEnd, 0)
+	if damage := r.Damage(); len(r.store.DamagedLogs()) != 1 || len(damage) != 1 || damage[0] != (DamagedRange{To: replicaEnd}) {
+		t.Fatalf("the log has the damage %v", damage)
+	}
+	confirmed = r.now() // the clock was right after all
+	r.retain()
+	if damage := r.Damage(); len(damage) > 0 {
+		t.Fatalf("the log has the damage %v", damage)
+	}
+}
+
+func TestMissingFirstSegmentDoesNotDelayRetention(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := fullReplica(t)
+		check(t, segment.RemoveFiles(r.mem, r.path, 0))
+		time.Sleep(time.Hour)
+		r.open(r.mem.Kill())
+		r.expectDamage(0, 10)
+		r.now = func() time.Time { return testNow.Add(time.Hour) }
+		r.setRetention(time.Minute.Milliseconds(), -1)
+		r.retain()
+		r.expectStart(replicaEnd, replicaEnd)
+	})
 }

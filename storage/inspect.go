@@ -254,7 +254,7 @@ func (h *health) list() []*Log {
 func (h *health) maybeRemove(l *Log) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.usableLocked() != nil || len(l.damageLocked())+len(l.damage.requested)+len(l.damage.saved) == 0 {
+	if l.usableLocked() != nil || len(l.damageLocked())+len(l.damage.requested)+len(l.damage.saved)+len(l.doubtfulRangeLocked()) == 0 {
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		delete(h.logs, l)

@@ -6,6 +6,7 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -144,7 +145,7 @@ func (l *Log) agesLocked(keep retention) ([]agedSegment, error) {
 	for i, s := range l.segments {
 		a := agedSegment{End: l.endLocked(i), Size: s.Size, Active: i == len(l.segments)-1, NewestMs: unknownAge}
 		if old && !(a.Active && a.Size == 0) { // that one stays, and its age would be a look at the disk
-			newest, err := l.newestLocked(s)
+			newest, err := l.retentionAgeLocked(i)
 			if err != nil {
 				return nil, err
 			}
@@ -154,6 +155,23 @@ func (l *Log) agesLocked(keep retention) ([]agedSegment, error) {
 		aged[i] = a
 	}
 	return aged, nil
+}
+
+// retentionAgeLocked returns the timestamp from which the age of segment i counts. A segment that has
+// lost all batches has none, and its file is new. But its records were written before the next segment's.
+func (l *Log) retentionAgeLocked(i int) (int64, error) {
+	s := l.segments[i]
+	if s.Size > 0 || len(l.damage.ranges[s]) == 0 || i == len(l.segments)-1 {
+		return l.newestLocked(s)
+	}
+	for i < len(l.segments)-1 && l.segments[i].Size == 0 {
+		i++
+	}
+	info, err := l.fs.Stat(l.file(l.segments[i].Base, segment.LogSuffix))
+	if err != nil {
+		return unknownAge, nil // the cleaner may be replacing it; its own turn reports any other error
+	}
+	return info.Modified.UnixMilli(), nil
 }
 
 // retention is what is to be kept.
