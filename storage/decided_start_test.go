@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"path/filepath"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -424,4 +425,17 @@ func TestMissingFirstSegmentDoesNotDelayRetention(t *testing.T) {
 		r.retain()
 		r.expectStart(replicaEnd, replicaEnd)
 	})
+}
+
+func TestEmptiedLogIsRepairedAcrossLeaderEpochs(t *testing.T) {
+	r := emptyReplica(t)
+	check(t, r.TruncateFullyAndStartAt(replicaEnd))
+	check(t, r.compareStart(0))
+	r.inspectRequested()
+	check(t, r.repair(fullReplica(t)))
+	r.scrub()
+	r.expectDamage(0, 0)
+	if want := fullReplica(t).Epochs(); !slices.Equal(r.Epochs(), want) {
+		t.Fatalf("the log has the epochs %v, want %v", r.Epochs(), want)
+	}
 }

@@ -312,7 +312,9 @@ func (r *repair) replaceLocked(out *scratch, fresh *segment.Segment, left findin
 	l.segments[l.segmentIndexLocked(fresh.Base)] = fresh
 	l.swaps.Add(1)
 	l.setDamageLocked(fresh, left)
-	r.learnEpochsLocked()
+	if err := r.learnEpochsLocked(); err != nil {
+		return err
+	}
 	if fresh.Base < l.damage.replayedTo && l.damage.replayedFrom < fresh.Next {
 		return l.rederiveLocked(fresh.Base)
 	}
@@ -324,15 +326,22 @@ func (r *repair) replaceLocked(out *scratch, fresh *segment.Segment, left findin
 
 // learnEpochsLocked adds the leader epochs of missing batches, which a log whose start has moved
 // back does not know.
-func (r *repair) learnEpochsLocked() {
-	epochs := &r.log.epochs
+func (r *repair) learnEpochsLocked() error {
+	l, epochs := r.log, &r.log.epochs
 	for _, p := range r.patches {
 		seen := p.epochs.Entries
-		if p.Start == p.End && slices.ContainsFunc(seen, func(e EpochEntry) bool { return epochs.EpochFor(e.Start) != e.Epoch }) {
-			epochs.Replace(p.From, p.To, seen)
-			epochs.TruncateFromStart(r.log.decidedStartLocked())
+		unknown := p.Start == p.End && slices.ContainsFunc(seen, func(e EpochEntry) bool { return epochs.EpochFor(e.Start) != e.Epoch })
+		// An epoch from the middle would pass for that of the last record, and make the log diverge.
+		if !unknown || p.partial && p.To == l.leo {
+			continue
 		}
+		epochs.Replace(p.From, p.To, seen)
+		if err := l.prependEpochsLocked(); err != nil {
+			return err
+		}
+		epochs.TruncateFromStart(l.decidedStartLocked())
 	}
+	return nil
 }
 
 func (l *Log) firstBase() int64 {

@@ -173,7 +173,7 @@ func (p *patch) noteGap(b batch.Batch) {
 func (r *repair) hasEpoch(p *patch, b batch.Batch) bool {
 	epoch, known := b.LeaderEpoch(), int32(r.log.EpochFor(b.LastOffset()))
 	following := int32(r.log.EpochFor(p.To))
-	between := p.Start == p.End && known == int32(r.log.EpochFor(p.To-1)) && known < epoch && epoch < following
+	between := p.Start == p.End && known == int32(r.log.EpochFor(p.To-1)) && known < epoch && (epoch < following || p.To == r.log.LEO())
 	return epoch == known || !p.Suspected && (known < 0 || epoch == -1 || epoch == following || between)
 }
 
