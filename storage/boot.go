@@ -22,16 +22,27 @@ type Boot struct {
 	BrokerEpoch protocol.BrokerEpoch `json:"brokerEpoch"`
 }
 
+// storedBoot is the content of bootFile.
+type storedBoot struct {
+	Boot
+	// CheckedCopies is set by the releases that keep klamm's copies of the checkpoints up to date.
+	CheckedCopies bool `json:"checkedCopies"`
+}
+
 // LastBoot returns what SaveBoot has stored, if that can be read.
 func (d *Dir) LastBoot() (Boot, bool) {
-	var b Boot
-	data, err := vfs.ReadFile(d.fs, filepath.Join(d.path, bootFile))
+	b, ok := readBoot(d.fs, d.path)
+	return b.Boot, ok
+}
+
+func readBoot(fsys vfs.FS, dir string) (b storedBoot, ok bool) {
+	data, err := vfs.ReadFile(fsys, filepath.Join(dir, bootFile))
 	return b, err == nil && json.Unmarshal(data, &b) == nil
 }
 
 // SaveBoot durably stores b. A failure leaves the directory online.
 func (d *Dir) SaveBoot(b Boot) error {
-	data, err := json.Marshal(b)
+	data, err := json.Marshal(storedBoot{b, true})
 	if err == nil {
 		err = d.createRecoveryPoints()
 	}

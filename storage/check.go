@@ -139,6 +139,9 @@ func (c *dirCheck) checkDirFiles() (findings []Finding) {
 			findings = append(findings, fsck.Replaceable(path, bad.Err.Error(), "continues without it", checkpoint.AppendOffsets(nil, nil)))
 		}
 	}
+	if crashedUnderOthers(c.fs, c.path, c.report.CleanShutdown) {
+		delete(c.checkpoints, checkpoint.CheckedLogStartFile)
+	}
 	return findings
 }
 

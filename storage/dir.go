@@ -206,6 +206,9 @@ func (d *Dir) Close() error {
 // touched, and reads the checkpoints. One that cannot be read costs time,
 // not records: everything is checked then.
 func (d *Dir) beginUse(warn func(err error)) error {
+	if err := d.dropStaleCopies(); err != nil {
+		return err
+	}
 	if d.clean {
 		if err := d.fs.Remove(filepath.Join(d.path, cleanShutdownFile)); err != nil {
 			return err
@@ -261,6 +264,9 @@ func (d *Dir) syncNames() error {
 
 // markClean writes the mark of a clean shutdown: everything is closed and synced.
 func (d *Dir) markClean(epoch protocol.BrokerEpoch) error {
+	if err := writeFile(d.fs, filepath.Join(d.path, closedFile), nil); err != nil {
+		return err
+	}
 	return cleanmark.Write(d.fs, d.path, epoch)
 }
 

@@ -1,8 +1,10 @@
 package storage
 
 import (
+	"path/filepath"
 	"slices"
 
+	"github.com/klamm/klamm/internal/logfile/durable"
 	"github.com/klamm/klamm/storage/internal/checkpoint"
 	"github.com/klamm/klamm/storage/vfs"
 )
@@ -12,6 +14,35 @@ import (
 // two other sources: klamm's copy with a checksum, which is stale if Kafka or an earlier release has
 // used the directory since, and the first entry of the leader epoch checkpoint, which can lag after
 // a crash.
+
+// closedFile is created with the mark of a clean shutdown, and removed with it. Only its name counts.
+const closedFile = "klamm.closed"
+
+// crashedUnderOthers reports whether Kafka or an earlier release has used a log directory last, and
+// has not shut down cleanly. Both klamm's copies and the leader epochs can be stale then.
+func crashedUnderOthers(fsys vfs.FS, dir string, clean bool) bool {
+	if clean {
+		return false
+	}
+	_, noClosedFile := fsys.Stat(filepath.Join(dir, closedFile))
+	boot, booted := readBoot(fsys, dir)
+	return noClosedFile == nil || booted && !boot.CheckedCopies
+}
+
+// dropStaleCopies removes klamm's copies of the checkpoints if they cannot be trusted, and closedFile.
+// The next sync of the directory makes that durable.
+func (d *Dir) dropStaleCopies() error {
+	names := []string{closedFile}
+	if crashedUnderOthers(d.fs, d.path, d.clean) {
+		names = []string{checkpoint.CheckedLogStartFile, checkpoint.CheckedCleanerFile, closedFile}
+	}
+	for _, name := range names {
+		if err := durable.Remove(d.fs, filepath.Join(d.path, name)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
 
 // startEvidence is what the files say about a log's start offset.
 type startEvidence struct {

@@ -240,3 +240,30 @@ func TestBrokerOfADynamicQuorumDeletesByAge(t *testing.T) {
 	w.Produce(topic, values...)
 	w.Await("the removal of all records", func() bool { return beginsAt(w, len(values), 1) })
 }
+
+func TestDeletionUnderAnEarlierReleaseSurvivesItsCrashAndTheUpgrade(t *testing.T) {
+	for name, end := range map[string]func(*harness.Node){"after a crash": (*harness.Node).Kill, "after a shutdown": (*harness.Node).Stop} {
+		t.Run(name, func(t *testing.T) {
+			w := withSmallSegments(t)
+			use := func(binary string, end func(*harness.Node)) {
+				for _, n := range w.Nodes {
+					end(n)
+					n.Use(binary)
+				}
+				for _, n := range w.Nodes {
+					n.Restart()
+				}
+				w.AwaitISR(topic, 1, 2, 3)
+			}
+			use(harness.Release(t, "cd980a53"), end)
+			w.Await("DeleteRecords", func() bool {
+				return harness.Ask[*kmsg.DeleteRecordsResponse](w, requests.DeleteRecords(topic, 0, 55)).Topics[0].Partitions[0].ErrorCode == 0
+			})
+			w.Await("the removal of the segments", func() bool { return beginsAt(w, 50, 1, 2, 3) })
+			use(harness.Binary(t), (*harness.Node).Kill)
+			if got := len(w.Consume(topic, startRecords-55)); got != startRecords-55 {
+				t.Errorf("%d records are read, want %d", got, startRecords-55)
+			}
+		})
+	}
+}
