@@ -32,6 +32,9 @@ type candidate struct {
 	id protocol.NodeID
 	logreport.Claim
 	waited bool
+	// proven is Complete, if that can be trusted. Without ELR, min.insync.replicas can change unnoticed,
+	// so only the last member of the ISR is proof.
+	proven bool
 }
 
 // candidates sorts the replicas of a partition by what is known of their logs.
@@ -64,16 +67,17 @@ func candidatesOf(topic protocol.UUID, p *metadata.Partition, want target, r rul
 			case !r.mayLead(id, l.Directory):
 				c.away = append(c.away, id)
 			default:
-				c.reported = append(c.reported, newCandidate(p, id, l, logs.waited, r.minISR))
+				c.reported = append(c.reported, newCandidate(p, id, l, logs.waited, r))
 			}
 		}
 	}
 	return c
 }
 
-func newCandidate(p *metadata.Partition, id protocol.NodeID, l logreport.Log, waited bool, minISR int) candidate {
-	rank, hadAll := p.ISRRank(id, minISR)
-	return candidate{id, logreport.Claim{Log: l, Standing: logreport.StandingOf(l.State, rank, hadAll, slices.Contains(p.ELR, id))}, waited}
+func newCandidate(p *metadata.Partition, id protocol.NodeID, l logreport.Log, waited bool, r rules) candidate {
+	rank, hadAll := p.ISRRank(id, r.minISR)
+	standing := logreport.StandingOf(l.State, rank, hadAll, slices.Contains(p.ELR, id))
+	return candidate{id, logreport.Claim{Log: l, Standing: standing}, waited, standing.Complete && (r.elr || rank == 0)}
 }
 
 func (c candidates) find(id protocol.NodeID) (candidate, bool) {
@@ -112,7 +116,7 @@ func (c candidates) lacksRepair(damaged candidate) bool {
 func (c candidates) hasUncommittedDamage(damaged candidate) bool {
 	return c.lacksRepair(damaged) && slices.ContainsFunc(c.reported, func(other candidate) bool {
 		// A high watermark beyond the end of other shows that other is a restored copy.
-		return other.Complete && !other.State.Has(logreport.Damaged) && damaged.HighWatermark <= other.LEO
+		return other.proven && !other.State.Has(logreport.Damaged) && damaged.HighWatermark <= other.LEO
 	})
 }
 
@@ -171,12 +175,11 @@ func (c candidates) electComplete(lastLeader protocol.NodeID, elr []protocol.Nod
 	lastIsWhole := lastReported && last.State.Has(logreport.Whole)
 	// A longer log elsewhere disproves that the last leader's is whole.
 	lossless := lastIsWhole && last.End.Compare(best.End) >= 0
-	// Without ELR, min.insync.replicas can change unnoticed, so only the last member of the ISR is proof.
-	anyComplete := slices.ContainsFunc(c.reported, func(one candidate) bool { return one.Complete && (r.elr || one.Rank == 0) })
+	anyComplete := slices.ContainsFunc(c.reported, func(one candidate) bool { return one.proven })
 	switch {
 	case missing == 0:
 		return best.elect(recoveryElection, !lossless && !anyComplete || c.contested(best))
-	case lastIsWhole && last.waited && best.id == lastLeader && r.minISR > 1 && c.lacksRepair(last):
+	case lastIsWhole && last.waited && best.id == lastLeader && r.elr && r.minISR > 1 && c.lacksRepair(last):
 		return noElection // it could commit nothing, and a replica that is away may replace it without a loss
 	case lastIsWhole && last.waited:
 		return best.elect(recoveryElection, !lossless || c.contested(best))

@@ -85,6 +85,7 @@ func TestRecoverLeader(t *testing.T) {
 		{"nor beyond the records that they share", []string{"4/12 whole damaged upto=11 from=10 after=3", "3/10 whole", "3/15 whole"}, nil, "3"},
 		{"damage that another replica can repair does not count", []string{"4/12 whole damaged upto=10", "4/10 whole", "4/9 whole"}, nil, "1"},
 		{"without a complete replica it may be committed", []string{"4/12 whole damaged upto=11", "4/10", "4/10 whole"}, nil, "1"},
+		{"or without ELR", []string{"4/12 whole damaged upto=11", "4/10 whole", "4/10 whole"}, func(r *rules) { r.elr = false }, "1"},
 		{"as it may beside a restored copy", []string{"4/12 whole damaged upto=11 hw=8", "4/5 whole", "4/5 whole"}, nil, "1"},
 		{"a last leader with such damage waits for the others", []string{"4/12 whole damaged upto=11 waited", "away", "away"}, nil, "none"},
 		{"but only for a complete one", []string{"4/12 whole damaged upto=11 waited", "4/10 whole", "away"}, nil, "2"},
