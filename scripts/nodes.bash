@@ -16,6 +16,7 @@ running() {
 alive() {
   local pid command
   [[ -f $1/pid ]] && pid=$(<"$1/pid") && [[ $pid =~ ^[0-9]+$ ]] && running "$pid" || return 1
+  [[ ! /proc/$pid/fd/1 -ef $1/log ]] || return 0 # this also holds after the directory has been moved
   if [[ -d /proc/self ]]; then
     command=$(tr '\0' ' ' 2>/dev/null <"/proc/$pid/cmdline")
   else
@@ -44,10 +45,17 @@ listens() {
   return 1
 }
 
+require_node() { # NODE
+  [[ -d $1 ]] && return
+  echo "there is no node ${1##*/node} in ${1%/*}" >&2
+  exit 1
+}
+
 # launch NODE COMMAND... starts a node's server in the background, unless it is running.
 launch() {
   local node=$1 address
   shift
+  require_node "$node"
   if alive "$node"; then
     echo "node ${node##*/node} is running already" >&2
     return
@@ -55,6 +63,7 @@ launch() {
   for address in $(addresses "$node"); do
     if accepts "$address"; then
       echo "node ${node##*/node} cannot start: another process listens on $address; stop it, or choose another port" >&2
+      echo "nodes that have started keep running; end them with: ${0##*/} stop ${node%/*}" >&2
       exit 1
     fi
   done
