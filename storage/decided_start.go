@@ -30,6 +30,8 @@ type startState struct {
 	leader  logstart.Leader // may be nil
 	// unconfirmed is set while the start offset is one that klamm has not recorded as decided.
 	unconfirmed bool
+	// releasedTo is the first offset that was local when tiering was turned off, or 0 after a restart.
+	releasedTo int64
 	// dropped is nil unless the log begins after the decided offset.
 	dropped *droppedPrefix
 }
@@ -50,10 +52,14 @@ const unknownAge = math.MaxInt64
 type startControl struct{ log *Log }
 
 func (c startControl) Lead(leader logstart.Leader) error {
-	c.log.mu.Lock()
-	c.log.start.follows, c.log.start.unconfirmed, c.log.start.leader = false, false, leader
-	c.log.mu.Unlock()
-	return c.log.settleStart()
+	l := c.log
+	l.mu.Lock()
+	l.start.follows, l.start.unconfirmed, l.start.leader = false, false, leader
+	if l.releasedLocked() { // waiting for a replica that has them would stop the readers
+		l.decideStartLocked(l.missingStartEndLocked())
+	}
+	l.mu.Unlock()
+	return l.settleStart()
 }
 
 func (c startControl) Follow() {
@@ -62,10 +68,18 @@ func (c startControl) Follow() {
 	c.log.start.follows, c.log.start.leader = true, nil
 }
 
-func (c startControl) Decided() (offset int64, confirmed bool) {
-	c.log.mu.Lock()
-	defer c.log.mu.Unlock()
-	return c.log.decidedStartLocked(), !c.log.start.unconfirmed
+func (c startControl) Decided() (offset int64, pending logstart.Comparison) {
+	l := c.log
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	switch {
+	case !l.start.unconfirmed:
+	case l.releasedLocked():
+		pending = logstart.LeaderLocalStart
+	default:
+		pending = logstart.LeaderStart
+	}
+	return l.decidedStartLocked(), pending
 }
 
 func (c startControl) Confirm(leaderStart int64) error {
@@ -210,9 +224,9 @@ func (l *Log) maybeSettleStart() error {
 // moveStartBack lets the log begin at an earlier offset. The caller holds syncing.
 func (l *Log) moveStartBack(from int64) error {
 	l.mu.Lock()
-	first := l.segments[0].Base
+	first, remote := l.segments[0].Base, l.HasOffloaded() && !l.releasedLocked()
 	l.mu.Unlock()
-	if l.HasOffloaded() { // the earlier records are in remote storage
+	if remote { // the earlier records are in remote storage
 		first = from
 	}
 	if err := l.listMissingSegments(from, first); err != nil {
@@ -223,13 +237,25 @@ func (l *Log) moveStartBack(from int64) error {
 	from = l.decidedStartLocked() // it may have risen meanwhile
 	l.log.Warn().Str("path", l.path).Int64("offset", l.logStart).Int64("log_start_offset", from).
 		Msg("log began after the offset that its leader has decided; moving its start back")
-	if l.HasOffloaded() {
+	if remote {
 		l.offloadedTo = l.localStartLocked()
 	} else {
 		l.offloadedTo = 0
 	}
 	l.logStart, l.start.dropped = from, nil
 	return l.prependEpochsLocked()
+}
+
+// missingStartEndLocked returns the end of the missing batches that were given up with the remote
+// records, or the log start offset.
+func (l *Log) missingStartEndLocked() int64 {
+	end := l.logStart
+	for _, r := range l.damageLocked() {
+		if !r.Suspected && r.Start == r.End && (r.From <= end || r.To <= l.start.releasedTo) {
+			end = max(end, r.To)
+		}
+	}
+	return end
 }
 
 // maxMissingOffsets is the span of one empty segment. It leaves room for a first batch that begins

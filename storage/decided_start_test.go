@@ -170,8 +170,8 @@ func TestOnlyAnUnrecordedStartMovesBack(t *testing.T) {
 	}
 	check(t, logstart.Of(r.Log).Confirm(0))
 	r.open(r.mem.Kill())
-	if start, confirmed := logstart.Of(r.Log).Decided(); start != 0 || !confirmed {
-		t.Fatalf("the log starts at %d, confirmed %t", start, confirmed)
+	if start, pending := logstart.Of(r.Log).Decided(); start != 0 || pending != logstart.Confirmed {
+		t.Fatalf("the log starts at %d, and awaits the comparison %d", start, pending)
 	}
 	r.expectDamage(0, 20)
 }
@@ -355,14 +355,50 @@ func TestTieredLogTakesNoRemovedSegmentForRemote(t *testing.T) {
 	}
 }
 
-func TestRemoteRecordsThatWereGivenUpAreNoDamageAfterACrash(t *testing.T) {
-	r := fullReplica(t)
+// release offloads the records below an offset, and turns tiering off.
+func (r *testReplica) release(offset int64) {
 	cfg := r.Config()
 	cfg.Tiered = true
 	r.SetConfig(cfg)
-	check(t, r.Offload(10, r.EpochFor(9)))
+	check(r.t, r.Offload(offset, r.EpochFor(offset-1)))
 	cfg.Tiered = false
 	r.SetConfig(cfg)
+}
+
+func TestFollowerKeepsTheLeadersLocalRecordsWhenTieringEnds(t *testing.T) {
+	follower := func(t *testing.T) *testReplica {
+		r := fullReplica(t)
+		logstart.Of(r.Log).Follow()
+		r.release(20)
+		r.retain()
+		if _, pending := logstart.Of(r.Log).Decided(); pending != logstart.LeaderLocalStart {
+			t.Fatalf("the log awaits the comparison %d", pending)
+		}
+		check(t, logstart.Of(r.Log).Confirm(0))
+		r.retain()
+		r.expectDamage(0, 20)
+		return r
+	}
+	t.Run("it fetches them", func(t *testing.T) {
+		r := follower(t)
+		check(t, r.repair(fullReplica(t)))
+		r.retain()
+		r.expectIntact()
+		if r.HasOffloaded() {
+			t.Error("the log still counts as tiered")
+		}
+	})
+	t.Run("it gives them up if it must lead", func(t *testing.T) {
+		r := follower(t)
+		r.open(r.mem.Kill())
+		check(t, logstart.Of(r.Log).Lead(&countingLeader{}))
+		r.expectStart(20, 20)
+	})
+}
+
+func TestRemoteRecordsThatWereGivenUpAreNoDamageAfterACrash(t *testing.T) {
+	r := fullReplica(t)
+	r.release(10)
 	r.retain()
 	r.open(r.mem.Kill())
 	r.expectStart(10, 10)

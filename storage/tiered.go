@@ -155,10 +155,18 @@ func (l *Log) usesRemote() bool {
 	return l.cfg.Tiered || l.offloadedTo > l.logStart
 }
 
-// settleTieredStart removes offloadedFile once the log has given up its remote records. It saves the
+// releasedLocked reports whether the log has given up its remote records, and still has offloadedFile.
+func (l *Log) releasedLocked() bool {
+	return l.HasOffloaded() && !l.cfg.Tiered && l.offloadedTo <= l.logStart
+}
+
+// settleTieredStart removes offloadedFile once such a log begins where its leader's does. It saves the
 // log start offset first, or else the next start would take those records for lost.
 func (l *Log) settleTieredStart() error {
-	if !l.HasOffloaded() || l.usesRemote() {
+	l.mu.Lock()
+	settled := l.releasedLocked() && !(l.start.follows && l.start.unconfirmed) && l.missingStartEndLocked() == l.logStart
+	l.mu.Unlock()
+	if !settled {
 		return nil
 	}
 	if err := l.SaveLogStart(); isFull(err) {
@@ -259,7 +267,13 @@ func (l *Log) moveEmptyLog(base int64, epochs []EpochEntry) error {
 
 // maybeDropRemotePrefixLocked gives up the remote records of a log that is no longer tiered (KIP-950).
 func (l *Log) maybeDropRemotePrefixLocked() {
+	if l.cfg.Tiered && l.start.releasedTo > 0 {
+		// Tiering is on again, so the leader's local start no longer shows what it kept.
+		l.start.unconfirmed, l.start.releasedTo = false, 0
+	}
 	if !l.cfg.Tiered && !l.cfg.KeepRemote && l.offloadedTo > l.logStart {
 		l.decideStartLocked(l.offloadedTo)
+		// The leader may have more of the records on its disk, and keeps those.
+		l.start.unconfirmed, l.start.releasedTo = l.start.leader == nil, l.offloadedTo
 	}
 }

@@ -14,11 +14,11 @@ import (
 // A follower keeps an offset that an earlier leader has decided, even if this one's is lower.
 
 // decidedStart is logstart.Log.Decided for any log.
-func decidedStart(log partitionLog) (offset int64, confirmed bool) {
+func decidedStart(log partitionLog) (offset int64, pending logstart.Comparison) {
 	if disk := log.local(); disk != nil {
 		return logstart.Of(disk).Decided()
 	}
-	return log.LogStartOffset(), true
+	return log.LogStartOffset(), logstart.Confirmed
 }
 
 // assignStartRole tells a log whether its retention decides the log start offset. It is called before
@@ -52,8 +52,8 @@ func (w startWatcher) LogStartRaised() {
 // adoptStartLocked applies the log start offset of a fetch response, which is −1 if that has none.
 // The caller holds truncation and mu; mu is released while the start moves back.
 func (p *Partition) adoptStartLocked(leaderStart int64) error {
-	own, confirmed := decidedStart(p.log)
-	if !confirmed {
+	own, pending := decidedStart(p.log)
+	if pending == logstart.LeaderStart {
 		disk := p.log.local()
 		p.mu.Unlock()
 		err := logstart.Of(disk).Confirm(leaderStart)

@@ -535,6 +535,9 @@ func (c *checks) missing() string {
 				if log == nil || leader == nil || log.LEO() != leader.LEO() {
 					return name + " is not replicated"
 				}
+				if c.w.mix.tiered && len(log.Damage()) > 0 {
+					return fmt.Sprintf("%s lacks %v on node %d", name, log.Damage(), id)
+				}
 			}
 			r, ok := c.w.node(p.Leader).running().repl.Partition(topic.ID, p.ID)
 			if !ok {

@@ -19,6 +19,11 @@ type scanned struct {
 // inEpochs looks at the leader epochs of what was appended to a log since the last look:
 // they do not go back, and the log knows of each where it is.
 func (c *checks) inEpochs(l *life, topic *metadata.Topic, p *metadata.Partition, log *storage.Log) {
+	// A follower fetches again what only its leader had on its disk when tiering was turned off.
+	if c.w.tiered(topic.Name) && !safe(topic.Name) && len(log.Damage()) > 0 {
+		delete(l.scanned, log)
+		return
+	}
 	at := l.scanned[log]
 	start, leo := log.LocalLogStartOffset(), log.LEO()
 	if at.to > leo || at.to <= start && !safe(topic.Name) || at.to > start && log.EpochFor(at.to-1) != at.epoch {

@@ -267,3 +267,16 @@ func TestDeletionUnderAnEarlierReleaseSurvivesItsCrashAndTheUpgrade(t *testing.T
 		})
 	}
 }
+
+func TestEndOfTieringKeepsTheLeadersLocalRecords(t *testing.T) {
+	w := withSmallSegments(t, "remote.log.storage.system.enable=true", "klamm.remote.url=file://"+t.TempDir(), "remote.log.manager.task.interval.ms=100")
+	n := w.Node(3)
+	n.Stop()
+	n.Configure("log.local.retention.ms=1")
+	n.Restart()
+	clustertest.Configure(w, kmsg.ConfigResourceTypeTopic, topic, "remote.storage.enable=true")
+	w.Await("local retention on broker 3", func() bool { return beginsAt(w, startRecords-10, 3) })
+	clustertest.Configure(w, kmsg.ConfigResourceTypeTopic, topic, "remote.storage.enable=false", "remote.log.delete.on.disable=true")
+	w.Await("broker 3 to fetch the records again", func() bool { return beginsAt(w, 10, 3) })
+	expectAllRecordsUnder3(w)
+}

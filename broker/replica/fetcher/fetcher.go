@@ -77,8 +77,8 @@ type entry struct {
 	// synced is set if neither the records nor the log start offset have changed since flush last
 	// checked the replica.
 	synced bool
-	// startChecked is set once confirmStarts has nothing left to do for the replica.
-	startChecked bool
+	// checkedStart is the last log start offset for which confirmStarts had nothing left to do.
+	checkedStart int64
 }
 
 // target is a partition and the position to fetch it from.
@@ -180,8 +180,8 @@ func (f *fetcher) run() {
 	}
 }
 
-// refreshInterval is how often all positions are read again. Turning tiering off moves a log start
-// offset without notifying the fetcher.
+// refreshInterval is how often all positions are read again. Storage can move a log start offset
+// without notifying the fetcher.
 const refreshInterval = 30 * time.Second
 
 // targets returns the positions that may have changed since the last fetch. It also returns the

@@ -11,15 +11,19 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// confirmStarts compares the log start offsets that Kafka or an earlier release has left with the
+// confirmStarts compares the log start offsets that no leader has confirmed with the
 // leader's. That must precede the first fetch, which can get a replica into the ISR, and from there
 // elected, before its response shows that the replica lacks its first records. It returns the targets
 // that may fetch now, and only errors of the connection.
 func (f *fetcher) confirmStarts(targets []target) ([]target, error) {
 	var due []target
 	for _, w := range targets {
-		w.startChecked = w.startChecked || unconfirmedStart(w.partition) == nil
-		if !w.startChecked {
+		if w.checkedStart == w.at.LogStartOffset {
+			continue
+		}
+		if _, pending := pendingComparison(w); pending == logstart.Confirmed {
+			w.checkedStart = w.at.LogStartOffset
+		} else {
 			due = append(due, w)
 		}
 	}
@@ -30,7 +34,7 @@ func (f *fetcher) confirmStarts(targets []target) ([]target, error) {
 	for _, w := range due {
 		asked[w.partition.TopicPartition()] = w
 	}
-	result, err := f.request(f.listOffsetsRequest(replica.EarliestTimestamp, due...), f.pool.cfg.Timeout)
+	result, err := f.request(f.listOffsetsRequest(comparedOffset, due...), f.pool.cfg.Timeout)
 	if err != nil {
 		return nil, err
 	}
@@ -57,26 +61,31 @@ func (f *fetcher) confirmStarts(targets []target) ([]target, error) {
 
 func (f *fetcher) confirmStart(w target, result kmsg.ListOffsetsResponseTopicPartition) {
 	code := protocol.Error(result.ErrorCode)
-	switch log := unconfirmedStart(w.partition); {
-	case log == nil, f.denials.Check(f.log, kmsg.ListOffsets, code):
-		w.startChecked = true // a fetch response has the offset too
+	switch log, pending := pendingComparison(w); {
+	case pending == logstart.Confirmed, f.denials.Check(f.log, kmsg.ListOffsets, code):
+		w.checkedStart = w.at.LogStartOffset // a fetch response has the leader's start offset too
 	case code != protocol.None:
 		f.failed(w, code)
 	default:
-		err := log.Confirm(result.Offset)
-		w.startChecked = err == nil
-		f.handleResult(w, err)
+		f.handleResult(w, log.Confirm(result.Offset))
 	}
 }
 
-// unconfirmedStart returns the log of a replica if its start offset awaits the comparison, or nil.
-func unconfirmedStart(p *replica.Partition) logstart.Log {
-	disk := p.TierState().Log
+// pendingComparison returns a replica's log, and the comparison that its start offset awaits.
+func pendingComparison(w target) (logstart.Log, logstart.Comparison) {
+	disk := w.partition.TierState().Log
 	if disk == nil {
-		return nil
+		return nil, logstart.Confirmed
 	}
-	if _, confirmed := logstart.Of(disk).Decided(); confirmed {
-		return nil
+	log := logstart.Of(disk)
+	_, pending := log.Decided()
+	return log, pending
+}
+
+// comparedOffset returns which of the leader's offsets a replica's start offset is compared with.
+func comparedOffset(w target) int64 {
+	if _, pending := pendingComparison(w); pending == logstart.LeaderLocalStart {
+		return replica.EarliestLocal
 	}
-	return logstart.Of(disk)
+	return replica.EarliestTimestamp
 }

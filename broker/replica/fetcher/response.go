@@ -117,8 +117,8 @@ func (f *fetcher) movedToTier(w target, leaderLogStart int64) error {
 	return err
 }
 
-// listOffsetsRequest asks the leader for one kind of offset.
-func (f *fetcher) listOffsetsRequest(which int64, targets ...target) *kmsg.ListOffsetsRequest {
+// listOffsetsRequest asks the leader for one offset of each partition.
+func (f *fetcher) listOffsetsRequest(which func(target) int64, targets ...target) *kmsg.ListOffsetsRequest {
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.ReplicaID = int32(f.pool.cfg.Node)
 	slices.SortFunc(targets, func(a, b target) int { return compare(a.key, b.key) })
@@ -128,7 +128,7 @@ func (f *fetcher) listOffsetsRequest(which int64, targets ...target) *kmsg.ListO
 			req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{Topic: tp.Topic})
 		}
 		p := kmsg.NewListOffsetsRequestTopicPartition()
-		p.Partition, p.CurrentLeaderEpoch, p.Timestamp = tp.Partition, int32(w.at.LeaderEpoch), which
+		p.Partition, p.CurrentLeaderEpoch, p.Timestamp = tp.Partition, int32(w.at.LeaderEpoch), which(w)
 		t := &req.Topics[len(req.Topics)-1]
 		t.Partitions = append(t.Partitions, p)
 	}
@@ -137,7 +137,7 @@ func (f *fetcher) listOffsetsRequest(which int64, targets ...target) *kmsg.ListO
 
 // listOffset requests one of the leader's offsets. It returns −1 if the response has an error code.
 func (f *fetcher) listOffset(w target, which int64) (int64, error) {
-	result, err := f.request(f.listOffsetsRequest(which, w), f.pool.cfg.Timeout)
+	result, err := f.request(f.listOffsetsRequest(func(target) int64 { return which }, w), f.pool.cfg.Timeout)
 	if err != nil {
 		return -1, err
 	}

@@ -13,15 +13,28 @@ type Log interface {
 	// Follow leaves the log start offset to another replica. Retention then removes records only to
 	// free a volume that is short of space, and the log remembers that it lacks them.
 	Follow()
-	// Decided returns the log start offset that a leader has decided. The log may begin later.
-	// confirmed is false if Kafka or an earlier release may have raised it by a follower's retention.
-	Decided() (offset int64, confirmed bool)
+	// Decided returns the log start offset that a leader has decided, and what it has yet to be
+	// compared with. The log may begin later.
+	Decided() (offset int64, pending Comparison)
 	// Confirm compares an unconfirmed offset with the leader's, and moves it back if that is lower. The
 	// records that the log lacks from there on are listed as damage, for a repair.
 	Confirm(leaderStart int64) error
 	// AgeTime returns the time against which retention measures the age of records.
 	AgeTime() time.Time
 }
+
+// Comparison names the leader's offset that a follower's log start offset must not exceed.
+type Comparison int8
+
+const (
+	// Confirmed means that a leader has decided the offset.
+	Confirmed Comparison = iota
+	// LeaderStart is for an offset that Kafka or an earlier release may have raised by its own retention.
+	LeaderStart
+	// LeaderLocalStart is for an offset that has risen to the follower's first local record, because
+	// tiering was turned off. The leader's rises to its own first one, but perhaps a moment later.
+	LeaderLocalStart
+)
 
 // Leader is the replica that leads with a log.
 type Leader interface {
