@@ -45,6 +45,13 @@ func (a *acks) note(id raft.ServerID, term, index uint64, sent time.Time, last u
 	a.peers[id] = p
 }
 
+// forget drops what a peer has acknowledged.
+func (a *acks) forget(id raft.ServerID) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	delete(a.peers, id)
+}
+
 // in returns a peer's progress in a term.
 func (a *acks) in(id raft.ServerID, term uint64) ack {
 	a.mu.Lock()

@@ -106,6 +106,7 @@ func (s *session) reconcileOnce(ctx context.Context) bool {
 	var future raft.Future
 	switch next.do {
 	case changeAddNonVoter:
+		s.e.acks.forget(next.id) // it may have been a member a moment ago, and have stopped since
 		future = s.raft.AddNonvoter(next.id, raft.ServerAddress(next.id), 0, enqueueStep)
 	case changePromote:
 		if !s.caughtUp(next.id) {

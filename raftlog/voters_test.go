@@ -129,6 +129,27 @@ func TestUninvitedNodeIsRemoved(t *testing.T) {
 	d.agree(lead, 0, 1, 2)
 }
 
+// What a node acknowledged as an earlier member does not show that it still runs.
+func TestStoppedNodeThatIsInvitedAgainIsNotCaughtUp(t *testing.T) {
+	t.Parallel()
+	d := newDynamic(t, nil)
+	leader := d.engine(d.propose("a", 0, 1, 2))
+	status := func() raftlog.Membership {
+		m, _ := leader.Member(d.voters[3])
+		return m
+	}
+	leader.Invite(d.voters[3])
+	d.await("it to catch up", func() bool { return status().CaughtUp })
+	d.crash(3)
+	leader.Uninvite(d.voters[3])
+	d.await("its removal", func() bool { return !status().Member })
+	leader.Invite(d.voters[3])
+	d.await("it to become a member", func() bool { return status().Member })
+	if status().CaughtUp {
+		t.Error("a stopped node counts as caught up")
+	}
+}
+
 // A leader that is removed from the voters transfers its leadership, and stays out after a restart.
 // The timeouts are so long that nothing else explains a new leader.
 func TestLeaderIsRemoved(t *testing.T) {
