@@ -148,12 +148,19 @@ func (q *quorumChange) ask(ctx context.Context) (*Quorum, error) {
 	return status, nil
 }
 
-// awaitObserver waits until the node is an observer.
+// awaitObserver waits until the node is an observer, and has fetched since status was read. A
+// directory stays listed for minutes after its last fetch, also once it has been replaced.
 func (q *quorumChange) awaitObserver(ctx context.Context, status *Quorum, lost string) (QuorumReplica, error) {
+	listed := status.Observers
 	for {
 		o, err := q.observer(status, lost)
 		if err == nil {
-			return o, nil
+			before, _ := findReplica(listed, o.Node, o.DirectoryID)
+			if o.LastFetchMs != before.LastFetchMs {
+				return o, nil
+			}
+			err = fmt.Errorf("controller %d no longer fetches with directory %s, so the voters were not changed: "+
+				"start it, or see in klamm quorum status whether another of its directories votes already", o.Node, o.DirectoryID)
 		}
 		select {
 		case <-time.After(retryPause):

@@ -85,6 +85,24 @@ func TestNodeEndsRightAfterAVoterChange(t *testing.T) {
 	}
 }
 
+// The leader lists the lost directory as an observer again once it has been replaced, because that
+// directory fetched before it became a voter.
+func TestRepeatedReplaceKeepsTheNewDirectory(t *testing.T) {
+	t.Parallel()
+	w := startVoters(t, 2, 1)
+	changeVoter(w, "add", 103, 101, 102)
+	lost := controllerNode(w, 103)
+	lost.Kill()
+	lost.WipeDynamic()
+	lost.Restart()
+	changeVoter(w, "replace", 103, 101, 102)
+	out, _, ok := harness.Run(t, "quorum", "replace", "103", "--bootstrap-controller", controllerAddresses(w, []int{101, 102}), "--timeout", "2s")
+	voters := votersStatus(w, 101, 102).Voters
+	if ok || !slices.ContainsFunc(voters, func(v voterReplica) bool { return v.DirectoryID == lost.Meta("directory.id") }) {
+		t.Errorf("the repeated command printed %q, and the voters are %v", out, voters)
+	}
+}
+
 // Raft knows a voter of a static quorum by its node ID, and an added one by its directory too.
 func TestFormerStaticVoterLeadsAfterItIsAddedAgain(t *testing.T) {
 	t.Parallel()
