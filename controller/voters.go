@@ -276,24 +276,27 @@ const majorityTimeout = 2 * time.Second
 func (c *Controller) awaitMajority(ctx context.Context, voters *record.Voters, gone string) error {
 	ctx, cancel := context.WithTimeout(ctx, majorityTimeout)
 	defer cancel()
-	since := time.Now().UnixMilli()
+	// The times are by the wall clock, which may step, so only a change of one proves a response.
+	before := make(map[protocol.NodeID]int64)
+	for _, p := range c.log.Status().Voters {
+		before[p.ID] = p.LastFetchMs
+	}
 	var live int
-	if awaitMembers(ctx, func() (bool, <-chan struct{}) {
+	err := c.awaitAsLeader(ctx, protocol.ErrRequestTimedOut, func() (bool, <-chan struct{}) {
 		live = 0
 		for _, p := range c.log.Status().Voters {
-			if slices.ContainsFunc(voters.Voters, func(v record.Voter) bool { return v.ID == p.ID }) && p.LastFetchMs > since {
+			stays := slices.ContainsFunc(voters.Voters, func(v record.Voter) bool { return v.ID == p.ID })
+			if stays && p.LastFetchMs >= 0 && p.LastFetchMs != before[p.ID] {
 				live++
 			}
 		}
-		return live > len(voters.Voters)/2 || !c.leads(), nil
-	}) {
-		if !c.leads() {
-			return protocol.ErrNotController
-		}
-		return nil
+		return live > len(voters.Voters)/2, nil
+	})
+	if errors.Is(err, protocol.ErrRequestTimedOut) {
+		return protocol.Errorf(protocol.ErrInvalidRequest, "Without %s only %d of %d voters are reachable, which is not a majority. Remove the unreachable voters first",
+			gone, live, len(voters.Voters))
 	}
-	return protocol.Errorf(protocol.ErrInvalidRequest, "Without %s only %d of %d voters are reachable, which is not a majority. Remove the unreachable voters first",
-		gone, live, len(voters.Voters))
+	return err
 }
 
 // UpdateVoter records a voter's update of its own entry.

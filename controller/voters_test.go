@@ -236,6 +236,38 @@ func TestVoterThatIsNeverPromotedIsNoSuccessAndCanBeRemoved(t *testing.T) {
 	})
 }
 
+// reportingLog is a Log whose leader reports the given progress of the voters.
+type reportingLog struct {
+	Log
+	voters func() []raftlog.Peer
+}
+
+func (l reportingLog) Status() raftlog.Status {
+	return raftlog.Status{Leadership: raftlog.Leadership{Leading: true}, Voters: l.voters()}
+}
+
+// The wall clock was set back by an hour, after the last response of a voter or during the wait.
+func TestMajorityCheckSurvivesAStepOfTheClock(t *testing.T) {
+	for name, c := range map[string]struct {
+		lastFetch func(begin time.Time) time.Time
+		reachable bool
+	}{
+		"a stopped voter": {func(begin time.Time) time.Time { return begin.Add(time.Hour) }, false},
+		"a running voter": {func(time.Time) time.Time { return time.Now().Add(-time.Hour) }, true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			begin := time.Now()
+			active := &Controller{log: reportingLog{voters: func() []raftlog.Peer {
+				return []raftlog.Peer{{ID: 2, LastFetchMs: c.lastFetch(begin).UnixMilli()}}
+			}}}
+			err := active.awaitMajority(t.Context(), &record.Voters{Voters: []record.Voter{{ID: 2}}}, "1")
+			if (err == nil) != c.reachable {
+				t.Errorf("with %s, the check returned %v", name, err)
+			}
+		})
+	}
+}
+
 func TestVoterWithWildcardAddressIsRefused(t *testing.T) {
 	for _, host := range []string{"", "0.0.0.0", "::"} {
 		v := record.Voter{ID: 1, MaxKRaft: 1, Endpoints: []record.VoterEndpoint{{Host: host, Port: 9093}}}
