@@ -113,6 +113,44 @@ func TestEveryChangeOfRoles(t *testing.T) {
 	w.MustHave("t", []string{"record"})
 }
 
+// The changing node, or the other voter, is killed and started again after each step of all six
+// changes of roles.
+func TestEachNodeStopsAtEachStepOfAChangeOfRoles(t *testing.T) {
+	harness.Soak(t)
+	t.Parallel()
+	steps := []string{
+		"broker,controller", "add", "controller", "broker,controller", "remove", "broker",
+		"controller", "add", "remove", "broker",
+	}
+	for name, stopped := range map[string]int32{"the changing node": 2, "the other voter": 101} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := harness.NewWorld(t, harness.StartDynamic(t, 1, 0, 2, shortSessions...))
+			first, n := w.Controllers[0], newRoleChanger(w, 2)
+			w.CreateOn("t", []int32{2})
+			w.Produce("t", "record")
+			for i, step := range steps {
+				if step == "add" || step == "remove" {
+					n.vote(step, first)
+				} else {
+					n.Stop()
+					n.configure(step)
+					n.Launch() // the kill comes during this start
+				}
+				w.Node(stopped).Kill()
+				w.Node(stopped).Restart()
+				n.Await()
+				w.CreateOn("after-"+strconv.Itoa(i), []int32{1})
+				w.SameMetadata(first, n.Node)
+				if n.Address != "" {
+					w.MustHave("t", []string{"record"})
+				}
+			}
+			awaitVoters(w, []int{101}, 101)
+		})
+	}
+}
+
 // This is how a cluster grows to three voters. Any of them may end for ever right afterwards.
 func TestBrokersBecomeVoters(t *testing.T) {
 	t.Parallel()
@@ -164,6 +202,8 @@ func TestBrokerOfAStaticQuorumBecomesAVoter(t *testing.T) {
 			combine()
 			n.Configure("controller.quorum.voters=1@" + n.controller + ",101@" + first.Controller)
 			check.Contains(t, n.Refuses("a new voter of a static quorum"), "Change a node's roles")
+			n.Configure("controller.quorum.voters=", "controller.quorum.bootstrap.servers="+first.Controller)
+			check.Contains(t, n.Refuses("a new controller while the quorum is static"), "Change a node's roles")
 
 			check.WriteFile(t, n.Config(), asBroker)
 			n.Become(kind)
