@@ -175,3 +175,38 @@ func TestBrokersStartFromSnapshotsWithLaterMetadata(t *testing.T) {
 	check.Contains(t, harness.MustRun(t, "log", "strays", v.Node(3).Data()), "late")
 	v.SameLogs("t")
 }
+
+// The steps are those of docs/quorum.md. The controller has been elected since the restore, so its
+// log counts as the longest, and the recovery gets only the directories of the brokers.
+func TestRecoveryKeepsTheLaterMetadataOfABrokersSnapshot(t *testing.T) {
+	harness.Soak(t)
+	t.Parallel()
+	v := &volumes{World: harness.NewWorld(t, harness.StartDynamic(t, 1, 0, 3, undisturbed...)), snapshots: make(map[*harness.Node]string)}
+	controller, latest := v.Controllers[0], newRoleChanger(v.World, 3)
+	createInSync(v.World, "t", []int32{1, 2, 3})
+	v.Produce("t", "before")
+	v.snapshot(controller, v.Node(1))
+	v.CreateOn("late", []int32{3})
+	v.Produce("late", "late")
+	v.snapshot(v.Node(2), v.Node(3))
+	v.restore()
+	start(controller)
+	check.Contains(t, latest.Refuses("a broker with later metadata"), "the metadata logs have diverged")
+	controller.Stop()
+
+	report := harness.MustRun(t, "metadata", "recover", "--yes", "--listener", "CONTROLLER://"+latest.controller,
+		v.Node(1).Data(), v.Node(2).Data(), v.Node(3).Data())
+	check.Contains(t, report, "(node 3) is the only voter")
+	latest.configure("broker,controller")
+	for _, n := range v.All() {
+		n.Configure("controller.quorum.bootstrap.servers=" + latest.controller + "," + controller.Controller)
+	}
+	start(v.Nodes...)
+	controller.WipeDynamic()
+	start(controller)
+	harness.MustRun(t, "quorum", "add", "101", "--bootstrap-controller", latest.controller)
+	latest.vote("remove", controller)
+	latest.become("broker")
+	v.mustHave("before")
+	v.MustHave("late", []string{"late"})
+}
