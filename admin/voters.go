@@ -148,15 +148,15 @@ func (q *quorumChange) ask(ctx context.Context) (*Quorum, error) {
 	return status, nil
 }
 
-// awaitObserver waits until the node is an observer, and has fetched since status was read. A
-// directory stays listed for minutes after its last fetch, also once it has been replaced.
+// awaitObserver waits until the node is an observer. If it replaces a lost directory, the observer
+// must also fetch after status was read: a directory stays listed for minutes after it was replaced.
 func (q *quorumChange) awaitObserver(ctx context.Context, status *Quorum, lost string) (QuorumReplica, error) {
 	listed := status.Observers
 	for {
 		o, err := q.observer(status, lost)
 		if err == nil {
 			before, _ := findReplica(listed, o.Node, o.DirectoryID)
-			if o.LastFetchMs != before.LastFetchMs {
+			if lost == "" || o.LastFetchMs != before.LastFetchMs {
 				return o, nil
 			}
 			err = fmt.Errorf("controller %d no longer fetches with directory %s, so the voters were not changed: "+
