@@ -121,7 +121,8 @@ func TestB113IsolatedCoordinator(t *testing.T) {
 		}
 	}
 	w.AwaitISR(offsets, 1, 2, 3)
-	client := w.only(alone)
+	// The coordinator waits up to offsets.commit.timeout.ms for proof that it leads.
+	client := w.only(alone, kgo.RequestTimeoutOverhead(10*time.Second))
 	w.net.Isolate(alone)
 	codes := make(map[protocol.Error]int)
 	for began := time.Now(); time.Since(began) < 2*session; wait.Sleep(t.Context(), 20*time.Millisecond) {
@@ -135,7 +136,7 @@ func TestB113IsolatedCoordinator(t *testing.T) {
 	t.Logf("OffsetFetch at the isolated coordinator: %v", codes)
 	for code := range codes {
 		switch code {
-		case protocol.None, protocol.ErrCoordinatorLoadInProgress, protocol.ErrCoordinatorNotAvailable, protocol.ErrNotCoordinator, protocol.ErrUnstableOffsetCommit:
+		case protocol.ErrCoordinatorLoadInProgress, protocol.ErrCoordinatorNotAvailable, protocol.ErrNotCoordinator, protocol.ErrUnstableOffsetCommit:
 		default:
 			t.Errorf("OffsetFetch is answered with %v", code)
 		}
