@@ -17,7 +17,7 @@ type Call struct {
 	// decided has size 1: there is one decision, and the loop never waits.
 	decided  chan decision
 	patience time.Duration // for the commit, from the decision on
-	proof    proof.Event   // without the event
+	proof    *proof.Event  // without the event; a pointer keeps Call comparable
 	appends  int64         // of the shard, when the call arrived
 }
 

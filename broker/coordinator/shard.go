@@ -106,10 +106,14 @@ func refuse(queue []queued) {
 	}
 }
 
+// freshProof is what an event needs unless it is wrapped.
+var freshProof = &proof.Event{Level: proof.Fresh}
+
 func (s *shard) submit(event any) *Call {
-	needs, wrapped := event.(proof.Event)
-	if wrapped {
-		event, needs.Event = needs.Event, nil
+	needs := freshProof
+	if wrapped, ok := event.(proof.Event); ok {
+		event, wrapped.Event = wrapped.Event, nil
+		needs = new(wrapped)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
